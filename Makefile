@@ -50,9 +50,10 @@ test: ## All tests that need nothing but Go, with the coverage of each package
 cover: ## The functions that the last `make test` did not reach, and the total
 	@$(GO) tool cover -func=bin/coverage.out | awk '$$NF == "0.0%" || $$1 == "total:"'
 
-# -short shortens or skips tests of one goroutine, where the race detector finds nothing.
+# -short shortens or skips tests of one goroutine, where the race detector finds nothing. All tests of
+# stream are of that kind; those of shard run its code in several goroutines.
 race: ## The same under the race detector, without most tests that run in one goroutine
-	$(GO) test -count=1 -p $(PACKAGES) -race -short -vet=off ./...
+	$(GO) test -count=1 -p $(PACKAGES) -race -short -vet=off $$($(GO) list ./... | grep -vx millrace/stream)
 
 check: lint cross licenses-check vulncheck sbom ## All checks that run no test: the next five
 
@@ -86,11 +87,15 @@ fuzz: ## Every fuzz target for FUZZTIME (30s)
 golden: ## Rewrite the expected replies of the command scripts; look at the diff
 	$(GO) test ./stream -rewrite
 
-docs: ## Rewrite docs/commands.md from the command table
+docs: ## Rewrite docs/commands.md from the command table, and docs/metrics.md from the metrics of a node
 	$(GO) test ./router -run TestCommandsPage -rewrite
+	$(GO) test ./node -run TestMetrics -rewrite
 
 cluster-test: build ## Kill nodes for two minutes under load and check every invariant (DURATION=2m)
 	$(GO) test ./test/cluster -run TestKillNodes -count=1 -v -timeout 20m -kill-duration=$(or $(DURATION),2m)
+
+rehearse: ## Decommission a node, split a shard, lose a node and a zone, under load; prints the times (MIB=1024)
+	$(GO) test ./test/cluster -run TestRehearse -count=1 -v -timeout 1h -parallel 3 -rehearse-mib=$(or $(MIB),1024)
 
 mixed: build ## Upgrade three nodes from the commit or tag OLD to this version and back, under load
 	@test -n "$(OLD)" || { echo "usage: make mixed OLD=<commit or tag>"; exit 2; }
@@ -170,4 +175,4 @@ compose-test: image ## Three containers: write, kill the leader, check
 clean: ## Remove everything that make built, but not the secrets of make compose
 	rm -rf bin deploy/compose/millrace deploy/compose/data
 
-.PHONY: mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs dump-demo image compose compose-test clean
+.PHONY: rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs dump-demo image compose compose-test clean

@@ -95,6 +95,48 @@ func TestAccepts(t *testing.T) {
 	}
 }
 
+// If a rule has several mistakes, the error names the one that Redis names. The texts are those of Redis 7.0 and 8.6.
+func TestFirstMistake(t *testing.T) {
+	for _, test := range []struct{ rule, want string }{
+		{"", ""},
+		{"(+xgroup|create|x +@transaction ))", whySubcommand},
+		{"(foo +xgroup|create|x)", whySyntax},
+		{"(~a) +nosuch)", whyUnknown},
+		{"(~a) +nosuch))", whyUnknown},
+		{"(+get))", whyUnknown},
+		{"(+get ))", whySyntax},
+		{"())", whySyntax},
+		{"((+get))", whySyntax},
+		{"(+nosuch allkeys ~a)", whyUnknown},
+		{"(allkeys ~a +nosuch)", whyAllKeys},
+		{"+xgroup|", whySyntax},
+		{"-xgroup|", whyUnknown},
+		{"+get|", whySyntax},
+		{"-get|", whyUnknown},
+		{"+|", whyUnknown},
+		{"+|get", whyUnknown},
+		{"+nosuch|", whyUnknown},
+		{"+xgroup||", whyUnknown},
+		{"+xgroup|nosuch|x", whyUnknown},
+		{"+xgroup|create|", whySubcommand},
+		{"+xgroup|create|x|y", whyUnknown},
+		{"-xgroup|create|x", whyUnknown},
+		{"+get|a|b", whyUnknown},
+	} {
+		got := ""
+		if _, err := New("joe").Apply(table, []string{test.rule}); err != nil {
+			got = err.Error()
+		}
+		want := ""
+		if test.want != "" {
+			want = (&RuleError{test.rule, test.want}).Error()
+		}
+		if got != want {
+			t.Errorf("%q is answered %q, want %q", test.rule, got, want)
+		}
+	}
+}
+
 // Rules that a newer server wrote, about commands that this one lacks, do not keep a node from
 // reading the users. Damage does.
 func TestParse(t *testing.T) {

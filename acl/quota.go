@@ -9,10 +9,13 @@ import (
 	"millrace/command"
 )
 
-// Quota bounds the commands and bytes of all clients of a user together, for one node and second. A user
-// without limits has none. An unused allowance is saved up for a second, so that short bursts pass.
+// Quota bounds the clients of a user on one node, and the commands and bytes of all of them together in a
+// second. A user without limits has none. An unused allowance is saved up for a second, so that short
+// bursts pass.
 type Quota struct {
 	commands, bytes int64 // for a second; zero: no limit
+	clients         int64 // zero: no limit
+	disk            int64 // percent; zero: no limit
 
 	mu sync.Mutex
 	// When the allowance of a whole second is there again, in nanoseconds. For example, after 500 of
@@ -27,14 +30,14 @@ const maxRate = 1_000_000_000
 
 const (
 	limitRule = "limit:"
-	whyLimit  = "A limit is limit:commands=<number> or limit:bytes=<number>, up to 1000000000 a second; 0 removes it"
+	whyLimit  = "A limit is limit:clients=<number>, limit:disk=<percent>, or for a second limit:commands=<number> or limit:bytes=<number>, up to 1000000000; 0 removes it"
 )
 
 // setLimit changes a limit by a rule in lower case without limitRule: "commands=1000" or "bytes=1mb".
 func (u *User) setLimit(rule string) (why string) {
 	next := &Quota{}
 	if u.Quota != nil {
-		next.commands, next.bytes = u.Quota.commands, u.Quota.bytes
+		next.commands, next.bytes, next.clients, next.disk = u.Quota.commands, u.Quota.bytes, u.Quota.clients, u.Quota.disk
 	}
 	name, value, _ := strings.Cut(rule, "=")
 	n, ok := command.ParseMemory([]byte(value))
@@ -45,11 +48,15 @@ func (u *User) setLimit(rule string) (why string) {
 		next.commands = n
 	case name == "bytes":
 		next.bytes = n
+	case name == "clients":
+		next.clients = n
+	case name == "disk" && n < 100:
+		next.disk = n
 	default:
 		return whyLimit
 	}
 	u.Quota = next
-	if next.commands == 0 && next.bytes == 0 {
+	if next.commands == 0 && next.bytes == 0 && next.clients == 0 && next.disk == 0 {
 		u.Quota = nil
 	}
 	return ""
@@ -66,7 +73,28 @@ func (q *Quota) rules() (words []string) {
 	if q.bytes > 0 {
 		words = append(words, fmt.Sprintf("%sbytes=%d", limitRule, q.bytes))
 	}
+	if q.clients > 0 {
+		words = append(words, fmt.Sprintf("%sclients=%d", limitRule, q.clients))
+	}
+	if q.disk > 0 {
+		words = append(words, fmt.Sprintf("%sdisk=%d", limitRule, q.disk))
+	}
 	return words
+}
+
+// Clients reports whether a user who has n clients on a node may have one more.
+func (q *Quota) Clients(n int64) bool { return q == nil || q.clients == 0 || n < q.clients }
+
+// Fills reports whether the user may not run cmd while the fullest disk of the cluster is used to some
+// percent, because cmd needs room. Deliveries need little, so they go on until half of the room beyond the limit is gone.
+func (q *Quota) Fills(cmd *command.Command, used int64) bool {
+	switch {
+	case q.disk == 0:
+		return false
+	case cmd.Is(command.DenyOOM):
+		return used > q.disk
+	}
+	return command.Delivers[cmd.Name] && used > (q.disk+100)/2
 }
 
 // Take takes a command of some bytes from the allowance that is left at now, in nanoseconds. If nothing is left, it

@@ -13,6 +13,10 @@ func TestLimitRules(t *testing.T) {
 		{"LIMIT:Bytes=1MB limit:commands=5", "limit:commands=5 limit:bytes=1048576"},
 		{"limit:commands=5 limit:bytes=7 limit:commands=0", "limit:bytes=7"},
 		{"limit:commands=5 limit:commands=0", ""},
+		{"limit:clients=9", "limit:clients=9"},
+		{"limit:clients=9 limit:bytes=7 limit:clients=0", "limit:bytes=7"},
+		{"limit:disk=70 limit:clients=9", "limit:clients=9 limit:disk=70"},
+		{"limit:disk=70 limit:disk=0", ""},
 		{"limit:commands=5 reset", ""},
 	} {
 		rules := user(t, test.rules).Rules()
@@ -29,7 +33,7 @@ func TestLimitRules(t *testing.T) {
 			t.Errorf("%q becomes %q when it is read again", rules, again)
 		}
 	}
-	for _, rule := range []string{"limit:", "limit:commands", "limit:commands=", "limit:commands=-1", "limit:bytes=2gb", "limit:keys=1", "(limit:commands=1)"} {
+	for _, rule := range []string{"limit:", "limit:commands", "limit:commands=", "limit:commands=-1", "limit:bytes=2gb", "limit:keys=1", "limit:disk=100", "(limit:commands=1)"} {
 		if u, err := New("joe").Apply(table, []string{rule}); err == nil {
 			t.Errorf("%q is accepted as %s", rule, u.Rules())
 		}

@@ -161,40 +161,52 @@ func (s *Selector) addCommand(t command.Table, rule string) (why string) {
 	return ""
 }
 
-// checkCommandRule returns why a rule about commands is refused, or "".
+// checkCommandRule returns why a rule about commands is refused, or "". A rule may have several mistakes; as in
+// Redis, the first of these checks that fails gives the reason.
 func checkCommandRule(t command.Table, rule string) (why string) {
 	name := rule[1:]
-	if hasBlank(name) {
-		return whyUnknown
-	}
-	if strings.HasPrefix(name, "@") {
-		if !slices.Contains(Categories, name[1:]) {
+	if category, ok := strings.CutPrefix(name, "@"); ok {
+		if !slices.Contains(Categories, category) {
 			return whyUnknown
 		}
 		return ""
 	}
-	name, sub, hasSub := strings.Cut(name, "|")
-	c := t[name]
+	bar := strings.LastIndex(name, "|")
+	if bar < 0 || rule[0] == '-' {
+		if lookup(t, name) == nil {
+			return whyUnknown
+		}
+		return ""
+	}
+	c, sub := lookup(t, name[:bar]), name[bar+1:]
 	switch {
 	case c == nil:
 		return whyUnknown
-	case !hasSub:
-		return ""
-	case len(c.Subcommands) == 0:
-		// A first argument, as in +select|0. It can only be allowed.
-		if rule[0] == '-' || strings.Contains(sub, "|") {
-			return whyUnknown
-		}
-		return ""
-	}
-	sub, _, more := strings.Cut(sub, "|")
-	switch {
-	case !slices.ContainsFunc(c.Subcommands, func(s *command.Command) bool { return s.Name == name+"|"+sub }):
-		return whyUnknown
-	case more:
+	case strings.Contains(name[:bar], "|"):
 		return whySubcommand
+	case sub == "":
+		return whySyntax
+	case len(c.Subcommands) > 0 && lookup(t, name) == nil:
+		return whyUnknown
+	case hasBlank(sub): // of a first argument, as in +select|0
+		return whyUnknown
 	}
 	return ""
+}
+
+// lookup returns the command or the subcommand with a name such as "get" or "xgroup|create", or nil.
+func lookup(t command.Table, name string) *command.Command {
+	parent, _, isSub := strings.Cut(name, "|")
+	c := t[parent]
+	if c == nil || !isSub {
+		return c
+	}
+	for _, s := range c.Subcommands {
+		if s.Name == name {
+			return s
+		}
+	}
+	return nil
 }
 
 // Categories are the categories of commands, in the order of ACL CAT.

@@ -132,15 +132,19 @@ func joinSelectors(words []string) ([]string, error) {
 
 // apply changes u by one rule, and returns why it is refused, or "".
 func (u *User) apply(t command.Table, rule string) (why string) {
+	if rule == "" {
+		return "" // as in Redis
+	}
 	if strings.HasPrefix(rule, "(") && strings.HasSuffix(rule, ")") {
-		if strings.HasSuffix(rule, "))") {
-			return whySyntax // the pattern "~a)" would end the selector when the rules are read again
-		}
-		s := &Selector{}
+		s, ends := &Selector{}, false
 		for word := range strings.FieldsSeq(rule[1 : len(rule)-1]) {
 			if why := s.apply(t, word); why != "" {
 				return why
 			}
+			ends = ends || strings.HasSuffix(word, ")")
+		}
+		if ends {
+			return whySyntax // Redis takes the pattern "~a)", but it would end the selector when the rules are read again
 		}
 		u.Selectors = append(u.Selectors, s)
 		return ""

@@ -126,7 +126,9 @@ var (
 	ErrTimeout    = errors.New("call: the call waited too long")
 	ErrStopping   = errors.New("call: stopping")
 	ErrNoShard    = errors.New("call: no replica of it here")
-	ErrNotSent    = errors.New("call: the other node is not connected")
+	// ErrMoved says that the shard was split. Its slots belong to other shards.
+	ErrMoved   = errors.New("call: the shard was split")
+	ErrNotSent = errors.New("call: the other node is not connected")
 	// ErrNoSpace says that the leader's disk is nearly full.
 	ErrNoSpace = errors.New("call: the disk of the leader is nearly full")
 	// ErrTooLarge says that the call has more than MaxBytes. It is not retried.

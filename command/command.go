@@ -42,7 +42,7 @@ const (
 type Keys struct {
 	// First, Last and Step are Redis's key positions: 1, -1, 2 means every second word
 	// from the first argument to the last. All three are zero when the command has no
-	// keys, or when Find knows them.
+	// keys, or when Find knows them. With Find and a Keyword, they are the position of the first key.
 	First, Last, Step int
 	// Find returns the indexes of the keys in argv where fixed positions cannot say them.
 	// It returns nil when argv is malformed.
@@ -60,6 +60,10 @@ type Keys struct {
 	// specifications, "RO access; OW update" describes a first and a second key.
 	Access string
 }
+
+// OwnSince is the Since of the commands that Redis does not have: the version of Millrace that introduced
+// them.
+const OwnSince = "0.1.0"
 
 // Command is the description of one command. A container such as XGROUP has subcommands
 // and cannot be run itself.
@@ -88,11 +92,17 @@ type Command struct {
 	// Group is COMMAND DOCS's group: "stream", "generic", "connection" and so on.
 	Group       string
 	Subcommands []*Command
+	// Level is the feature level that has brought the command; zero: the first. A cluster at a lower level refuses
+	// it, because a replica of the release before would halt at its record.
+	Level uint8
 	// Check returns the error reply that the arguments alone justify, without a look at the
 	// state, or nil. It finds errors in
 	// Redis's order, and only those that Redis finds before it looks at the key. A refused
 	// command never reaches the log.
 	Check func(argv [][]byte) *resp.Value
+	// Resolve adds words that only one node may work out, because replicas could differ in them, such as
+	// the offsets of a time zone. It leaves words alone that Check refuses. Nil for most commands.
+	Resolve func(argv [][]byte) [][]byte
 	// IDs finds the entry IDs in argv, for a command that may name thousands. Nil for other
 	// commands.
 	IDs func(argv [][]byte) IDs
@@ -109,8 +119,19 @@ type IDs struct {
 	Count    int // index of the word that is the number of IDs; zero when there is none
 }
 
+// Delivers has the commands that leave consumers and pending entries behind. They take little room.
+var Delivers = map[string]bool{"xreadgroup": true, "_xreviewed": true, "xclaim": true, "xautoclaim": true, "xnack": true}
+
 // Is reports whether the command has all flags of f.
 func (c *Command) Is(f Flags) bool { return c.Flags&f == f }
+
+// Resolved returns the words that the shard gets for argv; see Resolve.
+func (c *Command) Resolved(argv [][]byte) [][]byte {
+	if c.Resolve == nil {
+		return argv
+	}
+	return c.Resolve(argv)
+}
 
 // KeyIndexes returns the indexes of the keys in argv, which must have passed
 // [Table.Lookup]. It returns nil when there are no keys.

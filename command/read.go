@@ -1,6 +1,7 @@
 package command
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 
@@ -26,8 +27,45 @@ type Read struct {
 
 	NoAck bool
 
+	Filter []byte   // the expression that entries of XREAD must match; nil: none
+	Fields [][]byte // the fields that entries keep in the reply; nil: all
+
 	First     int      // index of the first key among the words
 	Keys, IDs [][]byte // of equal length: the ID for each key
+}
+
+const (
+	// MaxReadKeys is how many keys XREAD and XREADGROUP may name, because nothing else runs in a shard while
+	// XREADGROUP looks at them.
+	MaxReadKeys = 10_000
+	// MaxGroupName is the greatest length of the name of a group or a consumer, in bytes. The names are parts of
+	// keys, of which every replica keeps some in memory.
+	MaxGroupName = 4096
+)
+
+// The refusals of what Redis allows without a bound.
+var (
+	errManyKeys  = resp.Err(fmt.Sprintf("ERR the command names more than %d keys; send it in parts", MaxReadKeys))
+	errGroupName = resp.Err(fmt.Sprintf("ERR the name of a group or a consumer has at most %d bytes", MaxGroupName))
+)
+
+// maxReadFields bounds the names of FIELDS, because each field of an entry is compared with all of them.
+const maxReadFields = 32
+
+// The refusals of Millrace's own options.
+var (
+	errFilterOption = resp.Err("ERR The FILTER option is only supported by XREAD. XGROUP CFGSET gives a group a filter.")
+	errReadFields   = resp.Err(fmt.Sprintf("ERR FIELDS must be followed by a number from 1 to %d, and so many names", maxReadFields))
+)
+
+// CheckGroupNames returns the refusal of names of groups and consumers that are too long, or nil.
+func CheckGroupNames(names ...[]byte) *resp.Value {
+	for _, name := range names {
+		if len(name) > MaxGroupName {
+			return &errGroupName
+		}
+	}
+	return nil
 }
 
 // Refusals of the words of XREAD and XREADGROUP, with Redis's texts.
@@ -74,8 +112,10 @@ func ParseRead(argv [][]byte, group bool) (r Read, refusal *resp.Value) {
 		return r, &errMissingGroup
 	case r.MaxCount > 0 && r.MaxCount < r.Count:
 		return r, &errMaxCountSmall
+	case len(r.Keys) > MaxReadKeys:
+		return r, &errManyKeys
 	}
-	return r, nil
+	return r, CheckGroupNames(r.Group, r.Consumer)
 }
 
 // option reads the option that words begin with, and returns how many words it used.
@@ -121,6 +161,19 @@ func (r *Read) option(words [][]byte, group bool) (used int, refusal *resp.Value
 		r.Claims = true
 		r.MinIdleMS, refusal = parseMinIdle(words[1])
 		return 2, refusal
+	case IsWord(word, "FILTER") && more > 0:
+		if group {
+			return 0, &errFilterOption
+		}
+		r.Filter = append([]byte{}, words[1]...) // not nil, even if it is empty
+		return 2, nil
+	case IsWord(word, "FIELDS") && more > 1:
+		n, ok := ParseInt(words[1])
+		if !ok || n < 1 || n > int64(min(more-1, maxReadFields)) {
+			return 0, &errReadFields
+		}
+		r.Fields = words[2 : 2+n]
+		return 2 + int(n), nil
 	case IsWord(word, "NOACK"):
 		if !group {
 			return 0, &errNoAckOption
@@ -161,6 +214,13 @@ func (r *Read) Words(name string, at []int) [][]byte {
 	if r.NoAck {
 		out = append(out, []byte("NOACK"))
 	}
+	if r.Filter != nil {
+		out = append(out, []byte("FILTER"), r.Filter)
+	}
+	if r.Fields != nil {
+		number("FIELDS", int64(len(r.Fields)))
+		out = append(out, r.Fields...)
+	}
 	out = append(out, []byte("STREAMS"))
 	for _, i := range at {
 		out = append(out, r.Keys[i])
@@ -170,6 +230,9 @@ func (r *Read) Words(name string, at []int) [][]byte {
 	}
 	return out
 }
+
+// Selects reports whether FILTER or FIELDS was given.
+func (r *Read) Selects() bool { return r.Filter != nil || r.Fields != nil }
 
 // Capped reports whether a limit on the whole reply was given.
 func (r *Read) Capped() bool { return r.MaxCount > 0 || r.MaxSize > 0 }

@@ -13,8 +13,22 @@ const Slots = 16384
 //	| u16  | u16    | u8  |      |
 //	+------+--------+-----+------+
 //
-// slot is the first slot of the shard, so that the key lies in the shard's range. Only keys
-// with the tags SystemExpiry and SystemCleanup have a rest: package stream draws it.
+// slot is the first slot of the shard, or for the last four tags that of the section, so that the key
+// lies in the shard's range. Only keys with the tags SystemExpiry, SystemAgenda and
+// SystemCleanup have a rest: package stream draws it.
+//
+// A section is a run of SectionSlots slots: 0 to 63, 64 to 127 and so on. A shard may begin within a
+// section. Then the keys of that section stand under the shard's first slot, so that each shard has its own.
+
+// SectionSlots is the number of slots in a section. A shard can be split only between two sections.
+const SectionSlots = 64
+
+// SectionSlot returns the slot under which the system keys of a section stand, in the shard that begins
+// with firstSlot. slot is any slot of the section that belongs to the shard.
+func SectionSlot(firstSlot, slot uint16) uint16 { return max(firstSlot, slot-slot%SectionSlots) }
+
+// NextSection returns the first slot of the section after the one with slot.
+func NextSection(slot int) int { return slot - slot%SectionSlots + SectionSlots }
 
 // SystemLen is the u16 in a system key at the place of a name's length in other keys. No
 // name is that long, so a system key never equals the key of a name.
@@ -22,17 +36,21 @@ const SystemLen = 0xFFFF
 
 // The tags of system keys.
 const (
-	SystemApplied = 'a' // package shard: the applied index and the shard's time
-	SystemState   = 's' // package stream: counts and settings; see system.go there
-	SystemCleanup = 'c' // package stream: groups with leftovers; see leftovers.go there
-	SystemExpiry  = 'x' // package stream: the deadlines of names, in order; see expiry.go there
+	SystemApplied  = 'a' // package shard: the applied index and the shard's time
+	SystemEnd      = 'e' // package shard: the end of the log of the shard that had the slots before
+	SystemState    = 's' // package stream: counts and settings; see system.go there
+	SystemSection  = 'n' // package stream: counts of a section; see section.go there
+	SystemCleanup  = 'c' // package stream: groups with leftovers; see leftovers.go there
+	SystemPolicies = 'p' // package stream: the parameter stream-policies; see policyrules.go there
+	SystemAgenda   = 't' // package stream: the times at which streams have work to do; see agenda.go there
+	SystemExpiry   = 'x' // package stream: the deadlines of names, in order; see expiry.go there
 )
 
-// SystemKey returns the system key with this tag, without a rest. firstSlot is the first
-// slot of the shard.
-func SystemKey(firstSlot uint16, tag byte) []byte {
+// SystemKey returns the system key with this tag, without a rest. slot is the first slot of the
+// shard, or that of a section.
+func SystemKey(slot uint16, tag byte) []byte {
 	k := make([]byte, 0, 5)
-	k = binary.BigEndian.AppendUint16(k, firstSlot)
+	k = binary.BigEndian.AppendUint16(k, slot)
 	k = binary.BigEndian.AppendUint16(k, SystemLen)
 	return append(k, tag)
 }

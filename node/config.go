@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"millrace/internal/version"
+	"millrace/placement"
 	"millrace/router"
 )
 
@@ -62,6 +63,9 @@ type Config struct {
 	BootstrapExpect int      // number of empty nodes that create a cluster together
 	Shards          int      // number of shards of a new cluster
 	Replicas        int      // number of replicas of each shard of a new cluster
+	// ShardsGiven and ReplicasGiven say that an operator has set Shards and Replicas. The node then
+	// warns if its cluster exists already and has others.
+	ShardsGiven, ReplicasGiven bool
 
 	// LogRecords is the number of records at which a shard truncates its log to a quarter.
 	// A replica that needs an older record receives a snapshot instead.
@@ -88,6 +92,9 @@ type Config struct {
 	// KeyspaceScope is "cluster" or "node": whether DBSIZE, SCAN, KEYS and RANDOMKEY answer for the
 	// whole cluster, or for the shards that this node leads, as cluster-aware clients expect.
 	KeyspaceScope string
+	// Locality says where the node runs, from the largest place to the smallest: "region=eu,zone=a". The
+	// replicas of a shard are spread over the places. See placement.CheckLocality.
+	Locality string
 	// DeadAfter is how long a node must be silent before other nodes get its replicas; 0: for ever.
 	// The node that leads the meta group applies its own value.
 	DeadAfter time.Duration
@@ -157,6 +164,9 @@ func (c Config) Validate() error {
 	}
 	if err := c.checkNumbers(); err != nil {
 		return err
+	}
+	if err := placement.CheckLocality(c.Locality); err != nil {
+		return badSetting("locality", "%v", err)
 	}
 	if c.DeadAfter != 0 && c.DeadAfter < minDeadAfter {
 		return badSetting("dead-after", "%v is less than %v, in which a node can restart", c.DeadAfter, minDeadAfter)

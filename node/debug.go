@@ -59,7 +59,10 @@ func debugShardHash(n *Node, ctx context.Context, argv []string) resp.Value {
 		return resp.Err("ERR syntax error")
 	}
 	ids := make([]uint32, 0, len(n.replicas.all()))
-	for id := range n.replicas.all() {
+	for id, s := range n.replicas.all() {
+		if s.Ended() != nil {
+			continue // its state belongs to other shards
+		}
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)

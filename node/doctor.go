@@ -276,6 +276,9 @@ func checkPair(key, value []byte, slots map[uint16]bool) error {
 func (d *doctor) replicas(c *CheckResult) error {
 	for i := range d.parts {
 		p := &d.parts[i]
+		if ended, err := shard.HasEnded(d.o.log.Store(p.Shard)); ended || err != nil {
+			continue // it was split, and its heirs are listed
+		}
 		cfg, err := d.o.replica(d.m, p.Shard, nil)
 		if err != nil {
 			c.problem("%v", err)
@@ -323,7 +326,7 @@ func (d *doctor) placement(c *CheckResult) error {
 	}
 	c.Detail = fmt.Sprintf("map version %d: %d nodes, %d shards", d.m.Version, len(d.m.Nodes), len(d.m.Shards))
 	for i := range d.parts {
-		if id := d.parts[i].Shard; id != placement.MetaShard && d.m.Shard(id) == nil {
+		if id := d.parts[i].Shard; id != placement.MetaShard && d.m.Shard(id) == nil && d.m.EndedShard(id) == nil {
 			c.problem("shard %d is not in the map", id)
 		}
 	}

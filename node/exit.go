@@ -23,14 +23,14 @@ func (e *diskError) Unwrap() error { return e.err }
 const ExitMisfit = 13
 
 // ExitCode returns the exit code of a process that ends because of err: 0 for nil, 2 for a
-// wrong configuration, ExitMisfit for a node that was removed or needs another version, the number of its
+// wrong configuration, ExitMisfit for a node that was removed, is a copy or needs another version, the number of its
 // disk.Class for a disk failure, and otherwise 1.
 func ExitCode(err error) int {
 	var de *diskError
 	switch {
 	case err == nil:
 		return 0
-	case errors.Is(err, ErrRemoved), errors.Is(err, level.ErrMisfit), errors.Is(err, disk.ErrNewerFormat):
+	case errors.Is(err, ErrRemoved), errors.Is(err, ErrCopied), errors.Is(err, level.ErrMisfit), errors.Is(err, disk.ErrNewerFormat):
 		return ExitMisfit
 	case errors.As(err, &de):
 		return de.class.ExitCode()

@@ -6,7 +6,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // openFS returns the file system of a data directory. In a build with the tag faults, that
@@ -15,4 +14,4 @@ func openFS(string) (vfs.FS, error) { return vfs.Default, nil }
 
 // newMachine returns the state machine of a data shard. In a build with the tag faults, it
 // cannot apply some records.
-func newMachine(state *stream.State) shard.Machine { return streamMachine{state} }
+func newMachine(m streamMachine) shard.Machine { return m }

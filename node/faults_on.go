@@ -16,7 +16,6 @@ import (
 	"millrace/raftlog/disk/faultfs"
 	"millrace/resp"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // faultsFile holds fault rules, one a line, that apply from the start of a node. A test
@@ -80,7 +79,7 @@ func debugFault(n *Node, _ context.Context, argv []string) resp.Value {
 
 // newMachine returns a state machine that cannot apply a write to two keys. The key
 // fault:panic makes it panic, and fault:exit ends the process.
-func newMachine(state *stream.State) shard.Machine { return brittleMachine{streamMachine{state}} }
+func newMachine(m streamMachine) shard.Machine { return brittleMachine{m} }
 
 type brittleMachine struct{ streamMachine }
 

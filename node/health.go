@@ -19,8 +19,14 @@ var errNotReady = errors.New("not ready")
 // errDrained is wrapped by the error of Ready on a drained node. The cluster is healthy nevertheless.
 var errDrained = fmt.Errorf("%w: the node is drained", errNotReady)
 
+// errUnled is wrapped by the error of Ready while a shard has no leader.
+var errUnled = fmt.Errorf("%w: a shard has no leader", errNotReady)
+
+// errHalted is wrapped by the error of Ready while a replica of this node has halted.
+var errHalted = fmt.Errorf("%w: a shard has halted", errNotReady)
+
 // Ready returns nil when clients should use this node: it has the cluster's map, knows a
-// leader of every shard, and is not drained. Otherwise the error says which of these is missing.
+// leader of every shard, has no halted replica, and is not drained. Otherwise the error says which of these is missing.
 func (n *Node) Ready() error {
 	t := n.maps.Table()
 	switch {
@@ -38,9 +44,12 @@ func (n *Node) Ready() error {
 	case len(t.Shards()) == 0:
 		return fmt.Errorf("%w: the cluster has no shards yet", errNotReady)
 	}
+	if h := n.halted(); len(h) > 0 {
+		return fmt.Errorf("%w: shard %d", errHalted, h[0].shard)
+	}
 	for _, s := range t.Shards() {
 		if leader, _ := n.leaders.Get(s.ID); leader == "" {
-			return fmt.Errorf("%w: shard %d has no leader", errNotReady, s.ID)
+			return fmt.Errorf("%w: shard %d", errUnled, s.ID)
 		}
 	}
 	if n.drained() {
@@ -54,19 +63,34 @@ func (n *Node) Ready() error {
 func (n *Node) Status(ctx context.Context) Status {
 	t := n.maps.Table()
 	st := Status{NodeID: n.id, ClusterID: t.ClusterID(), Version: Version}
-	problems := n.ownProblems()
 	st.Shards = n.shardStatuses(ctx, t)
+	st.Nodes = n.nodeStatuses(t, st.Shards)
+	var problems problemList
+	unled := st.unled()
+	if unled != "" {
+		problems.add(noLeader, "%s", unled)
+	}
+	n.ownProblems(unled != "", &problems)
 	for i := range st.Shards {
 		s := &st.Shards[i]
 		wanted := slices.DeleteFunc(slices.Clone(t.Replicas(s.ID)), func(id string) bool { return t.Node(id).State == placement.Dead })
 		s.problems(wanted, &problems)
+		if n := s.complete(); s.ID != placement.MetaShard && n < min(len(wanted), len(s.Replicas), t.Map().Settings.Replicas) {
+			problems.add(replicaMissing, "shard %d: only %d of its replicas have their copy", s.ID, n)
+		}
+		if s.Cut > 0 {
+			problems.add(shardWaits, "shard %d is to be split at slot %d", s.ID, s.Cut)
+		}
+		s.loadProblems(t.Map(), &problems)
 	}
-	st.Nodes = n.nodeStatuses(t, st.Shards)
 	for i := range st.Nodes {
 		st.Nodes[i].problems(&problems)
 	}
 	if few, want := fewest(t.Shards()), t.Map().Settings.Replicas; few < want && few > 0 {
 		problems.add(fewReplicas, "there are shards with %d of %d replicas", few, want)
+	}
+	if t.Map().Settings.MovesPaused {
+		problems.add(movesPaused, "moves are paused, so new replicas wait for their copies")
 	}
 	for _, id := range n.otherSecrets() {
 		problems.add(otherSecrets, "node %.8s has read other cluster secrets than this node", id)
@@ -76,26 +100,63 @@ func (n *Node) Status(ctx context.Context) Status {
 	return st
 }
 
-// ownProblems returns the problems of this node.
-func (n *Node) ownProblems() problemList {
-	var problems problemList
-	if err := n.Ready(); err != nil && !errors.Is(err, errDrained) {
-		problems.add(notReady, "this node: %v", err)
+// unled returns which shards have no leader and which nodes are missing, in one sentence for all shards,
+// or "" if all have a leader.
+func (st *Status) unled() string {
+	var shards, missing []string
+	for i := range st.Shards {
+		if s := &st.Shards[i]; s.Leader == "" {
+			shards = append(shards, s.name())
+		}
+	}
+	for i := range st.Nodes {
+		if n := &st.Nodes[i]; !n.Alive {
+			missing = append(missing, fmt.Sprintf("%.8s (%s)", n.ID, n.PeerAddr))
+		}
+	}
+	which := strings.Join(shards, ", ")
+	switch {
+	case len(shards) == 0:
+		return ""
+	case len(shards) == len(st.Shards):
+		which = "all shards and the cluster map"
+	case len(shards) > maxNamed:
+		which = fmt.Sprintf("%d of %d shards", len(shards), len(st.Shards))
+	}
+	if len(missing) == 0 {
+		return fmt.Sprintf("no leader answers for %s, although this node reaches all %d nodes: an election may be under way", which, len(st.Nodes))
+	}
+	more, reached := "", len(st.Nodes)-len(missing)
+	if len(missing) > maxNamed {
+		more, missing = fmt.Sprintf(" and %d others", len(missing)-maxNamed), missing[:maxNamed]
+	}
+	return fmt.Sprintf("no leader answers for %s: this node reaches %d of %d nodes, and not %s%s", which, reached, len(st.Nodes), strings.Join(missing, ", "), more)
+}
+
+// maxNamed limits the shards or nodes that one problem names.
+const maxNamed = 5
+
+// ownProblems adds the problems of this node. unled says that shards without a leader are listed already.
+func (n *Node) ownProblems(unled bool, to *problemList) {
+	if err := n.Ready(); err != nil && !errors.Is(err, errDrained) && !errors.Is(err, errHalted) && !(unled && errors.Is(err, errUnled)) {
+		to.add(notReady, "this node: %v", err)
 	}
 	for _, h := range n.halted() {
-		problems.add(shardHalted, "this node: shard %d has halted: %v", h.shard, h.reason)
+		to.add(shardHalted, "this node: shard %d has halted: %v", h.shard, h.reason)
+	}
+	for _, d := range n.differ() {
+		to.add(replicaDiffers, "%v", d)
 	}
 	if n.space.low.Load() {
-		problems.add(diskFull, "this node: its disk is nearly full, %d bytes are free", n.space.free.Load())
+		to.add(diskFull, "this node: its disk is nearly full, %d bytes are free", n.space.free.Load())
 	}
 	expired, expiring := n.certs.problems(time.Now())
 	for _, text := range expired {
-		problems.add(certificateEnded, "this node: %s", text)
+		to.add(certificateEnded, "this node: %s", text)
 	}
 	for _, text := range expiring {
-		problems.add(certificateEnding, "this node: %s", text)
+		to.add(certificateEnding, "this node: %s", text)
 	}
-	return problems
 }
 
 // nodeStatuses returns the nodes of the map.
@@ -104,11 +165,19 @@ func (n *Node) nodeStatuses(t *placement.Table, shards []ShardStatus) []NodeStat
 	for _, node := range t.Nodes() {
 		ns := NodeStatus{
 			ID: node.ID, ClientAddr: node.ClientAddr, ClientTLSAddr: node.ClientTLSAddr, PeerAddr: node.PeerAddr, HTTPAddr: node.HTTPAddr,
-			State: node.State.String(), Drained: node.Drained, Release: node.Release, Alive: n.alive(node.ID),
+			State: node.State.String(), Drained: node.Drained, Locality: node.Locality, Release: node.Release, Alive: n.alive(node.ID),
 		}
+		var d placement.Disk
+		if node.ID == n.id {
+			d = n.space.disk()
+		} else if m, ok := n.gossip.Lookup(node.ID); ok && m.Alive {
+			d, ns.full = diskOf(&m.Meta), m.Meta.Full
+		}
+		ns.DiskBytes, ns.DiskUsedBytes = d.Total, d.Used
 		for i := range shards {
 			s := &shards[i]
 			if s.ID == placement.MetaShard {
+				ns.MetaVoter = s.Leader == "" || slices.ContainsFunc(s.Replicas, func(r ReplicaStatus) bool { return r.Voter && r.Node == node.ID })
 				continue
 			}
 			if s.Leader == node.ID {
@@ -116,6 +185,10 @@ func (n *Node) nodeStatuses(t *placement.Table, shards []ShardStatus) []NodeStat
 			}
 			if s.Leader == "" || s.has(node.ID) {
 				ns.Replicas++
+				ns.Bytes += s.Bytes
+				if node.State == placement.Leaving && (ns.WaitsFor == "" || s.Unsettled != "") {
+					ns.WaitsFor = s.name() + " " + cmp.Or(s.Unsettled, "comes next")
+				}
 			}
 		}
 		out = append(out, ns)
@@ -131,12 +204,26 @@ func (ns *NodeStatus) problems(to *problemList) {
 	case !ns.Alive:
 		to.add(nodeUnreachable, "node %.8s: gossip does not reach it", ns.ID)
 	}
+	if ns.full {
+		to.add(diskFull, "node %.8s: its disk is nearly full", ns.ID)
+	}
 	if ns.Drained {
 		to.add(nodeDrained, "node %.8s is drained, so it leads nothing", ns.ID)
 	}
 	if ns.State == placement.Leaving.String() {
-		to.add(nodeLeaves, "node %.8s leaves the cluster, and still has %d replicas", ns.ID, ns.Replicas)
+		to.add(nodeLeaves, "node %.8s leaves the cluster, and %s", ns.ID, cmp.Or(ns.Needed(), "can be stopped"))
 	}
+}
+
+// Needed returns what the cluster would lose if a node that leaves were stopped now, or "".
+func (ns *NodeStatus) Needed() string {
+	switch {
+	case ns.Replicas > 0:
+		return fmt.Sprintf("still has %d replicas", ns.Replicas)
+	case ns.MetaVoter:
+		return "still votes on the cluster map"
+	}
+	return ""
 }
 
 // fewest returns the least number of replicas that the map gives a shard, or 0 without shards.
@@ -172,8 +259,7 @@ func (n *Node) halted() []haltedShard {
 // replica.
 func (s *ShardStatus) problems(wanted []string, to *problemList) {
 	if s.Leader == "" {
-		to.add(noLeader, "shard %d: no leader answers", s.ID)
-		return // nobody knows which replicas there are
+		return // nobody knows which replicas there are; see Status.unled
 	}
 	for _, r := range s.Replicas {
 		switch {
@@ -182,11 +268,46 @@ func (s *ShardStatus) problems(wanted []string, to *problemList) {
 		case !r.healthy():
 			to.add(replicaBehind, "shard %d: the replica on %.8s is %d records behind", s.ID, r.Node, r.Lag)
 		}
+		if r.Snapshot != nil {
+			to.add(replicaCopied, "shard %d is copied to %.8s: %v", s.ID, r.Node, r.Snapshot)
+		}
 	}
 	for _, id := range wanted {
 		if !s.has(id) {
 			to.add(replicaMissing, "shard %d: no replica on %.8s yet", s.ID, id)
 		}
+	}
+}
+
+// complete returns the number of replicas that have their copy. The second of two replicas has it without a vote.
+func (s *ShardStatus) complete() (n int) {
+	for _, r := range s.Replicas {
+		if r.Voter || r.Applied > 0 && r.Lag <= healthyLag {
+			n++
+		}
+	}
+	return n
+}
+
+// loadProblems adds that a shard should be split, unless the setting auto-split is off, or that a slot is too busy.
+func (s *ShardStatus) loadProblems(m *placement.Map, to *problemList) {
+	if hot := placement.HotSlot(&s.Load); hot != "" {
+		to.add(slotHot, "shard %d: %s", s.ID, hot)
+	}
+	shard := m.Shard(s.ID)
+	if shard == nil || m.Settings.AutoSplit == placement.SplitOff {
+		return
+	}
+	k := shardLarge
+	switch at, why := m.SplitAdvice(shard, &s.seen); {
+	case why != "" && m.Settings.AutoSplit == placement.SplitOn:
+		k.remedy = "it will be split, unless the cluster has 8 shards for each node"
+		to.add(k, "shard %d %s", s.ID, why)
+	case why != "":
+		k.remedy = fmt.Sprintf("millrace shard split %d --at %d divides it while clients use it", s.ID, at)
+		to.add(k, "shard %d %s", s.ID, why)
+	case s.Bytes > placement.LargeShard && s.Cut == 0:
+		to.add(k, "shard %d has %d GiB, most of them in few slots", s.ID, s.Bytes>>30)
 	}
 }
 
@@ -203,21 +324,21 @@ func (n *Node) shardStatuses(ctx context.Context, t *placement.Table) []ShardSta
 	if t.ClusterID() == "" {
 		return nil
 	}
-	out := make([]ShardStatus, len(t.Shards())+1)
+	out := []ShardStatus{{ID: placement.MetaShard}}
+	for _, s := range t.Shards() {
+		out = append(out, ShardStatus{ID: s.ID, FirstSlot: int(s.First), LastSlot: int(s.Last), Preferred: s.Preferred, Cut: int(s.Cut), Pinned: s.Pinned})
+	}
 	var wg sync.WaitGroup
 	for i := range out {
-		out[i].ID = uint32(i)
-		if s := t.ShardByID(uint32(i)); s != nil {
-			out[i].FirstSlot, out[i].LastSlot, out[i].Preferred = int(s.First), int(s.Last), s.Preferred
-		}
 		wg.Go(func() {
-			st, err := n.placementStatus(ctx, uint32(i))
+			st, err := n.placementStatus(ctx, out[i].ID)
 			if err != nil {
 				return // Leader stays empty: no leader answers
 			}
-			out[i].Leader, out[i].Term, out[i].Commit = st.Leader, st.Term, st.Commit
+			out[i].seen, out[i].Load, out[i].Unsettled = st, st.Load, t.Map().Waits(out[i].ID, &st)
+			out[i].Leader, out[i].Term, out[i].Commit, out[i].Bytes = st.Leader, st.Term, st.Commit, st.Bytes
 			for _, r := range st.Servers {
-				rs := ReplicaStatus{Node: r.ID, Voter: r.Voter, Reached: r.Answered}
+				rs := ReplicaStatus{Node: r.ID, Voter: r.Voter, Reached: r.Answered, Snapshot: r.Snapshot}
 				if r.Answered {
 					rs.Applied, rs.Lag = r.Applied, st.Commit-min(st.Commit, r.Applied)
 				}

@@ -3,6 +3,10 @@ package node
 import (
 	"context"
 	"testing"
+	"time"
+
+	"millrace/call"
+	"millrace/placement"
 )
 
 // TestReplicaHealthy shows that only a voter may not be far behind, because a voter must be
@@ -49,14 +53,72 @@ func TestSurvives(t *testing.T) {
 	}
 }
 
-// TestFewReplicas shows that a cluster of one node is healthy, and that a notice says what it lacks.
+// TestFewReplicas shows that a cluster of one node is healthy, and that a notice names the missing replicas.
 func TestFewReplicas(t *testing.T) {
 	r := runNode(t, testConfig(t.TempDir()))
 	st := r.Status(context.Background())
+	for deadline := time.Now().Add(startTimeout); !st.Healthy && time.Now().Before(deadline); st = r.Status(context.Background()) {
+		time.Sleep(time.Millisecond) // the shards elect their leaders
+	}
 	if err := r.end(t); err != nil {
 		t.Error(err)
 	}
 	if !st.Healthy || len(st.Problems) != 1 || st.Problems[0].Code != "few-replicas" || st.Problems[0].Text != "there are shards with 1 of 3 replicas" {
 		t.Errorf("healthy %t: %+v", st.Healthy, st.Problems)
+	}
+}
+
+// TestUnled shows that shards without a leader are one problem, which names the missing nodes.
+func TestUnled(t *testing.T) {
+	led, dead := ShardStatus{ID: 1, Leader: "a"}, NodeStatus{ID: "bbbbbbbbbb", PeerAddr: "b:7947"}
+	alive := NodeStatus{ID: "a", Alive: true}
+	many := make([]ShardStatus, 9)
+	for i := range many {
+		many[i].ID = uint32(i + 1)
+	}
+	for _, tc := range []struct {
+		st   Status
+		want string
+	}{
+		{Status{Shards: []ShardStatus{led}, Nodes: []NodeStatus{alive, dead}}, ""},
+		{Status{Shards: []ShardStatus{{}, led, {ID: 2}}, Nodes: []NodeStatus{alive, dead}}, "no leader answers for the cluster map, shard 2: this node reaches 1 of 2 nodes, and not bbbbbbbb (b:7947)"},
+		{Status{Shards: []ShardStatus{{}, {ID: 1}}, Nodes: []NodeStatus{alive}}, "no leader answers for all shards and the cluster map, although this node reaches all 1 nodes: an election may be under way"},
+		{Status{Shards: append(many, led), Nodes: []NodeStatus{alive, dead, dead, dead, dead, dead, dead}}, "no leader answers for 9 of 10 shards: this node reaches 1 of 7 nodes, and not bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947) and 1 others"},
+	} {
+		if got := tc.st.unled(); got != tc.want {
+			t.Errorf("%s\nwant %s", got, tc.want)
+		}
+	}
+}
+
+// TestLoadProblems shows what status says of shards that are too busy or too large.
+func TestLoadProblems(t *testing.T) {
+	half := call.Middle{Slot: 8192, Least: 0.4}
+	busy := call.Load{Seconds: 300, Busy: 0.7, Middle: half}
+	hot := call.Load{Seconds: 300, Calls: 41_000, HotSlot: 4711, HotShare: 0.83, Middle: call.Middle{Slot: 64, Least: 0.1}}
+	for _, tc := range []struct {
+		auto placement.AutoSplit
+		seen placement.ShardStatus
+		want string
+	}{
+		{placement.SplitAdvise, placement.ShardStatus{}, ""},
+		{placement.SplitAdvise, placement.ShardStatus{Load: busy}, "shard 1 keeps its leader busy for 70 % of the time; millrace shard split 1 --at 8192 divides it while clients use it"},
+		{placement.SplitOn, placement.ShardStatus{Load: busy}, "shard 1 keeps its leader busy for 70 % of the time; it will be split, unless the cluster has 8 shards for each node"},
+		{placement.SplitOff, placement.ShardStatus{Load: busy}, ""},
+		{placement.SplitOff, placement.ShardStatus{Load: hot}, "shard 1: slot 4711 has 83 % of 41,000 calls/s: one stream or one {tag}; use several streams"},
+		{placement.SplitAdvise, placement.ShardStatus{Bytes: 40 << 30, Middle: half}, "shard 1 has 40 GiB, which a new replica has to copy; millrace shard split 1 --at 8192 divides it while clients use it"},
+		{placement.SplitAdvise, placement.ShardStatus{Bytes: 40 << 30}, "shard 1 has 40 GiB, most of them in few slots; trim the largest streams, or use several"},
+	} {
+		m := &placement.Map{Settings: placement.Settings{AutoSplit: tc.auto}, Shards: []placement.Shard{{ID: 1, Last: 16383, Founded: true}}}
+		s := ShardStatus{ID: 1, Bytes: tc.seen.Bytes, Load: tc.seen.Load, seen: tc.seen}
+		var got problemList
+		s.loadProblems(m, &got)
+		text := ""
+		for _, p := range got {
+			text += p.String()
+		}
+		if text != tc.want || !got.healthy() {
+			t.Errorf("%+v: %s, want %s", tc.seen, text, tc.want)
+		}
 	}
 }

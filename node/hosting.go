@@ -8,8 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
+	"millrace/kv"
 	"millrace/node/peer"
 	"millrace/placement"
 	"millrace/shard"
@@ -69,9 +71,20 @@ func (h *hosting) reconcile(ctx context.Context) error {
 		return nil
 	}
 	h.meet(m)
+	if err := h.hostEnded(ctx, m); err != nil {
+		return err
+	}
 	for i := range m.Shards {
 		s := &m.Shards[i]
 		open := h.n.replicas.get(s.ID) != nil
+		if !open {
+			switch may, err := h.mayOpen(m, s); {
+			case err != nil:
+				return fmt.Errorf("open shard %d: %w", s.ID, err)
+			case !may:
+				continue // the end of its parent starts another round
+			}
+		}
 		switch {
 		case s.ShouldHost(h.n.id) && !open:
 			if err := h.open(s); err != nil {
@@ -81,8 +94,8 @@ func (h *hosting) reconcile(ctx context.Context) error {
 			// This node may have stopped before it removed a replica that has moved away. It
 			// opens that replica like a wanted one, because only the shard's leader can
 			// confirm that it is no longer needed; a later round then retires it.
-			onDisk, err := h.onDisk(s.ID)
-			if err == nil && onDisk {
+			left, err := h.leftBehind(s)
+			if err == nil && left {
 				err = h.open(s)
 			}
 			if err != nil {
@@ -120,11 +133,21 @@ func (h *hosting) open(s *placement.Shard) error {
 	state := stream.NewState(s.First, s.Last)
 	state.CountLookups(&h.n.lookups)
 	state.CountChanges(&h.n.changes)
-	cfg := h.config(s.ID, s.First, s.Last, newMachine(state))
-	if !s.Founded && slices.Contains(s.Founders, h.n.id) {
-		cfg.Founders = s.Founders
+	state.CountEvents(&h.n.events)
+	cfg := h.config(s.ID, s.First, s.Last, newMachine(streamMachine{state, func() bool { return h.n.space.lacking(s.ID) }}))
+	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0
+	if cfg.Born {
+		// The map that names the heir must be on disk before the heir's log is. With an older one, a start
+		// would take the log for that of a shard that is gone, and remove it.
+		if err := h.n.disks.state.LogData(nil, pebble.Sync); err != nil {
+			return err
+		}
 	}
 	r, err := shard.Open(cfg)
+	if errors.Is(err, shard.ErrForeignState) {
+		h.n.log.Warn("a replica cannot be opened yet", "shard", s.ID, "error", err)
+		return nil // a later round tries again
+	}
 	if err != nil {
 		return err
 	}
@@ -134,9 +157,23 @@ func (h *hosting) open(s *placement.Shard) error {
 
 // streamMachine hands the state machine of Redis Streams to a shard. Package stream does
 // not know the shard's interfaces, so its blocked commands are passed on here.
-type streamMachine struct{ *stream.State }
+type streamMachine struct {
+	*stream.State
+	noSpace func() bool // whether the shard refuses commands that need room
+}
 
-var _ shard.Blocker = streamMachine{}
+var (
+	_ shard.Blocker = streamMachine{}
+	_ shard.Keyed   = streamMachine{}
+)
+
+// Due is that of the state, but streams add no entries by themselves while clients may not either.
+func (m streamMachine) Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
+	if argv, againMS, err = m.State.Due(v, nowMS); m.noSpace() {
+		argv = stream.WithoutSpace(argv)
+	}
+	return argv, againMS, err
+}
 
 // Block implements shard.Blocker.
 func (m streamMachine) Block(argv [][]byte) shard.Blocked { return m.State.Block(argv) }
@@ -145,28 +182,30 @@ func (m streamMachine) Block(argv [][]byte) shard.Blocked { return m.State.Block
 // replicas of this node have in common.
 func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.Config {
 	n := h.n
-	digests := uint64(0)
+	digests, digestBytes := uint64(productionDigestEvery), uint64(productionDigestBytes)
 	if n.cfg.EnableDebug {
-		digests = digestEvery
+		digests, digestBytes = digestEvery, 0
 	}
 	return shard.Config{
 		ID: id, NodeID: n.id, FirstSlot: first, LastSlot: last, Machine: m,
 		Log: n.disks.log.Store(id), State: n.disks.state.DB,
 		StagingDir: filepath.Join(n.cfg.DataDir, stagingDir), FS: n.fs, SnapshotSlots: h.sends,
 		Transport: func() raft.Transport {
-			return n.peers.Transport(id, peer.TransportOptions{Applied: h.applied(id), Room: n.room})
+			return n.peers.Transport(id, peer.TransportOptions{Applied: h.applied(id), Room: func(leader string, bytes int64, snapshot bool) error { return n.room(id, leader, bytes, snapshot) }})
 		},
 		Prober: n.delivery, LargeReads: n.large,
-		Clock: n.clock.nowMS, Level: func() uint8 { return n.maps.Table().Map().Level },
+		Clock: n.clock.nowMS, ClockOf: n.peers.Clock, Level: n.level,
 		Limits: shard.Limits{
 			LogRecords: uint64(n.cfg.LogRecords), TrailingRecords: uint64(n.cfg.LogRecords / 4),
 			QueueBytes: int(min(max(n.cfg.MemoryBytes/writeQueueShare, minWriteQueue), maxWriteQueue)),
 		},
-		Scarce:   n.space.low.Load,
-		OnLeader: func(leader string, term uint64) { n.learn(id, leader, term) },
-		OnDue:    func(names int64) { n.expired.Add(names) },
-		OnFatal:  func(err error) { n.shardFailed(id, err) },
-		Logger:   n.log, DigestEvery: digests,
+		Scarce:      n.space.low.Load,
+		MovesPaused: func() bool { return id != placement.MetaShard && n.maps.Table().Map().Settings.MovesPaused },
+		OnLeader:    func(leader string, term uint64) { n.learn(id, leader, term) },
+		OnDue:       func(names int64) { n.expired.Add(names) },
+		OnEnd:       h.notify,
+		OnFatal:     func(err error) { n.shardFailed(id, err) },
+		Logger:      n.log, DigestEvery: digests, DigestBytes: digestBytes,
 	}
 }
 

@@ -19,7 +19,7 @@ const (
 	httpReadTimeout   = 10 * time.Second // reading a whole request
 	httpWriteTimeout  = 2 * time.Minute  // answering it; a profile takes as long as it is asked to
 	httpIdleTimeout   = 5 * time.Second  // waiting for the next request of a connection
-	httpStatusTimeout = 4 * time.Second  // collecting the answer of /status
+	statusTimeout     = 4 * time.Second  // collecting a Status
 	httpStopTimeout   = 2 * time.Second  // finishing requests when the server stops
 
 	httpMaxHeader = 16 << 10 // bytes
@@ -59,7 +59,7 @@ func listenHTTP(cfg Config, conns int, src httpSource, reg *prometheus.Registry)
 		writeOK(w)
 	})
 	mux.HandleFunc("GET /status", door.guard(infoCommand, func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), httpStatusTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 		defer cancel()
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(src.Status(ctx)) // fails only if the client is gone

@@ -2,7 +2,7 @@ package node
 
 import (
 	"fmt"
-	"runtime"
+	"runtime/metrics"
 	"strconv"
 	"strings"
 	"time"
@@ -57,10 +57,12 @@ func (n *Node) info(section string) []router.InfoField {
 	case "server":
 		return []router.InfoField{{Name: "millrace_commit", Value: version.Get().Revision()}}
 	case "memory":
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
+		m := []metrics.Sample{ // runtime.ReadMemStats would stop all goroutines
+			{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+		}
+		metrics.Read(m)
 		return []router.InfoField{
-			field("used_memory", int64(m.HeapAlloc)), field("used_memory_rss", int64(m.Sys-m.HeapReleased)),
+			field("used_memory", int64(m[0].Value.Uint64())), field("used_memory_rss", int64(m[1].Value.Uint64()-m[2].Value.Uint64())),
 			field("maxmemory", n.cfg.MemoryBytes),
 		}
 	case "persistence":

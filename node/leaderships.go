@@ -13,6 +13,8 @@ const (
 	// handOverInterval is the time between two attempts to hand over leaderships, so that a shard
 	// without another healthy replica is not disturbed all the time.
 	handOverInterval = 5 * time.Second
+	// findLeadersInterval is the time between two searches for leaders.
+	findLeadersInterval = time.Second / 2
 )
 
 // drained reports whether an operator has drained this node.
@@ -47,5 +49,27 @@ func (n *Node) watchLeaderships(ctx context.Context) error {
 			n.handOver(hctx)
 			cancel()
 		}
+	}
+}
+
+// findLeaders looks for the unknown leaders of shards that this node has no working replica of, until ctx ends. The
+// commands of clients would find them. But no client may come before the node is ready, and it is not ready before
+// it knows all leaders.
+func (n *Node) findLeaders(ctx context.Context) error {
+	t := time.NewTimer(tick.Until(findLeadersInterval))
+	defer t.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-t.C:
+		}
+		for _, s := range n.maps.Table().Shards() {
+			r := n.replicas.get(s.ID)
+			if leader, term := n.leaders.Get(s.ID); leader == "" && (r == nil || r.Halted() != nil) && ctx.Err() == nil {
+				n.caller.find(ctx, s.ID, leader, term)
+			}
+		}
+		t.Reset(tick.Until(findLeadersInterval))
 	}
 }

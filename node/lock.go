@@ -17,7 +17,7 @@ var ErrInUse = errors.New("the data directory is in use by another process")
 // lockDir locks dir against other processes until the returned file is closed. The system
 // releases the lock when the process ends, so a killed process leaves no lock behind.
 func lockDir(dir string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"path/filepath"
 	"slices"
@@ -97,6 +98,12 @@ func (n *Node) announce() {
 func (n *Node) gossipMeta() gossip.Meta {
 	id := n.clusterID()
 	m := gossip.Meta{Levels: level.Served, InCluster: id != "", Draining: n.leaving(), Secrets: n.secrets.mark.Load()}
+	if n.space != nil {
+		m.Full, m.Scarce = n.space.low.Load(), n.space.scarce.Load()
+		if d := n.space.disk(); d.Total > 0 {
+			m.DiskMiB, m.DiskUsed = uint32(min(d.Total>>20, math.MaxUint32)), uint8(100*(d.Used>>20)/max(d.Total>>20, 1))
+		}
+	}
 	if id != "" {
 		m.Cluster, _ = strconv.ParseUint(id[:16], 16, 64) // always hex digits: see placement.ValidID
 	}
@@ -123,7 +130,7 @@ func (n *Node) watchMembers(ctx context.Context) error {
 			n.meta.controller.Wake()
 			n.meta.notify()
 		case err := <-n.gossip.Conflict():
-			return err
+			return copied(err)
 		case s := <-n.gossip.Strangers():
 			if err := n.meet(s, logged); err != nil {
 				return err

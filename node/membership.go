@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
+	"time"
 
 	"millrace/placement"
 	"millrace/resp"
@@ -15,16 +17,44 @@ func nodeList(n *Node, ctx context.Context, _ []string) resp.Value {
 	return operated(n.Status(ctx).Nodes, nil)
 }
 
-// nodeDrain drains a node, unless a shard would have no majority without it.
+// nodeDrain drains a node, unless a shard would have no majority without it. After a number of seconds, if
+// one is given, that ends by itself.
 func nodeDrain(n *Node, ctx context.Context, argv []string) resp.Value {
-	return n.changeNode(ctx, argv[0], func(id string) ([]string, error) {
-		for _, s := range n.shardStatuses(ctx, n.maps.Table()) {
-			if !s.survives(id) {
-				return nil, fmt.Errorf("%w: without node %.8s, %s has no majority of healthy replicas; millrace status says what is wrong", ErrUnsafe, id, s.name())
-			}
+	seconds := uint64(0)
+	if len(argv) > 1 {
+		var err error
+		if seconds, err = strconv.ParseUint(argv[1], 10, 31); err != nil || seconds == 0 {
+			return resp.Err("ERR value is not an integer or out of range")
 		}
-		return []string{"NODE.DRAIN", id, "1"}, nil
+	}
+	return n.changeNode(ctx, argv[0], func(id string) ([]string, error) {
+		if err := n.needs(ctx, id); err != nil || seconds == 0 {
+			return []string{"NODE.DRAIN", id, "1"}, err
+		}
+		return []string{"NODE.DRAINFOR", id, fmt.Sprint(uint64(time.Now().UnixMilli()) + 1000*seconds)}, nil
 	})
+}
+
+// nodeCanStop answers the nodes like NODE LIST if a node can be stopped now.
+func nodeCanStop(n *Node, ctx context.Context, argv []string) resp.Value {
+	id, err := n.named(argv[0])
+	if err == nil {
+		err = n.needs(ctx, id)
+	}
+	if err != nil {
+		return operated(nil, err)
+	}
+	return nodeList(n, ctx, nil)
+}
+
+// needs returns an error if a shard would have no majority without node id.
+func (n *Node) needs(ctx context.Context, id string) error {
+	for _, s := range n.shardStatuses(ctx, n.maps.Table()) {
+		if !s.survives(id) {
+			return fmt.Errorf("%w: without node %.8s, %s has no majority of healthy replicas; millrace status says what is wrong", ErrUnsafe, id, s.name())
+		}
+	}
+	return nil
 }
 
 // nodeUndrain makes a node that is drained or leaves an ordinary one again.
@@ -72,18 +102,46 @@ func nodeReplace(n *Node, ctx context.Context, argv []string) resp.Value {
 	})
 }
 
-// nodeForget removes a node that holds no replica any more, such as one that died long ago.
+// nodeClose closes some client connections of this node, so that these clients go to other nodes, and answers how many
+// are left.
+func nodeClose(n *Node, _ context.Context, argv []string) resp.Value {
+	most, err := strconv.Atoi(argv[0])
+	switch {
+	case err != nil || most < 0:
+		return resp.Err("ERR value is not an integer or out of range")
+	case !n.drained():
+		return operated(nil, fmt.Errorf("%w: node %.8s is not drained, so that clients would come back; millrace node drain does both", ErrUnsafe, n.id))
+	}
+	return operated(n.router.CloseSome(most), nil)
+}
+
+// nodeForget removes a node that holds no replica any more, such as one that died long ago. The word LOST accepts
+// that its replicas are lost for good. That is refused while other nodes can get them.
 func nodeForget(n *Node, ctx context.Context, argv []string) resp.Value {
+	lost := len(argv) > 1
+	if lost && !strings.EqualFold(argv[1], "lost") {
+		return resp.Err("ERR syntax error")
+	}
 	return n.changeNode(ctx, argv[0], func(id string) ([]string, error) {
 		if n.alive(id) {
 			return nil, fmt.Errorf("%w: node %.8s is alive; decommission it", ErrUnsafe, id)
 		}
+		fewer := "0"
 		for _, s := range n.shardStatuses(ctx, n.maps.Table()) {
-			if s.ID != placement.MetaShard && (s.Leader == "" || s.has(id)) {
+			switch {
+			case s.ID == placement.MetaShard:
+			case s.Leader == "" && lost:
+				return nil, fmt.Errorf("%w: %s has no leader, so that the data of node %.8s may be the last; docs/recovery.md says what to do", ErrUnsafe, s.name(), id)
+			case s.Leader != "" && !s.has(id):
+			case !lost:
 				return nil, fmt.Errorf("%w: %s may still need its replica on node %.8s; decommission the node", ErrUnsafe, s.name(), id)
+			case n.maps.Table().Map().TooFewWithout(id) == "":
+				return nil, fmt.Errorf("%w: other nodes can get the replica of %s; millrace node decommission %.8s has them copy it", ErrUnsafe, s.name(), id)
+			default:
+				fewer = "1"
 			}
 		}
-		return []string{"NODE.LEAVE", id, "0"}, nil
+		return []string{"NODE.LEAVE", id, fewer}, nil
 	})
 }
 

@@ -39,6 +39,7 @@ type metaGroup struct {
 	controller *placement.Controller
 	wake       chan struct{} // signalled when the map or the leader has changed; room for one
 	lastWhy    string        // the last logged reason for being in no cluster; owned by run
+	compared   bool          // the settings of this node have been compared with the cluster's; owned by run
 	created    bool          // this process has started the group; owned by run
 	unled      time.Time     // since when the group has no leader, as seen from here; zero if it has one; owned by run
 }
@@ -61,6 +62,7 @@ func openMeta(n *Node) error {
 	n.meta = m // before the replica runs, because it calls n.meta
 	m.machine.OnChange(func(cur *placement.Map) {
 		n.maps.Publish(cur)
+		n.peers.SetSnapshotRate(cur.Settings.SnapshotRate())
 		n.hosting.notify()
 		m.controller.Wake()
 		m.notify()
@@ -175,6 +177,10 @@ func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 			return false, err
 		}
 		m.n.announce()
+		if !m.compared {
+			m.compared = true
+			m.n.compareSettings(cur.Settings)
+		}
 		if m.placed(cur) {
 			m.autoFinalize(ctx, cur)
 			return m.unled.IsZero(), nil
@@ -236,7 +242,8 @@ func (m *metaGroup) waiting(why string) {
 func (m *metaGroup) placed(cur *placement.Map) bool {
 	node, a := cur.Node(m.n.id), m.n.addrs
 	return node != nil && node.PeerAddr == a.Peer && node.ClientAddr == a.Client && node.GossipAddr == a.Gossip && node.HTTPAddr == a.HTTP &&
-		node.ClientTLSAddr == a.ClientTLS && node.Levels == level.Served && node.Release == release()
+		node.ClientTLSAddr == a.ClientTLS && node.Levels == level.Served && node.Release == release() &&
+		(node.Locality == m.n.cfg.Locality || cur.Level < level.Operations)
 }
 
 // decide greets every node that gossip reaches. From their answers, placement.Decide tells
@@ -304,7 +311,7 @@ func (m *metaGroup) foundArgv() []string {
 // expect.
 func (m *metaGroup) self() []string {
 	a := m.n.addrs
-	return []string{m.n.id, a.Peer, a.Client, a.Gossip, a.HTTP, a.ClientTLS, fmt.Sprint(level.Served.Min), fmt.Sprint(level.Served.Max), release()}
+	return []string{m.n.id, a.Peer, a.Client, a.Gossip, a.HTTP, a.ClientTLS, fmt.Sprint(level.Served.Min), fmt.Sprint(level.Served.Max), release(), m.n.cfg.Locality}
 }
 
 // join adds this node to the cluster's map, or changes its addresses there.
@@ -316,7 +323,7 @@ func (m *metaGroup) join(ctx context.Context, clusterID string) error {
 // level.ErrMisfit if this version does not fit the cluster.
 func (m *metaGroup) propose(ctx context.Context, argv []string) error {
 	w := words(argv)
-	if refusal, ok := placement.Check(w); !ok {
+	if refusal, ok := placement.Check(w, m.n.level()); !ok {
 		return errors.New(string(refusal.Str))
 	}
 	reply, err := m.n.caller.do(ctx, placement.MetaShard, call.Write, w...)

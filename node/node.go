@@ -61,6 +61,7 @@ type Node struct {
 	replicas *replicas
 	delivery *delivery
 	maps     *placement.Holder
+	routed   atomic.Pointer[topology] // the last result of topology, which each command asks for
 	leaders  *placement.Leaders
 	meta     *metaGroup
 	hosting  *hosting
@@ -70,12 +71,15 @@ type Node struct {
 	lowest   atomic.Value           // string: the node that should create a cluster, as seen from here; see placement.Greeting
 	waitsFor atomic.Pointer[string] // why this node is in no cluster yet; nil at first
 	draining atomic.Bool
-	stopping chan struct{} // closed when a client has sent SHUTDOWN
-	lookups  stream.Lookups
-	changes  atomic.Uint64 // commands that this node's shards have applied, and that changed something
-	expired  atomic.Int64  // expired names that this node's shards have removed
-	failed   chan error    // the first error that ends Run; room for one
-	started  time.Time
+	// differing are the replicas that had other data than this node at the last comparison.
+	differing atomic.Pointer[[]difference]
+	stopping  chan struct{} // closed when a client has sent SHUTDOWN
+	lookups   stream.Lookups
+	events    stream.Events
+	changes   atomic.Uint64 // commands that this node's shards have applied, and that changed something
+	expired   atomic.Int64  // expired names that this node's shards have removed
+	failed    chan error    // the first error that ends Run; room for one
+	started   time.Time
 }
 
 // Open opens the listeners and the disks, and starts this node's replicas. If it fails,
@@ -94,8 +98,9 @@ func Open(cfg Config) (_ *Node, err error) {
 		n.openDir,
 		n.openCertificates,
 		n.listen, // before the disks, so that a port in use is found before anything is written
-		n.openStorage,
 		n.advertise,
+		n.checkOriginal,
+		n.openStorage,
 		n.startGossip,
 		n.startReplicas,
 		n.startRouter,
@@ -177,8 +182,8 @@ func (n *Node) listen() (err error) {
 		NodeID: n.id, ClusterID: n.clusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
 		Resolve: n.resolve, Handler: peerHandler{n.replicas, n}, Logger: n.log,
 		Stalled: func() bool { return n.disks != nil && n.disks.stalled() },
-		Account: n.queued,
-		Limits:  peer.Limits{Handshakes: n.files.handshakes},
+		Account: n.queued, Clock: n.clock.nowMS,
+		Limits: peer.Limits{Handshakes: n.files.handshakes},
 	})
 	if err != nil {
 		return fmt.Errorf("peer-addr: %w", err)
@@ -235,7 +240,7 @@ func (n *Node) openStorage() (err error) {
 		return err
 	}
 	n.space = &space{fs: n.fs, dir: dir}
-	n.replicas.space = n.space
+	n.replicas.space, n.replicas.level = n.space, n.level
 	if _, err := n.space.check(time.Now()); err != nil { // before replicas take anything
 		return err
 	}
@@ -264,8 +269,8 @@ func (n *Node) startReplicas() error {
 func (n *Node) startRouter() (err error) {
 	rc := router.Config{
 		NodeID: n.id, Listener: n.clients, TLSListener: n.tlsClients, Backend: n.delivery, Topology: n.topology, Leaders: routerLeaders{n.leaders},
-		Users: clusterUsers{n}, RequirePass: n.cfg.RequirePass, Version: Version, Info: n.info, ResetStats: n.resetStats, Progress: n.progress, Shutdown: n.shutdown(), Operate: n.operate,
-		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, Account: n.account,
+		Users: clusterUsers{n}, RequirePass: n.cfg.RequirePass, Version: Version, Info: n.info, ResetStats: n.resetStats, Progress: n.progress, Shutdown: n.shutdown(), Operate: n.operate, DiskUsed: n.space.fullest.Load,
+		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, Account: n.account, Level: n.level,
 		Limits: router.Limits{
 			MaxConnections: n.files.clients, Connections: n.clientsAtOnce(),
 			OutputHardBytes: int(min(64<<20, n.account.Limit())), Input: n.inputLimits(),
@@ -274,6 +279,7 @@ func (n *Node) startRouter() (err error) {
 	if n.cfg.Audit {
 		rc.Audit = n.log
 	}
+	n.warnShortPassword()
 	if n.cfg.EnableDebug {
 		n.log.Warn("enable-debug is set: clients can disturb this node with DEBUG")
 		rc.Debug = n.debug

@@ -11,12 +11,30 @@ import (
 // operations are the subcommands of MILLRACE, with which an administrator operates the cluster. Any
 // node runs them. `millrace` has a subcommand for each.
 var operations = subcommands{
+	"status": {usage: "STATUS", summary: "Show nodes, shards, leaders and problems.", run: showStatus},
+	"ready":  {usage: "READY", summary: "Tell whether this node serves clients, or why not.", run: showReady},
+
 	"node list":         {usage: "NODE LIST", summary: "Show the state, the leaderships and the replicas of each node.", run: nodeList},
-	"node drain":        {usage: "NODE DRAIN node", summary: "Move all leaderships away from a node, and keep them away.", min: 1, max: 1, run: nodeDrain},
+	"node drain":        {usage: "NODE DRAIN node [seconds]", summary: "Move all leaderships away from a node, and keep them away, for good or for a time.", min: 1, max: 2, run: nodeDrain},
+	"node canstop":      {usage: "NODE CANSTOP node", summary: "Tell whether all shards have a majority without a node.", min: 1, max: 1, run: nodeCanStop},
 	"node undrain":      {usage: "NODE UNDRAIN node", summary: "End DRAIN, DECOMMISSION or REPLACE of a node.", min: 1, max: 1, run: nodeUndrain},
 	"node decommission": {usage: "NODE DECOMMISSION node [FEWER]", summary: "Move all replicas of a node to others, and remove it once it is stopped.", min: 1, max: 2, run: nodeDecommission},
 	"node replace":      {usage: "NODE REPLACE node heir", summary: "The same, and another node gets the replicas.", min: 2, max: 2, run: nodeReplace},
-	"node forget":       {usage: "NODE FORGET node", summary: "Remove a dead node that holds no replicas.", min: 1, max: 1, run: nodeForget},
+	"node forget":       {usage: "NODE FORGET node [LOST]", summary: "Remove a dead node that holds no replicas, or whose replicas are lost for good.", min: 1, max: 2, run: nodeForget},
+	"node close":        {usage: "NODE CLOSE number", summary: "Close so many client connections of this node, which must be drained, once their commands are answered.", min: 1, max: 1, run: nodeClose},
+
+	"cluster show": {usage: "CLUSTER SHOW", summary: "Show the settings of the cluster, and what it waits for.", run: clusterShow},
+	"cluster set":  {usage: "CLUSTER SET replicas|auto-split|snapshot-rate|moves value [FEWER]", summary: "Change a setting of the whole cluster.", min: 2, max: 3, run: clusterSet},
+
+	"shard list":     {usage: "SHARD LIST", summary: "Show the slots, the size, the load, the leader and the replicas of each shard.", run: shardList},
+	"shard transfer": {usage: "SHARD TRANSFER shard node", summary: "Let a replica lead a shard. PIN keeps it there.", min: 2, max: 2, run: shardTransfer},
+	"shard move":     {usage: "SHARD MOVE shard from to", summary: "Move a replica from a node to another one, and pin the shard.", min: 3, max: 3, run: shardMove},
+	"shard pin":      {usage: "SHARD PIN shard", summary: "Keep the replicas and the leader of a shard where they are.", min: 1, max: 1, run: shardPin},
+	"shard unpin":    {usage: "SHARD UNPIN shard", summary: "Let a shard move again.", min: 1, max: 1, run: shardUnpin},
+	"shard split":    {usage: "SHARD SPLIT shard [slot]", summary: "Split a shard into two, at a slot or where both get as many bytes.", min: 1, max: 2, run: shardSplit},
+	"shard unsplit":  {usage: "SHARD UNSPLIT shard", summary: "Take back a SPLIT that still waits for replicas.", min: 1, max: 1, run: shardUnsplit},
+
+	"secret compare": {usage: "SECRET COMPARE mark [mark ...]", summary: "Tell which of these marks the cluster secrets of each node have.", min: 1, max: 4, run: secretCompare},
 
 	"upgrade status":   {usage: "UPGRADE STATUS", summary: "Show the version and the feature levels of each node, and the cluster's active level.", run: upgradeStatus},
 	"upgrade finalize": {usage: "UPGRADE FINALIZE", summary: "Raise the active level. After that, no node can go back to the version before.", run: upgradeFinalize},
@@ -28,6 +46,16 @@ var operations = subcommands{
 func (n *Node) operate(ctx context.Context, words [][]byte) resp.Value {
 	return operations.run(n, ctx, "MILLRACE", words)
 }
+
+// MILLRACE STATUS: the JSON of the page /status.
+func showStatus(n *Node, ctx context.Context, _ []string) resp.Value {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	return operated(n.Status(ctx), nil)
+}
+
+// MILLRACE READY: true, or the reason why not.
+func showReady(n *Node, _ context.Context, _ []string) resp.Value { return operated(true, n.Ready()) }
 
 // ErrUnsafe is wrapped by the refusal of an operation that would lose data or redundancy.
 // `millrace` then ends with an exit code of its own.

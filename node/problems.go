@@ -43,17 +43,23 @@ type kind struct {
 var (
 	notReady          = kind{"not-ready", Critical, "wait, and read the node's log if it stays so"}
 	shardHalted       = kind{"shard-halted", Critical, "docs/recovery.md says what to do"}
-	noLeader          = kind{"no-leader", Critical, "start the nodes that are down; without a majority of the replicas, docs/recovery.md helps"}
+	noLeader          = kind{"no-leader", Critical, "start the nodes that are down; a majority of each shard's replicas is enough, and everything goes on by itself. Only if their disks are lost: docs/recovery.md"}
 	diskFull          = kind{"disk-full", Critical, "make room, or delete streams"}
 	certificateEnded  = kind{"certificate-expired", Critical, "replace the files; the node reads them again by itself"}
+	replicaDiffers    = kind{"replica-differs", Warning, "it is a bug or a broken disk: docs/operations.md says what to do"}
 	replicaSilent     = kind{"replica-silent", Warning, "start its node, or take the node out with millrace node decommission"}
 	replicaBehind     = kind{"replica-behind", Warning, "wait until it has caught up, and stop no other node before"}
 	replicaMissing    = kind{"replica-missing", Warning, "wait until it has its copy, and stop no other node before"}
 	nodeUnreachable   = kind{"node-unreachable", Warning, "start it, or take it out with millrace node decommission"}
 	fewReplicas       = kind{"few-replicas", Notice, "add nodes: replicas move to them by themselves"}
+	replicaCopied     = kind{"replica-copying", Notice, "millrace cluster set snapshot-rate makes that faster or slower"}
+	movesPaused       = kind{"moves-paused", Notice, "millrace cluster set moves on ends that"}
+	shardWaits        = kind{"shard-split-waits", Notice, "it is split when all its replicas have caught up; millrace shard unsplit takes that back"}
+	shardLarge        = kind{"shard-large", Notice, "trim the largest streams, or use several"}
+	slotHot           = kind{"slot-hot", Notice, "use several streams"}
 	nodeIsDead        = kind{"node-dead", Notice, "start it, or remove it with millrace node forget"}
 	nodeDrained       = kind{"node-drained", Notice, "millrace node undrain ends that"}
-	nodeLeaves        = kind{"node-leaving", Notice, "stop it when it holds no replicas; millrace node undrain keeps it"}
+	nodeLeaves        = kind{"node-leaving", Notice, "stop it when it can be stopped; millrace node undrain keeps it"}
 	certificateEnding = kind{"certificate-expires", Notice, "replace the files; the node reads them again by itself"}
 	otherSecrets      = kind{"other-secrets", Notice, "give all nodes the same file with cluster secrets"}
 )

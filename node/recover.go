@@ -37,13 +37,15 @@ type RecoveryPlan struct {
 	Survivors  []string `json:"survivors"` // node IDs
 	// Keep has one replica for each shard that is not lost, the meta group included. The
 	// shard goes on from this replica; its other replicas are removed.
-	Keep []KeptReplica `json:"keep"`
+	Keep []SeenReplica `json:"keep"`
+	// Drop has the survivors' other usable replicas, which are removed.
+	Drop []SeenReplica `json:"drop,omitempty"`
 	// Lost are the shards of which no survivor has a usable replica. They begin again empty.
 	Lost []LostShard `json:"lost,omitempty"`
 }
 
-// KeptReplica is the replica from which a shard goes on, and the end of its log.
-type KeptReplica struct {
+// SeenReplica is a replica, and the end of its log when it was surveyed.
+type SeenReplica struct {
 	Shard     uint32 `json:"shard"`
 	Node      string `json:"node"`
 	LastTerm  uint64 `json:"last_term"`
@@ -91,7 +93,7 @@ func PlanRecovery(surveys []Survey, acceptLoss bool) (RecoveryPlan, error) {
 	}
 	needed := false
 	kept := make(map[string]int) // number of shards that each survivor keeps
-	for id := range uint32(shards + 1) {
+	for _, id := range append([]uint32{placement.MetaShard}, shards...) {
 		best, node := bestReplica(surveys, id, kept)
 		if best == nil {
 			if id == placement.MetaShard || !acceptLoss {
@@ -102,7 +104,7 @@ func PlanRecovery(surveys []Survey, acceptLoss bool) (RecoveryPlan, error) {
 			continue
 		}
 		kept[node]++
-		p.Keep = append(p.Keep, KeptReplica{Shard: id, Node: node, LastTerm: best.LastTerm, LastIndex: best.LastIndex})
+		p.keep(node, surveys, id)
 		needed = needed || !p.hasMajority(best.Voters)
 	}
 	if !needed {
@@ -111,24 +113,43 @@ func PlanRecovery(surveys []Survey, acceptLoss bool) (RecoveryPlan, error) {
 	return p, nil
 }
 
-// newPlan returns a plan with clusters and survivors, and the number of data shards. It
+// keep puts the usable replicas of a shard into the plan. The one on node is kept.
+func (p *RecoveryPlan) keep(node string, surveys []Survey, id uint32) {
+	for _, s := range surveys {
+		for _, r := range s.Replicas {
+			seen := SeenReplica{Shard: id, Node: s.NodeID, LastTerm: r.LastTerm, LastIndex: r.LastIndex}
+			switch {
+			case r.Shard != id || r.Problem != "":
+			case s.NodeID == node:
+				p.Keep = append(p.Keep, seen)
+			default:
+				p.Drop = append(p.Drop, seen)
+			}
+		}
+	}
+}
+
+// newPlan returns a plan with clusters and survivors, and the data shards of the newest map. It
 // returns an error if the surveys contradict each other.
-func newPlan(surveys []Survey) (p RecoveryPlan, shards int, err error) {
+func newPlan(surveys []Survey) (p RecoveryPlan, shards []uint32, err error) {
 	if len(surveys) == 0 {
-		return p, 0, fmt.Errorf("%w: no surveys", ErrPlan)
+		return p, nil, fmt.Errorf("%w: no surveys", ErrPlan)
 	}
 	p = RecoveryPlan{Format: recoveryFormat, OldCluster: surveys[0].ClusterID, NewCluster: randomID()}
+	newest := uint64(0)
 	for _, s := range surveys {
 		switch {
 		case s.Format != recoveryFormat:
-			return p, 0, fmt.Errorf("%w: a survey has format %d, but this version knows only format %d", ErrPlan, s.Format, recoveryFormat)
+			return p, nil, fmt.Errorf("%w: a survey has format %d, but this version knows only format %d", ErrPlan, s.Format, recoveryFormat)
 		case s.ClusterID != p.OldCluster:
-			return p, 0, fmt.Errorf("%w: the surveys are of two clusters, %.8s and %.8s", ErrPlan, p.OldCluster, s.ClusterID)
+			return p, nil, fmt.Errorf("%w: the surveys are of two clusters, %.8s and %.8s", ErrPlan, p.OldCluster, s.ClusterID)
 		case slices.Contains(p.Survivors, s.NodeID):
-			return p, 0, fmt.Errorf("%w: two surveys are of node %.8s", ErrPlan, s.NodeID)
+			return p, nil, fmt.Errorf("%w: two surveys are of node %.8s", ErrPlan, s.NodeID)
 		}
 		p.Survivors = append(p.Survivors, s.NodeID)
-		shards = max(shards, s.Shards)
+		if s.Map >= newest {
+			newest, shards = s.Map, s.Shards
+		}
 	}
 	slices.Sort(p.Survivors)
 	return p, shards, nil

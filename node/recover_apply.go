@@ -121,10 +121,11 @@ func removeMark(dir string) error {
 	return err
 }
 
-// fits returns an error if a kept replica has changed since the survey. Its node may have
-// run since then, and have acknowledged records or voted.
+// fits returns an error if a replica of node has changed since the survey. Nodes may have
+// run since then, and have acknowledged records or voted. Where they did, the replica that the plan
+// keeps may lack records that one to be removed has.
 func (p *RecoveryPlan) fits(node string, parts []raftlog.Part) error {
-	for _, k := range p.Keep {
+	for _, k := range slices.Concat(p.Keep, p.Drop) {
 		if k.Node != node {
 			continue
 		}
@@ -154,6 +155,12 @@ func (o *offline) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool, lo
 		id := parts[i].Shard
 		if id == placement.MetaShard || m == nil {
 			continue // without a map, an earlier run has already done everything but the meta group
+		}
+		if m.Shard(id) == nil { // it was split, and other shards have its slots
+			if _, err := shard.Discard(o.log.Store(id)); err != nil {
+				return err
+			}
+			continue
 		}
 		cfg, err := o.replica(m, id, logger)
 		if err != nil {
@@ -215,16 +222,18 @@ func (p *RecoveryPlan) rewrite(m *placement.Map) (*placement.Map, error) {
 	m.ClusterID = p.NewCluster
 	for i := range m.Nodes {
 		n := &m.Nodes[i]
-		n.Drained = false
+		n.Drained, n.DrainedUntilMS = false, 0
 		if slices.Contains(p.Survivors, n.ID) {
 			n.State = placement.Active
 		} else {
 			n.State = placement.Removed
 		}
 	}
+	m.Ended = nil
 	for i := range m.Shards {
 		s := &m.Shards[i]
-		s.Version = m.Version
+		// Without a parent, an heir that was lost begins as a shard of its own.
+		s.Version, s.Parent, s.Cut, s.Heir = m.Version, 0, 0, 0
 		if keeper := p.keeper(s.ID); keeper != "" {
 			s.Founded, s.Replicas, s.Preferred = true, []string{keeper}, keeper
 			continue

@@ -33,7 +33,7 @@ func damaged(r SurveyedReplica) SurveyedReplica {
 
 // surveyOf returns the survey of a node in a cluster with two data shards.
 func surveyOf(id string, replicas ...SurveyedReplica) Survey {
-	return Survey{Format: recoveryFormat, NodeID: id, ClusterID: testID('e'), Shards: 2, Replicas: replicas}
+	return Survey{Format: recoveryFormat, NodeID: id, ClusterID: testID('e'), Shards: []uint32{1, 2}, Replicas: replicas}
 }
 
 // planCases show from which replica each shard goes on.
@@ -108,7 +108,7 @@ func TestRewrittenMap(t *testing.T) {
 		},
 		Shards: []placement.Shard{
 			{ID: 1, First: 0, Last: 99, Version: 3, Founded: true, Founders: []string{x, a}, Replicas: []string{x, a}, Preferred: x},
-			{ID: 2, First: 100, Last: placement.Slots - 1, Version: 3, Founded: true, Founders: []string{x}, Replicas: []string{x}},
+			{ID: 2, First: 100, Last: placement.Slots - 1, Version: 3, Founded: true, Founders: []string{x}, Replicas: []string{x}, Parent: 1},
 		},
 	}
 	if err := m.Check(); err != nil {
@@ -116,7 +116,7 @@ func TestRewrittenMap(t *testing.T) {
 	}
 	p := RecoveryPlan{
 		Format: recoveryFormat, OldCluster: m.ClusterID, NewCluster: testID('f'), Survivors: []string{a},
-		Keep: []KeptReplica{{Shard: 0, Node: a}, {Shard: 1, Node: a}},
+		Keep: []SeenReplica{{Shard: 0, Node: a}, {Shard: 1, Node: a}},
 	}
 	if _, err := p.rewrite(m); !errors.Is(err, ErrPlan) {
 		t.Errorf("a plan that leaves a shard out: %v", err)
@@ -126,7 +126,7 @@ func TestRewrittenMap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.ClusterID != p.NewCluster || got.Version != 8 || got.Node(a).State != placement.Active || got.Node(x).State != placement.Removed {
+	if got.ClusterID != p.NewCluster || got.Version != 8 || got.Node(a).State != placement.Active || got.Shard(2).Parent != 0 || got.Node(x).State != placement.Removed {
 		t.Errorf("%v", got)
 	}
 	if s := got.Shard(1); !s.Founded || len(s.Replicas) != 1 || s.Replicas[0] != a || s.Preferred != a {
@@ -174,20 +174,25 @@ func TestApplyRefuses(t *testing.T) {
 	}
 	good := RecoveryPlan{Format: recoveryFormat, OldCluster: s.ClusterID, NewCluster: testID('f'), Survivors: []string{s.NodeID}}
 	for _, r := range s.Replicas {
-		good.Keep = append(good.Keep, KeptReplica{Shard: r.Shard, Node: s.NodeID, LastTerm: r.LastTerm, LastIndex: r.LastIndex})
+		good.Keep = append(good.Keep, SeenReplica{Shard: r.Shard, Node: s.NodeID, LastTerm: r.LastTerm, LastIndex: r.LastIndex})
 	}
 	for name, change := range map[string]func(p *RecoveryPlan){
-		"another cluster":       func(p *RecoveryPlan) { p.OldCluster = testID('d') },
-		"the same cluster":      func(p *RecoveryPlan) { p.NewCluster = p.OldCluster },
-		"another format":        func(p *RecoveryPlan) { p.Format++ },
-		"not surveyed":          func(p *RecoveryPlan) { p.Survivors = []string{testID('a')}; p.Keep[0].Node = testID('a') },
-		"no map":                func(p *RecoveryPlan) { p.Keep = p.Keep[1:] },
-		"it ran since":          func(p *RecoveryPlan) { p.Keep[1].LastIndex-- },
-		"a shard it has not":    func(p *RecoveryPlan) { p.Keep = append(p.Keep, KeptReplica{Shard: 9, Node: s.NodeID}) },
+		"another cluster":  func(p *RecoveryPlan) { p.OldCluster = testID('d') },
+		"the same cluster": func(p *RecoveryPlan) { p.NewCluster = p.OldCluster },
+		"another format":   func(p *RecoveryPlan) { p.Format++ },
+		"not surveyed":     func(p *RecoveryPlan) { p.Survivors = []string{testID('a')}; p.Keep[0].Node = testID('a') },
+		"no map":           func(p *RecoveryPlan) { p.Keep = p.Keep[1:] },
+		"it ran since":     func(p *RecoveryPlan) { p.Keep[1].LastIndex-- },
+		"it ran since, and its replica goes": func(p *RecoveryPlan) {
+			moved := p.Keep[1]
+			moved.LastIndex--
+			p.Drop, p.Keep[1].Node = []SeenReplica{moved}, testID('a')
+		},
+		"a shard it has not":    func(p *RecoveryPlan) { p.Keep = append(p.Keep, SeenReplica{Shard: 9, Node: s.NodeID}) },
 		"a plan of other nodes": func(p *RecoveryPlan) { p.Survivors = nil },
 	} {
 		p := good
-		p.Keep = append([]KeptReplica(nil), good.Keep...)
+		p.Keep = append([]SeenReplica(nil), good.Keep...)
 		change(&p)
 		if err := ApplyRecovery(dir, p, slog.New(slog.DiscardHandler)); !errors.Is(err, ErrPlan) {
 			t.Errorf("%s: %v", name, err)

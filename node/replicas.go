@@ -7,9 +7,11 @@ import (
 	"sync/atomic"
 
 	"millrace/call"
+	"millrace/command"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/shard"
+	"millrace/stream"
 )
 
 // replicas is the set of this node's running replicas. Every command looks its replica up
@@ -20,10 +22,12 @@ type replicas struct {
 	mu   sync.Mutex                              // held while byID is replaced
 
 	space *space // nil: never refuse a call for lack of room
+	// level returns the active feature level of the cluster, or 0 while there is none.
+	level func() uint8
 }
 
 func newReplicas() *replicas {
-	r := &replicas{}
+	r := &replicas{level: func() uint8 { return 0 }}
 	r.byID.Store(&map[uint32]*shard.Shard{})
 	return r
 }
@@ -73,19 +77,38 @@ func (r *replicas) refuses(s *shard.Shard, c *call.Call) (res call.Result, refus
 	if s == nil {
 		return call.Result{Err: call.ErrNoShard}, true
 	}
-	if c.Shard == placement.MetaShard && c.Kind == call.Write {
+	if asksDigests(c) {
+		return call.Result{Reply: resp.AppendValue(nil, digestsOf(s), int(c.Proto))}, true
+	}
+	if c.Kind == call.Write {
 		// A node of a newer version may send a command that this version does not know. In
 		// the log it would halt every replica of this version, so it is refused here.
-		for _, argv := range c.Cmds {
-			if refusal, ok := placement.Check(argv); !ok {
-				return call.Result{Reply: resp.AppendValue(nil, refusal, int(c.Proto))}, true
-			}
+		if refusal := unknownIn(c, r.level()); refusal != nil {
+			return call.Result{Reply: resp.AppendValue(nil, *refusal, int(c.Proto))}, true
 		}
 	}
 	if r.space != nil && r.space.refuses(c) {
 		return call.Result{Err: call.ErrNoSpace}, true
 	}
 	return call.Result{}, false
+}
+
+// unknownIn returns the error for the first command of c that the replicas of its shard cannot apply, or
+// nil. level is the active feature level.
+func unknownIn(c *call.Call, level uint8) *resp.Value {
+	for _, argv := range c.Cmds {
+		switch {
+		case len(argv) == 0: // the shard refuses the call
+		case c.Shard == placement.MetaShard:
+			if refusal, ok := placement.Check(argv, level); !ok {
+				return &refusal
+			}
+		case !stream.Knows(argv):
+			refusal := resp.Err("ERR unknown command '" + command.Printable(argv[0], 128) + "'")
+			return &refusal
+		}
+	}
+	return nil
 }
 
 // Cancel implements call.Backend.

@@ -3,12 +3,14 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"millrace/placement"
+	"millrace/raftlog"
 	"millrace/shard"
 )
 
@@ -44,15 +46,18 @@ func (r retirement) path(dir string) string {
 // the last term that it has seen. So the second answer stays true.
 func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
 	r := h.n.replicas.get(s.ID)
-	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.n.id, r.Probe().Term, st) {
+	term, err := h.lastTerm(s.ID)
+	if err != nil || r.Probe().Term < term { // a replica that does not run shows the term 0
+		return err
+	}
+	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.n.id, term, st) {
 		return nil // still a member, or no leader answers: the replica stays
 	}
 	h.n.replicas.put(s.ID, nil)
 	if err := r.Close(); err != nil {
 		return err
 	}
-	term, err := h.n.disks.log.Store(s.ID).GetUint64([]byte("CurrentTerm"))
-	if err != nil {
+	if term, err = h.lastTerm(s.ID); err != nil {
 		return err
 	}
 	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.n.id, term, st) {
@@ -67,11 +72,23 @@ func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
 	return nil
 }
 
+// lastTerm returns the last term that this node's replica of a shard has seen. That is 0 if no leader has ever talked
+// to it, for example because the map took it back at once.
+func (h *hosting) lastTerm(id uint32) (uint64, error) {
+	term, err := h.n.disks.log.Store(id).GetUint64([]byte("CurrentTerm"))
+	if errors.Is(err, raftlog.ErrNotFound) {
+		return 0, nil
+	}
+	return term, err
+}
+
 // mayRetire reports whether st, the status that a leader answered, proves that node is no
 // member of the shard. term is the last term that node's replica has seen. A leader of an
-// older term was paused or cut off, and may not know that node was added since.
+// older term was paused or cut off, and may not know that node was added since. One that is not ready
+// still applies records of earlier terms, and shows a configuration that is long past. But the leader of a
+// shard that was split is never ready, and shows its last configuration.
 func mayRetire(node string, term uint64, st shard.Status) bool {
-	return term != 0 && st.Term >= term && len(st.Voters) > 0 &&
+	return (st.Ready || st.End != nil) && st.Term >= term && len(st.Voters) > 0 &&
 		!slices.Contains(st.Voters, node) && !slices.Contains(st.Nonvoters, node)
 }
 

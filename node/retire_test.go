@@ -18,13 +18,16 @@ func TestMayRetire(t *testing.T) {
 		st   shard.Status
 		want bool
 	}{
-		{"moved away", 5, shard.Status{Term: 5, Voters: []string{"a", "b"}}, true},
-		{"a later leader", 5, shard.Status{Term: 6, Voters: []string{"a"}}, true},
-		{"a leader of an older term", 6, shard.Status{Term: 5, Voters: []string{"a"}}, false},
-		{"a voter", 5, shard.Status{Term: 5, Voters: []string{"a", "me"}}, false},
-		{"a non-voter", 5, shard.Status{Term: 5, Voters: []string{"a"}, Nonvoters: []string{"me"}}, false},
-		{"a replica that does not run", 0, shard.Status{Term: 5, Voters: []string{"a"}}, false},
-		{"a leader that knows no members", 5, shard.Status{Term: 5}, false},
+		{"moved away", 5, shard.Status{Ready: true, Term: 5, Voters: []string{"a", "b"}}, true},
+		{"a later leader", 5, shard.Status{Ready: true, Term: 6, Voters: []string{"a"}}, true},
+		{"a leader of an older term", 6, shard.Status{Ready: true, Term: 5, Voters: []string{"a"}}, false},
+		{"a voter", 5, shard.Status{Ready: true, Term: 5, Voters: []string{"a", "me"}}, false},
+		{"a non-voter", 5, shard.Status{Ready: true, Term: 5, Voters: []string{"a"}, Nonvoters: []string{"me"}}, false},
+		{"a replica that has met no leader", 0, shard.Status{Ready: true, Term: 5, Voters: []string{"a"}}, true},
+		{"a leader that has yet to apply what is committed", 5, shard.Status{Term: 5, Voters: []string{"a", "b"}}, false},
+		{"a shard that was split", 5, shard.Status{End: &shard.End{}, Term: 5, Voters: []string{"a", "b"}}, true},
+		{"a member of a shard that was split", 5, shard.Status{End: &shard.End{}, Term: 5, Voters: []string{"a", "me"}}, false},
+		{"a leader that knows no members", 5, shard.Status{Ready: true, Term: 5}, false},
 	} {
 		if got := mayRetire("me", tc.term, tc.st); got != tc.want {
 			t.Errorf("%s: %v", tc.name, got)
@@ -54,7 +57,7 @@ func TestRetireThinksAgain(t *testing.T) {
 			t.Fatal("the shard has no leader")
 		}
 	}
-	gone := shard.Status{Term: math.MaxUint64, Voters: []string{"other"}}
+	gone := shard.Status{Ready: true, Term: math.MaxUint64, Voters: []string{"other"}}
 	back := gone
 	back.Nonvoters = []string{n.id}
 	answers := []shard.Status{gone, back, gone, gone}
@@ -84,6 +87,15 @@ func TestRetireThinksAgain(t *testing.T) {
 	}
 	if len(answers) != 0 {
 		t.Errorf("the leader was asked %d times too few", len(answers))
+	}
+
+	// A replica that was opened, but never added to its shard, is removed as well.
+	s.Founders, answers = nil, []shard.Status{gone, gone}
+	if err := n.hosting.open(s); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.hosting.retire(t.Context(), s); err != nil || n.replicas.get(1) != nil || len(answers) != 0 {
+		t.Errorf("an empty replica stays: %v", err)
 	}
 }
 

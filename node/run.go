@@ -31,11 +31,13 @@ func (n *Node) Run(ctx context.Context) error {
 	partsCtx, stop := context.WithCancel(context.Background())
 	defer stop()
 	g, partsCtx := errgroup.WithContext(partsCtx)
-	g.Go(func() error { return n.peers.Serve(partsCtx) }) // Raft messages, forwarded commands
-	g.Go(func() error { return n.hosting.run(partsCtx) }) // opens and removes replicas to match the map
-	g.Go(func() error { return n.meta.run(partsCtx) })    // joins or creates a cluster; runs the controller while this node leads
-	g.Go(func() error { return n.watchSpace(partsCtx) })  // refuses commands that need room while there is little
+	g.Go(func() error { return n.peers.Serve(partsCtx) })    // Raft messages, forwarded commands
+	g.Go(func() error { return n.hosting.run(partsCtx) })    // opens and removes replicas to match the map
+	g.Go(func() error { return n.meta.run(partsCtx) })       // joins or creates a cluster; runs the controller while this node leads
+	g.Go(func() error { return n.watchSpace(partsCtx) })     // refuses commands that need room while there is little
+	g.Go(func() error { return n.compareDigests(partsCtx) }) // finds replicas with other data
 	g.Go(func() error { return n.watchLeaderships(partsCtx) })
+	g.Go(func() error { return n.findLeaders(partsCtx) })  // this node is not ready before it knows them
 	g.Go(func() error { return n.watchStalls(partsCtx) })  // ends the process if the log's disk hangs
 	g.Go(func() error { return n.router.Serve(partsCtx) }) // one or two goroutines for each client
 	g.Go(func() error { return n.watchMembers(partsCtx) }) // wakes the controller; ends a node whose ID is in use elsewhere

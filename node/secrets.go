@@ -2,11 +2,16 @@ package node
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
+	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"millrace/node/peer"
+	"millrace/placement"
+	"millrace/resp"
 )
 
 // secrets is the state of this node's cluster secrets.
@@ -16,6 +21,22 @@ type secrets struct {
 	mu      sync.Mutex // held while they are read again
 	refused string     // why those in the file cannot be used, as last logged; guarded by mu
 	read    uint64     // markOf those in the file, as last read; guarded by mu
+}
+
+// shortPassword is the number of bytes below which a password is worth a guess from many addresses at once.
+const shortPassword = 12
+
+// warnShortPassword warns if other machines can reach this node and its password is short.
+func (n *Node) warnShortPassword() {
+	if p := n.cfg.RequirePass; p == "" || len(p) >= shortPassword {
+		return
+	}
+	for _, addr := range []string{n.cfg.ClientAddr, n.cfg.ClientTLSAddr} {
+		if addr != "" && !isLoopback(addr) {
+			n.log.Warn("the password of --requirepass is short, and other machines may try to guess it: take a longer one, as ACL GENPASS makes them", "address", addr)
+			return
+		}
+	}
 }
 
 // markOf returns a number by which nodes find out whether they have the same secrets. It is sent
@@ -92,4 +113,49 @@ func (n *Node) otherSecrets() []string {
 		}
 	}
 	return ids
+}
+
+// NodeSecrets is a part of the answer to MILLRACE SECRET COMPARE: the secrets of one node.
+type NodeSecrets struct {
+	ID    string `json:"id"`
+	Addr  string `json:"client_addr"`
+	Alive bool   `json:"alive"` // whether gossip reaches the node
+	// Match is the position, counted from 1, of the mark that the node's secrets have. It is 0 if they
+	// have none of the marks, or if the node is not alive.
+	Match int `json:"match"`
+}
+
+// SecretsMark returns the mark of a file with one or two secrets, for MILLRACE SECRET COMPARE. A mark
+// does not reveal the secrets, but would help to guess weak ones. So a client tells marks to a node,
+// and a node never tells them to a client.
+func SecretsMark(first, second []byte) string { return fmt.Sprintf("%016x", markOf(first, second)) }
+
+func secretCompare(n *Node, _ context.Context, marks []string) resp.Value {
+	return operated(n.compareSecrets(marks))
+}
+
+// compareSecrets returns which of the marks the secrets of each node have.
+func (n *Node) compareSecrets(marks []string) ([]NodeSecrets, error) {
+	m := n.meta.machine.Map()
+	if m == nil {
+		return nil, errNoCluster
+	}
+	var out []NodeSecrets
+	for i := range m.Nodes {
+		node := &m.Nodes[i]
+		if node.State == placement.Removed {
+			continue
+		}
+		s := NodeSecrets{ID: node.ID, Addr: node.ClientAddr, Alive: n.alive(node.ID)}
+		mark := n.secrets.mark.Load()
+		if node.ID != n.id {
+			member, _ := n.gossip.Lookup(node.ID)
+			mark = member.Meta.Secrets
+		}
+		if s.Alive && mark != 0 { // 0: the node has no secret
+			s.Match = slices.Index(marks, fmt.Sprintf("%016x", mark)) + 1
+		}
+		out = append(out, s)
+	}
+	return out, nil
 }

@@ -91,7 +91,7 @@ func listUnapplied(cfg shard.Config, w io.Writer) error {
 	}
 	fmt.Fprintf(w, "shard %d: %d records with commands are in the log and not applied", cfg.ID, len(list))
 	if len(list) == listedRecords {
-		fmt.Fprint(w, ", or more")
+		fmt.Fprint(w, ", or more; these are the last")
 	}
 	fmt.Fprintln(w)
 	for _, u := range list {

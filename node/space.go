@@ -49,29 +49,35 @@ const (
 // space knows whether the disk has room. If the Raft log meets a full disk, the process
 // ends. To avoid that, a node whose free space is below the reserve refuses commands that
 // need room, and hands its leaderships to other nodes. It still follows other leaders, and
-// still runs commands that delete.
+// still runs commands that delete. A leader refuses the same commands while the disks of most of its
+// shard's replicas are nearly full: they would refuse the records, and with them all later deletions.
 type space struct {
 	fs  vfs.FS
 	dir string
 
-	low    atomic.Bool   // whether the disk is nearly full
-	fullAt atomic.Int64  // ns since the Unix epoch: the last flush that met a full disk
-	free   atomic.Uint64 // free bytes at the last check
-	last   atomic.Uint64 // the last room; see maxLastRoom
-	taken  atomic.Uint64 // bytes taken from other replicas since the last check
-	held   atomic.Bool   // some were refused since the last check
+	low     atomic.Bool                          // whether the disk is nearly full
+	scarce  atomic.Bool                          // whether half of the reserve is gone, too
+	full    atomic.Pointer[map[uint32]diskState] // see fullShards
+	fullAt  atomic.Int64                         // ns since the Unix epoch: the last flush that met a full disk
+	free    atomic.Uint64                        // free bytes at the last check
+	total   atomic.Uint64                        // bytes of the disk
+	fullest atomic.Int64                         // percent of the fullest disk of the cluster that are taken
+	last    atomic.Uint64                        // the last room; see maxLastRoom
+	taken   atomic.Uint64                        // bytes taken from other replicas since the last check
+	held    atomic.Bool                          // some were refused since the last check
 }
 
 // reserveOf returns the reserve of a disk of total bytes.
 func reserveOf(total uint64) uint64 { return min(total/reserveShare, maxReserve) }
 
-// check reads the free space and sets low. It reports whether low has changed.
+// check reads the free space and sets low and scarce. It reports whether low has changed.
 func (s *space) check(now time.Time) (changed bool, err error) {
 	u, err := s.fs.GetDiskUsage(s.dir)
 	if err != nil {
 		return false, err
 	}
 	s.free.Store(u.AvailBytes)
+	s.total.Store(u.TotalBytes)
 	s.last.Store(min(u.TotalBytes/lastRoomShare, maxLastRoom))
 	s.taken.Store(0)
 	reserve := reserveOf(u.TotalBytes)
@@ -79,9 +85,17 @@ func (s *space) check(now time.Time) (changed bool, err error) {
 	if was {
 		reserve += reserve / 8 // so that low does not change to and fro
 	}
-	low := u.AvailBytes < reserve || now.Sub(time.Unix(0, s.fullAt.Load())) < fullFor
+	full := now.Sub(time.Unix(0, s.fullAt.Load())) < fullFor
+	low := u.AvailBytes < reserve || full
+	s.scarce.Store(u.AvailBytes < reserve/2 || full)
 	s.low.Store(low)
 	return low != was, nil
+}
+
+// disk returns the disk as far as it matters for this node's data: room that it cannot use is taken.
+func (s *space) disk() placement.Disk {
+	total := s.total.Load()
+	return placement.Disk{Used: total - min(total, s.free.Load()), Total: total}
 }
 
 // diskFull records that a flush or a compaction met a full disk.
@@ -91,12 +105,14 @@ func (s *space) diskFull(error) { s.fullAt.Store(time.Now().UnixNano()) }
 var errLastRoom = errors.New("the disk has only the room left that this node needs to start; it takes no more data until there is room")
 
 // takes returns errLastRoom if bytes that another replica sends would go into the last room.
-// A leader whose own disk is nearly full refuses all growth, so its records are taken: they
-// are, or lead to, deletions.
+// A leader refuses all growth if its own disk or those of most replicas are nearly full, which
+// leaderLow tells. So its records are taken: they are, or lead to, deletions.
+// They may go into the last room, but not beyond. leaderLow is nil for a snapshot, which is no deletion.
 func (s *space) takes(bytes int64, leaderLow func() bool) error {
 	const copies = 2 // the log and the state
 	need := copies * uint64(max(bytes, 0))
-	if bytes <= smallAppend || s.free.Load() >= s.last.Load()+s.taken.Load()+need || leaderLow() {
+	free := s.free.Load()
+	if bytes <= smallAppend || free >= s.last.Load()+s.taken.Load()+need || leaderLow != nil && free >= s.taken.Load()+need && leaderLow() {
 		s.taken.Add(need)
 		return nil
 	}
@@ -104,28 +120,76 @@ func (s *space) takes(bytes int64, leaderLow func() bool) error {
 	return errLastRoom
 }
 
-// refuses reports whether c must be refused because the disk is nearly full.
-func (s *space) refuses(c *call.Call) bool {
-	return s.low.Load() && c.Kind == call.Write && c.Shard != placement.MetaShard && grows(c)
+// fullShard returns how full the disks of most replicas of a shard are: diskRoom, diskLow or diskScarce.
+func (s *space) fullShard(id uint32) diskState {
+	if full := s.full.Load(); full != nil {
+		return (*full)[id]
+	}
+	return diskRoom
 }
 
+// diskState is what a node's disk means for the shards with a replica on it.
+type diskState int
+
+const (
+	diskRoom   diskState = iota
+	diskLow              // it is nearly full
+	diskScarce           // half of the reserve is gone, too
+	diskAway             // the node does not answer
+)
+
+// fullShards returns the shards of m for which disks that are nearly full leave no majority of replicas
+// with room. Their state is diskScarce if there is none even with disks that have half of their reserve.
+func fullShards(m *placement.Map, state func(node string) diskState) map[uint32]diskState {
+	out := make(map[uint32]diskState)
+	for i := range m.Shards {
+		var n [diskAway + 1]int
+		for _, node := range m.Shards[i].Replicas {
+			n[state(node)]++
+		}
+		switch all := len(m.Shards[i].Replicas); {
+		case n[diskScarce] > 0 && 2*(n[diskRoom]+n[diskLow]) <= all:
+			out[m.Shards[i].ID] = diskScarce
+		case n[diskLow]+n[diskScarce] > 0 && 2*n[diskRoom] <= all:
+			out[m.Shards[i].ID] = diskLow
+		}
+	}
+	return out
+}
+
+// refuses reports whether c must be refused because the disk is nearly full, or those of most replicas.
+func (s *space) refuses(c *call.Call) bool {
+	return s.lacking(c.Shard) && (c.Kind == call.Write || c.Kind == call.Block) &&
+		c.Shard != placement.MetaShard && grows(c, s.scarce.Load() || s.fullShard(c.Shard) == diskScarce)
+}
+
+// lacking reports whether the disk is nearly full, or those of most replicas of a shard.
+func (s *space) lacking(shard uint32) bool { return s.low.Load() || s.fullShard(shard) != diskRoom }
+
 // grows reports whether any command of c needs more room. Those commands have the flag by
-// which Redis refuses commands when its memory is full.
-func grows(c *call.Call) bool {
+// which Redis refuses commands when its memory is full, or they deliver entries and room is scarce. Those who
+// read from a group also acknowledge and delete, so deliveries go on until half of the reserve is gone.
+func grows(c *call.Call, scarce bool) bool {
 	for _, argv := range c.Cmds {
 		if len(argv) == 0 {
 			continue
 		}
-		if cmd, _ := stream.Lookup(argv); cmd != nil && cmd.Is(command.DenyOOM) {
+		if cmd, _ := stream.Lookup(argv); cmd != nil && (cmd.Is(command.DenyOOM) || scarce && command.Delivers[cmd.Name]) {
 			return true
 		}
 	}
 	return false
 }
 
-// room returns why this node does not take bytes from the leader on another node, or nil.
-func (n *Node) room(leader string, bytes int64) error {
+// room returns why this node does not take bytes of a shard from the leader on another node, or nil.
+func (n *Node) room(id uint32, leader string, bytes int64, snapshot bool) error {
+	if snapshot {
+		return n.space.takes(bytes, nil)
+	}
 	return n.space.takes(bytes, func() bool {
+		if n.space.fullShard(id) != diskRoom {
+			return true
+		}
 		m, ok := n.gossip.Lookup(leader)
 		return ok && m.Meta.Draining // its disk is nearly full, or it stops
 	})
@@ -138,16 +202,43 @@ func (n *Node) watchSpace(ctx context.Context) error {
 	held := false
 	for {
 		changed, err := n.space.check(time.Now())
-		low := n.space.low.Load()
+		low, scarce := n.space.low.Load(), n.space.scarce.Load()
 		switch {
 		case err != nil:
 			n.log.Warn("the free space of the disk cannot be read", "error", err)
 		case changed && low:
 			n.log.Error("the disk is nearly full: commands that need room are refused", "free_bytes", n.space.free.Load())
-			n.announce()
 		case changed:
 			n.log.Info("there is room on the disk again", "free_bytes", n.space.free.Load())
-			n.announce()
+		}
+		n.announce() // sends nothing if all is as before
+		fullest := uint8(0)
+		for _, m := range n.gossip.Members() { // this node is one of them
+			if m.Alive {
+				fullest = max(fullest, m.Meta.DiskUsed)
+			}
+		}
+		n.space.fullest.Store(int64(fullest))
+		if m := n.meta.machine.Map(); m != nil {
+			full := fullShards(m, func(node string) diskState {
+				member, ok := n.gossip.Lookup(node)
+				isLow, isScarce := member.Meta.Full, member.Meta.Scarce
+				if node == n.id {
+					ok, isLow, isScarce = true, low, scarce
+				} else {
+					ok = ok && member.Alive
+				}
+				switch {
+				case !ok:
+					return diskAway
+				case isScarce:
+					return diskScarce
+				case isLow:
+					return diskLow
+				}
+				return diskRoom
+			})
+			n.space.full.Store(&full)
 		}
 		switch {
 		case !low:

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"testing"
 	"time"
 
@@ -34,6 +35,7 @@ func TestSpace(t *testing.T) {
 		{2 * gib, 20 * gib, 0, false, false},
 		{gib, 20 * gib, 0, false, false},
 		{gib - 1, 20 * gib, 0, true, true},
+		{gib / 4, 20 * gib, 0, true, false},
 		{gib, 20 * gib, 0, true, false},
 		{gib + gib/8, 20 * gib, 0, false, true},
 		{3 * gib, 1000 * gib, 0, false, false}, // the reserve is at most 2 GiB
@@ -48,6 +50,9 @@ func TestSpace(t *testing.T) {
 			s.fullAt.Store(now.Add(-step.full).UnixNano())
 		}
 		changed, err := s.check(now)
+		if scarce := step.free < min(step.total/40, gib) || step.full > 0 && step.full < fullFor; s.scarce.Load() != scarce {
+			t.Errorf("step %d: scarce is %v", i, !scarce)
+		}
 		if err != nil || s.low.Load() != step.low || changed != step.changed {
 			t.Errorf("step %d: low %v, changed %v, %v", i, s.low.Load(), changed, err)
 		}
@@ -60,7 +65,11 @@ func TestSpaceRefuses(t *testing.T) {
 	ask := func(shard uint32, kind call.Kind, cmds ...string) bool {
 		c := &call.Call{Shard: shard, Kind: kind}
 		for _, cmd := range cmds {
-			c.Cmds = append(c.Cmds, [][]byte{[]byte(cmd)})
+			argv := [][]byte{[]byte(cmd)}
+			for range 10 { // as many as any of them needs
+				argv = append(argv, []byte("x"))
+			}
+			c.Cmds = append(c.Cmds, argv)
 		}
 		return s.refuses(c)
 	}
@@ -85,6 +94,17 @@ func TestSpaceRefuses(t *testing.T) {
 			t.Errorf("%v of shard %d: refused is %v", tc.cmds, tc.shard, got)
 		}
 	}
+	for _, scarce := range []bool{false, true} {
+		s.scarce.Store(scarce)
+		for _, kind := range []call.Kind{call.Write, call.Block} {
+			if got := ask(1, kind, "XREADGROUP"); got != scarce {
+				t.Errorf("half of the reserve is gone: %v; XREADGROUP is refused: %v", scarce, got)
+			}
+		}
+		if ask(1, call.Write, "XACK", "XDEL", "DEL") || ask(1, call.Block, "XREAD") {
+			t.Error("a command that takes no room is refused")
+		}
+	}
 }
 
 // TestLastRoom shows which data of other replicas a nearly full disk takes.
@@ -104,10 +124,54 @@ func TestLastRoom(t *testing.T) {
 		{8 * mib, false, true},
 		{smallAppend, false, true},
 		{smallAppend + 1, false, false},
-		{10 * mib, true, true},
+		{10 * mib, true, true},  // 20 of the last room; 44 are left
+		{25 * mib, true, false}, // more than the disk has
 	} {
 		if err := s.takes(tc.bytes, func() bool { return tc.leaderLow }); (err == nil) != tc.want {
 			t.Errorf("%d: %d bytes: %v", i, tc.bytes, err)
+		}
+	}
+	if err := s.takes(mib, nil); err == nil {
+		t.Error("a snapshot goes into the last room")
+	}
+}
+
+// A shard is full when more than half of its replicas are on full disks. Its leader refuses what needs
+// room then, though its own disk has some. It refuses deliveries only when half of their reserves is gone.
+func TestFullShards(t *testing.T) {
+	m := &placement.Map{Shards: []placement.Shard{
+		{ID: 1, Replicas: []string{"a", "b", "c"}}, {ID: 2, Replicas: []string{"a", "c", "d"}}, {ID: 3, Replicas: []string{"a", "d"}}, {ID: 4, Replicas: []string{"b"}},
+	}}
+	for _, tc := range []struct {
+		name    string
+		b, c, d diskState // a has room
+		want    map[uint32]diskState
+	}{
+		{"two are low", diskLow, diskLow, diskRoom, map[uint32]diskState{1: diskLow, 4: diskLow}},
+		{"and one is away", diskLow, diskLow, diskAway, map[uint32]diskState{1: diskLow, 2: diskLow, 4: diskLow}},
+		{"one of them is scarce", diskScarce, diskLow, diskRoom, map[uint32]diskState{1: diskLow, 4: diskScarce}},
+		{"both are scarce", diskScarce, diskScarce, diskRoom, map[uint32]diskState{1: diskScarce, 4: diskScarce}},
+		{"one is scarce, and one is away", diskRoom, diskScarce, diskAway, map[uint32]diskState{2: diskScarce}},
+		{"one is away", diskRoom, diskRoom, diskAway, map[uint32]diskState{}},
+	} {
+		full := fullShards(m, func(node string) diskState {
+			return map[string]diskState{"b": tc.b, "c": tc.c, "d": tc.d}[node]
+		})
+		if !maps.Equal(full, tc.want) {
+			t.Errorf("%s: full are %v, want %v", tc.name, full, tc.want)
+		}
+		s := new(space)
+		s.full.Store(&full)
+		for _, shard := range m.Shards {
+			for name, from := range map[string]diskState{"XADD": diskLow, "XREADGROUP": diskScarce, "XACK": diskAway} {
+				argv := [][]byte{[]byte(name)}
+				for range 10 {
+					argv = append(argv, []byte("x"))
+				}
+				if got := s.refuses(&call.Call{Shard: shard.ID, Kind: call.Write, Cmds: [][][]byte{argv}}); got != (tc.want[shard.ID] >= from) {
+					t.Errorf("%s: %s to shard %d: refused is %v", tc.name, name, shard.ID, got)
+				}
+			}
 		}
 	}
 }

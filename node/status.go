@@ -1,5 +1,10 @@
 package node
 
+import (
+	"millrace/call"
+	"millrace/placement"
+)
+
 // Status is one node's view of the whole cluster. /status answers it, and `millrace
 // status` prints it.
 type Status struct {
@@ -21,11 +26,23 @@ type NodeStatus struct {
 	PeerAddr      string `json:"peer_addr"`
 	HTTPAddr      string `json:"http_addr,omitempty"`
 	State         string `json:"state"` // active, leaving or dead; see placement.NodeState
+	Locality      string `json:"locality,omitempty"`
 	Drained       bool   `json:"drained,omitempty"`
 	Release       string `json:"release"`  // its version of Millrace
 	Alive         bool   `json:"alive"`    // whether gossip reaches the node: a hint
 	Leads         int    `json:"leads"`    // number of shards led by the node, without the meta group
 	Replicas      int    `json:"replicas"` // number of shards with a replica on the node, without the meta group
+	Bytes         uint64 `json:"bytes"`    // about the size of these replicas
+	// DiskBytes is the size of the node's disk, and DiskUsedBytes about the part that is taken. Both are 0
+	// while gossip does not reach the node.
+	DiskBytes     uint64 `json:"disk_bytes"`
+	DiskUsedBytes uint64 `json:"disk_used_bytes"`
+	// WaitsFor names the shard that keeps a leaving node, and what it lacks.
+	WaitsFor string `json:"waits_for,omitempty"`
+	// MetaVoter says that the node has a vote in the meta group, or may have one: no leader answers there.
+	MetaVoter bool `json:"meta_voter"`
+
+	full bool // gossip says that the disk of this other node is nearly full
 }
 
 // ShardStatus is one shard in the view of its leader.
@@ -37,7 +54,14 @@ type ShardStatus struct {
 	Preferred string          `json:"preferred,omitempty"`
 	Term      uint64          `json:"term"`
 	Commit    uint64          `json:"commit"`
+	Bytes     uint64          `json:"bytes"`         // about the size of the leader's replica on its disk
+	Cut       int             `json:"cut,omitempty"` // the slot at which the shard is about to be split
+	Pinned    bool            `json:"pinned,omitempty"`
+	Unsettled string          `json:"unsettled,omitempty"` // what it lacks until its replicas are those of the map
+	Load      call.Load       `json:"load"`                // of its leader
 	Replicas  []ReplicaStatus `json:"replicas"`
+
+	seen placement.ShardStatus // the leader's own report
 }
 
 // ReplicaStatus is one replica of a shard.
@@ -47,4 +71,6 @@ type ReplicaStatus struct {
 	Reached bool   `json:"reached"` // whether it answered; if not, Applied and Lag are zero
 	Applied uint64 `json:"applied"` // applied index
 	Lag     uint64 `json:"lag"`     // number of committed records that it has not applied yet
+	// Snapshot tells how far the leader is with a snapshot for this replica; nil if it sends none.
+	Snapshot *call.SnapshotProgress `json:"snapshot,omitempty"`
 }

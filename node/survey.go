@@ -17,7 +17,8 @@ type Survey struct {
 	Format    int               `json:"format"`
 	NodeID    string            `json:"node_id"`
 	ClusterID string            `json:"cluster_id"`
-	Shards    int               `json:"shards"` // number of data shards in the node's copy of the map
+	Map       uint64            `json:"map"`    // version of the node's copy of the map
+	Shards    []uint32          `json:"shards"` // data shards in that map
 	Replicas  []SurveyedReplica `json:"replicas"`
 	Nodes     []SurveyedNode    `json:"nodes"` // the nodes in the node's copy of the map
 }
@@ -78,7 +79,10 @@ func (o *offline) survey() (Survey, error) {
 		return s, err
 	}
 	if m != nil {
-		s.Shards = len(m.Shards)
+		s.Map = m.Version
+		for i := range m.Shards {
+			s.Shards = append(s.Shards, m.Shards[i].ID)
+		}
 		for i := range m.Nodes {
 			n := &m.Nodes[i]
 			s.Nodes = append(s.Nodes, SurveyedNode{ID: n.ID, State: n.State.String(), Addr: n.PeerAddr})

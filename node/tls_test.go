@@ -132,7 +132,7 @@ func TestHTTPS(t *testing.T) {
 		t.Errorf("without TLS: %q", body)
 	}
 	log.want(t, "a TLS connection was refused", "listener=http", "remote=127.0.0.1:", "it does not speak TLS")
-	if served := servedMetrics(t, r.Node)["tls_certificate_expiry_seconds"]; len(served) != 1 || served[0] != `listener="http"` {
+	if served := servedMetrics(gather(t, r.Node))["tls_certificate_expiry_seconds"]; len(served) != 1 || served[0] != `listener="http"` {
 		t.Errorf("metrics: %v", served)
 	}
 
@@ -184,6 +184,9 @@ func TestClientTLS(t *testing.T) {
 	waitBlocked(t, r.Node)
 	if err := r.end(t); err != nil {
 		t.Error(err)
+	}
+	if got := good.line(); !strings.HasPrefix(got, "-TRYAGAIN") {
+		t.Errorf("the blocked call gets %q", got)
 	}
 	if _, err := good.r.ReadByte(); !errors.Is(err, io.EOF) {
 		t.Errorf("a client of a node that has stopped in order: %v", err) // EOF only after a goodbye

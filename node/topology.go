@@ -8,7 +8,15 @@ import (
 )
 
 // topology returns the newest cluster map in the form that the router needs.
-func (n *Node) topology() router.Topology { return topology{n.maps.Table(), n} }
+func (n *Node) topology() router.Topology {
+	table := n.maps.Table()
+	t := n.routed.Load()
+	if t == nil || t.t != table {
+		t = &topology{table, n}
+		n.routed.Store(t)
+	}
+	return t
+}
 
 // topology implements router.Topology with a routing table, and with gossip's hint about
 // which nodes are alive.
@@ -18,10 +26,10 @@ type topology struct {
 }
 
 // Version implements router.Topology.
-func (t topology) Version() uint64 { return t.t.Version() }
+func (t *topology) Version() uint64 { return t.t.Version() }
 
 // ShardOf implements router.Topology.
-func (t topology) ShardOf(slot uint16) (uint32, bool) {
+func (t *topology) ShardOf(slot uint16) (uint32, bool) {
 	s := t.t.Shard(slot)
 	if s == nil {
 		return 0, false
@@ -30,7 +38,7 @@ func (t topology) ShardOf(slot uint16) (uint32, bool) {
 }
 
 // Shards implements router.Topology.
-func (t topology) Shards() []router.ShardInfo {
+func (t *topology) Shards() []router.ShardInfo {
 	shards := t.t.Shards()
 	out := make([]router.ShardInfo, len(shards))
 	for i := range shards {
@@ -40,7 +48,7 @@ func (t topology) Shards() []router.ShardInfo {
 }
 
 // Shard implements router.Topology.
-func (t topology) Shard(id uint32) (router.ShardInfo, bool) {
+func (t *topology) Shard(id uint32) (router.ShardInfo, bool) {
 	s := t.t.ShardByID(id)
 	if s == nil {
 		return router.ShardInfo{}, false
@@ -48,14 +56,14 @@ func (t topology) Shard(id uint32) (router.ShardInfo, bool) {
 	return t.info(s), true
 }
 
-func (t topology) info(s *placement.Shard) router.ShardInfo {
+func (t *topology) info(s *placement.Shard) router.ShardInfo {
 	return router.ShardInfo{
 		ID: s.ID, Slots: []router.SlotRange{{First: s.First, Last: s.Last}}, Replicas: t.t.Replicas(s.ID),
 	}
 }
 
 // Nodes implements router.Topology.
-func (t topology) Nodes() []router.NodeInfo {
+func (t *topology) Nodes() []router.NodeInfo {
 	nodes := t.t.Nodes()
 	out := make([]router.NodeInfo, 0, len(nodes))
 	for _, n := range nodes {
@@ -91,9 +99,18 @@ func (n *Node) nodesToAsk(shard uint32) []string {
 	if n.replicas.get(shard) != nil {
 		nodes = append(nodes, n.id)
 	}
-	for _, id := range n.maps.Table().Replicas(shard) {
+	wanted := n.maps.Table().Replicas(shard)
+	for _, id := range wanted {
 		if id != n.id {
 			nodes = append(nodes, id)
+		}
+	}
+	if shard != placement.MetaShard && len(wanted) == 1 {
+		// While the only replica moves, the map names its new node, which has yet to hear of the leader.
+		for _, other := range n.maps.Table().Nodes() {
+			if other.ID != n.id && other.ID != wanted[0] && n.alive(other.ID) {
+				nodes = append(nodes, other.ID)
+			}
 		}
 	}
 	if len(nodes) > 1 || shard != placement.MetaShard {

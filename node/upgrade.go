@@ -19,6 +19,7 @@ type Upgrade struct {
 	Release      string        `json:"release"`       // the version that raised it
 	AutoFinalize bool          `json:"auto_finalize"` // whether the next level becomes active by itself
 	Blocked      string        `json:"blocked"`       // why the next level cannot become active yet; empty if it can
+	Mixed        string        `json:"mixed"`         // two nodes with different versions; empty if all have the same
 	Nodes        []NodeVersion `json:"nodes"`
 }
 
@@ -43,6 +44,9 @@ func (n *Node) upgrade() (*Upgrade, error) {
 	u := &Upgrade{Level: m.Level, Release: m.Release, AutoFinalize: m.AutoFinalize}
 	if err := m.LevelBlocker(); err != nil {
 		u.Blocked = err.Error()
+	}
+	if err := m.MixedReleases(); err != nil {
+		u.Mixed = err.Error()
 	}
 	for i := range m.Nodes {
 		if node := &m.Nodes[i]; node.State != placement.Removed {
@@ -74,6 +78,9 @@ func (n *Node) finalize(ctx context.Context) error {
 	}
 	return n.changeMap(ctx, "LEVEL.SET", fmt.Sprint(m.Level+1), release())
 }
+
+// level returns the active feature level of the cluster, or 0 while there is none.
+func (n *Node) level() uint8 { return n.maps.Table().Map().Level }
 
 // autoFinalize finalizes an upgrade if the map cur says so, and this node leads the meta group.
 func (m *metaGroup) autoFinalize(ctx context.Context, cur *placement.Map) {

@@ -28,7 +28,7 @@ func TestUpgradeOfOneNode(t *testing.T) {
 		t.Errorf("upgrade auto on: %s", v.Str)
 	}
 	for _, tc := range []struct{ line, want string }{
-		{"upgrade finalize", "ERR node " + n.id[:8] + " runs " + release() + ", which serves level 1: upgrade it first"},
+		{"upgrade finalize", "ERR no node has a version with a new feature level"},
 		{"upgrade auto maybe", "ERR syntax error"},
 		{"upgrade auto", "ERR unknown subcommand or wrong number of arguments for 'upgrade'. Try MILLRACE HELP."},
 	} {

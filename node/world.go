@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/node/gossip"
 	"millrace/placement"
 	"millrace/shard"
 )
@@ -21,13 +22,19 @@ func (w world) Map() *placement.Map { return w.n.meta.machine.Map() }
 
 // Members implements placement.World.
 func (w world) Members() []placement.Member {
-	out := []placement.Member{{ID: w.n.id, Alive: !w.n.leaving()}}
+	out := []placement.Member{{ID: w.n.id, Alive: !w.n.leaving(), Disk: w.n.space.disk()}}
 	for _, m := range w.n.gossip.Members() {
 		if m.ID != w.n.id {
-			out = append(out, placement.Member{ID: m.ID, Alive: m.Alive && !m.Meta.Draining})
+			out = append(out, placement.Member{ID: m.ID, Alive: m.Alive && !m.Meta.Draining, Disk: diskOf(&m.Meta)})
 		}
 	}
 	return out
+}
+
+// diskOf returns the disk of another node.
+func diskOf(m *gossip.Meta) placement.Disk {
+	total := uint64(m.DiskMiB) << 20
+	return placement.Disk{Used: total / 100 * uint64(m.DiskUsed), Total: total}
 }
 
 // ShardStatus implements placement.World.
@@ -59,6 +66,12 @@ func (w world) Transfer(ctx context.Context, id uint32, node string) error {
 	return err
 }
 
+// Split implements placement.World.
+func (w world) Split(ctx context.Context, id uint32, end placement.End, configIndex uint64) error {
+	_, err := w.n.caller.do(ctx, id, call.Admin, words([]string{"SPLIT", fmt.Sprint(end.At), fmt.Sprint(configIndex), fmt.Sprint(end.Heir)})...)
+	return err
+}
+
 // change asks a shard's leader for one change of its Raft configuration, which must still
 // be the one with index configIndex. verb is one of the three above.
 func (n *Node) change(ctx context.Context, id uint32, configIndex uint64, verb, node string) error {
@@ -86,7 +99,16 @@ func (n *Node) placementStatus(ctx context.Context, id uint32) (placement.ShardS
 	if err != nil {
 		return placement.ShardStatus{}, err
 	}
-	out := placement.ShardStatus{Leader: st.Node, Term: st.Term, Commit: st.Commit, ConfigIndex: st.ConfigurationIndex}
+	if !st.Ready && st.End == nil { // it still shows an earlier configuration
+		return placement.ShardStatus{}, fmt.Errorf("the leader of shard %d is not ready", id)
+	}
+	out := placement.ShardStatus{Leader: st.Node, Term: st.Term, Commit: st.Commit, ConfigIndex: st.ConfigurationIndex, Bytes: st.StateBytes, Load: st.Load}
+	if st.End == nil && out.Bytes > placement.LargeShard {
+		out.Middle, _ = n.middle(ctx, id) // without an answer, no split is advised
+	}
+	if e := st.End; e != nil {
+		out.End = &placement.End{Index: e.Index, At: e.At, Heir: e.Heir}
+	}
 	for _, v := range st.Voters {
 		out.Servers = append(out.Servers, placement.Server{ID: v, Voter: true})
 	}
@@ -98,6 +120,9 @@ func (n *Node) placementStatus(ctx context.Context, id uint32) (placement.ShardS
 	var wg sync.WaitGroup
 	for i := range out.Servers {
 		s := &out.Servers[i]
+		if p, ok := st.Sending[s.ID]; ok {
+			s.Snapshot = &p
+		}
 		wg.Go(func() {
 			if p, err := n.delivery.Probe(ctx, s.ID, id); err == nil && p.Hosted {
 				s.Answered, s.LastIndex, s.Applied, s.Draining = true, p.LastIndex, p.Applied, p.Draining
@@ -136,7 +161,7 @@ func (n *Node) handOver(ctx context.Context) {
 // answers.
 func (n *Node) handOverShard(ctx context.Context, id uint32, s *shard.Shard) error {
 	st := s.Status()
-	if st.Leader != n.id || len(st.Voters) < 2 {
+	if st.Leader != n.id || len(st.Voters) < 2 || st.End != nil { // nobody calls a shard that was split
 		return nil
 	}
 	heir := n.heir(ctx, id, st.Voters)

@@ -18,12 +18,16 @@ import (
 //	| level  | release | version | cluster | auto-finalize | shards | replicas | expect | n | n nodes | k | k shards |
 //	| u8     | text    |         | text    | 0/1           |        |          |        |   |         |   |          |
 //	+--------+---------+---------+---------+---------------+--------+----------+--------+-------------+--------------+
-//	| users' version | u | u × (name text, rules text, made) |
-//	+----------------+---+-----------------------------------+
+//	| users' version | u | u × (name text, rules text, made) | next shard | e | e ended shards |
+//	+----------------+---+-----------------------------------+------------+---+----------------+
+//	| from level 2 on: auto-split | snapshot rate in MiB | moves paused 0/1 |
+//	+-----------------------------+----------------------+------------------+
 //
 //	node:  | id text | peer text | client text | gossip text | http text | client-tls text | joined | state |
-//	       | min level | max level | release text | drained 0/1 |
+//	       | min level | max level | release text | drained 0/1 | from level 2 on: locality text | drained until ms |
 //	shard: | id | first | last | version | founded 0/1 | f | f × node | r | r × node | preferred: node + 1, or 0 |
+//	       | parent | cut | heir | from level 2 on: pinned 0/1 |
+//	ended: | id | heir | r | r × node |
 //
 // A map has exactly one encoding: lists are sorted, numbers have their shortest form, and
 // no bytes follow the end. References keep it small: a map of 64 shards on 5 nodes takes
@@ -55,6 +59,9 @@ func (m *Map) Append(dst []byte) []byte {
 		dst = append(dst, n.Levels.Min, n.Levels.Max)
 		dst = appendText(dst, n.Release)
 		dst = appendBool(dst, n.Drained)
+		if m.Level >= level.Operations {
+			dst = binary.AppendUvarint(appendText(dst, n.Locality), n.DrainedUntilMS)
+		}
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(m.Shards)))
 	for i := range m.Shards {
@@ -70,12 +77,27 @@ func (m *Map) Append(dst []byte) []byte {
 			i, _ := m.nodeIndex(s.Preferred)
 			preferred = i + 1
 		}
-		dst = binary.AppendUvarint(dst, uint64(preferred))
+		for _, n := range []uint64{uint64(preferred), uint64(s.Parent), uint64(s.Cut), uint64(s.Heir)} {
+			dst = binary.AppendUvarint(dst, n)
+		}
+		if m.Level >= level.Operations {
+			dst = appendBool(dst, s.Pinned)
+		}
 	}
 	dst = binary.AppendUvarint(dst, m.UsersVersion)
 	dst = binary.AppendUvarint(dst, uint64(len(m.Users)))
 	for _, u := range m.Users {
 		dst = binary.AppendUvarint(appendText(appendText(dst, u.Name), u.Rules), u.Made)
+	}
+	dst = binary.AppendUvarint(dst, uint64(m.NextShard))
+	dst = binary.AppendUvarint(dst, uint64(len(m.Ended)))
+	for _, e := range m.Ended {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(e.ID)), uint64(e.Heir))
+		dst = m.appendRefs(dst, e.Replicas)
+	}
+	if m.Level >= level.Operations {
+		dst = append(dst, byte(m.Settings.AutoSplit))
+		dst = appendBool(binary.AppendUvarint(dst, uint64(m.Settings.SnapshotMiB)), m.Settings.MovesPaused)
 	}
 	return dst
 }
@@ -182,7 +204,6 @@ func (d *decoder) readMap() *Map {
 		d.err = fmt.Errorf("%w: %w", ErrFormat, level.Check("the cluster map", m.Level, m.Release))
 		return nil
 	}
-	const anyNumber = 1<<64 - 1
 	m.Version, m.ClusterID = d.number("version", anyNumber), d.text("cluster")
 	m.AutoFinalize = d.number("auto-finalize", 1) == 1
 	m.Settings.Shards = int(d.number("shards", MaxShards))
@@ -193,13 +214,7 @@ func (d *decoder) readMap() *Map {
 		if d.err != nil { // the bytes ended before the announced number of nodes
 			return m
 		}
-		m.Nodes = append(m.Nodes, Node{
-			ID: d.text("node ID"), PeerAddr: d.text("peer address"), ClientAddr: d.text("client address"),
-			GossipAddr: d.text("gossip address"), HTTPAddr: d.text("http address"), ClientTLSAddr: d.text("client-tls address"),
-			Joined: d.number("joined", anyNumber), State: NodeState(d.number("state", uint64(Dead))),
-			Levels: level.Range{Min: d.byte("lowest level"), Max: d.byte("highest level")}, Release: d.text("release"),
-			Drained: d.number("drained", 1) == 1,
-		})
+		m.Nodes = append(m.Nodes, d.node(m.Level))
 	}
 	shards := d.number("shard count", MaxShards)
 	for range shards {
@@ -207,13 +222,15 @@ func (d *decoder) readMap() *Map {
 			return m
 		}
 		s := Shard{
-			ID: uint32(d.number("shard ID", MaxShards)), First: uint16(d.number("first slot", Slots-1)),
+			ID: uint32(d.number("shard ID", MaxShardID)), First: uint16(d.number("first slot", Slots-1)),
 			Last: uint16(d.number("last slot", Slots-1)), Version: d.number("shard version", anyNumber),
 			Founded: d.number("founded", 1) == 1, Founders: d.refs(m, "founders"), Replicas: d.refs(m, "replicas"),
 		}
 		if p := d.number("preferred", uint64(len(m.Nodes))); p > 0 {
 			s.Preferred = m.Nodes[p-1].ID
 		}
+		s.Parent, s.Cut, s.Heir = uint32(d.number("parent", MaxShardID)), uint16(d.number("cut", Slots-1)), uint32(d.number("heir", MaxShardID))
+		s.Pinned = m.Level >= level.Operations && d.number("pinned", 1) == 1
 		m.Shards = append(m.Shards, s)
 	}
 	m.UsersVersion = d.number("version of the users", anyNumber)
@@ -226,7 +243,40 @@ func (d *decoder) readMap() *Map {
 			Name: d.textUpTo("user name", maxUserBytes), Rules: d.textUpTo("rules", maxUserBytes), Made: d.number("version that made the user", anyNumber),
 		})
 	}
+	m.NextShard = uint32(d.number("next shard", MaxShardID+1))
+	ended := d.number("ended shards", MaxShardID)
+	for range ended {
+		if d.err != nil {
+			return m
+		}
+		m.Ended = append(m.Ended, Ended{
+			ID: uint32(d.number("ended shard", MaxShardID)), Heir: uint32(d.number("heir", MaxShardID)), Replicas: d.refs(m, "replicas"),
+		})
+	}
+	if m.Level >= level.Operations {
+		m.Settings.AutoSplit = AutoSplit(d.byte("auto-split"))
+		m.Settings.SnapshotMiB = int(d.number("snapshot rate", maxSnapshotMiB))
+		m.Settings.MovesPaused = d.number("moves paused", 1) == 1
+	}
 	return m
+}
+
+// anyNumber is the limit of numbers that have none.
+const anyNumber = 1<<64 - 1
+
+// node reads a node of a map at the active level.
+func (d *decoder) node(active uint8) Node {
+	n := Node{
+		ID: d.text("node ID"), PeerAddr: d.text("peer address"), ClientAddr: d.text("client address"),
+		GossipAddr: d.text("gossip address"), HTTPAddr: d.text("http address"), ClientTLSAddr: d.text("client-tls address"),
+		Joined: d.number("joined", anyNumber), State: NodeState(d.number("state", uint64(Dead))),
+		Levels: level.Range{Min: d.byte("lowest level"), Max: d.byte("highest level")}, Release: d.text("release"),
+		Drained: d.number("drained", 1) == 1,
+	}
+	if active >= level.Operations {
+		n.Locality, n.DrainedUntilMS = d.text("locality"), d.number("drained until", anyNumber)
+	}
+	return n
 }
 
 func (d *decoder) refs(m *Map, what string) []string {
@@ -274,12 +324,24 @@ func (m *Map) String() string {
 		if n.Drained {
 			b.WriteString(" drained")
 		}
+		if n.Locality != "" {
+			fmt.Fprintf(&b, " locality=%s", n.Locality)
+		}
 		fmt.Fprintf(&b, " levels=%v release=%s\n", n.Levels, n.Release)
 	}
 	for i := range m.Shards {
 		s := &m.Shards[i]
 		fmt.Fprintf(&b, "shard %d slots %d-%d version %d founded=%t founders=%s replicas=%s preferred=%s\n",
 			s.ID, s.First, s.Last, s.Version, s.Founded, shortIDs(s.Founders), shortIDs(s.Replicas), shortID(s.Preferred))
+		if s.Cut != 0 {
+			fmt.Fprintf(&b, "shard %d is to be split at slot %d into %d and %d\n", s.ID, s.Cut, s.Heir, s.Heir+1)
+		}
+		if s.Pinned {
+			fmt.Fprintf(&b, "shard %d is pinned\n", s.ID)
+		}
+	}
+	for _, e := range m.Ended {
+		fmt.Fprintf(&b, "ended shard %d replicas=%s heirs=%d,%d\n", e.ID, shortIDs(e.Replicas), e.Heir, e.Heir+1)
 	}
 	for _, u := range m.Users {
 		fmt.Fprintf(&b, "user %q\n", u.Name) // the rules have sums of passwords

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -33,6 +34,8 @@ func goldenMap(t fataler) *Map {
 	m.must(t, "LEVEL.AUTO", "1")
 	m.must(t, "NODE.DRAIN", id("e"), "1")
 	m.must(t, "USERS.SET", "0", "default", "on #aa ~* &* +@all", "ann", "on nopass ~a* -@all +get")
+	m.split(t, 2, 8192)
+	m.must(t, "SHARD.SPLIT", "3", fmt.Sprint(m.Map().Shard(3).Version), "12800")
 	return m.Map()
 }
 
@@ -101,6 +104,9 @@ func genMap(t *rapid.T) *Map {
 			Shards:   rapid.IntRange(1, MaxShards).Draw(t, "shards"),
 			Replicas: rapid.IntRange(1, MaxReplicas).Draw(t, "replicas"),
 			Expect:   rapid.IntRange(1, MaxNodes).Draw(t, "expect"),
+
+			AutoSplit:   AutoSplit(rapid.IntRange(0, len(autoSplits)-1).Draw(t, "auto-split")),
+			SnapshotMiB: rapid.IntRange(0, maxSnapshotMiB).Draw(t, "snapshot-rate"), MovesPaused: rapid.Bool().Draw(t, "moves"),
 		},
 	}
 	var all []string
@@ -113,7 +119,13 @@ func genMap(t *rapid.T) *Map {
 			Levels:     level.Range{Min: 1, Max: rapid.Uint8Range(1, 255).Draw(t, "level")},
 			Release:    rapid.SampledFrom([]string{"", "0.1.1"}).Draw(t, "release"),
 		})
+		if m.Level >= level.Operations {
+			m.Nodes[i].Locality = rapid.SampledFrom([]string{"", "region=eu,zone=a"}).Draw(t, "locality")
+		}
 		m.Nodes[i].Drained = m.Nodes[i].State == Active && rapid.Bool().Draw(t, "drained")
+		if m.Nodes[i].Drained && m.Level >= level.Operations {
+			m.Nodes[i].DrainedUntilMS = rapid.Uint64Range(0, 9).Draw(t, "until")
+		}
 		all = append(all, id(n))
 	}
 	pick := func(what string) []string {
@@ -125,7 +137,7 @@ func genMap(t *rapid.T) *Map {
 		s := Shard{
 			ID: uint32(i + 1), First: uint16(next), Last: uint16(next + rapid.IntRange(0, 500).Draw(t, "run")),
 			Version: rapid.Uint64Range(1, m.Version).Draw(t, "version"), Founded: rapid.Bool().Draw(t, "founded"),
-			Founders: pick("founders"), Replicas: pick("replicas"),
+			Founders: pick("founders"), Replicas: pick("replicas"), Pinned: rapid.Bool().Draw(t, "pinned"),
 		}
 		if rapid.Bool().Draw(t, "preferred") {
 			s.Preferred = rapid.SampledFrom(s.Replicas).Draw(t, "leader")

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -37,9 +38,9 @@ func lookup(argv [][]byte) (*command, error) {
 	case "MAP":
 		return &command{name, "MAP", 1, nil}, nil
 	case "FOUND":
-		return &command{name, "FOUND cluster shards replicas expect node peer client gossip http [client-tls [min-level max-level release]]", -10, createCluster}, nil
+		return &command{name, "FOUND cluster shards replicas expect node peer client gossip http [client-tls [min-level max-level release [locality]]]", -10, createCluster}, nil
 	case "NODE.JOIN":
-		return &command{name, "NODE.JOIN cluster node peer client gossip http [client-tls [min-level max-level release]]", -7, withMap(nodeJoin)}, nil
+		return &command{name, "NODE.JOIN cluster node peer client gossip http [client-tls [min-level max-level release [locality]]]", -7, withMap(nodeJoin)}, nil
 	case "NODE.DEAD":
 		return &command{name, "NODE.DEAD node", 2, withMap(nodeDead)}, nil
 	case "NODE.DRAIN":
@@ -48,6 +49,12 @@ func lookup(argv [][]byte) (*command, error) {
 		return &command{name, "NODE.LEAVE node fewer-replicas (0 or 1) [heir]", -3, withMap(nodeLeave)}, nil
 	case "NODE.STATE":
 		return &command{name, "NODE.STATE node active|leaving|removed", 3, withMap(nodeState)}, nil
+	case "NODE.DRAINFOR":
+		return &command{name, "NODE.DRAINFOR node until-ms", 3, withMap(nodeDrainFor)}, nil
+	case "NODE.UNDRAIN":
+		return &command{name, "NODE.UNDRAIN node until-ms", 3, withMap(nodeUndrain)}, nil
+	case "NODE.CHANGE":
+		return &command{name, "NODE.CHANGE node expected-state new-state", 4, withMap(nodeChange)}, nil
 	case "SHARDS.CREATE":
 		return &command{name, "SHARDS.CREATE map-version", 2, withMap(shardsCreate)}, nil
 	case "SHARD.FOUNDED":
@@ -56,14 +63,36 @@ func lookup(argv [][]byte) (*command, error) {
 		return &command{name, "SHARD.REPLICAS shard shard-version node [node ...]", -4, withMap(shardReplicas)}, nil
 	case "SHARD.PREFER":
 		return &command{name, "SHARD.PREFER shard shard-version node", 4, withMap(shardPrefer)}, nil
+	case "SHARD.MOVE":
+		return &command{name, "SHARD.MOVE shard shard-version from to", 5, withMap(shardMove)}, nil
+	case "SHARD.PIN":
+		return &command{name, "SHARD.PIN shard shard-version pinned (0 or 1)", 4, withMap(shardPin)}, nil
+	case "SHARD.SPLIT":
+		return &command{name, "SHARD.SPLIT shard shard-version slot", 4, withMap(shardSplit)}, nil
+	case "SHARD.ENDED":
+		return &command{name, "SHARD.ENDED shard slot heir voter [voter ...]", -5, withMap(shardEnded)}, nil
+	case "SHARD.GONE":
+		return &command{name, "SHARD.GONE shard", 2, withMap(shardGone)}, nil
 	case "LEVEL.SET":
 		return &command{name, "LEVEL.SET level release", 3, withMap(levelSet)}, nil
 	case "LEVEL.AUTO":
 		return &command{name, "LEVEL.AUTO 0|1", 2, withMap(levelAuto)}, nil
+	case "SETTINGS.SET":
+		return &command{name, "SETTINGS.SET replicas|auto-split|snapshot-rate|moves value fewer-replicas (0 or 1)", 4, withMap(settingsSet)}, nil
 	case "USERS.SET":
 		return &command{name, "USERS.SET users-version name rules [name rules ...]", -4, withMap(usersSet)}, nil
 	}
 	return nil, fmt.Errorf("%w: %.40q", ErrUnknownCommand, name)
+}
+
+// leastLevel returns the lowest active level at which a command may be proposed, or 0 if there is none.
+// Versions that do not serve this level would halt at the command.
+func (c *command) leastLevel() uint8 {
+	switch c.name {
+	case "NODE.CHANGE", "NODE.DRAINFOR", "NODE.UNDRAIN", "SETTINGS.SET", "SHARD.MOVE", "SHARD.PIN":
+		return level.Operations
+	}
+	return 0
 }
 
 // badArity returns the refusal to send if argv has too few or too many words.
@@ -123,12 +152,15 @@ func createCluster(m *Map, args []string) (*Map, error) {
 	if err := m.Settings.check(); err != nil {
 		return refuse("%v", err)
 	}
-	node := nodeOf(args[4:])
+	node := nodeOf(args[4:], level.Operations)
 	node.Joined = 1
 	if err := node.check(); err != nil {
 		return refuse("%v", err)
 	}
 	m.Level, m.Release = node.Levels.Max, node.Release
+	if m.Level < level.Operations {
+		node.Locality = ""
+	}
 	m.Nodes = []Node{node}
 	return m, nil
 }
@@ -137,7 +169,8 @@ func createCluster(m *Map, args []string) (*Map, error) {
 // nodes. Shard 1 gets the first nodes in the order of joining, shard 2 starts one node
 // further on, and so forth. With nodes a, b, c, d and 3 replicas, shard 1 is placed on
 // a, b, c and shard 2 on b, c, d. The first node of each is its preferred leader, so that
-// leaders are spread as evenly as replicas.
+// leaders are spread as evenly as replicas. With more nodes than shards the steps are longer, so
+// that no replica has to move to the last nodes afterwards.
 //
 // The command is refused while fewer nodes than expected have joined. That makes it
 // harmless if a network partition at the first start leads two nodes to create a cluster
@@ -164,7 +197,7 @@ func shardsCreate(m *Map, args []string) (*Map, error) {
 			ID: uint32(i + 1), First: uint16(i * Slots / n), Last: uint16((i+1)*Slots/n - 1), Version: m.Version,
 		}
 		for j := range replicas {
-			s.Founders = append(s.Founders, nodes[(i+j)%len(nodes)])
+			s.Founders = append(s.Founders, nodes[(max(i, i*len(nodes)/n)+j)%len(nodes)])
 		}
 		s.Replicas = slices.Clone(s.Founders)
 		s.Preferred = s.Founders[0]

@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"millrace/internal/level"
@@ -10,8 +11,8 @@ import (
 
 // nodeOf makes an active node from its ID and its peer, client, gossip and HTTP addresses. The
 // address for clients with TLS may follow, and then the levels that the node serves and its
-// version. Without them it serves the first level.
-func nodeOf(args []string) Node {
+// version. Without them it serves the first level. The last word is the locality. active is the active level.
+func nodeOf(args []string, active uint8) Node {
 	n := Node{ID: args[0], PeerAddr: args[1], ClientAddr: args[2], GossipAddr: args[3], HTTPAddr: args[4], State: Active}
 	if len(args) > 5 {
 		n.ClientTLSAddr = args[5]
@@ -19,6 +20,9 @@ func nodeOf(args []string) Node {
 	n.Levels = level.Range{Min: 1, Max: 1}
 	if len(args) > 8 {
 		n.Levels, n.Release = level.Range{Min: levelOf(args[6]), Max: levelOf(args[7])}, args[8]
+	}
+	if len(args) > 9 && active >= level.Operations {
+		n.Locality = args[9] // versions from before ignore this word
 	}
 	return n
 }
@@ -28,7 +32,7 @@ func nodeJoin(m *Map, args []string) (*Map, error) {
 	if args[0] != m.ClusterID {
 		return refuse("this is cluster %s, not %.40q", m.ClusterID, args[0])
 	}
-	node := nodeOf(args[1:])
+	node := nodeOf(args[1:], m.Level)
 	old := m.Node(node.ID)
 	forget := ""
 	switch {
@@ -45,7 +49,7 @@ func nodeJoin(m *Map, args []string) (*Map, error) {
 	case old.State == Removed:
 		return refuse("node %s has been removed from the cluster; start it with an empty data directory to join as a new node", node.ID)
 	default:
-		node.Joined, node.State, node.Drained = old.Joined, old.State, old.Drained
+		node.Joined, node.State, node.Drained, node.DrainedUntilMS = old.Joined, old.State, old.Drained, old.DrainedUntilMS
 	}
 	if err := node.check(); err != nil {
 		return refuse("%v", err)
@@ -75,11 +79,15 @@ func nodeDrain(m *Map, args []string) (*Map, error) {
 	if !drained && args[1] != "0" {
 		return refuse("%.40q is neither 0 nor 1", args[1])
 	}
-	node := m.Node(args[0])
+	return setDrained(m, args[0], drained, 0)
+}
+
+func setDrained(m *Map, id string, drained bool, untilMS uint64) (*Map, error) {
+	node := m.Node(id)
 	switch {
 	case node == nil:
-		return refuse("no node %.40q", args[0])
-	case node.Drained == drained:
+		return refuse("no node %.40q", id)
+	case node.Drained == drained && node.DrainedUntilMS == untilMS:
 		return m, nil
 	case node.State != Active:
 		return refuse("node %s is %s", node.ID, node.State)
@@ -87,18 +95,36 @@ func nodeDrain(m *Map, args []string) (*Map, error) {
 		return refuse("node %s is the only active node", node.ID)
 	}
 	for i := range m.Nodes {
-		if drained && m.Nodes[i].Drained {
+		if drained && m.Nodes[i].Drained && &m.Nodes[i] != node {
 			return refuse("node %s is drained already; end that first, because two stopped nodes can cost a shard its majority", m.Nodes[i].ID)
 		}
 	}
 	m = m.next()
-	m.Node(args[0]).Drained = drained
+	node = m.Node(id)
+	node.Drained, node.DrainedUntilMS = drained, untilMS
 	for i := range m.Shards {
-		if s := &m.Shards[i]; drained && s.Preferred == args[0] && len(s.Replicas) > 1 {
+		if s := &m.Shards[i]; drained && s.Preferred == id && len(s.Replicas) > 1 {
 			s.Preferred, s.Version = leastPreferred(m, s), m.Version
 		}
 	}
 	return m, nil
+}
+
+// nodeDrainFor drains a node until a time, in milliseconds since the Unix epoch.
+func nodeDrainFor(m *Map, args []string) (*Map, error) {
+	until, err := strconv.ParseUint(args[1], 10, 63)
+	if err != nil || until == 0 {
+		return refuse("%.40q is not a time", args[1])
+	}
+	return setDrained(m, args[0], true, until)
+}
+
+// nodeUndrain ends the drain of a node for the controller, unless it has another end by now.
+func nodeUndrain(m *Map, args []string) (*Map, error) {
+	if n := m.Node(args[0]); n != nil && strconv.FormatUint(n.DrainedUntilMS, 10) != args[1] {
+		return nil, fmt.Errorf("STALE node %s is drained until %d", n.ID, n.DrainedUntilMS)
+	}
+	return setDrained(m, args[0], false, 0)
 }
 
 // nodeLeave makes a node leave the cluster: its replicas move to other nodes. It is refused if
@@ -172,6 +198,16 @@ func (m *Map) keepsWaiting(node *Node) string {
 	return m.TooFewWithout(node.ID)
 }
 
+// nodeChange is nodeState for the controller. It is refused if the node is not in the expected state any
+// more, so that it does not undo an operator's command of the same moment.
+func nodeChange(m *Map, args []string) (*Map, error) {
+	node := m.Node(args[0])
+	if node != nil && node.State.String() != args[1] && node.State.String() != args[2] {
+		return nil, fmt.Errorf("STALE node %s is %s, not %.40q", node.ID, node.State, args[1])
+	}
+	return nodeState(m, []string{args[0], args[2]})
+}
+
 // nodeState sets the state of a node. A removal is final and is refused while the map
 // assigns a replica to the node. The sender must also make sure first that the node no
 // longer votes in any shard, the meta group included: a removed node may be switched
@@ -201,6 +237,6 @@ func nodeState(m *Map, args []string) (*Map, error) {
 	}
 	m = m.next()
 	node = m.Node(args[0])
-	node.State, node.Drained = state, false
+	node.State, node.Drained, node.DrainedUntilMS = state, false, 0
 	return m, nil
 }

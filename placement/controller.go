@@ -33,6 +33,9 @@ const (
 	// stepTimeout limits one step. A step may take effect after its time-out; the next
 	// round then sees the effect.
 	stepTimeout = 5 * time.Second
+	// awayAfter is how long gossip must not have reached a node before a new replica goes to another
+	// one. A restart takes less.
+	awayAfter = time.Minute
 	// parallel limits how many requests or steps run at the same time.
 	parallel = 8
 )
@@ -41,6 +44,7 @@ const (
 type Member struct {
 	ID    string
 	Alive bool
+	Disk  Disk // zero while it is not known
 }
 
 // World gives the controller its view of the cluster and carries out its steps. Methods
@@ -64,6 +68,9 @@ type World interface {
 	// Transfer hands the leadership of the shard to node. It returns when the transfer has
 	// succeeded or failed, so that no transfer is under way afterwards.
 	Transfer(ctx context.Context, shard uint32, node string) error
+	// Split ends the shard's log, if its configuration is still that of configIndex. It returns
+	// nil once the leader has applied the last record.
+	Split(ctx context.Context, shard uint32, end End, configIndex uint64) error
 }
 
 // Controller changes the cluster until it matches its map. It runs on the node that leads
@@ -82,6 +89,8 @@ type Controller struct {
 	transfers map[uint32]transfer  // the last transfer of each shard
 	failures  map[uint32]string    // the last logged failure of each shard
 	silent    map[string]time.Time // since when nothing was heard of a node; without nodes that answer
+	away      map[string]time.Time // since when gossip has not reached a node
+	recent    *recent
 }
 
 // steadiness says since when a preferred leader has been caught up in every round.
@@ -121,6 +130,8 @@ func (c *Controller) Run(ctx context.Context) {
 	c.transfers = make(map[uint32]transfer)
 	c.failures = make(map[uint32]string)
 	c.silent = make(map[string]time.Time)
+	c.away = make(map[string]time.Time)
+	c.recent = newRecent()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -159,17 +170,18 @@ func (c *Controller) round(ctx context.Context) time.Duration {
 
 // observe asks the leaders of all shards for their status.
 func (c *Controller) observe(ctx context.Context, m *Map) Observed {
-	w := Observed{Shards: make(map[uint32]ShardView, len(m.Shards)+1), Alive: make(map[string]bool)}
+	w := Observed{NowMS: uint64(time.Now().UnixMilli()), Shards: make(map[uint32]ShardView, len(m.Shards)+1), Alive: make(map[string]bool), Disks: make(map[string]Disk)}
 	for _, member := range c.world.Members() {
-		w.Alive[member.ID] = member.Alive
+		w.Alive[member.ID], w.Disks[member.ID] = member.Alive, member.Disk
 	}
-	statuses := make([]*ShardStatus, len(m.Shards)+1)
+	ids := m.allShards()
+	statuses := make([]*ShardStatus, len(ids))
 	c.each(len(statuses), func(i int) {
 		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
-		st, err := c.world.ShardStatus(ctx, uint32(i))
+		st, err := c.world.ShardStatus(ctx, ids[i])
 		if err != nil {
-			c.log.Debug("shard status not available", "shard", i, "error", err)
+			c.log.Debug("shard status not available", "shard", ids[i], "error", err)
 			return
 		}
 		statuses[i] = &st
@@ -177,38 +189,43 @@ func (c *Controller) observe(ctx context.Context, m *Map) Observed {
 	now := time.Now()
 	for i, st := range statuses {
 		if st == nil {
-			delete(c.steady, uint32(i))
+			delete(c.steady, ids[i])
 			continue
 		}
-		w.Shards[uint32(i)] = c.view(m, uint32(i), st, now)
+		v := c.view(m, ids[i], st, now)
+		c.recent.view(ids[i], &v, now)
+		w.Shards[ids[i]] = v
 	}
-	w.Silent = c.listen(m, &w, now)
-	return w
-}
-
-// listen returns the nodes that have been silent for DeadAfter. A node is heard if gossip reaches it
-// or if it has answered the leader of any shard.
-func (c *Controller) listen(m *Map, w *Observed, now time.Time) map[string]bool {
-	heard := maps.Clone(w.Alive)
+	c.recent.forget(m)
+	w.DisksChange, w.SplitLately = now.Sub(c.recent.disk) < staysFor, now.Sub(c.recent.split) < splitPause
+	heard := maps.Clone(w.Alive) // by gossip, or by the leader of any shard
 	for _, v := range w.Shards {
 		for _, s := range v.Status.Servers {
 			heard[s.ID] = heard[s.ID] || s.Answered
 		}
 	}
-	silent := make(map[string]bool)
+	w.Away = missing(m, c.away, w.Alive, now, awayAfter)
+	w.Silent = missing(m, c.silent, heard, now, c.DeadAfter)
+	return w
+}
+
+// missing returns the nodes that have not been in present for a time of after, which is for ever if it is
+// 0. It keeps in since when each node was there last.
+func missing(m *Map, since map[string]time.Time, present map[string]bool, now time.Time, after time.Duration) map[string]bool {
+	out := make(map[string]bool)
 	for i := range m.Nodes {
 		id := m.Nodes[i].ID
-		since, known := c.silent[id]
+		begin, known := since[id]
 		switch {
-		case heard[id]:
-			delete(c.silent, id)
+		case present[id]:
+			delete(since, id)
 		case !known:
-			c.silent[id] = now
-		case c.DeadAfter > 0 && now.Sub(since) >= c.DeadAfter:
-			silent[id] = true
+			since[id] = now
+		case after > 0 && now.Sub(begin) >= after:
+			out[id] = true
 		}
 	}
-	return silent
+	return out
 }
 
 // view adds to a status the facts that depend on earlier rounds.
@@ -249,6 +266,7 @@ func (c *Controller) execute(ctx context.Context, plan []Step) (progress bool) {
 		}
 		if errs[i] == nil {
 			progress = true
+			c.recent.taken(&plan[i], time.Now())
 			delete(c.failures, s.Shard)
 			log.Info("placement step taken")
 			continue
@@ -277,6 +295,11 @@ func (c *Controller) take(ctx context.Context, s Step) error {
 		return c.world.AddVoter(ctx, s.Shard, s.Node, s.ConfigIndex)
 	case StepRemove:
 		return c.world.Remove(ctx, s.Shard, s.Node, s.ConfigIndex)
+	case StepSplit:
+		if err := c.world.Split(ctx, s.Shard, s.End, s.ConfigIndex); err != nil {
+			return err
+		}
+		return c.world.Propose(ctx, s.Argv) // at once: clients wait for it
 	default: // StepTransfer
 		return c.world.Transfer(ctx, s.Shard, s.Node)
 	}
@@ -300,7 +323,7 @@ func (c *Controller) each(n int, f func(int)) {
 // isWell reports whether every shard matches the map in its replicas and its leader, and
 // every replica has answered.
 func isWell(m *Map, w Observed) bool {
-	if len(m.Shards) == 0 || len(w.Shards) != len(m.Shards)+1 {
+	if len(m.Shards) == 0 || len(w.Shards) != len(m.Shards)+1 || len(m.Ended) > 0 {
 		return false
 	}
 	for id, v := range w.Shards {
@@ -309,7 +332,7 @@ func isWell(m *Map, w Observed) bool {
 				return false
 			}
 		}
-		if s := m.Shard(id); s != nil && (s.Preferred != v.Status.Leader || !isSettled(s, &v.Status)) {
+		if s := m.Shard(id); s != nil && (s.Preferred != v.Status.Leader || !m.isSettled(s, &v.Status)) {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -243,6 +244,50 @@ func ExamplePlan() {
 		fmt.Println(s.Kind, s.Argv, "because", s.Why)
 	}
 	// Output: propose [SHARDS.CREATE 1] because the expected nodes have joined
+}
+
+// TestControllerForgetsDeadFollower kills the node that has no vote in the meta group, for longer than DeadAfter. The
+// meta group then has no replica that does not answer. When the node comes back, it gets the map again.
+func TestControllerForgetsDeadFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3, 3, 1, "a")
+		for _, n := range []string{"b", "c", "d"} {
+			if err := w.join(n); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c := NewController(w, nil)
+		c.DeadAfter = 15 * time.Minute
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() { defer close(done); c.Run(ctx) }()
+		defer func() { cancel(); <-done }()
+		w.await(t, time.Minute)
+
+		followers := func() []string {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return slices.Clone(w.shards[MetaShard].nonvoters)
+		}
+		dead := followers()
+		if len(dead) != 1 {
+			t.Fatalf("%d nodes have no vote in the meta group", len(dead))
+		}
+		w.setAlive(dead[0], false)
+		time.Sleep(c.DeadAfter)
+		for range 600 {
+			time.Sleep(100 * time.Millisecond)
+			w.tick()
+		}
+		if state, left := w.Map().Node(dead[0]).State, followers(); state != Dead || len(left) > 0 {
+			t.Errorf("the node is %s, and the meta group has %d followers", state, len(left))
+		}
+		w.setAlive(dead[0], true)
+		w.await(t, 2*time.Minute)
+		if state, left := w.Map().Node(dead[0]).State, followers(); state != Active || !slices.Equal(left, dead) {
+			t.Errorf("it is back, and %s; the meta group has %d followers", state, len(left))
+		}
+	})
 }
 
 // TestControllerReplacesDead kills one node of five for longer than DeadAfter. Other nodes get its

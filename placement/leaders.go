@@ -5,9 +5,9 @@ import "sync/atomic"
 // Leaders keeps a hint about each shard's leader and term, learnt from local replicas and
 // from answers of nodes that do not lead. A hint may be out of date, but its term only
 // rises. All methods may be called from any goroutine; none blocks, and reads take no
-// lock. A shard above MaxShards never has a hint.
+// lock. A shard above MaxShardID never has a hint.
 type Leaders struct {
-	shards [MaxShards + 1]atomic.Pointer[leader]
+	shards [MaxShardID + 1]atomic.Pointer[leader] // nil before the first question or hint
 }
 
 // leader is one hint. It is immutable. changed is closed once another hint replaces it.
@@ -18,12 +18,15 @@ type leader struct {
 }
 
 // NewLeaders returns Leaders without any hints.
-func NewLeaders() *Leaders {
-	l := new(Leaders)
-	for i := range l.shards {
-		l.shards[i].Store(&leader{changed: make(chan struct{})})
+func NewLeaders() *Leaders { return new(Leaders) }
+
+// hint returns the newest hint about a shard.
+func (l *Leaders) hint(shard uint32) *leader {
+	if h := l.shards[shard].Load(); h != nil {
+		return h
 	}
-	return l
+	l.shards[shard].CompareAndSwap(nil, &leader{changed: make(chan struct{})})
+	return l.shards[shard].Load()
 }
 
 // Get returns the node believed to lead the shard, or "" if it is unknown, and the
@@ -36,10 +39,10 @@ func (l *Leaders) Get(shard uint32) (node string, term uint64) {
 // Watch returns the values of Get, and a channel that is closed when they change. A caller
 // that finds no leader can wait for the channel and ask again.
 func (l *Leaders) Watch(shard uint32) (node string, term uint64, changed <-chan struct{}) {
-	if shard > MaxShards {
+	if shard > MaxShardID {
 		return "", 0, nil // a nil channel is never ready
 	}
-	h := l.shards[shard].Load()
+	h := l.hint(shard)
 	return h.node, h.term, h.changed
 }
 
@@ -63,11 +66,11 @@ func (l *Leaders) Forget(shard uint32, term uint64) bool {
 }
 
 func (l *Leaders) update(shard uint32, f func(*leader) (node string, term uint64, change bool)) bool {
-	if shard > MaxShards {
+	if shard > MaxShardID {
 		return false
 	}
 	for {
-		old := l.shards[shard].Load()
+		old := l.hint(shard)
 		node, term, change := f(old)
 		if !change {
 			return false

@@ -62,7 +62,7 @@ func TestLeaders(t *testing.T) {
 	if node, term := l.Get(5); node != "" || term != 0 {
 		t.Errorf("another shard: %s %d", node, term)
 	}
-	for _, shard := range []uint32{MaxShards + 1, 1<<32 - 1} {
+	for _, shard := range []uint32{MaxShardID + 1, 1<<32 - 1} {
 		if l.Learn(shard, "a", 1) || l.Forget(shard, 1) {
 			t.Errorf("shard %d: learnt", shard)
 		}
@@ -70,7 +70,7 @@ func TestLeaders(t *testing.T) {
 			t.Errorf("shard %d: %s", shard, node)
 		}
 	}
-	if !l.Learn(MaxShards, "a", 1) || !l.Learn(MetaShard, "a", 1) {
+	if !l.Learn(MaxShardID, "a", 1) || !l.Learn(MetaShard, "a", 1) {
 		t.Error("the first or the last shard is unknown")
 	}
 }

@@ -1,18 +1,50 @@
 package placement
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 
 	"millrace/internal/level"
 )
 
+// ErrNoNewLevel is returned by LevelBlocker if no node serves the next level.
+var ErrNoNewLevel = errors.New("no node has a version with a new feature level, so there is nothing to finalize")
+
 // LevelBlocker returns the reason why the active level cannot be raised by one: a node that
-// does not serve the next level. It returns nil if all nodes do.
+// does not serve the next level, or ErrNoNewLevel. It returns nil if all nodes serve it.
 func (m *Map) LevelBlocker() error {
+	var old *Node
+	newer := false
 	for i := range m.Nodes {
-		if n := &m.Nodes[i]; n.State != Removed && n.Levels.Max <= m.Level {
-			return fmt.Errorf("node %.8s runs %s, which serves level %v: upgrade it first, or let it leave the cluster", n.ID, n.Release, n.Levels)
+		switch n := &m.Nodes[i]; {
+		case n.State == Removed:
+		case n.Levels.Max > m.Level:
+			newer = true
+		case old == nil:
+			old = n
+		}
+	}
+	switch {
+	case old == nil:
+		return nil
+	case !newer:
+		return ErrNoNewLevel
+	}
+	return fmt.Errorf("node %.8s runs %s, which serves level %v: upgrade it first, or let it leave the cluster", old.ID, old.Release, old.Levels)
+}
+
+// MixedReleases returns an error that names two nodes with different versions of Millrace, or nil if
+// all nodes have the same.
+func (m *Map) MixedReleases() error {
+	var first *Node
+	for i := range m.Nodes {
+		switch n := &m.Nodes[i]; {
+		case n.State == Removed:
+		case first == nil:
+			first = n
+		case n.Release != first.Release:
+			return fmt.Errorf("node %.8s runs %s, and node %.8s runs %s", first.ID, first.Release, n.ID, n.Release)
 		}
 	}
 	return nil

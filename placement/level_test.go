@@ -33,6 +33,7 @@ func TestLevels(t *testing.T) {
 		at   uint8
 	}{
 		{joinArgs("a", 1, 1), "", 1},
+		{[]string{"LEVEL.SET", "2", "0.2"}, "ERR no node has a version with a new feature level, so there is nothing to finalize", 1},
 		{joinArgs("b", 1, 2), "", 1},
 		{[]string{"LEVEL.SET", "2", "0.2"}, "ERR node 61000000 runs 0.1, which serves level 1: upgrade it first", 1},
 		{joinArgs("a", 1, 2), "", 1},

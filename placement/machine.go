@@ -221,16 +221,20 @@ func (m *Machine) publish() {
 	}
 }
 
-// Check reports whether this build knows the command and its number of words is right.
-// If not, refusal is the reply to send. Every proposer must call Check first, because an
-// unknown command in the log halts every replica of the meta group.
-func Check(argv [][]byte) (refusal resp.Value, ok bool) {
+// Check reports whether this build knows the command, its number of words is right, and the active
+// level of the cluster has it. If not, refusal is the reply to send. The leader must call Check before
+// it takes a command into the log, because an unknown one halts every replica of the meta group that
+// does not know it.
+func Check(argv [][]byte, active uint8) (refusal resp.Value, ok bool) {
 	c, err := lookup(argv)
 	if err != nil {
 		return resp.Err(fmt.Sprintf("ERR unknown command %.40q of the meta group", bytes.Join(argv[:min(1, len(argv))], nil))), false
 	}
 	if bad, is := c.badArity(argv); is {
 		return bad, false
+	}
+	if least := c.leastLevel(); active < least {
+		return resp.Err(fmt.Sprintf("ERR %s needs feature level %d, and the cluster is at %d: see millrace cluster upgrade status", c.name, least, active)), false
 	}
 	return resp.Value{}, true
 }

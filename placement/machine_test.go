@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"millrace/internal/level"
 )
 
 // commandScript is a sequence of commands and replies. Each command sees the map that the
@@ -80,9 +82,12 @@ var commandScript = []struct {
 	{"NODE.DRAIN " + id("c") + " 1", "ERR node " + id("c") + " is leaving"},
 	{"NODE.DEAD " + id("c"), "ERR node " + id("c") + " is leaving"},
 	{"NODE.JOIN " + clusterID + " " + id("c") + " c:1 c:2 c:3 c:4", "13"},
+	{"NODE.CHANGE " + id("c") + " dead active", "STALE node " + id("c") + ` is leaving, not "dead"`},
+	{"NODE.CHANGE " + id("c") + " dead leaving", "13"}, // a repetition
+	{"NODE.CHANGE " + id("z") + " dead active", "ERR no node"},
 	{"SHARD.REPLICAS 1 11 " + strings.Join(ids("a", "b"), " "), "14"},
 	{"SHARD.REPLICAS 1 14 " + strings.Join(ids("a", "b", "c"), " "), "ERR node " + id("c") + " is leaving"},
-	{"NODE.STATE " + id("c") + " removed", "15"},
+	{"NODE.CHANGE " + id("c") + " leaving removed", "15"},
 	{"NODE.STATE " + id("c") + " active", "ERR node " + id("c") + " has been removed"},
 	{"NODE.JOIN " + clusterID + " " + nodeArgs("c"), "ERR node " + id("c") + " has been removed"},
 	{"NODE.STATE " + id("a") + " leaving", "16"},
@@ -90,7 +95,25 @@ var commandScript = []struct {
 	{"NODE.LEAVE " + id("b") + " 1", "ERR node " + id("b") + " is the only active node"},
 	{"NODE.DRAIN " + id("b") + " 1", "ERR node " + id("b") + " is the only active node"},
 	{"NODE.STATE " + id("a") + " active", "17"},
-	{"node.state " + id("a") + " active", "17"},
+	{"NODE.DRAINFOR " + id("a") + " x", `ERR "x" is not a time`},
+	{"NODE.DRAINFOR " + id("a") + " 99", "18"},
+	{"NODE.DRAINFOR " + id("a") + " 99", "18"},
+	{"NODE.DRAINFOR " + id("b") + " 99", "ERR node " + id("a") + " is drained already"},
+	{"NODE.UNDRAIN " + id("a") + " 98", "STALE node " + id("a") + " is drained until 99"},
+	{"NODE.DRAIN " + id("a") + " 1", "19"}, // without an end
+	{"NODE.UNDRAIN " + id("a") + " 99", "STALE node " + id("a") + " is drained until 0"},
+	{"NODE.DRAINFOR " + id("a") + " 100", "20"},
+	{"NODE.UNDRAIN " + id("a") + " 100", "21"},
+	{"SETTINGS.SET shards 5 1", `ERR there is no setting "shards" that can change: there are replicas, auto-split, snapshot-rate and moves`},
+	{"SETTINGS.SET replicas x 1", `ERR "x" is not a number`},
+	{"SETTINGS.SET replicas 1 x", `ERR "x" is neither 0 nor 1`},
+	{"SETTINGS.SET replicas 6 0", "ERR 6 replicas is not between 1 and 5"},
+	{"SETTINGS.SET replicas 0 1", "ERR 0 replicas is not between 1 and 5"},
+	{"SETTINGS.SET replicas 1 0", "ERR each shard would have 1 replicas instead of 3"},
+	{"SETTINGS.SET replicas 1 1", "22"},
+	{"SETTINGS.SET replicas 1 0", "22"},
+	{"SETTINGS.SET replicas 3 0", "23"},
+	{"node.state " + id("a") + " active", "23"},
 }
 
 func nodeArgs(n string) string { return id(n) + " " + strings.Join(addrs(n), " ") }
@@ -120,8 +143,8 @@ func TestCommands(t *testing.T) {
 		}
 	}
 	s := m.Map().Shard(1)
-	if names(s.Replicas) != "a b" || name(s.Preferred) != "a" {
-		t.Errorf("shard 1 is at %q, preferred %q: want the replica preferred by the fewest shards",
+	if names(s.Replicas) != "a b" || name(s.Preferred) != "b" {
+		t.Errorf("shard 1 is at %q, preferred %q: want b, because a was drained",
 			names(s.Replicas), name(s.Preferred))
 	}
 }
@@ -235,9 +258,9 @@ func TestUnknownCommandHalts(t *testing.T) {
 	m := newCluster(t, 1, 1, "a")
 	before := m.Map()
 	for _, cmds := range [][][][]byte{
-		{words("SHARD.SPLIT 1")},
+		{words("SHARD.MERGE 1")},
 		{{}},
-		{words("NODE.STATE " + id("a") + " leaving"), words("SHARD.SPLIT 1")},
+		{words("NODE.STATE " + id("a") + " leaving"), words("SHARD.MERGE 1")},
 	} {
 		if _, _, err := m.Apply(m.state, 1, cmds); !errors.Is(err, ErrUnknownCommand) {
 			t.Errorf("%s: %v, want ErrUnknownCommand", cmds, err)
@@ -249,17 +272,22 @@ func TestUnknownCommandHalts(t *testing.T) {
 		if m.Map() != before {
 			t.Errorf("%s: changed the map", cmds)
 		}
-		if v, ok := Check(cmds[len(cmds)-1]); ok || !strings.HasPrefix(string(v.Str), `ERR unknown command "`) {
+		if v, ok := Check(cmds[len(cmds)-1], 1); ok || !strings.HasPrefix(string(v.Str), `ERR unknown command "`) {
 			t.Errorf("Check: %v %s", ok, v.Str)
 		}
 	}
-	if v, ok := Check(words("SHARDS.CREATE")); ok || !strings.HasPrefix(string(v.Str), "ERR wrong number") {
+	if v, ok := Check(words("SHARDS.CREATE"), 1); ok || !strings.HasPrefix(string(v.Str), "ERR wrong number") {
 		t.Errorf("Check: %v %s", ok, v.Str)
 	}
-	if v, ok := Check(words("shards.create 1")); !ok {
-		t.Errorf("Check: %s", v.Str)
+	for _, line := range []string{"shards.create 1", "NODE.CHANGE x dead active"} {
+		if v, ok := Check(words(line), level.Operations); !ok {
+			t.Errorf("Check(%s): %s", line, v.Str)
+		}
 	}
-	if v, _ := Check([][]byte{[]byte("a\r\nb\xff")}); string(v.Str) != `ERR unknown command "a\r\nb\xff" of the meta group` {
+	if v, ok := Check(words("NODE.CHANGE x dead active"), 1); ok || string(v.Str) != "ERR NODE.CHANGE needs feature level 2, and the cluster is at 1: see millrace cluster upgrade status" {
+		t.Errorf("Check at level 1: %s", v.Str)
+	}
+	if v, _ := Check([][]byte{[]byte("a\r\nb\xff")}, 1); string(v.Str) != `ERR unknown command "a\r\nb\xff" of the meta group` {
 		t.Errorf("Check: %q", v.Str)
 	}
 }
@@ -473,7 +501,7 @@ func FuzzApply(f *testing.F) {
 		for i := range states {
 			m := newCluster(t, 2, 2, "a", "b")
 			m.must(t, "SHARD.FOUNDED", "1")
-			_, known := Check(argv)
+			_, known := Check(argv, level.Served.Max)
 			_, _, err := m.Apply(m.state, int64(i), [][][]byte{argv})
 			if known && err != nil {
 				t.Fatalf("%q passes Check, but halts the shard: %v", line, err)

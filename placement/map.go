@@ -78,30 +78,6 @@ func parseNodeState(s string) (NodeState, bool) {
 	return 0, false
 }
 
-// Settings are fixed when the cluster is created.
-type Settings struct {
-	Shards   int // data shards to create
-	Replicas int // desired replicas of each shard; a smaller cluster has one per node
-	Expect   int // active nodes that must have joined before the shards are created
-}
-
-// check returns the first invalid setting as an error, or nil.
-func (s Settings) check() error {
-	for _, f := range []struct {
-		name      string
-		n, lo, hi int
-	}{
-		{"shards", s.Shards, 1, MaxShards},
-		{"replicas", s.Replicas, 1, MaxReplicas},
-		{"expected nodes", s.Expect, 1, MaxNodes},
-	} {
-		if f.n < f.lo || f.n > f.hi {
-			return fmt.Errorf("%d %s is not between %d and %d", f.n, f.name, f.lo, f.hi)
-		}
-	}
-	return nil
-}
-
 // Node describes one node of the cluster. Other nodes and clients connect to its
 // addresses, each in the form "host:port".
 type Node struct {
@@ -121,6 +97,11 @@ type Node struct {
 	// Drained says that the node leads nothing and gets no new replicas, because an operator works
 	// on it. It keeps its replicas and their votes.
 	Drained bool
+	// DrainedUntilMS is the time, in milliseconds since the Unix epoch, at which that ends by itself; 0 if an
+	// operator ends it. It is 0 at the first level.
+	DrainedUntilMS uint64
+	// Locality says where the node runs; see CheckLocality. It is empty at the first level.
+	Locality string
 }
 
 // mayLead reports whether n can be the preferred leader of a shard.
@@ -151,11 +132,14 @@ func (n *Node) check() error {
 	if n.State < Active || n.State > Dead {
 		return fmt.Errorf("unknown node state %d", n.State)
 	}
-	if n.Drained && n.State != Active {
-		return fmt.Errorf("node %s is %s and drained", n.ID, n.State)
+	if n.Drained && n.State != Active || n.DrainedUntilMS > 0 && !n.Drained {
+		return fmt.Errorf("node %s is %s, drained %t until %d", n.ID, n.State, n.Drained, n.DrainedUntilMS)
 	}
 	if !n.Levels.Valid() {
 		return fmt.Errorf("levels %v", n.Levels)
+	}
+	if err := CheckLocality(n.Locality); err != nil {
+		return err
 	}
 	return checkRelease(n.Release)
 }
@@ -185,6 +169,15 @@ type Shard struct {
 	Replicas []string
 	// Preferred is the replica that should lead, or empty if any may.
 	Preferred string
+	// Parent is the shard from which this one was split, or 0.
+	Parent uint32
+	// Cut is the slot at which the shard is to be split, and Heir the ID of its left heir. Both are 0
+	// if it is not to be split. See split.go.
+	Cut  uint16
+	Heir uint32
+	// Pinned says that an administrator has placed the shard: it is not moved to spread shards evenly. It still
+	// moves if its replicas or its leader would be lost otherwise. It is false at the first level.
+	Pinned bool
 }
 
 // HasReplica reports whether the map assigns a replica of s to node id.
@@ -211,7 +204,9 @@ type Map struct {
 	ClusterID string
 	Settings  Settings
 	Nodes     []Node  // sorted by ID
-	Shards    []Shard // sorted by ID (1 to n) and by slot; empty until they are created
+	Shards    []Shard // sorted by slot; empty until they are created
+	Ended     []Ended // the shards that were split and may have replicas yet, in the order of their ends
+	NextShard uint32  // lower bound of the next shard's ID; see NextID
 	Users     []User  // sorted by name
 	// UsersVersion is the version of the map in which the users last changed; 0 if never.
 	UsersVersion uint64
@@ -223,6 +218,7 @@ func (m *Map) Clone() *Map {
 	c.Nodes = slices.Clone(m.Nodes)
 	c.Shards = slices.Clone(m.Shards)
 	c.Users = slices.Clone(m.Users)
+	c.Ended = slices.Clone(m.Ended) // nothing changes their replicas
 	for i := range c.Shards {
 		c.Shards[i].Founders = slices.Clone(c.Shards[i].Founders)
 		c.Shards[i].Replicas = slices.Clone(c.Shards[i].Replicas)
@@ -252,6 +248,11 @@ func (m *Map) oldestRemoved() string {
 			named[id] = true
 		}
 	}
+	for _, e := range m.Ended {
+		for _, id := range e.Replicas {
+			named[id] = true
+		}
+	}
 	var oldest *Node
 	for i := range m.Nodes {
 		n := &m.Nodes[i]
@@ -267,10 +268,12 @@ func (m *Map) oldestRemoved() string {
 
 // Shard returns the data shard with the given ID, or nil.
 func (m *Map) Shard(id uint32) *Shard {
-	if id == MetaShard || uint64(id) > uint64(len(m.Shards)) {
-		return nil
+	for i := range m.Shards {
+		if m.Shards[i].ID == id {
+			return &m.Shards[i]
+		}
 	}
-	return &m.Shards[id-1]
+	return nil
 }
 
 // Active returns the IDs of the active nodes in the order they joined.
@@ -340,9 +343,6 @@ func (m *Map) Check() error {
 	next := 0
 	for i := range m.Shards {
 		s := &m.Shards[i]
-		if s.ID != uint32(i+1) {
-			return fmt.Errorf("shard %d is listed in place %d", s.ID, i+1)
-		}
 		if int(s.First) != next || s.Last < s.First {
 			return fmt.Errorf("shard %d has slots %d to %d, but %d comes next", s.ID, s.First, s.Last, next)
 		}
@@ -353,6 +353,9 @@ func (m *Map) Check() error {
 	}
 	if len(m.Shards) > 0 && next != Slots {
 		return fmt.Errorf("the shards end at slot %d", next-1)
+	}
+	if err := m.checkSplits(); err != nil {
+		return err
 	}
 	return m.checkUsers()
 }
@@ -365,16 +368,8 @@ func (m *Map) checkShard(s *Shard) error {
 		what string
 		ids  []string
 	}{{"founders", s.Founders}, {"replicas", s.Replicas}} {
-		if len(l.ids) == 0 || len(l.ids) > MaxReplicas {
-			return fmt.Errorf("%d %s; a shard has 1 to %d", len(l.ids), l.what, MaxReplicas)
-		}
-		for i, id := range l.ids {
-			if m.Node(id) == nil {
-				return fmt.Errorf("%s: no node %q", l.what, id)
-			}
-			if slices.Contains(l.ids[:i], id) {
-				return fmt.Errorf("%s: node %s is listed twice", l.what, id)
-			}
+		if err := m.checkNodes(l.what, l.ids); err != nil {
+			return err
 		}
 	}
 	if s.Preferred != "" && !s.HasReplica(s.Preferred) {

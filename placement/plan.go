@@ -1,6 +1,10 @@
 package placement
 
-import "slices"
+import (
+	"slices"
+
+	"millrace/call"
+)
 
 const (
 	// PromoteWithin is the greatest number of log records that a replica may be behind its
@@ -25,15 +29,21 @@ type Server struct {
 	// Draining says that the replica's node takes no leadership: it stops, its disk is nearly
 	// full, or it is drained. It is part of the answer because gossip is seconds late.
 	Draining bool
+	// Snapshot tells how far the leader is with a snapshot for this replica; nil if it sends none.
+	Snapshot *call.SnapshotProgress
 }
 
 // ShardStatus is the report of a shard's leader.
 type ShardStatus struct {
 	Leader      string
 	Term        uint64
-	Commit      uint64 // commit index, read before the replicas were asked
-	ConfigIndex uint64 // log index of the configuration
+	Commit      uint64      // commit index, read before the replicas were asked
+	ConfigIndex uint64      // log index of the configuration
+	Bytes       uint64      // about the size of the leader's state on its disk
+	Middle      call.Middle // where a split divides the bytes; only of shards above LargeShard
+	Load        call.Load
 	Servers     []Server
+	End         *End // of a shard that was split; otherwise nil
 }
 
 // Server returns the member with the given ID, or nil.
@@ -49,6 +59,12 @@ func (s *ShardStatus) Server(id string) *Server {
 // caughtUp reports whether the member has answered and is at most within records behind.
 func (s *ShardStatus) caughtUp(v *Server, within uint64) bool {
 	return v != nil && v.Answered && v.LastIndex+within >= s.Commit && v.Applied+within >= s.Commit
+}
+
+// CanTakeOver reports whether node id has a vote, and has caught up so far that it can lead now.
+func (s *ShardStatus) CanTakeOver(id string) bool {
+	o := s.Server(id)
+	return o != nil && o.Voter && !o.Draining && s.caughtUp(o, TransferWithin)
 }
 
 // voters counts the voters other than without, and the healthy ones among them.
@@ -74,17 +90,31 @@ type ShardView struct {
 	PreferredSteady bool
 	// Rested says that no transfer of the shard was tried recently.
 	Rested bool
+	// Stays says that the shard was moved because of its load less than ten minutes ago, so that it stays.
+	Stays bool
+	// Left holds the nodes that the shard has left within the last hour because of its load. It does not go back.
+	Left []string
 }
 
 // Observed is the state of the cluster at one moment. Shards has no entry for a shard
 // whose leader did not answer. Alive holds the nodes that gossip reaches, this node
 // included; it is a hint.
 type Observed struct {
+	NowMS  uint64 // milliseconds since the Unix epoch
 	Shards map[uint32]ShardView
 	Alive  map[string]bool
+	// Away holds the nodes that gossip has not reached for a while, or that have had no room on
+	// their disks. A replica that has no vote yet does not wait for them.
+	Away map[string]bool
 	// Silent holds the nodes that neither gossip nor the leader of any shard has heard for so long
 	// that other nodes should get their replicas.
 	Silent map[string]bool
+	// Disks holds the disks of the nodes, as far as they are known.
+	Disks map[string]Disk
+	// DisksChange says that a replica has left a full disk less than ten minutes ago. Its files may still be there.
+	DisksChange bool
+	// SplitLately says that a shard was split because of its size or load less than 30 minutes ago.
+	SplitLately bool
 }
 
 // StepKind is the kind of a step.
@@ -97,11 +127,12 @@ const (
 	StepAddVoter                        // make Node, a non-voter, a voter
 	StepRemove                          // remove Node from the configuration
 	StepTransfer                        // hand the leadership to Node
+	StepSplit                           // end the shard's log as End says, and then propose Argv
 )
 
 var stepKinds = [...]string{
 	StepPropose: "propose", StepAddNonvoter: "add non-voter", StepAddVoter: "add voter",
-	StepRemove: "remove", StepTransfer: "transfer",
+	StepRemove: "remove", StepTransfer: "transfer", StepSplit: "split",
 }
 
 // String returns the name of k for logs.
@@ -115,7 +146,10 @@ type Step struct {
 	Node        string
 	ConfigIndex uint64
 	Argv        []string
-	Why         string
+	End         End // of StepSplit, without an index
+	// Left is the node that the shard leaves because of its load or of a full disk; otherwise empty.
+	Left string
+	Why  string
 }
 
 // Plan returns the next steps that bring the cluster closer to the map, and the map closer
@@ -136,16 +170,24 @@ func Plan(m *Map, w Observed) []Step {
 	if m == nil {
 		return nil
 	}
-	p := &planner{m: m, w: w, replicas: make(map[string]int), preferred: preferredCounts(m)}
+	p := &planner{
+		m: m, w: w, nodes: m.Active(), replicas: make(map[string]int), bytes: make(map[string]int64), preferred: preferredCounts(m), busy: make(map[string]float64),
+	}
 	for i := range m.Shards {
 		for _, id := range m.Shards[i].Replicas {
-			p.replicas[id]++
+			p.count(&m.Shards[i], id, 1)
 		}
+		p.busy[m.Shards[i].Preferred] += p.busyOf(&m.Shards[i])
 	}
 	p.moving = slices.ContainsFunc(m.Shards, func(s Shard) bool { return p.unsettled(&s) || p.lacksCopies(&s) })
+	p.moves = p.even()
+	p.handovers = p.evenBusy()
 	p.planMeta()
 	for i := range m.Shards {
 		p.planShard(&m.Shards[i])
+	}
+	for i := range m.Ended {
+		p.planEnded(&m.Ended[i])
 	}
 	return p.steps
 }
@@ -154,12 +196,18 @@ func Plan(m *Map, w Observed) []Step {
 type planner struct {
 	m     *Map
 	w     Observed
+	nodes []string // the active nodes, in the order they joined
 	steps []Step
-	// replicas and preferred count the replicas and preferred leaderships of each node in
+	// replicas, bytes and preferred count the replicas, their bytes and the preferred leaderships of each node in
 	// the map. They include the steps planned so far, so that one plan spreads its own
 	// steps as well.
 	replicas, preferred map[string]int
+	bytes               map[string]int64
+	busy                map[string]float64 // of the preferred leaderships of each node, in seconds per second
+	moves               []move             // that spread the replicas evenly
+	handovers           []move             // of leaderships, because of load
 	transferring        bool
+	splitting           bool // a shard is being split
 	moving              bool // a replica is moving to another node, or may be, or a shard lacks one
 }
 
@@ -204,11 +252,6 @@ func (p *planner) mayLead(id string) bool {
 	return n != nil && n.mayLead()
 }
 
-// canTakeOver reports whether the leadership can move to the member s now.
-func (p *planner) canTakeOver(st *ShardStatus, s *Server) bool {
-	return s != nil && s.Voter && !s.Draining && st.caughtUp(s, TransferWithin)
-}
-
 // removeVoter plans to remove the voter id. If id leads, it plans a transfer to the first
 // suitable node of heirs instead; a later plan then removes id. It plans nothing unless a
 // majority of the remaining voters is healthy.
@@ -223,7 +266,7 @@ func (p *planner) removeVoter(shard uint32, v *ShardView, id string, heirs []str
 		return
 	}
 	for _, h := range heirs {
-		if h != id && p.canTakeOver(st, st.Server(h)) {
+		if h != id && st.CanTakeOver(h) {
 			p.transfer(shard, v, h, why+"; it leads, so another replica takes over first")
 			return
 		}

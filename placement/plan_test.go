@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,9 +67,11 @@ func shorts(steps []Step) string {
 type planShardCase struct {
 	name     string
 	replicas string // in the map
+	wanted   int    // replicas of each shard; 3 when zero
 	prefer   string
 	states   string // of nodes that are not active: "d leaving"
 	dead     string // nodes that gossip does not reach
+	away     string // of these, those that it has not reached for a while
 	status   ShardStatus
 	unsteady bool // the preferred leader has only just recovered
 	tired    bool // the shard had a transfer recently
@@ -85,15 +88,26 @@ var planShardCases = []planShardCase{
 	{name: "too few, b dead", replicas: "a", prefer: "a", dead: "b", status: status("a", "a"), want: "SHARD.REPLICAS 1 V a c d"},
 	{name: "too few, b leaving", replicas: "a", prefer: "a", states: "b leaving", status: status("a", "a"), want: "SHARD.REPLICAS 1 V a c d"},
 
+	// The map has more replicas than desired: trim.
+	{name: "too many", replicas: "a b c", wanted: 1, prefer: "a", status: status("b", "a", "b", "c"), want: "SHARD.REPLICAS 1 V b"},
+	{name: "too many, and some are not well", replicas: "a b c d e", wanted: 3, prefer: "a", states: "b leaving", status: status("e", "a", "b", "c?", "d", "e"), want: "SHARD.REPLICAS 1 V e a d"},
+	{name: "too many, and the leader leaves", replicas: "a b c", wanted: 1, prefer: "a", states: "a leaving", status: status("a", "a", "b900", "c"), want: "SHARD.REPLICAS 1 V c"},
+
 	// A replica becomes a non-voter, catches up, and becomes a voter: settle.
 	{name: "the map adds b and c", replicas: "a b c", prefer: "a", status: status("a", "a"), want: "1: add non-voter b"},
 	{name: "b has just been added", replicas: "a b c", prefer: "a", status: status("a", "a", "bn900"), want: "1: add non-voter c"},
 	{name: "both are behind", replicas: "a b c", prefer: "a", status: status("a", "a", "bn900", "cn300"), want: ""},
-	{name: "c is the first to catch up", replicas: "a b c", prefer: "a", status: status("a", "a", "bn900", "cn200"), want: "1: add voter c"},
+	{name: "c is the first to catch up, and waits for b", replicas: "a b c", prefer: "a", status: status("a", "a", "bn900", "cn200"), want: ""},
+	{name: "both have caught up", replicas: "a b c", prefer: "a", status: status("a", "a", "bn200", "cn200"), want: "1: add voter b"},
+	{name: "then c makes the voters odd again", replicas: "a b c", prefer: "a", status: status("a", "a", "b", "cn200"), want: "1: add voter c"},
+	{name: "two replicas are wanted", replicas: "a b", wanted: 2, prefer: "a", status: status("a", "a", "bn"), want: "1: add voter b"},
+	{name: "no node for a third replica", replicas: "a b", prefer: "a", states: "c removed, d removed, e removed", status: status("a", "a", "bn"), want: ""},
+	{name: "no node for a third replica, and a leaves", replicas: "a b", prefer: "a", states: "a leaving, c removed, d removed, e removed", status: status("a", "a", "bn"), want: "SHARD.REPLICAS 1 V b"},
+	{name: "then b takes over", replicas: "b", wanted: 3, prefer: "b", states: "a leaving, c removed, d removed, e removed", status: status("a", "a", "bn"), want: "1: add voter b"},
 	{name: "b does not answer", replicas: "a b c", prefer: "a", status: status("a", "a", "bn?", "c"), want: ""},
 	{name: "b is dead, and not added", replicas: "a b c", prefer: "a", dead: "b", status: status("a", "a", "c"), want: ""},
 	{name: "with one more voter, two must be healthy", replicas: "a b c", prefer: "a", status: status("a", "a", "b?", "cn"), want: "1: add voter c"},
-	{name: "with one more voter, three must be healthy", replicas: "a b c d", prefer: "a", status: status("a", "a", "b?", "c?", "dn"), want: ""},
+	{name: "with one more voter, three must be healthy", replicas: "a b c d", wanted: 4, prefer: "a", status: status("a", "a", "b?", "c?", "dn"), want: ""},
 	{name: "unwanted non-voter", replicas: "a b c", prefer: "a", status: status("a", "a", "b", "c", "dn?"), want: "1: remove d"},
 
 	// A surplus voter is removed once all replicas of the map are voters: settle.
@@ -124,6 +138,14 @@ var planShardCases = []planShardCase{
 	{name: "c is dead, and d votes", replicas: "a b d", prefer: "a", states: "c dead", dead: "c", status: status("a", "a", "b", "c?", "d"), want: "1: remove c"},
 	{name: "c is dead, and no other node is there", replicas: "a b c", prefer: "a", states: "c dead, d removed, e removed", dead: "c", status: status("a", "a", "b", "c?"), want: ""},
 
+	// The node of a new replica dies or fills up before the replica has a vote: vacate.
+	{name: "d is away before it has a vote", replicas: "a b d", prefer: "a", states: "c leaving", dead: "d", away: "d", status: status("a", "a", "b", "c", "dn?"), want: "SHARD.REPLICAS 1 V a b e"},
+	{name: "d is away before it is a member", replicas: "a b d", prefer: "a", states: "c dead", dead: "c d", away: "c d", status: status("a", "a", "b", "c?"), want: "SHARD.REPLICAS 1 V a b e"},
+	{name: "d only restarts", replicas: "a b d", prefer: "a", states: "c leaving", dead: "d", status: status("a", "a", "b", "c", "dn?"), want: ""},
+	{name: "d is away, and c, which it should replace, is back", replicas: "a b d", prefer: "a", dead: "d", away: "d", status: status("a", "a", "b", "c", "dn?"), want: "SHARD.REPLICAS 1 V a b c"},
+	{name: "d is away, and no other node can take its place", replicas: "a b d", prefer: "a", states: "c dead, e removed", dead: "c d", away: "c d", status: status("a", "a", "b", "dn?"), want: ""},
+	{name: "c is away and has a vote", replicas: "a b c", prefer: "a", dead: "c", away: "c", status: status("a", "a", "b", "c?"), want: ""},
+
 	// A node is drained: it keeps its replicas and leads nothing.
 	{name: "c is drained", replicas: "a b c", prefer: "a", states: "c drained", status: status("a", "a", "b", "cd"), want: ""},
 	{name: "c is drained and was preferred", replicas: "a b c", prefer: "c", states: "c drained", status: status("a", "a", "b", "cd"), want: "SHARD.PREFER 1 V a"},
@@ -149,6 +171,7 @@ var planShardCases = []planShardCase{
 func (c *planShardCase) observe(t *testing.T) (*Map, Observed) {
 	m := newCluster(t, 1, 3, "a", "b", "c", "d", "e").Map().Clone()
 	s := &m.Shards[0]
+	m.Settings.Replicas = cmp.Or(c.wanted, 3)
 	s.Founded, s.Founders, s.Replicas, s.Preferred = true, ids("a"), ids(strings.Fields(c.replicas)...), ""
 	if c.prefer != "" {
 		s.Preferred = id(c.prefer)
@@ -157,11 +180,12 @@ func (c *planShardCase) observe(t *testing.T) (*Map, Observed) {
 	if err := m.Check(); err != nil {
 		t.Fatalf("%s: %v", c.name, err)
 	}
-	w := Observed{Alive: map[string]bool{}, Shards: map[uint32]ShardView{
+	w := Observed{Alive: map[string]bool{}, Away: map[string]bool{}, Shards: map[uint32]ShardView{
 		1: {Status: c.status, PreferredSteady: !c.unsteady, Rested: !c.tired},
 	}}
 	for _, n := range m.Nodes {
 		w.Alive[n.ID] = !strings.Contains(c.dead, name(n.ID))
+		w.Away[n.ID] = strings.Contains(c.away, name(n.ID))
 	}
 	return m, w
 }
@@ -200,6 +224,7 @@ func TestPlanMeta(t *testing.T) {
 		nodes  string
 		states string
 		dead   string
+		away   string
 		status ShardStatus
 		tired  bool
 		want   string
@@ -222,6 +247,10 @@ func TestPlanMeta(t *testing.T) {
 		{name: "c leaves: d becomes a voter in its place", nodes: "a b c d", states: "c leaving", status: status("a", "a", "b", "c", "dn"), want: "0: add voter d"},
 		{name: "c leaves: then it is removed", nodes: "a b c d", states: "c leaving", status: status("a", "a", "b", "c", "d"), want: "0: remove c"},
 		{name: "c leaves, d is not ready", nodes: "a b c d", states: "c leaving", status: status("a", "a", "b", "c", "dn900"), want: ""},
+		{name: "c leaves, and no other node has been there for a while", nodes: "a b c d", states: "c leaving", dead: "d", away: "d", status: status("a", "a", "b", "c", "dn?"), want: "0: remove c"},
+		{name: "c leaves, and the only other node restarts", nodes: "a b c d", states: "c leaving", dead: "d", status: status("a", "a", "b", "c", "dn?"), want: ""},
+		{name: "c leaves, two voters are fewer than needed, d is still away", nodes: "a b c d", states: "c leaving", dead: "d", status: status("a", "a", "b", "dn?", "cn"), want: ""},
+		{name: "c leaves, two voters are fewer than needed, d is back", nodes: "a b c d", states: "c leaving", status: status("a", "a", "b", "dn", "cn"), want: "0: add voter d"},
 		{name: "c leaves and stays a non-voter until it is gone", nodes: "a b c d", states: "c leaving", status: status("a", "a", "b", "d"), want: "0: add non-voter c"},
 		{name: "c leaves, is gone, and is still a voter", nodes: "a b c d", states: "c leaving", dead: "c", status: status("a", "a", "b", "c?", "d"), want: "0: remove c"},
 		{name: "a leaves and leads", nodes: "a b c d", states: "a leaving", status: status("a", "a", "b", "c", "d"), want: "0: transfer b"},
@@ -234,8 +263,9 @@ func TestPlanMeta(t *testing.T) {
 	} {
 		m := newCluster(t, 1, 1, strings.Fields(c.nodes)...).Map().Clone()
 		setStates(m, c.states)
-		w := Observed{Alive: map[string]bool{}, Shards: map[uint32]ShardView{MetaShard: {Status: c.status, Rested: !c.tired}}}
+		w := Observed{Alive: map[string]bool{}, Away: map[string]bool{}, Shards: map[uint32]ShardView{MetaShard: {Status: c.status, Rested: !c.tired}}}
 		for _, n := range m.Nodes {
+			w.Away[n.ID] = strings.Contains(c.away, name(n.ID))
 			w.Alive[n.ID] = !strings.Contains(c.dead, name(n.ID))
 		}
 		if got := shorts(Plan(m, w)); got != c.want {
@@ -290,12 +320,16 @@ func TestPlanDead(t *testing.T) {
 		{"two of five, the first still has replicas", "a b c d e", "a dead", "a e", "a e", "SHARD.REPLICAS 1 6 d b c"},
 		{"two of five, the first has replicas without a leader", "a b c d e", "a dead", "a e", "a e", "NODE.DEAD e"},
 		{"half of the nodes", "a b c d e f", "", "d e f", "d e f", ""},
-		{"it is back", "a b c d", "d dead", "", "", "NODE.STATE d active"},
+		{"its drain is over", "a b c d", "d drained", "", "", "NODE.UNDRAIN d 5"},
+		{"it is back", "a b c d", "d dead", "", "", "NODE.CHANGE d dead active"},
 	} {
 		m := newCluster(t, 1, 3, strings.Fields(c.nodes)...).Map().Clone()
-		m.Shards[0].Founded = true
+		m.Shards[0].Founded, m.Level = true, 2
 		setStates(m, c.states)
-		w := Observed{Alive: map[string]bool{}, Silent: map[string]bool{}, Shards: map[uint32]ShardView{MetaShard: {Status: status("b", "b", "c", "an")}}}
+		if d := m.Node(id("d")); strings.HasPrefix(c.what, "its drain") {
+			d.DrainedUntilMS = 5
+		}
+		w := Observed{NowMS: 5, Alive: map[string]bool{}, Silent: map[string]bool{}, Shards: map[uint32]ShardView{MetaShard: {Status: status("b", "b", "c", "an")}}}
 		if !strings.Contains(c.what, "without a leader") {
 			w.Shards[1] = ShardView{Status: status("b", "b", "c", "an")}
 		}
@@ -360,7 +394,7 @@ func TestPlanEven(t *testing.T) {
 	m.Shards[0].Replicas, m.Shards[1].Replicas = ids("a", "d", "c"), ids("d", "b", "c")
 	see(1, status("a", "a", "d", "c"))
 	see(2, status("b", "d", "b", "c"))
-	plan("d has two, c four", "SHARD.PREFER 1 "+version+" d; SHARD.REPLICAS 3 "+version+" a b d")
+	plan("d has two, c four", "SHARD.PREFER 1 "+version+" d; SHARD.REPLICAS 4 "+version+" a b d")
 	m.Shards[2].Replicas = ids("a", "b", "d")
 	m.Shards[2].Preferred = id("a")
 	see(3, status("a", "a", "b", "d"))

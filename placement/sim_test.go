@@ -4,12 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
+
+	"millrace/call"
+	"millrace/internal/level"
+	"millrace/kv"
 )
 
 // world simulates a cluster: each shard has a configuration, a leader, and replicas that
@@ -30,6 +35,9 @@ type world struct {
 	moved   []time.Time
 	stepped int
 
+	zones        map[string]string // locality of nodes by name
+	disks        map[string]Disk
+	exact        bool          // loads are known at once and exactly
 	transferTime time.Duration // how long a transfer takes
 }
 
@@ -38,11 +46,21 @@ type simShard struct {
 	leader            string
 	config            uint64
 	behind            map[string]uint64 // records
+	bytes             uint64
+	busy              float64   // of any leader, in seconds per second
+	led               time.Time // when the leader was last seen to be another one
+	ledBy             string
+	end               *End // once it was split
 }
 
 func newWorld(t fataler, shards, replicas, expect int, first string) *world {
+	return newWorldAt(t, level.Served.Max, shards, replicas, expect, first)
+}
+
+// newWorldAt returns a world with the node first, in which the feature level active is active.
+func newWorldAt(t fataler, active uint8, shards, replicas, expect int, first string) *world {
 	w := &world{meta: newMeta(), alive: map[string]bool{id(first): true}, stops: map[string]bool{}, shards: map[uint32]*simShard{}}
-	w.meta.must(t, slices.Concat([]string{"FOUND", clusterID, fmt.Sprint(shards), fmt.Sprint(replicas), fmt.Sprint(expect), id(first)}, addrs(first))...)
+	w.meta.must(t, slices.Concat([]string{"FOUND", clusterID, fmt.Sprint(shards), fmt.Sprint(replicas), fmt.Sprint(expect), id(first)}, addrs(first), []string{"", "1", fmt.Sprint(active), "0.x"})...)
 	w.shards[MetaShard] = &simShard{voters: ids(first), leader: id(first), config: 1, behind: map[string]uint64{}}
 	return w
 }
@@ -51,7 +69,7 @@ func (w *world) join(n string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.alive[id(n)] = true
-	_, err := w.command(slices.Concat([]string{"NODE.JOIN", clusterID, id(n)}, addrs(n)))
+	_, err := w.command(slices.Concat([]string{"NODE.JOIN", clusterID, id(n)}, addrs(n), []string{"", "1", fmt.Sprint(level.Served.Max), "0.x", w.zones[n]}))
 	return err
 }
 
@@ -97,9 +115,17 @@ func (w *world) command(argv []string) (string, error) {
 	if v.IsErr() {
 		return "", errors.New(string(v.Str))
 	}
+	for shard := range w.shards {
+		if m := w.meta.Map(); shard != MetaShard && m.Shard(shard) == nil && m.EndedShard(shard) == nil {
+			delete(w.shards, shard)
+		}
+	}
 	for _, s := range w.meta.Map().Shards { // the founders of a new shard start it
 		if w.shards[s.ID] == nil {
 			w.shards[s.ID] = &simShard{voters: slices.Clone(s.Founders), config: 1, behind: map[string]uint64{}}
+			if parent := w.shards[s.Parent]; parent != nil && s.Parent != MetaShard {
+				w.shards[s.ID].busy = parent.busy / 2
+			}
 		}
 	}
 	w.elect()
@@ -157,7 +183,7 @@ func (w *world) Members() []Member {
 	defer w.mu.Unlock()
 	var ms []Member
 	for n, alive := range w.alive {
-		ms = append(ms, Member{n, alive})
+		ms = append(ms, Member{ID: n, Alive: alive, Disk: w.disks[n]})
 	}
 	return ms
 }
@@ -170,7 +196,20 @@ func (w *world) ShardStatus(_ context.Context, shard uint32) (ShardStatus, error
 	if s == nil || s.leader == "" {
 		return ShardStatus{}, errors.New("no leader")
 	}
-	st := ShardStatus{Leader: s.leader, Term: w.term, Commit: 1 << 20, ConfigIndex: s.config}
+	st := ShardStatus{Leader: s.leader, Term: w.term, Commit: 1 << 20, ConfigIndex: s.config, Bytes: s.bytes, End: s.end}
+	if s.ledBy != s.leader {
+		s.led, s.ledBy = time.Now(), s.leader
+	}
+	if s.busy > 0 { // a new leader measures anew, and no measurement is exact
+		st.Load = call.Load{Seconds: min(300, time.Since(s.led).Seconds()), Busy: s.busy * (0.95 + rand.Float64()/10)}
+		if w.exact {
+			st.Load.Seconds, st.Load.Busy = 300, s.busy
+		}
+		if m := w.meta.Map().Shard(shard); m != nil {
+			half := int(m.First) + int(m.Last-m.First)/2
+			st.Load.Middle = call.Middle{Slot: uint16(kv.NextSection(half)), Least: 0.4}
+		}
+	}
 	for i, id := range slices.Concat(s.voters, s.nonvoters) {
 		v := Server{ID: id, Voter: i < len(s.voters), Answered: w.alive[id]}
 		if v.Answered {
@@ -187,7 +226,7 @@ func (w *world) Propose(_ context.Context, argv []string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stepped++
-	if refusal, ok := Check(byteWords(argv)); !ok {
+	if refusal, ok := Check(byteWords(argv), w.meta.Map().Level); !ok {
 		w.wrongf("proposes %v: %s", argv, refusal.Str)
 	}
 	_, err := w.command(argv)
@@ -280,6 +319,27 @@ func (w *world) Remove(_ context.Context, shard uint32, node string, config uint
 	})
 }
 
+func (w *world) Split(_ context.Context, shard uint32, end End, config uint64) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stepped++
+	s := w.shards[shard]
+	if s == nil || s.leader == "" || config != s.config {
+		return errors.New("not the leader, or the configuration has changed")
+	}
+	if s.end != nil {
+		return errors.New("it has ended already")
+	}
+	for _, v := range s.voters {
+		if s.behind[v] > TransferWithin {
+			w.wrongf("shard %d is split while %s is %d behind", shard, name(v), s.behind[v])
+		}
+	}
+	end.Index = 1 << 20
+	s.end = &end
+	return nil
+}
+
 func (w *world) Transfer(ctx context.Context, shard uint32, node string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -331,9 +391,10 @@ func (w *world) transfers() []time.Time {
 // look returns the controller's observation. rested says that there were no transfers and no
 // failures for a while.
 func (w *world) look(rested bool) Observed {
-	o := Observed{Shards: map[uint32]ShardView{}, Alive: map[string]bool{}, Silent: map[string]bool{}}
+	o := Observed{Shards: map[uint32]ShardView{}, Alive: map[string]bool{}, Away: map[string]bool{}, Silent: map[string]bool{}}
 	for _, m := range w.Members() {
 		o.Alive[m.ID] = m.Alive
+		o.Away[m.ID] = !m.Alive && rested
 		o.Silent[m.ID] = !m.Alive && rested
 	}
 	for shard := range w.shards {
@@ -349,13 +410,21 @@ func (w *world) settled() error {
 	m := w.Map()
 	active := m.Active()
 	counts := preferredCounts(m)
+	if len(m.Ended) > 0 {
+		return fmt.Errorf("shard %d has ended and is not gone", m.Ended[0].ID)
+	}
 	for _, s := range m.Shards {
 		sim := w.shards[s.ID]
-		got, want := slices.Sorted(slices.Values(sim.voters)), slices.Sorted(slices.Values(s.Replicas))
+		if s.Cut != 0 {
+			return fmt.Errorf("shard %d is not split", s.ID)
+		}
+		got, want := slices.Sorted(slices.Values(slices.Concat(sim.voters, sim.nonvoters))), slices.Sorted(slices.Values(s.Replicas))
+		// Of two replicas, one may have no vote while the cluster lacks a node for a third one.
+		lacking := len(want)%2 == 0 && len(want) < m.Settings.Replicas
 		switch {
 		case !s.Founded:
 			return fmt.Errorf("shard %d is not founded", s.ID)
-		case !slices.Equal(got, want) || len(sim.nonvoters) > 0:
+		case !slices.Equal(got, want) || len(sim.nonvoters) > 1 || len(sim.nonvoters) == 1 && !lacking:
 			return fmt.Errorf("shard %d at %q and %q, wanted at %q", s.ID, names(sim.voters), names(sim.nonvoters), names(s.Replicas))
 		case len(s.Replicas) != min(m.Settings.Replicas, len(active)):
 			return fmt.Errorf("shard %d has %d replicas on %d active nodes", s.ID, len(s.Replicas), len(active))
@@ -366,7 +435,7 @@ func (w *world) settled() error {
 			if !slices.Contains(active, r) {
 				return fmt.Errorf("shard %d is still at %s", s.ID, name(r))
 			}
-			if counts[s.Preferred] > counts[r]+1 {
+			if slices.Contains(sim.voters, r) && counts[s.Preferred] > counts[r]+1 {
 				return fmt.Errorf("shard %d prefers %s, which leads %d, to %s, which leads %d", s.ID, name(s.Preferred), counts[s.Preferred], name(r), counts[r])
 			}
 		}
@@ -381,7 +450,7 @@ func (w *world) settled() error {
 		return fmt.Errorf("replicas are not spread: %v", replicas)
 	}
 	meta := w.shards[MetaShard]
-	if n := len(meta.voters); n != min(len(active), MaxMetaVoters)-(1-min(len(active), MaxMetaVoters)%2) {
+	if n := len(meta.voters); n != m.metaVoters() {
 		return fmt.Errorf("the meta group has %d voters of %d active nodes", n, len(active))
 	}
 	for _, v := range meta.voters {
@@ -441,7 +510,9 @@ type simRun struct {
 func (r *simRun) disturb() {
 	m := r.Map()
 	pick := func() string { return rapid.SampledFrom(m.Nodes).Draw(r.T, "node").ID }
-	switch rapid.IntRange(0, 11).Draw(r.T, "event") {
+	switch rapid.IntRange(0, 14).Draw(r.T, "event") {
+	case 14:
+		r.askSplit()
 	case 0, 1:
 		if len(m.Nodes) < 8 {
 			_ = r.join(string(rune('b' + len(m.Nodes))))
@@ -457,6 +528,15 @@ func (r *simRun) disturb() {
 	case 11:
 		n := rapid.SampledFrom(append(m.Active(), "")).Draw(r.T, "drained")
 		r.drain(n)
+	case 13:
+		if shard := rapid.Uint32Range(1, 9).Draw(r.T, "shard"); r.shards[shard] != nil {
+			r.shards[shard].bytes = rapid.SampledFrom([]uint64{0, 1, 3, 20}).Draw(r.T, "GiB") << 30
+		}
+	case 12:
+		if m.Level >= level.Operations {
+			n := rapid.SampledFrom([]string{"1", "2", "3", "5"}).Draw(r.T, "replicas")
+			_ = r.Propose(context.Background(), []string{"SETTINGS.SET", "replicas", n, "1"}) // fails without a leader
+		}
 	case 5:
 		n, state := pick(), rapid.SampledFrom([]string{"leaving", "active", "removed"}).Draw(r.T, "state")
 		// A node may be removed only if it votes nowhere, which the map cannot check.
@@ -466,6 +546,20 @@ func (r *simRun) disturb() {
 			}
 		}
 	}
+}
+
+// askSplit asks for a split of a shard, or takes back the wish.
+func (r *simRun) askSplit() {
+	m := r.Map()
+	if len(m.Shards) == 0 {
+		return
+	}
+	s := rapid.SampledFrom(m.Shards).Draw(r.T, "shard")
+	at := uint16(0)
+	if first, last, ok := s.SplitSlots(); ok && s.Cut == 0 {
+		at = uint16(rapid.IntRange(int(first)/64, int(last)/64).Draw(r.T, "section") * 64)
+	}
+	_ = r.Propose(context.Background(), []string{"SHARD.SPLIT", fmt.Sprint(s.ID), fmt.Sprint(s.Version), fmt.Sprint(at)}) // refused before there was a leader
 }
 
 // drain drains node n alone, or no node if n is "".
@@ -572,6 +666,16 @@ func (r *simRun) finish(done func() error) {
 	}
 }
 
+// idle returns an error while a replica is moving.
+func (r *simRun) idle() error {
+	for _, s := range r.Map().Shards {
+		if sim := r.shards[s.ID]; len(sim.nonvoters) > 0 || len(sim.voters) != len(s.Replicas) {
+			return fmt.Errorf("shard %d is moving", s.ID)
+		}
+	}
+	return nil
+}
+
 // vacated returns an error if a drained node leads a shard that another node could lead.
 func (r *simRun) vacated() error {
 	for shard, s := range r.shards {
@@ -585,5 +689,5 @@ func (r *simRun) vacated() error {
 func newWorldFor(t *rapid.T) *world {
 	shards := rapid.IntRange(1, 9).Draw(t, "shards")
 	replicas := rapid.SampledFrom([]int{1, 2, 3, 3, 3, 5}).Draw(t, "replicas")
-	return newWorld(t, shards, replicas, 1, "b")
+	return newWorldAt(t, rapid.Uint8Range(1, level.Served.Max).Draw(t, "level"), shards, replicas, 1, "b")
 }

@@ -7,7 +7,7 @@ import (
 // Table is an index of a map for look-ups. A Table and all it returns are immutable.
 type Table struct {
 	m     *Map
-	slots [Slots]uint16 // shard ID of each slot; 0 before the shards are created
+	slots [Slots]uint16 // place of each slot's shard in the map, from 1; 0 before the shards are created
 	nodes map[string]*Node
 	meta  []string // nodes that keep the meta group: all that are not removed, as they joined
 }
@@ -25,7 +25,7 @@ func NewTable(m *Map) *Table {
 	for i := range m.Shards {
 		s := &m.Shards[i]
 		for slot := int(s.First); slot <= int(s.Last); slot++ {
-			t.slots[slot] = uint16(s.ID)
+			t.slots[slot] = uint16(i + 1)
 		}
 	}
 	return t
@@ -45,7 +45,8 @@ func (t *Table) ShardByID(id uint32) *Shard { return t.m.Shard(id) }
 
 // Replicas returns the nodes that should keep the shard: for a data shard its Replicas,
 // or its Founders until it has had a leader; for the meta group all nodes. CLUSTER SLOTS
-// shows these nodes, and the router asks them for the leader when it has no hint.
+// shows these nodes, and the router asks them for the leader when it has no hint. An ended shard has its
+// last voters.
 func (t *Table) Replicas(shard uint32) []string {
 	if shard == MetaShard {
 		return t.meta
@@ -53,6 +54,9 @@ func (t *Table) Replicas(shard uint32) []string {
 	s := t.m.Shard(shard)
 	switch {
 	case s == nil:
+		if e := t.m.EndedShard(shard); e != nil {
+			return e.Replicas
+		}
 		return nil
 	case !s.Founded:
 		return s.Founders
@@ -72,7 +76,7 @@ func (t *Table) Nodes() []*Node {
 	return nodes
 }
 
-// Shards returns the data shards sorted by ID. The slice belongs to the table.
+// Shards returns the data shards sorted by slot. The slice belongs to the table.
 func (t *Table) Shards() []Shard { return t.m.Shards }
 
 // Version returns the version of the map, or 0 for the empty table. CLUSTER INFO and

@@ -59,7 +59,7 @@ func BenchmarkAppendShards(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer closeDB(b, db)
-			before, commits := fs.syncs.Load(), db.Metrics().Syncs
+			before, commits := fs.syncs.Load(), db.Metrics().Syncs.Count()
 			data := make([]byte, 2<<10)
 			b.ReportAllocs()
 			b.ResetTimer()
@@ -78,7 +78,7 @@ func BenchmarkAppendShards(b *testing.B) {
 			wg.Wait()
 			b.StopTimer()
 			b.ReportMetric(float64(fs.syncs.Load()-before)/float64(b.N), "fsyncs/op")
-			b.ReportMetric(float64(db.Metrics().Syncs-commits)/float64(b.N), "commits/op")
+			b.ReportMetric(float64(db.Metrics().Syncs.Count()-commits)/float64(b.N), "commits/op")
 		})
 	}
 }

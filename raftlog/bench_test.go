@@ -49,7 +49,7 @@ func BenchmarkStoreLogs(b *testing.B) {
 				wg.Wait()
 				b.StopTimer()
 				m := db.Metrics()
-				b.ReportMetric(float64(m.SyncTime.Microseconds())/float64(m.Syncs), "µs/call")
+				b.ReportMetric(float64(m.Syncs.Sum().Microseconds())/float64(m.Syncs.Count()), "µs/call")
 			})
 		}
 	}

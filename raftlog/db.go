@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/latency"
 	"millrace/internal/mutant"
 	"millrace/raftlog/disk"
 )
@@ -89,15 +90,14 @@ type stats struct {
 // Metrics holds counters, which start at zero with Open and only rise, and the gauges
 // Stores, SyncPending and CacheBytes.
 type Metrics struct {
-	Pebble      *pebble.Metrics // nil after Close
-	Stores      int             // shards in use
-	Records     uint64          // records written
-	RecordBytes uint64          // bytes of their values
-	Syncs       uint64          // synced commits; several may share one fsync
-	SyncTime    time.Duration   // their durations, added up
-	SyncPending time.Duration   // age of the oldest synced commit under way
-	Truncations uint64          // calls of DeleteRange that deleted something
-	CacheBytes  int64           // size of the record cache
+	Pebble      *pebble.Metrics    // nil after Close
+	Stores      int                // shards in use
+	Records     uint64             // records written
+	RecordBytes uint64             // bytes of their values
+	Syncs       *latency.Histogram // durations of synced commits; several may share one fsync
+	SyncPending time.Duration      // age of the oldest synced commit under way
+	Truncations uint64             // calls of DeleteRange that deleted something
+	CacheBytes  int64              // size of the record cache
 	CacheHits   uint64
 	CacheMisses uint64
 }
@@ -226,13 +226,13 @@ func (db *DB) Metrics() Metrics {
 		Stores:      stores,
 		Records:     db.stats.records.Load(),
 		RecordBytes: db.stats.recordBytes.Load(),
+		Syncs:       &db.syncs.took,
 		SyncPending: db.SyncPending(),
 		Truncations: db.stats.truncations.Load(),
 		CacheBytes:  db.cache.size(),
 		CacheHits:   db.stats.cacheHits.Load(),
 		CacheMisses: db.stats.cacheMisses.Load(),
 	}
-	m.Syncs, m.SyncTime = db.syncs.totals()
 	if db.enter() == nil {
 		defer db.leave()
 		m.Pebble = db.pebble.Metrics()

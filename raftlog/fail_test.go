@@ -296,7 +296,7 @@ func TestSyncPending(t *testing.T) {
 		t.Errorf("pending %v after the end", d)
 	}
 	m := db.Metrics()
-	if m.Syncs != 3 || m.SyncTime < before || heard.Load() == 0 {
-		t.Errorf("%d syncs took %v", m.Syncs, m.SyncTime)
+	if m.Syncs.Count() != 3 || m.Syncs.Sum() < before || heard.Load() == 0 {
+		t.Errorf("%d syncs took %v", m.Syncs.Count(), m.Syncs.Sum())
 	}
 }

@@ -82,7 +82,7 @@ func TestIdenticalRewriteIsSkipped(t *testing.T) {
 	steps := []struct {
 		name  string
 		do    func() error
-		syncs uint64
+		syncs int64
 	}{
 		{"first", func() error { return s.SetUint64(term, 5) }, 1},
 		{"same", func() error { return s.SetUint64(term, 5) }, 1},
@@ -99,7 +99,7 @@ func TestIdenticalRewriteIsSkipped(t *testing.T) {
 		if err := c.do(); err != nil {
 			t.Fatal(err)
 		}
-		if got := db.Metrics().Syncs; got != c.syncs {
+		if got := db.Metrics().Syncs.Count(); got != c.syncs {
 			t.Fatalf("%s: %d syncs, want %d", c.name, got, c.syncs)
 		}
 	}

@@ -3,16 +3,17 @@ package raftlog
 import (
 	"sync"
 	"time"
+
+	"millrace/internal/latency"
 )
 
-// syncs is the list of synced commits under way, oldest first, and the totals of those
+// syncs is the list of synced commits under way, oldest first, and the durations of those
 // that have finished.
 type syncs struct {
 	mu     sync.Mutex
-	oldest *inflight // guarded by mu, as are all below
+	oldest *inflight // guarded by mu, as is newest
 	newest *inflight
-	count  uint64        // finished commits
-	total  time.Duration // their durations, added up
+	took   latency.Histogram
 }
 
 // inflight is one synced commit under way.
@@ -48,8 +49,7 @@ func (s *syncs) end(f *inflight, now time.Time) time.Duration {
 	} else {
 		s.newest = f.prev
 	}
-	s.count++
-	s.total += took
+	s.took.Add(took.Nanoseconds())
 	return took
 }
 
@@ -62,10 +62,4 @@ func (s *syncs) pending(now time.Time) time.Duration {
 		return 0
 	}
 	return max(1, now.Sub(s.oldest.start))
-}
-
-func (s *syncs) totals() (count uint64, total time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.count, s.total
 }

@@ -8,15 +8,15 @@ import (
 // Encode returns the encoding of v in protocol version proto, in memory of its own that is hardly
 // larger than it has to be. AppendValue to an empty slice copies a large reply several times.
 func Encode(v Value, proto int) []byte {
-	return AppendValue(make([]byte, 0, encodedSize(&v)), v, proto)
+	return AppendValue(make([]byte, 0, EncodedSize(&v)), v, proto)
 }
 
-// encodedSize returns about how many bytes the encoding of v takes, rather more than fewer.
-func encodedSize(v *Value) int {
+// EncodedSize returns about how many bytes the encoding of v takes, rather more than fewer.
+func EncodedSize(v *Value) int {
 	const head = 12 // a type, a length and two line ends
 	n := head + len(v.Str)
 	for i := range v.Elems {
-		n += encodedSize(&v.Elems[i])
+		n += EncodedSize(&v.Elems[i])
 	}
 	return n
 }
@@ -137,6 +137,14 @@ func AppendCommand(dst []byte, args ...[]byte) []byte {
 // AppendArrayLen appends the head of an array. The caller then appends its n values.
 func AppendArrayLen(dst []byte, n int) []byte { return appendLen(dst, '*', int64(n)) }
 
+// AppendMapLen appends the head of a map. The caller then appends n keys, each with its value.
+func AppendMapLen(dst []byte, n, proto int) []byte {
+	if proto == 3 {
+		return appendLen(dst, '%', int64(n))
+	}
+	return AppendArrayLen(dst, 2*n)
+}
+
 // AppendBulk appends b as a bulk string.
 func AppendBulk(dst, b []byte) []byte {
 	dst = appendLen(dst, '$', int64(len(b)))
@@ -159,8 +167,14 @@ func ifRESP3(proto int, three, two byte) byte {
 }
 
 func appendLen(dst []byte, kind byte, n int64) []byte {
-	if 0 <= n && n < 10 {
+	switch { // most lengths are short, and a single append is faster than three
+	case n < 0:
+	case n < 10:
 		return append(dst, kind, byte('0'+n), '\r', '\n')
+	case n < 100:
+		return append(dst, kind, byte('0'+n/10), byte('0'+n%10), '\r', '\n')
+	case n < 1000:
+		return append(dst, kind, byte('0'+n/100), byte('0'+n/10%10), byte('0'+n%10), '\r', '\n')
 	}
 	dst = strconv.AppendInt(append(dst, kind), n, 10)
 	return append(dst, '\r', '\n')

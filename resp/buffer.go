@@ -47,21 +47,7 @@ func (b *buffer) read() (int, error) {
 // makeRoom leaves at least one free byte at the end of data. It moves the unread bytes to
 // the start, or to a larger array.
 func (b *buffer) makeRoom(want int) {
-	n := b.buffered()
-	if n == 0 && cap(b.data) > steadyBuffer {
-		b.data, b.start, b.full = nil, 0, false // free the array of a large command
-	}
-	size := cap(b.data)
-	switch {
-	case size == 0:
-		size = firstBuffer
-	case b.full && size < steadyBuffer:
-		size *= 2
-	case n == size && want > n:
-		size = min(2*size, roundUp(want, steadyBuffer))
-	case n == size:
-		size *= 2
-	}
+	n, size := b.buffered(), b.sizeFor(want)
 	switch {
 	case size != cap(b.data):
 		grown := make([]byte, n, size)
@@ -71,6 +57,22 @@ func (b *buffer) makeRoom(want int) {
 		copy(b.data, b.unread())
 		b.data, b.start = b.data[:n], 0
 	}
+}
+
+// sizeFor returns the size of the array that makeRoom(want) leaves.
+func (b *buffer) sizeFor(want int) int {
+	n, size := b.buffered(), cap(b.data)
+	switch {
+	case size == 0, n == 0 && size > steadyBuffer: // the array of a large command is freed
+		return firstBuffer
+	case b.full && size < steadyBuffer:
+		return 2 * size
+	case n == size && want > n:
+		return min(2*size, roundUp(want, steadyBuffer))
+	case n == size:
+		return 2 * size
+	}
+	return size
 }
 
 func roundUp(n, step int) int { return (n + step - 1) / step * step }

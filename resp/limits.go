@@ -64,17 +64,17 @@ const (
 	// chunkWords is the number of word positions that a Reader keeps in one array.
 	chunkWords = 4 << 10
 
-	// FillLimit bounds the bytes that [Reader.Fill] collects.
-	FillLimit = 64 << 10
-
 	// MaxDepth bounds the nesting of arrays in a reply that a client reads.
 	MaxDepth = 64
+
+	// redisMaxBulk is the length of a word above which Redis has the same error for all clients.
+	redisMaxBulk = 512 << 20
 
 	// maxLen is the greatest length that Redis accepts.
 	maxLen = math.MaxInt32
 )
 
-// ErrBufferFull is returned by [Reader.Fill] when FillLimit bytes are buffered already.
+// ErrBufferFull is returned by [Reader.Fill] when as many bytes as it may collect are buffered already.
 var ErrBufferFull = errors.New("resp: input buffer is full")
 
 // ErrIncomplete is returned by ParseValue when the bytes end before the value does.

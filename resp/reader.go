@@ -30,27 +30,28 @@ type Reader struct {
 	ready    bool     // the command is complete and ends at pos
 	err      error    // a ProtocolError, returned by all later calls
 
-	noteSize func(bytes int)
+	noteSize func(bytes int) bool
 	size     int // what noteSize was last told
 }
 
-// NoteSize makes the Reader tell f how many bytes of memory it takes for commands that are not
-// complete, whenever that changes. The Reader's own calls call f.
-func (r *Reader) NoteSize(f func(bytes int)) { r.noteSize = f }
+// ErrNoMemory is the error of a read for which the function of NoteSize has refused the memory.
+var ErrNoMemory = errors.New("resp: no memory for the command")
 
-// note tells noteSize about a change.
-func (r *Reader) note() {
-	size := cap(r.in.data) + (len(r.full)*chunkWords+cap(r.words))*spanBytes
+// NoteSize makes the Reader tell f how many bytes of memory it is going to take for commands that are
+// not complete, whenever that changes. If f returns false, the Reader takes nothing, and its call
+// returns ErrNoMemory. The Reader's own calls call f.
+func (r *Reader) NoteSize(f func(bytes int) bool) { r.noteSize = f }
+
+// fill is buffer.fill for the Reader, which asks noteSize first.
+func (r *Reader) fill(want int) (int, error) {
+	size := r.in.sizeFor(want) + (len(r.full)*chunkWords+cap(r.words))*spanBytes
 	if size != r.size && r.noteSize != nil {
 		r.size = size
-		r.noteSize(size)
+		if !r.noteSize(size) {
+			return 0, ErrNoMemory
+		}
 	}
-}
-
-// fill is buffer.fill for the Reader. The buffer grows before the read.
-func (r *Reader) fill(want int) (int, error) {
 	r.in.makeRoom(want)
-	r.note()
 	return r.in.read()
 }
 
@@ -89,10 +90,10 @@ func (r *Reader) HasCommand() bool {
 
 // Fill reads once from the client, keeps the bytes for later calls of ReadCommand, and
 // returns their number. It is meant for the time while a command blocks: if the client
-// leaves, Fill returns the error of the read. With FillLimit unread bytes, it returns
+// leaves, Fill returns the error of the read. With limit unread bytes, it returns
 // ErrBufferFull without a read. The Reader stays usable after a read deadline has passed.
-func (r *Reader) Fill() (int, error) {
-	if r.in.buffered() >= FillLimit {
+func (r *Reader) Fill(limit int) (int, error) {
+	if r.in.buffered() >= limit {
 		return 0, ErrBufferFull
 	}
 	return r.fill(0)
@@ -248,7 +249,7 @@ func (r *Reader) scanBulkLen(b []byte) bool {
 	case size < 0 || n < 0:
 		return r.fail(errBulkLen)
 	case n > int64(r.lim.MaxBulk):
-		if r.lim.Unauthenticated && n <= int64(DefaultLimits.MaxBulk) {
+		if r.lim.Unauthenticated && n <= redisMaxBulk {
 			return r.fail(errUnauthBulk)
 		}
 		return r.fail(errBulkLen)

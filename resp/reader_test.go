@@ -214,7 +214,7 @@ func TestHasCommand(t *testing.T) {
 			t.Errorf("HasCommand %v, Buffered %d; want %+v", has, n, want)
 		}
 	}
-	if _, err := r.Fill(); err != nil || !r.HasCommand() {
+	if _, err := r.Fill(64 << 10); err != nil || !r.HasCommand() {
 		t.Errorf("after Fill brought a line: HasCommand %v, %v", r.HasCommand(), err)
 	}
 }
@@ -244,19 +244,20 @@ func TestDeadlineLosesNothing(t *testing.T) {
 }
 
 // TestFill checks that Fill keeps all bytes, also around deadlines, and stops at
-// FillLimit.
+// its limit.
 func TestFill(t *testing.T) {
+	const limit = 256 << 10
 	r := NewReader(&pieces{"PING 1\r\nPI", "", "NG 2\r\n"}, DefaultLimits)
-	if n, err := r.Fill(); n != 10 || err != nil {
+	if n, err := r.Fill(limit); n != 10 || err != nil {
 		t.Fatalf("first Fill: %d, %v", n, err)
 	}
-	if n, err := r.Fill(); n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
+	if n, err := r.Fill(limit); n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("Fill past the deadline: %d, %v", n, err)
 	}
-	if n, err := r.Fill(); n != 6 || err != nil {
+	if n, err := r.Fill(limit); n != 6 || err != nil {
 		t.Fatalf("Fill after the deadline: %d, %v", n, err)
 	}
-	if _, err := r.Fill(); err != io.EOF {
+	if _, err := r.Fill(limit); err != io.EOF {
 		t.Fatalf("Fill after the client left: %v, want EOF", err)
 	}
 	if got, err := readAll(r); got != "\"PING\" \"1\"\n\"PING\" \"2\"\n" || err != io.EOF {
@@ -266,7 +267,7 @@ func TestFill(t *testing.T) {
 	r = NewReader(endless{}, DefaultLimits)
 	var total int
 	for {
-		n, err := r.Fill()
+		n, err := r.Fill(limit)
 		total += n
 		if errors.Is(err, ErrBufferFull) {
 			break
@@ -275,8 +276,8 @@ func TestFill(t *testing.T) {
 			t.Fatalf("Fill: %d, %v", n, err)
 		}
 	}
-	if total != r.Buffered() || total < FillLimit || total > 2*FillLimit || cap(r.in.data) > 2*FillLimit {
-		t.Errorf("Fill stopped at %d bytes, buffer of %d; want about %d", total, cap(r.in.data), FillLimit)
+	if total != r.Buffered() || total < limit || total > 2*limit || cap(r.in.data) > 2*limit {
+		t.Errorf("Fill stopped at %d bytes, buffer of %d; want about %d", total, cap(r.in.data), limit)
 	}
 }
 
@@ -392,15 +393,26 @@ func TestMemoryFollowsArrivals(t *testing.T) {
 		"empty words": "*1000000\r\n" + strings.Repeat("$0\r\n\r\n", arrived/6),
 	} {
 		r := NewReader(&hang{in}, DefaultLimits)
+		held := 0
+		r.NoteSize(func(n int) bool { held = n; return true })
 		if _, err := r.ReadCommand(); !errors.Is(err, errHang) {
 			t.Fatalf("%s: %v", name, err)
 		}
-		held := 0
-		r.NoteSize(func(n int) { held = n })
-		r.note()
 		if held > 7*arrived {
 			t.Errorf("%s: %d bytes are held for %d that arrived", name, held, arrived)
 		}
+	}
+}
+
+// A Reader that is refused memory takes none.
+func TestMemoryIsRefused(t *testing.T) {
+	r := NewReader(strings.NewReader("*1\r\n$100000\r\n"+strings.Repeat("a", 100_000)), DefaultLimits)
+	r.NoteSize(func(n int) bool { return n <= firstBuffer })
+	if _, err := r.ReadCommand(); !errors.Is(err, ErrNoMemory) {
+		t.Errorf("got %v, want %v", err, ErrNoMemory)
+	}
+	if n := cap(r.in.data); n > firstBuffer {
+		t.Errorf("the Reader took %d bytes", n)
 	}
 }
 

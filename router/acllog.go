@@ -8,13 +8,8 @@ import (
 	"millrace/resp"
 )
 
-// Bounds of the log of refusals.
-const (
-	// aclLogEntries is the number of entries that are kept.
-	aclLogEntries = 128
-	// aclLogSame is how long equal refusals count as one entry.
-	aclLogSame = time.Minute
-)
+// aclLogSame is how long equal refusals count as one entry.
+const aclLogSame = time.Minute
 
 // aclLog keeps the last refused commands and logins, the newest first.
 type aclLog struct {
@@ -47,12 +42,14 @@ func (r *Router) noteDenial(c *conn, q *request, reason, object, user string) {
 	}
 	object = string(cut([]byte(object), maxEcho))
 	e := aclEntry{count: 1, reason: reason, context: where, object: object, user: user, client: strings.TrimSpace(c.describe())}
-	r.access.log.add(e, time.Now())
+	r.access.log.add(e, time.Now(), int(r.settings.aclLogLen.Load()))
 }
 
-func (l *aclLog) add(e aclEntry, now time.Time) {
+// add adds a refusal. If the log has more than limit entries then, it drops the oldest.
+func (l *aclLog) add(e aclEntry, now time.Time, limit int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	defer func() { l.entries = l.entries[:min(len(l.entries), limit)] }()
 	for i := range l.entries {
 		old := l.entries[i]
 		if old.reason != e.reason || old.context != e.context || old.object != e.object || old.user != e.user || now.Sub(old.created) > aclLogSame {
@@ -66,7 +63,7 @@ func (l *aclLog) add(e aclEntry, now time.Time) {
 	}
 	e.id, e.created, e.again = l.nextID, now, now
 	l.nextID++
-	l.entries = append([]aclEntry{e}, l.entries[:min(len(l.entries), aclLogEntries-1)]...)
+	l.entries = append([]aclEntry{e}, l.entries...)
 }
 
 func (l *aclLog) reset() {

@@ -32,7 +32,8 @@ func (c *conn) sendAhead(q *request, x *xread) {
 	if !ok || !c.r.enterBlocked() {
 		return
 	}
-	es := newErrands(c, q.proto, c.blockErrand(x, c.r.blockEnd(x)))
+	x.end = c.r.blockEnd(x)
+	es := newErrands(c, q.proto, c.blockErrand(x, x.end))
 	c.mu.Lock()
 	c.ahead, l.follower = es, es
 	c.mu.Unlock()

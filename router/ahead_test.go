@@ -5,8 +5,10 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"millrace/call"
+	"millrace/kv"
 )
 
 // handled makes a stream of one shard with a group whose consumer c has the entry 1-1.
@@ -107,4 +109,30 @@ func TestBlockBehindOthers(t *testing.T) {
 		"XGROUP CREATE "+key+" h 0", "XREADGROUP GROUP h c COUNT 1 BLOCK 0 STREAMS "+key+" >")
 	c.recvAll(`"2-1"`, fmt.Sprintf(`[["%s", [["2-1", ["k", "v"]]]]]`, key), ":1", fmt.Sprintf(`[["%s", [["2-1", ["k", "v"]]]]]`, key),
 		"+OK", fmt.Sprintf(`[["%s", [["1-1", ["k", "v"]]]]]`, key))
+}
+
+// A call that went ahead and is divided between two shards later keeps the end of its BLOCK time.
+func TestBlockAheadKeepsItsEnd(t *testing.T) {
+	left, right := keysOf(0, 8191, 1)[0], keysOf(8192, kv.Slots-1, 1)[0]
+	g := newRig(t, 1, nil)
+	c := g.dial()
+	for _, key := range []string{left, right} {
+		c.want("XGROUP CREATE "+key+" g $ MKSTREAM", "+OK")
+	}
+	longest := make(chan uint64, 100)
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		if c.Kind == call.Wait {
+			longest <- c.BlockMS
+		}
+		return fault{}
+	})
+	const passed = 200 * time.Millisecond
+	c.send("XACK "+left+" g 1-1", "XREADGROUP GROUP g me BLOCK 60000 STREAMS "+left+" "+right+" > >")
+	c.recvAll(":0")
+	g.blocked(0, 1)
+	time.Sleep(passed)
+	g.cl.split(1, 8192, 5)()
+	if ms := <-longest; ms > uint64(60_000-passed.Milliseconds()) {
+		t.Errorf("after %v, the call waits for another %d ms", passed, ms)
+	}
 }

@@ -39,3 +39,19 @@ msg=audit user=joe outcome=command command="CONFIG SET maxclients 5"
 		t.Errorf("got\n%s\nwant%s", got, want)
 	}
 }
+
+// Beyond a number of refusals a second, the next line says how many were left out.
+func TestRefusalsHaveABound(t *testing.T) {
+	var f refusals
+	for i := range refusalsPerSecond + 5 {
+		if _, ok := f.admit(3e9); ok != (i < refusalsPerSecond) {
+			t.Fatalf("refusal %d: %v", i, ok)
+		}
+	}
+	if n, ok := f.admit(4e9); n != 5 || !ok {
+		t.Errorf("a second later: %d left out, %v", n, ok)
+	}
+	if n, ok := f.admit(4e9); n != 0 || !ok {
+		t.Errorf("the next one: %d left out, %v", n, ok)
+	}
+}

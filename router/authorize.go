@@ -71,6 +71,6 @@ func (r *Router) verify(from netip.Prefix, user, pass []byte, hold func(time.Dur
 // auditPage writes a refusal by Authorize to the audit log.
 func (r *Router) auditPage(from netip.Addr, user, outcome, command string) {
 	if r.auditLog != nil {
-		r.auditLog.Info("audit", "user", string(cut([]byte(user), maxEcho)), "client", from, "outcome", outcome, "command", "a page for "+command)
+		r.auditLine(string(cut([]byte(user), maxEcho)), from.String(), outcome, func() string { return "a page for " + command })
 	}
 }

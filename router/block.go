@@ -25,7 +25,6 @@ const (
 // all its shards, and when one of them has an entry, it reads from all without blocking.
 // So an entry is never delivered to a call that has already returned.
 func (c *conn) runBlocked(q *request, x *xread) []byte {
-	q.blocks = true
 	ahead := c.takeAhead()
 	if ahead == nil && !c.r.enterBlocked() {
 		return errorReply(textOverloaded)
@@ -39,7 +38,10 @@ func (c *conn) runBlocked(q *request, x *xread) []byte {
 		return c.blockOne(q, x, ahead, unblock)
 	}
 	// The time begins now, when the commands that were pipelined before have ended.
-	end := c.r.blockEnd(x)
+	if x.end == 0 {
+		x.end = c.r.blockEnd(x)
+	}
+	end := x.end
 	if reply := c.pin(q, x, end); reply != nil {
 		return reply
 	}
@@ -137,9 +139,10 @@ var dollar = []byte("$")
 // errand returns an errand with the usual patience, or less for a blocking call that ends
 // at end before that.
 func (c *conn) errand(shard uint32, kind call.Kind, argv [][]byte, end int64) *errand {
+	now := c.r.now()
 	return &errand{
 		route: route{r: c.r, shard: shard}, kind: kind, cmds: [][][]byte{argv},
-		deadline: min(c.r.now()+int64(c.r.lim.Patience), graced(end)),
+		began: now, deadline: min(now+int64(c.r.lim.Patience), graced(end)),
 	}
 }
 
@@ -147,7 +150,9 @@ func (c *conn) errand(shard uint32, kind call.Kind, argv [][]byte, end int64) *e
 // answer. Otherwise it returns INDOUBT if a write is in doubt, or else a reply for the first failure
 // in their order.
 func (c *conn) gather(q *request, list []*errand, end int64) []byte {
+	c.dropGathered() // what the request keeps of earlier answers, it counts itself
 	es := newErrands(c, q.proto, list...)
+	defer es.close()
 	until := min(c.r.now()+int64(c.r.lim.Patience+c.r.lim.Answer), graced(end))
 	switch why, _ := es.run(false, until, nil); why {
 	case endGone:
@@ -188,7 +193,7 @@ func (c *conn) blockErrand(x *xread, end int64) *errand {
 func (c *conn) blockOne(q *request, x *xread, es *errands, unblock <-chan unblockMode) []byte {
 	e := es.list[0]
 	why, mode := es.run(false, graced(e.deadline), unblock)
-	if why == endGone {
+	if why == endGone && !c.isDraining() {
 		return nobody
 	}
 	if !e.done {
@@ -202,6 +207,8 @@ func (c *conn) blockOne(q *request, x *xread, es *errands, unblock <-chan unbloc
 		return errorReply(textInDoubt)
 	case e.done:
 		return errorReply(errorText(e.kind, e.res.Err))
+	case why == endGone:
+		return errorReply(textStopping)
 	case why == endUnblocked && mode == unblockError:
 		return errorReply(textUnblocked)
 	case why == endTime && silent:
@@ -232,6 +239,8 @@ func (c *conn) blockMany(q *request, x *xread, end int64, unblock <-chan unblock
 		es := newErrands(c, q.proto, list...)
 		why, mode := es.run(true, end, unblock)
 		switch {
+		case why == endGone && c.isDraining():
+			return errorReply(textStopping)
 		case why == endGone:
 			return nobody
 		case why == endUnblocked && mode == unblockError:
@@ -371,7 +380,7 @@ func (x *xread) delivered(proto uint8, list []*errand) []byte {
 	parts := make([]part, len(list))
 	for p, e := range list {
 		switch {
-		case e.kind != call.Write, errors.Is(e.res.Err, call.ErrInDoubt):
+		case e.kind != call.Write, mayHaveRun(e.res.Err):
 			return nil
 		case failure(e.kind, part{e.res.Reply, e.res.Err}) != nil:
 			parts[p].reply = encode(resp.NullArray(), proto)
@@ -385,10 +394,14 @@ func (x *xread) delivered(proto uint8, list []*errand) []byte {
 	return nil
 }
 
+// maxInTurn bounds the answers that readInTurn keeps, as a shard bounds those of one call.
+const maxInTurn = 16 << 20
+
 // readInTurn reads once from the parts of a capped x, one after another. Each part may use
 // the rest of the caps, and reading ends when nothing is left. So no entry is delivered
 // that the reply has no room for. For example, with MAXCOUNT 10 and 7 entries from the
-// first part, the second part is asked for 3.
+// first part, the second part is asked for 3. Reading also ends once the answers have maxInTurn
+// bytes; the client reads the other keys with its next call.
 func (c *conn) readInTurn(q *request, x *xread, end int64, waited bool) []byte {
 	kind := kindOf(x.cmd)
 	if kind == call.Read && !waited {
@@ -398,7 +411,7 @@ func (c *conn) readInTurn(q *request, x *xread, end int64, waited bool) []byte {
 		}
 	}
 	var parts []part
-	entries, size := int64(0), int64(0)
+	entries, size, kept := int64(0), int64(0), 0
 	for p := range x.parts {
 		left, ok := x.After(entries, size)
 		if !ok {
@@ -406,9 +419,9 @@ func (c *conn) readInTurn(q *request, x *xread, end int64, waited bool) []byte {
 		}
 		rest := *x
 		rest.Read = left
-		e := c.errand(x.parts[p].shard, kind, rest.sub(p, false), end)
-		if reply := c.gather(q, []*errand{e}, end); reply != nil {
-			if entries > 0 && len(reply) > 0 && !errors.Is(e.res.Err, call.ErrInDoubt) {
+		e, reply := c.readPart(q, &rest, p, end)
+		if reply != nil {
+			if entries > 0 && len(reply) > 0 && !mayHaveRun(e.res.Err) {
 				break // what the parts before have delivered must reach the client
 			}
 			return reply
@@ -420,6 +433,9 @@ func (c *conn) readInTurn(q *request, x *xread, end int64, waited bool) []byte {
 		n, b := stream.ReadTaken(v)
 		entries, size = entries+n, size+b
 		parts = append(parts, part{reply: e.res.Reply})
+		if kept += len(e.res.Reply); kept > maxInTurn {
+			break
+		}
 	}
 	return x.merge(q.proto, parts)
 }

@@ -42,7 +42,7 @@ func TestBlockOneShard(t *testing.T) {
 // A blocked call ends when its client leaves, even if the client has sent more than is read ahead.
 func TestBlockedClientLeaves(t *testing.T) {
 	g := newRig(t, 1, nil)
-	for _, behind := range []int{1, 3 * resp.FillLimit / 2} {
+	for _, behind := range []int{1, 3 * smallShare / 2, 12 << 20} { // the last is more than the buffers of the system take
 		c := g.dial()
 		c.send("XREAD BLOCK 0 STREAMS s $")
 		g.blocked(0, 1)

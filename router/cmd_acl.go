@@ -153,6 +153,12 @@ func runACLDelUser(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, "ERR ACL DELUSER is not allowed in a transaction")
 		return
 	}
+	if own := c.userName(); slices.ContainsFunc(argv[2:], func(name []byte) bool { return string(name) == own }) {
+		q.last = true
+		c.mu.Lock()
+		c.leaves = true
+		c.mu.Unlock()
+	}
 	c.serially(q, func() []byte {
 		deleted := map[string]string{}
 		refusal := c.changeUsers(func(users *acl.Users) (map[string]string, string) {

@@ -96,15 +96,13 @@ func runCommandInfo(c *conn, q *request, argv [][]byte) {
 		runCommand(c, q, argv)
 		return
 	}
-	var out []resp.Value
-	for _, name := range argv[2:] {
-		if cmd := c.r.named(name); cmd != nil {
-			out = append(out, commandInfo(cmd))
-		} else {
-			out = append(out, resp.Null())
+	names := argv[2:]
+	c.answerEach(q, resp.AppendArrayLen(nil, len(names)), len(names), func(i int) []resp.Value {
+		if cmd := c.r.named(names[i]); cmd != nil {
+			return []resp.Value{commandInfo(cmd)}
 		}
-	}
-	c.answer(q, resp.Array(out...))
+		return []resp.Value{resp.Null()}
+	})
 }
 
 // flagNames are the names of flags, in Redis's order.
@@ -173,6 +171,8 @@ func keySearch(k command.Keys, i, n int) (begin, find resp.Value) {
 		return spec("range", text("lastkey"), number(last), text("keystep"), number(step), text("limit"), number(limit))
 	}
 	switch {
+	case k.First > 0 && k.Keyword != "" && i > 0: // one key behind each keyword
+		return spec("keyword", text("keyword"), text(k.Keyword), text("startfrom"), number(k.KeywordFrom)), keyRange(0, 1, 0)
 	case k.First > 0:
 		last := k.Last
 		if n > 1 {
@@ -213,7 +213,9 @@ func runCommandDocs(c *conn, q *request, argv [][]byte) {
 			cmds = append(cmds, cmd)
 		}
 	}
-	c.answer(q, docs(cmds))
+	c.answerEach(q, resp.AppendMapLen(nil, len(cmds), int(q.proto)), len(cmds), func(i int) []resp.Value {
+		return docs(cmds[i : i+1]).Elems
+	})
 }
 
 // docs is the map of names to documentation.
@@ -352,7 +354,7 @@ func runCommandGetKeys(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	idx := cmd.KeyIndexes(argv[2:])
-	if cmd.Keys.Keyword != "" {
+	if cmd.Keys.Keyword != "" && cmd.Keys.First == 0 {
 		idx = keywordKeys(cmd.Keys, argv[2:])
 	}
 	if len(idx) == 0 && cmd.Group != "scripting" { // a script may have no keys
@@ -366,15 +368,14 @@ func runCommandGetKeys(c *conn, q *request, argv [][]byte) {
 	case "delex":
 		accesses = []string{delexAccess(argv[2:])}
 	}
-	var out []resp.Value
-	for n, i := range idx {
-		key := resp.Bulk(argv[2+i])
-		if command.IsWord(argv[1], "GETKEYSANDFLAGS") {
+	flags := command.IsWord(argv[1], "GETKEYSANDFLAGS")
+	c.answerEach(q, resp.AppendArrayLen(nil, len(idx)), len(idx), func(n int) []resp.Value {
+		key := resp.Bulk(argv[2+idx[n]])
+		if flags {
 			key = resp.Array(key, accessFlags(accesses[min(n, len(accesses)-1)]))
 		}
-		out = append(out, key)
-	}
-	c.answer(q, resp.Array(out...))
+		return []resp.Value{key}
+	})
 }
 
 // keywordKeys finds keys by the key specification alone: they follow the first occurrence
@@ -420,7 +421,8 @@ func isCondition(w []byte) bool {
 	return command.IsWord(w, "IFEQ") || command.IsWord(w, "IFNE") || command.IsWord(w, "IFDEQ") || command.IsWord(w, "IFDNE")
 }
 
-// matches reports whether a name in lower case matches a client's pattern.
+// matches reports whether a name in lower case matches a client's pattern. None matches a pattern of
+// more than 1 KiB.
 func matches(pattern []byte, name string) bool {
-	return stream.Match(bytes.ToLower(pattern), []byte(name))
+	return len(pattern) <= 1<<10 && stream.Match(bytes.ToLower(pattern), []byte(name))
 }

@@ -109,6 +109,9 @@ func runReset(c *conn, q *request, _ [][]byte) {
 	c.proto, c.name, c.tracking, c.noEvict = 2, "", tracking{}, false
 	c.mu.Unlock()
 	c.r.unwatch(c)
+	c.r.mu.Lock()
+	c.r.leaveSeat(c)
+	c.r.mu.Unlock()
 	c.become(c.r.users().Get(acl.Default), c.r.open())
 	c.answer(q, resp.Simple("RESET"))
 }
@@ -143,16 +146,22 @@ const maxAuthFailures = 10
 
 // AUTH [username] password
 func runAuth(c *conn, q *request, argv [][]byte) {
+	user := []byte(acl.Default)
 	switch {
 	case len(argv) > 3:
 		c.refuse(q, textSyntax)
-	case len(argv) == 2 && c.r.users().Get(acl.Default).NoPass:
+		return
+	case len(argv) == 3:
+		user = argv[1]
+	case c.r.users().Get(acl.Default).NoPass:
 		c.refuse(q, textNoPass)
-	case len(argv) == 2 && c.login(q, []byte(acl.Default), argv[1]), len(argv) == 3 && c.login(q, argv[1], argv[2]):
-		c.answer(q, resp.OK)
-	default:
-		c.refuse(q, textWrongPass)
+		return
 	}
+	if refusal := c.login(q, user, argv[len(argv)-1]); refusal != "" {
+		c.refuse(q, refusal)
+		return
+	}
+	c.answer(q, resp.OK)
 }
 
 // setAuthed notes whether the client has authenticated, and sets the limits on its input.
@@ -187,11 +196,15 @@ func runHello(c *conn, q *request, argv [][]byte) {
 	case q.inExec && h.proto != c.proto:
 		c.refuse(q, "ERR HELLO cannot change the protocol version in a transaction")
 		return
-	case h.user != nil && !c.login(q, h.user, h.pass):
-		c.refuse(q, textWrongPass)
-		return
-	case !c.authed:
-		c.refuse(q, textHelloAuth)
+	}
+	if h.user != nil {
+		refused = c.login(q, h.user, h.pass)
+	}
+	if refused == "" && !c.authed {
+		refused = textHelloAuth
+	}
+	if refused != "" {
+		c.refuse(q, refused)
 		return
 	}
 	c.mu.Lock()

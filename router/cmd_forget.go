@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"millrace/call"
+	"millrace/resp"
 )
 
 // metaShard is the shard that keeps the cluster map.
@@ -52,7 +53,7 @@ func runClusterForget(c *conn, q *request, argv [][]byte) {
 			if reply := c.gather(q, []*errand{e}, forever); reply != nil {
 				return reply
 			}
-			return e.res.Reply
+			return encode(resp.OK, q.proto)
 		})
 	}
 }

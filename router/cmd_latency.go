@@ -2,10 +2,12 @@ package router
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"millrace/command"
+	"millrace/internal/latency"
 	"millrace/resp"
 )
 
@@ -128,20 +130,24 @@ func runLatencyHistogram(c *conn, q *request, argv [][]byte) {
 			cmds = append(append(cmds, cmd), cmd.Subcommands...)
 		}
 	}
-	var out []resp.Value
-	for _, cmd := range cmds {
+	var called []*latency.Histogram
+	cmds = slices.DeleteFunc(cmds, func(cmd *command.Command) bool {
 		h := c.r.stats.byCommand[cmd].latency.Load()
-		if h == nil || h.count() == 0 {
-			continue
+		if h == nil || h.Count() == 0 {
+			return true
 		}
+		called = append(called, h)
+		return false
+	})
+	c.answerEach(q, resp.AppendMapLen(nil, len(cmds), int(q.proto)), len(cmds), func(i int) []resp.Value {
+		h := called[i]
 		var pairs []resp.Value
-		h.powers(func(power int, below int64) {
+		h.Powers(func(power int, below int64) {
 			// The upper end of a bucket as Redis names it: 1, 2, 4, 8, 16, 33, 66, 132 µs …
 			end := (int64(1)<<power + int64(1)<<(power-7) - 1) / 1000
 			pairs = append(pairs, resp.Int(end), resp.Int(below))
 		})
-		out = append(out, resp.BulkString(cmd.Name), resp.Map(
-			resp.BulkString("calls"), resp.Int(h.count()), resp.BulkString("histogram_usec"), resp.Map(pairs...)))
-	}
-	c.answer(q, resp.Map(out...))
+		return []resp.Value{resp.BulkString(cmds[i].Name), resp.Map(
+			resp.BulkString("calls"), resp.Int(h.Count()), resp.BulkString("histogram_usec"), resp.Map(pairs...))}
+	})
 }

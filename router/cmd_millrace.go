@@ -2,19 +2,25 @@ package router
 
 import "millrace/command"
 
-// ownSince is the version of Millrace, not of Redis, that introduced MILLRACE.
-const ownSince = "0.1.0"
-
 // millraceLines is MILLRACE, with which an administrator operates the cluster. The node runs
 // the subcommands; see Config.Operate. `millrace cluster` and its sisters send them.
 func millraceLines() []line {
 	sub := func(usage string, summary string) line {
-		return serverLine(usage, -3, operator|command.NoMulti, ownSince, summary, runMillrace).costs("O(N) for N nodes.")
+		return serverLine(usage, -3, operator|command.NoMulti, command.OwnSince, summary, runMillrace).costs("O(N) for N nodes.")
 	}
-	return []line{container("millrace", "server", ownSince, "Commands of Millrace's own, to operate the cluster.",
+	// look is for everybody who may run INFO.
+	look := func(name, summary string) line {
+		return serverLine(name, 2, command.NoMulti, command.OwnSince, summary, runMillrace).costs("O(N) for N shards.").inCategories("slow", "dangerous")
+	}
+	return []line{container("millrace", "server", command.OwnSince, "Commands of Millrace's own, to operate the cluster.",
+		look("status", "Shows nodes, shards, leaders and problems, as JSON."),
+		look("ready", "Tells whether this node serves clients, or why not."),
 		sub("upgrade action:(STATUS | FINALIZE | AUTO on_off:(ON|OFF))", "Shows the versions of the nodes, or ends an upgrade of all of them."),
-		sub("node action:(LIST | drain:(DRAIN node) | undrain:(UNDRAIN node) | decommission:(DECOMMISSION node [FEWER]) | replace:(REPLACE node heir) | forget:(FORGET node))", "Lists the nodes, or takes one away for a while or for good."),
-		serverLine("help", 2, 0, ownSince, "Lists the subcommands, with a sentence on each.", runMillrace),
+		sub("cluster action:(SHOW | set:(SET setting:(replicas | auto-split | snapshot-rate | moves) value [FEWER]))", "Shows the settings of the cluster, or changes one."),
+		sub("node action:(LIST | drain:(DRAIN node [seconds]) | canstop:(CANSTOP node) | undrain:(UNDRAIN node) | decommission:(DECOMMISSION node [FEWER]) | replace:(REPLACE node heir) | forget:(FORGET node [LOST]) | close:(CLOSE number))", "Lists the nodes, or takes one away for a while or for good."),
+		sub("shard action:(LIST | transfer:(TRANSFER shard node) | move:(MOVE shard from to) | pin:(PIN shard) | unpin:(UNPIN shard) | split:(SPLIT shard [slot:int]) | unsplit:(UNSPLIT shard))", "Lists the shards, moves one, or splits one while clients use it."),
+		sub("secret compare:(COMPARE mark...)", "Tells which nodes have read which cluster secrets."),
+		serverLine("help", 2, command.NoMulti, command.OwnSince, "Lists the subcommands, with a sentence on each.", runMillrace),
 	)}
 }
 

@@ -235,13 +235,12 @@ func runClusterCountKeys(c *conn, q *request, argv [][]byte) {
 	case slot < 0 || slot >= kv.Slots:
 		c.refuse(q, textBadSlot)
 	default:
-		c.overSlot(q, "_SLOTCOUNT", uint16(slot), forever, func(parts []resp.Value) resp.Value {
-			n := int64(0)
-			for _, p := range parts {
-				n += p.Int
-			}
-			return resp.Int(n)
-		})
+		n := int64(0)
+		c.overSlot(q, "_SLOTCOUNT", uint16(slot), forever, func(found []byte) (int64, error) {
+			v, _, err := resp.ParseValue(found)
+			n += v.Int
+			return v.Int, err
+		}, func() []byte { return encode(resp.Int(n), q.proto) })
 	}
 }
 
@@ -255,46 +254,52 @@ func runClusterGetKeys(c *conn, q *request, argv [][]byte) {
 	case slot < 0 || slot >= kv.Slots || count < 0:
 		c.refuse(q, textBadSlotCount)
 	default:
-		c.overSlot(q, "_SLOTNAMES", uint16(slot), count, func(parts []resp.Value) resp.Value {
-			var names []resp.Value
-			for _, p := range parts {
-				names = append(names, p.Elems...)
+		var names []byte // encoded, because decoded ones take five times as much
+		n := 0
+		c.overSlot(q, "_SLOTNAMES", uint16(slot), count, func(found []byte) (int64, error) {
+			some, _, err := elements(found)
+			for _, name := range some {
+				names = append(names, name...)
 			}
-			return resp.Array(names[:min(int64(len(names)), count)]...)
-		})
+			n += len(some)
+			return int64(len(some)), err
+		}, func() []byte { return append(resp.AppendArrayLen(nil, n), names...) })
 	}
 }
 
-// overSlot walks over up to limit names of a slot, in steps of bounded work. merge makes
-// the reply from the results of the steps.
-func (c *conn) overSlot(q *request, command string, slot uint16, limit int64, merge func([]resp.Value) resp.Value) {
+// overSlot walks over up to limit names of a slot, in steps of bounded work. take gets the result of
+// each step, encoded, and returns the number of names in it; then reply makes the reply.
+func (c *conn) overSlot(q *request, command string, slot uint16, limit int64, take func(found []byte) (int64, error), reply func() []byte) {
 	shard, refusal := c.r.locateSlot(slot)
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return
 	}
 	c.serially(q, func() []byte {
-		var parts []resp.Value
 		size := 0
-		for cursor := "0"; ; {
+		for cursor := []byte("0"); ; {
 			step := min(limit, stream.MaxSlotStep)
 			e := c.errand(shard, call.Read, [][]byte{
-				[]byte(command), strconv.AppendUint(nil, uint64(slot), 10), []byte(cursor), strconv.AppendInt(nil, step, 10),
+				[]byte(command), strconv.AppendUint(nil, uint64(slot), 10), cursor, strconv.AppendInt(nil, step, 10),
 			}, forever)
-			if reply := c.gather(q, []*errand{e}, forever); reply != nil {
-				return reply
+			if refusal := c.gather(q, []*errand{e}, forever); refusal != nil {
+				return refusal
 			}
 			if size += len(e.res.Reply); size > c.r.outputHard() {
 				return errorReply(textOutput)
 			}
-			v, _, err := resp.ParseValue(e.res.Reply)
-			if err != nil || len(v.Elems) != 2 {
+			answer, _, err := elements(e.res.Reply)
+			if err != nil || len(answer) != 2 {
 				return errorReply(textInternal)
 			}
-			parts = append(parts, v.Elems[1])
-			limit -= max(int64(len(v.Elems[1].Elems)), v.Elems[1].Int)
-			if cursor = string(v.Elems[0].Str); cursor == "0" || limit <= 0 {
-				return encode(merge(parts), q.proto)
+			next, _, err := resp.ParseValue(answer[0])
+			n, err2 := take(answer[1])
+			if err != nil || err2 != nil {
+				return errorReply(textInternal)
+			}
+			limit -= n
+			if cursor = next.Str; string(cursor) == "0" || limit <= 0 {
+				return reply()
 			}
 		}
 	})

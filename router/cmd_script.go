@@ -128,11 +128,8 @@ func runFunctionFlush(c *conn, q *request, argv [][]byte) {
 
 // SCRIPT EXISTS sha1 …
 func runScriptExists(c *conn, q *request, argv [][]byte) {
-	out := make([]resp.Value, len(argv)-2)
-	for i := range out {
-		out[i] = resp.Int(0)
-	}
-	c.answer(q, resp.Array(out...))
+	n := len(argv) - 2
+	c.answerEach(q, resp.AppendArrayLen(nil, n), n, func(int) []resp.Value { return []resp.Value{resp.Int(0)} })
 }
 
 // FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]

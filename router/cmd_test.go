@@ -86,6 +86,9 @@ var connectionReplies = []struct{ line, want string }{
 	{"COMMAND GETKEYS xreadgroup streams streams c streams a 0", `["a"]`},
 	{"COMMAND GETKEYS xread streams a b", `["a"]`},
 	{"COMMAND GETKEYS xread count 1 streams a", "-ERR Invalid arguments specified for command"},
+	{"COMMAND GETKEYS xackadd a g c IDS 1 1-1 ADD b * FIELDS 2 add x f v ADD d 5-5 FIELDS 1 f v", `["a", "b", "d"]`},
+	{"COMMAND GETKEYSANDFLAGS xackadd a g c IDS 1 1-1 ADD b * FIELDS 1 f v", `[["a", [+RW, +update]], ["b", [+RW, +insert, +incomplete]]]`},
+	{"COMMAND GETKEYS xackadd a g c IDS 1 1-1 ADD b * FIELDS 2 f v x", "-ERR Invalid arguments specified for command"},
 	{"COMMAND GETKEYS xread a b c", "-ERR Invalid arguments specified for command"},
 	{"COMMAND GETKEYS xgroup", "-ERR The command has no key arguments"},
 	{"COMMAND GETKEYS xgroup foo a", "-ERR Invalid command specified"},
@@ -173,9 +176,9 @@ func TestInfo(t *testing.T) {
 	}
 	counters := make(map[string]float64)
 	for _, n := range g.r.Counters() {
-		counters[n.Name+" "+n.Label] = n.Value
+		counters[n.Name+" "+n.Kind] = n.Value
 	}
-	if counters["connections "] != 1 || counters["commands xlen"] != 1 || counters["error_replies "] != 2 {
+	if counters["clients "] != 1 || counters["commands_total xlen"] != 1 || counters["errors_total ERR"] != 2 {
 		t.Errorf("counters: %v", counters)
 	}
 }

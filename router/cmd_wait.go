@@ -116,10 +116,15 @@ func (c *conn) waitFor(q *request, n, timeoutMS int64, reply func(others int) re
 func (c *conn) written() []uint32 {
 	var out []uint32
 	c.mu.Lock()
+	split := false
 	for id := range c.wrote {
 		out = append(out, id)
+		split = split || c.r.gone(id)
 	}
 	c.mu.Unlock()
+	if split { // any shard may have the writes by now
+		out = nil
+	}
 	if len(out) == 0 {
 		for _, s := range c.r.topology().Shards() {
 			out = append(out, s.ID)
@@ -131,7 +136,7 @@ func (c *conn) written() []uint32 {
 // The pause between two questions to the leaders doubles from progressMin to progressMax.
 const (
 	progressMin = 2 * time.Millisecond
-	progressMax = 100 * time.Millisecond
+	progressMax = time.Second // for a replica that is away; many clients may wait for it
 	// progressTime bounds one question.
 	progressTime = 2 * time.Second
 )

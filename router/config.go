@@ -48,6 +48,10 @@ type Config struct {
 	// Debug runs DEBUG, given the words after the first. It may take long, but must end
 	// with ctx. If it is nil, DEBUG is refused.
 	Debug func(ctx context.Context, argv [][]byte) resp.Value
+	// Level returns the active feature level of the cluster. If it is nil, commands of all levels run.
+	Level func() uint8
+	// DiskUsed returns the percent of the cluster's fullest disk that is used. It may be nil.
+	DiskUsed func() int64
 	// Operate runs MILLRACE, in the same way. If it is nil, MILLRACE is refused.
 	Operate func(ctx context.Context, argv [][]byte) resp.Value
 	// Progress returns how far the replicas of a shard are, as its leader knows. Default:

@@ -2,10 +2,12 @@ package router
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,8 +49,11 @@ type conn struct {
 	totals   connTotals
 	gone     chan struct{} // closed once the client has left
 	from     netip.Prefix  // see lobby.AddressOf
+	seat     string        // the user in whose Router.seats it counts; guarded by Router.mu
 	// early says that the client came before this node had the cluster map. Guarded by mu.
 	early bool
+	// leaves says that the client deletes its own user. So it is closed after the reply, and not by review. Guarded by mu.
+	leaves bool
 	// stranger says that the client may have to show a certificate: see refuseStranger. Only the
 	// reader changes it, and holds mu then.
 	stranger bool
@@ -78,11 +83,13 @@ type conn struct {
 	behindSince   int64         // when outBytes was first seen above the soft output limit; zero: it is not
 	readBytes     int           // of commands that are being read
 	keptBytes     int           // of the commands queued by MULTI, and of the watched keys
+	gathered      int           // of replies that a serial request has so far
 	share         account.Share // in Router.account
-	strange       account.Share // in Router.strangers, until the client has logged in
+	strange       int           // its part of Router.strangers: what it holds until it has logged in
 	noEvict       bool          // CLIENT NO-EVICT ON
 	choked        bool          // a lane waits until the client has taken replies
 	lanes         map[uint32]*lane
+	entered       uint64   // jobs that have entered a lane
 	pumps         []*lane  // lanes that the writer has to pump
 	ahead         *errands // of a blocking request that has not begun; see sendAhead
 	guarding      bool     // the reader watches the client while a serial request runs
@@ -146,13 +153,19 @@ const maxHeld = 64
 
 // read takes commands off the socket and dispatches them, until the client ends, or
 // breaks the protocol, or the connection is told to end. Commands that have arrived together
-// are dispatched before their lanes are pumped, so that a shard gets them together.
+// are dispatched before their lanes are pumped, so that a shard gets them together. A command that
+// panics ends its connection, not the node.
 func (c *conn) read() {
 	defer c.leave()
+	defer func() {
+		if p := recover(); p != nil {
+			c.logPanic(p)
+			c.kill()
+		}
+	}()
 	held := 0
 	for c.waitRoom() {
 		argv, err := c.rd.ReadCommand()
-		var broken *resp.ProtocolError
 		switch {
 		case err == nil && c.stranger && c.refuseStranger():
 			return
@@ -166,15 +179,25 @@ func (c *conn) read() {
 				return
 			}
 		case errors.Is(err, os.ErrDeadlineExceeded): // a kick: waitRoom knows why
-		case errors.As(err, &broken):
-			c.r.stats.protocolErrors.Add(1)
-			q := c.begin(nil, nil)
-			q.last = true
-			c.answer(q, broken.Reply())
-			return
-		default: // io.EOF, or a broken connection
+		default:
+			c.refuseBroken(err)
 			return
 		}
+	}
+}
+
+func (c *conn) logPanic(p any) {
+	c.r.log.Error("a command panicked", "client", c.addr, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+}
+
+// refuseBroken tells a client that has broken the protocol, before it is closed. Other errors are io.EOF
+// or those of a broken connection.
+func (c *conn) refuseBroken(err error) {
+	if broken, ok := errors.AsType[*resp.ProtocolError](err); ok {
+		c.r.stats.protocolErrors.Add(1)
+		q := c.begin(nil, nil)
+		q.last = true
+		c.answer(q, broken.Reply())
 	}
 }
 
@@ -248,17 +271,37 @@ func (c *conn) mayGoOn(err error) bool {
 	return c.unblock.Load() == nil || !ended && !hungUp(c.nc)
 }
 
+// readsAhead returns how many bytes of pipelined commands are buffered while a serial request runs. Only behind
+// a call that blocks they are many, because a client that leaves is noticed at the end of its bytes.
+func (c *conn) readsAhead() int {
+	if c.unblock.Load() == nil || c.r.account.Busy() {
+		return smallShare
+	}
+	return c.r.lim.InFlightBytes
+}
+
 // guard watches the client while the serial request q runs in the writer, so that q ends
-// if it blocks and the client leaves. It buffers at most resp.FillLimit bytes of pipelined commands.
+// if it blocks and the client leaves. It buffers at most readsAhead bytes of pipelined commands.
 // Once the client has sent more, nothing is read before q ends, and guard asks the system
 // whether the client is still there. The system knows it at once while its own buffer has
-// room, else after some minutes. guard reports whether to go on reading.
+// room. Otherwise the end of the connection cannot reach this machine, and is noticed after some minutes, when
+// the other machine gives up. guard reports whether to go on reading.
+//
+// While the connection is drained, guard waits for the reply to q, unless q may block for as long as its
+// client likes.
 func (c *conn) guard(q *request) bool {
 	c.mu.Lock()
 	c.guarding = true
-	for !q.done && !c.dead && !c.draining {
+	for !q.done && !c.dead {
+		if c.draining {
+			if q.blocks {
+				break
+			}
+			c.room.Wait()
+			continue
+		}
 		c.mu.Unlock()
-		_, err := c.rd.Fill()
+		_, err := c.rd.Fill(c.readsAhead())
 		c.mu.Lock()
 		switch {
 		case err == nil, errors.Is(err, os.ErrDeadlineExceeded):
@@ -286,8 +329,7 @@ func (c *conn) guard(q *request) bool {
 // kick interrupts a read of the reader. c.mu is held.
 func (c *conn) kick() { c.nc.SetReadDeadline(time.Unix(1, 0)) }
 
-// drain ends the connection once the running commands are answered. A blocked call gets
-// no answer: the client finds its connection closed, as if the server had stopped.
+// drain ends the connection once the running commands are answered. A blocked read gets TRYAGAIN.
 func (c *conn) drain() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -296,6 +338,12 @@ func (c *conn) drain() {
 		c.kick()
 		c.room.Broadcast()
 	}
+}
+
+func (c *conn) isDraining() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.draining
 }
 
 // kill ends the connection now, and reports whether it had not ended before.

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -38,8 +39,10 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		c.reject(q, []byte(unknownCommand(argv)))
 	case !c.authed && !cmd.Is(command.NoAuth) && !c.r.open():
 		c.reject(q, []byte(textNoAuth))
+	case cmd.Level != 0 && c.r.level != nil && cmd.Level > c.r.level():
+		c.reject(q, fmt.Appendf(nil, "ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", cmd.Name, cmd.Level, c.r.level()))
 	case c.tx != nil && cmd.Is(command.NoMulti):
-		c.reject(q, []byte("ERR Command not allowed inside a transaction"))
+		c.reject(q, []byte(textNotInMulti))
 	case c.current() == nil: // the user was deleted
 		q.last = true
 		c.answerBytes(q, nil)
@@ -82,6 +85,11 @@ func (c *conn) beyondQuota(q *request, argv [][]byte) bool {
 	if q.cmd.Is(command.NoAuth) {
 		return false
 	}
+	if c.r.diskUsed != nil && c.user.Quota.Fills(q.cmd, c.r.diskUsed()) {
+		c.r.stats.beyondQuota.Add(1)
+		c.reject(q, []byte(textUserSpace))
+		return true
+	}
 	reached := c.user.Quota.Take(q.start, words(argv))
 	if reached == "" {
 		q.quota = c.user.Quota
@@ -120,6 +128,7 @@ func (c *conn) reject(q *request, text []byte) {
 	if c.tx != nil {
 		c.tx.broken = true
 	}
+	q.argv, q.memory = nil, requestBytes // nothing needs the words while the client does not take the reply
 	c.refuse(q, string(text))
 }
 
@@ -152,7 +161,7 @@ func (c *conn) runKeyed(q *request, argv [][]byte) {
 		c.serially(q, func() []byte { return c.runToEnd(q, shard, argv) })
 		return
 	}
-	c.single(q, shard, kindOf(cmd), argv)
+	c.single(q, shard, kindOf(cmd), cmd.Resolved(argv))
 }
 
 // refusalOf returns the error that the words of a command alone deserve, or nil.

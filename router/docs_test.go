@@ -18,7 +18,7 @@ var rewrite = flag.Bool("rewrite", false, "rewrite docs/commands.md from the com
 const commandsPage = "../docs/commands.md"
 
 // TestCommandsPage fails when docs/commands.md differs from the page that is made from the
-// command table and the notes in testdata/commands.txt.
+// command table, the notes in testdata/commands.txt and the text in testdata/examples.md.
 func TestCommandsPage(t *testing.T) {
 	page := commandsMarkdown(t)
 	if *rewrite {
@@ -101,10 +101,12 @@ func commandsMarkdown(t *testing.T) string {
 	r.table, r.handlers = buildTable()
 	texts := commandNotes(t)
 	var b strings.Builder
-	b.WriteString("# Commands\n\n<!-- Made by `make docs` from the command table and router/testdata/commands.txt. -->\n\n" +
+	b.WriteString("# Commands\n\n<!-- Made by `make docs` from the command table, router/testdata/commands.txt and router/testdata/examples.md. -->\n\n" +
 		"Every command that a client may send, with its differences from Redis " + RedisVersion + " (for newer commands, from the\n" +
 		"documentation of Redis). Where the last column is empty, replies and error texts are the same as in Redis; `test/compat`\n" +
-		"compares them with live servers. *Since* is the version of Redis that introduced the command.\n")
+		"compares them with live servers. *Since* is the version of Redis that introduced the command.\n\n" +
+		"A limit of 128 MiB for the memory of a reply is lower on a node with little memory: an eighth of `--memory`, which is\n" +
+		"64 MiB by default.\n")
 	seen := make(map[string]bool)
 	for _, g := range pageGroups {
 		fmt.Fprintf(&b, "\n## %s\n\n| Command | Since | Status | Notes |\n|---|---|---|---|\n", g.title)
@@ -130,6 +132,11 @@ func commandsMarkdown(t *testing.T) string {
 			t.Errorf("testdata/commands.txt names %s, which is not in the command table", name)
 		}
 	}
+	examples, err := os.ReadFile("testdata/examples.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.Write(examples)
 	b.WriteString("\n## Not there\n\nThese, and every other name, are answered with Redis's `ERR unknown command`; the connection lives on.\n\n" +
 		"| Commands | Why |\n|---|---|\n")
 	for _, a := range absent {
@@ -152,7 +159,7 @@ func statusOf(cmd *command.Command, notes string) string {
 	word, _, _ := strings.Cut(cmd.Summary, " ")
 	word = strings.TrimRight(word, ":;,")
 	switch {
-	case cmd.Since == ownSince:
+	case cmd.Since == command.OwnSince:
 		return "Millrace's own"
 	case slices.Contains(statusWords, word):
 		return strings.ToLower(word)

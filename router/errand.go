@@ -18,6 +18,7 @@ type errand struct {
 	kind     call.Kind
 	cmds     [][][]byte
 	multi    bool
+	began    int64
 	deadline int64 // when patience, or the wait of Block and Wait, ends
 
 	cur    *call.Call // on its way
@@ -41,6 +42,11 @@ func (e *errand) patience() int64 {
 	return e.deadline
 }
 
+// despair returns the time from which e takes its shard to have an outage, if no leader has answered.
+func (e *errand) despair() int64 {
+	return e.began + int64(e.r.lim.Patience) - e.r.patienceCut(e.shard)
+}
+
 // errands runs the errands of one serial request, all at the same time.
 type errands struct {
 	c     *conn
@@ -50,6 +56,7 @@ type errands struct {
 	notify chan struct{} // of one
 	mu     sync.Mutex
 	mail   []letter // guarded by mu
+	over   bool     // guarded by mu; nobody reads the mail any more
 }
 
 // letter is the answer to a call, or the end of a search for a leader.
@@ -66,7 +73,18 @@ func newErrands(c *conn, proto uint8, list ...*errand) *errands {
 	return &errands{c: c, proto: proto, list: list, notify: make(chan struct{}, 1)}
 }
 
+// post takes a letter. The client's share of memory grows by the reply in it, because the replies to all
+// errands may be kept until the last one is there. A client that would get too much gets an error.
 func (es *errands) post(l letter) {
+	es.mu.Lock()
+	over := es.over
+	es.mu.Unlock()
+	if over {
+		return
+	}
+	if len(l.res.Reply) > 0 && !es.c.noteGathered(len(l.res.Reply)) {
+		l.res = call.Result{Err: errOutput}
+	}
 	es.mu.Lock()
 	es.mail = append(es.mail, l)
 	es.mu.Unlock()
@@ -74,6 +92,13 @@ func (es *errands) post(l letter) {
 	case es.notify <- struct{}{}:
 	default:
 	}
+}
+
+// close drops the mail, and what comes later.
+func (es *errands) close() {
+	es.mu.Lock()
+	defer es.mu.Unlock()
+	es.mail, es.over = nil, true
 }
 
 // ending is the reason why run returned.
@@ -184,7 +209,11 @@ func (es *errands) prepare(e *errand) *call.Call {
 // await begins a search for another leader, or for the time when the one that refused
 // because of why may be tried again.
 func (es *errands) await(e *errand, why error) {
-	s := e.newSearch(why, e.patience())
+	deadline := e.patience()
+	if !e.blocks() {
+		deadline = min(deadline, e.despair())
+	}
+	s := e.newSearch(why, deadline)
 	s.found = func(node string, term uint64) { es.post(letter{e: e, search: s, node: node, term: term}) }
 	e.search = s
 	e.begin(s)
@@ -205,7 +234,14 @@ func (es *errands) open() {
 			es.answered(e, l.res)
 		case l.search != nil && l.search == e.search:
 			e.search = nil
+			if es.c.r.gone(e.shard) {
+				es.move(e)
+				continue
+			}
 			if l.term == 0 {
+				if !e.blocks() && es.c.r.now() >= e.despair() {
+					es.c.r.noteOutage(e.shard, e.kind, orNoLeader(e.res.Err))
+				}
 				es.finish(e, call.Result{Err: orNoLeader(e.res.Err)})
 				continue
 			}
@@ -227,6 +263,7 @@ func orNoLeader(err error) error {
 // pending list of the same consumer, which can read them there. But if such a call ends
 // with an error later, the error must not say that nothing was done.
 func (es *errands) answered(e *errand, res call.Result) {
+	es.c.r.noteAnswer(e.shard, res.Err)
 	out := judge(e.kind, res.Err)
 	if out != outcomeRefused {
 		es.finish(e, res)
@@ -234,6 +271,10 @@ func (es *errands) answered(e *errand, res call.Result) {
 	}
 	e.res.Err = res.Err
 	e.doubt = e.doubt || errors.Is(res.Err, call.ErrInDoubt)
+	if es.c.r.gone(e.shard) {
+		es.move(e)
+		return
+	}
 	if mutant.BlockedForgotten && e.blocks() {
 		return
 	}

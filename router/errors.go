@@ -16,7 +16,8 @@ import (
 //	TRYAGAIN     not done: the leader did not take the command in time, or a later
 //	             command of the connection came before it
 //	OVERLOADED   not done: a limit of the shard or of this node was reached
-//	NOSPACE      not done: the disk of the shard's leader is nearly full, and no other leads
+//	NOSPACE      not done: the disk of the shard's leader is nearly full and no other leads, or the disks
+//	             of most replicas are, or they are fuller than the user may fill them
 //	INDOUBT      unknown: the command may have been done, or may be done yet
 //	ERR          not done, and never will be
 //
@@ -26,10 +27,14 @@ const (
 	textNoSlot     = "CLUSTERDOWN Hash slot not served"
 	textNoLeader   = "CLUSTERDOWN The shard has no leader that answers. The command was not done."
 	textTimeout    = "TRYAGAIN The shard did not take the command in time. The command was not done."
+	textStopping   = "TRYAGAIN The node stops or is drained, and closes this connection. The command was not done."
+	textMoved      = "TRYAGAIN The shard was split, and the keys are on both parts of it. The command was not done."
 	textOvertaken  = "TRYAGAIN The shard refused the command and took a later one of this connection. The command was not done."
 	textOverloaded = "OVERLOADED Too much is waiting. The command was not done."
-	textNoSpace    = "NOSPACE The disk of the shard's leader is nearly full. The command was not done."
+	textNoSpace    = "NOSPACE The disks of the shard are nearly full. The command was not done."
+	textUserSpace  = "NOSPACE The disks are fuller than this user may fill them. The command was not done."
 	textInDoubt    = "INDOUBT The shard did not answer. The command may have been done, or may be done yet."
+	textUnheard    = "INDOUBT The command was done, but its reply is larger than the output limit of a client"
 	textTooLong    = "ERR The key is longer than a key may be"
 	textOutput     = "ERR The reply is larger than the output limit of a client"
 	textCrossSlot  = "CROSSSLOT Keys in request don't hash to the same slot"
@@ -39,6 +44,8 @@ const (
 	textCanceled   = "ERR The call was canceled"
 	textSyntax     = "ERR syntax error"
 	textNotInt     = "ERR value is not an integer or out of range"
+	textNotInMulti = "ERR Command not allowed inside a transaction"
+	textPanic      = "ERR Internal error"
 	textInternal   = "ERR Internal error: the answer of a shard has the wrong shape"
 )
 
@@ -50,9 +57,20 @@ func textWide(limit int) string {
 	return fmt.Sprintf("ERR The command names more than %d keys on several shards; send it in parts, or give the keys one hash tag", limit)
 }
 
+// textManyKeys refuses an XREAD or XREADGROUP of more than Limits.FanOut keys.
+func textManyKeys(limit int) string {
+	return fmt.Sprintf("ERR The command names more than %d keys; send it in parts", limit)
+}
+
 // errOvertaken ends a job that was refused while a later job of its lane was accepted.
 // Sending it again would change the order.
 var errOvertaken = errors.New("router: overtaken by a later command")
+
+// errOutput takes the place of a reply that is larger, with others of its request, than the output limit.
+var errOutput = errors.New("router: the replies are larger than the output limit")
+
+// mayHaveRun reports whether a write that ended with err may have been done.
+func mayHaveRun(err error) bool { return errors.Is(err, call.ErrInDoubt) || errors.Is(err, errOutput) }
 
 // outcome tells whether a call was done, and whether it may be sent again.
 type outcome uint8
@@ -75,7 +93,7 @@ func judge(kind call.Kind, err error) outcome {
 			return outcomeInDoubt
 		}
 		return outcomeRefused
-	case errors.Is(err, call.ErrTooLarge), errors.Is(err, call.ErrCanceled), errors.Is(err, errOvertaken):
+	case errors.Is(err, call.ErrTooLarge), errors.Is(err, call.ErrCanceled), errors.Is(err, errOvertaken), errors.Is(err, errOutput):
 		return outcomeFinal
 	}
 	return outcomeRefused
@@ -103,6 +121,12 @@ func errorText(kind call.Kind, err error) string {
 		return textCanceled
 	case errors.Is(err, errOvertaken):
 		return textOvertaken
+	case errors.Is(err, errOutput) && kind == call.Read:
+		return textOutput
+	case errors.Is(err, errOutput):
+		return textUnheard
+	case errors.Is(err, call.ErrMoved):
+		return textMoved
 	}
 	return textNoLeader
 }

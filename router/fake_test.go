@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 	"millrace/stream"
 )
 
-// cluster is a Backend and a Topology for tests. Its shards apply commands to the real state
+// cluster is a Backend for tests, and has the cluster map. Its shards apply commands to the real state
 // machine, on a Pebble in memory. Tests move leaders with move. One goroutine per node handles
 // the calls to that node in their order, as over one connection.
 type cluster struct {
@@ -27,6 +28,8 @@ type cluster struct {
 	nodes  []string
 	shards []*fakeShard
 	hints  *fakeLeaders
+	heirs  sync.Map                // *fakeShard by ID: those that split has made
+	newest atomic.Pointer[fakeMap] // changes only by splits
 
 	mu    sync.Mutex
 	boxes map[string]*mailbox
@@ -65,6 +68,7 @@ type fakeShard struct {
 	slots SlotRange
 
 	mu      sync.Mutex
+	over    bool   // it was split
 	leader  string // empty while there is none
 	term    uint64
 	db      *pebble.DB
@@ -114,8 +118,51 @@ func newCluster(t testing.TB, n int) *cluster {
 			db: db, state: stream.NewState(uint16(first), uint16(last)), nowMS: 1_000_000,
 		})
 	}
+	cl.newest.Store(&fakeMap{cl.shards, cl.nodes})
 	t.Cleanup(cl.close)
 	return cl
+}
+
+// shard returns the shard with an ID.
+func (cl *cluster) shard(id uint32) *fakeShard {
+	if int(id) <= len(cl.shards) {
+		return cl.shards[id-1]
+	}
+	s, _ := cl.heirs.Load(id)
+	return s.(*fakeShard)
+}
+
+// split splits the shard with an ID before slot at. The heirs have the IDs heir and heir + 1. They come
+// onto the map when publish is called.
+func (cl *cluster) split(id uint32, at uint16, heir uint32) (publish func()) {
+	s := cl.shard(id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.db.NewIndexedBatch()
+	defer b.Close()
+	if err := errors.Join(s.state.Split(pebblekv.NewBatch(b), at), b.Commit(pebble.NoSync)); err != nil {
+		cl.t.Error(err)
+	}
+	s.over = true
+	var heirs []*fakeShard
+	for i, slots := range []SlotRange{{s.slots.First, at - 1}, {at, s.slots.Last}} {
+		h := &fakeShard{
+			id: heir + uint32(i), slots: slots, leader: cl.nodes[1+i], term: 1,
+			db: s.db, state: stream.NewState(slots.First, slots.Last), nowMS: s.nowMS,
+		}
+		cl.heirs.Store(h.id, h)
+		heirs = append(heirs, h)
+	}
+	for _, w := range s.blocked {
+		w.stop()
+		w.call.Done(call.Result{Err: call.ErrMoved})
+	}
+	s.blocked = nil
+	return func() {
+		shards := slices.Clone(cl.newest.Load().shards)
+		i := slices.Index(shards, s)
+		cl.newest.Store(&fakeMap{slices.Replace(shards, i, i+1, heirs...), cl.nodes})
+	}
 }
 
 func (cl *cluster) close() {
@@ -185,7 +232,7 @@ func (cl *cluster) Cancel(node string, c *call.Call) {
 		c.Done(call.Result{Err: err})
 		return
 	}
-	if cl.boxes[node].take(c) || cl.shards[c.Shard-1].release(c) {
+	if cl.boxes[node].take(c) || cl.shard(c.Shard).release(c) {
 		c.Done(call.Result{Err: call.ErrCanceled})
 	}
 }
@@ -260,7 +307,7 @@ func (cl *cluster) answer(node string, c *call.Call) {
 		c.Done(call.Result{Err: bad.err})
 		return
 	}
-	res, later := cl.shards[c.Shard-1].serve(node, c)
+	res, later := cl.shard(c.Shard).serve(node, c)
 	if bad.err != nil {
 		res.Err = bad.err
 	}
@@ -279,6 +326,9 @@ func (s *fakeShard) serve(node string, c *call.Call) (res call.Result, later boo
 			e.Term = 0
 		}
 		return call.Result{Err: e}, false
+	}
+	if s.over {
+		return call.Result{Err: call.ErrMoved}, false
 	}
 	switch c.Kind {
 	case call.Read, call.ReadStale:
@@ -492,12 +542,19 @@ func (cl *cluster) key(shard int, n int) string {
 	}
 }
 
-// The Topology of the cluster, which does not change.
+// topology returns the newest map.
+func (cl *cluster) topology() Topology { return cl.newest.Load() }
 
-func (cl *cluster) Version() uint64 { return 7 }
+// fakeMap implements Topology. Like a real map, it does not change.
+type fakeMap struct {
+	shards []*fakeShard // in the order of their slots
+	nodes  []string
+}
 
-func (cl *cluster) ShardOf(slot uint16) (uint32, bool) {
-	for _, s := range cl.shards {
+func (*fakeMap) Version() uint64 { return 7 }
+
+func (m *fakeMap) ShardOf(slot uint16) (uint32, bool) {
+	for _, s := range m.shards {
 		if s.slots.First <= slot && slot <= s.slots.Last {
 			return s.id, true
 		}
@@ -505,24 +562,26 @@ func (cl *cluster) ShardOf(slot uint16) (uint32, bool) {
 	return 0, false
 }
 
-func (cl *cluster) Shards() []ShardInfo {
+func (m *fakeMap) Shards() []ShardInfo {
 	var out []ShardInfo
-	for _, s := range cl.shards {
-		out = append(out, ShardInfo{ID: s.id, Slots: []SlotRange{s.slots}, Replicas: cl.nodes})
+	for _, s := range m.shards {
+		out = append(out, ShardInfo{ID: s.id, Slots: []SlotRange{s.slots}, Replicas: m.nodes})
 	}
 	return out
 }
 
-func (cl *cluster) Shard(id uint32) (ShardInfo, bool) {
-	if id == 0 || int(id) > len(cl.shards) {
-		return ShardInfo{}, false
+func (m *fakeMap) Shard(id uint32) (ShardInfo, bool) {
+	for _, s := range m.Shards() {
+		if s.ID == id {
+			return s, true
+		}
 	}
-	return cl.Shards()[id-1], true
+	return ShardInfo{}, false
 }
 
-func (cl *cluster) Nodes() []NodeInfo {
+func (m *fakeMap) Nodes() []NodeInfo {
 	var out []NodeInfo
-	for i, id := range cl.nodes {
+	for i, id := range m.nodes {
 		out = append(out, NodeInfo{ID: id, Host: "127.0.0.1", Port: 7000 + i, PeerPort: 17000 + i, Alive: true})
 	}
 	return out

@@ -39,18 +39,17 @@ func runSum(c *conn, q *request, argv [][]byte) {
 // milliseconds. If a step of a DEL fails after others were done, the reply is INDOUBT.
 func (c *conn) sumInSteps(q *request, calls []subcall) []byte {
 	sum := int64(0)
-	for left := true; left; {
+	for from, left := 1, true; left; from += c.r.lim.StepKeys {
 		left = false
 		var list []*errand
 		for i := range calls {
-			name, keys := calls[i].argv[:1:1], calls[i].argv[1:]
-			if len(keys) == 0 {
+			argv := calls[i].argv
+			if from >= len(argv) {
 				continue
 			}
-			n := min(len(keys), c.r.lim.StepKeys)
-			list = append(list, c.errand(calls[i].shard, kindOf(q.cmd), append(name, keys[:n]...), forever))
-			calls[i].argv = append(name, keys[n:]...)
-			left = left || n < len(keys)
+			to := min(from+c.r.lim.StepKeys, len(argv))
+			list = append(list, c.errand(calls[i].shard, kindOf(q.cmd), append(argv[:1:1], argv[from:to]...), forever))
+			left = left || to < len(argv)
 		}
 		reply := c.gather(q, list, forever)
 		for _, e := range list {

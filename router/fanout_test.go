@@ -318,6 +318,7 @@ func TestKeyBounds(t *testing.T) {
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c.want(fmt.Sprintf("DEL %s %s %s %s", a, b, a, b), ":0")
 	c.want(fmt.Sprintf("MGET %s %s %s %s %s", a, b, a, b, a), "-"+textWide(4))
-	c.want(fmt.Sprintf("XREAD STREAMS %s %s %s %s %s 0 0 0 0 0", a, b, a, b, a), "-"+textWide(g.r.lim.FanOut))
+	c.want(fmt.Sprintf("XREAD STREAMS %s %s %s %s %s 0 0 0 0 0", a, b, a, b, a), "-"+textManyKeys(4))
+	c.want(fmt.Sprintf("XREAD BLOCK 0 STREAMS %s %s %s %s %s $ $ $ $ $", a, a, a, a, a), "-"+textManyKeys(4))
 	c.want(fmt.Sprintf("MGET %s %s %s %s %s", a, a, a, a, a), "[nil, nil, nil, nil, nil]") // the limit is for calls over several shards
 }

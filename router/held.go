@@ -2,7 +2,6 @@ package router
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"millrace/internal/account"
@@ -18,9 +17,10 @@ import (
 // ask for 50 MiB each and read nothing, two are served and the others are closed.
 
 const (
-	// strangerBytes is how much the clients that have yet to log in may hold together. A log-in
-	// takes a few hundred bytes.
+	// strangerBytes is how much the clients that have yet to log in may hold together. Beyond it, one
+	// that would hold more than strangerShare is closed. A log-in takes a few hundred bytes.
 	strangerBytes = 2 << 20
+	strangerShare = 4 << 10
 	// smallShare is how much a connection may hold while the account is busy.
 	smallShare = 64 << 10
 	// requestBytes is the approximate memory of a request without its words, and wordBytes that
@@ -37,7 +37,7 @@ func (c *conn) held() int {
 	if c.dead {
 		return 0
 	}
-	return c.readBytes + c.inBytes + c.outBytes + c.keptBytes
+	return c.readBytes + c.inBytes + c.outBytes + c.keptBytes + c.gathered
 }
 
 // settle reports to the account what the connection holds by now. c.mu is held.
@@ -49,48 +49,49 @@ func (c *conn) settle() {
 	if c.authed {
 		held = 0
 	}
-	c.strange.Set(c.r.strangers, held) // noteRead looks whether that is too much
+	if held != c.strange {
+		c.r.strangers.Add(int64(held - c.strange))
+		c.strange = held
+	}
 }
 
-// noteRead takes the memory of the commands that are being read. The reader calls it before the
-// bytes arrive, so it waits until clients that hold more have been closed.
-func (c *conn) noteRead(bytes int) {
+// noteRead takes the memory of the commands that are being read, and reports whether the reader may
+// have it. The reader calls it before it allocates, so it waits until clients that hold more have been
+// closed.
+func (c *conn) noteRead(bytes int) bool {
 	c.mu.Lock()
 	c.readBytes = bytes
 	c.settle()
-	c.mu.Unlock()
-	if c.r.strangers.Over() {
-		c.r.thinOut()
+	if c.strange > strangerShare && c.r.strangers.Load() > strangerBytes && c.killLocked() {
+		c.r.stats.crowdedOut.Add(1)
 	}
+	alive := !c.dead
+	c.mu.Unlock()
 	if c.r.account.Over() {
 		c.r.relieve()
 	}
+	return alive
 }
 
-// thinOut closes those clients that have yet to log in and hold the most, until all of them hold
-// half of strangerBytes. So it does not have to look at all clients again for each newcomer.
-func (r *Router) thinOut() {
-	r.relieving.Lock()
-	defer r.relieving.Unlock()
-	if !r.strangers.Over() {
-		return
+// noteGathered takes a reply of size bytes for the serial request that runs, and reports whether the
+// client may have it.
+func (c *conn) noteGathered(size int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.dead || c.gathered+size > c.r.outputHard() {
+		return false
 	}
-	held := make(map[*conn]int)
-	for _, c := range r.clients() {
-		c.mu.Lock()
-		if !c.authed {
-			held[c] = c.held()
-		}
-		c.mu.Unlock()
-	}
-	for _, c := range slices.SortedFunc(maps.Keys(held), func(a, b *conn) int { return cmp.Compare(held[b], held[a]) }) {
-		if !r.strangers.Busy() {
-			return
-		}
-		if c.kill() {
-			r.stats.crowdedOut.Add(1)
-		}
-	}
+	c.gathered += size
+	c.settle()
+	return true
+}
+
+// dropGathered gives back what noteGathered has taken.
+func (c *conn) dropGathered() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gathered = 0
+	c.settle()
 }
 
 // noteKept takes the number of commands that MULTI has queued, or -1 outside of a transaction,

@@ -118,13 +118,13 @@ func TestStrangersHoldLittle(t *testing.T) {
 	for range 2 * strangerBytes / len(half) {
 		_, _ = g.dial().nc.Write(half) // the router may have closed it
 	}
-	eventually(t, "some were closed", func() bool { return g.r.stats.crowdedOut.Load() > 0 && !g.r.strangers.Over() })
+	eventually(t, "some were closed", func() bool { return g.r.stats.crowdedOut.Load() > 0 && g.r.strangers.Load() < strangerBytes+64<<10 })
 	small.raw([]byte("$6\r\nsecret\r\n"))
 	if got := small.recv(); got != "+OK" {
 		t.Errorf("a client that logs in beside them got %s", got)
 	}
 	g.r.Close()
-	if n := g.r.strangers.Used(); n != 0 {
+	if n := g.r.strangers.Load(); n != 0 {
 		t.Errorf("%d bytes are left in the account", n)
 	}
 }

@@ -222,7 +222,7 @@ func infoCommandStats(r *Router, f *infoFields) {
 		if calls+rejected == 0 {
 			return
 		}
-		usec := c.nanos.Load() / 1000
+		usec := c.spent().Microseconds()
 		f.add("cmdstat_"+cmd.Name, fmt.Sprintf("calls=%d,usec=%d,usec_per_call=%.2f,rejected_calls=%d,failed_calls=%d",
 			calls, usec, float64(usec)/float64(max(calls, 1)), rejected, c.failed.Load()))
 	})
@@ -244,10 +244,10 @@ func infoErrorStats(r *Router, f *infoFields) {
 func infoLatencyStats(r *Router, f *infoFields) {
 	r.eachCommand(func(cmd *command.Command, c *commandStats) {
 		h := c.latency.Load()
-		if h == nil || h.count() == 0 {
+		if h == nil || h.Count() == 0 {
 			return
 		}
-		micros := func(q float64) float64 { return float64(h.quantile(q)) / 1000 }
+		micros := func(q float64) float64 { return float64(h.Quantile(q)) / 1000 }
 		f.add("latency_percentiles_usec_"+cmd.Name, fmt.Sprintf("p50=%.3f,p99=%.3f,p99.9=%.3f", micros(0.5), micros(0.99), micros(0.999)))
 	})
 }

@@ -1,9 +1,12 @@
 package router
 
 import (
+	"cmp"
 	"errors"
+	"math/rand/v2"
 
 	"millrace/call"
+	"millrace/internal/mutant"
 )
 
 // A lane is one connection's line to one shard. It keeps the connection's commands
@@ -35,13 +38,21 @@ type lane struct {
 	batch    []*call.Call // submitted together; owned by the goroutine that pumps
 	writes   int          // on their way
 	reads    int          // on their way
-	seq      uint64       // of the last job that was queued
 	upTo     uint64       // greatest seq of a write that was accepted or is in doubt
 	pumping  bool         // a goroutine is submitting jobs
 	flagged  bool         // in c.pumps
 	idle     int          // replies in a row that told of no change; see trial.go
 	patient  int64        // in r.now() time: no queued job is given up before; see waitsForClient
+	lastErr  error        // of the last answer
 	follower *errands     // its call goes with that of the last queued job; see sendAhead
+
+	heirs []*lane // are held until this lane is empty; see moved.go
+	held  int     // number of lanes with l among their heirs
+	left  bool    // the shard was split, and the jobs have left for its heirs
+}
+
+func newLane(c *conn, shard uint32) *lane {
+	return &lane{route: route{r: c.r, shard: shard}, c: c, id: rand.Uint32()}
 }
 
 // laneState says whether a lane may send.
@@ -55,8 +66,6 @@ const (
 
 // push queues j at the end.
 func (l *lane) push(j *job) {
-	l.seq++
-	j.seq = l.seq
 	j.lane = l
 	l.choose(j)
 	if len(l.queue) == 0 {
@@ -69,7 +78,7 @@ func (l *lane) push(j *job) {
 
 // ready reports whether the first queued job may be sent now.
 func (l *lane) ready() bool {
-	if l.state != laneOpen || len(l.queue) == 0 || l.choked() {
+	if l.state != laneOpen || l.held > 0 && !mutant.HeirsOvertake || len(l.queue) == 0 || l.choked() {
 		return false
 	}
 	return l.reads == 0 && (l.writes == 0 || l.queue[0].kind == call.Write)
@@ -77,9 +86,10 @@ func (l *lane) ready() bool {
 
 // choked reports whether the first queued job has to wait until the client has taken replies.
 // While many replies wait for the client, only the request is sent that the client waits for next.
-// So a pipeline of large reads costs the memory of a few.
+// So a pipeline of large reads costs the memory of a few. A shard that was split sends no replies, and other
+// lanes may wait until its lane is empty.
 func (l *lane) choked() bool {
-	if l.c.outBytes < l.c.r.outputPause() || l.queue[0].req == l.c.head {
+	if l.c.outBytes < l.c.r.outputPause() || l.queue[0].req == l.c.head || l.c.r.gone(l.shard) {
 		return false
 	}
 	l.c.choked = true
@@ -161,6 +171,10 @@ func (l *lane) prepare() (node string, a *attempt) {
 		node, kind = r.self, call.ReadStale
 	}
 	size := j.req.memory
+	if n := min(1+len(l.queue), r.lim.ReadAhead); n > 1 && l.shares(j, size) {
+		a.jobs = append(make([]*job, 0, n), j)
+		cmds = append(make([][][]byte, 0, n), cmds...)
+	}
 	for l.shares(j, size) && len(a.jobs) < r.lim.ReadAhead {
 		next := l.queue[0]
 		size += next.req.memory
@@ -210,6 +224,10 @@ func (l *lane) answered(j *job, res call.Result) {
 	} else {
 		l.reads--
 	}
+	if !j.local {
+		l.c.r.noteAnswer(l.shard, res.Err)
+		l.lastErr = res.Err
+	}
 	switch out := judge(j.kind, res.Err); {
 	case res.Err == errLeft: //nolint:errorlint // our own value
 		j.tries--
@@ -242,6 +260,7 @@ func (l *lane) answered(j *job, res call.Result) {
 	if l.state == laneDraining && l.writes == 0 && l.reads == 0 {
 		l.drained()
 	}
+	l.release()
 	l.flag()
 }
 
@@ -286,6 +305,10 @@ func (l *lane) drained() {
 		l.state = laneOpen
 		return
 	}
+	if l.c.r.gone(l.shard) {
+		l.leave()
+		return
+	}
 	if l.follow(why) {
 		l.state = laneOpen
 		return
@@ -297,7 +320,7 @@ func (l *lane) drained() {
 // for the time to try that one again. The seeker then calls resume.
 func (l *lane) wait(why error) {
 	l.state = laneSeeking
-	s := l.newSearch(why, max(l.queue[0].deadline, l.patient))
+	s := l.newSearch(why, max(l.queue[0].deadline, l.patient)-l.c.r.patienceCut(l.shard))
 	s.found = l.resume
 	l.begin(s)
 }
@@ -310,6 +333,10 @@ func (l *lane) resume(node string, term uint64) {
 	if l.c.dead || l.state != laneSeeking {
 		return
 	}
+	if l.c.r.gone(l.shard) {
+		l.leave()
+		return
+	}
 	l.expire()
 	l.node, l.term = node, term
 	if len(l.queue) > 0 && term == 0 {
@@ -317,20 +344,21 @@ func (l *lane) resume(node string, term uint64) {
 		return
 	}
 	l.state = laneOpen
+	l.release()
 	l.flag()
 }
 
 // expire answers the queued jobs whose patience has ended. Deadlines rise along the
 // queue.
 func (l *lane) expire() {
-	now := l.c.r.now()
+	now := l.c.r.now() + l.c.r.patienceCut(l.shard)
 	for len(l.queue) > 0 && max(l.queue[0].deadline, l.patient) <= now {
 		j := l.queue[0]
 		l.queue[0] = nil
 		l.queue = l.queue[1:]
-		if j.err == nil {
-			j.err = errNoLeader
-		}
+		// A job that was never sent may have waited behind one that a busy leader has refused.
+		l.c.r.noteOutage(l.shard, j.kind, cmp.Or(j.err, l.lastErr, errNoLeader))
+		j.err = orNoLeader(j.err)
 		l.finish(j, call.Result{Err: j.err})
 	}
 }

@@ -12,17 +12,21 @@ import (
 // Drain lets running commands end, gives up blocked calls, and takes no new clients.
 func TestDrain(t *testing.T) {
 	g := newRig(t, 1, nil)
-	busy, idle, blocked := g.dial(), g.dial(), g.dial()
+	busy, idle, blocked, exec := g.dial(), g.dial(), g.dial(), g.dial()
 	idle.want("PING", "+PONG")
 	blocked.send("XREAD BLOCK 0 STREAMS s $")
 	g.blocked(0, 1)
+	exec.want("WATCH k", "+OK")
+	exec.want("MULTI", "+OK")
+	exec.want("INCR k", "+QUEUED")
 	g.cl.hold(0, true)
 	busy.send("XADD s 1-1 a b", "XADD s 2-1 a b")
+	exec.send("EXEC") // it runs in the writer
 	eventually(t, "the writes are under way", func() bool {
 		box := g.cl.boxes[g.cl.nodes[0]]
 		box.mu.Lock()
 		defer box.mu.Unlock()
-		return len(box.calls) == 2
+		return len(box.calls) == 3
 	})
 	short, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
@@ -30,6 +34,9 @@ func TestDrain(t *testing.T) {
 		t.Errorf("Drain while a write is under way: %v", err)
 	}
 	idle.ended()
+	if got := blocked.recv(); got != "-"+textStopping {
+		t.Errorf("the blocked call gets %s", got)
+	}
 	blocked.ended()
 	g.cl.hold(0, false)
 	for _, want := range []string{`"1-1"`, `"2-1"`} {
@@ -38,6 +45,10 @@ func TestDrain(t *testing.T) {
 		}
 	}
 	busy.ended()
+	if got := exec.recv(); got != "[:1]" {
+		t.Errorf("EXEC: %s", got)
+	}
+	exec.ended()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if err := g.r.Drain(ctx); err != nil {
@@ -97,7 +108,7 @@ func TestServeContext(t *testing.T) {
 func TestConfig(t *testing.T) {
 	good := func() Config {
 		cl := &cluster{}
-		return Config{NodeID: nodeID(0), Listener: noListener{}, Backend: cl, Topology: func() Topology { return cl }, Leaders: newFakeLeaders()}
+		return Config{NodeID: nodeID(0), Listener: noListener{}, Backend: cl, Topology: cl.topology, Leaders: newFakeLeaders()}
 	}
 	for _, tc := range []struct {
 		name   string
@@ -122,3 +133,23 @@ func TestConfig(t *testing.T) {
 }
 
 type noListener struct{ net.Listener }
+
+// A command that panics gets an error if it waits in the writer, and else ends its connection. The
+// node and its other clients go on.
+func TestPanicsStayWithTheirClient(t *testing.T) {
+	g := newRig(t, 1, nil)
+	other := g.dial()
+	other.want("PING", "+PONG")
+	fail := func(name string, run handler) {
+		cmd, _ := g.r.table.Lookup(argvOf(name))
+		g.r.handlers[cmd] = run
+	}
+	fail("TIME", func(*conn, *request, [][]byte) { panic("in the reader") })
+	fail("RANDOMKEY", func(c *conn, q *request, _ [][]byte) { c.serially(q, func() []byte { panic("in the writer") }) })
+	c := g.dial()
+	c.want("RANDOMKEY", "-"+textPanic)
+	c.want("PING", "+PONG")
+	c.send("TIME")
+	c.ended()
+	other.want("PING", "+PONG")
+}

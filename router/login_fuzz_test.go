@@ -52,7 +52,7 @@ func FuzzBeforeLogin(f *testing.F) {
 	}
 	r, err := New(Config{
 		NodeID: nodeID(0), Listener: l, Backend: struct{ Backend }{}, // a call to a shard would panic
-		Topology: func() Topology { return cl }, Leaders: cl.hints, Logger: slog.New(slog.DiscardHandler), RequirePass: "a password that nobody guesses",
+		Topology: cl.topology, Leaders: cl.hints, Logger: slog.New(slog.DiscardHandler), RequirePass: "a password that nobody guesses",
 	})
 	if err != nil {
 		f.Fatal(err)

@@ -69,6 +69,7 @@ func (c *conn) hold(d time.Duration) {
 	if d == 0 {
 		return
 	}
+	c.pumpHeld() // earlier commands do not wait for this one
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -46,6 +46,10 @@ var notInMulti = map[string]string{
 	"client|reply":            "ERR CLIENT REPLY is not allowed in a transaction",
 }
 
+// textWatchedLogin refuses a log-in in a transaction with watched keys. The commands behind a log-in need the rights of the
+// new user. But there, all commands are checked before the first one runs.
+const textWatchedLogin = "ERR AUTH and HELLO are not allowed in a transaction with watched keys"
+
 // transactionLines are MULTI and the commands that belong to it.
 func transactionLines() []line {
 	tx := func(usage string, arity int, flags command.Flags, since, summary string, run handler) line {
@@ -94,6 +98,7 @@ func (c *conn) endTx() {
 // words are checked before.
 func (c *conn) enqueue(q *request, argv [][]byte) {
 	lim := &c.r.lim
+	argv = q.cmd.Resolved(argv)
 	size := words(argv)
 	if len(c.tx.queue) >= lim.MultiCommands || c.tx.bytes+size > lim.MultiBytes {
 		*c.tx = transaction{broken: true}
@@ -125,24 +130,32 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		c.refuse(q, "EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
-	for i := range tx.queue {
-		it := &tx.queue[i]
-		it.denied = c.deniedLater(q, it.cmd, it.argv)
-	}
 	shard, refusal := c.r.slotOf(tx.queue, watched)
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return
 	}
 	if len(watched) > 0 {
+		for i := range tx.queue {
+			it := &tx.queue[i]
+			if it.denied = c.deniedLater(q, it.cmd, it.argv); it.denied == "" && (it.cmd.Name == "auth" || it.cmd.Name == "hello") {
+				it.denied = textWatchedLogin
+			}
+		}
 		c.serially(q, func() []byte { return c.execWatched(q, shard, tx.queue, watched) })
 		return
 	}
 	// local holds the replies made here; nil marks a reply that the shard makes.
 	local := make([][]byte, len(tx.queue))
 	var cmds [][][]byte
-	kind := call.Read
+	kind, size := call.Read, 0
 	for i, it := range tx.queue {
+		if c.current() == nil { // the user was deleted
+			q.last = true
+			c.answerBytes(q, nil)
+			return
+		}
+		it.denied = c.deniedLater(q, it.cmd, it.argv)
 		c.r.stats.executed(it.cmd)
 		if !it.cmd.Is(command.Admin) {
 			c.r.show(c, it.argv)
@@ -152,6 +165,10 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			if kindOf(it.cmd) == call.Write {
 				kind = call.Write
 			}
+		}
+		if size += len(local[i]); size > c.r.outputHard() {
+			c.refuse(q, textOutput)
+			return
 		}
 	}
 	switch {
@@ -238,6 +255,9 @@ func (c *conn) runLocally(q *request, it queued) []byte {
 	} else {
 		c.runKeyless(sub, it.argv)
 	}
+	if sub.reply == nil {
+		return errorReply(textNotInMulti)
+	}
 	return sub.reply
 }
 
@@ -258,13 +278,17 @@ func (r *Router) slotOf(queue []queued, watched []watchedKey) (shard uint32, ref
 
 // oneSlot returns the shard of keys that must be in one slot, or a refusal.
 func (r *Router) oneSlot(keys [][]byte) (shard uint32, refusal string) {
+	if len(keys) == 0 {
+		return 0, ""
+	}
+	slot := kv.Slot(keys[0])
 	for _, key := range keys {
-		if kv.Slot(key) != kv.Slot(keys[0]) {
+		switch {
+		case kv.Slot(key) != slot:
 			return 0, textCrossSlot
-		}
-		if shard, refusal = r.locate(key); refusal != "" {
-			return 0, refusal
+		case len(key) > stream.MaxKeyLen:
+			return 0, textTooLong
 		}
 	}
-	return shard, ""
+	return r.locateSlot(slot)
 }

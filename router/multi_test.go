@@ -1,12 +1,16 @@
 package router
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"millrace/call"
+	"millrace/resp"
 )
 
 // multiCases are transactions, in which A and B stand for keys of two shards.
@@ -213,4 +217,42 @@ func FuzzElements(f *testing.F) {
 			t.Fatalf("%d of %d bytes found", n, len(rest))
 		}
 	})
+}
+
+// Every command of the table may stand in a transaction, beside a write, beside a read and behind
+// a WATCH. It is run or refused there; it must neither reach the log if the shard does not know it
+// nor put replies out of step.
+func TestEveryCommandInMulti(t *testing.T) {
+	serve := func(_ context.Context, argv [][]byte) resp.Value { return resp.Bulk(bytes.Join(argv, []byte(","))) }
+	g := newRig(t, 1, func(c *Config) { c.Operate, c.Debug = serve, serve })
+	leave := []string{"quit", "exec", "discard", "multi", "reset", "monitor", "auth", "client|reply", "client|kill", "shutdown"}
+	for _, cmd := range g.r.sorted() {
+		for _, one := range append(cmd.Subcommands, cmd) {
+			if slices.Contains(leave, one.Name) {
+				continue
+			}
+			words := strings.Split(one.Name, "|")
+			for len(words) < max(one.Arity, -one.Arity) {
+				words = append(words, "k")
+			}
+			line := strings.Join(words, " ")
+			for _, other := range []string{"SET k v", "EXISTS k"} {
+				for _, watch := range []bool{false, true} {
+					c := g.dial()
+					if watch {
+						c.want("WATCH k", "+OK")
+					}
+					c.want("MULTI", "+OK")
+					c.want(other, "+QUEUED")
+					queued := c.do(line)
+					got := c.do("EXEC")
+					if alone := got == "-"+textCrossSlot || queued != "+QUEUED"; !alone && !strings.HasPrefix(got, "[") || strings.Contains(got, "nternal") {
+						t.Errorf("%s with %s, watched %v: %s, then %s", line, other, watch, queued, got)
+					}
+					c.want("ECHO here", `"here"`)
+					c.nc.Close()
+				}
+			}
+		}
+	}
 }

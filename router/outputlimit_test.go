@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/command"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -101,6 +102,81 @@ func TestHardOutputLimit(t *testing.T) {
 	}
 	c.want(fmt.Sprintf("CLUSTER GETKEYSINSLOT %d 1000000", slot), "-"+textOutput)
 	c.want("PING", "+PONG")
+}
+
+// A client that names a command again and again gets an error as soon as the reply is too large, also
+// for the replies in a transaction together.
+func TestOutputLimitOfNames(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c := g.dial()
+	one := len(encode(docs([]*command.Command{g.r.table["client"]}), 2))
+	set, _ := parseOutputLimits(fmt.Sprintf("normal %d 0 0", 3*one))
+	set(g.r.settings)
+	for _, line := range []string{"COMMAND DOCS client", "COMMAND INFO client client"} {
+		if got := c.do(line); strings.HasPrefix(got, "-") {
+			t.Errorf("%s: %s", line, got)
+		}
+		c.want(line+strings.Repeat(" client", 100_000), "-"+textOutput)
+	}
+	c.want("COMMAND GETKEYSANDFLAGS MGET"+strings.Repeat(" k", 100_000), "-"+textOutput)
+	c.want("SCRIPT EXISTS"+strings.Repeat(" k", 100_000), "-"+textOutput)
+	for _, watched := range []bool{false, true} {
+		if watched {
+			c.want("WATCH k", "+OK")
+		}
+		c.want("MULTI", "+OK")
+		for range 4 {
+			c.want("COMMAND DOCS client", "+QUEUED")
+		}
+		c.want("EXEC", "-"+textOutput)
+	}
+}
+
+// The answers that a call over several shards waits for count together, before there is a reply.
+func TestOutputLimitOfAnswers(t *testing.T) {
+	g := newRig(t, 2, nil)
+	c := g.dial()
+	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
+	c.want("XADD "+a+" 1-1 f "+strings.Repeat("x", 9<<10), `"1-1"`)
+	c.want("XADD "+b+" 1-1 f v", `"1-1"`)
+	set, _ := parseOutputLimits("normal 20kb 0 0")
+	set(g.r.settings)
+	if got := c.do("XREAD BLOCK 1 STREAMS " + a + " " + b + " " + a + " 0 0 0"); strings.HasPrefix(got, "-") {
+		t.Errorf("two of 9 KiB: %s", got)
+	}
+	c.want("XREAD BLOCK 1 STREAMS "+a+" "+b+strings.Repeat(" "+a, 50)+strings.Repeat(" 0", 52), "-"+textOutput)
+	c.want("PING", "+PONG")
+	for _, cl := range g.r.clients() {
+		cl.mu.Lock()
+		if cl.gathered != 0 {
+			t.Errorf("%d bytes count on", cl.gathered)
+		}
+		cl.mu.Unlock()
+	}
+}
+
+// A write whose reply is too large was done, all of it, and the error says so.
+func TestOutputLimitOfWrites(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.Limits.StepIDs = 2 })
+	c := g.dial()
+	value := strings.Repeat("x", 9<<10)
+	c.want("XGROUP CREATE s g 0 MKSTREAM", "+OK")
+	for id := range 6 {
+		c.want(fmt.Sprintf("XADD s %d-1 f %s", id, value), fmt.Sprintf("\"%d-1\"", id))
+	}
+	c.do("XREADGROUP GROUP g a STREAMS s >")
+	c.want("SET k "+value+value+value, "+OK")
+	set, _ := parseOutputLimits("normal 20kb 0 0")
+	set(g.r.settings)
+	c.want("GET k", "-"+textOutput)
+	c.want("GETDEL k", "-"+textUnheard)
+	c.want("EXISTS k", ":0")
+	c.want("XCLAIM s g b 0 0-1 1-1 2-1 3-1 4-1 5-1", "-"+textUnheard)
+	c.want("XPENDING s g", `[:6, "0-1", "5-1", [["b", "6"]]]`)
+	c.want("MULTI", "+OK")
+	c.want("XCLAIM s g a 0 0-1 1-1 2-1", "+QUEUED")
+	c.want("EXEC", "-"+textUnheard)
+	c.want("XPENDING s g", `[:6, "0-1", "5-1", [["a", "3"], ["b", "3"]]]`)
 }
 
 // The router closes a client that stays above the soft limit.

@@ -83,6 +83,7 @@ func (c *conn) awaitPause(cmd *command.Command) {
 		if d == 0 {
 			return
 		}
+		c.pumpHeld() // earlier commands do not wait for this one
 		timer := time.NewTimer(d)
 		select {
 		case <-timer.C:

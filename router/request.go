@@ -23,7 +23,7 @@ type request struct {
 	inExec bool
 	// pushed: the reply is a line of MONITOR, and belongs to no command.
 	pushed bool
-	// blocks: it waits on purpose, so its duration is not counted.
+	// blocks: it waits on purpose, so its duration is not counted, and Drain does not wait for it.
 	blocks bool
 	start  int64      // r.now() when it was read
 	memory int        // bytes that it takes, with its words
@@ -46,6 +46,34 @@ type request struct {
 	spread  []job  // the jobs whose answers are parts
 
 	job job // of a request that goes to one shard
+}
+
+// run returns the reply that reply makes in the writer. If it panics, the reply is an error, so that
+// one command does not end the node with all its clients.
+func (q *request) run(reply func() []byte) (out []byte) {
+	defer func() {
+		if p := recover(); p != nil {
+			q.c.logPanic(p)
+			if out = errorReply(textPanic); q.writes() {
+				out = errorReply(textInDoubt)
+			}
+		}
+	}()
+	return reply()
+}
+
+// writes reports whether the command, or a command of the EXEC, writes.
+func (q *request) writes() bool {
+	return q.job.kind == call.Write || q.cmd != nil && kindOf(q.cmd) == call.Write
+}
+
+// tooLarge returns the error that takes the place of a reply beyond the output limit. ERR would
+// say of a write that nothing was done.
+func (q *request) tooLarge() string {
+	if q.writes() {
+		return textUnheard
+	}
+	return textOutput
 }
 
 // jobs returns the jobs of the request: one, or one for each part of a spread request.
@@ -83,7 +111,7 @@ type job struct {
 	deadline int64 // in r.now() time: when patience ends
 
 	// Guarded by c.mu.
-	seq     uint64 // its place in the lane
+	seq     uint64 // its place among all jobs of the connection
 	tries   int
 	err     error // of the last attempt
 	cur     *attempt

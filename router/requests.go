@@ -1,8 +1,6 @@
 package router
 
 import (
-	"math/rand/v2"
-
 	"millrace/call"
 	"millrace/command"
 	"millrace/resp"
@@ -48,6 +46,23 @@ func (c *conn) answerBytes(q *request, reply []byte) {
 	c.finish(q, reply)
 }
 
+// answerEach adds to head, which begins an array or a map, what element makes for each of 0 to n-1, and
+// replies to q with it. A client may name a command a million times, and all values together would
+// take gigabytes, so each is encoded at once. Beyond the output limit the reply is an error.
+func (c *conn) answerEach(q *request, head []byte, n int, element func(i int) []resp.Value) {
+	hard := c.r.outputHard()
+	for i := range n {
+		for _, v := range element(i) {
+			head = resp.AppendValue(head, v, int(q.proto))
+		}
+		if len(head) > hard {
+			c.refuse(q, textOutput)
+			return
+		}
+	}
+	c.answerBytes(q, head)
+}
+
 // refuse replies to q with an error.
 func (c *conn) refuse(q *request, text string) { c.answer(q, resp.Err(text)) }
 
@@ -82,18 +97,25 @@ func (c *conn) enterLane(q *request, j *job) *lane {
 	if j.kind == call.Write {
 		c.wrote[j.shard] = struct{}{}
 	}
-	l := c.lanes[j.shard]
-	if l == nil {
-		l = &lane{route: route{r: c.r, shard: j.shard}, c: c, id: rand.Uint32()}
-		c.lanes[j.shard] = l
+	c.entered++
+	j.seq = c.entered
+	l := c.laneTo(j.shard)
+	if l.left || l.empty() && c.r.gone(j.shard) { // the reader has looked at an older map
+		if shard, ok := home(c.r.topology(), j.cmds); ok {
+			l = c.laneTo(shard)
+		}
 	}
 	l.push(j)
 	return l
 }
 
 // serially queues q with fn, which the writer runs once everything before q is answered.
-// The reader dispatches nothing before fn has returned.
+// The reader dispatches nothing before fn has returned. A command of an EXEC cannot wait for its turn,
+// because the EXEC is at the head of the list: it gets no reply, and runLocally refuses it.
 func (c *conn) serially(q *request, fn func() []byte) {
+	if q.inExec {
+		return
+	}
 	q.serial = fn
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -132,7 +154,7 @@ func (c *conn) finishJob(j *job, res call.Result) {
 func (c *conn) finish(q *request, reply []byte) {
 	hard := c.r.outputHard()
 	if len(reply) > hard {
-		reply = appendError(nil, textOutput)
+		reply = appendError(nil, q.tooLarge())
 	}
 	q.reply = reply
 	q.done = true

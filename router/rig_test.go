@@ -3,6 +3,7 @@ package router
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -41,7 +42,7 @@ func startRig(t testing.TB, cl *cluster, node int, change func(*Config)) *rig {
 		t.Fatal(err)
 	}
 	cfg := Config{
-		NodeID: nodeID(node), Listener: l, Backend: cl, Topology: func() Topology { return cl }, Leaders: cl.hints,
+		NodeID: nodeID(node), Listener: l, Backend: cl, Topology: cl.topology, Leaders: cl.hints,
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 	}
 	if change != nil {
@@ -57,7 +58,7 @@ func startRig(t testing.TB, cl *cluster, node int, change func(*Config)) *rig {
 		if err := r.Close(); err != nil {
 			t.Errorf("Close: %v", err)
 		}
-		if err := <-served; err != nil {
+		if err := <-served; err != nil && !errors.Is(err, ErrClosed) { // the test may end before Serve begins
 			t.Errorf("Serve: %v", err)
 		}
 	})

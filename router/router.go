@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -34,6 +36,7 @@ type Router struct {
 	topology   func() Topology
 	leaders    Leaders
 	auditLog   *slog.Logger // may be nil
+	refusals   refusals     // in the audit log
 	access     access       // the users and their rules
 	logins     logins       // wrong passwords
 	version    string
@@ -42,13 +45,15 @@ type Router struct {
 	flush      bool                                            // FLUSHALL is allowed
 	debug      func(context.Context, [][]byte) resp.Value      // nil: DEBUG is refused
 	operate    func(context.Context, [][]byte) resp.Value      // nil: MILLRACE is refused
+	level      func() uint8                                    // see Config
+	diskUsed   func() int64                                    // see Config
 	progress   func(context.Context, uint32) (Progress, error) // nil: WAIT answers 0
 	shutdown   func()                                          // nil: SHUTDOWN is refused
 	dir        string
 	lim        Limits
 	log        *slog.Logger
 	account    *account.Account
-	strangers  *account.Account // of the clients that have yet to log in: strangerBytes
+	strangers  atomic.Int64 // bytes that clients hold who have yet to log in
 
 	table     command.Table
 	handlers  map[*command.Command]handler
@@ -71,12 +76,14 @@ type Router struct {
 
 	seekMu  sync.Mutex
 	seekers map[uint32]*seeker
+	outages outages
 
 	mu       sync.Mutex
 	conns    map[uint64]*conn
 	nextID   uint64
 	lobby    lobby.Lobby[*conn] // connections that have yet to authenticate
 	blocked  int                // connections in a blocking call
+	seats    map[string]int64   // connections that have logged in, by user
 	draining bool               // no more connections are taken
 	closed   bool
 }
@@ -89,10 +96,10 @@ func New(cfg Config) (*Router, error) {
 	}
 	r := &Router{
 		self: cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, backend: cfg.Backend, topology: cfg.Topology,
-		leaders: cfg.Leaders, version: cfg.Version, info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush, lim: cfg.Limits, log: cfg.Logger,
-		progress: cfg.Progress, shutdown: cfg.Shutdown, dir: cfg.DataDir, settings: newSettings(&cfg.Limits, cfg.KeyspaceScope),
-		account: cfg.Account, strangers: account.New(strangerBytes), crowded: make(chan struct{}, 1),
-		start: time.Now(), seekers: make(map[uint32]*seeker), conns: make(map[uint64]*conn),
+		leaders: cfg.Leaders, version: cfg.Version, info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, diskUsed: cfg.DiskUsed, flush: cfg.EnableFlush, lim: cfg.Limits, log: cfg.Logger,
+		level: cfg.Level, progress: cfg.Progress, shutdown: cfg.Shutdown, dir: cfg.DataDir, settings: newSettings(&cfg.Limits, cfg.KeyspaceScope),
+		account: cfg.Account, crowded: make(chan struct{}, 1),
+		start: time.Now(), seekers: make(map[uint32]*seeker), conns: make(map[uint64]*conn), seats: make(map[string]int64),
 	}
 	r.auditLog = cfg.Audit
 	if r.version == "" {
@@ -227,6 +234,24 @@ func (r *Router) Drain(ctx context.Context) error {
 	}
 }
 
+// CloseSome lets the oldest connections, at most most of them, finish their commands, and closes them as Drain does. It
+// returns how many others are left.
+func (r *Router) CloseSome(most int) (left int) {
+	clients := r.clients()
+	slices.SortFunc(clients, func(a, b *conn) int { return cmp.Compare(a.id, b.id) })
+	for _, c := range clients {
+		switch {
+		case c.isDraining():
+		case most > 0:
+			most--
+			c.drain()
+		default:
+			left++
+		}
+	}
+	return left
+}
+
 // Close stops accepting, ends every connection and waits for all goroutines.
 func (r *Router) Close() error {
 	r.mu.Lock()
@@ -308,6 +333,7 @@ func (r *Router) forget(c *conn) {
 	defer r.mu.Unlock()
 	delete(r.conns, c.id)
 	r.lobby.Leave(c)
+	r.leaveSeat(c)
 }
 
 // crowd closes a connection that has yet to authenticate if there are as many as there may be.

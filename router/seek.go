@@ -145,6 +145,7 @@ type look struct {
 // ends with the leader if that is another one than refused, or if its pause is over.
 func (s *seeker) sort(node string, term uint64, now int64) look {
 	stopping := s.r.ctx.Err() != nil
+	gone := s.r.gone(s.shard)
 	l := look{until: now + int64(pauseMax)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,6 +155,8 @@ func (s *seeker) sort(node string, term uint64, now int64) look {
 		switch {
 		case stopping || w.deadline <= now:
 			l.late = append(l.late, w)
+		case gone: // the calls go to its heirs
+			l.found = append(l.found, w)
 		case term != 0 && (moved || w.at <= now):
 			l.found = append(l.found, w)
 		default:

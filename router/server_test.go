@@ -267,9 +267,10 @@ func TestSlowlog(t *testing.T) {
 func TestBlockedIsNotSlow(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
-	c.want("CONFIG SET slowlog-log-slower-than 0 latency-monitor-threshold 1", "+OK")
+	const wait = 300 // ms, much longer than any other command takes
+	c.want(fmt.Sprint("CONFIG SET slowlog-log-slower-than 0 latency-monitor-threshold ", wait), "+OK")
 	c.want("SLOWLOG RESET", "+OK")
-	c.want("XREAD BLOCK 20 STREAMS s 0", "nilarray")
+	c.want(fmt.Sprintf("XREAD BLOCK %d STREAMS s 0", wait), "nilarray")
 	if got := c.do("SLOWLOG GET"); strings.Contains(got, "XREAD") || !strings.Contains(got, "RESET") {
 		t.Errorf("SLOWLOG GET: %s", got)
 	}
@@ -393,6 +394,12 @@ func TestPauseWrites(t *testing.T) {
 		t.Errorf("INFO clients: %s", got)
 	}
 	a.want("XLEN s", ":0") // reads are not paused
+	d := g.dial()
+	d.want("XLEN s", ":0")
+	d.send("XLEN s", "SET k v")
+	if got := d.recv(); got != ":0" {
+		t.Errorf("a read that came with a write: %s", got)
+	}
 	a.want("CLIENT UNPAUSE", "+OK")
 	if got := b.recv(); got != `"1-1"` && got != "-ERR The ID specified in XADD is equal or smaller than the target stream top item" {
 		t.Errorf("got %s", got)

@@ -22,6 +22,7 @@ type settings struct {
 	// negative: no command goes there.
 	slowMicros atomic.Int64
 	slowLen    atomic.Int64 // entries of the slow log
+	aclLogLen  atomic.Int64 // entries of ACL LOG
 	// latencyMS is the shortest duration, in milliseconds, of a latency event; zero: there
 	// are no events.
 	latencyMS atomic.Int64
@@ -34,6 +35,8 @@ const (
 	defaultSlowMicros = 10_000
 	defaultSlowLen    = 128
 	maxSlowLen        = 10_000
+	defaultACLLogLen  = 128
+	maxACLLogLen      = 1000
 )
 
 func newSettings(lim *Limits, scope string) *settings {
@@ -42,6 +45,7 @@ func newSettings(lim *Limits, scope string) *settings {
 	s.idle.Store(int64(lim.IdleTimeout))
 	s.slowMicros.Store(defaultSlowMicros)
 	s.slowLen.Store(defaultSlowLen)
+	s.aclLogLen.Store(defaultACLLogLen)
 	s.scope.Store(int64(max(0, slices.Index(Scopes, scope))))
 	s.output[normalClients].Store(&outputLimit{hard: int64(lim.OutputHardBytes)})
 	for class := normalClients + 1; class < len(s.output); class++ {
@@ -95,6 +99,7 @@ func choice(name string, words []string, at func(s *settings) *atomic.Int64) par
 // parameters are those of CONFIG GET by name, but for the replicated stream-* ones,
 // which are in the state of the shards.
 var parameters = []parameter{
+	number("acllog-max-len", 1, 0, maxACLLogLen, func(s *settings) *atomic.Int64 { return &s.aclLogLen }),
 	fixed("appendfsync", "always"),
 	fixed("appendonly", "yes"),
 	immutable("bind", func(r *Router) string { return host(r.Addr().String()) }),

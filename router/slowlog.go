@@ -133,8 +133,9 @@ var redacted = []byte("(redacted)")
 
 // withoutSecrets returns argv, or a copy in which passwords are replaced.
 func withoutSecrets(argv [][]byte) [][]byte {
-	if i := inner(argv); i > 0 {
-		return append(slices.Clone(argv[:i]), withoutSecrets(argv[i:])...)
+	all, first := argv, 0
+	for i := inner(argv); i > 0; i = inner(argv) {
+		argv, first = argv[i:], first+i
 	}
 	var hide []int
 	switch {
@@ -155,6 +156,10 @@ func withoutSecrets(argv [][]byte) [][]byte {
 		for i := 3; i < len(argv); i++ {
 			hide = append(hide, i)
 		}
+	case command.IsWord(argv[0], "MILLRACE") && command.IsWord(argv[1], "SECRET"):
+		for i := 3; i < len(argv); i++ { // marks of secrets, with which somebody could test guesses
+			hide = append(hide, i)
+		}
 	case command.IsWord(argv[0], "CONFIG") && command.IsWord(argv[1], "SET"):
 		for i := 2; i+1 < len(argv); i += 2 {
 			if secretParameters[string(lowered(argv[i]))] {
@@ -163,12 +168,12 @@ func withoutSecrets(argv [][]byte) [][]byte {
 		}
 	}
 	if len(hide) == 0 {
-		return argv
+		return all
 	}
-	out := append([][]byte(nil), argv...)
+	out := slices.Clone(all)
 	for _, i := range hide {
-		if i < len(out) {
-			out[i] = redacted
+		if i < len(argv) {
+			out[first+i] = redacted
 		}
 	}
 	return out

@@ -2,12 +2,16 @@ package router
 
 import (
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/latency"
 )
 
 // stats holds the counters of the router since its start, or since CONFIG RESETSTAT.
@@ -43,18 +47,26 @@ type stats struct {
 
 // commandStats counts one command.
 type commandStats struct {
-	calls, nanos, rejected, failed atomic.Int64
-	latency                        atomic.Pointer[histogram] // made with the first call
+	calls, rejected, failed atomic.Int64
+	latency                 atomic.Pointer[latency.Histogram] // made with the first call; blocking calls are not in it
+}
+
+// spent returns the durations of all calls, added up.
+func (c *commandStats) spent() time.Duration {
+	if h := c.latency.Load(); h != nil {
+		return h.Sum()
+	}
+	return 0
 }
 
 // took counts the duration of a call.
 func (c *commandStats) took(nanos int64) {
 	h := c.latency.Load()
 	if h == nil {
-		c.latency.CompareAndSwap(nil, new(histogram))
+		c.latency.CompareAndSwap(nil, new(latency.Histogram))
 		h = c.latency.Load()
 	}
-	h.add(nanos)
+	h.Add(nanos)
 }
 
 // rate keeps the totals of the last seconds, to compute numbers per second.
@@ -124,7 +136,6 @@ func (s *stats) answered(q *request, reply []byte) {
 	c := s.byCommand[q.cmd]
 	c.calls.Add(1)
 	if !q.blocks {
-		c.nanos.Add(q.end - q.start)
 		c.took(q.end - q.start)
 	}
 	if q.failed {
@@ -160,7 +171,7 @@ func (s *stats) callFailed(kind call.Kind, err error) {
 		s.overloaded.Add(1)
 	case errors.Is(err, call.ErrTimeout):
 		s.timedOut.Add(1)
-	case errors.Is(err, call.ErrTooLarge), errors.Is(err, call.ErrCanceled), errors.Is(err, errOvertaken):
+	case errors.Is(err, call.ErrTooLarge), errors.Is(err, call.ErrCanceled), errors.Is(err, errOvertaken), errors.Is(err, errOutput):
 		s.otherFailed.Add(1)
 	default:
 		s.noLeader.Add(1)
@@ -176,11 +187,10 @@ func (s *stats) reset() {
 	}
 	for _, c := range s.byCommand {
 		c.calls.Store(0)
-		c.nanos.Store(0)
 		c.rejected.Store(0)
 		c.failed.Store(0)
 		if h := c.latency.Load(); h != nil {
-			h.reset()
+			h.Reset()
 		}
 	}
 	s.mu.Lock()
@@ -190,80 +200,87 @@ func (s *stats) reset() {
 
 // Counter is one counter or gauge of the router, for metrics.
 type Counter struct {
-	Name  string // as in a metric's name: "connections_accepted"
+	Name  string // as in a metric's name: "network_bytes_total"
 	Help  string // a sentence for operators
-	Label string // tells counters of one name apart: the class of an error, or a command; may be empty
+	Label string // the name of its label, such as "command"; may be empty
+	Kind  string // the value of this label
 	Value float64
 	Gauge bool
 }
 
-// counterHelp describes each counter by its name.
-var counterHelp = map[string]string{
-	"connections":                 "Clients that are connected.",
-	"connections_unauthenticated": "Connected clients that have not authenticated yet.",
-	"clients_blocked":             "Clients in a blocking call.",
-	"connections_accepted":        "Connections of clients, refused ones included.",
-	"connections_rejected":        "Connections that were refused: too many clients, or protected mode.",
-	"auth_failures":               "Wrong passwords.",
-	"access_denied":               "Commands that the rules of a user refused, by what was not allowed.",
-	"user_limit_refusals":         "Commands that were refused because their user had reached a limit.",
-	"auth_crowded_out":            "Clients that were closed before they authenticated, to make room for others.",
-	"auth_timeouts":               "Clients that were closed because they did not authenticate in time.",
-	"protocol_errors":             "Connections that were closed because of bytes that are no command.",
-	"output_limit_closed":         "Clients that were closed because they did not read their replies.",
-	"memory_limit_closed":         "Clients that were closed because they held the most memory.",
-	"client_memory_bytes":         "Memory that the node holds for clients.",
-	"client_memory_limit_bytes":   "Memory that the node may hold for clients.",
-	"calls_abandoned":             "Commands that were given up because no answer came.",
-	"error_replies":               "Replies that are errors.",
-	"bytes_read":                  "Bytes read from clients.",
-	"bytes_written":               "Bytes written to clients.",
-	"calls_failed":                "Commands that failed, by the class of their error.",
-	"commands":                    "Commands that were run, by name.",
-}
-
-// Counters returns the present values of all counters, always in the same order.
+// Counters returns the present values of all counters. Those of one name follow each other.
 func (r *Router) Counters() []Counter {
 	s := r.stats
 	r.mu.Lock()
 	connected, unauthed, blocked := len(r.conns), r.lobby.Len(), r.blocked
 	r.mu.Unlock()
-	n := func(name, label string, v int64) Counter {
-		return Counter{Name: name, Help: counterHelp[name], Label: label, Value: float64(v)}
+	var out []Counter
+	gauge := func(name, help string, v float64) {
+		out = append(out, Counter{Name: name, Help: help, Value: v, Gauge: true})
 	}
-	out := []Counter{
-		{Name: "connections", Help: counterHelp["connections"], Value: float64(connected), Gauge: true},
-		{Name: "connections_unauthenticated", Help: counterHelp["connections_unauthenticated"], Value: float64(unauthed), Gauge: true},
-		{Name: "clients_blocked", Help: counterHelp["clients_blocked"], Value: float64(blocked), Gauge: true},
-		n("connections_accepted", "", s.connections.Load()),
-		n("connections_rejected", "", s.rejected.Load()),
-		n("auth_failures", "", s.authFailures.Load()),
-		n("access_denied", "command", s.deniedCommands.Load()),
-		n("access_denied", "key", s.deniedKeys.Load()),
-		n("user_limit_refusals", "", s.beyondQuota.Load()),
-		n("auth_crowded_out", "", s.crowdedOut.Load()),
-		n("auth_timeouts", "", s.authTimeouts.Load()),
-		n("protocol_errors", "", s.protocolErrors.Load()),
-		n("output_limit_closed", "", s.outputLimit.Load()),
-		n("memory_limit_closed", "", s.evicted.Load()),
-		{Name: "client_memory_bytes", Help: counterHelp["client_memory_bytes"], Value: float64(r.account.Used()), Gauge: true},
-		{Name: "client_memory_limit_bytes", Help: counterHelp["client_memory_limit_bytes"], Value: float64(r.account.Limit()), Gauge: true},
-		n("calls_abandoned", "", s.abandoned.Load()),
-		n("error_replies", "", s.errorReplies.Load()),
-		n("bytes_read", "", s.bytesIn.Load()),
-		n("bytes_written", "", s.bytesOut.Load()),
-		n("calls_failed", "clusterdown", s.noLeader.Load()),
-		n("calls_failed", "tryagain", s.timedOut.Load()),
-		n("calls_failed", "overloaded", s.overloaded.Load()),
-		n("calls_failed", "indoubt", s.inDoubt.Load()),
-		n("calls_failed", "other", s.otherFailed.Load()),
+	count := func(name, help string, v *atomic.Int64) {
+		out = append(out, Counter{Name: name, Help: help, Value: float64(v.Load())})
 	}
-	for _, cmd := range r.sorted() {
-		for _, one := range append([]*command.Command{cmd}, cmd.Subcommands...) {
-			if v := s.byCommand[one].calls.Load(); v > 0 {
-				out = append(out, n("commands", one.Name, v))
-			}
+	kinds := func(name, label, help string, of ...kindCount) {
+		for _, k := range of {
+			out = append(out, Counter{name, help, label, k.kind, float64(k.n), false})
 		}
 	}
+	gauge("clients", "Clients that are connected.", float64(connected))
+	gauge("clients_unauthenticated", "Connected clients that have not authenticated yet.", float64(unauthed))
+	gauge("clients_blocked", "Clients in a blocking call.", float64(blocked))
+	gauge("client_memory_bytes", "Memory that the node holds for clients.", float64(r.account.Used()))
+	gauge("client_memory_limit_bytes", "Memory that the node may hold for clients.", float64(r.account.Limit()))
+	count("connections_total", "Connections of clients, refused ones included.", &s.connections)
+	count("connections_rejected_total", "Connections that were refused: too many clients, or protected mode.", &s.rejected)
+	kinds("clients_closed_total", "reason", "Clients that were closed: for bytes that are no command, for replies that they did not read, because they held the most memory, "+
+		"because they did not authenticate in time, or to make room for others that have yet to do so.",
+		kindCount{"protocol", s.protocolErrors.Load()}, kindCount{"output", s.outputLimit.Load()}, kindCount{"memory", s.evicted.Load()},
+		kindCount{"auth_timeout", s.authTimeouts.Load()}, kindCount{"auth_crowded", s.crowdedOut.Load()})
+	count("auth_failures_total", "Wrong passwords.", &s.authFailures)
+	kinds("access_denied_total", "object", "Commands that the rules of a user refused, by what was not allowed: the command or a key.",
+		kindCount{"command", s.deniedCommands.Load()}, kindCount{"key", s.deniedKeys.Load()})
+	count("user_limit_refusals_total", "Commands that were refused because their user had reached a limit.", &s.beyondQuota)
+	kinds("network_bytes_total", "direction", "Bytes read from clients, and written to them.",
+		kindCount{"in", s.bytesIn.Load()}, kindCount{"out", s.bytesOut.Load()})
+	kinds("calls_failed_total", "class", "Calls to shards that failed, by the class of their error.",
+		kindCount{"clusterdown", s.noLeader.Load()}, kindCount{"tryagain", s.timedOut.Load()}, kindCount{"overloaded", s.overloaded.Load()},
+		kindCount{"indoubt", s.inDoubt.Load()}, kindCount{"other", s.otherFailed.Load()})
+	count("calls_abandoned_total", "Calls to shards that were given up because no answer came.", &s.abandoned)
+	kinds("errors_total", "code", "Error replies, by their first word.", s.errorKinds()...)
+	var calls []kindCount
+	r.eachCommand(func(cmd *command.Command, c *commandStats) {
+		if n := c.calls.Load(); n > 0 {
+			calls = append(calls, kindCount{cmd.Name, n})
+		}
+	})
+	kinds("commands_total", "command", "Commands that were run.", calls...)
 	return out
+}
+
+// kindCount is how often one kind of a thing happened.
+type kindCount struct {
+	kind string
+	n    int64
+}
+
+// errorKinds counts the error replies by their first words, in the order of the words.
+func (s *stats) errorKinds() []kindCount {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var out []kindCount
+	for _, word := range slices.Sorted(maps.Keys(s.errors)) {
+		out = append(out, kindCount{word, s.errors[word]})
+	}
+	return out
+}
+
+// Latencies calls each with every command that was called, and the time that its calls took on
+// this node from the whole command to the reply. Blocking calls are left out.
+func (r *Router) Latencies(each func(command string, h *latency.Histogram)) {
+	r.eachCommand(func(cmd *command.Command, c *commandStats) {
+		if h := c.latency.Load(); h != nil && h.Count() > 0 {
+			each(cmd.Name, h)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"errors"
 	"strconv"
 
 	"millrace/command"
@@ -20,7 +21,8 @@ func (c *conn) inSteps(cmd *command.Command, argv [][]byte) (ids command.IDs, ok
 // runIDsInSteps runs a command with many entry IDs in the writer. The shard gets Limits.StepIDs of
 // them at a time, so that the commands of other clients run in between. For example, an XACK of
 // 10,000 IDs is 50 records, none of which holds the shard for more than a few milliseconds. If a
-// step fails after others were done, the reply is INDOUBT.
+// step fails after others were done, the reply is INDOUBT. It is the same once all steps are done if
+// the replies of the steps are larger together than a client may get.
 func (c *conn) runIDsInSteps(q *request, shard uint32, argv [][]byte, ids command.IDs) []byte {
 	var sum int64
 	var arrays [][]byte // the elements of all steps, encoded
@@ -33,10 +35,15 @@ func (c *conn) runIDsInSteps(q *request, shard uint32, argv [][]byte, ids comman
 		}
 		step = append(append(step, argv[from:to]...), argv[ids.To:]...)
 		e := c.errand(shard, kindOf(q.cmd), step, forever)
-		if reply := c.gather(q, []*errand{e}, forever); reply != nil {
+		reply := c.gather(q, []*errand{e}, forever)
+		switch {
+		case errors.Is(e.res.Err, errOutput):
+			size, arrays = c.r.outputHard()+1, nil // the remaining steps are done all the same
+			continue
+		case reply != nil:
 			return failedStep(reply, from > ids.From)
 		}
-		reply := e.res.Reply
+		reply = e.res.Reply
 		if reply[0] == ':' {
 			v, _, err := resp.ParseValue(reply)
 			if err != nil {
@@ -49,10 +56,14 @@ func (c *conn) runIDsInSteps(q *request, shard uint32, argv [][]byte, ids comman
 		if err != nil {
 			return errorReply(textInternal)
 		}
-		arrays = append(arrays, some...)
 		if size += len(reply); size > c.r.outputHard() {
-			return errorReply(textOutput)
+			arrays = nil
+			continue
 		}
+		arrays = append(arrays, some...)
+	}
+	if size > c.r.outputHard() {
+		return errorReply(q.tooLarge())
 	}
 	if counts {
 		return encode(resp.Int(sum), q.proto)

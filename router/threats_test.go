@@ -62,7 +62,7 @@ func TestUnreadRefusals(t *testing.T) {
 	defer l.Close()
 	synctest.Test(t, func(t *testing.T) {
 		r, err := New(Config{
-			NodeID: nodeID(0), Listener: l, Backend: cl, Topology: func() Topology { return cl }, Leaders: cl.hints,
+			NodeID: nodeID(0), Listener: l, Backend: cl, Topology: cl.topology, Leaders: cl.hints,
 			Logger: slog.New(slog.DiscardHandler), RequirePass: "secret",
 		})
 		if err != nil {
@@ -74,6 +74,11 @@ func TestUnreadRefusals(t *testing.T) {
 		synctest.Wait()
 		if most := preAuthOutput/len(errorReply(textNoAuth)) + 2*preAuthInFlight; nc.commands == 0 || nc.commands > most {
 			t.Errorf("%d commands were read, want at most %d", nc.commands, most)
+		}
+		for q := c.head; q != nil; q = q.next {
+			if q.argv != nil {
+				t.Errorf("the words of %q are kept", q.argv)
+			}
 		}
 		c.kill()
 		synctest.Wait()

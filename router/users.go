@@ -161,19 +161,22 @@ var noUser = acl.NewDefault("no user has this password")
 // of them, in case another node has just added or changed the user.
 const newsTime = 100 * time.Millisecond
 
-// login makes the connection the user's if the password is right.
-func (c *conn) login(q *request, user, pass []byte) bool {
+// login makes the connection the user's if the password is right. It returns the text of a refusal, or "".
+func (c *conn) login(q *request, user, pass []byte) (refusal string) {
 	if c.failures >= maxAuthFailures { // an EXEC may have many more log-ins
 		q.last = true
-		return false
+		return textWrongPass
 	}
 	u := c.r.verify(c.from, user, pass, c.hold)
 	if u == nil {
 		c.loginFailed(q, user)
-		return false
+		return textWrongPass
+	}
+	if !c.takeSeat(u) {
+		return textNoSeat
 	}
 	c.become(u, true)
-	return true
+	return ""
 }
 
 // accepts returns the user with a name if the password is right, otherwise nil. Its duration does
@@ -268,9 +271,9 @@ func (r *Router) review() {
 		}
 		early := c.early
 		c.early = early && !mapped
-		if u == nil || early && changed && !open ||
-			c.monitor && u.Check(monitor, [][]byte{[]byte("MONITOR")}).Reason != acl.Allowed ||
-			blocked != nil && u.Check(blocked.cmd, blocked.argv).Reason != acl.Allowed {
+		if u == nil && !c.leaves || early && changed && !open ||
+			u != nil && c.monitor && u.Check(monitor, [][]byte{[]byte("MONITOR")}).Reason != acl.Allowed ||
+			u != nil && blocked != nil && u.Check(blocked.cmd, blocked.argv).Reason != acl.Allowed {
 			c.killLocked()
 		}
 		c.mu.Unlock()

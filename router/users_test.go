@@ -38,8 +38,24 @@ func TestUsers(t *testing.T) {
 	}
 	admin.want("ACL LOG RESET", "+OK")
 	admin.want("ACL LOG", "[]")
+	admin.want("CONFIG SET acllog-max-len 2", "+OK")
+	for range 3 {
+		c.do("GET a")
+		c.do("GET b")
+		c.do("GET c")
+	}
+	if log := admin.do("ACL LOG"); strings.Count(log, "entry-id") != 2 {
+		t.Errorf("ACL LOG has more than two entries:\n%s", log)
+	}
 	admin.want("ACL DELUSER joe nobody", ":1")
 	c.ended()
+
+	// A client that deletes its own user gets the reply first.
+	admin.want("ACL SETUSER ann on >pw +@all", "+OK")
+	own := g.dial()
+	own.want("AUTH ann pw", "+OK")
+	own.want("ACL DELUSER ann", ":1")
+	own.ended()
 }
 
 // An EXEC of many log-ins ends soon, and gives no more guesses than a connection has.
@@ -101,6 +117,41 @@ func TestUsersInMulti(t *testing.T) {
 		t.Errorf("EXEC: %s", got)
 	}
 	admin.want("GET a", "nil")
+}
+
+// The user may change within a transaction. As in Redis 7.0 and 8.6, a command needs the rights of the user that
+// queues it, and of the user that runs it.
+func TestLoginInMulti(t *testing.T) {
+	const later = "-NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. " +
+		"This command is no longer allowed for the following reason: no permission to execute the command or subcommand"
+	g := newRig(t, 1, nil)
+	admin := g.dial()
+	admin.want("ACL SETUSER all on >pw ~* +@all", "+OK")
+	admin.want("ACL SETUSER few on >pw ~* +get +multi +exec +auth", "+OK")
+	for _, test := range []struct {
+		user  string
+		lines []string
+		reply string // to EXEC
+	}{
+		{"all", []string{"SET k 1", "AUTH few pw", "SET k 2", "GET k"}, "[+OK, +OK, " + later + `, "1"]`},
+		{"all", []string{"AUTH few pw", "AUTH all pw", "SET k 3", "GET k"}, `[+OK, +OK, +OK, "3"]`},
+		{"all", []string{"AUTH few wrong", "SET k 4", "GET k"}, "[-" + textWrongPass + `, +OK, "4"]`},
+		{"few", []string{"AUTH all pw", "GET k"}, `[+OK, "4"]`},
+		{"all", []string{"HELLO 9 AUTH few pw", "HELLO 2 AUTH few wrong", "GET k"}, "[-NOPROTO unsupported protocol version, -" + textWrongPass + `, "4"]`},
+	} {
+		c := g.dial()
+		c.want("AUTH "+test.user+" pw", "+OK")
+		c.want("MULTI", "+OK")
+		for _, line := range test.lines {
+			c.want(line, "+QUEUED")
+		}
+		c.want("EXEC", test.reply)
+	}
+	admin.want("WATCH k", "+OK")
+	admin.want("MULTI", "+OK")
+	admin.want("AUTH few pw", "+QUEUED")
+	admin.want("GET k", "+QUEUED")
+	admin.want("EXEC", "[-"+textWatchedLogin+`, "4"]`)
 }
 
 // A blocked call ends with its connection when its user may not run it any more. Other
@@ -165,6 +216,7 @@ func TestRequirePassChanges(t *testing.T) {
 
 // Passwords are hidden wherever commands are shown.
 func TestWithoutSecrets(t *testing.T) {
+	nested := strings.Repeat("COMMAND x ", 300_000) // which takes hours if each level copies the rest
 	for _, test := range []struct{ line, shown string }{
 		{"AUTH pw", "AUTH *"},
 		{"AUTH joe pw and more", "AUTH * * * *"},
@@ -174,8 +226,10 @@ func TestWithoutSecrets(t *testing.T) {
 		{"COMMAND GETKEYS AUTH pw", "COMMAND GETKEYS AUTH *"},
 		{"COMMAND GETKEYSANDFLAGS HELLO 3 AUTH joe pw", "COMMAND GETKEYSANDFLAGS HELLO 3 AUTH * *"},
 		{"ACL DRYRUN joe AUTH pw", "ACL DRYRUN joe AUTH *"},
+		{nested + "AUTH pw", nested + "AUTH *"},
 		{"ACL DRYRUN joe ACL SETUSER ann >pw", "ACL DRYRUN joe ACL SETUSER ann *"},
 		{"ACL SETUSER ann on >pw", "ACL SETUSER ann * *"},
+		{"MILLRACE SECRET COMPARE mark other", "MILLRACE SECRET COMPARE * *"},
 		{"CONFIG SET maxclients 5 requirepass pw", "CONFIG SET maxclients 5 requirepass *"},
 		{"MIGRATE host 1 k 0 5 AUTH2 joe pw KEYS k", "MIGRATE host 1 k 0 5 AUTH2 * * KEYS k"},
 		{"XADD s * AUTH pw", "XADD s * AUTH pw"},
@@ -216,6 +270,55 @@ func TestUserLimits(t *testing.T) {
 	joe.want("MULTI", "+OK")
 	joe.want("GET a", "+QUEUED")
 	joe.want("EXEC", "[nil]")
+}
+
+// A user may fill the disks to its limit only. Deliveries go on until half of the room beyond it is gone.
+func TestUserLimitOfDisk(t *testing.T) {
+	var used atomic.Int64
+	g := newRig(t, 1, func(c *Config) { c.DiskUsed = used.Load })
+	admin, joe := g.dial(), g.dial()
+	admin.want("ACL SETUSER joe on nopass ~* +@all limit:disk=70", "+OK")
+	joe.want("AUTH joe x", "+OK")
+	for _, test := range []struct {
+		used            int64
+		writes, deliver bool
+	}{{70, true, true}, {71, false, true}, {85, false, true}, {86, false, false}} {
+		used.Store(test.used)
+		for line, allowed := range map[string]bool{"SET a 1": test.writes, "XREADGROUP GROUP g c STREAMS s >": test.deliver, "DEL a": true, "GET a": true} {
+			if got := joe.do(line); (got == "-"+textUserSpace) == allowed {
+				t.Errorf("%s at %d %%: %s", line, test.used, got)
+			}
+		}
+		admin.want("SET a 1", "+OK")
+	}
+}
+
+// A user who has as many clients as it may have gets no more, and keeps no others out.
+func TestUserLimitOfClients(t *testing.T) {
+	g := newRig(t, 1, nil)
+	admin := g.dial()
+	admin.want("ACL SETUSER joe on nopass ~* +@all limit:clients=2", "+OK")
+	admin.want("ACL SETUSER ann on nopass ~* +@all", "+OK")
+	a, b, c := g.dial(), g.dial(), g.dial()
+	a.want("AUTH joe x", "+OK")
+	a.want("AUTH joe x", "+OK") // again is no other client
+	b.want("AUTH joe x", "+OK")
+	c.want("AUTH joe x", "-"+textNoSeat)
+	c.want("HELLO 2 AUTH joe x", "-"+textNoSeat)
+	c.want("ACL WHOAMI", `"default"`)
+	c.want("AUTH ann x", "+OK")
+	b.want("AUTH ann x", "+OK")
+	c.want("AUTH joe x", "+OK") // the place of b
+	b.want("AUTH joe x", "-"+textNoSeat)
+	a.want("RESET", "+RESET")
+	b.want("AUTH joe x", "+OK")
+	c.nc.Close()
+	eventually(t, "the place of a client that has left is free", func() bool { return a.do("AUTH joe x") == "+OK" })
+	admin.want("ACL SETUSER joe limit:clients=0", "+OK")
+	g.dial().want("AUTH joe x", "+OK")
+	for _, o := range []*client{a, b} {
+		o.nc.Close()
+	}
 }
 
 // A reply counts as well: it is not known when the command begins.
@@ -271,7 +374,7 @@ func TestClientsBeforeTheMap(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			users, here, cl := &usersInMemory{}, &atomic.Bool{}, newCluster(t, 1)
 			g := startRig(t, cl, 0, func(c *Config) {
-				c.Users, c.Topology = users, func() Topology { return mapComesLater{cl, here} }
+				c.Users, c.Topology = users, func() Topology { return mapComesLater{cl.topology(), here} }
 			})
 			c := g.dial()
 			c.want("PING", "+PONG")

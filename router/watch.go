@@ -65,7 +65,8 @@ func (c *conn) watch(q *request, shard uint32, keys [][]byte) []byte {
 		return errorReply(textInternal)
 	}
 	for i, key := range argv[1:] {
-		c.watched = append(c.watched, watchedKey{key, v.Elems[i].Int})
+		// The words of a command share their memory, and one of them would keep all.
+		c.watched = append(c.watched, watchedKey{bytes.Clone(key), v.Elems[i].Int})
 	}
 	c.noteKept()
 	return encode(resp.OK, q.proto)
@@ -97,6 +98,7 @@ func (c *conn) execWatched(q *request, shard uint32, queue []queued, watched []w
 			}
 		}
 	}
+	q.job.kind = kind
 	e := c.errand(shard, kind, nil, forever)
 	e.cmds, e.multi = cmds, true
 	if reply := c.gather(q, []*errand{e}, forever); reply != nil {
@@ -110,9 +112,13 @@ func (c *conn) execWatched(q *request, shard uint32, queue []queued, watched []w
 		return encode(resp.NullArray(), q.proto)
 	}
 	local := make([][]byte, len(queue))
+	size := 0
 	for i, it := range queue {
 		c.r.stats.executed(it.cmd)
 		local[i] = c.runLocally(q, it)
+		if size += len(local[i]); size > c.r.outputHard() {
+			return errorReply(q.tooLarge())
+		}
 	}
 	return splice(local, raw[1:])
 }

@@ -42,8 +42,9 @@ func (c *conn) write() {
 		}
 		if q := c.head; q != nil && !q.done && q.serial != nil {
 			c.mu.Unlock()
-			reply := q.serial()
+			reply := q.run(q.serial)
 			c.mu.Lock()
+			c.gathered = 0
 			c.finish(q, reply)
 		}
 		done = c.takeDone(done[:0])
@@ -111,7 +112,7 @@ func (c *conn) flush(done []*request) bool {
 			for i := range q.parts {
 				freed += len(q.parts[i].reply)
 			}
-			reply = q.build(q)
+			reply = q.run(func() []byte { return q.build(q) })
 			q.parts = nil
 		}
 		q.failed = q.failed || len(reply) > 0 && reply[0] == '-'

@@ -16,6 +16,7 @@ type xread struct {
 	cmd   *command.Command
 	name  string  // the name under which the shards run it
 	parts []xpart // one for each call to a shard
+	end   int64   // when the time of a blocking call ends; zero until it has begun
 }
 
 // xpart is the part of an xread for one shard: the keys at the positions at. A key is in
@@ -23,7 +24,7 @@ type xread struct {
 // starts another part for the same shard. The parts of a capped call keep the order of
 // the arguments, so there a part ends at a key of another shard. For example, with a and
 // c on one shard, STREAMS a b c makes the parts a, c and b, or a, b and c if it is
-// capped.
+// capped. If the call asks for the history of a consumer, each key is a part.
 type xpart struct {
 	shard   uint32
 	at      []int
@@ -42,16 +43,19 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 	switch {
 	case noID != nil && len(x.parts) > 1:
 		c.serially(q, func() []byte { return c.refuseID(q, x, bad, noID) })
+	case x.reviews():
+		c.serially(q, func() []byte { return c.review(q, x) })
 	case x.Blocks:
+		q.blocks = true
 		c.sendAhead(q, x)
-		c.serially(q, func() []byte { return c.runBlocked(q, x) })
+		c.serially(q, func() []byte { return c.placed(x, func() []byte { return c.runBlocked(q, x) }) })
 	case len(x.parts) == 1:
 		c.single(q, x.parts[0].shard, kindOf(cmd), argv)
 	case cmd.Is(command.Write), x.Capped():
 		// Every shard has to find key and group before any of them delivers, and no later
 		// command of this connection may run in between. In a capped call, a part depends
 		// on the size of the parts before it.
-		c.serially(q, func() []byte { return c.readAll(q, x, forever, false) })
+		c.serially(q, func() []byte { return c.placed(x, func() []byte { return c.readAll(q, x, forever, false) }) })
 	default:
 		calls := make([]subcall, len(x.parts))
 		for i := range x.parts {
@@ -94,14 +98,14 @@ func (x *xread) badID() (at int, refusal *resp.Value) {
 func (x *xread) place(r *Router) (refusal string) {
 	part := make(map[uint32]int, 1) // the last part of a shard
 	seen := make(map[string]int)    // the part a key was put in last, and one
-	noClaim := false
+	noClaim, reviews := false, x.reviews()
 	for i, key := range x.Keys {
 		shard, refusal := r.locate(key)
 		if refusal != "" {
 			return refusal
 		}
 		p, ok := part[shard]
-		if !ok || seen[string(key)] == p+1 || x.parts[p].noClaim != noClaim || x.Capped() && p != len(x.parts)-1 {
+		if !ok || reviews || seen[string(key)] == p+1 || x.parts[p].noClaim != noClaim || x.Capped() && p != len(x.parts)-1 {
 			p = len(x.parts)
 			part[shard] = p
 			x.parts = append(x.parts, xpart{shard: shard, noClaim: noClaim})
@@ -112,7 +116,7 @@ func (x *xread) place(r *Router) (refusal string) {
 		// on any shard.
 		noClaim = noClaim || x.Claims && !stream.ReadsNew(x.IDs[i])
 	}
-	if len(part) == 1 {
+	if len(part) == 1 && !reviews {
 		// One shard runs the whole call, with repeated keys.
 		x.parts = x.parts[:1]
 		x.parts[0].at = x.parts[0].at[:0]
@@ -120,8 +124,8 @@ func (x *xread) place(r *Router) (refusal string) {
 			x.parts[0].at = append(x.parts[0].at, i)
 		}
 	}
-	if len(x.parts) > 1 && len(x.Keys) > r.lim.FanOut {
-		return textWide(r.lim.FanOut)
+	if len(x.Keys) > r.lim.FanOut { // a blocked call looks at all of them when one gets an entry
+		return textManyKeys(r.lim.FanOut)
 	}
 	return ""
 }

@@ -59,7 +59,7 @@ func newAdmin(sh *shared, p *proposer, r *reporter) *admin {
 }
 
 // accept takes an Admin call, or returns why it is refused. The calls are STATUS,
-// ADDNONVOTER id index, ADDVOTER id index, REMOVE id index and TRANSFER id. index is that
+// MIDDLE, ADDNONVOTER id index, ADDVOTER id index, REMOVE id index, TRANSFER id and SPLIT slot index heir. index is that
 // of the configuration that the change is meant for; 0 stands for any.
 func (a *admin) accept(c *call.Call) error {
 	term := a.leads()
@@ -99,7 +99,7 @@ func (a *admin) end() {
 func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value, error) {
 	argv := c.Cmds[0]
 	name := strings.ToUpper(string(argv[0]))
-	words := map[string]int{"STATUS": 1, "ADDNONVOTER": 3, "ADDVOTER": 3, "REMOVE": 3, "TRANSFER": 2}
+	words := map[string]int{"STATUS": 1, "MIDDLE": 1, "ADDNONVOTER": 3, "ADDVOTER": 3, "REMOVE": 3, "TRANSFER": 2, "SPLIT": 4}
 	switch n, ok := words[name]; {
 	case !ok:
 		return resp.Err("ERR unknown shard request"), nil
@@ -108,7 +108,7 @@ func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value,
 	}
 	var index uint64
 	var err error
-	if len(argv) == 3 {
+	if len(argv) >= 3 {
 		if index, err = strconv.ParseUint(string(argv[2]), 10, 64); err != nil {
 			return resp.Err("ERR configuration index is not an integer"), nil
 		}
@@ -116,6 +116,12 @@ func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value,
 	switch name {
 	case "STATUS":
 		b, err := json.Marshal(a.report.status())
+		if err != nil {
+			return resp.Value{}, err
+		}
+		return resp.Bulk(b), nil
+	case "MIDDLE":
+		b, err := json.Marshal(a.middle())
 		if err != nil {
 			return resp.Value{}, err
 		}
@@ -128,12 +134,18 @@ func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value,
 		err = a.remove(ctx, term, string(argv[1]), index)
 	case "TRANSFER":
 		err = a.transfer(ctx, term, string(argv[1]))
+	case "SPLIT":
+		at, err1 := strconv.ParseUint(string(argv[1]), 10, 16)
+		heir, err2 := strconv.ParseUint(string(argv[3]), 10, 32)
+		if err = errors.Join(err1, err2); err == nil {
+			err = a.split(ctx, term, uint16(at), uint32(heir), index)
+		}
 	}
 	var moved *call.NotLeader
 	switch {
 	case err == nil:
 		return resp.OK, nil
-	case errors.As(err, &moved), errors.Is(err, call.ErrInDoubt), errors.Is(err, call.ErrStopping), errors.Is(err, call.ErrTimeout):
+	case errors.As(err, &moved), errors.Is(err, call.ErrInDoubt), errors.Is(err, call.ErrStopping), errors.Is(err, call.ErrTimeout), errors.Is(err, call.ErrMoved):
 		return resp.Value{}, err
 	}
 	return resp.Err("ERR " + err.Error()), nil
@@ -148,7 +160,10 @@ func (a *admin) begin(ctx context.Context, term uint64) (*instance, error) {
 	case <-ctx.Done():
 		return nil, a.late(ctx)
 	}
-	inst, err := a.wait(ctx, term, func() bool { return a.writes.isReady(term) })
+	inst, err := a.wait(ctx, term, func() bool { return a.writes.isReady(term) || a.over.Load() != nil })
+	if err == nil && a.over.Load() != nil {
+		err = call.ErrMoved
+	}
 	if err != nil {
 		<-a.turn
 		return nil, err

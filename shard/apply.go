@@ -23,26 +23,30 @@ import (
 // record of the log that was applied, and the shard's clock. The position is written in
 // the same batch as the effects, so it is right after any crash.
 //
-//	 0         1       9      17
-//	+---------+-------+------+---------+
-//	| version | index | term | clockMS |
-//	| u8 = 1  | u64   | u64  | i64     |
-//	+---------+-------+------+---------+
+//	 0         1       9      17        25
+//	+---------+-------+------+---------+-------+
+//	| version | index | term | clockMS | shard |
+//	| u8 = 2  | u64   | u64  | i64     | u32   |
+//	+---------+-------+------+---------+-------+
+//
+// The shard's ID is there because a shard that was split leaves its slots to others; see end.go.
 const (
-	appliedVersion = 1
-	appliedLen     = 25
+	appliedVersion = 2
+	appliedLen     = 29
 )
 
 type applied struct {
 	index, term uint64
 	clockMS     int64
+	shard       uint32
 }
 
 func (a applied) encode() []byte {
 	b := append(make([]byte, 0, appliedLen), appliedVersion)
 	b = binary.BigEndian.AppendUint64(b, a.index)
 	b = binary.BigEndian.AppendUint64(b, a.term)
-	return binary.BigEndian.AppendUint64(b, uint64(a.clockMS))
+	b = binary.BigEndian.AppendUint64(b, uint64(a.clockMS))
+	return binary.BigEndian.AppendUint32(b, a.shard)
 }
 
 func decodeApplied(b []byte) (applied, error) {
@@ -53,6 +57,7 @@ func decodeApplied(b []byte) (applied, error) {
 		index:   binary.BigEndian.Uint64(b[1:]),
 		term:    binary.BigEndian.Uint64(b[9:]),
 		clockMS: int64(binary.BigEndian.Uint64(b[17:])),
+		shard:   binary.BigEndian.Uint32(b[25:]),
 	}, nil
 }
 
@@ -72,6 +77,8 @@ type applyObserver interface {
 	// flight, and sees to the calls that were not run. It returns the proposal with the
 	// others, or nil if the end of the term has taken it before.
 	takeBack(ans *answer) *proposal
+	// ended says that the log has ended: all calls are refused with call.ErrMoved from now on.
+	ended()
 }
 
 // applier is Raft's state machine: it runs records on the state, in batches, and answers
@@ -87,6 +94,7 @@ type applier struct {
 	running uint64  // the index of the record that runs; likewise
 
 	halted atomic.Bool
+	still  bool // the replica does not run, and its log must not change
 
 	answers []answer     // of the batch; reused
 	memory  recordMemory // of the record that runs
@@ -122,16 +130,19 @@ func newApplier(sh *shared, d *digester, o applyObserver) *applier {
 
 // load reads the position from the state. Caches of an earlier state go.
 func (a *applier) load() error {
-	v, ok, err := pebblekv.Reader{R: a.cfg.State}.Get(a.appliedKey)
+	at, err := readApplied(a.cfg.State, a.cfg.FirstSlot)
 	if err != nil {
 		return fmt.Errorf("shard %d: read the applied index: %w", a.cfg.ID, err)
 	}
-	var at applied
-	if ok {
-		if at, err = decodeApplied(v); err != nil {
-			return fmt.Errorf("shard %d: %w", a.cfg.ID, err)
-		}
+	end, err := a.loadEnd(at)
+	if err != nil {
+		return err
 	}
+	if end != nil {
+		a.over.Store(end)
+		at = applied{index: end.Index, term: end.Term}
+	}
+	at.shard = a.cfg.ID
 	a.now = at
 	a.clock.observe(at.clockMS)
 	a.cfg.Machine.Reset()
@@ -186,6 +197,9 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	if n == len(logs) {
 		return n, nil
 	}
+	if a.over.Load() != nil && !mutant.BeyondTheEnd {
+		return len(logs), a.skipEnded(logs[n:])
+	}
 	b := a.cfg.State.NewIndexedBatch()
 	defer b.Close()
 	a.answers = a.answers[:0]
@@ -200,16 +214,25 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	if m := a.cfg.Metrics; m != nil {
 		m.Applied(records, time.Duration(a.watch.now()-start))
 	}
+	if a.over.Load() != nil {
+		a.observer.ended()
+	}
 	// The answers come first, and the look at blocked calls last: a blocked call whose
 	// command found nothing must wait again by the time its key is looked at.
 	a.giveAnswers()
 	a.gate.advance(at.index)
+	if a.over.Load() != nil && a.cfg.OnEnd != nil {
+		a.cfg.OnEnd()
+	}
 	if opened != 0 {
 		a.observer.opened(opened)
 	}
 	keys, all := a.cfg.Machine.Touched()
 	a.observer.applied(at, keys, all)
-	a.digests.applied(at.index)
+	if a.over.Load() == nil {
+		a.digests.applied(at.index)
+	}
+	a.meter.worked(a.watch.now() - start)
 	return n + records, nil
 }
 
@@ -236,7 +259,7 @@ func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at applied, op
 		case raft.LogConfiguration:
 			a.noteConfig(l)
 		}
-		if a.digests.due(at.index) {
+		if a.digests.due(at.index) || a.over.Load() != nil {
 			break
 		}
 	}
@@ -248,12 +271,20 @@ func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at applied, op
 
 // commit commits b together with the position that the state has reached by it.
 func (a *applier) commit(b *pebble.Batch, at applied) error {
-	if err := b.Set(a.appliedKey, at.encode(), nil); err != nil {
-		return fmt.Errorf("%w: %w", errHalted, err)
+	end := a.over.Load()
+	if end == nil { // otherwise the slots belong to the heirs
+		if err := b.Set(a.appliedKey, at.encode(), nil); err != nil {
+			return fmt.Errorf("%w: %w", errHalted, err)
+		}
 	}
 	// Not synced: the log is, and it is kept until the state is on disk too.
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("%w: commit at index %d: %w", errHalted, at.index, err)
+	}
+	if end != nil {
+		if err := a.seal(end); err != nil {
+			return fmt.Errorf("%w: %w", errHalted, err)
+		}
 	}
 	a.cfg.Machine.Committed()
 	a.now = at
@@ -293,27 +324,27 @@ func (a *applier) applyRecord(kv kv.Batch, at *applied, l *raft.Log) (opens bool
 	if ours != nil && len(ours.calls) != len(r.list) {
 		return false, fmt.Errorf("%d calls in the record, %d wait", len(r.list), len(ours.calls))
 	}
-	ran, err := a.runCalls(kv, at.clockMS, &r, ours)
+	ran, err := a.runCalls(kv, *at, &r, ours)
 	a.counters.calls.Add(uint64(ran))
 	return ours != nil && ours.opening, err
 }
 
 // runCalls runs the calls of r until they have cost enough, and returns their number. ours is
 // the proposal whose clients wait for the replies, or nil. Only for ours reply bytes are
-// built.
-func (a *applier) runCalls(kv kv.Batch, nowMS int64, r *record, ours *proposal) (ran int, err error) {
+// built. No call is run behind the end of the log.
+func (a *applier) runCalls(kv kv.Batch, at applied, r *record, ours *proposal) (ran int, err error) {
 	var ans answer
 	var buf []byte
 	if ours != nil {
 		ans = answer{proposal: ours, replies: make([][]byte, len(r.list))}
 		buf = make([]byte, 0, 32*len(r.list))
 	}
-	for cost := 0; ran < len(r.list) && cost <= maxRecordCost; ran++ {
+	for cost := 0; ran < len(r.list) && cost <= maxRecordCost && (a.over.Load() == nil || mutant.BeyondTheEnd); ran++ {
 		c := &r.list[ran]
 		if mutant.AckOnLeaderOnly && ours == nil && isAck(a.cfg.Machine, c.cmds[0]) {
 			continue
 		}
-		v, spent, err := a.runCall(kv, nowMS, c, ours == nil)
+		v, spent, err := a.runCall(kv, at, c, ours == nil)
 		if err != nil {
 			return ran, fmt.Errorf("call %d: %w", ran, err)
 		}
@@ -348,11 +379,15 @@ func (a *applier) runCalls(kv kv.Batch, nowMS int64, r *record, ours *proposal) 
 
 // runCall runs one call, and returns its reply and its cost. follows says that no client of
 // this replica waits for it.
-func (a *applier) runCall(kv kv.Batch, nowMS int64, c *recordCall, follows bool) (v resp.Value, cost int, err error) {
+func (a *applier) runCall(kv kv.Batch, at applied, c *recordCall, follows bool) (v resp.Value, cost int, err error) {
+	if c.ends {
+		v, err = a.endLog(kv, at, c.cmds[0])
+		return v, 0, err
+	}
 	if m, ok := a.cfg.Machine.(interface{ IgnoreBudget(yes bool) }); ok && mutant.BudgetOnLeaderOnly {
 		m.IgnoreBudget(follows)
 	}
-	replies, refusal, err := a.cfg.Machine.Apply(kv, nowMS, c.cmds)
+	replies, refusal, err := a.cfg.Machine.Apply(kv, at.clockMS, c.cmds)
 	if err != nil {
 		return v, 0, err
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -196,9 +197,11 @@ func TestCallSizes(t *testing.T) {
 	if got, err := await(t, done); err != nil || got != "*2\r\n:1\r\n:1\r\n" {
 		t.Fatalf("%q, %v", got, err)
 	}
-	// A read that panics is answered with an error, and the shard lives on.
-	if got := n.mustDo(t, call.Read, "PANIC"); got != "-ERR internal error\r\n" {
-		t.Fatal(got)
+	// A read that panics or meets a bent value is answered with an error, and the shard lives on.
+	for _, command := range []string{"PANIC", "BENT"} {
+		if got := n.mustDo(t, call.Read, command); got != "-ERR internal error\r\n" {
+			t.Fatalf("%s: %s", command, got)
+		}
 	}
 	if got := n.mustDo(t, call.Read, "LEN", "k"); got != ":1\r\n" {
 		t.Fatal(got)
@@ -217,7 +220,7 @@ func TestReadFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := <-fatal; !strings.Contains(err.Error(), "disk") {
+	if err := <-fatal; !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
 	if len(fatal) > 0 {

@@ -1,8 +1,11 @@
 package shard
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // stopwatch measures time within the process. Its readings are in ns and never go back.
@@ -13,15 +16,36 @@ func newStopwatch() stopwatch { return stopwatch{start: time.Now()} }
 func (s stopwatch) now() int64 { return int64(time.Since(s.start)) }
 
 // shardClock gives the time, in ms, that records are stamped with and that reads see. It
-// is the node's clock, except that it never goes back and is never behind the clock of an
-// applied record. So a read cannot see a later time than a write that is proposed after
-// it.
+// is the node's clock, with two exceptions:
+//
+//   - It never goes back and is never behind the clock of an applied record. So a read cannot see a later time
+//     than a write that is proposed after it.
+//   - It is held within maxSkewMS of the median of the voters' clocks. For example, if the clock of one of three
+//     nodes is an hour ahead and that node leads, nothing expires more than two seconds early.
 type shardClock struct {
-	node func() int64
-	last atomic.Int64
+	node   func() int64
+	watch  stopwatch
+	last   atomic.Int64
+	median atomic.Pointer[reading] // of the voters' clocks; nil: no other one is known
 }
 
-func (c *shardClock) now() int64 { return c.observe(c.node()) }
+// maxSkewMS is how far a shard's clock may be from the median of the voters' clocks.
+const maxSkewMS = 2000
+
+// reading is the time that a clock showed at a moment of the stopwatch.
+type reading struct{ ms, atNS int64 }
+
+func (c *shardClock) now() int64 {
+	ms := c.node()
+	if m := c.median.Load(); m != nil {
+		median := m.at(c.watch.now())
+		ms = min(max(ms, median-maxSkewMS), median+maxSkewMS)
+	}
+	return c.observe(ms)
+}
+
+// at returns the time that the clock shows at another moment.
+func (r *reading) at(ns int64) int64 { return r.ms + (ns-r.atNS)/1e6 }
 
 // observe raises the clock to ms, and returns it.
 func (c *shardClock) observe(ms int64) int64 {
@@ -34,4 +58,46 @@ func (c *shardClock) observe(ms int64) int64 {
 			return ms
 		}
 	}
+}
+
+// compareClocks notes the median of the voters' clocks. Of an even number, it is the lower one of the two in the
+// middle, because a late expiry does less harm than an early one. The supervisor calls it before a term opens,
+// and each time that it looks at the shard.
+func (sh *shared) compareClocks() {
+	var clocks []int64
+	others := 0
+	for _, s := range sh.configs.last().Servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		if string(s.ID) == sh.cfg.NodeID {
+			clocks = append(clocks, sh.cfg.Clock())
+		} else if ms, ok := sh.clockOf(string(s.ID)); ok {
+			clocks = append(clocks, ms)
+			others++
+		}
+	}
+	if others == 0 {
+		sh.clock.median.Store(nil)
+		return
+	}
+	slices.Sort(clocks)
+	sh.clock.median.Store(&reading{clocks[(len(clocks)-1)/2], sh.watch.now()})
+}
+
+func (sh *shared) clockOf(node string) (ms int64, ok bool) {
+	if sh.cfg.ClockOf == nil {
+		return 0, false
+	}
+	return sh.cfg.ClockOf(node)
+}
+
+// ClockSkew returns how far this node's clock is ahead of the median of the clocks of the shard's voters. It is
+// negative if the clock is behind.
+func (s *Shard) ClockSkew() time.Duration {
+	m := s.clock.median.Load()
+	if m == nil {
+		return 0
+	}
+	return time.Duration(s.cfg.Clock()-m.at(s.watch.now())) * time.Millisecond
 }

@@ -94,6 +94,9 @@ type Timed interface {
 	// follows it until nothing is due any more. Its reply is an integer: how much it did.
 	// Applied when nothing is due, it must change nothing.
 	Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error)
+	// Next returns a time before which no command is due, or zero if none will be. The goroutine that applies calls it
+	// after each batch of records. It may return zero as long as no record was applied.
+	Next() int64
 }
 
 // LogStore is one shard's part of package raftlog. *raftlog.Store implements it.
@@ -162,6 +165,9 @@ type Config struct {
 	Prober    Prober
 	// Clock is the node's clock in ms since the Unix epoch.
 	Clock func() int64
+	// ClockOf returns the clock of another node in the same form, and false if it is unknown. This node's clock
+	// is held close to the others'; see shardClock. If it is nil, all are unknown.
+	ClockOf func(node string) (ms int64, ok bool)
 	// Level returns the cluster's active feature level: new records and snapshots have its bytes.
 	// Default: the first level.
 	Level func() uint8
@@ -170,11 +176,17 @@ type Config struct {
 	// is a multiple of it. Where that takes too much time, they are taken at multiples of
 	// twice, four times … that number.
 	DigestEvery uint64
+	// DigestBytes, if not zero, makes these digests slow and partial, so that they cost next to nothing: each
+	// covers a part of the slots, with about so many bytes at most.
+	DigestBytes uint64
 
 	// Founders, if not empty, are the voters that a shard without any state starts with.
 	// A replica that is to join a running shard has none, and the leader sends it
 	// everything.
 	Founders []string
+	// Born says that the shard was split from another one. Then a replica begins with the state that the
+	// one of that shard has left on this node, or waits for a snapshot if there is none.
+	Born bool
 
 	Limits Limits // zero fields: defaults
 	Timing Timing // zero fields: defaults
@@ -182,6 +194,9 @@ type Config struct {
 	// Scarce, if set, reports whether the disk is nearly full. While it is, the log keeps
 	// nothing beyond the general bounds for replicas that lag behind. It must not block.
 	Scarce func() bool
+	// MovesPaused, if set, reports whether replicas without a vote have to wait for their snapshots. One that
+	// is under way is given up, so that it holds neither files nor a place that a voter may need. It must not block.
+	MovesPaused func() bool
 
 	// OnLeader, if set, hears of each new leader that this replica learns of, itself
 	// included. nodeID is empty when the shard has no leader. It must not block.
@@ -189,6 +204,8 @@ type Config struct {
 	// OnDue, if set, hears how much was done by each due command that this replica
 	// proposed. It must not block.
 	OnDue func(n int64)
+	// OnEnd, if set, hears of the end of the shard's log; see Shard.Ended. It must not block.
+	OnEnd func()
 	// OnFatal, if set, hears of a failure that this node cannot survive: a failing or
 	// corrupt disk. It is called at most once, and must not call the Shard.
 	OnFatal func(error)
@@ -266,7 +283,7 @@ type Timing struct {
 	// the whole log.
 	Hold time.Duration // 500 ms
 	// Linger is the longest time that a record waits to become fuller while many calls
-	// are under way. See pace.
+	// are under way. It may be four times as long if all clients come back in time. See pace.
 	Linger time.Duration // 4 ms
 	// Reading is the time after which a call of several reads leaves the others out. They come in
 	// further calls, so that other reads run in between.
@@ -333,6 +350,9 @@ func (c Config) check() (Config, error) {
 	}
 	if c.Scarce == nil {
 		c.Scarce = func() bool { return false }
+	}
+	if c.MovesPaused == nil {
+		c.MovesPaused = func() bool { return false }
 	}
 	if c.Level == nil {
 		c.Level = func() uint8 { return 1 }

@@ -24,6 +24,11 @@ func (c indexedConfig) has(node string) bool {
 	return slices.ContainsFunc(c.Servers, func(s raft.Server) bool { return string(s.ID) == node })
 }
 
+// votes reports whether a node's replica is a voter in c.
+func (c indexedConfig) votes(node string) bool {
+	return slices.ContainsFunc(c.Servers, func(s raft.Server) bool { return string(s.ID) == node && s.Suffrage == raft.Voter })
+}
+
 // set replaces the whole list by one configuration.
 func (c *configs) set(index uint64, conf raft.Configuration) {
 	c.mu.Lock()

@@ -2,9 +2,10 @@ package shard
 
 import (
 	"sync/atomic"
+	"time"
 
 	"millrace/call"
-	"millrace/kv/pebblekv"
+	"millrace/kv"
 	"millrace/resp"
 )
 
@@ -12,17 +13,29 @@ import (
 // the next tick asks again.
 const dueTimeoutMS = 10_000
 
+// duePause is the shortest time between the end of all due work and the next question. So work that becomes due every
+// millisecond is done together, a hundred times a second at most.
+const duePause = 10 * time.Millisecond
+
 // due proposes the commands that the machine wants for the passing of time alone, such as
 // removing an expired name. On a supervisor tick of the leader it asks the machine, but
 // only if a record was applied since it last asked, or if the time has come that the
 // machine named then. So a shard in which nothing is to happen costs nothing. Once a
 // command was due it goes on asking, without waiting for ticks, until none is.
+//
+// After each record the machine tells when something will be due next. If that is before the next tick, the supervisor
+// has a timer for it. For example, XADD with EX 0.1 seconds needs an answer of the machine long before the tick.
 type due struct {
 	*shared
 	views  *viewer
 	writes *proposer
 
 	busy atomic.Bool // the machine is being asked, or a command is under way
+
+	nextMS  atomic.Int64 // when something will be due, as the machine told after the last record; zero: never
+	armedMS atomic.Int64 // the time for which the supervisor has its timer; zero: it has none
+	endNS   atomic.Int64 // when the last question ended, by the stopwatch
+	sooner  signal       // tells the supervisor to set its timer
 
 	// Owned by the goroutine that has set busy.
 	asked   bool   // applied and againMS hold the last answer
@@ -31,12 +44,56 @@ type due struct {
 }
 
 func newDue(sh *shared, v *viewer, p *proposer) *due {
-	return &due{shared: sh, views: v, writes: p}
+	return &due{shared: sh, views: v, writes: p, sooner: newSignal()}
+}
+
+// DueBehind returns for how long the oldest work has been due that is not done yet.
+func (s *Shard) DueBehind() time.Duration {
+	nextMS := s.due.nextMS.Load()
+	if nextMS == 0 {
+		return 0
+	}
+	return time.Duration(max(s.clock.now()-nextMS, 0)) * time.Millisecond
+}
+
+// noteNext asks the machine when something will be due. The applier calls it after each batch of records.
+func (d *due) noteNext() {
+	if d.views.timed != nil {
+		d.nextMS.Store(d.views.timed.Next())
+		d.hurry()
+	}
+}
+
+// hurry makes the supervisor set its timer if something will be due before the next tick, and before the timer ends.
+func (d *due) hurry() {
+	nextMS := d.nextMS.Load()
+	if nextMS == 0 || d.leads() == 0 || nextMS-d.clock.now() >= d.cfg.Timing.Watch.Milliseconds() {
+		return
+	}
+	if armedMS := d.armedMS.Load(); armedMS == 0 || nextMS < armedMS {
+		d.sooner.send()
+	}
+}
+
+// arm returns the time after which the supervisor is to call ring.
+func (d *due) arm() time.Duration {
+	nextMS := d.nextMS.Load()
+	d.armedMS.Store(nextMS)
+	left := time.Duration(nextMS-d.clock.now()+1) * time.Millisecond // the clock may be up to 1 ms behind
+	return max(left, duePause-time.Duration(d.watch.now()-d.endNS.Load()))
+}
+
+// ring is tick at the end of the timer. This replica may not lead any more; then term is zero.
+func (d *due) ring(term uint64) {
+	d.armedMS.Store(0) // before tick: if that finds a question under way, its end sets the timer again
+	if term != 0 {
+		d.tick(term)
+	}
 }
 
 // tick asks the machine if there is a reason to. This replica leads in term.
 func (d *due) tick(term uint64) {
-	if d.views.timed == nil || !d.busy.CompareAndSwap(false, true) {
+	if d.views.timed == nil || d.over.Load() != nil || !d.busy.CompareAndSwap(false, true) {
 		return
 	}
 	if d.asked && d.applied == d.counters.applied.Load() && (d.againMS == 0 || d.clock.now() < d.againMS) {
@@ -57,12 +114,17 @@ func (d *due) ask(term uint64) {
 	d.applied = d.counters.applied.Load()
 	var argv [][]byte
 	var err error
-	d.views.view(func(v pebblekv.Reader, nowMS int64) {
+	d.views.view(func(v kv.Reader, nowMS int64) {
 		argv, d.againMS, err = d.views.due(v, nowMS)
 	})
 	d.asked = err == nil
 	if err != nil || argv == nil {
+		d.nextMS.CompareAndSwap(0, d.againMS) // a machine that has just started may not know it
+		d.endNS.Store(d.watch.now())
 		d.busy.Store(false)
+		if err == nil {
+			d.hurry()
+		}
 		return
 	}
 	c := &call.Call{

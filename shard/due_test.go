@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -136,6 +137,38 @@ func TestExpiryAcrossLeaders(t *testing.T) {
 	}
 }
 
+// Entries go by age although nobody writes, on all replicas alike, and also when the leader that gave them their policy is
+// gone.
+func TestEntriesGoByAge(t *testing.T) {
+	c := newTestCluster(t, "a", "b", "c")
+	c.tune = withStreams
+	c.startAll()
+	key := streamNames(1)[0]
+	c.write(c.ids, "XADD", key, "*", "f", "v")
+	c.write(c.ids, "XADD", key, "*", "f", "v")
+	c.write(c.ids, "XCFGSET", key, "TRIM-MAXAGE", "5s")
+	c.clock.Add(2000)
+	c.write(c.ids, "XADD", key, "*", "f", "v")
+	c.converge()
+	first := c.leader().id
+	c.stop(first)
+	rest := c.others(first)
+	length := func(want string) {
+		t.Helper()
+		for _, id := range rest {
+			c.eventually("the length is "+want+" on "+id, func() bool { return c.nodes[id].mustDo(t, call.ReadStale, "XLEN", key) == want+"\r\n" })
+		}
+	}
+	c.clock.Add(2999)
+	length(":3")
+	c.clock.Add(1000)
+	length(":1")
+	c.clock.Add(2000)
+	length(":0")
+	c.start(first)
+	c.converge()
+}
+
 // Deadlines come with a snapshot: a replica that got its names in one removes them when
 // it leads.
 func TestExpiryAfterSnapshot(t *testing.T) {
@@ -182,6 +215,7 @@ type timedMachine struct {
 	*listMachine
 	mu     sync.Mutex
 	asked  int
+	next   atomic.Int64
 	answer func(nowMS int64) (argv [][]byte, againMS int64)
 }
 
@@ -192,6 +226,9 @@ func (m *timedMachine) Due(_ kv.Reader, nowMS int64) ([][]byte, int64, error) {
 	argv, againMS := m.answer(nowMS)
 	return argv, againMS, nil
 }
+
+// Next tells what the last answer told.
+func (m *timedMachine) Next() int64 { return m.next.Load() }
 
 func (m *timedMachine) times() int {
 	m.mu.Lock()
@@ -272,6 +309,49 @@ func TestDueGoesOn(t *testing.T) {
 	if got := n.mustDo(t, call.Read, "LEN", "k"); got != ":5\r\n" {
 		t.Fatalf("of five commands that were due %s were applied", got)
 	}
+}
+
+// A machine that names a time before the next tick is asked then. The supervisor of this shard never ticks.
+func TestDueBetweenTicks(t *testing.T) {
+	c, n, m := timedNode(t, nil)
+	at, done := c.clock.Load()+50, false
+	m.tell(func(nowMS int64) ([][]byte, int64) {
+		switch {
+		case done:
+			return nil, 0
+		case nowMS < at:
+			c.clock.Store(at) // before the timer ends
+			return nil, at
+		}
+		done = true
+		return words("APPEND", "k", "v"), 0
+	})
+	n.tick(t)
+	c.eventually("the command is applied", func() bool { return n.mustDo(t, call.Read, "LEN", "k") == ":1\r\n" })
+}
+
+// A record can make something due before the time that the machine named earlier. The supervisor of this shard never ticks, so
+// only its timer can ask.
+func TestDueEarlierThanThought(t *testing.T) {
+	c, n, m := timedNode(t, nil)
+	far, near := c.clock.Load()+1<<40, c.clock.Load()+20
+	done := false
+	m.tell(func(nowMS int64) ([][]byte, int64) {
+		if done || nowMS < near {
+			return nil, far
+		}
+		done = true
+		m.next.Store(far)
+		return words("APPEND", "k", "due"), 0
+	})
+	m.next.Store(far)
+	n.mustDo(t, call.Write, "APPEND", "k", "v")
+	n.tick(t)
+	m.next.Store(near)
+	n.mustDo(t, call.Write, "APPEND", "k", "v")
+	c.clock.Store(near)
+	n.mustDo(t, call.Write, "APPEND", "k", "v") // in case that the timer ended before the clock moved
+	c.eventually("the command is applied", func() bool { return n.mustDo(t, call.Read, "LEN", "k") == ":4\r\n" })
 }
 
 // After a command was refused, or the machine panicked, the next tick asks again.

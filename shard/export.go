@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/mutant"
+	"millrace/kv"
 )
 
 // errNothing says that the shard's state is empty: it does not even have an applied
@@ -96,6 +97,9 @@ func (e *export) writeTables(sh *shared, stop <-chan struct{}) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, it.Close()) }()
+	if end := sh.over.Load(); end != nil { // the keys may be those of the heirs
+		return e.writeEnd(sh.cfg, end)
+	}
 	found := false // the applied index
 	n := 0
 	for ok := it.First(); ok; ok = it.Next() {
@@ -128,6 +132,15 @@ func (e *export) writeTables(sh *shared, stop <-chan struct{}) (err error) {
 	}
 	if !found {
 		return errNothing
+	}
+	return e.finishTable()
+}
+
+// writeEnd writes the snapshot of a shard that was split: the end of its log, and no other key. See End.
+func (e *export) writeEnd(cfg *Config, end *End) error {
+	e.header.applied = applied{index: end.Index, term: end.Term, shard: cfg.ID}
+	if err := e.writeKey(cfg, kv.SystemKey(cfg.FirstSlot, kv.SystemEnd), end.encode(cfg.ID)); err != nil {
+		return err
 	}
 	return e.finishTable()
 }

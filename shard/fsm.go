@@ -4,8 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
+
+	"millrace/internal/mutant"
 )
 
 // fsm is the state machine as one Raft instance sees it: the applier, and the way by
@@ -14,6 +18,28 @@ type fsm struct {
 	*applier
 	supervisor *supervisor
 	log        *watchedLog // of the instance
+
+	mu       sync.Mutex  // held while records are applied
+	held     []*raft.Log // guarded by mu, as all below; see holdsLocked
+	bytes    int         // of the records in held
+	latestNS int64       // when the newest records came, on the stopwatch
+	timer    *time.Timer // runs applyHeld
+}
+
+// A follower that gets record after record applies several of them together. Nobody waits for them there, and
+// then a head that each of them changes is written once, and an entry that one of them delivers and the next one
+// acknowledges needs no run. A record that comes alone is applied at once, for readers of this replica.
+const (
+	holdFor      = 20 * time.Millisecond
+	maxHeld      = 64
+	maxHeldBytes = 32 << 10
+)
+
+func newFSM(s *supervisor, log *watchedLog) *fsm {
+	f := &fsm{applier: s.applier, supervisor: s, log: log}
+	f.timer = time.AfterFunc(time.Hour, f.applyHeld)
+	f.timer.Stop()
+	return f
 }
 
 // Apply implements raft.FSM. Raft uses ApplyBatch instead.
@@ -22,7 +48,67 @@ func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // ApplyBatch implements raft.BatchingFSM. It first waits until the records are on this disk.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	f.log.unsynced.await(logs[len(logs)-1].Index)
-	return f.applier.ApplyBatch(logs)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.holdsLocked(logs) {
+		f.applyLocked(logs)
+	}
+	return make([]any, len(logs))
+}
+
+// holdsLocked holds committed records back, unless somebody may wait for them or there are too many.
+func (f *fsm) holdsLocked(logs []*raft.Log) bool {
+	now := f.watch.now()
+	alone := now-f.latestNS >= int64(announceAfter)
+	f.latestNS = now
+	if alone || len(f.held)+len(logs) > maxHeld || f.log.leads() || f.inflight.len() > 0 {
+		return false
+	}
+	bytes := f.bytes
+	for _, l := range logs {
+		bytes += len(l.Data)
+		if l.Type != raft.LogCommand {
+			return false
+		}
+	}
+	if bytes > maxHeldBytes {
+		return false
+	}
+	if len(f.held) == 0 {
+		f.timer.Reset(holdFor)
+	}
+	f.held, f.bytes = append(f.held, logs...), bytes
+	return true
+}
+
+// applyLocked applies the records that were held back, and then logs.
+func (f *fsm) applyLocked(logs []*raft.Log) {
+	if len(f.held) > 0 {
+		f.timer.Stop()
+		logs = append(f.held, logs...)
+		f.held, f.bytes = nil, 0
+	}
+	if len(logs) > 0 {
+		f.applier.ApplyBatch(logs)
+	}
+}
+
+// applyHeld applies the records that were held back. It is also the last call of an instance.
+func (f *fsm) applyHeld() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.applyLocked(nil)
+}
+
+// Snapshot implements raft.FSM. Raft takes the records that were held back for applied, so the snapshot has to
+// cover them.
+func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !mutant.HeldSkipped {
+		f.applyLocked(nil)
+	}
+	return f.applier.Snapshot()
 }
 
 // Restore implements raft.FSM: it installs the snapshot that Raft has just received. The
@@ -32,6 +118,9 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	if _, err := io.Copy(&name, io.LimitReader(rc, 1<<10)); err != nil {
 		return err
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.applyLocked(nil)
 	return f.supervisor.restore(name.String(), f.log)
 }
 
@@ -50,6 +139,12 @@ func (s *supervisor) restore(name string, log *watchedLog) error {
 		return err
 	}
 	s.loop.Add(1)
+	if s.over.Load() != nil { // the others have only told this replica that the log has ended
+		s.parts.ended()
+		if s.cfg.OnEnd != nil {
+			s.cfg.OnEnd()
+		}
+	}
 	if conflict {
 		s.orders.replaceSoon(causeConflict)
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"millrace/kv"
 )
 
 const (
@@ -22,11 +24,19 @@ const (
 	digestShare = 50
 )
 
+// digestRate is the number of bytes that a partial digest reads in a second.
+const digestRate = 32 << 20
+
+// maxParts limits the parts of a state, so that each has several slots.
+const maxParts = 1024
+
 // Digest is a digest of all keys and values of a replica's state when it had applied the
-// record at Index. All replicas have the same digest at the same index.
+// record at Index, or of one of several equal parts of its slots. All replicas have the same digest of the
+// same part at the same index.
 type Digest struct {
-	Index uint64
-	Sum   [sha256.Size]byte
+	Index       uint64
+	Part, Parts uint64 // parts are counted from 0
+	Sum         [sha256.Size]byte
 }
 
 // Hash returns the digest of the state as it is now. It reads the whole state, unless
@@ -97,7 +107,8 @@ func (d *digester) applied(index uint64) {
 		d.stride *= 2
 		return
 	}
-	it, err := d.iterator()
+	part, lo, hi := d.part(index)
+	it, err := d.cfg.State.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
 		d.fatal(fmt.Errorf("shard %d: digest: %w", d.cfg.ID, err))
 		return
@@ -109,10 +120,11 @@ func (d *digester) applied(index uint64) {
 	}
 	d.busy, d.startNS = true, now
 	d.wg.Go(func() { // reads the state once; end waits for it
-		got, err := d.read(d.ctx, it)
+		got, err := d.read(d.ctx, it, d.cfg.DigestBytes != 0)
 		if err != nil && d.ctx.Err() == nil {
 			d.fatal(fmt.Errorf("shard %d: digest: %w", d.cfg.ID, err))
 		}
+		got.Index, got.Part, got.Parts = index, part.Part, part.Parts
 		d.took(got, err, time.Duration(d.watch.now()-now), between)
 	})
 }
@@ -130,7 +142,9 @@ func (d *digester) took(got Digest, err error, took, between time.Duration) {
 		d.kept = append(d.kept[:0], d.kept[1:]...)
 	}
 	d.kept = append(d.kept, got)
-	d.last = got
+	if got.Parts == 1 {
+		d.last = got
+	}
 	switch {
 	case between == 0:
 	case took*digestShare > between:
@@ -153,7 +167,7 @@ func (d *digester) now(ctx context.Context, index uint64) (Digest, error) {
 	if err != nil {
 		return Digest{}, err
 	}
-	got, err := d.read(ctx, it)
+	got, err := d.read(ctx, it, false)
 	if err != nil {
 		return Digest{}, err
 	}
@@ -169,12 +183,30 @@ func (d *digester) iterator() (*pebble.Iterator, error) {
 	return d.cfg.State.NewIter(&pebble.IterOptions{LowerBound: d.lo, UpperBound: d.hi})
 }
 
-// read digests the keys and values that it shows, and closes it.
-func (d *digester) read(ctx context.Context, it *pebble.Iterator) (got Digest, err error) {
+// part returns which part of the state the digest at index covers, and its keys. Replicas whose sizes are
+// estimated alike choose the same part.
+func (d *digester) part(index uint64) (p Digest, lo, hi []byte) {
+	p.Parts = 1
+	if d.cfg.DigestBytes == 0 {
+		return p, d.lo, d.hi
+	}
+	size, _ := d.cfg.State.EstimateDiskUsage(d.lo, d.hi) // without an estimate, it is 0
+	slots := uint64(d.cfg.LastSlot-d.cfg.FirstSlot) + 1
+	for size/p.Parts > d.cfg.DigestBytes && 2*p.Parts <= min(slots, maxParts) {
+		p.Parts *= 2
+	}
+	p.Part = index * 0x9e3779b97f4a7c15 >> 32 % p.Parts // all parts in turn, although the indexes have common factors
+	first := uint64(d.cfg.FirstSlot)
+	lo, hi = kv.SlotBounds(uint16(first+p.Part*slots/p.Parts), uint16(first+(p.Part+1)*slots/p.Parts-1))
+	return p, lo, hi
+}
+
+// read digests the keys and values that it shows, and closes it. If slowly is set, it reads digestRate.
+func (d *digester) read(ctx context.Context, it *pebble.Iterator, slowly bool) (got Digest, err error) {
 	defer func() { err = errors.Join(err, it.Close()) }()
 	h := sha256.New()
 	var length [8]byte
-	n := 0
+	n, unpaid := 0, 0 // unpaid bytes were read without a pause
 	for ok := it.First(); ok; ok = it.Next() {
 		if n++; n%1024 == 0 && ctx.Err() != nil {
 			return got, ctx.Err()
@@ -188,6 +220,13 @@ func (d *digester) read(ctx context.Context, it *pebble.Iterator) (got Digest, e
 		h.Write(length[:])
 		h.Write(it.Key())
 		h.Write(v)
+		if unpaid += len(it.Key()) + len(v); slowly && unpaid > 1<<20 {
+			select {
+			case <-ctx.Done():
+			case <-time.After(time.Duration(unpaid) * time.Second / digestRate):
+			}
+			unpaid = 0
+		}
 		if string(it.Key()) == string(d.appliedKey) {
 			at, err := decodeApplied(v)
 			if err != nil {

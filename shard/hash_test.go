@@ -132,6 +132,39 @@ func TestDigestStride(t *testing.T) {
 	}
 }
 
+// TestDigestParts shows that partial digests cover all slots of a large state in turn, without gaps, also if
+// they are taken at common multiples only.
+func TestDigestParts(t *testing.T) {
+	st, err := disk.Open(t.TempDir(), disk.Options{Name: "state"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer st.Close()
+	cfg := &Config{State: st.DB, FirstSlot: 100, LastSlot: 199, DigestBytes: 1, DigestEvery: 1 << 14}
+	d := newDigester(newShared(cfg))
+	if p, lo, hi := d.part(1 << 14); p.Parts != 1 || string(lo) != string(d.lo) || string(hi) != string(d.hi) {
+		t.Errorf("the state is empty: %+v from %x to %x", p, lo, hi)
+	}
+	if err := errors.Join(st.Set(d.lo, make([]byte, 1<<16), pebble.Sync), st.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	ends := map[string]string{}
+	for i := range uint64(2000) {
+		p, lo, hi := d.part(i << 17)
+		if p.Parts != 64 || p.Part >= p.Parts {
+			t.Fatalf("%+v, want one of 64 parts of 100 slots", p)
+		}
+		ends[string(lo)] = string(hi)
+	}
+	at, parts := string(d.lo), 0
+	for ; at != string(d.hi) && parts < 64; parts++ {
+		at = ends[at]
+	}
+	if parts != 64 || len(ends) != 64 {
+		t.Errorf("%d parts in a row, of %d", parts, len(ends))
+	}
+}
+
 // BenchmarkDigest digests a state of 64 MiB in values of 100 bytes, mostly on disk.
 func BenchmarkDigest(b *testing.B) {
 	const size, valueBytes = 64 << 20, 100
@@ -161,7 +194,7 @@ func BenchmarkDigest(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if _, err := d.read(b.Context(), it); err != nil {
+		if _, err := d.read(b.Context(), it, false); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -14,14 +14,19 @@ import (
 	"millrace/raftlog"
 )
 
+// readApplied returns the position of the state that begins at firstSlot, or zeros if there is none.
+func readApplied(state pebble.Reader, firstSlot uint16) (applied, error) {
+	v, ok, err := pebblekv.Reader{R: state}.Get(kv.SystemKey(firstSlot, kv.SystemApplied))
+	if err != nil || !ok {
+		return applied{}, err
+	}
+	return decodeApplied(v)
+}
+
 // AppliedOf returns the applied index that a state holds for the shard that begins at
 // firstSlot, or zero if it has none.
 func AppliedOf(state pebble.Reader, firstSlot uint16) (uint64, error) {
-	v, ok, err := pebblekv.Reader{R: state}.Get(kv.SystemKey(firstSlot, kv.SystemApplied))
-	if err != nil || !ok {
-		return 0, err
-	}
-	at, err := decodeApplied(v)
+	at, err := readApplied(state, firstSlot)
 	return at.index, err
 }
 
@@ -46,6 +51,7 @@ type stillReplica struct {
 func newStillReplica(cfg *Config) *stillReplica {
 	sh := newShared(cfg)
 	a := newApplier(sh, newDigester(sh), nobody{})
+	a.still = true
 	return &stillReplica{shared: sh, applier: a, snapshots: newSnapshots(sh, a)}
 }
 
@@ -53,6 +59,7 @@ func newStillReplica(cfg *Config) *stillReplica {
 type nobody struct{}
 
 func (nobody) opened(uint64)                   {}
+func (nobody) ended()                          {}
 func (nobody) applied(applied, [][]byte, bool) {}
 func (nobody) takeBack(*answer) *proposal      { return nil }
 

@@ -114,7 +114,7 @@ func TestForget(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
 	c.fillOne()
-	term := c.leader().shard.Status().Term
+	term := c.nodes["b"].shard.Status().Term // the leader's may be newer
 	n := c.closed("b")
 	if err := Forget(n.config()); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 	"millrace/call"
 	"millrace/internal/account"
 	"millrace/kv"
-	"millrace/kv/pebblekv"
 	"millrace/resp"
 )
 
@@ -27,7 +26,7 @@ const (
 	// goes on after the last entry.
 	waitedReply = 1 << 20
 	// crowdedReply is the size from which on the reply to a blocked call waits for its turn while
-	// the clients of the node hold much.
+	// the clients of the node hold much. At the first look, half of it is enough, and it always waits for its turn.
 	crowdedReply = 64 << 10
 	// roomPatience is the longest that such a reply waits for the node's clients to take others.
 	roomPatience = time.Second
@@ -92,7 +91,7 @@ func (r *reads) runLarge(p pendingRead) {
 			r.finish(p.call, call.Result{Err: err})
 			return
 		}
-		r.views.view(func(v pebblekv.Reader, nowMS int64) {
+		r.views.view(func(v kv.Reader, nowMS int64) {
 			c := p.call
 			val, taken, err := r.views.read(v, nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most)
 			if taken == math.MaxInt {
@@ -111,5 +110,11 @@ func (r *reads) runLarge(p pendingRead) {
 func (r *reads) finish(c *call.Call, res call.Result) {
 	r.waiting.Add(-1)
 	r.counters.reads.Add(uint64(res.Replies()))
+	if res.Err == nil {
+		for i := range res.Replies() {
+			r.meter.call(c.Cmds[i])
+		}
+		r.meter.bytes.Add(uint64(len(res.Reply)))
+	}
 	c.Done(res)
 }

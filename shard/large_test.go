@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"millrace/call"
 	"millrace/internal/account"
+	"millrace/kv"
+	"millrace/resp"
 )
 
 // A large read waits while the clients of the node hold too much, and is refused if that lasts.
@@ -101,4 +104,73 @@ func TestLargeEntriesWake(t *testing.T) {
 	answered([]<-chan call.Result{small}, 1)
 	replies.Set(sent, 0)
 	answered(large, 300<<10)
+}
+
+// TestFirstLook lets many clients ask for a large entry with XREAD BLOCK. Their replies wait for their turn among the large
+// reads of the node, and nothing is read for those that have left.
+func TestFirstLook(t *testing.T) {
+	c := newStreamCluster(t, "a")
+	tune := c.tune
+	large := NewLargeReads(account.New(8<<20), account.New(1<<20))
+	machine := &countedReads{}
+	c.tune = func(id string, cfg *Config) {
+		tune(id, cfg)
+		machine.streamMachine = cfg.Machine.(streamMachine)
+		cfg.Machine, cfg.LargeReads = machine, large
+	}
+	c.startAll()
+	l := c.leader()
+	l.mustDo(t, call.Write, "XADD", "large", "*", "f", strings.Repeat("x", 300<<10))
+	l.mustDo(t, call.Write, "XADD", "small", "*", "f", "v")
+	release := make(chan struct{})
+	large.pool.run(func() { <-release })
+	_, waits := l.block(0, "XREAD", "BLOCK", "0", "STREAMS", "large", "0")
+	_, done := l.block(0, "XREAD", "BLOCK", "0", "STREAMS", "small", "0")
+	if got, err := await(t, done); err != nil || !strings.Contains(got, "small") {
+		t.Errorf("a small reply: %.100q, %v", got, err)
+	}
+	select {
+	case res := <-waits:
+		t.Errorf("a large reply did not wait for its turn: %.100q, %v", res.Reply, res.Err)
+	default:
+	}
+	close(release)
+	if got, err := await(t, waits); err != nil || len(got) < 300<<10 {
+		t.Errorf("a large reply: %.100q, %v", got, err)
+	}
+
+	views := l.shard.waits.views
+	release = make(chan struct{})
+	for range views.cfg.Limits.Readers {
+		views.run(func() { <-release })
+	}
+	left, done := l.block(0, "XREAD", "BLOCK", "0", "STREAMS", "small", "0")
+	waitFor(t, "a first look", func() bool {
+		w := l.shard.waits
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		wt := w.registry.byCall[left]
+		return wt != nil && wt.state == waiterIdle
+	})
+	before := machine.reads.Load()
+	l.shard.Cancel(left)
+	if _, err := await(t, done); !errors.Is(err, call.ErrCanceled) {
+		t.Errorf("a canceled call: %v", err)
+	}
+	close(release)
+	views.pool.wait()
+	if n := machine.reads.Load() - before; n > 0 {
+		t.Errorf("%d reads for a client that has left", n)
+	}
+}
+
+// countedReads is a state that counts its reads.
+type countedReads struct {
+	streamMachine
+	reads atomic.Int64
+}
+
+func (m *countedReads) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) ([]resp.Value, *resp.Value, int, error) {
+	m.reads.Add(1)
+	return m.streamMachine.ReadWithin(v, nowMS, cmds, within)
 }

@@ -165,6 +165,7 @@ func (l *leadership) update(r raftLeader) {
 // begin opens a term.
 func (l *leadership) begin(term uint64, r raftLeader) {
 	l.term = term
+	l.compareClocks()
 	l.refuseEarly(term, l.hint())
 	type refused struct {
 		call *call.Call

@@ -47,6 +47,7 @@ type watchedLog struct {
 	records  uint64
 	unmarked segment // records written since the last snapshot of our own
 	replay   uint64  // the record that Raft, while it starts, reads next
+	seen     func(*raft.Log)
 }
 
 func newWatchedLog(sh *shared, needs *retention, o logObserver) *watchedLog {
@@ -266,12 +267,12 @@ func (w *watchedLog) keepsFrom(hi uint64) (first uint64, head bool) {
 }
 
 // replayed announces that Raft, which is about to start, will read the log from first to
-// its end. That fills the account. Raft reads its last record before that, and others
-// later, and these do not count.
-func (w *watchedLog) replayed(first uint64) {
+// its end. That fills the account, and seen gets each of these records. Raft reads its last
+// record before that, and others later, and these do not count.
+func (w *watchedLog) replayed(first uint64, seen func(*raft.Log)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.replay = first
+	w.replay, w.seen = first, seen
 }
 
 // GetLog implements raft.LogStore.
@@ -282,6 +283,7 @@ func (w *watchedLog) GetLog(index uint64, l *raft.Log) error {
 		if index == w.replay {
 			w.replay++
 			w.addLocked(index, int64(len(l.Data)+len(l.Extensions)))
+			w.seen(l)
 		}
 		w.mu.Unlock()
 	}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"strconv"
+	"syscall"
 
 	"millrace/kv"
 	"millrace/resp"
@@ -223,7 +225,9 @@ func (m *listMachine) read(v kv.Reader, nowMS int64, argv [][]byte) (resp.Value,
 	case "PANIC":
 		panic("poison")
 	case "FAIL":
-		return resp.Value{}, errors.New("disk")
+		return resp.Value{}, fmt.Errorf("read a table: %w", syscall.EIO)
+	case "BENT":
+		return resp.Value{}, errors.New("a value contradicts itself")
 	}
 	h, err := m.readHead(v, argv[1])
 	if err != nil {

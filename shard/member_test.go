@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -90,6 +91,38 @@ func (c *testCluster) destroy(id string) {
 		c.t.Fatalf("left behind: %s", b)
 	}
 	g.shard = nil
+}
+
+// A replica knows its members from the start, before any record is committed again. It answers stale
+// reads then, and only if it is a voter: the state of a new replica is empty.
+func TestMembersAtStart(t *testing.T) {
+	c := newTestCluster(t, "a", "b", "c")
+	c.founders = []string{"a"}
+	c.startAll()
+	n := c.leader()
+	n.mustDo(t, call.Write, "APPEND", "k", "v")
+	ctx := background(t)
+	if err := errors.Join(n.shard.AddNonvoter(ctx, "b", 0), n.shard.AddNonvoter(ctx, "c", 0)); err != nil {
+		t.Fatal(err)
+	}
+	c.converge()
+	if err := n.shard.AddVoter(ctx, "b", 0); err != nil {
+		t.Fatal(err)
+	}
+	c.converge()
+	for _, id := range c.ids {
+		c.stop(id)
+		c.net.isolate(id, c.ids, true, true)
+		c.start(id)
+		if st := c.nodes[id].shard.Status(); !slices.Equal(st.Voters, []string{"a", "b"}) || !slices.Equal(st.Nonvoters, []string{"c"}) {
+			t.Errorf("%s starts with the voters %v and the others %v", id, st.Voters, st.Nonvoters)
+		}
+		got, err := c.nodes[id].do(t, call.ReadStale, "LEN", "k")
+		if votes := id != "c"; votes && (got != ":1\r\n" || err != nil) || !votes && !errors.Is(err, call.ErrNoShard) {
+			t.Errorf("a stale read on %s: %q, %v", id, got, err)
+		}
+		c.net.isolate(id, c.ids, false, true)
+	}
 }
 
 // Non-voters do not count: a leader with none but them on its side cannot read.

@@ -47,3 +47,37 @@ func TestPace(t *testing.T) {
 		})
 	}
 }
+
+// Clients that come back in time make the next waits longer, and clients that pause make them short
+// again.
+func TestPatience(t *testing.T) {
+	const took, linger = int64(8 * time.Millisecond), 5 * time.Millisecond
+	var p pace
+	now := int64(0)
+	// record sends a record of calls calls when the last wait has ended, and returns how long the next
+	// one waits.
+	record := func(calls int) time.Duration {
+		now = max(now, p.untilNS)
+		p.sent(calls, now)
+		now += took
+		p.applied(0, now, linger)
+		return p.hold(0, now)
+	}
+	shortest := record(16)
+	if shortest != 4*time.Millisecond {
+		t.Fatalf("the first wait takes %v", shortest)
+	}
+	longest := shortest
+	for range 20 {
+		longest = record(16)
+	}
+	if longest != 16*time.Millisecond {
+		t.Errorf("after clients that came back, a wait takes %v", longest)
+	}
+	for calls := 15; calls > 10; calls-- { // each time one client is missing
+		longest = record(calls)
+	}
+	if longest != shortest {
+		t.Errorf("after clients that paused, a wait takes %v", longest)
+	}
+}

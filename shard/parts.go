@@ -1,6 +1,10 @@
 package shard
 
-import "github.com/hashicorp/raft"
+import (
+	"github.com/hashicorp/raft"
+
+	"millrace/call"
+)
 
 // raftLeader is the part of *raft.Raft that a leader's parts need.
 type raftLeader interface {
@@ -24,11 +28,13 @@ type leaderParts struct {
 	reads  *reads
 	waits  *waits
 	news   *announcer
+	due    *due
 }
 
 func newLeaderParts(sh *shared, v *viewer) *leaderParts {
 	l := &leaderParts{writes: newProposer(sh), reads: newReads(sh, v), news: newAnnouncer(sh)}
 	l.waits = newWaits(sh, v, l.reads, l.writes)
+	l.due = newDue(sh, v, l.writes)
 	return l
 }
 
@@ -61,6 +67,9 @@ func (l *leaderParts) opened(term uint64) {
 	l.writes.setReady(term)
 }
 
+// ended implements applyObserver.
+func (l *leaderParts) ended() { l.stop(call.ErrMoved) }
+
 // takeBack implements applyObserver.
 func (l *leaderParts) takeBack(ans *answer) *proposal { return l.writes.takeBack(ans) }
 
@@ -68,4 +77,5 @@ func (l *leaderParts) takeBack(ans *answer) *proposal { return l.writes.takeBack
 func (l *leaderParts) applied(at applied, keys [][]byte, all bool) {
 	l.news.applied(at)
 	l.writes.wakeUp(l.waits.applied(keys, all))
+	l.due.noteNext()
 }

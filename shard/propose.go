@@ -185,7 +185,9 @@ func (p *proposer) run() {
 	for {
 		prop, r, wait := p.next()
 		if prop != nil {
+			start := p.watch.now()
 			data := p.encode(prop)
+			p.meter.worked(p.watch.now() - start)
 			// The error is known already or becomes known in other ways. See the type's
 			// comment.
 			_ = r.Apply(data, 0)
@@ -254,11 +256,12 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 
 // roomLocked reports whether a record may be proposed now. A record's cost is fsyncs and
 // messages, and a fuller one needs no more of them. So while one is under way, the next
-// waits until it is full. While blocked calls take entries, there is one at a time; see serve.go.
+// waits until it is full. While blocked calls take entries, there is one at a time; see serve.go. A
+// record of small calls that have passed large ones goes alone, because Raft would send and store a large one with it.
 func (p *proposer) roomLocked() bool {
 	n, bytes := p.inflight.load()
 	return n == 0 && p.settled ||
-		!p.single && n < p.cfg.Limits.InFlight && bytes < mostUnderWay &&
+		!p.single && !p.passed && n < p.cfg.Limits.InFlight && bytes < mostUnderWay &&
 			p.bytes >= p.cfg.Limits.RecordBytes && p.waits.takers.Load() == 0
 }
 
@@ -335,8 +338,10 @@ func (p *proposer) encode(prop *proposal) []byte {
 	})
 	for i := range prop.calls {
 		c := prop.calls[i].call
-		data = appendCall(data, c.Multi, c.Cmds)
+		data = appendCall(data, flagsOf(c), c.Cmds)
+		p.meter.call(c.Cmds[0])
 	}
+	p.meter.bytes.Add(uint64(len(data)))
 	p.counters.proposals.Add(1)
 	p.counters.proposedBytes.Add(uint64(len(data)))
 	return data

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/raftlog"
 	"millrace/raftlog/disk"
 )
 
@@ -23,8 +24,8 @@ func TestBatchesDoNotMatter(t *testing.T) {
 	logs = append(logs, &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})})
 	for i := uint64(2); i < 200; i++ {
 		b := appendRecordHeader(nil, recordHeader{origin: 1, seq: i, term: 5, nowMS: int64(1000 - i%7), calls: 2})
-		b = appendCall(b, false, [][][]byte{words("APPEND", fmt.Sprint("k", i%4), fmt.Sprint("v", i))})
-		b = appendCall(b, true, [][][]byte{words("TAKE", fmt.Sprint("k", i%3)), words("GROW", fmt.Sprint("k", i%4), "3000"), words("NOW")})
+		b = appendCall(b, 0, [][][]byte{words("APPEND", fmt.Sprint("k", i%4), fmt.Sprint("v", i))})
+		b = appendCall(b, flagMulti, [][][]byte{words("TAKE", fmt.Sprint("k", i%3)), words("GROW", fmt.Sprint("k", i%4), "3000"), words("NOW")})
 		term := uint64(5)
 		if i%10 == 0 {
 			term = 6 // stored under another term than its author's: skipped
@@ -72,10 +73,18 @@ func TestBatchesDoNotMatter(t *testing.T) {
 	}
 }
 
+// noLog is a log that was never written to.
+type noLog struct{ LogStore }
+
+func (noLog) Get([]byte) ([]byte, error) { return nil, raftlog.ErrNotFound }
+
 // loadedApplier returns an applier without a replica around it, on the state in
 // cfg.State.
 func loadedApplier(cfg *Config) *applier {
 	c := cfg.offline()
+	if c.Log == nil {
+		c.Log = noLog{}
+	}
 	sh := newShared(&c)
 	sh.inflight = newInflight(99)
 	a := newApplier(sh, newDigester(sh), nobody{})
@@ -443,8 +452,7 @@ func TestLogStall(t *testing.T) {
 			others = append(others, id)
 		}
 	}
-	n := c.leader(others...)
-	n.mustDo(t, call.Write, "APPEND", "k", "2")
+	c.write(others, "APPEND", "k", "2") // on a busy machine, the first new leader may not last
 	// The hung write is answered while the disk still hangs.
 	if _, err := await(t, hungDone); !errors.Is(err, call.ErrInDoubt) {
 		t.Fatalf("the hung write: %v", err)

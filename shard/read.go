@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,7 +12,6 @@ import (
 
 	"millrace/call"
 	"millrace/kv"
-	"millrace/kv/pebblekv"
 	"millrace/resp"
 )
 
@@ -139,10 +139,14 @@ func (r *reads) admit() bool {
 	return true
 }
 
-// acceptStale runs a ReadStale on the state as it is here, or returns why it is refused.
+// acceptStale runs a ReadStale on the state as it is here, or returns why it is refused. A new replica
+// gets its vote once it has caught up; until then its state is empty, or years old.
 func (r *reads) acceptStale(c *call.Call) error {
 	if !runnable(c) {
 		return errEmptyCall
+	}
+	if !r.configs.last().votes(r.cfg.NodeID) {
+		return call.ErrNoShard
 	}
 	if !r.admit() {
 		return call.ErrOverloaded
@@ -229,6 +233,7 @@ func (r *reads) run() {
 		}
 		select {
 		case <-r.wake:
+			runtime.Gosched() // so that clients whose commands have arrived too share the question
 		case <-tick:
 		case <-r.ctx.Done():
 		}
@@ -317,7 +322,7 @@ func lookNow(batch []pendingRead) (reads []pendingRead) {
 
 // runChunk runs reads that share a view, and answers them.
 func (r *reads) runChunk(chunk []pendingRead) {
-	r.views.view(func(v pebblekv.Reader, nowMS int64) {
+	r.views.view(func(v kv.Reader, nowMS int64) {
 		for i := range chunk {
 			p := &chunk[i]
 			if err := r.lateness(p); err != nil {
@@ -338,7 +343,7 @@ const enoughBytes = 128 << 10
 
 // runSmall runs the commands of c in order, until they have taken Timing.Reading or answered
 // enoughBytes, or until one would change the state. small is false if the first reply is a large one, which is dropped.
-func (r *reads) runSmall(v pebblekv.Reader, nowMS int64, c *call.Call) (res call.Result, small bool) {
+func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Result, small bool) {
 	until := r.watch.now() + int64(r.cfg.Timing.Reading)
 	for rest := c.Cmds; len(rest) > 0; {
 		cmds := firstOf(rest, c.Multi)
@@ -355,6 +360,10 @@ func (r *reads) runSmall(v pebblekv.Reader, nowMS int64, c *call.Call) (res call
 		if len(cmds) == len(c.Cmds) {
 			return call.Result{Reply: resp.Encode(val, int(c.Proto))}, true
 		}
+		if res.Ends == nil {
+			res.Ends = make([]int, 0, len(c.Cmds))
+			res.Reply = make([]byte, 0, roomFor(&val, len(c.Cmds)))
+		}
 		res.Reply = resp.AppendValue(res.Reply, val, int(c.Proto))
 		res.Ends = append(res.Ends, len(res.Reply))
 		if len(res.Reply) > enoughBytes || r.watch.now() > until {
@@ -362,6 +371,13 @@ func (r *reads) runSmall(v pebblekv.Reader, nowMS int64, c *call.Call) (res call
 		}
 	}
 	return res, true
+}
+
+// roomFor returns the memory for n replies, of which first is one. The others are probably as long: most
+// pipelines repeat a command.
+func roomFor(first *resp.Value, n int) int {
+	size := resp.EncodedSize(first)
+	return size + min(size*(n-1), enoughBytes/2)
 }
 
 // firstOf returns the commands of a call that have one reply: the first one, or all of an EXEC.

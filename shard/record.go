@@ -22,7 +22,7 @@ import (
 //	| u8     | u64    | u64   | u64   | i64   | u32    |         |
 //	+--------+--------+-------+-------+-------+--------+---------+
 //
-//	a call:     flags u8 (1: multi) | number of commands | commands
+//	a call:     flags u8 (1: multi, 2: end of the log) | number of commands | commands
 //	a command:  number of words | words, each its length and its bytes
 //
 // level is the feature level that was active when the record was made. It says how the rest is read.
@@ -34,6 +34,7 @@ const (
 	recordHeaderLen = 37
 
 	flagMulti = 1 << 0
+	flagEnd   = 1 << 1 // see end.go
 )
 
 // ErrRecord is returned for bytes that are not a record this version knows.
@@ -53,6 +54,7 @@ type record struct {
 
 type recordCall struct {
 	multi bool
+	ends  bool
 	cmds  [][][]byte
 }
 
@@ -65,11 +67,7 @@ func appendRecordHeader(dst []byte, h recordHeader) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(h.calls))
 }
 
-func appendCall(dst []byte, multi bool, cmds [][][]byte) []byte {
-	var flags byte
-	if multi {
-		flags |= flagMulti
-	}
+func appendCall(dst []byte, flags byte, cmds [][][]byte) []byte {
 	dst = append(dst, flags)
 	dst = binary.AppendUvarint(dst, uint64(len(cmds)))
 	for _, argv := range cmds {
@@ -80,6 +78,17 @@ func appendCall(dst []byte, multi bool, cmds [][][]byte) []byte {
 		}
 	}
 	return dst
+}
+
+// flagsOf returns the flags of a call in a record.
+func flagsOf(c *call.Call) (flags byte) {
+	if c.Multi {
+		flags |= flagMulti
+	}
+	if c.Kind == call.Admin {
+		flags |= flagEnd
+	}
+	return flags
 }
 
 // callSize returns what appendCall adds for c, or -1 for a call that holds no command
@@ -170,7 +179,7 @@ func (m *recordMemory) decode(data []byte) (record, error) {
 	words := slices.Grow(m.words[:0], d.words)
 	d.rest = data[recordHeaderLen:]
 	for range d.calls {
-		c := recordCall{multi: d.rest[0]&flagMulti != 0}
+		c := recordCall{multi: d.rest[0]&flagMulti != 0, ends: d.rest[0]&flagEnd != 0}
 		d.rest = d.rest[1:]
 		first := len(cmds)
 		for range d.count() {
@@ -217,7 +226,7 @@ func (d *recordReader) scan(ncalls uint64) error {
 		if len(d.rest) == 0 {
 			return fmt.Errorf("%w: cut short at call %d of %d", ErrRecord, d.calls, ncalls)
 		}
-		if f := d.rest[0]; f&^flagMulti != 0 {
+		if f := d.rest[0]; f&^(flagMulti|flagEnd) != 0 {
 			return fmt.Errorf("%w: flags %#x of call %d", ErrRecord, f, d.calls)
 		}
 		d.rest = d.rest[1:]
@@ -303,6 +312,9 @@ func PrintRecord(data []byte) string {
 	for _, c := range r.list {
 		if c.multi {
 			b.WriteString(" multi")
+		}
+		if c.ends {
+			b.WriteString(" split")
 		}
 		for _, argv := range c.cmds {
 			b.WriteString(" [")

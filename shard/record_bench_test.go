@@ -12,7 +12,7 @@ const recordCalls = 64
 func benchRecord(dst []byte, cmds [][][][]byte) []byte {
 	dst = appendRecordHeader(dst, recordHeader{origin: 1, seq: 2, term: 3, nowMS: 1_700_000_000_000, calls: len(cmds)})
 	for _, c := range cmds {
-		dst = appendCall(dst, false, c)
+		dst = appendCall(dst, 0, c)
 	}
 	return dst
 }

@@ -15,8 +15,8 @@ import (
 // change by accident.
 func TestRecordGolden(t *testing.T) {
 	b := appendRecordHeader(nil, recordHeader{origin: 0x0102030405060708, seq: 9, term: 3, nowMS: 1_700_000_000_123, calls: 2})
-	b = appendCall(b, false, [][][]byte{words("XADD", "s", "*", "a", "")})
-	b = appendCall(b, true, [][][]byte{words("SET", "x", strings.Repeat("y", 130)), words("GET", "x")})
+	b = appendCall(b, 0, [][][]byte{words("XADD", "s", "*", "a", "")})
+	b = appendCall(b, flagMulti, [][][]byte{words("SET", "x", strings.Repeat("y", 130)), words("GET", "x")})
 	const want = "01" + "0102030405060708" + "0000000000000009" + "0000000000000003" + "0000018bcfe5687b" + "00000002" +
 		"00" + "01" + "05" + "0458414444" + "0173" + "012a" + "0161" + "00" +
 		"01" + "02" + "03" + "03534554" + "0178" + "8201"
@@ -35,18 +35,18 @@ func TestRecordGolden(t *testing.T) {
 }
 
 func TestRecordRefused(t *testing.T) {
-	good := appendCall(appendRecordHeader(nil, recordHeader{calls: 1}), false, [][][]byte{words("A", "b")})
+	good := appendCall(appendRecordHeader(nil, recordHeader{calls: 1}), 0, [][][]byte{words("A", "b")})
 	if _, err := decodeRecord(good); err != nil {
 		t.Fatal(err)
 	}
 	head := func(calls int) []byte { return appendRecordHeader(nil, recordHeader{calls: calls}) }
 	for name, b := range map[string][]byte{
 		"empty":          {},
-		"format":         append([]byte{2}, good[1:]...),
+		"format":         append([]byte{99}, good[1:]...),
 		"header":         good[:recordHeaderLen-1],
 		"no call":        head(1),
 		"many calls":     head(1 << 30),
-		"flags":          append(head(1), 2, 1, 1, 0),
+		"flags":          append(head(1), 4, 1, 1, 0),
 		"no commands":    append(head(1), 0, 0),
 		"no words":       append(head(1), 0, 1, 0),
 		"long word":      append(head(1), 0, 1, 1, 5, 'a'),
@@ -71,7 +71,7 @@ func TestRecordMemory(t *testing.T) {
 	for _, n := range []int{5, 1, 3, 0, keptWords + 1, 2} {
 		argv := words(slices.Repeat([]string{"w"}, n+1)...)
 		b := appendRecordHeader(nil, recordHeader{seq: 1, calls: 2})
-		b = appendCall(appendCall(b, true, [][][]byte{argv, words("GET", "x")}), false, [][][]byte{argv[:1]})
+		b = appendCall(appendCall(b, flagMulti, [][][]byte{argv, words("GET", "x")}), 0, [][][]byte{argv[:1]})
 		r, err := m.decode(b)
 		if err != nil || !bytes.Equal(encodeAgain(r), b) {
 			t.Fatalf("%d words: %v", n, err)
@@ -96,14 +96,21 @@ func TestRecordMemory(t *testing.T) {
 func encodeAgain(r record) []byte {
 	b := appendRecordHeader(nil, r.recordHeader)
 	for _, c := range r.list {
-		b = appendCall(b, c.multi, c.cmds)
+		var flags byte
+		if c.multi {
+			flags |= flagMulti
+		}
+		if c.ends {
+			flags |= flagEnd
+		}
+		b = appendCall(b, flags, c.cmds)
 	}
 	return b
 }
 
 func FuzzRecord(f *testing.F) {
 	f.Add(appendRecordHeader(nil, recordHeader{}))
-	f.Add(appendCall(appendRecordHeader(nil, recordHeader{origin: 1, seq: 2, term: 3, nowMS: -4, calls: 1}), true,
+	f.Add(appendCall(appendRecordHeader(nil, recordHeader{origin: 1, seq: 2, term: 3, nowMS: -4, calls: 1}), flagMulti,
 		[][][]byte{words("XADD", "s", "*", "f", "v"), words("")}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := decodeRecord(b)
@@ -136,7 +143,7 @@ func FuzzRecord(f *testing.F) {
 }
 
 func FuzzSnapHeader(f *testing.F) {
-	h := snapHeader{shard: 7, firstSlot: 1, lastSlot: 2, applied: applied{3, 4, 5}, files: []snapFile{{size: 6}, {size: 7}}}
+	h := snapHeader{shard: 7, firstSlot: 1, lastSlot: 2, applied: applied{index: 3, term: 4, clockMS: 5, shard: 7}, files: []snapFile{{size: 6}, {size: 7}}}
 	f.Add(h.encode())
 	f.Add((&snapHeader{}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -155,8 +162,8 @@ func FuzzSnapHeader(f *testing.F) {
 }
 
 func TestAppliedGolden(t *testing.T) {
-	a := applied{index: 0x0102, term: 3, clockMS: 1_700_000_000_123}
-	if got := hex.EncodeToString(a.encode()); got != "01"+"0000000000000102"+"0000000000000003"+"0000018bcfe5687b" {
+	a := applied{index: 0x0102, term: 3, clockMS: 1_700_000_000_123, shard: 7}
+	if got := hex.EncodeToString(a.encode()); got != "02"+"0000000000000102"+"0000000000000003"+"0000018bcfe5687b"+"00000007" {
 		t.Fatal(got)
 	}
 	if back, err := decodeApplied(a.encode()); err != nil || back != a {

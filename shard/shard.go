@@ -27,7 +27,6 @@ type Shard struct {
 	report     *reporter
 	admin      *admin
 	lead       *leadership
-	due        *due
 	supervisor *supervisor
 
 	closeOnce sync.Once
@@ -64,12 +63,11 @@ func assemble(cfg *Config) *Shard {
 	report := newReporter(sh, parts, snapshots)
 	admin := newAdmin(sh, parts.writes, report)
 	lead := newLeadership(sh, parts, admin)
-	due := newDue(sh, views, parts.writes)
 	return &Shard{
 		shared: sh, leaderParts: parts,
 		applier: applier, snapshots: snapshots, digests: digests,
-		report: report, admin: admin, lead: lead, due: due,
-		supervisor: newSupervisor(sh, applier, snapshots, parts, lead, due),
+		report: report, admin: admin, lead: lead,
+		supervisor: newSupervisor(sh, applier, snapshots, parts, lead),
 	}
 }
 

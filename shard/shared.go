@@ -28,6 +28,7 @@ type shared struct {
 	gate     *gate
 	configs  *configs
 	counters *counters
+	meter    *meter
 	*standing
 	orders *orders
 
@@ -36,6 +37,7 @@ type shared struct {
 	fence sync.RWMutex
 
 	current atomic.Pointer[instance] // the Raft instance that runs; nil while there is none
+	over    atomic.Pointer[End]      // the end of the log; nil while it goes on
 	haltErr atomic.Pointer[error]    // why the shard does nothing any more; nil while it works
 
 	fatalOnce sync.Once
@@ -44,15 +46,17 @@ type shared struct {
 func newShared(cfg *Config) *shared {
 	var origin [8]byte
 	_, _ = rand.Read(origin[:]) // never fails
+	watch := newStopwatch()
 	sh := &shared{
 		cfg:        cfg,
 		appliedKey: kv.SystemKey(cfg.FirstSlot, kv.SystemApplied),
-		watch:      newStopwatch(),
-		clock:      &shardClock{node: cfg.Clock},
+		watch:      watch,
+		clock:      &shardClock{node: cfg.Clock, watch: watch},
 		inflight:   newInflight(binary.BigEndian.Uint64(origin[:])),
 		gate:       new(gate),
 		configs:    new(configs),
 		counters:   new(counters),
+		meter:      newMeter(cfg),
 		standing:   new(standing),
 		orders:     newOrders(),
 	}

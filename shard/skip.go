@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 )
@@ -44,17 +45,19 @@ type Unapplied struct {
 	log raft.Log
 }
 
-// ListUnapplied returns the first records, at most so many, that a replica has in its log
-// and has not applied. Records without calls are left out. The replica must not run. Of
+// ListUnapplied returns the last records, at most so many, that a replica has in its log
+// and has not applied. After a crash, the state on disk may lack many records that were applied, and one that
+// cannot be applied is near the end. Records without calls are left out. The replica must not run. Of
 // cfg it uses the fields that Destroy uses.
 func ListUnapplied(cfg Config, most int) (list []Unapplied, err error) {
 	done, last, err := unappliedRange(&cfg)
-	for i := done + 1; err == nil && i <= last && len(list) < most; i++ {
+	for i := last; err == nil && i > done && len(list) < most; i-- {
 		var u Unapplied
 		if err = u.read(&cfg, i); err == nil && u.hasCalls() {
 			list = append(list, u)
 		}
 	}
+	slices.Reverse(list)
 	return list, err
 }
 

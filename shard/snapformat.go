@@ -120,6 +120,7 @@ func decodeSnapHeader(b []byte) (snapHeader, error) {
 			index:   binary.BigEndian.Uint64(b[13:]),
 			term:    binary.BigEndian.Uint64(b[21:]),
 			clockMS: int64(binary.BigEndian.Uint64(b[29:])),
+			shard:   binary.BigEndian.Uint32(b[5:]),
 		},
 	}
 	var total uint64

@@ -37,6 +37,7 @@ type snapshots struct {
 
 	installs atomic.Uint64 // snapshots received
 	sending  atomic.Int64
+	board    progressBoard
 }
 
 func newSnapshots(sh *shared, a *applier) *snapshots {
@@ -55,6 +56,9 @@ type snapshotStore struct {
 func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if a.halted.Load() {
 		return nil, errHalted
+	}
+	if a.over.Load() != nil { // the state belongs to the heirs
+		return nil, raft.ErrNothingNewToSnapshot
 	}
 	return fsmSnapshot{applied: a.now.index}, nil
 }
@@ -157,13 +161,17 @@ type offer struct {
 // make exports the state and describes it in args. It waits until a slot for sending is
 // free. The snapshot is sent as of the state's applied index, although the marker's index
 // is lower: then the receiver's log begins exactly after the last record that its state
-// has applied.
-func (o *offer) make(args *raft.InstallSnapshotRequest) error {
+// has applied. make calls begin when it has a slot, and gives up if that fails.
+func (o *offer) make(args *raft.InstallSnapshotRequest, begin func() error) error {
 	s := o.store
 	select {
 	case s.cfg.SnapshotSlots <- struct{}{}:
 	case <-s.stop:
 		return raft.ErrRaftShutdown
+	}
+	if err := begin(); err != nil {
+		<-s.cfg.SnapshotSlots
+		return err
 	}
 	// The receiver needs the records after this one when it has the snapshot.
 	unpin := s.needs.pin(s.gate.index.Load())

@@ -33,6 +33,14 @@ type Status struct {
 	// Stored is, on the leader, how far each follower has the leader's log on disk. It
 	// lacks followers that have acknowledged nothing in this term.
 	Stored map[string]uint64 `json:"stored,omitempty"`
+	// Sending is, on the leader, how far the snapshot for each node is.
+	Sending map[string]call.SnapshotProgress `json:"sending,omitempty"`
+	// StateBytes is about the size of the state on disk. Writes of the last minutes may be missing.
+	StateBytes uint64 `json:"state_bytes"`
+	// Load is what this replica has measured as the leader.
+	Load call.Load `json:"load"`
+	// End is the end of the log of a shard that was split.
+	End *End `json:"end,omitempty"`
 
 	LogRecords      uint64 `json:"log_records"` // as far as the log was seen, like LogBytes
 	LogBytes        int64  `json:"log_bytes"`
@@ -60,6 +68,9 @@ type Status struct {
 // Blocked returns the number of blocked calls that the replica keeps.
 func (s *Shard) Blocked() int64 { return s.waits.count.Load() }
 
+// Load returns what this replica has measured as the leader. It is zero for others.
+func (s *Shard) Load() call.Load { return s.meter.last() }
+
 // reporter gathers a replica's status from its parts.
 type reporter struct {
 	*shared
@@ -84,8 +95,12 @@ func (r *reporter) status() Status {
 		Proposals: r.counters.proposals.Load(), Calls: r.counters.calls.Load(), Reads: r.counters.reads.Load(),
 		Polls: r.counters.polls.Load(), Overloaded: r.counters.overloaded.Load(), Restarts: r.counters.restarts.Load(),
 		ProposedMiB: float64(r.counters.proposedBytes.Load()) / (1 << 20),
+		Load:        r.meter.last(), End: r.over.Load(), Sending: r.snapshots.board.all(),
 	}
 	st.QueueCalls, st.QueueBytes = r.parts.writes.lengths()
+	if st.End == nil {
+		st.StateBytes, _ = r.cfg.State.EstimateDiskUsage(r.lo, r.hi)
+	}
 	if m, ok, err := r.cfg.Log.Marker(); ok && err == nil {
 		st.SnapshotIndex = m.Index
 	}

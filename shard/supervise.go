@@ -38,6 +38,7 @@ const (
 // instance is one *raft.Raft and everything that ends with it.
 type instance struct {
 	raft   *raft.Raft
+	fsm    *fsm
 	log    *watchedLog
 	trans  *endpoint
 	events chan raft.Observation
@@ -75,7 +76,7 @@ type supervisor struct {
 	snapshots *snapshots
 	parts     *leaderParts
 	lead      *leadership
-	due       *due
+	due       *due // of parts
 
 	loop atomic.Int32 // snapshots installed since a record was written to the log
 
@@ -83,9 +84,9 @@ type supervisor struct {
 	done chan struct{}
 }
 
-func newSupervisor(sh *shared, a *applier, s *snapshots, p *leaderParts, l *leadership, d *due) *supervisor {
+func newSupervisor(sh *shared, a *applier, s *snapshots, p *leaderParts, l *leadership) *supervisor {
 	return &supervisor{
-		shared: sh, applier: a, snapshots: s, parts: p, lead: l, due: d,
+		shared: sh, applier: a, snapshots: s, parts: p, lead: l, due: p.due,
 		quit: make(chan struct{}), done: make(chan struct{}),
 	}
 }
@@ -108,8 +109,15 @@ func (s *supervisor) start() (*instance, error) {
 	}
 	needs := newRetention(s.watch, recentTerms*s.cfg.Timing.Heartbeat)
 	inst.log = newWatchedLog(s.shared, needs, s)
+	begotten, err := s.beget(inst.log)
+	if err != nil {
+		return nil, fmt.Errorf("shard %d: begin the log: %w", s.cfg.ID, err)
+	}
 	if err := s.snapshots.recover(inst.log); err != nil {
 		return nil, err
+	}
+	if s.over.Load() != nil {
+		s.parts.ended()
 	}
 	founded, err := s.bootstrap(inst.log)
 	if err != nil {
@@ -119,17 +127,25 @@ func (s *supervisor) start() (*instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	inst.log.replayed(m.Index + 1)
+	// Raft applies the records since the last snapshot once more, which takes a while. What the state
+	// already has is committed, and its configuration is needed from the start.
+	applied := s.applier.now.index
+	inst.log.replayed(m.Index+1, func(l *raft.Log) {
+		if l.Index <= applied {
+			s.applier.noteConfig(l)
+		}
+	})
 	if inst.trans, err = newEndpoint(s.cfg.Transport(), needs, s.parts.news, s.replicates); err != nil {
 		return nil, err
 	}
 	inst.trans.onDisk = inst.log.unsynced.bound
+	inst.fsm = newFSM(s, inst.log)
 	store := &snapshotStore{snapshots: s.snapshots, needs: needs, stop: inst.stop}
-	conf, calls := raftConfig(s.cfg), founded && s.cfg.callsElection()
+	conf, calls := raftConfig(s.cfg), (founded || begotten) && s.cfg.callsElection()
 	if calls {
 		slacken(conf)
 	}
-	inst.raft, err = raft.NewRaft(conf, &fsm{applier: s.applier, supervisor: s, log: inst.log}, inst.log, inst.log, store, inst.trans)
+	inst.raft, err = raft.NewRaft(conf, inst.fsm, inst.log, inst.log, store, inst.trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("shard %d: start raft: %w", s.cfg.ID, err), inst.trans.Close())
 	}
@@ -183,7 +199,7 @@ func raftConfig(cfg *Config) *raft.Config {
 // two writes, which would otherwise leave a term and no record for ever. It reports whether
 // it wrote the record.
 func (s *supervisor) bootstrap(log LogStore) (bool, error) {
-	if len(s.cfg.Founders) == 0 {
+	if len(s.cfg.Founders) == 0 || s.cfg.Born {
 		return false, nil
 	}
 	last, err := log.LastIndex()
@@ -201,17 +217,11 @@ func (s *supervisor) bootstrap(log LogStore) (bool, error) {
 	if term > 1 {
 		return false, nil // other founders have begun the shard, and this one will hear from them
 	}
-	var conf raft.Configuration
-	for _, id := range s.cfg.Founders {
-		conf.Servers = append(conf.Servers, raft.Server{
-			Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id),
-		})
-	}
 	if err := log.SetUint64(key, 1); err != nil {
 		return false, err
 	}
 	err = log.StoreLog(&raft.Log{
-		Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(conf),
+		Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(s.cfg.founders()),
 	})
 	return err == nil, err
 }
@@ -246,6 +256,8 @@ func (s *supervisor) run(inst *instance) {
 func (s *supervisor) watchOver(inst *instance) cause {
 	next := time.NewTimer(tick.Until(s.cfg.Timing.Watch))
 	defer next.Stop()
+	due := time.NewTimer(time.Hour) // for a command that is due before the next tick
+	defer due.Stop()
 	for {
 		s.lead.update(inst.raft)
 		select {
@@ -256,13 +268,19 @@ func (s *supervisor) watchOver(inst *instance) cause {
 				s.takeSnapshot(inst)
 			}
 		case <-next.C:
+			s.compareClocks()
 			if why, bad := s.examine(inst); bad {
 				return why
 			}
+			s.meter.tick(s.lead.term, s.watch.now())
 			if s.lead.term != 0 {
 				s.due.tick(s.lead.term)
 			}
 			next.Reset(tick.Until(s.cfg.Timing.Watch))
+		case <-s.due.sooner:
+			due.Reset(s.due.arm())
+		case <-due.C:
+			s.due.ring(s.lead.term)
 		case why := <-s.orders.replace:
 			return why
 		case <-s.quit:
@@ -288,7 +306,7 @@ func (s *supervisor) examine(inst *instance) (cause, bool) {
 		s.cfg.Logger.Error("snapshots are installed again and again, and no record follows", "shard", s.cfg.ID)
 		return causeLoop, true
 	}
-	if inst.log.full() {
+	if inst.log.full() && s.over.Load() == nil {
 		s.takeSnapshot(inst)
 	}
 	return 0, false
@@ -347,6 +365,7 @@ func (s *supervisor) shutdown(inst *instance, why cause) {
 	go func() {
 		defer close(ended)
 		_ = future.Error()
+		inst.fsm.applyHeld()
 		inst.bg.Wait()
 		s.parts.news.end()
 	}()

@@ -75,6 +75,9 @@ type prompt interface {
 // the message is still wanted.
 const reachFor = time.Second
 
+// pausedPoll is the time between two looks whether moves are still paused.
+const pausedPoll = 100 * time.Millisecond
+
 // absentPause is the pause between the first two messages to a node that has not opened
 // its replica. It doubles up to absentPauseMax, because a replica that has halted stays
 // away for long.
@@ -222,6 +225,13 @@ func (e *endpoint) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, 
 	if !ok {
 		return fmt.Errorf("%w: a snapshot is sent from a %T", ErrConfig, data)
 	}
+	out := &sending{offer: o, node: string(id)}
+	for out.paused() {
+		if !e.patient(id, args.Term) {
+			return errPaused
+		}
+		time.Sleep(pausedPoll)
+	}
 	// A snapshot writes the whole state to files. That is not done before the receiver is
 	// there to take it, nor by a leader that has been replaced.
 	var there raft.AppendEntriesResponse
@@ -235,13 +245,14 @@ func (e *endpoint) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, 
 		resp.RPCHeader, resp.Term = there.RPCHeader, there.Term
 		return nil
 	}
-	if err := o.make(args); err != nil {
+	defer out.end()
+	if err := o.make(args, out.begin); err != nil {
 		return err
 	}
 	if e.closed.Load() {
 		return errEnded
 	}
-	err = e.Transport.InstallSnapshot(id, target, args, resp, o)
+	err = e.Transport.InstallSnapshot(id, target, args, resp, out)
 	if err == nil && resp.Success {
 		e.needs.has(id, args.LastLogIndex)
 	}

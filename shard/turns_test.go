@@ -78,3 +78,16 @@ func TestBytesUnderWay(t *testing.T) {
 		}
 	}
 }
+
+// A record of small calls that pass large ones goes alone.
+func TestSmallWritesGoAlone(t *testing.T) {
+	p, _ := queueOf("A1 b1 A2 A3")
+	p.waits, p.inflight, p.cfg.Limits.InFlight = new(waits), newInflight(1), 4
+	for _, want := range []bool{false, true} { // b1, then A1
+		prop, _ := p.fillLocked(0, nil)
+		p.inflight.add(prop)
+		if got := p.roomLocked(); got != want {
+			t.Errorf("beside %d calls, there is room for another record: %v", len(prop.calls), got)
+		}
+	}
+}

@@ -1,21 +1,28 @@
 package shard
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/call"
+	"millrace/internal/mutant"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
+	"millrace/raftlog/disk"
 	"millrace/resp"
 )
 
 // viewer runs the methods of the machine that read, on views of the state. It is where
-// their failures end: a panic becomes an error of the one call, and a read error of the
-// disk becomes this node's end.
+// their failures end: a panic, or a value that contradicts itself, becomes an error of the one
+// call. A read error of the disk becomes this node's end.
 type viewer struct {
 	*shared
 	blocker Blocker // nil: the machine has no blocking commands
@@ -23,6 +30,13 @@ type viewer struct {
 	pool    *pool
 	sizer   Sizer          // nil: the machine cannot bound replies
 	large   sync.WaitGroup // large reads that wait or run
+	last    atomic.Pointer[notes]
+}
+
+// notes are what the machine has decoded on a view. A later view of the same state gets them.
+type notes struct {
+	applied []byte // the value of appliedKey in the view
+	decoded any
 }
 
 func newViewer(sh *shared) *viewer {
@@ -43,19 +57,51 @@ func (vw *viewer) wait() {
 }
 
 // view calls f with a view of the state and the shard's time.
-func (vw *viewer) view(f func(v pebblekv.Reader, nowMS int64)) {
+func (vw *viewer) view(f func(v kv.Reader, nowMS int64)) {
 	vw.fence.RLock()
 	defer vw.fence.RUnlock()
+	start := vw.watch.now()
 	snap := vw.cfg.State.NewSnapshot()
 	defer snap.Close()
-	f(pebblekv.Reader{R: snap, Decoded: new(any)}, vw.clock.now())
+	n := vw.notesOn(snap)
+	f(&pebblekv.Reader{R: snap, Decoded: &n.decoded}, vw.clock.now())
+	vw.last.Store(n)
+	vw.meter.worked(vw.watch.now() - start)
+}
+
+// notesOn returns the notes of an earlier view if no record was applied between the two, or else
+// empty ones. The position in the state tells, because each record changes it.
+func (vw *viewer) notesOn(snap *pebble.Snapshot) *notes {
+	applied, closer, err := snap.Get(vw.appliedKey)
+	if err != nil { // nothing was applied yet, or the command meets the same error
+		return new(notes)
+	}
+	defer closer.Close()
+	n := vw.last.Swap(nil)
+	if n == nil || !bytes.Equal(n.applied, applied) && !mutant.NotesOutlive {
+		n = &notes{applied: bytes.Clone(applied)}
+	}
+	return n
+}
+
+// forget drops the notes on v, because a command that panicked may have left them half written.
+func forget(v kv.Reader) {
+	if at, ok := v.(kv.Noter); ok && at.Notes() != nil {
+		*at.Notes() = nil
+	}
 }
 
 // read runs a command that only reads, or those of an EXEC, on the view v. The reply may take so
-// many bytes of memory as within says; taken is as in Sizer. If a command panics, the reply is an
+// many bytes of memory as within says; taken is as in Sizer. If a command fails, the reply is an
 // error.
-func (vw *viewer) read(v pebblekv.Reader, nowMS int64, cmds [][][]byte, multi bool, within int) (val resp.Value, taken int, err error) {
-	defer vw.recovered(func() { val, taken, err = resp.Err("ERR internal error"), 0, nil })
+func (vw *viewer) read(v kv.Reader, nowMS int64, cmds [][][]byte, multi bool, within int) (val resp.Value, taken int, err error) {
+	defer vw.survive(&err, func() {
+		forget(v)
+		val, taken, err = resp.Err("ERR internal error"), 0, nil
+	})
+	if vw.over.Load() != nil { // the view may show writes of the heirs
+		return val, 0, call.ErrMoved
+	}
 	var replies []resp.Value
 	var refusal *resp.Value
 	if vw.sizer != nil {
@@ -64,7 +110,7 @@ func (vw *viewer) read(v pebblekv.Reader, nowMS int64, cmds [][][]byte, multi bo
 		replies, refusal, err = vw.cfg.Machine.Read(v, nowMS, cmds)
 	}
 	if err != nil || taken == math.MaxInt {
-		return resp.Value{}, taken, vw.failed(err)
+		return resp.Value{}, taken, err
 	}
 	return replyOf(multi, replies, refusal), taken, nil
 }
@@ -82,52 +128,67 @@ func replyOf(multi bool, replies []resp.Value, refusal *resp.Value) resp.Value {
 }
 
 // readWaited is read for a blocked command that the machine has found ready.
-func (vw *viewer) readWaited(v pebblekv.Reader, nowMS int64, b Blocked) (val resp.Value, err error) {
-	defer vw.recovered(func() { val, err = resp.Err("ERR internal error"), nil })
-	val, err = b.Read(v, nowMS)
-	return val, vw.failed(err)
+func (vw *viewer) readWaited(v kv.Reader, nowMS int64, b Blocked) (val resp.Value, err error) {
+	defer vw.survive(&err, func() {
+		forget(v)
+		val, err = resp.Err("ERR internal error"), nil
+	})
+	if vw.over.Load() != nil { // the view may show writes of the heirs
+		return val, call.ErrMoved
+	}
+	return b.Read(v, nowMS)
 }
 
-// ready asks whether a blocked command would answer something. A command that panics is
+// ready asks whether a blocked command would answer something. A command that fails is
 // refused, because proposing it would halt every replica.
-func (vw *viewer) ready(v pebblekv.Reader, nowMS int64, b Blocked) (ready bool, err error) {
-	defer vw.recovered(func() { ready, err = false, call.ErrStopping })
-	ready, err = b.Ready(v, nowMS)
-	return ready, vw.failed(err)
+func (vw *viewer) ready(v kv.Reader, nowMS int64, b Blocked) (ready bool, err error) {
+	defer vw.survive(&err, func() {
+		forget(v)
+		ready, err = false, call.ErrStopping
+	})
+	if vw.over.Load() != nil { // the view may show writes of the heirs
+		return false, call.ErrMoved
+	}
+	return b.Ready(v, nowMS)
 }
 
 // stock asks how many entries wait for a group. The goroutine that applies calls it.
 func (vw *viewer) stock(key, group string) (n int) {
-	defer vw.recovered(func() { n = 0 })
-	n, err := vw.blocker.Stock(pebblekv.Reader{R: vw.cfg.State}, vw.clock.now(), []byte(key), group)
-	if vw.failed(err) != nil {
-		return 0
-	}
+	var err error
+	defer vw.survive(&err, func() { n = 0 })
+	n, err = vw.blocker.Stock(pebblekv.Reader{R: vw.cfg.State}, vw.clock.now(), []byte(key), group)
 	return n
 }
 
-// due asks the machine for the command that is due. After a panic the next tick asks
+// due asks the machine for the command that is due. After a failure the next tick asks
 // again.
-func (vw *viewer) due(v pebblekv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
-	defer vw.recovered(func() { argv, againMS, err = nil, 0, call.ErrStopping })
-	argv, againMS, err = vw.timed.Due(v, nowMS)
-	return argv, againMS, vw.failed(err)
+func (vw *viewer) due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
+	defer vw.survive(&err, func() { argv, againMS, err = nil, 0, call.ErrStopping })
+	return vw.timed.Due(v, nowMS)
 }
 
-// failed reports a read error of the disk as fatal, and returns the refusal for the call. The end
-// of a trial is no failure.
-func (vw *viewer) failed(err error) error {
-	if err == nil || errors.Is(err, kv.ErrReadOnly) {
-		return err
-	}
-	vw.fatal(fmt.Errorf("shard %d: read: %w", vw.cfg.ID, err))
-	return errors.Join(call.ErrStopping, err)
-}
-
-// recovered, deferred, lets the process survive a panic in a command that only reads.
-func (vw *viewer) recovered(then func()) {
-	if p := recover(); p != nil {
+// survive, deferred, ends a read that has panicked or has returned the error in err. A failure of the
+// disk is reported as fatal, and err becomes a refusal of the call. For all else, which is a bug,
+// then sets the results: otherwise a client could end one node after another by reading the same
+// key. The end of a trial is no failure.
+func (vw *viewer) survive(err *error, then func()) {
+	switch p := recover(); {
+	case p != nil:
 		vw.cfg.Logger.Error("a read panicked", "shard", vw.cfg.ID, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 		then()
+	case *err == nil || errors.Is(*err, kv.ErrReadOnly) || errors.Is(*err, call.ErrMoved):
+	case ofDisk(*err):
+		vw.fatal(fmt.Errorf("shard %d: read: %w", vw.cfg.ID, *err))
+		*err = errors.Join(call.ErrStopping, *err)
+	default:
+		vw.cfg.Logger.Error("a read failed", "shard", vw.cfg.ID, "error", *err)
+		then()
 	}
+}
+
+// ofDisk reports whether err comes from the disk or from the database on it, and not from the
+// machine.
+func ofDisk(err error) bool {
+	_, system := errors.AsType[syscall.Errno](err)
+	return system || disk.Classify(err) != disk.Failing || errors.Is(err, pebble.ErrClosed)
 }

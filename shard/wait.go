@@ -167,6 +167,9 @@ func (w *waits) confirmed(wt *waiter, err error) {
 // firstLook looks at one waiter alone. A pass over its whole queue for each call that
 // arrives would make the cost of n calls grow with n².
 func (w *waits) firstLook(wt *waiter) {
+	if w.stateOf(wt) != waiterIdle { // its client has left, or its time is over
+		return
+	}
 	v := w.look([]*waiter{wt}, true)[0]
 	var out finished
 	w.mu.Lock()

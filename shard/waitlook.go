@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/kv/pebblekv"
+	"millrace/kv"
 	"millrace/resp"
 )
 
@@ -33,7 +33,7 @@ type verdict struct {
 func (w *waits) look(list []*waiter, first bool) []verdict {
 	out := make([]verdict, len(list))
 	room, aged := waitedReply, 0
-	w.views.view(func(v pebblekv.Reader, nowMS int64) {
+	w.views.view(func(v kv.Reader, nowMS int64) {
 		for i, wt := range list {
 			switch {
 			case aged == maxAged:
@@ -57,11 +57,16 @@ func (w *waits) look(list []*waiter, first bool) []verdict {
 	return out
 }
 
-// lookByReading looks at a waiter whose command only reads, and runs the command.
-func (w *waits) lookByReading(v pebblekv.Reader, nowMS int64, wt *waiter, first bool) (out verdict) {
+// lookByReading looks at a waiter whose command only reads, and runs the command. At the first look, a large reply is left to
+// the large reads of the node. Otherwise a thousand clients that each ask for all of a stream would keep
+// the readers of the shard from everybody else.
+func (w *waits) lookByReading(v kv.Reader, nowMS int64, wt *waiter, first bool) (out verdict) {
 	var val resp.Value
 	if first {
-		val, _, out.err = w.views.read(v, nowMS, wt.call.Cmds, false, waitedReply)
+		var taken int
+		if val, taken, out.err = w.views.read(v, nowMS, wt.call.Cmds, false, crowdedReply); out.err == nil && taken > crowdedReply/2 {
+			return verdict{ready: true, later: true}
+		}
 	} else {
 		var ready bool
 		if ready, out.err = w.views.ready(v, nowMS, wt.blocked); out.err != nil || !ready {
@@ -71,6 +76,7 @@ func (w *waits) lookByReading(v pebblekv.Reader, nowMS int64, wt *waiter, first 
 	}
 	if out.ready = out.err == nil && !val.IsNull(); out.ready {
 		out.reply = resp.Encode(val, int(wt.call.Proto))
+		w.meter.call(wt.call.Cmds[0])
 	}
 	return out
 }
@@ -122,7 +128,7 @@ func (w *waits) lookInTurn(wt *waiter, untilNS int64) {
 		return
 	}
 	var v verdict
-	w.views.view(func(r pebblekv.Reader, nowMS int64) { v = w.lookByReading(r, nowMS, wt, false) })
+	w.views.view(func(r kv.Reader, nowMS int64) { v = w.lookByReading(r, nowMS, wt, false) })
 	var out finished
 	w.mu.Lock()
 	if wt.state == waiterQueued {
@@ -136,8 +142,10 @@ func (w *waits) lookInTurn(wt *waiter, untilNS int64) {
 	out.give()
 }
 
-func (w *waits) isQueued(wt *waiter) bool {
+func (w *waits) isQueued(wt *waiter) bool { return w.stateOf(wt) == waiterQueued }
+
+func (w *waits) stateOf(wt *waiter) waiterState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return wt.state == waiterQueued
+	return wt.state
 }

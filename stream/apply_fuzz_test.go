@@ -41,6 +41,7 @@ func FuzzApply(f *testing.F) {
 				continue
 			}
 			nowMS += int64(i) * 97
+			argv = c.Resolved(argv)
 			one, two := applyOne(t, first, each, nowMS, argv), applyOne(t, second, whole, nowMS, argv)
 			if one != two {
 				t.Fatalf("%q answers\n%s\nwritten each time, and\n%s\nwritten once", argv, one, two)
@@ -48,7 +49,7 @@ func FuzzApply(f *testing.F) {
 			if first.Spent() != second.Spent() {
 				t.Fatalf("%q costs %d written each time, and %d written once", argv, first.Spent(), second.Spent())
 			}
-			if c.Check != nil {
+			if c.Check != nil && c.Resolve == nil { // only Check can say why words are not resolved
 				if refusal := c.Check(argv); refusal != nil && resp.Print(*refusal, 3) != one {
 					t.Fatalf("%q: Check answers %v, Run %s", argv, refusal, one)
 				}

@@ -3,6 +3,7 @@ package stream
 import (
 	"fmt"
 	"math"
+	"sync/atomic"
 
 	"millrace/command"
 	"millrace/kv"
@@ -11,12 +12,13 @@ import (
 
 // Blocked is a blocking command that waits until it finds something. Its words were read
 // when it arrived, and are not read again when the stream changes. Its methods change
-// nothing and may run beside each other.
+// no state and may run beside each other.
 type Blocked struct {
 	state   *State
 	cmd     *Command // nil when the words are no blocking command
 	read    command.Read
-	refusal *resp.Value // of the words
+	refusal *resp.Value              // of the words
+	looked  atomic.Pointer[[]misses] // with FILTER: one for each stream
 }
 
 // Block reads the words of a blocking command, XREAD or XREADGROUP.
@@ -40,7 +42,7 @@ func (b *Blocked) Keys() [][]byte { return b.read.Keys }
 // XREADGROUP with CLAIM 1000 finds an entry when that has been pending for a second.
 func (b *Blocked) Ages() bool { return b.read.Claims }
 
-// Takes returns the group for which an XREADGROUP takes entries, and how many of one stream at
+// Takes returns the group for which an XREADGROUP takes entries, in the form that Stock wants, and how many of one stream at
 // most. ok is false for an XREAD, which leaves all entries to others.
 func (b *Blocked) Takes() (group string, most int, ok bool) {
 	if b.cmd == nil || !b.cmd.Is(command.Write) {
@@ -49,13 +51,19 @@ func (b *Blocked) Takes() (group string, most int, ok bool) {
 	if most = maxReadGroupEntries; b.read.Count > 0 {
 		most = int(min(b.read.Count, maxReadGroupEntries))
 	}
-	return string(b.read.Group), most, true
+	if b.read.NoAck {
+		return stockNew + string(b.read.Group), most, true
+	}
+	return stockAll + string(b.read.Group), most, true
 }
 
 // Ready reports whether the command would answer data or an error if it ran at nowMS on v.
 func (b *Blocked) Ready(v kv.Reader, nowMS int64) (bool, error) {
 	if !b.blocks() {
 		return true, nil // so that it is answered with the refusal
+	}
+	if b.read.Filter != nil {
+		return b.readyFiltered(b.state.reading(v, nowMS))
 	}
 	return b.cmd.Blocked.Ready(b.state.reading(v, nowMS), &b.read)
 }
@@ -68,11 +76,37 @@ func (b *Blocked) Read(v kv.Reader, nowMS int64) (resp.Value, error) {
 	}
 	tx := b.state.reading(v, nowMS)
 	tx.lookups, tx.waited, tx.within = b.state.lookups, true, waitedBytes
-	out, err := b.cmd.Blocked.Read(tx, &b.read)
+	var out resp.Value
+	a, err := b.rest(tx)
+	if err == nil {
+		out, err = b.cmd.Blocked.Read(tx, &a)
+	}
 	if err != nil {
 		return resp.Value{}, fmt.Errorf("stream: %s: %w", b.cmd.Name, err)
 	}
 	return out, nil
+}
+
+// Key returns the first key of a command, or nil. It may run beside the owner of s.
+func (s *State) Key(argv [][]byte) []byte {
+	if len(argv) == 0 {
+		return nil
+	}
+	c, refusal := Lookup(argv)
+	if c == nil || refusal != nil {
+		return nil
+	}
+	at := c.Keys.First
+	if !c.Keys.Fixed() {
+		at = 0
+		if keys := c.KeyIndexes(argv); len(keys) > 0 {
+			at = keys[0]
+		}
+	}
+	if at == 0 || at >= len(argv) {
+		return nil
+	}
+	return argv[at]
 }
 
 // Adds returns the stream to which a command adds an entry, or nil if it is no XADD.
@@ -83,6 +117,12 @@ func (s *State) Adds(argv [][]byte) []byte {
 	return argv[1]
 }
 
+// The first byte of a group's name in Stock says which entries count.
+const (
+	stockAll = "*"
+	stockNew = ">" // only those that were never delivered, because the calls have the option NOACK
+)
+
 // Stock returns how many entries of the stream at key wait for a group. If the number is not known, it
 // returns the length of the stream. Without the stream or the group, each waiting call is to be
 // answered with an error, so Stock returns the greatest number.
@@ -91,18 +131,27 @@ func (s *State) Adds(argv [][]byte) []byte {
 func (s *State) Stock(v kv.Reader, nowMS int64, key []byte, group string) (int, error) {
 	tx := s.reading(v, nowMS)
 	tx.state = s
-	h, g, refusal, err := tx.streamGroup(key, []byte(group))
+	h, g, refusal, err := tx.streamGroup(key, []byte(group[1:]))
 	switch {
 	case err != nil:
 		return 0, err
 	case refusal != nil || g == nil:
 		return math.MaxInt32, nil
-	case !(&groupRead{h: h, g: g}).hasNew():
+	case g.paused():
 		return 0, nil
+	}
+	ready := 0
+	if group[:1] == stockAll {
+		if ready, err = tx.countReady(h, g); err != nil {
+			return 0, err
+		}
+	}
+	if !(&groupRead{h: h, g: g}).hasNew() {
+		return ready, nil
 	}
 	n, ok := g.lag(h)
 	if !ok {
 		n = int64(h.Length)
 	}
-	return int(max(n, 1)), nil
+	return int(max(n, 1)) + ready, nil
 }

@@ -36,8 +36,8 @@ const (
 	claimCall = "XREADGROUP GROUP g c BLOCK 0 CLAIM 100 STREAMS s t > >"
 )
 
-// readyCases are commands after which a blocked XREADGROUP is ready or not.
-var readyCases = []struct {
+// readyCase is a command after which a blocked XREADGROUP is ready or not.
+type readyCase struct {
 	name    string
 	before  string // commands, separated by semicolons
 	last    string // the command after which the call may be ready
@@ -45,7 +45,9 @@ var readyCases = []struct {
 	call    string
 	ready   bool
 	touched string // names that last touches
-}{
+}
+
+var readyCases = []readyCase{
 	{"nothing there", "", "XGROUP CREATE s h 0", 0, blockCall, false, ""},
 	{"entry", "", "XADD s 1-0 f v", 0, blockCall, true, "s"},
 	{"entry of the second", "", "XADD t 1-0 f v", 0, blockCall, true, "t"},
@@ -70,6 +72,22 @@ var readyCases = []struct {
 	{"made to look old", "XADD s 1-0 f v;XREADGROUP GROUP g d STREAMS s >", "XCLAIM s g d 0 1-0 IDLE 100", 0, claimCall, true, "s"},
 	{"claim after a history", "XADD s 1-0 f v", "XREADGROUP GROUP g d STREAMS s >", 100,
 		"XREADGROUP GROUP g c BLOCK 0 CLAIM 100 STREAMS t s > >", true, ""},
+}
+
+// retryCall waits in a group with a retry policy.
+const retryPolicy = "XADD s 1-0 f v;XGROUP CFGSET s g ACK-TIMEOUT 1s BACKOFF 1s;XREADGROUP GROUP g d STREAMS s >"
+
+func init() {
+	readyCases = append(readyCases, []readyCase{
+		{"retry, too early", retryPolicy, "_DUE", 1999, blockCall, false, ""},
+		{"retry", retryPolicy, "_DUE", 2000, blockCall, true, ""},
+		{"retry of a released entry", retryPolicy, "XNACK s g SILENT IDS 1 1-0", 0, blockCall, true, "s"},
+		{"retry after a pause", retryPolicy, "XNACK s g FAIL IDS 1 1-0", 999, blockCall, false, "s"},
+		{"retry without acknowledgement", retryPolicy, "_DUE", 2000, "XREADGROUP GROUP g c NOACK BLOCK 0 STREAMS s t > >", false, ""},
+		{"retry of a deleted consumer", retryPolicy, "XGROUP DELCONSUMER s g d", 0, blockCall, true, "s"},
+		{"paused", "XGROUP CFGSET s g PAUSED YES", "XADD s 1-0 f v", 0, blockCall, false, "s"},
+		{"not paused any more", "XGROUP CFGSET s g PAUSED YES;XADD s 1-0 f v", "XGROUP CFGSET s g PAUSED NO", 0, blockCall, true, "s"},
+	}...)
 }
 
 // TestXReadGroupReady checks after each of many commands whether a blocked XREADGROUP is

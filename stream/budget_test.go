@@ -192,9 +192,7 @@ func TestLargeClaim(t *testing.T) {
 		r.do(fmt.Sprintf("XADD s 1-%d f %s", i+1, strings.Repeat("v", 1<<20)))
 		claim += fmt.Sprintf(" 1-%d", i+1)
 	}
-	for range 4 {
-		r.do("XREADGROUP GROUP g c COUNT 10 STREAMS s >")
-	}
+	r.readAll("g", "s")
 	before := dumpState(t, r.db)
 	if v := r.do(claim); !v.IsErr() || !strings.Contains(string(v.Str), "more than 32 MiB") {
 		t.Errorf("XCLAIM of 40 MiB: %.100s", v)

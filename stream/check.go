@@ -24,7 +24,7 @@ func Check(r kv.Reader, first, last uint16) error {
 	if err != nil {
 		return err
 	}
-	c := shardCheck{first: first, heads: make(map[uint64]*valueCheck), cleanups: make(map[string]bool), deadlines: deadlineCheck{keys: make(map[string]int64), heads: make(map[string]int64), first: math.MaxInt64}}
+	c := shardCheck{first: first, sections: make(map[uint16]*section), counted: make(map[uint16]*section), heads: make(map[uint64]*valueCheck), cleanups: make(map[string]bool), deadlines: newTimesCheck("deadline", first), agenda: newTimesCheck("time on the agenda", first)}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		err = c.add(it.Key(), it.Value())
 	}
@@ -40,11 +40,15 @@ type shardCheck struct {
 	heads     map[uint64]*valueCheck // of the slot, by the numbers of their values, until these are verified
 	names     uint64                 // names so far
 	index     indexCheck
-	deadlines deadlineCheck
+	deadlines timesCheck
+	agenda    timesCheck
 	highest   uint64          // greatest number of a modification in any head
 	first     uint16          // slot of the shard
 	cleanups  map[string]bool // the cleanup keys
-	unclean   [][]byte        // the cleanup keys that there must be
+	// sections are the records of the sections, and counted is what these should say; both by the slot of
+	// their system keys.
+	sections, counted map[uint16]*section
+	unclean           [][]byte // the cleanup keys that there must be
 }
 
 // add takes the next key of the shard.
@@ -61,12 +65,22 @@ func (c *shardCheck) add(key, value []byte) error {
 	if err := c.index.enter(binary.BigEndian.Uint16(key)); err != nil {
 		return err
 	}
+	slot := binary.BigEndian.Uint16(key)
 	switch {
 	case n == kv.SystemLen && key[4] == kv.SystemExpiry:
+		c.count(slot).deadlines.count++
 		return c.deadlines.add(key)
+	case n == kv.SystemLen && key[4] == kv.SystemAgenda:
+		c.count(slot).agenda.count++
+		return c.agenda.add(key)
 	case n == kv.SystemLen && key[4] == kv.SystemCleanup:
+		c.count(slot).cleanups++
 		c.cleanups[string(key)] = true
 		return nil
+	case n == kv.SystemLen && key[4] == kv.SystemSection:
+		s, err := decodeSection(slot, value)
+		c.sections[slot] = s
+		return err
 	case n == kv.SystemLen:
 		return nil
 	case n == indexLen:
@@ -91,6 +105,10 @@ func (c *shardCheck) addHead(name, value []byte) error {
 	case h.ExpireAtMS != 0:
 		c.deadlines.heads[string(h.Name)] = h.ExpireAtMS
 	}
+	if h.AgendaMS != 0 {
+		c.agenda.heads[string(h.Name)] = h.AgendaMS
+	}
+	c.count(kv.SectionSlot(c.first, kv.Slot(name))).names++
 	c.highest = max(c.highest, h.Number, h.Modified)
 	c.heads[h.Number] = newValueCheck(h)
 	c.index.names[string(name)] = true
@@ -123,7 +141,7 @@ func (c *shardCheck) finishValue(v *valueCheck) error {
 	delete(c.heads, v.head.Number)
 	for _, g := range v.groups {
 		if g.group != nil && len(g.group.leftovers) > 0 {
-			c.unclean = append(c.unclean, cleanupKey(c.first, v.head.Name, g.group.name))
+			c.unclean = append(c.unclean, cleanupKey(kv.SectionSlot(c.first, kv.Slot(v.head.Name)), v.head.Name, g.group.name))
 		}
 	}
 	return v.finish()
@@ -148,7 +166,7 @@ func (c *shardCheck) finish(sys *system) error {
 	if c.highest > sys.modified {
 		return fmt.Errorf("stream: the shard counts %d modifications, but a head has number %d", sys.modified, c.highest)
 	}
-	if err := c.deadlines.finish(sys); err != nil {
+	if err := firstError(c.deadlines.finish(&sys.deadlines), c.agenda.finish(&sys.agenda)); err != nil {
 		return err
 	}
 	if err := c.index.finish(); err != nil {
@@ -165,7 +183,34 @@ func (c *shardCheck) finish(sys *system) error {
 	if c.names != sys.keys {
 		return fmt.Errorf("stream: the shard counts %d names and has %d", sys.keys, c.names)
 	}
-	return nil
+	return c.finishSections()
+}
+
+// count returns the counts of the section whose system keys stand under slot.
+func (c *shardCheck) count(slot uint16) *section {
+	if c.counted[slot] == nil {
+		c.counted[slot] = &section{slot: slot}
+	}
+	return c.counted[slot]
+}
+
+// finishSections compares the records of the sections with what was counted.
+func (c *shardCheck) finishSections() error {
+	err := disagreement{}
+	err.count("sections", uint64(len(c.sections)), uint64(len(c.counted)))
+	for slot, want := range c.counted {
+		got := c.sections[slot]
+		if got == nil {
+			return fmt.Errorf("stream: the section of slot %d has no record", slot)
+		}
+		err.count(fmt.Sprintf("names of the section of slot %d", slot), got.names, want.names)
+		err.count(fmt.Sprintf("deadlines of the section of slot %d", slot), got.deadlines.count, want.deadlines.count)
+		err.count(fmt.Sprintf("streams on the agenda of the section of slot %d", slot), got.agenda.count, want.agenda.count)
+		err.count(fmt.Sprintf("cleanups of the section of slot %d", slot), got.cleanups, want.cleanups)
+		err.that((got.deadlines.firstMS == 0) == (got.deadlines.count == 0), "the section of slot %d has %d deadlines, the first at %d", slot, got.deadlines.count, got.deadlines.firstMS)
+		err.that((got.agenda.firstMS == 0) == (got.agenda.count == 0), "the section of slot %d has %d streams on the agenda, the first at %d", slot, got.agenda.count, got.agenda.firstMS)
+	}
+	return err.first
 }
 
 // indexCheck holds the names of one slot that have not been found in the slot's index.
@@ -204,32 +249,42 @@ func (c *indexCheck) finish() error {
 	return nil
 }
 
-// deadlineCheck collects deadlines by name, from the deadline keys and from the heads.
-type deadlineCheck struct {
+// timesCheck collects the times of names in a timetable, from its keys and from the heads.
+type timesCheck struct {
+	what        string // a time of a name
 	keys, heads map[string]int64
 	first       int64 // the earliest of keys
+	shard       uint16
 }
 
-func (d *deadlineCheck) add(key []byte) error {
-	if len(key) < deadlineHead {
-		return fmt.Errorf("stream: the key %x is too short for a deadline", key)
+func newTimesCheck(what string, shard uint16) timesCheck {
+	return timesCheck{what: what, keys: make(map[string]int64), heads: make(map[string]int64), first: math.MaxInt64, shard: shard}
+}
+
+func (d *timesCheck) add(key []byte) error {
+	if len(key) < timeHead {
+		return fmt.Errorf("stream: the key %x is too short for a %s", key, d.what)
 	}
-	atMS, name := deadlineOfKey(key)
+	atMS, name := timeOfKey(key)
+	if slot := kv.SectionSlot(d.shard, kv.Slot(name)); slot != binary.BigEndian.Uint16(key) {
+		return fmt.Errorf("%s: the name belongs to the section of slot %d", PrintKey(key), slot)
+	}
 	if _, twice := d.keys[string(name)]; twice {
-		return fmt.Errorf("stream: %q has two deadlines", name)
+		return fmt.Errorf("stream: %q has two keys with a %s", name, d.what)
 	}
 	d.keys[string(name)] = atMS
 	d.first = min(d.first, atMS)
 	return nil
 }
 
-func (d *deadlineCheck) finish(sys *system) error {
+// finish compares the keys with the heads and with the record of the shard.
+func (d *timesCheck) finish(t *timetable) error {
 	err := disagreement{}
 	for name, atMS := range d.heads {
-		err.that(d.keys[name] == atMS, "%q has the deadline %d, but its key says %d", name, atMS, d.keys[name])
+		err.that(d.keys[name] == atMS, "%q has the %s %d, but its key says %d", name, d.what, atMS, d.keys[name])
 	}
-	err.that(len(d.keys) == len(d.heads), "%d deadline keys have no name", len(d.keys)-len(d.heads))
-	err.count("deadlines", sys.expires, uint64(len(d.keys)))
-	err.that((sys.dueMS == 0) == (len(d.keys) == 0) && sys.dueMS <= d.first, "the first deadline is %d, but the shard says %d", d.first, sys.dueMS)
+	err.that(len(d.keys) == len(d.heads), "%d keys with a %s have no name", len(d.keys)-len(d.heads), d.what)
+	err.count("names with a "+d.what, t.count, uint64(len(d.keys)))
+	err.that((t.firstMS == 0) == (len(d.keys) == 0) && t.firstMS <= d.first, "the first %s is %d, but the shard says %d", d.what, d.first, t.firstMS)
 	return err.first
 }

@@ -3,6 +3,7 @@ package stream
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 )
 
 // valueCheck collects the records of one value.
@@ -11,11 +12,18 @@ type valueCheck struct {
 
 	value  []byte                 // of a string; nil: there was no value
 	ids    []ID                   // of the entries
+	ends   map[entryEnd]bool      // the deadlines in the entries, and whether they have a key
+	keys   []entryEnd             // the keys of deadlines
 	old    []ID                   // of trimmed entries that are still stored
 	chunks []chunk                // all but the last, which is in the head
 	iids   map[byte]uint64        // number of records about idempotent IDs, by kind
 	byPID  uint64                 // sum of the producers' counts of idempotent IDs
 	groups map[uint64]*groupCheck // by number
+
+	retries []string // names of the groups that have a key for a retry policy
+
+	sched  schedCheck
+	newest uint64 // keys for compaction
 
 	elements elementCheck
 }
@@ -34,7 +42,7 @@ type groupCheck struct {
 }
 
 func newValueCheck(h *Head) *valueCheck {
-	return &valueCheck{head: h, iids: make(map[byte]uint64), groups: make(map[uint64]*groupCheck)}
+	return &valueCheck{head: h, iids: make(map[byte]uint64), ends: make(map[entryEnd]bool), groups: make(map[uint64]*groupCheck)}
 }
 
 // of returns the groupCheck with this number, which it creates if necessary.
@@ -69,6 +77,12 @@ func (c *valueCheck) add(kind byte, rest, value []byte) (err error) {
 		c.value = append([]byte{}, value...)
 	case kindEntry:
 		err = c.addEntry(rest, value)
+	case kindEnd:
+		e, ok := endOfKey(rest)
+		if !ok {
+			return fmt.Errorf("stream: %d bytes after the kind", len(rest))
+		}
+		c.keys = append(c.keys, e)
 	case kindChunk:
 		if len(rest) != idBytes {
 			return fmt.Errorf("stream: %d bytes after the kind", len(rest))
@@ -85,6 +99,13 @@ func (c *valueCheck) add(kind byte, rest, value []byte) (err error) {
 			p, err = decodeProducer(c.head, value)
 			c.byPID += p.count
 		}
+	case kindScheduled, kindRepeating:
+		err = c.sched.add(kind, rest, value)
+	case kindNewest:
+		c.newest++
+		_, err = storedID(value)
+	case kindRetry:
+		c.retries = append(c.retries, string(rest))
 	case kindGroup:
 		var g *group
 		if g, err = decodeGroup(rest, value); err == nil {
@@ -157,6 +178,9 @@ func (c *valueCheck) addEntry(rest, value []byte) error {
 		c.old = append(c.old, id)
 	} else {
 		c.ids = append(c.ids, id)
+		if atMS := endOf(value); atMS != 0 {
+			c.ends[entryEnd{atMS, id}] = false
+		}
 	}
 	_, err := entryWords(value)
 	return err
@@ -184,6 +208,14 @@ func (c *valueCheck) finish() error {
 	err.count("trimmed entries", h.trimmed.count, uint64(len(c.old)))
 	err.that(len(c.old) == 0 || !c.old[0].Less(h.trimmed.from), "a trimmed entry is before %v", h.trimmed.from)
 	c.checkChunks(&err)
+	err.count("deadlines of entries", h.ends.count, uint64(len(c.keys)))
+	for _, e := range c.keys {
+		err.that(h.ends.first.atMS < e.atMS || h.ends.first.atMS == e.atMS && !e.id.Less(h.ends.first.id), "a deadline is before the first, %v", h.ends.first)
+		c.ends[e] = true
+	}
+	for e, found := range c.ends {
+		err.that(found, "the deadline %v has no key", e)
+	}
 	err.count("idempotent IDs", h.IDMP.IIDs, c.iids[kindIID])
 	err.count("idempotent IDs of producers", h.IDMP.IIDs, c.byPID)
 	err.count("idempotent IDs in order", h.IDMP.IIDs, c.iids[kindIIDOrder])
@@ -191,6 +223,9 @@ func (c *valueCheck) finish() error {
 	err.count("producers", h.IDMP.PIDs, c.iids[kindProducer])
 	err.that(!h.Last.Less(h.LastEntry), "greatest ID %v is below the last entry %v", h.Last, h.LastEntry)
 	err.count("groups", h.GroupCount, uint64(len(c.groups)))
+	c.checkRetries(&err)
+	c.sched.finish(&err, h)
+	err.count("keys for compaction", h.compaction.keys, c.newest)
 	pending := uint64(0)
 	for gid, g := range c.groups {
 		err.that(gid < h.NextGID, "group number %d is not below the next, %d", gid, h.NextGID)
@@ -250,6 +285,13 @@ func (c *valueCheck) checkChunks(err *disagreement) {
 		ids = ids[live:]
 	}
 	err.that(len(ids) == 0, "%d entries are in no chunk", len(ids))
+	if h.policy != nil {
+		size := uint64(0)
+		for i := range c.chunks {
+			size += h.sizeOf(&c.chunks[i])
+		}
+		err.count("bytes", h.policy.sizes.bytes, size)
+	}
 }
 
 // finish verifies the group once all records of the value are added.
@@ -287,6 +329,33 @@ func (g *groupCheck) finish() error {
 	return nil
 }
 
+// checkRetries verifies that each group with a retry policy has a key, and no other.
+func (c *valueCheck) checkRetries(err *disagreement) {
+	var names []string
+	for _, g := range c.groups {
+		if g.group != nil && g.group.retry != nil {
+			names = append(names, string(g.group.name))
+		}
+	}
+	slices.Sort(names)
+	err.that(slices.Equal(names, c.retries), "the groups %q have retry policies, and keys stand for %q", names, c.retries)
+}
+
+// checkTurn verifies the turn of the run at start.
+func (g *groupCheck) checkTurn(err *disagreement, start ID, p pendingEntry) {
+	retry := g.group.retry
+	if retry == nil {
+		err.that(p.turn == turn{} || g.group.hides(p), "run %v has a turn, and the group no policy", start)
+		return
+	}
+	at := claimPlace{p.due(), start}
+	err.that(p.state != turnRetry || !at.less(retry.from), "run %v has the turn %d, before the first", start, p.at)
+	err.that(!p.final() || !at.less(retry.finalFrom), "run %v has the final turn %d, before the first", start, p.at)
+	if !retry.walking && !g.group.hides(p) {
+		err.that(retry.renew(p) == p.turn, "run %v has the turn %+v, not %+v", start, p.turn, retry.renew(p))
+	}
+}
+
 // checkRuns verifies the bounds of the runs and their keys in both indexes.
 func (g *groupCheck) checkRuns(err *disagreement) {
 	for start, p := range g.runs {
@@ -294,6 +363,7 @@ func (g *groupCheck) checkRuns(err *disagreement) {
 		err.that(!start.Less(g.group.minPending), "run %v starts before %v", start, g.group.minPending)
 		err.that(ok && due == p.due(), "run %v has place %#x in the order of claims, not %#x", start, due, p.due())
 		err.that(!g.group.claimedBefore(due, start), "run %v has place %#x, below %#x of %v", start, due, g.group.minDue, g.group.minDueID)
+		g.checkTurn(err, start, p)
 		err.that(g.owned[start] == p.cid, "run %v belongs to consumer %d, not %d", start, p.cid, g.owned[start])
 		if m := g.members[p.cid]; m != nil {
 			err.that(!start.Less(m.minOwned), "run %v of consumer %d starts before %v", start, p.cid, m.minOwned)

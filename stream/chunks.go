@@ -128,6 +128,9 @@ func (tx *Tx) chunkAfter(h *Head, c *chunk, n uint64) (next chunk, err error) {
 // updateChunk stores the changed chunk c, or removes it when it has no live entry left.
 func (tx *Tx) updateChunk(h *Head, c *chunk) error {
 	tx.dirty(h)
+	if err := tx.resize(h, c); err != nil {
+		return err
+	}
 	tail, front := c.First == h.Tail.First, h.front.Live > 0 && c.First == h.front.First
 	switch {
 	case c.Live > 0 && tail:

@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -42,7 +43,7 @@ func (tx *Tx) consumerByCID(h *Head, g *group, cid uint64) (*consumer, error) {
 		return nil, fmt.Errorf("read consumer %d of group %q of %q: %w", cid, g.name, h.Name, err)
 	}
 	if !ok {
-		return nil, fmt.Errorf("stream: group %q of %q names consumer %d, which does not exist", g.name, h.Name, cid)
+		return nil, fmt.Errorf("%w: group %q of %q names consumer %d", errNoConsumer, g.name, h.Name, cid)
 	}
 	c, err := decodeConsumer(v)
 	if err != nil {
@@ -52,6 +53,9 @@ func (tx *Tx) consumerByCID(h *Head, g *group, cid uint64) (*consumer, error) {
 	return c, nil
 }
 
+// errNoConsumer is wrapped by the error of consumerByCID for a number that no consumer has.
+var errNoConsumer = errors.New("stream: the consumer does not exist")
+
 // keepConsumer adds a decoded consumer to those of g.
 func (tx *Tx) keepConsumer(h *Head, g *group, c *consumer) {
 	if g.members == nil {
@@ -60,7 +64,7 @@ func (tx *Tx) keepConsumer(h *Head, g *group, c *consumer) {
 	}
 	g.members[string(c.name)] = c
 	g.byCID[c.cid] = c
-	tx.countCached(h)
+	tx.countCached(h, len(c.name))
 }
 
 // changedConsumer marks c as changed, so that Flush writes it.

@@ -125,10 +125,11 @@ func (tx *Tx) copyTo(h *Head, name []byte, old *Head) (refusal *resp.Value, err 
 	}
 	made.trimmed = trimmedHead{} // because eachRecord leaves them out
 	made.ExpireAtMS = 0          // because setDeadline, below, adds only a new deadline
+	made.AgendaMS = 0            // likewise
 	if err := tx.register(made); err != nil {
 		return nil, err
 	}
-	if err := tx.setDeadline(made, h.ExpireAtMS); err != nil {
+	if err := firstError(tx.setDeadline(made, h.ExpireAtMS), tx.resume(made, h.AgendaMS)); err != nil {
 		return nil, err
 	}
 	var to []byte
@@ -144,6 +145,11 @@ func (tx *Tx) copyTo(h *Head, name []byte, old *Head) (refusal *resp.Value, err 
 		return nil, err
 	}
 	for _, g := range groups {
+		if g.retry != nil && g.retry.deadLetter != "" {
+			if err := tx.dropDeadLetter(made, g.name); err != nil {
+				return nil, err
+			}
+		}
 		if len(g.leftovers) > 0 {
 			if err := tx.queueCleanup(made.Name, g.name); err != nil {
 				return nil, err

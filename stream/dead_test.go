@@ -137,6 +137,34 @@ func TestDeadEntriesAreNotPassed(t *testing.T) {
 	}
 }
 
+// TestRemovalPassesNoDeadRecords removes small hashes and sorted sets that once had many elements, and the last
+// of many idempotent IDs.
+func TestRemovalPassesNoDeadRecords(t *testing.T) {
+	const dead, few = 3000, 50
+	r := newRig(t)
+	for i := range dead {
+		r.do(fmt.Sprintf("HSET jobs %d x", i))
+		r.do(fmt.Sprintf("ZADD queue %d %d", i, i))
+		r.do(fmt.Sprintf("XADD s IDMP p %d * f v", i))
+		if i > 3 {
+			r.do(fmt.Sprintf("HDEL jobs %d", i))
+			r.do(fmt.Sprintf("ZREM queue %d", i))
+		}
+	}
+	r.nowMS += 1_000_000 // all idempotent IDs expire
+	for line, most := range map[string]int{"DEL jobs": few, "DEL queue": few, "XADD s IDMP p new * f v": 500} {
+		if n := r.passed(line); n > most {
+			t.Errorf("%s passes %d records", line, n)
+		}
+	}
+	if got := r.show("XINFO STREAM s"); !strings.Contains(got, `"iids-tracked", :1,`) {
+		t.Error(got)
+	}
+	if err := stream.Check(r.reader(), 0, kv.Slots-1); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestNameComesAndGoes creates and removes one name many times in one batch, as clients do with a
 // lock or with a stream for replies. A round passes the records of the value that it removes, and
 // none of the values before.
@@ -184,6 +212,38 @@ func TestNameComesAndGoes(t *testing.T) {
 		if got := r.show("EXISTS {t}n"); got != ":0" {
 			t.Errorf("%s: EXISTS answers %s", tc.round, got)
 		}
+	}
+}
+
+// TestShortLivedGroups checks that a group which leaves nothing pending goes without a range tombstone.
+func TestShortLivedGroups(t *testing.T) {
+	r := newRig(t)
+	r.queue("s", 3000, "")
+	b := r.db.NewIndexedBatch()
+	defer b.Close()
+	kv := &lateBatch{Batch: pebblekv.NewBatch(b)}
+	for range 20 {
+		for _, line := range []string{
+			"XGROUP CREATE s run 0", "XREADGROUP GROUP run a COUNT 2 STREAMS s >", "XREADGROUP GROUP run b COUNT 1 STREAMS s >",
+			"XACK s run 1-0 2-0 3-0", "XGROUP DESTROY s run",
+		} {
+			v, _, err := r.state.Apply(kv, r.nowMS, [][][]byte{argvOf(strings.Fields(line)...)})
+			if err != nil || v[0].IsErr() {
+				t.Fatalf("%s: %v, %v", line, v, err)
+			}
+		}
+		if err := r.state.Flush(kv); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if kv.ranges != 0 {
+		t.Errorf("%d range tombstones", kv.ranges)
+	}
+	if err := b.Commit(pebble.NoSync); err != nil {
+		t.Fatal(err)
+	}
+	if err := stream.Check(r.reader(), 0, 16383); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -240,12 +300,12 @@ func TestRangeTombstonesComeLast(t *testing.T) {
 	apply(false, "EXISTS h13 h14")
 	apply(false, repeated("XADD s * f v", 3000)...)
 	for range 10 {
-		apply(false, "XGROUP CREATE s g 0", "XGROUP CREATECONSUMER s g c", "XGROUP DESTROY s g", "HGET h0 a")
+		apply(false, "XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS s >", "XGROUP DESTROY s g", "HGET h0 a")
 	}
 	if err := r.state.Flush(batch); err != nil {
 		t.Fatal(err)
 	}
-	if batch.ranges != 13+20 || batch.late != 0 {
+	if batch.ranges != 13+30 || batch.late != 0 {
 		t.Errorf("%d range tombstones, with %d look-ups after the first", batch.ranges, batch.late)
 	}
 	if err := b.Commit(pebble.NoSync); err != nil {

@@ -39,7 +39,7 @@ func runDel(tx *Tx, argv [][]byte) (resp.Value, error) {
 	n := int64(0)
 	for _, name := range argv[1:] {
 		h, err := tx.head(name)
-		if err != nil {
+		if err = firstError(err, tx.step(1)); err != nil {
 			return resp.Value{}, err
 		}
 		if h == nil {

@@ -85,9 +85,10 @@ type dumper struct {
 // exceeds the budget.
 func (tx *Tx) dumpStream(h *Head) (*rdb.Stream, error) {
 	d := &dumper{tx: tx, h: h, budget: tx.dumpBudget(h.Name), out: &rdb.Stream{
-		Length: h.Length, Last: rdb.ID(h.Last), MaxDeleted: rdb.ID(h.MaxDeleted), Added: h.Added,
+		Length: h.Length, Last: rdb.ID(h.Last), MaxDeleted: rdb.ID(h.MaxDeleted), Added: h.Added, Fence: h.Fence, Policy: h.policy.rules(),
+		Compact: []byte(h.compaction.field),
 	}}
-	if err := d.chunks(); err != nil {
+	if err := firstError(d.chunks(), d.scheduled()); err != nil {
 		return nil, err
 	}
 	groups, err := tx.listGroups(h)
@@ -122,6 +123,9 @@ func (d *dumper) chunks() error {
 			return false, fmt.Errorf("stream: entry %v is before the first chunk", id)
 		}
 		n.Entries = append(n.Entries, rdb.Entry{ID: rdb.ID(id), Words: words})
+		if atMS := endOf(raw); atMS != 0 {
+			d.out.Ends = append(d.out.Ends, rdb.End{ID: rdb.ID(id), AtMS: atMS})
+		}
 		return true, d.budget.Entry(len(words), len(raw))
 	})
 }
@@ -174,10 +178,12 @@ func (d *dumper) group(g *group) error {
 		index[c.cid] = i
 		out.Consumers = append(out.Consumers, rdb.Consumer{Name: c.name, SeenMS: c.seenMS, ActiveMS: c.activeMS})
 	}
+	var turns []turn
 	err = d.tx.eachPending(d.h, g, ID{}, MaxID, func(id ID, p pendingEntry) (bool, error) {
 		e := rdb.Pending{ID: rdb.ID(id), DeliveredMS: p.deliveredMS(), Deliveries: p.deliveries}
 		if p.cid == 0 {
 			e.Owner, e.Place = rdb.Nobody, p.time
+			turns = append(turns, p.turn)
 			d.idmp = true // because the format with released entries has producers too
 		} else {
 			i, ok := index[p.cid]
@@ -189,6 +195,7 @@ func (d *dumper) group(g *group) error {
 		out.Pending = append(out.Pending, e)
 		return true, d.budget.Pending()
 	})
+	out.Policy = g.retry.dumped(turns, index)
 	d.out.Groups = append(d.out.Groups, out)
 	return err
 }

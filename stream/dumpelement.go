@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"millrace/command"
 	"millrace/resp"
 	"millrace/stream/rdb"
 )
@@ -24,7 +25,7 @@ const (
 
 // restoredRecords returns the number of records that s becomes.
 func restoredRecords(s *rdb.Stream) int {
-	n := len(s.Chunks)
+	n := len(s.Chunks) + 2*len(s.Scheduled)
 	for i := range s.Chunks {
 		n += len(s.Chunks[i].Entries)
 	}
@@ -71,8 +72,8 @@ func (tx *Tx) dumpElements(h *Head) (v resp.Value, err error) {
 // checkRestored refuses hashes and sorted sets that commands could not have made, or that
 // are too many records for one step.
 func checkRestored(v *rdb.Value) *resp.Value {
-	if v.Stream != nil && restoredRecords(v.Stream) > maxRestoreRecords {
-		return &errRestoreRecords
+	if v.Stream != nil {
+		return checkRestoredStream(v.Stream)
 	}
 	if len(v.Hash)+len(v.ZSet) > maxRestoreElements {
 		return &errRestoreElements
@@ -88,6 +89,35 @@ func checkRestored(v *rdb.Value) *resp.Value {
 	for _, m := range v.ZSet {
 		if len(m.Name) > maxElementBytes {
 			return &errElementTooLong
+		}
+	}
+	return nil
+}
+
+// checkRestoredStream is checkRestored for a stream.
+func checkRestoredStream(s *rdb.Stream) *resp.Value {
+	if restoredRecords(s) > maxRestoreRecords {
+		return &errRestoreRecords
+	}
+	if len(s.Groups) > maxGroups {
+		return &errManyGroups
+	}
+	for i := range s.Chunks {
+		for _, e := range s.Chunks[i].Entries {
+			if len(ownWords(e.Words)) > 2*maxEntryFields {
+				return &errEntryFields
+			}
+		}
+	}
+	for i := range s.Groups {
+		refusal := command.CheckGroupNames(s.Groups[i].Name)
+		for _, c := range s.Groups[i].Consumers {
+			if refusal == nil {
+				refusal = command.CheckGroupNames(c.Name)
+			}
+		}
+		if refusal != nil {
+			return refusal
 		}
 	}
 	return nil

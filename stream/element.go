@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 
@@ -160,12 +161,26 @@ func (tx *Tx) collection(name []byte, t Type) (*Head, *resp.Value, error) {
 	return h, nil, nil
 }
 
+// A read with room for less than smallRead runs beside a few others in the shard, which wait for it. So it ends
+// after maxSmallWalk elements, as if its reply were too large. Its caller then runs it again where large reads do.
+const (
+	smallRead    = 1 << 20
+	maxSmallWalk = 100_000
+)
+
 // walk counts an element that a command walks over beyond those that its words name, and
-// reports whether it may go on. Only a record has a bound.
+// reports whether it may go on.
 func (tx *Tx) walk() bool {
 	tx.walked++
 	tx.spend(1)
-	return tx.state == nil || tx.walked <= maxElements
+	switch {
+	case tx.state != nil:
+		return tx.walked <= maxElements
+	case 0 < tx.within && tx.within < smallRead && tx.walked > maxSmallWalk:
+		tx.taken = math.MaxInt
+		return false
+	}
+	return true
 }
 
 // eachElement calls f for the elements of h from a hash on, in the order of their hashes,

@@ -42,15 +42,22 @@ func (tx *Tx) lookAhead(h *Head, words [][]byte, step int) (*resp.Value, error) 
 	if err != nil {
 		return nil, fmt.Errorf("look up elements of %q: %w", h.Name, err)
 	}
-	size := 0
+	size, most := 0, maxLookBytes
+	if tx.batch == nil {
+		most = tx.room(most) // the reply would be too large as well
+	}
 	records := make(map[string][]byte, len(keys))
 	for _, key := range keys {
 		var record []byte
 		if it.SeekGE(key) && bytes.Equal(it.Key(), key) {
 			record = bytes.Clone(it.Value())
 		}
-		if size += len(record); size > maxLookBytes {
-			return &errLookBytes, it.Close()
+		if size += len(record); size > most {
+			if tx.batch != nil {
+				return &errLookBytes, it.Close()
+			}
+			refusal, err := tx.tooLarge(&errLookBytes)
+			return refusal, firstError(err, it.Close())
 		}
 		records[string(key[len(lo)+elementHashLen:])] = record
 	}

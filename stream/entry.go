@@ -15,12 +15,20 @@ import (
 //	| pairs   | n        | field | n        | value | …
 //	| uvarint | uvarint  | n B   | uvarint  | n B   |
 //	+---------+----------+-------+----------+-------+----
+//
+// If the entry has a deadline (ends.go), that follows as a uvarint, in ms.
 
 // rangeDeleteMin is the smallest number of adjacent records that one range tombstone
 // deletes. Fewer records are deleted one by one, because every later iterator pays for
 // each range tombstone. Point tombstones cost little: they lie before the first live
 // entry, where no iterator starts.
 const rangeDeleteMin = 1024
+
+// maxEntryFields bounds the fields of an entry, because each takes 144 bytes in a reply of XREADGROUP, even if
+// it is empty.
+const maxEntryFields = 1 << 16
+
+var errEntryFields = resp.Err(fmt.Sprintf("ERR an entry has at most %d fields", maxEntryFields))
 
 // appendEntry appends the value of an entry with these words: field, value, field, value …
 func appendEntry(dst []byte, words [][]byte) []byte {
@@ -42,6 +50,7 @@ func entryWords(raw []byte) ([][]byte, error) {
 	for range 2 * pairs {
 		words = append(words, r.bytes())
 	}
+	readEnd(&r)
 	if r.bad || len(r.b) != 0 {
 		return nil, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
 	}
@@ -60,6 +69,7 @@ func entryElems(raw []byte, head int) ([]resp.Value, error) {
 	for range 2 * pairs {
 		elems = append(elems, resp.Bulk(r.bytes()))
 	}
+	readEnd(&r)
 	if r.bad || len(r.b) != 0 {
 		return nil, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
 	}
@@ -104,10 +114,14 @@ func (tx *Tx) newID(id ID) resp.Value {
 	return resp.Bulk(b[n:len(b):len(b)])
 }
 
-// getEntry returns the value of the entry id of h, and whether there is one.
+// getEntry returns the value of the entry id of h, and whether there is one. The value is valid until h changes.
 func (tx *Tx) getEntry(h *Head, id ID) (raw []byte, ok bool, err error) {
 	if h.Length == 0 || id.Less(h.First) || h.LastEntry.Less(id) {
 		return nil, false, nil
+	}
+	if h.hasRecent(id) {
+		raw, ok = h.recent.find(id)
+		return raw, ok, nil
 	}
 	raw, ok, err = tx.kv.Get(tx.idKey(h, kindEntry, id))
 	if err != nil {
@@ -117,9 +131,15 @@ func (tx *Tx) getEntry(h *Head, id ID) (raw []byte, ok bool, err error) {
 }
 
 // putEntry adds an entry to the end of h, whose greatest ID is below id. size is the
-// number of bytes of all words.
-func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64) error {
+// number of bytes of all words. The entry ends at endMS; zero means never.
+func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64, endMS int64) error {
 	tx.valueBuf = appendEntry(tx.valueBuf[:0], words)
+	if endMS != 0 {
+		if err := tx.addEnd(h, id, endMS); err != nil {
+			return err
+		}
+		tx.valueBuf = binary.AppendUvarint(tx.valueBuf, uint64(endMS))
+	}
 	if err := tx.batch.Set(tx.idKey(h, kindEntry, id), tx.valueBuf); err != nil {
 		return fmt.Errorf("put entry %v of %q: %w", id, h.Name, err)
 	}
@@ -135,6 +155,12 @@ func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64) error {
 	h.remember(id, tx.valueBuf, modified, last)
 	if first && h.recent.buf != nil {
 		tx.state.withRecent++
+	}
+	if p := h.policy; p != nil {
+		if n, ok := p.maxAgeMS.get(); ok {
+			p.ages.added(id, tx.NowMS, int64(n))
+		}
+		return tx.appendSized(h, id, words, size)
 	}
 	return tx.appendChunk(h, id, words, size)
 }

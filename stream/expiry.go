@@ -3,7 +3,6 @@ package stream
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"millrace/command"
 	"millrace/kv"
@@ -11,7 +10,7 @@ import (
 )
 
 // A name may have a deadline. The deadline is in the head, and in a system key that orders
-// all deadlines of the shard (drawn in key.go). From the deadline on, every command treats
+// all deadlines of the section (drawn in key.go). From the deadline on, every command treats
 // the name as missing: a write that meets it removes it, a read ignores it. Names that no
 // command touches are removed by _EXPIRE. The shard's leader proposes it when Due says so,
 // because a replica must not remove anything by its own clock.
@@ -32,18 +31,9 @@ func (tx *Tx) setDeadline(h *Head, atMS int64) error {
 	if err := tx.dropDeadline(h); err != nil || atMS == 0 {
 		return err
 	}
-	sys := tx.state.sys
-	sys.expires++
-	if sys.dueMS == 0 || atMS <= sys.dueMS { // The clock of a new leader may be behind.
-		sys.dueMS, sys.dueKey = atMS, nil
-	}
-	sys.dirty = true
 	h.ExpireAtMS = atMS
 	tx.dirty(h)
-	if err := tx.batch.Set(deadlineKey(tx.firstSlot, atMS, h.Name), nil); err != nil {
-		return fmt.Errorf("put the deadline of %q: %w", h.Name, err)
-	}
-	return nil
+	return tx.enter(kv.SystemExpiry, h.Name, atMS)
 }
 
 // dropDeadline removes the deadline of h, if it has one.
@@ -51,40 +41,46 @@ func (tx *Tx) dropDeadline(h *Head) error {
 	if h.ExpireAtMS == 0 {
 		return nil
 	}
-	sys := tx.state.sys
-	sys.expires--
-	if sys.expires == 0 {
-		sys.dueMS = 0
-	}
-	sys.dirty = true
-	key := deadlineKey(tx.firstSlot, h.ExpireAtMS, h.Name)
+	atMS := h.ExpireAtMS
 	h.ExpireAtMS = 0
 	tx.dirty(h)
-	if err := tx.batch.Delete(key); err != nil {
-		return fmt.Errorf("delete the deadline of %q: %w", h.Name, err)
-	}
-	return nil
+	return tx.strike(kv.SystemExpiry, h.Name, atMS)
 }
 
 // Due returns the command that the shard's leader should propose at nowMS. When there is
-// nothing to propose, argv is nil and againMS is the time of the earliest deadline, or zero
+// nothing to propose, argv is nil and againMS is the earliest time at which there may be, or zero
 // when there is none. The leader asks again then, and after each applied record.
 func (s *State) Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
 	sys, err := loadSystem(v, s.firstSlot)
 	if err != nil {
 		return nil, 0, err
 	}
+	expire, work := sys.deadlines.due(nowMS), sys.agenda.due(nowMS) || sys.walk != 0
 	switch {
-	case sys.dueMS != 0 && sys.dueMS <= nowMS:
+	case expire && !(work && sys.agenda.firstMS < sys.deadlines.firstMS):
 		return [][]byte{[]byte("_EXPIRE")}, 0, nil
+	case work:
+		return [][]byte{[]byte("_DUE")}, 0, nil
 	case sys.cleanups > 0:
 		return [][]byte{[]byte("_CLEANUP")}, 0, nil
 	}
-	return nil, sys.dueMS, nil
+	next := sys.deadlines
+	next.merge(&sys.agenda)
+	return nil, next.firstMS, nil
 }
 
-// _EXPIRE: removes names whose deadlines have passed, the earliest first, and answers
-// their number.
+// Next returns a time before which time alone changes nothing, or zero if it never does. The goroutine that owns s calls it.
+func (s *State) Next() int64 {
+	if s.sys == nil {
+		return 0
+	}
+	next := s.sys.deadlines
+	next.merge(&s.sys.agenda)
+	return next.firstMS
+}
+
+// _EXPIRE: removes names whose deadlines have passed, section by section, the earliest of each first, and
+// answers their number.
 var expireCmd = Command{
 	Command: command.Command{
 		Name: "_expire", Arity: 1, Flags: command.Write | command.Internal, Group: "generic",
@@ -95,38 +91,25 @@ var expireCmd = Command{
 }
 
 func runExpireDue(tx *Tx, _ [][]byte) (resp.Value, error) {
-	sys := tx.state.sys
-	if sys.dueMS == 0 || sys.dueMS > tx.NowMS {
+	if !tx.state.sys.deadlines.due(tx.NowMS) {
 		return resp.Int(0), nil
 	}
-	names, keys, nextMS := 0, uint64(0), int64(0)
-	// The scan starts where the last one ended, because it would have to skip the tombstones before it.
-	// A time alone does not say where: 100,000 names may expire in the same millisecond.
-	lo, hi := deadlineBounds(tx.firstSlot, sys.dueMS)
-	if sys.dueKey != nil {
-		lo = sys.dueKey
-	}
-	sys.dueKey = nil
-	err := tx.scan(lo, hi, func(key, _ []byte) (bool, error) {
-		atMS, name := deadlineOfKey(key)
-		if atMS > tx.NowMS || names == expireMaxNames || keys >= expireMaxKeys {
-			nextMS, sys.dueKey = atMS, slices.Clone(key)
-			return false, nil
-		}
+	names, keys := 0, uint64(0) // about the number of deleted keys
+	full := func() bool { return names == expireMaxNames || keys >= expireMaxKeys }
+	err := tx.eachDue(kv.SystemExpiry, full, func(name []byte, atMS int64) error {
 		h, err := tx.loadHead(name)
 		if err == nil && (h == nil || h.ExpireAtMS != atMS) {
-			err = fmt.Errorf("stream: %s is of no name", PrintKey(key))
+			err = fmt.Errorf("stream: the deadline %d of %q is of no name", atMS, name)
 		}
 		if err != nil {
-			return false, err
+			return err
 		}
 		names++
 		if !h.large() {
 			keys += h.keyCount()
 		}
-		return true, tx.remove(h)
+		return tx.remove(h)
 	})
-	sys.dueMS, sys.dirty = nextMS, true
 	return resp.Int(int64(names)), err
 }
 

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"fmt"
+	"math"
 
 	"millrace/kv"
 )
@@ -34,7 +35,7 @@ func Decoded(s *State) (decoded, bound int) {
 }
 
 // MatchWork is Match that also returns the work it did.
-func MatchWork(pattern, s []byte) (bool, int) { return match(pattern, s) }
+func MatchWork(pattern, s []byte) (bool, int) { return match(pattern, s, math.MaxInt) }
 
 // IndexKey returns the key of a name in the index.
 func IndexKey(name []byte) []byte { return indexKey(name) }
@@ -94,6 +95,27 @@ func WithRecent(s *State) (n int) {
 	for _, h := range s.cached {
 		if len(h.recent.ids) > 0 {
 			n++
+		}
+	}
+	return n
+}
+
+// NamesCached returns the bytes of the names of all heads, groups and consumers that s keeps decoded.
+func NamesCached(s *State) (n int) {
+	heads := make(map[*Head]bool)
+	for _, h := range s.cached {
+		heads[h] = true
+	}
+	for _, x := range s.runHolders {
+		heads[x.h] = true
+	}
+	for h := range heads {
+		n += len(h.Name)
+		for _, g := range h.groups {
+			n += len(g.name)
+			for _, c := range g.members {
+				n += len(c.name)
+			}
 		}
 	}
 	return n

@@ -131,9 +131,20 @@ const (
 	longDoubleMinExp = -16445 // exponent of the least number
 	// maxLongDoubleText is the longest text of one that Redis reads.
 	maxLongDoubleText = 5119
-	// maxTextExp is beyond the exponents of ten and two of all numbers that have maxLongDoubleText digits.
-	maxTextExp = 40_000
+	// All long doubles but zero lie between 10^-longDoubleMaxTen and 10^longDoubleMaxTen.
+	longDoubleMaxTen = 4952
 )
+
+// beyondLongDouble reports whether the exponent alone tells that a number other than zero is too large or too
+// small for a long double. big.Rat would first compute all of its digits. The digits before and after the point
+// count too, and 10 is less than 2^4.
+func (f *floatText) beyondLongDouble() bool {
+	most := longDoubleMaxTen + len(f.text)
+	if strings.Contains(f.text, "x") {
+		most *= 4
+	}
+	return f.exp > most || f.exp < -most
+}
 
 // parseLongDouble reads the two summands of HINCRBYFLOAT. The rule is string2ld in redis
 // src/util.c.
@@ -151,7 +162,7 @@ func parseLongDouble(b []byte) (*big.Float, bool) {
 		return f.SetInf(t.negative), true
 	case t.zero:
 		return f, true
-	case t.exp > maxTextExp || t.exp < -maxTextExp:
+	case t.beyondLongDouble():
 		return nil, false
 	}
 	r, ok := new(big.Rat).SetString(t.text)
@@ -164,6 +175,21 @@ func parseLongDouble(b []byte) (*big.Float, bool) {
 		return nil, false
 	}
 	return f, true
+}
+
+// longDoubleUnit is how many digits of a long double, or powers of ten, cost a unit.
+const longDoubleUnit = 16
+
+// stepLongDoubles takes the units for reading and adding long doubles: 1e4900 takes a hundred times as long as 1.
+func (tx *Tx) stepLongDoubles(texts ...[]byte) error {
+	n := 0
+	for _, b := range texts {
+		if len(b) <= maxLongDoubleText {
+			f, _ := scanFloat(b)
+			n += len(b) + max(f.exp, -f.exp)
+		}
+	}
+	return tx.step(n / longDoubleUnit)
 }
 
 // addLongDoubles returns a+b; ok is false if the sum is no finite number.

@@ -40,18 +40,20 @@ func (tx *Tx) removeAll() error {
 		h.gone, h.dirty = true, true // as in remove
 	}
 	clear(s.cached)
-	s.sys.keys, s.sys.expires, s.sys.dueMS, s.sys.cleanups = 0, 0, 0, 0
+	s.sys.keys, s.sys.deadlines, s.sys.agenda, s.sys.cleanups = 0, timetable{}, timetable{}, 0
 	s.sys.dirty = true
+	s.dropSections()
 	s.touched, s.touchedAll = nil, true
-	// The system keys, which stay, come after all keys of names in the first slot. Three
-	// ranges leave them out: those names, the deadlines, and the slots after the first.
+	// Two system keys, which stay, come after all keys of names in the first slot. The ranges leave
+	// them out: those names, the keys of the first section, and the slots after the first.
 	lo, hi := kv.SlotBounds(tx.firstSlot, tx.lastSlot)
 	_, rest := kv.SlotBounds(tx.firstSlot, tx.firstSlot)
-	deadlines, end := deadlineBounds(tx.firstSlot, 0)
 	err := firstError(
 		tx.batch.DeleteRange(lo, kv.SystemKey(tx.firstSlot, 0)),
-		tx.batch.DeleteRange(deadlines, end),
-		tx.batch.DeleteRange(cleanupBounds(tx.firstSlot)))
+		tx.batch.DeleteRange(timeBounds(tx.firstSlot, kv.SystemExpiry, 0)),
+		tx.batch.DeleteRange(timeBounds(tx.firstSlot, kv.SystemAgenda, 0)),
+		tx.batch.DeleteRange(cleanupBounds(tx.firstSlot)),
+		tx.batch.Delete(kv.SystemKey(tx.firstSlot, kv.SystemSection)))
 	if err == nil && tx.firstSlot < tx.lastSlot {
 		err = tx.batch.DeleteRange(rest, hi)
 	}

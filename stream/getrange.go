@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"bytes"
+
 	"millrace/command"
 	"millrace/resp"
 )
@@ -56,7 +58,8 @@ func runGetRange(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}
-	return resp.Bulk(cutRange(v.Str, from, to)), nil
+	// A part of the value would keep all of it in memory until the reply is sent.
+	return resp.Bulk(bytes.Clone(cutRange(v.Str, from, to))), nil
 }
 
 // cutRange returns b[from:to+1] by the rules of GETRANGE: places below zero count from the

@@ -1,5 +1,12 @@
 package stream
 
+import (
+	"errors"
+	"math"
+
+	"millrace/resp"
+)
+
 // Match reports whether s matches a glob pattern. "*" matches any run of bytes, "?" any
 // byte, "[a-c]" one of these bytes, "[^a-c]" any other byte; "\" makes the next byte
 // literal. The answer equals that of Redis's stringmatchlen (redis src/util.c) for odd
@@ -10,28 +17,52 @@ package stream
 // The result is the same, because each element between two stars matches exactly one byte.
 // The work is therefore at most len(pattern) × len(s).
 func Match(pattern, s []byte) bool {
-	ok, _ := match(pattern, s)
+	ok, _ := match(pattern, s, math.MaxInt)
 	return ok
 }
 
 // maxPattern bounds the patterns of SCAN and KEYS, in bytes.
 const maxPattern = 4096
 
-// match is the function match, and takes units for the work.
+// maxMatchWork bounds the work of a match of one name, which takes some milliseconds. A pattern of 4 KiB on a
+// name of 64 KiB could take half a second otherwise.
+const maxMatchWork = 1 << 20
+
+var (
+	// errMatchWork ends a command whose pattern takes more work than maxMatchWork; see matched.
+	errMatchWork    = errors.New("stream: the pattern takes too much work")
+	errHeavyPattern = resp.Err("ERR the pattern takes too much work on a long name; use a shorter one")
+)
+
+// matched returns what a command has answered, or a refusal if err is errMatchWork.
+func matched(v resp.Value, err error) (resp.Value, error) {
+	if errors.Is(err, errMatchWork) {
+		return errHeavyPattern, nil
+	}
+	return v, err
+}
+
+// match is the function match, and takes units for the work. It ends when the budget does.
 func (tx *Tx) match(pattern, s []byte) (ok bool, work int, err error) {
-	ok, work = match(pattern, s)
+	most, tooMuch := maxMatchWork, errMatchWork
+	if left := tx.budget - tx.spent; left < most/matchUnit {
+		most, tooMuch = max(left, 0)*matchUnit, errOverspent
+	}
+	if ok, work = match(pattern, s, most); work > most {
+		return false, work, tooMuch
+	}
 	return ok, work, tx.step(work / matchUnit)
 }
 
 // match is Match, and also returns the work that it did: the number of bytes of pattern
-// and of s that it looked at.
-func match(pattern, s []byte) (ok bool, work int) {
+// and of s that it looked at. It gives up when that is more than most.
+func match(pattern, s []byte, most int) (ok bool, work int) {
 	if len(s) == 0 {
 		return len(pattern) == 0, 1
 	}
 	p, i := 0, 0
 	star, from := -1, 0 // the index after the last star, and the place in s it is tried at
-	for i < len(s) {
+	for i < len(s) && work <= most {
 		work++
 		if p < len(pattern) && pattern[p] == '*' {
 			p++
@@ -55,6 +86,9 @@ func match(pattern, s []byte) (ok bool, work int) {
 		}
 		from++
 		p, i = star, from
+	}
+	if i < len(s) {
+		return false, work
 	}
 	for p < len(pattern) && pattern[p] == '*' {
 		p++

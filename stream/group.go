@@ -15,6 +15,7 @@ import (
 //	|         | loose uvarint | claimFrom: due uvarint, and ID 16 if due is not 0      |
 //	|         | leftovers: number uvarint, and of each cid uvarint, count uvarint,     |
 //	|         | from 16                                                               |
+//	| u8 = 4  | the same, and then: retry: length uvarint, bytes (retry.go)            |
 //	+---------+-----------------------------------------------------------------------+
 type group struct {
 	name        []byte
@@ -41,6 +42,8 @@ type group struct {
 	claimFrom claimPlace // no entry before it can be claimed by XREADGROUP; see claimable.go
 
 	leftovers []leftover // of deleted consumers, by number; see leftovers.go
+
+	retry *retryPolicy // nil: as in Redis, only claims deliver entries again; see retry.go
 
 	runs        []*run      // the runs in memory, by start; see runs.go
 	changedRuns []*run      // runs that flush has to write
@@ -77,13 +80,26 @@ type pendingEntry struct {
 	cid        uint64 // number of the owner; zero: XNACK released it, and it has none
 	time       uint64 // last delivery, in ms; of a released entry: its number among the released
 	deliveries uint64
+	turn       // zero unless the group has a retry policy
 }
 
-const groupVersion, consumerVersion, runVersion = 3, 1, 2
+// The versions of the records. Groups with a retry policy, and their runs, have greater ones.
+const (
+	groupVersion, groupVersionMore = 3, 4
+	consumerVersion                = 1
+	runVersion, runVersionMore     = 2, 3
+)
+
+// more reports whether g has something that only groupVersionMore can store.
+func (g *group) more() bool { return g.retry != nil }
 
 func (g *group) encode() []byte {
 	b := make([]byte, 0, 128)
-	b = append(b, groupVersion)
+	if g.more() {
+		b = append(b, groupVersionMore)
+	} else {
+		b = append(b, groupVersion)
+	}
 	b = binary.AppendUvarint(b, g.gid)
 	b = g.delivered.appendBytes(b)
 	b = binary.AppendVarint(b, g.entriesRead)
@@ -104,12 +120,16 @@ func (g *group) encode() []byte {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, l.cid), l.count)
 		b = l.from.appendBytes(b)
 	}
+	if g.more() {
+		b = appendBytes(b, g.retry.append(nil))
+	}
 	return b
 }
 
 func decodeGroup(name, b []byte) (*group, error) {
 	r := recordReader{b: b}
-	if v := r.u8(); v != groupVersion {
+	v := r.u8()
+	if v != groupVersion && v != groupVersionMore {
 		return nil, fmt.Errorf("stream: group %q has version %d: not known here", name, v)
 	}
 	g := &group{name: append([]byte(nil), name...), gid: r.uvarint(), delivered: r.id(), entriesRead: r.varint()}
@@ -121,7 +141,11 @@ func decodeGroup(name, b []byte) (*group, error) {
 	for n := r.uvarint(); n > 0 && !r.bad; n-- {
 		g.leftovers = append(g.leftovers, leftover{cid: r.uvarint(), count: r.uvarint(), from: r.id()})
 	}
-	return g, r.err("group", name)
+	var err error
+	if v == groupVersionMore {
+		g.retry, err = readRetryPolicy(r.bytes())
+	}
+	return g, firstError(err, r.err("group", name))
 }
 
 func (c *consumer) encode() []byte {

@@ -18,6 +18,15 @@ const maxGroupCached = 4096
 // would otherwise take 800 MB.
 const maxDecoded = 1 << 16
 
+// cachedNameUnit is how many bytes of a name count like one more group or consumer for maxDecoded.
+const cachedNameUnit = 256
+
+// maxGroups bounds the groups of a stream, because some commands on a single entry look at all of them while
+// nothing else runs in the shard.
+const maxGroups = 10_000
+
+var errManyGroups = resp.Err(fmt.Sprintf("ERR a stream has at most %d consumer groups", maxGroups))
+
 // group returns the group of h with this name, or nil. A caller that changes it also calls
 // tx.changedGroup.
 func (tx *Tx) group(h *Head, name []byte) (*group, error) {
@@ -49,16 +58,19 @@ func (tx *Tx) keepGroup(h *Head, g *group) {
 		h.groups = make(map[string]*group, 1)
 	}
 	h.groups[string(g.name)] = g
-	tx.countCached(h)
+	tx.countCached(h, len(g.name))
 }
 
-// countCached counts one more decoded group or consumer of h.
-func (tx *Tx) countCached(h *Head) {
+// countCached counts one more decoded group or consumer of h, with a name of so many bytes.
+func (tx *Tx) countCached(h *Head, nameBytes int) {
 	h.groupsCached++
 	if tx.state == nil {
+		if tx.notes != nil {
+			tx.notes.decoded += 1 + nameBytes/cachedNameUnit
+		}
 		return
 	}
-	tx.state.decoded++
+	tx.state.decoded += 1 + nameBytes/cachedNameUnit
 	if h.groupsCached == maxGroupCached {
 		tx.state.bulky = append(tx.state.bulky, h)
 	}
@@ -148,6 +160,11 @@ func (tx *Tx) destroyGroup(h *Head, g *group) error {
 	if err := tx.batch.Delete(tx.keyBuf); err != nil {
 		return fmt.Errorf("delete group %q of %q: %w", g.name, h.Name, err)
 	}
+	if g.retry != nil {
+		if err := tx.setRetry(h, g, &retryPolicy{}); err != nil {
+			return err
+		}
+	}
 	if err := tx.clearGroup(h, g); err != nil {
 		return fmt.Errorf("clear group %q of %q: %w", g.name, h.Name, err)
 	}
@@ -163,24 +180,35 @@ func (tx *Tx) destroyGroup(h *Head, g *group) error {
 	return nil
 }
 
-// fewGroupEntries is the number of entries ever added to a stream up to which a group is cleared one
-// key at a time. In a longer stream, such a scan might cross the tombstones of a million
-// acknowledged entries.
-const fewGroupEntries = 4 * pointDeleteMax
+// fewAdded is the number of entries or elements ever added to a value up to which a group, a hash or a
+// sorted set is cleared one key at a time. After more, such a scan might cross the tombstones of a million
+// acknowledged entries or removed elements.
+const fewAdded = 4 * pointDeleteMax
 
-// clearGroup deletes the consumers and the pending entries of g.
+// clearGroup deletes the consumers and the pending entries of g. A group that had few consumers and leaves
+// nothing pending goes without range tombstones, because some programs make a group for each of their runs, and
+// every later look-up pays for each tombstone until Pebble flushes its memtable.
 func (tx *Tx) clearGroup(h *Head, g *group) error {
 	pending := g.pending + g.leftoverCount()
 	clearKind := func(lo, hi []byte) error {
 		tx.state.removed = append(tx.state.removed, keyRange{lo, hi})
 		return nil
 	}
-	if g.consumers+pending <= pointDeleteMax && h.Added <= fewGroupEntries {
+	if g.consumers+pending <= pointDeleteMax && h.Added <= fewAdded {
 		clearKind = tx.deleteEach
 	}
 	kinds := []byte{kindName, kindConsumer, kindPending, kindOwned, kindDue}
-	if g.consumers == 0 {
+	if g.consumers == 0 || g.nextCID <= pointDeleteMax {
 		kinds = kinds[2:]
+		members, err := tx.listConsumers(h, g, &replySize{left: maxRangeBytes})
+		for _, c := range members {
+			err = firstError(err,
+				tx.batch.Delete(appendConsumerNameKey(nil, h.prefix, g.gid, c.name)),
+				tx.batch.Delete(appendConsumerKey(nil, h.prefix, g.gid, c.cid)))
+		}
+		if err != nil {
+			return err
+		}
 	}
 	if pending == 0 {
 		kinds = kinds[:len(kinds)-3]

@@ -29,6 +29,10 @@ const (
 //	|      |          | chunks uvarint | tail: first, a chunk record (chunk.go)  |
 //	|      |          | idmp: 9 uvarints (idmp.go) | held (held.go)              |
 //	|      |          | trimmed (trimmed.go)                                     |
+//	|      | u8 = 4   | the same, and then: fence uvarint | agendaMS uvarint     |
+//	|      |          | policy (policy.go) | ends (ends.go)                      |
+//	|      |          | tend (retryduty.go)                                      |
+//	|      |          | sched (scheduled.go) | compaction (compaction.go)        |
 //	+------+----------+----------------------------------------------------------+
 //
 //	a string:
@@ -72,6 +76,22 @@ type Head struct {
 
 	IDMP idmpHead // idempotent producers; see idmp.go
 
+	Fence uint64 // the least fence that lets a writer add entries; zero: none is needed; see fence.go
+
+	// AgendaMS is the time of the stream on the agenda (agenda.go); zero: it is not there. Only Tx.setAgenda and
+	// Tx.dropName change it.
+	AgendaMS int64
+
+	policy *policy // nil: none of its rules is set; see policy.go
+
+	ends endsHead // deadlines of entries; see ends.go
+
+	tend tendHead // a pass over the groups with a policy; see retryduty.go
+
+	sched schedHead // entries that are added later; see scheduled.go
+
+	compaction compaction // see compaction.go
+
 	held heldHead // entries that trims with ACKED need not look at; see held.go
 
 	trimmed trimmedHead // entries before First that are still stored; see trimmed.go
@@ -90,6 +110,7 @@ type Head struct {
 	following  []chunk // cache of the chunks right after front; see Tx.chunkAfter
 	ahead      []ID    // cache of the IDs right after First; see Tx.entryAfter
 	recent     recent
+	next       readAhead
 
 	dirty     bool   // whether Flush has to write it
 	gone      bool   // deleted: Flush must not write it again
@@ -97,7 +118,23 @@ type Head struct {
 	touched   uint64 // value of State.round when the name was last touched
 }
 
-const headVersion = 3
+// The versions of a head. A stream has version 4 only while it has something that Redis does not know.
+const (
+	headVersion     = 3
+	headVersionMore = 4
+)
+
+// more reports whether h has something that only version 4 can store.
+func (h *Head) more() bool {
+	return h.Fence != 0 || h.AgendaMS != 0 || h.policy != nil || h.ends.count != 0 || h.sched.last != 0 || h.compaction != compaction{}
+}
+
+func (h *Head) version() byte {
+	if h.more() {
+		return headVersionMore
+	}
+	return headVersion
+}
 
 func newStreamHead(name []byte, set *settings) *Head {
 	return &Head{
@@ -123,11 +160,11 @@ func (h *Head) keyCount() uint64 {
 	case TypeZSet:
 		return 1 + 2*h.Length
 	}
-	return 1 + h.Length + h.trimmed.count + 3*(h.Pending/maxRun) + 2*h.IDMP.IIDs
+	return 1 + h.Length + h.ends.count + h.sched.count + h.sched.repeating + h.compaction.keys + h.trimmed.count + 3*(h.Pending/maxRun) + 2*h.IDMP.IIDs
 }
 
 func (h *Head) append(b []byte) []byte {
-	b = append(b, byte(h.Type), headVersion)
+	b = append(b, byte(h.Type), h.version())
 	b = binary.AppendVarint(b, h.ExpireAtMS)
 	b = binary.AppendUvarint(b, h.Modified)
 	b = binary.AppendUvarint(b, h.Number)
@@ -147,13 +184,20 @@ func (h *Head) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, h.Pending)
 	b = binary.AppendUvarint(b, h.Chunks)
 	b = h.Tail.append(h.Tail.First.appendShort(b))
-	return h.trimmed.append(h.held.append(h.IDMP.append(b)))
+	b = h.trimmed.append(h.held.append(h.IDMP.append(b)))
+	if h.more() {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, h.Fence), uint64(h.AgendaMS))
+		b = h.ends.append(h.policy.append(b))
+		b = h.compaction.append(h.sched.append(h.tend.append(b)))
+	}
+	return b
 }
 
 func decodeHead(name, b []byte) (*Head, error) {
 	r := recordReader{b: b}
 	h := &Head{Name: append([]byte(nil), name...), Type: Type(r.u8())}
-	if v := r.u8(); v != headVersion || h.Type < TypeStream || h.Type > TypeZSet {
+	v := r.u8()
+	if v != headVersion && (v != headVersionMore || h.Type != TypeStream) || h.Type < TypeStream || h.Type > TypeZSet {
 		return nil, fmt.Errorf("stream: head of %q has type %d, version %d: not known here", name, h.Type, v)
 	}
 	h.ExpireAtMS, h.Modified, h.Number = r.varint(), r.uvarint(), r.uvarint()
@@ -174,6 +218,11 @@ func decodeHead(name, b []byte) (*Head, error) {
 	h.Chunks = r.uvarint()
 	h.Tail = readChunk(r.shortID(), &r)
 	h.IDMP, h.held, h.trimmed = readIDMP(&r), readHeld(&r), readTrimmed(&r)
+	if v == headVersionMore {
+		h.Fence, h.AgendaMS = r.uvarint(), int64(r.uvarint())
+		h.policy, h.ends = readPolicy(&r), readEnds(&r)
+		h.tend, h.sched, h.compaction = readTend(&r), readSched(&r), readCompaction(&r)
+	}
 	return h, r.err("head", name)
 }
 
@@ -184,7 +233,7 @@ func (h *Head) dropGroups() { h.groups, h.allGroups, h.groupsCached = nil, nil, 
 func headLife(name, b []byte) (t Type, expireAtMS int64, err error) {
 	r := recordReader{b: b}
 	t, version, expireAtMS := Type(r.u8()), r.u8(), r.varint()
-	if r.bad || version != headVersion {
+	if r.bad || version != headVersion && version != headVersionMore {
 		return 0, 0, fmt.Errorf("stream: head of %q cannot be decoded", name)
 	}
 	return t, expireAtMS, nil

@@ -55,7 +55,7 @@ func runHIncrByFloat(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return refused(refusal, err)
 	}
 	value, ok, err := tx.fieldValue(h, argv[2])
-	if err != nil {
+	if err = firstError(err, tx.stepLongDoubles(value, argv[3])); err != nil {
 		return resp.Value{}, err
 	}
 	was := new(big.Float)

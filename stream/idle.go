@@ -25,7 +25,7 @@ const (
 // ends first gives the answer.
 func (tx *Tx) eachIdle(h *Head, g *group, c *consumer, a *pendingArgs, f func(id ID, p pendingEntry) (bool, error)) error {
 	below := claimableBelow(tx.NowMS, a.minIdleMS)
-	if g.pending == 0 || a.to.Less(a.from) || a.to.Less(g.minPending) || g.maxPending.Less(a.from) || below <= g.minDue {
+	if g.pending == 0 || a.to.Less(a.from) || a.to.Less(g.minPending) || g.maxPending.Less(a.from) || g.retry == nil && below <= g.minDue {
 		return nil
 	}
 	if c != nil && (c.pending == 0 || a.to.Less(c.minOwned)) {
@@ -103,6 +103,9 @@ func (w *idleWalk) walk(kv kv.Reader, below uint64) (err error) {
 			idOK = byID.Next()
 		}
 		for range idleStrideByClaim {
+			if w.g.retry != nil { // its order of claims is another one
+				break
+			}
 			if !claimOK {
 				w.found = w.least
 				slices.SortFunc(w.found, func(a, b idleEntry) int { return a.id.Compare(b.id) })

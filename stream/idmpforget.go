@@ -101,14 +101,16 @@ func (tx *Tx) sweepIIDs(h *Head) error {
 // forgetAllIIDs forgets every idempotent ID of h.
 func (tx *Tx) forgetAllIIDs(h *Head) error {
 	m := &h.IDMP
-	clearKind := tx.batch.DeleteRange
-	if m.IIDs <= pointDeleteMax {
-		clearKind = tx.deleteEach
-	}
-	for _, kind := range [...]byte{kindIID, kindIIDOrder, kindIIDAge, kindProducer} {
-		lo := append(append([]byte(nil), h.prefix...), kind)
-		if err := clearKind(lo, after(lo)); err != nil {
-			return fmt.Errorf("clear idempotent IDs of %q: %w", h.Name, err)
+	if m.IIDs <= pointDeleteMax { // a scan of each kind might cross the tombstones of a million others
+		if err := tx.iidRecords(h, tx.batch.Delete, func() bool { return true }); err != nil {
+			return err
+		}
+	} else {
+		for _, kind := range [...]byte{kindIID, kindIIDOrder, kindIIDAge, kindProducer} {
+			lo := append(append([]byte(nil), h.prefix...), kind)
+			if err := tx.batch.DeleteRange(lo, after(lo)); err != nil {
+				return fmt.Errorf("clear idempotent IDs of %q: %w", h.Name, err)
+			}
 		}
 	}
 	m.PIDs, m.IIDs, m.OldestSeq, m.NewestMS = 0, 0, m.NextSeq, 0

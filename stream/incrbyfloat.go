@@ -30,6 +30,9 @@ func runIncrByFloat(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return refused(refusal, err)
 	}
 	was, atMS := new(big.Float), int64(0)
+	if err := tx.stepLongDoubles(old.Str, argv[2]); err != nil {
+		return resp.Value{}, err
+	}
 	if h != nil {
 		ok := false
 		if was, ok = parseLongDouble(old.Str); !ok {

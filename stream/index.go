@@ -123,6 +123,16 @@ func (tx *Tx) eachName(from place, f func(p place, name []byte) (bool, error)) (
 	return nil
 }
 
+// noneExpired reports whether the deadlines of all names are still to come. Then a look at the index is enough
+// to know that a name exists, and its head need not be read.
+func (tx *Tx) noneExpired() (bool, error) {
+	sys, err := tx.system()
+	if err != nil {
+		return false, err
+	}
+	return sys.deadlines.firstMS == 0 || sys.deadlines.firstMS > tx.NowMS, nil
+}
+
 // life returns the type of an indexed name, and whether the name is alive, that is, not
 // past its deadline.
 func (tx *Tx) life(name []byte) (t Type, alive bool, err error) {

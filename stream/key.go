@@ -32,6 +32,11 @@ import (
 //	                           'h'    hash u40, field             field of a hash (element.go)
 //	                           'm'    hash u40, member            member of a sorted set
 //	                           's'    score u64, member           member by score (zset.go)
+//	                           'l'    atMS u64, ms, seq           deadline of an entry (ends.go)
+//	                           'r'    group name                  group with a retry policy (retryduty.go)
+//	                           'a'    dueMS u64, number u64       scheduled entry (scheduled.go)
+//	                           'y'    name                        ticket of a repeating entry
+//	                           'k'    hash 16 B                   newest entry with a value (compaction.go)
 //
 // slot comes first, so that the keys of a slot are adjacent and a shard is one range of keys.
 // The number of a value is never used again. Therefore RENAME changes only the head, and a name
@@ -45,30 +50,36 @@ import (
 //
 // Two more sorts of keys have an n that no name has. A system key, with n = 0xFFFF, belongs
 // to the shard: package kv draws it. An index key, with n = 0xFFFE, stands for a name in the
-// order in which SCAN walks: index.go draws it. The key of a deadline is a system key with
-// a time and a name after the tag:
+// order in which SCAN walks: index.go draws it. The keys of a timetable (timetable.go) are system
+// keys with a time and a name after the tag:
 //
-//	 0      2        4      5               13
-//	+------+--------+------+---------------+------+
-//	| slot | 0xFFFF | 'x'  | expireAtMS u64 | name |
-//	+------+--------+------+---------------+------+
+//	 0      2        4      5           13
+//	+------+--------+------+-----------+------+
+//	| slot | 0xFFFF | 'x'  | atMS u64  | name |      deadline
+//	| u16  | u16    | 't'  |           | n B  |      agenda
+//	+------+--------+------+-----------+------+
 const (
-	kindValue    = 'v'
-	kindEntry    = 'e'
-	kindChunk    = 'n'
-	kindGroup    = 'g'
-	kindName     = 'i'
-	kindConsumer = 'c'
-	kindPending  = 'p'
-	kindOwned    = 'q'
-	kindDue      = 't'
-	kindIID      = 'd'
-	kindIIDOrder = 'f'
-	kindIIDAge   = 'w'
-	kindProducer = 'u'
-	kindField    = 'h'
-	kindMember   = 'm'
-	kindScore    = 's'
+	kindValue     = 'v'
+	kindEntry     = 'e'
+	kindChunk     = 'n'
+	kindGroup     = 'g'
+	kindName      = 'i'
+	kindConsumer  = 'c'
+	kindPending   = 'p'
+	kindOwned     = 'q'
+	kindDue       = 't'
+	kindIID       = 'd'
+	kindIIDOrder  = 'f'
+	kindIIDAge    = 'w'
+	kindProducer  = 'u'
+	kindField     = 'h'
+	kindMember    = 'm'
+	kindScore     = 's'
+	kindEnd       = 'l'
+	kindRetry     = 'r'
+	kindScheduled = 'a'
+	kindRepeating = 'y'
+	kindNewest    = 'k'
 
 	// MaxKeyLen is the greatest length of a name, in bytes. Greater lengths mark other keys.
 	MaxKeyLen = valueLen - 1
@@ -79,26 +90,6 @@ const (
 	// valuePrefixLen is the number of bytes before the kind.
 	valuePrefixLen = 12
 )
-
-// deadlineKey returns the key of the deadline of name at atMS.
-func deadlineKey(firstSlot uint16, atMS int64, name []byte) []byte {
-	k := append(make([]byte, 0, deadlineHead+len(name)), kv.SystemKey(firstSlot, kv.SystemExpiry)...)
-	return append(binary.BigEndian.AppendUint64(k, uint64(atMS)), name...)
-}
-
-// deadlineHead is the number of bytes before the name in the key of a deadline.
-const deadlineHead = 13
-
-// deadlineBounds returns the range [lo, hi) of the keys of all deadlines from fromMS on.
-func deadlineBounds(firstSlot uint16, fromMS int64) (lo, hi []byte) {
-	return deadlineKey(firstSlot, fromMS, nil), kv.SystemKey(firstSlot, kv.SystemExpiry+1)
-}
-
-// deadlineOfKey returns the time and the name in the key of a deadline. name shares memory
-// with key.
-func deadlineOfKey(key []byte) (atMS int64, name []byte) {
-	return int64(binary.BigEndian.Uint64(key[deadlineHead-8:])), key[deadlineHead:]
-}
 
 // appendHeadKey appends the key of the head of name.
 func appendHeadKey(dst, name []byte) []byte {
@@ -188,9 +179,13 @@ func PrintKey(key []byte) string {
 		}
 		return fmt.Sprintf("cleanup slot=%d %q %q", slot, name, group)
 	}
-	if n == kv.SystemLen && len(key) >= deadlineHead && key[4] == kv.SystemExpiry {
-		atMS, name := deadlineOfKey(key)
-		return fmt.Sprintf("deadline slot=%d %d %q", slot, atMS, name)
+	if n == kv.SystemLen && len(key) >= timeHead && (key[4] == kv.SystemExpiry || key[4] == kv.SystemAgenda) {
+		what := "deadline"
+		if key[4] == kv.SystemAgenda {
+			what = "agenda"
+		}
+		atMS, name := timeOfKey(key)
+		return fmt.Sprintf("%s slot=%d %d %q", what, slot, atMS, name)
 	}
 	if n == kv.SystemLen {
 		return fmt.Sprintf("system slot=%d tag=%q", slot, key[4:])
@@ -226,6 +221,14 @@ func printValueKey(slot uint16, number uint64, kind byte, rest []byte) string {
 		return what + at + " " + idOfKey(rest).String()
 	case kind == kindGroup:
 		return fmt.Sprintf("group %s %q", at, rest)
+	case kind == kindScheduled && len(rest) == idBytes:
+		return fmt.Sprintf("scheduled %s @%v", at, idOfKey(rest))
+	case kind == kindRepeating:
+		return fmt.Sprintf("repeating %s %q", at, rest)
+	case kind == kindNewest:
+		return fmt.Sprintf("newest %s %x", at, rest)
+	case kind == kindRetry:
+		return fmt.Sprintf("retry %s %q", at, rest)
 	case kind == kindName && len(rest) >= 8:
 		return fmt.Sprintf("consumer-name %s gid=%d %q", at, u64(0), rest[8:])
 	case kind == kindConsumer && len(rest) == 16:
@@ -236,6 +239,9 @@ func printValueKey(slot uint16, number uint64, kind byte, rest []byte) string {
 		return fmt.Sprintf("owned %s gid=%d cid=%d %v", at, u64(0), u64(8), idOfKey(rest))
 	case kind == kindDue && len(rest) == 16+idBytes:
 		return fmt.Sprintf("due %s gid=%d due=%#x %v", at, u64(0), u64(8), idOfKey(rest))
+	}
+	if e, ok := endOfKey(rest); ok && kind == kindEnd {
+		return fmt.Sprintf("end %s %d %v", at, e.atMS, e.id)
 	}
 	if text, ok := printElementKey(kind, at, rest); ok {
 		return text

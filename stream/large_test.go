@@ -91,3 +91,13 @@ func TestPendingRepliesAreBounded(t *testing.T) {
 		}
 	}
 }
+
+// TestGetRangeKeepsNoValue checks that a byte of a large string does not keep the string in memory. An
+// EXEC of 500 such reads would take gigabytes.
+func TestGetRangeKeepsNoValue(t *testing.T) {
+	r := newRig(t)
+	r.do("SETRANGE k 1000000 x")
+	if v := r.do("GETRANGE k 0 0"); len(v.Str) != 1 || cap(v.Str) > 1000 {
+		t.Errorf("a reply of %d bytes keeps %d", len(v.Str), cap(v.Str))
+	}
+}

@@ -45,6 +45,8 @@ const (
 
 var errLeftovers = resp.Err("TRYAGAIN The pending entries of many deleted consumers of this group are still being removed")
 
+var errGivingBack = resp.Err("TRYAGAIN The consumer had many pending entries. Some of them are still to be given back to the group")
+
 // leftover counts the pending entries of a deleted consumer that are still to be removed.
 type leftover struct {
 	cid   uint64
@@ -86,11 +88,16 @@ func (tx *Tx) leave(h *Head, g *group, c *consumer) error {
 
 // queueCleanup makes _CLEANUP look at a group.
 func (tx *Tx) queueCleanup(name, group []byte) error {
-	key := cleanupKey(tx.firstSlot, name, group)
+	sec, err := tx.sectionOf(name)
+	if err != nil {
+		return err
+	}
+	key := cleanupKey(sec.slot, name, group)
 	_, ok, err := tx.kv.Get(key)
 	if err == nil && !ok {
 		tx.state.sys.cleanups++
-		tx.state.sys.dirty = true
+		sec.cleanups++
+		tx.changeSection(sec)
 		err = tx.batch.Set(key, nil)
 	}
 	if err != nil {
@@ -105,7 +112,7 @@ func (tx *Tx) moveCleanups(from, to []byte) error {
 	if tx.state.sys.cleanups == 0 {
 		return nil
 	}
-	lo := cleanupKey(tx.firstSlot, from, nil)
+	lo := cleanupKey(tx.home(from), from, nil)
 	return tx.scan(lo, after(lo), func(key, _ []byte) (bool, error) { return true, tx.queueCleanup(to, key[len(lo):]) })
 }
 
@@ -159,7 +166,15 @@ func runCleanup(tx *Tx, _ [][]byte) (resp.Value, error) {
 	if sys.cleanups == 0 {
 		return resp.OK, nil
 	}
-	key, err := tx.firstKey(cleanupBounds(tx.firstSlot))
+	var sec *section
+	err := tx.eachSection(func(s *section) (bool, error) {
+		sec = s
+		return s.cleanups == 0, nil
+	})
+	if err != nil {
+		return resp.Value{}, err
+	}
+	key, err := tx.firstKey(cleanupBounds(sec.slot))
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -181,7 +196,8 @@ func runCleanup(tx *Tx, _ [][]byte) (resp.Value, error) {
 		}
 	}
 	sys.cleanups--
-	sys.dirty = true
+	sec.cleanups--
+	tx.changeSection(sec)
 	return resp.OK, tx.batch.Delete(key)
 }
 
@@ -227,15 +243,15 @@ func (tx *Tx) cleanUp(h *Head, g *group, l leftover, most int) error {
 }
 
 // cleanupKey returns the key that makes _CLEANUP look at a group.
-func cleanupKey(firstSlot uint16, name, group []byte) []byte {
-	k := append(make([]byte, 0, 7+len(name)+len(group)), kv.SystemKey(firstSlot, kv.SystemCleanup)...)
+func cleanupKey(slot uint16, name, group []byte) []byte {
+	k := append(make([]byte, 0, 7+len(name)+len(group)), kv.SystemKey(slot, kv.SystemCleanup)...)
 	k = binary.BigEndian.AppendUint16(k, uint16(len(name)))
 	return append(append(k, name...), group...)
 }
 
-// cleanupBounds returns the range [lo, hi) of all cleanup keys.
-func cleanupBounds(firstSlot uint16) (lo, hi []byte) {
-	return kv.SystemKey(firstSlot, kv.SystemCleanup), kv.SystemKey(firstSlot, kv.SystemCleanup+1)
+// cleanupBounds returns the range [lo, hi) of the cleanup keys of a section.
+func cleanupBounds(slot uint16) (lo, hi []byte) {
+	return kv.SystemKey(slot, kv.SystemCleanup), kv.SystemKey(slot, kv.SystemCleanup+1)
 }
 
 // parseCleanupKey takes a cleanup key apart. The results share memory with it.

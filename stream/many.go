@@ -35,7 +35,9 @@ type finder struct {
 	held    bool  // whether there is one
 	changed bool  // whether updateChunk has to store it
 
-	looks int // look-ups of pending entries so far
+	holders holders
+	looks   int // look-ups of pending entries so far
+	visits  int // units for looks at all groups so far
 }
 
 // finder returns a finder for about n IDs of h.
@@ -99,6 +101,7 @@ func (f *finder) dropEntry(id ID, tombstone bool) error {
 	}
 	h.Length--
 	h.ahead = h.ahead[:0]
+	h.next.forget(id)
 	if id == h.First || id == h.LastEntry || h.Length == 0 {
 		f.tx.unsettle(h)
 	}

@@ -39,14 +39,17 @@ func runKeys(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if n > uint64(max(limit, 0)) {
 		return resp.Err(fmt.Sprintf("ERR KEYS looks at every name, and a shard has %d of them, more than %d. Use SCAN", n, limit)), nil
 	}
-	pattern := argv[1]
-	if string(pattern) == "*" {
-		pattern = nil
+	a := scanArgs{pattern: argv[1]}
+	if string(a.pattern) == "*" {
+		a.pattern = nil
+	}
+	if a.alive, err = tx.noneExpired(); err != nil {
+		return resp.Value{}, err
 	}
 	names, work := []resp.Value{}, 0
 	size, most := 0, tx.room(maxKeysWork)
 	err = tx.eachName(0, func(_ place, name []byte) (bool, error) {
-		found, cost, err := tx.wanted(name, pattern, nil)
+		found, cost, err := tx.wanted(name, &a)
 		if found {
 			names = append(names, resp.BulkString(string(name)))
 			size += valueBytes + len(name)

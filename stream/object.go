@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"millrace/command"
+	"millrace/kv"
 	"millrace/resp"
 )
 
@@ -185,7 +186,7 @@ func runMemoryUsage(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	size := uint64(len(headKey(h.Name)) + len(h.append(nil)) + len(indexKey(h.Name)))
 	if h.ExpireAtMS != 0 {
-		size += uint64(len(deadlineKey(tx.firstSlot, h.ExpireAtMS, h.Name)))
+		size += uint64(len(timeKey(tx.firstSlot, kv.SystemExpiry, h.ExpireAtMS, h.Name)))
 	}
 	if samples > 0 && h.hasElements() {
 		n, err := tx.sampleElements(h, samples)

@@ -22,6 +22,9 @@ const (
 // order of their release, then the owned ones by the time of their last delivery. For
 // example, the third released entry is before an entry delivered at 1000 ms.
 func (p pendingEntry) due() uint64 {
+	if p.state != turnNone {
+		return p.turn.due()
+	}
 	if p.cid == 0 {
 		return p.time
 	}
@@ -112,13 +115,14 @@ func (tx *Tx) runOf(h *Head, g *group, id ID) (i, at int, err error) {
 }
 
 // addPending adds p, whose ID is not pending in g, as owned by c, or as released when c is
-// nil. It sets p.cid.
+// nil. It sets p.cid, and p.turn if c is not nil.
 func (tx *Tx) addPending(h *Head, g *group, id ID, c *consumer, p pendingEntry) error {
 	p.cid = 0
 	if c != nil {
 		p.cid = c.cid
+		p.turn = g.retry.taken(p)
 	}
-	if err := firstError(tx.boundRuns(), tx.dropHidden(h, g, id)); err != nil {
+	if err := firstError(tx.boundRuns(), tx.dropHidden(h, g, id), tx.awaitTurn(h, p.turn)); err != nil {
 		return err
 	}
 	if err := tx.putRun(h, g, id, p); err != nil {
@@ -137,14 +141,15 @@ func (tx *Tx) addPending(h *Head, g *group, id ID, c *consumer, p pendingEntry) 
 }
 
 // movePending replaces the pending entry id by p, as owned by c, or as released when c is
-// nil. It sets p.cid.
+// nil. It sets p.cid, and p.turn if c is not nil.
 func (tx *Tx) movePending(h *Head, g *group, id ID, c *consumer, p pendingEntry) error {
 	p.cid = 0
 	if c != nil {
 		p.cid = c.cid
+		p.turn = g.retry.taken(p)
 	}
 	i, at, err := tx.runOf(h, g, id)
-	if err != nil {
+	if err = firstError(err, tx.awaitTurn(h, p.turn)); err != nil {
 		return err
 	}
 	old := g.runs[i].pendingEntry

@@ -66,6 +66,22 @@ func printValueRecord(kind byte, rest, value []byte) (string, error) {
 		return printIDMPRecord(&Head{}, kind, value)
 	case kindValue:
 		return fmt.Sprintf("%q", value), nil
+	case kindRetry:
+		if len(value) != 0 {
+			return "", fmt.Errorf("stream: the key of a retry policy has a value")
+		}
+		return "-", nil
+	case kindScheduled:
+		s, err := decodeScheduled(value)
+		return s.print(), err
+	case kindRepeating, kindNewest:
+		id, err := storedID(value)
+		return id.String(), err
+	case kindEnd:
+		if _, ok := endOfKey(rest); !ok || len(value) != 0 {
+			return "", fmt.Errorf("stream: deadline of an entry with %d bytes in the key and %d in the value", len(rest), len(value))
+		}
+		return "-", nil
 	case kindEntry:
 		return printEntry(value)
 	case kindChunk:
@@ -88,7 +104,7 @@ func printGroupValue(kind byte, rest, value []byte) (string, error) {
 			return "", err
 		}
 		return fmt.Sprintf("gid=%d delivered=%v entriesRead=%d pending=%d consumers=%d nextCID=%d released=%d minPending=%v maxPending=%v minDue=%#x,%v loose=%d%s",
-			g.gid, g.delivered, g.entriesRead, g.pending, g.consumers, g.nextCID, g.released, g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose, g.printClaimFrom()+g.printLeftovers()), nil
+			g.gid, g.delivered, g.entriesRead, g.pending, g.consumers, g.nextCID, g.released, g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose, g.printClaimFrom()+g.printLeftovers()+g.retry.print()), nil
 	case kindName:
 		if len(value) != 8 {
 			return "", fmt.Errorf("stream: number of a consumer of %d bytes", len(value))
@@ -117,10 +133,18 @@ func printGroupValue(kind byte, rest, value []byte) (string, error) {
 
 func printSystem(tag byte, value []byte) (string, error) {
 	switch {
-	case (tag == kv.SystemExpiry || tag == kv.SystemCleanup) && len(value) == 0:
+	case (tag == kv.SystemExpiry || tag == kv.SystemAgenda || tag == kv.SystemCleanup) && len(value) == 0:
 		return "-", nil
-	case tag == kv.SystemExpiry:
-		return "", fmt.Errorf("stream: a deadline has a value")
+	case tag == kv.SystemExpiry || tag == kv.SystemAgenda:
+		return "", fmt.Errorf("stream: a key of a timetable has a value")
+	case tag == kv.SystemSection:
+		s, err := decodeSection(0, value)
+		if err != nil {
+			return "", err
+		}
+		return fmt.Sprintf("names=%d expires=%d dueMS=%d cleanups=%d", s.names, s.deadlines.count, s.deadlines.firstMS, s.cleanups) + s.agenda.print(), nil
+	case tag == kv.SystemPolicies:
+		return fmt.Sprintf("%q", value), nil
 	case tag != kv.SystemState:
 		return fmt.Sprintf("%x", value), nil // package shard knows its format
 	}
@@ -129,8 +153,8 @@ func printSystem(tag byte, value []byte) (string, error) {
 		return "", err
 	}
 	return fmt.Sprintf("keys=%d modified=%d expires=%d dueMS=%d cleanups=%d nodeMaxEntries=%d nodeMaxBytes=%d idmpSeconds=%d idmpMaxSize=%d",
-		s.keys, s.modified, s.expires, s.dueMS, s.cleanups,
-		s.settings.chunkMaxEntries, s.settings.chunkMaxBytes, s.settings.idmpSeconds, s.settings.idmpMaxSize), nil
+		s.keys, s.modified, s.deadlines.count, s.deadlines.firstMS, s.cleanups,
+		s.settings.chunkMaxEntries, s.settings.chunkMaxBytes, s.settings.idmpSeconds, s.settings.idmpMaxSize) + s.agenda.print() + s.printWalk(), nil
 }
 
 func printEntry(value []byte) (string, error) {
@@ -144,6 +168,9 @@ func printEntry(value []byte) (string, error) {
 			b.WriteByte(' ')
 		}
 		fmt.Fprintf(&b, "%q=%q", words[i], words[i+1])
+	}
+	if atMS := endOf(value); atMS != 0 {
+		fmt.Fprintf(&b, " endMS=%d", atMS)
 	}
 	return b.String(), nil
 }
@@ -159,13 +186,32 @@ func (h *Head) print() string {
 	if h.Type == TypeString {
 		return fmt.Sprintf("%v expireAtMS=%d modified=%d number=%d length=%d", h.Type, h.ExpireAtMS, h.Modified, h.Number, h.Length)
 	}
-	trimmed := ""
+	rest := ""
 	if h.trimmed.count > 0 {
-		trimmed = fmt.Sprintf(" trimmed=[count=%d from=%v]", h.trimmed.count, h.trimmed.from)
+		rest = fmt.Sprintf(" trimmed=[count=%d from=%v]", h.trimmed.count, h.trimmed.from)
 	}
+	if h.Fence != 0 {
+		rest += fmt.Sprintf(" fence=%d", h.Fence)
+	}
+	if h.AgendaMS != 0 {
+		rest += fmt.Sprintf(" agendaMS=%d", h.AgendaMS)
+	}
+	if h.ends.count > 0 {
+		rest += fmt.Sprintf(" ends=%+v", h.ends)
+	}
+	if len(h.tend.from) > 0 {
+		rest += fmt.Sprintf(" tend=%q,%d", h.tend.from, h.tend.nextMS)
+	}
+	if h.sched.last > 0 {
+		rest += fmt.Sprintf(" sched=%+v", h.sched)
+	}
+	if h.compaction != (compaction{}) {
+		rest += fmt.Sprintf(" compaction=%+v", h.compaction)
+	}
+	rest += h.policy.print()
 	m := &h.IDMP
 	return fmt.Sprintf("%v expireAtMS=%d modified=%d number=%d length=%d added=%d last=%v maxDeleted=%v first=%v lastEntry=%v groups=%d nextGID=%d pending=%d nodes=%d "+
 		"tail=[%v %s] idmp=[seconds=%d maxSize=%d pids=%d iids=%d added=%d duplicates=%d nextSeq=%d oldestSeq=%d newestMS=%d]",
 		h.Type, h.ExpireAtMS, h.Modified, h.Number, h.Length, h.Added, h.Last, h.MaxDeleted, h.First, h.LastEntry, h.GroupCount, h.NextGID, h.Pending, h.Chunks,
-		h.Tail.First, h.Tail.print(), m.Seconds, m.MaxSize, m.PIDs, m.IIDs, m.Added, m.Duplicates, m.NextSeq, m.OldestSeq, m.NewestMS) + trimmed
+		h.Tail.First, h.Tail.print(), m.Seconds, m.MaxSize, m.PIDs, m.IIDs, m.Added, m.Duplicates, m.NextSeq, m.OldestSeq, m.NewestMS) + rest
 }

@@ -37,12 +37,13 @@ type readLimit struct {
 	bytes    int64 // of the reply so far, as RESP2
 	maxCount int64 // zero: no limit
 	maxSize  int64 // zero: no limit
-	skips    int   // pending entries that XREADGROUP with CLAIM may still skip
+	memory   int   // bytes of memory that the reply may still take; only XREADGROUP counts them
+	skips    int   // units for entries that the call may still pass over, and for filters
 }
 
 // full reports whether no further entry may follow. MAXSIZE never excludes the first entry.
 func (l *readLimit) full() bool {
-	return l.maxCount > 0 && l.entries >= l.maxCount || l.maxSize > 0 && l.entries > 0 && l.bytes >= l.maxSize
+	return l.memory < 0 || l.maxCount > 0 && l.entries >= l.maxCount || l.maxSize > 0 && l.entries > 0 && l.bytes >= l.maxSize
 }
 
 // stream counts the bytes around the entries of one stream.

@@ -1,5 +1,7 @@
 package stream
 
+import "slices"
+
 // recent holds copies of the last entries that were added to a stream with groups. Most consumers are
 // close behind the producers, so their XREADGROUPs find the new entries here and need no iterator.
 //
@@ -10,10 +12,24 @@ package stream
 type recent struct {
 	modified uint64 // value of Head.Modified after the last entry was added
 	after    ID     // the stream has no other live entries after this ID
-	ids      []ID   // in order
-	ends     []int  // ends[i] is the end of the record of ids[i] in buf
-	buf      []byte
+	copies
 }
+
+// copies are the records of some entries in the order of their IDs.
+type copies struct {
+	ids  []ID
+	ends []int // ends[i] is the end of the record of ids[i] in buf
+	buf  []byte
+}
+
+func (c *copies) add(id ID, raw []byte) {
+	c.ids = append(c.ids, id)
+	c.buf = append(c.buf, raw...)
+	c.ends = append(c.ends, len(c.buf))
+}
+
+// reset removes all copies and keeps their memory.
+func (c *copies) reset() { c.ids, c.ends, c.buf = c.ids[:0], c.ends[:0], c.buf[:0] }
 
 // The bounds of the copies of one stream. When there is no room, the oldest are dropped.
 const (
@@ -44,7 +60,8 @@ func (h *Head) remember(id ID, raw []byte, modified uint64, last ID) {
 	}
 	r := &h.recent
 	if r.modified != modified {
-		r.after, r.ids, r.ends, r.buf = last, r.ids[:0], r.ends[:0], r.buf[:0]
+		r.after = last
+		r.reset()
 	}
 	r.modified = h.Modified
 	r.makeRoom(len(raw))
@@ -52,9 +69,7 @@ func (h *Head) remember(id ID, raw []byte, modified uint64, last ID) {
 		r.after = id
 		return
 	}
-	r.ids = append(r.ids, id)
-	r.buf = append(r.buf, raw...)
-	r.ends = append(r.ends, len(r.buf))
+	r.add(id, raw)
 }
 
 // makeRoom drops the oldest copies until there is room for one of size bytes, or none is left.
@@ -81,20 +96,30 @@ func (h *Head) hasRecent(from ID) bool {
 }
 
 // each calls f on the entries from from to to, both included, in order until f returns false or an error.
-func (r *recent) each(from, to ID, f func(id ID, raw []byte) (bool, error)) error {
-	start := 0
-	for i, id := range r.ids {
-		raw := r.buf[start:r.ends[i]]
-		start = r.ends[i]
-		if id.Less(from) {
-			continue
-		}
-		if to.Less(id) {
-			return nil
-		}
-		if more, err := f(id, raw); err != nil || !more {
+func (c *copies) each(from, to ID, f func(id ID, raw []byte) (bool, error)) error {
+	i, _ := slices.BinarySearchFunc(c.ids, from, ID.Compare)
+	for ; i < len(c.ids) && !to.Less(c.ids[i]); i++ {
+		if more, err := f(c.ids[i], c.record(i)); err != nil || !more {
 			return err
 		}
 	}
 	return nil
+}
+
+// record returns the record of ids[i].
+func (c *copies) record(i int) []byte {
+	start := 0
+	if i > 0 {
+		start = c.ends[i-1]
+	}
+	return c.buf[start:c.ends[i]]
+}
+
+// find returns the record of id, and whether there is one.
+func (c *copies) find(id ID) (raw []byte, ok bool) {
+	i, ok := slices.BinarySearchFunc(c.ids, id, ID.Compare)
+	if !ok {
+		return nil, false
+	}
+	return c.record(i), true
 }

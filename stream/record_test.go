@@ -35,6 +35,21 @@ var records = []struct {
 	},
 		"0103808080808080014d4603c80180808080802007050006018080808080200602090402060202808080808020060502ac02010203040506070864650203040506014d02" +
 			"00000000000000070000000000000000030000000000000006000000000000000100000000000000060000000000000002ac020301"},
+	{"head with a fence", Head{Name: []byte("s"), Type: TypeStream, Fence: 300, prefix: valuePrefix(kv.Slot([]byte("s")), 0)},
+		func(v any) []byte { h := v.(Head); return h.append(nil) }, decodeTestHead,
+		"01040000000000000000000000000000000000000002000000000000000000000000000000000000000000000000ac0200000000000000000000000000000000000000"},
+	{"head with a policy", Head{Name: []byte("s"), Type: TypeStream, AgendaMS: 1 << 41, policy: &policy{
+		ruleSet: ruleSet{maxLen: 2, maxBytes: limitOff, maxAgeMS: 1002, fullBytes: 2000, refs: 3},
+		own:     ruleSet{maxLen: 2, maxBytes: limitOff, refs: 3}, given: ruleSet{maxLen: 7, maxAgeMS: 1002, fullBytes: 2000, refs: 1}, trimmed: 300, trimmedPending: 3,
+		sizes: sizesHead{bytes: 5000, upTo: MaxID}, ages: agesHead{on: true, marks: []ageMark{{ID{4, 1}, ID{5, 1}, 1 << 41}}},
+	}, prefix: valuePrefix(kv.Slot([]byte("s")), 0)},
+		func(v any) []byte { h := v.(Head); return h.append(nil) }, decodeTestHead,
+		"0104000000000000000000000000000000000000000200000000000000000000000000000000000000000000000000808080808040010201000003010700ea07d00f01ac02038827ffffffffffffffffff01ffffffffffffffffff0102040105018080808080400000000000000000000000000000000000"},
+	{"head with deadlines of entries", Head{
+		Name: []byte("s"), Type: TypeStream, ends: endsHead{count: 300, first: entryEnd{1000, ID{5, 1}}, sweep: entryEnd{2000, ID{6, 2}}, again: true},
+		prefix: valuePrefix(kv.Slot([]byte("s")), 0),
+	}, func(v any) []byte { h := v.(Head); return h.append(nil) }, decodeTestHead,
+		"01040000000000000000000000000000000000000002000000000000000000000000000000000000000000000000000000ac02e8070501d00f06020100000000000000000000000000000000"},
 	{"head of a string", Head{
 		Name: []byte("s"), Type: TypeString, ExpireAtMS: 1 << 41, Modified: 77, Number: 70, Length: 300, prefix: valuePrefix(kv.Slot([]byte("s")), 70),
 	}, func(v any) []byte { h := v.(Head); return h.append(nil) }, func(b []byte) (any, error) {
@@ -72,7 +87,7 @@ var records = []struct {
 		"020166017600820178787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878" +
 			"787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878" +
 			"787878787878787878787878787878787878"},
-	{"system", system{keys: 300, modified: 5, settings: settings{100, 4096, 100, 200}, expires: 3, dueMS: 1 << 41, cleanups: 2},
+	{"system", system{keys: 300, modified: 5, settings: settings{100, 4096, 100, 200}, deadlines: timetable{count: 3, firstMS: 1 << 41}, cleanups: 2},
 		func(v any) []byte { s := v.(system); return s.encode() },
 		func(b []byte) (any, error) {
 			s, err := decodeSystem(b)
@@ -80,7 +95,16 @@ var records = []struct {
 				return nil, err
 			}
 			return *s, nil
-		}, "02000000000000012c000000000000000564802064c8010380808080804002"},
+		}, "03000000000000012c000000000000000564802064c8010380808080804002"},
+	{"system with an agenda", system{keys: 300, settings: settings{100, 4096, 100, 200}, agenda: timetable{count: 3, firstMS: 1 << 41}},
+		func(v any) []byte { s := v.(system); return s.encode() },
+		func(b []byte) (any, error) {
+			s, err := decodeSystem(b)
+			if err != nil {
+				return nil, err
+			}
+			return *s, nil
+		}, "04000000000000012c000000000000000064802064c8010000000380808080804000"},
 	{"run", run{pendingEntry: pendingEntry{cid: 1, time: 1 << 40, deliveries: 3}, start: ID{5, 1}, ids: []ID{{5, 1}, {5, 300}, {7, 2}}},
 		func(v any) []byte { r := v.(run); return r.append(nil) },
 		func(b []byte) (any, error) {

@@ -75,6 +75,11 @@ func (tx *Tx) eachRecord(h *Head, f func(key, value []byte) (bool, error)) error
 			return err
 		}
 	}
+	for _, s := range h.ownSpans() {
+		if err := span(s.lo, s.hi); err != nil {
+			return err
+		}
+	}
 	groups, err := tx.listGroups(h)
 	if err != nil {
 		return err
@@ -90,6 +95,50 @@ func (tx *Tx) eachRecord(h *Head, f func(key, value []byte) (bool, error)) error
 	return nil
 }
 
+// countedSpan is a range of keys, and the number of records in it.
+type countedSpan struct {
+	keyRange
+	count uint64
+}
+
+// ownSpans returns the ranges of the records that a stream in Redis would not have, as far as h has any.
+func (h *Head) ownSpans() (spans []countedSpan) {
+	if !h.more() {
+		return nil
+	}
+	add := func(kind byte, count uint64, lo []byte) {
+		if count > 0 {
+			spans = append(spans, countedSpan{keyRange{lo, h.namedKey(kind+1, nil)}, count})
+		}
+	}
+	add(kindEnd, h.ends.count, h.ends.first.key(h))
+	add(kindScheduled, h.sched.count, h.sched.first.appendBytes(h.namedKey(kindScheduled, nil)))
+	add(kindRepeating, h.sched.repeating, h.namedKey(kindRepeating, nil))
+	add(kindNewest, h.compaction.keys, h.namedKey(kindNewest, nil))
+	return spans
+}
+
+// namedKey returns the key of h's record of a kind whose rest is name.
+func (h *Head) namedKey(kind byte, name []byte) []byte {
+	return append(append(slices.Clip(h.prefix), kind), name...)
+}
+
+// storedID reads a record that is an ID.
+func storedID(b []byte) (ID, error) {
+	r := recordReader{b: b}
+	id := r.id()
+	return id, r.err("stored ID", nil)
+}
+
+// getID returns the ID that is stored under key, and whether there is one.
+func (tx *Tx) getID(key []byte) (id ID, ok bool, err error) {
+	v, ok, err := tx.kv.Get(key)
+	if err == nil && ok {
+		id, err = storedID(v)
+	}
+	return id, ok && err == nil, err
+}
+
 // idSpan returns the range [lo, hi) of the keys of a kind from one ID to another, both
 // included.
 func (h *Head) idSpan(kind byte, from, to ID) (lo, hi []byte) {
@@ -102,6 +151,11 @@ func (tx *Tx) groupSpans(h *Head, g *group, one func(key []byte) error, span fun
 	// A removal of the value does not call writeOut, and yet costs as much on every replica.
 	if err := firstError(tx.writeRuns(h, g), one(appendGroupKey(nil, h.prefix, g.name))); err != nil {
 		return err
+	}
+	if g.retry != nil {
+		if err := one(appendRetryKey(nil, h.prefix, g.name)); err != nil {
+			return err
+		}
 	}
 	if g.consumers > 0 {
 		members, err := tx.listConsumers(h, g, &replySize{left: maxRangeBytes})

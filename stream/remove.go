@@ -57,7 +57,7 @@ func (tx *Tx) fewRecords(h *Head) (keys [][]byte, err error) {
 		return [][]byte{slices.Clone(tx.valueKey(h))}, nil
 	case h.hasElements() && h.Length == 0:
 		return nil, nil
-	case h.large() || tx.deleted >= pointDeletesOfCall:
+	case h.large() || tx.deleted >= pointDeletesOfCall || (h.hasElements() || h.compaction.keys > 0) && h.Added > fewAdded || h.sched.last > fewAdded:
 		return nil, errManyRecords
 	}
 	groups, err := tx.listGroups(h)

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -166,9 +167,11 @@ func decodeRestore(name, payload []byte) (rdb.Value, *resp.Value) {
 	return v, checkRestored(&v)
 }
 
-// restorable reports whether s keeps the bounds that commands keep. The names of groups and
-// consumers are bounded by the size of a command only, so they are not checked.
+// restorable reports whether the policies and the idempotent IDs of s keep the bounds that commands keep.
 func restorable(s *rdb.Stream) bool {
+	if _, ok := parseRules(s.Policy); !ok || !restorableQueue(s) {
+		return false
+	}
 	m := s.IDMP
 	if m == nil {
 		return true
@@ -177,7 +180,7 @@ func restorable(s *rdb.Stream) bool {
 		return false
 	}
 	for _, p := range m.Producers {
-		if len(p.Name) == 0 {
+		if len(p.Name) == 0 || uint64(len(p.IIDs)) > m.MaxSize {
 			return false
 		}
 		for _, iid := range p.IIDs {
@@ -197,11 +200,25 @@ func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error 
 		return err
 	}
 	tx.touchHead(h)
-	h.Length, h.Added = s.Length, s.Added
+	h.Length, h.Added, h.Fence = s.Length, s.Added, s.Fence
 	h.Last, h.MaxDeleted, h.First = ID(s.Last), ID(s.MaxDeleted), ID(s.First())
 	h.Chunks = uint64(len(s.Chunks))
+	ends := make(map[ID]int64, len(s.Ends))
+	for _, e := range s.Ends {
+		ends[ID(e.ID)] = e.AtMS
+	}
 	for i := range s.Chunks {
-		if err := tx.restoreChunk(h, &s.Chunks[i], i == len(s.Chunks)-1); err != nil {
+		if err := tx.restoreChunk(h, &s.Chunks[i], i == len(s.Chunks)-1, ends); err != nil {
+			return err
+		}
+	}
+	if own, _ := parseRules(s.Policy); own != (ruleSet{}) || h.policy != nil {
+		p := h.policy // of stream-policies
+		if p == nil {
+			p = &policy{}
+		}
+		p.own, p.sizes, p.ages = own, sizesHead{}, agesHead{}
+		if err := tx.setPolicy(h, p); err != nil {
 			return err
 		}
 	}
@@ -210,12 +227,12 @@ func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error 
 			return err
 		}
 	}
-	return firstError(tx.restoreIDMP(h, s.IDMP), tx.setDeadline(h, expireAtMS))
+	return firstError(tx.restoreQueue(h, s), tx.restoreIDMP(h, s.IDMP), tx.setDeadline(h, expireAtMS))
 }
 
 // restoreChunk adds a chunk and its entries to the end of h. The last chunk becomes the tail
-// in the head; the others have records.
-func (tx *Tx) restoreChunk(h *Head, from *rdb.Chunk, last bool) error {
+// in the head; the others have records. ends are the deadlines of entries.
+func (tx *Tx) restoreChunk(h *Head, from *rdb.Chunk, last bool, ends map[ID]int64) error {
 	fields := make([][]byte, 2*len(from.Fields))
 	for i, f := range from.Fields {
 		fields[2*i] = f
@@ -227,6 +244,12 @@ func (tx *Tx) restoreChunk(h *Head, from *rdb.Chunk, last bool) error {
 	}
 	for _, e := range from.Entries {
 		tx.valueBuf = appendEntry(tx.valueBuf[:0], e.Words)
+		if atMS := ends[ID(e.ID)]; atMS != 0 {
+			if err := tx.addEnd(h, ID(e.ID), atMS); err != nil {
+				return err
+			}
+			tx.valueBuf = binary.AppendUvarint(tx.valueBuf, uint64(atMS))
+		}
 		if err := tx.batch.Set(tx.idKey(h, kindEntry, ID(e.ID)), tx.valueBuf); err != nil {
 			return fmt.Errorf("put entry %v: %w", ID(e.ID), err)
 		}
@@ -239,23 +262,30 @@ func (tx *Tx) restoreChunk(h *Head, from *rdb.Chunk, last bool) error {
 	return tx.putChunk(h, &n)
 }
 
-// restoreGroup adds a group to h, with its consumers and its pending entries.
+// restoreGroup adds a group to h, with its consumers and its pending entries. A payload may
+// come from a clock that is ahead: no time in the group is later than that of the record.
 func (tx *Tx) restoreGroup(h *Head, from *rdb.Group) error {
 	g := tx.createGroup(h, from.Name, ID(from.Delivered), from.EntriesRead)
+	policy, turns, _ := restoredPolicy(from) // restorable has checked it
+	policy.deadLetter = ""                   // see dropDeadLetter
+	if err := tx.setRetry(h, g, policy); err != nil {
+		return err
+	}
 	members := make([]*consumer, len(from.Consumers))
 	for i, c := range from.Consumers {
 		m, err := tx.createConsumer(h, g, c.Name)
 		if err != nil {
 			return err
 		}
-		m.seenMS, m.activeMS = c.SeenMS, c.ActiveMS
+		m.seenMS, m.activeMS = min(c.SeenMS, tx.NowMS), min(c.ActiveMS, tx.NowMS)
 		members[i] = m
 	}
 	for _, e := range from.Pending {
-		p := pendingEntry{time: uint64(e.DeliveredMS), deliveries: e.Deliveries}
+		p := pendingEntry{time: uint64(min(e.DeliveredMS, tx.NowMS)), deliveries: e.Deliveries}
 		var owner *consumer
 		if e.Owner == rdb.Nobody {
-			p.time = e.Place
+			p.time, p.turn = e.Place, turns[ID(e.ID)]
+			p.turn = g.retry.renew(p)
 			g.released = max(g.released, e.Place+1)
 		} else {
 			owner = members[e.Owner]

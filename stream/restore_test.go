@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc64"
+	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -13,10 +14,12 @@ import (
 
 	"pgregory.net/rapid"
 
+	"millrace/command"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
 	"millrace/stream"
+	"millrace/stream/rdb"
 )
 
 // payloadOf runs commands that build the stream s, and returns the payload of DUMP.
@@ -30,11 +33,10 @@ func payloadOf(t failer, r *rig, commands ...string) []byte {
 	return r.do("DUMP s").Str
 }
 
-// TestRestoreLongNames dumps and restores a group and a consumer whose names are longer than
-// the name of a key may be.
+// TestRestoreLongNames dumps and restores a group and a consumer whose names are as long as they may be.
 func TestRestoreLongNames(t *testing.T) {
 	r := newRig(t)
-	group, consumer := strings.Repeat("g", stream.MaxKeyLen+1), strings.Repeat("c", 1<<20)
+	group, consumer := strings.Repeat("g", command.MaxGroupName), strings.Repeat("c", command.MaxGroupName)
 	payload := payloadOf(t, r, "XADD s 1-0 f v", "XGROUP CREATE s "+group+" 0", "XREADGROUP GROUP "+group+" "+consumer+" STREAMS s >")
 	if v := r.apply(argvOf("RESTORE", "copy", "0", string(payload)))[0]; v.IsErr() {
 		t.Fatalf("RESTORE: %.100s", resp.Print(v, 2))
@@ -100,6 +102,33 @@ func TestRestoreBounds(t *testing.T) {
 	}
 }
 
+// TestRestoreKeepsBounds restores streams with more than commands can make: fields of an entry, and
+// idempotent IDs of a producer.
+func TestRestoreKeepsBounds(t *testing.T) {
+	r := newRig(t)
+	payload := payloadOf(t, r, "XADD s IDMP p 1 * f v", "XADD s IDMP p 2 * f v")
+	v, err := rdb.Decode(payload, rdb.Budget{Left: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	try := func(want string) {
+		t.Helper()
+		if got := r.restore(rdb.EncodeStream(v.Stream), "REPLACE"); got != want {
+			t.Errorf("RESTORE answers %s, not %s", got, want)
+		}
+	}
+	v.Stream.IDMP.MaxSize = 2
+	try("+OK")
+	v.Stream.IDMP.MaxSize = 1
+	try("-ERR Bad data format")
+	v.Stream.IDMP.MaxSize = 2
+	e := &v.Stream.Chunks[0].Entries[0]
+	e.Words = make([][]byte, 2<<16)
+	try("+OK")
+	e.Words = append(e.Words, nil, nil)
+	try("-ERR an entry has at most 65536 fields")
+}
+
 // TestRestoreWakes checks that RESTORE touches the name, so that blocked calls wake up.
 func TestRestoreWakes(t *testing.T) {
 	r := newRig(t)
@@ -142,6 +171,40 @@ func seal(value []byte) []byte {
 	b := append(bytes.Clone(value), 10, 0)
 	jones := crc64.MakeTable(0x95ac9329ac4bc9b5)
 	return binary.LittleEndian.AppendUint64(b, ^crc64.Update(^uint64(0), jones, b))
+}
+
+// TestRestoreFromTheFuture restores pending entries whose time of delivery is the greatest
+// possible one, and acknowledges all but one. The time becomes that of the RESTORE.
+func TestRestoreFromTheFuture(t *testing.T) {
+	r := newRig(t)
+	r.do("XGROUP CREATE s g 0 MKSTREAM")
+	acks := "XACK s g"
+	for i := 1; i <= 200; i++ {
+		r.do(fmt.Sprintf("XADD s %d-0 f v", i))
+		if i > 1 {
+			acks += fmt.Sprintf(" %d-0", i)
+		}
+	}
+	r.do("XREADGROUP GROUP g a STREAMS s >")
+	for i := 1; i <= 200; i++ { // each has a run of its own
+		r.do(fmt.Sprintf("XCLAIM s g a 0 %d-0 TIME 123456 RETRYCOUNT %d", i, i))
+	}
+	payload := r.do("DUMP s").Str
+	value := bytes.ReplaceAll(payload[:len(payload)-10], binary.LittleEndian.AppendUint64(nil, 123456),
+		binary.LittleEndian.AppendUint64(nil, math.MaxInt64))
+	r.do("DEL s")
+	if got := r.restore(seal(value)); got != "+OK" {
+		t.Fatalf("RESTORE answers %s", got)
+	}
+	if got := r.show(acks); got != ":199" {
+		t.Errorf("XACK answers %s", got)
+	}
+	if got := r.show("XAUTOCLAIM s g b 0 0 JUSTID"); got != `["0-0", ["1-0"], []]` {
+		t.Errorf("XAUTOCLAIM answers %s", got)
+	}
+	if err := stream.Check(r.reader(), 0, kv.Slots-1); err != nil {
+		t.Error(err)
+	}
 }
 
 // FuzzRestore restores arbitrary values.

@@ -36,6 +36,7 @@ const maxRun = 128
 //	+---------+----------------------------------------------------------------------+
 //	| version | cid uvarint | time uvarint | deliveries uvarint | number uvarint     |
 //	| u8 = 2  | of each entry: ms uvarint, seq uvarint                               |
+//	| u8 = 3  | the same, but before number: state u8, at uvarint, owner uvarint     |
 //	+---------+----------------------------------------------------------------------+
 //
 // ms is the difference to the ID before, or to the start of the run. If it is zero, seq is a
@@ -53,10 +54,18 @@ type run struct {
 }
 
 func (r *run) append(dst []byte) []byte {
-	dst = append(dst, runVersion)
+	if r.turn == (turn{}) {
+		dst = append(dst, runVersion)
+	} else {
+		dst = append(dst, runVersionMore)
+	}
 	dst = binary.AppendUvarint(dst, r.cid)
 	dst = binary.AppendUvarint(dst, r.time)
 	dst = binary.AppendUvarint(dst, r.deliveries)
+	if r.turn != (turn{}) {
+		dst = binary.AppendUvarint(append(dst, byte(r.state)), r.at)
+		dst = binary.AppendUvarint(dst, r.owner)
+	}
 	dst = binary.AppendUvarint(dst, uint64(len(r.ids)))
 	last := r.start
 	for _, id := range r.ids {
@@ -73,10 +82,14 @@ func (r *run) append(dst []byte) []byte {
 // describe reads the part of a run's record before the IDs into r. It returns the rest.
 func (r *run) describe(b []byte) (recordReader, error) {
 	f := recordReader{b: b}
-	if v := f.u8(); v != runVersion {
+	v := f.u8()
+	if v != runVersion && v != runVersionMore {
 		return f, fmt.Errorf("stream: run of pending entries has version %d: not known here", v)
 	}
 	r.pendingEntry = pendingEntry{cid: f.uvarint(), time: f.uvarint(), deliveries: f.uvarint()}
+	if v == runVersionMore {
+		r.turn = turn{state: turnState(f.u8()), at: f.uvarint(), owner: f.uvarint()}
+	}
 	return f, nil
 }
 
@@ -108,7 +121,11 @@ func (r *run) decode(start ID, b []byte) error {
 }
 
 func (r *run) print() string {
-	return fmt.Sprintf("cid=%d time=%d deliveries=%d ids=%v", r.cid, r.time, r.deliveries, r.ids)
+	next := ""
+	if r.state != turnNone {
+		next = fmt.Sprintf(" turn=%d,%d,%d", r.state, r.at, r.owner)
+	}
+	return fmt.Sprintf("cid=%d time=%d deliveries=%d%s ids=%v", r.cid, r.time, r.deliveries, next, r.ids)
 }
 
 // find returns the index of id in the run, or where it belongs.

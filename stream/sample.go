@@ -56,6 +56,9 @@ func (tx *Tx) sampleRecords(h *Head, n int64) (size uint64, err error) {
 	if h.GroupCount > 0 {
 		add(tx.sampleGroups(h, n))
 	}
+	for _, s := range h.ownSpans() {
+		add(tx.sample(s.lo, s.hi, s.count, n))
+	}
 	if h.IDMP.IIDs > 0 && err == nil {
 		add(tx.sampleIIDs(h, n))
 	}
@@ -120,7 +123,7 @@ func (tx *Tx) sampleGroups(h *Head, n int64) (uint64, error) {
 		return groups.records < uint64(n), firstError(err, tx.step(1))
 	})
 	if pending.records == 0 { // none of the sampled groups had pending entries, so take an XREADGROUP COUNT 10
-		pending.addRun(&run{pendingEntry: pendingEntry{1, uint64(tx.NowMS), 1}, ids: make([]ID, 10)})
+		pending.addRun(&run{pendingEntry: pendingEntry{cid: 1, time: uint64(tx.NowMS), deliveries: 1}, ids: make([]ID, 10)})
 	}
 	return groups.of(h.GroupCount) + pending.of(h.Pending), err
 }

@@ -54,6 +54,7 @@ type scanArgs struct {
 	count   int64
 	pattern []byte // nil: every name
 	typ     []byte // nil: every type
+	alive   bool   // no name has expired; see Tx.noneExpired
 }
 
 func parseScan(argv [][]byte) (a scanArgs, refusal *resp.Value) {
@@ -112,11 +113,15 @@ func runScan(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
+	var err error
+	if a.alive, err = tx.noneExpired(); err != nil {
+		return resp.Value{}, err
+	}
 	names := []resp.Value{}
 	next := afterSlot(tx.lastSlot)
 	var last place
 	looked, work := int64(0), 0
-	err := tx.eachName(a.from, func(p place, name []byte) (bool, error) {
+	err = tx.eachName(a.from, func(p place, name []byte) (bool, error) {
 		// Names that share a place are answered together, because no cursor lies between them.
 		if (looked >= a.count || work >= maxScanWork) && p != last {
 			next = p
@@ -124,7 +129,7 @@ func runScan(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		last = p
 		looked++
-		found, cost, err := tx.wanted(name, a.pattern, a.typ)
+		found, cost, err := tx.wanted(name, &a)
 		if found {
 			names = append(names, resp.BulkString(string(name)))
 		}
@@ -140,18 +145,19 @@ func runScan(tx *Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Array(resp.BulkString(strconv.FormatUint(uint64(next), 10)), resp.Array(names...)), nil
 }
 
-// wanted reports whether an indexed name matches pattern, has not expired, and holds a value
-// of the type typ. A nil pattern or typ matches every name. cost is the work of matching, plus
-// the bytes of the name when it is wanted.
-func (tx *Tx) wanted(name, pattern, typ []byte) (ok bool, cost int, err error) {
-	if pattern != nil {
-		if ok, cost, err = tx.match(pattern, name); err != nil || !ok {
+// wanted reports whether an indexed name matches the pattern of a, has not expired, and holds a value
+// of the type of a. cost is the work of matching, plus the bytes of the name when it is wanted.
+func (tx *Tx) wanted(name []byte, a *scanArgs) (ok bool, cost int, err error) {
+	if a.pattern != nil {
+		if ok, cost, err = tx.match(a.pattern, name); err != nil || !ok {
 			return false, cost, err
 		}
 	}
-	t, alive, err := tx.life(name)
-	if err != nil || !alive || typ != nil && !command.IsWord(typ, t.String()) {
-		return false, cost, err
+	if !a.alive || a.typ != nil {
+		t, alive, err := tx.life(name)
+		if err != nil || !alive || a.typ != nil && !command.IsWord(a.typ, t.String()) {
+			return false, cost, err
+		}
 	}
 	return true, cost + len(name), nil
 }

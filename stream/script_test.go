@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -90,7 +91,8 @@ func (s *session) end() {
 // do runs commands as one record. As the router does, it refuses all of them when the words
 // of one are wrong.
 func (s *session) do(cmds ...[][]byte) []resp.Value {
-	for _, argv := range cmds {
+	cmds = slices.Clone(cmds)
+	for i, argv := range cmds {
 		c, refusal := stream.Lookup(argv)
 		if c == nil && refusal == nil {
 			s.rig.t.Fatalf("%q is not in the table", argv[0])
@@ -101,6 +103,7 @@ func (s *session) do(cmds ...[][]byte) []resp.Value {
 		if refusal != nil {
 			return []resp.Value{*refusal}
 		}
+		cmds[i] = c.Resolved(argv)
 	}
 	switch {
 	case s.mode == batchWhole:

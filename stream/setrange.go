@@ -14,7 +14,7 @@ var setrange = Command{
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Categories: []string{"write", "string", "slow"},
 		Since:      "2.2.0", Group: "string",
-		Summary:    "Writes over a part of a string, which grows with zero bytes as far as needed.",
+		Summary:    "Puts bytes into a string from a position on, and fills any gap with zero bytes.",
 		Complexity: "O(N) for a result of N bytes, which is written as a whole.",
 		Check: func(argv [][]byte) *resp.Value {
 			_, refusal := parseOffset(argv)

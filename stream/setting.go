@@ -16,12 +16,21 @@ var setting = Command{
 		Name: "_setting", Arity: 3, Flags: command.Write | command.Internal, Group: "server",
 		Summary: "Sets a stream-* parameter of one shard.",
 		Check: func(argv [][]byte) *resp.Value {
+			if string(argv[1]) == policiesName {
+				return checkPolicies(argv[2])
+			}
 			_, _, refusal := parseSetting(new(settings), argv)
 			return refusal
 		},
 	},
 	Work: valueWork,
 	Run: func(tx *Tx, argv [][]byte) (resp.Value, error) {
+		if string(argv[1]) == policiesName {
+			if refusal := checkPolicies(argv[2]); refusal != nil {
+				return *refusal, nil
+			}
+			return resp.OK, tx.setPolicies(argv[2])
+		}
 		field, n, refusal := parseSetting(tx.settings(), argv)
 		if refusal != nil {
 			return *refusal, nil
@@ -48,7 +57,8 @@ var settingsCmd = Command{
 			n := strconv.FormatUint(*p.field(&sys.settings), 10)
 			out = append(out, resp.BulkString(p.name), resp.BulkString(n))
 		}
-		return resp.Map(out...), nil
+		text, err := tx.policiesText()
+		return resp.Map(append(out, resp.BulkString(policiesName), resp.Bulk(text))...), err
 	},
 }
 
@@ -95,5 +105,5 @@ func SettingNames() []string {
 	for i, p := range settingTable {
 		names[i] = p.name
 	}
-	return names
+	return append(names, policiesName)
 }

@@ -16,6 +16,10 @@ import (
 // some are dropped and read again when commands need them.
 const maxCached = 4096
 
+// maxCachedNames bounds the names of decoded heads, in bytes: 4,096 long ones would take 500 MB. All heads
+// are dropped at the end of the batch in which the names since the last time have so many bytes.
+const maxCachedNames = 16 << 20
+
 // ErrUnknownCommand is the error of Apply for a command that is not in the table. A newer
 // version proposed it. This replica must stop, because skipping the command would make its
 // state differ from the state of replicas that know it.
@@ -31,18 +35,30 @@ var ErrUnknownCommand = errors.New("stream: unknown command in a record")
 type State struct {
 	firstSlot, lastSlot uint16
 
-	cached  map[string]*Head // the decoded heads, by name
-	dirty   []*Head          // heads that Flush has to write
-	removed []keyRange       // of removed values, groups and entries, for which Flush writes range tombstones
-	bulky   []*Head          // heads with maxGroupCached or more decoded groups and consumers
-	decoded int              // groups and consumers decoded since all were dropped; see maxDecoded
-	sys     *system          // nil until loaded
-	touched [][]byte         // names that Touched will return
+	cached map[string]*Head // the decoded heads, by name
+	// cachedNames are the bytes of the names of heads decoded since all were dropped; see maxCachedNames.
+	cachedNames int
+	dirty       []*Head    // heads that Flush has to write
+	removed     []keyRange // of removed values, groups and entries, for which Flush writes range tombstones
+	bulky       []*Head    // heads with maxGroupCached or more decoded groups and consumers
+	decoded     int        // groups and consumers decoded since all were dropped; see maxDecoded
+	sys         *system    // nil until loaded
+	// sections are those loaded, by the slot of their system keys; changedSections are those that Flush has
+	// to write.
+	sections        map[uint16]*section
+	changedSections []*section
+	touched         [][]byte // names that Touched will return
 
 	runHolders []runHolder // groups with runs in memory
 	runMemory  int         // about the memory of these runs; see maxRunMemory
 
+	rules       []policyRule // of stream-policies; see Tx.policies
+	rulesLoaded bool
+
 	withRecent int // about the number of cached heads with copies of entries; see maxRecentStreams
+
+	withAhead    int // about the number of cached heads with room for entries read ahead
+	aheadRefused int // reads that found no such room; see boundAhead
 
 	// touchedAll means that every name was touched, and the names in touched afterwards.
 	touchedAll bool
@@ -52,6 +68,9 @@ type State struct {
 	lookups    *Lookups       // of reads; nil: not counted
 	changes    *atomic.Uint64 // see CountChanges; nil: not counted
 	tx         Tx             // of the call being applied; reused
+	reply      [1]resp.Value  // of a call with one command; reused
+
+	events *Events // nil: not counted
 
 	spendthrift bool // see IgnoreBudget
 }
@@ -61,13 +80,14 @@ type keyRange struct{ lo, hi []byte }
 
 // NewState returns the state machine of a shard with the slots firstSlot to lastSlot.
 func NewState(firstSlot, lastSlot uint16) *State {
-	return &State{firstSlot: firstSlot, lastSlot: lastSlot, cached: make(map[string]*Head), round: 1}
+	return &State{firstSlot: firstSlot, lastSlot: lastSlot, cached: make(map[string]*Head), sections: make(map[uint16]*section), round: 1}
 }
 
 // Apply runs the commands of one call at nowMS: a single command, or all of an EXEC. It
 // returns one reply for each command, or the refusal of the whole call, which then has
 // changed nothing. After a Guard command that answers null, the other commands of the call
-// are not run, and their replies are null. An error means that this replica cannot go on.
+// are not run, and their replies are null. The slice of replies is valid until the next call. An error means that this
+// replica cannot go on.
 func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
 	if s.sys == nil {
 		sys, err := loadSystem(b, s.firstSlot)
@@ -89,9 +109,14 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	s.tx = Tx{
 		NowMS: nowMS, firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: budget,
 		keyBuf: s.tx.keyBuf, valueBuf: s.tx.valueBuf, unsettled: s.tx.unsettled[:0], loosened: s.tx.loosened[:0],
-		searches: s.tx.searches[:0],
+		searches: s.tx.searches[:0], ruled: s.tx.ruled[:0],
 	}
 	replies, err = s.run(cmds)
+	if err == nil && s.tx.spent <= budget {
+		if err = s.tx.applyPolicies(); errors.Is(err, errOverspent) {
+			s.tx.spent, err = budget+1, nil
+		}
+	}
 	err = firstError(err, s.tx.closeSearches())
 	if err == nil && s.tx.spent > budget {
 		refusal = &errBudget
@@ -108,7 +133,10 @@ func (s *State) Spent() int { return s.tx.spent }
 
 // run runs the commands of a call, as far as its budget allows.
 func (s *State) run(cmds [][][]byte) ([]resp.Value, error) {
-	replies := make([]resp.Value, len(cmds))
+	replies := s.reply[:]
+	if len(cmds) != 1 {
+		replies = make([]resp.Value, len(cmds))
+	}
 	for i, argv := range cmds {
 		c, refusal := Lookup(argv)
 		switch {
@@ -119,7 +147,7 @@ func (s *State) run(cmds [][][]byte) ([]resp.Value, error) {
 			return nil, fmt.Errorf("%w: %q", ErrUnknownCommand, command.Printable(argv[0], 64))
 		}
 		s.tx.changed = false
-		v, err := c.Run(&s.tx, argv)
+		v, err := matched(c.Run(&s.tx, argv))
 		if errors.Is(err, errOverspent) {
 			s.tx.spent = s.tx.budget + 1
 			return nil, nil
@@ -179,7 +207,7 @@ func (s *State) flushHeads(b kv.Batch) error {
 		}
 		s.sys.dirty = false
 	}
-	return nil
+	return s.flushSections(b)
 }
 
 // Committed keeps the caches within their bounds after a commit. It drops decoded heads
@@ -198,8 +226,14 @@ func (s *State) Committed() {
 		s.decoded = 0
 	}
 	s.boundRecent()
+	s.boundAhead()
+	most := maxCached
+	if s.cachedNames > maxCachedNames {
+		most, s.cachedNames = 0, 0
+		s.resetRuns() // because it refers to heads
+	}
 	for name := range s.cached {
-		if len(s.cached) <= maxCached {
+		if len(s.cached) <= most {
 			return
 		}
 		delete(s.cached, name)
@@ -214,10 +248,12 @@ func (s *State) Reset() {
 	clear(s.bulky)
 	s.bulky = s.bulky[:0]
 	s.resetRuns()
-	s.decoded = 0
-	s.withRecent = 0
+	s.decoded, s.cachedNames = 0, 0
+	s.withRecent, s.withAhead, s.aheadRefused = 0, 0, 0
 	s.sys = nil
+	s.dropSections()
 	s.removed = nil
+	s.rules, s.rulesLoaded = nil, false
 	s.touched, s.touchedAll = nil, false
 }
 
@@ -241,14 +277,19 @@ func (s *State) Read(v kv.Reader, nowMS int64, cmds [][][]byte) (replies []resp.
 
 // ReadWithin is Read with replies of at most so many bytes of memory. taken is what they take,
 // or math.MaxInt if they would take more; then they are of no use. The reply of a command that its
-// caller continues, such as XREAD, ends early instead, at the first entry beyond the bound.
+// caller continues, such as XREAD, ends early instead, at the first entry beyond the bound. If v keeps
+// notes, the replies are valid until the next command on v.
 func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) (replies []resp.Value, refusal *resp.Value, taken int, err error) {
 	tx := s.reading(v, nowMS)
 	tx.within = within
 	if len(cmds) > 1 {
 		tx.budget = maxReadCost
 	}
-	replies = make([]resp.Value, len(cmds))
+	if len(cmds) == 1 {
+		replies = tx.reply[:]
+	} else {
+		replies = make([]resp.Value, len(cmds))
+	}
 	for i, argv := range cmds {
 		tx.lookups, tx.waited = s.lookups, false
 		c, v, err := tx.read(argv)
@@ -267,6 +308,9 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 			setNull(replies[i+1:])
 			break
 		}
+	}
+	if len(cmds) == 1 && tx.taken > maxListBuf { // the notes must not keep a large reply
+		replies, tx.reply = []resp.Value{replies[0]}, [1]resp.Value{}
 	}
 	return replies, nil, tx.taken, nil
 }
@@ -299,7 +343,7 @@ func (tx *Tx) read(argv [][]byte) (c *Command, out resp.Value, err error) {
 	if c.Is(command.Internal) {
 		tx.lookups = nil
 	}
-	if out, err = c.Run(tx, argv); errors.Is(err, errOverspent) {
+	if out, err = matched(c.Run(tx, argv)); errors.Is(err, errOverspent) {
 		tx.spent = tx.budget // with the command itself it is too much
 		return c, out, nil
 	}
@@ -318,6 +362,7 @@ func (s *State) reading(v kv.Reader, nowMS int64) *Tx {
 	} else {
 		tx.notes, tx.seen = n, n.seen
 		tx.keyBuf, tx.valueBuf = n.tx.keyBuf, n.tx.valueBuf
+		tx.listBuf, n.listBuf = n.listBuf, nil
 	}
 	n.tx = tx
 	return &n.tx
@@ -328,10 +373,18 @@ type notes struct {
 	tx    Tx               // of the newest read; its memory is used again
 	seen  map[string]*Head // the heads that reads have decoded
 	trial *State           // of the trials so far, none of which has changed anything; nil: there was none
+
+	decoded int    // groups and consumers of seen, as State.decoded counts them
+	listBuf []byte // memory of a list of entries, which the next command may use; see Tx.keepList
 }
 
 // maxNotes bounds the decoded heads of a view, of reads and of trials.
 const maxNotes = 64
+
+// bulkyTrial reports whether the State of trials holds so much that the next trial begins with another.
+func (s *State) bulkyTrial() bool {
+	return len(s.cached) > maxNotes || s.decoded > 16*maxNotes || s.runMemory > maxRunMemory
+}
 
 // notesOn returns the notes about v, or nil if v keeps none.
 func notesOn(v kv.Reader) *notes {
@@ -340,7 +393,7 @@ func notesOn(v kv.Reader) *notes {
 		return nil
 	}
 	n, _ := (*at.Notes()).(*notes)
-	if n == nil || len(n.seen) > maxNotes || n.trial != nil && len(n.trial.cached) > maxNotes {
+	if n == nil || len(n.seen) > maxNotes || n.decoded > 16*maxNotes || n.trial != nil && n.trial.bulkyTrial() {
 		n = &notes{seen: make(map[string]*Head)}
 		*at.Notes() = n
 	}

@@ -11,21 +11,21 @@ import (
 //	 0         1      9          17
 //	+---------+------+----------+-------------------------+-----------------------+
 //	| version | keys | modified | chunkMaxEntries uvarint | chunkMaxBytes uvarint |
-//	| u8 = 2  | u64  | u64      | idmpSeconds uvarint     | idmpMaxSize uvarint   |
+//	| u8 = 3  | u64  | u64      | idmpSeconds uvarint     | idmpMaxSize uvarint   |
 //	|         |      |          | expires uvarint         | dueMS uvarint         |
 //	|         |      |          | cleanups uvarint        |                       |
-//	+---------+------+----------+-------------------------+-----------------------+
+//	| u8 = 4  | the same, and then: agenda (timetable.go): count uvarint, firstMS |
+//	|         | uvarint | walk uvarint                                            |
+//	+---------+-------------------------------------------------------------------+
 type system struct {
-	keys     uint64 // number of names
-	modified uint64 // number of modifications ever; see Tx.modified
-	expires  uint64 // number of names with a deadline
-	dueMS    int64  // lower bound of the deadlines; zero: there is none
-	cleanups uint64 // number of groups that _CLEANUP has to look at
-	// dueKey is a lower bound of the keys of deadlines at dueMS and later. It is in memory only, and nil
-	// if unknown.
-	dueKey   []byte
-	settings settings
-	dirty    bool // whether Flush has to write it
+	keys      uint64 // number of names
+	modified  uint64 // number of modifications ever; see Tx.modified
+	deadlines timetable
+	agenda    timetable
+	walk      uint64 // the place from which on _DUE looks for streams with other rules of stream-policies, plus 1; zero: nowhere
+	cleanups  uint64 // number of groups that _CLEANUP has to look at
+	settings  settings
+	dirty     bool // whether Flush has to write it
 }
 
 // settings holds Redis's stream-* parameters. They are part of the state, because they
@@ -45,29 +45,43 @@ var defaultSettings = settings{
 	idmpMaxSize:     100,
 }
 
-const systemVersion = 2
+// The versions of the record. It has the second one only while a stream is on the agenda, or a walk is under way.
+const (
+	systemVersion       = 3
+	systemVersionAgenda = 4
+)
 
 func (s *system) encode() []byte {
-	b := binary.BigEndian.AppendUint64([]byte{systemVersion}, s.keys)
+	version := byte(systemVersion)
+	if s.agenda.count > 0 || s.walk > 0 {
+		version = systemVersionAgenda
+	}
+	b := binary.BigEndian.AppendUint64([]byte{version}, s.keys)
 	b = binary.BigEndian.AppendUint64(b, s.modified)
 	for _, v := range [...]uint64{s.settings.chunkMaxEntries, s.settings.chunkMaxBytes, s.settings.idmpSeconds, s.settings.idmpMaxSize} {
 		b = binary.AppendUvarint(b, v)
 	}
-	b = binary.AppendUvarint(b, s.expires)
-	b = binary.AppendUvarint(b, uint64(s.dueMS))
-	return binary.AppendUvarint(b, s.cleanups)
+	b = binary.AppendUvarint(s.deadlines.append(b), s.cleanups)
+	if version == systemVersionAgenda {
+		b = binary.AppendUvarint(s.agenda.append(b), s.walk)
+	}
+	return b
 }
 
 func decodeSystem(b []byte) (*system, error) {
 	r := recordReader{b: b}
-	if v := r.u8(); v != systemVersion {
+	v := r.u8()
+	if v != systemVersion && v != systemVersionAgenda {
 		return nil, fmt.Errorf("stream: system record has version %d: not known here", v)
 	}
 	s := &system{keys: r.u64(), modified: r.u64()}
 	for _, v := range [...]*uint64{&s.settings.chunkMaxEntries, &s.settings.chunkMaxBytes, &s.settings.idmpSeconds, &s.settings.idmpMaxSize} {
 		*v = r.uvarint()
 	}
-	s.expires, s.dueMS, s.cleanups = r.uvarint(), int64(r.uvarint()), r.uvarint()
+	s.deadlines, s.cleanups = readTimetable(&r), r.uvarint()
+	if v == systemVersionAgenda {
+		s.agenda, s.walk = readTimetable(&r), r.uvarint()
+	}
 	return s, r.err("system record", nil)
 }
 
@@ -91,4 +105,12 @@ func (tx *Tx) system() (*system, error) {
 		return tx.state.sys, nil
 	}
 	return loadSystem(tx.kv, tx.firstSlot)
+}
+
+// printWalk describes a walk that is under way.
+func (s *system) printWalk() string {
+	if s.walk == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" walk=%d", s.walk)
 }

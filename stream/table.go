@@ -33,6 +33,7 @@ type blocking struct {
 var all = []*Command{
 	// streams
 	&xack,
+	&xackadd,
 	&xackdel,
 	&xadd,
 	&xautoclaim,
@@ -40,8 +41,10 @@ var all = []*Command{
 	&xclaim,
 	&xdel,
 	&xdelex,
+	&xfence,
 	&xgroup,
 	&xgroupCheck,
+	&xhistory,
 	&xidmprecord,
 	&xinfo,
 	&xlen,
@@ -51,7 +54,10 @@ var all = []*Command{
 	&xread,
 	&xreadOn,
 	&xreadgroup,
+	&xreplay,
+	&xreviewed,
 	&xrevrange,
+	&xsched,
 	&xsetid,
 	&xtrim,
 	// hashes
@@ -119,6 +125,7 @@ var all = []*Command{
 	&lcs,
 	// any name
 	&cleanupCmd,
+	&dueCmd,
 	&copyCmd,
 	&dbSize,
 	&del,
@@ -184,6 +191,13 @@ func Commands() []*Command { return all }
 func Lookup(argv [][]byte) (*Command, *resp.Value) {
 	c, refusal := table.Lookup(argv)
 	return byInfo[c], refusal
+}
+
+// Knows reports whether a record may hold a command: [State.Apply] runs it, or refuses it for its
+// number of words. Any other command would halt the shard. argv has at least one word.
+func Knows(argv [][]byte) bool {
+	c, _ := Lookup(argv)
+	return c != nil && c.Run != nil
 }
 
 // Runs reports whether this package runs the command of a description, rather than the

@@ -53,8 +53,8 @@ var flagNames = map[string]command.Flags{
 	"blocking": command.Blocking, "movablekeys": command.MovableKeys, "loading": command.Loading, "stale": command.Stale,
 }
 
-// newerArity are the commands that take more words since a version newer than Redis 7.0.
-var newerArity = map[string]bool{"zrank": true, "zrevrank": true}
+// newerArity are the commands that take more words since a version newer than Redis 7.0, or only here.
+var newerArity = map[string]bool{"zrank": true, "zrevrank": true, "xinfo|groups": true}
 
 // TestTableAgainstRedis compares the table with the replies of COMMAND INFO of a live Redis.
 func TestTableAgainstRedis(t *testing.T) {

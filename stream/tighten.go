@@ -28,6 +28,9 @@ type loosened struct {
 func (g *group) noPending() {
 	g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose = MaxID, ID{}, math.MaxUint64, MaxID, 0
 	g.claimFrom = claimPlace{}
+	if g.retry != nil {
+		g.retry.from, g.retry.finalFrom = noTurns, noTurns
+	}
 }
 
 // noPending sets the bound of a consumer without pending entries.
@@ -66,6 +69,16 @@ func (g *group) newPlace(due uint64, start, id ID) {
 	}
 	if at := (claimPlace{due, id}); at.less(g.claimFrom) {
 		g.claimFrom = at
+	}
+	if g.retry == nil || due < turnPlaces || due >= keptPlaces {
+		return
+	}
+	bound := &g.retry.from
+	if due >= finalPlaces {
+		bound = &g.retry.finalFrom
+	}
+	if at := (claimPlace{due, start}); at.less(*bound) {
+		*bound = at
 	}
 }
 

@@ -28,6 +28,12 @@ type trimArgs struct {
 	maxLen     uint64
 	minID      ID
 	limit      uint64 // entries that one call may delete; zero: any number
+
+	// Only policies set these; see retain.go.
+	until ID  // whole chunks go only before it; 0-0: all may
+	work  int // operations on the key space after which the trim ends; zero: its usual bound
+	// worked is set by the trim: about the operations that it has made.
+	worked int
 }
 
 // The default LIMIT of a trim with "~" is this many full chunks, or defaultTrimLimit
@@ -139,6 +145,9 @@ func (t *trimArgs) chunksOnly() bool { return t.approx && t.refs == keepRef }
 // whole reports whether the trim may delete all of c, the first chunk of a stream with
 // length entries.
 func (t *trimArgs) whole(c *chunk, length uint64) bool {
+	if !t.until.IsZero() && !c.Last.Less(t.until) {
+		return false
+	}
 	if t.by == trimMaxLen {
 		return length >= c.Live && length-c.Live >= t.maxLen
 	}
@@ -147,6 +156,9 @@ func (t *trimArgs) whole(c *chunk, length uint64) bool {
 
 // all reports whether the trim may delete h with all its chunks.
 func (t *trimArgs) all(h *Head) bool {
+	if !t.until.IsZero() && !h.Tail.Last.Less(t.until) {
+		return false
+	}
 	if t.by == trimMaxLen {
 		return t.maxLen == 0
 	}
@@ -318,7 +330,7 @@ func (tx *Tx) dropAll(h *Head) error {
 		from = h.trimmed.from
 	}
 	err := firstError(
-		tx.deleteSpan(h, kindEntry, from, MaxID, h.trimmed.count+h.Length),
+		tx.deleteFrom(h, kindEntry, from, h.trimmed.count+h.Length),
 		tx.deleteSpan(h, kindChunk, ID{}, h.Tail.First, h.Chunks))
 	if err != nil {
 		return fmt.Errorf("trim all of %q: %w", h.Name, err)
@@ -328,16 +340,28 @@ func (tx *Tx) dropAll(h *Head) error {
 	h.trimmed = trimmedHead{}
 	h.Tail, h.front, h.frontDirty, h.following = chunk{}, chunk{}, false, nil
 	h.ahead = h.ahead[:0]
+	if p := h.policy; p != nil {
+		p.sizes.bytes = 0
+	}
 	tx.modified(h)
 	return nil
 }
 
-// deleteSpan deletes h's records of kind with IDs in [from, end), of which there are about
-// count.
+// deleteSpan deletes h's records of kind with IDs in [from, end), of which there are about count.
 func (tx *Tx) deleteSpan(h *Head, kind byte, from, end ID, count uint64) error {
 	// Not in tx.keyBuf, because the scan below builds other keys there.
-	lo := from.appendBytes(append(append([]byte(nil), h.prefix...), kind))
-	hi := end.appendBytes(append(append([]byte(nil), h.prefix...), kind))
+	return tx.deleteKeys(from.appendBytes(append(append([]byte(nil), h.prefix...), kind)),
+		end.appendBytes(append(append([]byte(nil), h.prefix...), kind)), count)
+}
+
+// deleteFrom deletes h's records of kind with IDs from from on, of which there are about count.
+func (tx *Tx) deleteFrom(h *Head, kind byte, from ID, count uint64) error {
+	return tx.deleteKeys(from.appendBytes(append(append([]byte(nil), h.prefix...), kind)),
+		append(MaxID.appendBytes(append(append([]byte(nil), h.prefix...), kind)), 0), count)
+}
+
+// deleteKeys deletes the keys in [lo, hi), of which there are about count.
+func (tx *Tx) deleteKeys(lo, hi []byte, count uint64) error {
 	if count >= rangeDeleteMin {
 		return tx.batch.DeleteRange(lo, hi)
 	}

@@ -204,3 +204,40 @@ func TestTrimOfManyChunks(t *testing.T) {
 	r.fill("s", entries+1, entries+1000)
 	r.check(t)
 }
+
+// TestGreatestID deletes a stream's entries in every way when one of them has the greatest ID, which
+// no end of a range may leave out.
+func TestGreatestID(t *testing.T) {
+	const greatest = "18446744073709551615-18446744073709551615"
+	for _, before := range []int{0, 3, 2000} { // other entries
+		for _, commands := range [][]string{
+			{"XTRIM s MAXLEN 0"},
+			{"XTRIM s MAXLEN 0 DELREF"},
+			{"XTRIM s MAXLEN ~ 0 LIMIT 0"},
+			{"XDEL s " + greatest, "XTRIM s MAXLEN 0"},
+			{"XACK s g " + greatest, "XDELEX s ACKED IDS 1 " + greatest},
+			{"XACKDEL s g IDS 1 " + greatest},
+			{"XCLAIM s g b 0 " + greatest, "XGROUP DELCONSUMER s g b"},
+			{"XAUTOCLAIM s g b 0 0 COUNT 3000", "XGROUP DESTROY s g"},
+			{"COPY s {s}t", "XTRIM {s}t MAXLEN 0", "DEL {s}t"},
+			{"RENAME s {s}t", "XTRIM {s}t MAXLEN 0", "DEL {s}t"},
+		} {
+			r := newRig(t)
+			if before > 0 {
+				r.fill("s", 1, before)
+			}
+			commands = append([]string{"XADD s " + greatest + " f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g a STREAMS s >"}, commands...)
+			for _, line := range append(commands, "DEL s") {
+				if got := r.show(line); strings.HasPrefix(got, "-") {
+					t.Fatalf("%s: %s", line, got)
+				}
+				for due := r.due(); due != ""; due = r.due() {
+					r.do(due)
+				}
+				if err := stream.Check(pebblekv.Reader{R: r.db}, 0, kv.Slots-1); err != nil {
+					t.Fatalf("%d other entries, %q: after %s: %v", before, commands, line, err)
+				}
+			}
+		}
+	}
+}

@@ -13,6 +13,7 @@ type chunkCut struct {
 	first   chunk  // the first chunk that stays; empty if all go
 	deleted uint64 // entries before it
 	chunks  uint64 // chunks before it
+	size    uint64 // what Head.sizeOf says of the chunks before it
 }
 
 // dropChunks deletes the first chunks of h that may go as a whole, with their entries.
@@ -20,10 +21,14 @@ type chunkCut struct {
 // number of deleted entries.
 func (tx *Tx) dropChunks(h *Head, front chunk, t *trimArgs, limit uint64) (cut chunk, deleted uint64, err error) {
 	c, found, err := tx.cutFromStart(h, front, t, limit)
-	if err == nil && !found && limit >= h.Length {
+	t.worked += int(c.chunks) + 1
+	if err == nil && !found && limit >= h.Length && t.work == 0 {
 		var better chunkCut
 		if better, found, err = tx.cutFromEnd(h, t); found {
 			c, h.following = better, nil
+			if h.policy != nil {
+				h.policy.sizes = sizesHead{} // they have to be added up again
+			}
 		}
 	}
 	if err != nil {
@@ -40,6 +45,9 @@ func (tx *Tx) dropChunks(h *Head, front chunk, t *trimArgs, limit uint64) (cut c
 	if err != nil {
 		return chunk{}, 0, fmt.Errorf("trim chunks of %q: %w", h.Name, err)
 	}
+	if h.policy != nil {
+		h.policy.sizes.bytes -= c.size
+	}
 	h.Chunks -= c.chunks
 	h.front, h.frontDirty = chunk{}, false
 	if h.Chunks > 1 {
@@ -54,13 +62,17 @@ func (tx *Tx) dropChunks(h *Head, front chunk, t *trimArgs, limit uint64) (cut c
 // cutFromStart reads the chunks of h from the start. found is false if it has read maxTrimChunks of them
 // and all may go.
 func (tx *Tx) cutFromStart(h *Head, front chunk, t *trimArgs, limit uint64) (cut chunkCut, found bool, err error) {
-	length := h.Length
-	for cut.first = front; cut.chunks < maxTrimChunks; {
+	length, most := h.Length, uint64(maxTrimChunks)
+	if t.work > 0 {
+		most = uint64(t.work)
+	}
+	for cut.first = front; cut.chunks < most; {
 		c := &cut.first
 		if t.by == trimMaxLen && length <= t.maxLen || c.Live > limit-cut.deleted || !t.whole(c, length) {
 			return cut, true, nil
 		}
 		length -= c.Live
+		cut.size += h.sizeOf(c)
 		cut.deleted += c.Live
 		cut.chunks++
 		switch h.Chunks - cut.chunks {

@@ -1,6 +1,10 @@
 package stream
 
-import "millrace/kv"
+import (
+	"cmp"
+
+	"millrace/kv"
+)
 
 // trimRefs is trim with DELREF or ACKED on a stream that has groups. It works entry by entry
 // up to the threshold, approximate or not, through the chunks that may go as a whole and the
@@ -22,20 +26,15 @@ func (tx *Tx) trimRefs(h *Head, t *trimArgs) (deleted uint64, err error) {
 	if t.by == trimMaxLen {
 		n = min(n, h.Length-t.maxLen)
 	}
-	groups, err := tx.listGroups(h)
-	if err != nil {
-		return 0, err
-	}
 	w := refTrim{
 		f: tx.finder(h, int(n)), t: t, limit: t.effectiveLimit(tx.settings().chunkMaxEntries), unread: MaxID,
 		pending: h.Pending,
 	}
+	if err := w.f.listHolders(); err != nil {
+		return 0, w.f.close(err)
+	}
 	if t.refs == ackedRef {
-		for _, g := range groups {
-			if g.delivered.Less(w.unread) {
-				w.unread = g.delivered
-			}
-		}
+		w.unread = w.f.holders.unread
 	}
 	it, err := tx.entryIter(h, h.First, h.LastEntry)
 	if err != nil {
@@ -45,6 +44,7 @@ func (tx *Tx) trimRefs(h *Head, t *trimArgs) (deleted uint64, err error) {
 	if err == nil && t.refs == ackedRef {
 		w.remember(it)
 	}
+	t.worked += w.work()
 	return w.deleted, firstError(w.f.close(err), it.Close())
 }
 
@@ -76,10 +76,13 @@ type refTrim struct {
 	last    ID     // latest entry that was looked at
 }
 
-// done reports whether the trim has made as many operations as it may.
-func (w *refTrim) done() bool {
-	return trimEntryWork*w.looked+trimLookWork*w.f.looks+trimDropWork*int(w.pending-w.f.h.Pending) >= maxTrimWork
+// work returns about how many operations the trim has made.
+func (w *refTrim) work() int {
+	return trimEntryWork*w.looked + trimLookWork*w.f.looks + trimDropWork*int(w.pending-w.f.h.Pending) + w.f.visits
 }
+
+// done reports whether the trim has made as many operations as it may.
+func (w *refTrim) done() bool { return w.work() >= cmp.Or(w.t.work, maxTrimWork) }
 
 // run trims the entries at it, chunk by chunk.
 func (w *refTrim) run(it kv.Iterator) error {
@@ -93,7 +96,8 @@ func (w *refTrim) run(it kv.Iterator) error {
 		if w.t.by == trimMaxLen && h.Length <= w.t.maxLen || c.Live > w.limit-w.deleted {
 			return nil
 		}
-		whole := w.t.whole(&c, h.Length)
+		// XTRIM ends in a chunk that does not go as a whole, as in Redis. A policy goes on behind held entries.
+		whole := w.t.work > 0 || w.t.whole(&c, h.Length)
 		n, reached, err := w.trimChunk(it, c.Last)
 		w.deleted += n
 		if err != nil {
@@ -167,7 +171,7 @@ func (w *refTrim) jump(it kv.Iterator) bool {
 		return true
 	}
 	c := chunk{Live: h.held.liveN}
-	if t.by == trimMaxLen && !t.whole(&c, h.Length) || c.Live > w.limit-w.deleted {
+	if t.work == 0 && t.by == trimMaxLen && !t.whole(&c, h.Length) || c.Live > w.limit-w.deleted {
 		return true
 	}
 	id := idOfKey(it.Key())

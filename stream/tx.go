@@ -33,11 +33,16 @@ type Tx struct {
 	spent   int       // units that it has spent
 	deleted int       // records that removals have deleted one by one; see remove.go
 	waited  bool      // whether the command has waited; see Blocked.Read
+	noSpace bool      // whether the leader has said that the disks are nearly full; see WithoutSpace
 	changed bool      // whether the command has changed a name
 
+	reply [1]resp.Value // of a read that is a single command
+
+	listBuf          []byte     // for the next entryList of a read; nil: it is taken, or there is none
 	keyBuf, valueBuf []byte     // for the key and the value being built; reused
 	unsettled        []*Head    // heads to settle when the command ends; see Tx.unsettle
 	loosened         []loosened // bounds to make exact when the command ends; see Tx.tightenPending
+	ruled            []*Head    // streams with a policy that the call has changed; see Tx.applyPolicies
 	searches         []*group   // groups with an open iterator; see Tx.searchRun
 }
 
@@ -113,6 +118,9 @@ func (tx *Tx) loadHead(name []byte) (*Head, error) {
 				heads = tx.seen
 			}
 			heads[string(name)] = h
+			if tx.state != nil {
+				tx.state.cachedNames += len(name)
+			}
 		}
 	}
 	return h, nil
@@ -147,24 +155,39 @@ func (tx *Tx) register(h *Head) error {
 
 // addName adds the name of h. Every name is added by addName and removed by dropName.
 func (tx *Tx) addName(h *Head) error {
+	sec, err := tx.sectionOf(h.Name)
+	if err != nil {
+		return err
+	}
 	tx.state.cached[string(h.Name)] = h
+	tx.state.cachedNames += len(h.Name)
 	tx.state.sys.keys++
+	sec.names++
+	tx.changeSection(sec)
 	tx.modified(h)
 	if err := tx.batch.Set(indexKey(h.Name), nil); err != nil {
 		return fmt.Errorf("index %q: %w", h.Name, err)
+	}
+	if h.Type == TypeStream {
+		return tx.inherit(h)
 	}
 	return nil
 }
 
 // dropName removes the name of h with its deadline, but not the records of the value.
 func (tx *Tx) dropName(h *Head) error {
-	if err := tx.dropDeadline(h); err != nil {
+	sec, err := tx.sectionOf(h.Name)
+	if err == nil {
+		err = firstError(tx.dropDeadline(h), tx.setAgenda(h, 0))
+	}
+	if err != nil {
 		return err
 	}
 	tx.changed = true
 	delete(tx.state.cached, string(h.Name))
 	tx.state.sys.keys--
-	tx.state.sys.dirty = true
+	sec.names--
+	tx.changeSection(sec)
 	tx.touch(h.Name)
 	if err := firstError(tx.batch.Delete(indexKey(h.Name)), tx.batch.Delete(headKey(h.Name))); err != nil {
 		return fmt.Errorf("remove the name %q: %w", h.Name, err)
@@ -187,6 +210,10 @@ func (tx *Tx) modified(h *Head) {
 // dirty marks h as changed, so that Flush writes it.
 func (tx *Tx) dirty(h *Head) {
 	tx.changed = true
+	if p := h.policy; p != nil && !p.noted {
+		p.noted = true
+		tx.ruled = append(tx.ruled, h)
+	}
 	if !h.dirty {
 		h.dirty = true
 		tx.state.dirty = append(tx.state.dirty, h)

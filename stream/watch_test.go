@@ -13,7 +13,7 @@ import (
 var watchCases = []struct {
 	line  string
 	trips bool
-	since string // version of Redis that has the command, when newer than 7.0
+	since string // version of Redis that has the command, when newer than 7.0; "none" if none has it
 }{
 	{"XADD s 9-1 f v", true, ""},
 	{"XADD s MAXLEN 2 9-1 f v", true, ""},
@@ -63,6 +63,11 @@ var watchCases = []struct {
 	{"PERSIST s", false, ""},
 	{"TOUCH s", false, ""},
 	{"XADD other 1-1 f v", false, ""},
+	{"XADD s IFLAST 4-1 9-1 f v", false, "none"}, // refused
+	{"XFENCE s", true, "none"},
+	{"XFENCE s OFF", false, "none"},
+	{"XACKADD s g c IDS 1 1-1 ADD other * FIELDS 1 f v", false, "none"},
+	{"XACKADD s g c IDS 1 1-1 ADD s * FIELDS 1 f v", true, "none"},
 }
 
 var watchSetup = []string{

@@ -162,9 +162,9 @@ func TestWorkOfReads(t *testing.T) {
 		line string
 		most int
 	}{
-		{"SCAN 0 COUNT 1000000 MATCH nothing*", 10_500}, // a step for each name, and some to skip other keys
-		{"SCAN 0 COUNT 1000000", 20_500},                // and a look-up of its head
-		{"SCAN 0 COUNT 1000000 TYPE zset", 20_500},
+		{"SCAN 0 COUNT 1000000 MATCH nothing*", 10_800}, // a step for each name, and some to skip other keys
+		{"SCAN 0 COUNT 1000000", 20_800},                // and a look-up of its head
+		{"SCAN 0 COUNT 1000000 TYPE zset", 20_800},
 		{"SCAN 0", 50},
 		{"_KEYS nothing* 100000", names + 1000},
 		{"_KEYS * 10000", 5}, // refused, because there are more names

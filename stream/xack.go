@@ -46,7 +46,7 @@ func runXAck(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return err
 		}
 		acked++
-		return tx.dropPending(h, g, ids[i])
+		return tx.acknowledge(h, g, ids[i])
 	})
 	return resp.Int(acked), err
 }

@@ -64,7 +64,7 @@ func (f *finder) ackDelete(g *group, id ID, refs refPolicy) (int64, error) {
 	if err != nil || !ok {
 		return idMissing, err
 	}
-	if err := f.tx.dropPending(f.h, g, id); err != nil {
+	if err := f.tx.acknowledge(f.h, g, id); err != nil {
 		return 0, err
 	}
 	switch refs {

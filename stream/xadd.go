@@ -8,15 +8,17 @@ import (
 )
 
 // XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO pid | IDMP pid iid]
-// [MAXLEN | MINID [= | ~] threshold [LIMIT count]] * | id field value [field value …]:
-// adds an entry, trims the stream, and answers the entry's ID. It answers null when the
+// [MAXLEN | MINID [= | ~] threshold [LIMIT count]] [IFLAST id] [FENCE n] [EX s | PX ms | EXAT unix-s | PXAT unix-ms]
+// [DELAY ms | AT unix-ms] * | id field value [field value …]: adds an entry, trims the stream, and answers the entry's ID. It answers null when the
 // stream is missing and NOMKSTREAM is given. When the idempotent ID is known already, XADD
-// adds nothing and answers the ID of the entry that was added with it.
+// adds nothing and answers the ID of the entry that was added with it. Only then it looks at IFLAST
+// and FENCE (fence.go), so that a writer may repeat an XADD whose outcome it does not know. With DELAY or AT it
+// answers a ticket, and the entry is added later (scheduled.go).
 var xadd = Command{
 	Command: command.Command{
 		Name: "xadd", Arity: -5, Flags: command.Write | command.DenyOOM | command.Fast,
 		Tips:  []string{"nondeterministic_output"},
-		Usage: "key [NOMKSTREAM] condition:[KEEPREF|DELREF|ACKED] idmp:[IDMPAUTO pid | IDMP idmp-ids:(pid iid)] trim:[strategy:(MAXLEN|MINID) operator:[equal==|approximately=~] threshold [LIMIT count:int]] id_or_auto:(auto_id=*|id) field_value:(field value)...",
+		Usage: "key [NOMKSTREAM] condition:[KEEPREF|DELREF|ACKED] idmp:[IDMPAUTO pid | IDMP idmp-ids:(pid iid)] trim:[strategy:(MAXLEN|MINID) operator:[equal==|approximately=~] threshold [LIMIT count:int]] [IFLAST last-id] [FENCE fence:int] expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time] later:[DELAY delay | AT due:time] id_or_auto:(auto_id=*|id) field_value:(field value)...",
 		History: []string{
 			"6.2.0 `NOMKSTREAM`, `MINID` and `LIMIT` are new.",
 			"7.0.0 An ID can have its time only: `<ms>-*`.",
@@ -54,6 +56,7 @@ var (
 // addArgs holds the arguments of XADD.
 type addArgs struct {
 	trim       trimArgs
+	cond       appendIf
 	noMkStream bool
 	auto       bool // the ID is "*"
 	autoSeq    bool // the ID is "ms-*"; id holds ms
@@ -61,6 +64,9 @@ type addArgs struct {
 	pid, iid   []byte   // producer ID and idempotent ID; pid is nil when there is no IDMP
 	autoIID    bool     // whether iid is computed from words (IDMPAUTO)
 	words      [][]byte // fields and values in turn
+	delay      delayArg
+	end        deadlineArg
+	endMS      int64 // the deadline of the entry, once place was called; zero: none
 }
 
 // idempotency reads IDMP or IDMPAUTO at argv[i] and returns the index of its last word, or
@@ -92,23 +98,37 @@ func (a *addArgs) idempotency(argv [][]byte, i int) (int, *resp.Value) {
 	return i + 1, nil
 }
 
+// parseID reads the ID of a new entry, which may be "*", and reports whether it is one.
+func (a *addArgs) parseID(word []byte) (ok bool) {
+	if len(word) == 1 && word[0] == '*' {
+		a.auto = true
+		return true
+	}
+	a.id, a.autoSeq, ok = parseNewID(word)
+	return ok
+}
+
 // parseAdd reads the arguments of XADD. The options come first, in any order. The ID is the
 // first word that is not an option.
 func parseAdd(argv [][]byte) (a addArgs, refusal *resp.Value) {
 	i := 2
 	for ; i < len(argv); i++ {
-		w := argv[i]
-		if len(w) == 1 && w[0] == '*' {
-			a.auto = true
-			break
-		}
-		if command.IsWord(w, "NOMKSTREAM") {
+		if command.IsWord(argv[i], "NOMKSTREAM") {
 			a.noMkStream = true
 			continue
 		}
 		last, refusal := a.trim.option(argv, i)
 		if refusal == nil && last < i {
 			last, refusal = a.idempotency(argv, i)
+		}
+		if refusal == nil && last < i {
+			last, refusal = a.cond.option(argv, i)
+		}
+		if refusal == nil && last < i {
+			last, refusal = a.end.option(argv, i)
+		}
+		if refusal == nil && last < i {
+			last, refusal = a.delay.option(argv, i)
 		}
 		if refusal != nil {
 			return a, refusal
@@ -117,11 +137,10 @@ func parseAdd(argv [][]byte) (a addArgs, refusal *resp.Value) {
 			i = last
 			continue
 		}
-		var ok bool
-		if a.id, a.autoSeq, ok = parseNewID(w); !ok {
+		if !a.parseID(argv[i]) {
 			return a, &errInvalidID
 		}
-		if a.pid != nil {
+		if a.pid != nil && !a.auto {
 			return a, &errIDMPOnlyNew
 		}
 		break
@@ -133,11 +152,22 @@ func parseAdd(argv [][]byte) (a addArgs, refusal *resp.Value) {
 		return a, command.WrongArity("xadd")
 	}
 	a.words = argv[i+1:]
-	if !a.auto && !a.autoSeq && a.id.IsZero() {
+	if len(a.words) > 2*maxEntryFields {
+		return a, &errEntryFields
+	}
+	switch {
+	case a.zeroID():
 		return a, &errAddZero
+	case a.delay.given && !a.auto:
+		return a, &errDelayOnlyNew
+	case a.delay.given && (a.trim.by == trimMaxLen || a.trim.by == trimMinID || a.cond.hasLast):
+		return a, &errDelayMixed
 	}
 	return a, nil
 }
+
+// zeroID reports whether the entry is to have the ID 0-0, which no entry can have.
+func (a *addArgs) zeroID() bool { return !a.auto && !a.autoSeq && a.id.IsZero() }
 
 func checkXAdd(argv [][]byte) *resp.Value {
 	_, refusal := parseAdd(argv)
@@ -180,31 +210,31 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Null(), nil
 	}
 	var last ID
+	var fence uint64
 	if h != nil {
-		last = h.Last
+		last, fence = h.Last, h.Fence
 		if a.pid != nil {
 			if id, ok, err := tx.knownIID(h, &a); err != nil || ok {
-				return tx.newID(id), err
+				return tx.knownValue(h, id), err
 			}
 		}
 	}
-	id, refusal := a.nextID(last, tx.NowMS)
+	if refusal := a.cond.check(fence, last); refusal != nil {
+		return *refusal, nil
+	}
+	if h != nil && h.policy != nil {
+		if refusal, err := tx.full(h); err != nil || refusal != nil {
+			return refused(refusal, err)
+		}
+	}
+	if a.delay.dueMS(tx.NowMS) > tx.NowMS {
+		return tx.delay(h, argv[1], &a)
+	}
+	id, refusal := a.place(last, tx.NowMS)
 	if refusal != nil {
 		return *refusal, nil
 	}
-	size := uint64(0)
-	for _, w := range a.words {
-		size += uint64(len(w))
-	}
-	if size > listpackMaxBytes {
-		return errAddTooLarge, nil
-	}
-	if h == nil {
-		if h, err = tx.createStream(argv[1]); err != nil {
-			return resp.Value{}, err
-		}
-	}
-	if err := tx.putEntry(h, id, a.words, size); err != nil {
+	if h, err = tx.add(h, argv[1], &a, id); err != nil {
 		return resp.Value{}, err
 	}
 	if a.pid != nil {
@@ -212,11 +242,48 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 	}
-	tx.touchHead(h)
 	if _, err := tx.trim(h, &a.trim); err != nil {
 		return resp.Value{}, err
 	}
 	return tx.newID(id), nil
+}
+
+// place returns the ID under which the entry is added to a stream with this last ID, or the refusal.
+func (a *addArgs) place(last ID, nowMS int64) (ID, *resp.Value) {
+	id, refusal := a.nextID(last, nowMS)
+	if refusal == nil && a.size() > listpackMaxBytes {
+		refusal = &errAddTooLarge
+	}
+	if refusal == nil {
+		a.endMS, refusal = a.end.at(nowMS)
+	}
+	return id, refusal
+}
+
+// size returns the bytes of all fields and values.
+func (a *addArgs) size() (n uint64) {
+	for _, w := range a.words {
+		n += uint64(len(w))
+	}
+	return n
+}
+
+// add adds the entry to the stream h under the ID that place has returned. A nil h is a missing stream,
+// which add creates at name.
+func (tx *Tx) add(h *Head, name []byte, a *addArgs, id ID) (*Head, error) {
+	if h == nil {
+		var err error
+		if h, err = tx.createStream(name); err != nil {
+			return nil, err
+		}
+	}
+	h.Fence = max(h.Fence, a.cond.fence)
+	tx.touchHead(h)
+	err := tx.putEntry(h, id, a.words, a.size(), a.endMS)
+	if err == nil && h.compaction.field != "" {
+		err = tx.compact(h, id, appendEntry(nil, a.words))
+	}
+	return h, err
 }
 
 // idempotentID returns the idempotent ID. With IDMPAUTO it is computed from the words.

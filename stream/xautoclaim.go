@@ -23,8 +23,10 @@ var xautoclaim = Command{
 		Summary:    "Gives a consumer pending entries that have been idle for too long, found by a walk over the pending list.",
 		Complexity: "O(COUNT): at most ten pending entries are looked at for each one that may be claimed.",
 		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseAutoClaim(argv)
-			return refusal
+			if _, refusal := parseAutoClaim(argv); refusal != nil {
+				return refusal
+			}
+			return command.CheckGroupNames(argv[2:4]...)
 		},
 	},
 	Work: Work{Fixed: 13*maxAutoClaim + 2*autoClaimLooks*maxAutoClaim + 2*maxAutoHidden},
@@ -121,6 +123,13 @@ func runXAutoClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return false, nil
 		}
 		looks--
+		if g.retry.waits(p, tx.NowMS) || p.spent(tx.NowMS) {
+			return true, nil
+		}
+		if g.retry.usedUp(p) && p.claimable(tx.NowMS, a.minIdleMS) && !a.justID { // JUSTID counts no delivery
+			left--
+			return true, tx.giveUp(h, g, id, p)
+		}
 		raw, exists, err := entries.get(id)
 		if err = firstError(err, tx.stepRead(len(raw))); err != nil {
 			return false, err

@@ -18,6 +18,7 @@ var xclaim = Command{
 		Summary:    "Gives a consumer the named pending entries, if they have been idle for long enough.",
 		Complexity: "O(K) for K IDs.",
 		IDs:        idsFrom(5, true),
+		Check:      func(argv [][]byte) *resp.Value { return command.CheckGroupNames(argv[2:4]...) },
 	},
 	Work: Work{Fixed: 100, Word: 20},
 	Run:  runXClaim,
@@ -41,7 +42,7 @@ type claimArgs struct {
 	lastID    ID
 }
 
-// parseClaim reads the arguments of XCLAIM. XCLAIM has no Check, because Redis looks for the
+// parseClaim reads the arguments of XCLAIM. Check does not call it, because Redis looks for the
 // group before it reads them.
 func parseClaim(argv [][]byte, nowMS int64) (a claimArgs, refusal *resp.Value) {
 	var ok bool

@@ -16,7 +16,7 @@ var xgroup = Command{
 		Categories: []string{"slow"},
 	},
 	Subs: []*Command{
-		&xgroupCreate, &xgroupCreateConsumer, &xgroupDelConsumer, &xgroupDestroy, &xgroupHelp, &xgroupSetID,
+		&xgroupCfgSet, &xgroupCreate, &xgroupCreateConsumer, &xgroupDelConsumer, &xgroupDestroy, &xgroupHelp, &xgroupSetID,
 	},
 }
 
@@ -31,6 +31,22 @@ var xgroupHelp = Command{
 	Run: func(*Tx, [][]byte) (resp.Value, error) {
 		return helpText(
 			"XGROUP <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+			"CFGSET <key> <groupname> <option> <value> [<option> <value> ...]",
+			"    Say when the group delivers entries again that were not acknowledged. Options:",
+			"    * ACK-TIMEOUT <duration|OFF>",
+			"      How long a consumer may take for an entry.",
+			"    * BACKOFF <duration[,duration...]|OFF>",
+			"      The pause after the first delivery, the second, and so on.",
+			"    * MAX-DELIVERIES <n|OFF>",
+			"      After how many deliveries an entry is given up.",
+			"    * DEAD-LETTER <key|OFF>",
+			"      The stream that gets such entries.",
+			"    * DEAD-PAUSE <n|OFF>",
+			"      After how many dead letters in a row the group pauses.",
+			"    * FILTER <expression|OFF>",
+			"      Which new entries the group delivers.",
+			"    * PAUSED <YES|NO>",
+			"      Whether consumers get nothing for now.",
 			"CREATE <key> <groupname> <id|$> [option]",
 			"    Add a group that reads the entries after this ID. Options:",
 			"    * MKSTREAM",

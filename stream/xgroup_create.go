@@ -18,8 +18,10 @@ var xgroupCreate = Command{
 		Summary:    "Adds a group, which reads the entries after an ID.",
 		Complexity: "O(1)",
 		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseXGroupOptions(argv, true)
-			return refusal
+			if _, refusal := parseXGroupOptions(argv, true); refusal != nil {
+				return refusal
+			}
+			return command.CheckGroupNames(argv[3])
 		},
 	},
 	Work: Work{Fixed: 50},
@@ -61,8 +63,11 @@ func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 	}
-	if g != nil {
+	switch {
+	case g != nil:
 		return errBusyGroup, nil
+	case h.GroupCount >= maxGroups:
+		return errManyGroups, nil
 	}
 	tx.createGroup(h, argv[3], delivered, h.readAtMost(o.entriesRead))
 	return resp.OK, nil

@@ -14,6 +14,7 @@ var xgroupCreateConsumer = Command{
 		Categories: []string{"write", "stream", "slow"}, Since: "6.2.0", Group: "stream",
 		Summary:    "Adds a consumer before its first read.",
 		Complexity: "O(1)",
+		Check:      func(argv [][]byte) *resp.Value { return command.CheckGroupNames(argv[3:]...) },
 	},
 	Work: Work{Fixed: 50},
 	Run:  runXGroupCreateConsumer,

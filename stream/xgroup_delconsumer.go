@@ -6,7 +6,8 @@ import (
 )
 
 // XGROUP DELCONSUMER key group consumer: deletes the consumer and drops its pending entries.
-// It answers their number. They are not delivered again.
+// It answers their number. They are not delivered again, unless the group has a retry policy: then they are ready for the
+// next consumer.
 var xgroupDelConsumer = Command{
 	Command: command.Command{
 		Name: "xgroup|delconsumer", Arity: 5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
@@ -34,7 +35,12 @@ func runXGroupDelConsumer(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Int(0), err
 	}
 	n := c.pending
-	if n > keepLeftovers {
+	switch {
+	case g.retry.on():
+		if err := tx.giveBack(h, g, c, makeRoomStep); err != nil || c.pending > 0 {
+			return errGivingBack, err
+		}
+	case n > keepLeftovers:
 		if ok, err := tx.makeRoom(h, g); err != nil || !ok {
 			return errLeftovers, err
 		}

@@ -16,7 +16,7 @@ var xgroupDestroy = Command{
 		Summary:    "Deletes a group with its consumers and pending entries.",
 		Complexity: "O(1), however many entries are pending: many records go with one range tombstone.",
 	},
-	Work: Work{Fixed: 8 * fewGroupEntries},
+	Work: Work{Fixed: 8 * fewAdded},
 	Run:  runXGroupDestroy,
 }
 

@@ -5,11 +5,12 @@ import (
 	"millrace/resp"
 )
 
-// XINFO GROUPS key: answers a map for each group of the stream, in the order of their names.
+// XINFO GROUPS key [POLICY]: answers a map for each group of the stream, in the order of their names. POLICY answers
+// other maps, about what XGROUP CFGSET has set.
 var xinfoGroups = Command{
 	Command: command.Command{
-		Name: "xinfo|groups", Arity: 3, Flags: command.ReadOnly,
-		Usage: "key",
+		Name: "xinfo|groups", Arity: -3, Flags: command.ReadOnly,
+		Usage: "key [POLICY]",
 		History: []string{
 			"7.0.0 Two fields are new, `entries-read` and `lag`.",
 		},
@@ -17,11 +18,22 @@ var xinfoGroups = Command{
 		Categories: []string{"read", "stream", "slow"}, Since: "5.0.0", Group: "stream",
 		Summary:    "Describes each group of a stream.",
 		Complexity: "O(N) for N groups.",
+		Check:      checkXInfoGroups,
 	},
 	Run: runXInfoGroups,
 }
 
+func checkXInfoGroups(argv [][]byte) *resp.Value {
+	if len(argv) > 4 || len(argv) == 4 && !command.IsWord(argv[3], "POLICY") {
+		return command.WrongArity("xinfo|groups")
+	}
+	return nil
+}
+
 func runXInfoGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
+	if refusal := checkXInfoGroups(argv); refusal != nil {
+		return *refusal, nil
+	}
 	h, refusal, err := tx.stream(argv[2])
 	switch {
 	case err != nil || refusal != nil:
@@ -35,6 +47,12 @@ func runXInfoGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	rows := make([]resp.Value, len(groups))
 	for i, g := range groups {
+		if len(argv) == 4 {
+			if rows[i], err = tx.groupPolicy(h, g); err != nil {
+				return tx.sized(resp.Value{}, err)
+			}
+			continue
+		}
 		read, lag := g.progress(h)
 		rows[i] = resp.Map(
 			resp.BulkString("name"), resp.Bulk(g.name),

@@ -5,12 +5,13 @@ import (
 	"millrace/resp"
 )
 
-// XINFO STREAM key [FULL [COUNT count]]: answers a map about the stream, and with FULL also
-// its entries, groups and consumers.
+// XINFO STREAM key [FULL [COUNT count] | POLICY]: answers a map about the stream, and with FULL also
+// its entries, groups and consumers. POLICY answers another map, about the entries that the stream deletes by
+// itself. It is Millrace's own, because some clients refuse fields that they do not know.
 var xinfoStream = Command{
 	Command: command.Command{
 		Name: "xinfo|stream", Arity: -3, Flags: command.ReadOnly,
-		Usage: "key [FULL full:([COUNT count:int])]",
+		Usage: "key variant:[FULL full:([COUNT count:int]) | POLICY]",
 		History: []string{
 			"6.0.0 `FULL` is new.",
 			"7.0.0 Five fields are new: of a stream, `entries-added`, `max-deleted-entry-id`, `recorded-first-entry-id`; of a group, `entries-read` and `lag`.",
@@ -20,7 +21,7 @@ var xinfoStream = Command{
 		Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "stream", "slow"},
 		Since:      "5.0.0", Group: "stream",
-		Summary:    "Describes a stream, and on request each of its entries, groups and consumers.",
+		Summary:    "Describes a stream, and on request each of its entries, groups and consumers, or its policy.",
 		Complexity: "O(C) for C chunks, of which at most 10,000 are read; with FULL, O(C+N) for N entries, groups and consumers in the answer.",
 	},
 	Run: runXInfoStream,
@@ -37,6 +38,9 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return refused(refusal, err)
 	case h == nil:
 		return errNoSuchKey, nil
+	}
+	if len(argv) == 4 && command.IsWord(argv[3], "POLICY") {
+		return policyFields(h), nil
 	}
 	full, count, refusal := parseFull(argv)
 	if refusal != nil {
@@ -106,7 +110,8 @@ func (tx *Tx) entryOrNull(h *Head, id ID) (resp.Value, error) {
 	if err != nil || !ok {
 		return resp.Null(), err
 	}
-	return entryValue(id, raw)
+	b, err := appendEntryReply(nil, id, raw)
+	return resp.Encoded(2, b), err
 }
 
 // parseFull reads the options of XINFO STREAM. A zero count means all entries.

@@ -7,15 +7,15 @@ import (
 	"millrace/resp"
 )
 
-// XNACK key group <SILENT | FAIL | FATAL> IDS numids id [id …] [RETRYCOUNT n] [FORCE]: gives
+// XNACK key group <SILENT | FAIL | FATAL> IDS numids id [id …] [RETRYCOUNT n] [FORCE] [DELAY ms]: gives
 // pending entries back to the group, and answers their number. They stay pending without an
 // owner, and XREADGROUP CLAIM delivers them before all others, however short a time they
 // have been idle. SILENT subtracts one from the delivery count, FAIL leaves it, and FATAL
-// sets it to the greatest number.
+// sets it to the greatest number. In a group with a retry policy, DELAY replaces the pause before the next delivery.
 var xnack = Command{
 	Command: command.Command{
 		Name: "xnack", Arity: -7, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Usage:      "key group mode:(SILENT|FAIL|FATAL) IDS ids:(numids:int id...) [RETRYCOUNT count:int] [FORCE]",
+		Usage:      "key group mode:(SILENT|FAIL|FATAL) IDS ids:(numids:int id...) [RETRYCOUNT count:int] [FORCE] [DELAY delay]",
 		Categories: []string{"write", "stream", "fast"}, Since: "8.8.0", Group: "stream",
 		Summary:    "Gives pending entries back to their group, which delivers them to the next consumer that claims.",
 		Complexity: "O(K) for K IDs.",
@@ -35,6 +35,12 @@ var (
 	errNackRetry  = resp.Err("ERR ERR Invalid RETRYCOUNT value, must be >= 0")
 )
 
+// The refusals of DELAY.
+var (
+	errNackDelay  = resp.Err("ERR DELAY must be a duration of at most 7 days")
+	errNackPolicy = resp.Err("ERR DELAY needs a group with a retry policy")
+)
+
 // nackMode says how the delivery count changes.
 type nackMode uint8
 
@@ -49,6 +55,7 @@ type nackArgs struct {
 	mode    nackMode
 	ids     []ID
 	retries int64 // delivery count to set; negative when it is not given
+	delayMS int64 // negative when it is not given
 	force   bool
 }
 
@@ -74,13 +81,18 @@ func parseNack(argv [][]byte) (a nackArgs, refusal *resp.Value) {
 		return a, &errNackCount
 	}
 	options := argv[6+n:]
-	a.retries = -1
+	a.retries, a.delayMS = -1, -1
 	for i := 0; i < len(options); i++ {
 		switch {
 		case command.IsWord(options[i], "RETRYCOUNT") && i+1 < len(options):
 			i++
 			if a.retries, ok = command.ParseInt(options[i]); !ok || a.retries < 0 {
 				return a, &errNackRetry
+			}
+		case command.IsWord(options[i], "DELAY") && i+1 < len(options):
+			i++
+			if a.delayMS, ok = parseDuration(options[i]); !ok || a.delayMS > maxBackoffMS {
+				return a, &errNackDelay
 			}
 		case command.IsWord(options[i], "FORCE"):
 			a.force = true
@@ -104,6 +116,9 @@ func runXNack(tx *Tx, argv [][]byte) (resp.Value, error) {
 	a, refusal := parseNack(argv)
 	if refusal != nil {
 		return *refusal, nil
+	}
+	if a.delayMS >= 0 && !g.retry.on() {
+		return errNackPolicy, nil
 	}
 	released, err := tx.releaseAll(h, g, &a)
 	if err != nil {
@@ -169,7 +184,7 @@ func (f *finder) releasable(g *group, id ID, force bool) (r releasable, err erro
 // release takes the existing entry id from its owner, and updates r.
 func (tx *Tx) release(h *Head, g *group, id ID, r *releasable, a *nackArgs) error {
 	pending := r.pending
-	r.p.cid, r.p.time, r.pending = 0, g.released, true
+	r.p.time, r.pending = g.released, true
 	g.released++
 	tx.changedGroup(h, g)
 	switch {
@@ -180,6 +195,11 @@ func (tx *Tx) release(h *Head, g *group, id ID, r *releasable, a *nackArgs) erro
 	case a.mode == nackSilent && r.p.deliveries > 0:
 		r.p.deliveries--
 	}
+	pauseMS := uint64(max(a.delayMS, 0))
+	if a.delayMS < 0 && a.mode == nackFail && g.retry != nil {
+		pauseMS = g.retry.pauseMS(r.p.deliveries)
+	}
+	r.p.turn, r.p.cid = g.retry.released(r.p, tx.NowMS, pauseMS), 0
 	if pending {
 		return tx.movePending(h, g, id, nil, r.p)
 	}

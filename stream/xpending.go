@@ -1,20 +1,21 @@
 package stream
 
 import (
+	"slices"
 	"strconv"
 
 	"millrace/command"
 	"millrace/resp"
 )
 
-// XPENDING key group [[IDLE min-idle-ms] start end count [consumer]]: describes the pending
+// XPENDING key group [[IDLE min-idle-ms] [RETRY] start end count [consumer]]: describes the pending
 // entries of the group. With the key and the group alone it answers a summary, and otherwise
-// the entries from start to end.
+// the entries from start to end. RETRY adds to each how it stands under the retry policy.
 var xpending = Command{
 	Command: command.Command{
 		Name: "xpending", Arity: -3, Flags: command.ReadOnly, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Tips:  []string{"nondeterministic_output"},
-		Usage: "key group filters:[[IDLE min-idle-time:int] start end count:int [consumer]]",
+		Usage: "key group filters:[[IDLE min-idle-time:int] [RETRY] start end count:int [consumer]]",
 		History: []string{
 			"6.2.0 `IDLE` is new, and a `(` before an ID leaves that ID out.",
 		},
@@ -33,6 +34,7 @@ var xpending = Command{
 // pendingArgs holds the arguments of XPENDING after the group.
 type pendingArgs struct {
 	summary   bool
+	retry     bool
 	minIdleMS int64
 	from, to  ID
 	count     int64
@@ -41,6 +43,13 @@ type pendingArgs struct {
 }
 
 func parseXPending(argv [][]byte) (a pendingArgs, refusal *resp.Value) {
+	at := 3 // of RETRY
+	if len(argv) > at && command.IsWord(argv[at], "IDLE") {
+		at += 2
+	}
+	if a.retry = len(argv) > at+3 && command.IsWord(argv[at], "RETRY"); a.retry {
+		argv = slices.Concat(argv[:at], argv[at+1:])
+	}
 	n := len(argv)
 	if n == 3 {
 		return pendingArgs{summary: true}, nil
@@ -126,7 +135,12 @@ func (tx *Tx) pendingDetails(h *Head, g *group, a *pendingArgs) (resp.Value, err
 		if err != nil {
 			return false, err
 		}
-		rows = append(rows, resp.Array(idValue(id), resp.Bulk(name), resp.Int(p.idleMS(tx.NowMS)), resp.Int(int64(p.deliveries))))
+		v := resp.Array(idValue(id), resp.Bulk(name), resp.Int(p.idleMS(tx.NowMS)), resp.Int(int64(p.deliveries)))
+		if a.retry {
+			inMS, state := g.standing(p, tx.NowMS)
+			v.Elems = append(v.Elems, resp.Int(inMS), resp.BulkString(state))
+		}
+		rows = append(rows, v)
 		return int64(len(rows)) < a.count, size.add(&rows[len(rows)-1])
 	}
 	if a.count == 0 {
@@ -142,6 +156,8 @@ func (tx *Tx) pendingDetails(h *Head, g *group, a *pendingArgs) (resp.Value, err
 	var err error
 	switch {
 	case a.minIdleMS > 0:
+		// Entries beyond those that have room would be collected for nothing.
+		a.count = min(a.count, int64(size.left/(5*valueBytes))+1)
 		err = tx.eachIdle(h, g, c, a, row)
 	case c != nil:
 		err = tx.eachOwned(h, g, c, a.from, a.to, row)
@@ -149,6 +165,21 @@ func (tx *Tx) pendingDetails(h *Head, g *group, a *pendingArgs) (resp.Value, err
 		err = tx.eachPending(h, g, a.from, a.to, row)
 	}
 	return resp.Array(rows...), err
+}
+
+// standing returns the time until the next turn of p, or -1 if it has none, and the name of its state.
+func (g *group) standing(p pendingEntry, nowMS int64) (inMS int64, state string) {
+	switch inMS = int64(p.at) - nowMS; {
+	case p.spent(nowMS):
+		return -1, "spent"
+	case p.state == turnKept, p.state == turnNone && p.cid != 0:
+		return -1, "taken"
+	case inMS <= 0:
+		return 0, "ready"
+	case g.retry.waits(p, nowMS):
+		return inMS, "waiting"
+	}
+	return inMS, "taken"
 }
 
 // ownerName returns the name of p's owner, or nil for a released entry.

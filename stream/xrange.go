@@ -136,10 +136,7 @@ var errRangeTooLarge = resp.Err("ERR the reply would take more than 128 MiB of m
 // readEntries returns at most count entries of h from start to end, or all of them when count
 // is below one. It returns a refusal when they exceed maxRangeBytes.
 func (tx *Tx) readEntries(h *Head, start, end ID, count int64, reverse bool) (resp.Value, error) {
-	var list entryList
-	if count > 0 {
-		list.expected = min(uint64(count), h.Length)
-	}
+	list := tx.newList(min(uint64(max(count, 0)), h.Length))
 	most := tx.room(maxRangeBytes)
 	err := tx.eachEntry(h, start, end, reverse, func(id ID, raw []byte) (bool, error) {
 		if err := list.add(id, raw); err != nil {
@@ -150,5 +147,6 @@ func (tx *Tx) readEntries(h *Head, start, end ID, count int64, reverse bool) (re
 		}
 		return count < 1 || int64(list.n) < count, nil
 	})
+	tx.keepList(&list)
 	return tx.sized(list.reply(), err)
 }

@@ -5,14 +5,14 @@ import (
 	"millrace/resp"
 )
 
-// XREAD [COUNT n] [MAXCOUNT n] [MAXSIZE bytes] [BLOCK ms] STREAMS key [key …] id [id …]:
+// XREAD [COUNT n] [MAXCOUNT n] [MAXSIZE bytes] [BLOCK ms] [FILTER expression] [FIELDS n field …] STREAMS key [key …] id [id …]:
 // answers the entries after each ID, and leaves out streams without any. "$" stands for the
 // greatest ID that the stream ever had. "+" asks for the last entry. The command itself
 // answers at once; the shard waits when there is a BLOCK (see Blocked).
 var xread = Command{
 	Command: command.Command{
 		Name: "xread", Arity: -4, Flags: command.ReadOnly | command.Blocking | command.MovableKeys,
-		Usage: "[COUNT count:int] [MAXCOUNT maxcount:int] [MAXSIZE maxsize:int] [BLOCK milliseconds:int] STREAMS streams:(key... id...)",
+		Usage: "[COUNT count:int] [MAXCOUNT maxcount:int] [MAXSIZE maxsize:int] [BLOCK milliseconds:int] [FILTER expression] [FIELDS fields:(numfields:int field...)] STREAMS streams:(key... id...)",
 		History: []string{
 			"8.10.0 `MAXCOUNT` and `MAXSIZE` are new.",
 		},
@@ -22,7 +22,10 @@ var xread = Command{
 		Summary:    "Reads the entries after an ID, from one or several streams. With BLOCK it can wait for the first one.",
 		Complexity: "O(K+N) for K streams and N entries in the answer. After an XADD, each call that waits on the stream reads for itself.",
 		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := command.ParseRead(argv, false)
+			a, refusal := command.ParseRead(argv, false)
+			if refusal == nil && a.Filter != nil {
+				_, refusal = compileFilter(string(a.Filter))
+			}
 			return refusal
 		},
 	},
@@ -111,6 +114,10 @@ func runXRead(tx *Tx, argv [][]byte) (resp.Value, error) {
 
 // xread runs an XREAD with the arguments a.
 func (tx *Tx) xread(a *command.Read) (resp.Value, error) {
+	if a.Selects() {
+		v, _, err := tx.xreadSelected(a)
+		return v, err
+	}
 	reads, refusal, err := tx.streamReads(a)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
@@ -127,7 +134,7 @@ func (tx *Tx) xread(a *command.Read) (resp.Value, error) {
 		if limit.full() || memory >= most {
 			break
 		}
-		list := entryList{expected: min(uint64(a.Count), r.h.Length)}
+		list := tx.newList(min(uint64(a.Count), r.h.Length))
 		limit.stream(a.Keys[i])
 		err := tx.eachEntry(r.h, r.from, MaxID, false, func(id ID, raw []byte) (bool, error) {
 			before := len(list.b)
@@ -142,6 +149,7 @@ func (tx *Tx) xread(a *command.Read) (resp.Value, error) {
 		if err != nil {
 			return resp.Value{}, err
 		}
+		tx.keepList(&list)
 		reply = append(reply, resp.Bulk(a.Keys[i]), list.reply())
 	}
 	if reply == nil {

@@ -1,16 +1,19 @@
 package stream
 
 import (
+	"cmp"
+
 	"millrace/command"
 	"millrace/resp"
 )
 
 // XREADGROUP GROUP group consumer [COUNT n] [MAXCOUNT n] [MAXSIZE bytes] [BLOCK ms]
-// [CLAIM min-idle-ms] [NOACK] STREAMS key [key …] id [id …]: answers entries for a consumer
+// [CLAIM min-idle-ms] [NOACK] [FIELDS n field …] STREAMS key [key …] id [id …]: answers entries for a consumer
 // of a group. The ID decides which:
 //
 //	>         entries that the group has not delivered to any consumer; with CLAIM, first
-//	          the entries that have been pending for min-idle-ms
+//	          the entries that have been pending for min-idle-ms; and in a group with a retry
+//	          policy, those that are due again (see retry.go)
 //	other ID  the history: entries after the ID that are pending for this consumer
 //
 // The command itself answers at once, with a null array when there is no entry; the shard
@@ -18,7 +21,7 @@ import (
 var xreadgroup = Command{
 	Command: command.Command{
 		Name: "xreadgroup", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys,
-		Usage: "GROUP group_consumer:(group consumer) [COUNT count:int] [MAXCOUNT maxcount:int] [MAXSIZE maxsize:int] [BLOCK milliseconds:int] [CLAIM min-idle-time:int] [NOACK] STREAMS streams:(key... id...)",
+		Usage: "GROUP group_consumer:(group consumer) [COUNT count:int] [MAXCOUNT maxcount:int] [MAXSIZE maxsize:int] [BLOCK milliseconds:int] [CLAIM min-idle-time:int] [NOACK] [FIELDS fields:(numfields:int field...)] STREAMS streams:(key... id...)",
 		History: []string{
 			"8.4.0 `CLAIM` is new.",
 			"8.10.0 `MAXCOUNT` and `MAXSIZE` are new.",
@@ -42,11 +45,16 @@ var xreadgroup = Command{
 	Blocked: &blocking{Ready: readyXReadGroup},
 }
 
-// The bounds of one XREADGROUP, because nothing else runs in the shard meanwhile. The reply
-// ends there as if MAXCOUNT and MAXSIZE had asked for it, and the next call gets the rest.
+// The bounds of one XREADGROUP. The reply ends there as if MAXCOUNT and MAXSIZE had asked for it,
+// and the next call gets the rest.
 const (
 	maxReadGroupEntries = 10_000
-	maxReadGroupBytes   = 16 << 20
+	maxReadGroupBytes   = 1 << 20  // in a record, because nothing else runs in the shard meanwhile
+	maxHistoryBytes     = 16 << 20 // on a view; see xhistory.go
+
+	// smallMemory is how many bytes of memory a reply may take beyond that. 10,000 small entries take 5 MiB more
+	// than their bytes. But an empty word takes 12 times its bytes.
+	smallMemory = 8 << 20
 )
 
 var (
@@ -125,19 +133,22 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	limit := readLimit{skips: maxClaimSkips, maxCount: maxReadGroupEntries, maxSize: int64(tx.room(maxReadGroupBytes))}
-	if a.MaxCount > 0 {
-		limit.maxCount = min(limit.maxCount, a.MaxCount)
-	}
-	if a.MaxSize > 0 {
-		limit.maxSize = min(limit.maxSize, a.MaxSize)
-	}
+	limit := groupLimit(&a, tx.room(maxReadGroupBytes))
+	memory := limit.memory
 	var reply []resp.Value
+	ends := dueOfStream // units for entries that are due, in all streams
 	for i := range reads {
 		if limit.full() {
 			break
 		}
 		r := &reads[i]
+		if ends > 0 {
+			n, _, err := endEntries(tx, r.h, ends)
+			if err != nil {
+				return resp.Value{}, err
+			}
+			ends -= n
+		}
 		c, err := tx.attend(r.h, r.g, a.Consumer)
 		if err != nil {
 			return resp.Value{}, err
@@ -157,10 +168,31 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 			reply = append(reply, resp.Bulk(a.Keys[i]), resp.Array(entries...))
 		}
 	}
-	if reply == nil {
+	return tx.readReply(&a, reply, memory-limit.memory)
+}
+
+// readReply returns the reply with the keys and entries of streams. With FIELDS, the reply does not show all memory that its entries
+// take, so that the units for these bytes are taken here.
+func (tx *Tx) readReply(a *command.Read, streams []resp.Value, bytes int) (resp.Value, error) {
+	switch {
+	case streams == nil:
 		return resp.NullArray(), nil
+	case a.Fields != nil:
+		return resp.Pairs(streams...), tx.step(bytes / replyUnit)
 	}
-	return resp.Pairs(reply...), nil
+	return resp.Pairs(streams...), nil
+}
+
+// groupLimit returns the limits of an XREADGROUP whose reply may take so many bytes.
+func groupLimit(a *command.Read, bytes int) readLimit {
+	l := readLimit{skips: maxClaimSkips, maxCount: maxReadGroupEntries, maxSize: int64(bytes), memory: bytes + smallMemory}
+	if a.MaxCount > 0 {
+		l.maxCount = min(l.maxCount, a.MaxCount)
+	}
+	if a.MaxSize > 0 {
+		l.maxSize = min(l.maxSize, a.MaxSize)
+	}
+	return l
 }
 
 // readTake collects the entries of one stream, within the limits of the call.
@@ -169,13 +201,11 @@ type readTake struct {
 	entries []resp.Value
 	left    int64      // number of entries that COUNT still allows
 	limit   *readLimit // of the whole call
+	fields  [][]byte   // of the option FIELDS
 }
 
-func newReadTake(key []byte, count int64, limit *readLimit) readTake {
-	if count == 0 {
-		count = maxReadGroupEntries
-	}
-	return readTake{key: key, left: count, limit: limit}
+func newReadTake(key []byte, a *command.Read, limit *readLimit) readTake {
+	return readTake{key: key, left: cmp.Or(a.Count, maxReadGroupEntries), limit: limit, fields: a.Fields}
 }
 
 func (t *readTake) full() bool { return t.left <= 0 || t.limit.full() }
@@ -184,6 +214,8 @@ func (t *readTake) add(v resp.Value) {
 	if t.entries == nil {
 		t.limit.stream(t.key)
 	}
+	t.limit.memory -= replyMemory(&v) // with all fields, because they share their memory
+	v = project(v, t.fields)
 	t.entries = append(t.entries, v)
 	t.left--
 	t.limit.entry(v)
@@ -193,10 +225,25 @@ func (t *readTake) add(v resp.Value) {
 // each. A pending entry that was deleted from the stream is returned without fields, and not
 // counted.
 func (tx *Tx) history(r *groupRead, c *consumer, a *command.Read, limit *readLimit) ([]resp.Value, error) {
-	take := newReadTake(r.h.Name, a.Count, limit)
+	take := newReadTake(r.h.Name, a, limit)
+	err := tx.eachOfHistory(r, c, &take, func(id ID, p pendingEntry, exists bool) error {
+		switch {
+		case !exists:
+			return nil
+		case r.g.retry.usedUp(p):
+			return tx.giveUp(r.h, r.g, id, p)
+		}
+		return tx.deliverAgain(r, c, id, p)
+	})
+	return take.entries, err
+}
+
+// eachOfHistory takes the pending entries of c after r.after, and then calls f on each. exists says whether
+// the entry is still in the stream. One that has had all its deliveries is not taken, but f gets it.
+func (tx *Tx) eachOfHistory(r *groupRead, c *consumer, take *readTake, f func(id ID, p pendingEntry, exists bool) error) error {
 	from, err := r.after.Succ()
 	if err != nil {
-		return nil, nil // nothing follows the greatest ID
+		return nil // nothing follows the greatest ID
 	}
 	existing := tx.entryCursor(r.h)
 	err = tx.eachOwned(r.h, r.g, c, from, MaxID, func(id ID, p pendingEntry) (bool, error) {
@@ -207,41 +254,69 @@ func (tx *Tx) history(r *groupRead, c *consumer, a *command.Read, limit *readLim
 		if err != nil {
 			return false, err
 		}
-		if !ok {
-			take.add(resp.Array(idValue(id), resp.NullArray()))
-			return true, nil
+		if ok && r.g.retry.usedUp(p) {
+			take.limit.skips -= 2 + len(raw)/readUnit
+			return take.limit.skips > 0, f(id, p, ok)
 		}
-		v, err := entryValue(id, raw)
-		if err != nil {
-			return false, err
+		v := resp.Array(idValue(id), resp.NullArray())
+		if ok {
+			if v, err = entryValue(id, raw); err != nil {
+				return false, err
+			}
 		}
 		take.add(v)
-		p.time = uint64(tx.NowMS)
-		p.delivered()
-		return true, tx.movePending(r.h, r.g, id, c, p)
+		return true, f(id, p, ok)
 	})
-	return take.entries, firstError(err, existing.close())
+	return firstError(err, existing.close())
+}
+
+// deliverAgain counts one more delivery of the pending entry id to its owner c.
+func (tx *Tx) deliverAgain(r *groupRead, c *consumer, id ID, p pendingEntry) error {
+	p.time = uint64(tx.NowMS)
+	p.delivered()
+	return tx.movePending(r.h, r.g, id, c, p)
 }
 
 // deliver returns new entries and makes them pending for c. If the call claims, entries that
-// have been pending for a.MinIdleMS come first.
+// have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
 func (tx *Tx) deliver(r *groupRead, c *consumer, a *command.Read, limit *readLimit) ([]resp.Value, error) {
-	take := newReadTake(r.h.Name, a.Count, limit)
+	take := newReadTake(r.h.Name, a, limit)
 	extra := 0
+	if r.g.paused() {
+		return nil, nil
+	}
 	if a.Claims {
 		extra = 2
-		if err := tx.deliverClaimed(r, c, a.MinIdleMS, &take); err != nil {
-			return nil, err
-		}
 	}
-	if !r.hasNew() || take.full() {
+	var err error
+	switch {
+	case r.g.retry.on() && !a.NoAck:
+		err = tx.deliverRetries(r, c, extra, &take)
+	case a.Claims && !r.g.retry.on():
+		err = tx.deliverClaimed(r, c, a.MinIdleMS, &take)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !r.hasNew() || take.full() || r.g.filters() && limit.skips <= 0 {
 		return take.entries, nil
 	}
 	from, err := r.g.delivered.Succ()
 	if err != nil {
 		return take.entries, nil
 	}
-	err = tx.eachEntry(r.h, from, MaxID, false, func(id ID, raw []byte) (bool, error) {
+	only, err := tx.groupFilter(r.g, limit)
+	if err != nil {
+		return nil, err
+	}
+	err = tx.eachNew(r.h, from, func(id ID, raw []byte) (bool, error) {
+		// If its time is over, it is one of many that endEntries has left to _DUE.
+		if ok, err := tx.matches(only, id, raw, limit); err != nil || !ok || r.h.ends.over(raw, tx.NowMS) {
+			r.g.advance(r.h, id)
+			tx.changedGroup(r.h, r.g)
+			limit.skips--
+			return limit.skips > 0, err
+		}
 		v, err := entryValueWith(id, raw, extra)
 		if err != nil {
 			return false, err
@@ -257,7 +332,7 @@ func (tx *Tx) deliver(r *groupRead, c *consumer, a *command.Read, limit *readLim
 				return false, err
 			}
 		}
-		return !take.full(), nil
+		return !take.full() && (only == nil || limit.skips > 0), nil
 	})
 	return take.entries, err
 }
@@ -309,10 +384,22 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 	}
 	for i := range reads {
 		r := &reads[i]
-		if !r.fresh || r.hasNew() {
+		switch {
+		case !r.fresh:
 			return true, nil
-		}
-		if !a.Claims {
+		case r.g.paused():
+			continue
+		case r.hasNew():
+			return true, nil
+		case r.g.retry.on():
+			if a.NoAck {
+				continue
+			}
+			if n, err := tx.countReady(r.h, r.g); n > 0 || err != nil {
+				return n > 0, err
+			}
+			continue
+		case !a.Claims:
 			continue
 		}
 		ok, err := tx.canClaim(r, claimableBelow(tx.NowMS, a.MinIdleMS))

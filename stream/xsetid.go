@@ -6,7 +6,8 @@ import (
 )
 
 // XSETID key last-id [ENTRIESADDED n] [MAXDELETEDID id]: sets the greatest ID of a stream, the
-// number of entries ever added, and the greatest deleted ID.
+// number of entries ever added, and the greatest deleted ID. A stream with a fence refuses it, because it
+// changes the ID that writers expect.
 var xsetid = Command{
 	Command: command.Command{
 		Name: "xsetid", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast,
@@ -85,6 +86,8 @@ func runXSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return refused(refusal, err)
 	case h == nil:
 		return errNoSuchKey, nil
+	case h.Fence != 0:
+		return *fenced(h.Fence), nil
 	case a.last.Less(h.MaxDeleted):
 		return errSetIDDeleted, nil
 	case h.Length > 0 && a.last.Less(h.LastEntry):
@@ -125,13 +128,18 @@ func (tx *Tx) cutTail(h *Head, last ID) error {
 }
 
 // mayReturn forgets which entries are held or were deleted, because new entries may get their IDs. So it also writes
-// the range tombstones that would otherwise come after the new entries.
+// the range tombstones that would otherwise come after the new entries. It skips the number of a group, so that no seal of
+// before is right any more; see xhistory.go.
 func (tx *Tx) mayReturn(h *Head) error {
 	h.held = heldHead{}
+	h.ends.again = h.ends.count > 0
+	h.NextGID++
+	h.next.reset()
 	if err := tx.state.flushRemoved(tx.batch); err != nil {
 		return err
 	}
 	groups, err := tx.listGroups(h)
+	err = firstError(err, tx.step(len(groups)))
 	for _, g := range groups {
 		g.claimFrom = claimPlace{}
 		tx.changedGroup(h, g)

@@ -6,8 +6,7 @@ pid=$!
 pids+=($pid)
 for _ in $(seq 1 300); do [ -s "$tmp/data/addresses.json" ] && break; sleep 0.1; done
 addr=$(sed -n 's/.*"client_addr": "\(.*\)".*/\1/p' "$tmp/data/addresses.json")
-http=$(sed -n 's/.*"http_addr": "\(.*\)".*/\1/p' "$tmp/data/addresses.json")
-bin/millrace status --addr "$http" --wait >/dev/null
+bin/millrace status --addr "$addr" --wait >/dev/null
 bin/millrace bench --mode xadd --addr "$addr" --clients 1 --depth 1 --streams 1 --size 16 --count 3 >/dev/null
 kill "$pid"
 wait "$pid" || true

@@ -12,8 +12,70 @@ import (
 )
 
 func clusterCommand() *cobra.Command {
-	return group("cluster", "Operate the cluster as one", group("upgrade", "Change the version of all nodes, with a way back until the end",
-		upgradeStatusCommand(), upgradeFinalizeCommand(), upgradeAutoCommand()))
+	return group("cluster", "Operate the cluster as one", clusterShowCommand(), clusterSetCommand(), group("upgrade", "Change the version of all nodes, with a way back until the end",
+		upgradeStatusCommand(), upgradeFinalizeCommand(), upgradeAutoCommand()),
+		group("secret", "Change the secret with which nodes prove themselves", secretRotateCommand()))
+}
+
+func clusterShowCommand() *cobra.Command {
+	var o operator
+	return o.command("show", "Show the settings of the cluster, and what it waits for", noArgs,
+		func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+			return o.awaitCluster(ctx, cmd, false, "SHOW")
+		})
+}
+
+func clusterSetCommand() *cobra.Command {
+	var o operator
+	fewer, wait := false, false
+	cmd := o.command("set SETTING VALUE", "Change replicas, auto-split, snapshot-rate or moves; exit code 3 if shards would lose replicas", twoArgs,
+		func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			words := []string{"SET", args[0], args[1]}
+			if fewer {
+				words = append(words, "FEWER")
+			}
+			return o.awaitCluster(ctx, cmd, wait, words...)
+		})
+	cmd.Long = `Change a setting of the whole cluster while it runs.
+
+  replicas 1..5             the number of copies of each shard; exit code 3 if shards would lose some
+  auto-split off|advise|on  whether status names shards that are too busy or too large, or they are split
+  snapshot-rate 64MiB       the bytes that each node may send in a second when it copies shards
+  moves on|paused           while moves are paused, new replicas wait for their copies`
+	cmd.Flags().BoolVar(&fewer, "allow-fewer-replicas", false, "go on although each shard loses replicas")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until every shard has its replicas")
+	return cmd
+}
+
+// awaitCluster runs an action of MILLRACE CLUSTER, waits until the cluster is as it should be if wait
+// says so, and shows the settings.
+func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bool, words ...string) error {
+	var c node.Cluster
+	err := o.wait(ctx, func() (string, error) {
+		c = node.Cluster{}
+		err := o.do(ctx, &c, append([]string{"CLUSTER"}, words...)...)
+		words = []string{"SHOW"}
+		if !wait {
+			return "", err
+		}
+		return c.WaitsFor, err
+	})
+	if err != nil {
+		return err
+	}
+	return o.print(cmd.OutOrStdout(), &c, func(w io.Writer) error {
+		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+		fmt.Fprintf(t, "cluster\t%s\nfeature level\t%d\nshards\t%d\nreplicas\t%d\nactive nodes\t%d\nauto-split\t%s\n", c.ID, c.Level, c.Shards, c.Replicas, c.Nodes, c.AutoSplit)
+		moves := "on"
+		if c.MovesPaused {
+			moves = "paused"
+		}
+		fmt.Fprintf(t, "snapshot-rate\t%dMiB/s\nmoves\t%s\n", c.SnapshotRate>>20, moves)
+		if c.WaitsFor != "" {
+			fmt.Fprintf(t, "waits\t%s\n", c.WaitsFor)
+		}
+		return t.Flush()
+	})
 }
 
 func upgradeStatusCommand() *cobra.Command {
@@ -27,14 +89,14 @@ func upgradeStatusCommand() *cobra.Command {
 				if !wait {
 					return "", err
 				}
-				return u.Blocked, err
+				return u.Mixed, err
 			})
 			if err != nil {
 				return err
 			}
 			return o.print(cmd.OutOrStdout(), &u, upgradeTable(&u))
 		})
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all nodes have the new version")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all nodes have the same version")
 	return cmd
 }
 

@@ -41,6 +41,7 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.String("requirepass", "", "`password` that clients must send; without it, only clients on loopback are served")
 	fs.String("requirepass-file", "", "`file` with that password, so that it stands neither in the arguments of the process nor in its environment")
 	fs.String("keyspace-scope", d.KeyspaceScope, "`scope` of DBSIZE, SCAN and KEYS: cluster, or node for the shards that this node leads, as cluster-aware clients expect")
+	fs.String("locality", "", "`places` of this node, the largest first: region=eu,zone=a; the replicas of a shard are spread over them")
 	fs.Duration("dead-after", d.DeadAfter, "`time` after which a silent node's replicas move to other nodes, if there are enough; 0 means never; must be the same on all nodes")
 	serverTLSFlags(fs)
 	fs.Bool("enable-shutdown", false, "allow clients to stop this node with SHUTDOWN")
@@ -78,8 +79,10 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 	c.ClientAddr, c.PeerAddr, c.GossipAddr, c.HTTPAddr = str("client-addr"), str("peer-addr"), str("gossip-addr"), str("http-addr")
 	c.Advertise, c.AdvertiseClient, c.RequirePass = str("advertise"), str("advertise-client"), str("requirepass")
 	c.BootstrapExpect, c.Shards, c.Replicas = num("bootstrap-expect"), num("shards"), num("replicas")
+	c.ShardsGiven, c.ReplicasGiven = fs.Changed("shards"), fs.Changed("replicas")
 	c.LogRecords, c.KeyspaceScope = num("log-records"), str("keyspace-scope")
 	c.Join, _ = fs.GetStringSlice("join")
+	c.Locality = str("locality")
 	c.DeadAfter, _ = fs.GetDuration("dead-after")
 	c.EnableShutdown, _ = fs.GetBool("enable-shutdown")
 	c.Audit, _ = fs.GetBool("audit")
@@ -115,7 +118,7 @@ func mergeSettings(fs *pflag.FlagSet) error {
 	envs := koanf.New(noNesting)
 	if err := envs.Load(env.Provider(noNesting, env.Opt{Prefix: envPrefix, TransformFunc: func(key, value string) (string, any) {
 		if key == passwordEnv {
-			return "", nil // it is for millrace status
+			return "", nil // it is for the tools
 		}
 		return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(key, envPrefix)), "_", "-"), value
 	}}), nil); err != nil {

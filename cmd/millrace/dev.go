@@ -203,7 +203,7 @@ func (d *devCluster) ready(ctx context.Context, first, last node.Addresses) erro
 	if err != nil {
 		return err
 	}
-	st, err := from.waitHealthy(ctx, node.Status{}, errors.New("starting"))
+	st, err := waitHealthy(ctx, from, node.Status{}, errors.New("starting"))
 	if ctx.Err() != nil || err != nil {
 		return ignoreCanceled(err)
 	}
@@ -212,7 +212,7 @@ func (d *devCluster) ready(ctx context.Context, first, last node.Addresses) erro
 		connect += "\n            " + redisCLI(first.ClientTLS, false) + " --tls --cacert " + d.o.certificates().CA
 	}
 	d.say("ready: %d nodes, %d shards\n  connect   %s\n  look      %s status --addr %s\n  stop      Ctrl-C",
-		len(st.Nodes), len(st.Shards)-1, connect, os.Args[0], first.HTTP)
+		len(st.Nodes), len(st.Shards)-1, connect, os.Args[0], first.Client)
 	return nil
 }
 

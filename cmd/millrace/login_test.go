@@ -26,7 +26,8 @@ func TestStatusLogin(t *testing.T) {
 		args     []string
 		want     string
 	}{
-		{"pw", nil, ""},
+		{"", nil, ""},
+		{"pw", nil, "Basic ZGVmYXVsdDpwdw=="},
 		{"pw", []string{"--user", "joe"}, "Basic am9lOnB3"},
 		{"", []string{"--token-file", token}, "Bearer a token of a test"},
 	} {
@@ -40,9 +41,8 @@ func TestStatusLogin(t *testing.T) {
 		args     []string
 		want     string
 	}{
-		{"", []string{"--user", "joe"}, passwordEnv},
-		{"pw", []string{"--user", "joe", "--token-file", token}, "exclude each other"},
-		{"pw", []string{"--user", "joe", "--addr", "192.0.2.1:9646"}, "in the clear"},
+		{"pw", []string{"--user", "joe", "--addr", "http://192.0.2.1:9646", "--token-file", token}, "exclude each other"},
+		{"pw", []string{"--user", "joe", "--addr", "http://192.0.2.1:9646"}, "in the clear"},
 	} {
 		t.Setenv(passwordEnv, test.password)
 		if code, _, stderr := execute(t, append([]string{"status"}, test.args...)...); code != exitUsage || !strings.Contains(stderr, test.want) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"millrace/node"
+	"millrace/resp"
 )
 
 // execute runs a command as main does, and returns its exit code and output.
@@ -26,16 +27,8 @@ func execute(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-// freeAddr returns an address on which no process listens.
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
+// deadAddr is an address on which nobody listens. The system gives its port to no server by chance.
+const deadAddr = "127.0.0.1:1"
 
 func TestExitCodes(t *testing.T) {
 	dir := t.TempDir()
@@ -78,13 +71,13 @@ func TestExitCodes(t *testing.T) {
 		{[]string{"server", "--data", foreign}, 1, "letter"},
 		{[]string{"status", "--addr", "nowhere"}, 2, "HOST:PORT"},
 		{[]string{"status", "-o", "xml"}, 2, "xml"},
-		{[]string{"status", "--addr", freeAddr(t)}, 10, "refused"},
-		{[]string{"status", "--ready", "--addr", freeAddr(t)}, 10, "refused"},
-		{[]string{"status", "--wait", "--timeout", "300ms", "--addr", freeAddr(t)}, 10, "refused"},
+		{[]string{"status", "--addr", deadAddr}, 10, "refused"},
+		{[]string{"status", "--ready", "--addr", deadAddr}, 10, "refused"},
+		{[]string{"status", "--wait", "--timeout", "300ms", "--addr", deadAddr}, 10, "refused"},
 		{[]string{"dump"}, 2, "--data"},
 		{[]string{"dump", "--data", dir, "--part", "half"}, 2, "half"},
 		{[]string{"dump", "--data", filepath.Join(dir, "none")}, 1, "node.json"},
-		{[]string{"bench", "--addr", freeAddr(t), "--count", "1"}, 1, "refused"},
+		{[]string{"bench", "--addr", deadAddr, "--count", "1"}, 1, "refused"},
 		{[]string{"bench", "--mode", "fast"}, 1, "fast"},
 		{[]string{"bench", "-o", "xml"}, 2, "xml"},
 		{[]string{"dev", "-n", "0"}, 2, "-n"},
@@ -101,7 +94,7 @@ func TestExitCodes(t *testing.T) {
 }
 
 // statusServer starts an HTTP server that answers with the results of status, and returns
-// its address.
+// its URL.
 func statusServer(t *testing.T, status func() (int, node.Status)) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -110,7 +103,7 @@ func statusServer(t *testing.T, status func() (int, node.Status)) string {
 		json.NewEncoder(w).Encode(st)
 	}))
 	t.Cleanup(s.Close)
-	return strings.TrimPrefix(s.URL, "http://")
+	return s.URL
 }
 
 func TestStatus(t *testing.T) {
@@ -159,7 +152,24 @@ func TestStatus(t *testing.T) {
 	if code, _, stderr := execute(t, "status", "--wait", "--addr", addr); code != 0 || asked.Load() != 3 {
 		t.Errorf("code %d after %d requests: %s", code, asked.Load(), stderr)
 	}
-	if code, out, _ := execute(t, "status", "--wait", "--timeout", "400ms", "--addr", statusServer(t, func() (int, node.Status) { return 200, ill })); code != 10 || !strings.Contains(out, "NOT healthy") {
+	// The client port answers the same.
+	b, err := json.Marshal(well)
+	if err != nil {
+		t.Fatal(err)
+	}
+	client := clientPort(t, "", func(words string) resp.Value {
+		return map[string]resp.Value{"MILLRACE STATUS": resp.Bulk(b), "MILLRACE READY": resp.Err("ERR not today")}[words]
+	})
+	if code, out, stderr := execute(t, "status", "--wait", "--addr", client); code != 0 || !strings.Contains(out, "abababab(3) c(?)*") {
+		t.Errorf("code %d, %s%s", code, out, stderr)
+	}
+	if code, _, stderr := execute(t, "status", "--ready", "--addr", client); code != 10 || !strings.Contains(stderr, "not today") {
+		t.Errorf("code %d, %s", code, stderr)
+	}
+	if code, _, stderr := execute(t, "status", "--addr", strings.TrimPrefix(addr, "http://")); code != 10 || !strings.Contains(stderr, "wants the address for clients") {
+		t.Errorf("code %d, %s", code, stderr)
+	}
+	if code, out, _ := execute(t, "status", "--wait", "--timeout", "3s", "--addr", statusServer(t, func() (int, node.Status) { return 200, ill })); code != 10 || !strings.Contains(out, "NOT healthy") {
 		t.Errorf("code %d\n%s", code, out)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,9 +16,10 @@ import (
 func nodeCommand() *cobra.Command {
 	return group("node", "List the nodes, stop one safely, or take one out of the cluster; NODE is an ID, its first digits, a client address or self",
 		nodeListCommand(), nodeDrainCommand(),
+		nodeActionCommand("can-stop NODE", "Tell whether a node can be stopped now: exit code 0, or 3 if a shard would lose its majority", "CANSTOP"),
 		nodeActionCommand("undrain NODE", "End drain or decommission: the node leads and gets replicas again", "UNDRAIN"),
 		nodeDecommissionCommand(), nodeReplaceCommand(),
-		nodeActionCommand("forget NODE", "Remove a dead node that holds no replicas", "FORGET"))
+		nodeForgetCommand())
 }
 
 func nodeListCommand() *cobra.Command {
@@ -34,17 +37,60 @@ func nodeActionCommand(use, short, action string) *cobra.Command {
 	})
 }
 
+func nodeForgetCommand() *cobra.Command {
+	var o operator
+	lost := false
+	cmd := o.command("forget NODE", "Remove a dead node that holds no replicas; exit code 3 if a shard needs it", oneArg,
+		func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			if !lost {
+				return o.changeNodes(ctx, cmd, "FORGET", args[0])
+			}
+			if err := o.confirm(cmd, "The replicas on the node are lost for good, and it can never come back."); err != nil {
+				return err
+			}
+			return o.changeNodes(ctx, cmd, "FORGET", args[0], "LOST")
+		})
+	cmd.Flags().BoolVar(&lost, "lost", false, "accept that the node never comes back with its replicas; refused while other nodes can get them")
+	return cmd
+}
+
 func nodeDrainCommand() *cobra.Command {
 	var o operator
-	return o.command("drain NODE", "Move all leaderships away from a node, and keep them away, so that it can be stopped; exit code 3 if a shard needs the node", oneArg,
+	var check bool
+	var lasts, closing time.Duration
+	cmd := o.command("drain NODE", "Move all leaderships away from a node, and keep them away, so that it can be stopped; exit code 3 if a shard needs the node", oneArg,
 		func(ctx context.Context, cmd *cobra.Command, args []string) error {
-			return o.awaitNodes(ctx, cmd, []string{"DRAIN", args[0]}, func(n *node.NodeStatus) string {
-				if n.Drained && n.Leads > 0 {
-					return fmt.Sprintf("node %.8s still leads %d shards", n.ID, n.Leads)
+			words := []string{"DRAIN", args[0]}
+			switch {
+			case check:
+				return o.changeNodes(ctx, cmd, "CANSTOP", args[0])
+			case lasts < 0 || lasts > 0 && lasts < time.Second:
+				return usageError("--for: %v is less than a second", lasts)
+			case lasts > 0:
+				words = append(words, fmt.Sprint(int64(lasts/time.Second)))
+			}
+			most := 0
+			nodes, err := o.untilNodes(ctx, words, func(n *node.NodeStatus) string {
+				if !n.Drained || n.Leads == 0 {
+					return ""
 				}
-				return ""
+				most = max(most, n.Leads)
+				return fmt.Sprintf("%s node %.8s still leads %d of %d shards", bar(uint64(most-n.Leads), uint64(most)), n.ID, n.Leads, most)
 			})
+			if err == nil && closing > 0 {
+				ctx, cancel := context.WithTimeout(cmd.Context(), closing+o.timeout)
+				defer cancel()
+				err = o.closeClients(ctx, nodes, closing)
+			}
+			if err != nil {
+				return err
+			}
+			return o.print(cmd.OutOrStdout(), nodes, func(w io.Writer) error { return printNodes(w, nodes) })
 		})
+	cmd.Flags().BoolVar(&check, "check", false, "change nothing, and only tell whether the node can be drained, as can-stop does")
+	cmd.Flags().DurationVar(&lasts, "for", 0, "end the drain after this `time`; without it, millrace node undrain does")
+	cmd.Flags().DurationVar(&closing, "close-clients", 0, "then close the node's client connections one after the other within this `time`, so that clients go to other nodes")
+	return cmd
 }
 
 func nodeDecommissionCommand() *cobra.Command {
@@ -66,9 +112,11 @@ func nodeReplaceCommand() *cobra.Command {
 }
 
 // twoArgs refuses any number of arguments but two.
-func twoArgs(cmd *cobra.Command, args []string) error {
-	if len(args) != 2 {
-		return usageError("%s takes two arguments; see %s --help", cmd.Name(), cmd.CommandPath())
+func twoArgs(cmd *cobra.Command, args []string) error { return numArgs(cmd, args, 2) }
+
+func numArgs(cmd *cobra.Command, args []string, n int) error {
+	if len(args) != n {
+		return usageError("%s takes %d arguments; see %s --help", cmd.Name(), n, cmd.CommandPath())
 	}
 	return nil
 }
@@ -79,14 +127,24 @@ func nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(a
 	var o operator
 	wait := false
 	cmd := o.command(use, short, args, func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		all := uint64(0) // bytes at the first look
 		return o.awaitNodes(ctx, cmd, words(args), func(n *node.NodeStatus) string {
-			if wait && n.State == "leaving" && n.Replicas > 0 {
-				return fmt.Sprintf("node %.8s still has %d replicas", n.ID, n.Replicas)
+			why := n.Needed()
+			if !wait || n.State != "leaving" || why == "" {
+				return ""
 			}
-			return ""
+			all = max(all, n.Bytes)
+			text := fmt.Sprintf("node %.8s %s", n.ID, why)
+			if all > 0 {
+				text = fmt.Sprintf("%s %s of %s moved, %s", bar(all-n.Bytes, all), size(all-n.Bytes), size(all), text)
+			}
+			if n.WaitsFor != "" {
+				text += ": " + n.WaitsFor
+			}
+			return text
 		})
 	})
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node holds no replicas, so that it can be stopped")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node holds no replicas and no vote, so that it can be stopped")
 	return cmd
 }
 
@@ -95,11 +153,61 @@ func (o *operator) changeNodes(ctx context.Context, cmd *cobra.Command, words ..
 	return o.awaitNodes(ctx, cmd, words, func(*node.NodeStatus) string { return "" })
 }
 
+// bar draws how much of all is done, for people to see.
+func bar(done, all uint64) string {
+	const width = 20
+	if all == 0 {
+		done, all = 0, 1
+	}
+	full := int(done * width / all)
+	return fmt.Sprintf("[%s%s] %3d %%", strings.Repeat("=", full), strings.Repeat(" ", width-full), 100*done/all)
+}
+
+// closeClients closes the client connections of the drained node evenly over a time. It asks that node itself.
+func (o *operator) closeClients(ctx context.Context, nodes []node.NodeStatus, over time.Duration) error {
+	i := slices.IndexFunc(nodes, func(n node.NodeStatus) bool { return n.Drained })
+	if over <= 0 || i < 0 {
+		return nil
+	}
+	there := *o
+	there.addr = nodes[i].ClientAddr
+	if o.secure.on || there.addr == "" {
+		there.addr = nodes[i].ClientTLSAddr
+	}
+	seconds := int(max(over/time.Second, 1))
+	all, most := -1, 0
+	return o.wait(ctx, func() (string, error) {
+		left := 0
+		err := there.do(ctx, &left, "NODE", "CLOSE", fmt.Sprint(most))
+		left-- // the connection that asks
+		if all < 0 {
+			all = max(left, 0)
+			most = (all + seconds - 1) / seconds
+			if all > 0 {
+				return fmt.Sprintf("%d clients are connected", all), err
+			}
+		}
+		if err != nil || left <= 0 {
+			return "", err
+		}
+		return fmt.Sprintf("%s %d of %d clients are connected", bar(uint64(max(all-left, 0)), uint64(all)), left, all), nil
+	})
+}
+
 // awaitNodes runs an action of MILLRACE NODE, waits until busy returns "" for each node, and shows
 // the nodes.
 func (o *operator) awaitNodes(ctx context.Context, cmd *cobra.Command, words []string, busy func(*node.NodeStatus) string) error {
-	var nodes []node.NodeStatus
-	err := o.wait(ctx, func() (string, error) {
+	nodes, err := o.untilNodes(ctx, words, busy)
+	if err != nil {
+		return err
+	}
+	return o.print(cmd.OutOrStdout(), nodes, func(w io.Writer) error { return printNodes(w, nodes) })
+}
+
+// untilNodes runs an action of MILLRACE NODE, waits until busy returns "" for each node, and returns
+// the nodes.
+func (o *operator) untilNodes(ctx context.Context, words []string, busy func(*node.NodeStatus) string) (nodes []node.NodeStatus, err error) {
+	err = o.wait(ctx, func() (string, error) {
 		nodes = nil
 		err := o.do(ctx, &nodes, append([]string{"NODE"}, words...)...)
 		words = []string{"LIST"}
@@ -108,8 +216,5 @@ func (o *operator) awaitNodes(ctx context.Context, cmd *cobra.Command, words []s
 		}
 		return "", err
 	})
-	if err != nil {
-		return err
-	}
-	return o.print(cmd.OutOrStdout(), nodes, func(w io.Writer) error { return printNodes(w, nodes) })
+	return nodes, err
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -31,8 +32,8 @@ type operator struct {
 
 func (o *operator) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&o.addr, "addr", node.DefaultConfig().ClientAddr, "client `address` of any node")
-	fs.StringVar(&o.user, "user", "default", "`name` of an administrator")
-	fs.String("password-file", "", "`file` with the password of --user")
+	fs.StringVar(&o.user, "user", "default", "`name` of a user who may do this")
+	fs.String("password-file", "", "`file` with the password of --user; without it, "+passwordEnv+" or REDISCLI_AUTH has the password")
 	fs.StringVarP(&o.output, "output", "o", "table", "output `format`: table or json")
 	fs.DurationVar(&o.timeout, "timeout", time.Minute, "give up after this `time`")
 	fs.BoolVar(&o.yes, "yes", false, "do not ask before a step that cannot be undone")
@@ -42,14 +43,8 @@ func (o *operator) flags(fs *pflag.FlagSet) {
 // command returns a subcommand with the flags of o. run gets its arguments, and a context that
 // ends after --timeout.
 func (o *operator) command(use, short string, args cobra.PositionalArgs, run func(ctx context.Context, cmd *cobra.Command, args []string) error) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Args: args, RunE: func(cmd *cobra.Command, args []string) (err error) {
-		if o.output != "table" && o.output != "json" {
-			return usageError("--output: %q is not table or json", o.output)
-		}
-		if _, _, err := net.SplitHostPort(o.addr); err != nil {
-			return usageError("--addr: %q is not HOST:PORT", o.addr)
-		}
-		if o.password, err = secretFile(cmd.Flags(), "password-file"); err != nil {
+	cmd := &cobra.Command{Use: use, Short: short, Args: args, RunE: func(cmd *cobra.Command, args []string) error {
+		if err := o.check(cmd.Flags()); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
@@ -58,6 +53,24 @@ func (o *operator) command(use, short string, args cobra.PositionalArgs, run fun
 	}}
 	o.flags(cmd.Flags())
 	return cmd
+}
+
+// check checks the flags of o, and reads the password.
+func (o *operator) check(fs *pflag.FlagSet) error {
+	if _, _, err := net.SplitHostPort(o.addr); err != nil {
+		return usageError("--addr: %q is not HOST:PORT", o.addr)
+	}
+	return o.checkOutput(fs)
+}
+
+// checkOutput does the same without --addr.
+func (o *operator) checkOutput(fs *pflag.FlagSet) (err error) {
+	if o.output != "table" && o.output != "json" {
+		return usageError("--output: %q is not table or json", o.output)
+	}
+	o.password, err = secretFile(fs, "password-file")
+	o.password = cmp.Or(o.password, os.Getenv(passwordEnv), os.Getenv("REDISCLI_AUTH"))
+	return err
 }
 
 // do runs a subcommand of MILLRACE and stores its JSON in result. A refusal that protects data ends
@@ -70,7 +83,7 @@ func (o *operator) do(ctx context.Context, result any, words ...string) error {
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
 	replies := resp.NewValueReader(bufio.NewReader(nc), 0)
-	if o.password != "" {
+	if o.password != "" || o.user != "default" {
 		if _, err := ask(nc, replies, "AUTH", o.user, o.password); err != nil {
 			return err
 		}
@@ -106,6 +119,9 @@ func ask(w io.Writer, replies *resp.ValueReader, words ...string) (resp.Value, e
 		return resp.Value{}, err
 	}
 	v, err := replies.ReadValue()
+	if _, foreign := errors.AsType[*resp.ProtocolError](err); foreign || errors.Is(err, io.EOF) {
+		return v, fmt.Errorf("no reply in the Redis protocol (%w): --addr wants the address for clients", err)
+	}
 	if err != nil || !v.IsErr() {
 		return v, err
 	}
@@ -116,17 +132,24 @@ func ask(w io.Writer, replies *resp.ValueReader, words ...string) (resp.Value, e
 	return v, errors.New(text)
 }
 
+// quietPause is the time between two lines of progress where there is no terminal.
+const quietPause = 10 * time.Second
+
 // wait calls look each second until it returns "", which means that nothing has to be waited for any
 // more. It shows the other answers. If ctx ends before, the process ends with exitUnhealthy.
 func (o *operator) wait(ctx context.Context, look func() (waitsFor string, err error)) error {
 	p := newProgress()
 	defer p.end()
+	shown := time.Time{}
 	for {
 		waitsFor, err := look()
 		if err != nil || waitsFor == "" {
 			return err
 		}
-		p.line("waiting: %s", waitsFor)
+		if p.tty || time.Since(shown) >= quietPause {
+			p.line("waiting: %s", waitsFor)
+			shown = time.Now()
+		}
 		select {
 		case <-ctx.Done():
 			return &codeError{exitUnhealthy, fmt.Errorf("not done within %v: %s", o.timeout, waitsFor)}

@@ -52,7 +52,7 @@ func clientPort(t *testing.T, password string, reply func(words string) resp.Val
 }
 
 func TestClusterUpgrade(t *testing.T) {
-	blocked := `{"level":1,"release":"0.1.0","blocked":"node ab runs 0.1.0","nodes":[{"id":"abababababab","release":"0.1.0","levels":"1","alive":true}]}`
+	blocked := `{"level":1,"release":"0.1.0","blocked":"node ab runs 0.1.0","mixed":"node ab runs 0.1.0, and node cd runs 0.2.0","nodes":[{"id":"abababababab","release":"0.1.0","levels":"1","alive":true}]}`
 	addr := clientPort(t, "pass", func(words string) resp.Value {
 		switch words {
 		case "MILLRACE UPGRADE STATUS":
@@ -75,10 +75,10 @@ func TestClusterUpgrade(t *testing.T) {
 	}{
 		{"status", 0, "abababab  0.1.0    1       true"},
 		{"status -o json", 0, `"blocked": "node ab runs 0.1.0"`},
-		{"status --wait --timeout 500ms", 10, "within 500ms"},
+		{"status --wait --timeout 500ms", 10, "not done within 500ms: node ab runs 0.1.0, and node cd"},
 		{"status extra", 2, "takes no argument"},
 		{"status --addr nowhere", 2, "HOST:PORT"},
-		{"status --addr " + freeAddr(t), 1, "refused"},
+		{"status --addr " + deadAddr, 1, "refused"},
 		{"status --password-file /none", 2, "password-file"},
 		{"auto on", 0, "finalized automatically\nall nodes serve level 3"},
 		{"auto perhaps", 2, "neither on nor off"},

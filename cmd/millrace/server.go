@@ -32,7 +32,8 @@ SIGTERM stops the node in order: it hands its leaderships to other nodes, answer
 commands in progress, and exits with 0.
 
 Exit codes: 0 stopped, 1 error, 2 wrong usage, 10 disk full, 11 disk failing,
-12 corruption, 14 out of file descriptors or memory.`,
+12 corruption, 13 removed from the cluster or of the wrong version,
+14 out of file descriptors or memory.`,
 	}
 	serverFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -95,16 +96,15 @@ func greet(ctx context.Context, n *node.Node, cfg node.Config) {
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
-	at := n.Addresses()
-	connect := redisCLI(at.Client, cfg.RequirePass != "")
-	if at.Client == "" {
-		connect = redisCLI(at.ClientTLS, cfg.RequirePass != "") + " --tls --cacert " + cfg.ClientTLS.Files.CA
+	addr, secure, login := n.Addresses().Client, "", ""
+	if addr == "" {
+		addr, secure = n.Addresses().ClientTLS, " --tls --cacert "+cfg.ClientTLS.Files.CA
 	}
-	fmt.Fprintf(os.Stderr, "\n  connect   %s\n", connect)
-	if cfg.HTTPAddr != "" {
-		fmt.Fprintf(os.Stderr, "  look      %s status --addr %s\n", os.Args[0], at.HTTP)
+	if cfg.RequirePass != "" {
+		login = " --password-file FILE"
 	}
-	fmt.Fprint(os.Stderr, "  stop      Ctrl-C\n\n")
+	fmt.Fprintf(os.Stderr, "\n  connect   %s%s\n  look      %s status --addr %s%s%s\n  stop      Ctrl-C\n\n",
+		redisCLI(addr, cfg.RequirePass != ""), secure, os.Args[0], addr, secure, login)
 }
 
 // redisCLI returns the command that connects redis-cli to a node.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"millrace/node"
 )
@@ -26,45 +27,34 @@ const (
 
 func statusCommand() *cobra.Command {
 	var (
-		addr, output string
-		wait, ready  bool
-		timeout      time.Duration
-		secure       clientTLS
+		o           operator
+		wait, ready bool
 	)
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show nodes, shards, leaders and lag; exit code 10 if the cluster is not healthy",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output != "table" && output != "json" {
-				return usageError("--output: %q is not table or json", output)
-			}
-			from, err := newHTTPClient(addr, &secure)
+			from, err := o.statusSource(cmd.Flags())
 			if err != nil {
 				return err
 			}
-			if err := from.login(cmd.Flags()); err != nil {
-				return err
-			}
-			if ready {
-				return from.probeReady(cmd.Context())
-			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
 			defer cancel()
+			if ready {
+				if err := from.ready(ctx); err != nil {
+					return &codeError{exitUnhealthy, err}
+				}
+				return nil
+			}
 			st, err := from.status(ctx)
 			if wait {
-				st, err = from.waitHealthy(ctx, st, err)
+				st, err = waitHealthy(ctx, from, st, err)
 			}
 			if err != nil {
 				return &codeError{exitUnhealthy, err}
 			}
-			if output == "json" {
-				enc := json.NewEncoder(cmd.OutOrStdout())
-				enc.SetIndent("", "  ")
-				if err := enc.Encode(st); err != nil {
-					return err
-				}
-			} else {
-				printStatus(cmd.OutOrStdout(), st)
+			if err := o.print(cmd.OutOrStdout(), st, func(w io.Writer) error { printStatus(w, st); return nil }); err != nil {
+				return err
 			}
 			if !st.Healthy {
 				return &codeError{code: exitUnhealthy}
@@ -72,15 +62,50 @@ func statusCommand() *cobra.Command {
 			return nil
 		},
 	}
-	d := node.DefaultConfig()
-	cmd.Flags().StringVar(&addr, "addr", d.HTTPAddr, "HTTP `address` of any node")
-	cmd.Flags().StringVarP(&output, "output", "o", "table", "output `format`: table or json")
+	o.flags(cmd.Flags())
+	cmd.Flags().Lookup("addr").Usage = "client `address` of any node, or the URL of its HTTP pages"
+	cmd.Flags().String("token-file", "", "`file` with the token in the node's --http-token-file, for HTTP")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the cluster is healthy")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only check that the node serves clients; prints nothing if it does")
-	cmd.Flags().DurationVar(&timeout, "timeout", time.Minute, "give up after this `time`")
-	secure.flags(cmd.Flags())
-	loginFlags(cmd.Flags())
 	return cmd
+}
+
+// statusSource is a node that tells how the cluster is. Each call ends after statusTimeout.
+type statusSource interface {
+	status(ctx context.Context) (node.Status, error)
+	// ready returns nil if the node serves clients.
+	ready(ctx context.Context) error
+}
+
+// statusSource returns the node at --addr: its HTTP pages if that is a URL, and otherwise its client port.
+func (o *operator) statusSource(fs *pflag.FlagSet) (statusSource, error) {
+	if !strings.HasPrefix(o.addr, "http://") && !strings.HasPrefix(o.addr, "https://") {
+		return clientDoor{o}, o.check(fs)
+	}
+	if err := o.checkOutput(fs); err != nil {
+		return nil, err
+	}
+	pages, err := newHTTPClient(o.addr, &o.secure)
+	if err != nil {
+		return nil, err
+	}
+	return pages, pages.login(fs, o)
+}
+
+// clientDoor asks with MILLRACE commands.
+type clientDoor struct{ *operator }
+
+func (c clientDoor) status(ctx context.Context) (st node.Status, err error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	return st, c.do(ctx, &st, "STATUS")
+}
+
+func (c clientDoor) ready(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	var ready bool
+	return c.do(ctx, &ready, "READY")
 }
 
 // httpClient asks one node for its HTTP pages.
@@ -113,14 +138,11 @@ func newHTTPClient(addr string, secure *clientTLS) (*httpClient, error) {
 	return &httpClient{client: &http.Client{Transport: t}, base: "https://" + host}, nil
 }
 
-func (c *httpClient) probeReady(ctx context.Context) error {
+func (c *httpClient) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	_, err := c.get(ctx, "/readyz")
-	if err != nil {
-		return &codeError{exitUnhealthy, err}
-	}
-	return nil
+	return err
 }
 
 func (c *httpClient) status(ctx context.Context) (node.Status, error) {
@@ -175,7 +197,7 @@ func firstLine(b []byte) string {
 
 // waitHealthy polls the status until the cluster is healthy or ctx ends, and returns the last
 // answer. st and err are the answer that the caller already has.
-func (c *httpClient) waitHealthy(ctx context.Context, st node.Status, err error) (node.Status, error) {
+func waitHealthy(ctx context.Context, from statusSource, st node.Status, err error) (node.Status, error) {
 	p, start := newProgress(), time.Now()
 	defer p.end()
 	next := 2 * time.Second
@@ -193,7 +215,7 @@ func (c *httpClient) waitHealthy(ctx context.Context, st node.Status, err error)
 			return st, err
 		case <-time.After(statusPoll):
 		}
-		if s, e := c.status(ctx); ctx.Err() == nil {
+		if s, e := from.status(ctx); ctx.Err() == nil {
 			st, err = s, e
 		}
 	}
@@ -207,11 +229,7 @@ func printStatus(w io.Writer, st node.Status) {
 	}
 	fmt.Fprintf(w, "cluster %s, %s\n", orDash(st.ClusterID), health)
 	for _, p := range st.Problems {
-		mark := "!"
-		if p.Severity == node.Notice {
-			mark = "-"
-		}
-		fmt.Fprintf(w, "  %s %v\n", mark, p)
+		fmt.Fprintf(w, "  %s %s: %v\n", p.Severity, p.Code, p)
 	}
 	if len(st.Nodes) == 0 {
 		return // the node is in no cluster yet
@@ -258,13 +276,17 @@ func orDash(s string) string {
 // printNodes prints a table of nodes.
 func printNodes(w io.Writer, nodes []node.NodeStatus) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tCLIENTS\tPEERS\tSTATE\tALIVE\tLEADS\tREPLICAS\tVERSION")
+	fmt.Fprintln(t, "NODE\tCLIENTS\tPEERS\tSTATE\tALIVE\tLEADS\tREPLICAS\tSIZE\tDISK\tVERSION\tLOCALITY")
 	for _, n := range nodes {
 		state := n.State
 		if n.Drained {
 			state = "drained"
 		}
-		fmt.Fprintf(t, "%.8s\t%s\t%s\t%s\t%v\t%d\t%d\t%s\n", n.ID, cmp.Or(n.ClientAddr, n.ClientTLSAddr), n.PeerAddr, state, n.Alive, n.Leads, n.Replicas, n.Release)
+		disk := "-"
+		if n.DiskBytes > 0 {
+			disk = fmt.Sprintf("%.0f%% of %s", 100*float64(n.DiskUsedBytes)/float64(n.DiskBytes), size(n.DiskBytes))
+		}
+		fmt.Fprintf(t, "%.8s\t%s\t%s\t%s\t%v\t%d\t%d\t%s\t%s\t%s\t%s\n", n.ID, cmp.Or(n.ClientAddr, n.ClientTLSAddr), n.PeerAddr, state, n.Alive, n.Leads, n.Replicas, size(n.Bytes), disk, n.Release, orDash(n.Locality))
 	}
 	return t.Flush()
 }

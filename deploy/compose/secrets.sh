@@ -11,6 +11,6 @@ chmod 700 secrets
 for name in password cluster http-token; do
   [ ! -s "secrets/$name" ] || continue
   head -c 24 /dev/urandom | od -An -v -tx1 | tr -d ' \n' >secrets/new
-  chmod 444 secrets/new
+  chmod 644 secrets/new
   mv secrets/new "secrets/$name"
 done

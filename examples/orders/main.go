@@ -83,12 +83,16 @@ func run(ctx context.Context, args []string) error {
 }
 
 // connect returns a client of all nodes. It learns from any node which node leads which
-// slots, and asks another one if a node is down. It does not repeat commands by itself,
-// because Produce decides whether a write may be repeated.
+// slots, and asks another one if a node is down. It asks every two seconds, because Millrace forwards
+// commands and never redirects a client.
+//
+// After a broken connection it repeats a command up to MaxRedirects times, whatever MaxRetries says. An
+// order may therefore be in the stream twice, as if Produce had repeated it.
 func connect(addrs []string, password string) redis.UniversalClient {
 	return redis.NewClusterClient(&redis.ClusterOptions{
 		Addrs: addrs, Password: password, MaxRedirects: 3,
 		MaxRetries: -1, DialTimeout: 2 * time.Second, ReadTimeout: 10 * time.Second,
+		ClusterStateReloadInterval: 2 * time.Second,
 	})
 }
 

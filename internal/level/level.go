@@ -19,9 +19,16 @@ import (
 	"millrace/internal/version"
 )
 
-// newest is the newest level of this version. Tests of upgrades set it to 2 with the linker
-// (-X millrace/internal/level.newest=2), which makes a build of the next release.
-var newest = "1"
+// newest is the newest level of this version. Tests of upgrades set it to 3 with the linker
+// (-X millrace/internal/level.newest=3), which makes a build of the next release.
+var newest = "2"
+
+// Operations is the level from which nodes know the settings of a cluster that can change, and the
+// state that a command of the controller is based on.
+const Operations = 2
+
+// first is the level of the first release. What had level 1 was never released, and cannot be read.
+const first = 2
 
 // Served are the levels that this version serves: the newest one, and the one before so that
 // it works beside nodes of the release before.
@@ -29,14 +36,14 @@ var Served = served(newest)
 
 func served(newest string) Range {
 	n, err := strconv.ParseUint(newest, 10, 8)
-	if err != nil || n == 0 {
+	if err != nil || n < first {
 		panic(fmt.Sprintf("level: the linker set the newest level to %q", newest))
 	}
-	return Range{Min: max(uint8(n), 2) - 1, Max: uint8(n)}
+	return Range{Min: max(uint8(n)-1, first), Max: uint8(n)}
 }
 
 // releases holds the first release with each level.
-var releases = map[uint8]string{1: "0.1"}
+var releases = map[uint8]string{first: "0.1"}
 
 // Release names the first release with a level, to be read after "install".
 func Release(level uint8) string {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestServed(t *testing.T) {
-	for newest, want := range map[string]Range{"1": {1, 1}, "2": {1, 2}, "5": {4, 5}} {
+	for newest, want := range map[string]Range{"2": {2, 2}, "3": {2, 3}, "5": {4, 5}} {
 		if got := served(newest); got != want || !got.Valid() {
 			t.Errorf("with %s the newest: %v, want %v", newest, got, want)
 		}
@@ -41,7 +41,7 @@ func TestRefusal(t *testing.T) {
 		{3, "0.3", Range{1, 2}, "another version is needed: the cluster is at level 3, and 9.9 serves 1-2: install 0.3"},
 		{2, "0.2", Range{1, 1}, "another version is needed: the cluster is at level 2, and 9.9 serves 1: install 0.2"},
 		{2, "", Range{1, 1}, "another version is needed: the cluster is at level 2, and 9.9 serves 1: install a later release"},
-		{1, "0.1", Range{3, 4}, "another version is needed: the cluster is at level 1, and 9.9 serves 3-4: install a release with level 2 and finalize the upgrade to it first"},
+		{1, "0.0", Range{3, 4}, "another version is needed: the cluster is at level 1, and 9.9 serves 3-4: install 0.1 and finalize the upgrade to it first"},
 	} {
 		err := Refusal("the cluster", c.level, c.release, c.serves, "9.9")
 		if got := errorText(err); got != c.want {

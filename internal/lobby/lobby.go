@@ -4,19 +4,24 @@
 package lobby
 
 import (
+	"container/list"
 	"net"
 	"net/netip"
 )
 
-// Lobby holds such connections. Its caller locks it. The zero value is an empty lobby.
+// Lobby holds such connections. Its caller locks it. The zero value is an empty lobby. No method
+// looks at all connections, because attackers decide how often one is called.
 type Lobby[C comparable] struct {
-	places map[C]place
-	from   map[netip.Prefix]int // the number of places of an address
+	places map[C]*list.Element // in the address's conns
+	from   map[netip.Prefix]*address[C]
+	crowd  crowd[C] // a heap of the same addresses; the one that has to give up a place comes first
 	next   uint64
 }
 
-type place struct {
-	from netip.Prefix
+// entrant is a connection in the lobby.
+type entrant[C comparable] struct {
+	conn C
+	from *address[C]
 	turn uint64 // rises with time
 }
 
@@ -29,37 +34,42 @@ func (l *Lobby[C]) Enter(c C, from netip.Prefix) {
 		return
 	}
 	if l.places == nil {
-		l.places, l.from = make(map[C]place), make(map[netip.Prefix]int)
+		l.places, l.from = make(map[C]*list.Element), make(map[netip.Prefix]*address[C])
+	}
+	a := l.from[from]
+	if a == nil {
+		a = &address[C]{prefix: from}
+		l.from[from] = a
 	}
 	l.next++
-	l.places[c] = place{from, l.next}
-	l.from[from]++
+	l.places[c] = a.conns.PushBack(entrant[C]{c, a, l.next})
+	l.crowd.update(a)
 }
 
 // Leave removes c, if it is there.
 func (l *Lobby[C]) Leave(c C) {
-	p, ok := l.places[c]
+	place, ok := l.places[c]
 	if !ok {
 		return
 	}
 	delete(l.places, c)
-	if l.from[p.from]--; l.from[p.from] == 0 {
-		delete(l.from, p.from)
+	a := place.Value.(entrant[C]).from
+	a.conns.Remove(place)
+	l.crowd.update(a)
+	if a.conns.Len() == 0 {
+		delete(l.from, a.prefix)
 	}
 }
 
 // Evict removes and returns the oldest connection of the address that has the most, and false if
 // the lobby is empty.
 func (l *Lobby[C]) Evict() (c C, ok bool) {
-	var worst place
-	for other, p := range l.places {
-		more := l.from[p.from] - l.from[worst.from]
-		if !ok || more > 0 || more == 0 && p.turn < worst.turn {
-			c, worst, ok = other, p, true
-		}
+	if len(l.crowd) == 0 {
+		return c, false
 	}
+	c = l.crowd[0].oldest().conn
 	l.Leave(c)
-	return c, ok
+	return c, true
 }
 
 // AddressOf returns the Network of a connection's other side. Other connections than TCP count as one.

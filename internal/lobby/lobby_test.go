@@ -3,7 +3,10 @@ package lobby
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"testing"
+
+	"pgregory.net/rapid"
 )
 
 // The place of a newcomer is taken from the address that has the most places.
@@ -26,6 +29,44 @@ func TestEvict(t *testing.T) {
 	if c, ok := l.Evict(); ok || l.Len() != 0 || len(l.from) != 0 {
 		t.Errorf("the lobby is not empty: %d %v", c, l)
 	}
+}
+
+// Whatever the order in which connections come and go, the one that is taken is the one that a look at
+// all of them finds.
+func TestEvictsTheWorst(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var l Lobby[int]
+		var conns []int // in the order in which they came
+		at := func(c int) netip.Prefix { return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(c % 4)}), 32) }
+		for n, c := range rapid.SliceOf(rapid.IntRange(0, 19)).Draw(t, "connections") {
+			switch {
+			case n%5 == 4:
+				count := map[netip.Prefix]int{}
+				for _, c := range conns {
+					count[at(c)]++
+				}
+				want := -1
+				for _, c := range conns {
+					if want < 0 || count[at(c)] > count[at(want)] {
+						want = c
+					}
+				}
+				if got, ok := l.Evict(); ok != (want >= 0) || ok && got != want {
+					t.Fatalf("of %v, %d is taken, want %d", conns, got, want)
+				}
+				conns = slices.DeleteFunc(conns, func(c int) bool { return c == want })
+			case slices.Contains(conns, c):
+				l.Leave(c)
+				conns = slices.DeleteFunc(conns, func(o int) bool { return o == c })
+			default:
+				l.Enter(c, at(c))
+				conns = append(conns, c)
+			}
+			if l.Len() != len(conns) || len(l.crowd) != len(l.from) {
+				t.Fatalf("%d connections of %d addresses, %d in the heap, want %v", l.Len(), len(l.from), len(l.crowd), conns)
+			}
+		}
+	})
 }
 
 func TestAddressOf(t *testing.T) {

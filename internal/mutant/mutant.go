@@ -1,7 +1,7 @@
 // Package mutant names wrong implementations that the tests must catch. They are bugs that
 // systems like this one have had. `make mutants` shows that a test fails with each of them.
 //
-// The build tags mutant_a to mutant_w select one bug each. Without such a tag all names
+// The build tags mutant_a to mutant_z and mutant_1 to mutant_3 select one bug each. Without such a tag all names
 // are the constant false, so that the compiler leaves out the wrong branches. test/mutants
 // has the table of the tests that catch them.
 package mutant
@@ -43,6 +43,10 @@ const (
 	LeftForgotten = active == 'o'
 	// PeersInTheClear (p): nodes do not use TLS among each other.
 	PeersInTheClear = active == 'p'
+	// CallsOvertake (q): between nodes, a small call passes a large one of the same client.
+	CallsOvertake = active == 'q'
+	// SealIgnored (r): deliveries of a history are counted although it has changed since it was read.
+	SealIgnored = active == 'r'
 	// SplitLosesEntry (w): when a claim splits a run of pending entries, one entry is lost.
 	SplitLosesEntry = active == 'w'
 	// AnnounceUnproved (s): the commit index is announced to followers whose log may differ
@@ -57,4 +61,17 @@ const (
 	// LeaderUnsynced (v): a leader answers writes, and tells followers that they are committed,
 	// before they are on its own disk.
 	LeaderUnsynced = active == 'v'
+	// EndUnsynced (x): when a shard was split, its heirs are opened before their state is durable.
+	EndUnsynced = active == 'x'
+	// HeirsOvertake (y): when a shard was split, later commands of a client do not wait for those that are
+	// still on their way to the old shard.
+	HeirsOvertake = active == 'y'
+	// HeldSkipped (z): a snapshot claims records that a follower has not applied yet.
+	HeldSkipped = active == 'z'
+	// NotesOutlive (1): reads use what earlier reads have decoded, also after a record.
+	NotesOutlive = active == '1'
+	// BeyondTheEnd (2): a shard that was split takes the records behind its end like others.
+	BeyondTheEnd = active == '2'
+	// TwoOwners (3): a replica is opened on slots that another shard has.
+	TwoOwners = active == '3'
 )

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"sync/atomic"
 )
 
 // maxHandshake is the most bytes that the other side may send before the handshake is complete.
@@ -52,10 +53,24 @@ func (c *Conn) NetConn() net.Conn { return c.below.Conn }
 // CloseWrite before.
 func (c *Conn) Close() error { return c.below.Close() }
 
-// socket is the connection below a Conn.
+// All handshakes of a Listener together may read maxHandshakes bytes. Beyond it, one that needs more than
+// handshakeShare is ended. crypto/tls holds three bytes for each that it has read. Most handshakes
+// take less than 4 KiB, with a certificate of the client.
+const (
+	maxHandshakes  = 2 << 20
+	handshakeShare = 8 << 10
+)
+
+// ErrCrowded means that the other side has sent more than 8 KiB while others that have yet to complete
+// their handshakes hold much memory.
+var ErrCrowded = errors.New("its handshake is long, and too many others have not completed theirs")
+
+// socket is the connection below a Conn. The reader owns its fields.
 type socket struct {
 	net.Conn
-	left int // bytes that may still be read; negative after the handshake. Owned by the reader
+	left int           // bytes that may still be read; negative after the handshake
+	all  *atomic.Int64 // bytes that all handshakes of a Listener have read; nil: they are not counted
+	read int64         // the part of this one
 }
 
 func (s *socket) Read(b []byte) (int, error) {
@@ -67,5 +82,12 @@ func (s *socket) Read(b []byte) (int, error) {
 	}
 	n, err := s.Conn.Read(b[:min(len(b), s.left)])
 	s.left -= n
+	if s.all == nil {
+		return n, err
+	}
+	s.read += int64(n)
+	if s.all.Add(int64(n)) > maxHandshakes && s.read > handshakeShare {
+		return 0, ErrCrowded
+	}
 	return n, err
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,6 +23,8 @@ type Listener struct {
 	Timeout time.Duration
 	// Refused is called when a handshake has failed.
 	Refused func(remote net.Addr, err error)
+
+	handshakes atomic.Int64 // bytes that were read for handshakes which have not ended: see maxHandshakes
 }
 
 // ErrSlowHandshake means that the handshake was not complete after Listener.Timeout.
@@ -126,6 +129,8 @@ func (c *lazyConn) start() (net.Conn, error) {
 		return nil, ErrPlain
 	}
 	tc := Server(whole, c.l.Config)
+	tc.below.all = &c.l.handshakes
+	defer func() { c.l.handshakes.Add(-tc.below.read) }()
 	return tc, tc.Handshake()
 }
 

@@ -43,8 +43,9 @@ func Reason(err error) string {
 	case strings.Contains(err.Error(), "didn't provide a certificate"): // crypto/tls has no value for it
 		return ErrNoCertificate.Error()
 	case strings.Contains(err.Error(), "bad record MAC"):
-		// OpenSSL refuses a certificate by an alert in the clear, where TLS 1.3 wants it encrypted.
-		return "it ended the handshake, most likely because it does not trust the certificate of this node: give it the certificate of the authority"
+		// OpenSSL refuses a certificate by an alert in the clear, where TLS 1.3 wants it encrypted. Bytes that
+		// were changed on their way look the same.
+		return "its bytes cannot be decrypted, because it refuses the certificate of this node, or because somebody changed the bytes on their way: give it the certificate of the authority, and if that does not help, suspect the network"
 	}
 	return err.Error()
 }

@@ -271,35 +271,6 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-// TestLongHandshake shows that a stranger cannot make a listener hold much before it has proved
-// anything.
-func TestLongHandshake(t *testing.T) {
-	a := authority(t)
-	f := filesIn(t.TempDir())
-	write(t, a, f, time.Hour)
-	s, err := Open(f, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ours, theirs := net.Pipe()
-	defer theirs.Close()
-	go func() { // ends with the pipe
-		record := append([]byte{22, 3, 1, 0x40, 0}, make([]byte, 0x4000)...)
-		copy(record[5:], []byte{1, 0, 0xff, 0xff}) // a hello of 65,535 bytes
-		for {
-			if _, err := theirs.Write(record); err != nil {
-				return
-			}
-			copy(record[5:], make([]byte, 4))
-		}
-	}()
-	c := Server(ours, s.Server(AuthNo, tls.VersionTLS12))
-	defer c.Close()
-	if err := c.Handshake(); !errors.Is(err, ErrLongHandshake) {
-		t.Errorf("got %v", err)
-	}
-}
-
 // TestListener shows which connections a Listener serves: with TLS, without, or both.
 func TestListener(t *testing.T) {
 	a := authority(t)

@@ -45,6 +45,9 @@ func (w *logWriter) Write(line []byte) (int, error) {
 		}
 	}
 	text = strings.TrimPrefix(text, "memberlist: ")
+	if strings.HasPrefix(text, "Refuting a dead message") { // after each restart, the others still say that this node has gone
+		level = slog.LevelInfo
+	}
 	if level == slog.LevelWarn && w.repeats(text) {
 		level = slog.LevelDebug
 	}

@@ -23,17 +23,24 @@ type Meta struct {
 	InCluster bool
 	// Draining means that the node is about to stop and takes no new work.
 	Draining bool
+	// Full means that the node's disk is nearly full.
+	Full bool
+	// Scarce means that half of the room that is left on a nearly full disk is gone, too.
+	Scarce bool
+	// DiskMiB is the size of the node's disk, and DiskUsed the part of it that is taken, in percent.
+	DiskMiB  uint32
+	DiskUsed uint8
 }
 
 // announcement is the metadata that a member sends: Meta and two fields of this
 // package. memberlist allows 512 bytes.
 //
-//	 0         1       9          11     13       15     17        25        33      34      35
-//	+---------+-------+----------+------+--------+------+---------+---------+-------+-------+--------+
-//	| version | start | levels   | peer | client | http | cluster | secrets | flags | n     | host   |
-//	| u8 ≥ 1  | u64   | min, max | port | port   | port |         |         |       |       |        |
-//	|         |       | 2 × u8   | u16  | u16    | u16  | u64     | u64     | u8    | u8    | n B    |
-//	+---------+-------+----------+------+--------+------+---------+---------+-------+-------+--------+
+//	 0         1       9          11     13       15     17        25        33      34       38     39      40
+//	+---------+-------+----------+------+--------+------+---------+---------+-------+--------+------+-------+--------+
+//	| version | start | levels   | peer | client | http | cluster | secrets | flags | disk   | used | n     | host   |
+//	| u8 ≥ 1  | u64   | min, max | port | port   | port |         |         |       | in MiB | in % |       |        |
+//	|         |       | 2 × u8   | u16  | u16    | u16  | u64     | u64     | u8    | u32    | u8   | u8    | n B    |
+//	+---------+-------+----------+------+--------+------+---------+---------+-------+--------+------+-------+--------+
 //
 // A later version may append fields but never changes these. So bytes after host are
 // skipped, as are unknown flags. start is in milliseconds since the Unix epoch; it
@@ -47,11 +54,13 @@ type announcement struct {
 
 const (
 	metaVersion   = 1
-	metaHeaderLen = 35
+	metaHeaderLen = 40
 	maxHostLen    = 255
 
 	flagInCluster = 1 << 0
 	flagDraining  = 1 << 1
+	flagFull      = 1 << 2
+	flagScarce    = 1 << 3
 )
 
 func (a announcement) encode() []byte {
@@ -71,7 +80,14 @@ func (a announcement) encode() []byte {
 	if a.Draining {
 		flags |= flagDraining
 	}
-	b = append(b, flags, byte(len(a.host)))
+	if a.Full {
+		flags |= flagFull
+	}
+	if a.Scarce {
+		flags |= flagScarce
+	}
+	b = binary.BigEndian.AppendUint32(append(b, flags), a.DiskMiB)
+	b = append(b, a.DiskUsed, byte(len(a.host)))
 	return append(b, a.host...)
 }
 
@@ -82,7 +98,7 @@ func decodeAnnouncement(b []byte) (announcement, error) {
 	if b[0] == 0 {
 		return announcement{}, errors.New("metadata has version 0")
 	}
-	n := int(b[34])
+	n := int(b[39])
 	if len(b) < metaHeaderLen+n {
 		return announcement{}, fmt.Errorf("metadata announces a host of %d bytes and has %d", n, len(b)-metaHeaderLen)
 	}
@@ -106,6 +122,10 @@ func decodeAnnouncement(b []byte) (announcement, error) {
 			Secrets:    binary.BigEndian.Uint64(b[25:]),
 			InCluster:  b[33]&flagInCluster != 0,
 			Draining:   b[33]&flagDraining != 0,
+			Full:       b[33]&flagFull != 0,
+			Scarce:     b[33]&flagScarce != 0,
+			DiskMiB:    binary.BigEndian.Uint32(b[34:]),
+			DiskUsed:   b[38],
 		},
 		host: host,
 	}, nil

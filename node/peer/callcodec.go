@@ -44,6 +44,7 @@ var errorCodes = [...]error{
 	9: call.ErrCanceled,
 
 	10: call.ErrNoSpace,
+	11: call.ErrMoved,
 }
 
 // callSize returns the length of a call's payload.

@@ -341,7 +341,7 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// No memory is allocated for the length that a frame declares, only for arrived bytes.
+// No memory is allocated for the length that a frame declares, only for arrived bytes, and one part.
 func TestFrameAllocation(t *testing.T) {
 	head := appendHead(nil, typeAppend, 1, 1, maxAppendPayload)
 	res := testing.Benchmark(func(b *testing.B) {
@@ -352,12 +352,12 @@ func TestFrameAllocation(t *testing.T) {
 			}
 		}
 	})
-	if got := res.AllocedBytesPerOp(); got > 4*readBuffer {
+	if got := res.AllocedBytesPerOp(); got > partSize+2*readBuffer {
 		t.Errorf("a frame of 64 MiB, of which 10 bytes arrived, took %d bytes", got)
 	}
 
-	// A payload that does arrive is kept without waste, for any size.
-	for _, n := range []int{0, 1, readBuffer - frameSize, readBuffer - frameSize + 1, readBuffer, 3*readBuffer + 7, 1<<20 + 1} {
+	// A payload that does arrive is kept without waste, for any size. TestParts has larger ones.
+	for _, n := range []int{0, 1, readBuffer - frameSize, readBuffer - frameSize + 1, readBuffer, 3*readBuffer + 7, partSize} {
 		payload := bytes.Repeat([]byte{3}, n)
 		payload = append(payload, appendHead(nil, typePing, 0, 9, 0)...)
 		in := append(appendHead(nil, typeAppend, 1, 1, n), payload...)

@@ -71,6 +71,8 @@ type Config struct {
 	// TLS has the certificates that nodes show each other. If it is nil and there is a
 	// Secret, connections use TLS without certificates; without a Secret, they use none.
 	TLS *secure.Nodes
+	// Clock is this node's clock in ms since the Unix epoch, which the other nodes learn. nil stands for the system's.
+	Clock func() int64
 	// Account counts the calls and replies that wait to be sent. nil: nobody counts them.
 	Account *account.Account
 	Limits  Limits
@@ -190,6 +192,9 @@ func (c *Config) check() error {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Clock == nil {
+		c.Clock = func() int64 { return time.Now().UnixMilli() }
 	}
 	if c.Stalled == nil {
 		c.Stalled = func() bool { return false }

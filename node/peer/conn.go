@@ -38,6 +38,7 @@ type conn struct {
 	idle   *time.Timer // runs flushLazy
 	idling bool        // idle is running
 	queues [queueCount]sendQueue
+	large  [queueCount]largeQueue
 	share  account.Share // of the bytes in the queue of calls
 	// Requests of ours that the other node has yet to answer.
 	pending    requestTable
@@ -104,6 +105,9 @@ func (p *Peers) run(nc net.Conn, who identity, attached func()) {
 
 	var writer sync.WaitGroup
 	writer.Go(c.write) // empties the send queues
+	c.mu.Lock()
+	c.ping() // the first frame, so that the node's clock is known before a Raft of this node leads with its vote
+	c.mu.Unlock()
 	c.l.attach(c)
 	attached()
 	if leaving {
@@ -119,13 +123,15 @@ func (p *Peers) run(nc net.Conn, who identity, attached func()) {
 // report logs how the connection ended.
 func (c *conn) report() {
 	c.mu.Lock()
-	err := c.cause
+	err, announced := c.cause, c.otherLeaves || c.saidLeave
 	c.mu.Unlock()
 	attrs := []any{"peer", c.peer.node, "remote", c.nc.RemoteAddr().String(), "err", err}
 	switch {
 	case errors.Is(err, ErrClosed):
 	case errors.Is(err, ErrMalformed), errors.Is(err, ErrFrameTooLarge), errors.Is(err, ErrOtherCluster):
 		c.p.cfg.Logger.Error("peer connection closed", attrs...)
+	case announced:
+		c.p.cfg.Logger.Info("peer disconnected for a planned stop", "peer", c.peer.node)
 	default:
 		c.p.cfg.Logger.Warn("peer disconnected", attrs...)
 	}
@@ -148,7 +154,7 @@ func (c *conn) fail(err error) {
 	cancel := c.inBlocked
 	c.inBlocked = nil
 	c.share.Set(c.p.cfg.Account, 0)
-	handed := [queueCount]uint64{c.queues[raftQueue].handed, c.queues[callQueue].handed}
+	handed, handedLarge := c.queues[callQueue].handed, c.large[callQueue].handed
 	c.idle.Stop()
 	c.wake.Broadcast()
 	c.mu.Unlock()
@@ -160,7 +166,11 @@ func (c *conn) fail(err error) {
 		o := &open[i]
 		switch {
 		case o.call != nil:
-			o.call.Done(call.Result{Err: brokenCall(o.call.Kind, o.at >= handed[callQueue])})
+			unsent := o.at >= handed
+			if o.large {
+				unsent = o.at >= handedLarge
+			}
+			o.call.Done(call.Result{Err: brokenCall(o.call.Kind, unsent)})
 		case o.rpc != nil:
 			o.rpc.ch <- rpcAnswer{err: fmt.Errorf("%w: %w", ErrNotConnected, err)}
 		case o.probe != nil:
@@ -246,10 +256,11 @@ func (c *conn) act(f frame) error {
 	case typePing:
 		c.mu.Lock()
 		if c.cause == nil {
-			c.send(raftQueue, outFrame{typ: typePing | answer, request: f.request})
+			c.send(raftQueue, outFrame{typ: typePing | answer, request: f.request, size: 8, payload: c.p.appendClock})
 		}
 		c.mu.Unlock()
 	case typePing | answer:
+		c.l.noteClock(f.payload)
 		c.mu.Lock()
 		if c.pingOpen != 0 && f.request >= c.pingOpen {
 			c.pingOpen = 0
@@ -286,14 +297,19 @@ func (c *conn) lookAfter(cluster string) {
 	c.seenBytes = in
 	dead := c.quiet >= c.p.cfg.Limits.PingMisses
 	if !dead {
-		c.pings++
-		if c.pingOpen == 0 {
-			c.pingOpen, c.pingSent = c.pings, time.Now()
-		}
-		c.send(raftQueue, outFrame{typ: typePing, request: c.pings})
+		c.ping()
 	}
 	c.mu.Unlock()
 	if dead {
 		c.fail(ErrSilent)
 	}
+}
+
+// ping sends a ping. c.mu is held.
+func (c *conn) ping() {
+	c.pings++
+	if c.pingOpen == 0 {
+		c.pingOpen, c.pingSent = c.pings, time.Now()
+	}
+	c.send(raftQueue, outFrame{typ: typePing, request: c.pings})
 }

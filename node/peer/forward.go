@@ -17,9 +17,20 @@ func (c *conn) submit(calls []*call.Call) {
 		err  error
 	}
 	var out []refused
+	var large map[*call.Call][]byte // encoded before c is locked
+	for _, cl := range calls {
+		if n := callSize(cl); hasParts(typeCall, n) && n <= maxCallPayload {
+			if large == nil {
+				large = make(map[*call.Call][]byte)
+			}
+			f := callFrame(cl)
+			f.prepare()
+			large[cl] = f.large
+		}
+	}
 	c.mu.Lock()
 	for _, cl := range calls {
-		if err := c.queueCall(cl); err != nil {
+		if err := c.queueCall(cl, large[cl]); err != nil {
 			out = append(out, refused{cl, err})
 		}
 	}
@@ -29,11 +40,18 @@ func (c *conn) submit(calls []*call.Call) {
 	}
 }
 
-// queueCall queues one call, or returns why it cannot be queued. The caller holds mu.
-func (c *conn) queueCall(cl *call.Call) error {
-	size := callSize(cl)
-	if size > maxCallPayload {
-		return fmt.Errorf("%w: %d bytes", call.ErrTooLarge, size)
+// callFrame returns the frame of a call, without its request number.
+func callFrame(cl *call.Call) outFrame {
+	return outFrame{typ: typeCall, shard: cl.Shard, size: callSize(cl), lane: cl.Lane,
+		payload: func(b []byte) []byte { return appendCall(b, cl) }}
+}
+
+// queueCall queues one call, or returns why it cannot be queued. large is its frame if that is
+// large. The caller holds mu.
+func (c *conn) queueCall(cl *call.Call, large []byte) error {
+	f := callFrame(cl)
+	if f.size > maxCallPayload {
+		return fmt.Errorf("%w: %d bytes", call.ErrTooLarge, f.size)
 	}
 	lim := &c.p.cfg.Limits
 	switch {
@@ -42,14 +60,18 @@ func (c *conn) queueCall(cl *call.Call) error {
 	case c.full(callQueue), blocks(cl.Kind) && len(c.outBlocked) >= lim.Blocked, !blocks(cl.Kind) && c.outCalls >= lim.Calls:
 		return call.ErrOverloaded
 	}
-	request := c.pending.add(pendingRequest{call: cl, at: c.queues[callQueue].total})
+	f.large = large
+	r := pendingRequest{call: cl, at: c.queues[callQueue].total}
+	if large != nil || c.staysBehind(callQueue, &f) {
+		r.at, r.large = c.large[callQueue].total, true
+	}
+	f.request = c.pending.add(r)
 	if blocks(cl.Kind) {
-		c.outBlocked[cl] = request
+		c.outBlocked[cl] = f.request
 	} else {
 		c.outCalls++
 	}
-	c.send(callQueue, outFrame{typ: typeCall, shard: cl.Shard, request: request, size: size,
-		payload: func(b []byte) []byte { return appendCall(b, cl) }})
+	c.send(callQueue, f)
 	return nil
 }
 
@@ -64,7 +86,7 @@ func (c *conn) cancel(cl *call.Call) {
 	}
 	delete(c.outBlocked, cl)
 	c.outCalls++ // until it is answered it counts as a call that does not block
-	c.send(callQueue, outFrame{typ: typeCancel, shard: cl.Shard, request: request})
+	c.send(callQueue, outFrame{typ: typeCancel, shard: cl.Shard, request: request, last: true})
 }
 
 // onReply answers the call that a reply belongs to. A reply to a call that is not
@@ -141,7 +163,7 @@ func (c *conn) onCall(f frame) error {
 	}
 	lim := &c.p.cfg.Limits
 	if stays && len(c.inBlocked) >= lim.Blocked || !stays && c.inCalls >= lim.Calls {
-		c.reply(f.shard, request, &call.Result{Err: call.ErrOverloaded})
+		c.send(callQueue, replyFrame(f.shard, request, &call.Result{Err: call.ErrOverloaded}))
 		c.mu.Unlock()
 		return nil
 	}
@@ -173,8 +195,16 @@ func (c *conn) onCall(f frame) error {
 	return nil
 }
 
+// smallAnswer is the size in bytes up to which a reply is sent even when the queue is full. An error in
+// its place would be as large, and there is at most one for each call.
+const smallAnswer = 1 << 10
+
 // answer sends the handler's answer to the other node.
 func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
+	f := replyFrame(cl.Shard, request, res)
+	if len(res.Reply) < maxReplyPayload {
+		f.prepare()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cause != nil {
@@ -185,9 +215,8 @@ func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 	} else {
 		c.inCalls--
 	}
-	if res.Err == nil && (c.full(callQueue) || len(res.Reply) >= maxReplyPayload) {
-		// The command ran; only its reply is lost. An error is sent in its place even when
-		// the queue is full, because it is small and there is at most one for each call.
+	if res.Err == nil && (len(res.Reply) > smallAnswer && c.full(callQueue) || len(res.Reply) >= maxReplyPayload) {
+		// The command ran; only its reply is lost. An error is sent in its place.
 		err := call.ErrOverloaded
 		switch {
 		case brokenCall(cl.Kind, false) == call.ErrInDoubt: //nolint:errorlint // our own value
@@ -195,15 +224,15 @@ func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 		case len(res.Reply) >= maxReplyPayload:
 			err = call.ErrTooLarge
 		}
-		res = &call.Result{Err: fmt.Errorf("%w: a reply of %d bytes did not fit the connection", err, len(res.Reply))}
+		f = replyFrame(cl.Shard, request, &call.Result{Err: fmt.Errorf("%w: a reply of %d bytes did not fit the connection", err, len(res.Reply))})
 	}
-	c.reply(cl.Shard, request, res)
+	c.send(callQueue, f)
 }
 
-// reply queues a reply. The caller holds mu and has seen that the connection is alive.
-func (c *conn) reply(shard uint32, request uint64, res *call.Result) {
-	c.send(callQueue, outFrame{typ: typeCall | answer, shard: shard, request: request, size: replySize(res),
-		payload: func(b []byte) []byte { return appendResult(b, res) }})
+// replyFrame returns the frame of a reply.
+func replyFrame(shard uint32, request uint64, res *call.Result) outFrame {
+	return outFrame{typ: typeCall | answer, shard: shard, request: request, size: replySize(res),
+		payload: func(b []byte) []byte { return appendResult(b, res) }}
 }
 
 // onCancel withdraws a blocked call of the other node.

@@ -330,7 +330,10 @@ func TestOverload(t *testing.T) {
 // While a send queue is full, the sender refuses calls. The receiver sends an error in
 // place of a reply, and the error tells whether the command ran.
 func TestQueueBound(t *testing.T) {
-	n := newNet(t, 2, func(_ int, c *Config) { c.Limits.QueueBytes = 64 << 10 })
+	n := newNet(t, 2, func(_ int, c *Config) {
+		c.Limits.QueueBytes = 64 << 10
+		c.Limits.PingEvery = time.Hour // or a frozen connection would count as dead
+	})
 	a, b := n.nodes[0], n.nodes[1]
 	p := newProxy(t, b.Addr().String())
 	n.setAddr(b.id, p.addr())

@@ -20,10 +20,10 @@ import (
 // the request with the top bit set. An answer to a request that is not open is ignored,
 // because its sender has given up waiting.
 //
-// A call or a reply of more than partSize bytes is sent in parts, so that other frames pass it. Its length counts
-// all parts, but only the first one follows its head. Each of the others is the payload of a frame of its own, of
-// typePart with shard and request 0. No other call or reply comes in between. For example, a heartbeat passes a
-// reply of 600 KiB:
+// A call, a reply or an AppendEntries of more than partSize bytes is sent in parts, so that other frames pass it. Its length
+// counts all parts, but only the first one follows its head. Each of the others is the payload of a frame of its own, of
+// typePart with request 0. Its shard is the number of the send queue, so that one large frame of each queue can be under way. For
+// example, a heartbeat passes a reply of 600 KiB:
 //
 //	| head of the reply, 600 KiB | 256 KiB | heartbeat | head, 256 KiB | 256 KiB | head, 88 KiB | 88 KiB |
 const (
@@ -38,7 +38,7 @@ type frameType uint8
 const answer frameType = 0x80
 
 const (
-	typePing        frameType = 0x01 // empty, like its answer
+	typePing        frameType = 0x01 // empty; its answer has the clock, see clock.go
 	typeAppend      frameType = 0x02
 	typeVote        frameType = 0x03
 	typePreVote     frameType = 0x04
@@ -53,7 +53,7 @@ const (
 	typeHello       frameType = 0x13 // only on hello connections
 	typeLeave       frameType = 0x14 // the sender takes no further calls; empty, like its answer
 	typeAnnounce    frameType = 0x15 // an AppendEntries without records that is written at once, like its answer
-	typePart        frameType = 0x16 // the next part of a call or a reply
+	typePart        frameType = 0x16 // the next part of a large frame
 )
 
 // The largest payloads. They guard against a faulty peer, not against load: memory is
@@ -73,7 +73,9 @@ const (
 // maxPayload returns the largest payload of a type, and false if there is no such type.
 func maxPayload(t frameType) (int, bool) {
 	switch t {
-	case typePing, typePing | answer, typeCancel, typeLeave, typeLeave | answer, typeInstallGo, typeInstallWork:
+	case typePing | answer:
+		return 8, true
+	case typePing, typeCancel, typeLeave, typeLeave | answer, typeInstallGo, typeInstallWork:
 		return 0, true
 	case typeAppend:
 		return maxAppendPayload, true
@@ -98,7 +100,7 @@ func maxPayload(t frameType) (int, bool) {
 
 // hasParts reports whether a frame with so many bytes of payload is sent in parts.
 func hasParts(t frameType, payload int) bool {
-	return payload > partSize && (t == typeCall || t == typeCall|answer)
+	return payload > partSize && (t == typeCall || t == typeCall|answer || t == typeAppend)
 }
 
 // ErrFrameTooLarge means that a frame, sent or received, exceeds the limit of its type.
@@ -131,8 +133,13 @@ type frameReader struct {
 	buf  []byte // buf[r:w] has arrived and was not yet returned
 	r, w int
 
-	parted frame // a call or a reply of which some parts have arrived, in payload
-	whole  int   // bytes of all its parts; 0 if there is no such frame
+	parted [queueCount]partedFrame // by the number of the other node's send queue
+}
+
+// partedFrame is a frame of which some parts have arrived, in payload.
+type partedFrame struct {
+	frame
+	whole int // bytes of all its parts; 0 if there is no such frame
 }
 
 func newFrameReader(src io.Reader) *frameReader {
@@ -166,14 +173,20 @@ func (fr *frameReader) next() (frame, error) {
 	}
 	n := int(length - headSize)
 	switch {
+	case f.typ == typePart && f.shard < queueCount:
+		return fr.part(&fr.parted[f.shard], n)
 	case f.typ == typePart:
-		return fr.part(n)
-	case !hasParts(f.typ, n):
-	case fr.whole > 0:
-		return frame{}, fmt.Errorf("%w: type 0x%02x between the parts of another frame", ErrMalformed, uint8(f.typ))
-	default:
-		fr.parted, fr.whole = f, n
-		return fr.part(partSize)
+		return frame{}, fmt.Errorf("%w: a part of queue %d", ErrMalformed, f.shard)
+	case hasParts(f.typ, n):
+		p := &fr.parted[callQueue]
+		if f.typ == typeAppend {
+			p = &fr.parted[raftQueue]
+		}
+		if p.whole > 0 {
+			return frame{}, fmt.Errorf("%w: type 0x%02x between the parts of another frame", ErrMalformed, uint8(f.typ))
+		}
+		*p = partedFrame{f, n}
+		return fr.part(p, partSize)
 	}
 	if frameSize+n <= len(fr.buf) {
 		if err := fr.fill(frameSize + n); err != nil {
@@ -220,29 +233,30 @@ func (fr *frameReader) fill(n int) error {
 	return nil
 }
 
-// part reads n bytes of the frame that arrives in parts, behind the head at fr.r. It returns that frame if it is
-// complete. The payload takes at most twice the bytes that have arrived, or the size of one part.
-func (fr *frameReader) part(n int) (frame, error) {
-	have := len(fr.parted.payload)
-	if n == 0 || n > fr.whole-have {
-		return frame{}, fmt.Errorf("%w: a part of %d bytes, where %d are missing", ErrMalformed, n, fr.whole-have)
+// part reads n bytes of the frame p, behind the head at fr.r. It returns p if it is complete. The payload takes at most
+// twice the bytes that have arrived, or the size of one part. In the end, its capacity is its length, because the Raft log keeps
+// slices of it.
+func (fr *frameReader) part(p *partedFrame, n int) (frame, error) {
+	have := len(p.payload)
+	if n == 0 || n > p.whole-have {
+		return frame{}, fmt.Errorf("%w: a part of %d bytes, where %d are missing", ErrMalformed, n, p.whole-have)
 	}
 	fr.r += frameSize
-	if have+n > cap(fr.parted.payload) {
-		grown := make([]byte, have, min(fr.whole, max(2*have, have+n)))
-		copy(grown, fr.parted.payload)
-		fr.parted.payload = grown
+	if have+n > cap(p.payload) {
+		grown := make([]byte, have, min(p.whole, max(2*have, have+n)))
+		copy(grown, p.payload)
+		p.payload = grown
 	}
-	fr.parted.payload = fr.parted.payload[:have+n]
-	if err := fr.read(fr.parted.payload[have:]); err != nil {
+	p.payload = p.payload[:have+n]
+	if err := fr.read(p.payload[have:]); err != nil {
 		return frame{}, err
 	}
-	if have+n < fr.whole {
+	if have+n < p.whole {
 		return frame{typ: typePart}, nil
 	}
-	f := fr.parted
+	f := p.frame
 	f.owned = true
-	fr.parted, fr.whole = frame{}, 0
+	*p = partedFrame{}
 	return f, nil
 }
 

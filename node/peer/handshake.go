@@ -77,7 +77,8 @@ var (
 	ErrOtherCluster = errors.New("peer: the other node belongs to another cluster")
 	// ErrWrongNode: the node at the address is not the one that the dialler wanted.
 	ErrWrongNode = errors.New("peer: another node answers at this address")
-	// ErrSameNode: the other side has our own node ID, as after copying a data directory.
+	// ErrSameNode: the other side has our own node ID, as after copying a data directory. It has
+	// proved the secret, so a stranger cannot cause this error.
 	ErrSameNode = errors.New("peer: the other node has our own node ID")
 	// ErrBadProof: the other side does not have the same cluster secret.
 	ErrBadProof = errors.New("peer: the other node does not have the same cluster secret")
@@ -97,11 +98,10 @@ var verdicts = [...]error{
 	1: ErrVersion,
 	2: ErrOtherCluster,
 	3: ErrWrongNode,
-	4: ErrSameNode,
+	4: ErrHandshake,
 	5: ErrBadProof,
 	6: ErrBusy,
 	7: ErrDirection,
-	8: ErrHandshake,
 }
 
 // verdictOf returns the verdict for an error; ErrHandshake stands for any other error.
@@ -326,8 +326,6 @@ func (s *shaker) dial(nc net.Conn, p purpose, target string) (identity, error) {
 		return a.identity, fmt.Errorf("%w: %q, ours is %q", refusal, a.cluster, g.cluster)
 	case refusal != nil:
 		return a.identity, fmt.Errorf("refused by %.8s: %w", a.node, refusal)
-	case a.node == s.node:
-		return a.identity, ErrSameNode
 	case target != "" && a.node != target:
 		return a.identity, fmt.Errorf("%w: %.8s, not %.8s", ErrWrongNode, a.node, target)
 	}
@@ -350,6 +348,9 @@ func (s *shaker) dial(nc net.Conn, p purpose, target string) (identity, error) {
 	}
 	if !hmac.Equal(last[1:], proof(key, labelAccepter, hello, challenge, channel)) {
 		return a.identity, ErrBadProof
+	}
+	if a.node == s.node {
+		return a.identity, ErrSameNode
 	}
 	return a.identity, nc.SetDeadline(time.Time{})
 }
@@ -385,8 +386,6 @@ func (s *shaker) accept(nc net.Conn, admit func(purpose, identity) error) (purpo
 	case err != nil:
 	case p < purposePeer || p > purposeDialMe:
 		err = fmt.Errorf("%w: purpose %d", ErrHandshake, p)
-	case d.node == s.node:
-		err = ErrSameNode
 	case d.target != "" && d.target != s.node, d.target == "" && p != purposeHello:
 		err = fmt.Errorf("%w: the dialler looks for %.8s", ErrWrongNode, d.target)
 	default:
@@ -406,7 +405,7 @@ func (s *shaker) accept(nc net.Conn, admit func(purpose, identity) error) (purpo
 	last := s.answer(got, hello, challenge, channel)
 	if last == nil {
 		err = ErrBadProof
-	} else {
+	} else if d.node != s.node {
 		err = admit(p, d.identity)
 	}
 	if err != nil {
@@ -414,6 +413,9 @@ func (s *shaker) accept(nc net.Conn, admit func(purpose, identity) error) (purpo
 	}
 	if err := writeMessage(nc, append([]byte{0}, last...)); err != nil {
 		return p, d.identity, err
+	}
+	if d.node == s.node {
+		return p, d.identity, ErrSameNode
 	}
 	return p, d.identity, nc.SetDeadline(time.Time{})
 }

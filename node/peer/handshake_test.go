@@ -35,6 +35,7 @@ func TestHandshakeMatrix(t *testing.T) {
 		{"no cluster here", func(i int, c *Config) { c.ClusterID = func() string { return []string{"", "y"}[i] } }, nil, nil},
 		{"no cluster there", func(i int, c *Config) { c.ClusterID = func() string { return []string{"x", ""}[i] } }, nil, nil},
 		{"the same node ID", func(_ int, c *Config) { c.NodeID = nodeID(0) }, ErrSameNode, nil},
+		{"a stranger with the same ID", func(i int, c *Config) { c.NodeID, c.Secret = nodeID(0), []byte{byte(i)} }, ErrBadProof, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			n := newNet(t, 2, tc.edit)
@@ -53,7 +54,7 @@ func TestHandshakeMatrix(t *testing.T) {
 			for _, text := range tc.logs {
 				eventually(t, "logged: "+text, func() bool { return strings.Contains(b.logs.String(), text) })
 			}
-			if tc.want == ErrSameNode {
+			if a.cfg.NodeID == b.cfg.NodeID {
 				return // a node with this node's own ID is never dialled by ID
 			}
 			if r := wait(t, "answer", send(a.Peers, b.id, writeCall(1, "X"))); r.Err != call.ErrNotSent {

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"time"
 )
 
 // Leave tells every connected node that this one is about to close its connections, and
@@ -53,6 +54,7 @@ func (c *conn) onLeave() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.otherLeaves = true
+	c.l.leftAt.Store(new(time.Now()))
 	c.answerLeave()
 }
 

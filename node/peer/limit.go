@@ -9,10 +9,17 @@ import (
 // rateLimit spreads bytes over time. At 1,000 bytes a second, 100 bytes pass at once
 // after a pause, and 500 more have to wait half a second.
 type rateLimit struct {
-	perSecond int64
+	mu        sync.Mutex
+	perSecond int64     // guarded by mu
+	next      time.Time // when the bytes let through so far are paid for; guarded by mu
+}
 
-	mu   sync.Mutex
-	next time.Time // when the bytes let through so far are paid for; guarded by mu
+// SetSnapshotRate replaces Limits.SnapshotRate, also for snapshots that are under way. The rate is in
+// bytes a second, and at least 64 KiB.
+func (p *Peers) SetSnapshotRate(rate int64) {
+	p.rate.mu.Lock()
+	defer p.rate.mu.Unlock()
+	p.rate.perSecond = rate
 }
 
 // wait returns nil once n more bytes may be sent, or the error of ctx.

@@ -3,7 +3,9 @@ package peer
 import (
 	"context"
 	"errors"
+	"io"
 	"math/rand/v2"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,7 +32,9 @@ func (notConnected) Known() bool { return true }
 type link struct {
 	p      *Peers
 	node   string
-	conn   atomic.Pointer[conn] // nil while there is none
+	conn   atomic.Pointer[conn]         // nil while there is none
+	clock  atomic.Pointer[clockReading] // nil until a ping was answered
+	leftAt atomic.Pointer[time.Time]    // when the node announced its stop; nil if it has connected since
 	probes prober
 
 	mu      sync.Mutex
@@ -49,6 +53,8 @@ const (
 	wantFor    = 10 * time.Second
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
+	// restartWithin is how long a node may stay away after an announced stop before that is worth a warning.
+	restartWithin = time.Minute
 )
 
 func newLink(p *Peers, node string) *link {
@@ -115,6 +121,7 @@ func (l *link) kicked() {
 func (l *link) attach(c *conn) {
 	l.mu.Lock()
 	old := l.conn.Swap(c)
+	l.leftAt.Store(nil)
 	if c.peer.address != "" {
 		l.hint = c.peer.address
 	}
@@ -192,7 +199,7 @@ func (l *link) seek() {
 			return
 		}
 		l.mu.Unlock()
-		if err != nil && err.Error() != lastErr {
+		if err != nil && err.Error() != lastErr && !l.restarts(err) {
 			lastErr = err.Error() // log a failure that repeats only once
 			l.p.cfg.Logger.Warn("cannot connect to peer", "peer", l.node, "err", err)
 		}
@@ -207,6 +214,14 @@ func (l *link) seek() {
 		t.Stop()
 		backoff = min(2*backoff, maxBackoff)
 	}
+}
+
+// restarts reports whether the failure of an attempt to connect is expected, because the node has announced its stop a short
+// while ago. A refusal of its new process, such as that of another secret, is never expected.
+func (l *link) restarts(err error) bool {
+	at := l.leftAt.Load()
+	_, network := errors.AsType[net.Error](err)
+	return at != nil && time.Since(*at) < restartWithin && (network || errors.Is(err, io.EOF) || errors.Is(err, ErrBusy))
 }
 
 // try dials the node if our ID is the lower one, and otherwise asks the node to dial

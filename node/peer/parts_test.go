@@ -5,35 +5,40 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"millrace/call"
 )
 
-// Calls and replies of any size arrive as they were sent, with a ping after each part.
+// Large frames of any size arrive as they were sent, with a ping after each part. Those of the two queues take turns.
 func TestParts(t *testing.T) {
-	for _, n := range []int{1, partSize, partSize + 1, 2 * partSize, 2*partSize + 1, 7*partSize + 100} {
-		var q sendQueue
-		for i, typ := range []frameType{typeCall, typeCall | answer} {
-			payload := bytes.Repeat([]byte{byte(i + 1), 2, 3}, n)[:n]
-			q.in = append(appendHead(q.in, typ, 5, 6, n), payload...)
-			q.total += uint64(frameSize + n)
+	types := [queueCount][]frameType{raftQueue: {typeAppend, typeAppend}, callQueue: {typeCall, typeCall | answer}}
+	for _, n := range []int{partSize + 1, 2 * partSize, 2*partSize + 1, 7*partSize + 100} {
+		var queues [queueCount]largeQueue
+		payload := func(typ frameType, i int) []byte { return bytes.Repeat([]byte{byte(typ), byte(i), 3}, n)[:n] }
+		for queue := range queues {
+			for i, typ := range types[queue] {
+				queues[queue].push(largeFrame{b: append(appendHead(nil, typ, 5, 6, n), payload(typ, i)...)})
+			}
 		}
 		var wire []byte
 		pings := 0
-		for b := q.cut(callBurst); len(b) > 0; b = q.cut(callBurst) {
-			if len(b) > callBurst {
-				t.Fatalf("%d bytes are sent at once", len(b))
+		for queues[raftQueue].waiting()+queues[callQueue].waiting() > 0 {
+			for queue := range queues {
+				b := queues[queue].cut(queue, 0)
+				if len(b) > callBurst {
+					t.Fatalf("%d bytes are sent at once", len(b))
+				}
+				wire = appendHead(append(wire, b...), typePing, 0, 0, 0)
+				pings++
 			}
-			wire = appendHead(append(wire, b...), typePing, 0, 0, 0)
-			pings++
-		}
-		if q.waiting() != 0 {
-			t.Errorf("%d bytes: %d are left of an empty queue", n, q.waiting())
 		}
 		fr := newFrameReader(iotest.HalfReader(bytes.NewReader(wire)))
-		var got []frameType
+		var got [queueCount]int
 		for {
 			f, err := fr.next()
 			if err == io.EOF {
@@ -45,17 +50,22 @@ func TestParts(t *testing.T) {
 			switch f.typ {
 			case typePing:
 				pings--
+				continue
 			case typePart:
-			default:
-				got = append(got, f.typ)
-				want := bytes.Repeat([]byte{byte(len(got)), 2, 3}, n)[:n]
-				if f.shard != 5 || f.request != 6 || !bytes.Equal(f.payload, want) || f.owned && cap(f.payload) != n {
-					t.Errorf("%d bytes: got %d with capacity %d for shard %d, request %d", n, len(f.payload), cap(f.payload), f.shard, f.request)
-				}
+				continue
+			}
+			queue := callQueue
+			if f.typ == typeAppend {
+				queue = raftQueue
+			}
+			i := got[queue]
+			got[queue]++
+			if f.typ != types[queue][i] || f.shard != 5 || f.request != 6 || !bytes.Equal(f.payload, payload(f.typ, i)) || cap(f.payload) != n {
+				t.Errorf("%d bytes: got %d with capacity %d for shard %d, request %d", n, len(f.payload), cap(f.payload), f.shard, f.request)
 			}
 		}
-		if len(got) != 2 || got[0] != typeCall || got[1] != typeCall|answer || pings != 0 {
-			t.Errorf("%d bytes: got the frames %x, and %d pings are missing", n, got, pings)
+		if got != [queueCount]int{2, 2} || pings != 0 {
+			t.Errorf("%d bytes: got %d frames, and %d pings are missing", n, got, pings)
 		}
 	}
 }
@@ -65,8 +75,10 @@ func TestWrongParts(t *testing.T) {
 	begin := append(appendHead(nil, typeCall, 1, 1, partSize+10), make([]byte, partSize)...)
 	for name, next := range map[string][]byte{
 		"another large call": appendHead(nil, typeCall, 1, 2, partSize+10),
-		"a part too long":    append(appendHead(nil, typePart, 0, 0, 11), make([]byte, 11)...),
-		"an empty part":      appendHead(nil, typePart, 0, 0, 0),
+		"a part too long":    append(appendHead(nil, typePart, callQueue, 0, 11), make([]byte, 11)...),
+		"an empty part":      appendHead(nil, typePart, callQueue, 0, 0),
+		"a part of Raft's":   append(appendHead(nil, typePart, raftQueue, 0, 10), make([]byte, 10)...),
+		"a third queue":      append(appendHead(nil, typePart, queueCount, 0, 10), make([]byte, 10)...),
 	} {
 		fr := newFrameReader(bytes.NewReader(append(bytes.Clone(begin), next...)))
 		if f, err := fr.next(); err != nil || f.typ != typePart {
@@ -78,49 +90,91 @@ func TestWrongParts(t *testing.T) {
 	}
 }
 
-// A heartbeat passes a reply of 16 MiB that is already on its way.
-func TestHeartbeatPassesReply(t *testing.T) {
+// A heartbeat passes a reply and an AppendEntries of 16 MiB that are already on their way.
+func TestHeartbeatPassesLargeFrames(t *testing.T) {
 	a := newNet(t, 1, nil).nodes[0]
 	ours, theirs := net.Pipe() // a pipe without a buffer
 	if err := theirs.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	c := &conn{p: a.Peers, l: newLink(a.Peers, nodeID(1)), nc: ours, done: make(chan struct{})}
-	c.wake = sync.NewCond(&c.mu)
-	c.idle = time.NewTimer(time.Hour)
+	c := pipeConn(a, ours)
 	put := func(queue int, typ frameType, size int) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.send(queue, outFrame{typ: typ, size: size, payload: func(b []byte) []byte { return append(b, make([]byte, size)...) }})
 	}
 	put(callQueue, typeCall|answer, 16<<20)
+	put(raftQueue, typeAppend, 16<<20)
 	var writer sync.WaitGroup
 	writer.Go(c.write)
 	in := &counter{r: theirs}
-	if _, err := io.ReadFull(in, make([]byte, frameSize)); err != nil { // the reply is on its way
+	if _, err := io.ReadFull(in, make([]byte, frameSize)); err != nil { // the frames are on their way
 		t.Fatal(err)
 	}
 	put(raftQueue, typeAnnounce, 100)
-	fr := newFrameReader(io.MultiReader(bytes.NewReader(appendHead(nil, typeCall|answer, 0, 0, 16<<20)), in))
-	for {
+	fr := newFrameReader(io.MultiReader(bytes.NewReader(appendHead(nil, typeAppend, 0, 0, 16<<20)), in))
+	until := func(typ frameType) {
+		for f, err := fr.next(); f.typ != typ; f, err = fr.next() {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if typ == typeAnnounce && f.typ != typePart {
+				t.Fatal("the heartbeat came after a large frame")
+			}
+		}
+	}
+	until(typeAnnounce)
+	if most := 2*callBurst + frameSize + 100 + readBuffer; in.n > most {
+		t.Errorf("the heartbeat came after %d bytes, want at most %d", in.n, most)
+	}
+	until(typeAppend)
+	until(typeCall | answer)
+	theirs.Close()
+	c.fail(io.EOF)
+	writer.Wait()
+}
+
+// pipeConn returns a connection over nc that only writes.
+func pipeConn(a *testNode, nc net.Conn) *conn {
+	c := &conn{p: a.Peers, l: newLink(a.Peers, nodeID(1)), nc: nc, done: make(chan struct{}), outBlocked: map[*call.Call]uint64{}}
+	c.wake = sync.NewCond(&c.mu)
+	c.idle = time.NewTimer(time.Hour)
+	return c
+}
+
+// TestSmallCallsPass sends small calls behind large ones. They pass those of other lanes only, and a cancellation passes none.
+func TestSmallCallsPass(t *testing.T) {
+	a := newNet(t, 1, nil).nodes[0]
+	ours, theirs := net.Pipe()
+	if err := theirs.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
+		t.Fatal(err)
+	}
+	c := pipeConn(a, ours)
+	one := func(shard, lane uint32, size int) *call.Call {
+		return &call.Call{Shard: shard, Lane: lane, Kind: call.Write, Cmds: [][][]byte{{make([]byte, size)}}, Done: func(call.Result) {}}
+	}
+	for range 3 { // more than a burst, so that the first large frame has to wait for a write of its own
+		c.submit([]*call.Call{one(8, 0, 200<<10)})
+	}
+	blocked := one(7, 0, 1)
+	blocked.Kind = call.Block
+	c.submit([]*call.Call{one(9, 1, 1), one(1, 1, 300<<10), one(2, 1, 1), one(3, 2, 1<<20), one(4, 0, 1), one(5, 3, 1), one(6, 2, 1), blocked})
+	c.cancel(blocked)
+	var writer sync.WaitGroup
+	writer.Go(c.write)
+	fr := newFrameReader(theirs)
+	var got []uint32
+	for len(got) < 12 {
 		f, err := fr.next()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f.typ == typeAnnounce {
-			break
-		}
 		if f.typ != typePart {
-			t.Fatal("the heartbeat came after the reply")
+			got = append(got, f.shard)
 		}
 	}
-	if most := callBurst + frameSize + 100 + readBuffer; in.n > most {
-		t.Errorf("the heartbeat came after %d bytes, want at most %d", in.n, most)
-	}
-	for f, err := fr.next(); f.typ != typeCall|answer; f, err = fr.next() {
-		if err != nil {
-			t.Fatal(err)
-		}
+	if want := []uint32{8, 8, 8, 9, 4, 5, 7, 1, 2, 3, 6, 7}; !slices.Equal(got, want) {
+		t.Errorf("the calls arrive in the order %d, want %d", got, want)
 	}
 	theirs.Close()
 	c.fail(io.EOF)

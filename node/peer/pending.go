@@ -16,7 +16,8 @@ type requestTable struct {
 // is set. None is set at an index that is free.
 type pendingRequest struct {
 	uses  uint32
-	at    uint64 // the send queue's total when the request was queued
+	at    uint64 // the total of its queue when it was queued
+	large bool   // whether that is a largeQueue
 	call  *call.Call
 	rpc   *pendingRPC
 	probe *probeBatch

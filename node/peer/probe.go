@@ -128,7 +128,7 @@ func (c *conn) sendProbe(b *probeBatch) error {
 	if c.full(raftQueue) {
 		return call.ErrOverloaded
 	}
-	request := c.pending.add(pendingRequest{probe: b, at: c.queues[raftQueue].total})
+	request := c.pending.add(pendingRequest{probe: b})
 	c.send(raftQueue, outFrame{typ: typeProbe, request: request, size: 2 + 4*len(b.shards),
 		payload: func(dst []byte) []byte { return appendProbe(dst, b.shards) }})
 	return nil

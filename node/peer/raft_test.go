@@ -616,7 +616,7 @@ func TestNoRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	full := errors.New("no room")
-	to = n.nodes[1].Transport(1, TransportOptions{Room: func(node string, bytes int64) error {
+	to = n.nodes[1].Transport(1, TransportOptions{Room: func(node string, bytes int64, _ bool) error {
 		if node != n.nodes[0].id {
 			t.Errorf("asked about node %s", node)
 		}

@@ -4,13 +4,17 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"runtime"
 
+	"millrace/internal/mutant"
 	"millrace/internal/tick"
 )
 
 // A connection has two send queues, so that Raft's frames never wait behind
 // megabytes of replies. The writer takes from both in turn, Raft first, and at most
 // one burst from each while the other has frames too. Each queue keeps its order.
+// Beside each is a largeQueue, from which the writer takes one part at a time. So a small
+// frame passes large ones, but a call stays behind those of its lane. A large frame passes none.
 const (
 	raftQueue  = iota // Raft RPCs, probes, pings, and the answers to them
 	callQueue         // forwarded calls, cancellations, replies
@@ -19,7 +23,7 @@ const (
 
 const (
 	raftBurst = 1 << 20
-	callBurst = frameSize + partSize // a call or a reply that takes more is sent in parts
+	callBurst = frameSize + partSize
 )
 
 // mostAhead is the most by which a send queue grows beyond the bytes that it needs.
@@ -35,7 +39,6 @@ const keepBuffer = 256 << 10
 type sendQueue struct {
 	in, out []byte
 	off     int // out[:off] was handed to the socket
-	left    int // bytes at off that are further parts of a frame
 	// total counts all bytes ever queued, handed the bytes given to the socket. A frame
 	// that was queued when total was 900 has not left this process while handed ≤ 900.
 	total, handed uint64
@@ -44,12 +47,9 @@ type sendQueue struct {
 // waiting returns how many bytes the socket has yet to be given.
 func (q *sendQueue) waiting() int { return int(q.total - q.handed) }
 
-// cut takes the next whole frames: as many as fit in burst bytes, but at least one. Of a frame that is sent in
-// parts, it takes one part. The bytes are valid until the next cut.
+// cut takes the next whole frames: as many as fit in burst bytes, but at least one. The
+// bytes are valid until the next cut.
 func (q *sendQueue) cut(burst int) []byte {
-	if q.left > 0 {
-		return q.cutPart()
-	}
 	if q.off == len(q.out) {
 		if cap(q.out) > keepBuffer {
 			q.out = nil
@@ -66,25 +66,10 @@ func (q *sendQueue) cut(burst int) []byte {
 			}
 			n = next
 		}
-		if hasParts(frameType(b[lengthSize]), n-frameSize) { // a single frame: several take at most callBurst bytes
-			q.left = n - frameSize - partSize
-			n -= q.left
-		}
 		b = b[:n]
 	}
 	q.off += len(b)
 	q.handed += uint64(len(b))
-	return b
-}
-
-// cutPart takes the next part of a frame. Its head replaces the last bytes of the part before, which were sent.
-func (q *sendQueue) cutPart() []byte {
-	n := min(q.left, partSize)
-	b := q.out[q.off-frameSize : q.off+n]
-	appendHead(b[:0], typePart, 0, 0, n)
-	q.off += n
-	q.left -= n
-	q.handed += uint64(n)
 	return b
 }
 
@@ -98,28 +83,41 @@ type outFrame struct {
 	size int
 	// payload appends the payload to the queue's buffer; nil for an empty payload.
 	payload func([]byte) []byte
+	// large is the encoded frame if it is large; see prepare.
+	large []byte
+	// lane is the lane of a call.
+	lane uint32
+	// last says that the frame must not pass the large ones of its queue.
+	last bool
 	// lazy frames wait for the clock's next multiple of Limits.LazyFor, or for a frame
 	// that is not lazy.
 	lazy bool
 }
 
-// send appends f to a send queue and wakes the writer, unless f is lazy. The caller
-// holds mu and has seen that the connection is alive.
+// prepare encodes a large frame. It is called before the connection is locked, because to copy
+// megabytes would keep heartbeats waiting for the lock.
+func (f *outFrame) prepare() {
+	if hasParts(f.typ, f.size) {
+		f.large = f.payload(make([]byte, frameSize, frameSize+f.size))
+	}
+}
+
+// send appends f to a send queue, or to that of large frames beside it, and wakes the writer,
+// unless f is lazy. The caller holds mu and has seen that the connection is alive.
 func (c *conn) send(queue int, f outFrame) {
 	q := &c.queues[queue]
-	start := len(q.in)
-	if need := start + frameSize + f.size; need > cap(q.in) {
-		grown := make([]byte, start, max(need, min(2*cap(q.in), cap(q.in)+mostAhead), 4<<10))
-		copy(grown, q.in)
-		q.in = grown
+	if f.large == nil {
+		n := q.append(&f)
+		if c.staysBehind(queue, &f) || hasParts(f.typ, n-frameSize) {
+			f.large = append(make([]byte, 0, n), q.in[len(q.in)-n:]...)
+			q.in = q.in[:len(q.in)-n]
+			q.total -= uint64(n)
+		}
 	}
-	q.in = appendHead(q.in, f.typ, f.shard, f.request, 0)
-	if f.payload != nil {
-		q.in = f.payload(q.in)
+	if f.large != nil {
+		appendHead(f.large[:0], f.typ, f.shard, f.request, len(f.large)-frameSize)
+		c.large[queue].push(largeFrame{f.large, f.lane, q.total})
 	}
-	n := len(q.in) - start
-	putLength(q.in[start:], n-lengthSize)
-	q.total += uint64(n)
 	c.settle()
 	switch {
 	case c.flush:
@@ -135,64 +133,103 @@ func (c *conn) send(queue int, f outFrame) {
 	// Requests are refused at QueueBytes. Answers are bounded only by the number of
 	// requests that the other node may have open. A node that breaks that bound without
 	// reading its answers is cut off here.
-	if q.waiting() > 2*c.p.cfg.Limits.QueueBytes+maxReplyPayload && !c.choked {
+	if c.waiting(queue) > 2*c.p.cfg.Limits.QueueBytes+maxReplyPayload && !c.choked {
 		c.choked = true
 		c.nc.Close() // the reader notices and ends the connection
 	}
 }
 
+// append encodes f at the end of the queue, and returns the number of its bytes.
+func (q *sendQueue) append(f *outFrame) int {
+	start := len(q.in)
+	if need := start + frameSize + f.size; need > cap(q.in) {
+		grown := make([]byte, start, max(need, min(2*cap(q.in), cap(q.in)+mostAhead), 4<<10))
+		copy(grown, q.in)
+		q.in = grown
+	}
+	q.in = appendHead(q.in, f.typ, f.shard, f.request, 0)
+	if f.payload != nil {
+		q.in = f.payload(q.in)
+	}
+	n := len(q.in) - start
+	putLength(q.in[start:], n-lengthSize)
+	q.total += uint64(n)
+	return n
+}
+
+// staysBehind reports whether f must not pass the large frames that wait. The caller holds mu.
+func (c *conn) staysBehind(queue int, f *outFrame) bool {
+	q := &c.large[queue]
+	return f.last && len(q.frames) > 0 || f.lane != 0 && q.lanes[f.lane] > 0 && !mutant.CallsOvertake
+}
+
+// waiting returns how many bytes of a queue, large frames included, the socket has yet to be given. The
+// caller holds mu.
+func (c *conn) waiting(queue int) int { return c.queues[queue].waiting() + c.large[queue].waiting() }
+
 // settle reports to the node's account how many bytes of calls and replies wait for the socket.
 // The caller holds mu.
-func (c *conn) settle() { c.share.Set(c.p.cfg.Account, c.queues[callQueue].waiting()) }
+func (c *conn) settle() { c.share.Set(c.p.cfg.Account, c.waiting(callQueue)) }
 
 // flushLazy writes the lazy frames that were queued until this tick.
 func (c *conn) flushLazy() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.idling = false
-	if c.queues[raftQueue].waiting() > 0 {
+	if c.waiting(raftQueue) > 0 {
 		c.flush = true
 		c.wake.Signal()
 	}
 }
 
 // full reports whether a send queue is at its bound. The caller holds mu.
-func (c *conn) full(queue int) bool { return c.queues[queue].waiting() >= c.p.cfg.Limits.QueueBytes }
+func (c *conn) full(queue int) bool { return c.waiting(queue) >= c.p.cfg.Limits.QueueBytes }
+
+// awaitFrames waits for a frame that is to be written now, or for the end of the connection. Then it lets the
+// goroutines run that are ready, because their frames can share the write. The caller holds mu.
+func (c *conn) awaitFrames() {
+	for c.cause == nil && !c.flush {
+		c.wake.Wait()
+	}
+	c.mu.Unlock()
+	runtime.Gosched()
+	c.mu.Lock()
+}
 
 // write empties the send queues into the socket until the connection ends.
 func (c *conn) write() {
-	var parts [queueCount][]byte
-	var bufs net.Buffers
+	var parts [2 * queueCount][]byte
 	for {
 		c.mu.Lock()
-		c.flush = c.flush && c.queues[raftQueue].waiting()+c.queues[callQueue].waiting() > 0
-		for c.cause == nil && !c.flush {
-			c.wake.Wait()
+		c.flush = c.flush && c.waiting(raftQueue)+c.waiting(callQueue) > 0
+		if c.cause == nil && !c.flush {
+			c.awaitFrames()
 		}
 		if c.cause != nil {
 			c.mu.Unlock()
 			return
 		}
-		parts[0] = c.queues[raftQueue].cut(raftBurst)
-		parts[1] = c.queues[callQueue].cut(callBurst)
+		bufs := net.Buffers(parts[:0])
+		raft, calls := c.queues[raftQueue].cut(raftBurst), c.queues[callQueue].cut(callBurst)
+		for _, b := range [...][]byte{
+			raft, calls,
+			c.large[raftQueue].cut(raftQueue, c.queues[raftQueue].handed), c.large[callQueue].cut(callQueue, c.queues[callQueue].handed),
+		} {
+			if len(b) > 0 {
+				bufs = append(bufs, b)
+			}
+		}
 		c.settle()
 		c.mu.Unlock()
 
 		var n int64
 		var err error
-		switch {
-		case len(parts[1]) == 0:
+		if len(bufs) == 1 {
 			var m int
-			m, err = c.nc.Write(parts[0])
+			m, err = c.nc.Write(bufs[0])
 			n = int64(m)
-		case len(parts[0]) == 0:
-			var m int
-			m, err = c.nc.Write(parts[1])
-			n = int64(m)
-		default:
-			bufs = append(bufs[:0], parts[0], parts[1])
-			b := bufs
-			n, err = b.WriteTo(c.nc) // one writev, unless TLS is used
+		} else {
+			n, err = bufs.WriteTo(c.nc) // one writev, unless TLS is used
 		}
 		c.bytesOut.Add(uint64(n))
 		c.writes.Add(1)

@@ -152,7 +152,7 @@ func (in *snapshotReceiver) install() raft.RPCResponse {
 		return raft.RPCResponse{Error: in.stale(applied)}
 	}
 	if t.opts.Room != nil {
-		if err := t.opts.Room(in.from.node, args.Size); err != nil {
+		if err := t.opts.Room(in.from.node, args.Size, true); err != nil {
 			return raft.RPCResponse{Error: err}
 		}
 	}

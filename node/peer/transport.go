@@ -65,9 +65,9 @@ type TransportOptions struct {
 	// that the replica's log conflicts with the leader's, and Raft cannot resolve that.
 	StaleSnapshot func(index, term uint64)
 	// Room, if not nil, returns why this node does not take so many bytes of records or of
-	// a snapshot from the leader on node, or nil if it does. Raft does not hear of data that
+	// a snapshot, as the last argument says, from the leader on node, or nil if it does. Raft does not hear of data that
 	// is refused, and the leader tries again.
-	Room func(node string, bytes int64) error
+	Room func(node string, bytes int64, snapshot bool) error
 }
 
 // Failures of Raft RPCs besides ErrNotConnected.
@@ -258,15 +258,16 @@ func (t *Transport) ask(id raft.ServerID, f outFrame, resp any) error {
 
 // sendRPC queues the frame of an RPC and returns its request number.
 func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
+	f.prepare()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cause != nil {
 		return 0, ErrNotConnected
 	}
 	if c.full(raftQueue) {
-		return 0, fmt.Errorf("%w: %d", ErrQueueFull, c.queues[raftQueue].waiting())
+		return 0, fmt.Errorf("%w: %d", ErrQueueFull, c.waiting(raftQueue))
 	}
-	f.request = c.pending.add(pendingRequest{rpc: w, at: c.queues[raftQueue].total})
+	f.request = c.pending.add(pendingRequest{rpc: w})
 	c.send(raftQueue, f)
 	return f.request, nil
 }
@@ -339,7 +340,7 @@ func (p *Peers) deliver(c *conn, f frame, cmd raft.WithRPCHeader) error {
 		return fmt.Errorf("%w: shard %d", ErrNoReplica, f.shard)
 	}
 	if f.typ == typeAppend && t.opts.Room != nil {
-		if err := t.opts.Room(c.peer.node, int64(len(f.payload))); err != nil {
+		if err := t.opts.Room(c.peer.node, int64(len(f.payload)), false); err != nil {
 			return err
 		}
 	}

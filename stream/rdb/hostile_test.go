@@ -194,13 +194,18 @@ var hostileStreams = []struct {
 	{"an idempotent ID twice", func(p *parts) { p.producers[0].IIDs = append(p.producers[0].IIDs, p.producers[0].IIDs[0]) }},
 	{"bytes left over", func(p *parts) { p.tail = []byte{0} }},
 	{"another trailer", func(p *parts) { p.older(); p.tail = []byte("MRX") }},
-	{"a short trailer", func(p *parts) { p.older(); p.tail = append([]byte(trailer), make([]byte, 15)...) }},
-	{"a long trailer", func(p *parts) { p.older(); p.tail = append([]byte(trailer), make([]byte, 17)...) }},
-	{"a trailer with a wrong time", func(p *parts) { p.older(); p.tail = append([]byte(trailer), bytes.Repeat([]byte{0xF0}, 16)...) }},
+	{"a short trailer", func(p *parts) { p.older(); p.tail = append([]byte(activeTrailer), make([]byte, 15)...) }},
+	{"a long trailer", func(p *parts) { p.older(); p.tail = append([]byte(activeTrailer), make([]byte, 17)...) }},
+	{"a trailer with a wrong time", func(p *parts) { p.older(); p.tail = append([]byte(activeTrailer), bytes.Repeat([]byte{0xF0}, 16)...) }},
 	{"a trailer where times are known", func(p *parts) {
 		p.older()
-		p.kind, p.tail = typeStream3, append([]byte(trailer), make([]byte, 16)...)
+		p.kind, p.tail = typeStream3, append([]byte(activeTrailer), make([]byte, 16)...)
 	}},
+	{"a property that is not known", func(p *parts) { p.tail = []byte(propertyTrailer + "G\x05") }},
+	{"a property without a value", func(p *parts) { p.tail = []byte(propertyTrailer + "F") }},
+	{"two fences", func(p *parts) { p.tail = []byte(propertyTrailer + "F\x05F\x05") }},
+	{"a fence of zero", func(p *parts) { p.tail = []byte(propertyTrailer + "F\x00") }},
+	{"a fence above all", func(p *parts) { p.tail = append([]byte(propertyTrailer+"F\x81"), bytes.Repeat([]byte{0xF0}, 8)...) }},
 }
 
 // TestHostile decodes the streams of hostileStreams.
@@ -227,7 +232,7 @@ func (p *parts) older() {
 func TestTrailer(t *testing.T) {
 	p := goodParts()
 	p.older()
-	p.tail = appendTime(appendTime([]byte(trailer), 7), -1)
+	p.tail = appendTime(appendTime([]byte(activeTrailer), 7), -1)
 	v, err := Decode(seal(p.value(), versionStream2), plenty)
 	if err != nil {
 		t.Fatal(err)

@@ -238,6 +238,9 @@ func TestStreamTypes(t *testing.T) {
 		{"empty", func(s *Stream) { *s = Stream{} }, typeStream2, versionStream2},
 		{"seen after it was active", func(s *Stream) { s.Groups[0].Consumers[0].SeenMS++ }, typeStream2, versionStream2},
 		{"never active", func(s *Stream) { s.Groups[0].Consumers[0].ActiveMS = -1 }, typeStream2, versionStream2},
+		{"fenced", func(s *Stream) { s.Fence = math.MaxInt64 }, typeStream2, versionStream2},
+		{"fenced, and never active", func(s *Stream) { s.Fence, s.Groups[0].Consumers[0].ActiveMS = 300, -1 }, typeStream2, versionStream2},
+		{"fenced and idempotent", func(s *Stream) { s.Fence, s.IDMP = 1, &IDMP{Seconds: 1, MaxSize: 2} }, typeStream4, versionStream4},
 		{"idempotent", func(s *Stream) {
 			s.IDMP = &IDMP{Seconds: 1, MaxSize: 2, Added: 3, Duplicates: 4, Producers: []Producer{
 				{Name: []byte("p"), IIDs: []IID{{[]byte("1"), ID{1, 1}}, {[]byte("x"), ID{2, 0}}}},
@@ -267,6 +270,7 @@ func TestStreamTypes(t *testing.T) {
 func TestGolden(t *testing.T) {
 	s := example()
 	s.Groups[0].Consumers[0].ActiveMS = -1
+	s.Fence = 70
 	want := strings.Join([]string{
 		"13", "02", // type, chunks
 		"10" + "0000000000000001" + "0000000000000001", "28", // key and size of the first
@@ -290,6 +294,7 @@ func TestGolden(t *testing.T) {
 		"03626f62" + "eb03000000000000" + "02" + "00000000000000010000000000000001" + "00000000000000030000000000000006",
 		"0168", "0000", "07", "00", "00", // h
 		"4d5241", "ffffffffffffffff" + "eb03000000000000", // when they were active
+		"4d5250", "46" + "4046", // fence 70
 		"0a00",
 	}, "")
 	got := EncodeStream(s)

@@ -1,7 +1,7 @@
 package rdb
 
 import (
-	"cmp"
+	"bytes"
 	"slices"
 )
 
@@ -32,11 +32,29 @@ import (
 //
 //	'M' 'R' 'A', consumers of all groups × { active: time }
 //
-// Redis ignores bytes after a value, so that a Redis 7.0 can still read the stream; see
-// decision 12.
+// Properties that no type has are in a second trailer, at the end of a value of any type:
+//
+//	'M' 'R' 'P', properties until the end × { name: u8, value }
+//
+// Redis ignores bytes after a value, so that it can still read the stream; see decisions 12 and 76.
+// Millrace refuses a property that it does not know.
 
-// trailer is the start of Millrace's trailer.
-const trailer = "MRA"
+// The starts of Millrace's trailers.
+const (
+	activeTrailer   = "MRA"
+	propertyTrailer = "MRP"
+)
+
+// The names of properties.
+const (
+	propertyFence     = 'F' // the value is a length
+	propertyPolicy    = 'P' // a string
+	propertyEnd       = 'E' // an ID and a time; there may be many
+	propertyCompact   = 'C' // a string
+	propertyTickets   = 'T' // a length
+	propertyScheduled = 'S' // an ID and a string; there may be many
+	propertyGroup     = 'G' // the index of a group, and a string; one for each group at most
+)
 
 // Stream is a stream in a payload.
 type Stream struct {
@@ -45,6 +63,12 @@ type Stream struct {
 	Last       ID      // greatest ID ever
 	MaxDeleted ID      // greatest deleted ID
 	Added      uint64  // number of entries ever added
+	Fence      uint64  // the least fence of its writers; zero: none
+	Policy     []byte  // which entries it deletes by itself, as package stream encodes it; nil: none
+	Ends       []End   // deadlines of entries, in the order of their IDs
+	Compact    []byte  // the field by which it is compacted; empty: none
+	Tickets    uint64  // number of entries ever scheduled
+	Scheduled  []Scheduled
 	Groups     []Group
 	IDMP       *IDMP // nil: the stream has had no idempotent producer; never nil when an entry was released
 }
@@ -57,6 +81,18 @@ func (s *Stream) First() ID {
 	return s.Chunks[0].Entries[0].ID
 }
 
+// End is the deadline of an entry.
+type End struct {
+	ID   ID
+	AtMS int64
+}
+
+// Scheduled is an entry that is added later.
+type Scheduled struct {
+	Ticket ID
+	Record []byte // as package stream encodes it
+}
+
 // Group is a consumer group.
 type Group struct {
 	Name        []byte
@@ -64,6 +100,7 @@ type Group struct {
 	EntriesRead int64     // -1: not known
 	Pending     []Pending // in the order of their IDs
 	Consumers   []Consumer
+	Policy      []byte // its retry policy, as package stream encodes it; nil: none
 }
 
 // Consumer is a member of a group. Times are in milliseconds since the Unix epoch.
@@ -145,8 +182,11 @@ func (r *reader) stream(kind byte) *Stream {
 	if kind >= typeStream4 {
 		s.IDMP = r.idmp()
 	}
-	if kind == typeStream2 && r.err == nil && len(r.b) > 0 {
-		r.trailer(s)
+	if kind == typeStream2 && bytes.HasPrefix(r.b, []byte(activeTrailer)) {
+		r.active(s)
+	}
+	if r.err == nil && len(r.b) > 0 {
+		r.properties(s)
 	}
 	return s
 }
@@ -290,11 +330,9 @@ func (r *reader) idmp() *IDMP {
 	return m
 }
 
-// trailer reads the active times of all consumers.
-func (r *reader) trailer(s *Stream) {
-	if mark := r.next(uint64(len(trailer))); string(mark) != trailer {
-		r.fail("a stream is followed by %q", mark)
-	}
+// active reads the trailer with the active times of all consumers.
+func (r *reader) active(s *Stream) {
+	r.next(uint64(len(activeTrailer)))
 	for _, g := range s.Groups {
 		for i := range g.Consumers {
 			g.Consumers[i].ActiveMS = r.time(-1)
@@ -302,92 +340,37 @@ func (r *reader) trailer(s *Stream) {
 	}
 }
 
-// EncodeStream returns the payload of a stream. It uses the oldest type that can hold the
-// stream, but not one older than Redis 7.0, so that as many servers as possible can read it.
-// Deleted entries are left out of the chunks.
-func EncodeStream(s *Stream) []byte {
-	kind, version := byte(typeStream2), uint16(versionStream2)
-	if s.IDMP != nil {
-		kind, version = typeStream4, versionStream4
+// properties reads the trailer with properties.
+func (r *reader) properties(s *Stream) {
+	if mark := r.next(uint64(len(propertyTrailer))); string(mark) != propertyTrailer {
+		r.fail("a stream is followed by %q", mark)
 	}
-	inactive := false
-	for _, g := range s.Groups {
-		for _, p := range g.Pending {
-			if p.Owner == Nobody {
-				kind, version = typeStream5, versionStream5
+	for r.err == nil && len(r.b) > 0 {
+		name := r.u8()
+		switch {
+		case name == propertyFence && s.Fence == 0:
+			if s.Fence = r.signed("the fence"); s.Fence == 0 {
+				r.fail("the fence is zero")
 			}
-		}
-		for _, c := range g.Consumers {
-			inactive = inactive || c.ActiveMS != c.SeenMS
-		}
-	}
-	b := appendLength([]byte{kind}, uint64(len(s.Chunks)))
-	for i := range s.Chunks {
-		b = appendChunk(b, &s.Chunks[i])
-	}
-	b = appendID(appendLength(b, s.Length), s.Last)
-	b = appendLength(appendID(appendID(b, s.First()), s.MaxDeleted), s.Added)
-	b = appendLength(b, uint64(len(s.Groups)))
-	for i := range s.Groups {
-		b = appendGroup(b, kind, &s.Groups[i])
-	}
-	if kind >= typeStream4 {
-		b = appendIDMP(b, s.IDMP)
-	}
-	if kind == typeStream2 && inactive {
-		b = append(b, trailer...)
-		for _, g := range s.Groups {
-			for _, c := range g.Consumers {
-				b = appendTime(b, c.ActiveMS)
+		case name == propertyPolicy && s.Policy == nil:
+			s.Policy = append([]byte{}, r.string()...)
+		case name == propertyEnd && uint64(len(s.Ends)) < s.Length:
+			s.Ends = append(s.Ends, End{r.id(), r.time(1)})
+		case name == propertyCompact && s.Compact == nil:
+			s.Compact = r.string()
+		case name == propertyTickets && s.Tickets == 0:
+			s.Tickets = r.signed("tickets")
+		case name == propertyScheduled:
+			s.Scheduled = append(s.Scheduled, Scheduled{r.id(), r.string()})
+			r.stop(r.budget.Entry(0, len(s.Scheduled[len(s.Scheduled)-1].Record)))
+		case name == propertyGroup:
+			if i := r.length(); i < uint64(len(s.Groups)) && s.Groups[i].Policy == nil {
+				s.Groups[i].Policy = append([]byte{}, r.string()...)
+			} else {
+				r.fail("group %d does not exist, or has two policies", i)
 			}
+		default:
+			r.fail("property %q is not known, or comes too often", name)
 		}
 	}
-	return seal(b, version)
-}
-
-func appendGroup(b []byte, kind byte, g *Group) []byte {
-	b = appendID(appendString(b, g.Name), g.Delivered)
-	b = appendLength(b, uint64(g.EntriesRead))
-	b = appendLength(b, uint64(len(g.Pending)))
-	owned := make([][]ID, len(g.Consumers))
-	var released []Pending
-	for _, p := range g.Pending {
-		b = appendLength(appendTime(appendRawID(b, p.ID), p.DeliveredMS), p.Deliveries)
-		if p.Owner == Nobody {
-			released = append(released, p)
-		} else {
-			owned[p.Owner] = append(owned[p.Owner], p.ID)
-		}
-	}
-	b = appendLength(b, uint64(len(g.Consumers)))
-	for i, c := range g.Consumers {
-		b = appendTime(appendString(b, c.Name), c.SeenMS)
-		if kind >= typeStream3 {
-			b = appendTime(b, c.ActiveMS)
-		}
-		b = appendLength(b, uint64(len(owned[i])))
-		for _, id := range owned[i] {
-			b = appendRawID(b, id)
-		}
-	}
-	if kind >= typeStream5 {
-		slices.SortFunc(released, func(a, b Pending) int { return cmp.Compare(a.Place, b.Place) })
-		b = appendLength(b, uint64(len(released)))
-		for _, p := range released {
-			b = appendRawID(b, p.ID)
-		}
-	}
-	return b
-}
-
-func appendIDMP(b []byte, m *IDMP) []byte {
-	b = appendLength(appendLength(b, m.Seconds), m.MaxSize)
-	b = appendLength(b, uint64(len(m.Producers)))
-	for _, p := range m.Producers {
-		b = appendLength(appendString(b, p.Name), uint64(len(p.IIDs)))
-		for _, iid := range p.IIDs {
-			b = appendID(appendString(b, iid.Text), iid.Entry)
-		}
-	}
-	return appendLength(appendLength(b, m.Added), m.Duplicates)
 }

@@ -21,6 +21,7 @@ var (
 	spell    = flag.Duration("abuse-time", 3*time.Second, "how long each pattern runs")
 	cgroups  = flag.String("abuse-cgroup", "", "a directory of cgroup v2 in which the test may make groups with a limit of memory; empty: the resident memory is watched instead")
 	niceness = flag.Int("abuse-nice", 0, "niceness of the enemies; with 19, they leave the processors to the nodes, so that the times of others show the nodes alone")
+	cpus     = flag.String("abuse-cpus", "", "processors of the enemies, as taskset takes them; run the test itself on the others, so that the times of others show the nodes alone")
 	maxFiles = flag.Int("abuse-files", 4096, "limit of open files of each node")
 )
 
@@ -33,10 +34,10 @@ func TestMain(m *testing.M) {
 
 const (
 	// slowest is the longest that the commands of a well-behaved client may take while others
-	// do their worst, but for one in a hundred. It is generous, because the clients of the test
-	// take the processors away from the nodes, and other programs may as well. The table shows
-	// what it was.
-	slowest = 20 * time.Second
+	// do their worst, but for one in a hundred. It is twice the longest time that was seen on a busy machine, because
+	// the clients of the test take the processors away from the nodes, and other programs may as well. The
+	// table shows what it was, and how long clients of Redis took.
+	slowest = 4 * time.Second
 	// free is how long the nodes may take after a pattern to give the memory back, and to serve
 	// well-behaved clients again.
 	free = time.Minute
@@ -63,16 +64,20 @@ func TestAbuse(t *testing.T) {
 	g := newGuest(c.Addrs())
 	defer g.close()
 	calm := g.during(func() { time.Sleep(*spell) })
-	t.Logf("%-28s %10s %12s %12s %8s %8s", "pattern", "peak MiB", "p99", "worst", "errors", "free MiB")
-	t.Logf("%-28s %10d %12v %12v %8d %8d", "none", w.peak()>>20, calm.p99, calm.worst, calm.errors, w.now()>>20)
+	var other *rival
+	if *form != "short" { // it would take twice as long
+		other = newRival(s)
+	}
+	t.Logf("%-28s %10s %12s %12s %8s %8s %12s", "pattern", "peak MiB", "p99", "worst", "errors", "free MiB", "Redis p99")
+	t.Logf("%-28s %10d %12v %12v %8d %8d %12s", "none", w.peak()>>20, calm.p99, calm.worst, calm.errors, w.now()>>20, other.beside(nil))
 	for _, p := range patterns {
 		if !p.chosen() {
 			continue
 		}
-		seen := g.during(func() { profiled(c, p.name, *spell, func() { s.run(p) }) })
+		seen := g.during(func() { profiled(c, "", p.name, *spell, func() { s.run(p) }) })
 		peak := w.peak()
 		held := s.awaitFree()
-		t.Logf("%-28s %10d %12v %12v %8d %8d", p.name, peak>>20, seen.p99, seen.worst, seen.errors, w.now()>>20)
+		t.Logf("%-28s %10d %12v %12v %8d %8d %12s", p.name, peak>>20, seen.p99, seen.worst, seen.errors, w.now()>>20, other.beside(p))
 		if err := w.failure(); err != nil {
 			t.Fatalf("%s: %v", p.name, err)
 		}

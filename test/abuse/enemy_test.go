@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"millrace/node"
@@ -28,6 +29,7 @@ type orders struct {
 	Pattern string
 	Nodes   []node.Addresses
 	Spell   time.Duration
+	Arrival time.Duration // of strangers: see arrival
 }
 
 // run lets a pattern loose for the time that the flags give it.
@@ -36,15 +38,25 @@ func (s *siege) run(p *pattern) {
 	for _, n := range s.c.Nodes {
 		o.Nodes = append(o.Nodes, n.Addr)
 	}
+	o.let(s.t)
+}
+
+// let runs the pattern in a process of its own, and returns the time of a processor that it took.
+func (o *orders) let(t *testing.T) time.Duration {
 	b, err := json.Marshal(o)
 	if err != nil {
-		s.t.Fatal(err)
+		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(s.t.Context(), "nice", "-n", strconv.Itoa(*niceness), os.Args[0])
+	argv := []string{"nice", "-n", strconv.Itoa(*niceness), os.Args[0]}
+	if *cpus != "" {
+		argv = append([]string{"taskset", "-c", *cpus}, argv...)
+	}
+	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), ordersVar+"="+string(b))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		s.t.Errorf("%s: the enemies ended with %v\n%s", p.name, err, out)
+		t.Errorf("%s: the enemies ended with %v\n%s", o.Pattern, err, out)
 	}
+	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 }
 
 // obey runs the pattern of the orders, and returns the exit code of the process.

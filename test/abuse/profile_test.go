@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"sync"
@@ -17,8 +18,8 @@ import (
 var profiles = flag.String("abuse-profiles", "", "a directory for profiles of each node during each pattern: the processor, and the heap when the node had the most memory")
 
 // profiled runs fn, which takes about d, and keeps profiles of the nodes meanwhile. A node that does
-// not answer has none.
-func profiled(c *cluster.Cluster, name string, d time.Duration, fn func()) {
+// not answer has none. key is the password of the default user, if there is one.
+func profiled(c *cluster.Cluster, key, name string, d time.Duration, fn func()) {
 	if *profiles == "" {
 		fn()
 		return
@@ -26,17 +27,20 @@ func profiled(c *cluster.Cluster, name string, d time.Duration, fn func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for _, n := range c.Nodes {
-		base := "http://" + n.Addr.HTTP + "/debug/pprof/"
+		base := url.URL{Scheme: "http", Host: n.Addr.HTTP, Path: "/debug/pprof/"}
+		if key != "" {
+			base.User = url.UserPassword("default", key)
+		}
 		file := filepath.Join(*profiles, fmt.Sprintf("%s-%d", name, n.Index+1))
 		wg.Go(func() {
-			fetch(context.Background(), fmt.Sprint(base, "profile?seconds=", int(d.Seconds())), file+".cpu")
+			fetch(context.Background(), fmt.Sprint(base.String(), "profile?seconds=", int(d.Seconds())), file+".cpu")
 		})
 		wg.Go(func() {
 			for most := int64(0); ctx.Err() == nil; nap(ctx, 50*time.Millisecond) {
 				if now := memoryOf(n, "VmRSS:"); now > most+4<<20 {
 					most = now
-					fetch(ctx, base+"heap", file+".heap")
-					fetch(ctx, base+"goroutine", file+".goroutine")
+					fetch(ctx, base.String()+"heap", file+".heap")
+					fetch(ctx, base.String()+"goroutine", file+".goroutine")
 				}
 			}
 		})
@@ -47,8 +51,8 @@ func profiled(c *cluster.Cluster, name string, d time.Duration, fn func()) {
 }
 
 // fetch saves a page to file, unless it fails.
-func fetch(ctx context.Context, url, file string) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+func fetch(ctx context.Context, page, file string) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, page, nil)
 	if err != nil {
 		return
 	}

@@ -29,9 +29,18 @@ type siege struct {
 	rest  int64 // resident memory before the first pattern
 }
 
-// fill writes the data.
+// fill writes the data, and notes how much memory the nodes have then.
 func (s *siege) fill() {
-	cl := redis.NewClient(&redis.Options{Addr: s.c.Nodes[0].Addr.Client, ReadTimeout: time.Minute, MaxRetries: -1})
+	s.fillAt(s.c.Nodes[0].Addr.Client)
+	s.rest = 0
+	for _, n := range s.c.Nodes {
+		s.rest = max(s.rest, memoryOf(n, "VmRSS:"))
+	}
+}
+
+// fillAt writes the data to the server at addr.
+func (s *siege) fillAt(addr string) {
+	cl := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: time.Minute, MaxRetries: -1})
 	defer cl.Close()
 	ctx := context.Background()
 	run := func(cmds [][]any) {
@@ -79,10 +88,6 @@ func (s *siege) fill() {
 		cmds = append(cmds, []any{"SET", fmt.Sprint(small, small, small, i), ""})
 	}
 	run(cmds)
-	s.rest = 0
-	for _, n := range s.c.Nodes {
-		s.rest = max(s.rest, memoryOf(n, "VmRSS:"))
-	}
 }
 
 // awaitFree waits until the nodes have given back the memory of a pattern. It returns a complaint

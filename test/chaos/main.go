@@ -193,8 +193,15 @@ func prepare(o *options) (err error) {
 		return err
 	}
 	o.bin = filepath.Join(o.scratch, "millrace")
-	return cluster.Build(o.bin, "-tags", strings.Trim("faults,"+o.tags, ",")) // with tag faults, the server's disks fail on request
+	flags := []string{"-tags", strings.Trim("faults,"+o.tags, ",")} // with tag faults, the server's disks fail on request
+	if err := cluster.Build(o.bin, flags...); err != nil {
+		return err
+	}
+	return cluster.Build(o.nextBin(), append(flags, cluster.NextVersion...)...)
 }
+
+// nextBin is the binary of a server that claims to be the next release.
+func (o *options) nextBin() string { return o.bin + "-next" }
 
 // lockDir locks a scratch directory. It fails while the process that made the directory
 // still runs, because that holds the lock.

@@ -90,7 +90,7 @@ func (c *chaos) keepWhole() error {
 
 // unreplayed lists the faults that are left out of the replayed era, because they remove
 // logs, wait for snapshots, or would fill the disks with logs.
-var unreplayed = []string{"replace", "wiped", "rotten file", "divergent snapshot", "late snapshot", "overload"}
+var unreplayed = []string{"split", "replace", "replicas", "wiped", "rotten file", "divergent snapshot", "late snapshot", "overload"}
 
 // replayKinds returns the kinds of faults that are dealt in the replayed era.
 func (c *chaos) replayKinds() []string {

@@ -3,8 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"millrace/node"
+	"millrace/test/chaos/workload"
 	"millrace/test/cluster"
 )
 
@@ -54,16 +57,37 @@ func (c *chaos) notLevel() string {
 	return ""
 }
 
-// replicas returns the indexes of the nodes that have a replica of a shard.
+// splitFrom reports whether s has the first slot of a shard that was split since the clients were told of it.
+func (c *chaos) splitFrom(s node.ShardStatus, shard uint32) bool {
+	return slices.ContainsFunc(c.env.Slots, func(old workload.Slots) bool {
+		return old.Shard == shard && s.ID > 0 && s.FirstSlot == old.First
+	})
+}
+
+// replicas returns the indexes of the nodes that have a replica of a shard. Only the leader tells them, so it
+// asks again while the shard has none: a leadership may just return to its preferred node.
 func (c *chaos) replicas(shard uint32) []int {
-	st, err := c.cluster.Status(c.cluster.Nodes[0])
-	if err != nil && !errors.Is(err, cluster.ErrUnhealthy) { // unhealthy is fine: a leadership may still be moving to its preferred node
-		c.problems.Add("L3", "the status of node 1: %v", err)
-		return nil
+	for deadline := time.Now().Add(levelWithin); ; time.Sleep(200 * time.Millisecond) {
+		st, err := c.cluster.Status(c.cluster.Nodes[0])
+		if err != nil && !errors.Is(err, cluster.ErrUnhealthy) {
+			c.problems.Add("L3", "the status of node 1: %v", err)
+			return nil
+		}
+		if out := c.hosts(st, shard); len(out) > 0 {
+			return out
+		}
+		if time.Now().After(deadline) {
+			c.problems.Add("L3", "shard %d has no replica", shard)
+			return nil
+		}
 	}
+}
+
+// hosts returns the indexes of the nodes that have a replica of a shard, or of what it was split into.
+func (c *chaos) hosts(st node.Status, shard uint32) []int {
 	var out []int
 	for _, s := range st.Shards {
-		if s.ID != shard {
+		if s.ID != shard && !c.splitFrom(s, shard) {
 			continue
 		}
 		for _, r := range s.Replicas {
@@ -73,9 +97,6 @@ func (c *chaos) replicas(shard uint32) []int {
 				}
 			}
 		}
-	}
-	if len(out) == 0 {
-		c.problems.Add("L3", "shard %d has no replica", shard)
 	}
 	return out
 }

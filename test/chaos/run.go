@@ -156,6 +156,9 @@ func (c *chaos) allEras(ctx context.Context) error {
 // are injected for the time took, clients stop, all replicas become level and are compared.
 func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Load) (*workload.Era, error) {
 	c.eras++
+	if err := c.locate(); err != nil {
+		return nil, err
+	}
 	e, err := workload.Start(c.env, c.eras, load, &c.verdicts)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -24,7 +25,7 @@ const startWithin = 2 * time.Minute
 func (c *chaos) start() error {
 	c.world = &fault.World{
 		Problems: c.problems, Shards: c.shardWrit, Disturbed: fault.NewDisturbed(c.problems.Now),
-		SmallDisk: -1, FaultyDisks: true, LogRecords: c.logRecords, Logf: c.logf, Lag: c.lag.take,
+		SmallDisk: -1, FaultyDisks: true, LogRecords: c.logRecords, Logf: c.logf, Lag: c.lag.take, NextVersion: c.nextBin(),
 	}
 	c.world.Acked = func() int { return c.timeline.Total().Acked }
 	c.world.Prepare()
@@ -56,9 +57,7 @@ func (c *chaos) start() error {
 	if err := c.cluster.AwaitHealthy(startWithin); err != nil {
 		return err
 	}
-	if err := c.describe(password); err != nil {
-		return err
-	}
+	c.describe(password)
 	return c.measureBase()
 }
 
@@ -84,21 +83,29 @@ func (c *chaos) openLab(o *cluster.Options, password string) (err error) {
 	return nil
 }
 
-// describe fills the environment that clients work in, with the slots of each shard.
-func (c *chaos) describe(password string) error {
-	st, err := c.cluster.Status(c.cluster.Nodes[0])
-	if err != nil {
-		return err
-	}
+// describe fills the environment that clients work in.
+func (c *chaos) describe(password string) {
 	c.env = &workload.Env{
 		Book: check.NewBook(c.problems), Timeline: c.timeline, Shards: c.shardWrit, Faults: c.world.Disturbed,
 		Addrs: c.cluster.Addrs(), Password: password, Seed: c.seed,
 	}
+}
+
+// locate notes the slots of each shard. A shard may have been split since the last time.
+func (c *chaos) locate() error {
+	st, err := c.cluster.Status(c.cluster.Nodes[0])
+	if err != nil && !errors.Is(err, cluster.ErrUnhealthy) {
+		return err
+	}
+	c.env.Slots = nil
+	var ids []uint32
 	for _, s := range st.Shards {
 		if s.ID > 0 { // shard 0 is the meta group, which holds no slots
 			c.env.Slots = append(c.env.Slots, workload.Slots{Shard: s.ID, First: s.FirstSlot, Last: s.LastSlot})
+			ids = append(ids, s.ID)
 		}
 	}
+	c.shardWrit.Measure(ids)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 // among them, and one without. Neither takes memory, on any node, or holds the shard, also not
 // when the nodes start again and read their logs.
 func TestGiantExec(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Shards: 1})
 	cl := client(c.Nodes[0].Addr.Client)

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"millrace/internal/level"
 )
 
 // binary builds the server once for all tests of a process. faultyBinary does the same for
@@ -36,6 +38,9 @@ var built struct {
 	sync.Mutex
 	dirs []string
 }
+
+// NextVersion are the flags of Build for a server that claims to be the next release, with a feature level of its own.
+var NextVersion = []string{"-ldflags", fmt.Sprint("-X millrace/internal/level.newest=", level.Served.Max+1)}
 
 // Build builds the server as bin, with the race detector if this program has it.
 func Build(bin string, flags ...string) error {

@@ -28,6 +28,7 @@ type Options struct {
 	Expect int      // --bootstrap-expect; Nodes when zero
 	Shards int      // the server's default when zero
 	Args   []string // additional arguments for every server
+	Binary string   // the server binary; this version's when empty
 	Faults bool     // use servers whose disks fail on demand; see DEBUG FAULT
 	// HTTPToken is sent to the servers' HTTP pages. Nodes with a password need it unless they run on
 	// loopback.
@@ -117,6 +118,9 @@ func Start(tb testing.TB, o Options) *Cluster {
 	if o.Faults {
 		builder = faultyBinary
 		o.Args = append([]string{"--enable-debug"}, o.Args...)
+	}
+	if o.Binary != "" {
+		builder = func() (string, error) { return o.Binary, nil }
 	}
 	bin, err := builder()
 	if err != nil {

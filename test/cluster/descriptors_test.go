@@ -12,6 +12,7 @@ import (
 // have files open. The node keeps serving the clients it has, answers health checks, and
 // serves new clients once the others have gone.
 func TestDescriptors(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Nodes: 1, Shards: 1, Hosts: func(int) Host {
 		return Host{Start: func(cmd *exec.Cmd) error {

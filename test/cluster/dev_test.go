@@ -101,6 +101,7 @@ func (r *devRun) end() error {
 // TestDevSurvives kills a node of `millrace dev`. The cluster goes on, the node starts again,
 // its log is kept, and a second dev cannot take the directory.
 func TestDevSurvives(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	r := startDev(t, dir)
@@ -130,6 +131,7 @@ func TestDevSurvives(t *testing.T) {
 // TestDevGivesUp damages the identity of a node, which is then not started again. The other
 // node is stopped, so that it cannot end in order: a second signal kills it.
 func TestDevGivesUp(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	r := startDev(t, dir)

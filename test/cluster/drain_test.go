@@ -34,11 +34,22 @@ func TestDrain(t *testing.T) {
 		} else if !strings.Contains(err.Error(), "503") {
 			t.Errorf("/readyz of a drained node: %v", err)
 		}
-		if err := nodeAction(cl, "DRAIN", rest[0].ID()); err == nil || !strings.Contains(err.Error(), "is drained already") {
-			t.Errorf("a second node was drained: %v", err)
+		// A leader that is new does not know at once that its followers are healthy, which is a reason to refuse as well.
+		eventually(t, "a second node cannot be drained because one is", func() bool {
+			err := nodeAction(cl, "DRAIN", rest[0].ID())
+			if err == nil {
+				t.Fatal("a second node was drained")
+			}
+			return strings.Contains(err.Error(), "is drained already")
+		})
+		if err := nodeAction(cl, "CANSTOP", n.ID()); err != nil {
+			t.Errorf("the drained node cannot be stopped: %v", err)
 		}
 		if code := c.Terminate(n); code != 0 {
 			t.Errorf("exit code %d", code)
+		}
+		if err := nodeAction(cl, "CANSTOP", rest[1].ID()); err == nil || !strings.HasPrefix(err.Error(), "ERR not safe") {
+			t.Errorf("a second node can be stopped: %v", err)
 		}
 		if err := nodeAction(cl, "DRAIN", rest[0].ID()); err == nil || !strings.HasPrefix(err.Error(), "ERR not safe") {
 			t.Errorf("a node was drained while another is down: %v", err)
@@ -48,7 +59,12 @@ func TestDrain(t *testing.T) {
 		if !vacant() {
 			t.Error("the drained node leads again after its restart")
 		}
-		if err := nodeAction(cl, "UNDRAIN", n.ID()); err != nil {
+		// In turn, an operator ends the drain, or its time is over.
+		end := []any{"UNDRAIN", n.ID()}
+		if n == c.Nodes[0] {
+			end = []any{"DRAIN", n.ID(), 1}
+		}
+		if err := nodeAction(cl, end...); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "the node leads again", func() bool { return !vacant() })

@@ -97,6 +97,7 @@ func (l *load) resumed(t *testing.T) {
 // disk ends with exit code 10 and does not start until there is room; its message names the
 // ballast. Nothing is lost.
 func TestDiskFull(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Shards: 3, Faults: true})
 	n := c.Nodes[1]
@@ -172,6 +173,7 @@ func lag(t *testing.T, c *Cluster, by, n *Node) (records uint64) {
 // TestLastRoom starts a node that has much to catch up with, on a disk with hardly any room.
 // The node lives and leaves the room alone; once there is more, it catches up.
 func TestLastRoom(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Shards: 3, Faults: true})
 	n := c.Nodes[1]
@@ -213,6 +215,7 @@ func TestLastRoom(t *testing.T) {
 // TestDiskHangs has disks hang and fail. A node with a hanging disk loses its leaderships and
 // ends with exit code 11; a node with a failing disk ends at once. Nothing is lost.
 func TestDiskHangs(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Shards: 3, Faults: true})
 	for _, tc := range []struct{ rule string }{
@@ -258,6 +261,7 @@ func (n *Node) running() bool {
 // TestFlippedBit damages a log. The node refuses to start with exit code 12, each time. With
 // an empty directory it joins as a new node and receives all data from the others.
 func TestFlippedBit(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Shards: 3, Faults: true})
 	n := c.Nodes[1]

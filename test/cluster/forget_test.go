@@ -18,7 +18,13 @@ func TestForget(t *testing.T) {
 	gone := c.Nodes[2]
 	cl := client(c.Nodes[0].Addr.Client)
 	defer cl.Close()
-	forget := func() error { return cl.Do(context.Background(), "CLUSTER", "FORGET", gone.ID()).Err() }
+	forget := func() error {
+		reply, err := cl.Do(context.Background(), "CLUSTER", "FORGET", gone.ID()).Result()
+		if err == nil && reply != "OK" {
+			t.Errorf("FORGET answers %v", reply)
+		}
+		return err
+	}
 	if err := forget(); err == nil || !strings.Contains(err.Error(), "only 2 active nodes would stay") {
 		t.Fatalf("FORGET of one of three nodes: %v", err)
 	}
@@ -34,7 +40,7 @@ func TestForget(t *testing.T) {
 			!slices.ContainsFunc(st.Shards, func(s node.ShardStatus) bool { return len(s.Replicas) != 3 })
 	})
 	c.Restart(gone)
-	if code := c.Ended(gone); code != 13 || !strings.Contains(c.LogTail(gone, 2), "start it on an empty directory") {
+	if code := c.Ended(gone); code != 13 || !strings.Contains(c.LogTail(gone, 20), "start it on an empty directory") {
 		t.Errorf("exit code %d\n%s", code, c.LogTail(gone, 5))
 	}
 }

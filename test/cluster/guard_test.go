@@ -55,6 +55,7 @@ func ask(t *testing.T, addr, words string) string {
 // TestPasswordAndLoopback shows that a server without a password serves clients on loopback
 // only. A server with a password serves clients from any address that send it.
 func TestPasswordAndLoopback(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	host := outside(t)
 	open := Start(t, Options{Nodes: 1, Shards: 1, Args: []string{"--client-addr", "0.0.0.0:0", "--advertise", "127.0.0.1"}})
@@ -92,14 +93,19 @@ func TestPasswordAndLoopback(t *testing.T) {
 	if err := cl.XAdd(context.Background(), &redis.XAddArgs{Stream: "s", Values: []string{"a", "b"}}).Err(); err != nil {
 		t.Error(err)
 	}
-	if log := closed.LogTail(closed.Nodes[0], 1<<20); strings.Contains(log, "s3cret") {
+	log := closed.LogTail(closed.Nodes[0], 1<<20)
+	if strings.Contains(log, "s3cret") {
 		t.Error("the log contains the password")
+	}
+	if !strings.Contains(log, "the password of --requirepass is short") {
+		t.Error("the log does not warn of a short password")
 	}
 }
 
 // TestFilesArePrivate shows that only the node's user can read its files, and that no file is named
 // after a key.
 func TestFilesArePrivate(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Nodes: 1, Shards: 1})
 	n := c.Nodes[0]
@@ -150,6 +156,7 @@ var hostileWords = []string{
 // TestHostileClients sends hostile bytes on many connections. Each is answered or closed,
 // other clients are served as usual, and the server's memory does not grow.
 func TestHostileClients(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Nodes: 1, Shards: 2})
 	n := c.Nodes[0]

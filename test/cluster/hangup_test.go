@@ -16,6 +16,7 @@ import (
 // TestHangUp closes the terminal of a server, which sends SIGHUP. The server stops in order,
 // unless it was started with nohup, which makes it ignore the signal.
 func TestHangUp(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	bin, err := binary()
 	if err != nil {

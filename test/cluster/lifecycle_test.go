@@ -70,6 +70,7 @@ func TestStopAndMove(t *testing.T) {
 // TestSingleNodeKilled shows that a cluster of one node loses no acknowledged write when the
 // node is killed.
 func TestSingleNodeKilled(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Nodes: 1, Shards: 2})
 	n := c.Nodes[0]
@@ -87,6 +88,7 @@ func TestSingleNodeKilled(t *testing.T) {
 // TestGrow grows a cluster from one node to three while clients write. Every shard gets three
 // replicas, and nothing is lost.
 func TestGrow(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Nodes: 1, Expect: 1, Shards: 3})
 	first := c.Nodes[0].Addr.Client
@@ -114,6 +116,7 @@ func TestGrow(t *testing.T) {
 // TestNewcomerGetsReplicas adds a node to three others while clients write. It gets its share
 // of the replicas, and nothing is lost.
 func TestNewcomerGetsReplicas(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Nodes: 3, Shards: 4})
 	first := c.Nodes[0].Addr.Client

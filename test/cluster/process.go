@@ -111,6 +111,12 @@ func (c *Cluster) Restart(n *Node) {
 	}
 }
 
+// Install sets the server binary of n's next process; "" is the cluster's. It reports whether that is another one than before.
+func (n *Node) Install(bin string) (changed bool) {
+	changed, n.bin = bin != n.bin, bin
+	return changed
+}
+
 // Move starts a node that was killed or stopped, on new ports that the system chooses.
 func (c *Cluster) Move(n *Node) {
 	c.tb.Helper()

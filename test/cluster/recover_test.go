@@ -82,7 +82,7 @@ func checkup(t *testing.T, n *Node) {
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("a long test in which nothing runs concurrently")
+		t.Skip("long, and worth little under the race detector; make test runs it")
 	}
 }
 
@@ -198,10 +198,10 @@ func TestRecoverFromTwo(t *testing.T) {
 	for _, n := range c.Nodes {
 		c.Restart(n)
 	}
-	eventually(t, "two voters of each shard", func() bool {
+	eventually(t, "a voter and a follower of each shard", func() bool {
 		st, err := c.Status(c.Nodes[0])
-		for _, s := range st.Shards[min(1, len(st.Shards)):] { // the meta group has an odd number of voters
-			if len(s.Replicas) != 2 || !s.Replicas[0].Voter || !s.Replicas[1].Voter {
+		for _, s := range st.Shards[min(1, len(st.Shards)):] { // two voters would survive no failure
+			if len(s.Replicas) != 2 || s.Replicas[0].Voter == s.Replicas[1].Voter {
 				return false
 			}
 		}

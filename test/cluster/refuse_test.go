@@ -71,6 +71,7 @@ func refused(t *testing.T, code int, args []string, texts ...string) {
 // TestRefusesPlace starts servers on addresses and directories that they cannot use. Each
 // names the wrong setting, changes nothing, and does not disturb the node in its place.
 func TestRefusesPlace(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Nodes: 1, Shards: 1})
 	there := c.Nodes[0]
@@ -195,8 +196,8 @@ var damages = []struct {
 	keeps bool // the refusal must not change a single byte
 }{
 	{"newer layout", func(t *testing.T, dir string) error {
-		return writeFile(dir, "node.json", `{"format":2,"node_id":"`+someID+`"}`)
-	}, 13, []string{"node.json", "is at level 2", "install a later release"}, true},
+		return writeFile(dir, "node.json", `{"format":3,"node_id":"`+someID+`"}`)
+	}, 13, []string{"node.json", "is at level 3", "install a later release"}, true},
 	{"newer Pebble", func(t *testing.T, dir string) error {
 		markers, _ := filepath.Glob(filepath.Join(dir, "raftlog", "marker.format-version.*"))
 		if len(markers) != 1 {

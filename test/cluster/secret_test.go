@@ -1,19 +1,22 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
-// TestReplaceSecret replaces the cluster secret while clients write. No write is refused. Then a
-// node that knows the new secret only starts again.
+// TestReplaceSecret replaces the cluster secret with millrace cluster secret rotate, which is interrupted once, while
+// clients write. No write is refused. Then a node that knows the new secret only starts again.
 func TestReplaceSecret(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
-	const old, fresh = "the secret before", "the secret after it"
+	const old = "the secret before"
 	dir := t.TempDir()
 	file := func(i int) string { return filepath.Join(dir, fmt.Sprint("secret-", i)) }
 	put := func(i int, lines ...string) {
@@ -31,25 +34,53 @@ func TestReplaceSecret(t *testing.T) {
 	c := Start(t, Options{Shards: 3, Hosts: func(i int) Host {
 		return Host{Args: []string{"--cluster-secret-file", file(i)}, Start: ownSession}
 	}})
-	logged := func(n *Node, line string, times int) {
-		t.Helper()
-		eventually(t, fmt.Sprintf("node %d: %q, %d times", n.Index+1, line, times), func() bool {
-			return strings.Count(c.LogTail(n, 1<<20), line) == times
-		})
-	}
 	l := startLoad("secret", 6, c.Nodes[0].Addr.Client, c.Nodes[1].Addr.Client, c.Nodes[2].Addr.Client)
-	for step, lines := range [][]string{{old, fresh}, {fresh, old}, {fresh}} {
-		for i, n := range c.Nodes {
-			put(i, lines...)
-			n.signal(syscall.SIGHUP)
-			logged(n, "new cluster secrets are in use", step+1)
-			if i == 0 {
-				eventually(t, "the status names the nodes that are behind", func() bool { return differ(t, c, n) == 2 })
+	rotate := func(args ...string) (int, string) {
+		code, out, err := c.Run(append([]string{"cluster", "secret", "rotate", "--addr", c.Addrs()[0], file(0), file(1)}, args...)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return code, out
+	}
+
+	// The third node has a file on another machine, as far as the command knows.
+	code, out := rotate("--timeout", "15s")
+	if late := fmt.Sprintf("not done within 15s: node %.8s (%s) has the old secret alone\n", c.Nodes[2].ID(), c.Addrs()[2]); code != 10 || !strings.Contains(out, "step 1 of 3: ") || !strings.HasSuffix(out, late) {
+		t.Errorf("without a copy for node 3: exit code %d; want 10 and %q\n%s", code, late, out)
+	}
+	if n := differ(t, c, c.Nodes[0]); n != 1 {
+		t.Errorf("the status names %d nodes with other secrets, want 1", n)
+	}
+	stop, copied := make(chan struct{}), make(chan struct{})
+	go func() { // the operator, who copies the file as the command says
+		defer close(copied)
+		for {
+			select {
+			case <-stop:
+				return
+			case <-time.After(100 * time.Millisecond):
+			}
+			if b, err := os.ReadFile(file(0)); err == nil {
+				err = os.WriteFile(file(2)+".new", b, 0o600)
+				if err = errors.Join(err, os.Rename(file(2)+".new", file(2))); err != nil {
+					t.Error(err)
+				}
 			}
 		}
-		for _, n := range c.Nodes {
-			eventually(t, "all nodes have the same secrets", func() bool { return differ(t, c, n) == 0 })
-		}
+	}()
+	code, out = rotate()
+	close(stop)
+	<-copied
+	if code != 0 || strings.Count(out, "step ") != 3 || !strings.Contains(out, "done: ") {
+		t.Fatalf("exit code %d\n%s", code, out)
+	}
+	b, err := os.ReadFile(file(2))
+	fresh := strings.TrimSpace(string(b))
+	if err != nil || strings.Contains(fresh, old) || len(fresh) < 40 || strings.Contains(out, fresh) {
+		t.Fatalf("the new secret is %q, %v\n%s", b, err, out)
+	}
+	if _, err := os.Stat(file(0) + ".new"); err == nil {
+		t.Error("the file with the new secret is left")
 	}
 	for _, err := range l.errors() {
 		t.Errorf("a write failed: %v", err)
@@ -61,7 +92,9 @@ func TestReplaceSecret(t *testing.T) {
 	}
 	put(1, fresh, "short")
 	c.Nodes[1].signal(syscall.SIGHUP)
-	logged(c.Nodes[1], "cannot be used, so those before stay in use", 1)
+	eventually(t, "node 2 refuses a short secret", func() bool {
+		return strings.Contains(c.LogTail(c.Nodes[1], 1<<20), "cannot be used, so those before stay in use")
+	})
 	restartInOrder(c, c.Nodes[0])
 	l.end(t, c)
 }

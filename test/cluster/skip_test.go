@@ -33,6 +33,9 @@ func TestSkipRecord(t *testing.T) {
 		for _, n := range c.Nodes {
 			if m := haltedAt.FindStringSubmatch(info(t, n)); m != nil {
 				halted, index = halted+1, m[1]
+				if why := operate(n, "READY"); !strings.Contains(why, "a shard has halted: shard 1") {
+					t.Errorf("READY on a node with a halted shard: %s", why)
+				}
 				if st, _ := c.Status(n); !strings.Contains(st.Why(), "shard 1 has halted") {
 					t.Errorf("the status says %q", st.Problems)
 				}

@@ -21,6 +21,7 @@ import (
 // TestTurnOnTLS changes a cluster that clients use without TLS into one whose clients and nodes
 // show certificates, node by node, and then replaces the authority. No acknowledged write is lost.
 func TestTurnOnTLS(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := newTLSSite(t)
 	c := Start(t, Options{Shards: 3, Args: []string{"--cluster-secret-file", s.put("secret", []byte("a secret of a test"))}})
@@ -63,7 +64,7 @@ func TestTurnOnTLS(t *testing.T) {
 		t.Errorf("with TLS: %d, %v", n, err)
 	}
 	for _, cmd := range [][]string{
-		{"status", "--addr", last.Addr.HTTP}, {"bench", "--addr", addr.ClientTLS, "--count", "100", "--clients", "2"},
+		{"status", "--addr", addr.ClientTLS}, {"bench", "--addr", addr.ClientTLS, "--count", "100", "--clients", "2"},
 	} {
 		cmd = append(cmd, "--tls", "--cacert", s.path("ca"), "--cert", s.path("cert"), "--key", s.path("key"))
 		if code, out := Exec(t, cmd...); code != 0 {

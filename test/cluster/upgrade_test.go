@@ -3,9 +3,12 @@ package cluster
 import (
 	"context"
 	"flag"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"millrace/internal/level"
 )
 
 var oldBinary = flag.String("old", "", "the server of another version, for TestMixed")
@@ -41,7 +44,7 @@ func operate(n *Node, line string) string {
 }
 
 // TestMixed upgrades a cluster of another version to this one under load, goes back in the middle and
-// at the end, and upgrades again. Nothing that was acknowledged is lost. `make mixed` runs it.
+// at the end, upgrades again and finalizes that. Nothing that was acknowledged is lost. `make mixed` runs it.
 func TestMixed(t *testing.T) {
 	if *oldBinary == "" {
 		t.Skip("needs -old: see make mixed")
@@ -50,22 +53,26 @@ func TestMixed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Start(t, Options{Shards: 3})
+	c := Start(t, Options{Shards: 3, Binary: *oldBinary})
 	l := startLoad("mixed", 6, c.Nodes[0].Addr.Client, c.Nodes[1].Addr.Client, c.Nodes[2].Addr.Client)
-	c.install(*oldBinary, c.Nodes...)
 	c.install(this, c.Nodes[2], c.Nodes[0])
 	c.install(*oldBinary, c.Nodes[0])
 	c.install(this, c.Nodes[1], c.Nodes[0])
 	c.install(*oldBinary, c.Nodes...)
 	c.install(this, c.Nodes...)
+	want := fmt.Sprintf(`{"level":%d,`, level.Served.Max)
+	eventually(t, "the upgrade is finalized", func() bool {
+		return strings.HasPrefix(operate(c.Nodes[0], "UPGRADE FINALIZE"), want) || strings.HasPrefix(operate(c.Nodes[0], "UPGRADE STATUS"), want)
+	})
 	l.end(t, c)
 }
 
 // TestUpgrade upgrades three nodes to a build that claims to be the next release, with a feature level
 // of its own. There is a way back until the upgrade is finalized, and then only the new build starts.
 func TestUpgrade(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
-	next, err := build("-ldflags", "-X millrace/internal/level.newest=2")
+	next, err := build(NextVersion...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +84,7 @@ func TestUpgrade(t *testing.T) {
 		t.Helper()
 		got := operate(a, "UPGRADE FINALIZE")
 		for deadline := time.Now().Add(HealthyTimeout); !strings.Contains(got, want); time.Sleep(poll) {
-			if time.Now().After(deadline) || strings.Contains(got, `"level":2`) {
+			if time.Now().After(deadline) || strings.Contains(got, `"level":3`) {
 				t.Fatalf("finalize: %s; want %s", got, want)
 			}
 			got = operate(a, "UPGRADE FINALIZE")
@@ -94,12 +101,12 @@ func TestUpgrade(t *testing.T) {
 	finalize("ERR node " + old.ID()[:8] + " does not answer")
 	c.Restart(old)
 	c.WaitHealthy()
-	finalize(`{"level":2,`)
+	finalize(`{"level":3,`)
 	time.Sleep(200 * time.Millisecond) // for some writes at the new level
 	l.end(t, c)
 
 	// The version before fits neither the directory nor, with an empty one, the cluster.
-	const why = "is at level 2, and "
+	const why = "is at level 3, and "
 	for _, empty := range []bool{false, true} {
 		c.Terminate(old)
 		old.bin = ""

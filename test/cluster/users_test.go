@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,14 +28,15 @@ func as(n *Node, user, password, line string) string {
 }
 
 // TestUsersOnAllNodes shows that a user works on every node as soon as ACL SETUSER has answered,
-// that a changed password does too, and that both survive the end of the leader and a restart.
+// that a changed password does too, and that both survive the end of the leader and a restart. The user
+// has the same rights on every node, whichever node leads the shard of a key.
 func TestUsersOnAllNodes(t *testing.T) {
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("a secret of a test"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := Start(t, Options{Nodes: 3, Shards: 1, Args: []string{"--requirepass", "first", "--cluster-secret-file", secret}})
+	c := Start(t, Options{Nodes: 3, Shards: 3, Args: []string{"--requirepass", "first", "--cluster-secret-file", secret}})
 	want := func(n *Node, user, password, line, reply string) {
 		t.Helper()
 		if got := as(n, user, password, line); !strings.HasPrefix(got, reply) {
@@ -45,6 +47,11 @@ func TestUsersOnAllNodes(t *testing.T) {
 	for _, n := range c.Nodes {
 		want(n, "joe", "pw", "SET app:1 a", "OK")
 		want(n, "joe", "pw", "SET other a", "NOPERM")
+		for key := range 12 { // on all shards
+			want(n, "joe", "pw", fmt.Sprint("SET app:", key, " a"), "OK")
+			want(n, "joe", "pw", fmt.Sprint("SET other:", key, " a"), "NOPERM")
+			want(n, "joe", "pw", fmt.Sprint("GET app:", key), "NOPERM")
+		}
 	}
 	want(c.Nodes[1], "default", "first", "CONFIG SET requirepass second", "OK")
 	for _, n := range c.Nodes {

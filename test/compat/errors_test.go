@@ -92,6 +92,9 @@ var errorTexts = []string{
 	"ERR Number of IDs must be a positive integer",
 	"ERR The `numids` parameter must match the number of arguments",
 
+	// XGROUP CFGSET
+	"CROSSSLOT Keys in request don't hash to the same slot",
+
 	// XCFGSET, XIDMPRECORD
 	"ERR At least one parameter must be specified",
 	"ERR IDMP-DURATION must be between 1 and 86400 seconds",
@@ -124,7 +127,6 @@ var errorTexts = []string{
 var elsewhere = map[string]shown{
 	"ERR Elements are too large to be stored":                     {"stream/large_test.go", "TestAddTooLarge", "-ERR Elements are too large to be stored"},
 	"UNBLOCKED client unblocked via CLIENT UNBLOCK":               {"router/block_test.go", "TestUnblock", "textUnblocked"},
-	"CROSSSLOT Keys in request don't hash to the same slot":       {"router/multi_test.go", "multiCases", "textCrossSlot"},
 	"EXECABORT Transaction discarded because of previous errors.": {"router/multi_test.go", "multiCases", "-EXECABORT Transaction discarded because of previous errors."},
 }
 

@@ -38,6 +38,16 @@ var rules = []rule{
 		why:    "a format is bytes and values; it knows neither commands nor state",
 	},
 	{
+		pkg:    "millrace/internal/filter",
+		forbid: []string{"millrace/…", "time", "os", "math/rand/v2"},
+		why:    "every replica must come to the same verdict",
+	},
+	{
+		pkg:    "millrace/internal/cron",
+		forbid: []string{"millrace/…"},
+		why:    "it only computes times",
+	},
+	{
 		pkg:    "millrace/internal/lobby",
 		forbid: []string{"millrace/…"},
 		why:    "it only counts connections, for packages that do not know each other",
@@ -51,6 +61,11 @@ var rules = []rule{
 		pkg:    "millrace/internal/account",
 		forbid: []string{"millrace/…"},
 		why:    "it only counts bytes, for packages that do not know each other",
+	},
+	{
+		pkg:    "millrace/internal/latency",
+		forbid: []string{"millrace/…"},
+		why:    "it only counts durations, for packages that do not know each other",
 	},
 	{
 		pkg:    "millrace/internal/version",

@@ -48,11 +48,19 @@ var catchers = []catcher{
 	{"n", "an EXEC that is undone stays in memory", "stream", "^TestBudgetUndo$", time.Minute},
 	{"o", "an entry that a record has left wakes nobody", "shard", "^TestBlockNobodyIsForgotten$", time.Minute},
 	{"p", "nodes use no TLS among each other", "node/peer", "^TestAlteredBytes$", time.Minute},
+	{"q", "a small call passes a large one of its client", "node/peer", "^TestSmallCallsPass$", time.Minute},
+	{"r", "a history that has changed since it was read", "stream", "^TestHistorySealed$", time.Minute},
 	{"w", "a split run of pending entries loses one", "stream", "^TestRunsSplit$", time.Minute},
 	{"s", "the commit index announced without proof", "shard", "^TestAnnouncement$", time.Minute},
 	{"t", "keys of replicas in a node's share", "router", "^TestShares$", time.Minute},
 	{"u", "only the leader enforces the budget", "shard", "^TestBudgetOnReplicas$", time.Minute},
 	{"v", "a leader answers before its own disk has the write", "shard", "^TestLeaderWaitsForItsDisk$", time.Minute},
+	{"x", "heirs of a split shard opened before their state is durable", "shard", "^TestSplitPowerCut$", time.Minute},
+	{"y", "commands overtake others when their shard is split", "router", "^TestPipelineOverSplits$", time.Minute},
+	{"z", "a snapshot covers records that were not applied", "shard", "^TestCrashAll$", time.Minute},
+	{"1", "decoded values outlive a record", "shard", "^TestNotesBelongToAState$", time.Minute},
+	{"2", "a split shard goes on behind its end", "shard", "^TestRecordBehindTheEnd$", time.Minute},
+	{"3", "two shards own the same slots", "shard", "^TestSplitKeepsOwners$", time.Minute},
 }
 
 func main() {

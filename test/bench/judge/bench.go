@@ -27,13 +27,15 @@ func (b *bench) close() {
 
 // start starts Millrace and its peers, one after another.
 func (b *bench) start(ctx context.Context) error {
-	s, err := startMillrace(filepath.Join(b.dir, millrace), 3, "--enable-flush")
+	_, err := b.startCluster(millrace, b.server)
+	if err == nil && b.before != "" {
+		_, err = b.startCluster(before, b.before)
+	}
 	if err != nil {
 		return err
 	}
-	s.routed = !b.anyNode
-	b.systems = append(b.systems, s)
 	for _, key := range strings.FieldsFunc(b.peers, func(r rune) bool { return r == ',' }) {
+		var s *system
 		dir := filepath.Join(b.dir, key)
 		switch key {
 		case redis:
@@ -53,6 +55,34 @@ func (b *bench) start(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// startCluster starts three nodes of Millrace as the system with the given key. Their binary is built
+// if bin is empty.
+func (b *bench) startCluster(key, bin string) (*system, error) {
+	dir := filepath.Join(b.dir, key)
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return nil, err
+	}
+	if bin != "" {
+		bin, err := filepath.Abs(bin)
+		if err != nil {
+			return nil, err
+		}
+		if err := os.Symlink(bin, filepath.Join(dir, serverName)); err != nil {
+			return nil, err
+		}
+	}
+	s, err := startMillrace(filepath.Join(dir, "nodes"), 3, "--enable-flush")
+	if err != nil {
+		return nil, err
+	}
+	if s.key = key; key == before {
+		s.name = "Millrace before"
+	}
+	s.routed = !b.anyNode
+	b.systems = append(b.systems, s)
+	return s, nil
 }
 
 // measured is a row with the results of all systems that ran it.

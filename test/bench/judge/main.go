@@ -20,6 +20,8 @@ type options struct {
 	memory   int64         // bytes of entries that row memory writes
 	only     string        // keys of rows
 	peers    string        // keys of systems
+	server   string        // binary of Millrace
+	before   string        // another one to compare with
 	quick    bool
 	dir      string // parent of the temporary directory
 	out      string // files for the results, without suffix
@@ -36,6 +38,8 @@ func main() {
 	flag.Int64Var(&o.memory, "memory-bytes", 5<<30, "bytes of entries that row memory writes")
 	flag.StringVar(&o.only, "only", "", "rows, separated by commas: "+strings.Join(rowKeys(), ", ")+" (default all)")
 	flag.StringVar(&o.peers, "peers", strings.Join(systemKeys, ","), "systems to compare with Millrace")
+	flag.StringVar(&o.server, "server", "", "`binary` of Millrace (default built from this tree)")
+	flag.StringVar(&o.before, "before", "", "another `binary` of Millrace, such as one without a change, which takes part as a system of its own")
 	flag.BoolVar(&o.quick, "quick", false, "a rough run within three minutes: one round of short turns")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default the system's for temporary files)")
 	flag.StringVar(&o.out, "out", "bin/bench", "path of the results, which get the suffixes .json and .svg")

@@ -28,7 +28,7 @@ type load struct {
 // on returns the load for the systems with the given keys.
 func on(l load, keys ...string) func(*system) load {
 	return func(s *system) load {
-		if !slices.Contains(keys, s.key) {
+		if !slices.Contains(keys, s.key) && (s.key != before || !slices.Contains(keys, millrace)) {
 			return load{}
 		}
 		return l

@@ -87,7 +87,7 @@ const (
 // memoryTurn writes far more to a node of its own than the node's memory budget. The result
 // is the largest resident memory of the process, in MiB.
 func memoryTurn(ctx context.Context, b *bench, _ *system) (sample, error) {
-	dir := filepath.Join(b.dir, "memory")
+	dir := filepath.Join(b.dir, millrace, "memory") // beside the binary of the other rows
 	s, err := startMillrace(dir, 1, "--memory", memoryBudget)
 	if err != nil {
 		return sample{}, err

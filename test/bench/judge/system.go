@@ -19,6 +19,7 @@ import (
 // The keys of all systems.
 const (
 	millrace = "millrace" // three nodes
+	before   = "before"   // three nodes of another binary; see options.before
 	redis    = "redis"    // one copy
 	redis3   = "redis3"   // three copies, and a write waits for two
 	nats     = "nats"     // JetStream, three copies
@@ -83,9 +84,12 @@ func (s *system) refresh(ctx context.Context) error {
 	return err
 }
 
+// serverName is the name of the binary of Millrace, in the parent of the directory of a cluster.
+const serverName = "millrace-server"
+
 // startMillrace starts a cluster of Millrace nodes with its files below dir.
 func startMillrace(dir string, nodes int, args ...string) (*system, error) {
-	bin := filepath.Join(filepath.Dir(dir), "millrace-server")
+	bin := filepath.Join(filepath.Dir(dir), serverName)
 	if _, err := os.Stat(bin); err != nil {
 		if err := cluster.Build(bin); err != nil {
 			return nil, err

@@ -83,19 +83,17 @@ func (w *World) WatchDigests(stop <-chan struct{}) {
 }
 
 // CompareNow compares the present state hashes of all replicas in a cluster without load.
-// The replicas of a shard must come to the same index and hash within levelWithin.
+// The replicas of a shard must come to the same index and hash within levelWithin. A node that
+// does not answer in time is asked again until then.
 func (w *World) CompareNow() error {
 	for deadline := time.Now().Add(levelWithin); ; time.Sleep(300 * time.Millisecond) {
-		states := map[int64][]string{} // by shard: index and hash of each replica
-		for node := range w.Cluster.Nodes {
-			v, err := w.debug(node, "SHARDHASH", "NOW")
-			if err != nil {
-				return fmt.Errorf("node %d: state hash: %w", node+1, err)
+		states, err := w.statesNow()
+		late := time.Now().After(deadline)
+		if err != nil {
+			if late {
+				return err
 			}
-			for _, s := range v.Elems {
-				id := field(s, "shard").Int
-				states[id] = append(states[id], fmt.Sprintf("%d %s", field(s, "index").Int, field(s, "hash").Str))
-			}
+			continue
 		}
 		differ := int64(-1)
 		compared := 0
@@ -109,11 +107,27 @@ func (w *World) CompareNow() error {
 			w.Count("state hashes compared at rest", compared)
 			return nil
 		}
-		if time.Now().After(deadline) {
+		if late {
 			w.Problems.Add("S4", "shard %d: without load, its replicas are at (index, hash): %q", differ, states[differ])
 			return nil
 		}
 	}
+}
+
+// statesNow returns the index and hash of each replica, by shard.
+func (w *World) statesNow() (map[int64][]string, error) {
+	states := map[int64][]string{}
+	for node := range w.Cluster.Nodes {
+		v, err := w.debug(node, "SHARDHASH", "NOW")
+		if err != nil {
+			return nil, fmt.Errorf("node %d: state hash: %w", node+1, err)
+		}
+		for _, s := range v.Elems {
+			id := field(s, "shard").Int
+			states[id] = append(states[id], fmt.Sprintf("%d %s", field(s, "index").Int, field(s, "hash").Str))
+		}
+	}
+	return states, nil
 }
 
 // field returns the value that follows a name in a flat map.

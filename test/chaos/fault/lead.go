@@ -17,11 +17,11 @@ const (
 // node. It returns the shard, or 0 when the transfer was refused: the target may have no
 // replica, or one that is behind.
 func (w *World) transfer(rng *rand.Rand) uint32 {
-	led := w.led()
-	if len(led) < 2 {
+	ids := w.measured(w.led())
+	if len(ids) == 0 {
 		return 0
 	}
-	id := uint32(1 + rng.IntN(len(led)-1))
+	id := ids[rng.IntN(len(ids))]
 	to := w.Cluster.Nodes[rng.IntN(w.nodes())].ID()
 	if _, err := w.debug(rng.IntN(w.nodes()), "TRANSFER", strconv.FormatUint(uint64(id), 10), to); err != nil {
 		return 0
@@ -77,11 +77,7 @@ func giants(w *World, rng *rand.Rand) (*injury, error) {
 	w.Lag()
 	w.Shards.Watch()
 	answered := w.Giants(rng, d)
-	if w.measurable() {
-		for id := range w.Shards.Count() {
-			w.sample(sampleGiant, w.Shards.Served(uint32(id+1)).Stall)
-		}
-	}
+	w.sampleStalls(sampleGiant)
 	w.Count("giant commands answered", answered)
 	return &injury{what: fmt.Sprintf("%d giant commands in %v", answered, d), heal: func() error { return nil }}, nil
 }

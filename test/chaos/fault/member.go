@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -61,7 +62,7 @@ func (w *World) survey(except int) (st node.Status, m members, ok bool) {
 			continue
 		}
 		// A new node replays the history of the map, which begins without shards.
-		m, all := members{}, len(st.Shards) == w.Shards.Count()+1
+		m, all := members{}, len(st.Shards) >= len(w.Shards.IDs())+1 // some may have been split
 		for _, s := range st.Shards {
 			all = all && s.Leader != ""
 			for _, r := range s.Replicas {
@@ -93,20 +94,20 @@ func (w *World) await(except int, within time.Duration, goal string, done func(n
 	}
 }
 
-// forget sends CLUSTER FORGET for a node to the nodes other than except, until one accepts.
-func (w *World) forget(id string, except int) error {
+// operate sends a command to the nodes other than except, until one accepts it.
+func (w *World) operate(except int, words ...string) error {
 	var last error
 	for deadline := time.Now().Add(goneWithin); time.Now().Before(deadline); time.Sleep(memberPoll) {
 		for i, n := range w.Cluster.Nodes {
 			if i == except || !n.Running() {
 				continue
 			}
-			if _, last = w.command(i, "CLUSTER", "FORGET", id); last == nil {
+			if _, last = w.command(i, words...); last == nil {
 				return nil
 			}
 		}
 	}
-	return fmt.Errorf("no node accepted CLUSTER FORGET within %v: %w", goneWithin, last)
+	return fmt.Errorf("no node accepted %v within %v: %w", words, goneWithin, last)
 }
 
 // inMap reports whether a status lists a node.
@@ -137,7 +138,7 @@ func noNode(what string) *injury {
 
 // replace replaces a node that serves:
 //
-//  1. The cluster forgets it.
+//  1. It is decommissioned.
 //  2. Its replicas move to other nodes.
 //  3. It is stopped or killed, and disappears from the map.
 //  4. An empty node starts in its place.
@@ -150,10 +151,10 @@ func replace(w *World, rng *rand.Rand) (*injury, error) {
 	n, old := w.Cluster.Nodes[i], w.Cluster.Nodes[i].ID()
 	name := fmt.Sprintf("node %d, which was %.8s", i+1, old)
 	began := time.Now()
-	if err := w.forget(old, i); err != nil {
+	if err := w.operate(i, "MILLRACE", "NODE", "DECOMMISSION", old); err != nil {
 		return nil, err
 	}
-	if err := w.await(i, movedWithin, name+", was forgotten, and all its replicas have moved", func(_ node.Status, m members) bool {
+	if err := w.await(i, movedWithin, name+", was decommissioned, and all its replicas have moved", func(_ node.Status, m members) bool {
 		delete(m, 0) // a node keeps its replica of the meta group until it stops
 		return m.holds(old) == 0
 	}); err != nil {
@@ -179,7 +180,7 @@ func replace(w *World, rng *rand.Rand) (*injury, error) {
 }
 
 // wiped kills a node and empties its disk. It then follows docs/recovery.md: an empty node
-// starts in its place, and the cluster forgets the old one.
+// starts in its place, and replaces the old one.
 func wiped(w *World, rng *rand.Rand) (*injury, error) {
 	i, before, ok := w.leaver(rng)
 	if !ok {
@@ -199,16 +200,18 @@ func wiped(w *World, rng *rand.Rand) (*injury, error) {
 	return w.rebuilt(fmt.Sprintf("wipe node %d", i+1), before)
 }
 
-// rebuild starts an empty node in the place of one that does not run, and forgets the old
-// one.
+// rebuild starts an empty node in the place of one that does not run, and gives it the replicas
+// of the old one.
 func (w *World) rebuild(i int, old string) error {
 	if err := w.startEmpty(i); err != nil {
 		return err
 	}
-	if err := w.forget(old, i); err != nil {
-		return err
+	// An attempt whose reply came too late may have removed the node. Then all later ones are refused.
+	refused := w.operate(i, "MILLRACE", "NODE", "REPLACE", old, w.Cluster.Nodes[i].ID())
+	if err := w.gone(i, old); err != nil {
+		return errors.Join(refused, err)
 	}
-	return w.gone(i, old)
+	return nil
 }
 
 // gone waits until a forgotten node that does not run is off the map. That happens only

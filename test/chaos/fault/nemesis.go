@@ -258,17 +258,16 @@ func (n *Nemesis) measure(ev *Event, hurt *injury, led map[uint32]int, acked int
 	w := n.w
 	time.Sleep(hurt.hold)
 	hit := func(id uint32) bool { return slices.Contains(hurt.nodes, led[id]) }
+	ids := w.measured(led)
 	// A fault of less than a second ends before another leader would be elected.
 	for deadline := time.Now().Add(2*ResumeWithin - hurt.hold); hurt.hold > time.Second && time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if !slices.ContainsFunc(keys(led), func(id uint32) bool { return id != 0 && !w.Shards.Served(id).Resumed }) {
+		if !slices.ContainsFunc(ids, func(id uint32) bool { return !w.Shards.Served(id).Resumed }) {
 			break
 		}
 	}
 	served := map[uint32]measure.Served{}
-	for id := range led {
-		if id != 0 {
-			served[id] = w.Shards.Served(id)
-		}
+	for _, id := range ids {
+		served[id] = w.Shards.Served(id)
 	}
 	if !w.measurable() {
 		return
@@ -302,12 +301,19 @@ func (w *World) onTime(limit time.Duration) bool {
 	return false
 }
 
-func keys(m map[uint32]int) []uint32 {
-	var out []uint32
-	for k := range m {
-		out = append(out, k)
+// measured returns the shards of led whose writes are measured. The heirs of a split shard are not, until the next era.
+func (w *World) measured(led map[uint32]int) []uint32 {
+	return slices.DeleteFunc(w.Shards.IDs(), func(id uint32) bool { _, ok := led[id]; return !ok })
+}
+
+// sampleStalls records for how long writes to each shard have stalled since Shards.Watch.
+func (w *World) sampleStalls(kind string) {
+	if !w.measurable() {
+		return
 	}
-	return out
+	for _, id := range w.Shards.IDs() {
+		w.sample(kind, w.Shards.Served(id).Stall)
+	}
 }
 
 // texts describes the faults of a round.

@@ -49,36 +49,34 @@ func everyone(w *World, rng *rand.Rand) []int    { return w.some(rng, w.nodes())
 // leaderships before it stops.
 func rolling(w *World, rng *rand.Rand) (*injury, error) {
 	for _, i := range w.some(rng, w.nodes()) {
-		n := w.Cluster.Nodes[i]
-		w.Lag()
-		w.Shards.Watch()
-		w.Disturbed.begin(i)
-		began := w.Problems.Now()
-		code := w.Cluster.Terminate(n)
-		took := w.Problems.Now() - began
-		w.Count("restarts", 1)
-		if code != 0 {
-			w.Problems.Add("L0", "node %d was asked to stop and exited with code %d after %v\n%s", i+1, code, took, w.Cluster.LogTail(n, 12))
-		}
-		served := map[uint32]time.Duration{}
-		for id := range w.led() {
-			if id != 0 {
-				served[id] = w.Shards.Served(id).Stall
-			}
-		}
-		if w.measurable() {
-			for _, stall := range served {
-				w.sample(samplePlanned, stall)
-			}
-		}
-		if err := w.revive([]int{i}); err != nil {
-			return nil, err
-		}
-		if err := w.Cluster.AwaitHealthy(healthyWithin); err != nil {
+		if err := w.restart(i, rng); err != nil {
 			return nil, err
 		}
 	}
 	return &injury{what: "rolling restart", heal: func() error { return nil }}, nil
+}
+
+// restart stops a node with SIGTERM, measures the stalls of writes, starts it again and waits until the cluster
+// is healthy. The node comes back with this version or the next, so that later faults meet a cluster of both.
+func (w *World) restart(i int, rng *rand.Rand) error {
+	n := w.Cluster.Nodes[i]
+	w.Lag()
+	w.Shards.Watch()
+	w.Disturbed.begin(i)
+	began := w.Problems.Now()
+	code := w.Cluster.Terminate(n)
+	w.Count("restarts", 1)
+	if code != 0 {
+		w.Problems.Add("L0", "node %d was asked to stop and exited with code %d after %v\n%s", i+1, code, w.Problems.Now()-began, w.Cluster.LogTail(n, 12))
+	}
+	w.sampleStalls(samplePlanned)
+	if n.Install([]string{"", w.NextVersion}[rng.IntN(2)]) {
+		w.Count("changes of version", 1)
+	}
+	if err := w.revive([]int{i}); err != nil {
+		return err
+	}
+	return w.Cluster.AwaitHealthy(healthyWithin)
 }
 
 // names prints nodes, counted from 1: "node 2", "nodes 1, 3".

@@ -29,6 +29,8 @@ type World struct {
 	Disturbed   *Disturbed
 	Password    string // for clients; empty: none
 	FaultyDisks bool   // the servers were built with the tag faults
+	// NextVersion is a server that serves the next feature level too; empty: there is none.
+	NextVersion string
 	// HourJumps allows clock jumps of an hour. A run allows them only at its end, because
 	// a shard's clock stands still for an hour after one.
 	HourJumps atomic.Bool
@@ -112,8 +114,9 @@ func (w *World) led() map[uint32]int {
 // leader returns a random node among those that lead a shard.
 func (w *World) leader(rng *rand.Rand) int {
 	led := w.led()
-	for range 4 * (len(led) + 1) {
-		if n, ok := led[uint32(rng.IntN(max(len(led), 1)))]; ok && n >= 0 {
+	ids := slices.Sorted(maps.Keys(led))
+	for _, i := range rng.Perm(len(ids)) {
+		if n := led[ids[i]]; n >= 0 {
 			return n
 		}
 	}

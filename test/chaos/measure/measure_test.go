@@ -74,3 +74,14 @@ func TestTimeline(t *testing.T) {
 		t.Errorf("%+v", all)
 	}
 }
+
+// The heirs of a split shard are measured in its place, and its longest gap stays in the report.
+func TestMeasureAfterSplit(t *testing.T) {
+	m := NewShards(2, func() time.Duration { return time.Second })
+	m.Measure([]uint32{2, 3, 4})
+	m.Acked(1, 0)
+	m.Acked(4, 0)
+	if ids := m.IDs(); len(ids) != 3 || ids[0] != 2 || m.Served(3).Resumed || !m.Served(4).Resumed || len(m.Longest()) != 4 {
+		t.Errorf("shards %v, gaps %v", ids, m.Longest())
+	}
+}

@@ -1,7 +1,11 @@
 package measure
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -9,7 +13,9 @@ import (
 // concurrent use.
 type Shards struct {
 	now   func() time.Duration
-	shard []shard
+	shard atomic.Pointer[map[uint32]*shard] // the measured shards by ID; Measure replaces the map
+	ended []Gap                             // the longest gaps of the shards that are not measured any more; guarded by mu
+	mu    sync.Mutex
 }
 
 // shard is the record of one shard. mu guards the other fields, which are times since the
@@ -33,19 +39,43 @@ type Gap struct {
 
 // NewShards returns the measure of shards 1 to n. now is the run's clock.
 func NewShards(n int, now func() time.Duration) *Shards {
-	return &Shards{now: now, shard: make([]shard, n+1)}
+	all := map[uint32]*shard{}
+	for id := range uint32(n) {
+		all[id+1] = &shard{longest: Gap{Shard: id + 1}}
+	}
+	m := &Shards{now: now}
+	m.shard.Store(&all)
+	return m
 }
 
-// Count returns how many shards there are.
-func (m *Shards) Count() int { return len(m.shard) - 1 }
+func (m *Shards) all() map[uint32]*shard { return *m.shard.Load() }
+
+// Measure names the shards that clients write to from now on. A split replaces a shard by two with new IDs.
+func (m *Shards) Measure(ids []uint32) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := map[uint32]*shard{}
+	for _, id := range ids {
+		all[id] = cmp.Or(m.all()[id], &shard{longest: Gap{Shard: id}})
+	}
+	for id, s := range m.all() {
+		if all[id] == nil {
+			m.ended = append(m.ended, s.longestGap())
+		}
+	}
+	m.shard.Store(&all)
+}
+
+// IDs returns the measured shards in order.
+func (m *Shards) IDs() []uint32 { return slices.Sorted(maps.Keys(m.all())) }
 
 // Acked records that a write to shard id, sent at began, is acknowledged now. It ignores
-// an id beyond Count.
+// a shard that is not measured.
 func (m *Shards) Acked(id uint32, began time.Duration) {
-	if int(id) >= len(m.shard) {
+	now, s := m.now(), m.all()[id]
+	if s == nil {
 		return
 	}
-	now, s := m.now(), &m.shard[id]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if took := now - s.last; s.last > 0 && took > s.longest.Took {
@@ -62,8 +92,7 @@ func (m *Shards) Acked(id uint32, began time.Duration) {
 // Watch begins a new watch of all shards: Served describes the time from now on.
 func (m *Shards) Watch() {
 	now := m.now()
-	for i := range m.shard {
-		s := &m.shard[i]
+	for _, s := range m.all() {
 		s.mu.Lock()
 		s.since, s.resumed, s.stall, s.from = now, 0, 0, now
 		s.mu.Unlock()
@@ -73,8 +102,7 @@ func (m *Shards) Watch() {
 // Rest tells that clients write nothing for now, and begins a new watch. The time until
 // the next acknowledgement is not a gap, because the shards are not the cause of it.
 func (m *Shards) Rest() {
-	for i := range m.shard {
-		s := &m.shard[i]
+	for _, s := range m.all() {
 		s.mu.Lock()
 		s.last = 0
 		s.mu.Unlock()
@@ -89,9 +117,9 @@ type Served struct {
 	Stall   time.Duration // the longest time without an acknowledgement
 }
 
-// Served returns the service of shard id since Watch.
+// Served returns the service of shard id, which is one of IDs, since Watch.
 func (m *Shards) Served(id uint32) Served {
-	now, s := m.now(), &m.shard[id]
+	now, s := m.now(), m.all()[id]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	v := Served{Resumed: s.resumed > 0, After: now - s.since, Stall: max(s.stall, now-s.from)}
@@ -103,17 +131,18 @@ func (m *Shards) Served(id uint32) Served {
 
 // Longest returns the longest gap of each shard in the whole run.
 func (m *Shards) Longest() []Gap {
-	var out []Gap
-	for i := range m.shard {
-		if i == 0 {
-			continue // the meta group takes no clients' writes
-		}
-		s := &m.shard[i]
-		s.mu.Lock()
-		g := s.longest
-		g.Shard = uint32(i)
-		s.mu.Unlock()
-		out = append(out, g)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out := slices.Clone(m.ended)
+	for _, s := range m.all() {
+		out = append(out, s.longestGap())
 	}
+	slices.SortFunc(out, func(a, b Gap) int { return cmp.Compare(a.Shard, b.Shard) })
 	return out
+}
+
+func (s *shard) longestGap() Gap {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.longest
 }

@@ -67,7 +67,6 @@ type checker struct {
 	writes  map[uint64][]*Op     // by session: the writes that were not refused and have no call yet
 	refused map[uint64][]*Op     // by session
 	found   map[*Op][]resp.Value // by blocking call: the model's replies with entries
-	version map[string]int       // by stream: the number of calls so far
 	reads   []*read              // reads that no state has explained yet, in the order of Invoked
 	latest  *Op                  // the operation with the latest Invoked so far
 }
@@ -77,12 +76,11 @@ type checker struct {
 type read struct {
 	*Op
 	lo, hi int
-	tried  int // the last version of the stream that did not explain it; -1: none
 }
 
 // Check compares a shard's history with its log, and calls add for each problem.
 func Check(s *Shard, add func(format string, args ...any)) Counts {
-	c := &checker{s: s, add: add, model: NewModel(), writes: map[uint64][]*Op{}, refused: map[uint64][]*Op{}, found: map[*Op][]resp.Value{}, version: map[string]int{}}
+	c := &checker{s: s, add: add, model: NewModel(), writes: map[uint64][]*Op{}, refused: map[uint64][]*Op{}, found: map[*Op][]resp.Value{}}
 	calls := c.order()
 	c.bounds(calls)
 	c.model.NowMS = s.ClockMS
@@ -136,6 +134,9 @@ func (c *checker) order() []*Op {
 // stays next after its call, because the server tries it again when it finds no entries.
 // Its words are unique, so that no other operation can be mistaken for it.
 func (c *checker) match(index uint64, call Call) *Op {
+	if call.Commands[0][0] == "_DUE" { // the leader has proposed it
+		return nil
+	}
 	id := sessionOf(call)
 	if id == 0 {
 		if len(call.Commands) != 1 || !slices.ContainsFunc(c.s.Setup, func(w []string) bool { return slices.Equal(w, call.Commands[0]) }) {
@@ -176,7 +177,7 @@ func (c *checker) bounds(calls []*Op) {
 		if !o.Reads || o.Outcome != client.Replied {
 			continue
 		}
-		r := &read{Op: o, hi: n, tried: -1}
+		r := &read{Op: o, hi: n}
 		for at, w := range calls {
 			if w == nil {
 				continue
@@ -205,7 +206,6 @@ func (c *checker) run(index uint64, call Call, o *Op) {
 		}
 		c.counts.Commands++
 		replies = append(replies, v)
-		c.version[streamOf(words)]++
 	}
 	if o == nil {
 		return
@@ -247,13 +247,12 @@ func (c *checker) explain(at int) {
 			kept = append(kept, c.reads[i:]...)
 			break
 		}
-		if r.lo <= at && at <= r.hi && r.tried != c.version[r.Stream] {
+		if r.lo <= at && at <= r.hi {
 			v, err := c.model.Do(r.Commands[0])
 			if err == nil && shown(timeless(r.Commands[0], r.Reply)) == shown(timeless(r.Commands[0], v)) {
 				c.counts.Reads++
 				continue
 			}
-			r.tried = c.version[r.Stream]
 		}
 		ended = min(ended, r.Returned)
 		kept = append(kept, r)
@@ -326,17 +325,6 @@ func (c *checker) finals() {
 
 // shown prints a reply in its RESP2 form.
 func shown(v resp.Value) string { return resp.Print(v, 2) }
-
-// streamOf returns the key of a command.
-func streamOf(words []string) string {
-	switch words[0] {
-	case "XREADGROUP":
-		return words[len(words)-2]
-	case "XGROUP", "XINFO":
-		return words[2]
-	}
-	return words[1]
-}
 
 // unmodelled lists the fields of XINFO STREAM that the model lacks, because they depend on
 // how a server stores a stream.

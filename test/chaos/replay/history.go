@@ -20,8 +20,8 @@ type Op struct {
 	Stream   string
 	Commands [][]string // more than one: a transaction
 	Reads    bool       // it changes nothing
-	// Blocks is true for an XREADGROUP with BLOCK. It may be in the log several times or
-	// not at all. No other operation has the same words.
+	// Blocks is true for an XREADGROUP with BLOCK, or one that asks for a history. It may be in
+	// the log several times or not at all. No other operation has the same words.
 	Blocks bool
 
 	Invoked, Returned time.Duration // by the run's clock
@@ -91,9 +91,18 @@ func sessionOf(c Call) uint64 {
 	return 0
 }
 
+// commandOf returns the command of a client for which the log has these words.
+func commandOf(words []string) []string {
+	if words[0] == "_XREVIEWED" {
+		return append([]string{"XREADGROUP"}, words[3:]...)
+	}
+	return words
+}
+
 // sent returns the words of an XREADGROUP without its BLOCK time, and those of any other
 // command as they are. A server may remove or change the time before it logs the command.
 func sent(words []string) []string {
+	words = commandOf(words)
 	at := slices.Index(words, "BLOCK")
 	if at < 0 || words[0] != "XREADGROUP" {
 		return words

@@ -42,14 +42,19 @@ type stream struct {
 	last       ID      // last-generated-id
 	maxDeleted ID      // max-deleted-entry-id
 	added      int64   // entries-added
+	fence      int64   // zero: none
 	groups     map[string]*group
 	tokens     map[token]ID // the ID that each idempotency token added; never forgotten
 	duplicates int64        // XADDs that repeated a token
+	compact    string       // the field of COMPACT
+	later      []later      // by rising ticket
+	tickets    uint64       // the number of the last one
 }
 
 type entry struct {
 	id     ID
 	fields []string // names and values in turn
+	endMS  int64    // its deadline; zero: none
 }
 
 // token is an idempotency token of XADD.
@@ -106,12 +111,16 @@ func (m *Model) Do(words []string) (v resp.Value, err error) {
 		}
 	}()
 	name := strings.ToUpper(words[0])
-	if name == "XINFO" || name == "XGROUP" {
+	if name == "_DUE" {
+		m.due(len(words) == 1)
+		return resp.OK, nil
+	}
+	if name == "XINFO" || name == "XGROUP" || name == "XSCHED" {
 		name += " " + strings.ToUpper(words[1])
 		words = words[1:]
 	}
 	key := words[1]
-	if name == "XREADGROUP" {
+	if name == "XREADGROUP" || name == "_XREVIEWED" {
 		key = words[len(words)-2]
 	}
 	s := m.streams[key]
@@ -142,14 +151,20 @@ var commands = map[string]func(m *Model, s *stream, words []string) resp.Value{
 	"XLEN":               func(_ *Model, s *stream, _ []string) resp.Value { return resp.Int(int64(len(s.entries))) },
 	"XRANGE":             func(_ *Model, s *stream, w []string) resp.Value { return s.between(w[2], w[3], w[4:], false) },
 	"XREVRANGE":          func(_ *Model, s *stream, w []string) resp.Value { return s.between(w[3], w[2], w[4:], true) },
-	"XCFGSET":            func(*Model, *stream, []string) resp.Value { return resp.OK },
+	"XCFGSET":            (*Model).configure,
+	"XGROUP CFGSET":      inGroup((*Model).configureGroup),
+	"XREPLAY":            (*Model).replay,
+	"XSCHED SET":         (*Model).setSchedule,
+	"XSCHED CANCEL":      (*Model).cancel,
+	"XSCHED LIST":        (*Model).listSchedules,
 	"XINFO STREAM":       (*Model).infoStream,
 	"XINFO GROUPS":       (*Model).infoGroups,
 	"XINFO CONSUMERS":    inGroup((*Model).infoConsumers),
 	"XGROUP CREATE":      (*Model).createGroup,
 	"XGROUP SETID":       inGroup((*Model).setID),
 	"XGROUP DELCONSUMER": inGroup((*Model).delConsumer),
-	"XREADGROUP":         (*Model).readGroup,
+	"XREADGROUP":         func(m *Model, s *stream, w []string) resp.Value { m.expire(s); return m.readGroup(s, w) },
+	"_XREVIEWED":         (*Model).reviewed,
 	"XACK":               inGroup((*Model).ack),
 	"XNACK":              inGroup((*Model).nack),
 	"XCLAIM":             inGroup((*Model).claim),
@@ -157,6 +172,8 @@ var commands = map[string]func(m *Model, s *stream, words []string) resp.Value{
 	"XPENDING":           inGroup((*Model).pending),
 	"XACKDEL":            inGroup((*Model).ackDel),
 	"XDELEX":             (*Model).delEx,
+	"XFENCE":             (*Model).setFence,
+	"XACKADD":            inGroup((*Model).ackAdd),
 }
 
 // option returns the word after an option, or false when the option is missing. It stops
@@ -220,7 +237,7 @@ func listed(words []string) []ID {
 	return parseIDs(words[at+2 : at+2+n])
 }
 
-// add is XADD key [MAXLEN|MINID = n] [IDMP producer id] * field value ….
+// add is XADD key [MAXLEN|MINID = n] [IDMP producer id] [IFLAST id] [FENCE n] [DELAY ms | PX ms] * field value ….
 func (m *Model) add(s *stream, words []string) resp.Value {
 	at := slices.Index(words, "*")
 	options := words[2:at]
@@ -232,18 +249,46 @@ func (m *Model) add(s *stream, words []string) resp.Value {
 			return idValue(id)
 		}
 	}
-	id := ID{MS: uint64(m.NowMS)}
-	if !s.last.Less(id) {
-		id = ID{MS: s.last.MS, Seq: s.last.Seq + 1}
+	if refusal := s.refuses(options); refusal != nil {
+		return *refusal
 	}
-	s.entries = append(s.entries, entry{id, words[at+1:]})
-	s.last = id
-	s.added++
+	e := entry{fields: words[at+1:]}
+	if ms := optional(options, "DELAY", 0); ms > 0 {
+		return s.schedule(later{ticket: ID{MS: uint64(m.NowMS + ms)}, fields: e.fields})
+	}
+	if ms := optional(options, "PX", 0); ms > 0 {
+		e.endMS = m.NowMS + ms
+	}
+	id := m.push(s, e)
+	s.fence = max(s.fence, optional(options, "FENCE", 0))
 	if tok != (token{}) {
 		s.tokens[tok] = id
 	}
 	s.cut(options)
 	return idValue(id)
+}
+
+// refuses returns the reply to an append that IFLAST or the fence prevents, or nil.
+func (s *stream) refuses(options []string) *resp.Value {
+	e := resp.Value{}
+	last, conditional := option(options, "IFLAST")
+	switch {
+	case optional(options, "FENCE", 0) < s.fence:
+		e = resp.Err(fmt.Sprintf("FENCED The fence is %d. The command was not done.", s.fence))
+	case conditional && parseID(last, 0) != s.last:
+		e = resp.Err(fmt.Sprintf("WRONGLAST The last ID is %v. The command was not done.", s.last))
+	default:
+		return nil
+	}
+	return &e
+}
+
+// setFence is XFENCE key [OFF].
+func (m *Model) setFence(s *stream, words []string) resp.Value {
+	if s.fence++; len(words) > 2 {
+		s.fence = 0
+	}
+	return resp.Int(s.fence)
 }
 
 // cut trims exactly by the MAXLEN or MINID option, if there is one, and returns the number

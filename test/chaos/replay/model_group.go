@@ -1,9 +1,13 @@
 package replay
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"strings"
 
 	"millrace/resp"
 )
@@ -16,7 +20,8 @@ type group struct {
 	read      int64 // entries-read
 	consumers map[string]*consumer
 	pel       map[ID]*pending
-	released  int // number of XNACKs of entries so far
+	released  int      // number of XNACKs of entries so far
+	retries   *retries // nil: it has neither a retry policy nor a filter
 }
 
 type consumer struct {
@@ -30,6 +35,10 @@ type pending struct {
 	atMS   int64     // when it was last handed out
 	rank   int       // without an owner: its place among the entries that were given back
 	counts int64     // deliveries
+	// Without an owner, in a group with a retry policy: the last owner, the time of its turn, and why it would be spent.
+	last   *consumer
+	turnMS int64
+	reason string
 }
 
 // inGroup returns a command that runs on the group named by the word after the key.
@@ -61,6 +70,31 @@ func (m *Model) setID(s *stream, g *group, words []string) resp.Value {
 	return resp.OK
 }
 
+// ackAdd is XACKADD key group consumer IDS n id … ADD key [FENCE n] * FIELDS n field value …, with one output to the
+// same stream.
+func (m *Model) ackAdd(s *stream, g *group, words []string) resp.Value {
+	ids := listed(words)
+	slices.SortFunc(ids, compareIDs)
+	for _, id := range ids {
+		if p := g.pel[id]; p == nil || p.owner == nil || p.owner != g.consumers[words[3]] {
+			return resp.Err(fmt.Sprintf("NOTPENDING Entry %v is not pending for consumer '%s'. The command was not done.", id, words[3]))
+		}
+	}
+	add := words[slices.Index(words, "ADD"):]
+	at := slices.Index(add, "*")
+	if add[1] != s.name {
+		panic("the output is another stream")
+	}
+	id := m.add(s, slices.Concat(add[:at+1], add[at+3:]))
+	if id.IsErr() {
+		return id
+	}
+	for _, id := range ids {
+		delete(g.pel, id)
+	}
+	return resp.Array(id)
+}
+
 // attend returns a consumer, which it creates if necessary, and sets its seen time.
 func (m *Model) attend(g *group, name string) *consumer {
 	c := g.consumers[name]
@@ -80,6 +114,10 @@ func (m *Model) delConsumer(_ *stream, g *group, words []string) resp.Value {
 	}
 	owned := g.owned(c)
 	for _, id := range owned {
+		if g.retries != nil {
+			m.release(g, g.pel[id], 0, "failed")
+			continue
+		}
 		delete(g.pel, id)
 	}
 	delete(g.consumers, words[3])
@@ -133,12 +171,17 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 				out = append(out, resp.Array(idValue(id), resp.NullArray()))
 				continue
 			}
+			if g.usedUp(g.pel[id]) {
+				m.release(g, g.pel[id], 0, "timeout")
+				continue
+			}
 			out = append(out, s.entries[i].value())
 			g.pel[id].atMS = m.NowMS
 			g.pel[id].counts++
 		}
 		return resp.Array(resp.Array(resp.BulkString(s.name), resp.Array(out...)))
 	}
+	out = m.retry(s, g, c, count)
 	var extra []resp.Value
 	if claims, ok := option(options, "CLAIM"); ok {
 		for _, id := range g.byClaim() {
@@ -156,8 +199,10 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 		if full() || !g.delivered.Less(e.id) {
 			continue
 		}
+		if g.advance(s, e.id); g.passesOver(e) {
+			continue
+		}
 		out = append(out, e.value(extra...))
-		g.advance(s, e.id)
 		if flag(options, "NOACK") {
 			continue
 		}
@@ -170,6 +215,32 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 		return resp.NullArray()
 	}
 	return resp.Array(resp.Array(resp.BulkString(s.name), resp.Array(out...)))
+}
+
+// reviewed is the record of an XREADGROUP that asks for the history of a consumer: _XREVIEWED most seal GROUP …. The leader has
+// read the history before. If it is another one by now, the record has no effect, and the result is null. The last part of
+// the seal is a hash of the IDs, and of whether each entry exists.
+func (m *Model) reviewed(s *stream, words []string) resp.Value {
+	g := s.groups[words[4]]
+	left, h := number(words[1]), sha256.New()
+	if c := g.consumers[words[5]]; c != nil {
+		for _, id := range g.owned(c) {
+			if left == 0 || !parseID(words[len(words)-1], 0).Less(id) {
+				continue
+			}
+			left--
+			b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, id.MS), id.Seq)
+			if s.has(id) {
+				h.Write(append(b, 1))
+			} else {
+				h.Write(append(b, 0))
+			}
+		}
+	}
+	if !strings.HasSuffix(words[2], fmt.Sprintf("-%x", h.Sum(nil)[:16])) {
+		return resp.NullArray()
+	}
+	return m.readGroup(s, commandOf(words))
 }
 
 // byClaim returns the pending IDs in the order of XREADGROUP CLAIM: first the entries that
@@ -220,7 +291,7 @@ func (m *Model) ack(_ *stream, g *group, words []string) resp.Value {
 	return resp.Int(n)
 }
 
-// nack is XNACK key group SILENT|FAIL IDS n id ….
+// nack is XNACK key group SILENT|FAIL|FATAL IDS n id … [DELAY ms].
 func (m *Model) nack(s *stream, g *group, words []string) resp.Value {
 	n := int64(0)
 	for _, id := range listed(words) {
@@ -228,11 +299,16 @@ func (m *Model) nack(s *stream, g *group, words []string) resp.Value {
 		if p == nil || !s.has(id) {
 			continue
 		}
-		p.owner, p.rank = nil, g.released
-		g.released++
-		if words[3] == "SILENT" {
+		pauseMS := int64(0)
+		switch {
+		case words[3] == "SILENT":
 			p.counts = max(p.counts-1, 0)
+		case words[3] == "FATAL":
+			p.counts = math.MaxInt64
+		case g.retries != nil:
+			pauseMS = g.retries.pauseMS
 		}
+		m.release(g, p, optional(words, "DELAY", pauseMS), "failed")
 		n++
 	}
 	return resp.Int(n)

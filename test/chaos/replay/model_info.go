@@ -32,10 +32,14 @@ func (m *Model) infoStream(s *stream, words []string) resp.Value {
 		resp.BulkString("first-entry"), first, resp.BulkString("last-entry"), last)...)
 }
 
-// pending is XPENDING key group [from to count].
+// pending is XPENDING key group [[RETRY] from to count].
 func (m *Model) pending(_ *stream, g *group, words []string) resp.Value {
 	ids := g.ids()
 	if len(words) > 3 {
+		states := words[3] == "RETRY"
+		if states {
+			words = words[1:]
+		}
 		lo, openLo := rangeID(words[3], 0)
 		hi, openHi := rangeID(words[4], maxID.Seq)
 		out := []resp.Value{}
@@ -45,7 +49,15 @@ func (m *Model) pending(_ *stream, g *group, words []string) resp.Value {
 				continue
 			}
 			p := g.pel[id]
-			out = append(out, resp.Array(idValue(id), resp.BulkString(p.name()), resp.Int(m.idle(p)), resp.Int(p.counts)))
+			row := []resp.Value{idValue(id), resp.BulkString(p.name()), resp.Int(m.idle(p)), resp.Int(p.counts)}
+			if states {
+				inMS := max(g.turn(p)-m.NowMS, 0)
+				if m.state(g, p) == "spent" {
+					inMS = -1
+				}
+				row = append(row, resp.Int(inMS), resp.BulkString(m.state(g, p)))
+			}
+			out = append(out, resp.Array(row...))
 		}
 		return resp.Array(out...)
 	}

@@ -102,6 +102,9 @@ func TestModel(t *testing.T) {
 		}
 		for range operations {
 			m.NowMS += int64(p.Rand.IntN(30))
+			if p.Rand.IntN(3) == 0 {
+				compare([][]string{{"_DUE"}})
+			}
 			op := p.Next()
 			replies := compare(op.Commands)
 			op.Reply = resp.Array(replies...)

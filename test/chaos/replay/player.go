@@ -2,6 +2,7 @@ package replay
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 const (
 	groupA = "g"
 	groupB = "h"
+	queue  = "q" // it has a retry policy and a filter
 )
 
 // Setup returns the commands that create a stream for a Player.
@@ -21,12 +23,18 @@ func Setup(stream string) [][]string {
 	return [][]string{
 		{"XGROUP", "CREATE", stream, groupA, "0", "MKSTREAM"},
 		{"XGROUP", "CREATE", stream, groupB, "0", "MKSTREAM"},
-		{"XCFGSET", stream, "IDMP-DURATION", "86400", "IDMP-MAXSIZE", "10000"},
+		{"XCFGSET", stream, "IDMP-DURATION", "86400", "IDMP-MAXSIZE", "10000", "COMPACT", "k"},
+		{"XGROUP", "CREATE", DeadLetters(stream), groupA, "0", "MKSTREAM"},
+		{"XGROUP", "CREATE", stream, queue, "0", "MKSTREAM"},
+		{"XGROUP", "CFGSET", stream, queue, "ACK-TIMEOUT", "300", "BACKOFF", "200", "MAX-DELIVERIES", "2", "DEAD-LETTER", DeadLetters(stream), "FILTER", knownFilter},
 	}
 }
 
 // manyEntries is more than the number of entries that a stream ever holds.
 const manyEntries = 1000
+
+// largeReply is more than the bytes of any reply.
+const largeReply = 1 << 20
 
 // Player draws random operations for one client. One goroutine uses it.
 type Player struct {
@@ -39,10 +47,15 @@ type Player struct {
 	n       int             // operations so far
 	seen    map[string][]ID // by stream: the last IDs in replies
 	insist  *insistence     // the XADD to repeat, because its outcome is not a reply; nil: none
+	ticket  string          // the last one in a reply
+	got     delivery        // the last entry of the last XREADGROUP
 }
 
 // insistence is an XADD with an idempotency token.
 type insistence struct{ stream, producer, id string }
+
+// delivery is an entry that was delivered to the Player.
+type delivery struct{ stream, group, id string }
 
 // maxSeen bounds the remembered IDs of each stream.
 const maxSeen = 40
@@ -66,15 +79,22 @@ func (p *Player) Next() Op {
 	if p.Rand.IntN(4) == 0 {
 		g = groupB
 	}
-	switch k := p.Rand.IntN(100); {
+	switch k := p.Rand.IntN(125); {
 	case k < 26 || p.insist != nil:
 		one(p.add(st)...)
+	case k >= 120:
+		op.Blocks = true
+		one("XREADGROUP", "GROUP", queue, me, "COUNT", strconv.Itoa(manyEntries+p.n), "BLOCK", strconv.FormatInt(p.Block.Milliseconds(), 10), "STREAMS", st, ">")
+	case k >= 100:
+		op.Commands = [][]string{p.add(st), p.queueing(st), p.queueing(st)}
 	case k < 32:
 		op.Commands = p.transaction(st, g)
 	case k < 50:
 		words, blocks := p.read(st, g)
 		op.Blocks = blocks
 		one(words...)
+	case k < 54 && p.got.stream == st:
+		one("XACKADD", st, p.got.group, me, "IDS", "1", p.got.id, "ADD", st, "*", "FIELDS", "1", "p", payload(p.session, p.n))
 	case k < 58:
 		one(append([]string{"XACK", st, g}, p.tagged(st)...)...)
 	case k < 62:
@@ -121,6 +141,9 @@ func (p *Player) Ended(op Op) {
 		}
 	case client.Replied:
 		p.remember(op.Stream, op.Reply)
+		if w, seen := op.Commands[0], p.seen[op.Stream]; w[0] == "XREADGROUP" && len(op.Reply.Elems) > 0 && len(seen) > 0 {
+			p.got = delivery{op.Stream, w[2], seen[len(seen)-1].String()}
+		}
 	}
 }
 
@@ -131,6 +154,9 @@ func (p *Player) remember(st string, v resp.Value) {
 		if n := len(p.seen[st]); n > maxSeen {
 			p.seen[st] = p.seen[st][n-maxSeen:]
 		}
+	}
+	if len(v.Str) > 0 && v.Str[0] == '@' {
+		p.ticket = string(v.Str)
 	}
 	for _, e := range v.Elems {
 		p.remember(st, e)
@@ -167,10 +193,10 @@ func (p *Player) ids(st string) []string {
 // tagged returns some IDs, of which the last one names the session.
 func (p *Player) tagged(st string) []string { return append(p.ids(st), nobodysID(p.session)) }
 
-// add returns an XADD. It may trim, or carry an idempotency token.
+// add returns an XADD. It may trim, carry an idempotency token, be delayed, end, or replace another entry.
 func (p *Player) add(st string) []string {
 	words := []string{"XADD", st}
-	switch k := p.Rand.IntN(10); {
+	switch k := p.Rand.IntN(13); {
 	case p.insist != nil:
 		words = append(words, "IDMP", p.insist.producer, p.insist.id)
 	case k < 3:
@@ -179,6 +205,12 @@ func (p *Player) add(st string) []string {
 		words = append(words, "MINID", "=", p.id(st))
 	case k < 6:
 		words = append(words, "IDMP", "producer-"+consumerName(p.session), strconv.Itoa(p.n))
+	case k < 7:
+		words = append(words, "IFLAST", p.id(st))
+	case k < 9:
+		words = append(words, p.pick("DELAY", "PX"), p.pick("50", "400", "1500"))
+	case k < 10:
+		return append(words, "*", "p", payload(p.session, p.n), "v", "", "k", p.count())
 	}
 	return append(words, "*", "p", payload(p.session, p.n), "v", p.pick("", "12", "-7", "a longer value, of words"))
 }
@@ -187,7 +219,7 @@ func (p *Player) add(st string) []string {
 func (p *Player) transaction(st, g string) [][]string {
 	out := [][]string{p.add(st)}
 	for range 1 + p.Rand.IntN(3) {
-		switch p.Rand.IntN(7) {
+		switch p.Rand.IntN(8) {
 		case 0:
 			out = append(out, []string{"XTRIM", st, "MAXLEN", "=", strconv.Itoa(10 + p.Rand.IntN(40))})
 		case 1:
@@ -200,11 +232,38 @@ func (p *Player) transaction(st, g string) [][]string {
 			out = append(out, []string{"XINFO", "CONSUMERS", st, g})
 		case 5:
 			out = append(out, []string{"XINFO", "GROUPS", st})
+		case 6:
+			out = append(out, []string{"XFENCE", st}, []string{"XADD", st, "FENCE", p.pick("1", "2", "3"), "*", "p", payload(p.session, p.n)}, p.add(st))
+			if p.Rand.IntN(4) > 0 {
+				out = append(out, []string{"XFENCE", st, "OFF"})
+			}
 		default:
 			out = append(out, []string{"XLEN", st})
 		}
 	}
 	return out
+}
+
+// queueing returns a command about retries, dead letters or scheduled entries.
+func (p *Player) queueing(st string) []string {
+	me, ids := consumerName(p.session), p.ids(st)
+	listed := append([]string{"IDS", strconv.Itoa(len(ids))}, ids...)
+	all := [][]string{
+		{"XREADGROUP", "GROUP", queue, me, "COUNT", p.count(), "STREAMS", st, ">"},
+		{"XREADGROUP", "GROUP", queue, me, "COUNT", p.count(), "STREAMS", st, p.pick(">", "0")},
+		append([]string{"XACK", st, queue}, ids...),
+		append([]string{"XNACK", st, queue, p.pick("SILENT", "FAIL", "FATAL")}, listed...),
+		slices.Concat([]string{"XNACK", st, queue, "FAIL"}, listed, []string{"DELAY", "700"}),
+		slices.Concat([]string{"XCLAIM", st, queue, me, "0"}, ids, []string{"JUSTID"}),
+		{"XGROUP", "DELCONSUMER", st, queue, me},
+		{"XPENDING", st, queue, "RETRY", "-", "+", "10"},
+		{"XREVRANGE", DeadLetters(st), "+", "-", "COUNT", "10"},
+		append(p.maybe([]string{"XREPLAY", DeadLetters(st), st}, "READD"), listed...),
+		{"XSCHED", "SET", st, "beat", "EVERY", "1000", "UNTIL", strconv.FormatUint(parseID(p.id(st), 0).MS+4000, 10), "*", "v", "tick"},
+		{"XSCHED", "CANCEL", st, p.pick("beat", p.ticket, p.ticket)},
+		{"XSCHED", "LIST", st, "COUNT", "20"},
+	}
+	return all[p.Rand.IntN(len(all))]
 }
 
 // read returns an XREADGROUP, and whether it blocks.
@@ -222,6 +281,8 @@ func (p *Player) read(st, g string) (words []string, blocks bool) {
 		words = append(words, "NOACK")
 	case 5, 6:
 		after = p.pick("0", p.id(st))
+		words = append(words, "MAXSIZE", strconv.Itoa(largeReply+p.n)) // as above
+		blocks = true
 	}
 	return append(words, "STREAMS", st, after), blocks
 }

@@ -35,10 +35,11 @@ type RecordedStream struct {
 	Finals     map[string]resp.Value // XINFO STREAM FULL of each replica in the end, by node
 }
 
-// Keep reports whether a command concerns the stream or its marks.
+// Keep reports whether a command may concern the stream, its dead letters or its marks.
 func (r *RecordedStream) Keep(words []string) bool {
+	dead := replay.DeadLetters(r.Name)
 	for _, w := range words {
-		if w == r.Name || w == r.marks {
+		if w == r.Name || w == r.marks || w == dead || w == "_DUE" {
 			return true
 		}
 	}
@@ -164,17 +165,38 @@ func (e *Era) EndRecorded(hosts func(shard uint32) []int) (*Recorded, error) {
 	defer s.drop()
 	for i := range e.recorded.Streams {
 		st := &e.recorded.Streams[i]
-		var err error
-		if st.End, _, err = e.mark(ctx, s, st, "end"); err != nil {
+		if err := e.end(ctx, s, st, hosts(st.Shard)); err != nil {
 			return nil, err
-		}
-		for _, node := range hosts(st.Shard) {
-			if err := e.final(ctx, s, st, node); err != nil {
-				return nil, err
-			}
 		}
 	}
 	return e.recorded, nil
+}
+
+// end marks the end of a history, and reads its stream from the replicas on nodes. The stream goes on changing by itself for some
+// seconds, so end tries again until it was the same before and after.
+func (e *Era) end(ctx context.Context, s *session, st *RecordedStream, nodes []int) error {
+	for try := 0; ; try++ {
+		before, err := e.ask(ctx, s, st.full()...)
+		if err != nil {
+			return err
+		}
+		if st.End, _, err = e.mark(ctx, s, st, fmt.Sprint("end", try)); err != nil {
+			return err
+		}
+		for _, node := range nodes {
+			if err := e.final(ctx, s, st, node); err != nil {
+				return err
+			}
+		}
+		if after, err := e.ask(ctx, s, st.full()...); err != nil || after.v.String() == before.v.String() {
+			return err
+		}
+	}
+}
+
+// full returns the command that shows all of the stream.
+func (r *RecordedStream) full() []string {
+	return []string{"XINFO", "STREAM", r.Name, "FULL", "COUNT", "0"}
 }
 
 // final reads a stream from one node's own replica, as soon as that is level with the
@@ -183,13 +205,12 @@ func (e *Era) final(ctx context.Context, s *session, st *RecordedStream, node in
 	own := e.env.session(6, node)
 	own.only, own.opt.ReadOnly = true, true
 	defer own.drop()
-	full := []string{"XINFO", "STREAM", st.Name, "FULL", "COUNT", "0"}
-	want, err := e.ask(ctx, s, full...)
-	if err != nil {
-		return err
-	}
 	for end := time.Now().Add(levelPatience); ; sleep(ctx, 20*time.Millisecond) {
-		got, err := e.ask(ctx, own, full...)
+		want, err := e.ask(ctx, s, st.full()...)
+		if err != nil {
+			return err
+		}
+		got, err := e.ask(ctx, own, st.full()...)
 		if err != nil {
 			return err
 		}

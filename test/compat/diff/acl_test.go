@@ -123,7 +123,7 @@ func (g *aclGen) rule(selectors bool) []string {
 	case n < 32:
 		return []string{g.one("reset clearselectors RESET ON")}
 	case n < 33:
-		return []string{g.one("foo +nosuch -get|x +get|x +xgroup|nosuch +xgroup|create|x %~a %RR~a %X~a %R ~ + - +@ +@nosuch (+get ) () (get) +select|0 -select|0 +acl|setuser +|get")}
+		return []string{g.one("foo +nosuch -get|x +get|x +xgroup|nosuch +xgroup|create|x +xgroup|create|x|y -xgroup|create|x +xgroup| +get| -get| +get|a|b %~a %RR~a %X~a %R ~ + - +@ +@nosuch (+get ) () (get) +select|0 -select|0 +acl|setuser +|get")}
 	case selectors:
 		out := []string{"("}
 		for i := range g.IntN(4) + 1 {

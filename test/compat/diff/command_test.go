@@ -128,6 +128,7 @@ var infoDifferences = []tableDifference{
 	{"cluster|slots", "flags", "Newer releases answer it while they load."},
 	{"cluster|shards", "flags", "Newer releases answer it while they load."},
 	{"migrate", "*", "It is refused, whatever its keys."},
+	{"xinfo|groups", "arity", "POLICY is Millrace's own."},
 	{"zrank", "arity", "WITHSCORE is newer."},
 	{"zrevrank", "arity", "WITHSCORE is newer."},
 	{"wait", "flags", "It is a blocking command since 7.2."},
@@ -149,7 +150,7 @@ func withoutForeign(v resp.Value) resp.Value {
 }
 
 // ownCommands are Millrace's own.
-var ownCommands = []string{"millrace"}
+var ownCommands = []string{"millrace", "xackadd", "xfence", "xgroup|cfgset", "xreplay", "xsched"}
 
 // TestCommandInfo compares the reply to COMMAND for each command that both have.
 func TestCommandInfo(t *testing.T) {
@@ -197,7 +198,10 @@ var docsDifferences = []tableDifference{
 	{"xadd", "arguments", "KEEPREF, DELREF, ACKED, IDMP and IDMPAUTO are newer."},
 	{"xadd", "history", "KEEPREF, DELREF, ACKED, IDMP and IDMPAUTO are newer."},
 	{"xinfo|consumers", "history", "The field inactive is newer."},
+	{"xinfo|groups", "arguments", "POLICY is Millrace's own."},
+	{"xinfo|stream", "arguments", "POLICY is Millrace's own."},
 	{"xinfo|stream", "history", "Some fields are newer."},
+	{"xpending", "arguments", "RETRY is Millrace's own."},
 	{"xread", "arguments", "MAXCOUNT and MAXSIZE are newer."},
 	{"xread", "history", "MAXCOUNT and MAXSIZE are newer."},
 	{"xreadgroup", "arguments", "CLAIM, MAXCOUNT and MAXSIZE are newer."},

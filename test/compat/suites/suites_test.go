@@ -19,17 +19,35 @@ func TestMain(m *testing.M) { os.Exit(cluster.RunMain(m)) }
 var names = []string{
 	"unit/type/stream", "unit/type/stream-cgroups", "unit/type/string", "unit/type/incr",
 	"unit/type/hash", "unit/type/zset", "unit/expire", "unit/keyspace", "unit/scan", "unit/multi", "unit/dump",
+	"unit/auth", "unit/acl", "unit/acl-v2",
 }
 
 // edits change the copy of Redis's test program.
 var edits = []struct{ file, old, new string }{
-	// A failed test leaves an open MULTI or RESP3 to the tests after it, and blocked clients.
-	{"tests/support/test.tcl", "    if {$::dump_logs && $failed} {",
-		"    if {$failed} { catch {reconnect}; catch {r client kill type normal} }\n    if {$::dump_logs && $failed} {"},
+	// A failed test leaves an open MULTI or RESP3 to the tests after it, and blocked clients. The tests of
+	// ACL go on with the user of the test before, so they keep the connection as long as it works.
+	{"tests/support/test.tcl", "    if {$::dump_logs && $failed} {", `    if {$failed && "acl" in $::tags} {
+        catch {r discard}
+        catch {r hello 2}
+        if {[catch {r ping} e] && [string match {*I/O*} $e]} { reconnect }
+    } elseif {$failed} {
+        catch {reconnect}
+        catch {r client kill type normal}
+    }
+    if {$::dump_logs && $failed} {`},
 	// Redis's encodings do not exist here, so their settings have no effect.
 	{"tests/test_helper.tcl", "proc r {args} {\n", `proc r {args} {
     if {[string match -nocase {config set *} $args] && [regexp {listpack|ziplist|stream-node|hash-|set-|proto-max} [lindex $args 2]]} { return OK }
 `},
+	// These tests skip servers that somebody else has started, because they change their users. This one has no others.
+	{"tests/unit/acl.tcl", `{"acl external:skip"}`, `{"acl"}`},
+	{"tests/unit/acl-v2.tcl", `{"acl external:skip"}`, `{"acl"}`},
+	{"tests/unit/auth.tcl", `{"auth external:skip"}`, `{"auth"}`},
+	{"tests/unit/auth.tcl", `{"auth external:skip"}`, `{"auth"}`},
+	{"tests/unit/auth.tcl", `{"auth_binary_password external:skip"}`, `{"auth_binary_password"}`},
+	{"tests/unit/auth.tcl", `{tags {"masterauth"}}`, `{tags {"external:skip"}}`}, // it needs a second server
+	// A password that a suite asks for is there before its connection.
+	{"tests/support/server.tcl", "    if {[catch {set retval [uplevel 2 $code]} error]} {", "    if {$overrides ne {}} { reconnect }\n    if {[catch {set retval [uplevel 2 $code]} error]} {"},
 }
 
 // TestSuites runs Redis's tests. REDIS86 names the redis-server that redis86.sh has built.
@@ -113,8 +131,10 @@ func readKnown(t *testing.T) map[string]bool {
 }
 
 var (
-	colors  = regexp.MustCompile(`\x1b\[[0-9;]*m`)
-	failure = regexp.MustCompile(`(?m)^\[err\]: (.*) in tests/.*\n((?:[^\[].*\n){0,2})`)
+	colors = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+	// notServed is the error of a command that Millrace does not have, or that of ACL DRYRUN.
+	notServed = regexp.MustCompile(`unknown command|Command '\S+' not found`)
+	failure   = regexp.MustCompile(`(?m)^\[err\]: (.*) in tests/.*\n((?:[^\[].*\n){0,2})`)
 )
 
 // judge compares the failures of a suite with the known ones.
@@ -131,7 +151,7 @@ func judge(t *testing.T, suite, out string, known map[string]bool) {
 		switch _, listed := known[line]; {
 		case listed:
 			known[line] = true
-		case strings.Contains(f[2], "unknown command"):
+		case notServed.MatchString(f[2]):
 			unserved++
 		default:
 			t.Errorf("%s\n%s", line, f[2])

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"millrace/resp"
+)
+
+// TestNodeLeaves shows that `decommission --wait` ends only when the node can be stopped: it has neither
+// a replica nor a vote in the meta group.
+func TestNodeLeaves(t *testing.T) {
+	var asked atomic.Int32
+	addr := clientPort(t, "", func(words string) resp.Value {
+		states := []string{`"replicas":1,"meta_voter":true`, `"replicas":0,"meta_voter":true`, `"replicas":0,"meta_voter":false`}
+		if n := asked.Add(1); words == "MILLRACE NODE DECOMMISSION abcd" || n > 1 && words == "MILLRACE NODE LIST" {
+			return resp.BulkString(fmt.Sprintf(`[{"id":"abcdabcdabcd","state":"leaving",%s}]`, states[min(int(n), len(states))-1]))
+		}
+		return resp.Err("ERR unexpected: " + words)
+	})
+	code, stdout, _ := execute(t, "node", "decommission", "abcd", "--wait", "--addr", addr)
+	if code != 0 || asked.Load() != 3 {
+		t.Errorf("code %d after %d questions: %q", code, asked.Load(), stdout)
+	}
+}
+
+// TestNodeDrain shows which command each flag of drain sends, and the exit code of can-stop.
+func TestNodeDrain(t *testing.T) {
+	addr := clientPort(t, "", func(words string) resp.Value {
+		if strings.HasPrefix(words, "MILLRACE NODE CANSTOP") {
+			return resp.Err("ERR not safe: " + words)
+		}
+		return resp.BulkString(`[{"id":"` + strings.ReplaceAll(words, " ", "") + `"}]`)
+	})
+	for _, tc := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"drain n -o json", 0, `"MILLRACENODEDRAINn"`},
+		{"drain n --for 30m -o json", 0, `"MILLRACENODEDRAINn1800"`},
+		{"drain n --for 3ms", 2, "less than a second"},
+		{"drain n --check", 3, "not safe: MILLRACE NODE CANSTOP n"},
+		{"can-stop n", 3, "not safe: MILLRACE NODE CANSTOP n"},
+	} {
+		args := append([]string{"node"}, strings.Fields(tc.args)...)
+		code, stdout, stderr := execute(t, append(args, "--addr", addr)...)
+		if code != tc.code || !strings.Contains(stdout+stderr, tc.want) {
+			t.Errorf("%s: code %d, %q, %q; want %d and %s", tc.args, code, stdout, stderr, tc.code, tc.want)
+		}
+	}
+}
+
+// TestNodeDrainCloses drains a node with five clients, and closes them within two seconds: three, and then the others.
+func TestNodeDrainCloses(t *testing.T) {
+	var asked []string
+	left := 6 // with the connection that asks
+	addr := ""
+	addr = clientPort(t, "", func(words string) resp.Value { // the commands come one after the other
+		asked = append(asked, strings.TrimPrefix(words, "MILLRACE NODE "))
+		if most, ok := strings.CutPrefix(words, "MILLRACE NODE CLOSE "); ok {
+			n, _ := strconv.Atoi(most)
+			left -= n
+			return resp.BulkString(fmt.Sprint(left))
+		}
+		return resp.BulkString(fmt.Sprintf(`[{"id":"abcdabcdabcd","drained":true,"client_addr":%q}]`, addr))
+	})
+	code, stdout, stderr := execute(t, "node", "drain", "abcd", "--close-clients", "2s", "--addr", addr)
+	if got, want := strings.Join(asked, ", "), "DRAIN abcd, CLOSE 0, CLOSE 3, CLOSE 3"; code != 0 || got != want {
+		t.Errorf("code %d after %s, want %s: %q %q", code, got, want, stdout, stderr)
+	}
+}
+
+// TestNodeForget shows that --lost asks before it gives up replicas.
+func TestNodeForget(t *testing.T) {
+	addr := clientPort(t, "", func(words string) resp.Value { return resp.Err("ERR not safe: " + words) })
+	for args, want := range map[string]string{
+		"forget n":              "3 FORGET n\n",
+		"forget n --lost --yes": "3 FORGET n LOST\n",
+		"forget n --lost":       "2 Add --yes to say so.\n",
+	} {
+		code, _, stderr := execute(t, append(append([]string{"node"}, strings.Fields(args)...), "--addr", addr)...)
+		number, text, _ := strings.Cut(want, " ")
+		if fmt.Sprint(code) != number || !strings.HasSuffix(stderr, text) {
+			t.Errorf("%s: code %d, %q; want %s", args, code, stderr, want)
+		}
+	}
+}
+
+func TestBar(t *testing.T) {
+	for want, of := range map[string][2]uint64{
+		"[                    ]   0 %": {0, 0}, "[=====               ]  25 %": {1, 4}, "[====================] 100 %": {7, 7},
+	} {
+		if got := bar(of[0], of[1]); got != want {
+			t.Errorf("%v: %s, want %s", of, got, want)
+		}
+	}
+}

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"millrace/node"
+)
+
+func shardCommand() *cobra.Command {
+	return group("shard", "List the shards with their load, move one, or split one while clients use it", shardListCommand(),
+		shardActionCommand("transfer SHARD NODE", "Let a replica lead a shard now; exit code 3 if it cannot. pin keeps it there", twoArgs, "TRANSFER"),
+		shardMoveCommand(),
+		shardActionCommand("pin SHARD", "Keep the replicas and the leader of a shard where they are", oneArg, "PIN"),
+		shardActionCommand("unpin SHARD", "Let a shard move again when the nodes are uneven", oneArg, "UNPIN"),
+		shardSplitCommand(),
+		shardActionCommand("unsplit SHARD", "Take back a split that still waits for replicas", oneArg, "UNSPLIT"))
+}
+
+func shardListCommand() *cobra.Command {
+	var o operator
+	return o.command("list", "Show the slots, the size, the load, the leader and the replicas of each shard", noArgs,
+		func(ctx context.Context, cmd *cobra.Command, _ []string) error { return o.showShards(ctx, cmd, "LIST") })
+}
+
+// shardActionCommand returns a command that sends its arguments with an action of MILLRACE SHARD.
+func shardActionCommand(use, short string, args cobra.PositionalArgs, action string) *cobra.Command {
+	var o operator
+	return o.command(use, short, args, func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		return o.showShards(ctx, cmd, append([]string{action}, args...)...)
+	})
+}
+
+func shardMoveCommand() *cobra.Command {
+	var o operator
+	wait := false
+	cmd := o.command("move SHARD FROM TO", "Move a replica of a shard from a node to another one, and pin the shard; exit code 3 if that node cannot take it",
+		func(cmd *cobra.Command, args []string) error { return numArgs(cmd, args, 3) },
+		func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			words := append([]string{"SHARD", "MOVE"}, args...)
+			var shards []node.ShardStatus
+			err := o.wait(ctx, func() (string, error) {
+				shards = nil
+				err := o.do(ctx, &shards, words...)
+				words = []string{"SHARD", "LIST"}
+				if !wait {
+					return "", err
+				}
+				return moveWaitsFor(args[0], shards), err
+			})
+			if err != nil {
+				return err
+			}
+			return o.print(cmd.OutOrStdout(), shards, func(w io.Writer) error { return printShards(w, shards) })
+		})
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the new replica has its copy and its vote, and the old one is gone")
+	return cmd
+}
+
+// moveWaitsFor returns what the move of a replica waits for, or "" if it is done.
+func moveWaitsFor(id string, shards []node.ShardStatus) string {
+	i := slices.IndexFunc(shards, func(s node.ShardStatus) bool { return fmt.Sprint(s.ID) == id })
+	switch {
+	case i < 0:
+		return ""
+	case shards[i].Leader == "":
+		return fmt.Sprintf("shard %s has no leader that answers", id)
+	case shards[i].Unsettled != "":
+		return fmt.Sprintf("shard %s %s", id, shards[i].Unsettled)
+	}
+	return ""
+}
+
+// showShards runs an action of MILLRACE SHARD, and shows the shards after it.
+func (o *operator) showShards(ctx context.Context, cmd *cobra.Command, words ...string) error {
+	var shards []node.ShardStatus
+	if err := o.do(ctx, &shards, append([]string{"SHARD"}, words...)...); err != nil {
+		return err
+	}
+	return o.print(cmd.OutOrStdout(), shards, func(w io.Writer) error { return printShards(w, shards) })
+}
+
+func shardSplitCommand() *cobra.Command {
+	var o operator
+	at := -1
+	cmd := o.command("split SHARD", "Split a shard into two, which cannot be undone, and wait until both have leaders", oneArg,
+		func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			words := []string{"SHARD", "SPLIT", args[0]}
+			if at >= 0 {
+				words = append(words, strconv.Itoa(at))
+			}
+			var shards []node.ShardStatus
+			err := o.wait(ctx, func() (string, error) {
+				shards = nil
+				err := o.do(ctx, &shards, words...)
+				words = []string{"SHARD", "LIST"}
+				return splitWaitsFor(args[0], shards), err
+			})
+			if err != nil {
+				return err
+			}
+			return o.print(cmd.OutOrStdout(), shards, func(w io.Writer) error { return printShards(w, shards) })
+		})
+	cmd.Flags().IntVar(&at, "at", -1, "first `slot` of the right half, a multiple of 64; by default, both halves get about as many bytes")
+	return cmd
+}
+
+// splitWaitsFor returns what the split of a shard waits for, or "" if it is done.
+func splitWaitsFor(id string, shards []node.ShardStatus) string {
+	if i := slices.IndexFunc(shards, func(s node.ShardStatus) bool { return fmt.Sprint(s.ID) == id }); i >= 0 {
+		s := &shards[i]
+		for _, r := range s.Replicas {
+			if !r.Reached || r.Lag > 0 {
+				return fmt.Sprintf("shard %d is split when all its replicas have caught up; the one on node %.8s has not", s.ID, r.Node)
+			}
+		}
+		return fmt.Sprintf("shard %d is about to be split at slot %d", s.ID, s.Cut)
+	}
+	if i := slices.IndexFunc(shards, func(s node.ShardStatus) bool { return s.Leader == "" }); i >= 0 {
+		return fmt.Sprintf("shard %d has no leader yet", shards[i].ID)
+	}
+	return ""
+}
+
+// hotShare is the part of a shard's calls from which on its busiest slot is shown.
+const hotShare = 0.25
+
+func printShards(w io.Writer, shards []node.ShardStatus) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "SHARD\tSLOTS\tSIZE\tBUSY\tCALLS/S\tBYTES/S\tHOT SLOT\tLEADER\tREPLICAS\tNOTES")
+	for _, s := range shards {
+		var replicas []string
+		for _, r := range s.Replicas {
+			replicas = append(replicas, fmt.Sprintf("%.8s", r.Node))
+		}
+		var notes []string
+		if s.Cut > 0 {
+			notes = append(notes, fmt.Sprintf("split at %d", s.Cut))
+		}
+		if s.Pinned {
+			notes = append(notes, "pinned")
+		}
+		busy, calls, bytes, hot := "-", "-", "-", "-" // a new leader has not measured anything yet
+		if l := &s.Load; l.Seconds > 0 {
+			busy, calls, bytes = fmt.Sprintf("%.0f %%", 100*l.Busy), fmt.Sprintf("%.0f", l.Calls), size(uint64(l.Bytes))
+			if l.HotShare >= hotShare {
+				hot = fmt.Sprintf("%d: %.0f %%", l.HotSlot, 100*l.HotShare)
+			}
+		}
+		fmt.Fprintf(t, "%d\t%d-%d\t%s\t%s\t%s\t%s\t%s\t%.8s\t%s\t%s\n", s.ID, s.FirstSlot, s.LastSlot, size(s.Bytes), busy, calls, bytes, hot,
+			orDash(s.Leader), strings.Join(replicas, ","), orDash(strings.Join(notes, ", ")))
+	}
+	return t.Flush()
+}
+
+// size returns a number of bytes for people to read, such as "3.2 GiB".
+func size(bytes uint64) string {
+	v, unit := float64(bytes), "B"
+	for _, next := range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if v < 1024 {
+			break
+		}
+		v, unit = v/1024, next
+	}
+	if unit == "B" {
+		return fmt.Sprintf("%d B", bytes)
+	}
+	return fmt.Sprintf("%.1f %s", v, unit)
+}

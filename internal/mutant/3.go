@@ -1,0 +1,5 @@
+//go:build mutant_3
+
+package mutant
+
+const active = '3'

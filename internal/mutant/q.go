@@ -1,0 +1,5 @@
+//go:build mutant_q
+
+package mutant
+
+const active = 'q'

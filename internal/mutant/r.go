@@ -1,0 +1,5 @@
+//go:build mutant_r
+
+package mutant
+
+const active = 'r'

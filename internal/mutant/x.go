@@ -1,0 +1,5 @@
+//go:build mutant_x
+
+package mutant
+
+const active = 'x'

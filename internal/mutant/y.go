@@ -1,0 +1,5 @@
+//go:build mutant_y
+
+package mutant
+
+const active = 'y'

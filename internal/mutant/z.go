@@ -1,0 +1,5 @@
+//go:build mutant_z
+
+package mutant
+
+const active = 'z'

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"millrace/placement"
+	"millrace/resp"
+)
+
+// Cluster is the answer to MILLRACE CLUSTER: the settings of the cluster, and how far it is with them.
+type Cluster struct {
+	ID       string `json:"id"`
+	Level    uint8  `json:"level"` // the active feature level
+	Shards   int    `json:"shards"`
+	Replicas int    `json:"replicas"` // desired replicas of each shard
+	Nodes    int    `json:"nodes"`    // active nodes; each has at most one replica of a shard
+	// AutoSplit says what happens to shards that are too large or too busy: off, advise or on.
+	AutoSplit string `json:"auto_split"`
+	// SnapshotRate is the number of bytes a second that each node may send for snapshots.
+	SnapshotRate int64 `json:"snapshot_rate"`
+	// MovesPaused says that new replicas wait for their copies.
+	MovesPaused bool `json:"moves_paused"`
+	// WaitsFor names a shard that does not have the desired replicas yet; empty if there is none.
+	WaitsFor string `json:"waits_for"`
+}
+
+func clusterShow(n *Node, ctx context.Context, _ []string) resp.Value {
+	return operated(n.cluster(ctx))
+}
+
+// clusterSet changes a setting of the cluster. The word FEWER accepts that each shard loses replicas.
+func clusterSet(n *Node, ctx context.Context, argv []string) resp.Value {
+	fewer := "0"
+	if len(argv) > 2 {
+		if !strings.EqualFold(argv[2], "fewer") {
+			return resp.Err("ERR syntax error")
+		}
+		fewer = "1"
+	}
+	if replicas, err := strconv.Atoi(argv[1]); err == nil && strings.EqualFold(argv[0], "replicas") && fewer == "0" {
+		if why := n.maps.Table().Map().FewerReplicas(replicas); why != "" {
+			return operated(nil, fmt.Errorf("%w: %s", ErrUnsafe, why))
+		}
+	}
+	if err := n.changeMap(ctx, "SETTINGS.SET", strings.ToLower(argv[0]), argv[1], fewer); err != nil {
+		return operated(nil, err)
+	}
+	return operated(n.cluster(ctx))
+}
+
+func (n *Node) cluster(ctx context.Context) (*Cluster, error) {
+	m := n.maps.Table().Map()
+	if m.ClusterID == "" {
+		return nil, errNoCluster
+	}
+	c := &Cluster{ID: m.ClusterID, Level: m.Level, Shards: len(m.Shards), Replicas: m.Settings.Replicas, Nodes: len(m.Active()), AutoSplit: m.Settings.AutoSplit.String()}
+	c.SnapshotRate, c.MovesPaused = m.Settings.SnapshotRate(), m.Settings.MovesPaused
+	ids := []uint32{placement.MetaShard}
+	for i := range m.Shards {
+		ids = append(ids, m.Shards[i].ID)
+	}
+	for i := 0; i < len(ids) && c.WaitsFor == ""; i++ {
+		s := ShardStatus{ID: ids[i]}
+		st, err := n.placementStatus(ctx, s.ID)
+		if why := m.Waits(s.ID, &st); err != nil {
+			c.WaitsFor = s.name() + " has no leader that answers"
+		} else if why != "" {
+			c.WaitsFor = s.name() + " " + why
+		}
+	}
+	return c, nil
+}
+
+// compareSettings warns of settings for a new cluster that this node was given, although its cluster
+// exists and has others.
+func (n *Node) compareSettings(s placement.Settings) {
+	if c := n.cfg; c.ShardsGiven && c.Shards != s.Shards {
+		n.log.Warn("the setting shards is ignored, because the cluster exists", "given", c.Shards, "created_with", s.Shards)
+	}
+	if c := n.cfg; c.ReplicasGiven && c.Replicas != s.Replicas {
+		n.log.Warn("the setting replicas is ignored, because the cluster exists: millrace cluster set replicas changes it", "given", c.Replicas, "cluster_has", s.Replicas)
+	}
+}

@@ -1,0 +1,96 @@
+package router
+
+import (
+	"slices"
+
+	"millrace/call"
+	"millrace/resp"
+	"millrace/stream"
+)
+
+// reviewTries is how often a history is read before it is left to one record.
+const reviewTries = 3
+
+// reviews reports whether x asks for the history of a consumer. Such a call never blocks. A call with a wrong ID
+// does not count, because it is refused.
+func (x *xread) reviews() bool {
+	if !x.Grouped || !slices.ContainsFunc(x.IDs, func(id []byte) bool { return !isNew(id) }) {
+		return false
+	}
+	return !slices.ContainsFunc(x.IDs, func(id []byte) bool { return stream.ReadIDRefusal(id, true) != nil })
+}
+
+// isNew reports whether an ID of XREADGROUP asks for new entries.
+func isNew(id []byte) bool { return stream.ReadIDRefusal(id, true) == nil && stream.ReadsNew(id) }
+
+// review runs an XREADGROUP that asks for the history of a consumer, in the writer, one stream after another.
+func (c *conn) review(q *request, x *xread) []byte {
+	if len(x.parts) > 1 {
+		if reply := c.checkGroups(q, x, forever); reply != nil {
+			return reply
+		}
+		return c.readInTurn(q, x, forever, false)
+	}
+	e, reply := c.readPart(q, x, 0, forever)
+	if reply != nil {
+		return reply
+	}
+	return e.res.Reply
+}
+
+// readPart reads part p of x. It returns an errand with the answer, and a reply if the call ends here.
+func (c *conn) readPart(q *request, x *xread, p int, end int64) (*errand, []byte) {
+	part := &x.parts[p]
+	if i := part.at[0]; x.Grouped && len(part.at) == 1 && !isNew(x.IDs[i]) {
+		return c.readHistory(q, x, p, end)
+	}
+	e := c.errand(part.shard, kindOf(x.cmd), x.sub(p, false), end)
+	return e, c.gather(q, []*errand{e}, end)
+}
+
+// readHistory is readPart for the history of a consumer in one stream. A history may take megabytes, so it is not read
+// by the record that counts the deliveries of its entries; see xhistory.go in package stream. If it changes
+// again and again before that record is applied, one record does both, with a shorter reply.
+func (c *conn) readHistory(q *request, x *xread, p int, end int64) (*errand, []byte) {
+	shard := x.parts[p].shard
+	look := *x
+	look.name = "_XHISTORY"
+	for range reviewTries {
+		e := c.errand(shard, call.Read, look.sub(p, false), end)
+		if reply := c.gather(q, []*errand{e}, end); reply != nil {
+			return e, reply
+		}
+		most, seal, history, err := openHistory(e.res.Reply)
+		if err != nil {
+			return e, errorReply(textInternal)
+		}
+		argv := append([][]byte{[]byte("_XREVIEWED"), most, seal}, x.sub(p, false)[1:]...)
+		e = c.errand(shard, call.Write, argv, end)
+		if reply := c.gather(q, []*errand{e}, end); reply != nil {
+			return e, reply
+		}
+		if !isNull(e.res.Reply) {
+			e.res.Reply = history
+			return e, nil
+		}
+	}
+	e := c.errand(shard, call.Write, x.sub(p, false), end)
+	return e, c.gather(q, []*errand{e}, end)
+}
+
+// openHistory returns the three elements of an answer to _XHISTORY. It does not copy the last one, which may be large.
+func openHistory(b []byte) (most, seal, history []byte, err error) {
+	_, rest, err := openArray(b)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	var first [2]resp.Value
+	for i := range first {
+		v, n, err := resp.ParseValue(rest)
+		if err != nil {
+			return nil, nil, nil, err
+		}
+		first[i], rest = v, rest[n:]
+	}
+	return first[0].Str, first[1].Str, rest, nil
+}

@@ -1,0 +1,105 @@
+package shard
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"millrace/call"
+)
+
+const hourMS = 3_600_000
+
+// A shard's clock is held within two seconds of the median of the voters' clocks, and never goes back.
+func TestMedianOfClocks(t *testing.T) {
+	const unknown = -1
+	for _, tc := range []struct {
+		name      string
+		own, b, c int64 // clocks in ms
+		want      int64
+	}{
+		{"all agree", 10_000, 10_000, 10_000, 10_000},
+		{"a little ahead", 11_500, 10_000, 10_100, 11_500},
+		{"an hour ahead", 10_000 + hourMS, 10_000, 10_100, 12_100},
+		{"an hour behind", 10_000, 10_000 + hourMS, 10_100 + hourMS, 8_000 + hourMS},
+		{"another an hour ahead", 10_000, 10_100, 10_000 + hourMS, 10_000},
+		{"one unknown", 10_000 + hourMS, unknown, 10_000, 12_000}, // the lower of two
+		{"all unknown", 10_000 + hourMS, unknown, unknown, 10_000 + hourMS},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			others := map[string]int64{"b": tc.b, "c": tc.c, "learner": 1}
+			sh := newShared(&Config{
+				NodeID: "a", LastSlot: 99, Clock: func() int64 { return tc.own + time.Since(start).Milliseconds() },
+				ClockOf: func(node string) (int64, bool) {
+					return others[node] + time.Since(start).Milliseconds(), others[node] != unknown
+				},
+			})
+			sh.configs.set(1, raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "learner", Suffrage: raft.Nonvoter}}})
+			sh.compareClocks()
+			if got := sh.clock.now(); got != tc.want {
+				t.Errorf("%s: %d, want %d", tc.name, got, tc.want)
+			}
+			time.Sleep(time.Minute) // the median goes on meanwhile
+			if got := sh.clock.now(); got != tc.want+60_000 {
+				t.Errorf("%s, a minute later: %d, want %d", tc.name, got, tc.want+60_000)
+			}
+			tc.own -= 2 * hourMS
+			if got := sh.clock.now(); got < tc.want+60_000 {
+				t.Errorf("%s: the clock went back to %d", tc.name, got)
+			}
+		})
+	}
+}
+
+// When a node leads whose clock is an hour ahead, nothing expires more than two seconds early. The IDs of entries
+// rise, also when the next leader's clock is right.
+func TestLeaderWithAWrongClock(t *testing.T) {
+	c := newTestCluster(t, "a", "b", "c")
+	start := time.Now()
+	clockOf := func(node string) (int64, bool) {
+		ms := 1_000_000 + time.Since(start).Milliseconds()
+		if node == "c" {
+			ms += hourMS
+		}
+		return ms, true
+	}
+	c.tune = func(id string, cfg *Config) {
+		withStreams(id, cfg)
+		cfg.Clock = func() int64 { ms, _ := clockOf(id); return ms }
+		cfg.ClockOf = clockOf
+	}
+	c.startAll()
+	names := streamNames(2)
+	c.write(c.ids, "SET", names[0], "v", "PX", fmt.Sprint(hourMS/2))
+	last := int64(0)
+	for _, id := range []string{"a", "c", "b", "c"} {
+		if n := c.leader(); n.id != id {
+			if err := n.shard.Transfer(background(t), id); err != nil {
+				t.Fatal(err)
+			}
+			c.eventually("the target leads", func() bool { return c.leader().id == id })
+		}
+		var ms, seq int64
+		reply := c.write([]string{id}, "XADD", names[1], "*", "f", "v")
+		if _, err := fmt.Sscanf(reply[strings.Index(reply, "\n")+1:], "%d-%d", &ms, &seq); err != nil {
+			t.Fatalf("%q: %v", reply, err)
+		}
+		now, _ := clockOf("a")
+		if ms < last || ms > now+maxSkewMS {
+			t.Errorf("with %s as leader, an entry gets the time %d, after %d and at %d", id, ms, last, now)
+		}
+		last = ms
+		if got := c.leader(id).mustDo(t, call.Read, "GET", names[0]); got != "$1\r\nv\r\n" {
+			t.Errorf("with %s as leader, the value has expired: %q", id, got)
+		}
+	}
+	if skew := c.nodes["c"].shard.ClockSkew(); skew < time.Hour-time.Second || skew > time.Hour+time.Second {
+		t.Errorf("the clock of c is ahead by %v", skew)
+	}
+	c.converge()
+}

@@ -1,0 +1,188 @@
+package stream
+
+import (
+	"fmt"
+
+	"millrace/command"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// A stream can have work to do although nobody writes to it: for example, its policy says that entries go after an
+// hour. The agenda is the timetable of all streams with such work. A stream stands there once, at the earliest time of
+// any of its work, and its head has the same time.
+//
+// When that time comes, the shard's leader proposes _DUE, an ordinary command in an ordinary record; see State.Due. It
+// takes the streams in the order of the agenda and calls each of the duties below. All replicas decide from the state and
+// the time of the record what is due. So a new leader has nothing to take over.
+//
+// The time is a lower bound: a change that makes work due later leaves it alone, and the next _DUE finds nothing to do
+// and notes the right time.
+//
+// To add another kind of work:
+//
+//  1. Write a duty, and add it to the list. It does the work that is due, but not more than it may, and answers when it
+//     wants to be called next.
+//  2. Call Tx.wake wherever a command creates work, or makes it due earlier.
+//
+// DEL, RENAME, COPY and splits of the shard need nothing more, because they know the agenda.
+
+// duty does one kind of work on a stream, as far as it is due at tx.NowMS. It may read, write or delete about most
+// records. units is how many it did. nextMS is the time at which there may be more work: tx.NowMS if the duty
+// had to stop early, and zero if only another command can create work.
+type duty func(tx *Tx, h *Head, most int) (units int, nextMS int64, err error)
+
+// duties lists all kinds of work.
+var duties []duty
+
+func init() { duties = []duty{endEntries, sweepEnds, retain, tendRetries, promote, tendCompaction} } // not above, because commands refer to the list
+
+// The bounds of one _DUE. It takes a few milliseconds. A stream with more work than dueOfStream goes back to the agenda,
+// behind those that were due before.
+const (
+	dueUnits    = 1024
+	dueOfStream = 512
+)
+
+// _DUE [NOSPACE]: does work of streams whose time has come. With NOSPACE, work that adds entries waits.
+var dueCmd = Command{
+	Command: command.Command{
+		Name: "_due", Arity: -1, Flags: command.Write | command.Internal, Group: "stream",
+		Summary: "Does the work of streams that is due, such as the removal of old entries.",
+	},
+	Work: Work{Fixed: 12 * (dueUnits + dueOfStream)},
+	Run:  runDue,
+}
+
+// WithoutSpace returns a command of [State.Due] for a shard whose disks are nearly full. Otherwise repeating entries could fill
+// them while all XADDs are refused.
+func WithoutSpace(due [][]byte) [][]byte {
+	if len(due) == 0 || !command.IsWord(due[0], "_DUE") {
+		return due
+	}
+	return append(due, []byte("NOSPACE"))
+}
+
+func runDue(tx *Tx, argv [][]byte) (resp.Value, error) {
+	tx.noSpace = len(argv) > 1
+	left := dueUnits
+	if tx.state.sys.walk != 0 {
+		if err := tx.walkPolicies(); err != nil {
+			return resp.Value{}, err
+		}
+		left -= policyWalkNames
+	}
+	if !tx.state.sys.agenda.due(tx.NowMS) {
+		return resp.OK, nil
+	}
+	err := tx.eachDue(kv.SystemAgenda, func() bool { return left <= 0 }, func(name []byte, atMS int64) error {
+		h, err := tx.loadHead(name)
+		if err == nil && (h == nil || h.AgendaMS != atMS) {
+			err = fmt.Errorf("stream: %d on the agenda for %q is of no stream", atMS, name)
+		}
+		if err != nil {
+			return err
+		}
+		n, err := tx.work(h, min(left, dueOfStream))
+		left -= n
+		tx.count(DueWork, uint64(n))
+		return err
+	})
+	return resp.OK, err
+}
+
+// work calls all duties of h, and notes when it is due again. It returns how many units that took.
+func (tx *Tx) work(h *Head, most int) (units int, err error) {
+	units = 1
+	if h.expired(tx.NowMS) {
+		return units + int(min(h.keyCount(), pointDeleteMax)), tx.remove(h)
+	}
+	if h.policy != nil {
+		h.policy.noted = true // so that applyPolicies leaves h alone
+		defer func() { h.policy.noted = false }()
+	}
+	if err := tx.setAgenda(h, 0); err != nil {
+		return units, err
+	}
+	added, pending := h.Added, h.Pending
+	n, err := tx.doDuties(h, duties, most-units)
+	if err == nil && h.policy != nil && (h.Added != added || h.Pending != pending) {
+		err = tx.wake(h, tx.NowMS+retainPauseMS) // a duty behind retain has added entries, or freed some
+	}
+	return units + n, err
+}
+
+// minDutyUnits is the share of a duty when those before it have used all units up.
+const minDutyUnits = 32
+
+// doDuties calls some duties of h, and makes sure that h is on the agenda when they want to be called next.
+func (tx *Tx) doDuties(h *Head, some []duty, most int) (units int, err error) {
+	nextMS := int64(0)
+	for _, do := range some {
+		n, atMS, err := do(tx, h, max(most-units, minDutyUnits))
+		if err != nil {
+			return units, fmt.Errorf("work of %q: %w", h.Name, err)
+		}
+		units, nextMS = units+n, earliest(nextMS, atMS)
+	}
+	return units, tx.resume(h, nextMS)
+}
+
+// earliest returns the earlier of two times. Zero means never.
+func earliest(aMS, bMS int64) int64 {
+	if aMS == 0 || bMS != 0 && bMS < aMS {
+		return bMS
+	}
+	return aMS
+}
+
+// mayAppend reports whether a duty can add an entry to h now. A nil h is a missing stream.
+func (tx *Tx) mayAppend(h *Head) bool {
+	return !tx.noSpace && (h == nil || h.Type == TypeStream && !h.expired(tx.NowMS) && h.Last != MaxID && !h.fullWith(0))
+}
+
+// appendOwn adds an entry that no XADD brings, under the next ID. A nil h is a missing stream, which is created
+// at name. Each KiB takes a unit, so that a _DUE writes about a MiB at most.
+func (tx *Tx) appendOwn(h *Head, name []byte, words [][]byte, endMS int64) error {
+	a, last := addArgs{auto: true, words: words, endMS: endMS}, ID{}
+	if h != nil {
+		last = h.Last
+	}
+	id, _ := a.nextID(last, tx.NowMS) // no refusal, because the caller has looked at h.Last
+	_, err := tx.add(h, name, &a, id)
+	return firstError(err, tx.step(2+len(words)/64+int(a.size()>>10)))
+}
+
+// wake puts h on the agenda at atMS, unless it is there at an earlier time.
+func (tx *Tx) wake(h *Head, atMS int64) error {
+	if h.AgendaMS != 0 && h.AgendaMS <= atMS {
+		return nil
+	}
+	return tx.setAgenda(h, atMS)
+}
+
+// resume is wake, except that zero means never.
+func (tx *Tx) resume(h *Head, atMS int64) error {
+	if atMS == 0 {
+		return nil
+	}
+	return tx.wake(h, atMS)
+}
+
+// setAgenda moves h to atMS on the agenda, or takes it off when atMS is zero.
+func (tx *Tx) setAgenda(h *Head, atMS int64) error {
+	if atMS == h.AgendaMS {
+		return nil
+	}
+	if h.AgendaMS != 0 {
+		if err := tx.strike(kv.SystemAgenda, h.Name, h.AgendaMS); err != nil {
+			return err
+		}
+	}
+	h.AgendaMS = atMS
+	tx.dirty(h)
+	if atMS == 0 {
+		return nil
+	}
+	return tx.enter(kv.SystemAgenda, h.Name, atMS)
+}

@@ -1,0 +1,179 @@
+package stream
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+)
+
+// An entry is spent when its last delivery has failed, or when XNACK FATAL has rejected it. It stays pending, but no reader gets it. If
+// the group has a DEAD-LETTER stream, _DUE adds a copy there and takes the entry off the pending list, both in one record:
+//
+//	XGROUP CFGSET s g ACK-TIMEOUT 30s MAX-DELIVERIES 2 DEAD-LETTER {s}:dead
+//
+//	0 s    c1 reads 5-1      taken
+//	30 s   c2 reads 5-1      taken for the last time
+//	60 s                     spent, and a moment later a dead letter with the reason "timeout"
+//
+// If the stream of dead letters is full or of another type, the entry stays spent, and nothing is lost.
+
+// letterFields are the fields that a dead letter has behind those of its entry.
+var letterFields = [...]string{"_dead-stream", "_dead-id", "_dead-group", "_dead-consumer", "_dead-deliveries", "_dead-reason"}
+
+// letter is a dead letter.
+type letter struct {
+	words         [][]byte // of the entry
+	stream, group []byte
+	id            ID
+}
+
+// parseLetter reads the words of a dead letter, and reports whether they are one.
+func parseLetter(words [][]byte) (l letter, ok bool) {
+	n := len(words) - 2*len(letterFields)
+	if n < 2 {
+		return l, false
+	}
+	for i, field := range letterFields {
+		if string(words[n+2*i]) != field {
+			return l, false
+		}
+	}
+	l = letter{words: words[:n], stream: words[n+1], group: words[n+5]}
+	l.id, ok = parseID(words[n+3], 0)
+	return l, ok
+}
+
+// ownWords returns the words of an entry without the six fields, if it is a dead letter.
+func ownWords(words [][]byte) [][]byte {
+	if l, ok := parseLetter(words); ok {
+		return l.words
+	}
+	return words
+}
+
+// reason returns why an entry is spent, and the event that counts its dead letter.
+func (t turn) reason() (string, Event) {
+	switch t.state {
+	case turnFailed:
+		return "failed", DeadFailed
+	case turnRejected:
+		return "rejected", DeadRejected
+	}
+	return "timeout", DeadTimedOut
+}
+
+// The pause after the stream of dead letters has refused one doubles from the first to the second.
+const (
+	minStuckMS = 1000
+	maxStuckMS = 5 * 60_000
+)
+
+// eachSpent is eachTurn for the entries that are spent.
+func (tx *Tx) eachSpent(h *Head, g *group, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
+	return tx.eachTurn(h, g, g.retry.finalFrom, claimPlace{due: finalPlaces | uint64(tx.NowMS+1)}, f)
+}
+
+// burySpent turns spent entries of g into dead letters. It has the results of a duty.
+func (tx *Tx) burySpent(h *Head, g *group, most int) (units int, nextMS int64, err error) {
+	p, before := g.retry, tx.spent
+	open := func() bool { return p.deadLetter != "" && !p.paused && p.stuckUntilMS <= uint64(tx.NowMS) }
+	buried := 0
+	next, err := tx.eachSpent(h, g, func(id ID, e pendingEntry) (bool, error) {
+		if !open() || buried > 0 && tx.spent-before >= most {
+			return false, nil
+		}
+		buried++
+		return tx.bury(h, g, id, e)
+	})
+	if err != nil {
+		return 0, 0, err
+	}
+	if p.finalFrom.less(next) {
+		p.finalFrom = next
+		tx.changedGroup(h, g)
+	}
+	if p.deadLetter != "" && !p.paused {
+		if nextMS, err = tx.firstTurn(h, g, p.finalFrom, keptPlaces); nextMS != 0 {
+			nextMS = max(nextMS, tx.NowMS, int64(p.stuckUntilMS))
+		}
+	}
+	return tx.spent - before, nextMS, err
+}
+
+// bury turns the spent entry id into a dead letter, and reports whether it has left the group. An entry that was deleted from
+// the stream leaves without a letter.
+func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
+	raw, exists, err := tx.getEntry(h, id)
+	if err != nil || !exists {
+		return true, firstError(err, tx.dropPending(h, g, id))
+	}
+	p, name := g.retry, []byte(g.retry.deadLetter)
+	tx.changedGroup(h, g)
+	// A name that has expired is left to _EXPIRE, because its removal would change the agenda during the walk over it.
+	to, err := tx.loadHead(name)
+	if err != nil {
+		return false, err
+	}
+	if to == h || !tx.mayAppend(to) { // to is h after a RENAME
+		p.stuckMS = min(max(2*p.stuckMS, minStuckMS), maxStuckMS)
+		p.stuckUntilMS = uint64(tx.NowMS) + p.stuckMS
+		return false, tx.stepRead(len(raw))
+	}
+	words, err := tx.letterWords(h, g, id, e, raw)
+	if err == nil {
+		err = tx.appendOwn(to, name, words, 0)
+	}
+	if err != nil {
+		return false, err
+	}
+	_, event := e.reason()
+	tx.count(event, 1)
+	p.stuckMS, p.stuckUntilMS = 0, 0
+	p.deadLetters++
+	if p.deadRun++; p.deadPause > 0 && p.deadRun >= p.deadPause {
+		p.paused, p.deadRun = true, 0
+		tx.count(GroupPaused, 1)
+	}
+	return true, tx.dropPending(h, g, id)
+}
+
+// letterWords returns the dead letter of an entry with the record raw. If the entry is a dead letter itself, its six fields are
+// replaced, so that letters cannot grow for ever between two streams.
+func (tx *Tx) letterWords(h *Head, g *group, id ID, e pendingEntry, raw []byte) ([][]byte, error) {
+	words, err := entryWords(bytes.Clone(raw))
+	if err != nil {
+		return nil, err
+	}
+	words = ownWords(words)
+	owner, err := tx.ownerName(h, g, pendingEntry{cid: cmp.Or(e.cid, e.owner)})
+	if err != nil && !errors.Is(err, errNoConsumer) { // it may have been deleted
+		return nil, err
+	}
+	reason, _ := e.reason()
+	values := [len(letterFields)][]byte{h.Name, id.Append(nil), g.name, owner, strconv.AppendUint(nil, e.deliveries, 10), []byte(reason)}
+	words = slices.Grow(words, 2*len(values))
+	for i, v := range values {
+		words = append(words, []byte(letterFields[i]), v)
+	}
+	return words, nil
+}
+
+// giveUp makes the pending entry id spent, because somebody asks for it although it has had all its deliveries. Its
+// owner has probably crashed on it.
+func (tx *Tx) giveUp(h *Head, g *group, id ID, e pendingEntry) error {
+	e.turn = turn{state: turnTimedOut, at: uint64(tx.NowMS), owner: cmp.Or(e.cid, e.owner)}
+	e.time = g.released
+	g.released++
+	tx.changedGroup(h, g)
+	return tx.movePending(h, g, id, nil, e)
+}
+
+// acknowledge takes the entry id off the pending list of g, because a consumer has finished it.
+func (tx *Tx) acknowledge(h *Head, g *group, id ID) error {
+	if g.retry != nil {
+		g.retry.deadRun = 0
+	}
+	return tx.dropPending(h, g, id)
+}

@@ -1,0 +1,173 @@
+package stream
+
+import (
+	"bytes"
+	"fmt"
+
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// The parameter stream-policies gives a policy to all streams whose names fit a pattern:
+//
+//	CONFIG SET stream-policies "log:* TRIM-MAXAGE 30d; job:* TRIM-MAXLEN 0 TRIM-REFS ACKED"
+//
+// The first rule that fits a name counts. An option that XCFGSET has set for the stream itself comes before it.
+//
+// Each shard keeps the text in a system key. The head of a stream has a copy of its rule, so that no command has to look
+// at patterns. The copy is made when the name is created. After a change of the parameter, _DUE looks at all names, some at a time.
+
+// policyRule is a rule of stream-policies.
+type policyRule struct {
+	pattern []byte
+	rules   ruleSet
+}
+
+// The bounds of stream-policies. A pattern that takes more work than maxRuleWork on a name does not fit it.
+const (
+	maxPoliciesText = 8192
+	maxPolicyRules  = 64
+	maxRuleWork     = 1 << 11
+	policyWalkNames = 200
+)
+
+// parsePolicies reads the text of stream-policies. fault says which rule is wrong, and why.
+func parsePolicies(text []byte) (rules []policyRule, fault string) {
+	if len(text) > maxPoliciesText {
+		return nil, fmt.Sprintf("argument must have at most %d bytes", maxPoliciesText)
+	}
+	for part := range bytes.SplitSeq(text, []byte(";")) {
+		words := bytes.Fields(part)
+		if len(words) == 0 {
+			continue
+		}
+		wrong := func(why string) (_ []policyRule, fault string) {
+			return nil, fmt.Sprintf("rule %d: %s", len(rules)+1, why)
+		}
+		if len(rules) == maxPolicyRules {
+			return wrong(fmt.Sprintf("there may be at most %d rules", maxPolicyRules))
+		}
+		if len(words) == 1 || len(words)%2 == 0 {
+			return wrong("it must be a pattern, and then options with a value each")
+		}
+		var change policyChange
+		for i := 1; i < len(words); i += 2 {
+			if !isPolicyOption(words[i]) {
+				return wrong("syntax error")
+			}
+			if refusal := change.set(words[i], words[i+1]); refusal != nil {
+				return wrong(string(bytes.TrimPrefix(refusal.Str, []byte("ERR "))))
+			}
+		}
+		rule := policyRule{pattern: words[0]}
+		change.apply(&rule.rules)
+		rules = append(rules, rule)
+	}
+	return rules, ""
+}
+
+// policies returns the rules of stream-policies. Only a write may call it.
+func (tx *Tx) policies() ([]policyRule, error) {
+	s := tx.state
+	if !s.rulesLoaded {
+		text, err := tx.policiesText()
+		if err != nil {
+			return nil, err
+		}
+		rules, fault := parsePolicies(text)
+		if fault != "" {
+			return nil, fmt.Errorf("stream: stored policies: %s", fault)
+		}
+		s.rules, s.rulesLoaded = rules, true
+	}
+	return s.rules, nil
+}
+
+func (tx *Tx) policiesText() ([]byte, error) {
+	text, _, err := tx.kv.Get(kv.SystemKey(tx.firstSlot, kv.SystemPolicies))
+	if err != nil {
+		return nil, fmt.Errorf("stream: read stream-policies: %w", err)
+	}
+	return text, nil
+}
+
+// setPolicies changes stream-policies. The text must be correct.
+func (tx *Tx) setPolicies(text []byte) error {
+	rules, _ := parsePolicies(text)
+	tx.state.rules, tx.state.rulesLoaded = rules, true
+	tx.state.sys.walk, tx.state.sys.dirty = 1, true
+	key := kv.SystemKey(tx.firstSlot, kv.SystemPolicies)
+	if len(rules) == 0 {
+		return tx.batch.Delete(key)
+	}
+	return tx.batch.Set(key, text)
+}
+
+// inherit gives the stream h the first rule that fits its name.
+func (tx *Tx) inherit(h *Head) error {
+	rules, err := tx.policies()
+	if err != nil {
+		return err
+	}
+	given := ruleSet{}
+	for i := range rules {
+		if ok, work := match(rules[i].pattern, h.Name, maxRuleWork); ok && work <= maxRuleWork {
+			given = rules[i].rules
+			break
+		}
+	}
+	p := h.policy
+	if p == nil {
+		p = &policy{}
+	}
+	if p.given == given {
+		return nil
+	}
+	p.given = given
+	return tx.setPolicy(h, p)
+}
+
+// walkPolicies lets some streams inherit their rules anew, from the place of system.walk on.
+func (tx *Tx) walkPolicies() error {
+	sys := tx.state.sys
+	var names [][]byte
+	next, last := place(0), endPlace
+	err := tx.eachName(place(sys.walk-1), func(p place, name []byte) (bool, error) {
+		if len(names) >= policyWalkNames && p != last {
+			next = p
+			return false, nil
+		}
+		last = p
+		names = append(names, bytes.Clone(name))
+		return true, nil
+	})
+	if err != nil {
+		return err
+	}
+	sys.walk, sys.dirty = 0, true
+	if next != 0 {
+		sys.walk = uint64(next) + 1
+	}
+	for _, name := range names {
+		h, err := tx.loadHead(name)
+		if err == nil && h != nil && h.Type == TypeStream {
+			err = tx.inherit(h)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// policiesName is the name of the parameter.
+const policiesName = "stream-policies"
+
+// checkPolicies refuses a wrong text for CONFIG SET.
+func checkPolicies(text []byte) *resp.Value {
+	if _, fault := parsePolicies(text); fault != "" {
+		e := resp.Err("ERR CONFIG SET failed (possibly related to argument '" + policiesName + "') - " + fault)
+		return &e
+	}
+	return nil
+}

@@ -1,0 +1,61 @@
+package stream
+
+import (
+	"fmt"
+
+	"millrace/kv"
+)
+
+// MaySplit reports whether the shard can be split before slot at: both heirs must have slots, and no
+// section may be divided.
+func (s *State) MaySplit(at uint16) bool {
+	return s.firstSlot < at && at <= s.lastSlot && at%kv.SectionSlots == 0
+}
+
+// Split writes into b the records with which two heirs go on: one with the slots before at, and one
+// with the slots from at on. Names, values and deadlines stay as they are. The owner has called Flush
+// for all commands before, and calls none of the methods that change the state afterwards.
+//
+// The work is a few additions for each section, however many names there are.
+func (s *State) Split(b kv.Batch, at uint16) error {
+	sys, err := loadSystem(b, s.firstSlot)
+	if err != nil {
+		return err
+	}
+	// The modifications go on from the same number, so that no value gets the number of another one and
+	// a WATCH from before sees no change where there is none.
+	left, right := *sys, *sys
+	for _, half := range []struct {
+		sys         *system
+		first, last uint16
+	}{{&left, s.firstSlot, at - 1}, {&right, at, s.lastSlot}} {
+		if err := half.sys.count(b, half.first, half.last); err != nil {
+			return err
+		}
+		if err := b.Set(kv.SystemKey(half.first, kv.SystemState), half.sys.encode()); err != nil {
+			return fmt.Errorf("stream: write a system record: %w", err)
+		}
+	}
+	policies, ok, err := b.Get(kv.SystemKey(s.firstSlot, kv.SystemPolicies))
+	if err == nil && ok {
+		err = b.Set(kv.SystemKey(at, kv.SystemPolicies), policies)
+	}
+	s.Reset()
+	return err
+}
+
+// count sets the counts of s to the sums over the sections of the slots first to last.
+func (s *system) count(r kv.Reader, first, last uint16) error {
+	s.keys, s.deadlines, s.agenda, s.cleanups = 0, timetable{}, timetable{}, 0
+	for slot := int(first); slot <= int(last); slot = kv.NextSection(slot) {
+		sec, err := loadSection(r, uint16(slot))
+		if err != nil {
+			return err
+		}
+		s.keys += sec.names
+		s.deadlines.merge(&sec.deadlines)
+		s.agenda.merge(&sec.agenda)
+		s.cleanups += sec.cleanups
+	}
+	return nil
+}

@@ -1,0 +1,152 @@
+package stream
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"millrace/command"
+	"millrace/resp"
+)
+
+// XREPLAY dead-key key [READD] IDS numids id [id …]: gives the entries of dead letters back to the groups that gave them up, and
+// deletes these letters. It answers a number for each ID; see the constants below.
+//
+// The stream is a word of the command although each letter names it. Otherwise a forged letter could reach a stream to
+// which the user has no right.
+var xreplay = Command{
+	Command: command.Command{
+		Name: "xreplay", Arity: -6, Flags: command.Write | command.DenyOOM | command.Large,
+		Usage:      "dead:key key [READD] IDS ids:(numids:int id...)",
+		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW update"},
+		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
+		Summary:    "Gives dead letters back to their groups, which deliver the entries again.",
+		Complexity: "O(N) for letters of N bytes.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, _, refusal := parseReplay(argv)
+			return refusal
+		},
+	},
+	Work: Work{Fixed: 100 + 4*pointDeleteMax, Word: 40, WordGroup: 8},
+	Run:  runXReplay,
+}
+
+// The answers for one ID.
+const (
+	replayNoLetter = -1 // there is no such letter, or it is of another stream
+	replayGone     = 0  // the entry, the group or its retry policy is gone; the letter stays
+	replayPending  = 1  // the entry is pending again, under its old ID and with no deliveries
+	replayAdded    = 2  // the entry was gone, and READD has added it anew for all groups
+)
+
+const maxReplayIDs = 1000
+
+var errReplayMany = resp.Err(fmt.Sprintf("ERR XREPLAY takes at most %d IDs", maxReplayIDs))
+
+func parseReplay(argv [][]byte) (ids []ID, readd bool, refusal *resp.Value) {
+	words := argv[3:]
+	if readd = command.IsWord(words[0], "READD"); readd {
+		words = words[1:]
+	}
+	switch n, ok := command.ParseInt(words[1]); {
+	case bytes.Equal(argv[1], argv[2]):
+		refusal = &errSameObject
+	case !command.IsWord(words[0], "IDS"):
+		refusal = &errIDsRequired
+	case !ok || n < 1:
+		refusal = &errNumIDs
+	case n != int64(len(words)-2):
+		refusal = &errNumIDsCount
+	case n > maxReplayIDs:
+		refusal = &errReplayMany
+	default:
+		ids, refusal = parseIDs(words[2:])
+	}
+	return ids, readd, refusal
+}
+
+func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
+	ids, readd, refusal := parseReplay(argv)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	dead, refusal, err := tx.stream(argv[1])
+	if err != nil || refusal != nil {
+		return refused(refusal, err)
+	}
+	h, refusal, err := tx.stream(argv[2])
+	if h != nil && readd {
+		refusal, err = tx.admits(h)
+	}
+	if err != nil || refusal != nil {
+		return refused(refusal, err)
+	}
+	answers := make([]resp.Value, len(ids))
+	for i, id := range ids {
+		answer := int64(replayNoLetter)
+		l, ok, err := tx.letter(dead, id)
+		if ok && bytes.Equal(l.stream, argv[2]) {
+			answer, err = tx.replay(h, &l, readd)
+		}
+		if err == nil && answer >= replayPending {
+			err = tx.discard(dead, id)
+		}
+		if err != nil {
+			return resp.Value{}, err
+		}
+		answers[i] = resp.Int(answer)
+	}
+	return resp.Array(answers...), nil
+}
+
+// letter returns the entry id of the stream dead, which may be nil, and reports whether it is a dead letter.
+func (tx *Tx) letter(dead *Head, id ID) (letter, bool, error) {
+	if dead == nil {
+		return letter{}, false, nil
+	}
+	raw, ok, err := tx.getEntry(dead, id)
+	if err = firstError(err, tx.stepWrite(len(raw))); err != nil || !ok {
+		return letter{}, false, err
+	}
+	words, err := entryWords(bytes.Clone(raw))
+	l, ok := parseLetter(words)
+	return l, ok, err
+}
+
+// replay gives the entry of a letter back to the stream h, which may be nil, and returns the answer.
+func (tx *Tx) replay(h *Head, l *letter, readd bool) (int64, error) {
+	if h == nil {
+		return replayGone, nil
+	}
+	g, err := tx.group(h, l.group)
+	if err != nil || g == nil {
+		return replayGone, err
+	}
+	switch there, err := tx.hasEntryOf(h, l); {
+	case err != nil:
+		return 0, err
+	case !there && readd && h.Last != MaxID && h.compaction.field == "": // it would replace a newer entry
+		return replayAdded, tx.appendOwn(h, h.Name, l.words, 0)
+	case !there, !g.retry.on():
+		return replayGone, nil
+	case g.delivered.Less(l.id): // the group was set back, and will come to the entry
+		return replayPending, nil
+	}
+	f := tx.finder(h, 1)
+	r, err := f.releasable(g, l.id, true)
+	if err = f.close(err); err != nil {
+		return 0, err
+	}
+	tx.touchHead(h)
+	return replayPending, tx.release(h, g, l.id, &r, &nackArgs{retries: 0})
+}
+
+// hasEntryOf reports whether h has the entry of a letter. After a DEL, another entry may have its ID.
+func (tx *Tx) hasEntryOf(h *Head, l *letter) (bool, error) {
+	raw, ok, err := tx.getEntry(h, l.id)
+	if err = firstError(err, tx.stepRead(len(raw))); err != nil || !ok {
+		return false, err
+	}
+	words, err := entryWords(raw)
+	return slices.EqualFunc(ownWords(words), l.words, bytes.Equal), err
+}

@@ -1,0 +1,173 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"millrace/node"
+)
+
+// shardAction runs a subcommand of MILLRACE SHARD, and returns the shards after it.
+func shardAction(cl *redis.Client, words ...any) (shards []node.ShardStatus, err error) {
+	text, err := cl.Do(context.Background(), append([]any{"MILLRACE", "SHARD"}, words...)...).Text()
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &shards)
+	}
+	return shards, err
+}
+
+// TestShardPlacement moves the leadership and a replica of a shard by hand. A pinned shard stays there. Whatever would leave a shard worse
+// off is refused.
+func TestShardPlacement(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Nodes: 4, Shards: 1})
+	cl := client(c.Nodes[0].Addr.Client)
+	defer cl.Close()
+	shard := func() node.ShardStatus {
+		shards, err := shardAction(cl, "LIST")
+		if err != nil || len(shards) != 1 {
+			t.Fatal(shards, err)
+		}
+		return shards[0]
+	}
+	nodesOf := func(s node.ShardStatus) (ids []string) {
+		for _, r := range s.Replicas {
+			ids = append(ids, r.Node)
+		}
+		return ids
+	}
+	var before node.ShardStatus
+	eventually(t, "three replicas vote", func() bool {
+		before = shard()
+		return len(before.Replicas) == 3 && before.Unsettled == "" && before.Leader == before.Preferred
+	})
+	has := nodesOf(before)
+	outside := c.Nodes[slices.IndexFunc(c.Nodes, func(n *Node) bool { return !slices.Contains(has, n.ID()) })].ID()
+	other := has[slices.IndexFunc(has, func(id string) bool { return id != before.Leader })]
+
+	for _, tc := range []struct {
+		words []any
+		want  string
+	}{
+		{[]any{"TRANSFER", 1, outside}, "ERR not safe: node " + outside[:8] + " has no replica of shard 1; millrace shard move"},
+		{[]any{"MOVE", 1, has[0], has[1]}, "ERR not safe: node " + has[1][:8] + " has a replica of shard 1 already"},
+		{[]any{"MOVE", 1, outside, has[1]}, "ERR node " + outside[:8] + " has no replica of shard 1"},
+		{[]any{"MOVE", 1, has[1], "nowhere"}, "ERR no node is called"},
+		{[]any{"PIN", 7}, `ERR no shard "7"`},
+		{[]any{"MOVE", 1}, "ERR unknown subcommand or wrong number of arguments"},
+	} {
+		if _, err := shardAction(cl, tc.words...); err == nil || !strings.HasPrefix(err.Error(), tc.want) {
+			t.Errorf("%v: %v, want %s", tc.words, err, tc.want)
+		}
+	}
+
+	// The map notes the first leader a moment after its election. A command is refused before that, or as STALE if it meets the change.
+	act := func(words ...any) {
+		eventually(t, "the command is accepted", func() bool {
+			_, err := shardAction(cl, words...)
+			if err != nil && !strings.Contains(err.Error(), "STALE") && !strings.Contains(err.Error(), "has not had a leader yet") {
+				t.Fatal(words, err)
+			}
+			return err == nil
+		})
+	}
+	act("TRANSFER", 1, other)
+	eventually(t, "the chosen node leads", func() bool { return shard().Leader == other })
+	act("MOVE", 1, before.Leader, outside)
+	eventually(t, "the replica has moved", func() bool {
+		s := shard()
+		return s.Unsettled == "" && s.Pinned && slices.Contains(nodesOf(s), outside) && !slices.Contains(nodesOf(s), before.Leader)
+	})
+	act("UNPIN", 1)
+	eventually(t, "the pin is gone", func() bool { return !shard().Pinned })
+}
+
+// TestCloseClients closes the clients of a drained node one after the other. Each gets the answers to its commands first.
+func TestCloseClients(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 1})
+	cl, own := client(c.Nodes[0].Addr.Client), client(c.Nodes[1].Addr.Client)
+	defer cl.Close()
+	defer own.Close()
+	if err := nodeAction(own, "CLOSE", 1); err == nil || !strings.Contains(err.Error(), "is not drained") {
+		t.Errorf("a node that is not drained closes clients: %v", err)
+	}
+	const clients = 4
+	conns := make([]net.Conn, clients)
+	for i := range conns {
+		nc, err := net.Dial("tcp", c.Nodes[1].Addr.Client)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		conns[i] = nc
+	}
+	eventually(t, "the node is drained", func() bool { return nodeAction(cl, "DRAIN", c.Nodes[1].ID()) == nil })
+	eventually(t, "the node knows it", func() bool { return nodeAction(own, "CLOSE", 0) == nil })
+	for _, nc := range conns {
+		if _, err := nc.Write([]byte("INCR n\r\n")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, "no old client is left", func() bool {
+		left, err := own.Do(context.Background(), "MILLRACE", "NODE", "CLOSE", 1).Text()
+		return err == nil && (left == "1" || left == "0") // the connection that asks, unless it is closed itself
+	})
+	for i, nc := range conns {
+		nc.SetReadDeadline(time.Now().Add(5 * time.Second))
+		buf := make([]byte, 64)
+		n, err := nc.Read(buf)
+		if err != nil || buf[0] != ':' {
+			t.Errorf("client %d: %q, %v", i, buf[:n], err)
+			continue
+		}
+		if n, err := nc.Read(buf); n > 0 || err == nil {
+			t.Errorf("client %d is still connected: %q", i, buf[:n])
+		}
+	}
+}
+
+// TestForgetLost gives up the replicas of a dead node in a cluster that has no other node for them. That is refused while
+// the node lives, and when its data may be the last.
+func TestForgetLost(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 2})
+	cl := client(c.Nodes[0].Addr.Client)
+	defer cl.Close()
+	waitReplicas(t, c, 3) // the cluster map as well: it begins on one node
+	gone, last := c.Nodes[2], c.Nodes[1]
+	if err := nodeAction(cl, "FORGET", gone.ID(), "LOST"); err == nil || !strings.Contains(err.Error(), "is alive") {
+		t.Errorf("a living node is lost: %v", err)
+	}
+	c.Kill(gone)
+	eventually(t, "the dead node is missed", func() bool {
+		err := nodeAction(cl, "FORGET", gone.ID())
+		return err != nil && strings.Contains(err.Error(), "may still need its replica")
+	})
+	if err := nodeAction(cl, "FORGET", gone.ID(), "LOST"); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "all shards have two replicas", func() bool {
+		st, err := c.Status(c.Nodes[0])
+		return err == nil && st.Healthy && !slices.ContainsFunc(st.Nodes, func(n node.NodeStatus) bool { return n.ID == gone.ID() }) &&
+			!slices.ContainsFunc(st.Shards, func(s node.ShardStatus) bool { return s.ID > 0 && len(s.Replicas) != 2 })
+	})
+	if err := cl.Set(t.Context(), "k", "v", 0).Err(); err != nil {
+		t.Error(err)
+	}
+	c.Kill(last)
+	eventually(t, "the last copies are not given up", func() bool {
+		err := nodeAction(cl, "FORGET", last.ID(), "LOST")
+		return err != nil && strings.Contains(err.Error(), "has no leader, so that the data of node")
+	})
+}

@@ -1,0 +1,73 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestWrongClock gives the leaderships back to a node whose clock is an hour ahead. Nothing expires early, and the IDs
+// of entries rise.
+func TestWrongClock(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 4, Args: []string{"--enable-debug"}})
+	n := c.Nodes[0]
+	rest := others(c, n)
+	cl, own := client(rest[0].Addr.Client), client(n.Addr.Client)
+	ctx := context.Background()
+	const names = 20
+	last := make([]int64, names)
+	add := func(when string) {
+		for i := range names {
+			id, err := cl.Do(ctx, "XADD", fmt.Sprint("s", i), "*", "f", "v").Text()
+			if err != nil {
+				t.Fatal(err)
+			}
+			var ms, seq int64
+			if _, err := fmt.Sscanf(id, "%d-%d", &ms, &seq); err != nil {
+				t.Fatal(err)
+			}
+			if now := time.Now().UnixMilli(); ms < last[i] || ms > now+2000 {
+				t.Errorf("%s, an entry has the time %d, after %d and at %d", when, ms, last[i], now)
+			}
+			last[i] = ms
+			if v, err := cl.Get(ctx, fmt.Sprint("k", i)).Result(); err != nil {
+				t.Errorf("%s, a value that lives for half an hour is %q, %v", when, v, err)
+			}
+		}
+	}
+	for i := range names {
+		if err := cl.Set(ctx, fmt.Sprint("k", i), "v", 30*time.Minute).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	add("at first")
+	eventually(t, "the node can be drained", func() bool { return nodeAction(cl, "DRAIN", n.ID()) == nil })
+	eventually(t, "the drained node leads nothing", func() bool { return leads(t, c, rest[0], n) == 0 })
+	if err := own.Do(ctx, "DEBUG", "CLOCK-OFFSET", 3_600_000).Err(); err != nil {
+		t.Fatal(err)
+	}
+	add("while others lead")
+	if err := nodeAction(cl, "UNDRAIN", n.ID()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the node leads again", func() bool { return leads(t, c, rest[0], n) > 0 })
+	add("with the wrong clock")
+	r, err := c.Get(n, "/metrics", HealthyTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	page, err := io.ReadAll(r.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !regexp.MustCompile(`millrace_clock_skew_seconds\{shard="1"\} (3600|3599|3601)`).Match(page) {
+		t.Errorf("the metrics do not show the skew:\n%s", strings.Join(regexp.MustCompile("(?m)^millrace_clock.*").FindAllString(string(page), -1), "\n"))
+	}
+}

@@ -1,0 +1,132 @@
+package cluster
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"millrace/call"
+	"millrace/node"
+)
+
+// fillRandom adds so many MiB that cannot be compressed to 64 streams, in entries of 64 KiB.
+func fillRandom(t *testing.T, n *Node, mib int) {
+	t.Helper()
+	cl := client(n.Addr.Client)
+	defer cl.Close()
+	value := make([]byte, 64<<10)
+	for i := range 16 * mib {
+		rand.Read(value)
+		if err := cl.Do(t.Context(), "XADD", fmt.Sprint("bulk-", i%64), "*", "v", value).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// mustOperate repeats a subcommand of MILLRACE until it is accepted.
+func mustOperate(t *testing.T, n *Node, line string) {
+	t.Helper()
+	eventually(t, line, func() bool { return !strings.HasPrefix(operate(n, line), "ERR") })
+}
+
+// TestMoveIsSteered copies a shard to a new node slowly, watches the progress, pauses the copy, and lets it
+// finish at a higher rate.
+func TestMoveIsSteered(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Nodes: 1, Shards: 1, Args: []string{"--replicas", "2", "--log-records", "100"}})
+	first := c.Nodes[0]
+	fillRandom(t, first, 40)
+	mustOperate(t, first, "CLUSTER SET snapshot-rate 1MiB")
+	second := c.Add()
+	var st node.Status
+	progress := func() *call.SnapshotProgress {
+		st, _ = c.Status(first)
+		for _, s := range st.Shards {
+			for _, r := range s.Replicas {
+				if s.ID == 1 && r.Node == second.ID() {
+					return r.Snapshot
+				}
+			}
+		}
+		return nil
+	}
+	var p *call.SnapshotProgress
+	eventually(t, "the copy has a rate", func() bool { p = progress(); return p != nil && p.Rate > 0 })
+	if p.TotalBytes < 40<<20 || p.Rate > 3<<20 || !strings.Contains(st.Why(), "of 40 MiB sent") {
+		t.Errorf("progress %+v; status says: %s", *p, st.Why())
+	}
+
+	mustOperate(t, first, "CLUSTER SET moves paused")
+	mustOperate(t, first, "CLUSTER SET snapshot-rate 500MiB")
+	eventually(t, "the copy has stopped, and the cluster says why", func() bool {
+		return progress() == nil && strings.Contains(operate(first, "CLUSTER SHOW"), "has its copy, but moves are paused")
+	})
+	if !slices.ContainsFunc(st.Problems, func(p node.Problem) bool { return p.Code == "moves-paused" }) {
+		t.Errorf("status does not name the pause: %s", st.Why())
+	}
+	if st.Healthy {
+		t.Errorf("the cluster is healthy with one copy of two: %s", st.Why())
+	}
+	if code, out, err := c.Run("cluster", "set", "moves", "on", "--wait", "--addr", first.Addr.Client); code != 0 || err != nil {
+		t.Fatalf("exit code %d, %v:\n%s", code, err, out)
+	}
+	if sent := strings.Count(c.LogTail(first, 1000), "sending a snapshot"); sent < 2 {
+		t.Errorf("%d snapshots were sent, so the pause has ended none", sent)
+	}
+}
+
+// TestCopiedDirectory starts a node on a copy of the directory of one that runs. It ends before any other
+// node hears of it.
+func TestCopiedDirectory(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Nodes: 1, Shards: 1})
+	n, dir := c.Nodes[0], filepath.Join(t.TempDir(), "copy")
+	c.Terminate(n)
+	if out, err := exec.Command("cp", "-Rp", n.Dir, dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	c.Restart(n)
+	c.WaitHealthy()
+	for range 2 { // a supervisor may start it again
+		code, out := Exec(t, c.serverArgs(&Node{Dir: dir, Index: 1})...)
+		if code != node.ExitMisfit || !strings.Contains(out, "start it on an empty directory") || strings.Contains(out, "millrace is up") {
+			t.Errorf("exit code %d:\n%s", code, out)
+		}
+	}
+}
+
+// TestPlannedRestartIsQuiet restarts each node in turn while clients write. No node warns about its connections.
+func TestPlannedRestartIsQuiet(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 4})
+	waitReplicas(t, c, 3)
+	l := startLoad("restart", 4, c.Addrs()...)
+	c.install("", c.Nodes...)
+	l.end(t, c)
+	var warnings []string
+	for _, n := range c.Nodes {
+		log, err := os.ReadFile(n.Dir + ".log")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(log)) {
+			if strings.Contains(line, "level=WARN") {
+				warnings = append(warnings, line)
+			}
+		}
+	}
+	t.Logf("%d warnings:\n%s", len(warnings), strings.Join(warnings, ""))
+	if slices.ContainsFunc(warnings, func(w string) bool {
+		return strings.Contains(w, "cannot connect to peer") && strings.Contains(w, "connection refused")
+	}) {
+		t.Error("a node has warned that it cannot connect to one that had announced its stop")
+	}
+}

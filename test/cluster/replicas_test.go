@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+)
+
+// TestReplicas changes the number of replicas of a running cluster from 1 to 3 to 5 and back, while its
+// nodes grow from one to five and clients write. Nothing is lost, also when the first node dies as soon
+// as there are three copies.
+func TestReplicas(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Nodes: 1, Expect: 1, Shards: 2, Args: []string{"--replicas", "1"}})
+	founder := c.Nodes[0]
+	set := func(n *Node, want int, replicas int, flags ...string) {
+		t.Helper()
+		args := append([]string{"cluster", "set", "replicas", fmt.Sprint(replicas), "--wait", "--addr", n.Addr.Client}, flags...)
+		if code, out, err := c.Run(args...); code != want || err != nil {
+			t.Fatalf("%v: exit code %d, want %d: %v\n%s\n%s", args, code, want, err, out, c.LogTail(n, 40))
+		}
+	}
+	voters := func(n *Node, want int) {
+		t.Helper()
+		st, err := c.Status(n)
+		if err != nil {
+			t.Error(err)
+		}
+		for _, s := range st.Shards {
+			if s.ID == 0 {
+				continue
+			}
+			for _, r := range s.Replicas {
+				if len(s.Replicas) != want || !r.Voter {
+					t.Errorf("shard %d: want %d voters: %+v", s.ID, want, s.Replicas)
+					break
+				}
+			}
+		}
+	}
+
+	l := startLoad("one", 6, founder.Addr.Client, founder.Addr.Client)
+	second := c.Add()
+	c.Add()
+	set(founder, 0, 3)
+	voters(founder, 3)
+	for _, err := range l.errors() {
+		t.Errorf("a write failed while the cluster grew: %v", err)
+	}
+	l.end(t, c)
+	c.Kill(founder)
+	eventually(t, "the other nodes lead all shards", func() bool { return leads(t, c, second, second)+leads(t, c, second, c.Nodes[2]) == 3 })
+	checkReplica(t, l.ledger, "without the first node", second, l.streams)
+	c.Restart(founder)
+	c.WaitHealthy()
+
+	l = startLoad("more", 6, second.Addr.Client, c.Nodes[2].Addr.Client)
+	c.Add()
+	c.Add()
+	set(second, 0, 5)
+	voters(second, 5)
+	set(second, 3, 3)
+	set(second, 0, 3, "--allow-fewer-replicas")
+	voters(second, 3)
+	set(second, 0, 1, "--allow-fewer-replicas")
+	voters(second, 1)
+	set(second, 0, 3)
+	for _, err := range l.errors() {
+		t.Errorf("a write failed while the number of replicas changed: %v", err)
+	}
+	l.end(t, c)
+}

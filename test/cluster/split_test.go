@@ -1,0 +1,155 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"millrace/node"
+)
+
+// splitOne asks a node to split the largest shard by slots. It returns the shard, and false if the
+// node refused.
+func splitOne(n *Node) (id uint32, ok bool) {
+	cl := client(n.Addr.Client)
+	defer cl.Close()
+	text, err := cl.Do(context.Background(), "MILLRACE", "SHARD", "LIST").Text()
+	var shards []node.ShardStatus
+	if err != nil || json.Unmarshal([]byte(text), &shards) != nil || len(shards) == 0 {
+		return 0, false
+	}
+	s := slices.MaxFunc(shards, func(a, b node.ShardStatus) int { return (a.LastSlot - a.FirstSlot) - (b.LastSlot - b.FirstSlot) })
+	return s.ID, cl.Do(context.Background(), "MILLRACE", "SHARD", "SPLIT", s.ID).Err() == nil
+}
+
+// splitDone reports whether the status of node n has heirs in the place of a shard, all with leaders.
+func splitDone(c *Cluster, n *Node, id uint32) bool {
+	st, err := c.Status(n)
+	return err == nil && len(st.Shards) > 1 && !slices.ContainsFunc(st.Shards, func(s node.ShardStatus) bool { return s.ID == id || s.Leader == "" })
+}
+
+// TestSplitUnderLoad splits shards while producers and consumers work. A node is killed in the middle of every
+// other split, and once all nodes. Nothing that was acknowledged is lost or done twice.
+func TestSplitUnderLoad(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(rand.Uint64(), 0))
+	c := Start(t, Options{Shards: 1})
+	l := NewLedger()
+	streams := make([]string, killStreams)
+	for i := range streams {
+		streams[i] = fmt.Sprintf("split-%d", i)
+	}
+	createGroups(t, c, streams)
+	ctx, stopWriters := context.WithCancel(context.Background())
+	defer stopWriters()
+	readCtx, stopConsumers := context.WithCancel(context.Background())
+	defer stopConsumers()
+	var writers, consumers sync.WaitGroup
+	for w := range 6 {
+		writers.Go(func() { produce(ctx, c, l, w, streams) })
+	}
+	for k := range 3 {
+		consumers.Go(func() { consume(readCtx, c, l, fmt.Sprintf("consumer-%d", k), streams) })
+	}
+
+	const splits = 6
+	for i := range splits {
+		var id uint32
+		eventually(t, "a split begins", func() (ok bool) { id, ok = splitOne(c.Nodes[i%3]); return ok })
+		if i%2 == 1 {
+			time.Sleep(time.Duration(rng.IntN(150)) * time.Millisecond)
+			victims := c.Nodes[rng.IntN(3):][:1]
+			if i == splits-1 {
+				victims = c.Nodes
+			}
+			for _, n := range victims {
+				c.Kill(n)
+			}
+			for _, n := range victims {
+				if err := c.Launch(n); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		eventually(t, fmt.Sprintf("shard %d is split", id), func() bool { return splitDone(c, c.Nodes[0], id) })
+		c.WaitHealthy()
+	}
+	stopWriters()
+	writers.Wait()
+	drain(t, c, streams)
+	stopConsumers()
+	consumers.Wait()
+	for i, n := range c.Nodes {
+		checkReplica(t, l, fmt.Sprintf("node %d", i+1), n, streams)
+	}
+	acked, unknown, refused, finished := l.Counts()
+	t.Logf("%d splits; %d XADDs acknowledged, %d unknown, %d refused; %d XACKs", splits, acked, unknown, refused, finished)
+	if acked == 0 || finished == 0 {
+		t.Error("nothing was acknowledged, so the run proves nothing")
+	}
+	for _, p := range l.Problems() {
+		t.Error(p)
+	}
+	cl := client(c.Nodes[0].Addr.Client)
+	defer cl.Close()
+	for line, want := range map[string]string{
+		"SHARD SPLIT 1": "ERR no shard \"1\"", "SHARD SPLIT x": "ERR no shard", "SHARD SPLIT 99999": "ERR no shard",
+	} {
+		if err := cl.Do(context.Background(), toAny(strings.Fields("MILLRACE "+line))...).Err(); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", line, err, want)
+		}
+	}
+}
+
+// TestSplitThenPowerCut kills all nodes just after an idle shard was split, when little was written since. All
+// keys are there after the start.
+func TestSplitThenPowerCut(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 1})
+	cl := client(c.Nodes[0].Addr.Client)
+	const keys = 100
+	for i := range keys {
+		if err := cl.Set(t.Context(), fmt.Sprintf("key-%d", i), i, 0).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cl.Close()
+	var id uint32
+	eventually(t, "a split begins", func() (ok bool) { id, ok = splitOne(c.Nodes[0]); return ok })
+	eventually(t, "the shard is split", func() bool { return splitDone(c, c.Nodes[0], id) })
+	for _, n := range c.Nodes {
+		c.Kill(n)
+	}
+	for _, n := range c.Nodes {
+		if err := c.Launch(n); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.WaitHealthy()
+	for i, n := range c.Nodes {
+		if log := c.LogTail(n, 1000); strings.Contains(log, "installed a snapshot") {
+			t.Errorf("node %d had lost its replica of an heir:\n%s", i+1, log)
+		}
+	}
+	cl = client(c.Nodes[1].Addr.Client)
+	defer cl.Close()
+	if n, err := cl.DBSize(t.Context()).Result(); n != keys || err != nil {
+		t.Errorf("%d of %d keys are left: %v", n, keys, err)
+	}
+}
+
+func toAny(words []string) []any {
+	out := make([]any, len(words))
+	for i, w := range words {
+		out[i] = w
+	}
+	return out
+}
