@@ -10,12 +10,16 @@ type pool struct {
 	limit int
 
 	mu      sync.Mutex
-	jobs    []func() // guarded by mu
-	running int      // guarded by mu
-	wg      sync.WaitGroup
+	jobs    []func()  // guarded by mu
+	running int       // guarded by mu
+	idle    sync.Cond // running has become 0
 }
 
-func newPool(limit int) *pool { return &pool{limit: limit} }
+func newPool(limit int) *pool {
+	p := &pool{limit: limit}
+	p.idle.L = &p.mu
+	return p
+}
 
 // run runs job soon.
 func (p *pool) run(job func()) {
@@ -24,17 +28,17 @@ func (p *pool) run(job func()) {
 	p.jobs = append(p.jobs, job)
 	if p.running < p.limit {
 		p.running++
-		p.wg.Add(1)
 		go p.work()
 	}
 }
 
 func (p *pool) work() {
-	defer p.wg.Done()
 	for {
 		p.mu.Lock()
 		if len(p.jobs) == 0 {
-			p.running--
+			if p.running--; p.running == 0 {
+				p.idle.Broadcast()
+			}
 			p.jobs = nil
 			p.mu.Unlock()
 			return
@@ -47,5 +51,11 @@ func (p *pool) work() {
 	}
 }
 
-// wait returns once all jobs are done. Meanwhile only jobs may add jobs.
-func (p *pool) wait() { p.wg.Wait() }
+// wait returns once all jobs are done. Any goroutine may add jobs meanwhile, which a sync.WaitGroup would not allow.
+func (p *pool) wait() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.running > 0 {
+		p.idle.Wait()
+	}
+}
