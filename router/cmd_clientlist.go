@@ -295,8 +295,8 @@ func runClientPause(c *conn, q *request, argv [][]byte) {
 	c.answer(q, resp.OK)
 }
 
-// maxPauseMS bounds a pause: a day.
-const maxPauseMS = 24 * 3600 * 1000
+// maxPauseMS bounds a pause: five minutes, so that a typing error cannot take a node away for long.
+const maxPauseMS = 5 * 60 * 1000
 
 // CLIENT UNPAUSE
 func runClientUnpause(c *conn, q *request, _ [][]byte) {

@@ -415,7 +415,10 @@ func TestPauseAll(t *testing.T) {
 	g := newRig(t, 1, nil)
 	a, b, c := g.dial(), g.dial(), g.dial()
 	c.want("PING", "+PONG")
-	a.want("CLIENT PAUSE 100000", "+OK")
+	a.want("CLIENT PAUSE 86400000", "+OK")
+	if _, left := g.r.pausing.left(); left > 5*time.Minute {
+		t.Errorf("the pause lasts %v", left)
+	}
 	b.send("PING")
 	c.want("CLIENT UNPAUSE", "+OK")
 	if got := b.recv(); got != "+PONG" {
