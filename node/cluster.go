@@ -17,6 +17,8 @@ type Cluster struct {
 	Shards   int    `json:"shards"`
 	Replicas int    `json:"replicas"` // desired replicas of each shard
 	Nodes    int    `json:"nodes"`    // active nodes; each has at most one replica of a shard
+	// Balance says how the nodes are made even: off, counts or load.
+	Balance string `json:"balance"`
 	// AutoSplit says what happens to shards that are too large or too busy: off, advise or on.
 	AutoSplit string `json:"auto_split"`
 	// SnapshotRate is the number of bytes a second that each node may send for snapshots.
@@ -36,7 +38,7 @@ func clusterSet(n *Node, ctx context.Context, argv []string) resp.Value {
 	fewer := "0"
 	if len(argv) > 2 {
 		if !strings.EqualFold(argv[2], "fewer") {
-			return resp.Err("ERR syntax error")
+			return errSyntax
 		}
 		fewer = "1"
 	}
@@ -57,7 +59,7 @@ func (n *Node) cluster(ctx context.Context) (*Cluster, error) {
 		return nil, errNoCluster
 	}
 	c := &Cluster{ID: m.ClusterID, Level: m.Level, Shards: len(m.Shards), Replicas: m.Settings.Replicas, Nodes: len(m.Active()), AutoSplit: m.Settings.AutoSplit.String()}
-	c.SnapshotRate, c.MovesPaused = m.Settings.SnapshotRate(), m.Settings.MovesPaused
+	c.SnapshotRate, c.MovesPaused, c.Balance = m.Settings.SnapshotRate(), m.Settings.MovesPaused, m.Settings.Balance.String()
 	ids := []uint32{placement.MetaShard}
 	for i := range m.Shards {
 		ids = append(ids, m.Shards[i].ID)

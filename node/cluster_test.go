@@ -29,7 +29,7 @@ func TestClusterSettings(t *testing.T) {
 		{"cluster set replicas 2 please", "ERR syntax error"},
 		{"cluster set replicas 9", "ERR 9 replicas is not between 1 and 5"},
 		{"cluster set shards 9", `ERR there is no setting "shards" that can change`},
-		{"cluster set REPLICAS 2 fewer", `"shards":1,"replicas":2,"nodes":1,"auto_split":"advise","snapshot_rate":67108864,"moves_paused":false,"waits_for":""`},
+		{"cluster set REPLICAS 2 fewer", `"shards":1,"replicas":2,"nodes":1,"balance":"load","auto_split":"advise","snapshot_rate":67108864,"moves_paused":false,"waits_for":""`},
 		{"cluster set auto-split ON", `"auto_split":"on"`},
 		{"cluster set snapshot-rate 2MiB", `"snapshot_rate":2097152`},
 		{"cluster set snapshot-rate 0MiB", `ERR "0MiB" is not a rate between 1MiB and 10240MiB`},
@@ -80,5 +80,5 @@ func TestClusterShowAfterSplit(t *testing.T) {
 		}
 	}
 	until("shard split 1", `"first_slot":`) // once the shard has had a leader
-	until("cluster show", `"shards":2,"replicas":3,"nodes":1,"auto_split":"advise","snapshot_rate":67108864,"moves_paused":false,"waits_for":""`)
+	until("cluster show", `"shards":2,"replicas":3,"nodes":1,"balance":"load","auto_split":"advise","snapshot_rate":67108864,"moves_paused":false,"waits_for":""`)
 }

@@ -81,6 +81,9 @@ func (n *Node) Status(ctx context.Context) Status {
 		if s.Cut > 0 {
 			problems.add(shardWaits, "shard %d is to be split at slot %d", s.ID, s.Cut)
 		}
+		if shard := t.ShardByID(s.ID); shard != nil && t.Map().Crowded(shard) {
+			problems.add(shardCrowded, "shard %d has replicas in one place, and could be in more", s.ID)
+		}
 		s.loadProblems(t.Map(), &problems)
 	}
 	for i := range st.Nodes {
@@ -88,6 +91,9 @@ func (n *Node) Status(ctx context.Context) Status {
 	}
 	if few, want := fewest(t.Shards()), t.Map().Settings.Replicas; few < want && few > 0 {
 		problems.add(fewReplicas, "there are shards with %d of %d replicas", few, want)
+	}
+	if st.ClusterID != "" && t.Map().LevelBlocker() == nil {
+		problems.add(upgradeOpen, "all nodes serve a higher feature level than the active one, %d", t.Map().Level)
 	}
 	if t.Map().Settings.MovesPaused {
 		problems.add(movesPaused, "moves are paused, so new replicas wait for their copies")

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -68,25 +69,59 @@ func nodeUndrain(n *Node, ctx context.Context, argv []string) resp.Value {
 }
 
 // nodeDecommission makes a node leave the cluster. The word FEWER accepts that each shard loses a
-// replica for good.
+// replica for good, and FORCE that the other disks may be too small.
 func nodeDecommission(n *Node, ctx context.Context, argv []string) resp.Value {
-	fewer := "0"
-	if len(argv) > 1 {
-		if !strings.EqualFold(argv[1], "fewer") {
-			return resp.Err("ERR syntax error")
-		}
-		fewer = "1"
+	has, ok := switches(argv[1:], "fewer", "force")
+	if !ok {
+		return errSyntax
 	}
 	return n.changeNode(ctx, argv[0], func(id string) ([]string, error) {
-		if why := n.maps.Table().Map().TooFewWithout(id); why != "" && fewer == "0" {
+		why := n.maps.Table().Map().TooFewWithout(id)
+		switch {
+		case why != "" && has["fewer"]: // nothing is copied
+			return []string{"NODE.LEAVE", id, "1"}, nil
+		case why == "" && !has["force"]:
+			why = unfitHeirs(n.Status(ctx).Nodes, id, "")
+		}
+		if why != "" {
 			return nil, fmt.Errorf("%w: %s", ErrUnsafe, why)
 		}
-		return []string{"NODE.LEAVE", id, fewer}, nil
+		return []string{"NODE.LEAVE", id, "0"}, nil
 	})
 }
 
-// nodeReplace makes a node leave, and gives its replicas to another one.
+// unfitHeirs returns why the replicas of the node leaves should not go to heir, or "". Without an heir, all other active
+// nodes count together. They need a fifth more room than the replicas have, for compactions. A disk of unknown size has room.
+func unfitHeirs(nodes []NodeStatus, leaves, heir string) string {
+	i := slices.IndexFunc(nodes, func(n NodeStatus) bool { return n.ID == leaves })
+	if i < 0 {
+		return ""
+	}
+	old, free := &nodes[i], uint64(0)
+	for _, n := range nodes {
+		switch {
+		case n.ID == leaves || n.State != placement.Active.String() || heir != "" && n.ID != heir:
+		case n.ID == heir && n.Locality != old.Locality:
+			return fmt.Sprintf("node %.8s is in %q, and node %.8s in %q; choose a node in the same place, or add --force", leaves, old.Locality, heir, n.Locality)
+		case n.DiskBytes == 0:
+			return ""
+		default:
+			free += n.DiskBytes - min(n.DiskBytes, n.DiskUsedBytes)
+		}
+	}
+	if need := old.Bytes + old.Bytes/5; need > free {
+		return fmt.Sprintf("the replicas of node %.8s need %d MiB, and only %d MiB are free for them; make room, or add --force", leaves, need>>20, free>>20)
+	}
+	return ""
+}
+
+// nodeReplace makes a node leave, and gives its replicas to another one. The word FORCE accepts an heir in
+// another place, or with too little room.
 func nodeReplace(n *Node, ctx context.Context, argv []string) resp.Value {
+	has, ok := switches(argv[2:], "force")
+	if !ok {
+		return errSyntax
+	}
 	return n.changeNode(ctx, argv[0], func(id string) ([]string, error) {
 		heir, err := n.named(argv[1])
 		if err != nil {
@@ -95,7 +130,11 @@ func nodeReplace(n *Node, ctx context.Context, argv []string) resp.Value {
 		if !n.alive(heir) {
 			return nil, fmt.Errorf("%w: gossip does not reach node %.8s, which is to get the replicas", ErrUnsafe, heir)
 		}
-		if why := n.maps.Table().Map().TooFewWithout(id); why != "" {
+		why := n.maps.Table().Map().TooFewWithout(id)
+		if why == "" && !has["force"] && heir != id {
+			why = unfitHeirs(n.Status(ctx).Nodes, id, heir)
+		}
+		if why != "" {
 			return nil, fmt.Errorf("%w: %s", ErrUnsafe, why)
 		}
 		return []string{"NODE.LEAVE", id, "0", heir}, nil
@@ -120,7 +159,7 @@ func nodeClose(n *Node, _ context.Context, argv []string) resp.Value {
 func nodeForget(n *Node, ctx context.Context, argv []string) resp.Value {
 	lost := len(argv) > 1
 	if lost && !strings.EqualFold(argv[1], "lost") {
-		return resp.Err("ERR syntax error")
+		return errSyntax
 	}
 	return n.changeNode(ctx, argv[0], func(id string) ([]string, error) {
 		if n.alive(id) {

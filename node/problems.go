@@ -56,6 +56,8 @@ var (
 	movesPaused       = kind{"moves-paused", Notice, "millrace cluster set moves on ends that"}
 	shardWaits        = kind{"shard-split-waits", Notice, "it is split when all its replicas have caught up; millrace shard unsplit takes that back"}
 	shardLarge        = kind{"shard-large", Notice, "trim the largest streams, or use several"}
+	shardCrowded      = kind{"shard-crowded", Notice, "a replica moves by itself, unless the shard is pinned, moves are paused, or the other place has no room"}
+	upgradeOpen       = kind{"upgrade-open", Notice, "run millrace cluster upgrade finalize once you do not want to go back"}
 	slotHot           = kind{"slot-hot", Notice, "use several streams"}
 	nodeIsDead        = kind{"node-dead", Notice, "start it, or remove it with millrace node forget"}
 	nodeDrained       = kind{"node-drained", Notice, "millrace node undrain ends that"}

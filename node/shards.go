@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"millrace/call"
 	"millrace/placement"
@@ -17,30 +18,64 @@ func shardList(n *Node, ctx context.Context, _ []string) resp.Value {
 	return operated(n.shardStatuses(ctx, n.maps.Table())[1:], nil)
 }
 
-// shardSplit splits a shard at a slot, or where both halves have about as many bytes. The controller does
+// shardSplit splits a shard at a slot, or where both halves have about as many bytes or calls. The controller does
 // so as soon as all replicas are nearly caught up.
 func shardSplit(n *Node, ctx context.Context, argv []string) resp.Value {
 	s, err := n.shardNamed(argv[0])
 	if err != nil {
 		return operated(nil, err)
 	}
-	at := ""
+	at := "bytes"
 	if len(argv) > 1 {
-		at = argv[1]
-	} else {
-		m, err := n.middle(ctx, s.ID)
-		if err == nil && m.Slot == 0 {
-			err = fmt.Errorf("shard %d has only the slots %d to %d, which stay together", s.ID, s.First, s.Last)
-		}
+		at = strings.ToLower(argv[1])
+	}
+	if at == "bytes" || at == "load" {
+		slot, err := n.splitSlot(ctx, s, at == "load")
 		if err != nil {
 			return operated(nil, err)
 		}
-		at = strconv.Itoa(int(m.Slot))
+		at = strconv.Itoa(int(slot))
 	}
-	if err := n.changeMap(ctx, "SHARD.SPLIT", argv[0], strconv.FormatUint(s.Version, 10), at); err != nil {
+	if err := n.changeShard(ctx, "SHARD.SPLIT", s, at); err != nil {
 		return operated(nil, err)
 	}
 	return shardList(n, ctx, nil)
+}
+
+// splitSlot returns the slot that divides the bytes of a shard best, or its calls.
+func (n *Node) splitSlot(ctx context.Context, s *placement.Shard, byLoad bool) (uint16, error) {
+	if byLoad {
+		st, err := n.placementStatus(ctx, s.ID)
+		if err == nil && st.Load.Middle.Slot == 0 {
+			err = fmt.Errorf("shard %d has too few calls, or all in one place: split it by bytes", s.ID)
+		}
+		return st.Load.Middle.Slot, err
+	}
+	m, err := n.middle(ctx, s.ID)
+	if err == nil && m.Slot == 0 {
+		err = fmt.Errorf("shard %d has only the slots %d to %d, which stay together", s.ID, s.First, s.Last)
+	}
+	return m.Slot, err
+}
+
+// changeShard runs a command of the meta group that names a shard and its version. It waits until the map knows
+// of a new shard's first leader, and repeats the command if the controller has changed the shard meanwhile.
+func (n *Node) changeShard(ctx context.Context, command string, s *placement.Shard, args ...string) error {
+	patience, cancel := context.WithTimeout(ctx, leaderCallTimeout)
+	defer cancel()
+	for id, least := s.ID, s.Version; ; least = s.Version + 1 {
+		inTime := await(patience, func() bool {
+			s = n.maps.Table().ShardByID(id)
+			return s == nil || s.Founded && s.Version >= least
+		})
+		if s == nil {
+			return fmt.Errorf("shard %d was split meanwhile; millrace shard list shows all", id)
+		}
+		err := n.changeMap(ctx, append([]string{command, fmt.Sprint(id), fmt.Sprint(s.Version)}, args...)...)
+		if err == nil || !inTime || !strings.HasPrefix(err.Error(), "STALE") {
+			return err
+		}
+	}
 }
 
 // shardUnsplit takes back the wish to split a shard, if it is not too late.
@@ -49,7 +84,7 @@ func shardUnsplit(n *Node, ctx context.Context, argv []string) resp.Value {
 	if err != nil {
 		return operated(nil, err)
 	}
-	if err := n.changeMap(ctx, "SHARD.SPLIT", argv[0], strconv.FormatUint(s.Version, 10), "0"); err != nil {
+	if err := n.changeShard(ctx, "SHARD.SPLIT", s, "0"); err != nil {
 		return operated(nil, err)
 	}
 	return shardList(n, ctx, nil)
@@ -80,7 +115,7 @@ func shardTransfer(n *Node, ctx context.Context, argv []string) resp.Value {
 	if err := n.canLead(ctx, s, to); err != nil {
 		return operated(nil, err)
 	}
-	if err := n.changeMap(ctx, "SHARD.PREFER", argv[0], strconv.FormatUint(s.Version, 10), to); err != nil {
+	if err := n.changeShard(ctx, "SHARD.PREFER", s, to); err != nil {
 		return operated(nil, err)
 	}
 	if leader, _ := n.leaders.Get(s.ID); leader != to {
@@ -135,7 +170,7 @@ func shardMove(n *Node, ctx context.Context, argv []string) resp.Value {
 		err = fmt.Errorf("%w: the disk of node %.8s is nearly full; choose another node", ErrUnsafe, to)
 	}
 	if err == nil {
-		err = n.changeMap(ctx, "SHARD.MOVE", argv[0], strconv.FormatUint(s.Version, 10), from, to)
+		err = n.changeShard(ctx, "SHARD.MOVE", s, from, to)
 	}
 	if err != nil {
 		return operated(nil, err)
@@ -156,7 +191,7 @@ func shardUnpin(n *Node, ctx context.Context, argv []string) resp.Value {
 func (n *Node) pin(ctx context.Context, shard, pinned string) resp.Value {
 	s, err := n.shardNamed(shard)
 	if err == nil {
-		err = n.changeMap(ctx, "SHARD.PIN", shard, strconv.FormatUint(s.Version, 10), pinned)
+		err = n.changeShard(ctx, "SHARD.PIN", s, pinned)
 	}
 	if err != nil {
 		return operated(nil, err)

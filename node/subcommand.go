@@ -50,3 +50,18 @@ func (s subcommands) help(command string) resp.Value {
 	}
 	return resp.Array(append(lines, resp.Simple("HELP"), resp.Simple("    Shows this list."))...)
 }
+
+// errSyntax is Redis's reply to a word that a command does not know.
+var errSyntax = resp.Err("ERR syntax error")
+
+// switches returns which of the known words, in lower case, are in argv. ok is false if it has another word.
+func switches(argv []string, known ...string) (has map[string]bool, ok bool) {
+	has = make(map[string]bool)
+	for _, word := range argv {
+		if word = strings.ToLower(word); !slices.Contains(known, word) {
+			return nil, false
+		}
+		has[word] = true
+	}
+	return has, true
+}

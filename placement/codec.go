@@ -20,8 +20,8 @@ import (
 //	+--------+---------+---------+---------+---------------+--------+----------+--------+-------------+--------------+
 //	| users' version | u | u × (name text, rules text, made) | next shard | e | e ended shards |
 //	+----------------+---+-----------------------------------+------------+---+----------------+
-//	| from level 2 on: auto-split | snapshot rate in MiB | moves paused 0/1 |
-//	+-----------------------------+----------------------+------------------+
+//	| from level 2 on: auto-split | snapshot rate in MiB | moves paused 0/1 | balance |
+//	+-----------------------------+----------------------+------------------+---------+
 //
 //	node:  | id text | peer text | client text | gossip text | http text | client-tls text | joined | state |
 //	       | min level | max level | release text | drained 0/1 | from level 2 on: locality text | drained until ms |
@@ -98,6 +98,7 @@ func (m *Map) Append(dst []byte) []byte {
 	if m.Level >= level.Operations {
 		dst = append(dst, byte(m.Settings.AutoSplit))
 		dst = appendBool(binary.AppendUvarint(dst, uint64(m.Settings.SnapshotMiB)), m.Settings.MovesPaused)
+		dst = append(dst, byte(m.Settings.Balance))
 	}
 	return dst
 }
@@ -257,6 +258,7 @@ func (d *decoder) readMap() *Map {
 		m.Settings.AutoSplit = AutoSplit(d.byte("auto-split"))
 		m.Settings.SnapshotMiB = int(d.number("snapshot rate", maxSnapshotMiB))
 		m.Settings.MovesPaused = d.number("moves paused", 1) == 1
+		m.Settings.Balance = Balance(d.byte("balance"))
 	}
 	return m
 }

@@ -100,6 +100,30 @@ func TestBusyLeaders(t *testing.T) {
 	}
 }
 
+// TestBalanceSetting shows that neither value follows the load, and that a new node gets no replicas with off.
+func TestBalanceSetting(t *testing.T) {
+	for value, fills := range map[string]bool{"counts": true, "off": false} {
+		synctest.Test(t, func(t *testing.T) {
+			w, stop := newBusyWorld(t, func(i int, _ *Shard) float64 { return float64(i%4) / 5 })
+			defer stop()
+			if err := w.Propose(t.Context(), []string{"SETTINGS.SET", "balance", value, "0"}); err != nil {
+				t.Fatal(err)
+			}
+			w.pass(15 * time.Minute)
+			if moved := w.transfers(); len(moved) > 0 || w.unevenness() < 0.5 {
+				t.Errorf("%s: transfers %v, nodes differ by %.2f", value, moved, w.unevenness())
+			}
+			if err := w.join("e"); err != nil {
+				t.Fatal(err)
+			}
+			w.pass(15 * time.Minute)
+			if n := w.replicasOf("e"); n > 0 != fills {
+				t.Errorf("%s: the new node has %d replicas", value, n)
+			}
+		})
+	}
+}
+
 // TestPinned shows that a pinned shard stays with its leader, however busy it is.
 func TestPinned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -118,3 +118,16 @@ func (p *planner) spread() []move {
 	}
 	return nil
 }
+
+// Crowded reports whether a replica of s would be further away from the others on another active node.
+func (m *Map) Crowded(s *Shard) bool {
+	p := planner{m: m}
+	for _, from := range s.Replicas {
+		others := without(s.Replicas, from)
+		now := p.closeness(from, others)
+		if now > 0 && slices.ContainsFunc(m.Active(), func(to string) bool { return !s.HasReplica(to) && p.closeness(to, others) < now }) {
+			return true
+		}
+	}
+	return false
+}

@@ -34,3 +34,15 @@ func TestLocalityNeedsLevel(t *testing.T) {
 		t.Errorf("a wrong locality: %v, %v", v, err)
 	}
 }
+
+func TestCrowded(t *testing.T) {
+	m := &Map{Nodes: []Node{{ID: "a", Locality: "zone=1", State: Active}, {ID: "b", Locality: "zone=1", State: Active}, {ID: "c", Locality: "zone=2", State: Active}}}
+	for _, c := range []struct {
+		replicas []string
+		want     bool
+	}{{[]string{"a", "b"}, true}, {[]string{"a", "c"}, false}, {[]string{"a", "b", "c"}, false}} {
+		if got := m.Crowded(&Shard{Replicas: c.replicas}); got != c.want {
+			t.Errorf("%v: %t", c.replicas, got)
+		}
+	}
+}

@@ -181,7 +181,9 @@ func Plan(m *Map, w Observed) []Step {
 	}
 	p.moving = slices.ContainsFunc(m.Shards, func(s Shard) bool { return p.unsettled(&s) || p.lacksCopies(&s) })
 	p.moves = p.even()
-	p.handovers = p.evenBusy()
+	if m.Settings.Balance == BalanceLoad {
+		p.handovers = p.evenBusy()
+	}
 	p.planMeta()
 	for i := range m.Shards {
 		p.planShard(&m.Shards[i])

@@ -23,7 +23,14 @@ func (p *planner) even() []move {
 	if p.moving || p.m.Settings.MovesPaused {
 		return nil
 	}
-	for _, rule := range []func() []move{p.spread, p.relieveDisk, p.evenCounts, p.evenBytes} {
+	rules := []func() []move{p.spread, p.relieveDisk}
+	if p.m.Settings.Balance != BalanceOff {
+		rules = append(rules, p.evenCounts)
+	}
+	if p.m.Settings.Balance == BalanceLoad {
+		rules = append(rules, p.evenBytes)
+	}
+	for _, rule := range rules {
 		if m := rule(); m != nil {
 			return m
 		}

@@ -195,6 +195,9 @@ func (p *planner) handOver(s *Shard) bool {
 // mayEvenOut reports whether the leadership of s may go to node to so that the nodes lead equally many shards. That must
 // not make to the busier node. While the cluster works and the load of s is not known, s stays.
 func (p *planner) mayEvenOut(s *Shard, v *ShardView, to string) bool {
+	if b := p.m.Settings.Balance; b != BalanceLoad {
+		return b == BalanceCounts
+	}
 	if len(p.handovers) > 0 || slices.Contains(v.Left, to) {
 		return false
 	}

@@ -20,6 +20,8 @@ type Settings struct {
 	SnapshotMiB int
 	// MovesPaused says that no replica moves for the sake of balance, and that new replicas get no snapshot.
 	MovesPaused bool
+	// Balance says for which reasons replicas and leaderships move between healthy nodes.
+	Balance Balance
 }
 
 // check returns the first invalid setting as an error, or nil.
@@ -40,8 +42,27 @@ func (s Settings) check() error {
 	if int(s.AutoSplit) >= len(autoSplits) {
 		return fmt.Errorf("unknown auto-split %d", s.AutoSplit)
 	}
+	if int(s.Balance) >= len(balances) {
+		return fmt.Errorf("unknown balance %d", s.Balance)
+	}
 	return nil
 }
+
+// Balance says how the controller makes the nodes even. With any value, it replaces missing replicas, spreads
+// them over localities, and relieves full disks.
+type Balance uint8
+
+// The values of the setting balance.
+const (
+	BalanceLoad   Balance = iota // by the numbers of replicas and leaderships, by bytes, and by busy time
+	BalanceCounts                // by these numbers only
+	BalanceOff                   // not at all
+)
+
+var balances = [...]string{BalanceLoad: "load", BalanceCounts: "counts", BalanceOff: "off"}
+
+// String returns the word for b in SETTINGS.SET.
+func (b Balance) String() string { return balances[b] }
 
 // AutoSplit says what happens to shards that are too large or too busy.
 type AutoSplit uint8
@@ -80,6 +101,12 @@ func settingsSet(m *Map, args []string) (*Map, error) {
 			return refuse("%.40q is not off, advise or on", args[1])
 		}
 		s.AutoSplit = AutoSplit(i)
+	case "balance":
+		i := slices.Index(balances[:], value)
+		if i < 0 {
+			return refuse("%.40q is not off, counts or load", args[1])
+		}
+		s.Balance = Balance(i)
 	case "snapshot-rate":
 		digits, hasUnit := strings.CutSuffix(strings.TrimSuffix(value, "/s"), "mib")
 		n, err := strconv.Atoi(digits)
@@ -93,7 +120,7 @@ func settingsSet(m *Map, args []string) (*Map, error) {
 		}
 		s.MovesPaused = value == "paused"
 	default:
-		return refuse("there is no setting %.40q that can change: there are replicas, auto-split, snapshot-rate and moves", args[0])
+		return refuse("there is no setting %.40q that can change: there are replicas, balance, auto-split, snapshot-rate and moves", args[0])
 	}
 	if s != m.Settings {
 		m = m.next()

@@ -28,7 +28,7 @@ func clusterShowCommand() *cobra.Command {
 func clusterSetCommand() *cobra.Command {
 	var o operator
 	fewer, wait := false, false
-	cmd := o.command("set SETTING VALUE", "Change replicas, auto-split, snapshot-rate or moves; exit code 3 if shards would lose replicas", twoArgs,
+	cmd := o.command("set SETTING VALUE", "Change replicas, balance, auto-split, snapshot-rate or moves; exit code 3 if shards would lose replicas", twoArgs,
 		func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			words := []string{"SET", args[0], args[1]}
 			if fewer {
@@ -39,6 +39,7 @@ func clusterSetCommand() *cobra.Command {
 	cmd.Long = `Change a setting of the whole cluster while it runs.
 
   replicas 1..5             the number of copies of each shard; exit code 3 if shards would lose some
+  balance off|counts|load   whether nodes are made even by numbers of shards, or by bytes and busy time too
   auto-split off|advise|on  whether status names shards that are too busy or too large, or they are split
   snapshot-rate 64MiB       the bytes that each node may send in a second when it copies shards
   moves on|paused           while moves are paused, new replicas wait for their copies`
@@ -65,7 +66,7 @@ func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bo
 	}
 	return o.print(cmd.OutOrStdout(), &c, func(w io.Writer) error {
 		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		fmt.Fprintf(t, "cluster\t%s\nfeature level\t%d\nshards\t%d\nreplicas\t%d\nactive nodes\t%d\nauto-split\t%s\n", c.ID, c.Level, c.Shards, c.Replicas, c.Nodes, c.AutoSplit)
+		fmt.Fprintf(t, "cluster\t%s\nfeature level\t%d\nshards\t%d\nreplicas\t%d\nactive nodes\t%d\nbalance\t%s\nauto-split\t%s\n", c.ID, c.Level, c.Shards, c.Replicas, c.Nodes, c.Balance, c.AutoSplit)
 		moves := "on"
 		if c.MovesPaused {
 			moves = "paused"

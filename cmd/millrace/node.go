@@ -125,10 +125,14 @@ func numArgs(cmd *cobra.Command, args []string, n int) error {
 // MILLRACE NODE.
 func nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(args []string) []string) *cobra.Command {
 	var o operator
-	wait := false
+	var wait, force bool
 	cmd := o.command(use, short, args, func(ctx context.Context, cmd *cobra.Command, args []string) error {
 		all := uint64(0) // bytes at the first look
-		return o.awaitNodes(ctx, cmd, words(args), func(n *node.NodeStatus) string {
+		action := words(args)
+		if force {
+			action = append(action, "FORCE")
+		}
+		return o.awaitNodes(ctx, cmd, action, func(n *node.NodeStatus) string {
 			why := n.Needed()
 			if !wait || n.State != "leaving" || why == "" {
 				return ""
@@ -144,6 +148,7 @@ func nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(a
 			return text
 		})
 	})
+	cmd.Flags().BoolVar(&force, "force", false, "go on although the replicas may find no room, or go to another locality")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node holds no replicas and no vote, so that it can be stopped")
 	return cmd
 }

@@ -89,11 +89,16 @@ func (o *operator) showShards(ctx context.Context, cmd *cobra.Command, words ...
 
 func shardSplitCommand() *cobra.Command {
 	var o operator
-	at := -1
+	at, by := -1, ""
 	cmd := o.command("split SHARD", "Split a shard into two, which cannot be undone, and wait until both have leaders", oneArg,
 		func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			words := []string{"SHARD", "SPLIT", args[0]}
-			if at >= 0 {
+			switch {
+			case by != "" && (at >= 0 || by != "bytes" && by != "load"):
+				return usageError("--by is bytes or load, and excludes --at")
+			case by != "":
+				words = append(words, by)
+			case at >= 0:
 				words = append(words, strconv.Itoa(at))
 			}
 			var shards []node.ShardStatus
@@ -108,6 +113,7 @@ func shardSplitCommand() *cobra.Command {
 			}
 			return o.print(cmd.OutOrStdout(), shards, func(w io.Writer) error { return printShards(w, shards) })
 		})
+	cmd.Flags().StringVar(&by, "by", "", "give both halves as many bytes, or the same load: bytes or load")
 	cmd.Flags().IntVar(&at, "at", -1, "first `slot` of the right half, a multiple of 64; by default, both halves get about as many bytes")
 	return cmd
 }

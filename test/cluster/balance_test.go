@@ -61,6 +61,7 @@ func TestShardPlacement(t *testing.T) {
 		{[]any{"MOVE", 1, has[0], has[1]}, "ERR not safe: node " + has[1][:8] + " has a replica of shard 1 already"},
 		{[]any{"MOVE", 1, outside, has[1]}, "ERR node " + outside[:8] + " has no replica of shard 1"},
 		{[]any{"MOVE", 1, has[1], "nowhere"}, "ERR no node is called"},
+		{[]any{"SPLIT", 1, "LOAD"}, "ERR shard 1 has too few calls"},
 		{[]any{"PIN", 7}, `ERR no shard "7"`},
 		{[]any{"MOVE", 1}, "ERR unknown subcommand or wrong number of arguments"},
 	} {
@@ -69,15 +70,10 @@ func TestShardPlacement(t *testing.T) {
 		}
 	}
 
-	// The map notes the first leader a moment after its election. A command is refused before that, or as STALE if it meets the change.
 	act := func(words ...any) {
-		eventually(t, "the command is accepted", func() bool {
-			_, err := shardAction(cl, words...)
-			if err != nil && !strings.Contains(err.Error(), "STALE") && !strings.Contains(err.Error(), "has not had a leader yet") {
-				t.Fatal(words, err)
-			}
-			return err == nil
-		})
+		if _, err := shardAction(cl, words...); err != nil {
+			t.Fatal(words, err)
+		}
 	}
 	act("TRANSFER", 1, other)
 	eventually(t, "the chosen node leads", func() bool { return shard().Leader == other })
