@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -136,6 +137,9 @@ func (h *hosting) open(s *placement.Shard) error {
 	state.CountEvents(&h.n.events)
 	cfg := h.config(s.ID, s.First, s.Last, newMachine(streamMachine{state, func() bool { return h.n.space.lacking(s.ID) }}))
 	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0
+	if old, err := h.onDisk(s.ID); err == nil && !old && s.Founded {
+		cfg.StaleFrom = h.appliedElsewhere(s)
+	}
 	if cfg.Born {
 		// The map that names the heir must be on disk before the heir's log is. With an older one, a start
 		// would take the log for that of a shard that is gone, and remove it.
@@ -153,6 +157,22 @@ func (h *hosting) open(s *placement.Shard) error {
 	}
 	h.n.replicas.put(s.ID, r)
 	return nil
+}
+
+// appliedElsewhere returns how far the other replicas of a shard have come, or 0 if none tells in time.
+func (h *hosting) appliedElsewhere(s *placement.Shard) uint64 {
+	ctx, cancel := context.WithTimeout(context.Background(), leaderHintTimeout)
+	defer cancel()
+	applied := make([]uint64, len(s.Replicas))
+	var wg sync.WaitGroup
+	for i, node := range s.Replicas {
+		wg.Go(func() {
+			p, _ := h.n.delivery.Probe(ctx, node, s.ID) // zero after an error
+			applied[i] = p.Applied
+		})
+	}
+	wg.Wait()
+	return slices.Max(applied)
 }
 
 // streamMachine hands the state machine of Redis Streams to a shard. Package stream does

@@ -168,6 +168,9 @@ type Config struct {
 	// ClockOf returns the clock of another node in the same form, and false if it is unknown. This node's clock
 	// is held close to the others'; see shardClock. If it is nil, all are unknown.
 	ClockOf func(node string) (ms int64, ok bool)
+	// StaleFrom is the index below which the replica refuses ReadStale. It may be zero. A node that gets a
+	// shard back replays records from the time when it had a vote, so its vote does not show that it has caught up.
+	StaleFrom uint64
 	// Level returns the cluster's active feature level: new records and snapshots have its bytes.
 	// Default: the first level.
 	Level func() uint8

@@ -192,3 +192,19 @@ func TestAdminCalls(t *testing.T) {
 		t.Errorf("a change on a follower: %v", err)
 	}
 }
+
+// A vote is not enough for stale reads while the replica is below StaleFrom.
+func TestStaleFrom(t *testing.T) {
+	c := newTestCluster(t, "a")
+	c.tune = func(_ string, cfg *Config) { cfg.StaleFrom = 20 }
+	c.startAll()
+	n := c.leader()
+	n.mustDo(t, call.Write, "APPEND", "k", "v")
+	if got, err := n.do(t, call.ReadStale, "LEN", "k"); !errors.Is(err, call.ErrNoShard) {
+		t.Errorf("%q, %v", got, err)
+	}
+	for range 20 {
+		n.mustDo(t, call.Write, "APPEND", "k", "v")
+	}
+	n.mustDo(t, call.ReadStale, "LEN", "k")
+}

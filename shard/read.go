@@ -145,7 +145,7 @@ func (r *reads) acceptStale(c *call.Call) error {
 	if !runnable(c) {
 		return errEmptyCall
 	}
-	if !r.configs.last().votes(r.cfg.NodeID) {
+	if !r.configs.last().votes(r.cfg.NodeID) || r.gate.index.Load() < r.cfg.StaleFrom {
 		return call.ErrNoShard
 	}
 	if !r.admit() {
