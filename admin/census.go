@@ -1,0 +1,109 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+)
+
+// Stream is a row of MILLRACE STREAMS.
+type Stream struct {
+	Name    Text    `json:"name"`
+	Shard   uint32  `json:"shard"`
+	Entries int64   `json:"entries"`
+	Bytes   int64   `json:"bytes"`   // of all entries before compression, estimated from the newest ones
+	Added   int64   `json:"added"`   // entries ever added
+	Rate    float64 `json:"rate"`    // entries added a second, between the last two counts
+	LastMS  int64   `json:"last_ms"` // the first number of the greatest ID
+	Groups  int64   `json:"groups"`
+	// Lag and OldestPendingMS are the greatest of its groups, and Pending is their sum.
+	Lag             int64 `json:"lag"`
+	Pending         int64 `json:"pending"`
+	OldestPendingMS int64 `json:"oldest_pending_ms"`
+}
+
+// UnknownLag is the Lag of a group that is very far behind in a stream with deleted entries.
+const UnknownLag = -1
+
+// Group is a row of MILLRACE GROUPS.
+type Group struct {
+	Stream    Text   `json:"stream"`
+	Name      Text   `json:"name"`
+	Shard     uint32 `json:"shard"`
+	Position  string `json:"position"` // the last delivered ID
+	Consumers int64  `json:"consumers"`
+	Lag       int64  `json:"lag"` // entries not delivered yet, or UnknownLag
+	Pending   int64  `json:"pending"`
+	// OldestPendingMS is the time since the pending entry with the least ID was last delivered; 0 without one.
+	OldestPendingMS int64 `json:"oldest_pending_ms"`
+	DeadLetters     int64 `json:"dead_letters"` // ever made
+	// Trend has the lags of up to 30 earlier counts, the oldest first. It begins with the first lag above zero.
+	Trend        []float32 `json:"trend,omitempty"`
+	TrendSeconds int       `json:"trend_seconds,omitempty"` // between its last two counts
+}
+
+// LagText returns the lag for people to read.
+func (g *Group) LagText() string {
+	if g.Lag == UnknownLag {
+		return "unknown"
+	}
+	return Number(g.Lag)
+}
+
+// Listing answers MILLRACE STREAMS or GROUPS. It has only streams that the user may read with XRANGE.
+type Listing[T any] struct {
+	Rows  []T   `json:"rows"`
+	Total int   `json:"total"`  // rows that match, before OFFSET and COUNT
+	AgeMS int64 `json:"age_ms"` // of the oldest count
+	// LeftOut is the number of quiet streams or groups for which the census had no memory, and of those with long names.
+	LeftOut int64    `json:"left_out"`
+	Shards  []uint32 `json:"shards"`  // that answered
+	Missing []uint32 `json:"missing"` // shards without a leader, or whose new leader still counts
+}
+
+// Gaps returns a sentence about the rows that l lacks, or "".
+func (l *Listing[T]) Gaps() string {
+	switch {
+	case len(l.Missing) > 0:
+		return fmt.Sprintf("%d of %d shards answered. These have no leader, or are still being counted: %v.", len(l.Shards), len(l.Shards)+len(l.Missing), l.Missing)
+	case l.LeftOut > 0:
+		return Number(l.LeftOut) + " rows are left out: the quietest if memory is short, and those with names above 1 KiB."
+	}
+	return ""
+}
+
+// Bounds of a Query.
+const (
+	MaxCount  = 1000
+	MaxOffset = 9000
+)
+
+// Query chooses rows of a Listing.
+type Query struct {
+	Match  string // a pattern for the names of streams; empty: all
+	Sort   string // empty: name
+	Desc   bool
+	Offset int
+	Count  int
+}
+
+// Words returns the options of MILLRACE STREAMS or GROUPS for q.
+func (q Query) Words() []string {
+	words := []string{"MATCH", cmp.Or(q.Match, "*"), "SORT", cmp.Or(q.Sort, "name")}
+	if q.Desc {
+		words = append(words, "DESC")
+	}
+	return append(words, "OFFSET", strconv.Itoa(q.Offset), "COUNT", strconv.Itoa(q.Count))
+}
+
+// Streams runs MILLRACE STREAMS.
+func (c *Conn) Streams(q Query) (l Listing[Stream], err error) {
+	err = c.Operate(&l, append([]string{"STREAMS"}, q.Words()...)...)
+	return l, err
+}
+
+// Groups runs MILLRACE GROUPS.
+func (c *Conn) Groups(q Query) (l Listing[Group], err error) {
+	err = c.Operate(&l, append([]string{"GROUPS"}, q.Words()...)...)
+	return l, err
+}

@@ -1,0 +1,138 @@
+package admin
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"millrace/resp"
+)
+
+// Refusal is an error reply.
+type Refusal string
+
+func (r Refusal) Error() string { return strings.TrimPrefix(string(r), "ERR ") }
+
+// Refused reports whether err is an error reply that begins with one of prefixes.
+func Refused(err error, prefixes ...string) bool {
+	r, ok := errors.AsType[Refusal](err)
+	return ok && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(string(r), p) })
+}
+
+// ErrInDoubt is wrapped by the error of a change that may have been made.
+var ErrInDoubt = errors.New("the outcome is unknown: look before you repeat")
+
+// ErrNoReply is wrapped by the error of a command whose reply could not be read. The Conn is useless then.
+var ErrNoReply = errors.New("no reply in the Redis protocol")
+
+// Conn sends commands to a node in RESP2, one at a time. It never repeats one.
+type Conn struct {
+	// Brief makes the methods that return entries, groups or consumers shorten them; see brief.go.
+	Brief bool
+
+	nc      net.Conn
+	in      *bufio.Reader
+	replies *resp.ValueReader
+	unhook  func() bool
+}
+
+// NewConn takes over nc, and closes it when ctx ends. A reply may have maxBytes; 0 is the default of package resp.
+func NewConn(ctx context.Context, nc net.Conn, maxBytes int) *Conn {
+	in := bufio.NewReader(nc)
+	return &Conn{nc: nc, in: in, replies: resp.NewValueReader(in, maxBytes), unhook: context.AfterFunc(ctx, func() { nc.Close() })}
+}
+
+// Close closes the connection.
+func (c *Conn) Close() {
+	c.unhook()
+	c.nc.Close()
+}
+
+// Do runs a command. An error reply is returned as a Refusal.
+func (c *Conn) Do(words ...string) (resp.Value, error) { return c.exchange(words, c.replies.ReadValue) }
+
+func (c *Conn) exchange(words []string, read func() (resp.Value, error)) (v resp.Value, err error) {
+	out := resp.AppendArrayLen(nil, len(words))
+	for _, w := range words {
+		out = resp.AppendBulk(out, []byte(w))
+	}
+	if _, err = c.nc.Write(out); err == nil {
+		v, err = read()
+	}
+	switch {
+	case err != nil:
+		c.nc.Close() // the rest of this reply must not answer the next command
+		return resp.Value{}, fmt.Errorf("%w (%w)", ErrNoReply, err)
+	case v.IsErr():
+		return resp.Value{}, Refusal(v.Str)
+	}
+	return v, nil
+}
+
+// Change is Do for a command that changes something. Without a clear answer, its error wraps ErrInDoubt.
+func (c *Conn) Change(words ...string) (resp.Value, error) {
+	v, err := c.Do(words...)
+	if errors.Is(err, ErrNoReply) || Refused(err, "INDOUBT") {
+		err = fmt.Errorf("%w: %w", ErrInDoubt, err)
+	}
+	return v, err
+}
+
+// Operate runs a subcommand of MILLRACE, and stores its JSON in result.
+func (c *Conn) Operate(result any, words ...string) error {
+	v, err := c.Do(append([]string{"MILLRACE"}, words...)...)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(v.Str, result)
+}
+
+// at returns element i of an array, or null.
+func at(v resp.Value, i int) resp.Value {
+	if i >= len(v.Elems) {
+		return resp.Null()
+	}
+	return v.Elems[i]
+}
+
+// field returns the value of a name in an array of names and values, or null.
+func field(v resp.Value, name string) resp.Value {
+	for i := 0; i < len(v.Elems); i += 2 {
+		if string(v.Elems[i].Str) == name {
+			return at(v, i+1)
+		}
+	}
+	return resp.Null()
+}
+
+// each converts the elements of an array. The result is not nil, so that it is [] in JSON.
+func each[T any](v resp.Value, convert func(resp.Value) T) []T {
+	out := make([]T, len(v.Elems))
+	for i, e := range v.Elems {
+		out[i] = convert(e)
+	}
+	return out
+}
+
+// Plain returns a reply as one text: a number, a string, or the elements of an array with commas.
+func Plain(v resp.Value) string {
+	switch v.Kind {
+	case resp.KindInt:
+		return strconv.FormatInt(v.Int, 10)
+	case resp.KindArray:
+		return strings.Join(each(v, Plain), ",")
+	}
+	return string(v.Str)
+}
+
+// Strings runs a command that answers an array of strings.
+func (c *Conn) Strings(words ...string) ([]string, error) {
+	v, err := c.Do(words...)
+	return each(v, Plain), err
+}

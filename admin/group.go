@@ -1,0 +1,112 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"millrace/resp"
+)
+
+// GroupsOf returns the groups of a stream as they are now. Only the fields of XINFO GROUPS are set.
+func (c *Conn) GroupsOf(key string) ([]Group, error) { return c.groupsOf(key, nil) }
+
+func (c *Conn) groupsOf(key string, keep func(resp.Value) bool) ([]Group, error) {
+	v, err := c.glance(keep, "XINFO", "GROUPS", key)
+	return each(v, func(v resp.Value) Group {
+		g := Group{
+			Stream: Text(key), Name: nameOf(v), Position: Plain(field(v, "last-delivered-id")),
+			Consumers: field(v, "consumers").Int, Pending: field(v, "pending").Int, Lag: UnknownLag,
+		}
+		if lag := field(v, "lag"); !lag.IsNull() {
+			g.Lag = lag.Int
+		}
+		return g
+	}), err
+}
+
+// GroupInfo is a group as it is now.
+type GroupInfo struct {
+	Group
+	// Policy has the fields of XINFO GROUPS key POLICY that are set, such as dead-letter.
+	Policy map[string]Text `json:"policy"`
+}
+
+// Group describes a group. The census adds the fields that XINFO does not know, if the user may ask it.
+func (c *Conn) Group(key, name string) (GroupInfo, error) {
+	groups, err := c.groupsOf(key, named(name))
+	if err != nil || len(groups) == 0 {
+		return GroupInfo{}, cmp.Or(err, error(Refusal(fmt.Sprintf("NOGROUP the stream %v has no group %v", Text(key), Text(name)))))
+	}
+	policy, err := c.glance(named(name), "XINFO", "GROUPS", key, "POLICY")
+	c.Complete(groups)
+	return GroupInfo{groups[0], policyOf(at(policy, 0))}, err
+}
+
+// Complete adds the census's knowledge to groups of one stream. It leaves alone those that the census does not have.
+func (c *Conn) Complete(groups []Group) {
+	if len(groups) == 0 {
+		return
+	}
+	counted, _ := c.Groups(Query{Match: Literal(string(groups[0].Stream)), Sort: "lag", Desc: true, Count: MaxCount})
+	for _, row := range counted.Rows {
+		if i := slices.IndexFunc(groups, func(g Group) bool { return g.Name == row.Name }); i >= 0 {
+			g := &groups[i]
+			g.Shard, g.OldestPendingMS, g.DeadLetters = row.Shard, row.OldestPendingMS, row.DeadLetters
+			g.Trend, g.TrendSeconds = row.Trend, row.TrendSeconds
+			if g.Lag == UnknownLag {
+				g.Lag = row.Lag
+			}
+		}
+	}
+}
+
+// Consumer is a row of XINFO CONSUMERS.
+type Consumer struct {
+	Name    Text  `json:"name"`
+	Pending int64 `json:"pending"`
+	IdleMS  int64 `json:"idle_ms"` // since it last asked for entries
+}
+
+// Consumers returns the consumers of a group.
+func (c *Conn) Consumers(key, group string) ([]Consumer, error) {
+	v, err := c.glance(nil, "XINFO", "CONSUMERS", key, group)
+	return each(v, func(v resp.Value) Consumer {
+		return Consumer{nameOf(v), field(v, "pending").Int, field(v, "idle").Int}
+	}), err
+}
+
+// Pending is a row of XPENDING.
+type Pending struct {
+	ID         string `json:"id"`
+	Consumer   Text   `json:"consumer"` // empty after XNACK
+	IdleMS     int64  `json:"idle_ms"`  // since its last delivery
+	Deliveries int64  `json:"deliveries"`
+}
+
+// Pending returns pending entries of a group, from a bound of XRANGE on.
+func (c *Conn) Pending(key, group, from string, count int) ([]Pending, error) {
+	v, err := c.Do("XPENDING", key, group, from, "+", strconv.Itoa(count))
+	return each(v, func(v resp.Value) Pending {
+		return Pending{Plain(at(v, 0)), Text(at(v, 1).Str), at(v, 2).Int, at(v, 3).Int}
+	}), err
+}
+
+// LetterOf reports whether e is a dead letter of a group. Several groups may share one stream of letters.
+func (e *Entry) LetterOf(key, group string) bool {
+	return e.Get("_dead-stream") == Text(key) && e.Get("_dead-group") == Text(group)
+}
+
+// nameOf returns the name in a row of XINFO. If a brief Conn has cut it, it says so, and cannot be taken for a shorter name.
+func nameOf(row resp.Value) Text {
+	name := field(row, "name")
+	if name.Int > 0 {
+		return Text(fmt.Sprintf("%s… and %d more bytes", name.Str, name.Int))
+	}
+	return Text(name.Str)
+}
+
+func named(name string) func(resp.Value) bool {
+	return func(row resp.Value) bool { return nameOf(row) == Text(name) }
+}

@@ -1,0 +1,152 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Problem is something that an operator should know about the cluster.
+type Problem struct {
+	Code     string   `json:"code"` // the kind of problem, for programs: it does not change
+	Severity Severity `json:"severity"`
+	Text     string   `json:"text"`
+	Remedy   string   `json:"remedy"`
+}
+
+// String returns what is wrong and what helps, on one line.
+func (p Problem) String() string { return p.Text + "; " + p.Remedy }
+
+// Severity tells how urgent a problem is.
+type Severity string
+
+const (
+	// Critical problems make commands fail.
+	Critical Severity = "critical"
+	// Warning problems harm nobody yet, but one more failure may.
+	Warning Severity = "warning"
+	// Notice problems leave the cluster healthy. They must not hold up a restart that waits for that.
+	Notice Severity = "notice"
+)
+
+// Rank returns 0 for the most urgent severity.
+func (s Severity) Rank() int { return slices.Index([]Severity{Critical, Warning, Notice}, s) }
+
+// Kind is a kind of problem. Status, metrics, alerts and docs/problems.md share its code.
+type Kind struct {
+	Code     string
+	Severity Severity
+	Meaning  string
+	Remedy   string
+}
+
+// Kinds has all kinds of problems.
+var Kinds []Kind
+
+func kind(code string, severity Severity, meaning, remedy string) Kind {
+	Kinds = append(Kinds, Kind{code, severity, meaning, remedy})
+	return Kinds[len(Kinds)-1]
+}
+
+// The kinds of problems, the most urgent first.
+var (
+	NotReady = kind("not-ready", Critical, "The node does not serve clients yet, or not any more.",
+		"wait, and read the node's log if it stays so")
+	ShardHalted = kind("shard-halted", Critical, "A replica has met a record that it cannot apply, and does nothing any more.",
+		"docs/recovery.md says what to do")
+	NoLeader = kind("no-leader", Critical, "A shard has no leader, so that its commands are refused.",
+		"start the nodes that are down; a majority of each shard's replicas is enough, and everything goes on by itself. Only if their disks are lost: docs/recovery.md")
+	DiskFull = kind("disk-full", Critical, "A disk is nearly full. Its node leads nothing, and refuses commands that need room.",
+		"make room, or delete streams")
+	CertificateEnded = kind("certificate-expired", Critical, "A certificate has expired, so that new connections fail.",
+		"replace the files; the node reads them again by itself")
+	ReplicaDiffers = kind("replica-differs", Warning, "A replica has other data than its leader. millrace verify names the slots.",
+		"it is a bug or a broken disk: docs/operations.md says what to do")
+	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",
+		"start its node, or take the node out with millrace node decommission")
+	ReplicaBehind = kind("replica-behind", Warning, "A voter is too far behind to stand in for another one.",
+		"wait until it has caught up, and stop no other node before")
+	ReplicaMissing = kind("replica-missing", Warning, "A shard has fewer complete copies than it should.",
+		"wait until it has its copy, and stop no other node before")
+	NodeUnreachable = kind("node-unreachable", Warning, "A node is down, or the network to it is.",
+		"start it, or take it out with millrace node decommission")
+	FewReplicas = kind("few-replicas", Notice, "The cluster has fewer nodes than each shard should have replicas.",
+		"add nodes: replicas move to them by themselves")
+	ReplicaCopied = kind("replica-copying", Notice, "A replica gets a snapshot.",
+		"millrace cluster set snapshot-rate makes that faster or slower")
+	MovesPaused = kind("moves-paused", Notice, "An operator has paused all copies to new replicas.",
+		"millrace cluster set moves on ends that")
+	ShardWaits = kind("shard-split-waits", Notice, "A split was asked for, and is not done yet.",
+		"it is split when all its replicas have caught up; millrace shard unsplit takes that back")
+	ShardLarge = kind("shard-large", Notice, "A shard is too large or too busy.",
+		"trim the largest streams, or use several")
+	ShardCrowded = kind("shard-crowded", Notice, "Replicas of a shard share a locality, although another one has a node.",
+		"a replica moves by itself, unless the shard is pinned, moves are paused, or the other place has no room")
+	UpgradeOpen = kind("upgrade-open", Notice, "All nodes have a new version, and its features are still switched off.",
+		"run millrace cluster upgrade finalize once you do not want to go back")
+	SlotHot = kind("slot-hot", Notice, "One stream or one {tag} keeps a shard busy, so that a split would not help.",
+		"use several streams")
+	NodeIsDead = kind("node-dead", Notice, "A node was silent for so long that others get its replicas.",
+		"start it, or remove it with millrace node forget")
+	NodeDrained = kind("node-drained", Notice, "An operator has drained a node.",
+		"millrace node undrain ends that")
+	NodeLeaves = kind("node-leaving", Notice, "An operator has decommissioned or replaced a node.",
+		"stop it when it can be stopped; millrace node undrain keeps it")
+	CertificateEnding = kind("certificate-expires", Notice, "A certificate expires soon.",
+		"replace the files; the node reads them again by itself")
+	OtherSecrets = kind("other-secrets", Notice, "A change of the cluster secret is not complete.",
+		"give all nodes the same file with cluster secrets")
+)
+
+// The kinds that show in measurements over time. Alerts and millrace doctor find them; a Status does not.
+var (
+	SyncStuck = kind("sync-stuck", Critical, "A sync of the Raft log has not returned. After ten seconds the node exits with 11.",
+		"read the kernel's log, and replace the disk")
+	SyncSlow = kind("sync-slow", Warning, "Syncs of the Raft log are slow, and each write waits for one.",
+		"keep other programs off this disk, or drain the node and give it a faster one")
+	LeaderFlapping = kind("leader-flapping", Warning, "A shard elects again and again. Its commands wait during each election.",
+		"millrace events names the node that loses its leadership; look at its network, disk and processors")
+	DiskFilling = kind("disk-filling", Warning, "At the rate of the last hour, a disk is full within four hours.",
+		"millrace stream list --sort bytes names the largest streams; give them a retention, or add a node")
+	CompactionBehind = kind("compaction-behind", Warning, "A disk cannot compact as fast as clients write. Writes will be held up.",
+		"add nodes, or use faster disks")
+	Overloaded = kind("overloaded", Warning, "Commands are refused with OVERLOADED, because a queue is full.",
+		"millrace shard list names the busy shard; split it, or let clients send less at once")
+	InDoubt = kind("in-doubt", Warning, "Clients were told that the outcome of a write is unknown.",
+		"millrace events shows the change of leader; producers that use IDMP can repeat such writes")
+	ClockSkew = kind("clock-skew", Warning, "The clock of a node differs from the others by more than a second.",
+		"repair the time service of its machine")
+	GroupLag = kind("group-lag", Warning, "A group reads more slowly than its stream grows.",
+		"millrace consumer list shows whether its consumers still read; start more of them")
+	PendingOld = kind("pending-old", Warning, "An entry was delivered long ago, and is not acknowledged.",
+		"millrace group pending names its consumer; claim the entry, or give the group an ACK-TIMEOUT")
+	DeadLetters = kind("dead-letters", Warning, "A group has given entries up.",
+		"millrace dlq peek shows them with the reasons; mend the consumer, and run millrace dlq replay")
+)
+
+// Problems collects problems.
+type Problems []Problem
+
+// Add adds a problem of a kind.
+func (l *Problems) Add(k Kind, format string, args ...any) {
+	*l = append(*l, Problem{k.Code, k.Severity, fmt.Sprintf(format, args...), k.Remedy})
+}
+
+// Healthy reports whether l has notices only.
+func (l Problems) Healthy() bool {
+	for _, p := range l {
+		if p.Severity != Notice {
+			return false
+		}
+	}
+	return true
+}
+
+// Why returns the problems on one line.
+func (s *Status) Why() string {
+	texts := make([]string, len(s.Problems))
+	for i, p := range s.Problems {
+		texts[i] = p.Text
+	}
+	return strings.Join(texts, "; ")
+}

@@ -1,0 +1,41 @@
+package admin
+
+import (
+	"bytes"
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var rewrite = flag.Bool("rewrite", false, "rewrite docs/problems.md")
+
+// TestProblemsPage compares docs/problems.md with the table, and shows that each alert has a row in it.
+func TestProblemsPage(t *testing.T) {
+	alerts, err := os.ReadFile("../deploy/prometheus/millrace.alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var page strings.Builder
+	page.WriteString("# Problems\n\n`millrace status`, `doctor`, the console and the [alerts](monitoring.md#alerts-and-dashboards) name a problem by its code. A *critical* one makes commands fail.\n" +
+		"After a *warning*, one more failure may do so. With a *notice* the cluster is healthy. This page is made from a table: run `make docs`.\n")
+	matched := 0
+	for _, k := range Kinds {
+		fmt.Fprintf(&page, "\n## %s\n\n%s\n\n- Severity: %s\n- Remedy: %s.\n", k.Code, k.Meaning, k.Severity, k.Remedy)
+		if m := regexp.MustCompile(fmt.Sprintf(`alert: (\w+)\n.*\n.*\n.*severity: %s, code: %s}\n.*\n.*\n.*#%[2]s\n`, k.Severity, k.Code)).FindSubmatch(alerts); m != nil {
+			fmt.Fprintf(&page, "- Alert: %s\n", m[1])
+			matched++
+		}
+	}
+	if all := bytes.Count(alerts, []byte("- alert:")); matched != all {
+		t.Errorf("%d of %d alerts have the code, severity and runbook of a problem", matched, all)
+	}
+	if *rewrite {
+		os.WriteFile("../docs/problems.md", []byte(page.String()), 0o644)
+	}
+	if have, _ := os.ReadFile("../docs/problems.md"); string(have) != page.String() {
+		t.Error("docs/problems.md is stale: run make docs")
+	}
+}

@@ -1,0 +1,124 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+
+	"millrace/call"
+)
+
+// Status is one node's view of the whole cluster. /status answers it, and `millrace
+// status` prints it.
+type Status struct {
+	NodeID    string        `json:"node_id"`
+	ClusterID string        `json:"cluster_id"` // empty until the node is in a cluster
+	Version   string        `json:"version"`
+	Healthy   bool          `json:"healthy"`  // no problem is more than a notice
+	Problems  []Problem     `json:"problems"` // the most urgent first
+	Nodes     []NodeStatus  `json:"nodes"`
+	Shards    []ShardStatus `json:"shards"` // the meta group is shard 0
+}
+
+// NodeStatus is one node of the map.
+type NodeStatus struct {
+	ID         string `json:"id"`
+	ClientAddr string `json:"client_addr"` // empty if clients need TLS
+	// ClientTLSAddr is the address for clients with TLS.
+	ClientTLSAddr string `json:"client_tls_addr,omitempty"`
+	PeerAddr      string `json:"peer_addr"`
+	HTTPAddr      string `json:"http_addr,omitempty"`
+	State         string `json:"state"` // active, leaving or dead; see placement.NodeState
+	Locality      string `json:"locality,omitempty"`
+	Drained       bool   `json:"drained,omitempty"`
+	Release       string `json:"release"`  // its version of Millrace
+	Alive         bool   `json:"alive"`    // whether gossip reaches the node: a hint
+	Leads         int    `json:"leads"`    // number of shards led by the node, without the meta group
+	Replicas      int    `json:"replicas"` // number of shards with a replica on the node, without the meta group
+	Bytes         uint64 `json:"bytes"`    // about the size of these replicas
+	// DiskBytes is the size of the node's disk, and DiskUsedBytes about the part that is taken. Both are 0
+	// while gossip does not reach the node.
+	DiskBytes     uint64 `json:"disk_bytes"`
+	DiskUsedBytes uint64 `json:"disk_used_bytes"`
+	// WaitsFor names the shard that keeps a leaving node, and what it lacks.
+	WaitsFor string `json:"waits_for,omitempty"`
+	// MetaVoter says that the node has a vote in the meta group, or may have one: no leader answers there.
+	MetaVoter bool `json:"meta_voter"`
+	// DiskLow says that gossip reports a nearly full disk. It is false for the node that answers.
+	DiskLow bool `json:"disk_low,omitempty"`
+}
+
+// ShardStatus is one shard in the view of its leader.
+type ShardStatus struct {
+	ID        uint32          `json:"id"`
+	FirstSlot int             `json:"first_slot"`
+	LastSlot  int             `json:"last_slot"`
+	Leader    string          `json:"leader"` // node ID; empty if no leader answers
+	Preferred string          `json:"preferred,omitempty"`
+	Term      uint64          `json:"term"`
+	Commit    uint64          `json:"commit"`
+	Bytes     uint64          `json:"bytes"`         // about the size of the leader's replica on its disk
+	Cut       int             `json:"cut,omitempty"` // the slot at which the shard is about to be split
+	Pinned    bool            `json:"pinned,omitempty"`
+	Unsettled string          `json:"unsettled,omitempty"` // what it lacks until its replicas are those of the map
+	Load      call.Load       `json:"load"`                // of its leader
+	Replicas  []ReplicaStatus `json:"replicas"`
+	// Middle is the place where a split divides the bytes best. Only large shards have it.
+	Middle call.Middle `json:"middle,omitzero"`
+}
+
+// ReplicaStatus is one replica of a shard.
+type ReplicaStatus struct {
+	Node    string `json:"node"`
+	Voter   bool   `json:"voter"`
+	Reached bool   `json:"reached"` // whether it answered; if not, Applied and Lag are zero
+	Applied uint64 `json:"applied"` // applied index
+	Lag     uint64 `json:"lag"`     // number of committed records that it has not applied yet
+	// Snapshot tells how far the leader is with a snapshot for this replica; nil if it sends none.
+	Snapshot *call.SnapshotProgress `json:"snapshot,omitempty"`
+}
+
+// Needed returns what the cluster would lose if a node that leaves were stopped now, or "".
+func (ns *NodeStatus) Needed() string {
+	switch {
+	case ns.Replicas > 0:
+		return fmt.Sprintf("still has %d replicas", ns.Replicas)
+	case ns.MetaVoter:
+		return "still votes on the cluster map"
+	}
+	return ""
+}
+
+// HealthyLag is the greatest Lag of a voter in a healthy cluster. A voter that is further
+// behind cannot stand in for another one: if a node stops now, its shard may be without a
+// majority until this voter has caught up.
+const HealthyLag = 1024
+
+// Healthy reports whether a replica answers and, if it votes, has caught up.
+func (r *ReplicaStatus) Healthy() bool { return r.Reached && (!r.Voter || r.Lag <= HealthyLag) }
+
+// Survives reports whether a majority of the shard's voters is healthy without node id.
+func (s *ShardStatus) Survives(id string) bool {
+	voters, healthy := 0, 0
+	for i := range s.Replicas {
+		if r := &s.Replicas[i]; r.Voter {
+			voters++
+			if r.Node != id && r.Healthy() {
+				healthy++
+			}
+		}
+	}
+	return healthy > voters/2
+}
+
+// Has reports whether node id is a member of the shard.
+func (s *ShardStatus) Has(id string) bool {
+	return slices.ContainsFunc(s.Replicas, func(r ReplicaStatus) bool { return r.Node == id })
+}
+
+// Name returns the words for the shard in a sentence.
+func (s *ShardStatus) Name() string {
+	if s.ID == 0 {
+		return "the cluster map"
+	}
+	return fmt.Sprintf("shard %d", s.ID)
+}

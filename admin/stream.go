@@ -1,0 +1,216 @@
+package admin
+
+import (
+	"fmt"
+	"iter"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"millrace/resp"
+)
+
+// Entry is an entry of a stream.
+type Entry struct {
+	ID     string    `json:"id"`
+	Fields [][2]Text `json:"fields"` // name and value
+	// Cut says that a brief Conn has dropped fields, or parts of them.
+	Cut bool `json:"-"`
+}
+
+func entryOf(v resp.Value) Entry {
+	words := at(v, 1)
+	e := Entry{ID: Plain(at(v, 0)), Fields: [][2]Text{}, Cut: words.Int > 0}
+	for i := 0; i < len(words.Elems); i += 2 {
+		name, value := at(words, i), at(words, i+1)
+		e.Fields = append(e.Fields, [2]Text{Text(name.Str), Text(value.Str)})
+		e.Cut = e.Cut || name.Int+value.Int > 0
+	}
+	return e
+}
+
+// Get returns the last value of a field, or "". The last one counts because a dead letter gets its own fields at the end.
+func (e *Entry) Get(name string) Text {
+	for _, f := range slices.Backward(e.Fields) {
+		if string(f[0]) == name {
+			return f[1]
+		}
+	}
+	return ""
+}
+
+// Summary returns the fields on one line: "item=7 size=XL".
+func (e *Entry) Summary() string {
+	pairs := make([]string, len(e.Fields))
+	for i, f := range e.Fields {
+		pairs[i] = f[0].String() + "=" + f[1].String()
+	}
+	return strings.Join(pairs, " ")
+}
+
+// Time returns the time in the ID, in UTC, or "-" if the ID is too large for one.
+func (e *Entry) Time() string {
+	first, _, _ := strings.Cut(e.ID, "-")
+	ms, err := strconv.ParseInt(first, 10, 48)
+	if err != nil {
+		return "-"
+	}
+	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
+// Range runs XRANGE.
+func (c *Conn) Range(key, from, to string, count int) ([]Entry, error) {
+	v, err := c.glance(nil, "XRANGE", key, from, to, "COUNT", strconv.Itoa(count))
+	return each(v, entryOf), err
+}
+
+// Newest runs XREVRANGE, down to the start of the stream.
+func (c *Conn) Newest(key, from string, count int) ([]Entry, error) {
+	v, err := c.glance(nil, "XREVRANGE", key, from, "-", "COUNT", strconv.Itoa(count))
+	return each(v, entryOf), err
+}
+
+// Await returns up to BriefElems entries after an ID. It returns none if none comes within wait.
+func (c *Conn) Await(key, after string, wait time.Duration) ([]Entry, error) {
+	v, err := c.glance(nil, "XREAD", "COUNT", strconv.Itoa(BriefElems), "BLOCK", fmt.Sprint(wait.Milliseconds()), "STREAMS", key, after)
+	return each(at(at(v, 0), 1), entryOf), err
+}
+
+// Walk yields the entries from one bound of XRANGE to another, and reads page of them at a time. If back is set, it walks
+// from the greater bound down. It ends after an error.
+func (c *Conn) Walk(key, from, to string, page int, back bool) iter.Seq2[Entry, error] {
+	command := "XRANGE"
+	if back {
+		command = "XREVRANGE"
+	}
+	return func(yield func(Entry, error) bool) {
+		for from != "("+maxID || back {
+			v, err := c.glance(nil, command, key, from, to, "COUNT", strconv.Itoa(page))
+			if err != nil {
+				yield(Entry{}, err)
+				return
+			}
+			for _, e := range each(v, entryOf) {
+				from = "(" + e.ID
+				if !yield(e, nil) {
+					return
+				}
+			}
+			if len(v.Elems) < page {
+				return
+			}
+		}
+	}
+}
+
+const (
+	maxSequence = "18446744073709551615"
+	maxID       = maxSequence + "-" + maxSequence
+	// Page is a number of entries whose reply stays below a node's limits, even if each has a megabyte.
+	Page = 15
+	// maxSteps bounds the entries that are read to count them, or to move a group.
+	maxSteps = 10_000
+	// countFor bounds the time for counting.
+	countFor = time.Second
+)
+
+// Count returns the number of entries between two bounds of XRANGE: "17", or "more than 10,000" if counting takes too long.
+func (c *Conn) Count(key, from, to string) (string, error) {
+	n, began := int64(0), time.Now()
+	for _, err := range c.Walk(key, from, to, Page, false) {
+		if err != nil || n == maxSteps || n > Page && time.Since(began) > countFor {
+			return "more than " + Number(n), err
+		}
+		n++
+	}
+	return Number(n), nil
+}
+
+// StreamInfo is XINFO STREAM without its entries.
+type StreamInfo struct {
+	Entries int64  `json:"entries"`
+	Added   int64  `json:"added"`
+	Groups  int64  `json:"groups"`
+	FirstID string `json:"first_id"` // of the oldest entry
+	LastID  string `json:"last_id"`  // the greatest ever
+	// Policy has the fields of XINFO STREAM key POLICY that are set.
+	Policy map[string]Text `json:"policy"`
+}
+
+// Stream describes a stream as it is now.
+func (c *Conn) Stream(key string) (StreamInfo, error) {
+	v, err := c.glance(nil, "XINFO", "STREAM", key)
+	if err != nil {
+		return StreamInfo{}, err
+	}
+	policy, err := c.Do("XINFO", "STREAM", key, "POLICY")
+	return StreamInfo{
+		Entries: field(v, "length").Int, Added: field(v, "entries-added").Int, Groups: field(v, "groups").Int,
+		FirstID: Plain(field(v, "recorded-first-entry-id")), LastID: Plain(field(v, "last-generated-id")), Policy: policyOf(policy),
+	}, err
+}
+
+func policyOf(v resp.Value) map[string]Text {
+	set := map[string]Text{}
+	for i := 0; i < len(v.Elems); i += 2 {
+		name, value := Plain(at(v, i)), at(v, i+1)
+		off := value.IsNull() || value.Kind == resp.KindInt && value.Int == 0 || name != "dead-letter" && Plain(value) == "NO"
+		switch {
+		case off, name == "name", name == "next-retry-ms":
+		case name == "ack-timeout", name == "trim-maxage":
+			set[name] = Text(Age(value.Int))
+		default:
+			set[name] = Text(Plain(value))
+		}
+	}
+	return set
+}
+
+var idForm = regexp.MustCompile(`^\d+(-\d+)?$`)
+
+// CompareIDs orders two IDs. Anything else counts as 0-0.
+func CompareIDs(a, b string) int {
+	var x, y [2]uint64
+	_, _ = fmt.Sscanf(a, "%d-%d", &x[0], &x[1])
+	_, _ = fmt.Sscanf(b, "%d-%d", &y[0], &y[1])
+	return slices.Compare(x[:], y[:])
+}
+
+// IsID reports whether s has the form of an ID: 17-0, or 17.
+func IsID(s string) bool { return idForm.MatchString(s) }
+
+// Place returns the ID after which a reader goes on. s is an ID, "start", a time such as 2026-05-01T12:00:00Z, or
+// a duration such as 15m, which means so long before now. A time without a zone is in UTC.
+func Place(s string, now time.Time) (string, error) {
+	before := func(t time.Time) (string, error) {
+		if t.After(now) {
+			return "", fmt.Errorf("%s is in the future; a time without a zone is in UTC", s)
+		}
+		if t.UnixMilli() <= 0 {
+			return "0-0", nil
+		}
+		return fmt.Sprint(t.UnixMilli()-1, "-", maxSequence), nil
+	}
+	d, err := time.ParseDuration(s)
+	if days, e := strconv.ParseUint(strings.TrimSuffix(s, "d"), 10, 16); e == nil {
+		d, err = time.Duration(days)*24*time.Hour, nil
+	}
+	switch {
+	case s == "start":
+		return "0-0", nil
+	case IsID(s) && strings.Contains(s, "-"):
+		return s, nil
+	case IsID(s):
+		return s + "-0", nil
+	case err == nil && d > 0:
+		return before(now.Add(-d))
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", time.DateTime, time.DateOnly} {
+		if t, err := time.Parse(layout, s); err == nil {
+			return before(t)
+		}
+	}
+	return "", fmt.Errorf("%.60q is not an ID, start, a time like 2026-05-01T12:00:00Z, or a duration like 15m", s)
+}

@@ -1,0 +1,133 @@
+package admin
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"millrace/resp"
+)
+
+// Text is a name or a value: any bytes that a client chose. In JSON it is a string, or
+// {"base64": "…"} if it is not UTF-8.
+type Text string
+
+// String returns t in a form that is safe on a terminal and in a page. Text with invisible
+// characters is quoted as in Go: a line break shows as "a\nb". ParseText reverses it.
+func (t Text) String() string {
+	s := string(t)
+	if s == "" || s[0] == '"' || s != strings.TrimSpace(s) || !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(s)
+	}
+	return s
+}
+
+// ParseText returns the bytes that s shows: s itself, unless it is in double quotes.
+func ParseText(s string) string {
+	if plain, err := strconv.Unquote(s); err == nil && s[0] == '"' {
+		return plain
+	}
+	return s
+}
+
+type binaryText struct {
+	Base64 []byte `json:"base64"`
+}
+
+// MarshalJSON implements json.Marshaler.
+func (t Text) MarshalJSON() ([]byte, error) {
+	if utf8.ValidString(string(t)) {
+		return json.Marshal(string(t))
+	}
+	return json.Marshal(binaryText{[]byte(t)})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (t *Text) UnmarshalJSON(b []byte) error {
+	if b[0] != '{' {
+		return json.Unmarshal(b, (*string)(t))
+	}
+	var v binaryText
+	err := json.Unmarshal(b, &v)
+	*t = Text(v.Base64)
+	return err
+}
+
+// Line returns a command as redis-cli takes it at its prompt.
+func Line(words []string) string {
+	out := make([]string, len(words))
+	for i, w := range words {
+		if out[i] = w; w == "" || strings.ContainsFunc(w, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '\'' }) {
+			out[i] = string(resp.AppendQuoted(nil, []byte(w)))
+		}
+	}
+	return strings.Join(out, " ")
+}
+
+var globSigns = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
+
+// Literal returns the pattern for MATCH that matches s alone.
+func Literal(s string) string { return globSigns.Replace(s) }
+
+// Number returns n with commas, such as 41,000.
+func Number(n int64) string {
+	s := strconv.FormatInt(n, 10)
+	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
+}
+
+// Rate returns a number of things a second: 0.3, or 41,000.
+func Rate(v float64) string {
+	if v >= 0.05 && v < 9.95 {
+		return strconv.FormatFloat(v, 'f', 1, 64)
+	}
+	return Number(int64(v + 0.5))
+}
+
+// Seconds returns a duration in the unit that suits it, such as "1.5 ms" or "3.0 h".
+func Seconds(s float64) string {
+	switch {
+	case s < 0:
+		return "-" + Seconds(-s)
+	case s == 0:
+		return "0"
+	case s < 1e-3:
+		return Rate(s*1e6) + " µs"
+	case s < 1:
+		return Rate(s*1e3) + " ms"
+	case s < 120:
+		return Rate(s) + " s"
+	case s < 2*3600:
+		return Rate(s/60) + " min"
+	case s < 48*3600:
+		return Rate(s/3600) + " h"
+	}
+	return Rate(s/86400) + " d"
+}
+
+// Age is Seconds for milliseconds. Zero means that nothing has an age, and shows as "-".
+func Age(ms int64) string {
+	if ms <= 0 {
+		return "-"
+	}
+	return Seconds(float64(ms) / 1e3)
+}
+
+// Size returns a number of bytes for people to read, such as "3.2 GiB".
+func Size(bytes uint64) string {
+	v, unit := float64(bytes), "B"
+	for _, next := range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if v < 1024 {
+			break
+		}
+		v, unit = v/1024, next
+	}
+	if unit == "B" {
+		return fmt.Sprintf("%d B", bytes)
+	}
+	return fmt.Sprintf("%.1f %s", v, unit)
+}
