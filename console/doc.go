@@ -1,0 +1,8 @@
+// Package console serves the web console of a node under /ui/.
+//
+// Each request opens a connection to the node's router as the user that has logged in, and sends ordinary
+// commands. So the console can do nothing that the user could not do with redis-cli.
+//
+// A page is a function in page_*.go that adds sections (view.go); one template shows them all. A change is a line in
+// the table of actions.go. Everything works without JavaScript; static/console.js only keeps pages fresh.
+package console

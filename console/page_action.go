@@ -1,0 +1,116 @@
+package console
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"time"
+
+	"millrace/admin"
+)
+
+// actionPage leads through an action:
+//
+//  1. It asks for the inputs, if there are any.
+//  2. It shows the command and its effect.
+//  3. It runs the command if a POST confirms exactly this one. If the command has changed since, it goes back to 2.
+func actionPage(v *view) error {
+	name := v.r.PathValue("action")
+	act, ok := actions[name]
+	if !ok {
+		return admin.Refusal("ERR no such action")
+	}
+	v.Title = act.title
+	if err := v.readForm(maxFormBytes); err != nil {
+		return err
+	}
+	a, posted := v.actionArgs(&act), v.r.PostForm
+	if v.query.Has("key") {
+		v.Above = []link{aboveStream, streamLink(a["key"])}
+	}
+	if v.r.Method != http.MethodPost && len(act.inputs) > 0 {
+		v.askInputs(&act)
+		return nil
+	}
+	plan := admin.Plan{Words: a.words(act.command), Effect: act.effect}
+	if act.plan != nil {
+		var err error
+		if plan, err = act.plan(v.conn, a); err != nil {
+			v.askInputs(&act)
+			return err
+		}
+	}
+	if posted.Get("confirm") != fingerprint(plan) {
+		v.preview(&act, a, plan)
+		return nil
+	}
+	if act.retype != "" && admin.ParseText(posted.Get("retyped")) != a[act.retype] {
+		v.preview(&act, a, plan)
+		return errors.New("the name is not the same, so nothing was done")
+	}
+	reply, err := v.conn.Change(plan.Words...)
+	if err != nil {
+		if !errors.Is(err, admin.ErrInDoubt) {
+			v.askInputs(&act)
+		}
+		return err
+	}
+	http.Redirect(v.w, v.r, href(act.back, "key", a["key"], "group", a["group"], "done", name, "reply", shortReply.FindString(cmp.Or(admin.Plain(reply), "nothing"))), http.StatusSeeOther)
+	return errAnswered
+}
+
+func (v *view) actionArgs(act *action) args {
+	a := args{}
+	for name := range v.query {
+		a[name] = v.param(name)
+	}
+	for _, in := range act.inputs {
+		a[in.Name] = v.r.PostForm.Get(in.Name)
+	}
+	a["now"] = cmp.Or(v.r.PostForm.Get("now"), fmt.Sprint(time.Now().UnixMilli()))
+	return a
+}
+
+func fingerprint(p admin.Plan) string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(admin.Line(p.Words))))
+}
+
+func (v *view) askInputs(act *action) {
+	f := &form{Method: "post", Action: v.here(), Button: "Preview"}
+	for _, in := range act.inputs {
+		in.Value = cmp.Or(v.r.PostForm.Get(in.Name), in.Value)
+		f.Inputs = append(f.Inputs, in)
+	}
+	if f.Inputs != nil {
+		v.add(&section{ID: "inputs", Title: v.query.Get("name") + v.query.Get("group"), Form: f})
+	}
+}
+
+func (v *view) preview(act *action, a args, plan admin.Plan) {
+	f := &form{Method: "post", Action: v.here(), Button: act.title, Danger: act.retype != "", Inputs: []input{
+		{Name: "confirm", Type: "hidden", Value: fingerprint(plan)}, {Name: "now", Type: "hidden", Value: a["now"]},
+	}}
+	for _, in := range act.inputs {
+		f.Inputs = append(f.Inputs, input{Name: in.Name, Type: "hidden", Value: a[in.Name]})
+	}
+	if act.retype != "" {
+		f.Inputs = append(f.Inputs, input{Name: "retyped", Label: "Type the name to confirm", Hint: admin.Text(a[act.retype]).String()})
+	}
+	v.add(&section{ID: "plan", Code: admin.Line(plan.Words), Notes: []note{{Text: plan.Effect}}})
+	v.add(&section{ID: "confirm", Form: f})
+}
+
+// shortReply matches the replies that an address may carry. Anybody can make up an address, so it must not carry free text.
+var shortReply = regexp.MustCompile(`^([\d-]{1,41}|OK|nothing)$`)
+
+// Done returns a sentence about the action that has led to this page, or "".
+func (v *view) Done() string {
+	act, ok := actions[v.param("done")]
+	if !ok {
+		return ""
+	}
+	return act.title + ": the node answered " + cmp.Or(shortReply.FindString(v.param("reply")), "OK") + "."
+}

@@ -1,0 +1,192 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"millrace/admin"
+)
+
+var tones = map[string]string{string(admin.Critical): bad, string(admin.Warning): warning, "ERROR": bad, "WARN": warning}
+
+func overviewPage(v *view) error {
+	v.Title = "Overview"
+	if v.may("MILLRACE", "STATUS") {
+		v.health()
+	}
+	v.traffic()
+	s := v.add(&section{ID: "behind", Title: "Groups with the most lag", Live: true, Head: head(groupColumns...), Empty: "There are no groups yet."})
+	groups, err := v.conn.Groups(admin.Query{Sort: "lag", Desc: true, Count: 5})
+	s.failed(err)
+	s.warn(groups.Gaps())
+	s.groupRows(groups.Rows)
+	if v.may("MILLRACE", "EVENTS") {
+		v.events("Latest events", 5)
+	}
+	return nil
+}
+
+func (v *view) health() {
+	s := v.add(&section{ID: "health", Live: true, Head: head("Severity", "Code", "Problem", "Remedy")})
+	var st admin.Status
+	if s.failed(v.conn.Operate(&st, "STATUS")) {
+		return
+	}
+	health, alive, led, fullest := tile{"Cluster", "Healthy", good}, 0, 0, uint64(0)
+	if !st.Healthy {
+		health = tile{"Cluster", "Not healthy", bad}
+	}
+	for _, n := range st.Nodes {
+		fullest = max(fullest, 100*n.DiskUsedBytes/max(n.DiskBytes, 1))
+		if led += n.Leads; n.Alive {
+			alive++
+		}
+	}
+	s.Tiles = []tile{
+		health, {Label: "Nodes up", Value: fmt.Sprintf("%d of %d", alive, len(st.Nodes))},
+		{Label: "Shards with a leader", Value: fmt.Sprintf("%d of %d", led, max(len(st.Shards)-1, 0))}, {Label: "Fullest disk", Value: fmt.Sprint(fullest, " %")},
+	}
+	for _, p := range st.Problems[:min(len(st.Problems), pageRows)] {
+		s.row(toned(string(p.Severity), tones[string(p.Severity)]), token(p.Code), text(p.Text), text(p.Remedy))
+	}
+	if more := len(st.Problems) - pageRows; more > 0 {
+		s.warn(fmt.Sprintf("millrace status shows %d more problems.", more))
+	}
+}
+
+func (v *view) traffic() {
+	s, last := v.add(&section{ID: "traffic", Title: "Traffic", Live: true}), cmp.Or(v.param("last"), "300")
+	for _, span := range [][2]string{{"5 minutes", "300"}, {"1 hour", "3600"}, {"1 day", "86400"}} {
+		s.Links = append(s.Links, link{span[0], v.here("last", span[1]), last == span[1]})
+	}
+	var h admin.History
+	if s.failed(v.conn.Operate(&h, "HISTORY", "writes", "reads", "p50", "p99", "lag", "pending", "LAST", last)) {
+		return
+	}
+	s.warn(admin.Silent(h.Missing))
+	s.Charts = []chart{
+		newChart("Commands a second", h.StepSeconds, admin.Rate, line{Name: "writes", values: h.Sum("writes")}, line{Name: "reads", values: h.Sum("reads")}),
+		newChart("Latency of the slowest node", h.StepSeconds, admin.Seconds, line{Name: "p50", values: h.Max("p50")}, line{Name: "p99", values: h.Max("p99")}),
+		newChart("Entries that wait", h.StepSeconds, entries, line{Name: "most lag", values: h.Max("lag")}, line{Name: "pending", values: h.Sum("pending")}),
+	}
+}
+
+func entries(n float64) string { return admin.Number(int64(n)) }
+
+func eventsPage(v *view) error {
+	v.Title = "Events"
+	v.events("", 200)
+	return nil
+}
+
+func (v *view) events(title string, count int) {
+	s := v.add(&section{ID: "events", Title: title, Live: true, Head: head("Time (UTC)", "Node", "Level", "Event", "Detail")})
+	var events admin.Events
+	s.failed(v.conn.Operate(&events, "EVENTS", "COUNT", strconv.Itoa(count)))
+	s.warn(admin.Silent(events.Missing))
+	for _, e := range slices.Backward(events.Rows) {
+		s.row(token(e.Time()), token(short(e.Node)), toned(strings.ToLower(e.Level), tones[e.Level]), text(e.Text), code(e.Detail))
+	}
+}
+
+func nodesPage(v *view) error {
+	v.Title = "Nodes"
+	s := v.add(&section{ID: "nodes", Live: true, Head: head("Node", "State", "Address", "Version", "#Leads", "#Disk", "#Memory", "#CPU", "#Sync", "#Clock", "#Certificate", "Actions")})
+	var st admin.Status
+	var h admin.History
+	if err := v.conn.Operate(&st, "STATUS"); err != nil {
+		return err
+	}
+	s.failed(v.conn.Operate(&h, "HISTORY", "memory", "cpu", "sync", "clock", "certificate", "LAST", "1"))
+	percent := func(part float64) string { return fmt.Sprintf("%.0f %%", 100*part) }
+	for _, n := range st.Nodes {
+		now := func(series string, show func(float64) string) cell {
+			if v := admin.Last(h.Nodes[n.ID][series]); v != 0 {
+				return figure(show(v))
+			}
+			return figure("-")
+		}
+		state, action, disk := toned(n.State, good), "drain", "-"
+		switch {
+		case !n.Alive:
+			state, action = toned("down", bad), "forget"
+		case n.Drained:
+			state, action = toned("drained", warning), "undrain"
+		case n.State != "active":
+			state, action = toned(n.State, warning), "undrain"
+		}
+		if n.DiskBytes > 0 {
+			disk = percent(float64(n.DiskUsedBytes) / float64(n.DiskBytes))
+		}
+		name := token(short(n.ID))
+		if n.HTTPAddr != "" && n.ID != st.NodeID {
+			name.Href = "//" + n.HTTPAddr + "/ui/nodes"
+		}
+		s.row(name, state, token(strings.TrimSpace(cmp.Or(n.ClientAddr, n.ClientTLSAddr)+" "+n.Locality)), code(n.Release), figure(fmt.Sprintf("%d of %d", n.Leads, n.Replicas)), figure(disk),
+			now("memory", func(b float64) string { return admin.Size(uint64(b)) }), now("cpu", percent), now("sync", admin.Seconds), now("clock", admin.Seconds), now("certificate", admin.Seconds),
+			cell{Links: v.offer(args{"node": short(n.ID)}, action)})
+	}
+	return nil
+}
+
+func shardsPage(v *view) error {
+	v.Title = "Shards"
+	s := v.add(&section{ID: "shards", Live: true, Head: head("Shard", "Slots", "#Size", "#Calls/s", "#Term")})
+	var st admin.Status
+	if err := v.conn.Operate(&st, "STATUS"); err != nil {
+		return err
+	}
+	for _, n := range st.Nodes {
+		s.Head = append(s.Head, heading{Text: "Node " + short(n.ID)})
+	}
+	slices.SortStableFunc(st.Shards, func(a, b admin.ShardStatus) int { return cmp.Compare(trouble(&b), trouble(&a)) })
+	for _, sh := range st.Shards {
+		slots := fmt.Sprintf("%d-%d", sh.FirstSlot, sh.LastSlot)
+		if sh.ID == 0 {
+			slots = "cluster map"
+		}
+		row := []cell{text(sh.ID), token(slots), figure(admin.Size(sh.Bytes)), figure(admin.Rate(sh.Load.Calls)), number(int64(sh.Term))}
+		for _, n := range st.Nodes {
+			row = append(row, v.replica(&sh, n.ID))
+		}
+		s.row(row...)
+	}
+	return nil
+}
+
+// trouble is 2 for a shard without a leader, 1 if a replica is not healthy, and otherwise 0.
+func trouble(s *admin.ShardStatus) int {
+	switch {
+	case s.Leader == "":
+		return 2
+	case slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return !r.Healthy() }):
+		return 1
+	}
+	return 0
+}
+
+func (v *view) replica(s *admin.ShardStatus, node string) cell {
+	i := slices.IndexFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return r.Node == node })
+	switch {
+	case s.Leader == "":
+		return toned("no leader", bad)
+	case i < 0:
+		return text("-")
+	}
+	switch r := s.Replicas[i]; {
+	case s.Leader == node:
+		return toned("leads", good)
+	case !r.Reached:
+		return toned("silent", bad)
+	case r.Snapshot != nil:
+		return toned(r.Snapshot.String(), warning)
+	case !r.Healthy():
+		return toned(admin.Number(int64(r.Lag))+" behind", warning)
+	case !r.Voter || s.ID == 0:
+		return text("follows")
+	}
+	return cell{Text: "follows", Links: v.offer(args{"shard": fmt.Sprint(s.ID), "node": short(node)}, "transfer")}
+}

@@ -1,0 +1,70 @@
+package console
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"millrace/admin"
+)
+
+// listing adds the section for a list of the census, and returns the query of the request. sorts has the word of SORT for each column.
+func (v *view) listing(columns []string, sorts ...string) (*section, admin.Query) {
+	q := admin.Query{Match: v.param("match"), Sort: cmp.Or(v.param("sort"), "name"), Desc: v.param("desc") == "true", Offset: v.offset(), Count: pageRows}
+	if !strings.Contains(q.Match, "*") && q.Match != "" {
+		q.Match = "*" + admin.Literal(q.Match) + "*"
+	}
+	s := v.add(&section{ID: "list", Live: true, Head: head(columns...), Empty: "Nothing was found.", Form: v.search("Search",
+		input{Name: "match", Label: "Part of a stream's name, or a pattern with *", Type: "search"}, input{Name: "sort", Type: "hidden"}, input{Name: "desc", Type: "hidden"})})
+	for i, by := range sorts {
+		desc := by != "name"
+		if by == q.Sort {
+			s.Head[i].Sorted, desc = map[bool]string{false: "ascending", true: "descending"}[q.Desc], !q.Desc
+		}
+		if by != "" {
+			s.Head[i].Href = v.here("sort", by, "desc", strconv.FormatBool(desc), "offset", "0")
+		}
+	}
+	return s, q
+}
+
+// endListing adds the pager of a list, and says how old it is and which rows it lacks.
+func endListing[T any](v *view, s *section, l *admin.Listing[T]) {
+	s.warn(l.Gaps())
+	if s.Links = v.pager(l.Total); l.AgeMS > 2000 {
+		s.Links = append(s.Links, link{Text: "counted " + admin.Age(l.AgeMS) + " ago"})
+	}
+}
+
+func streamsPage(v *view) error {
+	v.Title, v.Actions = "Streams", v.offer(args{}, "new-stream")
+	s, q := v.listing([]string{"Stream", "#Entries", "#Size", "#Added/s", "#Groups", "#Most lag", "#Pending", "#Oldest pending"}, "name", "entries", "bytes", "rate", "groups", "lag", "pending", "age")
+	l, err := v.conn.Streams(q)
+	for _, r := range l.Rows {
+		s.row(streamCell(r.Name), number(r.Entries), figure(admin.Size(uint64(r.Bytes))), figure(admin.Rate(r.Rate)), number(r.Groups), number(r.Lag), number(r.Pending), figure(admin.Age(r.OldestPendingMS)))
+	}
+	endListing(v, s, &l)
+	return err
+}
+
+func groupsPage(v *view) error {
+	v.Title = "Groups"
+	s, q := v.listing(groupColumns, "name", "", "consumers", "lag", "pending", "age", "dead")
+	l, err := v.conn.Groups(q)
+	s.groupRows(l.Rows)
+	endListing(v, s, &l)
+	return err
+}
+
+func streamCell(name admin.Text) cell {
+	return cell{Text: name.String(), Href: href("stream", "key", string(name)), Class: "name"}
+}
+
+var groupColumns = []string{"Stream", "Group", "#Consumers", "#Lag", "#Pending", "#Oldest pending", "#Dead letters"}
+
+func (s *section) groupRows(groups []admin.Group) {
+	for _, g := range groups {
+		s.row(streamCell(g.Stream), cell{Text: g.Name.String(), Href: href("group", "key", string(g.Stream), "group", string(g.Name)), Class: "name"},
+			number(g.Consumers), figure(g.LagText()), number(g.Pending), figure(admin.Age(g.OldestPendingMS)), number(g.DeadLetters))
+	}
+}

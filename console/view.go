@@ -1,0 +1,196 @@
+package console
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"millrace/admin"
+)
+
+// view is one request, and the page that answers it. page.html shows the exported fields.
+type view struct {
+	Visit
+	User     string // empty before a log-in
+	LoggedIn bool   // with a cookie
+	Title    string
+	Above    []link // the pages that this one is below
+	Actions  []link
+	Error    string
+	Sections []*section
+
+	w     http.ResponseWriter
+	r     *http.Request
+	query url.Values
+	poll  bool // the script asks, and takes only live sections
+	door  Door
+	stamp string
+	conn  *admin.Conn
+}
+
+// section is a part of a page. All its fields but ID are optional.
+type section struct {
+	ID, Title string
+	Live      bool // the script replaces all but Title and Form every two seconds
+	Form      *form
+	Notes     []note
+	Code      string // a command
+	Tiles     []tile
+	Charts    []chart
+	Head      []heading
+	Rows      [][]cell
+	Empty     string // stands for a table without rows
+	Tail      string // address of events with further rows
+	Links     []link
+}
+
+// The tones of a note, a tile or a cell. Their text always says the same as their colour.
+const (
+	good    = "good"
+	warning = "warning"
+	bad     = "bad"
+)
+
+type (
+	note struct{ Tone, Text string }
+	tile struct{ Label, Value, Tone string }
+	link struct {
+		Text, Href string
+		Current    bool
+	}
+	heading struct {
+		Text, Href string
+		Sorted     string // ascending, descending, or empty
+		Number     bool
+	}
+	cell struct {
+		Text, Href, Class string
+		Fields            [][2]string // of an entry
+		Links             []link
+	}
+	form struct {
+		Method, Action, Button string
+		Danger                 bool
+		Inputs                 []input
+	}
+	input struct {
+		Name, Label, Value, Hint, Complete string
+		Type                               string // of HTML, or "area"; empty: text
+	}
+)
+
+func text(v any) cell            { return cell{Text: fmt.Sprint(v)} }
+func code(v any) cell            { return cell{Text: fmt.Sprint(v), Class: "code"} }
+func token(s string) cell        { return cell{Text: s, Class: "token"} }
+func figure(s string) cell       { return cell{Text: s, Class: "number"} }
+func number(n int64) cell        { return figure(admin.Number(n)) }
+func toned(s, tone string) cell  { return cell{Text: s, Class: tone} }
+func short(nodeID string) string { return fmt.Sprintf("%.8s", nodeID) }
+
+// head returns the headings of a table. Those of columns with numbers begin with "#".
+func head(names ...string) []heading {
+	out := make([]heading, len(names))
+	for i, name := range names {
+		out[i].Text, out[i].Number = strings.CutPrefix(name, "#")
+	}
+	return out
+}
+
+func (v *view) add(s *section) *section {
+	v.Sections = append(v.Sections, s)
+	return s
+}
+
+func (s *section) row(cells ...cell) { s.Rows = append(s.Rows, cells) }
+
+// warn adds a warning, unless text is empty.
+func (s *section) warn(text string) {
+	if text != "" {
+		s.Notes = append(s.Notes, note{warning, text})
+	}
+}
+
+// failed shows err in the place of the section's content, and reports whether there is one. The other sections stay.
+func (s *section) failed(err error) bool {
+	if err != nil {
+		s.Empty = ""
+		s.warn(sentence(err))
+	}
+	return err != nil
+}
+
+// href returns the address of a page with parameters: name, value, name, value … Values are shown as admin.Text, so
+// that any bytes survive a form.
+func href(page string, params ...string) string {
+	q := url.Values{}
+	for p := range slices.Chunk(params, 2) {
+		if p[1] != "" {
+			q.Set(p[0], admin.Text(p[1]).String())
+		}
+	}
+	return strings.TrimSuffix("/ui/"+page+"?"+q.Encode(), "?")
+}
+
+// param returns a parameter of the address.
+func (v *view) param(name string) string { return admin.ParseText(v.query.Get(name)) }
+
+// here returns the address of this page with some other parameters.
+func (v *view) here(params ...string) string {
+	q := maps.Clone(v.query)
+	q.Del("done")
+	q.Del("reply")
+	for p := range slices.Chunk(params, 2) {
+		q.Set(p[0], p[1])
+	}
+	return v.r.URL.Path + "?" + q.Encode()
+}
+
+// search returns a form that asks for this page again, with the present values in its inputs.
+func (v *view) search(button string, inputs ...input) *form {
+	for i := range inputs {
+		inputs[i].Value = v.query.Get(inputs[i].Name)
+	}
+	return &form{Method: "get", Action: v.r.URL.Path, Button: button, Inputs: inputs}
+}
+
+// offset returns the number of rows before this page.
+func (v *view) offset() int {
+	n, _ := strconv.Atoi(v.param("offset")) // anything else is 0
+	return min(max(n, 0), admin.MaxOffset)
+}
+
+// pager returns links to the pages beside this one, in a list with total rows.
+func (v *view) pager(total int) (links []link) {
+	at := v.offset()
+	if at > 0 {
+		links = append(links, link{Text: "Previous", Href: v.here("offset", strconv.Itoa(at-pageRows))})
+	}
+	if at+pageRows < total && at < admin.MaxOffset {
+		links = append(links, link{Text: "Next", Href: v.here("offset", strconv.Itoa(at+pageRows))})
+	}
+	if at < total {
+		links = append(links, link{Text: fmt.Sprintf("%d to %d of %s", at+1, min(at+pageRows, total), admin.Number(int64(total)))})
+	}
+	return links
+}
+
+// Menu returns the pages that the user may see.
+func (v *view) Menu() (links []link) {
+	for _, p := range [][3]string{
+		{"Overview", "", ""}, {"Streams", "streams", "MILLRACE STREAMS"}, {"Groups", "groups", "MILLRACE GROUPS"},
+		{"Nodes", "nodes", "MILLRACE STATUS"}, {"Shards", "shards", "MILLRACE STATUS"}, {"Events", "events", "MILLRACE EVENTS"},
+		{"Clients", "clients", "CLIENT LIST"}, {"Slow log", "slowlog", "SLOWLOG GET"}, {"Settings", "settings", "CONFIG GET *"}, {"Users", "users", "ACL LIST"},
+	} {
+		if p[2] == "" || v.may(strings.Fields(p[2])...) {
+			to := href(p[1])
+			links = append(links, link{p[0], to, to == v.r.URL.Path || len(v.Above) > 0 && to == v.Above[0].Href})
+		}
+	}
+	return links
+}
+
+func (v *view) may(command ...string) bool { return v.door.May(v.User, command) }
