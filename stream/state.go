@@ -73,6 +73,8 @@ type State struct {
 	events *Events // nil: not counted
 
 	spendthrift bool // see IgnoreBudget
+
+	markToken, markRate uint64 // see Marked
 }
 
 // keyRange is the keys from lo up to hi, excluded.

@@ -1,0 +1,191 @@
+package stream
+
+import (
+	"math"
+	"slices"
+
+	"millrace/command"
+	"millrace/resp"
+)
+
+// The census asks a shard for its streams and groups in steps; see package node/census. The rows are arrays:
+//
+//	stream: name, entries, bytes, added, time of the last ID, number of groups, [group …]
+//	group:  name, last delivered ID, consumers, lag or -1, pending, idle ms of the first pending entry, dead letters
+//
+// Heads and groups are decoded past the caches, which belong to the streams that clients use.
+
+const (
+	// censusStep is the number of records after which a step ends. The last group may add lagChunks and lagEntries.
+	censusStep = 500
+	// lagChunks and lagEntries bound the records that are read to count one lag.
+	lagChunks  = 10_000
+	lagEntries = 1000
+)
+
+// _CENSUS cursor: the next cursor or 0, the number of names that were looked at, and the streams among them. A
+// stream may lack some of its groups.
+var census = Command{
+	Command: command.Command{
+		Name: "_census", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Summary: "Describes some streams of one shard.",
+	},
+	Run: runCensus,
+}
+
+// _CENSUSGROUPS key from: some groups of a stream whose names are not below from.
+var censusGroups = Command{
+	Command: command.Command{
+		Name: "_censusgroups", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Summary: "Describes some groups of a stream.",
+	},
+	Run: func(tx *Tx, argv [][]byte) (resp.Value, error) {
+		c := censusWalk{tx: tx}
+		h, err := c.stream(argv[1])
+		if err != nil || h == nil {
+			return resp.Array(), err
+		}
+		return c.groups(h, argv[2])
+	},
+}
+
+// censusWalk is one step of a census.
+type censusWalk struct {
+	tx   *Tx
+	work int // records that were read; a long name counts as several
+}
+
+func (c *censusWalk) read(name []byte) { c.work += 1 + len(name)/256 }
+
+func runCensus(tx *Tx, argv [][]byte) (resp.Value, error) {
+	from, ok := parseUnsigned(argv[1])
+	if !ok {
+		return errCursor, nil
+	}
+	var (
+		c          = censusWalk{tx: tx}
+		rows       []resp.Value
+		names      int64
+		next, last place
+	)
+	err := tx.eachName(place(from), func(p place, name []byte) (bool, error) {
+		if c.work >= censusStep && p != last {
+			next = p
+			return false, nil
+		}
+		last = p
+		names++
+		h, err := c.stream(name)
+		if err != nil || h == nil {
+			return true, err
+		}
+		groups, err := c.groups(h, nil)
+		rows = append(rows, resp.Array(resp.BulkString(string(name)), countValue(h.Length), countValue(h.Tail.Bytes/max(h.Tail.Total, 1)*h.Length),
+			countValue(h.Added), countValue(h.Last.MS), countValue(h.GroupCount), groups))
+		return true, err
+	})
+	return resp.Array(resp.Int(int64(next)), resp.Int(names), resp.Array(rows...)), err
+}
+
+func countValue(n uint64) resp.Value { return resp.Int(int64(min(n, math.MaxInt64))) }
+
+// stream returns the head at name, or nil if that is not a living stream.
+func (c *censusWalk) stream(name []byte) (*Head, error) {
+	c.read(name)
+	if c.tx.state != nil { // in a record, the stream may only be in memory
+		h, _, err := c.tx.stream(name)
+		if err != nil || h == nil {
+			return nil, err
+		}
+		return h, c.tx.writeOut(h)
+	}
+	v, found, err := c.tx.kv.Get(headKey(name))
+	if err != nil || !found {
+		return nil, err
+	}
+	h, err := decodeHead(name, v)
+	if err != nil || h.Type != TypeStream || h.expired(c.tx.NowMS) {
+		return nil, err
+	}
+	return h, nil
+}
+
+// groups returns the rows of the groups of h from a name on: at least one, and more until the step ends.
+func (c *censusWalk) groups(h *Head, from []byte) (resp.Value, error) {
+	if h.GroupCount == 0 {
+		return resp.Array(), nil
+	}
+	var rows []resp.Value
+	prefix := append(slices.Clip(h.prefix), kindGroup)
+	err := c.tx.scanHot(slices.Concat(prefix, from), after(prefix), func(key, value []byte) (bool, error) {
+		g, err := decodeGroup(key[len(prefix):], value)
+		if err != nil {
+			return false, err
+		}
+		c.read(g.name)
+		row, err := c.group(h, g)
+		rows = append(rows, row)
+		return c.work < censusStep, err
+	})
+	return resp.Array(rows...), err
+}
+
+func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
+	lag, err := c.lag(h, g)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	idleMS, letters := int64(0), uint64(0)
+	err = c.tx.eachPending(h, g, ID{}, MaxID, func(_ ID, p pendingEntry) (bool, error) {
+		c.work++
+		if p.cid != 0 { // a released entry has no time of delivery
+			idleMS = max(c.tx.NowMS-p.deliveredMS(), 1)
+		}
+		return idleMS == 0 && c.work < censusStep+lagEntries, nil
+	})
+	if g.retry != nil {
+		letters = g.retry.deadLetters
+	}
+	return resp.Array(resp.Bulk(g.name), idValue(g.delivered), countValue(g.consumers), resp.Int(lag), countValue(g.pending), resp.Int(idleMS), countValue(letters)), err
+}
+
+// lag returns the number of entries after the position of g, or -1. Where XINFO GROUPS does not know it, the entries
+// are counted: one by one in the chunk of the position, and then chunk by chunk.
+func (c *censusWalk) lag(h *Head, g *group) (int64, error) {
+	switch n, known := g.lag(h); {
+	case !g.delivered.Less(h.LastEntry):
+		return 0, nil
+	case g.delivered.Less(h.First):
+		return int64(h.Length), nil
+	case known && n > 0 && n <= int64(h.Length): // XSETID and ENTRIESREAD can make it any number
+		return n, nil
+	}
+	within, err := c.tx.chunkOf(h, g.delivered)
+	if err != nil {
+		return 0, err
+	}
+	entries, chunks, live := 0, 0, uint64(0)
+	err = c.tx.walkEntries(h, g.delivered, within.Last, false, func(id ID, raw []byte) (bool, error) {
+		if c.work += 1 + len(raw)/readUnit; id != g.delivered {
+			entries++
+		}
+		return entries < lagEntries, nil
+	})
+	if err == nil && within.First != h.Tail.First {
+		live = h.Tail.Live
+		lo, hi := c.tx.bounds(h, kindChunk, within.First, h.Tail.First)
+		err = c.tx.scan(lo, hi, func(key, value []byte) (bool, error) {
+			next, err := decodeChunk(idOfKey(key), value)
+			if next.First != within.First && next.First != h.Tail.First {
+				live += next.Live
+			}
+			chunks++
+			return chunks < lagChunks, err
+		})
+	}
+	if c.work += chunks; entries == lagEntries || chunks == lagChunks {
+		return -1, err
+	}
+	return int64(entries) + int64(live), err
+}

@@ -1,0 +1,30 @@
+package stream
+
+import (
+	"millrace/command"
+	"millrace/resp"
+)
+
+// _MARK token rate: changes nothing. Every replica that applies it digests its state as it is after this
+// record, and reads rate bytes a second. Replicas that are asked directly are never at the same record.
+var mark = Command{
+	Command: command.Command{
+		Name: "_mark", Arity: 3, Flags: command.Write | command.Fast | command.Internal, Group: "server",
+		Summary: "Marks the place in the log at which replicas are compared.",
+	},
+	Run: func(tx *Tx, argv [][]byte) (resp.Value, error) {
+		token, ok := parseUnsigned(argv[1])
+		rate, ok2 := parseUnsigned(argv[2])
+		if !ok || !ok2 {
+			return command.ErrNotInteger, nil
+		}
+		tx.state.markToken, tx.state.markRate = token, rate
+		return resp.OK, nil
+	},
+}
+
+// Marked returns the words of the last _MARK since the last call, or zeros.
+func (s *State) Marked() (token, bytesPerSecond uint64) {
+	token, s.markToken = s.markToken, 0
+	return token, s.markRate
+}
