@@ -58,6 +58,8 @@ type Call struct {
 	Lane uint32
 	// BlockMS is how long Block and Wait may wait for data. Zero is for ever.
 	BlockMS uint64
+	// Trace is nil unless the command was chosen to be traced.
+	Trace *Trace
 	// Done is called exactly once, from any goroutine. It must not block.
 	Done func(Result)
 

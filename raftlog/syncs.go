@@ -63,3 +63,6 @@ func (s *syncs) pending(now time.Time) time.Duration {
 	}
 	return max(1, now.Sub(s.oldest.start))
 }
+
+// Syncs returns the durations of all synced commits. It costs less than Metrics.
+func (db *DB) Syncs() *latency.Histogram { return &db.syncs.took }

@@ -219,7 +219,7 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	}
 	// The answers come first, and the look at blocked calls last: a blocked call whose
 	// command found nothing must wait again by the time its key is looked at.
-	a.giveAnswers()
+	a.giveAnswers(start)
 	a.gate.advance(at.index)
 	if a.over.Load() != nil && a.cfg.OnEnd != nil {
 		a.cfg.OnEnd()
@@ -259,7 +259,7 @@ func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at applied, op
 		case raft.LogConfiguration:
 			a.noteConfig(l)
 		}
-		if a.digests.due(at.index) || a.over.Load() != nil {
+		if a.digests.noteMark() || a.digests.due(at.index) || a.over.Load() != nil {
 			break
 		}
 	}
@@ -411,8 +411,8 @@ func isAck(m Machine, argv [][]byte) bool {
 }
 
 // giveAnswers answers the calls of the committed batch, except those that the end of
-// their term has answered.
-func (a *applier) giveAnswers() {
+// their term has answered. The batch was begun at startNS.
+func (a *applier) giveAnswers(startNS int64) {
 	for i := range a.answers {
 		ans := &a.answers[i]
 		var p *proposal
@@ -424,9 +424,7 @@ func (a *applier) giveAnswers() {
 		if p == nil {
 			continue // the term ended first, and its end has answered the calls with call.ErrInDoubt
 		}
-		if m := a.cfg.Metrics; m != nil && !p.opening {
-			m.Committed(len(p.calls), p.bytes, time.Duration(a.watch.now()-p.sentNS))
-		}
+		a.measure(p, startNS)
 		for j := range p.calls {
 			q := &p.calls[j]
 			switch {

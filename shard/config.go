@@ -122,8 +122,8 @@ type Prober interface {
 // must be quick and safe for concurrent use.
 type Metrics interface {
 	// Committed hears of a record of this replica's that was applied: its calls and
-	// bytes, and the time since it was handed to Raft.
-	Committed(calls, bytes int, took time.Duration)
+	// bytes, and the stages of its first call.
+	Committed(calls, bytes int, stages call.Stages)
 	// Applied hears of a batch of records that was applied and committed to the state.
 	Applied(records int, took time.Duration)
 	// ReadIndex hears of one poll of the voters, on behalf of reads reads; ok is false

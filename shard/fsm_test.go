@@ -12,7 +12,7 @@ import (
 // applyBatches counts batches of the state and the records in them.
 type applyBatches struct{ batches, records atomic.Int64 }
 
-func (m *applyBatches) Committed(int, int, time.Duration) {}
+func (m *applyBatches) Committed(int, int, call.Stages) {}
 func (m *applyBatches) Applied(records int, _ time.Duration) {
 	m.batches.Add(1)
 	m.records.Add(int64(records))

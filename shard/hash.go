@@ -72,6 +72,8 @@ type digester struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
+	markToken, markRate uint64 // of the last record; owned by the goroutine that applies
+
 	mu      sync.Mutex
 	stride  uint64 // guarded by mu, as all below; 0: no digest is taken unasked
 	busy    bool   // a digest is being taken
@@ -79,6 +81,9 @@ type digester struct {
 	kept    []Digest
 	last    Digest // the newest, asked for or not; Index 0: none
 	stopped bool
+
+	verification    Verification
+	endVerification context.CancelFunc // nil before the first one
 }
 
 func newDigester(sh *shared) *digester {
@@ -95,6 +100,9 @@ func (d *digester) due(index uint64) bool {
 // applied begins a digest if one is due at index, which the state has just reached. The
 // goroutine that applies calls it.
 func (d *digester) applied(index uint64) {
+	if d.markToken != 0 {
+		d.verify(index)
+	}
 	if !d.due(index) {
 		return
 	}

@@ -72,9 +72,9 @@ func TestCanceledInCutRecord(t *testing.T) {
 // recordSizes notes the size of the largest record.
 type recordSizes struct{ most int }
 
-func (m *recordSizes) Committed(_, bytes int, _ time.Duration) { m.most = max(m.most, bytes) }
-func (m *recordSizes) Applied(int, time.Duration)              {}
-func (m *recordSizes) ReadIndex(int, time.Duration, bool)      {}
+func (m *recordSizes) Committed(_, bytes int, _ call.Stages) { m.most = max(m.most, bytes) }
+func (m *recordSizes) Applied(int, time.Duration)            {}
+func (m *recordSizes) ReadIndex(int, time.Duration, bool)    {}
 
 // Large calls that may all find something are served by several records, in order of arrival.
 func TestServingsBytes(t *testing.T) {

@@ -91,3 +91,32 @@ func (h *Histogram) Reset() {
 		h.buckets[i].Store(0)
 	}
 }
+
+// Merge adds the durations of other.
+func (h *Histogram) Merge(other *Histogram) {
+	h.sum.Add(other.sum.Load())
+	for i := range h.buckets {
+		if n := other.buckets[i].Load(); n > 0 {
+			h.buckets[i].Add(n)
+		}
+	}
+}
+
+// Since returns the durations that h has counted after it was equal to earlier.
+func (h *Histogram) Since(earlier *Histogram) *Histogram {
+	d := new(Histogram)
+	d.sum.Store(max(h.sum.Load()-earlier.sum.Load(), 0))
+	for i := range h.buckets {
+		d.buckets[i].Store(max(h.buckets[i].Load()-earlier.buckets[i].Load(), 0))
+	}
+	return d
+}
+
+// Buckets calls each with the middle and the count of every bucket that is not empty.
+func (h *Histogram) Buckets(each func(middleNS float64, count int64)) {
+	for i := range h.buckets {
+		if n := h.buckets[i].Load(); n > 0 {
+			each(float64(bucketEnd(i-1)+bucketEnd(i))/2, n)
+		}
+	}
+}

@@ -20,11 +20,14 @@ import (
 //	probe  | n u16 | n × shard u32 |
 //	answer | n u16 | n × ( hosted u8 | draining u8 | Term u64 | LastIndex u64 | Applied u64 | Leader b8 ) |
 //
-// Flag 1 is Multi.
+// Flag 1 is Multi. With flag 2, | TraceID 16 | SpanID 8 | stands before n.
 
 const callFixed = 8 + 1 + 1 + 1 + 4 + 4 + 8 + 4
 
-const flagMulti = 1
+const (
+	flagMulti = 1
+	flagTrace = 2
+)
 
 const (
 	codeReply     = 0
@@ -50,6 +53,9 @@ var errorCodes = [...]error{
 // callSize returns the length of a call's payload.
 func callSize(c *call.Call) int {
 	n := callFixed
+	if t := c.Trace; t != nil {
+		n += len(t.TraceID) + len(t.SpanID)
+	}
 	for _, cmd := range c.Cmds {
 		n += 4
 		for _, w := range cmd {
@@ -65,10 +71,16 @@ func appendCall(b []byte, c *call.Call) []byte {
 	if c.Multi {
 		flags |= flagMulti
 	}
+	if c.Trace != nil {
+		flags |= flagTrace
+	}
 	b = append(b, byte(c.Kind), flags, c.Proto)
 	b = binary.BigEndian.AppendUint32(b, c.TimeoutMS)
 	b = binary.BigEndian.AppendUint32(b, c.Lane)
 	b = binary.BigEndian.AppendUint64(b, c.BlockMS)
+	if t := c.Trace; t != nil {
+		b = append(append(b, t.TraceID[:]...), t.SpanID[:]...)
+	}
 	b = binary.BigEndian.AppendUint32(b, uint32(len(c.Cmds)))
 	for _, cmd := range c.Cmds {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(cmd)))
@@ -100,7 +112,13 @@ func decodeCall(c *call.Call, payload []byte, words *wordArena) error {
 	c.Lane = r.u32()
 	c.BlockMS = r.u64()
 	c.Multi = flags&flagMulti != 0
-	if c.Kind < call.Read || c.Kind > call.Admin || flags&^flagMulti != 0 || c.Proto != 2 && c.Proto != 3 {
+	if flags&flagTrace != 0 {
+		t := new(call.Trace)
+		copy(t.TraceID[:], r.take(len(t.TraceID)))
+		copy(t.SpanID[:], r.take(len(t.SpanID)))
+		c.Trace = t
+	}
+	if c.Kind < call.Read || c.Kind > call.Admin || flags&^(flagMulti|flagTrace) != 0 || c.Proto != 2 && c.Proto != 3 {
 		r.bad = true
 	}
 	n := int(r.u32())
