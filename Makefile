@@ -87,7 +87,14 @@ fuzz: ## Every fuzz target for FUZZTIME (30s)
 golden: ## Rewrite the expected replies of the command scripts; look at the diff
 	$(GO) test ./stream -rewrite
 
-docs: ## Rewrite docs/commands.md from the command table, and docs/metrics.md from the metrics of a node
+monitoring-test: build ## The console in Chromium, top in tmux, and the metrics in Prometheus; needs the packages of .ci/run
+	cd test/monitoring && $(GO) test -count=1 . $(ARGS)
+
+screenshots: ## Rewrite the pictures in docs/images
+	$(MAKE) monitoring-test ARGS="-run TestPictures -pictures $(CURDIR)/docs/images"
+
+docs: ## Rewrite the pages that are made from code
+	$(GO) test ./admin -run TestProblemsPage -rewrite
 	$(GO) test ./router -run TestCommandsPage -rewrite
 	$(GO) test ./node -run TestMetrics -rewrite
 
@@ -175,4 +182,4 @@ compose-test: image ## Three containers: write, kill the leader, check
 clean: ## Remove everything that make built, but not the secrets of make compose
 	rm -rf bin deploy/compose/millrace deploy/compose/data
 
-.PHONY: rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs dump-demo image compose compose-test clean
+.PHONY: monitoring-test screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs dump-demo image compose compose-test clean

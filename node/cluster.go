@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"millrace/admin"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -65,12 +66,12 @@ func (n *Node) cluster(ctx context.Context) (*Cluster, error) {
 		ids = append(ids, m.Shards[i].ID)
 	}
 	for i := 0; i < len(ids) && c.WaitsFor == ""; i++ {
-		s := ShardStatus{ID: ids[i]}
+		s := admin.ShardStatus{ID: ids[i]}
 		st, err := n.placementStatus(ctx, s.ID)
 		if why := m.Waits(s.ID, &st); err != nil {
-			c.WaitsFor = s.name() + " has no leader that answers"
+			c.WaitsFor = s.Name() + " has no leader that answers"
 		} else if why != "" {
-			c.WaitsFor = s.name() + " " + why
+			c.WaitsFor = s.Name() + " " + why
 		}
 	}
 	return c, nil

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"millrace/internal/version"
+	"millrace/node/census"
+	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/router"
 )
@@ -111,9 +114,18 @@ type Config struct {
 	EnableDebug bool
 	// EnableFlush lets clients remove all data of the cluster with FLUSHALL and FLUSHDB.
 	EnableFlush bool
-	// Audit writes a line to Logger for each administrative or dangerous command, and for each
-	// command or log-in that is refused.
-	Audit bool
+	// Audit gets the audit log; see router.Config. nil: there is none.
+	Audit *slog.Logger
+	// Console says whether HTTPAddr serves the console: on, read-only or off.
+	Console string
+	// MetricsStreams are patterns for the streams that have series of their own in /metrics, with their groups. So have
+	// the MetricsTop groups with the most lag, and as many with the oldest pending entries.
+	MetricsStreams []string
+	MetricsTop     int
+	// MetricsAuth makes clients on the same machine log in for /metrics and /status, as others have to.
+	MetricsAuth bool
+	// Tracing says where traces go, and which.
+	Tracing tracing.Config
 	// Pprof serves /debug/pprof/ on HTTPAddr: without a password to clients on the same machine, and
 	// otherwise to users with the right to DEBUG.
 	Pprof bool
@@ -124,6 +136,8 @@ type Config struct {
 	HTTPHosts []string
 	// Logger receives all log lines; nil: they are discarded.
 	Logger *slog.Logger
+	// LogLevel is the level of Logger, for CONFIG SET loglevel. It may be nil.
+	LogLevel *slog.LevelVar
 }
 
 // DefaultConfig returns the defaults of the command line.
@@ -141,6 +155,9 @@ func DefaultConfig() Config {
 		BallastBytes:    128 << 20,
 		KeyspaceScope:   router.Scopes[0],
 		DeadAfter:       15 * time.Minute,
+		Console:         "on",
+		MetricsTop:      50,
+		Tracing:         tracing.Config{Ratio: 0.001},
 	}
 }
 
@@ -173,6 +190,9 @@ func (c Config) Validate() error {
 	}
 	if !slices.Contains(router.Scopes, c.KeyspaceScope) {
 		return badSetting("keyspace-scope", "%q is not one of %s", c.KeyspaceScope, strings.Join(router.Scopes, ", "))
+	}
+	if err := c.checkMonitoring(); err != nil {
+		return err
 	}
 	if err := c.checkTLS(); err != nil {
 		return err
@@ -231,6 +251,7 @@ func (c Config) checkNumbers() error {
 	}{
 		{"shards", c.Shards, 1, MaxShards},
 		{"replicas", c.Replicas, 1, MaxReplicas},
+		{"metrics-top", c.MetricsTop, 0, census.MaxStreams / 2},
 		{"bootstrap-expect", c.BootstrapExpect, 1, MaxBootstrapExpect},
 	} {
 		if n.value < n.lo || n.value > n.hi {
@@ -242,6 +263,22 @@ func (c Config) checkNumbers() error {
 	}
 	if c.MemoryBytes < MinMemoryBytes {
 		return badSetting("memory", "%d bytes is below the minimum, %d", c.MemoryBytes, int64(MinMemoryBytes))
+	}
+	return nil
+}
+
+// checkMonitoring checks the settings of the console, of metrics and of traces.
+func (c Config) checkMonitoring() error {
+	u, err := url.Parse(c.Tracing.Endpoint)
+	switch {
+	case !slices.Contains([]string{"on", "read-only", "off"}, c.Console):
+		return badSetting("console", "%q is not on, read-only or off", c.Console)
+	case slices.ContainsFunc(c.MetricsStreams, func(p string) bool { return len(p) > census.MaxPattern }):
+		return badSetting("metrics-streams", "a pattern has more than %d bytes", census.MaxPattern)
+	case c.Tracing.Endpoint != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"):
+		return badSetting("otlp-endpoint", "it is not a URL like http://localhost:4318")
+	case !(c.Tracing.Ratio >= 0 && c.Tracing.Ratio <= 1):
+		return badSetting("trace-ratio", "%v is not between 0 and 1", c.Tracing.Ratio)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (d *delivery) Submit(node string, calls ...*call.Call) {
 		d.local.Submit(calls...)
 		return
 	}
-	d.peers.Submit(node, calls...)
+	d.peers.Submit(node, d.local.tracer.Follow("forward", calls)...)
 }
 
 // Cancel implements router.Backend.

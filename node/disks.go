@@ -56,6 +56,7 @@ type disks struct {
 	cache *pebble.Cache
 	files *pebble.FileCache
 
+	stalls atomic.Int64 // times that Pebble began to hold writes up
 	awake  awake
 	slowAt atomic.Int64 // ns since the Unix epoch: the last report that an operation hangs
 }
@@ -75,6 +76,11 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 	d := &disks{cache: disk.NewCache(memory/blockCacheShare, memTable, databases), files: pebble.NewFileCache(1, budget.tables)}
 	events := disk.Events{
 		BackgroundError: full,
+		Stall: func(begin bool, _ string) {
+			if begin {
+				d.stalls.Add(1)
+			}
+		},
 		Slow: func(operation string, took time.Duration) {
 			d.slowAt.Store(time.Now().UnixNano())
 			if took = d.awake.atMost(time.Now(), took); took > stallExit {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/admin"
 	"millrace/placement"
 )
 
@@ -60,59 +61,64 @@ func (n *Node) Ready() error {
 
 // Status asks the leaders and replicas of all shards for their state, and lists everything
 // that an operator should know.
-func (n *Node) Status(ctx context.Context) Status {
+func (n *Node) Status(ctx context.Context) admin.Status {
 	t := n.maps.Table()
-	st := Status{NodeID: n.id, ClusterID: t.ClusterID(), Version: Version}
+	st := admin.Status{NodeID: n.id, ClusterID: t.ClusterID(), Version: Version}
 	st.Shards = n.shardStatuses(ctx, t)
 	st.Nodes = n.nodeStatuses(t, st.Shards)
-	var problems problemList
-	unled := st.unled()
+	problems := admin.Problems{}
+	unled := unled(&st)
 	if unled != "" {
-		problems.add(noLeader, "%s", unled)
+		problems.Add(admin.NoLeader, "%s", unled)
 	}
 	n.ownProblems(unled != "", &problems)
 	for i := range st.Shards {
 		s := &st.Shards[i]
 		wanted := slices.DeleteFunc(slices.Clone(t.Replicas(s.ID)), func(id string) bool { return t.Node(id).State == placement.Dead })
-		s.problems(wanted, &problems)
-		if n := s.complete(); s.ID != placement.MetaShard && n < min(len(wanted), len(s.Replicas), t.Map().Settings.Replicas) {
-			problems.add(replicaMissing, "shard %d: only %d of its replicas have their copy", s.ID, n)
+		shardProblems(s, wanted, &problems)
+		if n := complete(s); s.ID != placement.MetaShard && n < min(len(wanted), len(s.Replicas), t.Map().Settings.Replicas) {
+			problems.Add(admin.ReplicaMissing, "shard %d: only %d of its replicas have their copy", s.ID, n)
 		}
 		if s.Cut > 0 {
-			problems.add(shardWaits, "shard %d is to be split at slot %d", s.ID, s.Cut)
+			problems.Add(admin.ShardWaits, "shard %d is to be split at slot %d", s.ID, s.Cut)
 		}
 		if shard := t.ShardByID(s.ID); shard != nil && t.Map().Crowded(shard) {
-			problems.add(shardCrowded, "shard %d has replicas in one place, and could be in more", s.ID)
+			problems.Add(admin.ShardCrowded, "shard %d has replicas in one place, and could be in more", s.ID)
 		}
-		s.loadProblems(t.Map(), &problems)
+		loadProblems(s, t.Map(), &problems)
 	}
-	for i := range st.Nodes {
-		st.Nodes[i].problems(&problems)
+	n.mapProblems(t, st.Nodes, &problems)
+	slices.SortStableFunc(problems, func(a, b admin.Problem) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
+	st.Problems, st.Healthy = problems, problems.Healthy()
+	return st
+}
+
+// mapProblems adds the problems that the cluster map and gossip show.
+func (n *Node) mapProblems(t *placement.Table, nodes []admin.NodeStatus, to *admin.Problems) {
+	for i := range nodes {
+		nodeProblems(&nodes[i], to)
 	}
 	if few, want := fewest(t.Shards()), t.Map().Settings.Replicas; few < want && few > 0 {
-		problems.add(fewReplicas, "there are shards with %d of %d replicas", few, want)
+		to.Add(admin.FewReplicas, "there are shards with %d of %d replicas", few, want)
 	}
-	if st.ClusterID != "" && t.Map().LevelBlocker() == nil {
-		problems.add(upgradeOpen, "all nodes serve a higher feature level than the active one, %d", t.Map().Level)
+	if t.ClusterID() != "" && t.Map().LevelBlocker() == nil {
+		to.Add(admin.UpgradeOpen, "all nodes serve a higher feature level than the active one, %d", t.Map().Level)
 	}
 	if t.Map().Settings.MovesPaused {
-		problems.add(movesPaused, "moves are paused, so new replicas wait for their copies")
+		to.Add(admin.MovesPaused, "moves are paused, so new replicas wait for their copies")
 	}
 	for _, id := range n.otherSecrets() {
-		problems.add(otherSecrets, "node %.8s has read other cluster secrets than this node", id)
+		to.Add(admin.OtherSecrets, "node %.8s has read other cluster secrets than this node", id)
 	}
-	slices.SortStableFunc(problems, func(a, b Problem) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
-	st.Problems, st.Healthy = problems, problems.healthy()
-	return st
 }
 
 // unled returns which shards have no leader and which nodes are missing, in one sentence for all shards,
 // or "" if all have a leader.
-func (st *Status) unled() string {
+func unled(st *admin.Status) string {
 	var shards, missing []string
 	for i := range st.Shards {
 		if s := &st.Shards[i]; s.Leader == "" {
-			shards = append(shards, s.name())
+			shards = append(shards, s.Name())
 		}
 	}
 	for i := range st.Nodes {
@@ -143,33 +149,33 @@ func (st *Status) unled() string {
 const maxNamed = 5
 
 // ownProblems adds the problems of this node. unled says that shards without a leader are listed already.
-func (n *Node) ownProblems(unled bool, to *problemList) {
+func (n *Node) ownProblems(unled bool, to *admin.Problems) {
 	if err := n.Ready(); err != nil && !errors.Is(err, errDrained) && !errors.Is(err, errHalted) && !(unled && errors.Is(err, errUnled)) {
-		to.add(notReady, "this node: %v", err)
+		to.Add(admin.NotReady, "this node: %v", err)
 	}
 	for _, h := range n.halted() {
-		to.add(shardHalted, "this node: shard %d has halted: %v", h.shard, h.reason)
+		to.Add(admin.ShardHalted, "this node: shard %d has halted: %v", h.shard, h.reason)
 	}
 	for _, d := range n.differ() {
-		to.add(replicaDiffers, "%v", d)
+		to.Add(admin.ReplicaDiffers, "%v", d)
 	}
 	if n.space.low.Load() {
-		to.add(diskFull, "this node: its disk is nearly full, %d bytes are free", n.space.free.Load())
+		to.Add(admin.DiskFull, "this node: its disk is nearly full, %d bytes are free", n.space.free.Load())
 	}
 	expired, expiring := n.certs.problems(time.Now())
 	for _, text := range expired {
-		to.add(certificateEnded, "this node: %s", text)
+		to.Add(admin.CertificateEnded, "this node: %s", text)
 	}
 	for _, text := range expiring {
-		to.add(certificateEnding, "this node: %s", text)
+		to.Add(admin.CertificateEnding, "this node: %s", text)
 	}
 }
 
 // nodeStatuses returns the nodes of the map.
-func (n *Node) nodeStatuses(t *placement.Table, shards []ShardStatus) []NodeStatus {
-	var out []NodeStatus
+func (n *Node) nodeStatuses(t *placement.Table, shards []admin.ShardStatus) []admin.NodeStatus {
+	out := []admin.NodeStatus{}
 	for _, node := range t.Nodes() {
-		ns := NodeStatus{
+		ns := admin.NodeStatus{
 			ID: node.ID, ClientAddr: node.ClientAddr, ClientTLSAddr: node.ClientTLSAddr, PeerAddr: node.PeerAddr, HTTPAddr: node.HTTPAddr,
 			State: node.State.String(), Drained: node.Drained, Locality: node.Locality, Release: node.Release, Alive: n.alive(node.ID),
 		}
@@ -177,23 +183,23 @@ func (n *Node) nodeStatuses(t *placement.Table, shards []ShardStatus) []NodeStat
 		if node.ID == n.id {
 			d = n.space.disk()
 		} else if m, ok := n.gossip.Lookup(node.ID); ok && m.Alive {
-			d, ns.full = diskOf(&m.Meta), m.Meta.Full
+			d, ns.DiskLow = diskOf(&m.Meta), m.Meta.Full
 		}
 		ns.DiskBytes, ns.DiskUsedBytes = d.Total, d.Used
 		for i := range shards {
 			s := &shards[i]
 			if s.ID == placement.MetaShard {
-				ns.MetaVoter = s.Leader == "" || slices.ContainsFunc(s.Replicas, func(r ReplicaStatus) bool { return r.Voter && r.Node == node.ID })
+				ns.MetaVoter = s.Leader == "" || slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return r.Voter && r.Node == node.ID })
 				continue
 			}
 			if s.Leader == node.ID {
 				ns.Leads++
 			}
-			if s.Leader == "" || s.has(node.ID) {
+			if s.Leader == "" || s.Has(node.ID) {
 				ns.Replicas++
 				ns.Bytes += s.Bytes
 				if node.State == placement.Leaving && (ns.WaitsFor == "" || s.Unsettled != "") {
-					ns.WaitsFor = s.name() + " " + cmp.Or(s.Unsettled, "comes next")
+					ns.WaitsFor = s.Name() + " " + cmp.Or(s.Unsettled, "comes next")
 				}
 			}
 		}
@@ -202,34 +208,23 @@ func (n *Node) nodeStatuses(t *placement.Table, shards []ShardStatus) []NodeStat
 	return out
 }
 
-// problems adds the problems of a node.
-func (ns *NodeStatus) problems(to *problemList) {
+// nodeProblems adds the problems of a node.
+func nodeProblems(ns *admin.NodeStatus, to *admin.Problems) {
 	switch {
 	case ns.State == placement.Dead.String():
-		to.add(nodeIsDead, "node %.8s is dead: other nodes get its replicas", ns.ID)
+		to.Add(admin.NodeIsDead, "node %.8s is dead: other nodes get its replicas", ns.ID)
 	case !ns.Alive:
-		to.add(nodeUnreachable, "node %.8s: gossip does not reach it", ns.ID)
+		to.Add(admin.NodeUnreachable, "node %.8s: gossip does not reach it", ns.ID)
 	}
-	if ns.full {
-		to.add(diskFull, "node %.8s: its disk is nearly full", ns.ID)
+	if ns.DiskLow {
+		to.Add(admin.DiskFull, "node %.8s: its disk is nearly full", ns.ID)
 	}
 	if ns.Drained {
-		to.add(nodeDrained, "node %.8s is drained, so it leads nothing", ns.ID)
+		to.Add(admin.NodeDrained, "node %.8s is drained, so it leads nothing", ns.ID)
 	}
 	if ns.State == placement.Leaving.String() {
-		to.add(nodeLeaves, "node %.8s leaves the cluster, and %s", ns.ID, cmp.Or(ns.Needed(), "can be stopped"))
+		to.Add(admin.NodeLeaves, "node %.8s leaves the cluster, and %s", ns.ID, cmp.Or(ns.Needed(), "can be stopped"))
 	}
-}
-
-// Needed returns what the cluster would lose if a node that leaves were stopped now, or "".
-func (ns *NodeStatus) Needed() string {
-	switch {
-	case ns.Replicas > 0:
-		return fmt.Sprintf("still has %d replicas", ns.Replicas)
-	case ns.MetaVoter:
-		return "still votes on the cluster map"
-	}
-	return ""
 }
 
 // fewest returns the least number of replicas that the map gives a shard, or 0 without shards.
@@ -261,34 +256,34 @@ func (n *Node) halted() []haltedShard {
 	return out
 }
 
-// problems adds how a shard differs from a healthy one. wanted are the nodes that the map gives a
+// shardProblems adds how a shard differs from a healthy one. wanted are the nodes that the map gives a
 // replica.
-func (s *ShardStatus) problems(wanted []string, to *problemList) {
+func shardProblems(s *admin.ShardStatus, wanted []string, to *admin.Problems) {
 	if s.Leader == "" {
-		return // nobody knows which replicas there are; see Status.unled
+		return // nobody knows which replicas there are; see unled
 	}
 	for _, r := range s.Replicas {
 		switch {
 		case !r.Reached:
-			to.add(replicaSilent, "shard %d: the replica on %.8s does not answer", s.ID, r.Node)
-		case !r.healthy():
-			to.add(replicaBehind, "shard %d: the replica on %.8s is %d records behind", s.ID, r.Node, r.Lag)
+			to.Add(admin.ReplicaSilent, "shard %d: the replica on %.8s does not answer", s.ID, r.Node)
+		case !r.Healthy():
+			to.Add(admin.ReplicaBehind, "shard %d: the replica on %.8s is %d records behind", s.ID, r.Node, r.Lag)
 		}
 		if r.Snapshot != nil {
-			to.add(replicaCopied, "shard %d is copied to %.8s: %v", s.ID, r.Node, r.Snapshot)
+			to.Add(admin.ReplicaCopied, "shard %d is copied to %.8s: %v", s.ID, r.Node, r.Snapshot)
 		}
 	}
 	for _, id := range wanted {
-		if !s.has(id) {
-			to.add(replicaMissing, "shard %d: no replica on %.8s yet", s.ID, id)
+		if !s.Has(id) {
+			to.Add(admin.ReplicaMissing, "shard %d: no replica on %.8s yet", s.ID, id)
 		}
 	}
 }
 
 // complete returns the number of replicas that have their copy. The second of two replicas has it without a vote.
-func (s *ShardStatus) complete() (n int) {
+func complete(s *admin.ShardStatus) (n int) {
 	for _, r := range s.Replicas {
-		if r.Voter || r.Applied > 0 && r.Lag <= healthyLag {
+		if r.Voter || r.Applied > 0 && r.Lag <= admin.HealthyLag {
 			n++
 		}
 	}
@@ -296,55 +291,48 @@ func (s *ShardStatus) complete() (n int) {
 }
 
 // loadProblems adds that a shard should be split, unless the setting auto-split is off, or that a slot is too busy.
-func (s *ShardStatus) loadProblems(m *placement.Map, to *problemList) {
+func loadProblems(s *admin.ShardStatus, m *placement.Map, to *admin.Problems) {
 	if hot := placement.HotSlot(&s.Load); hot != "" {
-		to.add(slotHot, "shard %d: %s", s.ID, hot)
+		to.Add(admin.SlotHot, "shard %d: %s", s.ID, hot)
 	}
 	shard := m.Shard(s.ID)
 	if shard == nil || m.Settings.AutoSplit == placement.SplitOff {
 		return
 	}
-	k := shardLarge
-	switch at, why := m.SplitAdvice(shard, &s.seen); {
+	k := admin.ShardLarge
+	switch at, why := m.SplitAdvice(shard, &placement.ShardStatus{Bytes: s.Bytes, Middle: s.Middle, Load: s.Load}); {
 	case why != "" && m.Settings.AutoSplit == placement.SplitOn:
-		k.remedy = "it will be split, unless the cluster has 8 shards for each node"
-		to.add(k, "shard %d %s", s.ID, why)
+		k.Remedy = "it will be split, unless the cluster has 8 shards for each node"
+		to.Add(k, "shard %d %s", s.ID, why)
 	case why != "":
-		k.remedy = fmt.Sprintf("millrace shard split %d --at %d divides it while clients use it", s.ID, at)
-		to.add(k, "shard %d %s", s.ID, why)
+		k.Remedy = fmt.Sprintf("millrace shard split %d --at %d divides it while clients use it", s.ID, at)
+		to.Add(k, "shard %d %s", s.ID, why)
 	case s.Bytes > placement.LargeShard && s.Cut == 0:
-		to.add(k, "shard %d has %d GiB, most of them in few slots", s.ID, s.Bytes>>30)
+		to.Add(k, "shard %d has %d GiB, most of them in few slots", s.ID, s.Bytes>>30)
 	}
 }
 
-// healthyLag is the greatest Lag of a voter in a healthy cluster. A voter that is further
-// behind cannot stand in for another one: if a node stops now, its shard may be without a
-// majority until this voter has caught up.
-const healthyLag = 1024
-
-// healthy reports whether a replica answers and, if it votes, has caught up.
-func (r *ReplicaStatus) healthy() bool { return r.Reached && (!r.Voter || r.Lag <= healthyLag) }
-
 // shardStatuses asks about all shards in parallel, the meta group included.
-func (n *Node) shardStatuses(ctx context.Context, t *placement.Table) []ShardStatus {
+func (n *Node) shardStatuses(ctx context.Context, t *placement.Table) []admin.ShardStatus {
 	if t.ClusterID() == "" {
-		return nil
+		return []admin.ShardStatus{}
 	}
-	out := []ShardStatus{{ID: placement.MetaShard}}
+	out := []admin.ShardStatus{{ID: placement.MetaShard}}
 	for _, s := range t.Shards() {
-		out = append(out, ShardStatus{ID: s.ID, FirstSlot: int(s.First), LastSlot: int(s.Last), Preferred: s.Preferred, Cut: int(s.Cut), Pinned: s.Pinned})
+		out = append(out, admin.ShardStatus{ID: s.ID, FirstSlot: int(s.First), LastSlot: int(s.Last), Preferred: s.Preferred, Cut: int(s.Cut), Pinned: s.Pinned})
 	}
 	var wg sync.WaitGroup
 	for i := range out {
 		wg.Go(func() {
+			out[i].Replicas = []admin.ReplicaStatus{}
 			st, err := n.placementStatus(ctx, out[i].ID)
 			if err != nil {
 				return // Leader stays empty: no leader answers
 			}
-			out[i].seen, out[i].Load, out[i].Unsettled = st, st.Load, t.Map().Waits(out[i].ID, &st)
+			out[i].Middle, out[i].Load, out[i].Unsettled = st.Middle, st.Load, t.Map().Waits(out[i].ID, &st)
 			out[i].Leader, out[i].Term, out[i].Commit, out[i].Bytes = st.Leader, st.Term, st.Commit, st.Bytes
 			for _, r := range st.Servers {
-				rs := ReplicaStatus{Node: r.ID, Voter: r.Voter, Reached: r.Answered, Snapshot: r.Snapshot}
+				rs := admin.ReplicaStatus{Node: r.ID, Voter: r.Voter, Reached: r.Answered, Snapshot: r.Snapshot}
 				if r.Answered {
 					rs.Applied, rs.Lag = r.Applied, st.Commit-min(st.Commit, r.Applied)
 				}
@@ -354,31 +342,4 @@ func (n *Node) shardStatuses(ctx context.Context, t *placement.Table) []ShardSta
 	}
 	wg.Wait()
 	return out
-}
-
-// survives reports whether a majority of the shard's voters is healthy without node id.
-func (s *ShardStatus) survives(id string) bool {
-	voters, healthy := 0, 0
-	for i := range s.Replicas {
-		if r := &s.Replicas[i]; r.Voter {
-			voters++
-			if r.Node != id && r.healthy() {
-				healthy++
-			}
-		}
-	}
-	return healthy > voters/2
-}
-
-// has reports whether node id is a member of the shard.
-func (s *ShardStatus) has(id string) bool {
-	return slices.ContainsFunc(s.Replicas, func(r ReplicaStatus) bool { return r.Node == id })
-}
-
-// name returns the words for the shard in a sentence.
-func (s *ShardStatus) name() string {
-	if s.ID == placement.MetaShard {
-		return "the cluster map"
-	}
-	return fmt.Sprintf("shard %d", s.ID)
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/admin"
 	"millrace/call"
 	"millrace/placement"
 )
@@ -13,17 +14,17 @@ import (
 // able to stand in for another one.
 func TestReplicaHealthy(t *testing.T) {
 	for _, tc := range []struct {
-		r    ReplicaStatus
+		r    admin.ReplicaStatus
 		want bool
 	}{
-		{ReplicaStatus{Voter: true, Reached: true}, true},
-		{ReplicaStatus{Voter: true, Reached: true, Lag: healthyLag}, true},
-		{ReplicaStatus{Voter: true, Reached: true, Lag: healthyLag + 1}, false},
-		{ReplicaStatus{Reached: true, Lag: healthyLag + 1}, true}, // a non-voter that is catching up
-		{ReplicaStatus{Voter: true}, false},
-		{ReplicaStatus{}, false},
+		{admin.ReplicaStatus{Voter: true, Reached: true}, true},
+		{admin.ReplicaStatus{Voter: true, Reached: true, Lag: admin.HealthyLag}, true},
+		{admin.ReplicaStatus{Voter: true, Reached: true, Lag: admin.HealthyLag + 1}, false},
+		{admin.ReplicaStatus{Reached: true, Lag: admin.HealthyLag + 1}, true}, // a non-voter that is catching up
+		{admin.ReplicaStatus{Voter: true}, false},
+		{admin.ReplicaStatus{}, false},
 	} {
-		if got := tc.r.healthy(); got != tc.want {
+		if got := tc.r.Healthy(); got != tc.want {
 			t.Errorf("%+v: %t, not %t", tc.r, got, tc.want)
 		}
 	}
@@ -31,23 +32,23 @@ func TestReplicaHealthy(t *testing.T) {
 
 // TestSurvives shows for which nodes a shard has a majority of healthy voters without them.
 func TestSurvives(t *testing.T) {
-	voter := func(node string, reached bool) ReplicaStatus {
-		return ReplicaStatus{Node: node, Voter: true, Reached: reached}
+	voter := func(node string, reached bool) admin.ReplicaStatus {
+		return admin.ReplicaStatus{Node: node, Voter: true, Reached: reached}
 	}
 	for _, tc := range []struct {
 		name     string
-		replicas []ReplicaStatus
+		replicas []admin.ReplicaStatus
 		want     bool
 	}{
-		{"three healthy", []ReplicaStatus{voter("a", true), voter("b", true), voter("c", true)}, true},
-		{"another is down", []ReplicaStatus{voter("a", true), voter("b", true), voter("c", false)}, false},
-		{"it is down itself", []ReplicaStatus{voter("a", false), voter("b", true), voter("c", true)}, true},
-		{"the only one", []ReplicaStatus{voter("a", true)}, false},
-		{"of two", []ReplicaStatus{voter("a", true), voter("b", true)}, false},
-		{"a follower does not count", []ReplicaStatus{voter("a", true), voter("b", true), {Node: "c", Reached: true}}, false},
+		{"three healthy", []admin.ReplicaStatus{voter("a", true), voter("b", true), voter("c", true)}, true},
+		{"another is down", []admin.ReplicaStatus{voter("a", true), voter("b", true), voter("c", false)}, false},
+		{"it is down itself", []admin.ReplicaStatus{voter("a", false), voter("b", true), voter("c", true)}, true},
+		{"the only one", []admin.ReplicaStatus{voter("a", true)}, false},
+		{"of two", []admin.ReplicaStatus{voter("a", true), voter("b", true)}, false},
+		{"a follower does not count", []admin.ReplicaStatus{voter("a", true), voter("b", true), {Node: "c", Reached: true}}, false},
 		{"no leader", nil, false},
 	} {
-		if got := (&ShardStatus{Replicas: tc.replicas}).survives("a"); got != tc.want {
+		if got := (&admin.ShardStatus{Replicas: tc.replicas}).Survives("a"); got != tc.want {
 			t.Errorf("%s: %t, not %t", tc.name, got, tc.want)
 		}
 	}
@@ -70,22 +71,22 @@ func TestFewReplicas(t *testing.T) {
 
 // TestUnled shows that shards without a leader are one problem, which names the missing nodes.
 func TestUnled(t *testing.T) {
-	led, dead := ShardStatus{ID: 1, Leader: "a"}, NodeStatus{ID: "bbbbbbbbbb", PeerAddr: "b:7947"}
-	alive := NodeStatus{ID: "a", Alive: true}
-	many := make([]ShardStatus, 9)
+	led, dead := admin.ShardStatus{ID: 1, Leader: "a"}, admin.NodeStatus{ID: "bbbbbbbbbb", PeerAddr: "b:7947"}
+	alive := admin.NodeStatus{ID: "a", Alive: true}
+	many := make([]admin.ShardStatus, 9)
 	for i := range many {
 		many[i].ID = uint32(i + 1)
 	}
 	for _, tc := range []struct {
-		st   Status
+		st   admin.Status
 		want string
 	}{
-		{Status{Shards: []ShardStatus{led}, Nodes: []NodeStatus{alive, dead}}, ""},
-		{Status{Shards: []ShardStatus{{}, led, {ID: 2}}, Nodes: []NodeStatus{alive, dead}}, "no leader answers for the cluster map, shard 2: this node reaches 1 of 2 nodes, and not bbbbbbbb (b:7947)"},
-		{Status{Shards: []ShardStatus{{}, {ID: 1}}, Nodes: []NodeStatus{alive}}, "no leader answers for all shards and the cluster map, although this node reaches all 1 nodes: an election may be under way"},
-		{Status{Shards: append(many, led), Nodes: []NodeStatus{alive, dead, dead, dead, dead, dead, dead}}, "no leader answers for 9 of 10 shards: this node reaches 1 of 7 nodes, and not bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947) and 1 others"},
+		{admin.Status{Shards: []admin.ShardStatus{led}, Nodes: []admin.NodeStatus{alive, dead}}, ""},
+		{admin.Status{Shards: []admin.ShardStatus{{}, led, {ID: 2}}, Nodes: []admin.NodeStatus{alive, dead}}, "no leader answers for the cluster map, shard 2: this node reaches 1 of 2 nodes, and not bbbbbbbb (b:7947)"},
+		{admin.Status{Shards: []admin.ShardStatus{{}, {ID: 1}}, Nodes: []admin.NodeStatus{alive}}, "no leader answers for all shards and the cluster map, although this node reaches all 1 nodes: an election may be under way"},
+		{admin.Status{Shards: append(many, led), Nodes: []admin.NodeStatus{alive, dead, dead, dead, dead, dead, dead}}, "no leader answers for 9 of 10 shards: this node reaches 1 of 7 nodes, and not bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947) and 1 others"},
 	} {
-		if got := tc.st.unled(); got != tc.want {
+		if got := unled(&tc.st); got != tc.want {
 			t.Errorf("%s\nwant %s", got, tc.want)
 		}
 	}
@@ -110,14 +111,14 @@ func TestLoadProblems(t *testing.T) {
 		{placement.SplitAdvise, placement.ShardStatus{Bytes: 40 << 30}, "shard 1 has 40 GiB, most of them in few slots; trim the largest streams, or use several"},
 	} {
 		m := &placement.Map{Settings: placement.Settings{AutoSplit: tc.auto}, Shards: []placement.Shard{{ID: 1, Last: 16383, Founded: true}}}
-		s := ShardStatus{ID: 1, Bytes: tc.seen.Bytes, Load: tc.seen.Load, seen: tc.seen}
-		var got problemList
-		s.loadProblems(m, &got)
+		s := admin.ShardStatus{ID: 1, Bytes: tc.seen.Bytes, Load: tc.seen.Load, Middle: tc.seen.Middle}
+		var got admin.Problems
+		loadProblems(&s, m, &got)
 		text := ""
 		for _, p := range got {
 			text += p.String()
 		}
-		if text != tc.want || !got.healthy() {
+		if text != tc.want || !got.Healthy() {
 			t.Errorf("%+v: %s, want %s", tc.seen, text, tc.want)
 		}
 	}

@@ -184,6 +184,7 @@ type streamMachine struct {
 
 var (
 	_ shard.Blocker = streamMachine{}
+	_ shard.Marker  = streamMachine{}
 	_ shard.Keyed   = streamMachine{}
 )
 
@@ -225,7 +226,7 @@ func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.C
 		OnDue:       func(names int64) { n.expired.Add(names) },
 		OnEnd:       h.notify,
 		OnFatal:     func(err error) { n.shardFailed(id, err) },
-		Logger:      n.log, DigestEvery: digests, DigestBytes: digestBytes,
+		Logger:      n.log, Metrics: n.stages, DigestEvery: digests, DigestBytes: digestBytes,
 	}
 }
 

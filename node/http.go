@@ -11,6 +11,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"millrace/admin"
 )
 
 // Time limits of the HTTP server.
@@ -23,9 +25,10 @@ const (
 	httpStopTimeout   = 2 * time.Second  // finishing requests when the server stops
 
 	httpMaxHeader = 16 << 10 // bytes
+	maxScrapes    = 4        // at once, because each may take megabytes; others get 503
 )
 
-// httpServer serves health, status and metrics. Clients' commands do not pass through it.
+// httpServer serves health, status, metrics and the console.
 type httpServer struct {
 	ln  net.Listener
 	mux *http.ServeMux
@@ -37,7 +40,7 @@ type httpSource interface {
 	// Ready returns nil when this node can serve clients. Otherwise its error says why not.
 	Ready() error
 	// Status returns the state of the cluster.
-	Status(context.Context) Status
+	Status(context.Context) admin.Status
 	// users returns those who may see the pages.
 	users() httpUsers
 }
@@ -49,7 +52,7 @@ func listenHTTP(cfg Config, conns int, src httpSource, reg *prometheus.Registry)
 	if err != nil {
 		return nil, err
 	}
-	mux, door := http.NewServeMux(), httpDoor{src.users, cfg.HTTPToken}
+	mux, door := http.NewServeMux(), httpDoor{src.users, cfg.HTTPToken, cfg.MetricsAuth}
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeOK(w) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := src.Ready(); err != nil {
@@ -64,7 +67,7 @@ func listenHTTP(cfg Config, conns int, src httpSource, reg *prometheus.Registry)
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(src.Status(ctx)) // fails only if the client is gone
 	}))
-	mux.HandleFunc("GET /metrics", door.guard(infoCommand, promhttp.HandlerFor(reg, promhttp.HandlerOpts{}).ServeHTTP))
+	mux.HandleFunc("GET /metrics", door.guard(infoCommand, promhttp.HandlerFor(reg, promhttp.HandlerOpts{EnableOpenMetrics: true, MaxRequestsInFlight: maxScrapes}).ServeHTTP))
 	if cfg.Pprof {
 		// The page cmdline is left out: the arguments of the process may have a password.
 		mux.HandleFunc("/debug/pprof/", door.guard(adminCommand, pprof.Index))

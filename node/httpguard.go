@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"millrace/console"
 )
 
 // httpHosts returns the names under which the HTTP pages of a node may be asked for, beside
@@ -34,8 +36,8 @@ func guardHTTP(next http.Handler, hosts []string) http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
 		h.Set("Cache-Control", "no-store")
-		if r.ContentLength != 0 && !strings.HasPrefix(r.URL.Path, "/debug/") {
-			// No page reads a body. The server would wait for it, and the connection take a place.
+		if r.ContentLength != 0 && !strings.HasPrefix(r.URL.Path, "/debug/") && !console.TakesForm(r) {
+			// No other page reads a body. The server would wait for it, and the connection take a place.
 			h.Set("Connection", "close")
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // fails only in tests without a connection
 		}

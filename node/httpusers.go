@@ -30,8 +30,9 @@ func (n *Node) users() httpUsers { return n.router }
 
 // httpDoor decides who may see a page.
 type httpDoor struct {
-	users func() httpUsers
-	token string // opens the pages for infoCommand; empty: none
+	users  func() httpUsers
+	token  string // opens the pages for infoCommand; empty: none
+	strict bool   // clients on the same machine have to log in too
 }
 
 // guard shows a page only to those who may run a command.
@@ -64,7 +65,7 @@ func (d httpDoor) refusal(r *http.Request, command string) (status int, why stri
 			return http.StatusForbidden, "profiles are for clients on the same machine while no password is set"
 		}
 		return 0, ""
-	case header == "" && local && command == infoCommand:
+	case header == "" && local && !d.strict && command == infoCommand:
 		return 0, "" // so that a local scraper, and millrace status, need no secret
 	case d.opens(header):
 		if command != infoCommand {

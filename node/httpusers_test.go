@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"millrace/admin"
 	"millrace/router"
 )
 
@@ -21,9 +22,9 @@ type pageUsers struct {
 	open bool
 }
 
-func (p pageUsers) Status(context.Context) Status { return Status{} }
-func (p pageUsers) users() httpUsers              { return p }
-func (p pageUsers) NeedsPassword(string) bool     { return !p.open }
+func (p pageUsers) Status(context.Context) admin.Status { return admin.Status{} }
+func (p pageUsers) users() httpUsers                    { return p }
+func (p pageUsers) NeedsPassword(string) bool           { return !p.open }
 
 func (p pageUsers) Authorize(_ context.Context, _ netip.Addr, user, password, command string) error {
 	switch {

@@ -1,16 +1,14 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"runtime/metrics"
 	"strconv"
 	"strings"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/version"
-	"millrace/placement"
-	"millrace/resp"
 	"millrace/router"
 )
 
@@ -21,23 +19,13 @@ const keyCountTimeout = time.Second
 // ledKeys returns the number of keys in the shards that this node leads, and how many of
 // those expire. The sum over all nodes is then the number of all keys, as in Redis Cluster.
 func (n *Node) ledKeys() (keys, expires int64) {
-	for id, s := range n.replicas.all() {
-		if id == placement.MetaShard || s.Probe().Leader != n.id {
-			continue
+	for _, id := range n.ledShards() {
+		ctx, cancel := context.WithTimeout(context.Background(), keyCountTimeout)
+		if v, err := n.readReplica(ctx, id, "_KEYSPACE"); err == nil {
+			keys += v.Elems[0].Int
+			expires += v.Elems[1].Int
 		}
-		answer := make(chan call.Result, 1)
-		n.replicas.Submit(&call.Call{
-			Shard: id, Kind: call.ReadStale, Cmds: [][][]byte{words([]string{"_KEYSPACE"})}, Proto: 2,
-			TimeoutMS: uint32(keyCountTimeout.Milliseconds()), Done: func(res call.Result) { answer <- res },
-		})
-		select {
-		case res := <-answer:
-			if v, _, err := resp.ParseValue(res.Reply); res.Err == nil && err == nil && len(v.Elems) == 2 {
-				keys += v.Elems[0].Int
-				expires += v.Elems[1].Int
-			}
-		case <-time.After(keyCountTimeout):
-		}
+		cancel()
 	}
 	return keys, expires
 }
@@ -57,12 +45,9 @@ func (n *Node) info(section string) []router.InfoField {
 	case "server":
 		return []router.InfoField{{Name: "millrace_commit", Value: version.Get().Revision()}}
 	case "memory":
-		m := []metrics.Sample{ // runtime.ReadMemStats would stop all goroutines
-			{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
-		}
-		metrics.Read(m)
+		heap, resident := memoryInUse()
 		return []router.InfoField{
-			field("used_memory", int64(m[0].Value.Uint64())), field("used_memory_rss", int64(m[1].Value.Uint64()-m[2].Value.Uint64())),
+			field("used_memory", heap), field("used_memory_rss", resident),
 			field("maxmemory", n.cfg.MemoryBytes),
 		}
 	case "persistence":
@@ -79,16 +64,10 @@ func (n *Node) info(section string) []router.InfoField {
 			return []router.InfoField{{Name: "db0", Value: fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", keys, expires)}}
 		}
 	case "millrace":
-		leads := 0
-		for id, s := range n.replicas.all() {
-			if id != 0 && s.Probe().Leader == n.id {
-				leads++
-			}
-		}
 		halted := n.halted()
 		out := []router.InfoField{
 			{Name: "node_id", Value: n.id}, {Name: "cluster_id", Value: n.clusterID()},
-			field("shards_hosted", int64(len(n.replicas.all()))), field("shards_led", int64(leads)),
+			field("shards_hosted", int64(len(n.replicas.all()))), field("shards_led", int64(len(n.ledShards()))),
 			field("shards_halted", int64(len(halted))),
 		}
 		for _, h := range halted {
@@ -98,4 +77,13 @@ func (n *Node) info(section string) []router.InfoField {
 		return out
 	}
 	return nil
+}
+
+// memoryInUse returns the bytes of all objects, and those that the process holds of the system.
+func memoryInUse() (heap, resident int64) {
+	m := []metrics.Sample{ // runtime.ReadMemStats would stop all goroutines
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+	}
+	metrics.Read(m)
+	return int64(m[0].Value.Uint64()), int64(m[1].Value.Uint64() - m[2].Value.Uint64())
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/admin"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -51,8 +52,8 @@ func nodeCanStop(n *Node, ctx context.Context, argv []string) resp.Value {
 // needs returns an error if a shard would have no majority without node id.
 func (n *Node) needs(ctx context.Context, id string) error {
 	for _, s := range n.shardStatuses(ctx, n.maps.Table()) {
-		if !s.survives(id) {
-			return fmt.Errorf("%w: without node %.8s, %s has no majority of healthy replicas; millrace status says what is wrong", ErrUnsafe, id, s.name())
+		if !s.Survives(id) {
+			return fmt.Errorf("%w: without node %.8s, %s has no majority of healthy replicas; millrace status says what is wrong", ErrUnsafe, id, s.Name())
 		}
 	}
 	return nil
@@ -92,8 +93,8 @@ func nodeDecommission(n *Node, ctx context.Context, argv []string) resp.Value {
 
 // unfitHeirs returns why the replicas of the node leaves should not go to heir, or "". Without an heir, all other active
 // nodes count together. They need a fifth more room than the replicas have, for compactions. A disk of unknown size has room.
-func unfitHeirs(nodes []NodeStatus, leaves, heir string) string {
-	i := slices.IndexFunc(nodes, func(n NodeStatus) bool { return n.ID == leaves })
+func unfitHeirs(nodes []admin.NodeStatus, leaves, heir string) string {
+	i := slices.IndexFunc(nodes, func(n admin.NodeStatus) bool { return n.ID == leaves })
 	if i < 0 {
 		return ""
 	}
@@ -170,12 +171,12 @@ func nodeForget(n *Node, ctx context.Context, argv []string) resp.Value {
 			switch {
 			case s.ID == placement.MetaShard:
 			case s.Leader == "" && lost:
-				return nil, fmt.Errorf("%w: %s has no leader, so that the data of node %.8s may be the last; docs/recovery.md says what to do", ErrUnsafe, s.name(), id)
-			case s.Leader != "" && !s.has(id):
+				return nil, fmt.Errorf("%w: %s has no leader, so that the data of node %.8s may be the last; docs/recovery.md says what to do", ErrUnsafe, s.Name(), id)
+			case s.Leader != "" && !s.Has(id):
 			case !lost:
-				return nil, fmt.Errorf("%w: %s may still need its replica on node %.8s; decommission the node", ErrUnsafe, s.name(), id)
+				return nil, fmt.Errorf("%w: %s may still need its replica on node %.8s; decommission the node", ErrUnsafe, s.Name(), id)
 			case n.maps.Table().Map().TooFewWithout(id) == "":
-				return nil, fmt.Errorf("%w: other nodes can get the replica of %s; millrace node decommission %.8s has them copy it", ErrUnsafe, s.name(), id)
+				return nil, fmt.Errorf("%w: other nodes can get the replica of %s; millrace node decommission %.8s has them copy it", ErrUnsafe, s.Name(), id)
 			default:
 				fewer = "1"
 			}

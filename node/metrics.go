@@ -1,221 +1,233 @@
 package node
 
 import (
+	"fmt"
 	"runtime"
-	"strconv"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"millrace/admin"
+	"millrace/call"
 	"millrace/internal/latency"
 	"millrace/internal/version"
-	"millrace/router"
+	"millrace/node/census"
+	"millrace/node/peer"
+	"millrace/shard"
 	"millrace/stream"
 )
 
-// registerMetrics adds this node's metrics to /metrics.
+// registerMetrics adds this node's metrics to /metrics. A scrape reads memory, and asks no other node.
 func (n *Node) registerMetrics() {
+	chooser := &census.Chooser{Patterns: n.cfg.MetricsStreams, Top: n.cfg.MetricsTop}
 	n.metrics.MustRegister(
-		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		nodeCollector{n}, routerCollector{n.router}, buildInfo(),
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), n.stages.calls, n.stages.bytes,
+		collector(func(s scrape) {
+			for _, part := range []func(scrape){n.nodeMetrics, n.routerMetrics, n.stages.collect, n.shardMetrics, n.diskMetrics, n.peerMetrics, n.queueMetrics} {
+				part(s)
+			}
+			censusMetrics(s, n.census.Tables(), chooser)
+		}),
 	)
 }
 
-// buildInfo tells the version of the binary, as the value of a label.
-func buildInfo() prometheus.Collector {
+func (n *Node) nodeMetrics(s scrape) {
 	v := version.Get()
-	g := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "millrace_build_info", Help: "1; its labels are the version, the commit and the version of Go of this node's binary.",
-		ConstLabels: prometheus.Labels{"version": v.Version, "revision": v.Revision(), "goversion": runtime.Version()},
+	s.with("version", v.Version).with("revision", v.Revision()).with("goversion", runtime.Version()).with("node", n.id[:8]).
+		gauge("build_info", 1, "1; its labels are the version, the commit and the version of Go of the binary, and the first digits of the node's ID.")
+	s.gauge("in_cluster", boolGauge(n.clusterID() != ""), "1 once the node is in a cluster.")
+	s.gauge("ready", boolGauge(n.Ready() == nil), "1 while clients should use this node, as /readyz says.")
+	s.gauge("draining", boolGauge(n.draining.Load() || n.drained()), "1 while the node stops or is drained.")
+	var problems admin.Problems
+	n.ownProblems(false, &problems)
+	n.mapProblems(n.maps.Table(), n.nodeStatuses(n.maps.Table(), nil), &problems)
+	counts := map[string]float64{admin.NotReady.Code: 0}
+	for _, p := range problems {
+		counts[p.Code]++
+	}
+	for code, count := range counts {
+		s.with("code", code).gauge("problems", count, "Problems that this node knows without asking the leaders of shards; problems.md explains the codes.")
+	}
+	s.gauge("replicas_differing", float64(len(n.differ())), "Replicas with other data than this node, of the shards that it leads.")
+	s.gauge("shards_halted", float64(len(n.halted())), "Shards whose replica on this node cannot apply a record, and does nothing any more.")
+	s.gauge("other_secrets_nodes", float64(len(n.otherSecrets())), "Nodes that have read other cluster secrets than this one.")
+	s.counter("spans_dropped_total", float64(n.tracer.Dropped()), "Spans of traces that were beyond a bound, or that the collector did not take.")
+	for listener, c := range n.certs.of {
+		s.with("listener", listener).gauge("tls_certificate_expiry_seconds", time.Until(c.Material().Expires).Seconds(), "Seconds until a listener's certificate, or the last authority that it trusts, expires.")
+	}
+	for listener, count := range map[string]float64{"client": float64(n.certs.refusals.client.Load()), "http": float64(n.certs.refusals.http.Load()), "peer": float64(n.peers.TLSRefused())} {
+		s.with("listener", listener).counter("tls_handshakes_refused_total", count, "TLS connections that ended before their handshake was complete, for example because of a certificate.")
+	}
+}
+
+func (n *Node) routerMetrics(s scrape) {
+	for _, k := range n.router.Counters() {
+		s := s
+		if k.Label != "" {
+			s = s.with(k.Label, k.Kind)
+		}
+		if k.Gauge {
+			s.gauge(k.Name, k.Value, k.Help)
+		} else {
+			s.counter(k.Name, k.Value, k.Help)
+		}
+	}
+	n.router.Latencies(func(command string, h *latency.Histogram) {
+		var examples []prometheus.Exemplar
+		if e, ok := n.tracer.Example(command); ok {
+			examples = append(examples, prometheus.Exemplar{Value: e.Took.Seconds(), Timestamp: e.At, Labels: prometheus.Labels{"trace_id": e.TraceID}})
+		}
+		s.with("command", command).histogram("command_seconds", h, "Time from a whole command on a client's connection to its reply. Blocking calls are left out.", examples...)
 	})
-	g.Set(1)
-	return g
 }
 
-// nodeCollector reads the metrics of a node each time when they are requested.
-type nodeCollector struct{ n *Node }
-
-// desc returns the description of a metric with Millrace's prefix.
-func desc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("millrace_"+name, help, labels, nil)
-}
-
-var (
-	descLeads        = desc("shard_leader", "1 where this node leads the shard.", "shard")
-	descTerm         = desc("shard_term", "Raft term of this node's replica.", "shard")
-	descApplied      = desc("shard_applied_index", "Last record in this replica's state.", "shard")
-	descBlocked      = desc("shard_blocked_calls", "Blocked calls that wait at this replica.", "shard")
-	descBusy         = desc("shard_busy_ratio", "Part of the time that this node spends on a shard that it leads, over five minutes; 0 for others.", "shard")
-	descSnapshotLeft = desc("shard_snapshot_remaining_bytes", "Bytes that this replica still has to send of the snapshots that are under way.", "shard")
-	descDueBehind    = desc("due_behind_seconds", "For how long the oldest work that time has made due waits at this replica.", "shard")
-	descCallRate     = desc("shard_calls_per_second", "Calls to a shard that this node leads, over five minutes; 0 for others.", "shard")
-	descSkew         = desc("clock_skew_seconds", "How far this node's clock is ahead of the median of the clocks of the shard's voters.", "shard")
-	descLastIndex    = desc("shard_last_index", "Last record in this replica's log.", "shard")
-	descSyncs        = desc("raftlog_sync_seconds", "Durations of synced commits of the Raft log.")
-	descSyncStuck    = desc("raftlog_sync_pending_seconds", "Age of the oldest sync under way.")
-	descRecords      = desc("raftlog_records_total", "Records written to the Raft log.")
-	descRecBytes     = desc("raftlog_record_bytes_total", "Bytes of records written to the Raft log.")
-	descCacheBytes   = desc("raftlog_cache_bytes", "Bytes of records that are kept in memory.")
-	descCacheHits    = desc("raftlog_cache_hits_total", "Records read from memory.")
-	descCacheMiss    = desc("raftlog_cache_misses_total", "Records read from disk.")
-	descDisk         = desc("disk_bytes", "Bytes of a database on disk.", "database")
-	descDebt         = desc("compaction_debt_bytes", "Bytes a database has yet to compact.", "database")
-	descL0           = desc("l0_sublevels", "Sublevels of level 0; high values hold writes up.", "database")
-	descMemTables    = desc("memtable_bytes", "Bytes in memtables.", "database")
-	descFree         = desc("disk_free_bytes", "Free bytes on the disk of the data directory, checked every second.")
-	descLow          = desc("disk_low", "1 while the disk is nearly full: this node hands over its leaderships and refuses commands that need room.")
-	descCertExpiry   = desc("tls_certificate_expiry_seconds", "Seconds until a listener's certificate, or the last authority that it trusts, expires.", "listener")
-	descTLSRefused   = desc("tls_handshakes_refused_total", "TLS connections that ended before their handshake was complete, for example because of a certificate.", "listener")
-	descSecrets      = desc("other_secrets_nodes", "Nodes that have read other cluster secrets than this one.")
-	descDiffering    = desc("replicas_differing", "Replicas with other data than this node, of the shards that it leads.")
-	descHalted       = desc("shards_halted", "Shards whose replica on this node cannot apply a record, and does nothing any more.")
-	descInCluster    = desc("in_cluster", "1 when the node is in a cluster and can serve.")
-)
-
-var descDeadLetters = desc("dead_letters_total", "Entries that became dead letters on this node's replicas.", "reason")
-
-// eventMetrics are the counters of the things that streams do by themselves. Each replica counts them.
-var eventMetrics = map[stream.Event]struct {
-	desc   *prometheus.Desc
-	labels []string
-}{
-	stream.DueWork:        {desc: desc("due_units_total", "Units of work that streams did by themselves on this node's replicas.")},
-	stream.Trimmed:        {desc: desc("trimmed_entries_total", "Entries that policies deleted on this node's replicas.")},
-	stream.TrimmedPending: {desc: desc("trimmed_pending_total", "Pending entries that policies deleted on this node's replicas.")},
-	stream.Redelivered:    {desc: desc("redeliveries_total", "Entries that retry policies delivered again on this node's replicas.")},
-	stream.DeadTimedOut:   {descDeadLetters, []string{"timeout"}},
-	stream.DeadFailed:     {descDeadLetters, []string{"failed"}},
-	stream.DeadRejected:   {descDeadLetters, []string{"rejected"}},
-	stream.GroupPaused:    {desc: desc("group_pauses_total", "Times that DEAD-PAUSE paused a group on this node's replicas.")},
-	stream.Promoted:       {desc: desc("promoted_entries_total", "Delayed and repeating entries that were added on this node's replicas.")},
-	stream.Replaced:       {desc: desc("compacted_entries_total", "Entries that newer ones replaced on this node's replicas.")},
-	stream.FilterFailed:   {desc: desc("filter_errors_total", "Entries for which the filter of a group had no result on this node's replicas.")},
-}
-
-// Describe implements prometheus.Collector.
-func (c nodeCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, m := range eventMetrics {
-		ch <- m.desc
-	}
-	for _, d := range []*prometheus.Desc{descLeads, descTerm, descApplied, descBlocked, descBusy, descDueBehind, descSnapshotLeft, descCallRate, descSkew, descLastIndex, descSyncs,
-		descSyncStuck, descRecords, descRecBytes, descCacheBytes, descCacheHits, descCacheMiss, descDisk, descDebt,
-		descL0, descMemTables, descFree, descLow, descCertExpiry, descTLSRefused, descSecrets, descDiffering, descHalted, descInCluster} {
-		ch <- d
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (c nodeCollector) Collect(ch chan<- prometheus.Metric) {
-	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
-	}
-	counter := func(d *prometheus.Desc, v float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
-	}
-	for e, m := range eventMetrics {
-		counter(m.desc, float64(c.n.events[e].Load()), m.labels...)
-	}
-	gauge(descDiffering, float64(len(c.n.differ())))
-	gauge(descHalted, float64(len(c.n.halted())))
-	for id, s := range c.n.replicas.all() {
-		p, label := s.Probe(), strconv.Itoa(int(id))
-		gauge(descLeads, boolGauge(p.Leader == c.n.id), label)
-		gauge(descTerm, float64(p.Term), label)
-		gauge(descApplied, float64(p.Applied), label)
-		gauge(descLastIndex, float64(p.LastIndex), label)
-		gauge(descBlocked, float64(s.Blocked()), label)
+func (n *Node) shardMetrics(s scrape) {
+	t := n.maps.Table()
+	for id, replica := range n.replicas.all() {
+		s, st := s.with("shard", fmt.Sprint(id)), replica.Status()
 		left := int64(0)
-		for _, p := range s.Sending() {
+		for _, p := range st.Sending {
 			left += p.TotalBytes - p.SentBytes
 		}
-		gauge(descSnapshotLeft, float64(left), label)
-		gauge(descDueBehind, s.DueBehind().Seconds(), label)
-		load := s.Load()
-		gauge(descBusy, load.Busy, label)
-		gauge(descCallRate, load.Calls, label)
-		gauge(descSkew, s.ClockSkew().Seconds(), label)
+		s.gauge("shard_leader", boolGauge(st.Leader == n.id), "1 where this node leads the shard.")
+		s.gauge("shard_term", float64(st.Term), "Raft term of this node's replica. It rises with each election.")
+		s.gauge("shard_last_index", float64(st.LastIndex), "Last record in this replica's log.")
+		s.gauge("shard_commit_index", float64(st.Commit), "Last record that this replica knows to be on a majority of disks.")
+		s.gauge("shard_applied_index", float64(st.Applied), "Last record in this replica's state.")
+		s.gauge("shard_blocked_calls", float64(st.Waiters), "Blocked calls that wait at this replica.")
+		s.gauge("shard_bytes", float64(st.StateBytes), "About the size of this replica on disk, without the newest writes.")
+		s.gauge("shard_replica_lag", float64(replicaLag(&st)), "Committed records that the slowest voter lacks on its disk; 0 where this node does not lead.")
+		s.gauge("shard_wanted_replicas", float64(len(t.Replicas(id))), "Replicas that the cluster map gives the shard.")
+		s.counter("shard_restarts_total", float64(st.Restarts), "Times that Raft was restarted for this replica.")
+		s.counter("shard_snapshots_received_total", float64(st.SnapshotsStaged), "Snapshots that this replica has installed.")
+		s.gauge("shard_snapshot_remaining_bytes", float64(left), "Bytes that this replica still has to send of the snapshots that are under way.")
+		s.gauge("shard_busy_ratio", st.Load.Busy, "Part of the time that this node spends on a shard that it leads, over five minutes; 0 for others.")
+		s.gauge("shard_calls_per_second", st.Load.Calls, "Calls to a shard that this node leads, over five minutes; 0 for others.")
+		s.gauge("due_behind_seconds", replica.DueBehind().Seconds(), "For how long the oldest work that time has made due waits at this replica.")
+		s.gauge("clock_skew_seconds", replica.ClockSkew().Seconds(), "How far this node's clock is ahead of the median of the clocks of the shard's voters.")
 	}
-	m := c.n.disks.log.Metrics()
-	ch <- histogram(descSyncs, m.Syncs)
-	gauge(descSyncStuck, m.SyncPending.Seconds())
-	counter(descRecords, float64(m.Records))
-	counter(descRecBytes, float64(m.RecordBytes))
-	gauge(descCacheBytes, float64(m.CacheBytes))
-	counter(descCacheHits, float64(m.CacheHits))
-	counter(descCacheMiss, float64(m.CacheMisses))
-	for name, pm := range map[string]*pebble.Metrics{raftlogDir: m.Pebble, stateDir: c.n.disks.state.Metrics()} {
-		gauge(descDisk, float64(pm.DiskSpaceUsage()), name)
-		gauge(descDebt, float64(pm.Compact.EstimatedDebt), name)
-		gauge(descL0, float64(pm.Levels[0].Sublevels), name)
-		gauge(descMemTables, float64(pm.MemTable.Size), name)
-	}
-	gauge(descFree, float64(c.n.space.free.Load()))
-	gauge(descLow, boolGauge(c.n.space.low.Load()))
-	for listener, s := range c.n.certs.of {
-		gauge(descCertExpiry, time.Until(s.Material().Expires).Seconds(), listener)
-	}
-	counter(descTLSRefused, float64(c.n.certs.refusals.client.Load()), "client")
-	counter(descTLSRefused, float64(c.n.certs.refusals.http.Load()), "http")
-	counter(descTLSRefused, float64(c.n.peers.TLSRefused()), "peer")
-	gauge(descSecrets, float64(len(c.n.otherSecrets())))
-	gauge(descInCluster, boolGauge(c.n.Ready() == nil))
 }
 
-// routerCollector shows the router's counters. Their labels depend on the commands that
-// clients use, so Describe does not list them.
-type routerCollector struct{ r *router.Router }
-
-// Describe implements prometheus.Collector.
-func (routerCollector) Describe(chan<- *prometheus.Desc) {}
-
-var descCommand = desc("command_seconds", "Time from a whole command on a client's connection to its reply. Blocking calls are left out.", "command")
-
-// Collect implements prometheus.Collector.
-func (c routerCollector) Collect(ch chan<- prometheus.Metric) {
-	for _, k := range c.r.Counters() {
-		kind := prometheus.CounterValue
-		if k.Gauge {
-			kind = prometheus.GaugeValue
+// replicaLag is measured by the leader, because the indexes of two nodes are scraped seconds apart.
+func replicaLag(st *shard.Status) (lag uint64) {
+	for _, voter := range st.Voters {
+		if st.Leader == st.Node && voter != st.Node {
+			lag = max(lag, st.Commit-min(st.Commit, st.Stored[voter]))
 		}
-		if k.Label == "" {
-			ch <- prometheus.MustNewConstMetric(desc(k.Name, k.Help), kind, k.Value)
-			continue
-		}
-		ch <- prometheus.MustNewConstMetric(desc(k.Name, k.Help, k.Label), kind, k.Value, k.Kind)
 	}
-	c.r.Latencies(func(command string, h *latency.Histogram) { ch <- histogram(descCommand, h, command) })
+	return lag
 }
 
-// The buckets of histograms end at powers of two, in nanoseconds: from 33 µs to 17 s. All nodes and
-// commands have the same ones, so that they can be added up.
-const (
-	firstBucket = 15
-	lastBucket  = 34
-)
-
-// histogram returns the counts of h for Prometheus.
-func histogram(d *prometheus.Desc, h *latency.Histogram, labels ...string) prometheus.Metric {
-	buckets := make(map[float64]uint64, lastBucket-firstBucket+1)
-	next, below := firstBucket, int64(0)
-	end := func(until int) { // ends the buckets before until
-		for ; next < until; next++ {
-			buckets[float64(int64(1)<<next)/1e9] = uint64(below)
-		}
+func (n *Node) diskMetrics(s scrape) {
+	m := n.disks.log.Metrics()
+	s.histogram("raftlog_sync_seconds", m.Syncs, "Durations of synced commits of the Raft log.")
+	s.gauge("raftlog_sync_pending_seconds", m.SyncPending.Seconds(), "Age of the oldest sync under way.")
+	s.counter("raftlog_records_total", float64(m.Records), "Records written to the Raft log.")
+	s.counter("raftlog_record_bytes_total", float64(m.RecordBytes), "Bytes of records written to the Raft log.")
+	s.gauge("raftlog_cache_bytes", float64(m.CacheBytes), "Bytes of records that are kept in memory.")
+	s.counter("raftlog_cache_hits_total", float64(m.CacheHits), "Records read from memory.")
+	s.counter("raftlog_cache_misses_total", float64(m.CacheMisses), "Records read from disk.")
+	for name, pm := range map[string]*pebble.Metrics{raftlogDir: m.Pebble, stateDir: n.disks.state.Metrics()} {
+		s := s.with("database", name)
+		s.gauge("pebble_disk_bytes", float64(pm.DiskSpaceUsage()), "Bytes of a database on disk.")
+		s.gauge("pebble_compaction_debt_bytes", float64(pm.Compact.EstimatedDebt), "Bytes a database has yet to compact.")
+		s.gauge("pebble_l0_sublevels", float64(pm.Levels[0].Sublevels), "Sublevels of level 0; high values hold writes up.")
+		s.gauge("pebble_memtable_bytes", float64(pm.MemTable.Size), "Bytes in memtables.")
+		s.gauge("pebble_read_amplification", float64(pm.ReadAmp()), "Tables that a read may have to search.")
 	}
-	h.Powers(func(power int, n int64) {
-		end(min(power, lastBucket+1))
-		below = n
-	})
-	end(lastBucket + 1)
-	return prometheus.MustNewConstHistogram(d, uint64(h.Count()), h.Sum().Seconds(), buckets, labels...)
+	s.counter("pebble_write_stalls_total", float64(n.disks.stalls.Load()), "Times that a database held writes up, because flushes or compactions were behind.")
+	s.gauge("disk_size_bytes", float64(n.space.disk().Total), "Size of the disk of the data directory.")
+	s.gauge("disk_free_bytes", float64(n.space.free.Load()), "Free bytes on the disk of the data directory, checked every second.")
+	s.gauge("disk_low", boolGauge(n.space.low.Load()), "1 while the disk is nearly full: this node hands over its leaderships and refuses commands that need room.")
 }
 
-// boolGauge returns b as the value of a gauge.
-func boolGauge(b bool) float64 {
-	if b {
-		return 1
+func (n *Node) peerMetrics(s scrape) {
+	links := make(map[string]peer.LinkStats)
+	for _, l := range n.peers.Stats() {
+		links[l.Node] = l
 	}
-	return 0
+	for _, node := range n.maps.Table().Nodes() {
+		s, l := s.with("peer", node.ID[:8]), links[node.ID]
+		s.gauge("peer_up", boolGauge(n.alive(node.ID)), "1 for each node that gossip reaches, this one included.")
+		s.gauge("peer_rtt_seconds", l.RTT.Seconds(), "Time of the last ping to a node; 0 without a connection.")
+		for direction, bytes := range map[string]uint64{"in": l.BytesIn, "out": l.BytesOut} {
+			s.with("direction", direction).counter("peer_bytes_total", float64(bytes), "Bytes read from a node, and written to it.")
+		}
+	}
+}
+
+// queueMetrics counts the things that streams do by themselves. Each replica counts them.
+func (n *Node) queueMetrics(s scrape) {
+	s.counter("due_units_total", float64(n.events[stream.DueWork].Load()), "Units of work that streams did by themselves on this node's replicas.")
+	s.counter("trimmed_entries_total", float64(n.events[stream.Trimmed].Load()), "Entries that policies deleted on this node's replicas.")
+	s.counter("trimmed_pending_total", float64(n.events[stream.TrimmedPending].Load()), "Pending entries that policies deleted on this node's replicas.")
+	s.counter("redeliveries_total", float64(n.events[stream.Redelivered].Load()), "Entries that retry policies delivered again on this node's replicas.")
+	s.counter("group_pauses_total", float64(n.events[stream.GroupPaused].Load()), "Times that DEAD-PAUSE paused a group on this node's replicas.")
+	s.counter("promoted_entries_total", float64(n.events[stream.Promoted].Load()), "Delayed and repeating entries that were added on this node's replicas.")
+	s.counter("compacted_entries_total", float64(n.events[stream.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
+	s.counter("filter_errors_total", float64(n.events[stream.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
+	for reason, e := range map[string]stream.Event{"timeout": stream.DeadTimedOut, "failed": stream.DeadFailed, "rejected": stream.DeadRejected} {
+		s.with("reason", reason).counter("dead_letters_total", float64(n.events[e].Load()), "Entries that became dead letters on this node's replicas.")
+	}
+}
+
+func censusMetrics(s scrape, tables map[uint32]*census.Table, chooser *census.Chooser) {
+	t, choice := census.Sum(tables), chooser.Choose(tables)
+	s.gauge("keys", float64(t.Names), "Keys of all types in the shards that this node leads.")
+	s.gauge("streams", float64(t.Streams), "Streams in the shards that this node leads.")
+	s.gauge("groups", float64(t.Groups), "Groups in the shards that this node leads.")
+	s.gauge("entries", float64(t.Entries), "Entries in the shards that this node leads.")
+	s.gauge("pending", float64(t.Pending), "Pending entries in the shards that this node leads.")
+	s.gauge("pending_oldest_seconds", float64(t.OldestPendingMS)/1e3, "Greatest group_oldest_pending_seconds in the shards that this node leads, of all groups.")
+	s.gauge("group_lag_max", float64(t.MaxLag), "Greatest lag in the shards that this node leads, of all groups.")
+	s.gauge("census_age_seconds", time.Since(t.At).Seconds(), "Age of the oldest count of streams and groups.")
+	s.gauge("census_series_left_out", float64(choice.LeftOut), "Streams and groups that should have series, but are too many or have too long names.")
+	for _, row := range choice.Streams {
+		s := s.with("stream", row.Name.String())
+		s.gauge("stream_entries", float64(row.Entries), "Entries in a stream.")
+		s.gauge("stream_bytes", float64(row.Bytes), "Estimated size of a stream's entries, before compression.")
+		s.counter("stream_added_total", float64(row.Added), "Entries ever added to a stream.")
+		s.gauge("stream_last_entry_timestamp_seconds", float64(row.LastMS)/1e3, "Time in the greatest ID of a stream.")
+	}
+	for _, row := range choice.Groups {
+		s := s.with("stream", row.Stream.String()).with("group", row.Name.String())
+		if row.Lag != admin.UnknownLag {
+			s.gauge("group_lag", float64(row.Lag), "Entries that a group has not been given yet.")
+		}
+		s.gauge("group_pending", float64(row.Pending), "Entries that a group was given, and has not acknowledged.")
+		s.gauge("group_oldest_pending_seconds", float64(row.OldestPendingMS)/1e3, "Time since a group's first pending entry was last delivered.")
+		s.counter("group_dead_letters_total", float64(row.DeadLetters), "Entries that a group has given up.")
+	}
+}
+
+// stageMetrics implements shard.Metrics for all replicas of a node.
+type stageMetrics struct {
+	queue, commit, apply, readIndex latency.Histogram
+	calls, bytes                    prometheus.Histogram
+}
+
+func newStageMetrics() *stageMetrics {
+	sizes := func(name, help string, least float64) prometheus.Histogram {
+		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: metricPrefix + name, Help: help, Buckets: prometheus.ExponentialBuckets(least, 4, 8)})
+	}
+	return &stageMetrics{calls: sizes("record_calls", "Calls in each record that this node made.", 1), bytes: sizes("record_bytes", "Bytes of each record that this node made.", 256)}
+}
+
+func (m *stageMetrics) Committed(calls, bytes int, s call.Stages) {
+	m.queue.Add(int64(s.Queue))
+	m.commit.Add(int64(s.Commit))
+	m.calls.Observe(float64(calls))
+	m.bytes.Observe(float64(bytes))
+}
+
+func (m *stageMetrics) Applied(_ int, took time.Duration)           { m.apply.Add(int64(took)) }
+func (m *stageMetrics) ReadIndex(_ int, took time.Duration, _ bool) { m.readIndex.Add(int64(took)) }
+
+func (m *stageMetrics) collect(s scrape) {
+	for stage, h := range map[string]*latency.Histogram{"queue": &m.queue, "commit": &m.commit, "apply": &m.apply} {
+		s.with("stage", stage).histogram("write_stage_seconds", h, "Time that the first call of a record was queued, that the record took to reach a majority of disks, and that a batch of records took to apply.")
+	}
+	s.histogram("read_index_seconds", &m.readIndex, "Time that a leader took to confirm its term for some reads.")
 }

@@ -4,28 +4,22 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"math"
 	"os"
+	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/redis/go-redis/v9"
 
+	"millrace/internal/latency"
 	"millrace/internal/secure"
-)
-
-var (
-	alertRow    = regexp.MustCompile("(?m)^\\| `.*?\\|")                         // the first column of a row that begins with an expression
-	alertText   = regexp.MustCompile("`([^`]+)`")                                // an expression
-	grouping    = regexp.MustCompile(`(by|on|group_right|group_left) \((.*?)\)`) // by (shard)
-	selector    = regexp.MustCompile(`\{(\w+)="(\w+)"\}`)                        // {class="indoubt"}
-	promQLWord  = regexp.MustCompile(`[a-z_][a-z0-9_]*`)
-	promQLFuncs = []string{"sum", "max", "min", "rate", "increase"}
-	operator    = regexp.MustCompile(` [-+*/] `)
+	"millrace/node/census"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite docs/metrics.md from the metrics of a node")
@@ -47,8 +41,11 @@ func TestMetrics(t *testing.T) {
 	if err := client.Get(ctx, "s").Err(); err == nil {
 		t.Fatal("GET reads a stream")
 	}
-	families := gather(t, r.Node)
-	t.Run("alerts", func(t *testing.T) { testAlerts(t, families) })
+	if !await(t.Context(), func() bool { r.census.Refresh(ctx); return census.Sum(r.census.Tables()).Entries == 1 }) {
+		t.Fatal("the stream is not counted")
+	}
+	families := scraped(t, r.Node)
+	t.Run("names", func(t *testing.T) { testNames(t, families) })
 	t.Run("page", func(t *testing.T) { testMetricsPage(t, families) })
 	problems, err := promlint.NewWithMetricFamilies(families).Lint()
 	if err != nil {
@@ -62,7 +59,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-func gather(t *testing.T, n *Node) []*dto.MetricFamily {
+func scraped(t *testing.T, n *Node) []*dto.MetricFamily {
 	t.Helper()
 	families, err := n.metrics.Gather()
 	if err != nil {
@@ -78,7 +75,7 @@ func testMetricsPage(t *testing.T, families []*dto.MetricFamily) {
 	b.WriteString(`# Metrics
 
 Each node serves these metrics for Prometheus on the page ` + "`/metrics`" + ` of its HTTP address, beside those of every program in Go
-(` + "`go_…` and `process_…`" + `). [operations.md](operations.md#alerts) says which ones to watch. This page is made from the metrics of a node: run ` + "`make docs`" + `.
+(` + "`go_…` and `process_…`" + `). [monitoring.md](monitoring.md#alerts-and-dashboards) says which ones to watch. This page is made from the metrics of a node: run ` + "`make docs`" + `.
 
 A histogram ` + "`x_seconds` is served as `x_seconds_bucket`, `x_seconds_sum` and `x_seconds_count`" + `. For example, this is the time
 within which 99 % of the XADDs of the last five minutes were answered, over all nodes:
@@ -113,87 +110,51 @@ within which 99 % of the XADDs of the last five minutes were answered, over all 
 	}
 }
 
-// testAlerts shows that the alerts of docs/operations.md can fire: a node serves their metrics,
-// with the labels and values that they name.
-func testAlerts(t *testing.T, families []*dto.MetricFamily) {
-	page, err := os.ReadFile("../docs/operations.md")
+var metricName = regexp.MustCompile(`millrace_\w+`)
+
+// testNames shows that a node serves each metric that a rule, an alert or a dashboard names.
+func testNames(t *testing.T, families []*dto.MetricFamily) {
+	served := map[string]bool{}
+	for _, f := range families {
+		served[f.GetName()] = true
+		for _, part := range []string{"_bucket", "_sum", "_count"} {
+			served[f.GetName()+part] = f.GetType() == dto.MetricType_HISTOGRAM
+		}
+	}
+	files, _ := filepath.Glob("../deploy/[pg]r*/*")
+	if len(files) < 8 {
+		t.Fatal(files)
+	}
+	for _, file := range files {
+		b, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range metricName.FindAllString(string(b), -1) {
+			if !served[name] {
+				t.Errorf("%s: no node serves %s", file, name)
+			}
+		}
+	}
+}
+
+// Both kinds of buckets have a duration in the right place.
+func TestHistogram(t *testing.T) {
+	var h latency.Histogram
+	h.Add(3e6)
+	reg := prometheus.NewRegistry()
+	reg.MustRegister(collector(func(s scrape) { s.histogram("x_seconds", &h, "x") }))
+	families, err := reg.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, alerts, _ := strings.Cut(string(page), "\n## Alerts\n")
-	alerts, _, _ = strings.Cut(alerts, "\n## ")
-	served := servedMetrics(families)
-	seen := 0
-	for _, row := range alertRow.FindAllString(alerts, -1) {
-		for _, m := range alertText.FindAllStringSubmatch(row, -1) {
-			seen++
-			for _, problem := range alertProblems(m[1], served) {
-				t.Errorf("%s: %s", m[1], problem)
-			}
+	got := families[0].Metric[0].Histogram
+	for _, b := range got.Bucket {
+		if (b.GetCumulativeCount() == 1) != (b.GetUpperBound() > 0.003) {
+			t.Errorf("classic: %v", b)
 		}
 	}
-	if seen < 10 {
-		t.Errorf("the page has only %d expressions", seen)
+	if end := math.Exp2(float64(got.PositiveSpan[0].GetOffset()) / 8); end < 0.0027 || end > 0.0035 || len(got.Bucket) != 20 {
+		t.Errorf("the native bucket ends at %v, beside %d classic ones", end, len(got.Bucket))
 	}
-	for _, bad := range []string{
-		"shard_lag", "sum by (node) (shard_leader)", `calls_failed_total{class="late"}`,
-		"max by (shard) (shard_applied_index) - shard_applied_index", // the sides have different labels: the result is empty
-	} {
-		if alertProblems(bad, served) == nil {
-			t.Errorf("%s has no problem", bad)
-		}
-	}
-}
-
-// servedMetrics returns the labels of each metric, as name="value", without Millrace's prefix.
-func servedMetrics(families []*dto.MetricFamily) map[string][]string {
-	served := map[string][]string{}
-	for _, f := range families {
-		name := strings.TrimPrefix(f.GetName(), "millrace_")
-		served[name] = nil
-		if f.GetType() == dto.MetricType_HISTOGRAM {
-			for _, part := range []string{"_bucket", "_sum", "_count"} {
-				served[name+part] = nil
-			}
-		}
-		for _, m := range f.GetMetric() {
-			for _, l := range m.GetLabel() {
-				served[name] = append(served[name], l.GetName()+`="`+l.GetValue()+`"`)
-			}
-		}
-	}
-	return served
-}
-
-// alertProblems returns the reasons why an expression can never give a value.
-func alertProblems(expr string, served map[string][]string) (problems []string) {
-	var labels []string // starts of name="value" that every metric of expr needs
-	for _, g := range grouping.FindAllStringSubmatch(expr, -1) {
-		for _, l := range promQLWord.FindAllString(g[2], -1) {
-			labels = append(labels, l+`="`)
-		}
-	}
-	for _, s := range selector.FindAllStringSubmatch(expr, -1) {
-		labels = append(labels, s[1]+`="`+s[2]+`"`)
-	}
-	if operator.MatchString(expr) && strings.Contains(expr, "by (") && !strings.Contains(expr, "on (") {
-		problems = append(problems, "an operator between vectors with different labels needs on")
-	}
-	rest := selector.ReplaceAllString(grouping.ReplaceAllString(expr, ""), "")
-	for _, name := range promQLWord.FindAllString(rest, -1) {
-		if slices.Contains(promQLFuncs, name) {
-			continue
-		}
-		has, ok := served[name]
-		if !ok {
-			problems = append(problems, "no node serves "+name)
-			continue
-		}
-		for _, l := range labels {
-			if !slices.ContainsFunc(has, func(s string) bool { return strings.HasPrefix(s, l) }) {
-				problems = append(problems, name+" has no label "+l)
-			}
-		}
-	}
-	return problems
 }

@@ -17,8 +17,12 @@ import (
 	"millrace/call"
 	"millrace/internal/account"
 	"millrace/internal/level"
+	"millrace/internal/repeat"
+	"millrace/node/census"
 	"millrace/node/gossip"
+	"millrace/node/history"
 	"millrace/node/peer"
+	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/raftlog/disk"
 	"millrace/resp"
@@ -57,6 +61,13 @@ type Node struct {
 	certs      certificates
 	secrets    secrets
 	metrics    *prometheus.Registry
+
+	stages  *stageMetrics
+	census  *census.Census
+	series  map[string]*history.Series // by name; the map never changes
+	logged  history.Events
+	gathers chan struct{}   // holds a value for each gather that runs
+	tracer  *tracing.Tracer // nil: nothing is traced
 
 	replicas *replicas
 	delivery *delivery
@@ -97,6 +108,7 @@ func Open(cfg Config) (_ *Node, err error) {
 	for _, step := range []func() error{
 		n.openDir,
 		n.openCertificates,
+		n.startTracer,
 		n.listen, // before the disks, so that a port in use is found before anything is written
 		n.advertise,
 		n.checkOriginal,
@@ -121,15 +133,19 @@ func newNode(cfg Config) *Node {
 		cfg: cfg, log: cfg.Logger, account: account.New(cfg.MemoryBytes / clientShare), queued: account.New(cfg.MemoryBytes / peerShare), metrics: prometheus.NewRegistry(), replicas: newReplicas(),
 		maps: placement.NewHolder(), leaders: placement.NewLeaders(),
 		failed: make(chan error, 1), stopping: make(chan struct{}), started: time.Now(),
+		stages: newStageMetrics(), series: newSeries(), gathers: make(chan struct{}, maxGathers),
 	}
+	n.census = n.newCensus()
 	if cfg.RequirePass != "" && len(cfg.Secret) == 0 {
 		n.cfg.Secret = []byte(randomID())
 	}
 	n.secrets.mark.Store(markOf(n.cfg.Secret, n.cfg.SecondSecret))
+	n.secrets.useForSessions(n.cfg.Secret)
 	n.large = shard.NewLargeReads(n.account, n.queued)
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}
+	n.log = slog.New(slog.NewMultiHandler(n.log.Handler(), repeat.NewHandler(n.logged.Handler())))
 	return n
 }
 
@@ -157,6 +173,15 @@ func (n *Node) openDir() (err error) {
 	n.log = n.log.With("node", n.id[:8])
 	n.lowest.Store(n.id)
 	return nil
+}
+
+// startTracer prepares traces, if there is a collector for them.
+func (n *Node) startTracer() (err error) {
+	if n.cfg.Tracing.Endpoint != "" {
+		n.tracer, err = tracing.New(n.cfg.Tracing, n.id, n.log)
+		n.replicas.tracer = n.tracer
+	}
+	return err
 }
 
 // listen opens the listeners for clients, peers and HTTP, and checks that gossip's address
@@ -270,14 +295,17 @@ func (n *Node) startRouter() (err error) {
 	rc := router.Config{
 		NodeID: n.id, Listener: n.clients, TLSListener: n.tlsClients, Backend: n.delivery, Topology: n.topology, Leaders: routerLeaders{n.leaders},
 		Users: clusterUsers{n}, RequirePass: n.cfg.RequirePass, Version: Version, Info: n.info, ResetStats: n.resetStats, Progress: n.progress, Shutdown: n.shutdown(), Operate: n.operate, DiskUsed: n.space.fullest.Load,
-		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, Account: n.account, Level: n.level,
+		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.account, Level: n.level,
 		Limits: router.Limits{
 			MaxConnections: n.files.clients, Connections: n.clientsAtOnce(),
 			OutputHardBytes: int(min(64<<20, n.account.Limit())), Input: n.inputLimits(),
 		},
 	}
-	if n.cfg.Audit {
-		rc.Audit = n.log
+	if n.cfg.Audit != nil {
+		rc.Audit = n.cfg.Audit.With("node", n.id[:8])
+	}
+	if n.tracer != nil {
+		rc.Trace = n.tracer.Begin
 	}
 	n.warnShortPassword()
 	if n.cfg.EnableDebug {
@@ -289,6 +317,7 @@ func (n *Node) startRouter() (err error) {
 	}
 	if n.cfg.HTTPAddr != "" {
 		n.registerMetrics()
+		n.mountConsole()
 	}
 	return nil
 }
@@ -338,6 +367,7 @@ func (n *Node) close() error {
 	if n.disks != nil {
 		errs = append(errs, n.disks.close())
 	}
+	n.tracer.Close()
 	if n.lock != nil {
 		n.lock.Close()
 	}

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 
+	"millrace/call"
+	"millrace/node/census"
 	"millrace/resp"
 )
 
@@ -13,6 +15,14 @@ import (
 var operations = subcommands{
 	"status": {usage: "STATUS", summary: "Show nodes, shards, leaders and problems.", run: showStatus},
 	"ready":  {usage: "READY", summary: "Tell whether this node serves clients, or why not.", run: showReady},
+
+	"streams": {usage: "STREAMS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List streams with their sizes, rates and lags.", max: 9, run: showListing("streams", census.Streams)},
+	"groups":  {usage: "GROUPS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List the groups of the streams that match.", max: 9, run: showListing("groups", census.Groups)},
+	"history": {usage: "HISTORY series [series ...] [LAST seconds]", summary: "Show how numbers of each node have changed.", min: 1, max: maxSeries + 2, run: showHistory},
+	"events":  {usage: "EVENTS [AFTER id] [COUNT n]", summary: "Show elections, moves and warnings of all nodes.", max: 4, run: showEvents},
+
+	"digest start": {usage: "DIGEST START shard [MiB/s]", summary: "Let all replicas of a shard digest their data at the same record.", min: 1, max: 2, run: digestStart},
+	"digest get":   {usage: "DIGEST GET shard token", summary: "Show how far they are, and in which slots they differ.", min: 2, max: 2, run: digestGet},
 
 	"node list":         {usage: "NODE LIST", summary: "Show the state, the leaderships and the replicas of each node.", run: nodeList},
 	"node drain":        {usage: "NODE DRAIN node [seconds]", summary: "Move all leaderships away from a node, and keep them away, for good or for a time.", min: 1, max: 2, run: nodeDrain},
@@ -42,7 +52,7 @@ var operations = subcommands{
 }
 
 // operate runs a subcommand of MILLRACE. A result is JSON in a bulk string, so that programs need no
-// parser of their own. A refusal begins with "ERR" and names what would help.
+// parser of their own. A refusal begins with "ERR" and names a remedy.
 func (n *Node) operate(ctx context.Context, words [][]byte) resp.Value {
 	return operations.run(n, ctx, "MILLRACE", words)
 }
@@ -63,7 +73,13 @@ var ErrUnsafe = errors.New("not safe")
 
 // operated returns the reply to an operation: its result as JSON, or the error.
 func operated(result any, err error) resp.Value {
-	if err != nil {
+	_, unled := errors.AsType[*call.NotLeader](err)
+	switch {
+	case errors.Is(err, call.ErrInDoubt):
+		return resp.Err("INDOUBT " + err.Error())
+	case unled, errors.Is(err, call.ErrNotSent):
+		return resp.Err("CLUSTERDOWN " + err.Error())
+	case err != nil:
 		return resp.Err("ERR " + err.Error())
 	}
 	b, err := json.Marshal(result)

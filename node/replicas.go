@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/shard"
@@ -24,10 +25,13 @@ type replicas struct {
 	space *space // nil: never refuse a call for lack of room
 	// level returns the active feature level of the cluster, or 0 while there is none.
 	level func() uint8
+
+	parts  chan waitingPart // see gather.go
+	tracer *tracing.Tracer  // nil: nothing is traced
 }
 
 func newReplicas() *replicas {
-	r := &replicas{level: func() uint8 { return 0 }}
+	r := &replicas{level: func() uint8 { return 0 }, parts: make(chan waitingPart, partQueue)}
 	r.byID.Store(&map[uint32]*shard.Shard{})
 	return r
 }
@@ -56,14 +60,20 @@ func (r *replicas) put(id uint32, s *shard.Shard) {
 // It answers call.ErrNoShard if there is none.
 func (r *replicas) Submit(calls ...*call.Call) {
 	s := r.get(calls[0].Shard)
+	calls = r.tracer.Follow("shard", calls)
 	from := 0
 	for i, c := range calls {
-		if res, refused := r.refuses(s, c); refused {
-			if from < i {
-				s.Submit(calls[from:i]...)
-			}
-			from = i + 1
+		res, refused := r.refuses(s, c)
+		if !refused && !asksPart(c) {
+			continue
+		}
+		if from < i {
+			s.Submit(calls[from:i]...)
+		}
+		if from = i + 1; refused {
 			c.Done(res)
+		} else {
+			r.queuePart(c)
 		}
 	}
 	if from < len(calls) {

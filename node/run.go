@@ -43,6 +43,11 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.watchMembers(partsCtx) }) // wakes the controller; ends a node whose ID is in use elsewhere
 	g.Go(func() error { return n.checkAdvertised(partsCtx) })
 	g.Go(func() error { return n.watchFiles(partsCtx) }) // takes new certificates and secrets into use
+	g.Go(func() error { return n.census.Run(partsCtx) })
+	g.Go(func() error { return n.recordSeries(partsCtx) })
+	for range partWorkers {
+		g.Go(func() error { return n.serveParts(partsCtx) })
+	}
 	if n.http != nil {
 		g.Go(func() error { return n.http.serve(partsCtx) })
 	}

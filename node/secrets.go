@@ -16,11 +16,21 @@ import (
 
 // secrets is the state of this node's cluster secrets.
 type secrets struct {
-	mark atomic.Uint64 // markOf those in use
+	mark    atomic.Uint64          // markOf those in use
+	session atomic.Pointer[[]byte] // signs the cookies of the console
 
 	mu      sync.Mutex // held while they are read again
 	refused string     // why those in the file cannot be used, as last logged; guarded by mu
 	read    uint64     // markOf those in the file, as last read; guarded by mu
+}
+
+// useForSessions derives the key for cookies from the cluster secret, so that all nodes accept them. Without a
+// secret, the key ends with the process.
+func (s *secrets) useForSessions(secret []byte) {
+	if len(secret) == 0 {
+		secret = []byte(randomID())
+	}
+	s.session.Store(new(peer.DeriveKey(secret, "console sessions")))
 }
 
 // shortPassword is the number of bytes below which a password is worth a guess from many addresses at once.
@@ -88,6 +98,7 @@ func (n *Node) refreshSecrets(insist bool) {
 	}
 	if err == nil && s.read != s.mark.Load() {
 		if err = n.gossip.SetKeys(gossipKeys(first, second)); err == nil {
+			n.secrets.useForSessions(first)
 			n.peers.SetSecrets(first, second)
 			s.mark.Store(markOf(first, second))
 			n.announce()

@@ -15,7 +15,11 @@ import (
 // The subcommands of MILLRACE SHARD. Each answers the status of the data shards after it.
 
 func shardList(n *Node, ctx context.Context, _ []string) resp.Value {
-	return operated(n.shardStatuses(ctx, n.maps.Table())[1:], nil)
+	shards := n.shardStatuses(ctx, n.maps.Table())
+	if len(shards) == 0 {
+		return operated(nil, errNoCluster)
+	}
+	return operated(shards[1:], nil)
 }
 
 // shardSplit splits a shard at a slot, or where both halves have about as many bytes or calls. The controller does

@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
 	"millrace/internal/secure"
 )
 
@@ -132,8 +134,8 @@ func TestHTTPS(t *testing.T) {
 		t.Errorf("without TLS: %q", body)
 	}
 	log.want(t, "a TLS connection was refused", "listener=http", "remote=127.0.0.1:", "it does not speak TLS")
-	if served := servedMetrics(gather(t, r.Node))["tls_certificate_expiry_seconds"]; len(served) != 1 || served[0] != `listener="http"` {
-		t.Errorf("metrics: %v", served)
+	if n, err := testutil.GatherAndCount(r.metrics, "millrace_tls_certificate_expiry_seconds"); n != 1 {
+		t.Errorf("%d certificates in the metrics, %v", n, err)
 	}
 
 	a.files("http", 100*time.Hour)

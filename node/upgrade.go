@@ -11,6 +11,7 @@ import (
 	"millrace/internal/level"
 	"millrace/placement"
 	"millrace/resp"
+	"millrace/router"
 )
 
 // Upgrade is the answer to MILLRACE UPGRADE: how far the nodes are with a new version.
@@ -158,6 +159,7 @@ func (n *Node) changeMap(ctx context.Context, argv ...string) error {
 	if err != nil {
 		return err
 	}
+	n.log.Info("the cluster map was changed", "user", router.UserOf(ctx), "change", strings.Join(argv, " "))
 	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 	defer cancel()
 	if !await(ctx, func() bool { return n.maps.Table().Version() >= uint64(reply.Int) }) {

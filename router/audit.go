@@ -1,38 +1,78 @@
 package router
 
 import (
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"millrace/command"
 )
 
-// audit writes a line about cmd to the audit log if it is an administrative or dangerous command.
+// audit writes a line about cmd to the audit log, if the command belongs there. It returns false if that fails.
 // The outcome is "allowed", or the reason why it was refused: auth, command or key. Refusals are
 // written whatever the command is.
-func (c *conn) audit(cmd *command.Command, argv [][]byte, user, outcome string) {
-	if c.r.auditLog == nil || outcome == auditAllowed && !cmd.Is(command.Admin) && !slices.Contains(cmd.Categories, "dangerous") {
-		return
+func (c *conn) audit(cmd *command.Command, argv [][]byte, user, outcome string) bool {
+	if c.r.auditLog == nil || outcome == auditAllowed && !c.audited(cmd) {
+		return true
 	}
-	c.r.auditLine(user, c.addr, outcome, func() string { return strings.Join(shortened(withoutSecrets(argv)), " ") })
+	door := "client"
+	if c.guest != nil {
+		door = "console"
+	}
+	return c.r.auditLine(user, c.addr, door, outcome, func() string { return strings.Join(shortened(withoutValues(cmd, argv)), " ") })
 }
 
-const auditAllowed = "allowed"
+const (
+	auditAllowed = "allowed"
+	textNoAudit  = "TRYAGAIN The audit log cannot be written. The command was not done."
+)
 
-// auditLine writes a line to the audit log, unless it is one refusal too many.
-func (r *Router) auditLine(user, from, outcome string, command func() string) {
-	var more []any
-	if outcome != auditAllowed {
-		leftOut, ok := r.refusals.admit(r.now())
-		if !ok {
-			return
-		}
-		if leftOut > 0 {
-			more = []any{"refusals_left_out", leftOut}
+var (
+	// destroys are the commands that delete a key, a group or a consumer, or move a position. XDEL and XTRIM are
+	// missing, because queues send them for each entry.
+	destroys = map[string]bool{"del": true, "unlink": true, "xsetid": true, "xgroup|destroy": true, "xgroup|delconsumer": true, "xgroup|setid": true}
+	// polled are sent by monitors every few seconds. They must also work when the disk of the audit log is full.
+	polled = map[string]bool{"info": true, "millrace|status": true, "millrace|ready": true, "millrace|events": true}
+)
+
+func (c *conn) audited(cmd *command.Command) bool {
+	if c.guest != nil && cmd.Is(command.Write) || destroys[cmd.Name] {
+		return true
+	}
+	return (cmd.Is(command.Admin) || slices.Contains(cmd.Categories, "dangerous")) && !polled[cmd.Name]
+}
+
+// withoutValues returns the words of a command without passwords, and only up to its first key if others may be data.
+func withoutValues(cmd *command.Command, argv [][]byte) [][]byte {
+	if cmd != nil && (cmd.Group != "stream" || cmd.Is(command.DenyOOM) || cmd.Is(command.ReadOnly)) && !destroys[cmd.Name] {
+		if keys := cmd.KeyIndexes(argv); len(keys) > 0 {
+			return argv[:keys[0]+1]
 		}
 	}
-	r.auditLog.Info("audit", append([]any{"user", user, "client", from, "outcome", outcome, "command", command()}, more...)...)
+	return withoutSecrets(argv)
+}
+
+// auditLine writes a line to the audit log, unless it is one refusal too many. It returns false if that fails.
+func (r *Router) auditLine(user, from, door, outcome string, command func() string) bool {
+	leftOut := 0
+	if outcome != auditAllowed {
+		var ok bool
+		if leftOut, ok = r.refusals.admit(r.now()); !ok {
+			return true
+		}
+	}
+	line := slog.NewRecord(time.Now(), slog.LevelInfo, "audit", 0)
+	line.Add("user", user, "client", from, "door", door, "outcome", outcome, "command", command())
+	if leftOut > 0 {
+		line.Add("refusals_left_out", leftOut)
+	}
+	err := r.auditLog.Handler().Handle(r.ctx, line) // a Logger would drop the error
+	if err != nil {
+		r.log.Error("the audit log cannot be written, so the commands that belong in it are refused", "error", err)
+	}
+	return err == nil
 }
 
 // refusalsPerSecond bounds the lines about refusals of all clients. A user without any rights can

@@ -2,6 +2,7 @@ package router
 
 import (
 	"bytes"
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -12,7 +13,7 @@ func TestAudit(t *testing.T) {
 	var out bytes.Buffer
 	g := newRig(t, 1, func(c *Config) {
 		c.Audit = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-			if a.Key == "time" || a.Key == "level" || a.Key == "client" {
+			if a.Key == "time" || a.Key == "level" || a.Key == "client" || a.Key == "door" {
 				return slog.Attr{}
 			}
 			return a
@@ -21,6 +22,7 @@ func TestAudit(t *testing.T) {
 	c := g.dial()
 	c.want("ACL SETUSER joe on >hidden +get ~a", "+OK")
 	c.want("SET a 1", "+OK") // neither administrative nor dangerous
+	c.want("DEL a", ":1")
 	c.want("AUTH joe wrong", "-"+textWrongPass)
 	c.raw([]byte("*3\r\n$4\r\nAUTH\r\n$10\r\neve\nmsg=ok\r\n$2\r\npw\r\n"))
 	c.recv()
@@ -30,6 +32,7 @@ func TestAudit(t *testing.T) {
 	g.r.Close() // nothing is written any more
 	want := `
 msg=audit user=default outcome=allowed command="ACL SETUSER joe (redacted) (redacted) (redacted) (redacted)"
+msg=audit user=default outcome=allowed command="DEL a"
 msg=audit user=joe outcome=auth command="AUTH (redacted) (redacted)"
 msg=audit user="eve\nmsg=ok" outcome=auth command="AUTH (redacted) (redacted)"
 msg=audit user=joe outcome=key command="GET b"
@@ -54,4 +57,23 @@ func TestRefusalsHaveABound(t *testing.T) {
 	if n, ok := f.admit(4e9); n != 0 || !ok {
 		t.Errorf("the next one: %d left out, %v", n, ok)
 	}
+}
+
+// A command is not run without its line. Others go on, so that an operator can find the cause.
+func TestAuditFails(t *testing.T) {
+	_, broken := io.Pipe()
+	broken.Close()
+	c := newRig(t, 1, func(c *Config) { c.Audit = slog.New(slog.NewJSONHandler(broken, nil)) }).dial()
+	c.want("SET a 1", "+OK")
+	c.want("DEL a", "-"+textNoAudit)
+	c.want("GET a", `"1"`)
+}
+
+func TestLogLevel(t *testing.T) {
+	var level slog.LevelVar
+	c := newRig(t, 1, func(c *Config) { c.LogLevel = &level }).dial()
+	if c.want("CONFIG SET loglevel WARNING", "+OK"); level.Level() != slog.LevelWarn {
+		t.Error(&level)
+	}
+	c.want("CONFIG GET loglevel", `["loglevel", "warning"]`)
 }

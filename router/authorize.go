@@ -19,7 +19,7 @@ var (
 // NeedsPassword reports whether clients must log in to run a command, which must need no arguments.
 func (r *Router) NeedsPassword(command string) bool {
 	u := r.users().Get(acl.Default)
-	return !r.open() || u.Check(r.table[command], [][]byte{[]byte(command)}).Reason != acl.Allowed
+	return !r.Open() || u.Check(r.table[command], [][]byte{[]byte(command)}).Reason != acl.Allowed
 }
 
 // Authorize checks the password of a user who does not come with Redis's protocol, and whether the
@@ -71,6 +71,6 @@ func (r *Router) verify(from netip.Prefix, user, pass []byte, hold func(time.Dur
 // auditPage writes a refusal by Authorize to the audit log.
 func (r *Router) auditPage(from netip.Addr, user, outcome, command string) {
 	if r.auditLog != nil {
-		r.auditLine(string(cut([]byte(user), maxEcho)), from.String(), outcome, func() string { return "a page for " + command })
+		r.auditLine(string(cut([]byte(user), maxEcho)), from.String(), "http", outcome, func() string { return "a page for " + command })
 	}
 }

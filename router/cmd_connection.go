@@ -112,7 +112,7 @@ func runReset(c *conn, q *request, _ [][]byte) {
 	c.r.mu.Lock()
 	c.r.leaveSeat(c)
 	c.r.mu.Unlock()
-	c.become(c.r.users().Get(acl.Default), c.r.open())
+	c.become(c.r.users().Get(acl.Default), c.r.Open())
 	c.answer(q, resp.Simple("RESET"))
 }
 

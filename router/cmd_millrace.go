@@ -1,6 +1,11 @@
 package router
 
-import "millrace/command"
+import (
+	"context"
+
+	"millrace/acl"
+	"millrace/command"
+)
 
 // millraceLines is MILLRACE, with which an administrator operates the cluster. The node runs
 // the subcommands; see Config.Operate. `millrace cluster` and its sisters send them.
@@ -12,9 +17,19 @@ func millraceLines() []line {
 	look := func(name, summary string) line {
 		return serverLine(name, 2, command.NoMulti, command.OwnSince, summary, runMillrace).costs("O(N) for N shards.").inCategories("slow", "dangerous")
 	}
+	// count is for everybody who may read.
+	count := func(usage string, arity int, summary string) line {
+		return serverLine(usage, arity, command.NoMulti, command.OwnSince, summary, runMillrace).costs("O(N) for N rows in memory.").inCategories("read", "slow")
+	}
+	const listing = " [MATCH pattern:pattern] [SORT by] [DESC] [OFFSET offset:int] [COUNT count:int]"
 	return []line{container("millrace", "server", command.OwnSince, "Commands of Millrace's own, to operate the cluster.",
 		look("status", "Shows nodes, shards, leaders and problems, as JSON."),
 		look("ready", "Tells whether this node serves clients, or why not."),
+		count("streams"+listing, -2, "Lists the streams that the user may read, with sizes, rates and lags."),
+		count("groups"+listing, -2, "Lists the groups of these streams."),
+		count("history series... [LAST seconds:int]", -3, "Shows how numbers of each node have changed."),
+		serverLine("events [AFTER id:int] [COUNT count:int]", -2, operator|command.NoMulti, command.OwnSince, "Shows elections, moves and warnings of all nodes.", runMillrace).costs("O(N) for N nodes."),
+		sub("digest action:(start:(START shard [rate:int]) | get:(GET shard token))", "Compares the replicas of a shard."),
 		sub("upgrade action:(STATUS | FINALIZE | AUTO on_off:(ON|OFF))", "Shows the versions of the nodes, or ends an upgrade of all of them."),
 		sub("cluster action:(SHOW | set:(SET setting:(replicas | balance | auto-split | snapshot-rate | moves) value [FEWER]))", "Shows the settings of the cluster, or changes one."),
 		sub("node action:(LIST | drain:(DRAIN node [seconds]) | canstop:(CANSTOP node) | undrain:(UNDRAIN node) | decommission:(DECOMMISSION node [FEWER] [FORCE]) | replace:(REPLACE node heir [FORCE]) | forget:(FORGET node [LOST]) | close:(CLOSE number))", "Lists the nodes, or takes one away for a while or for good."),
@@ -30,5 +45,24 @@ func runMillrace(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, "ERR MILLRACE is not served here")
 		return
 	}
-	c.serially(q, func() []byte { return encode(c.r.operate(c.r.ctx, argv[1:]), q.proto) })
+	ctx := context.WithValue(c.r.ctx, userKey{}, c.user.Name)
+	c.serially(q, func() []byte { return encode(c.r.operate(ctx, argv[1:]), q.proto) })
+}
+
+type userKey struct{}
+
+// UserOf returns the user that runs MILLRACE, from the context of Config.Operate. For other contexts it returns "".
+func UserOf(ctx context.Context) string {
+	user, _ := ctx.Value(userKey{}).(string)
+	return user
+}
+
+// Readable returns a function that reports whether a user may read a stream with XRANGE. It is for one goroutine.
+func (r *Router) Readable(user string) func(key []byte) bool {
+	u, xrange := r.users().Get(user), r.table["xrange"]
+	argv := [][]byte{[]byte("XRANGE"), nil, []byte("-"), []byte("+")}
+	return func(key []byte) bool {
+		argv[1] = key
+		return u != nil && (u.Unlimited() || u.Check(xrange, argv).Reason == acl.Allowed)
+	}
 }

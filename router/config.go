@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"millrace/call"
+	"millrace/command"
 	"millrace/internal/account"
 	"millrace/resp"
 )
@@ -32,9 +34,13 @@ type Config struct {
 	// RequirePass is the password of the default user until Users has rules for that user. If
 	// it is empty, there is none, and only clients on the loopback interface are served.
 	RequirePass string
-	// Audit gets a line for each administrative or dangerous command, and for each refusal; nil:
-	// nothing is written.
+	// Audit gets a line for each command that administers, deletes or resets, for each change by a Guest, and
+	// for each refusal. A command whose line cannot be written is refused. nil: nothing is written.
 	Audit *slog.Logger
+	// LogLevel is the level that CONFIG SET loglevel changes. It may be nil.
+	LogLevel *slog.LevelVar
+	// Trace is asked before each command runs, and returns nil unless the command is to be traced. It may be nil.
+	Trace func(cmd *command.Command, argv [][]byte) *call.Span
 	// Version is Millrace's own, shown in INFO; default "dev".
 	Version string
 	// Info returns the node's fields of a section of INFO ("memory", "keyspace" …). A field

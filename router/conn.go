@@ -25,6 +25,7 @@ type conn struct {
 	r           *Router
 	nc          net.Conn
 	tls         TLSConn // nc, if it uses TLS; otherwise nil
+	guest       *Guest  // nil for a client from outside
 	id          uint64
 	addr, laddr string
 	fd          int

@@ -37,7 +37,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		c.answerBytes(q, nil)
 	case cmd == nil:
 		c.reject(q, []byte(unknownCommand(argv)))
-	case !c.authed && !cmd.Is(command.NoAuth) && !c.r.open():
+	case !c.authed && !cmd.Is(command.NoAuth) && !c.r.Open():
 		c.reject(q, []byte(textNoAuth))
 	case cmd.Level != 0 && c.r.level != nil && cmd.Level > c.r.level():
 		c.reject(q, fmt.Appendf(nil, "ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", cmd.Name, cmd.Level, c.r.level()))
@@ -56,6 +56,9 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	default:
 		c.lastCmd.Store(cmd)
 		c.awaitPause(cmd)
+		if c.r.trace != nil {
+			q.span = c.r.trace(cmd, argv)
+		}
 		if !cmd.Is(command.Admin) && cmd.Name != "exec" {
 			c.r.show(c, argv)
 		}
@@ -71,12 +74,17 @@ func (c *conn) dispatch(argv [][]byte) *request {
 // forbidden refuses a command that the user may not run, and reports whether it did.
 func (c *conn) forbidden(q *request, argv [][]byte) bool {
 	refusal := c.denied(q, q.cmd, argv)
-	if refusal != "" {
-		c.reject(q, []byte(refusal))
-		return true
+	switch {
+	case refusal != "":
+	case c.guest.refuses(q.cmd):
+		refusal = textReadOnlyGuest
+	case !c.audit(q.cmd, argv, c.user.Name, auditAllowed):
+		refusal = textNoAudit
+	default:
+		return false
 	}
-	c.audit(q.cmd, argv, c.user.Name, auditAllowed)
-	return false
+	c.reject(q, []byte(refusal))
+	return true
 }
 
 // beyondQuota refuses a command if the user has reached a limit, and reports whether it did. Commands

@@ -186,6 +186,9 @@ func (l *lane) prepare() (node string, a *attempt) {
 		Shard: l.shard, Term: l.term, Kind: kind, Cmds: cmds, Multi: j.multi, Proto: j.proto,
 		TimeoutMS: millis(j.deadline - now), Lane: l.id, Done: a.done,
 	}
+	if span := j.req.span; span != nil {
+		a.call.Trace = new(span.Trace)
+	}
 	return node, a
 }
 

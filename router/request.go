@@ -28,6 +28,7 @@ type request struct {
 	start  int64      // r.now() when it was read
 	memory int        // bytes that it takes, with its words
 	quota  *acl.Quota // that the reply is taken from; nil: none
+	span   *call.Span // nil: not traced
 
 	done  bool   // guarded by c.mu; nothing below changes once it is set
 	end   int64  // r.now() when it was done

@@ -16,10 +16,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/acl"
+	"millrace/call"
 	"millrace/command"
 	"millrace/internal/account"
 	"millrace/internal/lobby"
-	"millrace/internal/tick"
 	"millrace/resp"
 )
 
@@ -49,6 +49,7 @@ type Router struct {
 	diskUsed   func() int64                                    // see Config
 	progress   func(context.Context, uint32) (Progress, error) // nil: WAIT answers 0
 	shutdown   func()                                          // nil: SHUTDOWN is refused
+	trace      func(*command.Command, [][]byte) *call.Span     // may be nil
 	dir        string
 	lim        Limits
 	log        *slog.Logger
@@ -101,7 +102,8 @@ func New(cfg Config) (*Router, error) {
 		account: cfg.Account, crowded: make(chan struct{}, 1),
 		start: time.Now(), seekers: make(map[uint32]*seeker), conns: make(map[uint64]*conn), seats: make(map[string]int64),
 	}
-	r.auditLog = cfg.Audit
+	r.auditLog, r.trace = cfg.Audit, cfg.Trace
+	r.settings.logLevel = cmp.Or(cfg.LogLevel, new(slog.LevelVar))
 	if r.version == "" {
 		r.version = "dev"
 	}
@@ -285,40 +287,49 @@ const textProtected = "DENIED Redis is running in protected mode because protect
 
 // admit starts a connection, or refuses it with a reason.
 func (r *Router) admit(nc net.Conn) {
-	r.stats.connections.Add(1)
 	_, secure := nc.(TLSConn)
-	open := r.open()
-	r.mu.Lock()
-	refusal := ""
-	switch {
-	case r.closed || r.draining:
-		r.mu.Unlock()
-		nc.Close()
-		return
-	case open && !secure && !fromLoopback(nc):
-		refusal = textProtected
-	case int64(len(r.conns)) >= r.settings.maxClients.Load():
-		refusal = textMaxClients
+	open, refusal := r.Open(), textProtected
+	r.stats.connections.Add(1)
+	if !open || secure || fromLoopback(nc) {
+		var c *conn
+		if c, refusal = r.register(nc, open); c != nil {
+			r.launch(c)
+			return
+		}
 	}
 	if refusal != "" {
-		r.mu.Unlock()
 		r.stats.rejected.Add(1)
 		// The socket of a new connection has room for one line, so this cannot stall. A client
 		// with TLS gets no line, because the handshake has not been made.
 		nc.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 		_, _ = nc.Write(errorReply(refusal))
-		nc.Close()
-		return
+	}
+	nc.Close()
+}
+
+// register returns a new connection, which the caller has to launch. It needs no password if open is true. If there is
+// no room, register returns a refusal, and if the router ends, nothing.
+func (r *Router) register(nc net.Conn, open bool) (c *conn, refusal string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.closed || r.draining:
+		return nil, ""
+	case int64(len(r.conns)) >= r.settings.maxClients.Load():
+		return nil, textMaxClients
 	}
 	r.nextID++
-	c := newConn(r, nc, r.nextID, open)
+	c = newConn(r, nc, r.nextID, open)
 	r.conns[c.id] = c
 	if !c.authed || c.stranger {
 		r.crowd()
 		r.lobby.Enter(c, c.from)
 	}
 	r.wg.Add(1)
-	r.mu.Unlock()
+	return c, ""
+}
+
+func (r *Router) launch(c *conn) {
 	go func() { // the reader of the connection; Close waits for it
 		defer r.wg.Done()
 		c.serve()
@@ -361,71 +372,6 @@ func fromLoopback(nc net.Conn) bool {
 	}
 	ip, ok := netip.AddrFromSlice(a.IP)
 	return ok && ip.Unmap().IsLoopback()
-}
-
-// sweepEvery is the time between two sweeps. The bounds that they watch over are in seconds.
-const sweepEvery = 250 * time.Millisecond
-
-// sweep closes clients that are idle, did not authenticate in time or hold too much memory, and
-// gives up on calls without an answer.
-func (r *Router) sweep() {
-	users, mapped := r.users(), false
-	next := time.NewTimer(tick.Until(sweepEvery))
-	defer next.Stop()
-	for {
-		select {
-		case <-r.ctx.Done():
-			return
-		case <-r.crowded:
-			r.relieve()
-		case <-next.C:
-			next.Reset(tick.Until(sweepEvery))
-			r.stats.sample(r.now())
-			if now, first := r.users(), !mapped && r.topology().Version() > 0; first || now != users {
-				users, mapped = now, mapped || first
-				r.review()
-			}
-			r.logins.forget(time.Now())
-			for _, c := range r.clients() {
-				c.sweep()
-			}
-		}
-	}
-}
-
-// sweep closes the connection if it is overdue, or gives up on its overdue calls.
-func (c *conn) sweep() {
-	lim := &c.r.lim
-	now := c.r.now()
-	idle := c.r.settings.idle.Load()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case (!c.authed || c.stranger) && now-c.unauthedSince > int64(lim.AuthTimeout):
-		c.r.stats.authTimeouts.Add(1)
-		c.killLocked()
-		return
-	case c.head == nil && idle > 0 && !c.monitor && now-c.lastSeen.Load() > idle:
-		c.killLocked()
-		return
-	case c.noteBehind(now):
-		c.closeSlow()
-		return
-	}
-	for q := c.head; q != nil; q = q.next {
-		if now-q.start < int64(lim.Patience+lim.Answer) {
-			return // those behind it are younger
-		}
-		if q.done || q.serial != nil {
-			continue
-		}
-		for _, j := range q.jobs() {
-			if j.cur != nil && now-j.sentAt > int64(lim.Answer) {
-				c.r.stats.abandoned.Add(1)
-				j.lane.abandon(j)
-			}
-		}
-	}
 }
 
 // hosts reports whether this node has a replica of shard.

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"log/slog"
 	"math"
 	"slices"
 	"strconv"
@@ -27,6 +28,7 @@ type settings struct {
 	// are no events.
 	latencyMS atomic.Int64
 	scope     atomic.Int64 // index in Scopes
+	logLevel  *slog.LevelVar
 	output    [len(clientClasses)]atomic.Pointer[outputLimit]
 }
 
@@ -112,6 +114,7 @@ var parameters = []parameter{
 	choice("keyspace-scope", Scopes, func(s *settings) *atomic.Int64 { return &s.scope }),
 	number("latency-monitor-threshold", 1, 0, math.MaxInt64, func(s *settings) *atomic.Int64 { return &s.latencyMS }),
 	fixed("latency-tracking", "yes"),
+	{name: "loglevel", get: showLogLevel, parse: parseLogLevel},
 	number("maxclients", 1, 1, math.MaxUint32, func(s *settings) *atomic.Int64 { return &s.maxClients }),
 	{name: "maxmemory", get: func(r *Router) string { return r.maxMemory() }},
 	{name: "maxmemory-clients", get: func(r *Router) string { return strconv.FormatInt(r.account.Limit(), 10) }},

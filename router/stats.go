@@ -284,3 +284,34 @@ func (r *Router) Latencies(each func(command string, h *latency.Histogram)) {
 		}
 	})
 }
+
+// Activity is the work of a router since its start, or since CONFIG RESETSTAT.
+type Activity struct {
+	Writes, Reads, Errors int64              // commands
+	Latency               *latency.Histogram // of writes and reads that do not block
+	BytesIn, BytesOut     int64
+	Clients, Blocked      int // at present
+}
+
+// Activity returns the sums of some counters.
+func (r *Router) Activity() Activity {
+	s := r.stats
+	a := Activity{Errors: s.errorReplies.Load(), BytesIn: s.bytesIn.Load(), BytesOut: s.bytesOut.Load(), Latency: new(latency.Histogram)}
+	for cmd, c := range s.byCommand {
+		switch {
+		case cmd.Is(command.Write):
+			a.Writes += c.calls.Load()
+		case cmd.Is(command.ReadOnly):
+			a.Reads += c.calls.Load()
+		default:
+			continue
+		}
+		if h := c.latency.Load(); h != nil {
+			a.Latency.Merge(h)
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a.Clients, a.Blocked = len(r.conns), r.blocked
+	return a
+}

@@ -112,8 +112,8 @@ func (r *Router) users() *acl.Users {
 	return users
 }
 
-// open reports whether a connection needs no password.
-func (r *Router) open() bool {
+// Open reports whether a connection needs no password.
+func (r *Router) Open() bool {
 	u := r.users().Get(acl.Default)
 	return u.Enabled && u.NoPass
 }
@@ -259,7 +259,7 @@ func denial(user string, d acl.Denial, verbose bool) string {
 // in MONITOR, which their user may not run any more. It also ends those that came before this node
 // knew the cluster's users, if they would need a password now.
 func (r *Router) review() {
-	users, open := r.users(), r.open()
+	users, open := r.users(), r.Open()
 	changed, mapped := r.access.source.Version() > 0, r.topology().Version() > 0
 	monitor := r.table["monitor"]
 	for _, c := range r.clients() {

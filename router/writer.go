@@ -119,6 +119,9 @@ func (c *conn) flush(done []*request) bool {
 		if !q.pushed {
 			c.r.stats.answered(q, reply)
 			c.r.noteTime(q)
+			if q.span != nil {
+				q.span.End(reply, time.Duration(c.r.now()-q.end))
+			}
 			if q.quota != nil {
 				q.quota.TakeReply(c.r.now(), len(reply))
 			}

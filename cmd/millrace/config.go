@@ -27,7 +27,7 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.String("client-addr", d.ClientAddr, "listen `address` for Redis clients")
 	fs.String("peer-addr", d.PeerAddr, "listen `address` for other nodes: Raft and forwarded commands")
 	fs.String("gossip-addr", d.GossipAddr, "listen `address` for gossip, TCP and UDP")
-	fs.String("http-addr", d.HTTPAddr, "listen `address` for /livez, /readyz, /status and /metrics; empty turns HTTP off")
+	fs.String("http-addr", d.HTTPAddr, "listen `address` for the console, /livez, /readyz, /status and /metrics; empty turns HTTP off")
 	fs.String("advertise", "", "`host` under which other nodes and clients reach this node (default: the host of each listen address)")
 	fs.String("advertise-client", "", "`address` under which clients reach this node if it is another one, as HOST, HOST:PORT or :PORT; for published ports of containers")
 	fs.StringSlice("join", nil, "gossip addresses of nodes to join, as `HOST:PORT,...`")
@@ -45,7 +45,15 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.Duration("dead-after", d.DeadAfter, "`time` after which a silent node's replicas move to other nodes, if there are enough; 0 means never; must be the same on all nodes")
 	serverTLSFlags(fs)
 	fs.Bool("enable-shutdown", false, "allow clients to stop this node with SHUTDOWN")
-	fs.Bool("audit", false, "log each administrative or dangerous command, and each refused command or log-in, with user and address")
+	fs.String("audit-log", "", "`file` for JSON lines about commands that administer, delete or are refused, with user and address; or stderr")
+	fs.String("console", d.Console, "`mode` of the web console on the HTTP address: on, read-only or off")
+	fs.StringSlice("metrics-streams", nil, "`patterns` for streams that always have metrics of their own, with their groups")
+	fs.Int("metrics-top", d.MetricsTop, "`number` of groups with the most lag, and with the oldest pending entries, that have metrics of their own")
+	fs.Bool("metrics-auth", false, "demand a user or the token for /metrics and /status from this machine too, because metrics name streams")
+	fs.String("otlp-endpoint", "", "`URL` of a collector that takes traces as OTLP over HTTP, such as http://localhost:4318")
+	fs.Float64("trace-ratio", d.Tracing.Ratio, "`part` of reads and writes that is traced, from 0 to 1")
+	fs.Bool("trace-names", false, "put the names of keys into traces")
+	fs.Bool("trace-entries", false, "continue the trace in the field traceparent of an XADD")
 	fs.Bool("pprof", false, "serve /debug/pprof on the HTTP address, to clients on the same machine, or with a password to users who may run DEBUG")
 	fs.String("http-token-file", "", "`file` with a token that opens /status and /metrics to other machines, sent as Authorization: Bearer TOKEN")
 	fs.StringSlice("http-hosts", nil, "further `names` under which the HTTP address may be asked; IP addresses, the advertised names and names without a dot always work")
@@ -60,6 +68,7 @@ type serverSettings struct {
 	node      node.Config
 	logLevel  string
 	logFormat string
+	auditLog  string
 }
 
 // loadServerSettings returns the settings for the parsed flags fs. A flag goes before the
@@ -85,7 +94,12 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 	c.Locality = str("locality")
 	c.DeadAfter, _ = fs.GetDuration("dead-after")
 	c.EnableShutdown, _ = fs.GetBool("enable-shutdown")
-	c.Audit, _ = fs.GetBool("audit")
+	c.Console, c.MetricsTop, c.Tracing.Endpoint = str("console"), num("metrics-top"), str("otlp-endpoint")
+	c.MetricsStreams, _ = fs.GetStringSlice("metrics-streams")
+	c.MetricsAuth, _ = fs.GetBool("metrics-auth")
+	c.Tracing.Ratio, _ = fs.GetFloat64("trace-ratio")
+	c.Tracing.Names, _ = fs.GetBool("trace-names")
+	c.Tracing.Entries, _ = fs.GetBool("trace-entries")
 	c.Pprof, _ = fs.GetBool("pprof")
 	c.HTTPHosts, _ = fs.GetStringSlice("http-hosts")
 	c.EnableDebug, _ = fs.GetBool("enable-debug")
@@ -106,7 +120,7 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 	if err := c.Validate(); err != nil {
 		return serverSettings{}, &codeError{exitUsage, err}
 	}
-	return serverSettings{node: c, logLevel: str("log-level"), logFormat: str("log-format")}, nil
+	return serverSettings{node: c, logLevel: str("log-level"), logFormat: str("log-format"), auditLog: str("audit-log")}, nil
 }
 
 // envPrefix is the prefix of settings in the environment.
@@ -117,7 +131,7 @@ const envPrefix = "MILLRACE_"
 func mergeSettings(fs *pflag.FlagSet) error {
 	envs := koanf.New(noNesting)
 	if err := envs.Load(env.Provider(noNesting, env.Opt{Prefix: envPrefix, TransformFunc: func(key, value string) (string, any) {
-		if key == passwordEnv {
+		if key == passwordEnv || strings.HasPrefix(key, toolEnvPrefix) {
 			return "", nil // it is for the tools
 		}
 		return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(key, envPrefix)), "_", "-"), value
@@ -193,7 +207,7 @@ func settingText(f *pflag.Flag, v any) (string, error) {
 	switch v := v.(type) {
 	case string:
 		return v, nil
-	case bool, int, int64, uint64:
+	case bool, int, int64, uint64, float64:
 		if kind == "string" && f.Name != "memory" && f.Name != "ballast" {
 			return "", fmt.Errorf("%v is read as a %T; put it in quotes", v, v)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"millrace/admin"
 	"millrace/node"
 )
 
@@ -191,7 +192,7 @@ func (d *devCluster) run(ctx context.Context) error {
 			seed, first = addrs.Gossip, addrs
 		}
 		last = addrs
-		d.say("node %d: %s   status http://%s/status   log %s", n.number, redisCLI(addrs.Client, false), addrs.HTTP, n.logPath())
+		d.say("node %d: %s   console http://%s/ui/   log %s", n.number, redisCLI(addrs.Client, false), addrs.HTTP, n.logPath())
 	}
 	g.Go(func() error { return d.ready(ctx, first, last) })
 	return ignoreCanceled(g.Wait())
@@ -203,7 +204,7 @@ func (d *devCluster) ready(ctx context.Context, first, last node.Addresses) erro
 	if err != nil {
 		return err
 	}
-	st, err := waitHealthy(ctx, from, node.Status{}, errors.New("starting"))
+	st, err := waitHealthy(ctx, from, admin.Status{}, errors.New("starting"))
 	if ctx.Err() != nil || err != nil {
 		return ignoreCanceled(err)
 	}

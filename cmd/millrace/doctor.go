@@ -1,7 +1,7 @@
 package main
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
 	"io"
 	"text/tabwriter"
@@ -17,48 +17,42 @@ import (
 const quietFor = 2 * time.Second
 
 func doctorCommand() *cobra.Command {
-	var dir, output string
-	cmd := &cobra.Command{
-		Use:   "doctor --data DIR",
-		Short: "Check the data directory of a stopped node; exit code 12 if it is damaged",
-		Long: `Check the data directory of a stopped node without changing it. The checks cover the
+	var o operator
+	var data, dir string
+	cmd := o.command("doctor", "Check this machine and a running cluster, or with --data the directory of a stopped node", noArgs,
+		func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+			if data != "" {
+				return o.checkDirectory(cmd.OutOrStdout(), data)
+			}
+			return o.printFindings(cmd.OutOrStdout(), append(machineFindings(dir), o.clusterFindings(ctx)...))
+		})
+	cmd.Long = `Without --data, check the disk and the limits of this machine, and the health, versions,
+clocks and syncs of the cluster at --addr. The exit code is 10 if something is wrong.
+
+With --data, check the data directory of a stopped node without changing it. The checks cover the
 formats and checksums of all files, gaps in the Raft logs, each shard's state against its
 snapshot marker and log, and all of these against the cluster map.
-
-Exit codes: 0 no problem found, 12 damaged, 1 the check was not possible.`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if dir == "" {
-				return usageError("--data is required")
-			}
-			if output != "table" && output != "json" {
-				return usageError("--output: %q is not table or json", output)
-			}
-			p, began := newProgress(), time.Now()
-			up, err := node.Diagnose(dir, func(check string, keys int) {
-				if time.Since(began) > quietFor {
-					p.line("%s: %d keys", check, keys)
-				}
-			})
-			p.end()
-			if err != nil {
-				return err
-			}
-			if output == "json" {
-				enc := json.NewEncoder(cmd.OutOrStdout())
-				enc.SetIndent("", "  ")
-				err = enc.Encode(up)
-			} else {
-				err = printCheckup(cmd.OutOrStdout(), up)
-			}
-			if err == nil && !up.Healthy {
-				err = &codeError{code: disk.Corrupt.ExitCode()}
-			}
-			return err
-		},
-	}
-	cmd.Flags().StringVar(&dir, "data", "", "data `directory` (required)")
-	cmd.Flags().StringVarP(&output, "output", "o", "table", "output `format`: table or json")
+Exit codes: 0 no problem found, 12 damaged, 1 the check was not possible.`
+	cmd.Flags().StringVar(&data, "data", "", "data `directory` of a stopped node")
+	cmd.Flags().StringVar(&dir, "dir", ".", "`directory` on the disk to measure, with a temporary file")
 	return cmd
+}
+
+func (o *operator) checkDirectory(w io.Writer, dir string) error {
+	p, began := newProgress(), time.Now()
+	up, err := node.Diagnose(dir, func(check string, keys int) {
+		if time.Since(began) > quietFor {
+			p.line("%s: %d keys", check, keys)
+		}
+	})
+	p.end()
+	if err == nil {
+		err = o.print(w, up, func(w io.Writer) error { return printCheckup(w, up) })
+	}
+	if err == nil && !up.Healthy {
+		err = &codeError{code: disk.Corrupt.ExitCode()}
+	}
+	return err
 }
 
 func printCheckup(w io.Writer, up node.Checkup) error {

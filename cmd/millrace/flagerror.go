@@ -14,7 +14,7 @@ import (
 // pflag names functions of Go where a value is malformed.
 func flagError(cmd *cobra.Command, err error) error {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedShortnames() == "" {
-		hint := fmt.Sprintf("see millrace %s --help", cmd.Name())
+		hint := fmt.Sprintf("see %s --help", cmd.CommandPath())
 		if near := nearestFlag(cmd.Flags(), unknown.GetSpecifiedName()); near != "" {
 			hint = fmt.Sprintf("did you mean --%s?", near)
 		}

@@ -2,7 +2,7 @@
 // that speaks the Redis protocol. Its other subcommands are tools for operators: a local
 // cluster, the status, a load generator, and work on the data directory of a stopped node.
 //
-// Each file holds one subcommand. Flags are read here and in no other package.
+// Each file holds one subcommand, or a noun with its verbs. Flags are read here and in no other package.
 package main
 
 import (
@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/admin"
 	"millrace/internal/version"
 	"millrace/node"
 )
@@ -28,8 +29,11 @@ const (
 	exitOK    = 0
 	exitError = 1
 	exitUsage = 2
-	// exitUnsafe is the exit code if an operation was refused because data or redundancy would be lost.
-	exitUnsafe = 3
+	// exitRefused says that nothing was done: data or redundancy would be lost, or the cluster cannot do it now.
+	exitRefused = 3
+	exitDenied  = 4  // a wrong password, or a user without the right
+	exitInDoubt = 5  // a change may or may not have been made
+	exitDiffers = 12 // verify has found replicas with different data
 	// exitUnhealthy is the exit code of status if the cluster is not healthy, and of operations that are
 	// not done in time. The server
 	// uses the same number for a full disk; see node.ExitCode.
@@ -70,6 +74,14 @@ func main() {
 
 // run runs the command that args name and returns its exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	root := rootCommand()
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	root.SetArgs(args)
+	return report(stderr, root.ExecuteContext(ctx))
+}
+
+func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "millrace",
 		Short:         "A sharded, replicated, durable stream server that speaks the Redis protocol",
@@ -89,34 +101,52 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		},
 	}
 	root.SuggestionsMinimumDistance = 2
-	root.SetOut(stdout)
-	root.SetErr(stderr)
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(serverCommand(), devCommand(), statusCommand(), benchCommand(), dumpCommand(), doctorCommand(), recoverCommand(), clusterCommand(), nodeCommand(), shardCommand(), versionCommand())
-	for _, cmd := range root.Commands() {
-		if cmd.Args == nil {
-			cmd.Args = noArgs
+	add := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title})
+		for _, cmd := range commands {
+			if cmd.GroupID = title; cmd.Args == nil {
+				cmd.Args = noArgs
+			}
+			root.AddCommand(cmd)
 		}
 	}
-	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
-	if err == nil {
+	add("Run:", serverCommand(), devCommand())
+	add("Look:", statusCommand(), topCommand(), eventsCommand(), slowLogCommand())
+	add("Work with data:", streamCommand(), groupCommand(), consumerCommand(), dlqCommand())
+	add("Operate:", clusterCommand(), nodeCommand(), shardCommand(), clientCommand(), configCommand(), aclCommand())
+	add("Check and repair:", doctorCommand(), verifyCommand(), benchCommand(), debugCommand(), dumpCommand(), recoverCommand())
+	add("This program:", contextCommand(), cheatCommand(), versionCommand())
+	root.SetHelpCommandGroupID("This program:")
+	root.SetCompletionCommandGroupID("This program:")
+	return root
+}
+
+// report prints the error of a command, if there is one, and returns its exit code.
+func report(stderr io.Writer, err error) int {
+	ce, coded := errors.AsType[*codeError](err)
+	if err != nil && (!coded || ce.err != nil) {
+		fmt.Fprintln(stderr, "millrace:", err)
+	}
+	switch {
+	case err == nil:
 		return exitOK
-	}
-	if ce, ok := errors.AsType[*codeError](err); ok {
-		if ce.err != nil {
-			fmt.Fprintln(stderr, "millrace:", ce.err)
-		}
+	case admin.Refused(err, "NOAUTH", "WRONGPASS", "NOPERM", "DENIED"):
+		return exitDenied
+	case coded:
 		return ce.code
+	case errors.Is(err, admin.ErrInDoubt), admin.Refused(err, "INDOUBT"):
+		return exitInDoubt
+	case admin.Refused(err, "ERR "+node.ErrUnsafe.Error(), "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "NOSPACE", "FULL"):
+		return exitRefused
 	}
-	fmt.Fprintln(stderr, "millrace:", err)
 	return node.ExitCode(err)
 }
 
 // noArgs refuses arguments that belong to no flag.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return usageError("%s takes no argument %q; see millrace %s --help", cmd.Name(), args[0], cmd.Name())
+		return usageError("%s takes no argument %q; see %s --help", cmd.Name(), args[0], cmd.CommandPath())
 	}
 	return nil
 }

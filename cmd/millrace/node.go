@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 func nodeCommand() *cobra.Command {
@@ -70,7 +70,7 @@ func nodeDrainCommand() *cobra.Command {
 				words = append(words, fmt.Sprint(int64(lasts/time.Second)))
 			}
 			most := 0
-			nodes, err := o.untilNodes(ctx, words, func(n *node.NodeStatus) string {
+			nodes, err := o.untilNodes(ctx, words, func(n *admin.NodeStatus) string {
 				if !n.Drained || n.Leads == 0 {
 					return ""
 				}
@@ -132,7 +132,7 @@ func nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(a
 		if force {
 			action = append(action, "FORCE")
 		}
-		return o.awaitNodes(ctx, cmd, action, func(n *node.NodeStatus) string {
+		return o.awaitNodes(ctx, cmd, action, func(n *admin.NodeStatus) string {
 			why := n.Needed()
 			if !wait || n.State != "leaving" || why == "" {
 				return ""
@@ -140,7 +140,7 @@ func nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(a
 			all = max(all, n.Bytes)
 			text := fmt.Sprintf("node %.8s %s", n.ID, why)
 			if all > 0 {
-				text = fmt.Sprintf("%s %s of %s moved, %s", bar(all-n.Bytes, all), size(all-n.Bytes), size(all), text)
+				text = fmt.Sprintf("%s %s of %s moved, %s", bar(all-n.Bytes, all), admin.Size(all-n.Bytes), admin.Size(all), text)
 			}
 			if n.WaitsFor != "" {
 				text += ": " + n.WaitsFor
@@ -155,7 +155,7 @@ func nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(a
 
 // changeNodes runs an action of MILLRACE NODE, and shows the nodes after it.
 func (o *operator) changeNodes(ctx context.Context, cmd *cobra.Command, words ...string) error {
-	return o.awaitNodes(ctx, cmd, words, func(*node.NodeStatus) string { return "" })
+	return o.awaitNodes(ctx, cmd, words, func(*admin.NodeStatus) string { return "" })
 }
 
 // bar draws how much of all is done, for people to see.
@@ -169,16 +169,12 @@ func bar(done, all uint64) string {
 }
 
 // closeClients closes the client connections of the drained node evenly over a time. It asks that node itself.
-func (o *operator) closeClients(ctx context.Context, nodes []node.NodeStatus, over time.Duration) error {
-	i := slices.IndexFunc(nodes, func(n node.NodeStatus) bool { return n.Drained })
+func (o *operator) closeClients(ctx context.Context, nodes []admin.NodeStatus, over time.Duration) error {
+	i := slices.IndexFunc(nodes, func(n admin.NodeStatus) bool { return n.Drained })
 	if over <= 0 || i < 0 {
 		return nil
 	}
-	there := *o
-	there.addr = nodes[i].ClientAddr
-	if o.secure.on || there.addr == "" {
-		there.addr = nodes[i].ClientTLSAddr
-	}
+	there := o.at(&nodes[i])
 	seconds := int(max(over/time.Second, 1))
 	all, most := -1, 0
 	return o.wait(ctx, func() (string, error) {
@@ -201,7 +197,7 @@ func (o *operator) closeClients(ctx context.Context, nodes []node.NodeStatus, ov
 
 // awaitNodes runs an action of MILLRACE NODE, waits until busy returns "" for each node, and shows
 // the nodes.
-func (o *operator) awaitNodes(ctx context.Context, cmd *cobra.Command, words []string, busy func(*node.NodeStatus) string) error {
+func (o *operator) awaitNodes(ctx context.Context, cmd *cobra.Command, words []string, busy func(*admin.NodeStatus) string) error {
 	nodes, err := o.untilNodes(ctx, words, busy)
 	if err != nil {
 		return err
@@ -211,12 +207,12 @@ func (o *operator) awaitNodes(ctx context.Context, cmd *cobra.Command, words []s
 
 // untilNodes runs an action of MILLRACE NODE, waits until busy returns "" for each node, and returns
 // the nodes.
-func (o *operator) untilNodes(ctx context.Context, words []string, busy func(*node.NodeStatus) string) (nodes []node.NodeStatus, err error) {
+func (o *operator) untilNodes(ctx context.Context, words []string, busy func(*admin.NodeStatus) string) (nodes []admin.NodeStatus, err error) {
 	err = o.wait(ctx, func() (string, error) {
 		nodes = nil
 		err := o.do(ctx, &nodes, append([]string{"NODE"}, words...)...)
 		words = []string{"LIST"}
-		if i := slices.IndexFunc(nodes, func(n node.NodeStatus) bool { return busy(&n) != "" }); err == nil && i >= 0 {
+		if i := slices.IndexFunc(nodes, func(n admin.NodeStatus) bool { return busy(&n) != "" }); err == nil && i >= 0 {
 			return busy(&nodes[i]), nil
 		}
 		return "", err

@@ -5,20 +5,21 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"math"
 	"net"
+	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"millrace/admin"
 	"millrace/node"
-	"millrace/resp"
 )
 
 // operator operates a cluster with MILLRACE commands to the client port of any node. All
@@ -26,16 +27,19 @@ import (
 type operator struct {
 	addr, user, password, output string
 	timeout                      time.Duration
-	yes                          bool
+	yes, dryRun                  bool
+	reached                      string // the address of the last connection
+	watch                        time.Duration
 	secure                       clientTLS
 }
 
 func (o *operator) flags(fs *pflag.FlagSet) {
-	fs.StringVar(&o.addr, "addr", node.DefaultConfig().ClientAddr, "client `address` of any node")
+	fs.StringVar(&o.addr, "addr", node.DefaultConfig().ClientAddr, "client `address` of any node: HOST:PORT or redis[s]://[USER@]HOST:PORT; of several with commas, the first that takes a connection")
+	fs.String("context", "", "`name` of saved flags; see millrace context")
 	fs.StringVar(&o.user, "user", "default", "`name` of a user who may do this")
 	fs.String("password-file", "", "`file` with the password of --user; without it, "+passwordEnv+" or REDISCLI_AUTH has the password")
-	fs.StringVarP(&o.output, "output", "o", "table", "output `format`: table or json")
-	fs.DurationVar(&o.timeout, "timeout", time.Minute, "give up after this `time`")
+	fs.StringVarP(&o.output, "output", "o", "table", "output `format`: table, wide (nothing is shortened), json, jsonl or yaml")
+	fs.DurationVar(&o.timeout, "timeout", time.Minute, "give up after this `time`; 0 means never")
 	fs.BoolVar(&o.yes, "yes", false, "do not ask before a step that cannot be undone")
 	o.secure.flags(fs)
 }
@@ -47,89 +51,164 @@ func (o *operator) command(use, short string, args cobra.PositionalArgs, run fun
 		if err := o.check(cmd.Flags()); err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
-		defer cancel()
-		return run(ctx, cmd, args)
+		if d, err := time.ParseDuration(optional(args, 0)); err == nil && d > 0 && o.watch > 0 {
+			return usageError("write --watch=%s", args[0])
+		}
+		return o.repeat(cmd, func(ctx context.Context) error { return run(ctx, cmd, args) })
 	}}
+	if cmd.Name() == "list" {
+		cmd.Aliases = []string{"ls"}
+		o.watchFlag(cmd)
+	}
 	o.flags(cmd.Flags())
+	cmd.ValidArgsFunction = o.complete
 	return cmd
 }
 
-// check checks the flags of o, and reads the password.
-func (o *operator) check(fs *pflag.FlagSet) error {
-	if _, _, err := net.SplitHostPort(o.addr); err != nil {
-		return usageError("--addr: %q is not HOST:PORT", o.addr)
-	}
-	return o.checkOutput(fs)
+func (o *operator) watchFlag(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().DurationVar(&o.watch, "watch", 0, "show it again until Ctrl-C; another `time` needs the sign, as in --watch=5s")
+	cmd.Flags().Lookup("watch").NoOptDefVal = "2s"
+	return cmd
 }
 
-// checkOutput does the same without --addr.
-func (o *operator) checkOutput(fs *pflag.FlagSet) (err error) {
-	if o.output != "table" && o.output != "json" {
-		return usageError("--output: %q is not table or json", o.output)
+// repeat calls run with a context that ends after --timeout: once, or again and again with --watch.
+func (o *operator) repeat(cmd *cobra.Command, run func(context.Context) error) error {
+	for {
+		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(o.timeout, math.MaxInt64))
+		err := run(ctx)
+		cancel()
+		if o.watch <= 0 {
+			return err
+		}
+		if cmd.Context().Err() == nil {
+			report(cmd.ErrOrStderr(), err)
+		}
+		if !pause(cmd.Context(), o.watch) {
+			return nil
+		}
+		if o.forPeople() && isScreen(cmd.OutOrStdout()) {
+			fmt.Fprint(cmd.OutOrStdout(), "\033[H\033[2J")
+		}
+	}
+}
+
+// pause waits, and reports whether ctx is still alive.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}
+
+// endless takes the default of --timeout from a command whose time grows with the data.
+func (o *operator) endless(cmd *cobra.Command) *cobra.Command {
+	o.timeout, cmd.Flags().Lookup("timeout").DefValue = 0, "0s"
+	return cmd
+}
+
+// check completes and checks the flags of o, and reads the password.
+func (o *operator) check(fs *pflag.FlagSet) error {
+	if err := o.load(fs); err != nil {
+		return err
+	}
+	return o.checkAddr()
+}
+
+// checkAddr replaces URLs in --addr by their hosts.
+func (o *operator) checkAddr() error {
+	addrs := strings.Split(o.addr, ",")
+	for i, addr := range addrs {
+		if u, err := url.Parse(addr); err == nil && u.Host != "" && (u.Scheme == "redis" || u.Scheme == "rediss") {
+			if _, has := u.User.Password(); has {
+				return usageError("--addr: other users of this machine can read a password there; use --password-file")
+			}
+			addrs[i], o.user = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379")), cmp.Or(u.User.Username(), o.user)
+			o.secure.on = o.secure.on || u.Scheme == "rediss"
+		}
+		if _, _, err := net.SplitHostPort(addrs[i]); err != nil {
+			return usageError("--addr: %q is not HOST:PORT", addr)
+		}
+	}
+	o.addr = strings.Join(addrs, ",")
+	return nil
+}
+
+// load is check without --addr.
+func (o *operator) load(fs *pflag.FlagSet) (err error) {
+	if err := fillFlags(fs); err != nil {
+		return err
+	}
+	if !slices.Contains([]string{"table", "wide", "json", "jsonl", "yaml"}, o.output) {
+		return usageError("--output: %q is not table, wide, json, jsonl or yaml", o.output)
 	}
 	o.password, err = secretFile(fs, "password-file")
 	o.password = cmp.Or(o.password, os.Getenv(passwordEnv), os.Getenv("REDISCLI_AUTH"))
 	return err
 }
 
-// do runs a subcommand of MILLRACE and stores its JSON in result. A refusal that protects data ends
-// the process with exitUnsafe.
+// do runs a subcommand of MILLRACE and stores its JSON in result.
 func (o *operator) do(ctx context.Context, result any, words ...string) error {
+	return o.with(ctx, func(c *admin.Conn) error { return c.Operate(result, words...) })
+}
+
+// with calls use with a connection that has logged in, and that ends with ctx.
+func (o *operator) with(ctx context.Context, use func(*admin.Conn) error) error {
 	nc, err := o.dial(ctx)
 	if err != nil {
 		return tlsHint(err)
 	}
-	defer nc.Close()
-	defer context.AfterFunc(ctx, func() { nc.Close() })()
-	replies := resp.NewValueReader(bufio.NewReader(nc), 0)
+	c := admin.NewConn(ctx, nc, 0)
+	defer c.Close()
 	if o.password != "" || o.user != "default" {
-		if _, err := ask(nc, replies, "AUTH", o.user, o.password); err != nil {
-			return err
-		}
+		_, err = c.Do("AUTH", o.user, o.password)
 	}
-	v, err := ask(nc, replies, append([]string{"MILLRACE"}, words...)...)
-	if ctx.Err() != nil {
-		return &codeError{exitUnhealthy, fmt.Errorf("%s has not answered within %v", o.addr, o.timeout)}
+	if err == nil {
+		err = use(c)
 	}
-	if err != nil {
+	switch {
+	case admin.Refused(err, "NOAUTH"):
+		return fmt.Errorf("%w Name a file with the password in --password-file", err)
+	case !errors.Is(err, admin.ErrNoReply) || errors.Is(err, admin.ErrInDoubt):
 		return err
+	case errors.Is(ctx.Err(), context.Canceled):
+		return errors.New("interrupted")
+	case ctx.Err() != nil:
+		return &codeError{exitUnhealthy, fmt.Errorf("%s has not answered within %v (--timeout)", o.addr, o.timeout)}
 	}
-	return json.Unmarshal(v.Str, result)
+	return fmt.Errorf("%w: the node has stopped, or --addr wants the address for clients", err)
 }
 
-func (o *operator) dial(ctx context.Context) (net.Conn, error) {
+// dialTimeout limits the connection to one address, so that the next one gets its turn.
+const dialTimeout = 5 * time.Second
+
+func (o *operator) dial(ctx context.Context) (nc net.Conn, err error) {
 	conf, err := o.secure.config()
 	if err != nil {
 		return nil, err
 	}
+	plain := &net.Dialer{Timeout: dialTimeout}
+	dial := plain.DialContext
 	if conf != nil {
-		return (&tls.Dialer{Config: conf}).DialContext(ctx, "tcp", o.addr)
+		dial = (&tls.Dialer{NetDialer: plain, Config: conf}).DialContext
 	}
-	return (&net.Dialer{}).DialContext(ctx, "tcp", o.addr)
+	for addr := range strings.SplitSeq(o.addr, ",") {
+		if nc, err = dial(ctx, "tcp", addr); err == nil {
+			o.reached = addr
+			return nc, nil
+		}
+	}
+	return nil, fmt.Errorf("no node at --addr: %w", err)
 }
 
-// ask sends a command and returns its reply. An error reply is returned as an error.
-func ask(w io.Writer, replies *resp.ValueReader, words ...string) (resp.Value, error) {
-	argv := make([][]byte, len(words))
-	for i, word := range words {
-		argv[i] = []byte(word)
+// at returns an operator for another node of the cluster.
+func (o *operator) at(n *admin.NodeStatus) *operator {
+	there := *o
+	there.addr = n.ClientAddr
+	if o.secure.on || there.addr == "" {
+		there.addr = n.ClientTLSAddr
 	}
-	if _, err := w.Write(resp.AppendCommand(nil, argv...)); err != nil {
-		return resp.Value{}, err
-	}
-	v, err := replies.ReadValue()
-	if _, foreign := errors.AsType[*resp.ProtocolError](err); foreign || errors.Is(err, io.EOF) {
-		return v, fmt.Errorf("no reply in the Redis protocol (%w): --addr wants the address for clients", err)
-	}
-	if err != nil || !v.IsErr() {
-		return v, err
-	}
-	text := strings.TrimPrefix(string(v.Str), "ERR ")
-	if strings.HasPrefix(text, node.ErrUnsafe.Error()) {
-		return v, &codeError{exitUnsafe, errors.New(text)}
-	}
-	return v, errors.New(text)
+	return &there
 }
 
 // quietPause is the time between two lines of progress where there is no terminal.
@@ -165,24 +244,22 @@ func (o *operator) confirm(cmd *cobra.Command, question string) error {
 		return nil
 	}
 	if in, ok := cmd.InOrStdin().(*os.File); ok && !isTerminal(in) {
-		return usageError("%s Add --yes to say so.", question)
+		return usageError("%s Nothing was done: add --yes to say so.", question)
 	}
 	fmt.Fprint(cmd.ErrOrStderr(), question, " [y/N] ")
-	answer, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n') // no answer is a no
+	typed, answer := make(chan string, 1), ""
+	go func() { // after Ctrl-C, it ends with the process
+		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n') // no answer is a no
+		typed <- line
+	}()
+	select {
+	case answer = <-typed:
+	case <-cmd.Context().Done():
+	}
 	if a := strings.ToLower(strings.TrimSpace(answer)); a != "y" && a != "yes" {
 		return errors.New("not confirmed, so that nothing was done")
 	}
 	return nil
-}
-
-// print writes a result as JSON, or with table.
-func (o *operator) print(w io.Writer, result any, table func(io.Writer) error) error {
-	if o.output == "table" {
-		return table(w)
-	}
-	enc := json.NewEncoder(w)
-	enc.SetIndent("", "  ")
-	return enc.Encode(result)
 }
 
 // group returns a command that has only subcommands.

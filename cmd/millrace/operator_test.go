@@ -100,7 +100,7 @@ func TestClusterUpgrade(t *testing.T) {
 			t.Errorf("%q: code %d, %q, %q; want %d and %q", tc.args, code, stdout, stderr, tc.code, tc.want)
 		}
 	}
-	if code, _, stderr := execute(t, "cluster", "upgrade", "status", "--addr", addr); code != 1 || !strings.Contains(stderr, "NOAUTH") {
+	if code, _, stderr := execute(t, "cluster", "upgrade", "status", "--addr", addr); code != exitDenied || !strings.Contains(stderr, "NOAUTH") {
 		t.Errorf("without a password: code %d, %q", code, stderr)
 	}
 }

@@ -121,7 +121,7 @@ func applyCommand() *cobra.Command {
 			if err := readJSON(path, &p); err != nil {
 				return usageError("%v", err)
 			}
-			logger, err := newLogger("info", "auto")
+			logger, _, err := newLogger("info", "auto")
 			if err != nil {
 				return err
 			}
@@ -156,7 +156,7 @@ records that are not applied.`,
 			case o.Code != "" && o.Index == 0:
 				return usageError("--confirm needs --index")
 			}
-			logger, err := newLogger("warn", "auto")
+			logger, _, err := newLogger("warn", "auto")
 			if err != nil {
 				return err
 			}

@@ -41,10 +41,13 @@ Exit codes: 0 stopped, 1 error, 2 wrong usage, 10 disk full, 11 disk failing,
 		if err != nil {
 			return err
 		}
-		if s.node.Logger, err = newLogger(s.logLevel, s.logFormat); err != nil {
+		if s.node.Logger, s.node.LogLevel, err = newLogger(s.logLevel, s.logFormat); err != nil {
 			return err
 		}
 		syscall.Umask(0o077) // nobody else reads what this process writes
+		if s.node.Audit, err = openAuditLog(s.auditLog); err != nil {
+			return err
+		}
 		preferHugePages(s.node.MemoryBytes / 2)
 		if err := relaxMonitor(); err != nil {
 			s.node.Logger.Debug("the runtime's monitor thread wakes up often", "error", err)
@@ -63,12 +66,12 @@ Exit codes: 0 stopped, 1 error, 2 wrong usage, 10 disk full, 11 disk failing,
 }
 
 // newLogger returns a logger to standard error, as log-level and log-format say.
-func newLogger(level, format string) (*slog.Logger, error) {
-	var l slog.Level
+func newLogger(level, format string) (*slog.Logger, *slog.LevelVar, error) {
+	l := new(slog.LevelVar)
 	if err := l.UnmarshalText([]byte(level)); err != nil {
-		return nil, usageError("log-level: %q is not debug, info, warn or error", level)
+		return nil, nil, usageError("log-level: %q is not debug, info, warn or error", level)
 	}
-	o := &slog.HandlerOptions{Level: l}
+	o := &slog.HandlerOptions{Level: l, ReplaceAttr: timeInUTC}
 	if format == "auto" {
 		format = "json"
 		if isTerminal(os.Stderr) {
@@ -77,11 +80,34 @@ func newLogger(level, format string) (*slog.Logger, error) {
 	}
 	switch strings.ToLower(format) {
 	case "text":
-		return slog.New(repeat.NewHandler(slog.NewTextHandler(os.Stderr, o))), nil
+		return slog.New(repeat.NewHandler(slog.NewTextHandler(os.Stderr, o))), l, nil
 	case "json":
-		return slog.New(repeat.NewHandler(slog.NewJSONHandler(os.Stderr, o))), nil
+		return slog.New(repeat.NewHandler(slog.NewJSONHandler(os.Stderr, o))), l, nil
 	}
-	return nil, usageError("log-format: %q is not text, json or auto", format)
+	return nil, nil, usageError("log-format: %q is not text, json or auto", format)
+}
+
+// timeInUTC makes the lines of nodes in different zones comparable.
+func timeInUTC(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() == slog.KindTime {
+		a.Value = slog.StringValue(a.Value.Time().UTC().Format("2006-01-02T15:04:05.000Z"))
+	}
+	return a
+}
+
+// openAuditLog returns a logger to the end of a file, which stays open until the process ends. Without a name it returns nil.
+func openAuditLog(name string) (_ *slog.Logger, err error) {
+	to := os.Stderr
+	switch name {
+	case "":
+		return nil, nil
+	case "stderr":
+	default:
+		if to, err = os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NOFOLLOW, 0o600); err != nil {
+			return nil, usageError("audit-log: %v", err)
+		}
+	}
+	return slog.New(slog.NewJSONHandler(to, &slog.HandlerOptions{ReplaceAttr: timeInUTC})), nil
 }
 
 // isTerminal reports whether f is a terminal, so that a person may be reading.
@@ -102,6 +128,9 @@ func greet(ctx context.Context, n *node.Node, cfg node.Config) {
 	}
 	if cfg.RequirePass != "" {
 		login = " --password-file FILE"
+	}
+	if http := n.Addresses().HTTP; http != "" && cfg.Console != "off" && secure == "" {
+		login += "    or http://" + http + "/ui/"
 	}
 	fmt.Fprintf(os.Stderr, "\n  connect   %s%s\n  look      %s status --addr %s%s%s\n  stop      Ctrl-C\n\n",
 		redisCLI(addr, cfg.RequirePass != ""), secure, os.Args[0], addr, secure, login)
@@ -125,7 +154,7 @@ func redisCLI(addr string, password bool) string {
 // one line; otherwise each report is a line of its own.
 type progress struct{ tty bool }
 
-func newProgress() progress { return progress{isTerminal(os.Stderr)} }
+func newProgress() progress { return progress{isScreen(os.Stderr)} }
 
 func (p progress) line(format string, args ...any) {
 	if p.tty {

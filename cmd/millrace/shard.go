@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 func shardCommand() *cobra.Command {
@@ -45,7 +45,7 @@ func shardMoveCommand() *cobra.Command {
 		func(cmd *cobra.Command, args []string) error { return numArgs(cmd, args, 3) },
 		func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			words := append([]string{"SHARD", "MOVE"}, args...)
-			var shards []node.ShardStatus
+			var shards []admin.ShardStatus
 			err := o.wait(ctx, func() (string, error) {
 				shards = nil
 				err := o.do(ctx, &shards, words...)
@@ -65,8 +65,8 @@ func shardMoveCommand() *cobra.Command {
 }
 
 // moveWaitsFor returns what the move of a replica waits for, or "" if it is done.
-func moveWaitsFor(id string, shards []node.ShardStatus) string {
-	i := slices.IndexFunc(shards, func(s node.ShardStatus) bool { return fmt.Sprint(s.ID) == id })
+func moveWaitsFor(id string, shards []admin.ShardStatus) string {
+	i := slices.IndexFunc(shards, func(s admin.ShardStatus) bool { return fmt.Sprint(s.ID) == id })
 	switch {
 	case i < 0:
 		return ""
@@ -80,7 +80,7 @@ func moveWaitsFor(id string, shards []node.ShardStatus) string {
 
 // showShards runs an action of MILLRACE SHARD, and shows the shards after it.
 func (o *operator) showShards(ctx context.Context, cmd *cobra.Command, words ...string) error {
-	var shards []node.ShardStatus
+	var shards []admin.ShardStatus
 	if err := o.do(ctx, &shards, append([]string{"SHARD"}, words...)...); err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func shardSplitCommand() *cobra.Command {
 			case at >= 0:
 				words = append(words, strconv.Itoa(at))
 			}
-			var shards []node.ShardStatus
+			var shards []admin.ShardStatus
 			err := o.wait(ctx, func() (string, error) {
 				shards = nil
 				err := o.do(ctx, &shards, words...)
@@ -119,8 +119,8 @@ func shardSplitCommand() *cobra.Command {
 }
 
 // splitWaitsFor returns what the split of a shard waits for, or "" if it is done.
-func splitWaitsFor(id string, shards []node.ShardStatus) string {
-	if i := slices.IndexFunc(shards, func(s node.ShardStatus) bool { return fmt.Sprint(s.ID) == id }); i >= 0 {
+func splitWaitsFor(id string, shards []admin.ShardStatus) string {
+	if i := slices.IndexFunc(shards, func(s admin.ShardStatus) bool { return fmt.Sprint(s.ID) == id }); i >= 0 {
 		s := &shards[i]
 		for _, r := range s.Replicas {
 			if !r.Reached || r.Lag > 0 {
@@ -129,7 +129,7 @@ func splitWaitsFor(id string, shards []node.ShardStatus) string {
 		}
 		return fmt.Sprintf("shard %d is about to be split at slot %d", s.ID, s.Cut)
 	}
-	if i := slices.IndexFunc(shards, func(s node.ShardStatus) bool { return s.Leader == "" }); i >= 0 {
+	if i := slices.IndexFunc(shards, func(s admin.ShardStatus) bool { return s.Leader == "" }); i >= 0 {
 		return fmt.Sprintf("shard %d has no leader yet", shards[i].ID)
 	}
 	return ""
@@ -138,7 +138,7 @@ func splitWaitsFor(id string, shards []node.ShardStatus) string {
 // hotShare is the part of a shard's calls from which on its busiest slot is shown.
 const hotShare = 0.25
 
-func printShards(w io.Writer, shards []node.ShardStatus) error {
+func printShards(w io.Writer, shards []admin.ShardStatus) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "SHARD\tSLOTS\tSIZE\tBUSY\tCALLS/S\tBYTES/S\tHOT SLOT\tLEADER\tREPLICAS\tNOTES")
 	for _, s := range shards {
@@ -155,28 +155,13 @@ func printShards(w io.Writer, shards []node.ShardStatus) error {
 		}
 		busy, calls, bytes, hot := "-", "-", "-", "-" // a new leader has not measured anything yet
 		if l := &s.Load; l.Seconds > 0 {
-			busy, calls, bytes = fmt.Sprintf("%.0f %%", 100*l.Busy), fmt.Sprintf("%.0f", l.Calls), size(uint64(l.Bytes))
+			busy, calls, bytes = fmt.Sprintf("%.0f %%", 100*l.Busy), fmt.Sprintf("%.0f", l.Calls), admin.Size(uint64(l.Bytes))
 			if l.HotShare >= hotShare {
 				hot = fmt.Sprintf("%d: %.0f %%", l.HotSlot, 100*l.HotShare)
 			}
 		}
-		fmt.Fprintf(t, "%d\t%d-%d\t%s\t%s\t%s\t%s\t%s\t%.8s\t%s\t%s\n", s.ID, s.FirstSlot, s.LastSlot, size(s.Bytes), busy, calls, bytes, hot,
+		fmt.Fprintf(t, "%d\t%d-%d\t%s\t%s\t%s\t%s\t%s\t%.8s\t%s\t%s\n", s.ID, s.FirstSlot, s.LastSlot, admin.Size(s.Bytes), busy, calls, bytes, hot,
 			orDash(s.Leader), strings.Join(replicas, ","), orDash(strings.Join(notes, ", ")))
 	}
 	return t.Flush()
-}
-
-// size returns a number of bytes for people to read, such as "3.2 GiB".
-func size(bytes uint64) string {
-	v, unit := float64(bytes), "B"
-	for _, next := range []string{"KiB", "MiB", "GiB", "TiB"} {
-		if v < 1024 {
-			break
-		}
-		v, unit = v/1024, next
-	}
-	if unit == "B" {
-		return fmt.Sprintf("%d B", bytes)
-	}
-	return fmt.Sprintf("%.1f %s", v, unit)
 }

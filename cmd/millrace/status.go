@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 // statusTimeout limits one request for the status. With --wait, status asks again every
@@ -38,30 +38,31 @@ func statusCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
-			defer cancel()
-			if ready {
-				if err := from.ready(ctx); err != nil {
+			return o.repeat(cmd, func(ctx context.Context) error {
+				if ready {
+					if err := from.ready(ctx); err != nil {
+						return &codeError{exitUnhealthy, err}
+					}
+					return nil
+				}
+				st, err := from.status(ctx)
+				if wait {
+					st, err = waitHealthy(ctx, from, st, err)
+				}
+				if err != nil {
 					return &codeError{exitUnhealthy, err}
 				}
+				if err := o.print(cmd.OutOrStdout(), st, func(w io.Writer) error { printStatus(w, st); return nil }); err != nil {
+					return err
+				}
+				if !st.Healthy {
+					return &codeError{code: exitUnhealthy}
+				}
 				return nil
-			}
-			st, err := from.status(ctx)
-			if wait {
-				st, err = waitHealthy(ctx, from, st, err)
-			}
-			if err != nil {
-				return &codeError{exitUnhealthy, err}
-			}
-			if err := o.print(cmd.OutOrStdout(), st, func(w io.Writer) error { printStatus(w, st); return nil }); err != nil {
-				return err
-			}
-			if !st.Healthy {
-				return &codeError{code: exitUnhealthy}
-			}
-			return nil
+			})
 		},
 	}
+	o.watchFlag(cmd)
 	o.flags(cmd.Flags())
 	cmd.Flags().Lookup("addr").Usage = "client `address` of any node, or the URL of its HTTP pages"
 	cmd.Flags().String("token-file", "", "`file` with the token in the node's --http-token-file, for HTTP")
@@ -72,18 +73,18 @@ func statusCommand() *cobra.Command {
 
 // statusSource is a node that tells how the cluster is. Each call ends after statusTimeout.
 type statusSource interface {
-	status(ctx context.Context) (node.Status, error)
+	status(ctx context.Context) (admin.Status, error)
 	// ready returns nil if the node serves clients.
 	ready(ctx context.Context) error
 }
 
 // statusSource returns the node at --addr: its HTTP pages if that is a URL, and otherwise its client port.
 func (o *operator) statusSource(fs *pflag.FlagSet) (statusSource, error) {
-	if !strings.HasPrefix(o.addr, "http://") && !strings.HasPrefix(o.addr, "https://") {
-		return clientDoor{o}, o.check(fs)
-	}
-	if err := o.checkOutput(fs); err != nil {
+	if err := o.load(fs); err != nil {
 		return nil, err
+	}
+	if !strings.HasPrefix(o.addr, "http://") && !strings.HasPrefix(o.addr, "https://") {
+		return clientDoor{o}, o.checkAddr()
 	}
 	pages, err := newHTTPClient(o.addr, &o.secure)
 	if err != nil {
@@ -95,7 +96,7 @@ func (o *operator) statusSource(fs *pflag.FlagSet) (statusSource, error) {
 // clientDoor asks with MILLRACE commands.
 type clientDoor struct{ *operator }
 
-func (c clientDoor) status(ctx context.Context) (st node.Status, err error) {
+func (c clientDoor) status(ctx context.Context) (st admin.Status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	return st, c.do(ctx, &st, "STATUS")
@@ -145,8 +146,8 @@ func (c *httpClient) ready(ctx context.Context) error {
 	return err
 }
 
-func (c *httpClient) status(ctx context.Context) (node.Status, error) {
-	var st node.Status
+func (c *httpClient) status(ctx context.Context) (admin.Status, error) {
+	var st admin.Status
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	b, err := c.get(ctx, "/status")
@@ -197,7 +198,7 @@ func firstLine(b []byte) string {
 
 // waitHealthy polls the status until the cluster is healthy or ctx ends, and returns the last
 // answer. st and err are the answer that the caller already has.
-func waitHealthy(ctx context.Context, from statusSource, st node.Status, err error) (node.Status, error) {
+func waitHealthy(ctx context.Context, from statusSource, st admin.Status, err error) (admin.Status, error) {
 	p, start := newProgress(), time.Now()
 	defer p.end()
 	next := 2 * time.Second
@@ -222,7 +223,7 @@ func waitHealthy(ctx context.Context, from statusSource, st node.Status, err err
 	return st, nil
 }
 
-func printStatus(w io.Writer, st node.Status) {
+func printStatus(w io.Writer, st admin.Status) {
 	health := "healthy"
 	if !st.Healthy {
 		health = "NOT healthy"
@@ -248,7 +249,7 @@ func printStatus(w io.Writer, st node.Status) {
 	_ = t.Flush() // an error of w shows in the next write to it
 }
 
-func replicaList(rs []node.ReplicaStatus) string {
+func replicaList(rs []admin.ReplicaStatus) string {
 	var out strings.Builder
 	for i, r := range rs {
 		if i > 0 {
@@ -274,7 +275,7 @@ func orDash(s string) string {
 }
 
 // printNodes prints a table of nodes.
-func printNodes(w io.Writer, nodes []node.NodeStatus) error {
+func printNodes(w io.Writer, nodes []admin.NodeStatus) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tCLIENTS\tPEERS\tSTATE\tALIVE\tLEADS\tREPLICAS\tSIZE\tDISK\tVERSION\tLOCALITY")
 	for _, n := range nodes {
@@ -284,9 +285,9 @@ func printNodes(w io.Writer, nodes []node.NodeStatus) error {
 		}
 		disk := "-"
 		if n.DiskBytes > 0 {
-			disk = fmt.Sprintf("%.0f%% of %s", 100*float64(n.DiskUsedBytes)/float64(n.DiskBytes), size(n.DiskBytes))
+			disk = fmt.Sprintf("%.0f%% of %s", 100*float64(n.DiskUsedBytes)/float64(n.DiskBytes), admin.Size(n.DiskBytes))
 		}
-		fmt.Fprintf(t, "%.8s\t%s\t%s\t%s\t%v\t%d\t%d\t%s\t%s\t%s\t%s\n", n.ID, cmp.Or(n.ClientAddr, n.ClientTLSAddr), n.PeerAddr, state, n.Alive, n.Leads, n.Replicas, size(n.Bytes), disk, n.Release, orDash(n.Locality))
+		fmt.Fprintf(t, "%.8s\t%s\t%s\t%s\t%v\t%d\t%d\t%s\t%s\t%s\t%s\n", n.ID, cmp.Or(n.ClientAddr, n.ClientTLSAddr), n.PeerAddr, state, n.Alive, n.Leads, n.Replicas, admin.Size(n.Bytes), disk, n.Release, orDash(n.Locality))
 	}
 	return t.Flush()
 }

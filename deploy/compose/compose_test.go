@@ -21,7 +21,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 var withCompose = flag.Bool("compose", false, "run against containers; needs a Docker Engine, docker-compose and the image of `make image`")
@@ -75,8 +75,8 @@ func must(t *testing.T, args ...string) {
 
 // status asks node s for the status of the cluster. It returns an error if the cluster is
 // not healthy.
-func status(s service) (node.Status, error) {
-	var st node.Status
+func status(s service) (admin.Status, error) {
+	var st admin.Status
 	req, err := http.NewRequest(http.MethodGet, "http://"+s.http+"/status", nil)
 	if err != nil {
 		return st, err
@@ -97,7 +97,7 @@ func status(s service) (node.Status, error) {
 }
 
 // waitHealthy waits until node s reports a healthy cluster.
-func waitHealthy(t *testing.T, s service) node.Status {
+func waitHealthy(t *testing.T, s service) admin.Status {
 	t.Helper()
 	for deadline := time.Now().Add(startsIn); ; time.Sleep(200 * time.Millisecond) {
 		st, err := status(s)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"millrace/node"
+	"millrace/admin"
 	"millrace/test/chaos/workload"
 	"millrace/test/cluster"
 )
@@ -58,7 +58,7 @@ func (c *chaos) notLevel() string {
 }
 
 // splitFrom reports whether s has the first slot of a shard that was split since the clients were told of it.
-func (c *chaos) splitFrom(s node.ShardStatus, shard uint32) bool {
+func (c *chaos) splitFrom(s admin.ShardStatus, shard uint32) bool {
 	return slices.ContainsFunc(c.env.Slots, func(old workload.Slots) bool {
 		return old.Shard == shard && s.ID > 0 && s.FirstSlot == old.First
 	})
@@ -84,7 +84,7 @@ func (c *chaos) replicas(shard uint32) []int {
 }
 
 // hosts returns the indexes of the nodes that have a replica of a shard, or of what it was split into.
-func (c *chaos) hosts(st node.Status, shard uint32) []int {
+func (c *chaos) hosts(st admin.Status, shard uint32) []int {
 	var out []int
 	for _, s := range st.Shards {
 		if s.ID != shard && !c.splitFrom(s, shard) {

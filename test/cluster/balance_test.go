@@ -11,11 +11,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 // shardAction runs a subcommand of MILLRACE SHARD, and returns the shards after it.
-func shardAction(cl *redis.Client, words ...any) (shards []node.ShardStatus, err error) {
+func shardAction(cl *redis.Client, words ...any) (shards []admin.ShardStatus, err error) {
 	text, err := cl.Do(context.Background(), append([]any{"MILLRACE", "SHARD"}, words...)...).Text()
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &shards)
@@ -31,20 +31,20 @@ func TestShardPlacement(t *testing.T) {
 	c := Start(t, Options{Nodes: 4, Shards: 1})
 	cl := client(c.Nodes[0].Addr.Client)
 	defer cl.Close()
-	shard := func() node.ShardStatus {
+	shard := func() admin.ShardStatus {
 		shards, err := shardAction(cl, "LIST")
 		if err != nil || len(shards) != 1 {
 			t.Fatal(shards, err)
 		}
 		return shards[0]
 	}
-	nodesOf := func(s node.ShardStatus) (ids []string) {
+	nodesOf := func(s admin.ShardStatus) (ids []string) {
 		for _, r := range s.Replicas {
 			ids = append(ids, r.Node)
 		}
 		return ids
 	}
-	var before node.ShardStatus
+	var before admin.ShardStatus
 	eventually(t, "three replicas vote", func() bool {
 		before = shard()
 		return len(before.Replicas) == 3 && before.Unsettled == "" && before.Leader == before.Preferred
@@ -155,8 +155,8 @@ func TestForgetLost(t *testing.T) {
 	}
 	eventually(t, "all shards have two replicas", func() bool {
 		st, err := c.Status(c.Nodes[0])
-		return err == nil && st.Healthy && !slices.ContainsFunc(st.Nodes, func(n node.NodeStatus) bool { return n.ID == gone.ID() }) &&
-			!slices.ContainsFunc(st.Shards, func(s node.ShardStatus) bool { return s.ID > 0 && len(s.Replicas) != 2 })
+		return err == nil && st.Healthy && !slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.ID == gone.ID() }) &&
+			!slices.ContainsFunc(st.Shards, func(s admin.ShardStatus) bool { return s.ID > 0 && len(s.Replicas) != 2 })
 	})
 	if err := cl.Set(t.Context(), "k", "v", 0).Err(); err != nil {
 		t.Error(err)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 // TestForget removes a killed node. That is refused until another node can keep its replicas.
@@ -36,8 +36,8 @@ func TestForget(t *testing.T) {
 	}
 	eventually(t, "the node is removed, and all shards have three replicas", func() bool {
 		st, err := c.Status(c.Nodes[0])
-		return err == nil && !slices.ContainsFunc(st.Nodes, func(n node.NodeStatus) bool { return n.ID == gone.ID() }) &&
-			!slices.ContainsFunc(st.Shards, func(s node.ShardStatus) bool { return len(s.Replicas) != 3 })
+		return err == nil && !slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.ID == gone.ID() }) &&
+			!slices.ContainsFunc(st.Shards, func(s admin.ShardStatus) bool { return len(s.Replicas) != 3 })
 	})
 	c.Restart(gone)
 	if code := c.Ended(gone); code != 13 || !strings.Contains(c.LogTail(gone, 20), "start it on an empty directory") {

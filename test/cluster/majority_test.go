@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 // TestLostMajority kills two of three nodes. The status of the third says once that nothing has a leader,
@@ -17,17 +17,17 @@ func TestLostMajority(t *testing.T) {
 	eventually(t, "all nodes have a vote on the cluster map", func() bool {
 		st, err := c.Status(c.Nodes[2])
 		return err == nil && len(st.Shards) > 0 && len(st.Shards[0].Replicas) == 3 &&
-			!slices.ContainsFunc(st.Shards[0].Replicas, func(r node.ReplicaStatus) bool { return !r.Voter })
+			!slices.ContainsFunc(st.Shards[0].Replicas, func(r admin.ReplicaStatus) bool { return !r.Voter })
 	})
 	last := c.Nodes[2]
 	c.Kill(c.Nodes[0])
 	c.Kill(c.Nodes[1])
-	var critical []node.Problem
+	var critical []admin.Problem
 	eventually(t, "the problem is named", func() bool {
 		st, _ := c.Status(last)
 		critical = nil
 		for _, p := range st.Problems {
-			if p.Severity == node.Critical {
+			if p.Severity == admin.Critical {
 				critical = append(critical, p)
 			}
 		}
@@ -38,7 +38,7 @@ func TestLostMajority(t *testing.T) {
 	eventually(t, "the shards have leaders again", func() bool {
 		st, _ := c.Status(last)
 		for _, p := range st.Problems {
-			if p.Severity == node.Critical {
+			if p.Severity == admin.Critical {
 				return false
 			}
 		}

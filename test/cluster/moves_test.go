@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/admin"
 	"millrace/call"
 	"millrace/node"
 )
@@ -44,7 +45,7 @@ func TestMoveIsSteered(t *testing.T) {
 	fillRandom(t, first, 40)
 	mustOperate(t, first, "CLUSTER SET snapshot-rate 1MiB")
 	second := c.Add()
-	var st node.Status
+	var st admin.Status
 	progress := func() *call.SnapshotProgress {
 		st, _ = c.Status(first)
 		for _, s := range st.Shards {
@@ -67,7 +68,7 @@ func TestMoveIsSteered(t *testing.T) {
 	eventually(t, "the copy has stopped, and the cluster says why", func() bool {
 		return progress() == nil && strings.Contains(operate(first, "CLUSTER SHOW"), "has its copy, but moves are paused")
 	})
-	if !slices.ContainsFunc(st.Problems, func(p node.Problem) bool { return p.Code == "moves-paused" }) {
+	if !slices.ContainsFunc(st.Problems, func(p admin.Problem) bool { return p.Code == "moves-paused" }) {
 		t.Errorf("status does not name the pause: %s", st.Why())
 	}
 	if st.Healthy {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 var rehearseMiB = flag.Int("rehearse-mib", 0, "run the rehearsals, with so many MiB of entries")
@@ -27,11 +27,11 @@ func rehearsal(t *testing.T, o Options) *Cluster {
 }
 
 // timed waits for up to ten minutes until the status of n is as wanted, and prints how long that took.
-func timed(t *testing.T, c *Cluster, n *Node, goal string, ok func(node.ShardStatus) bool) {
+func timed(t *testing.T, c *Cluster, n *Node, goal string, ok func(admin.ShardStatus) bool) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(5 * poll) {
 		st, _ := c.Status(n)
-		if len(st.Shards) > 1 && !slices.ContainsFunc(st.Shards[1:], func(s node.ShardStatus) bool { return s.Leader == "" || !ok(s) }) {
+		if len(st.Shards) > 1 && !slices.ContainsFunc(st.Shards[1:], func(s admin.ShardStatus) bool { return s.Leader == "" || !ok(s) }) {
 			t.Logf("%s: after %v", goal, time.Since(began).Round(100*time.Millisecond))
 			return
 		}
@@ -42,9 +42,9 @@ func timed(t *testing.T, c *Cluster, n *Node, goal string, ok func(node.ShardSta
 }
 
 // threeVotersWithout returns a function that accepts a shard with three voters, none of them on one of the nodes.
-func threeVotersWithout(nodes ...*Node) func(node.ShardStatus) bool {
-	return func(s node.ShardStatus) bool {
-		return len(s.Replicas) == 3 && !slices.ContainsFunc(s.Replicas, func(r node.ReplicaStatus) bool {
+func threeVotersWithout(nodes ...*Node) func(admin.ShardStatus) bool {
+	return func(s admin.ShardStatus) bool {
+		return len(s.Replicas) == 3 && !slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool {
 			return !r.Voter || slices.ContainsFunc(nodes, func(n *Node) bool { return n.ID() == r.Node })
 		})
 	}
@@ -60,7 +60,7 @@ func TestRehearseDecommission(t *testing.T) {
 	timed(t, c, first, "all replicas have left the node", threeVotersWithout(leaver))
 	t.Logf("the slowest write so far took %v", l.slowestWrite().Round(time.Millisecond))
 	mustOperate(t, first, "SHARD SPLIT 1")
-	timed(t, c, first, "the shard is split", func(s node.ShardStatus) bool { return s.ID != 1 })
+	timed(t, c, first, "the shard is split", func(s admin.ShardStatus) bool { return s.ID != 1 })
 	for _, err := range l.errors() {
 		t.Errorf("a write failed: %v", err)
 	}
@@ -115,7 +115,7 @@ func TestRehearseZone(t *testing.T) {
 		return Host{Args: []string{"--locality", fmt.Sprint("zone=", i/2)}}
 	}})
 	first, lost := c.Nodes[0], slices.Clone(c.Nodes[4:])
-	spread := func(s node.ShardStatus) bool {
+	spread := func(s admin.ShardStatus) bool {
 		zones := map[int]bool{}
 		for _, r := range s.Replicas {
 			zones[slices.IndexFunc(c.Nodes, func(n *Node) bool { return n.ID() == r.Node })/2] = true
@@ -127,10 +127,10 @@ func TestRehearseZone(t *testing.T) {
 	for _, n := range lost {
 		c.Kill(n)
 	}
-	timed(t, c, first, "all shards have leaders", func(node.ShardStatus) bool { return true })
+	timed(t, c, first, "all shards have leaders", func(admin.ShardStatus) bool { return true })
 	c.Add()
 	c.Add()
-	timed(t, c, first, "all shards are in three living zones", func(s node.ShardStatus) bool { return spread(s) && threeVotersWithout(lost...)(s) })
+	timed(t, c, first, "all shards are in three living zones", func(s admin.ShardStatus) bool { return spread(s) && threeVotersWithout(lost...)(s) })
 	for _, n := range lost {
 		c.Restart(n)
 	}

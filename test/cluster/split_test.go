@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 // splitOne asks a node to split the largest shard by slots. It returns the shard, and false if the
@@ -20,18 +20,18 @@ func splitOne(n *Node) (id uint32, ok bool) {
 	cl := client(n.Addr.Client)
 	defer cl.Close()
 	text, err := cl.Do(context.Background(), "MILLRACE", "SHARD", "LIST").Text()
-	var shards []node.ShardStatus
+	var shards []admin.ShardStatus
 	if err != nil || json.Unmarshal([]byte(text), &shards) != nil || len(shards) == 0 {
 		return 0, false
 	}
-	s := slices.MaxFunc(shards, func(a, b node.ShardStatus) int { return (a.LastSlot - a.FirstSlot) - (b.LastSlot - b.FirstSlot) })
+	s := slices.MaxFunc(shards, func(a, b admin.ShardStatus) int { return (a.LastSlot - a.FirstSlot) - (b.LastSlot - b.FirstSlot) })
 	return s.ID, cl.Do(context.Background(), "MILLRACE", "SHARD", "SPLIT", s.ID).Err() == nil
 }
 
 // splitDone reports whether the status of node n has heirs in the place of a shard, all with leaders.
 func splitDone(c *Cluster, n *Node, id uint32) bool {
 	st, err := c.Status(n)
-	return err == nil && len(st.Shards) > 1 && !slices.ContainsFunc(st.Shards, func(s node.ShardStatus) bool { return s.ID == id || s.Leader == "" })
+	return err == nil && len(st.Shards) > 1 && !slices.ContainsFunc(st.Shards, func(s admin.ShardStatus) bool { return s.ID == id || s.Leader == "" })
 }
 
 // TestSplitUnderLoad splits shards while producers and consumers work. A node is killed in the middle of every

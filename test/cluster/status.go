@@ -7,15 +7,15 @@ import (
 	"net/http"
 	"time"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 // ErrUnhealthy is wrapped by the error of Status if the cluster answers but is not healthy.
 var ErrUnhealthy = errors.New("the cluster is not healthy")
 
 // Status asks one node for the status of the cluster.
-func (c *Cluster) Status(n *Node) (node.Status, error) {
-	var st node.Status
+func (c *Cluster) Status(n *Node) (admin.Status, error) {
+	var st admin.Status
 	r, err := c.Get(n, "/status", 5*time.Second)
 	if err != nil {
 		return st, err

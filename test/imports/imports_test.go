@@ -123,6 +123,18 @@ var rules = []rule{
 		why:    "gossip is a hint; nothing that decides may hang on it",
 	},
 	{
+		pkg:    "millrace/admin",
+		forbid: []string{"millrace/…"},
+		allow:  []string{"millrace/resp", "millrace/call"},
+		why:    "it is a client, and knows a node only by its replies",
+	},
+	{
+		pkg:    "millrace/console",
+		forbid: []string{"millrace/…", "github.com/…"},
+		allow:  []string{"millrace/admin"},
+		why:    "the console can do only the things that a client can",
+	},
+	{
 		pkg:    "millrace/cmd",
 		forbid: []string{"millrace/shard", "millrace/router", "millrace/placement", "github.com/hashicorp/…"},
 		why:    "the command line sees a node, not its parts",

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 // Bounds of the steps of a membership change (L3). Other faults of the round end long
@@ -52,7 +52,7 @@ func (m members) holds(node string) (n int) {
 
 // survey asks the nodes other than except, one after another, for the status of the
 // cluster, until one knows the leader of every shard. It returns false when none does.
-func (w *World) survey(except int) (st node.Status, m members, ok bool) {
+func (w *World) survey(except int) (st admin.Status, m members, ok bool) {
 	for i, n := range w.Cluster.Nodes {
 		if i == except || !n.Running() {
 			continue
@@ -79,7 +79,7 @@ func (w *World) survey(except int) (st node.Status, m members, ok bool) {
 // await waits until done accepts the status by the nodes other than except. goal names the
 // awaited state. After the time within, await adds a violation and waits on; after
 // hopelessAfter more it returns an error.
-func (w *World) await(except int, within time.Duration, goal string, done func(node.Status, members) bool) error {
+func (w *World) await(except int, within time.Duration, goal string, done func(admin.Status, members) bool) error {
 	began, late := time.Now(), false
 	for ; ; time.Sleep(memberPoll) {
 		if st, m, ok := w.survey(except); ok && done(st, m) {
@@ -111,8 +111,8 @@ func (w *World) operate(except int, words ...string) error {
 }
 
 // inMap reports whether a status lists a node.
-func inMap(st node.Status, id string) bool {
-	return slices.ContainsFunc(st.Nodes, func(n node.NodeStatus) bool { return n.ID == id })
+func inMap(st admin.Status, id string) bool {
+	return slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.ID == id })
 }
 
 // leaver holds a random node for a fault, if possible one with a replica of a shard other
@@ -154,7 +154,7 @@ func replace(w *World, rng *rand.Rand) (*injury, error) {
 	if err := w.operate(i, "MILLRACE", "NODE", "DECOMMISSION", old); err != nil {
 		return nil, err
 	}
-	if err := w.await(i, movedWithin, name+", was decommissioned, and all its replicas have moved", func(_ node.Status, m members) bool {
+	if err := w.await(i, movedWithin, name+", was decommissioned, and all its replicas have moved", func(_ admin.Status, m members) bool {
 		delete(m, 0) // a node keeps its replica of the meta group until it stops
 		return m.holds(old) == 0
 	}); err != nil {
@@ -218,7 +218,7 @@ func (w *World) rebuild(i int, old string) error {
 // after all its replicas have moved.
 func (w *World) gone(i int, old string) error {
 	goal := fmt.Sprintf("node %d, which was %.8s, is off the map", i+1, old)
-	return w.await(i, movedWithin+goneWithin, goal, func(st node.Status, m members) bool {
+	return w.await(i, movedWithin+goneWithin, goal, func(st admin.Status, m members) bool {
 		return !inMap(st, old) && m.holds(old) == 0
 	})
 }
@@ -237,7 +237,7 @@ func (w *World) startEmpty(i int) error {
 	if n.ID() == old {
 		w.Problems.Add("L0", "node %d has the same identity after its directory was emptied: %s", i+1, old)
 	}
-	return w.await(i, joinedWithin, fmt.Sprintf("node %d, with an empty disk, has joined", i+1), func(st node.Status, m members) bool {
+	return w.await(i, joinedWithin, fmt.Sprintf("node %d, with an empty disk, has joined", i+1), func(st admin.Status, m members) bool {
 		return inMap(st, n.ID()) && slices.Contains(m[0], n.ID())
 	})
 }
@@ -246,7 +246,7 @@ func (w *World) startEmpty(i int) error {
 // before.
 func (w *World) rebuilt(what string, before members) (*injury, error) {
 	var after members
-	if err := w.await(-1, joinedWithin, what+", and all shards have leaders", func(_ node.Status, m members) bool { after = m; return true }); err != nil {
+	if err := w.await(-1, joinedWithin, what+", and all shards have leaders", func(_ admin.Status, m members) bool { after = m; return true }); err != nil {
 		return nil, err
 	}
 	changes := before.changes(after)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 // drain does the maintenance of a node: drain, restart, undrain. It measures the stalls of writes.
@@ -18,8 +18,8 @@ func drain(w *World, rng *rand.Rand) (*injury, error) {
 	if err := w.operate(-1, "MILLRACE", "NODE", "DRAIN", id); err != nil {
 		return nil, err
 	}
-	if err := w.await(-1, healthyWithin, fmt.Sprintf("node %d is drained and leads nothing", i+1), func(st node.Status, _ members) bool {
-		return !slices.ContainsFunc(st.Shards, func(s node.ShardStatus) bool { return s.Leader == id })
+	if err := w.await(-1, healthyWithin, fmt.Sprintf("node %d is drained and leads nothing", i+1), func(st admin.Status, _ members) bool {
+		return !slices.ContainsFunc(st.Shards, func(s admin.ShardStatus) bool { return s.Leader == id })
 	}); err != nil {
 		return nil, err
 	}
@@ -38,8 +38,8 @@ func moreReplicas(w *World, rng *rand.Rand) (*injury, error) {
 		if err := w.operate(-1, "MILLRACE", "CLUSTER", "SET", "replicas", fmt.Sprint(replicas), "FEWER"); err != nil || !wait {
 			return err
 		}
-		return w.await(-1, movedWithin, fmt.Sprintf("all shards have %d replicas", replicas), func(st node.Status, _ members) bool {
-			return !slices.ContainsFunc(st.Shards[1:], func(s node.ShardStatus) bool { return s.Unsettled != "" || len(s.Replicas) != replicas })
+		return w.await(-1, movedWithin, fmt.Sprintf("all shards have %d replicas", replicas), func(st admin.Status, _ members) bool {
+			return !slices.ContainsFunc(st.Shards[1:], func(s admin.ShardStatus) bool { return s.Unsettled != "" || len(s.Replicas) != replicas })
 		})
 	}
 	if err := set(5, rng.IntN(2) == 0); err != nil {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"millrace/node"
+	"millrace/admin"
 )
 
 // mostShards is the number of shards from which on none is split any more. Each costs the nodes a little.
@@ -18,7 +18,7 @@ func splitShard(w *World, rng *rand.Rand) (*injury, error) {
 	const what = "split"
 	healed := func() error { return nil }
 	st, _, ok := w.survey(-1)
-	wide := slices.DeleteFunc(slices.Clone(st.Shards), func(s node.ShardStatus) bool { return s.LastSlot-s.FirstSlot < 128 })
+	wide := slices.DeleteFunc(slices.Clone(st.Shards), func(s admin.ShardStatus) bool { return s.LastSlot-s.FirstSlot < 128 })
 	if !ok || len(wide) == 0 || len(st.Shards) > mostShards {
 		return &injury{what: what + ": there is no shard for it", heal: healed}, nil
 	}

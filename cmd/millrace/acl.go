@@ -1,0 +1,39 @@
+package main
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+func aclCommand() *cobra.Command {
+	var o operator
+	set := o.change("set USER [RULE...]", "Create a user or add rules, as ACL SETUSER does; write -- before rules that begin with a minus", true, func(in *invocation) (admin.Plan, error) {
+		words := append([]string{"ACL", "SETUSER"}, in.args...)
+		password, err := secretFile(in.cmd.Flags(), "new-password-file")
+		if password != "" {
+			words = append(words, "resetpass", fmt.Sprintf("#%x", sha256.Sum256([]byte(password))))
+		}
+		return admin.Plan{Words: words, Effect: "Changes the user on all nodes. Wrong rules can lock it out."}, err
+	})
+	set.Flags().String("new-password-file", "", "`file` with the password that replaces those of the user")
+	return group("acl", "List, create, change and delete users", set,
+		o.verb("list", "Show the users with their rules", func(in *invocation) error {
+			users, err := in.Users()
+			if err != nil {
+				return err
+			}
+			return printRows(&o, in.out, users, columns.Of[admin.User]{Head: "USER,RULES", Row: func(u admin.User) []any { return []any{u.Name, u.Rules} }})
+		}),
+		o.change("delete USER", "Delete a user", true, func(in *invocation) (admin.Plan, error) {
+			if v, err := in.Do("ACL", "GETUSER", in.args[0]); v.IsNull() {
+				return admin.Plan{}, cmp.Or(err, fmt.Errorf("there is no user %q", in.args[0]))
+			}
+			return admin.Plan{Words: []string{"ACL", "DELUSER", in.args[0]}, Effect: "Deletes the user, and closes its connections."}, nil
+		}))
+}

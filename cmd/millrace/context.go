@@ -1,0 +1,173 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"millrace/cmd/millrace/internal/columns"
+)
+
+// toolEnvPrefix is the prefix of flags in the environment, for subcommands that connect to a node.
+const toolEnvPrefix = envPrefix + "CLI_"
+
+var (
+	// fileFlags and savedFlags are the flags that a context keeps. It keeps the name of the password's file, never the password.
+	fileFlags  = []string{"password-file", "cacert", "cert", "key"}
+	savedFlags = append([]string{"addr", "user", "tls", "sni"}, fileFlags...)
+)
+
+// contexts is the file with saved flags.
+type contexts struct {
+	Current string                       `json:"current"`
+	Flags   map[string]map[string]string `json:"contexts"` // by the name of the context
+	path    string
+}
+
+func loadContexts() (*contexts, error) {
+	c := &contexts{Flags: map[string]map[string]string{}}
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		return c, nil // without a home, as in a container, there are none
+	}
+	c.path = filepath.Join(dir, "millrace", "contexts.json")
+	b, err := os.ReadFile(c.path)
+	if err == nil {
+		err = json.Unmarshal(b, c)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w", c.path, err)
+	}
+	return c, nil
+}
+
+func (c *contexts) save() error {
+	if c.path == "" {
+		return errors.New("contexts need a home directory: set HOME")
+	}
+	b, _ := json.MarshalIndent(c, "", "  ") // cannot fail for strings
+	if err := errors.Join(os.MkdirAll(filepath.Dir(c.path), 0o700), os.WriteFile(c.path+".new", b, 0o600)); err != nil {
+		return err
+	}
+	return os.Rename(c.path+".new", c.path)
+}
+
+func (c *contexts) check(name string) error {
+	if c.Flags[name] == nil {
+		return usageError("there is no context %q; see millrace context list", name)
+	}
+	return nil
+}
+
+// fillFlags sets the flags that were not given: from the environment, and then from a context. With an address,
+// the current context is not used, so that its password never goes to another cluster.
+func fillFlags(fs *pflag.FlagSet) error {
+	fill := func(names []string, value func(name string) string) error {
+		for _, name := range names {
+			if v := value(name); v != "" && !fs.Changed(name) && fs.Set(name, v) != nil {
+				return usageError("the environment or the context has %q for --%s, which is not valid", v, name)
+			}
+		}
+		return nil
+	}
+	err := fill(append([]string{"context", "output", "timeout"}, savedFlags...), func(name string) string {
+		if fs.Changed("context") && slices.Contains(savedFlags, name) {
+			return "" // a context that is named says all about the connection
+		}
+		return os.Getenv(toolEnvPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_")))
+	})
+	name := fs.Lookup("context").Value.String()
+	if err != nil || name == "" && fs.Changed("addr") {
+		return err
+	}
+	c, err := loadContexts()
+	if err != nil || name == "" && c.Current == "" {
+		return err
+	}
+	name = cmp.Or(name, c.Current)
+	return cmp.Or(c.check(name), fill(savedFlags, func(flag string) string { return c.Flags[name][flag] }))
+}
+
+// contextRow is a row of context list.
+type contextRow struct {
+	Name    string            `json:"name"`
+	Current bool              `json:"current"`
+	Flags   map[string]string `json:"flags"`
+}
+
+func contextCommand() *cobra.Command {
+	var o operator
+	verb := func(use, short string, edit func(c *contexts, fs *pflag.FlagSet, name string) error) *cobra.Command {
+		cmd := &cobra.Command{Use: use, Short: short, Args: argsOfUse, RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := loadContexts()
+			if err == nil && edit != nil {
+				if err = edit(c, cmd.Flags(), args[0]); err == nil {
+					err = c.save()
+				}
+			}
+			if err != nil {
+				return err
+			}
+			return c.print(&o, cmd.OutOrStdout())
+		}}
+		o.flags(cmd.Flags())
+		return cmd
+	}
+	list := verb("list", "Show the contexts", nil)
+	list.Aliases = []string{"ls"}
+	return group("context", "Save the address, user and files of a cluster under a name", list,
+		verb("add NAME", "Save the given flags; the first context becomes the current one", func(c *contexts, fs *pflag.FlagSet, name string) error {
+			return cmp.Or(c.add(fs, name), o.checkAddr())
+		}),
+		verb("use NAME", "Use a context whenever neither --context nor --addr is given", func(c *contexts, _ *pflag.FlagSet, name string) error {
+			c.Current = name
+			return c.check(name)
+		}),
+		verb("delete NAME", "Forget a context", func(c *contexts, _ *pflag.FlagSet, name string) error {
+			err := c.check(name)
+			delete(c.Flags, name)
+			if c.Current == name {
+				c.Current = ""
+			}
+			return err
+		}))
+}
+
+func (c *contexts) add(fs *pflag.FlagSet, name string) (err error) {
+	if c.Flags[name] != nil {
+		return usageError("the context %q exists: delete it first", name)
+	}
+	flags := map[string]string{}
+	for _, flag := range savedFlags {
+		if !fs.Changed(flag) {
+			continue
+		}
+		if flags[flag] = fs.Lookup(flag).Value.String(); slices.Contains(fileFlags, flag) {
+			if flags[flag], err = filepath.Abs(flags[flag]); err != nil {
+				return err
+			}
+		}
+	}
+	c.Flags[name], c.Current = flags, cmp.Or(c.Current, name)
+	return nil
+}
+
+func (c *contexts) print(o *operator, w io.Writer) error {
+	rows := []contextRow{}
+	for _, name := range slices.Sorted(maps.Keys(c.Flags)) {
+		rows = append(rows, contextRow{name, name == c.Current, c.Flags[name]})
+	}
+	return printRows(o, w, rows, columns.Of[contextRow]{Head: "CONTEXT,CURRENT,ADDRESS,USER", Row: func(r contextRow) []any {
+		return []any{r.Name, r.Current, r.Flags["addr"], r.Flags["user"]}
+	}})
+}

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+// finding is one check of a machine or a cluster by doctor.
+type finding struct {
+	Check  string `json:"check"`
+	OK     bool   `json:"ok"`
+	Detail string `json:"detail"`
+	Remedy string `json:"remedy"` // if it is not OK
+}
+
+func found(check string, ok bool, remedy, format string, args ...any) finding {
+	if ok {
+		remedy = ""
+	}
+	return finding{check, ok, fmt.Sprintf(format, args...), remedy}
+}
+
+// The limits of doctor.
+const (
+	slowSync   = 0.05 // seconds
+	mostSkew   = 1.0  // seconds
+	leastFiles = 4096
+	leastFree  = 2 << 30
+)
+
+func (o *operator) printFindings(w io.Writer, all []finding) error {
+	if o.output == "table" {
+		o.output = "wide" // half a remedy is none
+	}
+	err := printRows(o, w, all, columns.Of[finding]{Head: "CHECK,RESULT,DETAIL", Row: func(f finding) []any {
+		if f.OK {
+			return []any{f.Check, "ok", f.Detail}
+		}
+		return []any{f.Check, "PROBLEM", f.Detail + "; " + f.Remedy}
+	}})
+	if err == nil && slices.ContainsFunc(all, func(f finding) bool { return !f.OK }) {
+		return &codeError{code: exitUnhealthy}
+	}
+	return err
+}
+
+func machineFindings(dir string) []finding {
+	var files syscall.Rlimit
+	var fs syscall.Statfs_t
+	sync, err := syncTime(dir)
+	if err = cmp.Or(err, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files), syscall.Statfs(dir, &fs)); err != nil {
+		return []finding{found("machine", false, "name a directory that you may write with --dir", "%v", err)}
+	}
+	free := fs.Bavail * uint64(fs.Bsize)
+	return []finding{
+		found("sync here", sync < slowSync, admin.SyncSlow.Remedy, "an append with a sync takes %s", admin.Seconds(sync)),
+		found("disk here", free > leastFree, admin.DiskFull.Remedy, "%s are free", admin.Size(free)),
+		found("files here", files.Cur >= leastFiles, "raise the limit with ulimit -n or LimitNOFILE=", "a process may open %d", files.Cur),
+	}
+}
+
+// syncTime returns the median time of some synced appends, in seconds.
+func syncTime(dir string) (float64, error) {
+	f, err := os.CreateTemp(dir, ".millrace-doctor-")
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	err = os.Remove(f.Name())
+	took := make([]float64, 21)
+	for i := range took {
+		began := time.Now()
+		_, e := f.Write(make([]byte, 4096))
+		err, took[i] = cmp.Or(err, e, f.Sync()), time.Since(began).Seconds()
+	}
+	slices.Sort(took)
+	return took[len(took)/2], err
+}
+
+func (o *operator) clusterFindings(ctx context.Context) []finding {
+	var st admin.Status
+	var h admin.History
+	if err := cmp.Or(o.do(ctx, &st, "STATUS"), o.do(ctx, &h, "HISTORY", "sync", "clock", "LAST", "60")); st.NodeID == "" {
+		return []finding{found("cluster", false, "name a running node with --addr, and a user that may run MILLRACE STATUS", "%v", err)}
+	}
+	all := []finding{found("cluster", st.Healthy, "see below", "%d nodes, %d shards", len(st.Nodes), max(len(st.Shards)-1, 0))}
+	for _, p := range st.Problems {
+		all = append(all, found(p.Code, p.Severity == admin.Notice, p.Remedy, "%s", p.Text))
+	}
+	for _, n := range st.Nodes {
+		name, series := fmt.Sprintf(" of %.8s", n.ID), h.Nodes[n.ID]
+		all = append(all, found("version"+name, n.Release == st.Nodes[0].Release, "give all nodes the same version", "%s", n.Release))
+		if series == nil {
+			all = append(all, found("numbers"+name, false, "the node must run, and the user needs the right to MILLRACE HISTORY", "no answer"))
+			continue
+		}
+		sync, skew := busyMedian(series["sync"]), admin.Last(series["clock"])
+		all = append(all,
+			found("sync"+name, sync < slowSync, admin.SyncSlow.Remedy, "%s in the last minute", admin.Seconds(sync)),
+			found("clock"+name, math.Abs(skew) < mostSkew, admin.ClockSkew.Remedy, "within %s of the others", admin.Seconds(math.Abs(skew))))
+	}
+	return all
+}
+
+// busyMedian returns the median of the points that are not zero.
+func busyMedian(points []float32) float64 {
+	busy := slices.DeleteFunc(slices.Sorted(slices.Values(points)), func(p float32) bool { return p == 0 })
+	return admin.Last(busy[:(len(busy)+1)/2])
+}

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+func groupCommand() *cobra.Command {
+	var o operator
+	var q admin.Query
+	var from, to string
+	create := o.change("create STREAM GROUP", "Create a group, and its stream if there is none", false, func(in *invocation) (admin.Plan, error) {
+		return admin.PlanCreate(in.args[0], in.args[1], from, time.Now())
+	})
+	create.Flags().StringVar(&from, "from", "end", "deliver the entries after this `place`: start, end, an ID, a time, or an age such as 15m")
+	reset := o.change("reset STREAM GROUP", "Move a group, so that it gets entries again or skips some", true, func(in *invocation) (admin.Plan, error) {
+		if to == "" {
+			return admin.Plan{}, usageError("--to is required")
+		}
+		return in.PlanReset(in.args[0], in.args[1], to, time.Now())
+	})
+	reset.Flags().StringVar(&to, "to", "", "`place`: start, end, an ID, a time, an age such as 15m, or entries with a sign, such as -10")
+	return group("group", "List consumer groups with their lag, and create, move or delete one", create, reset, groupLagCommand(), groupPendingCommand(),
+		listFlags(o.verb("list [PATTERN]", "Show the groups of the streams that match", func(in *invocation) error {
+			return printListing(&o, in, q, in.Groups, columns.Groups)
+		}), &q, "consumers, lag, pending, age or dead"),
+		o.watchFlag(o.verb("info STREAM GROUP", "Show the position and the policy of a group", func(in *invocation) error {
+			g, err := in.Group(in.args[0], in.args[1])
+			if err != nil {
+				return err
+			}
+			return o.printFacts(in.out, g, g.Policy, "position", g.Position, "lag", columns.Lag(&g.Group), "pending", g.Pending, "oldest pending", admin.Age(g.OldestPendingMS), "consumers", g.Consumers)
+		})),
+		o.change("delete STREAM GROUP", "Delete a group with its position and pending entries", true, func(in *invocation) (admin.Plan, error) {
+			return in.PlanDeleteGroup(in.args[0], in.args[1])
+		}))
+}
+
+func groupLagCommand() *cobra.Command {
+	var o operator
+	most := -1
+	cmd := o.watchFlag(o.verb("lag STREAM [GROUP]", "Show how far the groups of a stream are behind now; exit code 10 above --max", func(in *invocation) error {
+		s, err := in.Stream(in.args[0])
+		groups, err2 := in.GroupsOf(in.args[0])
+		if err = cmp.Or(err, err2); err != nil {
+			return err
+		}
+		if len(in.args) > 1 {
+			if groups = slices.DeleteFunc(groups, func(g admin.Group) bool { return string(g.Name) != in.args[1] }); len(groups) == 0 {
+				return fmt.Errorf("the stream has no group %v", admin.Text(in.args[1]))
+			}
+		}
+		in.Complete(groups)
+		err = printRows(&o, in.out, groups, columns.Of[admin.Group]{Head: "GROUP,POSITION,LAST ID,#LAG,#PENDING,#CONSUMERS", Row: func(g admin.Group) []any {
+			return []any{g.Name, g.Position, s.LastID, columns.Lag(&g), g.Pending, g.Consumers}
+		}})
+		total := admin.Group{}
+		for _, g := range groups {
+			if total.Lag += g.Lag; g.Lag == admin.UnknownLag {
+				total.Lag = admin.UnknownLag
+				break
+			}
+		}
+		in.cmd.PrintErrln("total lag:", total.LagText())
+		if i := slices.IndexFunc(groups, func(g admin.Group) bool { return g.Lag > int64(most) || g.Lag == admin.UnknownLag }); most >= 0 && i >= 0 {
+			return &codeError{exitUnhealthy, fmt.Errorf("the lag of %v is %s, and --max is %d", groups[i].Name, groups[i].LagText(), most)}
+		}
+		return err
+	}))
+	cmd.Flags().IntVar(&most, "max", -1, "greatest `number` of entries that a group may be behind")
+	return cmd
+}
+
+func groupPendingCommand() *cobra.Command {
+	var o operator
+	count := 0
+	cmd := o.watchFlag(o.verb("pending STREAM GROUP", "Show the oldest entries that were delivered and not acknowledged", func(in *invocation) error {
+		rows, err := in.Pending(in.args[0], in.args[1], "-", count)
+		if err != nil {
+			return err
+		}
+		if len(rows) == count {
+			defer in.cmd.PrintErrln("there may be more: see --count")
+		}
+		return printRows(&o, in.out, rows, columns.Of[admin.Pending]{Head: "ID,CONSUMER,#IDLE,#DELIVERIES", Row: func(p admin.Pending) []any {
+			return []any{p.ID, p.Consumer, admin.Age(p.IdleMS), p.Deliveries}
+		}})
+	}))
+	cmd.Flags().IntVar(&count, "count", 100, "`number` of entries")
+	return cmd
+}
+
+func consumerCommand() *cobra.Command {
+	var o operator
+	return group("consumer", "List or delete the consumers of a group",
+		o.verb("list STREAM GROUP", "Show the consumers of a group", func(in *invocation) error {
+			rows, err := in.Consumers(in.args[0], in.args[1])
+			if err != nil {
+				return err
+			}
+			return printRows(&o, in.out, rows, columns.Of[admin.Consumer]{Head: "CONSUMER,#PENDING,#IDLE", Row: func(c admin.Consumer) []any {
+				return []any{c.Name, c.Pending, admin.Age(max(c.IdleMS, 1))}
+			}})
+		}),
+		o.change("delete STREAM GROUP CONSUMER", "Delete a consumer with its pending entries", true, func(in *invocation) (admin.Plan, error) {
+			return in.PlanDeleteConsumer(in.args[0], in.args[1], in.args[2])
+		}))
+}

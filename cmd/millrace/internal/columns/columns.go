@@ -1,0 +1,63 @@
+// Package columns lays out tables for a terminal. The subcommands and top share them.
+package columns
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/charmbracelet/x/ansi"
+
+	"millrace/admin"
+)
+
+// Of is a table with rows of type T.
+type Of[T any] struct {
+	Head string // the headings, with commas; those of numbers begin with "#"
+	Row  func(T) []any
+}
+
+// Lines returns the headings and the rows. No cell is wider than most.
+func (t Of[T]) Lines(rows []T, most int) []string {
+	head := strings.Split(t.Head, ",")
+	cells, widths := [][]string{strings.Split(strings.ReplaceAll(t.Head, "#", ""), ",")}, make([]int, len(head))
+	for _, r := range rows {
+		var row []string
+		for _, v := range t.Row(r) {
+			row = append(row, ansi.Truncate(cmp.Or(fmt.Sprint(v), "-"), most, "…"))
+		}
+		cells = append(cells, row)
+	}
+	for _, row := range cells {
+		for i, c := range row {
+			widths[i] = max(widths[i], ansi.StringWidth(c))
+		}
+	}
+	lines := make([]string, len(cells))
+	for n, row := range cells {
+		for i, c := range row {
+			pad := strings.Repeat(" ", widths[i]-ansi.StringWidth(c))
+			if row[i] = c + pad; head[i][0] == '#' {
+				row[i] = pad + c
+			}
+		}
+		lines[n] = strings.TrimRight(strings.Join(row, "  "), " ")
+	}
+	return lines
+}
+
+// The tables that both a subcommand and top show.
+var (
+	Streams = Of[admin.Stream]{"STREAM,#ENTRIES,#SIZE,#ADDED/S,#GROUPS,#LAG,#PENDING,#OLDEST", func(s admin.Stream) []any {
+		return []any{s.Name, s.Entries, admin.Size(uint64(s.Bytes)), admin.Rate(s.Rate), s.Groups, s.Lag, s.Pending, admin.Age(s.OldestPendingMS)}
+	}}
+	Groups = Of[admin.Group]{"STREAM,GROUP,#CONSUMERS,#LAG,#PENDING,#OLDEST,#EVER DEAD", func(g admin.Group) []any {
+		return []any{g.Stream, g.Name, g.Consumers, Lag(&g), g.Pending, admin.Age(g.OldestPendingMS), g.DeadLetters}
+	}}
+	Clients = Of[admin.Client]{"#ID,ADDRESS,NAME,USER,COMMAND,#IDLE,#MEMORY,BLOCKED,NODE", func(c admin.Client) []any {
+		return []any{c.ID, c.Addr, c.Name, c.User, c.Command, admin.Seconds(float64(c.IdleSeconds)), admin.Size(uint64(c.MemoryBytes)), c.Blocked, c.Node}
+	}}
+)
+
+// Lag returns the lag of a group without commas, like the other counts, so that awk can add them up.
+func Lag(g *admin.Group) string { return strings.ReplaceAll(g.LagText(), ",", "") }

@@ -1,0 +1,144 @@
+package top
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/charmbracelet/x/ansi"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+// Styles as terminals number them. Bubble Tea drops the colours for NO_COLOR.
+const (
+	bold, faint, inverse     = "1", "2", "7"
+	red, green, yellow, cyan = "1;31", "1;32", "33", "36"
+)
+
+func styled(style, s string) string { return "\033[" + style + "m" + s + "\033[m" }
+
+// maxProblems bounds the problems above a view.
+const maxProblems = 3
+
+// Plain returns a frame without styles and keys, for a pipe.
+func Plain(choice Choice, s Sample) string {
+	m := model{Choice: choice, sample: s, width: 120}
+	return ansi.Strip(strings.Join(append(m.header(), m.body()...), "\n")) + "\n"
+}
+
+// frame returns the whole screen.
+func (m *model) frame() string {
+	var tabs strings.Builder
+	for i, name := range Views {
+		tab := fmt.Sprintf(" %d %s ", i+1, name)
+		if name == m.Choice.View {
+			tab = styled(inverse, tab)
+		}
+		tabs.WriteString(tab)
+	}
+	lines := slices.Concat([]string{tabs.String()}, m.header(), m.body(), make([]string, m.height))
+	lines = append(lines[:max(m.height-1, 0)], m.footer())
+	for i := range lines {
+		lines[i] = ansi.Truncate(lines[i], m.width, "…")
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (m *model) footer() string {
+	if m.typing {
+		return "filter: " + m.filter + "▏ " + styled(faint, "enter keeps it, esc clears it")
+	}
+	keys := styled(faint, fmt.Sprintf("s sort: %s   / filter: %s   p pause   q quit", m.by(), cmp.Or(m.filter, "none")))
+	if m.paused {
+		keys += "   " + styled(yellow, "PAUSED")
+	}
+	return keys
+}
+
+func (m *model) header() []string {
+	st, health := &m.sample.Status, styled(green, "healthy")
+	switch {
+	case m.err != nil:
+		health = styled(red, "OUT OF DATE: "+m.err.Error())
+	case !st.Healthy:
+		health = styled(red, "NOT healthy")
+	}
+	lines := []string{fmt.Sprintf("%s %.8s  %s  %d nodes, %d shards", styled(bold, "Millrace"), st.ClusterID, health, len(st.Nodes), max(len(st.Shards)-1, 0))}
+	for _, p := range st.Problems[:min(len(st.Problems), maxProblems)] {
+		lines = append(lines, styled(yellow, p.Code)+" "+p.Text)
+	}
+	if more := len(st.Problems) - maxProblems; more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more: see millrace status", more))
+	}
+	if m.sample.Gaps != "" {
+		lines = append(lines, styled(yellow, m.sample.Gaps))
+	}
+	return append(lines, "")
+}
+
+func (m *model) body() []string {
+	s := &m.sample
+	switch m.Choice.View {
+	case "shards":
+		return table(m, shardColumns, chosen(m, shardColumns, s.Status.Shards[min(1, len(s.Status.Shards)):], func(s admin.ShardStatus) float64 {
+			return map[string]float64{"calls": s.Load.Calls, "bytes": float64(s.Bytes)}[m.by()]
+		}))
+	case "streams":
+		return table(m, columns.Streams, s.Streams)
+	case "groups":
+		return table(m, columns.Groups, s.Groups)
+	case "clients":
+		return table(m, columns.Clients, chosen(m, columns.Clients, s.Clients, func(c admin.Client) float64 {
+			return float64(map[string]int64{"memory": c.MemoryBytes, "idle": c.IdleSeconds}[m.by()])
+		}))
+	}
+	curves := []string{m.curve("writes/s", s.History.Sum("writes"), admin.Rate), m.curve("reads/s", s.History.Sum("reads"), admin.Rate), m.curve("p99", s.History.Max("p99"), admin.Seconds), ""}
+	return slices.Concat(curves, table(m, m.nodeColumns(), s.Status.Nodes), []string{""}, table(m, columns.Groups, s.Groups))
+}
+
+// chosen returns the rows that have the filter in a cell, those with the greatest number first.
+func chosen[T any](m *model, t columns.Of[T], rows []T, number func(T) float64) []T {
+	rows = slices.DeleteFunc(slices.Clone(rows), func(r T) bool { return !strings.Contains(fmt.Sprint(t.Row(r)), m.filter) })
+	slices.SortStableFunc(rows, func(a, b T) int { return cmp.Compare(number(b), number(a)) })
+	return rows
+}
+
+func table[T any](m *model, t columns.Of[T], rows []T) []string {
+	lines := t.Lines(rows, m.width/4+1)
+	lines[0] = styled(bold, lines[0])
+	return lines
+}
+
+var shardColumns = columns.Of[admin.ShardStatus]{Head: "#SHARD,SLOTS,LEADER,#TERM,#SIZE,#CALLS/S,#BUSY,#HEALTHY", Row: func(s admin.ShardStatus) []any {
+	healthy := slices.DeleteFunc(slices.Clone(s.Replicas), func(r admin.ReplicaStatus) bool { return !r.Healthy() })
+	return []any{s.ID, fmt.Sprintf("%d-%d", s.FirstSlot, s.LastSlot), fmt.Sprintf("%.8s", s.Leader), s.Term, admin.Size(s.Bytes),
+		admin.Rate(s.Load.Calls), fmt.Sprintf("%.0f %%", 100*s.Load.Busy), fmt.Sprintf("%d of %d", len(healthy), len(s.Replicas))}
+}}
+
+func (m *model) nodeColumns() columns.Of[admin.NodeStatus] {
+	return columns.Of[admin.NodeStatus]{Head: "NODE,ADDRESS,STATE,#LEADS,#CLIENTS,#WRITES/S,#CPU,#MEMORY", Row: func(n admin.NodeStatus) []any {
+		row, series := []any{fmt.Sprintf("%.8s", n.ID), cmp.Or(n.ClientAddr, n.ClientTLSAddr)}, m.sample.History.Nodes[n.ID]
+		if series == nil {
+			return append(row, styled(red, "down"), n.Leads)
+		}
+		if n.Drained {
+			n.State = styled(yellow, "drained")
+		}
+		return append(row, n.State, n.Leads, admin.Last(series["clients"]), admin.Rate(admin.Last(series["writes"])),
+			fmt.Sprintf("%.0f %%", 100*admin.Last(series["cpu"])), admin.Size(uint64(admin.Last(series["memory"]))))
+	}}
+}
+
+// curve returns the newest value of a series, and a bar for each second before it.
+func (m *model) curve(name string, points []float32, show func(float64) string) string {
+	label := fmt.Sprintf("%-8s %9s  ", name, show(admin.Last(points)))
+	points = points[max(len(points)-max(m.width-ansi.StringWidth(label), 0), 0):]
+	bars, top := make([]rune, len(points)), slices.Max(append([]float32{1e-9}, points...))
+	for i, v := range points {
+		bars[i] = '▁' + rune(6*v/top)
+	}
+	return label + styled(cyan, string(bars))
+}

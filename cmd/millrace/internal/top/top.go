@@ -1,0 +1,174 @@
+// Package top shows a cluster on a terminal, and keeps the picture fresh.
+package top
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	tea "charm.land/bubbletea/v2"
+
+	"millrace/admin"
+)
+
+// Interval is the time between two samples.
+const Interval = 2 * time.Second
+
+// Views are the names of the pages. The keys 1 to 5 choose them.
+var Views = []string{"overview", "shards", "streams", "groups", "clients"}
+
+// sorts are the orders of each view. The key s chooses the next.
+var sorts = map[string][]string{
+	"overview": {"lag"}, "shards": {"slots", "calls", "bytes"}, "streams": {"rate", "entries", "bytes", "lag", "name"},
+	"groups": {"lag", "pending", "age", "name"}, "clients": {"memory", "idle"},
+}
+
+// maxRows is the number of streams or groups in a sample.
+const maxRows = 100
+
+// Choice is the part of the cluster that a person looks at.
+type Choice struct {
+	View   string
+	sort   int
+	filter string
+}
+
+func (c Choice) by() string { return sorts[c.View][c.sort%len(sorts[c.View])] }
+
+// Sample is the cluster at one moment. It has only the list that its view shows.
+type Sample struct {
+	Status  admin.Status   `json:"status"`
+	History admin.History  `json:"history"`
+	Streams []admin.Stream `json:"streams,omitzero"`
+	Groups  []admin.Group  `json:"groups,omitzero"`
+	Clients []admin.Client `json:"clients,omitzero"`
+	Gaps    string         `json:"gaps"` // why the list is not complete
+}
+
+// Take fills s.
+func (s *Sample) Take(c *admin.Conn, choice Choice) error {
+	err := c.Operate(&s.Status, "STATUS")
+	if err != nil || s.Status.ClusterID == "" {
+		return err
+	}
+	q := admin.Query{Match: "*" + admin.Literal(choice.filter) + "*", Sort: choice.by(), Desc: choice.by() != "name", Count: maxRows}
+	switch choice.View {
+	case "streams":
+		l, e := c.Streams(q)
+		s.Streams, s.Gaps, err = l.Rows, l.Gaps(), e
+	case "overview", "groups":
+		l, e := c.Groups(q)
+		s.Groups, s.Gaps, err = l.Rows, l.Gaps(), e
+	case "clients":
+		s.Clients, err = c.Clients()
+		for i := range s.Clients {
+			s.Clients[i].Node = fmt.Sprintf("%.8s", s.Status.NodeID)
+		}
+	}
+	return cmp.Or(err, c.Operate(&s.History, "HISTORY", "writes", "reads", "p99", "cpu", "memory", "clients", "LAST", "240"))
+}
+
+// Run takes over the terminal until q, Ctrl-C or the end of ctx. It calls look from one goroutine at a time.
+func Run(ctx context.Context, choice Choice, first Sample, look func(Choice) (Sample, error)) error {
+	_, err := tea.NewProgram(&model{Choice: choice, sample: first, look: look}, tea.WithContext(ctx), tea.WithoutSignalHandler()).Run()
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// model implements tea.Model.
+type model struct {
+	Choice
+	look          func(Choice) (Sample, error)
+	sample        Sample
+	err           error // of the last look; sample is older then
+	width, height int
+	looking       bool
+	paused        bool
+	typing        bool // keys go into the filter
+}
+
+type (
+	ticked struct{}
+	looked struct {
+		Choice
+		sample Sample
+		err    error
+	}
+)
+
+func (m *model) Init() tea.Cmd {
+	return tea.Tick(Interval, func(time.Time) tea.Msg { return ticked{} })
+}
+
+func (m *model) View() tea.View {
+	v := tea.NewView(m.frame())
+	v.AltScreen = true
+	return v
+}
+
+func (m *model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
+	switch msg := msg.(type) {
+	case tea.WindowSizeMsg:
+		m.width, m.height = msg.Width, msg.Height
+	case ticked:
+		if m.paused {
+			return m, m.Init()
+		}
+		return m, tea.Batch(m.Init(), m.refresh())
+	case looked:
+		if m.looking, m.err = false, msg.err; msg.err == nil {
+			m.sample = msg.sample
+		}
+		if msg.Choice != m.Choice {
+			return m, m.refresh()
+		}
+	case tea.KeyPressMsg:
+		if key := msg.String(); key == "ctrl+c" || key == "q" && !m.typing {
+			return m, tea.Quit
+		}
+		before := m.Choice
+		if m.press(msg.String(), msg.Text); m.Choice != before {
+			return m, m.refresh()
+		}
+	}
+	return m, nil
+}
+
+func (m *model) refresh() tea.Cmd {
+	if m.looking {
+		return nil
+	}
+	m.looking = true
+	choice := m.Choice
+	return func() tea.Msg {
+		s, err := m.look(choice)
+		return looked{choice, s, err}
+	}
+}
+
+func (m *model) press(key, text string) {
+	switch digit, _ := strconv.Atoi(key); {
+	case key == "esc":
+		m.typing, m.filter = false, ""
+	case key == "enter":
+		m.typing = false
+	case m.typing && key == "backspace":
+		_, n := utf8.DecodeLastRuneInString(m.filter)
+		m.filter = m.filter[:len(m.filter)-n]
+	case m.typing:
+		m.filter += text
+	case key == "/":
+		m.typing = true
+	case key == "p":
+		m.paused = !m.paused
+	case key == "s":
+		m.sort++
+	case digit >= 1 && digit <= len(Views):
+		m.Choice = Choice{View: Views[digit-1]}
+	}
+}

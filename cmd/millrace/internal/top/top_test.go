@@ -1,0 +1,37 @@
+package top
+
+import (
+	"strings"
+	"testing"
+
+	tea "charm.land/bubbletea/v2"
+	"github.com/charmbracelet/x/ansi"
+	"github.com/cockroachdb/datadriven"
+
+	"millrace/admin"
+)
+
+// TestFrames presses keys, and compares the screen with testdata/frames. -rewrite rewrites it.
+func TestFrames(t *testing.T) {
+	s := Sample{
+		Status: admin.Status{
+			ClusterID: "c1c1c1c1c1", Problems: []admin.Problem{{Code: "node-unreachable", Text: "node bbbbbbbb: gossip does not reach it"}},
+			Nodes:  []admin.NodeStatus{{ID: "aaaaaaaa", ClientAddr: "10.0.0.1:6379", State: "active", Leads: 2}, {ID: "bbbbbbbb", ClientAddr: "10.0.0.2:6379"}},
+			Shards: []admin.ShardStatus{{}, {ID: 1, LastSlot: 8191, Leader: "aaaaaaaa", Replicas: []admin.ReplicaStatus{{Reached: true}, {}}}, {ID: 2, FirstSlot: 8192, LastSlot: 16383, Bytes: 5 << 30}},
+		},
+		History: admin.History{Nodes: map[string]map[string][]float32{"aaaaaaaa": {"writes": {0, 2000, 9000, 4100}, "p99": {0.001, 0.004}, "memory": {1 << 27}}}},
+		Streams: []admin.Stream{{Name: "注文", Entries: 1200, Rate: 3.5}, {Name: admin.Text("\033[2J" + strings.Repeat("x", 99))}},
+		Groups:  []admin.Group{{Stream: "orders", Name: "billing", Lag: 4711, OldestPendingMS: 90_000}},
+		Clients: []admin.Client{{ID: 1, Name: "queue", User: "ann"}, {ID: 2, Name: "web", User: "bob"}},
+	}
+	datadriven.RunTest(t, "testdata/frames", func(t *testing.T, d *datadriven.TestData) string {
+		var size tea.WindowSizeMsg
+		d.ScanArgs(t, "size", &size.Width, &size.Height)
+		m := &model{Choice: Choice{View: Views[0]}, sample: s}
+		m.Update(size)
+		for _, key := range d.Input {
+			m.Update(tea.KeyPressMsg{Code: key, Text: string(key)})
+		}
+		return "|" + strings.ReplaceAll(ansi.Strip(m.frame()), "\n", "\n|")
+	})
+}

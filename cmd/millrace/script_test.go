@@ -1,0 +1,144 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/top"
+	"millrace/node"
+	"millrace/resp"
+)
+
+// TestMain keeps the tests away from the contexts of the person who runs them.
+func TestMain(m *testing.M) {
+	if os.Getenv("WORK") == "" {
+		os.Unsetenv("XDG_CONFIG_HOME")
+		os.Unsetenv("HOME")
+	}
+	testscript.Main(m, map[string]func(){"millrace": main})
+}
+
+// TestScripts runs each script in testdata against a node of its own. Beside those of testscript, they have these commands:
+//
+//	exits CODE ARG…    runs millrace, which must end with the code and write no escape byte
+//	decodes TYPE       the output is JSON of this type, without null
+//	redis WORD…        sends a command to the node
+//
+// $REFUSING and $DOUBTING are nodes that answer everything with CLUSTERDOWN and INDOUBT, and $DIFFERING has a replica that differs.
+func TestScripts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("each process waits a second at its end under the race detector")
+	}
+	fakes := []string{
+		"REFUSING=" + clientPort(t, "", func(string) resp.Value { return resp.Err("CLUSTERDOWN x") }),
+		"DOUBTING=" + clientPort(t, "", func(string) resp.Value { return resp.Err("INDOUBT x") }),
+		"DIFFERING=" + clientPort(t, "", func(words string) resp.Value {
+			return resp.BulkString(map[bool]string{true: "7", false: `[{"state":"done","differs":[5]}]`}[strings.Contains(words, "START")])
+		}),
+	}
+	testscript.Run(t, testscript.Params{
+		Dir: "testdata", Cmds: map[string]func(*testscript.TestScript, bool, []string){"exits": exits, "decodes": decodes, "redis": sendCommand},
+		Setup: func(env *testscript.Env) error {
+			addr, err := startNode(env, "data")
+			env.Vars = append(append(env.Vars, fakes...), "ADDR="+addr, "MILLRACE_CLI_ADDR="+addr, "HOME="+env.WorkDir)
+			return err
+		},
+	})
+}
+
+func startNode(env *testscript.Env, dir string) (addr string, err error) {
+	c := node.DefaultConfig()
+	c.DataDir, c.Shards, c.BallastBytes = filepath.Join(env.WorkDir, dir), 2, 0
+	c.ClientAddr, c.PeerAddr, c.GossipAddr, c.HTTPAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", ""
+	n, err := node.Open(c)
+	if err != nil {
+		return "", err
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { n.Run(ctx) })
+	env.Defer(func() { stop(); running.Wait() })
+	run(ctx, []string{"status", "--wait", "--addr", n.Addresses().Client}, io.Discard, io.Discard)
+	return n.Addresses().Client, n.Ready()
+}
+
+func exits(ts *testscript.TestScript, _ bool, args []string) {
+	code, err := 0, ts.Exec("millrace", args[1:]...)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		code, err = exit.ExitCode(), nil
+	}
+	if err != nil || !slices.Contains(strings.Split(args[0], "|"), fmt.Sprint(code)) || strings.Contains(ts.ReadFile("stdout")+ts.ReadFile("stderr"), "\033") {
+		ts.Fatalf("exit code %d, or an escape byte; %v", code, err)
+	}
+}
+
+func decodes(ts *testscript.TestScript, _ bool, args []string) {
+	for _, v := range []any{
+		&admin.Status{}, &[]admin.NodeStatus{}, &[]admin.ShardStatus{}, &[]admin.Stream{}, &[]admin.Group{}, &admin.StreamInfo{}, &admin.GroupInfo{}, &admin.Entry{},
+		&[]admin.Entry{}, &[]admin.Pending{}, &[]admin.Consumer{}, &[]admin.Client{}, &[]admin.Slow{}, &[]admin.Setting{}, &[]admin.User{}, &[]admin.Event{},
+		&[]admin.Digest{}, &node.Cluster{}, &node.Upgrade{}, &top.Sample{}, &outcome{}, &[]finding{}, &[]contextRow{}, &bundle{},
+	} {
+		if out := ts.ReadFile("stdout"); fmt.Sprintf("%T", v) == "*"+args[0] && !strings.Contains(out, "null") {
+			d := json.NewDecoder(strings.NewReader(out))
+			d.DisallowUnknownFields()
+			ts.Check(d.Decode(v))
+			return
+		}
+	}
+	ts.Fatalf("an unknown type, or null")
+}
+
+func sendCommand(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Check((&operator{addr: ts.Getenv("ADDR"), user: "default"}).with(context.Background(), func(c *admin.Conn) error {
+		v, err := c.Do(args...)
+		fmt.Fprintln(ts.Stdout(), admin.Plain(v))
+		return err
+	}))
+}
+
+// TestScriptsAreComplete fails if a subcommand or an exit code is in no script.
+func TestScriptsAreComplete(t *testing.T) {
+	var all []byte
+	files, _ := filepath.Glob("testdata/*.txtar")
+	for _, f := range files {
+		b, _ := os.ReadFile(f)
+		all = append(all, b...)
+	}
+	wanted := []string{}
+	for _, code := range []int{exitOK, exitError, exitUsage, exitRefused, exitDenied, exitInDoubt, exitUnhealthy, exitDiffers} {
+		wanted = append(wanted, fmt.Sprint("exits ", code))
+	}
+	for todo := []*cobra.Command{rootCommand()}; len(todo) > 0; todo = append(todo[1:], todo[0].Commands()...) {
+		wanted = append(wanted, `exits \S+`+strings.TrimPrefix(todo[0].CommandPath(), "millrace"))
+	}
+	for _, w := range wanted {
+		if !regexp.MustCompile(w + `\s`).Match(all) {
+			t.Errorf("no script has %s", w)
+		}
+	}
+}
+
+func TestCheatSheet(t *testing.T) {
+	for _, line := range regexp.MustCompile(`(?m)^millrace .*`).FindAllString(cheatSheet, -1) {
+		cmd, rest, err := rootCommand().Find(strings.Fields(line)[1:])
+		if err = cmp.Or(err, cmd.ParseFlags(rest), cmd.ValidateArgs(cmd.Flags().Args())); err != nil || cmd.HasSubCommands() {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}

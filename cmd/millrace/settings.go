@@ -1,0 +1,66 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+func configCommand() *cobra.Command {
+	table := columns.Of[admin.Setting]{Head: "NODE,NAME,VALUE", Row: func(s admin.Setting) []any { return []any{s.Node, s.Name, s.Value} }}
+	node := func(s *admin.Setting) *string { return &s.Node }
+	return group("config", "Show or change the parameters of running nodes, and check the settings of a server",
+		perNode("get [PATTERN]", "Show parameters, as CONFIG GET does", table, node, func(c *admin.Conn, args []string) ([]admin.Setting, error) {
+			return c.Settings(cmp.Or(optional(args, 0), "*"))
+		}),
+		perNode("set NAME VALUE", "Change a parameter of one node, or with --all of each, as CONFIG SET does", table, node, func(c *admin.Conn, args []string) ([]admin.Setting, error) {
+			if _, err := c.Change("CONFIG", "SET", args[0], args[1]); err != nil {
+				return nil, err
+			}
+			return c.Settings(args[0])
+		}),
+		settingsCommand("check", "Check the flags, environment and file that a server would get; exit code 2 if one is wrong", func(cmd *cobra.Command) error {
+			cmd.PrintErrln("the settings are valid")
+			return nil
+		}),
+		settingsCommand("print", "Show the settings that a server would have, as YAML without the password", func(cmd *cobra.Command) error {
+			return (&operator{output: "yaml"}).print(cmd.OutOrStdout(), settingsOf(cmd.Flags()), nil)
+		}))
+}
+
+// settingsCommand returns a subcommand that reads the settings of a server, and calls then if they are valid.
+func settingsCommand(use, short string, then func(*cobra.Command) error) *cobra.Command {
+	cmd := &cobra.Command{Use: use, Short: short, Args: noArgs, RunE: func(cmd *cobra.Command, _ []string) error {
+		s, err := loadServerSettings(cmd.Flags())
+		if err == nil {
+			_, _, err = newLogger(s.logLevel, s.logFormat)
+		}
+		if err != nil {
+			return err
+		}
+		return then(cmd)
+	}}
+	serverFlags(cmd.Flags())
+	return cmd
+}
+
+func settingsOf(fs *pflag.FlagSet) map[string]any {
+	all := make(map[string]any)
+	fs.VisitAll(func(f *pflag.Flag) {
+		switch list, isList := f.Value.(pflag.SliceValue); {
+		case f.Name == "help", f.Name == "config", f.Name == "requirepass", f.Name == "port" && !f.Changed: // port would overrule client-addr
+		case isList:
+			all[f.Name] = append([]string{}, list.GetSlice()...)
+		case f.Value.Type() == "string", f.Value.Type() == "duration":
+			all[f.Name] = f.Value.String()
+		default:
+			all[f.Name] = json.RawMessage(f.Value.String())
+		}
+	})
+	return all
+}

@@ -1,0 +1,233 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+func streamCommand() *cobra.Command {
+	var o operator
+	var q admin.Query
+	return group("stream", "List, read, write and delete streams", streamTailCommand(), streamAddCommand(), streamExportCommand(),
+		listFlags(o.verb("list [PATTERN]", "Show streams with their sizes, rates and lags", func(in *invocation) error {
+			return printListing(&o, in, q, in.Streams, columns.Streams)
+		}), &q, "entries, bytes, rate, groups, lag, pending or age"),
+		o.watchFlag(o.verb("info STREAM", "Show the counts and the policy of a stream", func(in *invocation) error {
+			s, err := in.Stream(in.args[0])
+			if err != nil {
+				return err
+			}
+			return o.printFacts(in.out, s, s.Policy, "entries", s.Entries, "ever added", s.Added, "first ID", s.FirstID, "last ID", s.LastID, "groups", s.Groups)
+		})),
+		o.verb("get STREAM ID", "Show one entry", func(in *invocation) error {
+			found, err := in.Range(in.args[0], in.args[1], in.args[1], 1)
+			if len(found) == 0 {
+				return cmp.Or(err, fmt.Errorf("there is no entry %s", in.args[1]))
+			}
+			return o.printEntry(in.out, &found[0], defaultFormat)
+		}),
+		o.change("trim STREAM NUMBER", "Keep the newest entries, and delete the others", true, func(in *invocation) (admin.Plan, error) {
+			return in.PlanTrim(in.args[0], in.args[1])
+		}),
+		o.change("remove STREAM ID...", "Delete some entries", true, func(in *invocation) (admin.Plan, error) {
+			return admin.Plan{Words: append([]string{"XDEL"}, in.args...), Effect: fmt.Sprintf("Deletes up to %d entries.", len(in.args)-1)}, nil
+		}),
+		o.change("delete STREAM", "Delete a stream with its groups", true, func(in *invocation) (admin.Plan, error) { return in.PlanDelete(in.args[0]) }))
+}
+
+const defaultFormat = `%i %f\n`
+
+var formatVerb = regexp.MustCompile(`%[itf%]|%\{[^}]*\}|\\[nt]`)
+
+// printEntry writes an entry. The value of %{name} is written as it is, unless it could steer a terminal.
+func (o *operator) printEntry(w io.Writer, e *admin.Entry, format string) error {
+	if o.output == "yaml" {
+		fmt.Fprintln(w, "---")
+	}
+	return o.print(w, e, func(w io.Writer) error {
+		_, err := io.WriteString(w, formatVerb.ReplaceAllStringFunc(format, func(verb string) string {
+			switch verb {
+			case "%i":
+				return e.ID
+			case "%t":
+				return e.Time()
+			case "%f":
+				return e.Summary()
+			case "%%":
+				return "%"
+			case `\n`, `\t`:
+				return admin.ParseText(`"` + verb + `"`)
+			}
+			value := e.Get(verb[2 : len(verb)-1])
+			if isScreen(w) {
+				return value.String()
+			}
+			return string(value)
+		}))
+		return err
+	})
+}
+
+func streamTailCommand() *cobra.Command {
+	var o operator
+	var from, format string
+	count := 0
+	cmd := o.endless(o.verb("tail STREAM", "Show the last ten entries and then each new one, until Ctrl-C; no group notices", func(in *invocation) error {
+		after, err := tailStart(in, from)
+		for shown := 0; err == nil; {
+			var entries []admin.Entry
+			entries, err = in.Await(in.args[0], after, 5*time.Second)
+			if admin.Refused(err, "CLUSTERDOWN", "TRYAGAIN") {
+				in.cmd.PrintErrln("waiting:", err)
+				pause(in.ctx, time.Second)
+				err = nil
+			}
+			for _, e := range entries {
+				after, shown = e.ID, shown+1
+				if err := o.printEntry(in.out, &e, format); err != nil || shown == count {
+					return err
+				}
+			}
+		}
+		if in.cmd.Context().Err() != nil {
+			return nil
+		}
+		if errors.Is(err, admin.ErrNoReply) {
+			in.cmd.PrintErrln("go on with --from", after)
+		}
+		return err
+	}))
+	cmd.Flags().StringVar(&from, "from", "", "begin after this `place`: start, end, an ID, a time, or an age such as 15m")
+	cmd.Flags().StringVarP(&format, "format", "f", defaultFormat, "`text` for each entry: %i is its ID, %t its time, %f all fields, %{name} one value")
+	cmd.Flags().IntVar(&count, "count", 0, "end after this `number` of entries")
+	return cmd
+}
+
+// tailStart returns the ID after which a tail begins.
+func tailStart(in *invocation, from string) (string, error) {
+	back, relative := map[string]int{"": 10, "end": 0}[from]
+	if !relative {
+		return placeFlag(from)
+	}
+	newest, err := in.Newest(in.args[0], "+", back+1)
+	if len(newest) <= back {
+		return "0-0", err
+	}
+	return newest[back].ID, err
+}
+
+func placeFlag(from string) (string, error) {
+	id, err := admin.Place(from, time.Now())
+	if err != nil {
+		return "", usageError("--from: %v", err)
+	}
+	return id, nil
+}
+
+func streamExportCommand() *cobra.Command {
+	var o operator
+	from := ""
+	cmd := o.endless(o.verb("export STREAM", "Write the entries that a stream has now as JSON lines, which add reads", func(in *invocation) error {
+		s, err := in.Stream(in.args[0])
+		after, bad := placeFlag(from)
+		if err = cmp.Or(bad, err); err != nil {
+			return err
+		}
+		out, p, done := bufio.NewWriter(in.out), newProgress(), uint64(0)
+		defer p.end()
+		for e, err := range in.Walk(in.args[0], "("+after, s.LastID, admin.Page, false) {
+			if err == nil {
+				err = json.NewEncoder(out).Encode(e)
+			}
+			if err != nil {
+				return errors.Join(err, out.Flush())
+			}
+			if done++; done%5000 == 0 && p.tty && !isScreen(in.out) {
+				p.line("%s %d entries", bar(done, max(uint64(s.Entries), done)), done)
+			}
+		}
+		return out.Flush()
+	}))
+	cmd.Flags().StringVar(&from, "from", "start", "begin after this `place`: start, an ID, a time, or an age such as 15m")
+	return cmd
+}
+
+func streamAddCommand() *cobra.Command {
+	var o operator
+	keepIDs := false
+	cmd := o.endless(o.verb("add STREAM [NAME=VALUE...]", "Add an entry; without fields, one for each JSON object on standard input", func(in *invocation) error {
+		add := func(words []string) error {
+			id, err := in.Change(words...)
+			if err != nil {
+				return err
+			}
+			return o.printEntry(in.out, &admin.Entry{ID: admin.Plain(id), Fields: [][2]admin.Text{}}, `%i\n`)
+		}
+		if len(in.args) > 1 {
+			words, err := admin.Add(in.args[0], "*", in.args[1:])
+			if err != nil {
+				return usageError("%v", err)
+			}
+			return add(words)
+		}
+		if f, ok := in.cmd.InOrStdin().(*os.File); ok && isTerminal(f) {
+			return usageError("give fields as NAME=VALUE, or JSON lines through a pipe")
+		}
+		for n, lines := 0, json.NewDecoder(in.cmd.InOrStdin()); ; n++ {
+			words, err := readEntry(lines, keepIDs)
+			if errors.Is(err, io.EOF) {
+				return nil
+			}
+			if err == nil {
+				err = add(append([]string{"XADD", in.args[0]}, words...))
+			}
+			if err != nil {
+				return fmt.Errorf("after %d entries: %w", n, err)
+			}
+		}
+	}))
+	cmd.Flags().BoolVar(&keepIDs, "keep-ids", false, "give the lines of an export their old IDs")
+	return cmd
+}
+
+// readEntry returns the ID and the fields for the next object: a line of an export, or any other, such as {"item": 7}.
+// The fields of another one are sorted, and values that are no strings stay JSON.
+func readEntry(lines *json.Decoder, keepID bool) ([]string, error) {
+	var object map[string]json.RawMessage
+	if err := lines.Decode(&object); err != nil {
+		return nil, err
+	}
+	var id string
+	var fields [][]admin.Text
+	words := []string{"*"}
+	exported := len(object) == 2 && json.Unmarshal(object["id"], &id) == nil && json.Unmarshal(object["fields"], &fields) == nil
+	if exported && admin.IsID(id) && !slices.ContainsFunc(fields, func(f []admin.Text) bool { return len(f) != 2 }) {
+		if keepID {
+			words[0] = id
+		}
+		for _, f := range fields {
+			words = append(words, string(f[0]), string(f[1]))
+		}
+		return words, nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		value := string(object[name])
+		_ = json.Unmarshal(object[name], &value) // changes only strings
+		words = append(words, name, value)
+	}
+	return words, nil
+}

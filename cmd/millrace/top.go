@@ -1,0 +1,65 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/top"
+)
+
+func topCommand() *cobra.Command {
+	var o operator
+	var choice top.Choice
+	once := false
+	cmd := o.endless(o.command("top", "Watch the cluster in a terminal: nodes, shards, streams, groups and clients", noArgs, func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		if !slices.Contains(top.Views, choice.View) {
+			return usageError("--view: %q is not one of %s", choice.View, strings.Join(top.Views, ", "))
+		}
+		look, out := o.looker(ctx), cmd.OutOrStdout()
+		for {
+			s, err := look(choice)
+			switch {
+			case ctx.Err() != nil && !once:
+				return nil
+			case err != nil:
+				return err
+			case !once && o.forPeople() && isScreen(out):
+				return top.Run(ctx, choice, s, look)
+			}
+			err = o.print(out, s, func(w io.Writer) error { _, err := fmt.Fprintln(w, top.Plain(choice, s)); return err })
+			if err != nil || once || !pause(ctx, top.Interval) {
+				return err
+			}
+		}
+	}))
+	cmd.Flags().StringVar(&choice.View, "view", top.Views[0], "`name` of the first view: "+strings.Join(top.Views, ", "))
+	cmd.Flags().BoolVar(&once, "once", false, "print one frame and end")
+	return cmd
+}
+
+// looker returns a function that takes a sample. It remembers the other nodes, so that top outlives the one at --addr.
+func (o *operator) looker(ctx context.Context) func(top.Choice) (top.Sample, error) {
+	door := *o
+	door.timeout = 2 * statusTimeout
+	return func(choice top.Choice) (s top.Sample, err error) {
+		ctx, cancel := context.WithTimeout(ctx, door.timeout)
+		defer cancel()
+		if err = door.with(ctx, func(c *admin.Conn) error { return s.Take(c, choice) }); err != nil {
+			if first, rest, ok := strings.Cut(door.addr, ","); ok {
+				door.addr = rest + "," + first // it may accept connections, and hang
+			}
+		}
+		for _, n := range s.Status.Nodes {
+			if addr := o.at(&n).addr; !slices.Contains(strings.Split(door.addr, ","), addr) {
+				door.addr += "," + addr
+			}
+		}
+		return s, err
+	}
+}

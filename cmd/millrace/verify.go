@@ -1,0 +1,95 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+// markPatience is how long a replica may take to apply a mark.
+const markPatience = 30 * time.Second
+
+// maxSlotsNamed bounds the slots of one replica that verify names.
+const maxSlotsNamed = 16
+
+func verifyCommand() *cobra.Command {
+	var o operator
+	rate, deep := 0, false
+	cmd := o.endless(o.verb("verify [SHARD...]", "Compare the data of all replicas while clients work; exit code 12 if they differ, 10 if one was not read", func(in *invocation) error {
+		if rate < 1 {
+			return usageError("--rate is at least 1")
+		}
+		ids := in.args
+		if len(ids) == 0 {
+			var shards []admin.ShardStatus
+			if err := in.Operate(&shards, "SHARD", "LIST"); err != nil {
+				return err
+			}
+			for _, s := range shards {
+				ids = append(ids, fmt.Sprint(s.ID))
+			}
+		}
+		rows, failed := []admin.Digest{}, error(nil)
+		for i, id := range ids {
+			some, err := o.verifyShard(in, id, rate, bar(uint64(i), uint64(len(ids))))
+			rows, failed = append(rows, some...), errors.Join(failed, err)
+		}
+		err := printRows(&o, in.out, rows, columns.Of[admin.Digest]{Head: "#SHARD,NODE,STATE,#RECORD,#READ,#SLOTS THAT DIFFER", Row: func(d admin.Digest) []any {
+			if d.State != admin.DigestDone {
+				return []any{d.Shard, fmt.Sprintf("%.8s", d.Node), d.State}
+			}
+			return []any{d.Shard, fmt.Sprintf("%.8s", d.Node), d.State, d.Index, admin.Size(d.Bytes), len(d.Differs)}
+		}})
+		return errors.Join(verdict(in, rows, deep), failed, err)
+	}))
+	cmd.Flags().IntVar(&rate, "rate", 50, "`MiB` that each replica reads in a second")
+	cmd.Flags().BoolVar(&deep, "deep", false, "also list the keys in slots that differ")
+	return cmd
+}
+
+func (o *operator) verifyShard(in *invocation, id string, rate int, progress string) (digests []admin.Digest, err error) {
+	var token uint64
+	if err := in.Operate(&token, "DIGEST", "START", id, strconv.Itoa(rate)); err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	pause(in.ctx, 100*time.Millisecond) // enough for a small shard
+	err = o.wait(in.ctx, func() (string, error) {
+		err := in.Operate(&digests, "DIGEST", "GET", id, fmt.Sprint(token))
+		for _, d := range digests {
+			if d.State == admin.DigestReading || d.State == admin.DigestWaiting && time.Since(began) < markPatience {
+				return fmt.Sprintf("%s shard %s: node %.8s has read %s", progress, id, d.Node, admin.Size(d.Bytes)), err
+			}
+		}
+		return "", err
+	})
+	return digests, err
+}
+
+// verdict returns an error if replicas differ, or if one was not compared.
+func verdict(in *invocation, rows []admin.Digest, deep bool) (err error) {
+	for _, d := range rows {
+		if d.State != admin.DigestDone {
+			err = cmp.Or(err, incomplete(fmt.Sprintf("the replica of shard %d on node %.8s was not compared: run it again when millrace status is healthy", d.Shard, d.Node)))
+		}
+		if len(d.Differs) == 0 {
+			continue
+		}
+		err = &codeError{exitDiffers, errors.New("replicas differ: if one node stands alone, replace it, and keep its directory and all logs for a report")}
+		slots := d.Differs[:min(len(d.Differs), maxSlotsNamed)]
+		in.cmd.PrintErrf("shard %d: node %.8s differs in %d slots, first in %v\n", d.Shard, d.Node, len(d.Differs), slots)
+		for i := 0; deep && i < len(slots); i++ {
+			keys, err := in.Strings("CLUSTER", "GETKEYSINSLOT", strconv.Itoa(slots[i]), "100")
+			report(in.cmd.ErrOrStderr(), err)
+			in.cmd.PrintErrf("  slot %d has %s\n", slots[i], admin.Line(keys))
+		}
+	}
+	return err
+}

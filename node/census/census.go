@@ -1,0 +1,169 @@
+// Package census knows the streams and groups of the shards that a node leads. Lists, metrics and the
+// console read its tables in memory, so that none of them walks the data.
+//
+// One goroutine counts the shards in small steps, every ten seconds at best, and works for at most
+// a fiftieth of the time. If the rows outgrow their memory, the quietest are left out, and the totals stay exact.
+package census
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"millrace/internal/tick"
+	"millrace/resp"
+)
+
+const (
+	// interval is the least time between two counts that nobody has asked for.
+	interval = 10 * time.Second
+	// share is the part of the time that counting may take: one in so many.
+	share = 50
+	// burst is the working time that can be saved up, so that a small node is counted without a pause.
+	burst = 200 * time.Millisecond
+	// quickRows is the number of rows up to which Refresh counts anew, and refreshWait is how long it waits for that.
+	quickRows   = 300
+	refreshWait = time.Second
+)
+
+// Config connects a Census to its node.
+type Config struct {
+	// Led returns the data shards that the node leads.
+	Led func() []uint32
+	// Read runs a command on the node's replica of a shard.
+	Read func(ctx context.Context, shard uint32, words ...string) (resp.Value, error)
+	// Bytes bounds the memory of all rows.
+	Bytes int
+}
+
+// Census has a Table for each shard that the node leads. All methods are safe for concurrent use.
+type Census struct {
+	cfg    Config
+	tables atomic.Pointer[map[uint32]*Table] // replaced as a whole
+	asked  chan chan struct{}                // Run closes the inner channel after a count
+	rested time.Time                         // when all work so far is paid for; owned by Run
+}
+
+// New returns a Census that counts once Run is called.
+func New(cfg Config) *Census {
+	c := &Census{cfg: cfg, asked: make(chan chan struct{})}
+	c.tables.Store(&map[uint32]*Table{})
+	return c
+}
+
+// Run counts until ctx ends, and returns nil.
+func (c *Census) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case done := <-c.asked:
+			c.count(ctx, 0)
+			close(done)
+		case <-time.After(tick.Until(time.Second)):
+			c.count(ctx, interval)
+		}
+	}
+}
+
+// Refresh counts anew if the node has few names. So a person who has just made a stream finds it in the list.
+func (c *Census) Refresh(ctx context.Context) {
+	if t := Sum(c.Tables()); t.Names+t.Groups > quickRows {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, refreshWait)
+	defer cancel()
+	done := make(chan struct{})
+	select {
+	case c.asked <- done:
+	case <-ctx.Done():
+	}
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+// Tables returns the last counts of the shards that the node leads now. A shard that was not counted yet is missing.
+func (c *Census) Tables() map[uint32]*Table {
+	all, led := *c.tables.Load(), make(map[uint32]*Table)
+	for _, id := range c.cfg.Led() {
+		if t := all[id]; t != nil {
+			led[id] = t
+		}
+	}
+	return led
+}
+
+// count counts the shards whose tables are older than age, and forgets those that the node does not lead any more.
+func (c *Census) count(ctx context.Context, age time.Duration) {
+	c.tables.Store(new(c.Tables()))
+	led := c.cfg.Led()
+	for _, id := range led {
+		old := (*c.tables.Load())[id]
+		if old != nil && time.Since(old.At) < age {
+			continue
+		}
+		b := newBuilder(id, old, c.cfg.Bytes/(len(led)+1)) // one more table is under construction
+		if c.walk(ctx, b) != nil {
+			continue // the replica has stopped or is overloaded; the old table shows its age
+		}
+		tables := c.Tables()
+		tables[id] = b.Table
+		c.tables.Store(&tables)
+	}
+}
+
+// walk hands all streams of a shard to b. stream/census.go draws the replies.
+func (c *Census) walk(ctx context.Context, b *builder) error {
+	began := time.Now()
+	step := func(words ...string) ([]resp.Value, error) {
+		c.rest(ctx, time.Since(began), b.Names+b.Groups)
+		began = time.Now()
+		v, err := c.cfg.Read(ctx, b.shard, words...)
+		return v.Elems, cmp.Or(err, ctx.Err())
+	}
+	for cursor := int64(0); ; {
+		page, err := step("_CENSUS", fmt.Sprint(cursor))
+		if err != nil {
+			return err
+		}
+		b.Names += page[1].Int
+		for _, row := range page[2].Elems {
+			s, groups := b.stream(row.Elems), row.Elems[6].Elems
+			for left := s.Groups; len(groups) > 0; {
+				for _, g := range groups {
+					b.addGroup(s, g.Elems)
+				}
+				if left -= int64(len(groups)); left <= 0 {
+					break
+				}
+				if groups, err = step("_CENSUSGROUPS", string(s.Name), string(groups[len(groups)-1].Elems[0].Str)+"\x00"); err != nil {
+					return err
+				}
+			}
+			b.addStream(s)
+		}
+		if cursor = page[0].Int; cursor == 0 {
+			c.rest(ctx, time.Since(began), b.Names+b.Groups)
+			return nil
+		}
+	}
+}
+
+// rest pays for work: 2 ms of it cost 100 ms. A step counts as 2 ms for each of the rows so far, and as half a burst, at most.
+// A longer one has waited for a processor.
+func (c *Census) rest(ctx context.Context, worked time.Duration, rows int64) {
+	if saved := time.Now().Add(-burst * share); c.rested.Before(saved) {
+		c.rested = saved
+	}
+	c.rested = c.rested.Add(min(worked, burst/2, time.Duration(rows+1)*2*time.Millisecond) * share)
+	if wait := time.Until(c.rested); wait > 0 {
+		select {
+		case <-ctx.Done():
+		case <-time.After(wait):
+		}
+	}
+}

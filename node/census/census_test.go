@@ -1,0 +1,94 @@
+package census
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"millrace/admin"
+	"millrace/resp"
+)
+
+// shardOf returns a Config for one shard with streams s0, s1 …, each with a group whose lag is its number. Each
+// stream gets ten entries a second, and a step of 500 streams takes 10 ms, which are added to worked.
+func shardOf(streams, bytes int, worked *time.Duration) Config {
+	n := func(i int) resp.Value { return resp.Int(int64(i)) }
+	return Config{Bytes: 2 * bytes, Led: func() []uint32 { return []uint32{1} }, Read: func(_ context.Context, _ uint32, words ...string) (resp.Value, error) {
+		from, _ := strconv.Atoi(words[1])
+		to := min(from+500, streams)
+		var rows []resp.Value
+		for i := from; i < to; i++ {
+			group := resp.Array(resp.BulkString("g"), resp.BulkString("0-0"), n(1), n(i), n(2), n(0), n(0))
+			rows = append(rows, resp.Array(resp.BulkString(fmt.Sprint("s", i)), n(i), n(i), resp.Int(time.Now().UnixMilli()/100), n(0), n(1), resp.Array(group)))
+		}
+		time.Sleep(10 * time.Millisecond)
+		*worked += 10 * time.Millisecond
+		return resp.Array(n(to%streams), n(to-from), resp.Array(rows...)), nil
+	}}
+}
+
+func all([]byte) bool { return true }
+
+func TestBounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const streams, bytes = 20_000, 2 << 20
+		var worked time.Duration
+		c := New(shardOf(streams, bytes, &worked))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		c.Run(ctx)
+		if worked > time.Minute/share+burst+30*time.Millisecond {
+			t.Errorf("it has worked for %v of a minute", worked)
+		}
+		tables := c.Tables()
+		if sum := Sum(tables); sum.Streams != streams || sum.Pending != 2*streams || sum.MaxLag != streams-1 {
+			t.Errorf("totals: %+v", sum)
+		}
+		l, _ := Groups.Part(t.Context(), tables, admin.Query{Match: "*", Sort: "lag", Desc: true, Count: 1000}, all)
+		if rows := l.Total + len(tables[1].streams); rows*rowBytes > bytes || l.Total+int(l.LeftOut) != streams || l.Rows[999].Lag != streams-1000 {
+			t.Errorf("%d rows, %d groups left out, the last is %+v", rows, l.LeftOut, l.Rows[999])
+		}
+		choice := (&Chooser{Patterns: []string{"*"}}).Choose(tables)
+		if len(choice.Streams) != MaxStreams || len(choice.Groups) != MaxGroups || choice.LeftOut == 0 {
+			t.Errorf("metrics for %d streams and %d groups", len(choice.Streams), len(choice.Groups))
+		}
+	})
+}
+
+func TestListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New(shardOf(30, 1<<20, new(time.Duration)))
+		for _, wait := range []time.Duration{0, interval, time.Second} { // the last count keeps the rates
+			time.Sleep(wait)
+			c.count(t.Context(), 0)
+		}
+		for options, want := range map[string]string{
+			"COUNT 3": "s0 s1 s10 of 29", "sort LAG desc offset 1 count 2": "s27 s26 of 29", "MATCH *9 DESC": "s9 s19 of 2", "COUNT 0": "of 29", "OFFSET 99": "of 29",
+			"COUNT 1001": "COUNT takes a number from 0 to 1000", "MATCH": "syntax error", "SORT x": "SORT takes name, age, bytes, entries, groups, lag, pending, rate",
+		} {
+			q, err := Streams.Parse(strings.Fields(options))
+			if err != nil {
+				if err.Error() != want {
+					t.Errorf("%s: %v", options, err)
+				}
+				continue
+			}
+			part, _ := Streams.Part(t.Context(), c.Tables(), q, func(name []byte) bool { return string(name) != "s29" })
+			l := Streams.Merge(map[string]admin.Listing[admin.Stream]{"a": part}, q, []uint32{1, 2})
+			var got []string
+			for _, s := range l.Rows {
+				if got = append(got, string(s.Name)); math.Round(s.Rate) != 10 {
+					t.Errorf("%+v", s)
+				}
+			}
+			if got := strings.Join(append(got, fmt.Sprint("of ", l.Total)), " "); got != want || !strings.HasPrefix(l.Gaps(), "1 of 2 shards") {
+				t.Errorf("%s: %s; %s", options, got, l.Gaps())
+			}
+		}
+	})
+}

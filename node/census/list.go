@@ -1,0 +1,202 @@
+package census
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"millrace/admin"
+	"millrace/stream"
+)
+
+// Kind says how rows of streams or of groups are listed.
+type Kind[T any] struct {
+	rows    func(*Table) iter.Seq[*T]
+	leftOut func(*Table) int64
+	key     func(*T) GroupKey
+	sorts   map[string]func(*T) float64
+}
+
+// Streams lists streams.
+var Streams = Kind[admin.Stream]{
+	rows: func(t *Table) iter.Seq[*admin.Stream] {
+		return func(yield func(*admin.Stream) bool) {
+			for _, s := range t.streams {
+				if !yield(&s.Stream) {
+					return
+				}
+			}
+		}
+	},
+	leftOut: func(t *Table) int64 { return t.Streams - int64(len(t.streams)) },
+	key:     func(s *admin.Stream) GroupKey { return GroupKey{Stream: s.Name} },
+	sorts: map[string]func(*admin.Stream) float64{
+		"entries": func(s *admin.Stream) float64 { return float64(s.Entries) },
+		"bytes":   func(s *admin.Stream) float64 { return float64(s.Bytes) },
+		"groups":  func(s *admin.Stream) float64 { return float64(s.Groups) },
+		"lag":     func(s *admin.Stream) float64 { return float64(s.Lag) },
+		"pending": func(s *admin.Stream) float64 { return float64(s.Pending) },
+		"age":     func(s *admin.Stream) float64 { return float64(s.OldestPendingMS) },
+		"rate":    func(s *admin.Stream) float64 { return s.Rate },
+	},
+}
+
+// Groups lists groups.
+var Groups = Kind[admin.Group]{
+	rows:    func(t *Table) iter.Seq[*admin.Group] { return maps.Values(t.groups) },
+	leftOut: func(t *Table) int64 { return t.Groups - int64(len(t.groups)) },
+	key:     func(g *admin.Group) GroupKey { return GroupKey{g.Stream, g.Name} },
+	sorts: map[string]func(*admin.Group) float64{
+		"lag":       func(g *admin.Group) float64 { return float64(uint64(g.Lag)) }, // an unknown lag is the greatest
+		"consumers": func(g *admin.Group) float64 { return float64(g.Consumers) },
+		"pending":   func(g *admin.Group) float64 { return float64(g.Pending) },
+		"age":       func(g *admin.Group) float64 { return float64(g.OldestPendingMS) },
+		"dead":      func(g *admin.Group) float64 { return float64(g.DeadLetters) },
+	},
+}
+
+// MaxPattern bounds a pattern in bytes, because the work of matching grows with it.
+const MaxPattern = 256
+
+// maxNameBytes bounds the names in one node's part of a listing.
+const maxNameBytes = 1 << 20
+
+// Parse reads the options of MILLRACE STREAMS or GROUPS.
+func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
+	q = admin.Query{Match: "*", Sort: "name", Count: 100}
+	for ; len(words) > 0; words = words[1:] {
+		option := strings.ToUpper(words[0])
+		if option == "DESC" {
+			q.Desc = true
+			continue
+		}
+		if words = words[1:]; len(words) == 0 {
+			return q, errSyntax
+		}
+		switch option {
+		case "MATCH":
+			if q.Match = words[0]; len(q.Match) > MaxPattern {
+				err = fmt.Errorf("the pattern is longer than %d bytes", MaxPattern)
+			}
+		case "SORT":
+			if q.Sort = strings.ToLower(words[0]); q.Sort != "name" && k.sorts[q.Sort] == nil {
+				err = fmt.Errorf("SORT takes name, %s", strings.Join(slices.Sorted(maps.Keys(k.sorts)), ", "))
+			}
+		case "OFFSET":
+			q.Offset, err = upTo(option, words[0], admin.MaxOffset)
+		case "COUNT":
+			q.Count, err = upTo(option, words[0], admin.MaxCount)
+		default:
+			err = errSyntax
+		}
+		if err != nil {
+			return q, err
+		}
+	}
+	return q, nil
+}
+
+var errSyntax = errors.New("syntax error")
+
+func upTo(option, word string, most int) (int, error) {
+	n, err := strconv.Atoi(word)
+	if err != nil || n < 0 || n > most {
+		return 0, fmt.Errorf("%s takes a number from 0 to %d", option, most)
+	}
+	return n, nil
+}
+
+// order returns the comparison that q asks for. Names decide between equal numbers.
+func (k Kind[T]) order(q admin.Query) func(a, b *T) int {
+	sign, number := 1, k.sorts[q.Sort]
+	if q.Desc {
+		sign = -1
+	}
+	return func(a, b *T) int {
+		x, y := k.key(a), k.key(b)
+		names := cmp.Or(cmp.Compare(x.Stream, y.Stream), cmp.Compare(x.Name, y.Name))
+		if number == nil {
+			return sign * names
+		}
+		return cmp.Or(sign*cmp.Compare(number(a), number(b)), names)
+	}
+}
+
+// first returns the first Offset + Count rows that keep accepts, and the number of all that it accepts. It holds
+// twice as many at most.
+func (k Kind[T]) first(tables map[uint32]*Table, q admin.Query, keep func(*T) bool) (rows []*T, total int) {
+	compare, n := k.order(q), q.Offset+q.Count
+	var beyond *T // a row that has n before it
+	for _, t := range tables {
+		for row := range k.rows(t) {
+			if !keep(row) {
+				continue
+			}
+			if total++; beyond != nil && compare(row, beyond) > 0 {
+				continue
+			}
+			if rows = append(rows, row); len(rows) > 2*n {
+				slices.SortFunc(rows, compare)
+				rows, beyond = rows[:n], rows[n]
+			}
+		}
+	}
+	slices.SortFunc(rows, compare)
+	return rows[:min(n, len(rows))], total
+}
+
+// Part returns this node's part of a listing, of the streams that visible accepts.
+func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Query, visible func(name []byte) bool) (l admin.Listing[T], err error) {
+	pattern, name := []byte(q.Match), []byte(nil)
+	rows, total := k.first(tables, q, func(row *T) bool {
+		name = append(name[:0], k.key(row).Stream...)
+		return ctx.Err() == nil && visible(name) && stream.Match(pattern, name) // in this order, the time tells nothing about hidden names
+	})
+	l.Total, l.AgeMS = total, time.Since(Sum(tables).At).Milliseconds()
+	bytes := 0
+	for _, row := range rows {
+		l.Rows = append(l.Rows, *row)
+		bytes += len(k.key(row).Stream) + len(k.key(row).Name)
+	}
+	if bytes > maxNameBytes {
+		return l, fmt.Errorf("the names up to the last row have more than %d bytes: use MATCH, or a smaller COUNT", maxNameBytes)
+	}
+	for id, t := range tables {
+		l.Shards, l.LeftOut = append(l.Shards, id), l.LeftOut+k.leftOut(t)
+	}
+	return l, ctx.Err()
+}
+
+// Merge makes a listing from the parts of all nodes. shards are those that should have answered.
+func (k Kind[T]) Merge(parts map[string]admin.Listing[T], q admin.Query, shards []uint32) admin.Listing[T] {
+	l := admin.Listing[T]{Rows: []T{}, Shards: []uint32{}, Missing: []uint32{}}
+	rows, answered := map[GroupKey]*T{}, map[uint32]bool{} // while a leadership moves, two nodes may have the same row
+	for _, p := range parts {
+		l.Total, l.LeftOut, l.AgeMS = l.Total+p.Total, l.LeftOut+p.LeftOut, max(l.AgeMS, p.AgeMS)
+		for i := range p.Rows {
+			rows[k.key(&p.Rows[i])] = &p.Rows[i]
+		}
+		for _, id := range p.Shards {
+			answered[id] = true
+		}
+	}
+	sorted := slices.SortedFunc(maps.Values(rows), k.order(q))
+	for _, row := range sorted[min(q.Offset, len(sorted)):min(q.Offset+q.Count, len(sorted))] {
+		l.Rows = append(l.Rows, *row)
+	}
+	for _, id := range shards {
+		if answered[id] {
+			l.Shards = append(l.Shards, id)
+		} else {
+			l.Missing = append(l.Missing, id)
+		}
+	}
+	return l
+}

@@ -1,0 +1,110 @@
+package node
+
+import (
+	"errors"
+	"math"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+
+	"millrace/internal/latency"
+)
+
+const metricPrefix = "millrace_"
+
+// collector makes its metrics anew for each scrape. It describes none before, because their labels depend on the data.
+type collector func(scrape)
+
+func (collector) Describe(chan<- *prometheus.Desc) {}
+
+func (c collector) Collect(ch chan<- prometheus.Metric) {
+	c(scrape{out: ch, descs: make(map[string]*prometheus.Desc)})
+}
+
+// scrape takes the metrics of one request. Name, value and help of a metric stand on one line, from which docs/metrics.md is made.
+type scrape struct {
+	out            chan<- prometheus.Metric
+	descs          map[string]*prometheus.Desc // by name
+	labels, values []string
+}
+
+// with returns a scrape that adds a label to its metrics. The value must be UTF-8.
+func (s scrape) with(label, value string) scrape {
+	s.labels, s.values = append(slices.Clip(s.labels), label), append(slices.Clip(s.values), value)
+	return s
+}
+
+func (s scrape) desc(name, help string) *prometheus.Desc {
+	if s.descs[name] == nil {
+		s.descs[name] = prometheus.NewDesc(metricPrefix+name, help, s.labels, nil)
+	}
+	return s.descs[name]
+}
+
+func (s scrape) gauge(name string, v float64, help string) {
+	s.out <- prometheus.MustNewConstMetric(s.desc(name, help), prometheus.GaugeValue, v, s.values...)
+}
+
+func (s scrape) counter(name string, v float64, help string) {
+	s.out <- prometheus.MustNewConstMetric(s.desc(name, help), prometheus.CounterValue, v, s.values...)
+}
+
+const (
+	// Classic buckets end at powers of two, in nanoseconds: from 33 µs to 17 s. All nodes and
+	// commands have the same ones, so that they can be added up.
+	firstBucket, lastBucket = 15, 34
+	// nativeSchema gives each power of two eight native buckets, as a latency.Histogram has.
+	nativeSchema = 3
+)
+
+// histogram adds the counts of h, with classic and with native buckets. Prometheus takes the kind that it is set up for.
+func (s scrape) histogram(name string, h *latency.Histogram, help string, examples ...prometheus.Exemplar) {
+	var count uint64
+	var below [lastBucket + 1]uint64
+	native, classic := make(map[int]int64), make(map[float64]uint64)
+	h.Buckets(func(ns float64, n int64) {
+		count += uint64(n)
+		native[int(math.Ceil(math.Log2(ns/1e9)*(1<<nativeSchema)))] += n
+		for power := bits.Len64(uint64(ns)); power <= lastBucket; power++ {
+			below[power] += uint64(n)
+		}
+	})
+	for power := firstBucket; power <= lastBucket; power++ {
+		classic[float64(int64(1)<<power)/1e9] = below[power]
+	}
+	d, sum := s.desc(name, help), h.Sum().Seconds()
+	m := bothBuckets{
+		prometheus.MustNewConstNativeHistogram(d, count, sum, native, nil, 0, nativeSchema, prometheus.DefNativeHistogramZeroThreshold, time.Time{}, s.values...),
+		prometheus.MustNewConstHistogram(d, count, sum, classic, s.values...),
+	}
+	if len(examples) > 0 {
+		m.classic = prometheus.MustNewMetricWithExemplars(m.classic, examples...)
+	}
+	s.out <- m
+}
+
+// bothBuckets is a native histogram with the buckets of a classic one. The library has no constructor for that.
+type bothBuckets struct {
+	prometheus.Metric
+	classic prometheus.Metric
+}
+
+func (m bothBuckets) Write(out *dto.Metric) error {
+	var classic dto.Metric
+	if err := errors.Join(m.Metric.Write(out), m.classic.Write(&classic)); err != nil {
+		return err
+	}
+	out.Histogram.Bucket, out.Histogram.CreatedTimestamp = classic.Histogram.Bucket, nil
+	return nil
+}
+
+// boolGauge returns b as the value of a gauge.
+func boolGauge(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}

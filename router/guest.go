@@ -1,0 +1,79 @@
+package router
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"millrace/acl"
+	"millrace/command"
+)
+
+// Guest is a client inside this process: the console, on behalf of a browser. Rules, limits, the slow log and the audit
+// log hold for it as for any other client.
+type Guest struct {
+	// User has logged in before, when it had Stamp. If it is empty, the connection begins like one from outside.
+	User, Stamp string
+	// ReadOnly refuses all commands that change data or the server.
+	ReadOnly bool
+}
+
+const textReadOnlyGuest = "NOPERM The console is read-only."
+
+// refuses reports whether g, which may be nil, must not run cmd.
+func (g *Guest) refuses(cmd *command.Command) bool {
+	return g != nil && g.ReadOnly && (cmd.Is(command.Write) || cmd.Is(command.Admin) && !looks[cmd.Name])
+}
+
+// looks are administrative commands that the console sends, and that change nothing.
+var looks = map[string]bool{"client|list": true, "slowlog|get": true, "config|get": true, "acl|list": true, "millrace|events": true}
+
+// guestConn is the router's end of a guest's connection.
+type guestConn struct {
+	net.Conn
+	from net.Addr
+}
+
+func (c guestConn) RemoteAddr() net.Addr { return c.from }
+
+// Connect returns a connection for a guest whose browser is at from. Its errors have the text of a reply.
+func (r *Router) Connect(from netip.AddrPort, g Guest) (net.Conn, error) {
+	u := r.users().Get(g.User)
+	if g.User != "" && (g.Stamp == "" || g.Stamp != stampOf(u)) {
+		return nil, errors.New("NOAUTH the user has changed since its log-in")
+	}
+	ours, theirs := net.Pipe()
+	c, refusal := r.register(guestConn{ours, net.TCPAddrFromAddrPort(from)}, g.User != "")
+	if c == nil {
+		return nil, errors.New(cmp.Or(refusal, "TRYAGAIN The node is stopping."))
+	}
+	c.guest = &g
+	defer r.launch(c)
+	if g.User != "" {
+		if !c.takeSeat(u) {
+			c.kill()
+			return nil, errors.New(textNoSeat) //nolint:staticcheck // the text of a reply
+		}
+		c.become(u, true)
+	}
+	return theirs, nil
+}
+
+// Stamp returns a secret text that changes with the passwords of a user. It is empty if the user cannot log in.
+func (r *Router) Stamp(user string) string { return stampOf(r.users().Get(user)) }
+
+func stampOf(u *acl.User) string {
+	if u == nil || !u.Enabled {
+		return ""
+	}
+	return fmt.Sprint(u.Made, u.NoPass, u.Passwords)
+}
+
+// May reports whether a guest may run a command.
+func (r *Router) May(g Guest, argv [][]byte) bool {
+	cmd, refusal := r.table.Lookup(argv)
+	u := r.users().Get(g.User)
+	return cmd != nil && refusal == nil && u != nil && !g.refuses(cmd) && u.Check(cmd, argv).Reason == acl.Allowed
+}

@@ -1,0 +1,49 @@
+package monitoring
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// terminal is bash in tmux.
+type terminal struct {
+	t      *testing.T
+	socket string
+}
+
+func newTerminal(t *testing.T, addr string) terminal {
+	term := terminal{t, filepath.Join(t.TempDir(), "tmux")}
+	term.tmux("-u", "-f", os.DevNull, "new-session", "-d", "-x", "100", "-y", "20", "env", "MILLRACE_CLI_ADDR="+addr, "HISTFILE=", "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"), "bash", "--norc")
+	t.Cleanup(func() { term.tmux("kill-server") })
+	return term
+}
+
+func (term terminal) tmux(args ...string) string {
+	return run(term.t, "", "tmux", append([]string{"-S", term.socket}, args...)...)
+}
+
+// after presses keys, and waits for a text on the screen.
+func (term terminal) after(keys, text string) {
+	term.t.Helper()
+	term.tmux("send-keys", "-l", keys)
+	eventually(term.t, text, func() bool { return strings.Contains(term.tmux("capture-pane", "-pJ"), text) })
+}
+
+// TestTerminal completes a name, watches top while its own node is killed, and gets the terminal back.
+func TestTerminal(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	shop(connect(t, c.Nodes[0]))
+	term := newTerminal(t, c.Nodes[0].Addr.Client)
+	term.after(". /usr/share/bash-completion/bash_completion; . <(millrace completion bash); echo $((6*7))ready\r", "42ready")
+	term.after("millrace stream delete pay\t", "delete payments")
+	term.after("\r", "[y/N]")
+	term.after("\x03", "nothing was done")
+	term.after("before=$(stty -g); millrace top; [ $? = 0 -a $before = $(stty -g) ] && echo $((6*7))restored\r", "analytics")
+	term.after("3", "{orders}:dead")
+	c.Kill(c.Nodes[0])
+	term.after("1", "NOT healthy")
+	term.after("\x03", "42restored")
+}
