@@ -51,7 +51,7 @@ type stillReplica struct {
 func newStillReplica(cfg *Config) *stillReplica {
 	sh := newShared(cfg)
 	a := newApplier(sh, newDigester(sh), nobody{})
-	a.still = true
+	a.still, a.digests.stopped = true, true // nobody would wait for the digest of a mark
 	return &stillReplica{shared: sh, applier: a, snapshots: newSnapshots(sh, a)}
 }
 
