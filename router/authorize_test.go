@@ -41,7 +41,7 @@ func TestAuthorize(t *testing.T) {
 	if _, ok := g.r.logins.debts[netip.MustParsePrefix("192.0.2.1/32")]; !ok {
 		t.Error("wrong passwords do not count")
 	}
-	for _, want := range []string{`user=metrics client=192.0.2.1 outcome=command command="a page for debug"`, `user=gone client=192.0.2.1 outcome=auth`} {
+	for _, want := range []string{`user=metrics client=192.0.2.1 door=http outcome=command command="a page for debug"`, `user=gone client=192.0.2.1 door=http outcome=auth`} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("the audit log lacks %s:\n%s", want, log.String())
 		}

@@ -60,6 +60,7 @@ var keyWorkLines = map[string][]string{
 	"_cleanup":         {"_CLEANUP"},
 	"_expire":          {"_EXPIRE"},
 	"_flush":           {"_FLUSH"},
+	"_mark":            {"_MARK 1 1"},
 	"_setting":         {"_SETTING stream-node-max-entries 7"},
 }
 

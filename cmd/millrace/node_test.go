@@ -80,7 +80,7 @@ func TestNodeForget(t *testing.T) {
 	for args, want := range map[string]string{
 		"forget n":              "3 FORGET n\n",
 		"forget n --lost --yes": "3 FORGET n LOST\n",
-		"forget n --lost":       "2 Add --yes to say so.\n",
+		"forget n --lost":       "2 add --yes to say so.\n",
 	} {
 		code, _, stderr := execute(t, append(append([]string{"node"}, strings.Fields(args)...), "--addr", addr)...)
 		number, text, _ := strings.Cut(want, " ")

@@ -84,7 +84,7 @@ func TestClusterUpgrade(t *testing.T) {
 		{"auto perhaps", 2, "neither on nor off"},
 		{"auto", 2, "one argument"},
 		{"finalize --yes", 3, "not safe: x"},
-		{"finalize", 2, "Add --yes"},
+		{"finalize", 2, "add --yes"},
 		{"undo", 2, `unknown command "undo"; see millrace cluster upgrade --help`},
 		{"", 0, "finalize"},
 	} {

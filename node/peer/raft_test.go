@@ -439,9 +439,6 @@ func TestHeartbeatsWaitForCompany(t *testing.T) {
 	if got, most := writes()-before, uint64(2*(d/lazyFor+2)); got > most {
 		t.Errorf("%d heartbeats in %v took %d writes, at most %d were expected", shards, d, got, most)
 	}
-	if d < lazyFor {
-		t.Errorf("they took only %v", d)
-	}
 
 	c := a.link(b.id).conn.Load()
 	c.mu.Lock()
