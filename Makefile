@@ -104,6 +104,9 @@ cluster-test: build ## Kill nodes for two minutes under load and check every inv
 rehearse: ## Decommission a node, split a shard, lose a node and a zone, under load; prints the times (MIB=1024)
 	$(GO) test ./test/cluster -run TestRehearse -count=1 -v -timeout 1h -parallel 3 -rehearse-mib=$(or $(MIB),1024)
 
+migrate-demo: ## Move a working application from redis-server to three nodes and back, with faults on the way
+	$(GO) test ./test/cluster -run TestMigration -count=1 -v
+
 mixed: build ## Upgrade three nodes from the commit or tag OLD to this version and back, under load
 	@test -n "$(OLD)" || { echo "usage: make mixed OLD=<commit or tag>"; exit 2; }
 	rm -rf bin/old && mkdir -p bin/old/source
@@ -182,4 +185,4 @@ compose-test: image ## Three containers: write, kill the leader, check
 clean: ## Remove everything that make built, but not the secrets of make compose
 	rm -rf bin deploy/compose/millrace deploy/compose/data
 
-.PHONY: monitoring-test screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs dump-demo image compose compose-test clean
+.PHONY: migrate-demo monitoring-test screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs dump-demo image compose compose-test clean

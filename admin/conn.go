@@ -31,6 +31,12 @@ var ErrInDoubt = errors.New("the outcome is unknown: look before you repeat")
 // ErrNoReply is wrapped by the error of a command whose reply could not be read. The Conn is useless then.
 var ErrNoReply = errors.New("no reply in the Redis protocol")
 
+// Passing reports whether err is likely to go away: a node or a leader is missing, or busy. The command may have been done.
+func Passing(err error) bool {
+	_, network := errors.AsType[*net.OpError](err)
+	return network || errors.Is(err, ErrNoReply) || Refused(err, "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "INDOUBT")
+}
+
 // Conn sends commands to a node in RESP2, one at a time. It never repeats one.
 type Conn struct {
 	// Brief makes the methods that return entries, groups or consumers shorten them; see brief.go.
@@ -48,6 +54,9 @@ func NewConn(ctx context.Context, nc net.Conn, maxBytes int) *Conn {
 	return &Conn{nc: nc, in: in, replies: resp.NewValueReader(in, maxBytes), unhook: context.AfterFunc(ctx, func() { nc.Close() })}
 }
 
+// Addr returns the address of the node.
+func (c *Conn) Addr() string { return c.nc.RemoteAddr().String() }
+
 // Close closes the connection.
 func (c *Conn) Close() {
 	c.unhook()
@@ -58,11 +67,7 @@ func (c *Conn) Close() {
 func (c *Conn) Do(words ...string) (resp.Value, error) { return c.exchange(words, c.replies.ReadValue) }
 
 func (c *Conn) exchange(words []string, read func() (resp.Value, error)) (v resp.Value, err error) {
-	out := resp.AppendArrayLen(nil, len(words))
-	for _, w := range words {
-		out = resp.AppendBulk(out, []byte(w))
-	}
-	if _, err = c.nc.Write(out); err == nil {
+	if _, err = c.nc.Write(AppendCommand(nil, words...)); err == nil {
 		v, err = read()
 	}
 	switch {
@@ -73,6 +78,33 @@ func (c *Conn) exchange(words []string, read func() (resp.Value, error)) (v resp
 		return resp.Value{}, Refusal(v.Str)
 	}
 	return v, nil
+}
+
+// AppendCommand appends a command in the protocol's form.
+func AppendCommand(b []byte, words ...string) []byte {
+	b = resp.AppendArrayLen(b, len(words))
+	for _, w := range words {
+		b = resp.AppendBulk(b, []byte(w))
+	}
+	return b
+}
+
+// Pipeline sends commands together, and returns their replies, which must be small. Error replies are among them.
+func (c *Conn) Pipeline(commands ...[]string) ([]resp.Value, error) {
+	var out []byte
+	for _, words := range commands {
+		out = AppendCommand(out, words...)
+	}
+	replies := make([]resp.Value, len(commands))
+	_, err := c.nc.Write(out)
+	for i := 0; err == nil && i < len(replies); i++ {
+		replies[i], err = c.replies.ReadValue()
+	}
+	if err != nil {
+		c.nc.Close()
+		return nil, fmt.Errorf("%w (%w)", ErrNoReply, err)
+	}
+	return replies, nil
 }
 
 // Change is Do for a command that changes something. Without a clear answer, its error wraps ErrInDoubt.
@@ -101,8 +133,8 @@ func at(v resp.Value, i int) resp.Value {
 	return v.Elems[i]
 }
 
-// field returns the value of a name in an array of names and values, or null.
-func field(v resp.Value, name string) resp.Value {
+// Field returns the value of a name in an array of names and values, or null.
+func Field(v resp.Value, name string) resp.Value {
 	for i := 0; i < len(v.Elems); i += 2 {
 		if string(v.Elems[i].Str) == name {
 			return at(v, i+1)

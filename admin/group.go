@@ -16,10 +16,10 @@ func (c *Conn) groupsOf(key string, keep func(resp.Value) bool) ([]Group, error)
 	v, err := c.glance(keep, "XINFO", "GROUPS", key)
 	return each(v, func(v resp.Value) Group {
 		g := Group{
-			Stream: Text(key), Name: nameOf(v), Position: Plain(field(v, "last-delivered-id")),
-			Consumers: field(v, "consumers").Int, Pending: field(v, "pending").Int, Lag: UnknownLag,
+			Stream: Text(key), Name: nameOf(v), Position: Plain(Field(v, "last-delivered-id")),
+			Consumers: Field(v, "consumers").Int, Pending: Field(v, "pending").Int, Lag: UnknownLag,
 		}
-		if lag := field(v, "lag"); !lag.IsNull() {
+		if lag := Field(v, "lag"); !lag.IsNull() {
 			g.Lag = lag.Int
 		}
 		return g
@@ -73,7 +73,7 @@ type Consumer struct {
 func (c *Conn) Consumers(key, group string) ([]Consumer, error) {
 	v, err := c.glance(nil, "XINFO", "CONSUMERS", key, group)
 	return each(v, func(v resp.Value) Consumer {
-		return Consumer{nameOf(v), field(v, "pending").Int, field(v, "idle").Int}
+		return Consumer{nameOf(v), Field(v, "pending").Int, Field(v, "idle").Int}
 	}), err
 }
 
@@ -100,7 +100,7 @@ func (e *Entry) LetterOf(key, group string) bool {
 
 // nameOf returns the name in a row of XINFO. If a brief Conn has cut it, it says so, and cannot be taken for a shorter name.
 func nameOf(row resp.Value) Text {
-	name := field(row, "name")
+	name := Field(row, "name")
 	if name.Int > 0 {
 		return Text(fmt.Sprintf("%s… and %d more bytes", name.Str, name.Int))
 	}

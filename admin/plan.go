@@ -43,7 +43,7 @@ func (c *Conn) PlanDeleteConsumer(key, group, name string) (Plan, error) {
 	if err == nil && len(v.Elems) == 0 {
 		err = fmt.Errorf("the group has no consumer %v", Text(name))
 	}
-	return Plan{[]string{"XGROUP", "DELCONSUMER", key, group, name}, fmt.Sprintf("Deletes the consumer. Its %s pending entries are never delivered again.", Number(field(at(v, 0), "pending").Int))}, err
+	return Plan{[]string{"XGROUP", "DELCONSUMER", key, group, name}, fmt.Sprintf("Deletes the consumer. Its %s pending entries are never delivered again.", Number(Field(at(v, 0), "pending").Int))}, err
 }
 
 // PlanCreate plans to create a group, and its stream if there is none. from is "end" or a Place.

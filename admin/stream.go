@@ -147,8 +147,8 @@ func (c *Conn) Stream(key string) (StreamInfo, error) {
 	}
 	policy, err := c.Do("XINFO", "STREAM", key, "POLICY")
 	return StreamInfo{
-		Entries: field(v, "length").Int, Added: field(v, "entries-added").Int, Groups: field(v, "groups").Int,
-		FirstID: Plain(field(v, "recorded-first-entry-id")), LastID: Plain(field(v, "last-generated-id")), Policy: policyOf(policy),
+		Entries: Field(v, "length").Int, Added: Field(v, "entries-added").Int, Groups: Field(v, "groups").Int,
+		FirstID: Plain(Field(v, "recorded-first-entry-id")), LastID: Plain(Field(v, "last-generated-id")), Policy: policyOf(policy),
 	}, err
 }
 

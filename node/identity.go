@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"millrace/internal/durable"
 	"millrace/internal/level"
 	"millrace/placement"
 	"millrace/raftlog/disk"
@@ -164,7 +165,7 @@ func writeFileSync(path string, b []byte) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	return syncDir(filepath.Dir(path))
+	return durable.SyncDir(filepath.Dir(path))
 }
 
 // removeFileSync removes the file at path, and returns once a crash cannot bring it back.
@@ -172,20 +173,7 @@ func removeFileSync(path string) error {
 	if err := os.Remove(path); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
-}
-
-// syncDir makes creations, renames and removals in dir durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	if err := d.Sync(); err != nil {
-		return fmt.Errorf("sync %s: %w", dir, err)
-	}
-	return nil
+	return durable.SyncDir(filepath.Dir(path))
 }
 
 // clusterID returns the ID of this node's cluster, or "" while it has not joined one.

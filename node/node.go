@@ -66,6 +66,7 @@ type Node struct {
 	census  *census.Census
 	series  map[string]*history.Series // by name; the map never changes
 	logged  history.Events
+	backups backupViews
 	gathers chan struct{}   // holds a value for each gather that runs
 	tracer  *tracing.Tracer // nil: nothing is traced
 
@@ -135,7 +136,7 @@ func newNode(cfg Config) *Node {
 		failed: make(chan error, 1), stopping: make(chan struct{}), started: time.Now(),
 		stages: newStageMetrics(), series: newSeries(), gathers: make(chan struct{}, maxGathers),
 	}
-	n.census = n.newCensus()
+	n.census, n.backups.sets = n.newCensus(), make(map[string]*viewSet)
 	if cfg.RequirePass != "" && len(cfg.Secret) == 0 {
 		n.cfg.Secret = []byte(randomID())
 	}
@@ -355,6 +356,7 @@ func (n *Node) close() error {
 	if n.http != nil {
 		n.http.ln.Close()
 	}
+	n.backups.closeIf(func(string, *viewSet) bool { return true })
 	errs = append(errs, n.replicas.close())
 	if n.gossip != nil {
 		// An error means that some node has not heard the goodbye. It will notice by itself.

@@ -24,6 +24,14 @@ var operations = subcommands{
 	"digest start": {usage: "DIGEST START shard [MiB/s]", summary: "Let all replicas of a shard digest their data at the same record.", min: 1, max: 2, run: digestStart},
 	"digest get":   {usage: "DIGEST GET shard token", summary: "Show how far they are, and in which slots they differ.", min: 2, max: 2, run: digestGet},
 
+	"backup map":   {usage: "BACKUP MAP", summary: "For millrace backup: the cluster map.", run: backupMap},
+	"backup open":  {usage: "BACKUP OPEN token shard", summary: "Open a view of a shard.", min: 2, max: 2, run: backupOpen},
+	"backup sum":   {usage: "BACKUP SUM token shard node key", summary: "The checksum of a piece of that view.", min: 4, max: 4, run: backupPiece("sum")},
+	"backup read":  {usage: "BACKUP READ token shard node key", summary: "The piece itself.", min: 4, max: 4, run: backupPiece("read")},
+	"backup log":   {usage: "BACKUP LOG shard after until", summary: "The records after an index, up to a time.", min: 3, max: 3, run: backupLog},
+	"backup keep":  {usage: "BACKUP KEEP token", summary: "Keep the views for another 30 seconds.", min: 1, max: 1, run: backupLease("keep")},
+	"backup close": {usage: "BACKUP CLOSE token", summary: "Close the views.", min: 1, max: 1, run: backupLease("close")},
+
 	"node list":         {usage: "NODE LIST", summary: "Show the state, the leaderships and the replicas of each node.", run: nodeList},
 	"node drain":        {usage: "NODE DRAIN node [seconds]", summary: "Move all leaderships away from a node, and keep them away, for good or for a time.", min: 1, max: 2, run: nodeDrain},
 	"node canstop":      {usage: "NODE CANSTOP node", summary: "Tell whether all shards have a majority without a node.", min: 1, max: 1, run: nodeCanStop},

@@ -45,6 +45,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.watchFiles(partsCtx) }) // takes new certificates and secrets into use
 	g.Go(func() error { return n.census.Run(partsCtx) })
 	g.Go(func() error { return n.recordSeries(partsCtx) })
+	g.Go(func() error { return n.watchBackups(partsCtx) })
 	for range partWorkers {
 		g.Go(func() error { return n.serveParts(partsCtx) })
 	}

@@ -288,13 +288,18 @@ func (s *supervisor) beget(log LogStore) (bool, error) {
 	if err != nil || at.shard != s.cfg.ID || at.index != 1 {
 		return false, err
 	}
-	if err := log.SetUint64([]byte("CurrentTerm"), 1); err != nil {
-		return false, err
-	}
-	err = log.PutMarker(raftlog.Marker{
-		Index: 1, Term: 1, Applied: 1, ConfigurationIndex: 1, Configuration: s.cfg.founders(), Version: int(raft.SnapshotVersionMax),
-	})
+	err = s.cfg.beginAtOne(log)
 	return err == nil, err
+}
+
+// beginAtOne writes the marker of a log whose record 1 is the state that is there.
+func (c *Config) beginAtOne(log LogStore) error {
+	if err := log.SetUint64([]byte("CurrentTerm"), 1); err != nil {
+		return err
+	}
+	return log.PutMarker(raftlog.Marker{
+		Index: 1, Term: 1, Applied: 1, ConfigurationIndex: 1, Configuration: c.founders(), Version: int(raft.SnapshotVersionMax),
+	})
 }
 
 // founders returns the configuration in which each founder has a vote.

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hashicorp/raft"
+
 	"millrace/call"
 	"millrace/internal/level"
 )
@@ -124,6 +126,11 @@ func recordOrigin(data []byte) (origin, seq uint64, ok bool) {
 		return 0, 0, false
 	}
 	return binary.BigEndian.Uint64(data[1:]), binary.BigEndian.Uint64(data[9:]), true
+}
+
+// stampedAfter reports whether a record moves the shard's clock beyond a time. One of another term does not, because it is skipped.
+func stampedAfter(l *raft.Log, ms int64) bool {
+	return len(l.Data) >= recordHeaderLen && binary.BigEndian.Uint64(l.Data[17:]) == l.Term && int64(binary.BigEndian.Uint64(l.Data[25:])) > ms
 }
 
 // decodeRecord reads data. The words of the result are parts of data. The memory that it

@@ -84,14 +84,26 @@ type dumper struct {
 // dumpStream returns the whole stream of h. It returns rdb.ErrTooLarge when the stream
 // exceeds the budget.
 func (tx *Tx) dumpStream(h *Head) (*rdb.Stream, error) {
-	d := &dumper{tx: tx, h: h, budget: tx.dumpBudget(h.Name), out: &rdb.Stream{
+	d := tx.newDumper(h, tx.dumpBudget(h.Name))
+	if err := d.chunks(); err != nil {
+		return nil, err
+	}
+	return d.rest()
+}
+
+func (tx *Tx) newDumper(h *Head, budget rdb.Budget) *dumper {
+	return &dumper{tx: tx, h: h, budget: budget, out: &rdb.Stream{
 		Length: h.Length, Last: rdb.ID(h.Last), MaxDeleted: rdb.ID(h.MaxDeleted), Added: h.Added, Fence: h.Fence, Policy: h.policy.rules(),
 		Compact: []byte(h.compaction.field),
 	}}
-	if err := firstError(d.chunks(), d.scheduled()); err != nil {
+}
+
+// rest dumps all but the entries.
+func (d *dumper) rest() (*rdb.Stream, error) {
+	if err := d.scheduled(); err != nil {
 		return nil, err
 	}
-	groups, err := tx.listGroups(h)
+	groups, err := d.tx.listGroups(d.h)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,8 @@ import (
 )
 
 // _MARK token rate: changes nothing. Every replica that applies it digests its state as it is after this
-// record, and reads rate bytes a second. Replicas that are asked directly are never at the same record.
+// record, and reads rate bytes a second. Replicas that are asked directly are never at the same record. The token 0 only
+// makes a record, which moves the shard's clock.
 var mark = Command{
 	Command: command.Command{
 		Name: "_mark", Arity: 3, Flags: command.Write | command.Fast | command.Internal, Group: "server",
@@ -18,7 +19,9 @@ var mark = Command{
 		if !ok || !ok2 {
 			return command.ErrNotInteger, nil
 		}
-		tx.state.markToken, tx.state.markRate = token, rate
+		if token != 0 {
+			tx.state.markToken, tx.state.markRate = token, rate
+		}
 		return resp.OK, nil
 	},
 }

@@ -46,7 +46,7 @@ const nodeTimeout = 10 * time.Second
 // eachNode calls use for the node at --addr, or for all nodes.
 func (o *operator) eachNode(ctx context.Context, all bool, use func(addr string, c *admin.Conn) error) error {
 	if !all {
-		return o.with(ctx, func(c *admin.Conn) error { return use(o.reached, c) })
+		return o.with(ctx, func(c *admin.Conn) error { return use(c.Addr(), c) })
 	}
 	var st admin.Status
 	if err := o.do(ctx, &st, "STATUS"); err != nil {

@@ -17,7 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
+	"millrace/backup"
 	"millrace/internal/version"
+	"millrace/migrate"
 	"millrace/node"
 )
 
@@ -33,7 +35,7 @@ const (
 	exitRefused = 3
 	exitDenied  = 4  // a wrong password, or a user without the right
 	exitInDoubt = 5  // a change may or may not have been made
-	exitDiffers = 12 // verify has found replicas with different data
+	exitDiffers = 12 // copies of the data differ, or a backup is damaged
 	// exitUnhealthy is the exit code of status if the cluster is not healthy, and of operations that are
 	// not done in time. The server
 	// uses the same number for a full disk; see node.ExitCode.
@@ -115,6 +117,7 @@ func rootCommand() *cobra.Command {
 	add("Look:", statusCommand(), topCommand(), eventsCommand(), slowLogCommand())
 	add("Work with data:", streamCommand(), groupCommand(), consumerCommand(), dlqCommand())
 	add("Operate:", clusterCommand(), nodeCommand(), shardCommand(), clientCommand(), configCommand(), aclCommand())
+	add("Move data:", backupCommand(), importCommand(), exportCommand())
 	add("Check and repair:", doctorCommand(), verifyCommand(), benchCommand(), debugCommand(), dumpCommand(), recoverCommand())
 	add("This program:", contextCommand(), cheatCommand(), versionCommand())
 	root.SetHelpCommandGroupID("This program:")
@@ -135,6 +138,8 @@ func report(stderr io.Writer, err error) int {
 		return exitDenied
 	case coded:
 		return ce.code
+	case errors.Is(err, backup.ErrDamaged), errors.Is(err, migrate.ErrDiffers):
+		return exitDiffers
 	case errors.Is(err, admin.ErrInDoubt), admin.Refused(err, "INDOUBT"):
 		return exitInDoubt
 	case admin.Refused(err, "ERR "+node.ErrUnsafe.Error(), "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "NOSPACE", "FULL"):

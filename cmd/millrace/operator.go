@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
+	"millrace/internal/tick"
 	"millrace/node"
 )
 
@@ -28,7 +29,6 @@ type operator struct {
 	addr, user, password, output string
 	timeout                      time.Duration
 	yes, dryRun                  bool
-	reached                      string // the address of the last connection
 	watch                        time.Duration
 	secure                       clientTLS
 }
@@ -83,22 +83,13 @@ func (o *operator) repeat(cmd *cobra.Command, run func(context.Context) error) e
 		if cmd.Context().Err() == nil {
 			report(cmd.ErrOrStderr(), err)
 		}
-		if !pause(cmd.Context(), o.watch) {
+		if !tick.Sleep(cmd.Context(), o.watch) {
 			return nil
 		}
 		if o.forPeople() && isScreen(cmd.OutOrStdout()) {
 			fmt.Fprint(cmd.OutOrStdout(), "\033[H\033[2J")
 		}
 	}
-}
-
-// pause waits, and reports whether ctx is still alive.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }
 
 // endless takes the default of --timeout from a command whose time grows with the data.
@@ -152,18 +143,27 @@ func (o *operator) do(ctx context.Context, result any, words ...string) error {
 	return o.with(ctx, func(c *admin.Conn) error { return c.Operate(result, words...) })
 }
 
-// with calls use with a connection that has logged in, and that ends with ctx.
-func (o *operator) with(ctx context.Context, use func(*admin.Conn) error) error {
+// connect returns a connection that has logged in, and that ends with ctx. Several goroutines may call it.
+func (o *operator) connect(ctx context.Context) (*admin.Conn, error) {
 	nc, err := o.dial(ctx)
 	if err != nil {
-		return tlsHint(err)
+		return nil, tlsHint(err)
 	}
 	c := admin.NewConn(ctx, nc, 0)
-	defer c.Close()
 	if o.password != "" || o.user != "default" {
-		_, err = c.Do("AUTH", o.user, o.password)
+		if _, err := c.Do("AUTH", o.user, o.password); err != nil {
+			c.Close()
+			return nil, err
+		}
 	}
+	return c, nil
+}
+
+// with calls use with such a connection, and adds a remedy to its errors.
+func (o *operator) with(ctx context.Context, use func(*admin.Conn) error) error {
+	c, err := o.connect(ctx)
 	if err == nil {
+		defer c.Close()
 		err = use(c)
 	}
 	switch {
@@ -194,7 +194,6 @@ func (o *operator) dial(ctx context.Context) (nc net.Conn, err error) {
 	}
 	for addr := range strings.SplitSeq(o.addr, ",") {
 		if nc, err = dial(ctx, "tcp", addr); err == nil {
-			o.reached = addr
 			return nc, nil
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/tick"
 )
 
 func streamCommand() *cobra.Command {
@@ -93,7 +94,7 @@ func streamTailCommand() *cobra.Command {
 			entries, err = in.Await(in.args[0], after, 5*time.Second)
 			if admin.Refused(err, "CLUSTERDOWN", "TRYAGAIN") {
 				in.cmd.PrintErrln("waiting:", err)
-				pause(in.ctx, time.Second)
+				tick.Sleep(in.ctx, time.Second)
 				err = nil
 			}
 			for _, e := range entries {

@@ -11,6 +11,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/top"
+	"millrace/internal/tick"
 )
 
 func topCommand() *cobra.Command {
@@ -33,7 +34,7 @@ func topCommand() *cobra.Command {
 				return top.Run(ctx, choice, s, look)
 			}
 			err = o.print(out, s, func(w io.Writer) error { _, err := fmt.Fprintln(w, top.Plain(choice, s)); return err })
-			if err != nil || once || !pause(ctx, top.Interval) {
+			if err != nil || once || !tick.Sleep(ctx, top.Interval) {
 				return err
 			}
 		}

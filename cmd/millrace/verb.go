@@ -94,7 +94,7 @@ func (o *operator) carryOut(in *invocation, p admin.Plan, destroys bool, do func
 		return o.printFacts(in.out, result, nil, "command", result.Command, "effect", p.Effect)
 	}
 	if destroys {
-		if err := o.confirm(in.cmd, fmt.Sprintf("%.200s at %s\n%s", result.Command, o.reached, p.Effect)); err != nil {
+		if err := o.confirm(in.cmd, fmt.Sprintf("%.200s at %s\n%s", result.Command, in.Addr(), p.Effect)); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/tick"
 )
 
 // markPatience is how long a replica may take to apply a mark.
@@ -60,7 +61,7 @@ func (o *operator) verifyShard(in *invocation, id string, rate int, progress str
 		return nil, err
 	}
 	began := time.Now()
-	pause(in.ctx, 100*time.Millisecond) // enough for a small shard
+	tick.Sleep(in.ctx, 100*time.Millisecond) // enough for a small shard
 	err = o.wait(in.ctx, func() (string, error) {
 		err := in.Operate(&digests, "DIGEST", "GET", id, fmt.Sprint(token))
 		for _, d := range digests {

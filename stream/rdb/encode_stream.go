@@ -28,12 +28,7 @@ func EncodeStream(s *Stream) []byte {
 	for i := range s.Chunks {
 		b = appendChunk(b, &s.Chunks[i])
 	}
-	b = appendID(appendLength(b, s.Length), s.Last)
-	b = appendLength(appendID(appendID(b, s.First()), s.MaxDeleted), s.Added)
-	b = appendLength(b, uint64(len(s.Groups)))
-	for i := range s.Groups {
-		b = appendGroup(b, kind, &s.Groups[i])
-	}
+	b = appendAfterChunks(b, kind, s, s.First())
 	if kind >= typeStream4 {
 		b = appendIDMP(b, s.IDMP)
 	}
@@ -46,6 +41,17 @@ func EncodeStream(s *Stream) []byte {
 		}
 	}
 	return seal(appendProperties(b, s), version)
+}
+
+// appendAfterChunks appends the counts and the groups of a stream.
+func appendAfterChunks(b []byte, kind byte, s *Stream, first ID) []byte {
+	b = appendID(appendLength(b, s.Length), s.Last)
+	b = appendLength(appendID(appendID(b, first), s.MaxDeleted), s.Added)
+	b = appendLength(b, uint64(len(s.Groups)))
+	for i := range s.Groups {
+		b = appendGroup(b, kind, &s.Groups[i])
+	}
+	return b
 }
 
 // appendProperties appends the trailer with properties, if s has any.

@@ -105,8 +105,19 @@ func Decode(payload []byte, budget Budget) (Value, error) {
 		return Value{}, err
 	}
 	r := reader{b: b, budget: budget}
-	var v Value
-	switch kind := r.u8(); kind {
+	v := r.decode(r.u8())
+	if len(r.b) != 0 {
+		r.fail("%d bytes are left over", len(r.b))
+	}
+	if r.err != nil {
+		return Value{}, r.err
+	}
+	v.Memory = budget.Left - r.budget.Left
+	return v, nil
+}
+
+func (r *reader) decode(kind byte) (v Value) {
+	switch kind {
 	case typeString:
 		v.String = r.string()
 	case typeStream, typeStream2, typeStream3, typeStream4, typeStream5:
@@ -118,14 +129,7 @@ func Decode(payload []byte, budget Budget) (Value, error) {
 	default:
 		r.fail("type %d", kind)
 	}
-	if len(r.b) != 0 {
-		r.fail("%d bytes are left over", len(r.b))
-	}
-	if r.err != nil {
-		return Value{}, r.err
-	}
-	v.Memory = budget.Left - r.budget.Left
-	return v, nil
+	return v
 }
 
 // EncodeString returns the payload of a string.

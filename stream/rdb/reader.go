@@ -33,7 +33,8 @@ type ID struct {
 
 func (a ID) less(b ID) bool { return a.MS < b.MS || a.MS == b.MS && a.Seq < b.Seq }
 
-func (a ID) compare(b ID) int {
+// Compare orders IDs as a stream does.
+func (a ID) Compare(b ID) int {
 	switch {
 	case a == b:
 		return 0
@@ -49,6 +50,7 @@ type reader struct {
 	b      []byte // the bytes not yet read
 	err    error  // the first error
 	budget Budget
+	inFile bool // other keys follow the value, and a stream may be larger than memory
 }
 
 // fail sets err to an ErrFormat, unless it is set already, and ends the input.
@@ -248,4 +250,9 @@ func integer(s []byte) (int64, bool) {
 		return 0, false
 	}
 	return v, true
+}
+
+// String returns the ID as commands take it.
+func (a ID) String() string {
+	return strconv.FormatUint(a.MS, 10) + "-" + strconv.FormatUint(a.Seq, 10)
 }

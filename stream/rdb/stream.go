@@ -148,6 +148,9 @@ func (r *reader) stream(kind byte) *Stream {
 		chunk := r.chunk(after)
 		// In Redis, XTRIM MINID can leave a chunk whose entries are all deleted.
 		if after = chunk.Last; r.err == nil && len(chunk.Entries) > 0 {
+			if r.inFile && len(s.Chunks) == 2 { // the checks below need only the first and the last
+				s.Chunks = s.Chunks[:1]
+			}
 			s.Chunks = append(s.Chunks, chunk)
 			s.Length += uint64(len(chunk.Entries))
 		}
@@ -181,6 +184,9 @@ func (r *reader) stream(kind byte) *Stream {
 	}
 	if kind >= typeStream4 {
 		s.IDMP = r.idmp()
+	}
+	if r.inFile {
+		return s
 	}
 	if kind == typeStream2 && bytes.HasPrefix(r.b, []byte(activeTrailer)) {
 		r.active(s)
@@ -279,7 +285,7 @@ func (r *reader) released(g *Group) int {
 
 // find returns the pending entry with this ID, or nil.
 func (g *Group) find(id ID) *Pending {
-	i, ok := slices.BinarySearchFunc(g.Pending, id, func(p Pending, id ID) int { return p.ID.compare(id) })
+	i, ok := slices.BinarySearchFunc(g.Pending, id, func(p Pending, id ID) int { return p.ID.Compare(id) })
 	if !ok {
 		return nil
 	}

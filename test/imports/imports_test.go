@@ -135,6 +135,11 @@ var rules = []rule{
 		why:    "the console can do only the things that a client can",
 	},
 	{
+		pkg:    "millrace/migrate",
+		forbid: []string{"millrace/node", "millrace/shard", "millrace/router"},
+		why:    "an import can do only the things that a client can",
+	},
+	{
 		pkg:    "millrace/cmd",
 		forbid: []string{"millrace/shard", "millrace/router", "millrace/placement", "github.com/hashicorp/…"},
 		why:    "the command line sees a node, not its parts",

@@ -1,0 +1,78 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"millrace/internal/tick"
+	"millrace/placement"
+)
+
+// Archive says how records are archived.
+type Archive struct {
+	Every       time.Duration // between two segments
+	BackupEvery time.Duration // between two backups, which bounds the records that a restore applies
+	Log         *slog.Logger
+}
+
+// Archive takes a backup, and then writes the records of all shards until ctx ends. It goes on with a new backup after a split, or if
+// records were truncated before they were read. It returns an error only if the first backup fails.
+func (r *Repository) Archive(ctx context.Context, source Source, a Archive) error {
+	var followers sync.WaitGroup
+	defer followers.Wait()
+	stopEarlier := context.CancelFunc(func() {})
+	for first := true; ctx.Err() == nil; first = false {
+		following, stop := context.WithCancel(ctx)
+		m, err := r.create(ctx, source, func(b *run) {
+			followers.Go(func() { // beside the copy of the state, which may take longer than logs keep their records
+				defer stop()
+				if err := b.follow(following, a.Every); following.Err() == nil {
+					a.Log.Warn("the archive has a gap until the next backup", "error", err)
+				}
+			})
+		})
+		if err != nil {
+			stop()
+			if first {
+				return err
+			}
+			a.Log.Warn("a backup failed, and is tried again", "error", err)
+			tick.Sleep(ctx, a.Every)
+			continue
+		}
+		a.Log.Info("the archive goes on from a new backup", "id", m.ID, "bytes", m.Bytes, "new_bytes", m.NewBytes)
+		tick.Sleep(ctx, 2*a.Every) // so that the earlier archive reaches this backup
+		stopEarlier()
+		stopEarlier = stop
+		tick.Sleep(following, a.BackupEvery)
+	}
+	stopEarlier()
+	return nil
+}
+
+// follow writes segments until that fails.
+func (b *run) follow(ctx context.Context, every time.Duration) error {
+	untilMS := b.m.Time.UnixMilli()
+	for n := 1; tick.Sleep(ctx, every); n++ {
+		reply, err := b.source.ask(ctx, "MAP")
+		if err != nil {
+			return err
+		}
+		if m, err := placement.DecodeMap(reply[0].Str); err != nil || m.ClusterID != b.m.Cluster {
+			return cmp.Or(err, errors.New("another cluster answers at this address"))
+		}
+		untilMS = max(untilMS, reply[1].Int)
+		s, err := b.copyRecords(ctx, logsDir+"/"+b.m.ID, untilMS)
+		if err == nil {
+			err = b.putJSON(ctx, segmentFile(b.m.ID, n), s)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,183 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+
+	"millrace/admin"
+	"millrace/node"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// startNode runs a node with two shards until the test ends, and returns it with a connection.
+func startNode(t *testing.T) (Source, *admin.Conn) {
+	c := node.DefaultConfig()
+	c.DataDir, c.Shards, c.BallastBytes = t.TempDir(), 2, 0
+	c.ClientAddr, c.PeerAddr, c.GossipAddr, c.HTTPAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", ""
+	n := must(node.Open(c))
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := n.Run(t.Context()); err != nil {
+			t.Error(err) // also if a view is still open
+		}
+	})
+	t.Cleanup(running.Wait)
+	for n.Ready() != nil {
+		time.Sleep(5 * time.Millisecond)
+	}
+	s := Source{Connect: func(ctx context.Context) (*admin.Conn, error) {
+		return admin.NewConn(ctx, must(net.Dial("tcp", n.Addresses().Client)), 0), nil
+	}}
+	return s, must(s.Connect(t.Context()))
+}
+
+// A second backup writes only the ends of a stream that was trimmed and extended. A prune leaves the last one whole. All
+// of it is in a bucket, and encrypted.
+func TestIncremental(t *testing.T) {
+	ctx, memory, key := t.Context(), s3mem.New(), must(age.GenerateX25519Identity())
+	memory.CreateBucket("bucket")
+	s3 := httptest.NewServer(gofakes3.New(memory).Server())
+	defer s3.Close()
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	store := must(OpenStore("s3://bucket/prefix?region=r&endpoint=" + s3.URL))
+	must(Init(ctx, store, []string{key.Recipient().String()}))
+	r := must(Open(ctx, store))
+	source, c := startNode(t)
+	add := func(n int) {
+		for range n {
+			must(c.Do("XADD", "s", "MAXLEN", "200", "*", "f", strings.Repeat(rand.Text(), 4000)))
+		}
+	}
+	add(200)
+	first := must(r.Create(ctx, source))
+	add(2)
+	second := must(r.Create(ctx, source))
+	if first.NewBytes != first.Bytes || second.NewBytes > second.Bytes/2 {
+		t.Errorf("new: %d of %d bytes, then %d of %d", first.NewBytes, first.Bytes, second.NewBytes, second.Bytes)
+	}
+	if n := must(r.Prune(ctx, []string{first.ID})); n < 2 || len(must(r.Backups(ctx))) != 1 {
+		t.Errorf("%d files were deleted", n)
+	}
+	p := must(r.Find(ctx, "latest"))
+	for want, keys := range map[string][]age.Identity{"is encrypted": nil, "no key": {must(age.GenerateX25519Identity())}, "<nil>": {key}} {
+		r.Identities = keys
+		if err := r.VerifyDeep(ctx, p); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+}
+
+// Each file that is flipped, cut or gone is named.
+func TestDamage(t *testing.T) {
+	ctx, store := t.Context(), directory(t.TempDir())
+	source, c := startNode(t)
+	must(c.Do("XADD", "s", "*", "f", "v"))
+	must(must(Init(ctx, store, nil)).Create(ctx, source))
+	check := func() error {
+		r, err := Open(ctx, store)
+		if err != nil {
+			return err
+		}
+		p, err := r.Find(ctx, "latest")
+		if err != nil {
+			return err
+		}
+		return r.VerifyDeep(ctx, p)
+	}
+	files := must(store.List(ctx, "."))
+	for name := range files {
+		good := must(store.Get(ctx, name))
+		flipped := bytes.Clone(good)
+		flipped[len(good)-3] ^= 1
+		for _, bad := range [][]byte{flipped, good[:len(good)-1], nil} {
+			want := name
+			if store.Put(ctx, name, bad); bad == nil {
+				if store.Delete(ctx, name); strings.HasPrefix(name, backupsDir) {
+					want = "no backup"
+				}
+			}
+			if err := check(); !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("%s with %d of %d bytes: %v", name, len(bad), len(good), err)
+			}
+		}
+		store.Put(ctx, name, good)
+	}
+	if err := check(); err != nil || len(files) < 5 {
+		t.Errorf("%d files, %v", len(files), err)
+	}
+}
+
+// failing is a store that takes only so many files.
+type failing struct {
+	Store
+	left atomic.Int64
+}
+
+func (f *failing) Put(ctx context.Context, name string, content []byte) error {
+	if f.left.Add(-1) < 0 {
+		return syscall.ENOSPC
+	}
+	return f.Store.Put(ctx, name, content)
+}
+
+// A backup that fails at any file leaves no manifest, no lock and no view.
+func TestFailures(t *testing.T) {
+	ctx, store := t.Context(), &failing{Store: directory(t.TempDir())}
+	must(Init(ctx, store.Store, nil))
+	r := must(Open(ctx, store))
+	source, _ := startNode(t)
+	for n := int64(0); ; n++ {
+		store.left.Store(n)
+		_, err := r.Create(ctx, source)
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, syscall.ENOSPC) || len(must(r.Backups(ctx)))+len(must(store.List(ctx, locksDir))) > 0 {
+			t.Fatalf("after %d files: %v", n, err)
+		}
+	}
+	store.left.Store(1000)
+	must(r.create(ctx, source, func(*run) {
+		if _, err := r.Prune(ctx, nil); err == nil {
+			t.Error("a prune ran beside a backup")
+		}
+	}))
+	other, _ := startNode(t)
+	if _, err := r.Create(ctx, other); !strings.Contains(fmt.Sprint(err), "give each cluster its own") {
+		t.Error(err)
+	}
+}
+
+func TestExpired(t *testing.T) {
+	var all []*Manifest
+	for _, hour := range []int64{1, 2, 25, 26, 240, 241, 242} {
+		all = append(all, &Manifest{ID: fmt.Sprint(hour), Segment: Segment{Time: time.Unix(3600*hour, 0).UTC()}})
+	}
+	for keep, want := range map[[2]int]string{{0, 0}: "[241 240 26 25 2 1]", {2, 2}: "[240 25 2 1]", {9, 0}: "[]"} {
+		if got := fmt.Sprint(Expired(all, keep[0], keep[1])); got != want {
+			t.Errorf("%v: %s", keep, got)
+		}
+	}
+}

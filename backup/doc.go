@@ -1,0 +1,14 @@
+// Package backup copies a running cluster to a directory or a bucket, and rebuilds its state from there. It is a
+// client: nodes know neither the store nor a key. docs/backup.md has the promise.
+//
+// A repository has these files:
+//
+//	repository.json          the format, and the public keys for encryption
+//	pieces/ab/abcd…          a piece of a shard's state or records (shard/backup.go), named by its SHA-256
+//	backups/ID.json          a manifest: the pieces of one backup; it is written last
+//	logs/ID/00000001.json    a segment: the pieces with the records of the next seconds after that backup
+//	logs/ID/ab/abcd…         these pieces
+//	locks/…                  a backup or a prune that is under way
+//
+// Each manifest is complete, and manifests share the pieces that are equal. Pieces are compressed with zstd, and then encrypted with age.
+package backup

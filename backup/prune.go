@@ -1,0 +1,117 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"millrace/internal/tick"
+)
+
+// A backup relies on pieces that no manifest names yet, so it must not run beside a prune. Each writes a file, and then
+// looks for one of the other kind. So at least one of them sees the other. A file that is not renewed for lockLife is void.
+const (
+	lockBackup, lockPrune = locksDir + "/backup-", locksDir + "/prune-"
+	lockLife              = 5 * time.Minute
+)
+
+// locked calls do while it holds a lock. The context of do ends if the lock cannot be renewed in time.
+func (r *Repository) locked(ctx context.Context, own, other string, do func(context.Context) error) error {
+	own += rand.Text()
+	renew := func(ctx context.Context) error { return r.store.Put(ctx, own, []byte("locked\n")) }
+	if err := renew(ctx); err != nil {
+		return err
+	}
+	defer func() { _ = r.store.Delete(context.WithoutCancel(ctx), own) }() // otherwise it becomes void
+	locks, err := r.store.List(ctx, locksDir)
+	if err != nil {
+		return err
+	}
+	for name, at := range locks {
+		if locks[own].Sub(at) > lockLife { // both times are by the store's clock
+			_ = r.store.Delete(ctx, name)
+		} else if strings.HasPrefix(name, other) {
+			return fmt.Errorf("%s is under way, or was killed less than %v ago", name, lockLife)
+		}
+	}
+	held, lose := context.WithCancel(ctx)
+	defer lose()
+	lost := time.AfterFunc(lockLife/2, lose)
+	defer lost.Stop()
+	defer every(held, keepEvery, func(ctx context.Context) {
+		if renew(ctx) == nil {
+			lost.Reset(lockLife / 2)
+		}
+	})()
+	return do(held)
+}
+
+// every calls f after each pause, until stop is called. stop waits for f.
+func every(ctx context.Context, pause time.Duration, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for tick.Sleep(ctx, pause) {
+			f(ctx)
+		}
+	})
+	return func() { cancel(); wg.Wait() }
+}
+
+// Expired returns the IDs of the backups that are neither among the last ones, nor the last of one of the last days that have a
+// backup. Days are in UTC. The newest backup never expires.
+func Expired(all []*Manifest, last, days int) (ids []string) {
+	day := ""
+	for i, m := range slices.Backward(all) {
+		keep := len(all)-i <= max(last, 1)
+		if d := m.Time.Format(time.DateOnly); d != day && days > 0 {
+			day, days, keep = d, days-1, true
+		}
+		if !keep {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+// Prune deletes some backups with their archives, and all pieces that no other backup has. It returns the number of files. It
+// deletes nothing if a manifest cannot be read.
+func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err error) {
+	err = r.locked(ctx, lockPrune, lockBackup, func(ctx context.Context) error {
+		all, err := r.Backups(ctx)
+		pieces, err2 := r.store.List(ctx, piecesDir)
+		logs, err3 := r.store.List(ctx, logsDir)
+		if err = cmp.Or(err, err2, err3); err != nil {
+			return err
+		}
+		var files []string // manifests come first, so that none is left without its pieces
+		for _, m := range all {
+			if slices.Contains(ids, m.ID) {
+				files = append(files, manifestFile(m.ID))
+				continue
+			}
+			for _, p := range m.pieces() {
+				delete(pieces, p.File)
+			}
+			maps.DeleteFunc(logs, func(name string, _ time.Time) bool { return strings.HasPrefix(name, logsDir+"/"+m.ID+"/") })
+		}
+		maps.Copy(pieces, logs)
+		for _, name := range slices.AppendSeq(files, maps.Keys(pieces)) {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := r.store.Delete(ctx, name); err != nil {
+				return err
+			}
+			deleted++
+		}
+		return nil
+	})
+	return deleted, err
+}

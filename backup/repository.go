@@ -1,0 +1,170 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"strings"
+
+	"filippo.io/age"
+	"github.com/klauspost/compress/zstd"
+)
+
+const (
+	settingsFile                             = "repository.json"
+	piecesDir, backupsDir, logsDir, locksDir = "pieces", "backups", "logs", "locks"
+
+	format = 1
+	// maxPieceBytes is far above any piece, and bounds the memory for a damaged one.
+	maxPieceBytes = 64 << 20
+)
+
+// ErrDamaged is wrapped by errors that name a file which is missing, or not as it was written.
+var ErrDamaged = errors.New("the repository is damaged")
+
+func damaged(file string, why any) error { return fmt.Errorf("%w: %s: %v", ErrDamaged, file, why) }
+
+// Repository is a store with the backups of one cluster.
+type Repository struct {
+	// Identities decrypt. Only a restore, an export and a deep check need them.
+	Identities []age.Identity
+	// Progress hears of bytes of pieces. total is 0 if it is not known. It may be nil.
+	Progress func(done, total int64)
+
+	store      Store
+	recipients []age.Recipient
+	encoder    *zstd.Encoder
+	decoder    *zstd.Decoder
+}
+
+type settings struct {
+	Format     int      `json:"format"`
+	Recipients []string `json:"recipients"`
+}
+
+// Init makes a repository. With recipients, which are public keys of age, all data in it is encrypted.
+func Init(ctx context.Context, store Store, recipients []string) (*Repository, error) {
+	if _, err := store.Get(ctx, settingsFile); !errors.Is(err, fs.ErrNotExist) {
+		return nil, cmp.Or(err, errors.New("there is a repository already"))
+	}
+	r := &Repository{store: store}
+	if err := r.prepare(recipients); err != nil {
+		return nil, err
+	}
+	return r, r.putJSON(ctx, settingsFile, settings{format, recipients})
+}
+
+// Open opens a repository.
+func Open(ctx context.Context, store Store) (*Repository, error) {
+	r := &Repository{store: store}
+	var s settings
+	switch err := r.getJSON(ctx, settingsFile, &s); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, errors.New("there is no " + settingsFile + ": millrace backup init makes a repository")
+	case err != nil:
+		return nil, err
+	case s.Format != format:
+		return nil, fmt.Errorf("the repository has format %d, and this version reads %d", s.Format, format)
+	}
+	return r, r.prepare(s.Recipients)
+}
+
+func (r *Repository) prepare(recipients []string) (err error) {
+	r.encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(uploads)) // fails only for other options
+	r.decoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxPieceBytes))
+	if len(recipients) > 0 {
+		r.recipients, err = age.ParseRecipients(strings.NewReader(strings.Join(recipients, "\n")))
+	}
+	return err
+}
+
+func (r *Repository) report(done, total int64) {
+	if r.Progress != nil {
+		r.Progress(done, total)
+	}
+}
+
+func sumOf(b []byte) string { return fmt.Sprintf("%x", sha256.Sum256(b)) }
+
+// summed is a file of JSON. The sum covers its name too, so that it cannot stand in for another one.
+type summed struct {
+	Sum     string          `json:"sha256"`
+	Content json.RawMessage `json:"content"`
+}
+
+func (r *Repository) putJSON(ctx context.Context, name string, v any) error {
+	content, _ := json.Marshal(v) // cannot fail for the types of this package
+	file, _ := json.Marshal(summed{sumOf(append([]byte(name), content...)), content})
+	return r.store.Put(ctx, name, file)
+}
+
+func (r *Repository) getJSON(ctx context.Context, name string, v any) error {
+	file, err := r.store.Get(ctx, name)
+	if err != nil {
+		return err
+	}
+	var s summed
+	if json.Unmarshal(file, &s) != nil || s.Sum != sumOf(append([]byte(name), s.Content...)) {
+		return damaged(name, "its checksum is wrong")
+	}
+	return json.Unmarshal(s.Content, v)
+}
+
+// Piece is a file with a part of a shard.
+type Piece struct {
+	File  string `json:"file"`  // ends with the SHA-256 of the content
+	Bytes int64  `json:"bytes"` // before compression
+}
+
+func pieceIn(dir, sum string, bytes int64) Piece {
+	return Piece{fmt.Sprintf("%s/%.2s/%[2]s", dir, sum), bytes}
+}
+
+func (r *Repository) putPiece(ctx context.Context, dir string, content []byte) (Piece, error) {
+	p, file := pieceIn(dir, sumOf(content), int64(len(content))), r.encoder.EncodeAll(content, nil)
+	if r.recipients != nil {
+		sealed, err := age.EncryptReader(bytes.NewReader(file), r.recipients...)
+		if err == nil {
+			file, err = io.ReadAll(sealed)
+		}
+		if err != nil {
+			return p, err
+		}
+	}
+	return p, r.store.Put(ctx, p.File, file)
+}
+
+func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {
+	file, err := r.store.Get(ctx, p.File)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, damaged(p.File, "it is missing")
+	case err != nil || ctx.Err() != nil:
+		return nil, cmp.Or(err, ctx.Err())
+	case r.recipients != nil && r.Identities == nil:
+		return nil, errors.New("the repository is encrypted: name the file with a private key in --identity")
+	case r.recipients != nil:
+		plain, err := age.Decrypt(bytes.NewReader(file), r.Identities...)
+		if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
+			return nil, fmt.Errorf("no key in --identity opens %s", p.File)
+		}
+		if err == nil {
+			file, err = io.ReadAll(plain)
+		}
+		if err != nil {
+			return nil, damaged(p.File, err)
+		}
+	}
+	content, err := r.decoder.DecodeAll(file, nil)
+	if err != nil || sumOf(content) != path.Base(p.File) {
+		return nil, damaged(p.File, "its checksum is wrong")
+	}
+	return content, nil
+}

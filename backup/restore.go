@@ -1,0 +1,119 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"millrace/kv"
+	"millrace/kv/pebblekv"
+	"millrace/placement"
+	"millrace/raftlog/disk"
+	"millrace/shard"
+	"millrace/stream"
+)
+
+// present returns an error that names the pieces which are in none of some directories.
+func (r *Repository) present(ctx context.Context, pieces []Piece, dirs ...string) error {
+	for _, dir := range dirs {
+		files, err := r.store.List(ctx, dir)
+		if err != nil {
+			return err
+		}
+		pieces = slices.DeleteFunc(pieces, func(p Piece) bool { _, ok := files[p.File]; return ok })
+	}
+	if len(pieces) > 0 {
+		return damaged(pieces[0].File, fmt.Sprintf("it is missing, and %d others", len(pieces)-1))
+	}
+	return nil
+}
+
+// Verify checks that all files of p are there. It reads no piece.
+func (r *Repository) Verify(ctx context.Context, p *Point) error {
+	return r.present(ctx, p.pieces(), piecesDir, logsDir+"/"+p.Backup.ID)
+}
+
+// Map returns the cluster map at the time of the backup that p begins with.
+func (r *Repository) Map(ctx context.Context, p *Point) (*placement.Map, error) {
+	b, err := r.getPiece(ctx, p.Backup.Map)
+	if err != nil {
+		return nil, err
+	}
+	return placement.DecodeMap(b)
+}
+
+// Rebuild writes the state of all shards at p into an empty database. It checks the sum of each piece.
+func (r *Repository) Rebuild(ctx context.Context, p *Point, db *pebble.DB) error {
+	m, err := r.Map(ctx, p)
+	if err = cmp.Or(err, r.Verify(ctx, p)); err != nil {
+		return err
+	}
+	done, total := p.Backup.Map.Bytes, int64(0)
+	for _, piece := range p.pieces() {
+		total += piece.Bytes
+	}
+	each := func(pieces []Piece, use func([]byte) error) error {
+		for _, piece := range pieces {
+			b, err := r.getPiece(ctx, piece)
+			if err != nil {
+				return err
+			}
+			if err := use(b); err != nil {
+				return fmt.Errorf("%s: %w", piece.File, err)
+			}
+			done += piece.Bytes
+			r.report(done, total)
+		}
+		return nil
+	}
+	for _, s := range m.Shards {
+		b := shard.NewRebuilder(shard.Config{ID: s.ID, FirstSlot: s.First, LastSlot: s.Last, Machine: stream.NewState(s.First, s.Last), State: db})
+		if err := each(p.Backup.State[s.ID], b.State); err != nil {
+			return err
+		}
+		for _, segment := range p.segments {
+			if err := each(segment.Records[s.ID], func(piece []byte) error { return b.Records(piece, p.Time.UnixMilli()) }); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Visit rebuilds p in a temporary directory, and calls visit with the state and the slots of each shard.
+func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Reader, first, last uint16) error) (err error) {
+	m, err := r.Map(ctx, p)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "millrace-state-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	db, err := disk.Open(dir, disk.Options{Name: "state"})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	err = r.Rebuild(ctx, p, db.DB)
+	for i := 0; err == nil && i < len(m.Shards); i++ {
+		err = visit(pebblekv.Reader{R: db.DB}, m.Shards[i].First, m.Shards[i].Last)
+	}
+	return err
+}
+
+// VerifyDeep rebuilds p, and checks that the counts and indexes of all values agree.
+func (r *Repository) VerifyDeep(ctx context.Context, p *Point) error {
+	return r.Visit(ctx, p, func(state kv.Reader, first, last uint16) error {
+		if err := stream.Check(state, first, last); err != nil {
+			return damaged(manifestFile(p.Backup.ID), err)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,144 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"millrace/internal/durable"
+)
+
+// Store keeps files. Names have slashes. Its methods are safe for concurrent use.
+type Store interface {
+	// Put writes a file whole or not at all, and returns when it is durable.
+	Put(ctx context.Context, name string, content []byte) error
+	// Get returns a file, or an error that wraps fs.ErrNotExist.
+	Get(ctx context.Context, name string) ([]byte, error)
+	// List returns all files below a directory, with the times at which they were written.
+	List(ctx context.Context, dir string) (map[string]time.Time, error)
+	Delete(ctx context.Context, name string) error
+}
+
+// OpenStore returns the store at a path, at file:///PATH, or at s3://BUCKET/PREFIX?endpoint=URL&region=NAME. Credentials for a bucket
+// come from the usual places of AWS: the environment, the shared file, or the role of the machine.
+func OpenStore(address string) (Store, error) {
+	if !strings.Contains(address, "://") {
+		return directory(address), nil
+	}
+	u, err := url.Parse(address)
+	switch {
+	case err == nil && u.Scheme == "file" && u.Host == "":
+		return directory(u.Path), nil
+	case err != nil || u.Scheme != "s3" || u.User != nil:
+		return nil, errors.New("a repository is a path, file:///PATH or s3://BUCKET/PREFIX")
+	}
+	endpoint, err := url.Parse(cmp.Or(u.Query().Get("endpoint"), "https://s3.amazonaws.com"))
+	if err != nil || endpoint.Host == "" {
+		return nil, errors.New("the endpoint of a bucket is a URL, such as https://s3.example.com")
+	}
+	client, err := minio.New(endpoint.Host, &minio.Options{
+		Secure: endpoint.Scheme != "http", Region: u.Query().Get("region"),
+		Creds: credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{}}),
+	})
+	return &bucket{client, u.Host, strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/")}, err
+}
+
+type directory string
+
+func (d directory) path(name string) string { return filepath.Join(string(d), name) }
+
+func (d directory) Put(_ context.Context, name string, content []byte) error {
+	if err := makeDir(filepath.Dir(d.path(name))); err != nil {
+		return err
+	}
+	return durable.Write(d.path(name), func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	})
+}
+
+// makeDir is os.MkdirAll that survives a crash.
+func makeDir(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return cmp.Or(makeDir(filepath.Dir(dir)), os.MkdirAll(dir, 0o700), durable.SyncDir(filepath.Dir(dir)))
+}
+
+func (d directory) Get(_ context.Context, name string) ([]byte, error) {
+	return os.ReadFile(d.path(name))
+}
+
+func (d directory) List(_ context.Context, dir string) (map[string]time.Time, error) {
+	files := make(map[string]time.Time)
+	return files, fs.WalkDir(os.DirFS(string(d)), dir, func(name string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() {
+			var info fs.FileInfo
+			if info, err = e.Info(); err == nil {
+				files[name] = info.ModTime()
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+}
+
+func (d directory) Delete(_ context.Context, name string) error {
+	err := os.Remove(d.path(name))
+	for dir := path.Dir(name); strings.HasPrefix(dir, logsDir+"/"); dir = path.Dir(dir) {
+		_ = os.Remove(d.path(dir)) // only if it is empty
+	}
+	return err
+}
+
+type bucket struct {
+	client       *minio.Client
+	name, prefix string
+}
+
+func (b *bucket) Put(ctx context.Context, name string, content []byte) error {
+	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(content), int64(len(content)), minio.PutObjectOptions{SendContentMd5: true, DisableMultipart: true})
+	return err
+}
+
+func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
+	o, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
+	if err != nil {
+		return nil, err
+	}
+	defer o.Close()
+	content, err := io.ReadAll(o)
+	if minio.ToErrorResponse(err).Code == "NoSuchKey" {
+		err = fs.ErrNotExist
+	}
+	return content, err
+}
+
+func (b *bucket) List(ctx context.Context, dir string) (map[string]time.Time, error) {
+	files := make(map[string]time.Time)
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + dir + "/", Recursive: true}) {
+		if o.Err != nil {
+			return nil, o.Err
+		}
+		files[strings.TrimPrefix(o.Key, b.prefix)] = o.LastModified
+	}
+	return files, ctx.Err() // a list that was cut short must not pass for all
+}
+
+func (b *bucket) Delete(ctx context.Context, name string) error {
+	return b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+}

@@ -1,0 +1,265 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"filippo.io/age"
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/backup"
+	"millrace/cmd/millrace/internal/columns"
+	"millrace/node"
+)
+
+func backupCommand() *cobra.Command {
+	return group("backup", "Back the cluster up, and restore it; REPOSITORY is a directory or s3://BUCKET/PREFIX",
+		backupInitCommand(), backupCreateCommand(), backupArchiveCommand(), backupListCommand(), backupVerifyCommand(), backupPruneCommand(), backupRestoreCommand())
+}
+
+// repositoryVerb returns a subcommand whose first argument is a repository. It has no connection.
+func (o *operator) repositoryVerb(use, short string, run func(*invocation, *backup.Repository) error) *cobra.Command {
+	cmd := o.endless(o.command(use, short, argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		r, err := openRepository(ctx, cmd, args[0])
+		if err != nil {
+			return err
+		}
+		return run(&invocation{ctx: ctx, cmd: cmd, out: cmd.OutOrStdout(), args: args}, r)
+	}))
+	cmd.ValidArgsFunction = nil
+	return identityFlag(cmd)
+}
+
+func identityFlag(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().String("identity", "", "`file` with a private key of age, to read the data of an encrypted repository")
+	return cmd
+}
+
+func openRepository(ctx context.Context, cmd *cobra.Command, address string) (*backup.Repository, error) {
+	store, err := backup.OpenStore(address)
+	if err != nil {
+		return nil, usageError("%v", err)
+	}
+	r, err := backup.Open(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	r.Progress = byteProgress()
+	keys, err := secretFile(cmd.Flags(), "identity")
+	if keys != "" {
+		r.Identities, err = age.ParseIdentities(strings.NewReader(keys))
+	}
+	return r, err
+}
+
+// byteProgress returns a function that shows how many bytes are done, now and then.
+func byteProgress() func(done, total int64) {
+	show := occasionally()
+	return func(done, total int64) {
+		if total == 0 {
+			show("%s read", admin.Size(uint64(done)))
+		} else {
+			show("%s of %s", bar(uint64(done), uint64(total)), admin.Size(uint64(total)))
+		}
+	}
+}
+
+// occasionally returns a function that shows a line of progress: each second on a terminal, and otherwise after quietPause.
+func occasionally() func(format string, args ...any) {
+	p, shown := newProgress(), time.Now()
+	return func(format string, args ...any) {
+		if since := time.Since(shown); since > quietPause || p.tty && since > time.Second {
+			p.line(format, args...)
+			shown = time.Now()
+		}
+	}
+}
+
+func backupInitCommand() *cobra.Command {
+	var recipients []string
+	cmd := &cobra.Command{Use: "init REPOSITORY", Short: "Make a repository", Args: argsOfUse, RunE: func(cmd *cobra.Command, args []string) error {
+		store, err := backup.OpenStore(args[0])
+		if err != nil {
+			return usageError("%v", err)
+		}
+		_, err = backup.Init(cmd.Context(), store, recipients)
+		return err
+	}}
+	cmd.Flags().StringArrayVar(&recipients, "recipient", nil, "public `key` of age for which all data is encrypted; may be given several times")
+	return cmd
+}
+
+// backupRow describes a backup.
+type backupRow struct {
+	ID       string    `json:"id"`
+	Time     time.Time `json:"time"`
+	Until    time.Time `json:"until"` // the end of its archive; Time without one
+	Bytes    int64     `json:"bytes"`
+	NewBytes int64     `json:"new_bytes"`
+}
+
+func rowOf(m *backup.Manifest, until time.Time) backupRow {
+	return backupRow{m.ID, m.Time, until, m.Bytes, m.NewBytes}
+}
+
+func (o *operator) printBackups(w io.Writer, rows ...backupRow) error {
+	newProgress().end()
+	return printRows(o, w, append([]backupRow{}, rows...), columns.Of[backupRow]{Head: "ID,TIME,UNTIL,#SIZE,#NEW", Row: func(b backupRow) []any {
+		return []any{b.ID, b.Time.Format(time.RFC3339Nano), b.Until.Format(time.RFC3339Nano), admin.Size(uint64(b.Bytes)), admin.Size(uint64(b.NewBytes))}
+	}})
+}
+
+func rateFlag(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().Int("rate", 64, "`MiB` of the cluster's data that are read in a second; 0 means no limit")
+	return cmd
+}
+
+// source returns the cluster at --addr, after one try to reach it. Later, a backup waits for nodes that are away.
+func (o *operator) source(ctx context.Context, cmd *cobra.Command) (backup.Source, error) {
+	rate, _ := cmd.Flags().GetInt("rate") // rateFlag has added it
+	return backup.Source{Connect: o.connect, BytesPerSecond: int64(rate) << 20}, o.with(ctx, func(*admin.Conn) error { return nil })
+}
+
+func backupCreateCommand() *cobra.Command {
+	var o operator
+	return rateFlag(o.repositoryVerb("create REPOSITORY", "Back up all shards at one moment, while clients work", func(in *invocation, r *backup.Repository) error {
+		source, err := o.source(in.ctx, in.cmd)
+		if err != nil {
+			return err
+		}
+		m, err := r.Create(in.ctx, source)
+		if err != nil {
+			return err
+		}
+		return o.printBackups(in.out, rowOf(m, m.Time))
+	}))
+}
+
+func backupArchiveCommand() *cobra.Command {
+	var o operator
+	var a backup.Archive
+	cmd := rateFlag(o.repositoryVerb("archive REPOSITORY", "Take backups and save all writes between them, until Ctrl-C, so that any moment can be restored", func(in *invocation, r *backup.Repository) error {
+		if a.Every < 100*time.Millisecond || a.Every > 20*time.Second {
+			return usageError("--every is between 100ms and 20s, because nodes keep records for 30 s")
+		}
+		source, err := o.source(in.ctx, in.cmd)
+		if err != nil {
+			return err
+		}
+		a.Log, _, _ = newLogger("info", "auto") // fails only for other words
+		r.Progress = nil
+		return r.Archive(in.ctx, source, a)
+	}))
+	cmd.Flags().DurationVar(&a.Every, "every", 10*time.Second, "`time` after which new writes are saved")
+	cmd.Flags().DurationVar(&a.BackupEvery, "backup-every", 24*time.Hour, "`time` between two backups")
+	return cmd
+}
+
+func backupListCommand() *cobra.Command {
+	var o operator
+	var maxAge time.Duration
+	cmd := o.repositoryVerb("list REPOSITORY", "Show the backups, and how far their archives reach; exit code 10 beyond --max-age", func(in *invocation, r *backup.Repository) error {
+		all, err := r.Backups(in.ctx)
+		var rows []backupRow
+		for _, m := range all {
+			until, e := r.ArchivedUntil(in.ctx, m)
+			rows, err = append(rows, rowOf(m, until)), errors.Join(err, e)
+		}
+		if maxAge > 0 && !slices.ContainsFunc(rows, func(b backupRow) bool { return time.Since(b.Until) < maxAge }) {
+			err = cmp.Or(err, incomplete(fmt.Sprintf("nothing of the last %v can be restored", maxAge)))
+		}
+		return cmp.Or(o.printBackups(in.out, rows...), err)
+	})
+	cmd.Flags().DurationVar(&maxAge, "max-age", 0, "greatest `time` since the last moment that can be restored")
+	return cmd
+}
+
+func atFlag(cmd *cobra.Command, at *string) {
+	cmd.Flags().StringVar(at, "at", "latest", "`moment`: the ID of a backup, a time in its archive such as 2026-05-01T12:00:00Z, or latest")
+}
+
+func backupVerifyCommand() *cobra.Command {
+	var o operator
+	at, deep := "", false
+	cmd := o.repositoryVerb("verify REPOSITORY", "Check that the files for a moment are there, or with --deep that it can be restored; exit code 12 if not", func(in *invocation, r *backup.Repository) error {
+		check := r.Verify
+		if deep {
+			check = r.VerifyDeep
+		}
+		p, err := r.Find(in.ctx, at)
+		if err == nil {
+			err = check(in.ctx, p)
+		}
+		if err != nil {
+			return err
+		}
+		return o.printBackups(in.out, rowOf(p.Backup, p.Time))
+	})
+	atFlag(cmd, &at)
+	cmd.Flags().BoolVar(&deep, "deep", false, "rebuild all data in TMPDIR, and check every sum and count")
+	return cmd
+}
+
+func backupPruneCommand() *cobra.Command {
+	var o operator
+	var last, days int
+	cmd := o.dryRunFlag(o.repositoryVerb("prune REPOSITORY", "Delete old backups with their archives, and show them", func(in *invocation, r *backup.Repository) error {
+		all, err := r.Backups(in.ctx)
+		if err != nil {
+			return err
+		}
+		ids := backup.Expired(all, last, days)
+		var rows []backupRow
+		for _, m := range all {
+			if slices.Contains(ids, m.ID) {
+				until, _ := r.ArchivedUntil(in.ctx, m) // a damaged archive may go too
+				rows = append(rows, rowOf(m, until))
+			}
+		}
+		if err := o.printBackups(in.out, rows...); err != nil || o.dryRun {
+			return err
+		}
+		if err := o.confirm(in.cmd, fmt.Sprintf("Deletes %d of %d backups.", len(ids), len(all))); err != nil {
+			return err
+		}
+		files, err := r.Prune(in.ctx, ids)
+		in.cmd.PrintErrln(files, "files were deleted")
+		return err
+	}))
+	cmd.Flags().IntVar(&last, "keep-last", 3, "`number` of the newest backups to keep")
+	cmd.Flags().IntVar(&days, "keep-daily", 7, "`number` of days whose last backup is kept too")
+	return cmd
+}
+
+func backupRestoreCommand() *cobra.Command {
+	var o operator
+	at := ""
+	cmd := o.repositoryVerb("restore REPOSITORY DIRECTORY", "Fill an empty data directory, for the first node of a new cluster", func(in *invocation, r *backup.Repository) error {
+		p, err := r.Find(in.ctx, at)
+		if err != nil {
+			return err
+		}
+		m, err := r.Map(in.ctx, p)
+		if err != nil {
+			return err
+		}
+		syscall.Umask(0o077)
+		log, _, _ := newLogger("warn", "auto") // fails only for other words
+		if err := node.Restore(in.args[1], m, log, func(db *pebble.DB) error { return r.Rebuild(in.ctx, p, db) }); err != nil {
+			return err
+		}
+		defer in.cmd.PrintErrf("Start millrace server --data %s. Then start empty nodes with --join: until they have their copies, this is the only one.\n", in.args[1])
+		return o.printBackups(in.out, rowOf(p.Backup, p.Time))
+	})
+	atFlag(cmd, &at)
+	return cmd
+}

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"millrace/backup"
+	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/durable"
+	"millrace/migrate"
+)
+
+func exportCommand() *cobra.Command {
+	var o operator
+	var from, at, match string
+	cmd := rateFlag(identityFlag(o.endless(o.command("export FILE", "Write all keys at one moment to FILE.rdb, which Redis loads, or to FILE.jsonl", argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		ending := filepath.Ext(args[0])
+		if _, err := os.Lstat(args[0]); err == nil || ending != ".rdb" && ending != ".jsonl" {
+			return usageError("the file must be new, and end with .rdb or .jsonl")
+		}
+		if from == "" {
+			dir, err := o.temporaryBackup(ctx, cmd)
+			defer func() { _ = os.RemoveAll(dir) }()
+			if err != nil {
+				return err
+			}
+			from = dir
+		}
+		r, err := openRepository(ctx, cmd, from)
+		if err != nil {
+			return err
+		}
+		p, err := r.Find(ctx, at)
+		if err != nil {
+			return err
+		}
+		var counts []migrate.Count
+		if err := durable.Write(args[0], func(w io.Writer) (err error) {
+			counts, err = migrate.Export(ctx, r, p, migrate.Pattern(match), ending == ".rdb", w)
+			return err
+		}); err != nil {
+			return err
+		}
+		return o.printCounts(cmd.OutOrStdout(), counts)
+	}))))
+	cmd.Long, cmd.ValidArgsFunction = cmd.Short+".\nTMPDIR needs room for up to two copies of the data.", nil
+	atFlag(cmd, &at)
+	cmd.Flags().StringVar(&from, "from-backup", "", "`repository` to read instead of the cluster")
+	cmd.Flags().StringVar(&match, "match", "*", "`pattern` for the keys")
+	return cmd
+}
+
+// temporaryBackup backs the cluster up to a new directory, which the caller removes.
+func (o *operator) temporaryBackup(ctx context.Context, cmd *cobra.Command) (dir string, err error) {
+	source, err := o.source(ctx, cmd)
+	if err != nil {
+		return "", err
+	}
+	if dir, err = os.MkdirTemp("", "millrace-export-"); err != nil {
+		return "", err
+	}
+	store, _ := backup.OpenStore(dir) // cannot fail for a path
+	r, err := backup.Init(ctx, store, nil)
+	if err == nil {
+		r.Progress = byteProgress()
+		_, err = r.Create(ctx, source)
+	}
+	return dir, err
+}
+
+func (o *operator) printCounts(w io.Writer, counts []migrate.Count) error {
+	newProgress().end()
+	return printRows(o, w, counts, columns.Of[migrate.Count]{Head: "KIND,#NUMBER,FOR EXAMPLE", Row: func(c migrate.Count) []any { return []any{c.Kind, c.Number, c.Example} }})
+}

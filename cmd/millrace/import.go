@@ -1,0 +1,151 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/migrate"
+)
+
+// importer has the flags that import and its subcommands share.
+type importer struct {
+	operator
+	migrate.Options
+	from, spool string
+	source      operator // Redis
+}
+
+// verb returns a command that shows the counts of an import after run. It ends with exitUnhealthy if something was left out.
+func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Import) error) *cobra.Command {
+	cmd := i.endless(i.command(use, short, noArgs, func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		if i.from == "" {
+			return usageError("--from is required")
+		}
+		if err := i.with(ctx, func(*admin.Conn) error { return nil }); err != nil {
+			return err
+		}
+		i.Target, i.Progress = i.connect, occasionally()
+		i.Log, _, _ = newLogger("info", "auto") // fails only for other words
+		im := migrate.NewImport(ctx, i.Options)
+		err := run(cmd, im)
+		if err != nil && cmd.Context().Err() != nil {
+			err = errors.New("interrupted")
+		}
+		counts := im.Counts()
+		if err != nil && len(counts) == 0 {
+			return err
+		}
+		if slices.ContainsFunc(counts, func(c migrate.Count) bool { return strings.HasPrefix(c.Kind, migrate.LeftOut) }) {
+			err = cmp.Or(err, incomplete("done, but some things were left out"))
+		}
+		return cmp.Or(i.printCounts(cmd.OutOrStdout(), counts), err)
+	}))
+	fs := cmd.Flags()
+	fs.StringVar(&i.from, "from", "", "the `source`: redis[s]://[USER@]HOST:PORT; for import also rdb:FILE, or aof:FILE or DIRECTORY")
+	fs.String("from-password-file", "", "`file` with the password for the source")
+	fs.StringVar(&i.source.secure.cacert, "from-cacert", "", "PEM `file` with the authorities of a source with TLS")
+	fs.StringVar(&i.source.secure.cert, "from-cert", "", "PEM `file` with the certificate to show to it")
+	fs.StringVar(&i.source.secure.key, "from-key", "", "PEM `file` with the key of --from-cert")
+	fs.StringVar((*string)(&i.Match), "match", "*", "`pattern` for the keys")
+	fs.BoolVar(&i.Replace, "replace", false, "accept that the cluster has keys that match; those of the source overwrite them")
+	return cmd
+}
+
+// withSource calls use with the server in --from, after one try to reach it.
+func (i *importer) withSource(cmd *cobra.Command, use func(migrate.Redis) error) error {
+	i.source.addr = i.from
+	if u, err := url.Parse(i.from); err != nil || u.Host == "" || strings.Trim(u.Path, "/0") != "" || i.source.checkAddr() != nil {
+		return usageError("--from is redis[s]://[USER@]HOST:PORT, for database 0 and with the password in --from-password-file")
+	}
+	password, err := secretFile(cmd.Flags(), "from-password-file")
+	if err != nil {
+		return err
+	}
+	source := migrate.Redis{Dial: i.source.dial}
+	switch {
+	case i.source.user != "":
+		source.Login = []string{"AUTH", i.source.user, password}
+	case password != "":
+		source.Login = []string{"AUTH", password}
+	}
+	c, err := source.Connect(cmd.Context())
+	if err != nil {
+		return fmt.Errorf("--from: %w", cmp.Or(errors.Unwrap(err), err))
+	}
+	c.Close()
+	return use(source)
+}
+
+func importCommand() *cobra.Command {
+	var i importer
+	var follow, scan bool
+	cmd := i.verb("import", "Copy the data of a Redis server or its files, and with --follow its further writes; exit code 10 if something is left out", func(cmd *cobra.Command, im *migrate.Import) error {
+		kind, path, _ := strings.Cut(i.from, ":")
+		switch files := kind == "rdb" || kind == "aof"; {
+		case follow && (files || scan || i.spool == ""):
+			return usageError("--follow needs a server in --from and a directory in --spool, and excludes --scan")
+		case files:
+			return im.Files(path)
+		case scan:
+			cmd.PrintErrln("--scan misses writes that come while it runs: stop the writers of the source")
+			return i.withSource(cmd, func(r migrate.Redis) error { return im.Scan(r.Connect) })
+		case !follow:
+			dir, err := os.MkdirTemp(i.spool, "millrace-import-")
+			if err != nil {
+				return err
+			}
+			defer func() { _ = os.RemoveAll(dir) }()
+			i.spool = dir
+		}
+		return i.withSource(cmd, func(r migrate.Redis) error { return im.Replicate(r, i.spool, follow) })
+	})
+	cmd.Flags().BoolVar(&follow, "follow", false, "apply the source's further writes until millrace import cutover; after an interruption it goes on")
+	cmd.Flags().StringVar(&i.spool, "spool", "", "`directory` for the snapshot and the commands that wait")
+	cmd.Flags().BoolVar(&scan, "scan", false, "use SCAN and DUMP, for a server that refuses replicas")
+	cmd.Flags().BoolVar(&i.Strict, "strict", false, "end at the first key or command that Millrace cannot take")
+	cmd.AddCommand(importVerifyCommand(), importCutOverCommand())
+	return cmd
+}
+
+func importVerifyCommand() *cobra.Command {
+	var i importer
+	return i.verb("verify", "Compare all data of the source and the cluster; exit code 12 if it differs", func(cmd *cobra.Command, im *migrate.Import) error {
+		return i.withSource(cmd, func(r migrate.Redis) error { return im.Verify(r.Connect, true) })
+	})
+}
+
+func importCutOverCommand() *cobra.Command {
+	var i importer
+	var pause time.Duration
+	deep := false
+	cmd := i.verb("cutover", "End an import that follows, once both sides are equal and nobody writes to the source", func(cmd *cobra.Command, im *migrate.Import) error {
+		if i.spool == "" {
+			return usageError("--spool is required")
+		}
+		return i.withSource(cmd, func(r migrate.Redis) error {
+			until, err := im.CutOver(r.Connect, i.spool, pause, deep)
+			if err != nil {
+				return err
+			}
+			cmd.PrintErrf("The import has ended, after %v without writes. Point your clients to %s.\n", (pause - time.Until(until)).Round(time.Millisecond), i.addr)
+			if pause > 0 {
+				cmd.PrintErrf("Redis takes writes again in %v, and these do not come here: stop it before.\n", time.Until(until).Round(time.Second))
+			}
+			return nil
+		})
+	})
+	cmd.Flags().StringVar(&i.spool, "spool", "", "`directory` of the import")
+	cmd.Flags().DurationVar(&pause, "pause-source", 0, "`time` for which the source holds writes back; without it, stop the writers before")
+	cmd.Flags().BoolVar(&deep, "deep", false, "compare all entries too, which makes the pause longer")
+	return cmd
+}

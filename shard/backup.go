@@ -1,0 +1,202 @@
+package shard
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+	"github.com/zeebo/xxh3"
+
+	"millrace/call"
+	"millrace/kv"
+)
+
+// A backup of a shard is its state at one index, and the records after it. Both leave in pieces, which are
+// pairs of byte strings, each with its length as a uvarint before it:
+//
+//	state:    key, value, key, value …
+//	records:  index u64 and term u64, record, …
+//
+// The hash of a key decides whether a piece of the state ends after it. So unchanged data gives the same pieces in
+// each backup, even if keys before it were added or deleted.
+const (
+	minPiece, meanPiece, maxPiece = 128 << 10, 512 << 10, 2 << 20
+	// recordsLease is how long the log keeps the records that a backup has yet to read, within the bounds of Limits.
+	recordsLease = 30 * time.Second
+)
+
+// ErrGap says that the log does not have a record any more.
+var ErrGap = errors.New("the log was truncated")
+
+func appendPair(b, first, second []byte) []byte {
+	b = append(binary.AppendUvarint(b, uint64(len(first))), first...)
+	return append(binary.AppendUvarint(b, uint64(len(second))), second...)
+}
+
+func eachPair(piece []byte, visit func(first, second []byte) error) error {
+	for len(piece) > 0 {
+		var pair [2][]byte
+		for i := range pair {
+			n, size := binary.Uvarint(piece)
+			if size <= 0 || n > uint64(len(piece)-size) {
+				return errors.New("a piece is cut short")
+			}
+			pair[i], piece = piece[size:size+int(n)], piece[size+int(n):]
+		}
+		if err := visit(pair[0], pair[1]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// BackupView is the state of a replica after one record. It stays valid if the replica is replaced or
+// removed, and must be closed before the database. It is for one goroutine at a time.
+type BackupView struct {
+	Index   uint64
+	ClockMS int64
+	it      *pebble.Iterator
+}
+
+// BackupView returns the state as it is now. It returns call.ErrMoved after a split.
+func (s *Shard) BackupView() (*BackupView, error) {
+	s.keepRecords(s.Applied())
+	it, err := s.digests.iterator()
+	if err != nil {
+		return nil, err
+	}
+	at, err := applied{}, call.ErrMoved
+	if it.SeekGE(s.appliedKey) && bytes.Equal(it.Key(), s.appliedKey) && s.over.Load() == nil {
+		at, err = decodeApplied(it.Value())
+	}
+	if err != nil {
+		return nil, errors.Join(err, it.Close())
+	}
+	return &BackupView{at.index, at.clockMS, it}, nil
+}
+
+// Piece returns the piece that begins at a key, and the first key of the next one. That is empty at the end.
+func (v *BackupView) Piece(from []byte) (piece, next []byte, err error) {
+	full := false
+	for ok := v.it.SeekGE(from); ok; ok = v.it.Next() {
+		if full {
+			return piece, bytes.Clone(v.it.Key()), nil
+		}
+		value, err := v.it.ValueAndErr()
+		if err != nil {
+			return nil, nil, err
+		}
+		before := len(piece)
+		piece = appendPair(piece, v.it.Key(), value)
+		full = len(piece) >= maxPiece || len(piece) >= minPiece && xxh3.Hash(v.it.Key())%meanPiece < uint64(len(piece)-before)
+	}
+	return piece, nil, v.it.Error()
+}
+
+// Close releases the files and the memory of v.
+func (v *BackupView) Close() error { return v.it.Close() }
+
+func (s *Shard) keepRecords(after uint64) {
+	if inst := s.current.Load(); inst != nil {
+		time.AfterFunc(recordsLease, inst.log.needs.pin(after))
+	}
+}
+
+// Records returns a piece with the applied records after an index, and the index at which it ends. It ends before the first
+// record that is stamped later than untilMS; complete reports whether it has met that one. Only the leader answers,
+// because a follower that installs a snapshot may have records in its log that were never committed.
+func (s *Shard) Records(after uint64, untilMS int64) (piece []byte, last uint64, complete bool, err error) {
+	term := s.leads()
+	s.keepRecords(after)
+	for last = after; term != 0 && last < s.Applied() && len(piece) < maxPiece; last++ {
+		var l raft.Log
+		if err := s.cfg.Log.GetLog(last+1, &l); err != nil {
+			return nil, 0, false, fmt.Errorf("shard %d: %w at record %d: %w", s.cfg.ID, ErrGap, last+1, err)
+		}
+		if l.Type != raft.LogCommand {
+			continue
+		}
+		if complete = stampedAfter(&l, untilMS); complete {
+			break
+		}
+		piece = appendPair(piece, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, l.Index), l.Term), l.Data)
+	}
+	switch {
+	case s.over.Load() != nil:
+		return nil, 0, false, call.ErrMoved
+	case term == 0 || s.leads() != term:
+		return nil, 0, false, s.hint()
+	}
+	return piece, last, complete, nil
+}
+
+// Rebuilder writes the state of a shard from the pieces of a backup: first all of the state, then records in order.
+type Rebuilder struct {
+	replica *stillReplica
+	over    bool // a record was too late
+}
+
+// NewRebuilder returns a Rebuilder. Of config it uses the ID, the slots, Machine and State.
+func NewRebuilder(config Config) *Rebuilder {
+	config.FS = vfs.NewMem() // no snapshot is staged
+	return &Rebuilder{replica: newStillReplica(new(config.offline()))}
+}
+
+// State writes a piece of the state.
+func (r *Rebuilder) State(piece []byte) error {
+	b := r.replica.cfg.State.NewBatch()
+	defer b.Close()
+	err := eachPair(piece, func(key, value []byte) (err error) {
+		switch {
+		case bytes.Compare(key, r.replica.lo) < 0 || bytes.Compare(key, r.replica.hi) >= 0:
+			return fmt.Errorf("the key %.20x is not of shard %d", key, r.replica.cfg.ID)
+		case bytes.Equal(key, r.replica.appliedKey):
+			r.replica.applier.now, err = decodeApplied(value)
+		}
+		return cmp.Or(err, b.Set(key, value, nil))
+	})
+	if err != nil {
+		return err
+	}
+	return b.Commit(pebble.NoSync)
+}
+
+// Records applies a piece of records. The first one that is stamped later than untilMS ends all.
+func (r *Rebuilder) Records(piece []byte, untilMS int64) error {
+	var logs []*raft.Log
+	err := eachPair(piece, func(place, data []byte) error {
+		if len(place) != 16 {
+			return ErrRecord
+		}
+		l := &raft.Log{Index: binary.BigEndian.Uint64(place), Term: binary.BigEndian.Uint64(place[8:]), Type: raft.LogCommand, Data: data}
+		if r.over = r.over || stampedAfter(l, untilMS); !r.over {
+			logs = append(logs, l)
+		}
+		return nil
+	})
+	for n := 0; err == nil && len(logs) > 0; logs = logs[n:] {
+		n, err = r.replica.applier.applySome(logs)
+	}
+	return err
+}
+
+// Adopt makes this node the only voter of a shard whose state is in cfg.State, and whose log is empty. The state
+// stands for record 1, as that of an heir does (end.go), so that other replicas get a snapshot.
+func Adopt(cfg Config) error {
+	at, err := readApplied(cfg.State, cfg.FirstSlot)
+	if err != nil {
+		return err
+	}
+	at.index, at.term, at.shard = 1, 1, cfg.ID
+	if err := cfg.State.Set(kv.SystemKey(cfg.FirstSlot, kv.SystemApplied), at.encode(), pebble.Sync); err != nil {
+		return err
+	}
+	cfg.Founders = []string{cfg.NodeID}
+	return cfg.beginAtOne(cfg.Log)
+}

@@ -1,0 +1,229 @@
+package rdb
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"hash/crc64"
+	"io"
+	"iter"
+	"math"
+	"strconv"
+)
+
+// A file. The checksum is that of a payload; 0 stands for none.
+//
+//	"REDIS", version: 4 digits, { opcode, its data | type, key, value } …, 0xFF, checksum u64 LE
+const (
+	fileHeaderBytes = 9
+
+	opSlotInfo, opFunction, opModuleAux      = 244, 245, 247
+	opIdle, opFrequency, opAux, opResize     = 248, 249, 250, 251
+	opExpireMS, opExpire, opDatabase, opLast = 252, 253, 254, 255
+)
+
+// Key is a key in a file. Of a stream, Value has at most the first and the last chunk.
+type Key struct {
+	Name       []byte
+	Database   uint64
+	ExpireAtMS int64 // 0: never
+	// Skipped names the type of a value that Millrace does not have, such as "list". Then there is no Value.
+	Skipped string
+	Value
+	// Chunks yields all chunks of a stream, one at a time. It may be called several times.
+	Chunks iter.Seq[*Chunk]
+
+	kind byte
+	raw  []byte
+}
+
+// Payload returns the value of a key that was read, for RESTORE.
+func (k *Key) Payload() []byte { return seal(append([]byte{k.kind}, k.raw...), versionStream5) }
+
+// ReadFile calls visit with each key of a file, which may be mapped into memory; keys share that memory. It returns
+// the bytes after the file. The checksum is at the end, so a caller that must not act on a damaged file reads it twice.
+func ReadFile(file []byte, visit func(*Key) error) (rest []byte, err error) {
+	r := &reader{b: file, budget: Budget{Left: math.MaxInt}, inFile: true}
+	digits, ok := bytes.CutPrefix(r.next(fileHeaderBytes), []byte("REDIS"))
+	if version, _ := strconv.Atoi(string(digits)); !ok || version < 5 || version > maxVersion {
+		return nil, badFormat("a file begins with %.9q, and not with REDIS0005 to REDIS%04d", file, maxVersion)
+	}
+	for k := new(Key); r.err == nil; {
+		op := r.u8()
+		if op == opLast {
+			covered := file[:len(file)-len(r.b)]
+			if sum := r.next(8); sum != nil && binary.LittleEndian.Uint64(sum) != 0 && binary.LittleEndian.Uint64(sum) != checksum(covered) {
+				r.fail("the checksum of the file is wrong")
+			}
+			break
+		}
+		if r.opcode(op, k) {
+			continue
+		}
+		k.Name = r.string()
+		if r.value(op, k); r.err != nil {
+			return nil, fmt.Errorf("key %.100q: %w", k.Name, r.err)
+		}
+		r.stop(visit(k))
+		k = &Key{Database: k.Database}
+	}
+	return r.b, r.err
+}
+
+// opcode reads the data of op, and reports whether it is an opcode. Some concern the next key.
+func (r *reader) opcode(op byte, next *Key) bool {
+	switch op {
+	case opDatabase:
+		next.Database = r.length()
+	case opExpireMS:
+		next.ExpireAtMS = max(r.time(math.MinInt64), 1)
+	case opExpire:
+		if v := r.next(4); v != nil {
+			next.ExpireAtMS = max(1000*int64(binary.LittleEndian.Uint32(v)), 1)
+		}
+	case opFrequency:
+		r.u8()
+	case opIdle:
+		r.skip("n")
+	case opAux:
+		r.skip("ss")
+	case opResize:
+		r.skip("nn")
+	case opSlotInfo:
+		r.skip("nnn")
+	case opFunction:
+		r.skip("s")
+	case opModuleAux:
+		r.skip("nm")
+	default:
+		return false
+	}
+	return true
+}
+
+// foreign has the name and the form (see skip) of the types that Millrace does not have.
+var foreign = map[byte][2]string{
+	1: {"list", "*s"}, 10: {"list", "s"}, 14: {"list", "*s"}, 18: {"list", "*ns"},
+	2: {"set", "*s"}, 11: {"set", "s"}, 20: {"set", "s"}, 7: {"module", "nm"}, 9: {"zipmap", "s"},
+	typeHashMeta: {"hash with field expiry", "8*nss"}, typeHashListpackEx: {"hash with field expiry", "8s"},
+}
+
+// skip reads data of a form: n is a length, s a string, 4 and 8 are so many bytes, m is the data of a module, and * a
+// number of repetitions of the rest.
+func (r *reader) skip(form string) {
+	for i, c := range form {
+		switch c {
+		case 'n':
+			r.length()
+		case 's':
+			r.string()
+		case '4', '8':
+			r.next(uint64(c - '0'))
+		case 'm':
+			for op := r.length(); op != 0; op = r.length() {
+				if op > 5 {
+					r.fail("opcode %d in the data of a module", op)
+					return
+				}
+				r.skip("nn48s"[op-1 : op])
+			}
+		case '*':
+			for n := r.length(); n > 0 && r.err == nil; n-- {
+				r.skip(form[i+1:])
+			}
+			return
+		}
+	}
+}
+
+// value reads the value of k.
+func (r *reader) value(kind byte, k *Key) {
+	if f, ok := foreign[kind]; ok {
+		k.Skipped = f[0]
+		r.skip(f[1])
+		return
+	}
+	start := *r
+	k.Value = r.decode(kind)
+	k.kind, k.raw, k.Memory = kind, start.b[:len(start.b)-len(r.b)], start.budget.Left-r.budget.Left
+	k.Chunks = func(yield func(*Chunk) bool) {
+		again := start // the first reading has found all errors
+		for n := again.length(); n > 0 && k.Stream != nil; n-- {
+			if c := again.chunk(ID{}); len(c.Entries) > 0 && !yield(&c) {
+				return
+			}
+		}
+	}
+}
+
+// ReadPayload is Decode for a value of any type and size.
+func ReadPayload(name, payload []byte) (*Key, error) {
+	b, err := open(payload)
+	r, k := &reader{b: b, err: err, budget: Budget{Left: math.MaxInt}, inFile: true}, &Key{Name: name}
+	r.value(r.u8(), k)
+	return k, r.err
+}
+
+// FileWriter writes a file that Redis 7.0 and later load.
+type FileWriter struct {
+	w   io.Writer
+	sum uint64 // as package crc64 keeps it; see checksum
+	err error
+}
+
+// NewFileWriter begins a file.
+func NewFileWriter(w io.Writer) *FileWriter {
+	f := &FileWriter{w: w, sum: ^uint64(0)}
+	f.put(append(fmt.Appendf(nil, "REDIS%04d", versionStream2), opDatabase, 0))
+	return f
+}
+
+func (f *FileWriter) put(b []byte) {
+	if f.err == nil {
+		f.sum = crc64.Update(f.sum, jones, b)
+		_, f.err = f.w.Write(b)
+	}
+}
+
+// Write adds a key. Each pending entry of a stream must have an owner. Its producers and properties are left out.
+func (f *FileWriter) Write(k *Key) error {
+	if k.ExpireAtMS != 0 {
+		f.put(appendTime([]byte{opExpireMS}, k.ExpireAtMS))
+	}
+	var payload []byte
+	switch {
+	case k.Stream != nil:
+		f.stream(k)
+		return f.err
+	case k.Hash != nil:
+		payload = EncodeHash(k.Hash, false)
+	case k.ZSet != nil:
+		payload = EncodeZSet(k.ZSet, false)
+	default:
+		payload = EncodeString(k.String)
+	}
+	f.put(appendString([]byte{payload[0]}, k.Name))
+	f.put(payload[1 : len(payload)-footerBytes])
+	return f.err
+}
+
+func (f *FileWriter) stream(k *Key) {
+	chunks, first := uint64(0), ID{}
+	for c := range k.Chunks {
+		if chunks++; chunks == 1 {
+			first = c.Entries[0].ID
+		}
+	}
+	f.put(appendLength(appendString([]byte{typeStream2}, k.Name), chunks))
+	for c := range k.Chunks {
+		f.put(appendChunk(nil, c))
+	}
+	f.put(appendAfterChunks(nil, typeStream2, k.Stream, first))
+}
+
+// Close ends the file. It does not close the writer below.
+func (f *FileWriter) Close() error {
+	f.put([]byte{opLast})
+	f.put(binary.LittleEndian.AppendUint64(nil, ^f.sum))
+	return f.err
+}

@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// mustExec runs millrace, which must end with an exit code, and returns its output.
+func mustExec(t *testing.T, want int, args ...string) string {
+	t.Helper()
+	code, out := Exec(t, args...)
+	if code != want {
+		t.Fatalf("%v: exit code %d, want %d\n%s", args, code, want, out)
+	}
+	return out
+}
+
+// background runs a program until kill is called, or the test ends.
+func background(t *testing.T, name string, args ...string) (kill func()) {
+	var out bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Stdout, cmd.Stderr = &out, &out
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	kill = sync.OnceFunc(func() { cmd.Process.Kill(); cmd.Wait() })
+	t.Cleanup(func() {
+		if kill(); t.Failed() {
+			t.Logf("%v:\n%s", args, &out)
+		}
+	})
+	return kill
+}
+
+// idsOf returns the IDs of some streams, each with its stream behind it, in order.
+func idsOf(t *testing.T, n *Node, streams []string) (ids []string) {
+	c := adminConn(t, n)
+	defer c.Close()
+	for _, s := range streams {
+		for e, err := range c.Walk(s, "-", "+", 1000, false) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			ids = append(ids, e.ID+" "+s)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+var archiveMoments = flag.Int("archive-moments", 6, "moments that TestArchive restores")
+
+// TestArchive archives a cluster under load, while a leader is killed and a shard is split. An ID has the time of its
+// record, so each moment must have exactly the entries up to it. The last one becomes a new cluster, which outlives its first node.
+func TestArchive(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c, repo := Start(t, Options{Shards: 2}), filepath.Join(t.TempDir(), "repo")
+	waitReplicas(t, c, 3)
+	addr := "--addr=" + strings.Join(c.Addrs(), ",")
+	mustExec(t, 0, "acl", "set", "ann", "on", addr, "--yes")
+	mustExec(t, 0, "backup", "init", repo)
+	l := startLoad("archive", 8, c.Nodes[0].Addr.Client)
+	stop := background(t, c.bin, "backup", "archive", repo, addr, "--every=300ms")
+	var backups []struct{ Time, Until time.Time }
+	archived := func(least int) {
+		now := time.Now()
+		eventually(t, "the archive reaches the present", func() bool {
+			json.Unmarshal([]byte(mustExec(t, 0, "backup", "list", repo, "-o", "json")), &backups)
+			return len(backups) >= least && backups[len(backups)-1].Until.After(now.Add(time.Second))
+		})
+	}
+	archived(1)
+	leader := c.Leader(c.Nodes[0], 1)
+	c.Kill(leader)
+	c.Restart(leader)
+	c.WaitHealthy()
+	archived(1)
+	mustExec(t, 0, "shard", "split", "2", addr)
+	archived(2)
+	l.end(t, c)
+	archived(2)
+	stop()
+	all := idsOf(t, c.Nodes[0], l.streams)
+	c.Close()
+
+	for i := range *archiveMoments {
+		b := backups[i%len(backups)]
+		at, file := b.Time, filepath.Join(t.TempDir(), "out.jsonl")
+		if i >= len(backups) {
+			at = at.Add(rand.N(b.Until.Sub(b.Time) + 1))
+		}
+		mustExec(t, 0, "export", file, "--from-backup", repo, "--at", at.Format(time.RFC3339Nano))
+		lines, _ := os.ReadFile(file)
+		var got []string
+		for line := range bytes.Lines(lines) {
+			var e struct{ ID, Key string }
+			if json.Unmarshal(line, &e); e.ID != "" {
+				got = append(got, e.ID+" "+e.Key)
+			}
+		}
+		slices.Sort(got)
+		if n, _ := slices.BinarySearch(all, fmt.Sprint(at.UnixMilli()+1)); !slices.Equal(got, all[:n]) {
+			t.Errorf("at %v: %d entries, want %d", at, len(got), n)
+		}
+	}
+
+	dir := filepath.Join(t.TempDir(), "data")
+	mustExec(t, 0, "backup", "restore", repo, dir)
+	mustExec(t, 0, "doctor", "--data", dir)
+	c = StartOn(t, dir)
+	c.Add()
+	last := c.Add()
+	waitReplicas(t, c, 3)
+	c.Kill(c.Nodes[0])
+	eventually(t, "the others lead", func() bool {
+		_, err := adminConn(t, last).Do("DBSIZE")
+		return err == nil
+	})
+	if got := idsOf(t, last, l.streams); !slices.Equal(got, all) || !strings.Contains(mustExec(t, 0, "acl", "list", "--addr", last.Addr.Client), "ann") {
+		t.Errorf("the new cluster has %d of %d entries, or lacks the user", len(got), len(all))
+	}
+}

@@ -1,0 +1,162 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// startRedis starts the server in REDIS86, or else in PATH, on the files in dir. It returns a client, and the flag --from.
+func startRedis(t *testing.T, dir string, args ...string) (*redis.Client, string) {
+	bin, err := exec.LookPath(cmp.Or(os.Getenv("REDIS86"), "redis-server"))
+	if err != nil {
+		t.Skip("no redis-server")
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
+	background(t, bin, append([]string{"--bind", "127.0.0.1", "--port", fmt.Sprint(l.Addr().(*net.TCPAddr).Port), "--dir", dir, "--save", "", "--loglevel", "warning",
+		"--repl-diskless-sync-delay", "0", "--repl-backlog-size", "64mb"}, args...)...)
+	cl := client(l.Addr().String())
+	t.Cleanup(func() { cl.Close() })
+	eventually(t, "Redis has loaded its files", func() bool { return cl.DBSize(t.Context()).Err() == nil })
+	return cl, "--from=redis://" + l.Addr().String()
+}
+
+// runLines sends commands that are separated by semicolons.
+func runLines(cl *redis.Client, format string, args ...any) error {
+	p := cl.Pipeline()
+	for line := range strings.SplitSeq(fmt.Sprintf(format, args...), ";") {
+		var words []any
+		for w := range strings.FieldsSeq(line) {
+			words = append(words, w)
+		}
+		p.Do(context.Background(), words...)
+	}
+	_, err := p.Exec(context.Background())
+	return err
+}
+
+// fillRedis writes small and large values of each type. The large stream has pending entries that were trimmed or deleted.
+func fillRedis(t *testing.T, cl *redis.Client) {
+	var large strings.Builder
+	for i := 1; i <= 1200; i++ {
+		fmt.Fprintf(&large, "XADD large %d-1 f %0500[1]d; HSET bighash f%[1]d %0500[1]d; ZADD bigzset %[1]d.1 %0300[1]d;", i)
+	}
+	err := runLines(cl, "%s"+`XGROUP CREATE large g 0; XREADGROUP GROUP g ann COUNT 900 STREAMS large >; XCLAIM large g bob 0 700-1; XGROUP CREATECONSUMER large g idle;
+		XTRIM large MAXLEN 1150; XDEL large 500-1 1200-1; EXPIRE large 9999; SET text v EX 9999; HSET hash a 1; ZADD zset inf a -0 b; XGROUP CREATE jobs g 0 MKSTREAM`, &large)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// work is one turn of an application. None of its commands may be lost, or done twice.
+func work(cl *redis.Client, i int) error {
+	return runLines(cl, `XADD jobs MAXLEN ~ 150 LIMIT 200 * n %d; XREADGROUP GROUP g c%d COUNT 1 STREAMS jobs >; INCR count; APPEND log%[2]d x; HINCRBY hash n 1;
+		ZINCRBY zset 0.1 m; XACK large g %[1]d-1; SET {a}1 %[1]d PX 999999; RENAME {a}1 {a}2; DEL {a}3 other`, i, i%3)
+}
+
+// TestMigration moves an application from Redis to three nodes while it works, and back. On the way the import is killed, its
+// link is broken, and a node is killed. make migrate-demo shows its steps.
+func TestMigration(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	source, from := startRedis(t, t.TempDir())
+	fillRedis(t, source)
+	c := Start(t, Options{})
+	waitReplicas(t, c, 3)
+	target, addr, spool := client(c.Nodes[0].Addr.Client), "--addr="+strings.Join(c.Addrs(), ","), "--spool="+t.TempDir()
+	defer target.Close()
+	var application sync.WaitGroup
+	application.Go(func() {
+		for i := 0; work(source, i) == nil; i++ { // until the source is paused
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+	follows := func() {
+		count := source.Get(t.Context(), "count")
+		eventually(t, "the import follows", func() bool {
+			there, _ := count.Int()
+			here, _ := target.Get(t.Context(), "count").Int()
+			return here > there+20
+		})
+	}
+	for i := range 4 {
+		kill := background(t, c.bin, "import", "--follow", from, addr, spool)
+		if follows(); i < 3 {
+			kill()
+		}
+	}
+	if err := runLines(source, "CLIENT KILL TYPE replica; MSET x 1 y 2; RENAME text renamed; COPY hash copied; SET text new"); err != nil {
+		t.Fatal(err)
+	}
+	c.Kill(c.Nodes[1])
+	follows()
+	c.Restart(c.Nodes[1])
+	c.WaitHealthy()
+	if out := mustExec(t, 1, "import", "cutover", from, addr, spool); !strings.Contains(out, "still write") {
+		t.Error(out)
+	}
+	t.Logf("cut-over:\n%s", mustExec(t, 0, "import", "cutover", "--pause-source=5m", from, addr, spool))
+	t.Logf("all entries:\n%s", mustExec(t, 0, "import", "verify", from, addr))
+	for _, ask := range [][]any{{"DBSIZE"}, {"XINFO", "GROUPS", "large"}, {"XINFO", "GROUPS", "jobs"}} {
+		if a, b := source.Do(t.Context(), ask...).String(), target.Do(t.Context(), ask...).String(); a != b {
+			t.Errorf("Redis: %s\nMillrace: %s", a, b)
+		}
+	}
+	if info := source.Info(t.Context(), "stats").Val(); !strings.Contains(info, "sync_full:1\r") {
+		t.Error("the source has sent more than one snapshot")
+	}
+
+	eventually(t, "the application goes on", func() bool { return work(target, 0) == nil })
+	mustExec(t, 12, "import", "verify", from, addr)
+	source.Close()
+	application.Wait()
+	back := t.TempDir()
+	mustExec(t, 0, "export", filepath.Join(back, "dump.rdb"), addr)
+	_, from = startRedis(t, back)
+	t.Logf("back in Redis:\n%s", mustExec(t, 0, "import", "verify", from, addr))
+}
+
+// TestImportSources imports the same data in each other way. Things that Millrace cannot take are counted.
+func TestImportSources(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	dir := t.TempDir()
+	source, from := startRedis(t, dir, "--appendonly", "yes", "--aof-timestamp-enabled", "yes", "--repl-diskless-sync", "no")
+	fillRedis(t, source)
+	if err := errors.Join(work(source, 1), runLines(source, "RPUSH list a; SADD set a; SADD ints 1; SELECT 1; SET text other; SELECT 0; SAVE")); err != nil {
+		t.Fatal(err)
+	}
+	n := Start(t, Options{Nodes: 1, Args: []string{"--enable-flush"}}).Nodes[0]
+	addr := "--addr=" + n.Addr.Client
+	for _, way := range [][]string{{from}, {from, "--scan"}, {"--from=rdb:" + dir + "/dump.rdb"}, {"--from=aof:" + dir + "/appendonlydir"}} {
+		if _, err := adminConn(t, n).Do("FLUSHALL"); err != nil {
+			t.Fatal(err)
+		}
+		if out := mustExec(t, 10, append([]string{"import", addr}, way...)...); !regexp.MustCompile(`left out: .* 1 +list`).MatchString(out) || strings.Contains(out, "refused") {
+			t.Errorf("%v: %s", way, out)
+		}
+		mustExec(t, 0, "import", "verify", from, addr)
+	}
+	mustExec(t, 1, "import", from, addr) // the keys are there
+	mustExec(t, 1, "import", from, addr, "--replace", "--strict")
+	runLines(source, "SETRANGE huge 5000000 x")
+	if out := mustExec(t, 10, "import", from, addr, "--match=huge"); !strings.Contains(out, "refused") {
+		t.Error(out)
+	}
+}
