@@ -28,6 +28,7 @@ func (r *Repository) Archive(ctx context.Context, source Source, a Archive) erro
 	for first := true; ctx.Err() == nil; first = false {
 		following, stop := context.WithCancel(ctx)
 		m, err := r.create(ctx, source, func(b *run) {
+			b.m.Archived = true
 			followers.Go(func() { // beside the copy of the state, which may take longer than logs keep their records
 				defer stop()
 				if err := b.follow(following, a.Every); following.Err() == nil {

@@ -15,10 +15,11 @@ import (
 
 // Manifest is one backup.
 type Manifest struct {
-	ID      string             `json:"id"` // sorts by time
-	Cluster string             `json:"cluster"`
-	Map     Piece              `json:"map"`   // shards, users and settings
-	State   map[uint32][]Piece `json:"state"` // by shard
+	Archived bool               `json:"archived"` // an archive begins with it
+	ID       string             `json:"id"`       // sorts by time
+	Cluster  string             `json:"cluster"`
+	Map      Piece              `json:"map"`   // shards, users and settings
+	State    map[uint32][]Piece `json:"state"` // by shard
 	// Segment leads from these states to the moment of the backup.
 	Segment
 	// Bytes is the size of all pieces of the state, and NewBytes of those that the repository did not have.
@@ -97,27 +98,50 @@ func (r *Repository) PointOf(ctx context.Context, m *Manifest, at time.Time) (*P
 // Find returns a point by its name: the ID of a backup, a time in RFC 3339, or "latest".
 func (r *Repository) Find(ctx context.Context, name string) (*Point, error) {
 	all, unread := r.Backups(ctx)
-	if unread != nil && name == "latest" { // an older one must not pass for it
-		return nil, unread
+	if name == "latest" && len(all) > 0 && unread == nil { // an older one must not pass for it
+		return r.latest(ctx, all)
 	}
 	at, notTime := time.Parse(time.RFC3339, name)
 	for _, m := range slices.Backward(all) {
 		if m.ID == name {
 			return r.PointOf(ctx, m, m.Time)
 		}
-		if name != "latest" && (notTime != nil || at.Before(m.Time)) {
+		if notTime != nil || at.Before(m.Time) {
 			continue
 		}
 		switch until, err := r.ArchivedUntil(ctx, m); {
 		case err != nil:
 			return nil, err
-		case name == "latest":
-			return r.PointOf(ctx, m, until)
 		case !at.After(until):
 			return r.PointOf(ctx, m, at)
 		}
 	}
 	return nil, errors.Join(fmt.Errorf("no backup or archive has %q: millrace backup list shows the IDs and times", name), unread)
+}
+
+// latest returns the last moment. An archive may reach beyond a backup that was taken beside it.
+func (r *Repository) latest(ctx context.Context, all []*Manifest) (*Point, error) {
+	newest := all[len(all)-1]
+	if m := lastArchived(all); m != nil {
+		until, err := r.ArchivedUntil(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		if until.After(newest.Time) {
+			return r.PointOf(ctx, m, until)
+		}
+	}
+	return r.PointOf(ctx, newest, newest.Time)
+}
+
+// lastArchived returns the backup from which an archive may still go on, or nil.
+func lastArchived(all []*Manifest) *Manifest {
+	for _, m := range slices.Backward(all) {
+		if m.Archived {
+			return m
+		}
+	}
+	return nil
 }
 
 // pieces returns all pieces that p needs.

@@ -65,11 +65,11 @@ func every(ctx context.Context, pause time.Duration, f func(context.Context)) (s
 }
 
 // Expired returns the IDs of the backups that are neither among the last ones, nor the last of one of the last days that have a
-// backup. Days are in UTC. The newest backup never expires.
+// backup. Days are in UTC. The newest backup never expires, nor does the newest one with an archive.
 func Expired(all []*Manifest, last, days int) (ids []string) {
 	day := ""
 	for i, m := range slices.Backward(all) {
-		keep := len(all)-i <= max(last, 1)
+		keep := len(all)-i <= max(last, 1) || m == lastArchived(all)
 		if d := m.Time.Format(time.DateOnly); d != day && days > 0 {
 			day, days, keep = d, days-1, true
 		}

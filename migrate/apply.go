@@ -67,6 +67,7 @@ type place struct {
 	Offset    int64 `json:"offset"`     // in bytes
 	Elsewhere bool  `json:"elsewhere"`  // another database than 0 is selected
 	LastWrite int64 `json:"last_write"` // the offset after the last command for a key that matches
+	inMulti   bool
 }
 
 // step is a command for one slot. offset is the end of the source's command.
@@ -98,7 +99,7 @@ func (im *Import) apply(b []byte, at *place) (n int, err error) {
 			break // the rest has yet to come
 		}
 		n, r.at.Offset = n+size, r.at.Offset+int64(size)
-		if err := r.take(v.Elems); err != nil {
+		if err := r.take(plainHashSet(v.Elems)); err != nil {
 			return 0, cmp.Or(r.flush(), err)
 		}
 	}
@@ -121,7 +122,10 @@ func (r *round) take(elems []resp.Value) error {
 	name, first := strings.ToUpper(words[0]), words[min(1, len(words)-1)]
 	cmd, refusal := stream.Lookup(argv)
 	switch {
-	case slices.Contains([]string{"PING", "MULTI", "EXEC", "REPLCONF", "PUBLISH", "SPUBLISH", "SCRIPT", "FUNCTION"}, name):
+	case name == "MULTI" || name == "EXEC":
+		r.at.inMulti = name == "MULTI"
+		return nil
+	case slices.Contains([]string{"PING", "REPLCONF", "PUBLISH", "SPUBLISH", "SCRIPT", "FUNCTION"}, name):
 		return nil
 	case name == "SELECT":
 		r.at.Elsewhere = first != "0"
@@ -136,47 +140,37 @@ func (r *round) take(elems []resp.Value) error {
 	case r.at.Elsewhere:
 		return r.leaveOut("commands in other databases than 0", first)
 	}
-	keys := cmd.KeyIndexes(argv)
-	switch name {
+	return r.split(name, words, cmd.KeyIndexes(argv))
+}
+
+// split makes a step for each slot of a command that Millrace has.
+func (r *round) split(name string, words []string, keys []int) error {
+	switch first := words[keys[0]]; name {
 	case "DEL", "UNLINK":
 		for _, i := range keys {
 			r.step(words[i], "DEL", words[i])
 		}
-	case "MSET", "MSETNX": // Redis sends only commands that have had an effect
+	case "MSET", "MSETNX", "MSETEX": // Redis sends only commands that have had an effect
+		options := slices.DeleteFunc(words[min(keys[len(keys)-1]+2, len(words)):], func(w string) bool { return strings.EqualFold(w, "NX") })
 		for _, i := range keys {
-			r.step(words[i], "SET", words[i], words[i+1])
+			r.step(words[i], slices.Concat([]string{"SET"}, words[i:min(i+2, len(words))], options)...)
 		}
 	case "RENAME", "RENAMENX", "COPY":
 		return r.move(name, words)
 	case "XADD", "XTRIM":
-		r.step(first, withoutLimit(words)...)
+		plain, idmp := plainAppend(words)
+		if r.step(first, plain...); idmp != nil {
+			r.step(first, idmp...)
+		}
 	default:
-		r.step(words[keys[0]], words...)
+		r.step(first, words...)
 	}
 	return nil
 }
 
-// withoutLimit drops the LIMIT of a trim. Redis makes "~" exact for its replicas, and leaves the LIMIT, which only they accept.
-func withoutLimit(words []string) []string {
-	for i := 2; i+1 < len(words) && !admin.IsID(words[i]); i++ {
-		switch strings.ToUpper(words[i]) {
-		case "LIMIT":
-			return slices.Delete(words, i, i+2)
-		case "IDMP":
-			i += 2
-		case "IDMPAUTO":
-			i++
-		case "MAXLEN", "MINID":
-			if i++; words[i] == "=" || words[i] == "~" {
-				i++
-			}
-		}
-	}
-	return words
-}
-
 func (r *round) step(key string, words ...string) {
 	if r.Match.has(key) {
+		r.postpone(words)
 		slot := kv.Slot([]byte(key))
 		r.steps[slot], r.at.LastWrite = append(r.steps[slot], step{words, key, r.at.Offset}), r.at.Offset
 	}
@@ -284,7 +278,7 @@ func (r *round) transact(c *admin.Conn, position string, steps []step) error {
 		if exec.Elems[i].IsErr() {
 			err = cmp.Or(err, r.refused(s))
 		} else {
-			r.add("commands", s.key)
+			r.Add("commands", s.key)
 		}
 	}
 	return err

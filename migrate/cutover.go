@@ -27,7 +27,11 @@ import (
 // It returns the time at which the pause ends. After an error in 1 to 3, the pause is over and the import goes on.
 func (im *Import) CutOver(source Server, dir string, pause time.Duration, deep bool) (until time.Time, err error) {
 	from := newPool(im.target.ctx, source)
-	if _, err := im.caughtUp(from, dir); err != nil {
+	before, err := im.caughtUp(from, dir)
+	if err == nil && pause == 0 && tick.Sleep(im.target.ctx, quietFor) {
+		err = im.unchanged(from, dir, before)
+	}
+	if err != nil {
 		return until, err
 	}
 	if until = time.Now().Add(pause); pause > 0 {
@@ -35,7 +39,7 @@ func (im *Import) CutOver(source Server, dir string, pause time.Duration, deep b
 			return until, fmt.Errorf("pause the source: %w", err)
 		}
 	}
-	err = im.agree(from, dir, deep)
+	err = im.mend(from, dir, deep)
 	if err == nil && pause > 0 && time.Now().After(until) {
 		err = errors.New("the comparison took longer than --pause-source")
 	}
@@ -83,23 +87,54 @@ func running(dir string) bool {
 	return errors.Is(err, errSpoolInUse)
 }
 
+// maxMended bounds the keys that a cut-over copies again.
+const maxMended = 10_000
+
+// mend is agree, but copies the keys again that differ, because not all changes reach a replica in a form that Millrace takes.
+func (im *Import) mend(from *pool, dir string, deep bool) error {
+	wrong := make(chan string, maxMended)
+	err := im.agree(from, dir, deep, func(key string) {
+		select {
+		case wrong <- key:
+		default:
+		}
+	})
+	if close(wrong); !errors.Is(err, ErrDiffers) {
+		return err
+	}
+	for key := range wrong {
+		im.Log.Info("a key differs, and is copied again", "key", admin.Text(key))
+		if err := im.copyKey(from, key); err != nil {
+			return err
+		}
+	}
+	return im.agree(from, dir, deep, func(string) {})
+}
+
 // agree returns nil if both sides are equal, and nobody has written meanwhile.
-func (im *Import) agree(from *pool, dir string, deep bool) error {
+func (im *Import) agree(from *pool, dir string, deep bool, wrong func(key string)) error {
 	before, err := im.caughtUp(from, dir)
 	if err != nil {
 		return err
 	}
 	im.id, im.Match = before.ID, before.Match
 	im.kinds = slices.DeleteFunc(before.Counts, func(c Count) bool { return !strings.HasPrefix(c.Kind, LeftOut) })
-	differs := im.Verify(from.server, deep)
+	differs := im.compare(from, deep, wrong)
+	if err = cmp.Or(im.unchanged(from, dir, before), differs); err != nil {
+		return err
+	}
+	return im.copyReadCounts(from)
+}
+
+// quietFor is how long a source without a pause must have had no write.
+const quietFor = 3 * time.Second
+
+func (im *Import) unchanged(from *pool, dir string, before state) error {
 	after, err := im.caughtUp(from, dir)
 	if err == nil && after.Applied.LastWrite != before.Applied.LastWrite {
 		return errors.New("clients still write to the source: stop them, or use --pause-source")
 	}
-	if err = cmp.Or(err, differs); err != nil {
-		return err
-	}
-	return im.copyReadCounts(from)
+	return err
 }
 
 // copyReadCounts sets entries-read of all groups. Some versions of Redis do not send it to replicas, whose lags are then wrong for good.

@@ -27,7 +27,8 @@ type Count struct {
 	Example admin.Text `json:"example"` // a key
 }
 
-func (t *Tally) add(kind, key string) {
+// Add counts one thing.
+func (t *Tally) Add(kind, key string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := slices.IndexFunc(t.kinds, func(c Count) bool { return c.Kind == kind })

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -27,10 +28,10 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 	var t Tally
 	err := r.Visit(ctx, p, func(state kv.Reader, first, last uint16) error {
 		return stream.Export(state, first, last, p.Time.UnixMilli(), func(k *rdb.Key) error {
-			if !match.has(string(k.Name)) {
+			if !match.has(string(k.Name)) || bytes.HasPrefix(k.Name, []byte(positionPrefix)) {
 				return ctx.Err()
 			}
-			t.add("keys", string(k.Name))
+			t.Add("keys", string(k.Name))
 			if k.Stream != nil {
 				adoptReleased(k.Stream)
 				defer t.losses(k)
@@ -60,14 +61,14 @@ func adoptReleased(s *rdb.Stream) {
 func (t *Tally) losses(k *rdb.Key) {
 	s := k.Stream
 	for range s.Scheduled {
-		t.add(LeftOut+"delayed or repeating entries", string(k.Name))
+		t.Add(LeftOut+"delayed or repeating entries", string(k.Name))
 	}
 	for kind, has := range map[string]bool{
 		"idempotent IDs": s.IDMP != nil && len(s.IDMP.Producers) > 0, "fence": s.Fence != 0, "retention": s.Policy != nil || s.Ends != nil || len(s.Compact) > 0,
 		"retry policies and filters": slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil }),
 	} {
 		if has {
-			t.add(LeftOut+"a stream's "+kind, string(k.Name))
+			t.Add(LeftOut+"a stream's "+kind, string(k.Name))
 		}
 	}
 }

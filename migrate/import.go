@@ -39,8 +39,9 @@ const LeftOut = "left out: "
 type Import struct {
 	Tally
 	Options
-	target *pool
-	id     string // in the names of the keys with positions
+	target  *pool
+	id      string // in the names of the keys with positions
+	replays bool   // an append-only file; see postponeMS
 }
 
 // NewImport returns an Import whose connections end with ctx.
@@ -53,7 +54,7 @@ func (im *Import) leaveOut(kind, key string) error {
 	if im.Strict {
 		return fmt.Errorf("the key %v cannot be imported: %s", admin.Text(key), kind)
 	}
-	im.add(LeftOut+kind, key)
+	im.Add(LeftOut+kind, key)
 	return nil
 }
 
@@ -68,7 +69,8 @@ func (im *Import) checkEmpty() error {
 }
 
 // Files imports an RDB file, an append-only file, or the directory with the append-only files of Redis 7. No server may be writing them.
-func (im *Import) Files(path string) error {
+func (im *Import) Files(path string, appendOnly bool) error {
+	im.replays = appendOnly
 	files, err := filesOf(path)
 	if err == nil {
 		err = im.checkEmpty()
@@ -79,15 +81,18 @@ func (im *Import) Files(path string) error {
 			err = fmt.Errorf("%s: %w", files[i], err)
 		}
 	}
-	if at.Offset > 0 {
-		err = cmp.Or(err, im.forgetPositions())
+	if at.inMulti {
+		err = cmp.Or(err, errors.New("the file ends within a transaction, of which a part is applied: redis-check-aof --fix cuts that off"))
+	}
+	if appendOnly {
+		err = cmp.Or(err, im.forgetPositions(), im.restoreDeadlines())
 	}
 	return err
 }
 
 // file imports a snapshot, commands, or the one after the other.
 func (im *Import) file(b []byte, at *place) (err error) {
-	if len(b) > 0 && b[0] != '*' && b[0] != '#' {
+	if !im.replays || len(b) > 0 && b[0] != '*' && b[0] != '#' {
 		b, err = im.loadSnapshot(b)
 	}
 	for n := 0; err == nil && len(b) > 0; b = b[n:] {
@@ -128,8 +133,11 @@ func mapped(path string, use func([]byte) error) error {
 	}
 	defer f.Close()
 	size, err := f.Seek(0, io.SeekEnd)
-	if err != nil || size == 0 {
+	switch {
+	case err != nil:
 		return err
+	case size == 0:
+		return use(nil)
 	}
 	b, err := syscall.Mmap(int(f.Fd()), 0, int(size), syscall.PROT_READ, syscall.MAP_SHARED)
 	if err != nil {
@@ -144,19 +152,30 @@ func (im *Import) Scan(source Server) error {
 		return err
 	}
 	from := newPool(im.target.ctx, source)
-	return from.eachKey(im.Match, func(key string) error {
-		payload, err := from.do("DUMP", key)
-		ttl, err2 := from.do("PTTL", key)
-		if err = cmp.Or(err, err2); err != nil || payload.IsNull() || ttl.Int == -2 {
-			return err
+	info, _ := from.do("INFO", "keyspace") // a managed server may refuse it
+	for line := range bytes.Lines(info.Str) {
+		if db, _, ok := bytes.Cut(line, []byte(":")); ok && string(db) != "db0" {
+			if err := im.leaveOut("other databases than 0", string(db)); err != nil {
+				return err
+			}
 		}
-		k, err := rdb.ReadPayload([]byte(key), payload.Str)
-		if err != nil {
-			return fmt.Errorf("key %v: %w", admin.Text(key), err)
-		}
-		if ttl.Int >= 0 {
-			k.ExpireAtMS = time.Now().UnixMilli() + ttl.Int
-		}
-		return im.load(k)
-	})
+	}
+	return from.eachKey(im.Match, func(key string) error { return im.copyKey(from, key) })
+}
+
+// copyKey copies a key as it is now.
+func (im *Import) copyKey(from *pool, key string) error {
+	payload, err := from.do("DUMP", key)
+	ttl, err2 := from.do("PTTL", key)
+	if err = cmp.Or(err, err2); err != nil || payload.IsNull() || ttl.Int == -2 {
+		return err
+	}
+	k, err := rdb.ReadPayload([]byte(key), payload.Str)
+	if err != nil {
+		return fmt.Errorf("key %v: %w", admin.Text(key), err)
+	}
+	if ttl.Int >= 0 {
+		k.ExpireAtMS = time.Now().UnixMilli() + ttl.Int
+	}
+	return im.load(k)
 }

@@ -103,8 +103,8 @@ func (r Redis) receive(ctx context.Context, s *spool) error {
 	}
 	acks.Go(func() { // Redis begins to send after one of these, and drops a replica without them
 		for tick.Sleep(ctx, 100*time.Millisecond) {
-			_, received := s.look()
-			_, _ = nc.Write(admin.AppendCommand(nil, "REPLCONF", "ACK", fmt.Sprint(received))) // the reader notices an error
+			// With a real offset, WAIT would count the import as a copy. The reader notices an error.
+			_, _ = nc.Write(admin.AppendCommand(nil, "REPLCONF", "ACK", "0"))
 		}
 	})
 	_, err = l.in.WriteTo(s)

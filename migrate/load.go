@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,6 +16,8 @@ import (
 
 // wholeBytes is the memory of a value up to which one RESTORE loads it. Larger ones would hold their shard for too long.
 const wholeBytes = 512 << 10
+
+func whole(k *rdb.Key) bool { return k.Memory <= wholeBytes || k.String != nil }
 
 // loadSnapshot loads the keys of an RDB file, and returns the bytes after it. It changes nothing if the file is damaged.
 func (im *Import) loadSnapshot(file []byte) (rest []byte, err error) {
@@ -38,7 +41,10 @@ func (im *Import) loadSnapshot(file []byte) (rest []byte, err error) {
 // load replaces a key of the target.
 func (im *Import) load(k *rdb.Key) error {
 	key := string(k.Name)
-	switch {
+	switch k.ExpireAtMS = im.postponed(k.ExpireAtMS); {
+	case k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli():
+		im.Add("keys that have expired", key)
+		return nil
 	case k.Database != 0:
 		return im.leaveOut("keys in other databases than 0", key)
 	case k.Skipped != "":
@@ -49,14 +55,16 @@ func (im *Import) load(k *rdb.Key) error {
 		p.value(k)
 		return p.flush()
 	})
-	if admin.Refused(err, "ERR") { // it is beyond a limit of Millrace; half of it must not stay
+	if admin.Refused(err, "ERR") && !whole(k) { // half of it must not stay
 		if _, e := im.target.do("DEL", key); e != nil && !admin.Refused(e, "ERR") {
 			return e
 		}
+	}
+	if admin.Refused(err, "ERR") { // it is beyond a limit of Millrace
 		return im.leaveOut(fmt.Sprintf("keys that were refused (%.60s)", err), key)
 	}
 	if err == nil {
-		im.add("keys", key)
+		im.Add("keys", key)
 	}
 	return err
 }
@@ -98,7 +106,7 @@ func firstRefusal(replies []resp.Value) error {
 
 func (p *pipeline) value(k *rdb.Key) {
 	key, expireAt := string(k.Name), fmt.Sprint(k.ExpireAtMS)
-	if k.Memory <= wholeBytes || k.String != nil {
+	if whole(k) {
 		p.add("RESTORE", key, expireAt, string(k.Payload()), "REPLACE", "ABSTTL")
 		return
 	}

@@ -1,19 +1,33 @@
 package migrate
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
+
+	"millrace/admin"
+	"millrace/kv"
+	"millrace/resp"
 )
 
-func TestWithoutLimit(t *testing.T) {
+func TestSteps(t *testing.T) {
 	for line, want := range map[string]string{
-		"XTRIM s MAXLEN = 5 LIMIT 9":                "XTRIM s MAXLEN = 5",
-		"XADD s IDMP 1 limit MINID = 5 LIMIT 9 7-0": "XADD s IDMP 1 limit MINID = 5 7-0",
-		"XADD limit MAXLEN 5 7-0 limit 9":           "XADD limit MAXLEN 5 7-0 limit 9",
+		"XTRIM s MAXLEN = 5 LIMIT 9":                    "[[XTRIM s MAXLEN = 5]]",
+		"XADD s IDMP 1 limit MINID = 5 LIMIT 9 7-0 f v": "[[XADD s MINID = 5 7-0 f v] [XIDMPRECORD s 1 limit 7-0]]",
+		"XADD s IDMPAUTO p MAXLEN 5 7-0 limit 9":        "[[XADD s MAXLEN 5 7-0 limit 9]]",
+		"HSETEX s KEEPTTL FIELDS 1 a 2.5":               "[[HSET s a 2.5]]",
+		"MSETEX 2 other a s pxat NX PXAT 4":             "[[SET s pxat PXAT 4503599627370500]]",
 	} {
-		if got := strings.Join(withoutLimit(strings.Fields(line)), " "); got != want {
-			t.Errorf("%s: %s", line, got)
+		r := &round{Import: &Import{Options: Options{Match: "*"}, replays: true}, steps: make(map[uint16][]step)}
+		v, _, _ := resp.ParseValue(admin.AppendCommand(nil, strings.Fields(line)...))
+		err := r.take(plainHashSet(v.Elems))
+		var got [][]string
+		for _, s := range r.steps[kv.Slot([]byte("s"))] {
+			got = append(got, s.words)
+		}
+		if fmt.Sprint(got) != want || err != nil {
+			t.Errorf("%s: %v, %v", line, got, err)
 		}
 	}
 }

@@ -23,7 +23,11 @@ const ttlSlackMS = 1000
 // Verify compares the keys of both sides, and counts them as equal, different, missing or only in the cluster. Of streams it compares
 // lengths, last IDs and groups, and with deep all entries and pending entries too. Keys that clients are writing may differ for a moment.
 func (im *Import) Verify(source Server, deep bool) error {
-	from := newPool(im.target.ctx, source)
+	return im.compare(newPool(im.target.ctx, source), deep, func(string) {})
+}
+
+// compare is Verify, and calls wrong with each key that is missing or different, from several goroutines.
+func (im *Import) compare(from *pool, deep bool, wrong func(key string)) error {
 	var differs atomic.Bool
 	err := from.eachKey(im.Match, func(key string) error {
 		var a, b facts
@@ -37,11 +41,14 @@ func (im *Import) Verify(source Server, deep bool) error {
 		case b.kind == "none" && (a.kind == "none" || a.expireAtMS != 0 && a.expireAtMS < time.Now().UnixMilli()+ttlSlackMS):
 		case b.kind == "none":
 			verdict = "missing"
-		case a.kind != b.kind || a.sum != b.sum || max(a.expireAtMS-b.expireAtMS, b.expireAtMS-a.expireAtMS) > ttlSlackMS:
+		case a.kind != b.kind || a.sum != b.sum || max(a.expireAtMS-b.expireAtMS, b.expireAtMS-a.expireAtMS) > ttlSlackMS+a.tookMS+b.tookMS:
 			verdict = "different"
 		}
-		differs.CompareAndSwap(false, verdict == "missing" || verdict == "different")
-		im.add(verdict, key)
+		if verdict == "missing" || verdict == "different" {
+			differs.Store(true)
+			wrong(key)
+		}
+		im.Add(verdict, key)
 		return nil
 	})
 	if err != nil {
@@ -49,12 +56,15 @@ func (im *Import) Verify(source Server, deep bool) error {
 	}
 	err = im.target.eachKey(im.Match, func(key string) error {
 		there, err := from.do("EXISTS", key)
+		if admin.Refused(err, "MOVED") { // it is of another master of a Redis Cluster
+			return nil
+		}
 		if err != nil || there.Int > 0 {
 			return err
 		}
 		here, err := im.target.do("EXISTS", key) // it may have expired meanwhile
 		if here.Int > 0 {
-			im.add("only in the cluster", key)
+			im.Add("only in the cluster", key)
 			differs.CompareAndSwap(false, !im.Replace)
 		}
 		return err
@@ -70,6 +80,7 @@ type facts struct {
 	kind       string
 	foreign    bool
 	expireAtMS int64
+	tookMS     int64  // to ask for it
 	sum        uint64 // of all parts, in any order
 }
 
@@ -77,11 +88,12 @@ func (f *facts) note(parts ...any) { f.sum += xxh3.Hash(fmt.Appendf(nil, "%#v", 
 
 func (f *facts) reader(key string, deep bool) func(*admin.Conn) error {
 	return func(c *admin.Conn) error {
+		began := time.Now()
 		replies, err := c.Pipeline([]string{"TYPE", key}, []string{"PTTL", key})
 		if err = cmp.Or(err, firstRefusal(replies)); err != nil {
 			return err
 		}
-		*f = facts{kind: admin.Plain(replies[0])}
+		*f = facts{kind: admin.Plain(replies[0]), tookMS: time.Since(began).Milliseconds()}
 		if ttl := replies[1].Int; ttl >= 0 {
 			f.expireAtMS = time.Now().UnixMilli() + ttl
 		}

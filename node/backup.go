@@ -29,6 +29,7 @@ const (
 	viewLease = 30 * time.Second
 	// maxBackups bounds the tokens with views on a node.
 	maxBackups = 2
+	maxToken   = 64
 )
 
 var errNoView = errors.New("the view of this backup is closed: its node has restarted, has little room, or has not heard of the backup for 30 s")
@@ -142,6 +143,8 @@ func openPart(n *Node, _ context.Context, argv []string) resp.Value {
 	switch {
 	case s == nil:
 		return errMovedOn
+	case len(argv[0]) > maxToken || argv[1] != fmt.Sprint(s.Status().Shard): // 1 and 01 would be two views
+		return errSyntax
 	case set == nil && len(b.sets) == maxBackups:
 		return resp.Err("OVERLOADED Two other backups are under way, or were killed less than 30 s ago.")
 	case set == nil:

@@ -13,6 +13,7 @@ var mark = Command{
 		Name: "_mark", Arity: 3, Flags: command.Write | command.Fast | command.Internal, Group: "server",
 		Summary: "Marks the place in the log at which replicas are compared.",
 	},
+	Work: valueWork,
 	Run: func(tx *Tx, argv [][]byte) (resp.Value, error) {
 		token, ok := parseUnsigned(argv[1])
 		rate, ok2 := parseUnsigned(argv[2])

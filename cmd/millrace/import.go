@@ -95,7 +95,7 @@ func importCommand() *cobra.Command {
 		case follow && (files || scan || i.spool == ""):
 			return usageError("--follow needs a server in --from and a directory in --spool, and excludes --scan")
 		case files:
-			return im.Files(path)
+			return im.Files(path, kind == "aof")
 		case scan:
 			cmd.PrintErrln("--scan misses writes that come while it runs: stop the writers of the source")
 			return i.withSource(cmd, func(r migrate.Redis) error { return im.Scan(r.Connect) })
@@ -119,7 +119,7 @@ func importCommand() *cobra.Command {
 
 func importVerifyCommand() *cobra.Command {
 	var i importer
-	return i.verb("verify", "Compare all data of the source and the cluster; exit code 12 if it differs", func(cmd *cobra.Command, im *migrate.Import) error {
+	return i.verb("verify", "Compare the values, groups and pending entries of the source and the cluster; exit code 12 if it differs", func(cmd *cobra.Command, im *migrate.Import) error {
 		return i.withSource(cmd, func(r migrate.Redis) error { return im.Verify(r.Connect, true) })
 	})
 }

@@ -73,12 +73,13 @@ func TestArchive(t *testing.T) {
 	mustExec(t, 0, "backup", "init", repo)
 	l := startLoad("archive", 8, c.Nodes[0].Addr.Client)
 	stop := background(t, c.bin, "backup", "archive", repo, addr, "--every=300ms")
-	var backups []struct{ Time, Until time.Time }
+	type backup struct{ Time, Until time.Time }
+	var backups []backup
 	archived := func(least int) {
 		now := time.Now()
 		eventually(t, "the archive reaches the present", func() bool {
 			json.Unmarshal([]byte(mustExec(t, 0, "backup", "list", repo, "-o", "json")), &backups)
-			return len(backups) >= least && backups[len(backups)-1].Until.After(now.Add(time.Second))
+			return len(backups) >= least && slices.ContainsFunc(backups, func(b backup) bool { return b.Until.After(now.Add(time.Second)) })
 		})
 	}
 	archived(1)
@@ -89,8 +90,10 @@ func TestArchive(t *testing.T) {
 	archived(1)
 	mustExec(t, 0, "shard", "split", "2", addr)
 	archived(2)
+	mustExec(t, 0, "backup", "create", repo, addr) // it must not hide the archive from a restore or a prune
+	archived(3)
 	l.end(t, c)
-	archived(2)
+	archived(3)
 	stop()
 	all := idsOf(t, c.Nodes[0], l.streams)
 	c.Close()
@@ -117,6 +120,7 @@ func TestArchive(t *testing.T) {
 	}
 
 	dir := filepath.Join(t.TempDir(), "data")
+	mustExec(t, 0, "backup", "prune", repo, "--keep-last=1", "--keep-daily=0", "--yes")
 	mustExec(t, 0, "backup", "restore", repo, dir)
 	mustExec(t, 0, "doctor", "--data", dir)
 	c = StartOn(t, dir)

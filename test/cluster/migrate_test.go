@@ -111,6 +111,7 @@ func TestMigration(t *testing.T) {
 	if out := mustExec(t, 1, "import", "cutover", from, addr, spool); !strings.Contains(out, "still write") {
 		t.Error(out)
 	}
+	eventually(t, "a key differs", func() bool { return runLines(target, "SET x wrong") == nil })
 	t.Logf("cut-over:\n%s", mustExec(t, 0, "import", "cutover", "--pause-source=5m", from, addr, spool))
 	t.Logf("all entries:\n%s", mustExec(t, 0, "import", "verify", from, addr))
 	for _, ask := range [][]any{{"DBSIZE"}, {"XINFO", "GROUPS", "large"}, {"XINFO", "GROUPS", "jobs"}} {
@@ -139,7 +140,7 @@ func TestImportSources(t *testing.T) {
 	dir := t.TempDir()
 	source, from := startRedis(t, dir, "--appendonly", "yes", "--aof-timestamp-enabled", "yes", "--repl-diskless-sync", "no")
 	fillRedis(t, source)
-	if err := errors.Join(work(source, 1), runLines(source, "RPUSH list a; SADD set a; SADD ints 1; SELECT 1; SET text other; SELECT 0; SAVE")); err != nil {
+	if err := errors.Join(work(source, 1), runLines(source, "MULTI; SET slides v PX 20; PEXPIRE slides 9999999; EXEC; RPUSH list a; SADD set a; SADD ints 1; SELECT 1; SET text other; SELECT 0; SAVE")); err != nil {
 		t.Fatal(err)
 	}
 	n := Start(t, Options{Nodes: 1, Args: []string{"--enable-flush"}}).Nodes[0]
