@@ -42,6 +42,7 @@ const (
 	SystemSection  = 'n' // package stream: counts of a section; see section.go there
 	SystemCleanup  = 'c' // package stream: groups with leftovers; see leftovers.go there
 	SystemPolicies = 'p' // package stream: the parameter stream-policies; see policyrules.go there
+	SystemMirrors  = 'm' // package stream: the mirrors; see mirror.go there
 	SystemAgenda   = 't' // package stream: the times at which streams have work to do; see agenda.go there
 	SystemExpiry   = 'x' // package stream: the deadlines of names, in order; see expiry.go there
 )

@@ -114,6 +114,8 @@ type Config struct {
 	EnableDebug bool
 	// EnableFlush lets clients remove all data of the cluster with FLUSHALL and FLUSHDB.
 	EnableFlush bool
+	// MirrorPasswordFile has the password for the sources of mirrors. It is read for each connection.
+	MirrorPasswordFile string
 	// Audit gets the audit log; see router.Config. nil: there is none.
 	Audit *slog.Logger
 	// Console says whether HTTPAddr serves the console: on, read-only or off.

@@ -34,6 +34,7 @@ var parts = subcommands{
 	"history": {min: 1, max: maxSeries + 2, run: historyPart},
 	"events":  {max: 4, run: eventsPart},
 	"digest":  {min: 1, max: 1, run: digestPart},
+	"mirrors": {run: mirrorsPart},
 	"open":    {min: 2, max: 2, run: openPart},
 	"piece":   {min: 4, max: 4, run: piecePart},
 	"log":     {min: 3, max: 3, run: logPart},

@@ -42,10 +42,15 @@ type leaderHints interface {
 // returned as an error. While the command is known to be not done, do repeats it until
 // ctx ends or leaderCallTimeout has passed. It never repeats a command in doubt.
 func (l *leaderCaller) do(ctx context.Context, shard uint32, kind call.Kind, argv ...[]byte) (resp.Value, error) {
+	return l.doAll(ctx, shard, kind, [][][]byte{argv})
+}
+
+// doAll is do for one or several commands. Several are a transaction, with an array as its reply.
+func (l *leaderCaller) doAll(ctx context.Context, shard uint32, kind call.Kind, cmds [][][]byte) (resp.Value, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 	defer cancel()
 	for {
-		v, err := l.try(ctx, shard, kind, argv)
+		v, err := l.try(ctx, shard, kind, cmds)
 		switch {
 		case err == nil && v.IsErr():
 			return v, errors.New(string(v.Str))
@@ -64,12 +69,12 @@ func (l *leaderCaller) do(ctx context.Context, shard uint32, kind call.Kind, arg
 
 // try sends the command to the believed leader. If that node does not lead and another
 // leader is found, try sends the command once more, to the other one.
-func (l *leaderCaller) try(ctx context.Context, shard uint32, kind call.Kind, argv [][]byte) (resp.Value, error) {
+func (l *leaderCaller) try(ctx context.Context, shard uint32, kind call.Kind, cmds [][][]byte) (resp.Value, error) {
 	node, term := l.leaders.Get(shard)
 	err := error(&call.NotLeader{})
 	if node != "" {
 		var v resp.Value
-		if v, err = l.ask(ctx, node, newCall(shard, term, kind, argv)); err == nil || errors.Is(err, call.ErrInDoubt) {
+		if v, err = l.ask(ctx, node, newCall(shard, term, kind, cmds...)); err == nil || errors.Is(err, call.ErrInDoubt) {
 			return v, err
 		}
 		l.learn(shard, err)
@@ -81,7 +86,7 @@ func (l *leaderCaller) try(ctx context.Context, shard uint32, kind call.Kind, ar
 	if next == "" || newer == term && next == node {
 		return resp.Value{}, err
 	}
-	return l.ask(ctx, next, newCall(shard, newer, kind, argv))
+	return l.ask(ctx, next, newCall(shard, newer, kind, cmds...))
 }
 
 // find asks nodes, one after the other, which node leads the shard, until one of them
@@ -109,8 +114,8 @@ func (l *leaderCaller) learn(shard uint32, err error) {
 }
 
 // newCall returns a call that lacks its time-out and Done; ask sets those.
-func newCall(shard uint32, term uint64, kind call.Kind, argv [][]byte) *call.Call {
-	return &call.Call{Shard: shard, Term: term, Kind: kind, Cmds: [][][]byte{argv}, Proto: 3}
+func newCall(shard uint32, term uint64, kind call.Kind, cmds ...[][]byte) *call.Call {
+	return &call.Call{Shard: shard, Term: term, Kind: kind, Cmds: cmds, Multi: len(cmds) > 1, Proto: 3}
 }
 
 // ask submits c to a node and waits for the answer. If none comes before ctx ends, the

@@ -44,6 +44,9 @@ func TestMetrics(t *testing.T) {
 	if !await(t.Context(), func() bool { r.census.Refresh(ctx); return census.Sum(r.census.Tables()).Entries == 1 }) {
 		t.Fatal("the stream is not counted")
 	}
+	if v := r.changeMirror(ctx, "m", "paused", "m:", "host:1", "c"); v.IsErr() || !await(t.Context(), func() bool { return r.puller.Progress() != nil }) {
+		t.Fatalf("no mirror: %s", v.Str)
+	}
 	families := scraped(t, r.Node)
 	t.Run("names", func(t *testing.T) { testNames(t, families) })
 	t.Run("page", func(t *testing.T) { testMetricsPage(t, families) })

@@ -18,6 +18,7 @@ import (
 	"millrace/internal/account"
 	"millrace/internal/level"
 	"millrace/internal/repeat"
+	"millrace/mirror"
 	"millrace/node/census"
 	"millrace/node/gossip"
 	"millrace/node/history"
@@ -67,6 +68,7 @@ type Node struct {
 	series  map[string]*history.Series // by name; the map never changes
 	logged  history.Events
 	backups backupViews
+	puller  *mirror.Puller
 	gathers chan struct{}   // holds a value for each gather that runs
 	tracer  *tracing.Tracer // nil: nothing is traced
 
@@ -136,7 +138,7 @@ func newNode(cfg Config) *Node {
 		failed: make(chan error, 1), stopping: make(chan struct{}), started: time.Now(),
 		stages: newStageMetrics(), series: newSeries(), gathers: make(chan struct{}, maxGathers),
 	}
-	n.census, n.backups.sets = n.newCensus(), make(map[string]*viewSet)
+	n.census, n.puller, n.backups.sets = n.newCensus(), n.newPuller(), make(map[string]*viewSet)
 	if cfg.RequirePass != "" && len(cfg.Secret) == 0 {
 		n.cfg.Secret = []byte(randomID())
 	}

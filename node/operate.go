@@ -8,6 +8,7 @@ import (
 	"millrace/call"
 	"millrace/node/census"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 // operations are the subcommands of MILLRACE, with which an administrator operates the cluster. Any
@@ -31,6 +32,17 @@ var operations = subcommands{
 	"backup log":   {usage: "BACKUP LOG shard after until", summary: "The records after an index, up to a time.", min: 3, max: 3, run: backupLog},
 	"backup keep":  {usage: "BACKUP KEEP token", summary: "Keep the views for another 30 seconds.", min: 1, max: 1, run: backupLease("keep")},
 	"backup close": {usage: "BACKUP CLOSE token", summary: "Close the views.", min: 1, max: 1, run: backupLease("close")},
+
+	"mirror create":  {usage: "MIRROR CREATE name from prefix [PAUSED]", summary: "Copy the streams with a prefix from another cluster.", min: 3, max: 4, run: mirrorCreate},
+	"mirror list":    {usage: "MIRROR LIST", summary: "Show the mirrors with their lags.", run: mirrorList},
+	"mirror pause":   {usage: "MIRROR PAUSE name", summary: "Stop copying for a while.", min: 1, max: 1, run: mirrorState(stream.MirrorPaused)},
+	"mirror resume":  {usage: "MIRROR RESUME name", summary: "Go on copying.", min: 1, max: 1, run: mirrorState(stream.MirrorFollowing)},
+	"mirror promote": {usage: "MIRROR PROMOTE name", summary: "Stop copying for good, and let clients write.", min: 1, max: 1, run: mirrorState(stream.MirrorPromoted)},
+	"mirror drop":    {usage: "MIRROR DROP name", summary: "The same, and forget the mirror.", min: 1, max: 1, run: mirrorState(stream.MirrorDropped)},
+
+	"feed id":      {usage: "FEED ID", summary: "For the mirrors of other clusters: the ID of this one.", run: feedID},
+	"feed heads":   {usage: "FEED HEADS cluster cursor prefix", summary: "Some streams with their last IDs and groups.", min: 3, max: 3, run: feed("HEADS")},
+	"feed entries": {usage: "FEED ENTRIES cluster key from to", summary: "Some entries of a stream.", min: 4, max: 4, run: feed("ENTRIES")},
 
 	"node list":         {usage: "NODE LIST", summary: "Show the state, the leaderships and the replicas of each node.", run: nodeList},
 	"node drain":        {usage: "NODE DRAIN node [seconds]", summary: "Move all leaderships away from a node, and keep them away, for good or for a time.", min: 1, max: 2, run: nodeDrain},

@@ -46,6 +46,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.census.Run(partsCtx) })
 	g.Go(func() error { return n.recordSeries(partsCtx) })
 	g.Go(func() error { return n.watchBackups(partsCtx) })
+	g.Go(func() error { return n.puller.Run(partsCtx, n.log) })
 	for range partWorkers {
 		g.Go(func() error { return n.serveParts(partsCtx) })
 	}

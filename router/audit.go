@@ -34,7 +34,7 @@ var (
 	// missing, because queues send them for each entry.
 	destroys = map[string]bool{"del": true, "unlink": true, "xsetid": true, "xgroup|destroy": true, "xgroup|delconsumer": true, "xgroup|setid": true}
 	// polled are sent by monitors every few seconds. They must also work when the disk of the audit log is full.
-	polled = map[string]bool{"info": true, "millrace|status": true, "millrace|ready": true, "millrace|events": true}
+	polled = map[string]bool{"info": true, "millrace|status": true, "millrace|ready": true, "millrace|events": true, "millrace|feed": true}
 )
 
 func (c *conn) audited(cmd *command.Command) bool {

@@ -91,6 +91,9 @@ func runDue(tx *Tx, argv [][]byte) (resp.Value, error) {
 	return resp.OK, err
 }
 
+// mirroredPauseMS is the time between two looks whether a stream with work is still mirrored.
+const mirroredPauseMS = 10_000
+
 // work calls all duties of h, and notes when it is due again. It returns how many units that took.
 func (tx *Tx) work(h *Head, most int) (units int, err error) {
 	units = 1
@@ -103,6 +106,9 @@ func (tx *Tx) work(h *Head, most int) (units int, err error) {
 	}
 	if err := tx.setAgenda(h, 0); err != nil {
 		return units, err
+	}
+	if tx.mirrorOf(h.Name) != nil { // only the source changes it
+		return units, tx.wake(h, tx.NowMS+mirroredPauseMS)
 	}
 	added, pending := h.Added, h.Pending
 	n, err := tx.doDuties(h, duties, most-units)

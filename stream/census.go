@@ -113,22 +113,29 @@ func (c *censusWalk) stream(name []byte) (*Head, error) {
 
 // groups returns the rows of the groups of h from a name on: at least one, and more until the step ends.
 func (c *censusWalk) groups(h *Head, from []byte) (resp.Value, error) {
-	if h.GroupCount == 0 {
-		return resp.Array(), nil
-	}
 	var rows []resp.Value
-	prefix := append(slices.Clip(h.prefix), kindGroup)
-	err := c.tx.scanHot(slices.Concat(prefix, from), after(prefix), func(key, value []byte) (bool, error) {
-		g, err := decodeGroup(key[len(prefix):], value)
-		if err != nil {
-			return false, err
-		}
-		c.read(g.name)
+	err := c.eachGroup(h, from, func(g *group) (bool, error) {
 		row, err := c.group(h, g)
 		rows = append(rows, row)
 		return c.work < censusStep, err
 	})
 	return resp.Array(rows...), err
+}
+
+// eachGroup calls f with the groups of h from a name on, until it returns false or an error.
+func (c *censusWalk) eachGroup(h *Head, from []byte, f func(*group) (bool, error)) error {
+	if h.GroupCount == 0 {
+		return nil
+	}
+	prefix := append(slices.Clip(h.prefix), kindGroup)
+	return c.tx.scanHot(slices.Concat(prefix, from), after(prefix), func(key, value []byte) (bool, error) {
+		g, err := decodeGroup(key[len(prefix):], value)
+		if err != nil {
+			return false, err
+		}
+		c.read(g.name)
+		return f(g)
+	})
 }
 
 func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {

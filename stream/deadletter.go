@@ -116,7 +116,7 @@ func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if to == h || !tx.mayAppend(to) { // to is h after a RENAME
+	if to == h || !tx.mayAppend(to) || tx.mirrorOf(name) != nil { // to is h after a RENAME
 		p.stuckMS = min(max(2*p.stuckMS, minStuckMS), maxStuckMS)
 		p.stuckUntilMS = uint64(tx.NowMS) + p.stuckMS
 		return false, tx.stepRead(len(raw))

@@ -3,6 +3,7 @@ package stream
 import (
 	"encoding/binary"
 	"fmt"
+
 	"millrace/kv"
 )
 
@@ -33,6 +34,7 @@ const (
 //	|      |          | policy (policy.go) | ends (ends.go)                      |
 //	|      |          | tend (retryduty.go)                                      |
 //	|      |          | sched (scheduled.go) | compaction (compaction.go)        |
+//	|      | u8 = 5   | the same, and then: origin: epoch, number: uvarints      |
 //	+------+----------+----------------------------------------------------------+
 //
 //	a string:
@@ -78,6 +80,8 @@ type Head struct {
 
 	Fence uint64 // the least fence that lets a writer add entries; zero: none is needed; see fence.go
 
+	Origin Origin // see mirror.go
+
 	// AgendaMS is the time of the stream on the agenda (agenda.go); zero: it is not there. Only Tx.setAgenda and
 	// Tx.dropName change it.
 	AgendaMS int64
@@ -122,6 +126,7 @@ type Head struct {
 const (
 	headVersion     = 3
 	headVersionMore = 4
+	headVersionCopy = 5 // of a stream that a mirror has written
 )
 
 // more reports whether h has something that only version 4 can store.
@@ -130,6 +135,9 @@ func (h *Head) more() bool {
 }
 
 func (h *Head) version() byte {
+	if h.Origin.Epoch != 0 {
+		return headVersionCopy
+	}
 	if h.more() {
 		return headVersionMore
 	}
@@ -164,7 +172,8 @@ func (h *Head) keyCount() uint64 {
 }
 
 func (h *Head) append(b []byte) []byte {
-	b = append(b, byte(h.Type), h.version())
+	v := h.version()
+	b = append(b, byte(h.Type), v)
 	b = binary.AppendVarint(b, h.ExpireAtMS)
 	b = binary.AppendUvarint(b, h.Modified)
 	b = binary.AppendUvarint(b, h.Number)
@@ -185,10 +194,13 @@ func (h *Head) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, h.Chunks)
 	b = h.Tail.append(h.Tail.First.appendShort(b))
 	b = h.trimmed.append(h.held.append(h.IDMP.append(b)))
-	if h.more() {
+	if v >= headVersionMore {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, h.Fence), uint64(h.AgendaMS))
 		b = h.ends.append(h.policy.append(b))
 		b = h.compaction.append(h.sched.append(h.tend.append(b)))
+	}
+	if v == headVersionCopy {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, h.Origin.Epoch), h.Origin.Number)
 	}
 	return b
 }
@@ -197,7 +209,7 @@ func decodeHead(name, b []byte) (*Head, error) {
 	r := recordReader{b: b}
 	h := &Head{Name: append([]byte(nil), name...), Type: Type(r.u8())}
 	v := r.u8()
-	if v != headVersion && (v != headVersionMore || h.Type != TypeStream) || h.Type < TypeStream || h.Type > TypeZSet {
+	if v != headVersion && (v != headVersionMore && v != headVersionCopy || h.Type != TypeStream) || h.Type < TypeStream || h.Type > TypeZSet {
 		return nil, fmt.Errorf("stream: head of %q has type %d, version %d: not known here", name, h.Type, v)
 	}
 	h.ExpireAtMS, h.Modified, h.Number = r.varint(), r.uvarint(), r.uvarint()
@@ -218,10 +230,13 @@ func decodeHead(name, b []byte) (*Head, error) {
 	h.Chunks = r.uvarint()
 	h.Tail = readChunk(r.shortID(), &r)
 	h.IDMP, h.held, h.trimmed = readIDMP(&r), readHeld(&r), readTrimmed(&r)
-	if v == headVersionMore {
+	if v >= headVersionMore {
 		h.Fence, h.AgendaMS = r.uvarint(), int64(r.uvarint())
 		h.policy, h.ends = readPolicy(&r), readEnds(&r)
 		h.tend, h.sched, h.compaction = readTend(&r), readSched(&r), readCompaction(&r)
+	}
+	if v == headVersionCopy {
+		h.Origin = Origin{r.uvarint(), r.uvarint()}
 	}
 	return h, r.err("head", name)
 }

@@ -3,8 +3,9 @@ package stream
 import (
 	"encoding/binary"
 	"fmt"
-	"millrace/kv"
 	"strings"
+
+	"millrace/kv"
 )
 
 // PrintRecord describes a key of the state and its value in words, for the dump tool, for
@@ -143,7 +144,7 @@ func printSystem(tag byte, value []byte) (string, error) {
 			return "", err
 		}
 		return fmt.Sprintf("names=%d expires=%d dueMS=%d cleanups=%d", s.names, s.deadlines.count, s.deadlines.firstMS, s.cleanups) + s.agenda.print(), nil
-	case tag == kv.SystemPolicies:
+	case tag == kv.SystemPolicies, tag == kv.SystemMirrors:
 		return fmt.Sprintf("%q", value), nil
 	case tag != kv.SystemState:
 		return fmt.Sprintf("%x", value), nil // package shard knows its format

@@ -37,7 +37,9 @@ func (tx *Tx) applyPolicies() error {
 			continue
 		}
 		r := retention{tx: tx, h: h, left: retainChunks}
-		if err := r.run(); err != nil {
+		if tx.mirrorOf(h.Name) != nil {
+			r.nextMS = tx.NowMS + mirroredPauseMS
+		} else if err := r.run(); err != nil {
 			return err
 		}
 		if r.nextMS != 0 {

@@ -36,12 +36,17 @@ func (s *State) Split(b kv.Batch, at uint16) error {
 			return fmt.Errorf("stream: write a system record: %w", err)
 		}
 	}
-	policies, ok, err := b.Get(kv.SystemKey(s.firstSlot, kv.SystemPolicies))
-	if err == nil && ok {
-		err = b.Set(kv.SystemKey(at, kv.SystemPolicies), policies)
-	}
 	s.Reset()
-	return err
+	for _, tag := range []byte{kv.SystemPolicies, kv.SystemMirrors} {
+		value, ok, err := b.Get(kv.SystemKey(s.firstSlot, tag))
+		if err == nil && ok {
+			err = b.Set(kv.SystemKey(at, tag), value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // count sets the counts of s to the sums over the sections of the slots first to last.

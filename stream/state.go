@@ -54,6 +54,7 @@ type State struct {
 
 	rules       []policyRule // of stream-policies; see Tx.policies
 	rulesLoaded bool
+	mirrors     []Mirror // loaded with sys
 
 	withRecent int // about the number of cached heads with copies of entries; see maxRecentStreams
 
@@ -93,6 +94,9 @@ func NewState(firstSlot, lastSlot uint16) *State {
 func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
 	if s.sys == nil {
 		sys, err := loadSystem(b, s.firstSlot)
+		if err == nil {
+			s.mirrors, err = loadMirrors(b, s.firstSlot)
+		}
 		if err != nil {
 			return nil, nil, err
 		}
@@ -141,6 +145,9 @@ func (s *State) run(cmds [][][]byte) ([]resp.Value, error) {
 	}
 	for i, argv := range cmds {
 		c, refusal := Lookup(argv)
+		if len(s.mirrors) > 0 && c != nil && refusal == nil {
+			refusal = s.tx.refuseMirrored(c, argv)
+		}
 		switch {
 		case refusal != nil:
 			replies[i] = *refusal

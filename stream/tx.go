@@ -36,6 +36,8 @@ type Tx struct {
 	noSpace bool      // whether the leader has said that the disks are nearly full; see WithoutSpace
 	changed bool      // whether the command has changed a name
 
+	mirroring bool // whether a mirror has sent the call; see _MIRRORED
+
 	reply [1]resp.Value // of a read that is a single command
 
 	listBuf          []byte     // for the next entryList of a read; nil: it is taken, or there is none

@@ -61,6 +61,8 @@ var keyWorkLines = map[string][]string{
 	"_expire":          {"_EXPIRE"},
 	"_flush":           {"_FLUSH"},
 	"_mark":            {"_MARK 1 1"},
+	"_mirror":          {"_MIRROR m following mirrored: host:1 c"},
+	"_mirrored":        {"_MIRRORED s 1 0-0 1"},
 	"_setting":         {"_SETTING stream-node-max-entries 7"},
 }
 

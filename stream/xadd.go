@@ -219,10 +219,10 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 			}
 		}
 	}
-	if refusal := a.cond.check(fence, last); refusal != nil {
+	if refusal := a.cond.check(fence, last); refusal != nil && !tx.mirroring {
 		return *refusal, nil
 	}
-	if h != nil && h.policy != nil {
+	if h != nil && h.policy != nil && !tx.mirroring {
 		if refusal, err := tx.full(h); err != nil || refusal != nil {
 			return refused(refusal, err)
 		}

@@ -86,13 +86,13 @@ func runXSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return refused(refusal, err)
 	case h == nil:
 		return errNoSuchKey, nil
-	case h.Fence != 0:
+	case h.Fence != 0 && !tx.mirroring:
 		return *fenced(h.Fence), nil
-	case a.last.Less(h.MaxDeleted):
+	case a.last.Less(h.MaxDeleted) && !tx.mirroring:
 		return errSetIDDeleted, nil
 	case h.Length > 0 && a.last.Less(h.LastEntry):
 		return errSetIDSmall, nil
-	case h.Length > 0 && a.added >= 0 && h.Length > uint64(a.added):
+	case h.Length > 0 && a.added >= 0 && h.Length > uint64(a.added) && !tx.mirroring:
 		return errSetIDLength, nil
 	}
 	if a.last.Less(h.Last) {
@@ -103,9 +103,11 @@ func runXSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 	}
-	h.Last = a.last
+	if h.Last = a.last; h.Last.Less(h.MaxDeleted) { // a mirror has taken the last entries back
+		h.MaxDeleted = h.Last
+	}
 	if a.added >= 0 {
-		h.Added = uint64(a.added)
+		h.Added = max(uint64(a.added), h.Length)
 	}
 	if !a.maxDeleted.IsZero() {
 		h.MaxDeleted = a.maxDeleted

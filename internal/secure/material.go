@@ -126,3 +126,15 @@ func (m *Material) EndsSoon(now time.Time) bool {
 	life := m.chain[0].NotAfter.Sub(m.chain[0].NotBefore)
 	return m.Expires.Sub(now) < min(alarm, life/4)
 }
+
+// AsClient returns the settings for a connection to another server, with the certificate and the authorities of s.
+// If s is nil or has no authorities, those of the system count.
+func (s *Store) AsClient(host string) *tls.Config {
+	c := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
+	if s != nil {
+		if c.Certificates = []tls.Certificate{s.Material().Cert}; s.Files().CA != "" {
+			c.RootCAs = s.Material().authorities
+		}
+	}
+	return c
+}

@@ -1,0 +1,31 @@
+package admin
+
+import "slices"
+
+// Mirror is a row of MILLRACE MIRROR LIST.
+type Mirror struct {
+	Name    string `json:"name"`
+	Prefix  string `json:"prefix"`
+	From    string `json:"from"`
+	Cluster string `json:"cluster"` // the ID of the source
+	State   string `json:"state"`   // following, paused or promoted; mixed if the shards disagree
+	// LagMS says that all writes which the source had acknowledged so long ago are here; -1: that is not known.
+	LagMS      int64  `json:"lag_ms"`
+	LagEntries uint64 `json:"lag_entries"` // that the last round found missing
+	Problem    string `json:"problem,omitempty"`
+}
+
+// Mirrors returns the mirrors of the cluster, by name.
+func (c *Conn) Mirrors() (all []Mirror, err error) {
+	err = c.Operate(&all, "MIRROR", "LIST")
+	return all, err
+}
+
+// Mirror returns the mirror with a name. It is zero if there is none.
+func (c *Conn) Mirror(name string) (Mirror, error) {
+	all, err := c.Mirrors()
+	if i := slices.IndexFunc(all, func(m Mirror) bool { return m.Name == name }); i >= 0 {
+		return all[i], err
+	}
+	return Mirror{}, err
+}

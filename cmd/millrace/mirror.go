@@ -1,0 +1,124 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+	"millrace/migrate"
+	"millrace/mirror"
+	"millrace/stream"
+)
+
+func mirrorCommand() *cobra.Command {
+	var o operator
+	state := func(verb, short, effect string, final bool) *cobra.Command {
+		return o.change(verb+" NAME", short, final, func(in *invocation) (admin.Plan, error) {
+			return admin.Plan{Words: []string{"MILLRACE", "MIRROR", strings.ToUpper(verb), in.args[0]}, Effect: effect}, nil
+		})
+	}
+	const ends = "Clients may write to its streams. Entries that it has not copied yet stay behind, and it cannot be resumed."
+	return group("mirror", "Keep copies of the streams of another cluster, and take over from it",
+		mirrorCreateCommand(),
+		o.verb("list", "Show the mirrors with their lags", o.printMirrors),
+		state("pause", "Stop copying for a while", "Copies nothing. Clients still cannot write to its streams.", false),
+		state("resume", "Go on copying", "Copies all that is missing.", false),
+		mirrorVerifyCommand(),
+		state("promote", "Take over from a source that is lost", ends, true),
+		mirrorFailBackCommand(),
+		state("drop", "Forget a mirror, and keep its streams", ends, true))
+}
+
+func (o *operator) printMirrors(in *invocation) error {
+	all, err := in.Mirrors()
+	if err != nil {
+		return err
+	}
+	return printRows(o, in.out, all, columns.Of[admin.Mirror]{Head: "NAME,STREAMS,STATE,#LAG,#ENTRIES,FROM,PROBLEM", Row: func(m admin.Mirror) []any {
+		lag := "-"
+		if m.LagMS >= 0 {
+			lag = admin.Age(m.LagMS)
+		}
+		return []any{admin.Text(m.Name), admin.Text(m.Prefix + "*"), m.State, lag, int64(m.LagEntries), admin.Text(m.From), admin.Text(m.Problem)}
+	}})
+}
+
+func mirrorCreateCommand() *cobra.Command {
+	var o operator
+	var from, prefix string
+	cmd := o.change("create NAME", "Begin to copy streams, or give a mirror other addresses", true, func(in *invocation) (admin.Plan, error) {
+		if from == "" || strings.HasSuffix(prefix, "*") {
+			return admin.Plan{}, usageError("--from is required, and --prefix is no pattern")
+		}
+		return admin.Plan{Words: []string{"MILLRACE", "MIRROR", "CREATE", in.args[0], from, prefix}, Effect: mirrorEffect(prefix)}, nil
+	})
+	cmd.Flags().StringVar(&from, "from", "", "`addresses` at which the nodes reach the source, with commas: HOST:PORT or redis[s]://[USER@]HOST:PORT")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "`text` with which the names of the streams begin")
+	return cmd
+}
+
+func mirrorEffect(prefix string) string {
+	return fmt.Sprintf("Clients cannot write to %v here. Entries there that the source lacks move to %s*.", admin.Text(prefix+"*"), stream.Unmirrored)
+}
+
+// withOther calls use with a connection to another cluster, as the same user and with the same certificates.
+func (o *operator) withOther(ctx context.Context, addresses string, use func(*admin.Conn) error) error {
+	other := *o
+	other.addr = regexp.MustCompile(`(rediss?://)?([^,@]*@)?`).ReplaceAllString(addresses, "")
+	other.secure.on = strings.HasPrefix(addresses, "rediss:")
+	return other.with(ctx, use)
+}
+
+func mirrorVerifyCommand() *cobra.Command {
+	var o operator
+	return o.endless(o.verb("verify NAME", "Compare all entries with those of the source; exit code 12 if a copy lacks one", func(in *invocation) error {
+		var self string
+		m, err := in.Mirror(in.args[0])
+		if err = cmp.Or(err, in.Operate(&self, "FEED", "ID")); err != nil || m.State == "" {
+			return cmp.Or(err, errors.New("there is no such mirror"))
+		}
+		var t migrate.Tally
+		err = o.withOther(in.ctx, m.From, func(source *admin.Conn) error {
+			return mirror.Verify(in.ctx, mirror.Over(in.Conn, self), mirror.Over(source, m.Cluster), m.Prefix, t.Add)
+		})
+		if slices.ContainsFunc(t.Counts(), func(c migrate.Count) bool { return c.Kind == mirror.Different }) {
+			err = cmp.Or(err, migrate.ErrDiffers)
+		}
+		return cmp.Or(o.printCounts(in.out, t.Counts()), err)
+	}))
+}
+
+func mirrorFailBackCommand() *cobra.Command {
+	var o operator
+	from := ""
+	cmd := o.endless(o.verb("failback NAME", "Move the writes back to this cluster from the one that was promoted; may be repeated", func(in *invocation) error {
+		if from == "" {
+			return usageError("--from is required")
+		}
+		return o.withOther(in.ctx, from, func(other *admin.Conn) error {
+			f := mirror.FailBack{Name: in.args[0], Here: in.Conn, There: other, From: from, Progress: occasionally()}
+			f.Confirm = func(prefix string, scheduled uint64) error {
+				if scheduled > 0 {
+					in.cmd.PrintErrf("%d delayed or repeating entries stay in the other cluster, and wait there until its next promotion.\n", scheduled)
+				}
+				return o.confirm(in.cmd, mirrorEffect(prefix)+" When all is copied, only this cluster takes writes.")
+			}
+			if err := f.Run(in.ctx); err != nil {
+				return err
+			}
+			newProgress().end()
+			in.cmd.PrintErrf("Point your clients to %s. The other cluster is its mirror again. millrace stream list '%s*' shows entries that were set aside.\n", o.addr, stream.Unmirrored)
+			return nil
+		})
+	}))
+	cmd.Flags().StringVar(&from, "from", "", "`addresses` of the promoted cluster, as for create")
+	return cmd
+}

@@ -1,0 +1,90 @@
+package mirror
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"millrace/resp"
+	"millrace/stream"
+)
+
+// rewind makes a stream that clients have written the beginning of the source's. With 1 2 3 here and 1 2 4 there, entry 3 is set
+// aside, and the next round copies 4.
+func (c *copier) rewind(ctx context.Context) error {
+	common, err := c.lastCommon(ctx)
+	if err == nil && common != c.here.Last {
+		err = c.cut(ctx, common)
+	}
+	switch {
+	case err != nil:
+		return err
+	case c.there.Number == 0 && c.here.Scheduled == 0:
+		return c.write(ctx, 0, []string{"DEL", c.name})
+	}
+	return c.write(ctx, c.there.Number, []string{"XSETID", c.name, common.String()}, []string{"PERSIST", c.name})
+}
+
+// lastCommon returns the last entry that both sides have, and before which this side lacks none. It returns 0-0 if there is none.
+func (c *copier) lastCommon(ctx context.Context) (stream.ID, error) {
+	gap, err := c.firstGap(ctx, c.Feed, c.source)
+	if err != nil {
+		return stream.ID{}, err
+	}
+	for page, err := range c.Feed.pages(ctx, &c.here, cmp.Or(gap, c.here.Last), stream.ID{}) {
+		var own []stream.FeedEntry
+		if err == nil {
+			own, err = c.source.lacks(ctx, &c.there, page)
+		}
+		if err != nil {
+			return stream.ID{}, err
+		}
+		for i, e := range page {
+			if i == len(own) || own[i].ID != e.ID {
+				return e.ID, nil
+			}
+		}
+	}
+	return stream.ID{}, nil
+}
+
+// cut deletes the entries after an ID.
+func (c *copier) cut(ctx context.Context, after stream.ID) error {
+	from, _ := after.Succ() // the last ID is greater
+	for page, err := range c.Feed.pages(ctx, &c.here, from, c.here.Last) {
+		remove := []string{"XDEL", c.name}
+		for _, e := range page {
+			remove = append(remove, e.ID.String())
+		}
+		if err == nil {
+			err = c.setAside(ctx, page)
+		}
+		if err == nil {
+			err = c.write(ctx, 0, remove)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// setAside adds the entries that the source lacks to another stream. It may be repeated, because they keep their IDs.
+func (c *copier) setAside(ctx context.Context, page []stream.FeedEntry) error {
+	own, err := c.source.lacks(ctx, &c.there, page)
+	if err != nil || len(own) == 0 {
+		return err
+	}
+	if err := c.write(ctx, 0); err != nil { // after a promotion, they are the entries of clients
+		return err
+	}
+	aside := fmt.Sprintf("%s%d:%s", stream.Unmirrored, c.epoch, c.name)
+	if len(aside) > stream.MaxKeyLen {
+		aside = fmt.Sprintf("%.200s:%x", aside, sha256.Sum256([]byte(c.name)))
+	}
+	replies, err := c.Write(ctx, aside, appends(aside, own))
+	return cmp.Or(err, refusalIn(slices.DeleteFunc(replies, func(v resp.Value) bool { return bytes.Contains(v.Str, []byte("equal or smaller")) })))
+}

@@ -1,0 +1,197 @@
+package stream
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"millrace/command"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// Mirror says that the streams whose names begin with Prefix are copies from another cluster. Each shard stores
+// all mirrors as JSON in a system key. Package mirror does the copying.
+type Mirror struct {
+	Name    string `json:"name"`
+	Prefix  string `json:"prefix"`
+	From    string `json:"from"`    // addresses of the source, with commas
+	Cluster string `json:"cluster"` // its ID
+	State   string `json:"state"`
+	Epoch   uint64 `json:"epoch"` // the shard's time when the mirror was created
+}
+
+// The states of a mirror.
+const (
+	MirrorFollowing = "following" // only the mirror writes
+	MirrorPaused    = "paused"    // nobody writes
+	MirrorPromoted  = "promoted"  // only clients write, for good
+	MirrorDropped   = "dropped"   // the same, and it is not stored
+)
+
+// Unmirrored begins the names of streams with entries that a mirror has set aside. No mirror has these names.
+const Unmirrored = "unmirrored:"
+
+const maxMirrors, maxMirrorWord = 16, 1024
+
+// Origin tells of which stream another one is the copy. It is zero for a stream that no mirror has written.
+type Origin struct {
+	Epoch  uint64 // of the mirror
+	Number uint64 // Head.Number at the source
+}
+
+// _MIRROR name state [prefix from cluster]: changes the state of a mirror. With all words it creates the mirror, or gives it other addresses.
+// It may be repeated.
+var mirrorCmd = Command{
+	Command: command.Command{
+		Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
+		Summary: "Creates or changes a mirror in one shard.",
+	},
+	Work: valueWork,
+	Run:  runMirror,
+}
+
+func runMirror(tx *Tx, argv [][]byte) (resp.Value, error) {
+	m := Mirror{Name: string(argv[1]), State: string(argv[2]), Epoch: uint64(max(tx.NowMS, 1))}
+	if len(argv) != 3 && len(argv) != 6 || !slices.Contains([]string{MirrorFollowing, MirrorPaused, MirrorPromoted, MirrorDropped}, m.State) ||
+		slices.ContainsFunc(argv, func(w []byte) bool { return len(w) > maxMirrorWord || !utf8.Valid(w) }) {
+		return command.ErrSyntax, nil
+	}
+	if len(argv) == 6 {
+		m.Prefix, m.From, m.Cluster = string(argv[3]), string(argv[4]), string(argv[5])
+	}
+	all, err := withMirror(slices.Clone(tx.state.mirrors), m)
+	if err != nil {
+		return resp.Err("ERR " + err.Error()), nil
+	}
+	tx.state.mirrors = all
+	b, err := json.Marshal(all)
+	return resp.OK, firstError(err, tx.batch.Set(kv.SystemKey(tx.firstSlot, kv.SystemMirrors), b))
+}
+
+// withMirror returns all mirrors after a change. Without From, m only names a mirror and its new state.
+func withMirror(all []Mirror, m Mirror) ([]Mirror, error) {
+	var old Mirror
+	if i := slices.IndexFunc(all, func(o Mirror) bool { return o.Name == m.Name }); i >= 0 {
+		old = all[i]
+		all = slices.Delete(all, i, i+1)
+	}
+	switch {
+	case m.State == MirrorDropped:
+		return all, nil
+	case m.From == "" && !old.holds() && old.State != m.State:
+		return nil, fmt.Errorf("there is no mirror %q, or it was promoted", m.Name)
+	case m.From == "":
+		old.State = m.State
+		return append(all, old), nil
+	case len(all) == maxMirrors:
+		return nil, fmt.Errorf("a cluster has at most %d mirrors", maxMirrors)
+	case !old.holds():
+		m.Epoch = max(m.Epoch, old.Epoch+1)
+	case old.Prefix != m.Prefix || old.Cluster != m.Cluster:
+		return nil, fmt.Errorf("mirror %q has another prefix or another source", m.Name)
+	default:
+		m.Epoch = old.Epoch
+	}
+	for _, o := range all {
+		if o.holds() && (strings.HasPrefix(o.Prefix, m.Prefix) || strings.HasPrefix(m.Prefix, o.Prefix)) {
+			return nil, fmt.Errorf("mirror %q has some of these names", o.Name)
+		}
+	}
+	return append(all, m), nil
+}
+
+// holds reports whether m keeps clients from writing.
+func (m Mirror) holds() bool { return m.State == MirrorFollowing || m.State == MirrorPaused }
+
+func mirrorsName(prefix string, name []byte) bool {
+	return bytes.HasPrefix(name, []byte(prefix)) && !bytes.HasPrefix(name, []byte(Unmirrored))
+}
+
+// _MIRRORS: the mirrors of the shard, as JSON.
+var mirrorsCmd = Command{
+	Command: command.Command{
+		Name: "_mirrors", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Summary: "Returns the mirrors of one shard.",
+	},
+	Run: func(tx *Tx, _ [][]byte) (resp.Value, error) { return jsonValue(loadMirrors(tx.kv, tx.firstSlot)) },
+}
+
+func loadMirrors(r kv.Reader, firstSlot uint16) (all []Mirror, err error) {
+	b, ok, err := r.Get(kv.SystemKey(firstSlot, kv.SystemMirrors))
+	if ok {
+		err = json.Unmarshal(b, &all)
+	}
+	return all, err
+}
+
+// _MIRRORED key epoch last number: lets the other commands of its call write to a mirrored stream, which it creates if needed. It answers null, and they
+// are not run, unless the mirror follows and the stream has this last ID. A number above 0 becomes the stream's origin.
+var mirrored = Command{
+	Command: command.Command{
+		Name: "_mirrored", Arity: 5, Flags: command.Write | command.Internal | command.Guard, Group: "server",
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Summary: "Decides whether a write of a mirror is run.",
+	},
+	Work: valueWork,
+	Run:  runMirrored,
+}
+
+func runMirrored(tx *Tx, argv [][]byte) (resp.Value, error) {
+	epoch, _ := parseUnsigned(argv[2])
+	last, _ := parseID(argv[3], 0)
+	number, _ := parseUnsigned(argv[4])
+	if m := tx.mirrorOf(argv[1]); m == nil || m.State != MirrorFollowing || m.Epoch != epoch {
+		return resp.Null(), nil
+	}
+	h, refusal, err := tx.stream(argv[1])
+	if h == nil && refusal == nil && err == nil && last.IsZero() {
+		h, err = tx.createStream(argv[1])
+	}
+	switch {
+	case err != nil || refusal != nil:
+		return refused(refusal, err)
+	case h == nil || h.Last != last:
+		return resp.Null(), nil
+	case number != 0:
+		h.Origin = Origin{epoch, number}
+		tx.dirty(h)
+	}
+	tx.mirroring = true
+	return resp.OK, nil
+}
+
+// mirrorOf returns the mirror that keeps clients from writing to a name, or nil. Only a write may call it.
+func (tx *Tx) mirrorOf(name []byte) *Mirror {
+	for i := range tx.state.mirrors {
+		if m := &tx.state.mirrors[i]; m.holds() && mirrorsName(m.Prefix, name) {
+			return m
+		}
+	}
+	return nil
+}
+
+// refuseMirrored returns the refusal of a command that would write to a name of a mirror, or nil.
+func (tx *Tx) refuseMirrored(c *Command, argv [][]byte) *resp.Value {
+	if tx.mirroring || !c.Is(command.Write) || c.Is(command.Guard) {
+		return nil
+	}
+	if c.Name == "_flush" && slices.ContainsFunc(tx.state.mirrors, Mirror.holds) {
+		return new(resp.Err("MIRRORED some keys are written by a mirror; promote it first"))
+	}
+	for _, i := range c.KeyIndexes(argv) {
+		m := tx.mirrorOf(argv[i])
+		if m != nil && c.Name == "del" { // a value of another type is in the mirror's way
+			if h, _ := tx.loadHead(argv[i]); h == nil || h.Type != TypeStream { // DEL meets the same error
+				continue
+			}
+		}
+		if m != nil {
+			return new(resp.Err(fmt.Sprintf("MIRRORED %.128q is written by mirror %q; promote it first", argv[i], m.Name)))
+		}
+	}
+	return nil
+}
