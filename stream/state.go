@@ -16,6 +16,9 @@ import (
 // some are dropped and read again when commands need them.
 const maxCached = 4096
 
+// cachedPerSlot raises that bound for a shard with many slots. So three shards keep as many heads together as eight.
+const cachedPerSlot = 2
+
 // maxCachedNames bounds the names of decoded heads, in bytes: 4,096 long ones would take 500 MB. All heads
 // are dropped at the end of the batch in which the names since the last time have so many bytes.
 const maxCachedNames = 16 << 20
@@ -236,7 +239,7 @@ func (s *State) Committed() {
 	}
 	s.boundRecent()
 	s.boundAhead()
-	most := maxCached
+	most := max(maxCached, cachedPerSlot*(int(s.lastSlot-s.firstSlot)+1))
 	if s.cachedNames > maxCachedNames {
 		most, s.cachedNames = 0, 0
 		s.resetRuns() // because it refers to heads
