@@ -107,7 +107,7 @@ func inspect(dir string, o Options) (pebble.FormatMajorVersion, error) {
 // watch wraps o.FS, so that failures of the WAL go to db.Fail, and slow operations to
 // o.Events.Slow.
 func (db *DB) watch(o Options) vfs.FS {
-	var fs vfs.FS = &walFS{FS: o.FS, armed: &db.armed, fail: db.Fail, fill: o.Synced}
+	var fs vfs.FS = &walFS{FS: tableFS{o.FS}, armed: &db.armed, fail: db.Fail, fill: o.Synced}
 	if slow := o.Events.Slow; slow != nil {
 		fs, db.slow = vfs.WithDiskHealthChecks(fs, o.SlowAfter, nil, func(i vfs.DiskSlowInfo) {
 			slow(fmt.Sprintf("%s %s", i.OpType, o.FS.PathBase(i.Path)), i.Duration)

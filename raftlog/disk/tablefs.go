@@ -1,0 +1,72 @@
+package disk
+
+import (
+	"bufio"
+	"errors"
+	"strings"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// tableFS writes tables in large pieces. Pebble alone writes 4 KiB with each system call, and the kernel
+// then allocates each page of its cache by itself.
+type tableFS struct{ vfs.FS }
+
+// tablePiece is the number of bytes of a table that are written together.
+const tablePiece = 256 << 10
+
+var tableBuffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, tablePiece) }}
+
+func (t tableFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := t.FS.Create(name, c)
+	if err != nil || !strings.HasSuffix(name, ".sst") {
+		return f, err
+	}
+	buf := tableBuffers.Get().(*bufio.Writer)
+	buf.Reset(f)
+	return &tableFile{File: f, buf: buf}, nil
+}
+
+func (t tableFS) Unwrap() vfs.FS { return t.FS }
+
+// tableFile is a table that is being written. Pebble only appends to it, syncs it and closes it. A failed write
+// fails all later calls.
+type tableFile struct {
+	vfs.File
+	buf *bufio.Writer // nil after Close
+}
+
+func (f *tableFile) Write(p []byte) (int, error) { return f.buf.Write(p) }
+
+func (f *tableFile) Sync() error {
+	if err := f.buf.Flush(); err != nil {
+		return err
+	}
+	return f.File.Sync()
+}
+
+func (f *tableFile) SyncData() error {
+	if err := f.buf.Flush(); err != nil {
+		return err
+	}
+	return f.File.SyncData()
+}
+
+func (f *tableFile) SyncTo(length int64) (bool, error) {
+	if err := f.buf.Flush(); err != nil {
+		return false, err
+	}
+	return f.File.SyncTo(length)
+}
+
+func (f *tableFile) Close() error {
+	var err error
+	if f.buf != nil {
+		err = f.buf.Flush()
+		f.buf.Reset(nil)
+		tableBuffers.Put(f.buf)
+		f.buf = nil
+	}
+	return errors.Join(err, f.File.Close())
+}
