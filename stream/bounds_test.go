@@ -124,9 +124,12 @@ func TestManyFields(t *testing.T) {
 		t.Errorf("XINFO STREAM has allocated %d MiB", n>>20)
 	}
 	r.do("XGROUP CREATE s g 0")
-	for range 6 {
-		if n := len(r.do("XREADGROUP GROUP g c STREAMS s >").Elems[1].Elems); n != 1 {
-			t.Errorf("XREADGROUP answers %d entries at once", n)
+	if n := len(r.do("XREADGROUP GROUP g c STREAMS s >").Elems[1].Elems); n != 2 { // encoded, so that only their bytes count
+		t.Errorf("XREADGROUP answers %d entries at once", n)
+	}
+	for range 4 {
+		if n := len(r.do("XREADGROUP GROUP g c CLAIM 1000 STREAMS s >").Elems[1].Elems); n != 1 {
+			t.Errorf("XREADGROUP CLAIM answers %d entries at once", n)
 		}
 	}
 	history := r.read(argvOf("_XHISTORY", "GROUP", "g", "c", "STREAMS", "s", "0"))[0].Elems[2]

@@ -94,6 +94,8 @@ func replyLen(v resp.Value) int {
 		return bulkLen(len(v.Str))
 	case resp.KindInt:
 		return 1 + digits(uint64(max(v.Int, -v.Int))) + 2
+	case resp.KindEncoded:
+		return 1 + digits(uint64(v.Int)) + 2 + len(v.Str)
 	case resp.KindArray:
 		n := 1 + digits(uint64(len(v.Elems))) + 2
 		for _, e := range v.Elems {

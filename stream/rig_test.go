@@ -90,7 +90,7 @@ func (r *rig) run(argv [][]byte) resp.Value {
 		}
 	}
 	if c.Is(command.Write) {
-		return r.apply(c.Resolved(argv))[0]
+		return opened(r.apply(c.Resolved(argv))[0])
 	}
 	return opened(r.read(argv)[0])
 }

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"cmp"
+	"slices"
 
 	"millrace/command"
 	"millrace/resp"
@@ -202,6 +203,7 @@ type readTake struct {
 	left    int64      // number of entries that COUNT still allows
 	limit   *readLimit // of the whole call
 	fields  [][]byte   // of the option FIELDS
+	spare   []byte     // unused memory, into which addNew encodes the next entries
 }
 
 func newReadTake(key []byte, a *command.Read, limit *readLimit) readTake {
@@ -219,6 +221,32 @@ func (t *readTake) add(v resp.Value) {
 	t.entries = append(t.entries, v)
 	t.left--
 	t.limit.entry(v)
+}
+
+// addNew takes an entry that was never delivered, with extra zeros behind its fields. A plain entry is encoded at once, which takes
+// less time and memory than its Values would.
+func (t *readTake) addNew(id ID, raw []byte, extra int) error {
+	if extra > 0 || t.fields != nil {
+		v, err := entryValueWith(id, raw, extra)
+		if err != nil {
+			return err
+		}
+		for i := range extra {
+			v.Elems[2+i] = resp.Int(0)
+		}
+		t.add(v)
+		return nil
+	}
+	if need := 64 + len(raw); cap(t.spare) < need {
+		t.spare = make([]byte, 0, max(need, min(need*len(t.entries), 8<<10))) // so that little is left over
+	}
+	b, err := appendEntryReply(t.spare, id, raw)
+	if err != nil {
+		return err
+	}
+	t.spare = b[len(b):]
+	t.add(resp.Encoded(2, slices.Clip(b)))
+	return nil
 }
 
 // history returns the pending entries of c after r.after, and counts one more delivery of
@@ -317,14 +345,9 @@ func (tx *Tx) deliver(r *groupRead, c *consumer, a *command.Read, limit *readLim
 			limit.skips--
 			return limit.skips > 0, err
 		}
-		v, err := entryValueWith(id, raw, extra)
-		if err != nil {
+		if err := take.addNew(id, raw, extra); err != nil {
 			return false, err
 		}
-		if extra > 0 {
-			v.Elems[2], v.Elems[3] = resp.Int(0), resp.Int(0)
-		}
-		take.add(v)
 		r.g.advance(r.h, id)
 		tx.changedGroup(r.h, r.g)
 		if !a.NoAck {
