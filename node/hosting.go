@@ -183,9 +183,10 @@ type streamMachine struct {
 }
 
 var (
-	_ shard.Blocker = streamMachine{}
-	_ shard.Marker  = streamMachine{}
-	_ shard.Keyed   = streamMachine{}
+	_ shard.Blocker   = streamMachine{}
+	_ shard.Marker    = streamMachine{}
+	_ shard.Keyed     = streamMachine{}
+	_ shard.Shortener = streamMachine{}
 )
 
 // Due is that of the state, but streams add no entries by themselves while clients may not either.

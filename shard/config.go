@@ -99,6 +99,12 @@ type Timed interface {
 	Next() int64
 }
 
+// Shortener is implemented by a Timed machine that can do less work in a command, so that writes wait less for it.
+type Shortener interface {
+	// Shorten returns a command of Due that does a small part of its work, or the command itself.
+	Shorten(argv [][]byte) [][]byte
+}
+
 // LogStore is one shard's part of package raftlog. *raftlog.Store implements it.
 type LogStore interface {
 	raft.LogStore

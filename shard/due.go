@@ -41,6 +41,7 @@ type due struct {
 	asked   bool   // applied and againMS hold the last answer
 	applied uint64 // log items that were applied when it last asked
 	againMS int64  // when to ask again although nothing more is applied; zero: never
+	backlog backlog
 }
 
 func newDue(sh *shared, v *viewer, p *proposer) *due {
@@ -119,6 +120,7 @@ func (d *due) ask(term uint64) {
 	})
 	d.asked = err == nil
 	if err != nil || argv == nil {
+		d.backlog = backlog{}
 		d.nextMS.CompareAndSwap(0, d.againMS) // a machine that has just started may not know it
 		d.endNS.Store(d.watch.now())
 		d.busy.Store(false)
@@ -126,6 +128,9 @@ func (d *due) ask(term uint64) {
 			d.hurry()
 		}
 		return
+	}
+	if s, ok := d.cfg.Machine.(Shortener); ok && d.backlog.gentle() {
+		argv = s.Shorten(argv)
 	}
 	c := &call.Call{
 		Shard: d.cfg.ID, Term: term, Kind: call.Write, Cmds: [][][]byte{argv}, Proto: 2, TimeoutMS: dueTimeoutMS,
@@ -142,9 +147,15 @@ func (d *due) done(term uint64, res call.Result) {
 		if v, _, err := resp.ParseValue(res.Reply); err == nil && v.Kind == resp.KindInt && d.cfg.OnDue != nil {
 			d.cfg.OnDue(v.Int)
 		}
-		d.askSoon(term)
+		d.backlog.done(traffic{d.counters.calls.Load(), d.counters.proposedBytes.Load()}, d.watch.now())
+		d.views.run(func() {
+			if d.backlog.gentle() {
+				time.Sleep(gentlePause)
+			}
+			d.ask(term)
+		})
 		return
 	}
-	d.asked = false
+	d.asked, d.backlog = false, backlog{}
 	d.busy.Store(false)
 }

@@ -42,9 +42,11 @@ func init() { duties = []duty{endEntries, sweepEnds, retain, tendRetries, promot
 const (
 	dueUnits    = 1024
 	dueOfStream = 512
+	// shortDue divides both bounds for _DUE SHORT.
+	shortDue = 4
 )
 
-// _DUE [NOSPACE]: does work of streams whose time has come. With NOSPACE, work that adds entries waits.
+// _DUE [NOSPACE] [SHORT]: does work of streams whose time has come. With NOSPACE, work that adds entries waits. With SHORT, it does less.
 var dueCmd = Command{
 	Command: command.Command{
 		Name: "_due", Arity: -1, Flags: command.Write | command.Internal, Group: "stream",
@@ -56,21 +58,33 @@ var dueCmd = Command{
 
 // WithoutSpace returns a command of [State.Due] for a shard whose disks are nearly full. Otherwise repeating entries could fill
 // them while all XADDs are refused.
-func WithoutSpace(due [][]byte) [][]byte {
+func WithoutSpace(due [][]byte) [][]byte { return withOption(due, "NOSPACE") }
+
+// Shorten returns a command of [State.Due] that does a quarter of the work of streams, if it is a _DUE.
+func (*State) Shorten(due [][]byte) [][]byte { return withOption(due, "SHORT") }
+
+// withOption adds an option to a _DUE, and leaves other commands alone.
+func withOption(due [][]byte, option string) [][]byte {
 	if len(due) == 0 || !command.IsWord(due[0], "_DUE") {
 		return due
 	}
-	return append(due, []byte("NOSPACE"))
+	return append(due, []byte(option))
 }
 
 func runDue(tx *Tx, argv [][]byte) (resp.Value, error) {
-	tx.noSpace = len(argv) > 1
-	left := dueUnits
+	left, ofStream := dueUnits, dueOfStream
+	for _, option := range argv[1:] {
+		if command.IsWord(option, "SHORT") {
+			left, ofStream = dueUnits/shortDue, dueOfStream/shortDue
+		} else {
+			tx.noSpace = true
+		}
+	}
 	if tx.state.sys.walk != 0 {
 		if err := tx.walkPolicies(); err != nil {
 			return resp.Value{}, err
 		}
-		left -= policyWalkNames
+		left = max(left-policyWalkNames, ofStream)
 	}
 	if !tx.state.sys.agenda.due(tx.NowMS) {
 		return resp.OK, nil
@@ -83,7 +97,7 @@ func runDue(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if err != nil {
 			return err
 		}
-		n, err := tx.work(h, min(left, dueOfStream))
+		n, err := tx.work(h, min(left, ofStream))
 		left -= n
 		tx.count(DueWork, uint64(n))
 		return err

@@ -113,7 +113,7 @@ func (m *Model) Do(words []string) (v resp.Value, err error) {
 	}()
 	name := strings.ToUpper(words[0])
 	if name == "_DUE" {
-		m.due(len(words) == 1)
+		m.due(!slices.Contains(words, "NOSPACE"))
 		return resp.OK, nil
 	}
 	if name == "XINFO" || name == "XGROUP" || name == "XSCHED" {
