@@ -23,7 +23,7 @@ var errUnsettled = errors.New("the leader has not committed anything in its term
 // This also holds after the shard's voters have changed: a majority of the present voters
 // has the record that made them voters, and so all records before it.
 func (n *Node) progress(ctx context.Context, id uint32) (router.Progress, error) {
-	st, err := n.shardStatus(ctx, id)
+	st, err := n.askStatus(ctx, id, "PROGRESS")
 	if err != nil {
 		return router.Progress{}, err
 	}

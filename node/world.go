@@ -81,8 +81,13 @@ func (n *Node) change(ctx context.Context, id uint32, configIndex uint64, verb, 
 
 // shardStatus asks the leader of a shard for its status.
 func (n *Node) shardStatus(ctx context.Context, id uint32) (shard.Status, error) {
+	return n.askStatus(ctx, id, "STATUS")
+}
+
+// askStatus sends a request that the leader of a shard answers with its status.
+func (n *Node) askStatus(ctx context.Context, id uint32, request string) (shard.Status, error) {
 	var st shard.Status
-	v, err := n.caller.do(ctx, id, call.Admin, []byte("STATUS"))
+	v, err := n.caller.do(ctx, id, call.Admin, []byte(request))
 	if err != nil {
 		return st, err
 	}

@@ -58,7 +58,7 @@ func newAdmin(sh *shared, p *proposer, r *reporter) *admin {
 	return a
 }
 
-// accept takes an Admin call, or returns why it is refused. The calls are STATUS,
+// accept takes an Admin call, or returns why it is refused. The calls are STATUS, PROGRESS,
 // MIDDLE, ADDNONVOTER id index, ADDVOTER id index, REMOVE id index, TRANSFER id and SPLIT slot index heir. index is that
 // of the configuration that the change is meant for; 0 stands for any.
 func (a *admin) accept(c *call.Call) error {
@@ -99,7 +99,7 @@ func (a *admin) end() {
 func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value, error) {
 	argv := c.Cmds[0]
 	name := strings.ToUpper(string(argv[0]))
-	words := map[string]int{"STATUS": 1, "MIDDLE": 1, "ADDNONVOTER": 3, "ADDVOTER": 3, "REMOVE": 3, "TRANSFER": 2, "SPLIT": 4}
+	words := map[string]int{"STATUS": 1, "PROGRESS": 1, "MIDDLE": 1, "ADDNONVOTER": 3, "ADDVOTER": 3, "REMOVE": 3, "TRANSFER": 2, "SPLIT": 4}
 	switch n, ok := words[name]; {
 	case !ok:
 		return resp.Err("ERR unknown shard request"), nil
@@ -114,6 +114,9 @@ func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value,
 		}
 	}
 	switch name {
+	case "PROGRESS": // STATUS for a client that waits for the followers
+		a.alert()
+		fallthrough
 	case "STATUS":
 		b, err := json.Marshal(a.report.status())
 		if err != nil {
@@ -363,6 +366,7 @@ func (a *admin) transfer(ctx context.Context, term uint64, id string) error {
 	if id == a.cfg.NodeID {
 		return nil
 	}
+	a.alert()
 	switch p, err := a.caughtUp(ctx, id, maxHeirBehind); {
 	case err != nil:
 		return err

@@ -17,8 +17,8 @@ import (
 // errEnded refuses a message of an instance that has ended.
 var errEnded = errors.New("shard: the raft instance has ended")
 
-// endpoint is the transport of one Raft instance. It adds five rules to the transport
-// that it wraps.
+// endpoint is the transport of one Raft instance. It adds these rules to the transport
+// that it wraps, and those of rest.go and prevote.go.
 //
 // Heartbeats go through Raft's main loop. On a fast path beside the loop, a heartbeat
 // could raise the term just between the loop's check that it leads and its stamping of
@@ -49,10 +49,14 @@ type endpoint struct {
 	// onDisk returns the last index up to which this replica's log is on its disk. A message
 	// commits nothing beyond it: see unsynced.
 	onDisk func() uint64
-	unsent atomic.Uint64 // requests to start an election that did not arrive
-	closed atomic.Bool
-	once   sync.Once
-	err    error
+	// stored is called when a follower has stored a message in the given time, before Raft hears of it. It may wait: see rest.
+	stored func(*raft.AppendEntriesRequest, time.Duration)
+	// askAgain may wait, and reports whether a voter that has refused a pre-vote may grant it now.
+	askAgain func(node string, m *raft.RequestPreVoteRequest) bool
+	unsent   atomic.Uint64 // requests to start an election that did not arrive
+	closed   atomic.Bool
+	once     sync.Once
+	err      error
 }
 
 // reacher is a transport that knows which nodes it can reach.
@@ -94,8 +98,12 @@ func newEndpoint(t raft.Transport, needs *retention, news *announcer, wanted fun
 		return nil, fmt.Errorf("%w: transport %T has no pre-vote", ErrConfig, t)
 	}
 	r, _ := t.(reacher)
-	return &endpoint{Transport: t, preVote: p, reach: r, needs: needs, news: news, wanted: wanted,
-		onDisk: func() uint64 { return math.MaxUint64 }}, nil
+	return &endpoint{
+		Transport: t, preVote: p, reach: r, needs: needs, news: news, wanted: wanted,
+		onDisk:   func() uint64 { return math.MaxUint64 },
+		stored:   func(*raft.AppendEntriesRequest, time.Duration) {},
+		askAgain: func(string, *raft.RequestPreVoteRequest) bool { return false },
+	}, nil
 }
 
 // isHeartbeat reports whether a message carries no records and tells no position.
@@ -143,6 +151,7 @@ func (e *endpoint) AppendEntries(id raft.ServerID, target raft.ServerAddress, ar
 	if isHeartbeat(args) {
 		return e.append(id, target, args, resp)
 	}
+	began := time.Now()
 	err := e.patiently(id, args.Term, func() error {
 		defer e.needs.asks(id)()
 		err := e.append(id, target, args, resp)
@@ -155,6 +164,9 @@ func (e *endpoint) AppendEntries(id raft.ServerID, target raft.ServerAddress, ar
 		}
 		return err
 	})
+	if err == nil && resp.Success {
+		e.stored(args, time.Since(began))
+	}
 	if mutant.AckBeforeCommit && err != nil && len(args.Entries) > 0 {
 		*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
 		return nil
@@ -216,7 +228,11 @@ func (e *endpoint) RequestPreVote(id raft.ServerID, target raft.ServerAddress, a
 	if e.closed.Load() {
 		return errEnded
 	}
-	return e.preVote.RequestPreVote(id, target, args, resp)
+	err := e.preVote.RequestPreVote(id, target, args, resp)
+	if err == nil && !resp.Granted && e.askAgain(string(id), args) && !e.closed.Load() {
+		err = e.preVote.RequestPreVote(id, target, args, resp)
+	}
+	return err
 }
 
 // InstallSnapshot implements raft.Transport.

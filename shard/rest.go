@@ -1,0 +1,74 @@
+package shard
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A record is committed as soon as a majority has it. A follower that answers after that has helped no client, but it has paid
+// for a message and a sync. So on a busy shard the leader lets such a follower rest, and then sends it many records at once:
+//
+//	first follower    1  2  3  4  5  6  7  8  9
+//	second follower    1                       2–9
+//
+// The rest ends when a record has waited for a whole step, so that the second follower takes over if the first one stalls.
+const (
+	// longestRest bounds a rest.
+	longestRest = 20 * time.Millisecond
+	// restStep is the least time between two looks whether the follower is needed.
+	restStep = 5 * time.Millisecond
+	// restBytes is the size of a message beyond which its follower does not rest. It may be catching up, and
+	// a larger message would save little.
+	restBytes = 512 << 10
+	// alertFor is how long no follower rests after a call of alert.
+	alertFor = time.Second
+)
+
+// raftProgress is the part of *raft.Raft that tells how far the log is.
+type raftProgress interface {
+	LastIndex() uint64
+	CommitIndex() uint64
+}
+
+// alert ends all rests for a while, because somebody waits for every follower: a WAIT, or a transfer of the leadership.
+func (sh *shared) alert() { sh.alertNS.Store(sh.watch.now() + int64(alertFor)) }
+
+// rest lets a follower rest, but not during an alert or at the end of the instance.
+func (s *supervisor) rest(m *raft.AppendEntriesRequest, took time.Duration) {
+	inst := s.current.Load()
+	if inst == nil {
+		return
+	}
+	rest(inst.raft, m, took, func(step time.Duration) bool {
+		if s.watch.now() < s.alertNS.Load() || s.current.Load() != inst {
+			return false
+		}
+		time.Sleep(step)
+		return true
+	})
+}
+
+// rest holds back the answer of a follower that has stored the records of m, in the time took, if Raft does not need the
+// answer. Raft sends that follower nothing but heartbeats meanwhile. sleep returns false to end the rest.
+func rest(r raftProgress, m *raft.AppendEntriesRequest, took time.Duration, sleep func(time.Duration) bool) {
+	catchesUp := len(m.Entries) == maxAppendEntries
+	if len(m.Entries) == 0 || catchesUp || r.CommitIndex() < shownBy(m) {
+		return
+	}
+	bytes := 0
+	for _, l := range m.Entries {
+		bytes += len(l.Data)
+	}
+	step := max(restStep, took)
+	for left := longestRest; bytes <= restBytes && left >= step; left -= step {
+		before := r.LastIndex()
+		if !sleep(step) {
+			return
+		}
+		idle, slow := r.LastIndex() == before, r.CommitIndex() < before
+		if idle || slow {
+			return
+		}
+	}
+}
