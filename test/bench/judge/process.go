@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"strconv"
 	"strings"
 	"time"
+
+	"millrace/test/cluster"
 )
 
 // process is a server that this program has started.
@@ -41,12 +42,8 @@ func (p *process) stop() {
 
 // freeAddr returns a loopback address on which nobody listens now.
 func freeAddr() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	defer l.Close()
-	return l.Addr().String(), nil
+	port, err := cluster.FreePort()
+	return "127.0.0.1:" + port, err
 }
 
 // usage is the processor time and the bytes written to disk of some processes so far.
