@@ -25,7 +25,10 @@ type builder struct {
 }
 
 // build replaces a key of the target with a large value. After a refusal, the key is gone.
-func (im *Import) build(k *rdb.Key) error {
+func (im *Import) build(k *rdb.Key) error { return im.buildWith(k, func(b *builder) { b.value(k) }) }
+
+// buildWith is build for a value whose commands fill adds.
+func (im *Import) buildWith(k *rdb.Key, fill func(*builder)) error {
 	b := &builder{key: string(k.Name)}
 	inFile := k.End.Offset > 0
 	name := fmt.Sprint(k.End.Offset)
@@ -38,7 +41,11 @@ func (im *Import) build(k *rdb.Key) error {
 		report:   func(_ step, refusal error) error { return refusal },
 	}
 	b.before, b.err = b.done()
-	b.value(k)
+	b.add("DEL", b.key)
+	fill(b)
+	if k.ExpireAtMS != 0 {
+		b.add("PEXPIREAT", b.key, fmt.Sprint(k.ExpireAtMS))
+	}
 	b.flush()
 	switch {
 	case admin.Refused(b.err, "ERR"):
@@ -73,7 +80,6 @@ func (b *builder) flush() {
 }
 
 func (b *builder) value(k *rdb.Key) {
-	b.add("DEL", b.key)
 	for _, f := range k.Hash {
 		b.add("HSET", b.key, string(f.Name), string(f.Value))
 	}
@@ -82,9 +88,6 @@ func (b *builder) value(k *rdb.Key) {
 	}
 	if k.Stream != nil {
 		b.stream(k)
-	}
-	if k.ExpireAtMS != 0 {
-		b.add("PEXPIREAT", b.key, fmt.Sprint(k.ExpireAtMS))
 	}
 }
 

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -83,10 +82,8 @@ func readFacts(server *pool, key string, d depth) (f *facts, err error) {
 	switch f.kind {
 	case "string":
 		err = f.text(server, key)
-	case "hash":
-		err = f.elements(server, "HSCAN", key)
-	case "zset":
-		err = f.elements(server, "ZSCAN", key)
+	case "hash", "zset":
+		err = f.elements(server, key)
 	case "stream":
 		err = f.stream(server, key, d)
 	}
@@ -103,15 +100,10 @@ func (f *facts) text(server *pool, key string) error {
 	return err
 }
 
-func (f *facts) elements(server *pool, scan, key string) error {
-	seen := make(map[uint64]bool) // Redis may return an element twice
-	for cursor := ""; cursor != "0"; {
-		v, err := server.do(scan, key, cmp.Or(cursor, "0"), "COUNT", "100")
-		if err != nil {
-			return err
-		}
-		cursor = admin.Plain(v.Elems[0])
-		for pair := range slices.Chunk(v.Elems[1].Elems, 2) {
+func (f *facts) elements(server *pool, key string) error {
+	seen := make(map[uint64]bool)
+	return server.walkElements(f.kind, key, func(page []resp.Value) error {
+		for pair := range slices.Chunk(page, 2) {
 			name, value := pair[0], pair[1]
 			if f.kind == "zset" { // versions print scores differently, and -0 as 0
 				score, _ := strconv.ParseFloat(string(value.Str), 64)
@@ -122,8 +114,8 @@ func (f *facts) elements(server *pool, scan, key string) error {
 				f.note(name, value)
 			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // stream leaves out the things that Redis does not tell its replicas reliably: idle consumers and entries-read.

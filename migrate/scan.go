@@ -9,15 +9,14 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"millrace/admin"
+	"millrace/call"
 	"millrace/resp"
 	"millrace/stream/rdb"
 )
 
-// DUMP stops Redis while it runs, and its reply is in memory on both sides. These bounds are on MEMORY USAGE.
-const (
-	dumpStreamBytes = 4 << 20   // a larger stream is read in pages
-	dumpBytes       = 128 << 20 // a larger value of another type is left out
-)
+// dumpBytes is the MEMORY USAGE above which a value is read in pages. DUMP stops Redis while it runs, and its reply is in
+// memory on both sides.
+const dumpBytes = 4 << 20
 
 // Scan imports from a server that refuses replicas, with SCAN and DUMP. With Replace it skips the keys that are equal
 // already. Then it compares both sides, and copies the keys again that have changed meanwhile. It returns ErrDiffers
@@ -111,10 +110,13 @@ func (im *Import) fetch(t *Tally, key string) error {
 		return nil
 	case !hasType(kind):
 		return im.load(t, &rdb.Key{Name: []byte(key), Skipped: kind})
-	case kind == "stream" && usage.Int > dumpStreamBytes:
+	case usage.Int <= dumpBytes:
+	case kind == "stream":
 		return im.fetchStream(t, &rdb.Key{Name: []byte(key), ExpireAtMS: expireAtMS})
-	case usage.Int > dumpBytes:
-		return im.settle(t, key, admin.Refusal("ERR it is too large for DUMP"))
+	case kind != "string":
+		return im.fetchElements(t, kind, &rdb.Key{Name: []byte(key), ExpireAtMS: expireAtMS})
+	case usage.Int > 4*call.MaxBytes: // Redis may have given a string twice the room that it needs
+		return im.settle(t, key, errTooLarge)
 	}
 	payload, err := im.source.do("DUMP", key)
 	if err != nil || payload.IsNull() {

@@ -163,7 +163,8 @@ type foreignType struct {
 	form string // see skip
 }
 
-const expiringHash = "hash with field expiry"
+// ExpiringHash is Key.Skipped for a hash of which a field has a time to live.
+const ExpiringHash = "hash with field expiry"
 
 var foreignTypes = map[byte]foreignType{
 	1:                  {"list", "*s"},
@@ -175,8 +176,8 @@ var foreignTypes = map[byte]foreignType{
 	20:                 {"set", "s"},
 	7:                  {"module", "nm"},
 	9:                  {"zipmap", "s"},
-	typeHashMeta:       {expiringHash, "8*nss"},
-	typeHashListpackEx: {expiringHash, "8s"},
+	typeHashMeta:       {ExpiringHash, "8*nss"},
+	typeHashListpackEx: {ExpiringHash, "8s"},
 }
 
 // skip reads data of a form: n is a length, s a string, 4 and 8 are so many bytes, m is the data of a module, and * a
@@ -211,7 +212,7 @@ func (r *reader) skip(form string) {
 func (r *reader) value(kind byte, k *Key) {
 	foreign, ok := foreignTypes[kind]
 	if r.valkey && kind >= typeValkeyHash {
-		foreign, ok = foreignType{expiringHash, "*ss8"}, true
+		foreign, ok = foreignType{ExpiringHash, "*ss8"}, true
 		if kind > typeValkeyHash {
 			r.fail("type %d of Valkey", kind)
 		}

@@ -92,9 +92,9 @@ func TestRecordedFiles(t *testing.T) {
 	for server, special := range map[string]map[string]string{
 		"redis-6.0":  {},
 		"redis-7.0":  {},
-		"redis-8.6":  {"expiring": expiringHash, "module": "module"},
+		"redis-8.6":  {"expiring": ExpiringHash, "module": "module"},
 		"valkey-8.1": {},
-		"valkey-9.1": {"expiring": expiringHash},
+		"valkey-9.1": {"expiring": ExpiringHash},
 	} {
 		want := map[string]string{
 			"text": "aaa in 0 until 4102444800000", "elsewhere": "7 in 1 until 0",
@@ -128,7 +128,7 @@ func TestRecordedFiles(t *testing.T) {
 func TestReadPayload(t *testing.T) {
 	for want, payload := range map[string][]byte{
 		"abc in 0 until 0": seal([]byte("\x00\x03abc"), valkeyVersion),
-		expiringHash:       seal([]byte("\x16\x01\x01f\x01v12345678"), valkeyVersion),
+		ExpiringHash:       seal([]byte("\x16\x01\x01f\x01v12345678"), valkeyVersion),
 		"xyz in 0 until 0": seal([]byte("\xf3\x01spec\x05\x01m\x00"+"\x00\x03xyz"), versionStream4),
 	} {
 		if k, err := ReadPayload(nil, payload); err != nil || describe(k) != want {

@@ -240,6 +240,31 @@ func TestImportWithoutPSYNC(t *testing.T) {
 	sameGroups()
 }
 
+// TestImportScansLargeValues imports a hash and a sorted set that are too large for DUMP, and a hash whose field expires.
+func TestImportScansLargeValues(t *testing.T) {
+	r := newImportRig(t)
+	source, from := startRedis(t, t.TempDir())
+	for i := range 600 {
+		do(t, source, "HSET", "hash", i, noise(10<<10))
+		do(t, source, "ZADD", "zset", float64(i)/3, noise(10<<10))
+	}
+	do(t, source, "ZADD", "zset", "-inf", "least")
+	do(t, source, "EXPIRE", "hash", 3600)
+	r.run(0, `keys +2 `, from, "--scan")
+	r.run(0, `equal +2 `, "verify", from)
+	if strings.Contains(source.Info(t.Context(), "commandstats").Val(), "cmdstat_dump:") {
+		t.Error("a large value was read with DUMP")
+	}
+	if source.Do(t.Context(), "HEXPIRE", "hash", 3600, "FIELDS", 1, 7).Err() != nil {
+		return // fields expire since Redis 7.4
+	}
+	do(t, r.target, "DEL", "hash")
+	r.run(10, `hash with field expiry +1 `, from, "--scan", "--replace")
+	if r.target.Exists(t.Context(), "hash").Val() != 0 {
+		t.Error("a part of the hash has stayed")
+	}
+}
+
 // TestImportRedisCluster imports from two masters, of which one fails over, by the address of one node.
 func TestImportRedisCluster(t *testing.T) {
 	r := newImportRig(t)
