@@ -34,10 +34,13 @@ func (p *pool) walkElements(kind, key string, visit func(page []resp.Value) erro
 func (im *Import) fetchElements(t *Tally, kind string, k *rdb.Key) error {
 	key := string(k.Name)
 	var walkErr error
+	askTimes := kind == "hash"
 	err := im.buildWith(k, func(b *builder) {
-		walkErr = im.source.walkElements(kind, key, func(page []resp.Value) error {
-			if kind == "hash" && im.source.fieldsExpire(key, page) {
-				return errExpiringFields
+		walkErr = im.source.walkElements(kind, key, func(page []resp.Value) (err error) {
+			if askTimes && len(page) > 0 {
+				if askTimes, err = im.source.checkFieldTimes(key, page); err != nil {
+					return err
+				}
 			}
 			for pair := range slices.Chunk(page, 2) {
 				if name, value := string(pair[0].Str), string(pair[1].Str); kind == "hash" {
@@ -49,21 +52,38 @@ func (im *Import) fetchElements(t *Tally, kind string, k *rdb.Key) error {
 			return b.err
 		})
 	})
-	switch {
-	case err != nil || walkErr == nil:
-		return im.settle(t, key, err)
+	return im.settleWalk(t, key, err, walkErr)
+}
+
+// settleWalk is settle for a key that was loaded while it was read in pages. If the reading has failed, the part that was loaded is deleted.
+func (im *Import) settleWalk(t *Tally, key string, loadErr, walkErr error) error {
+	if loadErr != nil || walkErr == nil {
+		return im.settle(t, key, loadErr)
+	}
+	switch err := im.drop(key); {
+	case err != nil:
+		return errors.Join(walkErr, err)
 	case errors.Is(walkErr, errExpiringFields):
-		return cmp.Or(im.drop(key), im.load(t, &rdb.Key{Name: k.Name, Skipped: rdb.ExpiringHash}))
+		return im.load(t, &rdb.Key{Name: []byte(key), Skipped: rdb.ExpiringHash})
+	case admin.Refused(walkErr, "WRONGTYPE"): // a client has replaced it; the comparison finds it missing
+		return nil
 	}
 	return walkErr
 }
 
-// fieldsExpire reports whether a field in a page of a hash has a time to live. A server that refuses the question has no such fields.
-func (p *pool) fieldsExpire(key string, page []resp.Value) bool {
+// checkFieldTimes returns errExpiringFields if a field in a page of a hash has a time to live. possible is false for a
+// server whose fields cannot have one.
+func (p *pool) checkFieldTimes(key string, page []resp.Value) (possible bool, err error) {
 	words := []string{"HPTTL", key, "FIELDS", fmt.Sprint(len(page) / 2)}
 	for pair := range slices.Chunk(page, 2) {
 		words = append(words, string(pair[0].Str))
 	}
-	times, _ := p.do(words...) // after a failure of the connection, the next page fails too
-	return slices.ContainsFunc(times.Elems, func(ms resp.Value) bool { return ms.Int >= 0 })
+	times, err := p.do(words...)
+	switch {
+	case admin.Refused(err, "ERR unknown command"):
+		return false, nil
+	case slices.ContainsFunc(times.Elems, func(ms resp.Value) bool { return ms.Int >= 0 }):
+		return true, errExpiringFields
+	}
+	return true, err
 }

@@ -167,10 +167,7 @@ func (im *Import) fetchStream(t *Tally, k *rdb.Key) error {
 		})
 	}
 	err = im.build(k)
-	if err == nil && walkErr != nil {
-		return walkErr
-	}
-	return im.settle(t, key, err)
+	return im.settleWalk(t, key, err, walkErr)
 }
 
 // chunkOf converts rows of XRANGE.

@@ -259,9 +259,15 @@ func TestImportScansLargeValues(t *testing.T) {
 		return // fields expire since Redis 7.4
 	}
 	do(t, r.target, "DEL", "hash")
-	r.run(10, `hash with field expiry +1 `, from, "--scan", "--replace")
-	if r.target.Exists(t.Context(), "hash").Val() != 0 {
-		t.Error("a part of the hash has stayed")
+	for _, tc := range []struct {
+		rule, output string
+		code         int
+	}{{"-hpttl", "NOPERM", 4}, {"+hpttl", `hash with field expiry +1 `, 10}} {
+		do(t, source, "ACL", "SETUSER", "default", tc.rule)
+		r.run(tc.code, tc.output, from, "--scan", "--replace")
+		if r.target.Exists(t.Context(), "hash").Val() != 0 {
+			t.Errorf("with %s, a part of the hash has stayed", tc.rule)
+		}
 	}
 }
 
