@@ -83,6 +83,8 @@ var (
 		"wait until it has its copy, and stop no other node before")
 	NodeUnreachable = kind("node-unreachable", Warning, "A node is down, or the network to it is.",
 		"start it, or take it out with millrace node decommission")
+	ArchiveBehind = kind("archive-behind", Notice, "The archive has stopped, so that newer moments cannot be restored.",
+		"start millrace backup archive again, and read its log. If it was ended for good, send MILLRACE BACKUP ARCHIVED 0 0")
 	FewReplicas = kind("few-replicas", Notice, "The cluster has fewer nodes than each shard should have replicas.",
 		"add nodes: replicas move to them by themselves")
 	ReplicaCopied = kind("replica-copying", Notice, "A replica gets a snapshot.",

@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"millrace/call"
 )
@@ -10,14 +11,25 @@ import (
 // Status is one node's view of the whole cluster. /status answers it, and `millrace
 // status` prints it.
 type Status struct {
-	NodeID    string        `json:"node_id"`
-	ClusterID string        `json:"cluster_id"` // empty until the node is in a cluster
-	Version   string        `json:"version"`
-	Healthy   bool          `json:"healthy"`  // no problem is more than a notice
-	Problems  []Problem     `json:"problems"` // the most urgent first
-	Nodes     []NodeStatus  `json:"nodes"`
-	Shards    []ShardStatus `json:"shards"` // the meta group is shard 0
+	NodeID    string         `json:"node_id"`
+	ClusterID string         `json:"cluster_id"` // empty until the node is in a cluster
+	Version   string         `json:"version"`
+	Healthy   bool           `json:"healthy"`  // no problem is more than a notice
+	Problems  []Problem      `json:"problems"` // the most urgent first
+	Nodes     []NodeStatus   `json:"nodes"`
+	Shards    []ShardStatus  `json:"shards"`            // the meta group is shard 0
+	Archive   *ArchiveStatus `json:"archive,omitempty"` // nil unless an archive has reported to this node since its start
 }
+
+// ArchiveStatus tells how far `millrace backup archive` has come.
+type ArchiveStatus struct {
+	UntilMS int64 `json:"until_ms"` // the newest moment that can be restored, since the Unix epoch
+	LagMS   int64 `json:"lag_ms"`   // the age of that moment
+	Behind  bool  `json:"behind"`   // the archive has missed its last segments
+}
+
+// Lag returns LagMS in whole seconds.
+func (a *ArchiveStatus) Lag() time.Duration { return time.Duration(a.LagMS/1000) * time.Second }
 
 // NodeStatus is one node of the map.
 type NodeStatus struct {

@@ -25,7 +25,9 @@ func (r *Repository) Archive(ctx context.Context, source Source, a Archive) erro
 	stopEarlier := context.CancelFunc(func() {})
 	for first := true; ctx.Err() == nil; first = false {
 		following, stop := context.WithCancel(ctx)
+		var base *run
 		m, err := r.create(ctx, source, func(b *run) {
+			base = b
 			b.m.Archived = true
 			followers.Go(func() { // beside the copy of the state, which may take longer than logs keep their records
 				defer stop()
@@ -44,13 +46,21 @@ func (r *Repository) Archive(ctx context.Context, source Source, a Archive) erro
 			continue
 		}
 		a.Log.Info("the archive goes on from a new backup", "id", m.ID, "bytes", m.Bytes, "new_bytes", m.NewBytes)
-		tick.Sleep(ctx, 2*a.Every) // so that the earlier archive reaches this backup
+		followers.Go(func() { base.tellNodes(following, a.Every) }) // not earlier, because segments are useless without their backup
+		tick.Sleep(ctx, 2*a.Every)                                  // so that the earlier archive reaches this backup
 		stopEarlier()
 		stopEarlier = stop
 		tick.Sleep(following, a.BackupEvery)
 	}
 	stopEarlier()
 	return nil
+}
+
+// tellNodes reports how far the archive is, until ctx ends. It runs beside follow, so that a silent node delays no segment.
+func (b *run) tellNodes(ctx context.Context, every time.Duration) {
+	for tick.Sleep(ctx, every) {
+		b.cluster.archived(ctx, max(b.archivedMS.Load(), b.m.Time.UnixMilli()), every)
+	}
 }
 
 // follow writes segments until that fails.
@@ -72,6 +82,7 @@ func (b *run) follow(ctx context.Context, every time.Duration) error {
 		if err := b.putJSON(ctx, segmentFile(b.m.ID, n), s); err != nil {
 			return err
 		}
+		b.archivedMS.Store(untilMS)
 	}
 	return nil
 }

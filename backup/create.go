@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -36,6 +37,7 @@ type run struct {
 	m              Manifest
 	views          []view
 	read           map[uint32]int64 // the index up to which each shard's log is read
+	archivedMS     atomic.Int64     // the end of the newest segment
 }
 
 // Create takes a backup. If it fails, the next one uses the pieces that were written.

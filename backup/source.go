@@ -110,6 +110,11 @@ func (c *client) keep(ctx context.Context) { _, _ = c.ask(ctx, tryTimeout, "KEEP
 // close closes all views. It returns no error, because otherwise their lease ends them.
 func (c *client) close(ctx context.Context) { _, _ = c.ask(ctx, tryTimeout, "CLOSE", c.token) }
 
+// archived tells the nodes how far the archive is, for their status. It returns no error, because the archive does not need that.
+func (c *client) archived(ctx context.Context, untilMS int64, every time.Duration) {
+	_, _ = c.ask(ctx, tryTimeout, "ARCHIVED", untilMS, every.Milliseconds())
+}
+
 // describe returns name and size of the piece of v that begins at a key, and the first key of the next piece. That is empty at the end.
 func (c *client) describe(ctx context.Context, v view, from string) (p Piece, next string, err error) {
 	reply, err := c.ask(ctx, tryTimeout, "SUM", c.token, v.shard, v.node, from)

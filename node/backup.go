@@ -23,6 +23,7 @@ import (
 //	SUM|READ token shard node key    the SHA-256 or the bytes of a piece of that view, its size, the next key
 //	LOG shard after until            a piece of records, its last index, 1 if it reaches the time
 //	KEEP|CLOSE token                 renews or ends the views of a token on all nodes
+//	ARCHIVED until every             see archive.go
 
 const (
 	// viewLease is how long views stay open without a KEEP. They keep deleted data on the disk.

@@ -29,16 +29,17 @@ const (
 
 // parts are the requests that a node answers about itself.
 var parts = subcommands{
-	"streams": {min: 1, max: 10, run: listingPart(census.Streams)},
-	"groups":  {min: 1, max: 10, run: listingPart(census.Groups)},
-	"history": {min: 1, max: maxSeries + 2, run: historyPart},
-	"events":  {max: 4, run: eventsPart},
-	"digest":  {min: 1, max: 1, run: digestPart},
-	"mirrors": {run: mirrorsPart},
-	"open":    {min: 2, max: 2, run: openPart},
-	"piece":   {min: 4, max: 4, run: piecePart},
-	"log":     {min: 3, max: 3, run: logPart},
-	"lease":   {min: 2, max: 2, run: leasePart},
+	"streams":  {min: 1, max: 10, run: listingPart(census.Streams)},
+	"groups":   {min: 1, max: 10, run: listingPart(census.Groups)},
+	"history":  {min: 1, max: maxSeries + 2, run: historyPart},
+	"events":   {max: 4, run: eventsPart},
+	"digest":   {min: 1, max: 1, run: digestPart},
+	"mirrors":  {run: mirrorsPart},
+	"open":     {min: 2, max: 2, run: openPart},
+	"piece":    {min: 4, max: 4, run: piecePart},
+	"log":      {min: 3, max: 3, run: logPart},
+	"lease":    {min: 2, max: 2, run: leasePart},
+	"archived": {min: 2, max: 2, run: archivedPart},
 }
 
 // asksPart reports whether c is a request for a part.

@@ -88,6 +88,9 @@ func (n *Node) Status(ctx context.Context) admin.Status {
 		loadProblems(s, t.Map(), &problems)
 	}
 	n.mapProblems(t, st.Nodes, &problems)
+	if st.Archive = n.archive.status(n.clock.nowMS()); st.Archive != nil && st.Archive.Behind {
+		problems.Add(admin.ArchiveBehind, admin.OfCluster, "the archive is %v behind", st.Archive.Lag())
+	}
 	slices.SortStableFunc(problems, func(a, b admin.Problem) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
 	st.Problems, st.Healthy = problems, problems.Healthy()
 	return st

@@ -47,6 +47,7 @@ func TestMetrics(t *testing.T) {
 	if v := r.changeMirror(ctx, "m", "paused", "m:", "host:1", "c"); v.IsErr() || !await(t.Context(), func() bool { return r.puller.Progress() != nil }) {
 		t.Fatalf("no mirror: %s", v.Str)
 	}
+	r.archive.note(1, 0)
 	families := scraped(t, r.Node)
 	t.Run("names", func(t *testing.T) { testNames(t, families) })
 	t.Run("page", func(t *testing.T) { testMetricsPage(t, families) })

@@ -68,6 +68,7 @@ type Node struct {
 	series  map[string]*history.Series // by name; the map never changes
 	logged  history.Events
 	backups backupViews
+	archive archiveReport
 	puller  *mirror.Puller
 	gathers chan struct{}   // holds a value for each gather that runs
 	tracer  *tracing.Tracer // nil: nothing is traced

@@ -232,6 +232,9 @@ func printStatus(w io.Writer, st admin.Status) {
 	for _, p := range st.Problems {
 		fmt.Fprintf(w, "  %s %s: %v\n", p.Severity, p.Code, p)
 	}
+	if st.Archive != nil {
+		fmt.Fprintf(w, "the archive reaches until %v ago\n", st.Archive.Lag())
+	}
 	if len(st.Nodes) == 0 {
 		return // the node is in no cluster yet
 	}

@@ -142,6 +142,13 @@ groups:
         annotations:
           summary: "{{ $labels.group }} of {{ $labels.stream }} has an entry that is pending for {{ $value | humanizeDuration }}."
           runbook_url: docs/reference/problems.md#pending-old
+      - alert: MillraceArchiveBehind
+        expr: min by (job) (millrace_archive_lag_seconds) > 300
+        for: 0s
+        labels: {severity: notice, code: archive-behind}
+        annotations:
+          summary: "The archive is {{ $value | humanizeDuration }} behind."
+          runbook_url: docs/reference/problems.md#archive-behind
       - alert: MillraceDeadLetters
         expr: max by (job) (increase(millrace_dead_letters_total[10m])) > 0
         for: 0s

@@ -94,6 +94,12 @@ func TestArchive(t *testing.T) {
 	archived(3)
 	l.end(t, c)
 	archived(3)
+	for _, n := range c.Nodes {
+		eventually(t, "the status shows the archive", func() bool {
+			st, err := c.Status(n)
+			return err == nil && st.Archive != nil && !st.Archive.Behind
+		})
+	}
 	stop()
 	all := idsOf(t, c.Nodes[0], l.streams)
 	c.Close()

@@ -1,0 +1,27 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func TestArchiveReport(t *testing.T) {
+	var a archiveReport
+	for _, step := range []struct {
+		name           string
+		untilMS, nowMS int64
+		want           string
+	}{
+		{"the first report", 100_000, 108_000, "&{100000 8000 false}"},
+		{"an older one", 90_000, 150_000, "&{100000 50000 false}"},
+		{"two segments and the slack are over", 100_000, 150_001, "&{100000 50001 true}"},
+		{"it goes on", 150_000, 150_001, "&{150000 1 false}"},
+		{"it is forgotten", 0, 200_000, "<nil>"},
+	} {
+		a.note(step.untilMS, 10*time.Second)
+		if got := fmt.Sprint(a.status(step.nowMS)); got != step.want {
+			t.Errorf("%s: %s, want %s", step.name, got, step.want)
+		}
+	}
+}
