@@ -32,23 +32,25 @@ const (
 
 // schedHead is the part of a head about scheduled entries.
 //
-//	+------------------------------------------+-----------------+
-//	| last, count, repeating, bytes: uvarints  | first: short ID |
-//	+------------------------------------------+-----------------+
+//	+-------------------------------------------------------+-----------------+
+//	| last, count, repeating, bytes, stuckUntilMS: uvarints | first: short ID |
+//	+-------------------------------------------------------+-----------------+
 type schedHead struct {
 	last      uint64 // the number of the newest ticket
 	count     uint64 // scheduled entries, the repeating ones included
 	repeating uint64
 	bytes     uint64 // of their fields and values, as they are stored
 	first     ID     // no ticket is before it
+	// A due entry has met full disks, and none is added before this time. Zero: none has.
+	stuckUntilMS uint64
 }
 
 func (s *schedHead) append(b []byte) []byte {
-	return s.first.appendShort(appendUvarints(b, s.last, s.count, s.repeating, s.bytes))
+	return s.first.appendShort(appendUvarints(b, s.last, s.count, s.repeating, s.bytes, s.stuckUntilMS))
 }
 
 func readSched(r *recordReader) schedHead {
-	return schedHead{last: r.uvarint(), count: r.uvarint(), repeating: r.uvarint(), bytes: r.uvarint(), first: r.shortID()}
+	return schedHead{last: r.uvarint(), count: r.uvarint(), repeating: r.uvarint(), bytes: r.uvarint(), stuckUntilMS: r.uvarint(), first: r.shortID()}
 }
 
 // scheduled is the record of a scheduled entry.
@@ -295,7 +297,7 @@ func (tx *Tx) eachScheduled(h *Head, from ID, f func(ticket ID, record []byte) (
 }
 
 const (
-	// promotePauseMS is the time after which a promotion to a full stream is tried again.
+	// promotePauseMS is the time after which a promotion to a full stream or onto full disks is tried again.
 	promotePauseMS = 1000
 	// repeatUnits are the units for finding the times of a repeating entry.
 	repeatUnits = 16
@@ -304,7 +306,8 @@ const (
 // promote is the duty that adds scheduled entries to their stream, in the order of their tickets.
 func promote(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 	before, first := tx.spent, MaxID // of the tickets that stay
-	if h.sched.first.MS <= uint64(tx.NowMS) {
+	if max(h.sched.first.MS, h.sched.stuckUntilMS) <= uint64(tx.NowMS) {
+		h.sched.stuckUntilMS = 0
 		err = tx.eachScheduled(h, ID{}, func(ticket ID, record []byte) (bool, error) {
 			if ticket.MS > uint64(tx.NowMS) || tx.spent-before >= most || !tx.mayAppend(h) {
 				first = minID(first, ticket)
@@ -316,12 +319,15 @@ func promote(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 		})
 		if h.sched.count > 0 {
 			h.sched.first = first
+			if tx.noSpace && first.MS <= uint64(tx.NowMS) {
+				h.sched.stuckUntilMS = uint64(tx.NowMS + promotePauseMS)
+			}
 		}
 	}
 	switch {
 	case h.sched.count == 0:
-	case tx.mayAppend(h):
-		nextMS = max(int64(h.sched.first.MS), tx.NowMS)
+	case tx.mayAppend(h) || tx.noSpace:
+		nextMS = max(int64(max(h.sched.first.MS, h.sched.stuckUntilMS)), tx.NowMS)
 	default:
 		nextMS = max(int64(h.sched.first.MS), tx.NowMS+promotePauseMS)
 	}

@@ -37,19 +37,20 @@ func NewModel() *Model { return &Model{streams: map[string]*stream{}} }
 
 // stream is a stream. It has no index, no bound, and no count that follows from the rest.
 type stream struct {
-	name       string
-	entries    []entry // by rising ID
-	last       ID      // last-generated-id
-	maxDeleted ID      // max-deleted-entry-id
-	added      int64   // entries-added
-	fence      int64   // zero: none
-	groups     map[string]*group
-	tokens     map[token]ID // the ID that each idempotency token added; never forgotten
-	duplicates int64        // XADDs that repeated a token
-	compact    string       // the field of COMPACT
-	retention  *retention   // nil: no TRIM option is set
-	later      []later      // by rising ticket
-	tickets    uint64       // the number of the last one
+	name         string
+	entries      []entry // by rising ID
+	last         ID      // last-generated-id
+	maxDeleted   ID      // max-deleted-entry-id
+	added        int64   // entries-added
+	fence        int64   // zero: none
+	groups       map[string]*group
+	tokens       map[token]ID // the ID that each idempotency token added; never forgotten
+	duplicates   int64        // XADDs that repeated a token
+	compact      string       // the field of COMPACT
+	retention    *retention   // nil: no TRIM option is set
+	later        []later      // by rising ticket
+	stuckUntilMS int64        // none of later is added before; see due
+	tickets      uint64       // the number of the last one
 }
 
 type entry struct {

@@ -159,7 +159,11 @@ func (m *Model) due(room bool) {
 		for _, name := range slices.Sorted(maps.Keys(s.groups)) {
 			m.bury(s, name, room)
 		}
-		for room && len(s.later) > 0 && int64(s.later[0].ticket.MS) <= m.NowMS {
+		for m.NowMS >= s.stuckUntilMS && len(s.later) > 0 && int64(s.later[0].ticket.MS) <= m.NowMS {
+			if !room {
+				s.stuckUntilMS = m.NowMS + 1000
+				break
+			}
 			l := s.later[0]
 			s.later = s.later[1:]
 			fields := l.fields

@@ -104,7 +104,10 @@ func TestModel(t *testing.T) {
 		}
 		for range operations {
 			m.NowMS += int64(p.Rand.IntN(30))
-			if p.Rand.IntN(3) == 0 {
+			switch n := p.Rand.IntN(60); {
+			case n == 0:
+				compare([][]string{{"_DUE", "NOSPACE"}})
+			case n < 20:
 				compare([][]string{{"_DUE"}})
 			}
 			op := p.Next()
