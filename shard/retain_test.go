@@ -171,6 +171,7 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 	const records = 60
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = smallLogs(records)
+	c.steady() // a new leader would send a snapshot of its own
 	c.startAll()
 	away := c.others(c.leader().id)[0]
 	rest := c.others(away)
@@ -189,11 +190,12 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 	c.net.mu.Unlock()
 	c.net.isolate(away, c.ids, false, true)
 	<-sent
+	term := c.leader(rest...).shard.Status().Term
 	c.fill(20*records, 50, rest...)
 	close(arrive)
 	c.converge()
 	if n := len(sent); n > 0 || c.nodes[away].shard.Status().SnapshotsStaged != 1 {
-		t.Errorf("%d snapshots more were sent, %d received", n, c.nodes[away].shard.Status().SnapshotsStaged)
+		t.Errorf("%d snapshots more were sent, %d received, in the terms %d to %d", n, c.nodes[away].shard.Status().SnapshotsStaged, term, c.leader().shard.Status().Term)
 	}
 	l := c.leader()
 	c.eventually("the log is truncated again", func() bool {
