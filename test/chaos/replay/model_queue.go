@@ -128,7 +128,7 @@ func (m *Model) release(g *group, p *pending, pauseMS int64, reason string) {
 	if g.released++; !g.usedUp(p) {
 		p.turnMS += pauseMS
 	}
-	if p.counts == math.MaxInt64 {
+	if p.counts == math.MaxInt64 && reason != "timeout" { // a client may have claimed a rejected entry
 		p.reason = "rejected"
 	}
 }
