@@ -11,13 +11,13 @@ import (
 	"millrace/resp"
 )
 
-// An archive is written by a process outside of the cluster. After each segment it sends MILLRACE BACKUP ARCHIVED to one
-// node, which tells all. Nodes keep that in memory only, so a node that has restarted knows nothing until the next segment.
+// An archive is written by a process outside of the cluster. It sends MILLRACE BACKUP ARCHIVED to one node as often as it
+// writes a segment, and that node tells all. Nodes keep the report in memory only, so a restarted node waits for the next one.
 
-// archiveSlack is by how much two segments may be late before that is a problem.
+// archiveSlack is the lag that is no problem yet, on top of twice the time between two segments.
 const archiveSlack = 30 * time.Second
 
-// archiveReport is the newest word of an archive.
+// archiveReport holds the newest report of an archive.
 type archiveReport struct {
 	mu      sync.Mutex
 	untilMS int64         // guarded by mu, as every is; zero: there was none
@@ -54,7 +54,7 @@ func archivedPart(n *Node, _ context.Context, argv []string) resp.Value {
 	if err != nil || err2 != nil {
 		return command.ErrNotInteger
 	}
-	// A time to come would hide all later reports.
+	// A time in the future would make all later reports look older.
 	n.archive.note(min(int64(untilMS), n.clock.nowMS()), time.Duration(everyMS)*time.Millisecond)
 	return operated(true, nil)
 }

@@ -115,7 +115,7 @@ func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value,
 	}
 	switch name {
 	case "PROGRESS": // STATUS for a client that waits for the followers
-		a.alert()
+		a.wakeFollowers()
 		fallthrough
 	case "STATUS":
 		b, err := json.Marshal(a.report.status())
@@ -366,7 +366,7 @@ func (a *admin) transfer(ctx context.Context, term uint64, id string) error {
 	if id == a.cfg.NodeID {
 		return nil
 	}
-	a.alert()
+	a.wakeFollowers()
 	switch p, err := a.caughtUp(ctx, id, maxHeirBehind); {
 	case err != nil:
 		return err

@@ -311,6 +311,37 @@ func TestDueGoesOn(t *testing.T) {
 	}
 }
 
+// shortMachine appends to another list when its command is shortened.
+type shortMachine struct{ *timedMachine }
+
+func (shortMachine) Shorten([][]byte) [][]byte { return words("APPEND", "short", "v") }
+
+// Beside a client, the commands of a backlog are shortened after the first ones. Without a client, none is.
+func TestDueGivesWay(t *testing.T) {
+	const steps = burstSteps + 5
+	for client, want := range map[bool]string{true: ":5\r\n", false: ":0\r\n"} {
+		c := newTestCluster(t, "a")
+		m := &timedMachine{listMachine: newListMachine(0)}
+		c.tune = func(_ string, cfg *Config) { cfg.Machine, cfg.Timing.Watch = shortMachine{m}, 1<<62 }
+		c.startAll()
+		n, left := c.leader(), steps
+		m.tell(func(int64) ([][]byte, int64) {
+			if left--; left < 0 {
+				return nil, 0
+			}
+			if client {
+				write, _ := newCall(call.Write, n.shard.lead.leads(), "APPEND", "client", "v")
+				n.shard.Submit(write)
+			}
+			return words("APPEND", "whole", "v"), 0
+		})
+		n.tick(t)
+		if got := n.mustDo(t, call.Read, "LEN", "short"); got != want {
+			t.Errorf("with a client: %v; short commands: %q, want %q", client, got, want)
+		}
+	}
+}
+
 // A machine that names a time before the next tick is asked then. The supervisor of this shard never ticks.
 func TestDueBetweenTicks(t *testing.T) {
 	c, n, m := timedNode(t, nil)

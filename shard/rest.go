@@ -12,7 +12,7 @@ import (
 //	first follower    1  2  3  4  5  6  7  8  9
 //	second follower    1                       2–9
 //
-// The rest ends when a record has waited for a whole step, so that the second follower takes over if the first one stalls.
+// The rest ends when a record has waited for its commit for a restStep, so that the second follower takes over if the first one stalls.
 const (
 	// longestRest bounds a rest.
 	longestRest = 20 * time.Millisecond
@@ -21,8 +21,8 @@ const (
 	// restBytes is the size of a message beyond which its follower does not rest. It may be catching up, and
 	// a larger message would save little.
 	restBytes = 512 << 10
-	// alertFor is how long no follower rests after a call of alert.
-	alertFor = time.Second
+	// wakeFor is how long no follower rests after wakeFollowers.
+	wakeFor = time.Second
 )
 
 // raftProgress is the part of *raft.Raft that tells how far the log is.
@@ -31,17 +31,17 @@ type raftProgress interface {
 	CommitIndex() uint64
 }
 
-// alert ends all rests for a while, because somebody waits for every follower: a WAIT, or a transfer of the leadership.
-func (sh *shared) alert() { sh.alertNS.Store(sh.watch.now() + int64(alertFor)) }
+// wakeFollowers ends all rests for a while, because somebody waits for every follower: a WAIT, or a transfer of the leadership.
+func (sh *shared) wakeFollowers() { sh.noRestUntilNS.Store(sh.watch.now() + int64(wakeFor)) }
 
-// rest lets a follower rest, but not during an alert or at the end of the instance.
+// rest lets a follower rest, unless wakeFollowers was called or the instance ends.
 func (s *supervisor) rest(m *raft.AppendEntriesRequest, took time.Duration) {
 	inst := s.current.Load()
 	if inst == nil {
 		return
 	}
-	rest(inst.raft, m, took, func(step time.Duration) bool {
-		if s.watch.now() < s.alertNS.Load() || s.current.Load() != inst {
+	holdAnswer(inst.raft, m, took, func(step time.Duration) bool {
+		if s.watch.now() < s.noRestUntilNS.Load() || s.current.Load() != inst {
 			return false
 		}
 		time.Sleep(step)
@@ -49,9 +49,9 @@ func (s *supervisor) rest(m *raft.AppendEntriesRequest, took time.Duration) {
 	})
 }
 
-// rest holds back the answer of a follower that has stored the records of m, in the time took, if Raft does not need the
-// answer. Raft sends that follower nothing but heartbeats meanwhile. sleep returns false to end the rest.
-func rest(r raftProgress, m *raft.AppendEntriesRequest, took time.Duration, sleep func(time.Duration) bool) {
+// holdAnswer holds back the answer of a follower to m, if Raft does not need it. took is how long the follower needed for m.
+// Raft sends that follower nothing but heartbeats meanwhile. sleep returns false to end the rest.
+func holdAnswer(r raftProgress, m *raft.AppendEntriesRequest, took time.Duration, sleep func(time.Duration) bool) {
 	catchesUp := len(m.Entries) == maxAppendEntries
 	if len(m.Entries) == 0 || catchesUp || r.CommitIndex() < shownBy(m) {
 		return

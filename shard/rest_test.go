@@ -42,7 +42,7 @@ func TestRest(t *testing.T) {
 		{"the message has no record", nil, 9, time.Millisecond, busy, 0},
 	} {
 		log, got := &madeUpLog{last: 10, commit: tc.commit}, time.Duration(0)
-		rest(log, &raft.AppendEntriesRequest{Entries: tc.records}, tc.took, func(d time.Duration) bool {
+		holdAnswer(log, &raft.AppendEntriesRequest{Entries: tc.records}, tc.took, func(d time.Duration) bool {
 			got += d
 			tc.step(log)
 			return true
@@ -60,12 +60,12 @@ func TestWaitEndsRests(t *testing.T) {
 	n := c.leader()
 	for _, tc := range []struct {
 		request string
-		alert   bool
+		awake   bool
 	}{{"STATUS", false}, {"PROGRESS", true}} {
 		before := n.shard.watch.now()
 		n.mustDo(t, call.Admin, tc.request)
-		if got := n.shard.alertNS.Load() > before; got != tc.alert {
-			t.Errorf("after %s, followers are alert: %v", tc.request, got)
+		if got := n.shard.noRestUntilNS.Load() > before; got != tc.awake {
+			t.Errorf("after %s, followers stay awake: %v", tc.request, got)
 		}
 	}
 }

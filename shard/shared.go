@@ -39,7 +39,8 @@ type shared struct {
 	current atomic.Pointer[instance] // the Raft instance that runs; nil while there is none
 	over    atomic.Pointer[End]      // the end of the log; nil while it goes on
 	haltErr atomic.Pointer[error]    // why the shard does nothing any more; nil while it works
-	alertNS atomic.Int64             // on the stopwatch; until then no follower rests
+
+	noRestUntilNS atomic.Int64 // on the stopwatch; see wakeFollowers
 
 	fatalOnce sync.Once
 }

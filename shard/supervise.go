@@ -138,7 +138,7 @@ func (s *supervisor) start() (*instance, error) {
 	if inst.trans, err = newEndpoint(s.cfg.Transport(), needs, s.parts.news, s.replicates); err != nil {
 		return nil, err
 	}
-	inst.trans.onDisk, inst.trans.stored, inst.trans.askAgain = inst.log.unsynced.bound, s.rest, s.askAgain
+	inst.trans.onDisk, inst.trans.rest, inst.trans.askAgain = inst.log.unsynced.bound, s.rest, s.askAgain
 	inst.fsm = newFSM(s, inst.log)
 	store := &snapshotStore{snapshots: s.snapshots, needs: needs, stop: inst.stop}
 	conf, calls := raftConfig(s.cfg), (founded || begotten) && s.cfg.callsElection()

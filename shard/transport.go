@@ -49,8 +49,8 @@ type endpoint struct {
 	// onDisk returns the last index up to which this replica's log is on its disk. A message
 	// commits nothing beyond it: see unsynced.
 	onDisk func() uint64
-	// stored is called when a follower has stored a message in the given time, before Raft hears of it. It may wait: see rest.
-	stored func(*raft.AppendEntriesRequest, time.Duration)
+	// rest is called when a follower has stored m, before Raft hears of it. It may wait; see rest.go.
+	rest func(m *raft.AppendEntriesRequest, took time.Duration)
 	// askAgain may wait, and reports whether a voter that has refused a pre-vote may grant it now.
 	askAgain func(node string, m *raft.RequestPreVoteRequest) bool
 	unsent   atomic.Uint64 // requests to start an election that did not arrive
@@ -101,7 +101,7 @@ func newEndpoint(t raft.Transport, needs *retention, news *announcer, wanted fun
 	return &endpoint{
 		Transport: t, preVote: p, reach: r, needs: needs, news: news, wanted: wanted,
 		onDisk:   func() uint64 { return math.MaxUint64 },
-		stored:   func(*raft.AppendEntriesRequest, time.Duration) {},
+		rest:     func(*raft.AppendEntriesRequest, time.Duration) {},
 		askAgain: func(string, *raft.RequestPreVoteRequest) bool { return false },
 	}, nil
 }
@@ -165,7 +165,7 @@ func (e *endpoint) AppendEntries(id raft.ServerID, target raft.ServerAddress, ar
 		return err
 	})
 	if err == nil && resp.Success {
-		e.stored(args, time.Since(began))
+		e.rest(args, time.Since(began))
 	}
 	if mutant.AckBeforeCommit && err != nil && len(args.Entries) > 0 {
 		*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}

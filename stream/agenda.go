@@ -74,9 +74,10 @@ func withOption(due [][]byte, option string) [][]byte {
 func runDue(tx *Tx, argv [][]byte) (resp.Value, error) {
 	left, ofStream := dueUnits, dueOfStream
 	for _, option := range argv[1:] {
-		if command.IsWord(option, "SHORT") {
+		switch {
+		case command.IsWord(option, "SHORT"):
 			left, ofStream = dueUnits/shortDue, dueOfStream/shortDue
-		} else {
+		case command.IsWord(option, "NOSPACE"):
 			tx.noSpace = true
 		}
 	}

@@ -41,7 +41,7 @@ type schedHead struct {
 	repeating uint64
 	bytes     uint64 // of their fields and values, as they are stored
 	first     ID     // no ticket is before it
-	// A due entry has met full disks, and none is added before this time. Zero: none has.
+	// No entry is added before this time, because the disks were full at the last try. Zero: they were not.
 	stuckUntilMS uint64
 }
 

@@ -233,7 +233,7 @@ func printStatus(w io.Writer, st admin.Status) {
 		fmt.Fprintf(w, "  %s %s: %v\n", p.Severity, p.Code, p)
 	}
 	if st.Archive != nil {
-		fmt.Fprintf(w, "the archive reaches until %v ago\n", st.Archive.Lag())
+		fmt.Fprintf(w, "the archive is %v behind\n", st.Archive.Lag())
 	}
 	if len(st.Nodes) == 0 {
 		return // the node is in no cluster yet
