@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/node"
+	"millrace/test/cluster"
 )
 
 // rival is a redis-server with the same data, which gets the same patterns. So the table tells how
@@ -27,13 +28,11 @@ func startRedis(t *testing.T, args ...string) (addr string) {
 	if err != nil {
 		return ""
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := cluster.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr = l.Addr().String()
-	l.Close()
-	_, port, _ := net.SplitHostPort(addr)
+	addr = net.JoinHostPort("127.0.0.1", port)
 	cmd := exec.Command(bin, append([]string{"--port", port, "--bind", "127.0.0.1", "--dir", t.TempDir(), "--save", ""}, args...)...)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

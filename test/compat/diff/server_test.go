@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/resp"
+	"millrace/test/cluster"
 )
 
 // version is a version of Redis: 700 is 7.0.
@@ -33,13 +34,11 @@ const patience = 30 * time.Second
 // arguments. It writes nothing to disk, and ends with the test.
 func startRedis(t testing.TB, path string, more ...string) (addr string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := cluster.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	port := l.Addr().(*net.TCPAddr).Port
-	l.Close()
-	args := []string{"--port", fmt.Sprint(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir()}
+	args := []string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir()}
 	cmd := exec.Command(path, append(args, more...)...)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -48,7 +47,7 @@ func startRedis(t testing.TB, path string, more ...string) (addr string) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	addr = fmt.Sprintf("127.0.0.1:%d", port)
+	addr = fmt.Sprintf("127.0.0.1:%s", port)
 	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		nc, err := net.Dial("tcp", addr)
 		if err == nil {
