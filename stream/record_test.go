@@ -37,19 +37,24 @@ var records = []struct {
 			"00000000000000070000000000000000030000000000000006000000000000000100000000000000060000000000000002ac020301"},
 	{"head with a fence", Head{Name: []byte("s"), Type: TypeStream, Fence: 300, prefix: valuePrefix(kv.Slot([]byte("s")), 0)},
 		func(v any) []byte { h := v.(Head); return h.append(nil) }, decodeTestHead,
-		"01040000000000000000000000000000000000000002000000000000000000000000000000000000000000000000ac0200000000000000000000000000000000000000"},
+		"01040000000000000000000000000000000000000002000000000000000000000000000000000000000000000000ac020000000000000000000000000000000000000000"},
 	{"head with a policy", Head{Name: []byte("s"), Type: TypeStream, AgendaMS: 1 << 41, policy: &policy{
 		ruleSet: ruleSet{maxLen: 2, maxBytes: limitOff, maxAgeMS: 1002, fullBytes: 2000, refs: 3},
 		own:     ruleSet{maxLen: 2, maxBytes: limitOff, refs: 3}, given: ruleSet{maxLen: 7, maxAgeMS: 1002, fullBytes: 2000, refs: 1}, trimmed: 300, trimmedPending: 3,
 		sizes: sizesHead{bytes: 5000, upTo: MaxID}, ages: agesHead{on: true, marks: []ageMark{{ID{4, 1}, ID{5, 1}, 1 << 41}}},
 	}, prefix: valuePrefix(kv.Slot([]byte("s")), 0)},
 		func(v any) []byte { h := v.(Head); return h.append(nil) }, decodeTestHead,
-		"0104000000000000000000000000000000000000000200000000000000000000000000000000000000000000000000808080808040010201000003010700ea07d00f01ac02038827ffffffffffffffffff01ffffffffffffffffff0102040105018080808080400000000000000000000000000000000000"},
+		"0104000000000000000000000000000000000000000200000000000000000000000000000000000000000000000000808080808040010201000003010700ea07d00f01ac02038827ffffffffffffffffff01ffffffffffffffffff010204010501808080808040000000000000000000000000000000000000"},
 	{"head with deadlines of entries", Head{
 		Name: []byte("s"), Type: TypeStream, ends: endsHead{count: 300, first: entryEnd{1000, ID{5, 1}}, sweep: entryEnd{2000, ID{6, 2}}, again: true},
 		prefix: valuePrefix(kv.Slot([]byte("s")), 0),
 	}, func(v any) []byte { h := v.(Head); return h.append(nil) }, decodeTestHead,
-		"01040000000000000000000000000000000000000002000000000000000000000000000000000000000000000000000000ac02e8070501d00f06020100000000000000000000000000000000"},
+		"01040000000000000000000000000000000000000002000000000000000000000000000000000000000000000000000000ac02e8070501d00f0602010000000000000000000000000000000000"},
+	{"head with scheduled entries", Head{
+		Name: []byte("s"), Type: TypeStream, sched: schedHead{last: 5, count: 4, repeating: 3, bytes: 2, stuckUntilMS: 1000, first: ID{6, 1}},
+		prefix: valuePrefix(kv.Slot([]byte("s")), 0),
+	}, func(v any) []byte { h := v.(Head); return h.append(nil) }, decodeTestHead,
+		"0104000000000000000000000000000000000000000200000000000000000000000000000000000000000000000000000000000005040302e80706010000000000000000"},
 	{"head of a string", Head{
 		Name: []byte("s"), Type: TypeString, ExpireAtMS: 1 << 41, Modified: 77, Number: 70, Length: 300, prefix: valuePrefix(kv.Slot([]byte("s")), 70),
 	}, func(v any) []byte { h := v.(Head); return h.append(nil) }, func(b []byte) (any, error) {
