@@ -160,7 +160,7 @@ type Backend interface {
 // transfers.
 type Probe struct {
 	Hosted    bool   // whether the node has a replica of the shard; else all is zero
-	Draining  bool   // whether the node hands over its leaderships, and takes none
+	Draining  bool   // whether the node takes no leadership: it hands over its own, or its disk hangs
 	Term      uint64 // Raft's current term, read when the probe was answered
 	LastIndex uint64 // of the log
 	Applied   uint64 // of the state machine

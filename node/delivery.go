@@ -61,7 +61,8 @@ type peerHandler struct {
 // Probe implements peer.Handler.
 func (h peerHandler) Probe(id uint32) call.Probe {
 	p := h.replicas.Probe(id)
-	p.Draining = p.Hosted && h.n.leadsNothing()
+	// While its disk hangs, this node sends nothing as a leader. A shard that was handed to it would wait for an election.
+	p.Draining = p.Hosted && (h.n.leadsNothing() || h.n.disks.stalled())
 	return p
 }
 

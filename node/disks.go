@@ -82,11 +82,12 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 			}
 		},
 		Slow: func(operation string, took time.Duration) {
-			d.slowAt.Store(time.Now().UnixNano())
-			if took = d.awake.atMost(time.Now(), took); took > stallExit {
+			switch took, hangs := d.noteSlow(time.Now(), took); {
+			case took > stallExit:
 				fatal(disk.Failing, fmt.Errorf("%s has hung for %v", operation, took.Round(time.Second)))
+			case hangs:
+				logger.Warn("the disk is slow", "operation", operation, "for", took)
 			}
-			logger.Warn("the disk is slow", "operation", operation, "for", took)
 		},
 	}
 	var err error
@@ -147,6 +148,16 @@ func (d *disks) close() error {
 		return fmt.Errorf("close databases: %w", err)
 	}
 	return nil
+}
+
+// noteSlow takes Pebble's report of a slow operation, and returns the part of its time in which this process has run. If
+// that part is short, the process was suspended, and the disk does not hang.
+func (d *disks) noteSlow(now time.Time, took time.Duration) (_ time.Duration, hangs bool) {
+	took = d.awake.atMost(now, took)
+	if hangs = took >= stallWithhold/2; hangs {
+		d.slowAt.Store(now.UnixNano())
+	}
+	return took, hangs
 }
 
 // stalled reports whether a sync of the log, or an operation on any file of the databases,

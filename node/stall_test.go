@@ -3,6 +3,8 @@ package node
 import (
 	"testing"
 	"time"
+
+	"millrace/placement"
 )
 
 // TestAwake gives the age of an operation at each look, and the age that counts.
@@ -29,5 +31,31 @@ func TestAwake(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A node takes no leadership while its disk hangs. An operation that only seems slow, because the process was suspended, does not count.
+func TestNoLeadershipWhileTheDiskHangs(t *testing.T) {
+	c := testConfig(t.TempDir())
+	c.BootstrapExpect = 3
+	n, err := Open(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := n.close(); err != nil {
+			t.Error(err)
+		}
+	}()
+	now := time.Now().Add(time.Hour) // so that a report does not get old on a busy machine
+	for _, step := range []struct {
+		name  string
+		after time.Duration
+		hangs bool
+	}{{"right after a suspension", 0, false}, {"two seconds later", 2 * time.Second, true}} {
+		n.disks.noteSlow(now.Add(step.after), time.Minute)
+		if p := (peerHandler{n.replicas, n}).Probe(placement.MetaShard); !p.Hosted || p.Draining != step.hangs {
+			t.Errorf("%s: %+v", step.name, p)
+		}
 	}
 }

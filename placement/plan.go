@@ -26,7 +26,7 @@ type Server struct {
 	// the leader.
 	Answered           bool
 	LastIndex, Applied uint64
-	// Draining says that the replica's node takes no leadership: it stops, its disk is nearly
+	// Draining says that the replica's node takes no leadership: it stops, its disk hangs or is nearly
 	// full, or it is drained. It is part of the answer because gossip is seconds late.
 	Draining bool
 	// Snapshot tells how far the leader is with a snapshot for this replica; nil if it sends none.

@@ -32,8 +32,8 @@ var (
 	ErrMember = errors.New("shard: no such change of membership")
 	// ErrTransfer says that the leadership was not taken over.
 	ErrTransfer = errors.New("shard: leadership was not transferred")
-	// ErrDraining says that a node takes no leadership, because it hands over its own.
-	ErrDraining = errors.New("shard: the node hands over its leaderships")
+	// ErrDraining says that a node takes no leadership, because it hands over its own or its disk hangs.
+	ErrDraining = errors.New("shard: the node takes no leadership now")
 )
 
 // admin changes the shard's membership and hands its leadership over, one change at a
