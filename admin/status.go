@@ -85,6 +85,10 @@ type ReplicaStatus struct {
 	Reached bool   `json:"reached"` // whether it answered; if not, Applied and Lag are zero
 	Applied uint64 `json:"applied"` // applied index
 	Lag     uint64 `json:"lag"`     // number of committed records that it has not applied yet
+	// Halted says that the replica does nothing any more. It then counts as not reached.
+	Halted bool `json:"halted,omitempty"`
+	// DiffersAt is the index of a record after which the replica had other data than the leader, or 0.
+	DiffersAt uint64 `json:"differs_at,omitempty"`
 	// Snapshot tells how far the leader is with a snapshot for this replica; nil if it sends none.
 	Snapshot *call.SnapshotProgress `json:"snapshot,omitempty"`
 }

@@ -161,6 +161,7 @@ type Backend interface {
 type Probe struct {
 	Hosted    bool   // whether the node has a replica of the shard; else all is zero
 	Draining  bool   // whether the node takes no leadership: it hands over its own, or its disk hangs
+	Halted    bool   // whether the replica does nothing any more
 	Term      uint64 // Raft's current term, read when the probe was answered
 	LastIndex uint64 // of the log
 	Applied   uint64 // of the state machine

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"millrace/call"
@@ -38,13 +37,6 @@ func digestsOf(s *shard.Shard) resp.Value {
 	return resp.Bulk(b)
 }
 
-// difference is a replica whose state is not that of the leader.
-type difference struct {
-	shard uint32
-	node  string
-	index uint64 // of the last record that both had applied
-}
-
 // firstDifference returns the index at which two replicas have different digests of the same part, or 0.
 func firstDifference(a, b []shard.Digest) uint64 {
 	type place struct{ index, part, parts uint64 }
@@ -64,7 +56,6 @@ func firstDifference(a, b []shard.Digest) uint64 {
 func (n *Node) compareDigests(ctx context.Context) error {
 	t := time.NewTimer(tick.Until(digestInterval))
 	defer t.Stop()
-	known := make(map[difference]bool)
 	for {
 		select {
 		case <-ctx.Done():
@@ -72,56 +63,48 @@ func (n *Node) compareDigests(ctx context.Context) error {
 		case <-t.C:
 			t.Reset(tick.Until(digestInterval))
 		}
-		found := n.differences(ctx)
-		for _, d := range found {
-			if !known[d] {
-				n.log.Error("a replica has other data than the leader", "shard", d.shard, "replica", d.node, "index", d.index)
+		for id, s := range n.replicas.all() {
+			found := n.differences(ctx, id, s)
+			for node, index := range found {
+				if s.Differing()[node] == 0 {
+					n.log.Error("a replica has other data than the leader", "shard", id, "replica", node, "index", index)
+				}
 			}
+			s.NoteDiffering(found)
 		}
-		clear(known)
-		for _, d := range found {
-			known[d] = true
-		}
-		n.differing.Store(&found)
 	}
 }
 
-// differences asks the other replicas of all shards that this node leads.
-func (n *Node) differences(ctx context.Context) (out []difference) {
-	for id, s := range n.replicas.all() {
-		own := s.Digests()
-		st := s.Status()
-		if id == placement.MetaShard || st.Leader != n.id || len(own) == 0 {
+// differences asks the other replicas of a shard, if this node leads it. It maps the nodes of those
+// that differ to the index of the last record that both had applied.
+func (n *Node) differences(ctx context.Context, id uint32, s *shard.Shard) map[string]uint64 {
+	own, st := s.Digests(), s.Status()
+	if id == placement.MetaShard || st.Leader != n.id || len(own) == 0 {
+		return nil
+	}
+	found := make(map[string]uint64)
+	for _, other := range append(st.Voters, st.Nonvoters...) {
+		if other == n.id {
 			continue
 		}
-		for _, other := range append(st.Voters, st.Nonvoters...) {
-			if other == n.id {
-				continue
-			}
-			actx, cancel := context.WithTimeout(ctx, probeTimeout)
-			v, err := n.caller.ask(actx, other, newCall(id, 0, call.Admin, [][]byte{[]byte(digestsRequest)}))
-			cancel()
-			var theirs []shard.Digest
-			if err != nil || v.IsErr() || json.Unmarshal(v.Str, &theirs) != nil {
-				continue // the node is down, or has another version
-			}
-			if at := firstDifference(own, theirs); at != 0 {
-				out = append(out, difference{id, other, at})
-			}
+		actx, cancel := context.WithTimeout(ctx, probeTimeout)
+		v, err := n.caller.ask(actx, other, newCall(id, 0, call.Admin, [][]byte{[]byte(digestsRequest)}))
+		cancel()
+		var theirs []shard.Digest
+		if err != nil || v.IsErr() || json.Unmarshal(v.Str, &theirs) != nil {
+			continue // the node is down, or has another version
+		}
+		if at := firstDifference(own, theirs); at != 0 {
+			found[other] = at
 		}
 	}
-	return out
+	return found
 }
 
-// differ returns the replicas that differed at the last comparison.
-func (n *Node) differ() []difference {
-	if d := n.differing.Load(); d != nil {
-		return *d
+// differing returns the number of replicas that differed at the last comparison.
+func (n *Node) differing() (replicas int) {
+	for _, s := range n.replicas.all() {
+		replicas += len(s.Differing())
 	}
-	return nil
-}
-
-// String returns the sentence for status.
-func (d difference) String() string {
-	return fmt.Sprintf("shard %d: the replica on %.8s has other data than the leader at record %d", d.shard, d.node, d.index)
+	return replicas
 }

@@ -51,7 +51,7 @@ func TestDigestsAreAnswered(t *testing.T) {
 	if got[0].Index%digestEvery != 0 || got[0].Parts != 1 || got[0].Sum == [32]byte{} {
 		t.Errorf("%+v", got[0])
 	}
-	if d := r.differences(t.Context()); len(d) != 0 {
+	if d := r.differences(t.Context(), 1, r.replicas.get(1)); len(d) != 0 {
 		t.Errorf("a single replica differs: %v", d)
 	}
 	if err := r.end(t); err != nil {

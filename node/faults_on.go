@@ -3,6 +3,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -77,19 +78,21 @@ func debugFault(n *Node, _ context.Context, argv []string) resp.Value {
 	return resp.Array(out...)
 }
 
-// newMachine returns a state machine that cannot apply a write to two keys. The key
-// fault:panic makes it panic, and fault:exit ends the process.
+// newMachine returns a state machine that cannot apply a write to some keys. The key fault:panic makes it panic, and
+// fault:exit ends the process. In the process with the ID 123 alone, fault:panic:123 does the former, and fault:skip:123 is not written.
 func newMachine(m streamMachine) shard.Machine { return brittleMachine{m} }
 
 type brittleMachine struct{ streamMachine }
 
 func (m brittleMachine) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) ([]resp.Value, *resp.Value, error) {
 	for _, argv := range cmds {
-		if len(argv) < 2 {
+		if len(argv) < 2 || !bytes.HasPrefix(argv[1], []byte("fault:")) {
 			continue
 		}
 		switch string(argv[1]) {
-		case "fault:panic":
+		case fmt.Sprint("fault:skip:", os.Getpid()):
+			return make([]resp.Value, len(cmds)), nil, nil
+		case "fault:panic", fmt.Sprint("fault:panic:", os.Getpid()):
 			panic("a record with fault:panic")
 		case "fault:exit":
 			os.Exit(3)

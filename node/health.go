@@ -75,7 +75,7 @@ func (n *Node) Status(ctx context.Context) admin.Status {
 	for i := range st.Shards {
 		s := &st.Shards[i]
 		wanted := slices.DeleteFunc(slices.Clone(t.Replicas(s.ID)), func(id string) bool { return t.Node(id).State == placement.Dead })
-		shardProblems(s, wanted, &problems)
+		shardProblems(s, wanted, n.id, &problems)
 		if n := complete(s); s.ID != placement.MetaShard && n < min(len(wanted), len(s.Replicas), t.Map().Settings.Replicas) {
 			problems.Add(admin.ReplicaMissing, admin.OfShard(s.ID), "shard %d: only %d of its replicas have their copy", s.ID, n)
 		}
@@ -159,9 +159,6 @@ func (n *Node) ownProblems(unled bool, to *admin.Problems) {
 	for _, h := range n.halted() {
 		to.Add(admin.ShardHalted, admin.OfShard(h.shard), "this node: shard %d has halted: %v", h.shard, h.reason)
 	}
-	for _, d := range n.differ() {
-		to.Add(admin.ReplicaDiffers, admin.OfShard(d.shard), "%v", d)
-	}
 	if n.space.low.Load() {
 		to.Add(admin.DiskFull, admin.OfNode(n.id), "this node: its disk is nearly full, %d bytes are free", n.space.free.Load())
 	}
@@ -201,12 +198,14 @@ func (n *Node) nodeStatuses(t *placement.Table, shards []admin.ShardStatus) []ad
 			if s.Leader == "" || s.Has(node.ID) {
 				ns.Replicas++
 				ns.Bytes += s.Bytes
-				if node.State == placement.Leaving && (ns.WaitsFor == "" || s.Unsettled != "") {
-					ns.WaitsFor = s.Name() + " " + cmp.Or(s.Unsettled, "comes next")
-				}
 			}
 		}
 		out = append(out, ns)
+	}
+	for i := range out {
+		if out[i].State == placement.Leaving.String() {
+			out[i].WaitsFor = waitsFor(out[i].ID, out, shards)
+		}
 	}
 	return out
 }
@@ -260,17 +259,23 @@ func (n *Node) halted() []haltedShard {
 }
 
 // shardProblems adds how a shard differs from a healthy one. wanted are the nodes that the map gives a
-// replica.
-func shardProblems(s *admin.ShardStatus, wanted []string, to *admin.Problems) {
+// replica, and self is this node.
+func shardProblems(s *admin.ShardStatus, wanted []string, self string, to *admin.Problems) {
 	if s.Leader == "" {
 		return // nobody knows which replicas there are; see unled
 	}
 	for _, r := range s.Replicas {
 		switch {
+		case r.Halted && r.Node == self: // ownProblems has it, with the reason
+		case r.Halted:
+			to.Add(admin.ShardHalted, admin.OfShard(s.ID), "shard %d has halted on node %.8s; the status of that node says why", s.ID, r.Node)
 		case !r.Reached:
 			to.Add(admin.ReplicaSilent, admin.OfShard(s.ID), "shard %d: the replica on %.8s does not answer", s.ID, r.Node)
 		case !r.Healthy():
 			to.Add(admin.ReplicaBehind, admin.OfShard(s.ID), "shard %d: the replica on %.8s is %d records behind", s.ID, r.Node, r.Lag)
+		}
+		if r.DiffersAt > 0 {
+			to.Add(admin.ReplicaDiffers, admin.OfShard(s.ID), "shard %d: the replica on %.8s has other data than the leader at record %d", s.ID, r.Node, r.DiffersAt)
 		}
 		if r.Snapshot != nil {
 			to.Add(admin.ReplicaCopied, admin.OfShard(s.ID), "shard %d is copied to %.8s: %v", s.ID, r.Node, r.Snapshot)
@@ -335,7 +340,7 @@ func (n *Node) shardStatuses(ctx context.Context, t *placement.Table) []admin.Sh
 			out[i].Middle, out[i].Load, out[i].Unsettled = st.Middle, st.Load, t.Map().Waits(out[i].ID, &st)
 			out[i].Leader, out[i].Term, out[i].Commit, out[i].Bytes = st.Leader, st.Term, st.Commit, st.Bytes
 			for _, r := range st.Servers {
-				rs := admin.ReplicaStatus{Node: r.ID, Voter: r.Voter, Reached: r.Answered, Snapshot: r.Snapshot}
+				rs := admin.ReplicaStatus{Node: r.ID, Voter: r.Voter, Reached: r.Answered, Halted: r.Halted, DiffersAt: r.DiffersAt, Snapshot: r.Snapshot}
 				if r.Answered {
 					rs.Applied, rs.Lag = r.Applied, st.Commit-min(st.Commit, r.Applied)
 				}

@@ -3,12 +3,10 @@ package node
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"millrace/admin"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -82,38 +80,13 @@ func nodeDecommission(n *Node, ctx context.Context, argv []string) resp.Value {
 		case why != "" && has["fewer"]: // nothing is copied
 			return []string{"NODE.LEAVE", id, "1"}, nil
 		case why == "" && !has["force"]:
-			why = unfitHeirs(n.Status(ctx).Nodes, id, "")
+			why = unfitHeirs(n.Status(ctx), id, "")
 		}
 		if why != "" {
 			return nil, fmt.Errorf("%w: %s", ErrUnsafe, why)
 		}
 		return []string{"NODE.LEAVE", id, "0"}, nil
 	})
-}
-
-// unfitHeirs returns why the replicas of the node leaves should not go to heir, or "". Without an heir, all other active
-// nodes count together. They need a fifth more room than the replicas have, for compactions. A disk of unknown size has room.
-func unfitHeirs(nodes []admin.NodeStatus, leaves, heir string) string {
-	i := slices.IndexFunc(nodes, func(n admin.NodeStatus) bool { return n.ID == leaves })
-	if i < 0 {
-		return ""
-	}
-	old, free := &nodes[i], uint64(0)
-	for _, n := range nodes {
-		switch {
-		case n.ID == leaves || n.State != placement.Active.String() || heir != "" && n.ID != heir:
-		case n.ID == heir && n.Locality != old.Locality:
-			return fmt.Sprintf("node %.8s is in %q, and node %.8s in %q; choose a node in the same place, or add --force", leaves, old.Locality, heir, n.Locality)
-		case n.DiskBytes == 0:
-			return ""
-		default:
-			free += n.DiskBytes - min(n.DiskBytes, n.DiskUsedBytes)
-		}
-	}
-	if need := old.Bytes + old.Bytes/5; need > free {
-		return fmt.Sprintf("the replicas of node %.8s need %d MiB, and only %d MiB are free for them; make room, or add --force", leaves, need>>20, free>>20)
-	}
-	return ""
 }
 
 // nodeReplace makes a node leave, and gives its replicas to another one. The word FORCE accepts an heir in
@@ -133,7 +106,7 @@ func nodeReplace(n *Node, ctx context.Context, argv []string) resp.Value {
 		}
 		why := n.maps.Table().Map().TooFewWithout(id)
 		if why == "" && !has["force"] && heir != id {
-			why = unfitHeirs(n.Status(ctx).Nodes, id, heir)
+			why = unfitHeirs(n.Status(ctx), id, heir)
 		}
 		if why != "" {
 			return nil, fmt.Errorf("%w: %s", ErrUnsafe, why)

@@ -52,7 +52,7 @@ func (n *Node) nodeMetrics(s scrape) {
 	for code, count := range counts {
 		s.with("code", code).gauge("problems", count, "Problems that this node knows without asking the leaders of shards; problems.md explains the codes.")
 	}
-	s.gauge("replicas_differing", float64(len(n.differ())), "Replicas with other data than this node, of the shards that it leads.")
+	s.gauge("replicas_differing", float64(n.differing()), "Replicas with other data than this node, of the shards that it leads.")
 	s.gauge("shards_halted", float64(len(n.halted())), "Shards whose replica on this node cannot apply a record, and does nothing any more.")
 	s.gauge("other_secrets_nodes", float64(len(n.otherSecrets())), "Nodes that have read other cluster secrets than this one.")
 	s.counter("spans_dropped_total", float64(n.tracer.Dropped()), "Spans of traces that were beyond a bound, or that the collector did not take.")

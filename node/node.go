@@ -87,15 +87,13 @@ type Node struct {
 	waitsFor atomic.Pointer[string] // why this node is in no cluster yet; nil at first
 	draining atomic.Bool
 	catchUp  catchUp
-	// differing are the replicas that had other data than this node at the last comparison.
-	differing atomic.Pointer[[]difference]
-	stopping  chan struct{} // closed when a client has sent SHUTDOWN
-	lookups   stream.Lookups
-	events    stream.Events
-	changes   atomic.Uint64 // commands that this node's shards have applied, and that changed something
-	expired   atomic.Int64  // expired names that this node's shards have removed
-	failed    chan error    // the first error that ends Run; room for one
-	started   time.Time
+	stopping chan struct{} // closed when a client has sent SHUTDOWN
+	lookups  stream.Lookups
+	events   stream.Events
+	changes  atomic.Uint64 // commands that this node's shards have applied, and that changed something
+	expired  atomic.Int64  // expired names that this node's shards have removed
+	failed   chan error    // the first error that ends Run; room for one
+	started  time.Time
 }
 
 // Open opens the listeners and the disks, and starts this node's replicas. If it fails,

@@ -33,6 +33,9 @@ func shardSplit(n *Node, ctx context.Context, argv []string) resp.Value {
 	if len(argv) > 1 {
 		at = strings.ToLower(argv[1])
 	}
+	if slot, err := strconv.Atoi(at); err == nil && slot == 0 { // the map would take that for UNSPLIT
+		return operated(nil, fmt.Errorf("no shard can be split at slot 0: shard %d has the slots %d to %d", s.ID, s.First, s.Last))
+	}
 	if at == "bytes" || at == "load" {
 		slot, err := n.splitSlot(ctx, s, at == "load")
 		if err != nil {

@@ -128,8 +128,10 @@ func (n *Node) placementStatus(ctx context.Context, id uint32) (placement.ShardS
 		if p, ok := st.Sending[s.ID]; ok {
 			s.Snapshot = &p
 		}
+		s.DiffersAt = st.Differing[s.ID]
 		wg.Go(func() {
-			if p, err := n.delivery.Probe(ctx, s.ID, id); err == nil && p.Hosted {
+			p, err := n.delivery.Probe(ctx, s.ID, id)
+			if s.Halted = p.Halted; err == nil && p.Hosted && !p.Halted {
 				s.Answered, s.LastIndex, s.Applied, s.Draining = true, p.LastIndex, p.Applied, p.Draining
 			}
 		})
@@ -200,7 +202,7 @@ func (n *Node) heir(ctx context.Context, id uint32, voters []string) string {
 		if v == preferred {
 			p.LastIndex += placement.TransferWithin
 		}
-		if err == nil && p.Hosted && !p.Draining && (best == "" || p.LastIndex > last) {
+		if err == nil && p.Hosted && !p.Halted && !p.Draining && (best == "" || p.LastIndex > last) {
 			best, last = v, p.LastIndex
 		}
 	}

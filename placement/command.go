@@ -78,7 +78,7 @@ func lookup(argv [][]byte) (*command, error) {
 	case "LEVEL.AUTO":
 		return &command{name, "LEVEL.AUTO 0|1", 2, withMap(levelAuto)}, nil
 	case "SETTINGS.SET":
-		return &command{name, "SETTINGS.SET replicas|auto-split|snapshot-rate|moves value fewer-replicas (0 or 1)", 4, withMap(settingsSet)}, nil
+		return &command{name, "SETTINGS.SET replicas|balance|auto-split|snapshot-rate|moves value fewer-replicas (0 or 1)", 4, withMap(settingsSet)}, nil
 	case "USERS.SET":
 		return &command{name, "USERS.SET users-version name rules [name rules ...]", -4, withMap(usersSet)}, nil
 	}

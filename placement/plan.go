@@ -29,6 +29,10 @@ type Server struct {
 	// Draining says that the replica's node takes no leadership: it stops, its disk hangs or is nearly
 	// full, or it is drained. It is part of the answer because gossip is seconds late.
 	Draining bool
+	// Halted says that the replica does nothing any more. It then has not Answered.
+	Halted bool
+	// DiffersAt is the index of a record after which the replica had other data than the leader, or 0.
+	DiffersAt uint64
 	// Snapshot tells how far the leader is with a snapshot for this replica; nil if it sends none.
 	Snapshot *call.SnapshotProgress
 }

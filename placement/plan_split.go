@@ -54,7 +54,7 @@ func (p *planner) split(s *Shard, st *ShardStatus) bool {
 	end := End{At: s.Cut, Heir: s.Heir}
 	p.steps = append(p.steps, Step{
 		Kind: StepSplit, Shard: s.ID, ConfigIndex: st.ConfigIndex, End: end, Argv: end.argv(s.ID, st.voterIDs()),
-		Why: "an administrator has asked for it",
+		Why: "the map wants the shard split",
 	})
 	return true
 }

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,6 +36,8 @@ type Status struct {
 	Stored map[string]uint64 `json:"stored,omitempty"`
 	// Sending is, on the leader, how far the snapshot for each node is.
 	Sending map[string]call.SnapshotProgress `json:"sending,omitempty"`
+	// Differing is what the node has last given to NoteDiffering.
+	Differing map[string]uint64 `json:"differing,omitempty"`
 	// StateBytes is about the size of the state on disk. Writes of the last minutes may be missing.
 	StateBytes uint64 `json:"state_bytes"`
 	// Load is what this replica has measured as the leader.
@@ -76,6 +79,21 @@ type reporter struct {
 	*shared
 	parts     *leaderParts
 	snapshots *snapshots
+	differs   atomic.Pointer[map[string]uint64] // see NoteDiffering
+}
+
+// NoteDiffering keeps for Status which replicas have other data than this one. It maps their nodes to the index
+// of a record after which the digests differed. The caller must not change the map afterwards.
+func (s *Shard) NoteDiffering(replicas map[string]uint64) { s.report.differs.Store(&replicas) }
+
+// Differing returns what NoteDiffering was last given. The caller must not change it.
+func (s *Shard) Differing() map[string]uint64 { return s.report.differing() }
+
+func (r *reporter) differing() map[string]uint64 {
+	if m := r.differs.Load(); m != nil {
+		return *m
+	}
+	return nil
 }
 
 func newReporter(sh *shared, p *leaderParts, s *snapshots) *reporter {
@@ -97,6 +115,7 @@ func (r *reporter) status() Status {
 		ProposedMiB: float64(r.counters.proposedBytes.Load()) / (1 << 20),
 		Load:        r.meter.last(), End: r.over.Load(), Sending: r.snapshots.board.all(),
 	}
+	st.Differing = r.differing()
 	st.QueueCalls, st.QueueBytes = r.parts.writes.lengths()
 	if st.End == nil {
 		st.StateBytes, _ = r.cfg.State.EstimateDiskUsage(r.lo, r.hi)
@@ -149,7 +168,7 @@ func (s *Shard) Halted() error {
 // Probe returns the replica's position now. Term is 0 while no Raft runs, or before Raft
 // has heard of a term. Then the replica can promise nothing.
 func (s *Shard) Probe() call.Probe {
-	p := call.Probe{Hosted: true, Applied: s.gate.index.Load()}
+	p := call.Probe{Hosted: true, Halted: s.Halted() != nil, Applied: s.gate.index.Load()}
 	if inst := s.current.Load(); inst != nil {
 		now := readRole(inst.raft)
 		p.Leader, p.LastIndex = now.leader, inst.raft.LastIndex()

@@ -336,6 +336,7 @@ func appendProbes(b []byte, ps []call.Probe) []byte {
 		p := &ps[i]
 		b = appendBool(b, p.Hosted)
 		b = appendBool(b, p.Draining)
+		b = appendBool(b, p.Halted)
 		b = binary.BigEndian.AppendUint64(b, p.Term)
 		b = binary.BigEndian.AppendUint64(b, p.LastIndex)
 		b = binary.BigEndian.AppendUint64(b, p.Applied)
@@ -347,13 +348,13 @@ func appendProbes(b []byte, ps []call.Probe) []byte {
 func decodeProbes(payload []byte) ([]call.Probe, error) {
 	r := &reader{b: payload}
 	n := int(r.u16())
-	if n > maxProbeShards || n > len(r.b)/27 {
+	if n > maxProbeShards || n > len(r.b)/28 {
 		r.bad = true
 		return nil, r.done("a probe's answer")
 	}
 	ps := make([]call.Probe, n)
 	for i := range ps {
-		ps[i] = call.Probe{Hosted: r.bool(), Draining: r.bool(), Term: r.u64(), LastIndex: r.u64(), Applied: r.u64(), Leader: r.str8()}
+		ps[i] = call.Probe{Hosted: r.bool(), Draining: r.bool(), Halted: r.bool(), Term: r.u64(), LastIndex: r.u64(), Applied: r.u64(), Leader: r.str8()}
 	}
 	return ps, r.done("a probe's answer")
 }

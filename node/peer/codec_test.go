@@ -70,7 +70,7 @@ func TestGolden(t *testing.T) {
 		{"unclassed", result(call.Result{Err: io.ErrNoProgress})[:1], "08"},
 		{"probe", appendProbe(nil, []uint32{1, 2}), "0002 00000001 00000002"},
 		{"probes", appendProbes(nil, []call.Probe{{Hosted: true, Term: 1, LastIndex: 2, Applied: 3, Leader: "l"}, {}}),
-			"0002 01 00 0000000000000001 0000000000000002 0000000000000003 01 6c 00 00 0000000000000000 0000000000000000 0000000000000000 00"},
+			"0002 01 00 00 0000000000000001 0000000000000002 0000000000000003 01 6c 00 00 00 0000000000000000 0000000000000000 0000000000000000 00"},
 		{"hello info", appendHello(nil, &HelloInfo{NodeID: "n", ClusterID: "", Version: "v", Expect: 3, Lowest: "m"}), "01 6e 00 01 76 00 00 00 03 01 6d"},
 		{"chunk", appendChunk(nil, 2, []byte("123456789")), "0000001a 09 00000002 0000000000000000 e3069283 313233343536373839"},
 		{"greeting", appendGreeting(nil, &greeting{code: 2, nonce: bytes.Repeat([]byte{7}, 32), target: "t", identity: identity{node: "n", cluster: "c", address: "a:1", run: 3, levels: level.Range{Min: 1, Max: 2}}}, true),
@@ -205,7 +205,7 @@ func (rt roundTrip) calls() {
 	res.Reply = append(res.Reply, 0)
 	res2, err = decodeResult(appendResult(nil, &res), &byteArena{})
 	rt.same("replies", res2, res, err)
-	ps := []call.Probe{{Hosted: true, Draining: true, Term: rt.r.Uint64(), LastIndex: rt.r.Uint64(), Applied: rt.r.Uint64(), Leader: nodeID(1)}, {}}
+	ps := []call.Probe{{Hosted: true, Draining: true, Halted: true, Term: rt.r.Uint64(), LastIndex: rt.r.Uint64(), Applied: rt.r.Uint64(), Leader: nodeID(1)}, {}}
 	ps2, err := decodeProbes(appendProbes(nil, ps))
 	rt.same("probes", ps2, ps, err)
 	shards := []uint32{rt.r.Uint32(), rt.r.Uint32()}

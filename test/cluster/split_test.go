@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -13,6 +14,8 @@ import (
 
 	"millrace/admin"
 )
+
+var splitsUnderLoad = flag.Int("splits", 6, "splits of TestSplitUnderLoad, an even number up to 200")
 
 // splitOne asks a node to split the largest shard by slots. It returns the shard, and false if the
 // node refused.
@@ -59,7 +62,7 @@ func TestSplitUnderLoad(t *testing.T) {
 		consumers.Go(func() { consume(readCtx, c, l, fmt.Sprintf("consumer-%d", k), streams) })
 	}
 
-	const splits = 6
+	splits := *splitsUnderLoad
 	for i := range splits {
 		var id uint32
 		eventually(t, "a split begins", func() (ok bool) { id, ok = splitOne(c.Nodes[i%3]); return ok })
@@ -101,6 +104,7 @@ func TestSplitUnderLoad(t *testing.T) {
 	defer cl.Close()
 	for line, want := range map[string]string{
 		"SHARD SPLIT 1": "ERR no shard \"1\"", "SHARD SPLIT x": "ERR no shard", "SHARD SPLIT 99999": "ERR no shard",
+		fmt.Sprint("SHARD SPLIT ", 2*splits+1, " 0"): "ERR no shard can be split at slot 0",
 	} {
 		if err := cl.Do(context.Background(), toAny(strings.Fields("MILLRACE "+line))...).Err(); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", line, err, want)
