@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
+	"millrace/admin"
 	"millrace/internal/tick"
 )
 
@@ -31,7 +33,7 @@ func (r *Repository) Archive(ctx context.Context, source Source, a Archive) erro
 			b.m.Archived = true
 			followers.Go(func() { // beside the copy of the state, which may take longer than logs keep their records
 				defer stop()
-				if err := b.follow(following, a.Every); following.Err() == nil {
+				if err := b.follow(following, a); following.Err() == nil {
 					a.Log.Warn("the archive has a gap until the next backup", "error", err)
 				}
 			})
@@ -63,26 +65,45 @@ func (b *run) tellNodes(ctx context.Context, every time.Duration) {
 	}
 }
 
-// follow writes segments until that fails.
-func (b *run) follow(ctx context.Context, every time.Duration) error {
-	untilMS := b.m.Time.UnixMilli()
-	for n := 1; tick.Sleep(ctx, every); n++ {
-		cluster, err := b.cluster.overview(ctx)
-		if err != nil {
+// errOtherCluster ends an archive.
+var errOtherCluster = errors.New("another cluster answers at this address")
+
+// follow writes segments until the cluster refuses its records. A segment that fails for another reason is tried
+// again, because the logs keep their records for a while.
+func (b *run) follow(ctx context.Context, a Archive) error {
+	b.archivedMS.Store(b.m.Time.UnixMilli())
+	for n := 1; tick.Sleep(ctx, a.Every); {
+		read := maps.Clone(b.read)
+		switch err := b.addSegment(ctx, n); {
+		case err == nil:
+			n++
+		case errors.Is(err, errOtherCluster) || admin.Refused(err, "ERR") || ctx.Err() != nil:
 			return err
+		default:
+			a.Log.Warn("a segment of the archive failed, and is tried again", "error", err)
+			b.read = read
 		}
-		if cluster.ClusterID != b.m.Cluster {
-			return errors.New("another cluster answers at this address")
-		}
-		untilMS = max(untilMS, cluster.nowMS)
-		s, err := b.copySegment(ctx, logsDir+"/"+b.m.ID, untilMS)
-		if err != nil {
-			return err
-		}
-		if err := b.putJSON(ctx, segmentFile(b.m.ID, n), s); err != nil {
-			return err
-		}
-		b.archivedMS.Store(untilMS)
 	}
+	return nil
+}
+
+// addSegment writes the records up to now as the segment with the number n.
+func (b *run) addSegment(ctx context.Context, n int) error {
+	cluster, err := b.cluster.overview(ctx)
+	if err != nil {
+		return err
+	}
+	if cluster.ClusterID != b.m.Cluster {
+		return errOtherCluster
+	}
+	untilMS := max(b.archivedMS.Load(), cluster.nowMS)
+	s, err := b.copySegment(ctx, logsDir+"/"+b.m.ID, untilMS)
+	if err != nil {
+		return err
+	}
+	if err := b.putJSON(ctx, segmentFile(b.m.ID, n), s); err != nil {
+		return err
+	}
+	b.archivedMS.Store(untilMS)
 	return nil
 }

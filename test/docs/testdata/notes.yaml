@@ -178,6 +178,8 @@ log:
     "Traces are missing, and commands are not affected. Look at the collector."
   "systemd did not get a message of this node":
     "systemd may take the node for one that has not started, or that hangs. `error` says why."
+  "a segment of the archive failed, and is tried again":
+    "From `millrace backup archive`: mend the cause in `error`. No moment is lost while the logs of the shards still have their records."
   "the archive has a gap until the next backup":
     "From `millrace backup archive`: [some moments](../how-to/backup.md#any-moment) cannot be restored."
   "the cluster secrets in the file cannot be used, so those before stay in use":
