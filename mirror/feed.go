@@ -19,10 +19,11 @@ type Feed func(ctx context.Context, result any, words ...string) error
 // errChanged ends the work on a stream until the next round.
 var errChanged = errors.New("the stream or the mirror has changed meanwhile")
 
-// pages returns the entries of a stream between two IDs, in reverse order if from is the greater one. No page is empty.
+// pages returns the entries of a stream between two IDs, in reverse order if from is the greater one. No page is empty, and a side
+// that lacks the stream has none.
 func (f Feed) pages(ctx context.Context, h *stream.FeedHead, from, to stream.ID) iter.Seq2[[]stream.FeedEntry, error] {
 	return func(yield func([]stream.FeedEntry, error) bool) {
-		for {
+		for h.Number != 0 {
 			var page stream.FeedEntries
 			if err := f(ctx, &page, "ENTRIES", string(h.Name), from.String(), to.String()); err != nil || page.Number != h.Number {
 				yield(nil, cmp.Or(err, errChanged))

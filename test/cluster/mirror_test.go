@@ -75,6 +75,10 @@ func TestMirror(t *testing.T) {
 
 	mustExec(t, 0, "mirror", "pause", "dc", "--addr", addrB)
 	must(do(nodeA, "XTRIM %s MAXLEN 1; XADD %[1]s 3 f lost; XADD %[1]s 4 f new; XADD %[1]s 9 f lost", jobs))
+	must(do(nodeA, "XADD eu:late 1 f lost"))
+	if _, err := adminConn(t, nodeB).Do("XADD", "", "*", "f", "v"); err != nil { // not to be taken for eu:late, which b lacks
+		t.Fatal(err)
+	}
 	a.Kill(nodeA)
 	mustExec(t, 0, "mirror", "promote", "dc", "--addr", addrB, "--yes")
 	if v, err := adminConn(t, nodeB).Do("XREADGROUP", "GROUP", "g", "c", "STREAMS", jobs, ">"); admin.Plain(v) != jobs+",2-0,f,v" {
@@ -91,7 +95,7 @@ func TestMirror(t *testing.T) {
 	must(do(nodeA, "XADD %s 5 f back", jobs))
 	same(append(l.streams, jobs)...)
 	aside, _ := adminConn(t, nodeA).Strings("KEYS", "unmirrored:*")
-	if kept, lost := idsOf(t, nodeA, []string{jobs}), idsOf(t, nodeA, aside); len(kept) != 5 || len(lost) != 2 {
+	if kept, lost := idsOf(t, nodeA, []string{jobs}), idsOf(t, nodeA, aside); len(kept) != 5 || len(lost) != 3 {
 		t.Fatalf("the stream has %v, and %v are set aside", kept, lost)
 	}
 	if ids := idsOf(t, nodeB, []string{"us:x"}); ids != nil {
