@@ -178,7 +178,10 @@ func (e *endpoint) append(id raft.ServerID, target raft.ServerAddress, args *raf
 	if e.closed.Load() {
 		return errEnded
 	}
-	args.LeaderCommitIndex = min(args.LeaderCommitIndex, shownBy(args), e.onDisk())
+	args.LeaderCommitIndex = min(args.LeaderCommitIndex, shownBy(args))
+	if !mutant.CommitUnclamped {
+		args.LeaderCommitIndex = min(args.LeaderCommitIndex, e.onDisk())
+	}
 	return e.Transport.AppendEntries(id, target, args, resp)
 }
 

@@ -92,7 +92,7 @@ var hotCommands = []struct {
 		name:   "XREADGROUP-10",
 		before: func(s string, n int) []string { return addTen(s, n) },
 		line:   func(s string, _ int) string { return "XREADGROUP GROUP g c COUNT 10 STREAMS " + s + " >" },
-		most:   counts{sets: 528, iters: 16},
+		most:   counts{sets: 64},
 	}, {
 		name:   "XREADGROUP-1",
 		before: func(s string, n int) []string { return []string{fmt.Sprintf("XADD %s %d-0 v %s", s, n, hotValue)} },
@@ -104,7 +104,7 @@ var hotCommands = []struct {
 			return append(addTen(s, n), "XREADGROUP GROUP g c COUNT 10 STREAMS "+s+" >")
 		},
 		line: func(s string, n int) string { return "XACK " + s + " g" + idList(10*n, 10, 1) },
-		most: counts{sets: 48, deletes: 480, iters: 16},
+		most: counts{sets: 48, deletes: 48},
 	}, {
 		name: "XACK-nothing",
 		line: func(s string, _ int) string { return "XACK " + s + " g 1-1" },

@@ -1,7 +1,7 @@
 // Package mutant names wrong implementations that the tests must catch. They are bugs that
 // systems like this one have had. `make mutants` shows that a test fails with each of them.
 //
-// The build tags mutant_a to mutant_z and mutant_1 to mutant_3 select one bug each. Without such a tag all names
+// The build tags mutant_a to mutant_z and mutant_1 to mutant_6 select one bug each. Without such a tag all names
 // are the constant false, so that the compiler leaves out the wrong branches. test/mutants
 // has the table of the tests that catch them.
 package mutant
@@ -78,4 +78,6 @@ const (
 	RestoreOvershoots = active == '4'
 	// TrimIgnoresGroups (5): a policy with TRIM-REFS ACKED deletes entries that are not acknowledged.
 	TrimIgnoresGroups = active == '5'
+	// CommitUnclamped (6): a leader waits for its own disk, but tells its followers that a record is committed before that.
+	CommitUnclamped = active == '6'
 )

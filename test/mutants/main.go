@@ -63,6 +63,7 @@ var catchers = []catcher{
 	{"3", "two shards own the same slots", "shard", "^TestSplitKeepsOwners$", time.Minute},
 	{"4", "a restore goes beyond its moment", "test/chaos", "^TestReplay$", 2 * time.Minute},
 	{"5", "a policy trims entries that are not acknowledged", "test/chaos/replay", "^TestModel$", time.Minute},
+	{"6", "followers hear of a commit that the leader's disk lacks", "shard", "^TestLeaderWaitsForItsDisk$", time.Minute},
 }
 
 func main() {
