@@ -2,6 +2,7 @@ package placement
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math"
 	"testing"
@@ -12,6 +13,8 @@ import (
 
 	"millrace/call"
 )
+
+var busyFor = flag.Duration("busy-for", 4*time.Hour, "simulated time for which TestBusyLeaders watches the balanced nodes")
 
 // newBusyWorld returns a world of four nodes with 12 shards, of which busy says how busy they keep their leader.
 func newBusyWorld(t *testing.T, busy func(i int, s *Shard) float64) (w *world, stop func()) {
@@ -60,7 +63,7 @@ func (w *world) unevenness() (worst float64) {
 }
 
 // TestBusyLeaders has some of 12 shards keep their leaders ten times as busy as others. After ten minutes the four nodes are about
-// equally busy. In the hours that follow, one leadership an hour moves at most.
+// equally busy. In the hours that follow, four leaderships move at most.
 func TestBusyLeaders(t *testing.T) {
 	for _, c := range []struct {
 		what   string
@@ -92,9 +95,9 @@ func TestBusyLeaders(t *testing.T) {
 			if off := w.unevenness(); off > c.within {
 				t.Errorf("%s: a node differs by %.0f %% from the mean\n%s", c.what, 100*off, w.Map())
 			}
-			w.pass(4 * time.Hour)
+			w.pass(*busyFor)
 			if late := w.transfers(); len(late) > 4 || len(w.wrong) > 0 {
-				t.Errorf("%s: %d transfers in the four hours after: %v; %v", c.what, len(late), late, w.wrong)
+				t.Errorf("%s: %d later transfers: %v; %v", c.what, len(late), late, w.wrong)
 			}
 		})
 	}

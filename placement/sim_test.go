@@ -446,7 +446,7 @@ func (w *world) settled() error {
 			replicas[r]++
 		}
 	}
-	if len(active) > 0 && spread(replicas, active) > 1 {
+	if len(active) > 0 && w.zones == nil && spread(replicas, active) > 1 { // places come before numbers
 		return fmt.Errorf("replicas are not spread: %v", replicas)
 	}
 	meta := w.shards[MetaShard]
@@ -484,6 +484,9 @@ func (w *world) hasVote(n string) bool {
 func TestPlanConverges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := &simRun{T: t, world: newWorldFor(t)}
+		if r.Map().Level >= level.Operations && rapid.Bool().Draw(t, "zones") {
+			r.zones = map[string]string{}
+		}
 		for range rapid.IntRange(10, 80).Draw(t, "rounds") {
 			r.disturb()
 			r.tick()
@@ -515,7 +518,11 @@ func (r *simRun) disturb() {
 		r.askSplit()
 	case 0, 1:
 		if len(m.Nodes) < 8 {
-			_ = r.join(string(rune('b' + len(m.Nodes))))
+			n := string(rune('b' + len(m.Nodes)))
+			if r.zones != nil && m.Node(id(n)) == nil {
+				r.zones[n] = rapid.SampledFrom([]string{"z=1", "z=2", "z=3"}).Draw(r.T, "zone")
+			}
+			_ = r.join(n)
 		}
 	case 2:
 		r.setAlive(pick(), false)
