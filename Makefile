@@ -117,8 +117,12 @@ site: ## Build the documentation as a site in bin/site, and check its links; nee
 cluster-test: build ## Kill nodes for two minutes under load and check every invariant (DURATION=2m)
 	$(GO) test ./test/cluster -run TestKillNodes -count=1 -v -timeout 20m -kill-duration=$(or $(DURATION),2m)
 
-rehearse: ## Decommission a node, split a shard, lose a node and a zone, under load; prints the times (MIB=1024)
-	$(GO) test ./test/cluster -run TestRehearse -count=1 -v -timeout 1h -parallel 3 -rehearse-mib=$(or $(MIB),1024)
+rehearse: ## Decommission, restart and lose nodes, and split shards, under load; prints the times (MIB=1024, SILENCE=90s)
+	$(GO) test ./placement -run 'TestPlanConverges|TestBusyLeaders' -count=1 -rapid.checks=10000 -busy-for=24h
+	$(GO) test ./test/cluster -run 'TestRehearse|TestReplicas$$|TestWaitersOverSplit' $(REHEARSE)
+	$(GO) test ./test/cluster -run TestCutOffController -lab $(REHEARSE)
+
+REHEARSE = -count=1 -v -timeout 2h -parallel 3 -rehearse-mib=$(or $(MIB),1024) -rehearse-silence=$(or $(SILENCE),90s)
 
 migrate-demo: ## Move a working application from redis-server to three nodes and back, with faults on the way
 	$(GO) test ./test/cluster -run TestMigration -count=1 -v
@@ -133,8 +137,11 @@ migrate-sources: ## Run the tests of import against Redis 6.0, 7.0 and 8.6 and V
 migrate-size: ## Import a large Redis under load; prints rate, memory, lag and pause (MIB=1024, ARGS="-import-kill 20s")
 	$(GO) test ./test/cluster -run TestImportAtSize -count=1 -v -timeout 2h -import-mib=$(or $(MIB),1024) $(ARGS)
 
-mirror-drill: ## Fail over to a mirror and back, with faults in both clusters (ROUNDS=50)
-	$(GO) test ./test/cluster -run TestMirrorDrill -count=1 -v -timeout 2h -mirror-rounds=$(or $(ROUNDS),50)
+backup-size: ## Back up and restore a large cluster under load; prints latencies, sizes and times (MIB=1024)
+	$(GO) test ./test/cluster -run TestBackupAtSize -count=1 -v -timeout 2h -backup-mib=$(or $(MIB),1024)
+
+mirror-drill: ## Fail over to a mirror and back, with faults in and between both clusters; needs namespaces (ROUNDS=50, APART=10m)
+	$(GO) test ./test/cluster -run TestMirrorDrill -count=1 -v -timeout 2h -lab -mirror-rounds=$(or $(ROUNDS),50) -mirror-apart=$(or $(APART),10m)
 
 mixed: build ## Upgrade three nodes from the commit or tag OLD to this version and back, under load
 	@test -n "$(OLD)" || { echo "usage: make mixed OLD=<commit or tag>"; exit 2; }
@@ -143,6 +150,7 @@ mixed: build ## Upgrade three nodes from the commit or tag OLD to this version a
 	cd bin/old/source && $(GO) build -buildvcs=false -o ../millrace ./cmd/millrace
 	rm -rf bin/old/source
 	$(GO) test ./test/cluster -run 'TestMixed$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
+	$(GO) test ./test/compat/diff -run TestThreeNodes -count=1 -timeout 20m -commands=$(or $(COMMANDS),100000) -old=$(CURDIR)/bin/old/millrace
 
 mutants: ## Run tests against the wrong implementations of internal/mutant; each must fail (ARGS="a b": only those)
 	$(GO) run ./test/mutants $(ARGS)
@@ -255,4 +263,4 @@ compose-test: image ## Three containers: write, kill the leader, check
 clean: ## Remove everything that make built, but not the secrets of make compose
 	rm -rf bin
 
-.PHONY: queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean
+.PHONY: backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean

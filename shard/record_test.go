@@ -142,6 +142,19 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
+// Nodes of different versions send snapshots to each other.
+func TestSnapHeaderGolden(t *testing.T) {
+	h := snapHeader{
+		level: 2, shard: 7, firstSlot: 1, lastSlot: 2, applied: applied{index: 3, term: 4, clockMS: 5, shard: 7},
+		files: []snapFile{{size: 6, sum: [32]byte{0xab}}},
+	}
+	want := "4d52534e" + "02" + "00000007" + "0001" + "0002" + "0000000000000003" + "0000000000000004" + "0000000000000005" + "00000001" +
+		"0000000000000006" + "ab" + strings.Repeat("00", 31) + "336eae06"
+	if got := hex.EncodeToString(h.encode()); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
 func FuzzSnapHeader(f *testing.F) {
 	h := snapHeader{shard: 7, firstSlot: 1, lastSlot: 2, applied: applied{index: 3, term: 4, clockMS: 5, shard: 7}, files: []snapFile{{size: 6}, {size: 7}}}
 	f.Add(h.encode())

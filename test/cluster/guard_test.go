@@ -182,7 +182,7 @@ func TestHostileClients(t *testing.T) {
 	for _, err := range l.errors() {
 		t.Errorf("a calm client got an error: %v", err)
 	}
-	if slowest := l.slowestWrite(); slowest > 3*time.Second {
+	if slowest := l.takeSlowest(); slowest > 3*time.Second {
 		t.Errorf("a calm client waited for %v", slowest)
 	}
 	grown := residentBytes(t, n.PID()) - before

@@ -22,7 +22,7 @@ var (
 	importStreams = flag.Int("import-streams", 1000, "streams of TestImportAtSize")
 	importPending = flag.Int("import-pending", 100, "percent of its entries that are pending")
 	importNodes   = flag.Int("import-nodes", 3, "its nodes")
-	importRate    = flag.Int("import-rate", 5000, "its writes a second, once the snapshot is loaded")
+	importRate    = flag.Int("import-rate", 5000, "its writes a second")
 	importKill    = flag.Duration("import-kill", 0, "time after which it kills the import again and again; 0: never")
 )
 
@@ -43,6 +43,9 @@ func TestImportAtSize(t *testing.T) {
 	tool := &watchedImport{t: t, spool: dir, args: append([]string{c.bin, "import", "--follow", spool}, flags...)}
 	defer tool.stop()
 
+	ctx, stopWriting := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	writer.Go(func() { writeSteadily(ctx, t, source) })
 	began := time.Now()
 	tool.lag(source, target)
 	took := time.Since(began)
@@ -52,9 +55,12 @@ func TestImportAtSize(t *testing.T) {
 		t.Logf("processor time of node %d: %v", n.Index, processorTime(t, n.PID()))
 	}
 
-	ctx, stopWriting := context.WithCancel(t.Context())
-	var writer sync.WaitGroup
-	writer.Go(func() { writeSteadily(ctx, t, source) })
+	for began := time.Now(); tool.lag(source, target) > time.Second; { // the writes of the meantime
+		if time.Since(began) > 10*took {
+			t.Fatalf("the import does not catch up with %d writes a second", *importRate)
+		}
+	}
+	t.Logf("caught up %v after the start", time.Since(began).Round(time.Second/10))
 	var longest, sum time.Duration
 	samples := 0
 	for began := time.Now(); time.Since(began) < 45*time.Second; samples++ {

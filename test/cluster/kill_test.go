@@ -25,6 +25,9 @@ var (
 
 func TestMain(m *testing.M) {
 	redis.SetLogger(&logging.VoidLogger{}) // nodes are down on purpose
+	if flag.Parse(); *inLab {
+		enterLab()
+	}
 	os.Exit(RunMain(m))
 }
 
@@ -124,7 +127,7 @@ func killAtRandom(t *testing.T, c *Cluster, l *Ledger, rng *rand.Rand, streams [
 // unknown outcome must not be executed twice.
 func client(addr string) *redis.Client {
 	return redis.NewClient(&redis.Options{
-		Addr: addr, MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: 10 * time.Second,
+		Addr: addr, Password: password, MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: 10 * time.Second,
 		WriteTimeout: time.Second, PoolSize: 2, DisableIdentity: true, DialerRetries: 1,
 	})
 }

@@ -14,6 +14,7 @@ import (
 type load struct {
 	ledger  *Ledger
 	streams []string
+	began   time.Time
 
 	stop func()
 	done sync.WaitGroup
@@ -32,7 +33,7 @@ func startLoad(name string, streams int, addrs ...string) *load {
 // startLoadOf is startLoad with clients that open makes.
 func startLoadOf(open func(addr string) *redis.Client, name string, streams int, addrs ...string) *load {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &load{ledger: NewLedger(), stop: cancel}
+	l := &load{ledger: NewLedger(), began: time.Now(), stop: cancel}
 	for i := range streams {
 		l.streams = append(l.streams, fmt.Sprintf("%s-%d", name, i))
 	}
@@ -74,12 +75,13 @@ func (l *load) end(t *testing.T, c *Cluster) {
 	t.Helper()
 	l.stop()
 	l.done.Wait()
+	took := time.Since(l.began)
 	c.WaitHealthy()
 	for i, n := range c.Nodes {
 		checkReplica(t, l.ledger, fmt.Sprintf("node %d", i+1), n, l.streams)
 	}
 	acked, unknown, refused, _ := l.ledger.Counts()
-	t.Logf("%d XADDs acknowledged, %d unknown, %d refused; the slowest took %v", acked, unknown, refused, l.slowest.Round(time.Millisecond))
+	t.Logf("%d XADDs acknowledged (%.0f a second), %d unknown, %d refused; the slowest took %v", acked, float64(acked)/took.Seconds(), unknown, refused, l.slowest.Round(time.Millisecond))
 	if acked < 10*len(l.streams) {
 		t.Errorf("only %d writes were acknowledged, so the run proves nothing", acked)
 	}
@@ -88,11 +90,12 @@ func (l *load) end(t *testing.T, c *Cluster) {
 	}
 }
 
-// slowestWrite returns the time of the slowest write.
-func (l *load) slowestWrite() time.Duration {
+// takeSlowest returns the time of the slowest write since its last call.
+func (l *load) takeSlowest() (slowest time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.slowest
+	slowest, l.slowest = l.slowest, 0
+	return slowest
 }
 
 // errors returns the errors that the writers got.

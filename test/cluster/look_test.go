@@ -36,7 +36,13 @@ func adminConn(t *testing.T, n *Node) *admin.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return admin.NewConn(t.Context(), nc, 0)
+	c := admin.NewConn(t.Context(), nc, 0)
+	if password != "" {
+		if _, err := c.Do("AUTH", password); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return c
 }
 
 // TestCensus counts many streams and a stream with many groups on three nodes, and then with nodes down. It prints

@@ -8,43 +8,96 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
-var mirrorRounds = flag.Int("mirror-rounds", 0, "failovers and failbacks of TestMirrorDrill; 0 skips it")
+var (
+	mirrorRounds = flag.Int("mirror-rounds", 0, "failovers and failbacks of TestMirrorDrill; 0 skips it")
+	mirrorApart  = flag.Duration("mirror-apart", 0, "time for which TestMirrorDrill first cuts the two clusters apart")
+)
 
 // TestMirrorDrill loses the source of a mirror in the middle of its work, again and again. Both sides have three nodes, and
-// nodes of both are killed or paused, also while the writes move back. `make mirror-drill` runs it.
+// nodes of both are killed, paused or cut off, also while the writes move back. `make mirror-drill` runs it.
 func TestMirrorDrill(t *testing.T) {
 	if *mirrorRounds == 0 {
 		t.Skip("needs -mirror-rounds")
 	}
-	a, b := Start(t, Options{Shards: 3}), Start(t, Options{Shards: 2})
-	waitReplicas(t, a, 3)
-	waitReplicas(t, b, 3)
+	l := openLab(t, 6)
+	a, b := l.start(Options{Shards: 3}), l.start(Options{Shards: 2})
 	mustExec(t, 0, "mirror", "create", "dc", "--prefix=eu:", "--from", addrList(a), "--addr", addrList(b), "--yes")
+	stayApart(t, l, a, b)
 	for round := range *mirrorRounds {
-		drill(t, a, b, fmt.Sprint("eu:", round))
+		drill(t, l, a, b, fmt.Sprint("eu:", round))
 	}
 }
 
 func addrList(c *Cluster) string { return strings.Join(c.Addrs(), ",") }
 
-// disturb kills or pauses a random node of each cluster, and lets it go on after up to three seconds.
-func disturb(clusters ...*Cluster) {
-	var heals []func()
-	for _, c := range clusters {
+// stayApart cuts the mirror b off for -mirror-apart, while a takes writes. The lag must say so, and b must then get all entries.
+func stayApart(t *testing.T, l *lab, a, b *Cluster) {
+	writes := startLoad("eu:apart", 4, a.Nodes[0].Addr.Client)
+	mirrored(t, b.Nodes[0])
+	l.cut(a.Nodes, b.Nodes)
+	time.Sleep(*mirrorApart)
+	c := adminConn(t, b.Nodes[0])
+	defer c.Close()
+	if m, err := c.Mirror("dc"); err != nil || m.LagMS < mirrorApart.Milliseconds() {
+		t.Errorf("after %v apart: %+v, %v", *mirrorApart, m, err)
+	}
+	l.Heal()
+	healed := time.Now()
+	mirrored(t, b.Nodes[0])
+	t.Logf("after %v apart, the mirror caught up in %v", *mirrorApart, time.Since(healed).Round(100*time.Millisecond))
+	writes.end(t, a)
+	mirrored(t, b.Nodes[0])
+	if n := uncopied(t, a, b, writes.streams); n > 0 {
+		t.Fatalf("the mirror lacks %d entries", n)
+	}
+	for _, s := range writes.streams {
+		insist(t, "stream", "delete", s, "--yes", "--addr", addrList(a))
+	}
+}
+
+// disturb kills, pauses or cuts off a random node of each cluster, and may cut the clusters apart. It heals that after up to three seconds.
+func disturb(l *lab, a, b *Cluster) {
+	heals := []func(){l.Heal}
+	for _, c := range []*Cluster{a, b} {
 		n := c.Nodes[rand.IntN(len(c.Nodes))]
-		if rand.IntN(2) == 0 {
+		switch rand.IntN(3) {
+		case 0:
 			c.Kill(n)
 			heals = append(heals, func() { c.Restart(n) })
-		} else {
+		case 1:
 			c.Pause(n)
 			heals = append(heals, func() { c.Resume(n) })
+		default:
+			l.cut([]*Node{n}, others(c, n))
 		}
+	}
+	if rand.IntN(3) == 0 {
+		l.cut(a.Nodes, b.Nodes)
 	}
 	time.Sleep(rand.N(3 * time.Second))
 	for _, heal := range heals {
 		heal()
+	}
+}
+
+// lose takes the source a away from its mirror b. Either all its nodes die, or they go on behind a cut link.
+func lose(l *lab, a, b *Cluster) (bringBack func()) {
+	if rand.IntN(2) == 0 {
+		l.cut(a.Nodes, b.Nodes)
+		time.Sleep(rand.N(time.Second)) // the source takes writes that the mirror does not get
+		return l.Heal
+	}
+	for _, n := range a.Nodes {
+		a.Kill(n)
+	}
+	return func() {
+		for _, n := range a.Nodes {
+			a.Restart(n)
+		}
 	}
 }
 
@@ -61,20 +114,19 @@ func insist(t *testing.T, args ...string) {
 }
 
 // drill is one failover from a to b, and the way back, with streams whose names begin with name.
-func drill(t *testing.T, a, b *Cluster, name string) {
+func drill(t *testing.T, l *lab, a, b *Cluster, name string) {
 	before := startLoad(name, 4, a.Addrs()...)
+	before.acked(t, 100)
+	pending := leavePending(t, a, before.streams[0])
 	mirrored(t, b.Nodes[0])
-	disturb(a, b)
+	disturb(l, a, b)
 	b.WaitHealthy()
 	eventually(t, "entries are copied", func() bool { return len(idsOf(t, b.Nodes[0], before.streams)) > 100 })
-	for _, n := range a.Nodes {
-		a.Kill(n)
-	}
+	bringBack := lose(l, a, b)
 	before.stop()
 	insist(t, "mirror", "promote", "dc", "--addr", addrList(b), "--yes")
-	for _, n := range a.Nodes {
-		a.Restart(n)
-	}
+	wantAgain(t, b, before.streams[0], pending)
+	bringBack()
 	before.end(t, a)
 	lost := uncopied(t, a, b, before.streams)
 
@@ -86,7 +138,7 @@ func drill(t *testing.T, a, b *Cluster, name string) {
 	failback := []string{"mirror", "failback", "dc", "--from", addrList(b), "--addr", addrList(a), "--yes"}
 	interrupt := background(t, a.bin, failback...)
 	time.Sleep(rand.N(3 * time.Second))
-	disturb(a, b)
+	disturb(l, a, b)
 	interrupt()
 	insist(t, failback...)
 	after.end(t, a)
@@ -105,6 +157,37 @@ func drill(t *testing.T, a, b *Cluster, name string) {
 	if _, err := c.Do(slices.Concat([]string{"DEL"}, aside, before.streams, after.streams)...); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// leavePending lets a group read ten entries and acknowledge the first five. It returns the IDs of the others.
+func leavePending(t *testing.T, c *Cluster, stream string) []string {
+	cl := client(c.Nodes[0].Addr.Client)
+	defer cl.Close()
+	do(t, cl, "XGROUP", "CREATE", stream, "g", "0")
+	ids := readNew(t, cl, stream, 10)
+	do(t, cl, toAny(append([]string{"XACK", stream, "g"}, ids[:5]...))...)
+	return ids[5:]
+}
+
+// wantAgain checks that the group of a promoted mirror first gets the entries that were pending at the source.
+func wantAgain(t *testing.T, c *Cluster, stream string, pending []string) {
+	c.WaitHealthy()
+	cl := client(c.Nodes[0].Addr.Client)
+	defer cl.Close()
+	if got := readNew(t, cl, stream, len(pending)); !slices.Equal(got, pending) {
+		t.Fatalf("%s: after the promotion the group gets %v, and %v were pending", stream, got, pending)
+	}
+}
+
+func readNew(t *testing.T, cl *redis.Client, stream string, count int) (ids []string) {
+	got, err := cl.XReadGroup(t.Context(), &redis.XReadGroupArgs{Group: "g", Consumer: "c", Streams: []string{stream, ">"}, Count: int64(count), Block: -1}).Result()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range got[0].Messages {
+		ids = append(ids, m.ID)
+	}
+	return ids
 }
 
 // uncopied returns the number of entries that only the source has. The mirror must have all entries before them.

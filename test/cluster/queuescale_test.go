@@ -46,6 +46,14 @@ var backlogs = []backlog{
 		done:  func(q *queueRig, _ int) bool { return q.length("{q}") == 0 },
 	},
 	{
+		name: "names of one PXAT", share: 100,
+		fill:  func(q *queueRig, n int) { q.repeat(n, fmt.Sprintf("SET # v PXAT %d", q.soonMS())) },
+		start: (*queueRig).skipAnHour,
+		done: func(q *queueRig, n int) bool {
+			return strings.Contains(q.cl.Info(q.t.Context(), "stats").Val(), fmt.Sprintf("expired_keys:%d\r", n))
+		},
+	},
+	{
 		name: "pending entries that become dead letters", share: 10,
 		fill: func(q *queueRig, n int) {
 			q.repeat(n, "XADD {q} * n #")

@@ -11,7 +11,10 @@ import (
 	"millrace/admin"
 )
 
-var rehearseMiB = flag.Int("rehearse-mib", 0, "run the rehearsals, with so many MiB of entries")
+var (
+	rehearseMiB     = flag.Int("rehearse-mib", 0, "run the rehearsals, with so many MiB of entries")
+	rehearseSilence = flag.Duration("rehearse-silence", 90*time.Second, "time for which rehearsals pause or cut off nodes")
+)
 
 // rehearsal starts a cluster for an operation that takes minutes. `make rehearse` runs these tests. They
 // check that nothing is lost, and print how long things took.
@@ -20,10 +23,37 @@ func rehearsal(t *testing.T, o Options) *Cluster {
 	if *rehearseMiB == 0 {
 		t.Skip("needs -rehearse-mib: see make rehearse")
 	}
-	o.Args = append(o.Args, "--dead-after", "1m")
+	o.Args = append(o.Args, "--dead-after", "1m", "--enable-debug")
 	c := Start(t, o)
 	waitReplicas(t, c, 3)
 	return c
+}
+
+// busyLoad starts twelve writers, spread over some nodes.
+func busyLoad(name string, nodes ...*Node) *load {
+	var addrs []string
+	for i := range 12 {
+		addrs = append(addrs, nodes[i%len(nodes)].Addr.Client)
+	}
+	return startLoad(name, 16, addrs...)
+}
+
+// sameCopies compares the digests of all replicas.
+func sameCopies(t *testing.T, c *Cluster) {
+	t.Helper()
+	mustExec(t, 0, "verify", "--addr", addrList(c))
+}
+
+// logged returns the lines of all nodes' logs that have a text.
+func logged(c *Cluster, text string) (lines []string) {
+	for _, n := range c.Nodes {
+		for line := range strings.Lines(c.LogTail(n, 100_000)) {
+			if strings.Contains(line, text) {
+				lines = append(lines, strings.TrimSpace(line))
+			}
+		}
+	}
+	return lines
 }
 
 // timed waits for up to ten minutes until the status of n is as wanted, and prints how long that took.
@@ -50,27 +80,38 @@ func threeVotersWithout(nodes ...*Node) func(admin.ShardStatus) bool {
 	}
 }
 
-// TestRehearseDecommission takes one of four nodes out, and then splits a shard, while clients write.
+// TestRehearseDecommission takes one of four nodes out, while clients write.
 func TestRehearseDecommission(t *testing.T) {
 	c := rehearsal(t, Options{Nodes: 4, Shards: 4})
 	first, leaver := c.Nodes[0], c.Nodes[3]
 	fillRandom(t, first, *rehearseMiB)
-	l := startLoad("leave", 16, c.Addrs()[:3]...)
+	st, _ := c.Status(first)
+	held := st.Nodes[slices.IndexFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.ID == leaver.ID() })]
+	t.Logf("the node has %d replicas of %d MiB", held.Replicas, held.Bytes>>20)
+	l := busyLoad("leave", c.Nodes[:3]...)
 	mustOperate(t, first, "NODE DECOMMISSION "+leaver.ID())
 	timed(t, c, first, "all replicas have left the node", threeVotersWithout(leaver))
-	t.Logf("the slowest write so far took %v", l.slowestWrite().Round(time.Millisecond))
-	mustOperate(t, first, "SHARD SPLIT 1")
-	timed(t, c, first, "the shard is split", func(s admin.ShardStatus) bool { return s.ID != 1 })
 	for _, err := range l.errors() {
 		t.Errorf("a write failed: %v", err)
 	}
 	l.end(t, c)
+	t.Log(strings.Join(logged(c, "sending a snapshot"), "\n"))
+}
+
+// TestRehearseMaintenance drains, restarts and undrains five nodes in turn, while the clients of the others write.
+func TestRehearseMaintenance(t *testing.T) {
+	c := rehearsal(t, Options{Nodes: 5, Shards: 5})
 	for _, n := range c.Nodes {
-		for line := range strings.Lines(c.LogTail(n, 10_000)) {
-			if _, sent, ok := strings.Cut(line, `"sending a snapshot" `); ok {
-				t.Logf("snapshot: %s", strings.TrimSpace(sent))
-			}
+		rest := others(c, n)
+		l := busyLoad("turn"+n.ID()[:4], rest...)
+		mustExec(t, 0, "node", "drain", n.ID(), "--wait", "--addr", rest[0].Addr.Client)
+		c.install("", n)
+		mustOperate(t, rest[0], "NODE UNDRAIN "+n.ID())
+		eventually(t, "the node leads again", func() bool { return leads(t, c, rest[0], n) > 0 })
+		for _, err := range l.errors() {
+			t.Errorf("a write failed: %v", err)
 		}
+		l.end(t, c)
 	}
 }
 
@@ -83,8 +124,64 @@ func TestRehearseDeath(t *testing.T) {
 	c.Kill(dead)
 	timed(t, c, first, "all shards have three copies again", threeVotersWithout(dead))
 	c.Restart(dead)
-	eventually(t, "the node leads again", func() bool { return leads(t, c, first, dead) > 0 })
+	back, cl := time.Now(), client(dead.Addr.Client)
+	defer cl.Close()
+	eventually(t, "the node leads again, and has only the replicas that it should have", func() bool {
+		st, err := c.Status(first)
+		hosted, _ := cl.Do(t.Context(), "DEBUG", "SHARDHASH").Slice()
+		return err == nil && leads(t, c, first, dead) > 0 && len(hosted) == len(shardsOn(st, dead))
+	})
+	t.Logf("the node has only wanted replicas, and leads again: after %v", time.Since(back).Round(100*time.Millisecond))
 	l.end(t, c)
+	sameCopies(t, c)
+}
+
+// shardsOn returns the shards with a replica on n. The meta group is one of them.
+func shardsOn(st admin.Status, n *Node) []admin.ShardStatus {
+	return slices.DeleteFunc(slices.Clone(st.Shards), func(s admin.ShardStatus) bool { return !s.Has(n.ID()) })
+}
+
+// TestRehearseTwoDeaths kills two of five nodes, which have no shard in common. Both are replaced.
+func TestRehearseTwoDeaths(t *testing.T) {
+	t.Parallel()
+	c := rehearsal(t, Options{Nodes: 5, Shards: 2})
+	st, _ := c.Status(c.Nodes[0])
+	without := func(s admin.ShardStatus) *Node {
+		return c.Nodes[slices.IndexFunc(c.Nodes, func(n *Node) bool { return !s.Has(n.ID()) })]
+	}
+	dead := []*Node{without(st.Shards[1]), without(st.Shards[2])} // six replicas are on five nodes, so each node has one
+	living := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return slices.Contains(dead, n) })
+	l := startLoad("deaths", 16, living[0].Addr.Client)
+	for _, n := range dead {
+		c.Kill(n)
+	}
+	timed(t, c, living[0], "all shards have three copies again", threeVotersWithout(dead...))
+	for _, n := range dead {
+		c.Restart(n)
+	}
+	l.end(t, c)
+}
+
+// TestCutOffController cuts the node of the controller off for longer than dead-after. To that node, all others
+// are silent. None of them is taken for dead, also when the links are back. `make rehearse` runs it.
+func TestCutOffController(t *testing.T) {
+	lab := openLab(t, 5)
+	c := lab.start(Options{Nodes: 5, Shards: 5, Args: []string{"--dead-after", "1m"}})
+	alone := c.Leader(c.Nodes[0], 0)
+	l := startLoad("alone", 16, others(c, alone)[0].Addr.Client)
+	lab.cut([]*Node{alone}, others(c, alone))
+	time.Sleep(*rehearseSilence)
+	lab.Heal()
+	l.end(t, c)
+	declared := logged(c, " dead")
+	for _, line := range declared {
+		if strings.Contains(line, "placement step") && !strings.Contains(line, alone.ID()[:8]) {
+			t.Errorf("another node was taken for dead: %s", line)
+		}
+	}
+	if len(declared) == 0 {
+		t.Error("the node that was cut off was not taken for dead")
+	}
 }
 
 // TestRehearseSilence pauses three of five nodes for longer than dead-after. None of them is replaced.
@@ -96,7 +193,7 @@ func TestRehearseSilence(t *testing.T) {
 	for _, n := range c.Nodes[2:] {
 		c.Pause(n)
 	}
-	time.Sleep(90 * time.Second)
+	time.Sleep(*rehearseSilence)
 	for _, n := range c.Nodes[2:] {
 		c.Resume(n)
 	}

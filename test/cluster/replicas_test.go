@@ -1,13 +1,19 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
+	"time"
+
+	"millrace/admin"
 )
 
 // TestReplicas changes the number of replicas of a running cluster from 1 to 3 to 5 and back, while its
 // nodes grow from one to five and clients write. Nothing is lost, also when the first node dies as soon
-// as there are three copies.
+// as there are three copies. `make rehearse` runs it with data.
 func TestReplicas(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -39,6 +45,8 @@ func TestReplicas(t *testing.T) {
 		}
 	}
 
+	fillRandom(t, founder, *rehearseMiB/2)
+	defer watchEvenVoters(t, c, founder)()
 	l := startLoad("one", 6, founder.Addr.Client, founder.Addr.Client)
 	second := c.Add()
 	c.Add()
@@ -59,6 +67,7 @@ func TestReplicas(t *testing.T) {
 	c.Add()
 	set(second, 0, 5)
 	voters(second, 5)
+	sameCopies(t, c)
 	set(second, 3, 3)
 	set(second, 0, 3, "--allow-fewer-replicas")
 	voters(second, 3)
@@ -69,4 +78,27 @@ func TestReplicas(t *testing.T) {
 		t.Errorf("a write failed while the number of replicas changed: %v", err)
 	}
 	l.end(t, c)
+	sameCopies(t, c)
+}
+
+// watchEvenVoters asks n for the status until end is called. That prints the longest time in which a shard had an even number of voters.
+func watchEvenVoters(t *testing.T, c *Cluster, n *Node) (end func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	asked := &Node{Addr: n.Addr} // a restart writes to n
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		var longest time.Duration
+		for since := map[uint32]time.Time{}; ctx.Err() == nil; pause(ctx, 5*poll) {
+			st, _ := c.Status(asked)
+			for _, s := range st.Shards {
+				voters := slices.DeleteFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return !r.Voter })
+				if len(voters)%2 == 1 || s.Leader == "" || since[s.ID].IsZero() {
+					since[s.ID] = time.Now()
+				}
+				longest = max(longest, time.Since(since[s.ID]))
+			}
+		}
+		t.Logf("a shard had an even number of voters for %v at most", longest.Round(100*time.Millisecond))
+	})
+	return func() { cancel(); watching.Wait() }
 }

@@ -5,6 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,28 +45,102 @@ func operate(n *Node, line string) string {
 	return text
 }
 
-// TestMixed upgrades a cluster of another version to this one under load, goes back in the middle and
-// at the end, upgrades again and finalizes that. Nothing that was acknowledged is lost. `make mixed` runs it.
+// TestMixed upgrades a cluster of another version to this one under load and goes back, in each order of the nodes. Logs are
+// short, so that the versions send snapshots to each other. Then it upgrades again and finalizes that. `make mixed` runs it.
 func TestMixed(t *testing.T) {
 	if *oldBinary == "" {
 		t.Skip("needs -old: see make mixed")
 	}
-	this, err := binary()
+	c := Start(t, Options{Shards: 3, Binary: *oldBinary, Args: []string{"--log-records", "40"}})
+	want, flags := level.Served.Max, []string(nil)
+	if atLevel(c.Nodes[0], want) { // there would be nothing to finalize
+		want, flags = want+1, NextVersion
+	}
+	this, err := build(flags...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Start(t, Options{Shards: 3, Binary: *oldBinary})
-	l := startLoad("mixed", 6, c.Nodes[0].Addr.Client, c.Nodes[1].Addr.Client, c.Nodes[2].Addr.Client)
-	c.install(this, c.Nodes[2], c.Nodes[0])
-	c.install(*oldBinary, c.Nodes[0])
-	c.install(this, c.Nodes[1], c.Nodes[0])
-	c.install(*oldBinary, c.Nodes...)
+	l := startLoad("mixed", 6, c.Addrs()...)
+	for _, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+		for _, bin := range []string{this, *oldBinary} {
+			c.install(bin, c.Nodes[order[0]], c.Nodes[order[1]])
+			sameCopies(t, c)
+			c.install(bin, c.Nodes[order[2]])
+		}
+	}
 	c.install(this, c.Nodes...)
-	want := fmt.Sprintf(`{"level":%d,`, level.Served.Max)
-	eventually(t, "the upgrade is finalized", func() bool {
-		return strings.HasPrefix(operate(c.Nodes[0], "UPGRADE FINALIZE"), want) || strings.HasPrefix(operate(c.Nodes[0], "UPGRADE STATUS"), want)
-	})
+	mustOperate(t, c.Nodes[0], "UPGRADE FINALIZE")
+	if !atLevel(c.Nodes[0], want) {
+		t.Errorf("the level is not %d", want)
+	}
 	l.end(t, c)
+	sameCopies(t, c)
+	t.Logf("%d snapshots were installed", len(logged(c, "installed a snapshot")))
+}
+
+// atLevel reports whether n knows of an active feature level.
+func atLevel(n *Node, active uint8) bool {
+	return strings.HasPrefix(operate(n, "UPGRADE STATUS"), fmt.Sprintf(`{"level":%d,`, active))
+}
+
+// nextBinary builds a server that claims to be the next release, with a feature level of its own.
+var nextBinary = sync.OnceValues(func() (string, error) { return build(NextVersion...) })
+
+// upgraded starts three nodes and gives them the next release. The upgrade is not finalized.
+func upgraded(t *testing.T, before ...string) *Cluster {
+	skipIfShort(t)
+	t.Parallel()
+	next, err := nextBinary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := Start(t, Options{Shards: 1})
+	waitReplicas(t, c, 3)
+	for _, line := range before {
+		mustOperate(t, c.Nodes[0], line)
+	}
+	c.install(next, c.Nodes...)
+	return c
+}
+
+func TestFinalizeByItself(t *testing.T) {
+	c := upgraded(t, "UPGRADE AUTO ON")
+	eventually(t, "the upgrade is finalized", func() bool { return atLevel(c.Nodes[0], level.Served.Max+1) })
+}
+
+// TestFinalizeDisturbed finalizes beside a node that is frozen, which is refused. Then all nodes finalize at once, and are
+// killed as soon as one has answered. After their start they all know of one step.
+func TestFinalizeDisturbed(t *testing.T) {
+	c := upgraded(t)
+	frozen := c.Nodes[2]
+	c.Pause(frozen)
+	eventually(t, "the frozen node is named", func() bool {
+		return strings.HasPrefix(operate(c.Nodes[0], "UPGRADE FINALIZE"), "ERR node "+frozen.ID()[:8]+" does not answer")
+	})
+	c.Resume(frozen)
+	c.WaitHealthy()
+	var done atomic.Bool
+	var asking sync.WaitGroup
+	for _, n := range c.Nodes {
+		asking.Go(func() {
+			for ; !done.Load() && t.Context().Err() == nil; time.Sleep(poll) {
+				if strings.HasPrefix(operate(n, "UPGRADE FINALIZE"), "{") {
+					done.Store(true)
+				}
+			}
+		})
+	}
+	eventually(t, "one node has finalized", done.Load)
+	for _, n := range c.Nodes {
+		c.Kill(n)
+	}
+	asking.Wait()
+	for _, n := range c.Nodes {
+		c.Restart(n)
+	}
+	for _, n := range c.Nodes {
+		eventually(t, "the node has the next level", func() bool { return atLevel(n, level.Served.Max+1) })
+	}
 }
 
 // TestUpgrade upgrades three nodes to a build that claims to be the next release, with a feature level
@@ -72,7 +148,7 @@ func TestMixed(t *testing.T) {
 func TestUpgrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	next, err := build(NextVersion...)
+	next, err := nextBinary()
 	if err != nil {
 		t.Fatal(err)
 	}

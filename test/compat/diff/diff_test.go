@@ -20,6 +20,7 @@ import (
 
 var (
 	commands = flag.Int("commands", 20_000, "least number of commands that each test compares")
+	oldNode  = flag.String("old", "", "the server of another version, which the first node runs")
 	steps    = flag.Int("steps", 100, "average number of steps of a sequence")
 	seed     = flag.Uint64("seed", 0, "seed of all random commands; 0 picks new ones")
 )
@@ -94,6 +95,12 @@ const enoughForAll = 900_000
 func compare(t *testing.T, path string, nodes int) {
 	addr := startRedis(t, path)
 	c := cluster.Start(t, cluster.Options{Nodes: nodes, Shards: 6})
+	if n := c.Nodes[0]; *oldNode != "" {
+		c.Terminate(n)
+		n.Install(*oldNode)
+		c.Restart(n)
+		c.WaitHealthy()
+	}
 	p := &pair{theirs: dial(t, addr), started: time.Now(), done: map[string]int{}}
 	for _, a := range c.Addrs() {
 		p.ours = append(p.ours, dial(t, a))

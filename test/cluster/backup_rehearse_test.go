@@ -1,0 +1,160 @@
+package cluster
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"hash/fnv"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+var backupMiB = flag.Int("backup-mib", 0, "run TestBackupAtSize, with so many MiB in entries of 4 KiB")
+
+// TestBackupAtSize takes a backup beside 10,000 XADDs a second, a second one after 1 % was added, and restores that. It prints
+// latencies, sizes and times. make backup-size runs it.
+func TestBackupAtSize(t *testing.T) {
+	if *backupMiB == 0 {
+		t.Skip("needs -backup-mib: see make backup-size")
+	}
+	c, repo := Start(t, Options{}), filepath.Join(t.TempDir(), "repo")
+	waitReplicas(t, c, 3)
+	tool := func(args ...string) time.Duration {
+		began := time.Now()
+		if out, err := exec.Command(c.bin, args...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v\n%s", args, err, out)
+		}
+		return time.Since(began).Round(100 * time.Millisecond)
+	}
+	create := func() { t.Logf("a backup took %v", tool("backup", "create", repo, "--addr", addrList(c))) }
+	tool("backup", "init", repo)
+	addNoise(t, c, *backupMiB<<8)
+	pacedWrites(t, c, "while compactions end", func() { time.Sleep(20 * time.Second) })
+	pacedWrites(t, c, "without a backup", func() { time.Sleep(20 * time.Second) })
+	pacedWrites(t, c, "beside a backup", create)
+	addNoise(t, c, *backupMiB<<8/100)
+	create()
+	var backups []struct {
+		Bytes    int64 `json:"bytes"`
+		NewBytes int64 `json:"new_bytes"`
+	}
+	if err := json.Unmarshal([]byte(mustExec(t, 0, "backup", "list", repo, "-o", "json")), &backups); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("the second backup has %d MiB, and sent %d", backups[1].Bytes>>20, backups[1].NewBytes>>20)
+	c.Close()
+	t.Logf("the restore took %v", tool("backup", "restore", repo, filepath.Join(t.TempDir(), "data")))
+}
+
+// addNoise adds n entries of 4 KiB to 100 streams.
+func addNoise(t *testing.T, c *Cluster, n int) {
+	cl := client(c.Nodes[0].Addr.Client)
+	defer cl.Close()
+	p := cl.Pipeline()
+	for i := range n {
+		if p.Do(t.Context(), "XADD", fmt.Sprint("noise", i%100), "*", "v", noise(4<<10)); p.Len() == 500 || i == n-1 {
+			if _, err := p.Exec(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// pacedWrites sends 10,000 XADDs a second to capped streams until work returns, and prints the times of their pipelines.
+func pacedWrites(t *testing.T, c *Cluster, when string, work func()) {
+	const writers, depth, every = 10, 10, 10 * time.Millisecond
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	times, began := make([][]time.Duration, writers), time.Now()
+	for w := range writers {
+		running.Go(func() {
+			cl := client(c.Nodes[w%len(c.Nodes)].Addr.Client)
+			defer cl.Close()
+			for next := began.Add(every * time.Duration(w) / writers); ctx.Err() == nil; next = next.Add(every) {
+				time.Sleep(time.Until(next))
+				sent := time.Now()
+				if _, err := cl.Pipelined(t.Context(), func(p redis.Pipeliner) error {
+					for range depth {
+						p.Do(t.Context(), "XADD", fmt.Sprint("paced", w), "MAXLEN", "~", 1000, "*", "f", "v")
+					}
+					return nil
+				}); err != nil {
+					t.Errorf("%s: %v", when, err)
+				}
+				times[w] = append(times[w], time.Since(sent).Round(10*time.Microsecond))
+			}
+		})
+	}
+	defer func() { // also if work ends the test
+		stop()
+		running.Wait()
+		all := slices.Sorted(slices.Values(slices.Concat(times...)))
+		t.Logf("%s: %.0f XADDs a second, p50 %v, p99 %v", when, float64(depth*len(all))/time.Since(began).Seconds(), all[len(all)/2], all[len(all)*99/100])
+	}()
+	work()
+}
+
+// TestRestoreToOtherSizes restores a backup of three nodes to five nodes with twice the shards, and a backup
+// of those to one node. All three clusters export the same lines.
+func TestRestoreToOtherSizes(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	restored := func(from *Cluster) *Cluster {
+		repo, dir := filepath.Join(t.TempDir(), "repo"), filepath.Join(t.TempDir(), "data")
+		mustExec(t, 0, "backup", "init", repo)
+		mustExec(t, 0, "backup", "create", repo, "--addr", addrList(from))
+		from.Close()
+		mustExec(t, 0, "backup", "restore", repo, dir)
+		return StartOn(t, dir)
+	}
+	three := Start(t, Options{Shards: 2})
+	addNoise(t, three, 1000)
+	leavePending(t, three, "noise0")
+	want := exported(t, three)
+
+	five := restored(three)
+	for range 4 {
+		five.Add()
+	}
+	waitReplicas(t, five, 3)
+	splitNext(t, five)
+	splitNext(t, five)
+	five.WaitHealthy()
+	sameCopies(t, five)
+	if got := exported(t, five); got != want {
+		t.Errorf("five nodes export %s, want %s", got, want)
+	}
+	if got := exported(t, restored(five)); got != want {
+		t.Errorf("one node exports %s, want %s", got, want)
+	}
+}
+
+// exported returns the number of lines in an export, and a sum of them that does not depend on their order.
+func exported(t *testing.T, c *Cluster) string {
+	name := filepath.Join(t.TempDir(), "all.jsonl")
+	mustExec(t, 0, "export", name, "--addr", addrList(c))
+	f, err := os.Open(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	lines, sum := 0, uint64(0)
+	for s := bufio.NewScanner(f); s.Scan(); lines++ {
+		h := fnv.New64a()
+		h.Write(s.Bytes())
+		sum += h.Sum64()
+	}
+	if lines < 1000 {
+		t.Fatalf("the export has only %d lines", lines)
+	}
+	return fmt.Sprintf("%d lines with the sum %x", lines, sum)
+}
