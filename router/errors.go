@@ -28,7 +28,7 @@ const (
 	textNoLeader   = "CLUSTERDOWN The shard has no leader that answers. The command was not done."
 	textTimeout    = "TRYAGAIN The shard did not take the command in time. The command was not done."
 	textStopping   = "TRYAGAIN The node stops or is drained, and closes this connection. The command was not done."
-	textMoved      = "TRYAGAIN The shard was split, and the keys are on both parts of it. The command was not done."
+	textMoved      = "TRYAGAIN The shard was split just now. The command was not done."
 	textOvertaken  = "TRYAGAIN The shard refused the command and took a later one of this connection. The command was not done."
 	textOverloaded = "OVERLOADED Too much is waiting. The command was not done."
 	textNoSpace    = "NOSPACE The disks of the shard are nearly full. The command was not done."

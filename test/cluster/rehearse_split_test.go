@@ -118,7 +118,9 @@ func TestWaitersOverSplit(t *testing.T) {
 			do(t, cl, "INCR", key) // changed before the split
 		}
 	}
+	began := time.Now()
 	splitNext(t, c)
+	t.Logf("the split took %v", time.Since(began).Round(time.Millisecond))
 	for i := range calls {
 		if i%10 != 0 {
 			do(t, cl, "XADD", fmt.Sprint("s", i), "*", "for", i)
@@ -149,7 +151,8 @@ func waitForEntry(conn *admin.Conn, i int, block time.Duration) error {
 	began := time.Now()
 	v, err := conn.Do("XREAD", "BLOCK", fmt.Sprint(block.Milliseconds()), "STREAMS", fmt.Sprint("s", i), "0")
 	took := time.Since(began)
-	if err == nil && (i%10 == 0 && v.IsNull() && took >= block && took < block+2*time.Second || strings.HasSuffix(admin.Plain(v), fmt.Sprint(",for,", i))) {
+	empty := err == nil && v.IsNull() || err != nil && notDone(err) // its time may be over while no shard has its key
+	if i%10 == 0 && empty && took >= block && took < block+2*time.Second || strings.HasSuffix(admin.Plain(v), fmt.Sprint(",for,", i)) {
 		return nil
 	}
 	return fmt.Errorf("call %d after %v: %s, %w", i, took, admin.Plain(v), err)
