@@ -196,12 +196,12 @@ func shardsPage(v *view) error {
 	return nil
 }
 
-// trouble is 2 for a shard without a leader, 1 if a replica is not healthy, and otherwise 0.
+// trouble is 2 for a shard without a leader, 1 if a replica is not healthy or differs, and otherwise 0.
 func trouble(s *admin.ShardStatus) int {
 	switch {
 	case s.Leader == "":
 		return 2
-	case slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return !r.Healthy() }):
+	case slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return !r.Healthy() || r.DiffersAt > 0 }):
 		return 1
 	}
 	return 0
@@ -218,6 +218,10 @@ func (v *view) replica(s *admin.ShardStatus, node string) cell {
 	switch r := s.Replicas[i]; {
 	case s.Leader == node:
 		return toned("leads", good)
+	case r.Halted:
+		return toned("halted", bad)
+	case r.DiffersAt > 0:
+		return toned("differs", bad)
 	case !r.Reached:
 		return toned("silent", bad)
 	case r.Snapshot != nil:

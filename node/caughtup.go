@@ -59,6 +59,8 @@ func behind(s *admin.ShardStatus, id string) string {
 	for _, r := range s.Replicas {
 		switch {
 		case r.Node != id:
+		case r.Halted:
+			return "the replica on this node has halted"
 		case !r.Reached:
 			return "the leader does not reach this node"
 		case !r.Healthy():

@@ -78,8 +78,12 @@ func debugFault(n *Node, _ context.Context, argv []string) resp.Value {
 	return resp.Array(out...)
 }
 
-// newMachine returns a state machine that cannot apply a write to some keys. The key fault:panic makes it panic, and
-// fault:exit ends the process. In the process with the ID 123 alone, fault:panic:123 does the former, and fault:skip:123 is not written.
+// newMachine returns a state machine that fails at writes to some keys:
+//
+//	fault:exit       the process ends
+//	fault:panic      the machine panics
+//	fault:panic:PID  the same, in this process only
+//	fault:skip:PID   this process leaves the write out
 func newMachine(m streamMachine) shard.Machine { return brittleMachine{m} }
 
 type brittleMachine struct{ streamMachine }

@@ -26,9 +26,9 @@ func takers(s *admin.ShardStatus, nodes []admin.NodeStatus) (ready, absent []str
 	return ready, absent
 }
 
-// waitsFor names the shard that keeps the node leaves, and what it lacks. A shard that is under way comes first, then
+// waitsFor names the shard that keeps a leaver, and what it lacks. A shard that is under way comes first, then
 // one that can go next, then one that cannot go. It returns "" if the node has no replica.
-func waitsFor(leaves string, nodes []admin.NodeStatus, shards []admin.ShardStatus) string {
+func waitsFor(leaver string, nodes []admin.NodeStatus, shards []admin.ShardStatus) string {
 	var next, stuck string
 	for i := range shards {
 		s := &shards[i]
@@ -37,7 +37,7 @@ func waitsFor(leaves string, nodes []admin.NodeStatus, shards []admin.ShardStatu
 		case s.ID == placement.MetaShard:
 		case s.Leader == "":
 			stuck = cmp.Or(stuck, s.Name()+" has no leader")
-		case !s.Has(leaves):
+		case !s.Has(leaver):
 		case s.Unsettled != "":
 			return s.Name() + " " + s.Unsettled
 		case len(ready) == 0 && len(absent) > 0:
@@ -49,9 +49,9 @@ func waitsFor(leaves string, nodes []admin.NodeStatus, shards []admin.ShardStatu
 	return cmp.Or(next, stuck)
 }
 
-// unfitHeirs returns why the replicas of the node leaves should not go to heir, or "". Without an heir, each replica goes to the node
+// unfitHeirs returns why the replicas of a leaver should not go to heir, or "". Without an heir, each replica goes to the node
 // with the most room that can take it. It needs a fifth more than its size, for compactions. A disk of unknown size has room.
-func unfitHeirs(st admin.Status, leaves, heir string) string {
+func unfitHeirs(st admin.Status, leaver, heir string) string {
 	place, free := make(map[string]string), make(map[string]uint64)
 	for _, n := range st.Nodes {
 		place[n.ID], free[n.ID] = n.Locality, n.DiskBytes-min(n.DiskBytes, n.DiskUsedBytes)
@@ -59,18 +59,20 @@ func unfitHeirs(st admin.Status, leaves, heir string) string {
 			free[n.ID] = math.MaxUint64
 		}
 	}
-	if heir != "" && place[heir] != place[leaves] {
-		return fmt.Sprintf("node %.8s is in %q, and node %.8s in %q; choose a node in the same place, or add --force", leaves, place[leaves], heir, place[heir])
+	if heir != "" && place[heir] != place[leaver] {
+		return fmt.Sprintf("node %.8s is in %q, and node %.8s in %q; choose a node in the same place, or add --force", leaver, place[leaver], heir, place[heir])
 	}
 	for _, s := range slices.SortedFunc(slices.Values(st.Shards), func(a, b admin.ShardStatus) int { return cmp.Compare(b.Bytes, a.Bytes) }) {
-		ready, _ := takers(&s, st.Nodes)
-		if s.ID == placement.MetaShard || !s.Has(leaves) || len(ready) == 0 {
+		ready, absent := takers(&s, st.Nodes)
+		switch {
+		case s.ID == placement.MetaShard || !s.Has(leaver) || len(ready)+len(absent) == 0:
 			continue
+		case heir != "" && !s.Has(heir):
+			ready = []string{heir}
+		case len(ready) == 0: // the replica waits for one of these
+			ready = absent
 		}
-		to := heir
-		if !slices.Contains(ready, heir) {
-			to = slices.MaxFunc(ready, func(a, b string) int { return cmp.Compare(free[a], free[b]) })
-		}
+		to := slices.MaxFunc(ready, func(a, b string) int { return cmp.Compare(free[a], free[b]) })
 		need := s.Bytes + s.Bytes/5
 		if need > free[to] {
 			return fmt.Sprintf("shard %d needs %d MiB, and node %.8s would have only %d MiB for it; make room, or add --force", s.ID, need>>20, to, free[to]>>20)

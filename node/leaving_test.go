@@ -23,8 +23,9 @@ func nodeWithRoom(id, zone string, freeMiB uint64) admin.NodeStatus {
 }
 
 func TestUnfitHeirs(t *testing.T) {
-	node, drained := nodeWithRoom, nodeWithRoom("d", "", 900)
-	drained.Drained = true
+	node := nodeWithRoom
+	drained, drainedFull := node("d", "", 900), node("e", "zone=a", 1)
+	drained.Drained, drainedFull.Drained = true, true
 	for _, c := range []struct {
 		what       string
 		st         admin.Status
@@ -36,6 +37,8 @@ func TestUnfitHeirs(t *testing.T) {
 		{"room on a drained node", leavingStatus(drained, node("c", "", 100)), "", "only 40 MiB"},
 		{"an unreachable node", leavingStatus(admin.NodeStatus{ID: "d", State: "active"}, node("c", "", 100)), "", "only 40 MiB"},
 		{"an heir gets all", leavingStatus(node("b", "", 900), node("c", "zone=a", 100)), "c", "node c would have only 40 MiB"},
+		{"a drained node is the only one", leavingStatus(drainedFull), "", "node e would have only 1 MiB"},
+		{"a drained heir", leavingStatus(drainedFull, node("c", "", 900)), "e", "node e would have only 1 MiB"},
 		{"an heir elsewhere", leavingStatus(node("b", "zone=b", 900)), "b", "same place"},
 		{"a disk of unknown size", leavingStatus(admin.NodeStatus{ID: "c", State: "active", Alive: true}), "", ""},
 	} {

@@ -201,7 +201,7 @@ func (c *Controller) observe(ctx context.Context, m *Map) Observed {
 	heard := maps.Clone(w.Alive) // by gossip, or by the leader of any shard
 	for _, v := range w.Shards {
 		for _, s := range v.Status.Servers {
-			heard[s.ID] = heard[s.ID] || s.Answered
+			heard[s.ID] = heard[s.ID] || s.Answered || s.Halted
 		}
 	}
 	w.Away = missing(m, c.away, w.Alive, now, awayAfter)

@@ -22,8 +22,7 @@ type Server struct {
 	ID    string
 	Voter bool
 	// Answered says that the replica has reported LastIndex, the last index of its log, and
-	// Applied, the last index in its state, after Commit was read. It is always true for
-	// the leader.
+	// Applied, the last index in its state, after Commit was read.
 	Answered           bool
 	LastIndex, Applied uint64
 	// Draining says that the replica's node takes no leadership: it stops, its disk hangs or is nearly

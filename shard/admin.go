@@ -341,6 +341,9 @@ func (a *admin) caughtUp(ctx context.Context, id string, behind uint64) (call.Pr
 	if err != nil {
 		return p, fmt.Errorf("%w: %s: %w", ErrNotCaughtUp, id, err)
 	}
+	if p.Halted {
+		return p, fmt.Errorf("%w: %s has halted", ErrNotCaughtUp, id)
+	}
 	if !p.Hosted || p.LastIndex+behind < last || p.Applied+a.cfg.Limits.CatchUpRecords < a.gate.index.Load() {
 		return p, fmt.Errorf("%w: %s has %d and has applied %d of %d", ErrNotCaughtUp, id, p.LastIndex, p.Applied, last)
 	}

@@ -36,7 +36,7 @@ type Status struct {
 	Stored map[string]uint64 `json:"stored,omitempty"`
 	// Sending is, on the leader, how far the snapshot for each node is.
 	Sending map[string]call.SnapshotProgress `json:"sending,omitempty"`
-	// Differing is what the node has last given to NoteDiffering.
+	// Differing maps, on the leader, each node whose replica has other data to the index of a record at which it had.
 	Differing map[string]uint64 `json:"differing,omitempty"`
 	// StateBytes is about the size of the state on disk. Writes of the last minutes may be missing.
 	StateBytes uint64 `json:"state_bytes"`
@@ -86,7 +86,7 @@ type reporter struct {
 // of a record after which the digests differed. The caller must not change the map afterwards.
 func (s *Shard) NoteDiffering(replicas map[string]uint64) { s.report.differs.Store(&replicas) }
 
-// Differing returns what NoteDiffering was last given. The caller must not change it.
+// Differing returns Status().Differing, at less cost. The caller must not change it.
 func (s *Shard) Differing() map[string]uint64 { return s.report.differing() }
 
 func (r *reporter) differing() map[string]uint64 {

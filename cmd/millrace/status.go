@@ -259,7 +259,12 @@ func replicaList(rs []admin.ReplicaStatus) string {
 			out.WriteString(" ")
 		}
 		lag := "?"
-		if r.Reached {
+		switch {
+		case r.Halted:
+			lag = "halted"
+		case r.DiffersAt > 0:
+			lag = "differs"
+		case r.Reached:
 			lag = fmt.Sprint(r.Lag)
 		}
 		fmt.Fprintf(&out, "%.8s(%s)", r.Node, lag)

@@ -18,7 +18,7 @@ import (
 //	           2… one of errorCodes: error text, for humans to read
 //	           255 replies to several commands: n u32 | n × end u32 | reply bytes
 //	probe  | n u16 | n × shard u32 |
-//	answer | n u16 | n × ( hosted u8 | draining u8 | Term u64 | LastIndex u64 | Applied u64 | Leader b8 ) |
+//	answer | n u16 | n × ( hosted u8 | draining u8 | halted u8 | Term u64 | LastIndex u64 | Applied u64 | Leader b8 ) |
 //
 // Flag 1 is Multi. With flag 2, | TraceID 16 | SpanID 8 | stands before n.
 
@@ -330,6 +330,9 @@ func decodeProbe(payload []byte) ([]uint32, error) {
 	return shards, r.done("a probe")
 }
 
+// minProbeAnswer is the size of the answer for one shard, without the ID of its leader.
+const minProbeAnswer = 28
+
 func appendProbes(b []byte, ps []call.Probe) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(len(ps)))
 	for i := range ps {
@@ -348,7 +351,7 @@ func appendProbes(b []byte, ps []call.Probe) []byte {
 func decodeProbes(payload []byte) ([]call.Probe, error) {
 	r := &reader{b: payload}
 	n := int(r.u16())
-	if n > maxProbeShards || n > len(r.b)/28 {
+	if n > maxProbeShards || n > len(r.b)/minProbeAnswer {
 		r.bad = true
 		return nil, r.done("a probe's answer")
 	}

@@ -147,7 +147,7 @@ func (c *conn) onProbe(f frame) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cause == nil {
-		c.send(raftQueue, outFrame{typ: typeProbe | answer, request: f.request, size: 2 + len(out)*(27+maxNodeID),
+		c.send(raftQueue, outFrame{typ: typeProbe | answer, request: f.request, size: 2 + len(out)*(minProbeAnswer+maxNodeID),
 			payload: func(dst []byte) []byte { return appendProbes(dst, out) }})
 	}
 	return nil

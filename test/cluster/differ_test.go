@@ -54,10 +54,16 @@ func TestHaltedFollower(t *testing.T) {
 
 // TestDifferingFollower lets one replica miss a write. All nodes say so after the next comparison of digests.
 func TestDifferingFollower(t *testing.T) {
-	c, _ := wrongFollower(t, "fault:skip")
+	c, wrong := wrongFollower(t, "fault:skip")
 	l := startLoad("differ", 1, c.Nodes[0].Addr.Client)
 	l.acked(t, 1000) // for some digests
 	l.stop()
 	l.done.Wait()
 	allReport(t, c, admin.ReplicaDiffers.Code)
+	st, _ := c.Status(c.Nodes[0])
+	for _, r := range st.Shards[1].Replicas {
+		if s := st.Shards[1]; s.Leader != wrong.ID() && r.DiffersAt > 0 && r.Node != wrong.ID() { // as the leader, it would blame the others
+			t.Errorf("node %.8s is said to differ, and not %.8s", r.Node, wrong.ID())
+		}
+	}
 }

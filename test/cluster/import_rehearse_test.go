@@ -46,6 +46,8 @@ func TestImportAtSize(t *testing.T) {
 	ctx, stopWriting := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
 	writer.Go(func() { writeSteadily(ctx, t, source) })
+	defer writer.Wait()
+	defer stopWriting()
 	began := time.Now()
 	tool.lag(source, target)
 	took := time.Since(began)

@@ -22,6 +22,7 @@ type load struct {
 	mu      sync.Mutex
 	errs    []error       // guarded by mu
 	slowest time.Duration // guarded by mu
+	lately  time.Duration // guarded by mu; the slowest since takeSlowest
 }
 
 // startLoad starts one writer for each address. A writer keeps to its address even if its
@@ -59,7 +60,7 @@ func (l *load) write(ctx context.Context, writer int, cl *redis.Client) {
 			l.ledger.Unknown(stream, payload)
 		}
 		l.mu.Lock()
-		l.slowest = max(l.slowest, took)
+		l.slowest, l.lately = max(l.slowest, took), max(l.lately, took)
 		if err != nil {
 			l.errs = append(l.errs, err)
 		}
@@ -94,7 +95,7 @@ func (l *load) end(t *testing.T, c *Cluster) {
 func (l *load) takeSlowest() (slowest time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	slowest, l.slowest = l.slowest, 0
+	slowest, l.lately = l.lately, 0
 	return slowest
 }
 

@@ -118,6 +118,7 @@ func TestWaitersOverSplit(t *testing.T) {
 			do(t, cl, "INCR", key) // changed before the split
 		}
 	}
+	eventually(t, "the calls are blocked", func() bool { return blockedClients(t, c) >= calls-calls/10 })
 	began := time.Now()
 	splitNext(t, c)
 	t.Logf("the split took %v", time.Since(began).Round(time.Millisecond))
@@ -143,7 +144,19 @@ func TestWaitersOverSplit(t *testing.T) {
 	}
 }
 
-// waitForEntry blocks on the stream with the number i. Each tenth one gets no entry, and must end within 2 s of its time.
+// blockedClients returns the number of blocked clients of all nodes.
+func blockedClients(t *testing.T, c *Cluster) (sum int) {
+	for _, n := range c.Nodes {
+		cl := client(n.Addr.Client)
+		blocked, _ := strconv.Atoi(cl.InfoMap(t.Context(), "clients").Item("Clients", "blocked_clients"))
+		cl.Close()
+		sum += blocked
+	}
+	return sum
+}
+
+// waitForEntry blocks on the stream with the number i. Each tenth one gets no entry, and must end after its time.
+// A rehearsal has the machine to itself, and there it must not be more than 2 s late.
 func waitForEntry(conn *admin.Conn, i int, block time.Duration) error {
 	if i%10 != 0 {
 		block = HealthyTimeout
@@ -152,7 +165,7 @@ func waitForEntry(conn *admin.Conn, i int, block time.Duration) error {
 	v, err := conn.Do("XREAD", "BLOCK", fmt.Sprint(block.Milliseconds()), "STREAMS", fmt.Sprint("s", i), "0")
 	took := time.Since(began)
 	empty := err == nil && v.IsNull() || err != nil && notDone(err) // its time may be over while no shard has its key
-	if i%10 == 0 && empty && took >= block && took < block+2*time.Second || strings.HasSuffix(admin.Plain(v), fmt.Sprint(",for,", i)) {
+	if i%10 == 0 && empty && took >= block && (took < block+2*time.Second || *rehearseMiB == 0) || strings.HasSuffix(admin.Plain(v), fmt.Sprint(",for,", i)) {
 		return nil
 	}
 	return fmt.Errorf("call %d after %v: %s, %w", i, took, admin.Plain(v), err)

@@ -173,9 +173,9 @@ func TestCutOffController(t *testing.T) {
 	time.Sleep(*rehearseSilence)
 	lab.Heal()
 	l.end(t, c)
-	declared := logged(c, " dead")
+	declared := logged(c, "NODE.DEAD")
 	for _, line := range declared {
-		if strings.Contains(line, "placement step") && !strings.Contains(line, alone.ID()[:8]) {
+		if strings.Contains(line, "step taken") && !strings.Contains(line, "NODE.DEAD "+alone.ID()) {
 			t.Errorf("another node was taken for dead: %s", line)
 		}
 	}
