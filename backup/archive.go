@@ -71,10 +71,18 @@ var errOtherCluster = errors.New("another cluster answers at this address")
 // follow writes segments until the cluster refuses its records. A segment that fails for another reason is tried
 // again, because the logs keep their records for a while.
 func (b *run) follow(ctx context.Context, a Archive) error {
-	b.archivedMS.Store(b.m.Time.UnixMilli())
+	untilMS, failed := b.m.Time.UnixMilli(), false
 	for n := 1; tick.Sleep(ctx, a.Every); {
 		read := maps.Clone(b.read)
-		switch err := b.addSegment(ctx, n); {
+		nowMS, err := b.clusterTime(ctx)
+		if err == nil {
+			if !failed { // a second try ends at the same time, so that it writes the same pieces
+				untilMS = max(untilMS, nowMS)
+			}
+			err = b.addSegment(ctx, n, untilMS)
+			failed = err != nil
+		}
+		switch {
 		case err == nil:
 			n++
 		case errors.Is(err, errOtherCluster) || admin.Refused(err, "ERR") || ctx.Err() != nil:
@@ -87,16 +95,17 @@ func (b *run) follow(ctx context.Context, a Archive) error {
 	return nil
 }
 
-// addSegment writes the records up to now as the segment with the number n.
-func (b *run) addSegment(ctx context.Context, n int) error {
+// clusterTime returns the clock of a node, which must be of the backup's cluster.
+func (b *run) clusterTime(ctx context.Context) (nowMS int64, err error) {
 	cluster, err := b.cluster.overview(ctx)
-	if err != nil {
-		return err
+	if err == nil && cluster.ClusterID != b.m.Cluster {
+		err = errOtherCluster
 	}
-	if cluster.ClusterID != b.m.Cluster {
-		return errOtherCluster
-	}
-	untilMS := max(b.archivedMS.Load(), cluster.nowMS)
+	return cluster.nowMS, err
+}
+
+// addSegment writes the next records up to a time, as the segment with the number n.
+func (b *run) addSegment(ctx context.Context, n int, untilMS int64) error {
 	s, err := b.copySegment(ctx, logsDir+"/"+b.m.ID, untilMS)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,14 +15,14 @@ import (
 	"millrace/admin"
 )
 
-// flaky is a store that refuses every seventh file of the archive.
+// flaky is a store that refuses the fifth, the tenth and the fifteenth file of the archive.
 type flaky struct {
 	Store
 	puts atomic.Int64
 }
 
 func (f *flaky) Put(ctx context.Context, name string, content []byte) error {
-	if strings.HasPrefix(name, logsDir) && f.puts.Add(1)%7 == 0 {
+	if strings.HasPrefix(name, logsDir) && slices.Contains([]int64{5, 10, 15}, f.puts.Add(1)) {
 		return syscall.EIO
 	}
 	return f.Store.Put(ctx, name, content)
@@ -40,7 +41,11 @@ func TestArchiveTriesAgain(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	for store.puts.Load() < 30 && !t.Failed() {
+	for began := time.Now(); store.puts.Load() < 30 || len(must(r.Backups(ctx))) == 0; {
+		if time.Since(began) > time.Minute {
+			t.Errorf("only %d files were written", store.puts.Load())
+			break
+		}
 		must(c.Do("XADD", "s", "*", "f", "v"))
 	}
 	stop()
@@ -62,12 +67,14 @@ func TestViewsExpire(t *testing.T) {
 		_, err := c.Do("MILLRACE", "BACKUP", "OPEN", fmt.Sprint(token), "1")
 		return err
 	}
+	began := time.Now()
 	if a, b, third := open(1), open(2), open(3); a != nil || b != nil || !admin.Refused(third, "OVERLOADED") {
 		t.Fatal(a, b, third)
 	}
-	for deadline := time.Now().Add(time.Minute); open(3) != nil; time.Sleep(time.Second) {
-		if time.Now().After(deadline) {
-			t.Fatal("the views are still open after a minute")
-		}
+	for open(3) != nil && time.Since(began) < time.Minute {
+		time.Sleep(time.Second)
+	}
+	if took := time.Since(began); took < 30*time.Second || took >= time.Minute {
+		t.Errorf("the views were open for %v", took)
 	}
 }
