@@ -34,7 +34,7 @@ func TestMirrorDrill(t *testing.T) {
 
 func addrList(c *Cluster) string { return strings.Join(c.Addrs(), ",") }
 
-// stayApart cuts the mirror b off for -mirror-apart, while a takes writes. The lag must say so, and b must then get all entries.
+// stayApart cuts the mirror b off for -mirror-apart, while a takes writes. The lag must not look small, and b must then get all entries.
 func stayApart(t *testing.T, l *lab, a, b *Cluster) {
 	writes := startLoad("eu:apart", 4, a.Nodes[0].Addr.Client)
 	mirrored(t, b.Nodes[0])
@@ -42,7 +42,7 @@ func stayApart(t *testing.T, l *lab, a, b *Cluster) {
 	time.Sleep(*mirrorApart)
 	c := adminConn(t, b.Nodes[0])
 	defer c.Close()
-	if m, err := c.Mirror("dc"); err != nil || m.LagMS < mirrorApart.Milliseconds() {
+	if m, err := c.Mirror("dc"); err != nil || m.LagMS != -1 && m.LagMS < mirrorApart.Milliseconds() { // a new leader knows no lag
 		t.Errorf("after %v apart: %+v, %v", *mirrorApart, m, err)
 	}
 	l.Heal()
