@@ -51,7 +51,7 @@ func TestMixed(t *testing.T) {
 	if *oldBinary == "" {
 		t.Skip("needs -old: see make mixed")
 	}
-	c := Start(t, Options{Shards: 3, Binary: *oldBinary, Args: []string{"--log-records", "40"}})
+	c := Start(t, Options{Shards: 3, Binary: *oldBinary, Args: []string{"--log-records", "64"}})
 	want, flags := level.Served.Max, []string(nil)
 	if atLevel(c.Nodes[0], want) { // there would be nothing to finalize
 		want, flags = want+1, NextVersion
@@ -60,14 +60,16 @@ func TestMixed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := startLoad("mixed", 6, c.Addrs()...)
+	var slowest time.Duration
 	for _, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		for _, bin := range []string{this, *oldBinary} {
-			c.install(bin, c.Nodes[order[0]], c.Nodes[order[1]])
-			sameCopies(t, c)
-			c.install(bin, c.Nodes[order[2]])
+			for _, i := range order {
+				slowest = max(slowest, installUnderLoad(t, c, c.Nodes[i], bin))
+			}
 		}
 	}
+	t.Logf("%d snapshots were installed; the slowest write took %v", len(logged(c, "installed a snapshot")), slowest.Round(time.Millisecond))
+	l := startLoad("mixed", 6, c.Addrs()...)
 	c.install(this, c.Nodes...)
 	mustOperate(t, c.Nodes[0], "UPGRADE FINALIZE")
 	if !atLevel(c.Nodes[0], want) {
@@ -75,7 +77,28 @@ func TestMixed(t *testing.T) {
 	}
 	l.end(t, c)
 	sameCopies(t, c)
-	t.Logf("%d snapshots were installed", len(logged(c, "installed a snapshot")))
+}
+
+// installUnderLoad gives n another binary while clients of the other nodes write, and returns the time of the slowest write. The
+// node stays away for 1,000 writes, so that it needs snapshots.
+func installUnderLoad(t *testing.T, c *Cluster, n *Node, bin string) time.Duration {
+	rest := others(c, n)
+	l := startLoad(fmt.Sprint("mixed", n.PID()), 12, rest[0].Addr.Client, rest[1].Addr.Client)
+	l.acked(t, 100)
+	if code := c.Terminate(n); code != 0 {
+		t.Fatalf("exit code %d", code)
+	}
+	acked, _, _, _ := l.ledger.Counts()
+	l.acked(t, acked+1000)
+	n.Install(bin)
+	c.Restart(n)
+	c.WaitHealthy()
+	l.end(t, c)
+	for _, err := range l.errors() {
+		t.Errorf("a write failed: %v", err)
+	}
+	sameCopies(t, c)
+	return l.takeSlowest()
 }
 
 // atLevel reports whether n knows of an active feature level.
