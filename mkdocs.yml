@@ -77,6 +77,7 @@ nav:
       - explanation/numbers.md
       - explanation/performance.md
       - explanation/reliability.md
+      - explanation/rehearsals.md
       - explanation/comparison.md
   - Development:
       - guide.md
