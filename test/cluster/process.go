@@ -186,7 +186,25 @@ func (c *Cluster) Ended(n *Node) int {
 }
 
 // Pause stops n's process with SIGSTOP.
-func (c *Cluster) Pause(n *Node) { n.signal(syscall.SIGSTOP) }
+// In a test, it waits until the process has stopped: on a busy machine, threads run on for a moment after the signal.
+func (c *Cluster) Pause(n *Node) {
+	n.signal(syscall.SIGSTOP)
+	for deadline := time.Now().Add(StopTimeout); c.tb != nil && mayRun(n.PID()) && time.Now().Before(deadline); {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// mayRun reports whether a thread of a process runs or can be woken. It is false on systems without /proc.
+func mayRun(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
+	for _, file := range threads {
+		stat, _ := os.ReadFile(file) // a thread that has ended has none
+		if strings.Contains(string(stat), ") R ") || strings.Contains(string(stat), ") S ") {
+			return true
+		}
+	}
+	return false
+}
 
 // Resume continues a process stopped by Pause.
 func (c *Cluster) Resume(n *Node) { n.signal(syscall.SIGCONT) }

@@ -38,10 +38,16 @@ func busyLoad(name string, nodes ...*Node) *load {
 	return startLoad(name, 16, addrs...)
 }
 
-// sameCopies compares the digests of all replicas.
+// sameCopies compares the digests of all replicas. It does so again after exit code 10, because a replica may have moved meanwhile.
 func sameCopies(t *testing.T, c *Cluster) {
 	t.Helper()
-	mustExec(t, 0, "verify", "--addr", addrList(c))
+	eventually(t, "all replicas are compared", func() bool {
+		code, out := Exec(t, "verify", "--addr", addrList(c))
+		if code != 0 && code != 10 {
+			t.Fatalf("verify: exit code %d\n%s", code, out)
+		}
+		return code == 0
+	})
 }
 
 // logged returns the lines of all nodes' logs that have a text.
