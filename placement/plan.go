@@ -59,9 +59,10 @@ func (s *ShardStatus) Server(id string) *Server {
 	return nil
 }
 
-// caughtUp reports whether the member has answered and is at most within records behind.
+// caughtUp reports whether the member has answered and is at most within records behind. One that has applied
+// nothing has not caught up, because the first record may stand for a snapshot of any size.
 func (s *ShardStatus) caughtUp(v *Server, within uint64) bool {
-	return v != nil && v.Answered && v.LastIndex+within >= s.Commit && v.Applied+within >= s.Commit
+	return v != nil && v.Answered && v.Applied > 0 && v.LastIndex+within >= s.Commit && v.Applied+within >= s.Commit
 }
 
 // CanTakeOver reports whether node id has a vote, and has caught up so far that it can lead now.

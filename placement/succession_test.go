@@ -69,3 +69,14 @@ func TestControllerDies(t *testing.T) {
 		}
 	}
 }
+
+// The log of a shard begins anew after a split or a restore, however large its state is. A replica that still waits for
+// its snapshot is then only a few records behind, and must not get a vote.
+func TestEmptyReplicaHasNotCaughtUp(t *testing.T) {
+	st := &ShardStatus{Commit: 4}
+	for applied, want := range map[uint64]bool{0: false, 1: true} {
+		if got := st.caughtUp(&Server{Answered: true, LastIndex: applied, Applied: applied}, PromoteWithin); got != want {
+			t.Errorf("with %d of 4 records: %v", applied, got)
+		}
+	}
+}
