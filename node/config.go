@@ -77,6 +77,9 @@ type Config struct {
 	// MemoryBytes is the budget that caches, memtables and the Go heap share.
 	MemoryBytes int64
 
+	// LargeRate is the bytes per second that large commands and replies share; 0: no limit.
+	LargeRate int64
+
 	// BallastBytes is the size of a file that only takes up room, so that an operator can
 	// remove it when the disk is full. Zero: no such file.
 	BallastBytes int64
@@ -262,6 +265,9 @@ func (c Config) checkNumbers() error {
 	}
 	if c.LogRecords < MinLogRecords {
 		return badSetting("log-records", "%d is below the minimum, %d", c.LogRecords, MinLogRecords)
+	}
+	if c.LargeRate != 0 && c.LargeRate < router.LeastLargeRate {
+		return badSetting("large-rate", "%d bytes is below the minimum, %d; 0 means no limit", c.LargeRate, router.LeastLargeRate)
 	}
 	if c.MemoryBytes < MinMemoryBytes {
 		return badSetting("memory", "%d bytes is below the minimum, %d", c.MemoryBytes, int64(MinMemoryBytes))

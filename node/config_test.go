@@ -50,6 +50,7 @@ var validateCases = []struct {
 	{"clients by a URL", func(c *Config) { c.AdvertiseClient = "redis://host:1" }, "advertise-client:"},
 	{"advertise too long", func(c *Config) { c.Advertise = strings.Repeat("a", 254) }, "advertise:"},
 	{"keys of a shard", func(c *Config) { c.KeyspaceScope = "shard" }, "keyspace-scope:"},
+	{"a trickle of large commands", func(c *Config) { c.LargeRate = 1000 }, "large-rate:"},
 	{"no shards", func(c *Config) { c.Shards = 0 }, "shards:"},
 	{"too many shards", func(c *Config) { c.Shards = MaxShards + 1 }, "shards:"},
 	{"no replicas", func(c *Config) { c.Replicas = 0 }, "replicas:"},

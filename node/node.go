@@ -45,14 +45,15 @@ type Node struct {
 	identMu sync.Mutex
 	ident   identity // guarded by identMu
 
-	files   descriptors
-	account *account.Account // of the memory for clients
-	queued  *account.Account // of the memory of calls and replies for other nodes
-	large   *shard.LargeReads
-	fs      vfs.FS // the file system of the databases and of staged snapshots
-	space   *space
-	disks   *disks
-	clients net.Listener // for clients without TLS; nil if there are none. The router owns it once router is set
+	files     descriptors
+	account   *account.Account // of the memory for clients
+	queued    *account.Account // of the memory of calls and replies for other nodes
+	largeRate atomic.Int64     // Config.LargeRate, until CONFIG SET changes it
+	large     *shard.LargeReads
+	fs        vfs.FS // the file system of the databases and of staged snapshots
+	space     *space
+	disks     *disks
+	clients   net.Listener // for clients without TLS; nil if there are none. The router owns it once router is set
 	// tlsClients is the same for clients with TLS.
 	tlsClients net.Listener
 	peers      *peer.Peers
@@ -144,7 +145,8 @@ func newNode(cfg Config) *Node {
 	}
 	n.secrets.mark.Store(markOf(n.cfg.Secret, n.cfg.SecondSecret))
 	n.secrets.useForSessions(n.cfg.Secret)
-	n.large = shard.NewLargeReads(n.account, n.queued)
+	n.largeRate.Store(cfg.LargeRate)
+	n.large = shard.NewLargeReads(n.account, n.queued, &n.largeRate)
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}
@@ -298,7 +300,7 @@ func (n *Node) startRouter() (err error) {
 	rc := router.Config{
 		NodeID: n.id, Listener: n.clients, TLSListener: n.tlsClients, Backend: n.delivery, Topology: n.topology, Leaders: routerLeaders{n.leaders},
 		Users: clusterUsers{n}, RequirePass: n.cfg.RequirePass, Version: Version, Info: n.info, ResetStats: n.resetStats, Progress: n.progress, Shutdown: n.shutdown(), Operate: n.operate, DiskUsed: n.space.fullest.Load,
-		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.account, Level: n.level,
+		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.account, LargeRate: &n.largeRate, Level: n.level,
 		Limits: router.Limits{
 			MaxConnections: n.files.clients, Connections: n.clientsAtOnce(),
 			OutputHardBytes: int(min(64<<20, n.account.Limit())), Input: n.inputLimits(),

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"millrace/call"
@@ -72,6 +73,9 @@ type Config struct {
 	DataDir string
 	// Account counts the memory of clients and bounds it. Default: one of 128 MiB.
 	Account *account.Account
+	// LargeRate has the bytes per second that the large commands and replies of all clients share; zero means
+	// no limit. CONFIG SET large-rate changes it. It may be nil.
+	LargeRate *atomic.Int64
 	// Limits bound the resources that clients can take; zero fields have the defaults.
 	Limits Limits
 	// Logger takes messages for operators, never payloads or passwords. Default:

@@ -39,6 +39,7 @@ type conn struct {
 	watched   []watchedKey // also of the writer, while a serial request runs
 	mute      muteMode
 	failures  int // of AUTH
+	paid      int // bytes of large commands that have passed the throttle ahead of time, or negative: that have yet to; see large.go
 	// user is the connection's user with the rules of users, the newest list at the last
 	// command; see current.
 	user  *acl.User
@@ -49,6 +50,7 @@ type conn struct {
 	unblock  atomic.Pointer[chan unblockMode] // of the blocking call that runs
 	totals   connTotals
 	gone     chan struct{} // closed once the client has left
+	ending   chan struct{} // closed once the connection is drained or dead
 	from     netip.Prefix  // see lobby.AddressOf
 	seat     string        // the user in whose Router.seats it counts; guarded by Router.mu
 	// early says that the client came before this node had the cluster map. Guarded by mu.
@@ -115,7 +117,7 @@ func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c := &conn{
 		r: r, nc: nc, id: id, addr: nc.RemoteAddr().String(), laddr: nc.LocalAddr().String(), fd: fdOf(nc),
 		from: lobby.AddressOf(nc), created: r.now(), unauthedSince: r.now(), proto: 2, authed: open, as: acl.Default, inTx: -1, gone: make(chan struct{}),
-		lanes: make(map[uint32]*lane, 2), wrote: make(map[uint32]struct{}, 2),
+		ending: make(chan struct{}), lanes: make(map[uint32]*lane, 2), wrote: make(map[uint32]struct{}, 2),
 	}
 	c.tls, _ = nc.(TLSConn)
 	c.stranger = c.tls != nil && open && !fromLoopback(nc)
@@ -171,6 +173,7 @@ func (c *conn) read() {
 		case err == nil && c.stranger && c.refuseStranger():
 			return
 		case err == nil:
+			c.throttleCommand(argv)
 			q := c.dispatch(argv)
 			if held++; held == maxHeld || !c.rd.HasCommand() {
 				c.pumpHeld()
@@ -335,9 +338,17 @@ func (c *conn) drain() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.draining {
+		c.beginEnd()
 		c.draining = true
 		c.kick()
 		c.room.Broadcast()
+	}
+}
+
+// beginEnd closes c.ending, before c.draining or c.dead is set. c.mu is held.
+func (c *conn) beginEnd() {
+	if !c.draining && !c.dead {
+		close(c.ending)
 	}
 }
 
@@ -358,6 +369,7 @@ func (c *conn) killLocked() bool {
 	if c.dead {
 		return false
 	}
+	c.beginEnd()
 	c.dead = true
 	c.head, c.tail = nil, nil // else the calls under way would keep all replies
 	c.settle()

@@ -24,6 +24,7 @@ var parameterNotes = map[string]string{
 	"databases":                  "`1`.",
 	"dir":                        "The directory of `--data`.",
 	"keyspace-scope":             "`cluster` or `node`: [the keys that DBSIZE and SCAN see](../how-to/applications.md#counting-keys-with-a-cluster-aware-client).",
+	"large-rate":                 "Bytes per second for [large commands and replies](../how-to/sizing.md#keep-small-commands-fast), such as `4mb`; 0 means no limit.",
 	"latency-monitor-threshold":  "Milliseconds from which LATENCY records an event; 0 records none.",
 	"latency-tracking":           "`yes`.",
 	"loglevel":                   "`debug`, `verbose`, `notice`, `warning` or `nothing`. The last one still logs errors.",

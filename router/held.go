@@ -59,6 +59,7 @@ func (c *conn) settle() {
 // have it. The reader calls it before it allocates, so it waits until clients that hold more have been
 // closed.
 func (c *conn) noteRead(bytes int) bool {
+	c.throttleRead(bytes)
 	c.mu.Lock()
 	c.readBytes = bytes
 	c.settle()

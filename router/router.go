@@ -20,6 +20,7 @@ import (
 	"millrace/command"
 	"millrace/internal/account"
 	"millrace/internal/lobby"
+	"millrace/internal/throttle"
 	"millrace/resp"
 )
 
@@ -54,7 +55,8 @@ type Router struct {
 	lim        Limits
 	log        *slog.Logger
 	account    *account.Account
-	strangers  atomic.Int64 // bytes that clients hold who have yet to log in
+	large      *throttle.Throttle // see large.go
+	strangers  atomic.Int64       // bytes that clients hold who have yet to log in
 
 	table     command.Table
 	handlers  map[*command.Command]handler
@@ -104,6 +106,8 @@ func New(cfg Config) (*Router, error) {
 	}
 	r.auditLog, r.trace = cfg.Audit, cfg.Trace
 	r.settings.logLevel = cmp.Or(cfg.LogLevel, new(slog.LevelVar))
+	r.settings.largeRate = cmp.Or(cfg.LargeRate, new(atomic.Int64))
+	r.large = throttle.New(r.settings.largeRate)
 	if r.version == "" {
 		r.version = "dev"
 	}

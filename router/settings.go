@@ -27,7 +27,8 @@ type settings struct {
 	// latencyMS is the shortest duration, in milliseconds, of a latency event; zero: there
 	// are no events.
 	latencyMS atomic.Int64
-	scope     atomic.Int64 // index in Scopes
+	scope     atomic.Int64  // index in Scopes
+	largeRate *atomic.Int64 // see Config
 	logLevel  *slog.LevelVar
 	output    [len(clientClasses)]atomic.Pointer[outputLimit]
 }
@@ -112,6 +113,7 @@ var parameters = []parameter{
 	immutable("databases", func(*Router) string { return "1" }),
 	immutable("dir", func(r *Router) string { return r.dir }),
 	choice("keyspace-scope", Scopes, func(s *settings) *atomic.Int64 { return &s.scope }),
+	{name: "large-rate", get: showLargeRate, parse: parseLargeRate},
 	number("latency-monitor-threshold", 1, 0, math.MaxInt64, func(s *settings) *atomic.Int64 { return &s.latencyMS }),
 	fixed("latency-tracking", "yes"),
 	{name: "loglevel", get: showLogLevel, parse: parseLogLevel},

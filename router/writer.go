@@ -166,8 +166,12 @@ func (c *conn) flush(done []*request) bool {
 
 // put writes b to the client, which may take the time of writeStall for each chunk of it.
 func (c *conn) put(b []byte) bool {
+	large := len(b) > largeBytes // only a single reply is that long
 	for len(b) > 0 {
 		chunk := b[:min(len(b), writeChunk)]
+		if large && c.r.large.On() {
+			c.throttleReply(len(chunk))
+		}
 		if err := c.nc.SetWriteDeadline(time.Now().Add(c.writeStall())); err != nil {
 			return false
 		}

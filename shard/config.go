@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -367,7 +368,7 @@ func (c Config) check() (Config, error) {
 		c.Level = func() uint8 { return 1 }
 	}
 	if c.LargeReads == nil {
-		c.LargeReads = NewLargeReads(account.New(4*maxLargeReply), account.New(maxLargeReply))
+		c.LargeReads = NewLargeReads(account.New(4*maxLargeReply), account.New(maxLargeReply), new(atomic.Int64))
 	}
 	if c.SnapshotSlots == nil {
 		c.SnapshotSlots = make(chan struct{}, SendsDefault)

@@ -3,10 +3,12 @@ package shard
 import (
 	"fmt"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"millrace/call"
 	"millrace/internal/account"
+	"millrace/internal/throttle"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -30,6 +32,9 @@ const (
 	crowdedReply = 64 << 10
 	// roomPatience is the longest that such a reply waits for the node's clients to take others.
 	roomPatience = time.Second
+	// ratePatience is the longest that it waits for the rate of large replies. It also bounds the wait of a shard that is
+	// closed for the calls of other shards.
+	ratePatience = 3 * time.Second
 	// maxLargeReply is the most that LargeReads allows one reply, whatever its account.
 	maxLargeReply = 128 << 20
 	// roomTick is the time between two looks for room in the account.
@@ -43,16 +48,21 @@ type LargeReads struct {
 	clients, peers *account.Account
 	most           int // bytes of memory of one reply
 	pool           *pool
+	throttle       *throttle.Throttle // of the memory of replies
 }
 
 // NewLargeReads returns the LargeReads of a node. clients counts the memory that the node holds
-// for its own clients, and peers that of replies on their way to other nodes.
-func NewLargeReads(clients, peers *account.Account) *LargeReads {
-	return &LargeReads{clients: clients, peers: peers, most: int(min(clients.Limit()/2, maxLargeReply)), pool: newPool(1)}
+// for its own clients, and peers that of replies on their way to other nodes. rate has the bytes of memory that the
+// replies may take in a second; zero means no limit.
+func NewLargeReads(clients, peers *account.Account, rate *atomic.Int64) *LargeReads {
+	return &LargeReads{clients: clients, peers: peers, most: int(min(clients.Limit()/2, maxLargeReply)), pool: newPool(1), throttle: throttle.New(rate)}
 }
 
-// busy reports whether there is no room for another large reply.
-func (l *LargeReads) busy() bool { return l.clients.Busy() || l.peers.Busy() }
+// busy reports whether there is no room for another large reply, or whether it is too early for one.
+func (l *LargeReads) busy() bool { return l.clients.Busy() || l.peers.Busy() || l.early() }
+
+// early reports whether the replies so far have used up the rate.
+func (l *LargeReads) early() bool { return l.throttle.Add(0) > 0 }
 
 // errReply returns the refusal of a read whose reply would take more than most bytes.
 func (l *LargeReads) errReply(multi bool) resp.Value {
@@ -94,6 +104,7 @@ func (r *reads) runLarge(p pendingRead) {
 		r.views.view(func(v kv.Reader, nowMS int64) {
 			c := p.call
 			val, taken, err := r.views.read(v, nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most)
+			l.throttle.Add(min(taken, l.most))
 			if taken == math.MaxInt {
 				val = l.errReply(c.Multi)
 			}

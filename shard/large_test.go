@@ -21,7 +21,7 @@ func TestLargeReads(t *testing.T) {
 	tune := c.tune
 	c.tune = func(id string, cfg *Config) {
 		tune(id, cfg)
-		cfg.LargeReads = NewLargeReads(held, account.New(1<<20))
+		cfg.LargeReads = NewLargeReads(held, account.New(1<<20), new(atomic.Int64))
 	}
 	c.startAll()
 	l := c.leader()
@@ -57,7 +57,7 @@ func TestLargeEntriesWake(t *testing.T) {
 	tune := c.tune
 	c.tune = func(id string, cfg *Config) {
 		tune(id, cfg)
-		cfg.LargeReads = NewLargeReads(account.New(8<<20), sent)
+		cfg.LargeReads = NewLargeReads(account.New(8<<20), sent, new(atomic.Int64))
 	}
 	c.startAll()
 	l := c.leader()
@@ -111,7 +111,7 @@ func TestLargeEntriesWake(t *testing.T) {
 func TestFirstLook(t *testing.T) {
 	c := newStreamCluster(t, "a")
 	tune := c.tune
-	large := NewLargeReads(account.New(8<<20), account.New(1<<20))
+	large := NewLargeReads(account.New(8<<20), account.New(1<<20), new(atomic.Int64))
 	machine := &countedReads{}
 	c.tune = func(id string, cfg *Config) {
 		tune(id, cfg)
@@ -173,4 +173,42 @@ type countedReads struct {
 func (m *countedReads) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) ([]resp.Value, *resp.Value, int, error) {
 	m.reads.Add(1)
 	return m.streamMachine.ReadWithin(v, nowMS, cmds, within)
+}
+
+// Once large replies have used up their rate, large reads are refused, and small ones go on. A short reply about a long
+// string counts as large.
+func TestLargeRate(t *testing.T) {
+	rate := new(atomic.Int64)
+	rate.Store(1)
+	c := newStreamCluster(t, "a")
+	tune := c.tune
+	c.tune = func(id string, cfg *Config) {
+		tune(id, cfg)
+		cfg.LargeReads = NewLargeReads(account.New(64<<20), account.New(8<<20), rate)
+	}
+	c.startAll()
+	l := c.leader()
+	l.mustDo(t, call.Write, "SET", "small", strings.Repeat("x", 1000))
+	l.mustDo(t, call.Write, "SET", "large", strings.Repeat("x", 1<<20))
+	l.mustDo(t, call.Read, "GET", "large")
+	_, woken := l.block(0, "XREAD", "BLOCK", "0", "STREAMS", "s", "0")
+	l.waiting(t, 1)
+	l.mustDo(t, call.Write, "XADD", "s", "*", "f", strings.Repeat("x", 300<<10))
+	if _, err := await(t, woken); !errors.Is(err, call.ErrOverloaded) {
+		t.Errorf("a blocked read of a large entry: %v", err)
+	}
+	large := [][]string{{"GET", "large"}, {"XRANGE", "s", "-", "+"}, {"DIGEST", "large"}, {"GETRANGE", "large", "0", "0"}, {"LCS", "small", "small", "LEN"}}
+	for _, words := range large {
+		late, done := newCall(call.Read, l.shard.lead.leads(), words...)
+		late.TimeoutMS = 100
+		l.shard.Submit(late)
+		if _, err := await(t, done); !errors.Is(err, call.ErrOverloaded) && !errors.Is(err, call.ErrTimeout) {
+			t.Errorf("%s: %v", words[0], err)
+		}
+	}
+	l.mustDo(t, call.Read, "GET", "small")
+	rate.Store(0)
+	for _, words := range large {
+		l.mustDo(t, call.Read, words...)
+	}
 }

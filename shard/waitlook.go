@@ -26,7 +26,7 @@ type verdict struct {
 //
 // One write may wake thousands of reading waiters. So look leaves out the rest of them once it has
 // made replies of waitedReply bytes. These are given before the next pass. While the clients of the
-// node hold much, look drops the first large reply, which must wait for its turn.
+// node hold much, or large replies have a rate, look drops the first large reply, which must wait for its turn.
 //
 // An entry that has been pending for long enough makes every XREADGROUP with CLAIM ready, and only one
 // of them gets it. So look ends at maxAged ready waiters that take entries.
@@ -48,7 +48,7 @@ func (w *waits) look(list []*waiter, first bool) []verdict {
 			default:
 				out[i] = w.lookByReading(v, nowMS, wt, first)
 				n := len(out[i].reply)
-				if room -= n; n > crowdedReply && w.cfg.LargeReads.busy() {
+				if room -= n; n > crowdedReply && (w.cfg.LargeReads.busy() || w.cfg.LargeReads.throttle.On()) {
 					out[i].reply, out[i].later = nil, true
 				}
 			}
@@ -108,27 +108,32 @@ func (w *waits) judgeLocked(out *finished, wt *waiter, v verdict) {
 // of the viewer's pool call it.
 func (w *waits) queueLocked(wt *waiter) {
 	wt.state, wt.looked = waiterQueued, false
-	until := w.watch.now() + int64(roomPatience)
+	queuedNS := w.watch.now()
 	w.views.large.Add(1)
 	w.cfg.LargeReads.pool.run(func() {
 		defer w.views.large.Done()
-		w.lookInTurn(wt, until)
+		w.lookInTurn(wt, queuedNS)
 	})
 }
 
 // lookInTurn looks at a queued waiter once there is room for its reply. It waits for other clients
 // to take their replies, but only until roomPatience after the waiter was queued. Beyond that, the
-// router closes the clients that hold the most. The replies to other nodes are always taken.
-func (w *waits) lookInTurn(wt *waiter, untilNS int64) {
+// router closes the clients that hold the most. The replies to other nodes are always taken. If the
+// rate of large replies allows none until ratePatience, the call is refused.
+func (w *waits) lookInTurn(wt *waiter, queuedNS int64) {
 	l := w.cfg.LargeReads
-	for w.isQueued(wt) && (l.peers.Busy() || l.clients.Busy() && w.watch.now() < untilNS) {
+	within := func(d time.Duration) bool { return w.watch.now() < queuedNS+int64(d) }
+	for w.isQueued(wt) && (l.peers.Busy() || l.clients.Busy() && within(roomPatience) || l.early() && within(ratePatience)) {
 		time.Sleep(roomTick)
 	}
 	if !w.isQueued(wt) {
 		return
 	}
-	var v verdict
-	w.views.view(func(r kv.Reader, nowMS int64) { v = w.lookByReading(r, nowMS, wt, false) })
+	v := verdict{err: call.ErrOverloaded}
+	if !l.early() {
+		w.views.view(func(r kv.Reader, nowMS int64) { v = w.lookByReading(r, nowMS, wt, false) })
+		l.throttle.Add(len(v.reply))
+	}
 	var out finished
 	w.mu.Lock()
 	if wt.state == waiterQueued {

@@ -288,12 +288,13 @@ func (s *State) Read(v kv.Reader, nowMS int64, cmds [][][]byte) (replies []resp.
 }
 
 // ReadWithin is Read with replies of at most so many bytes of memory. taken is what they take,
-// or math.MaxInt if they would take more; then they are of no use. The reply of a command that its
+// or math.MaxInt if they would take more; then they are of no use. A short reply about a long string, as that of DIGEST,
+// counts as the string. The reply of a command that its
 // caller continues, such as XREAD, ends early instead, at the first entry beyond the bound. If v keeps
 // notes, the replies are valid until the next command on v.
 func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) (replies []resp.Value, refusal *resp.Value, taken int, err error) {
 	tx := s.reading(v, nowMS)
-	tx.within = within
+	tx.within, tx.scratch = within, 0
 	if len(cmds) > 1 {
 		tx.budget = maxReadCost
 	}
@@ -324,7 +325,7 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 	if len(cmds) == 1 && tx.taken > maxListBuf { // the notes must not keep a large reply
 		replies, tx.reply = []resp.Value{replies[0]}, [1]resp.Value{}
 	}
-	return replies, nil, tx.taken, nil
+	return replies, nil, max(tx.taken, tx.scratch), nil
 }
 
 // guardFails reports whether c is a Guard that has answered null.

@@ -44,6 +44,7 @@ func (tx *Tx) stringValue(h *Head) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the value of %q: %w", h.Name, err)
 	}
+	tx.scratch += len(v)
 	return v, tx.stepRead(len(v))
 }
 

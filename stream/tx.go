@@ -30,6 +30,7 @@ type Tx struct {
 	budget  int       // units that the call may spend; see budget.go
 	within  int       // bytes of memory that the replies of a read may take; zero: as many as its commands allow
 	taken   int       // bytes that they take; math.MaxInt if they would take more than within
+	scratch int       // bytes of strings and tables that the commands of a read have used, whatever they answer
 	spent   int       // units that it has spent
 	deleted int       // records that removals have deleted one by one; see remove.go
 	waited  bool      // whether the command has waited; see Blocked.Read

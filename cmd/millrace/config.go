@@ -36,6 +36,7 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.Int("shards", d.Shards, "`number` of shards of a new cluster")
 	fs.Int("replicas", d.Replicas, "`number` of replicas of each shard of a new cluster")
 	fs.String("memory", formatBytes(d.MemoryBytes), "memory budget of the process, a `size` such as 512MiB")
+	fs.String("large-rate", "0", "`size` per second that commands and replies above 64 KiB share, so that small ones stay fast; 0 means no limit")
 	fs.String("ballast", formatBytes(d.BallastBytes), "disk space to reserve as DIR/ballast, a `size` of at most 1 % of the disk; remove that file if the disk is full")
 	fs.Int("log-records", d.LogRecords, "`number` of records a shard's log may hold before it is truncated to a quarter; a replica further behind receives a snapshot")
 	fs.String("cluster-secret-file", "", "`file` with the secret that every node of the cluster must know, and in a second line one that is accepted too; without it, nodes listen for each other on loopback only")
@@ -109,6 +110,9 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 	var err error
 	if c.MemoryBytes, err = parseBytes(str("memory")); err != nil {
 		return serverSettings{}, usageError("memory: %v", err)
+	}
+	if c.LargeRate, err = parseBytes(str("large-rate")); err != nil {
+		return serverSettings{}, usageError("large-rate: %v", err)
 	}
 	if c.BallastBytes, err = parseBytes(str("ballast")); err != nil {
 		return serverSettings{}, usageError("ballast: %v", err)
@@ -217,7 +221,7 @@ func settingText(f *pflag.Flag, v any) (string, error) {
 	case string:
 		return v, nil
 	case bool, int, int64, uint64, float64:
-		if kind == "string" && f.Name != "memory" && f.Name != "ballast" {
+		if kind == "string" && f.Name != "memory" && f.Name != "ballast" && f.Name != "large-rate" {
 			return "", fmt.Errorf("%v is read as a %T; put it in quotes", v, v)
 		}
 		return fmt.Sprint(v), nil

@@ -63,6 +63,11 @@ var rules = []rule{
 		why:    "it only counts bytes, for packages that do not know each other",
 	},
 	{
+		pkg:    "millrace/internal/throttle",
+		forbid: []string{"millrace/…"},
+		why:    "it only lets callers wait, for packages that do not know each other",
+	},
+	{
 		pkg:    "millrace/internal/latency",
 		forbid: []string{"millrace/…"},
 		why:    "it only counts durations, for packages that do not know each other",

@@ -1,0 +1,73 @@
+package router
+
+import (
+	"strconv"
+
+	"millrace/command"
+)
+
+// With a large-rate, the large commands and replies of all connections share so many bytes per second, and
+// the small ones of other connections do not wait for them. A large command waits while it is read, and a large reply while
+// it is sent. For example, at 4 MiB/s forty clients that write values of 1 MiB get one turn each in ten seconds.
+
+// largeBytes is the size above which a command or a reply is large.
+const largeBytes = 64 << 10
+
+// leastTurn is the number of bytes from which on a reader waits for its turn. So a long MULTI does not wait for each command.
+const leastTurn = largeBytes / 2
+
+// throttleRead waits until the reader may have so many bytes of memory for a command that is not complete. What guard
+// reads ahead is paid for later. Only the reader calls it.
+func (c *conn) throttleRead(bytes int) {
+	if more := bytes - max(c.paid, largeBytes); more >= leastTurn && !c.guarding && c.r.large.On() {
+		c.r.large.Pass(more, c.ending)
+		c.paid = bytes
+	}
+}
+
+// throttleCommand waits for the part of a large command that throttleRead has not seen, because the reader
+// had the memory already. The commands of a MULTI and the watched keys count as one command. Only the reader calls it.
+func (c *conn) throttleCommand(argv [][]byte) {
+	if !c.r.large.On() {
+		return
+	}
+	c.mu.Lock()
+	kept := c.keptBytes
+	c.mu.Unlock()
+	size := memoryOf(argv)
+	if size+kept <= largeBytes {
+		return
+	}
+	if c.paid = min(c.paid-size, 0); -c.paid >= leastTurn {
+		c.pumpHeld() // the commands before it need not wait
+		c.r.large.Pass(-c.paid, c.ending)
+		c.paid = 0
+	}
+}
+
+// throttleReply waits until so many bytes of a large reply may be sent. Only the writer calls it.
+func (c *conn) throttleReply(bytes int) {
+	c.r.large.Pass(bytes, c.ending)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, l := range c.lanes {
+		l.waitsForClient()
+	}
+}
+
+// LeastLargeRate is the least large-rate but zero. With less, one large reply would stop the others for hours.
+const LeastLargeRate = 256 << 10
+
+func showLargeRate(r *Router) string { return strconv.FormatInt(r.settings.largeRate.Load(), 10) }
+
+// parseLargeRate reads a number of bytes, which may have a unit: 4mb.
+func parseLargeRate(value string) (set change, fault string) {
+	rate, ok := command.ParseMemory([]byte(value))
+	switch {
+	case !ok:
+		return nil, "argument must be a memory value"
+	case rate != 0 && rate < LeastLargeRate:
+		return nil, "argument must be 0 or at least " + strconv.Itoa(LeastLargeRate)
+	}
+	return func(s *settings) { s.largeRate.Store(rate) }, ""
+}
