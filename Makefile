@@ -182,7 +182,7 @@ chaos: ## Break a cluster of five in every known way for an hour (DURATION, SEED
 chaos-long: ## make chaos for a day, before a release
 	$(MAKE) chaos DURATION=$(or $(DURATION),24h)
 
-abuse: ## Clients that do their worst to three nodes with little memory (ABUSE=long, or names of patterns)
+abuse: ## Clients that do their worst to three nodes with little memory (ABUSE=long, or names of patterns; ARGS="-abuse-large-rate 1mb")
 	$(GO) test ./test/abuse -count=1 -v -timeout 1h -abuse=$(or $(ABUSE),long) $(ARGS)
 
 abuse-short: ## The worst patterns of make abuse, for a minute or two

@@ -20,8 +20,9 @@ var (
 	budget   = flag.Int64("abuse-memory", 256, "--memory of each node, in MiB")
 	spell    = flag.Duration("abuse-time", 3*time.Second, "how long each pattern runs")
 	cgroups  = flag.String("abuse-cgroup", "", "a directory of cgroup v2 in which the test may make groups with a limit of memory; empty: the resident memory is watched instead")
-	niceness = flag.Int("abuse-nice", 0, "niceness of the enemies; with 19, they leave the processors to the nodes, so that the times of others show the nodes alone")
+	niceness = flag.Int("abuse-nice", 0, "niceness of the enemies; with 19, they only get processors that are idle, so that the times of others show the nodes alone")
 	cpus     = flag.String("abuse-cpus", "", "processors of the enemies, as taskset takes them; run the test itself on the others, so that the times of others show the nodes alone")
+	rate     = flag.String("abuse-large-rate", "0", "--large-rate of each node once the data is there, as CONFIG SET takes it")
 	maxFiles = flag.Int("abuse-files", 4096, "limit of open files of each node")
 )
 
@@ -63,13 +64,14 @@ func TestAbuse(t *testing.T) {
 	defer w.close()
 	g := newGuest(c.Addrs())
 	defer g.close()
+	g.setRate(t, *rate)
 	calm := g.during(func() { time.Sleep(*spell) })
 	var other *rival
 	if *form != "short" { // it would take twice as long
 		other = newRival(s)
 	}
-	t.Logf("%-28s %10s %12s %12s %8s %8s %12s", "pattern", "peak MiB", "p99", "worst", "errors", "free MiB", "Redis p99")
-	t.Logf("%-28s %10d %12v %12v %8d %8d %12s", "none", w.peak()>>20, calm.p99, calm.worst, calm.errors, w.now()>>20, other.beside(nil))
+	t.Logf("%-28s %10s %12s %6s %12s %8s %8s %12s", "pattern", "peak MiB", "p99", "times", "worst", "errors", "free MiB", "Redis p99")
+	t.Logf("%-28s %10d %12v %6.1f %12v %8d %8d %12s", "none", w.peak()>>20, calm.p99, 1.0, calm.worst, calm.errors, w.now()>>20, other.beside(nil))
 	for _, p := range patterns {
 		if !p.chosen() {
 			continue
@@ -77,7 +79,7 @@ func TestAbuse(t *testing.T) {
 		seen := g.during(func() { profiled(c, "", p.name, *spell, func() { s.run(p) }) })
 		peak := w.peak()
 		held := s.awaitFree()
-		t.Logf("%-28s %10d %12v %12v %8d %8d %12s", p.name, peak>>20, seen.p99, seen.worst, seen.errors, w.now()>>20, other.beside(p))
+		t.Logf("%-28s %10d %12v %6.1f %12v %8d %8d %12s", p.name, peak>>20, seen.p99, float64(seen.p99)/float64(calm.p99), seen.worst, seen.errors, w.now()>>20, other.beside(p))
 		if err := w.failure(); err != nil {
 			t.Fatalf("%s: %v", p.name, err)
 		}
@@ -92,6 +94,9 @@ func TestAbuse(t *testing.T) {
 		}
 		if err := g.served(free); err != nil {
 			t.Errorf("%s: well-behaved clients are not served afterwards: %v", p.name, err)
+		}
+		if err := g.servedLarge(2 * free); err != nil {
+			t.Errorf("%s: large reads are not served afterwards: %v", p.name, err)
 		}
 	}
 	w.close()

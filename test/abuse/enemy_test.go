@@ -14,9 +14,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"unsafe"
 
 	"millrace/node"
-	"millrace/resp"
 )
 
 // ordersVar is the environment variable that makes this program run a pattern and nothing else.
@@ -48,6 +48,9 @@ func (o *orders) let(t *testing.T) time.Duration {
 		t.Fatal(err)
 	}
 	argv := []string{"nice", "-n", strconv.Itoa(*niceness), os.Args[0]}
+	if *niceness == 19 {
+		argv = append([]string{"chrt", "--idle", "0"}, argv...)
+	}
 	if *cpus != "" {
 		argv = append([]string{"taskset", "-c", *cpus}, argv...)
 	}
@@ -132,19 +135,27 @@ func dial(ctx context.Context, addr string, i int) *enemy {
 	return &enemy{ctx: ctx, nc: nc, i: i}
 }
 
-func (e *enemy) raw(b string) { _, _ = io.WriteString(e.nc, b) }
+// raw sends texts, without a copy of a large one.
+func (e *enemy) raw(texts ...string) {
+	for _, text := range texts {
+		_, _ = e.nc.Write(unsafe.Slice(unsafe.StringData(text), len(text)))
+	}
+}
 
 // send sends a command n times in one go.
 func (e *enemy) send(n int, words ...string) {
-	argv := make([][]byte, len(words))
-	for i, w := range words {
-		argv[i] = []byte(w)
+	texts := []string{fmt.Sprintf("*%d\r\n", len(words))}
+	size := 0
+	for _, w := range words {
+		texts = append(texts, fmt.Sprintf("$%d\r\n", len(w)), w, "\r\n")
+		size += len(w)
 	}
-	one := string(resp.AppendCommand(nil, argv...))
-	for n > 0 && e.ctx.Err() == nil {
-		k := min(n, max(1, 1<<20/len(one)))
-		e.raw(strings.Repeat(one, k))
-		n -= k
+	if size < 2<<10 {
+		e.raw(strings.Repeat(strings.Join(texts, ""), n))
+		return
+	}
+	for ; n > 0 && e.ctx.Err() == nil; n-- {
+		e.raw(texts...)
 	}
 }
 

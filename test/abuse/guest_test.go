@@ -2,9 +2,11 @@ package abuse
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -75,14 +77,25 @@ func (g *guest) during(fn func()) service {
 // served waits until every node has served a write, and returns the last error if that takes
 // longer than within.
 func (g *guest) served(within time.Duration) error {
+	return g.untilDone(within, len(g.clients), func(ctx context.Context, i int) error {
+		return g.clients[i].Set(ctx, "guest-string", "value", 0).Err()
+	})
+}
+
+// servedLarge is served for a large read of each target. With a large-rate, the next pattern would
+// otherwise wait for the debts of this one, and seem harmless.
+func (g *guest) servedLarge(within time.Duration) error {
+	return g.untilDone(within, targets, func(ctx context.Context, i int) error {
+		return g.clients[i%len(g.clients)].XRangeN(ctx, fmt.Sprint("stream", i), "-", "+", 26).Err()
+	})
+}
+
+// untilDone repeats each of n steps until it succeeds.
+func (g *guest) untilDone(within time.Duration, n int, step func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
-	for _, cl := range g.clients {
-		for {
-			err := cl.Set(ctx, "guest-string", "value", 0).Err()
-			if err == nil {
-				break
-			}
+	for i := range n {
+		for err := step(ctx, i); err != nil; err = step(ctx, i) {
 			if ctx.Err() != nil {
 				return err
 			}
@@ -113,5 +126,14 @@ func (g *guest) one(cl *redis.Client, i int) {
 	g.times = append(g.times, took)
 	if err != nil && err != redis.Nil {
 		g.errs = append(g.errs, err)
+	}
+}
+
+// setRate sets large-rate on all nodes.
+func (g *guest) setRate(t *testing.T, rate string) {
+	for _, cl := range g.clients {
+		if err := cl.ConfigSet(t.Context(), "large-rate", rate).Err(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

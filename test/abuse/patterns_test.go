@@ -3,6 +3,7 @@ package abuse
 import (
 	"fmt"
 	"strings"
+	"sync"
 
 	"millrace/node"
 )
@@ -16,8 +17,17 @@ type pattern struct {
 	port    func(at node.Addresses, i int) string // another port than that for clients
 }
 
-// word returns a word of n bytes.
-func word(n int) string { return strings.Repeat("w", n) }
+// word returns a word of n bytes, at most 64 MiB. All words share their memory, so that the enemies take
+// little of the machine on which the nodes run.
+func word(n int) string { return longestWord()[:n] }
+
+var longestWord = sync.OnceValue(func() string { return strings.Repeat("w", 64<<20) })
+
+var emptyWords = sync.OnceValue(func() string { return strings.Repeat("$0\r\n\r\n", 1<<20-2) })
+
+var longHeaders = sync.OnceValue(func() string { return strings.Repeat("X-Long: "+word(1000)+"\r\n", 2000) })
+
+var zeros = sync.OnceValue(func() string { return strings.Repeat("\x00", 1<<20) })
 
 // unread makes a pattern of a pipeline whose replies nobody reads.
 func unread(n int, words func(e *enemy) []string) func(e *enemy) {
@@ -49,15 +59,15 @@ var patterns = []*pattern{
 		e.read()
 	}},
 	{name: "half-words", short: true, clients: 60, run: func(e *enemy) {
-		e.raw("*2\r\n$3\r\nGET\r\n$16000000\r\n" + word(15_900_000))
+		e.raw("*2\r\n$3\r\nGET\r\n$16000000\r\n", word(15_900_000))
 		e.stay()
 	}},
 	{name: "half-words-of-64MiB", clients: 12, run: func(e *enemy) {
-		e.raw("*2\r\n$3\r\nGET\r\n$67108864\r\n" + word(67_000_000))
+		e.raw("*2\r\n$3\r\nGET\r\n$67108864\r\n", word(67_000_000))
 		e.stay()
 	}},
 	{name: "many-half-words", short: true, clients: 1500, run: func(e *enemy) {
-		e.raw("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100000\r\n" + word(60_000))
+		e.raw("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100000\r\n", word(60_000))
 		e.stay()
 	}},
 	{name: "names", short: true, clients: 12, run: func(e *enemy) {
@@ -79,11 +89,11 @@ var patterns = []*pattern{
 		return []string{at.HTTP, at.Gossip, at.Peer}[i/3%3]
 	}},
 	{name: "http-headers", clients: 300, port: func(at node.Addresses, _ int) string { return at.HTTP }, run: func(e *enemy) {
-		e.raw("GET /metrics HTTP/1.1\r\n" + strings.Repeat("X-Long: "+word(1000)+"\r\n", 2000))
+		e.raw("GET /metrics HTTP/1.1\r\n", longHeaders())
 		e.stay()
 	}},
 	{name: "gossip-streams", clients: 300, port: func(at node.Addresses, _ int) string { return at.Gossip }, run: func(e *enemy) {
-		e.raw("\x09\x7f\xff\xff\xff" + word(4<<20))
+		e.raw("\x09\x7f\xff\xff\xff", word(4<<20))
 		e.stay()
 	}},
 	{name: "queues-of-multi", short: true, clients: 600, run: func(e *enemy) {
@@ -102,11 +112,11 @@ var patterns = []*pattern{
 			e.send(1, "MONITOR")
 			e.stay()
 		}
-		e.send(1000, "ECHO", strings.Repeat("\x00", 1<<20))
+		e.send(1000, "ECHO", zeros())
 		e.read()
 	}},
 	{name: "empty-words", short: true, clients: 60, run: func(e *enemy) {
-		e.raw("*1048576\r\n$3\r\nDEL\r\n" + strings.Repeat("$0\r\n\r\n", 1<<20-2))
+		e.raw("*1048576\r\n$3\r\nDEL\r\n", emptyWords())
 		e.stay()
 	}},
 	{name: "unread-strings", clients: 40, run: unread(200, func(e *enemy) []string {
