@@ -150,7 +150,7 @@ func (im *Import) load(t *Tally, keys ...*rdb.Key) error {
 			if err == nil {
 				err = im.dropReplaced(key)
 			}
-		case len(k.String)+len(key) > call.MaxBytes:
+		case k.TooLarge || len(k.String)+len(key) > call.MaxBytes:
 			err = im.settle(t, key, errTooLarge)
 		case k.String == nil && k.Memory > wholeBytes:
 			err = im.settle(t, key, im.build(k))

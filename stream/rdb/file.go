@@ -51,6 +51,8 @@ type Key struct {
 	ExpireAtMS int64 // 0: never
 	// Skipped names the type of a value that Millrace does not have, such as "list". Then there is no Value.
 	Skipped string
+	// TooLarge marks a string of more than maxStringBytes. Then there is no Value.
+	TooLarge bool
 	Value
 	// Chunks yields all chunks of a stream, one at a time. It may be called several times.
 	Chunks iter.Seq[*Chunk]
@@ -188,7 +190,7 @@ func (r *reader) skip(form string) {
 		case 'n':
 			r.length()
 		case 's':
-			r.string()
+			r.skipString()
 		case '4', '8':
 			r.next(uint64(c - '0'))
 		case 'm':
@@ -208,6 +210,10 @@ func (r *reader) skip(form string) {
 	}
 }
 
+// maxStringBytes is the size of the largest string that Millrace stores. A larger one is not decompressed, because
+// 6 MiB of a file can hold a bitmap of 512 MiB.
+const maxStringBytes = 4 << 20
+
 // value reads the value of k.
 func (r *reader) value(kind byte, k *Key) {
 	foreign, ok := foreignTypes[kind]
@@ -223,6 +229,10 @@ func (r *reader) value(kind byte, k *Key) {
 		return
 	}
 	start := *r
+	if ahead := *r; kind == typeString && ahead.skipString() > maxStringBytes {
+		*r, k.TooLarge = ahead, true
+		return
+	}
 	k.Value = r.decode(kind)
 	k.Memory = start.budget.Left - r.budget.Left
 	k.kind = kind

@@ -172,6 +172,17 @@ func (r *reader) string() []byte {
 	return nil
 }
 
+// skipString passes over a string without decompressing it, and returns its size.
+func (r *reader) skipString() (size uint64) {
+	if len(r.b) == 0 || r.b[0] != encodedLZF {
+		return uint64(len(r.string()))
+	}
+	r.u8()
+	packed, size := r.length(), r.length()
+	r.next(packed)
+	return size
+}
+
 // id reads an ID as two lengths.
 func (r *reader) id() ID { return ID{MS: r.length(), Seq: r.length()} }
 
