@@ -163,7 +163,12 @@ func (r *round) step(key string, words ...string) {
 	r.number++
 	r.at.LastWrite = r.at.Offset
 	slot := kv.Slot([]byte(key))
-	r.steps[slot] = append(r.steps[slot], step{words: words, key: key, number: r.number})
+	r.steps[slot] = append(r.steps[slot], step{words: words, key: key, number: r.number, alone: runsAlone(words)})
+}
+
+// runsAlone reports whether a command of the source must run outside a transaction.
+func runsAlone(words []string) bool {
+	return strings.EqualFold(words[0], "XSETID") // see sequence.rewind
 }
 
 // move makes the steps for RENAME or COPY.

@@ -112,7 +112,10 @@ func (b *builder) stream(k *rdb.Key) {
 	if len(standIns) > 0 {
 		b.addStep(step{words: []string{"XTRIM", b.key, "MAXLEN", fmt.Sprint(s.Length)}, alone: true})
 	}
-	b.add("XSETID", b.key, s.Last.String(), "ENTRIESADDED", fmt.Sprint(s.Added), "MAXDELETEDID", s.MaxDeleted.String())
+	b.addStep(step{
+		words: []string{"XSETID", b.key, s.Last.String(), "ENTRIESADDED", fmt.Sprint(s.Added), "MAXDELETEDID", s.MaxDeleted.String()},
+		alone: len(standIns) > 0 && standIns[len(standIns)-1].Compare(s.Last) > 0, // see sequence.rewind
+	})
 	for _, g := range s.Groups {
 		b.add("XGROUP", "SETID", b.key, string(g.Name), g.Delivered.String(), "ENTRIESREAD", fmt.Sprint(g.EntriesRead))
 	}

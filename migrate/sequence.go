@@ -198,7 +198,15 @@ func repeatable(words []string) bool {
 	return false
 }
 
-// applyAlone applies a repeatable step that does not fit into a transaction, and then advances the position.
+// rewind runs an XSETID that goes back below a deleted entry, which only Redis before 7.0 allows. Without it, the stream
+// would refuse all further entries. A first XSETID lowers the greatest deleted ID, which those versions do not have.
+func (q *sequence) rewind(xsetid []string) error {
+	const maxID = "18446744073709551615-18446744073709551615"
+	_, err := q.target.doAll([]string{"XSETID", xsetid[1], maxID, "MAXDELETEDID", "0-1"}, xsetid)
+	return err
+}
+
+// applyAlone applies a repeatable step outside a transaction, and then advances the position.
 // After a death between the two, the step runs again.
 func (q *sequence) applyAlone(s step) error {
 	done, err := q.done()
@@ -206,6 +214,9 @@ func (q *sequence) applyAlone(s step) error {
 		return err
 	}
 	_, err = q.target.do(s.words...)
+	if admin.Refused(err, "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id") {
+		err = q.rewind(s.words)
+	}
 	if admin.Refused(err, "ERR The ID specified in XADD is equal or smaller", "BUSYKEY") {
 		err = nil // this is the second run
 	}

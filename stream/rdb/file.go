@@ -64,7 +64,17 @@ type Key struct {
 }
 
 // Payload returns the value of a key that was read, for RESTORE.
-func (k *Key) Payload() []byte { return seal(append([]byte{k.kind}, k.raw...), versionStream5) }
+func (k *Key) Payload() []byte {
+	if k.Stream == nil || !k.Stream.rewound {
+		return seal(append([]byte{k.kind}, k.raw...), versionStream5)
+	}
+	s := *k.Stream // without its deleted entries, its chunks are in order
+	s.Chunks = nil
+	for c := range k.Chunks {
+		s.Chunks = append(s.Chunks, *c)
+	}
+	return EncodeStream(&s)
+}
 
 // ReadFile calls visit with each key of a file, which may be mapped into memory; keys share that memory. It returns
 // the bytes after the file. The checksum is at the end, so a caller that must not act on a damaged file reads it twice.

@@ -71,6 +71,10 @@ type Stream struct {
 	Scheduled  []Scheduled
 	Groups     []Group
 	IDMP       *IDMP // nil: the stream has had no idempotent producer; never nil when an entry was released
+
+	// rewound says that a chunk begins below a deleted entry of the chunk before it. Before 7.0, Redis lets XSETID go back
+	// below a deleted entry. A file may have such a stream, but Decode refuses it.
+	rewound bool
 }
 
 // First returns the ID of the first entry, or 0-0 when there is none.
@@ -143,9 +147,16 @@ type IID struct {
 
 func (r *reader) stream(kind byte) *Stream {
 	s := &Stream{}
-	after := ID{}
+	var after, floor ID // the greatest ID of the chunk before, and the ID that the next key must exceed
 	for n := r.length(); n > 0 && r.err == nil; n-- {
-		chunk := r.chunk(after)
+		chunk := r.chunk(floor)
+		s.rewound = s.rewound || !after.less(chunk.ID)
+		switch {
+		case !r.inFile:
+			floor = chunk.Last
+		case len(chunk.Entries) > 0:
+			floor = chunk.end()
+		}
 		// In Redis, XTRIM MINID can leave a chunk whose entries are all deleted.
 		if after = chunk.Last; r.err == nil && len(chunk.Entries) > 0 {
 			if r.inFile && len(s.Chunks) == 2 { // the checks below need only the first and the last
