@@ -168,7 +168,13 @@ func (r *round) step(key string, words ...string) {
 
 // runsAlone reports whether a command of the source must run outside a transaction.
 func runsAlone(words []string) bool {
-	return strings.EqualFold(words[0], "XSETID") // see sequence.rewind
+	switch strings.ToUpper(words[0]) {
+	case "XSETID": // see sequence.rewind
+		return true
+	case "XTRIM": // with these options it works in steps, and a transaction would end it after the first
+		return optionIndex(words, "DELREF") >= 0 || optionIndex(words, "ACKED") >= 0
+	}
+	return false
 }
 
 // move makes the steps for RENAME or COPY.

@@ -56,3 +56,13 @@ func plainHashSet(words []string) []string {
 	}
 	return words
 }
+
+// optionIndex returns the index of an option among the words after a command's first key, or -1.
+func optionIndex(words []string, option string) int {
+	for i := 2; i < len(words); i++ {
+		if strings.EqualFold(words[i], option) {
+			return i
+		}
+	}
+	return -1
+}
