@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
+	"millrace/call"
 	"millrace/command"
 	"millrace/kv"
 	"millrace/resp"
@@ -98,11 +99,17 @@ func (r *round) take(words []string) error {
 		}
 		return fmt.Errorf("the source has run %s, which an import does not follow: begin anew", name)
 	}
+	target, replaces := replacedKey(name, words)
 	switch keys := keyIndexes(words); {
 	case len(keys) > 0 && !r.at.Elsewhere:
 		return r.split(name, words, keys)
 	case len(keys) > 0 && r.Match.has(words[keys[0]]):
 		return r.leaveOut(&r.Tally, "commands in other databases than 0", words[keys[0]])
+	case replaces && !r.at.Elsewhere && r.Match.has(target):
+		if err := r.leaveOut(&r.Tally, "the command "+name, target); err != nil {
+			return err
+		}
+		r.step(target, "DEL", target)
 	case len(keys) == 0 && (r.Match.has(first) || strings.HasPrefix(name, "EVAL")):
 		return r.leaveOut(&r.Tally, "the command "+name, first)
 	}
@@ -135,7 +142,7 @@ func (r *round) split(name string, words []string, keys []int) error {
 		options = slices.DeleteFunc(options, func(w string) bool { return strings.EqualFold(w, "NX") })
 		for _, i := range keys {
 			pair := words[i:min(i+2, len(words))]
-			r.step(words[i], slices.Concat([]string{"SET"}, pair, options)...)
+			r.set(slices.Concat([]string{"SET"}, pair, options))
 		}
 	case "RENAME", "RENAMENX", "COPY":
 		return r.move(name, words)
@@ -145,10 +152,24 @@ func (r *round) split(name string, words []string, keys []int) error {
 		if idmp != nil {
 			r.step(first, idmp...)
 		}
+	case "RESTORE": // it is refused for a type that Millrace lacks, and then the old value must not stay
+		r.step(first, "DEL", first)
+		r.step(first, words...)
+	case "SET", "SETEX", "PSETEX", "GETSET":
+		r.set(words)
 	default:
 		r.step(first, words...)
 	}
 	return nil
+}
+
+// set makes the steps for a command that replaces a string. If the new value is too large, the old one must not stay.
+func (r *round) set(words []string) {
+	key := words[1]
+	if bytesOf(words) > call.MaxBytes {
+		r.step(key, "DEL", key)
+	}
+	r.step(key, words...)
 }
 
 // step adds a step, if its key matches.
@@ -183,11 +204,14 @@ func (r *round) move(name string, words []string) (err error) {
 	switch {
 	case slices.ContainsFunc(words[3:], func(w string) bool { return strings.EqualFold(w, "DB") }):
 		return r.leaveOut(&r.Tally, "COPY with DB", from)
+	case from == to:
+		return nil
 	case !r.Match.has(to):
 	case !r.Match.has(from):
 		r.step(to, "DEL", to)
 		return r.leaveOut(&r.Tally, name+" of a key that does not match", to)
 	case kv.Slot([]byte(from)) == kv.Slot([]byte(to)):
+		r.step(to, "DEL", to) // its old value must not stay if from was left out
 		r.step(to, words...)
 		return nil
 	default:

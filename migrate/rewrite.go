@@ -66,3 +66,23 @@ func optionIndex(words []string, option string) int {
 	}
 	return -1
 }
+
+// replacedKey returns the key whose whole value is replaced or removed by a command that Millrace lacks.
+func replacedKey(name string, words []string) (key string, ok bool) {
+	i := 0
+	switch name {
+	case "MOVE", "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE", "ZDIFFSTORE", "ZRANGESTORE", "GEOSEARCHSTORE":
+		i = 1
+	case "BITOP":
+		i = 2
+	case "SORT", "GEORADIUS", "GEORADIUSBYMEMBER":
+		// The same word could be a member or a pattern, and then another key would be deleted. So only the usual place counts.
+		if last := len(words) - 1; last > 2 && (strings.EqualFold(words[last-1], "STORE") || strings.EqualFold(words[last-1], "STOREDIST")) {
+			i = last
+		}
+	}
+	if i == 0 || i >= len(words) {
+		return "", false
+	}
+	return words[i], true
+}
