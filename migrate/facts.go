@@ -12,6 +12,7 @@ import (
 	"millrace/admin"
 	"millrace/call"
 	"millrace/resp"
+	"millrace/stream/rdb"
 )
 
 // depth says how much of a stream is compared. Values of other types are always compared whole.
@@ -36,15 +37,21 @@ type facts struct {
 	kind       string // as TYPE names it
 	expireAtMS int64  // 0: never
 	tookMS     int64  // to ask for the deadline
-	counters   string // entries added and greatest deleted ID of a stream; empty before Redis 7.0
+	added      string // number of entries ever added to a stream; empty before Redis 7.0
+	maxDeleted rdb.ID // greatest deleted ID of a stream; zero before Redis 7.0
 	sum        uint64 // of the hashes of all other parts, so that their order does not matter
 }
 
-func (f *facts) agrees(other *facts) bool {
-	apartMS := max(f.expireAtMS-other.expireAtMS, other.expireAtMS-f.expireAtMS)
-	return f.kind == other.kind && f.sum == other.sum &&
-		apartMS <= ttlSlackMS+f.tookMS+other.tookMS &&
-		(f.counters == other.counters || f.counters == "" || other.counters == "")
+// agrees reports whether the target's key, f, equals that of the source.
+//
+// A source without a greatest deleted ID agrees with any. Its stream may have lost entries before an upgrade to Redis 7.0.
+// If one of these is pending, the load deletes a stand-in for it, and no command sets that ID back to zero.
+func (f *facts) agrees(source *facts) bool {
+	apartMS := max(f.expireAtMS-source.expireAtMS, source.expireAtMS-f.expireAtMS)
+	return f.kind == source.kind && f.sum == source.sum &&
+		apartMS <= ttlSlackMS+f.tookMS+source.tookMS &&
+		(f.added == source.added || source.added == "") &&
+		(f.maxDeleted == source.maxDeleted || source.maxDeleted == rdb.ID{})
 }
 
 // note adds a part, which consists of some replies.
@@ -126,9 +133,7 @@ func (f *facts) stream(server *pool, key string, d depth) error {
 	}
 	about, groups := replies[0], replies[1].Elems
 	f.note(fields(about, "length", "last-generated-id", "first-entry", "last-entry")...)
-	if added := field(about, "entries-added"); added != "" {
-		f.counters = added + " " + field(about, "max-deleted-entry-id")
-	}
+	f.added, f.maxDeleted = field(about, "entries-added"), idOf(admin.Field(about, "max-deleted-entry-id"))
 	for _, g := range groups {
 		f.note(fields(g, "name", "last-delivered-id", "pending")...)
 	}

@@ -190,6 +190,21 @@ func TestHashTellsBordersApart(t *testing.T) {
 	}
 }
 
+func TestCountersAgree(t *testing.T) {
+	target := facts{added: "7", maxDeleted: rdb.ID{MS: 3}}
+	for source, want := range map[facts]bool{
+		{added: "7", maxDeleted: rdb.ID{MS: 3}}: true,
+		{added: "7", maxDeleted: rdb.ID{MS: 2}}: false,
+		{added: "7"}:                            true,
+		{added: "8"}:                            false,
+		{}:                                      true,
+	} {
+		if target.agrees(&source) != want {
+			t.Errorf("%+v: not %v", source, want)
+		}
+	}
+}
+
 func TestIDAfter(t *testing.T) {
 	const most = "18446744073709551615"
 	if next, exists := idAfter(idOf(resp.BulkString("7-" + most))); next != (rdb.ID{MS: 8}) || !exists {
