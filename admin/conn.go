@@ -98,7 +98,15 @@ func AppendCommand(b []byte, words ...string) []byte {
 
 // Pipeline sends commands together, and returns their replies, which must be small. Error replies are among them.
 func (c *Conn) Pipeline(commands ...[]string) ([]resp.Value, error) {
-	var out []byte
+	const framing = 16 // is enough for the length and the line ends of a word, or of a command
+	size := 0
+	for _, words := range commands {
+		size += framing * (1 + len(words))
+		for _, w := range words {
+			size += len(w)
+		}
+	}
+	out := make([]byte, 0, size) // a buffer that grows would copy a large pipeline about five times
 	for _, words := range commands {
 		out = AppendCommand(out, words...)
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"millrace/admin"
 	"millrace/kv"
 	"millrace/resp"
@@ -22,6 +24,8 @@ type builder struct {
 	steps  []step
 	bytes  int   // of steps
 	err    error // the first one; nothing is sent after it
+	// sending applies the batch before steps, so that the target works while the next one is made. It has at most one goroutine.
+	sending errgroup.Group
 }
 
 // build replaces a key of the target with a large value. After a refusal, the key is gone.
@@ -47,6 +51,7 @@ func (im *Import) buildWith(k *rdb.Key, fill func(*builder)) error {
 		b.add("PEXPIREAT", b.key, fmt.Sprint(k.ExpireAtMS))
 	}
 	b.flush()
+	b.wait()
 	switch {
 	case admin.Refused(b.err, "ERR"):
 		return cmp.Or(im.drop(b.position), im.drop(b.key), b.err)
@@ -72,12 +77,16 @@ func (b *builder) addStep(s step) {
 	b.bytes += size
 }
 
+// flush waits for the batch before, and begins to apply steps.
 func (b *builder) flush() {
-	if b.err == nil {
-		b.err = b.apply(b.steps)
+	b.wait()
+	if steps := b.steps; b.err == nil {
+		b.sending.Go(func() error { return b.apply(steps) })
 	}
-	b.steps, b.bytes = b.steps[:0], 0
+	b.steps, b.bytes = make([]step, 0, len(b.steps)), 0
 }
+
+func (b *builder) wait() { b.err = cmp.Or(b.err, b.sending.Wait()) }
 
 func (b *builder) value(k *rdb.Key) {
 	for _, f := range k.Hash {
