@@ -73,6 +73,9 @@ func TestImportAtSize(t *testing.T) {
 	writer.Wait()
 	t.Logf("lag: %v on average, %v at most", (sum / time.Duration(samples)).Round(time.Millisecond), longest.Round(time.Millisecond))
 	t.Logf("memory of the tool, without the mapped snapshot: %d MiB at most", tool.mostBytes>>20)
+	if tool.mostBytes > 512<<20 {
+		t.Error("the tool has used more than 512 MiB")
+	}
 	for range 2 { // the first write may overtake earlier ones to other slots
 		tool.lag(source, target)
 	}

@@ -21,10 +21,15 @@ type importRig struct {
 }
 
 func newImportRig(t *testing.T) *importRig {
-	skipIfShort(t)
 	sourceBinary(t)
+	return newRigWithoutRedis(t)
+}
+
+// newRigWithoutRedis is newImportRig for a test that makes its own source.
+func newRigWithoutRedis(t *testing.T) *importRig {
+	skipIfShort(t)
 	t.Parallel()
-	c := Start(t, Options{Nodes: 1, Shards: 2})
+	c := Start(t, Options{Nodes: 1, Shards: 2, Args: []string{"--enable-flush"}})
 	r := &importRig{t: t, bin: c.bin, target: client(c.Nodes[0].Addr.Client)}
 	r.addr, r.spool = "--addr="+c.Nodes[0].Addr.Client, "--spool="+t.TempDir()
 	t.Cleanup(func() { r.target.Close() })
