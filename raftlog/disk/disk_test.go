@@ -247,6 +247,9 @@ func TestFail(t *testing.T) {
 		}, Corrupt, "p.sst: checksum"},
 		{"background error", func() { events.BackgroundError(syscall.EIO) }, Failing, "in the background"},
 		{"corruption in the background", func() { events.BackgroundError(pebble.ErrCorruption) }, Corrupt, ""},
+		{"full with NoRetry", func() {
+			(&Options{NoRetry: true, Logger: logger.log}).eventListener(db.Fail, db.armed.Load).BackgroundError(syscall.ENOSPC)
+		}, Full, "in the background"},
 		{"full while it opens", func() { opened = false; events.BackgroundError(syscall.ENOSPC) }, Full, "in the background"},
 	} {
 		got = nil

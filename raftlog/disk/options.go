@@ -76,6 +76,9 @@ type Options struct {
 	//
 	// Nil panics with the error.
 	Fatal func(class Class, err error)
+	// NoRetry makes every failed flush or compaction fatal. Otherwise Pebble retries on a full disk,
+	// and writes wait meanwhile. A subcommand sets it, because it would wait for ever.
+	NoRetry bool
 	// Cache holds uncompressed blocks. Databases may share it; see NewCache. Nil gives
 	// the database a cache of its own, with DefaultCacheBytes of blocks.
 	Cache *pebble.Cache
@@ -183,7 +186,7 @@ func (o *Options) eventListener(fail func(error), opened func() bool) *pebble.Ev
 			class := Classify(err)
 			// An open that waits for room would wait for ever, because nobody can delete
 			// anything meanwhile.
-			if class != Full && class != Starved || !opened() {
+			if class != Full && class != Starved || !opened() || o.NoRetry {
 				fail(fmt.Errorf("in the background: %w", err))
 			}
 			// Pebble retries a hundred times a second.
