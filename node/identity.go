@@ -117,6 +117,8 @@ func prepareDir(dir string) error {
 		switch f.Name() {
 		case identityFile:
 			return nil
+		case restoreFile:
+			return fmt.Errorf("%s: %w: a restore has not ended: run millrace backup restore again", dir, ErrIdentity)
 		case raftlogDir, stateDir:
 			// The identity was written and synced before the databases were created.
 			return fmt.Errorf("%s: %w: it holds %s, and no %s", dir, ErrIdentity, f.Name(), identityFile)
@@ -132,12 +134,14 @@ func prepareDir(dir string) error {
 }
 
 // save replaces the identity file. A crash leaves either the old file or the new one.
-func (id identity) save(dir string) error {
+func (id identity) save(dir string) error { return id.saveAs(filepath.Join(dir, identityFile)) }
+
+func (id identity) saveAs(path string) error {
 	b, err := json.MarshalIndent(identityContent{id, id.sum()}, "", "  ")
 	if err != nil {
 		return err
 	}
-	return writeFileSync(filepath.Join(dir, identityFile), append(b, '\n'))
+	return writeFileSync(path, append(b, '\n'))
 }
 
 // writeFileSync replaces the file at path with b. It writes and syncs a new file, renames

@@ -55,7 +55,7 @@ func (o *offline) openLog(readOnly bool, logger *slog.Logger, fatal func(disk.Cl
 
 // openState opens the state in the same way as openLog.
 func (o *offline) openState(readOnly bool, logger *slog.Logger, fatal func(disk.Class, error)) (err error) {
-	o.state, err = disk.Open(filepath.Join(o.dir, stateDir), disk.Options{Name: "state", ReadOnly: readOnly, Logger: logger, Fatal: fatal})
+	o.state, err = disk.Open(filepath.Join(o.dir, stateDir), disk.Options{Name: "state", ReadOnly: readOnly, Logger: logger, Fatal: fatal, NoRetry: true})
 	return diskFailure(err)
 }
 
@@ -123,7 +123,10 @@ func (o *offline) replica(m *placement.Map, id uint32, logger *slog.Logger) (sha
 }
 
 // close closes the databases that are open, and unlocks the directory.
-func (o *offline) close() error {
+func (o *offline) close() error { return errors.Join(o.closeDatabases(), o.lock.Close()) }
+
+// closeDatabases is close without the release of the lock.
+func (o *offline) closeDatabases() error {
 	var errs []error
 	if o.state != nil {
 		errs = append(errs, o.state.Close())
@@ -131,7 +134,7 @@ func (o *offline) close() error {
 	if o.log != nil {
 		errs = append(errs, o.log.Close())
 	}
-	return errors.Join(append(errs, o.lock.Close())...)
+	return errors.Join(errs...)
 }
 
 // marks returns the names of the files in dir that mark an interrupted removal of a replica

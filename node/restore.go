@@ -11,34 +11,73 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/durable"
 	"millrace/internal/level"
 	"millrace/placement"
 	"millrace/shard"
 )
 
+// restoreFile holds the identity while a restore is under way, and becomes identityFile at its end. It tells the
+// databases of an interrupted restore, which may be deleted, from those of a node that has lost its identity.
+const restoreFile = identityFile + ".restore"
+
 // Restore makes dir the data directory of the first node of a new cluster. old is the map of the cluster that was backed up, which
 // gives the shards, the users and the settings. fill writes the state of all shards.
 //
-// dir must be empty, and is empty again after an error. The identity is written last, so that no node starts on half a restore.
+// dir must be empty or hold an interrupted restore, and is empty again after an error. The identity gets its name last, so
+// that no node starts on half a restore. A disk that fails or is full may end the process.
 func Restore(dir string, old *placement.Map, logger *slog.Logger, fill func(*pebble.DB) error) (err error) {
 	if err := level.Check("the backup", old.Level, old.Release); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := cmp.Or(os.MkdirAll(dir, 0o700), checkRestorable(dir)); err != nil { // before the lock, which is a new file
 		return err
 	}
 	o := &offline{dir: dir, id: identity{Format: old.Level, Release: old.Release, NodeID: randomID(), ClusterID: randomID()}}
 	if o.lock, err = lockDir(dir); err != nil {
 		return err
 	}
+	defer o.lock.Close()
+	if err := checkRestorable(dir); err != nil { // another process may have had the lock meanwhile
+		return err
+	}
+	if err := clearRestore(dir); err != nil {
+		return err
+	}
+	mark := filepath.Join(dir, restoreFile)
+	if err = o.id.saveAs(mark); err == nil {
+		err = errors.Join(o.restore(old, logger, fill), o.closeDatabases())
+	}
+	if err == nil {
+		err = os.Rename(mark, filepath.Join(dir, identityFile))
+	}
+	if err != nil {
+		return errors.Join(err, clearRestore(dir))
+	}
+	return durable.SyncDir(dir)
+}
+
+// checkRestorable returns an error unless dir is empty, or holds only an interrupted restore.
+func checkRestorable(dir string) error {
 	files, err := os.ReadDir(dir)
-	if err != nil || slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() != lockFile && f.Name() != "lost+found" }) {
-		return errors.Join(cmp.Or(err, fmt.Errorf("%s is not empty", dir)), o.close())
+	allowed := []string{lockFile, "lost+found", restoreFile + ".new"}
+	if slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() == restoreFile }) {
+		allowed = append(allowed, restoreFile, stateDir, raftlogDir, stagingDir)
 	}
-	if err := errors.Join(o.restore(old, logger, fill), o.close()); err != nil {
-		return errors.Join(err, os.RemoveAll(filepath.Join(dir, stateDir)), os.RemoveAll(filepath.Join(dir, raftlogDir)))
+	if slices.ContainsFunc(files, func(f os.DirEntry) bool { return !slices.Contains(allowed, f.Name()) }) {
+		return fmt.Errorf("%s is not empty", dir)
 	}
-	return o.id.save(dir)
+	return err
+}
+
+// clearRestore removes the files of a restore. restoreFile goes last, so that an interrupted removal can be repeated.
+func clearRestore(dir string) error {
+	for _, name := range []string{stateDir, raftlogDir, stagingDir, restoreFile + ".new", restoreFile} {
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (o *offline) restore(old *placement.Map, logger *slog.Logger, fill func(*pebble.DB) error) error {

@@ -93,7 +93,7 @@ log:
   "the process ends: …":
     "A disk or the system has failed the node. `hint` and [the remedies](../how-to/recovery.md#a-node-has-exited-by-itself) say how to go on."
   "the recovery ends: …":
-    "The disk has failed during `millrace recover apply`. Repair it, and run the command again."
+    "The disk has failed or is full during `millrace recover apply` or `millrace backup restore`. Repair it, and run the command again."
   "the shard has halted on this node; docs/how-to/recovery.md says how it goes on":
     "See [A shard has halted](../how-to/recovery.md#a-shard-has-halted)."
   "this node must not serve":
