@@ -35,6 +35,9 @@ const (
 
 var errNoView = errors.New("the view of this backup is closed: its node has restarted, has little room, or has not heard of the backup for 30 s")
 
+// errNotJoined makes the tool turn to another node. After ERR, an archive would take its records for lost.
+var errNotJoined = resp.Err("CLUSTERDOWN " + errNoCluster.Error())
+
 // backupViews are the open views of a node, by token.
 type backupViews struct {
 	mu   sync.Mutex
@@ -75,7 +78,7 @@ func (n *Node) watchBackups(ctx context.Context) error {
 func backupMap(n *Node, _ context.Context, _ []string) resp.Value {
 	m := n.maps.Table().Map()
 	if len(m.Shards) == 0 {
-		return operated(nil, errNoCluster)
+		return errNotJoined
 	}
 	return resp.Array(resp.Bulk(m.Append(nil)), resp.Int(n.clock.nowMS()))
 }
@@ -83,6 +86,9 @@ func backupMap(n *Node, _ context.Context, _ []string) resp.Value {
 // askLeader writes an empty record, and asks the node that has taken it for a part. So the state there has all
 // acknowledged writes, and its clock is the present.
 func (n *Node) askLeader(ctx context.Context, shardID string, request ...string) resp.Value {
+	if len(n.maps.Table().Shards()) == 0 {
+		return errNotJoined
+	}
 	s, err := n.shardNamed(shardID)
 	if err != nil {
 		return operated(nil, err)
