@@ -110,6 +110,8 @@ func (r *Repository) Find(ctx context.Context, name string) (*Point, error) {
 			continue
 		}
 		switch until, err := r.ArchivedUntil(ctx, m); {
+		case errors.Is(err, ErrDamaged): // an earlier moment does not need the last segment
+			return r.PointOf(ctx, m, at)
 		case err != nil:
 			return nil, err
 		case !at.After(until):

@@ -37,6 +37,9 @@ type Repository struct {
 	Identities []age.Identity
 	// Progress hears of bytes of pieces. total is 0 if it is not known. It may be nil.
 	Progress func(done, total int64)
+	// Fatal must end the process. Visit calls it if the disk of its temporary directory fails or is full, because
+	// the database cannot return that error. Without it, Visit panics then.
+	Fatal func(error)
 
 	store      Store
 	recipients []age.Recipient
@@ -152,7 +155,7 @@ func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {
 		return nil, errors.New("the repository is encrypted: name the file with a private key in --identity")
 	case r.recipients != nil:
 		plain, err := age.Decrypt(bytes.NewReader(file), r.Identities...)
-		if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
+		if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok && !r.hasKey() {
 			return nil, fmt.Errorf("no key in --identity opens %s", p.File)
 		}
 		if err == nil {
@@ -167,4 +170,14 @@ func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {
 		return nil, damaged(p.File, "its checksum is wrong")
 	}
 	return content, nil
+}
+
+// hasKey reports whether one of the identities belongs to a recipient. It tells a wrong key from a
+// piece with a damaged header, for which age returns the same error.
+func (r *Repository) hasKey() bool {
+	sealed, err := age.EncryptReader(strings.NewReader(""), r.recipients...)
+	if err == nil {
+		_, err = age.Decrypt(sealed, r.Identities...)
+	}
+	return err == nil
 }

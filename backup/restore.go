@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -96,7 +97,7 @@ func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Re
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	db, err := disk.Open(dir, disk.Options{Name: "state"})
+	db, err := disk.Open(dir, disk.Options{Name: "state", NoRetry: true, Fatal: r.abandon(dir)})
 	if err != nil {
 		return err
 	}
@@ -106,6 +107,21 @@ func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Re
 		err = visit(pebblekv.Reader{R: db.DB}, m.Shards[i].First, m.Shards[i].Last)
 	}
 	return err
+}
+
+// abandon returns the function for a failure of the database in dir. It removes dir, so that the disk does not stay full, and calls r.Fatal.
+func (r *Repository) abandon(dir string) func(disk.Class, error) {
+	var first sync.Once // the removal causes further failures, which wait here
+	return func(_ disk.Class, err error) {
+		first.Do(func() {
+			if os.RemoveAll(dir) != nil {
+				_ = os.RemoveAll(dir) // the database has made a file meanwhile
+			}
+			if r.Fatal != nil {
+				r.Fatal(fmt.Errorf("the data cannot be rebuilt in TMPDIR: %w", err))
+			}
+		})
+	}
 }
 
 // VerifyDeep rebuilds p, and checks that the counts and indexes of all values agree.

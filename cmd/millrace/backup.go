@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -54,6 +55,7 @@ func openRepository(ctx context.Context, cmd *cobra.Command, address string) (*b
 		return nil, err
 	}
 	r.Progress = byteProgress()
+	r.Fatal = func(err error) { os.Exit(report(cmd.ErrOrStderr(), err)) }
 	keys, err := secretFile(cmd.Flags(), "identity")
 	if keys != "" {
 		r.Identities, err = age.ParseIdentities(strings.NewReader(keys))
@@ -266,6 +268,9 @@ func backupRestoreCommand() *cobra.Command {
 			return err
 		}
 		m, err := r.Map(in.ctx, p)
+		if err == nil {
+			err = r.Verify(in.ctx, p) // so that a missing file is found before the directory is made
+		}
 		if err != nil {
 			return err
 		}

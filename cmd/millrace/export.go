@@ -24,9 +24,11 @@ func exportCommand() *cobra.Command {
 		if _, err := os.Lstat(args[0]); err == nil || ending != ".rdb" && ending != ".jsonl" {
 			return usageError("the file must be new, and end with .rdb or .jsonl")
 		}
+		cleanUp := func() {}
 		if from == "" {
 			dir, err := o.temporaryBackup(ctx, cmd)
-			defer func() { _ = os.RemoveAll(dir) }()
+			cleanUp = func() { _ = os.RemoveAll(dir) }
+			defer cleanUp()
 			if err != nil {
 				return err
 			}
@@ -36,6 +38,8 @@ func exportCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		exit := r.Fatal
+		r.Fatal = func(err error) { cleanUp(); exit(err) }
 		p, err := r.Find(ctx, at)
 		if err != nil {
 			return err
