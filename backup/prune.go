@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"millrace/internal/tick"
+	"millrace/raftlog/disk"
 )
 
 // A backup relies on pieces that no manifest names yet, so it must not run beside a prune. Each writes a file, and then
@@ -20,14 +22,26 @@ const (
 	lockLife              = 5 * time.Minute
 )
 
+var errLockLost = fmt.Errorf("the repository has not taken the renewal of a lock for %v", lockLife/2)
+
 // locked calls do while it holds a lock. The context of do ends if the lock cannot be renewed in time.
 func (r *Repository) locked(ctx context.Context, own, other string, do func(context.Context) error) error {
 	own += rand.Text()
-	renew := func(ctx context.Context) error { return r.store.Put(ctx, own, []byte("locked\n")) }
+	renew := func(ctx context.Context) error {
+		err := r.store.Put(ctx, own, []byte("locked\n"))
+		if disk.Classify(err) == disk.Full { // an empty file needs no block, so that a prune can make room
+			err = r.store.Put(ctx, own, nil)
+		}
+		return err
+	}
+	defer func() { // also after a failed Put, which may have written the file
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+		defer cancel()
+		_ = r.store.Delete(ctx, own) // otherwise it becomes void
+	}()
 	if err := renew(ctx); err != nil {
 		return err
 	}
-	defer func() { _ = r.store.Delete(context.WithoutCancel(ctx), own) }() // otherwise it becomes void
 	locks, err := r.store.List(ctx, locksDir)
 	if err != nil {
 		return err
@@ -39,9 +53,9 @@ func (r *Repository) locked(ctx context.Context, own, other string, do func(cont
 			return fmt.Errorf("%s is under way, or was killed less than %v ago", name, lockLife)
 		}
 	}
-	held, lose := context.WithCancel(ctx)
-	defer lose()
-	lost := time.AfterFunc(lockLife/2, lose)
+	held, lose := context.WithCancelCause(ctx)
+	defer lose(nil)
+	lost := time.AfterFunc(lockLife/2, func() { lose(errLockLost) })
 	defer lost.Stop()
 	stopRenewing := every(held, keepEvery, func(ctx context.Context) {
 		if renew(ctx) == nil {
@@ -49,7 +63,10 @@ func (r *Repository) locked(ctx context.Context, own, other string, do func(cont
 		}
 	})
 	defer stopRenewing()
-	return do(held)
+	if err = do(held); err != nil && errors.Is(context.Cause(held), errLockLost) {
+		return errLockLost // err says only that something was canceled
+	}
+	return err
 }
 
 // every calls f after each pause, until stop is called. stop waits for f.
@@ -96,6 +113,11 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 		if err != nil {
 			return err
 		}
+		parts, err := r.store.List(ctx, backupsDir) // a backup that is killed can leave a part of its manifest
+		if err != nil {
+			return err
+		}
+		maps.DeleteFunc(parts, func(name string, _ time.Time) bool { return !strings.HasSuffix(name, ".part") })
 		var files []string // manifests come first, so that none is left without its pieces
 		for _, m := range all {
 			if slices.Contains(ids, m.ID) {
@@ -108,6 +130,7 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 			maps.DeleteFunc(logs, func(name string, _ time.Time) bool { return strings.HasPrefix(name, logsDir+"/"+m.ID+"/") })
 		}
 		maps.Copy(pieces, logs)
+		maps.Copy(pieces, parts)
 		for _, name := range slices.AppendSeq(files, maps.Keys(pieces)) {
 			if err := ctx.Err(); err != nil {
 				return err

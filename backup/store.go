@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net/url"
@@ -33,7 +34,9 @@ type Store interface {
 
 // OpenStore returns the store at a path, at file:///PATH, or at s3://BUCKET/PREFIX?endpoint=URL&region=NAME. Credentials for a bucket
 // come from the usual places of AWS: the environment, the shared file, or the role of the machine.
-func OpenStore(address string) (Store, error) {
+func OpenStore(address string) (Store, error) { return openStore(address, maxStall) }
+
+func openStore(address string, stall time.Duration) (Store, error) {
 	if !strings.Contains(address, "://") {
 		return directory(address), nil
 	}
@@ -48,8 +51,13 @@ func OpenStore(address string) (Store, error) {
 	if err != nil || endpoint.Host == "" {
 		return nil, errors.New("the endpoint of a bucket is a URL, such as https://s3.example.com")
 	}
+	secure := endpoint.Scheme != "http"
+	transport, err := watchedTransport(secure, stall)
+	if err != nil {
+		return nil, err
+	}
 	client, err := minio.New(endpoint.Host, &minio.Options{
-		Secure: endpoint.Scheme != "http", Region: u.Query().Get("region"),
+		Secure: secure, Region: u.Query().Get("region"), Transport: transport,
 		Creds: credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{}}),
 	})
 	return &bucket{client, u.Host, strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/")}, err
@@ -59,7 +67,14 @@ type directory string
 
 func (d directory) path(name string) string { return filepath.Join(string(d), name) }
 
-func (d directory) Put(_ context.Context, name string, content []byte) error {
+func (d directory) Put(ctx context.Context, name string, content []byte) error {
+	if err := ctx.Err(); err != nil { // a backup that has lost its lock must not write its manifest
+		return err
+	}
+	// While a file system is not mounted, the file would land on the disk below, and be missing afterwards.
+	if _, err := os.Stat(d.path(settingsFile)); err != nil && name != settingsFile {
+		return fmt.Errorf("the repository is away: %w", err)
+	}
 	if err := makeDir(filepath.Dir(d.path(name))); err != nil {
 		return err
 	}
@@ -99,6 +114,9 @@ func (d directory) List(_ context.Context, dir string) (map[string]time.Time, er
 
 func (d directory) Delete(_ context.Context, name string) error {
 	err := os.Remove(d.path(name))
+	if err == nil && path.Dir(name) == backupsDir { // otherwise a power cut could bring back a manifest without its pieces
+		return durable.SyncDir(d.path(backupsDir))
+	}
 	for dir := path.Dir(name); strings.HasPrefix(dir, logsDir+"/"); dir = path.Dir(dir) {
 		_ = os.Remove(d.path(dir)) // only if it is empty
 	}
