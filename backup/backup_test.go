@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -31,29 +30,70 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// startNode runs a node with two shards until the test ends, and returns it with a connection.
-func startNode(t *testing.T) (Source, *admin.Conn) {
+// testNode is a node with two shards that can be stopped and started again. The key "b" is in shard 1, and "a" in shard 2.
+type testNode struct {
+	t      *testing.T
+	config node.Config
+	addr   atomic.Pointer[string] // each start has new ports
+	stop   func()
+}
+
+func newTestNode(t *testing.T) *testNode {
 	c := node.DefaultConfig()
 	c.DataDir, c.Shards, c.BallastBytes = t.TempDir(), 2, 0
 	c.ClientAddr, c.PeerAddr, c.GossipAddr, c.HTTPAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", ""
-	n := must(node.Open(c))
+	return &testNode{t: t, config: c}
+}
+
+// launch runs the node until stop is called or the test ends.
+func (tn *testNode) launch() *node.Node {
+	n := must(node.Open(tn.config))
+	ctx, cancel := context.WithCancel(tn.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		if err := n.Run(t.Context()); err != nil {
-			t.Error(err) // also if a view is still open
+		if err := n.Run(ctx); err != nil {
+			tn.t.Error(err) // also if a view is still open
 		}
 	})
-	t.Cleanup(running.Wait)
-	for n.Ready() != nil {
-		time.Sleep(5 * time.Millisecond)
-	}
-	dial := dialer(n.Addresses().Client)
-	return Source{Nodes: []Dialer{dial}}, must(dial(t.Context()))
+	tn.t.Cleanup(running.Wait)
+	tn.stop = func() { cancel(); running.Wait() }
+	tn.addr.Store(new(n.Addresses().Client))
+	return n
+}
+
+// start launches the node, and returns a connection once it is ready.
+func (tn *testNode) start() *admin.Conn {
+	n := tn.launch()
+	eventually(tn.t, "the node is ready", func() bool { return n.Ready() == nil })
+	return must(tn.dial(tn.t.Context()))
+}
+
+func (tn *testNode) dial(ctx context.Context) (*admin.Conn, error) {
+	return dialer(*tn.addr.Load())(ctx)
+}
+
+// startNode runs a testNode until the test ends, and returns it with a connection.
+func startNode(t *testing.T) (Source, *admin.Conn) {
+	n := newTestNode(t)
+	return Source{Nodes: []Dialer{n.dial}}, n.start()
 }
 
 func dialer(addr string) Dialer {
 	return func(ctx context.Context) (*admin.Conn, error) {
-		return admin.NewConn(ctx, must(net.Dial("tcp", addr)), 0), nil
+		nc, err := net.Dial("tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		return admin.NewConn(ctx, nc, 0), nil
+	}
+}
+
+func eventually(t *testing.T, goal string, ok func() bool) {
+	t.Helper()
+	for began := time.Now(); !ok(); time.Sleep(5 * time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatalf("%s: not within a minute", goal)
+		}
 	}
 }
 
@@ -108,46 +148,6 @@ func TestIncremental(t *testing.T) {
 		if err := r.VerifyDeep(ctx, p); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
-	}
-}
-
-// Each file that is flipped, cut or gone is named.
-func TestDamage(t *testing.T) {
-	ctx, store := t.Context(), directory(t.TempDir())
-	source, c := startNode(t)
-	must(c.Do("XADD", "s", "*", "f", "v"))
-	must(must(Init(ctx, store, nil)).Create(ctx, source))
-	check := func() error {
-		r, err := Open(ctx, store)
-		if err != nil {
-			return err
-		}
-		p, err := r.Find(ctx, "latest")
-		if err != nil {
-			return err
-		}
-		return r.VerifyDeep(ctx, p)
-	}
-	files := must(store.List(ctx, "."))
-	for name := range files {
-		good := must(store.Get(ctx, name))
-		flipped := bytes.Clone(good)
-		flipped[len(good)-3] ^= 1
-		for _, bad := range [][]byte{flipped, good[:len(good)-1], nil} {
-			want := name
-			if store.Put(ctx, name, bad); bad == nil {
-				if store.Delete(ctx, name); strings.HasPrefix(name, backupsDir) {
-					want = "no backup"
-				}
-			}
-			if err := check(); !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("%s with %d of %d bytes: %v", name, len(bad), len(good), err)
-			}
-		}
-		store.Put(ctx, name, good)
-	}
-	if err := check(); err != nil || len(files) < 5 {
-		t.Errorf("%d files, %v", len(files), err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"io"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -200,5 +201,22 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 	l := c.leader()
 	c.eventually("the log is truncated again", func() bool {
 		return l.shard.Status().LogRecords < 2*segmentRecords
+	})
+}
+
+// The log keeps its records for a backup that has asked for them, and lets them go if the backup does not ask again.
+func TestBackupPinEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, needs := &Shard{shared: &shared{}}, newRetention(newStopwatch(), time.Minute)
+		s.current.Store(&instance{log: &watchedLog{needs: needs}})
+		s.keepRecords(5)
+		time.Sleep(20 * time.Second)
+		s.keepRecords(9)
+		for _, want := range []uint64{5, 9, math.MaxUint64} { // after 20, 40 and 60 s
+			if got := needs.needed(); got != want {
+				t.Errorf("the records after %d are kept, want %d", got, want)
+			}
+			time.Sleep(20 * time.Second)
+		}
 	})
 }
