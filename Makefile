@@ -140,6 +140,9 @@ migrate-size: ## Import a large Redis under load; prints rate, memory, lag and p
 backup-size: ## Back up and restore a large cluster under load; prints latencies, sizes and times (MIB=1024)
 	$(GO) test ./test/cluster -run TestBackupAtSize -count=1 -v -timeout 2h -backup-mib=$(or $(MIB),1024)
 
+backup-faults: ## Kill each node at each step of a backup, and fill the disk at more places of a restore
+	$(GO) test ./test/cluster -run 'TestBackupLosesNode|TestBackupOnFullDisk' -count=1 -v -timeout 30m -backup-faults
+
 mirror-drill: ## Fail over to a mirror and back, with faults in and between both clusters; needs namespaces (ROUNDS=50, APART=10m)
 	$(GO) test ./test/cluster -run TestMirrorDrill -count=1 -v -timeout 2h -lab -mirror-rounds=$(or $(ROUNDS),50) -mirror-apart=$(or $(APART),10m)
 
@@ -263,4 +266,4 @@ compose-test: image ## Three containers: write, kill the leader, check
 clean: ## Remove everything that make built, but not the secrets of make compose
 	rm -rf bin
 
-.PHONY: backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean
+.PHONY: backup-faults backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean

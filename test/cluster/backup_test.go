@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -14,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"millrace/internal/tick"
 )
 
 // mustExec runs millrace, which must end with an exit code, and returns its output.
@@ -59,6 +62,29 @@ func idsOf(t *testing.T, n *Node, streams []string) (ids []string) {
 	return ids
 }
 
+// watchLag looks ten times a second how old the latest moment of a repository is. stop prints these lags.
+func watchLag(t *testing.T, repo string) (stop func()) {
+	r := openRepository(t, repo, nil)
+	ctx, cancel := context.WithCancel(t.Context())
+	var lags []time.Duration
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for tick.Sleep(ctx, 100*time.Millisecond) {
+			if p, err := r.Find(ctx, "latest"); err == nil { // there is none before the first backup
+				lags = append(lags, time.Since(p.Time).Round(time.Millisecond))
+			}
+		}
+	})
+	t.Cleanup(watching.Wait)
+	return func() {
+		cancel()
+		watching.Wait()
+		if slices.Sort(lags); len(lags) > 0 {
+			t.Logf("the lag of the archive in %d looks: p50 %v, p99 %v", len(lags), lags[len(lags)/2], lags[len(lags)*99/100])
+		}
+	}
+}
+
 var archiveMoments = flag.Int("archive-moments", 6, "moments that TestArchive restores")
 
 // TestArchive archives a cluster under load, while a leader is killed and a shard is split. An ID has the time of its
@@ -73,6 +99,7 @@ func TestArchive(t *testing.T) {
 	mustExec(t, 0, "backup", "init", repo)
 	l := startLoad("archive", 8, c.Nodes[0].Addr.Client)
 	stop := background(t, c.bin, "backup", "archive", repo, addr, "--every=300ms")
+	stopWatching := watchLag(t, repo)
 	type backup struct{ Time, Until time.Time }
 	var backups []backup
 	archived := func(least int) {
@@ -100,6 +127,7 @@ func TestArchive(t *testing.T) {
 			return err == nil && st.Archive != nil && !st.Archive.Behind
 		})
 	}
+	stopWatching()
 	stop()
 	all := idsOf(t, c.Nodes[0], l.streams)
 	c.Close()

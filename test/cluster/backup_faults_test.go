@@ -1,0 +1,219 @@
+package cluster
+
+import (
+	"bufio"
+	"context"
+	"flag"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"millrace/admin"
+	"millrace/backup"
+)
+
+var backupFaults = flag.Bool("backup-faults", false, "run TestBackupLosesNode and TestBackupOnFullDisk with all their cases")
+
+// beforePut is a store that calls a function before it writes a file.
+type beforePut struct {
+	backup.Store
+	call func(name string)
+}
+
+func (b beforePut) Put(ctx context.Context, name string, content []byte) error {
+	b.call(name)
+	return b.Store.Put(ctx, name, content)
+}
+
+// openRepository opens the repository in dir. call may be nil.
+func openRepository(t *testing.T, dir string, call func(name string)) *backup.Repository {
+	store, _ := backup.OpenStore(dir) // cannot fail for a path
+	if call != nil {
+		store = beforePut{store, call}
+	}
+	r, err := backup.Open(t.Context(), store)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// TestBackupLosesNode kills and restarts the leader of the meta group, or of a shard, before a file of a backup is written. The backup
+// is whole or has no manifest, its views are closed, and the next one succeeds. make backup-faults tries each file with each leader.
+func TestBackupLosesNode(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 2})
+	waitReplicas(t, c, 3)
+	addNoise(t, c, 1000)
+	if !*backupFaults {
+		loseNode(t, c, 0, 2) // before the views are opened
+		loseNode(t, c, 2, 3) // after that, so that a view is lost
+		return
+	}
+	for shard := range uint32(3) {
+		for file := int64(1); loseNode(t, c, shard, file); {
+			file++
+		}
+	}
+}
+
+// loseNode returns false if the backup has fewer files.
+func loseNode(t *testing.T, c *Cluster, shard uint32, file int64) bool {
+	ctx, repo := t.Context(), t.TempDir()
+	mustExec(t, 0, "backup", "init", repo)
+	var source backup.Source
+	for _, addr := range c.Addrs() {
+		source.Nodes = append(source.Nodes, func(ctx context.Context) (*admin.Conn, error) {
+			nc, err := net.Dial("tcp", addr)
+			if err != nil {
+				return nil, err
+			}
+			return admin.NewConn(ctx, nc, 0), nil
+		})
+	}
+	var victim *Node
+	eventually(t, "the shard has a leader", func() bool { victim = c.Leader(c.Nodes[0], shard); return victim != nil })
+	var files atomic.Int64
+	r := openRepository(t, repo, func(string) {
+		if files.Add(1) == file {
+			c.Kill(victim)
+			if err := c.Launch(victim); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	_, failure := r.Create(ctx, source)
+	t.Logf("the leader of shard %d is killed at file %d of %d: %v", shard, file, files.Load(), failure)
+	more := files.Load() >= file
+	files.Store(file)
+	if all, err := r.Backups(ctx); err != nil || (len(all) == 1) != (failure == nil) {
+		t.Fatalf("%d manifests, %v", len(all), err)
+	}
+	c.WaitHealthy()
+	noViews(t, c)
+	if failure != nil {
+		mustExec(t, 0, "backup", "create", repo, "--addr", addrList(c))
+	}
+	out := filepath.Join(t.TempDir(), "all.jsonl")
+	mustExec(t, 0, "export", out, "--from-backup", repo)
+	if n := strings.Count(readFile(t, out), `"id":`); n != 1000 {
+		t.Fatalf("the backup has %d entries", n)
+	}
+	return more
+}
+
+// noViews waits until the leaders of two shards have no views: a node takes those of two backups, and no more.
+func noViews(t *testing.T, c *Cluster) {
+	conn := adminConn(t, c.Nodes[0])
+	defer conn.Close()
+	eventually(t, "no view is open", func() bool {
+		free := true
+		for _, words := range []string{"OPEN a 1", "OPEN a 2", "OPEN b 1", "OPEN b 2", "CLOSE a", "CLOSE b"} {
+			_, err := conn.Do(strings.Fields("MILLRACE BACKUP " + words)...)
+			free = free && err == nil
+		}
+		return free
+	})
+}
+
+// smallDisk returns a directory on a file system in memory, and a function that sets its size. A process with a
+// mount namespace of its own holds it. The test is skipped where the system does not allow that.
+func smallDisk(t *testing.T) (dir string, resize func(kiB int)) {
+	dir = t.TempDir()
+	const script = `mount -t tmpfs tmpfs "$0" && echo && while read size; do mount -t tmpfs -o remount,size=$size tmpfs "$0" && echo || exit; done`
+	cmd := exec.Command("unshare", "--user", "--map-root-user", "--mount", "sh", "-c", script, dir)
+	sizes, _ := cmd.StdinPipe()
+	out, _ := cmd.StdoutPipe()
+	if err := cmd.Start(); err != nil {
+		t.Skip("needs unshare:", err)
+	}
+	t.Cleanup(func() { sizes.Close(); cmd.Wait() })
+	done := bufio.NewScanner(out)
+	if !done.Scan() {
+		t.Skip("needs a mount namespace")
+	}
+	return fmt.Sprintf("/proc/%d/root%s", cmd.Process.Pid, dir), func(kiB int) {
+		if fmt.Fprintf(sizes, "%dk\n", kiB); !done.Scan() {
+			t.Fatalf("the disk does not take a size of %d KiB", kiB)
+		}
+	}
+}
+
+// bytesIn returns the size of all files below dir.
+func bytesIn(dir string) (bytes int64) {
+	filepath.WalkDir(dir, func(name string, _ fs.DirEntry, _ error) error {
+		if info, err := os.Stat(name); err == nil && !info.IsDir() {
+			bytes += info.Size()
+		}
+		return nil
+	})
+	return bytes
+}
+
+// TestBackupOnFullDisk gives create, restore and verify --deep too little room. Each says so and ends, leaves nothing that
+// looks whole, and succeeds once there is room.
+func TestBackupOnFullDisk(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	const plenty = 1 << 20
+	disk, resize := smallDisk(t)
+	c, repo := Start(t, Options{Nodes: 1, Shards: 2}), t.TempDir()
+	addNoise(t, c, 1000) // 4 MiB
+	wantFull := func(env []string, args ...string) {
+		t.Helper()
+		if code, out := ExecEnv(t, env, args...); code != 10 || !strings.Contains(out, "no space left") || strings.Contains(out, "goroutine") {
+			t.Fatalf("%v: exit code %d\n%s", args, code, out)
+		}
+	}
+
+	resize(2 << 10)
+	mustExec(t, 0, "backup", "init", disk)
+	wantFull(nil, "backup", "create", disk, "--addr", addrList(c))
+	mustExec(t, 1, "backup", "verify", disk)
+	os.WriteFile(filepath.Join(disk, "rest"), make([]byte, 2<<20), 0o600) // takes the last block
+	mustExec(t, 0, "backup", "prune", disk, "--yes")
+	resize(plenty)
+	mustExec(t, 0, "backup", "create", disk, "--addr", addrList(c))
+	c.Close()
+	if err := os.CopyFS(repo, os.DirFS(disk)); err != nil {
+		t.Fatal(err)
+	}
+
+	// 4 KiB are full before the databases are open, 1 MiB in a WAL, and 6 MiB in a flush.
+	sizes := []int{4, 1 << 10, 6 << 10}
+	if *backupFaults {
+		sizes = append(sizes, 8, 12, 16, 24, 32, 64, 128, 256, 512, 2<<10, 3<<10, 4<<10, 5<<10, 7<<10)
+	}
+	for _, kiB := range sizes {
+		disk, resize := smallDisk(t)
+		resize(kiB)
+		if kiB <= 1<<10 {
+			wantFull([]string{"TMPDIR=" + disk}, "backup", "verify", repo, "--deep")
+			if n := bytesIn(disk); n > 0 {
+				t.Errorf("with %d KiB, verify has left %d bytes", kiB, n)
+			}
+		}
+		dir := filepath.Join(disk, "data")
+		wantFull(nil, "backup", "restore", repo, dir)
+		if _, err := os.Stat(filepath.Join(dir, "node.json")); err == nil {
+			t.Errorf("with %d KiB, half a restore has an identity", kiB)
+		}
+		resize(plenty)
+		mustExec(t, 0, "backup", "restore", repo, dir)
+		mustExec(t, 0, "doctor", "--data", dir)
+	}
+
+	// A restore finds a missing piece before it makes its directory. The largest file is a piece of the state.
+	os.Remove(largest(t, filepath.Join(repo, "pieces", "*", "*")))
+	mustExec(t, 12, "backup", "restore", repo, filepath.Join(disk, "other"))
+	if _, err := os.Stat(filepath.Join(disk, "other")); err == nil {
+		t.Error("a restore that lacks a piece has made its directory")
+	}
+}
