@@ -201,7 +201,10 @@ func TestPruneAtEachStep(t *testing.T) {
 func TestArchiveAtEachStep(t *testing.T) {
 	eachStep(t, func(*testing.T, *Repository, Source) {}, func(t *testing.T, s *step, source Source, c *admin.Conn) bool {
 		a := startArchive(t, s.Repository, source)
-		eventually(t, "the fault strikes", s.struck)
+		eventually(t, "the fault strikes", func() bool {
+			add(c, "b") // so that the segment that fails has entries to lose
+			return s.struck()
+		})
 		more := s.manifests.Load() == 0 || s.segments.Load() < 3
 		if s.fault == killed {
 			a.stop()
