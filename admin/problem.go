@@ -126,7 +126,7 @@ var (
 	CompactionBehind = kind("compaction-behind", Warning, "A disk cannot compact as fast as clients write. Writes will be held up.",
 		"add nodes, or use faster disks")
 	Overloaded = kind("overloaded", Warning, "Commands are refused with OVERLOADED, because a queue is full.",
-		"millrace shard list names the busy shard; split it, or let clients send less at once")
+		"millrace shard list names the busy shard; split it, or let clients send less at once; if large-rate is set, large reads may need more of it")
 	InDoubt = kind("in-doubt", Warning, "Clients were told that the outcome of a write is unknown.",
 		"millrace events shows the change of leader; producers that use IDMP can repeat such writes")
 	ClockSkew = kind("clock-skew", Warning, "The clock of a node differs from the others by more than a second.",

@@ -91,6 +91,7 @@ type conn struct {
 	strange       int           // its part of Router.strangers: what it holds until it has logged in
 	noEvict       bool          // CLIENT NO-EVICT ON
 	choked        bool          // a lane waits until the client has taken replies
+	throttled     int           // how many of reader and writer wait for the large-rate
 	lanes         map[uint32]*lane
 	entered       uint64   // jobs that have entered a lane
 	pumps         []*lane  // lanes that the writer has to pump

@@ -361,6 +361,9 @@ func (l *lane) expire() {
 		l.queue = l.queue[1:]
 		// A job that was never sent may have waited behind one that a busy leader has refused.
 		l.c.r.noteOutage(l.shard, j.kind, cmp.Or(j.err, l.lastErr, errNoLeader))
+		if j.err == nil && errors.Is(l.lastErr, call.ErrOverloaded) {
+			j.err = l.lastErr
+		}
 		j.err = orNoLeader(j.err)
 		l.finish(j, call.Result{Err: j.err})
 	}

@@ -13,14 +13,18 @@ import (
 // largeBytes is the size above which a command or a reply is large.
 const largeBytes = 64 << 10
 
-// leastTurn is the number of bytes from which on a reader waits for its turn. So a long MULTI does not wait for each command.
-const leastTurn = largeBytes / 2
+// A turn has at least leastTurn bytes, so that a long MULTI does not wait for each command. It has at most
+// mostTurn, so that one command does not keep the others waiting for long.
+const (
+	leastTurn = largeBytes / 2
+	mostTurn  = 1 << 20
+)
 
 // throttleRead waits until the reader may have so many bytes of memory for a command that is not complete. What guard
 // reads ahead is paid for later. Only the reader calls it.
 func (c *conn) throttleRead(bytes int) {
 	if more := bytes - max(c.paid, largeBytes); more >= leastTurn && !c.guarding && c.r.large.On() {
-		c.r.large.Pass(more, c.ending)
+		c.throttle(more)
 		c.paid = bytes
 	}
 }
@@ -40,16 +44,27 @@ func (c *conn) throttleCommand(argv [][]byte) {
 	}
 	if c.paid = min(c.paid-size, 0); -c.paid >= leastTurn {
 		c.pumpHeld() // the commands before it need not wait
-		c.r.large.Pass(-c.paid, c.ending)
+		c.throttle(-c.paid)
 		c.paid = 0
 	}
 }
 
-// throttleReply waits until so many bytes of a large reply may be sent. Only the writer calls it.
-func (c *conn) throttleReply(bytes int) {
-	c.r.large.Pass(bytes, c.ending)
+// throttle waits until the connection has had turns for so many bytes. The wait counts neither as idle time nor against
+// the patience of its commands. A client that has yet to log in gets no turns, so that it cannot use up the rate.
+func (c *conn) throttle(bytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if !c.authed {
+		return
+	}
+	c.throttled++
+	c.mu.Unlock()
+	for ; bytes > 0; bytes -= mostTurn {
+		c.r.large.Pass(min(bytes, mostTurn), c.ending)
+	}
+	c.lastSeen.Store(c.r.now())
+	c.mu.Lock()
+	c.throttled--
 	for _, l := range c.lanes {
 		l.waitsForClient()
 	}

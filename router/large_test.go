@@ -28,7 +28,7 @@ func awaitThrottle(t *testing.T) {
 }
 
 // Each kind of large work waits for the rate, while small commands go on. No reply is lost, although the
-// commands wait for longer than their patience.
+// commands wait for longer than their patience and the timeout of idle clients.
 func TestLargeRate(t *testing.T) {
 	const short = 300 * time.Millisecond
 	value := strings.Repeat("x", 100<<10)
@@ -53,6 +53,14 @@ func TestLargeRate(t *testing.T) {
 			awaitThrottle(t)
 			other.want("SET small 1", "+OK")
 			time.Sleep(short)
+			g.r.settings.idle.Store(int64(short))
+			for _, waiting := range g.r.clients() {
+				if waiting.addr == c.nc.LocalAddr().String() {
+					waiting.sweep()
+				}
+			}
+			g.r.settings.idle.Store(0)
+			other = g.dial() // the sweeper may have closed the idle one
 			other.want("CONFIG SET large-rate 0", "+OK")
 			for _, want := range tc.replies {
 				if got := c.recv(); got != want {
@@ -71,6 +79,17 @@ func TestDrainEndsTheWaitForTheRate(t *testing.T) {
 	defer cancel()
 	if err := g.r.Drain(ctx); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestStrangersTakeNoTurns(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
+	g.r.settings.largeRate.Store(LeastLargeRate)
+	g.r.large.Add(1 << 40)
+	c := g.dial()
+	c.raw([]byte("DEL" + strings.Repeat(" a", 4000) + "\r\n"))
+	if got := c.recv(); !strings.HasPrefix(got, "-") {
+		t.Errorf("got %s", got)
 	}
 }
 

@@ -241,7 +241,7 @@ func (r *Router) Counters() []Counter {
 	kinds("access_denied_total", "object", "Commands that the rules of a user refused, by what was not allowed: the command or a key.",
 		kindCount{"command", s.deniedCommands.Load()}, kindCount{"key", s.deniedKeys.Load()})
 	count("user_limit_refusals_total", "Commands that were refused because their user had reached a limit.", &s.beyondQuota)
-	out = append(out, Counter{Name: "large_wait_seconds_total", Help: "Time that connections have waited because of large-rate.", Value: r.large.Waited().Seconds()})
+	out = append(out, Counter{Name: "large_wait_seconds_total", Help: "Time that connections have waited for their turns of large-rate. The waits of reads at a leader are not in it.", Value: r.large.Waited().Seconds()})
 	kinds("network_bytes_total", "direction", "Bytes read from clients, and written to them.",
 		kindCount{"in", s.bytesIn.Load()}, kindCount{"out", s.bytesOut.Load()})
 	kinds("calls_failed_total", "class", "Calls to shards that failed, by the class of their error.",

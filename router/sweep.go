@@ -48,7 +48,7 @@ func (c *conn) sweep() {
 		c.r.stats.authTimeouts.Add(1)
 		c.killLocked()
 		return
-	case c.head == nil && idle > 0 && !c.monitor && now-c.lastSeen.Load() > idle:
+	case c.head == nil && idle > 0 && !c.monitor && c.throttled == 0 && now-c.lastSeen.Load() > idle:
 		c.killLocked()
 		return
 	case c.noteBehind(now):

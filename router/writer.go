@@ -170,7 +170,7 @@ func (c *conn) put(b []byte) bool {
 	for len(b) > 0 {
 		chunk := b[:min(len(b), writeChunk)]
 		if large && c.r.large.On() {
-			c.throttleReply(len(chunk))
+			c.throttle(len(chunk))
 		}
 		if err := c.nc.SetWriteDeadline(time.Now().Add(c.writeStall())); err != nil {
 			return false

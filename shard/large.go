@@ -32,8 +32,8 @@ const (
 	crowdedReply = 64 << 10
 	// roomPatience is the longest that such a reply waits for the node's clients to take others.
 	roomPatience = time.Second
-	// ratePatience is the longest that it waits for the rate of large replies. It also bounds the wait of a shard that is
-	// closed for the calls of other shards.
+	// ratePatience is the longest that it waits for the rate of large replies. All shards share the queue, so
+	// without a limit one could not be closed while the calls of another wait.
 	ratePatience = 3 * time.Second
 	// maxLargeReply is the most that LargeReads allows one reply, whatever its account.
 	maxLargeReply = 128 << 20
@@ -64,6 +64,15 @@ func (l *LargeReads) busy() bool { return l.clients.Busy() || l.peers.Busy() || 
 // early reports whether the replies so far have used up the rate.
 func (l *LargeReads) early() bool { return l.throttle.Add(0) > 0 }
 
+// pause waits for a moment, after which there may be room for a reply.
+func (l *LargeReads) pause() {
+	if left := l.throttle.Add(0); left > 0 {
+		time.Sleep(min(left, roomTick))
+		return
+	}
+	time.Sleep(roomTick)
+}
+
 // errReply returns the refusal of a read whose reply would take more than most bytes.
 func (l *LargeReads) errReply(multi bool) resp.Value {
 	code := "ERR"
@@ -92,7 +101,7 @@ func (r *reads) runLarge(p pendingRead) {
 	l.pool.run(func() {
 		defer r.views.large.Done()
 		for l.busy() && r.lateness(&p) == nil {
-			time.Sleep(roomTick)
+			l.pause()
 		}
 		if err := r.lateness(&p); err != nil {
 			if l.busy() {

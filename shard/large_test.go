@@ -197,6 +197,10 @@ func TestLargeRate(t *testing.T) {
 	if _, err := await(t, woken); !errors.Is(err, call.ErrOverloaded) {
 		t.Errorf("a blocked read of a large entry: %v", err)
 	}
+	_, brief := l.block(50, "XREAD", "BLOCK", "50", "STREAMS", "s", "0")
+	if _, err := await(t, brief); !errors.Is(err, call.ErrOverloaded) {
+		t.Errorf("a read of a large entry whose BLOCK time ends: %v", err)
+	}
 	large := [][]string{{"GET", "large"}, {"XRANGE", "s", "-", "+"}, {"DIGEST", "large"}, {"GETRANGE", "large", "0", "0"}, {"LCS", "small", "small", "LEN"}}
 	for _, words := range large {
 		late, done := newCall(call.Read, l.shard.lead.leads(), words...)

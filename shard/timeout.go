@@ -3,6 +3,8 @@ package shard
 import (
 	"container/heap"
 	"time"
+
+	"millrace/call"
 )
 
 // agePeriod is how often calls are looked at that the passing of time may make ready. It
@@ -79,6 +81,10 @@ func (w *waits) expire() time.Duration {
 			return time.Duration(wt.deadlineNS - now)
 		}
 		heap.Pop(&w.registry.timers)
+		if wt.state == waiterQueued && w.cfg.LargeReads.early() { // null would say that there is no entry
+			w.finishLocked(&out, wt, nil, call.ErrOverloaded)
+			continue
+		}
 		// A call that no look has found to be unready gets its look first, and a proposed
 		// command gets its result first: either may find something.
 		if !wt.looked || !w.giveUpLocked(&out, wt, wt.null(), nil) {

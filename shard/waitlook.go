@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"bytes"
+	"slices"
 	"time"
 
 	"millrace/call"
@@ -26,7 +28,8 @@ type verdict struct {
 //
 // One write may wake thousands of reading waiters. So look leaves out the rest of them once it has
 // made replies of waitedReply bytes. These are given before the next pass. While the clients of the
-// node hold much, or large replies have a rate, look drops the first large reply, which must wait for its turn.
+// node hold much, or large replies have a rate, look drops each large reply, which must wait for its
+// turn. It does not make that reply again for the next waiter with the same command.
 //
 // An entry that has been pending for long enough makes every XREADGROUP with CLAIM ready, and only one
 // of them gets it. So look ends at maxAged ready waiters that take entries.
@@ -43,6 +46,8 @@ func (w *waits) look(list []*waiter, first bool) []verdict {
 				if out[i].ready && wt.takes {
 					aged++
 				}
+			case i > 0 && out[i-1].later && slices.EqualFunc(wt.call.Cmds[0], list[i-1].call.Cmds[0], bytes.Equal):
+				out[i] = out[i-1]
 			case room <= 0:
 				out[i].leftOut = true
 			default:
@@ -87,6 +92,8 @@ func (w *waits) judgeLocked(out *finished, wt *waiter, v verdict) {
 	case wt.state != waiterIdle:
 	case v.err != nil:
 		w.finishLocked(out, wt, nil, v.err)
+	case v.later && wt.expired && w.cfg.LargeReads.early():
+		w.finishLocked(out, wt, nil, call.ErrOverloaded)
 	case v.later:
 		w.queueLocked(wt)
 	case !v.ready:
@@ -124,7 +131,7 @@ func (w *waits) lookInTurn(wt *waiter, queuedNS int64) {
 	l := w.cfg.LargeReads
 	within := func(d time.Duration) bool { return w.watch.now() < queuedNS+int64(d) }
 	for w.isQueued(wt) && (l.peers.Busy() || l.clients.Busy() && within(roomPatience) || l.early() && within(ratePatience)) {
-		time.Sleep(roomTick)
+		l.pause()
 	}
 	if !w.isQueued(wt) {
 		return

@@ -17,7 +17,8 @@ import (
 
 const (
 	// censusStep is the number of records after which a step ends. The last group may add lagChunks and lagEntries.
-	censusStep = 500
+	// With twice as many, a step would be a large read, which waits behind those of clients.
+	censusStep = 250
 	// lagChunks and lagEntries bound the records that are read to count one lag.
 	lagChunks  = 10_000
 	lagEntries = 1000

@@ -95,7 +95,7 @@ func runLCS(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return refused(tx.tooLarge(&errLCSMemory))
 	}
 	t := newLCSTable(texts[0], texts[1])
-	tx.scratch += len(t.cells) * cellBytes
+	tx.scratch += len(t.cells) // a cell takes about as long as a byte of a reply
 	if a.length {
 		return resp.Int(int64(t.at(len(t.a), len(t.b)))), nil
 	}
