@@ -2,7 +2,7 @@
 //
 // Work is paid for after it has begun, because the size of a reply is not known before. For example, at
 // 1 MiB/s a reply of 3 MiB is made at once, and the next one three seconds later.
-// golang.org/x/time/rate does not fit: it refuses work above its burst, and a new rate does not reach those who wait.
+// golang.org/x/time/rate does not fit: it refuses work above its burst, and a new rate does not reach its waiters.
 package throttle
 
 import (
@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// longestSleep is how soon those who wait notice a new rate.
+// longestSleep is how soon waiters notice a new rate.
 const longestSleep = 100 * time.Millisecond
 
 // Throttle is a debt of bytes that shrinks at a rate. Its methods may be called from any goroutine.
 type Throttle struct {
 	rate   *atomic.Int64
-	turn   chan struct{} // of one; full while the first of those who wait sleeps
+	turn   chan struct{} // of one; full while the first waiter sleeps
 	waited atomic.Int64  // nanoseconds
 
 	mu   sync.Mutex

@@ -20,7 +20,7 @@ func TestPass(t *testing.T) {
 	}{
 		{name: "each waits for those before it", bytes: []int{3000, 500, 1}, want: []time.Duration{0, 3000 * ms, 3500 * ms}},
 		{
-			name: "one who leaves costs nothing", bytes: []int{1000, 9000, 9000, 1}, after: 500 * ms,
+			name: "a caller that leaves costs nothing", bytes: []int{1000, 9000, 9000, 1}, after: 500 * ms,
 			change: func(_ *atomic.Int64, cancel []chan struct{}) { close(cancel[1]); close(cancel[2]) },
 			want:   []time.Duration{0, 500 * ms, 500 * ms, 1000 * ms},
 		},
