@@ -249,6 +249,31 @@ func await(t testing.TB, done <-chan call.Result) (string, error) {
 	}
 }
 
+// writeAlone cuts the leader off, and gives it an APPEND to k for each value. It returns when a record follows base
+// in its log. On a busy machine the leader may lose its term before that; then the next leader is tried.
+func (c *testCluster) writeAlone(values ...string) (old *testNode, base uint64, results []<-chan call.Result) {
+	c.t.Helper()
+	for range 10 {
+		c.converge()
+		old, results = c.leader(), nil
+		term := old.shard.lead.leads()
+		c.net.isolate(old.id, c.ids, true, true)
+		base = old.shard.Probe().LastIndex
+		for _, v := range values {
+			w, done := newCall(call.Write, term, "APPEND", "k", v)
+			old.shard.Submit(w)
+			results = append(results, done)
+		}
+		c.eventually("a record, or a refusal", func() bool { return old.shard.Probe().LastIndex > base || len(results[0]) > 0 })
+		if old.shard.Probe().LastIndex > base {
+			return old, base, results
+		}
+		c.net.isolate(old.id, c.ids, false, true)
+	}
+	c.t.Fatal("no leader has written alone")
+	return nil, 0, nil
+}
+
 // steady gives the replicas a long heartbeat, for tests in which a leader that loses its term
 // on a busy machine would put calls in doubt.
 func (c *testCluster) steady() {

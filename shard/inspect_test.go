@@ -56,13 +56,9 @@ func TestForce(t *testing.T) {
 	for range 20 {
 		l.mustDo(t, call.Write, "APPEND", "k", "acknowledged")
 	}
-	c.net.isolate(l.id, c.ids, true, true)
-	on, done := newCall(call.Write, l.shard.lead.leads(), "APPEND", "k", "on its way")
-	before := l.shard.Status().LastIndex
-	l.shard.Submit(on)
-	c.eventually("the write is in the leader's log", func() bool { return l.shard.Status().LastIndex > before })
+	l, _, results := c.writeAlone("on its way")
 	n := c.closed(l.id)
-	if r := <-done; !errors.Is(r.Err, call.ErrInDoubt) {
+	if r := <-results[0]; !errors.Is(r.Err, call.ErrInDoubt) {
 		t.Fatalf("%+v", r)
 	}
 	end := n.part(t)

@@ -263,19 +263,15 @@ func TestTransferToDraining(t *testing.T) {
 func TestPartition(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
-	old := c.leader()
-	old.mustDo(t, call.Write, "APPEND", "k", "before")
-	c.net.isolate(old.id, c.ids, true, true)
-
-	lost, lostDone := newCall(call.Write, old.shard.lead.leads(), "APPEND", "k", "lost")
-	old.shard.Submit(lost)
+	c.leader().mustDo(t, call.Write, "APPEND", "k", "before")
+	old, _, lost := c.writeAlone("lost")
 	read, readDone := newCall(call.Read, old.shard.lead.leads(), "LEN", "k")
 	old.shard.Submit(read)
 	var moved *call.NotLeader
 	if _, err := await(t, readDone); !errors.As(err, &moved) {
 		t.Fatalf("a read on a minority: %v", err)
 	}
-	if _, err := await(t, lostDone); !errors.Is(err, call.ErrInDoubt) {
+	if _, err := await(t, lost[0]); !errors.Is(err, call.ErrInDoubt) {
 		t.Fatalf("a write that was proposed on a minority: %v", err)
 	}
 
@@ -473,17 +469,11 @@ func TestLogStall(t *testing.T) {
 func TestCommitIsNotBeyondWhatWasShown(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
-	old := c.leader()
-	old.mustDo(t, call.Write, "APPEND", "k", "1")
-	c.converge()
-	last := old.shard.Probe().LastIndex
-	c.net.isolate(old.id, c.ids, true, true)
-	alone, aloneDone := newCall(call.Write, old.shard.lead.leads(), "APPEND", "k", "alone")
-	old.shard.Submit(alone)
-	c.eventually("the old leader has a record alone", func() bool { return old.shard.Probe().LastIndex > last })
+	c.leader().mustDo(t, call.Write, "APPEND", "k", "1")
+	old, last, alone := c.writeAlone("alone")
 	n := c.leader(c.others(old.id)...)
 	n.mustDo(t, call.Write, "APPEND", "k", "2")
-	if _, err := await(t, aloneDone); err == nil || call.NotDone(err) {
+	if _, err := await(t, alone[0]); err == nil || call.NotDone(err) {
 		t.Fatalf("the write of a leader alone: %v", err)
 	}
 

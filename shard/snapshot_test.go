@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -238,18 +239,8 @@ func TestDivergentSuffixThenSnapshot(t *testing.T) {
 		cfg.Limits.RecordBytes = 1 // one call, one record
 	}
 	c.startAll()
-	old := c.leader()
-	old.mustDo(t, call.Write, "APPEND", "k", "first")
-	c.converge()
-	base := old.shard.Probe().LastIndex
-	c.net.isolate(old.id, c.ids, true, true)
-	term := old.shard.lead.leads()
-	var results []<-chan call.Result
-	for i := range 60 {
-		w, done := newCall(call.Write, term, "APPEND", "k", fmt.Sprint("divergent", i))
-		old.shard.Submit(w)
-		results = append(results, done)
-	}
+	c.leader().mustDo(t, call.Write, "APPEND", "k", "first")
+	old, base, results := c.writeAlone(slices.Repeat([]string{"divergent"}, 60)...)
 	for _, done := range results {
 		if _, err := await(t, done); err == nil {
 			t.Fatal("a write on a minority was acknowledged")
