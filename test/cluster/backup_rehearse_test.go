@@ -40,6 +40,18 @@ func TestBackupAtSize(t *testing.T) {
 	addNoise(t, c, *backupMiB<<8)
 	pacedWrites(t, c, "while compactions end", func() { time.Sleep(20 * time.Second) })
 	pacedWrites(t, c, "without a backup", func() { time.Sleep(20 * time.Second) })
+	pacedWrites(t, c, "beside a backup at 4 MiB/s", func() {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		other := filepath.Join(t.TempDir(), "other")
+		tool("backup", "init", other)
+		slow := exec.CommandContext(ctx, c.bin, "backup", "create", other, "--rate=4", "--addr", addrList(c))
+		slow.Cancel = func() error { return slow.Process.Signal(os.Interrupt) }
+		if out, err := slow.CombinedOutput(); err != nil && ctx.Err() == nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+	})
+	pacedWrites(t, c, "without a backup, again", func() { time.Sleep(20 * time.Second) })
 	pacedWrites(t, c, "beside a backup", create)
 	addNoise(t, c, *backupMiB<<8/100)
 	create()
