@@ -45,14 +45,15 @@ type conn struct {
 	user  *acl.User
 	users *acl.Users
 
-	lastSeen atomic.Int64 // r.now() of the last command
-	lastCmd  atomic.Pointer[command.Command]
-	unblock  atomic.Pointer[chan unblockMode] // of the blocking call that runs
-	totals   connTotals
-	gone     chan struct{} // closed once the client has left
-	ending   chan struct{} // closed once the connection is drained or dead
-	from     netip.Prefix  // see lobby.AddressOf
-	seat     string        // the user in whose Router.seats it counts; guarded by Router.mu
+	lastSeen   atomic.Int64 // r.now() of the last command
+	largeSince atomic.Int64 // r.now() of the first turn of the command that is being read; zero: it has had none
+	lastCmd    atomic.Pointer[command.Command]
+	unblock    atomic.Pointer[chan unblockMode] // of the blocking call that runs
+	totals     connTotals
+	gone       chan struct{} // closed once the client has left
+	ending     chan struct{} // closed once the connection is drained or dead
+	from       netip.Prefix  // see lobby.AddressOf
+	seat       string        // the user in whose Router.seats it counts; guarded by Router.mu
 	// early says that the client came before this node had the cluster map. Guarded by mu.
 	early bool
 	// leaves says that the client deletes its own user. So it is closed after the reply, and not by review. Guarded by mu.

@@ -24,6 +24,7 @@ const (
 // reads ahead is paid for later. Only the reader calls it.
 func (c *conn) throttleRead(bytes int) {
 	if more := bytes - max(c.paid, largeBytes); more >= leastTurn && !c.guarding && c.r.large.On() {
+		c.largeSince.CompareAndSwap(0, c.r.now())
 		c.throttle(more)
 		c.paid = bytes
 	}
@@ -32,6 +33,9 @@ func (c *conn) throttleRead(bytes int) {
 // throttleCommand waits for the part of a large command that throttleRead has not seen, because the reader
 // had the memory already. The commands of a MULTI and the watched keys count as one command. Only the reader calls it.
 func (c *conn) throttleCommand(argv [][]byte) {
+	if c.largeSince.Load() != 0 {
+		c.largeSince.Store(0)
+	}
 	if !c.r.large.On() {
 		return
 	}
@@ -68,6 +72,13 @@ func (c *conn) throttle(bytes int) {
 	for _, l := range c.lanes {
 		l.waitsForClient()
 	}
+}
+
+// trickles reports whether a large command has been read for too long while memory is scarce. Its client may have left long ago,
+// but the node learns that only after the last byte. Until then, large reads would wait for the memory.
+func (c *conn) trickles(now int64) bool {
+	since := c.largeSince.Load()
+	return since != 0 && now-since > int64(c.r.lim.WriteStall/2) && c.r.account.Busy()
 }
 
 // LeastLargeRate is the least large-rate but zero. With less, one large reply would stop the others for hours.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"millrace/internal/account"
 )
 
 // throttled returns a router whose large-rate is used up for days.
@@ -80,6 +82,18 @@ func TestDrainEndsTheWaitForTheRate(t *testing.T) {
 	if err := g.r.Drain(ctx); err != nil {
 		t.Error(err)
 	}
+}
+
+// A large command that waits for long is closed only while memory is scarce.
+func TestTricklingCommand(t *testing.T) {
+	g, c := throttled(t, func(c *Config) { c.Limits.WriteStall = 200 * time.Millisecond })
+	c.raw([]byte("*2\r\n$3\r\nGET\r\n$2000000\r\n" + strings.Repeat("x", 100<<10)))
+	awaitThrottle(t)
+	if g.r.clients()[0].trickles(g.r.now() + int64(time.Hour)) {
+		t.Error("it would be closed although there is room")
+	}
+	new(account.Share).Set(g.r.account, int(g.r.account.Limit()*3/4))
+	c.ended()
 }
 
 func TestStrangersTakeNoTurns(t *testing.T) {

@@ -51,6 +51,11 @@ func (c *conn) sweep() {
 	case c.head == nil && idle > 0 && !c.monitor && c.throttled == 0 && now-c.lastSeen.Load() > idle:
 		c.killLocked()
 		return
+	case c.trickles(now):
+		if c.killLocked() {
+			c.r.stats.evicted.Add(1)
+		}
+		return
 	case c.noteBehind(now):
 		c.closeSlow()
 		return
