@@ -24,8 +24,9 @@ const (
 
 // checkpoint is how far the load of a snapshot has come.
 type checkpoint struct {
-	Checked bool      `json:"checked"` // the whole file was read once, and is sound
-	Place   rdb.Place `json:"place"`   // all keys before it are in the target, and are counted
+	Checking rdb.Checked `json:"checking"` // how far the first reading has come
+	Checked  bool        `json:"checked"`  // the whole file was read once, and is sound
+	Place    rdb.Place   `json:"place"`    // all keys before it are in the target, and are counted
 }
 
 // task is a run of keys of a snapshot that one goroutine loads.
@@ -53,7 +54,7 @@ type loader struct {
 func (im *Import) loadSnapshot(file []byte, from checkpoint, save func(checkpoint) error) (rest []byte, err error) {
 	l := &loader{Import: im, fileBytes: len(file), save: save, loaded: from.Place, finished: make(map[rdb.Place]*task)}
 	if !from.Checked {
-		if err := l.check(file); err != nil {
+		if err := l.check(file, from.Checking); err != nil {
 			return nil, err
 		}
 	}
@@ -65,7 +66,7 @@ func (im *Import) loadSnapshot(file []byte, from checkpoint, save func(checkpoin
 		next = &task{from: t.to, to: t.to}
 		g.Go(func() error { return l.run(t) })
 	}
-	rest, err = rdb.ReadFileFrom(file, from.Place, func(k *rdb.Key) error {
+	rest, err = rdb.ReadFile(file, from.Place, func(k *rdb.Key) error {
 		next.to = k.End
 		if im.Match.has(string(k.Name)) {
 			im.replay.firstUse(string(k.Name))
@@ -90,11 +91,15 @@ func (im *Import) loadSnapshot(file []byte, from checkpoint, save func(checkpoin
 	return rest, im.forgetPositions()
 }
 
-// check reads the whole file, because its checksum is at the end.
-func (l *loader) check(file []byte) error {
-	_, err := rdb.ReadFile(file, func(k *rdb.Key) error {
-		l.Progress("checking the snapshot: %d %%", 100*int64(k.End.Offset)/int64(l.fileBytes))
-		return l.target.ctx.Err()
+// check reads the whole file, because its checksum is at the end. That takes seconds for each GiB, so it saves checkpoints too.
+func (l *loader) check(file []byte, from rdb.Checked) error {
+	err := rdb.CheckFile(file, from, func(at rdb.Checked) error {
+		l.Progress("checking the snapshot: %d %%", 100*int64(at.Offset)/int64(l.fileBytes))
+		if err := l.target.ctx.Err(); err != nil || l.save == nil || time.Since(l.savedAt) < time.Second {
+			return err
+		}
+		l.savedAt = time.Now()
+		return l.save(checkpoint{Checking: at})
 	})
 	if err != nil {
 		return err

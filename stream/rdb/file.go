@@ -76,14 +76,9 @@ func (k *Key) Payload() []byte {
 	return EncodeStream(&s)
 }
 
-// ReadFile calls visit with each key of a file, which may be mapped into memory; keys share that memory. It returns
-// the bytes after the file. The checksum is at the end, so a caller that must not act on a damaged file reads it twice.
-func ReadFile(file []byte, visit func(*Key) error) (rest []byte, err error) {
-	return ReadFileFrom(file, Place{}, visit)
-}
-
-// ReadFileFrom is ReadFile for the keys after from, which is the End of a key of this file.
-func ReadFileFrom(file []byte, from Place, visit func(*Key) error) (rest []byte, err error) {
+// ReadFile calls visit with each key of a file after from, which is zero or the End of one of its keys. The file may be mapped into
+// memory; keys share that memory. It returns the bytes after the file. It does not compare the checksum: CheckFile does.
+func ReadFile(file []byte, from Place, visit func(*Key) error) (rest []byte, err error) {
 	r := &reader{b: file, budget: Budget{Left: math.MaxInt}, inFile: true}
 	if !r.header() {
 		return nil, badFormat("a file begins with %.9q, and not with REDIS%04d to REDIS%04d, or %s", file, oldestVersion, maxVersion, valkeyHeader)
@@ -94,7 +89,7 @@ func ReadFileFrom(file []byte, from Place, visit func(*Key) error) (rest []byte,
 	for k := (&Key{Database: from.Database}); r.err == nil; {
 		op := r.u8()
 		if op == opLast {
-			r.checksum(file[:len(file)-len(r.b)])
+			r.next(checksumBytes)
 			break
 		}
 		if r.opcode(op, k) {
@@ -119,17 +114,6 @@ func (r *reader) header() bool {
 	digits, redis := bytes.CutPrefix(header, []byte("REDIS"))
 	version, _ := strconv.Atoi(string(digits)) // 0 for other bytes than digits
 	return r.valkey || redis && oldestVersion <= version && version <= maxVersion
-}
-
-// checksum reads the end of a file, and compares it with the bytes before.
-func (r *reader) checksum(covered []byte) {
-	b := r.next(8)
-	if b == nil {
-		return
-	}
-	if sum := binary.LittleEndian.Uint64(b); sum != 0 && sum != checksum(covered) {
-		r.fail("the checksum of the file is wrong")
-	}
 }
 
 // opcode reads the data of op, and reports whether it is an opcode. Some concern the next key.

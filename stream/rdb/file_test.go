@@ -18,7 +18,7 @@ const oldFile = "REDIS0009\xfa\x01a\x01b\xf7\x01\x02\x01\x00\xfe\x00\xfb\x04\x01
 func TestFile(t *testing.T) {
 	var again bytes.Buffer
 	w, got := NewFileWriter(&again), ""
-	rest, err := ReadFile([]byte(oldFile+"rest"), func(k *Key) error {
+	rest, err := ReadFile([]byte(oldFile+"rest"), Place{}, func(k *Key) error {
 		if got += fmt.Sprintf("%s:%s%s:%d ", k.Name, k.Skipped, k.String, k.ExpireAtMS); k.Skipped != "" {
 			return nil
 		}
@@ -29,7 +29,7 @@ func TestFile(t *testing.T) {
 		t.Errorf("%q, %q, %v", got, rest, err)
 	}
 	w.Close()
-	reads := func(b []byte) bool { _, err := ReadFile(b, func(*Key) error { return nil }); return err == nil }
+	reads := func(b []byte) bool { return CheckFile(b, Checked{}, nil) == nil }
 	for i, file := 0, again.Bytes(); i < len(file); i++ {
 		flipped := bytes.Clone(file)
 		if flipped[i] ^= 1; !reads(file) || reads(file[:i]) || reads(flipped) {
@@ -52,7 +52,8 @@ func FuzzFile(f *testing.F) {
 	p := EncodeStream(&Stream{Length: 1, Added: 1, Last: id, Chunks: []Chunk{{ID: id, Entries: []Entry{{id, [][]byte{{'f'}, {'v'}}}}}}})
 	f.Add(append([]byte("REDIS0010\x13\x01s"), p[1:]...))
 	f.Fuzz(func(t *testing.T, file []byte) {
-		ReadFile(file, func(k *Key) error {
+		CheckFile(file, Checked{}, func(Checked) error { return nil })
+		ReadFile(file, Place{}, func(k *Key) error {
 			if k.Stream != nil {
 				n := 0
 				for c := range k.Chunks {
@@ -110,7 +111,7 @@ func TestRecordedFiles(t *testing.T) {
 		for from := (Place{}); len(want) > 0; {
 			got := map[string]string{}
 			var first *Key
-			_, err := ReadFileFrom(file, from, func(k *Key) error {
+			_, err := ReadFile(file, from, func(k *Key) error {
 				first = cmp.Or(first, k)
 				got[string(k.Name)] = describe(k)
 				return nil

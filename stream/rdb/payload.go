@@ -66,9 +66,11 @@ func badFormat(format string, args ...any) error {
 // jones is the table of the polynomial 0xad93d23594c935a9, with its bits reversed.
 var jones = crc64.MakeTable(0x95ac9329ac4bc9b5)
 
-// checksum returns the checksum of b. Redis does not complement the value at the start and
-// at the end, so checksum undoes the complements of package crc64.
-func checksum(b []byte) uint64 { return ^crc64.Update(^uint64(0), jones, b) }
+func checksum(b []byte) uint64 { return extendChecksum(0, b) }
+
+// extendChecksum returns the checksum of some bytes whose checksum is sum, followed by b. Redis does not
+// complement the value at the start and at the end, so this undoes the complements of package crc64.
+func extendChecksum(sum uint64, b []byte) uint64 { return ^crc64.Update(^sum, jones, b) }
 
 // seal appends version and checksum to a value.
 func seal(value []byte, version uint16) []byte {

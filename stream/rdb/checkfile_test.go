@@ -1,0 +1,38 @@
+package rdb
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+)
+
+// A check goes on from each of its reports. It finds a flipped bit after that place, and does not read the bytes before it again.
+func TestCheckFileGoesOn(t *testing.T) {
+	var b bytes.Buffer
+	w := NewFileWriter(&b)
+	for name := range byte(7) {
+		w.Write(&Key{Name: []byte{name}, Value: Value{String: bytes.Repeat([]byte("x"), checkStep/2)}})
+	}
+	w.Close()
+	check := func(file []byte, from Checked) (reports []Checked, err error) {
+		err = CheckFile(file, from, func(at Checked) error { reports = append(reports, at); return nil })
+		return reports, err
+	}
+	flipped := func(i int) []byte {
+		file := bytes.Clone(b.Bytes())
+		file[i] ^= 1
+		return file
+	}
+	all, err := check(b.Bytes(), Checked{})
+	if len(all) != 3 || err != nil {
+		t.Fatalf("%v, %v", all, err)
+	}
+	for i, from := range all {
+		if rest, err := check(flipped(from.Offset-100), from); !slices.Equal(rest, all[i+1:]) || err != nil {
+			t.Errorf("from %v: %v, %v", from, rest, err)
+		}
+		if _, err := check(flipped(from.Offset+100), from); err == nil {
+			t.Errorf("from %v: a flipped bit passes", from)
+		}
+	}
+}
