@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"fmt"
+	"math"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -12,6 +13,15 @@ import (
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream/rdb"
+)
+
+const (
+	// builders is the number of large values that are loaded at once. Each has two batches under way, so more of them
+	// would fill the memtables of a node faster than it flushes them.
+	builders = 8
+	// stepOrder is in the name of a builder's position key. It must change whenever a value gives other steps, so that
+	// a value that another version has begun is loaded anew.
+	stepOrder = "b"
 )
 
 // builder makes a value that is too large for RESTORE with ordinary commands. They form a sequence of their own, and
@@ -33,9 +43,11 @@ func (im *Import) build(k *rdb.Key) error { return im.buildWith(k, func(b *build
 
 // buildWith is build for a value whose commands fill adds.
 func (im *Import) buildWith(k *rdb.Key, fill func(*builder)) error {
+	im.building <- struct{}{}
+	defer func() { <-im.building }()
 	b := &builder{key: string(k.Name)}
 	inFile := k.End.Offset > 0
-	name := fmt.Sprint(k.End.Offset)
+	name := fmt.Sprint(stepOrder, k.End.Offset)
 	if !inFile {
 		name = rand.Text()
 	}
@@ -104,10 +116,13 @@ func (b *builder) value(k *rdb.Key) {
 // get a stand-in, which goes again at the end. The idle times of consumers begin anew.
 func (b *builder) stream(k *rdb.Key) {
 	s := k.Stream
-	standIns := b.entries(k)
-	for i := range s.Groups {
-		b.group(&s.Groups[i])
+	for _, g := range s.Groups {
+		b.add("XGROUP", "CREATE", b.key, string(g.Name), "0", "MKSTREAM")
+		for _, c := range g.Consumers {
+			b.add("XGROUP", "CREATECONSUMER", b.key, string(g.Name), string(c.Name))
+		}
 	}
+	standIns := b.entries(k)
 	if s.IDMP != nil {
 		b.producers(s.IDMP)
 	}
@@ -130,9 +145,12 @@ func (b *builder) stream(k *rdb.Key) {
 	}
 }
 
-// entries adds the entries of a stream, and returns the stand-ins among them.
+// entries adds the entries of a stream and its pending entries, and returns the stand-ins. XCLAIM reads
+// the entries that it names. So it follows them closely, while the nodes still have them in memory.
 func (b *builder) entries(k *rdb.Key) (standIns []rdb.ID) {
 	needed := neededIDs(k.Stream)
+	groups := slices.Clone(k.Stream.Groups) // claim shortens their lists
+	added := 0
 	standIn := func(id rdb.ID) {
 		b.add("XADD", b.key, id.String(), "", "")
 		standIns = append(standIns, id)
@@ -145,6 +163,9 @@ func (b *builder) entries(k *rdb.Key) (standIns []rdb.ID) {
 				}
 			}
 			b.entry(e)
+			if added++; added%maxClaimed == 0 {
+				b.claim(groups, e.ID)
+			}
 		}
 		if b.err != nil {
 			return nil
@@ -153,6 +174,7 @@ func (b *builder) entries(k *rdb.Key) (standIns []rdb.ID) {
 	for _, id := range needed {
 		standIn(id)
 	}
+	b.claim(groups, rdb.ID{MS: math.MaxUint64, Seq: math.MaxUint64})
 	return standIns
 }
 
@@ -190,13 +212,22 @@ func neededIDs(s *rdb.Stream) (ids []rdb.ID) {
 // maxClaimed bounds the IDs of one XCLAIM.
 const maxClaimed = 100
 
-func (b *builder) group(g *rdb.Group) {
-	name := string(g.Name)
-	b.add("XGROUP", "CREATE", b.key, name, "0", "MKSTREAM")
-	for _, c := range g.Consumers {
-		b.add("XGROUP", "CREATECONSUMER", b.key, name, string(c.Name))
+// claim adds the pending entries of groups up to an ID, and takes them from their lists.
+func (b *builder) claim(groups []rdb.Group, upTo rdb.ID) {
+	for i := range groups {
+		g, n := &groups[i], 0
+		for n < len(g.Pending) && g.Pending[n].ID.Compare(upTo) <= 0 {
+			n++
+		}
+		b.pending(g, g.Pending[:n])
+		g.Pending = g.Pending[n:]
 	}
-	for rest := g.Pending; len(rest) > 0; {
+}
+
+// pending adds some pending entries of g.
+func (b *builder) pending(g *rdb.Group, rest []rdb.Pending) {
+	for len(rest) > 0 {
+		name := string(g.Name)
 		first := rest[0]
 		deliveries := fmt.Sprint(first.Deliveries)
 		if first.Owner == rdb.Nobody {

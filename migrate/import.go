@@ -43,6 +43,8 @@ type Import struct {
 	replay *replay  // nil unless it reads an append-only file
 	paused bool     // a cut-over has paused its source
 	warned sync.Map // the kinds of left-out things that are in the log
+
+	building chan struct{} // has an element for each builder that is at work
 }
 
 // NewImport returns an Import whose connections end with ctx.
@@ -54,7 +56,7 @@ func NewImport(ctx context.Context, o Options) *Import {
 		defer mu.Unlock()
 		show(format, args...)
 	}
-	return &Import{Options: o, target: newPool(ctx, o.Target), id: rand.Text()[:12]}
+	return &Import{Options: o, target: newPool(ctx, o.Target), id: rand.Text()[:12], building: make(chan struct{}, builders)}
 }
 
 // split returns a part for each master of source. Their connections end with ctx.

@@ -23,6 +23,7 @@ var (
 	importPending = flag.Int("import-pending", 100, "percent of its entries that are pending")
 	importNodes   = flag.Int("import-nodes", 3, "its nodes")
 	importRate    = flag.Int("import-rate", 5000, "its writes a second")
+	importWrite   = flag.Int("import-write-bytes", 1<<10, "bytes in each of these writes")
 	importKill    = flag.Duration("import-kill", 0, "time after which it kills the import again and again; 0: never")
 )
 
@@ -125,7 +126,7 @@ func writeSteadily(ctx context.Context, t *testing.T, source *redis.Client) {
 		for due := int(time.Since(began).Seconds() * float64(*importRate)); n < due; n += 50 {
 			p.Incr(t.Context(), "count")
 			for i := range 49 {
-				p.Do(t.Context(), "XADD", fmt.Sprint("stream", (n+i)%*importStreams), "*", "v", noise(1<<10))
+				p.Do(t.Context(), "XADD", fmt.Sprint("stream", (n+i)%*importStreams), "*", "v", noise(*importWrite))
 			}
 		}
 		if _, err := p.Exec(t.Context()); err != nil {
