@@ -110,7 +110,7 @@ func (b *run) addSegment(ctx context.Context, n int, untilMS int64) error {
 	if err != nil {
 		return err
 	}
-	if err := b.putJSON(ctx, segmentFile(b.m.ID, n), s); err != nil {
+	if err := b.publish(ctx, segmentFile(b.m.ID, n), s); err != nil {
 		return err
 	}
 	b.archivedMS.Store(untilMS)

@@ -65,7 +65,7 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 		if err := r.present(ctx, b.m.pieces(), piecesDir); err != nil {
 			return err
 		}
-		return r.putJSON(ctx, manifestFile(b.m.ID), &b.m)
+		return r.publish(ctx, manifestFile(b.m.ID), &b.m)
 	})
 	return &b.m, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -91,21 +92,18 @@ func TestDamage(t *testing.T) {
 				return r.VerifyDeep(ctx, p), restore(t, r, p, dir)
 			}
 			files := must(store.List(ctx, "."))
+			maps.DeleteFunc(files, func(name string, _ time.Time) bool { return strings.HasSuffix(name, ".done") }) // receipts hold nothing
 			for name := range files {
 				good := must(store.Get(ctx, name))
 				for how, bad := range damages(good) {
-					want, isDamage := name, true
+					isDamage := true
 					if os.WriteFile(store.path(name), bad, 0o600); bad == nil {
 						os.Remove(store.path(name))
-						// No file names a manifest or the last segment, so that the repository looks as if it never had them.
-						if strings.HasPrefix(name, backupsDir) || strings.HasSuffix(name, "/00000002.json") {
-							want = "no backup or archive has"
-						}
-						isDamage = want == name && name != settingsFile
+						isDamage = name != settingsFile
 					}
 					verified, restored := check()
 					for _, err := range []error{verified, restored} {
-						if !strings.Contains(fmt.Sprint(err), want) || errors.Is(err, ErrDamaged) != isDamage {
+						if !strings.Contains(fmt.Sprint(err), name) || errors.Is(err, ErrDamaged) != isDamage {
 							t.Errorf("%s is %s: %v", name, how, err)
 						}
 					}
@@ -142,6 +140,32 @@ func TestBeforeDamage(t *testing.T) {
 	if _, err := r.Find(t.Context(), "latest"); !errors.Is(err, ErrDamaged) {
 		t.Errorf("an earlier moment passes for the latest: %v", err)
 	}
+}
+
+// A lost backup is never passed over in silence. Once its receipt is deleted too, it counts as pruned.
+func TestLostManifest(t *testing.T) {
+	t.Parallel()
+	ctx, store := t.Context(), directory(t.TempDir())
+	source, _ := startNode(t)
+	r := must(Init(ctx, store, nil))
+	older := must(r.Create(ctx, source))
+	time.Sleep(time.Until(older.Time.Add(2 * time.Millisecond))) // so that the next one has another ID
+	lost := manifestFile(must(r.Create(ctx, source)).ID)
+	os.Remove(store.path(lost))
+	_, found := r.Find(ctx, "latest")
+	_, pruned := r.Prune(ctx, nil)
+	for _, err := range []error{found, pruned} {
+		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), receiptOf(lost)) {
+			t.Error(err)
+		}
+	}
+	must(r.Find(ctx, older.ID))
+	os.Remove(store.path(receiptOf(lost)))
+	os.Remove(store.path(receiptOf(manifestFile(older.ID)))) // version 0.1.0 wrote none
+	if p := must(r.Find(ctx, "latest")); p.Backup.ID != older.ID {
+		t.Errorf("the latest backup is %s", p.Backup.ID)
+	}
+	must(r.Prune(ctx, []string{older.ID}))
 }
 
 // A restore is killed before each file that it reads: a copy of its directory stands for that. No node

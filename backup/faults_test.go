@@ -139,7 +139,7 @@ func (s *step) recover(ctx context.Context, source Source) error {
 		return err
 	}
 	files := must(s.store.List(ctx, "."))
-	for _, p := range append(m.pieces(), Piece{File: settingsFile}, Piece{File: manifestFile(m.ID)}) {
+	for _, p := range append(m.pieces(), Piece{File: settingsFile}, Piece{File: manifestFile(m.ID)}, Piece{File: receiptOf(manifestFile(m.ID))}) {
 		delete(files, p.File)
 	}
 	if len(files) > 0 {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,41 +37,70 @@ type Segment struct {
 func manifestFile(id string) string       { return backupsDir + "/" + id + ".json" }
 func segmentFile(id string, n int) string { return fmt.Sprintf("%s/%s/%08d.json", logsDir, id, n) }
 
-// jsonFiles returns the names of the manifests or segments in a directory, in order and without their ending.
-func (r *Repository) jsonFiles(ctx context.Context, dir string) (names []string, err error) {
+// receiptOf returns the name of an empty file that is written after a manifest or a segment. Without it, a repository
+// that has lost its newest file would only look older, and a restore would miss data without a word.
+func receiptOf(file string) string { return strings.TrimSuffix(file, ".json") + ".done" }
+
+// publish writes a manifest or a segment, and then its receipt.
+func (r *Repository) publish(ctx context.Context, file string, v any) error {
+	if err := r.putJSON(ctx, file, v); err != nil {
+		return err
+	}
+	_ = r.store.Put(ctx, receiptOf(file), nil) // the file is valid without it
+	return nil
+}
+
+// published returns the names of the manifests or segments that a directory has or has lost, in order and without their ending.
+func (r *Repository) published(ctx context.Context, dir string) (names []string, err error) {
 	files, err := r.store.List(ctx, dir)
 	for file := range files {
-		if name, ok := strings.CutSuffix(path.Base(file), ".json"); ok {
-			names = append(names, name)
+		if ending := path.Ext(file); ending == ".json" || ending == ".done" {
+			names = append(names, strings.TrimSuffix(path.Base(file), ending))
 		}
 	}
 	slices.Sort(names)
-	return names, err
+	return slices.Compact(names), err
 }
 
 // Backups returns the manifests that can be read, the oldest first. The error names the others.
 func (r *Repository) Backups(ctx context.Context) (all []*Manifest, err error) {
-	ids, err := r.jsonFiles(ctx, backupsDir)
+	ids, err := r.published(ctx, backupsDir)
 	for _, id := range ids {
-		m := new(Manifest)
-		if e := r.getJSON(ctx, manifestFile(id), m); e != nil {
+		m, file := new(Manifest), manifestFile(id)
+		switch e := r.getJSON(ctx, file, m); {
+		case e == nil:
+			all = append(all, m)
+		case !errors.Is(e, fs.ErrNotExist):
 			err = errors.Join(err, e)
-			continue
+		default:
+			if _, e := r.store.Get(ctx, receiptOf(file)); !errors.Is(e, fs.ErrNotExist) { // otherwise a prune has just deleted both
+				err = errors.Join(err, cmp.Or(e, damaged(file, "it is missing; to give this backup up, delete "+receiptOf(file))))
+			}
 		}
-		all = append(all, m)
 	}
 	return all, err
 }
 
+// segment returns the segment with the number n of the archive of m.
+func (r *Repository) segment(ctx context.Context, m *Manifest, n int) (s Segment, err error) {
+	if err = r.getJSON(ctx, segmentFile(m.ID, n), &s); errors.Is(err, fs.ErrNotExist) {
+		err = damaged(segmentFile(m.ID, n), "it is missing")
+	}
+	return s, err
+}
+
 // ArchivedUntil returns the last moment that can be restored from m and its archive.
 func (r *Repository) ArchivedUntil(ctx context.Context, m *Manifest) (time.Time, error) {
-	names, err := r.jsonFiles(ctx, logsDir+"/"+m.ID)
-	last := Segment{Time: m.Time}
-	if len(names) > 0 {
-		n, _ := strconv.Atoi(names[len(names)-1]) // another name is reported as missing
-		err = r.getJSON(ctx, segmentFile(m.ID, n), &last)
+	names, err := r.published(ctx, logsDir+"/"+m.ID)
+	if err != nil || len(names) == 0 {
+		return m.Time, err
 	}
-	return last.Time, err
+	n, _ := strconv.Atoi(names[len(names)-1]) // another name is reported as missing
+	last, err := r.segment(ctx, m, n)
+	if err != nil {
+		return m.Time, err
+	}
+	return last.Time, nil
 }
 
 // Point is a moment that can be restored.
@@ -84,10 +114,8 @@ type Point struct {
 func (r *Repository) PointOf(ctx context.Context, m *Manifest, at time.Time) (*Point, error) {
 	p := &Point{m, at, []Segment{m.Segment}}
 	for n := 1; p.segments[n-1].Time.Before(at); n++ {
-		var s Segment
-		if err := r.getJSON(ctx, segmentFile(m.ID, n), &s); errors.Is(err, fs.ErrNotExist) {
-			return nil, damaged(segmentFile(m.ID, n), "it is missing")
-		} else if err != nil {
+		s, err := r.segment(ctx, m, n)
+		if err != nil {
 			return nil, err
 		}
 		p.segments = append(p.segments, s)

@@ -113,14 +113,16 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 		if err != nil {
 			return err
 		}
-		parts, err := r.store.List(ctx, backupsDir) // a backup that is killed can leave a part of its manifest
+		beside, err := r.store.List(ctx, backupsDir) // beside the manifests: receipts, and parts that a killed backup has left
 		if err != nil {
 			return err
 		}
-		maps.DeleteFunc(parts, func(name string, _ time.Time) bool { return !strings.HasSuffix(name, ".part") })
-		var files []string // manifests come first, so that none is left without its pieces
+		var files []string // first receipts, then manifests, then pieces, so that no file is left without those that it names
 		for _, m := range all {
 			if slices.Contains(ids, m.ID) {
+				if receipt := receiptOf(manifestFile(m.ID)); !beside[receipt].IsZero() {
+					files = append(files, receipt)
+				}
 				files = append(files, manifestFile(m.ID))
 				continue
 			}
@@ -129,8 +131,9 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 			}
 			maps.DeleteFunc(logs, func(name string, _ time.Time) bool { return strings.HasPrefix(name, logsDir+"/"+m.ID+"/") })
 		}
+		maps.DeleteFunc(beside, func(name string, _ time.Time) bool { return !strings.HasSuffix(name, ".part") })
 		maps.Copy(pieces, logs)
-		maps.Copy(pieces, parts)
+		maps.Copy(pieces, beside)
 		for _, name := range slices.AppendSeq(files, maps.Keys(pieces)) {
 			if err := ctx.Err(); err != nil {
 				return err
