@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,7 @@ type run struct {
 	bytesPerSecond int64
 	m              Manifest
 	views          []view
+	opened         atomic.Bool      // there is a view
 	read           map[uint32]int64 // the index up to which each shard's log is read
 	archivedMS     atomic.Int64     // the end of the newest segment
 }
@@ -52,9 +54,8 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 		bytesPerSecond: source.BytesPerSecond, read: make(map[uint32]int64),
 	}
 	err := r.locked(ctx, lockBackup, lockPrune, func(ctx context.Context) error {
-		defer b.closeViews(ctx)
-		stopKeeping := every(ctx, keepEvery, b.cluster.keep)
-		defer stopKeeping()
+		closeViews := b.keepViews(ctx)
+		defer closeViews()
 		if err := b.begin(ctx); err != nil {
 			return err
 		}
@@ -70,12 +71,22 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 	return &b.m, err
 }
 
-func (b *run) closeViews(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), keepEvery)
-	defer cancel()
-	if len(b.views) > 0 {
-		b.cluster.close(ctx)
-	}
+// keepViews renews the views until ctx ends or closeViews is called, and then closes them. It does not wait for
+// the backup to return, because a write to a file system that hangs does not end with ctx.
+func (b *run) keepViews(ctx context.Context) (closeViews func()) {
+	ctx, stop := context.WithCancel(ctx)
+	var keeping sync.WaitGroup
+	keeping.Go(func() {
+		for tick.Sleep(ctx, keepEvery) {
+			b.cluster.keep(ctx)
+		}
+		if b.opened.Load() {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), keepEvery)
+			defer cancel()
+			b.cluster.close(ctx)
+		}
+	})
+	return func() { stop(); keeping.Wait() }
 }
 
 // begin does steps 1 and 2.
@@ -98,6 +109,7 @@ func (b *run) begin(ctx context.Context) error {
 			return err
 		}
 		b.views = append(b.views, v)
+		b.opened.Store(true)
 		b.read[s.ID] = v.index
 		momentMS = max(momentMS, v.clockMS)
 	}
