@@ -151,6 +151,28 @@ func TestIncremental(t *testing.T) {
 	}
 }
 
+// The pieces of a backup share a few connections, and none of them outlives it.
+func TestFewConnections(t *testing.T) {
+	t.Parallel()
+	const pieces = 100
+	source, c := startNode(t)
+	for i := range pieces {
+		must(c.Do("XADD", "b", "*", fmt.Sprint(i), strings.Repeat("x", 256<<10))) // a piece of its own
+	}
+	var dialed, open atomic.Int64
+	counting := Source{Nodes: []Dialer{func(ctx context.Context) (*admin.Conn, error) {
+		dialed.Add(1)
+		open.Add(1)
+		context.AfterFunc(ctx, func() { open.Add(-1) })
+		return source.Nodes[0](ctx)
+	}}}
+	m := must(must(Init(t.Context(), directory(t.TempDir()), nil)).Create(t.Context(), counting))
+	if len(m.State[1]) < pieces || dialed.Load() > pieces/2 {
+		t.Errorf("%d connections for %d pieces", dialed.Load(), len(m.State[1]))
+	}
+	eventually(t, "all connections are closed", func() bool { return open.Load() == 0 })
+}
+
 // failing is a store that takes only so many files.
 type failing struct {
 	Store

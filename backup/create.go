@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// uploads is the number of pieces that are written at once.
-	uploads = 4
+	// transfers is the number of pieces that are written or read at once.
+	transfers = 8
 	// keepEvery is the time between two renewals of views and locks.
 	keepEvery = 5 * time.Second
 	// fullPiece is less than the size of a piece of records that ends because it is full.
@@ -50,7 +50,7 @@ func (r *Repository) Create(ctx context.Context, source Source) (*Manifest, erro
 // create calls begun once the moment of the backup is fixed, and before the state is read.
 func (r *Repository) create(ctx context.Context, source Source, begun func(*run)) (*Manifest, error) {
 	b := &run{
-		Repository: r, cluster: &client{nodes: source.Nodes, token: rand.Text()},
+		Repository: r, cluster: &client{nodes: source.Nodes, token: rand.Text(), idle: make(chan *link, transfers+1)},
 		bytesPerSecond: source.BytesPerSecond, read: make(map[uint32]int64),
 	}
 	err := r.locked(ctx, lockBackup, lockPrune, func(ctx context.Context) error {
@@ -168,8 +168,9 @@ func (b *run) copyState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer b.cluster.hangUp()
 	uploading, ctx := errgroup.WithContext(ctx)
-	uploading.SetLimit(uploads)
+	uploading.SetLimit(transfers)
 	b.m.State = make(map[uint32][]Piece)
 	for _, v := range b.views {
 		if err := b.copyView(ctx, v, have, uploading); err != nil {

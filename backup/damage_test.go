@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -177,7 +178,10 @@ func TestRestoreKilled(t *testing.T) {
 	r := must(Open(t.Context(), store))
 	p := must(r.Find(t.Context(), "latest"))
 	var copies []string
+	var copying sync.Mutex // a restore reads several files at once
 	watched := must(Open(t.Context(), hooked{store, func(_, _ string, do func() error) error {
+		copying.Lock()
+		defer copying.Unlock()
 		if len(filesIn(dir)) > 0 {
 			var killed string
 			eventually(t, "the directory is copied", func() bool { // the databases delete files meanwhile

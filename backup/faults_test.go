@@ -272,7 +272,7 @@ func TestDirectoryRefuses(t *testing.T) {
 func TestSlowStore(t *testing.T) {
 	t.Parallel()
 	source, c := startNode(t)
-	for range 4 * uploads {
+	for range 4 * transfers {
 		must(c.Do("XADD", "b", "*", "f", strings.Repeat(rand.Text(), 21_000))) // a piece of its own
 	}
 	var read, written atomic.Int64
@@ -284,12 +284,12 @@ func TestSlowStore(t *testing.T) {
 		return do()
 	}}, nil))
 	r.Progress = func(_, _ int64) {
-		if ahead := read.Add(1) - written.Load(); ahead > uploads {
+		if ahead := read.Add(1) - written.Load(); ahead > transfers {
 			t.Errorf("%d pieces wait for the store", ahead)
 		}
 	}
 	must(r.create(t.Context(), source, func(*run) { written.Store(0) }))
-	if read.Load() < 3*uploads {
+	if read.Load() < 3*transfers {
 		t.Errorf("only %d pieces", read.Load())
 	}
 }

@@ -24,6 +24,8 @@ const (
 	format = 1
 	// maxPieceBytes is far above any piece, and bounds the memory for a damaged one.
 	maxPieceBytes = 64 << 20
+	// encoders is the number of pieces that are compressed at once.
+	encoders = 4
 )
 
 // ErrDamaged is wrapped by errors that name a file which is missing, or not as it was written.
@@ -80,7 +82,7 @@ func Open(ctx context.Context, store Store) (*Repository, error) {
 }
 
 func (r *Repository) prepare(recipients []string) (err error) {
-	r.encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(uploads)) // fails only for other options
+	r.encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(encoders)) // fails only for other options
 	r.decoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxPieceBytes))
 	if len(recipients) > 0 {
 		r.recipients, err = age.ParseRecipients(strings.NewReader(strings.Join(recipients, "\n")))

@@ -59,28 +59,58 @@ func (r *Repository) Rebuild(ctx context.Context, p *Point, db *pebble.DB) error
 		total += piece.Bytes
 	}
 	each := func(pieces []Piece, use func([]byte) error) error {
-		for _, piece := range pieces {
-			b, err := r.getPiece(ctx, piece)
-			if err != nil {
-				return err
-			}
-			if err := use(b); err != nil {
+		return r.eachPiece(ctx, pieces, func(piece Piece, content []byte) error {
+			if err := use(content); err != nil {
 				return fmt.Errorf("%s: %w", piece.File, err)
 			}
 			done += piece.Bytes
 			r.report(done, total)
-		}
-		return nil
+			return nil
+		})
 	}
 	for _, s := range m.Shards {
 		b := shard.NewRebuilder(shard.Config{ID: s.ID, FirstSlot: s.First, LastSlot: s.Last, Machine: stream.NewState(s.First, s.Last), State: db})
 		if err := each(p.Backup.State[s.ID], b.State); err != nil {
 			return err
 		}
+		var records []Piece
 		for _, segment := range p.segments {
-			if err := each(segment.Records[s.ID], func(piece []byte) error { return b.Records(piece, p.Time.UnixMilli()) }); err != nil {
-				return err
-			}
+			records = append(records, segment.Records[s.ID]...)
+		}
+		if err := each(records, func(piece []byte) error { return b.Records(piece, p.Time.UnixMilli()) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachPiece calls use with pieces in their order. It reads ahead, because a bucket takes long to begin each file.
+func (r *Repository) eachPiece(ctx context.Context, pieces []Piece, use func(Piece, []byte) error) error {
+	type result struct {
+		content []byte
+		err     error
+	}
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var ahead []chan result // of pieces[i] and those after it
+	for i, piece := range pieces {
+		for _, next := range pieces[i+len(ahead) : min(i+transfers, len(pieces))] {
+			arrives := make(chan result, 1)
+			ahead = append(ahead, arrives)
+			reading.Go(func() {
+				content, err := r.getPiece(ctx, next)
+				arrives <- result{content, err}
+			})
+		}
+		got := <-ahead[0]
+		ahead = ahead[1:]
+		if got.err != nil {
+			return got.err
+		}
+		if err := use(piece, got.content); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -38,10 +38,24 @@ type client struct {
 	nodes []Dialer
 	token string       // names the views of this backup on the nodes
 	turn  atomic.Int64 // chooses the node
+	// idle has connections for the next pieces. A new one for each piece would use up the ports of the machine.
+	idle chan *link
 }
 
-// ask runs a subcommand, and returns the elements of its reply. within bounds each try.
-func (c *client) ask(ctx context.Context, within time.Duration, args ...any) ([]resp.Value, error) {
+// link is a connection that may serve several commands.
+type link struct {
+	*admin.Conn
+	turn  int64
+	close context.CancelFunc
+}
+
+// ask runs a subcommand on a connection of its own, and returns the elements of its reply.
+func (c *client) ask(ctx context.Context, args ...any) ([]resp.Value, error) {
+	return c.askWith(ctx, nil, tryTimeout, args...)
+}
+
+// askWith is ask with the connections in idle, which may be nil. within bounds each try.
+func (c *client) askWith(ctx context.Context, idle chan *link, within time.Duration, args ...any) ([]resp.Value, error) {
 	words := []string{"MILLRACE", "BACKUP"}
 	for _, a := range args {
 		words = append(words, fmt.Sprint(a))
@@ -50,7 +64,7 @@ func (c *client) ask(ctx context.Context, within time.Duration, args ...any) ([]
 	defer cancel()
 	for {
 		turn := c.turn.Load()
-		reply, err := try(ctx, within, c.nodes[turn%int64(len(c.nodes))], words)
+		reply, err := c.try(ctx, idle, turn, within, words)
 		if !admin.Passing(err) {
 			return reply.Elems, err
 		}
@@ -61,16 +75,49 @@ func (c *client) ask(ctx context.Context, within time.Duration, args ...any) ([]
 	}
 }
 
-func try(ctx context.Context, within time.Duration, dial Dialer, words []string) (resp.Value, error) {
+func (c *client) try(ctx context.Context, idle chan *link, turn int64, within time.Duration, words []string) (reply resp.Value, err error) {
+	l, life := takeLink(idle, turn), context.WithoutCancel(ctx)
+	if l == nil {
+		l = &link{turn: turn}
+		life, l.close = context.WithCancel(life)
+	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	conn, err := dial(ctx)
-	if err != nil {
-		return resp.Value{}, err
+	keepOpen := context.AfterFunc(ctx, l.close)
+	if l.Conn == nil {
+		l.Conn, err = c.nodes[turn%int64(len(c.nodes))](life)
 	}
-	defer conn.Close()
-	return conn.Do(words...)
+	if err == nil {
+		reply, err = l.Do(words...)
+	}
+	if keepOpen() && err == nil {
+		select {
+		case idle <- l:
+			return reply, nil
+		default:
+		}
+	}
+	l.close()
+	return reply, err
 }
+
+// takeLink returns an idle connection of a turn, or nil. It closes those of other turns that it meets.
+func takeLink(idle chan *link, turn int64) *link {
+	for {
+		select {
+		case l := <-idle:
+			if l.turn == turn {
+				return l
+			}
+			l.close()
+		default:
+			return nil
+		}
+	}
+}
+
+// hangUp closes the idle connections.
+func (c *client) hangUp() { takeLink(c.idle, -1) }
 
 // overview is the cluster as a node knows it.
 type overview struct {
@@ -80,7 +127,7 @@ type overview struct {
 }
 
 func (c *client) overview(ctx context.Context) (overview, error) {
-	reply, err := c.ask(ctx, tryTimeout, "MAP")
+	reply, err := c.ask(ctx, "MAP")
 	if err != nil {
 		return overview{}, err
 	}
@@ -97,7 +144,7 @@ type view struct {
 }
 
 func (c *client) open(ctx context.Context, shard uint32) (view, error) {
-	reply, err := c.ask(ctx, tryTimeout, "OPEN", c.token, shard)
+	reply, err := c.ask(ctx, "OPEN", c.token, shard)
 	if err != nil {
 		return view{}, err
 	}
@@ -105,19 +152,19 @@ func (c *client) open(ctx context.Context, shard uint32) (view, error) {
 }
 
 // keep renews the lease of all views. It returns no error, because a lost view fails the next read.
-func (c *client) keep(ctx context.Context) { _, _ = c.ask(ctx, tryTimeout, "KEEP", c.token) }
+func (c *client) keep(ctx context.Context) { _, _ = c.ask(ctx, "KEEP", c.token) }
 
 // close closes all views. It returns no error, because otherwise their lease ends them.
-func (c *client) close(ctx context.Context) { _, _ = c.ask(ctx, tryTimeout, "CLOSE", c.token) }
+func (c *client) close(ctx context.Context) { _, _ = c.ask(ctx, "CLOSE", c.token) }
 
 // archived tells the nodes how far the archive is, for their status. It returns no error, because the archive does not need that.
 func (c *client) archived(ctx context.Context, untilMS int64, every time.Duration) {
-	_, _ = c.ask(ctx, tryTimeout, "ARCHIVED", untilMS, every.Milliseconds())
+	_, _ = c.ask(ctx, "ARCHIVED", untilMS, every.Milliseconds())
 }
 
 // describe returns name and size of the piece of v that begins at a key, and the first key of the next piece. That is empty at the end.
 func (c *client) describe(ctx context.Context, v view, from string) (p Piece, next string, err error) {
-	reply, err := c.ask(ctx, tryTimeout, "SUM", c.token, v.shard, v.node, from)
+	reply, err := c.askWith(ctx, c.idle, tryTimeout, "SUM", c.token, v.shard, v.node, from)
 	if err != nil {
 		return Piece{}, "", err
 	}
@@ -126,7 +173,7 @@ func (c *client) describe(ctx context.Context, v view, from string) (p Piece, ne
 
 // read returns the content of that piece. One try may take all the patience, because megabytes may cross a slow link.
 func (c *client) read(ctx context.Context, v view, from string) ([]byte, error) {
-	reply, err := c.ask(ctx, patience, "READ", c.token, v.shard, v.node, from)
+	reply, err := c.askWith(ctx, c.idle, patience, "READ", c.token, v.shard, v.node, from)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +188,7 @@ type records struct {
 }
 
 func (c *client) records(ctx context.Context, shard uint32, after, untilMS int64) (records, error) {
-	reply, err := c.ask(ctx, tryTimeout, "LOG", shard, after, untilMS)
+	reply, err := c.ask(ctx, "LOG", shard, after, untilMS)
 	if err != nil {
 		return records{}, err
 	}

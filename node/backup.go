@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -47,6 +48,7 @@ type backupViews struct {
 type viewSet struct {
 	heard time.Time
 	views map[string]*shard.BackupView // by shard
+	buf   []byte                       // for the piece that is being made
 }
 
 // closeIf closes the sets for which over returns true.
@@ -155,7 +157,7 @@ func openPart(n *Node, _ context.Context, argv []string) resp.Value {
 	case set == nil && len(b.sets) == maxBackups:
 		return resp.Err("OVERLOADED Two other backups are under way, or were killed less than 30 s ago.")
 	case set == nil:
-		set = &viewSet{time.Now(), make(map[string]*shard.BackupView)}
+		set = &viewSet{heard: time.Now(), views: make(map[string]*shard.BackupView)}
 		b.sets[argv[0]] = set
 	}
 	if set.views[argv[1]] == nil {
@@ -176,15 +178,16 @@ func piecePart(n *Node, _ context.Context, argv []string) resp.Value {
 	if set == nil || set.views[argv[1]] == nil {
 		return operated(nil, errNoView)
 	}
-	piece, next, err := set.views[argv[1]].Piece([]byte(argv[2]))
+	piece, next, err := set.views[argv[1]].Piece([]byte(argv[2]), set.buf)
 	if err != nil {
 		return operated(nil, err)
 	}
+	set.buf = piece
 	size := resp.Int(int64(len(piece)))
 	if argv[3] == "sum" {
-		piece = fmt.Appendf(nil, "%x", sha256.Sum256(piece))
+		return resp.Array(resp.Bulk(fmt.Appendf(nil, "%x", sha256.Sum256(piece))), size, resp.Bulk(next))
 	}
-	return resp.Array(resp.Bulk(piece), size, resp.Bulk(next))
+	return resp.Array(resp.Bulk(bytes.Clone(piece)), size, resp.Bulk(next))
 }
 
 func logPart(n *Node, _ context.Context, argv []string) resp.Value {

@@ -27,7 +27,7 @@ import (
 // The hash of a key decides whether a piece of the state ends after it. So unchanged data gives the same pieces in
 // each backup, even if keys before it were added or deleted.
 const (
-	minPiece, meanPiece, maxPiece = 128 << 10, 512 << 10, 2 << 20
+	minPiece, meanPiece, maxPiece = 64 << 10, 256 << 10, 2 << 20
 	// recordsLease is how long the log keeps the records that a backup has yet to read, within the bounds of Limits.
 	recordsLease = 30 * time.Second
 )
@@ -83,8 +83,9 @@ func (s *Shard) BackupView() (*BackupView, error) {
 }
 
 // Piece returns the piece that begins at a key, and the first key of the next one. That is empty at the end.
-func (v *BackupView) Piece(from []byte) (piece, next []byte, err error) {
-	full := false
+// The piece uses the memory of buf, as far as that reaches.
+func (v *BackupView) Piece(from, buf []byte) (piece, next []byte, err error) {
+	piece, full := buf[:0], false
 	for ok := v.it.SeekGE(from); ok; ok = v.it.Next() {
 		if full {
 			return piece, bytes.Clone(v.it.Key()), nil
