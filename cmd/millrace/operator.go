@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"net/url"
@@ -196,6 +197,11 @@ func (o *operator) dial(ctx context.Context) (nc net.Conn, err error) {
 		if nc, err = dial(ctx, "tcp", addr); err == nil {
 			return nc, nil
 		}
+	}
+	// A node that freezes or dies in the handshake of TLS is away, as one that refuses the connection is.
+	away := []error{context.DeadlineExceeded, context.Canceled, io.EOF, io.ErrUnexpectedEOF}
+	if slices.Contains(away, err) {
+		err = &net.OpError{Op: "handshake", Net: "tcp", Err: err}
 	}
 	return nil, fmt.Errorf("no node at --addr: %w", err)
 }
