@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +18,8 @@ const (
 	transfers = 8
 	// keepEvery is the time between two renewals of views and locks.
 	keepEvery = 5 * time.Second
+	// maxSilence is how long views are renewed while the store takes no file. With their lease of 30 s, they end within a minute.
+	maxSilence = 25 * time.Second
 	// fullPiece is less than the size of a piece of records that ends because it is full.
 	fullPiece = 1 << 20
 	// maxClockWait is the longest of the doubling pauses in which a backup waits for the clock of a shard. Together they take a minute.
@@ -37,9 +38,19 @@ type run struct {
 	bytesPerSecond int64
 	m              Manifest
 	views          []view
-	opened         atomic.Bool      // there is a view
-	read           map[uint32]int64 // the index up to which each shard's log is read
-	archivedMS     atomic.Int64     // the end of the newest segment
+	tookFile       *atomic.Pointer[time.Time] // when the store last took a file
+	read           map[uint32]int64           // the index up to which each shard's log is read
+	archivedMS     atomic.Int64               // the end of the newest segment
+}
+
+func (r *Repository) newRun(source Source) *run {
+	watched, store := *r, &notingStore{Store: r.store}
+	watched.store = store
+	store.took.Store(new(time.Now()))
+	return &run{
+		Repository: &watched, tookFile: &store.took, bytesPerSecond: source.BytesPerSecond, read: make(map[uint32]int64),
+		cluster: &client{nodes: source.Nodes, token: rand.Text(), idle: make(chan *link, transfers+1)},
+	}
 }
 
 // Create takes a backup. If it fails, the next one uses the pieces that were written.
@@ -49,13 +60,11 @@ func (r *Repository) Create(ctx context.Context, source Source) (*Manifest, erro
 
 // create calls begun once the moment of the backup is fixed, and before the state is read.
 func (r *Repository) create(ctx context.Context, source Source, begun func(*run)) (*Manifest, error) {
-	b := &run{
-		Repository: r, cluster: &client{nodes: source.Nodes, token: rand.Text(), idle: make(chan *link, transfers+1)},
-		bytesPerSecond: source.BytesPerSecond, read: make(map[uint32]int64),
-	}
-	err := r.locked(ctx, lockBackup, lockPrune, func(ctx context.Context) error {
-		closeViews := b.keepViews(ctx)
-		defer closeViews()
+	b := r.newRun(source)
+	err := b.locked(ctx, lockBackup, lockPrune, func(ctx context.Context) error {
+		defer b.closeViews(ctx)
+		stopKeeping := every(ctx, keepEvery, b.keepViews)
+		defer stopKeeping()
 		if err := b.begin(ctx); err != nil {
 			return err
 		}
@@ -71,22 +80,19 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 	return &b.m, err
 }
 
-// keepViews renews the views until ctx ends or closeViews is called, and then closes them. It does not wait for
-// the backup to return, because a write to a file system that hangs does not end with ctx.
-func (b *run) keepViews(ctx context.Context) (closeViews func()) {
-	ctx, stop := context.WithCancel(ctx)
-	var keeping sync.WaitGroup
-	keeping.Go(func() {
-		for tick.Sleep(ctx, keepEvery) {
-			b.cluster.keep(ctx)
-		}
-		if b.opened.Load() {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), keepEvery)
-			defer cancel()
-			b.cluster.close(ctx)
-		}
-	})
-	return func() { stop(); keeping.Wait() }
+// keepViews renews the lease of the views, unless the store hangs. Views keep deleted data on the disks of the nodes.
+func (b *run) keepViews(ctx context.Context) {
+	if time.Since(*b.tookFile.Load()) < maxSilence {
+		b.cluster.keep(ctx)
+	}
+}
+
+func (b *run) closeViews(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), keepEvery)
+	defer cancel()
+	if len(b.views) > 0 {
+		b.cluster.close(ctx)
+	}
 }
 
 // begin does steps 1 and 2.
@@ -109,7 +115,6 @@ func (b *run) begin(ctx context.Context) error {
 			return err
 		}
 		b.views = append(b.views, v)
-		b.opened.Store(true)
 		b.read[s.ID] = v.index
 		momentMS = max(momentMS, v.clockMS)
 	}

@@ -325,6 +325,30 @@ func TestHangingStore(t *testing.T) {
 	})
 }
 
+// Views are renewed while the store takes any file, and not for long after the last one.
+func TestViewsOfSilentStore(t *testing.T) {
+	store := directory(t.TempDir())
+	must(Init(t.Context(), store, nil))
+	synctest.Test(t, func(t *testing.T) {
+		var renewed time.Time
+		b := (&Repository{store: store}).newRun(Source{Nodes: []Dialer{func(context.Context) (*admin.Conn, error) {
+			renewed = time.Now()
+			return nil, errors.New("no node")
+		}}})
+		stop := every(t.Context(), keepEvery, b.keepViews)
+		time.Sleep(time.Minute)
+		if err := b.store.Put(t.Context(), "piece", nil); err != nil {
+			t.Error(err)
+		}
+		took := time.Now()
+		time.Sleep(time.Hour)
+		stop()
+		if after := renewed.Sub(took); after < 15*time.Second || after > 25*time.Second {
+			t.Errorf("the last renewal is %v after the last file", after)
+		}
+	})
+}
+
 // A bucket that stops in the middle of a file gives an error.
 func TestStalledBucket(t *testing.T) {
 	s3 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -20,11 +20,9 @@ import (
 const (
 	lockBackup, lockPrune = locksDir + "/backup-", locksDir + "/prune-"
 	lockLife              = 5 * time.Minute
-	// maxSilence is how long work goes on while its lock cannot be renewed. So a store that hangs keeps no view open for a minute.
-	maxSilence = 50 * time.Second
 )
 
-var errLockLost = fmt.Errorf("the repository has not taken the renewal of a lock for %v", maxSilence)
+var errLockLost = fmt.Errorf("the repository has not taken the renewal of a lock for %v", lockLife/2)
 
 // locked calls do while it holds a lock. The context of do ends if the lock cannot be renewed in time.
 func (r *Repository) locked(ctx context.Context, own, other string, do func(context.Context) error) error {
@@ -56,24 +54,31 @@ func (r *Repository) locked(ctx context.Context, own, other string, do func(cont
 		}
 	}
 	held, lose := context.WithCancelCause(ctx)
-	lost := time.AfterFunc(maxSilence, func() { lose(errLockLost) })
-	var renewing sync.WaitGroup
-	defer func() {
-		lose(nil)
-		renewing.Wait()
-		lost.Stop()
-	}()
-	renewing.Go(func() {
-		for tick.Sleep(held, keepEvery) {
-			if renew(held) == nil {
-				lost.Reset(maxSilence)
-			}
+	defer lose(nil)
+	lost := time.AfterFunc(lockLife/2, func() { lose(errLockLost) })
+	defer lost.Stop()
+	stopRenewing := every(held, keepEvery, func(ctx context.Context) {
+		if renew(ctx) == nil {
+			lost.Reset(lockLife / 2)
 		}
 	})
+	defer stopRenewing()
 	if err = do(held); err != nil && errors.Is(context.Cause(held), errLockLost) {
 		return errLockLost // err says only that something was canceled
 	}
 	return err
+}
+
+// every calls f after each pause, until stop is called. stop waits for f.
+func every(ctx context.Context, pause time.Duration, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for tick.Sleep(ctx, pause) {
+			f(ctx)
+		}
+	})
+	return func() { cancel(); wg.Wait() }
 }
 
 // Expired returns the IDs of the backups that are neither among the last ones, nor the last of one of the last days that have a

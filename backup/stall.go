@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -12,6 +13,20 @@ import (
 // maxStall is how long a connection to a bucket may move no byte. Without a limit, one connection that hangs
 // would stop an archive for ever, or keep the views of a backup open. A slow link is not limited.
 const maxStall = time.Minute
+
+// notingStore notes when it last took a file.
+type notingStore struct {
+	Store
+	took atomic.Pointer[time.Time]
+}
+
+func (s *notingStore) Put(ctx context.Context, name string, content []byte) error {
+	err := s.Store.Put(ctx, name, content)
+	if err == nil {
+		s.took.Store(new(time.Now()))
+	}
+	return err
+}
 
 // watchedTransport returns a transport whose requests fail when their connection has moved no byte for stall.
 func watchedTransport(secure bool, stall time.Duration) (*http.Transport, error) {
