@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -169,7 +168,20 @@ func TestLostManifest(t *testing.T) {
 	must(r.Prune(ctx, []string{older.ID}))
 }
 
-// A restore is killed before each file that it reads: a copy of its directory stands for that. No node
+// A reader takes no lock. An archive that a prune deletes meanwhile is not damaged.
+func TestPruneBesideReader(t *testing.T) {
+	t.Parallel()
+	ctx, store := t.Context(), directory(t.TempDir())
+	at := smallArchive(t, store, nil)
+	r := must(Open(ctx, store))
+	m := must(r.Backups(ctx))[0]
+	must(r.Prune(ctx, []string{m.ID}))
+	if _, err := r.PointOf(ctx, m, at); err == nil || errors.Is(err, ErrDamaged) {
+		t.Error(err)
+	}
+}
+
+// A restore is killed after each piece: a copy of its directory stands for that. No node
 // starts on the copy, and the next restore into it succeeds.
 func TestRestoreKilled(t *testing.T) {
 	t.Parallel()
@@ -178,21 +190,16 @@ func TestRestoreKilled(t *testing.T) {
 	r := must(Open(t.Context(), store))
 	p := must(r.Find(t.Context(), "latest"))
 	var copies []string
-	var copying sync.Mutex // a restore reads several files at once
-	watched := must(Open(t.Context(), hooked{store, func(_, _ string, do func() error) error {
-		copying.Lock()
-		defer copying.Unlock()
-		if len(filesIn(dir)) > 0 {
-			var killed string
-			eventually(t, "the directory is copied", func() bool { // the databases delete files meanwhile
-				killed = t.TempDir()
-				return os.CopyFS(killed, os.DirFS(dir)) == nil
-			})
-			copies = append(copies, killed)
-		}
-		return do()
-	}}))
-	if err := restore(t, watched, p, dir); err != nil || len(copies) < 5 {
+	watched := must(Open(t.Context(), store))
+	watched.Progress = func(_, _ int64) {
+		var killed string
+		eventually(t, "the directory is copied", func() bool { // the databases delete files meanwhile
+			killed = t.TempDir()
+			return os.CopyFS(killed, os.DirFS(dir)) == nil
+		})
+		copies = append(copies, killed)
+	}
+	if err := restore(t, watched, p, dir); err != nil || len(copies) < 4 {
 		t.Fatalf("%d steps, %v", len(copies), err)
 	}
 	n := newTestNode(t)

@@ -7,7 +7,7 @@
 //	pieces/ab/abcd…          a piece of a shard's state or records (shard/backup.go), named by its SHA-256
 //	backups/ID.json          a manifest: the pieces of one backup; it is written last
 //	logs/ID/00000001.json    a segment: the pieces with the records of the next seconds after that backup
-//	….done                   the receipt of a manifest or a segment, which shows if that is lost
+//	….done                   a receipt: it shows that the manifest or segment of this name was written
 //	logs/ID/ab/abcd…         these pieces
 //	locks/…                  a backup or a prune that is under way
 //

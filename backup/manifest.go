@@ -83,10 +83,14 @@ func (r *Repository) Backups(ctx context.Context) (all []*Manifest, err error) {
 
 // segment returns the segment with the number n of the archive of m.
 func (r *Repository) segment(ctx context.Context, m *Manifest, n int) (s Segment, err error) {
-	if err = r.getJSON(ctx, segmentFile(m.ID, n), &s); errors.Is(err, fs.ErrNotExist) {
-		err = damaged(segmentFile(m.ID, n), "it is missing")
+	file := segmentFile(m.ID, n)
+	if err = r.getJSON(ctx, file, &s); !errors.Is(err, fs.ErrNotExist) {
+		return s, err
 	}
-	return s, err
+	if _, err := r.store.Get(ctx, manifestFile(m.ID)); errors.Is(err, fs.ErrNotExist) {
+		return s, fmt.Errorf("a prune has just deleted the backup %s", m.ID)
+	}
+	return s, damaged(file, "it is missing")
 }
 
 // ArchivedUntil returns the last moment that can be restored from m and its archive.
@@ -126,7 +130,10 @@ func (r *Repository) PointOf(ctx context.Context, m *Manifest, at time.Time) (*P
 // Find returns a point by its name: the ID of a backup, a time in RFC 3339, or "latest".
 func (r *Repository) Find(ctx context.Context, name string) (*Point, error) {
 	all, unread := r.Backups(ctx)
-	if name == "latest" && len(all) > 0 && unread == nil { // an older one must not pass for it
+	if name == "latest" && unread != nil { // an older one must not pass for it
+		return nil, fmt.Errorf("the latest moment is not known, but --at takes the ID of a backup: %w", unread)
+	}
+	if name == "latest" && len(all) > 0 {
 		return r.latest(ctx, all)
 	}
 	at, notTime := time.Parse(time.RFC3339, name)
@@ -155,7 +162,7 @@ func (r *Repository) latest(ctx context.Context, all []*Manifest) (*Point, error
 	if m := lastArchived(all); m != nil {
 		until, err := r.ArchivedUntil(ctx, m)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("the latest moment is not known, but --at takes a time or the ID of a backup: %w", err)
 		}
 		if until.After(newest.Time) {
 			return r.PointOf(ctx, m, until)

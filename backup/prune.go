@@ -117,7 +117,7 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 		if err != nil {
 			return err
 		}
-		var files []string // first receipts, then manifests, then pieces, so that no file is left without those that it names
+		var files []string // a manifest goes after its receipt and before its pieces, so that nothing looks lost
 		for _, m := range all {
 			if slices.Contains(ids, m.ID) {
 				if receipt := receiptOf(manifestFile(m.ID)); !beside[receipt].IsZero() {

@@ -101,7 +101,7 @@ func (c *client) try(ctx context.Context, idle chan *link, turn int64, within ti
 	return reply, err
 }
 
-// takeLink returns an idle connection of a turn, or nil. It closes those of other turns that it meets.
+// takeLink returns an idle connection to the node whose turn it is, or nil. It closes the other connections that it meets.
 func takeLink(idle chan *link, turn int64) *link {
 	for {
 		select {
@@ -116,7 +116,7 @@ func takeLink(idle chan *link, turn int64) *link {
 	}
 }
 
-// hangUp closes the idle connections.
+// hangUp closes all idle connections, because none has a negative turn.
 func (c *client) hangUp() { takeLink(c.idle, -1) }
 
 // overview is the cluster as a node knows it.
