@@ -15,14 +15,9 @@ import (
 	"millrace/stream/rdb"
 )
 
-const (
-	// builders is the number of large values that are loaded at once. Each has two batches under way, so more of them
-	// would fill the memtables of a node faster than it flushes them.
-	builders = 8
-	// stepOrder is in the name of a builder's position key. It must change whenever a value gives other steps, so that
-	// a value that another version has begun is loaded anew.
-	stepOrder = "b"
-)
+// builders is the number of large values that are loaded at once. Each has two batches under way, so more of them
+// would fill the memtables of a node faster than it flushes them.
+const builders = 8
 
 // builder makes a value that is too large for RESTORE with ordinary commands. They form a sequence of their own, and
 // one value always gives the same commands. So the load goes on in the middle of the value after an interruption.
@@ -47,7 +42,7 @@ func (im *Import) buildWith(k *rdb.Key, fill func(*builder)) error {
 	defer func() { <-im.building }()
 	b := &builder{key: string(k.Name)}
 	inFile := k.End.Offset > 0
-	name := fmt.Sprint(stepOrder, k.End.Offset)
+	name := fmt.Sprint(k.End.Offset)
 	if !inFile {
 		name = rand.Text()
 	}

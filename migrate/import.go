@@ -44,7 +44,7 @@ type Import struct {
 	paused bool     // a cut-over has paused its source
 	warned sync.Map // the kinds of left-out things that are in the log
 
-	building chan struct{} // has an element for each builder that is at work
+	building chan struct{} // has an element for each builder that is at work; all parts share it
 }
 
 // NewImport returns an Import whose connections end with ctx.
@@ -68,7 +68,7 @@ func (im *Import) split(ctx context.Context, source Redis) ([]*Import, error) {
 	parts := make([]*Import, len(masters))
 	for i, m := range masters {
 		parts[i] = NewImport(ctx, im.Options)
-		parts[i].source = m
+		parts[i].source, parts[i].building = m, im.building
 		if m.slots != nil {
 			parts[i].Log = im.Log.With("slots", m.slots.String())
 		}

@@ -25,11 +25,18 @@ const (
 	endFile        = "end"       // a cut-over asks the import to end
 )
 
+// spoolFormat must rise whenever a value or a command gives other steps. Position keys hold the numbers of steps, so
+// an import that went on with other steps would skip or repeat some. Version 0.1.0 has format 0.
+const spoolFormat = 1
+
+var errOtherFormat = errors.New("another version of millrace has begun the import of this spool: finish it with that version, or begin anew")
+
 // state is how far an import has come.
 type state struct {
-	ID      string     `json:"id"`      // of the import, in the names of its position keys
-	Source  string     `json:"source"`  // its ID of replication; empty until the snapshot is on disk
-	Cluster string     `json:"cluster"` // the ID of the target
+	Format  int        `json:"format"`
+	ID      string     `json:"id"`     // of the import, in the names of its position keys
+	Source  string     `json:"source"` // its ID of replication; empty until the snapshot is on disk
+	Cluster string     `json:"target"` // the ID of the target; 0.1.0 has another name for it, and so refuses this format
 	Match   Pattern    `json:"match"`
 	Loading checkpoint `json:"loading"`
 	Loaded  bool       `json:"loaded"` // the snapshot is in the target
@@ -120,7 +127,9 @@ func readState(dir string) (st state, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return st, nil
 	}
-	err = cmp.Or(err, json.Unmarshal(b, &st))
+	if err = cmp.Or(err, json.Unmarshal(b, &st)); err == nil && st.Format != spoolFormat {
+		err = errOtherFormat
+	}
 	return st, err
 }
 
@@ -215,6 +224,7 @@ func (s *spool) save() error {
 	if err := s.commands.Sync(); err != nil {
 		return err
 	}
+	s.state.Format = spoolFormat
 	return durable.Write(s.path(stateFile), func(w io.Writer) error { return json.NewEncoder(w).Encode(s.state) })
 }
 

@@ -162,6 +162,10 @@ func TestImportResumesItsLoad(t *testing.T) {
 		do(t, source, "XADD", "long", "*", "v", noise(4<<10))
 		do(t, source, "SET", fmt.Sprint("key", i), i)
 	}
+	do(t, source, "XGROUP", "CREATE", "long", "g", "0")
+	for i := range 200 {
+		do(t, source, "XREADGROUP", "GROUP", "g", fmt.Sprint("c", i%3), "COUNT", 7, "STREAMS", "long", ">")
+	}
 	link := startRelay(t, r.target.Options().Addr)
 	direct := r.addr
 	r.addr = "--addr=" + link.addr
