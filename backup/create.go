@@ -19,7 +19,7 @@ const (
 	// keepEvery is the time between two renewals of views and locks.
 	keepEvery = 5 * time.Second
 	// maxSilence is how long views are renewed while the store takes no file. With their lease of 30 s, they end within a minute.
-	maxSilence = 25 * time.Second
+	maxSilence = 20 * time.Second
 	// fullPiece is less than the size of a piece of records that ends because it is full.
 	fullPiece = 1 << 20
 	// maxClockWait is the longest of the doubling pauses in which a backup waits for the clock of a shard. Together they take a minute.
