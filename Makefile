@@ -140,8 +140,18 @@ migrate-size: ## Import a large Redis under load; prints rate, memory, lag and p
 backup-size: ## Back up and restore a large cluster under load; prints latencies, sizes and times (MIB=1024)
 	$(GO) test ./test/cluster -run TestBackupAtSize -count=1 -v -timeout 2h -backup-mib=$(or $(MIB),1024)
 
-backup-faults: ## Kill each node at each step of a backup, and fill the disk at more places of a restore
-	$(GO) test ./test/cluster -run 'TestBackupLosesNode|TestBackupOnFullDisk' -count=1 -v -timeout 30m -backup-faults
+backup-faults: ## Kill each node and the tool at each step of a backup; break, slow and fill its store
+	$(GO) test ./test/cluster -run 'TestBackup(LosesNode|OnFullDisk|ToolKilled|BucketFails|SlowBucket)' -count=1 -v -parallel 5 -timeout 30m -backup-faults
+
+backup-moments: ## Restore 100 moments of an archive, and print its lag at the default pace
+	$(GO) test ./test/cluster -run 'TestArchive$$' -count=1 -v -timeout 30m -archive-moments=100
+	$(GO) test ./test/cluster -run 'TestArchive$$' -count=1 -v -timeout 30m -archive-every=10s
+
+migrate-giant: ## Import one stream from a file, and print the memory of the tool (MIB=4096)
+	$(GO) test ./test/cluster -run TestImportGiantStream -count=1 -v -timeout 1h -giant-mib=$(or $(MIB),4096)
+
+mirror-lag: ## Print the lag of a mirror whose source takes 10,000 XADDs a second
+	$(GO) test ./test/cluster -run TestMirrorLag -count=1 -v -mirror-lag=90s
 
 mirror-drill: ## Fail over to a mirror and back, with faults in and between both clusters; needs namespaces (ROUNDS=50, APART=10m)
 	$(GO) test ./test/cluster -run TestMirrorDrill -count=1 -v -timeout 2h -lab -mirror-rounds=$(or $(ROUNDS),50) -mirror-apart=$(or $(APART),10m)
@@ -266,4 +276,4 @@ compose-test: image ## Three containers: write, kill the leader, check
 clean: ## Remove everything that make built, but not the secrets of make compose
 	rm -rf bin
 
-.PHONY: backup-faults backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean
+.PHONY: mirror-lag backup-moments migrate-giant backup-faults backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean

@@ -13,12 +13,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"millrace/admin"
 	"millrace/backup"
 )
 
-var backupFaults = flag.Bool("backup-faults", false, "run TestBackupLosesNode and TestBackupOnFullDisk with all their cases")
+var backupFaults = flag.Bool("backup-faults", false, "run all cases of the tests that break a backup")
 
 // beforePut is a store that calls a function before it writes a file.
 type beforePut struct {
@@ -44,8 +45,9 @@ func openRepository(t *testing.T, dir string, call func(name string)) *backup.Re
 	return r
 }
 
-// TestBackupLosesNode kills and restarts the leader of the meta group, or of a shard, before a file of a backup is written. The backup
-// is whole or has no manifest, its views are closed, and the next one succeeds. make backup-faults tries each file with each leader.
+// TestBackupLosesNode kills the leader of the meta group, or of a shard, before a file of a backup is written. The node starts again at once, or
+// only after the next backup. The backup is whole or has no manifest, its views are closed, and the next one succeeds.
+// make backup-faults tries each file with each leader.
 func TestBackupLosesNode(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -53,19 +55,27 @@ func TestBackupLosesNode(t *testing.T) {
 	waitReplicas(t, c, 3)
 	addNoise(t, c, 1000)
 	if !*backupFaults {
-		loseNode(t, c, 0, 2) // before the views are opened
-		loseNode(t, c, 2, 3) // after that, so that a view is lost
+		loseNode(t, c, 0, 2, staysDead) // before the views are opened
+		loseNode(t, c, 2, 3, restarts)  // after that, so that a view is lost
 		return
 	}
 	for shard := range uint32(3) {
-		for file := int64(1); loseNode(t, c, shard, file); {
+		for file := int64(1); loseNode(t, c, shard, file, restarts); {
 			file++
+		}
+		for _, file := range []int64{1, 2, 3, 8} { // a lost view costs 20 s, in which the backup waits for its node
+			loseNode(t, c, shard, file, staysDead)
 		}
 	}
 }
 
+// fate says whether a killed node starts again at once.
+type fate bool
+
+const restarts, staysDead fate = true, false
+
 // loseNode returns false if the backup has fewer files.
-func loseNode(t *testing.T, c *Cluster, shard uint32, file int64) bool {
+func loseNode(t *testing.T, c *Cluster, shard uint32, file int64, then fate) bool {
 	ctx, repo := t.Context(), t.TempDir()
 	mustExec(t, 0, "backup", "init", repo)
 	var source backup.Source
@@ -84,6 +94,9 @@ func loseNode(t *testing.T, c *Cluster, shard uint32, file int64) bool {
 	r := openRepository(t, repo, func(string) {
 		if files.Add(1) == file {
 			c.Kill(victim)
+			if then == staysDead {
+				return
+			}
 			if err := c.Launch(victim); err != nil {
 				t.Error(err)
 			}
@@ -96,10 +109,16 @@ func loseNode(t *testing.T, c *Cluster, shard uint32, file int64) bool {
 	if all, err := r.Backups(ctx); err != nil || (len(all) == 1) != (failure == nil) {
 		t.Fatalf("%d manifests, %v", len(all), err)
 	}
-	c.WaitHealthy()
-	noViews(t, c)
+	if then == restarts {
+		c.WaitHealthy()
+	}
+	noViews(t, others(c, victim)[0])
 	if failure != nil {
 		mustExec(t, 0, "backup", "create", repo, "--addr", addrList(c))
+	}
+	if then == staysDead {
+		c.Restart(victim)
+		c.WaitHealthy()
 	}
 	out := filepath.Join(t.TempDir(), "all.jsonl")
 	mustExec(t, 0, "export", out, "--from-backup", repo)
@@ -109,10 +128,16 @@ func loseNode(t *testing.T, c *Cluster, shard uint32, file int64) bool {
 	return more
 }
 
-// noViews waits until the leaders of two shards have no views: a node takes those of two backups, and no more.
-func noViews(t *testing.T, c *Cluster) {
-	conn := adminConn(t, c.Nodes[0])
+// noViews waits up to a minute until the leaders of two shards have no views: a node takes those of two backups, and no more.
+func noViews(t *testing.T, via *Node) {
+	conn := adminConn(t, via)
 	defer conn.Close()
+	began := time.Now()
+	defer func() {
+		if took := time.Since(began); took > time.Minute {
+			t.Errorf("views were open for %v", took)
+		}
+	}()
 	eventually(t, "no view is open", func() bool {
 		free := true
 		for _, words := range []string{"OPEN a 1", "OPEN a 2", "OPEN b 1", "OPEN b 2", "CLOSE a", "CLOSE b"} {
@@ -157,8 +182,8 @@ func bytesIn(dir string) (bytes int64) {
 	return bytes
 }
 
-// TestBackupOnFullDisk gives create, restore and verify --deep too little room. Each says so and ends, leaves nothing that
-// looks whole, and succeeds once there is room.
+// TestBackupOnFullDisk gives create, export, restore and verify --deep too little room. Each says so and ends, and leaves nothing that
+// looks whole. create and restore then succeed once there is room.
 func TestBackupOnFullDisk(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -184,6 +209,16 @@ func TestBackupOnFullDisk(t *testing.T) {
 	c.Close()
 	if err := os.CopyFS(repo, os.DirFS(disk)); err != nil {
 		t.Fatal(err)
+	}
+
+	small, resize := smallDisk(t)
+	resize(1 << 10)
+	for _, name := range []string{"all.rdb", "all.jsonl"} {
+		wantFull(nil, "export", filepath.Join(small, name), "--from-backup", repo)
+		wantFull([]string{"TMPDIR=" + small}, "export", filepath.Join(t.TempDir(), name), "--from-backup", repo)
+		if left, _ := os.ReadDir(small); len(left) > 0 {
+			t.Errorf("the export of %s has left %v", name, left)
+		}
 	}
 
 	// 4 KiB are full before the databases are open, 1 MiB in a WAL, and 6 MiB in a flush.

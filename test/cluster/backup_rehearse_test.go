@@ -38,9 +38,9 @@ func TestBackupAtSize(t *testing.T) {
 	create := func() { t.Logf("a backup took %v", tool("backup", "create", repo, "--addr", addrList(c))) }
 	tool("backup", "init", repo)
 	addNoise(t, c, *backupMiB<<8)
-	pacedWrites(t, c, "while compactions end", func() { time.Sleep(20 * time.Second) })
-	pacedWrites(t, c, "without a backup", func() { time.Sleep(20 * time.Second) })
-	pacedWrites(t, c, "beside a backup at 4 MiB/s", func() {
+	pacedWrites(t, c, 1000, "while compactions end", func() { time.Sleep(20 * time.Second) })
+	pacedWrites(t, c, 1000, "without a backup", func() { time.Sleep(20 * time.Second) })
+	pacedWrites(t, c, 1000, "beside a backup at 4 MiB/s", func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		other := filepath.Join(t.TempDir(), "other")
@@ -51,8 +51,8 @@ func TestBackupAtSize(t *testing.T) {
 			t.Errorf("%v\n%s", err, out)
 		}
 	})
-	pacedWrites(t, c, "without a backup, again", func() { time.Sleep(20 * time.Second) })
-	pacedWrites(t, c, "beside a backup", create)
+	pacedWrites(t, c, 1000, "without a backup, again", func() { time.Sleep(20 * time.Second) })
+	pacedWrites(t, c, 1000, "beside a backup", create)
 	addNoise(t, c, *backupMiB<<8/100)
 	create()
 	var backups []struct {
@@ -81,8 +81,8 @@ func addNoise(t *testing.T, c *Cluster, n int) {
 	}
 }
 
-// pacedWrites sends 10,000 XADDs a second to capped streams until work returns, and prints the times of their pipelines.
-func pacedWrites(t *testing.T, c *Cluster, when string, work func()) {
+// pacedWrites sends 10,000 XADDs a second to ten streams of about maxLen entries until work returns, and prints the times of their pipelines.
+func pacedWrites(t *testing.T, c *Cluster, maxLen int, when string, work func()) {
 	const writers, depth, every = 10, 10, 10 * time.Millisecond
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -96,7 +96,7 @@ func pacedWrites(t *testing.T, c *Cluster, when string, work func()) {
 				sent := time.Now()
 				if _, err := cl.Pipelined(t.Context(), func(p redis.Pipeliner) error {
 					for range depth {
-						p.Do(t.Context(), "XADD", fmt.Sprint("paced", w), "MAXLEN", "~", 1000, "*", "f", "v")
+						p.Do(t.Context(), "XADD", fmt.Sprint("paced", w), "MAXLEN", "~", maxLen, "*", "f", "v")
 					}
 					return nil
 				}); err != nil {

@@ -85,7 +85,10 @@ func watchLag(t *testing.T, repo string) (stop func()) {
 	}
 }
 
-var archiveMoments = flag.Int("archive-moments", 6, "moments that TestArchive restores")
+var (
+	archiveMoments = flag.Int("archive-moments", 6, "moments that TestArchive restores")
+	archiveEvery   = flag.String("archive-every", "300ms", "time between two segments of TestArchive")
+)
 
 // TestArchive archives a cluster under load, while a leader is killed and a shard is split. An ID has the time of its
 // record, so each moment must have exactly the entries up to it. The last one becomes a new cluster, which outlives its first node.
@@ -98,7 +101,7 @@ func TestArchive(t *testing.T) {
 	mustExec(t, 0, "acl", "set", "ann", "on", addr, "--yes")
 	mustExec(t, 0, "backup", "init", repo)
 	l := startLoad("archive", 8, c.Nodes[0].Addr.Client)
-	stop := background(t, c.bin, "backup", "archive", repo, addr, "--every=300ms")
+	stop := background(t, c.bin, "backup", "archive", repo, addr, "--every", *archiveEvery)
 	stopWatching := watchLag(t, repo)
 	type backup struct{ Time, Until time.Time }
 	var backups []backup

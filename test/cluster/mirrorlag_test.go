@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"flag"
+	"math"
+	"slices"
+	"testing"
+	"time"
+)
+
+var mirrorLag = flag.Duration("mirror-lag", 0, "run TestMirrorLag for this time")
+
+// TestMirrorLag prints how long an entry takes to appear in a mirror, while the source takes 10,000 XADDs a
+// second. Both sides have three nodes. make mirror-lag runs it.
+func TestMirrorLag(t *testing.T) {
+	if *mirrorLag == 0 {
+		t.Skip("needs -mirror-lag: see make mirror-lag")
+	}
+	a, b := Start(t, Options{}), Start(t, Options{})
+	waitReplicas(t, a, 3)
+	waitReplicas(t, b, 3)
+	mustExec(t, 0, "mirror", "create", "dc", "--prefix=paced", "--from", addrList(a), "--addr", addrList(b), "--yes")
+	source, mirror := client(a.Nodes[0].Addr.Client), client(b.Nodes[0].Addr.Client)
+	defer source.Close()
+	defer mirror.Close()
+	var lags []time.Duration
+	pacedWrites(t, a, math.MaxInt32, "at the source", func() {
+		for end := time.Now().Add(*mirrorLag); time.Now().Before(end); {
+			id, began := source.Do(t.Context(), "XADD", "paced0", "*", "f", "v").Val().(string), time.Now()
+			for len(mirror.XRange(t.Context(), "paced0", id, id).Val()) == 0 {
+				if time.Sleep(poll); time.Since(began) > time.Minute {
+					t.Fatal("the mirror is a minute behind")
+				}
+			}
+			lags = append(lags, time.Since(began).Round(time.Millisecond))
+		}
+	})
+	slices.Sort(lags)
+	t.Logf("the lag of %d entries: p50 %v, p99 %v, at most %v", len(lags), lags[len(lags)/2], lags[len(lags)*99/100], lags[len(lags)-1])
+}
