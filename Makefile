@@ -138,7 +138,7 @@ migrate-size: ## Import a large Redis under load; prints rate, memory, lag and p
 	$(GO) test ./test/cluster -run TestImportAtSize -count=1 -v -timeout 2h -import-mib=$(or $(MIB),1024) $(ARGS)
 
 backup-size: ## Back up and restore a large cluster under load; prints latencies, sizes and times (MIB=1024)
-	$(GO) test ./test/cluster -run TestBackupAtSize -count=1 -v -timeout 2h -backup-mib=$(or $(MIB),1024)
+	$(GO) test ./test/cluster -run TestBackupAtSize -count=1 -v -timeout 2h -backup-mib=$(or $(MIB),1024) $(ARGS)
 
 backup-faults: ## Kill each node and the tool at each step of a backup; break, slow and fill its store
 	$(GO) test ./test/cluster -run 'TestBackup(LosesNode|OnFullDisk|ToolKilled|BucketFails|SlowBucket)' -count=1 -v -parallel 5 -timeout 30m -backup-faults

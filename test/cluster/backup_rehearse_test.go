@@ -11,14 +11,19 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 )
 
-var backupMiB = flag.Int("backup-mib", 0, "run TestBackupAtSize, with so many MiB in entries of 4 KiB")
+var (
+	backupMiB   = flag.Int("backup-mib", 0, "run TestBackupAtSize, with so many MiB in entries of 4 KiB")
+	backupRates = flag.String("backup-rates", "4,8,16,64", "values of --rate at which it compares latencies for a minute")
+)
 
 // TestBackupAtSize takes a backup beside 10,000 XADDs a second, a second one after 1 % was added, and restores that. It prints
 // latencies, sizes and times. make backup-size runs it.
@@ -38,21 +43,11 @@ func TestBackupAtSize(t *testing.T) {
 	create := func() { t.Logf("a backup took %v", tool("backup", "create", repo, "--addr", addrList(c))) }
 	tool("backup", "init", repo)
 	addNoise(t, c, *backupMiB<<8)
-	pacedWrites(t, c, 1000, "while compactions end", func() { time.Sleep(20 * time.Second) })
-	pacedWrites(t, c, 1000, "without a backup", func() { time.Sleep(20 * time.Second) })
-	pacedWrites(t, c, 1000, "beside a backup at 4 MiB/s", func() {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-		defer cancel()
-		other := filepath.Join(t.TempDir(), "other")
-		tool("backup", "init", other)
-		slow := exec.CommandContext(ctx, c.bin, "backup", "create", other, "--rate=4", "--addr", addrList(c))
-		slow.Cancel = func() error { return slow.Process.Signal(os.Interrupt) }
-		if out, err := slow.CombinedOutput(); err != nil && ctx.Err() == nil {
-			t.Errorf("%v\n%s", err, out)
-		}
-	})
-	pacedWrites(t, c, 1000, "without a backup, again", func() { time.Sleep(20 * time.Second) })
-	pacedWrites(t, c, 1000, "beside a backup", create)
+	t.Log("while compactions end:", pacedWrites(t, c, 1000, func() { time.Sleep(20 * time.Second) }))
+	for rate := range strings.SplitSeq(*backupRates, ",") {
+		compareAtRate(t, c, rate)
+	}
+	t.Log("beside a whole backup:", pacedWrites(t, c, 1000, create))
 	addNoise(t, c, *backupMiB<<8/100)
 	create()
 	var backups []struct {
@@ -65,6 +60,35 @@ func TestBackupAtSize(t *testing.T) {
 	t.Logf("the second backup has %d MiB, and sent %d", backups[1].Bytes>>20, backups[1].NewBytes>>20)
 	c.Close()
 	t.Logf("the restore took %v", tool("backup", "restore", repo, filepath.Join(t.TempDir(), "data")))
+}
+
+// compareAtRate prints the latencies with and without a backup. They drift by more than a tenth within
+// minutes, so the backup is stopped and continued every three seconds.
+func compareAtRate(t *testing.T, c *Cluster, rate string) {
+	repo := filepath.Join(t.TempDir(), "repo")
+	mustExec(t, 0, "backup", "init", repo)
+	defer os.RemoveAll(repo)
+	tool := exec.Command(c.bin, "backup", "create", repo, "--rate", rate, "--addr", addrList(c))
+	if err := tool.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer tool.Wait()
+	defer tool.Process.Signal(os.Interrupt)
+	var with, without latencies
+	turn := func(sum *latencies, then os.Signal) {
+		l := pacedWrites(t, c, 1000, func() { time.Sleep(3 * time.Second) })
+		sum.times, sum.took = append(sum.times, l.times...), sum.took+l.took
+		tool.Process.Signal(then)
+	}
+	for range 10 {
+		turn(&with, syscall.SIGSTOP)
+		turn(&without, syscall.SIGCONT)
+	}
+	if done, _ := filepath.Glob(filepath.Join(repo, "backups", "*")); len(done) > 0 {
+		t.Logf("--rate %s needs more data, because the backup has ended", rate)
+		return
+	}
+	t.Logf("--rate %s, %.1f MiB/s written\nwith:    %v\nwithout: %v", rate, float64(bytesIn(repo)>>20)/with.took.Seconds(), with, without)
 }
 
 // addNoise adds n entries of 4 KiB to 100 streams.
@@ -81,9 +105,23 @@ func addNoise(t *testing.T, c *Cluster, n int) {
 	}
 }
 
-// pacedWrites sends 10,000 XADDs a second to ten streams of about maxLen entries until work returns, and prints the times of their pipelines.
-func pacedWrites(t *testing.T, c *Cluster, maxLen int, when string, work func()) {
-	const writers, depth, every = 10, 10, 10 * time.Millisecond
+// latencies are the times of the pipelines of pacedWrites.
+type latencies struct {
+	times []time.Duration
+	took  time.Duration
+}
+
+// pacedDepth is the number of XADDs in such a pipeline.
+const pacedDepth = 10
+
+func (l latencies) String() string {
+	all := slices.Sorted(slices.Values(l.times))
+	return fmt.Sprintf("%.0f XADDs a second, p50 %v, p99 %v", float64(pacedDepth*len(all))/l.took.Seconds(), all[len(all)/2], all[len(all)*99/100])
+}
+
+// pacedWrites sends 10,000 XADDs a second to ten streams of about maxLen entries, until work returns.
+func pacedWrites(t *testing.T, c *Cluster, maxLen int, work func()) (l latencies) {
+	const writers, every = 10, 10 * time.Millisecond
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	times, began := make([][]time.Duration, writers), time.Now()
@@ -91,16 +129,17 @@ func pacedWrites(t *testing.T, c *Cluster, maxLen int, when string, work func())
 		running.Go(func() {
 			cl := client(c.Nodes[w%len(c.Nodes)].Addr.Client)
 			defer cl.Close()
+			cl.Ping(t.Context()) // so that no time includes the connecting
 			for next := began.Add(every * time.Duration(w) / writers); ctx.Err() == nil; next = next.Add(every) {
 				time.Sleep(time.Until(next))
 				sent := time.Now()
 				if _, err := cl.Pipelined(t.Context(), func(p redis.Pipeliner) error {
-					for range depth {
+					for range pacedDepth {
 						p.Do(t.Context(), "XADD", fmt.Sprint("paced", w), "MAXLEN", "~", maxLen, "*", "f", "v")
 					}
 					return nil
 				}); err != nil {
-					t.Errorf("%s: %v", when, err)
+					t.Error(err)
 				}
 				times[w] = append(times[w], time.Since(sent).Round(10*time.Microsecond))
 			}
@@ -109,10 +148,10 @@ func pacedWrites(t *testing.T, c *Cluster, maxLen int, when string, work func())
 	defer func() { // also if work ends the test
 		stop()
 		running.Wait()
-		all := slices.Sorted(slices.Values(slices.Concat(times...)))
-		t.Logf("%s: %.0f XADDs a second, p50 %v, p99 %v", when, float64(depth*len(all))/time.Since(began).Seconds(), all[len(all)/2], all[len(all)*99/100])
+		l = latencies{slices.Concat(times...), time.Since(began)}
 	}()
 	work()
+	return l
 }
 
 // TestRestoreToOtherSizes restores a backup of three nodes to five nodes with twice the shards, and a backup

@@ -24,7 +24,7 @@ func TestMirrorLag(t *testing.T) {
 	defer source.Close()
 	defer mirror.Close()
 	var lags []time.Duration
-	pacedWrites(t, a, math.MaxInt32, "at the source", func() {
+	writes := pacedWrites(t, a, math.MaxInt32, func() {
 		for end := time.Now().Add(*mirrorLag); time.Now().Before(end); {
 			id, began := source.Do(t.Context(), "XADD", "paced0", "*", "f", "v").Val().(string), time.Now()
 			for len(mirror.XRange(t.Context(), "paced0", id, id).Val()) == 0 {
@@ -35,6 +35,7 @@ func TestMirrorLag(t *testing.T) {
 			lags = append(lags, time.Since(began).Round(time.Millisecond))
 		}
 	})
+	t.Log("at the source:", writes)
 	slices.Sort(lags)
 	t.Logf("the lag of %d entries: p50 %v, p99 %v, at most %v", len(lags), lags[len(lags)/2], lags[len(lags)*99/100], lags[len(lags)-1])
 }
