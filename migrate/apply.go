@@ -53,7 +53,7 @@ func (im *Import) apply(b []byte, at *place) (n int, err error) {
 		n += size
 		r.number = r.at.Offset
 		r.at.Offset += int64(size)
-		if err := r.take(plainHashSet(words)); err != nil {
+		if err := r.take(plainHashCommand(words)); err != nil {
 			return 0, cmp.Or(r.flush(), err)
 		}
 	}

@@ -28,7 +28,7 @@ func stepsOf(im *Import, lines string) (string, error) {
 	im.Log = slog.New(slog.DiscardHandler)
 	r := &round{Import: im, steps: make(map[uint16][]step)}
 	for line := range strings.SplitSeq(lines, ";") {
-		if err := r.take(plainHashSet(strings.Fields(line))); err != nil {
+		if err := r.take(plainHashCommand(strings.Fields(line))); err != nil {
 			return "", err
 		}
 	}
@@ -50,6 +50,7 @@ func TestSteps(t *testing.T) {
 		"XADD s IDMP 1 limit MINID = 5 LIMIT 9 7-0 f v": "XADD s MINID = 5 7-0 f v; XIDMPRECORD s 1 limit 7-0",
 		"XADD s IDMPAUTO p MAXLEN 5 7-0 limit 9":        "XADD s MAXLEN 5 7-0 limit 9",
 		"HSETEX s KEEPTTL FIELDS 1 a 2.5":               "HSET s a 2.5",
+		"HGETDEL s FIELDS 2 a b":                        "HDEL s a b",
 		"MSETEX 3 s1 a other b s2 c NX PXAT 4":          "SET s1 a PXAT 4; SET s2 c PXAT 4",
 		"UNLINK s1 other s2":                            "DEL s1; DEL s2",
 		"MULTI; PING; INCR s; PUBLISH s x; EXEC":        "INCR s",

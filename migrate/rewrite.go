@@ -48,11 +48,16 @@ func optionLength(words []string) int {
 	return 1
 }
 
-// plainHashSet returns HSET for "HSETEX key KEEPTTL FIELDS 1 field value", which stands for an HINCRBYFLOAT.
-// It returns other commands as they are.
-func plainHashSet(words []string) []string {
-	if len(words) == 7 && strings.EqualFold(words[0], "HSETEX") && strings.EqualFold(words[2], "KEEPTTL") {
+// plainHashCommand returns the equal of two commands that Millrace lacks, and other commands as they are:
+//
+//	HSETEX key KEEPTTL FIELDS 1 field value    HSET; it stands for an HINCRBYFLOAT
+//	HGETDEL key FIELDS n field …               HDEL; Redis sends that by itself, but Valkey does not
+func plainHashCommand(words []string) []string {
+	switch {
+	case len(words) == 7 && strings.EqualFold(words[0], "HSETEX") && strings.EqualFold(words[2], "KEEPTTL"):
 		return []string{"HSET", words[1], words[5], words[6]}
+	case len(words) > 4 && strings.EqualFold(words[0], "HGETDEL"):
+		return append([]string{"HDEL", words[1]}, words[4:]...)
 	}
 	return words
 }
