@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"millrace/admin"
 	"millrace/internal/tick"
 )
 
@@ -39,6 +40,7 @@ type run struct {
 	m              Manifest
 	views          []view
 	tookFile       *atomic.Pointer[time.Time] // when the store last took a file
+	silent         atomic.Bool                // the store has been silent for maxSilence
 	read           map[uint32]int64           // the index up to which each shard's log is read
 	archivedMS     atomic.Int64               // the end of the newest segment
 }
@@ -72,18 +74,24 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 		if err := b.copyState(ctx); err != nil {
 			return err
 		}
-		if err := r.present(ctx, b.m.pieces(), piecesDir); err != nil {
+		if err := b.present(ctx, b.m.pieces(), piecesDir); err != nil {
 			return err
 		}
-		return r.publish(ctx, manifestFile(b.m.ID), &b.m)
+		return b.publish(ctx, manifestFile(b.m.ID), &b.m)
 	})
+	if b.silent.Load() && admin.Refused(err, "ERR") { // a node has probably closed its views, and cannot know why
+		err = fmt.Errorf("the repository took no file for more than %v, and then: %w", maxSilence, err)
+	}
 	return &b.m, err
 }
 
 // keepViews renews the lease of the views, unless the store hangs. Views keep deleted data on the disks of the nodes.
+// The renewals of the lock count as files, so that a backup without new pieces keeps its views.
 func (b *run) keepViews(ctx context.Context) {
 	if time.Since(*b.tookFile.Load()) < maxSilence {
 		b.cluster.keep(ctx)
+	} else {
+		b.silent.Store(true)
 	}
 }
 

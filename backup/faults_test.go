@@ -314,7 +314,7 @@ func (h *hangingStore) Delete(ctx context.Context, _ string) error {
 	return ctx.Err()
 }
 
-// Work on a store that hangs ends before its lock is void, and says why. That also ends the renewal of its views.
+// Work on a store that hangs ends before its lock is void, and says why.
 func TestHangingStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, began := &Repository{store: &hangingStore{}}, time.Now()

@@ -130,10 +130,10 @@ func (r *Repository) PointOf(ctx context.Context, m *Manifest, at time.Time) (*P
 // Find returns a point by its name: the ID of a backup, a time in RFC 3339, or "latest".
 func (r *Repository) Find(ctx context.Context, name string) (*Point, error) {
 	all, unread := r.Backups(ctx)
-	if name == "latest" && unread != nil { // an older one must not pass for it
+	if name == "latest" && errors.Is(unread, ErrDamaged) {
 		return nil, fmt.Errorf("the latest moment is not known, but --at takes the ID of a backup: %w", unread)
 	}
-	if name == "latest" && len(all) > 0 {
+	if name == "latest" && len(all) > 0 && unread == nil { // an older one must not pass for it
 		return r.latest(ctx, all)
 	}
 	at, notTime := time.Parse(time.RFC3339, name)
