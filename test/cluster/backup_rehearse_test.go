@@ -88,6 +88,9 @@ func compareAtRate(t *testing.T, c *Cluster, rate string) {
 		t.Logf("--rate %s needs more data, because the backup has ended", rate)
 		return
 	}
+	if locks, _ := filepath.Glob(filepath.Join(repo, "locks", "*")); len(locks) == 0 {
+		t.Fatalf("the backup with --rate %s has failed", rate)
+	}
 	t.Logf("--rate %s, %.1f MiB/s written\nwith:    %v\nwithout: %v", rate, float64(bytesIn(repo)>>20)/with.took.Seconds(), with, without)
 }
 

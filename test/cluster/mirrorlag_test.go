@@ -26,7 +26,11 @@ func TestMirrorLag(t *testing.T) {
 	var lags []time.Duration
 	writes := pacedWrites(t, a, math.MaxInt32, func() {
 		for end := time.Now().Add(*mirrorLag); time.Now().Before(end); {
-			id, began := source.Do(t.Context(), "XADD", "paced0", "*", "f", "v").Val().(string), time.Now()
+			id, err := source.Do(t.Context(), "XADD", "paced0", "*", "f", "v").Text()
+			if err != nil {
+				t.Fatal(err)
+			}
+			began := time.Now()
 			for len(mirror.XRange(t.Context(), "paced0", id, id).Val()) == 0 {
 				if time.Sleep(poll); time.Since(began) > time.Minute {
 					t.Fatal("the mirror is a minute behind")
