@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -239,6 +240,11 @@ func clusterSlots(v clusterView) resp.Value {
 // CLUSTER SHARDS. In Redis Cluster a shard is a master with its slots, and some clients
 // keep only one shard for each master. So all shards that one node leads are shown as one.
 func clusterShards(v clusterView) resp.Value {
+	standIn := v.standIn()
+	v.leader = slices.Clone(v.leader)
+	for i, id := range v.leader {
+		v.leader[i] = cmp.Or(id, standIn)
+	}
 	text := resp.BulkString
 	var out []resp.Value
 	for _, led := range v.byLeader() {
@@ -272,13 +278,13 @@ func clusterShards(v clusterView) resp.Value {
 }
 
 // byLeader returns the indexes of the shards, grouped by leader, in the order of the first
-// shard of each group. A shard without a known leader is a group of its own. For example,
-// leaders A, B, A give the groups 0 2 and 1.
+// shard of each group. For example, leaders
+// A, B, A give the groups 0 2 and 1.
 func (v clusterView) byLeader() (out [][]int) {
 	at := make(map[string]int)
 	for i, id := range v.leader {
 		j, ok := at[id]
-		if !ok || id == "" {
+		if !ok {
 			at[id] = len(out)
 			out = append(out, []int{i})
 			continue
@@ -304,12 +310,24 @@ type nodeLine struct {
 	text       string
 }
 
+// standIn returns the master to which CLUSTER NODES and SHARDS give the slots of shards without a known leader: a live one, if there is
+// one. It forwards their commands. A client that found no master for a slot would never ask again, because no node sends MOVED.
+func (v clusterView) standIn() (id string) {
+	for _, n := range v.nodes {
+		if v.master(n.ID) == "" && (id == "" || n.Alive && !v.byID[id].Alive) {
+			id = n.ID
+		}
+	}
+	return id
+}
+
 func (v clusterView) lines() []nodeLine {
 	var out []nodeLine
+	standIn := v.standIn()
 	for _, n := range v.nodes {
 		var slots []string
 		for i, s := range v.shards {
-			if v.leader[i] == n.ID {
+			if cmp.Or(v.leader[i], standIn) == n.ID {
 				for _, run := range s.Slots {
 					slots = append(slots, slotRange(run))
 				}

@@ -529,6 +529,41 @@ func TestClusterReplicas(t *testing.T) {
 	}
 }
 
+// CLUSTER NODES and SHARDS give each slot to one master, also during an election. The node a is dead.
+func TestClusterNodesWithoutLeader(t *testing.T) {
+	for leaders, want := range map[[2]string]string{
+		{"b", "c"}: "a[] b[0-9] c[10-19]",
+		{"", "c"}:  "a[] b[] c[0-9 10-19]",
+		{"a", ""}:  "a[0-9 10-19] b[] c[]",
+		{"", ""}:   "a[] b[0-9 10-19] c[]",
+	} {
+		v := clusterView{self: "c", leader: leaders[:], byID: map[string]NodeInfo{}}
+		for _, id := range []string{"a", "b", "c"} {
+			v.byID[id] = NodeInfo{ID: id, Alive: id != "a"}
+			v.nodes = append(v.nodes, v.byID[id])
+		}
+		for _, run := range []SlotRange{{First: 0, Last: 9}, {First: 10, Last: 19}} {
+			v.shards = append(v.shards, ShardInfo{Slots: []SlotRange{run}, Replicas: []string{"a", "b", "c"}})
+		}
+		var got []string
+		for _, l := range v.lines() {
+			slots := strings.Fields(l.text)[8:]
+			got = append(got, l.id+"["+strings.Join(slots, " ")+"]")
+			if len(slots) > 0 && l.master != "-" {
+				t.Errorf("%q: a replica has slots: %s", leaders, l.text)
+			}
+		}
+		for _, s := range clusterShards(v).Elems {
+			if text := string(resp.Encode(s, 2)); strings.Count(text, "master") != 1 {
+				t.Errorf("%q: CLUSTER SHARDS has %q", leaders, text)
+			}
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%q: %s, want %s", leaders, got, want)
+		}
+	}
+}
+
 func TestRate(t *testing.T) {
 	s := newStats(nil)
 	if c, in, out := s.rate.perSecond(); c != 0 || in != 0 || out != 0 {
