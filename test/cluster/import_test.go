@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -316,8 +317,15 @@ func TestImportRedisCluster(t *testing.T) {
 	eventually(t, "the replica has all writes", func() bool { return low.Wait(t.Context(), 1, 0).Val() == 1 })
 	r.follow(from)
 	r.arrives(low, "{b}mark")
-	do(t, heir, "CLUSTER", "FAILOVER")
-	eventually(t, "a failover", func() bool { return infoHas(t, heir, "role:master") && infoHas(t, low, "role:slave") })
+	var asked time.Time
+	eventually(t, "a failover", func() bool {
+		// Redis gives up after 5 s if heir and high have not met yet, because heir then lacks a vote.
+		if time.Since(asked) > 6*time.Second {
+			heir.ClusterFailover(t.Context())
+			asked = time.Now()
+		}
+		return infoHas(t, heir, "role:master") && infoHas(t, low, "role:slave")
+	})
 	write(heir, "{b}")
 	write(high, "{a}")
 	r.arrives(heir, "{b}mark")
