@@ -147,8 +147,9 @@ func (w *watchedLog) addLocked(index uint64, size int64) {
 
 // fullLocked reports whether the log is over its bound and a snapshot is worth its cost.
 // It is when truncating would free something, which is not so while a replica needs the
-// records beyond the bound. It is also when much was written since the last snapshot,
-// because a start would have to go through all of that.
+// records beyond the bound, or while the last minTrailing records alone fill the log. It is
+// also when much was written since the last snapshot, because a start would have to go
+// through all of that.
 func (w *watchedLog) fullLocked() bool {
 	if w.bytes < w.limits.LogBytes && w.records < w.limits.LogRecords {
 		return false
@@ -157,7 +158,19 @@ func (w *watchedLog) fullLocked() bool {
 		return true
 	}
 	records, bytes := w.keptLocked()
-	return w.records-records >= w.limits.LogRecords/4 || w.bytes-bytes >= w.limits.LogBytes/4
+	records, bytes = max(records, minTrailing), max(bytes, w.minTrailingBytesLocked())
+	return w.records >= records+w.limits.LogRecords/4 || w.bytes >= bytes+w.limits.LogBytes/4
+}
+
+// minTrailingBytesLocked returns the bytes of the segments that hold the last minTrailing
+// records.
+func (w *watchedLog) minTrailingBytesLocked() (bytes int64) {
+	var records uint64
+	for i := len(w.segments) - 1; i >= 0 && records < minTrailing; i-- {
+		records += w.segments[i].records
+		bytes += w.segments[i].bytes
+	}
+	return bytes
 }
 
 // marked notes that a snapshot of our own covers the log up to index.
@@ -241,6 +254,14 @@ func (w *watchedLog) DeleteRange(lo, hi uint64) error {
 			w.records -= w.segments[n].records
 		}
 		w.segments = append(w.segments[:0], w.segments[n:]...)
+		if len(w.segments) > 0 {
+			// A segment that is cut in two keeps its bytes. They are too many by less than
+			// segmentBytes, because only its last record can be larger.
+			s := &w.segments[0]
+			left := min(s.records, s.last-hi)
+			w.records -= s.records - left
+			s.records = left
+		}
 		return nil
 	}
 	// The tail, or everything. A segment that is cut in two goes as a whole, because the

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"millrace/call"
 )
 
 // The records that the least advanced replica needs are kept while it answers, and so are
@@ -124,10 +126,51 @@ func TestLogIsCountedAtStart(t *testing.T) {
 		c.start("a")
 	}
 	c.truncated("a", 1)
-	if got := c.leader().shard.Status().LogRecords; got > bound {
-		t.Errorf("%d records counted", got)
-	}
+	// A stop may have cut each earlier snapshot short. Then the truncation is under way now.
+	l := c.leader()
+	c.eventually("the count is within the bound", func() bool { return l.shard.Status().LogRecords <= bound })
 	c.fill(5, 10)
+}
+
+// A log that was truncated as far as Raft goes is not full. Otherwise an idle shard would take
+// one snapshot after another.
+func TestTruncatedLogIsNotFull(t *testing.T) {
+	for _, tc := range []struct {
+		name           string
+		bound, written uint64 // records
+		size           int    // of each record
+	}{
+		{"a bound below one segment", 100, 164, 10},
+		{"a bound of one segment", segmentRecords, segmentRecords, 10},
+		{"many segments", 1000, 1000, 10},
+		{"the largest records", 65536, minTrailing + 1, call.MaxBytes},
+		{"the largest records and the least bound", 64, minTrailing + 1, call.MaxBytes},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			l := Limits{LogRecords: tc.bound, TrailingRecords: tc.bound / 4}.withDefaults()
+			needs := newRetention(newStopwatch(), time.Hour)
+			w := &watchedLog{LogStore: &deletedTo{}, limits: &l, needs: needs, scarce: func() bool { return false }}
+			data, first, last := make([]byte, tc.size), uint64(1), uint64(0)
+			for range 3 {
+				for range tc.written {
+					last++
+					w.account([]*raft.Log{{Index: last, Data: data}})
+				}
+				if !w.full() {
+					t.Fatalf("the log from %d to %d is not full", first, last)
+				}
+				kept := max(minTrailing, w.trailing())
+				if err := w.DeleteRange(first, last-kept); err != nil {
+					t.Fatal(err)
+				}
+				first = last - kept + 1
+				w.marked(last)
+				if records, _ := w.size(); records != kept || w.full() {
+					t.Fatalf("the log from %d to %d: %d records counted, full: %v", first, last, records, w.full())
+				}
+			}
+		})
+	}
 }
 
 // deletedTo is a log that notes the end of the last deletion.
