@@ -58,6 +58,8 @@ func newWatchedLog(sh *shared, needs *retention, o logObserver) *watchedLog {
 	}
 }
 
+// segment sums up consecutive records. All but the last have less than segmentBytes together.
+// After a part of them is deleted, records is exact, and bytes is too high by segmentBytes at most.
 type segment struct {
 	last    uint64 // index of its last record
 	bytes   int64
@@ -158,8 +160,8 @@ func (w *watchedLog) fullLocked() bool {
 		return true
 	}
 	records, bytes := w.keptLocked()
-	records, bytes = max(records, minTrailing), max(bytes, w.minTrailingBytesLocked())
-	return w.records >= records+w.limits.LogRecords/4 || w.bytes >= bytes+w.limits.LogBytes/4
+	bytes = max(bytes, w.minTrailingBytesLocked())
+	return w.records-records >= w.limits.LogRecords/4 || w.bytes-bytes >= w.limits.LogBytes/4
 }
 
 // minTrailingBytesLocked returns the bytes of the segments that hold the last minTrailing
@@ -246,32 +248,45 @@ func (w *watchedLog) DeleteRange(lo, hi uint64) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n := len(w.segments); n == 0 || hi < w.segments[n-1].last {
-		// The head: segments go that are deleted as a whole.
-		n := 0
-		for ; n < len(w.segments) && w.segments[n].last <= hi; n++ {
-			w.bytes -= w.segments[n].bytes
-			w.records -= w.segments[n].records
-		}
-		w.segments = append(w.segments[:0], w.segments[n:]...)
-		if len(w.segments) > 0 {
-			// A segment that is cut in two keeps its bytes. They are too many by less than
-			// segmentBytes, because only its last record can be larger.
-			s := &w.segments[0]
-			left := min(s.records, s.last-hi)
-			w.records -= s.records - left
-			s.records = left
-		}
-		return nil
-	}
-	// The tail, or everything. A segment that is cut in two goes as a whole, because the
-	// account need not be exact.
-	for n := len(w.segments); n > 0 && w.segments[n-1].last >= lo; n-- {
-		w.bytes -= w.segments[n-1].bytes
-		w.records -= w.segments[n-1].records
-		w.segments = w.segments[:n-1]
+	if n := len(w.segments); n > 0 && hi < w.segments[n-1].last {
+		w.forgetHeadLocked(hi)
+	} else {
+		w.forgetTailLocked(lo)
 	}
 	return nil
+}
+
+// forgetHeadLocked takes the records up to hi out of the account. A later record must be there.
+func (w *watchedLog) forgetHeadLocked(hi uint64) {
+	n := 0
+	for ; w.segments[n].last <= hi; n++ {
+		w.shrinkLocked(&w.segments[n], 0, 0)
+	}
+	w.segments = slices.Delete(w.segments, 0, n)
+	s := &w.segments[0]
+	w.shrinkLocked(s, s.last-hi, s.bytes)
+}
+
+// forgetTailLocked takes the records from lo on out of the account.
+func (w *watchedLog) forgetTailLocked(lo uint64) {
+	for n := len(w.segments); n > 0 && w.segments[n-1].last >= lo; n-- {
+		s := &w.segments[n-1]
+		if deleted := s.last - lo + 1; deleted < s.records {
+			w.shrinkLocked(s, s.records-deleted, segmentBytes)
+			s.last = lo - 1
+			return
+		}
+		w.shrinkLocked(s, 0, 0)
+		w.segments = w.segments[:n-1]
+	}
+}
+
+// shrinkLocked leaves s with at most so many records and bytes.
+func (w *watchedLog) shrinkLocked(s *segment, records uint64, bytes int64) {
+	records, bytes = min(records, s.records), min(bytes, s.bytes)
+	w.records -= s.records - records
+	w.bytes -= s.bytes - bytes
+	s.records, s.bytes = records, bytes
 }
 
 // keepsFrom returns the first record that must stay, according to the account. head

@@ -144,7 +144,7 @@ func TestTruncatedLogIsNotFull(t *testing.T) {
 		{"a bound of one segment", segmentRecords, segmentRecords, 10},
 		{"many segments", 1000, 1000, 10},
 		{"the largest records", 65536, minTrailing + 1, call.MaxBytes},
-		{"the largest records and the least bound", 64, minTrailing + 1, call.MaxBytes},
+		{"the largest records and the least bound", 64, minTrailing + 1, call.MaxBytes + 100},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := Limits{LogRecords: tc.bound, TrailingRecords: tc.bound / 4}.withDefaults()
@@ -170,6 +170,32 @@ func TestTruncatedLogIsNotFull(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A replica that had to delete the end of its log may lead later. Then it keeps what another
+// replica needs from before that place.
+func TestDeletedTailLeavesNoGap(t *testing.T) {
+	l := Limits{LogRecords: 1000, TrailingRecords: 1}.withDefaults()
+	needs, below := newRetention(newStopwatch(), time.Hour), &deletedTo{}
+	w := &watchedLog{LogStore: below, limits: &l, needs: needs, scarce: func() bool { return false }}
+	write := func(first, last uint64, size int) {
+		for i := first; i <= last; i++ {
+			w.account([]*raft.Log{{Index: i, Data: make([]byte, size)}})
+		}
+	}
+	write(1, 500, 1)
+	write(501, 502, call.MaxBytes)
+	if err := w.DeleteRange(491, 502); err != nil {
+		t.Fatal(err)
+	}
+	if records, bytes := w.size(); records != 490 || bytes > 490+segmentBytes {
+		t.Errorf("%d records and %d bytes counted, want 490 of one byte", records, bytes)
+	}
+	write(491, 1000, 1)
+	needs.pin(300)
+	if err := w.DeleteRange(1, 990); err != nil || below.hi != segmentRecords {
+		t.Errorf("deleted up to %d, want the first segment: %v", below.hi, err)
 	}
 }
 
