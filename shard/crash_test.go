@@ -192,7 +192,7 @@ func TestCrashAlone(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.fsOf = func(string) vfs.FS { return cr.fs }
 	c.tune = func(id string, cfg *Config) {
-		smallLogs(40)(id, cfg)
+		smallLogs(20)(id, cfg) // a snapshot for every five records
 		cfg.Limits.RecordBytes = 300
 		// A power cut takes time here.
 		cfg.Timing.LogStall = testPatience

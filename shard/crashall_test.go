@@ -105,7 +105,7 @@ func TestCrashAll(t *testing.T) {
 	rng := rand.New(rand.NewPCG(14, 1))
 	c := newTestCluster(t, "a", "b", "c")
 	c.fsOf = func(string) vfs.FS { return vfs.NewCrashableMem() }
-	c.tune = smallLogs(40)
+	c.tune = smallLogs(20) // a snapshot for every five records
 	c.startAll()
 	w := &counting{acked: make([]atomic.Int64, 6)}
 	var snapshots uint64
