@@ -317,9 +317,14 @@ func TestImportRedisCluster(t *testing.T) {
 	eventually(t, "the replica has all writes", func() bool { return low.Wait(t.Context(), 1, 0).Val() == 1 })
 	r.follow(from)
 	r.arrives(low, "{b}mark")
+	// heir needs the vote of high. Redis repeats a lost election only after 20 s.
+	eventually(t, "heir and high know each other", func() bool {
+		return strings.Contains(high.ClusterNodes(t.Context()).Val(), "slave "+low.ClusterMyID(t.Context()).Val()) &&
+			strings.Contains(heir.ClusterNodes(t.Context()).Val(), "connected 8192-16383")
+	})
 	var asked time.Time
 	eventually(t, "a failover", func() bool {
-		// Redis gives up after 5 s if heir and high have not met yet, because heir then lacks a vote.
+		// Redis gives up a failover that takes longer than 5 s.
 		if time.Since(asked) > 6*time.Second {
 			heir.ClusterFailover(t.Context())
 			asked = time.Now()
