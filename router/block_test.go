@@ -571,9 +571,11 @@ func TestShortBlockIsLookedAt(t *testing.T) {
 		}
 		return fault{}
 	})
+	began := time.Now()
 	c.want("XREAD BLOCK 1 STREAMS "+s+" 0", fmt.Sprintf(`[["%s", [["1-1", ["k", "v"]]]]]`, s))
 	got := <-seen
-	if least := uint64(blockGrace.Milliseconds()); got.block != 1 || got.timeout < least {
+	// The router may have used some of the time before it called the shard.
+	if least := (blockGrace - time.Since(began)).Milliseconds(); got.block != 1 || int64(got.timeout) < least {
 		t.Errorf("the shard was given a wait of %d ms and %d ms to look, not 1 and %d", got.block, got.timeout, least)
 	}
 }
