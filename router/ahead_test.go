@@ -42,7 +42,7 @@ func TestBlockGoesAhead(t *testing.T) {
 			box.mu.Lock()
 			box.submits = nil
 			box.mu.Unlock()
-			c.send(fmt.Sprintf("XACK %s g %d-1", key, round+1), "XREADGROUP GROUP g c BLOCK 0 STREAMS "+key+" >")
+			c.sendWhole(fmt.Sprintf("XACK %s g %d-1", key, round+1), "XREADGROUP GROUP g c BLOCK 0 STREAMS "+key+" >")
 			eventually(t, "the calls are sent", func() bool {
 				box.mu.Lock()
 				defer box.mu.Unlock()
@@ -76,7 +76,7 @@ func TestBlockAheadOfRefusedAck(t *testing.T) {
 		}
 		return fault{}
 	})
-	c.send("XACK "+key+" g 1-1", "XREADGROUP GROUP g c BLOCK 0 STREAMS "+key+" >")
+	c.sendWhole("XACK "+key+" g 1-1", "XREADGROUP GROUP g c BLOCK 0 STREAMS "+key+" >")
 	c.recvAll("-" + textOverloaded)
 	g.blocked(0, 1)
 	g.cl.put(0, "XADD "+key+" 2-1 k v")
@@ -89,7 +89,7 @@ func TestBlockAheadOfLostClient(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Blocked = 1 })
 	key, c := handled(g)
 	g.cl.setFault(func(_ string, c *call.Call) fault { return fault{silent: c.Kind == call.Write} })
-	c.send("XACK "+key+" g 1-1", "XREADGROUP GROUP g c BLOCK 0 STREAMS "+key+" >")
+	c.sendWhole("XACK "+key+" g 1-1", "XREADGROUP GROUP g c BLOCK 0 STREAMS "+key+" >")
 	g.blocked(0, 1)
 	for _, o := range g.r.clients() {
 		o.kill()
@@ -127,7 +127,7 @@ func TestBlockAheadKeepsItsEnd(t *testing.T) {
 		return fault{}
 	})
 	const passed = 200 * time.Millisecond
-	c.send("XACK "+left+" g 1-1", "XREADGROUP GROUP g me BLOCK 60000 STREAMS "+left+" "+right+" > >")
+	c.sendWhole("XACK "+left+" g 1-1", "XREADGROUP GROUP g me BLOCK 60000 STREAMS "+left+" "+right+" > >")
 	c.recvAll(":0")
 	g.blocked(0, 1)
 	time.Sleep(passed)

@@ -45,7 +45,7 @@ type conn struct {
 	user  *acl.User
 	users *acl.Users
 
-	lastSeen   atomic.Int64 // r.now() of the last command
+	lastSeen   atomic.Int64 // r.now() of the last command or reply
 	largeSince atomic.Int64 // r.now() of the first turn of the command that is being read; zero: it has had none
 	lastCmd    atomic.Pointer[command.Command]
 	unblock    atomic.Pointer[chan unblockMode] // of the blocking call that runs

@@ -114,8 +114,8 @@ func TestOvertaken(t *testing.T) {
 // A write that is never answered is in doubt, and such a read times out. The connection lives on.
 func TestSilence(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) {
-		c.Limits.Patience = 100 * time.Millisecond
-		c.Limits.Answer = 100 * time.Millisecond
+		c.Limits.Patience = 400 * time.Millisecond
+		c.Limits.Answer = 400 * time.Millisecond
 	})
 	c := g.dial()
 	c.want("XLEN s", ":0")

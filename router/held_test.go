@@ -45,10 +45,12 @@ func TestMemoryLimit(t *testing.T) {
 				t.Errorf("all %d clients were closed", n)
 			}
 			good.want("GET a", `"b"`)
-			for _, c := range g.r.clients() {
-				c.kill()
-			}
-			eventually(t, "all is given back", func() bool { return g.r.account.Used() == 0 })
+			eventually(t, "all is given back", func() bool {
+				for _, c := range g.r.clients() { // the last one may be accepted only now
+					c.kill()
+				}
+				return g.r.account.Used() == 0
+			})
 		})
 	}
 }

@@ -156,7 +156,8 @@ func TestOutputHardLimit(t *testing.T) {
 	for range 20 {
 		lines = append(lines, "XRANGE "+a+" - +")
 	}
-	c.send(lines...)
+	c.want("PING", "+PONG") // its writer has begun
+	c.sendWhole(lines...)
 	g.underWay(len(lines))
 	g.cl.hold(0, false)
 	c.ended()
@@ -179,6 +180,21 @@ func TestIdleTimeout(t *testing.T) {
 	c.want("PING", "+PONG")
 	c.want("XREAD BLOCK 900 STREAMS s $", "nilarray") // a blocked client is not idle
 	c.ended()
+}
+
+// A client is idle from its last reply on. Otherwise a consumer whose BLOCK time is longer than the
+// timeout would be closed between two calls.
+func TestIdleBeginsWithReply(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.Limits.IdleTimeout = time.Hour })
+	c := g.dial()
+	c.send("XREAD BLOCK 0 STREAMS s 0")
+	g.blocked(0, 1)
+	served := g.r.clients()[0]
+	served.lastSeen.Add(-int64(2 * time.Hour))
+	g.cl.put(0, "XADD s 1-1 k v")
+	c.recvAll(`[["s", [["1-1", ["k", "v"]]]]]`)
+	served.sweep()
+	c.want("PING", "+PONG")
 }
 
 // At most Limits.InFlight commands of a connection are on their way to shards.

@@ -266,7 +266,7 @@ func TestPipelineIsSubmittedWhole(t *testing.T) {
 	box.mu.Lock()
 	box.submits = nil
 	box.mu.Unlock()
-	c.send("XADD s 2-1 a b", "PING", "XADD s 3-1 a b", "XLEN s", "XADD s 4-1 a b")
+	c.sendWhole("XADD s 2-1 a b", "PING", "XADD s 3-1 a b", "XLEN s", "XADD s 4-1 a b")
 	for _, want := range []string{`"2-1"`, "+PONG", `"3-1"`, ":3", `"4-1"`} {
 		if got := c.recv(); got != want {
 			t.Errorf("got %s, want %s", got, want)

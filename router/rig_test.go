@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -141,6 +142,22 @@ func (c *client) ended() {
 	} else if ne, ok := err.(net.Error); ok && ne.Timeout() {
 		c.t.Errorf("the connection is open after %v", patience)
 	}
+}
+
+// sendWhole sends a pipeline that the router submits as a whole. It first waits until all writers sleep,
+// because one that is still awake may submit the first commands before the reader has queued the others.
+func (c *client) sendWhole(lines ...string) {
+	c.t.Helper()
+	buf := make([]byte, 1<<20)
+	eventually(c.t, "the writers sleep", func() bool {
+		for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+			if strings.Contains(stack, "router.(*conn).write(") && !strings.Contains(stack, "[sync.Cond.Wait") {
+				return false
+			}
+		}
+		return true
+	})
+	c.send(lines...)
 }
 
 // underWay waits until a client has n commands under way.

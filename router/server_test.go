@@ -63,6 +63,7 @@ var serverReplies = []struct{ line, want string }{
 	{"SLOWLOG GET abc", "-ERR count should be greater than or equal to -1"},
 	{"SLOWLOG GET -2", "-ERR count should be greater than or equal to -1"},
 	{"SLOWLOG GET 1 2", "-ERR unknown subcommand or wrong number of arguments for 'GET'. Try SLOWLOG HELP."},
+	{"CONFIG SET slowlog-log-slower-than -1", "+OK"}, // a slow RESET would be logged itself
 	{"SLOWLOG RESET", "+OK"},
 	{"SLOWLOG LEN", ":0"},
 	{"LATENCY LATEST", "[]"},
@@ -318,6 +319,7 @@ func TestMonitor(t *testing.T) {
 	m, c := g.dial(), g.dial()
 	m.want("AUTH secret", "+OK")
 	m.want("MONITOR", "+OK")
+	eventually(t, "the monitor is listed", func() bool { return g.r.monitors.list.Load() != nil })
 	c.want("AUTH secret", "+OK")
 	c.want("CONFIG GET nosuch", "[]") // a command for administrators is not shown
 	c.do("NOSUCH")                    // nor an unknown command
@@ -360,6 +362,7 @@ func TestSlowMonitor(t *testing.T) {
 	})
 	m, c := g.dial(), g.dial()
 	m.want("MONITOR", "+OK")
+	eventually(t, "the monitor is listed", func() bool { return g.r.monitors.list.Load() != nil })
 	word := strings.Repeat("x", 100_000)
 	eventually(t, "the monitor is dropped", func() bool {
 		if got := c.do("ECHO " + word); len(got) != len(word)+2 {
@@ -502,7 +505,7 @@ func TestWaitKeepsWhatItKnows(t *testing.T) {
 	})
 	c := g.dial()
 	c.want("XADD s 1-1 f v", `"1-1"`)
-	c.want("WAIT 3 20", ":2")
+	c.want("WAIT 3 500", ":2")
 	if n := asked.Load(); n < 2 {
 		t.Errorf("asked %d times", n)
 	}

@@ -91,6 +91,7 @@ func (c *conn) takeDone(done []*request) []*request {
 		done = append(done, q)
 	}
 	if len(done) > taken {
+		c.lastSeen.Store(c.r.now()) // the time in which a call was blocked is not idle time
 		c.rouse()
 	}
 	return done
