@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -138,6 +139,9 @@ func TestHTTPS(t *testing.T) {
 		t.Errorf("%d certificates in the metrics, %v", n, err)
 	}
 
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
+	defer cancel()
+	await(ctx, func() bool { return r.Status(ctx).Healthy }) // the shards apply their first records
 	a.files("http", 100*time.Hour)
 	r.ReloadFiles()
 	if body, second := get("https://" + addr + "/status"); second.Equal(first) || !strings.Contains(body, `"healthy":true`) {

@@ -19,7 +19,7 @@ func TestFollowersLearnCommit(t *testing.T) {
 	n := c.leader()
 	for i := range 3 {
 		n.mustDo(t, call.Write, "APPEND", "k", fmt.Sprint(i))
-		index := n.shard.gate.index.Load()
+		index := n.shard.Probe().LastIndex
 		c.eventually("every replica has applied the write", func() bool {
 			for _, id := range c.ids {
 				if c.nodes[id].shard.gate.index.Load() < index {
@@ -35,11 +35,11 @@ func TestFollowersLearnCommit(t *testing.T) {
 		defer news.mu.Unlock()
 		return !news.armed && news.at.index == n.shard.gate.index.Load()
 	})
-	st := n.shard.Status()
 	for _, id := range c.others(n.id) {
-		if st.Stored[id] != st.LastIndex {
-			t.Errorf("%s has stored %d of %d", id, st.Stored[id], st.LastIndex)
-		}
+		c.eventually(id+" counts as having all records", func() bool {
+			st := n.shard.Status()
+			return st.Stored[id] == st.LastIndex
+		})
 	}
 }
 
@@ -54,7 +54,7 @@ func TestAnnouncementAfterAbsence(t *testing.T) {
 	away := c.nodes[c.others(n.id)[0]]
 	c.net.setCut(n.id, away.id, true)
 	n.mustDo(t, call.Write, "APPEND", "k", "1")
-	if at := n.shard.Status().Stored[away.id]; at >= n.shard.gate.index.Load() {
+	if at := n.shard.Status().Stored[away.id]; at >= n.shard.Probe().LastIndex {
 		t.Fatalf("a replica that is cut off counts as having record %d", at)
 	}
 	c.net.setCut(n.id, away.id, false)

@@ -109,7 +109,9 @@ func TestMembersAtStart(t *testing.T) {
 	if err := n.shard.AddVoter(ctx, "b", 0); err != nil {
 		t.Fatal(err)
 	}
-	c.converge()
+	for _, id := range c.ids {
+		c.eventually(id+" has applied the change", func() bool { return c.nodes[id].shard.Applied() >= n.shard.Status().ConfigurationIndex })
+	}
 	for _, id := range c.ids {
 		c.stop(id)
 		c.net.isolate(id, c.ids, true, true)

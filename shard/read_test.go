@@ -167,16 +167,21 @@ func TestGateKeepsOrder(t *testing.T) {
 	})
 }
 
-// The reads of a pipeline share a call, a read index and a view, and each has its own reply. The
-// shard leaves the last ones out when the others answer much.
-func TestReadsOfAPipeline(t *testing.T) {
-	c := newStreamCluster(t, "a", "b", "c")
-	c.steady()
+// readAtLeisure keeps the replicas from leaving out reads of a call because the earlier ones took long.
+func (c *testCluster) readAtLeisure() {
 	tune := c.tune
 	c.tune = func(id string, cfg *Config) {
 		tune(id, cfg)
 		cfg.Timing.Reading = time.Hour
 	}
+}
+
+// The reads of a pipeline share a call, a read index and a view, and each has its own reply. The
+// shard leaves the last ones out when the others answer much.
+func TestReadsOfAPipeline(t *testing.T) {
+	c := newStreamCluster(t, "a", "b", "c")
+	c.steady()
+	c.readAtLeisure()
 	c.startAll()
 	l := c.leader()
 	for i := range 3 {
@@ -228,6 +233,7 @@ func TestReadsOfAPipeline(t *testing.T) {
 func TestTrials(t *testing.T) {
 	c := newStreamCluster(t, "a", "b", "c")
 	c.steady()
+	c.readAtLeisure()
 	c.startAll()
 	l := c.leader()
 	l.mustDo(t, call.Write, "XADD", "s", "1-1", "f", "v")

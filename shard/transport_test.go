@@ -135,6 +135,7 @@ func TestSnapshotWaitsForNode(t *testing.T) {
 	}
 	slots := func() int { return len(n.shard.cfg.SnapshotSlots) }
 
+	waitFor(t, "all is applied", func() bool { return n.shard.Applied() == n.shard.Probe().LastIndex })
 	far, e, meta, o := open()
 	var resp raft.InstallSnapshotResponse
 	done := make(chan error, 1)

@@ -58,6 +58,7 @@ func TestLeaderWaitsForItsDisk(t *testing.T) {
 		return logs[id]
 	}
 	c.tune = func(_ string, cfg *Config) { cfg.Timing.LogStall = time.Hour }
+	c.steady()
 	c.startAll()
 	n := c.leader()
 	n.mustDo(t, call.Write, "APPEND", "k", "1")

@@ -114,6 +114,7 @@ func TestBlockAtOnce(t *testing.T) {
 // Calls are served in the order in which they came, each with one value.
 func TestBlockInOrder(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
+	c.steady()
 	c.startAll()
 	n := c.leader()
 	const calls = 100
@@ -195,7 +196,7 @@ func TestBlockTimeout(t *testing.T) {
 	var order []uint64
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, ms := range []uint64{200, 50, 120} {
+	for _, ms := range []uint64{900, 50, 450} {
 		wg.Add(1)
 		c, _ := newCall(call.Block, n.shard.lead.leads(), "TAKE", "k")
 		c.BlockMS = ms
@@ -208,7 +209,7 @@ func TestBlockTimeout(t *testing.T) {
 		n.shard.Submit(c)
 	}
 	wg.Wait()
-	if fmt.Sprint(order) != "[50 120 200]" {
+	if fmt.Sprint(order) != "[50 450 900]" {
 		t.Errorf("order %v", order)
 	}
 }

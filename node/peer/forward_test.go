@@ -228,6 +228,12 @@ func TestBreakBeforeTheSocket(t *testing.T) {
 	for range 32 { // far more than the kernel's buffers take
 		got = append(got, send(a.Peers, b.id, writeCall(1, big)))
 	}
+	c := a.link(b.id).conn.Load()
+	eventually(t, "the first call is written", func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.large[callQueue].handed > 0
+	})
 	p.cut()
 	var unsent, doubt int
 	for i, ch := range got {
@@ -310,6 +316,11 @@ func TestOverload(t *testing.T) {
 				t.Errorf("kind %d, call %d: %v", tc.kind, tc.theirs+i, r.Err)
 			}
 		}
+		eventually(t, "the others arrive", func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			return len(held) >= tc.theirs
+		})
 		mu.Lock()
 		if len(held) != tc.theirs {
 			t.Errorf("%d calls arrived", len(held))

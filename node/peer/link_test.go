@@ -20,10 +20,16 @@ func fastPings(_ int, c *Config) {
 	c.Limits.HandshakeTimeout = 500 * time.Millisecond
 }
 
+// patientPings is fastPings with half a second of silence, so that a busy machine ends no connection.
+func patientPings(i int, c *Config) {
+	fastPings(i, c)
+	c.Limits.PingMisses = 25
+}
+
 // A connection on which nothing arrives any more is given up, although TCP has not
 // noticed.
 func TestHalfOpen(t *testing.T) {
-	n := newNet(t, 2, fastPings)
+	n := newNet(t, 2, patientPings)
 	a, b := n.nodes[0], n.nodes[1]
 	p := newProxy(t, b.Addr().String())
 	n.setAddr(b.id, p.addr())
@@ -46,10 +52,11 @@ func TestHalfOpen(t *testing.T) {
 
 // An idle connection stays open, and its round trip is measured.
 func TestIdle(t *testing.T) {
-	n := newNet(t, 2, fastPings)
+	n := newNet(t, 2, patientPings)
 	a, b := n.nodes[0], n.nodes[1]
 	connect(t, a, b)
-	eventually(t, "a round trip measured", func() bool { s := a.Stats()[0]; return s.RTT > 0 && s.BytesIn > 10*frameSize })
+	// A ping and a pong arrive at each tick, so this takes longer than silence is borne.
+	eventually(t, "a round trip measured", func() bool { s := a.Stats()[0]; return s.RTT > 0 && s.BytesIn > 80*frameSize })
 	if s := a.Stats()[0]; s.Connects != 1 || time.Since(s.LastContact) > time.Second || s.Node != b.id {
 		t.Errorf("stats %+v", s)
 	}

@@ -548,6 +548,7 @@ func TestRPCFailures(t *testing.T) {
 	if err := ask(headOf(a)); err != ErrRPCTimeout {
 		t.Errorf("no answer: %v", err)
 	}
+	a.cfg.Limits.RPC = time.Minute
 	late := <-to.Consumer()
 	late.Respond(&raft.RequestVoteResponse{}, nil) // its request was given up
 	forged := headOf(a)
@@ -573,7 +574,6 @@ func TestRPCFailures(t *testing.T) {
 	}
 	// During an RPC, the receiver's transport closes, or the connection breaks.
 	slow := make(chan error, 2)
-	a.cfg.Limits.RPC = time.Minute
 	go func() { slow <- ask(headOf(a)) }()
 	<-to.Consumer()
 	_ = to.Close()

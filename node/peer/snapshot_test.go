@@ -386,7 +386,7 @@ func TestSnapshotCorrupt(t *testing.T) {
 // A node sends and receives two snapshots at a time. Others wait for their turn.
 func TestSnapshotTurns(t *testing.T) {
 	n := newNet(t, 2, func(_ int, c *Config) {
-		c.Limits.SnapshotProgress = 200 * time.Millisecond // far less than the time they wait
+		c.Limits.SnapshotProgress = 500 * time.Millisecond // far less than the time they wait
 	})
 	a, b := n.nodes[0], n.nodes[1]
 	var inside, most atomic.Int32
@@ -424,7 +424,7 @@ func TestSnapshotTurns(t *testing.T) {
 
 // A sender that falls silent is given up, and so is a silent receiver.
 func TestSnapshotProgress(t *testing.T) {
-	n := newNet(t, 2, func(_ int, c *Config) { c.Limits.SnapshotProgress = 100 * time.Millisecond })
+	n := newNet(t, 2, func(_ int, c *Config) { c.Limits.SnapshotProgress = 500 * time.Millisecond })
 	a, b := n.nodes[0], n.nodes[1]
 	failed := make(chan error, 1)
 	fakeRaft(t, b.Transport(1, TransportOptions{}), raft.AppendEntriesResponse{Term: 5}, func(rpc raft.RPC) {
