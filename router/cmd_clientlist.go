@@ -82,7 +82,7 @@ func runClientList(c *conn, q *request, argv [][]byte) {
 	slices.SortFunc(all, func(a, b *conn) int { return int(int64(a.id) - int64(b.id)) })
 	var b strings.Builder
 	for _, o := range all {
-		if pick(o) {
+		if pick(o) && !o.isDead() {
 			b.WriteString(o.describe())
 		}
 	}

@@ -314,6 +314,17 @@ func TestLatency(t *testing.T) {
 	}
 }
 
+// A client is gone from the list when CLIENT KILL answers, although its goroutines end later.
+func TestKilledClientIsNotListed(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c := g.dial()
+	for range 20 {
+		id := strings.TrimPrefix(g.dial().do("CLIENT ID"), ":")
+		c.send("CLIENT KILL ID "+id, "CLIENT LIST ID "+id)
+		c.recvAll(":1", `""`)
+	}
+}
+
 func TestMonitor(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
 	m, c := g.dial(), g.dial()
