@@ -205,7 +205,7 @@ var points = []point{
 	// Blocking
 	{number: 29, name: "blocked calls are served in order of arrival, by the whole command", here: []shown{
 		{"shard/wait_test.go", "TestBlockInOrder", `"call %d: %q, %v"`},
-		{"shard/wait_test.go", "TestBlockTimeout", `"[50 120 200]"`},
+		{"shard/wait_test.go", "TestBlockTimeout", `"[50 450 900]"`},
 	}},
 	{number: 30, name: "one entry feeds one consumer of a group", here: []shown{
 		{"p5", "B>> XREADGROUP GROUP g cb BLOCK 0 STREAMS s >", "(sent)"},
