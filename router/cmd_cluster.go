@@ -278,8 +278,7 @@ func clusterShards(v clusterView) resp.Value {
 }
 
 // byLeader returns the indexes of the shards, grouped by leader, in the order of the first
-// shard of each group. For example, leaders
-// A, B, A give the groups 0 2 and 1.
+// shard of each group. For example, leaders A, B, A give the groups 0 2 and 1.
 func (v clusterView) byLeader() (out [][]int) {
 	at := make(map[string]int)
 	for i, id := range v.leader {

@@ -55,7 +55,7 @@ func TestIdle(t *testing.T) {
 	n := newNet(t, 2, patientPings)
 	a, b := n.nodes[0], n.nodes[1]
 	connect(t, a, b)
-	// A ping and a pong arrive at each tick, so this takes longer than silence is borne.
+	// A ping and a pong arrive at each tick, so a connection that counted as silent would have ended by then.
 	eventually(t, "a round trip measured", func() bool { s := a.Stats()[0]; return s.RTT > 0 && s.BytesIn > 80*frameSize })
 	if s := a.Stats()[0]; s.Connects != 1 || time.Since(s.LastContact) > time.Second || s.Node != b.id {
 		t.Errorf("stats %+v", s)
