@@ -207,10 +207,14 @@ fgets(STDIN);
 send('third', 200);
 settle(100);
 
-// An hour has passed.
+// An hour has passed. One command makes all messages due. While only some are due, a worker may
+// pop one of the others, and put it back with its old time after ZADD XX has missed it.
+$now = (string)(int)(microtime(true) * 1000);
+$due = [];
 foreach (raw('ZRANGE', "{$key}__queue", '0', '-1') as $message) {
-    raw('ZADD', "{$key}__queue", 'XX', (string)(int)(microtime(true) * 1000), $message);
+    array_push($due, $now, $message);
 }
+raw('ZADD', "{$key}__queue", 'XX', ...$due);
 settle(0);
 foreach (['plain', 'clustered'] as $name) {
     fclose($pipes[$name][0]);
