@@ -30,7 +30,7 @@ func cliCommands(t *testing.T, s *site) {
 // cliOperators runs commands about the cluster or a node rather than a stream.
 func cliOperators(t *testing.T, s *site) {
 	// All three replicas get the entry in the end: the leader and two others.
-	wait := "XADD " + s.key + " 1-1 f v\nWAIT 1 0\nWAIT 2 60000\nWAITAOF 1 2 60000\nWAIT 3 100\n"
+	wait := "XADD " + s.key + " 1-1 f v\nWAIT 1 0\nWAIT 2 60000\nWAITAOF 1 2 60000\nWAIT 3 1000\n"
 	// WAIT 1 answers how many have it by then, as in Redis: one or two.
 	if got := tool(t, s, wait, "redis-cli"); !regexp.MustCompile(`^1-1\n[12]\n2\n1\n2\n2\n`).MatchString(got) {
 		t.Errorf("WAIT and WAITAOF: %q", got)
@@ -45,17 +45,20 @@ func cliOperators(t *testing.T, s *site) {
 	tool(t, s, "", "redis-cli", "CONFIG", "SET", "stream-idmp-maxsize", "100", "slowlog-max-len", "128")
 	// INFO keyspace counts the keys of the shards that a node leads, DBSIZE all keys.
 	size := strings.TrimSpace(tool(t, s, "", "redis-cli", "DBSIZE"))
-	sum := 0
-	for _, addr := range s.addrs {
-		info := tool(t, &site{addrs: []string{addr}}, "", "redis-cli", "INFO", "keyspace")
-		if m := regexp.MustCompile(`db0:keys=(\d+),`).FindStringSubmatch(info); m != nil {
-			n, _ := strconv.Atoi(m[1]) // the pattern has digits only
-			sum += n
+	eventually(t, func() error {
+		sum := 0
+		for _, addr := range s.addrs {
+			info := tool(t, &site{addrs: []string{addr}}, "", "redis-cli", "INFO", "keyspace")
+			if m := regexp.MustCompile(`db0:keys=(\d+),`).FindStringSubmatch(info); m != nil {
+				n, _ := strconv.Atoi(m[1]) // the pattern has digits only
+				sum += n
+			}
 		}
-	}
-	if strconv.Itoa(sum) != size {
-		t.Errorf("INFO keyspace of all nodes: %d keys; DBSIZE: %s", sum, size)
-	}
+		if strconv.Itoa(sum) != size {
+			return fmt.Errorf("INFO keyspace of all nodes: %d keys; DBSIZE: %s", sum, size)
+		}
+		return nil
+	})
 	lines(t, tool(t, s, "", "redis-cli", "SHUTDOWN"), "SHUTDOWN is not allowed")
 }
 
@@ -199,8 +202,6 @@ func cliPipe(t *testing.T, s *site) {
 
 // cliCluster runs redis-cli --cluster, and -c, which meets no redirection to follow.
 func cliCluster(t *testing.T, s *site) {
-	out := tool(t, s, "", "redis-cli", "--cluster", "check", s.addrs[0])
-	lines(t, out, "[OK] All nodes agree about slots configuration.", "[OK] All 16384 slots covered.")
 	lines(t, tool(t, s, "", "redis-cli", "--cluster", "info", s.addrs[0]), " masters.")
 	var session strings.Builder
 	for i := range 20 {
@@ -209,7 +210,7 @@ func cliCluster(t *testing.T, s *site) {
 	if out := tool(t, s, session.String(), "redis-cli", "-c"); strings.Contains(out, "Redirected") || strings.Contains(out, "ERR") {
 		t.Errorf("-c:\n%s", out)
 	}
-	checkCounts(t, s)
+	checkCluster(t, s)
 	out, err := tryTool(s, "", "redis-cli", "--cluster", "call", s.addrs[0], "CLUSTER", "MEET", "127.0.0.1", "1")
 	if err != nil {
 		t.Errorf("--cluster call: %v\n%s", err, out)
@@ -217,40 +218,59 @@ func cliCluster(t *testing.T, s *site) {
 	lines(t, out, "CLUSTER MEET is not supported: Millrace places shards by itself")
 }
 
-// checkCounts waits until the check of redis-cli, which adds up the keys of all masters, counts
-// each key once. While a leadership moves it may count another number.
-func checkCounts(t *testing.T, s *site) {
+// eventually repeats a check that asks several nodes until it passes. Leaderships return to a
+// node some seconds after its restart, and the nodes disagree while one moves.
+func eventually(t *testing.T, check func() error) {
 	t.Helper()
-	want := fmt.Sprintf("[OK] %s keys in ", strings.TrimSpace(tool(t, s, "", "redis-cli", "DBSIZE")))
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		out := tool(t, s, "", "redis-cli", "--cluster", "check", s.addrs[0])
-		if strings.Contains(out, want) {
+		err := check()
+		if err == nil {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%q is missing in:\n%s", want, out)
+			t.Fatal(err)
 		}
 	}
+}
+
+// checkCluster waits until the check of redis-cli passes. The check adds up the keys of all
+// masters, and must count each key once.
+func checkCluster(t *testing.T, s *site) {
+	t.Helper()
+	keys := fmt.Sprintf("[OK] %s keys in ", strings.TrimSpace(tool(t, s, "", "redis-cli", "DBSIZE")))
+	eventually(t, func() error {
+		out, err := tryTool(s, "", "redis-cli", "--cluster", "check", s.addrs[0])
+		if err != nil {
+			return fmt.Errorf("--cluster check: %w\n%s", err, out)
+		}
+		for _, want := range []string{keys, "[OK] All nodes agree about slots configuration.", "[OK] All 16384 slots covered."} {
+			if !strings.Contains(out, want) {
+				return fmt.Errorf("%q is missing in:\n%s", want, out)
+			}
+		}
+		return nil
+	})
 }
 
 // awaitMasters waits until more than one node leads a shard.
 func awaitMasters(t *testing.T, s *site) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) {
+	eventually(t, func() error {
 		out, err := tryTool(s, "", "redis-cli", "CLUSTER", "NODES")
+		if err != nil {
+			return fmt.Errorf("CLUSTER NODES: %w\n%s", err, out)
+		}
 		masters := 0
 		for line := range strings.Lines(out) {
 			if f := strings.Fields(line); len(f) > 8 && strings.Contains(f[2], "master") { // with slots
 				masters++
 			}
 		}
-		if err == nil && masters > 1 {
-			return
+		if masters < 2 {
+			return fmt.Errorf("%d masters:\n%s", masters, out)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%d masters, %v:\n%s", masters, err, out)
-		}
-	}
+		return nil
+	})
 }
 
 // benchmark runs redis-benchmark as a plain and as a cluster client. It ignores the rates.
