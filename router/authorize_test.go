@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 )
 
 // A user who comes over HTTP needs the same password and rights, and a wrong password counts.
@@ -45,5 +46,19 @@ func TestAuthorize(t *testing.T) {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("the audit log lacks %s:\n%s", want, log.String())
 		}
+	}
+}
+
+// A log-in succeeds if the node hears of its user while it waits for news.
+func TestLoginWaitsForNews(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c, from := g.dial(), netip.MustParsePrefix("192.0.2.1/32")
+	u := g.r.verify(from, []byte("joe"), []byte("pw"), func(d time.Duration) {
+		if d == newsTime {
+			c.want("ACL SETUSER joe on >pw", "+OK")
+		}
+	})
+	if u == nil || u.Name != "joe" {
+		t.Errorf("the log-in gives %+v", u)
 	}
 }

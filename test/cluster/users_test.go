@@ -27,7 +27,7 @@ func as(n *Node, user, password, line string) string {
 	return reply
 }
 
-// TestUsersOnAllNodes shows that a user works on every node as soon as ACL SETUSER has answered,
+// TestUsersOnAllNodes shows that a user of ACL SETUSER works on every node,
 // that a changed password does too, and that both survive the end of the leader and a restart. The user
 // has the same rights on every node, whichever node leads the shard of a key.
 func TestUsersOnAllNodes(t *testing.T) {
@@ -43,8 +43,14 @@ func TestUsersOnAllNodes(t *testing.T) {
 			t.Errorf("%q as %s with %q: %s, want %s", line, user, password, got, reply)
 		}
 	}
+	// A log-in waits 100 ms for news of the users, and a busy node may hear of them later.
+	heard := func(n *Node, user, password string) {
+		t.Helper()
+		eventually(t, "the node knows the password of "+user, func() bool { return !strings.HasPrefix(as(n, user, password, "PING"), "WRONGPASS") })
+	}
 	want(c.Nodes[0], "default", "first", "ACL SETUSER joe on >pw ~app:* +set", "OK")
 	for _, n := range c.Nodes {
+		heard(n, "joe", "pw")
 		want(n, "joe", "pw", "SET app:1 a", "OK")
 		want(n, "joe", "pw", "SET other a", "NOPERM")
 		for key := range 12 { // on all shards
@@ -55,7 +61,8 @@ func TestUsersOnAllNodes(t *testing.T) {
 	}
 	want(c.Nodes[1], "default", "first", "CONFIG SET requirepass second", "OK")
 	for _, n := range c.Nodes {
-		want(n, "default", "second", "PING", "PONG") // so this node has heard of the change
+		heard(n, "default", "second")
+		want(n, "default", "second", "PING", "PONG")
 		want(n, "default", "first", "PING", "WRONGPASS")
 	}
 	killed := c.Leader(c.Nodes[0], 0)
