@@ -299,16 +299,12 @@ func leaderOf(t *testing.T, rdb *redis.Client, key string) service {
 	if err != nil {
 		t.Fatal(err)
 	}
-	st, err := status(services[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, sh := range st.Shards {
+	for _, sh := range waitHealthy(t, services[0]).Shards {
 		if sh.ID == 0 || int(slot) < sh.FirstSlot || int(slot) > sh.LastSlot {
 			continue
 		}
 		for _, s := range services {
-			if own, err := status(s); err == nil && own.NodeID == sh.Leader {
+			if waitHealthy(t, s).NodeID == sh.Leader {
 				return s
 			}
 		}

@@ -88,8 +88,7 @@ func loseNode(t *testing.T, c *Cluster, shard uint32, file int64, then fate) boo
 			return admin.NewConn(ctx, nc, 0), nil
 		})
 	}
-	var victim *Node
-	eventually(t, "the shard has a leader", func() bool { victim = c.Leader(c.Nodes[0], shard); return victim != nil })
+	victim := c.Leader(c.Nodes[0], shard)
 	var files atomic.Int64
 	r := openRepository(t, repo, func(string) {
 		if files.Add(1) == file {

@@ -19,7 +19,7 @@ func wrongFollower(t *testing.T, fault string) (c *Cluster, follower *Node) {
 	eventually(t, "the preferred node leads", func() bool {
 		st, err := c.Status(c.Nodes[0])
 		leader = c.Leader(c.Nodes[0], 1)
-		return err == nil && leader != nil && leader.ID() == st.Shards[1].Preferred
+		return err == nil && leader.ID() == st.Shards[1].Preferred
 	})
 	follower = others(c, leader)[0]
 	cl := client(leader.Addr.Client)

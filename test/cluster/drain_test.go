@@ -42,9 +42,7 @@ func TestDrain(t *testing.T) {
 			}
 			return strings.Contains(err.Error(), "not safe: node "+n.ID()+" is drained already")
 		})
-		if err := nodeAction(cl, "CANSTOP", n.ID()); err != nil {
-			t.Errorf("the drained node cannot be stopped: %v", err)
-		}
+		eventually(t, "the drained node can be stopped", func() bool { return nodeAction(cl, "CANSTOP", n.ID()) == nil })
 		if code := c.Terminate(n); code != 0 {
 			t.Errorf("exit code %d", code)
 		}
@@ -64,9 +62,7 @@ func TestDrain(t *testing.T) {
 		if n == c.Nodes[0] {
 			end = []any{"DRAIN", n.ID(), 1}
 		}
-		if err := nodeAction(cl, end...); err != nil {
-			t.Fatal(err)
-		}
+		eventually(t, "the end of the drain is set", func() bool { return nodeAction(cl, end...) == nil })
 		eventually(t, "the node leads again", func() bool { return !vacant() })
 		for _, err := range l.errors() {
 			t.Errorf("a write was refused: %v", err)

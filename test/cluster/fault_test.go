@@ -300,8 +300,8 @@ func TestFlippedBit(t *testing.T) {
 		return cl.Do(context.Background(), "CLUSTER", "FORGET", old).Err() == nil
 	})
 	l.end(t, c)
-	if st, err := c.Status(rest[0]); err != nil || len(st.Nodes) != 3 {
-		t.Errorf("%d nodes, %v", len(st.Nodes), err)
+	if st := c.HealthyStatus(rest[0]); len(st.Nodes) != 3 {
+		t.Errorf("%d nodes", len(st.Nodes))
 	}
 }
 

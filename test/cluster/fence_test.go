@@ -101,9 +101,6 @@ func TestFence(t *testing.T) {
 		}
 	}
 	leader := c.Leader(c.Nodes[0], 1)
-	if leader == nil {
-		t.Fatal("the shard has no leader")
-	}
 	c.Kill(leader)
 	other := client(c.Nodes[(leader.Index+1)%3].Addr.Client)
 	defer other.Close()

@@ -28,12 +28,12 @@ func TestForget(t *testing.T) {
 	if err := forget(); err == nil || !strings.Contains(err.Error(), "only 2 active nodes would stay") {
 		t.Fatalf("FORGET of one of three nodes: %v", err)
 	}
+	waitReplicas(t, c, 3) // so that the meta group can lose a node
 	c.Add()
 	c.WaitHealthy()
 	c.Kill(gone)
-	if err := forget(); err != nil {
-		t.Fatal(err)
-	}
+	// The killed node may have led the meta group, and a call on its way there is in doubt.
+	eventually(t, "FORGET is accepted", func() bool { return forget() == nil })
 	eventually(t, "the node is removed, and all shards have three replicas", func() bool {
 		st, err := c.Status(c.Nodes[0])
 		return err == nil && !slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.ID == gone.ID() }) &&

@@ -85,9 +85,6 @@ func TestGroupOverAllShards(t *testing.T) {
 	}
 	cuts := r.vanish(groupTime / 3)
 	victim := c.Leader(c.Nodes[0], 1)
-	if victim == nil {
-		t.Fatal("shard 1 has no leader")
-	}
 	c.Kill(victim)
 	cuts += r.vanish(groupTime / 3)
 	c.Restart(victim)

@@ -12,9 +12,6 @@ func TestStopAndMove(t *testing.T) {
 	t.Parallel()
 	c := Start(t, Options{Shards: 3})
 	gone := c.Leader(c.Nodes[0], 0) // the meta group's leader, which also runs the controller
-	if gone == nil {
-		t.Fatal("the meta group has no leader")
-	}
 	var others []string
 	for _, n := range c.Nodes {
 		if n != gone {
@@ -41,11 +38,7 @@ func TestStopAndMove(t *testing.T) {
 	c.WaitHealthy()
 	for _, n := range c.Nodes {
 		knows := func() (string, bool) {
-			st, err := c.Status(n)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, m := range st.Nodes {
+			for _, m := range c.HealthyStatus(n).Nodes {
 				if m.ID == gone.Addr.NodeID {
 					return fmt.Sprintf("%+v", m), m.ClientAddr == gone.Addr.Client && m.PeerAddr == gone.Addr.Peer
 				}
@@ -102,11 +95,7 @@ func TestGrow(t *testing.T) {
 		t.Errorf("the writer got an error: %v", err)
 	}
 	l.end(t, c)
-	st, err := c.Status(c.Nodes[2])
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range st.Shards {
+	for _, s := range c.HealthyStatus(c.Nodes[2]).Shards {
 		if s.Leader == "" || len(s.Replicas) != 3 {
 			t.Errorf("shard %d: %+v", s.ID, s)
 		}

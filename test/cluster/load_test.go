@@ -71,9 +71,10 @@ func (l *load) write(ctx context.Context, writer int, cl *redis.Client) {
 	}
 }
 
-// end stops the writers and checks every node's replica against the recorded replies.
+// end stops the writers when they have done enough to prove something. It checks every node's replica against the recorded replies.
 func (l *load) end(t *testing.T, c *Cluster) {
 	t.Helper()
+	l.acked(t, 10*len(l.streams))
 	l.stop()
 	l.done.Wait()
 	took := time.Since(l.began)
@@ -83,9 +84,6 @@ func (l *load) end(t *testing.T, c *Cluster) {
 	}
 	acked, unknown, refused, _ := l.ledger.Counts()
 	t.Logf("%d XADDs acknowledged (%.0f a second), %d unknown, %d refused; the slowest took %v", acked, float64(acked)/took.Seconds(), unknown, refused, l.slowest.Round(time.Millisecond))
-	if acked < 10*len(l.streams) {
-		t.Errorf("only %d writes were acknowledged, so the run proves nothing", acked)
-	}
 	for _, p := range l.ledger.Problems() {
 		t.Error(p)
 	}

@@ -29,8 +29,7 @@ func TestPromotionsSurviveTheLeader(t *testing.T) {
 		}
 		return true
 	})
-	var leader *Node
-	eventually(t, "there is a leader", func() bool { leader = c.Leader(c.Nodes[0], 1); return leader != nil })
+	leader := c.Leader(c.Nodes[0], 1)
 	for _, n := range c.Nodes {
 		debug := client(n.Addr.Client)
 		defer debug.Close()

@@ -28,11 +28,7 @@ func TestReplicas(t *testing.T) {
 	}
 	voters := func(n *Node, want int) {
 		t.Helper()
-		st, err := c.Status(n)
-		if err != nil {
-			t.Error(err)
-		}
-		for _, s := range st.Shards {
+		for _, s := range c.HealthyStatus(n).Shards {
 			if s.ID == 0 {
 				continue
 			}
@@ -50,6 +46,7 @@ func TestReplicas(t *testing.T) {
 	l := startLoad("one", 6, founder.Addr.Client, founder.Addr.Client)
 	second := c.Add()
 	c.Add()
+	c.WaitHealthy() // --wait does not wait for nodes that have not joined
 	set(founder, 0, 3)
 	voters(founder, 3)
 	for _, err := range l.errors() {
@@ -65,6 +62,7 @@ func TestReplicas(t *testing.T) {
 	l = startLoad("more", 6, second.Addr.Client, c.Nodes[2].Addr.Client)
 	c.Add()
 	c.Add()
+	c.WaitHealthy()
 	set(second, 0, 5)
 	voters(second, 5)
 	sameCopies(t, c)

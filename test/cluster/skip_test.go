@@ -28,7 +28,7 @@ func TestSkipRecord(t *testing.T) {
 
 	poison(t, c, "fault:panic")
 	index := ""
-	eventually(t, "two nodes have halted the shard, and their processes live", func() bool {
+	eventually(t, "a majority has halted the shard, and its processes live", func() bool {
 		halted := 0
 		for _, n := range c.Nodes {
 			if m := haltedAt.FindStringSubmatch(info(t, n)); m != nil {
@@ -41,7 +41,7 @@ func TestSkipRecord(t *testing.T) {
 				}
 			}
 		}
-		return halted == 2
+		return halted >= 2 // the third halts too if it learns that the record is committed
 	})
 	for _, n := range c.Nodes {
 		c.Kill(n)
@@ -50,14 +50,14 @@ func TestSkipRecord(t *testing.T) {
 	checkSkipped(t, c, l)
 
 	poison(t, c, "fault:exit")
-	eventually(t, "two nodes have ended", func() bool {
+	eventually(t, "a majority has ended", func() bool {
 		ended := 0
 		for _, n := range c.Nodes {
 			if !n.running() {
 				ended++
 			}
 		}
-		return ended == 2
+		return ended >= 2
 	})
 	for _, n := range c.Nodes {
 		c.Kill(n)

@@ -74,20 +74,37 @@ func (c *Cluster) AwaitHealthy(within time.Duration) error {
 	return nil
 }
 
-// Leader returns the node that leads shard in the view of node n, or nil.
-func (c *Cluster) Leader(n *Node, shard uint32) *Node {
-	st, _ := c.Status(n)
-	for _, s := range st.Shards {
-		if s.ID != shard {
-			continue
+// HealthyStatus returns the first status of node n that shows a healthy cluster. One status is not enough, also after
+// WaitHealthy: a shard has no leader while its leadership moves, which it does some seconds after a restart or a join.
+func (c *Cluster) HealthyStatus(n *Node) admin.Status {
+	c.tb.Helper()
+	for deadline := time.Now().Add(HealthyTimeout); ; time.Sleep(5 * poll) {
+		st, err := c.Status(n)
+		if err == nil {
+			return st
 		}
-		for _, m := range c.Nodes {
-			if m.Addr.NodeID == s.Leader {
-				return m
-			}
+		if time.Now().After(deadline) {
+			c.tb.Fatalf("node %d: not healthy after %v: %v", n.Index+1, HealthyTimeout, err)
 		}
 	}
-	return nil
+}
+
+// Leader waits until shard has a leader in the view of node n, and returns it.
+func (c *Cluster) Leader(n *Node, shard uint32) *Node {
+	c.tb.Helper()
+	for deadline := time.Now().Add(HealthyTimeout); ; time.Sleep(5 * poll) {
+		st, err := c.Status(n)
+		for _, s := range st.Shards {
+			for _, m := range c.Nodes {
+				if s.ID == shard && m.Addr.NodeID == s.Leader {
+					return m
+				}
+			}
+		}
+		if time.Now().After(deadline) {
+			c.tb.Fatalf("node %d: shard %d has no leader after %v: %v", n.Index+1, shard, HealthyTimeout, err)
+		}
+	}
 }
 
 // Addrs returns the client addresses of all nodes.

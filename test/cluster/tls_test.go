@@ -64,7 +64,7 @@ func TestTurnOnTLS(t *testing.T) {
 		t.Errorf("with TLS: %d, %v", n, err)
 	}
 	for _, cmd := range [][]string{
-		{"status", "--addr", addr.ClientTLS}, {"bench", "--addr", addr.ClientTLS, "--count", "100", "--clients", "2"},
+		{"status", "--wait", "--addr", addr.ClientTLS}, {"bench", "--addr", addr.ClientTLS, "--count", "100", "--clients", "2"},
 	} {
 		cmd = append(cmd, "--tls", "--cacert", s.path("ca"), "--cert", s.path("cert"), "--key", s.path("key"))
 		if code, out := Exec(t, cmd...); code != 0 {

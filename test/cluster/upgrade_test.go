@@ -135,6 +135,9 @@ func TestFinalizeByItself(t *testing.T) {
 // killed as soon as one has answered. After their start they all know of one step.
 func TestFinalizeDisturbed(t *testing.T) {
 	c := upgraded(t)
+	eventually(t, "the cluster map has all new versions", func() bool {
+		return strings.Contains(operate(c.Nodes[0], "UPGRADE STATUS"), `"blocked":""`)
+	})
 	frozen := c.Nodes[2]
 	c.Pause(frozen)
 	eventually(t, "the frozen node is named", func() bool {

@@ -53,7 +53,7 @@ func TestExamples(t *testing.T) {
 	}
 	c := start(t)
 	wg.Wait()
-	first := leader(t, c)
+	first := leader(c)
 	others := slices.DeleteFunc(c.Addrs(), func(a string) bool { return a == first.Addr.Client })
 	nodes := append([]string{first.Addr.Client}, others...)
 	rdb := connect(nodes)
@@ -82,7 +82,7 @@ func TestExamples(t *testing.T) {
 		})
 	}
 	arrived.Wait()
-	victim := func() *cluster.Node { defer close(release); return leader(t, c) }()
+	victim := func() *cluster.Node { defer close(release); return leader(c) }()
 	c.Kill(victim)
 }
 
@@ -97,11 +97,8 @@ func start(t *testing.T) *cluster.Cluster {
 }
 
 // leader returns the leader of shard 1, which has all streams. Shard 0 keeps the map of the cluster.
-func leader(t *testing.T, c *cluster.Cluster) *cluster.Node {
-	t.Helper()
-	var n *cluster.Node
-	await(t, "the shard has a leader", func() bool { n = c.Leader(c.Nodes[0], 1); return n != nil })
-	return n
+func leader(c *cluster.Cluster) *cluster.Node {
+	return c.Leader(c.Nodes[0], 1)
 }
 
 // connect returns the test's own client, which dials the first node that lives.
