@@ -234,6 +234,14 @@ func TestLive(t *testing.T) {
 	b.shows("alert(1)")
 	b.audit()
 
+	// These come before the kill: a node refuses them while a leadership returns after a restart.
+	b.open("shards")
+	b.act("Make leader")
+	b.open("nodes")
+	b.act("Drain")
+	b.shows("drained")
+	b.act("Undrain")
+
 	b.open("")
 	b.shows("Healthy")
 	c.Kill(c.Nodes[1])
@@ -243,11 +251,4 @@ func TestLive(t *testing.T) {
 	b.audit()
 	c.Restart(c.Nodes[1])
 	b.shows("Healthy")
-
-	b.open("shards")
-	b.act("Make leader")
-	b.open("nodes")
-	b.act("Drain")
-	b.shows("drained")
-	b.act("Undrain")
 }

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 )
 
 // terminal is bash in tmux.
@@ -32,6 +33,17 @@ func (term terminal) after(keys, text string) {
 	eventually(term.t, text, func() bool { return strings.Contains(term.tmux("capture-pane", "-pJ"), text) })
 }
 
+// completes replaces the line with begun, presses the tab key, and reports whether text appears within five seconds.
+func (term terminal) completes(begun, text string) bool {
+	term.tmux("send-keys", "-l", "\x15"+begun+"\t")
+	for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+		if strings.Contains(term.tmux("capture-pane", "-pJ"), text) {
+			return true
+		}
+	}
+	return false
+}
+
 // colour matches the escape sequences that set the colour of text.
 var colour = regexp.MustCompile(`\x1b\[([\d;]*;)?3[1-6]m`)
 
@@ -42,7 +54,12 @@ func TestTerminal(t *testing.T) {
 	shop(connect(t, c.Nodes[0]))
 	term := newTerminal(t, c.Nodes[0].Addr.Client)
 	term.after(". /usr/share/bash-completion/bash_completion; . <(millrace completion bash); echo $((6*7))ready\r", "42ready")
-	term.after("millrace stream delete pay\t", "delete payments")
+	// Completion offers nothing if the node answers late. Then a person presses the key again.
+	for try := 1; !term.completes("millrace stream delete pay", "delete payments"); try++ {
+		if try == 5 {
+			t.Fatal("the tab key does not complete the name of a stream")
+		}
+	}
 	term.after("\r", "[y/N]")
 	term.after("\x03", "nothing was done")
 	for _, env := range []string{"", "NO_COLOR=1"} {
