@@ -200,3 +200,20 @@ func TestBetween(t *testing.T) {
 		t.Errorf("%d of 1000 are below the middle", short)
 	}
 }
+
+// The stall of a shard counts as that of another shard only if the lost node cannot have taken it over just before.
+func TestUnclearLeadership(t *testing.T) {
+	const lost = 1
+	for l, want := range map[leadership]bool{
+		{leader: 0, preferred: 0}:       false,
+		{leader: 0, preferred: 2}:       false,
+		{leader: 0, preferred: -1}:      false,
+		{leader: lost, preferred: lost}: false,
+		{leader: 0, preferred: lost}:    true,
+		{leader: -1, preferred: 0}:      true,
+	} {
+		if got := l.unclear([]int{lost}); got != want {
+			t.Errorf("%+v: %v, want %v", l, got, want)
+		}
+	}
+}

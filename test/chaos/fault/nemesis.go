@@ -223,7 +223,7 @@ func (n *Nemesis) play() error {
 }
 
 // fault injects one fault, holds it and heals it. led are the leaders before it, by shard.
-func (n *Nemesis) fault(c *card, rng *rand.Rand, measured bool, led map[uint32]int) (Event, error) {
+func (n *Nemesis) fault(c *card, rng *rand.Rand, measured bool, led map[uint32]leadership) (Event, error) {
 	w := n.w
 	if !measured {
 		time.Sleep(time.Duration(rng.Int64N(int64(time.Second)))) // so that the faults of a round overlap differently
@@ -254,10 +254,10 @@ func (n *Nemesis) fault(c *card, rng *rand.Rand, measured bool, led map[uint32]i
 // measure holds a fault, longer than planned while a shard does not serve yet, and samples
 // how long the shards did not serve. It also checks that enough XADDs were acknowledged
 // (L2); acked is their number before the fault.
-func (n *Nemesis) measure(ev *Event, hurt *injury, led map[uint32]int, acked int) {
+func (n *Nemesis) measure(ev *Event, hurt *injury, led map[uint32]leadership, acked int) {
 	w := n.w
 	time.Sleep(hurt.hold)
-	hit := func(id uint32) bool { return slices.Contains(hurt.nodes, led[id]) }
+	hit := func(id uint32) bool { return slices.Contains(hurt.nodes, led[id].leader) }
 	ids := w.measured(led)
 	// A fault of less than a second ends before another leader would be elected.
 	for deadline := time.Now().Add(2*ResumeWithin - hurt.hold); hurt.hold > time.Second && time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
@@ -281,7 +281,7 @@ func (n *Nemesis) measure(ev *Event, hurt *injury, led map[uint32]int, acked int
 				w.sample(sampleResume, s.After)
 				ev.Resumed = max(ev.Resumed, s.After)
 			}
-		} else {
+		} else if !led[id].unclear(hurt.nodes) {
 			w.sample(sampleStall, s.Stall)
 			ev.Stalled = max(ev.Stalled, s.Stall)
 		}
@@ -302,7 +302,7 @@ func (w *World) onTime(limit time.Duration) bool {
 }
 
 // measured returns the shards of led whose writes are measured. The heirs of a split shard are not, until the next era.
-func (w *World) measured(led map[uint32]int) []uint32 {
+func (w *World) measured(led map[uint32]leadership) []uint32 {
 	return slices.DeleteFunc(w.Shards.IDs(), func(id uint32) bool { _, ok := led[id]; return !ok })
 }
 

@@ -84,12 +84,19 @@ func (w *World) Counts() map[string]int {
 
 func (w *World) nodes() int { return len(w.Cluster.Nodes) }
 
-// led returns the leader of each shard, the meta group included, by the status of the first
-// node that answers; -1 for a shard without a leader.
-func (w *World) led() map[uint32]int {
-	index := map[string]int{}
-	for i, n := range w.Cluster.Nodes {
-		index[n.ID()] = i
+// leadership has the indexes of the node that leads a shard and of the node that should; -1 for none.
+type leadership struct{ leader, preferred int }
+
+// unclear reports whether one of nodes may lead the shard by now, although none did when l was read.
+func (l leadership) unclear(nodes []int) bool {
+	return !slices.Contains(nodes, l.leader) && (l.leader < 0 || slices.Contains(nodes, l.preferred))
+}
+
+// led returns the leadership of each shard, the meta group included, by the status of the first
+// node that answers.
+func (w *World) led() map[uint32]leadership {
+	index := func(id string) int {
+		return slices.IndexFunc(w.Cluster.Nodes, func(n *cluster.Node) bool { return id != "" && n.ID() == id })
 	}
 	for _, n := range w.Cluster.Nodes {
 		if !n.Running() {
@@ -99,12 +106,9 @@ func (w *World) led() map[uint32]int {
 		if err != nil && len(st.Shards) == 0 {
 			continue
 		}
-		out := map[uint32]int{}
+		out := map[uint32]leadership{}
 		for _, s := range st.Shards {
-			out[s.ID] = -1
-			if i, ok := index[s.Leader]; ok && s.Leader != "" {
-				out[s.ID] = i
-			}
+			out[s.ID] = leadership{leader: index(s.Leader), preferred: index(s.Preferred)}
 		}
 		return out
 	}
@@ -116,7 +120,7 @@ func (w *World) leader(rng *rand.Rand) int {
 	led := w.led()
 	ids := slices.Sorted(maps.Keys(led))
 	for _, i := range rng.Perm(len(ids)) {
-		if n := led[ids[i]]; n >= 0 {
+		if n := led[ids[i]].leader; n >= 0 {
 			return n
 		}
 	}
@@ -126,8 +130,8 @@ func (w *World) leader(rng *rand.Rand) int {
 // follower returns a random node that probably leads few shards: the best of three draws.
 func (w *World) follower(rng *rand.Rand) int {
 	led := map[int]int{}
-	for _, n := range w.led() {
-		led[n]++
+	for _, l := range w.led() {
+		led[l.leader]++
 	}
 	best := rng.IntN(w.nodes())
 	for range 2 {
