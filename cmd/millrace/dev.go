@@ -198,13 +198,16 @@ func (d *devCluster) run(ctx context.Context) error {
 	return ignoreCanceled(g.Wait())
 }
 
-// ready waits until the cluster is healthy, as its last node sees it, and tells how to use it.
+// ready waits until the cluster is healthy and its map has its voters, as the last node sees it. Then it tells how to use it.
 func (d *devCluster) ready(ctx context.Context, first, last node.Addresses) error {
 	from, err := newHTTPClient(last.HTTP, &clientTLS{})
 	if err != nil {
 		return err
 	}
 	st, err := waitHealthy(ctx, from, admin.Status{}, errors.New("starting"))
+	for ctx.Err() == nil && err == nil && lacksVoters(st) {
+		st, err = waitHealthy(ctx, from, st, errors.New("the cluster map lacks voters"))
+	}
 	if ctx.Err() != nil || err != nil {
 		return ignoreCanceled(err)
 	}
@@ -215,6 +218,21 @@ func (d *devCluster) ready(ctx context.Context, first, last node.Addresses) erro
 	d.say("ready: %d nodes, %d shards\n  connect   %s\n  look      %s status --addr %s\n  stop      Ctrl-C",
 		len(st.Nodes), len(st.Shards)-1, connect, os.Args[0], first.Client)
 	return nil
+}
+
+// lacksVoters reports whether the cluster map has fewer than three voters, although there are nodes for them. The map
+// begins with one voter. Until it has three, that node can neither be drained nor fail.
+func lacksVoters(st admin.Status) bool {
+	voters, active := 0, 0
+	for _, n := range st.Nodes {
+		if n.MetaVoter {
+			voters++
+		}
+		if n.State == "active" {
+			active++
+		}
+	}
+	return voters < 3 && active >= 3
 }
 
 func ignoreCanceled(err error) error {
