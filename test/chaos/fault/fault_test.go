@@ -201,7 +201,7 @@ func TestBetween(t *testing.T) {
 	}
 }
 
-// The stall of a shard counts as that of another shard only if the lost node cannot have taken it over just before.
+// A lost node may have just taken over a shard that prefers it, or that had no leader.
 func TestUnclearLeadership(t *testing.T) {
 	const lost = 1
 	for l, want := range map[leadership]bool{

@@ -256,6 +256,7 @@ func (n *Nemesis) fault(c *card, rng *rand.Rand, measured bool, led map[uint32]l
 // (L2); acked is their number before the fault.
 func (n *Nemesis) measure(ev *Event, hurt *injury, led map[uint32]leadership, acked int) {
 	w := n.w
+	w.Shards.Struck()
 	time.Sleep(hurt.hold)
 	hit := func(id uint32) bool { return slices.Contains(hurt.nodes, led[id].leader) }
 	ids := w.measured(led)
@@ -276,12 +277,15 @@ func (n *Nemesis) measure(ev *Event, hurt *injury, led map[uint32]leadership, ac
 		w.Problems.Add("L2", "%s: %s", hurt.what, text)
 	}
 	for id, s := range served {
-		if hit(id) {
+		switch {
+		case hit(id):
 			if s.Resumed || hurt.hold > ResumeWithin {
 				w.sample(sampleResume, s.After)
 				ev.Resumed = max(ev.Resumed, s.After)
 			}
-		} else if !led[id].unclear(hurt.nodes) {
+		case led[id].unclear(hurt.nodes) && s.Stall > StallWithin: // it may have lost its leader
+			w.sample(sampleResume, s.Stall)
+		default:
 			w.sample(sampleStall, s.Stall)
 			ev.Stalled = max(ev.Stalled, s.Stall)
 		}

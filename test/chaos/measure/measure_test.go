@@ -48,6 +48,27 @@ func TestShards(t *testing.T) {
 	}
 }
 
+// A write between Watch and the fault does not hide the outage.
+func TestWriteAheadOfFault(t *testing.T) {
+	const ms = time.Millisecond
+	c := &clock{at: 100 * ms}
+	m := NewShards(1, c.now)
+	m.Watch()
+	c.at = 103 * ms
+	m.Acked(1, 101*ms)
+	c.at = 110 * ms
+	m.Struck()
+	m.Acked(1, 105*ms)
+	if s := m.Served(1); s.Resumed {
+		t.Errorf("during the outage: %+v", s)
+	}
+	c.at = 2100 * ms
+	m.Acked(1, 2000*ms)
+	if s := m.Served(1); !s.Resumed || s.After != 2000*ms {
+		t.Errorf("after it: %+v", s)
+	}
+}
+
 func TestTimeline(t *testing.T) {
 	c := &clock{}
 	l := NewTimeline(c.now)

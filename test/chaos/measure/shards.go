@@ -25,7 +25,8 @@ type shard struct {
 	last    time.Duration // of the last acknowledgement; 0: none since Rest
 	longest Gap
 	since   time.Duration // of the last Watch
-	resumed time.Duration // of the first acknowledgement of a write that began after since; 0: none yet
+	struck  time.Duration // of the last Watch or Struck
+	resumed time.Duration // of the first acknowledgement of a write that began after struck; 0: none yet
 	stall   time.Duration // the longest time between acknowledgements since Watch
 	from    time.Duration // start of the present time without acknowledgement: the last one, or Watch
 }
@@ -84,7 +85,7 @@ func (m *Shards) Acked(id uint32, began time.Duration) {
 	s.last = now
 	s.stall = max(s.stall, now-s.from)
 	s.from = now
-	if began >= s.since && s.resumed == 0 {
+	if began >= s.struck && s.resumed == 0 {
 		s.resumed = now
 	}
 }
@@ -94,7 +95,18 @@ func (m *Shards) Watch() {
 	now := m.now()
 	for _, s := range m.all() {
 		s.mu.Lock()
-		s.since, s.resumed, s.stall, s.from = now, 0, 0, now
+		s.since, s.struck, s.resumed, s.stall, s.from = now, now, 0, 0, now
+		s.mu.Unlock()
+	}
+}
+
+// Struck tells that the fault of this watch is in place. Writes that began before do not show that a shard has
+// resumed, because they may have been ahead of the fault. Times still count from Watch.
+func (m *Shards) Struck() {
+	now := m.now()
+	for _, s := range m.all() {
+		s.mu.Lock()
+		s.struck, s.resumed = now, 0
 		s.mu.Unlock()
 	}
 }
@@ -112,7 +124,7 @@ func (m *Shards) Rest() {
 
 // Served is the service of a shard since Watch.
 type Served struct {
-	Resumed bool          // a write that began after Watch was acknowledged
+	Resumed bool          // a write that began after Watch and Struck was acknowledged
 	After   time.Duration // from Watch to the first such acknowledgement, or until now
 	Stall   time.Duration // the longest time without an acknowledgement
 }
