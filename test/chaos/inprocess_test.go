@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,6 +36,11 @@ type server struct {
 func (s *server) start(t *testing.T) {
 	t.Helper()
 	n, err := node.Open(s.cfg)
+	// While the node was down, the system may have given one of its ports to another program.
+	for deadline := time.Now().Add(healthyIn); err != nil && strings.Contains(err.Error(), "address already in use") && time.Now().Before(deadline); {
+		time.Sleep(200 * time.Millisecond)
+		n, err = node.Open(s.cfg)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,4 +218,5 @@ func TestReplay(t *testing.T) {
 	if counts.Replies == 0 || counts.Reads == 0 || counts.Finals == 0 || counts.Backups == 0 {
 		t.Error("no reply, read, final stream or backup was compared, so the run proves nothing")
 	}
+	n.report(t)
 }

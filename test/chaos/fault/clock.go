@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// clockPatience bounds the attempts to set a clock right. A node that was killed meanwhile
-// has a right clock anyway, because it starts with one.
-const clockPatience = 10 * time.Second
+// clockPatience bounds the attempts to set a clock right. It is longer than any pause of a node.
+// A node that was killed meanwhile has a right clock anyway, because it starts with one.
+const clockPatience = 45 * time.Second
 
 // setClock sets the offset that is added to a node's clock.
 func (w *World) setClock(node int, offset time.Duration) error {

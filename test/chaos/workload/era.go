@@ -188,7 +188,7 @@ func (e *Era) run() {
 		sh := e.env.Slots[(e.number+i)%len(e.env.Slots)]
 		id += 1 << 20
 		n := id
-		e.writers.Go(func() { e.windows(write, n, sh) })
+		e.writers.Go(func() { e.windows(write, n, i, sh) })
 	}
 	id += 1 << 20
 	for range e.load.Consumers {

@@ -49,10 +49,11 @@ func (v *Verdicts) Sum() Windows {
 	return v.sum
 }
 
-// windows runs one window after another on streams of a shard until ctx ends.
-func (e *Era) windows(ctx context.Context, id uint64, shard Slots) {
+// windows runs one window after another on streams of a shard until ctx ends. The names of the streams have the number
+// of the series, because two series may share a shard.
+func (e *Era) windows(ctx context.Context, id uint64, series int, shard Slots) {
 	for n := 0; ctx.Err() == nil; n++ {
-		e.window(ctx, id+uint64(n*2*windowClients), fmt.Sprintf("window-%d-%d-%d", e.number, shard.Shard, n), shard)
+		e.window(ctx, id+uint64(n*2*windowClients), fmt.Sprintf("window-%d-%d-%d", e.number, series, n), shard)
 	}
 }
 
