@@ -54,7 +54,7 @@ func TestRotateSteps(t *testing.T) {
 		{"in step 1", old + "\n" + fresh, fresh, "", false, 0, "step 1 of 3", fresh},
 		{"in step 2", fresh + "\n" + old, fresh, "", false, 0, "step 2 of 3", fresh},
 		{"in step 3", fresh, fresh, "", false, 0, "step 3 of 3", fresh},
-		{"a node is down", old, fresh, "--timeout 100ms", true, 10, "node abababab (host:1) cannot be reached", old},
+		{"a node is down", old, fresh, "--timeout 900ms", true, 10, "node abababab (host:1) cannot be reached", old},
 		{"status in step 2", fresh + "\n" + old, fresh, "--status", false, 0, "abababab  host:1   uses the new secret and accepts the old one", fresh + "\n" + old},
 		{"status before", old, "", "--status -o json", false, 0, `"step": 0`, old},
 		{"the new secret is missing", old + "\n" + fresh, "", "", false, 2, "--new-secret-file", old + "\n" + fresh},

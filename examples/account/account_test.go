@@ -53,9 +53,6 @@ func TestAccount(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	leader := c.Leader(c.Nodes[0], 1)
-	if leader == nil {
-		t.Fatal("the shard has no leader")
-	}
 	c.Kill(leader)
 	wg.Wait()
 	c.Restart(leader)

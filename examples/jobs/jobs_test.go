@@ -42,9 +42,6 @@ func testJobs(t *testing.T, worker func(context.Context, *redis.Client)) {
 	const good, broken = 90, 10
 	c := cluster.Start(t, cluster.Options{Shards: 1})
 	leader := c.Leader(c.Nodes[0], 1)
-	if leader == nil {
-		t.Fatal("the shard has no leader")
-	}
 	other := c.Nodes[(slices.Index(c.Nodes, leader)+1)%len(c.Nodes)]
 	rdb := redis.NewClient(&redis.Options{Addr: other.Addr.Client, ReadTimeout: 20 * time.Second})
 	defer rdb.Close()

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"sigs.k8s.io/yaml"
@@ -91,6 +92,9 @@ func TestTriggers(t *testing.T) {
 	}
 	const rules = " on >secret ~* +ping +info +xlen +xpending +xinfo|groups"
 	run("ACL SETUSER keda" + rules + "; ACL SETUSER keda-cluster" + rules + " +cluster|slots +command")
+	for _, addr := range c.Addrs() {
+		awaitUser(t, addr, "keda-cluster") // the later of the two
+	}
 	scalers := map[string]redis.UniversalClient{
 		"redis-cluster-streams": redis.NewClusterClient(&redis.ClusterOptions{Addrs: c.Addrs()[:1], Username: "keda-cluster", Password: "secret"}),
 	}
@@ -115,6 +119,22 @@ func TestTriggers(t *testing.T) {
 			if got := poll(t, scaler); got != step.want {
 				t.Errorf("%s after %s: %s, want %s", name, step.commands, got, step.want)
 			}
+		}
+	}
+}
+
+// awaitUser waits until the node at addr has heard of a user.
+func awaitUser(t *testing.T, addr, user string) {
+	t.Helper()
+	rdb := redis.NewClient(&redis.Options{Addr: addr, Username: user, Password: "secret"})
+	defer rdb.Close()
+	for deadline := time.Now().Add(cluster.HealthyTimeout); ; time.Sleep(100 * time.Millisecond) {
+		err := rdb.Ping(t.Context()).Err()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
 		}
 	}
 }

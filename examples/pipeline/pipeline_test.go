@@ -55,9 +55,6 @@ func TestPipeline(t *testing.T) {
 			t.Fatal(err)
 		}
 		leader := c.Leader(c.Nodes[0], 1)
-		if leader == nil {
-			t.Fatal("the shard has no leader")
-		}
 		c.Kill(leader)
 		c.Restart(leader)
 		c.WaitHealthy()

@@ -234,11 +234,11 @@ func (d *desk) movePorts(text string) string {
 	})
 }
 
-// nextPort is the first port that no page has got yet. It stays below the ports that the system hands out.
+// nextPort is the first port that no page has got yet. It stays below the ports of the system and of cluster.FreePort.
 var nextPort = struct {
 	sync.Mutex
 	n int
-}{n: 10_000 + rand.IntN(15_000)}
+}{n: 10_000 + rand.IntN(1_000)}
 
 // freePorts returns the first of count ports in a row on which nothing listens.
 func freePorts(count int) int {
