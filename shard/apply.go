@@ -321,6 +321,9 @@ func (a *applier) applyRecord(kv kv.Batch, at *applied, l *raft.Log) (opens bool
 	if mutant.ClockInApply {
 		at.clockMS = a.cfg.Clock()
 	}
+	if m, ok := a.cfg.Machine.(Leveled); ok {
+		m.SetLevel(r.level)
+	}
 	if ours != nil && len(ours.calls) != len(r.list) {
 		return false, fmt.Errorf("%d calls in the record, %d wait", len(r.list), len(ours.calls))
 	}

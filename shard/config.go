@@ -44,6 +44,13 @@ type Machine interface {
 	Read(v kv.Reader, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error)
 }
 
+// Leveled is implemented by a Machine whose commands depend on the feature level.
+type Leveled interface {
+	// SetLevel is called before the calls of each record, with the record's level. A new leader that has yet to
+	// hear of an upgrade writes the level before, so the level can fall from one record to the next.
+	SetLevel(level uint8)
+}
+
 // Blocker is implemented by a Machine that has blocking commands.
 type Blocker interface {
 	// Block reads the words of a blocking command once, for a call that may wait.

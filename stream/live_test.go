@@ -130,7 +130,7 @@ func TestScriptsLive(t *testing.T) {
 						redis.do(argvOf(strings.Fields("CONFIG SET stream-node-max-" + s)...))
 					}
 					return d.Expected
-				case d.HasArg("clock") || d.HasArg("ours"):
+				case d.HasArg("clock") || d.HasArg("ours") || d.HasArg("level"):
 					apart = true
 				case d.HasArg("since"):
 					var since string

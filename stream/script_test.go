@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/level"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
@@ -36,6 +37,9 @@ import (
 //	since=8.2          the Redis version from which on the replies are the same
 //	clock              the replies depend on the server's clock, such as an ID that it chose
 //	ours=(reason)      Millrace differs on purpose
+//
+// The argument level=2 sets the feature level of the records up to the next reset. It must come with the
+// first block after a reset, because the rules of a state never go back. Only Millrace's state machine runs these blocks.
 //
 // Three more arguments are about replies:
 //
@@ -146,6 +150,11 @@ func (s *session) directive(t *testing.T, d *datadriven.TestData) string {
 	if d.HasArg("now") {
 		d.ScanArgs(t, "now", &s.rig.nowMS)
 	}
+	if d.HasArg("level") {
+		var l int
+		d.ScanArgs(t, "level", &l)
+		s.rig.state.SetLevel(uint8(l))
+	}
 	var lines [][][]byte
 	for line := range strings.Lines(d.Input) {
 		lines = append(lines, argvOf(scriptWords(t, line)...))
@@ -173,6 +182,7 @@ func (s *session) directive(t *testing.T, d *datadriven.TestData) string {
 			t.Fatal(err)
 		}
 		s.rig.state.Reset()
+		s.rig.state.SetLevel(level.Served.Max)
 		s.begin()
 	case "records":
 		return s.records()
@@ -221,6 +231,7 @@ func TestScripts(t *testing.T) {
 			for _, mode := range []batching{batchEach, batchKeep, batchWhole} {
 				s := newSession(t, mode)
 				datadriven.RunTest(t, path, s.directive)
+				s.do(argvOf("DEL", "no such key")) // the first call in a record notes the level, and only batchWhole has reads there
 				switch records := s.records(); {
 				case mode == batchEach:
 					first = records

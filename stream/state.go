@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/internal/mutant"
 	"millrace/kv"
 	"millrace/resp"
@@ -37,6 +38,8 @@ var ErrUnknownCommand = errors.New("stream: unknown command in a record")
 // time.
 type State struct {
 	firstSlot, lastSlot uint16
+
+	level atomic.Uint32 // see SetLevel
 
 	cached map[string]*Head // the decoded heads, by name
 	// cachedNames are the bytes of the names of heads decoded since all were dropped; see maxCachedNames.
@@ -86,7 +89,9 @@ type keyRange struct{ lo, hi []byte }
 
 // NewState returns the state machine of a shard with the slots firstSlot to lastSlot.
 func NewState(firstSlot, lastSlot uint16) *State {
-	return &State{firstSlot: firstSlot, lastSlot: lastSlot, cached: make(map[string]*Head), sections: make(map[uint16]*section), round: 1}
+	s := &State{firstSlot: firstSlot, lastSlot: lastSlot, cached: make(map[string]*Head), sections: make(map[uint16]*section), round: 1}
+	s.SetLevel(level.Served.Max)
+	return s
 }
 
 // Apply runs the commands of one call at nowMS: a single command, or all of an EXEC. It
@@ -105,6 +110,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		}
 		s.sys = sys
 	}
+	active := s.raiseLevel()
 	budget, undoable := budgetOf(cmds)
 	if mutant.BudgetOnLeaderOnly && s.spendthrift {
 		budget, undoable = math.MaxInt, false
@@ -116,7 +122,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		}
 	}
 	s.tx = Tx{
-		NowMS: nowMS, firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: budget,
+		NowMS: nowMS, Level: active, firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: budget,
 		keyBuf: s.tx.keyBuf, valueBuf: s.tx.valueBuf, unsettled: s.tx.unsettled[:0], loosened: s.tx.loosened[:0],
 		searches: s.tx.searches[:0], ruled: s.tx.ruled[:0],
 	}
@@ -368,7 +374,7 @@ func (tx *Tx) read(argv [][]byte) (c *Command, out resp.Value, err error) {
 
 // reading returns the Tx of a reading command on v. It is valid until the next call of reading on v.
 func (s *State) reading(v kv.Reader, nowMS int64) *Tx {
-	tx := Tx{NowMS: nowMS, firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: v, budget: math.MaxInt}
+	tx := Tx{NowMS: nowMS, Level: s.recordLevel(), firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: v, budget: math.MaxInt}
 	n := notesOn(v)
 	if n == nil {
 		n = new(notes) // for this command only

@@ -16,6 +16,7 @@ import (
 //	|         |      |          | cleanups uvarint        |                       |
 //	| u8 = 4  | the same, and then: agenda (timetable.go): count uvarint, firstMS |
 //	|         | uvarint | walk uvarint                                            |
+//	| u8 = 5  | the same as 4, and then: level u8                                 |
 //	+---------+-------------------------------------------------------------------+
 type system struct {
 	keys      uint64 // number of names
@@ -25,7 +26,8 @@ type system struct {
 	walk      uint64 // the place from which on _DUE looks for streams with other rules of stream-policies, plus 1; zero: nowhere
 	cleanups  uint64 // number of groups that _CLEANUP has to look at
 	settings  settings
-	dirty     bool // whether Flush has to write it
+	level     uint8 // the highest feature level of the records so far; zero below level.Three
+	dirty     bool  // whether Flush has to write it
 }
 
 // settings holds Redis's stream-* parameters. They are part of the state, because they
@@ -45,15 +47,20 @@ var defaultSettings = settings{
 	idmpMaxSize:     100,
 }
 
-// The versions of the record. It has the second one only while a stream is on the agenda, or a walk is under way.
+// The versions of the record. It has the second one only while a stream is on the agenda, or a walk is under way,
+// and the third one from feature level 3 on.
 const (
 	systemVersion       = 3
 	systemVersionAgenda = 4
+	systemVersionLevel  = 5
 )
 
 func (s *system) encode() []byte {
 	version := byte(systemVersion)
-	if s.agenda.count > 0 || s.walk > 0 {
+	switch {
+	case s.level > 0:
+		version = systemVersionLevel
+	case s.agenda.count > 0 || s.walk > 0:
 		version = systemVersionAgenda
 	}
 	b := binary.BigEndian.AppendUint64([]byte{version}, s.keys)
@@ -62,8 +69,11 @@ func (s *system) encode() []byte {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = binary.AppendUvarint(s.deadlines.append(b), s.cleanups)
-	if version == systemVersionAgenda {
+	if version >= systemVersionAgenda {
 		b = binary.AppendUvarint(s.agenda.append(b), s.walk)
+	}
+	if version >= systemVersionLevel {
+		b = append(b, s.level)
 	}
 	return b
 }
@@ -71,7 +81,7 @@ func (s *system) encode() []byte {
 func decodeSystem(b []byte) (*system, error) {
 	r := recordReader{b: b}
 	v := r.u8()
-	if v != systemVersion && v != systemVersionAgenda {
+	if v < systemVersion || v > systemVersionLevel {
 		return nil, fmt.Errorf("stream: system record has version %d: not known here", v)
 	}
 	s := &system{keys: r.u64(), modified: r.u64()}
@@ -79,8 +89,11 @@ func decodeSystem(b []byte) (*system, error) {
 		*v = r.uvarint()
 	}
 	s.deadlines, s.cleanups = readTimetable(&r), r.uvarint()
-	if v == systemVersionAgenda {
+	if v >= systemVersionAgenda {
 		s.agenda, s.walk = readTimetable(&r), r.uvarint()
+	}
+	if v >= systemVersionLevel {
+		s.level = r.u8()
 	}
 	return s, r.err("system record", nil)
 }

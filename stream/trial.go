@@ -30,7 +30,7 @@ func (tx *Tx) try(c *Command, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	s.tx = Tx{NowMS: tx.NowMS, firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: math.MaxInt}
+	s.tx = Tx{NowMS: tx.NowMS, Level: max(tx.Level, s.sys.level), firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: math.MaxInt}
 	out, err := c.Run(&s.tx, argv)
 	if err == nil {
 		err = s.tx.end()

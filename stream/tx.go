@@ -14,6 +14,9 @@ import (
 type Tx struct {
 	// NowMS is the shard's time, in milliseconds since the Unix epoch. It never goes back.
 	NowMS int64
+	// Level is the feature level whose rules a write follows: the highest of the shard's records so far. A read gets the
+	// level of the last record, which differs between replicas.
+	Level uint8
 
 	firstSlot, lastSlot uint16 // of the shard
 

@@ -19,15 +19,19 @@ import (
 	"millrace/internal/version"
 )
 
-// newest is the newest level of this version. Tests of upgrades set it to 3 with the linker
-// (-X millrace/internal/level.newest=3), which makes a build of the next release.
-var newest = "2"
+// newest is the newest level of this version. Tests of upgrades raise it with the linker
+// (-X millrace/internal/level.newest=4), which makes a build of the next release.
+var newest = "3"
 
 // Operations is the level from which nodes know the settings of a cluster that can change, and the
 // state that a command of the controller is based on.
 const Operations = 2
 
-// first is the level of the first release. What had level 1 was never released, and cannot be read.
+// Three is the level after release 0.1. A command that stores or refuses anything else than it did in that release
+// does so only in a record of this level, so that replicas of both versions compute the same state.
+const Three = 3
+
+// first is the lowest level that a node can serve. Directories of level 1 are carried over by an import.
 const first = 2
 
 // Served are the levels that this version serves: the newest one, and the one before so that
@@ -43,7 +47,7 @@ func served(newest string) Range {
 }
 
 // releases holds the first release with each level.
-var releases = map[uint8]string{first: "0.1"}
+var releases = map[uint8]string{first: "0.1", Three: "0.2"}
 
 // Release names the first release with a level, to be read after "install".
 func Release(level uint8) string {

@@ -1,0 +1,20 @@
+package stream
+
+import "millrace/internal/level"
+
+// SetLevel sets the feature level of the record whose calls are applied next. A new State has the newest level.
+// The rules of a shard never go back: after one call at level 3, a record of level 2 follows the rules of level 3.
+func (s *State) SetLevel(l uint8) { s.level.Store(uint32(l)) }
+
+// recordLevel returns the level of the last SetLevel. It may run beside the goroutine that applies.
+func (s *State) recordLevel() uint8 { return uint8(s.level.Load()) }
+
+// raiseLevel notes the record's level in the system record, and returns the level whose rules hold.
+// Release 0.1 cannot read that note, so levels below 3 leave none.
+func (s *State) raiseLevel() uint8 {
+	l := s.recordLevel()
+	if l >= level.Three && l > s.sys.level {
+		s.sys.level, s.sys.dirty = l, true
+	}
+	return max(l, s.sys.level)
+}
