@@ -64,6 +64,7 @@ func (s *Selector) apply(t command.Table, rule string) (why string) {
 		s.allChannels, s.channels = true, nil
 	case "resetchannels":
 		s.allChannels, s.channels = false, nil
+	case "alldbs": // Valkey's word for the rule that every user has
 	case "allcommands", "+@all":
 		s.base, s.rules = true, nil
 	case "nocommands", "-@all":
@@ -166,9 +167,12 @@ func (s *Selector) addCommand(t command.Table, rule string) (why string) {
 func checkCommandRule(t command.Table, rule string) (why string) {
 	name := rule[1:]
 	if category, ok := strings.CutPrefix(name, "@"); ok {
-		if !slices.Contains(Categories, category) {
+		if !slices.Contains(Categories, category) && !slices.Contains(foreignCategories, category) {
 			return whyUnknown
 		}
+		return ""
+	}
+	if isForeign(name) {
 		return ""
 	}
 	bar := strings.LastIndex(name, "|")
@@ -180,13 +184,13 @@ func checkCommandRule(t command.Table, rule string) (why string) {
 	}
 	c, sub := lookup(t, name[:bar]), name[bar+1:]
 	switch {
-	case c == nil:
+	case c == nil && !isForeign(name[:bar]):
 		return whyUnknown
 	case strings.Contains(name[:bar], "|"):
 		return whySubcommand
 	case sub == "":
 		return whySyntax
-	case len(c.Subcommands) > 0 && lookup(t, name) == nil:
+	case (foreignSubcommands[name[:bar]] != "" || c != nil && len(c.Subcommands) > 0) && lookup(t, name) == nil:
 		return whyUnknown
 	case hasBlank(sub): // of a first argument, as in +select|0
 		return whyUnknown

@@ -180,7 +180,7 @@ func (s *scriptRun) mark(t *testing.T, d *datadriven.TestData) {
 	for line := range strings.Lines(d.Input) {
 		s.oursApart = s.oursApart || strings.HasPrefix(line, "_") && !strings.HasPrefix(line, "_setting ")
 	}
-	if d.HasArg("clock") {
+	if d.HasArg("clock") || d.HasArg("level") {
 		s.oursApart, s.theirsApart = true, true
 	}
 }

@@ -1,0 +1,50 @@
+package acl
+
+import (
+	"slices"
+	"strings"
+)
+
+// A user of Redis or Valkey may have rules about commands that Millrace lacks. Such a rule is kept and shown, and takes
+// effect if a later version has the command. Other unknown names are refused, so that a typing error in "-flushall" is noticed.
+
+// foreignCommands are the commands without subcommands that Redis 6 to 8 or Valkey 8 and 9 have, and Millrace lacks.
+var foreignCommands = strings.Fields(`
+	arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
+	arscan arseek arset bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax
+	bzpopmin clusterscan delifeq gcra geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
+	georadiusbymember_ro geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex host: hpersist
+	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx lindex linsert llen lmove lmpop lpop lpos lpush
+	lpushx lrange lrem lset ltrim pfadd pfcount pfdebug pfmerge pfselftest post psubscribe publish punsubscribe
+	restore-asking rpop rpoplpush rpush rpushx sadd scard sdiff sdiffstore setbit sflush sinter sintercard sinterstore
+	sismember smembers smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe stralgo subscribe
+	sunion sunionstore sunsubscribe trimslots unsubscribe vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
+	vrange vrem vsetattr vsim zdiff zdiffstore zinter zintercard zinterstore zlexcount zmpop zrandmember zrangestore
+	zremrangebylex zunion zunionstore`)
+
+// foreignSubcommands are the subcommands that these servers have and Millrace lacks, by command.
+var foreignSubcommands = map[string]string{
+	"client":     "capa import-source",
+	"cluster":    "cancelslotmigrations flushslot getslotmigrations migrateslots migration slot-stats syncslots",
+	"commandlog": "get help len reset",
+	"hotkeys":    "get help reset start stop",
+	"pubsub":     "channels help numpat numsub shardchannels shardnumsub",
+	"script":     "show",
+}
+
+// foreignCategories are the categories of the modules that come with Redis 8 and Valkey.
+var foreignCategories = []string{"array", "bloom", "cms", "cuckoo", "json", "search", "tdigest", "timeseries", "topk"}
+
+// isForeign reports whether name is such a command or subcommand, as "publish" and "pubsub|channels" are. The commands of
+// modules have a dot, as in "json.get".
+func isForeign(name string) bool {
+	parent, sub, isSub := strings.Cut(name, "|")
+	subs, isContainer := foreignSubcommands[parent]
+	if isSub && isContainer {
+		return slices.Contains(strings.Fields(subs), sub)
+	}
+	if module, verb, ok := strings.Cut(parent, "."); ok {
+		return module != "" && verb != "" && !hasBlank(name)
+	}
+	return !isSub && (isContainer || slices.Contains(foreignCommands, name))
+}
