@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,8 @@ const (
 	keepEvery = 5 * time.Second
 	// maxSilence is how long views are renewed while the store takes no file. With their lease of 30 s, they end within a minute.
 	maxSilence = 20 * time.Second
+	// maxBegins is how often a backup begins, if it loses its views each time because the store is away.
+	maxBegins = 3
 	// fullPiece is less than the size of a piece of records that ends because it is full.
 	fullPiece = 1 << 20
 	// maxClockWait is the longest of the doubling pauses in which a backup waits for the clock of a shard. Together they take a minute.
@@ -57,8 +60,21 @@ func (r *Repository) newRun(source Source) *run {
 
 // Create takes a backup. If it fails, the next one uses the pieces that were written.
 func (r *Repository) Create(ctx context.Context, source Source) (*Manifest, error) {
-	return r.create(ctx, source, func(*run) {})
+	return r.createPatiently(ctx, source, func(*run) {})
 }
+
+// createPatiently is create that begins again after it has lost its views.
+func (r *Repository) createPatiently(ctx context.Context, source Source, begun func(*run)) (*Manifest, error) {
+	for begins := 1; ; begins++ {
+		m, err := r.create(ctx, source, begun)
+		if !errors.Is(err, errViewsLost) || begins == maxBegins {
+			return m, err
+		}
+	}
+}
+
+// errViewsLost means that the store has come back after the nodes had closed their views.
+var errViewsLost = fmt.Errorf("the repository took no file for more than %v", maxSilence)
 
 // create calls begun once the moment of the backup is fixed, and before the state is read.
 func (r *Repository) create(ctx context.Context, source Source, begun func(*run)) (*Manifest, error) {
@@ -80,7 +96,7 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 		return b.publish(ctx, manifestFile(b.m.ID), &b.m)
 	})
 	if b.silent.Load() && admin.Refused(err, "ERR") { // a node has probably closed its views, and cannot know why
-		err = fmt.Errorf("the repository took no file for more than %v, and then: %w", maxSilence, err)
+		err = fmt.Errorf("%w, and then: %w", errViewsLost, err)
 	}
 	return &b.m, err
 }
@@ -177,7 +193,7 @@ func (b *run) copyRecords(ctx context.Context, dir string, shard uint32, untilMS
 
 // copyState does step 3.
 func (b *run) copyState(ctx context.Context) error {
-	have, err := b.store.List(ctx, piecesDir)
+	have, _, err := b.listByClass(ctx, piecesDir) // a cold piece is written again, even if it is thawed for some days
 	if err != nil {
 		return err
 	}

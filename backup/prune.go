@@ -134,16 +134,33 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 		maps.DeleteFunc(beside, func(name string, _ time.Time) bool { return !strings.HasSuffix(name, ".part") })
 		maps.Copy(pieces, logs)
 		maps.Copy(pieces, beside)
-		for _, name := range slices.AppendSeq(files, maps.Keys(pieces)) {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			if err := r.store.Delete(ctx, name); err != nil {
-				return err
-			}
-			deleted++
+		if deleted, err = deleteInOrder(ctx, r.store, files); err != nil {
+			return err
 		}
-		return nil
+		more, err := r.deleteAll(ctx, slices.Collect(maps.Keys(pieces)))
+		deleted += more
+		return err
 	})
 	return deleted, err
+}
+
+// deleteAll deletes files in any order, and returns how many are gone.
+func (r *Repository) deleteAll(ctx context.Context, names []string) (int, error) {
+	if r.bucket != nil {
+		return r.bucket.deleteAll(ctx, names)
+	}
+	return deleteInOrder(ctx, r.store, names)
+}
+
+// deleteInOrder deletes one file after the other up to the first failure, and returns how many are gone.
+func deleteInOrder(ctx context.Context, store Store, names []string) (int, error) {
+	for i, name := range names {
+		if err := ctx.Err(); err != nil {
+			return i, err
+		}
+		if err := store.Delete(ctx, name); err != nil {
+			return i, err
+		}
+	}
+	return len(names), nil
 }

@@ -44,6 +44,7 @@ type Repository struct {
 	Fatal func(error)
 
 	store      Store
+	bucket     *bucket // the store, if it is one: it has storage classes, and deletes many files at once
 	recipients []age.Recipient
 	encoder    *zstd.Encoder
 	decoder    *zstd.Decoder
@@ -54,12 +55,17 @@ type settings struct {
 	Recipients []string `json:"recipients"`
 }
 
+func newRepository(store Store) *Repository {
+	b, _ := store.(*bucket)
+	return &Repository{store: store, bucket: b}
+}
+
 // Init makes a repository. With recipients, which are public keys of age, all data in it is encrypted.
 func Init(ctx context.Context, store Store, recipients []string) (*Repository, error) {
 	if _, err := store.Get(ctx, settingsFile); !errors.Is(err, fs.ErrNotExist) {
 		return nil, cmp.Or(err, errors.New("there is a repository already"))
 	}
-	r := &Repository{store: store}
+	r := newRepository(store)
 	if err := r.prepare(recipients); err != nil {
 		return nil, err
 	}
@@ -68,7 +74,7 @@ func Init(ctx context.Context, store Store, recipients []string) (*Repository, e
 
 // Open opens a repository.
 func Open(ctx context.Context, store Store) (*Repository, error) {
-	r := &Repository{store: store}
+	r := newRepository(store)
 	var s settings
 	switch err := r.getJSON(ctx, settingsFile, &s); {
 	case errors.Is(err, fs.ErrNotExist):

@@ -19,22 +19,33 @@ import (
 	"millrace/stream"
 )
 
-// present returns an error that names the pieces which are in none of some directories.
+// present returns an error that names the pieces which are in none of some directories, or cannot be read because of their storage class.
 func (r *Repository) present(ctx context.Context, pieces []Piece, dirs ...string) error {
+	var cold []string
 	for _, dir := range dirs {
-		files, err := r.store.List(ctx, dir)
+		warmFiles, coldFiles, err := r.listByClass(ctx, dir)
 		if err != nil {
 			return err
 		}
-		pieces = slices.DeleteFunc(pieces, func(p Piece) bool { _, ok := files[p.File]; return ok })
+		pieces = slices.DeleteFunc(pieces, func(p Piece) bool {
+			_, isWarm := warmFiles[p.File]
+			_, isCold := coldFiles[p.File]
+			if isCold {
+				cold = append(cold, p.File)
+			}
+			return isWarm || isCold
+		})
 	}
 	if len(pieces) > 0 {
 		return damaged(pieces[0].File, fmt.Sprintf("it is missing, and %d others", len(pieces)-1))
 	}
+	if len(cold) > 0 {
+		return r.bucket.checkThawed(ctx, cold)
+	}
 	return nil
 }
 
-// Verify checks that all files of p are there. It reads no piece.
+// Verify checks that all files of p are there, and not in cold storage. It reads no piece.
 func (r *Repository) Verify(ctx context.Context, p *Point) error {
 	return r.present(ctx, p.pieces(), piecesDir, logsDir+"/"+p.Backup.ID)
 }

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -14,9 +13,6 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
-
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"millrace/internal/durable"
 )
@@ -32,8 +28,9 @@ type Store interface {
 	Delete(ctx context.Context, name string) error
 }
 
-// OpenStore returns the store at a path, at file:///PATH, or at s3://BUCKET/PREFIX?endpoint=URL&region=NAME. Credentials for a bucket
-// come from the usual places of AWS: the environment, the shared file, or the role of the machine.
+// OpenStore returns the store at a path, at file:///PATH, or at s3://BUCKET/PREFIX?endpoint=URL&region=NAME. Endpoint and region
+// default to the environment variables of AWS. Credentials come from the environment, the shared files of AWS, or the role of
+// the machine, unless the address has anonymous=true.
 func OpenStore(address string) (Store, error) { return openStore(address, maxStall) }
 
 func openStore(address string, stall time.Duration) (Store, error) {
@@ -47,20 +44,15 @@ func openStore(address string, stall time.Duration) (Store, error) {
 	case err != nil || u.Scheme != "s3" || u.User != nil:
 		return nil, errors.New("a repository is a path, file:///PATH or s3://BUCKET/PREFIX")
 	}
-	endpoint, err := url.Parse(cmp.Or(u.Query().Get("endpoint"), "https://s3.amazonaws.com"))
-	if err != nil || endpoint.Host == "" {
-		return nil, errors.New("the endpoint of a bucket is a URL, such as https://s3.example.com")
-	}
-	secure := endpoint.Scheme != "http"
-	transport, err := watchedTransport(secure, stall)
+	at, err := locate(u)
 	if err != nil {
 		return nil, err
 	}
-	client, err := minio.New(endpoint.Host, &minio.Options{
-		Secure: secure, Region: u.Query().Get("region"), Transport: transport,
-		Creds: credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{}}),
-	})
-	return &bucket{client, u.Host, strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/")}, err
+	transport, err := watchedTransport(at.secure(), stall)
+	if err != nil {
+		return nil, err
+	}
+	return openBucket(at, transport, retryTime(stall))
 }
 
 type directory string
@@ -121,42 +113,4 @@ func (d directory) Delete(_ context.Context, name string) error {
 		_ = os.Remove(d.path(dir)) // only if it is empty
 	}
 	return err
-}
-
-type bucket struct {
-	client       *minio.Client
-	name, prefix string
-}
-
-func (b *bucket) Put(ctx context.Context, name string, content []byte) error {
-	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(content), int64(len(content)), minio.PutObjectOptions{SendContentMd5: true, DisableMultipart: true})
-	return err
-}
-
-func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
-	o, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
-	if err != nil {
-		return nil, err
-	}
-	defer o.Close()
-	content, err := io.ReadAll(o)
-	if minio.ToErrorResponse(err).Code == "NoSuchKey" {
-		err = fs.ErrNotExist
-	}
-	return content, err
-}
-
-func (b *bucket) List(ctx context.Context, dir string) (map[string]time.Time, error) {
-	files := make(map[string]time.Time)
-	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + dir + "/", Recursive: true}) {
-		if o.Err != nil {
-			return nil, o.Err
-		}
-		files[strings.TrimPrefix(o.Key, b.prefix)] = o.LastModified
-	}
-	return files, ctx.Err() // a list that was cut short must not pass for all
-}
-
-func (b *bucket) Delete(ctx context.Context, name string) error {
-	return b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
 }

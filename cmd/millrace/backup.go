@@ -63,6 +63,12 @@ func openRepository(ctx context.Context, cmd *cobra.Command, address string) (*b
 	return r, err
 }
 
+func warnOfLifecycle(ctx context.Context, cmd *cobra.Command, r *backup.Repository) {
+	for _, harm := range r.HarmfulRules(ctx) {
+		cmd.PrintErrf("warning: %s. New backups share old files, so exempt the repository, and delete with millrace backup prune.\n", harm)
+	}
+}
+
 // byteProgress returns a function that shows how many bytes are done, now and then.
 func byteProgress() func(done, total int64) {
 	show := occasionally()
@@ -93,7 +99,10 @@ func backupInitCommand() *cobra.Command {
 		if err != nil {
 			return usageError("%v", err)
 		}
-		_, err = backup.Init(cmd.Context(), store, recipients)
+		r, err := backup.Init(cmd.Context(), store, recipients)
+		if err == nil {
+			warnOfLifecycle(cmd.Context(), cmd, r)
+		}
 		return err
 	}}
 	cmd.Flags().StringArrayVar(&recipients, "recipient", nil, "public `key` of age for which all data is encrypted; may be given several times")
@@ -155,6 +164,7 @@ func backupCreateCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnOfLifecycle(in.ctx, in.cmd, r)
 		m, err := r.Create(in.ctx, source)
 		if err != nil {
 			return err
@@ -174,6 +184,7 @@ func backupArchiveCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnOfLifecycle(in.ctx, in.cmd, r)
 		a.Log, _, _ = newLogger("info", "auto") // fails only for other words
 		r.Progress = nil
 		return r.Archive(in.ctx, source, a)
@@ -210,6 +221,7 @@ func backupVerifyCommand() *cobra.Command {
 	var o operator
 	at, deep := "", false
 	cmd := o.repositoryVerb("verify REPOSITORY", "Check that the files for a moment are there, or with --deep that it can be restored; exit code 12 if not", func(in *invocation, r *backup.Repository) error {
+		warnOfLifecycle(in.ctx, in.cmd, r)
 		check := r.Verify
 		if deep {
 			check = r.VerifyDeep

@@ -112,7 +112,7 @@ func TestBackupToolKilled(t *testing.T) {
 		return killed
 	}
 	if !*backupFaults {
-		if !killAt(6) { // the views are open by then
+		if !killAt(7) { // the views are open by then
 			t.Error("the backup has fewer requests")
 		}
 		return
@@ -134,7 +134,7 @@ func TestBackupBucketFails(t *testing.T) {
 		b := startBucket(t)
 		var requests atomic.Int64
 		_, wait := b.create(c, func(_ *os.Process, r *http.Request) bool {
-			if requests.Add(1) < 8 {
+			if requests.Add(1) < 9 {
 				return true
 			}
 			if hangs {
@@ -143,7 +143,7 @@ func TestBackupBucketFails(t *testing.T) {
 			}
 			return false
 		})
-		eventually(t, "the bucket fails", func() bool { return requests.Load() >= 8 })
+		eventually(t, "the bucket fails", func() bool { return requests.Load() >= 9 })
 		began := time.Now()
 		noViews(t, c.Nodes[0])
 		t.Logf("the views are closed after %v", time.Since(began).Round(time.Second))
