@@ -14,8 +14,9 @@ type Checked struct {
 	Sum uint64 `json:"sum"` // of the bytes before Place
 }
 
-// CheckFile reads a file to its end, and returns an error if it is damaged. It calls progress between keys, and ends
-// with an error of that. An interrupted check goes on if from is the last value that progress has got.
+// CheckFile reads a file to its end, and returns an error if it is damaged. One inconsistent value is no error.
+// It calls progress between keys, and ends with an error of that.
+// An interrupted check goes on if from is the last value that progress has got.
 func CheckFile(file []byte, from Checked, progress func(Checked) error) error {
 	at := from
 	rest, err := ReadFile(file, from.Place, func(k *Key) error {
@@ -25,7 +26,7 @@ func CheckFile(file []byte, from Checked, progress func(Checked) error) error {
 		at = Checked{k.End, extendChecksum(at.Sum, file[at.Offset:k.End.Offset])}
 		return progress(at)
 	})
-	if err != nil {
+	if err != nil || openFile(file).version < checksumVersion {
 		return err
 	}
 	end := len(file) - len(rest) - checksumBytes

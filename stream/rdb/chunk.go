@@ -61,7 +61,7 @@ func (r *reader) chunk(after ID) Chunk {
 	}
 	r.stop(l.close(raw))
 	if live != uint64(len(c.Entries)) || dead != c.Deleted || live+dead == 0 {
-		r.fail("chunk counts %d and %d deleted entries, and has %d and %d", live, dead, len(c.Entries), c.Deleted)
+		r.miscounted("chunk counts %d and %d deleted entries, and has %d and %d", live, dead, len(c.Entries), c.Deleted)
 	}
 	r.stop(r.budget.Chunk())
 	return c

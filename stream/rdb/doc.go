@@ -8,5 +8,6 @@
 // has one owner or was released.
 //
 // Where to start: payload.go draws a payload, stream.go a stream in it, chunk.go the
-// listpack of a run of entries, file.go a whole file. The package knows neither commands nor the state.
+// listpack of a run of entries, file.go a whole file, and skip.go lists the types in it.
+// The package knows neither commands nor the state.
 package rdb

@@ -3,6 +3,7 @@ package rdb
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc64"
 	"io"
@@ -11,17 +12,19 @@ import (
 	"strconv"
 )
 
-// A file. The checksum is that of a payload; 0 stands for none.
+// A file. The checksum is that of a payload; 0 stands for none. Versions 1 to 4 end without one.
 //
 //	"REDIS", version: 4 digits, { opcode, its data | type, key, value } …, 0xFF, checksum u64 LE
 //
 // Valkey 9 begins with "VALKEY080" instead. The numbers from 22 to 243 mean other things in its files than in those of Redis.
 const (
 	fileHeaderBytes = 9
-	oldestVersion   = 5 // the first with a checksum
+	oldestVersion   = 1
+	checksumVersion = 5
 	valkeyHeader    = "VALKEY080"
 	valkeyVersion   = 80
 
+	opTemplate  = 242 // Redis 8.10: see template.go
 	opExtra     = 243 // Redis 8.6: data that modules attach to the next key; Valkey 9: slots that are moving
 	opSlotInfo  = 244
 	opFunction  = 245
@@ -34,9 +37,11 @@ const (
 	opExpire    = 253
 	opDatabase  = 254
 	opLast      = 255
-
-	typeValkeyHash = 22 // a hash whose fields may expire
 )
+
+// ErrUnknown is wrapped by the error for a version of the format, or a type of value, that this package does not know.
+// A value does not state its size, so no key after such a one can be found. It is an ErrFormat too.
+var ErrUnknown = badFormat("unknown to this version of millrace")
 
 // Place is a place between two keys of a file. The zero value is its start.
 type Place struct {
@@ -51,6 +56,8 @@ type Key struct {
 	ExpireAtMS int64 // 0: never
 	// Skipped names the type of a value that Millrace does not have, such as "list". Then there is no Value.
 	Skipped string
+	// Damage says why a value is inconsistent, such as a hash that has a field twice. Then Skipped names its type.
+	Damage error
 	// TooLarge marks a string of more than maxStringBytes. Then there is no Value.
 	TooLarge bool
 	Value
@@ -59,16 +66,20 @@ type Key struct {
 	// End is the place after the key, if it was read from a file.
 	End Place
 
-	kind byte
-	raw  []byte
+	kind   byte
+	raw    []byte
+	recode bool // Decode would refuse raw
 }
 
 // Payload returns the value of a key that was read, for RESTORE.
 func (k *Key) Payload() []byte {
-	if k.Stream == nil || !k.Stream.rewound {
+	switch {
+	case !k.recode:
 		return seal(append([]byte{k.kind}, k.raw...), versionStream5)
+	case k.Hash != nil:
+		return EncodeHash(k.Hash, false)
 	}
-	s := *k.Stream // without its deleted entries, its chunks are in order
+	s := *k.Stream // without its deleted entries, its chunks are in order, and their counts are right
 	s.Chunks = nil
 	for c := range k.Chunks {
 		s.Chunks = append(s.Chunks, *c)
@@ -79,26 +90,29 @@ func (k *Key) Payload() []byte {
 // ReadFile calls visit with each key of a file after from, which is zero or the End of one of its keys. The file may be mapped into
 // memory; keys share that memory. It returns the bytes after the file. It does not compare the checksum: CheckFile does.
 func ReadFile(file []byte, from Place, visit func(*Key) error) (rest []byte, err error) {
-	r := &reader{b: file, budget: Budget{Left: math.MaxInt}, inFile: true}
-	if !r.header() {
-		return nil, badFormat("a file begins with %.9q, and not with REDIS%04d to REDIS%04d, or %s", file, oldestVersion, maxVersion, valkeyHeader)
-	}
-	if from.Offset > fileHeaderBytes {
-		r.next(uint64(from.Offset - fileHeaderBytes))
+	r := openFile(file)
+	if from.Offset > fileHeaderBytes && r.err == nil {
+		r.preamble()
+		r.b = file
+		r.next(uint64(from.Offset))
 	}
 	for k := (&Key{Database: from.Database}); r.err == nil; {
 		op := r.u8()
 		if op == opLast {
-			r.next(checksumBytes)
+			if r.version >= checksumVersion {
+				r.next(checksumBytes)
+			}
 			break
 		}
 		if r.opcode(op, k) {
 			continue
 		}
-		k.Name = r.string()
-		r.value(op, k)
+		offset := len(file) - len(r.b) - 1
+		if k.Name = r.string(); r.err == nil {
+			r.value(op, k)
+		}
 		if r.err != nil {
-			return nil, fmt.Errorf("key %.100q: %w", k.Name, r.err)
+			return nil, fmt.Errorf("key %.100q of database %d, at byte %d: %w", k.Name, k.Database, offset, r.err)
 		}
 		k.End = Place{Offset: len(file) - len(r.b), Database: k.Database}
 		r.stop(visit(k))
@@ -107,13 +121,52 @@ func ReadFile(file []byte, from Place, visit func(*Key) error) (rest []byte, err
 	return r.b, r.err
 }
 
-// header reads the start of a file, and reports whether this package knows its version.
-func (r *reader) header() bool {
-	header := r.next(fileHeaderBytes)
-	r.valkey = string(header) == valkeyHeader
-	digits, redis := bytes.CutPrefix(header, []byte("REDIS"))
-	version, _ := strconv.Atoi(string(digits)) // 0 for other bytes than digits
-	return r.valkey || redis && oldestVersion <= version && version <= maxVersion
+// openFile returns a reader that has read the header of a file.
+func openFile(file []byte) *reader {
+	r := &reader{b: file, budget: Budget{Left: math.MaxInt}, inFile: true}
+	magic := "REDIS"
+	if r.valkey = bytes.HasPrefix(file, []byte("VALKEY")); r.valkey {
+		magic = "VALKEY"
+	}
+	digits, found := bytes.CutPrefix(file[:min(len(file), fileHeaderBytes)], []byte(magic))
+	r.version, _ = strconv.Atoi(string(digits)) // 0 for other bytes than digits
+	switch {
+	case !found || r.version < oldestVersion:
+		r.fail("a file begins with %.9q, and not with REDIS%04d to REDIS%04d, or %s", file, oldestVersion, maxVersion, valkeyHeader)
+	case r.valkey && r.version != valkeyVersion, !r.valkey && r.version > maxVersion:
+		r.stop(fmt.Errorf("%w: the file begins with %.9q, and the newest formats are REDIS%04d and %s", ErrUnknown, file, maxVersion, valkeyHeader))
+	}
+	r.next(fileHeaderBytes)
+	return r
+}
+
+// preamble reads the opcodes before the first key, and the type of that key.
+func (r *reader) preamble() {
+	for more := true; more; {
+		more = r.opcode(r.u8(), new(Key))
+	}
+}
+
+// SelectedDatabase returns the database in which the commands run that follow a snapshot, until one of them is SELECT.
+// A master begins with SELECT, but a replica passes on the commands of its master as they come.
+func SelectedDatabase(file []byte) (uint64, error) {
+	r := openFile(file)
+	r.preamble()
+	return r.selected, r.err
+}
+
+// aux reads a named remark about the file.
+func (r *reader) aux() {
+	if string(r.string()) != "repl-stream-db" {
+		r.skipString()
+		return
+	}
+	text := r.string()
+	n, err := strconv.ParseInt(string(text), 10, 64)
+	if err != nil {
+		r.fail("repl-stream-db is %.20q", text)
+	}
+	r.selected = uint64(max(n, 0)) // Redis 4.0 may write -1, and then sends SELECT first
 }
 
 // opcode reads the data of op, and reports whether it is an opcode. Some concern the next key.
@@ -132,16 +185,21 @@ func (r *reader) opcode(op byte, next *Key) bool {
 	case opIdle:
 		r.skip("n")
 	case opAux:
-		r.skip("ss")
+		r.aux()
+	case opTemplate:
+		if r.valkey {
+			return false
+		}
+		r.template()
 	case opResize:
 		r.skip("nn")
 	case opSlotInfo:
 		r.skip("nnn")
 	case opExtra:
 		if r.valkey {
-			r.skip("s*nn")
+			r.skip("s(nn)")
 		} else {
-			r.skip("*4m")
+			r.skip("(4m)")
 		}
 	case opFunction:
 		r.skip("s")
@@ -153,83 +211,42 @@ func (r *reader) opcode(op byte, next *Key) bool {
 	return true
 }
 
-// foreignType is a type of values that Millrace does not have.
-type foreignType struct {
-	name string
-	form string // see skip
-}
-
-// ExpiringHash is Key.Skipped for a hash of which a field has a time to live.
-const ExpiringHash = "hash with field expiry"
-
-var foreignTypes = map[byte]foreignType{
-	1:                  {"list", "*s"},
-	10:                 {"list", "s"},
-	14:                 {"list", "*s"},
-	18:                 {"list", "*ns"},
-	2:                  {"set", "*s"},
-	11:                 {"set", "s"},
-	20:                 {"set", "s"},
-	7:                  {"module", "nm"},
-	9:                  {"zipmap", "s"},
-	typeHashMeta:       {ExpiringHash, "8*nss"},
-	typeHashListpackEx: {ExpiringHash, "8s"},
-}
-
-// skip reads data of a form: n is a length, s a string, 4 and 8 are so many bytes, m is the data of a module, and * a
-// number of repetitions of the rest.
-func (r *reader) skip(form string) {
-	for i, c := range form {
-		switch c {
-		case 'n':
-			r.length()
-		case 's':
-			r.skipString()
-		case '4', '8':
-			r.next(uint64(c - '0'))
-		case 'm':
-			for op := r.length(); op != 0; op = r.length() {
-				if op > 5 {
-					r.fail("opcode %d in the data of a module", op)
-					return
-				}
-				r.skip("nn48s"[op-1 : op])
-			}
-		case '*':
-			for n := r.length(); n > 0 && r.err == nil; n-- {
-				r.skip(form[i+1:])
-			}
-			return
-		}
-	}
-}
-
 // maxStringBytes is the size of the largest string that Millrace stores. A larger one is not decompressed, because
 // 6 MiB of a file can hold a bitmap of 512 MiB.
 const maxStringBytes = 4 << 20
 
-// value reads the value of k.
+// value reads the value of k. It passes over a value that Millrace does not have, or that is inconsistent.
 func (r *reader) value(kind byte, k *Key) {
-	foreign, ok := foreignTypes[kind]
-	if r.valkey && kind >= typeValkeyHash {
-		foreign, ok = foreignType{ExpiringHash, "*ss8"}, true
-		if kind > typeValkeyHash {
-			r.fail("type %d of Valkey", kind)
-		}
-	}
-	if ok {
-		k.Skipped = foreign.name
-		r.skip(foreign.form)
+	t, known := r.typeOf(kind)
+	if !known {
+		r.stop(fmt.Errorf("%w: it has the type %d", ErrUnknown, kind))
 		return
 	}
+	if t.foreign {
+		k.Skipped = t.name
+		r.skip(t.form)
+		return
+	}
+	r.recode = false
 	start := *r
 	if ahead := *r; kind == typeString && ahead.skipString() > maxStringBytes {
 		*r, k.TooLarge = ahead, true
 		return
 	}
-	k.Value = r.decode(kind)
+	v := r.decodeInFile(kind)
+	if err := r.err; err != nil {
+		*r = start
+		r.skip(t.form)
+		if k.Skipped = t.name; errors.Is(err, ErrFieldTTL) {
+			k.Skipped = ExpiringHash
+		} else {
+			k.Damage = err
+		}
+		return
+	}
+	k.Value = v
 	k.Memory = start.budget.Left - r.budget.Left
-	k.kind = kind
+	k.kind, k.recode = kind, r.recode
 	k.raw = start.b[:len(start.b)-len(r.b)]
 	k.Chunks = func(yield func(*Chunk) bool) {
 		again := start // the first reading has found all errors
@@ -241,22 +258,45 @@ func (r *reader) value(kind byte, k *Key) {
 	}
 }
 
-// ReadPayload is Decode for a value of any type and size, also from Valkey 9.
+// decodeInFile is decode with the types that RESTORE does not take.
+func (r *reader) decodeInFile(kind byte) Value {
+	switch kind {
+	case typeHashZipmap:
+		return r.recodedHash(r.zipmap())
+	case typeTemplateListpack, typeTemplateArray:
+		return r.recodedHash(r.templateHash(kind))
+	}
+	return r.decode(kind)
+}
+
+// recodedHash checks and counts the fields of a hash whose type RESTORE does not take.
+func (r *reader) recodedHash(fields []Field) Value {
+	p := pairs{r: r}
+	for _, f := range fields {
+		p.add(f.Name, f.Value)
+	}
+	if len(fields) == 0 {
+		r.fail("an empty hash")
+	}
+	r.recode = true
+	return Value{Hash: fields}
+}
+
+// ReadPayload is Decode for a value of any size and version, also from Valkey 9. Types keep their numbers in later
+// versions, so only a new type is ErrUnknown.
 func ReadPayload(name, payload []byte) (*Key, error) {
 	n := len(payload) - footerBytes
 	r := &reader{budget: Budget{Left: math.MaxInt}, inFile: true}
-	r.valkey = n >= 0 && binary.LittleEndian.Uint16(payload[n:]) == valkeyVersion
-	if r.valkey {
-		r.b, r.err = openUpTo(valkeyVersion, payload)
-	} else {
-		r.b, r.err = open(payload)
-	}
+	r.valkey = n >= 0 && binary.LittleEndian.Uint16(payload[n:]) >= valkeyVersion
+	r.b, r.err = openUpTo(math.MaxUint16, payload)
 	k := &Key{Name: name}
 	kind := r.u8()
 	if kind == opExtra && r.opcode(kind, k) {
 		kind = r.u8()
 	}
-	r.value(kind, k)
+	if r.err == nil {
+		r.value(kind, k)
+	}
 	return k, r.err
 }
 

@@ -50,8 +50,15 @@ type reader struct {
 	b      []byte // the bytes not yet read
 	err    error  // the first error
 	budget Budget
-	inFile bool // other keys follow the value, and a stream may be larger than memory
-	valkey bool // types and opcodes are those of Valkey 9
+
+	// inFile says that other keys follow the value, and that a stream may be larger than memory. Its entries count
+	// for more than its counts, as in Redis. The fields below are used only then.
+	inFile    bool
+	valkey    bool                // types and opcodes are those of Valkey 9
+	version   int                 // of the file
+	selected  uint64              // see SelectedDatabase
+	templates map[uint64][][]byte // the field names of hashes, by the number of their template
+	recode    bool                // the present value is readable, but Decode would refuse its bytes
 }
 
 // fail sets err to an ErrFormat, unless it is set already, and ends the input.

@@ -71,10 +71,6 @@ type Stream struct {
 	Scheduled  []Scheduled
 	Groups     []Group
 	IDMP       *IDMP // nil: the stream has had no idempotent producer; never nil when an entry was released
-
-	// rewound says that a chunk begins below a deleted entry of the chunk before it. Before 7.0, Redis lets XSETID go back
-	// below a deleted entry. A file may have such a stream, but Decode refuses it.
-	rewound bool
 }
 
 // First returns the ID of the first entry, or 0-0 when there is none.
@@ -150,7 +146,8 @@ func (r *reader) stream(kind byte) *Stream {
 	var after, floor ID // the greatest ID of the chunk before, and the ID that the next key must exceed
 	for n := r.length(); n > 0 && r.err == nil; n-- {
 		chunk := r.chunk(floor)
-		s.rewound = s.rewound || !after.less(chunk.ID)
+		// Before 7.0, Redis lets XSETID go back below a deleted entry, so that a chunk may begin below one.
+		r.recode = r.recode || !after.less(chunk.ID)
 		switch {
 		case !r.inFile:
 			floor = chunk.Last
@@ -166,8 +163,9 @@ func (r *reader) stream(kind byte) *Stream {
 			s.Length += uint64(len(chunk.Entries))
 		}
 	}
-	if n := r.length(); n != s.Length {
-		r.fail("stream of %d entries counts %d", s.Length, n)
+	counted := r.length()
+	if counted != s.Length {
+		r.miscounted("stream of %d entries counts %d", s.Length, counted)
 	}
 	s.Last = r.id()
 	if n := len(s.Chunks); n > 0 && s.Last.less(after) {
@@ -180,6 +178,9 @@ func (r *reader) stream(kind byte) *Stream {
 	if kind >= typeStream2 {
 		r.id() // the first ID, which the chunks show as well
 		s.MaxDeleted, s.Added = r.id(), r.signed("entries added")
+	}
+	if counted < s.Length { // the number of added entries may be short by as many
+		s.Added = max(s.Added, s.Length)
 	}
 	if s.Added < s.Length || s.Last.less(s.MaxDeleted) {
 		r.fail("stream of %d entries up to %v says it had %d up to %v", s.Length, s.Last, s.Added, s.MaxDeleted)
@@ -206,6 +207,14 @@ func (r *reader) stream(kind byte) *Stream {
 		r.properties(s)
 	}
 	return s
+}
+
+// miscounted handles a count that disagrees with the entries of a stream. Redis loads such a stream and serves its
+// entries, so in a file they are trusted.
+func (r *reader) miscounted(format string, args ...any) {
+	if r.recode = true; !r.inFile {
+		r.fail(format, args...)
+	}
 }
 
 func (r *reader) group(kind byte, s *Stream) Group {
