@@ -21,14 +21,6 @@ import (
 // roundBytes bounds the commands that are sorted into slots together.
 const roundBytes = 8 << 20
 
-// place is a place in the commands of the source.
-type place struct {
-	Offset    int64 `json:"offset"`     // in bytes
-	Elsewhere bool  `json:"elsewhere"`  // another database than 0 is selected
-	LastWrite int64 `json:"last_write"` // the offset after the last command for a key that matches
-	inMulti   bool
-}
-
 // round turns commands of the source into steps, and applies them. Each slot is a sequence, and all slots are worked on at once.
 type round struct {
 	*Import
@@ -85,32 +77,26 @@ func (r *round) take(words []string) error {
 	switch name {
 	case "PING", "REPLCONF", "PUBLISH", "SPUBLISH", "SCRIPT", "FUNCTION":
 		return nil
-	case "MULTI", "EXEC":
-		r.at.inMulti = name == "MULTI"
-		return nil
-	case "SELECT":
-		r.at.Elsewhere = first != "0"
-		return nil
+	case "MULTI", "EXEC", "SELECT":
+		return r.at.track(words)
 	case "RESTORE-ASKING":
 		return errSlotsMoved
 	case "FLUSHALL", "SWAPDB", "FLUSHDB":
-		if name == "FLUSHDB" && r.at.Elsewhere {
-			return nil
-		}
-		return fmt.Errorf("the source has run %s, which an import does not follow: begin anew", name)
+		return r.refuseWipe(name, words)
+	}
+	if into := r.at.destination(name, words); into != r.database || r.at.Database != r.database {
+		return r.takeElsewhere(name, words, into)
 	}
 	target, replaces := replacedKey(name, words)
 	switch keys := keyIndexes(words); {
-	case len(keys) > 0 && !r.at.Elsewhere:
+	case len(keys) > 0:
 		return r.split(name, words, keys)
-	case len(keys) > 0 && r.Match.has(words[keys[0]]):
-		return r.leaveOut(&r.Tally, "commands in other databases than 0", words[keys[0]])
-	case replaces && !r.at.Elsewhere && r.Match.has(target):
+	case replaces && r.Match.has(target):
 		if err := r.leaveOut(&r.Tally, "the command "+name, target); err != nil {
 			return err
 		}
 		r.step(target, "DEL", target)
-	case len(keys) == 0 && (r.Match.has(first) || strings.HasPrefix(name, "EVAL")):
+	case r.Match.has(first) || strings.HasPrefix(name, "EVAL"):
 		return r.leaveOut(&r.Tally, "the command "+name, first)
 	}
 	return nil
@@ -154,7 +140,7 @@ func (r *round) split(name string, words []string, keys []int) error {
 		}
 	case "RESTORE": // it is refused for a type that Millrace lacks, and then the old value must not stay
 		r.step(first, "DEL", first)
-		r.step(first, words...)
+		r.step(first, plainRestore(words)...)
 	case "SET", "SETEX", "PSETEX", "GETSET":
 		r.set(words)
 	default:
@@ -202,8 +188,6 @@ func runsAlone(words []string) bool {
 func (r *round) move(name string, words []string) (err error) {
 	from, to := words[1], words[2]
 	switch {
-	case slices.ContainsFunc(words[3:], func(w string) bool { return strings.EqualFold(w, "DB") }):
-		return r.leaveOut(&r.Tally, "COPY with DB", from)
 	case from == to:
 		return nil
 	case !r.Match.has(to):
@@ -211,8 +195,8 @@ func (r *round) move(name string, words []string) (err error) {
 		r.step(to, "DEL", to)
 		return r.leaveOut(&r.Tally, name+" of a key that does not match", to)
 	case kv.Slot([]byte(from)) == kv.Slot([]byte(to)):
-		r.step(to, "DEL", to) // its old value must not stay if from was left out
-		r.step(to, words...)
+		r.step(to, "DEL", to)      // its old value must not stay if from was left out
+		r.step(to, name, from, to) // without DB, which may name the database of the import
 		return nil
 	default:
 		err = r.copyBetweenSlots(from, to)

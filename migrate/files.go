@@ -18,6 +18,7 @@ import (
 
 	"millrace/admin"
 	"millrace/resp"
+	"millrace/stream/rdb"
 )
 
 // Files imports an RDB file, an append-only file, or the directory with the append-only files of Redis 7. No server may be writing them.
@@ -39,10 +40,27 @@ func (im *Import) Files(path string, appendOnly bool) error {
 	return cmp.Or(im.readFiles(files), im.restoreDeadlines(), im.forgetPositions()) // all three, also after an error
 }
 
+// readFiles imports files in their order. Append-only files count only from their last flush on.
 func (im *Import) readFiles(files []string) error {
+	var flushed flush
+	if im.replay != nil {
+		flushed = lastFlush(files, im.database)
+	}
 	var at place
-	for _, file := range files {
-		if err := mapped(file, func(b []byte) error { return im.readFile(b, &at) }); err != nil {
+	for _, file := range files[flushed.file:] {
+		at.Database = 0 // Redis reads each file as a new client
+		err := mapped(file, func(b []byte) error {
+			if flushed.end == 0 {
+				return im.readFile(b, &at)
+			}
+			im.Log.Info("the import begins after the last FLUSHALL or FLUSHDB", "file", file, "offset", flushed.end)
+			at, b, flushed.end = flushed.at, b[flushed.end:], 0
+			return im.applyAll(b, &at)
+		})
+		if errors.Is(err, rdb.ErrUnknown) {
+			return fmt.Errorf("%s cannot be read to its end: %w; unless it is damaged, load it into a server that knows its format, and import from there", file, err)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
 	}
@@ -54,12 +72,19 @@ func (im *Import) readFiles(files []string) error {
 
 // readFile imports a snapshot, commands, or the one after the other.
 func (im *Import) readFile(b []byte, at *place) (err error) {
-	onlyCommands := len(b) == 0 || b[0] == '*' || b[0] == '#'
-	if im.replay == nil || !onlyCommands {
+	if im.replay == nil || !onlyCommands(b) {
 		if b, err = im.loadSnapshot(b, checkpoint{}, nil); err != nil {
 			return err
 		}
 	}
+	return im.applyAll(b, at)
+}
+
+// onlyCommands reports whether an append-only file begins without a snapshot.
+func onlyCommands(file []byte) bool { return len(file) == 0 || file[0] == '*' || file[0] == '#' }
+
+// applyAll applies the commands of a file.
+func (im *Import) applyAll(b []byte, at *place) error {
 	for len(b) > 0 {
 		im.Progress("%s of commands are left", admin.Size(uint64(len(b))))
 		n, err := im.apply(b, at)

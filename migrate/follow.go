@@ -13,6 +13,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/tick"
+	"millrace/stream/rdb"
 )
 
 const (
@@ -55,13 +56,26 @@ func (im *Import) Replicate(source Redis, dir string, follow bool) error {
 		g.Go(func() error { return part.keepReceiving(receiving, s, follow) })
 		g.Go(func() error {
 			defer stopReceiving()
-			if err := part.loadSpooled(s); err != nil || !follow {
+			switch err := part.loadSpooled(s); {
+			case errors.Is(err, rdb.ErrUnknown):
+				return part.withoutSnapshot(err, follow)
+			case err != nil || !follow:
 				return err
 			}
 			return part.follow(s, func() bool { return ended(dir) })
 		})
 	}
 	return g.Wait()
+}
+
+// withoutSnapshot handles a snapshot that cannot be read to its end, for a reason. No key of it has been loaded.
+func (im *Import) withoutSnapshot(reason error, follow bool) error {
+	if follow {
+		return fmt.Errorf("the snapshot cannot be read to its end: %w; import with --scan, which needs no snapshot, "+
+			"or remove the keys of that type from the source and begin with a new spool", reason)
+	}
+	im.Log.Warn("the snapshot cannot be read to its end, so the import copies key by key, as with --scan", "error", reason)
+	return im.scan()
 }
 
 // resume begins a spool, or checks that it is for the same keys and cluster.
@@ -71,7 +85,7 @@ func (im *Import) resume(s *spool) error {
 	case err != nil:
 		return err
 	case st.Source == "":
-		*st = state{ID: im.id, Cluster: cluster, Match: im.Match}
+		*st = state{ID: im.id, Cluster: cluster, Match: im.Match, Database: im.database}
 		return im.checkEmpty()
 	case st.Cluster != cluster || st.Match != im.Match:
 		return errors.New("the spool is for another cluster, or another --match")
@@ -136,14 +150,17 @@ func (im *Import) loadSpooled(s *spool) error {
 	save := func(c checkpoint) error {
 		return s.update(func(st *state) { st.Loading, st.Counts = c, im.Counts() })
 	}
-	err := mapped(s.path(snapshotFile), func(b []byte) error {
-		_, err := im.loadSnapshot(b, st.Loading, save)
+	var selected uint64
+	err := mapped(s.path(snapshotFile), func(b []byte) (err error) {
+		if selected, err = rdb.SelectedDatabase(b); err == nil {
+			_, err = im.loadSnapshot(b, st.Loading, save)
+		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if err := s.update(func(st *state) { st.Loaded = true }); err != nil {
+	if err := s.update(func(st *state) { st.Loaded, st.Applied.Database = true, selected }); err != nil {
 		return err
 	}
 	im.Log.Info("the snapshot is loaded")

@@ -37,12 +37,13 @@ type Options struct {
 type Import struct {
 	Tally
 	Options
-	target *pool
-	source *master  // nil unless this is a part
-	id     string   // in the names of its position keys
-	replay *replay  // nil unless it reads an append-only file
-	paused bool     // a cut-over has paused its source
-	warned sync.Map // the kinds of left-out things that are in the log
+	target   *pool
+	source   *master  // nil unless this is a part
+	id       string   // in the names of its position keys
+	database uint64   // of the source; the others are left out
+	replay   *replay  // nil unless it reads an append-only file
+	paused   bool     // a cut-over has paused its source
+	warned   sync.Map // the kinds of left-out things that are in the log
 
 	building chan struct{} // has an element for each builder that is at work; all parts share it
 }
@@ -68,7 +69,7 @@ func (im *Import) split(ctx context.Context, source Redis) ([]*Import, error) {
 	parts := make([]*Import, len(masters))
 	for i, m := range masters {
 		parts[i] = NewImport(ctx, im.Options)
-		parts[i].source, parts[i].building = m, im.building
+		parts[i].source, parts[i].database, parts[i].building = m, source.Database, im.building
 		if m.slots != nil {
 			parts[i].Log = im.Log.With("slots", m.slots.String())
 		}
@@ -103,6 +104,15 @@ func (im *Import) leaveOut(t *Tally, kind, key string) error {
 	}
 	t.Add(LeftOut+kind, key)
 	return nil
+}
+
+// leaveOutDamaged is leaveOut for a key whose value is inconsistent. Each is in the log, because it needs a person's look.
+func (im *Import) leaveOutDamaged(t *Tally, key string, damage error) error {
+	im.Log.Warn("a key of the source is inconsistent", "key", admin.Text(key), "error", damage)
+	if err := im.leaveOut(t, "keys that are inconsistent", key); err != nil {
+		return err
+	}
+	return im.dropReplaced(key)
 }
 
 // eachTargetKey calls visit with the keys of the target that belong to this import, several at a time.

@@ -20,6 +20,10 @@ import (
 // silence is the time without a byte after which a link is broken. Redis pings its replicas every ten seconds.
 const silence = time.Minute
 
+// valkeyVersion is the version that the import states to Valkey, which sends a snapshot in the newest format of that
+// version. A replica that states none gets the format of 7.2, and no snapshot at all if a field of a hash expires.
+const valkeyVersion = "9.0.0"
+
 var (
 	// errSnapshot is wrapped by the error of a link that broke after the source had begun a snapshot for it.
 	errSnapshot = errors.New("the snapshot has not arrived")
@@ -147,6 +151,9 @@ func (i info) continues(id string, offset int64) error {
 // synchronize asks for the commands after those in the spool, or for a snapshot if the spool is new.
 func (l *link) synchronize(s *spool) error {
 	if _, err := l.ask("REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
+		return err
+	}
+	if _, err := l.ask("REPLCONF", "version", valkeyVersion); err != nil && !admin.Refused(err, "ERR") { // Redis lacks the option
 		return err
 	}
 	st, received := s.look()

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"millrace/admin"
+	"millrace/call"
+	"millrace/stream/rdb"
 )
 
 // Redis sends some commands to its replicas in forms that no client may use. This file has their equals.
@@ -50,16 +52,32 @@ func optionLength(words []string) int {
 
 // plainHashCommand returns the equal of two commands that Millrace lacks, and other commands as they are:
 //
-//	HSETEX key KEEPTTL FIELDS 1 field value    HSET; it stands for an HINCRBYFLOAT
-//	HGETDEL key FIELDS n field …               HDEL; Redis sends that by itself, but Valkey does not
+//	HSETEX key [KEEPTTL] FIELDS n field value …    HSET; Redis also sends it for an HINCRBYFLOAT
+//	HGETDEL key FIELDS n field …                   HDEL; Redis sends that by itself, but Valkey does not
 func plainHashCommand(words []string) []string {
 	switch {
-	case len(words) == 7 && strings.EqualFold(words[0], "HSETEX") && strings.EqualFold(words[2], "KEEPTTL"):
-		return []string{"HSET", words[1], words[5], words[6]}
+	case len(words) > 5 && strings.EqualFold(words[0], "HSETEX") && strings.EqualFold(words[2], "FIELDS"):
+		return append([]string{"HSET", words[1]}, words[4:]...)
+	case len(words) > 6 && strings.EqualFold(words[0], "HSETEX") && strings.EqualFold(words[2], "KEEPTTL") && strings.EqualFold(words[3], "FIELDS"):
+		return append([]string{"HSET", words[1]}, words[5:]...)
 	case len(words) > 4 && strings.EqualFold(words[0], "HGETDEL"):
 		return append([]string{"HDEL", words[1]}, words[4:]...)
 	}
 	return words
+}
+
+// plainRestore returns a RESTORE with its value in a form that Millrace reads, if there is one. For example,
+// Millrace refuses each payload of Valkey 9 for its version.
+func plainRestore(words []string) []string {
+	const payload = 3
+	if len(words) <= payload || len(words[payload]) > call.MaxBytes {
+		return words
+	}
+	k, err := rdb.ReadPayload(nil, []byte(words[payload]))
+	if err != nil || k.Skipped != "" || k.TooLarge {
+		return words
+	}
+	return slices.Concat(words[:payload], []string{string(k.Payload())}, words[payload+1:])
 }
 
 // optionIndex returns the index of an option among the words after a command's first key, or -1.
@@ -76,7 +94,7 @@ func optionIndex(words []string, option string) int {
 func replacedKey(name string, words []string) (key string, ok bool) {
 	i := 0
 	switch name {
-	case "MOVE", "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE", "ZDIFFSTORE", "ZRANGESTORE", "GEOSEARCHSTORE":
+	case "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE", "ZDIFFSTORE", "ZRANGESTORE", "GEOSEARCHSTORE":
 		i = 1
 	case "BITOP":
 		i = 2

@@ -21,9 +21,11 @@ type Redis struct {
 	Addr  string
 	Dial  func(ctx context.Context, addr string) (net.Conn, error)
 	Login []string // the command that logs in; nil: none is needed
+	// Database is the number of the database whose keys are imported. The others are left out.
+	Database uint64
 }
 
-// connect returns a connection to a node that is logged in.
+// connect returns a connection to a node that is logged in, and has selected the database.
 func (r Redis) connect(ctx context.Context, addr string) (*admin.Conn, error) {
 	nc, err := r.Dial(ctx, addr)
 	if err != nil {
@@ -34,6 +36,12 @@ func (r Redis) connect(ctx context.Context, addr string) (*admin.Conn, error) {
 		if _, err := c.Do(r.Login...); err != nil {
 			c.Close()
 			return nil, fmt.Errorf("the source: %w", err)
+		}
+	}
+	if r.Database != 0 {
+		if _, err := c.Do("SELECT", fmt.Sprint(r.Database)); err != nil { // also in a Redis Cluster, which has only database 0
+			c.Close()
+			return nil, fmt.Errorf("database %d of the source: %w", r.Database, err)
 		}
 	}
 	return c, nil
@@ -126,13 +134,20 @@ func (m *master) spoolIn(dir string) string {
 	return filepath.Join(dir, fmt.Sprintf("%s%d-%08x", spoolPrefix, m.slots[0].first, crc32.ChecksumIEEE([]byte(m.slots.String()))))
 }
 
-// checkSlots returns errSlotsMoved if the spool in dir was made for other masters than those of the parts.
+// checkSlots returns errSlotsMoved if the spool in dir was made for other masters than those of the parts, and
+// another error if it was made for another database.
 func checkSlots(dir string, parts []*Import) error {
 	entries, _ := os.ReadDir(dir) // a new spool has none
 	for _, e := range entries {
 		owns := func(part *Import) bool { return part.source.spoolIn(dir) == filepath.Join(dir, e.Name()) }
 		if strings.HasPrefix(e.Name(), spoolPrefix) && !slices.ContainsFunc(parts, owns) {
 			return errSlotsMoved
+		}
+	}
+	for _, part := range parts {
+		// The caller reads the state again, and reports an error then.
+		if st, err := readState(part.source.spoolIn(dir)); err == nil && st.Source != "" && st.Database != part.database {
+			return fmt.Errorf("the spool is for database %d of the source, and --from names database %d", st.Database, part.database)
 		}
 	}
 	return nil

@@ -27,22 +27,23 @@ const (
 
 // spoolFormat must rise whenever a value or a command gives other steps. Position keys hold the numbers of steps, so
 // an import that went on with other steps would skip or repeat some. Version 0.1.0 has format 0.
-const spoolFormat = 1
+const spoolFormat = 2
 
 var errOtherFormat = errors.New("another version of millrace has begun the import of this spool: finish it with that version, or begin anew")
 
 // state is how far an import has come.
 type state struct {
-	Format  int        `json:"format"`
-	ID      string     `json:"id"`     // of the import, in the names of its position keys
-	Source  string     `json:"source"` // its ID of replication; empty until the snapshot is on disk
-	Cluster string     `json:"target"` // the ID of the target; 0.1.0 has another name for it, and so refuses this format
-	Match   Pattern    `json:"match"`
-	Loading checkpoint `json:"loading"`
-	Loaded  bool       `json:"loaded"` // the snapshot is in the target
-	Start   int64      `json:"start"`  // the offset at which the file of commands begins
-	Applied place      `json:"applied"`
-	Counts  []Count    `json:"counts"`
+	Format   int        `json:"format"`
+	ID       string     `json:"id"`     // of the import, in the names of its position keys
+	Source   string     `json:"source"` // its ID of replication; empty until the snapshot is on disk
+	Cluster  string     `json:"target"` // the ID of the target; 0.1.0 has another name for it, and so refuses this format
+	Match    Pattern    `json:"match"`
+	Database uint64     `json:"database"` // of the source
+	Loading  checkpoint `json:"loading"`
+	Loaded   bool       `json:"loaded"` // the snapshot is in the target
+	Start    int64      `json:"start"`  // the offset at which the file of commands begins
+	Applied  place      `json:"applied"`
+	Counts   []Count    `json:"counts"`
 }
 
 // spool is a directory between the source and the target. The source never waits for the target, so it need not keep

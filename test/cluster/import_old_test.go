@@ -203,6 +203,8 @@ func (m *oldMaster) serve(nc net.Conn) {
 			nc.Write(resp.AppendBulk(nil, fmt.Appendf(nil, "redis_version:5.0.14\r\nrole:master\r\nmaster_replid:%s\r\nrepl_backlog_active:1\r\n", oldMasterID)))
 		case strings.HasPrefix(command, "REPLCONF,capa,"):
 			io.WriteString(nc, "+OK\r\n")
+		case strings.HasPrefix(command, "REPLCONF,version,"):
+			io.WriteString(nc, "-ERR Unrecognized REPLCONF option: version\r\n")
 		case strings.HasPrefix(command, "PSYNC,"):
 			if broken := m.feed(nc, command); broken {
 				nc.(*net.TCPConn).CloseWrite() // Close could reset the connection, and lose bytes
