@@ -3,10 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
+	"net/netip"
 	"net/url"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -47,7 +50,7 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 		return cmp.Or(i.printCounts(cmd.OutOrStdout(), counts), err, leftOut(counts))
 	}))
 	fs := cmd.Flags()
-	fs.StringVar(&i.from, "from", "", "the `source`: redis[s]://[USER@]HOST:PORT of a server or of any node of a Redis Cluster; for import also rdb:FILE, or aof:FILE or DIRECTORY")
+	fs.StringVar(&i.from, "from", "", "the `source`: redis[s]://[USER@]HOST:PORT[/DATABASE] of a server or of any node of a Redis Cluster; for import also rdb:FILE, or aof:FILE or DIRECTORY")
 	fs.String("from-password-file", "", "`file` with the password for the source")
 	fs.StringVar(&i.source.secure.cacert, "from-cacert", "", "PEM `file` with the authorities of a source with TLS")
 	fs.StringVar(&i.source.secure.cert, "from-cert", "", "PEM `file` with the certificate to show to it")
@@ -60,14 +63,19 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 // withSource calls use with the server in --from.
 func (i *importer) withSource(cmd *cobra.Command, use func(migrate.Redis) error) error {
 	i.source.addr = i.from
-	if u, err := url.Parse(i.from); err != nil || u.Host == "" || strings.Trim(u.Path, "/0") != "" || i.source.checkAddr() != nil {
-		return usageError("--from is redis[s]://[USER@]HOST:PORT, for database 0 and with the password in --from-password-file")
+	u, err := url.Parse(i.from)
+	if err != nil || u.Host == "" || i.source.checkAddr() != nil {
+		return usageError("--from is redis[s]://[USER@]HOST:PORT[/DATABASE], with the password in --from-password-file")
+	}
+	database, err := databaseOf(u)
+	if err != nil {
+		return err
 	}
 	password, err := secretFile(cmd.Flags(), "from-password-file")
 	if err != nil {
 		return err
 	}
-	source := migrate.Redis{Addr: i.source.addr, Dial: i.dialSource}
+	source := migrate.Redis{Addr: i.source.addr, Dial: i.dialSource, Database: database}
 	switch {
 	case i.source.user != "":
 		source.Login = []string{"AUTH", i.source.user, password}
@@ -77,11 +85,34 @@ func (i *importer) withSource(cmd *cobra.Command, use func(migrate.Redis) error)
 	return use(source)
 }
 
-// dialSource connects to a node of the source, with its settings for TLS.
+// databaseOf returns the number of the database in the URL of a source. Some clients write it as ?db=N.
+func databaseOf(u *url.URL) (uint64, error) {
+	inPath, inQuery := strings.Trim(u.Path, "/"), u.Query().Get("db")
+	if inPath != "" && inQuery != "" && inPath != inQuery {
+		return 0, usageError("--from names two databases, %q and %q", inPath, inQuery)
+	}
+	text := cmp.Or(inPath, inQuery, "0")
+	n, err := strconv.ParseUint(text, 10, 31)
+	if err != nil {
+		return 0, usageError("--from: %q is not the number of a database", text)
+	}
+	return n, nil
+}
+
+// dialSource connects to a node of the source, with its settings for TLS. A Redis Cluster names its nodes by their IP
+// addresses, while their certificates are often for the host in --from. Such a node may show a certificate for either.
 func (i *importer) dialSource(ctx context.Context, addr string) (net.Conn, error) {
 	node := i.source
 	node.addr = addr
+	host, _, _ := net.SplitHostPort(addr)
+	if _, err := netip.ParseAddr(host); err == nil && node.secure.on {
+		node.secure.sni, _, _ = net.SplitHostPort(i.source.addr)
+	}
 	nc, err := node.dial(ctx)
+	if _, otherName := errors.AsType[x509.HostnameError](err); otherName && cmp.Or(node.secure.sni, host) != host {
+		node.secure.sni = ""
+		nc, err = node.dial(ctx)
+	}
 	return nc, cmp.Or(errors.Unwrap(err), err) // the outer error speaks of --addr
 }
 
