@@ -38,12 +38,6 @@ const (
 	// in the last room. A replica that keeps up gets single records, such as deletions; one
 	// that catches up gets many at once.
 	smallAppend = 16 << 10
-
-	// ballastFile only takes up room. When the disk is full, an operator removes it, so that
-	// the node has room to start and clients can delete data.
-	ballastFile = "ballast"
-	// ballastShare limits the ballast to 1/100 of the disk.
-	ballastShare = 100
 )
 
 // space knows whether the disk has room. If the Raft log meets a full disk, the process
@@ -253,30 +247,6 @@ func (n *Node) watchSpace(ctx context.Context) error {
 		case <-t.C:
 			t.Reset(tick.Until(spaceInterval))
 		}
-	}
-}
-
-// layBallast creates the ballast file, unless it exists or the disk has little room.
-func (n *Node) layBallast() {
-	path := filepath.Join(n.cfg.DataDir, ballastFile)
-	if _, err := os.Stat(path); n.cfg.BallastBytes == 0 || !errors.Is(err, os.ErrNotExist) {
-		return
-	}
-	u, err := n.fs.GetDiskUsage(n.cfg.DataDir)
-	if err != nil {
-		return
-	}
-	size := min(uint64(n.cfg.BallastBytes), u.TotalBytes/ballastShare)
-	if u.AvailBytes < 2*(size+reserveOf(u.TotalBytes)) {
-		n.log.Warn("no ballast file was made: the disk has little room", "free_bytes", u.AvailBytes)
-		return
-	}
-	f, err := n.fs.Create(path, vfs.WriteCategoryUnspecified)
-	if err == nil {
-		err = errors.Join(f.Preallocate(0, int64(size)), f.Close())
-	}
-	if err != nil {
-		n.log.Warn("no ballast file was made", "error", errors.Join(err, n.fs.RemoveAll(path)))
 	}
 }
 

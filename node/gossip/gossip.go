@@ -78,6 +78,7 @@ func (g *Gossip) open(ctx context.Context) (err error) {
 	if g.addrs, err = g.cfg.check(ctx); err != nil {
 		return err
 	}
+	g.warnOfLoopback()
 	logger := newLogger(g.log)
 	n, err := listen(&memberlist.NetTransportConfig{
 		BindAddrs: []string{g.addrs.bind.String()},

@@ -91,10 +91,16 @@ func New(cfg Config, node string, log *slog.Logger) (*Tracer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("otlp-endpoint: %w", err)
 	}
+	// OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last, so that they replace these values.
+	self, err := resource.New(context.Background(),
+		resource.WithAttributes(attribute.String("service.name", "millrace"), attribute.String("service.instance.id", node)), resource.WithFromEnv())
+	if err != nil {
+		log.Warn("a part of OTEL_RESOURCE_ATTRIBUTES is ignored", "error", err)
+	}
 	t := &Tracer{cfg: cfg, out: &exporter{SpanExporter: otlp, log: log}, examples: make(map[string]Example)}
 	t.provider = sdk.NewTracerProvider(
 		sdk.WithSampler(sdk.AlwaysSample()), sdk.WithBatcher(t.out, sdk.WithMaxQueueSize(maxQueued), sdk.WithBatchTimeout(time.Second)),
-		sdk.WithResource(resource.NewSchemaless(attribute.String("service.name", "millrace"), attribute.String("service.instance.id", node))),
+		sdk.WithResource(self),
 	)
 	t.tracer = t.provider.Tracer("millrace")
 	return t, nil

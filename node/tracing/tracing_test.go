@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"testing"
 
+	sdk "go.opentelemetry.io/otel/sdk/trace"
+
 	"millrace/call"
 	"millrace/command"
 )
@@ -39,5 +41,22 @@ func TestDeadCollector(t *testing.T) {
 	tr.provider.ForceFlush(t.Context())
 	if traced < 45 || traced > 55 || tr.Dropped() != 2*traced {
 		t.Errorf("%d traces, %d spans dropped", traced, tr.Dropped())
+	}
+}
+
+func TestResourceFromEnvironment(t *testing.T) {
+	for _, tc := range []struct{ name, attributes, want string }{
+		{"", "", "service.instance.id=a,service.name=millrace"},
+		{"queue", "", "service.instance.id=a,service.name=queue"},
+		{"", "service.name=jobs,service.instance.id=pod-1,zone=b", "service.instance.id=pod-1,service.name=jobs,zone=b"},
+		{"queue", "service.name=jobs", "service.instance.id=a,service.name=queue"},
+		{"queue", "nonsense,zone=b", "service.instance.id=a,service.name=queue,zone=b"},
+	} {
+		t.Setenv("OTEL_SERVICE_NAME", tc.name)
+		t.Setenv("OTEL_RESOURCE_ATTRIBUTES", tc.attributes)
+		_, span := newTracer(t, 1).tracer.Start(t.Context(), "x")
+		if got := span.(sdk.ReadOnlySpan).Resource().String(); got != tc.want {
+			t.Errorf("%+v: %s", tc, got)
+		}
 	}
 }
