@@ -84,7 +84,7 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 		Slow: func(operation string, took time.Duration) {
 			switch took, hangs := d.noteSlow(time.Now(), took); {
 			case took > stallExit:
-				fatal(disk.Failing, fmt.Errorf("%s has hung for %v", operation, took.Round(time.Second)))
+				fatal(disk.Hung, fmt.Errorf("%s has hung for %v", operation, took.Round(time.Second)))
 			case hangs:
 				logger.Warn("the disk is slow", "operation", operation, "for", took)
 			}

@@ -33,7 +33,7 @@ func TestExitCode(t *testing.T) {
 		{diskFailure(syscall.EDQUOT), 10},
 		{fmt.Errorf("sync: %w", syscall.EIO), 11},
 		{diskFailure(syscall.EIO), 11},
-		{&diskError{disk.Failing, errors.New("hangs")}, 11},
+		{&diskError{disk.Hung, errors.New("hangs")}, 15},
 		{ErrIdentity, 12},
 		{diskFailure(fmt.Errorf("open: %w", disk.ErrCorrupt)), 12},
 		{errors.Join(errors.New("also"), fmt.Errorf("shard 1: %w", &diskError{disk.Corrupt, errors.New("x")})), 12},

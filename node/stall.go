@@ -14,15 +14,15 @@ const (
 	// stallWithhold is the age of a log sync at which this node stops sending heartbeats,
 	// so that other nodes take over its shards.
 	stallWithhold = 2 * time.Second
-	// stallExit is the age of a disk operation at which the process ends, because the disk
-	// is as good as gone.
+	// stallExit is the age of a disk operation at which the process ends, because its
+	// replicas are of no use without the disk.
 	stallExit = 10 * time.Second
 	// stallInterval is the time between two checks for a hanging log sync.
 	stallInterval = time.Second
 )
 
 // watchStalls ends the process when a sync of the Raft log has hung for stallExit. By then
-// other nodes lead its shards, and a supervisor may restart it on a better disk.
+// other nodes lead its shards, and a supervisor starts it again, because the disk may only have paused.
 func (n *Node) watchStalls(ctx context.Context) error {
 	t := time.NewTimer(tick.Until(stallInterval))
 	defer t.Stop()
@@ -33,7 +33,7 @@ func (n *Node) watchStalls(ctx context.Context) error {
 		case <-t.C:
 			t.Reset(tick.Until(stallInterval))
 			if d := n.disks.awake.atMost(time.Now(), n.disks.log.SyncPending()); d > stallExit {
-				n.fatal(disk.Failing, fmt.Errorf("a sync of the raft log has hung for %v", d.Round(time.Second)))
+				n.fatal(disk.Hung, fmt.Errorf("a sync of the raft log has hung for %v", d.Round(time.Second)))
 			}
 		}
 	}

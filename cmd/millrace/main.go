@@ -25,8 +25,8 @@ import (
 	"millrace/node"
 )
 
-// Exit codes of all subcommands. The server also exits with 10, 11, 12 or 14 for a full, a failing or a
-// corrupt disk or a lack of files and memory, and with 13 if it needs another version or was removed
+// Exit codes of all subcommands. The server also exits with 10, 11, 12 or 15 for a full, a failing, a corrupt
+// or a hanging disk, with 14 for a lack of files and memory, and with 13 if it needs another version or was removed
 // from its cluster (see node.ExitCode), so that a supervisor such as systemd can tell a failure that a
 // restart cannot repair.
 const (

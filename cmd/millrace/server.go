@@ -33,7 +33,7 @@ commands in progress, and exits with 0.
 
 Exit codes: 0 stopped, 1 error, 2 wrong usage, 10 disk full, 11 disk failing,
 12 corruption, 13 removed from the cluster or of the wrong version,
-14 out of file descriptors or memory.`,
+14 out of file descriptors or memory, 15 disk hangs.`,
 	}
 	serverFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

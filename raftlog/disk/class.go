@@ -23,6 +23,9 @@ const (
 	// Starved means that the system refused the process a file descriptor or memory. The
 	// disk is well.
 	Starved Class = 14
+	// Hung means that an operation has not returned for long. No operation has failed, so that the
+	// disk may be well again at the next start, as a network volume is after a pause. No error has this class.
+	Hung Class = 15
 )
 
 // ErrCorrupt is wrapped by errors about corruption that Millrace itself has found.
@@ -56,6 +59,8 @@ func (c Class) String() string {
 		return "corruption"
 	case Starved:
 		return "out of file descriptors or memory"
+	case Hung:
+		return "disk hangs"
 	}
 	return fmt.Sprintf("Class(%d)", int(c))
 }

@@ -213,15 +213,18 @@ func TestLastRoom(t *testing.T) {
 }
 
 // TestDiskHangs has disks hang and fail. A node with a hanging disk loses its leaderships and
-// ends with exit code 11; a node with a failing disk ends at once. Nothing is lost.
+// ends with exit code 15; a node with a failing disk ends at once, with 11. Nothing is lost.
 func TestDiskHangs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	c := Start(t, Options{Shards: 3, Faults: true})
-	for _, tc := range []struct{ rule string }{
-		{"stall under=raftlog ops=sync"},
-		{"stall under=state ops=sync,write"},
-		{"eio times=1 under=raftlog files=log ops=sync"},
+	for _, tc := range []struct {
+		rule string
+		code int
+	}{
+		{"stall under=raftlog ops=sync", 15},
+		{"stall under=state ops=sync,write", 15},
+		{"eio times=1 under=raftlog files=log ops=sync", 11},
 	} {
 		t.Run(tc.rule, func(t *testing.T) {
 			n := c.Nodes[2]
@@ -236,7 +239,7 @@ func TestDiskHangs(t *testing.T) {
 					t.Error("the node ended before others took over")
 				}
 			}
-			if code := c.Ended(n); code != 11 {
+			if code := c.Ended(n); code != tc.code {
 				t.Errorf("exit code %d\n%s", code, c.LogTail(n, 10))
 			}
 			l.resumed(t)

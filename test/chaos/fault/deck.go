@@ -77,7 +77,7 @@ var cards = []card{
 	{name: "rolling restart", copies: 1, inject: rolling, alone: true},
 	{name: "slow disk", copies: 1, inject: disk("slow disk", []string{"delay", "60ms", "ops=sync"}, 3*time.Second, 8*time.Second, false), alone: true, faulty: true},
 	{name: "disk stalls", copies: 1, inject: disk("disk stalls", []string{"stall", "ops=sync"}, time.Second, 7*time.Second, false), alone: true, faulty: true},
-	{name: "disk hangs", copies: 1, inject: disk("disk hangs", []string{"stall", "ops=sync"}, 25*time.Second, 25*time.Second, true, exitDiskFailing), alone: true, faulty: true},
+	{name: "disk hangs", copies: 1, inject: disk("disk hangs", []string{"stall", "ops=sync"}, 25*time.Second, 25*time.Second, true, exitDiskHung), alone: true, faulty: true},
 	{name: "disk error", copies: 1, inject: disk("EIO on sync", []string{"eio", "ops=sync", "times=1"}, 5*time.Second, 5*time.Second, true, exitDiskFailing), alone: true, faulty: true},
 	{name: "torn write", copies: 2, inject: disk("torn write", []string{"torn", "files=log", "after=20"}, 8*time.Second, 8*time.Second, true, killedBySignal), alone: true, faulty: true},
 	{name: "flipped bit", copies: 1, inject: disk("flipped bit", []string{"flip", "ops=read", "files=sst", "times=1"}, 4*time.Second, 4*time.Second, false, exitCorrupt), alone: true, faulty: true},

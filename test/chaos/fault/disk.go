@@ -14,6 +14,7 @@ const (
 	exitDiskFull    = 10
 	exitDiskFailing = 11
 	exitCorrupt     = 12
+	exitDiskHung    = 15
 )
 
 // filler is the file that fills a small disk.

@@ -37,10 +37,11 @@ server:
   "4": "-"
   "5": "-"
   "10": "the disk is full"
-  "11": "the disk has failed an operation, or has hung for ten seconds"
+  "11": "the disk has failed an operation"
   "12": "the data on the disk is corrupt; another start does not help"
   "13": "the node was removed from its cluster, needs another version, or runs on a copy of a directory; another start does not help"
   "14": "the system has refused a file descriptor or memory"
+  "15": "an operation on the disk has hung for ten seconds; start the node again"
 
 # Exit codes of the other subcommands.
 tools:
@@ -55,6 +56,7 @@ tools:
   "12": "copies differ, or a directory or a backup is damaged"
   "13": "as for the server, in a subcommand that works on a directory"
   "14": "as for the server, in a subcommand that works on a directory"
+  "15": "-"
 
 # Messages of the levels ERROR and WARN.
 log:
@@ -160,6 +162,14 @@ log:
     "The node runs without its reserve for a full disk. `error` says why."
   "no ballast file was made: the disk has little room":
     "The node runs without its reserve for a full disk. Make room."
+  "the ballast file has no blocks, so that removing it frees no room":
+    "The file system reserves no room for the file, as is common where it compresses or copies on write. Reserve room with its own tools, such as a reservation in ZFS, and set `--ballast 0`."
+  "the ballast file had no blocks, and was made again":
+    "A copy of the directory has lost the reserved room. Nothing needs to be done."
+  "gossip advertises a loopback address, at which nodes on other machines cannot reach this one":
+    "Debian and Ubuntu resolve the name of a machine to 127.0.1.1. Set [`--advertise`](../how-to/cluster.md#run-behind-other-addresses) to an address in the network, or correct `/etc/hosts`."
+  "a part of OTEL_RESOURCE_ATTRIBUTES is ignored":
+    "The variable is a list of `key=value`, separated by commas. `error` names the part that is not."
   "no other voter can take over a leadership":
     "No other replica of the shard is ready to lead. If this node stops, the shard may have no leader."
   "no snapshot was taken":
