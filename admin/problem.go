@@ -79,13 +79,14 @@ var (
 		"start its node, or take the node out with millrace node decommission")
 	ReplicaBehind = kind("replica-behind", Warning, "A voter is too far behind to stand in for another one.",
 		"wait until it has caught up, and stop no other node before")
-	ReplicaMissing = kind("replica-missing", Warning, "A shard has fewer complete copies than it should.",
+	ReplicaMissing = kind("replica-missing", Warning, "A shard or the cluster map has fewer complete copies or fewer voters than it should. If the cluster lacks nodes for them, see few-replicas.",
 		"wait until it has its copy, and stop no other node before")
 	NodeUnreachable = kind("node-unreachable", Warning, "A node is down, or the network to it is.",
 		"start it, or take it out with millrace node decommission")
 	ArchiveBehind = kind("archive-behind", Notice, "The archive has stopped, so that newer moments cannot be restored.",
 		"start millrace backup archive again, and read its log. If it was ended for good, send MILLRACE BACKUP ARCHIVED 0 0")
-	FewReplicas = kind("few-replicas", Notice, "The cluster has fewer nodes than each shard should have replicas.",
+	FewReplicas = kind("few-replicas", Notice, "The cluster has fewer nodes than each shard should have replicas. "+
+		"This is a warning, and the cluster is not healthy, if it was meant to have more: after a restore, a recovery or the removal of a node, or after replicas was raised.",
 		"add nodes: replicas move to them by themselves")
 	ReplicaCopied = kind("replica-copying", Notice, "A replica gets a snapshot.",
 		"millrace cluster set snapshot-rate makes that faster or slower")
@@ -115,8 +116,8 @@ var (
 
 // The kinds that show in measurements over time. Alerts and millrace doctor find them; a Status does not.
 var (
-	SyncStuck = kind("sync-stuck", Critical, "A sync of the Raft log has not returned. After ten seconds the node exits with 11.",
-		"read the kernel's log, and replace the disk")
+	SyncStuck = kind("sync-stuck", Critical, "A sync of the Raft log has not returned. After ten seconds the node exits with 15.",
+		"read the kernel's log, and replace the disk if it hangs again")
 	SyncSlow = kind("sync-slow", Warning, "Syncs of the Raft log are slow, and each write waits for one.",
 		"keep other programs off this disk, or drain the node and give it a faster one")
 	LeaderFlapping = kind("leader-flapping", Warning, "A shard elects again and again. Its commands wait during each election.",

@@ -5,14 +5,40 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"millrace/admin"
 )
 
-// catchUp remembers whether the replicas of this node have caught up since the process started.
+// Bounds of the time between two checks of awaitCatchUp.
+const (
+	minCatchUpPause = 100 * time.Millisecond
+	maxCatchUpPause = 5 * time.Second
+)
+
+// catchUp remembers how far this node has come since the process started.
 type catchUp struct {
-	done   atomic.Bool
-	asking sync.Mutex // held while the leaders are asked, because everybody may request /readyz
+	knewLeaders atomic.Bool // it has known a leader of every shard at the same time
+	done        atomic.Bool // the leaders have found its replicas up to date
+	asking      sync.Mutex  // held while the leaders are asked, because everybody may request /readyz
+}
+
+// awaitCatchUp checks the node until it has caught up or ctx ends, so that its readiness in a later outage does
+// not depend on whether somebody has asked before. The pauses grow, because a catch-up can take hours.
+func (n *Node) awaitCatchUp(ctx context.Context) error {
+	for asked := 0; ; {
+		if n.Ready() == nil {
+			if n.CaughtUp(ctx) == nil {
+				return nil
+			}
+			asked++
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(min(time.Duration(1+asked/4)*minCatchUpPause, maxCatchUpPause)):
+		}
+	}
 }
 
 // CaughtUp returns nil once the leaders of all shards have reached this node's replicas and found them

@@ -30,6 +30,14 @@ type Cluster struct {
 	WaitsFor string `json:"waits_for"`
 }
 
+// LacksNodes returns why the shards cannot get their replicas, or "" if the cluster has enough nodes for them.
+func (c *Cluster) LacksNodes() string {
+	if c.Nodes >= c.Replicas {
+		return ""
+	}
+	return fmt.Sprintf("%d replicas of each shard need as many active nodes, and the cluster has %d", c.Replicas, c.Nodes)
+}
+
 func clusterShow(n *Node, ctx context.Context, _ []string) resp.Value {
 	return operated(n.cluster(ctx))
 }
@@ -73,6 +81,9 @@ func (n *Node) cluster(ctx context.Context) (*Cluster, error) {
 		} else if why != "" {
 			c.WaitsFor = s.Name() + " " + why
 		}
+	}
+	if c.WaitsFor == "" && c.Nodes < m.RequiredCopies() {
+		c.WaitsFor = c.LacksNodes()
 	}
 	return c, nil
 }

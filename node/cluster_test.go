@@ -40,6 +40,8 @@ func TestClusterSettings(t *testing.T) {
 		{"cluster set auto-split perhaps", `ERR "perhaps" is not off, advise or on`},
 		{"cluster set replicas 5", `"replicas":5`},
 		{"cluster show", `"replicas":5`},
+		{"cluster show", `"waits_for":"5 replicas of each shard need as many active nodes, and the cluster has 1"`},
+		{"status", `{"code":"few-replicas","severity":"warning"`},
 		{"node list", `"locality":"zone=a"`},
 	} {
 		if v := operateDo(n.Node, tc.line); !strings.Contains(string(v.Str), tc.want) {

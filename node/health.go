@@ -20,14 +20,17 @@ var errNotReady = errors.New("not ready")
 // errDrained is wrapped by the error of Ready on a drained node. The cluster is healthy nevertheless.
 var errDrained = fmt.Errorf("%w: the node is drained", errNotReady)
 
-// errUnled is wrapped by the error of Ready while a shard has no leader.
+// errUnled is wrapped by the error of Ready until the node has known a leader of every shard.
 var errUnled = fmt.Errorf("%w: a shard has no leader", errNotReady)
 
 // errHalted is wrapped by the error of Ready while a replica of this node has halted.
 var errHalted = fmt.Errorf("%w: a shard has halted", errNotReady)
 
-// Ready returns nil when clients should use this node: it has the cluster's map, knows a
+// Ready returns nil when clients should use this node: it has the cluster's map, has once known a
 // leader of every shard, has no halted replica, and is not drained. Otherwise the error says which of these is missing.
+//
+// A shard that loses its leader later leaves the node ready. All nodes would report that loss together, and a
+// load balancer would then keep clients from the other shards too.
 func (n *Node) Ready() error {
 	t := n.maps.Table()
 	switch {
@@ -48,15 +51,26 @@ func (n *Node) Ready() error {
 	if h := n.halted(); len(h) > 0 {
 		return fmt.Errorf("%w: shard %d", errHalted, h[0].shard)
 	}
-	for _, s := range t.Shards() {
-		if leader, _ := n.leaders.Get(s.ID); leader == "" {
-			return fmt.Errorf("%w: shard %d", errUnled, s.ID)
+	if !n.catchUp.knewLeaders.Load() {
+		if id, ok := n.unledShard(); ok {
+			return fmt.Errorf("%w: shard %d", errUnled, id)
 		}
+		n.catchUp.knewLeaders.Store(true)
 	}
 	if n.drained() {
 		return errDrained
 	}
 	return nil
+}
+
+// unledShard returns the first shard of which this node knows no leader.
+func (n *Node) unledShard() (id uint32, ok bool) {
+	for _, s := range n.maps.Table().Shards() {
+		if leader, _ := n.leaders.Get(s.ID); leader == "" {
+			return s.ID, true
+		}
+	}
+	return 0, false
 }
 
 // Status asks the leaders and replicas of all shards for their state, and lists everything
@@ -76,9 +90,7 @@ func (n *Node) Status(ctx context.Context) admin.Status {
 		s := &st.Shards[i]
 		wanted := slices.DeleteFunc(slices.Clone(t.Replicas(s.ID)), func(id string) bool { return t.Node(id).State == placement.Dead })
 		shardProblems(s, wanted, n.id, &problems)
-		if n := complete(s); s.ID != placement.MetaShard && n < min(len(wanted), len(s.Replicas), t.Map().Settings.Replicas) {
-			problems.Add(admin.ReplicaMissing, admin.OfShard(s.ID), "shard %d: only %d of its replicas have their copy", s.ID, n)
-		}
+		copyProblems(s, len(wanted), t.Map(), &problems)
 		if s.Cut > 0 {
 			problems.Add(admin.ShardWaits, admin.OfShard(s.ID), "shard %d is to be split at slot %d", s.ID, s.Cut)
 		}
@@ -101,9 +113,7 @@ func (n *Node) mapProblems(t *placement.Table, nodes []admin.NodeStatus, to *adm
 	for i := range nodes {
 		nodeProblems(&nodes[i], to)
 	}
-	if few, want := fewest(t.Shards()), t.Map().Settings.Replicas; few < want && few > 0 {
-		to.Add(admin.FewReplicas, admin.OfCluster, "there are shards with %d of %d replicas", few, want)
-	}
+	fewReplicas(t.Map(), to)
 	if t.ClusterID() != "" && t.Map().LevelBlocker() == nil {
 		to.Add(admin.UpgradeOpen, admin.OfCluster, "all nodes serve a higher feature level than the active one, %d", t.Map().Level)
 	}
@@ -155,6 +165,9 @@ const maxNamed = 5
 func (n *Node) ownProblems(unled bool, to *admin.Problems) {
 	if err := n.Ready(); err != nil && !errors.Is(err, errDrained) && !errors.Is(err, errHalted) && !(unled && errors.Is(err, errUnled)) {
 		to.Add(admin.NotReady, admin.OfNode(n.id), "this node: %v", err)
+	}
+	if id, ok := n.unledShard(); ok && !unled && n.catchUp.knewLeaders.Load() {
+		to.Add(admin.NoLeader, admin.OfShard(id), "this node knows no leader of shard %d", id)
 	}
 	for _, h := range n.halted() {
 		to.Add(admin.ShardHalted, admin.OfShard(h.shard), "this node: shard %d has halted: %v", h.shard, h.reason)
@@ -229,17 +242,6 @@ func nodeProblems(ns *admin.NodeStatus, to *admin.Problems) {
 	}
 }
 
-// fewest returns the least number of replicas that the map gives a shard, or 0 without shards.
-func fewest(shards []placement.Shard) int {
-	few := 0
-	for i := range shards {
-		if n := len(shards[i].Replicas); few == 0 || n < few {
-			few = n
-		}
-	}
-	return few
-}
-
 // haltedShard is a shard whose replica on this node does nothing any more.
 type haltedShard struct {
 	shard  uint32
@@ -286,16 +288,6 @@ func shardProblems(s *admin.ShardStatus, wanted []string, self string, to *admin
 			to.Add(admin.ReplicaMissing, admin.OfShard(s.ID), "shard %d: no replica on %.8s yet", s.ID, id)
 		}
 	}
-}
-
-// complete returns the number of replicas that have their copy. The second of two replicas has it without a vote.
-func complete(s *admin.ShardStatus) (n int) {
-	for _, r := range s.Replicas {
-		if r.Voter || r.Applied > 0 && r.Lag <= admin.HealthyLag {
-			n++
-		}
-	}
-	return n
 }
 
 // loadProblems adds that a shard should be split, unless the setting auto-split is off, or that a slot is too busy.

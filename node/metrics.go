@@ -45,7 +45,7 @@ func (n *Node) nodeMetrics(s scrape) {
 	var problems admin.Problems
 	n.ownProblems(false, &problems)
 	n.mapProblems(n.maps.Table(), n.nodeStatuses(n.maps.Table(), nil), &problems)
-	counts := map[string]float64{admin.NotReady.Code: 0}
+	counts := map[string]float64{admin.NotReady.Code: 0, admin.NoLeader.Code: 0}
 	for _, p := range problems {
 		counts[p.Code]++
 	}
@@ -101,7 +101,7 @@ func (n *Node) shardMetrics(s scrape) {
 		s.gauge("shard_blocked_calls", float64(st.Waiters), "Blocked calls that wait at this replica.")
 		s.gauge("shard_bytes", float64(st.StateBytes), "About the size of this replica on disk, without the newest writes.")
 		s.gauge("shard_replica_lag", float64(replicaLag(&st)), "Committed records that the slowest voter lacks on its disk; 0 where this node does not lead.")
-		s.gauge("shard_wanted_replicas", float64(len(t.Replicas(id))), "Replicas that the cluster map gives the shard.")
+		s.gauge("shard_wanted_replicas", float64(max(len(t.Replicas(id)), t.Map().RequiredCopies())), "Replicas that the shard has in a healthy cluster, even if nodes for them are missing.")
 		s.counter("shard_restarts_total", float64(st.Restarts), "Times that Raft was restarted for this replica.")
 		s.counter("shard_snapshots_received_total", float64(st.SnapshotsStaged), "Snapshots that this replica has installed.")
 		s.gauge("shard_snapshot_remaining_bytes", float64(left), "Bytes that this replica still has to send of the snapshots that are under way.")

@@ -38,6 +38,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.compareDigests(partsCtx) }) // finds replicas with other data
 	g.Go(func() error { return n.watchLeaderships(partsCtx) })
 	g.Go(func() error { return n.findLeaders(partsCtx) })  // this node is not ready before it knows them
+	g.Go(func() error { return n.awaitCatchUp(partsCtx) }) // after that, other nodes do not matter for its readiness
 	g.Go(func() error { return n.watchStalls(partsCtx) })  // ends the process if the log's disk hangs
 	g.Go(func() error { return n.router.Serve(partsCtx) }) // one or two goroutines for each client
 	g.Go(func() error { return n.watchMembers(partsCtx) }) // wakes the controller; ends a node whose ID is in use elsewhere

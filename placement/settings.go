@@ -6,13 +6,17 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"millrace/internal/level"
 )
 
-// Settings are given when the cluster is created. All but Shards and Expect can change afterwards.
+// Settings are given when the cluster is created. An operator can change all but Shards and Expect afterwards.
 type Settings struct {
 	Shards   int // data shards to create
 	Replicas int // desired replicas of each shard; a smaller cluster has one per node
-	Expect   int // active nodes that must have joined before the shards are created
+	// Expect is the number of nodes that the cluster is meant to have at least. The shards are created when so many
+	// have joined. A restore and a higher number of replicas raise it; see Map.RequiredCopies.
+	Expect int
 	// AutoSplit says what happens to shards that are too large or too busy. It is SplitAdvise at the first
 	// level.
 	AutoSplit AutoSplit
@@ -150,7 +154,32 @@ func setReplicas(m *Map, args []string) (*Map, error) {
 	if err := next.Settings.check(); err != nil {
 		return refuse("%v", err)
 	}
+	if m.Level >= level.Three && n > m.Settings.Replicas && len(m.Shards) > 0 {
+		next.Settings.Expect = max(m.Settings.Expect, n)
+	}
 	return next, nil
+}
+
+// IntendedNodes returns the number of nodes that the cluster has had or was told to expect. Removed nodes count.
+func (m *Map) IntendedNodes() int { return max(m.Settings.Expect, len(m.Nodes)) }
+
+// RequiredCopies returns the number of copies that each shard has in a healthy cluster. That is the setting
+// replicas, unless the cluster never was meant to have so many nodes. With three replicas, a cluster that was
+// founded as one node requires one copy, and the only survivor of three nodes requires three.
+func (m *Map) RequiredCopies() int { return min(m.Settings.Replicas, m.IntendedNodes()) }
+
+// RequiredVoters returns the least number of voters of a shard, which may be the meta group, once the controller
+// has done its work. While a shard has fewer replicas than desired, one of an even number may be without a vote.
+func (m *Map) RequiredVoters(id uint32) int {
+	s := m.Shard(id)
+	if s == nil {
+		return m.metaVoters()
+	}
+	n := min(len(s.Replicas), m.Settings.Replicas)
+	if n < m.Settings.Replicas && n%2 == 0 {
+		return n - 1
+	}
+	return n
 }
 
 // FewerReplicas returns why n replicas of each shard would be too few, or "" if no shard loses a copy.

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -44,7 +46,7 @@ func clusterSetCommand() *cobra.Command {
   snapshot-rate 64MiB       the bytes that each node may send in a second when it copies shards
   moves on|paused           while moves are paused, new replicas wait for their copies`
 	cmd.Flags().BoolVar(&fewer, "allow-fewer-replicas", false, "go on although each shard loses replicas")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until every shard has its replicas")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until every shard has its replicas; exit code 10 if there are too few nodes for them until --timeout")
 	return cmd
 }
 
@@ -52,12 +54,16 @@ func clusterSetCommand() *cobra.Command {
 // says so, and shows the settings.
 func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bool, words ...string) error {
 	var c node.Cluster
+	setsReplicas := len(words) > 1 && strings.EqualFold(words[1], "replicas")
 	err := o.wait(ctx, func() (string, error) {
 		c = node.Cluster{}
 		err := o.do(ctx, &c, append([]string{"CLUSTER"}, words...)...)
 		words = []string{"SHOW"}
-		if !wait {
+		switch {
+		case !wait:
 			return "", err
+		case setsReplicas: // also in a small cluster that is healthy with fewer copies
+			return cmp.Or(c.LacksNodes(), c.WaitsFor), err
 		}
 		return c.WaitsFor, err
 	})

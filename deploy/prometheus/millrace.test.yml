@@ -6,6 +6,7 @@ tests:
     input_series:
       - {series: 'up{job="millrace"}', values: '0x60'}
       - {series: 'millrace_problems{code="not-ready"}', values: '1x60'}
+      - {series: 'millrace_problems{code="no-leader"}', values: '1x60'}
       - {series: 'millrace_shard_leader{shard="1"}', values: '0x60'}
       - {series: 'millrace_shards_halted', values: '1x60'}
       - {series: 'millrace_shard_wanted_replicas{shard="1"}', values: '3x60'}
@@ -36,6 +37,7 @@ tests:
           - {labels: '{alertname="MillraceNodeDown"}', value: 1}
           - {labels: '{alertname="MillraceNodeNotReady"}', value: 1}
           - {labels: '{alertname="MillraceShardLeaderless"}', value: 1}
+          - {labels: '{alertname="MillraceNodeKnowsNoLeader"}', value: 1}
           - {labels: '{alertname="MillraceShardHalted"}', value: 1}
           - {labels: '{alertname="MillraceUnderReplicated"}', value: 1}
           - {labels: '{alertname="MillraceReplicaBehind"}', value: 1}

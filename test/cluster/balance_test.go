@@ -154,13 +154,15 @@ func TestForgetLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "all shards have two replicas", func() bool {
-		st, err := c.Status(c.Nodes[0])
-		return err == nil && st.Healthy && !slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.ID == gone.ID() }) &&
+		st, _ := c.Status(c.Nodes[0])
+		return lacksOnlyNodes(st) && !slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.ID == gone.ID() }) &&
 			!slices.ContainsFunc(st.Shards, func(s admin.ShardStatus) bool { return s.ID > 0 && len(s.Replicas) != 2 })
 	})
 	if err := cl.Set(t.Context(), "k", "v", 0).Err(); err != nil {
 		t.Error(err)
 	}
+	mustExec(t, 0, "cluster", "set", "replicas", "2", "--allow-fewer-replicas", "--wait", "--addr", last.Addr.Client)
+	c.WaitHealthy()
 	c.Kill(last)
 	eventually(t, "the last copies are not given up", func() bool {
 		err := nodeAction(cl, "FORGET", last.ID(), "LOST")

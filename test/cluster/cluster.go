@@ -135,7 +135,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 	return c
 }
 
-// StartOn starts a cluster of a single node on the existing data directory dir.
+// StartOn starts a cluster of a single node on the existing data directory dir. It may lack its other nodes.
 func StartOn(tb testing.TB, dir string) *Cluster {
 	tb.Helper()
 	bin, err := binary()
@@ -146,7 +146,7 @@ func StartOn(tb testing.TB, dir string) *Cluster {
 	tb.Cleanup(c.stop)
 	c.Nodes = []*Node{{Dir: dir}}
 	c.Restart(c.Nodes[0])
-	c.WaitHealthy()
+	c.SettledStatus(c.Nodes[0])
 	return c
 }
 

@@ -117,7 +117,9 @@ func TestRecoverFromOne(t *testing.T) {
 	checkup(t, n)
 
 	c.Restart(n)
-	c.WaitHealthy()
+	if c.SettledStatus(n).Healthy {
+		t.Error("the only survivor of three nodes is healthy")
+	}
 	checkReplica(t, l.ledger, "the survivor", n, l.streams)
 	if err := addAfter(n); err != nil {
 		t.Errorf("a write: %v", err)
@@ -199,14 +201,15 @@ func TestRecoverFromTwo(t *testing.T) {
 		c.Restart(n)
 	}
 	eventually(t, "a voter and a follower of each shard", func() bool {
-		st, err := c.Status(c.Nodes[0])
+		st, _ := c.Status(c.Nodes[0])
 		for _, s := range st.Shards[min(1, len(st.Shards)):] { // two voters would survive no failure
 			if len(s.Replicas) != 2 || s.Replicas[0].Voter == s.Replicas[1].Voter {
 				return false
 			}
 		}
-		return err == nil && len(st.Shards) == 5
+		return lacksOnlyNodes(st) && len(st.Shards) == 5
 	})
+	mustExec(t, 0, "cluster", "set", "replicas", "2", "--allow-fewer-replicas", "--wait", "--addr", c.Nodes[0].Addr.Client)
 	more := startLoad("two", 6, c.Addrs()...)
 	more.acked(t, 100)
 	more.end(t, c)

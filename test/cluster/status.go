@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"millrace/admin"
@@ -87,6 +88,26 @@ func (c *Cluster) HealthyStatus(n *Node) admin.Status {
 			c.tb.Fatalf("node %d: not healthy after %v: %v", n.Index+1, HealthyTimeout, err)
 		}
 	}
+}
+
+// SettledStatus returns the first status of node n in which the cluster is healthy, or lacks only nodes.
+func (c *Cluster) SettledStatus(n *Node) admin.Status {
+	c.tb.Helper()
+	for deadline := time.Now().Add(HealthyTimeout); ; time.Sleep(5 * poll) {
+		st, err := c.Status(n)
+		if err == nil || lacksOnlyNodes(st) {
+			return st
+		}
+		if time.Now().After(deadline) {
+			c.tb.Fatalf("node %d: not settled after %v: %v", n.Index+1, HealthyTimeout, err)
+		}
+	}
+}
+
+// lacksOnlyNodes reports whether few-replicas is the one reason why a cluster is not healthy.
+func lacksOnlyNodes(st admin.Status) bool {
+	others := slices.DeleteFunc(slices.Clone(st.Problems), func(p admin.Problem) bool { return p.Code == admin.FewReplicas.Code })
+	return !admin.Problems(st.Problems).Healthy() && admin.Problems(others).Healthy()
 }
 
 // Leader waits until shard has a leader in the view of node n, and returns it.

@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: "Shard {{ $labels.shard }} has no leader."
           runbook_url: docs/reference/problems.md#no-leader
+      - alert: MillraceNodeKnowsNoLeader
+        expr: millrace_problems{code="no-leader"} > 0
+        for: 2m
+        labels: {severity: critical, code: no-leader}
+        annotations:
+          summary: "{{ $labels.instance }} finds no leader of a shard."
+          runbook_url: docs/reference/problems.md#no-leader
       - alert: MillraceShardHalted
         expr: millrace_shards_halted > 0
         for: 0s
