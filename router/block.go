@@ -222,12 +222,15 @@ func (c *conn) blockOne(q *request, x *xread, es *errands, unblock <-chan unbloc
 // blockMany waits on all shards, and reads from all when one of them has an entry. As in
 // Redis, an XREAD that has waited leaves out keys that hold another type by then.
 func (c *conn) blockMany(q *request, x *xread, end int64, unblock <-chan unblockMode) []byte {
+	var waitNS int64 // how long the last wait took
 	for round := 0; ; round++ {
+		began := c.r.now()
 		reply := c.readAll(q, x, end, round > 0)
 		if !isNull(reply) || c.r.now() >= end {
 			return reply
 		}
-		if round > maxHops {
+		// If reading takes longer than waiting, a group is working through entries that it passes over.
+		if behind := x.Grouped && waitNS < c.r.now()-began; round > maxHops && !behind {
 			// Other calls took the entries each time, or a shard reports entries that no read finds.
 			c.nap(pause(round - maxHops))
 		}
@@ -237,7 +240,9 @@ func (c *conn) blockMany(q *request, x *xread, end int64, unblock <-chan unblock
 			list[p].deadline = end
 		}
 		es := newErrands(c, q.proto, list...)
+		began = c.r.now()
 		why, mode := es.run(true, end, unblock)
+		waitNS = c.r.now() - began
 		switch {
 		case why == endGone && c.isDraining():
 			return errorReply(textStopping)

@@ -579,3 +579,18 @@ func TestShortBlockIsLookedAt(t *testing.T) {
 		t.Errorf("the shard was given a wait of %d ms and %d ms to look, not 1 and %d", got.block, got.timeout, least)
 	}
 }
+
+// TestBlockBehindFilterOverShards waits on two shards. One has a match behind more entries than a record passes over.
+func TestBlockBehindFilterOverShards(t *testing.T) {
+	g := newRig(t, 2, nil)
+	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
+	c := g.dial()
+	c.want("XGROUP CREATE "+a+" g $ MKSTREAM", "+OK")
+	c.want("XGROUP CREATE "+b+" g $ MKSTREAM", "+OK")
+	c.want("XGROUP CFGSET "+b+" g FILTER f.k=='wanted'", "+OK")
+	for i := range 15_000 {
+		g.cl.put(1, fmt.Sprintf("XADD %s %d k miss", b, i+1))
+	}
+	g.cl.put(1, "XADD "+b+" 20000 k wanted")
+	c.want(fmt.Sprintf("XREADGROUP GROUP g me BLOCK 0 STREAMS %s %s > >", a, b), fmt.Sprintf(`[[%q, [["20000-0", ["k", "wanted"]]]]]`, b))
+}

@@ -51,31 +51,56 @@ func (c *conn) readPart(q *request, x *xread, p int, end int64) (*errand, []byte
 // readHistory is readPart for the history of a consumer in one stream. A history may take megabytes, so it is not read
 // by the record that counts the deliveries of its entries; see xhistory.go in package stream. If it changes
 // again and again before that record is applied, one record does both, with a shorter reply.
+//
+// That record also takes those entries from the consumer that a retry policy withholds, but only some thousands. An empty
+// reply would tell the consumer that it has no others, so the history is read again then.
 func (c *conn) readHistory(q *request, x *xread, p int, end int64) (*errand, []byte) {
+	for until := c.r.now() + int64(c.r.lim.Patience); ; {
+		if e, reply, done := c.readSealed(q, x, p, end); done {
+			return e, reply
+		}
+		e := c.errand(x.parts[p].shard, call.Write, x.sub(p, false), end)
+		if reply := c.gather(q, []*errand{e}, end); reply != nil || hasEntries(e.res.Reply) {
+			return e, reply
+		}
+		if c.r.now() >= until {
+			return e, errorReply(errorText(call.Read, call.ErrTimeout))
+		}
+	}
+}
+
+// readSealed reads a history on a view, and counts its deliveries by a record. done is false if that record has refused each try.
+func (c *conn) readSealed(q *request, x *xread, p int, end int64) (_ *errand, reply []byte, done bool) {
 	shard := x.parts[p].shard
 	look := *x
 	look.name = "_XHISTORY"
 	for range reviewTries {
 		e := c.errand(shard, call.Read, look.sub(p, false), end)
 		if reply := c.gather(q, []*errand{e}, end); reply != nil {
-			return e, reply
+			return e, reply, true
 		}
 		most, seal, history, err := openHistory(e.res.Reply)
 		if err != nil {
-			return e, errorReply(textInternal)
+			return e, errorReply(textInternal), true
 		}
 		argv := append([][]byte{[]byte("_XREVIEWED"), most, seal}, x.sub(p, false)[1:]...)
 		e = c.errand(shard, call.Write, argv, end)
 		if reply := c.gather(q, []*errand{e}, end); reply != nil {
-			return e, reply
+			return e, reply, true
 		}
 		if !isNull(e.res.Reply) {
 			e.res.Reply = history
-			return e, nil
+			return e, nil, true
 		}
 	}
-	e := c.errand(shard, call.Write, x.sub(p, false), end)
-	return e, c.gather(q, []*errand{e}, end)
+	return nil, nil, false
+}
+
+// hasEntries reports whether an encoded reply of XREADGROUP has an entry.
+func hasEntries(reply []byte) bool {
+	v, _, err := resp.ParseValue(reply)
+	entries, _ := stream.ReadTaken(v)
+	return err != nil || entries > 0
 }
 
 // openHistory returns the three elements of an answer to _XHISTORY. It does not copy the last one, which may be large.

@@ -81,3 +81,21 @@ func TestHistoryChanges(t *testing.T) {
 		}
 	}
 }
+
+// TestHistoryBehindSpentEntries reads a history that begins with more used-up entries than one record gives up.
+func TestHistoryBehindSpentEntries(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c := g.dial()
+	key := g.cl.key(0, 0)
+	c.want("XGROUP CREATE "+key+" g 0 MKSTREAM", "+OK")
+	c.want("XGROUP CFGSET "+key+" g MAX-DELIVERIES 2", "+OK")
+	const usedUp = 10_500
+	for i := range usedUp + 1 {
+		g.cl.put(0, fmt.Sprintf("XADD %s %d f v", key, i+1))
+	}
+	for _, from := range []string{">", ">", "0", "5250"} { // two deliveries for all but the last
+		g.cl.put(0, fmt.Sprintf("XREADGROUP GROUP g c COUNT %d STREAMS %s %s", usedUp/2, key, from))
+	}
+	g.cl.put(0, "XREADGROUP GROUP g c STREAMS "+key+" >")
+	c.want("XREADGROUP GROUP g c STREAMS "+key+" 0", fmt.Sprintf(`[[%q, [["%d-0", ["f", "v"]]]]]`, key, usedUp+1))
+}

@@ -27,6 +27,10 @@ import (
 // A record can add entries for which no call was served, for example if it adds more of them than
 // expected. So after each record the machine says how many entries are left for the calls that wait on
 // the touched keys. The next record serves them.
+//
+// A command may also find nothing although entries are left, because its work is bounded: for example, it has
+// passed over 10,000 entries that a filter keeps from it. So the machine is asked as well after each command
+// that has found nothing, and the call is served again, one record after another, until no entry is left.
 
 const (
 	// maxServings bounds the servings of a record. The next record has the others.
@@ -145,8 +149,8 @@ func (w *waits) board(calls, newcomers []queued) (servings, left []queued) {
 	}
 	for _, q := range w.stocked {
 		w.serveLocked(q)
+		w.recountLocked(q)
 	}
-	w.served = append(w.served, w.stocked...)
 	clear(w.stocked)
 	w.stocked = w.stocked[:0]
 
@@ -235,10 +239,30 @@ func (w *waits) ran(wt *waiter, v resp.Value, err error) {
 	case wt.call.Term != w.term:
 		w.finishLocked(&out, wt, nil, w.hint())
 	default:
-		wt.state, wt.looked, wt.aged = waiterIdle, true, false
+		w.restLocked(wt)
 	}
 	w.mu.Unlock()
 	out.give()
+}
+
+// restLocked lets a waiter wait whose command has found nothing, and sees to it that it is looked at once more.
+func (w *waits) restLocked(wt *waiter) {
+	aged := wt.aged
+	wt.state, wt.looked, wt.aged = waiterIdle, true, false
+	for _, q := range wt.queues {
+		w.recountLocked(q)
+	}
+	if aged {
+		w.passAllLocked(wt.queues)
+	}
+}
+
+// recountLocked has the entries for q counted when the record under way is applied.
+func (w *waits) recountLocked(q *keyQueue) {
+	if !q.recount {
+		q.recount = true
+		w.served = append(w.served, q)
+	}
 }
 
 // unboard notes that the commands of waiters were proposed, but not run. They are to be proposed again,
@@ -269,6 +293,7 @@ func (w *waits) applied(keys [][]byte, all bool) (serve bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, q := range w.served {
+		q.recount = false
 		w.countLocked(q)
 	}
 	clear(w.served)

@@ -46,7 +46,7 @@ type waits struct {
 	stopped  error  // why no more calls are taken; nil while they are
 	registry registry
 	stocked  []*keyQueue // queues of takers for which entries wait
-	served   []*keyQueue // queues to look at after the record under way, because it serves them from their stock
+	served   []*keyQueue // queues to look at after the record under way, because it serves their calls
 	ready    []*waiter   // idle takers that may find something: the next record serves them
 
 	wake signal // a timer or an aging waiter is the new first
@@ -264,6 +264,9 @@ func (w *waits) open(term uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.term = term
+	for _, q := range w.served {
+		q.recount = false
+	}
 	w.stocked, w.served, w.ready = nil, nil, nil
 }
 

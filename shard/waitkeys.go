@@ -40,7 +40,8 @@ type keyQueue struct {
 
 	// stock is how many entries wait for the group, as far as the next record has to serve them. The
 	// queue is in waits.stocked while it is not zero.
-	stock int
+	stock   int
+	recount bool // it is in waits.served
 
 	passing   bool // a pass over the waiters is under way
 	passAgain bool // another pass has to follow it
