@@ -24,6 +24,7 @@ const maxClaimSkips = 20_000
 // claimVisit is a walk over the entries that an XREADGROUP with CLAIM may deliver.
 type claimVisit struct {
 	tx    *Tx
+	h     *Head
 	g     *group
 	from  claimPlace // no entry before it is visited
 	next  claimPlace // the place that comes next, if the walk ended early
@@ -39,7 +40,7 @@ type claimVisit struct {
 // each other one, and ends when skips is zero. It returns the place that comes next.
 func (tx *Tx) eachClaimable(r *groupRead, below uint64, skips *int, f func(id ID, raw []byte, p pendingEntry) (bool, error)) (next claimPlace, err error) {
 	h, g := r.h, r.g
-	v := claimVisit{tx: tx, g: g, from: claimPlace{g.minDue, g.minDueID}, next: claimPlace{due: below}, skips: skips, visit: f}
+	v := claimVisit{tx: tx, h: h, g: g, from: claimPlace{g.minDue, g.minDueID}, next: claimPlace{due: below}, skips: skips, visit: f}
 	if v.from.less(g.claimFrom) {
 		v.from = g.claimFrom
 	}
@@ -87,7 +88,7 @@ func (v *claimVisit) take() (bool, error) {
 				return false, err
 			}
 		}
-		if !exists {
+		if !exists || v.tx.ended(v.h, raw) {
 			*v.skips--
 			continue
 		}

@@ -18,6 +18,9 @@ import (
 //	60 s                     spent, and a moment later a dead letter with the reason "timeout"
 //
 // If the stream of dead letters is full or of another type, the entry stays spent, and nothing is lost.
+//
+// DEAD-PAUSE pauses the group after some letters in a row, and a paused group makes no letters. So at PAUSED NO many spent entries
+// may wait, and the broken workers may still hold others. These get their letters, but do not count towards the next pause.
 
 // letterFields are the fields that a dead letter has behind those of its entry.
 var letterFields = [...]string{"_dead-stream", "_dead-id", "_dead-group", "_dead-consumer", "_dead-deliveries", "_dead-reason"}
@@ -106,7 +109,7 @@ func (tx *Tx) burySpent(h *Head, g *group, most int) (units int, nextMS int64, e
 // the stream leaves without a letter.
 func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 	raw, exists, err := tx.getEntry(h, id)
-	if err != nil || !exists {
+	if err != nil || !exists || tx.ended(h, raw) {
 		return true, firstError(err, tx.dropPending(h, g, id))
 	}
 	p, name := g.retry, []byte(g.retry.deadLetter)
@@ -132,11 +135,40 @@ func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 	tx.count(event, 1)
 	p.stuckMS, p.stuckUntilMS = 0, 0
 	p.deadLetters++
-	if p.deadRun++; p.deadPause > 0 && p.deadRun >= p.deadPause {
+	if !p.failedBeforeResume(e) {
+		p.deadRun++
+	}
+	if p.deadPause > 0 && p.deadRun >= p.deadPause {
 		p.paused, p.deadRun = true, 0
 		tx.count(GroupPaused, 1)
 	}
 	return true, tx.dropPending(h, g, id)
+}
+
+// failedBeforeResume reports whether the spent entry e says nothing about the workers since the last PAUSED NO.
+func (p *retryPolicy) failedBeforeResume(e pendingEntry) bool {
+	if e.cid != 0 {
+		return e.time < p.resumedMS
+	}
+	return e.at < p.resumedMS
+}
+
+// lostMS returns the time of the failure of e, which is taken from its owner at nowMS without an answer. A delivery from before
+// the last PAUSED NO keeps its time, for failedBeforeResume.
+func (p *retryPolicy) lostMS(e pendingEntry, nowMS int64) uint64 {
+	if e.cid != 0 && e.time < p.resumedMS {
+		return max(e.time, longAgoMS)
+	}
+	return uint64(nowMS)
+}
+
+// abandoned returns the turn of an entry whose owner is deleted at nowMS.
+func (p *retryPolicy) abandoned(e pendingEntry, nowMS int64) turn {
+	t := p.released(e, nowMS, 0)
+	if t.final() {
+		t.at = p.lostMS(e, nowMS)
+	}
+	return t
 }
 
 // letterWords returns the dead letter of an entry with the record raw. If the entry is a dead letter itself, its six fields are
@@ -163,8 +195,12 @@ func (tx *Tx) letterWords(h *Head, g *group, id ID, e pendingEntry, raw []byte) 
 // giveUp makes the pending entry id spent, because somebody asks for it although it has had all its deliveries. Its
 // owner has probably crashed on it.
 func (tx *Tx) giveUp(h *Head, g *group, id ID, e pendingEntry) error {
-	e.turn = turn{state: turnTimedOut, at: uint64(tx.NowMS), owner: cmp.Or(e.cid, e.owner)}
-	e.time = g.released
+	return tx.takeAway(h, g, id, e, turn{state: turnTimedOut, at: g.retry.lostMS(e, tx.NowMS), owner: cmp.Or(e.cid, e.owner)})
+}
+
+// takeAway leaves the pending entry id without an owner until the turn t.
+func (tx *Tx) takeAway(h *Head, g *group, id ID, e pendingEntry, t turn) error {
+	e.turn, e.time = t, g.released
 	g.released++
 	tx.changedGroup(h, g)
 	return tx.movePending(h, g, id, nil, e)

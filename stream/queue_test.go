@@ -71,7 +71,7 @@ func TestQueuesWriteTheSameBytes(t *testing.T) {
 	}
 }
 
-// TestDeadPause rejects all entries. The group stops after each hundred letters.
+// TestDeadPause rejects all entries. The group stops after a hundred letters, and makes the others when it goes on.
 func TestDeadPause(t *testing.T) {
 	r := newRig(t)
 	r.fill("s", 1, 250)
@@ -79,7 +79,7 @@ func TestDeadPause(t *testing.T) {
 	r.expect("XGROUP CFGSET s g DEAD-LETTER {s}:dead DEAD-PAUSE 100", "+OK")
 	r.readAll("g", "s")
 	r.expect("XNACK s g FATAL IDS 250"+idList(1, 250, 1), ":250")
-	for _, want := range []string{":100", ":200", ":250"} {
+	for _, want := range []string{":100", ":250"} {
 		r.settle(60_000)
 		r.expect("XLEN {s}:dead", want)
 		r.do("XGROUP CFGSET s g PAUSED NO")

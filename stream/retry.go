@@ -82,6 +82,8 @@ func readyBelow(nowMS int64) uint64 { return turnPlaces | uint64(nowMS+1) }
 //	|        |            | due uvarint, ID 16                                         |
 //	| redeliveries, deadLetters, deadRun, stuckUntilMS, stuckMS: uvarints               |
 //	+-----------------------------------------------------------------------------------+
+//
+// If resumedMS is not zero, the version is 3, and resumedMS follows as a uvarint.
 type retryPolicy struct {
 	groupRules
 
@@ -94,6 +96,8 @@ type retryPolicy struct {
 	finalFrom claimPlace // no entry with a final turn is before it
 	walking   bool       // whether pending entries may have turns of an older policy
 	walk      ID         // those before it do not
+
+	resumedMS uint64 // when PAUSED NO last ended a pause of a group with DEAD-PAUSE; zero: never
 }
 
 // groupRules are the options of XGROUP CFGSET. Zero stands for OFF.
@@ -112,7 +116,10 @@ type groupRules struct {
 	filter        string // an expression that new entries must match; see filter.go
 }
 
-const retryVersion = 2
+const (
+	retryVersion        = 2
+	resumedRetryVersion = 3
+)
 
 func newRetryPolicy(rules groupRules) *retryPolicy {
 	return &retryPolicy{groupRules: rules, from: noTurns, finalFrom: noTurns}
@@ -140,14 +147,22 @@ func readGroupRules(r *recordReader) groupRules {
 }
 
 func (p *retryPolicy) append(b []byte) []byte {
-	b = p.groupRules.append(append(b, retryVersion))
+	version := byte(retryVersion)
+	if p.resumedMS != 0 {
+		version = resumedRetryVersion
+	}
+	b = p.groupRules.append(append(b, version))
 	for _, at := range [...]claimPlace{p.from, p.finalFrom} {
 		b = at.id.appendBytes(binary.AppendUvarint(b, at.due))
 	}
 	if b = appendBool(b, p.walking); p.walking {
 		b = p.walk.appendBytes(b)
 	}
-	return appendUvarints(b, p.redeliveries, p.deadLetters, p.deadRun, p.stuckUntilMS, p.stuckMS)
+	b = appendUvarints(b, p.redeliveries, p.deadLetters, p.deadRun, p.stuckUntilMS, p.stuckMS)
+	if version == resumedRetryVersion {
+		b = binary.AppendUvarint(b, p.resumedMS)
+	}
+	return b
 }
 
 func appendUvarints(b []byte, numbers ...uint64) []byte {
@@ -170,8 +185,9 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 		return nil, nil
 	}
 	r := recordReader{b: b}
-	if v := r.u8(); v != retryVersion {
-		return nil, fmt.Errorf("stream: retry policy has version %d: not known here", v)
+	version := r.u8()
+	if version != retryVersion && version != resumedRetryVersion {
+		return nil, fmt.Errorf("stream: retry policy has version %d: not known here", version)
 	}
 	p := &retryPolicy{groupRules: readGroupRules(&r)}
 	p.from, p.finalFrom = claimPlace{r.uvarint(), r.id()}, claimPlace{r.uvarint(), r.id()}
@@ -180,6 +196,9 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 	}
 	p.redeliveries, p.deadLetters, p.deadRun = r.uvarint(), r.uvarint(), r.uvarint()
 	p.stuckUntilMS, p.stuckMS = r.uvarint(), r.uvarint()
+	if version == resumedRetryVersion {
+		p.resumedMS = r.uvarint()
+	}
 	return p, r.err("retry policy", nil)
 }
 
@@ -188,7 +207,7 @@ func (p *retryPolicy) print() string {
 	if p == nil {
 		return ""
 	}
-	return " retry=" + strings.ReplaceAll(fmt.Sprintf("%+v", *p), " ", ",")
+	return " retry=" + strings.NewReplacer(" resumedMS:0}", "}", " ", ",").Replace(fmt.Sprintf("%+v", *p))
 }
 
 // on reports whether the policy delivers entries again. p may be nil.

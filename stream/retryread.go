@@ -3,10 +3,11 @@ package stream
 import (
 	"fmt"
 
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
-// maxGoneRetries bounds the pending entries that an XREADGROUP drops because the stream has them no more.
+// maxGoneRetries bounds the pending entries that an XREADGROUP drops because the stream has them no more, or gives up.
 const maxGoneRetries = 1000
 
 // deliverRetries gives c pending entries whose next turn has come, those that are due for the longest time first. While new
@@ -28,6 +29,9 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 		case !exists || r.h.ends.over(raw, tx.NowMS):
 			gone--
 			return true, tx.dropPending(r.h, r.g, id)
+		case tx.Level >= level.Three && r.g.retry.usedUp(p): // MAX-DELIVERIES was lowered just now
+			gone--
+			return true, tx.giveUp(r.h, r.g, id, p)
 		}
 		v, err := entryValueWith(id, raw, extra)
 		if err != nil {
@@ -38,6 +42,12 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 		}
 		take.add(v)
 		most--
+		if r.g.delivered.Less(id) {
+			if r.retried == nil {
+				r.retried = map[ID]bool{}
+			}
+			r.retried[id] = true
+		}
 		p.time = uint64(tx.NowMS)
 		p.delivered()
 		c.activeMS = tx.NowMS
@@ -137,7 +147,7 @@ func (tx *Tx) giveBack(h *Head, g *group, c *consumer, most int) error {
 		if c.pending -= uint64(len(r.ids)); c.pending == 0 {
 			c.noPending()
 		}
-		r.cid, r.time, r.turn = 0, place, g.retry.released(r.pendingEntry, tx.NowMS, 0)
+		r.cid, r.time, r.turn = 0, place, g.retry.abandoned(r.pendingEntry, tx.NowMS)
 		g.newPlace(r.due(), r.start, r.start)
 		tx.changedRun(h, g, r)
 		tx.changedConsumer(h, g, c)

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -123,10 +124,11 @@ func runXAutoClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return false, nil
 		}
 		looks--
-		if g.retry.waits(p, tx.NowMS) || p.spent(tx.NowMS) {
+		switch {
+		case tx.Level >= level.Three: // claimPending applies the policy
+		case g.retry.waits(p, tx.NowMS) || p.spent(tx.NowMS):
 			return true, nil
-		}
-		if g.retry.usedUp(p) && p.claimable(tx.NowMS, a.minIdleMS) && !a.justID { // JUSTID counts no delivery
+		case g.retry.usedUp(p) && p.claimable(tx.NowMS, a.minIdleMS) && !a.justID:
 			left--
 			return true, tx.giveUp(h, g, id, p)
 		}
@@ -142,6 +144,8 @@ func runXAutoClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 			left--
 		case claimDeleted:
 			deleted = append(deleted, idValue(id))
+			left--
+		case claimGivenUp:
 			left--
 		}
 		return true, err

@@ -2,13 +2,14 @@ package stream
 
 import (
 	"millrace/command"
+	"millrace/internal/filter"
 	"millrace/resp"
 )
 
 // XCLAIM key group consumer min-idle-ms id [id …] [IDLE ms] [TIME unix-ms] [RETRYCOUNT n]
 // [FORCE] [JUSTID] [LASTID id]: gives the consumer those of the pending entries that have
 // been idle for long enough, and answers them. Pending entries that were deleted from the
-// stream are dropped.
+// stream are dropped. In a group with a policy, the rule in ruling.go decides as well.
 var xclaim = Command{
 	Command: command.Command{
 		Name: "xclaim", Arity: -6, Flags: command.Write | command.Large | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
@@ -40,6 +41,20 @@ type claimArgs struct {
 	force     bool
 	justID    bool
 	lastID    ID
+
+	filter *filter.Filter // of the group, once FORCE has needed it
+}
+
+// restores reports whether the claim states a whole pending entry and delivers nothing. Redis sends its
+// deliveries to replicas in this form, and imports use it. No policy holds it back.
+func (a *claimArgs) restores() bool { return a.force && a.justID && a.retries >= 0 }
+
+// counted returns p with the number of deliveries before this claim, for which RETRYCOUNT has the last word.
+func (a *claimArgs) counted(p pendingEntry) pendingEntry {
+	if a.retries >= 0 {
+		p.deliveries = uint64(max(a.retries-1, 0))
+	}
+	return p
 }
 
 // parseClaim reads the arguments of XCLAIM. Check does not call it, because Redis looks for the
@@ -175,11 +190,18 @@ func (tx *Tx) claim(h *Head, g *group, c *consumer, e *claimable, a *claimArgs) 
 			e.pending.cid = c.cid
 		case claimDeleted:
 			e.isPending = false
+		case claimGivenUp:
+			if err == nil {
+				e.pending, _, err = tx.getPending(h, g, e.id)
+			}
 		}
 		return v, outcome == claimTaken, err
 	}
 	if !a.force || !e.exists {
 		return v, false, nil
+	}
+	if ok, err := tx.mayForce(h, g, e, a); err != nil || !ok {
+		return v, false, err
 	}
 	// As in Redis, an entry that FORCE makes pending starts with one delivery.
 	e.pending, e.isPending = a.apply(pendingEntry{deliveries: 1}), true
@@ -196,9 +218,10 @@ func (tx *Tx) claim(h *Head, g *group, c *consumer, e *claimable, a *claimArgs) 
 type claimOutcome uint8
 
 const (
-	claimYoung   claimOutcome = iota // not idle for long enough; its owner stays
+	claimYoung   claimOutcome = iota // not idle for long enough, or held back by the policy; nothing changes
 	claimTaken                       // given to the consumer
 	claimDeleted                     // dropped, because the stream has no such entry any more
+	claimGivenUp                     // spent now, because it has had all its deliveries
 )
 
 // claimable is an ID with its pending entry, and with the entry of the stream.
@@ -214,9 +237,14 @@ type claimable struct {
 // returns the entry as it is answered.
 func (tx *Tx) claimPending(h *Head, g *group, c *consumer, e claimable, a *claimArgs) (resp.Value, claimOutcome, error) {
 	switch {
-	case !e.exists:
+	case !e.exists, tx.ended(h, e.raw):
 		return resp.Value{}, claimDeleted, tx.dropPending(h, g, e.id)
 	case !e.pending.claimable(tx.NowMS, a.minIdleMS):
+		return resp.Value{}, claimYoung, nil
+	}
+	if r := tx.claimRuling(g, c, e.pending, a); r == rulingUsedUp {
+		return resp.Value{}, claimGivenUp, tx.giveUp(h, g, e.id, a.counted(e.pending))
+	} else if r != rulingDeliver {
 		return resp.Value{}, claimYoung, nil
 	}
 	if err := tx.movePending(h, g, e.id, c, a.apply(e.pending)); err != nil {

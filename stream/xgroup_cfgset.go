@@ -7,6 +7,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/filter"
+	"millrace/internal/level"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -203,6 +204,9 @@ func runXGroupCfgSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	_ = setGroupOptions(argv[4:], &p.groupRules) // they were accepted above
 	tx.touchHead(h)                              // a blocked XREADGROUP may find entries, if the group was paused
+	if tx.Level >= level.Three && g.paused() && !p.paused && p.deadPause > 0 {
+		p.resumedMS, p.deadRun = uint64(tx.NowMS), 0
+	}
 	return resp.OK, tx.changeRetry(h, g, p)
 }
 

@@ -6,7 +6,8 @@ import (
 )
 
 // XGROUP SETID key group <id | $> [ENTRIESREAD n]: makes the group continue after id. As in
-// Redis it wakes no blocked call, even if there are entries after id; the next XADD does.
+// Redis it wakes no blocked call, even if there are entries after id; the next XADD does. In a group
+// with options of XGROUP CFGSET it wakes them.
 var xgroupSetID = Command{
 	Command: command.Command{
 		Name: "xgroup|setid", Arity: -5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW update"},
@@ -57,5 +58,8 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 	g.delivered = delivered
 	g.entriesRead = h.readAtMost(o.entriesRead)
 	tx.changedGroup(h, g)
+	if g.retry != nil {
+		tx.touchHead(h)
+	}
 	return resp.OK, nil
 }

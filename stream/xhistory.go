@@ -83,7 +83,8 @@ func runXHistory(tx *Tx, argv [][]byte) (resp.Value, error) {
 	take := newReadTake(r.h.Name, &a, &limit)
 	s := newSeal(r.h)
 	if c != nil {
-		err = tx.eachOfHistory(r, c, &take, func(id ID, _ pendingEntry, exists bool) error {
+		// Whether an entry waits depends on the time, so only _XREVIEWED can tell.
+		err = tx.eachOfHistory(r, c, &take, r.g.retry.usedUp, func(id ID, _ pendingEntry, exists bool) error {
 			s.add(id, exists)
 			return nil
 		})
@@ -114,9 +115,10 @@ func runXReviewed(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || !bytes.Equal(seal, argv[2]) && !mutant.SealIgnored {
 		return resp.Null(), err
 	}
-	if slices.ContainsFunc(list, func(e reviewedEntry) bool { return r.g.retry.usedUp(e.pendingEntry) }) {
-		return resp.Null(), nil // the router leaves the call to one record, which gives these entries up
+	if slices.ContainsFunc(list, func(e reviewedEntry) bool { return tx.withholds(r.g, e.pendingEntry) }) {
+		return resp.Null(), nil // the router leaves the call to one record, which takes these entries from the consumer
 	}
+	defer tx.uncounted(r.g)()
 	c, err := tx.attend(r.h, r.g, a.Consumer)
 	if err != nil {
 		return resp.Value{}, err

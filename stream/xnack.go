@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -184,6 +185,8 @@ func (f *finder) releasable(g *group, id ID, force bool) (r releasable, err erro
 // release takes the existing entry id from its owner, and updates r.
 func (tx *Tx) release(h *Head, g *group, id ID, r *releasable, a *nackArgs) error {
 	pending := r.pending
+	// SILENT takes back a delivery that is under way. Otherwise each repeat would take back one more, or revive a spent entry.
+	settled := tx.Level >= level.Three && g.retry.on() && (r.p.cid == 0 || g.retry.ruling(r.p, tx.NowMS) == rulingSpent)
 	r.p.time, r.pending = g.released, true
 	g.released++
 	tx.changedGroup(h, g)
@@ -192,7 +195,7 @@ func (tx *Tx) release(h *Head, g *group, id ID, r *releasable, a *nackArgs) erro
 		r.p.deliveries = uint64(a.retries)
 	case a.mode == nackFatal:
 		r.p.deliveries = maxDeliveries
-	case a.mode == nackSilent && r.p.deliveries > 0:
+	case a.mode == nackSilent && r.p.deliveries > 0 && !settled:
 		r.p.deliveries--
 	}
 	pauseMS := uint64(max(a.delayMS, 0))

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -82,6 +83,8 @@ type groupRead struct {
 	g     *group
 	fresh bool // whether the ID is ">", which asks for new entries
 	after ID   // otherwise the history is read after this ID
+
+	retried map[ID]bool // the retries in the reply that are after the position of the group
 }
 
 // groupReads checks all streams of an XREADGROUP before any is read. It returns the first
@@ -143,6 +146,9 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 			break
 		}
 		r := &reads[i]
+		if tx.Level >= level.Three {
+			limit.skips = max(limit.skips, 0) // a filter may have overdrawn them, and a claim ends at zero
+		}
 		if ends > 0 {
 			n, _, err := endEntries(tx, r.h, ends)
 			if err != nil {
@@ -150,17 +156,13 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 			}
 			ends -= n
 		}
-		c, err := tx.attend(r.h, r.g, a.Consumer)
-		if err != nil {
-			return resp.Value{}, err
-		}
 		var entries []resp.Value
 		if r.fresh {
-			entries, err = tx.deliver(r, c, &a, &limit)
+			entries, err = tx.deliver(r, &a, &limit)
 		} else {
 			// In Redis, an ID other than ">" switches CLAIM off for all later streams.
 			a.Claims = false
-			entries, err = tx.history(r, c, &a, &limit)
+			entries, err = tx.history(r, &a, &limit)
 		}
 		if err != nil {
 			return resp.Value{}, err
@@ -249,74 +251,18 @@ func (t *readTake) addNew(id ID, raw []byte, extra int) error {
 	return nil
 }
 
-// history returns the pending entries of c after r.after, and counts one more delivery of
-// each. A pending entry that was deleted from the stream is returned without fields, and not
-// counted.
-func (tx *Tx) history(r *groupRead, c *consumer, a *command.Read, limit *readLimit) ([]resp.Value, error) {
-	take := newReadTake(r.h.Name, a, limit)
-	err := tx.eachOfHistory(r, c, &take, func(id ID, p pendingEntry, exists bool) error {
-		switch {
-		case !exists:
-			return nil
-		case r.g.retry.usedUp(p):
-			return tx.giveUp(r.h, r.g, id, p)
-		}
-		return tx.deliverAgain(r, c, id, p)
-	})
-	return take.entries, err
-}
-
-// eachOfHistory takes the pending entries of c after r.after, and then calls f on each. exists says whether
-// the entry is still in the stream. One that has had all its deliveries is not taken, but f gets it.
-func (tx *Tx) eachOfHistory(r *groupRead, c *consumer, take *readTake, f func(id ID, p pendingEntry, exists bool) error) error {
-	from, err := r.after.Succ()
-	if err != nil {
-		return nil // nothing follows the greatest ID
-	}
-	existing := tx.entryCursor(r.h)
-	err = tx.eachOwned(r.h, r.g, c, from, MaxID, func(id ID, p pendingEntry) (bool, error) {
-		if take.full() {
-			return false, nil
-		}
-		raw, ok, err := existing.get(id)
-		if err != nil {
-			return false, err
-		}
-		if ok && r.g.retry.usedUp(p) {
-			take.limit.skips -= 2 + len(raw)/readUnit
-			return take.limit.skips > 0, f(id, p, ok)
-		}
-		v := resp.Array(idValue(id), resp.NullArray())
-		if ok {
-			if v, err = entryValue(id, raw); err != nil {
-				return false, err
-			}
-		}
-		take.add(v)
-		return true, f(id, p, ok)
-	})
-	return firstError(err, existing.close())
-}
-
-// deliverAgain counts one more delivery of the pending entry id to its owner c.
-func (tx *Tx) deliverAgain(r *groupRead, c *consumer, id ID, p pendingEntry) error {
-	p.time = uint64(tx.NowMS)
-	p.delivered()
-	return tx.movePending(r.h, r.g, id, c, p)
-}
-
-// deliver returns new entries and makes them pending for c. If the call claims, entries that
+// deliver returns new entries and makes them pending for the consumer. If the call claims, entries that
 // have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
-func (tx *Tx) deliver(r *groupRead, c *consumer, a *command.Read, limit *readLimit) ([]resp.Value, error) {
+func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.Value, error) {
+	c, err := tx.attend(r.h, r.g, a.Consumer)
+	if err != nil || r.g.paused() {
+		return nil, err
+	}
 	take := newReadTake(r.h.Name, a, limit)
 	extra := 0
-	if r.g.paused() {
-		return nil, nil
-	}
 	if a.Claims {
 		extra = 2
 	}
-	var err error
 	switch {
 	case r.g.retry.on() && !a.NoAck:
 		err = tx.deliverRetries(r, c, extra, &take)
@@ -338,8 +284,12 @@ func (tx *Tx) deliver(r *groupRead, c *consumer, a *command.Read, limit *readLim
 		return nil, err
 	}
 	err = tx.eachNew(r.h, from, func(id ID, raw []byte) (bool, error) {
-		// If its time is over, it is one of many that endEntries has left to _DUE.
-		if ok, err := tx.matches(only, id, raw, limit); err != nil || !ok || r.h.ends.over(raw, tx.NowMS) {
+		ok, err := tx.matches(only, id, raw, limit)
+		passes := !ok || r.h.ends.over(raw, tx.NowMS) // if its time is over, endEntries has left it to _DUE
+		if err == nil && !passes {
+			passes, err = tx.passesPending(r, id)
+		}
+		if err != nil || passes {
 			r.g.advance(r.h, id)
 			tx.changedGroup(r.h, r.g)
 			limit.skips--
@@ -361,15 +311,18 @@ func (tx *Tx) deliver(r *groupRead, c *consumer, a *command.Read, limit *readLim
 }
 
 // deliverNew makes id pending for c, delivered once. The entry may be pending already, if
-// XGROUP SETID moved the group back.
+// XGROUP SETID moved the group back. Under a retry policy its earlier deliveries still count then.
 func (tx *Tx) deliverNew(r *groupRead, c *consumer, id ID) error {
 	c.activeMS = tx.NowMS
 	p := pendingEntry{time: uint64(tx.NowMS), deliveries: 1}
-	_, ok, err := tx.getPending(r.h, r.g, id)
+	old, ok, err := tx.getPending(r.h, r.g, id)
 	if err != nil {
 		return err
 	}
 	if ok {
+		if tx.Level >= level.Three && r.g.retry.on() {
+			p.deliveries += old.deliveries
+		}
 		return tx.movePending(r.h, r.g, id, c, p)
 	}
 	return tx.addPending(r.h, r.g, id, c, p)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -27,7 +28,7 @@ var xreplay = Command{
 			return refusal
 		},
 	},
-	Work: Work{Fixed: 100 + 4*pointDeleteMax, Word: 40, WordGroup: 8},
+	Work: Work{Fixed: 100 + 4*pointDeleteMax + 2*twinUnits, Word: 40, WordGroup: 8},
 	Run:  runXReplay,
 }
 
@@ -82,11 +83,18 @@ func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return refused(refusal, err)
 	}
 	answers := make([]resp.Value, len(ids))
+	var added readded
 	for i, id := range ids {
 		answer := int64(replayNoLetter)
 		l, ok, err := tx.letter(dead, id)
-		if ok && bytes.Equal(l.stream, argv[2]) {
-			answer, err = tx.replay(h, &l, readd)
+		switch {
+		case !ok || !bytes.Equal(l.stream, argv[2]):
+		case added.has(&l):
+			answer = replayAdded
+		default:
+			if answer, err = tx.replay(h, &l, readd); answer == replayAdded && tx.Level >= level.Three {
+				added.add(id, &l)
+			}
 		}
 		if err == nil && answer >= replayPending {
 			err = tx.discard(dead, id)
@@ -96,7 +104,7 @@ func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		answers[i] = resp.Int(answer)
 	}
-	return resp.Array(answers...), nil
+	return resp.Array(answers...), tx.discardTwins(h, &added)
 }
 
 // letter returns the entry id of the stream dead, which may be nil, and reports whether it is a dead letter.
@@ -129,13 +137,21 @@ func (tx *Tx) replay(h *Head, l *letter, readd bool) (int64, error) {
 		return replayAdded, tx.appendOwn(h, h.Name, l.words, 0)
 	case !there, !g.retry.on():
 		return replayGone, nil
-	case g.delivered.Less(l.id): // the group was set back, and will come to the entry
+	case g.delivered.Less(l.id) && tx.Level < level.Three:
 		return replayPending, nil
 	}
 	f := tx.finder(h, 1)
 	r, err := f.releasable(g, l.id, true)
 	if err = f.close(err); err != nil {
 		return 0, err
+	}
+	// After XGROUP SETID the entry may be on its way already: the group has it pending again, or will come to it.
+	underWay := g.delivered.Less(l.id)
+	if r.pending {
+		underWay = g.retry.ruling(r.p, tx.NowMS) != rulingSpent
+	}
+	if underWay && tx.Level >= level.Three {
+		return replayPending, nil
 	}
 	tx.touchHead(h)
 	return replayPending, tx.release(h, g, l.id, &r, &nackArgs{retries: 0})
@@ -144,7 +160,7 @@ func (tx *Tx) replay(h *Head, l *letter, readd bool) (int64, error) {
 // hasEntryOf reports whether h has the entry of a letter. After a DEL, another entry may have its ID.
 func (tx *Tx) hasEntryOf(h *Head, l *letter) (bool, error) {
 	raw, ok, err := tx.getEntry(h, l.id)
-	if err = firstError(err, tx.stepRead(len(raw))); err != nil || !ok {
+	if err = firstError(err, tx.stepRead(len(raw))); err != nil || !ok || tx.ended(h, raw) {
 		return false, err
 	}
 	words, err := entryWords(raw)

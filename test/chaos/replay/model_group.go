@@ -175,6 +175,10 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 				m.release(g, g.pel[id], 0, "timeout")
 				continue
 			}
+			if p := g.pel[id]; g.retries != nil && m.state(g, p) == "waiting" {
+				m.release(g, p, g.turn(p)-m.NowMS, "timeout")
+				continue
+			}
 			out = append(out, s.entries[i].value())
 			g.pel[id].atMS = m.NowMS
 			g.pel[id].counts++
@@ -301,6 +305,7 @@ func (m *Model) nack(s *stream, g *group, words []string) resp.Value {
 		}
 		pauseMS := int64(0)
 		switch {
+		case words[3] == "SILENT" && g.retries != nil && (p.owner == nil || m.state(g, p) == "spent"):
 		case words[3] == "SILENT":
 			p.counts = max(p.counts-1, 0)
 		case words[3] == "FATAL":
@@ -345,8 +350,9 @@ func (m *Model) claim(s *stream, g *group, words []string) resp.Value {
 		}
 		i, ok := s.find(id)
 		switch {
-		case !ok:
+		case !ok || s.entries[i].over(m.NowMS):
 			delete(g.pel, id)
+		case m.heldBack(g, c, p):
 		case m.claimable(p, number(words[4])):
 			out = append(out, m.taken(s.entries[i], c, p, options))
 		}
@@ -375,7 +381,7 @@ func (m *Model) autoClaim(s *stream, g *group, words []string) resp.Value {
 		looks--
 		i, ok := s.find(id)
 		switch {
-		case !ok:
+		case !ok || s.entries[i].over(m.NowMS):
 			delete(g.pel, id)
 			gone = append(gone, idValue(id))
 		case m.claimable(g.pel[id], number(words[4])):

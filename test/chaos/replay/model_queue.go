@@ -85,7 +85,15 @@ func (s *stream) discard(goes func(entry) bool) {
 
 // expire deletes the entries whose time is over.
 func (m *Model) expire(s *stream) {
-	s.discard(func(e entry) bool { return e.endMS != 0 && e.endMS <= m.NowMS })
+	s.discard(func(e entry) bool { return e.over(m.NowMS) })
+}
+
+// over reports whether e has a deadline that has passed.
+func (e entry) over(nowMS int64) bool { return e.endMS != 0 && e.endMS <= nowMS }
+
+// heldBack reports whether the policy of g keeps p from a claim of c with JUSTID.
+func (m *Model) heldBack(g *group, c *consumer, p *pending) bool {
+	return g.retries != nil && (m.state(g, p) == "spent" || m.state(g, p) == "waiting" && p.owner != c)
 }
 
 // usedUp reports whether p has had all its deliveries.
@@ -128,7 +136,7 @@ func (m *Model) release(g *group, p *pending, pauseMS int64, reason string) {
 	if g.released++; !g.usedUp(p) {
 		p.turnMS += pauseMS
 	}
-	if p.counts == math.MaxInt64 && reason != "timeout" { // a client may have claimed a rejected entry
+	if p.counts == math.MaxInt64 && reason != "timeout" {
 		p.reason = "rejected"
 	}
 }
@@ -223,6 +231,10 @@ func (m *Model) replay(dead *stream, words []string) resp.Value {
 			name, _ := e.field("_dead-group")
 			text, _ := e.field("_dead-id")
 			switch g, id := s.groups[name], parseID(text, 0); {
+			case slices.ContainsFunc(s.entries, func(e entry) bool { return e.id == id && e.over(m.NowMS) }):
+				answer = 0
+			case s.has(id) && g.pel[id] != nil && m.state(g, g.pel[id]) != "spent":
+				answer = 1
 			case s.has(id):
 				answer, g.pel[id] = 1, &pending{}
 				m.release(g, g.pel[id], 0, "")
