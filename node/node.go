@@ -299,7 +299,7 @@ func (n *Node) startReplicas() error {
 func (n *Node) startRouter() (err error) {
 	rc := router.Config{
 		NodeID: n.id, Listener: n.clients, TLSListener: n.tlsClients, Backend: n.delivery, Topology: n.topology, Leaders: routerLeaders{n.leaders},
-		Users: clusterUsers{n}, RequirePass: n.cfg.RequirePass, Version: Version, Info: n.info, ResetStats: n.resetStats, Progress: n.progress, Shutdown: n.shutdown(), Operate: n.operate, DiskUsed: n.space.fullest.Load,
+		Users: clusterUsers{n}, RequirePass: n.cfg.RequirePass, Version: Version, Info: n.info, ResetStats: n.resetStats, Progress: n.progress, CatchUp: n.applyAcknowledged, Shutdown: n.shutdown(), Operate: n.operate, DiskUsed: n.space.fullest.Load,
 		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.account, LargeRate: &n.largeRate, Level: n.level,
 		Limits: router.Limits{
 			MaxConnections: n.files.clients, Connections: n.clientsAtOnce(),

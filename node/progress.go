@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"time"
 
 	"millrace/router"
 )
@@ -37,4 +38,18 @@ func (n *Node) progress(ctx context.Context, id uint32) (router.Progress, error)
 		}
 	}
 	return out, nil
+}
+
+// applyAcknowledged returns when this node's replica of a shard has applied every write that was acknowledged before. It also
+// returns if there is no such replica or no leader, and when ctx ends.
+func (n *Node) applyAcknowledged(ctx context.Context, id uint32) {
+	replica := n.replicas.get(id)
+	if replica == nil {
+		return
+	}
+	p, err := n.progress(ctx, id)
+	for err == nil && replica.Applied() < p.Commit {
+		time.Sleep(time.Millisecond)
+		err = ctx.Err()
+	}
 }

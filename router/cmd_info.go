@@ -1,12 +1,14 @@
 package router
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"millrace/command"
 	"millrace/resp"
@@ -86,25 +88,62 @@ func runInfo(c *conn, q *request, argv [][]byte) {
 	}
 	all := slices.Contains(names, "all") || slices.Contains(names, "everything")
 	byDefault := slices.Contains(names, "default")
-	var b strings.Builder
+	var texts []string
+	var late func() // fills in the section that counts changes
 	for i := range infoSections {
 		s := &infoSections[i]
 		if !all && !(byDefault && s.byDefault) && !slices.Contains(names, s.name) {
 			continue
 		}
-		if b.Len() > 0 {
-			b.WriteString("\r\n")
+		if at := len(texts); s.name == "persistence" && c.r.catchUp != nil && !q.inExec && c.hasWritten() {
+			texts, late = append(texts, ""), func() { texts[at] = c.infoText(s) }
+			continue
 		}
-		b.WriteString("# " + s.title + "\r\n")
-		fields := c.r.infoFields(s)
-		if s.name == "replication" {
-			fields = c.setRole(fields)
-		}
-		for _, f := range fields {
-			b.WriteString(f.Name + ":" + f.Value + "\r\n")
-		}
+		texts = append(texts, c.infoText(s))
 	}
-	c.answer(q, resp.Verbatim(b.String()))
+	reply := func() resp.Value { return resp.Verbatim(strings.Join(texts, "\r\n")) }
+	if late == nil {
+		c.answer(q, reply())
+		return
+	}
+	c.serially(q, func() []byte {
+		c.awaitOwnWrites()
+		late()
+		return encode(reply(), q.proto)
+	})
+}
+
+// infoText returns a section of INFO.
+func (c *conn) infoText(s *infoSection) string {
+	fields := c.r.infoFields(s)
+	if s.name == "replication" {
+		fields = c.setRole(fields)
+	}
+	var b strings.Builder
+	b.WriteString("# " + s.title + "\r\n")
+	for _, f := range fields {
+		b.WriteString(f.Name + ":" + f.Value + "\r\n")
+	}
+	return b.String()
+}
+
+func (c *conn) hasWritten() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.wrote) > 0
+}
+
+// catchUpTime bounds awaitOwnWrites, because INFO must answer without leaders too.
+const catchUpTime = 500 * time.Millisecond
+
+// awaitOwnWrites waits until this node has applied the writes of the connection. A follower applies a write after the
+// leader has answered it, and only then counts it in rdb_changes_since_last_save.
+func (c *conn) awaitOwnWrites() {
+	ctx, cancel := context.WithTimeout(c.r.ctx, catchUpTime)
+	defer cancel()
+	for _, shard := range c.written() {
+		c.r.catchUp(ctx, shard)
+	}
 }
 
 // infoFields returns the fields of a section: the router's own, then those of the node. A

@@ -64,6 +64,9 @@ type Config struct {
 	// Progress returns how far the replicas of a shard are, as its leader knows. Default:
 	// WAIT answers 0.
 	Progress func(ctx context.Context, shard uint32) (Progress, error)
+	// CatchUp returns when this node has applied the writes to a shard that were acknowledged before, or when ctx ends.
+	// Default: INFO does not wait for them.
+	CatchUp func(ctx context.Context, shard uint32)
 	// Shutdown stops the node in order, and returns at once. If it is nil, SHUTDOWN is
 	// refused.
 	Shutdown func()

@@ -1,8 +1,11 @@
 package router
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -104,5 +107,23 @@ func TestInfoPeak(t *testing.T) {
 		if got := c.do("INFO memory"); !strings.Contains(got, tc.want) {
 			t.Errorf("with %s used: %s", tc.used, got)
 		}
+	}
+}
+
+// TestInfoCountsOwnWrites has a node that applies a write only when INFO waits for it. A connection without writes does not wait.
+func TestInfoCountsOwnWrites(t *testing.T) {
+	var applied atomic.Int64
+	g := newRig(t, 2, func(c *Config) {
+		c.CatchUp = func(context.Context, uint32) { applied.Add(1) }
+		c.Info = func(section string) []InfoField {
+			return []InfoField{{Name: "rdb_changes_since_last_save", Value: fmt.Sprint(applied.Load())}}
+		}
+	})
+	c := g.dial()
+	for _, want := range []string{"last_save:0", "last_save:1"} {
+		if got := c.do("INFO persistence"); !strings.Contains(got, want) {
+			t.Errorf("INFO lacks %s: %s", want, got)
+		}
+		c.want("SET k v", "+OK")
 	}
 }

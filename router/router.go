@@ -49,6 +49,7 @@ type Router struct {
 	level      func() uint8                                    // see Config
 	diskUsed   func() int64                                    // see Config
 	progress   func(context.Context, uint32) (Progress, error) // nil: WAIT answers 0
+	catchUp    func(context.Context, uint32)                   // may be nil
 	shutdown   func()                                          // nil: SHUTDOWN is refused
 	trace      func(*command.Command, [][]byte) *call.Span     // may be nil
 	dir        string
@@ -101,7 +102,7 @@ func New(cfg Config) (*Router, error) {
 		self: cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, backend: cfg.Backend, topology: cfg.Topology,
 		leaders: cfg.Leaders, version: cfg.Version, info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, diskUsed: cfg.DiskUsed, flush: cfg.EnableFlush, lim: cfg.Limits, log: cfg.Logger,
 		level: cfg.Level, progress: cfg.Progress, shutdown: cfg.Shutdown, dir: cfg.DataDir, settings: newSettings(&cfg.Limits, cfg.KeyspaceScope),
-		account: cfg.Account, crowded: make(chan struct{}, 1),
+		account: cfg.Account, catchUp: cfg.CatchUp, crowded: make(chan struct{}, 1),
 		start: time.Now(), seekers: make(map[uint32]*seeker), conns: make(map[uint64]*conn), seats: make(map[string]int64),
 	}
 	r.auditLog, r.trace = cfg.Audit, cfg.Trace
