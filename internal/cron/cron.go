@@ -39,6 +39,7 @@ type period struct {
 const (
 	version = 1
 	// anyDay is set in days and in weekdays if the field is a star. If neither has it, one of the two has to match, as in a crontab.
+	// A star with a step, such as */2, is no star here. Vixie cron takes it for one.
 	anyDay    = 1 << 63
 	everyHour = 1<<24 - 1
 

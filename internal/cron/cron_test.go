@@ -11,6 +11,8 @@ func TestNext(t *testing.T) {
 	for _, c := range []struct{ what, expression, zone, times string }{
 		{"working days", "0 9 * * MON-FRI", "", "2027-01-01T08:59Z 2027-01-01T09:00Z 2027-01-04T09:00Z"},
 		{"a date or a weekday", "0 0 13 * 5", "UTC", "2027-01-02T00:00Z 2027-01-08T00:00Z 2027-01-13T00:00Z 2027-01-15T00:00Z"},
+		{"odd dates or Mondays", "0 0 */2 * MON", "", "2027-01-01T00:00Z 2027-01-03T00:00Z 2027-01-04T00:00Z 2027-01-05T00:00Z"},
+		{"a date or every third weekday", "0 0 4 * */3", "", "2027-01-02T00:00Z 2027-01-03T00:00Z 2027-01-04T00:00Z 2027-01-06T00:00Z"},
 		{"Sunday as 7", "0 0 * * 7", "", "2027-01-01T00:00Z 2027-01-03T00:00Z"},
 		{"leap days", "0 0 29 2 *", "", "2095-01-01T00:00Z 2096-02-29T00:00Z 2104-02-29T00:00Z"},
 		{"a word", "@monthly", "Asia/Kolkata", "2027-01-05T00:00Z 2027-01-31T18:30Z"},
