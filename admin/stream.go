@@ -174,7 +174,7 @@ func isUnset(name string, value resp.Value) bool {
 	case value.IsNull():
 		return true
 	case value.Kind == resp.KindInt:
-		return value.Int == 0
+		return value.Int == 0 && name != "trim-maxlen" // a work queue keeps no entry
 	case value.Kind == resp.KindArray:
 		return len(value.Elems) == 0
 	case name == "trim-refs":

@@ -115,6 +115,9 @@ func (tx *Tx) work(h *Head, most int) (units int, err error) {
 	if h.expired(tx.NowMS) {
 		return units + int(min(h.keyCount(), pointDeleteMax)), tx.remove(h)
 	}
+	if err := tx.catchUp(h); err != nil {
+		return units, err
+	}
 	if h.policy != nil {
 		h.policy.noted = true // so that applyPolicies leaves h alone
 		defer func() { h.policy.noted = false }()

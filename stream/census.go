@@ -16,12 +16,11 @@ import (
 // Heads and groups are decoded past the caches, which belong to the streams that clients use.
 
 const (
-	// censusStep is the number of records after which a step ends. The last group may add lagChunks and lagEntries.
+	// censusStep is the number of records after which a step ends. The last group may add lagRecords and censusReleased.
 	// With twice as many, a step would be a large read, which waits behind those of clients.
 	censusStep = 250
-	// lagChunks and lagEntries bound the records that are read to count one lag.
-	lagChunks  = 10_000
-	lagEntries = 1000
+	// censusReleased bounds the pending entries without an owner that are passed in search of one with a time of delivery.
+	censusReleased = 1000
 )
 
 // _CENSUS cursor: the next cursor or 0, the number of names that were looked at, and the streams among them. A
@@ -150,7 +149,7 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 		if p.cid != 0 { // a released entry has no time of delivery
 			idleMS = max(c.tx.NowMS-p.deliveredMS(), 1)
 		}
-		return idleMS == 0 && c.work < censusStep+lagEntries, nil
+		return idleMS == 0 && c.work < censusStep+censusReleased, nil
 	})
 	if g.retry != nil {
 		letters = g.retry.deadLetters
@@ -158,42 +157,17 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 	return resp.Array(resp.Bulk(g.name), idValue(g.delivered), countValue(g.consumers), resp.Int(lag), countValue(g.pending), resp.Int(idleMS), countValue(letters)), err
 }
 
-// lag returns the number of entries after the position of g, or -1. Where XINFO GROUPS does not know it, the entries
-// are counted: one by one in the chunk of the position, and then chunk by chunk.
+// lag returns the number of entries after the position of g. Where XINFO GROUPS has no lag, the entries are counted. If they are
+// too many, the result is -1.
 func (c *censusWalk) lag(h *Head, g *group) (int64, error) {
-	switch n, known := g.lag(h); {
-	case !g.delivered.Less(h.LastEntry):
-		return 0, nil
-	case g.delivered.Less(h.First):
-		return int64(h.Length), nil
-	case known && n > 0 && n <= int64(h.Length): // XSETID and ENTRIESREAD can make it any number
+	inside := !g.delivered.Less(h.First) && g.delivered.Less(h.LastEntry)
+	if n, known := g.lag(h); inside && known && n > 0 && n <= int64(h.Length) { // XSETID and ENTRIESREAD can make it any number
 		return n, nil
 	}
-	within, err := c.tx.chunkOf(h, g.delivered)
-	if err != nil {
-		return 0, err
-	}
-	entries, chunks, live := 0, 0, uint64(0)
-	err = c.tx.walkEntries(h, g.delivered, within.Last, false, func(id ID, raw []byte) (bool, error) {
-		if c.work += 1 + len(raw)/readUnit; id != g.delivered {
-			entries++
-		}
-		return entries < lagEntries, nil
-	})
-	if err == nil && within.First != h.Tail.First {
-		live = h.Tail.Live
-		lo, hi := c.tx.bounds(h, kindChunk, within.First, h.Tail.First)
-		err = c.tx.scan(lo, hi, func(key, value []byte) (bool, error) {
-			next, err := decodeChunk(idOfKey(key), value)
-			if next.First != within.First && next.First != h.Tail.First {
-				live += next.Live
-			}
-			chunks++
-			return chunks < lagChunks, err
-		})
-	}
-	if c.work += chunks; entries == lagEntries || chunks == lagChunks {
+	counter := lagCounter{tx: c.tx, h: h, left: lagRecords}
+	n, exact, err := counter.count(g)
+	if c.work += lagRecords - counter.left; !exact && !h.countsLags() {
 		return -1, err
 	}
-	return int64(entries) + int64(live), err
+	return n, err
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -13,6 +14,9 @@ import (
 //
 // A key is only a hint: it counts if its entry exists and has the value. So XDEL, trims and a change of the field leave the
 // keys alone. _DUE sweeps them when most of them lead nowhere.
+//
+// TRIM-REFS ACKED promises that entries stay, so no command combines it with COMPACT. A change of stream-policies cannot be
+// refused for one stream. If it brings ACKED, compaction waits, and catches up when ACKED is gone.
 
 // compaction is the part of a head about this.
 //
@@ -74,8 +78,29 @@ func (c *policyChange) compactsUnacked(h *Head) bool {
 	}
 	c.apply(&p.own)
 	p.combine()
-	return field != "" && p.refs.policy() == ackedRef && (c.compact != nil || c.hasRefs)
+	return field != "" && p.keepsUnacked() && (c.compact != nil || c.hasRefs)
 }
+
+// refuseCompacted returns the refusal of a command that would give this name to a stream that is compacted by field and has
+// the policy p, which may be nil. Without a refusal it returns nil.
+func (tx *Tx) refuseCompacted(name []byte, field string, p *policy) (*resp.Value, error) {
+	if field == "" || tx.Level < level.Three || tx.mirroring {
+		return nil, nil
+	}
+	rules, err := tx.policies()
+	if err != nil || !p.with(ruleFor(rules, name)).keepsUnacked() {
+		return nil, err
+	}
+	return &errCompactAcked, nil
+}
+
+// compactionWaits reports whether TRIM-REFS ACKED keeps h from being compacted.
+func (tx *Tx) compactionWaits(h *Head) bool {
+	return tx.Level >= level.Three && h.compaction.field != "" && h.policy.keepsUnacked()
+}
+
+// compactsOld reports whether _DUE has entries of h to compact.
+func (tx *Tx) compactsOld(h *Head) bool { return h.compaction.walking && !tx.compactionWaits(h) }
 
 // compactBy makes field the one by which h is compacted. An empty field ends compaction.
 func (tx *Tx) compactBy(h *Head, field string) error {
@@ -84,6 +109,7 @@ func (tx *Tx) compactBy(h *Head, field string) error {
 	}
 	h.compaction = compaction{field: field, keys: h.compaction.keys, walking: field != "" && h.Length > 0}
 	tx.dirty(h)
+	tx.noteGaps(h)
 	return tx.wake(h, tx.NowMS)
 }
 
@@ -144,12 +170,12 @@ func (c *compaction) piled(h *Head) bool {
 func tendCompaction(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 	c, before := &h.compaction, tx.spent
 	switch {
-	case c.walking:
+	case tx.compactsOld(h):
 		err = tx.compactOld(h, before+most)
 	case c.sweeping || c.piled(h):
 		err = tx.sweepNewest(h, before+most)
 	}
-	if c.walking || c.sweeping || c.piled(h) {
+	if tx.compactsOld(h) || c.sweeping || c.piled(h) {
 		nextMS = tx.NowMS
 	}
 	return tx.spent - before, nextMS, err

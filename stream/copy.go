@@ -94,6 +94,9 @@ func (tx *Tx) copyTo(h *Head, name []byte, old *Head) (refusal *resp.Value, err 
 	if h.keyCount()-h.trimmed.count > copyMaxRecords {
 		return &errCopyLarge, nil
 	}
+	if refusal, err := tx.refuseName(h, name); err != nil || refusal != nil {
+		return refusal, err
+	}
 	if err := tx.writeOut(h); err != nil {
 		return nil, err
 	}

@@ -85,6 +85,9 @@ type dumper struct {
 // exceeds the budget.
 func (tx *Tx) dumpStream(h *Head) (*rdb.Stream, error) {
 	d := tx.newDumper(h, tx.dumpBudget(h.Name))
+	if d.out.Policy == nil && h.policy != nil && h.hasGaps() { // so that RESTORE notes them too
+		d.out.Policy = new(ruleSet).append(nil)
+	}
 	if err := d.chunks(); err != nil {
 		return nil, err
 	}

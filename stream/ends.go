@@ -193,7 +193,7 @@ const endWork = 4
 
 // endEntries is the duty that deletes entries whose deadlines have passed. They leave the groups too. It deletes at least one.
 func endEntries(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
-	if h.compaction.walking { // an entry must not end before it has replaced the older ones
+	if tx.compactsOld(h) { // an entry must not end before it has replaced the older ones
 		return 0, tx.NowMS, nil
 	}
 	if h.ends.count == 0 || h.ends.first.atMS > tx.NowMS {
@@ -226,6 +226,7 @@ func endEntries(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) 
 	if err := firstError(f.close(err), tx.settle(h)); err != nil {
 		return 0, 0, err
 	}
+	tx.noteGaps(h)
 	if next.atMS != 0 {
 		next.atMS = max(next.atMS, tx.NowMS)
 	}

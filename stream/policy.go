@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
 // policy is what XCFGSET has set for the entries of a stream, with what its rules need to know. It is in the head,
-// and only there while something is set. retain.go applies it.
+// and only there while something is set, or for the sake of lags (Tx.noteGaps). retain.go applies it.
 //
 //	+----------------+------------------+-----------------+------------------------+
 //	| own: a ruleSet | given: a ruleSet | trimmed uvarint | trimmedPending uvarint |
@@ -82,6 +83,20 @@ func (p *policy) combine() {
 	if p.refs == 0 {
 		p.refs = p.given.refs
 	}
+}
+
+// keepsUnacked reports whether TRIM-REFS ACKED is in force. p may be nil.
+func (p *policy) keepsUnacked() bool { return p != nil && p.refs.policy() == ackedRef }
+
+// with returns a copy of p, which may be nil, under another rule of stream-policies.
+func (p *policy) with(given ruleSet) *policy {
+	var q policy
+	if p != nil {
+		q = *p
+	}
+	q.given = given
+	q.combine()
+	return &q
 }
 
 // sized reports whether a rule needs the bytes of the stream.
@@ -304,13 +319,20 @@ func (tx *Tx) changePolicy(h *Head, c *policyChange) error {
 // setPolicy gives h the policy p, of which own or given has changed. The work that follows from it begins at once.
 func (tx *Tx) setPolicy(h *Head, p *policy) error {
 	if p.empty() {
+		waited := tx.compactionWaits(h)
 		h.policy = nil
 		tx.dirty(h)
+		if tx.noteGaps(h); waited {
+			return tx.wake(h, tx.NowMS)
+		}
 		return nil // a last _DUE takes h off the agenda
 	}
 	p.combine()
 	h.policy = p
 	p.start(h, tx.NowMS)
+	if tx.Level >= level.Three && p.sized() && h.Chunks <= 1 { // so that FULL-BYTES holds from the first entry of a new stream on
+		p.sizes = sizesHead{bytes: h.Tail.size(), upTo: MaxID}
+	}
 	tx.dirty(h)
 	return tx.wake(h, tx.NowMS)
 }
@@ -327,12 +349,8 @@ func (p *policy) start(h *Head, nowMS int64) {
 	}
 }
 
-// policyFields returns the reply of XINFO STREAM key POLICY.
-func policyFields(h *Head) resp.Value {
-	p := h.policy
-	if p == nil {
-		p = &policy{}
-	}
+// policyFields returns the reply of XINFO STREAM key POLICY. p is the policy of h, or an empty one.
+func policyFields(h *Head, p *policy) resp.Value {
 	var out []resp.Value
 	own := []resp.Value{}
 	for _, o := range policyOptions {
@@ -356,9 +374,13 @@ func policyFields(h *Head) resp.Value {
 	if h.AgendaMS != 0 {
 		next = resp.Int(h.AgendaMS)
 	}
-	return resp.Map(append(out,
+	c, suspended := h.compaction, []resp.Value(nil)
+	if c.field != "" && p.keepsUnacked() {
+		c, suspended = compaction{}, []resp.Value{resp.BulkString("compact-suspended"), resp.BulkString(c.field)}
+	}
+	out = append(out,
 		resp.BulkString("trim-refs"), resp.BulkString(refs),
-		resp.BulkString("compact"), textOrNull(h.compaction.field),
+		resp.BulkString("compact"), textOrNull(c.field),
 		resp.BulkString("own"), resp.Array(own...),
 		resp.BulkString("bytes"), bytes,
 		resp.BulkString("trimmed"), resp.Int(int64(p.trimmed)),
@@ -367,6 +389,7 @@ func policyFields(h *Head) resp.Value {
 		resp.BulkString("scheduled"), resp.Int(int64(h.sched.count)),
 		resp.BulkString("scheduled-bytes"), resp.Int(int64(h.sched.bytes)),
 		resp.BulkString("fence"), numberOrNull(h.Fence),
-		resp.BulkString("walk"), yesOrNo(h.compaction.walking || p.sized() && !p.sizes.complete()),
-		resp.BulkString("next-step-ms"), next)...)
+		resp.BulkString("walk"), yesOrNo(c.walking || p.sized() && !p.sizes.complete()),
+		resp.BulkString("next-step-ms"), next)
+	return resp.Map(append(out, suspended...)...)
 }

@@ -2,8 +2,10 @@ package stream
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
+	"millrace/internal/level"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -16,6 +18,7 @@ import (
 //
 // Each shard keeps the text in a system key. The head of a stream has a copy of its rule, so that no command has to look
 // at patterns. The copy is made when the name is created. After a change of the parameter, _DUE looks at all names, some at a time.
+// Until it has finished, each write looks at the patterns for its own stream.
 
 // policyRule is a rule of stream-policies.
 type policyRule struct {
@@ -103,19 +106,43 @@ func (tx *Tx) setPolicies(text []byte) error {
 	return tx.batch.Set(key, text)
 }
 
+// ruleFor returns the first of rules that fits a name, or an empty one.
+func ruleFor(rules []policyRule, name []byte) ruleSet {
+	for i := range rules {
+		if ok, work := match(rules[i].pattern, name, maxRuleWork); ok && work <= maxRuleWork {
+			return rules[i].rules
+		}
+	}
+	return ruleSet{}
+}
+
+// catchUp lets the stream h inherit its rule ahead of the walk, so that a change of stream-policies holds at once, as XCFGSET does.
+func (tx *Tx) catchUp(h *Head) error {
+	if tx.batch == nil || tx.state.sys.walk == 0 || tx.Level < level.Three {
+		return nil
+	}
+	return tx.inherit(h)
+}
+
+// shownPolicy returns the policy that the next write to h finds, or an empty one.
+func (tx *Tx) shownPolicy(h *Head) (*policy, error) {
+	p := cmp.Or(h.policy, &policy{})
+	sys, err := tx.system()
+	if err != nil || sys.walk == 0 {
+		return p, err
+	}
+	text, err := tx.policiesText()
+	rules, _ := parsePolicies(text)
+	return p.with(ruleFor(rules, h.Name)), err
+}
+
 // inherit gives the stream h the first rule that fits its name.
 func (tx *Tx) inherit(h *Head) error {
 	rules, err := tx.policies()
 	if err != nil {
 		return err
 	}
-	given := ruleSet{}
-	for i := range rules {
-		if ok, work := match(rules[i].pattern, h.Name, maxRuleWork); ok && work <= maxRuleWork {
-			given = rules[i].rules
-			break
-		}
-	}
+	given := ruleFor(rules, h.Name)
 	p := h.policy
 	if p == nil {
 		p = &policy{}

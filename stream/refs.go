@@ -88,8 +88,9 @@ func (tx *Tx) discard(h *Head, id ID) error {
 	if err == nil {
 		err = f.dropEntry(id, true)
 	}
-	if err = f.close(err); err != nil {
+	if err = firstError(f.close(err), tx.settle(h)); err != nil {
 		return err
 	}
-	return firstError(tx.settle(h), tx.step(discardUnits+f.looks))
+	tx.noteGaps(h)
+	return tx.step(discardUnits + f.looks)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -18,9 +19,9 @@ var rename = Command{
 		Categories: []string{"keyspace", "write", "slow"},
 		Since:      "1.0.0", Group: "generic",
 		Summary:    "Moves a value to another key, whose old value is lost.",
-		Complexity: "O(1)",
+		Complexity: "O(N) for a stream with N groups, and otherwise O(1).",
 	},
-	Work: valueWork,
+	Work: renameWork,
 	Run: func(tx *Tx, argv [][]byte) (resp.Value, error) {
 		refusal, _, err := tx.rename(argv[1], argv[2], false)
 		if err != nil || refusal != nil {
@@ -43,9 +44,9 @@ var renamenx = Command{
 		Categories: []string{"keyspace", "write", "fast"},
 		Since:      "1.0.0", Group: "generic",
 		Summary:    "Moves a value to another key, unless that exists.",
-		Complexity: "O(1)",
+		Complexity: "O(N) for a stream with N groups, and otherwise O(1).",
 	},
-	Work: valueWork,
+	Work: renameWork,
 	Run: func(tx *Tx, argv [][]byte) (resp.Value, error) {
 		refusal, done, err := tx.rename(argv[1], argv[2], true)
 		switch {
@@ -57,6 +58,9 @@ var renamenx = Command{
 		return resp.Int(0), nil
 	},
 }
+
+// renameWork includes a look at each group.
+var renameWork = Work{Fixed: valueWork.Fixed, WordGroup: 1}
 
 // errCrossSlot is the router's refusal too.
 var errCrossSlot = resp.Err("CROSSSLOT Keys in request don't hash to the same slot")
@@ -79,12 +83,41 @@ func (tx *Tx) rename(from, to []byte, onlyNew bool) (refusal *resp.Value, done b
 	if err != nil || old != nil && onlyNew {
 		return nil, false, err
 	}
+	if refusal, err = tx.refuseName(h, to); err == nil && refusal == nil {
+		refusal, err = tx.refuseOwnLetters(h, to)
+	}
+	if err != nil || refusal != nil {
+		return refusal, false, err
+	}
 	if old != nil {
 		if err := tx.remove(old); err != nil {
 			return nil, false, err
 		}
 	}
 	return nil, true, tx.move(h, to)
+}
+
+// refuseName returns the refusal of RENAME or COPY if the rule of stream-policies for name contradicts the settings of h, or nil.
+// A stream whose compaction waits already can take any name.
+func (tx *Tx) refuseName(h *Head, name []byte) (*resp.Value, error) {
+	if tx.compactionWaits(h) {
+		return nil, nil
+	}
+	return tx.refuseCompacted(name, h.compaction.field, h.policy)
+}
+
+// refuseOwnLetters returns the refusal of a RENAME that would make h the DEAD-LETTER stream of one of its groups, or nil.
+func (tx *Tx) refuseOwnLetters(h *Head, name []byte) (*resp.Value, error) {
+	if tx.Level < level.Three || tx.mirroring {
+		return nil, nil
+	}
+	groups, err := tx.listGroups(h)
+	for _, g := range groups {
+		if g.retry != nil && len(name) > 0 && g.retry.deadLetter == string(name) {
+			return &errDeadItself, nil
+		}
+	}
+	return nil, firstError(err, tx.step(len(groups)/groupsUnit))
 }
 
 // move gives the value of h another name. All records but the head are under the number of the

@@ -118,8 +118,12 @@ func runRestore(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	}
 	v, refusal := decodeRestore(name, argv[3])
-	if refusal != nil {
-		return *refusal, nil
+	if s := v.Stream; refusal == nil && s != nil {
+		own, _ := parseRules(s.Policy) // restorable has checked it
+		refusal, err = tx.refuseCompacted(name, string(s.Compact), &policy{own: own})
+	}
+	if err != nil || refusal != nil {
+		return refused(refusal, err)
 	}
 	if v.String == nil { // putString takes the units of a string
 		if err := tx.stepWrite(v.Memory); err != nil {
@@ -221,6 +225,9 @@ func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error 
 		if err := tx.setPolicy(h, p); err != nil {
 			return err
 		}
+	}
+	if s.Policy != nil {
+		tx.noteGaps(h)
 	}
 	for i := range s.Groups {
 		if err := tx.restoreGroup(h, &s.Groups[i]); err != nil {

@@ -1,11 +1,6 @@
 package stream
 
-import (
-	"fmt"
-
-	"millrace/internal/mutant"
-	"millrace/resp"
-)
+import "millrace/internal/mutant"
 
 // A policy deletes entries from the start of a stream, as XTRIM does. It works in two places:
 //
@@ -34,7 +29,13 @@ func (tx *Tx) applyPolicies() error {
 	}
 	for i := 0; i < len(tx.ruled); i++ { // it may grow
 		h := tx.ruled[i]
-		if h.gone || h.policy == nil {
+		if h.gone {
+			continue
+		}
+		if err := tx.catchUp(h); err != nil {
+			return err
+		}
+		if h.policy == nil {
 			continue
 		}
 		r := retention{tx: tx, h: h, left: retainChunks}
@@ -62,40 +63,6 @@ func (tx *Tx) forgetRuled() {
 	}
 	clear(tx.ruled)
 	tx.ruled = tx.ruled[:0]
-}
-
-// full refuses an XADD to a stream that has as many bytes as FULL-BYTES allows. Entries that may go
-// are deleted before.
-func (tx *Tx) full(h *Head) (*resp.Value, error) {
-	if h.fullWith(h.sched.bytes) && h.AgendaMS != 0 && h.AgendaMS <= tx.NowMS+retainPauseMS {
-		// No duty that adds entries runs here, because the caller has read the last IDs of its streams.
-		if _, err := tx.doDuties(h, []duty{endEntries, retain}, dueOfStream); err != nil {
-			return nil, err
-		}
-	}
-	if !h.fullWith(h.sched.bytes) {
-		return nil, nil
-	}
-	most, _ := h.policy.fullBytes.get()
-	e := resp.Err(fmt.Sprintf("FULL The stream holds %d of at most %d bytes. The command was not done.", h.policy.sizes.bytes+h.sched.bytes, most))
-	return &e, nil
-}
-
-// fullWith reports whether the entries of h, with so many more bytes, take all that FULL-BYTES allows.
-func (h *Head) fullWith(more uint64) bool {
-	if h.policy == nil {
-		return false
-	}
-	most, ok := h.policy.fullBytes.get()
-	return ok && h.policy.sizes.complete() && h.policy.sizes.bytes+more >= most
-}
-
-// admits returns the refusal of a writer that has no fence and wants to add entries to h, or nil.
-func (tx *Tx) admits(h *Head) (*resp.Value, error) {
-	if h.Fence != 0 {
-		return fenced(h.Fence), nil
-	}
-	return tx.full(h)
 }
 
 // retain is the duty of policies.

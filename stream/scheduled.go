@@ -9,6 +9,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/cron"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -306,12 +307,18 @@ const (
 // promote is the duty that adds scheduled entries to their stream, in the order of their tickets.
 func promote(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 	before, first := tx.spent, MaxID // of the tickets that stay
+	refused := false
 	if max(h.sched.first.MS, h.sched.stuckUntilMS) <= uint64(tx.NowMS) {
 		h.sched.stuckUntilMS = 0
 		err = tx.eachScheduled(h, ID{}, func(ticket ID, record []byte) (bool, error) {
-			if ticket.MS > uint64(tx.NowMS) || tx.spent-before >= most || !tx.mayAppend(h) {
+			ok, err := ticket.MS <= uint64(tx.NowMS) && tx.spent-before < most, error(nil)
+			if ok {
+				ok, err = tx.mayPromote(h, ticket, record)
+				refused = !ok
+			}
+			if !ok {
 				first = minID(first, ticket)
-				return false, nil
+				return false, err
 			}
 			again, err := tx.promoteOne(h, ticket, record)
 			first = minID(first, again)
@@ -326,12 +333,36 @@ func promote(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 	}
 	switch {
 	case h.sched.count == 0:
-	case tx.mayAppend(h) || tx.noSpace:
+	case tx.mayAppend(h) || tx.noSpace || !refused && tx.Level >= level.Three:
 		nextMS = max(int64(max(h.sched.first.MS, h.sched.stuckUntilMS)), tx.NowMS)
 	default:
 		nextMS = max(int64(h.sched.first.MS), tx.NowMS+promotePauseMS)
 	}
 	return tx.spent - before, nextMS, err
+}
+
+// mayPromote reports whether h takes a scheduled entry now. A full stream does if the entry makes its own room.
+func (tx *Tx) mayPromote(h *Head, ticket ID, record []byte) (bool, error) {
+	if ok := tx.mayAppend(h); ok || tx.noSpace || h.Last == MaxID || !h.fullWith(0) {
+		return ok, nil
+	}
+	s, err := decodeScheduled(record)
+	if err != nil {
+		return false, err
+	}
+	words, err := entryWords(s.entry)
+	if err != nil {
+		return false, err
+	}
+	return tx.makesRoom(h, &write{entries: [][][]byte{s.withTime(words, int64(ticket.MS))}})
+}
+
+// withTime returns the words with which s is added for the time atMS. words are those of its entry.
+func (s *scheduled) withTime(words [][]byte, atMS int64) [][]byte {
+	if !s.repeats() {
+		return words
+	}
+	return append(words, []byte("_sched-name"), s.name, []byte("_sched-at"), strconv.AppendInt(nil, atMS, 10))
 }
 
 // promoteOne adds a scheduled entry to h. It returns the next ticket of the entry, or MaxID if there is none. A repeating
@@ -354,7 +385,7 @@ func (tx *Tx) promoteOne(h *Head, ticket ID, record []byte) (again ID, err error
 		if err = firstError(err, tx.step(repeatUnits)); err != nil {
 			return MaxID, err
 		}
-		words = append(words, []byte("_sched-name"), s.name, []byte("_sched-at"), strconv.AppendInt(nil, lastMS, 10))
+		words = s.withTime(words, lastMS)
 	}
 	endMS := s.endMS
 	if s.ttlMS != 0 {

@@ -142,7 +142,7 @@ func (tx *Tx) stream(name []byte) (*Head, *resp.Value, error) {
 	if h.Type != TypeStream {
 		return nil, &wrongType, nil
 	}
-	return h, nil, nil
+	return h, nil, tx.catchUp(h)
 }
 
 // createStream creates an empty stream at name, which must be missing.

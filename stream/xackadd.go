@@ -29,7 +29,7 @@ var xackadd = Command{
 			return refusal
 		},
 	},
-	Work: Work{Fixed: 50 + 2*(pointDeletesOfCall+pointDeleteMax), Word: 25},
+	Work: Work{Fixed: 50 + 2*(pointDeletesOfCall+pointDeleteMax) + 3*roomEntries, Word: 25},
 	Run:  runXAckAdd,
 }
 
@@ -174,6 +174,9 @@ func runXAckAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal, err = tx.checkOwner(h, g, argv[3], a.ids); err != nil || refusal != nil {
 		return refused(refusal, err)
 	}
+	if err := a.findRoom(tx, h, g); err != nil {
+		return resp.Value{}, err
+	}
 	for i := range a.outputs {
 		if refusal := a.outputs[i].place(tx.NowMS); refusal != nil {
 			return *refusal, nil
@@ -223,6 +226,29 @@ func (tx *Tx) findOutputs(argv [][]byte, outputs []output) (refusal *resp.Value,
 		o.to, streams[name] = s, s
 	}
 	return nil, nil
+}
+
+// findRoom takes back the refusals of full streams in which the command makes its own room. It acknowledges entries of h for g.
+func (a *ackAddArgs) findRoom(tx *Tx, h *Head, g *group) error {
+	for _, o := range a.outputs {
+		if o.to.full == nil {
+			continue
+		}
+		var w write
+		for _, other := range a.outputs {
+			if other.to == o.to {
+				w.entries = append(w.entries, other.entry.words)
+			}
+		}
+		if o.to.h == h {
+			w.group, w.acked = g, a.ids
+		}
+		if ok, err := tx.makesRoom(o.to.h, &w); err != nil || !ok {
+			return err
+		}
+		o.to.full = nil
+	}
+	return nil
 }
 
 // checkOwner returns the refusal of the first of ids that is not pending for the consumer, or nil.

@@ -223,7 +223,7 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	}
 	if h != nil && h.policy != nil && !tx.mirroring {
-		if refusal, err := tx.full(h); err != nil || refusal != nil {
+		if refusal, err := tx.fullFor(h, &a); err != nil || refusal != nil {
 			return refused(refusal, err)
 		}
 	}
@@ -280,8 +280,12 @@ func (tx *Tx) add(h *Head, name []byte, a *addArgs, id ID) (*Head, error) {
 	h.Fence = max(h.Fence, a.cond.fence)
 	tx.touchHead(h)
 	err := tx.putEntry(h, id, a.words, a.size(), a.endMS)
-	if err == nil && h.compaction.field != "" {
+	switch c := &h.compaction; {
+	case err != nil || c.field == "":
+	case !tx.compactionWaits(h):
 		err = tx.compact(h, id, appendEntry(nil, a.words))
+	case !c.walking || id.Less(c.walk):
+		c.walking, c.walk = true, id
 	}
 	return h, err
 }

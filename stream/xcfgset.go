@@ -2,6 +2,7 @@ package stream
 
 import (
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -84,7 +85,9 @@ func runXCfgSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	if change.compactsUnacked(h) {
+	// A program may repeat its COMPACT while compaction waits, and a mirror copies the settings of its source.
+	repeated := tx.compactionWaits(h) && !change.hasRefs && change.compact != nil && *change.compact == h.compaction.field
+	if change.compactsUnacked(h) && !repeated && (!tx.mirroring || tx.Level < level.Three) {
 		return errCompactAcked, nil
 	}
 	if err := tx.changePolicy(h, &change); err != nil {

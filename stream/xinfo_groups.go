@@ -45,7 +45,7 @@ func runXInfoGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return tx.sized(resp.Value{}, err)
 	}
-	rows := make([]resp.Value, len(groups))
+	rows, lags := make([]resp.Value, len(groups)), tx.lagCounter(h)
 	for i, g := range groups {
 		if len(argv) == 4 {
 			if rows[i], err = tx.groupPolicy(h, g); err != nil {
@@ -53,7 +53,10 @@ func runXInfoGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 			}
 			continue
 		}
-		read, lag := g.progress(h)
+		read, lag, err := lags.progress(g)
+		if err != nil {
+			return resp.Value{}, err
+		}
 		rows[i] = resp.Map(
 			resp.BulkString("name"), resp.Bulk(g.name),
 			resp.BulkString("consumers"), resp.Int(int64(g.consumers)),
@@ -82,18 +85,6 @@ func (tx *Tx) groupsIn(h *Head, size *replySize) ([]*group, error) {
 	return groups, err
 }
 
-// progress returns entries-read and lag as XINFO answers them; either is null when it is not
-// known.
-func (g *group) progress(h *Head) (read, lag resp.Value) {
-	if g.entriesRead != unknownRead {
-		read = resp.Int(g.entriesRead)
-	}
-	if n, ok := g.lag(h); ok {
-		lag = resp.Int(n)
-	}
-	return read, lag
-}
-
 // fullGroups returns the groups of h as XINFO STREAM FULL answers them, with up to count
 // pending entries of each group and of each consumer. A zero count means all of them.
 func (tx *Tx) fullGroups(h *Head, count int64) (resp.Value, error) {
@@ -102,9 +93,9 @@ func (tx *Tx) fullGroups(h *Head, count int64) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	rows := make([]resp.Value, len(groups))
+	rows, lags := make([]resp.Value, len(groups)), tx.lagCounter(h)
 	for i, g := range groups {
-		if rows[i], err = tx.fullGroup(h, g, count, size); err != nil {
+		if rows[i], err = tx.fullGroup(h, g, count, size, lags); err != nil {
 			return resp.Value{}, err
 		}
 	}
@@ -112,7 +103,7 @@ func (tx *Tx) fullGroups(h *Head, count int64) (resp.Value, error) {
 }
 
 // fullGroup returns one group for fullGroups.
-func (tx *Tx) fullGroup(h *Head, g *group, count int64, size *replySize) (resp.Value, error) {
+func (tx *Tx) fullGroup(h *Head, g *group, count int64, size *replySize, lags *lagCounter) (resp.Value, error) {
 	pending, err := upTo(count, size, func(visit func(ID, pendingEntry) (bool, error)) error {
 		return tx.eachPending(h, g, ID{}, MaxID, visit)
 	}, func(id ID, p pendingEntry) (resp.Value, error) {
@@ -146,7 +137,7 @@ func (tx *Tx) fullGroup(h *Head, g *group, count int64, size *replySize) (resp.V
 			resp.BulkString("pending"), owned,
 		)
 	}
-	read, lag := g.progress(h)
+	read, lag, err := lags.progress(g)
 	return resp.Map(
 		resp.BulkString("name"), resp.Bulk(g.name),
 		resp.BulkString("last-delivered-id"), idValue(g.delivered),
@@ -156,7 +147,7 @@ func (tx *Tx) fullGroup(h *Head, g *group, count int64, size *replySize) (resp.V
 		resp.BulkString("nacked-count"), resp.Int(int64(released)),
 		resp.BulkString("pending"), pending,
 		resp.BulkString("consumers"), resp.Array(consumers...),
-	), nil
+	), err
 }
 
 // upTo returns an array with the results of show for the first count pending entries that

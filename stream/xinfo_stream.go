@@ -40,7 +40,8 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return errNoSuchKey, nil
 	}
 	if len(argv) == 4 && command.IsWord(argv[3], "POLICY") {
-		return policyFields(h), nil
+		p, err := tx.shownPolicy(h)
+		return policyFields(h, p), err
 	}
 	full, count, refusal := parseFull(argv)
 	if refusal != nil {

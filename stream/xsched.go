@@ -7,6 +7,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/cron"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -170,7 +171,7 @@ func runXSchedSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	h, refusal, err := tx.stream(argv[2])
 	if h != nil {
-		refusal, err = tx.admits(h)
+		refusal, err = tx.admitsSchedule(h, &a.scheduled)
 	}
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
@@ -178,6 +179,9 @@ func runXSchedSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	ticket, old, err := tx.findScheduled(h, a.name)
 	if err = firstError(err, tx.step(repeatUnits)); err != nil {
 		return resp.Value{}, err
+	}
+	if h != nil && h.Fence != 0 { // it has passed the fence, so it is the same
+		return resp.Int(int64(ticket.MS)), nil
 	}
 	_, dueMS, err := a.runs(tx.NowMS, tx.NowMS)
 	if old != nil && old.everyMS == a.everyMS && bytes.Equal(old.times, a.times) && (a.untilMS == 0 || ticket.MS <= a.untilMS) {
@@ -198,6 +202,20 @@ func runXSchedSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	return resp.Int(dueMS), tx.schedule(h, h.newTicket(dueMS), &a.scheduled)
+}
+
+// admitsSchedule is Tx.admits for a repeating entry. A program declares it at each start, so a full stream takes it in place of
+// one that is no smaller, and a stream with a fence in place of the same one.
+func (tx *Tx) admitsSchedule(h *Head, s *scheduled) (*resp.Value, error) {
+	refusal, err := tx.admits(h)
+	if err != nil || refusal == nil || tx.Level < level.Three {
+		return refusal, err
+	}
+	_, old, err := tx.findScheduled(h, s.name)
+	if old != nil && len(s.entry) <= len(old.entry) && (h.Fence == 0 || bytes.Equal(s.encode(), old.encode())) {
+		return nil, err
+	}
+	return refusal, err
 }
 
 // XSCHED LIST key [COUNT n] [AFTER ticket]: answers [[ticket, due-ms, name or null, [field, value, …]], …] in the order of promotion.

@@ -113,6 +113,7 @@ func TestTriggers(t *testing.T) {
 		{"XACK orders workers 1 2; XDEL mails 1", "lag=1 pending=0 length=0"},
 		{"XADD orders 4 a b; XADD orders 5 a b; XDEL orders 4", "lag=-1 pending=0 length=0"}, // go-redis's word for no lag
 		{"XREADGROUP GROUP workers alice STREAMS orders >", "lag=0 pending=2 length=0"},
+		{"XCFGSET orders COMPACT item; XADD orders 6 item tea; XADD orders 7 item rice; XADD orders 8 item tea", "lag=2 pending=2 length=0"},
 	} {
 		run(step.commands)
 		for name, scaler := range scalers {

@@ -100,7 +100,16 @@ func (g *group) progress(s *stream) (read, lag resp.Value) {
 		Length: int64(len(s.entries)), Added: s.added, First: s.first(), Last: s.last, MaxDeleted: s.maxDeleted,
 		Position: g.delivered, Read: g.read,
 	}
-	return count(g.read), count(p.RedisLag())
+	n := p.RedisLag()
+	if n < 0 && s.compact != "" { // Millrace counts where Redis gives up
+		n = 0
+		for _, e := range s.entries {
+			if g.delivered.Less(e.id) {
+				n++
+			}
+		}
+	}
+	return count(g.read), count(n)
 }
 
 func (m *Model) infoGroups(s *stream, _ []string) resp.Value {
