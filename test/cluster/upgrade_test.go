@@ -180,13 +180,14 @@ func TestUpgrade(t *testing.T) {
 	}
 	c := Start(t, Options{Shards: 2})
 	a, b, old := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	raised := fmt.Sprintf(`{"level":%d,`, level.Served.Max+1)
 	// finalize waits for an answer with want in it, because the map learns the version of a node a moment
 	// after its start.
 	finalize := func(want string) {
 		t.Helper()
 		got := operate(a, "UPGRADE FINALIZE")
 		for deadline := time.Now().Add(HealthyTimeout); !strings.Contains(got, want); time.Sleep(poll) {
-			if time.Now().After(deadline) || strings.Contains(got, `"level":3`) {
+			if time.Now().After(deadline) || strings.HasPrefix(got, raised) {
 				t.Fatalf("finalize: %s; want %s", got, want)
 			}
 			got = operate(a, "UPGRADE FINALIZE")
@@ -203,12 +204,12 @@ func TestUpgrade(t *testing.T) {
 	finalize("ERR node " + old.ID()[:8] + " does not answer")
 	c.Restart(old)
 	c.WaitHealthy()
-	finalize(`{"level":3,`)
+	finalize(raised)
 	time.Sleep(200 * time.Millisecond) // for some writes at the new level
 	l.end(t, c)
 
 	// The version before fits neither the directory nor, with an empty one, the cluster.
-	const why = "is at level 3, and "
+	why := fmt.Sprintf("is at level %d, and ", level.Served.Max+1)
 	for _, empty := range []bool{false, true} {
 		c.Terminate(old)
 		old.bin = ""
