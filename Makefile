@@ -125,7 +125,7 @@ rehearse: ## Decommission, restart and lose nodes, and split shards, under load;
 REHEARSE = -count=1 -v -timeout 2h -parallel 3 -rehearse-mib=$(or $(MIB),1024) -rehearse-silence=$(or $(SILENCE),90s)
 
 migrate-demo: ## Move a working application from redis-server to three nodes and back, with faults on the way
-	$(GO) test ./test/cluster -run TestMigration -count=1 -v
+	$(GO) test ./test/cluster -run TestMigration -count=1 -v -source "$${REDIS86:-redis-server}"
 
 migrate-sources: ## Run the tests of import against Redis 6.0, 7.0 and 8.6 and Valkey 8 and 9, from Debian's archive
 	set -e; for get in "command -v redis-server" test/compat/redis86.sh "test/compat/unpack.sh redis bullseye" \

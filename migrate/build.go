@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -19,8 +20,17 @@ import (
 // would fill the memtables of a node faster than it flushes them.
 const builders = 8
 
+// A draft is deleted by the cluster draftLife after its import has died. Its builder prolongs its life each draftRenewal.
+const (
+	draftLife    = time.Hour
+	draftRenewal = time.Minute
+)
+
 // builder makes a value that is too large for RESTORE with ordinary commands. They form a sequence of their own, and
 // one value always gives the same commands. So the load goes on in the middle of the value after an interruption.
+//
+// Only a file is sure to give the whole value. Any other value is made as a draft under another name, and replaces
+// the old one when it is whole.
 type builder struct {
 	sequence
 	key    string
@@ -31,41 +41,65 @@ type builder struct {
 	err    error // the first one; nothing is sent after it
 	// sending applies the batch before steps, so that the target works while the next one is made. It has at most one goroutine.
 	sending errgroup.Group
+
+	draft     bool      // key is the name of a draft
+	renewedAt time.Time // when the life of the draft was prolonged; owned by sending
 }
 
-// build replaces a key of the target with a large value. After a refusal, the key is gone.
-func (im *Import) build(k *rdb.Key) error { return im.buildWith(k, func(b *builder) { b.value(k) }) }
+// build replaces a key of the target with a large value. After a refusal, no part of the new value is left.
+func (im *Import) build(k *rdb.Key) error {
+	return im.buildWith(k, settings{}, func(b *builder) { b.value(k) })
+}
 
-// buildWith is build for a value whose commands fill adds.
-func (im *Import) buildWith(k *rdb.Key, fill func(*builder)) error {
+// buildWith is build for a value whose commands fill adds. A stream gets the settings s.
+func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
 	im.building <- struct{}{}
 	defer func() { <-im.building }()
-	b := &builder{key: string(k.Name)}
-	inFile := k.End.Offset > 0
-	name := fmt.Sprint(k.End.Offset)
-	if !inFile {
-		name = rand.Text()
-	}
+	key := string(k.Name)
+	b := &builder{key: key, draft: k.End.Offset == 0}
 	b.sequence = sequence{
 		target:   im.target,
-		position: im.positionKey(kv.Slot(k.Name), name),
+		position: im.positionKey(kv.Slot(k.Name), fmt.Sprint(k.End.Offset)),
 		report:   func(_ step, refusal error) error { return refusal },
+	}
+	if b.draft {
+		b.position += rand.Text()
+		b.key = b.position + ":draft"
 	}
 	b.before, b.err = b.done()
 	b.add("DEL", b.key)
+	if k.Stream != nil && b.before <= b.number { // otherwise an earlier run has gone beyond this
+		b.flush()
+		if b.wait(); b.err == nil {
+			b.err = im.holdPolicy(b.key)
+		}
+	}
 	fill(b)
+	b.finish(k, s)
+	if admin.Refused(b.err, "ERR") || b.draft && !admin.Passing(b.err) {
+		return cmp.Or(im.drop(b.position), im.drop(b.key), b.err)
+	}
+	return b.err
+}
+
+// finish gives the value its name, its settings and its deadline, and waits for the last batch.
+func (b *builder) finish(k *rdb.Key, s settings) {
+	key := string(k.Name)
+	if b.draft {
+		b.flush() // so that the rest is one transaction
+		b.add("PERSIST", b.key)
+		b.add("RENAME", b.key, key)
+	}
+	if k.Stream != nil {
+		for _, words := range s.commands(key) {
+			b.add(words...)
+		}
+	}
 	if k.ExpireAtMS != 0 {
-		b.add("PEXPIREAT", b.key, fmt.Sprint(k.ExpireAtMS))
+		b.add("PEXPIREAT", key, fmt.Sprint(k.ExpireAtMS))
 	}
 	b.flush()
 	b.wait()
-	switch {
-	case admin.Refused(b.err, "ERR"):
-		return cmp.Or(im.drop(b.position), im.drop(b.key), b.err)
-	case b.err == nil && !inFile:
-		return im.drop(b.position)
-	}
-	return b.err
 }
 
 func (b *builder) add(words ...string) { b.addStep(step{words: words}) }
@@ -88,9 +122,21 @@ func (b *builder) addStep(s step) {
 func (b *builder) flush() {
 	b.wait()
 	if steps := b.steps; b.err == nil {
-		b.sending.Go(func() error { return b.apply(steps) })
+		b.sending.Go(func() error { return b.send(steps) })
 	}
 	b.steps, b.bytes = make([]step, 0, len(b.steps)), 0
+}
+
+// send applies steps, and keeps a draft alive.
+func (b *builder) send(steps []step) error {
+	if err := b.apply(steps); err != nil || !b.draft || time.Since(b.renewedAt) < draftRenewal {
+		return err
+	}
+	exists, err := b.target.do("PEXPIRE", b.key, fmt.Sprint(draftLife.Milliseconds()))
+	if exists.Int == 1 {
+		b.renewedAt = time.Now()
+	}
+	return err
 }
 
 func (b *builder) wait() { b.err = cmp.Or(b.err, b.sending.Wait()) }

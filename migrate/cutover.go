@@ -52,6 +52,9 @@ func (im *Import) CutOver(source Redis, o CutOver) (until time.Time, err error) 
 	if ended(o.Spool) { // an earlier cut-over may have died in step 4
 		return until, cmp.Or(step((*Import).end), errEnded)
 	}
+	if err := step((*Import).checkSentinel); err != nil {
+		return until, err
+	}
 	if err := step((*Import).approach); err != nil {
 		return until, err
 	}
@@ -67,6 +70,26 @@ func (im *Import) CutOver(source Redis, o CutOver) (until time.Time, err error) 
 		return until, errors.Join(err, step((*Import).unpause))
 	}
 	return until, step((*Import).end)
+}
+
+var errSentinel = errors.New("the source is watched by Sentinel, which would take the pause for a failure and promote a replica that takes writes: " +
+	"stop all Sentinels first, or stop the writers and leave out --pause-source")
+
+// checkSentinel refuses to pause a source that Sentinel watches. The pause holds back the PUBLISH of a Sentinel, and
+// the PINGs behind it on the same connection.
+func (im *Import) checkSentinel(o CutOver) error {
+	if o.Pause == 0 {
+		return nil
+	}
+	listeners, err := im.source.do("PUBSUB", "NUMSUB", "__sentinel__:hello")
+	if admin.Refused(err, "ERR", "NOPERM") {
+		im.Log.Warn("the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause", "error", err)
+		return nil
+	}
+	if err == nil && admin.Field(listeners, "__sentinel__:hello").Int > 0 {
+		return errSentinel
+	}
+	return err
 }
 
 // approach waits until the import is close behind the source, so that the pause is short. Without a pause, the source must be quiet.
@@ -167,7 +190,7 @@ func (im *Import) settleLast(o CutOver) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(im.copyGroupDetails(), im.unchanged(o.Spool, last))
+	return cmp.Or(im.copyGroupDetails(), im.recountAges(), im.unchanged(o.Spool, last))
 }
 
 // unpause lets the writers of the source go on, also after an interrupt.

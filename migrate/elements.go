@@ -33,10 +33,9 @@ func (p *pool) walkElements(kind, key string, visit func(page []resp.Value) erro
 // fetchElements loads a hash or a sorted set while it reads it in pages. If clients write meanwhile, the copy may differ from the source.
 func (im *Import) fetchElements(t *Tally, kind string, k *rdb.Key) error {
 	key := string(k.Name)
-	var walkErr error
 	askTimes := kind == "hash"
-	err := im.buildWith(k, func(b *builder) {
-		walkErr = im.source.walkElements(kind, key, func(page []resp.Value) (err error) {
+	return im.buildFromPages(t, kind, k, settings{}, func(b *builder) error {
+		return im.source.walkElements(kind, key, func(page []resp.Value) (err error) {
 			if askTimes && len(page) > 0 {
 				if askTimes, err = im.source.checkFieldTimes(key, page); err != nil {
 					return err
@@ -44,31 +43,14 @@ func (im *Import) fetchElements(t *Tally, kind string, k *rdb.Key) error {
 			}
 			for pair := range slices.Chunk(page, 2) {
 				if name, value := string(pair[0].Str), string(pair[1].Str); kind == "hash" {
-					b.add("HSET", key, name, value)
+					b.add("HSET", b.key, name, value)
 				} else {
-					b.add("ZADD", key, value, name)
+					b.add("ZADD", b.key, value, name)
 				}
 			}
 			return b.err
 		})
 	})
-	return im.settleWalk(t, key, err, walkErr)
-}
-
-// settleWalk is settle for a key that was loaded while it was read in pages. If the reading has failed, the part that was loaded is deleted.
-func (im *Import) settleWalk(t *Tally, key string, loadErr, walkErr error) error {
-	if loadErr != nil || walkErr == nil {
-		return im.settle(t, key, loadErr)
-	}
-	switch err := im.drop(key); {
-	case err != nil:
-		return errors.Join(walkErr, err)
-	case errors.Is(walkErr, errExpiringFields):
-		return im.load(t, &rdb.Key{Name: []byte(key), Skipped: rdb.ExpiringHash})
-	case admin.Refused(walkErr, "WRONGTYPE"): // a client has replaced it; the comparison finds it missing
-		return nil
-	}
-	return walkErr
 }
 
 // checkFieldTimes returns errExpiringFields if a field in a page of a hash has a time to live. possible is false for a

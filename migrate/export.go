@@ -18,6 +18,9 @@ import (
 // releasedTo is the consumer that gets released entries, because Redis before 8.8 has no pending entry without an owner.
 const releasedTo = "(released)"
 
+// defaultIDMP is the IDMP-DURATION and the IDMP-MAXSIZE of a stream that Redis loads from the file.
+const defaultIDMP = 100
+
 // keyWriter writes a file in one format.
 type keyWriter interface {
 	Write(*rdb.Key) error
@@ -73,6 +76,7 @@ func (t *Tally) losses(k *rdb.Key) {
 	}
 	for kind, has := range map[string]bool{
 		"idempotent IDs":             s.IDMP != nil && len(s.IDMP.Producers) > 0,
+		"limits for idempotent IDs":  s.IDMP != nil && (s.IDMP.Seconds != defaultIDMP || s.IDMP.MaxSize != defaultIDMP),
 		"fence":                      s.Fence != 0,
 		"retention":                  s.Policy != nil || s.Ends != nil || len(s.Compact) > 0,
 		"retry policies and filters": slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil }),

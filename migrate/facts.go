@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"encoding/binary"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -39,19 +40,55 @@ type facts struct {
 	tookMS     int64  // to ask for the deadline
 	added      string // number of entries ever added to a stream; empty before Redis 7.0
 	maxDeleted rdb.ID // greatest deleted ID of a stream; zero before Redis 7.0
+	length     int64  // of a stream
+	positions  uint64 // sum of the hashes of the last ID of a stream, and of the names and last IDs of its groups
 	sum        uint64 // of the hashes of all other parts, so that their order does not matter
 }
 
 // agrees reports whether the target's key, f, equals that of the source.
+func (f *facts) agrees(source *facts) bool { return f.difference(source) == "" }
+
+// difference says in which way the target's key, f, differs from that of the source. It is empty if they are equal.
 //
 // A source without a greatest deleted ID agrees with any. Its stream may have lost entries before an upgrade to Redis 7.0.
 // If one of these is pending, the load deletes a stand-in for it, and no command sets that ID back to zero.
-func (f *facts) agrees(source *facts) bool {
+func (f *facts) difference(source *facts) string {
+	switch other := f.differenceBesideEntries(source); {
+	case f.kind == source.kind && f.length != source.length:
+		return fmt.Sprintf("it has %s, and %s at the source", admin.Counted(f.length, "entry"), admin.Number(source.length))
+	case other != "":
+		return other
+	case f.sum != source.sum && f.kind == "stream":
+		return "its entries or its pending entries differ"
+	case f.sum != source.sum:
+		return "its value differs"
+	case f.maxDeleted != source.maxDeleted && source.maxDeleted != rdb.ID{}:
+		return fmt.Sprintf("its greatest deleted ID is %v, and %v at the source", f.maxDeleted, source.maxDeleted)
+	}
+	return ""
+}
+
+// differenceBesideEntries is difference for the facts that no deletion of entries changes.
+func (f *facts) differenceBesideEntries(source *facts) string {
 	apartMS := max(f.expireAtMS-source.expireAtMS, source.expireAtMS-f.expireAtMS)
-	return f.kind == source.kind && f.sum == source.sum &&
-		apartMS <= ttlSlackMS+f.tookMS+source.tookMS &&
-		(f.added == source.added || source.added == "") &&
-		(f.maxDeleted == source.maxDeleted || source.maxDeleted == rdb.ID{})
+	switch {
+	case f.kind != source.kind:
+		return fmt.Sprintf("its type is %s, and %s at the source", f.kind, source.kind)
+	case (f.expireAtMS == 0) != (source.expireAtMS == 0):
+		return "it has a time to live on one side only"
+	case apartMS > ttlSlackMS+f.tookMS+source.tookMS:
+		return fmt.Sprintf("its times to live are %s apart; if that stays so, compare the clocks of this machine and the cluster", admin.Age(apartMS))
+	case f.positions != source.positions:
+		return "its last ID, its groups or their positions differ"
+	case f.added != source.added && source.added != "":
+		return fmt.Sprintf("its entries-added is %s, and %s at the source", f.added, source.added)
+	}
+	return ""
+}
+
+// ending reports whether the key is gone, or will be before its deadline could be told from the present.
+func (f *facts) ending() bool {
+	return f.kind == "none" || f.expireAtMS != 0 && f.expireAtMS < time.Now().UnixMilli()+ttlSlackMS
 }
 
 // note adds a part, which consists of some replies.
@@ -75,17 +112,26 @@ func (p *pool) describe(key string) (kind string, expireAtMS int64, err error) {
 	if err != nil {
 		return "", 0, err
 	}
-	if ttlMS := replies[1].Int; ttlMS >= 0 {
+	switch ttlMS := replies[1].Int; {
+	case ttlMS >= 0:
 		expireAtMS = time.Now().UnixMilli() + ttlMS
+	case ttlMS == -2: // it has expired since TYPE, and must not pass for a key without a deadline
+		return "none", 0, nil
 	}
 	return admin.Plain(replies[0]), expireAtMS, nil
 }
 
-func readFacts(server *pool, key string, d depth) (f *facts, err error) {
+// readDeadline returns the facts about the type and the deadline of a key.
+func readDeadline(server *pool, key string) (f *facts, err error) {
 	f = new(facts)
 	began := time.Now()
 	f.kind, f.expireAtMS, err = server.describe(key)
 	f.tookMS = time.Since(began).Milliseconds()
+	return f, err
+}
+
+func readFacts(server *pool, key string, d depth) (*facts, error) {
+	f, err := readDeadline(server, key)
 	switch f.kind {
 	case "string":
 		err = f.text(server, key)
@@ -94,7 +140,7 @@ func readFacts(server *pool, key string, d depth) (f *facts, err error) {
 	case "stream":
 		err = f.stream(server, key, d)
 	}
-	if admin.Refused(err, "ERR no such key", "WRONGTYPE", "NOGROUP") { // a client has deleted it meanwhile
+	if vanished(err) {
 		return &facts{kind: "none"}, nil
 	}
 	return f, err
@@ -103,6 +149,9 @@ func readFacts(server *pool, key string, d depth) (f *facts, err error) {
 // text notes a string. Of one that is too large for Millrace, the start is enough to show a difference.
 func (f *facts) text(server *pool, key string) error {
 	v, err := server.do("GETRANGE", key, "0", strconv.Itoa(call.MaxBytes))
+	if admin.Refused(err, "ERR unknown command") { // the first release of Millrace, which has no larger strings
+		v, err = server.do("GET", key)
+	}
 	f.note(v)
 	return err
 }
@@ -132,10 +181,12 @@ func (f *facts) stream(server *pool, key string, d depth) error {
 		return err
 	}
 	about, groups := replies[0], replies[1].Elems
-	f.note(fields(about, "length", "last-generated-id", "first-entry", "last-entry")...)
+	f.length, f.positions = admin.Field(about, "length").Int, hashReplies(0, fields(about, "last-generated-id"))
+	f.note(fields(about, "first-entry", "last-entry")...)
 	f.added, f.maxDeleted = field(about, "entries-added"), idOf(admin.Field(about, "max-deleted-entry-id"))
 	for _, g := range groups {
-		f.note(fields(g, "name", "last-delivered-id", "pending")...)
+		f.positions += hashReplies(0, fields(g, "name", "last-delivered-id"))
+		f.note(fields(g, "name", "pending")...)
 	}
 	if d == shallow {
 		return nil

@@ -22,6 +22,9 @@ const (
 	taskBytes = 128 << 10
 )
 
+// loaded is the kind of the Count of keys that have arrived.
+const loaded = "keys"
+
 // checkpoint is how far the load of a snapshot has come.
 type checkpoint struct {
 	Checking rdb.Checked `json:"checking"` // how far the first reading has come
@@ -58,6 +61,7 @@ func (im *Import) loadSnapshot(file []byte, from checkpoint, save func(checkpoin
 			return nil, err
 		}
 	}
+	im.warnOfPolicies()
 	g, ctx := errgroup.WithContext(im.target.ctx)
 	g.SetLimit(connections)
 	next := &task{from: from.Place, to: from.Place}
@@ -198,7 +202,7 @@ func (im *Import) restore(t *Tally, commands [][]string) error {
 // settle counts a key whose load has ended with err. A key beyond a limit of Millrace is left out; other errors are returned.
 func (im *Import) settle(t *Tally, key string, err error) error {
 	if err == nil {
-		t.Add("keys", key)
+		t.Add(loaded, key)
 		return nil
 	}
 	if !admin.Refused(err, "ERR") {

@@ -85,6 +85,14 @@ func idAfter(id rdb.ID) (next rdb.ID, exists bool) {
 // field returns a value in a row of XINFO as text. It is empty if the server does not have it.
 func field(row resp.Value, name string) string { return admin.Plain(admin.Field(row, name)) }
 
+// errVanished stands for the refusals that vanished knows.
+var errVanished error = admin.Refusal("ERR no such key")
+
+// vanished reports whether a command was refused because its key has expired, or a client has deleted the key or its group.
+func vanished(err error) bool {
+	return admin.Refused(err, "ERR no such key", "ERR The XGROUP subcommand requires the key to exist", "WRONGTYPE", "NOGROUP")
+}
+
 func keyError(key string, err error) error {
 	if err == nil {
 		return nil

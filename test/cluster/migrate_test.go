@@ -22,6 +22,9 @@ var sourceServer = flag.String("source", "", "the server from which the tests of
 
 func sourceBinary(t *testing.T) string {
 	bin, err := exec.LookPath(cmp.Or(*sourceServer, os.Getenv("REDIS86"), "redis-server"))
+	if err != nil && *sourceServer != "" {
+		t.Fatal(err)
+	}
 	if err != nil {
 		t.Skip("no redis-server")
 	}
