@@ -45,8 +45,12 @@ func (im *Import) apply(b []byte, at *place) (n int, err error) {
 		n += size
 		r.number = r.at.Offset
 		r.at.Offset += int64(size)
+		lastWrite := r.at.LastWrite
 		if err := r.take(plainHashCommand(words)); err != nil {
 			return 0, cmp.Or(r.flush(), err)
+		}
+		if r.at.LastWrite != lastWrite && mayBeExpiry(words) {
+			r.at.LastWrite, r.at.Deletions = lastWrite, r.at.Deletions+1
 		}
 	}
 	if err := r.flush(); err != nil {
@@ -54,6 +58,11 @@ func (im *Import) apply(b []byte, at *place) (n int, err error) {
 	}
 	*at = r.at
 	return n, nil
+}
+
+// mayBeExpiry reports whether Redis sends such a command when a key, or a field of a hash, expires.
+func mayBeExpiry(words []string) bool {
+	return len(words) == 2 && (words[0] == "DEL" || words[0] == "UNLINK") || words[0] == "HDEL"
 }
 
 // nextCommand returns the command at the start of b, and its size. The size is 0 if b has only a part of it.
@@ -238,6 +247,9 @@ func (r *round) flush() error {
 }
 
 func (r *round) count(s step, refusal error) error {
+	if admin.Refused(refusal, "FULL") {
+		return r.leaveOut(&r.Tally, "an entry beyond FULL-BYTES of XCFGSET or stream-policies", s.key)
+	}
 	if refusal != nil {
 		return r.leaveOut(&r.Tally, "a refused "+strings.ToUpper(s.words[0]), s.key)
 	}

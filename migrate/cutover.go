@@ -96,7 +96,7 @@ func (im *Import) checkSentinel(o CutOver) error {
 func (im *Import) approach(o CutOver) error {
 	for {
 		began := time.Now()
-		st, err := im.caughtUp(o.Spool)
+		now, err := im.moment(o.Spool)
 		switch {
 		case err != nil:
 			return err
@@ -106,7 +106,7 @@ func (im *Import) approach(o CutOver) error {
 			return nil
 		}
 		tick.Sleep(im.target.ctx, quietFor)
-		return im.unchanged(o.Spool, st)
+		return im.unchanged(o.Spool, now)
 	}
 }
 
@@ -145,15 +145,42 @@ func (im *Import) caughtUp(dir string) (state, error) {
 	}
 }
 
-// unchanged returns an error if the source has taken a write, or has failed over, since the import had the state before.
-func (im *Import) unchanged(dir string, before state) error {
+// moment is the state of an import that has caught up.
+type moment struct {
+	state
+	expired int64 // keys and fields that had expired at the source before
+}
+
+// moment is caughtUp for a later call of unchanged.
+func (im *Import) moment(dir string) (m moment, err error) {
+	if m.expired, err = im.expired(); err == nil {
+		m.state, err = im.caughtUp(dir)
+	}
+	return m, err
+}
+
+// expired returns the number of keys, and of fields of hashes, that have expired at the source.
+func (im *Import) expired() (int64, error) {
+	stats, err := im.source.info("stats")
+	if err != nil {
+		return 0, fmt.Errorf("the source: %w", err)
+	}
+	return stats.number("expired_keys") + stats.number("expired_subkeys") + stats.number("expired_fields"), nil
+}
+
+// unchanged returns an error if the source has taken a write, or has failed over, since the moment before.
+// Deletions are writes only if they are more than expiry explains.
+func (im *Import) unchanged(dir string, before moment) error {
 	after, err := im.caughtUp(dir)
-	switch {
+	if err != nil {
+		return err
+	}
+	switch expired, err := im.expired(); {
 	case err != nil:
 		return err
 	case after.Source != before.Source:
 		return errors.New("the source has failed over during the cut-over")
-	case after.Applied.LastWrite != before.Applied.LastWrite:
+	case after.Applied.LastWrite != before.Applied.LastWrite || after.Applied.Deletions-before.Applied.Deletions > expired-before.expired:
 		return errors.New("clients still write to the source: stop them, or use --pause-source")
 	}
 	return nil
@@ -167,7 +194,7 @@ func (im *Import) settleLast(o CutOver) error {
 		}
 		im.paused = true
 	}
-	last, err := im.caughtUp(o.Spool)
+	last, err := im.moment(o.Spool)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,8 @@ import (
 type place struct {
 	Offset    int64  `json:"offset"`     // in bytes
 	Database  uint64 `json:"database"`   // the one that is selected there
-	LastWrite int64  `json:"last_write"` // the offset after the last command for a key that matches
+	LastWrite int64  `json:"last_write"` // the offset after the last command for a key that matches, but for Deletions
+	Deletions int64  `json:"deletions"`  // number of such commands that an expiry could have caused
 	inMulti   bool
 }
 

@@ -7,5 +7,6 @@
 //	                                └─ commands ── apply.go ───────────┘
 //
 // follow.go runs these parts, once for each master of the source (source.go). files.go and scan.go feed load.go from
-// other sources. verify.go compares the two sides, and cutover.go ends an import. export.go is the way back.
+// other sources; fetch.go reads one key of a server for scan.go. verify.go compares the two sides, with retained.go for
+// streams that have a policy (settings.go), and cutover.go ends an import. export.go is the way back.
 package migrate

@@ -37,7 +37,7 @@ func (im *Import) Files(path string, appendOnly bool) error {
 	if im.Replace {
 		im.replay.used = make(map[xxh3.Uint128]bool)
 	}
-	return cmp.Or(im.readFiles(files), im.restoreDeadlines(), im.forgetPositions()) // all three, also after an error
+	return cmp.Or(im.readFiles(files), im.restoreDeadlines(), im.recountAges(), im.forgetPositions()) // all of them, also after an error
 }
 
 // readFiles imports files in their order. Append-only files count only from their last flush on.

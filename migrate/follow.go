@@ -75,7 +75,7 @@ func (im *Import) withoutSnapshot(reason error, follow bool) error {
 			"or remove the keys of that type from the source and begin with a new spool", reason)
 	}
 	im.Log.Warn("the snapshot cannot be read to its end, so the import copies key by key, as with --scan", "error", reason)
-	return im.scan()
+	return im.scan(false)
 }
 
 // resume begins a spool, or checks that it is for the same keys and cluster.

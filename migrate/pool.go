@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -11,6 +14,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/tick"
+	"millrace/kv"
 	"millrace/resp"
 )
 
@@ -105,8 +109,15 @@ func (p *pool) info(section string) (fields info, err error) {
 	return fields, err
 }
 
-// scan calls visit with each page of the keys that SCAN returns with some options. A page may be empty.
-func (p *pool) scan(options []string, visit func(keys []string) error) error {
+// scan calls visit with each page of the keys that match. A page may be empty. With a kind, it may leave out keys of other types.
+func (p *pool) scan(match Pattern, kind string, visit func(keys []string) error) error {
+	if p.scansOneNode() {
+		return p.scanSlots(match, visit)
+	}
+	options := []string{"MATCH", string(match)}
+	if kind != "" {
+		options = append(options, "TYPE", kind)
+	}
 	for cursor := ""; cursor != "0"; {
 		v, err := p.do(append([]string{"SCAN", cmp.Or(cursor, "0"), "COUNT", "1000"}, options...)...)
 		if err != nil {
@@ -120,20 +131,48 @@ func (p *pool) scan(options []string, visit func(keys []string) error) error {
 	return nil
 }
 
+// scansOneNode reports whether the server is Millrace with the keyspace-scope node, in which SCAN leaves out the shards that other nodes lead.
+func (p *pool) scansOneNode() bool {
+	if about, _ := p.info("millrace"); about["cluster_id"] == "" {
+		return false
+	}
+	v, _ := p.do("CONFIG", "GET", "keyspace-scope") // a user may lack the right
+	return field(v, "keyspace-scope") == "node"
+}
+
+// scanSlots is scan for such a server. It asks for the keys of each slot.
+func (p *pool) scanSlots(match Pattern, visit func(keys []string) error) error {
+	const slotsAtOnce = 64
+	for first := 0; first < kv.Slots; first += slotsAtOnce {
+		questions := make([][]string, slotsAtOnce)
+		for i := range questions {
+			questions[i] = []string{"CLUSTER", "GETKEYSINSLOT", strconv.Itoa(first + i), strconv.Itoa(math.MaxInt32)}
+		}
+		slots, err := p.doAll(questions...)
+		for i := 0; err == nil && i < len(slots); i++ {
+			err = visit(slices.DeleteFunc(texts(slots[i].Elems), func(key string) bool { return !match.has(key) }))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // eachKey calls visit with the keys that match, several at a time. It leaves out position keys.
 func (p *pool) eachKey(match Pattern, visit func(key string) error) error {
-	return p.eachScanned([]string{"MATCH", string(match)}, visit)
+	return p.eachScanned(match, "", visit)
 }
 
-// eachStream is eachKey for streams.
+// eachStream is eachKey for streams. It may visit other keys too.
 func (p *pool) eachStream(match Pattern, visit func(key string) error) error {
-	return p.eachScanned([]string{"MATCH", string(match), "TYPE", "stream"}, visit)
+	return p.eachScanned(match, "stream", visit)
 }
 
-func (p *pool) eachScanned(options []string, visit func(key string) error) error {
+func (p *pool) eachScanned(match Pattern, kind string, visit func(key string) error) error {
 	g, ctx := errgroup.WithContext(p.ctx)
 	g.SetLimit(connections)
-	err := p.scan(options, func(keys []string) error {
+	err := p.scan(match, kind, func(keys []string) error {
 		for _, key := range keys {
 			if ctx.Err() == nil && !strings.HasPrefix(key, positionPrefix) {
 				g.Go(func() error { return visit(key) })

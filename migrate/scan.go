@@ -29,9 +29,7 @@ func (im *Import) Scan(source Redis) error {
 		return err
 	}
 	im.warnOfPolicies()
-	return all(parts, func(part *Import) error {
-		return (&comparer{Import: part, depth: exact, excuse: true, fromMillrace: fromMillrace}).scan()
-	})
+	return all(parts, func(part *Import) error { return part.scan(fromMillrace) })
 }
 
 // splitByKeys is split for a source that is read key by key. A cluster of Millrace is one part, because each of its nodes
@@ -61,7 +59,8 @@ func (im *Import) splitByKeys(source Redis) (parts []*Import, fromMillrace bool,
 	return []*Import{part}, true, nil
 }
 
-func (c *comparer) scan() error {
+func (im *Import) scan(fromMillrace bool) error {
+	c := &comparer{Import: im, depth: exact, excuse: true, fromMillrace: fromMillrace}
 	databases, _ := c.source.info("keyspace") // a managed server may refuse it
 	for db := range databases {
 		if db == "db0" {

@@ -49,7 +49,7 @@ func (im *Import) positionKey(slot uint16, name string) string {
 
 // forgetPositions deletes all position keys of this import.
 func (im *Import) forgetPositions() error {
-	return im.target.scan([]string{"MATCH", positionPrefix + im.id + ":*"}, func(keys []string) error {
+	return im.target.scan(Pattern(positionPrefix+im.id+":*"), "", func(keys []string) error {
 		if len(keys) == 0 {
 			return nil
 		}
@@ -220,7 +220,7 @@ func (q *sequence) applyAlone(s step) error {
 	if admin.Refused(err, "ERR The ID specified in XADD is equal or smaller", "BUSYKEY") {
 		err = nil // this is the second run
 	}
-	if admin.Refused(err, "ERR", "WRONGTYPE", "NOGROUP") {
+	if admin.Refused(err, "ERR", "WRONGTYPE", "NOGROUP", "FULL", "FENCED") {
 		return q.report(s, err)
 	}
 	if err == nil {

@@ -72,6 +72,9 @@ func (r *comparison) note(v verdict, key string, replace bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	wrong := v.kind == missing || v.kind == different
+	if r.wrong == nil {
+		r.wrong = make(map[string]bool)
+	}
 	if wrong && len(r.wrong) < maxMended {
 		r.wrong[key] = true
 	}
@@ -82,7 +85,7 @@ func (r *comparison) note(v verdict, key string, replace bool) {
 
 // compare looks at all keys of both sides. The result is never nil.
 func (c *comparer) compare() (*comparison, error) {
-	result := &comparison{wrong: make(map[string]bool)}
+	result := new(comparison)
 	err := c.source.eachKey(c.Match, oncePerKey(func(key string) error {
 		c.Progress("comparing %v", admin.Text(key))
 		v, err := c.compareKey(key)
