@@ -444,8 +444,3 @@ func (c *conn) readInTurn(q *request, x *xread, end int64, waited bool) []byte {
 	}
 	return x.merge(q.proto, parts)
 }
-
-// isNull reports whether an encoded reply is one of the nulls.
-func isNull(b []byte) bool {
-	return bytes.Equal(b, []byte("*-1\r\n")) || bytes.Equal(b, []byte("_\r\n")) || bytes.Equal(b, []byte("$-1\r\n"))
-}

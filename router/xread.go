@@ -183,3 +183,8 @@ func (x *xread) merge(proto uint8, parts []part) []byte {
 	}
 	return out
 }
+
+// isNull reports whether an encoded reply is one of the nulls.
+func isNull(b []byte) bool {
+	return bytes.Equal(b, []byte("*-1\r\n")) || bytes.Equal(b, []byte("_\r\n")) || bytes.Equal(b, []byte("$-1\r\n"))
+}
