@@ -94,8 +94,11 @@ func (q *Quota) Fills(cmd *command.Command, used int64) bool {
 	case cmd.Is(command.DenyOOM):
 		return used > q.disk
 	}
-	return command.Delivers[cmd.Name] && used > (q.disk+100)/2
+	return command.Delivers[cmd.Name] && q.Scarce(used)
 }
+
+// Scarce reports whether half of the room beyond the user's limit is gone, while the fullest disk is used to some percent.
+func (q *Quota) Scarce(used int64) bool { return q.disk != 0 && used > (q.disk+100)/2 }
 
 // Take takes a command of some bytes from the allowance that is left at now, in nanoseconds. If nothing is left, it
 // takes nothing and returns the limit that was reached: "commands" or "bytes". A command may have more

@@ -122,6 +122,24 @@ type IDs struct {
 // Delivers has the commands that leave consumers and pending entries behind. They take little room.
 var Delivers = map[string]bool{"xreadgroup": true, "_xreviewed": true, "xclaim": true, "xautoclaim": true, "xnack": true}
 
+// maxDeclaration bounds the bytes of the words of a declaration.
+const maxDeclaration = 4096
+
+// Declares reports whether argv is a short call of a command that a worker repeats at each start. It usually changes nothing, so it is
+// allowed for as long as deliveries are. Otherwise no worker could start to drain a queue that has filled the disk.
+func (c *Command) Declares(argv [][]byte) bool {
+	switch c.Name {
+	case "xgroup|create", "xgroup|createconsumer", "xgroup|cfgset", "xsched|set":
+	default:
+		return false
+	}
+	n := 0
+	for _, word := range argv {
+		n += len(word)
+	}
+	return n <= maxDeclaration
+}
+
 // Is reports whether the command has all flags of f.
 func (c *Command) Is(f Flags) bool { return c.Flags&f == f }
 

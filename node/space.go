@@ -162,13 +162,19 @@ func (s *space) lacking(shard uint32) bool { return s.low.Load() || s.fullShard(
 
 // grows reports whether any command of c needs more room. Those commands have the flag by
 // which Redis refuses commands when its memory is full, or they deliver entries and room is scarce. Those who
-// read from a group also acknowledge and delete, so deliveries go on until half of the reserve is gone.
+// read from a group also acknowledge and delete, so deliveries and the declarations of workers go on until half of the reserve is gone.
 func grows(c *call.Call, scarce bool) bool {
 	for _, argv := range c.Cmds {
 		if len(argv) == 0 {
 			continue
 		}
-		if cmd, _ := stream.Lookup(argv); cmd != nil && (cmd.Is(command.DenyOOM) || scarce && command.Delivers[cmd.Name]) {
+		switch cmd, _ := stream.Lookup(argv); {
+		case cmd == nil:
+		case command.Delivers[cmd.Name] || cmd.Declares(argv):
+			if scarce {
+				return true
+			}
+		case cmd.Is(command.DenyOOM):
 			return true
 		}
 	}

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"bytes"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -103,6 +105,22 @@ func TestSpaceRefuses(t *testing.T) {
 		}
 		if ask(1, call.Write, "XACK", "XDEL", "DEL") || ask(1, call.Block, "XREAD") {
 			t.Error("a command that takes no room is refused")
+		}
+	}
+}
+
+// A worker can start for as long as it can get entries.
+func TestDeclarationsNeedNoRoom(t *testing.T) {
+	for line, passes := range map[string]bool{
+		"XGROUP CREATE s g 0 MKSTREAM":                                true,
+		"XGROUP CREATECONSUMER s g c":                                 true,
+		"XGROUP CFGSET s g PAUSED NO":                                 true,
+		"XSCHED SET s beat EVERY 1h * f v":                            true,
+		"XSCHED SET s beat EVERY 1h * f " + strings.Repeat("v", 5000): false,
+	} {
+		c := &call.Call{Cmds: [][][]byte{bytes.Fields([]byte(line))}}
+		if grows(c, false) == passes || !grows(c, true) {
+			t.Errorf("%.40s needs room: %v; when room is scarce: %v", line, grows(c, false), grows(c, true))
 		}
 	}
 }

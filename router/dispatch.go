@@ -93,7 +93,7 @@ func (c *conn) beyondQuota(q *request, argv [][]byte) bool {
 	if q.cmd.Is(command.NoAuth) {
 		return false
 	}
-	if c.r.diskUsed != nil && c.user.Quota.Fills(q.cmd, c.r.diskUsed()) {
+	if c.r.diskUsed != nil && c.user.Quota.Fills(q.cmd, c.r.diskUsed()) && (!q.cmd.Declares(argv) || c.user.Quota.Scarce(c.r.diskUsed())) {
 		c.r.stats.beyondQuota.Add(1)
 		c.reject(q, []byte(textUserSpace))
 		return true

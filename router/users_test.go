@@ -284,7 +284,9 @@ func TestUserLimitOfDisk(t *testing.T) {
 		writes, deliver bool
 	}{{70, true, true}, {71, false, true}, {85, false, true}, {86, false, false}} {
 		used.Store(test.used)
-		for line, allowed := range map[string]bool{"SET a 1": test.writes, "XREADGROUP GROUP g c STREAMS s >": test.deliver, "DEL a": true, "GET a": true} {
+		for line, allowed := range map[string]bool{
+			"SET a 1": test.writes, "XREADGROUP GROUP g c STREAMS s >": test.deliver, "XGROUP CREATE s g 0": test.deliver, "DEL a": true, "GET a": true,
+		} {
 			if got := joe.do(line); (got == "-"+textUserSpace) == allowed {
 				t.Errorf("%s at %d %%: %s", line, test.used, got)
 			}

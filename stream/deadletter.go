@@ -119,7 +119,11 @@ func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if to == h || !tx.mayAppend(to) || tx.mirrorOf(name) != nil { // to is h after a RENAME
+	takes, err := tx.takesOwn(to, func() ([][]byte, error) { return tx.letterWords(h, g, id, e, raw) })
+	if err != nil {
+		return false, err
+	}
+	if to == h || !takes || tx.mirrorOf(name) != nil { // to is h after a RENAME below level 3
 		p.stuckMS = min(max(2*p.stuckMS, minStuckMS), maxStuckMS)
 		p.stuckUntilMS = uint64(tx.NowMS) + p.stuckMS
 		return false, tx.stepRead(len(raw))

@@ -85,7 +85,7 @@ type dumper struct {
 // exceeds the budget.
 func (tx *Tx) dumpStream(h *Head) (*rdb.Stream, error) {
 	d := tx.newDumper(h, tx.dumpBudget(h.Name))
-	if d.out.Policy == nil && h.policy != nil && h.hasGaps() { // so that RESTORE notes them too
+	if d.out.Policy == nil && h.countsLags() && h.compaction.field == "" && h.hasGaps() { // so that RESTORE notes them too
 		d.out.Policy = new(ruleSet).append(nil)
 	}
 	if err := d.chunks(); err != nil {

@@ -15,8 +15,10 @@ const (
 	lagsRecords = 50_000
 )
 
-// countsLags reports whether h deletes entries by itself, or has done so; see noteGaps.
-func (h *Head) countsLags() bool { return h.policy != nil || h.compaction.field != "" }
+// countsLags reports whether h deletes entries by itself, or has done so; see noteGaps. The source of a mirror may have done so.
+func (h *Head) countsLags() bool {
+	return h.policy != nil || h.compaction.field != "" || h.Origin.Epoch != 0
+}
 
 // hasGaps reports whether an entry was deleted behind the first one.
 func (h *Head) hasGaps() bool { return h.tombstoneFrom(h.First) }

@@ -63,6 +63,18 @@ func (tx *Tx) fullFor(h *Head, a *addArgs) (*resp.Value, error) {
 	return refusal, nil
 }
 
+// takesOwn is mayAppend for the entry of a duty, which may make its own room. words is called only if h is full.
+func (tx *Tx) takesOwn(h *Head, words func() ([][]byte, error)) (bool, error) {
+	if ok := tx.mayAppend(h); ok || tx.noSpace || h.Last == MaxID || h.expired(tx.NowMS) || !h.fullWith(0) {
+		return ok, nil
+	}
+	entry, err := words()
+	if err != nil {
+		return false, err
+	}
+	return tx.makesRoom(h, &write{entries: [][][]byte{entry}})
+}
+
 // write is what a command is about to do to a full stream.
 type write struct {
 	entries [][][]byte // the words of each new entry

@@ -124,6 +124,22 @@ func TestScheduledEntryReplacesOneInFullStream(t *testing.T) {
 	r.check(t)
 }
 
+func TestLettersAndFullStreams(t *testing.T) {
+	r := fullQueue(t, "XGROUP CFGSET q g MAX-DELIVERIES 1 DEAD-LETTER {q}dead")
+	r.do("XADD {q}dead 1-0 k 0 v " + valueOf(5000))
+	r.do("XCFGSET {q}dead COMPACT k FULL-BYTES 1kb")
+	r.settle(0)
+	r.do("XNACK q g FATAL IDS 2 1-0 2-0") // the first letter replaces the large entry
+	r.settle(0)
+	r.expect("XLEN {q}dead", ":2")
+	r.do("XDEL q 2-0")
+	if got := r.show("XREPLAY {q}dead q READD IDS 2 1000000-0 1000000-1"); !strings.HasPrefix(got, "-FULL") {
+		t.Errorf("an XREPLAY that adds an entry answers %s", got)
+	}
+	r.expect("XREPLAY {q}dead q READD IDS 1 1000000-0", "[:1]")
+	r.check(t)
+}
+
 // TestRoomFollowsTheTrim runs each XADD on a full stream and on a copy without a limit. All entries have one size, so the
 // full stream must take it exactly if the copy does not grow.
 func TestRoomFollowsTheTrim(t *testing.T) {

@@ -341,20 +341,16 @@ func promote(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 	return tx.spent - before, nextMS, err
 }
 
-// mayPromote reports whether h takes a scheduled entry now. A full stream does if the entry makes its own room.
+// mayPromote reports whether h takes a scheduled entry now.
 func (tx *Tx) mayPromote(h *Head, ticket ID, record []byte) (bool, error) {
-	if ok := tx.mayAppend(h); ok || tx.noSpace || h.Last == MaxID || !h.fullWith(0) {
-		return ok, nil
-	}
-	s, err := decodeScheduled(record)
-	if err != nil {
-		return false, err
-	}
-	words, err := entryWords(s.entry)
-	if err != nil {
-		return false, err
-	}
-	return tx.makesRoom(h, &write{entries: [][][]byte{s.withTime(words, int64(ticket.MS))}})
+	return tx.takesOwn(h, func() ([][]byte, error) {
+		s, err := decodeScheduled(record)
+		if err != nil {
+			return nil, err
+		}
+		words, err := entryWords(s.entry)
+		return s.withTime(words, int64(ticket.MS)), err
+	})
 }
 
 // withTime returns the words with which s is added for the time atMS. words are those of its entry.

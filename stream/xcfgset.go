@@ -2,7 +2,6 @@ package stream
 
 import (
 	"millrace/command"
-	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -85,9 +84,9 @@ func runXCfgSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	// A program may repeat its COMPACT while compaction waits, and a mirror copies the settings of its source.
+	// A program may repeat its COMPACT while compaction waits.
 	repeated := tx.compactionWaits(h) && !change.hasRefs && change.compact != nil && *change.compact == h.compaction.field
-	if change.compactsUnacked(h) && !repeated && (!tx.mirroring || tx.Level < level.Three) {
+	if change.compactsUnacked(h) && !repeated {
 		return errCompactAcked, nil
 	}
 	if err := tx.changePolicy(h, &change); err != nil {

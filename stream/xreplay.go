@@ -77,7 +77,7 @@ func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	h, refusal, err := tx.stream(argv[2])
 	if h != nil && readd {
-		refusal, err = tx.admits(h)
+		refusal, err = tx.admitsLetters(h, dead, ids)
 	}
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
@@ -105,6 +105,35 @@ func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
 		answers[i] = resp.Int(answer)
 	}
 	return resp.Array(answers...), tx.discardTwins(h, &added)
+}
+
+// admitsLetters is Tx.admits for XREPLAY with READD. A full stream refuses the command only for the entries that it would add anew.
+func (tx *Tx) admitsLetters(h, dead *Head, ids []ID) (*resp.Value, error) {
+	refusal, err := tx.admits(h)
+	if err != nil || refusal == nil || h.Fence != 0 || tx.Level < level.Three {
+		return refusal, err
+	}
+	var w write
+	for _, id := range ids {
+		l, ok, err := tx.letter(dead, id)
+		if err != nil {
+			return nil, err
+		}
+		if !ok || !bytes.Equal(l.stream, h.Name) || h.compaction.field != "" {
+			continue
+		}
+		there, err := tx.hasEntryOf(h, &l)
+		if err != nil {
+			return nil, err
+		}
+		if !there {
+			w.entries = append(w.entries, l.words)
+		}
+	}
+	if ok, err := tx.makesRoom(h, &w); ok || err != nil {
+		return nil, err
+	}
+	return refusal, nil
 }
 
 // letter returns the entry id of the stream dead, which may be nil, and reports whether it is a dead letter.

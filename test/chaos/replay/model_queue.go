@@ -260,12 +260,15 @@ func (s *stream) schedule(l later) resp.Value {
 	return resp.BulkString("@" + l.ticket.String())
 }
 
-// setSchedule is XSCHED SET key name EVERY ms UNTIL ms * field value …. The period is always the same.
+// setSchedule is XSCHED SET key name EVERY ms UNTIL ms * field value …. The period and the fields are always the same.
 func (m *Model) setSchedule(s *stream, words []string) resp.Value {
+	l := later{name: words[2], everyMS: number(words[4]), untilMS: number(words[6]), fields: words[8:]}
 	if refusal := s.refuses(nil); refusal != nil {
+		if i := slices.IndexFunc(s.later, func(o later) bool { return o.name == l.name && o.untilMS == l.untilMS }); i >= 0 {
+			return resp.Int(int64(s.later[i].ticket.MS)) // a repeat passes the fence
+		}
 		return *refusal
 	}
-	l := later{name: words[2], everyMS: number(words[4]), untilMS: number(words[6]), fields: words[8:]}
 	dueMS := m.NowMS + l.everyMS
 	if i := slices.IndexFunc(s.later, func(o later) bool { return o.name == l.name }); i >= 0 && int64(s.later[i].ticket.MS) <= l.untilMS {
 		dueMS = int64(s.later[i].ticket.MS)
