@@ -1,29 +1,34 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"millrace/test/bench"
 )
 
 func benchCommand() *cobra.Command {
 	var (
-		o    operator
-		cfg  bench.Config
-		mode string
+		o        operator
+		cfg      bench.Config
+		mode     string
+		password string
 	)
 	const short = "Put load on a Millrace or Redis server and print rates and latencies"
 	cmd := o.endless(o.command("bench", short, noArgs, func(ctx context.Context, cmd *cobra.Command, _ []string) error {
-		cfg.Mode = bench.Mode(mode)
+		cfg.Mode, o.password = bench.Mode(mode), cmp.Or(password, o.password)
 		return o.runBench(ctx, cmd.OutOrStdout(), cfg)
 	}))
 	f := cmd.Flags()
-	f.Lookup("addr").Usage = "client `addresses` with commas; the connections are spread over them"
+	addr := f.Lookup("addr")
+	addr.Usage, addr.Value = "client `addresses`, with commas or in several flags; the connections are spread over them", &joined{Value: addr.Value}
+	f.StringVar(&password, "password", "", "`password` of --user, in place of --password-file; other users of this machine can read it")
 	f.StringVar(&mode, "mode", string(bench.ModeXAdd), "kind of load: xadd, read, group or latency")
 	f.BoolVar(&cfg.ClusterAware, "cluster-aware", false, "send the commands on a stream to the node that leads its shard")
 	f.IntVar(&cfg.Clients, "clients", 50, "`number` of connections")
@@ -38,6 +43,17 @@ func benchCommand() *cobra.Command {
 	f.BoolVar(&cfg.Remove, "remove", true, "delete the streams at the end")
 	f.StringVar(&cfg.FsyncDir, "fsync-dir", "", "also measure a bare fsync in this `directory`")
 	return cmd
+}
+
+// joined is a flag of text that may be given several times. It joins the values with commas.
+type joined struct {
+	pflag.Value
+	given []string
+}
+
+func (j *joined) Set(value string) error {
+	j.given = append(j.given, value)
+	return j.Value.Set(strings.Join(j.given, ","))
 }
 
 // runBench runs cfg against the servers of o, and prints the report.

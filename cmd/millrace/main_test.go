@@ -167,7 +167,7 @@ func TestStatus(t *testing.T) {
 	if code, _, stderr := execute(t, "status", "--ready", "--addr", client); code != 10 || !strings.Contains(stderr, "not today") {
 		t.Errorf("code %d, %s", code, stderr)
 	}
-	if code, _, stderr := execute(t, "status", "--addr", strings.TrimPrefix(addr, "http://")); code != 10 || !strings.Contains(stderr, "wants the address for clients") {
+	if code, _, stderr := execute(t, "status", "--addr", strings.TrimPrefix(addr, "http://")); code != 0 {
 		t.Errorf("code %d, %s", code, stderr)
 	}
 	if code, out, _ := execute(t, "status", "--wait", "--timeout", "3s", "--addr", statusServer(t, func() (int, admin.Status) { return 200, ill })); code != 10 || !strings.Contains(out, "NOT healthy") {

@@ -39,7 +39,7 @@ func (o *operator) flags(fs *pflag.FlagSet) {
 	fs.String("context", "", "`name` of saved flags; see millrace context")
 	fs.StringVar(&o.user, "user", "default", "`name` of a user who may do this")
 	fs.String("password-file", "", "`file` with the password of --user; without it, "+passwordEnv+" or REDISCLI_AUTH has the password")
-	fs.StringVarP(&o.output, "output", "o", "table", "output `format`: table, wide (nothing is shortened), json, jsonl or yaml")
+	fs.StringVarP(&o.output, "output", "o", "table", "output `format`: table (or text), wide (nothing is shortened), json, jsonl or yaml")
 	fs.DurationVar(&o.timeout, "timeout", time.Minute, "give up after this `time`; 0 means never")
 	fs.BoolVar(&o.yes, "yes", false, "do not ask before a step that cannot be undone")
 	o.secure.flags(fs)
@@ -130,6 +130,9 @@ func (o *operator) checkAddr() error {
 func (o *operator) load(fs *pflag.FlagSet) (err error) {
 	if err := fillFlags(fs); err != nil {
 		return err
+	}
+	if o.output == "text" {
+		o.output = "table"
 	}
 	if !slices.Contains([]string{"table", "wide", "json", "jsonl", "yaml"}, o.output) {
 		return usageError("--output: %q is not table, wide, json, jsonl or yaml", o.output)

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
+	"millrace/node"
 )
 
 // statusTimeout limits one request for the status. With --wait, status asks again every
@@ -64,7 +65,7 @@ func statusCommand() *cobra.Command {
 	}
 	o.watchFlag(cmd)
 	o.flags(cmd.Flags())
-	cmd.Flags().Lookup("addr").Usage = "client `address` of any node, or the URL of its HTTP pages"
+	cmd.Flags().Lookup("addr").Usage = "client `address` of any node, its HTTP address, or the URL of its HTTP pages"
 	cmd.Flags().String("token-file", "", "`file` with the token in the node's --http-token-file, for HTTP")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the cluster is healthy")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only check that the node serves clients; prints nothing if it does")
@@ -78,13 +79,19 @@ type statusSource interface {
 	ready(ctx context.Context) error
 }
 
-// statusSource returns the node at --addr: its HTTP pages if that is a URL, and otherwise its client port.
+// statusSource returns the node at --addr: its HTTP pages if that is a URL, and otherwise the kind of port that answers.
 func (o *operator) statusSource(fs *pflag.FlagSet) (statusSource, error) {
 	if err := o.load(fs); err != nil {
 		return nil, err
 	}
 	if !strings.HasPrefix(o.addr, "http://") && !strings.HasPrefix(o.addr, "https://") {
-		return clientDoor{o}, o.checkAddr()
+		if err := o.checkAddr(); err != nil {
+			return nil, err
+		}
+		if fs.Changed("addr") {
+			return eitherPort{o, fs, o.addr}, nil
+		}
+		return eitherPort{o, fs, node.DefaultConfig().HTTPAddr}, nil
 	}
 	pages, err := newHTTPClient(o.addr, &o.secure)
 	if err != nil {
