@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"millrace/admin"
 )
@@ -73,7 +72,7 @@ func listenHTTP(cfg Config, conns int, src httpSource, reg *prometheus.Registry)
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(src.Status(ctx)) // fails only if the client is gone
 	}))
-	mux.HandleFunc("GET /metrics", door.guard(infoCommand, promhttp.HandlerFor(reg, promhttp.HandlerOpts{EnableOpenMetrics: true, MaxRequestsInFlight: maxScrapes}).ServeHTTP))
+	mux.HandleFunc("GET /metrics", door.guard(infoCommand, metricsPage(reg)))
 	if cfg.Pprof {
 		// The page cmdline is left out: the arguments of the process may have a password.
 		mux.HandleFunc("/debug/pprof/", door.guard(adminCommand, pprof.Index))

@@ -25,7 +25,7 @@ func (n *Node) registerMetrics() {
 	n.metrics.MustRegister(
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), n.stages.calls, n.stages.bytes,
 		collector(func(s scrape) {
-			for _, part := range []func(scrape){n.nodeMetrics, n.routerMetrics, n.stages.collect, n.shardMetrics, n.diskMetrics, n.peerMetrics, n.queueMetrics, n.mirrorMetrics, n.archiveMetrics} {
+			for _, part := range []func(scrape){n.nodeMetrics, n.routerMetrics, n.stages.collect, n.shardMetrics, n.diskMetrics, n.peerMetrics, n.queueMetrics, n.mirrorMetrics, n.archiveMetrics, n.summedAliases} {
 				part(s)
 			}
 			tables := n.census.Tables()

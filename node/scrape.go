@@ -45,11 +45,16 @@ func (s scrape) desc(name, help string) *prometheus.Desc {
 }
 
 func (s scrape) gauge(name string, v float64, help string) {
-	s.out <- prometheus.MustNewConstMetric(s.desc(name, help), prometheus.GaugeValue, v, s.values...)
+	s.add(name, prometheus.GaugeValue, v, help)
 }
 
 func (s scrape) counter(name string, v float64, help string) {
-	s.out <- prometheus.MustNewConstMetric(s.desc(name, help), prometheus.CounterValue, v, s.values...)
+	s.add(name, prometheus.CounterValue, v, help)
+}
+
+func (s scrape) add(name string, kind prometheus.ValueType, v float64, help string) {
+	s.out <- prometheus.MustNewConstMetric(s.desc(name, help), kind, v, s.values...)
+	s.addAliases(name, kind, v)
 }
 
 const (
