@@ -50,6 +50,7 @@ func TestMetrics(t *testing.T) {
 	r.archive.note(1, 0)
 	families := scraped(t, r.Node)
 	t.Run("names", func(t *testing.T) { testNames(t, families) })
+	t.Run("released", func(t *testing.T) { testReleasedMetrics(t, families) })
 	t.Run("page", func(t *testing.T) { testMetricsPage(t, families) })
 	problems, err := promlint.NewWithMetricFamilies(families).Lint()
 	if err != nil {

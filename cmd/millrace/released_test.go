@@ -1,0 +1,61 @@
+package main
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/top"
+	"millrace/migrate"
+	"millrace/node"
+	"millrace/test/bench"
+	"millrace/test/released"
+)
+
+// The flags of the server are also its settings in a file and in the environment.
+func TestReleasedFlags(t *testing.T) {
+	var today []string
+	var visit func(cmd *cobra.Command, path string)
+	visit = func(cmd *cobra.Command, path string) {
+		cmd.InitDefaultHelpFlag() // so that a command without flags has a line
+		cmd.InitDefaultVersionFlag()
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			kind := " value"
+			if f.NoOptDefVal != "" {
+				kind = " switch"
+			}
+			if today = append(today, path+" --"+f.Name+kind); f.Shorthand != "" {
+				today = append(today, path+" -"+f.Shorthand+kind)
+			}
+		})
+		for _, sub := range cmd.Commands() {
+			for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
+				visit(sub, strings.TrimPrefix(path+" "+name, "millrace "))
+			}
+		}
+	}
+	visit(rootCommand(), "millrace")
+	released.Check(t, "flag", today)
+}
+
+// outputs has the types that subcommands print with -o json, that MILLRACE and /status answer, and of addresses.json. A list stands as its row.
+var outputs = map[string]any{
+	"status": admin.Status{}, "bench": bench.Report{}, "doctor-data": node.Checkup{}, "survey": node.Survey{}, "plan": node.RecoveryPlan{}, "addresses": node.Addresses{},
+	"stream": admin.Stream{}, "stream-info": admin.StreamInfo{}, "group": admin.Group{}, "group-info": admin.GroupInfo{}, "entry": admin.Entry{},
+	"pending": admin.Pending{}, "consumer": admin.Consumer{}, "client": admin.Client{}, "slowlog": admin.Slow{}, "setting": admin.Setting{}, "user": admin.User{},
+	"events": admin.Events{}, "history": admin.History{}, "digest": admin.Digest{}, "mirror": admin.Mirror{}, "cluster": node.Cluster{}, "upgrade": node.Upgrade{},
+	"secrets": node.NodeSecrets{}, "top": top.Sample{}, "outcome": outcome{}, "doctor": finding{}, "context": contextRow{}, "bundle": bundle{}, "backup": backupRow{},
+	"count": migrate.Count{}, "version": versionReport{}, "rotate": nodeStep{},
+}
+
+func TestReleasedJSON(t *testing.T) {
+	var today []string
+	for name, v := range outputs {
+		today = append(today, released.Fields(name+" ", reflect.TypeOf(v))...)
+	}
+	released.Check(t, "json", today)
+}

@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# apidiff.sh VERSION RELEASE compares the exported Go names of the commit RELEASE with those of the working tree, with that
+# version of apidiff. It fails if a program for RELEASE could stop compiling. test/ and internal/ have no such promise.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+version=$1 release=$2
+
+if ! git cat-file -e "$release^{commit}" 2>/dev/null; then
+  echo "!!! THE COMMIT $release IS NOT IN THIS CLONE: the Go API was NOT compared. Run git fetch --unshallow !!!" >&2
+  exit 0
+fi
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+mkdir "$work/tree"
+git archive "$release" | tar -x -C "$work/tree"
+GOBIN=$work go install "golang.org/x/exp/cmd/apidiff@$version"
+
+export GOFLAGS="${GOFLAGS:-$(go env GOFLAGS)} -buildvcs=false"
+(cd "$work/tree" && "$work/apidiff" -m -w "$work/release" millrace)
+# apidiff exits with 0 whatever it finds, and names each package that it leaves out.
+"$work/apidiff" -m -incompatible "$work/release" millrace >"$work/changes" 2>"$work/log" || { cat "$work/log" >&2; exit 1; }
+if grep -vE '^- (\./test/|package millrace/test/)' "$work/changes"; then
+  echo "these changes break programs for $release: keep the old names beside the new ones" >&2
+  exit 1
+fi
+echo "the Go API is compatible with $release"
