@@ -73,7 +73,9 @@ func (im *Import) loadSnapshot(file []byte, from checkpoint, save func(checkpoin
 	rest, err = rdb.ReadFile(file, from.Place, func(k *rdb.Key) error {
 		next.to = k.End
 		if im.Match.has(string(k.Name)) {
-			im.replay.firstUse(string(k.Name))
+			if k.Database == im.database {
+				im.replay.firstUse(string(k.Name))
+			}
 			next.keys = append(next.keys, k)
 			next.bytes += k.Memory + len(k.String)
 		}
@@ -113,7 +115,11 @@ func (l *loader) check(file []byte, from rdb.Checked) error {
 
 // run loads the keys of a task. Tasks end in any order, so it is counted only when all before it have ended too.
 func (l *loader) run(t *task) error {
-	if err := l.load(&t.counts, t.keys...); err != nil {
+	keys, err := l.ownKeys(&t.counts, t.keys)
+	if err == nil {
+		err = l.load(&t.counts, keys...)
+	}
+	if err != nil {
 		return err
 	}
 	t.keys = nil
@@ -149,11 +155,11 @@ func (im *Import) load(t *Tally, keys ...*rdb.Key) error {
 		key := string(k.Name)
 		k.ExpireAtMS = im.replay.postponed(k.ExpireAtMS)
 		switch {
-		case k.Database != 0:
-			err = im.leaveOut(t, "keys in other databases than 0", key)
 		case k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli():
 			t.Add("keys that have expired", key)
 			err = im.dropReplaced(key)
+		case k.Damage != nil:
+			err = im.leaveOutDamaged(t, key, k.Damage)
 		case k.Skipped != "":
 			err = im.leaveOut(t, "keys of the type "+k.Skipped, key)
 			if err == nil {

@@ -61,14 +61,8 @@ func (im *Import) splitByKeys(source Redis) (parts []*Import, fromMillrace bool,
 
 func (im *Import) scan(fromMillrace bool) error {
 	c := &comparer{Import: im, depth: exact, excuse: true, fromMillrace: fromMillrace}
-	databases, _ := c.source.info("keyspace") // a managed server may refuse it
-	for db := range databases {
-		if db == "db0" {
-			continue
-		}
-		if err := c.leaveOut(&c.Tally, "other databases than 0", db); err != nil {
-			return err
-		}
+	if err := c.leaveOutDatabases(); err != nil {
+		return err
 	}
 	err := c.source.eachKey(c.Match, oncePerKey(func(key string) error {
 		c.Progress("copying %v", admin.Text(key))
