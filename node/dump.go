@@ -40,6 +40,9 @@ func Dump(dir string, w io.Writer, o DumpOptions) error {
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
+	if err := refuseLevelOne(dir); err != nil {
+		return err
+	}
 	lock, err := lockDir(dir)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"millrace/internal/durable"
+	"millrace/internal/legacy"
 	"millrace/internal/level"
 	"millrace/placement"
 	"millrace/raftlog/disk"
@@ -27,6 +28,9 @@ var (
 	ErrForeign = errors.New("the data directory is not Millrace's")
 	// ErrIdentity means that the directory is a node's, but its identity is lost or damaged.
 	ErrIdentity = fmt.Errorf("the data directory does not say whose it is: %w", disk.ErrCorrupt)
+	// errLevelOne means that the directory is intact, but of the one level that no upgrade leads on from.
+	errLevelOne = fmt.Errorf("%w: the data directory is at level 1, which this version imports but does not serve: stop all nodes of the cluster, "+
+		"start a new cluster on empty directories, and run millrace import --from dir:PATH[,PATH...] with the old ones", level.ErrMisfit)
 )
 
 // identity names a node and its cluster. The node ID is made with the data directory and
@@ -88,6 +92,8 @@ func parseIdentity(path string, b []byte) (identity, error) {
 	}
 	id := r.identity
 	switch {
+	case legacy.IsIdentity(b):
+		return identity{}, fmt.Errorf("%s: %w", filepath.Dir(path), errLevelOne)
 	case r.Sum != "" && r.Sum != id.sum():
 		return identity{}, fmt.Errorf("%s: %w: its sum is %.20q, but the sum of its content is %q", path, ErrIdentity, r.Sum, id.sum())
 	case id.Format > level.Served.Max:
@@ -116,7 +122,7 @@ func prepareDir(dir string) error {
 	for _, f := range files {
 		switch f.Name() {
 		case identityFile:
-			return nil
+			return refuseLevelOne(dir)
 		case restoreFile:
 			return fmt.Errorf("%s: %w: a restore has not ended: run millrace backup restore again", dir, ErrIdentity)
 		case raftlogDir, stateDir:
@@ -129,6 +135,14 @@ func prepareDir(dir string) error {
 	}
 	if foreign != "" {
 		return fmt.Errorf("%s: %w: it holds %s, and no %s", dir, ErrForeign, foreign, identityFile)
+	}
+	return nil
+}
+
+// refuseLevelOne returns errLevelOne for a directory of level 1. It comes before the lock, which may be a new file.
+func refuseLevelOne(dir string) error {
+	if _, err := readIdentity(dir); errors.Is(err, errLevelOne) {
+		return err
 	}
 	return nil
 }
