@@ -50,7 +50,7 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 		return cmp.Or(i.printCounts(cmd.OutOrStdout(), counts), err, leftOut(counts))
 	}))
 	fs := cmd.Flags()
-	fs.StringVar(&i.from, "from", "", "the `source`: redis[s]://[USER@]HOST:PORT[/DATABASE] of a server or of any node of a Redis Cluster; for import also rdb:FILE, or aof:FILE or DIRECTORY")
+	fs.StringVar(&i.from, "from", "", "the `source`: redis[s]://[USER@]HOST:PORT[/DATABASE] of a server or of any node of a Redis Cluster; for import also rdb:FILE, or aof:FILE or DIRECTORY; for import and verify also dir:PATH[,PATH...], the data directories of a stopped cluster of level 1")
 	fs.String("from-password-file", "", "`file` with the password for the source")
 	fs.StringVar(&i.source.secure.cacert, "from-cacert", "", "PEM `file` with the authorities of a source with TLS")
 	fs.StringVar(&i.source.secure.cert, "from-cert", "", "PEM `file` with the certificate to show to it")
@@ -124,6 +124,10 @@ func importCommand() *cobra.Command {
 		switch files := kind == "rdb" || kind == "aof"; {
 		case follow && (files || scan || i.spool == ""):
 			return usageError("--follow needs a server in --from and a directory in --spool, and excludes --scan")
+		case strings.HasPrefix(i.from, fromDirs) && (follow || scan):
+			return usageError("--follow and --scan need a server in --from")
+		case strings.HasPrefix(i.from, fromDirs):
+			return i.withDirs(cmd, im.Load)
 		case files:
 			return im.Files(path, kind == "aof")
 		case scan:
@@ -150,6 +154,9 @@ func importCommand() *cobra.Command {
 func importVerifyCommand() *cobra.Command {
 	var i importer
 	return i.verb("verify", "Compare the values, groups and pending entries of the source and the cluster; exit code 12 if it differs", func(cmd *cobra.Command, im *migrate.Import) error {
+		if strings.HasPrefix(i.from, fromDirs) {
+			return i.withDirs(cmd, im.VerifyValues)
+		}
 		return i.withSource(cmd, im.Verify)
 	})
 }

@@ -78,6 +78,11 @@ var rules = []rule{
 		why:    "it only reads the facts that the go command wrote into the binary",
 	},
 	{
+		pkg:    "millrace/internal/legacy",
+		forbid: []string{"millrace/node/…", "millrace/router", "millrace/placement", "millrace/migrate", "millrace/admin", "net"},
+		why:    "it turns the files of a stopped cluster into keys, and talks to nobody",
+	},
+	{
 		pkg:    "millrace/resp",
 		forbid: []string{"millrace/…"},
 		why:    "the protocol knows no command",

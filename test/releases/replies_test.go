@@ -1,0 +1,134 @@
+package releases
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"millrace/admin"
+	"millrace/resp"
+	"millrace/test/cluster"
+)
+
+func TestMain(m *testing.M) { os.Exit(cluster.RunMain(m)) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// connect returns a connection that speaks RESP3, in which the replies of XINFO are maps.
+func connect(t *testing.T, n *cluster.Node) *admin.Conn {
+	t.Helper()
+	nc, err := net.Dial("tcp", n.Addr.Client)
+	must(t, err)
+	c := admin.NewConn(t.Context(), nc, 0)
+	t.Cleanup(c.Close)
+	do(t, c, "HELLO", "3")
+	return c
+}
+
+// do runs a command that must succeed. It waits for a shard that has no leader yet.
+func do(t *testing.T, c *admin.Conn, words ...string) resp.Value {
+	t.Helper()
+	for deadline := time.Now().Add(cluster.HealthyTimeout); ; time.Sleep(50 * time.Millisecond) {
+		v, err := c.Do(words...)
+		if err == nil {
+			return v
+		}
+		if !admin.Refused(err, "CLUSTERDOWN", "TRYAGAIN", "LOADING") || time.Now().After(deadline) {
+			t.Fatalf("%.200s: %v", strings.Join(words, " "), err)
+		}
+	}
+}
+
+// exchange is a command, and the reply of a release.
+type exchange struct {
+	Command []string `json:"command"`
+	Reply   any      `json:"reply"`
+	// Until is the time from which the reply may be another one, because a scheduled entry is due. Zero means never.
+	Until time.Time `json:"until,omitzero"`
+}
+
+// volatile are the fields that depend on the present time or on the layout of the data.
+var volatile = []string{"radix-tree-keys", "radix-tree-nodes", "pids-tracked", "iids-tracked"}
+
+// plain converts a reply to the types of JSON. A long string becomes its hash.
+func plain(v resp.Value) any {
+	switch {
+	case v.Kind == resp.KindMap:
+		fields := map[string]any{}
+		for pair := range slices.Chunk(v.Elems, 2) {
+			if name := string(pair[0].Str); !slices.Contains(volatile, name) {
+				fields[name] = plain(pair[1])
+			}
+		}
+		return fields
+	case v.Kind == resp.KindArray, v.Kind == resp.KindSet:
+		elems := []any{}
+		for _, e := range v.Elems {
+			elems = append(elems, plain(e))
+		}
+		return elems
+	case v.IsNull():
+		return nil
+	case v.Kind == resp.KindDouble:
+		return fmt.Sprint(v.Float)
+	case len(v.Str) > 100:
+		return fmt.Sprintf("sha256:%x", sha256.Sum256(v.Str))
+	}
+	return strings.Trim(fmt.Sprintf("%+q", admin.Plain(v)), `"`)
+}
+
+// difference returns the place where got lacks something of want, or "". A later version may add fields to a map, and
+// may know a value that was null.
+func difference(want, got any) string {
+	switch want := want.(type) {
+	case map[string]any:
+		got, _ := got.(map[string]any)
+		for name, value := range want {
+			if d := difference(value, got[name]); d != "" {
+				return name + ": " + d
+			}
+		}
+	case []any:
+		elems, _ := got.([]any)
+		if len(elems) != len(want) {
+			return fmt.Sprintf("got %v, want %v", got, want)
+		}
+		for i := range want {
+			if d := difference(want[i], elems[i]); d != "" {
+				return fmt.Sprintf("%d: %s", i, d)
+			}
+		}
+	case string:
+		if got != want {
+			return fmt.Sprintf("got %v, want %v", got, want)
+		}
+	}
+	return ""
+}
+
+// compare sends the commands of a file to a node, and compares the replies with those of the release.
+func compare(t *testing.T, n *cluster.Node, file string) {
+	t.Helper()
+	b, err := os.ReadFile(file)
+	must(t, err)
+	var exchanges []exchange
+	must(t, json.Unmarshal(b, &exchanges))
+	c := connect(t, n)
+	for _, e := range exchanges {
+		got := plain(do(t, c, e.Command...))
+		if d := difference(e.Reply, got); d != "" && (e.Until.IsZero() || time.Now().Before(e.Until)) {
+			t.Errorf("%s: %s", strings.Join(e.Command, " "), d)
+		}
+	}
+}
