@@ -93,9 +93,9 @@ func (im *Import) VerifyValues(source Values) error {
 		}
 		im.Progress("comparing %v", admin.Text(key))
 		names[key] = true
-		verdict, err := im.compareValue(k)
+		v, err := im.compareValue(k)
 		if err == nil {
-			result.note(verdict, key, im.Replace)
+			result.note(v, key, im.Replace)
 		}
 		return keyError(key, err)
 	})
@@ -104,48 +104,49 @@ func (im *Import) VerifyValues(source Values) error {
 	}
 	err = im.eachTargetKey(func(key string) error {
 		if !names[key] {
-			result.note(extra, key, im.Replace)
+			result.note(verdict{extra, "delete it, or accept it with --replace"}, key, im.Replace)
 		}
 		return nil
 	})
-	if err == nil && result.differs {
-		err = ErrDiffers
-	}
-	return err
+	return cmp.Or(err, result.differs)
 }
 
+// mismatch is the error of a comparison that has found a difference. It names the part.
+type mismatch string
+
+func (m mismatch) Error() string { return string(m) + " not the same" }
+
 // compareValue returns the verdict on a key.
-func (im *Import) compareValue(k *rdb.Key) (string, error) {
+func (im *Import) compareValue(k *rdb.Key) (verdict, error) {
 	key := string(k.Name)
 	deadline, err := im.target.do("PEXPIRETIME", key)
-	switch {
-	case err != nil:
-	case deadline.Int == -2:
-		err = errNoValue
+	if err != nil {
+		return verdict{}, err
+	}
+	absent := deadline.Int == -2
+	switch expired := k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli()+ttlSlackMS; {
+	case expired && (absent || deadline.Int == k.ExpireAtMS):
+	case absent:
+		return verdict{missing, "only the source has it"}, nil
 	case max(deadline.Int, 0) != k.ExpireAtMS:
-		err = ErrDiffers
+		err = mismatch("its deadline is")
 	case k.Stream != nil:
-		err = cmp.Or(im.compareGroups(key, k.Stream), im.compareEntries(k))
+		if err = im.compareGroups(key, k.Stream); err == nil {
+			err = im.compareEntries(k)
+		}
 	default:
 		var v resp.Value
 		if v, err = im.target.do("GET", key); err == nil && !bytes.Equal(v.Str, k.String) {
-			err = ErrDiffers
+			err = mismatch("its value is")
 		}
 	}
-	switch expired := k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli()+ttlSlackMS; {
-	case err == nil, expired && (deadline.Int == -2 || deadline.Int == k.ExpireAtMS):
-		return equal, nil
-	case errors.Is(err, errNoValue):
-		return missing, nil
-	case errors.Is(err, ErrDiffers), admin.Refused(err, "WRONGTYPE", "NOGROUP"):
-		return different, nil
+	if _, differs := errors.AsType[mismatch](err); differs || admin.Refused(err, "WRONGTYPE") {
+		return verdict{different, err.Error()}, nil
 	}
-	return "", err
+	return verdict{kind: equal}, err
 }
 
-var errNoValue = errors.New("the cluster does not have the key")
-
-// compareGroups returns ErrDiffers unless the target's stream has the counters, groups and pending entries of s.
+// compareGroups returns a mismatch unless the target's stream has the counters, groups and pending entries of s.
 func (im *Import) compareGroups(key string, s *rdb.Stream) error {
 	replies, err := im.target.doAll([]string{"XINFO", "STREAM", key}, []string{"XINFO", "GROUPS", key})
 	if err != nil {
@@ -158,6 +159,9 @@ func (im *Import) compareGroups(key string, s *rdb.Stream) error {
 		g, row := s.Groups[i], rows[i]
 		same = field(row, "name") == string(g.Name) && field(row, "last-delivered-id") == g.Delivered.String() &&
 			field(row, "consumers") == strconv.Itoa(len(g.Consumers)) && field(row, "pending") == strconv.Itoa(len(g.Pending))
+		if !same {
+			break
+		}
 		rest := g.Pending
 		err := im.target.walkPending(key, string(g.Name), func(row []resp.Value) {
 			if same = same && len(rest) > 0; !same {
@@ -175,12 +179,12 @@ func (im *Import) compareGroups(key string, s *rdb.Stream) error {
 		}
 	}
 	if !same {
-		return ErrDiffers
+		return mismatch("its counters, groups or pending entries are")
 	}
 	return nil
 }
 
-// compareEntries returns ErrDiffers unless the target's stream has all entries of k.
+// compareEntries returns a mismatch unless the target's stream has all entries of k.
 func (im *Import) compareEntries(k *rdb.Key) error {
 	for c := range k.Chunks {
 		first, last := c.Entries[0].ID, c.Entries[len(c.Entries)-1].ID
@@ -191,7 +195,7 @@ func (im *Import) compareEntries(k *rdb.Key) error {
 		if !slices.EqualFunc(chunkOf(rows.Elems...).Entries, c.Entries, func(a, b rdb.Entry) bool {
 			return a.ID == b.ID && slices.EqualFunc(a.Words, b.Words, bytes.Equal)
 		}) {
-			return ErrDiffers
+			return mismatch("its entries are")
 		}
 	}
 	return nil

@@ -159,7 +159,10 @@ func TestMakeLevel1(t *testing.T) {
 func TestMakeLevel2(t *testing.T) {
 	c := startRelease(t, 1)
 	n := c.Nodes[0]
-	more := []string{"XSCHED LIST due:jobs", "ACL GETUSER reader", "CONFIG GET stream-policies", "XINFO GROUPS {q}jobs"}
+	more := []string{"XSCHED LIST due:jobs", "ACL GETUSER reader", "CONFIG GET stream-policies", "XINFO GROUPS {q}jobs POLICY"}
+	for _, key := range []string{"log:app", "retained", "aging", "ending", "fenced", "compacted", "due:jobs"} {
+		more = append(more, "XINFO STREAM "+key+" POLICY")
+	}
 	play(t, n, "before.txt")
 	play(t, n, "level2/before.txt")
 
