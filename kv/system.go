@@ -43,6 +43,7 @@ const (
 	SystemCleanup  = 'c' // package stream: groups with leftovers; see leftovers.go there
 	SystemPolicies = 'p' // package stream: the parameter stream-policies; see policyrules.go there
 	SystemMirrors  = 'm' // package stream: the mirrors; see mirror.go there
+	SystemFloors   = 'f' // package stream: the floors of fences; see fencefloor.go there
 	SystemAgenda   = 't' // package stream: the times at which streams have work to do; see agenda.go there
 	SystemExpiry   = 'x' // package stream: the deadlines of names, in order; see expiry.go there
 )

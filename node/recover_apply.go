@@ -172,7 +172,7 @@ func (o *offline) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool, lo
 			err = shard.Destroy(cfg)
 		case o.id.NodeID:
 			logger.Info("a shard goes on from this replica", "shard", id)
-			err = shard.Force(cfg, nil)
+			err = shard.Force(cfg, func(*pebble.Batch) error { return o.takeOver(m.Shard(id), m.Level) })
 		default:
 			logger.Info("a replica is removed: another survivor has as much of the shard, or more", "shard", id, "kept", plan.keeper(id))
 			err = shard.Forget(cfg)

@@ -8,13 +8,16 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/durable"
 	"millrace/internal/level"
+	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/shard"
+	"millrace/stream"
 )
 
 // restoreFile holds the identity while a restore is under way, and becomes identityFile at its end. It tells the
@@ -91,6 +94,11 @@ func (o *offline) restore(old *placement.Map, logger *slog.Logger, fill func(*pe
 	if err := fill(o.state.DB); err != nil {
 		return err
 	}
+	for i := range m.Shards {
+		if err := o.takeOver(&m.Shards[i], m.Level); err != nil {
+			return err
+		}
+	}
 	for _, s := range append([]placement.Shard{{ID: placement.MetaShard}}, m.Shards...) {
 		cfg, err := o.replica(m, s.ID, logger)
 		if err == nil {
@@ -101,6 +109,16 @@ func (o *offline) restore(old *placement.Map, logger *slog.Logger, fill func(*pe
 		}
 	}
 	return o.state.Flush()
+}
+
+// takeOver keeps the fences of a shard above those that its lost records have given out. It may be repeated.
+func (o *offline) takeOver(s *placement.Shard, active uint8) error {
+	b := o.state.NewIndexedBatch()
+	defer b.Close()
+	if err := stream.TakeOver(pebblekv.NewBatch(b), s.First, s.Last, time.Now().UnixMilli(), active); err != nil {
+		return fmt.Errorf("raise the fences of shard %d: %w", s.ID, err)
+	}
+	return b.Commit(pebble.NoSync)
 }
 
 // restoredMap returns a map in which one node has all shards. The node puts its addresses in when it starts.

@@ -158,7 +158,7 @@ func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64, endMS int64)
 	}
 	if p := h.policy; p != nil {
 		if n, ok := p.maxAgeMS.get(); ok {
-			p.ages.added(id, tx.NowMS, int64(n))
+			p.ages.added(id, tx.addedMS(id), int64(n))
 		}
 		return tx.appendSized(h, id, words, size)
 	}

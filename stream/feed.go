@@ -8,7 +8,8 @@ import (
 	"millrace/resp"
 )
 
-// A mirror reads both clusters with the two commands of this file. They answer JSON.
+// A mirror reads both clusters with the commands of this file and of feedcounts.go. They answer JSON. A source of
+// release 0.1 lacks the fields that are marked with FeedVersion.
 
 const (
 	// A page ends after feedEntries, or when it has feedBytes.
@@ -17,10 +18,17 @@ const (
 	feedGroups = 2000
 )
 
+// FeedVersion is the FeedHeads.Version of this release.
+const FeedVersion = 1
+
 // FeedHeads describes the streams between two cursors. Cursors are those of SCAN, and the same in each cluster.
 type FeedHeads struct {
 	Heads []FeedHead
 	Next  uint64
+
+	Version  int    // FeedVersion, or 0
+	Modified uint64 // the greatest number that the shard has given to a value; needs FeedVersion
+	Tagged   []byte `json:",omitempty"` // one of the streams between the cursors with the TagPrefix of the prefix; needs FeedVersion
 }
 
 // FeedHead describes a stream.
@@ -34,6 +42,9 @@ type FeedHead struct {
 	Scheduled     uint64 // entries that are not due yet
 	Groups        []FeedGroup
 	MoreGroups    bool `json:",omitempty"` // Groups has only the first ones
+
+	MaxDeleted ID     `json:",omitzero"`  // needs FeedVersion
+	Fence      uint64 `json:",omitempty"` // needs FeedVersion
 }
 
 // FeedGroup describes a group.
@@ -41,6 +52,9 @@ type FeedGroup struct {
 	Name      []byte
 	Delivered ID
 	Done      ID // all entries up to it are delivered, and none is pending
+
+	Read       *int64 `json:",omitempty"` // entries-read; nil: not known; needs FeedVersion
+	DeadLetter []byte `json:",omitempty"` // the stream for its dead letters; needs FeedVersion
 }
 
 // FeedEntries are some entries of a range.
@@ -81,15 +95,22 @@ func runHeads(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if !ok {
 		return errCursor, nil
 	}
+	sys, err := tx.system()
+	if err != nil {
+		return resp.Value{}, err
+	}
 	c, prefix := censusWalk{tx: tx}, string(argv[2])
-	page := FeedHeads{Next: SlotCursor(tx.lastSlot + 1)}
+	tag := TagPrefix(prefix)
+	page := FeedHeads{Next: SlotCursor(tx.lastSlot + 1), Version: FeedVersion, Modified: sys.modified}
 	last := endPlace // a page must not end between names of one place
 	return jsonValue(&page, tx.eachName(place(from), func(p place, name []byte) (bool, error) {
 		if c.work >= censusStep && p != last {
 			page.Next = uint64(p)
 			return false, nil
 		}
-		if last = p; !mirrorsName(prefix, name) {
+		last = p
+		wanted := mirrorsName(prefix, name)
+		if !wanted && (tag == "" || page.Tagged != nil || !mirrorsName(tag, name)) {
 			c.read(name)
 			return true, nil
 		}
@@ -97,10 +118,14 @@ func runHeads(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if err != nil || h == nil {
 			return true, err
 		}
+		if !wanted {
+			page.Tagged = h.Name
+			return true, nil
+		}
 		groups, err := c.feedGroups(h)
 		page.Heads = append(page.Heads, FeedHead{
 			Name: h.Name, Cursor: uint64(p), Number: h.Number, Origin: h.Origin, First: h.First, Last: h.Last, Length: h.Length, Added: h.Added,
-			Scheduled: h.sched.count, Groups: groups, MoreGroups: uint64(len(groups)) < h.GroupCount,
+			Scheduled: h.sched.count, Groups: groups, MoreGroups: uint64(len(groups)) < h.GroupCount, MaxDeleted: h.MaxDeleted, Fence: h.Fence,
 		})
 		return true, err
 	}))
@@ -110,9 +135,16 @@ func (c *censusWalk) feedGroups(h *Head) (rows []FeedGroup, err error) {
 	most := c.work + feedGroups
 	err = c.eachGroup(h, nil, func(g *group) (bool, error) {
 		row := FeedGroup{Name: g.name, Delivered: g.delivered, Done: g.delivered}
-		err := c.tx.eachPending(h, g, ID{}, g.delivered, func(id ID, _ pendingEntry) (bool, error) {
-			row.Done, _ = id.Pred() // no entry has the ID 0-0
-			return false, nil
+		if g.entriesRead != unknownRead {
+			row.Read = new(g.entriesRead)
+		}
+		if g.retry != nil {
+			row.DeadLetter = []byte(g.retry.deadLetter)
+		}
+		err := c.tx.eachPending(h, g, ID{}, g.delivered, func(id ID, _ pendingEntry) (_ bool, err error) {
+			before, _ := id.Pred() // no entry has the ID 0-0
+			row.Done, err = c.tx.lastUpTo(h, before)
+			return false, err
 		})
 		rows = append(rows, row)
 		return c.work < most, err

@@ -18,7 +18,7 @@ import (
 //	a: XADD s * f v                is refused when a goes on, whatever it knows
 //
 // The number of the fence is in the head of the stream. Everything that replaces or removes the value
-// does the same to its fence.
+// does the same to its fence. fencefloor.go keeps the numbers rising when another cluster takes over.
 
 // appendIf holds the conditions of an append.
 type appendIf struct {

@@ -129,6 +129,14 @@ const (
 	headVersionCopy = 5 // of a stream that a mirror has written
 )
 
+// knownHead reports whether a head of a type can have a version.
+func knownHead(t Type, version byte) bool {
+	if t == TypeStream {
+		return headVersion <= version && version <= headVersionCopy
+	}
+	return TypeString <= t && t <= TypeZSet && version == headVersion
+}
+
 // more reports whether h has something that only version 4 can store.
 func (h *Head) more() bool {
 	return h.Fence != 0 || h.AgendaMS != 0 || h.policy != nil || h.ends.count != 0 || h.sched.last != 0 || h.compaction != compaction{}
@@ -209,7 +217,7 @@ func decodeHead(name, b []byte) (*Head, error) {
 	r := recordReader{b: b}
 	h := &Head{Name: append([]byte(nil), name...), Type: Type(r.u8())}
 	v := r.u8()
-	if v != headVersion && (v != headVersionMore && v != headVersionCopy || h.Type != TypeStream) || h.Type < TypeStream || h.Type > TypeZSet {
+	if !knownHead(h.Type, v) {
 		return nil, fmt.Errorf("stream: head of %q has type %d, version %d: not known here", name, h.Type, v)
 	}
 	h.ExpireAtMS, h.Modified, h.Number = r.varint(), r.uvarint(), r.uvarint()
@@ -248,7 +256,7 @@ func (h *Head) dropGroups() { h.groups, h.allGroups, h.groupsCached = nil, nil, 
 func headLife(name, b []byte) (t Type, expireAtMS int64, err error) {
 	r := recordReader{b: b}
 	t, version, expireAtMS := Type(r.u8()), r.u8(), r.varint()
-	if r.bad || version != headVersion && version != headVersionMore {
+	if r.bad || !knownHead(t, version) {
 		return 0, 0, fmt.Errorf("stream: head of %q cannot be decoded", name)
 	}
 	return t, expireAtMS, nil

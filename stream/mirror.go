@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -22,6 +23,33 @@ type Mirror struct {
 	Cluster string `json:"cluster"` // its ID
 	State   string `json:"state"`
 	Epoch   uint64 `json:"epoch"` // the shard's time when the mirror was created
+	// Tagged says that the names which begin with "{" and Prefix are copies too: {q:jobs}:dead belongs to q:jobs.
+	Tagged bool `json:"tagged,omitempty"`
+	// BehindMS is the time since which the shard has not caught up, so that its next leader knows the lag. It is
+	// zero while the lag is small.
+	BehindMS int64 `json:"behind_ms,omitempty"`
+}
+
+// Prefixes returns the beginnings of the names of m.
+func (m Mirror) Prefixes() []string {
+	if m.Tagged {
+		return []string{m.Prefix, TagPrefix(m.Prefix)}
+	}
+	return []string{m.Prefix}
+}
+
+// TagPrefix returns the beginning of the names that have the slot of a name with a prefix, because it is their hash tag.
+// It is empty if the prefix needs no such names: it has a tag of its own, or it covers all names.
+func TagPrefix(prefix string) string {
+	if prefix == "" || strings.Contains(prefix, "{") {
+		return ""
+	}
+	return "{" + prefix
+}
+
+// Covers reports whether a name belongs to m.
+func (m Mirror) Covers(name []byte) bool {
+	return mirrorsName(m.Prefix, name) || m.Tagged && len(name) > 0 && name[0] == '{' && bytes.HasPrefix(name[1:], []byte(m.Prefix))
 }
 
 // The states of a mirror.
@@ -37,14 +65,17 @@ const Unmirrored = "unmirrored:"
 
 const maxMirrors, maxMirrorWord = 16, 1024
 
-// Origin tells of which stream another one is the copy. It is zero for a stream that no mirror has written.
+// Origin tells of which stream another one is the copy. It is zero for a stream that no mirror has written, and again once
+// its fence is above those of the original; see nextFence.
 type Origin struct {
 	Epoch  uint64 // of the mirror
 	Number uint64 // Head.Number at the source
 }
 
-// _MIRROR name state [prefix from cluster]: changes the state of a mirror. With all words it creates the mirror, or gives it other addresses.
-// It may be repeated.
+// _MIRROR name state [prefix from cluster [TAGGED]]: changes the state of a mirror. With the further words it creates the mirror, or gives it
+// other addresses. It may be repeated.
+//
+// _MIRROR name BEHIND ms: sets Mirror.BehindMS.
 var mirrorCmd = Command{
 	Command: command.Command{
 		Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
@@ -56,6 +87,14 @@ var mirrorCmd = Command{
 
 func runMirror(tx *Tx, argv [][]byte) (resp.Value, error) {
 	m := Mirror{Name: string(argv[1]), State: string(argv[2]), Epoch: uint64(max(tx.NowMS, 1))}
+	if tx.Level >= level.Three {
+		if len(argv) == 4 && command.IsWord(argv[2], "BEHIND") {
+			return tx.noteBehind(m.Name, argv[3])
+		}
+		if len(argv) == 7 && command.IsWord(argv[6], "TAGGED") {
+			argv, m.Tagged = argv[:6], TagPrefix(string(argv[3])) != ""
+		}
+	}
 	if len(argv) != 3 && len(argv) != 6 || !slices.Contains([]string{MirrorFollowing, MirrorPaused, MirrorPromoted, MirrorDropped}, m.State) ||
 		slices.ContainsFunc(argv, func(w []byte) bool { return len(w) > maxMirrorWord || !utf8.Valid(w) }) {
 		return command.ErrSyntax, nil
@@ -67,9 +106,32 @@ func runMirror(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Err("ERR " + err.Error()), nil
 	}
+	if i := tx.holdingMirror(m.Name); i >= 0 && !m.holds() && tx.Level >= level.Three {
+		err = raiseFloors(tx.batch, tx.firstSlot, tx.NowMS, tx.state.mirrors[i].Prefixes()...)
+	}
+	return resp.OK, firstError(err, tx.setMirrors(all))
+}
+
+func (tx *Tx) setMirrors(all []Mirror) error {
 	tx.state.mirrors = all
 	b, err := json.Marshal(all)
-	return resp.OK, firstError(err, tx.batch.Set(kv.SystemKey(tx.firstSlot, kv.SystemMirrors), b))
+	return firstError(err, tx.batch.Set(kv.SystemKey(tx.firstSlot, kv.SystemMirrors), b))
+}
+
+// holdingMirror returns the index of the mirror with a name, or -1 if there is none or it was promoted.
+func (tx *Tx) holdingMirror(name string) int {
+	return slices.IndexFunc(tx.state.mirrors, func(m Mirror) bool { return m.Name == name && m.holds() })
+}
+
+func (tx *Tx) noteBehind(name string, word []byte) (resp.Value, error) {
+	ms, ok := command.ParseInt(word)
+	i := tx.holdingMirror(name)
+	if !ok || ms < 0 || i < 0 {
+		return resp.Null(), nil
+	}
+	all := slices.Clone(tx.state.mirrors)
+	all[i].BehindMS = ms
+	return resp.OK, tx.setMirrors(all)
 }
 
 // withMirror returns all mirrors after a change. Without From, m only names a mirror and its new state.
@@ -94,15 +156,23 @@ func withMirror(all []Mirror, m Mirror) ([]Mirror, error) {
 	case old.Prefix != m.Prefix || old.Cluster != m.Cluster:
 		return nil, fmt.Errorf("mirror %q has another prefix or another source", m.Name)
 	default:
-		m.Epoch = old.Epoch
+		m.Epoch, m.Tagged, m.BehindMS = old.Epoch, old.Tagged, old.BehindMS
 	}
-	for _, o := range all {
-		if o.holds() && (strings.HasPrefix(o.Prefix, m.Prefix) || strings.HasPrefix(m.Prefix, o.Prefix)) {
+	for i, o := range all {
+		if !o.holds() {
+			continue
+		}
+		if overlap(o.Prefix, m.Prefix) {
 			return nil, fmt.Errorf("mirror %q has some of these names", o.Name)
 		}
+		// A prefix that an operator has given comes before one that is implied.
+		m.Tagged = m.Tagged && !overlap(TagPrefix(m.Prefix), o.Prefix)
+		all[i].Tagged = o.Tagged && !overlap(TagPrefix(o.Prefix), m.Prefix)
 	}
 	return append(all, m), nil
 }
+
+func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
 
 // holds reports whether m keeps clients from writing.
 func (m Mirror) holds() bool { return m.State == MirrorFollowing || m.State == MirrorPaused }
@@ -161,13 +231,40 @@ func runMirrored(tx *Tx, argv [][]byte) (resp.Value, error) {
 		tx.dirty(h)
 	}
 	tx.mirroring = true
-	return resp.OK, nil
+	if tx.Level >= level.Three {
+		err = tx.putOff(h)
+	}
+	return resp.OK, err
+}
+
+// putOff prepares h for entries of a mirror, to which the rules of h apply only after the promotion.
+func (tx *Tx) putOff(h *Head) error {
+	if p := h.policy; p != nil && len(p.ages.marks) > 2*ageParts { // no trim drops them meanwhile
+		ageMS, _ := p.maxAgeMS.get()
+		p.ages.keep(tx.NowMS - int64(ageMS))
+		tx.dirty(h)
+	}
+	if h.compaction.field == "" {
+		return nil
+	}
+	return tx.wake(h, tx.NowMS+mirroredPauseMS) // to compact the new entries then
+}
+
+// copying reports whether the call brings entries that a mirror must keep as they are, whatever rules their stream has here.
+func (tx *Tx) copying() bool { return tx.mirroring && tx.Level >= level.Three }
+
+// addedMS returns the time from which the age of a new entry counts. A copy is as old as its ID says, if that may be a time.
+func (tx *Tx) addedMS(id ID) int64 {
+	if tx.copying() && firstTimeMS <= id.MS && id.MS < uint64(tx.NowMS) {
+		return int64(id.MS)
+	}
+	return tx.NowMS
 }
 
 // mirrorOf returns the mirror that keeps clients from writing to a name, or nil. Only a write may call it.
 func (tx *Tx) mirrorOf(name []byte) *Mirror {
 	for i := range tx.state.mirrors {
-		if m := &tx.state.mirrors[i]; m.holds() && mirrorsName(m.Prefix, name) {
+		if m := &tx.state.mirrors[i]; m.holds() && m.Covers(name) {
 			return m
 		}
 	}

@@ -144,7 +144,7 @@ func printSystem(tag byte, value []byte) (string, error) {
 			return "", err
 		}
 		return fmt.Sprintf("names=%d expires=%d dueMS=%d cleanups=%d", s.names, s.deadlines.count, s.deadlines.firstMS, s.cleanups) + s.agenda.print(), nil
-	case tag == kv.SystemPolicies, tag == kv.SystemMirrors:
+	case tag == kv.SystemPolicies, tag == kv.SystemMirrors, tag == kv.SystemFloors:
 		return fmt.Sprintf("%q", value), nil
 	case tag != kv.SystemState:
 		return fmt.Sprintf("%x", value), nil // package shard knows its format

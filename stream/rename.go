@@ -98,9 +98,9 @@ func (tx *Tx) rename(from, to []byte, onlyNew bool) (refusal *resp.Value, done b
 }
 
 // refuseName returns the refusal of RENAME or COPY if the rule of stream-policies for name contradicts the settings of h, or nil.
-// A stream whose compaction waits already can take any name.
+// A stream whose compaction waits already can take any name, and so can the copy in a mirror.
 func (tx *Tx) refuseName(h *Head, name []byte) (*resp.Value, error) {
-	if tx.compactionWaits(h) {
+	if tx.compactionWaits(h) || tx.mirroring {
 		return nil, nil
 	}
 	return tx.refuseCompacted(name, h.compaction.field, h.policy)

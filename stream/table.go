@@ -146,6 +146,8 @@ var all = []*Command{
 	&mirrored,
 	&headsCmd,
 	&entriesCmd,
+	&cutsCmd,
+	&countsCmd,
 	&lastID,
 	&memory,
 	&modifiedCmd,

@@ -282,7 +282,7 @@ func (tx *Tx) add(h *Head, name []byte, a *addArgs, id ID) (*Head, error) {
 	err := tx.putEntry(h, id, a.words, a.size(), a.endMS)
 	switch c := &h.compaction; {
 	case err != nil || c.field == "":
-	case !tx.compactionWaits(h):
+	case !tx.compactionWaits(h) && !tx.copying():
 		err = tx.compact(h, id, appendEntry(nil, a.words))
 	case !c.walking || id.Less(c.walk):
 		c.walking, c.walk = true, id

@@ -72,7 +72,9 @@ func runXFence(tx *Tx, argv [][]byte) (resp.Value, error) {
 	case n == fenceNext && fence == math.MaxInt64:
 		return errFenceHighest, nil
 	case n == fenceNext:
-		n = int64(fence) + 1
+		if n, err = tx.nextFence(argv[1], h); err != nil {
+			return resp.Value{}, err
+		}
 	case uint64(n) < fence:
 		return *fenced(fence), nil
 	}
