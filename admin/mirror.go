@@ -8,11 +8,24 @@ type Mirror struct {
 	Prefix  string `json:"prefix"`
 	From    string `json:"from"`
 	Cluster string `json:"cluster"` // the ID of the source
-	State   string `json:"state"`   // following, paused or promoted; mixed if the shards disagree
+	State   string `json:"state"`   // following, stalled, paused or promoted; mixed if the shards disagree
 	// LagMS says that all writes which the source had acknowledged so long ago are here; -1: that is not known.
 	LagMS      int64  `json:"lag_ms"`
 	LagEntries uint64 `json:"lag_entries"` // that the last round found missing
 	Problem    string `json:"problem,omitempty"`
+	Tagged     bool   `json:"tagged,omitempty"`  // the names that begin with "{" and Prefix are copied too
+	Omitted    string `json:"omitted,omitempty"` // a stream that belongs to those of the mirror, and that no mirror copies
+}
+
+// Stalled is the state of a mirror that should follow, and has not been able to catch up for a while.
+const Stalled = "stalled"
+
+// Ordered returns the state that an operator has given to m.
+func (m Mirror) Ordered() string {
+	if m.State == Stalled {
+		return "following"
+	}
+	return m.State
 }
 
 // Mirrors returns the mirrors of the cluster, by name.

@@ -83,6 +83,12 @@ var (
 		"wait until it has its copy, and stop no other node before")
 	NodeUnreachable = kind("node-unreachable", Warning, "A node is down, or the network to it is.",
 		"start it, or take it out with millrace node decommission")
+	MirrorStalled = kind("mirror-stalled", Warning, "A mirror has not caught up for half a minute, because its source is silent or a stream cannot be copied.",
+		"millrace mirror list names the cause. If the source is lost, run millrace mirror promote")
+	MirrorBehind = kind("mirror-behind", Notice, "A mirror is more than a minute behind its source, so that a promotion would lose the writes since.",
+		"resume it if it is paused; otherwise millrace mirror list shows whether it catches up")
+	MirrorOmits = kind("mirror-omits", Notice, "A stream belongs to those of a mirror, as their dead letters or by its {tag}, and is not copied.",
+		"create a second mirror with a prefix of its name")
 	ArchiveBehind = kind("archive-behind", Notice, "The archive has stopped, so that newer moments cannot be restored.",
 		"start millrace backup archive again, and read its log. If it was ended for good, send MILLRACE BACKUP ARCHIVED 0 0")
 	FewReplicas = kind("few-replicas", Notice, "The cluster has fewer nodes than each shard should have replicas. "+

@@ -5,22 +5,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"millrace/admin"
+	"millrace/internal/level"
 	"millrace/resp"
 	"millrace/stream"
 )
 
-const (
-	// pagesInTurn bounds the pages of one stream in a round, so that a large stream does not hold the others up.
-	pagesInTurn = 16
-	// groupsAtOnce bounds the commands for groups in one call.
-	groupsAtOnce = 16
-)
+// pagesInTurn bounds the pages of one stream in a round, so that a large stream does not hold the others up.
+const pagesInTurn = 16
 
 // errBehind says that a stream has had its turn, and lacks further entries.
 var errBehind = errors.New("the copy is under way")
+
+// errGroups says that all but the groups of a stream is copied.
+var errGroups = errors.New("it has too many groups, so only its entries are copied")
 
 // copier brings one stream up to date.
 type copier struct {
@@ -29,36 +30,54 @@ type copier struct {
 	source Feed
 	name   string
 	epoch  uint64
+	sweep  sweep // goes on where the last round ended
 }
 
-// run copies entries, trims and groups. It returns errBehind if the stream needs another turn.
+// run copies entries, deletions, the fence and the groups. It returns errBehind if the stream needs another turn.
+// The stream here is no stray, see pair.stray.
 func (c *copier) run(ctx context.Context) (err error) {
 	switch {
 	case c.here.Number == 0: // the stream is new
 	case c.there.Number == 0 && c.here.Length == 0 && c.here.Scheduled > 0: // these entries come after a promotion
 		return nil
-	case c.here.Origin.Epoch != c.epoch: // clients have written it before this mirror began
-		return cmp.Or(c.rewind(ctx), errBehind)
-	case c.here.Origin.Number != c.there.Number || c.there.Last.Less(c.here.Last): // the source has deleted it, and may have made it anew
-		if err := c.write(ctx, 0, []string{"DEL", c.name}); err != nil || c.there.Number == 0 {
-			return err
-		}
-		c.here = stream.FeedHead{}
+	case c.here.Origin.Epoch != c.epoch, c.forgotten: // it has entries that the source may never have had
+		return cmp.Or(c.rewind(ctx, true), errBehind)
+	case c.there.Last.Less(c.here.Last): // XSETID has taken IDs back, or the source has lost entries
+		return cmp.Or(c.rewind(ctx, c.there.Added < c.here.Added), errBehind)
 	}
-	if err = c.copyEntries(ctx); err == nil || errors.Is(err, errBehind) {
-		err = cmp.Or(c.trim(ctx), c.copyGroups(ctx), err)
+	if err = c.copyEntries(ctx); err != nil && !errors.Is(err, errBehind) {
+		return err
 	}
-	return err
+	if err := cmp.Or(c.trim(ctx), c.copyFence(ctx)); err != nil {
+		return err
+	}
+	if err == nil {
+		err = c.deleteSurplus(ctx)
+	}
+	return cmp.Or(err, c.copyGroups(ctx, err == nil))
 }
 
-// write runs commands on the stream if it still has the last ID that c knows. See _MIRRORED for origin.
-func (c *copier) write(ctx context.Context, origin uint64, commands ...[]string) error {
-	guard := []string{"_MIRRORED", c.name, fmt.Sprint(c.epoch), c.here.Last.String(), fmt.Sprint(origin)}
-	replies, err := c.Write(ctx, c.name, append([][]string{guard}, commands...))
-	if err == nil && (len(replies) == 0 || replies[0].IsNull()) {
-		return errChanged
+// guard returns the command that lets a call write to a stream, if that still has the last ID of its head. See _MIRRORED for origin.
+func guard(name string, h *stream.FeedHead, epoch, origin uint64) []string {
+	return []string{"_MIRRORED", name, fmt.Sprint(epoch), h.Last.String(), fmt.Sprint(origin)}
+}
+
+// guarded runs commands that begin with a guard.
+func (t *Target) guarded(ctx context.Context, name string, commands [][]string) ([]resp.Value, error) {
+	replies, err := t.Write(ctx, name, commands)
+	if err = cmp.Or(err, refusalIn(replies)); err == nil && (len(replies) == 0 || replies[len(replies)-1].IsNull()) {
+		err = errChanged
 	}
-	return cmp.Or(err, refusalIn(replies))
+	return replies, err
+}
+
+// write runs commands on the stream if it still has the last ID that c knows, and notes its length afterwards.
+func (c *copier) write(ctx context.Context, origin uint64, commands ...[]string) error {
+	replies, err := c.guarded(ctx, c.name, slices.Concat([][]string{guard(c.name, &c.here, c.epoch, origin)}, commands, [][]string{{"XLEN", c.name}}))
+	if err == nil {
+		c.here.Length = uint64(replies[len(replies)-1].Int)
+	}
+	return err
 }
 
 func refusalIn(replies []resp.Value) error {
@@ -79,35 +98,57 @@ func appends(name string, entries []stream.FeedEntry) (commands [][]string) {
 	return commands
 }
 
-// copyEntries appends the entries after the last one here, and then makes the last ID and the count of added entries those of the source.
+// copyEntries appends the entries after the last one here, and then makes the counters those of the source.
 func (c *copier) copyEntries(ctx context.Context) error {
 	if c.here.Last != c.there.Last {
-		from, _ := c.here.Last.Succ() // the source has a greater ID
-		turns := pagesInTurn
-		for page, err := range c.source.pages(ctx, &c.there, from, c.there.Last) {
-			if err == nil {
-				err = c.write(ctx, c.there.Number, appends(c.name, page)...)
-			}
-			if err != nil {
-				return err
-			}
-			c.here.Last = page[len(page)-1].ID
-			c.here.Added += uint64(len(page))
-			c.here.Origin.Number = c.there.Number
-			if turns--; turns == 0 {
-				return errBehind
-			}
+		if err := c.copyTail(ctx); err != nil {
+			return err
 		}
 	}
-	if c.here.Last == c.there.Last && c.here.Added == c.there.Added && c.here.Origin.Number != 0 {
+	if c.here.Last == c.there.Last && c.here.Added == c.there.Added && c.here.Origin.Number != 0 &&
+		(c.here.MaxDeleted == c.there.MaxDeleted || c.there.MaxDeleted.IsZero()) {
 		return nil
 	}
-	err := c.write(ctx, c.there.Number, []string{"XSETID", c.name, c.there.Last.String(), "ENTRIESADDED", fmt.Sprint(c.there.Added)})
+	err := c.write(ctx, c.there.Number, []string{"XSETID", c.name, c.there.Last.String(), "ENTRIESADDED", fmt.Sprint(c.there.Added),
+		"MAXDELETEDID", minID(c.there.MaxDeleted, c.there.Last).String()})
 	if err == nil {
 		c.here.Last, c.here.Added = c.there.Last, c.there.Added
 	}
 	return err
 }
+
+// copyTail appends all entries that the source has behind the last one here, also those that are newer than c.there. A compaction
+// may have replaced an entry by one of these, and the old one must not go before the new one is here.
+func (c *copier) copyTail(ctx context.Context) error {
+	if c.here.Last == stream.MaxID {
+		return nil
+	}
+	from, _ := c.here.Last.Succ() // there is a greater ID
+	turns := pagesInTurn
+	for page, err := range c.source.pages(ctx, &c.there, from, stream.MaxID) {
+		if err == nil {
+			err = c.write(ctx, c.there.Number, appends(c.name, page)...)
+		}
+		if err != nil {
+			return err
+		}
+		c.here.First, c.here.Last = cmp.Or(c.here.First, page[0].ID), page[len(page)-1].ID
+		c.here.Added += uint64(len(page))
+		c.here.Origin.Number = c.there.Number
+		for _, e := range page {
+			if c.there.Last.Less(e.ID) {
+				c.there.First, c.there.Last = cmp.Or(c.there.First, e.ID), e.ID
+				c.there.Length, c.there.Added = c.there.Length+1, c.there.Added+1
+			}
+		}
+		if turns--; turns == 0 {
+			return errBehind
+		}
+	}
+	return nil
+}
+
+func minID(a, b stream.ID) stream.ID { return slices.MinFunc([]stream.ID{a, b}, stream.ID.Compare) }
 
 // trim deletes the entries before the first one of the source.
 func (c *copier) trim(ctx context.Context) error {
@@ -121,32 +162,22 @@ func (c *copier) trim(ctx context.Context) error {
 	return nil
 }
 
-// copyGroups puts each group before its oldest pending entry at the source, and never beyond the entries that are here.
-func (c *copier) copyGroups(ctx context.Context) (err error) {
-	if c.here.MoreGroups || c.there.MoreGroups {
-		return errors.New("it has too many groups, so only its entries are copied")
+// fenceGap is more than the fences that a source gives to a stream within the lag.
+const fenceGap = 1 << 32
+
+// copyFence gives the stream the fence of the source. At level 2 a promotion leaves no floor for the next fence, so
+// the copy is ahead of the source by fenceGap.
+func (c *copier) copyFence(ctx context.Context) error {
+	want := c.there.Fence
+	if want != 0 && c.Level() < level.Three {
+		want = min(want+fenceGap, math.MaxInt64)
 	}
-	var commands [][]string
-	positions := make(map[string]stream.ID)
-	for _, g := range c.here.Groups {
-		positions[string(g.Name)] = g.Delivered
+	if c.version == 0 || want == c.here.Fence {
+		return nil
 	}
-	for _, g := range c.there.Groups {
-		name, want := string(g.Name), slices.MinFunc([]stream.ID{g.Done, c.here.Last}, stream.ID.Compare)
-		if have, ok := positions[name]; !ok {
-			commands = append(commands, []string{"XGROUP", "CREATE", c.name, name, want.String()})
-		} else if have != want {
-			commands = append(commands, []string{"XGROUP", "SETID", c.name, name, want.String()})
-		}
-		delete(positions, name)
+	commands := [][]string{{"XFENCE", c.name, "OFF"}}
+	if want != 0 {
+		commands = append(commands, []string{"XFENCE", c.name, fmt.Sprint(want)})
 	}
-	for name := range positions {
-		commands = slices.Insert(commands, 0, []string{"XGROUP", "DESTROY", c.name, name})
-	}
-	for some := range slices.Chunk(commands, groupsAtOnce) {
-		if err := c.write(ctx, 0, some...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.write(ctx, 0, commands...)
 }

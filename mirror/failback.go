@@ -36,6 +36,7 @@ func (f *FailBack) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	here.State, there.State = here.Ordered(), there.Ordered()
 	switch {
 	case there.State == stream.MirrorPromoted:
 		return f.follow(ctx, there)
@@ -71,12 +72,24 @@ func (f *FailBack) change(c *admin.Conn, verb string, words ...string) error {
 	return c.Operate(new(string), append([]string{"MIRROR", verb, f.Name}, words...)...)
 }
 
+// create makes one side a mirror of the same names that the promoted side has copied.
+func (f *FailBack) create(c *admin.Conn, from string, like admin.Mirror, words ...string) error {
+	words = append([]string{from, like.Prefix}, words...)
+	if !like.Tagged {
+		// A node of release 0.1 does not know the word, and needs none.
+		if err := f.change(c, "CREATE", append(words, "EXACT")...); !unserved(err) && !admin.Refused(err, "ERR syntax error") {
+			return err
+		}
+	}
+	return f.change(c, "CREATE", words...)
+}
+
 // follow does step 1 and the rest.
 func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
-	if err := f.confirm(ctx, there.Prefix); err != nil {
+	if err := f.confirm(ctx, stream.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}); err != nil {
 		return err
 	}
-	if err := f.change(f.Here, "CREATE", f.From, there.Prefix); err != nil {
+	if err := f.create(f.Here, f.From, there); err != nil {
 		return err
 	}
 	if err := f.catchUp(ctx); err != nil {
@@ -87,7 +100,7 @@ func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
 
 // drain does step 2 and the rest.
 func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
-	if err := f.change(f.There, "CREATE", there.From, there.Prefix, "PAUSED"); err != nil {
+	if err := f.create(f.There, there.From, there, "PAUSED"); err != nil {
 		return err
 	}
 	if err := f.catchUp(ctx); err != nil {
@@ -105,11 +118,11 @@ func (f *FailBack) takeOver() error {
 }
 
 // confirm counts the scheduled entries of the other side, and asks the operator.
-func (f *FailBack) confirm(ctx context.Context, prefix string) error {
+func (f *FailBack) confirm(ctx context.Context, m stream.Mirror) error {
 	cluster, scheduled := "", uint64(0)
 	err := f.There.Operate(&cluster, "FEED", "ID")
 	for page := (stream.FeedHeads{}); err == nil && page.Next < stream.SlotCursor(kv.Slots); {
-		err = Over(f.There, cluster)(ctx, &page, "HEADS", fmt.Sprint(page.Next), prefix)
+		page, err = Over(f.There, cluster).heads(ctx, m, page.Next)
 		for _, h := range page.Heads {
 			scheduled += h.Scheduled
 		}
@@ -117,7 +130,7 @@ func (f *FailBack) confirm(ctx context.Context, prefix string) error {
 	if err != nil {
 		return err
 	}
-	return f.Confirm(prefix, scheduled)
+	return f.Confirm(m.Prefix, scheduled)
 }
 
 // catchUp waits until this side has all that the other one has now.
@@ -127,7 +140,7 @@ func (f *FailBack) catchUp(ctx context.Context) error {
 		m, err := f.Here.Mirror(f.Name)
 		switch {
 		case admin.Refused(err, "TRYAGAIN", "OVERLOADED"):
-		case err != nil || m.State != stream.MirrorFollowing:
+		case err != nil || m.Ordered() != stream.MirrorFollowing:
 			return cmp.Or(err, errChanged)
 		case m.LagMS >= 0 && m.LagMS < waited.Milliseconds():
 			return nil

@@ -9,11 +9,10 @@ import (
 	"iter"
 	"slices"
 
-	"millrace/kv"
 	"millrace/stream"
 )
 
-// Feed reads a cluster. It runs HEADS or ENTRIES of MILLRACE FEED, and stores the JSON in result.
+// Feed reads a cluster. It runs HEADS, ENTRIES or COUNTS of MILLRACE FEED, and stores the JSON in result.
 type Feed func(ctx context.Context, result any, words ...string) error
 
 // errChanged ends the work on a stream until the next round.
@@ -42,34 +41,75 @@ func (f Feed) pages(ctx context.Context, h *stream.FeedHead, from, to stream.ID)
 }
 
 // pair is a stream on both sides. A side that lacks it has the Number 0.
-type pair struct{ here, there stream.FeedHead }
+type pair struct {
+	here, there stream.FeedHead
+	version     int // of the source's feed
+	// forgotten says that the source has not yet given out the number of the original: its disks were set back to an earlier day.
+	forgotten bool
+}
 
-// pairs returns the streams from a cursor on, and the cursor at which they end. It reads the target first, so that
-// a stream that only the target has is really gone at the source.
-func pairs(ctx context.Context, target, source Feed, prefix string, cursor uint64) (all map[string]pair, next uint64, err error) {
-	var here, there stream.FeedHeads
-	if err := target(ctx, &here, "HEADS", fmt.Sprint(cursor), prefix); err != nil {
-		return nil, 0, err
+// stray reports whether a mirror has copied the stream here from a value that does not have this name any more.
+func (p *pair) stray(epoch uint64) bool {
+	waits := p.there.Number == 0 && p.here.Length == 0 && p.here.Scheduled > 0
+	return p.here.Origin.Epoch == epoch && p.here.Origin.Number != p.there.Number && !p.forgotten && !waits
+}
+
+// listing has the streams of both sides between two cursors.
+type listing struct {
+	pairs  map[string]pair
+	next   uint64
+	tagged []byte // a stream of the source that only a Tagged mirror has
+}
+
+// heads returns the streams of a mirror from a cursor on.
+func (f Feed) heads(ctx context.Context, m stream.Mirror, cursor uint64) (page stream.FeedHeads, err error) {
+	err = f(ctx, &page, "HEADS", fmt.Sprint(cursor), m.Prefix)
+	if err == nil && m.Tagged && (page.Tagged != nil || page.Version == 0) {
+		var more stream.FeedHeads
+		err = f(ctx, &more, "HEADS", fmt.Sprint(cursor), stream.TagPrefix(m.Prefix))
+		page.Next, page.Tagged = min(page.Next, more.Next), nil
+		page.Heads = slices.DeleteFunc(append(page.Heads, more.Heads...), func(h stream.FeedHead) bool { return h.Cursor >= page.Next })
 	}
-	if err := source(ctx, &there, "HEADS", fmt.Sprint(cursor), prefix); err != nil {
-		return nil, 0, err
+	return page, err
+}
+
+// list returns the streams from a cursor on. It reads the target first, so that a stream that only the target has is really gone at the source.
+func list(ctx context.Context, target, source Feed, m stream.Mirror, cursor uint64) (listing, error) {
+	here, err := target.heads(ctx, m, cursor)
+	if err != nil {
+		return listing{}, err
 	}
-	next = min(here.Next, there.Next)
-	if next <= cursor {
-		return nil, 0, errors.New("the cursor of the source does not advance")
+	there, err := source.heads(ctx, m, cursor)
+	if err != nil {
+		return listing{}, err
 	}
-	all = make(map[string]pair)
+	l := listing{pairs: make(map[string]pair), next: min(here.Next, there.Next), tagged: there.Tagged}
+	if l.next <= cursor {
+		return listing{}, errors.New("the cursor of the source does not advance")
+	}
 	for _, h := range here.Heads {
-		if h.Cursor < next {
-			all[string(h.Name)] = pair{here: h}
+		if h.Cursor < l.next {
+			l.pairs[string(h.Name)] = pair{here: h, version: there.Version, forgotten: there.Version > 0 && h.Origin.Number > there.Modified}
 		}
 	}
 	for _, h := range there.Heads {
-		if h.Cursor < next {
-			all[string(h.Name)] = pair{here: all[string(h.Name)].here, there: h}
+		if h.Cursor < l.next {
+			p := l.pairs[string(h.Name)]
+			p.there, p.version = h, there.Version
+			l.pairs[string(h.Name)] = p
 		}
 	}
-	return all, next, nil
+	return l, nil
+}
+
+// counts returns the numbers of entries between IDs; see _COUNTS.
+func (f Feed) counts(ctx context.Context, name string, after stream.ID, ends ...stream.ID) (counts stream.FeedCounts, err error) {
+	words := []string{"COUNTS", name, after.String()}
+	for _, id := range ends {
+		words = append(words, id.String())
+	}
+	err = f(ctx, &counts, words...)
+	return counts, err
 }
 
 // lacks returns the entries of a page for which a stream has no equal one.
@@ -91,11 +131,17 @@ func (f Feed) lacks(ctx context.Context, h *stream.FeedHead, page []stream.FeedE
 	return slices.DeleteFunc(slices.Clone(page), func(e stream.FeedEntry) bool { return open[e.ID] == nil }), nil
 }
 
-// firstGap returns the first entry of the source that the target lacks, up to the target's last ID, or 0-0.
-func (p *pair) firstGap(ctx context.Context, target, source Feed) (stream.ID, error) {
-	for page, err := range source.pages(ctx, &p.there, stream.ID{}, p.here.Last) {
+// side is a stream in one cluster.
+type side struct {
+	Feed
+	head *stream.FeedHead
+}
+
+// firstLacking returns the first entry of a, up to an ID, for which b has no equal one, or 0-0.
+func firstLacking(ctx context.Context, a, b side, to stream.ID) (stream.ID, error) {
+	for page, err := range a.pages(ctx, a.head, stream.ID{}, to) {
 		if err == nil {
-			page, err = target.lacks(ctx, &p.here, page)
+			page, err = b.lacks(ctx, b.head, page)
 		}
 		if err != nil {
 			return stream.ID{}, err
@@ -107,53 +153,10 @@ func (p *pair) firstGap(ctx context.Context, target, source Feed) (stream.ID, er
 	return stream.ID{}, nil
 }
 
-// The verdicts of Verify about a stream.
-const (
-	Equal     = "equal"
-	Behind    = "equal as far as it is copied"
-	Different = "different"
-)
-
-// Verify checks that each copy has all entries of its source up to its own last ID, and calls report for each stream. Clients may work meanwhile.
-func Verify(ctx context.Context, target, source Feed, prefix string, report func(verdict, name string)) error {
-	for cursor := uint64(0); cursor < stream.SlotCursor(kv.Slots); {
-		all, next, err := pairs(ctx, target, source, prefix, cursor)
-		if err != nil {
-			return err
-		}
-		cursor = next
-		for name, p := range all {
-			verdict, err := p.verify(ctx, target, source)
-			if err != nil && !errors.Is(err, errChanged) {
-				return err
-			}
-			report(verdict, name)
-		}
+// has reports whether the stream has an entry with an ID.
+func (s side) has(ctx context.Context, id stream.ID) (bool, error) {
+	for _, err := range s.pages(ctx, s.head, id, id) {
+		return err == nil, err
 	}
-	return nil
-}
-
-// verify returns the verdict about one stream.
-func (p *pair) verify(ctx context.Context, target, source Feed) (verdict string, err error) {
-	if p.there.Number == 0 || p.here.Origin.Number != p.there.Number {
-		return Behind, nil
-	}
-	lacking, err := p.firstGap(ctx, target, source)
-	if err != nil {
-		return Behind, err
-	}
-	if lacking.IsZero() {
-		if p.here.Last == p.there.Last {
-			return Equal, nil
-		}
-		return Behind, nil
-	}
-	// Both sides may have trimmed the entry since the source was read. It is missing only if the source still has it.
-	for _, err := range source.pages(ctx, &p.there, lacking, lacking) {
-		if err != nil {
-			return Behind, err
-		}
-		return Different, nil
-	}
-	return Behind, nil
+	return false, nil
 }

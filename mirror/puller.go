@@ -3,15 +3,14 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"millrace/admin"
+	"millrace/internal/level"
 	"millrace/internal/tick"
 	"millrace/resp"
 	"millrace/stream"
@@ -26,13 +25,24 @@ const (
 	hurriedPause = 10 * time.Millisecond
 	// restRatio lengthens roundPause by so many times the time that the reading of heads took.
 	restRatio = 4
+	// noteAfter is the lag from which the shard stores since when it is behind.
+	noteAfter = 5 * time.Second
+	// stallAfter is the lag from which a mirror with a problem counts as stalled.
+	stallAfter = 30 * time.Second
 )
 
 // Target is the cluster of this node.
 type Target struct {
 	// Parts returns the mirrors of the shards that this node leads.
 	Parts func(ctx context.Context) []Part
-	Feed  Feed
+	// Feed also runs CUTS. It runs CUTS and COUNTS at any level.
+	Feed Feed
+	// Level returns the active feature level.
+	Level func() uint8
+	// CopyLag returns the greatest Progress.CopyLag of all shards, and whether each of them has one.
+	CopyLag func(ctx context.Context, mirror string) (time.Duration, bool)
+	// Note runs a command in a shard.
+	Note func(ctx context.Context, shard uint32, words ...string) error
 	// Write runs commands as one call in the shard of a key.
 	Write func(ctx context.Context, key string, commands [][]string) ([]resp.Value, error)
 	// Dial connects to an address of a source, and logs in. The connection ends with ctx.
@@ -49,13 +59,23 @@ type Part struct {
 // Progress says how far a Part is.
 type Progress struct {
 	Part
-	// Lag is the time since the start of the last round that copied all. If Synced is false, it is the time since this node has the part.
-	Lag        time.Duration
-	Synced     bool
+	// Lag is the time since the streams here were equal to those of the source. If Synced is false, it is the time since this
+	// node has the part, or since Mirror.BehindMS.
+	Lag    time.Duration
+	Synced bool
+	// CopyLag is the time since the start of the last round that copied all entries, whatever it had yet to delete. Zero: not known.
+	CopyLag    time.Duration
 	LagEntries uint64 // that the last round found missing
 	Problem    string // of the last round
+	Omitted    string // a stream that belongs to those of the mirror, and that no mirror copies
 
-	since time.Time
+	since, copied time.Time
+	noted         int64 // Mirror.BehindMS, which is zero in Part
+}
+
+// Stalled reports whether the part should copy, and has not been able to catch up for a while.
+func (p Progress) Stalled() bool {
+	return p.State == stream.MirrorFollowing && p.Problem != "" && p.Lag >= stallAfter
 }
 
 // Puller runs the mirrors of a node. Its methods are safe for concurrent use.
@@ -72,6 +92,9 @@ func (p *Puller) Progress() (all []Progress) {
 	defer p.mu.Unlock()
 	for _, pr := range p.parts {
 		pr.Lag = time.Since(pr.since)
+		if !pr.copied.IsZero() {
+			pr.CopyLag = max(time.Since(pr.copied), 1)
+		}
 		all = append(all, pr)
 	}
 	return all
@@ -98,6 +121,7 @@ func (p *Puller) Run(ctx context.Context, log *slog.Logger) error {
 				wg.Go(func() { p.follow(ofMirror, m) })
 			}
 		}
+		p.noteLags(ctx)
 	}
 	return nil
 }
@@ -114,8 +138,14 @@ func (p *Puller) take(parts []Part) map[stream.Mirror]bool {
 	defer p.mu.Unlock()
 	next, following := make(map[Part]Progress), make(map[stream.Mirror]bool)
 	for _, part := range parts {
-		if part.State != stream.MirrorPromoted {
-			next[part] = cmp.Or(p.parts[part], Progress{Part: part, since: time.Now()})
+		noted := part.BehindMS
+		part.BehindMS = 0
+		pr, known := p.parts[part]
+		if !known {
+			pr = p.firstProgress(part, noted)
+		}
+		if pr.noted = noted; part.State != stream.MirrorPromoted {
+			next[part] = pr
 		}
 		if part.State == stream.MirrorFollowing {
 			following[part.whole()] = true
@@ -125,98 +155,98 @@ func (p *Puller) take(parts []Part) map[stream.Mirror]bool {
 	return following
 }
 
+// firstProgress returns the progress of a part that is new to this node, or has another state. The caller holds p.mu.
+func (p *Puller) firstProgress(part Part, behindMS int64) Progress {
+	pr := Progress{Part: part, since: time.Now()}
+	if behindMS == 0 {
+		return pr
+	}
+	pr.since = pr.since.Add(-max(time.Since(time.UnixMilli(behindMS)), 0))
+	for old := range p.parts {
+		if old.Name == part.Name && old.Shard == part.Shard {
+			return pr
+		}
+	}
+	if part.State == stream.MirrorFollowing {
+		pr.Problem = unanswered
+	}
+	return pr
+}
+
+// unanswered is the problem of a part that was behind under its last leader, until the first round ends.
+const unanswered = "the source has not answered the new leader yet"
+
 // follow runs one round after another for each part of m, until ctx ends.
 func (p *Puller) follow(ctx context.Context, m stream.Mirror) {
 	source := newSource(ctx, m, p.Dial)
+	var memories map[Part]*memory
 	for pause := time.Duration(0); tick.Sleep(ctx, pause); {
 		pause = roundPause
-		hurry := false
-		for _, pr := range p.Progress() {
+		hurry, all, kept := false, p.Progress(), make(map[Part]*memory)
+		for _, pr := range all {
 			if pr.whole() != m {
 				continue
 			}
-			r := &round{began: time.Now()}
-			r.run(ctx, &p.Target, source.feed, pr.Part)
+			kept[pr.Part] = cmp.Or(memories[pr.Part], new(memory))
+			r := &round{Target: &p.Target, source: source.feed, part: pr.Part, memory: kept[pr.Part], covered: coveredBy(all, m.Cluster)}
+			r.run(ctx)
 			if ctx.Err() != nil {
 				return
 			}
-			p.note(pr, r)
+			p.note(pr.Part, r)
 			pause += restRatio * r.reading
-			hurry = hurry || r.behind
+			hurry = hurry || r.behind || r.changed
 		}
-		if hurry {
+		if memories = kept; hurry {
 			pause = hurriedPause
 		}
 	}
 }
 
+// coveredBy returns a function that reports whether some mirror copies a name from a cluster.
+func coveredBy(all []Progress, cluster string) func([]byte) bool {
+	return func(name []byte) bool {
+		return slices.ContainsFunc(all, func(pr Progress) bool { return pr.Cluster == cluster && pr.Covers(name) })
+	}
+}
+
 // note stores the result of a round. It logs a problem only when it begins.
-func (p *Puller) note(pr Progress, r *round) {
-	hadProblem := pr.Problem != ""
-	pr.Problem, pr.LagEntries = "", r.missing
-	switch {
-	case r.err != nil:
-		pr.Problem = fmt.Sprintf("%.300s", r.err)
+func (p *Puller) note(part Part, r *round) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	pr, ok := p.parts[part]
+	if !ok {
+		return
+	}
+	hadProblem := pr.Problem != "" && pr.Problem != unanswered
+	pr.Problem, pr.LagEntries, pr.Omitted, pr.copied = "", r.missing, r.omitted, r.copied
+	if err := cmp.Or(r.err, r.groupsErr); err != nil {
+		pr.Problem = fmt.Sprintf("%.300s", err)
 		if !hadProblem {
 			p.log.Warn("a mirror cannot copy, and tries again", "mirror", pr.Name, "shard", pr.Shard, "error", pr.Problem)
 		}
-	case !r.behind:
-		pr.Synced, pr.since = true, r.began
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if _, ok := p.parts[pr.Part]; ok {
-		p.parts[pr.Part] = pr
+	if !r.equal.IsZero() {
+		pr.Synced, pr.since = true, r.equal
 	}
+	p.parts[part] = pr
 }
 
-// round is one walk over the streams of a part. The error of one stream does not end it.
-type round struct {
-	began   time.Time
-	reading time.Duration // of the target's heads
-	missing uint64
-
-	mu     sync.Mutex // guards the rest while streams are copied
-	behind bool
-	err    error
-}
-
-func (r *round) run(ctx context.Context, t *Target, source Feed, part Part) {
-	timed := func(ctx context.Context, result any, words ...string) error {
-		began := time.Now()
-		err := t.Feed(ctx, result, words...)
-		r.reading += min(time.Since(began), 20*time.Millisecond) // more is a wait, and no work
-		return err
+// noteLags stores in the shards since when they are behind, and clears that when they have caught up. A failure is repeated
+// at the next call.
+func (p *Puller) noteLags(ctx context.Context) {
+	if p.Level() < level.Three {
+		return
 	}
-	var g errgroup.Group
-	g.SetLimit(workers)
-	defer func() { _ = g.Wait() }() // its functions return nil
-	for cursor := stream.SlotCursor(part.First); cursor < stream.SlotCursor(part.Last+1); {
-		all, next, err := pairs(ctx, timed, source, part.Prefix, cursor)
-		if err != nil {
-			r.failed(err)
-			return
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	for _, pr := range p.Progress() {
+		ms := int64(0)
+		if pr.Lag >= noteAfter {
+			ms = pr.since.UnixMilli()
 		}
-		cursor = next
-		for name, pair := range all {
-			r.missing += min(pair.there.Added-min(pair.here.Added, pair.there.Added), pair.there.Length)
-			g.Go(func() error {
-				c := copier{pair: pair, Target: t, source: source, name: name, epoch: part.Epoch}
-				if err := c.run(ctx); err != nil {
-					r.failed(fmt.Errorf("stream %.100q: %w", name, err))
-				}
-				return nil
-			})
+		if max(ms-pr.noted, pr.noted-ms) >= noteAfter.Milliseconds() {
+			_ = p.Note(ctx, pr.Shard, "_MIRROR", pr.Name, "BEHIND", fmt.Sprint(ms))
 		}
-	}
-}
-
-func (r *round) failed(err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if errors.Is(err, errBehind) || errors.Is(err, errChanged) {
-		r.behind = true
-	} else {
-		r.err = cmp.Or(r.err, err)
 	}
 }

@@ -12,12 +12,12 @@ import (
 	"millrace/stream"
 )
 
-// rewind makes a stream that clients have written the beginning of the source's. With 1 2 3 here and 1 2 4 there, entry 3 is set
-// aside, and the next round copies 4.
-func (c *copier) rewind(ctx context.Context) error {
+// rewind makes the stream the beginning of the source's. With 1 2 3 here and 1 2 4 there, entry 3 goes, and the next
+// round copies 4. With keep, entry 3 is set aside.
+func (c *copier) rewind(ctx context.Context, keep bool) error {
 	common, err := c.lastCommon(ctx)
 	if err == nil && common != c.here.Last {
-		err = c.cut(ctx, common)
+		err = c.cut(ctx, common, keep)
 	}
 	switch {
 	case err != nil:
@@ -30,7 +30,7 @@ func (c *copier) rewind(ctx context.Context) error {
 
 // lastCommon returns the last entry that both sides have, and before which this side lacks none. It returns 0-0 if there is none.
 func (c *copier) lastCommon(ctx context.Context) (stream.ID, error) {
-	gap, err := c.firstGap(ctx, c.Feed, c.source)
+	gap, err := firstLacking(ctx, side{c.source, &c.there}, side{c.Feed, &c.here}, c.here.Last)
 	if err != nil {
 		return stream.ID{}, err
 	}
@@ -52,24 +52,28 @@ func (c *copier) lastCommon(ctx context.Context) (stream.ID, error) {
 }
 
 // cut deletes the entries after an ID.
-func (c *copier) cut(ctx context.Context, after stream.ID) error {
+func (c *copier) cut(ctx context.Context, after stream.ID, keep bool) error {
 	from, _ := after.Succ() // the last ID is greater
 	for page, err := range c.Feed.pages(ctx, &c.here, from, c.here.Last) {
-		remove := []string{"XDEL", c.name}
-		for _, e := range page {
-			remove = append(remove, e.ID.String())
-		}
-		if err == nil {
+		if err == nil && keep {
 			err = c.setAside(ctx, page)
 		}
 		if err == nil {
-			err = c.write(ctx, 0, remove)
+			err = c.write(ctx, 0, deletes(c.name, page))
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func deletes(name string, entries []stream.FeedEntry) []string {
+	words := []string{"XDEL", name}
+	for _, e := range entries {
+		words = append(words, e.ID.String())
+	}
+	return words
 }
 
 // setAside adds the entries that the source lacks to another stream. It may be repeated, because they keep their IDs.

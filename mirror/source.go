@@ -41,13 +41,19 @@ func newSource(ctx context.Context, m stream.Mirror, dial func(context.Context, 
 // feed is a Feed for at most workers+1 goroutines. After a failure, the next call goes to the next node.
 func (s *source) feed(ctx context.Context, result any, words ...string) error {
 	turn := s.turn.Load()
-	if err := s.ask(ctx, turn, result, words); err != nil {
+	err := s.ask(ctx, turn, result, words)
+	if err != nil && !unserved(err) {
 		s.turn.CompareAndSwap(turn, turn+1)
 		s.closeIdle() // they lead to the same node
 		return fmt.Errorf("the source: %w", err)
 	}
-	return nil
+	return err
 }
+
+// ErrUnserved is the refusal of a question that a source serves only from level 3 on. A node of release 0.1 begins its refusal alike.
+const ErrUnserved = admin.Refusal("ERR unknown subcommand at this feature level")
+
+func unserved(err error) bool { return admin.Refused(err, "ERR unknown subcommand") }
 
 func (s *source) ask(ctx context.Context, turn int64, result any, words []string) error {
 	c, err := s.connection(turn)
@@ -56,12 +62,12 @@ func (s *source) ask(ctx context.Context, turn int64, result any, words []string
 	}
 	timeout := time.AfterFunc(askTimeout, c.Close)
 	defer timeout.Stop()
-	if err := Over(c, s.Cluster)(ctx, result, words...); err != nil {
+	if err = Over(c, s.Cluster)(ctx, result, words...); err != nil && !unserved(err) {
 		c.Close()
 		return err
 	}
 	s.idle <- c
-	return nil
+	return err
 }
 
 // connection returns an idle connection, or else a new one to the node whose turn it is.

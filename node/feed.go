@@ -15,6 +15,7 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
+	"millrace/internal/level"
 	"millrace/kv"
 	"millrace/mirror"
 	"millrace/resp"
@@ -33,11 +34,14 @@ func feedID(n *Node, _ context.Context, _ []string) resp.Value {
 	return operated(n.clusterID(), nil)
 }
 
-// feed returns HEADS or ENTRIES. An empty cluster at the address of a source must not make a mirror delete its streams.
+// feed returns HEADS, ENTRIES or COUNTS. An empty cluster at the address of a source must not make a mirror delete its streams.
 func feed(kind string) func(*Node, context.Context, []string) resp.Value {
 	return func(n *Node, ctx context.Context, argv []string) resp.Value {
 		if argv[0] != n.clusterID() {
 			return resp.Err("ERR another cluster answers at this address")
+		}
+		if kind == "COUNTS" && n.activeLevel() < level.Three { // the leader may not know it
+			return resp.Err(string(mirror.ErrUnserved))
 		}
 		v, err := n.readFeed(ctx, kind, argv[1:])
 		if err != nil && !v.IsErr() {
@@ -74,10 +78,10 @@ func (n *Node) callSlot(ctx context.Context, slot uint16, kind call.Kind, key st
 
 func (n *Node) newPuller() *mirror.Puller {
 	return &mirror.Puller{Target: mirror.Target{
-		Parts: n.mirrorParts, Dial: n.dialSource,
-		Feed: func(ctx context.Context, result any, words ...string) error {
-			v, err := n.readFeed(ctx, words[0], words[1:])
-			return cmp.Or(err, json.Unmarshal(v.Str, result))
+		Parts: n.mirrorParts, Dial: n.dialSource, Feed: n.ownFeed, Level: n.activeLevel, CopyLag: n.mirrorCopyLag,
+		Note: func(ctx context.Context, shard uint32, argv ...string) error {
+			_, err := n.caller.do(ctx, shard, call.Write, words(argv)...)
+			return err
 		},
 		Write: func(ctx context.Context, key string, commands [][]string) ([]resp.Value, error) {
 			v, err := n.callSlot(ctx, kv.Slot([]byte(key)), call.Write, key, commands...)
@@ -87,6 +91,19 @@ func (n *Node) newPuller() *mirror.Puller {
 			return v.Elems, err
 		},
 	}}
+}
+
+func (n *Node) activeLevel() uint8 { return n.maps.Table().Map().Level }
+
+// ownFeed reads this cluster for its mirrors. CUTS and COUNTS go to this node's replica, because another node may not know them.
+func (n *Node) ownFeed(ctx context.Context, result any, argv ...string) (err error) {
+	var v resp.Value
+	if s := n.maps.Table().Shard(kv.Slot([]byte(argv[1]))); s != nil && (argv[0] == "CUTS" || argv[0] == "COUNTS") {
+		v, err = n.readReplica(ctx, s.ID, append([]string{"_" + argv[0]}, argv[1:]...)...)
+	} else {
+		v, err = n.readFeed(ctx, argv[0], argv[1:])
+	}
+	return cmp.Or(err, json.Unmarshal(v.Str, result))
 }
 
 func (n *Node) mirrorParts(ctx context.Context) (parts []mirror.Part) {

@@ -100,6 +100,7 @@ func (n *Node) Status(ctx context.Context) admin.Status {
 		loadProblems(s, t.Map(), &problems)
 	}
 	n.mapProblems(t, st.Nodes, &problems)
+	n.mirrorProblems(ctx, &problems)
 	if st.Archive = n.archive.status(n.clock.nowMS()); st.Archive != nil && st.Archive.Behind {
 		problems.Add(admin.ArchiveBehind, admin.OfCluster, "the archive is %v behind", st.Archive.Lag())
 	}

@@ -8,20 +8,22 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
 	"millrace/call"
+	"millrace/internal/level"
 	"millrace/mirror"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/stream"
 )
 
-// MILLRACE MIRROR CREATE name from prefix [PAUSED]
+// MILLRACE MIRROR CREATE name from prefix [PAUSED] [EXACT]
 func mirrorCreate(n *Node, ctx context.Context, argv []string) resp.Value {
-	has, ok := switches(argv[3:], stream.MirrorPaused)
+	has, ok := switches(argv[3:], stream.MirrorPaused, "exact")
 	if !ok {
 		return errSyntax
 	}
@@ -35,7 +37,11 @@ func mirrorCreate(n *Node, ctx context.Context, argv []string) resp.Value {
 	case has[stream.MirrorPaused]:
 		state = stream.MirrorPaused
 	}
-	return n.changeMirror(ctx, argv[0], state, argv[2], argv[1], cluster)
+	change := []string{argv[0], state, argv[2], argv[1], cluster}
+	if !has["exact"] && n.activeLevel() >= level.Three {
+		change = append(change, "TAGGED")
+	}
+	return n.changeMirror(ctx, change...)
 }
 
 // sourceID returns the ID of the cluster at the first address that answers.
@@ -104,6 +110,7 @@ func mirrorList(n *Node, ctx context.Context, _ []string) resp.Value {
 			return resp.Err("TRYAGAIN " + err.Error())
 		}
 		for _, m := range all {
+			m.BehindMS = 0 // differs between shards
 			byName[m.Name] = append(byName[m.Name], m)
 		}
 	}
@@ -123,7 +130,7 @@ func mirrorsPart(n *Node, _ context.Context, _ []string) resp.Value {
 // mirrorRow describes a mirror by its definitions in the shards, and the progress that their leaders report.
 func mirrorRow(stored []stream.Mirror, shards []placement.Shard, progress []mirror.Progress) admin.Mirror {
 	m := stored[0]
-	row := admin.Mirror{Name: m.Name, Prefix: m.Prefix, From: m.From, Cluster: m.Cluster, State: m.State}
+	row := admin.Mirror{Name: m.Name, Prefix: m.Prefix, From: m.From, Cluster: m.Cluster, State: m.State, Tagged: m.Tagged}
 	if len(stored) < len(shards) || slices.ContainsFunc(stored, func(o stream.Mirror) bool { o.Epoch = m.Epoch; return o != m }) {
 		row.State, row.Problem = "mixed", "repeat the last command for this mirror"
 	}
@@ -134,6 +141,10 @@ func mirrorRow(stored []stream.Mirror, shards []placement.Shard, progress []mirr
 			row.Problem = cmp.Or(row.Problem, p.Problem)
 			row.LagMS = max(row.LagMS, p.Lag.Milliseconds()+1)
 			row.LagEntries += p.LagEntries
+			row.Omitted = cmp.Or(row.Omitted, p.Omitted)
+			if p.Stalled() && row.State == stream.MirrorFollowing {
+				row.State = admin.Stalled
+			}
 		}
 	}
 	if slices.ContainsFunc(shards, func(s placement.Shard) bool { return !synced[s.ID] }) {
@@ -142,10 +153,83 @@ func mirrorRow(stored []stream.Mirror, shards []placement.Shard, progress []mirr
 	return row
 }
 
+// mirrorProgress returns the progress that all nodes report. It lacks that of nodes which do not answer in time.
+func (n *Node) mirrorProgress(ctx context.Context) (all []mirror.Progress) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	gather(ctx, n, []string{"mirrors"}, func(parts map[string][]mirror.Progress, _ []string) any {
+		all = slices.Concat(slices.Collect(maps.Values(parts))...)
+		return nil
+	})
+	return all
+}
+
+// mirrorCopyLag is mirror.Target.CopyLag.
+func (n *Node) mirrorCopyLag(ctx context.Context, name string) (lag time.Duration, known bool) {
+	progress := n.mirrorProgress(ctx)
+	for _, s := range n.maps.Table().Shards() {
+		i := slices.IndexFunc(progress, func(p mirror.Progress) bool { return p.Name == name && p.Shard == s.ID && (p.CopyLag > 0 || p.Synced) })
+		if i < 0 {
+			return 0, false
+		}
+		lag = max(lag, cmp.Or(progress[i].CopyLag, progress[i].Lag)) // a node of release 0.1 reports Lag only
+	}
+	return lag, true
+}
+
+// mirrorLate is the lag from which a mirror is mentioned in the status.
+const mirrorLate = time.Minute
+
+// mirrorProblems adds the problems of the mirrors, each with its worst shard.
+func (n *Node) mirrorProblems(ctx context.Context, to *admin.Problems) {
+	if !n.mayMirror(ctx) {
+		return
+	}
+	progress := n.mirrorProgress(ctx)
+	slices.SortFunc(progress, func(a, b mirror.Progress) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Lag, a.Lag)) })
+	told := make(map[[2]string]bool)
+	add := func(k admin.Kind, p mirror.Progress, format string, args ...any) {
+		if key := [2]string{k.Code, p.Name}; !told[key] {
+			told[key] = true
+			to.Add(k, admin.OfCluster, "mirror %q %s", p.Name, fmt.Sprintf(format, args...))
+		}
+	}
+	for _, p := range progress {
+		switch lag := p.Lag.Round(time.Second); {
+		case p.Stalled():
+			add(admin.MirrorStalled, p, "has not caught up for %v: %v", lag, admin.Text(p.Problem))
+		case lag > mirrorLate:
+			add(admin.MirrorBehind, p, "is %s, and has not caught up for %v", p.State, lag)
+		}
+		if p.Omitted != "" {
+			add(admin.MirrorOmits, p, "does not copy %q", p.Omitted)
+		}
+	}
+}
+
+// mayMirror reports false if a replica of this node knows that the cluster has no mirror, so that a status need not ask all nodes.
+func (n *Node) mayMirror(ctx context.Context) bool {
+	for _, s := range n.maps.Table().Shards() {
+		if n.replicas.get(s.ID) == nil {
+			continue
+		}
+		var all []stream.Mirror
+		if v, err := n.readReplica(ctx, s.ID, "_MIRRORS"); err == nil && json.Unmarshal(v.Str, &all) == nil {
+			return slices.ContainsFunc(all, func(m stream.Mirror) bool { return m.State != stream.MirrorPromoted })
+		}
+	}
+	return len(n.maps.Table().Shards()) > 0
+}
+
 func (n *Node) mirrorMetrics(s scrape) {
 	for _, p := range n.puller.Progress() {
 		s := s.with("mirror", p.Name).with("shard", fmt.Sprint(p.Shard))
-		s.gauge("mirror_lag_seconds", p.Lag.Seconds(), "Time since a shard that this node leads had all entries of a mirror's source. It begins anew with another leader or state.")
+		s.gauge("mirror_lag_seconds", p.Lag.Seconds(), "Time since a shard that this node leads had all entries of a mirror's source. The next leader goes on from it.")
+		stalled := 0.0
+		if p.Stalled() {
+			stalled = 1
+		}
+		s.gauge("mirror_stalled", stalled, "1 if that shard has not caught up for 30 s and has a problem, such as a source that does not answer.")
 		s.gauge("mirror_lag_entries", float64(p.LagEntries), "Entries of the source that the last round found missing in that shard.")
 	}
 }

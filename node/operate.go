@@ -34,7 +34,7 @@ var operations = subcommands{
 	"backup close":    {usage: "BACKUP CLOSE token", summary: "Close the views.", min: 1, max: 1, run: backupLease("close")},
 	"backup archived": {usage: "BACKUP ARCHIVED until every", summary: "Note how far an archive is, in ms; 0 forgets it.", min: 2, max: 2, run: backupArchived},
 
-	"mirror create":  {usage: "MIRROR CREATE name from prefix [PAUSED]", summary: "Copy the streams with a prefix from another cluster.", min: 3, max: 4, run: mirrorCreate},
+	"mirror create":  {usage: "MIRROR CREATE name from prefix [PAUSED] [EXACT]", summary: "Copy the streams with a prefix from another cluster. EXACT leaves out those that have it in a leading {tag}.", min: 3, max: 5, run: mirrorCreate},
 	"mirror list":    {usage: "MIRROR LIST", summary: "Show the mirrors with their lags.", run: mirrorList},
 	"mirror pause":   {usage: "MIRROR PAUSE name", summary: "Stop copying for a while.", min: 1, max: 1, run: mirrorState(stream.MirrorPaused)},
 	"mirror resume":  {usage: "MIRROR RESUME name", summary: "Go on copying.", min: 1, max: 1, run: mirrorState(stream.MirrorFollowing)},
@@ -44,6 +44,7 @@ var operations = subcommands{
 	"feed id":      {usage: "FEED ID", summary: "For the mirrors of other clusters: the ID of this one.", run: feedID},
 	"feed heads":   {usage: "FEED HEADS cluster cursor prefix", summary: "Some streams with their last IDs and groups.", min: 3, max: 3, run: feed("HEADS")},
 	"feed entries": {usage: "FEED ENTRIES cluster key from to", summary: "Some entries of a stream.", min: 4, max: 4, run: feed("ENTRIES")},
+	"feed counts":  {usage: "FEED COUNTS cluster key after end [end ...]", summary: "The numbers of entries in some ranges of a stream.", min: 4, max: 35, run: feed("COUNTS")},
 
 	"node list":         {usage: "NODE LIST", summary: "Show the state, the leaderships and the replicas of each node.", run: nodeList},
 	"node drain":        {usage: "NODE DRAIN node [seconds]", summary: "Move all leaderships away from a node, and keep them away, for good or for a time.", min: 1, max: 2, run: nodeDrain},

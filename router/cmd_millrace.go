@@ -32,7 +32,7 @@ func millraceLines() []line {
 		sub("digest action:(start:(START shard [rate:int]) | get:(GET shard token))", "Compares the replicas of a shard."),
 		sub("backup action [word...]", "Reads all data and users for millrace backup, whatever keys the user may read."),
 		sub("feed action [word...]", "Reads all streams for the mirror of another cluster, regardless of the user's key patterns."),
-		sub("mirror action:(LIST | create:(CREATE name from prefix [PAUSED]) | pause:(PAUSE name) | resume:(RESUME name) | promote:(PROMOTE name) | drop:(DROP name))", "Copies streams from another cluster, or takes over from it."),
+		sub("mirror action:(LIST | create:(CREATE name from prefix [PAUSED] [EXACT]) | pause:(PAUSE name) | resume:(RESUME name) | promote:(PROMOTE name) | drop:(DROP name))", "Copies streams from another cluster, or takes over from it."),
 		sub("upgrade action:(STATUS | FINALIZE | AUTO on_off:(ON|OFF))", "Shows the versions of the nodes, or ends an upgrade of all of them."),
 		sub("cluster action:(SHOW | set:(SET setting:(replicas | balance | auto-split | snapshot-rate | moves) value [FEWER]))", "Shows the settings of the cluster, or changes one."),
 		sub("node action:(LIST | drain:(DRAIN node [seconds]) | canstop:(CANSTOP node) | undrain:(UNDRAIN node) | decommission:(DECOMMISSION node [FEWER] [FORCE]) | replace:(REPLACE node heir [FORCE]) | forget:(FORGET node [LOST]) | close:(CLOSE number))", "Lists the nodes, or takes one away for a while or for good."),

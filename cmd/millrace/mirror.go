@@ -47,21 +47,42 @@ func (o *operator) printMirrors(in *invocation) error {
 		if m.LagMS >= 0 {
 			lag = admin.Age(m.LagMS)
 		}
-		return []any{admin.Text(m.Name), admin.Text(m.Prefix + "*"), m.State, lag, int64(m.LagEntries), admin.Text(m.From), admin.Text(m.Problem)}
+		names := strings.Join(mirrorPrefixes(m), "*,") + "*"
+		return []any{admin.Text(m.Name), admin.Text(names), m.State, lag, int64(m.LagEntries), admin.Text(m.From), admin.Text(cmp.Or(m.Problem, omission(m)))}
 	}})
+}
+
+func mirrorPrefixes(m admin.Mirror) []string {
+	return stream.Mirror{Prefix: m.Prefix, Tagged: m.Tagged}.Prefixes()
+}
+
+// omission returns a sentence about a stream that the mirror leaves out, or "".
+func omission(m admin.Mirror) string {
+	if m.Omitted == "" {
+		return ""
+	}
+	return fmt.Sprintf("no mirror copies %s, which belongs to these streams", m.Omitted)
 }
 
 func mirrorCreateCommand() *cobra.Command {
 	var o operator
 	var from, prefix string
+	var exact bool
 	cmd := o.change("create NAME", "Begin to copy streams, or give a mirror other addresses", true, func(in *invocation) (admin.Plan, error) {
 		if from == "" || strings.HasSuffix(prefix, "*") {
 			return admin.Plan{}, usageError("--from is required, and --prefix is no pattern")
 		}
-		return admin.Plan{Words: []string{"MILLRACE", "MIRROR", "CREATE", in.args[0], from, prefix}, Effect: mirrorEffect(prefix)}, nil
+		plan := admin.Plan{Words: []string{"MILLRACE", "MIRROR", "CREATE", in.args[0], from, prefix}, Effect: mirrorEffect(prefix)}
+		if tag := stream.TagPrefix(prefix); exact {
+			plan.Words = append(plan.Words, "EXACT")
+		} else if tag != "" {
+			plan.Effect += fmt.Sprintf(" From feature level 3 on, a new mirror has %v too.", admin.Text(tag+"*"))
+		}
+		return plan, nil
 	})
 	cmd.Flags().StringVar(&from, "from", "", "`addresses` at which the nodes reach the source, with commas: HOST:PORT or redis[s]://[USER@]HOST:PORT")
-	cmd.Flags().StringVar(&prefix, "prefix", "", "`text` with which the names of the streams begin")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "`text` with which the names of the streams begin, or their {tag} if that comes first")
+	cmd.Flags().BoolVar(&exact, "exact", false, "leave out names that have the prefix in a {tag}, such as {q:jobs}:dead with the prefix q:")
 	return cmd
 }
 
@@ -79,7 +100,7 @@ func (o *operator) withOther(ctx context.Context, addresses string, use func(*ad
 
 func mirrorVerifyCommand() *cobra.Command {
 	var o operator
-	return o.endless(o.verb("verify NAME", "Compare all entries with those of the source; exit code 12 if a copy lacks one", func(in *invocation) error {
+	return o.endless(o.verb("verify NAME", "Compare all entries with those of the source; exit code 12 if a copy lacks one, or keeps one that is deleted", func(in *invocation) error {
 		var self string
 		m, err := in.Mirror(in.args[0])
 		if err = cmp.Or(err, in.Operate(&self, "FEED", "ID")); err != nil || m.State == "" {
@@ -87,8 +108,16 @@ func mirrorVerifyCommand() *cobra.Command {
 		}
 		var t migrate.Tally
 		err = o.withOther(in.ctx, m.From, func(source *admin.Conn) error {
-			return mirror.Verify(in.ctx, mirror.Over(in.Conn, self), mirror.Over(source, m.Cluster), m.Prefix, t.Add)
+			for _, prefix := range mirrorPrefixes(m) {
+				if err := mirror.Verify(in.ctx, mirror.Over(in.Conn, self), mirror.Over(source, m.Cluster), prefix, t.Add); err != nil {
+					return err
+				}
+			}
+			return nil
 		})
+		if m.Omitted != "" {
+			t.Add("not mirrored", m.Omitted)
+		}
 		if slices.ContainsFunc(t.Counts(), func(c migrate.Count) bool { return c.Kind == mirror.Different }) {
 			err = cmp.Or(err, migrate.ErrDiffers)
 		}

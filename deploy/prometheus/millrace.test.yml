@@ -27,6 +27,8 @@ tests:
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '0+60x60'}
       - {series: 'millrace_dead_letters_total', values: '0+1x60'}
       - {series: 'millrace_archive_lag_seconds', values: '0+60x60'}
+      - {series: 'millrace_mirror_lag_seconds{mirror="m",shard="1"}', values: '0+60x60'}
+      - {series: 'millrace_mirror_stalled{mirror="m",shard="1"}', values: '1x60'}
       - {series: 'millrace_shard_applied_index{shard="1"}', values: '9x60'}
       - {series: 'millrace_raftlog_sync_seconds_bucket{le="1"}', values: '0+100x60'}
       - {series: 'millrace_raftlog_sync_seconds_bucket{le="+Inf"}', values: '0+100x60'}
@@ -55,6 +57,8 @@ tests:
           - {labels: '{alertname="MillraceGroupLagGrowing"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagUnknown"}', value: 1}
           - {labels: '{alertname="MillracePendingOld"}', value: 1}
+          - {labels: '{alertname="MillraceMirrorStalled"}', value: 1}
+          - {labels: '{alertname="MillraceMirrorBehind"}', value: 1}
           - {labels: '{alertname="MillraceArchiveBehind"}', value: 1}
           - {labels: '{alertname="MillraceDeadLetters"}', value: 1}
   - name: no alert fires
@@ -77,6 +81,8 @@ tests:
       - {series: 'millrace_calls_failed_total{class="indoubt"}', values: '7x60'}
       - {series: 'millrace_clock_skew_seconds', values: '0.01x60'}
       - {series: 'millrace_archive_lag_seconds', values: '12x60'}
+      - {series: 'millrace_mirror_lag_seconds{mirror="m",shard="1"}', values: '1x60'}
+      - {series: 'millrace_mirror_stalled{mirror="m",shard="1"}', values: '0x60'}
       - {series: 'millrace_tls_certificate_expiry_seconds', values: '9000000x60'}
       - {series: 'millrace_group_lag{stream="s",group="g"}', values: '9000-100x60'}
       - {series: 'millrace_group_pending{stream="s",group="g"}', values: '0x60'}

@@ -149,6 +149,20 @@ groups:
         annotations:
           summary: "{{ $labels.group }} of {{ $labels.stream }} has an entry that is pending for {{ $value | humanizeDuration }}."
           runbook_url: docs/reference/problems.md#pending-old
+      - alert: MillraceMirrorStalled
+        expr: max by (job, mirror) (millrace_mirror_stalled) > 0
+        for: 0s
+        labels: {severity: warning, code: mirror-stalled}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} cannot copy from its source."
+          runbook_url: docs/reference/problems.md#mirror-stalled
+      - alert: MillraceMirrorBehind
+        expr: max by (job, mirror) (millrace_mirror_lag_seconds) > 60
+        for: 0s
+        labels: {severity: notice, code: mirror-behind}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind."
+          runbook_url: docs/reference/problems.md#mirror-behind
       - alert: MillraceArchiveBehind
         expr: min by (job) (millrace_archive_lag_seconds) > 300
         for: 0s

@@ -1,0 +1,119 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"millrace/internal/tick"
+	"millrace/kv"
+	"millrace/stream"
+)
+
+// The verdicts of Verify about a stream.
+const (
+	Equal     = "equal"
+	Behind    = "equal as far as it is copied"
+	Different = "different"
+)
+
+const (
+	// deletionGrace is how long Verify lets a mirror keep an entry that the source has deleted.
+	deletionGrace = 5 * time.Second
+	// maxSuspects bounds the streams for which Verify waits at once.
+	maxSuspects = 10_000
+)
+
+// Verify checks that each copy has the same entries as its source up to its own last ID, and calls report for each stream. Clients may work meanwhile.
+func Verify(ctx context.Context, target, source Feed, prefix string, report func(verdict, name string)) error {
+	v := verifier{target: target, source: source, report: report, grace: deletionGrace}
+	return v.run(ctx, prefix)
+}
+
+type verifier struct {
+	target, source Feed
+	report         func(verdict, name string)
+	grace          time.Duration
+	suspects       []suspect
+}
+
+// suspect is an entry that only the copy has. It is a difference unless the mirror deletes it soon.
+type suspect struct {
+	head stream.FeedHead
+	id   stream.ID
+}
+
+func (v *verifier) run(ctx context.Context, prefix string) error {
+	for cursor := uint64(0); cursor < stream.SlotCursor(kv.Slots); {
+		l, err := list(ctx, v.target, v.source, stream.Mirror{Prefix: prefix}, cursor)
+		if err != nil {
+			return err
+		}
+		cursor = l.next
+		for name, p := range l.pairs {
+			verdict, surplus, err := v.compare(ctx, &p)
+			switch {
+			case err != nil && !errors.Is(err, errChanged):
+				return err
+			case surplus.IsZero():
+				v.report(verdict, name)
+			default:
+				v.suspects = append(v.suspects, suspect{stream.FeedHead{Name: p.here.Name, Number: p.here.Number}, surplus})
+			}
+		}
+		if len(v.suspects) >= maxSuspects {
+			if err := v.judgeSuspects(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return v.judgeSuspects(ctx)
+}
+
+// compare returns the verdict about one stream, or else an entry that only the copy has.
+func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplus stream.ID, err error) {
+	if p.there.Number == 0 || p.here.Origin.Number != p.there.Number && p.here.Origin.Number != 0 {
+		return Behind, p.here.First, nil
+	}
+	here, there := side{v.target, &p.here}, side{v.source, &p.there}
+	lacking, err := firstLacking(ctx, there, here, p.here.Last)
+	if err != nil {
+		return Behind, stream.ID{}, err
+	}
+	if !lacking.IsZero() {
+		// Both sides may have trimmed the entry since the source was read. It is missing only if the source still has it.
+		if still, err := there.has(ctx, lacking); !still {
+			return Behind, stream.ID{}, err
+		}
+		return Different, stream.ID{}, nil
+	}
+	surplus, err = firstLacking(ctx, here, there, p.here.Last)
+	if err != nil || p.here.Number == 0 || p.here.Last != p.there.Last {
+		return Behind, surplus, err
+	}
+	return Equal, surplus, nil
+}
+
+// judgeSuspects reports the suspects as their entries go, and the rest as different when the grace is over.
+func (v *verifier) judgeSuspects(ctx context.Context) error {
+	for end := time.Now().Add(v.grace); len(v.suspects) > 0; {
+		over := !time.Now().Before(end)
+		var left []suspect
+		for _, s := range v.suspects {
+			switch still, err := (side{v.target, &s.head}).has(ctx, s.id); {
+			case err != nil && !errors.Is(err, errChanged):
+				return err
+			case !still:
+				v.report(Behind, string(s.head.Name))
+			case over:
+				v.report(Different, string(s.head.Name))
+			default:
+				left = append(left, s)
+			}
+		}
+		if v.suspects = left; len(left) > 0 && !tick.Sleep(ctx, roundPause) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
