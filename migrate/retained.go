@@ -20,6 +20,9 @@ import (
 //	COMPACT                           an entry for whose value a later one exists
 //
 // The trimmed entries must not be more than the policy has counted. The policy may go on during the comparison.
+//
+// A source that is Millrace may have TRIM-MAXAGE too, which goes on without writers. Then the target may still have
+// entries before the first one of the source.
 
 // errUnexplained ends such a comparison at a difference that no policy explains.
 var errUnexplained = errors.New("the policy does not explain the difference")
@@ -30,6 +33,7 @@ type retention struct {
 	key       string
 	compactBy string // the field of COMPACT; empty: none
 	acked     bool   // whether the policy has TRIM-REFS ACKED
+	ageing bool // whether the source has TRIM-MAXAGE
 
 	read    rdb.ID            // all groups have read up to here
 	pending map[rdb.ID]bool   // the entries that are pending in a group of the source; only with acked
@@ -46,7 +50,14 @@ func (c *comparer) retains(key string, s settings) (bool, error) {
 		comparer: c, key: key, compactBy: field(s.policy, "compact"), acked: field(s.policy, "trim-refs") == "ACKED",
 		pending: make(map[rdb.ID]bool), newest: make(map[uint64]rdb.ID),
 	}
-	if s.rules() == "" {
+	if c.fromMillrace {
+		there, err := readSettings(c.source.pool, key)
+		if err != nil {
+			return false, err
+		}
+		r.ageing = field(there.policy, "trim-maxage") != ""
+	}
+	if s.rules() == "" && !r.ageing {
 		return false, nil
 	}
 	err := r.explain()
@@ -113,9 +124,13 @@ func (r *retention) group(name string) error {
 	if err != nil {
 		return err
 	}
+	start, err := r.start()
+	if err != nil {
+		return err
+	}
 	same := true
 	err = r.target.walkPending(r.key, name, func(row []resp.Value) {
-		same = same && lacking[idOf(row[0])] == hash(row)
+		same = same && (lacking[idOf(row[0])] == hash(row) || idOf(row[0]).Compare(start) < 0)
 		delete(lacking, idOf(row[0]))
 	})
 	switch {
@@ -138,10 +153,26 @@ func (r *retention) group(name string) error {
 	})
 }
 
+// start returns the ID before which the source may have deleted entries by their age.
+func (r *retention) start() (rdb.ID, error) {
+	if !r.ageing {
+		return rdb.ID{}, nil
+	}
+	about, err := r.source.do("XINFO", "STREAM", r.key)
+	if admin.Field(about, "length").Int > 0 {
+		return idOf(admin.Field(about, "recorded-first-entry-id")), err
+	}
+	next, _ := idAfter(idOf(admin.Field(about, "last-generated-id")))
+	return next, err
+}
+
 // entries compares each page of the source with the same range of the target.
 func (r *retention) entries() error {
 	from, more := rdb.ID{}, true
 	err := r.source.walkEntries(r.key, "+", func(rows []resp.Value) error {
+		if r.ageing && from == (rdb.ID{}) {
+			from = idOf(rows[0].Elems[0])
+		}
 		last := idOf(rows[len(rows)-1].Elems[0])
 		page, err := r.target.do("XRANGE", r.key, from.String(), last.String(), "COUNT", strconv.Itoa(len(rows)+1))
 		if err != nil {
@@ -150,7 +181,7 @@ func (r *retention) entries() error {
 		from, more = idAfter(last)
 		return r.page(rows, page.Elems)
 	})
-	if err != nil || !more {
+	if err != nil || !more || r.ageing && from == (rdb.ID{}) {
 		return err
 	}
 	rest, err := r.target.do("XRANGE", r.key, from.String(), "+", "COUNT", "1")

@@ -169,6 +169,9 @@ func (c *comparer) compareStream(key string, there, here *facts) (verdict, error
 		if s.number("scheduled") > 0 {
 			cause += "; each side adds its delayed and repeating entries by itself"
 		}
+		if s.number("expiring") > 0 {
+			cause += "; each side deletes its expired entries by itself"
+		}
 		if !explained {
 			return verdict{different, cause}, err
 		}

@@ -88,6 +88,14 @@ func TestImportScansMillrace(t *testing.T) {
 	})
 	r.run(10, `left out: .*stream-policies.* 1 +small`, from, "--scan", "--replace", "--match=small")
 
+	addEntries(t, source, "old", 1, 3, 10)
+	lines(t, source, "XCFGSET old TRIM-MAXAGE 1d; XGROUP CREATE old g 0; XREADGROUP GROUP g ann STREAMS old >")
+	r.run(0, `keys +1 `, from, "--scan", "--match=old")
+	lines(t, source, "XTRIM old MAXLEN 2 DELREF") // as its policy does a moment before that of the copy
+	r.run(0, `equal but for .* 1 +old`, "verify", from, "--match=old")
+	lines(t, source, "XDEL old 3-0")
+	r.run(12, `different +1 +old`, "verify", from, "--match=old")
+
 	do(t, source, "CONFIG", "SET", "keyspace-scope", "node")
 	r.run(0, `equal +3 `, "verify", from, "--match=[bct]*")
 }
