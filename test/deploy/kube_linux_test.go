@@ -88,10 +88,10 @@ func (k *kube) serviceHost() string {
 }
 
 // upgrade is helm upgrade --wait. Like the controller of a StatefulSet with the policy Parallel, it adds and
-// removes pods at once. Then it replaces the outdated ones from the highest ordinal down, each when all are ready.
+// removes pods at once. With the strategy OnDelete it replaces none, and does not wait.
 func (k *kube) upgrade(layers ...string) {
 	k.t.Helper()
-	k.release = k.release.with(k.t, layers...)
+	k.release = k.live().with(k.t, layers...)
 	k.issueCertificates()
 	spec := k.set().Spec
 	if spec.PodManagementPolicy != appsv1.ParallelPodManagement {
@@ -106,19 +106,49 @@ func (k *kube) upgrade(layers ...string) {
 		delete(k.pods, i)
 		k.mu.Unlock()
 	}
-	k.awaitReady()
-	for i := len(k.pods) - 1; i >= 0; i-- {
-		if reflect.DeepEqual(k.pods[i].spec, &spec.Template.Spec) {
-			continue
+	if spec.UpdateStrategy.Type == appsv1.RollingUpdateStatefulSetStrategyType {
+		k.roll()
+	}
+}
+
+// roll replaces the outdated pods in the order of nextUpdate, and waits until all pods are ready.
+func (k *kube) roll() {
+	k.t.Helper()
+	for {
+		next := -1
+		k.await(func() error {
+			states := k.states()
+			if next = nextUpdate(states); next < 0 && slices.ContainsFunc(states, func(p podState) bool { return !p.ready }) {
+				return fmt.Errorf("the update waits: %+v: %w", states, k.unready())
+			}
+			return nil
+		})
+		if next < 0 {
+			return
 		}
-		began := time.Now()
-		if err := k.pods[i].terminate(); err != nil {
+		k.t.Logf("%s is replaced", k.pods[next].name)
+		if err := k.pods[next].terminate(); err != nil {
 			k.t.Errorf("preStop: %v", err)
 		}
-		k.create(i)
-		k.awaitReady()
-		k.t.Logf("%s was replaced in %.0f s", k.pods[i].name, time.Since(began).Seconds())
+		k.create(next)
 	}
+}
+
+// states returns the pods by ordinal.
+func (k *kube) states() (states []podState) {
+	for i := range len(k.pods) {
+		states = append(states, podState{outdated: !reflect.DeepEqual(k.pods[i].spec, &k.set().Spec.Template.Spec), ready: k.pods[i].serves()})
+	}
+	return states
+}
+
+// live returns the release with its pods as they are now, for the chart's lookups.
+func (k *kube) live() *release {
+	var ready []bool
+	for _, p := range k.states() {
+		ready = append(ready, p.ready)
+	}
+	return k.release.withPods(ready...)
 }
 
 // create starts the pod with an ordinal, at a new address.
@@ -152,14 +182,17 @@ func (k *kube) await(check func() error) {
 
 func (k *kube) awaitReady() {
 	k.t.Helper()
-	k.await(func() error {
-		for _, p := range k.pods {
-			if !p.serves() {
-				return fmt.Errorf("%s is not ready: %v", p.name, p.answered.Load())
-			}
+	k.await(k.unready)
+}
+
+// unready returns why a pod is not ready, or nil if all are.
+func (k *kube) unready() error {
+	for _, p := range k.pods {
+		if !p.serves() {
+			return fmt.Errorf("%s is not ready: %v", p.name, p.answered.Load())
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // pick returns a pod as the client Service would for a new connection to a port.

@@ -116,6 +116,26 @@ func (r *release) with(t *testing.T, layers ...string) *release {
 	return next
 }
 
+// withPods returns r together with the pods of its StatefulSet, of which ready has one value each.
+func (r *release) withPods(ready ...bool) *release {
+	live := *r
+	live.objects = slices.Clone(r.objects)
+	for _, set := range all[*appsv1.StatefulSet](r) {
+		for i, ok := range ready {
+			condition := corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse}
+			if ok {
+				condition.Status = corev1.ConditionTrue
+			}
+			live.objects = append(live.objects, &corev1.Pod{
+				TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
+				ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s-%d", set.Name, i), Namespace: r.namespace},
+				Status:     corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionTrue}, condition}},
+			})
+		}
+	}
+	return &live
+}
+
 // decode adds the objects of a YAML file to r.
 func (r *release) decode(file string) error {
 	documents := k8syaml.NewYAMLReader(bufio.NewReader(strings.NewReader(file)))

@@ -108,6 +108,34 @@ func TestRollWithoutHook(t *testing.T) {
 	})
 }
 
+// TestGoBack takes back an update that has stopped at the middle pod, by the procedure in docs/how-to/kubernetes.md.
+func TestGoBack(t *testing.T) {
+	const byHand = "updateStrategy: OnDelete"
+	k := install(t)
+	k.awaitNodes(3)
+	k.upgrade(newVersion, byHand)
+	k.must(k.pods[2].terminate())
+	k.create(2)
+	k.awaitReady()
+	k.must(k.pods[1].terminate())
+	k.create(1)
+	k.pods[1].end(syscall.SIGKILL) // the new version does not run here
+
+	if _, err := k.live().render(values(t)); !strings.Contains(fmt.Sprint(err), k.pods[1].name+" is not ready") {
+		t.Errorf("a rolling update that would stop the last pod too: %v", err)
+	}
+	k.smoothly(k.client(nil), "back", func() {
+		k.upgrade(byHand)
+		k.create(1)
+		k.awaitReady()
+		k.millrace("status", "--wait", "--timeout=2m")
+		k.upgrade()
+	})
+	if states := k.states(); slices.ContainsFunc(states, func(p podState) bool { return p.outdated }) {
+		t.Errorf("the pods are %+v", states)
+	}
+}
+
 // TestBehindIsNotReady shows that a pod stays unready while its replica is behind, although it could serve clients.
 func TestBehindIsNotReady(t *testing.T) {
 	k := install(t, "shards: 1")

@@ -5,6 +5,9 @@ replicaCount: 3
 # Removing nodes takes a decommission first. So the chart refuses a lower replicaCount for a running
 # release unless scaleInTo has the same number.
 scaleInTo: 0
+# RollingUpdate replaces the pods from the highest number down, without a look at the lower ones. So the chart
+# refuses it while a pod is not ready and a higher one is. With OnDelete, only the pods that you delete are replaced.
+updateStrategy: RollingUpdate
 
 # These two shape the cluster only when it is founded. Later, use `millrace shard split` and
 # `millrace cluster set replicas`. A replicationFactor of 3 or more also adds the preStop hook.

@@ -6,6 +6,29 @@
 {{- mulf $number (get $units (trimPrefix $number $text) | default 0) | int64 -}}
 {{- end }}
 
+{{/*
+Refuses a rolling update while one of the first .count pods is not ready and a higher one is. Kubernetes would stop the
+higher pod first, and the two may hold the majority of a shard. Unready pods at the top are replaced before any other.
+*/}}
+{{- define "millrace.checkPods" -}}
+{{- $unready := "" }}
+{{- range until (int .count) }}
+  {{- $name := printf "%s-%d" (include "millrace.fullname" $.root) . }}
+  {{- $pod := lookup "v1" "Pod" $.root.Release.Namespace $name }}
+  {{- $ready := false }}
+  {{- range dig "status" "conditions" list $pod }}
+    {{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}
+      {{- $ready = true }}
+    {{- end }}
+  {{- end }}
+  {{- if not $ready }}
+    {{- $unready = $name }}
+  {{- else if $unready }}
+    {{- fail (printf "updateStrategy: %s is not ready, and a rolling update would stop %s too: wait for the pod, or set updateStrategy=OnDelete and delete it first, as docs/how-to/kubernetes.md describes" $unready $name) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Refuses the wrong values that values.schema.json cannot describe. Each message begins with the value's name. */}}
 {{- define "millrace.check" -}}
 {{- $budget := include "millrace.bytes" .Values.memory | int64 }}
@@ -45,6 +68,9 @@
   {{- $wanted := int $.Values.replicaCount }}
   {{- if and (lt $wanted (int .spec.replicas)) (ne $wanted (int $.Values.scaleInTo)) }}
     {{- fail (printf "replicaCount: %d is less than the %d nodes that run: decommission the others, then set scaleInTo=%d too" $wanted (int .spec.replicas) $wanted) }}
+  {{- end }}
+  {{- if eq $.Values.updateStrategy "RollingUpdate" }}
+    {{- include "millrace.checkPods" (dict "root" $ "count" (min $wanted (int .spec.replicas))) }}
   {{- end }}
 {{- end }}
 {{- if and (gt (int .Values.scaleInTo) 0) (gt (int .Values.replicaCount) (int .Values.scaleInTo)) }}

@@ -12,10 +12,11 @@ metadata:
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicaCount }}
-  # No pod is ready before the others run, so OrderedReady would wait for ever. Updates still go one by one.
+  # No pod is ready before the others run, so OrderedReady would wait for ever. Updates still go one by one,
+  # but wait only for the pods with higher numbers: see millrace.checkPods.
   podManagementPolicy: Parallel
   updateStrategy:
-    type: RollingUpdate
+    type: {{ .Values.updateStrategy }}
   selector:
     matchLabels: {{- include "millrace.selector" . | nindent 6 }}
   template:
