@@ -75,6 +75,23 @@ func TestLagOutlivesTheSetting(t *testing.T) {
 	}
 }
 
+// TestLagOfAMirror deletes an entry as a mirror does after its source has compacted it.
+func TestLagOfAMirror(t *testing.T) {
+	r := newRig(t)
+	r.do("_MIRROR m following s host:1 c")
+	mirrored := func(last, line string) {
+		r.apply(argvOf("_MIRRORED", "s", "1000000", last, "5"), argvOf(strings.Fields(line)...))
+	}
+	for i := range 4 {
+		mirrored(fmt.Sprintf("%d-0", i), fmt.Sprintf("XADD s %d-0 f v", i+1))
+	}
+	mirrored("4-0", "XGROUP CREATE s g 1")
+	mirrored("4-0", "XDEL s 3")
+	r.do("_MIRROR m promoted")
+	r.expect("XLEN s", ":3")
+	r.wantLag("s", 2)
+}
+
 func TestLagAfterXDELIsThatOfRedis(t *testing.T) {
 	r := newRig(t)
 	r.fill("s", 1, 4)
