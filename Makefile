@@ -7,11 +7,15 @@ FUZZTIME ?= 30s
 PACKAGES ?= 4
 BASE     ?= main
 
+# The newest release. Programs for it must go on compiling.
+RELEASE ?= 438e5a5
+
 # Versions of the tools that `go run` fetches. tools/go.mod has the others.
 GOLANGCI_LINT = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 GOVULNCHECK   = v1.9.0
 CYCLONEDX     = v1.10.0
 GORELEASER   ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
+APIDIFF       = v0.0.0-20261211212107-2c960c75c82f
 BENCHSTAT     = v0.0.0-20260908200009-22c9c6c9d4da
 
 # Without cgo the binary is static. Only the race detector needs cgo.
@@ -56,7 +60,7 @@ cover: ## The functions that the last `make test` did not reach, and the total
 race: ## The same under the race detector, without most tests that run in one goroutine
 	$(GO) test -count=1 -p $(PACKAGES) -race -short -vet=off $$($(GO) list ./... | grep -vx millrace/stream)
 
-check: lint cross licenses-check vulncheck sbom ## All checks that run no test: the next five
+check: lint cross apidiff licenses-check vulncheck sbom ## All checks that run no test: the next six
 
 lint: ## Formatting, go.mod, vet and the linters of .golangci.yml
 	@test -z "$$(gofmt -l .)" || { echo "not gofmt-ed:"; gofmt -l .; exit 1; }
@@ -68,6 +72,10 @@ lint: ## Formatting, go.mod, vet and the linters of .golangci.yml
 cross: ## Compile for linux/arm64, and with the tests for darwin/arm64
 	GOOS=linux GOARCH=arm64 $(GO) build ./...
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
+
+.PHONY: apidiff
+apidiff: ## Compare the exported Go names with those of the newest release (RELEASE); needs the history of git
+	./tools/apidiff.sh $(APIDIFF) $(RELEASE)
 
 licenses-check: ## Compare the licences of all dependencies with THIRD_PARTY_LICENSES.md
 	./tools/licenses.sh | diff -u THIRD_PARTY_LICENSES.md - || { echo "run make licenses, and look at the diff"; exit 1; }
