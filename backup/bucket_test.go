@@ -200,7 +200,7 @@ func TestBucketBatches(t *testing.T) {
 			var names []string
 			for i := range 2500 {
 				names = append(names, fmt.Sprint("dir/", i))
-				answer(s3, httptest.NewRequest(http.MethodPut, "/bucket/prod/"+names[i], strings.NewReader("x")))
+				answer(s3, httptest.NewRequest(http.MethodPut, "/bucket/prod/"+names[i], strings.NewReader("x"))).Body.Close()
 			}
 			if files := must(b.List(t.Context(), "dir")); len(files) != len(names) || requests[http.MethodGet] != 5 {
 				t.Errorf("%d files with %v", len(files), requests)
@@ -341,6 +341,7 @@ func (s *roughS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	whole := answer(s.Handler, r)
+	defer whole.Body.Close()
 	body := listedObject.ReplaceAllStringFunc(string(must(io.ReadAll(whole.Body))), func(object string) string {
 		if _, cold := s.cold.Load(listedObject.FindStringSubmatch(object)[1]); cold {
 			return strings.Replace(object, "</Contents>", "<StorageClass>GLACIER</StorageClass></Contents>", 1)

@@ -32,6 +32,7 @@ func retryTime(stall time.Duration) time.Duration { return stall * 3 / 2 }
 // do repeats a request until it succeeds, fails for good, or has failed for b.retryFor. Its error names the operation and the file.
 func (b *bucket) do(ctx context.Context, operation, name string, request func(*minio.Client) error) error {
 	var firstFailure time.Time
+	mended := false
 	for tries, pause := 1, firstPause; ; tries, pause = tries+1, min(2*pause, maxPause) {
 		err := explain(request(b.client.Load()))
 		if !isDialError(err) {
@@ -44,6 +45,10 @@ func (b *bucket) do(ctx context.Context, operation, name string, request func(*m
 			firstFailure = time.Now()
 		}
 		failing := time.Since(firstFailure)
+		if !mended && b.mend(err) {
+			mended = true
+			continue
+		}
 		if failing < b.timeFor(err) && tick.Sleep(ctx, pause-rand.N(pause/2)) {
 			continue
 		}
@@ -57,19 +62,23 @@ func (b *bucket) do(ctx context.Context, operation, name string, request func(*m
 	}
 }
 
-// timeFor returns how long a request is repeated after err. It first corrects the region or renews the credentials, if err asks for that.
+// mend corrects the region or renews the credentials if err asks for that, and reports whether it has.
+func (b *bucket) mend(err error) bool {
+	reply, replied := errors.AsType[*bucketError](err)
+	if replied && reply.Code == "ExpiredToken" && b.creds != nil {
+		b.creds.Expire()
+		return true
+	}
+	return replied && reply.wrongRegion() && !b.regionNamed && b.useRegion(reply.Region) == nil
+}
+
+// timeFor returns how long a request is repeated after err.
 func (b *bucket) timeFor(err error) time.Duration {
-	const once = firstPause / 2 // over after the shortest pause
 	reply, replied := errors.AsType[*bucketError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case replied && reply.passes():
 		return b.retryFor
-	case replied && reply.wrongRegion() && !b.regionNamed && b.useRegion(reply.Region) == nil:
-		return once
-	case replied && reply.Code == "ExpiredToken" && b.creds != nil:
-		b.creds.Expire()
-		return once
 	case replied, untrusted, errors.Is(err, http.ErrSchemeMismatch), errors.Is(err, errNoCredentials):
 		return 0
 	case !b.reached.Load():

@@ -85,7 +85,7 @@ func metricsPage(reg prometheus.Gatherer) http.HandlerFunc {
 			http.Error(w, "too many scrapes at once", http.StatusServiceUnavailable)
 			return
 		}
-		if expfmt.NegotiateIncludingOpenMetrics(r.Header).FormatType() == expfmt.TypeOpenMetrics {
+		if expfmt.NegotiateIncludingOpenMetrics(r.Header).FormatType() == expfmt.TypeOpenMetrics { //nolint:staticcheck // promhttp chooses the format so
 			open.ServeHTTP(w, r)
 		} else {
 			plain.ServeHTTP(w, r)
