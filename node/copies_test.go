@@ -24,6 +24,7 @@ func sizedMap(replicas, expect, active, removed int) *placement.Map {
 }
 
 func TestFewReplicasSeverity(t *testing.T) {
+	restored := func(old *placement.Map) *placement.Map { return restoredMap(old, identity{NodeID: testID('f')}) }
 	for _, tc := range []struct {
 		name string
 		m    *placement.Map
@@ -36,6 +37,11 @@ func TestFewReplicasSeverity(t *testing.T) {
 		{"recovered from one of three", sizedMap(3, 3, 1, 2), admin.Warning},
 		{"recovered, and one copy is accepted", sizedMap(1, 3, 1, 2), ""},
 		{"one of four has left", sizedMap(3, 3, 3, 1), ""},
+		{"restored from three nodes", restored(sizedMap(3, 3, 3, 0)), admin.Warning},
+		{"restored from one node that grew to three", restored(sizedMap(3, 1, 3, 0)), admin.Warning},
+		{"restored from a restored node", restored(restored(sizedMap(3, 1, 3, 0))), admin.Warning},
+		{"restored from one node", restored(sizedMap(3, 1, 1, 0)), admin.Notice},
+		{"restored from three nodes with one replica", restored(sizedMap(1, 3, 3, 0)), ""},
 	} {
 		var all admin.Problems
 		var got admin.Problem

@@ -122,10 +122,11 @@ func (o *offline) takeOver(s *placement.Shard, active uint8) error {
 }
 
 // restoredMap returns a map in which one node has all shards. The node puts its addresses in when it starts.
+// The new cluster expects the nodes of the old one, so that it is not healthy with fewer copies.
 func restoredMap(old *placement.Map, id identity) *placement.Map {
 	const nowhere = "127.0.0.1:1"
 	m, self := old.Clone(), []string{id.NodeID}
-	m.ClusterID, m.NextShard, m.Ended, m.Settings.Expect, m.Settings.MovesPaused = id.ClusterID, old.NextID(), nil, 1, false
+	m.ClusterID, m.NextShard, m.Ended, m.Settings.Expect, m.Settings.MovesPaused = id.ClusterID, old.NextID(), nil, old.IntendedNodes(), false
 	m.Nodes = []placement.Node{{ID: id.NodeID, PeerAddr: nowhere, ClientAddr: nowhere, Joined: 1, State: placement.Active, Levels: level.Served, Release: release()}}
 	for i, s := range m.Shards {
 		m.Shards[i] = placement.Shard{ID: s.ID, First: s.First, Last: s.Last, Version: m.Version, Founded: true, Founders: self, Replicas: self, Preferred: id.NodeID}
