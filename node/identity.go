@@ -97,7 +97,7 @@ func parseIdentity(path string, b []byte) (identity, error) {
 	case r.Sum != "" && r.Sum != id.sum():
 		return identity{}, fmt.Errorf("%s: %w: its sum is %.20q, but the sum of its content is %q", path, ErrIdentity, r.Sum, id.sum())
 	case id.Format > level.Served.Max:
-		return identity{}, fmt.Errorf("%s: %w", path, level.Check("the data directory", id.Format, id.Release))
+		return identity{}, fmt.Errorf("%s: %w: %w", path, ErrNewerFormat, level.Check("the data directory", id.Format, id.Release))
 	case id.Format < 1:
 		return identity{}, fmt.Errorf("%s: %w: format %d", path, ErrIdentity, id.Format)
 	case !placement.ValidID(id.NodeID):

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/redis/go-redis/v9"
 
+	"millrace/internal/level"
 	"millrace/test/released"
 )
 
@@ -92,6 +94,17 @@ func TestMetricAliases(t *testing.T) {
 		}
 	}
 	if err := r.end(t); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestErrNewerFormat(t *testing.T) {
+	c := testConfig(t.TempDir())
+	id := identity{Format: level.Served.Max + 1, NodeID: randomID()}
+	if err := id.save(c.DataDir); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(c); !errors.Is(err, ErrNewerFormat) {
 		t.Error(err)
 	}
 }
