@@ -204,7 +204,9 @@ func (f *facts) stream(server *pool, key string, d depth) error {
 			return err
 		}
 	}
+	f.length = 0 // Redis reports a stored length, which may be wrong
 	return server.walkEntries(key, field(about, "last-generated-id"), func(rows []resp.Value) error {
+		f.length += int64(len(rows))
 		for _, row := range rows {
 			f.note(row)
 		}

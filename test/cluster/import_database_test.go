@@ -6,7 +6,9 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"testing"
 
@@ -112,6 +114,21 @@ func TestImportPassesOverBadKeys(t *testing.T) {
 	r.run(0, `keys +1 +s`, file(keys), "--match=s")
 	r.run(10, `type array +1 +array\s+left out: keys that are inconsistent +1 +twice`, file(keys), "--replace")
 	r.wantReplies("DBSIZE => 1\nXLEN s => 2\nXRANGE s - + => 1-0,f,a,2-0,f,b")
+}
+
+// TestImportOfAMiscountedStream imports from a server that reports 7 as the length of a stream with two entries.
+func TestImportOfAMiscountedStream(t *testing.T) {
+	r := newImportRig(t)
+	if version, _ := exec.Command(sourceBinary(t), "--version").Output(); !regexp.MustCompile(` v=[5-7]\.`).Match(version) {
+		t.Skip("later servers may refuse the file")
+	}
+	source, from := startRedis(t, writeDump(t, rdbFile("\x0f\x01s\x02"+rdbChunk(1, "a")+rdbChunk(2, "b")+"\x07\x02\x00\x00")))
+	r.run(0, `keys +1 +s`, from, "--scan")
+	r.wantReplies("XLEN s => 2\nDEL s => 1")
+	r.follow(from)
+	r.arrives(source, "mark")
+	r.run(0, "has ended", r.cutOver(from, "--deep")...)
+	r.wantReplies("XLEN s => 2")
 }
 
 // TestImportExpiringFields takes a snapshot that Valkey sends only to a replica that has stated its version.
