@@ -48,7 +48,7 @@ func TestLoadIdentityRefuses(t *testing.T) {
 		want    error
 		code    int
 	}{
-		{`{"format":3,"node_id":"` + id + `"}`, level.ErrMisfit, 13},
+		{`{"format":99,"node_id":"` + id + `"}`, level.ErrMisfit, 13},
 		{`{"format":0,"node_id":"` + id + `"}`, ErrIdentity, 12},
 		{`{"node_id":"` + id + `"}`, ErrIdentity, 12},
 		{`{"format":1}`, ErrIdentity, 12},
@@ -56,8 +56,10 @@ func TestLoadIdentityRefuses(t *testing.T) {
 		{`{"format":1,"node_id":"` + id[1:] + `"}`, ErrIdentity, 12},
 		{`{"format":1,"node_id":"` + id + `","cluster_id":"x"}`, ErrIdentity, 12},
 		{`{"format":1,"node_id":"` + id + `","sum":"00000000"}`, ErrIdentity, 12},
-		{`{"format":3,"node_id":"` + id + `","sum":"` + identity{Format: 3, NodeID: id}.sum() + `"}`, level.ErrMisfit, 13},
-		{`{"format":3,"node_id":"` + id + `","sum":"` + identity{Format: 1, NodeID: id}.sum() + `"}`, ErrIdentity, 12},
+		{`{"format":99,"node_id":"` + id + `","sum":"` + identity{Format: 99, NodeID: id}.sum() + `"}`, level.ErrMisfit, 13},
+		{`{"format":99,"node_id":"` + id + `","sum":"` + identity{Format: 1, NodeID: id}.sum() + `"}`, ErrIdentity, 12},
+		{`{"format":1,"node_id":"` + id + `","sum":"81ccbc88"}`, errLevelOne, 13},
+		{`{"format":1,"node_id":"` + id + `","sum":"` + identity{Format: 2, NodeID: id}.sum() + `"}`, ErrIdentity, 12},
 		{`{"format":1,"node_id":"` + id, ErrIdentity, 12},
 		{``, ErrIdentity, 12},
 		{"\x00\x00\x00", ErrIdentity, 12},

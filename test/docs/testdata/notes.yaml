@@ -208,6 +208,8 @@ log:
     "From `millrace import`: Redis does not answer. The import goes on while Redis still has the missed commands."
   "the log conflicts with the snapshot":
     "The replica drops records that were never committed, and goes on from its leader's snapshot. This needs no action."
+  "the old cluster has a setting that an import does not copy: use millrace config set":
+    "From `millrace import --from dir:`. Give the new cluster the parameter in `name` and `value`."
   "the password given with --requirepass is not valid any more: the cluster keeps another for the default user, set with CONFIG SET requirepass or ACL SETUSER":
     "Give the node [the current password](../how-to/users.md#demand-a-password)."
   "the password of --requirepass is short, and other machines may try to guess it: take a longer one, as ACL GENPASS makes them":
