@@ -260,11 +260,11 @@ func TestFencesRiseAcrossPromotions(t *testing.T) {
 		for _, active := range []uint8{2, level.Three} {
 			t.Run(fmt.Sprint(first, " at level ", active), func(t *testing.T) {
 				a, b := newSite(t, level.Three), newSite(t, active)
-				given := a.do("XFENCE q:s %d", first).Int
+				a.do("XFENCE q:s %d", first)
 				for range 3 {
 					b.nowMS, a.nowMS = a.nowMS+1000, a.nowMS+1000
 					newLink(a, b, "q:").catchUp()
-					given = a.do("XFENCE q:s; XFENCE q:s").Int // within the lag
+					given := a.do("XFENCE q:s; XFENCE q:s").Int // within the lag
 					unseen := a.do("XFENCE q:%d", given).Int
 					b.do("_MIRROR m promoted")
 					if v := b.try("XADD", "q:s", "*", "f", "v"); !v.IsErr() {
