@@ -51,7 +51,7 @@ func (im *Import) build(k *rdb.Key) error {
 	return im.buildWith(k, settings{}, func(b *builder) { b.value(k) })
 }
 
-// buildWith is build for a value whose commands fill adds. A stream gets the settings s.
+// buildWith is build for a value whose commands fill adds. A stream gets the settings s, which must be none for a key of a file.
 func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
 	im.building <- struct{}{}
 	defer func() { <-im.building }()
@@ -86,14 +86,15 @@ func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
 func (b *builder) finish(k *rdb.Key, s settings) {
 	key := string(k.Name)
 	if b.draft {
-		b.flush() // so that the rest is one transaction
+		b.flush()                          // so that the rest is one transaction
+		for _, words := range s.others(b.key) {
+			b.add(words...)
+		}
 		b.add("PERSIST", b.key)
 		b.add("RENAME", b.key, key)
 	}
 	if k.Stream != nil {
-		for _, words := range s.commands(key) {
-			b.add(words...)
-		}
+		b.add(s.limits(key)...)
 	}
 	if k.ExpireAtMS != 0 {
 		b.add("PEXPIREAT", key, fmt.Sprint(k.ExpireAtMS))

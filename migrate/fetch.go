@@ -91,7 +91,7 @@ func (c *comparer) restoreAsItIs(t *Tally, k *rdb.Key, payload []byte, s setting
 	if admin.Refused(err, "ERR") { // it has too many entries
 		return errNoDump
 	}
-	for _, words := range s.commands(key) {
+	for _, words := range s.others(key) {
 		if err == nil && words[0] == "XGROUP" { // RESTORE leaves out DEAD-LETTER
 			_, err = c.target.do(words...)
 		}

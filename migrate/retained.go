@@ -33,7 +33,7 @@ type retention struct {
 	key       string
 	compactBy string // the field of COMPACT; empty: none
 	acked     bool   // whether the policy has TRIM-REFS ACKED
-	ageing bool // whether the source has TRIM-MAXAGE
+	ageing    bool   // whether the source has TRIM-MAXAGE
 
 	read    rdb.ID            // all groups have read up to here
 	pending map[rdb.ID]bool   // the entries that are pending in a group of the source; only with acked

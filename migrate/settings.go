@@ -53,17 +53,23 @@ func (s settings) own(option string) string {
 	return cmp.Or(field(s.policy, option), "OFF")
 }
 
-// commands returns the commands that give these settings to the stream at key. The first one sets all limits, so
-// that it ends a holdPolicy.
-func (s settings) commands(key string) [][]string {
-	rules := []string{"XCFGSET", key, "TRIM-REFS", s.own("trim-refs")}
+// limits returns the command that sets all limits of the stream at key, and so ends a holdPolicy.
+func (s settings) limits(key string) []string {
+	words := []string{"XCFGSET", key}
 	for _, option := range limitOptions {
-		rules = append(rules, option, s.own(option))
+		words = append(words, option, s.own(option))
 	}
-	if by := field(s.policy, "compact"); by != "" {
-		rules = append(rules, "COMPACT", by)
+	return words
+}
+
+// others returns the commands that give the other settings to the stream at key.
+func (s settings) others(key string) (commands [][]string) {
+	if by := cmp.Or(field(s.policy, "compact"), field(s.policy, "compact-suspended")); by != "" {
+		commands = append(commands, []string{"XCFGSET", key, "COMPACT", by})
 	}
-	commands := [][]string{rules}
+	if refs := s.own("trim-refs"); refs != "DEFAULT" {
+		commands = append(commands, []string{"XCFGSET", key, "TRIM-REFS", refs})
+	}
 	for _, g := range s.groups {
 		var options []string
 		for _, option := range groupOptions {
@@ -83,7 +89,7 @@ func (s settings) commands(key string) [][]string {
 
 // same reports whether commands have set the same for two streams. The rules of stream-policies do not count.
 func (s settings) same(other settings) bool {
-	return slices.EqualFunc(s.commands(""), other.commands(""), slices.Equal)
+	return slices.Equal(s.limits(""), other.limits("")) && slices.EqualFunc(s.others(""), other.others(""), slices.Equal)
 }
 
 // of returns s without the policies of groups that a stream lacks.

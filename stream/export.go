@@ -31,7 +31,7 @@ func Export(r kv.Reader, first, last uint16, nowMS int64, visit func(*rdb.Key) e
 			err = tx.exportElements(h, k)
 		default:
 			k.Stream, err = tx.newDumper(h, rdb.Budget{Left: math.MaxInt}).rest()
-			if err == nil && h.policy != nil { // no file has stream-policies, so its rules count as the stream's own
+			if err == nil && h.policy != nil && !h.policy.empty() { // no file has stream-policies, so its rules count as the stream's own
 				k.Stream.Policy = h.policy.ruleSet.append(nil)
 			}
 			k.Chunks = func(yield func(*rdb.Chunk) bool) { walkErr = firstError(walkErr, tx.exportChunks(h, k.Stream, yield)) }

@@ -61,6 +61,9 @@ type limit uint64
 
 const limitOff limit = 1
 
+// allOff are the rules under which an import fills a stream. They delete nothing.
+var allOff = ruleSet{maxLen: limitOff, maxBytes: limitOff, maxAgeMS: limitOff, fullBytes: limitOff}
+
 // get returns the number, and whether there is one.
 func (l limit) get() (n uint64, ok bool) {
 	if l <= limitOff {
@@ -322,7 +325,10 @@ func (tx *Tx) setPolicy(h *Head, p *policy) error {
 		waited := tx.compactionWaits(h)
 		h.policy = nil
 		tx.dirty(h)
-		if tx.noteGaps(h); waited {
+		if p.ruleSet != allOff { // the rules that were in force
+			tx.noteGaps(h)
+		}
+		if waited {
 			return tx.wake(h, tx.NowMS)
 		}
 		return nil // a last _DUE takes h off the agenda

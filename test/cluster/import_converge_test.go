@@ -88,6 +88,11 @@ func TestImportScansMillrace(t *testing.T) {
 	})
 	r.run(10, `left out: .*stream-policies.* 1 +small`, from, "--scan", "--replace", "--match=small")
 
+	do(t, r.target, "CONFIG", "SET", "stream-policies", "small TRIM-REFS ACKED; large TRIM-REFS ACKED")
+	lines(t, r.target, "DEL small large")
+	r.run(10, `refused \(COMPACT cannot .* 2 `, from, "--scan", "--match=*l*")
+	r.wantReplies("EXISTS small large => 0")
+
 	addEntries(t, source, "old", 1, 3, 10)
 	lines(t, source, "XCFGSET old TRIM-MAXAGE 1d; XGROUP CREATE old g 0; XREADGROUP GROUP g ann STREAMS old >")
 	r.run(0, `keys +1 `, from, "--scan", "--match=old")
