@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -95,6 +96,9 @@ func difference(want, got any) string {
 	case map[string]any:
 		got, _ := got.(map[string]any)
 		for name, value := range want {
+			if name == "fence" && number(got[name]) > number(value) && value != nil {
+				continue // a restore raises fences, so that no writer of the old cluster holds one
+			}
 			if d := difference(value, got[name]); d != "" {
 				return name + ": " + d
 			}
@@ -115,6 +119,12 @@ func difference(want, got any) string {
 		}
 	}
 	return ""
+}
+
+// number returns the value of an integer that plain has converted, or 0.
+func number(v any) uint64 {
+	n, _ := strconv.ParseUint(fmt.Sprint(v), 10, 64)
+	return n
 }
 
 // compare sends the commands of a file to a node, and compares the replies with those of the release.
