@@ -86,7 +86,7 @@ func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
 func (b *builder) finish(k *rdb.Key, s settings) {
 	key := string(k.Name)
 	if b.draft {
-		b.flush()                          // so that the rest is one transaction
+		b.flush() // so that the rest is one transaction
 		for _, words := range s.others(b.key) {
 			b.add(words...)
 		}
