@@ -90,6 +90,8 @@ func TestLagOfAMirror(t *testing.T) {
 	r.do("_MIRROR m promoted")
 	r.expect("XLEN s", ":3")
 	r.wantLag("s", 2)
+	r.do("XFENCE s") // the stream forgets its origin
+	r.wantLag("s", 2)
 }
 
 func TestLagAfterXDELIsThatOfRedis(t *testing.T) {
