@@ -148,15 +148,20 @@ func nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(a
 	var wait, force bool
 	cmd := o.command(use, short, args, func(ctx context.Context, cmd *cobra.Command, args []string) error {
 		all := uint64(0) // bytes at the first look
+		awaited := make(map[string]bool)
 		action := words(args)
 		if force {
 			action = append(action, "FORCE")
 		}
 		return o.awaitNodes(ctx, cmd, action, func(n *admin.NodeStatus) string {
 			why := n.Needed()
-			if !wait || n.State != "leaving" || why == "" {
+			switch {
+			case awaited[n.ID] && n.State == "active": // success would tell a script to stop the node
+				return fmt.Sprintf("node %.8s does not leave any more: millrace node undrain has kept it", n.ID)
+			case !wait || n.State != "leaving" || why == "":
 				return ""
 			}
+			awaited[n.ID] = true
 			all = max(all, n.Bytes)
 			text := fmt.Sprintf("node %.8s %s", n.ID, why)
 			if all > 0 {

@@ -27,6 +27,20 @@ func TestNodeLeaves(t *testing.T) {
 	}
 }
 
+// TestNodeIsKept shows that `decommission --wait` fails if another operator keeps the node meanwhile.
+func TestNodeIsKept(t *testing.T) {
+	addr := clientPort(t, "", func(words string) resp.Value {
+		state := "leaving"
+		if words == "MILLRACE NODE LIST" {
+			state = "active"
+		}
+		return resp.BulkString(`[{"id":"abcdabcdabcd","state":"` + state + `","replicas":1}]`)
+	})
+	if code, _, stderr := execute(t, "node", "decommission", "abcd", "--wait", "--timeout", "1900ms", "--addr", addr); code != 10 {
+		t.Errorf("code %d: %q", code, stderr)
+	}
+}
+
 // TestNodeDrain shows which command each flag of drain sends, and the exit code of can-stop.
 func TestNodeDrain(t *testing.T) {
 	addr := clientPort(t, "", func(words string) resp.Value {
