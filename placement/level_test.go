@@ -47,7 +47,7 @@ func TestLevels(t *testing.T) {
 		{[]string{"LEVEL.SET", "2", "0.2"}, "", 2},
 		{[]string{"LEVEL.SET", "2", "0.2"}, "", 2},
 		{joinArgs("b", 1, 1), "MISFIT the cluster is at level 2, and 0.1 serves 1: install 0.2", 2},
-		{joinArgs("d", 3, 4), "MISFIT the cluster is at level 2, and 0.4 serves 3-4: install a release with level 3 and finalize", 2},
+		{joinArgs("d", 3, 4), "MISFIT the cluster is at level 2, and 0.4 serves 3-4: install 0.2 and finalize", 2},
 		{joinArgs("d", 2, 3), "", 2},
 	} {
 		v, err := m.apply(c.argv...)
