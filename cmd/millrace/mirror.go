@@ -18,6 +18,9 @@ import (
 	"millrace/stream"
 )
 
+// groupsGoBack is the effect of each change of sides on the groups.
+const groupsGoBack = "Each group gets all entries from its oldest pending one on."
+
 func mirrorCommand() *cobra.Command {
 	var o operator
 	state := func(verb, short, effect string, final bool) *cobra.Command {
@@ -25,7 +28,8 @@ func mirrorCommand() *cobra.Command {
 			return admin.Plan{Words: []string{"MILLRACE", "MIRROR", strings.ToUpper(verb), in.args[0]}, Effect: effect}, nil
 		})
 	}
-	const ends = "Clients may write to its streams. Entries that it has not copied yet stay behind, and it cannot be resumed."
+	const ends = "Clients may write to its streams. Entries that it has not copied yet stay behind, and it cannot be resumed. " +
+		"The copies have no policies, filters, deadlines, idempotent IDs, or delayed or repeating entries. " + groupsGoBack
 	return group("mirror", "Keep copies of the streams of another cluster, and take over from it",
 		mirrorCreateCommand(),
 		o.verb("list", "Show the mirrors with their lags", o.printMirrors),
@@ -138,13 +142,13 @@ func mirrorFailBackCommand() *cobra.Command {
 				if scheduled > 0 {
 					in.cmd.PrintErrf("%d delayed or repeating entries stay in the other cluster, and wait there until its next promotion.\n", scheduled)
 				}
-				return o.confirm(in.cmd, mirrorEffect(prefix)+" When all is copied, only this cluster takes writes.")
+				return o.confirm(in.cmd, mirrorEffect(prefix)+" When all is copied, only this cluster takes writes. Its streams have no deadlines then. "+groupsGoBack)
 			}
 			if err := f.Run(in.ctx); err != nil {
 				return err
 			}
 			newProgress().end()
-			in.cmd.PrintErrf("Point your clients to %s. The other cluster is its mirror again. millrace stream list '%s*' shows entries that were set aside.\n", o.addr, stream.Unmirrored)
+			in.cmd.PrintErrf("Point your clients to %s. The other cluster is its mirror again. millrace stream list '%s*' shows entries that were set aside. %s\n", o.addr, stream.Unmirrored, groupsGoBack)
 			return nil
 		})
 	}))

@@ -1,0 +1,187 @@
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"millrace/admin"
+)
+
+// A move takes the streams of all features to another name, shard, node or cluster.
+type move struct {
+	name   string
+	args   []string // of the source's server
+	suffix string   // that the move appends to the names
+	// move returns the node that has the streams afterwards, and the output of the tools that were used.
+	move  func(t *testing.T, source *Cluster) (target *Node, said string)
+	loses map[string]loss // by the name of a feature
+}
+
+const (
+	mirrorsPage   = "how-to/mirrors.md"
+	migrationPage = "how-to/migration.md"
+	notMirrored   = "consumers, policies, deadlines, idempotent IDs, entries that are not due yet | are not copied"
+	notExported   = "Redis has no place for schedules, policies and fences, and the format has none for idempotent IDs"
+	goesBack      = "Each group gets all entries from its oldest pending one on"
+)
+
+var (
+	lostDeadLetter = map[string]loss{"letters": {page: "reference/queues.md", manual: "Set DEAD-LETTER again after COPY and RESTORE"}}
+
+	lostByPromotion = map[string]loss{
+		"pending":    {mirrorsPage, goesBack, goesBack},
+		"policy":     {mirrorsPage, notMirrored, "no policies"},
+		"pattern":    {mirrorsPage, "The `stream-policies` of `b` do not trim", "no policies"},
+		"retries":    {mirrorsPage, notMirrored, "no policies"},
+		"letters":    {mirrorsPage, notMirrored, "no policies"},
+		"delayed":    {mirrorsPage, notMirrored, "delayed or repeating entries"},
+		"repeating":  {mirrorsPage, notMirrored, "delayed or repeating entries"},
+		"expiry":     {mirrorsPage, notMirrored, "deadlines"},
+		"compaction": {mirrorsPage, notMirrored, "no policies"},
+		"filter":     {mirrorsPage, notMirrored, "filters"},
+		"idmp":       {mirrorsPage, notMirrored, "idempotent IDs"},
+	}
+	lostByFailback = map[string]loss{
+		"pending": {mirrorsPage, goesBack, goesBack},
+	}
+	lostByExport = map[string]loss{
+		"policy":     {migrationPage, notExported, "a stream's retention"},
+		"pattern":    {migrationPage, "also the rules from `stream-policies`", "a stream's retention"},
+		"retries":    {migrationPage, notExported, "retry policies"},
+		"letters":    {migrationPage, notExported, "retry policies"},
+		"delayed":    {migrationPage, notExported, "delayed or repeating entries"},
+		"repeating":  {migrationPage, notExported, "delayed or repeating entries"},
+		"expiry":     {migrationPage, notExported, "a stream's retention"},
+		"compaction": {migrationPage, notExported, "a stream's retention"},
+		"filter":     {migrationPage, notExported, "filters"},
+		"fence":      {migrationPage, notExported, "a stream's fence"},
+		"idmp":       {migrationPage, notExported, "idempotent IDs"},
+	}
+	lostByScan = map[string]loss{
+		"pattern": {migrationPage, "Give the new cluster the same `stream-policies` first", "stream-policies of the source"},
+	}
+)
+
+var moves = []move{
+	{name: "none", move: func(_ *testing.T, c *Cluster) (*Node, string) { return c.Nodes[0], "" }},
+	{name: "rename", suffix: ":new", move: byCommand("RENAME")},
+	{name: "copy", suffix: ":new", move: byCommand("COPY"), loses: lostDeadLetter},
+	{name: "restore", suffix: ":new", move: byPayload, loses: lostDeadLetter},
+	{name: "split", move: bySplit},
+	{name: "snapshot", move: bySnapshot, args: []string{"--replicas=1"}},
+	{name: "backup", move: byBackup},
+	{name: "promotion", move: byPromotion, loses: lostByPromotion},
+	{name: "failback", move: byFailback, loses: lostByFailback},
+	{name: "export", move: byExport, loses: lostByExport},
+	{name: "scan", move: byScan, loses: lostByScan},
+}
+
+func featureCluster(t *testing.T, args ...string) *Cluster {
+	t.Helper()
+	return Start(t, Options{Nodes: 1, Shards: 1, Args: append([]string{"--ballast=0"}, args...)})
+}
+
+func addrFlag(c *Cluster) string { return "--addr=" + c.Nodes[0].Addr.Client }
+
+func mustDo(t *testing.T, c *admin.Conn, words ...string) string {
+	t.Helper()
+	v, err := c.Do(words...)
+	if err != nil {
+		t.Fatalf("%.60q: %v", words, err)
+	}
+	return admin.Plain(v)
+}
+
+func byCommand(name string) func(*testing.T, *Cluster) (*Node, string) {
+	return func(t *testing.T, source *Cluster) (*Node, string) {
+		c := adminConn(t, source.Nodes[0])
+		for _, f := range features {
+			mustDo(t, c, name, f.key(), f.key()+":new")
+		}
+		return source.Nodes[0], ""
+	}
+}
+
+func byPayload(t *testing.T, source *Cluster) (*Node, string) {
+	c := adminConn(t, source.Nodes[0])
+	for _, f := range features {
+		mustDo(t, c, "RESTORE", f.key()+":new", "0", mustDo(t, c, "DUMP", f.key()))
+	}
+	return source.Nodes[0], ""
+}
+
+func bySplit(t *testing.T, source *Cluster) (*Node, string) {
+	return source.Nodes[0], mustExec(t, 0, "shard", "split", "1", "--at=8192", "--yes", addrFlag(source))
+}
+
+// bySnapshot moves the only replicas to a new node. It splits the shard first, because the log of a child shard lacks
+// the records of its parent, so that a new replica always needs a snapshot.
+func bySnapshot(t *testing.T, source *Cluster) (*Node, string) {
+	from, said := bySplit(t, source)
+	to := source.Add()
+	source.WaitHealthy()
+	for _, shard := range []uint32{2, 3} {
+		eventually(t, "the new node leads", func() bool { // the controller may be moving a replica itself
+			Exec(t, "shard", "move", fmt.Sprint(shard), from.ID(), to.ID(), "--wait", addrFlag(source))
+			return source.Leader(to, shard) == to
+		})
+		if !hasMetric(source, to, fmt.Sprintf(`millrace_shard_snapshots_received_total\{shard="%d"\} [1-9]`, shard)) {
+			t.Fatalf("shard %d has moved without a snapshot", shard)
+		}
+	}
+	return to, said
+}
+
+func hasMetric(c *Cluster, n *Node, pattern string) bool {
+	r, err := c.Get(n, "/metrics", 10*time.Second)
+	if err != nil {
+		return false
+	}
+	defer r.Body.Close()
+	page, err := io.ReadAll(r.Body)
+	return err == nil && regexp.MustCompile(pattern).Match(page)
+}
+
+func byBackup(t *testing.T, source *Cluster) (*Node, string) {
+	repo, dir := filepath.Join(t.TempDir(), "repo"), filepath.Join(t.TempDir(), "data")
+	said := mustExec(t, 0, "backup", "init", repo) + mustExec(t, 0, "backup", "create", repo, addrFlag(source)) +
+		mustExec(t, 0, "backup", "restore", repo, dir, "--yes")
+	return StartOn(t, dir).Nodes[0], said
+}
+
+// promoted returns a cluster that has mirrored source, and was promoted after source had died.
+func promoted(t *testing.T, source *Cluster) (target *Cluster, said string) {
+	target = featureCluster(t)
+	said = mustExec(t, 0, "mirror", "create", "dc", "--from", source.Nodes[0].Addr.Client, "--yes", addrFlag(target))
+	mirrored(t, target.Nodes[0])
+	mustExec(t, 0, "mirror", "verify", "dc", addrFlag(target))
+	source.Kill(source.Nodes[0])
+	return target, said + mustExec(t, 0, "mirror", "promote", "dc", "--yes", addrFlag(target))
+}
+
+func byPromotion(t *testing.T, source *Cluster) (*Node, string) {
+	target, said := promoted(t, source)
+	return target.Nodes[0], said
+}
+
+func byFailback(t *testing.T, source *Cluster) (*Node, string) {
+	other, _ := promoted(t, source)
+	source.Restart(source.Nodes[0])
+	source.WaitHealthy()
+	return source.Nodes[0], mustExec(t, 0, "mirror", "failback", "dc", "--from", other.Nodes[0].Addr.Client, "--yes", addrFlag(source))
+}
+
+func byExport(t *testing.T, source *Cluster) (*Node, string) {
+	file, target := filepath.Join(t.TempDir(), "all.rdb"), featureCluster(t)
+	said := mustExec(t, 10, "export", file, addrFlag(source))
+	return target.Nodes[0], said + mustExec(t, 0, "import", "--from=rdb:"+file, addrFlag(target))
+}
+
+func byScan(t *testing.T, source *Cluster) (*Node, string) {
+	target := featureCluster(t)
+	return target.Nodes[0], mustExec(t, 10, "import", "--scan", "--yes", "--from=redis://"+source.Nodes[0].Addr.Client, addrFlag(target))
+}

@@ -1,0 +1,244 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"millrace/admin"
+)
+
+// A feature is one kind of state that a stream can have. TestFeaturesAgainstMoves takes a stream with each of them through
+// each move of features_moves_test.go. A new feature adds a row to features.
+//
+// The scripts have one step in a line: a command, and behind "=>" a regular expression for its whole reply as admin.Plain
+// prints it. Without one, any reply but an error is right. A step that begins with "until" is repeated until it fits.
+// KEY stands for the stream's name, and DEAD for the name of its dead letters.
+type feature struct {
+	name   string
+	before string // gives the state to a stream that has the entries of plainStream
+	shows  string // shows the state after the move without waiting; it must fail if the move has lost the state
+	works  string // then lets the state have its effect
+}
+
+// plainStream is the state that every move keeps for every stream.
+var plainStream = feature{
+	before: `XADD KEY 1-0 kind new item tea
+		XADD KEY 2-0 kind paid item milk
+		XADD KEY 3-0 kind new item salt
+		XGROUP CREATE KEY reader 0
+		XREADGROUP GROUP reader ann NOACK COUNT 1 STREAMS KEY >`,
+	shows: `XRANGE KEY - 3-0 => 1-0,kind,new,item,tea,2-0,kind,paid,item,milk,3-0,kind,new,item,salt
+		XINFO GROUPS KEY => name,reader,.*last-delivered-id,1-0,entries-read,1,.*
+		XREADGROUP GROUP reader ann NOACK COUNT 1 STREAMS KEY > => KEY,2-0,.*`,
+	works: `XINFO GROUPS KEY => name,reader,[^-]*-delivered-id,2-0,entries-read,\d*,lag,\d+(,name.*)?`,
+}
+
+// featurePolicies is the parameter stream-policies of each cluster that has features at first.
+const featurePolicies = "{pattern}* TRIM-MAXLEN 3"
+
+var features = []feature{
+	{
+		name: "pending",
+		before: `XGROUP CREATE KEY workers 0
+			XREADGROUP GROUP workers ann COUNT 2 STREAMS KEY >
+			XACK KEY workers 2-0`,
+		shows: `XPENDING KEY workers - + 9 => 1-0,ann,\d+,1
+			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,3-0,[^-]*`,
+		works: `XACK KEY workers 1-0 3-0 => 2`,
+	},
+	{
+		name:   "policy",
+		before: `XCFGSET KEY TRIM-MAXLEN 3`,
+		shows:  `XINFO STREAM KEY POLICY => trim-maxlen,3,.*`,
+		works: `XADD KEY 4-0 a b
+			until XRANGE KEY - + => 2-0,.*,4-0,a,b`,
+	},
+	{
+		name:  "pattern",
+		shows: `XINFO STREAM KEY POLICY => trim-maxlen,3,.*`,
+		works: `XADD KEY 4-0 a b
+			until XRANGE KEY - + => 2-0,.*,4-0,a,b`,
+	},
+	{
+		name: "retries",
+		before: `XGROUP CREATE KEY workers 0
+			XGROUP CFGSET KEY workers ACK-TIMEOUT 1h BACKOFF 1h MAX-DELIVERIES 2
+			XREADGROUP GROUP workers ann STREAMS KEY >
+			XNACK KEY workers FAIL IDS 1 2-0
+			XNACK KEY workers FATAL IDS 1 3-0`,
+		shows: `XPENDING KEY workers RETRY - + 9 => 1-0,ann,.*,taken,2-0,.*,waiting,3-0,.*,spent`,
+		works: `XNACK KEY workers FAIL IDS 1 1-0 DELAY 100
+			until XREADGROUP GROUP workers bob STREAMS KEY > => KEY,1-0,[^-]*
+			XNACK KEY workers FAIL IDS 1 1-0
+			XPENDING KEY workers RETRY - + 1 => 1-0,.*,spent`,
+	},
+	{
+		name: "letters",
+		before: `XGROUP CREATE KEY workers 0
+			XGROUP CFGSET KEY workers ACK-TIMEOUT 1h MAX-DELIVERIES 1 DEAD-LETTER DEAD
+			XREADGROUP GROUP workers ann STREAMS KEY >
+			XNACK KEY workers FATAL IDS 1 1-0
+			until XLEN DEAD => 1`,
+		shows: `XINFO GROUPS KEY POLICY => .*,dead-letter,DEAD,.*`,
+		works: `XNACK KEY workers FATAL IDS 1 2-0
+			until XRANGE DEAD - + => .*,_dead-id,1-0,.*,_dead-stream,KEY,_dead-id,2-0,.*`,
+	},
+	{
+		name:   "delayed",
+		before: `XADD KEY DELAY 1h * task remind => @.*`,
+		shows:  `XSCHED LIST KEY => @[^@]*,task,remind`,
+		works: `XADD KEY DELAY 100 * task soon
+			until XRANGE KEY (3-0 + => [-\d]+,task,soon
+			XSCHED LIST KEY => @[^@]*,task,remind`,
+	},
+	{
+		name:   "repeating",
+		before: `XSCHED SET KEY report EVERY 1d * task report`,
+		shows: `XSCHED LIST KEY => @[^@]*,report,task,report
+			XINFO STREAM KEY POLICY => .*,next-step-ms,\d+`,
+		works: `XSCHED SET KEY report EVERY 1s * task report
+			until XRANGE KEY (3-0 + COUNT 1 => .*,task,report,_sched-name,report,.*
+			XSCHED CANCEL KEY report => 1
+			XINFO STREAM KEY POLICY => .*,scheduled,0,.*`,
+	},
+	{
+		name:   "expiry",
+		before: `XADD KEY EX 3600 4-0 offer tea`,
+		shows:  `XINFO STREAM KEY POLICY => .*,expiring,1,.*,next-step-ms,\d+`,
+		works: `XADD KEY PX 100 5-0 offer milk
+			until XRANGE KEY 4-0 + => 4-0,offer,tea`,
+	},
+	{
+		name: "compaction",
+		before: `XCFGSET KEY COMPACT item
+			XADD KEY 4-0 item soap
+			XADD KEY 5-0 item soap
+			until XLEN KEY => 4`,
+		shows: `XINFO STREAM KEY POLICY => .*,compact,item,.*`,
+		works: `XADD KEY 6-0 item milk
+			until XRANGE KEY - + => 1-0,[^-]*,3-0,[^-]*,5-0,item,soap,6-0,item,milk`,
+	},
+	{
+		name: "filter",
+		before: `XGROUP CREATE KEY workers 0
+			XGROUP CFGSET KEY workers FILTER f.kind=="paid"`,
+		shows: `XREADGROUP GROUP workers ann STREAMS KEY > => KEY,2-0,kind,paid,item,milk`,
+	},
+	{
+		name:   "fence",
+		before: `XFENCE KEY 7`,
+		shows: `XADD KEY FENCE 6 * a b => FENCED .*
+			XFENCE KEY => [89]|\d\d+`,
+		works: `XADD KEY FENCE 7 * a b => FENCED .*`,
+	},
+	{
+		name: "idmp",
+		before: `XCFGSET KEY IDMP-DURATION 3600
+			XADD KEY IDMP till 17 * a b`,
+		shows: `XADD KEY IDMP till 17 * a b
+			XLEN KEY => 4`,
+	},
+}
+
+// key returns the name of the feature's stream before the move. All names of a feature are in one slot.
+func (f feature) key() string { return "{" + f.name + "}" }
+
+// run runs a script on the feature's stream with the name key, up to the first reply that does not fit.
+func (f feature) run(t *testing.T, c *admin.Conn, key, script string) error {
+	t.Helper()
+	dead := f.key() + ":dead"
+	for line := range strings.Lines(script) {
+		step, want, checked := strings.Cut(strings.TrimSpace(line), " => ")
+		step, repeated := strings.CutPrefix(step, "until ")
+		words := strings.Fields(step)
+		for i, w := range words {
+			words[i] = cmp.Or(map[string]string{"KEY": key, "DEAD": dead}[w], w)
+		}
+		want = strings.NewReplacer("KEY", regexp.QuoteMeta(key), "DEAD", regexp.QuoteMeta(dead)).Replace(want)
+		var got string
+		fits := func() bool {
+			v, err := c.Do(words...)
+			var refusal admin.Refusal
+			switch got = admin.Plain(v); {
+			case errors.As(err, &refusal):
+				got = string(refusal)
+			case err != nil:
+				t.Fatalf("%v: %v", words, err)
+			}
+			return !checked && err == nil || checked && regexp.MustCompile("^("+want+")$").MatchString(got)
+		}
+		if repeated {
+			eventually(t, fmt.Sprintf("%v answers %s", words, want), fits)
+		} else if !fits() {
+			return fmt.Errorf("%v answers %q, want %q", words, got, want)
+		}
+	}
+	return nil
+}
+
+// A loss is state that a move does not carry. It is allowed if the user is told.
+type loss struct {
+	page, manual string // a page below docs/, and its words about the loss
+	tool         string // the words in the output of the move's tool; empty for a move by a command, which has only its reply
+}
+
+func (l loss) check(t *testing.T, said string) {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", l.page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), l.manual) {
+		t.Errorf("%s does not say %q", l.page, l.manual)
+	}
+	if said != "" && (l.tool == "" || !strings.Contains(said, l.tool)) {
+		t.Errorf("the tool does not say %q:\n%s", l.tool, said)
+	}
+}
+
+// TestFeaturesAgainstMoves checks that a stream behaves the same after each move, or that the manual and the tool name the difference.
+func TestFeaturesAgainstMoves(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	for _, m := range moves {
+		t.Run(m.name, func(t *testing.T) {
+			t.Parallel()
+			source := featureCluster(t, m.args...)
+			c := adminConn(t, source.Nodes[0])
+			mustDo(t, c, "CONFIG", "SET", "stream-policies", featurePolicies)
+			for _, f := range features {
+				if err := errors.Join(f.run(t, c, f.key(), plainStream.before), f.run(t, c, f.key(), f.before)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			target, said := m.move(t, source)
+			for _, f := range features {
+				t.Run(f.name, func(t *testing.T) {
+					c, key := adminConn(t, target), f.key()+m.suffix
+					if err := f.run(t, c, key, plainStream.shows); err != nil {
+						t.Fatal(err)
+					}
+					err := f.run(t, c, key, f.shows)
+					switch l, lost := m.loses[f.name]; {
+					case lost && err == nil:
+						t.Error("the state has arrived: take its loss out of the table and the manual")
+					case lost:
+						l.check(t, said)
+					case err != nil:
+						t.Error(err)
+					default:
+						if err := errors.Join(f.run(t, c, key, plainStream.works), f.run(t, c, key, f.works)); err != nil {
+							t.Error(err)
+						}
+					}
+				})
+			}
+		})
+	}
+}
