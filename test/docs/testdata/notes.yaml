@@ -60,6 +60,10 @@ tools:
 
 # Messages of the levels ERROR and WARN.
 log:
+  a key of the source is inconsistent: "`millrace import` leaves the key out, or takes a stream by its entries, and goes on. The line has the key and the reason."
+  the cluster has stream-policies, which apply to imported streams too: "They may delete imported entries. See [Import under a retention](../how-to/migration.md#import-under-a-retention)."
+  the snapshot cannot be read to its end, so the import copies key by key, as with --scan: "The source has a type that is newer than the tool. Stop the writers of the source, because a scan cannot follow them."
+  the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause: "Stop all Sentinels before the cut-over. Give the source's user `+pubsub\\|numsub`, so that the tool can check that."
   "a command panicked":
     "The node goes on. This is a bug: keep the log for a report."
   "a read failed":
