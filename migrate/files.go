@@ -163,6 +163,11 @@ func (r *replay) firstUse(key string) bool {
 	return first
 }
 
+// mayHaveFilled reports whether the file may have written a key of the target.
+func (r *replay) mayHaveFilled(key string) bool {
+	return r == nil || r.used == nil || r.used[xxh3.HashString128(key)]
+}
+
 // postponeMS is added to all deadlines during a replay, because a later command may lift a deadline that has passed by now.
 const postponeMS = 1 << 52
 

@@ -151,12 +151,17 @@ const firstTimeMS = 978_307_200_000
 // counts from the XADD if that names an ID of the past, and an import may repeat an XADD years after the source has run it.
 func (im *Import) recountAges() error {
 	return im.target.eachStream(im.Match, func(key string) error {
-		if im.source != nil && !im.source.slots.has(key) {
+		if im.source != nil && !im.source.slots.has(key) || !im.replay.mayHaveFilled(key) {
 			return nil
 		}
 		s, err := readSettings(im.target, key)
 		if err != nil || field(s.policy, "trim-maxage") == "" {
 			return keyError(key, err)
+		}
+		if im.source != nil { // a stream that only the cluster has keeps its ages
+			if there, err := im.source.do("EXISTS", key); err != nil || there.Int == 0 {
+				return keyError(key, err)
+			}
 		}
 		about, err := im.target.do("XINFO", "STREAM", key)
 		first, last := idOf(admin.Field(about, "recorded-first-entry-id")), idOf(admin.Field(about, "last-generated-id"))

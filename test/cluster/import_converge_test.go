@@ -211,6 +211,7 @@ func TestImportOfCommandsKeepsAges(t *testing.T) {
 	if err := os.WriteFile(file, encodeCommands(commands), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r.run(0, "commands +3", "--from=aof:"+file)
-	r.wantLengths(map[string]int64{"log": 1, "numbered": 1})
+	do(t, r.target, "XADD", "backfilled", fmt.Sprint(daysAgoMS(400), "-0"), "f", "v") // its age counts from now, and the import must leave that alone
+	r.run(0, "commands", "--from=aof:"+file, "--replace", "--yes")
+	r.wantLengths(map[string]int64{"log": 1, "numbered": 1, "backfilled": 1})
 }
