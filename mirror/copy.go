@@ -48,7 +48,13 @@ func (c *copier) run(ctx context.Context) (err error) {
 	if err = c.copyEntries(ctx); err != nil && !errors.Is(err, errBehind) {
 		return err
 	}
-	if err := cmp.Or(c.trim(ctx), c.copyFence(ctx)); err != nil {
+	// The first entries of a compacted stream are gone because newer ones have replaced them, so these must be here first.
+	if err == nil || !c.there.Compacted {
+		if err := c.trim(ctx); err != nil {
+			return err
+		}
+	}
+	if err := c.copyFence(ctx); err != nil {
 		return err
 	}
 	if err == nil {

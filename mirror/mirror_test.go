@@ -194,6 +194,43 @@ func TestReplacementComesFirst(t *testing.T) {
 	l.wantEqual()
 }
 
+// A mirror that needs several rounds to catch up keeps the old values of a compacted stream meanwhile.
+func TestCompactedValuesOutliveABacklog(t *testing.T) {
+	a, b := newSite(t, level.Three), newSite(t, level.Three)
+	a.do("XADD s 1 k x; XCFGSET s COMPACT k; _DUE")
+	l := newLink(a, b, "")
+	l.catchUp()
+	const backlog = 17_000
+	a.fill("s", backlog)
+	a.do("XADD s * k x")
+	l.round()
+	if n := b.do("XLEN s").Int; n > backlog {
+		t.Fatalf("one round has copied all %d entries, so the backlog is too short", n)
+	}
+	if v := b.do("XRANGE s 1 1"); len(v.Elems) != 1 {
+		t.Error("the old value is gone before its replacement has arrived")
+	}
+	l.catchUp()
+	l.wantEqual()
+}
+
+// An entry that a failback sets aside leaves nothing behind that could be taken for a later entry with its ID or its token.
+func TestFailBackForgetsEntriesThatItSetsAside(t *testing.T) {
+	a, b := newSite(t, level.Three), newSite(t, level.Three)
+	a.do("XADD s 1 job first; XGROUP CREATE s g $; XGROUP CFGSET s g ACK-TIMEOUT 8s MAX-DELIVERIES 1")
+	newLink(a, b, "").catchUp()
+	a.do("XADD s 2 job old; XREADGROUP GROUP g ann STREAMS s >; XADD s IDMP till 7 * job lost")
+	b.do("_MIRROR m promoted; XADD s 2 job new")
+	newLink(b, a, "").catchUp()
+	a.do("_MIRROR m promoted")
+	if v := a.do("XREADGROUP GROUP g bob STREAMS s >"); v.IsNull() {
+		t.Error("the new entry is withheld like the old one with its ID")
+	}
+	if n := a.do("XADD s IDMP till 7 * job lost; XLEN s").Int; n != 3 {
+		t.Errorf("after the repeat of an entry that was set aside, the stream has %d entries", n)
+	}
+}
+
 // The old side has deleted nothing, and its own rules must not change the copy.
 func TestFailBackFollowsDeletions(t *testing.T) {
 	a, b := newSite(t, level.Three), newSite(t, level.Three)

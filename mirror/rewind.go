@@ -59,9 +59,26 @@ func (c *copier) cut(ctx context.Context, after stream.ID, keep bool) error {
 			err = c.setAside(ctx, page)
 		}
 		if err == nil {
-			err = c.write(ctx, 0, deletes(c.name, page))
+			err = c.takeBack(ctx, page)
 		}
 		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// refsAtOnce bounds the product of entries and groups in one call of takeBack.
+const refsAtOnce = 4000
+
+// takeBack deletes entries from the pending lists too, because other entries of the source may get their IDs.
+func (c *copier) takeBack(ctx context.Context, entries []stream.FeedEntry) error {
+	for some := range slices.Chunk(entries, max(refsAtOnce/(len(c.here.Groups)+1), 1)) {
+		words := []string{"XDELEX", c.name, "DELREF", "IDS", fmt.Sprint(len(some))}
+		for _, e := range some {
+			words = append(words, e.ID.String())
+		}
+		if err := c.write(ctx, 0, words); err != nil {
 			return err
 		}
 	}

@@ -45,6 +45,7 @@ type FeedHead struct {
 
 	MaxDeleted ID     `json:",omitzero"`  // needs FeedVersion
 	Fence      uint64 `json:",omitempty"` // needs FeedVersion
+	Compacted  bool   `json:",omitempty"` // needs FeedVersion
 }
 
 // FeedGroup describes a group.
@@ -126,6 +127,7 @@ func runHeads(tx *Tx, argv [][]byte) (resp.Value, error) {
 		page.Heads = append(page.Heads, FeedHead{
 			Name: h.Name, Cursor: uint64(p), Number: h.Number, Origin: h.Origin, First: h.First, Last: h.Last, Length: h.Length, Added: h.Added,
 			Scheduled: h.sched.count, Groups: groups, MoreGroups: uint64(len(groups)) < h.GroupCount, MaxDeleted: h.MaxDeleted, Fence: h.Fence,
+			Compacted: h.compaction.field != "",
 		})
 		return true, err
 	}))

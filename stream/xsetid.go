@@ -2,6 +2,7 @@ package stream
 
 import (
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -101,6 +102,12 @@ func runXSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		if err := tx.cutTail(h, a.last); err != nil {
 			return resp.Value{}, err
+		}
+		// A mirror has taken entries back. A producer that repeats one of them must add it again.
+		if tx.mirroring && tx.Level >= level.Three {
+			if err := tx.forgetAllIIDs(h); err != nil {
+				return resp.Value{}, err
+			}
 		}
 	}
 	if h.Last = a.last; h.Last.Less(h.MaxDeleted) { // a mirror has taken the last entries back

@@ -142,7 +142,7 @@ func mirrorFailBackCommand() *cobra.Command {
 				if scheduled > 0 {
 					in.cmd.PrintErrf("%d delayed or repeating entries stay in the other cluster, and wait there until its next promotion.\n", scheduled)
 				}
-				return o.confirm(in.cmd, mirrorEffect(prefix)+" When all is copied, only this cluster takes writes. Its streams have no deadlines then. "+groupsGoBack)
+				return o.confirm(in.cmd, mirrorEffect(prefix)+" When all is copied, only this cluster takes writes. Its streams have no time to live then, and only the groups of the other cluster. "+groupsGoBack)
 			}
 			if err := f.Run(in.ctx); err != nil {
 				return err
