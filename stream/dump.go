@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 	"millrace/stream/rdb"
 )
@@ -85,7 +86,7 @@ type dumper struct {
 // exceeds the budget.
 func (tx *Tx) dumpStream(h *Head) (*rdb.Stream, error) {
 	d := tx.newDumper(h, tx.dumpBudget(h.Name))
-	if d.out.Policy == nil && h.countsLags() && h.compaction.field == "" && h.hasGaps() { // so that RESTORE notes them too
+	if tx.Level >= level.Three && d.out.Policy == nil && h.countsLags() && h.compaction.field == "" && h.hasGaps() { // so that RESTORE notes them too
 		d.out.Policy = new(ruleSet).append(nil)
 	}
 	if err := d.chunks(); err != nil {

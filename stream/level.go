@@ -9,12 +9,10 @@ func (s *State) SetLevel(l uint8) { s.level.Store(uint32(l)) }
 // recordLevel returns the level of the last SetLevel. It may run beside the goroutine that applies.
 func (s *State) recordLevel() uint8 { return uint8(s.level.Load()) }
 
-// raiseLevel notes the record's level in the system record, and returns the level whose rules hold.
-// Release 0.1 cannot read that note, so levels below 3 leave none.
-func (s *State) raiseLevel() uint8 {
-	l := s.recordLevel()
-	if l >= level.Three && l > s.sys.level {
+// noteLevel keeps the level of a call that was applied in the system record. Release 0.1 cannot read that note, so levels
+// below 3 leave none. Neither does a shard that has never had a name, because it has no state that rules could disagree about.
+func (s *State) noteLevel(l uint8) {
+	if l >= level.Three && l > s.sys.level && s.sys.modified > 0 {
 		s.sys.level, s.sys.dirty = l, true
 	}
-	return max(l, s.sys.level)
 }

@@ -16,7 +16,7 @@ func (s *State) Load(b kv.Batch, nowMS int64, k *rdb.Key) (err error) {
 			return err
 		}
 	}
-	tx := &Tx{NowMS: nowMS, Level: s.raiseLevel(), firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: math.MaxInt}
+	tx := &Tx{NowMS: nowMS, Level: max(s.recordLevel(), s.sys.level), firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: math.MaxInt}
 	if k.Stream == nil {
 		err = tx.putString(k.Name, nil, k.String, k.ExpireAtMS)
 	} else {

@@ -356,7 +356,7 @@ func (p *policy) start(h *Head, nowMS int64) {
 }
 
 // policyFields returns the reply of XINFO STREAM key POLICY. p is the policy of h, or an empty one.
-func policyFields(h *Head, p *policy) resp.Value {
+func (tx *Tx) policyFields(h *Head, p *policy) resp.Value {
 	var out []resp.Value
 	own := []resp.Value{}
 	for _, o := range policyOptions {
@@ -381,7 +381,7 @@ func policyFields(h *Head, p *policy) resp.Value {
 		next = resp.Int(h.AgendaMS)
 	}
 	c, suspended := h.compaction, []resp.Value(nil)
-	if c.field != "" && p.keepsUnacked() {
+	if tx.Level >= level.Three && c.field != "" && p.keepsUnacked() {
 		c, suspended = compaction{}, []resp.Value{resp.BulkString("compact-suspended"), resp.BulkString(c.field)}
 	}
 	out = append(out,

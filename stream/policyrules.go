@@ -128,7 +128,7 @@ func (tx *Tx) catchUp(h *Head) error {
 func (tx *Tx) shownPolicy(h *Head) (*policy, error) {
 	p := cmp.Or(h.policy, &policy{})
 	sys, err := tx.system()
-	if err != nil || sys.walk == 0 {
+	if err != nil || sys.walk == 0 || tx.Level < level.Three {
 		return p, err
 	}
 	text, err := tx.policiesText()

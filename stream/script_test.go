@@ -231,7 +231,6 @@ func TestScripts(t *testing.T) {
 			for _, mode := range []batching{batchEach, batchKeep, batchWhole} {
 				s := newSession(t, mode)
 				datadriven.RunTest(t, path, s.directive)
-				s.do(argvOf("DEL", "no such key")) // the first call in a record notes the level, and only batchWhole has reads there
 				switch records := s.records(); {
 				case mode == batchEach:
 					first = records

@@ -110,7 +110,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		}
 		s.sys = sys
 	}
-	active := s.raiseLevel()
+	active := max(s.recordLevel(), s.sys.level)
 	budget, undoable := budgetOf(cmds)
 	if mutant.BudgetOnLeaderOnly && s.spendthrift {
 		budget, undoable = math.MaxInt, false
@@ -140,6 +140,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		}
 		return nil, refusal, s.undo(b, point)
 	}
+	s.noteLevel(active)
 	return replies, nil, err
 }
 

@@ -41,7 +41,7 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	if len(argv) == 4 && command.IsWord(argv[3], "POLICY") {
 		p, err := tx.shownPolicy(h)
-		return policyFields(h, p), err
+		return tx.policyFields(h, p), err
 	}
 	full, count, refusal := parseFull(argv)
 	if refusal != nil {

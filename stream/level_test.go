@@ -1,0 +1,24 @@
+package stream_test
+
+import (
+	"strings"
+	"testing"
+
+	"millrace/internal/level"
+)
+
+// A new leader with an old map writes level 2. Its records follow the rules of level 3 if the shard has had one of that level,
+// also on a replica that has restarted since.
+func TestRulesNeverGoBack(t *testing.T) {
+	for first, refused := range map[uint8]bool{2: false, level.Three: true} {
+		r := newRig(t)
+		r.state.SetLevel(first)
+		r.do("XGROUP CREATE jobs g 0 MKSTREAM")
+		r.state.Reset()
+		r.state.SetLevel(2)
+		r.do("XGROUP CFGSET jobs g ACK-TIMEOUT 1s MAX-DELIVERIES 1 DEAD-LETTER {jobs}:dead")
+		if v := r.do("RENAME jobs {jobs}:dead"); strings.HasPrefix(string(v.Str), "ERR") != refused {
+			t.Errorf("after a record of level %d, RENAME to the stream's own dead letters answers %s", first, v.Str)
+		}
+	}
+}
