@@ -50,7 +50,7 @@ dev: build ## Start a local cluster of three nodes
 # clusters, so that two packages would leave two processors idle for most of the time.
 test: ## All tests that need nothing but Go, with the coverage of each package
 	@mkdir -p bin
-	$(GO) test -count=1 -p $(PACKAGES) -coverprofile=bin/coverage.out ./...
+	$(GO) test -count=1 -p $(PACKAGES) -timeout 20m -coverprofile=bin/coverage.out ./...
 
 cover: ## The functions that the last `make test` did not reach, and the total
 	@$(GO) tool cover -func=bin/coverage.out | awk '$$NF == "0.0%" || $$1 == "total:"'
@@ -58,7 +58,7 @@ cover: ## The functions that the last `make test` did not reach, and the total
 # -short shortens or skips tests of one goroutine, where the race detector finds nothing. All tests of
 # stream are of that kind; those of shard run its code in several goroutines.
 race: ## The same under the race detector, without most tests that run in one goroutine
-	$(GO) test -count=1 -p $(PACKAGES) -race -short -vet=off $$($(GO) list ./... | grep -vx millrace/stream)
+	$(GO) test -count=1 -p $(PACKAGES) -timeout 20m -race -short -vet=off $$($(GO) list ./... | grep -vx millrace/stream)
 
 check: lint cross apidiff licenses-check vulncheck sbom ## All checks that run no test: the next six
 

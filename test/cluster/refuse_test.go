@@ -196,8 +196,8 @@ var damages = []struct {
 	keeps bool // the refusal must not change a single byte
 }{
 	{"newer layout", func(t *testing.T, dir string) error {
-		return writeFile(dir, "node.json", `{"format":3,"node_id":"`+someID+`"}`)
-	}, 13, []string{"node.json", "is at level 3", "install a later release"}, true},
+		return writeFile(dir, "node.json", `{"format":99,"node_id":"`+someID+`"}`)
+	}, 13, []string{"node.json", "is at level 99", "install a later release"}, true},
 	{"newer Pebble", func(t *testing.T, dir string) error {
 		markers, _ := filepath.Glob(filepath.Join(dir, "raftlog", "marker.format-version.*"))
 		if len(markers) != 1 {

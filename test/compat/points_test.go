@@ -279,7 +279,7 @@ var points = []point{
 	}},
 	{number: 41, name: "a read of pending entries",
 		here: []shown{
-			{"stream/changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s 0", 1}`},
+			{"stream/changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s 0", 0}`},
 			{"xreadgroup", "XREADGROUP GROUP g a BLOCK 0 NOACK STREAMS s 1-1", `[["s", [["3-0", ["f", "3"]]]]]`},
 			{"xreadgroup", "XREADGROUP GROUP g new STREAMS s 0", `[["s", []]]`},
 			{"xreadgroup", "XREADGROUP GROUP g a STREAMS s 0", `[["s", [["1-0", *-1], ["3-0", ["f", "3"]]]]]`},
