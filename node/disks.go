@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/level"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -104,6 +105,18 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 		return nil, errors.Join(diskFailure(err), d.close())
 	}
 	return d, nil
+}
+
+// raise raises the formats of the databases to those of a feature level, unless they have them. The identity file
+// must have the level already, so that an older version refuses the directory before it opens a database.
+func (d *disks) raise(to uint8) error {
+	if to < level.Three {
+		return nil
+	}
+	if err := d.state.SeparateValues(); err != nil {
+		return diskFailure(err)
+	}
+	return nil
 }
 
 // checkComplete returns an error if a node that was in a cluster has lost its logs. Such a

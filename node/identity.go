@@ -218,7 +218,7 @@ func (n *Node) adopt(m *placement.Map) error {
 		return err
 	}
 	n.ident = id
-	return nil
+	return n.disks.raise(id.Format)
 }
 
 // randomID returns 40 random hex digits, the form of a Redis Cluster node ID.

@@ -281,7 +281,10 @@ func (n *Node) openStorage() (err error) {
 		return err
 	}
 	n.layBallast()
-	return n.disks.checkComplete(dir, n.ident)
+	if err := n.disks.checkComplete(dir, n.ident); err != nil || n.ident.ClusterID == "" {
+		return err
+	}
+	return n.disks.raise(n.ident.Format) // a crash may have come between the identity file and the databases
 }
 
 // startReplicas finishes interrupted removals, and then opens the replica of the meta

@@ -98,9 +98,6 @@ func TestNewerAndForeign(t *testing.T) {
 		{"newer format", func(p *pebble.DB) error {
 			return p.Set(formatKey, binary.BigEndian.AppendUint32(nil, formatVersion+1), pebble.Sync)
 		}, ErrNewerFormat},
-		{"newer Pebble", func(p *pebble.DB) error {
-			return p.RatchetFormatMajorVersion(pebble.FormatNewest)
-		}, ErrNewerFormat},
 		{"no format", func(p *pebble.DB) error { return p.Set([]byte("k"), nil, pebble.Sync) }, ErrForeign},
 		{"odd format", func(p *pebble.DB) error { return p.Set(formatKey, []byte("x"), pebble.Sync) }, ErrForeign},
 		{"format 0", func(p *pebble.DB) error { return p.Set(formatKey, make([]byte, 4), pebble.Sync) }, ErrForeign},

@@ -15,6 +15,7 @@ import (
 
 	"millrace/internal/mutant"
 	"millrace/kv"
+	"millrace/raftlog/disk"
 )
 
 // errNothing says that the shard's state is empty: it does not even have an applied
@@ -187,15 +188,15 @@ type tableWriter struct {
 	out *hashedFile
 }
 
-// newTableWriter begins a table. Its format can be ingested by any node whose state has
-// our format version or a newer one.
+// newTableWriter begins a table. It holds its values itself, and has the format of level 2 at every level,
+// because the node that receives it may not have raised its state yet.
 func newTableWriter(cfg *Config, path string) (*tableWriter, error) {
 	f, err := cfg.FS.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return nil, err
 	}
 	out := &hashedFile{File: f, hash: sha256.New()}
-	w := sstable.NewWriter(objstorageprovider.NewFileWritable(out), sstable.WriterOptions{TableFormat: cfg.State.TableFormat()})
+	w := sstable.NewWriter(objstorageprovider.NewFileWritable(out), sstable.WriterOptions{TableFormat: disk.Format.MaxTableFormat()})
 	return &tableWriter{w: w, out: out}, nil
 }
 

@@ -90,8 +90,8 @@ func inspect(dir string, o Options) (pebble.FormatMajorVersion, error) {
 	if err != nil {
 		return 0, openError(err)
 	}
-	if desc.FormatMajorVersion > Format {
-		return 0, fmt.Errorf("%w: Pebble format %v, this version writes %v", ErrNewerFormat, desc.FormatMajorVersion, Format)
+	if desc.FormatMajorVersion > BlobFormat {
+		return 0, fmt.Errorf("%w: Pebble format %v, this version writes %v", ErrNewerFormat, desc.FormatMajorVersion, BlobFormat)
 	}
 	if o.ReadOnly && !desc.Exists {
 		return 0, ErrMissing

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Format is the Pebble format version of every database of a node. Pebble would
+// Format is the Pebble format version of a new database. Pebble would
 // otherwise take the oldest version that it knows. This version includes
 //
 //   - WAL sync chunks, by which replay tells a flipped bit from a torn tail. Without
@@ -21,7 +21,7 @@ import (
 //     lost;
 //   - virtual sstables, flushable excises, sized deletes, checksummed sstable footers.
 //
-// It excludes value separation, which Pebble itself does not turn on yet. A higher
+// It excludes value separation, which DB.SeparateValues turns on. A higher
 // Format makes data directories unreadable to older versions of Millrace.
 const Format = pebble.FormatTableFormatV6
 
@@ -162,6 +162,7 @@ func (o *Options) pebbleOptions(fail func(error), opened func() bool) *pebble.Op
 			return 1, max(2, runtime.GOMAXPROCS(0)/2)
 		},
 	}
+	p.Experimental.ValueSeparationPolicy = blobPolicy
 	p.Logger = pebbleLogger{log: o.Logger, fail: fail}
 	p.EventListener = o.eventListener(fail, opened)
 	if o.Tune != nil {
