@@ -158,6 +158,9 @@ backup-moments: ## Restore 100 moments of an archive, and print its lag at the d
 migrate-giant: ## Import one stream from a file, and print the memory of the tool (MIB=4096)
 	$(GO) test ./test/cluster -run TestImportGiantStream -count=1 -v -timeout 1h -giant-mib=$(or $(MIB),4096)
 
+migrate-file: ## Import a file into three nodes and print the rate, in turn with another binary (MIB=1024, BEFORE=path, ROUNDS=1)
+	$(GO) test ./test/cluster -run TestImportFileRate -count=1 -v -timeout 1h -file-mib=$(or $(MIB),1024) -file-rounds=$(or $(ROUNDS),1) -old=$(abspath $(BEFORE))
+
 mirror-lag: ## Print the lag of a mirror whose source takes 10,000 XADDs a second
 	$(GO) test ./test/cluster -run TestMirrorLag -count=1 -v -mirror-lag=90s
 
@@ -284,4 +287,4 @@ compose-test: image ## Three containers: write, kill the leader, check
 clean: ## Remove everything that make built, but not the secrets of make compose
 	rm -rf bin
 
-.PHONY: mirror-lag backup-moments migrate-giant backup-faults backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean
+.PHONY: mirror-lag backup-moments migrate-giant migrate-file backup-faults backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean

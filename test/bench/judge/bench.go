@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,26 +29,21 @@ func (b *bench) close() {
 
 // start starts Millrace and its peers, one after another.
 func (b *bench) start(ctx context.Context) error {
-	_, err := b.startCluster(millrace, b.server)
-	if err == nil && b.before != "" {
-		_, err = b.startCluster(before, b.before)
-	}
-	if err != nil {
+	if err := b.startCluster(millrace, "Millrace, three copies", b.server); err != nil {
 		return err
 	}
-	for _, key := range strings.FieldsFunc(b.peers, func(r rune) bool { return r == ',' }) {
-		var s *system
-		dir := filepath.Join(b.dir, key)
-		switch key {
-		case redis:
-			s, err = startRedis(ctx, dir, 0)
-		case redis3:
-			s, err = startRedis(ctx, dir, 2)
-		case nats:
-			s, err = startNATS(ctx, dir)
-		default:
-			return fmt.Errorf("there is no system %q, only %s", key, strings.Join(systemKeys, ", "))
+	for i, bin := range list(b.before) {
+		key := before
+		if i > 0 {
+			key += strconv.Itoa(i + 1)
 		}
+		b.say("%s is %s", key, bin)
+		if err := b.startCluster(key, "Millrace "+key, bin); err != nil {
+			return err
+		}
+	}
+	for _, key := range list(b.peers) {
+		s, err := startPeer(ctx, key, filepath.Join(b.dir, key))
 		if s != nil {
 			b.systems = append(b.systems, s)
 		}
@@ -57,32 +54,55 @@ func (b *bench) start(ctx context.Context) error {
 	return nil
 }
 
+// list splits the value of a flag at its commas.
+func list(flag string) []string {
+	return strings.FieldsFunc(flag, func(r rune) bool { return r == ',' })
+}
+
+// startPeer starts a system other than Millrace. The names of its files begin with dir.
+func startPeer(ctx context.Context, key, dir string) (*system, error) {
+	switch key {
+	case redis:
+		return startRedis(ctx, dir, 0)
+	case redis3:
+		return startRedis(ctx, dir, 2)
+	case nats:
+		return startNATS(ctx, dir)
+	}
+	return nil, fmt.Errorf("there is no such system, only %s", strings.Join(systemKeys, ", "))
+}
+
+// serverArgs returns the arguments of the nodes of Millrace.
+func (b *bench) serverArgs() []string {
+	if b.profiles != "" {
+		return []string{"--enable-flush", "--pprof"}
+	}
+	return []string{"--enable-flush"}
+}
+
 // startCluster starts three nodes of Millrace as the system with the given key. Their binary is built
 // if bin is empty.
-func (b *bench) startCluster(key, bin string) (*system, error) {
+func (b *bench) startCluster(key, name, bin string) error {
 	dir := filepath.Join(b.dir, key)
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		return nil, err
+		return err
 	}
 	if bin != "" {
 		bin, err := filepath.Abs(bin)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if err := os.Symlink(bin, filepath.Join(dir, serverName)); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	s, err := startMillrace(filepath.Join(dir, "nodes"), 3, "--enable-flush")
+	s, err := startMillrace(filepath.Join(dir, "nodes"), 3, b.serverArgs()...)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if s.key = key; key == before {
-		s.name = "Millrace before"
-	}
-	s.routed = !b.anyNode
+	s.key, s.name, s.routed = key, name, !b.anyNode
 	b.systems = append(b.systems, s)
-	return s, nil
+	return nil
 }
 
 // measured is a row with the results of all systems that ran it.
@@ -122,6 +142,10 @@ func (b *bench) measure(ctx context.Context, r *row) (measured, error) {
 			s := active[(i+round)%len(active)] // no system is always the first
 			b.settle(ctx)
 			err := b.attempt(ctx, s, func() error {
+				if !r.long { // a long row profiles its own servers
+					wait := b.profile(ctx, s, r.key, b.duration)
+					defer wait()
+				}
 				got, err := r.load(s).turn(ctx, b, s)
 				if err == nil {
 					m.Turns[s.key] = append(m.Turns[s.key], got)
@@ -172,12 +196,15 @@ const (
 	quietTurns = 2
 )
 
-func (b *bench) settle(ctx context.Context) {
-	var pids []int
+func (b *bench) settle(ctx context.Context) { b.settleWithin(ctx, quietTurns*b.duration) }
+
+// settleWithin waits until the servers of all systems and the processes pids are quiet, for at most limit.
+func (b *bench) settleWithin(ctx context.Context, limit time.Duration, pids ...int) {
+	pids = slices.Clone(pids)
 	for _, s := range b.systems {
 		pids = append(pids, s.pids...)
 	}
-	for deadline := time.Now().Add(quietTurns * b.duration); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(limit); time.Now().Before(deadline); {
 		before, began := used(pids), time.Now()
 		if pause(ctx, quietLook) != nil || float64(used(pids).since(before).cpu)/float64(time.Since(began)) < quietShare {
 			return

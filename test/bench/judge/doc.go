@@ -6,9 +6,13 @@
 // round of a row, the systems take turns, so that a disturbance of the machine meets all of
 // them. The result is the median of the rounds. See docs/explanation/performance.md for reading it.
 //
+// A long row (long.go) has one turn of a minute on new servers. It also measures the processor
+// time and the bytes written to disk for one copy.
+//
 // With -scale it measures one node of Millrace instead, and how the costs of its commands rise
 // with the number of entries, streams, groups and more (scale.go).
 //
 // The load generator shares the processors with the servers. So it builds requests before
-// the clock starts, and parses only the replies that the next request depends on.
+// the clock starts and then renews only their values. It parses only the replies that the
+// next request depends on.
 package main

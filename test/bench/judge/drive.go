@@ -29,6 +29,8 @@ type sample struct {
 	Fsyncs float64 `json:"fsyncs,omitempty"`
 	// WrittenB is the number of bytes that all servers wrote to disk for each operation.
 	WrittenB float64 `json:"written_b,omitempty"`
+	// Long is set in the long rows.
+	Long *longFigures `json:"long,omitempty"`
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

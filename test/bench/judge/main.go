@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -20,10 +21,13 @@ type options struct {
 	duration time.Duration // of one turn
 	growth   time.Duration // of the only turn of row growth
 	memory   int64         // bytes of entries that row memory writes
+	long     time.Duration // of the only turn of each long row
+	replay   int64         // bytes of the stream that row replay reads
+	profiles string        // directory for CPU profiles; empty for none
 	only     string        // keys of rows
 	peers    string        // keys of systems
 	server   string        // binary of Millrace
-	before   string        // another one to compare with
+	before   string        // others to compare with, separated by commas
 	quick    bool
 	dir      string // parent of the temporary directory
 	out      string // files for the results, without suffix
@@ -38,10 +42,13 @@ func main() {
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "length of a turn")
 	flag.DurationVar(&o.growth, "growth", 3*time.Minute, "length of the only turn of row growth")
 	flag.Int64Var(&o.memory, "memory-bytes", 5<<30, "bytes of entries that row memory writes")
+	flag.DurationVar(&o.long, "long", time.Minute, "length of the only turn of the rows 1k, 1k-single, 1k-hot, 16k and replay")
+	flag.Int64Var(&o.replay, "replay-bytes", 1<<30, "bytes of the stream that row replay reads; a node has 512 MiB of memory")
+	flag.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of each node of Millrace in each row, from its last turn")
 	flag.StringVar(&o.only, "only", "", "rows, separated by commas: "+strings.Join(rowKeys(), ", ")+" (default all)")
 	flag.StringVar(&o.peers, "peers", strings.Join(systemKeys, ","), "systems to compare with Millrace")
 	flag.StringVar(&o.server, "server", "", "`binary` of Millrace (default built from this tree)")
-	flag.StringVar(&o.before, "before", "", "another `binary` of Millrace, such as one without a change, which takes part as a system of its own")
+	flag.StringVar(&o.before, "before", "", "another `binary` of Millrace, such as one without a change, which takes part as a system of its own; several are separated by commas")
 	flag.BoolVar(&o.quick, "quick", false, "a rough run within three minutes: one round of short turns")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default the system's for temporary files)")
 	flag.StringVar(&o.out, "out", "bin/bench", "path of the results, which get the suffixes .json and .svg")
@@ -51,6 +58,7 @@ func main() {
 	flag.Parse()
 	if o.quick {
 		o.rounds, o.duration, o.growth, o.memory = 1, 1500*time.Millisecond, 9*time.Second, 256<<20
+		o.long, o.replay = 3*time.Second, 16<<20
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -76,7 +84,11 @@ func run(ctx context.Context, o *options) error {
 	if err := os.MkdirAll(filepath.Dir(o.out), 0o755); err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp(o.dir, "millrace-bench-")
+	parent, err := filepath.Abs(cmp.Or(o.dir, os.TempDir())) // absolute, because links point into it
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(parent, "millrace-bench-")
 	if err != nil {
 		return err
 	}
@@ -86,7 +98,7 @@ func run(ctx context.Context, o *options) error {
 	if err := b.start(ctx); err != nil {
 		return err
 	}
-	res := result{Machine: machine.Describe(dir), Rounds: o.rounds, DurationMS: o.duration.Milliseconds()}
+	res := result{Machine: machine.Describe(dir), Rounds: o.rounds, DurationMS: o.duration.Milliseconds(), WrittenBy: writtenBy(dir)}
 	for _, s := range b.systems {
 		res.Systems = append(res.Systems, label{s.key, s.name})
 	}

@@ -25,22 +25,24 @@ type jetStream struct {
 	homes   map[string]string // the address of the leader by stream
 }
 
-// startNATS builds nats-server and starts three of them. Each syncs each write.
+// startNATS builds nats-server, unless it is there, and starts three of them. Each syncs each write.
 func startNATS(ctx context.Context, dir string) (*system, error) {
 	bin, err := filepath.Abs(dir + "-server")
 	if err != nil {
 		return nil, err
 	}
-	build := exec.CommandContext(ctx, "go", "build", "-C", natsModule, "-o", bin, "github.com/nats-io/nats-server/v2")
-	if out, err := build.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build nats-server, in the root of the repository: %w\n%s", err, out)
+	if _, err := os.Stat(bin); err != nil {
+		build := exec.CommandContext(ctx, "go", "build", "-C", natsModule, "-o", bin, "github.com/nats-io/nats-server/v2")
+		if out, err := build.CombinedOutput(); err != nil {
+			return nil, fmt.Errorf("build nats-server, in the root of the repository: %w\n%s", err, out)
+		}
 	}
 	version, err := exec.Command(bin, "--version").Output()
 	if err != nil {
 		return nil, err
 	}
 	s := &system{key: nats, name: fmt.Sprintf("NATS JetStream %s, three copies", strings.TrimPrefix(strings.TrimSpace(string(version)), "nats-server: v")),
-		js: &jetStream{servers: map[string]string{}, homes: map[string]string{}}}
+		bin: bin, js: &jetStream{servers: map[string]string{}, homes: map[string]string{}}}
 	var routes []string
 	for range natsNodes {
 		addr, err := freeAddr()

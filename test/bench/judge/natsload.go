@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
-
-	"millrace/test/bench/wire"
 )
 
-// natsWriter returns a connection to the leader of a stream that publishes depth messages
-// and waits for the confirmations of all.
-func natsWriter(ctx context.Context, s *system, stream string, depth int) (lane, error) {
+// natsWriter returns a connection to the leader of a stream that publishes depth messages of
+// size bytes, and waits for the confirmations of all.
+func natsWriter(ctx context.Context, s *system, stream string, depth, size int) (lane, error) {
 	addr, err := s.js.home(ctx, stream)
 	if err != nil {
 		return lane{}, err
@@ -20,17 +17,16 @@ func natsWriter(ctx context.Context, s *system, stream string, depth int) (lane,
 	if err != nil {
 		return lane{}, err
 	}
-	rnd := rand.New(rand.NewPCG(1, 2))
-	value, batches, at := make([]byte, valueBytes), make([][]byte, 64), 0
-	for i := range batches {
-		for range depth {
-			wire.Text(rnd, value)
-			batches[i] = publish(batches[i], stream, c.inbox, value)
-		}
+	var batch []byte
+	var ends []int
+	for range depth {
+		batch = publish(batch, stream, c.inbox, make([]byte, size))
+		ends = append(ends, len(batch))
 	}
+	values := newNoise()
 	return lane{close: c.close, step: func() (int, error) {
-		at = (at + 1) % len(batches)
-		if err := c.send(batches[at]); err != nil {
+		values.renew(batch, ends, size)
+		if err := c.send(batch); err != nil {
 			return 0, err
 		}
 		for range depth {
@@ -46,19 +42,28 @@ func natsWriter(ctx context.Context, s *system, stream string, depth int) (lane,
 	}}, nil
 }
 
+// natsWriters returns connections that each publish to one of the streams.
+func natsWriters(ctx context.Context, s *system, streams []string, conns, depth, size int) ([]lane, error) {
+	var lanes []lane
+	for i := range conns {
+		l, err := natsWriter(ctx, s, streams[i%len(streams)], depth, size)
+		if err != nil {
+			closeLanes(lanes)
+			return nil, err
+		}
+		lanes = append(lanes, l)
+	}
+	return lanes, nil
+}
+
 // natsWrites is the counterpart of writes, to 16 streams.
 func natsWrites(key string, conns, depth int) func(context.Context, *bench, *system) (sample, error) {
 	return func(ctx context.Context, b *bench, s *system) (sample, error) {
-		var lanes []lane
-		defer func() { closeLanes(lanes) }()
-		streams := names(key, min(conns, 16))
-		for i := range conns {
-			l, err := natsWriter(ctx, s, streams[i%len(streams)], depth)
-			if err != nil {
-				return sample{}, err
-			}
-			lanes = append(lanes, l)
+		lanes, err := natsWriters(ctx, s, names(key, min(conns, 16)), conns, depth, valueBytes)
+		if err != nil {
+			return sample{}, err
 		}
+		defer closeLanes(lanes)
 		return drive(ctx, s.pids, lanes, b.duration)
 	}
 }
@@ -77,7 +82,7 @@ func natsFilled(key string, entries func(b *bench) int) func(context.Context, *b
 			}
 		}
 		return parallel(len(streams), func(i int) error {
-			l, err := natsWriter(ctx, s, streams[i], fillBatch)
+			l, err := natsWriter(ctx, s, streams[i], fillBatch, valueBytes)
 			if err != nil {
 				return err
 			}

@@ -79,7 +79,12 @@ func used(pids []int) usage {
 
 // procField returns the number in the line of /proc/PID/FILE that begins with name, or 0.
 func procField(pid int, file, name string) int64 {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+	return fileField(fmt.Sprintf("/proc/%d/%s", pid, file), name)
+}
+
+// fileField returns the number in the line of a file that begins with name, or 0.
+func fileField(path, name string) int64 {
+	b, err := os.ReadFile(path)
 	if err != nil {
 		return 0
 	}

@@ -18,6 +18,7 @@ type result struct {
 	Machine    machine.Machine `json:"machine"`
 	Rounds     int             `json:"rounds"`
 	DurationMS int64           `json:"duration_ms"` // of a turn
+	WrittenBy  string          `json:"written_by"`  // the counter behind price.Written
 	Systems    []label         `json:"systems"`
 	Rows       []measured      `json:"rows"`
 	Goals      []verdict       `json:"goals"` // set by write
@@ -44,6 +45,7 @@ func median(turns []sample) sample {
 		P99MS:    of(func(s sample) float64 { return s.P99MS }),
 		CPUUS:    of(func(s sample) float64 { return s.CPUUS }),
 		WrittenB: of(func(s sample) float64 { return s.WrittenB }),
+		Long:     turns[0].Long, // a long row has one turn
 	}
 }
 
@@ -57,7 +59,7 @@ func tail(s sample) float64   { return s.P99MS / max(s.P50MS, 1e-9) }
 type goal struct {
 	name string
 	peer string               // the key of the other system, or "" for a figure of Millrace alone
-	get  func(sample) float64 // of a goal without a peer
+	get  func(sample) float64 // the figure, which is divided by the peer's; nil for the ratio of the row
 	must float64
 	aim  float64 // further than must; 0 for none
 	less bool    // the figure must be at most must
@@ -87,11 +89,18 @@ func (m *measured) ratio(peer string) (float64, bool) {
 }
 
 func (g *goal) now(m *measured) (float64, bool) {
-	if g.peer != "" {
+	if g.get == nil {
 		return m.ratio(g.peer)
 	}
 	s, ok := m.Medians[millrace]
-	return g.get(s), ok
+	other, there := m.Medians[g.peer]
+	switch {
+	case !ok || g.peer != "" && !there:
+		return 0, false
+	case there:
+		return quotient(g.get(s), g.get(other)), true
+	}
+	return g.get(s), true
 }
 
 func (g *goal) met(now, want float64) bool {
@@ -126,6 +135,9 @@ func (r *row) show(s sample) string {
 	if s.CPUUS > 0 {
 		text += fmt.Sprintf(", %s µs of processor each", number(s.CPUUS))
 	}
+	if s.Long != nil {
+		text += fmt.Sprintf(", %s bytes written for one copy of a byte", number(s.Long.Whole.Written))
+	}
 	return text
 }
 
@@ -133,6 +145,7 @@ func (r *row) show(s sample) string {
 func (r *result) write(w io.Writer, out string) error {
 	fmt.Fprintf(w, "# Millrace beside its peers\n\n%s.\nRounds: %d, of %g s for each system. The figures are medians; the systems took turns within each row.\n", r.Machine, r.Rounds, float64(r.DurationMS)/1000)
 	fmt.Fprintf(w, "\n## Figures\n\n%s", r.figures())
+	fmt.Fprint(w, r.longTable())
 	fmt.Fprintf(w, "\n## Latency in ms, p50 / p99\n\n%s", r.latencies())
 	fmt.Fprintf(w, "\n## Aims\n\n%s", r.aims())
 	for _, m := range r.Rows {
@@ -153,13 +166,20 @@ func (r *result) write(w io.Writer, out string) error {
 	return os.WriteFile(out+".svg", []byte(r.picture()), 0o644)
 }
 
-// figures has a column for each system, and one for the ratio to Redis with one copy.
+// figures has a column for each system, and one for the ratio to Redis with one copy. If other
+// binaries of Millrace took part, each has a column for the ratio to it.
 func (r *result) figures() string {
 	t := [][]string{{"load"}}
 	for _, s := range r.Systems {
 		t[0] = append(t[0], s.Name)
 	}
 	t[0] = append(t[0], "times Redis, one copy")
+	bases := []string{redis}
+	for _, s := range r.Systems {
+		if strings.HasPrefix(s.Key, before) {
+			bases, t[0] = append(bases, s.Key), append(t[0], "times "+s.Key)
+		}
+	}
 	for _, m := range r.Rows {
 		line := []string{m.Title}
 		for _, s := range r.Systems {
@@ -169,11 +189,14 @@ func (r *result) figures() string {
 			}
 			line = append(line, cell)
 		}
-		ratio := ""
-		if x, ok := m.ratio(redis); ok {
-			ratio = number(x)
+		for _, base := range bases {
+			ratio := ""
+			if x, ok := m.ratio(base); ok {
+				ratio = number(x)
+			}
+			line = append(line, ratio)
 		}
-		t = append(t, append(line, ratio))
+		t = append(t, line)
 	}
 	return markdown(t)
 }
@@ -221,7 +244,7 @@ func (r *result) verdicts() (out []verdict) {
 			}
 			name := g.name
 			for _, s := range r.Systems {
-				if s.Key == g.peer {
+				if s.Key == g.peer && g.get == nil {
 					name = "times " + s.Name
 				}
 			}

@@ -15,6 +15,7 @@ type row struct {
 	less             bool // a smaller value is better
 	once             bool // one turn is enough, because it is long
 	slow             bool // left out by -quick, unless -only names the row
+	long             bool // made by longRow
 	load             func(s *system) load
 	goals            []goal
 }
@@ -28,7 +29,7 @@ type load struct {
 // on returns the load for the systems with the given keys.
 func on(l load, keys ...string) func(*system) load {
 	return func(s *system) load {
-		if !slices.Contains(keys, s.key) && (s.key != before || !slices.Contains(keys, millrace)) {
+		if !slices.Contains(keys, s.key) && (!s.isMillrace() || !slices.Contains(keys, millrace)) {
 			return load{}
 		}
 		return l
@@ -48,9 +49,7 @@ func everywhere(l, n load) func(*system) load {
 // writes returns a turn of XADDs on some connections, depth of them in flight on each.
 func writes(key string, conns, depth, streams int) func(context.Context, *bench, *system) (sample, error) {
 	return pipeline(key, conns, streams, func(streams []string) *script {
-		sc := newScript(1024, depth, "$", adder(streams, len(streams) > 1000))
-		sc.write = true
-		return sc
+		return addScript(1024, depth, valueBytes, streams, len(streams) > 1000)
 	})
 }
 
@@ -217,6 +216,16 @@ var rows = []row{
 		load:  on(load{turn: memoryTurn}, millrace),
 		goals: []goal{atMost("MiB", value, 384, 0)},
 	},
+	longRow("1k", "XADD of 1 KiB, 16 clients, 32 in flight each", longLoad{size: 1 << 10, depth: 32, streams: 16},
+		of(redis, 0.5, 0.75),
+		atMost("bytes written for a byte, one copy", copyWritten, 2.6, 2.1),
+		goal{name: "processor time for one copy, by Redis's", peer: redis, get: copyCPU, must: 1.15, aim: 0.7, less: true},
+		atLeast("rate, by that of the first tenth", rateDrift, 0.8),
+		atMost("bytes written, by those of the first tenth", writtenDrift, 1.2, 0)),
+	longRow("1k-single", "the same on one node", longLoad{size: 1 << 10, depth: 32, streams: 16, single: true}, of(redis, 1.1, 1.6)),
+	longRow("1k-hot", "XADD of 1 KiB to one stream, 16 clients, 32 in flight each", longLoad{size: 1 << 10, depth: 32, streams: 1}),
+	longRow("16k", "XADD of 16 KiB, 16 clients, 8 in flight each", longLoad{size: 16 << 10, depth: 8, streams: 16}),
+	longRow("replay", "one consumer replays a large stream beside XADDs of 1 KiB", longLoad{size: 1 << 10, depth: 32, streams: 16, replay: true}),
 }
 
 func rowKeys() []string {
@@ -230,7 +239,7 @@ func rowKeys() []string {
 // chosenRows returns the rows with the given keys, separated by commas, or all.
 func chosenRows(only string, quick bool) ([]*row, error) {
 	var chosen []*row
-	keys := strings.FieldsFunc(only, func(r rune) bool { return r == ',' })
+	keys := list(only)
 	for i := range rows {
 		if slices.Contains(keys, rows[i].key) || len(keys) == 0 && !(quick && rows[i].slow) {
 			chosen = append(chosen, &rows[i])

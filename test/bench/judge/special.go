@@ -57,9 +57,7 @@ const growthParts = 6
 // growthTurn adds to streams that keep about 1,000 entries each.
 func growthTurn(ctx context.Context, b *bench, s *system) (sample, error) {
 	lanes, err := s.lanes(ctx, 16, names("growth", 1000), func(streams []string) *script {
-		sc := newScript(1024, 16, "$", adder(streams, true, "MAXLEN", "~", "1000"))
-		sc.write = true
-		return sc
+		return addScript(1024, 16, valueBytes, streams, true, "MAXLEN", "~", "1000")
 	})
 	if err != nil {
 		return sample{}, err
@@ -86,8 +84,8 @@ const (
 
 // memoryTurn writes far more to a node of its own than the node's memory budget. The result
 // is the largest resident memory of the process, in MiB.
-func memoryTurn(ctx context.Context, b *bench, _ *system) (sample, error) {
-	dir := filepath.Join(b.dir, millrace, "memory") // beside the binary of the other rows
+func memoryTurn(ctx context.Context, b *bench, like *system) (sample, error) {
+	dir := filepath.Join(b.dir, like.key, "memory") // beside the binary of the other rows
 	s, err := startMillrace(dir, 1, "--memory", memoryBudget)
 	if err != nil {
 		return sample{}, err
@@ -95,11 +93,7 @@ func memoryTurn(ctx context.Context, b *bench, _ *system) (sample, error) {
 	defer func() { _ = os.RemoveAll(dir) }()
 	defer s.close()
 	lanes, err := s.lanes(ctx, 8, names("memory", 8), func(streams []string) *script {
-		i := 0
-		return newScript(64, 16, "$", func(dst []byte) []byte {
-			i++
-			return wire.Request(dst, "XADD", streams[i%len(streams)], "*", "v", randomValue(i, memoryValue))
-		})
+		return addScript(len(streams), 16, memoryValue, streams, false)
 	})
 	if err != nil {
 		return sample{}, err

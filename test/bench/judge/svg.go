@@ -80,7 +80,7 @@ func (r *result) picture() string {
 		}
 		mark(&body, "one", 1, top, y)
 		for _, g := range m.row.goals {
-			if g.peer == redis {
+			if g.peer == redis && g.get == nil {
 				mark(&body, "must", g.must, top, top+svgBar)
 			}
 		}

@@ -19,7 +19,7 @@ import (
 // The keys of all systems.
 const (
 	millrace = "millrace" // three nodes
-	before   = "before"   // three nodes of another binary; see options.before
+	before   = "before"   // three nodes of another binary, and "before2" of the next; see options.before
 	redis    = "redis"    // one copy
 	redis3   = "redis3"   // three copies, and a write waits for two
 	nats     = "nats"     // JetStream, three copies
@@ -33,6 +33,8 @@ type system struct {
 	addrs     []string // of clients
 	pids      []int
 	stops     []func()
+	bin       string   // the binary, unless it is an installed one
+	httpAddrs []string // of the nodes of Millrace
 
 	// confirm follows a batch of writes, and confirmed holds the replies that say that
 	// enough copies have them. Both are empty for systems that confirm each write.
@@ -50,6 +52,9 @@ type system struct {
 	secured *system     // the same servers at their addresses for TLS; nil if they have none
 	noTLS   error       // why secured is nil
 }
+
+// isMillrace reports whether s is Millrace, of any binary.
+func (s *system) isMillrace() bool { return s.key == millrace || strings.HasPrefix(s.key, before) }
 
 func (s *system) close() {
 	for _, stop := range slices.Backward(s.stops) {
@@ -107,13 +112,13 @@ func startMillrace(dir string, nodes int, args ...string) (*system, error) {
 		return nil, err
 	}
 	c := cluster.New(bin, dir, cluster.Options{Nodes: nodes, Args: args, Hosts: hosts})
-	s := &system{key: millrace, name: "Millrace, three copies", stops: []func(){c.Close}}
+	s := &system{key: millrace, name: "Millrace, three copies", bin: bin, stops: []func(){c.Close}}
 	for _, n := range c.Nodes {
 		if err := c.Launch(n); err != nil {
 			s.close()
 			return nil, err
 		}
-		s.pids = append(s.pids, n.PID())
+		s.pids, s.httpAddrs = append(s.pids, n.PID()), append(s.httpAddrs, n.Addr.HTTP)
 	}
 	s.addrs = c.Addrs()
 	s.secured = &system{key: s.key, name: s.name, pids: s.pids, tls: id.client}

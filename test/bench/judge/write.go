@@ -20,7 +20,10 @@ type script struct {
 	replies int    // to a batch
 	want    string // the start of each good reply, such as "$" or "*100"
 	null    bool   // a reply of *-1 means that nothing is left to read
-	write   bool   // each batch must reach enough copies
+	// size is set if the commands are XADDs. Then each gets a new value of this many bytes whenever
+	// it is sent, and each batch must reach enough copies.
+	size int
+	ends [][]int // of the commands in each batch
 }
 
 // newScript builds n batches of depth commands each.
@@ -28,10 +31,12 @@ func newScript(n, depth int, want string, build func(dst []byte) []byte) *script
 	sc := &script{replies: depth, want: want}
 	for range n {
 		var b []byte
+		var ends []int
 		for range depth {
 			b = build(b)
+			ends = append(ends, len(b))
 		}
-		sc.batches = append(sc.batches, slices.Clip(b))
+		sc.batches, sc.ends = append(sc.batches, slices.Clip(b)), append(sc.ends, ends)
 	}
 	return sc
 }
@@ -44,13 +49,15 @@ func (sc *script) lane(ctx context.Context, s *system, addr string, from int) (l
 	}
 	at := from % len(sc.batches)
 	var buf []byte
+	values := newNoise()
 	return lane{close: c.Close, step: func() (int, error) {
 		batch := sc.batches[at]
-		at = (at + 1) % len(sc.batches)
-		if sc.write && len(s.confirm) > 0 {
+		if sc.size > 0 {
 			buf = append(append(buf[:0], batch...), s.confirm...)
+			values.renew(buf, sc.ends[at], sc.size)
 			batch = buf
 		}
+		at = (at + 1) % len(sc.batches)
 		if err := c.Send(batch); err != nil {
 			return 0, err
 		}
@@ -65,7 +72,7 @@ func (sc *script) lane(ctx context.Context, s *system, addr string, from int) (l
 				return 0, fmt.Errorf("the server answered %s", c.Head)
 			}
 		}
-		if sc.write {
+		if sc.size > 0 {
 			return sc.replies, s.confirmedBy(c)
 		}
 		return sc.replies, nil
@@ -140,20 +147,21 @@ func names(row string, n int) []string {
 	return out
 }
 
-// adder returns a function that appends an XADD with a random value, to the streams in turn
-// or to a random one. options are the words before the ID.
-func adder(streams []string, random bool, options ...string) func(dst []byte) []byte {
-	rnd := rand.New(rand.NewPCG(1, 2)) // a fixed seed, so that each turn sends the same
-	value, i := make([]byte, valueBytes), 0
-	return func(dst []byte) []byte {
+// addScript builds n batches of depth XADDs with values of size bytes, to the streams in turn or to
+// random ones. options are the words before the ID.
+func addScript(n, depth, size int, streams []string, random bool, options ...string) *script {
+	rnd := rand.New(rand.NewPCG(1, 2)) // a fixed seed, so that each turn picks the same streams
+	value, i := string(make([]byte, size)), 0
+	sc := newScript(n, depth, "$", func(dst []byte) []byte {
 		i++
 		name := streams[i%len(streams)]
 		if random {
 			name = streams[rnd.IntN(len(streams))]
 		}
-		wire.Text(rnd, value)
-		return wire.Request(dst, slices.Concat([]string{"XADD", name}, options, []string{"*", "v", string(value)})...)
-	}
+		return wire.Request(dst, slices.Concat([]string{"XADD", name}, options, []string{"*", "v", value})...)
+	})
+	sc.size = size
+	return sc
 }
 
 // fillBatch is the number of XADDs in a batch that prepares a stream.
@@ -179,7 +187,7 @@ func (s *system) fill(ctx context.Context, streams []string, entries int) error 
 
 // fillPlace fills every 16th stream, beginning with number worker.
 func fillPlace(c *wire.Conn, streams []string, worker, entries int) error {
-	rnd := rand.New(rand.NewPCG(3, uint64(worker)))
+	values := newNoise()
 	value := make([]byte, valueBytes)
 	var batch []byte
 	n := 0
@@ -200,7 +208,7 @@ func fillPlace(c *wire.Conn, streams []string, worker, entries int) error {
 	}
 	for i := worker; i < len(streams); i += 16 {
 		for id := range entries {
-			wire.Text(rnd, value)
+			values.fill(value)
 			batch = wire.Request(batch, "XADD", streams[i], strconv.Itoa(id+1)+"-0", "v", string(value))
 			if n++; n == fillBatch {
 				if err := flush(); err != nil {
