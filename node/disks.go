@@ -31,6 +31,10 @@ const (
 // databases is the number of databases of a node.
 const databases = 2
 
+// reclaimEvery is the time between two rounds that give the space of deleted data back. Four rounds and their work take
+// less than two minutes.
+const reclaimEvery = 20 * time.Second
+
 // Each share is one part in so many of the memory budget. With 512 MiB, the block cache and
 // the log cache have 64 MiB each, a memtable 16 MiB, and the clients 128 MiB; the rest is for
 // records and replies that are being made. A database may have four memtables while its flushes
@@ -99,6 +103,7 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 	if err == nil {
 		d.state, err = disk.Open(filepath.Join(dir, stateDir), disk.Options{
 			Name: "state", FS: fs, Events: events, Logger: logger, Fatal: fatal, Cache: d.cache, FileCache: d.files, MemTableBytes: memTable,
+			ReclaimEvery: reclaimEvery,
 		})
 	}
 	if err != nil {

@@ -32,7 +32,10 @@ func (r Reader) Get(key []byte) ([]byte, bool, error) {
 		return nil, false, err
 	}
 	out := append(make([]byte, 0, len(v)), v...)
-	return out, true, closer.Close()
+	if err := closer.Close(); err != nil { // only here does Pebble report that it could not fetch a separated value
+		return nil, false, err
+	}
+	return out, true, nil
 }
 
 // Iter implements kv.Reader.

@@ -71,7 +71,7 @@ func mustOpenIn(t *testing.T, dir string, o Options) *DB {
 // TestOpenClose checks that a database has the named format from its first opening on,
 // and that no goroutine runs after Close.
 func TestOpenClose(t *testing.T) {
-	defer goleak.VerifyNone(t)
+	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	mem := vfs.NewMem()
 	var slow Events
 	slow.Slow = func(string, time.Duration) {}

@@ -35,6 +35,10 @@ type DB struct {
 	dying atomic.Bool // Fatal has been called
 	lock  *pebble.Lock
 	slow  io.Closer // stops the reports of slow operations; nil without them
+
+	background    func(error)  // gets the errors of work in the background
+	rewrites      atomic.Int64 // blob files that Pebble may still rewrite
+	stopReclaimer func()       // nil without a reclaimer
 }
 
 // Open opens the database in dir, and creates directory and database if they do not
@@ -75,10 +79,17 @@ func open(dir string, o Options) (_ *DB, err error) {
 	if !o.ReadOnly {
 		o.FS = db.watch(o)
 	}
+	o.FS = &blobFS{FS: o.FS, fail: db.Fail, report: func(err error) { db.background(err) }} // which openPebble sets
 	if err := db.openPebble(o, format); err != nil {
 		return nil, err
 	}
+	if err := db.checkBlobFiles(); err != nil {
+		return nil, errors.Join(err, db.DB.Close())
+	}
 	db.armed.Store(true)
+	if o.ReclaimEvery > 0 && !o.ReadOnly {
+		db.stopReclaimer = db.startReclaimer(o.ReclaimEvery)
+	}
 	return db, nil
 }
 
@@ -120,6 +131,7 @@ func (db *DB) watch(o Options) vfs.FS {
 func (db *DB) openPebble(o Options, format pebble.FormatMajorVersion) (err error) {
 	opts := o.pebbleOptions(db.Fail, db.armed.Load)
 	opts.Lock = db.lock
+	db.useBlobs(opts)
 	if db.DB, err = pebble.Open(db.dir, opts); err != nil {
 		return openError(err)
 	}
@@ -185,6 +197,9 @@ func (db *DB) mustCommit(step func() error) {
 // Close closes the database and unlocks the directory. All iterators and views must be
 // closed before.
 func (db *DB) Close() error {
+	if db.stopReclaimer != nil {
+		db.stopReclaimer()
+	}
 	db.armed.Store(false)
 	err := db.DB.Close()
 	return errors.Join(err, db.release())

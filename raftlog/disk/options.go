@@ -36,6 +36,9 @@ const (
 // keeps open.
 const maxOpenFiles = 1000
 
+// flushFileBytes is the size of the tables that a flush writes, each with its blob file.
+const flushFileBytes = 8 << 20
+
 // steadyMemTables is the number of memtables that a database under writes holds: one
 // that is being filled, and one that is being flushed or waits to be filled next.
 const steadyMemTables = 2
@@ -88,13 +91,16 @@ type Options struct {
 	// Synced says that most commits ask for a sync. The WAL's files then grow ahead of its
 	// records, which makes these syncs faster.
 	Synced bool
-	// FileCache holds the sstables kept open, and bounds their number. Databases may share
+	// FileCache holds the sstables and blob files kept open, and bounds their number. Databases may share
 	// it. Nil gives the database one of its own, for maxOpenFiles files.
 	FileCache *pebble.FileCache
 	// SlowAfter is the duration after which a file operation is reported to
 	// Events.Slow. Zero means DefaultSlowAfter.
 	SlowAfter time.Duration
 	Events    Events
+	// ReclaimEvery is the time between two rounds that give the disk space of deleted keys back. The space is back
+	// after four rounds. Zero, or a format below BlobFormat, leaves it to the compactions that later writes cause.
+	ReclaimEvery time.Duration
 	// Tune, unless nil, may change Pebble's options before they are used.
 	Tune func(*pebble.Options)
 }
@@ -154,6 +160,8 @@ func (o *Options) pebbleOptions(fail func(error), opened func() bool) *pebble.Op
 		L0CompactionThreshold: 16,
 		L0StopWritesThreshold: 32,
 		LBaseMaxBytes:         64 << 20,
+		// The size of a table includes the separated values that it refers to.
+		TargetFileSizes: [...]int64{flushFileBytes, 16 << 20, 32 << 20, 64 << 20, 64 << 20, 64 << 20, 64 << 20},
 		// A range delete is flushed after a minute, so that its space is freed soon even when there are
 		// few writes. Trims of streams write such deletes all the time. With a shorter delay, flushes
 		// of little data would lead to frequent compactions.
@@ -162,7 +170,6 @@ func (o *Options) pebbleOptions(fail func(error), opened func() bool) *pebble.Op
 			return 1, max(2, runtime.GOMAXPROCS(0)/2)
 		},
 	}
-	p.Experimental.ValueSeparationPolicy = blobPolicy
 	p.Logger = pebbleLogger{log: o.Logger, fail: fail}
 	p.EventListener = o.eventListener(fail, opened)
 	if o.Tune != nil {

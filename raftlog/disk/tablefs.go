@@ -13,6 +13,8 @@ import (
 // then allocates each page of its cache by itself.
 type tableFS struct{ vfs.FS }
 
+const tableSuffix = ".sst"
+
 // tablePiece is the number of bytes of a table that are written together.
 const tablePiece = 256 << 10
 
@@ -20,21 +22,25 @@ var tableBuffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, t
 
 func (t tableFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := t.FS.Create(name, c)
-	if err != nil || !strings.HasSuffix(name, ".sst") {
+	if err != nil || !strings.HasSuffix(name, tableSuffix) {
 		return f, err
 	}
-	buf := tableBuffers.Get().(*bufio.Writer)
-	buf.Reset(f)
-	return &tableFile{File: f, buf: buf}, nil
+	return newTableFile(f), nil
 }
 
 func (t tableFS) Unwrap() vfs.FS { return t.FS }
 
-// tableFile is a table that is being written. Pebble only appends to it, syncs it and closes it. A failed write
+// tableFile is a table or a blob file that is being written. Pebble only appends to it, syncs it and closes it. A failed write
 // fails all later calls.
 type tableFile struct {
 	vfs.File
 	buf *bufio.Writer // nil after Close
+}
+
+func newTableFile(f vfs.File) *tableFile {
+	buf := tableBuffers.Get().(*bufio.Writer)
+	buf.Reset(f)
+	return &tableFile{File: f, buf: buf}
 }
 
 func (f *tableFile) Write(p []byte) (int, error) { return f.buf.Write(p) }

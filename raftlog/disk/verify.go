@@ -7,35 +7,45 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/sstable/blob"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 )
 
-// VerifyTables reads every block of every table and compares it with its checksum.
+// VerifyTables reads every block of every table and blob file, and compares it with its checksum.
 // Reading all keys would not be enough, because an iterator skips the blocks of deleted
 // keys, which a later compaction reads. It returns the first damage.
 func (db *DB) VerifyTables() error {
-	levels, err := db.SSTables()
-	if err != nil {
-		return err
-	}
-	o := new(pebble.Options)
-	o.EnsureDefaults()
-	verified := make(map[string]bool)
-	for _, level := range levels {
-		for i := range level {
-			name := level[i].BackingSSTNum.String() + ".sst"
-			if verified[name] { // virtual tables may share one file
-				continue
-			}
-			verified[name] = true
-			if err := db.verifyTable(name, o.MakeReaderOptions()); err != nil {
-				return fmt.Errorf("%s database: table %s: %w", db.name, name, err)
+	return db.withLayout(func(l *layout) error {
+		verified := make(map[string]bool)
+		for _, level := range l.levels {
+			for i := range level {
+				name := level[i].name
+				if verified[name] { // virtual tables may share one file
+					continue
+				}
+				verified[name] = true
+				if err := db.readTable(name, (*sstable.Reader).ValidateBlockChecksums); err != nil {
+					return fmt.Errorf("%s database: %w", db.name, err)
+				}
 			}
 		}
-	}
-	return nil
+		for _, b := range l.blobs {
+			if err := db.verifyBlobFile(b.name); err != nil {
+				return fmt.Errorf("%s database: %w", db.name, err)
+			}
+		}
+		return nil
+	})
 }
 
-func (db *DB) verifyTable(name string, o sstable.ReaderOptions) (err error) {
+// readTable calls read with a reader of the table file with this name, which does not use the caches.
+func (db *DB) readTable(name string, read func(*sstable.Reader) error) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("table %s: %w", name, err)
+		}
+	}()
 	f, err := db.files.Open(db.files.PathJoin(db.dir, name))
 	if err != nil {
 		return err
@@ -44,10 +54,48 @@ func (db *DB) verifyTable(name string, o sstable.ReaderOptions) (err error) {
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	r, err := sstable.NewReader(context.Background(), readable, o)
+	r, err := sstable.NewReader(context.Background(), readable, pebble.DefaultOptions().MakeReaderOptions())
 	if err != nil {
 		return errors.Join(err, readable.Close())
 	}
-	defer func() { err = errors.Join(err, r.Close()) }()
-	return r.ValidateBlockChecksums()
+	return errors.Join(read(r), r.Close())
+}
+
+// The index of a blob file is a columnar block. One of its columns has the offset of each block, and of the end of the last.
+const (
+	blobIndexHeader  = 4
+	blobIndexOffsets = 1
+)
+
+func (db *DB) verifyBlobFile(name string) (err error) {
+	f, err := openBlob(db.files, db.files.PathJoin(db.dir, name), func(error) {})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	readable, err := sstable.NewSimpleReadable(f)
+	if err != nil {
+		return err
+	}
+	ctx := context.Background()
+	r, err := blob.NewFileReader(ctx, readable, blob.FileReaderOptions{})
+	if err != nil {
+		return err
+	}
+	index, err := r.ReadIndexBlock(ctx, block.NoReadEnv, nil)
+	if err != nil {
+		return err
+	}
+	defer index.Release()
+	d := colblk.DecodeBlock(index.BlockData(), blobIndexHeader)
+	offsets := colblk.DecodeColumn(&d, blobIndexOffsets, d.Rows()+1, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
+	for i := range d.Rows() {
+		h := block.Handle{Offset: offsets.At(i), Length: offsets.At(i+1) - offsets.At(i) - block.TrailerLen}
+		values, err := r.ReadValueBlock(ctx, block.NoReadEnv, nil, h)
+		if err != nil {
+			return err
+		}
+		values.Release()
+	}
+	return nil
 }

@@ -167,7 +167,7 @@ func kindOf(path string) string {
 	switch {
 	case strings.HasSuffix(base, ".log"):
 		return "log"
-	case strings.HasSuffix(base, ".sst"):
+	case strings.HasSuffix(base, ".sst"), strings.HasSuffix(base, ".blob"): // a blob file holds values of tables
 		return "sst"
 	case strings.HasPrefix(base, "MANIFEST-"):
 		return "manifest"

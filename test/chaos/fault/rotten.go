@@ -35,6 +35,7 @@ var rots = []rot{
 	{name: "raft MANIFEST", glob: "raftlog/MANIFEST-*", live: liveManifest, read: true},
 	{name: "state WAL", glob: "state/*.log", live: liveWAL},
 	{name: "state table", glob: "state/*.sst", live: wholeFile, cut: true},
+	{name: "state blob file", glob: "state/*.blob", live: wholeFile, cut: true},
 	{name: "state MANIFEST", glob: "state/MANIFEST-*", live: liveManifest, read: true},
 	{name: "identity", glob: "node.json", live: wholeFile, cut: true},
 }
