@@ -73,6 +73,8 @@ cluster { name: bench, listen: "%s", routes: ["nats://%s"] }
 		s.js.servers[name], s.js.any = addr, addr
 	}
 	return s, within(ctx, time.Minute, func() error { // until a leader is elected
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // an early request gets no reply
+		defer cancel()
 		if _, err := s.js.home(ctx, "bench-ready"); err != nil {
 			return err
 		}
