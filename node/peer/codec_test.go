@@ -341,7 +341,7 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// No memory is allocated for the length that a frame declares, only for arrived bytes, and one part.
+// A frame of more than maxAppendBytes gets no memory for the length that it declares, only for arrived bytes, and one part.
 func TestFrameAllocation(t *testing.T) {
 	head := appendHead(nil, typeAppend, 1, 1, maxAppendPayload)
 	res := testing.Benchmark(func(b *testing.B) {

@@ -24,8 +24,7 @@ func (c *conn) submit(calls []*call.Call) {
 				large = make(map[*call.Call][]byte)
 			}
 			f := callFrame(cl)
-			f.prepare()
-			large[cl] = f.large
+			large[cl] = f.prepare()
 		}
 	}
 	c.mu.Lock()
@@ -60,7 +59,6 @@ func (c *conn) queueCall(cl *call.Call, large []byte) error {
 	case c.full(callQueue), blocks(cl.Kind) && len(c.outBlocked) >= lim.Blocked, !blocks(cl.Kind) && c.outCalls >= lim.Calls:
 		return call.ErrOverloaded
 	}
-	f.large = large
 	r := pendingRequest{call: cl, at: c.queues[callQueue].total}
 	if large != nil || c.staysBehind(callQueue, &f) {
 		r.at, r.large = c.large[callQueue].total, true
@@ -71,7 +69,7 @@ func (c *conn) queueCall(cl *call.Call, large []byte) error {
 	} else {
 		c.outCalls++
 	}
-	c.send(callQueue, f)
+	c.sendPrepared(callQueue, f, large)
 	return nil
 }
 
@@ -202,8 +200,9 @@ const smallAnswer = 1 << 10
 // answer sends the handler's answer to the other node.
 func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 	f := replyFrame(cl.Shard, request, res)
+	var large []byte
 	if len(res.Reply) < maxReplyPayload {
-		f.prepare()
+		large = f.prepare()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -225,8 +224,9 @@ func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 			err = call.ErrTooLarge
 		}
 		f = replyFrame(cl.Shard, request, &call.Result{Err: fmt.Errorf("%w: a reply of %d bytes did not fit the connection", err, len(res.Reply))})
+		large = nil
 	}
-	c.send(callQueue, f)
+	c.sendPrepared(callQueue, f, large)
 }
 
 // replyFrame returns the frame of a reply.

@@ -56,8 +56,8 @@ const (
 	typePart        frameType = 0x16 // the next part of a large frame
 )
 
-// The largest payloads. They guard against a faulty peer, not against load: memory is
-// allocated only for bytes that have arrived.
+// The largest payloads. They guard against a faulty peer, not against load: above
+// maxAppendBytes, memory is allocated only as the bytes arrive.
 const (
 	// maxAppendPayload has room for one record far larger than any that a shard proposes.
 	// Several records are cut at maxAppendBytes by their sender.
@@ -197,10 +197,8 @@ func (fr *frameReader) next() (frame, error) {
 		return f, nil
 	}
 	fr.r += frameSize
-	var err error
-	f.payload, err = fr.large(n)
-	f.owned = true
-	return f, err
+	f.payload, f.owned = make([]byte, n), true // at most maxInstall, because larger frames have parts
+	return f, fr.read(f.payload)
 }
 
 // hasNext reports whether next returns a frame without reading. A frame that is larger than
@@ -233,9 +231,9 @@ func (fr *frameReader) fill(n int) error {
 	return nil
 }
 
-// part reads n bytes of the frame p, behind the head at fr.r. It returns p if it is complete. The payload takes at most
-// twice the bytes that have arrived, or the size of one part. In the end, its capacity is its length, because the Raft log keeps
-// slices of it.
+// part reads n bytes of the frame p, behind the head at fr.r. It returns p if it is complete. A payload of up to maxAppendBytes
+// gets its memory at once, so that it is never copied. A larger one takes at most twice the bytes that have arrived, or the size
+// of one part. In the end, its capacity is its length, because the Raft log keeps slices of it.
 func (fr *frameReader) part(p *partedFrame, n int) (frame, error) {
 	have := len(p.payload)
 	if n == 0 || n > p.whole-have {
@@ -243,7 +241,11 @@ func (fr *frameReader) part(p *partedFrame, n int) (frame, error) {
 	}
 	fr.r += frameSize
 	if have+n > cap(p.payload) {
-		grown := make([]byte, have, min(p.whole, max(2*have, have+n)))
+		room := p.whole
+		if room > maxAppendBytes {
+			room = min(room, max(2*have, have+n))
+		}
+		grown := make([]byte, have, room)
 		copy(grown, p.payload)
 		p.payload = grown
 	}
@@ -258,26 +260,6 @@ func (fr *frameReader) part(p *partedFrame, n int) (frame, error) {
 	f.owned = true
 	*p = partedFrame{}
 	return f, nil
-}
-
-// large reads a payload of n bytes that does not fit the buffer. It never allocates
-// more than twice the bytes that have arrived. The result has a capacity of exactly n,
-// because the Raft log keeps slices of it.
-func (fr *frameReader) large(n int) ([]byte, error) {
-	out := make([]byte, min(n, 2*len(fr.buf)))
-	have := 0
-	for {
-		if err := fr.read(out[have:]); err != nil {
-			return nil, err
-		}
-		have = len(out)
-		if have == n {
-			return out, nil
-		}
-		grown := make([]byte, min(n, 2*have))
-		copy(grown, out)
-		out = grown
-	}
 }
 
 // read fills b, first with bytes from the buffer. They belong to a frame that has begun.

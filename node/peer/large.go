@@ -5,6 +5,7 @@ package peer
 type largeQueue struct {
 	frames []largeFrame
 	off    int            // frames[0].b[:off] was handed to the socket
+	sent   []byte         // the frame whose last part the latest cut has returned; the next cut releases it
 	lanes  map[uint32]int // number of frames by lane, without lane 0
 	// total and handed are as in sendQueue.
 	total, handed uint64
@@ -37,6 +38,8 @@ func (q *largeQueue) push(f largeFrame) {
 // which has this number and has handed so many bytes to the socket, are still to be sent. The head of a further part replaces the last bytes of the part before, which were sent. The bytes are valid until
 // the next cut.
 func (q *largeQueue) cut(queue int, handed uint64) []byte {
+	releaseBuffer(q.sent)
+	q.sent = nil
 	if len(q.frames) == 0 || q.off == 0 && q.frames[0].after > handed {
 		return nil
 	}
@@ -48,7 +51,7 @@ func (q *largeQueue) cut(queue int, handed uint64) []byte {
 	q.handed += uint64(to - from)
 	q.off = to
 	if to == len(f.b) {
-		q.off = 0
+		q.off, q.sent = 0, f.b
 		q.frames[0] = largeFrame{}
 		q.frames = q.frames[1:]
 		if n := q.lanes[f.lane]; n > 1 {

@@ -30,7 +30,7 @@ const (
 const mostAhead = 4 << 20
 
 // keepBuffer is the largest buffer that a send queue keeps once it is empty. A larger
-// one is left to the garbage collector.
+// one is released.
 const keepBuffer = 256 << 10
 
 // sendQueue holds encoded frames. Senders append to in while the writer empties out;
@@ -52,6 +52,7 @@ func (q *sendQueue) waiting() int { return int(q.total - q.handed) }
 func (q *sendQueue) cut(burst int) []byte {
 	if q.off == len(q.out) {
 		if cap(q.out) > keepBuffer {
+			releaseBuffer(q.out)
 			q.out = nil
 		}
 		q.in, q.out, q.off = q.out[:0], q.in, 0
@@ -83,8 +84,6 @@ type outFrame struct {
 	size int
 	// payload appends the payload to the queue's buffer; nil for an empty payload.
 	payload func([]byte) []byte
-	// large is the encoded frame if it is large; see prepare.
-	large []byte
 	// lane is the lane of a call.
 	lane uint32
 	// last says that the frame must not pass the large ones of its queue.
@@ -94,29 +93,34 @@ type outFrame struct {
 	lazy bool
 }
 
-// prepare encodes a large frame. It is called before the connection is locked, because to copy
-// megabytes would keep heartbeats waiting for the lock.
-func (f *outFrame) prepare() {
-	if hasParts(f.typ, f.size) {
-		f.large = f.payload(make([]byte, frameSize, frameSize+f.size))
+// prepare encodes f if it is large, and returns nil otherwise. It is called before the connection is locked, because to copy
+// megabytes would keep heartbeats waiting for the lock. The head is left to sendPrepared.
+func (f *outFrame) prepare() (large []byte) {
+	if !hasParts(f.typ, f.size) {
+		return nil
 	}
+	return f.payload(takeBuffer(frameSize + f.size)[:frameSize])
 }
 
 // send appends f to a send queue, or to that of large frames beside it, and wakes the writer,
 // unless f is lazy. The caller holds mu and has seen that the connection is alive.
-func (c *conn) send(queue int, f outFrame) {
+func (c *conn) send(queue int, f outFrame) { c.sendPrepared(queue, f, nil) }
+
+// sendPrepared is send with the result of f.prepare, which it takes over. That is no field of f, because the
+// queue keeps it, and the compiler would then allocate the payload function of every frame.
+func (c *conn) sendPrepared(queue int, f outFrame, large []byte) {
 	q := &c.queues[queue]
-	if f.large == nil {
+	if large == nil {
 		n := q.append(&f)
 		if c.staysBehind(queue, &f) || hasParts(f.typ, n-frameSize) {
-			f.large = append(make([]byte, 0, n), q.in[len(q.in)-n:]...)
+			large = append(takeBuffer(n), q.in[len(q.in)-n:]...)
 			q.in = q.in[:len(q.in)-n]
 			q.total -= uint64(n)
 		}
 	}
-	if f.large != nil {
-		appendHead(f.large[:0], f.typ, f.shard, f.request, len(f.large)-frameSize)
-		c.large[queue].push(largeFrame{f.large, f.lane, q.total})
+	if large != nil {
+		appendHead(large[:0], f.typ, f.shard, f.request, len(large)-frameSize)
+		c.large[queue].push(largeFrame{large, f.lane, q.total})
 	}
 	c.settle()
 	switch {
@@ -143,8 +147,8 @@ func (c *conn) send(queue int, f outFrame) {
 func (q *sendQueue) append(f *outFrame) int {
 	start := len(q.in)
 	if need := start + frameSize + f.size; need > cap(q.in) {
-		grown := make([]byte, start, max(need, min(2*cap(q.in), cap(q.in)+mostAhead), 4<<10))
-		copy(grown, q.in)
+		grown := append(takeBuffer(max(need, min(2*cap(q.in), cap(q.in)+mostAhead), 4<<10)), q.in...)
+		releaseBuffer(q.in)
 		q.in = grown
 	}
 	q.in = appendHead(q.in, f.typ, f.shard, f.request, 0)

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -189,9 +190,13 @@ func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, args *raf
 // returns true in both cases, because an RPC is then sent or refused for good, and
 // false after d.
 func (t *Transport) Reach(id raft.ServerID, d time.Duration) bool {
+	l := t.p.link(string(id))
+	if l.connected() != nil { // each AppendEntries asks, so the usual answer starts no timer
+		return true
+	}
 	ctx, cancel := context.WithTimeout(t.ctx, d)
 	defer cancel()
-	return t.p.link(string(id)).await(ctx) || t.ctx.Err() != nil
+	return l.await(ctx) || t.ctx.Err() != nil
 }
 
 // Absent reports whether an RPC failed because the other node answered that it has no
@@ -258,7 +263,7 @@ func (t *Transport) ask(id raft.ServerID, f outFrame, resp any) error {
 
 // sendRPC queues the frame of an RPC and returns its request number.
 func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
-	f.prepare()
+	large := f.prepare()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cause != nil {
@@ -268,7 +273,7 @@ func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
 		return 0, fmt.Errorf("%w: %d", ErrQueueFull, c.waiting(raftQueue))
 	}
 	f.request = c.pending.add(pendingRequest{rpc: w})
-	c.send(raftQueue, f)
+	c.sendPrepared(raftQueue, f, large)
 	return f.request, nil
 }
 
@@ -306,7 +311,7 @@ func (c *conn) onRPCAnswer(f frame) {
 func (c *conn) onRPC(f frame) error {
 	payload := f.payload
 	if !f.owned { // Raft keeps slices of the decoded request
-		payload = append(make([]byte, 0, len(payload)), payload...)
+		payload = bytes.Clone(payload)
 	}
 	var cmd raft.WithRPCHeader
 	var err error
