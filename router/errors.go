@@ -138,5 +138,5 @@ func appendError(dst []byte, text string) []byte {
 
 // encode returns v as bytes.
 func encode(v resp.Value, proto uint8) []byte {
-	return resp.AppendValue(nil, v, int(proto))
+	return resp.Encode(v, int(proto))
 }

@@ -226,6 +226,9 @@ func elements(b []byte) (raw [][]byte, keys [][]byte, err error) {
 	if b[0] == '%' {
 		step = 2
 	}
+	if room := min(n, len(rest)/len("_\r\n")); room > 0 { // no element is shorter
+		raw, keys = make([][]byte, 0, room), make([][]byte, 0, room)
+	}
 	for range n {
 		size := 0
 		for range step {

@@ -111,8 +111,11 @@ func (c *conn) enqueue(q *request, argv [][]byte) {
 	c.tx.memory += memoryOf(argv)
 	c.noteKept()
 	q.cmd = nil // counted when it is executed
-	c.answer(q, resp.Simple("QUEUED"))
+	c.answerBytes(q, replyQueued)
 }
+
+// replyQueued is the reply to a queued command. All requests share it.
+var replyQueued = []byte("+QUEUED\r\n")
 
 // EXEC runs the queued commands. Those on keys are one call to the shard of their one
 // slot, all or nothing. The others run here, in their places. If one of the commands
@@ -211,7 +214,8 @@ func (c *conn) execMixed(q *request, shard uint32, kind call.Kind, cmds [][][]by
 
 // splice makes the reply to an EXEC from the local replies, with the others in the gaps.
 func splice(local, others [][]byte) []byte {
-	out := resp.AppendArrayLen(nil, len(local))
+	const head = 16 // is enough for the length of the array
+	out := resp.AppendArrayLen(make([]byte, 0, head+words(local)+words(others)), len(local))
 	for _, reply := range local {
 		if reply == nil {
 			reply, others = others[0], others[1:]
@@ -237,7 +241,8 @@ func (it *queued) refusal() *resp.Value {
 
 // forShard reports whether the shard runs a queued command, if it is not refused.
 func (it *queued) forShard() bool {
-	return stream.Runs(it.cmd) && len(it.cmd.KeyIndexes(it.argv)) > 0
+	key, many := onlyKey(it.cmd, it.argv)
+	return stream.Runs(it.cmd) && (key > 0 || many && len(it.cmd.KeyIndexes(it.argv)) > 0)
 }
 
 // runLocally returns the reply of a queued command that needs no shard or is refused here;
@@ -264,11 +269,15 @@ func (c *conn) runLocally(q *request, it queued) []byte {
 // slotOf returns the shard of the one slot with all keys of a transaction, also the
 // watched ones, or a refusal. Without keys the shard is zero.
 func (r *Router) slotOf(queue []queued, watched []watchedKey) (shard uint32, refusal string) {
-	var keys [][]byte
+	keys := make([][]byte, 0, len(watched)+len(queue))
 	for _, w := range watched {
 		keys = append(keys, w.key)
 	}
 	for _, it := range queue {
+		if key, many := onlyKey(it.cmd, it.argv); key > 0 && !many {
+			keys = append(keys, it.argv[key])
+			continue
+		}
 		for _, i := range it.cmd.KeyIndexes(it.argv) {
 			keys = append(keys, it.argv[i])
 		}

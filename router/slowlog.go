@@ -1,8 +1,8 @@
 package router
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -47,8 +47,8 @@ func (l *slowlog) add(e slowEntry, limit int) {
 // trim drops the oldest entries beyond limit. l.mu is held.
 func (l *slowlog) trim(limit int) {
 	if over := len(l.recent) - limit; over > 0 {
-		l.recent = append(l.recent[:0], l.recent[over:]...)
-		clear(l.recent[len(l.recent):cap(l.recent)])
+		clear(l.recent[:over])
+		l.recent = l.recent[over:]
 	}
 }
 
@@ -110,22 +110,34 @@ func (r *Router) noteSlow(q *request, nanos int64) {
 	}, int(r.settings.slowLen.Load()))
 }
 
-// shortened returns the words of a command as the slow log shows them.
+// shortened returns the words of a command as the slow log shows them. They share one allocation,
+// because under a deep pipeline every command is slow.
 func shortened(argv [][]byte) []string {
-	n := min(len(argv), slowArgs)
-	out := make([]string, n)
-	for i := range out {
-		w := argv[i]
+	var ends [slowArgs]int
+	text := make([]byte, 0, 4*slowWord)
+	out := make([]string, min(len(argv), slowArgs))
+	for i, w := range argv[:len(out)] {
 		switch {
 		case i == slowArgs-1 && len(argv) > slowArgs:
-			out[i] = fmt.Sprintf("... (%d more arguments)", len(argv)-slowArgs+1)
+			text = appendMore(text, len(argv)-slowArgs+1, "arguments")
 		case len(w) > slowWord:
-			out[i] = fmt.Sprintf("%s... (%d more bytes)", w[:slowWord], len(w)-slowWord)
+			text = appendMore(append(text, w[:slowWord]...), len(w)-slowWord, "bytes")
 		default:
-			out[i] = string(w)
+			text = append(text, w...)
 		}
+		ends[i] = len(text)
+	}
+	all, from := string(text), 0
+	for i := range out {
+		out[i], from = all[from:ends[i]], ends[i]
 	}
 	return out
+}
+
+// appendMore appends the remark that n things are left out: "... (72 more bytes)".
+func appendMore(b []byte, n int, things string) []byte {
+	b = strconv.AppendInt(append(b, "... ("...), int64(n), 10)
+	return append(append(append(b, " more "...), things...), ')')
 }
 
 // redacted replaces a secret where commands are shown.

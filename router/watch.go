@@ -89,9 +89,10 @@ func (c *conn) execWatched(q *request, shard uint32, queue []queued, watched []w
 	for _, w := range watched {
 		guard = append(guard, w.key, strconv.AppendInt(nil, w.number, 10))
 	}
-	cmds, kind := [][][]byte{guard}, call.Read
-	for _, it := range queue {
-		if it.refusal() == nil && it.forShard() {
+	cmds, kind := append(make([][][]byte, 0, 1+len(queue)), guard), call.Read
+	sent := make([]bool, len(queue))
+	for i, it := range queue {
+		if sent[i] = it.refusal() == nil && it.forShard(); sent[i] {
 			cmds = append(cmds, it.argv)
 			if kindOf(it.cmd) == call.Write {
 				kind = call.Write
@@ -115,6 +116,9 @@ func (c *conn) execWatched(q *request, shard uint32, queue []queued, watched []w
 	size := 0
 	for i, it := range queue {
 		c.r.stats.executed(it.cmd)
+		if sent[i] {
+			continue
+		}
 		local[i] = c.runLocally(q, it)
 		if size += len(local[i]); size > c.r.outputHard() {
 			return errorReply(q.tooLarge())
