@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -108,6 +107,10 @@ func (n *Node) askOne(ctx context.Context, node string, request ...string) resp.
 	if v := n.askPart(ctx, node, request); !v.IsNull() {
 		return v
 	}
+	return errNoAnswer(node)
+}
+
+func errNoAnswer(node string) resp.Value {
 	return resp.Err(fmt.Sprintf("TRYAGAIN node %.8q does not answer", node))
 }
 
@@ -119,10 +122,16 @@ func backupLog(n *Node, ctx context.Context, argv []string) resp.Value {
 	return n.askLeader(ctx, argv[0], append([]string{"log"}, argv...)...)
 }
 
-// backupPiece returns SUM or READ.
+// backupPiece returns SUM or READ. They pass the reply of the node on without a copy. It has only strings and
+// integers, or is an error, so it suits both protocol versions.
 func backupPiece(form string) func(*Node, context.Context, []string) resp.Value {
 	return func(n *Node, ctx context.Context, argv []string) resp.Value {
-		return n.askOne(ctx, argv[2], "piece", argv[0], argv[1], argv[3], form)
+		ctx, cancel := context.WithTimeout(ctx, partTimeout)
+		defer cancel()
+		if reply := n.askPartEncoded(ctx, argv[2], []string{"piece", argv[0], argv[1], argv[3], form}); reply != nil {
+			return resp.Raw(reply)
+		}
+		return errNoAnswer(argv[2])
 	}
 }
 
@@ -187,7 +196,8 @@ func piecePart(n *Node, _ context.Context, argv []string) resp.Value {
 	if argv[3] == "sum" {
 		return resp.Array(resp.Bulk(fmt.Appendf(nil, "%x", sha256.Sum256(piece))), size, resp.Bulk(next))
 	}
-	return resp.Array(resp.Bulk(bytes.Clone(piece)), size, resp.Bulk(next))
+	// It is encoded under the lock, because the next piece overwrites this one.
+	return resp.Raw(resp.Encode(resp.Array(resp.Bulk(piece), size, resp.Bulk(next)), 2))
 }
 
 func logPart(n *Node, _ context.Context, argv []string) resp.Value {

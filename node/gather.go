@@ -116,15 +116,21 @@ func gather[T any](ctx context.Context, n *Node, request []string, merge func(pa
 	return operated(merge(got, missing), nil)
 }
 
-// askPart returns the reply of a node, or null if none comes. It asks again if there was no connection, because two
-// nodes without a common shard connect only when they have something to say.
+// askPart returns the reply of a node, or null if none comes.
 func (n *Node) askPart(ctx context.Context, node string, request []string) resp.Value {
+	v, _, _ := resp.ParseValue(n.askPartEncoded(ctx, node, request)) // null after an error
+	return v
+}
+
+// askPartEncoded returns the reply of a node in RESP3, or nil if none comes. It asks again if there was no connection,
+// because two nodes without a common shard connect only when they have something to say.
+func (n *Node) askPartEncoded(ctx context.Context, node string, request []string) []byte {
 	for try := 0; try < 3 && n.alive(node); try++ {
-		v, err := n.caller.ask(ctx, node, newCall(placement.MetaShard, 0, call.Admin, words(append([]string{partRequest}, request...))))
+		reply, err := n.caller.askEncoded(ctx, node, newCall(placement.MetaShard, 0, call.Admin, words(append([]string{partRequest}, request...))))
 		if !errors.Is(err, call.ErrNotSent) {
-			return v
+			return reply
 		}
 		time.Sleep(leaderCallPause)
 	}
-	return resp.Null()
+	return nil
 }

@@ -121,6 +121,19 @@ func newCall(shard uint32, term uint64, kind call.Kind, cmds ...[][]byte) *call.
 // ask submits c to a node and waits for the answer. If none comes before ctx ends, the
 // outcome is in doubt.
 func (l *leaderCaller) ask(ctx context.Context, node string, c *call.Call) (resp.Value, error) {
+	reply, err := l.askEncoded(ctx, node, c)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	v, _, err := resp.ParseValue(reply)
+	if err != nil { // the command was done, but its result cannot be read
+		err = fmt.Errorf("%w: reply of node %.8s: %w", call.ErrInDoubt, node, err)
+	}
+	return v, err
+}
+
+// askEncoded is ask that leaves the reply encoded.
+func (l *leaderCaller) askEncoded(ctx context.Context, node string, c *call.Call) ([]byte, error) {
 	timeout := leaderCallTimeout
 	if d, ok := ctx.Deadline(); ok {
 		timeout = max(min(timeout, time.Until(d)), time.Millisecond)
@@ -131,16 +144,9 @@ func (l *leaderCaller) ask(ctx context.Context, node string, c *call.Call) (resp
 	l.backend.Submit(node, c)
 	select {
 	case r := <-done:
-		if r.Err != nil {
-			return resp.Value{}, r.Err
-		}
-		v, _, err := resp.ParseValue(r.Reply)
-		if err != nil { // the command was done, but its result cannot be read
-			err = fmt.Errorf("%w: reply of node %.8s: %w", call.ErrInDoubt, node, err)
-		}
-		return v, err
+		return r.Reply, r.Err
 	case <-ctx.Done():
 		l.backend.Cancel(node, c) // Done is still called later; its channel has room
-		return resp.Value{}, fmt.Errorf("%w: no answer in time from node %.8s", call.ErrInDoubt, node)
+		return nil, fmt.Errorf("%w: no answer in time from node %.8s", call.ErrInDoubt, node)
 	}
 }

@@ -7,7 +7,11 @@ import (
 
 // Encode returns the encoding of v in protocol version proto, in memory of its own that is hardly
 // larger than it has to be. AppendValue to an empty slice copies a large reply several times.
+// Of a KindRaw, Encode returns the bytes that it holds.
 func Encode(v Value, proto int) []byte {
+	if v.Kind == KindRaw {
+		return v.Str
+	}
 	return AppendValue(make([]byte, 0, EncodedSize(&v)), v, proto)
 }
 
@@ -49,6 +53,8 @@ func AppendValue(dst []byte, v Value, proto int) []byte {
 		return appendElems(AppendArrayLen(dst, len(v.Elems)), v.Elems, proto)
 	case KindEncoded:
 		return append(appendLen(dst, '*', v.Int), v.Str...)
+	case KindRaw:
+		return append(dst, v.Str...)
 	case KindMap, KindPairs:
 		return appendPairs(dst, v, proto)
 	case KindTuples:

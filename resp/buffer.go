@@ -1,6 +1,9 @@
 package resp
 
-import "io"
+import (
+	"bytes"
+	"io"
+)
 
 // buffer holds the bytes that were read from src and are not consumed yet, in
 // data[start:]. It grows only when it is full, and at most to twice its size, so that a
@@ -19,6 +22,18 @@ const maxEmptyReads = 100
 func (b *buffer) buffered() int  { return len(b.data) - b.start }
 func (b *buffer) unread() []byte { return b.data[b.start:] }
 func (b *buffer) consume(n int)  { b.start += n }
+
+// take consumes n bytes and returns them in memory of their own. An array that has grown for them would be
+// freed by the next read, so take returns that array instead of a copy.
+func (b *buffer) take(n int) []byte {
+	taken := b.unread()[:n:n]
+	if n > steadyBuffer && n == b.buffered() && n >= cap(b.data)/2 {
+		*b = buffer{src: b.src}
+		return taken
+	}
+	b.consume(n)
+	return bytes.Clone(taken)
+}
 
 // fill reads once from src and returns the number of bytes that came. It returns an error
 // only if no byte came, so that no byte is lost when a deadline passes. want is the total

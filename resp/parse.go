@@ -234,9 +234,10 @@ func (r *ValueReader) ReadValue() (Value, error) {
 	return Value{}, r.err
 }
 
-// take copies and parses the complete reply, which ends at pos.
+// take parses the complete reply, which ends at pos.
 func (r *ValueReader) take() (Value, error) {
-	b := append([]byte(nil), r.in.unread()[:r.pos]...)
+	b := r.in.take(r.pos)
+	r.pos = 0
 	v, n, err := ParseValue(b)
 	if err == nil && n != len(b) {
 		err = errReplyLen
@@ -245,7 +246,5 @@ func (r *ValueReader) take() (Value, error) {
 		r.err = err
 		return Value{}, err
 	}
-	r.in.consume(r.pos)
-	r.pos = 0
 	return v, nil
 }

@@ -57,6 +57,8 @@ func appendPrint(dst []byte, v Value, proto int) []byte {
 			return appendText(dst, v.Str)
 		}
 		return append(append(append(dst, '='), verbatimText...), v.Str...)
+	case KindRaw:
+		return appendPrint(dst, v.decoded(), proto)
 	case KindEncoded:
 		v = v.decoded()
 	}

@@ -22,6 +22,7 @@ const (
 	KindPairs                 // "%n"; RESP2: an array of arrays of a key and its value
 	KindTuples                // "*n" of arrays of two elements; RESP2: a flat array
 	KindEncoded               // "*n"; its elements are encoded already
+	KindRaw                   // any type; the whole value is encoded already
 )
 
 // Value is one reply, independent of the protocol version. The zero Value is the null
@@ -31,7 +32,7 @@ type Value struct {
 	Kind  Kind
 	Int   int64   // KindInt, KindBool (0 or 1), KindEncoded: the number of elements
 	Float float64 // KindDouble
-	Str   []byte  // KindBulk, KindSimple, KindError, KindVerbatim, KindEncoded
+	Str   []byte  // KindBulk, KindSimple, KindError, KindVerbatim, KindEncoded, KindRaw
 	Elems []Value // KindArray, KindSet, KindPush; KindMap, KindPairs, KindTuples: key, value, key, value …
 }
 
@@ -67,9 +68,13 @@ func Array(elems ...Value) Value { return Value{Kind: KindArray, Elems: elems} }
 // array takes less memory and time so than as Values.
 func Encoded(n int, b []byte) Value { return Value{Kind: KindEncoded, Int: int64(n), Str: b} }
 
-// decoded returns a KindEncoded as a KindArray.
+// Raw returns the value whose encoding is b, which must be the same in both protocol versions. [Encode]
+// returns b itself, so that a large reply is passed on without a copy. IsErr and IsNull do not look into b.
+func Raw(b []byte) Value { return Value{Kind: KindRaw, Str: b} }
+
+// decoded returns a KindEncoded or a KindRaw as the kind that it encodes.
 func (v Value) decoded() Value {
-	out, _, err := ParseValue(append(AppendArrayLen(nil, int(v.Int)), v.Str...))
+	out, _, err := ParseValue(Encode(v, 2))
 	if err != nil {
 		return Err("ERR " + err.Error())
 	}

@@ -44,6 +44,7 @@ var valueCases = []struct {
 	{v: Tuples(Int(1), Double(0.5)), two: "*2\r\n:1\r\n$3\r\n0.5\r\n", three: "*1\r\n*2\r\n:1\r\n,0.5\r\n",
 		text: `[[:1, ,0.5]]`, text2: `[:1, "0.5"]`},
 	{v: Encoded(2, []byte(":1\r\n$1\r\nb\r\n")), two: "*2\r\n:1\r\n$1\r\nb\r\n", text: `[:1, "b"]`},
+	{v: Raw([]byte(":1\r\n")), two: ":1\r\n", text: ":1"},
 	{v: Encoded(0, nil), two: "*0\r\n", text: "[]"},
 	{v: Set(Int(1)), two: "*1\r\n:1\r\n", three: "~1\r\n:1\r\n", text: "~[:1]", text2: "[:1]"},
 	{v: Push(Int(1)), two: "*1\r\n:1\r\n", three: ">1\r\n:1\r\n", text: ">[:1]", text2: "[:1]"},
@@ -349,5 +350,23 @@ func BenchmarkParseValue(b *testing.B) {
 		if _, _, err := ParseValue(in); err != nil {
 			b.Fatal(err)
 		}
+	}
+}
+
+// A large reply takes the buffer with it, so later replies must not be read into that.
+func TestValueReaderKeepsLargeReplies(t *testing.T) {
+	var want []Value
+	var parts []io.Reader
+	for i, size := range []int{3 * steadyBuffer, 10, 3 * steadyBuffer, steadyBuffer + 1, 10} {
+		want = append(want, Bulk(bytes.Repeat([]byte{byte('a' + i)}, size)))
+		parts = append(parts, bytes.NewReader(Encode(want[i], 2)))
+	}
+	r := NewValueReader(io.MultiReader(parts...), 0)
+	got := make([]Value, len(want))
+	for i := range got {
+		got[i], _ = r.ReadValue()
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Error("the replies have changed")
 	}
 }
