@@ -92,3 +92,31 @@ func TestHistoryEndsTogether(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// A pipeline that takes several writes arrives whole and in order, also after another one.
+func TestLongPipeline(t *testing.T) {
+	ours, theirs := net.Pipe()
+	var commands [][]string
+	for i, size := range []int{1, writeBytes / 2, writeBytes / 2, 3 * writeBytes, 1, 1} {
+		commands = append(commands, []string{fmt.Sprint(i), strings.Repeat("x", size)})
+	}
+	go func() {
+		defer theirs.Close()
+		in := resp.NewReader(theirs, resp.DefaultLimits)
+		for range 2 {
+			var out []byte
+			for range commands {
+				argv, _ := in.ReadCommand()
+				out = resp.AppendCommand(out, argv...)
+			}
+			theirs.Write(out)
+		}
+	}()
+	c := NewConn(t.Context(), ours, 0)
+	for range 2 {
+		replies, err := c.Pipeline(commands...)
+		if err != nil || !slices.EqualFunc(replies, commands, func(v resp.Value, words []string) bool { return Plain(v) == strings.Join(words, ",") }) {
+			t.Fatalf("%d replies, which are not the commands: %v", len(replies), err)
+		}
+	}
+}

@@ -53,6 +53,7 @@ type Conn struct {
 	in      *bufio.Reader
 	replies *resp.ValueReader
 	unhook  func() bool
+	out     []byte // empty; its array serves each pipeline
 }
 
 // NewConn takes over nc, and closes it when ctx ends. A reply may have maxBytes; 0 is the default of package resp.
@@ -98,20 +99,8 @@ func AppendCommand(b []byte, words ...string) []byte {
 
 // Pipeline sends commands together, and returns their replies, which must be small. Error replies are among them.
 func (c *Conn) Pipeline(commands ...[]string) ([]resp.Value, error) {
-	const framing = 16 // is enough for the length and the line ends of a word, or of a command
-	size := 0
-	for _, words := range commands {
-		size += framing * (1 + len(words))
-		for _, w := range words {
-			size += len(w)
-		}
-	}
-	out := make([]byte, 0, size) // a buffer that grows would copy a large pipeline about five times
-	for _, words := range commands {
-		out = AppendCommand(out, words...)
-	}
 	replies := make([]resp.Value, len(commands))
-	_, err := c.nc.Write(out)
+	err := c.write(commands)
 	for i := 0; err == nil && i < len(replies); i++ {
 		replies[i], err = c.replies.ReadValue()
 	}
@@ -120,6 +109,32 @@ func (c *Conn) Pipeline(commands ...[]string) ([]resp.Value, error) {
 		return nil, fmt.Errorf("%w (%w)", ErrNoReply, err)
 	}
 	return replies, nil
+}
+
+// writeBytes is the size from which on the commands of a pipeline are written, so that a long one needs little memory.
+const writeBytes = 64 << 10
+
+// write sends commands.
+func (c *Conn) write(commands [][]string) error {
+	const framing = 16 // is enough for the length and the line ends of a word, or of a command
+	out := c.out
+	for i, words := range commands {
+		size := framing * (1 + len(words))
+		for _, w := range words {
+			size += len(w)
+		}
+		out = AppendCommand(slices.Grow(out, size), words...)
+		if len(out) >= writeBytes || i == len(commands)-1 {
+			if _, err := c.nc.Write(out); err != nil {
+				return err
+			}
+			out = out[:0]
+		}
+	}
+	if cap(out) <= 2*writeBytes {
+		c.out = out
+	}
+	return nil
 }
 
 // Change is Do for a command that changes something. Without a clear answer, its error wraps ErrInDoubt.

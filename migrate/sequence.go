@@ -146,13 +146,13 @@ func (q *sequence) transact(c *admin.Conn, steps []step) (outcomes []error, err 
 		return nil, err
 	}
 	done := parsePosition(replies[1].Str)
-	var commands [][]string
+	commands := make([][]string, 0, len(steps)+2)
 	for _, s := range steps {
 		if s.number > done {
 			commands = append(commands, s.words)
 		}
 	}
-	if commands == nil {
+	if len(commands) == 0 {
 		_, err := c.Do("DISCARD")
 		return nil, err
 	}
@@ -164,8 +164,9 @@ func (q *sequence) transact(c *admin.Conn, steps []step) (outcomes []error, err 
 	if exec.IsNull() {
 		return nil, admin.Refusal("TRYAGAIN an earlier try has arrived late")
 	}
-	for i := range commands {
-		outcomes = append(outcomes, firstRefusal(exec.Elems[i:i+1]))
+	outcomes = make([]error, len(commands))
+	for i := range outcomes {
+		outcomes[i] = firstRefusal(exec.Elems[i : i+1])
 	}
 	return outcomes, nil
 }

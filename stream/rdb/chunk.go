@@ -1,5 +1,7 @@
 package rdb
 
+import "slices"
+
 // A chunk is a run of entries in one listpack. Its key is the ID of the first entry ever
 // put into it. The IDs of the entries are relative to the key.
 //
@@ -14,6 +16,9 @@ const (
 	flagDeleted    = 1
 	flagSameFields = 2
 )
+
+// usualEntries is the most entries that Redis puts into a chunk by default.
+const usualEntries = 100
 
 // Chunk is a run of entries.
 type Chunk struct {
@@ -56,6 +61,7 @@ func (r *reader) chunk(after ID) Chunk {
 	if l.integer() != 0 {
 		l.fail("the fields of a chunk do not end with 0")
 	}
+	c.Entries = slices.Grow(c.Entries, int(min(live, usualEntries)))
 	for r.err == nil && l.err == nil && len(l.b) > 0 {
 		r.entry(&l, &c)
 	}
