@@ -231,6 +231,9 @@ bench-compare: ## Compare the Go benchmarks of BASE (main) and this tree (PKG, B
 memory-test: build ## Send 2 GiB of entries through a node with 256 MiB, print resident memory
 	$(GO) test ./test/cluster -run TestMemory -count=1 -v -timeout 30m -memory-bytes=2147483648
 
+space-test: ## Check that trims, DEL and retention give the disk back, and that capped streams and queues stay flat (DURATION=10m)
+	$(GO) test ./test/cluster -run TestSpace -count=1 -v -parallel 6 -timeout 1h -space-for=$(or $(DURATION),10m)
+
 probe: ## Print by how much each command on a stream of a million entries delays an XADD (ENTRIES=1000000)
 	$(GO) test ./test/cluster -run TestProbe -count=1 -v -timeout 1h -probe-entries=$(or $(ENTRIES),1000000)
 
@@ -287,4 +290,4 @@ compose-test: image ## Three containers: write, kill the leader, check
 clean: ## Remove everything that make built, but not the secrets of make compose
 	rm -rf bin
 
-.PHONY: mirror-lag backup-moments migrate-giant migrate-file backup-faults backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean
+.PHONY: mirror-lag backup-moments migrate-giant migrate-file backup-faults backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test space-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean

@@ -4,10 +4,12 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // logs appends to streams with keys like those of package stream: each append sets a new entry and the stream's head.
@@ -15,19 +17,22 @@ type logs struct {
 	tb      testing.TB
 	db      *DB
 	rng     *rand.Rand
-	letters []byte // values are cut from them
-	next    uint64 // the ID of the next entry of each stream
+	letters []byte         // values are cut from them
+	written *atomic.Uint64 // bytes, to all files
+	next    uint64         // the ID of the next entry of each stream
 }
 
 // openLogs opens a database in BlobFormat, without a WAL.
 func openLogs(tb testing.TB, dir string, o Options) *logs {
 	tb.Helper()
+	written := new(atomic.Uint64)
+	o.FS = countingFS{o.FS, written}
 	o.Tune = func(p *pebble.Options) { p.DisableWAL = true }
 	db, err := Open(dir, o)
 	must(tb, err)
 	tb.Cleanup(func() { must(tb, db.Close()) })
 	must(tb, db.SeparateValues())
-	l := &logs{tb: tb, db: db, rng: rand.New(rand.NewPCG(1, 2)), letters: make([]byte, 4<<20)}
+	l := &logs{tb: tb, db: db, written: written, rng: rand.New(rand.NewPCG(1, 2)), letters: make([]byte, 4<<20)}
 	for i := range l.letters {
 		l.letters[i] = 'a' + byte(l.rng.IntN(26))
 	}
@@ -66,14 +71,25 @@ func (l *logs) add(streams, n, size int) {
 	}
 }
 
-// written returns the bytes that flushes and compactions have written.
-func (l *logs) written() (sum uint64) {
-	m := l.db.Metrics()
-	for i := range m.Levels {
-		v := &m.Levels[i]
-		sum += v.TableBytesFlushed + v.TableBytesCompacted + v.BlobBytesFlushed + v.BlobBytesCompacted
-	}
-	return sum
+// countingFS counts the bytes written to its files. Pebble's metrics count some blob files twice, and rewrites not at all.
+type countingFS struct {
+	vfs.FS
+	bytes *atomic.Uint64
+}
+
+func (c countingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := c.FS.Create(name, category)
+	return countingFile{f, c.bytes}, err
+}
+
+type countingFile struct {
+	vfs.File
+	bytes *atomic.Uint64
+}
+
+func (c countingFile) Write(p []byte) (int, error) {
+	c.bytes.Add(uint64(len(p)))
+	return c.File.Write(p)
 }
 
 func processorNS(tb testing.TB) int64 {
@@ -85,16 +101,16 @@ func processorNS(tb testing.TB) int64 {
 // BenchmarkLog appends a MiB of random letters in each operation, and reports the bytes written for each of its bytes.
 // Compactions count only in long runs: -benchtime 1000x.
 func BenchmarkLog(b *testing.B) {
-	for _, c := range []struct{ streams, size int }{{1, 32 << 10}, {16, 32 << 10}, {50, 1600}, {16, 1 << 10}, {20_000, 1 << 10}, {50, 100}} {
+	for _, c := range []struct{ streams, size int }{{1, 32 << 10}, {16, 32 << 10}, {50, 1600}, {16, 1 << 10}, {20_000, 1 << 10}, {20_000, 100}} {
 		b.Run(fmt.Sprintf("streams=%d/value=%d", c.streams, c.size), func(b *testing.B) {
-			l := openLogs(b, b.TempDir(), Options{MemTableBytes: 16 << 20})
+			l := openLogs(b, b.TempDir(), Options{FS: vfs.Default, MemTableBytes: 16 << 20})
 			rounds := b.N<<20/c.streams/c.size + 1
 			before := processorNS(b)
 			b.ResetTimer()
 			l.add(c.streams, rounds, c.size)
 			must(b, l.db.Flush())
 			payload := float64(rounds * c.streams * c.size)
-			b.ReportMetric(float64(l.written())/payload, "written/B")
+			b.ReportMetric(float64(l.written.Load())/payload, "written/B")
 			b.ReportMetric(float64(processorNS(b)-before)/payload, "cpu-ns/B")
 		})
 	}

@@ -1,14 +1,11 @@
 package disk
 
 import (
-	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
 )
 
@@ -94,13 +91,7 @@ func TestReclaim(t *testing.T) {
 func TestReclaimCapped(t *testing.T) {
 	const streams, size, length, step = 2, 32 << 10, 256, 24
 	for name, remove := range map[string]func(l *logs, s int, from, to uint64){"range": byRange, "points": byPoints} {
-		var created atomic.Int64 // blob files
-		l := openLogs(t, "db", Options{FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, blobSuffix) {
-				created.Add(1)
-			}
-			return nil
-		}))})
+		l := openLogs(t, "db", Options{FS: vfs.NewMem()})
 		r := &reclaimer{db: l.db}
 		l.add(streams, length, size)
 		for range 30 {
@@ -113,8 +104,8 @@ func TestReclaimCapped(t *testing.T) {
 				t.Fatalf("%s: %d bytes after %d entries", name, got, l.next)
 			}
 		}
-		if n := l.db.Metrics().Compact.BlobFileRewriteCount; n*4 > created.Load() {
-			t.Errorf("%s: %d of %d blob files are rewrites", name, n, created.Load())
+		if got, payload := l.written.Load(), l.next*streams*size; got > payload*5/4 {
+			t.Errorf("%s: %d bytes were written for %d", name, got, payload)
 		}
 	}
 }
@@ -124,10 +115,10 @@ func TestReclaimSpares(t *testing.T) {
 	l := openLogs(t, "db", Options{FS: vfs.NewMem()})
 	l.add(1, 24_000, 500)
 	must(t, l.db.Compact(t.Context(), nil, []byte{0xFF}, false))
-	before, r := l.written(), &reclaimer{db: l.db}
+	before, r := l.written.Load(), &reclaimer{db: l.db}
 	byRange(l, 0, 0, 2400)
 	l.rounds(r, 4)
-	if n := l.written() - before; n > 1<<20 {
+	if n := l.written.Load() - before; n > 1<<20 {
 		t.Errorf("%d bytes were written to free a tenth", n)
 	}
 	flushes := l.db.Metrics().Flush.Count
