@@ -11,7 +11,7 @@ import (
 //
 //	limit              200   1,024   4,096   65,536
 //	fixed               64      64      64       64  listeners, WALs, manifests, snapshots
-//	tables              25     128     512    2,000  sstables kept open, of both databases
+//	tables              25     128     512    2,000  sstables and blob files kept open, of both databases
 //	peers               16      32     128      128  connections to other nodes, both ways
 //	handshakes           8      32     128      128  of nodes that have proved nothing yet
 //	http                 8      32     128      128

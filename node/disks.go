@@ -69,7 +69,7 @@ type disks struct {
 // diskBudget is what the databases of a node may use.
 type diskBudget struct {
 	memory int64 // bytes, of which they take their shares
-	tables int   // sstables kept open
+	tables int   // sstables and blob files kept open
 }
 
 // openDisks opens both databases below dir. fatal is called when a database fails and must not

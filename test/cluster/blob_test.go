@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// TestDamagedBlobFile flips a bit in a blob file of a new cluster. The doctor names the file, and a read of the entries
+// ends the node with exit code 12 instead of answering.
+func TestDamagedBlobFile(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Nodes: 1, Shards: 1})
+	n := c.Nodes[0]
+	cl := client(n.Addr.Client)
+	for i := range 20 {
+		if err := cl.XAdd(t.Context(), &redis.XAddArgs{Stream: "s", Values: []string{"v", memoryPayload(0, i)}}).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cl.Close()
+	c.Terminate(n)
+	c.Restart(n) // the entries are flushed by now, with or without a WAL
+	c.Terminate(n)
+	path := largest(t, filepath.Join(n.Dir, "state", "*.blob"))
+	flip(t, path)
+	if code, out := Exec(t, "doctor", "--data", n.Dir); code != 12 || !strings.Contains(out, filepath.Base(path)) {
+		t.Errorf("the doctor exits with %d:\n%s", code, out)
+	}
+	c.Restart(n)
+	c.WaitHealthy()
+	cl = client(n.Addr.Client)
+	defer cl.Close()
+	if entries, err := cl.XRange(t.Context(), "s", "-", "+").Result(); err == nil {
+		t.Errorf("%d entries were read", len(entries))
+	}
+	if code := c.Ended(n); code != 12 || !strings.Contains(c.LogTail(n, 10), filepath.Base(path)) {
+		t.Errorf("exit code %d\n%s", code, c.LogTail(n, 10))
+	}
+}
