@@ -184,6 +184,7 @@ type streamMachine struct {
 
 var (
 	_ shard.Blocker   = streamMachine{}
+	_ shard.Coalescer = streamMachine{}
 	_ shard.Leveled   = streamMachine{}
 	_ shard.Marker    = streamMachine{}
 	_ shard.Keyed     = streamMachine{}

@@ -327,7 +327,14 @@ func (a *applier) applyRecord(kv kv.Batch, at *applied, l *raft.Log) (opens bool
 	if ours != nil && len(ours.calls) != len(r.list) {
 		return false, fmt.Errorf("%d calls in the record, %d wait", len(r.list), len(ours.calls))
 	}
+	m, coalesces := a.cfg.Machine.(Coalescer)
+	if coalesces {
+		m.BeginRecord()
+	}
 	ran, err := a.runCalls(kv, *at, &r, ours)
+	if coalesces && err == nil {
+		err = m.EndRecord(kv)
+	}
 	a.counters.calls.Add(uint64(ran))
 	return ours != nil && ours.opening, err
 }

@@ -51,6 +51,15 @@ type Leveled interface {
 	SetLevel(level uint8)
 }
 
+// Coalescer is implemented by a Machine that stores the effects of a record's calls together. Unlike a batch, a record is
+// the same on all replicas.
+type Coalescer interface {
+	// BeginRecord is called before the calls of each record.
+	BeginRecord()
+	// EndRecord is called after them, and writes into b what they share.
+	EndRecord(b kv.Batch) error
+}
+
 // Blocker is implemented by a Machine that has blocking commands.
 type Blocker interface {
 	// Block reads the words of a blocking command once, for a call that may wait.

@@ -92,7 +92,7 @@ func runDue(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	err := tx.eachDue(kv.SystemAgenda, func() bool { return left <= 0 }, func(name []byte, atMS int64) error {
 		h, err := tx.loadHead(name)
-		if err == nil && (h == nil || h.AgendaMS != atMS) {
+		if err == nil && (h == nil || h.dueMS() != atMS) {
 			err = fmt.Errorf("stream: %d on the agenda for %q is of no stream", atMS, name)
 		}
 		if err != nil {
@@ -109,7 +109,7 @@ func runDue(tx *Tx, argv [][]byte) (resp.Value, error) {
 // mirroredPauseMS is the time between two looks whether a stream with work is still mirrored.
 const mirroredPauseMS = 10_000
 
-// work calls all duties of h, and notes when it is due again. It returns how many units that took.
+// work does the work of h that is due, and notes when it is due again. It returns how many units that took.
 func (tx *Tx) work(h *Head, most int) (units int, err error) {
 	units = 1
 	if h.expired(tx.NowMS) {
@@ -122,18 +122,36 @@ func (tx *Tx) work(h *Head, most int) (units int, err error) {
 		h.policy.noted = true // so that applyPolicies leaves h alone
 		defer func() { h.policy.noted = false }()
 	}
+	// Both times are cleared before any work sets one, because eachDue needs h to leave the agenda.
+	n, reclaims := 0, h.garbage.dueMS != 0 && h.garbage.dueMS <= tx.NowMS
+	if reclaims {
+		err = tx.setReclaim(h, 0)
+	}
+	if err == nil && h.AgendaMS != 0 && h.AgendaMS <= tx.NowMS {
+		n, err = tx.allDuties(h, most-units)
+		units += n
+	}
+	if err == nil && reclaims {
+		n, err = tx.reclaim(h, max(most-units, minDutyUnits))
+		units += n
+	}
+	return units, err
+}
+
+// allDuties calls all duties of h.
+func (tx *Tx) allDuties(h *Head, most int) (units int, err error) {
 	if err := tx.setAgenda(h, 0); err != nil {
-		return units, err
+		return 0, err
 	}
 	if tx.mirrorOf(h.Name) != nil { // only the source changes it
-		return units, tx.wake(h, tx.NowMS+mirroredPauseMS)
+		return 0, tx.wake(h, tx.NowMS+mirroredPauseMS)
 	}
 	added, pending := h.Added, h.Pending
-	n, err := tx.doDuties(h, duties, most-units)
+	units, err = tx.doDuties(h, duties, most)
 	if err == nil && h.policy != nil && (h.Added != added || h.Pending != pending) {
 		err = tx.wake(h, tx.NowMS+retainPauseMS) // a duty behind retain has added entries, or freed some
 	}
-	return units + n, err
+	return units, err
 }
 
 // minDutyUnits is the share of a duty when those before it have used all units up.
@@ -193,20 +211,28 @@ func (tx *Tx) resume(h *Head, atMS int64) error {
 	return tx.wake(h, atMS)
 }
 
-// setAgenda moves h to atMS on the agenda, or takes it off when atMS is zero.
-func (tx *Tx) setAgenda(h *Head, atMS int64) error {
-	if atMS == h.AgendaMS {
+// setAgenda makes the duties of h due at atMS. Zero means never.
+func (tx *Tx) setAgenda(h *Head, atMS int64) error { return tx.setDue(h, atMS, h.garbage.dueMS) }
+
+// dueMS returns the time of h on the agenda; zero: it is not there. Tx.reclaim has a time of its own, so that
+// the duties, and what commands say of them, do not depend on how entries are stored.
+func (h *Head) dueMS() int64 { return earliest(h.AgendaMS, h.garbage.dueMS) }
+
+// setDue sets the times of the duties of h and of Tx.reclaim, and moves h to the earlier one on the agenda.
+func (tx *Tx) setDue(h *Head, dutiesMS, reclaimMS int64) error {
+	if dutiesMS == h.AgendaMS && reclaimMS == h.garbage.dueMS {
 		return nil
 	}
-	if h.AgendaMS != 0 {
-		if err := tx.strike(kv.SystemAgenda, h.Name, h.AgendaMS); err != nil {
+	from, to := h.dueMS(), earliest(dutiesMS, reclaimMS)
+	if from != to && from != 0 {
+		if err := tx.strike(kv.SystemAgenda, h.Name, from); err != nil {
 			return err
 		}
 	}
-	h.AgendaMS = atMS
+	h.AgendaMS, h.garbage.dueMS = dutiesMS, reclaimMS
 	tx.dirty(h)
-	if atMS == 0 {
+	if from == to || to == 0 {
 		return nil
 	}
-	return tx.enter(kv.SystemAgenda, h.Name, atMS)
+	return tx.enter(kv.SystemAgenda, h.Name, to)
 }

@@ -1,6 +1,7 @@
 package stream_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,6 +54,7 @@ func (r *rig) record(c *counts, cmds [][][]byte) []resp.Value {
 	kv := tally{pebblekv.NewBatch(b), c}
 	replies := make([]resp.Value, 0, len(cmds))
 	one := make([][][]byte, 1)
+	r.state.BeginRecord()
 	for _, argv := range cmds {
 		one[0] = argv
 		reply, refusal, err := r.state.Apply(kv, r.nowMS, one)
@@ -61,7 +63,7 @@ func (r *rig) record(c *counts, cmds [][][]byte) []resp.Value {
 		}
 		replies = append(replies, reply[0])
 	}
-	if err := r.state.Flush(kv); err != nil {
+	if err := errors.Join(r.state.EndRecord(kv), r.state.Flush(kv)); err != nil {
 		r.t.Fatal(err)
 	}
 	r.state.Touched()

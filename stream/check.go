@@ -105,8 +105,8 @@ func (c *shardCheck) addHead(name, value []byte) error {
 	case h.ExpireAtMS != 0:
 		c.deadlines.heads[string(h.Name)] = h.ExpireAtMS
 	}
-	if h.AgendaMS != 0 {
-		c.agenda.heads[string(h.Name)] = h.AgendaMS
+	if h.dueMS() != 0 {
+		c.agenda.heads[string(h.Name)] = h.dueMS()
 	}
 	c.count(kv.SectionSlot(c.first, kv.Slot(name))).names++
 	c.highest = max(c.highest, h.Number, h.Modified)

@@ -10,11 +10,11 @@ import (
 type valueCheck struct {
 	head *Head
 
-	value  []byte                 // of a string; nil: there was no value
-	ids    []ID                   // of the entries
+	value  []byte // of a string; nil: there was no value
+	stored entriesCheck
+	ids    []ID                   // of the live entries, once all records are added
 	ends   map[entryEnd]bool      // the deadlines in the entries, and whether they have a key
 	keys   []entryEnd             // the keys of deadlines
-	old    []ID                   // of trimmed entries that are still stored
 	chunks []chunk                // all but the last, which is in the head
 	iids   map[byte]uint64        // number of records about idempotent IDs, by kind
 	byPID  uint64                 // sum of the producers' counts of idempotent IDs
@@ -76,7 +76,9 @@ func (c *valueCheck) add(kind byte, rest, value []byte) (err error) {
 	case kindValue:
 		c.value = append([]byte{}, value...)
 	case kindEntry:
-		err = c.addEntry(rest, value)
+		err = c.stored.addBlock(rest, value)
+	case kindHoles:
+		err = c.stored.addHoles(rest, value)
 	case kindEnd:
 		e, ok := endOfKey(rest)
 		if !ok {
@@ -170,25 +172,12 @@ func (g *groupCheck) addRun(start ID, value []byte) error {
 	return nil
 }
 
-func (c *valueCheck) addEntry(rest, value []byte) error {
-	if len(rest) != idBytes {
-		return fmt.Errorf("stream: %d bytes after the kind", len(rest))
-	}
-	if id := idOfKey(rest); id.Less(c.head.First) {
-		c.old = append(c.old, id)
-	} else {
-		c.ids = append(c.ids, id)
-		if atMS := endOf(value); atMS != 0 {
-			c.ends[entryEnd{atMS, id}] = false
-		}
-	}
-	_, err := entryWords(value)
-	return err
-}
-
 // finish verifies the value once all its records are added.
 func (c *valueCheck) finish() error {
 	h := c.head
+	if h.Type != TypeStream && len(c.stored.blocks)+len(c.stored.holes) > 0 {
+		return fmt.Errorf("%v %q has entries", h.Type, h.Name)
+	}
 	if h.hasElements() {
 		return c.finishElements()
 	}
@@ -198,6 +187,11 @@ func (c *valueCheck) finish() error {
 	err := disagreement{}
 	err.that(c.value == nil, "it has the value of a string")
 	err.that(c.elements.empty(), "it has elements of a hash or a sorted set")
+	for _, e := range c.stored.finish(&err, h) {
+		if c.ids = append(c.ids, e.id); e.atMS != 0 {
+			c.ends[e] = false
+		}
+	}
 	err.count("entries", h.Length, uint64(len(c.ids)))
 	var first, last ID
 	if n := len(c.ids); n > 0 {
@@ -205,8 +199,6 @@ func (c *valueCheck) finish() error {
 	}
 	err.that(h.First == first, "first entry %v, not %v", h.First, first)
 	err.that(h.LastEntry == last, "last entry %v, not %v", h.LastEntry, last)
-	err.count("trimmed entries", h.trimmed.count, uint64(len(c.old)))
-	err.that(len(c.old) == 0 || !c.old[0].Less(h.trimmed.from), "a trimmed entry is before %v", h.trimmed.from)
 	c.checkChunks(&err)
 	err.count("deadlines of entries", h.ends.count, uint64(len(c.keys)))
 	for _, e := range c.keys {
@@ -244,7 +236,7 @@ func (c *valueCheck) finish() error {
 
 // finishElements is finish for a hash or a sorted set.
 func (c *valueCheck) finishElements() error {
-	if c.value != nil || len(c.ids)+len(c.chunks)+len(c.iids)+len(c.groups) > 0 {
+	if c.value != nil || len(c.chunks)+len(c.iids)+len(c.groups) > 0 {
 		return fmt.Errorf("%v %q has keys of a string or a stream", c.head.Type, c.head.Name)
 	}
 	return c.elements.finish(c.head)
@@ -255,7 +247,7 @@ func (c *valueCheck) finishString() error {
 	err := disagreement{}
 	err.that(c.value != nil, "there is no value")
 	err.count("bytes", c.head.Length, uint64(len(c.value)))
-	err.that(len(c.ids)+len(c.chunks)+len(c.iids)+len(c.groups) == 0 && c.elements.empty(), "it has keys of a stream or of elements")
+	err.that(len(c.chunks)+len(c.iids)+len(c.groups) == 0 && c.elements.empty(), "it has keys of a stream or of elements")
 	if err.first != nil {
 		return fmt.Errorf("string %q: %w", c.head.Name, err.first)
 	}

@@ -79,14 +79,15 @@ func chunkAt(it kv.Iterator, ok bool) (chunk, bool, error) {
 // frontChunk returns the first chunk of h, which must have one. It keeps the chunk in
 // memory, because every trim looks at it.
 func (tx *Tx) frontChunk(h *Head) (chunk, error) {
+	// Also if the chunk is cached, because the bytes that a later deletion writes depend on First.
+	if err := tx.settle(h); err != nil {
+		return chunk{}, err
+	}
 	switch {
 	case h.Chunks == 1:
 		return h.Tail, nil
 	case h.front.Live > 0:
 		return h.front, nil
-	}
-	if err := tx.settle(h); err != nil {
-		return chunk{}, err
 	}
 	c, err := tx.chunkOf(h, h.First)
 	if err == nil {

@@ -31,7 +31,7 @@ type claimVisit struct {
 	skips *int       // number of entries that the walk may still skip
 	visit func(id ID, raw []byte, p pendingEntry) (bool, error)
 
-	entries *cursor
+	entries *entryCursor
 	run     run // the latest
 }
 

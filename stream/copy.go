@@ -129,10 +129,11 @@ func (tx *Tx) copyTo(h *Head, name []byte, old *Head) (refusal *resp.Value, err 
 	made.trimmed = trimmedHead{} // because eachRecord leaves them out
 	made.ExpireAtMS = 0          // because setDeadline, below, adds only a new deadline
 	made.AgendaMS = 0            // likewise
+	made.garbage.dueMS = 0
 	if err := tx.register(made); err != nil {
 		return nil, err
 	}
-	if err := firstError(tx.setDeadline(made, h.ExpireAtMS), tx.resume(made, h.AgendaMS)); err != nil {
+	if err := firstError(tx.setDeadline(made, h.ExpireAtMS), tx.resume(made, h.AgendaMS), tx.setReclaim(made, h.garbage.dueMS)); err != nil {
 		return nil, err
 	}
 	var to []byte

@@ -22,14 +22,6 @@ type cursor struct {
 // cursorSteps is the number of steps that a cursor takes before it searches.
 const cursorSteps = 4
 
-// entryCursor returns a cursor over the entries of h. The caller closes it.
-func (tx *Tx) entryCursor(h *Head) *cursor {
-	prefix := append(append([]byte(nil), h.prefix...), kindEntry)
-	return &cursor{tx: tx, prefix: prefix, bounds: func() (lo, hi []byte) {
-		return h.First.appendBytes(bytes.Clone(prefix)), append(h.LastEntry.appendBytes(bytes.Clone(prefix)), 0)
-	}}
-}
-
 // runCursor returns a cursor over the runs of g, by their starts. The caller closes it.
 func (tx *Tx) runCursor(h *Head, g *group) *cursor {
 	prefix := appendGIDKey(nil, h.prefix, kindPending, g.gid)

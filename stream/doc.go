@@ -7,8 +7,8 @@
 // Therefore all replicas that run the same commands in the same order hold the same bytes
 // and compute the same replies.
 //
-// Where to start: key.go draws the keys, head.go the record of a name, chunk.go the chunks
-// of entries that trims with "~" remove, group.go consumer groups, run.go their pending entries,
+// Where to start: key.go draws the keys, head.go the record of a name, block.go how entries are stored,
+// chunk.go the chunks of entries that trims with "~" remove, group.go consumer groups, run.go their pending entries,
 // idmp.go idempotent producers, element.go hashes and sorted sets. table.go holds the command table;
 // xadd.go is a typical command.
 //

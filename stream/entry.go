@@ -1,14 +1,14 @@
 package stream
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 
-	"millrace/kv"
 	"millrace/resp"
 )
 
-// The value of an entry holds its fields and their values in turn. The ID is in the key.
+// The value of an entry holds its fields and their values in turn. The ID is in the key, or in the block (block.go).
 // The format has no version of its own: the version of the stream's head covers it.
 //
 //	+---------+----------+-------+----------+-------+----
@@ -37,6 +37,14 @@ func appendEntry(dst []byte, words [][]byte) []byte {
 		dst = appendBytes(dst, w)
 	}
 	return dst
+}
+
+// appendEntryEnd appends the deadline of an entry to its value. Zero means that it has none.
+func appendEntryEnd(dst []byte, endMS int64) []byte {
+	if endMS == 0 {
+		return dst
+	}
+	return binary.AppendUvarint(dst, uint64(endMS))
 }
 
 // entryWords returns the words of an entry's value. They share memory with raw.
@@ -123,6 +131,11 @@ func (tx *Tx) getEntry(h *Head, id ID) (raw []byte, ok bool, err error) {
 		raw, ok = h.recent.find(id)
 		return raw, ok, nil
 	}
+	if h.open != nil || !h.span.none() {
+		c := entryCursor{tx: tx, h: h, narrow: true}
+		raw, ok, err = c.get(id)
+		return bytes.Clone(raw), ok, firstError(err, c.close())
+	}
 	raw, ok, err = tx.kv.Get(tx.idKey(h, kindEntry, id))
 	if err != nil {
 		return nil, false, fmt.Errorf("read entry %v of %q: %w", id, h.Name, err)
@@ -133,15 +146,9 @@ func (tx *Tx) getEntry(h *Head, id ID) (raw []byte, ok bool, err error) {
 // putEntry adds an entry to the end of h, whose greatest ID is below id. size is the
 // number of bytes of all words. The entry ends at endMS; zero means never.
 func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64, endMS int64) error {
-	tx.valueBuf = appendEntry(tx.valueBuf[:0], words)
-	if endMS != 0 {
-		if err := tx.addEnd(h, id, endMS); err != nil {
-			return err
-		}
-		tx.valueBuf = binary.AppendUvarint(tx.valueBuf, uint64(endMS))
-	}
-	if err := tx.batch.Set(tx.idKey(h, kindEntry, id), tx.valueBuf); err != nil {
-		return fmt.Errorf("put entry %v of %q: %w", id, h.Name, err)
+	raw, err := tx.storeEntry(h, id, words, endMS)
+	if err != nil {
+		return err
 	}
 	if h.Length == 0 {
 		h.First = id
@@ -152,7 +159,7 @@ func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64, endMS int64)
 	h.Last, h.LastEntry = id, id
 	tx.modified(h)
 	first := h.recent.buf == nil
-	h.remember(id, tx.valueBuf, modified, last)
+	h.remember(id, raw, modified, last)
 	if first && h.recent.buf != nil {
 		tx.state.withRecent++
 	}
@@ -165,22 +172,31 @@ func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64, endMS int64)
 	return tx.appendChunk(h, id, words, size)
 }
 
-// unsettle marks First and LastEntry of h as bounds only, because an entry at one of the
-// ends was deleted. For example, after 1-0 of 1-0, 2-0 and 3-0 was deleted, First may stay
+// streamEnds is a set of the ends of a stream.
+type streamEnds uint8
+
+const (
+	firstEnd streamEnds = 1 << iota
+	lastEnd
+)
+
+// unsettle marks First or LastEntry of h as a bound only, because the entry there
+// was deleted. For example, after 1-0 of 1-0, 2-0 and 3-0 was deleted, First may stay
 // 1-0 until settle makes it 2-0.
-func (tx *Tx) unsettle(h *Head) {
-	if !h.unsettled {
-		h.unsettled = true
+func (tx *Tx) unsettle(h *Head, ends streamEnds) {
+	if h.unsettled == 0 {
 		tx.unsettled = append(tx.unsettled, h)
 	}
+	h.unsettled |= ends
 }
 
 // settle makes First and LastEntry of h exact after deletions.
 func (tx *Tx) settle(h *Head) error {
-	if !h.unsettled || h.gone {
+	ends := h.unsettled
+	if ends == 0 || h.gone {
 		return nil
 	}
-	h.unsettled = false
+	h.unsettled = 0
 	if h.Length == 0 {
 		if err := tx.dropTrimmed(h, 1); err != nil {
 			return err
@@ -192,37 +208,21 @@ func (tx *Tx) settle(h *Head) error {
 	if err != nil {
 		return err
 	}
-	ok := it.First()
-	if ok {
-		h.First = idOfKey(it.Key())
-		if ok = it.Last(); ok {
-			h.LastEntry = idOfKey(it.Key())
+	ok := true
+	if ends&firstEnd != 0 {
+		if ok = it.first(); ok {
+			h.First = it.id()
 		}
 	}
-	if err := it.Error(); err != nil {
-		return fmt.Errorf("find the ends of %q: %w", h.Name, firstError(err, it.Close()))
+	if ends&lastEnd != 0 && ok {
+		if ok = it.last(); ok {
+			h.LastEntry = it.id()
+		}
 	}
-	if !ok {
-		return firstError(it.Close(), fmt.Errorf("stream: %q counts %d entries and has none", h.Name, h.Length))
+	if err := it.close(); err != nil || ok {
+		return err
 	}
-	return it.Close()
-}
-
-// entryIter returns an iterator over the entries from from to to, both included. It
-// narrows the bounds to the live entries, so that the iterator does not have to skip the
-// tombstones of trimmed entries.
-func (tx *Tx) entryIter(h *Head, from, to ID) (kv.Iterator, error) {
-	if from.Less(h.First) {
-		from = h.First
-	}
-	if h.LastEntry.Less(to) {
-		to = h.LastEntry
-	}
-	it, err := tx.kv.Iter(tx.bounds(h, kindEntry, from, to))
-	if err != nil {
-		return nil, fmt.Errorf("iterate over entries of %q: %w", h.Name, err)
-	}
-	return it, nil
+	return fmt.Errorf("stream: %q counts %d entries and has none", h.Name, h.Length)
 }
 
 // eachEntry calls f on the entries of h from from to to, both included, in order or in
@@ -251,21 +251,15 @@ func (tx *Tx) walkEntries(h *Head, from, to ID, reverse bool, f func(id ID, raw 
 	if err != nil {
 		return err
 	}
-	defer func() { err = firstError(err, it.Close()) }()
-	start, move := it.First, it.Next
+	start, move := (*entryIter).first, (*entryIter).next
 	if reverse {
-		start, move = it.Last, it.Prev
+		start, move = (*entryIter).last, (*entryIter).prev
 	}
-	for ok := start(); ok; ok = move() {
-		more, err := f(idOfKey(it.Key()), it.Value())
-		if err != nil || !more {
-			return err
-		}
+	for more := start(it); more; more = more && err == nil && move(it) {
+		more, err = f(it.id(), it.value())
 	}
-	if err := it.Error(); err != nil {
-		return fmt.Errorf("iterate over entries of %q: %w", h.Name, err)
-	}
-	return nil
+	// A value that could not be read is empty, and the iterator's error says why.
+	return firstError(it.close(), err)
 }
 
 // firstError returns the first error that is not nil.

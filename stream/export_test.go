@@ -121,3 +121,19 @@ func NamesCached(s *State) (n int) {
 	}
 	return n
 }
+
+// WalkAndDelete returns the entries of a stream that a walk sees, which deletes the entry id at its first step.
+func WalkAndDelete(s *State, b kv.Batch, name string, id ID) (seen []ID, err error) {
+	tx := &Tx{Level: s.recordLevel(), lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: math.MaxInt}
+	h, err := tx.head([]byte(name))
+	if err != nil {
+		return nil, err
+	}
+	err = tx.walkEntries(h, ID{}, MaxID, false, func(at ID, _ []byte) (bool, error) {
+		if seen = append(seen, at); len(seen) > 1 {
+			return true, nil
+		}
+		return true, tx.discard(h, id)
+	})
+	return seen, firstError(err, tx.end())
+}

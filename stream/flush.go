@@ -37,7 +37,7 @@ const flushCost = 4096
 func (tx *Tx) removeAll() error {
 	s := tx.state
 	for _, h := range s.cached {
-		h.gone, h.dirty = true, true // as in remove
+		h.gone, h.dirty, h.open = true, true, nil // as in remove
 	}
 	clear(s.cached)
 	s.sys.keys, s.sys.deadlines, s.sys.agenda, s.sys.cleanups = 0, timetable{}, timetable{}, 0

@@ -35,6 +35,8 @@ const (
 //	|      |          | tend (retryduty.go)                                      |
 //	|      |          | sched (scheduled.go) | compaction (compaction.go)        |
 //	|      | u8 = 5   | the same, and then: origin: epoch, number: uvarints      |
+//	|      | + 128    | any of these, and then: span (block.go)                  |
+//	|      |          | garbage (reclaim.go)                                     |
 //	+------+----------+----------------------------------------------------------+
 //
 //	a string:
@@ -82,8 +84,7 @@ type Head struct {
 
 	Origin Origin // see mirror.go
 
-	// AgendaMS is the time of the stream on the agenda (agenda.go); zero: it is not there. Only Tx.setAgenda and
-	// Tx.dropName change it.
+	// AgendaMS is the time at which the duties of the stream are due (agenda.go); zero: never. Only Tx.setDue changes it.
 	AgendaMS int64
 
 	policy *policy // nil: none of its rules is set; see policy.go
@@ -100,6 +101,9 @@ type Head struct {
 
 	trimmed trimmedHead // entries before First that are still stored; see trimmed.go
 
+	span    blockSpan   // of the blocks of entries; see block.go
+	garbage garbageHead // deleted entries that are still stored; see reclaim.go
+
 	Elements elementsHead // of a hash or a sorted set; see element.go
 
 	prefix    []byte            // of the keys of all records but the head; nil before Tx.register
@@ -109,17 +113,18 @@ type Head struct {
 	// groupsCached is the number of decoded groups and of decoded consumers in them.
 	groupsCached int
 
-	front      chunk   // cache of the first chunk, when it is not Tail; Live is zero until a trim reads it
-	frontDirty bool    // front is newer than its record
-	following  []chunk // cache of the chunks right after front; see Tx.chunkAfter
-	ahead      []ID    // cache of the IDs right after First; see Tx.entryAfter
+	front      chunk      // cache of the first chunk, when it is not Tail; Live is zero until a trim reads it
+	frontDirty bool       // front is newer than its record
+	following  []chunk    // cache of the chunks right after front; see Tx.chunkAfter
+	ahead      []ID       // cache of the IDs right after First; see Tx.entryAfter
+	open       *openBlock // entries of the record that are not written yet; nil: none
 	recent     recent
 	next       readAhead
 
-	dirty     bool   // whether Flush has to write it
-	gone      bool   // deleted: Flush must not write it again
-	unsettled bool   // First and LastEntry are bounds only; see Tx.settle
-	touched   uint64 // value of State.round when the name was last touched
+	dirty     bool       // whether Flush has to write it
+	gone      bool       // deleted: Flush must not write it again
+	unsettled streamEnds // the ends at which First or LastEntry is a bound only; see Tx.settle
+	touched   uint64     // value of State.round when the name was last touched
 }
 
 // The versions of a head. A stream has version 4 only while it has something that Redis does not know.
@@ -127,11 +132,14 @@ const (
 	headVersion     = 3
 	headVersionMore = 4
 	headVersionCopy = 5 // of a stream that a mirror has written
+	// headBlocks is added to the version of a stream that has blocks or garbage, which exist from level 3 on.
+	headBlocks = 128
 )
 
 // knownHead reports whether a head of a type can have a version.
 func knownHead(t Type, version byte) bool {
 	if t == TypeStream {
+		version &^= headBlocks
 		return headVersion <= version && version <= headVersionCopy
 	}
 	return TypeString <= t && t <= TypeZSet && version == headVersion
@@ -180,8 +188,11 @@ func (h *Head) keyCount() uint64 {
 }
 
 func (h *Head) append(b []byte) []byte {
-	v := h.version()
-	b = append(b, byte(h.Type), v)
+	v, blocks := h.version(), byte(0)
+	if !h.span.none() || h.garbage != (garbageHead{}) {
+		blocks = headBlocks
+	}
+	b = append(b, byte(h.Type), v|blocks)
 	b = binary.AppendVarint(b, h.ExpireAtMS)
 	b = binary.AppendUvarint(b, h.Modified)
 	b = binary.AppendUvarint(b, h.Number)
@@ -210,6 +221,9 @@ func (h *Head) append(b []byte) []byte {
 	if v == headVersionCopy {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, h.Origin.Epoch), h.Origin.Number)
 	}
+	if blocks != 0 {
+		b = h.garbage.append(binary.AppendUvarint(binary.AppendUvarint(b, h.span.ms), h.span.seq))
+	}
 	return b
 }
 
@@ -220,6 +234,7 @@ func decodeHead(name, b []byte) (*Head, error) {
 	if !knownHead(h.Type, v) {
 		return nil, fmt.Errorf("stream: head of %q has type %d, version %d: not known here", name, h.Type, v)
 	}
+	v, blocks := v&^headBlocks, v&headBlocks != 0
 	h.ExpireAtMS, h.Modified, h.Number = r.varint(), r.uvarint(), r.uvarint()
 	h.prefix = valuePrefix(kv.Slot(name), h.Number)
 	h.Length = r.uvarint()
@@ -245,6 +260,9 @@ func decodeHead(name, b []byte) (*Head, error) {
 	}
 	if v == headVersionCopy {
 		h.Origin = Origin{r.uvarint(), r.uvarint()}
+	}
+	if blocks {
+		h.span, h.garbage = blockSpan{ms: r.uvarint(), seq: r.uvarint()}, readGarbage(&r)
 	}
 	return h, r.err("head", name)
 }

@@ -63,7 +63,7 @@ func TestHeldEntriesCostNothing(t *testing.T) {
 		if v := r.do(line); v.IsErr() {
 			t.Fatalf("%s: %v", line, v)
 		}
-		return ops
+		return ops + r.state.Spent() // an entry of a block takes no operation, but a unit
 	}
 	if n := cost("XADD held MAXLEN 0 ACKED * f v"); n < 5000 {
 		t.Errorf("the first trim makes %d operations: does it look at all entries?", n)

@@ -22,6 +22,8 @@ import (
 //	+------+--------+--------+------+---------------------------+
 //	                           'v'    –                           value of a string
 //	                           'e'    ms u64, seq u64             entry
+//	                           'e'    ms u64, seq u64, 'b'        block of entries up to this one (block.go)
+//	                           'x'    ms u64, seq u64             deleted entries of that block (holes.go)
 //	                           'n'    ms u64, seq u64             chunk: a run of entries
 //	                           'g'    group name                  group
 //	                           'i'    gid u64, consumer name      consumer's number
@@ -61,6 +63,7 @@ import (
 const (
 	kindValue     = 'v'
 	kindEntry     = 'e'
+	kindHoles     = 'x'
 	kindChunk     = 'n'
 	kindGroup     = 'g'
 	kindName      = 'i'
@@ -219,6 +222,10 @@ func printValueKey(slot uint16, number uint64, kind byte, rest []byte) string {
 			what = "node " // the word in dumps and in the scripts of testdata
 		}
 		return what + at + " " + idOfKey(rest).String()
+	case kind == kindEntry && len(rest) == idBytes+1 && rest[idBytes] == blockSuffix:
+		return "block " + at + " " + idFromBytes(rest).String()
+	case kind == kindHoles && len(rest) == idBytes:
+		return "holes " + at + " " + idOfKey(rest).String()
 	case kind == kindGroup:
 		return fmt.Sprintf("group %s %q", at, rest)
 	case kind == kindScheduled && len(rest) == idBytes:

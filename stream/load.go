@@ -22,7 +22,7 @@ func (s *State) Load(b kv.Batch, nowMS int64, k *rdb.Key) (err error) {
 	} else {
 		err = tx.loadStream(k)
 	}
-	if err := firstError(err, tx.end(), tx.closeSearches()); err != nil {
+	if err := firstError(err, tx.end(), tx.closeSearches(), s.open.sealAll(b)); err != nil {
 		return fmt.Errorf("stream: load %q: %w", k.Name, err)
 	}
 	return nil

@@ -27,8 +27,7 @@ const minFinderIDs = 4
 type finder struct {
 	tx      *Tx
 	h       *Head
-	few     bool // whether to search for each ID; see minFinderIDs
-	entries *cursor
+	entries entryCursor
 	chunks  kv.Iterator // over the chunk records before the last chunk; nil until needed
 
 	chunk   chunk // in hand: of the latest entries
@@ -42,7 +41,7 @@ type finder struct {
 
 // finder returns a finder for about n IDs of h.
 func (tx *Tx) finder(h *Head, n int) *finder {
-	return &finder{tx: tx, h: h, few: n < minFinderIDs, entries: tx.entryCursor(h)}
+	return &finder{tx: tx, h: h, entries: entryCursor{tx: tx, h: h, narrow: n < minFinderIDs}}
 }
 
 // close stores the chunk in hand and closes all iterators. It returns err if that is not
@@ -61,7 +60,7 @@ func (f *finder) close(err error) error {
 // entry returns the value of the entry id, and whether there is one. The value is valid
 // until the next look-up.
 func (f *finder) entry(id ID) (raw []byte, ok bool, err error) {
-	if f.few {
+	if f.entries.narrow && f.h.span.none() { // otherwise a deletion needs the cursor
 		return f.tx.getEntry(f.h, id)
 	}
 	if f.h.Length == 0 || id.Less(f.h.First) || f.h.LastEntry.Less(id) {
@@ -93,7 +92,7 @@ func (f *finder) deleteEntry(id ID, tombstone bool) (bool, error) {
 // dropEntry is deleteEntry for an entry that is known to exist.
 func (f *finder) dropEntry(id ID, tombstone bool) error {
 	h := f.h
-	if err := f.tx.batch.Delete(f.tx.idKey(h, kindEntry, id)); err != nil {
+	if err := f.entries.erase(id); err != nil {
 		return fmt.Errorf("delete entry %v of %q: %w", id, h.Name, err)
 	}
 	if tombstone && h.MaxDeleted.Less(id) {
@@ -102,10 +101,14 @@ func (f *finder) dropEntry(id ID, tombstone bool) error {
 	h.Length--
 	h.ahead = h.ahead[:0]
 	h.next.forget(id)
-	if id == h.First || id == h.LastEntry || h.Length == 0 {
-		f.tx.unsettle(h)
+	if id == h.First || h.Length == 0 {
+		f.tx.unsettle(h, firstEnd)
+	}
+	if id == h.LastEntry {
+		f.tx.unsettle(h, lastEnd)
 	}
 	f.tx.modified(h)
+	f.entries.erased()
 	if err := f.hold(id); err != nil {
 		return err
 	}

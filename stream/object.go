@@ -197,6 +197,9 @@ func runMemoryUsage(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Int(int64(size + n)), err
 	}
 	records := 0
+	if !h.span.none() { // the bound is on entries, because a block may be large
+		records = int(min(h.Length, maxMemoryRecords))
+	}
 	err = tx.eachRecord(h, func(key, value []byte) (bool, error) {
 		size += uint64(len(key) + len(value))
 		records++

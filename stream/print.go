@@ -84,7 +84,10 @@ func printValueRecord(kind byte, rest, value []byte) (string, error) {
 		}
 		return "-", nil
 	case kindEntry:
-		return printEntry(value)
+		return printEntries(rest, value)
+	case kindHoles:
+		d, err := decodeHoles(value)
+		return d.print(), err
 	case kindChunk:
 		if len(rest) != idBytes {
 			return "", fmt.Errorf("stream: chunk key of %d bytes", len(rest))
@@ -158,6 +161,27 @@ func printSystem(tag byte, value []byte) (string, error) {
 		s.settings.chunkMaxEntries, s.settings.chunkMaxBytes, s.settings.idmpSeconds, s.settings.idmpMaxSize) + s.agenda.print() + s.printWalk(), nil
 }
 
+// printEntries describes an entry or a block. rest is its key after the kind.
+func printEntries(rest, value []byte) (string, error) {
+	last, several, _ := parseEntryKey(rest)
+	if !several {
+		return printEntry(value)
+	}
+	var b block
+	if err := b.decode(last, value); err != nil {
+		return "", err
+	}
+	texts := make([]string, len(b.ids))
+	for i, id := range b.ids {
+		text, err := printEntry(b.values[i])
+		if err != nil {
+			return "", err
+		}
+		texts[i] = id.String() + " " + text
+	}
+	return strings.Join(texts, "; "), nil
+}
+
 func printEntry(value []byte) (string, error) {
 	words, err := entryWords(value)
 	if err != nil {
@@ -190,6 +214,12 @@ func (h *Head) print() string {
 	rest := ""
 	if h.trimmed.count > 0 {
 		rest = fmt.Sprintf(" trimmed=[count=%d from=%v]", h.trimmed.count, h.trimmed.from)
+	}
+	if !h.span.none() {
+		rest += fmt.Sprintf(" span=%d-%d", h.span.ms, h.span.seq)
+	}
+	if g := h.garbage; g != (garbageHead{}) {
+		rest += fmt.Sprintf(" garbage=[dueMS=%d from=%v to=%v]", g.dueMS, g.from, g.to)
 	}
 	if h.Fence != 0 {
 		rest += fmt.Sprintf(" fence=%d", h.Fence)

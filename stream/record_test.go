@@ -208,7 +208,7 @@ func FuzzRecords(f *testing.F) {
 		if PrintRecord(key, b) == "" {
 			t.Error("nothing printed")
 		}
-		for _, kind := range []byte("vengicpqtdfwuhms") {
+		for _, kind := range []byte("vexngicpqtdfwuhms") {
 			PrintRecord(append(append(valuePrefix(1, 2), kind), key...), b)
 		}
 	})

@@ -61,10 +61,8 @@ func (tx *Tx) eachRecord(h *Head, f func(key, value []byte) (bool, error)) error
 	case TypeHash, TypeZSet:
 		return h.elementRecords(span)
 	}
-	if h.Length > 0 {
-		if err := span(h.idSpan(kindEntry, h.First, h.LastEntry)); err != nil {
-			return err
-		}
+	if err := tx.entrySpans(h, span); err != nil {
+		return err
 	}
 	if h.Chunks > 1 {
 		front, err := tx.frontChunk(h)
@@ -93,6 +91,18 @@ func (tx *Tx) eachRecord(h *Head, f func(key, value []byte) (bool, error)) error
 		return tx.iidRecords(h, one, func() bool { return more })
 	}
 	return nil
+}
+
+// entrySpans seals the open block of h, and calls span on the ranges of its blocks and their holes.
+func (tx *Tx) entrySpans(h *Head, span func(lo, hi []byte) error) error {
+	if err := tx.seal(h); err != nil || h.Length == 0 {
+		return err
+	}
+	err := span(h.First.appendBytes(h.namedKey(kindEntry, nil)), h.appendEntriesEnd(nil, h.span.end(h.LastEntry)))
+	if g := &h.garbage; err == nil && !g.to.Less(h.First) {
+		err = span(h.idSpan(kindHoles, maxID(g.from, h.First), g.to))
+	}
+	return err
 }
 
 // countedSpan is a range of keys, and the number of records in it.

@@ -31,7 +31,7 @@ func (tx *Tx) remove(h *Head) error {
 	if err := firstError(tx.step(removalCost), tx.dropName(h)); err != nil {
 		return err
 	}
-	h.gone = true
+	h.gone, h.open = true, nil
 	h.dirty = true // so that a later change does not queue it for Flush again
 	keys, err := tx.fewRecords(h)
 	if errors.Is(err, errManyRecords) || errors.Is(err, errReplySize) { // or long names
@@ -57,6 +57,8 @@ func (tx *Tx) fewRecords(h *Head) (keys [][]byte, err error) {
 		return [][]byte{slices.Clone(tx.valueKey(h))}, nil
 	case h.hasElements() && h.Length == 0:
 		return nil, nil
+	case !h.garbage.to.IsZero(): // the holes of deleted blocks lie among many tombstones
+		return nil, errManyRecords
 	case h.large() || tx.deleted >= pointDeletesOfCall || (h.hasElements() || h.compaction.keys > 0) && h.Added > fewAdded || h.sched.last > fewAdded:
 		return nil, errManyRecords
 	}
@@ -94,5 +96,12 @@ func (h *Head) large() bool { return max(h.keyCount(), h.GroupCount) > pointDele
 
 // deleteEach deletes the keys in [lo, hi) one by one.
 func (tx *Tx) deleteEach(lo, hi []byte) error {
-	return tx.scan(lo, hi, func(key, _ []byte) (bool, error) { return true, tx.batch.Delete(key) })
+	it, err := tx.kv.Iter(lo, hi) // not scan, which would read the values
+	if err != nil {
+		return err
+	}
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		err = tx.batch.Delete(it.Key())
+	}
+	return firstError(err, it.Error(), it.Close())
 }

@@ -123,12 +123,12 @@ func (tx *Tx) refuseOwnLetters(h *Head, name []byte) (*resp.Value, error) {
 // move gives the value of h another name. All records but the head are under the number of the
 // value, so they stay where they are, however many they are.
 func (tx *Tx) move(h *Head, name []byte) error {
-	from, atMS, workMS := h.Name, h.ExpireAtMS, h.AgendaMS
+	from, atMS, workMS, reclaimMS := h.Name, h.ExpireAtMS, h.AgendaMS, h.garbage.dueMS
 	if err := tx.dropName(h); err != nil {
 		return err
 	}
 	h.Name = bytes.Clone(name)
-	err := firstError(tx.addName(h), tx.setDeadline(h, atMS), tx.resume(h, workMS), tx.moveCleanups(from, h.Name))
+	err := firstError(tx.addName(h), tx.setDeadline(h, atMS), tx.resume(h, workMS), tx.setReclaim(h, reclaimMS), tx.moveCleanups(from, h.Name))
 	tx.touch(h.Name)
 	return err
 }

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -250,15 +249,8 @@ func (tx *Tx) restoreChunk(h *Head, from *rdb.Chunk, last bool, ends map[ID]int6
 		Bytes: uint64(from.Bytes), Fields: hashFields(fields),
 	}
 	for _, e := range from.Entries {
-		tx.valueBuf = appendEntry(tx.valueBuf[:0], e.Words)
-		if atMS := ends[ID(e.ID)]; atMS != 0 {
-			if err := tx.addEnd(h, ID(e.ID), atMS); err != nil {
-				return err
-			}
-			tx.valueBuf = binary.AppendUvarint(tx.valueBuf, uint64(atMS))
-		}
-		if err := tx.batch.Set(tx.idKey(h, kindEntry, ID(e.ID)), tx.valueBuf); err != nil {
-			return fmt.Errorf("put entry %v: %w", ID(e.ID), err)
+		if _, err := tx.storeEntry(h, ID(e.ID), e.Words, ends[ID(e.ID)]); err != nil {
+			return err
 		}
 		h.LastEntry = ID(e.ID)
 	}

@@ -71,28 +71,32 @@ func (tx *Tx) sampleRecords(h *Head, n int64) (size uint64, err error) {
 // sampleEntries estimates the size of all entries. It samples both ends, because old
 // entries may differ from new ones.
 func (tx *Tx) sampleEntries(h *Head, n int64) (uint64, error) {
-	var t tally
-	half := (uint64(n) + 1) / 2
-	size := uint64(len(h.prefix) + 1 + idBytes) // of a key
-	var first ID
-	err := tx.eachEntry(h, h.First, MaxID, false, func(id ID, raw []byte) (bool, error) {
-		t.records++
-		t.bytes += size + uint64(len(raw))
-		first = id
-		return t.records < half, nil
-	})
-	if err != nil || t.records == uint64(n) {
-		return t.of(h.Length), err
+	it, err := tx.entryIter(h, ID{}, MaxID)
+	if err != nil {
+		return 0, err
 	}
-	err = tx.eachEntry(h, ID{}, MaxID, true, func(id ID, raw []byte) (bool, error) {
-		if !first.Less(id) {
-			return false, nil
-		}
+	var (
+		t     tally
+		first ID // the last one of the first half
+	)
+	// take counts an entry, and reports whether the sample is to have more.
+	take := func(most uint64) bool {
 		t.records++
-		t.bytes += size + uint64(len(raw))
-		return t.records < uint64(n), nil
-	})
-	return t.of(h.Length), err
+		t.bytes += it.storedBytes()
+		if t.records < most {
+			err = tx.step(1)
+		}
+		return t.records < most && err == nil
+	}
+	for more := it.first(); more; more = take((uint64(n)+1)/2) && it.next() {
+		first = it.id()
+	}
+	if err == nil && t.records < uint64(n) {
+		for more := it.last(); more && first.Less(it.id()); {
+			more = take(uint64(n)) && it.prev()
+		}
+	}
+	return t.of(h.Length), firstError(it.close(), err)
 }
 
 // sampleGroups estimates the size of all groups from n groups, and n consumers and n

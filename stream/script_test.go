@@ -3,6 +3,7 @@ package stream_test
 import (
 	"bytes"
 	"encoding/hex"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -56,6 +57,9 @@ const (
 	batchEach  batching = iota // a batch for each command; the state drops its caches before it
 	batchKeep                  // a batch for each command
 	batchWhole                 // one batch for all commands, flushed at the end
+	// The last two are batchWhole with several commands in a record, so that they store other blocks.
+	recordBlock // a record for each block of the script
+	recordWhole // one record for each batch
 )
 
 // session runs a script on one state.
@@ -72,8 +76,11 @@ func newSession(t testing.TB, mode batching) *session {
 }
 
 func (s *session) begin() {
-	if s.mode == batchWhole {
+	if s.mode >= batchWhole {
 		s.batch = s.rig.db.NewIndexedBatch()
+	}
+	if s.mode >= recordBlock {
+		s.rig.state.BeginRecord()
 	}
 }
 
@@ -110,7 +117,7 @@ func (s *session) do(cmds ...[][]byte) []resp.Value {
 		cmds[i] = c.Resolved(argv)
 	}
 	switch {
-	case s.mode == batchWhole:
+	case s.mode >= batchWhole:
 		replies, refusal, err := s.rig.state.Apply(pebblekv.NewBatch(s.batch), s.rig.nowMS, cmds)
 		if err != nil || refusal != nil {
 			s.rig.t.Fatalf("%s: %v, %v", cmds, refusal, err)
@@ -141,6 +148,15 @@ func (s *session) records() string {
 	return b.String()
 }
 
+// check ends the batch, and fails the test if the records disagree.
+func (s *session) check(t *testing.T) {
+	s.end()
+	defer s.begin()
+	if err := stream.Check(s.rig.reader(), 0, kv.Slots-1); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // directive runs one block of a script and returns its output.
 func (s *session) directive(t *testing.T, d *datadriven.TestData) string {
 	proto := 2
@@ -154,6 +170,12 @@ func (s *session) directive(t *testing.T, d *datadriven.TestData) string {
 		var l int
 		d.ScanArgs(t, "level", &l)
 		s.rig.state.SetLevel(uint8(l))
+	}
+	if s.mode == recordBlock {
+		if err := s.rig.state.EndRecord(pebblekv.NewBatch(s.batch)); err != nil {
+			t.Fatal(err)
+		}
+		s.rig.state.BeginRecord()
 	}
 	var lines [][][]byte
 	for line := range strings.Lines(d.Input) {
@@ -185,6 +207,10 @@ func (s *session) directive(t *testing.T, d *datadriven.TestData) string {
 		s.rig.state.SetLevel(level.Served.Max)
 		s.begin()
 	case "records":
+		if s.mode >= recordBlock {
+			s.check(t)
+			return d.Expected
+		}
 		return s.records()
 	case "check":
 		s.end()
@@ -237,6 +263,23 @@ func TestScripts(t *testing.T) {
 				case records != first:
 					t.Errorf("batching %d leaves other records:\n%s\nthan batching %d:\n%s", mode, records, batchEach, first)
 				}
+				s.end()
+			}
+		})
+	}
+}
+
+// TestScriptsInBlocks runs every script with many commands in a record. The replies are the same.
+func TestScriptsInBlocks(t *testing.T) {
+	if flag.Lookup("rewrite").Value.String() == "true" {
+		t.Skip("TestScripts rewrites the scripts")
+	}
+	for _, path := range scripts(t) {
+		t.Run(filepath.Base(path), func(t *testing.T) {
+			for _, mode := range []batching{recordBlock, recordWhole} {
+				s := newSession(t, mode)
+				datadriven.RunTest(t, path, s.directive)
+				s.check(t)
 				s.end()
 			}
 		})

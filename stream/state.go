@@ -33,8 +33,8 @@ var ErrUnknownCommand = errors.New("stream: unknown command in a record")
 // heads in memory until Flush. Therefore many commands on one stream in a batch write its
 // head only once.
 //
-// The goroutine that applies records owns a State: only it may call Apply, Flush, Committed,
-// Reset and Touched. The other methods use no field that changes, and may run at the same
+// The goroutine that applies records owns a State: only it may call BeginRecord, Apply, EndRecord, Flush,
+// Committed, Reset and Touched. The other methods use no field that changes, and may run at the same
 // time.
 type State struct {
 	firstSlot, lastSlot uint16
@@ -54,6 +54,8 @@ type State struct {
 	sections        map[uint16]*section
 	changedSections []*section
 	touched         [][]byte // names that Touched will return
+
+	open openBlocks // the entries that the record has added
 
 	runHolders []runHolder // groups with runs in memory
 	runMemory  int         // about the memory of these runs; see maxRunMemory
@@ -124,7 +126,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	s.tx = Tx{
 		NowMS: nowMS, Level: active, firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: budget,
 		keyBuf: s.tx.keyBuf, valueBuf: s.tx.valueBuf, unsettled: s.tx.unsettled[:0], loosened: s.tx.loosened[:0],
-		searches: s.tx.searches[:0], ruled: s.tx.ruled[:0],
+		closedIter: s.tx.closedIter, searches: s.tx.searches[:0], ruled: s.tx.ruled[:0],
 	}
 	replies, err = s.run(cmds)
 	if err == nil && s.tx.spent <= budget {
@@ -141,6 +143,9 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		return nil, refusal, s.undo(b, point)
 	}
 	s.noteLevel(active)
+	if err == nil && !s.open.inRecord {
+		err = s.open.sealAll(b)
+	}
 	return replies, nil, err
 }
 
@@ -210,8 +215,11 @@ func (s *State) flushRemoved(b kv.Batch) error {
 	return nil
 }
 
-// flushHeads writes the changed heads and the system record into b.
+// flushHeads writes the open blocks, the changed heads and the system record into b.
 func (s *State) flushHeads(b kv.Batch) error {
+	if err := s.open.sealAll(b); err != nil {
+		return err
+	}
 	for _, h := range s.dirty {
 		var err error
 		if s.flushBuf, err = h.flush(b, s.flushBuf); err != nil {
@@ -261,6 +269,7 @@ func (s *State) Committed() {
 
 // Reset drops everything in memory, because the stored state was replaced by a snapshot.
 func (s *State) Reset() {
+	s.open.reset()
 	clear(s.cached)
 	clear(s.dirty)
 	s.dirty = s.dirty[:0]
@@ -381,7 +390,7 @@ func (s *State) reading(v kv.Reader, nowMS int64) *Tx {
 		n = new(notes) // for this command only
 	} else {
 		tx.notes, tx.seen = n, n.seen
-		tx.keyBuf, tx.valueBuf = n.tx.keyBuf, n.tx.valueBuf
+		tx.keyBuf, tx.valueBuf, tx.closedIter = n.tx.keyBuf, n.tx.valueBuf, n.tx.closedIter
 		tx.listBuf, n.listBuf = n.listBuf, nil
 	}
 	n.tx = tx

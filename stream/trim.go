@@ -304,6 +304,9 @@ func (tx *Tx) entryAfter(h *Head, n uint64) (at ID, err error) {
 func (tx *Tx) dropEntries(h *Head, count uint64, upTo ID) error {
 	var err error
 	switch {
+	case !h.span.none():
+		h.ahead = slices.Delete(h.ahead, 0, int(min(count, uint64(len(h.ahead)))))
+		return tx.leaveBefore(h, count, upTo)
 	case count <= uint64(len(h.ahead)):
 		err = tx.batch.Delete(tx.idKey(h, kindEntry, h.First))
 		for _, id := range h.ahead[:count-1] {
@@ -337,7 +340,7 @@ func (tx *Tx) dropAll(h *Head) error {
 	}
 	h.Length, h.Chunks = 0, 0
 	h.First, h.LastEntry = ID{}, ID{}
-	h.trimmed = trimmedHead{}
+	h.trimmed, h.open = trimmedHead{}, nil
 	h.Tail, h.front, h.frontDirty, h.following = chunk{}, chunk{}, false, nil
 	h.ahead = h.ahead[:0]
 	if p := h.policy; p != nil {
@@ -356,8 +359,7 @@ func (tx *Tx) deleteSpan(h *Head, kind byte, from, end ID, count uint64) error {
 
 // deleteFrom deletes h's records of kind with IDs from from on, of which there are about count.
 func (tx *Tx) deleteFrom(h *Head, kind byte, from ID, count uint64) error {
-	return tx.deleteKeys(from.appendBytes(append(append([]byte(nil), h.prefix...), kind)),
-		append(MaxID.appendBytes(append(append([]byte(nil), h.prefix...), kind)), 0), count)
+	return tx.deleteKeys(from.appendBytes(h.namedKey(kind, nil)), h.namedKey(kind+1, nil), count)
 }
 
 // deleteKeys deletes the keys in [lo, hi), of which there are about count.

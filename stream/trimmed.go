@@ -12,6 +12,9 @@ import (
 //
 // For example, each trim of a stream of 1,000 entries takes a chunk of 37. The first 13 trims delete only the
 // records of the chunks. The 14th deletes 518 entries at once.
+//
+// In a stream with blocks, an exact trim leaves its entries too. The block of the first live entry stays whole. If no
+// further trims come, Tx.reclaim deletes what is left.
 
 // trimmedHead is the part of a head about trimmed entries that are still stored.
 //
@@ -46,29 +49,40 @@ func readTrimmed(r *recordReader) (t trimmedHead) {
 	return t
 }
 
-// leaveEntries takes the first count entries from h, which are those before the chunk next. It deletes them only
-// if too many are stored.
+// leaveEntries takes the first count entries from h, which are those before the chunk next.
 func (tx *Tx) leaveEntries(h *Head, count uint64, next *chunk) error {
+	h.ahead = h.ahead[:0]
+	// Its first entry may be deleted. A restored chunk does not count deleted entries, so that only a look tells.
+	it, err := tx.entryIter(h, next.First, MaxID)
+	if err != nil {
+		return err
+	}
+	if !it.first() {
+		return firstError(it.close(), fmt.Errorf("stream: the chunk %v of %q has no entries", next.First, h.Name))
+	}
+	first := it.id()
+	if err := it.close(); err != nil {
+		return err
+	}
+	return tx.leaveBefore(h, count, first)
+}
+
+// leaveBefore takes the first count entries from h, which are those before the live entry first. It deletes them only
+// if too many are stored.
+func (tx *Tx) leaveBefore(h *Head, count uint64, first ID) error {
 	if h.trimmed.count == 0 {
 		h.trimmed.from = h.First
 	}
 	h.trimmed.count += count
-	h.ahead = h.ahead[:0]
 	h.Length -= count
-	h.First = next.First
-	// Its first entry may be deleted. A restored chunk does not count deleted entries, so that only a look tells.
-	_, stored, err := tx.kv.Get(tx.idKey(h, kindEntry, next.First))
-	if err != nil {
-		return err
-	}
-	if !stored {
-		tx.unsettle(h)
-	}
+	h.First = first
 	tx.modified(h)
-	if h.trimmed.count < min(maxTrimmed, h.Length/2) {
-		return nil
+	if h.trimmed.count >= min(maxTrimmed, h.Length/2) {
+		if err := tx.dropTrimmed(h, trimmedRangeMin); err != nil || h.span.none() {
+			return err
+		}
 	}
-	return tx.dropTrimmed(h, trimmedRangeMin)
+	return tx.reclaimLater(h)
 }
 
 // dropTrimmed deletes the trimmed entries of h. It needs no range tombstone if there are less than rangeMin.

@@ -1,10 +1,6 @@
 package stream
 
-import (
-	"cmp"
-
-	"millrace/kv"
-)
+import "cmp"
 
 // trimRefs is trim with DELREF or ACKED on a stream that has groups. It works entry by entry
 // up to the threshold, approximate or not, through the chunks that may go as a whole and the
@@ -45,7 +41,7 @@ func (tx *Tx) trimRefs(h *Head, t *trimArgs) (deleted uint64, err error) {
 		w.remember(it)
 	}
 	t.worked += w.work()
-	return w.deleted, firstError(w.f.close(err), it.Close())
+	return w.deleted, firstError(w.f.close(err), it.close())
 }
 
 // The operations of one trimRefs on the key space.
@@ -85,10 +81,10 @@ func (w *refTrim) work() int {
 func (w *refTrim) done() bool { return w.work() >= cmp.Or(w.t.work, maxTrimWork) }
 
 // run trims the entries at it, chunk by chunk.
-func (w *refTrim) run(it kv.Iterator) error {
+func (w *refTrim) run(it *entryIter) error {
 	h := w.f.h
-	for ok := it.First(); ok && h.Length > 0; ok = it.Valid() {
-		first := idOfKey(it.Key())
+	for ok := it.first(); ok && h.Length > 0; ok = it.valid {
+		first := it.id()
 		if err := w.f.hold(first); err != nil {
 			return err
 		}
@@ -119,18 +115,18 @@ func (w *refTrim) run(it kv.Iterator) error {
 			return nil
 		}
 	}
-	return it.Error()
+	return it.err
 }
 
 // trimChunk trims the entries at it up to last, the end of a chunk. It returns their number.
 // reached means that the trim ends in the chunk.
-func (w *refTrim) trimChunk(it kv.Iterator, last ID) (n uint64, reached bool, err error) {
+func (w *refTrim) trimChunk(it *entryIter, last ID) (n uint64, reached bool, err error) {
 	h, t := w.f.h, w.t
-	for ok := true; ok; ok = it.Next() {
+	for ok := true; ok; ok = it.next() {
 		if ok = w.jump(it); !ok {
 			break
 		}
-		id := idOfKey(it.Key())
+		id := it.id()
 		switch {
 		case last.Less(id):
 			return n, false, nil
@@ -160,12 +156,12 @@ func (w *refTrim) trimChunk(it kv.Iterator, last ID) (n uint64, reached bool, er
 		}
 		n++
 	}
-	return n, false, it.Error()
+	return n, false, it.err
 }
 
 // jump moves it to the next entry that may not be held, and reports whether there is one. It does not
 // jump over a chunk at which the trim might have to end.
-func (w *refTrim) jump(it kv.Iterator) bool {
+func (w *refTrim) jump(it *entryIter) bool {
 	h, t := w.f.h, w.t
 	if t.refs != ackedRef || h.held.upTo.IsZero() {
 		return true
@@ -174,17 +170,17 @@ func (w *refTrim) jump(it kv.Iterator) bool {
 	if t.work == 0 && t.by == trimMaxLen && !t.whole(&c, h.Length) || c.Live > w.limit-w.deleted {
 		return true
 	}
-	id := idOfKey(it.Key())
+	id := it.id()
 	next := h.held.next(id)
 	if next == id {
 		return true
 	}
 	w.skipped = true
-	return it.SeekGE(w.f.tx.idKey(h, kindEntry, next))
+	return it.seek(next)
 }
 
 // remember notes in the head which entries the next trim need not look at.
-func (w *refTrim) remember(it kv.Iterator) {
+func (w *refTrim) remember(it *entryIter) {
 	h := w.f.h
 	w.f.tx.dirty(h)
 	if h.Length == 0 {
@@ -194,8 +190,8 @@ func (w *refTrim) remember(it kv.Iterator) {
 	upTo := w.stop
 	switch {
 	case !upTo.IsZero():
-	case it.Valid():
-		upTo = idOfKey(it.Key())
+	case it.valid:
+		upTo = it.id()
 	default:
 		upTo, _ = maxID(w.last, h.held.upTo).Succ() // no error, because an entry after it could not be added
 	}

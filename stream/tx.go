@@ -46,7 +46,9 @@ type Tx struct {
 
 	listBuf          []byte     // for the next entryList of a read; nil: it is taken, or there is none
 	keyBuf, valueBuf []byte     // for the key and the value being built; reused
+	closedIter       *entryIter // for the next Tx.entryIter; nil: it is taken, or there is none
 	unsettled        []*Head    // heads to settle when the command ends; see Tx.unsettle
+	emptied          [][]byte   // keys of holes to delete when the command ends; see Tx.dropEmptied
 	loosened         []loosened // bounds to make exact when the command ends; see Tx.tightenPending
 	ruled            []*Head    // streams with a policy that the call has changed; see Tx.applyPolicies
 	searches         []*group   // groups with an open iterator; see Tx.searchRun
@@ -60,7 +62,7 @@ func (tx *Tx) end() error {
 		}
 	}
 	tx.unsettled = tx.unsettled[:0]
-	return tx.tightenPending()
+	return firstError(tx.dropEmptied(), tx.tightenPending())
 }
 
 // idKey returns the key of h's record of kind at id. It is valid until the next key is
@@ -184,7 +186,7 @@ func (tx *Tx) addName(h *Head) error {
 func (tx *Tx) dropName(h *Head) error {
 	sec, err := tx.sectionOf(h.Name)
 	if err == nil {
-		err = firstError(tx.dropDeadline(h), tx.setAgenda(h, 0))
+		err = firstError(tx.dropDeadline(h), tx.setDue(h, 0, 0))
 	}
 	if err != nil {
 		return err

@@ -202,7 +202,7 @@ func (s seal) sum() []byte {
 type presence struct {
 	tx      *Tx
 	h       *Head
-	entries *cursor
+	entries *entryCursor
 	chunks  kv.Iterator // nil until the first look-up
 	at      chunk       // of the latest look-up
 }

@@ -1,0 +1,299 @@
+package stream
+
+import (
+	"bytes"
+	"fmt"
+
+	"millrace/kv"
+)
+
+// entryIter walks the live entries of a stream, whether they are stored alone, in blocks, or in the open block.
+// It shows the entries that there were when it was opened, but may leave out those that were deleted since.
+// When a move returns false, close tells whether the entries ended or a read failed.
+type entryIter struct {
+	tx       *Tx
+	h        *Head
+	from, to ID // of the entries, both included
+
+	stored kv.Iterator // nil if all entries are in the open block
+	open   block       // the open block, which follows the stored ones
+
+	in       *block // &decoded or &open; nil if the iterator is in no block
+	at       int    // index in it
+	valid    bool   // whether that is a live entry within the bounds
+	decoded  block  // where stored stands; an entry that is stored alone has no value here
+	holes    holes  // of in
+	modified uint64 // Head.Modified when holes was read
+
+	key []byte // of the latest search
+	err error
+}
+
+// entryIter returns an iterator over the entries from from to to, both included. It
+// narrows the bounds to the live entries, so that the iterator does not have to skip the
+// tombstones of trimmed entries. The caller closes it.
+func (tx *Tx) entryIter(h *Head, from, to ID) (*entryIter, error) {
+	it := tx.closedIter
+	if tx.closedIter = nil; it == nil {
+		it = new(entryIter)
+	}
+	it.tx, it.h, it.from, it.to = tx, h, maxID(from, h.First), to
+	if h.LastEntry.Less(to) {
+		it.to = h.LastEntry
+	}
+	if h.open != nil {
+		if it.open = h.open.block; !it.from.Less(it.open.ids[0]) {
+			return it, nil
+		}
+	}
+	n := len(it.keyOf(it.from))
+	it.key = h.appendEntriesEnd(it.key, h.span.end(maxID(it.from, it.to)))
+	var err error
+	if it.stored, err = tx.kv.Iter(it.key[:n:n], it.key[n:]); err != nil {
+		return nil, fmt.Errorf("iterate over entries of %q: %w", h.Name, err)
+	}
+	return it, nil
+}
+
+// close returns the first error of the iterator, which must not be used afterwards.
+func (it *entryIter) close() error {
+	err := it.err
+	if it.stored != nil {
+		err = firstError(it.stored.Error(), err, it.stored.Close())
+	}
+	if err != nil {
+		err = fmt.Errorf("iterate over entries of %q: %w", it.h.Name, err)
+	}
+	it.decoded.reset()
+	it.tx.closedIter = it
+	*it = entryIter{decoded: it.decoded, key: it.key}
+	return err
+}
+
+// id returns the ID of the entry at which the iterator stands.
+func (it *entryIter) id() ID { return it.in.ids[it.at] }
+
+// value returns the value of that entry. It is valid until the next move.
+func (it *entryIter) value() []byte {
+	if it.alone() {
+		return it.stored.Value()
+	}
+	return it.in.values[it.at]
+}
+
+// alone reports whether the entry is stored under a key of its own.
+func (it *entryIter) alone() bool { return it.in == &it.decoded && len(it.decoded.ids) == 1 }
+
+// storedBytes returns the bytes of the entry with its share of the key and the rows of its block.
+func (it *entryIter) storedBytes() uint64 {
+	const keyBytes, rowBytes = valuePrefixLen + 1 + idBytes, 3
+	n := len(it.value()) + keyBytes/len(it.in.ids)
+	if len(it.in.ids) > 1 {
+		n += rowBytes
+	}
+	return uint64(n)
+}
+
+// first moves to the first entry.
+func (it *entryIter) first() bool { return it.seek(it.from) }
+
+// seek moves to the first entry from id on.
+func (it *entryIter) seek(id ID) bool {
+	it.place(maxID(id, it.from))
+	return it.forward()
+}
+
+// find moves to the entry id, and reports whether there is one. It is cheapest when the IDs of the calls rise.
+func (it *entryIter) find(id ID) bool {
+	it.valid = !id.Less(it.from) && !it.to.Less(id) && it.place(id) && !it.holes.has(it.at)
+	return it.valid
+}
+
+// next moves to the next entry.
+func (it *entryIter) next() bool {
+	it.at++
+	return it.forward()
+}
+
+// last moves to the last entry.
+func (it *entryIter) last() bool {
+	if it.place(it.to) {
+		return it.backward()
+	}
+	if it.in == nil && it.err == nil { // no block ends at to or later
+		it.enter(it.stored != nil && it.stored.Last())
+		it.at = len(it.decoded.ids)
+	}
+	return it.prev()
+}
+
+// prev moves to the entry before.
+func (it *entryIter) prev() bool {
+	it.at--
+	return it.backward()
+}
+
+// place moves to the first entry from id on, live or not, and reports whether that is id.
+func (it *entryIter) place(id ID) (found bool) {
+	switch {
+	case it.in != nil && it.in.spans(id):
+	case it.stored == nil || len(it.open.ids) > 0 && !id.Less(it.open.ids[0]):
+		it.enterOpen()
+	case !it.enter(it.seekStored(id)):
+		it.enterOpen()
+	}
+	if it.in != nil {
+		it.at, found = it.in.search(id)
+	}
+	return found
+}
+
+// seekStored moves stored to the first block that ends at id or later. It tries a few steps before it searches.
+func (it *entryIter) seekStored(id ID) bool {
+	key := it.keyOf(id)
+	if it.in == &it.decoded && it.decoded.last().Less(id) {
+		for range cursorSteps {
+			if !it.stored.Next() {
+				return false
+			}
+			if bytes.Compare(it.stored.Key(), key) >= 0 {
+				return true
+			}
+		}
+	}
+	return it.stored.SeekGE(key)
+}
+
+func (it *entryIter) keyOf(id ID) []byte {
+	it.key = id.appendBytes(append(append(it.key[:0], it.h.prefix...), kindEntry))
+	return it.key
+}
+
+// forward moves on to a live entry, unless the iterator stands at one.
+func (it *entryIter) forward() bool {
+	for it.valid = false; it.in != nil; it.at = 0 {
+		for ; it.at < len(it.in.ids); it.at++ {
+			if !it.holes.has(it.at) {
+				it.valid = !it.to.Less(it.id())
+				return it.valid
+			}
+		}
+		if it.in == &it.open || !it.in.last().Less(it.to) {
+			break
+		}
+		if !it.enter(it.stored.Next()) {
+			it.enterOpen()
+		}
+	}
+	return false
+}
+
+// backward moves back to a live entry, unless the iterator stands at one.
+func (it *entryIter) backward() bool {
+	for it.valid = false; it.in != nil; it.at = len(it.decoded.ids) - 1 {
+		for ; it.at >= 0; it.at-- {
+			if !it.holes.has(it.at) {
+				it.valid = !it.id().Less(it.from)
+				return it.valid
+			}
+		}
+		switch {
+		case !it.from.Less(it.in.ids[0]):
+			return false
+		case it.in == &it.open:
+			it.enter(it.stored.Last())
+		default:
+			it.enter(it.stored.Prev())
+		}
+	}
+	return false
+}
+
+// enter decodes the block at which stored stands, if ok says that there is one. It reports whether the iterator is in it.
+func (it *entryIter) enter(ok bool) bool {
+	it.in, it.holes = nil, holes{}
+	if !ok {
+		if it.stored != nil {
+			it.err = firstError(it.err, it.stored.Error())
+		}
+		return false
+	}
+	var err error
+	switch last, several, ok := parseEntryKey(it.stored.Key()[valuePrefixLen+1:]); {
+	case !ok:
+		err = fmt.Errorf("stream: %s is no key of entries", PrintKey(it.stored.Key()))
+	case several:
+		if err = it.decoded.decode(last, it.stored.Value()); err == nil {
+			it.holes, err = it.tx.holesOf(it.h, last)
+			it.modified = it.h.Modified
+		}
+	default:
+		it.decoded.reset()
+		it.decoded.ids = append(it.decoded.ids, last)
+	}
+	if it.err = firstError(it.err, err); it.err == nil {
+		it.in = &it.decoded
+	}
+	return it.err == nil
+}
+
+// enterOpen moves to the open block, if there is one and no read has failed.
+func (it *entryIter) enterOpen() {
+	it.in, it.holes = nil, holes{}
+	if len(it.open.ids) > 0 && it.err == nil {
+		it.in = &it.open
+	}
+}
+
+// entryCursor looks up entries of a stream by their IDs. Where the IDs rise, most look-ups stay in a block or
+// cost one step of an iterator.
+type entryCursor struct {
+	tx *Tx
+	h  *Head
+	// narrow makes each look-up open an iterator for its ID alone. Otherwise the cursor sees the entries as they were at
+	// its first look-up.
+	narrow bool
+	it     *entryIter // nil until the first look-up
+}
+
+// entryCursor returns a cursor over the entries of h. The caller closes it.
+func (tx *Tx) entryCursor(h *Head) *entryCursor { return &entryCursor{tx: tx, h: h} }
+
+// get returns the value of the entry id, and whether there is one. The value is valid until the next look-up.
+func (c *entryCursor) get(id ID) (raw []byte, ok bool, err error) {
+	if ok, err = c.find(id); !ok {
+		return nil, false, err
+	}
+	raw = c.it.value()
+	if c.it.alone() {
+		err = c.it.stored.Error()
+	}
+	return raw, err == nil, err
+}
+
+// find moves c.it to the entry id, and reports whether there is one.
+func (c *entryCursor) find(id ID) (ok bool, err error) {
+	from, to := ID{}, MaxID
+	if c.narrow {
+		from, to, err = id, id, c.close()
+	}
+	if c.it == nil && err == nil {
+		c.it, err = c.tx.entryIter(c.h, from, to)
+	}
+	if err != nil {
+		return false, err
+	}
+	if ok = c.it.find(id); c.it.err != nil {
+		return false, c.close()
+	}
+	return ok, nil
+}
+
+// close closes the iterator. The next look-up opens another.
+func (c *entryCursor) close() error {
+	it := c.it
+	if c.it = nil; it == nil {
+		return nil
+	}
+	return it.close()
+}
