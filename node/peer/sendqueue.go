@@ -30,7 +30,7 @@ const (
 const mostAhead = 4 << 20
 
 // keepBuffer is the largest buffer that a send queue keeps once it is empty. A larger
-// one is released.
+// one is exchanged for one of this size, so that the queue does not grow from nothing again.
 const keepBuffer = 256 << 10
 
 // sendQueue holds encoded frames. Senders append to in while the writer empties out;
@@ -53,7 +53,7 @@ func (q *sendQueue) cut(burst int) []byte {
 	if q.off == len(q.out) {
 		if cap(q.out) > keepBuffer {
 			releaseBuffer(q.out)
-			q.out = nil
+			q.out = takeBuffer(keepBuffer)
 		}
 		q.in, q.out, q.off = q.out[:0], q.in, 0
 	}
