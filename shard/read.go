@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"runtime"
@@ -341,43 +342,43 @@ func (r *reads) runChunk(chunk []pendingRead) {
 // enoughBytes is the size of the replies after which a call of several reads leaves the others out.
 const enoughBytes = 128 << 10
 
+// replyBuffers holds the buffers in which the replies to several reads are collected. Their size is not known in
+// advance, and a new buffer that grows would leave more garbage than the replies have bytes.
+var replyBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // runSmall runs the commands of c in order, until they have taken Timing.Reading or answered
 // enoughBytes, or until one would change the state. small is false if the first reply is a large one, which is dropped.
 func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Result, small bool) {
 	until := r.watch.now() + int64(r.cfg.Timing.Reading)
+	buf := replyBuffers.Get().(*[]byte)
+	defer replyBuffers.Put(buf)
+	*buf = (*buf)[:0]
+	var ends []int
 	for rest := c.Cmds; len(rest) > 0; {
 		cmds := firstOf(rest, c.Multi)
 		rest = rest[len(cmds):]
 		val, taken, err := r.views.read(v, nowMS, cmds, c.Multi, smallReply)
 		switch {
 		case errors.Is(err, kv.ErrReadOnly): // the commands behind it must see its changes
-			return call.Result{Reply: res.Reply, Ends: append([]int{}, res.Ends...)}, true
+			return call.Result{Reply: bytes.Clone(*buf), Ends: append([]int{}, ends...)}, true
 		case err != nil:
 			return call.Result{Err: err}, true
 		case taken > smallReply/2: // an XREAD may have ended its reply early
-			return res, len(res.Ends) > 0
+			return call.Result{Reply: bytes.Clone(*buf), Ends: ends}, len(ends) > 0
 		}
 		if len(cmds) == len(c.Cmds) {
 			return call.Result{Reply: resp.Encode(val, int(c.Proto))}, true
 		}
-		if res.Ends == nil {
-			res.Ends = make([]int, 0, len(c.Cmds))
-			res.Reply = make([]byte, 0, roomFor(&val, len(c.Cmds)))
+		if ends == nil {
+			ends = make([]int, 0, len(c.Cmds))
 		}
-		res.Reply = resp.AppendValue(res.Reply, val, int(c.Proto))
-		res.Ends = append(res.Ends, len(res.Reply))
-		if len(res.Reply) > enoughBytes || r.watch.now() > until {
+		*buf = resp.AppendValue(*buf, val, int(c.Proto))
+		ends = append(ends, len(*buf))
+		if len(*buf) > enoughBytes || r.watch.now() > until {
 			break
 		}
 	}
-	return res, true
-}
-
-// roomFor returns the memory for n replies, of which first is one. The others are probably as long: most
-// pipelines repeat a command.
-func roomFor(first *resp.Value, n int) int {
-	size := resp.EncodedSize(first)
-	return size + min(size*(n-1), enoughBytes/2)
+	return call.Result{Reply: bytes.Clone(*buf), Ends: ends}, true
 }
 
 // firstOf returns the commands of a call that have one reply: the first one, or all of an EXEC.

@@ -189,6 +189,7 @@ func TestReadsOfAPipeline(t *testing.T) {
 	}
 	l.mustDo(t, call.Write, "SET", "large", strings.Repeat("x", 100<<10))
 	l.mustDo(t, call.Write, "SET", "huge", strings.Repeat("x", 1<<20))
+	var replies, copies [][]byte
 	read := func(keys ...string) (sizes []int) {
 		t.Helper()
 		before := l.shard.Status().Polls
@@ -208,6 +209,7 @@ func TestReadsOfAPipeline(t *testing.T) {
 		for i := range res.Replies() {
 			reply, _ := res.ReplyTo(i)
 			sizes = append(sizes, len(reply))
+			replies, copies = append(replies, reply), append(copies, slices.Clone(reply))
 		}
 		return sizes
 	}
@@ -225,6 +227,9 @@ func TestReadsOfAPipeline(t *testing.T) {
 		if got := read(tc.keys...); !slices.Equal(got, tc.want) {
 			t.Errorf("GET of %v: replies of %v bytes, want %v", tc.keys, got, tc.want)
 		}
+	}
+	if !slices.EqualFunc(replies, copies, slices.Equal) {
+		t.Error("a later read has overwritten a reply")
 	}
 }
 
