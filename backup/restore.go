@@ -138,7 +138,7 @@ func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Re
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	db, err := disk.Open(dir, disk.Options{Name: "state", NoRetry: true, Fatal: r.abandon(dir)})
+	db, err := disk.Open(dir, disk.Options{Name: "state", NoWAL: true, NoRetry: true, Fatal: r.abandon(dir)})
 	if err != nil {
 		return err
 	}

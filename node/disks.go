@@ -52,9 +52,8 @@ const (
 	maxMemTable     = 64 << 20
 )
 
-// disks are the two databases of a node. Every write to the Raft logs is synced. A write
-// to the state is not: until a snapshot marker makes the state durable, the logs can
-// restore it.
+// disks are the two databases of a node. Every write to the Raft logs is synced. The state
+// has no WAL: the logs keep each record until its effects are flushed.
 type disks struct {
 	log   *raftlog.DB
 	state *disk.DB
@@ -103,7 +102,7 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 	if err == nil {
 		d.state, err = disk.Open(filepath.Join(dir, stateDir), disk.Options{
 			Name: "state", FS: fs, Events: events, Logger: logger, Fatal: fatal, Cache: d.cache, FileCache: d.files, MemTableBytes: memTable,
-			ReclaimEvery: reclaimEvery,
+			NoWAL: true, ReclaimEvery: reclaimEvery,
 		})
 	}
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
 	"millrace/kv"
@@ -137,13 +136,17 @@ func (h *hosting) open(s *placement.Shard) error {
 	state.CountEvents(&h.n.events)
 	cfg := h.config(s.ID, s.First, s.Last, newMachine(streamMachine{state, func() bool { return h.n.space.lacking(s.ID) }}))
 	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0
-	if old, err := h.onDisk(s.ID); err == nil && !old && s.Founded {
+	old, err := h.onDisk(s.ID)
+	if err != nil {
+		return err
+	}
+	if !old && s.Founded {
 		cfg.StaleFrom = h.appliedElsewhere(s)
 	}
-	if cfg.Born {
+	if !old && cfg.Born {
 		// The map that names the heir must be on disk before the heir's log is. With an older one, a start
 		// would take the log for that of a shard that is gone, and remove it.
-		if err := h.n.disks.state.LogData(nil, pebble.Sync); err != nil {
+		if err := h.n.disks.state.Flusher.Flush(); err != nil {
 			return err
 		}
 	}
@@ -212,7 +215,7 @@ func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.C
 	}
 	return shard.Config{
 		ID: id, NodeID: n.id, FirstSlot: first, LastSlot: last, Machine: m,
-		Log: n.disks.log.Store(id), State: n.disks.state.DB,
+		Log: n.disks.log.Store(id), State: n.disks.state.DB, Flusher: n.disks.state.Flusher,
 		StagingDir: filepath.Join(n.cfg.DataDir, stagingDir), FS: n.fs, SnapshotSlots: h.sends,
 		Transport: func() raft.Transport {
 			return n.peers.Transport(id, peer.TransportOptions{Applied: h.applied(id), Room: func(leader string, bytes int64, snapshot bool) error { return n.room(id, leader, bytes, snapshot) }})

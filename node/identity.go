@@ -210,7 +210,10 @@ func (n *Node) adopt(m *placement.Map) error {
 		return fmt.Errorf("%w: the directory belongs to cluster %.8s, but the map to %.8s", ErrOtherCluster, old, m.ClusterID)
 	}
 	id := n.ident
-	id.ClusterID, id.Format, id.Release = m.ClusterID, m.Level, m.Release
+	// After a crash the map may be from before an upgrade, while the directory has bytes of the new level.
+	if id.ClusterID == "" || m.Level >= id.Format {
+		id.ClusterID, id.Format, id.Release = m.ClusterID, m.Level, m.Release
+	}
 	if id == n.ident {
 		return nil
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"millrace/internal/level"
 	"millrace/placement"
 )
@@ -147,5 +149,24 @@ func TestWriteFileSync(t *testing.T) {
 	}
 	if err := removeFileSync(path); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestLevelNeverFalls gives a node the map from before an upgrade, as a crash does. The directory stays closed to the old version.
+func TestLevelNeverFalls(t *testing.T) {
+	n := &Node{cfg: Config{DataDir: t.TempDir()}, ident: identity{Format: level.Served.Min, NodeID: randomID()}}
+	var err error
+	if n.disks, err = openDisks(vfs.NewMem(), "", diskBudget{64 << 20, 100}, nil, nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	defer n.disks.close()
+	cluster := randomID()
+	for _, l := range []uint8{level.Served.Min, level.Served.Max, level.Served.Min} {
+		if err := n.adopt(&placement.Map{ClusterID: cluster, Level: l}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if id, err := readIdentity(n.cfg.DataDir); err != nil || id.Format != level.Served.Max {
+		t.Errorf("%+v, %v", id, err)
 	}
 }

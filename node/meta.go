@@ -27,6 +27,9 @@ const (
 	// the time between two checks of this node's addresses in the map.
 	metaEager   = 250 * time.Millisecond
 	metaSettled = 5 * time.Second
+	// mapFlushDelay is the time after which a change of the map is flushed. After a crash, a node has only
+	// the flushed map, with its users and passwords, until it hears from a leader of the meta group.
+	mapFlushDelay = time.Second
 	// helloTimeout limits the greeting of one node.
 	helloTimeout = time.Second
 )
@@ -62,6 +65,7 @@ func openMeta(n *Node) error {
 	n.meta = m // before the replica runs, because it calls n.meta
 	m.machine.OnChange(func(cur *placement.Map) {
 		n.maps.Publish(cur)
+		n.disks.state.Flusher.Within(mapFlushDelay)
 		n.peers.SetSnapshotRate(cur.Settings.SnapshotRate())
 		n.hosting.notify()
 		m.controller.Wake()

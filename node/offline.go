@@ -55,7 +55,7 @@ func (o *offline) openLog(readOnly bool, logger *slog.Logger, fatal func(disk.Cl
 
 // openState opens the state in the same way as openLog.
 func (o *offline) openState(readOnly bool, logger *slog.Logger, fatal func(disk.Class, error)) (err error) {
-	o.state, err = disk.Open(filepath.Join(o.dir, stateDir), disk.Options{Name: "state", ReadOnly: readOnly, Logger: logger, Fatal: fatal, NoRetry: true})
+	o.state, err = disk.Open(filepath.Join(o.dir, stateDir), disk.Options{Name: "state", NoWAL: true, ReadOnly: readOnly, Logger: logger, Fatal: fatal, NoRetry: true})
 	return diskFailure(err)
 }
 

@@ -234,10 +234,6 @@ func TestDiagnose(t *testing.T) {
 // a problem.
 func TestDiagnoseDamage(t *testing.T) {
 	dir := stopped(t)
-	// A restart moves the state from the WAL to a table, which flipTable needs.
-	if err := runNode(t, testConfig(dir)).end(t); err != nil {
-		t.Fatal(err)
-	}
 	other := testID('9')
 	for name, tc := range map[string]struct {
 		damage func(dir string) error

@@ -108,7 +108,7 @@ func (o *offline) restore(old *placement.Map, logger *slog.Logger, fill func(*pe
 			return err
 		}
 	}
-	return o.state.Flush()
+	return nil
 }
 
 // takeOver keeps the fences of a shard above those that its lost records have given out. It may be repeated.

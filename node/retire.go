@@ -63,6 +63,10 @@ func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
 	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.n.id, term, st) {
 		return nil // the next round opens it again
 	}
+	// A start with an older map might found the shard a second time.
+	if err := h.n.disks.state.Flusher.Flush(); err != nil {
+		return err
+	}
 	if err := h.destroy(retirement{s.ID, s.First, s.Last}, func() error {
 		return shard.Destroy(h.config(s.ID, s.First, s.Last, nil))
 	}); err != nil {

@@ -64,6 +64,7 @@ func (n *Node) Run(ctx context.Context) error {
 	case <-partsCtx.Done():
 	}
 	stop()
+	n.disks.state.StopRetrying() // parts and replicas may wait for a flush
 	err := g.Wait()
 	if errors.Is(err, context.Canceled) {
 		err = nil

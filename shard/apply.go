@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"runtime/debug"
@@ -15,51 +14,8 @@ import (
 	"millrace/internal/mutant"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
-	"millrace/raftlog/disk"
 	"millrace/resp"
 )
-
-// A shard's state holds its own position, under kv.SystemKey(first slot, 'a'): the last
-// record of the log that was applied, and the shard's clock. The position is written in
-// the same batch as the effects, so it is right after any crash.
-//
-//	 0         1       9      17        25
-//	+---------+-------+------+---------+-------+
-//	| version | index | term | clockMS | shard |
-//	| u8 = 2  | u64   | u64  | i64     | u32   |
-//	+---------+-------+------+---------+-------+
-//
-// The shard's ID is there because a shard that was split leaves its slots to others; see end.go.
-const (
-	appliedVersion = 2
-	appliedLen     = 29
-)
-
-type applied struct {
-	index, term uint64
-	clockMS     int64
-	shard       uint32
-}
-
-func (a applied) encode() []byte {
-	b := append(make([]byte, 0, appliedLen), appliedVersion)
-	b = binary.BigEndian.AppendUint64(b, a.index)
-	b = binary.BigEndian.AppendUint64(b, a.term)
-	b = binary.BigEndian.AppendUint64(b, uint64(a.clockMS))
-	return binary.BigEndian.AppendUint32(b, a.shard)
-}
-
-func decodeApplied(b []byte) (applied, error) {
-	if len(b) != appliedLen || b[0] != appliedVersion {
-		return applied{}, fmt.Errorf("applied index: %d bytes %x: %w", len(b), b, disk.ErrCorrupt)
-	}
-	return applied{
-		index:   binary.BigEndian.Uint64(b[1:]),
-		term:    binary.BigEndian.Uint64(b[9:]),
-		clockMS: int64(binary.BigEndian.Uint64(b[17:])),
-		shard:   binary.BigEndian.Uint32(b[25:]),
-	}, nil
-}
 
 // errHalted is the error of a shard that met a record it cannot apply, and does nothing
 // any more.
@@ -146,6 +102,7 @@ func (a *applier) load() error {
 	a.now = at
 	a.clock.observe(at.clockMS)
 	a.cfg.Machine.Reset()
+	a.reached(at)
 	a.gate.advance(at.index)
 	return nil
 }
@@ -207,8 +164,12 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	work := time.Duration(a.watch.now() - start) // without the commit, which may wait for a flush
 	if err := a.commit(b, at); err != nil {
 		return 0, err
+	}
+	if f := a.cfg.Flusher; f != nil {
+		f.Worked(work)
 	}
 	a.counters.applied.Add(uint64(records))
 	if m := a.cfg.Metrics; m != nil {
@@ -277,7 +238,7 @@ func (a *applier) commit(b *pebble.Batch, at applied) error {
 			return fmt.Errorf("%w: %w", errHalted, err)
 		}
 	}
-	// Not synced: the log is, and it is kept until the state is on disk too.
+	// Not synced: the log is, and it is kept until the state is flushed.
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("%w: commit at index %d: %w", errHalted, at.index, err)
 	}
@@ -289,6 +250,7 @@ func (a *applier) commit(b *pebble.Batch, at applied) error {
 	a.cfg.Machine.Committed()
 	a.now = at
 	a.clock.observe(at.clockMS)
+	a.reached(at)
 	return nil
 }
 

@@ -197,7 +197,10 @@ func Adopt(cfg Config) error {
 		return err
 	}
 	at.index, at.term, at.shard = 1, 1, cfg.ID
-	if err := cfg.State.Set(kv.SystemKey(cfg.FirstSlot, kv.SystemApplied), at.encode(), pebble.Sync); err != nil {
+	if err := cfg.State.Set(kv.SystemKey(cfg.FirstSlot, kv.SystemApplied), at.encode(), pebble.NoSync); err != nil {
+		return err
+	}
+	if err := cfg.flush(); err != nil { // before the marker claims record 1
 		return err
 	}
 	cfg.Founders = []string{cfg.NodeID}

@@ -109,7 +109,7 @@ func (c *testCluster) open(id string) (*Shard, error) {
 		if err != nil {
 			return nil, err
 		}
-		n.state, err = disk.Open("state", disk.Options{Name: "state", FS: n.fs})
+		n.state, err = disk.Open("state", disk.Options{Name: "state", NoWAL: true, FS: n.fs})
 		if err != nil {
 			return nil, err
 		}
@@ -121,12 +121,12 @@ func (c *testCluster) open(id string) (*Shard, error) {
 	}
 	cfg := Config{
 		ID: testShard, NodeID: id, FirstSlot: 0, LastSlot: 99,
-		Machine: n.machine, Log: log, State: n.state.DB,
+		Machine: n.machine, Log: log, State: n.state.DB, Flusher: n.state.Flusher,
 		StagingDir: "staging", FS: n.fs,
 		Transport: func() raft.Transport { return c.net.endpoint(id) },
 		Prober:    prober{c.net, id},
 		Clock:     c.clock.Load,
-		Timing:    Timing{Heartbeat: testHeartbeat, CommitTimeout: 20 * time.Millisecond, Probe: time.Second, Watch: 50 * time.Millisecond},
+		Timing:    Timing{Heartbeat: testHeartbeat, CommitTimeout: 20 * time.Millisecond, Probe: time.Second, Watch: 50 * time.Millisecond, FlushWait: time.Nanosecond},
 		Logger:    testLogger(id),
 	}
 	if contains(c.founders, id) {

@@ -16,6 +16,7 @@ import (
 	"millrace/internal/account"
 	"millrace/kv"
 	"millrace/raftlog"
+	"millrace/raftlog/disk"
 	"millrace/resp"
 )
 
@@ -164,9 +165,11 @@ type Config struct {
 
 	Machine Machine
 	Log     LogStore
-	// State holds the keys of all shards of the node. Its WAL must be on, and its
-	// format version at least FormatFlushableIngestExcises.
+	// State holds the keys of all shards of the node. It needs no WAL. Its format
+	// version must be at least FormatFlushableIngestExcises.
 	State *pebble.DB
+	// Flusher forces the flushes of State for all shards of the node. Default: this shard has its own.
+	Flusher *disk.Flusher
 	// StagingDir, on FS, is where this node's shards keep snapshots on their way out and
 	// in. Each shard uses a directory of its own below it. It should be on State's file
 	// system, so that files can be linked.
@@ -314,6 +317,8 @@ type Timing struct {
 	// Reading is the time after which a call of several reads leaves the others out. They come in
 	// further calls, so that other reads run in between.
 	Reading time.Duration // 1 ms
+	// FlushWait is how long a snapshot waits for a flush of the state before it forces one.
+	FlushWait time.Duration // 2 s
 }
 
 // maxAppendEntries is Raft's bound on the records of one append to a follower, and of one
@@ -365,6 +370,7 @@ func (t Timing) withDefaults() Timing {
 	orInt(&t.Transfer, 5*time.Second)
 	orInt(&t.Hold, 500*time.Millisecond)
 	orInt(&t.Linger, 4*time.Millisecond)
+	orInt(&t.FlushWait, 2*time.Second)
 	return t
 }
 

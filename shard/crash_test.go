@@ -100,7 +100,7 @@ func openClone(fs vfs.FS) (*clone, error) {
 	if cl.log, err = raftlog.Open("raftlog", raftlog.Options{FS: fs}); err != nil {
 		return nil, err
 	}
-	if cl.state, err = disk.Open("state", disk.Options{Name: "state", FS: fs}); err != nil {
+	if cl.state, err = disk.Open("state", disk.Options{Name: "state", NoWAL: true, FS: fs}); err != nil {
 		return nil, errors.Join(err, cl.log.Close())
 	}
 	cl.store = cl.log.Store(testShard)

@@ -14,7 +14,8 @@
 //     under another term. So of two writes sent in order under one term, the second is
 //     never done after the first was refused because the term was not led.
 //   - The state after a crash is the result of some prefix of the log, and the log that
-//     is left starts at or before the end of that prefix.
+//     is left starts at or before the end of that prefix. A ReadStale never sees an
+//     earlier state than this replica had before the crash.
 //
 // The parts are built on each other by assemble, and each has its file or files:
 //
@@ -27,6 +28,7 @@
 //	hash.go       digests compare the replicas' states
 //	snapshot.go   snapshots are markers, plus files that are made when one is sent (export,
 //	              snapformat, receive); recover.go brings disk and log into line at a start
+//	flushed.go    markers wait for a flush of the state, and stale reads for the replay after a crash
 //	lead.go       the leadership opens and closes the terms of this replica
 //	due.go        the leader proposes the changes that are due by time alone
 //	admin.go      membership changes and leadership transfers

@@ -37,7 +37,7 @@ import (
 // The steps of a replica, and what follows from a crash after each of them:
 //
 //  1. The batch is committed. If it was not on disk yet, the next start applies record 900 again.
-//  2. The state is synced. The next start finds the key with the end and the ID of an heir in the state.
+//  2. The state is flushed. The next start finds the key with the end and the ID of an heir in the state.
 //  3. The end is written to the Raft log's database. Only from then on the heirs may be opened.
 //
 // The replica runs on after its end, with a log but no state, because others may need the log.
@@ -201,12 +201,10 @@ func (a *applier) seal(e *End) error {
 	if a.still {
 		return nil
 	}
-	durable := pebble.Sync
-	if mutant.EndUnsynced {
-		durable = pebble.NoSync
-	}
-	if err := a.cfg.State.LogData(nil, durable); err != nil {
-		return fmt.Errorf("shard %d: sync the state: %w", a.cfg.ID, err)
+	if !mutant.EndUnsynced {
+		if err := a.cfg.flush(); err != nil {
+			return fmt.Errorf("shard %d: flush the state: %w", a.cfg.ID, err)
+		}
 	}
 	if err := a.cfg.Log.Set(endKey, e.encode(a.cfg.ID)); err != nil {
 		return fmt.Errorf("shard %d: write the end of the log: %w", a.cfg.ID, err)

@@ -67,7 +67,7 @@ func TestDigests(t *testing.T) {
 	c.eventually("digests that differ", func() bool {
 		// It is spoilt each time, because a replica that fell behind is sent a snapshot
 		// and is right again.
-		if err := victim.state.Set(victim.machine.valueKey([]byte("k0"), 0), []byte("other"), pebble.Sync); err != nil {
+		if err := victim.state.Set(victim.machine.valueKey([]byte("k0"), 0), []byte("other"), pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
 		c.fill(8, 50)
@@ -135,7 +135,7 @@ func TestDigestStride(t *testing.T) {
 // TestDigestParts shows that partial digests cover all slots of a large state in turn, without gaps, also if
 // they are taken at common multiples only.
 func TestDigestParts(t *testing.T) {
-	st, err := disk.Open(t.TempDir(), disk.Options{Name: "state"})
+	st, err := disk.Open(t.TempDir(), disk.Options{Name: "state", NoWAL: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func TestDigestParts(t *testing.T) {
 	if p, lo, hi := d.part(1 << 14); p.Parts != 1 || string(lo) != string(d.lo) || string(hi) != string(d.hi) {
 		t.Errorf("the state is empty: %+v from %x to %x", p, lo, hi)
 	}
-	if err := errors.Join(st.Set(d.lo, make([]byte, 1<<16), pebble.Sync), st.Flush()); err != nil {
+	if err := errors.Join(st.Set(d.lo, make([]byte, 1<<16), pebble.NoSync), st.Flush()); err != nil {
 		t.Fatal(err)
 	}
 	ends := map[string]string{}
@@ -168,7 +168,7 @@ func TestDigestParts(t *testing.T) {
 // BenchmarkDigest digests a state of 64 MiB in values of 100 bytes, mostly on disk.
 func BenchmarkDigest(b *testing.B) {
 	const size, valueBytes = 64 << 20, 100
-	st, err := disk.Open(b.TempDir(), disk.Options{Name: "state"})
+	st, err := disk.Open(b.TempDir(), disk.Options{Name: "state", NoWAL: true})
 	if err != nil {
 		b.Fatal(err)
 	}

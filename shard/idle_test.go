@@ -38,7 +38,7 @@ func BenchmarkIdle(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		state, err := disk.Open("state", disk.Options{Name: "state", FS: fs})
+		state, err := disk.Open("state", disk.Options{Name: "state", NoWAL: true, FS: fs})
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -148,11 +148,11 @@ func Force(config Config, change func(*pebble.Batch) error) (err error) {
 			return fail(err)
 		}
 	}
-	if err := b.LogData(nil, nil); err != nil {
+	if err := b.Commit(pebble.NoSync); err != nil {
 		return fail(err)
 	}
-	// The sync covers the records that were applied above, too.
-	if err := b.Commit(pebble.Sync); err != nil {
+	// The flush covers the records that were applied above, too.
+	if err := cfg.flush(); err != nil {
 		return fail(err)
 	}
 	id := raft.ServerID(cfg.NodeID)

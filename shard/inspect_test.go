@@ -22,7 +22,7 @@ func (c *testCluster) closed(id string) *testNode {
 	if n.log, err = raftlog.Open("raftlog", raftlog.Options{FS: n.fs}); err != nil {
 		c.t.Fatal(err)
 	}
-	if n.state, err = disk.Open("state", disk.Options{Name: "state", FS: n.fs}); err != nil {
+	if n.state, err = disk.Open("state", disk.Options{Name: "state", NoWAL: true, FS: n.fs}); err != nil {
 		c.t.Fatal(err)
 	}
 	return n

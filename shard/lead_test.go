@@ -43,7 +43,7 @@ func newEarlyShard(t *testing.T) *earlyShard {
 	if err != nil {
 		t.Fatal(err)
 	}
-	state, err := disk.Open("state", disk.Options{Name: "state", FS: fs})
+	state, err := disk.Open("state", disk.Options{Name: "state", NoWAL: true, FS: fs})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,8 @@ import (
 	"math"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"millrace/call"
 	"millrace/kv"
 	"millrace/stream"
@@ -119,7 +121,7 @@ func TestMiddle(t *testing.T) {
 		for i := range 16 {
 			key := append(kv.SystemKey(slot, 'z'), byte(i)) // the machine knows no such key, and does not look
 			_, _ = rand.Read(value)                         // does not compress
-			if err := sh.cfg.State.Set(key, value, nil); err != nil {
+			if err := sh.cfg.State.Set(key, value, pebble.NoSync); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -234,7 +234,7 @@ func (w *watchedLog) keptLocked() (records uint64, bytes int64) {
 }
 
 // DeleteRange implements raft.LogStore. At the head of the log it may delete less than it
-// is told to. Raft was told how many records to keep before the state was synced, and it
+// is told to. Raft was told how many records to keep before the state was flushed, and it
 // counts them from the end that the log has now. By then a replica may need more.
 func (w *watchedLog) DeleteRange(lo, hi uint64) error {
 	if keep, head := w.keepsFrom(hi); head && keep <= hi {

@@ -33,7 +33,7 @@ func TestBatchesDoNotMatter(t *testing.T) {
 		logs = append(logs, &raft.Log{Index: i, Term: term, Type: raft.LogCommand, Data: b})
 	}
 	run := func(sizes func(i int) int, applyBytes, reload int) []byte {
-		db, err := disk.Open("state", disk.Options{Name: "state", FS: vfs.NewMem()})
+		db, err := disk.Open("state", disk.Options{Name: "state", NoWAL: true, FS: vfs.NewMem()})
 		if err != nil {
 			t.Fatal(err)
 		}

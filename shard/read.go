@@ -141,12 +141,13 @@ func (r *reads) admit() bool {
 }
 
 // acceptStale runs a ReadStale on the state as it is here, or returns why it is refused. A new replica
-// gets its vote once it has caught up; until then its state is empty, or years old.
+// gets its vote once it has caught up; until then its state is empty, or years old. A replica that has
+// restarted may have lost records that it had applied; see noteLogEnd.
 func (r *reads) acceptStale(c *call.Call) error {
 	if !runnable(c) {
 		return errEmptyCall
 	}
-	if !r.configs.last().votes(r.cfg.NodeID) || r.gate.index.Load() < r.cfg.StaleFrom {
+	if !r.configs.last().votes(r.cfg.NodeID) || r.gate.index.Load() < r.cfg.StaleFrom || r.replayTo.Load() != nil {
 		return call.ErrNoShard
 	}
 	if !r.admit() {

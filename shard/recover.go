@@ -166,9 +166,11 @@ func (s *snapshots) install(log LogStore, m raftlog.Marker, atStart bool) (confl
 		s.cfg.Logger.Info("installed a snapshot", "shard", s.cfg.ID, "index", m.Index, "bytes", h.contentBytes())
 	}
 	// The state must be durable before the marker stops naming the files, also if the
-	// state was reached in another way.
-	if err := s.cfg.State.LogData(nil, pebble.Sync); err != nil {
-		return false, fmt.Errorf("shard %d: sync the state: %w", s.cfg.ID, err)
+	// state was reached in another way. An ingest that overlaps a memtable is only queued behind it.
+	if !mutant.MarkerUnflushed {
+		if err := s.cfg.flush(); err != nil {
+			return false, fmt.Errorf("shard %d: flush the state: %w", s.cfg.ID, err)
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 
 	"millrace/call"
 	"millrace/kv"
+	"millrace/raftlog/disk"
 )
 
 // closePatience is how long Close waits for proposed records to be applied.
@@ -29,7 +30,8 @@ type Shard struct {
 	lead       *leadership
 	supervisor *supervisor
 
-	closeOnce sync.Once
+	ownFlusher bool // Config.Flusher was nil
+	closeOnce  sync.Once
 }
 
 // Open starts a replica on the data on disk. Besides ErrConfig and errors of disks and
@@ -41,6 +43,12 @@ func Open(config Config) (*Shard, error) {
 		return nil, err
 	}
 	s := assemble(&cfg)
+	if err := s.noteLogEnd(); err != nil {
+		return nil, fmt.Errorf("shard %d: read the end of the log: %w", cfg.ID, err)
+	}
+	if s.ownFlusher = cfg.Flusher == nil; s.ownFlusher {
+		cfg.Flusher = disk.NewFlusher(cfg.State)
+	}
 	inst, err := s.supervisor.start()
 	if err != nil {
 		return nil, err
@@ -156,7 +164,7 @@ func (s *Shard) Restart() { s.orders.replaceSoon(causeAsked) }
 // Close stops the replica and waits for everything it started. Calls that were not
 // proposed are refused with call.ErrStopping. Calls that were proposed are answered, or
 // are in doubt.
-func (s *Shard) Close() error {
+func (s *Shard) Close() (err error) {
 	s.closeOnce.Do(func() {
 		s.leaderParts.stop(call.ErrStopping)
 		s.settle()
@@ -166,8 +174,11 @@ func (s *Shard) Close() error {
 		s.writes.end()
 		s.waits.end()
 		s.reads.end()
+		if s.ownFlusher {
+			err = s.cfg.Flusher.Close()
+		}
 	})
-	return nil
+	return err
 }
 
 // settle waits for the proposed records to be applied, for closePatience at most and only
@@ -183,12 +194,12 @@ func (s *Shard) settle() {
 // Destroy deletes everything of a replica that does not run. It is meant for a replica
 // that the shard's members have agreed to remove. A crash in the middle leaves a replica
 // that does not open; then Destroy must be called again. Of cfg it uses ID, FirstSlot,
-// LastSlot, Log, State, StagingDir and FS.
+// LastSlot, Log, State, Flusher, StagingDir and FS.
 func Destroy(cfg Config) error {
 	lo, hi := kv.SlotBounds(cfg.FirstSlot, cfg.LastSlot)
 	err := cfg.State.Excise(context.Background(), pebble.KeyRange{Start: lo, End: hi})
 	if err == nil {
-		err = cfg.State.LogData(nil, pebble.Sync)
+		err = cfg.flush() // the excise may wait behind a memtable, and a state without its log does not open
 	}
 	if err == nil {
 		err = cfg.Log.Remove()

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/mutant"
@@ -23,7 +22,7 @@ const stagedPrefix = "staged:"
 var errMarker = errors.New("shard: a newer snapshot is there")
 
 // snapshots keeps the shard's snapshots. Taking one of our own copies nothing, because the
-// data is in Pebble already: it syncs the state, and writes a marker with index, term and
+// data is in Pebble already: it waits until the state is flushed, and writes a marker with index, term and
 // configuration into the log's database. Only when another replica needs the snapshot is the
 // state exported to files. A received snapshot lies in a staging directory, and the marker
 // holds its name until it is installed.
@@ -48,6 +47,7 @@ func newSnapshots(sh *shared, a *applier) *snapshots {
 // snapshotStore serves snapshots to one Raft instance. It implements raft.SnapshotStore.
 type snapshotStore struct {
 	*snapshots
+	log   *watchedLog
 	needs *retention
 	stop  <-chan struct{} // closed when the instance ends
 }
@@ -82,17 +82,13 @@ func (s fsmSnapshot) Persist(rs raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot.
 func (fsmSnapshot) Release() {}
 
-// mark makes the state durable and then puts the marker. The order matters, because the
+// mark waits until the state is durable and then puts the marker. The order matters, because the
 // log may be truncated up to the marker's index as soon as the marker is there.
-func (s *snapshots) mark(m raftlog.Marker) error {
-	// One synced write to the state's WAL makes everything durable that was written
-	// before it.
-	durable := pebble.Sync
-	if mutant.TruncateBeforeSync {
-		durable = pebble.NoSync
-	}
-	if err := s.cfg.State.LogData(nil, durable); err != nil {
-		return fmt.Errorf("shard %d: sync the state: %w", s.cfg.ID, err)
+func (s *snapshotStore) mark(m raftlog.Marker) error {
+	if !mutant.TruncateBeforeSync {
+		if err := s.awaitFlush(m.Applied); err != nil {
+			return fmt.Errorf("shard %d: flush the state: %w", s.cfg.ID, err)
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
@@ -436,7 +437,7 @@ func TestOpenRefusals(t *testing.T) {
 
 func loseState(t *testing.T, _ *testCluster, n *testNode) {
 	lo, hi := kv.SlotBounds(0, 99)
-	if err := n.state.DeleteRange(lo, hi, nil); err != nil {
+	if err := n.state.DeleteRange(lo, hi, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 }

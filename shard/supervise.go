@@ -140,7 +140,7 @@ func (s *supervisor) start() (*instance, error) {
 	}
 	inst.trans.onDisk, inst.trans.rest, inst.trans.askAgain = inst.log.unsynced.bound, s.rest, s.askAgain
 	inst.fsm = newFSM(s, inst.log)
-	store := &snapshotStore{snapshots: s.snapshots, needs: needs, stop: inst.stop}
+	store := &snapshotStore{snapshots: s.snapshots, log: inst.log, needs: needs, stop: inst.stop}
 	conf, calls := raftConfig(s.cfg), (founded || begotten) && s.cfg.callsElection()
 	if calls {
 		slacken(conf)

@@ -67,7 +67,7 @@ func (c *Cluster) open(ctx context.Context, paths []string, tempDir string) erro
 	if c.scratchDir, err = os.MkdirTemp(tempDir, "millrace-import-"); err != nil {
 		return err
 	}
-	if c.scratch, err = disk.Open(c.scratchDir, disk.Options{Name: "scratch", Fatal: c.fatal, NoRetry: true}); err != nil {
+	if c.scratch, err = disk.Open(c.scratchDir, disk.Options{Name: "scratch", NoWAL: true, Fatal: c.fatal, NoRetry: true}); err != nil {
 		return err
 	}
 	for _, s := range c.shards {

@@ -1,7 +1,7 @@
 // Package mutant names wrong implementations that the tests must catch. They are bugs that
 // systems like this one have had. `make mutants` shows that a test fails with each of them.
 //
-// The build tags mutant_a to mutant_z and mutant_1 to mutant_6 select one bug each. Without such a tag all names
+// The build tags mutant_a to mutant_z and mutant_0 to mutant_9 select one bug each. Without such a tag all names
 // are the constant false, so that the compiler leaves out the wrong branches. test/mutants
 // has the table of the tests that catch them.
 package mutant
@@ -23,7 +23,7 @@ const (
 	ClockInApply = active == 'f'
 	// RetryInDoubt (g): the router repeats a write whose outcome is unknown.
 	RetryInDoubt = active == 'g'
-	// TruncateBeforeSync (h): the log is truncated before the state is durable.
+	// TruncateBeforeSync (h): a marker lies beyond the flushed index, so that the log is truncated before the state is durable.
 	TruncateBeforeSync = active == 'h'
 	// AckOnLeaderOnly (i): XACK takes effect only on the replica that answers the client.
 	AckOnLeaderOnly = active == 'i'
@@ -80,4 +80,8 @@ const (
 	TrimIgnoresGroups = active == '5'
 	// CommitUnclamped (6): a leader waits for its own disk, but tells its followers that a record is committed before that.
 	CommitUnclamped = active == '6'
+	// MarkerUnflushed (9): the marker of a received snapshot claims its index before the installed state is flushed.
+	MarkerUnflushed = active == '9'
+	// ReadsGoBack (0): after a crash, a replica answers stale reads before it has applied its log again.
+	ReadsGoBack = active == '0'
 )

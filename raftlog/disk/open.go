@@ -39,6 +39,10 @@ type DB struct {
 	background    func(error)  // gets the errors of work in the background
 	rewrites      atomic.Int64 // blob files that Pebble may still rewrite
 	stopReclaimer func()       // nil without a reclaimer
+
+	// Flusher forces flushes. It is nil unless the database is written without a WAL.
+	Flusher  *Flusher
+	stopping atomic.Bool // see StopRetrying
 }
 
 // Open opens the database in dir, and creates directory and database if they do not
@@ -129,9 +133,13 @@ func (db *DB) watch(o Options) vfs.FS {
 
 // openPebble opens the database, whose files have the given format.
 func (db *DB) openPebble(o Options, format pebble.FormatMajorVersion) (err error) {
-	opts := o.pebbleOptions(db.Fail, db.armed.Load)
+	opts := o.pebbleOptions(db.Fail, db.retries)
 	opts.Lock = db.lock
 	db.useBlobs(opts)
+	if opts.DisableWAL {
+		db.Flusher = &Flusher{flush: func() error { return db.DB.Flush() }}
+		opts.EventListener.FlushBegin = func(pebble.FlushInfo) { db.Flusher.began() }
+	}
 	if db.DB, err = pebble.Open(db.dir, opts); err != nil {
 		return openError(err)
 	}
@@ -195,14 +203,16 @@ func (db *DB) mustCommit(step func() error) {
 }
 
 // Close closes the database and unlocks the directory. All iterators and views must be
-// closed before.
-func (db *DB) Close() error {
+// closed before. A database without a WAL is flushed first; a failure of that ends in Fail.
+func (db *DB) Close() (err error) {
 	if db.stopReclaimer != nil {
 		db.stopReclaimer()
 	}
 	db.armed.Store(false)
-	err := db.DB.Close()
-	return errors.Join(err, db.release())
+	if db.Flusher != nil {
+		err = db.Flusher.Close()
+	}
+	return errors.Join(err, db.DB.Close(), db.release())
 }
 
 // release stops the reports of slow operations and unlocks the directory.

@@ -91,6 +91,9 @@ type Options struct {
 	// Synced says that most commits ask for a sync. The WAL's files then grow ahead of its
 	// records, which makes these syncs faster.
 	Synced bool
+	// NoWAL turns the WAL off: a commit is on disk once it is flushed, and a commit with a sync
+	// is an error. Open still replays a WAL that it finds. See DB.Flusher.
+	NoWAL bool
 	// FileCache holds the sstables and blob files kept open, and bounds their number. Databases may share
 	// it. Nil gives the database one of its own, for maxOpenFiles files.
 	FileCache *pebble.FileCache
@@ -143,11 +146,12 @@ type Events struct {
 }
 
 // pebbleOptions returns Pebble's options for o, after setDefaults. fail ends the process,
-// and opened reports whether the database is open.
+// and opened reports whether the database is open and is to stay so.
 func (o *Options) pebbleOptions(fail func(error), opened func() bool) *pebble.Options {
 	p := &pebble.Options{
 		FS:                          o.FS,
 		ReadOnly:                    o.ReadOnly,
+		DisableWAL:                  o.NoWAL && !o.ReadOnly,
 		FormatMajorVersion:          Format,
 		Cache:                       o.Cache,
 		CacheSize:                   cacheSize(DefaultCacheBytes, o.MemTableBytes, 1),

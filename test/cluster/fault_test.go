@@ -233,6 +233,13 @@ func TestDiskHangs(t *testing.T) {
 			l.resumed(t)
 			eventually(t, "the node leads a shard", func() bool { return leads(t, c, rest[0], n) > 0 })
 			fatalFault(t, n, tc.rule)
+			if strings.HasPrefix(tc.rule, "stall under=state") { // only flushes write there, and a new map causes one
+				cl := client(rest[0].Addr.Client)
+				defer cl.Close()
+				if err := cl.Do(context.Background(), "ACL", "SETUSER", "somebody").Err(); err != nil {
+					t.Fatal(err)
+				}
+			}
 			if strings.HasPrefix(tc.rule, "stall under=raftlog") {
 				eventually(t, "other nodes lead all shards", func() bool { return leads(t, c, rest[0], n) == 0 })
 				if !n.running() {

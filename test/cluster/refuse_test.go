@@ -258,21 +258,6 @@ func TestRefusesDirectory(t *testing.T) {
 			}
 		})
 	}
-	t.Run("state's WAL damaged", func(t *testing.T) {
-		// This WAL is never synced, so its end may be lost at any time; the log still has all
-		// records.
-		dir := filepath.Join(t.TempDir(), "data")
-		if err := os.CopyFS(dir, os.DirFS(intact)); err != nil {
-			t.Fatal(err)
-		}
-		flip(t, filepath.Join(dir, "state", "*.log"))
-		c := StartOn(t, dir)
-		cl := client(c.Nodes[0].Addr.Client)
-		defer cl.Close()
-		if n, err := cl.XLen(context.Background(), "s").Result(); n != 400 || err != nil {
-			t.Errorf("%d entries, want 400: %v", n, err)
-		}
-	})
 	code, out := Exec(t, "dump", "--data", intact, "--part", "state")
 	if code != 0 || !strings.Contains(out, "node_id") || strings.Count(out, "\n") < 100 {
 		t.Errorf("dump of the intact directory: code %d\n%.500s", code, out)

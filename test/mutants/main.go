@@ -55,7 +55,7 @@ var catchers = []catcher{
 	{"t", "keys of replicas in a node's share", "router", "^TestShares$", time.Minute},
 	{"u", "only the leader enforces the budget", "shard", "^TestBudgetOnReplicas$", time.Minute},
 	{"v", "a leader answers before its own disk has the write", "shard", "^TestLeaderWaitsForItsDisk$", time.Minute},
-	{"x", "heirs of a split shard opened before their state is durable", "shard", "^TestSplitPowerCut$", time.Minute},
+	{"x", "heirs of a split shard opened before their state is durable", "shard", "^TestCrashSplit$", time.Minute},
 	{"y", "commands overtake others when their shard is split", "router", "^TestPipelineOverSplits$", time.Minute},
 	{"z", "a snapshot covers records that were not applied", "shard", "^TestCrashAll$", time.Minute},
 	{"1", "decoded values outlive a record", "shard", "^TestNotesBelongToAState$", time.Minute},
@@ -64,6 +64,8 @@ var catchers = []catcher{
 	{"4", "a restore goes beyond its moment", "test/chaos", "^TestReplay$", 2 * time.Minute},
 	{"5", "a policy trims entries that are not acknowledged", "test/chaos/replay", "^TestModel$", time.Minute},
 	{"6", "followers hear of a commit that the leader's disk lacks", "shard", "^TestLeaderWaitsForItsDisk$", time.Minute},
+	{"9", "the marker of a received snapshot is beyond the flushed index", "shard", "^TestCrashInstall$", time.Minute},
+	{"0", "stale reads go back in time after a crash", "shard", "^TestStaleReadsAfterCrash$", time.Minute},
 }
 
 func main() {

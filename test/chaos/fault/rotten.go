@@ -24,8 +24,7 @@ type rot struct {
 	live func(path string) (int64, error)
 	cut  bool // the file may be cut short
 	// read marks a file that each start of a node reads in full, so that the node must
-	// exit with exitCorrupt. The WAL of the state is no such file, because its unsynced
-	// part may be damaged by a crash.
+	// exit with exitCorrupt.
 	read bool
 }
 
@@ -33,7 +32,6 @@ var rots = []rot{
 	{name: "raft WAL", glob: "raftlog/*.log", live: liveWAL, read: true},
 	{name: "raft table", glob: "raftlog/*.sst", live: wholeFile, cut: true},
 	{name: "raft MANIFEST", glob: "raftlog/MANIFEST-*", live: liveManifest, read: true},
-	{name: "state WAL", glob: "state/*.log", live: liveWAL},
 	{name: "state table", glob: "state/*.sst", live: wholeFile, cut: true},
 	{name: "state blob file", glob: "state/*.blob", live: wholeFile, cut: true},
 	{name: "state MANIFEST", glob: "state/MANIFEST-*", live: liveManifest, read: true},

@@ -1,0 +1,5 @@
+//go:build mutant_0
+
+package mutant
+
+const active = '0'

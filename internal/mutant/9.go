@@ -1,0 +1,5 @@
+//go:build mutant_9
+
+package mutant
+
+const active = '9'
