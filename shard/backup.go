@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -28,6 +29,7 @@ import (
 // each backup, even if keys before it were added or deleted.
 const (
 	minPiece, meanPiece, maxPiece = 64 << 10, 256 << 10, 2 << 20
+	placeLen                      = 16 // index and term of a record
 	// recordsLease is how long the log keeps the records that a backup has yet to read, within the bounds of Limits.
 	recordsLease = 30 * time.Second
 )
@@ -116,7 +118,9 @@ func (s *Shard) keepRecords(after uint64) {
 func (s *Shard) Records(after uint64, untilMS int64) (piece []byte, last uint64, complete bool, err error) {
 	term := s.leads()
 	s.keepRecords(after)
-	for last = after; term != 0 && last < s.Applied() && len(piece) < maxPiece; last++ {
+	var logs []raft.Log
+	size := 0 // of the piece, which is allocated once
+	for last = after; term != 0 && last < s.Applied() && size < maxPiece; last++ {
 		var l raft.Log
 		if err := s.cfg.Log.GetLog(last+1, &l); err != nil {
 			return nil, 0, false, fmt.Errorf("shard %d: %w at record %d: %w", s.cfg.ID, ErrGap, last+1, err)
@@ -127,13 +131,19 @@ func (s *Shard) Records(after uint64, untilMS int64) (piece []byte, last uint64,
 		if complete = stampedAfter(&l, untilMS); complete {
 			break
 		}
-		piece = appendPair(piece, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, l.Index), l.Term), l.Data)
+		logs = append(logs, l)
+		size += uvarintLen(placeLen) + placeLen + uvarintLen(len(l.Data)) + len(l.Data)
 	}
 	switch {
 	case s.over.Load() != nil:
 		return nil, 0, false, call.ErrMoved
 	case term == 0 || s.leads() != term:
 		return nil, 0, false, s.hint()
+	}
+	piece = slices.Grow(piece, size)
+	for _, l := range logs {
+		place := binary.BigEndian.AppendUint64(make([]byte, 0, placeLen), l.Index)
+		piece = appendPair(piece, binary.BigEndian.AppendUint64(place, l.Term), l.Data)
 	}
 	return piece, last, complete, nil
 }
@@ -173,7 +183,7 @@ func (r *Rebuilder) State(piece []byte) error {
 func (r *Rebuilder) Records(piece []byte, untilMS int64) error {
 	var logs []*raft.Log
 	err := eachPair(piece, func(place, data []byte) error {
-		if len(place) != 16 {
+		if len(place) != placeLen {
 			return ErrRecord
 		}
 		l := &raft.Log{Index: binary.BigEndian.Uint64(place), Term: binary.BigEndian.Uint64(place[8:]), Type: raft.LogCommand, Data: data}
