@@ -120,7 +120,7 @@ func (d *disks) raise(to uint8) error {
 	if err := d.state.SeparateValues(); err != nil {
 		return diskFailure(err)
 	}
-	return nil
+	return d.log.UseSegments()
 }
 
 // checkComplete returns an error if a node that was in a cluster has lost its logs. Such a

@@ -133,7 +133,11 @@ func (n *Node) diskMetrics(s scrape) {
 	s.counter("raftlog_cache_misses_total", float64(m.CacheMisses), "Records read from disk.")
 	for name, pm := range map[string]*pebble.Metrics{raftlogDir: m.Pebble, stateDir: n.disks.state.Metrics()} {
 		s := s.with("database", name)
-		s.gauge("pebble_disk_bytes", float64(pm.DiskSpaceUsage()), "Bytes of a database on disk.")
+		bytes := float64(pm.DiskSpaceUsage())
+		if name == raftlogDir {
+			bytes += float64(m.SegmentBytes)
+		}
+		s.gauge("pebble_disk_bytes", bytes, "Bytes of a database on disk.")
 		s.gauge("pebble_compaction_debt_bytes", float64(pm.Compact.EstimatedDebt), "Bytes a database has yet to compact.")
 		s.gauge("pebble_l0_sublevels", float64(pm.Levels[0].Sublevels), "Sublevels of level 0; high values hold writes up.")
 		s.gauge("pebble_memtable_bytes", float64(pm.MemTable.Size), "Bytes in memtables.")

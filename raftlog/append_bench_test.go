@@ -54,7 +54,7 @@ func BenchmarkAppendShards(b *testing.B) {
 	for _, shards := range []int{1, 3, 6, 16} {
 		b.Run(fmt.Sprintf("shards=%d", shards), func(b *testing.B) {
 			fs := syncFS{vfs.NewMem(), 300 * time.Microsecond, new(atomic.Int64)}
-			db, err := Open("log", Options{FS: fs, CacheBytes: 32 << 20})
+			db, err := Open("log", Options{FS: fs, CacheBytes: 32 << 20, Segments: true})
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -35,15 +35,18 @@ func (p *Part) End() (term, index uint64) {
 	return term, index
 }
 
-// Verify reads every block of every table and compares it with its checksum, including
-// the blocks of truncated records, which Check does not read. It returns the first
-// damage.
+// Verify reads every block of every table and every frame of every segment, and compares it
+// with its checksum, including those of truncated records, which Check does not read. It
+// returns the first damage.
 func (db *DB) Verify() error {
 	if err := db.enter(); err != nil {
 		return err
 	}
 	defer db.leave()
-	return db.pebble.VerifyTables()
+	if err := db.pebble.VerifyTables(); err != nil {
+		return err
+	}
+	return db.segments.Verify()
 }
 
 // Check reads all keys and values and describes each shard, in ascending order. It calls
@@ -59,28 +62,19 @@ func (db *DB) Check(problem func(shard uint32, text string), progress func(keys 
 		return nil, err
 	}
 	defer db.leave()
-	it, err := db.pebble.NewIter(nil)
-	if err != nil {
-		return nil, err
-	}
-	defer it.Close()
 	var parts []Part
 	keys := 0
-	for ok := it.First(); ok; ok = it.Next() {
+	err := db.walk(func(key, v []byte) bool {
 		if keys++; progress != nil && keys%checkEvery == 0 {
 			progress(keys)
 		}
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return parts, err
+		if string(key) == string(formatKey) {
+			return true // Open has checked it
 		}
-		if string(it.Key()) == string(formatKey) {
-			continue // Open has checked it
-		}
-		shard, kind, rest, ok := splitKey(it.Key())
+		shard, kind, rest, ok := splitKey(key)
 		if !ok {
-			problem(0, fmt.Sprintf("a key of an unknown kind: %x", it.Key()))
-			continue
+			problem(0, fmt.Sprintf("a key of an unknown kind: %x", key))
+			return true
 		}
 		if n := len(parts); n == 0 || parts[n-1].Shard != shard {
 			parts = append(parts, Part{Shard: shard})
@@ -88,8 +82,9 @@ func (db *DB) Check(problem func(shard uint32, text string), progress func(keys 
 		if err := parts[len(parts)-1].add(kind, rest, v); err != nil {
 			problem(shard, err.Error())
 		}
-	}
-	return parts, it.Error()
+		return true
+	})
+	return parts, err
 }
 
 // checkEvery is the number of keys between two calls of Check's progress.

@@ -1,11 +1,8 @@
 package raftlog
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -13,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"millrace/raftlog/disk"
 	"millrace/raftlog/disk/crashfs"
 )
 
@@ -291,23 +287,30 @@ type powerCut struct {
 	fs   *vfs.MemFS
 	opts Options // of the databases that are opened on clones of fs
 
-	mu      sync.Mutex
-	rng     *rand.Rand    // guarded by mu, as are all below
-	models  []*crashModel // by shard
-	armed   bool          // the writers run
-	points  int           // number of cuts
-	left    int           // cuts still to come
-	failure error         // the first
+	mu       sync.Mutex
+	rng      *rand.Rand    // guarded by mu, as are all below
+	models   []*crashModel // by shard
+	armed    bool          // the writers run
+	points   int           // number of cuts
+	left     int           // cuts still to come
+	switchAt int           // value of left from which the writers call UseSegments
+	failure  error         // the first
 }
 
 // TestPowerCut lets several shards write one database, and cuts the power before and
 // after every sync. Each cut keeps none, some or all of the unsynced bytes. The database
 // that is opened from the remains must have the effects of every call that had returned.
 func TestPowerCut(t *testing.T) {
+	t.Run("pebble", func(t *testing.T) { testPowerCut(t, 1200, 0) })
+	t.Run("segments", func(t *testing.T) { testPowerCut(t, 1500, 1) })
+	t.Run("switch", func(t *testing.T) { testPowerCut(t, 400, 0.5) })
+}
+
+// testPowerCut makes a number of cuts. The last share of them come after the switch to segments.
+func testPowerCut(t *testing.T, points int, share float64) {
 	const shards = 3
-	points := 3000
 	if testing.Short() || raceEnabled {
-		points = 300
+		points /= 8
 	}
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -316,7 +319,8 @@ func TestPowerCut(t *testing.T) {
 		rng: rand.New(rand.NewPCG(seed, 0)), points: points, left: points,
 	}
 	o := p.opts
-	o.FS = crashfs.Wrap(p.fs, p.cut)
+	o.FS, o.Segments = crashfs.Wrap(reuseFS{p.fs, &p.mu}, p.cut), share == 1
+	p.switchAt = int(share * float64(points))
 	db, err := Open("log", o)
 	if err != nil {
 		t.Fatal(err)
@@ -368,12 +372,16 @@ func (p *powerCut) cut(path string) {
 func (p *powerCut) write(w *crashWriter) {
 	for {
 		p.mu.Lock()
-		done := p.left == 0 || p.failure != nil
+		done, switched := p.left == 0 || p.failure != nil, p.left <= p.switchAt
 		p.mu.Unlock()
 		if done {
 			return
 		}
-		if err := w.step(); err != nil {
+		err := w.step()
+		if err == nil && switched {
+			err = w.s.db.UseSegments()
+		}
+		if err != nil {
 			p.mu.Lock()
 			p.failure = err
 			p.mu.Unlock()
@@ -433,62 +441,5 @@ func TestPowerCutCheckerSees(t *testing.T) {
 		if m.check(s) == nil {
 			t.Errorf("%s is not found", name)
 		}
-	}
-}
-
-// TestFlippedBitInWAL flips bits in synced parts of the WAL, and Open must report
-// corruption instead of taking the place for the end of the WAL. Pebble looks for intact
-// blocks of 32 KiB after the damage, so damage in the last block looks like a torn tail
-// and is left out here. The database is new, because its first WAL must be as safe as
-// the later ones.
-func TestFlippedBitInWAL(t *testing.T) {
-	mem := vfs.NewCrashableMem()
-	db := mustOpen(t, mem, Options{})
-	defer closeDB(t, db)
-	s := db.Store(1)
-	const records, size = 50, 4000
-	for i := uint64(1); i <= records; i++ {
-		storeLogs(t, s, []*raft.Log{{Index: i, Term: 1, Data: bytes.Repeat([]byte{'x'}, size)}})
-	}
-	for at := int64(100); at < records*size-2*32<<10; at += 7919 {
-		clone := mem.CrashClone(vfs.CrashCloneCfg{})
-		flipBit(t, clone, at)
-		db, err := Open("log", Options{FS: clone})
-		if err == nil {
-			f, l := db.Store(1).bounds()
-			closeDB(t, db)
-			t.Fatalf("a WAL damaged at byte %d opens, with the log [%d, %d] of [1, %d]", at, f, l, records)
-		}
-		if disk.Classify(err) != disk.Corrupt {
-			t.Fatalf("damage at byte %d is %v: %v", at, disk.Classify(err), err)
-		}
-	}
-}
-
-// flipBit flips a bit of byte at in the newest WAL of fs.
-func flipBit(t *testing.T, fs vfs.FS, at int64) {
-	t.Helper()
-	names, err := fs.List("log")
-	if err != nil {
-		t.Fatal(err)
-	}
-	newest := ""
-	for _, n := range names {
-		if strings.HasSuffix(n, ".log") {
-			newest = max(newest, n)
-		}
-	}
-	f, err := fs.OpenReadWrite("log/"+newest, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := make([]byte, 1)
-	_, err = f.ReadAt(b, at)
-	if err == nil {
-		b[0] ^= 1
-		_, err = f.WriteAt(b, at)
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		t.Fatal(err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -16,10 +17,14 @@ import (
 	"millrace/internal/latency"
 	"millrace/internal/mutant"
 	"millrace/raftlog/disk"
+	"millrace/raftlog/internal/seglog"
 )
 
-// formatVersion is the version of the key space and of all values in it.
-const formatVersion = 1
+// The versions of the key space and of all values in it.
+const (
+	formatPebble  = 1 // all records are in Pebble
+	formatVersion = 2 // records may be in segments
+)
 
 // DefaultCacheBytes bounds the record cache when Options.CacheBytes is zero.
 const DefaultCacheBytes = 64 << 20
@@ -58,6 +63,8 @@ type Options struct {
 	// RenderCommand describes the data of a command for Dump; nil quotes the first
 	// 64 bytes.
 	RenderCommand func(data []byte) string
+	// Segments makes Open call UseSegments. A segment has about MemTableBytes, at most 64 MiB.
+	Segments bool
 }
 
 // DB is the database with the Raft logs of a node. Its methods may be called from any
@@ -68,6 +75,11 @@ type DB struct {
 	cache  *cache
 	syncs  syncs
 	stats  stats
+
+	readOnly  bool
+	segments  *seglog.Log // empty unless segmented
+	segmented atomic.Bool // new records go to the segments; it changes only while life is locked
+	slow      io.Closer   // stops the reports of slow operations on segments; nil without them
 
 	batchBytes int // see maxBatchBytes
 
@@ -88,7 +100,7 @@ type stats struct {
 }
 
 // Metrics holds counters, which start at zero with Open and only rise, and the gauges
-// Stores, SyncPending and CacheBytes.
+// Stores, SyncPending, CacheBytes and SegmentBytes.
 type Metrics struct {
 	Pebble      *pebble.Metrics    // nil after Close
 	Stores      int                // shards in use
@@ -100,6 +112,8 @@ type Metrics struct {
 	CacheBytes  int64              // size of the record cache
 	CacheHits   uint64
 	CacheMisses uint64
+	// SegmentBytes is the size of the segment files, which Pebble does not count.
+	SegmentBytes int64
 }
 
 // Open opens the database in dir, and creates it if there is none. It returns
@@ -148,12 +162,19 @@ func open(dir string, o Options, readOnly bool) (*DB, error) {
 	db := &DB{
 		pebble:     p,
 		opts:       o,
+		readOnly:   readOnly,
 		cache:      newCache(o.CacheBytes),
 		batchBytes: int(min(maxBatchBytes, o.MemTableBytes/4)),
 		stores:     make(map[uint32]*Store),
 	}
-	if err := db.checkFormat(readOnly); err != nil {
-		return nil, errors.Join(fmt.Errorf("open raftlog database %s: %w", dir, err), p.Close())
+	if err = db.checkFormat(readOnly); err == nil {
+		err = db.openSegments(dir, readOnly)
+	}
+	if err == nil && o.Segments && !readOnly {
+		err = db.UseSegments()
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("open raftlog database %s: %w", dir, err), db.Close())
 	}
 	return db, nil
 }
@@ -168,11 +189,13 @@ func (db *DB) checkFormat(readOnly bool) error {
 		if len(v) != 4 {
 			return fmt.Errorf("%w: format of %d bytes: %w", ErrForeign, len(v), disk.ErrCorrupt)
 		}
-		if got := binary.BigEndian.Uint32(v); got > formatVersion {
+		got := binary.BigEndian.Uint32(v)
+		if got > formatVersion {
 			return fmt.Errorf("%w: format %d, this version writes %d", ErrNewerFormat, got, formatVersion)
-		} else if got < formatVersion {
+		} else if got < formatPebble {
 			return fmt.Errorf("%w: format %d was never released", ErrForeign, got)
 		}
+		db.segmented.Store(got > formatPebble)
 		return nil
 	case !errors.Is(err, pebble.ErrNotFound):
 		return err
@@ -187,7 +210,7 @@ func (db *DB) checkFormat(readOnly bool) error {
 	if readOnly {
 		return nil // its process ended between the creation and the format key
 	}
-	return db.pebble.Set(formatKey, binary.BigEndian.AppendUint32(nil, formatVersion), pebble.Sync)
+	return db.pebble.Set(formatKey, binary.BigEndian.AppendUint32(nil, formatPebble), pebble.Sync)
 }
 
 func (db *DB) empty() (bool, error) {
@@ -235,7 +258,7 @@ func (db *DB) Metrics() Metrics {
 	}
 	if db.enter() == nil {
 		defer db.leave()
-		m.Pebble = db.pebble.Metrics()
+		m.Pebble, m.SegmentBytes = db.pebble.Metrics(), db.segments.DiskBytes()
 	}
 	return m
 }
@@ -250,7 +273,14 @@ func (db *DB) Close() error {
 	}
 	db.closed = true
 	db.soon.Wait()
-	return db.pebble.Close()
+	var err error
+	if db.segments != nil {
+		err = db.segments.Close()
+	}
+	if db.slow != nil {
+		err = errors.Join(err, db.slow.Close())
+	}
+	return errors.Join(err, db.pebble.Close())
 }
 
 func (db *DB) enter() error {
@@ -267,15 +297,19 @@ func (db *DB) leave() { db.life.RUnlock() }
 // commit commits b and measures the time if o asks for a sync. A failure ends the
 // process.
 func (db *DB) commit(b *pebble.Batch, o *pebble.WriteOptions) {
+	commit := db.pebble.Commit
+	if db.segmented.Load() {
+		commit = db.segments.Commit
+	}
 	if !o.Sync {
-		db.pebble.Commit(b, o)
+		commit(b, o)
 		return
 	}
 	if mutant.LogNoSync {
 		o = pebble.NoSync
 	}
 	f := db.syncs.begin(time.Now())
-	db.pebble.Commit(b, o)
+	commit(b, o)
 	db.synced(f)
 }
 

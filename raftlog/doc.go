@@ -1,6 +1,7 @@
 // Package raftlog keeps the Raft logs, votes and snapshot markers of all shards of
-// a node in one Pebble database, so that shards that write at the same moment share
-// an fsync.
+// a node in one directory, so that shards that write at the same moment share
+// an fsync. Votes and markers are in a Pebble database. So are the records, until
+// [DB.UseSegments] sends further ones to append-only files, which write each of them once.
 //
 // A [Store] is one shard's part of it, and serves hashicorp/raft as LogStore and
 // StableStore. StoreLogs, votes, terms and markers are on disk when the call
@@ -16,5 +17,6 @@
 // gaps, Raft deletes its whole log after every snapshot install, including records
 // that it has acknowledged.
 //
-// Keys are drawn in key.go, and no other package builds or parses them.
+// Keys are drawn in key.go, and no other package builds or parses them, but for
+// those of the catalog of the segments.
 package raftlog

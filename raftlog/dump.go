@@ -3,12 +3,13 @@ package raftlog
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 )
 
-// Shards returns the shards that have at least one key, in ascending order.
+// Shards returns the shards that have at least one key or record, in ascending order.
 func (db *DB) Shards() ([]uint32, error) {
 	if err := db.enter(); err != nil {
 		return nil, err
@@ -22,7 +23,7 @@ func (db *DB) Shards() ([]uint32, error) {
 		return nil, err
 	}
 	defer it.Close()
-	var shards []uint32
+	shards := db.segments.Shards()
 	for ok := it.First(); ok; {
 		shard, _, _, valid := splitKey(it.Key())
 		if !valid {
@@ -31,7 +32,8 @@ func (db *DB) Shards() ([]uint32, error) {
 		shards = append(shards, shard)
 		ok = it.SeekGE(shardEnd(shard))
 	}
-	return shards, it.Error()
+	slices.Sort(shards)
+	return slices.Compact(shards), it.Error()
 }
 
 // Dump calls fn for every key, in order of shard and kind, until fn returns false. It
@@ -45,21 +47,7 @@ func (db *DB) Dump(fn func(shard uint32, kind string, text string) bool) error {
 		return err
 	}
 	defer db.leave()
-	it, err := db.pebble.NewIter(nil)
-	if err != nil {
-		return err
-	}
-	defer it.Close()
-	for it.First(); it.Valid(); it.Next() {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return err
-		}
-		if !fn(db.describe(it.Key(), v)) {
-			return nil
-		}
-	}
-	return it.Error()
+	return db.walk(func(key, v []byte) bool { return fn(db.describe(key, v)) })
 }
 
 // describe returns the text for one key and its value.

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"bytes"
 	"errors"
 	"strings"
 	"sync"
@@ -48,7 +49,7 @@ func (f *fatalOnce) wait(t *testing.T) fatalPanic {
 // TestWriteFailureIsFatal checks that no call returns after a failed write or sync of
 // the WAL: the failure goes to Fatal, with its class and cause.
 func TestWriteFailureIsFatal(t *testing.T) {
-	isWAL := func(op errorfs.Op) bool { return strings.HasSuffix(op.Path, ".log") }
+	isWAL := func(op errorfs.Op) bool { return isLog(op.Path) }
 	kinds := map[string]errorfs.OpKind{"write": errorfs.OpFileWrite, "sync": errorfs.OpFileSyncData}
 	calls := map[string]func(*Store) error{
 		"StoreLogs":   func(s *Store) error { return s.StoreLogs(commands(11, 12, 1)) },
@@ -94,6 +95,11 @@ func TestWriteFailureIsFatal(t *testing.T) {
 			}
 		}
 	}
+}
+
+// isLog reports whether path is a WAL or a segment.
+func isLog(path string) bool {
+	return strings.HasSuffix(path, ".log") || strings.HasSuffix(path, ".seg")
 }
 
 type wrappedErrno struct{ errno syscall.Errno }
@@ -262,7 +268,7 @@ func TestSyncPending(t *testing.T) {
 	entered, release := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if hang.Load() && op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".log") {
+		if hang.Load() && op.Kind == errorfs.OpFileSyncData && isLog(op.Path) {
 			once.Do(func() { close(entered) })
 			<-release
 		}
@@ -298,5 +304,62 @@ func TestSyncPending(t *testing.T) {
 	m := db.Metrics()
 	if m.Syncs.Count() != 3 || m.Syncs.Sum() < before || heard.Load() == 0 {
 		t.Errorf("%d syncs took %v", m.Syncs.Count(), m.Syncs.Sum())
+	}
+}
+
+// TestFlippedBitInWAL flips bits in synced parts of the WAL, and Open must report
+// corruption instead of taking the place for the end of the WAL. Pebble looks for intact
+// blocks of 32 KiB after the damage, so damage in the last block looks like a torn tail
+// and is left out here. The database is new, because its first WAL must be as safe as
+// the later ones.
+func TestFlippedBitInWAL(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	db := mustOpen(t, mem, Options{})
+	defer closeDB(t, db)
+	s := db.Store(1)
+	const records, size = 50, 4000
+	for i := uint64(1); i <= records; i++ {
+		storeLogs(t, s, []*raft.Log{{Index: i, Term: 1, Data: bytes.Repeat([]byte{'x'}, size)}})
+	}
+	for at := int64(100); at < records*size-2*32<<10; at += 7919 {
+		clone := mem.CrashClone(vfs.CrashCloneCfg{})
+		flipBit(t, clone, at)
+		db, err := Open("log", Options{FS: clone})
+		if err == nil {
+			f, l := db.Store(1).bounds()
+			closeDB(t, db)
+			t.Fatalf("a WAL damaged at byte %d opens, with the log [%d, %d] of [1, %d]", at, f, l, records)
+		}
+		if disk.Classify(err) != disk.Corrupt {
+			t.Fatalf("damage at byte %d is %v: %v", at, disk.Classify(err), err)
+		}
+	}
+}
+
+// flipBit flips a bit of byte at in the newest WAL of fs.
+func flipBit(t *testing.T, fs vfs.FS, at int64) {
+	t.Helper()
+	names, err := fs.List("log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	newest := ""
+	for _, n := range names {
+		if strings.HasSuffix(n, ".log") {
+			newest = max(newest, n)
+		}
+	}
+	f, err := fs.OpenReadWrite("log/"+newest, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := make([]byte, 1)
+	_, err = f.ReadAt(b, at)
+	if err == nil {
+		b[0] ^= 1
+		_, err = f.WriteAt(b, at)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 // mustOpen opens the database "log" in fs, with a small memtable unless o says otherwise.
 func mustOpen(t testing.TB, fs vfs.FS, o Options) *DB {
 	t.Helper()
-	o.FS = fs
+	o.FS, o.Segments = fs, o.Segments || withSegments(t)
 	if o.MemTableBytes == 0 {
 		o.MemTableBytes = 1 << 20
 	}

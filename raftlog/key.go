@@ -24,6 +24,9 @@ import (
 //	's'   name              a value of Raft's stable store, under Raft's name for it
 //	'v'                     vote: term and candidate in one value (vote.go)
 //
+// Keys that begin with 0x02 are the catalog of the segments (internal/seglog). Records in
+// segments have no key, and the floor does not concern them.
+//
 // format leads the key space, because it is read before anything else is trusted.
 // shard leads kind, so that a shard is one run of keys and one range delete removes it.
 // The vote is one value, so that half a vote is never on disk.

@@ -22,7 +22,7 @@ func (s *Store) load() {
 	if err := s.loadSmall(); err != nil {
 		s.db.fail(s.shard, "load", err)
 	}
-	first, last, err := s.edges(s.floor, math.MaxUint64)
+	first, last, err := s.edges(0, math.MaxUint64)
 	if err != nil {
 		s.db.fail(s.shard, "find the ends of the log", err)
 	}
@@ -86,6 +86,19 @@ func (s *Store) get(kind byte) (v []byte, ok bool, err error) {
 // edges returns the indexes of the first and the last record in [lo, hi], or 0 and 0
 // when there is none.
 func (s *Store) edges(lo, hi uint64) (first, last uint64, err error) {
+	first, last, err = s.edgesInPebble(lo, hi)
+	f, l := s.db.segments.Edges(s.shard, lo, hi)
+	if first == 0 || f != 0 && f < first {
+		first = f
+	}
+	return first, max(last, l), err
+}
+
+// edgesInPebble is edges without the records in segments.
+func (s *Store) edgesInPebble(lo, hi uint64) (first, last uint64, err error) {
+	if lo = max(lo, s.floor); lo > hi {
+		return 0, 0, nil
+	}
 	it, err := s.db.pebble.NewIter(&pebble.IterOptions{
 		LowerBound: recordKey(s.shard, lo),
 		UpperBound: recordKeyAfter(s.shard, hi),

@@ -3,6 +3,7 @@ package raftlog
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
@@ -10,7 +11,8 @@ import (
 )
 
 // TestAgainstModel compares a store with a map of records, while random records are
-// stored and deleted and the database is reopened, with and without a cache.
+// stored and deleted and the database is reopened, with and without a cache. At some
+// point, it may switch to segments.
 func TestAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &logModel{
@@ -18,7 +20,7 @@ func TestAgainstModel(t *testing.T) {
 				FS: vfs.NewMem(), MemTableBytes: 64 << 10,
 				CacheBytes: rapid.SampledFrom([]int64{-1, 2000, 1 << 20}).Draw(t, "cache"),
 			},
-			records: map[uint64]string{},
+			records: map[uint64]string{}, now: time.Now(),
 		}
 		m.open(t)
 		defer func() { _ = m.db.Close() }()
@@ -27,6 +29,8 @@ func TestAgainstModel(t *testing.T) {
 			"delete": m.deleteSome,
 			"reset":  m.reset,
 			"reopen": m.reopen,
+			"switch": m.useSegments,
+			"tidy":   func(*rapid.T) { m.now = m.now.Add(time.Hour); m.db.segments.Tidy(m.now) },
 			"":       m.check,
 		})
 	})
@@ -37,6 +41,7 @@ type logModel struct {
 	opts    Options
 	db      *DB
 	records map[uint64]string // data by index
+	now     time.Time         // of the last tidying
 	serial  int               // number of the newest record, its data
 }
 
@@ -73,6 +78,12 @@ func (m *logModel) reopen(t *rapid.T) {
 	m.open(t)
 }
 
+func (m *logModel) useSegments(t *rapid.T) {
+	if err := m.db.UseSegments(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func (m *logModel) appendSome(t *rapid.T) {
 	_, last := m.edges()
 	from := last + 1
@@ -83,7 +94,7 @@ func (m *logModel) appendSome(t *rapid.T) {
 	var logs []*raft.Log
 	for i := range n {
 		m.serial++
-		l := &raft.Log{Index: from + uint64(i), Data: fmt.Append(nil, m.serial)}
+		l := &raft.Log{Index: from + uint64(i), Data: fmt.Appendf(nil, "%100d", m.serial)}
 		logs = append(logs, l)
 		m.records[l.Index] = string(l.Data)
 	}
@@ -128,6 +139,10 @@ func (m *logModel) check(t *rapid.T) {
 	first, last := m.edges()
 	if f, l := m.store().bounds(); f != first || l != last {
 		t.Fatalf("log is [%d, %d], want [%d, %d]", f, l, first, last)
+	}
+	parts, err := m.db.Check(func(uint32, string) {}, nil)
+	if err != nil || len(m.records) > 0 && (parts[0].Records != uint64(len(m.records)) || parts[0].First != first || parts[0].Last != last) {
+		t.Fatalf("Check finds %+v, %v; want %d records in [%d, %d]", parts, err, len(m.records), first, last)
 	}
 	for i := uint64(0); i <= last+2; i++ {
 		var l raft.Log

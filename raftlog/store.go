@@ -33,7 +33,7 @@ type Store struct {
 	db    *DB
 	shard uint32
 
-	// write is held by calls that change the log, so that the WAL has the changes in their
+	// write is held by calls that change the log, so that the disk has the changes in their
 	// order. A call that waits for its fsync holds it until then.
 	write sync.Mutex
 	floor uint64 // guarded by write; as on disk
@@ -96,15 +96,12 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	}
 	defer s.db.leave()
 	s.db.stats.cacheMisses.Add(1)
-	var buf [recordKeyLen]byte
-	putRecordKey(buf[:], s.shard, index)
-	v, closer, err := s.db.pebble.Get(buf[:])
+	v, err := s.db.segments.Read(s.shard, index)
+	if v == nil && err == nil {
+		v, err = s.readFromPebble(index)
+	}
 	if errors.Is(err, pebble.ErrNotFound) {
 		return raft.ErrLogNotFound
-	}
-	if err == nil {
-		v = copyBytes(v)
-		err = closer.Close()
 	}
 	if err != nil {
 		s.db.fail(s.shard, fmt.Sprintf("read record %d", index), err)
@@ -113,6 +110,18 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 		s.db.fail(s.shard, fmt.Sprintf("read record %d", index), fmt.Errorf("%w: %w", disk.ErrCorrupt, err))
 	}
 	return nil
+}
+
+// readFromPebble returns a copy of a record, or pebble.ErrNotFound.
+func (s *Store) readFromPebble(index uint64) ([]byte, error) {
+	var buf [recordKeyLen]byte
+	putRecordKey(buf[:], s.shard, index)
+	v, closer, err := s.db.pebble.Get(buf[:])
+	if err != nil {
+		return nil, err
+	}
+	v = copyBytes(v)
+	return v, closer.Close()
 }
 
 // StoreLog implements raft.LogStore. It is StoreLogs with one record.
@@ -146,6 +155,24 @@ func (s *Store) store(logs []*raft.Log, synced func()) error {
 	s.write.Lock()
 	defer s.write.Unlock()
 
+	if s.db.segmented.Load() {
+		s.appendToSegments(logs, synced)
+	} else {
+		s.appendToPebble(logs, synced)
+	}
+	first, last := s.bounds()
+	if first == 0 || logs[0].Index < first {
+		first = logs[0].Index
+	}
+	s.db.cache.add(s.shard, logs)
+	s.setBounds(first, max(last, logs[len(logs)-1].Index))
+	s.db.stats.records.Add(uint64(len(logs)))
+	s.db.stats.recordBytes.Add(uint64(bytes))
+	return nil
+}
+
+// appendToPebble writes records as keys. With a nil synced it waits until they are on disk.
+func (s *Store) appendToPebble(logs []*raft.Log, synced func()) {
 	floor := s.floor
 	for rest := logs; len(rest) > 0; {
 		n, size := fill(rest, s.db.batchBytes)
@@ -176,16 +203,6 @@ func (s *Store) store(logs []*raft.Log, synced func()) error {
 		_ = b.Close()
 	}
 	s.floor = floor
-
-	first, last := s.bounds()
-	if first == 0 || logs[0].Index < first {
-		first = logs[0].Index
-	}
-	s.db.cache.add(s.shard, logs)
-	s.setBounds(first, max(last, logs[len(logs)-1].Index))
-	s.db.stats.records.Add(uint64(len(logs)))
-	s.db.stats.recordBytes.Add(uint64(bytes))
-	return nil
 }
 
 // checkRecords returns the bytes that the values of records take, or why the records cannot be

@@ -43,31 +43,55 @@ func (s *Store) DeleteRange(lo, hi uint64) error {
 
 	b := s.db.pebble.NewBatch()
 	defer b.Close()
+	s.deleteFromPebble(b, lo, hi, lo == first)
+	o := pebble.Sync
+	if lo == first && hi < last {
+		o = pebble.NoSync
+	}
+	from := lo
+	if lo == first {
+		from = 0 // so that this deletion stands for the earlier ones
+	}
+	s.commitDeletion(b, from, hi, o)
+	s.setBounds(newFirst, newLast)
+	s.forget(lo, hi, first, last)
+	s.db.stats.truncations.Add(1)
+	return nil
+}
+
+// deleteFromPebble adds the deletion of the keys of the records lo to hi to b, and raises the floor if
+// they are the head of the log.
+func (s *Store) deleteFromPebble(b *pebble.Batch, lo, hi uint64, head bool) {
+	var err error
+	if s.db.segmented.Load() {
+		var some uint64
+		if some, _, err = s.edgesInPebble(lo, hi); some == 0 && err == nil {
+			return
+		}
+	}
 	if hi-lo < pointDeletes {
 		for i := lo; i <= hi; i++ {
 			err = errors.Join(err, b.Delete(recordKey(s.shard, i), nil))
 		}
 	} else {
-		err = b.DeleteRange(recordKey(s.shard, lo), recordKeyAfter(s.shard, hi), nil)
+		err = errors.Join(err, b.DeleteRange(recordKey(s.shard, lo), recordKeyAfter(s.shard, hi), nil))
 	}
 	if err != nil {
 		s.db.fail(s.shard, "build a batch", err)
 	}
-	floor := s.floor
-	if lo == first && hi < math.MaxUint64 {
-		floor = hi + 1
-		s.putFloor(b, floor)
+	if head && hi < math.MaxUint64 {
+		s.floor = hi + 1
+		s.putFloor(b, s.floor)
 	}
-	o := pebble.NoSync
-	if hi == last {
-		o = pebble.Sync
+}
+
+// commitDeletion commits b, and atomically with it deletes the records lo to hi from the segments.
+func (s *Store) commitDeletion(b *pebble.Batch, lo, hi uint64, o *pebble.WriteOptions) {
+	if !s.db.segmented.Load() {
+		s.db.commit(b, o)
+		return
 	}
-	s.db.commit(b, o)
-	s.floor = floor
-	s.setBounds(newFirst, newLast)
-	s.forget(lo, hi, first, last)
-	s.db.stats.truncations.Add(1)
-	return nil
+	s.db.segments.Delete(s.shard, lo, hi, b, func() { s.db.commit(b, o) })
 }
 
 // forget removes the deleted records lo to hi of a log [first, last] from the cache.
@@ -108,7 +132,7 @@ func (s *Store) ResetLog() error {
 	if err != nil {
 		s.db.fail(s.shard, "build a batch", err)
 	}
-	s.db.commit(b, pebble.Sync)
+	s.commitDeletion(b, 0, math.MaxUint64, pebble.Sync)
 	s.floor = 0
 	s.setBounds(0, 0)
 	s.db.cache.dropFrom(s.shard, 0)
@@ -132,7 +156,7 @@ func (s *Store) Remove() error {
 	if err := b.DeleteRange(shardStart(s.shard), shardEnd(s.shard), nil); err != nil {
 		s.db.fail(s.shard, "build a batch", err)
 	}
-	s.db.commit(b, pebble.Sync)
+	s.commitDeletion(b, 0, math.MaxUint64, pebble.Sync)
 	s.floor = 0
 	s.setBounds(0, 0)
 	s.db.cache.dropFrom(s.shard, 0)

@@ -105,7 +105,7 @@ func (c *testCluster) open(id string) (*Shard, error) {
 	}
 	var err error
 	if n.log == nil {
-		n.log, err = raftlog.Open("raftlog", raftlog.Options{FS: n.fs})
+		n.log, err = raftlog.Open("raftlog", raftlog.Options{FS: n.fs, Segments: true})
 		if err != nil {
 			return nil, err
 		}

@@ -97,7 +97,7 @@ type clone struct {
 func openClone(fs vfs.FS) (*clone, error) {
 	cl := new(clone)
 	var err error
-	if cl.log, err = raftlog.Open("raftlog", raftlog.Options{FS: fs}); err != nil {
+	if cl.log, err = raftlog.Open("raftlog", raftlog.Options{FS: fs, Segments: true}); err != nil {
 		return nil, err
 	}
 	if cl.state, err = disk.Open("state", disk.Options{Name: "state", NoWAL: true, FS: fs}); err != nil {

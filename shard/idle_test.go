@@ -34,7 +34,7 @@ func BenchmarkIdle(b *testing.B) {
 	}
 	for _, id := range nodes {
 		fs := vfs.NewMem()
-		log, err := raftlog.Open("raftlog", raftlog.Options{FS: fs})
+		log, err := raftlog.Open("raftlog", raftlog.Options{FS: fs, Segments: true})
 		if err != nil {
 			b.Fatal(err)
 		}

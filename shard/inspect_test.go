@@ -19,7 +19,7 @@ func (c *testCluster) closed(id string) *testNode {
 	c.closeAll()
 	n := c.nodes[id]
 	var err error
-	if n.log, err = raftlog.Open("raftlog", raftlog.Options{FS: n.fs}); err != nil {
+	if n.log, err = raftlog.Open("raftlog", raftlog.Options{FS: n.fs, Segments: true}); err != nil {
 		c.t.Fatal(err)
 	}
 	if n.state, err = disk.Open("state", disk.Options{Name: "state", NoWAL: true, FS: n.fs}); err != nil {

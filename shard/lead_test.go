@@ -39,7 +39,7 @@ type earlyShard struct {
 
 func newEarlyShard(t *testing.T) *earlyShard {
 	fs := vfs.NewMem()
-	log, err := raftlog.Open("raftlog", raftlog.Options{FS: fs})
+	log, err := raftlog.Open("raftlog", raftlog.Options{FS: fs, Segments: true})
 	if err != nil {
 		t.Fatal(err)
 	}

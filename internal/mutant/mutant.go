@@ -80,6 +80,10 @@ const (
 	TrimIgnoresGroups = active == '5'
 	// CommitUnclamped (6): a leader waits for its own disk, but tells its followers that a record is committed before that.
 	CommitUnclamped = active == '6'
+	// TornTailTaken (7): a record at the end of a segment of the Raft log counts although only a part of it reached the disk.
+	TornTailTaken = active == '7'
+	// SegmentDroppedEarly (8): a segment of the Raft log is deleted before the copies of its live records are on disk.
+	SegmentDroppedEarly = active == '8'
 	// MarkerUnflushed (9): the marker of a received snapshot claims its index before the installed state is flushed.
 	MarkerUnflushed = active == '9'
 	// ReadsGoBack (0): after a crash, a replica answers stale reads before it has applied its log again.

@@ -278,8 +278,7 @@ func TestFlippedBit(t *testing.T) {
 	rest := others(c, n)
 	l := startLoad("flip", 6, rest[0].Addr.Client, rest[1].Addr.Client)
 	l.resumed(t)
-	// Write enough that the damage is far from the end of the log. At the end it would look
-	// like a write that was cut short.
+	// Write enough that the damage is in the middle of the log.
 	value := strings.Repeat("x", 1000)
 	cl := client(rest[0].Addr.Client)
 	defer cl.Close()
@@ -289,7 +288,7 @@ func TestFlippedBit(t *testing.T) {
 		}
 	}
 	c.Kill(n)
-	flipBit(t, largest(t, filepath.Join(n.Dir, "raftlog", "*.log")))
+	flipBit(t, largest(t, filepath.Join(n.Dir, "raftlog", "*.seg")))
 	for range 2 {
 		if err := c.Launch(n); err == nil || !strings.Contains(err.Error(), "exit status 12") {
 			t.Fatalf("started on a damaged log: %v", err)

@@ -222,6 +222,14 @@ var damages = []struct {
 		flip(t, filepath.Join(dir, "raftlog", "*.log"))
 		return nil
 	}, 12, []string{"corruption"}, false},
+	{"log's segment damaged", func(t *testing.T, dir string) error {
+		flip(t, filepath.Join(dir, "raftlog", "*.seg"))
+		return nil
+	}, 12, []string{"corruption", ".seg"}, false},
+	{"log's segment gone", func(t *testing.T, dir string) error {
+		paths, _ := filepath.Glob(filepath.Join(dir, "raftlog", "*.seg"))
+		return os.Remove(slices.Max(paths))
+	}, 12, []string{"corruption", ".seg"}, false},
 	{"log's table damaged", func(t *testing.T, dir string) error {
 		flip(t, filepath.Join(dir, "raftlog", "*.sst"))
 		return nil

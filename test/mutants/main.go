@@ -33,7 +33,7 @@ type catcher struct {
 
 var catchers = []catcher{
 	{"a", "writes answered before a majority has them", "shard", "^TestPartition$", time.Minute},
-	{"b", "the Raft log is not synced", "raftlog", "^TestPowerCut$", time.Minute},
+	{"b", "the Raft log is not synced", "raftlog", "^TestPowerCut$/^segments$", time.Minute},
 	{"c", "reads behind VerifyLeader", "shard", "^TestReadsCountVotersOnly$", time.Minute},
 	{"d", "heartbeats beside Raft's main loop", "node/peer", "^TestHeartbeatsGoThroughConsumer$", time.Minute},
 	{"e", "pending entries missing in snapshots", "shard", "^TestGroupsOnAllReplicas$", time.Minute},
@@ -64,6 +64,8 @@ var catchers = []catcher{
 	{"4", "a restore goes beyond its moment", "test/chaos", "^TestReplay$", 2 * time.Minute},
 	{"5", "a policy trims entries that are not acknowledged", "test/chaos/replay", "^TestModel$", time.Minute},
 	{"6", "followers hear of a commit that the leader's disk lacks", "shard", "^TestLeaderWaitsForItsDisk$", time.Minute},
+	{"7", "a torn tail of the Raft log is taken for data", "raftlog/internal/seglog", "^TestPowerCut$", time.Minute},
+	{"8", "a segment of the Raft log is deleted too early", "raftlog/internal/seglog", "^TestPowerCut$", time.Minute},
 	{"9", "the marker of a received snapshot is beyond the flushed index", "shard", "^TestCrashInstall$", time.Minute},
 	{"0", "stale reads go back in time after a crash", "shard", "^TestStaleReadsAfterCrash$", time.Minute},
 }

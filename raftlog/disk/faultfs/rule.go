@@ -165,7 +165,7 @@ func (r *Rule) matches(op, path string) bool {
 func kindOf(path string) string {
 	base := path[strings.LastIndexByte(path, '/')+1:]
 	switch {
-	case strings.HasSuffix(base, ".log"):
+	case strings.HasSuffix(base, ".log"), strings.HasSuffix(base, ".seg"):
 		return "log"
 	case strings.HasSuffix(base, ".sst"), strings.HasSuffix(base, ".blob"): // a blob file holds values of tables
 		return "sst"

@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
@@ -29,6 +30,7 @@ type rot struct {
 }
 
 var rots = []rot{
+	{name: "raft segment", glob: "raftlog/*.seg", live: liveSegment, read: true},
 	{name: "raft WAL", glob: "raftlog/*.log", live: liveWAL, read: true},
 	{name: "raft table", glob: "raftlog/*.sst", live: wholeFile, cut: true},
 	{name: "raft MANIFEST", glob: "raftlog/MANIFEST-*", live: liveManifest, read: true},
@@ -174,6 +176,27 @@ func liveManifest(path string) (int64, error) {
 	}
 	size, err := wholeFile(path)
 	return size / 2, err
+}
+
+// liveSegment returns half of the synced bytes of the newest segment of the Raft log, and 0 for older
+// ones, which no start reads. A segment begins with a receipt, and each sync ends with one; both have the segment's salt
+// (raftlog/internal/seglog/frame.go).
+func liveSegment(path string) (int64, error) {
+	const saltAt, serialAt, receiptLen = 20, 28, 36
+	number := func(path string) uint64 {
+		n, _ := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path), ".seg"), 10, 64)
+		return n
+	}
+	all, err := filepath.Glob(filepath.Join(filepath.Dir(path), "*.seg"))
+	if err != nil || slices.ContainsFunc(all, func(other string) bool { return number(other) > number(path) }) {
+		return 0, err
+	}
+	b, err := os.ReadFile(path)
+	// A recycled file that was not written yet has a serial below its number.
+	if err != nil || len(b) < receiptLen || binary.BigEndian.Uint64(b[serialAt:]) < number(path) {
+		return 0, err
+	}
+	return int64(bytes.LastIndex(b, b[saltAt:serialAt])-saltAt) / 2, nil
 }
 
 // A WAL of Pebble consists of blocks, and each block of chunks with this header. Pebble

@@ -3,6 +3,7 @@ package fault
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -12,6 +13,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"millrace/raftlog"
 )
 
 // TestWALUsed checks, with a log that Pebble wrote, that walUsed stops at the chunks of an
@@ -57,6 +61,29 @@ func TestWALUsed(t *testing.T) {
 	}
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// TestLiveSegment checks liveSegment with segments that package raftlog wrote, one at each start.
+func TestLiveSegment(t *testing.T) {
+	dir := t.TempDir()
+	for i := range uint64(2) {
+		db, err := raftlog.Open(dir, raftlog.Options{Segments: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(db.Store(1).StoreLog(&raft.Log{Index: i + 1, Data: make([]byte, 10_000)}), db.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	paths, err := filepath.Glob(filepath.Join(dir, "*.seg"))
+	if err != nil || len(paths) != 2 {
+		t.Fatal(paths, err)
+	}
+	for i, path := range paths {
+		if live, err := liveSegment(path); err != nil || live/100 != int64(50*i) {
+			t.Errorf("%s: %d bytes are live: %v", path, live, err)
+		}
 	}
 }
 

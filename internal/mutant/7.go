@@ -1,0 +1,5 @@
+//go:build mutant_7
+
+package mutant
+
+const active = '7'

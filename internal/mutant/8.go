@@ -1,0 +1,5 @@
+//go:build mutant_8
+
+package mutant
+
+const active = '8'
