@@ -113,6 +113,10 @@ func (a *addArgs) parseID(word []byte) (ok bool) {
 func parseAdd(argv [][]byte) (a addArgs, refusal *resp.Value) {
 	i := 2
 	for ; i < len(argv); i++ {
+		if len(argv[i]) == 1 && argv[i][0] == '*' { // as in most XADDs; no option need be tried
+			a.auto = true
+			break
+		}
 		if command.IsWord(argv[i], "NOMKSTREAM") {
 			a.noMkStream = true
 			continue
