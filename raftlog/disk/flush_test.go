@@ -45,8 +45,8 @@ func TestFlusherBounds(t *testing.T) {
 		"no write":              {func(*Flusher) {}, nil},
 		"a write":               {func(f *Flusher) { f.Worked(1) }, []time.Duration{maxFlushPause}},
 		"much work":             {func(f *Flusher) { f.Worked(half); f.Worked(half) }, []time.Duration{0}},
-		"Pebble flushes":        {func(f *Flusher) { f.Worked(half); time.Sleep(5); f.began(); f.Worked(half) }, []time.Duration{5 + maxFlushPause}},
-		"Within is not delayed": {func(f *Flusher) { f.Worked(1); f.Within(9); time.Sleep(5); f.began(); f.Within(9) }, []time.Duration{9}},
+		"Pebble flushes":        {func(f *Flusher) { f.Worked(half); time.Sleep(5 * time.Nanosecond); f.began(); f.Worked(half) }, []time.Duration{5 + maxFlushPause}},
+		"Within is not delayed": {func(f *Flusher) { f.Worked(1); f.Within(9); time.Sleep(5 * time.Nanosecond); f.began(); f.Within(9) }, []time.Duration{9}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var got []time.Duration
