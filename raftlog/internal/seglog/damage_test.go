@@ -38,13 +38,13 @@ func smallSegment(t testing.TB) ([]byte, uint64) {
 // receipt, whose loss takes no record away.
 func TestEveryFlippedBit(t *testing.T) {
 	b, salt := smallSegment(t)
-	want, _, err := scan(b, salt)
+	want, err := scan(b, salt)
 	check(t, err)
 	for bit := range 8 * len(b) {
 		b[bit/8] ^= 1 << (bit % 8)
-		got, _, err := scan(b, salt)
-		if bit/8 < len(b)-receiptLen && !errors.Is(err, disk.ErrCorrupt) || bit/8 >= len(b)-receiptLen && !bytes.Equal(got.bytes, want.bytes) {
-			t.Fatalf("a bit in byte %d of %d: records end at %d, %v", bit/8, len(b), got.end, err)
+		got, err := scan(b, salt)
+		if bit/8 < len(b)-receiptLen && !errors.Is(err, disk.ErrCorrupt) || bit/8 >= len(b)-receiptLen && !bytes.Equal(got.records.bytes, want.records.bytes) {
+			t.Fatalf("a bit in byte %d of %d: records end at %d, %v", bit/8, len(b), got.records.end, err)
 		}
 		b[bit/8] ^= 1 << (bit % 8)
 	}
@@ -126,7 +126,8 @@ func FuzzScan(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte, salt uint64) {
 		firstSerial(b)
 		_, _ = readListing(b, 1, func(uint32, place) {})
-		records, _, err := scan(b, salt)
+		found, err := scan(b, salt)
+		records := found.records
 		if err != nil && !errors.Is(err, disk.ErrCorrupt) {
 			t.Fatal(err)
 		}

@@ -193,22 +193,34 @@ func (f *files) size(number uint64) (int64, error) {
 }
 
 // scan reads a whole segment, and returns what the function scan finds in it.
-func (f *files) scan(s *segment) (records listing, serial uint64, err error) {
+func (f *files) scan(s *segment) (c contents, err error) {
 	size, err := f.size(s.number)
 	if err != nil {
-		return listing{}, 0, err
+		return contents{}, err
 	}
 	b := make([]byte, size)
 	if err = f.read(s.number, b, 0); err == nil {
-		records, serial, err = scan(b, s.salt)
+		c, err = scan(b, s.salt)
 	}
-	if err == nil && records.end < s.end {
-		err = fmt.Errorf("%w: its records end at byte %d instead of %d", disk.ErrCorrupt, records.end, s.end)
+	if err == nil && c.records.end < s.end {
+		err = fmt.Errorf("%w: its records end at byte %d instead of %d", disk.ErrCorrupt, c.records.end, s.end)
 	}
 	if err != nil {
-		return listing{}, 0, segmentError(s.number, err)
+		return contents{}, segmentError(s.number, err)
 	}
-	return records, serial, nil
+	return c, nil
+}
+
+// rewrite writes b at offset into a file, and syncs it.
+func (f *files) rewrite(number uint64, b []byte, offset int) error {
+	file, err := f.fs.OpenReadWrite(f.path(number), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	if _, err := file.WriteAt(b, int64(offset)); err != nil {
+		return errors.Join(err, file.Close())
+	}
+	return syncAndClose(file, nil)
 }
 
 // segmentError names the segment in err. A segment that is missing or too short is corruption.

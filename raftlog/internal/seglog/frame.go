@@ -101,9 +101,17 @@ func firstSerial(b []byte) uint64 {
 	return 0
 }
 
-// scan returns the records in the bytes of a segment, and the serial of its last receipt. The error
-// is disk.ErrCorrupt.
-func scan(b []byte, salt uint64) (records listing, serial uint64, err error) {
+// contents is what a segment holds.
+type contents struct {
+	records listing
+	serial  uint64 // of the last receipt
+	// tail is the last receipt and the frames behind it, which begin at tailAt. No sync is known to cover them.
+	tail   []byte
+	tailAt int
+}
+
+// scan returns the contents of the bytes of a segment. The error is disk.ErrCorrupt.
+func scan(b []byte, salt uint64) (c contents, err error) {
 	at := 0
 	for {
 		f, ok := getFrame(b[at:], salt, uint32(at))
@@ -111,16 +119,17 @@ func scan(b []byte, salt uint64) (records listing, serial uint64, err error) {
 			break
 		}
 		if f.index == 0 {
-			serial = f.serial()
+			c.serial, c.tailAt = f.serial(), at
 		} else {
-			records.add(f.shard, place{index: f.index, offset: uint32(at), size: uint32(f.size())})
+			c.records.add(f.shard, place{index: f.index, offset: uint32(at), size: uint32(f.size())})
 		}
 		at += f.size()
 	}
 	if to, ok := findReceipt(b, at+1, salt); ok {
-		return listing{}, 0, fmt.Errorf("%w: the frame at byte %d is damaged, although %d bytes were synced", disk.ErrCorrupt, at, to)
+		return contents{}, fmt.Errorf("%w: the frame at byte %d is damaged, although %d bytes were synced", disk.ErrCorrupt, at, to)
 	}
-	return records, serial, nil
+	c.tail = b[c.tailAt:at]
+	return c, nil
 }
 
 // findReceipt returns the offset of the first receipt at from or later.

@@ -186,7 +186,7 @@ func (l *Log) Verify() error {
 	defer l.appending.Unlock()
 	l.Sync()
 	for _, s := range l.files.list() {
-		if _, _, err := l.files.scan(s); err != nil {
+		if _, err := l.files.scan(s); err != nil {
 			return err
 		}
 	}

@@ -57,8 +57,8 @@ type recovery struct {
 
 	places   map[uint32][]place // of the records that no cut covers, in the order of their writing
 	newest   *segment
-	unsealed *listing // the records of the newest segment, if a crash has left it unsealed
-	unlisted []uint64 // spares, and files whose creation or removal a crash has interrupted
+	unsealed *contents // of the newest segment, if a crash has left it unsealed
+	unlisted []uint64  // spares, and files whose creation or removal a crash has interrupted
 }
 
 // read reads and checks, and changes no file.
@@ -67,15 +67,15 @@ func (r *recovery) read() error {
 		return err
 	}
 	if r.newest != nil {
-		records, serial, err := r.files.scan(r.newest)
+		found, err := r.files.scan(r.newest)
 		if err == nil {
-			err = r.checkSerial(r.newest.number, serial)
+			err = r.checkSerial(r.newest.number, found.serial)
 		}
 		if err == nil && !r.newest.sealed {
-			r.unsealed = &records
+			r.unsealed = &found
 			s := r.newest
 			r.newest = nil
-			err = r.addSegment(s.number, s.salt, true, records.bytes)
+			err = r.addSegment(s.number, s.salt, true, found.records.bytes)
 		}
 		if err != nil {
 			return err
@@ -140,7 +140,7 @@ func (r *recovery) findUnlisted() error {
 	return nil
 }
 
-// repair removes the unlisted files and seals the newest segment. No segment is written again after
+// repair removes the unlisted files and seals the newest segment. No segment grows after
 // a start, because frames of a torn write may lie behind its end.
 func (r *recovery) repair() error {
 	for _, number := range r.unlisted {
@@ -151,13 +151,14 @@ func (r *recovery) repair() error {
 	if r.unsealed == nil {
 		return nil
 	}
-	// If only the process has crashed, records that were read may not be on disk yet.
-	if err := syncAndClose(r.files.fs.Open(r.files.path(r.newest.number))); err != nil {
+	// If only the process has ended, the tail may have come from the page cache. A sync alone would not do:
+	// after a failed sync, Linux keeps the pages that it could not write, but takes them for clean.
+	if err := r.files.rewrite(r.newest.number, r.unsealed.tail, r.unsealed.tailAt); err != nil {
 		return segmentError(r.newest.number, err)
 	}
 	b := r.catalog.db.NewBatch()
 	defer b.Close()
-	r.catalog.must(b.Set(segmentKey(r.newest.number), segmentValue(r.newest.salt, true, *r.unsealed), nil))
+	r.catalog.must(b.Set(segmentKey(r.newest.number), segmentValue(r.newest.salt, true, r.unsealed.records), nil))
 	r.catalog.commit(b)
 	return nil
 }

@@ -3,6 +3,7 @@ package seglog
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -94,8 +95,8 @@ func (l *Log) tidyLocked(now time.Time) error {
 		if err != nil {
 			return err
 		}
-		sparse, live := pickSparse(used, l.segmentBytes, now)
-		if len(sparse) == 0 || !l.hasRoom(live) || l.tidier.stopping() {
+		sparse := pickSparse(used, l.segmentBytes, l.roomForCopies(), now)
+		if len(sparse) == 0 || l.tidier.stopping() {
 			return l.files.removeSpares(func(s spare) bool { return now.Sub(s.since) >= settleTime })
 		}
 		for _, shard := range l.index.shardList() {
@@ -154,20 +155,20 @@ func (l *Log) drop(segments []*segment, now time.Time) error {
 	return nil
 }
 
-// pickSparse returns segments whose records should be copied forward, and the bytes of these records: about
-// one segment's worth at most. Only a segment that is less than half live qualifies. It is picked once nothing in it was
+// pickSparse returns segments whose records should be copied forward: about one segment's worth
+// at most, and no more than room bytes. Only a segment that is less than half live qualifies. It is picked once nothing in it was
 // deleted for settleTime, or at once, the sparsest first, while dead bytes exceed both the live ones and the slack.
 // So shards that are written at similar rates truncate their records before any is copied.
-func pickSparse(used []usage, segmentBytes int64, now time.Time) (picked map[uint64]*segment, bytes int64) {
-	var live, dead int64
+func pickSparse(used []usage, segmentBytes, room int64, now time.Time) map[uint64]*segment {
+	var live, dead, bytes int64
 	for _, u := range used {
 		live, dead = live+u.live, dead+u.size-u.live
 	}
 	share := func(u usage) float64 { return float64(u.live) / float64(u.size) }
 	slices.SortFunc(used, func(a, b usage) int { return cmp.Compare(share(a), share(b)) })
-	picked = make(map[uint64]*segment)
+	picked := make(map[uint64]*segment)
 	for _, u := range used {
-		if 2*u.live >= u.size || bytes >= segmentBytes {
+		if 2*u.live >= u.size || bytes >= segmentBytes || bytes+u.live > room {
 			break
 		}
 		if now.Sub(u.since) >= settleTime || dead > max(live, slackSegments*segmentBytes) {
@@ -175,13 +176,16 @@ func pickSparse(used []usage, segmentBytes int64, now time.Time) (picked map[uin
 			bytes, dead = bytes+u.live, dead-(u.size-u.live)
 		}
 	}
-	return picked, bytes
+	return picked
 }
 
-// hasRoom reports whether copies of so many bytes leave room on the disk. A full disk would end the process.
-func (l *Log) hasRoom(bytes int64) bool {
+// roomForCopies returns how many bytes can be copied without filling the disk, which would end the process.
+func (l *Log) roomForCopies() int64 {
 	u, err := l.files.fs.GetDiskUsage(l.files.dir)
-	return err != nil || u.AvailBytes >= uint64(2*(bytes+fillBytes))
+	if err != nil {
+		return math.MaxInt64
+	}
+	return int64(u.AvailBytes/2) - fillBytes
 }
 
 // copyForward appends the records at places again, unless they are deleted or replaced meanwhile.

@@ -55,6 +55,26 @@ func TestSpaceIsBounded(t *testing.T) {
 	check(t, l.close())
 }
 
+// TestNearlyFullDisk leaves room for the live records of one sparse segment, but not for those of all.
+func TestNearlyFullDisk(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs)
+	for i := uint64(1); i <= 400; i++ {
+		if l.add(0, i, record(0, i, 0, 1000)); i%16 == 0 {
+			l.add(1, i/16, record(1, i/16, 0, 1000))
+		}
+	}
+	l.delete(0, 0, math.MaxUint64, pebble.Sync)
+	fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 2 * (fillBytes + 2500)})
+	for range 3 {
+		l.tidyAfter(settleTime)
+	}
+	if n := l.DiskBytes(); n > 5*testSegmentBytes {
+		t.Errorf("%d bytes for 25 records of 1,000", n)
+	}
+	check(t, l.close())
+}
+
 // TestDenseSegmentsStay checks that the large log of an idle shard is not copied, and keeps no younger segment.
 func TestDenseSegmentsStay(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem())
