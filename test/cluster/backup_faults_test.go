@@ -220,10 +220,10 @@ func TestBackupOnFullDisk(t *testing.T) {
 		}
 	}
 
-	// 4 KiB are full before the databases are open, 1 MiB in a WAL, and 6 MiB in a flush.
-	sizes := []int{4, 1 << 10, 6 << 10}
+	// 4 KiB are full before the databases are open, 1 MiB in the first shard, and 3 MiB in the last.
+	sizes := []int{4, 1 << 10, 3 << 10}
 	if *backupFaults {
-		sizes = append(sizes, 8, 12, 16, 24, 32, 64, 128, 256, 512, 2<<10, 3<<10, 4<<10, 5<<10, 7<<10)
+		sizes = append(sizes, 8, 12, 16, 24, 32, 64, 128, 256, 512, 2<<10, 3584)
 	}
 	for _, kiB := range sizes {
 		disk, resize := smallDisk(t)
