@@ -13,8 +13,7 @@ type Kind uint8
 
 const (
 	// Read runs read-only commands on one view, after a read index: a single command, all
-	// commands of an EXEC that changes nothing, or commands that a client has sent together. It
-	// also runs commands with the flag Idle, as long as they change nothing.
+	// commands of an EXEC that changes nothing, or commands that a client has sent together.
 	Read Kind = iota + 1
 	// ReadStale is Read on the replica's state as it is, leader or not.
 	ReadStale

@@ -32,8 +32,9 @@ const (
 	// Large commands write, and may answer more than one step is allowed to; see
 	// stream/budget.go.
 	Large
-	// Idle commands write, but have changed nothing if they answer zero. A shard can run
-	// them on trial; see stream/trial.go.
+	// Idle commands write, but have changed nothing if they answer zero. The router of release
+	// 438e5a5 may send them among reads. The shard leaves them out, and that router then sends
+	// them as writes.
 	Idle
 )
 

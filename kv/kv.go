@@ -2,8 +2,7 @@ package kv
 
 import "errors"
 
-// ErrReadOnly is the error of a write to a batch that only reads. A shard answers it for a command
-// that it ran on trial, and that would have changed something.
+// ErrReadOnly is the error of a write among reads; see command.Idle.
 var ErrReadOnly = errors.New("kv: the batch only reads")
 
 // Reader reads an ordered key space. It is a view, which shows one moment, or a batch, which

@@ -333,11 +333,11 @@ func (s *fakeShard) serve(node string, c *call.Call) (res call.Result, later boo
 	switch c.Kind {
 	case call.Read, call.ReadStale:
 		s.reads++
-		if c.Multi || len(c.Cmds) == 1 && !s.changes(c.Cmds) {
+		if c.Multi || len(c.Cmds) == 1 {
 			return call.Result{Reply: s.read(c)}, false
 		}
 		res.Ends = []int{}
-		for i := 0; i < len(c.Cmds) && (s.few == 0 || i < s.few) && len(res.Reply) < 128<<10 && !s.changes(c.Cmds[i:i+1]); i++ {
+		for i := 0; i < len(c.Cmds) && (s.few == 0 || i < s.few) && len(res.Reply) < 128<<10; i++ {
 			res.Reply = append(res.Reply, s.read(&call.Call{Cmds: c.Cmds[i : i+1], Proto: c.Proto})...)
 			res.Ends = append(res.Ends, len(res.Reply))
 		}
@@ -367,12 +367,6 @@ func (s *fakeShard) serve(node string, c *call.Call) (res call.Result, later boo
 		return call.Result{}, true
 	}
 	return call.Result{Err: call.ErrNoShard}, false
-}
-
-// changes reports whether a command on trial would change something.
-func (s *fakeShard) changes(cmds [][][]byte) bool {
-	_, _, err := s.state.Read(pebblekv.Reader{R: s.db}, s.nowMS, cmds)
-	return errors.Is(err, kv.ErrReadOnly)
 }
 
 func (s *fakeShard) read(c *call.Call) []byte {

@@ -41,7 +41,6 @@ type lane struct {
 	upTo     uint64       // greatest seq of a write that was accepted or is in doubt
 	pumping  bool         // a goroutine is submitting jobs
 	flagged  bool         // in c.pumps
-	idle     int          // replies in a row that told of no change; see trial.go
 	patient  int64        // in r.now() time: no queued job is given up before; see waitsForClient
 	lastErr  error        // of the last answer
 	follower *errands     // its call goes with that of the last queued job; see sendAhead
@@ -67,7 +66,6 @@ const (
 // push queues j at the end.
 func (l *lane) push(j *job) {
 	j.lane = l
-	l.choose(j)
 	if len(l.queue) == 0 {
 		l.queue = append(l.spare[:0], j)
 		l.spare = l.queue[:0]
@@ -148,7 +146,7 @@ func (l *lane) next() (node string) {
 		node, a = l.prepare()
 		l.batch = append(l.batch, &a.call)
 	}
-	if l.follower != nil && len(l.queue) == 0 && l.reads == 0 { // no trial, which may have to be sent again
+	if l.follower != nil && len(l.queue) == 0 && l.reads == 0 {
 		l.batch = append(l.batch, l.follower.follow(l))
 		l.follower = nil
 	}
@@ -234,14 +232,9 @@ func (l *lane) answered(j *job, res call.Result) {
 	switch out := judge(j.kind, res.Err); {
 	case res.Err == errLeft: //nolint:errorlint // our own value
 		j.tries--
-		if j.trial {
-			j.end()
-			l.endTrials()
-		}
 		l.waitsForClient()
 		l.refuse(j, nil)
 	case out == outcomeDone:
-		l.note(j, res.Reply)
 		if j.kind == call.Write && j.seq > l.upTo {
 			l.upTo = j.seq
 		}

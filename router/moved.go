@@ -96,9 +96,6 @@ func (l *lane) leave() {
 			l.finish(j, call.Result{Err: call.ErrMoved})
 			continue
 		}
-		if j.trial {
-			j.end()
-		}
 		l.c.laneTo(shard).inherit(j)
 	}
 	l.release()

@@ -119,7 +119,6 @@ type job struct {
 	sentAt  int64 // of the last attempt
 	first   attempt
 	local   bool // a stale read, to send to the replica of this node
-	trial   bool // a write that is sent as a read; see trial.go
 	settled bool
 }
 

@@ -233,9 +233,9 @@ func TestReadsOfAPipeline(t *testing.T) {
 	}
 }
 
-// A command that may change nothing runs among reads. If it would change something, the shard leaves
-// it out with all commands behind it, and nothing has happened.
-func TestTrials(t *testing.T) {
+// The router of release 438e5a5 may send an XACK among reads. The shard leaves it out with all commands
+// behind it, and nothing has happened.
+func TestWriteAmongReads(t *testing.T) {
 	c := newStreamCluster(t, "a", "b", "c")
 	c.steady()
 	c.readAtLeisure()
@@ -251,8 +251,8 @@ func TestTrials(t *testing.T) {
 		want string
 		n    int
 	}{
-		{[][][]byte{nothing}, ":0\r\n", 1},
-		{[][][]byte{nothing, length, change, length}, ":0\r\n:1\r\n", 2},
+		{[][][]byte{nothing}, "", 0},
+		{[][][]byte{length, change, length}, ":1\r\n", 1},
 		{[][][]byte{change, length}, "", 0},
 		{[][][]byte{change}, "", 0},
 	} {
@@ -264,9 +264,9 @@ func TestTrials(t *testing.T) {
 		}
 	}
 	if n := l.shard.Status().Proposals - before; n != 0 {
-		t.Errorf("the trials took %d records", n)
+		t.Errorf("the reads took %d records", n)
 	}
 	if got := l.mustDo(t, call.Write, "XACK", "s", "g", "1-1"); got != ":1\r\n" {
-		t.Errorf("XACK after its trials: %q", got)
+		t.Errorf("XACK as a write: %q", got)
 	}
 }

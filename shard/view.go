@@ -170,7 +170,7 @@ func (vw *viewer) due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, e
 // survive, deferred, ends a read that has panicked or has returned the error in err. A failure of the
 // disk is reported as fatal, and err becomes a refusal of the call. For all else, which is a bug,
 // then sets the results: otherwise a client could end one node after another by reading the same
-// key. The end of a trial is no failure.
+// key. A write among reads is left out, which is no failure.
 func (vw *viewer) survive(err *error, then func()) {
 	switch p := recover(); {
 	case p != nil:

@@ -1,83 +1,14 @@
 package stream_test
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
-	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
 )
-
-// A command on trial answers if it changes nothing, and ends with an error otherwise.
-func TestTrial(t *testing.T) {
-	r := newRig(t)
-	for _, line := range []string{
-		"XADD s 1-1 f v", "XADD s 2-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS s >",
-		"SET text x", "XADD old 1-1 f v", "PEXPIRE old 1",
-	} {
-		if v := r.do(line); v.IsErr() {
-			t.Fatal(line, resp.Print(v, 2))
-		}
-	}
-	r.nowMS += 10
-	const change = "a change"
-	view := pebblekv.Reader{R: r.db, Decoded: new(any)} // all trials share what they decode
-	for line, want := range map[string]string{
-		"XACK s g 2-1 9-9":   ":0",
-		"XACK s g 2-1 1-1":   change,
-		"XACK s none 1-1":    ":0",
-		"XACK none g 1-1":    ":0",
-		"XACK old g 1-1":     change, // the stream has expired
-		"XDEL s 1-2 3-1":     ":0",
-		"XDEL s 1-2 2-1":     change,
-		"XDEL s 1 2 3 4 5-1": ":0",
-		"XDEL s 1 2 3 4 2-1": change,
-		"XDEL none 1-1":      ":0",
-	} {
-		replies, _, err := r.state.Read(view, r.nowMS, execOf(line))
-		got := change
-		if err == nil {
-			got = resp.Print(replies[0], 2)
-		} else if !errors.Is(err, kv.ErrReadOnly) {
-			t.Fatal(line, err)
-		}
-		if got != want {
-			t.Errorf("%s on trial: %s, want %s", line, got, want)
-		}
-	}
-	if replies, _, err := r.state.Read(r.reader(), r.nowMS, execOf("XDEL text 1-1")); err != nil || !replies[0].IsErr() {
-		t.Errorf("XDEL of a string on trial: %v, %v", replies, err)
-	}
-	if got := r.show("XPENDING s g"); got != `[:1, "1-1", "1-1", [["c", "1"]]]` {
-		t.Errorf("after all trials: %s", got)
-	}
-}
-
-// BenchmarkTrial runs 16 XACKs of nothing on a view, as for a pipeline.
-func BenchmarkTrial(b *testing.B) {
-	r := newRig(b)
-	for _, line := range []string{"XADD s 1-1 f v", "XADD s 2-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >"} {
-		r.do(line)
-	}
-	cmds := execOf("XACK s g 1-2")
-	for name, notes := range map[string]func() *any{"shared": func() *any { return new(any) }, "alone": func() *any { return nil }} {
-		b.Run(name, func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				view := pebblekv.Reader{R: r.db, Decoded: notes()}
-				for range 16 {
-					if _, _, err := r.state.Read(view, r.nowMS, cmds); err != nil {
-						b.Fatal(err)
-					}
-				}
-			}
-		})
-	}
-}
 
 // A reply of 100 entries takes less than an allocation for each. The race detector makes pools forget, which costs some.
 func TestRangeAllocations(t *testing.T) {

@@ -363,8 +363,7 @@ func (tx *Tx) read(argv [][]byte) (c *Command, out resp.Value, err error) {
 		return nil, *refusal, nil
 	}
 	if c != nil && c.Is(command.Idle) {
-		out, err = tx.try(c, argv)
-		return c, out, err
+		return c, out, kv.ErrReadOnly
 	}
 	if c == nil || c.Run == nil || c.Is(command.Write) {
 		return nil, resp.Value{}, fmt.Errorf("stream: %q is not a reading command", command.Printable(argv[0], 64))
@@ -399,21 +398,15 @@ func (s *State) reading(v kv.Reader, nowMS int64) *Tx {
 
 // notes are what the commands on a view share.
 type notes struct {
-	tx    Tx               // of the newest read; its memory is used again
-	seen  map[string]*Head // the heads that reads have decoded
-	trial *State           // of the trials so far, none of which has changed anything; nil: there was none
+	tx   Tx               // of the newest read; its memory is used again
+	seen map[string]*Head // the heads that reads have decoded
 
 	decoded int    // groups and consumers of seen, as State.decoded counts them
 	listBuf []byte // memory of a list of entries, which the next command may use; see Tx.keepList
 }
 
-// maxNotes bounds the decoded heads of a view, of reads and of trials.
+// maxNotes bounds the decoded heads of a view.
 const maxNotes = 64
-
-// bulkyTrial reports whether the State of trials holds so much that the next trial begins with another.
-func (s *State) bulkyTrial() bool {
-	return len(s.cached) > maxNotes || s.decoded > 16*maxNotes || s.runMemory > maxRunMemory
-}
 
 // notesOn returns the notes about v, or nil if v keeps none.
 func notesOn(v kv.Reader) *notes {
@@ -422,7 +415,7 @@ func notesOn(v kv.Reader) *notes {
 		return nil
 	}
 	n, _ := (*at.Notes()).(*notes)
-	if n == nil || len(n.seen) > maxNotes || n.decoded > 16*maxNotes || n.trial != nil && n.trial.bulkyTrial() {
+	if n == nil || len(n.seen) > maxNotes || n.decoded > 16*maxNotes {
 		n = &notes{seen: make(map[string]*Head)}
 		*at.Notes() = n
 	}
