@@ -21,9 +21,10 @@ var blockSeeds = flag.Int("block-seeds", 150, "runs of TestBlocksAgainstSingleEn
 type twin struct {
 	state *stream.State
 	kv    *memKV
+	spent int // units of all calls so far
 }
 
-func newTwin() *twin { return &twin{stream.NewState(0, kv.Slots-1), newMemKV()} }
+func newTwin() *twin { return &twin{state: stream.NewState(0, kv.Slots-1), kv: newMemKV()} }
 
 // call applies one command, or reads it as a client would inside MULTI, and prints its reply.
 func (w *twin) call(t *testing.T, nowMS int64, argv [][]byte) string {
@@ -42,6 +43,7 @@ func (w *twin) call(t *testing.T, nowMS int64, argv [][]byte) string {
 	if err != nil || refusal != nil {
 		t.Fatalf("%s: refusal %v, error %v", argv, refusal, err)
 	}
+	w.spent += w.state.Spent()
 	return resp.Print(replies[0], 2)
 }
 
@@ -199,6 +201,9 @@ func (w *blockWalk) run(t *testing.T, single, cold, warm *twin, cmds [][][]byte)
 		if string(argv[0]) == "XADD" && want[0] == '"' {
 			w.ids = append(w.ids, strings.Trim(want, `"`))
 		}
+	}
+	if cold.spent != warm.spent { // the replicas would end a record at different calls
+		t.Fatalf("cold has spent %d units, and warm %d, after %.2000s", cold.spent, warm.spent, cmds)
 	}
 	cold.commit(t)
 	cold.state.Reset()

@@ -73,6 +73,9 @@ func (v *claimVisit) take() (bool, error) {
 		if at.less(v.from) {
 			continue
 		}
+		if v.entries.exhausted() {
+			*v.skips = 0
+		}
 		if *v.skips == 0 {
 			v.next = at
 			return false, nil

@@ -127,12 +127,15 @@ func (tx *Tx) getEntry(h *Head, id ID) (raw []byte, ok bool, err error) {
 	if h.Length == 0 || id.Less(h.First) || h.LastEntry.Less(id) {
 		return nil, false, nil
 	}
+	if !h.span.none() {
+		tx.blockBytes += maxBlockBytes
+	}
 	if h.hasRecent(id) {
 		raw, ok = h.recent.find(id)
 		return raw, ok, nil
 	}
 	if h.open != nil || !h.span.none() {
-		c := entryCursor{tx: tx, h: h, narrow: true}
+		c := entryCursor{tx: tx, h: h, narrow: true, prepaid: true}
 		raw, ok, err = c.get(id)
 		return bytes.Clone(raw), ok, firstError(err, c.close())
 	}

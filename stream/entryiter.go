@@ -22,11 +22,13 @@ type entryIter struct {
 	at       int    // index in it
 	valid    bool   // whether that is a live entry within the bounds
 	decoded  block  // where stored stands; an entry that is stored alone has no value here
+	floor    ID     // no other stored block ends between here and the end of decoded
 	holes    holes  // of in
 	modified uint64 // Head.Modified when holes was read
 
-	key []byte // of the latest search
-	err error
+	metered bool   // whether the blocks that it reads count for Tx.blockBytes
+	key     []byte // of the latest search
+	err     error
 }
 
 // entryIter returns an iterator over the entries from from to to, both included. It
@@ -136,11 +138,13 @@ func (it *entryIter) prev() bool {
 // place moves to the first entry from id on, live or not, and reports whether that is id.
 func (it *entryIter) place(id ID) (found bool) {
 	switch {
-	case it.in != nil && it.in.spans(id):
+	case it.in == &it.decoded && !id.Less(it.floor) && !it.decoded.last().Less(id):
 	case it.stored == nil || len(it.open.ids) > 0 && !id.Less(it.open.ids[0]):
 		it.enterOpen()
 	case !it.enter(it.seekStored(id)):
 		it.enterOpen()
+	case id.Less(it.floor): // so that other missing IDs before this block do not read it again
+		it.floor = id
 	}
 	if it.in != nil {
 		it.at, found = it.in.search(id)
@@ -223,7 +227,11 @@ func (it *entryIter) enter(ok bool) bool {
 	case !ok:
 		err = fmt.Errorf("stream: %s is no key of entries", PrintKey(it.stored.Key()))
 	case several:
-		if err = it.decoded.decode(last, it.stored.Value()); err == nil {
+		value := it.stored.Value()
+		if it.metered {
+			it.tx.blockBytes += len(value)
+		}
+		if err = it.decoded.decode(last, value); err == nil {
 			it.holes, err = it.tx.holesOf(it.h, last)
 			it.modified = it.h.Modified
 		}
@@ -232,7 +240,7 @@ func (it *entryIter) enter(ok bool) bool {
 		it.decoded.ids = append(it.decoded.ids, last)
 	}
 	if it.err = firstError(it.err, err); it.err == nil {
-		it.in = &it.decoded
+		it.in, it.floor = &it.decoded, it.decoded.ids[0]
 	}
 	return it.err == nil
 }
@@ -253,8 +261,18 @@ type entryCursor struct {
 	// narrow makes each look-up open an iterator for its ID alone. Otherwise the cursor sees the entries as they were at
 	// its first look-up.
 	narrow bool
-	it     *entryIter // nil until the first look-up
+	// prepaid says that the caller has counted the block, because other replicas may find the entry in a cache.
+	prepaid bool
+	it      *entryIter // nil until the first look-up
 }
+
+// maxWalkBlockBytes bounds the blocks that a call reads for pending entries that its words do not name. Each of them may
+// lie in another block: otherwise one XAUTOCLAIM that looks at 100,000 would read 3 GiB.
+const maxWalkBlockBytes = 32 << 20
+
+// exhausted reports whether a walk over pending entries has to end before its next look-up. It allows each walk one
+// look-up, so that all commands of an EXEC and all streams of an XREADGROUP make progress.
+func (c *entryCursor) exhausted() bool { return c.it != nil && c.tx.blockBytes >= maxWalkBlockBytes }
 
 // entryCursor returns a cursor over the entries of h. The caller closes it.
 func (tx *Tx) entryCursor(h *Head) *entryCursor { return &entryCursor{tx: tx, h: h} }
@@ -283,6 +301,7 @@ func (c *entryCursor) find(id ID) (ok bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	c.it.metered = !c.prepaid
 	if ok = c.it.find(id); c.it.err != nil {
 		return false, c.close()
 	}

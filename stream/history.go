@@ -37,7 +37,7 @@ func (tx *Tx) uncounted(g *group) func() {
 
 // eachOfHistory takes the pending entries of c after r.after, and then calls f on each. exists says whether
 // the entry is still in the stream. One that is withheld is not taken, but f gets it. The walk ends after some thousands
-// of those, even if it has taken nothing.
+// of those or at maxWalkBlockBytes, even if it has taken nothing.
 func (tx *Tx) eachOfHistory(r *groupRead, c *consumer, take *readTake, withheld func(pendingEntry) bool,
 	f func(id ID, p pendingEntry, exists bool) error,
 ) error {
@@ -47,6 +47,9 @@ func (tx *Tx) eachOfHistory(r *groupRead, c *consumer, take *readTake, withheld 
 	}
 	existing := tx.entryCursor(r.h)
 	err = tx.eachOwned(r.h, r.g, c, from, MaxID, func(id ID, p pendingEntry) (bool, error) {
+		if existing.exhausted() {
+			take.left = 0
+		}
 		if take.full() {
 			return false, nil
 		}

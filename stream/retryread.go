@@ -19,7 +19,7 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 	}
 	gone, entries := maxGoneRetries, tx.entryCursor(r.h)
 	next, err := tx.eachReady(r.h, r.g, func(id ID, p pendingEntry) (bool, error) {
-		if most == 0 || gone == 0 || take.full() {
+		if most == 0 || gone == 0 || take.full() || entries.exhausted() {
 			return false, nil
 		}
 		raw, exists, err := entries.get(id)

@@ -149,8 +149,8 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	return replies, nil, err
 }
 
-// Spent returns the units that the last call of Apply has spent; see budget.go.
-func (s *State) Spent() int { return s.tx.spent }
+// Spent returns the units that the last call of Apply has spent, with those for the blocks that it has read; see budget.go.
+func (s *State) Spent() int { return s.tx.spent + s.tx.blockBytes/readUnit }
 
 // run runs the commands of a call, as far as its budget allows.
 func (s *State) run(cmds [][][]byte) ([]resp.Value, error) {

@@ -40,6 +40,10 @@ type Tx struct {
 	noSpace bool      // whether the leader has said that the disks are nearly full; see WithoutSpace
 	changed bool      // whether the command has changed a name
 
+	// blockBytes counts the blocks that the call has read to look up entries. All replicas count alike. The bytes are not
+	// taken from the budget, because a call must not be refused for the way in which its entries are stored.
+	blockBytes int
+
 	mirroring bool // whether a mirror has sent the call; see _MIRRORED
 
 	reply [1]resp.Value // of a read that is a single command

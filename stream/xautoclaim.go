@@ -119,7 +119,7 @@ func runXAutoClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 			hidden--
 			return true, nil
 		}
-		if looks == 0 || left == 0 || hidden == 0 || memory >= most {
+		if looks == 0 || left == 0 || hidden == 0 || memory >= most || entries.exhausted() {
 			next = id
 			return false, nil
 		}
