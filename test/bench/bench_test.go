@@ -2,10 +2,12 @@ package bench
 
 import (
 	"bytes"
+	"compress/flate"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -27,6 +29,23 @@ func mustRun(t *testing.T, cfg Config) Report {
 		t.Fatal(err)
 	}
 	return rep
+}
+
+// TestValuesDoNotCompress checks the values of each mode, in batches of several pieces.
+func TestValuesDoNotCompress(t *testing.T) {
+	const size, count = pieceBytes / 16, 200
+	for _, mode := range []Mode{ModeXAdd, ModeGroup, ModeRead} {
+		f := newFake(t)
+		mustRun(t, Config{Mode: mode, Addrs: []string{f.addr}, Clients: 2, Depth: 20, Streams: 1, Size: size, Count: count, Prepare: count, ReadCount: 1, Name: "x"})
+		values := f.streams["bench-x-0"].values
+		var packed bytes.Buffer
+		w, _ := flate.NewWriter(&packed, flate.DefaultCompression)
+		w.Write([]byte(strings.Join(slices.Sorted(slices.Values(values)), "")))
+		w.Close()
+		if len(values) != count || packed.Len() < count*size*99/100 {
+			t.Errorf("mode %s: %d values of %d bytes compress to %d bytes", mode, len(values), size, packed.Len())
+		}
+	}
 }
 
 // TestXAdd checks the entries that a run adds, and the report's counts.
@@ -55,8 +74,8 @@ func TestXAdd(t *testing.T) {
 			distinct[v] = true
 		}
 	}
-	if len(distinct) < ringRequests {
-		t.Errorf("%d different values, want %d", len(distinct), ringRequests)
+	if len(distinct) != 10_003 {
+		t.Errorf("%d different values, want 10003", len(distinct))
 	}
 	if l := rep.Latency; l.Samples < 10_003/7 || l.P50 <= 0 || l.P50 > l.P99 || l.P99 > l.Max {
 		t.Errorf("latency %+v", l)

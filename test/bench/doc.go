@@ -3,7 +3,7 @@
 //
 // The load often runs on the same machine as the server, so it must use little CPU:
 //
-//   - Requests are built before the clock starts.
+//   - Requests are built before the clock starts. Only the values are new for each entry: they are random bytes, which do not compress.
 //   - Replies are counted, but not parsed.
 //   - Each connection has one goroutine, which writes a batch of commands and waits for
 //     the replies.

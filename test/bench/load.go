@@ -60,7 +60,8 @@ type worker struct {
 	ring    *ring
 	at      int // position in the ring's cycle at which the next batch starts
 	latency *histogram
-	stamped []byte // a batch with the time in it, or with its WAIT; kept for its memory
+	values  *wire.Noise
+	stamped []byte // a batch with its values, or with its WAIT; kept for its memory
 }
 
 // run repeats session, each time on a new connection, until it ends without an error.
@@ -130,8 +131,12 @@ func (w *worker) batches() error {
 			return nil
 		}
 		requests, expect := w.ring.batch(w.at, n)
-		if w.cfg.Mode == ModeGroup {
-			requests = w.stamp(requests, n, now)
+		if w.cfg.Mode != ModeRead {
+			var err error
+			if requests, err = w.renew(n, now); err != nil {
+				w.failures.unanswered(n)
+				return err
+			}
 		}
 		w.at = (w.at + n) % w.ring.cycle
 		if err := w.exchange(requests, expect, &w.done); err != nil {
@@ -184,23 +189,33 @@ func (w *worker) exchange(requests []byte, expect [][]byte, good *atomic.Int64) 
 // Unix epoch in decimal, such as 1700000000000000000.
 const stampBytes = 19
 
-// stamp returns a copy of the batch with the time in each value, so that the consumer can
-// tell the age of the entry.
-func (w *worker) stamp(requests []byte, n int, now time.Time) []byte {
-	w.stamped = append(w.stamped[:0], requests...)
+// pieceBytes is the size from which on a part of a batch is sent, so that a worker need not hold a copy of a large batch.
+const pieceBytes = 256 << 10
+
+// renew copies the next n XADDs, and gives each a new random value, because repeated values would compress.
+// In mode group a value begins with the time, so that the consumer can tell the age of the entry.
+// renew sends the first pieces of a large batch itself, and returns the rest.
+func (w *worker) renew(n int, now time.Time) ([]byte, error) {
 	var text [stampBytes]byte
-	strconv.AppendInt(text[:0], now.UnixNano(), 10)
-	end := 0
-	for k := range n {
-		i := w.at + k
-		if i == 0 {
-			end = w.ring.ends[0]
-		} else {
-			end += w.ring.ends[i] - w.ring.ends[i-1]
-		}
-		copy(w.stamped[end-2-w.cfg.Size:], text[:])
+	stamp := text[:0]
+	if w.cfg.Mode == ModeGroup {
+		stamp = strconv.AppendInt(stamp, now.UnixNano(), 10)
 	}
-	return w.stamped
+	w.stamped = w.stamped[:0]
+	for k := range n {
+		if len(w.stamped) >= pieceBytes {
+			if err := w.conn.Send(w.stamped); err != nil {
+				return nil, err
+			}
+			w.stamped = w.stamped[:0]
+		}
+		request, _ := w.ring.batch(w.at+k, 1)
+		w.stamped = append(w.stamped, request...)
+		end := len(w.stamped) - len("\r\n")
+		value := w.stamped[end-w.cfg.Size : end]
+		w.values.Fill(value[copy(value, stamp):])
+	}
+	return w.stamped, nil
 }
 
 // failures counts error replies and broken connections.

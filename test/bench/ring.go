@@ -21,7 +21,7 @@ type ring struct {
 }
 
 // A cycle has at least ringRequests requests, unless these exceed ringBytes together. With
-// fewer, the server's disk would hold few different values, which compress too well.
+// fewer, reads would start at few different positions.
 const (
 	ringRequests = 1 << 10
 	ringBytes    = 4 << 20
@@ -61,17 +61,15 @@ func (r *ring) batch(at, n int) (requests []byte, expect [][]byte) {
 // expectBulk is the first byte of a bulk string.
 var expectBulk = []byte("$")
 
-// addRing returns a ring of XADDs to each of the streams in turn, with different values.
+// addRing returns a ring of XADDs to each of the streams in turn. worker.renew fills in the values.
 func (c *Config) addRing(streams []int) (*ring, error) {
-	rnd := rand.New(rand.NewPCG(1, 2)) // a fixed seed, so that equal runs have equal values
-	value := make([]byte, c.Size)
+	value := string(make([]byte, c.Size))
 	return newRing(len(streams), c.Depth, c.Size+120, func(dst []byte, i int) ([]byte, []byte) {
-		wire.Text(rnd, value)
 		words := []string{"XADD", c.stream(streams[i%len(streams)])}
 		if c.MaxLen > 0 {
 			words = append(words, "MAXLEN", "~", strconv.Itoa(c.MaxLen))
 		}
-		return wire.Request(dst, append(words, "*", valueField, string(value))...), expectBulk
+		return wire.Request(dst, append(words, "*", valueField, value)...), expectBulk
 	})
 }
 
@@ -81,14 +79,13 @@ const valueField = "v"
 // prepareRing returns a function that builds the XADDs of entries from to from+n-1 of one
 // stream. Entry 7 has the ID 7-0.
 func (c *Config) prepareRing(i int) func(from, n int) (requests []byte, expect [][]byte) {
-	rnd := rand.New(rand.NewPCG(3, uint64(i)))
-	value := make([]byte, c.Size)
+	values, value := wire.NewNoise(), make([]byte, c.Size)
 	var buf []byte
 	return func(from, n int) ([]byte, [][]byte) {
 		buf = buf[:0]
 		expect := make([][]byte, n)
 		for k := range n {
-			wire.Text(rnd, value)
+			values.Fill(value)
 			buf = wire.Request(buf, "XADD", c.stream(i), strconv.Itoa(from+k)+"-0", valueField, string(value))
 			expect[k] = expectBulk
 		}

@@ -170,7 +170,7 @@ func (r *run) makeWorkers(n int, places []place) ([]*worker, error) {
 	workers := make([]*worker, n)
 	for i := range workers {
 		k := i % len(places)
-		workers[i] = &worker{load: &r.load, addr: places[k].addr, ring: rings[k], latency: newHistogram(),
+		workers[i] = &worker{load: &r.load, addr: places[k].addr, ring: rings[k], latency: newHistogram(), values: wire.NewNoise(),
 			at: i / len(places) * r.cfg.Depth % rings[k].cycle}
 	}
 	return workers, nil

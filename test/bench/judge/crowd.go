@@ -130,10 +130,10 @@ func age(value []byte) time.Duration {
 func add(c *wire.Conn, stream string, n int) error {
 	value := make([]byte, valueBytes)
 	copy(value, strconv.FormatInt(time.Now().UnixNano(), 10))
-	values := newNoise()
+	values := wire.NewNoise()
 	var batch []byte
 	for range n {
-		values.fill(value[stampBytes:])
+		values.Fill(value[stampBytes:])
 		batch = wire.Request(batch, "XADD", stream, "*", "v", string(value))
 	}
 	if err := c.Send(batch); err != nil {

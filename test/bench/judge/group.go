@@ -132,11 +132,11 @@ func (s *system) worker(ctx context.Context, stream string) (lane, error) {
 	if err != nil {
 		return lane{}, err
 	}
-	add, values := wire.Request(nil, "XADD", stream, "*", "v", string(make([]byte, valueBytes))), newNoise()
+	add, values := wire.Request(nil, "XADD", stream, "*", "v", string(make([]byte, valueBytes))), wire.NewNoise()
 	read := wire.Request(nil, "XREADGROUP", "GROUP", "g", "c", "COUNT", "1", "STREAMS", stream, ">")
 	var ids [][]byte
 	return lane{close: c.Close, step: func() (int, error) {
-		values.renew(add, []int{len(add)}, valueBytes)
+		values.Renew(add, []int{len(add)}, valueBytes)
 		if err := c.Send(add); err != nil {
 			return 0, err
 		}

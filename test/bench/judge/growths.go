@@ -10,17 +10,27 @@ import (
 	"millrace/test/bench/wire"
 )
 
-// words returns the words of a command. Each "#" in it becomes a number that number returns.
+// words returns the words of a command. Each "#" in it becomes a number that number returns,
+// and the word VALUE becomes valueBytes random bytes.
 func words(line string, number func(i int) int) func(i int) []string {
 	fields := strings.Fields(line)
 	return func(i int) []string {
 		n := strconv.Itoa(number(i))
 		out := make([]string, len(fields))
 		for k, f := range fields {
-			out[k] = strings.ReplaceAll(f, "#", n)
+			if out[k] = strings.ReplaceAll(f, "#", n); f == "VALUE" {
+				out[k] = randomValue(valueBytes)
+			}
 		}
 		return out
 	}
+}
+
+// randomValue returns a new value that does not compress.
+func randomValue(size int) string {
+	b := make([]byte, size)
+	wire.NewNoise().Fill(b)
+	return string(b)
 }
 
 // below returns a function that returns random numbers from 1 to n.
@@ -42,13 +52,6 @@ func probesOf(lines ...string) func(size int) []probe {
 	}
 }
 
-// text is a value of 100 bytes without blanks.
-var text = func() string {
-	b := make([]byte, valueBytes)
-	wire.Text(rand.New(rand.NewPCG(8, 9)), b)
-	return string(b)
-}()
-
 // adds returns a growth's add that sends a command for each number.
 func adds(conns int, line string) func(context.Context, *grown, int, int) error {
 	return func(ctx context.Context, n *grown, from, to int) error {
@@ -61,17 +64,17 @@ func adds(conns int, line string) func(context.Context, *grown, int, int) error 
 var growths = []growth{
 	{
 		key: "entries", what: "entries of a stream", sizes: [2]int{10_000, 1_000_000},
-		add:    adds(1, "XADD s #-0 v "+text),
+		add:    adds(1, "XADD s #-0 v VALUE"),
 		probes: probesOf("XADD s @-* v v", "XRANGE s #-0 + COUNT 10", "XREVRANGE s #-0 - COUNT 10", "XREAD COUNT 10 STREAMS s #-0", "XLEN s", "XDEL s #-0"),
 	}, {
 		key: "streams", what: "streams", sizes: [2]int{2_000, 200_000},
-		add:    adds(16, "XADD s# * v "+text),
+		add:    adds(16, "XADD s# * v VALUE"),
 		probes: probesOf("XADD s# * v v", "XRANGE s# - + COUNT 10", "SCAN 0 COUNT 100", "DBSIZE", "XADD new * v v", "DEL s#"),
 	}, {
 		key: "groups", what: "groups of a stream", sizes: [2]int{10, 1_000},
 		add: func(ctx context.Context, n *grown, from, to int) error {
 			if from == 0 {
-				if err := n.feed(ctx, 1, 0, 10_000, words("XADD s #-0 v "+text, counted)); err != nil {
+				if err := n.feed(ctx, 1, 0, 10_000, words("XADD s #-0 v VALUE", counted)); err != nil {
 					return err
 				}
 			}
@@ -118,17 +121,17 @@ var growths = []growth{
 		args: func(int) []string { return []string{"--shards", "1", "--memory", "64MiB"} },
 		add: func(ctx context.Context, n *grown, from, to int) error {
 			return n.feed(ctx, 1, from, to, func(i int) []string {
-				return []string{"XADD", "s", strconv.Itoa(i+1) + "-0", "v", randomValue(i, memoryValue)}
+				return []string{"XADD", "s", strconv.Itoa(i+1) + "-0", "v", randomValue(memoryValue)}
 			})
 		},
 		probes: probesOf("XADD s @-* v v", "XRANGE s #-0 + COUNT 10"),
 	}, {
 		key: "trimmed", what: "XADDs so far, to 1,000 streams", sizes: [2]int{1_200_000, 3_000_000},
 		add: func(ctx context.Context, n *grown, from, to int) error {
-			return n.feed(ctx, 16, from, to, words("XADD s# MAXLEN ~ 1000 * v "+text, below(1000)))
+			return n.feed(ctx, 16, from, to, words("XADD s# MAXLEN ~ 1000 * v VALUE", below(1000)))
 		},
 		probes: func(int) []probe {
-			return []probe{{name: "XADD s# MAXLEN ~ 1000 * v v", words: words("XADD s# MAXLEN ~ 1000 * v "+text, below(1000))}}
+			return []probe{{name: "XADD s# MAXLEN ~ 1000 * v v", size: valueBytes, words: words("XADD s# MAXLEN ~ 1000 * v VALUE", below(1000))}}
 		},
 	}, {
 		key: "expired", what: "names that expire in the same second", sizes: [2]int{1_000, 100_000},

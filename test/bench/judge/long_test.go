@@ -10,15 +10,16 @@ import (
 	"time"
 
 	"millrace/resp"
+	"millrace/test/bench/wire"
 )
 
 // A batch that is sent again and again stays well-formed, and its values neither repeat nor compress.
 func TestRenewedValues(t *testing.T) {
 	const size, rounds = 101, 50
-	sc, values := addScript(1, 2, size, []string{"s", "longer"}, false), newNoise()
+	sc, values := addScript(1, 2, size, []string{"s", "longer"}, false), wire.NewNoise()
 	var all bytes.Buffer
 	for range rounds {
-		values.renew(sc.batches[0], sc.ends[0], size)
+		values.Renew(sc.batches[0], sc.ends[0], size)
 		for rest := sc.batches[0]; len(rest) > 0; {
 			v, n, err := resp.ParseValue(rest)
 			if err != nil || len(v.Elems) != 5 {

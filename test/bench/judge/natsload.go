@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+
+	"millrace/test/bench/wire"
 )
 
 // natsWriter returns a connection to the leader of a stream that publishes depth messages of
@@ -23,9 +25,9 @@ func natsWriter(ctx context.Context, s *system, stream string, depth, size int) 
 		batch = publish(batch, stream, c.inbox, make([]byte, size))
 		ends = append(ends, len(batch))
 	}
-	values := newNoise()
+	values := wire.NewNoise()
 	return lane{close: c.close, step: func() (int, error) {
-		values.renew(batch, ends, size)
+		values.Renew(batch, ends, size)
 		if err := c.send(batch); err != nil {
 			return 0, err
 		}

@@ -40,6 +40,8 @@ type probe struct {
 	// returns microseconds.
 	words   func(i int) []string
 	measure func(ctx context.Context, b *bench, n *grown, size int) (float64, error)
+	// size is set if the command is an XADD that gets a new value of this many bytes whenever it is sent.
+	size int
 }
 
 // grown is the server of a growth.
@@ -222,6 +224,7 @@ func (b *bench) probe(ctx context.Context, n *grown, p probe, size int) (float64
 		i++
 		return wire.Request(dst, p.words(i)...)
 	})
+	sc.size = p.size
 	c, err := n.dial(ctx, n.addrs[0])
 	if err != nil {
 		return 0, err

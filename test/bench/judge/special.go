@@ -134,12 +134,3 @@ func xrangeTurn(ctx context.Context, b *bench, s *system) (sample, error) {
 	got.CPUUS /= count
 	return got, err
 }
-
-// randomValue returns a value that does not compress. Equal seeds give equal values.
-func randomValue(seed, size int) string {
-	var key [32]byte
-	key[0], key[1] = byte(seed), byte(seed>>8)
-	b := make([]byte, size)
-	_, _ = rand.NewChaCha8(key).Read(b) // it cannot fail
-	return string(b)
-}

@@ -49,12 +49,12 @@ func (sc *script) lane(ctx context.Context, s *system, addr string, from int) (l
 	}
 	at := from % len(sc.batches)
 	var buf []byte
-	values := newNoise()
+	values := wire.NewNoise()
 	return lane{close: c.Close, step: func() (int, error) {
 		batch := sc.batches[at]
 		if sc.size > 0 {
 			buf = append(append(buf[:0], batch...), s.confirm...)
-			values.renew(buf, sc.ends[at], sc.size)
+			values.Renew(buf, sc.ends[at], sc.size)
 			batch = buf
 		}
 		at = (at + 1) % len(sc.batches)
@@ -187,7 +187,7 @@ func (s *system) fill(ctx context.Context, streams []string, entries int) error 
 
 // fillPlace fills every 16th stream, beginning with number worker.
 func fillPlace(c *wire.Conn, streams []string, worker, entries int) error {
-	values := newNoise()
+	values := wire.NewNoise()
 	value := make([]byte, valueBytes)
 	var batch []byte
 	n := 0
@@ -208,7 +208,7 @@ func fillPlace(c *wire.Conn, streams []string, worker, entries int) error {
 	}
 	for i := worker; i < len(streams); i += 16 {
 		for id := range entries {
-			values.fill(value)
+			values.Fill(value)
 			batch = wire.Request(batch, "XADD", streams[i], strconv.Itoa(id+1)+"-0", "v", string(value))
 			if n++; n == fillBatch {
 				if err := flush(); err != nil {

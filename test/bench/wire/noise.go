@@ -1,23 +1,23 @@
-package main
+package wire
 
 import (
 	"encoding/binary"
 	"math/rand/v2"
 )
 
-// noise makes values that do not compress and do not repeat. It is not safe for concurrent use.
+// Noise makes values that do not compress and do not repeat. It is not safe for concurrent use.
 // Values that are built in advance would repeat, so that a block of many entries would compress.
-type noise struct{ pcg rand.PCG }
+type Noise struct{ pcg rand.PCG }
 
-// newNoise returns a source with a seed of its own.
-func newNoise() *noise {
-	n := &noise{}
+// NewNoise returns a source with a seed of its own.
+func NewNoise() *Noise {
+	n := &Noise{}
 	n.pcg.Seed(rand.Uint64(), rand.Uint64())
 	return n
 }
 
-// fill overwrites b with random bytes.
-func (n *noise) fill(b []byte) {
+// Fill overwrites b with random bytes.
+func (n *Noise) Fill(b []byte) {
 	for ; len(b) >= 8; b = b[8:] {
 		binary.LittleEndian.PutUint64(b, n.pcg.Uint64())
 	}
@@ -26,10 +26,10 @@ func (n *noise) fill(b []byte) {
 	copy(b, rest[:])
 }
 
-// renew gives each request of a batch a new value. ends holds the end of each request. A request
+// Renew gives each request of a batch a new value. ends holds the end of each request. A request
 // ends with its value of size bytes and CRLF, both in the Redis protocol and in that of NATS.
-func (n *noise) renew(batch []byte, ends []int, size int) {
+func (n *Noise) Renew(batch []byte, ends []int, size int) {
 	for _, end := range ends {
-		n.fill(batch[end-2-size : end-2])
+		n.Fill(batch[end-2-size : end-2])
 	}
 }
