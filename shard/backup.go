@@ -109,6 +109,7 @@ func (v *BackupView) Close() error { return v.it.Close() }
 func (s *Shard) keepRecords(after uint64) {
 	if inst := s.current.Load(); inst != nil {
 		time.AfterFunc(recordsLease, inst.log.needs.pin(after))
+		inst.log.backedUp(after)
 	}
 }
 

@@ -269,7 +269,7 @@ type Limits struct {
 	// ApplyBytes closes a batch of the state.
 	ApplyBytes int // 2 MiB
 	// LogBytes and LogRecords bound the log: at either, it is truncated down to
-	// TrailingBytes or TrailingRecords, whichever is less.
+	// TrailingBytes or TrailingRecords, whichever is less. So is a log that has ceased to grow.
 	LogBytes        int64  // 64 MiB
 	LogRecords      uint64 // 65,536
 	TrailingBytes   int64  // 16 MiB

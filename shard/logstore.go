@@ -16,6 +16,15 @@ const (
 	segmentBytes   = 512 << 10
 )
 
+const (
+	// quietAfter is the time without a new segment in the account after which a log counts as quiet.
+	quietAfter = 20 * time.Second
+	// quietShare is the part of Limits.LogBytes that the truncation of a quiet log must free: one in so many.
+	quietShare = 16
+	// backupPatience is how long a quiet log keeps records for a backup that has ceased to ask for them.
+	backupPatience = 15 * time.Minute
+)
+
 // logObserver is told about the log, on Raft's goroutine. It must not block.
 type logObserver interface {
 	appended() // records were written
@@ -46,8 +55,12 @@ type watchedLog struct {
 	bytes    int64     // of the segments
 	records  uint64
 	unmarked segment // records written since the last snapshot of our own
+	busyNS   int64   // when the newest segment began or quiet last looked, on the stopwatch
 	replay   uint64  // the record that Raft, while it starts, reads next
 	seen     func(*raft.Log)
+
+	backupIndex   uint64 // a backup has the records up to here
+	backupUntilNS int64  // until when that counts, on the stopwatch
 }
 
 func newWatchedLog(sh *shared, needs *retention, o logObserver) *watchedLog {
@@ -139,6 +152,7 @@ func (w *watchedLog) addLocked(index uint64, size int64) {
 	n := len(w.segments)
 	if n == 0 || w.segments[n-1].bytes >= segmentBytes || w.segments[n-1].records >= segmentRecords {
 		w.segments = append(w.segments, segment{})
+		w.busyNS = w.watch.now()
 		n++
 	}
 	w.segments[n-1].add(index, size)
@@ -193,6 +207,32 @@ func (w *watchedLog) full() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.fullLocked()
+}
+
+// quiet reports whether the log has almost ceased to grow, and truncating it would free enough. Such a log may
+// never reach its bound, and would keep its disk space for ever. quiet reports true at most once in quietAfter,
+// because a snapshot may fail or free nothing.
+func (w *watchedLog) quiet() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := w.watch.now()
+	if time.Duration(now-w.busyNS) < quietAfter {
+		return false
+	}
+	w.busyNS = now
+	records, bytes := w.keptLocked()
+	if w.bytes-max(bytes, w.minTrailingBytesLocked()) < max(w.limits.LogBytes/quietShare, 1) {
+		return false
+	}
+	return now >= w.backupUntilNS || w.backupIndex+records >= w.segments[len(w.segments)-1].last
+}
+
+// backedUp notes that a backup has the records up to index. An archive may ask less often than its
+// lease ends, or be away for a while, so quiet waits for it longer.
+func (w *watchedLog) backedUp(index uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.backupIndex, w.backupUntilNS = index, w.watch.now()+int64(backupPatience)
 }
 
 // size returns the size of the log, as far as its records have been seen.

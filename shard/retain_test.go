@@ -106,6 +106,45 @@ func TestLogHolds(t *testing.T) {
 	}
 }
 
+// A log below its bound is truncated once it has ceased to grow, unless a replica or a backup needs its records.
+func TestQuietLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := Limits{}.withDefaults()
+		needs := newRetention(newStopwatch(), time.Hour)
+		w := &watchedLog{LogStore: &deletedTo{}, limits: &l, watch: newStopwatch(), needs: needs, scarce: func() bool { return false }}
+		want := func(what string, after time.Duration, quiet bool) {
+			t.Helper()
+			if time.Sleep(after); w.quiet() != quiet {
+				t.Errorf("%s: quiet is %v", what, !quiet)
+			}
+		}
+		const last = 48
+		data := make([]byte, 1<<20)
+		for i := range uint64(last) {
+			w.account([]*raft.Log{{Index: i + 1, Data: data}})
+			want("it grows", quietAfter/2, false)
+		}
+		want("it has ceased to grow", quietAfter/2, true)
+		want("a snapshot has just failed", quietAfter/2, false)
+		unpin := needs.pin(1)
+		want("its records are needed", quietAfter, false)
+		unpin()
+		want("they are no longer needed", quietAfter, true)
+		w.backedUp(1)
+		want("an archive is away", backupPatience/2, false)
+		want("it has not come back", backupPatience/2, true)
+		w.backedUp(last)
+		want("an archive has all records", quietAfter, true)
+		if err := w.DeleteRange(1, last-w.trailing()); err != nil {
+			t.Fatal(err)
+		}
+		if _, bytes := w.size(); bytes != l.TrailingBytes {
+			t.Errorf("%d bytes are left, want %d", bytes, l.TrailingBytes)
+		}
+		want("it is truncated", quietAfter, false)
+	})
+}
+
 // After a start the log's size is known as before. Otherwise it would be truncated only
 // by a process that itself writes as much as the bound.
 func TestLogIsCountedAtStart(t *testing.T) {

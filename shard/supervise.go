@@ -290,7 +290,7 @@ func (s *supervisor) watchOver(inst *instance) cause {
 }
 
 // examine looks for conditions that do not mend themselves, and returns the cause to end
-// inst when it finds one. It also takes a snapshot when the log is over its bound.
+// inst when it finds one. It also takes a snapshot when the log is over its bound, or quiet.
 func (s *supervisor) examine(inst *instance) (cause, bool) {
 	stalled := inst.log.stalled()
 	switch {
@@ -306,7 +306,7 @@ func (s *supervisor) examine(inst *instance) (cause, bool) {
 		s.cfg.Logger.Error("snapshots are installed again and again, and no record follows", "shard", s.cfg.ID)
 		return causeLoop, true
 	}
-	if inst.log.full() && s.over.Load() == nil {
+	if (inst.log.full() || inst.log.quiet()) && s.over.Load() == nil {
 		s.takeSnapshot(inst)
 	}
 	return 0, false

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	spaceSlack = 8 << 20 // bytes of the state that are not entries
 	// spaceLog is the room for the Raft log and the other files beside the state.
 	spaceLog = 160 << 20
+	// spaceIdleLog is that room on an idle node: the last 16 MiB of records, in up to three segments.
+	spaceIdleLog = 56 << 20
 )
 
 // spaceNode is a node of its own, whose directory is watched.
@@ -68,6 +71,18 @@ func (n *spaceNode) sizes() (state, all int64) {
 	return state, all
 }
 
+// largeFiles lists the files that take a MiB or more.
+func (n *spaceNode) largeFiles() string {
+	var list strings.Builder
+	paths, _ := filepath.Glob(filepath.Join(n.dir, "*", "*")) // the pattern is valid
+	for _, path := range paths {
+		if size := sizeOf(path); size >= 1<<20 {
+			fmt.Fprintf(&list, "%3d MiB %s\n", size>>20, strings.TrimPrefix(path, n.dir))
+		}
+	}
+	return list.String()
+}
+
 // TestSpace watches the directories of nodes that delete entries.
 func TestSpace(t *testing.T) {
 	if *spaceFor == 0 {
@@ -112,12 +127,12 @@ func (n *spaceNode) comesBack(command []any) {
 	for {
 		state, all := n.sizes()
 		result := fmt.Sprintf("%.0f s after the deletion: state %d MiB, directory %d MiB, for %d MiB of entries", time.Since(deleted).Seconds(), state>>20, all>>20, keptBytes>>20)
-		if state <= keptBytes+spaceSlack && all <= keptBytes+spaceLog {
+		if state <= keptBytes+spaceSlack && all <= keptBytes+spaceIdleLog {
 			n.t.Log(result)
 			break
 		}
 		if time.Since(deleted) > 2*time.Minute {
-			n.t.Fatal(result)
+			n.t.Fatalf("%s\n%s", result, n.largeFiles())
 		}
 		time.Sleep(time.Second)
 	}
