@@ -58,7 +58,7 @@ type ReplicaCheck struct {
 	LastTerm  uint64   `json:"last_term"`
 	Records   uint64   `json:"records"`
 	Bytes     int64    `json:"bytes"`
-	Applied   uint64   `json:"applied"`
+	Applied   uint64   `json:"applied"`        // of the state on disk; before a crash, the replica may have been further
 	Snapshot  uint64   `json:"snapshot_index"` // of the snapshot marker; 0 if there is none
 	Voters    []string `json:"voters"`
 }

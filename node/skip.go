@@ -1,45 +1,67 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/placement"
+	"millrace/raftlog/disk"
 	"millrace/shard"
+	"millrace/stream"
 )
 
-// listedRecords is the greatest number of records that SkipRecord lists.
-const listedRecords = 100
+// trialDir holds the copy of the state on which records are tried. It is below the data directory,
+// because a container may have no other place to write to.
+const trialDir = "trial"
 
 // SkipOptions names the record that SkipRecord skips.
 type SkipOptions struct {
 	Shard uint32
-	Index uint64 // 0 lists the records that are not applied
+	Index uint64 // 0 shows the first record that cannot be applied
 	// Code is the code that SkipRecord has printed for the record, on this or another
 	// replica. Without it nothing is changed.
 	Code string
+	// Try runs TryRecords with these options in another process, so that it can name a record that ends
+	// that process or never returns. If it is nil, TryRecords runs in this process.
+	Try func() (shard.Failure, error)
 }
 
 // SkipRecord empties a record that no replica of its shard can apply, in the data directory
 // of a node that is not running. The nodes of all replicas must do the same. It prints the
-// record and what it has done to w. A directory without the record needs no change, and that
-// is no error.
+// record and what it has done to w. It refuses every record but the first one that fails in TryRecords.
+// A directory without the record needs no change, and that is no error.
 func SkipRecord(dir string, o SkipOptions, w io.Writer, logger *slog.Logger) (err error) {
 	off, err := openOffline(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, off.close()) }()
-	cfg, err := off.openForSkip(o, logger)
+	failure, err := off.try(o, logger)
 	if err != nil {
 		return err
 	}
-	if o.Index == 0 {
-		return listUnapplied(cfg, w)
+	index := cmp.Or(o.Index, failure.Index)
+	if index == 0 {
+		fmt.Fprintf(w, "nothing to do: this replica can apply all records of shard %d that it has\n", o.Shard)
+		return nil
 	}
-	u, err := shard.FindUnapplied(cfg, o.Index)
+	if err := off.openState(true, logger, nil); err != nil {
+		return err
+	}
+	cfg, err := off.openReplica(o.Shard, o.Code == "", logger)
+	if err != nil {
+		return err
+	}
+	u, err := shard.FindUnapplied(cfg, index)
 	if errors.Is(err, shard.ErrNoRecord) {
 		fmt.Fprintf(w, "nothing to do: %v\n", err)
 		return nil
@@ -47,16 +69,18 @@ func SkipRecord(dir string, o SkipOptions, w io.Writer, logger *slog.Logger) (er
 	if err != nil {
 		return err
 	}
-	printUnapplied(w, u)
-	switch {
-	case u.Skipped:
+	fmt.Fprintf(w, "index %d, term %d, %d bytes, code %s: %s\n", u.Index, u.Term, u.Bytes, u.Code, u.Text)
+	if u.Skipped {
 		fmt.Fprintln(w, "nothing to do: the record is skipped already")
 		return nil
-	case o.Code == "":
-		fmt.Fprintf(w, "nothing is changed yet; to skip the record, run this on the node of every replica with --confirm %s\n", u.Code)
+	}
+	if err := o.refusal(u, failure); err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "the record cannot be applied: %s\n", failure.Why)
+	if o.Code == "" {
+		fmt.Fprintf(w, "nothing is changed yet; to skip the record, run this on the node of every replica with --index %d --confirm %s\n", u.Index, u.Code)
 		return nil
-	case o.Code != u.Code:
-		return fmt.Errorf("shard %d: %w: the record at %d has the code %s and not %s, so it is another record", o.Shard, shard.ErrSkip, o.Index, u.Code, o.Code)
 	}
 	if err := shard.Skip(cfg, u); err != nil {
 		return err
@@ -65,41 +89,98 @@ func SkipRecord(dir string, o SkipOptions, w io.Writer, logger *slog.Logger) (er
 	return nil
 }
 
-// openForSkip opens the databases, the log for writing if the record is to be emptied, and
-// returns the configuration of the replica.
-func (o *offline) openForSkip(opt SkipOptions, logger *slog.Logger) (cfg shard.Config, err error) {
-	if err := o.openState(true, logger, nil); err != nil {
-		return cfg, err
+// refusal returns why u must not be skipped, or nil. first is the first record up to u that fails.
+func (o *SkipOptions) refusal(u shard.Unapplied, first shard.Failure) error {
+	var why string
+	switch {
+	case o.Code != "" && o.Code != u.Code:
+		why = fmt.Sprintf("the record at %d has the code %s and not %s, so it is another record", u.Index, u.Code, o.Code)
+	case first.Index == 0:
+		why = fmt.Sprintf("this replica can apply record %d, and may have applied and acknowledged it", u.Index)
+	case first.Index != u.Index:
+		why = fmt.Sprintf("record %d fails before record %d is reached", first.Index, u.Index)
+	default:
+		return nil
 	}
-	if err := o.openLog(opt.Code == "", logger, exitOnFailure(logger)); err != nil {
-		return cfg, err
-	}
-	if opt.Shard == placement.MetaShard { // its log may hold the record that cannot be applied
-		return o.replica(nil, placement.MetaShard, logger)
-	}
-	m, err := o.readMap()
-	if err != nil {
-		return cfg, err
-	}
-	return o.replica(m, opt.Shard, logger)
+	return fmt.Errorf("shard %d: %w: %s", o.Shard, shard.ErrSkip, why)
 }
 
-func listUnapplied(cfg shard.Config, w io.Writer) error {
-	list, err := shard.ListUnapplied(cfg, listedRecords)
+// try runs TryRecords as opt says, and removes what a process that has ended there leaves behind.
+func (o *offline) try(opt SkipOptions, logger *slog.Logger) (shard.Failure, error) {
+	if opt.Try == nil {
+		return TryRecords(o.dir, opt, func(uint64) {}, logger)
+	}
+	failure, err := opt.Try()
+	return failure, errors.Join(err, os.RemoveAll(filepath.Join(o.dir, trialDir)))
+}
+
+// TryRecords applies the log of o.Shard to a copy of the state, up to o.Index or else to its end, and
+// returns the first record that fails. It calls begin with the index of each record before that runs, and with 0
+// after the last one. It works for SkipRecord, which holds the lock of dir meanwhile.
+func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slog.Logger) (_ shard.Failure, err error) {
+	off, trial := &offline{dir: dir}, filepath.Join(dir, trialDir)
+	defer func() { err = errors.Join(err, off.closeDatabases(), os.RemoveAll(trial)) }()
+	if err := linkDatabase(filepath.Join(dir, stateDir), trial); err != nil {
+		return shard.Failure{}, fmt.Errorf("copy the state: %w", err)
+	}
+	off.state, err = disk.Open(trial, disk.Options{
+		Name: "trial", NoWAL: true, NoRetry: true, Logger: logger, Fatal: exitOnFailure(logger),
+		// Compactions would turn the links into real copies.
+		Tune: func(p *pebble.Options) { p.DisableAutomaticCompactions, p.L0StopWritesThreshold = true, math.MaxInt32 },
+	})
+	if err != nil {
+		return shard.Failure{}, diskFailure(err)
+	}
+	cfg, err := off.openReplica(o.Shard, true, logger)
+	if err != nil {
+		return shard.Failure{}, err
+	}
+	if state, ok := cfg.Machine.(*stream.State); ok { // the machine of a running replica
+		cfg.Machine = newMachine(streamMachine{State: state})
+	}
+	defer begin(0)
+	return shard.Try(cfg, cmp.Or(o.Index, math.MaxUint64), begin)
+}
+
+// linkDatabase replaces the directory to by a copy of a closed database. The copy has symbolic links in place of the
+// tables and blob files, which Pebble never changes, so it takes little time and room.
+func linkDatabase(from, to string) error {
+	from, err := filepath.Abs(from)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "shard %d: %d records with commands are in the log and not applied", cfg.ID, len(list))
-	if len(list) == listedRecords {
-		fmt.Fprint(w, ", or more; these are the last")
+	files, err := os.ReadDir(from)
+	if err != nil {
+		return err
 	}
-	fmt.Fprintln(w)
-	for _, u := range list {
-		printUnapplied(w, u)
+	if err := cmp.Or(os.RemoveAll(to), os.Mkdir(to, 0o700)); err != nil {
+		return err
+	}
+	for _, f := range files {
+		source, target := filepath.Join(from, f.Name()), filepath.Join(to, f.Name())
+		switch ext := filepath.Ext(source); {
+		case ext == ".sst" || ext == ".blob":
+			err = os.Symlink(source, target)
+		case !f.IsDir():
+			err = vfs.Copy(vfs.Default, source, target)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-func printUnapplied(w io.Writer, u shard.Unapplied) {
-	fmt.Fprintf(w, "index %d, term %d, %d bytes, code %s: %s\n", u.Index, u.Term, u.Bytes, u.Code, u.Text)
+// openReplica opens the Raft logs, and returns the configuration of a replica. The state must be open.
+func (o *offline) openReplica(id uint32, readOnly bool, logger *slog.Logger) (cfg shard.Config, err error) {
+	if err := o.openLog(readOnly, logger, exitOnFailure(logger)); err != nil {
+		return cfg, err
+	}
+	var m *placement.Map
+	if id != placement.MetaShard { // whose log may hold the record that cannot be applied
+		if m, err = o.readMap(); err != nil {
+			return cfg, err
+		}
+	}
+	return o.replica(m, id, nil)
 }

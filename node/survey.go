@@ -28,7 +28,7 @@ type SurveyedReplica struct {
 	Shard     uint32   `json:"shard"`
 	LastTerm  uint64   `json:"last_term"`
 	LastIndex uint64   `json:"last_index"`
-	Applied   uint64   `json:"applied"`
+	Applied   uint64   `json:"applied"` // of the state on disk, which may be behind; a plan goes by the log
 	Voters    []string `json:"voters"`
 	// Problem is the reason why the replica cannot be used; empty if it can.
 	Problem string `json:"problem,omitempty"`

@@ -7,8 +7,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 )
 
@@ -19,7 +21,13 @@ import (
 // empty record is applied.
 //
 // All replicas must empty the same record. A replica that had applied the record would have
-// effects that the others lack.
+// effects that the others lack, and its clients may have their replies. The state on disk does not
+// tell which records were applied, because a crash takes it back to its last flush:
+//
+//	log   … 400 │ 401 … 899 │ 900 │ 901 …
+//	    flushed │ applied   │fails│ never reached
+//
+// So Try applies the log to a copy of the state, and only the first record that fails there may be skipped.
 
 // ErrSkip is returned for a record that must not be skipped. Nothing has changed.
 var ErrSkip = errors.New("the record cannot be skipped")
@@ -32,7 +40,8 @@ var ErrNoRecord = errors.New("this replica does not have the record")
 // proposer uses, so that the record can be recognized.
 func emptied(term uint64) []byte { return appendRecordHeader(nil, recordHeader{term: term}) }
 
-// Unapplied describes a record that a replica has in its log and has not applied.
+// Unapplied describes a record that a replica has in its log and not in its state on disk. It may
+// have been applied before a crash; see Try.
 type Unapplied struct {
 	Index, Term uint64
 	Bytes       int
@@ -45,10 +54,9 @@ type Unapplied struct {
 	log raft.Log
 }
 
-// ListUnapplied returns the last records, at most so many, that a replica has in its log
-// and has not applied. After a crash, the state on disk may lack many records that were applied, and one that
-// cannot be applied is near the end. Records without calls are left out. The replica must not run. Of
-// cfg it uses the fields that Destroy uses.
+// ListUnapplied returns the last records, at most so many, that a replica has in its log and not
+// in its state on disk. Records without calls are left out. The replica must not run. Of cfg it uses
+// the fields that Destroy uses.
 func ListUnapplied(cfg Config, most int) (list []Unapplied, err error) {
 	done, last, err := unappliedRange(&cfg)
 	for i := last; err == nil && i > done && len(list) < most; i-- {
@@ -62,8 +70,8 @@ func ListUnapplied(cfg Config, most int) (list []Unapplied, err error) {
 }
 
 // FindUnapplied returns the record at index of a replica that does not run. The error is
-// ErrSkip if the record must not be skipped, because it is applied or holds no calls, and
-// ErrNoRecord if this replica has no record there.
+// ErrSkip if the record must not be skipped, because the state has it or it holds no calls, and
+// ErrNoRecord if this replica has no record there. Only Try tells whether the record may be skipped.
 func FindUnapplied(cfg Config, index uint64) (u Unapplied, err error) {
 	done, last, err := unappliedRange(&cfg)
 	switch {
@@ -125,7 +133,56 @@ func (u *Unapplied) hasCalls() bool {
 	return err != nil || len(r.list) > 0 || u.Skipped
 }
 
-// Skip empties the record u in the log. The replica must not run.
+// Failure names a record that cannot be applied. Its Index is 0 if there is no such record.
+type Failure struct {
+	Index uint64
+	Why   string
+}
+
+// Try applies a replica's log up to the record at until, committed or not, and returns the first
+// record that fails. It changes nothing but config.State, which must be a copy. It calls begin
+// before each record, because a record may end the process or run for ever. A failure of the disk
+// is an error, since it says nothing about the record.
+func Try(config Config, until uint64, begin func(index uint64)) (Failure, error) {
+	cfg := config.offline()
+	s := newStillReplica(&cfg)
+	if err := s.applier.load(); err != nil {
+		return Failure{}, err
+	}
+	m, _, err := cfg.Log.Marker()
+	switch at := s.applier.now.index; {
+	case err != nil:
+		return Failure{}, err
+	case at < m.Applied && m.Staged != "":
+		return Failure{}, fmt.Errorf("shard %d: a received snapshot is not installed yet: start this node alone, and stop it again", cfg.ID)
+	case at < m.Applied:
+		return Failure{}, fmt.Errorf("shard %d: %w: applied %d, %v", cfg.ID, ErrStateBehind, at, m)
+	}
+	last, err := cfg.Log.LastIndex()
+	if err != nil {
+		return Failure{}, err
+	}
+	for i := max(s.applier.now.index, m.Index) + 1; i <= min(last, until); i++ {
+		l := new(raft.Log)
+		if err := cfg.Log.GetLog(i, l); err != nil {
+			return Failure{}, fmt.Errorf("shard %d: read record %d: %w", cfg.ID, i, err)
+		}
+		if l.Type != raft.LogCommand {
+			continue
+		}
+		begin(i)
+		s.applier.ApplyBatch([]*raft.Log{l})
+		if halt := s.haltErr.Load(); halt != nil {
+			if _, ofFile := errors.AsType[*fs.PathError](*halt); ofFile || pebble.IsCorruptionError(*halt) {
+				return Failure{}, fmt.Errorf("shard %d: %w", cfg.ID, *halt)
+			}
+			return Failure{Index: i, Why: (*halt).Error()}, nil
+		}
+	}
+	return Failure{}, nil
+}
+
+// Skip empties the record u in the log. Try must have named it, and the replica must not run.
 func Skip(cfg Config, u Unapplied) error {
 	l := u.log
 	l.Data = emptied(l.Term)

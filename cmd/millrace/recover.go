@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/node"
+	"millrace/shard"
 )
 
 func recoverCommand() *cobra.Command {
@@ -136,6 +137,7 @@ func applyCommand() *cobra.Command {
 func skipCommand() *cobra.Command {
 	var dir string
 	var o node.SkipOptions
+	var trial bool
 	cmd := &cobra.Command{
 		Use:   "skip --data DIR --shard N [--index I [--confirm CODE]]",
 		Short: "Skip a record that no replica can apply; its commands are lost",
@@ -146,8 +148,9 @@ nodes stopped:
   millrace recover skip --data DIR --shard N --index I                  on each node: shows the record
   millrace recover skip --data DIR --shard N --index I --confirm CODE   on each node: skips it
 
-The log of a halted node names shard and index. Without --index, the command lists the
-records that are not applied.`,
+The command first applies the log to a copy of the state, in a second process. It skips only the
+first record that fails there, ends that process, or runs for a minute. Without --index, it shows
+that record.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -160,6 +163,10 @@ records that are not applied.`,
 			if err != nil {
 				return err
 			}
+			if trial {
+				return runTrial(cmd, dir, o, logger)
+			}
+			o.Try = func() (shard.Failure, error) { return tryInChild(cmd, dir, o) }
 			return node.SkipRecord(dir, o, cmd.OutOrStdout(), logger)
 		},
 	}
@@ -167,5 +174,7 @@ records that are not applied.`,
 	cmd.Flags().Uint32Var(&o.Shard, "shard", 0, "`number` of the shard (required)")
 	cmd.Flags().Uint64Var(&o.Index, "index", 0, "`index` of the record")
 	cmd.Flags().StringVar(&o.Code, "confirm", "", "skip the record with this `code`, which the command prints without the flag")
+	cmd.Flags().BoolVar(&trial, "trial", false, "be the process that tries the records")
+	cmd.Flags().Lookup("trial").Hidden = true
 	return cmd
 }

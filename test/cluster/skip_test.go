@@ -9,9 +9,10 @@ import (
 )
 
 var (
-	haltedAt = regexp.MustCompile(`halted_shard_1:\S* ?.*record at index (\d+)`)
-	listed   = regexp.MustCompile(`(?m)^index (\d+), .*"fault:exit"`)
-	codeOf   = regexp.MustCompile(`--confirm ([0-9a-f]+)`)
+	haltedAt     = regexp.MustCompile(`halted_shard_1:\S* ?.*record at index (\d+)`)
+	listed       = regexp.MustCompile(`(?m)^index (\d+), .*"fault:exit"`)
+	acknowledged = regexp.MustCompile(`(?m)^shard 1 \D*(\d+).*"acknowledged"`)
+	codeOf       = regexp.MustCompile(`--confirm ([0-9a-f]+)`)
 )
 
 // TestSkipRecord has two records in the log that no replica can apply. The first halts the
@@ -49,6 +50,7 @@ func TestSkipRecord(t *testing.T) {
 	skipRecord(t, c, index)
 	checkSkipped(t, c, l)
 
+	acknowledge(t, c)
 	poison(t, c, "fault:exit")
 	eventually(t, "a majority has ended", func() bool {
 		ended := 0
@@ -67,8 +69,33 @@ func TestSkipRecord(t *testing.T) {
 	if code != 0 || m == nil {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
+	refuseAcknowledged(t, c.Nodes[0])
 	skipRecord(t, c, m[1])
 	checkSkipped(t, c, l)
+}
+
+// acknowledge makes a write that a kill soon afterwards leaves only in the logs.
+func acknowledge(t *testing.T, c *Cluster) {
+	t.Helper()
+	cl := client(c.Nodes[0].Addr.Client)
+	defer cl.Close()
+	if err := cl.Set(context.Background(), "acknowledged", "x", 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// refuseAcknowledged shows that the record of acknowledge cannot be skipped on a stopped node.
+func refuseAcknowledged(t *testing.T, n *Node) {
+	t.Helper()
+	_, out := Exec(t, "dump", "--data", n.Dir)
+	m := acknowledged.FindStringSubmatch(out)
+	if m == nil {
+		t.Fatalf("the record is not in the log: %s", out)
+	}
+	code, out := Exec(t, "recover", "skip", "--data", n.Dir, "--shard", "1", "--index", m[1])
+	if code != 1 || !strings.Contains(out, "applied") || codeOf.MatchString(out) {
+		t.Errorf("an acknowledged record: exit code %d: %s", code, out)
+	}
 }
 
 // poison writes to a key that no replica can write to. Its client gets an error.

@@ -1,0 +1,99 @@
+package node
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"millrace/shard"
+)
+
+// crashed returns a data directory as a kill leaves it: the state lacks the last records of shard 1, which
+// were acknowledged and end at the index acked. Two records follow that cannot be applied.
+func crashed(t *testing.T) (dir string, acked uint64) {
+	t.Helper()
+	dir = stopped(t)
+	state, flushed := filepath.Join(dir, stateDir), filepath.Join(t.TempDir(), stateDir)
+	if err := os.CopyFS(flushed, os.DirFS(state)); err != nil {
+		t.Fatal(err)
+	}
+	n := runNode(t, testConfig(dir))
+	cl := dial(t, n.addrs.Client)
+	cl.send("XADD s * acknowledged yes")
+	cl.line()
+	cl.line()
+	if err := errors.Join(n.end(t), os.RemoveAll(state), os.Rename(flushed, state)); err != nil {
+		t.Fatal(err)
+	}
+	o := &offline{dir: dir}
+	if err := o.openLog(false, nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	log := o.log.Store(1)
+	acked, err := log.LastIndex()
+	var l raft.Log
+	if err := errors.Join(err, log.GetLog(acked, &l)); err != nil {
+		t.Fatal(err)
+	}
+	bad := []*raft.Log{{Index: acked + 1, Term: l.Term, Data: []byte("no record")}, {Index: acked + 2, Term: l.Term, Data: []byte("nor this")}}
+	if err := errors.Join(log.StoreLogs(bad), o.closeDatabases()); err != nil {
+		t.Fatal(err)
+	}
+	return dir, acked
+}
+
+// TestSkipOnlyFirstFailure shows that neither an acknowledged record can be skipped, nor one behind the first that fails.
+func TestSkipOnlyFirstFailure(t *testing.T) {
+	dir, acked := crashed(t)
+	// skip shows a record, and then confirms it with the code that was shown.
+	skip := func(index uint64) (string, error) {
+		var out strings.Builder
+		o, logger := SkipOptions{Shard: 1, Index: index}, slog.New(slog.DiscardHandler)
+		err := SkipRecord(dir, o, &out, logger)
+		if m := regexp.MustCompile(`code (\w+):`).FindStringSubmatch(out.String()); m != nil {
+			o.Code = m[1]
+			err = SkipRecord(dir, o, &out, logger)
+		}
+		return out.String(), err
+	}
+	for _, step := range []struct {
+		index   uint64
+		want    string // in the output
+		refusal string
+	}{
+		{acked, `"acknowledged"`, "may have applied"},
+		{acked + 2, "8 bytes", "fails before"},
+		{acked + 3, "nothing to do", ""},
+		{acked + 1, "the record is skipped\n", ""},
+		{acked + 1, "skipped already", ""},
+		{0, "8 bytes", ""},
+		{0, "can apply all records", ""},
+	} {
+		out, err := skip(step.index)
+		if !strings.Contains(out, step.want) || (err != nil) != (step.refusal != "") ||
+			err != nil && !(errors.Is(err, shard.ErrSkip) && strings.Contains(err.Error(), step.refusal)) {
+			t.Fatalf("%+v: %v: %s", step, err, out)
+		}
+		if _, err := os.Stat(filepath.Join(dir, trialDir)); err == nil {
+			t.Fatal("the copy of the state is left")
+		}
+	}
+	if up, err := Diagnose(dir, nil); err != nil || !up.Healthy {
+		t.Fatalf("%+v, %v", up, err)
+	}
+	n := runNode(t, testConfig(dir))
+	cl := dial(t, n.addrs.Client)
+	cl.send("XLEN s")
+	if got := cl.line(); !strings.HasPrefix(got, ":51") {
+		t.Errorf("XLEN: %q", got)
+	}
+	if err := n.end(t); err != nil {
+		t.Error(err)
+	}
+}
