@@ -11,7 +11,7 @@ import (
 
 const (
 	// ballastFile only takes up room. When the disk is full, an operator removes it, so that
-	// the node has room to start and clients can delete data.
+	// the node has room to start and clients can delete data. See also dropBallast.
 	ballastFile = "ballast"
 	// ballastShare limits the ballast to 1/100 of the disk.
 	ballastShare = 100
@@ -48,6 +48,14 @@ func (n *Node) layBallast() {
 			"remedy", "reserve room with the tools of the file system, and set --ballast 0")
 	} else if existed {
 		n.log.Warn("the ballast file had no blocks, and was made again", "path", path)
+	}
+}
+
+// dropBallast removes the ballast file, if there is one, for the removal of a replica on a full disk. Pebble frees
+// the replica's room only after a flush, and the flush needs room first. The next start makes the file again.
+func (n *Node) dropBallast() {
+	if err := n.fs.Remove(filepath.Join(n.cfg.DataDir, ballastFile)); !errors.Is(err, os.ErrNotExist) {
+		n.log.Warn("the disk is too full to remove a replica, so the ballast file is given up", "error", err)
 	}
 }
 

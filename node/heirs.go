@@ -55,8 +55,7 @@ func (h *hosting) discard(m *placement.Map, id uint32) error {
 			return err
 		}
 	}
-	// A start with an older map would open the shard again, without its log.
-	if err := h.n.disks.state.Flusher.Flush(); err != nil {
+	if flushed, err := h.flushMap(); !flushed {
 		return err
 	}
 	gone, err := shard.Discard(h.n.disks.log.Store(id))

@@ -28,6 +28,8 @@ type hosting struct {
 	n       *Node
 	changed chan struct{}   // signalled after a new map was published; room for one
 	met     map[string]bool // the nodes of the map that meet has connected to; owned by run
+	// noRoom is set for the rest of a round once flushMap has given up; owned by run.
+	noRoom bool
 	// sends limits how many snapshots this node sends at a time, counted over all shards.
 	sends chan struct{}
 	// status asks the leader of a shard for its status; tests replace it.
@@ -66,6 +68,7 @@ func (h *hosting) run(ctx context.Context) error {
 
 // reconcile goes once over the map, and opens or removes replicas where they differ from it.
 func (h *hosting) reconcile(ctx context.Context) error {
+	h.noRoom = false
 	m := h.n.meta.machine.Map()
 	if m == nil {
 		return nil
@@ -110,6 +113,31 @@ func (h *hosting) reconcile(ctx context.Context) error {
 	return nil
 }
 
+// flushMap reports whether the present map is on disk. A start acts on the flushed map, which may be older than the one
+// in memory. So the map is flushed before each change of the Raft logs that an older map would misread:
+//
+//	the change                      a start with an older map would
+//	the log of an heir begins       take it for the log of a shard that is gone, and remove it
+//	a replica is removed            found the shard a second time
+//	a split shard's log is removed  open the shard again, without its log
+//
+// Other changes of the map are safe to lose, because the meta group's log brings them back. They are flushed
+// after mapFlushDelay.
+//
+// On a full disk flushMap gives up, so that the round goes on with the replicas that need no flush. The caller
+// leaves its change to a later round.
+func (h *hosting) flushMap() (bool, error) {
+	if h.noRoom {
+		return false, nil
+	}
+	done, wait := h.n.disks.state.Flusher.Start()
+	if h.noRoom = !h.n.space.await(done); h.noRoom {
+		return false, nil
+	}
+	err := wait()
+	return err == nil, err
+}
+
 // meet connects to nodes that are new in the map, so that the first election of a shard finds
 // them connected.
 func (h *hosting) meet(m *placement.Map) {
@@ -143,10 +171,9 @@ func (h *hosting) open(s *placement.Shard) error {
 	if !old && s.Founded {
 		cfg.StaleFrom = h.appliedElsewhere(s)
 	}
-	if !old && cfg.Born {
-		// The map that names the heir must be on disk before the heir's log is. With an older one, a start
-		// would take the log for that of a shard that is gone, and remove it.
-		if err := h.n.disks.state.Flusher.Flush(); err != nil {
+	// If this round has put a removal off, the keys of a shard that was split may still be in the slots.
+	if !old && (cfg.Born || h.noRoom) {
+		if flushed, err := h.flushMap(); !flushed {
 			return err
 		}
 	}

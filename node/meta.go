@@ -29,6 +29,7 @@ const (
 	metaSettled = 5 * time.Second
 	// mapFlushDelay is the time after which a change of the map is flushed. After a crash, a node has only
 	// the flushed map, with its users and passwords, until it hears from a leader of the meta group.
+	// hosting.flushMap says which steps cannot wait for it.
 	mapFlushDelay = time.Second
 	// helloTimeout limits the greeting of one node.
 	helloTimeout = time.Second

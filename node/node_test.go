@@ -286,7 +286,7 @@ func TestRemovalIsFinished(t *testing.T) {
 	if err := r.end(t); err != nil {
 		t.Fatal(err)
 	}
-	h := &hosting{n: &Node{cfg: testConfig(dir)}}
+	h := &hosting{n: &Node{space: new(space), cfg: testConfig(dir)}}
 	err := h.destroy(retirement{Shard: 1, First: 0, Last: placement.Slots - 1}, func() error { return errors.New("power cut") })
 	if err == nil || err.Error() != "power cut" {
 		t.Fatal(err)

@@ -34,7 +34,7 @@ func (r retirement) path(dir string) string {
 // retire removes a replica that the map no longer gives this node, once the shard's leader
 // confirms that its Raft configuration does not contain it. It takes four steps:
 //
-//  1. Ask the leader while the replica runs.
+//  1. Ask the leader while the replica runs, and flush the map.
 //  2. Close the replica.
 //  3. Ask the leader again.
 //  4. Destroy the replica.
@@ -53,6 +53,12 @@ func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
 	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.n.id, term, st) {
 		return nil // still a member, or no leader answers: the replica stays
 	}
+	if flushed, err := h.flushMap(); err != nil {
+		return err
+	} else if !flushed {
+		h.n.dropBallast()
+		return nil // a later round tries again
+	}
 	h.n.replicas.put(s.ID, nil)
 	if err := r.Close(); err != nil {
 		return err
@@ -62,10 +68,6 @@ func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
 	}
 	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.n.id, term, st) {
 		return nil // the next round opens it again
-	}
-	// A start with an older map might found the shard a second time.
-	if err := h.n.disks.state.Flusher.Flush(); err != nil {
-		return err
 	}
 	if err := h.destroy(retirement{s.ID, s.First, s.Last}, func() error {
 		return shard.Destroy(h.config(s.ID, s.First, s.Last, nil))
@@ -107,7 +109,15 @@ func (h *hosting) destroy(r retirement, remove func() error) error {
 	if err := writeFileSync(path, append(b, '\n')); err != nil {
 		return err
 	}
-	if err := remove(); err != nil {
+	done := make(chan struct{})
+	go func() { // waited for below, because the slots must not be used before it has ended
+		defer close(done)
+		err = remove()
+	}()
+	if !h.n.space.await(done) {
+		h.n.dropBallast()
+	}
+	if <-done; err != nil {
 		return err
 	}
 	return removeFileSync(path)

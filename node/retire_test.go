@@ -2,10 +2,17 @@ package node
 
 import (
 	"context"
+	"errors"
 	"math"
 	"os"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/placement"
 	"millrace/shard"
@@ -96,6 +103,118 @@ func TestRetireThinksAgain(t *testing.T) {
 	}
 	if err := n.hosting.retire(t.Context(), s); err != nil || n.replicas.get(1) != nil || len(answers) != 0 {
 		t.Errorf("an empty replica stays: %v", err)
+	}
+}
+
+// crampedFS has no room for tables while full is set. Removing the ballast makes room.
+type crampedFS struct {
+	vfs.FS
+	full atomic.Bool
+}
+
+func (f *crampedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if f.full.Load() && filepath.Ext(name) == ".sst" {
+		return nil, &os.PathError{Op: "create", Path: name, Err: syscall.ENOSPC}
+	}
+	return f.FS.Create(name, c)
+}
+
+func (f *crampedFS) Remove(name string) error {
+	err := f.FS.Remove(name)
+	if err == nil && filepath.Base(name) == ballastFile {
+		f.full.Store(false)
+	}
+	return err
+}
+
+// openCramped opens a node on a crampedFS, with a replica of s that its leader does not know any more.
+func openCramped(t *testing.T, s *placement.Shard) (*Node, *crampedFS) {
+	t.Helper()
+	c := testConfig(t.TempDir())
+	c.BallastBytes = 0
+	n, err := Open(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fs := &crampedFS{FS: n.fs}
+	meta := n.replicas.get(placement.MetaShard)
+	n.replicas.put(placement.MetaShard, nil)
+	if err := errors.Join(meta.Close(), n.disks.close()); err != nil {
+		t.Fatal(err)
+	}
+	n.fs = fs
+	if n.disks, err = openDisks(fs, c.DataDir, diskBudget{c.MemoryBytes, n.files.tables}, n.log, n.fatal, n.space.diskFull); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		fs.full.Store(false)
+		if err := n.close(); err != nil {
+			t.Error(err)
+		}
+	})
+	s.Founders = []string{n.id}
+	if err := n.hosting.open(s); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(startTimeout); !n.replicas.get(s.ID).Status().Ready; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the shard has no leader")
+		}
+	}
+	n.hosting.status = func(context.Context, uint32) (shard.Status, error) {
+		return shard.Status{Ready: true, Term: math.MaxUint64, Voters: []string{"other"}}, nil
+	}
+	return n, fs
+}
+
+// TestRetireOnFullDisk shows that a removal without room for a flush does not hold the round up, and that
+// the ballast makes the room.
+func TestRetireOnFullDisk(t *testing.T) {
+	s := &placement.Shard{ID: 1, Last: 99}
+	n, fs := openCramped(t, s)
+	h := n.hosting
+	fs.full.Store(true)
+	if err := h.retire(t.Context(), s); err != nil || n.replicas.get(1) == nil {
+		t.Fatalf("without a ballast, the replica does not stay: %v", err)
+	}
+	if err := h.open(&placement.Shard{ID: 2, First: 100, Last: 199}); err != nil || n.replicas.get(2) != nil {
+		t.Errorf("a new replica begins in a round that has put a removal off: %v", err)
+	}
+	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, ballastFile), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(startTimeout); n.replicas.get(1) != nil && time.Now().Before(deadline); {
+		if err := errors.Join(h.reconcile(t.Context()), h.retire(t.Context(), s)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if kept, err := h.onDisk(1); kept || err != nil {
+		t.Errorf("with a ballast, the replica stays: %v", err)
+	}
+}
+
+// TestDiskFillsDuringRetire fills the disk after the map was flushed. The removal's own flush gets the ballast's room.
+func TestDiskFillsDuringRetire(t *testing.T) {
+	s := &placement.Shard{ID: 1, Last: 99}
+	n, fs := openCramped(t, s)
+	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, ballastFile), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	status := n.hosting.status
+	n.hosting.status = func(ctx context.Context, id uint32) (shard.Status, error) {
+		if n.replicas.get(id) == nil { // the second question
+			fs.full.Store(true)
+			if err := n.disks.state.Set([]byte("unflushed"), nil, pebble.NoSync); err != nil {
+				t.Error(err)
+			}
+		}
+		return status(ctx, id)
+	}
+	if err := n.hosting.retire(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	if kept, err := n.hosting.onDisk(1); kept || err != nil || fs.full.Load() {
+		t.Errorf("kept: %v, %v; the disk is full: %v", kept, err, fs.full.Load())
 	}
 }
 

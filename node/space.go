@@ -95,6 +95,24 @@ func (s *space) disk() placement.Disk {
 // diskFull records that a flush or a compaction met a full disk.
 func (s *space) diskFull(error) { s.fullAt.Store(time.Now().UnixNano()) }
 
+// await waits until done is closed by work that needs a flush. It gives up and returns false if a flush or a
+// compaction meets a full disk meanwhile, because Pebble then repeats it until there is room.
+func (s *space) await(done <-chan struct{}) bool {
+	before := s.fullAt.Load()
+	t := time.NewTicker(spaceInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-done:
+			return true
+		case <-t.C:
+			if s.fullAt.Load() != before {
+				return false
+			}
+		}
+	}
+}
+
 // errLastRoom refuses records and snapshots of other replicas.
 var errLastRoom = errors.New("the disk has only the room left that this node needs to start; it takes no more data until there is room")
 
