@@ -23,6 +23,9 @@ import (
 // because a container may have no other place to write to.
 const trialDir = "trial"
 
+// RecordFailure names a record that cannot be applied. Its Index is 0 if there is no such record.
+type RecordFailure = shard.Failure
+
 // SkipOptions names the record that SkipRecord skips.
 type SkipOptions struct {
 	Shard uint32
@@ -32,7 +35,7 @@ type SkipOptions struct {
 	Code string
 	// Try runs TryRecords with these options in another process, so that it can name a record that ends
 	// that process or never returns. If it is nil, TryRecords runs in this process.
-	Try func() (shard.Failure, error)
+	Try func() (RecordFailure, error)
 }
 
 // SkipRecord empties a record that no replica of its shard can apply, in the data directory
@@ -90,7 +93,7 @@ func SkipRecord(dir string, o SkipOptions, w io.Writer, logger *slog.Logger) (er
 }
 
 // refusal returns why u must not be skipped, or nil. first is the first record up to u that fails.
-func (o *SkipOptions) refusal(u shard.Unapplied, first shard.Failure) error {
+func (o *SkipOptions) refusal(u shard.Unapplied, first RecordFailure) error {
 	var why string
 	switch {
 	case o.Code != "" && o.Code != u.Code:
@@ -106,7 +109,7 @@ func (o *SkipOptions) refusal(u shard.Unapplied, first shard.Failure) error {
 }
 
 // try runs TryRecords as opt says, and removes what a process that has ended there leaves behind.
-func (o *offline) try(opt SkipOptions, logger *slog.Logger) (shard.Failure, error) {
+func (o *offline) try(opt SkipOptions, logger *slog.Logger) (RecordFailure, error) {
 	if opt.Try == nil {
 		return TryRecords(o.dir, opt, func(uint64) {}, logger)
 	}
@@ -117,11 +120,11 @@ func (o *offline) try(opt SkipOptions, logger *slog.Logger) (shard.Failure, erro
 // TryRecords applies the log of o.Shard to a copy of the state, up to o.Index or else to its end, and
 // returns the first record that fails. It calls begin with the index of each record before that runs, and with 0
 // after the last one. It works for SkipRecord, which holds the lock of dir meanwhile.
-func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slog.Logger) (_ shard.Failure, err error) {
+func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slog.Logger) (_ RecordFailure, err error) {
 	off, trial := &offline{dir: dir}, filepath.Join(dir, trialDir)
 	defer func() { err = errors.Join(err, off.closeDatabases(), os.RemoveAll(trial)) }()
 	if err := linkDatabase(filepath.Join(dir, stateDir), trial); err != nil {
-		return shard.Failure{}, fmt.Errorf("copy the state: %w", err)
+		return RecordFailure{}, fmt.Errorf("copy the state: %w", err)
 	}
 	off.state, err = disk.Open(trial, disk.Options{
 		Name: "trial", NoWAL: true, NoRetry: true, Logger: logger, Fatal: exitOnFailure(logger),
@@ -129,11 +132,11 @@ func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slo
 		Tune: func(p *pebble.Options) { p.DisableAutomaticCompactions, p.L0StopWritesThreshold = true, math.MaxInt32 },
 	})
 	if err != nil {
-		return shard.Failure{}, diskFailure(err)
+		return RecordFailure{}, diskFailure(err)
 	}
 	cfg, err := off.openReplica(o.Shard, true, logger)
 	if err != nil {
-		return shard.Failure{}, err
+		return RecordFailure{}, err
 	}
 	if state, ok := cfg.Machine.(*stream.State); ok { // the machine of a running replica
 		cfg.Machine = newMachine(streamMachine{State: state})

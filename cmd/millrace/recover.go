@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/node"
-	"millrace/shard"
 )
 
 func recoverCommand() *cobra.Command {
@@ -166,7 +165,7 @@ that record.`,
 			if trial {
 				return runTrial(cmd, dir, o, logger)
 			}
-			o.Try = func() (shard.Failure, error) { return tryInChild(cmd, dir, o) }
+			o.Try = func() (node.RecordFailure, error) { return tryInChild(cmd, dir, o) }
 			return node.SkipRecord(dir, o, cmd.OutOrStdout(), logger)
 		},
 	}

@@ -64,14 +64,24 @@ func TestSkipRecord(t *testing.T) {
 	for _, n := range c.Nodes {
 		c.Kill(n)
 	}
-	code, out := Exec(t, "recover", "skip", "--data", c.Nodes[0].Dir, "--shard", "1")
+	code, out := ownTool(t, c, "recover", "skip", "--data", c.Nodes[0].Dir, "--shard", "1")
 	m := listed.FindStringSubmatch(out)
 	if code != 0 || m == nil {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
-	refuseAcknowledged(t, c.Nodes[0])
+	refuseAcknowledged(t, c, c.Nodes[0])
 	skipRecord(t, c, m[1])
 	checkSkipped(t, c, l)
+}
+
+// ownTool runs a subcommand of the nodes' own binary. Another one could apply the records that they cannot.
+func ownTool(t *testing.T, c *Cluster, args ...string) (code int, output string) {
+	t.Helper()
+	code, output, err := c.Run(args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return code, output
 }
 
 // acknowledge makes a write that a kill soon afterwards leaves only in the logs.
@@ -85,14 +95,14 @@ func acknowledge(t *testing.T, c *Cluster) {
 }
 
 // refuseAcknowledged shows that the record of acknowledge cannot be skipped on a stopped node.
-func refuseAcknowledged(t *testing.T, n *Node) {
+func refuseAcknowledged(t *testing.T, c *Cluster, n *Node) {
 	t.Helper()
-	_, out := Exec(t, "dump", "--data", n.Dir)
+	_, out := ownTool(t, c, "dump", "--data", n.Dir)
 	m := acknowledged.FindStringSubmatch(out)
 	if m == nil {
 		t.Fatalf("the record is not in the log: %s", out)
 	}
-	code, out := Exec(t, "recover", "skip", "--data", n.Dir, "--shard", "1", "--index", m[1])
+	code, out := ownTool(t, c, "recover", "skip", "--data", n.Dir, "--shard", "1", "--index", m[1])
 	if code != 1 || !strings.Contains(out, "applied") || codeOf.MatchString(out) {
 		t.Errorf("an acknowledged record: exit code %d: %s", code, out)
 	}
@@ -129,19 +139,19 @@ func skipRecord(t *testing.T, c *Cluster, index string) {
 	}
 	confirm := ""
 	for _, n := range c.Nodes {
-		code, out := Exec(t, args(n)...)
+		code, out := ownTool(t, c, args(n)...)
 		m := codeOf.FindStringSubmatch(out)
 		if code != 0 || m == nil || confirm != "" && m[1] != confirm {
 			t.Fatalf("exit code %d: %s", code, out)
 		}
 		confirm = m[1]
 	}
-	if code, out := Exec(t, args(c.Nodes[0], "--confirm", "0123")...); code != 1 || !strings.Contains(out, "another record") {
+	if code, out := ownTool(t, c, args(c.Nodes[0], "--confirm", "0123")...); code != 1 || !strings.Contains(out, "another record") {
 		t.Errorf("a wrong code: exit code %d: %s", code, out)
 	}
 	for _, n := range c.Nodes {
 		for _, want := range []string{"the record is skipped\n", "skipped already"} {
-			if code, out := Exec(t, args(n, "--confirm", confirm)...); code != 0 || !strings.Contains(out, want) {
+			if code, out := ownTool(t, c, args(n, "--confirm", confirm)...); code != 0 || !strings.Contains(out, want) {
 				t.Fatalf("exit code %d, %q is missing: %s", code, want, out)
 			}
 		}
