@@ -2,6 +2,8 @@ package stream
 
 import (
 	"fmt"
+
+	"millrace/internal/level"
 	"millrace/kv"
 )
 
@@ -78,10 +80,13 @@ func chunkAt(it kv.Iterator, ok bool) (chunk, bool, error) {
 
 // frontChunk returns the first chunk of h, which must have one. It keeps the chunk in
 // memory, because every trim looks at it.
+//
+// From level 3 on, Head.First is exact afterwards. Below, it may stay a bound if the chunk needs no search; see Tx.unsettle.
 func (tx *Tx) frontChunk(h *Head) (chunk, error) {
-	// Also if the chunk is cached, because the bytes that a later deletion writes depend on First.
-	if err := tx.settle(h); err != nil {
-		return chunk{}, err
+	if searches := h.Chunks > 1 && h.front.Live == 0; searches || tx.Level >= level.Three {
+		if err := tx.settle(h); err != nil {
+			return chunk{}, err
+		}
 	}
 	switch {
 	case h.Chunks == 1:

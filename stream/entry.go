@@ -186,6 +186,10 @@ const (
 // unsettle marks First or LastEntry of h as a bound only, because the entry there
 // was deleted. For example, after 1-0 of 1-0, 2-0 and 3-0 was deleted, First may stay
 // 1-0 until settle makes it 2-0.
+//
+// Both are exact between commands and in a stored head. Within a command, a bound can reach stored bytes: the start of
+// the trimmed entries, or a time on the agenda. So the places that settle are part of the rules of a level, and from
+// level 3 on they do not depend on a cache.
 func (tx *Tx) unsettle(h *Head, ends streamEnds) {
 	if h.unsettled == 0 {
 		tx.unsettled = append(tx.unsettled, h)

@@ -3,6 +3,8 @@ package stream
 import (
 	"encoding/binary"
 	"fmt"
+
+	"millrace/internal/level"
 )
 
 // A trim with "~" takes whole chunks of entries from the start of a stream. It leaves these entries stored for a
@@ -49,7 +51,8 @@ func readTrimmed(r *recordReader) (t trimmedHead) {
 	return t
 }
 
-// leaveEntries takes the first count entries from h, which are those before the chunk next.
+// leaveEntries takes the first count entries from h, which are those before the chunk next. From level 3 on,
+// Head.First is exact afterwards. Below, it is the start of next, and so only a bound if that entry is deleted.
 func (tx *Tx) leaveEntries(h *Head, count uint64, next *chunk) error {
 	h.ahead = h.ahead[:0]
 	// Its first entry may be deleted. A restored chunk does not count deleted entries, so that only a look tells.
@@ -64,11 +67,15 @@ func (tx *Tx) leaveEntries(h *Head, count uint64, next *chunk) error {
 	if err := it.close(); err != nil {
 		return err
 	}
+	if tx.Level < level.Three && first != next.First {
+		first = next.First
+		tx.unsettle(h, firstEnd)
+	}
 	return tx.leaveBefore(h, count, first)
 }
 
-// leaveBefore takes the first count entries from h, which are those before the live entry first. It deletes them only
-// if too many are stored.
+// leaveBefore takes the first count entries from h, which are those before first, the new Head.First. It deletes them
+// only if too many are stored.
 func (tx *Tx) leaveBefore(h *Head, count uint64, first ID) error {
 	if h.trimmed.count == 0 {
 		h.trimmed.from = h.First
