@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +25,8 @@ type feature struct {
 	before string // gives the state to a stream that has the entries of plainStream
 	shows  string // shows the state after the move without waiting; it must fail if the move has lost the state
 	works  string // then lets the state have its effect
+	// instead replaces plainStream.works, if the state changes its replies.
+	instead string
 }
 
 // plainStream is the state that every move keeps for every stream.
@@ -144,6 +147,41 @@ var features = []feature{
 		shows: `XADD KEY IDMP till 17 * a b
 			XLEN KEY => 4`,
 	},
+	{
+		// The entries of an EXEC are stored as one block. Its deleted entries stay in it for 30 seconds.
+		// The trim cuts the first block, both have holes in the middle, and the second has lost the entry in its key.
+		name: "holes",
+		before: `DEL KEY
+			MULTI
+			XADD KEY 0-1 gone trimmed
+			XADD KEY 0-2 gone trimmed
+			XADD KEY 1-0 kind new item tea
+			XADD KEY 1-1 gone deleted
+			XADD KEY 2-0 kind paid item milk
+			XADD KEY 3-0 kind new item salt
+			EXEC => 0-1,.*,3-0
+			MULTI
+			XADD KEY 4-0 gone deleted
+			XADD KEY 5-0 item soap
+			XADD KEY 6-0 gone deleted
+			XADD KEY 7-0 item rice
+			XADD KEY 8-0 gone deleted
+			EXEC => 4-0,.*,8-0
+			XTRIM KEY MINID 1 => 2
+			XDEL KEY 1-1 4-0 6-0 8-0 => 4
+			XGROUP CREATE KEY reader 1-0 ENTRIESREAD 1`,
+		shows: `XLEN KEY => 5
+			XRANGE KEY (3-0 + => 5-0,item,soap,7-0,item,rice
+			XREVRANGE KEY + - => 7-0,[^-]*,5-0,[^-]*,3-0,[^-]*,2-0,[^-]*,1-0,[^-]*
+			XINFO STREAM KEY => .*,last-generated-id,8-0,max-deleted-entry-id,8-0,entries-added,11,recorded-first-entry-id,1-0,.*`,
+		// As in Redis, the lag of a group may be unknown while deleted entries lie ahead of it.
+		instead: `XINFO GROUPS KEY => name,reader,[^-]*-delivered-id,2-0,entries-read,,lag,3?`,
+		works: `XDEL KEY 0-2 1-1 4-0 6-0 8-0 => 0
+			XDEL KEY 5-0 7-0 => 2
+			XADD KEY 9-0 item oil
+			XTRIM KEY MAXLEN 3 => 1
+			XRANGE KEY - + => 2-0,[^-]*,3-0,[^-]*,9-0,item,oil`,
+	},
 }
 
 // key returns the name of the feature's stream before the move. All names of a feature are in one slot.
@@ -233,12 +271,30 @@ func TestFeaturesAgainstMoves(t *testing.T) {
 					case err != nil:
 						t.Error(err)
 					default:
-						if err := errors.Join(f.run(t, c, key, plainStream.works), f.run(t, c, key, f.works)); err != nil {
+						if err := errors.Join(f.run(t, c, key, cmp.Or(f.instead, plainStream.works)), f.run(t, c, key, f.works)); err != nil {
 							t.Error(err)
 						}
 					}
 				})
 			}
 		})
+	}
+}
+
+// TestFeatureHolesHasHoles checks that the moves meet blocks with holes, which no command shows.
+func TestFeatureHolesHasHoles(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	f, source := features[slices.IndexFunc(features, func(f feature) bool { return f.name == "holes" })], featureCluster(t)
+	n := source.Nodes[0]
+	if err := f.run(t, adminConn(t, n), f.key(), f.before); err != nil {
+		t.Fatal(err)
+	}
+	source.Terminate(n)
+	state := mustExec(t, 0, "dump", "--data", n.Dir, "--part", "state")
+	for _, record := range []string{`block .* 3-0`, `holes .* 3-0.*\[3\]`, `block .* 8-0`, `holes .* 8-0.*\[0 2 4\]`} {
+		if !regexp.MustCompile(record).MatchString(state) {
+			t.Errorf("the state has no record %s:\n%s", record, state)
+		}
 	}
 }
