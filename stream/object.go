@@ -196,13 +196,15 @@ func runMemoryUsage(tx *Tx, argv [][]byte) (resp.Value, error) {
 		n, err := tx.sampleRecords(h, samples)
 		return resp.Int(int64(size + n)), err
 	}
-	records := 0
-	if !h.span.none() { // the bound is on entries, because a block may be large
-		records = int(min(h.Length, maxMemoryRecords))
+	records, blocks := 0, !h.span.none()
+	if blocks { // entries count in place of their keys, because a block may be large
+		records = int(min(h.Length, maxMemoryRecords+1))
 	}
 	err = tx.eachRecord(h, func(key, value []byte) (bool, error) {
 		size += uint64(len(key) + len(value))
-		records++
+		if !blocks || key[valuePrefixLen] != kindEntry {
+			records++
+		}
 		return records <= maxMemoryRecords, nil
 	})
 	if err == nil && records > maxMemoryRecords || errors.Is(err, errReplySize) {

@@ -57,7 +57,7 @@ func (tx *Tx) fewRecords(h *Head) (keys [][]byte, err error) {
 		return [][]byte{slices.Clone(tx.valueKey(h))}, nil
 	case h.hasElements() && h.Length == 0:
 		return nil, nil
-	case !h.garbage.to.IsZero(): // the holes of deleted blocks lie among many tombstones
+	case h.garbage.from != h.garbage.to && h.Added > fewAdded: // holes may lie among many tombstones
 		return nil, errManyRecords
 	case h.large() || tx.deleted >= pointDeletesOfCall || (h.hasElements() || h.compaction.keys > 0) && h.Added > fewAdded || h.sched.last > fewAdded:
 		return nil, errManyRecords
@@ -80,14 +80,29 @@ func (tx *Tx) fewRecords(h *Head) (keys [][]byte, err error) {
 		keys = append(keys, slices.Clone(key))
 		return true, nil
 	}
-	if h.trimmed.count > 0 {
-		lo, hi := h.entriesBetween(h.trimmed.from, h.First)
-		if err := tx.scan(lo, hi, collect); err != nil {
+	for _, s := range h.deadSpans() {
+		if err := tx.scan(s.lo, s.hi, collect); err != nil {
 			return nil, err
 		}
 	}
 	err = tx.eachRecord(h, collect) // before the return, because it changes keys
 	return keys, err
+}
+
+// deadSpans returns the ranges of the records that eachRecord leaves out: trimmed entries, and the holes of trimmed blocks.
+func (h *Head) deadSpans() (spans []keyRange) {
+	if h.trimmed.count > 0 {
+		lo, hi := h.entriesBetween(h.trimmed.from, h.First)
+		spans = append(spans, keyRange{lo, hi})
+	}
+	if g := &h.garbage; !g.to.IsZero() && (h.Length == 0 || g.from.Less(h.First)) {
+		lo, hi := h.idSpan(kindHoles, g.from, g.to)
+		if h.Length > 0 && !g.to.Less(h.First) {
+			hi = h.First.appendBytes(h.namedKey(kindHoles, nil))
+		}
+		spans = append(spans, keyRange{lo, hi})
+	}
+	return spans
 }
 
 // large reports whether the head of h already tells that there are more than pointDeleteMax
