@@ -133,31 +133,69 @@ func (h *Head) appendEntriesEnd(dst []byte, id ID) []byte {
 
 // blockSpan is the part of a head that bounds the distance from the first ID of any block to its last. A look-up
 // searches no further, so that the look-up of a deleted entry does not cross the tombstones of all that follow.
-// The blocks of generated IDs lie within one millisecond.
 //
-//	+------------+-------------+
-//	| ms uvarint | seq uvarint |
-//	+------------+-------------+
+// The blocks of generated IDs lie within one millisecond. Wide blocks, which do not, come from given IDs, as in an import. Only
+// look-ups between the first and the last wide block search as far as these reach. For example, after an import of entries that
+// are seconds apart, the look-up of an ID that XADD has generated since searches at most 127 sequence numbers.
+//
+//	+------------+-------------+--------------------------------------------+
+//	| ms uvarint | seq uvarint | only if ms is not 0: from, to: short IDs   |
+//	+------------+-------------+--------------------------------------------+
 type blockSpan struct {
-	ms  uint64
-	seq uint64 // of the blocks within one millisecond
+	seq      uint64 // of the blocks within one millisecond
+	ms       uint64 // of the wide blocks
+	from, to ID     // bound the wide blocks that have live entries, both included
+}
+
+// The greatest span of a block. Entries that are five seconds apart still nearly fill one.
+const (
+	maxSpanMS  = 600_000
+	maxSpanSeq = 1 << 14
+)
+
+// mayShareBlock reports whether a block may reach from first to last.
+func mayShareBlock(first, last ID) bool {
+	if first.MS == last.MS {
+		return last.Seq-first.Seq <= maxSpanSeq
+	}
+	return last.MS-first.MS <= maxSpanMS
+}
+
+func (s *blockSpan) append(b []byte) []byte {
+	b = binary.AppendUvarint(binary.AppendUvarint(b, s.ms), s.seq)
+	if s.ms == 0 {
+		return b
+	}
+	return s.to.appendShort(s.from.appendShort(b))
+}
+
+func readSpan(r *recordReader) (s blockSpan) {
+	if s.ms, s.seq = r.uvarint(), r.uvarint(); s.ms > 0 {
+		s.from, s.to = r.shortID(), r.shortID()
+	}
+	return s
 }
 
 // none reports whether the stream has never had a block of several entries.
-func (s blockSpan) none() bool { return s == blockSpan{} }
+func (s *blockSpan) none() bool { return s.ms == 0 && s.seq == 0 }
 
-// include widens s for a block from first to last.
-func (s *blockSpan) include(first, last ID) {
-	if first.MS == last.MS {
+// include widens s for a block from first to last. It forgets the wide blocks if all end before live, which is Head.First.
+func (s *blockSpan) include(first, last, live ID) {
+	switch {
+	case first.MS == last.MS:
 		s.seq = max(s.seq, last.Seq-first.Seq)
+	case s.ms == 0 || s.to.Less(live):
+		s.ms, s.from, s.to = last.MS-first.MS, first, last
+	default:
+		s.ms, s.from, s.to = max(s.ms, last.MS-first.MS), minID(s.from, first), maxID(s.to, last)
 	}
-	s.ms = max(s.ms, last.MS-first.MS)
 }
 
-// end returns the greatest ID with which a block that holds id can end.
-func (s blockSpan) end(id ID) ID {
-	if s.ms > 0 {
-		return ID{MS: id.MS + min(s.ms, math.MaxUint64-id.MS), Seq: math.MaxUint64}
+// end returns the greatest ID with which a block that spans id can end, unless the block is trimmed.
+func (s *blockSpan) end(id ID) ID {
+	end := ID{MS: id.MS, Seq: id.Seq + min(s.seq, math.MaxUint64-id.Seq)}
+	if id.Less(s.from) || !id.Less(s.to) {
+		return end
 	}
-	return ID{MS: id.MS, Seq: id.Seq + min(s.seq, math.MaxUint64-id.Seq)}
+	return maxID(end, minID(s.to, ID{MS: id.MS + min(s.ms, math.MaxUint64-id.MS), Seq: math.MaxUint64}))
 }

@@ -31,9 +31,9 @@ func TestBlockBytes(t *testing.T) {
 func TestHeadWithBlocks(t *testing.T) {
 	h := newStreamHead([]byte("s"), &settings{})
 	plain := h.append(nil)
-	h.span, h.garbage = blockSpan{1, 2}, garbageHead{3, ID{4, 5}, ID{6, 7}}
+	h.span, h.garbage = blockSpan{ms: 1, seq: 2, from: ID{8, 9}, to: ID{10, 11}}, garbageHead{3, ID{4, 5}, ID{6, 7}}
 	plain[1] += 128
-	if got, want := hex.EncodeToString(h.append(nil)), hex.EncodeToString(plain)+"01020304050607"; got != want {
+	if got, want := hex.EncodeToString(h.append(nil)), hex.EncodeToString(plain)+"010208090a0b"+"0304050607"; got != want {
 		t.Errorf("the head is %s, not %s", got, want)
 	}
 }
@@ -42,11 +42,13 @@ func TestBlockSpan(t *testing.T) {
 	for _, c := range []struct{ first, last, id, end ID }{
 		{ID{5, 1}, ID{5, 4}, ID{9, 2}, ID{9, 5}},
 		{ID{5, 1}, ID{5, 4}, ID{9, math.MaxUint64 - 1}, ID{9, math.MaxUint64}},
-		{ID{5, 9}, ID{7, 0}, ID{9, 2}, ID{11, math.MaxUint64}},
+		{ID{5, 9}, ID{7, 0}, ID{5, 9}, ID{7, 0}},
+		{ID{5, 9}, ID{7, 0}, ID{5, 8}, ID{5, 8}},
+		{ID{5, 9}, ID{7, 0}, ID{9, 2}, ID{9, 2}},
 		{ID{0, 1}, MaxID, ID{9, 2}, MaxID},
 	} {
 		var s blockSpan
-		if s.include(c.first, c.last); s.end(c.id) != c.end {
+		if s.include(c.first, c.last, ID{}); s.end(c.id) != c.end {
 			t.Errorf("after a block from %v to %v, that of %v ends at %v, not %v", c.first, c.last, c.id, s.end(c.id), c.end)
 		}
 	}

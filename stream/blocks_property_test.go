@@ -116,6 +116,8 @@ func (w *blockWalk) add(key string) string {
 		id = fmt.Sprintf("%d-*", w.nowMS+w.Int64N(3))
 	case 5:
 		value = strings.Repeat("v", w.IntN(20_000))
+	case 6:
+		id = fmt.Sprintf("%d-%d", w.nowMS+w.Int64N(2), 1<<w.IntN(17))
 	}
 	return fmt.Sprintf("XADD %s %s %s k %d v %s.", key, options, id, w.IntN(12), value)
 }

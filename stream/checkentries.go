@@ -52,7 +52,6 @@ func (c *entriesCheck) finish(err *disagreement, h *Head) (live []entryEnd) {
 	for _, b := range c.blocks {
 		first, last := b[0].id, b[len(b)-1].id
 		err.that(before.IsZero() || before.Less(first), "the block %v overlaps the one before", last)
-		err.that(!h.span.end(first).Less(last), "the block from %v to %v is wider than %+v", first, last, h.span)
 		err.that(!h.Last.Less(last), "the block %v is beyond the greatest ID", last)
 		before = last
 		dead, n := c.holes[last], len(live)
@@ -62,6 +61,7 @@ func (c *entriesCheck) finish(err *disagreement, h *Head) (live []entryEnd) {
 			trimmed++
 			continue
 		}
+		err.that(!h.span.end(first).Less(last), "the block from %v to %v is wider than %+v", first, last, h.span)
 		for i, e := range b {
 			if !e.id.Less(h.First) && !dead.has(i) {
 				live = append(live, e)

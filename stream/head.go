@@ -222,7 +222,7 @@ func (h *Head) append(b []byte) []byte {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, h.Origin.Epoch), h.Origin.Number)
 	}
 	if blocks != 0 {
-		b = h.garbage.append(binary.AppendUvarint(binary.AppendUvarint(b, h.span.ms), h.span.seq))
+		b = h.garbage.append(h.span.append(b))
 	}
 	return b
 }
@@ -262,7 +262,7 @@ func decodeHead(name, b []byte) (*Head, error) {
 		h.Origin = Origin{r.uvarint(), r.uvarint()}
 	}
 	if blocks {
-		h.span, h.garbage = blockSpan{ms: r.uvarint(), seq: r.uvarint()}, readGarbage(&r)
+		h.span, h.garbage = readSpan(&r), readGarbage(&r)
 	}
 	return h, r.err("head", name)
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // A block is open from its first entry to the end of the record. It is only in memory then, and iterators show it behind
-// the stored entries. It is sealed, which means written, earlier when it is full, when one of its entries is deleted, when
-// a command needs the stored records, or before a call that may have to be undone.
+// the stored entries. It is sealed, which means written, earlier when it is full, when the next ID is too far away, when
+// one of its entries is deleted, when a command needs the stored records, or before a call that may have to be undone.
 //
 // Reading entries never seals a block. Whether a command reads or finds the entries in a cache differs between
 // replicas, and their blocks must not.
@@ -82,13 +82,13 @@ func (tx *Tx) storeEntry(h *Head, id ID, words [][]byte, endMS int64) ([]byte, e
 func (o *openBlocks) add(b kv.Batch, h *Head, id ID, value []byte) error {
 	if h.open == nil {
 		o.heads = append(o.heads, h)
-	} else if len(h.open.ids) == maxBlockEntries || h.open.bytes+len(value) > maxBlockBytes {
+	} else if len(h.open.ids) == maxBlockEntries || h.open.bytes+len(value) > maxBlockBytes || !mayShareBlock(h.open.ids[0], id) {
 		if err := o.seal(b, h); err != nil {
 			return err
 		}
 	}
 	if h.open != nil {
-		h.span.include(h.open.ids[0], id)
+		h.span.include(h.open.ids[0], id, h.First)
 	} else if n := len(o.spare); n > 0 {
 		h.open, o.spare = o.spare[n-1], o.spare[:n-1]
 	} else {

@@ -218,6 +218,9 @@ func (h *Head) print() string {
 	if !h.span.none() {
 		rest += fmt.Sprintf(" span=%d-%d", h.span.ms, h.span.seq)
 	}
+	if h.span.ms > 0 {
+		rest += fmt.Sprintf(" wide=[%v %v]", h.span.from, h.span.to)
+	}
 	if g := h.garbage; g != (garbageHead{}) {
 		rest += fmt.Sprintf(" garbage=[dueMS=%d from=%v to=%v]", g.dueMS, g.from, g.to)
 	}
