@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/kv"
+	"millrace/kv/pebblekv"
 	"millrace/stream"
 )
 
@@ -200,11 +201,16 @@ func TestDamagedBlock(t *testing.T) {
 			}
 		}
 	})
-	for _, line := range []string{"XRANGE s - +", "XREVRANGE s + -", "XRANGE s 3 3", "XREAD STREAMS s 2", "XDEL s 3-0", "DUMP s"} {
+	for _, line := range []string{"XRANGE s - +", "XREVRANGE s + -", "XRANGE s 3 3", "XREAD STREAMS s 2", "DUMP s"} {
 		replies, _, err := r.state.Read(r.reader(), r.nowMS, [][][]byte{argvOf(strings.Fields(line)...)})
 		if err == nil || !strings.Contains(err.Error(), "block 4-0") {
 			t.Errorf("%s: %v, %v", line, replies, err)
 		}
+	}
+	b := r.db.NewIndexedBatch()
+	defer b.Close()
+	if _, _, err := r.state.Apply(pebblekv.NewBatch(b), r.nowMS, execOf("XDEL s 3-0")); err == nil || !strings.Contains(err.Error(), "block 4-0") {
+		t.Errorf("XDEL: %v", err)
 	}
 }
 
