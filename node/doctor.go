@@ -74,6 +74,7 @@ type doctor struct {
 	parts  []raftlog.Part
 	m      *placement.Map // nil if there is none, or it cannot be read
 	noLogs bool           // the logs cannot be read
+	noMap  bool           // the map cannot be read
 }
 
 // Diagnose checks the data directory of a node that is not running: formats, checksums, gaps
@@ -104,7 +105,7 @@ func Diagnose(dir string, progress func(check string, keys int)) (Checkup, error
 	if err := d.open("state", o.openState, d.state); err != nil {
 		return d.out, errors.Join(err, o.lock.Close())
 	}
-	if d.o.log != nil && d.o.state != nil && !d.broken {
+	if d.o.log != nil && d.o.state != nil && !d.broken && !d.noLogs { // without logs, these would report the same fault again
 		d.check("replicas", d.replicas)
 		d.check("placement", d.placement)
 	}
@@ -199,6 +200,7 @@ func (d *doctor) state(c *CheckResult) error {
 		var err error
 		if d.m, err = d.o.readMap(); err != nil {
 			c.problem("the cluster map: %v", err)
+			d.noMap = true
 		}
 	}
 	slots := d.hostedSlots()
@@ -279,6 +281,9 @@ func (d *doctor) replicas(c *CheckResult) error {
 		if ended, err := shard.HasEnded(d.o.log.Store(p.Shard)); ended || err != nil {
 			continue // it was split, and its heirs are listed
 		}
+		if d.noMap && p.Shard != placement.MetaShard {
+			continue // its slots are not known
+		}
 		cfg, err := d.o.replica(d.m, p.Shard, nil)
 		if err != nil {
 			c.problem("%v", err)
@@ -316,6 +321,9 @@ func (d *doctor) placement(c *CheckResult) error {
 		return nil
 	case !slices.ContainsFunc(d.parts, func(p raftlog.Part) bool { return p.Shard == placement.MetaShard }):
 		return errors.New("the node was in a cluster, but has no replica of its map")
+	case d.noMap:
+		c.Detail = "not checked, because the map cannot be read"
+		return nil
 	case d.m == nil:
 		c.Detail = "no map yet: the node stopped before it received the map"
 		return nil

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -64,11 +65,11 @@ func Dump(dir string, w io.Writer, o DumpOptions) error {
 	}
 	if o.Log {
 		fmt.Fprintf(out, "# %s\n", raftlogDir)
-		err = dumpLog(dir, line)
+		err = dumpPart(dumpLog, dir, line)
 	}
 	if lines = 0; o.State && (err == nil || errors.Is(err, errDumpLimit)) {
 		fmt.Fprintf(out, "# %s\n", stateDir)
-		err = dumpState(dir, line)
+		err = dumpPart(dumpState, dir, line)
 	}
 	if errors.Is(err, errDumpLimit) {
 		fmt.Fprintln(out, "# … and more")
@@ -77,9 +78,29 @@ func Dump(dir string, w io.Writer, o DumpOptions) error {
 	return errors.Join(err, out.Flush())
 }
 
+// dumpPart runs part, and returns a failure of its database as an error. It then leaves the goroutine of
+// part behind, because fatal must not return, and line is not called again.
+func dumpPart(part func(string, func(disk.Class, error), func(string) error) error, dir string, line func(string) error) error {
+	var printing sync.Mutex
+	done := make(chan error, 1)
+	fatal := func(class disk.Class, err error) {
+		printing.Lock() // for ever
+		done <- &diskError{class, err}
+		select {}
+	}
+	go func() {
+		done <- part(dir, fatal, func(text string) error {
+			printing.Lock()
+			defer printing.Unlock()
+			return line(text)
+		})
+	}()
+	return <-done
+}
+
 // dumpLog passes every line about the Raft logs to line, until line returns an error.
-func dumpLog(dir string, line func(string) error) error {
-	db, err := raftlog.OpenReadOnly(filepath.Join(dir, raftlogDir), raftlog.Options{RenderCommand: shard.PrintRecord})
+func dumpLog(dir string, fatal func(disk.Class, error), line func(string) error) error {
+	db, err := raftlog.OpenReadOnly(filepath.Join(dir, raftlogDir), raftlog.Options{RenderCommand: shard.PrintRecord, Fatal: fatal})
 	if err != nil {
 		return diskFailure(err)
 	}
@@ -93,8 +114,8 @@ func dumpLog(dir string, line func(string) error) error {
 }
 
 // dumpState passes every line about the state to line, until line returns an error.
-func dumpState(dir string, line func(string) error) (err error) {
-	db, err := disk.Open(filepath.Join(dir, stateDir), disk.Options{Name: "state", ReadOnly: true})
+func dumpState(dir string, fatal func(disk.Class, error), line func(string) error) (err error) {
+	db, err := disk.Open(filepath.Join(dir, stateDir), disk.Options{Name: "state", ReadOnly: true, Fatal: fatal})
 	if err != nil {
 		return diskFailure(err)
 	}

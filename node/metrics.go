@@ -15,6 +15,7 @@ import (
 	"millrace/internal/version"
 	"millrace/node/census"
 	"millrace/node/peer"
+	"millrace/raftlog/disk"
 	"millrace/shard"
 	"millrace/stream"
 )
@@ -133,7 +134,7 @@ func (n *Node) diskMetrics(s scrape) {
 	s.counter("raftlog_cache_misses_total", float64(m.CacheMisses), "Records read from disk.")
 	for name, pm := range map[string]*pebble.Metrics{raftlogDir: m.Pebble, stateDir: n.disks.state.Metrics()} {
 		s := s.with("database", name)
-		bytes := float64(pm.DiskSpaceUsage())
+		bytes := float64(disk.Usage(pm))
 		if name == raftlogDir {
 			bytes += float64(m.SegmentBytes)
 		}

@@ -121,7 +121,7 @@ func (n *Node) fail(err error) {
 // disk failure could spread bytes that it read wrong, or acknowledge a write that is not
 // on disk.
 func (n *Node) fatal(class disk.Class, err error) {
-	hint := ""
+	hint := "docs/how-to/recovery.md says what to do for this exit code"
 	if class == disk.Full {
 		hint = n.spaceHint()
 	}

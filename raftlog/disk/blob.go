@@ -72,3 +72,9 @@ func (db *DB) checkBlobFiles() error {
 		return nil
 	})
 }
+
+// Usage returns the bytes of a database on disk. It corrects m.DiskSpaceUsage: Pebble v2.1.7 counts the
+// local blob files from zero after each open, and so wraps around when it deletes an older one.
+func Usage(m *pebble.Metrics) uint64 {
+	return m.DiskSpaceUsage() - m.BlobFiles.Local.LiveSize + m.BlobFiles.LiveSize
+}

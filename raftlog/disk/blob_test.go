@@ -40,6 +40,9 @@ func TestSeparateValues(t *testing.T) {
 		if size, err := db.EstimateDiskUsage(nil, []byte{0xFF}); err != nil || size>>20 != uint64(i+1) {
 			t.Errorf("opening %d: an estimate of %d bytes, %v", i, size, err)
 		}
+		if size := Usage(db.Metrics()); size>>20 < uint64(i+1) {
+			t.Errorf("opening %d: a usage of %d bytes", i, size)
+		}
 		must(t, db.Close())
 	}
 }

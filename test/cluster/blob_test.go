@@ -8,7 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// TestDamagedBlobFile flips a bit in a blob file of a new cluster. The doctor names the file, and a read of the entries
+// TestDamagedBlobFile flips a bit in a blob file of a new cluster. doctor and dump name the file, and a read of the entries
 // ends the node with exit code 12 instead of answering.
 func TestDamagedBlobFile(t *testing.T) {
 	skipIfShort(t)
@@ -29,6 +29,9 @@ func TestDamagedBlobFile(t *testing.T) {
 	flip(t, path)
 	if code, out := Exec(t, "doctor", "--data", n.Dir); code != 12 || !strings.Contains(out, filepath.Base(path)) {
 		t.Errorf("the doctor exits with %d:\n%s", code, out)
+	}
+	if code, out := Exec(t, "dump", "--data", n.Dir); code != 12 || !strings.Contains(out, filepath.Base(path)) || strings.Contains(out, "goroutine") {
+		t.Errorf("dump exits with %d:\n%s", code, out)
 	}
 	c.Restart(n)
 	c.WaitHealthy()
