@@ -121,12 +121,32 @@ func runLevel2(t *testing.T, seed int, done map[string]bool) string {
 			w.kinds = append(w.kinds, kind)
 		}
 	}
+	if seed < len(level2Openings) {
+		w.open(level2Openings[seed])
+	}
 	w.do("_SETTING stream-node-max-entries <1|3|3|10|10|100>; XGROUP CREATE {s}a g 0 MKSTREAM")
 	for range 40 {
 		w.record()
 	}
 	w.commit()
 	return fmt.Sprintf("stored=%08x replies=%08x costs=%08x", w.stored.Sum32(), w.replies.Sum32(), w.costs.Sum32())
+}
+
+// level2Openings begin the first runs, because random records seldom come there. In each, a second trim follows while
+// First is only a bound: after single entries have gone, or after whole chunks before a deleted entry.
+var level2Openings = []string{
+	"XGROUP CREATE o g $; XCFGSET o TRIM-REFS ACKED TRIM-MAXLEN 29 TRIM-MAXBYTES 5000; _DUE",
+	"XDEL o 13; XCFGSET o TRIM-MAXBYTES 1mb; _DUE; XCFGSET o TRIM-MAXLEN 18 TRIM-MAXBYTES 3000 & XADD o 31 f v",
+}
+
+// open fills the stream o with ten chunks of three entries, and applies script.
+func (w *level2Run) open(script string) {
+	w.do("_SETTING stream-node-max-entries 3")
+	for i := range 30 {
+		w.do(fmt.Sprintf("XADD o %d f %s", i+1, strings.Repeat("v", 200)))
+	}
+	w.do(script)
+	w.commit()
 }
 
 // record applies one record, and sometimes ends the batch or drops the caches as a restart does.
