@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -94,12 +95,19 @@ const enoughForAll = 900_000
 // as many commands as -commands says, or found a difference.
 func compare(t *testing.T, path string, nodes int) {
 	addr := startRedis(t, path)
-	c := cluster.Start(t, cluster.Options{Nodes: nodes, Shards: 6})
-	if n := c.Nodes[0]; *oldNode != "" {
-		c.Terminate(n)
-		n.Install(*oldNode)
-		c.Restart(n)
-		c.WaitHealthy()
+	// The old version founds the cluster, because it cannot serve the level of a new one.
+	c := cluster.Start(t, cluster.Options{Nodes: nodes, Shards: 6, Binary: *oldNode})
+	if *oldNode != "" {
+		this := filepath.Join(t.TempDir(), "millrace")
+		if err := cluster.Build(this); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range c.Nodes[1:] {
+			c.Terminate(n)
+			n.Install(this)
+			c.Restart(n)
+			c.WaitHealthy()
+		}
 	}
 	p := &pair{theirs: dial(t, addr), started: time.Now(), done: map[string]int{}}
 	for _, a := range c.Addrs() {
