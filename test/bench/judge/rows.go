@@ -190,7 +190,7 @@ var rows = []row{
 		goals: []goal{of(redis, 0.4, 0.6)},
 	}, {
 		key: "xack-none", title: "XACK of nothing, 16 clients, 16 in flight each", unit: "/s",
-		load:  on(load{ackNothingSetup, pipeline("xack-none", 16, 16, each(":", "XACK", "KEY", "g", "1-1"))}, millrace, redis),
+		load: on(load{ackNothingSetup, pipeline("xack-none", 16, 16, each(":", "XACK", "KEY", "g", "1-1"))}, millrace, redis),
 	}, {
 		key: "job", title: "queue job (XADD, XREADGROUP, XACK, XDEL), 16 workers: processor time", unit: " µs", less: true,
 		load:  on(load{turn: jobTurn}, millrace, redis),
