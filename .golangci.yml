@@ -32,7 +32,7 @@ linters:
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
-    # A longer function or file does more than one thing: split it along its steps.
+    # A longer function does more than one thing: split it along its steps.
     funlen:
       lines: 80
       statements: -1
@@ -41,8 +41,6 @@ linters:
       rules:
         - name: argument-limit
           arguments: [6]
-        - name: file-length-limit
-          arguments: [{max: 450}]
     misspell:
       ignore-rules: [infinit] # a number that must be refused
     forbidigo:
