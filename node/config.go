@@ -169,7 +169,7 @@ func DefaultConfig() Config {
 // minDeadAfter is the least DeadAfter.
 const minDeadAfter = time.Minute
 
-// DefaultShards is the default number of shards of a new cluster. docs/decisions says how
+// DefaultShards is the default number of shards of a new cluster. docs/design/batching.md says how
 // it was measured.
 const DefaultShards = 3
 

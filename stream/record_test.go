@@ -11,7 +11,7 @@ import (
 )
 
 // records holds one value of each kind of stored record, with its bytes. A change of the
-// bytes needs a new version and a page in docs/decisions.
+// bytes needs a new version, and its reason in docs/design.
 var records = []struct {
 	name   string
 	value  any

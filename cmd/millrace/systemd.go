@@ -18,7 +18,7 @@ const notifyInterval = time.Second
 //
 // READY means that the node has opened its disks and its ports. It does not wait for a majority: the first
 // of three nodes would then block "systemctl start" and the boot of its machine, and be killed for a
-// timeout. STATUS says whether the node serves clients, or why not. See decision 93.
+// timeout. STATUS says whether the node serves clients, or why not. See docs/design/deployment.md.
 type notifier struct {
 	ready func() error // node.Node.Ready
 	log   *slog.Logger

@@ -36,7 +36,7 @@ import (
 //
 //	'M' 'R' 'P', properties until the end × { name: u8, value }
 //
-// Redis ignores bytes after a value, so that it can still read the stream; see decisions 12 and 76.
+// Redis ignores bytes after a value, so that it can still read the stream; see docs/design/keyspace.md.
 // Millrace refuses a property that it does not know.
 
 // The starts of Millrace's trailers.

@@ -37,7 +37,7 @@ var errMissed = errors.New("the masters have too few keys")
 
 // once returns the keys that a cluster client found on all masters, each once. A master shows
 // all keys to a connection that has not asked for the topology, and most clients ask on one
-// connection only (docs/decisions/0039-a-setting-for-cluster-aware-clients.md).
+// connection only (docs/design/keyspace.md).
 func once(keys []string) ([]string, error) {
 	slices.Sort(keys)
 	if keys = slices.Compact(keys); len(keys) < spreadKeys {
