@@ -22,7 +22,7 @@ import (
 	"millrace/stream"
 )
 
-// MILLRACE FEED lets a mirror read this cluster; stream/feed.go has the replies. The functions after it serve this cluster's own mirrors.
+// MILLRACE FEED lets a mirror read this cluster; stream/mirror_feed.go has the replies. The functions after it serve this cluster's own mirrors.
 
 // sourceTimeout bounds the connection to a source, and again the log-in.
 const sourceTimeout = 3 * time.Second

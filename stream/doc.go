@@ -7,10 +7,10 @@
 // Therefore all replicas that run the same commands in the same order hold the same bytes
 // and compute the same replies.
 //
-// Where to start: key.go draws the keys, head.go the record of a name, block.go how entries are stored,
-// chunk.go the chunks of entries that trims with "~" remove, group.go consumer groups, run.go their pending entries,
-// idmp.go idempotent producers, element.go hashes and sorted sets. table.go holds the command table;
-// xadd.go is a typical command.
+// Where to start: core_keylayout.go draws the keys, core_metadata.go the record of a name, entries_block.go how entries are stored,
+// entries_chunk.go the chunks of entries that trims with "~" remove, group_format.go consumer groups, pending_run_format.go their pending entries,
+// entries_idmp.go idempotent producers, element_format.go hashes and sorted sets. core_table.go holds the command table;
+// entries_xadd.go is a typical command.
 //
 // A [State] belongs to one shard and caches the heads of its names. The goroutine that
 // applies records owns it. Reads run at the same time, on views of their own.

@@ -5,7 +5,7 @@ import (
 	"millrace/resp"
 )
 
-// This file reads the replies of _CENSUS and _CENSUSGROUPS, which stream/census.go draws.
+// This file reads the replies of _CENSUS and _CENSUSGROUPS, which stream/inspect_census.go draws.
 
 // page is the reply to one _CENSUS.
 type page struct {

@@ -125,7 +125,7 @@ var errorTexts = []string{
 
 // elsewhere has the texts that no script can provoke, with a test that does.
 var elsewhere = map[string]shown{
-	"ERR Elements are too large to be stored":                     {"stream/large_test.go", "TestAddTooLarge", "-ERR Elements are too large to be stored"},
+	"ERR Elements are too large to be stored":                     {"stream/core_large_replies_test.go", "TestAddTooLarge", "-ERR Elements are too large to be stored"},
 	"UNBLOCKED client unblocked via CLIENT UNBLOCK":               {"router/block_test.go", "TestUnblock", "textUnblocked"},
 	"EXECABORT Transaction discarded because of previous errors.": {"router/multi_test.go", "multiCases", "-EXECABORT Transaction discarded because of previous errors."},
 }

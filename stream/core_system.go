@@ -1,0 +1,129 @@
+package stream
+
+import (
+	"encoding/binary"
+	"fmt"
+	"millrace/kv"
+)
+
+// system is the shard's own record, under kv.SystemKey(firstSlot, kv.SystemState).
+//
+//	 0         1      9          17
+//	+---------+------+----------+-------------------------+----------------------------+
+//	| version | keys | modified | chunkMaxEntries uvarint | chunkMaxBytes uvarint      |
+//	| u8 = 3  | u64  | u64      | idmpSeconds uvarint     | idmpMaxSize uvarint        |
+//	|         |      |          | expires uvarint         | dueMS uvarint              |
+//	|         |      |          | cleanups uvarint        |                            |
+//	| u8 = 4  | the same, and then: agenda (core_timeindex.go): count uvarint, firstMS |
+//	|         | uvarint | walk uvarint                                                 |
+//	| u8 = 5  | the same as 4, and then: level u8                                      |
+//	+---------+------------------------------------------------------------------------+
+type system struct {
+	keys      uint64 // number of names
+	modified  uint64 // number of modifications ever; see Tx.modified
+	deadlines timetable
+	agenda    timetable
+	walk      uint64 // the place from which on _DUE looks for streams with other rules of stream-policies, plus 1; zero: nowhere
+	cleanups  uint64 // number of groups that _CLEANUP has to look at
+	settings  settings
+	level     uint8 // the highest feature level of the records so far; zero below level.Three
+	dirty     bool  // whether Flush has to write it
+}
+
+// settings holds Redis's stream-* parameters. They are part of the state, because they
+// influence how commands change it.
+type settings struct {
+	chunkMaxEntries uint64 // stream-node-max-entries; zero: no limit
+	chunkMaxBytes   uint64 // stream-node-max-bytes; zero: no limit
+	idmpSeconds     uint64 // stream-idmp-duration, for new streams
+	idmpMaxSize     uint64 // stream-idmp-maxsize, for new streams
+}
+
+// defaultSettings holds Redis's defaults.
+var defaultSettings = settings{
+	chunkMaxEntries: defaultChunkMaxEntries,
+	chunkMaxBytes:   defaultChunkMaxBytes,
+	idmpSeconds:     100,
+	idmpMaxSize:     100,
+}
+
+// The versions of the record. It has the second one only while a stream is on the agenda, or a walk is under way,
+// and the third one from feature level 3 on.
+const (
+	systemVersion       = 3
+	systemVersionAgenda = 4
+	systemVersionLevel  = 5
+)
+
+func (s *system) encode() []byte {
+	version := byte(systemVersion)
+	switch {
+	case s.level > 0:
+		version = systemVersionLevel
+	case s.agenda.count > 0 || s.walk > 0:
+		version = systemVersionAgenda
+	}
+	b := binary.BigEndian.AppendUint64([]byte{version}, s.keys)
+	b = binary.BigEndian.AppendUint64(b, s.modified)
+	for _, v := range [...]uint64{s.settings.chunkMaxEntries, s.settings.chunkMaxBytes, s.settings.idmpSeconds, s.settings.idmpMaxSize} {
+		b = binary.AppendUvarint(b, v)
+	}
+	b = binary.AppendUvarint(s.deadlines.append(b), s.cleanups)
+	if version >= systemVersionAgenda {
+		b = binary.AppendUvarint(s.agenda.append(b), s.walk)
+	}
+	if version >= systemVersionLevel {
+		b = append(b, s.level)
+	}
+	return b
+}
+
+func decodeSystem(b []byte) (*system, error) {
+	r := recordReader{b: b}
+	v := r.u8()
+	if v < systemVersion || v > systemVersionLevel {
+		return nil, fmt.Errorf("stream: system record has version %d: not known here", v)
+	}
+	s := &system{keys: r.u64(), modified: r.u64()}
+	for _, v := range [...]*uint64{&s.settings.chunkMaxEntries, &s.settings.chunkMaxBytes, &s.settings.idmpSeconds, &s.settings.idmpMaxSize} {
+		*v = r.uvarint()
+	}
+	s.deadlines, s.cleanups = readTimetable(&r), r.uvarint()
+	if v >= systemVersionAgenda {
+		s.agenda, s.walk = readTimetable(&r), r.uvarint()
+	}
+	if v >= systemVersionLevel {
+		s.level = r.u8()
+	}
+	return s, r.err("system record", nil)
+}
+
+func loadSystem(r kv.Reader, firstSlot uint16) (*system, error) {
+	v, ok, err := r.Get(kv.SystemKey(firstSlot, kv.SystemState))
+	if err != nil {
+		return nil, fmt.Errorf("stream: read system record: %w", err)
+	}
+	if !ok {
+		return &system{settings: defaultSettings}, nil
+	}
+	return decodeSystem(v)
+}
+
+// settings returns the parameters in force. Only a write may call it.
+func (tx *Tx) settings() *settings { return &tx.state.sys.settings }
+
+// system returns the shard's own record. A write may change it.
+func (tx *Tx) system() (*system, error) {
+	if tx.state != nil {
+		return tx.state.sys, nil
+	}
+	return loadSystem(tx.kv, tx.firstSlot)
+}
+
+// printWalk describes a walk that is under way.
+func (s *system) printWalk() string {
+	if s.walk == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" walk=%d", s.walk)
+}
