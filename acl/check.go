@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/stream"
+	"millrace/internal/glob"
 )
 
 // Reason is the kind of permission that a user lacks. A greater one means that the command got further.
@@ -80,7 +80,7 @@ func (s *Selector) check(cmd *command.Command, argv [][]byte) (d Denial, at int)
 
 func (s *Selector) allowsKey(need access, key []byte) bool {
 	for _, p := range s.keys {
-		if p.access&need == need && stream.Match([]byte(p.glob), key) {
+		if p.access&need == need && glob.Match([]byte(p.glob), key) {
 			return true
 		}
 	}

@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/stream"
+	"millrace/internal/glob"
 )
 
 // Pattern chooses keys, as MATCH of SCAN does.
 type Pattern string
 
-func (p Pattern) has(key string) bool { return p == "*" || stream.Match([]byte(p), []byte(key)) }
+func (p Pattern) has(key string) bool { return p == "*" || glob.Match([]byte(p), []byte(key)) }
 
 // Options say how data is imported.
 type Options struct {

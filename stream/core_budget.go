@@ -9,6 +9,7 @@ import (
 	"millrace/internal/mutant"
 	"millrace/kv"
 	"millrace/resp"
+	"millrace/stream/internal/cfloat"
 )
 
 // A call in a record has a budget, because every replica runs it while the whole shard
@@ -150,4 +151,12 @@ func budgetOf(cmds [][][]byte) (units int, undoable bool) {
 		return maxLargeCost, true
 	}
 	return math.MaxInt, false
+}
+
+// longDoubleUnit is how many digits of a long double, or powers of ten, cost a unit.
+const longDoubleUnit = 16
+
+// stepLongDoubles takes the units for reading and adding two long doubles.
+func (tx *Tx) stepLongDoubles(a, b []byte) error {
+	return tx.step((cfloat.LongDoubleWork(a) + cfloat.LongDoubleWork(b)) / longDoubleUnit)
 }

@@ -1,9 +1,15 @@
 package stream
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
+	"math"
+	"slices"
 
 	"millrace/command"
+	"millrace/internal/level"
+	"millrace/kv"
 	"millrace/resp"
 )
 
@@ -18,7 +24,7 @@ import (
 //	a: XADD s * f v                is refused when a goes on, whatever it knows
 //
 // The number of the fence is in the head of the stream. Everything that replaces or removes the value
-// does the same to its fence. entries_fence.go keeps the numbers rising when another cluster takes over.
+// does the same to its fence. A floor keeps the numbers rising when another cluster takes over.
 
 // appendIf holds the conditions of an append.
 type appendIf struct {
@@ -77,4 +83,106 @@ func (c *appendIf) check(fence uint64, last ID) *resp.Value {
 func fenced(fence uint64) *resp.Value {
 	e := resp.Err(fmt.Sprintf("FENCED The fence is %d. The command was not done.", fence))
 	return &e
+}
+
+// A cluster that takes over from a lost one does not know the last fences that the lost one has given out. So it notes a floor, its
+// time in microseconds, and XFENCE goes on above that. For example, the lost cluster gave 7, the mirror has 5, and it was promoted at
+// 1781870400000 ms. XFENCE then answers 1781870400000001, as it does for a stream that never arrived.
+//
+// A shard stores its floors as a JSON object under kv.SystemFloors. Its keys are prefixes of names: those of a promoted mirror, or
+// the empty one after a restore.
+
+const (
+	// floorPerMS is more than the fences that a stream can get in a millisecond. Floors stay below 2^53, so that doubles are exact.
+	floorPerMS = 1000
+	// maxFloors bounds the prefixes. With more, the newest floor counts for all names.
+	maxFloors = 4 * maxMirrors
+)
+
+func loadFloors(r kv.Reader, firstSlot uint16) (map[string]uint64, error) {
+	floors := make(map[string]uint64)
+	b, ok, err := r.Get(kv.SystemKey(firstSlot, kv.SystemFloors))
+	if ok {
+		err = json.Unmarshal(b, &floors)
+	}
+	return floors, err
+}
+
+// FenceFloor returns the floor of a cluster that takes over at a time.
+func FenceFloor(nowMS int64) uint64 { return uint64(max(nowMS, 1)) * floorPerMS }
+
+// FenceAbove returns a fence above all that a lost cluster can have given to a stream whose copy has this fence. A fence that is not
+// below the floor was chosen by a writer, or given by a faster clock, and the lost cluster has counted on from there.
+func FenceAbove(fence, floor uint64) uint64 {
+	if fence < floor {
+		return floor + 1
+	}
+	return min(fence+floor, math.MaxInt64)
+}
+
+// raiseFloors notes that this cluster takes over the names with some prefixes.
+func raiseFloors(b kv.Batch, firstSlot uint16, nowMS int64, prefixes ...string) error {
+	floors, err := loadFloors(b, firstSlot)
+	if err != nil {
+		return err
+	}
+	floor := slices.Max(append(slices.Collect(maps.Values(floors)), FenceFloor(nowMS)))
+	if len(floors)+len(prefixes) > maxFloors {
+		clear(floors)
+		prefixes = []string{""}
+	}
+	for _, prefix := range prefixes {
+		floors[prefix] = floor
+	}
+	value, err := json.Marshal(floors)
+	return firstError(err, b.Set(kv.SystemKey(firstSlot, kv.SystemFloors), value))
+}
+
+// nextFence returns the number that XFENCE gives to the stream h at name, which may be missing. The first such number makes
+// a copy an ordinary stream.
+func (tx *Tx) nextFence(name []byte, h *Head) (int64, error) {
+	var fence, floor uint64
+	if h != nil {
+		fence = h.Fence
+	}
+	if tx.Level < level.Three {
+		return int64(fence) + 1, nil
+	}
+	floors, err := loadFloors(tx.kv, tx.firstSlot)
+	for prefix, n := range floors {
+		if len(name) >= len(prefix) && string(name[:len(prefix)]) == prefix {
+			floor = max(floor, n)
+		}
+	}
+	if h != nil && h.Origin.Epoch != 0 {
+		floor = max(floor, FenceFloor(int64(h.Origin.Epoch))) // it may have been renamed, or promoted at level 2
+		h.Origin = Origin{}
+		tx.noteGaps(h) // the origin was the reason to count its lags
+		return int64(FenceAbove(fence, floor)), err
+	}
+	return int64(max(fence, floor)) + 1, err
+}
+
+// TakeOver changes the state of a shard that may lack its last records, so that XFENCE gives no number again that those records gave.
+// It is for a state that no node uses, of a cluster with the active level given.
+//
+// Level 2 has no floors. So each fence is raised at once, and a stream without a fence begins at 1.
+func TakeOver(b kv.Batch, first, last uint16, nowMS int64, active uint8) error {
+	floor := FenceFloor(nowMS)
+	err := NewState(first, last).reading(b, nowMS).eachName(0, func(_ place, name []byte) (bool, error) {
+		v, _, err := b.Get(headKey(name))
+		if err != nil {
+			return false, err
+		}
+		h, err := decodeHead(name, v)
+		if err != nil || h.Fence == 0 || h.Fence < floor && active >= level.Three {
+			return true, err
+		}
+		h.Fence = FenceAbove(h.Fence, floor)
+		return true, b.Set(headKey(name), h.append(nil))
+	})
+	if err != nil || active < level.Three {
+		return err
+	}
+	return raiseFloors(b, first, nowMS, "")
 }

@@ -34,9 +34,6 @@ func Decoded(s *State) (decoded, bound int) {
 	return decoded, maxDecoded
 }
 
-// MatchWork is Match that also returns the work it did.
-func MatchWork(pattern, s []byte) (bool, int) { return match(pattern, s, math.MaxInt) }
-
 // IndexKey returns the key of a name in the index.
 func IndexKey(name []byte) []byte { return indexKey(name) }
 

@@ -5,6 +5,7 @@ import (
 
 	"millrace/command"
 	"millrace/resp"
+	"millrace/stream/internal/cfloat"
 )
 
 // HINCRBYFLOAT key field n: adds n to the decimal number in a field of the hash at key, 0 if there
@@ -35,7 +36,7 @@ var (
 )
 
 func parseIncrement(argv [][]byte) (*big.Float, *resp.Value) {
-	n, ok := parseLongDouble(argv[3])
+	n, ok := cfloat.ParseLongDouble(argv[3])
 	switch {
 	case !ok:
 		return nil, &errNotFloat
@@ -60,18 +61,18 @@ func runHIncrByFloat(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	was := new(big.Float)
 	if ok {
-		if was, ok = parseLongDouble(value); !ok {
+		if was, ok = cfloat.ParseLongDouble(value); !ok {
 			return errHashFloat, nil
 		}
 	}
-	sum, ok := addLongDoubles(was, n)
+	sum, ok := cfloat.AddLongDoubles(was, n)
 	if !ok {
 		return errSumFloat, nil
 	}
 	if h, _, err = tx.hashToChange(argv[1]); err != nil {
 		return resp.Value{}, err
 	}
-	text := appendLongDouble(nil, sum)
+	text := cfloat.AppendLongDouble(nil, sum)
 	_, err = tx.putField(h, argv[2], text)
 	return resp.Bulk(text), err
 }

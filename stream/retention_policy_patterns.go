@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"millrace/internal/glob"
 	"millrace/internal/level"
 	"millrace/kv"
 	"millrace/resp"
@@ -109,7 +110,7 @@ func (tx *Tx) setPolicies(text []byte) error {
 // ruleFor returns the first of rules that fits a name, or an empty one.
 func ruleFor(rules []policyRule, name []byte) ruleSet {
 	for i := range rules {
-		if ok, work := match(rules[i].pattern, name, maxRuleWork); ok && work <= maxRuleWork {
+		if ok, work := glob.MatchWithin(rules[i].pattern, name, maxRuleWork); ok && work <= maxRuleWork {
 			return rules[i].rules
 		}
 	}

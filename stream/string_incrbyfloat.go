@@ -5,6 +5,7 @@ import (
 
 	"millrace/command"
 	"millrace/resp"
+	"millrace/stream/internal/cfloat"
 )
 
 // INCRBYFLOAT key n: adds n to the decimal number that a string holds, 0 if there is none,
@@ -35,19 +36,19 @@ func runIncrByFloat(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	if h != nil {
 		ok := false
-		if was, ok = parseLongDouble(old.Str); !ok {
+		if was, ok = cfloat.ParseLongDouble(old.Str); !ok {
 			return errNotFloat, nil
 		}
 		atMS = h.ExpireAtMS
 	}
-	n, ok := parseLongDouble(argv[2])
+	n, ok := cfloat.ParseLongDouble(argv[2])
 	if !ok {
 		return errNotFloat, nil
 	}
-	sum, ok := addLongDoubles(was, n)
+	sum, ok := cfloat.AddLongDoubles(was, n)
 	if !ok {
 		return errSumFloat, nil
 	}
-	text := appendLongDouble(nil, sum)
+	text := cfloat.AppendLongDouble(nil, sum)
 	return resp.Bulk(text), tx.putString(argv[1], h, text, atMS)
 }

@@ -11,6 +11,7 @@ import (
 
 	"millrace/command"
 	"millrace/resp"
+	"millrace/stream/internal/cfloat"
 )
 
 // A member of a sorted set has two keys. The one that names it (element_format.go) holds its score;
@@ -287,7 +288,7 @@ func scoreEnd(word []byte) (score float64, excluded, ok bool) {
 	if len(word) > 0 && word[0] == '(' {
 		word, excluded = word[1:], true
 	}
-	score, ok = parseScoreBound(word)
+	score, ok = cfloat.ParseScoreBound(word)
 	return score, excluded, ok
 }
 

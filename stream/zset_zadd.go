@@ -5,6 +5,7 @@ import (
 
 	"millrace/command"
 	"millrace/resp"
+	"millrace/stream/internal/cfloat"
 )
 
 // ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member …]: gives members of the
@@ -120,7 +121,7 @@ func parseZAdd(argv [][]byte, incr bool) (a zaddArgs, refusal *resp.Value) {
 		return a, &errZAddIncr
 	}
 	for i := 0; i < len(words); i += 2 {
-		score, ok := parseDouble(words[i])
+		score, ok := cfloat.ParseDouble(words[i])
 		if !ok {
 			return a, &errNotFloat
 		}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/stream"
+	"millrace/internal/glob"
 )
 
 // Kind says how rows of streams or of groups are listed.
@@ -175,9 +175,9 @@ func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Que
 	return l, ctx.Err()
 }
 
-// match is stream.Match, but a pattern of stars also matches the empty name. Otherwise a list of all streams would lack that one.
+// match is glob.Match, but a pattern of stars also matches the empty name. Otherwise a list of all streams would lack that one.
 func match(pattern, name []byte) bool {
-	return stream.Match(pattern, name) || len(name) == 0 && len(bytes.Trim(pattern, "*")) == 0
+	return glob.Match(pattern, name) || len(name) == 0 && len(bytes.Trim(pattern, "*")) == 0
 }
 
 // Merge makes a listing from the parts of all nodes. shards are those that should have answered.

@@ -43,6 +43,26 @@ var rules = []rule{
 		why:    "every replica must come to the same verdict",
 	},
 	{
+		pkg:    "millrace/internal/glob",
+		forbid: []string{"millrace/…"},
+		why:    "it only matches bytes",
+	},
+	{
+		pkg:    "millrace/internal/wire",
+		forbid: []string{"millrace/…"},
+		why:    "it reads fields, and knows no format",
+	},
+	{
+		pkg:    "millrace/internal/sizes",
+		forbid: []string{"millrace/…"},
+		why:    "it is a table of constants, for packages that do not know each other",
+	},
+	{
+		pkg:    "millrace/acl",
+		forbid: []string{"millrace/stream/…", "millrace/shard", "millrace/router", "millrace/node/…"},
+		why:    "a user's rules need only the description of a command",
+	},
+	{
 		pkg:    "millrace/internal/cron",
 		forbid: []string{"millrace/…"},
 		why:    "it only computes times",

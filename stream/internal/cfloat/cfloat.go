@@ -1,4 +1,8 @@
-package stream
+// Package cfloat reads, adds and prints floating-point numbers as Redis does with C's strtod and strtold.
+//
+// Both take more forms than Go does, and Go takes some that they refuse. The results here depend on
+// neither a C library nor the processor, so that all replicas compute the same ones.
+package cfloat
 
 import (
 	"bytes"
@@ -7,9 +11,6 @@ import (
 	"strconv"
 	"strings"
 )
-
-// Redis reads numbers with C's strtod and strtold. Both take more forms than Go does, and
-// Go takes some that they refuse; which of them a state holds must not depend on either.
 
 // floatText is the text of a number in C's notation.
 type floatText struct {
@@ -94,9 +95,9 @@ func (f *floatText) strtod() (v float64, exact bool) {
 	return v, v != 0 || f.zero
 }
 
-// parseDouble reads a score or an increment. -0 is 0, as in a small sorted set of Redis. The
+// ParseDouble reads a score or an increment. -0 is 0, as in a small sorted set of Redis. The
 // rule is string2d in redis src/util.c.
-func parseDouble(b []byte) (float64, bool) {
+func ParseDouble(b []byte) (float64, bool) {
 	f, ok := scanFloat(b)
 	if !ok {
 		return 0, false
@@ -105,10 +106,10 @@ func parseDouble(b []byte) (float64, bool) {
 	return v + 0, ok
 }
 
-// parseScoreBound reads an end of a range of scores. Unlike a score it may be empty, which
+// ParseScoreBound reads an end of a range of scores. Unlike a score it may be empty, which
 // is 0, and too large or too small, but not in hex. The rule is zslParseRange in redis
 // src/t_zset.c.
-func parseScoreBound(b []byte) (float64, bool) {
+func ParseScoreBound(b []byte) (float64, bool) {
 	if i := bytes.IndexByte(b, 0); i >= 0 {
 		b = b[:i] // the end of a string of C
 	}
@@ -146,9 +147,9 @@ func (f *floatText) beyondLongDouble() bool {
 	return f.exp > most || f.exp < -most
 }
 
-// parseLongDouble reads the two summands of HINCRBYFLOAT. The rule is string2ld in redis
+// ParseLongDouble reads the two summands of HINCRBYFLOAT. The rule is string2ld in redis
 // src/util.c.
-func parseLongDouble(b []byte) (*big.Float, bool) {
+func ParseLongDouble(b []byte) (*big.Float, bool) {
 	if len(b) > maxLongDoubleText {
 		return nil, false
 	}
@@ -177,23 +178,18 @@ func parseLongDouble(b []byte) (*big.Float, bool) {
 	return f, true
 }
 
-// longDoubleUnit is how many digits of a long double, or powers of ten, cost a unit.
-const longDoubleUnit = 16
-
-// stepLongDoubles takes the units for reading and adding long doubles: 1e4900 takes a hundred times as long as 1.
-func (tx *Tx) stepLongDoubles(texts ...[]byte) error {
-	n := 0
-	for _, b := range texts {
-		if len(b) <= maxLongDoubleText {
-			f, _ := scanFloat(b)
-			n += len(b) + max(f.exp, -f.exp)
-		}
+// LongDoubleWork returns the digits and powers of ten of a text, to which the time for reading and
+// adding it is proportional: 1e4900 takes a hundred times as long as 1. It is 0 for a text that is too long to be read.
+func LongDoubleWork(b []byte) int {
+	if len(b) > maxLongDoubleText {
+		return 0
 	}
-	return tx.step(n / longDoubleUnit)
+	f, _ := scanFloat(b)
+	return len(b) + max(f.exp, -f.exp)
 }
 
-// addLongDoubles returns a+b; ok is false if the sum is no finite number.
-func addLongDoubles(a, b *big.Float) (sum *big.Float, ok bool) {
+// AddLongDoubles returns a+b; ok is false if the sum is no finite number.
+func AddLongDoubles(a, b *big.Float) (sum *big.Float, ok bool) {
 	if a.IsInf() || b.IsInf() {
 		return nil, false
 	}
@@ -201,9 +197,9 @@ func addLongDoubles(a, b *big.Float) (sum *big.Float, ok bool) {
 	return sum, sum.MantExp(nil) <= longDoubleMaxExp
 }
 
-// appendLongDouble appends f with up to 17 decimals and without zeros at its end, as Redis
+// AppendLongDouble appends f with up to 17 decimals and without zeros at its end, as Redis
 // prints the sum.
-func appendLongDouble(dst []byte, f *big.Float) []byte {
+func AppendLongDouble(dst []byte, f *big.Float) []byte {
 	text := strings.TrimRight(strings.TrimRight(f.Text('f', 17), "0"), ".") // there is a point
 	if text == "-0" {
 		text = "0"
