@@ -228,20 +228,20 @@ func (h *Head) append(b []byte) []byte {
 }
 
 func decodeHead(name, b []byte) (*Head, error) {
-	r := recordReader{b: b}
-	h := &Head{Name: append([]byte(nil), name...), Type: Type(r.u8())}
-	v := r.u8()
+	r := readRecord(b)
+	h := &Head{Name: append([]byte(nil), name...), Type: Type(r.U8())}
+	v := r.U8()
 	if !knownHead(h.Type, v) {
 		return nil, fmt.Errorf("stream: head of %q has type %d, version %d: not known here", name, h.Type, v)
 	}
 	v, blocks := v&^headBlocks, v&headBlocks != 0
-	h.ExpireAtMS, h.Modified, h.Number = r.varint(), r.uvarint(), r.uvarint()
+	h.ExpireAtMS, h.Modified, h.Number = r.Varint(), r.Uvarint(), r.Uvarint()
 	h.prefix = valuePrefix(kv.Slot(name), h.Number)
-	h.Length = r.uvarint()
+	h.Length = r.Uvarint()
 	if h.Type == TypeString {
 		return h, r.err("head", name)
 	}
-	h.Added = r.uvarint()
+	h.Added = r.Uvarint()
 	if h.hasElements() {
 		h.Elements = readElements(&r, h.Type)
 		return h, r.err("head", name)
@@ -249,17 +249,17 @@ func decodeHead(name, b []byte) (*Head, error) {
 	for _, id := range [...]*ID{&h.Last, &h.MaxDeleted, &h.First, &h.LastEntry} {
 		*id = r.shortID()
 	}
-	h.GroupCount, h.NextGID, h.Pending = r.uvarint(), r.uvarint(), r.uvarint()
-	h.Chunks = r.uvarint()
+	h.GroupCount, h.NextGID, h.Pending = r.Uvarint(), r.Uvarint(), r.Uvarint()
+	h.Chunks = r.Uvarint()
 	h.Tail = readChunk(r.shortID(), &r)
 	h.IDMP, h.held, h.trimmed = readIDMP(&r), readHeld(&r), readTrimmed(&r)
 	if v >= headVersionMore {
-		h.Fence, h.AgendaMS = r.uvarint(), int64(r.uvarint())
+		h.Fence, h.AgendaMS = r.Uvarint(), int64(r.Uvarint())
 		h.policy, h.ends = readPolicy(&r), readEnds(&r)
 		h.tend, h.sched, h.compaction = readTend(&r), readSched(&r), readCompaction(&r)
 	}
 	if v == headVersionCopy {
-		h.Origin = Origin{r.uvarint(), r.uvarint()}
+		h.Origin = Origin{r.Uvarint(), r.Uvarint()}
 	}
 	if blocks {
 		h.span, h.garbage = readSpan(&r), readGarbage(&r)
@@ -272,9 +272,9 @@ func (h *Head) dropGroups() { h.groups, h.allGroups, h.groupsCached = nil, nil, 
 
 // headLife reads only the type and the deadline of a head.
 func headLife(name, b []byte) (t Type, expireAtMS int64, err error) {
-	r := recordReader{b: b}
-	t, version, expireAtMS := Type(r.u8()), r.u8(), r.varint()
-	if r.bad || !knownHead(t, version) {
+	r := readRecord(b)
+	t, version, expireAtMS := Type(r.U8()), r.U8(), r.Varint()
+	if r.Bad || !knownHead(t, version) {
 		return 0, 0, fmt.Errorf("stream: head of %q cannot be decoded", name)
 	}
 	return t, expireAtMS, nil

@@ -135,7 +135,7 @@ func (h *Head) namedKey(kind byte, name []byte) []byte {
 
 // storedID reads a record that is an ID.
 func storedID(b []byte) (ID, error) {
-	r := recordReader{b: b}
+	r := readRecord(b)
 	id := r.id()
 	return id, r.err("stored ID", nil)
 }

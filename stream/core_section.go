@@ -51,12 +51,12 @@ func (s *section) encode() []byte {
 
 // decodeSection reads the record of the section whose system keys stand under slot.
 func decodeSection(slot uint16, b []byte) (*section, error) {
-	r := recordReader{b: b}
-	v := r.u8()
+	r := readRecord(b)
+	v := r.U8()
 	if v != sectionVersion && v != sectionVersionAgenda {
 		return nil, fmt.Errorf("stream: section record has version %d: not known here", v)
 	}
-	s := &section{slot: slot, names: r.uvarint(), deadlines: readTimetable(&r), cleanups: r.uvarint()}
+	s := &section{slot: slot, names: r.Uvarint(), deadlines: readTimetable(&r), cleanups: r.Uvarint()}
 	if v == sectionVersionAgenda {
 		s.agenda = readTimetable(&r)
 	}

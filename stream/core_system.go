@@ -79,21 +79,21 @@ func (s *system) encode() []byte {
 }
 
 func decodeSystem(b []byte) (*system, error) {
-	r := recordReader{b: b}
-	v := r.u8()
+	r := readRecord(b)
+	v := r.U8()
 	if v < systemVersion || v > systemVersionLevel {
 		return nil, fmt.Errorf("stream: system record has version %d: not known here", v)
 	}
-	s := &system{keys: r.u64(), modified: r.u64()}
+	s := &system{keys: r.U64(), modified: r.U64()}
 	for _, v := range [...]*uint64{&s.settings.chunkMaxEntries, &s.settings.chunkMaxBytes, &s.settings.idmpSeconds, &s.settings.idmpMaxSize} {
-		*v = r.uvarint()
+		*v = r.Uvarint()
 	}
-	s.deadlines, s.cleanups = readTimetable(&r), r.uvarint()
+	s.deadlines, s.cleanups = readTimetable(&r), r.Uvarint()
 	if v >= systemVersionAgenda {
-		s.agenda, s.walk = readTimetable(&r), r.uvarint()
+		s.agenda, s.walk = readTimetable(&r), r.Uvarint()
 	}
 	if v >= systemVersionLevel {
-		s.level = r.u8()
+		s.level = r.U8()
 	}
 	return s, r.err("system record", nil)
 }

@@ -28,7 +28,7 @@ func (t *timetable) append(b []byte) []byte {
 }
 
 func readTimetable(r *recordReader) timetable {
-	return timetable{count: r.uvarint(), firstMS: int64(r.uvarint())}
+	return timetable{count: r.Uvarint(), firstMS: int64(r.Uvarint())}
 }
 
 // print describes the agenda; it is empty if no stream is there.

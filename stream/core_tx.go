@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"millrace/kv"
@@ -283,90 +282,4 @@ func (tx *Tx) keyCount() (uint64, error) {
 		return 0, err
 	}
 	return sys.keys, nil
-}
-
-// recordReader reads the fields of a stored record. After a field that cannot be read, bad
-// is true. Callers read all fields and then call err once.
-type recordReader struct {
-	b   []byte // the fields not yet read
-	bad bool
-}
-
-func (r *recordReader) u8() byte {
-	if len(r.b) < 1 {
-		r.bad = true
-		return 0
-	}
-	v := r.b[0]
-	r.b = r.b[1:]
-	return v
-}
-
-func (r *recordReader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 {
-		r.bad = true
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *recordReader) varint() int64 {
-	v, n := binary.Varint(r.b)
-	if n <= 0 {
-		r.bad = true
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *recordReader) u64() uint64 {
-	if len(r.b) < 8 {
-		r.bad = true
-		return 0
-	}
-	v := binary.BigEndian.Uint64(r.b)
-	r.b = r.b[8:]
-	return v
-}
-
-func (r *recordReader) id() ID {
-	if len(r.b) < idBytes {
-		r.bad = true
-		return ID{}
-	}
-	id := idFromBytes(r.b)
-	r.b = r.b[idBytes:]
-	return id
-}
-
-// shortID returns an ID that ID.appendShort wrote.
-func (r *recordReader) shortID() ID { return ID{MS: r.uvarint(), Seq: r.uvarint()} }
-
-// bytes returns length-prefixed bytes. They share memory with the record.
-func (r *recordReader) bytes() []byte {
-	n := r.uvarint()
-	if n > uint64(len(r.b)) {
-		r.bad = true
-		return nil
-	}
-	v := r.b[:n:n]
-	r.b = r.b[n:]
-	return v
-}
-
-// err returns an error when a field could not be read or bytes are left over. The error
-// names the sort of the record and the name that it belongs to.
-func (r *recordReader) err(what string, name []byte) error {
-	if r.bad || len(r.b) != 0 {
-		return fmt.Errorf("stream: %s of %q cannot be decoded", what, name)
-	}
-	return nil
-}
-
-// appendBytes appends b with its length before it.
-func appendBytes(dst, b []byte) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
 }

@@ -52,15 +52,15 @@ func restoredPolicy(g *rdb.Group) (p *retryPolicy, turns map[ID]turn, ok bool) {
 	if g.Policy == nil {
 		return &retryPolicy{}, nil, true
 	}
-	r := recordReader{b: g.Policy}
-	r.bad = r.u8() != dumpedPolicyVersion
+	r := readRecord(g.Policy)
+	r.Require(r.U8() == dumpedPolicyVersion)
 	p = newRetryPolicy(readGroupRules(&r))
-	p.redeliveries, p.deadLetters, p.deadRun = r.uvarint(), r.uvarint(), r.uvarint()
+	p.redeliveries, p.deadLetters, p.deadRun = r.Uvarint(), r.Uvarint(), r.Uvarint()
 	turns = map[ID]turn{}
 	for _, e := range g.Pending {
 		if e.Owner == rdb.Nobody {
-			t := turn{state: turnState(r.u8()), at: max(r.uvarint(), longAgoMS), owner: r.uvarint()}
-			r.bad = r.bad || t.state == turnKept || t.state > turnRejected || t.at >= turnGroup
+			t := turn{state: turnState(r.U8()), at: max(r.Uvarint(), longAgoMS), owner: r.Uvarint()}
+			r.Bad = r.Bad || t.state == turnKept || t.state > turnRejected || t.at >= turnGroup
 			turns[ID(e.ID)] = t
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"millrace/command"
+	"millrace/internal/wire"
 	"millrace/resp"
 )
 
@@ -81,15 +82,15 @@ func (e *elementsHead) append(b []byte, t Type) []byte {
 	}
 	b = append(b, large)
 	if t == TypeZSet {
-		b = appendBytes(appendBytes(binary.AppendUvarint(b, e.Loose), e.Least), e.Greatest)
+		b = wire.AppendBytes(wire.AppendBytes(binary.AppendUvarint(b, e.Loose), e.Least), e.Greatest)
 	}
 	return b
 }
 
 func readElements(r *recordReader, t Type) elementsHead {
-	e := elementsHead{Large: r.u8() == 1}
+	e := elementsHead{Large: r.U8() == 1}
 	if t == TypeZSet {
-		e.Loose, e.Least, e.Greatest = r.uvarint(), bytes.Clone(r.bytes()), bytes.Clone(r.bytes())
+		e.Loose, e.Least, e.Greatest = r.Uvarint(), bytes.Clone(r.Bytes()), bytes.Clone(r.Bytes())
 	}
 	return e
 }

@@ -89,13 +89,13 @@ func (b *block) decode(last ID, value []byte) error {
 		return errBlock(last, value)
 	}
 	start := end - int(binary.BigEndian.Uint16(value[end:]))
-	entries, rows := value[:start], recordReader{b: value[start:end]}
-	most := min(len(rows.b)/3, maxBlockEntries)
+	entries, rows := value[:start], readRecord(value[start:end])
+	most := min(len(rows.Rest)/3, maxBlockEntries)
 	b.ids, b.values = slices.Grow(b.ids, most), slices.Grow(b.values, most)
-	for before := (ID{}); len(rows.b) > 0; {
-		id := ID{MS: before.MS + rows.uvarint(), Seq: rows.uvarint()}
-		n := rows.uvarint()
-		if rows.bad || n > uint64(len(entries)) || !before.Less(id) || len(b.ids) == maxBlockEntries {
+	for before := (ID{}); len(rows.Rest) > 0; {
+		id := ID{MS: before.MS + rows.Uvarint(), Seq: rows.Uvarint()}
+		n := rows.Uvarint()
+		if rows.Bad || n > uint64(len(entries)) || !before.Less(id) || len(b.ids) == maxBlockEntries {
 			return errBlock(last, value)
 		}
 		b.add(id, entries[:n:n])
@@ -170,7 +170,7 @@ func (s *blockSpan) append(b []byte) []byte {
 }
 
 func readSpan(r *recordReader) (s blockSpan) {
-	if s.ms, s.seq = r.uvarint(), r.uvarint(); s.ms > 0 {
+	if s.ms, s.seq = r.Uvarint(), r.Uvarint(); s.ms > 0 {
 		s.from, s.to = r.shortID(), r.shortID()
 	}
 	return s

@@ -28,9 +28,9 @@ func (d *holes) append(b []byte) []byte {
 }
 
 func decodeHoles(value []byte) (holes, error) {
-	r := recordReader{b: value}
-	d := holes{r.u64(), r.u64()}
-	if r.bad || len(r.b) > 0 || d == (holes{}) {
+	r := readRecord(value)
+	d := holes{r.U64(), r.U64()}
+	if !r.Done() || d == (holes{}) {
 		return holes{}, fmt.Errorf("stream: holes %x cannot be decoded", value)
 	}
 	return d, nil

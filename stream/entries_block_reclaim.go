@@ -34,7 +34,7 @@ func (g *garbageHead) append(b []byte) []byte {
 }
 
 func readGarbage(r *recordReader) garbageHead {
-	return garbageHead{dueMS: int64(r.uvarint()), from: r.shortID(), to: r.shortID()}
+	return garbageHead{dueMS: int64(r.Uvarint()), from: r.shortID(), to: r.shortID()}
 }
 
 // mayHaveHoles reports whether the block that ends with last is within the bounds.

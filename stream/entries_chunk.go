@@ -54,14 +54,12 @@ func (c *chunk) append(dst []byte) []byte {
 
 // readChunk reads what append wrote.
 func readChunk(first ID, r *recordReader) chunk {
-	if r.u8() != chunkVersion {
-		r.bad = true
-	}
-	return chunk{First: first, Last: r.shortID(), Total: r.uvarint(), Live: r.uvarint(), Bytes: r.uvarint(), Fields: r.u64()}
+	r.Require(r.U8() == chunkVersion)
+	return chunk{First: first, Last: r.shortID(), Total: r.Uvarint(), Live: r.Uvarint(), Bytes: r.Uvarint(), Fields: r.U64()}
 }
 
 func decodeChunk(first ID, b []byte) (chunk, error) {
-	r := recordReader{b: b}
+	r := readRecord(b)
 	c := readChunk(first, &r)
 	return c, r.err("chunk "+first.String(), nil)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"millrace/internal/wire"
 	"millrace/resp"
 )
 
@@ -34,7 +35,7 @@ var errEntryFields = resp.Err(fmt.Sprintf("ERR an entry has at most %d fields", 
 func appendEntry(dst []byte, words [][]byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(words)/2))
 	for _, w := range words {
-		dst = appendBytes(dst, w)
+		dst = wire.AppendBytes(dst, w)
 	}
 	return dst
 }
@@ -49,17 +50,17 @@ func appendEntryEnd(dst []byte, endMS int64) []byte {
 
 // entryWords returns the words of an entry's value. They share memory with raw.
 func entryWords(raw []byte) ([][]byte, error) {
-	r := recordReader{b: raw}
-	pairs := r.uvarint()
+	r := readRecord(raw)
+	pairs := r.Uvarint()
 	if pairs > uint64(len(raw)) {
 		return nil, fmt.Errorf("stream: entry of %d bytes claims %d fields", len(raw), pairs)
 	}
 	words := make([][]byte, 0, 2*pairs)
 	for range 2 * pairs {
-		words = append(words, r.bytes())
+		words = append(words, r.Bytes())
 	}
 	readEnd(&r)
-	if r.bad || len(r.b) != 0 {
+	if !r.Done() {
 		return nil, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
 	}
 	return words, nil
@@ -68,17 +69,17 @@ func entryWords(raw []byte) ([][]byte, error) {
 // entryElems returns the fields and values of raw as reply elements, after head empty
 // elements that the caller fills. They share memory with raw.
 func entryElems(raw []byte, head int) ([]resp.Value, error) {
-	r := recordReader{b: raw}
-	pairs := r.uvarint()
+	r := readRecord(raw)
+	pairs := r.Uvarint()
 	if pairs > uint64(len(raw)) {
 		return nil, fmt.Errorf("stream: entry of %d bytes claims %d fields", len(raw), pairs)
 	}
 	elems := make([]resp.Value, head, head+2*int(pairs))
 	for range 2 * pairs {
-		elems = append(elems, resp.Bulk(r.bytes()))
+		elems = append(elems, resp.Bulk(r.Bytes()))
 	}
 	readEnd(&r)
-	if r.bad || len(r.b) != 0 {
+	if !r.Done() {
 		return nil, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
 	}
 	return elems, nil

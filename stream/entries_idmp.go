@@ -8,6 +8,8 @@ import (
 	"math/bits"
 
 	"github.com/zeebo/xxh3"
+
+	"millrace/internal/wire"
 )
 
 // A producer repeats an XADD when it saw no answer. So that the stream does not add the
@@ -78,7 +80,7 @@ func (m *idmpHead) append(dst []byte) []byte {
 
 func readIDMP(r *recordReader) (m idmpHead) {
 	for _, v := range m.fields() {
-		*v = r.uvarint()
+		*v = r.Uvarint()
 	}
 	return m
 }
@@ -99,18 +101,18 @@ type iidRecord struct {
 
 func (rec iidRecord) encode() []byte {
 	b := binary.AppendVarint(binary.AppendUvarint(rec.id.appendBytes(nil), rec.seq), rec.recordedMS)
-	return appendBytes(b, rec.longPID)
+	return wire.AppendBytes(b, rec.longPID)
 }
 
 func decodeIID(h *Head, b []byte) (iidRecord, error) {
-	r := recordReader{b: b}
-	rec := iidRecord{id: r.id(), seq: r.uvarint(), recordedMS: r.varint(), longPID: r.bytes()}
+	r := readRecord(b)
+	rec := iidRecord{id: r.id(), seq: r.Uvarint(), recordedMS: r.Varint(), longPID: r.Bytes()}
 	return rec, r.err("idempotent ID", h.Name)
 }
 
 func decodeIIDAge(h *Head, b []byte) (recordedMS int64, pid, iid idmpKey, err error) {
-	r := recordReader{b: b}
-	recordedMS, pid, iid = r.varint(), idmpKey(r.bytes()), idmpKey(r.bytes())
+	r := readRecord(b)
+	recordedMS, pid, iid = r.Varint(), idmpKey(r.Bytes()), idmpKey(r.Bytes())
 	return recordedMS, pid, iid, r.err("age of an idempotent ID", h.Name)
 }
 
@@ -119,8 +121,8 @@ func (p producer) encode() []byte {
 }
 
 func decodeProducer(h *Head, b []byte) (producer, error) {
-	r := recordReader{b: b}
-	p := producer{count: r.uvarint(), oldest: r.uvarint()}
+	r := readRecord(b)
+	p := producer{count: r.Uvarint(), oldest: r.Uvarint()}
 	return p, r.err("producer", h.Name)
 }
 
@@ -230,7 +232,7 @@ func (tx *Tx) addIID(h *Head, pid, iid []byte, id ID, recordedMS int64) (count u
 	}
 	p.count++
 	m.NewestMS = max(m.NewestMS, uint64(max(recordedMS, 0)))
-	age := appendBytes(appendBytes(binary.AppendVarint(nil, recordedMS), []byte(pidKey)), []byte(iidKey))
+	age := wire.AppendBytes(wire.AppendBytes(binary.AppendVarint(nil, recordedMS), []byte(pidKey)), []byte(iidKey))
 	rec := iidRecord{id: id, seq: seq, recordedMS: recordedMS}
 	if len(pid) >= idmpKeyMax {
 		rec.longPID = pid

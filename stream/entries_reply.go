@@ -53,8 +53,8 @@ func (l *entryList) add(id ID, raw []byte) error {
 
 // appendEntryReply appends the two elements of an entry's reply: the ID, and the array of fields and values.
 func appendEntryReply(b []byte, id ID, raw []byte) ([]byte, error) {
-	r := recordReader{b: raw}
-	pairs := r.uvarint()
+	r := readRecord(raw)
+	pairs := r.Uvarint()
 	if pairs > uint64(len(raw)) {
 		return nil, fmt.Errorf("stream: entry %v of %d bytes claims %d fields", id, len(raw), pairs)
 	}
@@ -62,10 +62,10 @@ func appendEntryReply(b []byte, id ID, raw []byte) ([]byte, error) {
 	b = resp.AppendBulk(b, id.Append(text[:0]))
 	b = resp.AppendArrayLen(b, int(2*pairs))
 	for range 2 * pairs {
-		b = resp.AppendBulk(b, r.bytes())
+		b = resp.AppendBulk(b, r.Bytes())
 	}
 	readEnd(&r)
-	if r.bad || len(r.b) != 0 {
+	if !r.Done() {
 		return nil, fmt.Errorf("stream: entry %v of %d bytes cannot be decoded", id, len(raw))
 	}
 	return b, nil

@@ -29,8 +29,8 @@ func compileFilter(text string) (*filter.Filter, *resp.Value) {
 // entryFields yields the fields and values in the record of an entry.
 func entryFields(raw []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(field, value []byte) bool) {
-		r := recordReader{b: raw}
-		for n := r.uvarint(); n > 0 && !r.bad && yield(r.bytes(), r.bytes()); n-- {
+		r := readRecord(raw)
+		for n := r.Uvarint(); n > 0 && !r.Bad && yield(r.Bytes(), r.Bytes()); n-- {
 		}
 	}
 }

@@ -3,6 +3,8 @@ package stream
 import (
 	"encoding/binary"
 	"fmt"
+
+	"millrace/internal/wire"
 	"millrace/kv"
 )
 
@@ -121,29 +123,29 @@ func (g *group) encode() []byte {
 		b = l.from.appendBytes(b)
 	}
 	if g.more() {
-		b = appendBytes(b, g.retry.append(nil))
+		b = wire.AppendBytes(b, g.retry.append(nil))
 	}
 	return b
 }
 
 func decodeGroup(name, b []byte) (*group, error) {
-	r := recordReader{b: b}
-	v := r.u8()
+	r := readRecord(b)
+	v := r.U8()
 	if v != groupVersion && v != groupVersionMore {
 		return nil, fmt.Errorf("stream: group %q has version %d: not known here", name, v)
 	}
-	g := &group{name: append([]byte(nil), name...), gid: r.uvarint(), delivered: r.id(), entriesRead: r.varint()}
-	g.pending, g.consumers, g.nextCID, g.released = r.uvarint(), r.uvarint(), r.uvarint(), r.uvarint()
-	g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose = r.id(), r.id(), r.uvarint(), r.id(), r.uvarint()
-	if g.claimFrom.due = r.uvarint(); g.claimFrom.due > 0 {
+	g := &group{name: append([]byte(nil), name...), gid: r.Uvarint(), delivered: r.id(), entriesRead: r.Varint()}
+	g.pending, g.consumers, g.nextCID, g.released = r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()
+	g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose = r.id(), r.id(), r.Uvarint(), r.id(), r.Uvarint()
+	if g.claimFrom.due = r.Uvarint(); g.claimFrom.due > 0 {
 		g.claimFrom.id = r.id()
 	}
-	for n := r.uvarint(); n > 0 && !r.bad; n-- {
-		g.leftovers = append(g.leftovers, leftover{cid: r.uvarint(), count: r.uvarint(), from: r.id()})
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		g.leftovers = append(g.leftovers, leftover{cid: r.Uvarint(), count: r.Uvarint(), from: r.id()})
 	}
 	var err error
 	if v == groupVersionMore {
-		g.retry, err = readRetryPolicy(r.bytes())
+		g.retry, err = readRetryPolicy(r.Bytes())
 	}
 	return g, firstError(err, r.err("group", name))
 }
@@ -157,16 +159,16 @@ func (c *consumer) encode() []byte {
 	b = binary.AppendUvarint(b, c.pending)
 	b = c.minOwned.appendBytes(b)
 	b = binary.AppendUvarint(b, c.loose)
-	return appendBytes(b, c.name)
+	return wire.AppendBytes(b, c.name)
 }
 
 func decodeConsumer(b []byte) (*consumer, error) {
-	r := recordReader{b: b}
-	if v := r.u8(); v != consumerVersion {
+	r := readRecord(b)
+	if v := r.U8(); v != consumerVersion {
 		return nil, fmt.Errorf("stream: consumer record has version %d: not known here", v)
 	}
-	c := &consumer{cid: r.uvarint(), seenMS: r.varint(), activeMS: r.varint(), pending: r.uvarint(), minOwned: r.id(), loose: r.uvarint()}
-	c.name = append([]byte(nil), r.bytes()...)
+	c := &consumer{cid: r.Uvarint(), seenMS: r.Varint(), activeMS: r.Varint(), pending: r.Uvarint(), minOwned: r.id(), loose: r.Uvarint()}
+	c.name = append([]byte(nil), r.Bytes()...)
 	return c, r.err("consumer", c.name)
 }
 

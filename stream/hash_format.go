@@ -25,13 +25,13 @@ func appendField(dst []byte, seq uint64, value []byte) []byte {
 // decodeField returns the number and the value in the record of a field. value shares
 // memory with it.
 func decodeField(record []byte) (seq uint64, value []byte, err error) {
-	r := recordReader{b: record}
-	version := r.u8()
-	seq = r.uvarint()
-	if r.bad || version != fieldVersion {
+	r := readRecord(record)
+	version := r.U8()
+	seq = r.Uvarint()
+	if r.Bad || version != fieldVersion {
 		return 0, nil, fmt.Errorf("stream: the record of a field cannot be decoded: %x", record[:min(len(record), 16)])
 	}
-	return seq, r.b, nil
+	return seq, r.Rest, nil
 }
 
 // sortFields puts the fields of a hash into the order in which they were added.

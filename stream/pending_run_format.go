@@ -81,14 +81,14 @@ func (r *run) append(dst []byte) []byte {
 
 // describe reads the part of a run's record before the IDs into r. It returns the rest.
 func (r *run) describe(b []byte) (recordReader, error) {
-	f := recordReader{b: b}
-	v := f.u8()
+	f := readRecord(b)
+	v := f.U8()
 	if v != runVersion && v != runVersionMore {
 		return f, fmt.Errorf("stream: run of pending entries has version %d: not known here", v)
 	}
-	r.pendingEntry = pendingEntry{cid: f.uvarint(), time: f.uvarint(), deliveries: f.uvarint()}
+	r.pendingEntry = pendingEntry{cid: f.Uvarint(), time: f.Uvarint(), deliveries: f.Uvarint()}
 	if v == runVersionMore {
-		r.turn = turn{state: turnState(f.u8()), at: f.uvarint(), owner: f.uvarint()}
+		r.turn = turn{state: turnState(f.U8()), at: f.Uvarint(), owner: f.Uvarint()}
 	}
 	return f, nil
 }
@@ -99,20 +99,20 @@ func (r *run) decode(start ID, b []byte) error {
 	if err != nil {
 		return err
 	}
-	n := f.uvarint()
+	n := f.Uvarint()
 	if n == 0 || n > maxRun {
-		f.bad = true
+		f.Bad = true
 	}
 	r.start, r.ids = start, r.ids[:0]
 	last := start
-	for i := uint64(0); i < n && !f.bad; i++ {
-		id := ID{f.uvarint(), f.uvarint()}
+	for i := uint64(0); i < n && !f.Bad; i++ {
+		id := ID{f.Uvarint(), f.Uvarint()}
 		if id.MS == 0 {
 			id.Seq += last.Seq
 		}
 		id.MS += last.MS
 		if id.Less(last) || i > 0 && id == last {
-			f.bad = true
+			f.Bad = true
 		}
 		r.ids = append(r.ids, id)
 		last = id

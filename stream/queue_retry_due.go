@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+
+	"millrace/internal/wire"
 )
 
 // The duty of retry policies has three parts:
@@ -66,11 +68,11 @@ type tendHead struct {
 }
 
 func (t *tendHead) append(b []byte) []byte {
-	return appendBytes(binary.AppendUvarint(b, uint64(t.nextMS)), t.from)
+	return wire.AppendBytes(binary.AppendUvarint(b, uint64(t.nextMS)), t.from)
 }
 
 func readTend(r *recordReader) tendHead {
-	return tendHead{nextMS: int64(r.uvarint()), from: append([]byte(nil), r.bytes()...)}
+	return tendHead{nextMS: int64(r.Uvarint()), from: append([]byte(nil), r.Bytes()...)}
 }
 
 // wakeGroups is wake for the work of a group. A pass that is under way may have left that group behind.

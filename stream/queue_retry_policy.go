@@ -7,6 +7,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"millrace/internal/wire"
 )
 
 // A group can have a retry policy: XGROUP CFGSET s g ACK-TIMEOUT 30s BACKOFF 1s,5s. Then an ordinary XREADGROUP delivers
@@ -130,19 +132,19 @@ var noTurns = claimPlace{due: math.MaxUint64, id: MaxID}
 
 func (s *groupRules) append(b []byte) []byte {
 	b = appendUvarints(b, s.ackTimeoutMS, uint64(len(s.backoffMS)))
-	b = appendBool(appendUvarints(b, s.backoffMS...), s.paused)
+	b = wire.AppendBool(appendUvarints(b, s.backoffMS...), s.paused)
 	b = appendUvarints(b, s.maxDeliveries, s.deadPause)
-	return appendBytes(appendBytes(b, []byte(s.deadLetter)), []byte(s.filter))
+	return wire.AppendBytes(wire.AppendBytes(b, []byte(s.deadLetter)), []byte(s.filter))
 }
 
 func readGroupRules(r *recordReader) groupRules {
-	s := groupRules{ackTimeoutMS: r.uvarint()}
-	for n := r.uvarint(); n > 0 && !r.bad; n-- {
-		s.backoffMS = append(s.backoffMS, r.uvarint())
-		r.bad = r.bad || n > maxBackoffs
+	s := groupRules{ackTimeoutMS: r.Uvarint()}
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		s.backoffMS = append(s.backoffMS, r.Uvarint())
+		r.Bad = r.Bad || n > maxBackoffs
 	}
-	s.paused, s.maxDeliveries, s.deadPause = r.u8() != 0, r.uvarint(), r.uvarint()
-	s.deadLetter, s.filter = string(r.bytes()), string(r.bytes())
+	s.paused, s.maxDeliveries, s.deadPause = r.U8() != 0, r.Uvarint(), r.Uvarint()
+	s.deadLetter, s.filter = string(r.Bytes()), string(r.Bytes())
 	return s
 }
 
@@ -155,7 +157,7 @@ func (p *retryPolicy) append(b []byte) []byte {
 	for _, at := range [...]claimPlace{p.from, p.finalFrom} {
 		b = at.id.appendBytes(binary.AppendUvarint(b, at.due))
 	}
-	if b = appendBool(b, p.walking); p.walking {
+	if b = wire.AppendBool(b, p.walking); p.walking {
 		b = p.walk.appendBytes(b)
 	}
 	b = appendUvarints(b, p.redeliveries, p.deadLetters, p.deadRun, p.stuckUntilMS, p.stuckMS)
@@ -172,32 +174,25 @@ func appendUvarints(b []byte, numbers ...uint64) []byte {
 	return b
 }
 
-func appendBool(b []byte, v bool) []byte {
-	if v {
-		return append(b, 1)
-	}
-	return append(b, 0)
-}
-
 // readRetryPolicy reads a policy, or nil if there are no bytes.
 func readRetryPolicy(b []byte) (*retryPolicy, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	r := recordReader{b: b}
-	version := r.u8()
+	r := readRecord(b)
+	version := r.U8()
 	if version != retryVersion && version != resumedRetryVersion {
 		return nil, fmt.Errorf("stream: retry policy has version %d: not known here", version)
 	}
 	p := &retryPolicy{groupRules: readGroupRules(&r)}
-	p.from, p.finalFrom = claimPlace{r.uvarint(), r.id()}, claimPlace{r.uvarint(), r.id()}
-	if p.walking = r.u8() != 0; p.walking {
+	p.from, p.finalFrom = claimPlace{r.Uvarint(), r.id()}, claimPlace{r.Uvarint(), r.id()}
+	if p.walking = r.U8() != 0; p.walking {
 		p.walk = r.id()
 	}
-	p.redeliveries, p.deadLetters, p.deadRun = r.uvarint(), r.uvarint(), r.uvarint()
-	p.stuckUntilMS, p.stuckMS = r.uvarint(), r.uvarint()
+	p.redeliveries, p.deadLetters, p.deadRun = r.Uvarint(), r.Uvarint(), r.Uvarint()
+	p.stuckUntilMS, p.stuckMS = r.Uvarint(), r.Uvarint()
 	if version == resumedRetryVersion {
-		p.resumedMS = r.uvarint()
+		p.resumedMS = r.Uvarint()
 	}
 	return p, r.err("retry policy", nil)
 }

@@ -10,6 +10,7 @@ import (
 	"millrace/command"
 	"millrace/internal/cron"
 	"millrace/internal/level"
+	"millrace/internal/wire"
 	"millrace/resp"
 )
 
@@ -51,7 +52,7 @@ func (s *schedHead) append(b []byte) []byte {
 }
 
 func readSched(r *recordReader) schedHead {
-	return schedHead{last: r.uvarint(), count: r.uvarint(), repeating: r.uvarint(), bytes: r.uvarint(), stuckUntilMS: r.uvarint(), first: r.shortID()}
+	return schedHead{last: r.Uvarint(), count: r.Uvarint(), repeating: r.Uvarint(), bytes: r.Uvarint(), stuckUntilMS: r.Uvarint(), first: r.shortID()}
 }
 
 // scheduled is the record of a scheduled entry.
@@ -74,15 +75,15 @@ const scheduledVersion = 1
 
 func (s *scheduled) encode() []byte {
 	b := appendUvarints([]byte{scheduledVersion}, s.ttlMS, s.endMS, s.everyMS, s.untilMS)
-	return append(appendBytes(appendBytes(b, s.name), s.times), s.entry...)
+	return append(wire.AppendBytes(wire.AppendBytes(b, s.name), s.times), s.entry...)
 }
 
 // decodeScheduled reads a record. The result shares no memory with b.
 func decodeScheduled(b []byte) (*scheduled, error) {
-	r := recordReader{b: bytes.Clone(b)}
-	r.bad = r.u8() != scheduledVersion
-	s := &scheduled{ttlMS: r.uvarint(), endMS: r.uvarint(), everyMS: r.uvarint(), untilMS: r.uvarint(), name: r.bytes(), times: r.bytes()}
-	s.entry, r.b = r.b, nil
+	r := readRecord(bytes.Clone(b))
+	r.Require(r.U8() == scheduledVersion)
+	s := &scheduled{ttlMS: r.Uvarint(), endMS: r.Uvarint(), everyMS: r.Uvarint(), untilMS: r.Uvarint(), name: r.Bytes(), times: r.Bytes()}
+	s.entry, r.Rest = r.Rest, nil
 	return s, r.err("scheduled entry", nil)
 }
 

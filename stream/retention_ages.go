@@ -51,10 +51,10 @@ func (a *agesHead) append(b []byte) []byte {
 }
 
 func readAges(r *recordReader) (a agesHead) {
-	n := r.uvarint()
+	n := r.Uvarint()
 	a.on = n > 0
-	for ; n > 1 && !r.bad; n-- {
-		a.marks = append(a.marks, ageMark{r.shortID(), r.shortID(), int64(r.uvarint())})
+	for ; n > 1 && !r.Bad; n-- {
+		a.marks = append(a.marks, ageMark{r.shortID(), r.shortID(), int64(r.Uvarint())})
 	}
 	return a
 }

@@ -6,6 +6,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/level"
+	"millrace/internal/wire"
 	"millrace/resp"
 )
 
@@ -33,12 +34,12 @@ type compaction struct {
 }
 
 func (c *compaction) append(b []byte) []byte {
-	b = appendUvarints(appendBytes(b, []byte(c.field)), c.keys)
-	return c.sweep.appendShort(c.walk.appendShort(appendBool(appendBool(b, c.walking), c.sweeping)))
+	b = appendUvarints(wire.AppendBytes(b, []byte(c.field)), c.keys)
+	return c.sweep.appendShort(c.walk.appendShort(wire.AppendBool(wire.AppendBool(b, c.walking), c.sweeping)))
 }
 
 func readCompaction(r *recordReader) compaction {
-	return compaction{field: string(r.bytes()), keys: r.uvarint(), walking: r.u8() != 0, sweeping: r.u8() != 0, walk: r.shortID(), sweep: r.shortID()}
+	return compaction{field: string(r.Bytes()), keys: r.Uvarint(), walking: r.U8() != 0, sweeping: r.U8() != 0, walk: r.shortID(), sweep: r.shortID()}
 }
 
 const (

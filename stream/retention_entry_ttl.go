@@ -58,10 +58,10 @@ func (e *endsHead) append(b []byte) []byte {
 }
 
 func readEnds(r *recordReader) (e endsHead) {
-	if e.count = r.uvarint(); e.count > 0 {
-		e.first = entryEnd{int64(r.uvarint()), r.shortID()}
-		e.sweep = entryEnd{int64(r.uvarint()), r.shortID()}
-		e.again = r.u8() != 0
+	if e.count = r.Uvarint(); e.count > 0 {
+		e.first = entryEnd{int64(r.Uvarint()), r.shortID()}
+		e.sweep = entryEnd{int64(r.Uvarint()), r.shortID()}
+		e.again = r.U8() != 0
 	}
 	return e
 }
@@ -133,21 +133,21 @@ func (a *deadlineArg) option(argv [][]byte, i int) (int, *resp.Value) {
 
 // readEnd reads the deadline behind the words of an entry, or zero if there is none.
 func readEnd(r *recordReader) int64 {
-	if len(r.b) == 0 {
+	if len(r.Rest) == 0 {
 		return 0
 	}
-	atMS := r.uvarint()
+	atMS := r.Uvarint()
 	if atMS == 0 {
-		r.bad = true
+		r.Bad = true
 	}
 	return int64(atMS)
 }
 
 // endOf returns the deadline in the record of an entry, or zero.
 func endOf(raw []byte) int64 {
-	r := recordReader{b: raw}
-	for range 2 * r.uvarint() {
-		if r.bytes(); r.bad {
+	r := readRecord(raw)
+	for range 2 * r.Uvarint() {
+		if r.Bytes(); r.Bad {
 			return 0
 		}
 	}

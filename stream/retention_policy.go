@@ -136,27 +136,27 @@ func parseRules(b []byte) (s ruleSet, ok bool) {
 	if b == nil {
 		return s, true
 	}
-	r := recordReader{b: b}
-	r.bad = r.u8() != 1
+	r := readRecord(b)
+	r.Require(r.U8() == 1)
 	s = readRules(&r)
 	for _, o := range policyOptions {
 		if n, set := o.field(&s).get(); set && (n > maxInt64 || int64(n) < o.min || int64(n) > o.max) {
 			return s, false
 		}
 	}
-	return s, !r.bad && len(r.b) == 0
+	return s, r.Done()
 }
 
 func readPolicy(r *recordReader) *policy {
-	if version := r.u8(); version != 1 {
-		r.bad = r.bad || version != 0
+	if version := r.U8(); version != 1 {
+		r.Bad = r.Bad || version != 0
 		return nil
 	}
 	p := &policy{own: readRules(r)}
-	r.bad = r.u8() != 1 || r.bad
+	r.Require(r.U8() == 1)
 	p.given = readRules(r)
 	p.combine()
-	p.trimmed, p.trimmedPending = r.uvarint(), r.uvarint()
+	p.trimmed, p.trimmedPending = r.Uvarint(), r.Uvarint()
 	p.sizes, p.ages = readSizes(r), readAges(r)
 	return p
 }
@@ -164,10 +164,10 @@ func readPolicy(r *recordReader) *policy {
 // readRules reads a ruleSet after its version.
 func readRules(r *recordReader) (s ruleSet) {
 	for _, l := range [...]*limit{&s.maxLen, &s.maxBytes, &s.maxAgeMS, &s.fullBytes} {
-		*l = limit(r.uvarint())
+		*l = limit(r.Uvarint())
 	}
-	if s.refs = refChoice(r.u8()); s.refs > 1+refChoice(ackedRef) {
-		r.bad = true
+	if s.refs = refChoice(r.U8()); s.refs > 1+refChoice(ackedRef) {
+		r.Bad = true
 	}
 	return s
 }

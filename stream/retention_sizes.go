@@ -22,7 +22,7 @@ func (s *sizesHead) append(b []byte) []byte {
 	return s.upTo.appendShort(binary.AppendUvarint(b, s.bytes))
 }
 
-func readSizes(r *recordReader) sizesHead { return sizesHead{bytes: r.uvarint(), upTo: r.shortID()} }
+func readSizes(r *recordReader) sizesHead { return sizesHead{bytes: r.Uvarint(), upTo: r.shortID()} }
 
 // complete reports whether bytes is that of the whole stream.
 func (s *sizesHead) complete() bool { return s.upTo == MaxID }

@@ -45,7 +45,7 @@ func (t *trimmedHead) append(b []byte) []byte {
 }
 
 func readTrimmed(r *recordReader) (t trimmedHead) {
-	if t.count = r.uvarint(); t.count > 0 {
+	if t.count = r.Uvarint(); t.count > 0 {
 		t.from = r.shortID()
 	}
 	return t

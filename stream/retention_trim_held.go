@@ -45,12 +45,12 @@ func (k *heldHead) append(b []byte) []byte {
 }
 
 func readHeld(r *recordReader) (k heldHead) {
-	n := r.uvarint()
+	n := r.Uvarint()
 	if n == 0 {
 		return k
 	}
-	k.upTo, k.liveN = r.id(), r.uvarint()
-	for ; n > 1 && !r.bad; n-- {
+	k.upTo, k.liveN = r.id(), r.Uvarint()
+	for ; n > 1 && !r.Bad; n-- {
 		k.free = append(k.free, span{from: r.id(), to: r.id()})
 	}
 	return k

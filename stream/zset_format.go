@@ -70,10 +70,10 @@ func appendScore(dst []byte, score float64) []byte {
 }
 
 func decodeScore(record []byte) (float64, error) {
-	r := recordReader{b: record}
-	version, n := r.u8(), r.u64()
+	r := readRecord(record)
+	version, n := r.U8(), r.U64()
 	score := scoreOf(n)
-	if r.bad || len(r.b) != 0 || version != memberVersion || math.IsNaN(score) {
+	if !r.Done() || version != memberVersion || math.IsNaN(score) {
 		return 0, fmt.Errorf("stream: the record of a member cannot be decoded: %x", record)
 	}
 	return score, nil
