@@ -1,7 +1,6 @@
 package router
 
 import (
-	"strings"
 	"sync"
 	"time"
 
@@ -28,21 +27,6 @@ type aclEntry struct {
 	user           string
 	client         string
 	created, again time.Time
-}
-
-// noteDenial puts a refusal into the log.
-func (r *Router) noteDenial(c *conn, q *request, reason, object, user string) {
-	c.audit(q.cmd, q.argv, user, reason)
-	where := "toplevel"
-	if c.tx != nil || q.cmd.Name == "exec" {
-		where = "multi"
-	}
-	if reason == "auth" {
-		object = strings.ToUpper(object)
-	}
-	object = string(cut([]byte(object), maxEcho))
-	e := aclEntry{count: 1, reason: reason, context: where, object: object, user: user, client: strings.TrimSpace(c.describe())}
-	r.access.log.add(e, time.Now(), int(r.settings.aclLogLen.Load()))
 }
 
 // add adds a refusal. If the log has more than limit entries then, it drops the oldest.

@@ -25,18 +25,18 @@ func (c *conn) sendAhead(q *request, x *xread) {
 		return
 	}
 	shard := x.parts[0].shard
-	c.mu.Lock()
-	l := c.lanes[shard]
+	c.pipe.mu.Lock()
+	l := c.pipe.lanes[shard]
 	ok := l != nil && len(l.queue) > 0 && c.onlyAcks()
-	c.mu.Unlock()
+	c.pipe.mu.Unlock()
 	if !ok || !c.r.enterBlocked() {
 		return
 	}
 	x.end = c.r.blockEnd(x)
 	es := newErrands(c, q.proto, c.blockErrand(x, x.end))
-	c.mu.Lock()
-	c.ahead, l.follower = es, es
-	c.mu.Unlock()
+	c.pipe.mu.Lock()
+	c.pipe.ahead, l.follower = es, es
+	c.pipe.mu.Unlock()
 }
 
 // readsNewOnly reports whether an XREADGROUP reads nothing but new entries.
@@ -49,9 +49,9 @@ func (x *xread) readsNewOnly() bool {
 	return !x.Claims
 }
 
-// onlyAcks reports whether all commands without an answer are XACKs. c.mu is held.
+// onlyAcks reports whether all commands without an answer are XACKs. c.pipe.mu is held.
 func (c *conn) onlyAcks() bool {
-	for q := c.head; q != nil; q = q.next {
+	for q := c.pipe.head; q != nil; q = q.next {
 		if !q.done && (q.cmd == nil || q.cmd.Name != "xack") {
 			return false
 		}
@@ -59,20 +59,20 @@ func (c *conn) onlyAcks() bool {
 	return true
 }
 
-// follow returns the call of a single errand that goes with the calls of l. c.mu is held.
+// follow returns the call of a single errand that goes with the calls of l. c.pipe.mu is held.
 func (es *errands) follow(l *lane) *call.Call {
 	e := es.list[0]
 	e.node, e.term = l.node, l.term
-	es.c.wrote[e.shard] = struct{}{}
+	es.c.pipe.wrote[e.shard] = struct{}{}
 	c := es.prepare(e)
 	c.Lane = l.id // it stays behind the XACK also if the shard postpones that
 	return c
 }
 
 // endOvertaken ends the queued jobs that a leader has refused while it may have accepted the call that
-// went ahead. A replica that does not lead has refused both. c.mu is held.
+// went ahead. A replica that does not lead has refused both. c.pipe.mu is held.
 func (l *lane) endOvertaken() {
-	es := l.c.ahead
+	es := l.c.pipe.ahead
 	if es == nil || es.list[0].shard != l.shard || es.list[0].cur == nil || es.refused() {
 		return
 	}
@@ -99,12 +99,12 @@ func (es *errands) refused() bool {
 // takeAhead returns the errand of the blocking request that begins, if its call was to go ahead. It
 // may not have been sent yet.
 func (c *conn) takeAhead() *errands {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	es := c.ahead
+	c.pipe.mu.Lock()
+	defer c.pipe.mu.Unlock()
+	es := c.pipe.ahead
 	if es != nil {
-		c.ahead = nil
-		c.lanes[es.list[0].shard].follower = nil
+		c.pipe.ahead = nil
+		c.pipe.lanes[es.list[0].shard].follower = nil
 	}
 	return es
 }

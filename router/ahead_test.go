@@ -92,7 +92,7 @@ func TestBlockAheadOfLostClient(t *testing.T) {
 	c.sendWhole("XACK "+key+" g 1-1", "XREADGROUP GROUP g c BLOCK 0 STREAMS "+key+" >")
 	g.blocked(0, 1)
 	for _, o := range g.r.clients() {
-		o.kill()
+		o.pipe.kill()
 	}
 	g.blocked(0, 0)
 	g.cl.setFault(nil)

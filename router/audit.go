@@ -2,27 +2,13 @@ package router
 
 import (
 	"log/slog"
+	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"millrace/command"
 )
-
-// audit writes a line about cmd to the audit log, if the command belongs there. It returns false if that fails.
-// The outcome is "allowed", or the reason why it was refused: auth, command or key. Refusals are
-// written whatever the command is.
-func (c *conn) audit(cmd *command.Command, argv [][]byte, user, outcome string) bool {
-	if c.r.auditLog == nil || outcome == auditAllowed && !c.audited(cmd) {
-		return true
-	}
-	door := "client"
-	if c.guest != nil {
-		door = "console"
-	}
-	return c.r.auditLine(user, c.addr, door, outcome, func() string { return strings.Join(shortened(withoutValues(cmd, argv)), " ") })
-}
 
 const (
 	auditAllowed = "allowed"
@@ -40,8 +26,9 @@ var (
 	polled = map[string]bool{"info": true, "millrace|status": true, "millrace|ready": true, "millrace|events": true, "millrace|feed": true}
 )
 
-func (c *conn) audited(cmd *command.Command) bool {
-	if c.guest != nil && cmd.Is(command.Write) || destroys[cmd.Name] {
+// audited reports whether a command that was allowed belongs in the audit log.
+func audited(cmd *command.Command, guest bool) bool {
+	if guest && cmd.Is(command.Write) || destroys[cmd.Name] {
 		return true
 	}
 	return (cmd.Is(command.Admin) || slices.Contains(cmd.Categories, "dangerous")) && !polled[cmd.Name]
@@ -58,11 +45,11 @@ func withoutValues(cmd *command.Command, argv [][]byte) [][]byte {
 }
 
 // auditLine writes a line to the audit log, unless it is one refusal too many. It returns false if that fails.
-func (r *Router) auditLine(user, from, door, outcome string, command func() string) bool {
+func (a *access) auditLine(user, from, door, outcome string, command func() string) bool {
 	leftOut := 0
 	if outcome != auditAllowed {
 		var ok bool
-		if leftOut, ok = r.refusals.admit(r.now()); !ok {
+		if leftOut, ok = a.refusals.admit(a.now()); !ok {
 			return true
 		}
 	}
@@ -71,11 +58,18 @@ func (r *Router) auditLine(user, from, door, outcome string, command func() stri
 	if leftOut > 0 {
 		line.Add("refusals_left_out", leftOut)
 	}
-	err := r.auditLog.Handler().Handle(r.ctx, line) // a Logger would drop the error
+	err := a.auditLog.Handler().Handle(a.ctx, line) // a Logger would drop the error
 	if err != nil {
-		r.log.Error("the audit log cannot be written, so the commands that belong in it are refused", "error", err)
+		a.log.Error("the audit log cannot be written, so the commands that belong in it are refused", "error", err)
 	}
 	return err == nil
+}
+
+// auditPage writes a refusal by Authorize to the audit log.
+func (a *access) auditPage(from netip.Addr, user, outcome, command string) {
+	if a.auditLog != nil {
+		a.auditLine(string(cut([]byte(user), maxEcho)), from.String(), "http", outcome, func() string { return "a page for " + command })
+	}
 }
 
 // refusalsPerSecond bounds the lines about refusals of all clients. A user without any rights can

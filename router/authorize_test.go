@@ -31,7 +31,7 @@ func TestAuthorize(t *testing.T) {
 			t.Errorf("%+v: %v", test, err)
 		}
 	}
-	if n := len(g.r.logins.debts); n != 0 {
+	if n := len(g.r.access.logins.debts); n != 0 {
 		t.Errorf("right passwords count: %d debts", n)
 	}
 	for _, test := range [][2]string{{"metrics", "secret"}, {"gone", "pw"}, {"nobody", ""}, {"default", ""}} {
@@ -39,7 +39,7 @@ func TestAuthorize(t *testing.T) {
 			t.Errorf("%q: %v", test, err)
 		}
 	}
-	if _, ok := g.r.logins.debts[netip.MustParsePrefix("192.0.2.1/32")]; !ok {
+	if _, ok := g.r.access.logins.debts[netip.MustParsePrefix("192.0.2.1/32")]; !ok {
 		t.Error("wrong passwords do not count")
 	}
 	for _, want := range []string{`user=metrics client=192.0.2.1 door=http outcome=command command="a page for debug"`, `user=gone client=192.0.2.1 door=http outcome=auth`} {
@@ -53,7 +53,7 @@ func TestAuthorize(t *testing.T) {
 func TestLoginWaitsForNews(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c, from := g.dial(), netip.MustParsePrefix("192.0.2.1/32")
-	u := g.r.verify(from, []byte("joe"), []byte("pw"), func(d time.Duration) {
+	u := g.r.access.verify(from, []byte("joe"), []byte("pw"), func(d time.Duration) {
 		if d == newsTime {
 			c.want("ACL SETUSER joe on >pw", "+OK")
 		}

@@ -31,8 +31,8 @@ func (c *conn) runBlocked(q *request, x *xread) []byte {
 	}
 	defer c.r.leaveBlocked()
 	unblock := make(chan unblockMode, 1)
-	c.unblock.Store(&unblock)
-	defer c.unblock.Store(nil)
+	c.pipe.unblock.Store(&unblock)
+	defer c.pipe.unblock.Store(nil)
 
 	if ahead != nil {
 		return c.blockOne(q, x, ahead, unblock)
@@ -150,7 +150,7 @@ func (c *conn) errand(shard uint32, kind call.Kind, argv [][]byte, end int64) *e
 // answer. Otherwise it returns INDOUBT if a write is in doubt, or else a reply for the first failure
 // in their order.
 func (c *conn) gather(q *request, list []*errand, end int64) []byte {
-	c.dropGathered() // what the request keeps of earlier answers, it counts itself
+	c.pipe.dropGathered() // what the request keeps of earlier answers, it counts itself
 	es := newErrands(c, q.proto, list...)
 	defer es.close()
 	until := min(c.r.now()+int64(c.r.lim.Patience+c.r.lim.Answer), graced(end))
@@ -193,7 +193,7 @@ func (c *conn) blockErrand(x *xread, end int64) *errand {
 func (c *conn) blockOne(q *request, x *xread, es *errands, unblock <-chan unblockMode) []byte {
 	e := es.list[0]
 	why, mode := es.run(false, graced(e.deadline), unblock)
-	if why == endGone && !c.isDraining() {
+	if why == endGone && !c.pipe.isDraining() {
 		return nobody
 	}
 	if !e.done {
@@ -244,7 +244,7 @@ func (c *conn) blockMany(q *request, x *xread, end int64, unblock <-chan unblock
 		why, mode := es.run(true, end, unblock)
 		waitNS = c.r.now() - began
 		switch {
-		case why == endGone && c.isDraining():
+		case why == endGone && c.pipe.isDraining():
 			return errorReply(textStopping)
 		case why == endGone:
 			return nobody
@@ -276,7 +276,7 @@ func (c *conn) nap(d time.Duration) {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-c.gone:
+	case <-c.pipe.gone:
 	}
 }
 

@@ -19,7 +19,7 @@ func aclLines() []line {
 	}
 	return []line{container("acl", "server", "6.0.0", "Commands about users and their permissions.",
 		sub("whoami", 2, 0, "6.0.0", "Tells the user of this connection.",
-			func(c *conn, q *request, _ [][]byte) { c.answer(q, resp.BulkString(c.userName())) }),
+			func(c *conn, q *request, _ [][]byte) { c.answer(q, resp.BulkString(c.session.userName())) }),
 		sub("users", 2, command.Admin, "6.0.0", "Names the users.", runACLUsers),
 		sub("list", 2, command.Admin, "6.0.0", "Shows the rules of all users.", runACLList),
 		sub("cat [categoryname]", -2, 0, "6.0.0", "Names the categories of commands, or the commands of one.", runACLCat).
@@ -73,7 +73,7 @@ var aclHelp = []string{
 // ACL USERS
 func runACLUsers(c *conn, q *request, _ [][]byte) {
 	var out []resp.Value
-	for _, name := range c.r.users().Names() {
+	for _, name := range c.r.access.users().Names() {
 		out = append(out, resp.BulkString(name))
 	}
 	c.answer(q, resp.Array(out...))
@@ -81,7 +81,7 @@ func runACLUsers(c *conn, q *request, _ [][]byte) {
 
 // ACL LIST
 func runACLList(c *conn, q *request, _ [][]byte) {
-	users := c.r.users()
+	users := c.r.access.users()
 	var out []resp.Value
 	for _, name := range users.Names() {
 		out = append(out, resp.BulkString("user "+name+" "+users.Get(name).Rules()))
@@ -114,7 +114,7 @@ func runACLSetUser(c *conn, q *request, argv [][]byte) {
 // it does not exist.
 func (c *conn) setUser(q *request, name string, rules []string) {
 	c.serially(q, func() []byte {
-		refusal := c.changeUsers(func(users *acl.Users) (map[string]string, string) {
+		refusal := c.r.changeUsers(func(users *acl.Users) (map[string]string, string) {
 			u := users.Get(name)
 			if u == nil {
 				u = acl.New(name)
@@ -153,15 +153,13 @@ func runACLDelUser(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, "ERR ACL DELUSER is not allowed in a transaction")
 		return
 	}
-	if own := c.userName(); slices.ContainsFunc(argv[2:], func(name []byte) bool { return string(name) == own }) {
+	if own := c.session.userName(); slices.ContainsFunc(argv[2:], func(name []byte) bool { return string(name) == own }) {
 		q.last = true
-		c.mu.Lock()
-		c.leaves = true
-		c.mu.Unlock()
+		c.session.update(func(s *session) { s.leaves = true })
 	}
 	c.serially(q, func() []byte {
 		deleted := map[string]string{}
-		refusal := c.changeUsers(func(users *acl.Users) (map[string]string, string) {
+		refusal := c.r.changeUsers(func(users *acl.Users) (map[string]string, string) {
 			clear(deleted)
 			for _, name := range argv[2:] {
 				if users.Get(string(name)) != nil {
@@ -211,7 +209,7 @@ func runACLCat(c *conn, q *request, argv [][]byte) {
 
 // ACL GETUSER username
 func runACLGetUser(c *conn, q *request, argv [][]byte) {
-	u := c.r.users().Get(string(argv[2]))
+	u := c.r.access.users().Get(string(argv[2]))
 	if u == nil {
 		c.answer(q, resp.Null())
 		return
@@ -263,7 +261,7 @@ func runACLGenPass(c *conn, q *request, argv [][]byte) {
 
 // ACL LOG [count|RESET]
 func runACLLog(c *conn, q *request, argv [][]byte) {
-	log, n := &c.r.access.log, int64(-1)
+	log, n := &c.r.access.denials, int64(-1)
 	switch {
 	case len(argv) > 3:
 		c.refuse(q, badSubcommand(argv))
@@ -285,7 +283,7 @@ func runACLLog(c *conn, q *request, argv [][]byte) {
 
 // ACL DRYRUN username command [arg …]
 func runACLDryRun(c *conn, q *request, argv [][]byte) {
-	u := c.r.users().Get(string(argv[2]))
+	u := c.r.access.users().Get(string(argv[2]))
 	if u == nil {
 		c.refuse(q, "ERR User '"+string(cut(argv[2], maxEcho))+"' not found")
 		return

@@ -149,14 +149,14 @@ func (r *Router) clusterView() clusterView {
 // takes a cluster for broken that has slots without a leader.
 func viewed(answer func(clusterView) resp.Value) handler {
 	return func(c *conn, q *request, _ [][]byte) {
-		v := c.clusterView()
+		v := c.scope.clusterView()
 		if q.inExec || !slices.Contains(v.leader, "") {
 			c.answer(q, answer(v))
 			return
 		}
 		c.serially(q, func() []byte {
-			c.findLeaders(v)
-			return encode(answer(c.clusterView()), q.proto)
+			c.r.findLeaders(v)
+			return encode(answer(c.scope.clusterView()), q.proto)
 		})
 	}
 }
@@ -165,15 +165,15 @@ func viewed(answer func(clusterView) resp.Value) handler {
 const findTime = time.Second
 
 // findLeaders waits until the leaders missing in v are known, at most for findTime.
-func (c *conn) findLeaders(v clusterView) {
+func (r *Router) findLeaders(v clusterView) {
 	var missing []*search
 	found := make(chan struct{}, len(v.shards))
-	deadline := c.r.now() + int64(findTime)
+	deadline := r.now() + int64(findTime)
 	for i, s := range v.shards {
 		if v.leader[i] == "" {
 			w := &search{deadline: deadline, found: func(string, uint64) { found <- struct{}{} }}
 			missing = append(missing, w)
-			c.r.seeker(s.ID).add(w)
+			r.seeker(s.ID).add(w)
 		}
 	}
 	for range missing { // each search ends at its deadline at the latest

@@ -119,7 +119,7 @@ func runConfigSet(c *conn, q *request, argv [][]byte) {
 	}
 	changes, cmds, refusal := c.r.checkChanges(argv[2:])
 	if refusal == "" { // the line is also an event for MILLRACE EVENTS
-		c.r.log.Info("a user changes settings", "user", c.user.Name, "change", strings.Join(shortened(withoutSecrets(argv))[2:], " "))
+		c.r.log.Info("a user changes settings", "user", c.session.user.Name, "change", strings.Join(shortened(withoutSecrets(argv))[2:], " "))
 	}
 	switch {
 	case refusal != "":

@@ -100,37 +100,29 @@ func runQuit(c *conn, q *request, _ [][]byte) {
 
 // RESET makes the connection as new. An open transaction is dropped.
 func runReset(c *conn, q *request, _ [][]byte) {
-	c.endTx()
-	c.readOnly, c.asCluster = false, false
-	c.mute = muteNone
-	q.mute = false
-	q.proto = 2
-	c.mu.Lock()
-	c.proto, c.name, c.tracking, c.noEvict = 2, "", tracking{}, false
-	c.mu.Unlock()
-	c.r.unwatch(c)
-	c.r.mu.Lock()
-	c.r.leaveSeat(c)
-	c.r.mu.Unlock()
-	c.become(c.r.users().Get(acl.Default), c.r.Open())
+	c.r.monitors.remove(c.pipe)
+	c.session.reset()
+	c.scope.asCluster = false
+	c.pipe.account(func(m *memUsage) { m.noEvict = false })
+	q.mute, q.proto = false, 2
 	c.answer(q, resp.Simple("RESET"))
 }
 
 // READONLY: reads may be stale from now on, if this node has a replica.
 func runReadOnly(c *conn, q *request, _ [][]byte) {
-	c.readOnly, c.asCluster = true, true
+	c.session.readOnly, c.scope.asCluster = true, true
 	c.answer(q, resp.OK)
 }
 
 // READWRITE ends READONLY.
 func runReadWrite(c *conn, q *request, _ [][]byte) {
-	c.readOnly = false
+	c.session.readOnly = false
 	c.answer(q, resp.OK)
 }
 
 // ASKING follows a redirection in Redis Cluster. Millrace sends none.
 func runAsking(c *conn, q *request, _ [][]byte) {
-	c.asCluster = true
+	c.scope.asCluster = true
 	c.answer(q, resp.OK)
 }
 
@@ -153,72 +145,50 @@ func runAuth(c *conn, q *request, argv [][]byte) {
 		return
 	case len(argv) == 3:
 		user = argv[1]
-	case c.r.users().Get(acl.Default).NoPass:
+	case c.r.access.users().Get(acl.Default).NoPass:
 		c.refuse(q, textNoPass)
 		return
 	}
-	if refusal := c.login(q, user, argv[len(argv)-1]); refusal != "" {
+	if refusal := c.session.login(q, user, argv[len(argv)-1]); refusal != "" {
 		c.refuse(q, refusal)
 		return
 	}
 	c.answer(q, resp.OK)
 }
 
-// setAuthed notes whether the client has authenticated, and sets the limits on its input.
-func (c *conn) setAuthed(authed bool) {
-	r := c.r
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.authed == authed {
-		return
-	}
-	c.authed = authed
-	c.settle()
-	if authed {
-		r.lobby.Leave(c)
-		c.rd.SetLimits(r.lim.Input)
-		return
-	}
-	r.lobby.Enter(c, c.from)
-	c.unauthedSince = r.now()
-	c.rd.SetLimits(r.lim.PreAuth)
-}
-
 // HELLO [protover [AUTH username password] [SETNAME clientname]]
 func runHello(c *conn, q *request, argv [][]byte) {
-	h, refused := parseHello(argv, c.proto)
+	h, refused := parseHello(argv, c.session.proto)
 	switch {
 	case refused != "":
 		c.refuse(q, refused)
 		return
-	case q.inExec && h.proto != c.proto:
+	case q.inExec && h.proto != c.session.proto:
 		c.refuse(q, "ERR HELLO cannot change the protocol version in a transaction")
 		return
 	}
 	if h.user != nil {
-		refused = c.login(q, h.user, h.pass)
+		refused = c.session.login(q, h.user, h.pass)
 	}
-	if refused == "" && !c.authed {
+	if refused == "" && !c.session.authed {
 		refused = textHelloAuth
 	}
 	if refused != "" {
 		c.refuse(q, refused)
 		return
 	}
-	c.mu.Lock()
-	c.proto = h.proto
-	if h.named {
-		c.name = h.name
-	}
-	c.mu.Unlock()
+	c.session.update(func(s *session) {
+		s.proto = h.proto
+		if h.named {
+			s.name = h.name
+		}
+	})
 	q.proto = h.proto
 	c.answer(q, resp.Map(
 		resp.BulkString("server"), resp.BulkString("redis"),
 		resp.BulkString("version"), resp.BulkString(RedisVersion),
 		resp.BulkString("proto"), resp.Int(int64(h.proto)),
-		resp.BulkString("id"), resp.Int(int64(c.id)),
+		resp.BulkString("id"), resp.Int(int64(c.session.id)),
 		resp.BulkString("mode"), resp.BulkString("cluster"),
 		resp.BulkString("role"), resp.BulkString("master"),
 		resp.BulkString("modules"), resp.Array(),

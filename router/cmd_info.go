@@ -37,7 +37,7 @@ func runTime(c *conn, q *request, _ [][]byte) { c.answer(q, timeNow()) }
 
 // ROLE: the role of this node, as the connection sees it.
 func runRole(c *conn, q *request, _ [][]byte) {
-	master, replicas := c.seenRole()
+	master, replicas := c.scope.seenRole()
 	if master.ID != "" {
 		c.answer(q, resp.Array(resp.BulkString("slave"), resp.BulkString(master.Host), resp.Int(int64(master.Port)),
 			resp.BulkString("connected"), resp.Int(0)))
@@ -95,7 +95,7 @@ func runInfo(c *conn, q *request, argv [][]byte) {
 		if !all && !(byDefault && s.byDefault) && !slices.Contains(names, s.name) {
 			continue
 		}
-		if at := len(texts); s.name == "persistence" && c.r.catchUp != nil && !q.inExec && c.hasWritten() {
+		if at := len(texts); s.name == "persistence" && c.r.catchUp != nil && !q.inExec && c.pipe.hasWritten() {
 			texts, late = append(texts, ""), func() { texts[at] = c.infoText(s) }
 			continue
 		}
@@ -117,7 +117,7 @@ func runInfo(c *conn, q *request, argv [][]byte) {
 func (c *conn) infoText(s *infoSection) string {
 	fields := c.r.infoFields(s)
 	if s.name == "replication" {
-		fields = c.setRole(fields)
+		fields = c.scope.setRole(fields)
 	}
 	var b strings.Builder
 	b.WriteString("# " + s.title + "\r\n")
@@ -125,12 +125,6 @@ func (c *conn) infoText(s *infoSection) string {
 		b.WriteString(f.Name + ":" + f.Value + "\r\n")
 	}
 	return b.String()
-}
-
-func (c *conn) hasWritten() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.wrote) > 0
 }
 
 // catchUpTime bounds awaitOwnWrites, because INFO must answer without leaders too.

@@ -53,7 +53,7 @@ func runMemoryMallocStats(c *conn, q *request, _ [][]byte) {
 
 // MEMORY STATS: the memory that this node uses, and the number of keys that the connection sees.
 func runMemoryStats(c *conn, q *request, _ [][]byte) {
-	calls, refusal := c.seenShards("_DBSIZE")
+	calls, refusal := c.scope.seenShards("_DBSIZE")
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return

@@ -48,7 +48,7 @@ func runMillrace(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, "ERR MILLRACE is not served here")
 		return
 	}
-	ctx := context.WithValue(c.r.ctx, userKey{}, c.user.Name)
+	ctx := context.WithValue(c.r.ctx, userKey{}, c.session.user.Name)
 	c.serially(q, func() []byte { return encode(c.r.operate(ctx, argv[1:]), q.proto) })
 }
 
@@ -62,7 +62,7 @@ func UserOf(ctx context.Context) string {
 
 // Readable returns a function that reports whether a user may read a stream with XRANGE. It is for one goroutine.
 func (r *Router) Readable(user string) func(key []byte) bool {
-	u, xrange := r.users().Get(user), r.table["xrange"]
+	u, xrange := r.access.users().Get(user), r.table["xrange"]
 	argv := [][]byte{[]byte("XRANGE"), nil, []byte("-"), []byte("+")}
 	return func(key []byte) bool {
 		argv[1] = key

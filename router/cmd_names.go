@@ -102,7 +102,7 @@ func runScan(c *conn, q *request, argv [][]byte) {
 		c.answer(q, *e)
 		return
 	}
-	if c.seesNode() {
+	if c.scope.seesNode() {
 		c.scanShare(q, argv)
 		return
 	}
@@ -138,7 +138,7 @@ func (r *Router) everyShard(words ...string) (calls []subcall, refusal string) {
 // KEYS pattern: the matching names of all shards that the connection sees. Each shard answers for one moment, and
 // these moments differ.
 func runKeys(c *conn, q *request, argv [][]byte) {
-	calls, refusal := c.seenShards("_KEYS", string(argv[1]), strconv.Itoa(c.r.lim.Keys))
+	calls, refusal := c.scope.seenShards("_KEYS", string(argv[1]), strconv.Itoa(c.r.lim.Keys))
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return
@@ -171,7 +171,7 @@ func buildList(q *request) []byte {
 // RANDOMKEY. A shard is drawn with a chance that grows with its number of names, then it
 // draws one of them.
 func runRandomKey(c *conn, q *request, _ [][]byte) {
-	calls, refusal := c.seenShards("_DBSIZE")
+	calls, refusal := c.scope.seenShards("_DBSIZE")
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return

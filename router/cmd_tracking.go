@@ -87,9 +87,7 @@ func runClientTracking(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, refused)
 		return
 	}
-	c.mu.Lock()
-	c.tracking = t
-	c.mu.Unlock()
+	c.session.update(func(s *session) { s.tracking = t })
 	c.answer(q, resp.OK)
 }
 
@@ -99,14 +97,12 @@ func runClientTracking(c *conn, q *request, argv [][]byte) {
 // cache, and may look at the last reply alone. So that command is refused, too.
 func runClientCaching(c *conn, q *request, argv [][]byte) {
 	switch {
-	case !c.tracking.on:
+	case !c.session.tracking.on:
 		c.refuse(q, "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
 	case command.IsWord(argv[2], "NO"):
 		c.refuse(q, "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
 	case command.IsWord(argv[2], "YES"):
-		c.mu.Lock()
-		c.tracking.refused = !q.inExec
-		c.mu.Unlock()
+		c.session.update(func(s *session) { s.tracking.refused = !q.inExec })
 		c.refuse(q, textCaching)
 	default:
 		c.refuse(q, textSyntax)
@@ -115,18 +111,18 @@ func runClientCaching(c *conn, q *request, argv [][]byte) {
 
 // wasToBeCached reports whether the client wants to cache the reply to cmd, which was just
 // read: it is a read, and the first command after CLIENT CACHING YES.
-func (c *conn) wasToBeCached(cmd *command.Command) bool {
-	if !c.tracking.refused {
+func (s *session) wasToBeCached(cmd *command.Command) bool {
+	if !s.tracking.refused {
 		return false
 	}
-	c.mu.Lock()
-	c.tracking.refused = false
-	c.mu.Unlock()
+	s.update(func(s *session) { s.tracking.refused = false })
 	return cmd.Is(command.ReadOnly) || cmd.Name == "multi"
 }
 
 // CLIENT GETREDIR
-func runClientGetRedir(c *conn, q *request, _ [][]byte) { c.answer(q, resp.Int(c.tracking.redirect())) }
+func runClientGetRedir(c *conn, q *request, _ [][]byte) {
+	c.answer(q, resp.Int(c.session.tracking.redirect()))
+}
 
 // redirect is 0 for tracking without redirection, -1 without tracking.
 func (t tracking) redirect() int64 {
@@ -138,7 +134,7 @@ func (t tracking) redirect() int64 {
 
 // CLIENT TRACKINGINFO
 func runClientTrackingInfo(c *conn, q *request, _ [][]byte) {
-	t := c.tracking
+	t := c.session.tracking
 	var flags []resp.Value
 	for _, f := range []struct {
 		set  bool

@@ -106,8 +106,8 @@ func (c *conn) waitFor(q *request, n, timeoutMS int64, reply func(others int) re
 		}
 		defer c.r.leaveBlocked()
 		unblock := make(chan unblockMode, 1)
-		c.unblock.Store(&unblock)
-		defer c.unblock.Store(nil)
+		c.pipe.unblock.Store(&unblock)
+		defer c.pipe.unblock.Store(nil)
 		return c.askReplicas(q, c.written(), n, end, unblock, reply)
 	})
 }
@@ -115,13 +115,13 @@ func (c *conn) waitFor(q *request, n, timeoutMS int64, reply func(others int) re
 // written returns the shards that this connection has written to, or all if there are none.
 func (c *conn) written() []uint32 {
 	var out []uint32
-	c.mu.Lock()
+	c.pipe.mu.Lock()
 	split := false
-	for id := range c.wrote {
+	for id := range c.pipe.wrote {
 		out = append(out, id)
 		split = split || c.r.gone(id)
 	}
-	c.mu.Unlock()
+	c.pipe.mu.Unlock()
 	if split { // any shard may have the writes by now
 		out = nil
 	}
@@ -169,7 +169,7 @@ func (c *conn) askReplicas(q *request, shards []uint32, n, end int64, unblock <-
 		timer.Reset(pause)
 		select {
 		case <-timer.C:
-		case <-c.gone:
+		case <-c.pipe.gone:
 			return nobody
 		case mode := <-unblock:
 			if mode == unblockError {

@@ -20,47 +20,41 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	if refusal != nil && len(argv) == 1 && cmd.Arity == -1 {
 		refusal = nil // COMMAND is a container that runs without a subcommand, too
 	}
-	if c.mute == muteSkipNext {
-		c.mute = muteSkipping
-	} else if c.mute == muteSkipping {
-		c.mute = muteNone
-	}
+	c.session.nextCommand()
 	q := c.begin(cmd, argv)
-	c.lastSeen.Store(q.start)
-	c.totals.commands.Add(1)
+	c.pipe.lastSeen.Store(q.start)
 	switch {
 	case refusal != nil:
 		c.reject(q, refusal.Str)
 	case cmd == nil && (command.IsWord(argv[0], "POST") || command.IsWord(argv[0], "HOST:")):
-		c.r.log.Warn("client closed: it sent an HTTP request, as a web page can make a browser do", "client", c.addr)
+		c.r.log.Warn("client closed: it sent an HTTP request, as a web page can make a browser do", "client", c.sock.addr)
 		q.last = true
 		c.answerBytes(q, nil)
 	case cmd == nil:
 		c.reject(q, []byte(unknownCommand(argv)))
-	case !c.authed && !cmd.Is(command.NoAuth) && !c.r.Open():
+	case !c.session.authed && !cmd.Is(command.NoAuth) && !c.r.Open():
 		c.reject(q, []byte(textNoAuth))
 	case cmd.Level != 0 && c.r.level != nil && cmd.Level > c.r.level():
 		c.reject(q, fmt.Appendf(nil, "ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", cmd.Name, cmd.Level, c.r.level()))
-	case c.tx != nil && cmd.Is(command.NoMulti):
+	case c.session.tx != nil && cmd.Is(command.NoMulti):
 		c.reject(q, []byte(textNotInMulti))
-	case c.current() == nil: // the user was deleted
+	case c.session.current() == nil: // the user was deleted
 		q.last = true
 		c.answerBytes(q, nil)
-	case c.user.Quota != nil && c.beyondQuota(q, argv): // and refused
-	case c.forbidden(q, argv): // and refused
-	case c.tx != nil && !runsInMulti[cmd.Name]:
-		c.lastCmd.Store(cmd)
+	case c.forbidden(q): // and refused
+	case c.session.tx != nil && !runsInMulti[cmd.Name]:
+		c.session.lastCmd.Store(cmd)
 		c.enqueue(q, argv)
-	case c.wasToBeCached(cmd):
+	case c.session.wasToBeCached(cmd):
 		c.refuseCached(q, argv)
 	default:
-		c.lastCmd.Store(cmd)
+		c.session.lastCmd.Store(cmd)
 		c.awaitPause(cmd)
 		if c.r.trace != nil {
 			q.span = c.r.trace(cmd, argv)
 		}
 		if !cmd.Is(command.Admin) && cmd.Name != "exec" {
-			c.r.show(c, argv)
+			c.r.monitors.show(c.sock.addr, argv)
 		}
 		if run := c.r.handlers[cmd]; run != nil {
 			run(c, q, argv)
@@ -71,41 +65,13 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	return q
 }
 
-// forbidden refuses a command that the user may not run, and reports whether it did.
-func (c *conn) forbidden(q *request, argv [][]byte) bool {
-	refusal := c.denied(q, q.cmd, argv)
-	switch {
-	case refusal != "":
-	case c.guest.refuses(q.cmd):
-		refusal = textReadOnlyGuest
-	case !c.audit(q.cmd, argv, c.user.Name, auditAllowed):
-		refusal = textNoAudit
-	default:
-		return false
+// forbidden refuses a command that the session does not permit, and reports whether it did.
+func (c *conn) forbidden(q *request) bool {
+	refusal := c.session.permit(q)
+	if refusal != "" {
+		c.reject(q, []byte(refusal))
 	}
-	c.reject(q, []byte(refusal))
-	return true
-}
-
-// beyondQuota refuses a command if the user has reached a limit, and reports whether it did. Commands
-// that log in are free, so that a limit of the default user does not keep others out.
-func (c *conn) beyondQuota(q *request, argv [][]byte) bool {
-	if q.cmd.Is(command.NoAuth) {
-		return false
-	}
-	if c.r.diskUsed != nil && c.user.Quota.Fills(q.cmd, c.r.diskUsed()) && (!q.cmd.Declares(argv) || c.user.Quota.Scarce(c.r.diskUsed())) {
-		c.r.stats.beyondQuota.Add(1)
-		c.reject(q, []byte(textUserSpace))
-		return true
-	}
-	reached := c.user.Quota.Take(q.start, words(argv))
-	if reached == "" {
-		q.quota = c.user.Quota
-		return false
-	}
-	c.r.stats.beyondQuota.Add(1)
-	c.reject(q, []byte("OVERLOADED The user has reached its limit of "+reached+" per second. The command was not done."))
-	return true
+	return refusal != ""
 }
 
 // refuseCached answers a command whose reply a client wants to cache. A MULTI begins a
@@ -113,7 +79,7 @@ func (c *conn) beyondQuota(q *request, argv [][]byte) bool {
 func (c *conn) refuseCached(q *request, argv [][]byte) {
 	if q.cmd.Name == "multi" {
 		runMulti(c, q, argv)
-		c.tx.broken = true
+		c.session.tx.broken = true
 		return
 	}
 	c.reject(q, []byte(textCaching))
@@ -128,13 +94,13 @@ func (c *conn) reject(q *request, text []byte) {
 	}
 	q.cmd = nil // the reply is counted as an error, but not as a call
 	if cmd != nil && cmd.Name == "exec" {
-		c.endTx()
-		c.r.show(c, q.argv)
+		c.session.endTx()
+		c.r.monitors.show(c.sock.addr, q.argv)
 		c.refuse(q, "EXECABORT Transaction discarded because of: "+strings.TrimPrefix(string(text), "ERR "))
 		return
 	}
-	if c.tx != nil {
-		c.tx.broken = true
+	if c.session.tx != nil {
+		c.session.tx.broken = true
 	}
 	q.argv, q.memory = nil, requestBytes // nothing needs the words while the client does not take the reply
 	c.refuse(q, string(text))

@@ -82,7 +82,7 @@ func (es *errands) post(l letter) {
 	if over {
 		return
 	}
-	if len(l.res.Reply) > 0 && !es.c.noteGathered(len(l.res.Reply)) {
+	if len(l.res.Reply) > 0 && !es.c.pipe.noteGathered(len(l.res.Reply)) {
 		l.res = call.Result{Err: errOutput}
 	}
 	es.mu.Lock()
@@ -142,7 +142,7 @@ func (es *errands) run(anyOne bool, until int64, unblock <-chan unblockMode) (en
 		select {
 		case <-es.notify:
 		case <-timer.C:
-		case <-es.c.gone:
+		case <-es.c.pipe.gone:
 			es.cancel()
 			return endGone, 0
 		case mode := <-unblock:
@@ -178,9 +178,9 @@ func (es *errands) start(e *errand) {
 // submit sends e where its route leads.
 func (es *errands) submit(e *errand) {
 	if e.kind == call.Write || e.kind == call.Block {
-		es.c.mu.Lock()
-		es.c.wrote[e.shard] = struct{}{}
-		es.c.mu.Unlock()
+		es.c.pipe.mu.Lock()
+		es.c.pipe.wrote[e.shard] = struct{}{}
+		es.c.pipe.mu.Unlock()
 	}
 	c := es.prepare(e)
 	es.c.r.backend.Submit(e.node, c)

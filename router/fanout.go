@@ -108,7 +108,7 @@ func (r *Router) split(argv [][]byte, first int) (calls []subcall, of []int, ref
 
 // DBSIZE is the sum over all shards that the connection sees.
 func runDBSize(c *conn, q *request, _ [][]byte) {
-	calls, refusal := c.seenShards("_DBSIZE")
+	calls, refusal := c.scope.seenShards("_DBSIZE")
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return

@@ -2,13 +2,16 @@ package router
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"time"
 
 	"millrace/acl"
 	"millrace/command"
+	"millrace/internal/lobby"
 )
 
 // Guest is a client inside this process: the console, on behalf of a browser. Rules, limits, the slow log and the audit
@@ -40,7 +43,7 @@ func (c guestConn) RemoteAddr() net.Addr { return c.from }
 
 // Connect returns a connection for a guest whose browser is at from. Its errors have the text of a reply.
 func (r *Router) Connect(from netip.AddrPort, g Guest) (net.Conn, error) {
-	u := r.users().Get(g.User)
+	u := r.access.users().Get(g.User)
 	if g.User != "" && (g.Stamp == "" || g.Stamp != stampOf(u)) {
 		return nil, errors.New("NOAUTH the user has changed since its log-in")
 	}
@@ -49,20 +52,19 @@ func (r *Router) Connect(from netip.AddrPort, g Guest) (net.Conn, error) {
 	if c == nil {
 		return nil, errors.New(cmp.Or(refusal, "TRYAGAIN The node is stopping."))
 	}
-	c.guest = &g
+	c.session.guest = &g
 	defer r.launch(c)
 	if g.User != "" {
-		if !c.takeSeat(u) {
-			c.kill()
-			return nil, errors.New(textNoSeat) //nolint:staticcheck // the text of a reply
+		if refusal := c.session.enter(u); refusal != "" {
+			c.pipe.kill()
+			return nil, errors.New(refusal)
 		}
-		c.become(u, true)
 	}
 	return theirs, nil
 }
 
 // Stamp returns a secret text that changes with the passwords of a user. It is empty if the user cannot log in.
-func (r *Router) Stamp(user string) string { return stampOf(r.users().Get(user)) }
+func (r *Router) Stamp(user string) string { return stampOf(r.access.users().Get(user)) }
 
 func stampOf(u *acl.User) string {
 	if u == nil || !u.Enabled {
@@ -75,10 +77,49 @@ func stampOf(u *acl.User) string {
 // name, so the user's key patterns do not count then.
 func (r *Router) May(g Guest, argv [][]byte) bool {
 	cmd, refusal := r.table.Lookup(argv)
-	u := r.users().Get(g.User)
+	u := r.access.users().Get(g.User)
 	if cmd == nil || refusal != nil || u == nil || g.refuses(cmd) {
 		return false
 	}
 	reason := u.Check(cmd, argv).Reason
 	return reason == acl.Allowed || reason == acl.NoKey && len(argv[1]) == 0
+}
+
+// The reasons why Authorize refuses somebody.
+var (
+	ErrWrongPassword = errors.New("wrong user or password")
+	ErrNoPermission  = errors.New("this user may not see the page")
+)
+
+// NeedsPassword reports whether clients must log in to run a command, which must need no arguments.
+func (r *Router) NeedsPassword(command string) bool {
+	u := r.access.users().Get(acl.Default)
+	return !r.Open() || u.Check(r.table[command], [][]byte{[]byte(command)}).Reason != acl.Allowed
+}
+
+// Authorize checks the password of a user who does not come with Redis's protocol, and whether the
+// user may run a command, which must need no arguments. Wrong passwords count against the address
+// like those of Redis clients, and the next ones wait as long.
+func (r *Router) Authorize(ctx context.Context, from netip.Addr, user, password, command string) error {
+	hold := func(d time.Duration) {
+		if d == 0 {
+			return
+		}
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		case <-r.ctx.Done():
+		}
+	}
+	u := r.access.verify(lobby.Network(from), []byte(user), []byte(password), hold)
+	if u == nil {
+		r.log.Warn("log-in over HTTP refused: wrong user or password", "client", from)
+		r.access.auditPage(from, user, "auth", command)
+		return ErrWrongPassword
+	}
+	if u.Check(r.table[command], [][]byte{[]byte(command)}).Reason != acl.Allowed {
+		r.access.auditPage(from, user, acl.NoCommand.String(), command)
+		return ErrNoPermission
+	}
+	return nil
 }

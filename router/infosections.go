@@ -283,14 +283,15 @@ type clientSizes struct {
 
 func (r *Router) clientSizes() (s clientSizes) {
 	for _, c := range r.clients() {
-		c.mu.Lock()
-		s.in, s.out = max(s.in, c.readBytes+c.inBytes), max(s.out, c.outBytes)
-		s.bytes += c.held()
-		if c.tracking.on {
+		m, _ := c.pipe.usage()
+		s.in, s.out = max(s.in, m.readBytes+m.inBytes), max(s.out, m.outBytes)
+		s.bytes += m.held()
+		c.session.mu.Lock()
+		if c.session.tracking.on {
 			s.tracked++
 		}
-		c.mu.Unlock()
-		if n := c.totals.watched.Load(); n > 0 {
+		c.session.mu.Unlock()
+		if n := c.session.watching.Load(); n > 0 {
 			s.watching++
 			s.watched += n
 		}

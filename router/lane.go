@@ -25,7 +25,7 @@ import (
 //     overloaded shard refuses 1, 3 and 4: then 3 and 4 are sent again, and 1 is not.
 //   - A job whose outcome is unknown counts as accepted, and is never sent again.
 //
-// All fields are guarded by c.mu.
+// All fields are guarded by c.pipe.mu.
 type lane struct {
 	route
 	c     *conn
@@ -40,7 +40,7 @@ type lane struct {
 	reads    int          // on their way
 	upTo     uint64       // greatest seq of a write that was accepted or is in doubt
 	pumping  bool         // a goroutine is submitting jobs
-	flagged  bool         // in c.pumps
+	flagged  bool         // in c.pipe.pumps
 	patient  int64        // in r.now() time: no queued job is given up before; see waitsForClient
 	lastErr  error        // of the last answer
 	follower *errands     // its call goes with that of the last queued job; see sendAhead
@@ -87,10 +87,10 @@ func (l *lane) ready() bool {
 // So a pipeline of large reads costs the memory of a few. A shard that was split sends no replies, and other
 // lanes may wait until its lane is empty.
 func (l *lane) choked() bool {
-	if l.c.outBytes < l.c.r.outputPause() || l.queue[0].req == l.c.head || l.c.r.gone(l.shard) {
+	if l.c.pipe.mem.outBytes < l.c.r.outputPause() || l.queue[0].req == l.c.pipe.head || l.c.r.gone(l.shard) {
 		return false
 	}
-	l.c.choked = true
+	l.c.pipe.choked = true
 	l.waitsForClient()
 	return true
 }
@@ -100,11 +100,11 @@ func (l *lane) choked() bool {
 func (l *lane) waitsForClient() { l.patient = l.c.r.now() + int64(l.c.r.lim.Patience) }
 
 // pump submits the jobs that may be sent. Calls have to be submitted in order, so one
-// goroutine at a time pumps; it also sees the jobs that are queued meanwhile. c.mu must
+// goroutine at a time pumps; it also sees the jobs that are queued meanwhile. c.pipe.mu must
 // not be held, because Submit may answer at once.
 func (l *lane) pump() {
-	l.c.mu.Lock()
-	defer l.c.mu.Unlock()
+	l.c.pipe.mu.Lock()
+	defer l.c.pipe.mu.Unlock()
 	if l.pumping {
 		return
 	}
@@ -115,9 +115,9 @@ func (l *lane) pump() {
 			l.pumping = false
 			return
 		}
-		l.c.mu.Unlock()
+		l.c.pipe.mu.Unlock()
 		l.c.r.backend.Submit(node, l.batch...)
-		l.c.mu.Lock()
+		l.c.pipe.mu.Lock()
 		clear(l.batch)
 	}
 }
@@ -130,7 +130,7 @@ const maxTogether = 256
 func (l *lane) next() (node string) {
 	l.batch = l.batch[:0]
 	l.endOvertaken()
-	if !l.ready() || l.c.dead {
+	if !l.ready() || l.c.pipe.dead {
 		return ""
 	}
 	if l.writes+l.reads == 0 {
@@ -245,7 +245,7 @@ func (l *lane) answered(j *job, res call.Result) {
 			l.upTo = j.seq
 		}
 		l.finish(j, res)
-	case out == outcomeFinal || l.c.dead:
+	case out == outcomeFinal || l.c.pipe.dead:
 		l.finish(j, res)
 	case j.local: // the replica of this node is gone: ask the leader
 		j.local = false
@@ -324,9 +324,9 @@ func (l *lane) wait(why error) {
 // resume opens the lane to a leader. A zero term means that patience has ended for the
 // first job. The seeker calls resume without locks held.
 func (l *lane) resume(node string, term uint64) {
-	l.c.mu.Lock()
-	defer l.c.mu.Unlock()
-	if l.c.dead || l.state != laneSeeking {
+	l.c.pipe.mu.Lock()
+	defer l.c.pipe.mu.Unlock()
+	if l.c.pipe.dead || l.state != laneSeeking {
 		return
 	}
 	if l.c.r.gone(l.shard) {
@@ -379,14 +379,14 @@ func (l *lane) abandon(j *job) {
 // finish ends j with an answer.
 func (l *lane) finish(j *job, res call.Result) {
 	j.settled = true
-	l.c.finishJob(j, res)
+	l.c.pipe.finishJob(j, res)
 }
 
 // flag leaves it to the writer to pump the lane, if a job may be sent. An answer comes on a
 // goroutine of a shard, which must not be held up.
 func (l *lane) flag() {
 	if l.hold() {
-		l.c.work.Signal()
+		l.c.pipe.work.Signal()
 	}
 }
 
@@ -398,18 +398,18 @@ func (l *lane) hold() bool {
 		return false
 	}
 	l.flagged = true
-	l.c.pumps = append(l.c.pumps, l)
+	l.c.pipe.pumps = append(l.c.pipe.pumps, l)
 	return true
 }
 
 // rouse lets the lanes look again for jobs that may be sent, because the client has taken replies.
-// c.mu is held.
-func (c *conn) rouse() {
-	if !c.choked {
+// p.mu is held.
+func (p *pipeline) rouse() {
+	if !p.choked {
 		return
 	}
-	c.choked = false
-	for _, l := range c.lanes {
+	p.choked = false
+	for _, l := range p.lanes {
 		l.waitsForClient()
 		l.flag()
 	}

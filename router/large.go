@@ -2,6 +2,7 @@ package router
 
 import (
 	"strconv"
+	"sync/atomic"
 
 	"millrace/command"
 )
@@ -20,65 +21,75 @@ const (
 	mostTurn  = 1 << 20
 )
 
-// throttleRead waits until the reader may have so many bytes of memory for a command that is not complete. What guard
-// reads ahead is paid for later. Only the reader calls it.
-func (c *conn) throttleRead(bytes int) {
-	if more := bytes - max(c.paid, largeBytes); more >= leastTurn && !c.guarding && c.r.large.On() {
-		c.largeSince.CompareAndSwap(0, c.r.now())
-		c.throttle(more)
-		c.paid = bytes
+// A largeLimiter makes the large commands and replies of one connection wait for the node's large-rate.
+type largeLimiter struct {
+	budget *budget
+	pipe   *pipeline
+	// paid is how many bytes of large commands have passed the throttle ahead of time. If it is
+	// negative, so many have yet to pass. Owned by the reader.
+	paid  int
+	since atomic.Int64 // now() of the first wait of the command that is being read; zero: it has had none
+}
+
+func (l *largeLimiter) on() bool { return l.budget.large.On() }
+
+// reading waits until the reader may have so many bytes of memory for a command that is not complete.
+// Only the reader calls it.
+func (l *largeLimiter) reading(bytes int) {
+	if more := bytes - max(l.paid, largeBytes); more >= leastTurn && l.on() {
+		l.since.CompareAndSwap(0, l.budget.now())
+		l.wait(more)
+		l.paid = bytes
 	}
 }
 
-// throttleCommand waits for the part of a large command that throttleRead has not seen, because the reader
+// command waits for the part of a large command that reading has not seen, because the reader
 // had the memory already. The commands of a MULTI and the watched keys count as one command. Only the reader calls it.
-func (c *conn) throttleCommand(argv [][]byte) {
-	if c.largeSince.Load() != 0 {
-		c.largeSince.Store(0)
+func (l *largeLimiter) command(argv [][]byte) {
+	if l.since.Load() != 0 {
+		l.since.Store(0)
 	}
-	if !c.r.large.On() {
+	if !l.on() {
 		return
 	}
-	c.mu.Lock()
-	kept := c.keptBytes
-	c.mu.Unlock()
 	size := memoryOf(argv)
-	if size+kept <= largeBytes {
+	if m, _ := l.pipe.usage(); size+m.keptBytes <= largeBytes {
 		return
 	}
-	if c.paid = min(c.paid-size, 0); -c.paid >= leastTurn {
-		c.pumpHeld() // the commands before it need not wait
-		c.throttle(-c.paid)
-		c.paid = 0
+	if l.paid = min(l.paid-size, 0); -l.paid >= leastTurn {
+		l.pipe.pumpHeld() // the commands before it need not wait
+		l.wait(-l.paid)
+		l.paid = 0
 	}
 }
 
-// throttle waits until the connection has had turns for so many bytes. The wait counts neither as idle time nor against
-// the patience of its commands. A client that has yet to log in gets no turns, so that it cannot use up the rate.
-func (c *conn) throttle(bytes int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.authed {
+// wait waits until so many bytes have passed the throttle. The wait counts neither as idle time nor against
+// the retry timeout of commands. A client that has yet to log in does not wait, so that it cannot use up the rate.
+func (l *largeLimiter) wait(bytes int) {
+	p := l.pipe
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mem.preAuth {
 		return
 	}
-	c.throttled++
-	c.mu.Unlock()
+	p.throttled++
+	p.mu.Unlock()
 	for ; bytes > 0; bytes -= mostTurn {
-		c.r.large.Pass(min(bytes, mostTurn), c.ending)
+		l.budget.large.Pass(min(bytes, mostTurn), p.ending)
 	}
-	c.lastSeen.Store(c.r.now())
-	c.mu.Lock()
-	c.throttled--
-	for _, l := range c.lanes {
-		l.waitsForClient()
+	p.lastSeen.Store(p.now())
+	p.mu.Lock()
+	p.throttled--
+	for _, lane := range p.lanes {
+		lane.waitsForClient()
 	}
 }
 
 // trickles reports whether a large command has been read for too long while memory is scarce. Its client may have left long ago,
 // but the node learns that only after the last byte. Until then, large reads would wait for the memory.
-func (c *conn) trickles(now int64) bool {
-	since := c.largeSince.Load()
-	return since != 0 && now-since > int64(c.r.lim.WriteStall/2) && c.r.account.Busy()
+func (l *largeLimiter) trickles(now int64) bool {
+	since := l.since.Load()
+	return since != 0 && now-since > int64(l.budget.lim.WriteStall/2) && l.budget.account.Busy()
 }
 
 // LeastLargeRate is the least large-rate but zero. With less, one large reply would stop the others for hours.

@@ -17,7 +17,7 @@ func throttled(t *testing.T, change func(*Config)) (*rig, *client) {
 	c := g.dial()
 	c.want("SET large "+strings.Repeat("x", 100<<10), "+OK")
 	c.want("CONFIG SET large-rate 256kb", "+OK")
-	g.r.large.Add(1 << 40)
+	g.r.budget.large.Add(1 << 40)
 	return g, c
 }
 
@@ -57,7 +57,7 @@ func TestLargeRate(t *testing.T) {
 			time.Sleep(short)
 			g.r.settings.idle.Store(int64(short))
 			for _, waiting := range g.r.clients() {
-				if waiting.addr == c.nc.LocalAddr().String() {
+				if waiting.sock.addr == c.nc.LocalAddr().String() {
 					waiting.sweep()
 				}
 			}
@@ -89,17 +89,17 @@ func TestTricklingCommand(t *testing.T) {
 	g, c := throttled(t, func(c *Config) { c.Limits.WriteStall = 200 * time.Millisecond })
 	c.raw([]byte("*2\r\n$3\r\nGET\r\n$2000000\r\n" + strings.Repeat("x", 100<<10)))
 	awaitThrottle(t)
-	if g.r.clients()[0].trickles(g.r.now() + int64(time.Hour)) {
+	if g.r.clients()[0].large.trickles(g.r.now() + int64(time.Hour)) {
 		t.Error("it would be closed although there is room")
 	}
-	new(account.Share).Set(g.r.account, int(g.r.account.Limit()*3/4))
+	new(account.Share).Set(g.r.budget.account, int(g.r.budget.account.Limit()*3/4))
 	c.ended()
 }
 
 func TestStrangersTakeNoTurns(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
 	g.r.settings.largeRate.Store(LeastLargeRate)
-	g.r.large.Add(1 << 40)
+	g.r.budget.large.Add(1 << 40)
 	c := g.dial()
 	c.raw([]byte("DEL" + strings.Repeat(" a", 4000) + "\r\n"))
 	if got := c.recv(); !strings.HasPrefix(got, "-") {

@@ -122,9 +122,9 @@ func TestSlowReader(t *testing.T) {
 	eventually(t, "the router stops reading", func() bool {
 		w.want("PING", "+PONG")
 		for _, c := range g.r.clients() {
-			c.mu.Lock()
-			worst = max(worst, c.outBytes)
-			c.mu.Unlock()
+			c.pipe.mu.Lock()
+			worst = max(worst, c.pipe.mem.outBytes)
+			c.pipe.mu.Unlock()
 		}
 		select {
 		case <-flooded:
@@ -190,7 +190,7 @@ func TestIdleBeginsWithReply(t *testing.T) {
 	c.send("XREAD BLOCK 0 STREAMS s 0")
 	g.blocked(0, 1)
 	served := g.r.clients()[0]
-	served.lastSeen.Add(-int64(2 * time.Hour))
+	served.pipe.lastSeen.Add(-int64(2 * time.Hour))
 	g.cl.put(0, "XADD s 1-1 k v")
 	c.recvAll(`[["s", [["1-1", ["k", "v"]]]]]`)
 	served.sweep()

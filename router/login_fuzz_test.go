@@ -64,7 +64,7 @@ func FuzzBeforeLogin(f *testing.F) {
 			s := &script{in: in}
 			c := newConn(r, s, 1, false)
 			c.serve()
-			if c.authed {
+			if c.session.authed {
 				t.Fatalf("%q logs in", sent)
 			}
 			return s.out.Bytes()

@@ -63,18 +63,3 @@ func (l *logins) forget(now time.Time) {
 		}
 	}
 }
-
-// hold lets the reader of c wait for d, or until the client has left.
-func (c *conn) hold(d time.Duration) {
-	if d == 0 {
-		return
-	}
-	c.pumpHeld() // earlier commands do not wait for this one
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-c.gone:
-	case <-c.r.ctx.Done():
-	}
-}

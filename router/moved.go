@@ -64,21 +64,21 @@ func (es *errands) move(e *errand) {
 	es.start(e)
 }
 
-// laneTo returns the lane to a shard. c.mu is held.
+// laneTo returns the lane to a shard. c.pipe.mu is held.
 func (c *conn) laneTo(shard uint32) *lane {
-	l := c.lanes[shard]
+	l := c.pipe.lanes[shard]
 	if l != nil {
 		return l
 	}
 	l = newLane(c, shard)
-	for _, old := range c.lanes {
+	for _, old := range c.pipe.lanes {
 		if !old.empty() && c.r.gone(old.shard) {
 			old.heirs = append(old.heirs, l)
 			l.held++
 			old.flag() // it may have waited for the client; see choked
 		}
 	}
-	c.lanes[shard] = l
+	c.pipe.lanes[shard] = l
 	return l
 }
 

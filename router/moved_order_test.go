@@ -160,7 +160,7 @@ func TestOrderOverSplits(t *testing.T) {
 				case step < 3 && len(sent) < commands:
 					send()
 				case step < 5:
-					c.pumpHeld()
+					c.pipe.pumpHeld()
 				case step < 7 && w.take(), step < 9 && w.deliver():
 				case step == 9 && splits > 0 && len(sent) > 5:
 					splits--
@@ -180,7 +180,7 @@ func TestOrderOverSplits(t *testing.T) {
 					t.Errorf("seed %d: the commands on %s ran in the order %v, want %v", seed, key, w.done[key], order)
 				}
 			}
-			c.kill()
+			c.pipe.kill()
 			r.stop()
 			r.wg.Wait()
 		})

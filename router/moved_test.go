@@ -179,9 +179,9 @@ func TestSplitsWhileRepliesWait(t *testing.T) {
 	c.send("GET "+first, "GET "+a, "GET "+b, "INCR "+a, "INCR "+b, "GET "+large)
 	done := func() (n int) {
 		conn := g.r.clients()[0]
-		conn.mu.Lock()
-		defer conn.mu.Unlock()
-		for q := conn.head; q != nil; q = q.next {
+		conn.pipe.mu.Lock()
+		defer conn.pipe.mu.Unlock()
+		for q := conn.pipe.head; q != nil; q = q.next {
 			if q.done {
 				n++
 			}

@@ -69,29 +69,23 @@ func transactionLines() []line {
 
 // MULTI starts queueing.
 func runMulti(c *conn, q *request, _ [][]byte) {
-	if c.tx != nil {
+	if c.session.tx != nil {
 		c.refuse(q, "ERR MULTI calls can not be nested")
 		return
 	}
-	c.tx = &transaction{}
-	c.noteKept()
+	c.session.tx = &transaction{}
+	c.session.noteKept()
 	c.answer(q, resp.OK)
 }
 
 // DISCARD forgets the queued commands.
 func runDiscard(c *conn, q *request, _ [][]byte) {
-	if c.tx == nil {
+	if c.session.tx == nil {
 		c.refuse(q, "ERR DISCARD without MULTI")
 		return
 	}
-	c.endTx()
+	c.session.endTx()
 	c.answer(q, resp.OK)
-}
-
-// endTx ends the transaction, if there is one, and forgets the watched keys.
-func (c *conn) endTx() {
-	c.tx, c.watched = nil, nil
-	c.noteKept()
 }
 
 // enqueue queues a command of a transaction. As in Redis, only its name and its number of
@@ -100,16 +94,16 @@ func (c *conn) enqueue(q *request, argv [][]byte) {
 	lim := &c.r.lim
 	argv = q.cmd.Resolved(argv)
 	size := words(argv)
-	if len(c.tx.queue) >= lim.MultiCommands || c.tx.bytes+size > lim.MultiBytes {
-		*c.tx = transaction{broken: true}
-		c.noteKept()
+	if len(c.session.tx.queue) >= lim.MultiCommands || c.session.tx.bytes+size > lim.MultiBytes {
+		*c.session.tx = transaction{broken: true}
+		c.session.noteKept()
 		c.refuse(q, "ERR The transaction is larger than allowed")
 		return
 	}
-	c.tx.queue = append(c.tx.queue, queued{cmd: q.cmd, argv: argv})
-	c.tx.bytes += size
-	c.tx.memory += memoryOf(argv)
-	c.noteKept()
+	c.session.tx.queue = append(c.session.tx.queue, queued{cmd: q.cmd, argv: argv})
+	c.session.tx.bytes += size
+	c.session.tx.memory += memoryOf(argv)
+	c.session.noteKept()
 	q.cmd = nil // counted when it is executed
 	c.answerBytes(q, replyQueued)
 }
@@ -122,13 +116,13 @@ var replyQueued = []byte("+QUEUED\r\n")
 // writes, the call becomes a record: of GET a, PING and INCR a the first and the third.
 // Otherwise it is a read on one view, which costs the log and the other replicas nothing.
 func runExec(c *conn, q *request, _ [][]byte) {
-	tx, watched := c.tx, c.watched
+	tx, watched := c.session.tx, c.session.watched
 	if tx == nil {
 		c.refuse(q, "ERR EXEC without MULTI")
 		return
 	}
-	c.endTx()
-	defer c.r.show(c, q.argv)
+	c.session.endTx()
+	defer c.r.monitors.show(c.sock.addr, q.argv)
 	if tx.broken {
 		c.refuse(q, "EXECABORT Transaction discarded because of previous errors.")
 		return
@@ -141,7 +135,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	if len(watched) > 0 {
 		for i := range tx.queue {
 			it := &tx.queue[i]
-			if it.denied = c.deniedLater(q, it.cmd, it.argv); it.denied == "" && (it.cmd.Name == "auth" || it.cmd.Name == "hello") {
+			if it.denied = c.session.deniedLater(q, it.cmd, it.argv); it.denied == "" && (it.cmd.Name == "auth" || it.cmd.Name == "hello") {
 				it.denied = textWatchedLogin
 			}
 		}
@@ -153,15 +147,15 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	var cmds [][][]byte
 	kind, size := call.Read, 0
 	for i, it := range tx.queue {
-		if c.current() == nil { // the user was deleted
+		if c.session.current() == nil { // the user was deleted
 			q.last = true
 			c.answerBytes(q, nil)
 			return
 		}
-		it.denied = c.deniedLater(q, it.cmd, it.argv)
+		it.denied = c.session.deniedLater(q, it.cmd, it.argv)
 		c.r.stats.executed(it.cmd)
 		if !it.cmd.Is(command.Admin) {
-			c.r.show(c, it.argv)
+			c.r.monitors.show(c.sock.addr, it.argv)
 		}
 		if local[i] = c.runLocally(q, it); local[i] == nil {
 			cmds = append(cmds, it.argv)

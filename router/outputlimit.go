@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"millrace/command"
 )
@@ -85,24 +84,15 @@ func (r *Router) outputHard() int {
 // from it. It is well below the hard limit, so that a client that reads its replies does not come there.
 func (r *Router) outputPause() int { return min(r.lim.OutputSoftBytes, r.outputHard()/2) }
 
-// noteBehind notes whether the client is behind by the soft limit at now, and reports whether it has
-// been for too long. A reply counts until the client has taken all of it. c.mu is held.
-func (c *conn) noteBehind(now int64) (tooLong bool) {
-	l := c.r.settings.output[normalClients].Load()
-	switch {
-	case l.soft == 0, c.dead, int64(c.outBytes) < max(l.soft, leastOutput):
-		c.behindSince = 0
-	case c.behindSince == 0:
-		c.behindSince = now
-	default:
-		return now-c.behindSince > l.seconds*int64(time.Second)
+// outputHard is how many bytes of replies a client may make the router hold. The limit that is set
+// cannot be above the node's own.
+func (s *shared) outputHard() int {
+	if hard := s.settings.output[normalClients].Load().hard; hard > 0 {
+		return int(min(max(hard, leastOutput), int64(s.lim.OutputHardBytes)))
 	}
-	return false
+	return s.lim.OutputHardBytes
 }
 
-// closeSlow closes a client beyond an output limit. c.mu is held.
-func (c *conn) closeSlow() {
-	c.r.log.Warn("client closed: it does not read its replies", "client", c.addr, "bytes", c.outBytes)
-	c.r.stats.outputLimit.Add(1)
-	c.killLocked()
-}
+// outputPause is how many bytes of replies may wait for a client before the router reads nothing more
+// from it. It is well below the hard limit, so that a client that reads its replies does not come there.
+func (s *shared) outputPause() int { return min(s.lim.OutputSoftBytes, s.outputHard()/2) }

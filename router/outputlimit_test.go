@@ -58,7 +58,7 @@ func TestSoftOutputLimit(t *testing.T) {
 		t.Fatal(fault)
 	}
 	set(g.r.settings)
-	c := &conn{r: g.r}
+	m := &memUsage{budget: g.r.budget}
 	for i, step := range []struct {
 		at      time.Duration
 		waiting int
@@ -71,8 +71,8 @@ func TestSoftOutputLimit(t *testing.T) {
 		{7 * time.Second, 200 << 10, false},
 		{7*time.Second + 1, 200 << 10, true},
 	} {
-		c.outBytes = step.waiting
-		if got := c.noteBehind(int64(step.at)); got != step.tooLong {
+		m.outBytes = step.waiting
+		if got := m.noteBehind(int64(step.at)); got != step.tooLong {
 			t.Errorf("step %d: too long is %v", i, got)
 		}
 	}
@@ -147,11 +147,11 @@ func TestOutputLimitOfAnswers(t *testing.T) {
 	c.want("XREAD BLOCK 1 STREAMS "+a+" "+b+strings.Repeat(" "+a, 50)+strings.Repeat(" 0", 52), "-"+textOutput)
 	c.want("PING", "+PONG")
 	for _, cl := range g.r.clients() {
-		cl.mu.Lock()
-		if cl.gathered != 0 {
-			t.Errorf("%d bytes count on", cl.gathered)
+		cl.pipe.mu.Lock()
+		if cl.pipe.mem.gathered != 0 {
+			t.Errorf("%d bytes count on", cl.pipe.mem.gathered)
 		}
-		cl.mu.Unlock()
+		cl.pipe.mu.Unlock()
 	}
 }
 

@@ -79,32 +79,9 @@ func (p *pausing) left() (actions string, d time.Duration) {
 // killed.
 func (c *conn) awaitPause(cmd *command.Command) {
 	for cmd.Name != "client|unpause" {
-		d, ended := c.r.pausing.holds(c.writes(cmd))
-		if d == 0 {
+		d, ended := c.r.pausing.holds(c.session.writes(cmd))
+		if d == 0 || !c.pipe.sleep(d, ended) {
 			return
 		}
-		c.pumpHeld() // earlier commands do not wait for this one
-		timer := time.NewTimer(d)
-		select {
-		case <-timer.C:
-		case <-ended:
-		case <-c.gone:
-			timer.Stop()
-			return
-		}
-		timer.Stop()
 	}
-}
-
-// writes reports whether a command may change data; for EXEC, whether a queued one may.
-func (c *conn) writes(cmd *command.Command) bool {
-	if cmd.Name != "exec" || c.tx == nil {
-		return cmd.Is(command.Write)
-	}
-	for _, it := range c.tx.queue {
-		if it.cmd.Is(command.Write) {
-			return true
-		}
-	}
-	return false
 }

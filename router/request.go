@@ -13,7 +13,7 @@ import (
 // head. Fields without a guard are set before the request is in the list.
 type request struct {
 	c     *conn
-	next  *request // guarded by c.mu
+	next  *request // guarded by c.pipe.mu
 	cmd   *command.Command
 	argv  [][]byte
 	proto uint8
@@ -30,7 +30,7 @@ type request struct {
 	quota  *acl.Quota // that the reply is taken from; nil: none
 	span   *call.Span // nil: not traced
 
-	done  bool   // guarded by c.mu; nothing below changes once it is set
+	done  bool   // guarded by c.pipe.mu; nothing below changes once it is set
 	end   int64  // r.now() when it was done
 	reply []byte // encoded; nil if build makes it
 	// build makes the reply from parts. It runs in the writer, so that a merge takes the
@@ -43,7 +43,7 @@ type request struct {
 	last   bool // close the connection once the reply is sent
 
 	parts   []part // of a request that spans shards, in the order they were made
-	waiting int    // parts without an answer; guarded by c.mu
+	waiting int    // parts without an answer; guarded by c.pipe.mu
 	spread  []job  // the jobs whose answers are parts
 
 	job job // of a request that goes to one shard
@@ -111,7 +111,7 @@ type job struct {
 
 	deadline int64 // in r.now() time: when patience ends
 
-	// Guarded by c.mu.
+	// Guarded by c.pipe.mu.
 	seq     uint64 // its place among all jobs of the connection
 	tries   int
 	err     error // of the last attempt
@@ -134,8 +134,8 @@ type attempt struct {
 func (a *attempt) done(res call.Result) {
 	l := a.jobs[0].lane
 	l.r.learn(a.call.Shard, res.Err)
-	l.c.mu.Lock()
-	defer l.c.mu.Unlock()
+	l.c.pipe.mu.Lock()
+	defer l.c.pipe.mu.Unlock()
 	for i, j := range a.jobs {
 		if j.settled || j.cur != a { // it was given up
 			continue

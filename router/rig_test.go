@@ -151,7 +151,7 @@ func (c *client) sendWhole(lines ...string) {
 	buf := make([]byte, 1<<20)
 	eventually(c.t, "the writers sleep", func() bool {
 		for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
-			if strings.Contains(stack, "router.(*conn).write(") && !strings.Contains(stack, "[sync.Cond.Wait") {
+			if strings.Contains(stack, "router.(*writer).run(") && !strings.Contains(stack, "[sync.Cond.Wait") {
 				return false
 			}
 		}
@@ -165,9 +165,9 @@ func (g *rig) underWay(n int) {
 	g.t.Helper()
 	eventually(g.t, "all commands are under way", func() bool {
 		return slices.ContainsFunc(g.r.clients(), func(c *conn) bool {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			return c.inFlight == n
+			c.pipe.mu.Lock()
+			defer c.pipe.mu.Unlock()
+			return c.pipe.inFlight == n
 		})
 	})
 }

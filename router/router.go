@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,6 +20,7 @@ import (
 	"millrace/internal/account"
 	"millrace/internal/lobby"
 	"millrace/internal/throttle"
+	"millrace/internal/tick"
 	"millrace/resp"
 )
 
@@ -29,17 +29,35 @@ import (
 // commands on strings and streams Millrace has all; some newer ones are there too, such as XNACK.
 const RedisVersion = "8.6.3"
 
+// shared is the environment that all parts of a router have in common. Its fields do not change.
+type shared struct {
+	lim      Limits
+	settings *settings
+	stats    *stats
+	log      *slog.Logger
+	start    time.Time
+	ctx      context.Context // ends when the router is closed
+}
+
+// now is the time since the router was made, in nanoseconds. It never goes back.
+func (s *shared) now() int64 { return int64(time.Since(s.start)) }
+
+// inputLimits returns the limits on the commands of a client.
+func (s *shared) inputLimits(authed bool) resp.Limits {
+	if authed {
+		return s.lim.Input
+	}
+	return s.lim.PreAuth
+}
+
 // Router serves clients. Make one with New, run it with Serve, end it with Close.
 type Router struct {
+	shared
 	self       string
 	plain, tls net.Listener // for clients without TLS and with TLS; one may be nil
 	backend    Backend
 	topology   func() Topology
 	leaders    Leaders
-	auditLog   *slog.Logger // may be nil
-	refusals   refusals     // in the audit log
-	access     access       // the users and their rules
-	logins     logins       // wrong passwords
 	version    string
 	info       func(string) []InfoField
 	resetStats func()                                          // may be nil
@@ -47,34 +65,21 @@ type Router struct {
 	debug      func(context.Context, [][]byte) resp.Value      // nil: DEBUG is refused
 	operate    func(context.Context, [][]byte) resp.Value      // nil: MILLRACE is refused
 	level      func() uint8                                    // see Config
-	diskUsed   func() int64                                    // see Config
 	progress   func(context.Context, uint32) (Progress, error) // nil: WAIT answers 0
 	catchUp    func(context.Context, uint32)                   // may be nil
 	shutdown   func()                                          // nil: SHUTDOWN is refused
 	trace      func(*command.Command, [][]byte) *call.Span     // may be nil
 	dir        string
-	lim        Limits
-	log        *slog.Logger
-	account    *account.Account
-	large      *throttle.Throttle // see large.go
-	strangers  atomic.Int64       // bytes that clients hold who have yet to log in
 
-	table     command.Table
-	handlers  map[*command.Command]handler
-	start     time.Time
-	stats     *stats
-	settings  *settings
-	slowlog   slowlog
-	events    events
-	monitors  monitors
-	pausing   pausing
-	crowded   chan struct{} // wakes sweep to relieve the account; room for one
-	relieving sync.Mutex    // held while clients are chosen and closed
-	// buffers are write buffers. A connection takes one to write replies, and gives it back,
-	// so that idle connections hold none.
-	buffers sync.Pool
+	table    command.Table
+	handlers map[*command.Command]handler
+	access   *access // users, log-ins and the audit log
+	budget   *budget // the memory of all clients
+	slowlog  slowlog
+	events   events
+	monitors monitors
+	pausing  pausing
 
-	ctx  context.Context // ends when the router is closed
 	stop context.CancelFunc
 	wg   sync.WaitGroup // Serve, connections, seekers, sweeper
 
@@ -87,7 +92,6 @@ type Router struct {
 	nextID   uint64
 	lobby    lobby.Lobby[*conn] // connections that have yet to authenticate
 	blocked  int                // connections in a blocking call
-	seats    map[string]int64   // connections that have logged in, by user
 	draining bool               // no more connections are taken
 	closed   bool
 }
@@ -99,35 +103,30 @@ func New(cfg Config) (*Router, error) {
 		return nil, err
 	}
 	r := &Router{
-		self: cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, backend: cfg.Backend, topology: cfg.Topology,
-		leaders: cfg.Leaders, version: cfg.Version, info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, diskUsed: cfg.DiskUsed, flush: cfg.EnableFlush, lim: cfg.Limits, log: cfg.Logger,
-		level: cfg.Level, progress: cfg.Progress, shutdown: cfg.Shutdown, dir: cfg.DataDir, settings: newSettings(&cfg.Limits, cfg.KeyspaceScope),
-		account: cfg.Account, catchUp: cfg.CatchUp, crowded: make(chan struct{}, 1),
-		start: time.Now(), seekers: make(map[uint32]*seeker), conns: make(map[uint64]*conn), seats: make(map[string]int64),
+		shared: shared{lim: cfg.Limits, settings: newSettings(&cfg.Limits, cfg.KeyspaceScope), log: cmp.Or(cfg.Logger, slog.Default()), start: time.Now()},
+		self:   cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, backend: cfg.Backend, topology: cfg.Topology, leaders: cfg.Leaders,
+		version: cmp.Or(cfg.Version, "dev"), info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush,
+		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
+		seekers: make(map[uint32]*seeker), conns: make(map[uint64]*conn),
 	}
-	r.auditLog, r.trace = cfg.Audit, cfg.Trace
 	r.settings.logLevel = cmp.Or(cfg.LogLevel, new(slog.LevelVar))
 	r.settings.largeRate = cmp.Or(cfg.LargeRate, new(atomic.Int64))
-	r.large = throttle.New(r.settings.largeRate)
-	if r.version == "" {
-		r.version = "dev"
-	}
 	if r.info == nil {
 		r.info = func(string) []InfoField { return nil }
 	}
-	if r.log == nil {
-		r.log = slog.Default()
+	r.table, r.handlers = buildTable()
+	r.stats = newStats(r.table)
+	r.access = &access{
+		shared: &r.shared, table: r.table, source: cfg.Users, first: acl.NewDefault(cfg.RequirePass),
+		diskUsed: cfg.DiskUsed, auditLog: cfg.Audit, seats: seats{taken: make(map[string]int64)},
 	}
-	if r.account == nil {
-		r.account = account.New(defaultAccount)
-	}
-	r.access.source, r.access.first = cfg.Users, acl.NewDefault(cfg.RequirePass)
 	if cfg.Users == nil {
 		r.access.source = &usersInMemory{}
 	}
-	r.table, r.handlers = buildTable()
-	r.stats = newStats(r.table)
-	r.buffers.New = func() any { b := make([]byte, 0, writeBuffer); return &b }
+	r.budget = &budget{
+		shared: &r.shared, account: cmp.Or(cfg.Account, account.New(defaultAccount)), large: throttle.New(r.settings.largeRate),
+		clients: r.clients, over: make(chan struct{}, 1),
+	}
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	return r, nil
 }
@@ -141,9 +140,6 @@ func (r *Router) Addr() net.Addr { return r.listeners()[0].Addr() }
 func (r *Router) listeners() []net.Listener {
 	return slices.DeleteFunc([]net.Listener{r.plain, r.tls}, func(l net.Listener) bool { return l == nil })
 }
-
-// now is the time since the router was made, in nanoseconds. It never goes back.
-func (r *Router) now() int64 { return int64(time.Since(r.start)) }
 
 // ErrClosed is returned by Serve on a router that has been closed.
 var ErrClosed = errors.New("router: closed")
@@ -222,7 +218,7 @@ func (r *Router) Drain(ctx context.Context) error {
 	r.refuseNew()
 	r.pausing.stop()
 	for _, c := range r.clients() {
-		c.drain()
+		c.pipe.drain()
 	}
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -245,13 +241,13 @@ func (r *Router) Drain(ctx context.Context) error {
 // returns how many others are left.
 func (r *Router) CloseSome(most int) (left int) {
 	clients := r.clients()
-	slices.SortFunc(clients, func(a, b *conn) int { return cmp.Compare(a.id, b.id) })
+	slices.SortFunc(clients, func(a, b *conn) int { return cmp.Compare(a.session.id, b.session.id) })
 	for _, c := range clients {
 		switch {
-		case c.isDraining():
+		case c.pipe.isDraining():
 		case most > 0:
 			most--
-			c.drain()
+			c.pipe.drain()
 		default:
 			left++
 		}
@@ -266,7 +262,7 @@ func (r *Router) Close() error {
 	r.mu.Unlock()
 	r.refuseNew()
 	for _, c := range r.clients() {
-		c.kill()
+		c.pipe.kill()
 	}
 	r.stop() // after the clients, so that none is told that there is no leader
 	r.wg.Wait()
@@ -325,10 +321,10 @@ func (r *Router) register(nc net.Conn, open bool) (c *conn, refusal string) {
 	}
 	r.nextID++
 	c = newConn(r, nc, r.nextID, open)
-	r.conns[c.id] = c
-	if !c.authed || c.stranger {
+	r.conns[c.session.id] = c
+	if !open || c.session.unverified {
 		r.crowd()
-		r.lobby.Enter(c, c.from)
+		r.lobby.Enter(c, c.sock.from)
 	}
 	r.wg.Add(1)
 	return c, ""
@@ -344,12 +340,12 @@ func (r *Router) launch(c *conn) {
 
 // forget drops a connection that has ended.
 func (r *Router) forget(c *conn) {
-	r.unwatch(c)
+	r.monitors.remove(c.pipe)
+	r.access.seats.leave(&c.session.seat)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.conns, c.id)
+	delete(r.conns, c.session.id)
 	r.lobby.Leave(c)
-	r.leaveSeat(c)
 }
 
 // crowd closes a connection that has yet to authenticate if there are as many as there may be.
@@ -363,20 +359,48 @@ func (r *Router) crowd() {
 		return
 	}
 	r.stats.crowdedOut.Add(1)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.killLocked()
+	c.pipe.kill()
 }
 
-// fromLoopback reports whether the client is on this machine. A connection other than
-// TCP (a pipe, a socket of the file system) always is.
-func fromLoopback(nc net.Conn) bool {
-	a, ok := nc.RemoteAddr().(*net.TCPAddr)
-	if !ok {
-		return true
+// setPreAuth puts c among the connections that have yet to authenticate, or takes it out.
+func (r *Router) setPreAuth(c *conn, preAuth bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if preAuth {
+		r.lobby.Enter(c, c.sock.from)
+	} else {
+		r.lobby.Leave(c)
 	}
-	ip, ok := netip.AddrFromSlice(a.IP)
-	return ok && ip.Unmap().IsLoopback()
+}
+
+// sweepEvery is the time between two sweeps. The bounds that they watch over are in seconds.
+const sweepEvery = 250 * time.Millisecond
+
+// sweep closes clients that are idle, did not authenticate in time or hold too much memory, and
+// gives up on calls without an answer.
+func (r *Router) sweep() {
+	users, mapped := r.access.users(), false
+	next := time.NewTimer(tick.Until(sweepEvery))
+	defer next.Stop()
+	for {
+		select {
+		case <-r.ctx.Done():
+			return
+		case <-r.budget.over:
+			r.budget.evict()
+		case <-next.C:
+			next.Reset(tick.Until(sweepEvery))
+			r.stats.sample(r.now())
+			if now, first := r.access.users(), !mapped && r.topology().Version() > 0; first || now != users {
+				users, mapped = now, mapped || first
+				r.review()
+			}
+			r.access.logins.forget(time.Now())
+			for _, c := range r.clients() {
+				c.sweep()
+			}
+		}
+	}
 }
 
 // hosts reports whether this node has a replica of shard.

@@ -36,9 +36,9 @@ func TestClusterViewPorts(t *testing.T) {
 		for i := range nodes {
 			nodes[i].ID = fmt.Sprint(i)
 		}
-		c := &conn{r: &Router{self: "0", topology: func() Topology { return fixedTopology{nodes: nodes} }}, tls: tc.tls, laddr: "l:9"}
+		sc := &scope{cluster: &Router{self: "0", topology: func() Topology { return fixedTopology{nodes: nodes} }}, sock: &socket{tls: tc.tls, laddr: "l:9"}}
 		got := ""
-		for i, n := range c.clusterView().nodes {
+		for i, n := range sc.clusterView().nodes {
 			if i > 0 {
 				got += " "
 			}

@@ -119,7 +119,7 @@ var parameters = []parameter{
 	{name: "loglevel", get: showLogLevel, parse: parseLogLevel},
 	number("maxclients", 1, 1, math.MaxUint32, func(s *settings) *atomic.Int64 { return &s.maxClients }),
 	{name: "maxmemory", get: func(r *Router) string { return r.maxMemory() }},
-	{name: "maxmemory-clients", get: func(r *Router) string { return strconv.FormatInt(r.account.Limit(), 10) }},
+	{name: "maxmemory-clients", get: func(r *Router) string { return strconv.FormatInt(r.budget.account.Limit(), 10) }},
 	fixed("maxmemory-policy", "noeviction"),
 	fixed("notify-keyspace-events", ""),
 	immutable("port", func(r *Router) string { return portOf(r.plain) }),
@@ -127,7 +127,7 @@ var parameters = []parameter{
 	fixed("protected-mode", "yes"),
 	fixed("replica-read-only", "yes"),
 	{name: passwordSetting, get: func(r *Router) string {
-		if r.users().Get(acl.Default).NoPass {
+		if r.access.users().Get(acl.Default).NoPass {
 			return ""
 		}
 		return string(redacted) // only its hash is kept

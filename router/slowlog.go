@@ -81,9 +81,16 @@ func (l *slowlog) reset() {
 	l.recent = nil
 }
 
-// noteTime puts an answered request into the slow log and the latency events if it took
-// long enough.
-func (r *Router) noteTime(q *request) {
+// observe counts an answered request, ends its trace, and charges its reply to the user's quota. If the
+// request took long enough, it goes into the slow log and the latency events.
+func (r *Router) observe(q *request, reply []byte) {
+	r.stats.answered(q, reply)
+	if q.span != nil {
+		q.span.End(reply, time.Duration(r.now()-q.end))
+	}
+	if q.quota != nil {
+		q.quota.TakeReply(r.now(), len(reply))
+	}
 	if q.cmd == nil || q.blocks {
 		return
 	}
@@ -102,11 +109,8 @@ func (r *Router) noteTime(q *request) {
 
 // noteSlow puts a request that took nanos into the slow log.
 func (r *Router) noteSlow(q *request, nanos int64) {
-	q.c.mu.Lock()
-	name := q.c.name
-	q.c.mu.Unlock()
 	r.slowlog.add(slowEntry{
-		at: time.Now(), micros: nanos / 1000, argv: shortened(withoutSecrets(q.argv)), addr: q.c.addr, name: name,
+		at: time.Now(), micros: nanos / 1000, argv: shortened(withoutSecrets(q.argv)), addr: q.c.sock.addr, name: q.c.session.clientName(),
 	}, int(r.settings.slowLen.Load()))
 }
 

@@ -229,8 +229,8 @@ func (r *Router) Counters() []Counter {
 	gauge("clients", "Clients that are connected.", float64(connected))
 	gauge("clients_unauthenticated", "Connected clients that have not authenticated yet.", float64(unauthed))
 	gauge("clients_blocked", "Clients in a blocking call.", float64(blocked))
-	gauge("client_memory_bytes", "Memory that the node holds for clients.", float64(r.account.Used()))
-	gauge("client_memory_limit_bytes", "Memory that the node may hold for clients.", float64(r.account.Limit()))
+	gauge("client_memory_bytes", "Memory that the node holds for clients.", float64(r.budget.account.Used()))
+	gauge("client_memory_limit_bytes", "Memory that the node may hold for clients.", float64(r.budget.account.Limit()))
 	count("connections_total", "Connections of clients, refused ones included.", &s.connections)
 	count("connections_rejected_total", "Connections that were refused: too many clients, or protected mode.", &s.rejected)
 	kinds("clients_closed_total", "reason", "Clients that were closed: for bytes that are no command, for replies that they did not read, because they held the most memory, "+
@@ -241,7 +241,7 @@ func (r *Router) Counters() []Counter {
 	kinds("access_denied_total", "object", "Commands that the rules of a user refused, by what was not allowed: the command or a key.",
 		kindCount{"command", s.deniedCommands.Load()}, kindCount{"key", s.deniedKeys.Load()})
 	count("user_limit_refusals_total", "Commands that were refused because their user had reached a limit.", &s.beyondQuota)
-	out = append(out, Counter{Name: "large_wait_seconds_total", Help: "Time that connections have waited for their turns of large-rate. The waits of reads at a leader are not in it.", Value: r.large.Waited().Seconds()})
+	out = append(out, Counter{Name: "large_wait_seconds_total", Help: "Time that connections have waited for their turns of large-rate. The waits of reads at a leader are not in it.", Value: r.budget.large.Waited().Seconds()})
 	kinds("network_bytes_total", "direction", "Bytes read from clients, and written to them.",
 		kindCount{"in", s.bytesIn.Load()}, kindCount{"out", s.bytesOut.Load()})
 	kinds("calls_failed_total", "class", "Calls to shards that failed, by the class of their error.",

@@ -75,12 +75,12 @@ func TestUnreadRefusals(t *testing.T) {
 		if most := preAuthOutput/len(errorReply(textNoAuth)) + 2*preAuthInFlight; nc.commands == 0 || nc.commands > most {
 			t.Errorf("%d commands were read, want at most %d", nc.commands, most)
 		}
-		for q := c.head; q != nil; q = q.next {
+		for q := c.pipe.head; q != nil; q = q.next {
 			if q.argv != nil {
 				t.Errorf("the words of %q are kept", q.argv)
 			}
 		}
-		c.kill()
+		c.pipe.kill()
 		synctest.Wait()
 		r.stop()
 	})

@@ -392,9 +392,9 @@ func TestClientsBeforeTheMap(t *testing.T) {
 			}
 			eventually(t, "the clients were looked through", func() bool {
 				for _, c := range g.r.clients() {
-					c.mu.Lock()
-					early := c.early
-					c.mu.Unlock()
+					c.session.mu.Lock()
+					early := c.session.early
+					c.session.mu.Unlock()
 					if early {
 						return false
 					}

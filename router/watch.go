@@ -22,7 +22,7 @@ const textWatched = "ERR More keys are watched than allowed"
 
 // WATCH key [key …]
 func runWatch(c *conn, q *request, argv [][]byte) {
-	if c.tx != nil {
+	if c.session.tx != nil {
 		c.refuse(q, "ERR WATCH inside MULTI is not allowed")
 		return
 	}
@@ -40,11 +40,11 @@ func runWatch(c *conn, q *request, argv [][]byte) {
 func (c *conn) watch(q *request, shard uint32, keys [][]byte) []byte {
 	argv := [][]byte{[]byte("_MODIFIED")}
 	size := 0
-	for _, w := range c.watched {
+	for _, w := range c.session.watched {
 		size += len(w.key)
 	}
 	for _, key := range keys {
-		if !slices.ContainsFunc(c.watched, func(w watchedKey) bool { return bytes.Equal(w.key, key) }) {
+		if !slices.ContainsFunc(c.session.watched, func(w watchedKey) bool { return bytes.Equal(w.key, key) }) {
 			argv = append(argv, key)
 			size += len(key)
 		}
@@ -53,7 +53,7 @@ func (c *conn) watch(q *request, shard uint32, keys [][]byte) []byte {
 	switch {
 	case added == 0:
 		return encode(resp.OK, q.proto)
-	case len(c.watched)+added > c.r.lim.Watched || size > c.r.lim.MultiBytes:
+	case len(c.session.watched)+added > c.r.lim.Watched || size > c.r.lim.MultiBytes:
 		return errorReply(textWatched)
 	}
 	e := c.errand(shard, call.Read, argv, forever)
@@ -66,17 +66,17 @@ func (c *conn) watch(q *request, shard uint32, keys [][]byte) []byte {
 	}
 	for i, key := range argv[1:] {
 		// The words of a command share their memory, and one of them would keep all.
-		c.watched = append(c.watched, watchedKey{bytes.Clone(key), v.Elems[i].Int})
+		c.session.watched = append(c.session.watched, watchedKey{bytes.Clone(key), v.Elems[i].Int})
 	}
-	c.noteKept()
+	c.session.noteKept()
 	return encode(resp.OK, q.proto)
 }
 
 // UNWATCH
 func runUnwatch(c *conn, q *request, _ [][]byte) {
 	if !q.inExec {
-		c.watched = nil
-		c.noteKept()
+		c.session.watched = nil
+		c.session.noteKept()
 	}
 	c.answer(q, resp.OK)
 }

@@ -40,16 +40,16 @@ func TestMemoryLimit(t *testing.T) {
 				tc.abuse(g.dial(), i)
 				good.want("GET a", `"b"`)
 			}
-			eventually(t, "clients were closed", func() bool { return g.r.stats.evicted.Load() > 0 && !g.r.account.Over() })
+			eventually(t, "clients were closed", func() bool { return g.r.stats.evicted.Load() > 0 && !g.r.budget.account.Over() })
 			if n := g.r.stats.evicted.Load(); n >= many {
 				t.Errorf("all %d clients were closed", n)
 			}
 			good.want("GET a", `"b"`)
 			eventually(t, "all is given back", func() bool {
 				for _, c := range g.r.clients() { // the last one may be accepted only now
-					c.kill()
+					c.pipe.kill()
 				}
-				return g.r.account.Used() == 0
+				return g.r.budget.account.Used() == 0
 			})
 		})
 	}
@@ -65,7 +65,7 @@ func TestNoEvict(t *testing.T) {
 	for range 40 {
 		g.dial().raw([]byte("*2\r\n$3\r\nGET\r\n$2000000\r\n" + strings.Repeat("x", 200<<10)))
 	}
-	eventually(t, "clients were closed", func() bool { return g.r.stats.evicted.Load() > 0 && !g.r.account.Over() })
+	eventually(t, "clients were closed", func() bool { return g.r.stats.evicted.Load() > 0 && !g.r.budget.account.Over() })
 	kept.want("DISCARD", "+OK")
 }
 
@@ -91,9 +91,9 @@ func TestPipelineOfLargeReads(t *testing.T) {
 			t.Fatalf("reply %d: %.100s", i, got)
 		}
 		for _, o := range g.r.clients() {
-			o.mu.Lock()
-			worst = max(worst, o.outBytes)
-			o.mu.Unlock()
+			o.pipe.mu.Lock()
+			worst = max(worst, o.pipe.mem.outBytes)
+			o.pipe.mu.Unlock()
 		}
 	}
 	if limit := 256<<10 + 10*len(value); worst > limit {
@@ -117,16 +117,18 @@ func TestStrangersHoldLittle(t *testing.T) {
 	small := g.dial()
 	small.raw([]byte("*2\r\n$4\r\nAUTH\r\n"))
 	half := []byte("*5\r\n" + strings.Repeat("$15000\r\n"+strings.Repeat("w", 15_000)+"\r\n", 4))
-	for range 2 * strangerBytes / len(half) {
+	for range 2 * preAuthTotal / len(half) {
 		_, _ = g.dial().nc.Write(half) // the router may have closed it
 	}
-	eventually(t, "some were closed", func() bool { return g.r.stats.crowdedOut.Load() > 0 && g.r.strangers.Load() < strangerBytes+64<<10 })
+	eventually(t, "some were closed", func() bool {
+		return g.r.stats.crowdedOut.Load() > 0 && g.r.budget.preAuthBytes.Load() < preAuthTotal+64<<10
+	})
 	small.raw([]byte("$6\r\nsecret\r\n"))
 	if got := small.recv(); got != "+OK" {
 		t.Errorf("a client that logs in beside them got %s", got)
 	}
 	g.r.Close()
-	if n := g.r.strangers.Load(); n != 0 {
+	if n := g.r.budget.preAuthBytes.Load(); n != 0 {
 		t.Errorf("%d bytes are left in the account", n)
 	}
 }

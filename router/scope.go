@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
+	"sync/atomic"
 
 	"millrace/call"
 	"millrace/internal/mutant"
@@ -29,25 +31,71 @@ import (
 // asked for the topology.
 var Scopes = []string{"cluster", "node"}
 
+// clusterSource is what a scope needs from the router.
+type clusterSource interface {
+	awaitShards() bool
+	everyShard(words ...string) (calls []subcall, refusal string)
+	clusterView() clusterView
+	findLeaders(v clusterView)
+}
+
+// A scope is the way in which one connection sees the cluster. It has the same owner as the session.
+type scope struct {
+	cluster   clusterSource
+	sock      *socket
+	setting   *atomic.Int64 // keyspace-scope: an index in Scopes
+	asCluster bool          // the client has asked for the topology
+}
+
+// clusterView returns the cluster with the ports that this client can use: those for TLS if it
+// uses TLS, and otherwise the others. A node may have no such port while the nodes of a cluster
+// are restarted with new settings. It is shown with the address of this node, which forwards.
+func (sc *scope) clusterView() clusterView {
+	v := sc.cluster.clusterView()
+	usable := func(n NodeInfo) int {
+		if sc.sock.tls != nil {
+			return n.TLSPort
+		}
+		return n.Port
+	}
+	own := v.byID[v.self]
+	if usable(own) == 0 { // the map does not have this node's new settings yet
+		own.Host = host(sc.sock.laddr)
+		own.Port, _ = strconv.Atoi(sc.sock.laddr[strings.LastIndexByte(sc.sock.laddr, ':')+1:])
+		own.TLSPort = own.Port
+	}
+	nodes := make([]NodeInfo, len(v.nodes))
+	for i, n := range v.nodes {
+		if port := usable(n); port != 0 {
+			n.Port = port
+		} else {
+			n.Host, n.Port = own.Host, usable(own)
+		}
+		nodes[i], v.byID[n.ID] = n, n
+	}
+	v.nodes = nodes
+	return v
+}
+
 // seesNode reports whether the connection sees one node of a cluster.
-func (c *conn) seesNode() bool { return c.asCluster || c.r.settings.scope.Load() != 0 }
+func (sc *scope) seesNode() bool { return sc.asCluster || sc.setting.Load() != 0 }
 
 // asksTopology returns the handler of a command that asks for the topology.
 func asksTopology(run handler) handler {
 	return func(c *conn, q *request, argv [][]byte) {
-		c.asCluster = true
+		c.scope.asCluster = true
 		run(c, q, argv)
 	}
 }
 
 // seenShards returns a call of one command for each shard that the connection sees, or a
 // refusal.
-func (c *conn) seenShards(words ...string) (calls []subcall, refusal string) {
-	calls, refusal = c.r.everyShard(words...)
-	if refusal != "" || !c.seesNode() {
+func (sc *scope) seenShards(words ...string) (calls []subcall, refusal string) {
+	calls, refusal = sc.cluster.everyShard(words...)
+	if refusal != "" || !sc.seesNode() {
 		return calls, refusal
 	}
-	led, refusal := c.ledHere()
+	led, refusal := sc.ledHere()
 	if refusal != "" {
 		return nil, refusal
 	}
@@ -59,20 +107,20 @@ func (c *conn) seenShards(words ...string) (calls []subcall, refusal string) {
 // ledHere returns the shards that this node leads, in the order of their slots. It looks for
 // leaders that are not known, at most for findTime, because a shard without a leader would
 // be on no node. It refuses if one stays unknown.
-func (c *conn) ledHere() (led []ShardInfo, refusal string) {
-	if !c.r.awaitShards() {
+func (sc *scope) ledHere() (led []ShardInfo, refusal string) {
+	if !sc.cluster.awaitShards() {
 		return nil, textNoSlot
 	}
-	v := c.r.clusterView()
+	v := sc.cluster.clusterView()
 	if slices.Contains(v.leader, "") {
-		c.findLeaders(v)
-		v = c.r.clusterView()
+		sc.cluster.findLeaders(v)
+		v = sc.cluster.clusterView()
 	}
 	for i, s := range v.shards {
 		switch {
 		case v.leader[i] == "":
 			return nil, textNoLeader
-		case v.leader[i] == c.r.self, mutant.ShareHasReplicas && slices.Contains(s.Replicas, c.r.self):
+		case v.leader[i] == v.self, mutant.ShareHasReplicas && slices.Contains(s.Replicas, v.self):
 			led = append(led, s)
 		}
 	}
@@ -82,7 +130,7 @@ func (c *conn) ledHere() (led []ShardInfo, refusal string) {
 // scanShare runs a SCAN over the shards that this node leads. A shard that the scan has begun
 // is scanned to its end, even if another node leads it by then.
 func (c *conn) scanShare(q *request, argv [][]byte) {
-	led, refusal := c.ledHere()
+	led, refusal := c.scope.ledHere()
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return
@@ -162,16 +210,16 @@ func (v clusterView) master(id string) string {
 
 // seenRole returns the role of this node as the connection sees it: its master, if it is a
 // replica, or else its replicas.
-func (c *conn) seenRole() (master NodeInfo, replicas []NodeInfo) {
-	if !c.seesNode() {
+func (sc *scope) seenRole() (master NodeInfo, replicas []NodeInfo) {
+	if !sc.seesNode() {
 		return NodeInfo{}, nil
 	}
-	v := c.r.clusterView()
-	if id := v.master(c.r.self); id != "" {
+	v := sc.cluster.clusterView()
+	if id := v.master(v.self); id != "" {
 		return v.byID[id], nil
 	}
 	for _, n := range v.nodes {
-		if v.master(n.ID) == c.r.self {
+		if v.master(n.ID) == v.self {
 			replicas = append(replicas, n)
 		}
 	}
@@ -179,8 +227,8 @@ func (c *conn) seenRole() (master NodeInfo, replicas []NodeInfo) {
 }
 
 // setRole puts the role that the connection sees into the fields of INFO replication.
-func (c *conn) setRole(fields infoFields) infoFields {
-	master, replicas := c.seenRole()
+func (sc *scope) setRole(fields infoFields) infoFields {
+	master, replicas := sc.seenRole()
 	var out infoFields
 	for _, f := range fields {
 		switch {

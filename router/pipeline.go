@@ -1,0 +1,413 @@
+package router
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/call"
+)
+
+// A pipeline is the list of a connection's requests, in the order of their commands. The reader
+// appends to it, any goroutine may finish a request, and the writer takes finished requests off its
+// head. The pipeline holds the reader back while the list is too long or too large, and it decides
+// when the connection ends. It knows nothing about users or commands.
+type pipeline struct {
+	*shared
+	sock *socket
+
+	lastSeen atomic.Int64                     // now() of the last command or reply
+	unblock  atomic.Pointer[chan unblockMode] // of the blocking call that runs
+	gone     chan struct{}                    // closed once the client has left, or the reader has ended
+	ending   chan struct{}                    // closed once the connection is drained or dead
+
+	mu   sync.Mutex
+	work sync.Cond // wakes the writer: a reply is ready, or a lane may send
+	room sync.Cond // wakes the reader: there is room for another request
+
+	// Guarded by mu.
+	head, tail *request
+	inFlight   int // requests in the list
+	mem        memUsage
+	throttled  int  // how many of reader and writer wait for the large-rate
+	guarding   bool // the reader watches the client while a serial request runs
+	draining   bool // no more commands are read
+	readerDone bool // no more requests come
+	dead       bool // nothing is sent any more
+
+	// The way to the shards. Guarded by mu.
+	lanes   map[uint32]*lane
+	entered uint64              // jobs that have entered a lane
+	pumps   []*lane             // lanes that the writer has to pump
+	choked  bool                // a lane waits until the client has taken replies
+	ahead   *errands            // of a blocking request that has not begun; see sendAhead
+	wrote   map[uint32]struct{} // shards that writes were sent to
+}
+
+func newPipeline(b *budget, sock *socket, authed bool) *pipeline {
+	p := &pipeline{
+		shared: b.shared, sock: sock, mem: memUsage{budget: b, preAuth: !authed}, gone: make(chan struct{}), ending: make(chan struct{}),
+		lanes: make(map[uint32]*lane, 2), wrote: make(map[uint32]struct{}, 2),
+	}
+	p.work.L, p.room.L = &p.mu, &p.mu
+	p.lastSeen.Store(p.now())
+	return p
+}
+
+// preAuthInFlight and preAuthOutput replace InFlight and OutputSoftBytes for a client that
+// has not authenticated, because it needs no more than a few refusals.
+const (
+	preAuthInFlight = 16
+	preAuthOutput   = 1 << 10
+)
+
+// waitRoom waits until another command may be read, and reports whether one should be.
+func (p *pipeline) waitRoom() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	inFlight, input, output := p.lim.InFlight, p.lim.InFlightBytes, p.outputPause()
+	if p.mem.preAuth {
+		inFlight, output = min(inFlight, preAuthInFlight), min(output, preAuthOutput)
+	}
+	if p.mem.budget.account.Busy() {
+		input, output = min(input, smallShare), min(output, smallShare)
+	}
+	for !p.dead && !p.draining {
+		if p.inFlight < inFlight && p.mem.inBytes < input && p.mem.outBytes < output {
+			return true
+		}
+		if len(p.pumps) > 0 {
+			p.work.Signal() // the held jobs go out, so that there will be room
+		}
+		p.room.Wait()
+	}
+	return false
+}
+
+// link puts q at the end of the list. p.mu is held.
+func (p *pipeline) link(q *request) {
+	if p.tail == nil {
+		p.head = q
+	} else {
+		p.tail.next = q
+	}
+	p.tail = q
+	p.inFlight++
+	p.mem.inBytes += q.memory
+	p.mem.report()
+}
+
+// addDone appends q with its reply.
+func (p *pipeline) addDone(q *request, reply []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.link(q)
+	p.finish(q, reply)
+}
+
+// addSerial appends q, whose reply the writer makes with fn once q is at the head.
+func (p *pipeline) addSerial(q *request, fn func() []byte) {
+	q.serial = fn
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.link(q)
+	p.work.Signal()
+}
+
+// monitorBacklog is how many lines may wait for a monitor, beside the bytes of
+// Limits.OutputHardBytes; a slower one is closed.
+const monitorBacklog = 1 << 16
+
+// push sends a line that is not the reply to a command.
+func (p *pipeline) push(reply []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.dead:
+	case p.inFlight >= monitorBacklog:
+		p.log.Warn("client closed: it does not read what MONITOR sends", "client", p.sock.addr, "lines", p.inFlight)
+		p.stats.outputLimit.Add(1)
+		p.killLocked()
+	default:
+		q := &request{pushed: true}
+		p.link(q)
+		p.finish(q, reply)
+	}
+}
+
+// finishJob takes the answer of a job. p.mu is held.
+func (p *pipeline) finishJob(j *job, res call.Result) {
+	q := j.req
+	if p.dead {
+		return // calls that are under way keep the connection's requests, so they must keep no replies
+	}
+	if res.Err != nil {
+		p.stats.callFailed(j.kind, res.Err)
+	}
+	if j.part >= 0 {
+		q.parts[j.part] = part{res.Reply, res.Err}
+		p.mem.outBytes += len(res.Reply)
+		p.mem.report()
+		q.waiting--
+		if q.waiting == 0 {
+			p.finish(q, nil)
+		}
+		return
+	}
+	reply := res.Reply
+	if res.Err != nil {
+		reply = appendError(nil, errorText(j.kind, res.Err))
+	}
+	p.finish(q, reply)
+}
+
+// finish ends q, which is in the list, with a reply, or with nil if build makes the
+// reply. p.mu is held.
+func (p *pipeline) finish(q *request, reply []byte) {
+	hard := p.outputHard()
+	if len(reply) > hard {
+		reply = appendError(nil, q.tooLarge())
+	}
+	q.reply = reply
+	q.done = true
+	q.end = p.now()
+	p.mem.outBytes += len(reply)
+	p.mem.report()
+	if p.mem.outBytes > hard && !p.dead {
+		p.closeSlow()
+	}
+	if p.head == q {
+		p.work.Signal()
+	}
+	if p.guarding && q.serial != nil {
+		p.sock.interrupt()
+		p.room.Signal()
+	}
+}
+
+// hasWork reports whether the writer has anything to do. p.mu is held.
+func (p *pipeline) hasWork() bool {
+	if p.dead || len(p.pumps) > 0 {
+		return true
+	}
+	if p.head == nil {
+		return p.readerDone
+	}
+	return p.head.done || p.head.serial != nil
+}
+
+// takeDone moves the finished requests at the head of the list to done. p.mu is held.
+func (p *pipeline) takeDone(done []*request) []*request {
+	taken := len(done)
+	for q := p.head; q != nil && q.done; q = p.head {
+		p.head = q.next
+		if p.head == nil {
+			p.tail = nil
+		}
+		q.next = nil
+		p.inFlight--
+		p.mem.inBytes -= q.memory
+		done = append(done, q)
+	}
+	if len(done) > taken {
+		p.lastSeen.Store(p.now()) // the time in which a call was blocked is not idle time
+		p.rouse()
+	}
+	return done
+}
+
+// sent notes that the client has taken so many bytes of replies.
+func (p *pipeline) sent(bytes int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mem.outBytes -= bytes
+	if p.mem.behindSince != 0 {
+		p.mem.noteBehind(p.now())
+	}
+	p.mem.report()
+	p.rouse()
+	p.room.Signal()
+}
+
+// takePumps takes the lanes that have jobs to be sent. p.mu is held.
+func (p *pipeline) takePumps() []*lane {
+	pumps := p.pumps
+	p.pumps = nil
+	for _, l := range pumps {
+		l.flagged = false
+	}
+	return pumps
+}
+
+// pumpHeld pumps the lanes that got jobs.
+func (p *pipeline) pumpHeld() {
+	p.mu.Lock()
+	pumps := p.takePumps()
+	p.mu.Unlock()
+	for _, l := range pumps {
+		l.pump()
+	}
+}
+
+// sleep holds the reader for d, or until wake is closed. Earlier commands go on meanwhile. It returns
+// false if the client has left.
+func (p *pipeline) sleep(d time.Duration, wake <-chan struct{}) bool {
+	if d == 0 {
+		return true
+	}
+	p.pumpHeld()
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-wake:
+	case <-p.gone:
+		return false
+	}
+	return true
+}
+
+// account changes the connection's usage of memory, and reports it to the node's budget.
+func (p *pipeline) account(change func(*memUsage)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change(&p.mem)
+	p.mem.report()
+}
+
+// usage returns a copy of the connection's usage of memory, and the number of its requests.
+func (p *pipeline) usage() (m memUsage, inFlight int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mem, p.inFlight
+}
+
+// noteGathered takes a reply of size bytes for the serial request that runs, and reports whether the
+// client may have it.
+func (p *pipeline) noteGathered(size int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.dead || p.mem.gathered+size > p.outputHard() {
+		return false
+	}
+	p.mem.gathered += size
+	p.mem.report()
+	return true
+}
+
+// dropGathered gives back the memory that noteGathered has taken.
+func (p *pipeline) dropGathered() { p.account(func(m *memUsage) { m.gathered = 0 }) }
+
+// blocked returns the request of the blocking call that runs, or nil.
+func (p *pipeline) blocked() *request {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.unblock.Load() == nil || p.head == nil || p.head.cmd == nil {
+		return nil
+	}
+	return p.head
+}
+
+func (p *pipeline) hasWritten() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.wrote) > 0
+}
+
+// sweep closes the connection if it has been idle for more than idle nanoseconds (zero: no limit),
+// or behind with its replies for too long. Otherwise it gives up on overdue calls.
+func (p *pipeline) sweep(now, idle int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.head == nil && idle > 0 && p.throttled == 0 && now-p.lastSeen.Load() > idle:
+		p.killLocked()
+		return
+	case p.mem.noteBehind(now):
+		p.closeSlow()
+		return
+	}
+	for q := p.head; q != nil; q = q.next {
+		if now-q.start < int64(p.lim.Patience+p.lim.Answer) {
+			return // those behind it are younger
+		}
+		if q.done || q.serial != nil {
+			continue
+		}
+		for _, j := range q.jobs() {
+			if j.cur != nil && now-j.sentAt > int64(p.lim.Answer) {
+				p.stats.abandoned.Add(1)
+				j.lane.abandon(j)
+			}
+		}
+	}
+}
+
+// closeInput notes that the reader has ended. A blocking call then ends, and the writer ends after
+// the last reply.
+func (p *pipeline) closeInput() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.dead {
+		close(p.gone)
+	}
+	p.readerDone = true
+	p.work.Signal()
+}
+
+// drain ends the connection once the running commands are answered. A blocked read gets TRYAGAIN.
+func (p *pipeline) drain() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.draining && !p.dead {
+		close(p.ending)
+	}
+	p.draining = true
+	p.sock.interrupt()
+	p.room.Broadcast()
+}
+
+func (p *pipeline) isDraining() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.draining
+}
+
+func (p *pipeline) isDead() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.dead
+}
+
+// closeSlow closes a client beyond an output limit. p.mu is held.
+func (p *pipeline) closeSlow() {
+	p.log.Warn("client closed: it does not read its replies", "client", p.sock.addr, "bytes", p.mem.outBytes)
+	p.stats.outputLimit.Add(1)
+	p.killLocked()
+}
+
+// kill ends the connection now, and reports whether it had not ended before.
+func (p *pipeline) kill() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.killLocked()
+}
+
+func (p *pipeline) killLocked() bool {
+	if p.dead {
+		return false
+	}
+	if !p.draining {
+		close(p.ending)
+	}
+	p.dead, p.mem.released = true, true
+	p.head, p.tail = nil, nil // otherwise the calls under way would keep all replies
+	p.mem.report()
+	if !p.readerDone {
+		close(p.gone)
+	}
+	p.sock.nc.Close() // an error would tell nothing new
+	p.work.Broadcast()
+	p.room.Broadcast()
+	return true
+}

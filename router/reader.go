@@ -1,0 +1,146 @@
+package router
+
+import (
+	"errors"
+	"io"
+	"os"
+	"time"
+
+	"millrace/resp"
+)
+
+// A reader takes the commands of a connection off its socket while the pipeline has room for them.
+// It belongs to the goroutine that runs it.
+type reader struct {
+	pipe  *pipeline
+	large *largeLimiter
+	rd    *resp.Reader
+}
+
+func newReader(p *pipeline, large *largeLimiter, authed bool) *reader {
+	r := &reader{pipe: p, large: large, rd: resp.NewReader(p.sock, p.inputLimits(authed))}
+	r.rd.NoteSize(r.reserve)
+	return r
+}
+
+func (r *reader) setLimits(authed bool) { r.rd.SetLimits(r.pipe.inputLimits(authed)) }
+
+// maxHeld is the number of commands after which the lanes are pumped even if the client has sent
+// more.
+const maxHeld = 64
+
+// run passes commands to handle, which appends their requests to the pipeline, until the connection
+// is to end or a read fails. It returns the error of that read. Commands that have arrived together
+// are handled before their lanes are pumped, so that a shard gets them together.
+func (r *reader) run(handle func(argv [][]byte) *request) error {
+	held := 0
+	for r.pipe.waitRoom() {
+		argv, err := r.rd.ReadCommand()
+		switch {
+		case err == nil:
+			q := handle(argv)
+			if held++; held == maxHeld || !r.rd.HasCommand() {
+				r.pipe.pumpHeld()
+				held = 0
+			}
+			if q.last || q.serial != nil && !r.guard(q) {
+				return nil
+			}
+		case !errors.Is(err, os.ErrDeadlineExceeded): // waitRoom knows the reason for an interrupt
+			return err
+		}
+	}
+	return nil
+}
+
+// reserve accounts for the memory of the commands that are being read, and reports whether the reader
+// may have it. It runs before the memory is allocated, and waits until clients that hold more have been
+// closed.
+func (r *reader) reserve(bytes int) bool {
+	p, b := r.pipe, r.pipe.mem.budget
+	if !p.guarding { // bytes that guard reads ahead are paid for later
+		r.large.reading(bytes)
+	}
+	p.mu.Lock()
+	p.mem.readBytes = bytes
+	p.mem.report()
+	if p.mem.preAuthBytes > preAuthShare && b.preAuthBytes.Load() > preAuthTotal && p.killLocked() {
+		p.stats.crowdedOut.Add(1)
+	}
+	alive := !p.dead
+	p.mu.Unlock()
+	if b.account.Over() {
+		b.evict()
+	}
+	return alive
+}
+
+// hangUpPause is the pause between two checks whether a client with a full buffer has left.
+const hangUpPause = time.Second
+
+// guard watches the client while the serial request q runs in the writer, so that q ends
+// if it blocks and the client leaves. It buffers at most readsAhead bytes of pipelined commands.
+// Once the client has sent more, nothing is read before q ends, and guard asks the system
+// whether the client is still there. The system knows it at once while its own buffer has
+// room. Otherwise the end of the connection cannot reach this machine, and is noticed after some minutes, when
+// the other machine gives up. guard reports whether to go on reading.
+//
+// While the connection is drained, guard waits for the reply to q, unless q may block for as long as its
+// client likes.
+func (r *reader) guard(q *request) bool {
+	p := r.pipe
+	p.mu.Lock()
+	p.guarding = true
+	for !q.done && !p.dead {
+		if p.draining {
+			if q.blocks {
+				break
+			}
+			p.room.Wait()
+			continue
+		}
+		p.mu.Unlock()
+		_, err := r.rd.Fill(r.readsAhead())
+		p.mu.Lock()
+		switch {
+		case err == nil, errors.Is(err, os.ErrDeadlineExceeded):
+		case r.mayGoOn(err):
+			if !q.done && !p.dead && !p.draining {
+				wake := time.AfterFunc(hangUpPause, p.room.Broadcast)
+				p.room.Wait()
+				wake.Stop()
+			}
+		default:
+			p.guarding = false
+			p.mu.Unlock()
+			return false
+		}
+	}
+	p.guarding = false
+	ok := !p.dead && !p.draining
+	if ok {
+		p.sock.resume()
+	}
+	p.mu.Unlock()
+	return ok
+}
+
+// mayGoOn reports whether guard should wait although Fill has failed with err. A client that will
+// send nothing more may still wait for its replies. But a call that blocks would take entries that
+// nobody reads, so it ends.
+func (r *reader) mayGoOn(err error) bool {
+	ended := errors.Is(err, io.EOF)
+	if !ended && !errors.Is(err, resp.ErrBufferFull) {
+		return false
+	}
+	return r.pipe.unblock.Load() == nil || !ended && !hungUp(r.pipe.sock.nc)
+}
+
+// readsAhead returns how many bytes of pipelined commands are buffered while a serial request runs. Only behind
+// a call that blocks they are many, because a client that leaves is noticed at the end of its bytes.
+func (r *reader) readsAhead() int {
+	if r.pipe.unblock.Load() == nil || r.pipe.mem.budget.account.Busy() {
+		return smallShare
+	}
+	return r.pipe.lim.InFlightBytes
+}

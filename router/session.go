@@ -1,0 +1,337 @@
+package router
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/acl"
+	"millrace/command"
+)
+
+// sessionHost is what a session needs from its connection.
+type sessionHost interface {
+	// authChanged is called when the client has logged in for the first time, or has logged out.
+	authChanged(authed bool)
+	// keep accounts for the bytes of the queued commands and the watched keys.
+	keep(bytes int)
+	// hold delays the reader for d, or until the client has left.
+	hold(d time.Duration)
+	// describe returns the connection's line of CLIENT LIST.
+	describe() string
+}
+
+// A session is the state that a client builds up with its commands: its user, protocol, names and
+// transaction. It decides whether a command is allowed, and sends no replies.
+//
+// The reader owns the session, and lends it to the writer while a serial request runs. The owner
+// reads all fields without a lock.
+type session struct {
+	access  *access
+	host    sessionHost
+	sock    *socket // for its address
+	guest   *Guest  // nil for a client from outside
+	id      uint64
+	created int64 // now()
+
+	// Only the owner uses these.
+	readOnly bool // READONLY: reads may be stale
+	mute     muteMode
+	tx       *transaction // nil outside of MULTI
+	watched  []watchedKey
+	failures int        // of AUTH
+	seat     string     // the user among whose clients it counts; see seats
+	users    *acl.Users // the newest list at the last command
+	user     *acl.User  // with the rules of users; see current
+
+	// For CLIENT LIST and INFO.
+	lastCmd  atomic.Pointer[command.Command]
+	commands atomic.Int64
+	queued   atomic.Int64 // commands queued by MULTI; -1 outside
+	watching atomic.Int64 // keys
+
+	// The owner holds mu to change the fields below, and other goroutines hold it to read them.
+	mu              sync.Mutex
+	proto           uint8
+	name            string
+	libName, libVer string
+	tracking        tracking
+	as              string // name of the user
+	asMade          uint64 // see acl.Rules; the user is another one if this differs
+	authed          bool
+	unverified      bool  // the client has yet to show a certificate; see conn.handle
+	unauthedSince   int64 // when AuthTimeout began
+	leaves          bool  // the client deletes its own user, so it is closed after the reply and not by review
+	early           bool  // the client came before this node had the cluster map; only review uses it
+}
+
+// muteMode tells which replies CLIENT REPLY suppresses.
+type muteMode uint8
+
+const (
+	muteNone     muteMode = iota
+	muteAll               // CLIENT REPLY OFF
+	muteSkipNext          // CLIENT REPLY SKIP, before the command it is for
+	muteSkipping          // during that command
+)
+
+// newSession returns a session of the default user. It needs no password if open is true.
+func newSession(a *access, host sessionHost, sock *socket, id uint64, open bool) *session {
+	now := a.now()
+	s := &session{
+		access: a, host: host, sock: sock, id: id, created: now, proto: 2, as: acl.Default,
+		authed: open, unverified: sock.tls != nil && open && !fromLoopback(sock.nc), unauthedSince: now,
+	}
+	s.queued.Store(-1)
+	return s
+}
+
+// update changes fields that other goroutines read.
+func (s *session) update(change func(*session)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(s)
+}
+
+// nextCommand is called before each command.
+func (s *session) nextCommand() {
+	s.commands.Add(1)
+	switch s.mute {
+	case muteSkipNext:
+		s.mute = muteSkipping
+	case muteSkipping:
+		s.mute = muteNone
+	}
+}
+
+// reset makes the session as new, but for the names of the client's library.
+func (s *session) reset() {
+	s.endTx()
+	s.readOnly, s.mute = false, muteNone
+	s.update(func(s *session) { s.proto, s.name, s.tracking = 2, "", tracking{} })
+	s.access.seats.leave(&s.seat)
+	s.become(s.access.users().Get(acl.Default), s.access.open())
+}
+
+// clientName returns the name that CLIENT SETNAME gave. Any goroutine may call it.
+func (s *session) clientName() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.name
+}
+
+// userName returns the name of the session's user. Any goroutine may call it.
+func (s *session) userName() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.as
+}
+
+// authOverdue reports whether the client has failed to authenticate in time. Any goroutine may call it.
+func (s *session) authOverdue(now int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return (!s.authed || s.unverified) && now-s.unauthedSince > int64(s.access.lim.AuthTimeout)
+}
+
+// endTx ends the transaction, if there is one, and forgets the watched keys.
+func (s *session) endTx() {
+	s.tx, s.watched = nil, nil
+	s.noteKept()
+}
+
+// noteKept is called after a change of tx or watched. It publishes their sizes.
+func (s *session) noteKept() {
+	n, size := -1, 0
+	if s.tx != nil {
+		n, size = len(s.tx.queue), s.tx.memory
+	}
+	for _, w := range s.watched {
+		size += wordBytes + len(w.key)
+	}
+	s.queued.Store(int64(n))
+	s.watching.Store(int64(len(s.watched)))
+	s.host.keep(size)
+}
+
+// writes reports whether a command may change data; for EXEC, whether a queued one may.
+func (s *session) writes(cmd *command.Command) bool {
+	if cmd.Name != "exec" || s.tx == nil {
+		return cmd.Is(command.Write)
+	}
+	for _, it := range s.tx.queue {
+		if it.cmd.Is(command.Write) {
+			return true
+		}
+	}
+	return false
+}
+
+// current returns the session's user as its rules are now, or nil if it was deleted.
+func (s *session) current() *acl.User {
+	if users := s.access.users(); users != s.users {
+		s.users, s.user = users, s.userIn(users)
+	}
+	return s.user
+}
+
+// userIn returns the session's user in a list, or nil if it was deleted. Another user may have
+// its name by now. The caller is the owner, or holds s.mu.
+func (s *session) userIn(users *acl.Users) *acl.User {
+	if u := users.Get(s.as); u != nil && u.Made == s.asMade {
+		return u
+	}
+	return nil
+}
+
+// login makes the session the user's if the password is right. It returns the text of a refusal, or "".
+// After maxAuthFailures wrong passwords, q is the last request of the connection.
+func (s *session) login(q *request, user, pass []byte) (refusal string) {
+	if s.failures < maxAuthFailures { // an EXEC may have many more log-ins
+		if u := s.access.verify(s.sock.from, user, pass, s.host.hold); u != nil {
+			return s.enter(u)
+		}
+		s.access.log.Warn("log-in refused: wrong user or password", "client", s.sock.addr)
+		s.noteDenial(q, "auth", strings.ToUpper(q.cmd.Name), string(cut(user, maxEcho)))
+		s.failures++
+	}
+	q.last = s.failures >= maxAuthFailures
+	return textWrongPass
+}
+
+const textNoSeat = "OVERLOADED The user has reached its limit of clients on this node."
+
+// enter logs in as a user whose password was checked. It returns the text of a refusal, or "".
+func (s *session) enter(u *acl.User) (refusal string) {
+	if !s.access.seats.take(&s.seat, u) {
+		s.access.stats.beyondQuota.Add(1)
+		return textNoSeat
+	}
+	s.become(u, true)
+	return ""
+}
+
+// become sets the user of the session, and whether it has authenticated.
+func (s *session) become(user *acl.User, authed bool) {
+	changed := authed != s.authed
+	s.update(func(s *session) {
+		s.as, s.asMade, s.authed = user.Name, user.Made, authed
+		if changed && !authed {
+			s.unauthedSince = s.access.now()
+		}
+	})
+	s.users = nil
+	if changed {
+		s.host.authChanged(authed)
+	}
+}
+
+// permit returns the text of a refusal if the command of q must not run, or "". The caller has made
+// sure with current that the user exists.
+func (s *session) permit(q *request) (refusal string) {
+	if s.user.Quota != nil {
+		if refusal := s.takeQuota(q); refusal != "" {
+			s.access.stats.beyondQuota.Add(1)
+			return refusal
+		}
+	}
+	switch d := s.check(q, q.cmd, q.argv); {
+	case d.Reason != acl.Allowed:
+		return "NOPERM " + denial(s.user.Name, d, false)
+	case s.guest.refuses(q.cmd):
+		return textReadOnlyGuest
+	case !s.audit(q.cmd, q.argv, s.user.Name, auditAllowed):
+		return textNoAudit
+	}
+	return ""
+}
+
+// takeQuota charges a command to its user, or returns a refusal if the user has reached a limit. Commands
+// that log in are free, so that a limit of the default user does not keep others out.
+func (s *session) takeQuota(q *request) (refusal string) {
+	quota, diskUsed := s.user.Quota, s.access.diskUsed
+	if q.cmd.Is(command.NoAuth) {
+		return ""
+	}
+	if diskUsed != nil && quota.Fills(q.cmd, diskUsed()) && (!q.cmd.Declares(q.argv) || quota.Scarce(diskUsed())) {
+		return textUserSpace
+	}
+	if reached := quota.Take(q.start, words(q.argv)); reached != "" {
+		return "OVERLOADED The user has reached its limit of " + reached + " per second. The command was not done."
+	}
+	q.quota = quota
+	return ""
+}
+
+// deniedLater returns the text of a refusal if the user may no longer run a command that MULTI has queued, or "".
+func (s *session) deniedLater(q *request, cmd *command.Command, argv [][]byte) string {
+	why := ""
+	switch s.check(q, cmd, argv).Reason {
+	case acl.Allowed:
+		return ""
+	case acl.NoCommand:
+		why = "no permission to execute the command or subcommand"
+	case acl.NoKey:
+		why = "no permission to touch the specified keys"
+	}
+	return "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. " +
+		"This command is no longer allowed for the following reason: " + why
+}
+
+// check asks whether the user, as current has found it, may run cmd. It counts and logs a refusal.
+func (s *session) check(q *request, cmd *command.Command, argv [][]byte) acl.Denial {
+	u := s.user
+	if u.Unlimited() {
+		return acl.Denial{}
+	}
+	d := u.Check(cmd, argv)
+	switch d.Reason {
+	case acl.Allowed:
+		return d
+	case acl.NoKey:
+		s.access.stats.deniedKeys.Add(1)
+	default:
+		s.access.stats.deniedCommands.Add(1)
+	}
+	s.noteDenial(q, d.Reason.String(), d.Object, u.Name)
+	return d
+}
+
+// denial describes what a user lacks. Only the answer to ACL DRYRUN names the key.
+func denial(user string, d acl.Denial, verbose bool) string {
+	switch {
+	case d.Reason == acl.NoCommand:
+		return "User " + user + " has no permissions to run the '" + d.Object + "' command"
+	case verbose:
+		return "User " + user + " has no permissions to access the '" + command.Printable([]byte(d.Object), maxEcho) + "' key"
+	}
+	return "No permissions to access a key"
+}
+
+// noteDenial puts a refusal into the audit log and into ACL LOG.
+func (s *session) noteDenial(q *request, reason, object, user string) {
+	s.audit(q.cmd, q.argv, user, reason)
+	e := aclEntry{
+		count: 1, reason: reason, context: "toplevel", object: string(cut([]byte(object), maxEcho)),
+		user: user, client: strings.TrimSpace(s.host.describe()),
+	}
+	if s.tx != nil || q.cmd.Name == "exec" {
+		e.context = "multi"
+	}
+	s.access.denials.add(e, time.Now(), int(s.access.settings.aclLogLen.Load()))
+}
+
+// audit writes a line about cmd to the audit log, if the command belongs there. It returns false if that fails.
+// The outcome is "allowed", or the reason why it was refused: auth, command or key. Refusals are
+// written whatever the command is.
+func (s *session) audit(cmd *command.Command, argv [][]byte, user, outcome string) bool {
+	if s.access.auditLog == nil || outcome == auditAllowed && !audited(cmd, s.guest != nil) {
+		return true
+	}
+	door := "client"
+	if s.guest != nil {
+		door = "console"
+	}
+	return s.access.auditLine(user, s.sock.addr, door, outcome, func() string { return strings.Join(shortened(withoutValues(cmd, argv)), " ") })
+}

@@ -1,0 +1,95 @@
+package router
+
+import (
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"millrace/internal/lobby"
+)
+
+// TLSConn is a connection that Config.TLSListener accepts. Its first Read makes the handshake,
+// so that Accept never waits for a client.
+type TLSConn interface {
+	net.Conn
+	// Certified reports whether the client has shown a certificate that was accepted. It is
+	// valid after the first Read.
+	Certified() bool
+	// CloseWrite tells the client that nothing more is sent.
+	CloseWrite() error
+	// NetConn returns the connection below.
+	NetConn() net.Conn
+}
+
+// A socket is the network's end of a client connection. It counts reads, writes and their bytes.
+// Only its counters change, so any goroutine may use it.
+type socket struct {
+	nc          net.Conn
+	tls         TLSConn // nc, if it uses TLS; otherwise nil
+	addr, laddr string
+	from        netip.Prefix // see lobby.AddressOf
+	fd          int          // as CLIENT LIST shows it; -1 if there is none
+
+	stats             *stats
+	bytesIn, bytesOut atomic.Int64
+}
+
+func newSocket(nc net.Conn, st *stats) *socket {
+	s := &socket{nc: nc, addr: nc.RemoteAddr().String(), laddr: nc.LocalAddr().String(), from: lobby.AddressOf(nc), fd: -1, stats: st}
+	s.tls, _ = nc.(TLSConn)
+	withDescriptor(nc, func(fd uintptr) { s.fd = int(fd) })
+	return s
+}
+
+func (s *socket) Read(p []byte) (int, error) {
+	n, err := s.nc.Read(p)
+	s.stats.reads.Add(1)
+	s.stats.bytesIn.Add(int64(n))
+	s.bytesIn.Add(int64(n))
+	return n, err
+}
+
+// write reports whether the client took all of b within the time limit.
+func (s *socket) write(b []byte, limit time.Duration) bool {
+	if err := s.nc.SetWriteDeadline(time.Now().Add(limit)); err != nil {
+		return false
+	}
+	n, err := s.nc.Write(b)
+	s.stats.writes.Add(1)
+	s.stats.bytesOut.Add(int64(n))
+	s.bytesOut.Add(int64(n))
+	return err == nil
+}
+
+// interrupt makes reads fail with os.ErrDeadlineExceeded until resume is called.
+func (s *socket) interrupt() { s.nc.SetReadDeadline(time.Unix(1, 0)) }
+
+func (s *socket) resume() { s.nc.SetReadDeadline(time.Time{}) }
+
+// sayGoodbye tells a client with TLS that the connection ends in order. Otherwise some clients
+// report an error, because anybody could have cut the connection.
+func (s *socket) sayGoodbye() {
+	if s.tls != nil {
+		_ = s.tls.CloseWrite() // the client may be gone
+	}
+}
+
+// withDescriptor calls f with the descriptor of a TCP connection, which stays open meanwhile.
+func withDescriptor(nc net.Conn, f func(fd uintptr)) {
+	if t, ok := nc.(TLSConn); ok {
+		nc = t.NetConn()
+	}
+	if t, ok := nc.(*net.TCPConn); ok {
+		if raw, err := t.SyscallConn(); err == nil {
+			_ = raw.Control(f)
+		}
+	}
+}
+
+// fromLoopback reports whether the client is on this machine. A connection other than
+// TCP (a pipe, a socket of the file system) always is.
+func fromLoopback(nc net.Conn) bool {
+	a, ok := nc.RemoteAddr().(*net.TCPAddr)
+	return !ok || a.IP.IsLoopback()
+}
