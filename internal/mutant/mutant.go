@@ -1,91 +1,87 @@
-// Package mutant names wrong implementations that the tests must catch. They are bugs that
-// systems like this one have had. `make mutants` shows that a test fails with each of them.
-//
-// The build tags mutant_a to mutant_z and mutant_0 to mutant_9 select one bug each. Without such a tag all names
-// are the constant false, so that the compiler leaves out the wrong branches. test/mutants
-// has the table of the tests that catch them.
+//go:build !mutants
+
 package mutant
 
 const (
 	// AckBeforeCommit (a): a replica that cannot be reached counts as having the record,
 	// so that writes are answered before a majority has them.
-	AckBeforeCommit = active == 'a'
+	AckBeforeCommit = false
 	// LogNoSync (b): the Raft log is written without waiting for the disk.
-	LogNoSync = active == 'b'
+	LogNoSync = false
 	// VerifyLeaderReads (c): reads go by Raft's VerifyLeader, which counts replies to
 	// heartbeats that were sent before the read.
-	VerifyLeaderReads = active == 'c'
+	VerifyLeaderReads = false
 	// HeartbeatFastPath (d): heartbeats are handled beside Raft's main loop.
-	HeartbeatFastPath = active == 'd'
+	HeartbeatFastPath = false
 	// SnapshotWithoutPending (e): pending entries are left out of snapshots.
-	SnapshotWithoutPending = active == 'e'
+	SnapshotWithoutPending = false
 	// ClockInApply (f): records are applied at the replica's own time.
-	ClockInApply = active == 'f'
+	ClockInApply = false
 	// RetryInDoubt (g): the router repeats a write whose outcome is unknown.
-	RetryInDoubt = active == 'g'
+	RetryInDoubt = false
 	// TruncateBeforeSync (h): a marker lies beyond the flushed index, so that the log is truncated before the state is durable.
-	TruncateBeforeSync = active == 'h'
+	TruncateBeforeSync = false
 	// AckOnLeaderOnly (i): XACK takes effect only on the replica that answers the client.
-	AckOnLeaderOnly = active == 'i'
+	AckOnLeaderOnly = false
 	// BlockedForgotten (j): a blocked call is not registered again when its leader goes.
-	BlockedForgotten = active == 'j'
+	BlockedForgotten = false
 	// NonvotersCount (k): a replica without a vote counts towards a majority.
-	NonvotersCount = active == 'k'
+	NonvotersCount = false
 	// StaleSnapshots (l): a snapshot older than the state is installed.
-	StaleSnapshots = active == 'l'
+	StaleSnapshots = false
 	// LeftoversSeen (m): commands see the pending entries of a deleted consumer until they
 	// are removed.
-	LeftoversSeen = active == 'm'
+	LeftoversSeen = false
 	// UndoKeepsCache (n): when an EXEC is undone, its changes stay in memory.
-	UndoKeepsCache = active == 'n'
+	UndoKeepsCache = false
 	// LeftForgotten (o): calls that wait are served only by the records that are known to add
 	// an entry, and not when a record has left one.
-	LeftForgotten = active == 'o'
+	LeftForgotten = false
 	// PeersInTheClear (p): nodes do not use TLS among each other.
-	PeersInTheClear = active == 'p'
+	PeersInTheClear = false
 	// CallsOvertake (q): between nodes, a small call passes a large one of the same client.
-	CallsOvertake = active == 'q'
+	CallsOvertake = false
 	// SealIgnored (r): deliveries of a history are counted although it has changed since it was read.
-	SealIgnored = active == 'r'
+	SealIgnored = false
 	// SplitLosesEntry (w): when a claim splits a run of pending entries, one entry is lost.
-	SplitLosesEntry = active == 'w'
+	SplitLosesEntry = false
 	// AnnounceUnproved (s): the commit index is announced to followers whose log may differ
 	// from the leader's.
-	AnnounceUnproved = active == 's'
+	AnnounceUnproved = false
 	// ShareHasReplicas (t): a node's share of the keys has those of which it only has a
 	// replica.
-	ShareHasReplicas = active == 't'
+	ShareHasReplicas = false
 	// BudgetOnLeaderOnly (u): only the replica that answers the client enforces the budget
 	// of an EXEC.
-	BudgetOnLeaderOnly = active == 'u'
+	BudgetOnLeaderOnly = false
 	// LeaderUnsynced (v): a leader answers writes, and tells followers that they are committed,
 	// before they are on its own disk.
-	LeaderUnsynced = active == 'v'
+	LeaderUnsynced = false
 	// EndUnsynced (x): when a shard was split, its heirs are opened before their state is durable.
-	EndUnsynced = active == 'x'
+	EndUnsynced = false
 	// HeirsOvertake (y): when a shard was split, later commands of a client do not wait for those that are
 	// still on their way to the old shard.
-	HeirsOvertake = active == 'y'
+	HeirsOvertake = false
 	// HeldSkipped (z): a snapshot claims records that a follower has not applied yet.
-	HeldSkipped = active == 'z'
+	HeldSkipped = false
 	// NotesOutlive (1): reads use what earlier reads have decoded, also after a record.
-	NotesOutlive = active == '1'
+	NotesOutlive = false
 	// BeyondTheEnd (2): a shard that was split takes the records behind its end like others.
-	BeyondTheEnd = active == '2'
+	BeyondTheEnd = false
 	// TwoOwners (3): a replica is opened on slots that another shard has.
-	TwoOwners = active == '3'
+	TwoOwners = false
 	// RestoreOvershoots (4): a restore to a moment applies the whole segment of the archive that has this moment.
-	RestoreOvershoots = active == '4'
+	RestoreOvershoots = false
 	// TrimIgnoresGroups (5): a policy with TRIM-REFS ACKED deletes entries that are not acknowledged.
-	TrimIgnoresGroups = active == '5'
+	TrimIgnoresGroups = false
 	// CommitUnclamped (6): a leader waits for its own disk, but tells its followers that a record is committed before that.
-	CommitUnclamped = active == '6'
+	CommitUnclamped = false
 	// TornTailTaken (7): a record at the end of a segment of the Raft log counts although only a part of it reached the disk.
-	TornTailTaken = active == '7'
+	TornTailTaken = false
 	// SegmentDroppedEarly (8): a segment of the Raft log is deleted before the copies of its live records are on disk.
-	SegmentDroppedEarly = active == '8'
+	SegmentDroppedEarly = false
 	// MarkerUnflushed (9): the marker of a received snapshot claims its index before the installed state is flushed.
-	MarkerUnflushed = active == '9'
+	MarkerUnflushed = false
 	// ReadsGoBack (0): after a crash, a replica answers stale reads before it has applied its log again.
-	ReadsGoBack = active == '0'
+	ReadsGoBack = false
 )

@@ -34,7 +34,7 @@ type options struct {
 	network    string // networkLab or networkLoopback
 	logRecords int    // the records that a shard's log keeps
 	smallDisk  int64  // bytes of the last node's disk; 0: it has a disk like the others
-	tags       string // more build tags for the server
+	mutant     string // the letter of a bug that the servers have; empty: none
 	// The outer process sets these and hands bin and scratch to the inner one.
 	bin     string   // the server's binary
 	scratch string   // for data directories, removed by the outer process
@@ -126,7 +126,7 @@ func parse() (options, error) {
 	fs.StringVar(&o.network, "network", networkLab, "lab: each node is a host in a namespace of its own, and links are broken; loopback: no network faults")
 	fs.IntVar(&o.logRecords, "log-records", 400, "records that a shard's log keeps; few, so that a replica that was away needs a snapshot")
 	fs.Int64Var(&o.smallDisk, "small-disk", 1<<30, "size in bytes of the last node's disk, which is in memory and is filled now and then; 0: it has a disk like the others")
-	fs.StringVar(&o.tags, "tags", "", "more build tags for the server, such as a mutant's")
+	fs.StringVar(&o.mutant, "mutant", "", "the letter or digit of a bug of internal/mutant that the servers are to have")
 	fs.Func("only", "deal only these faults, NAME[,NAME…]: "+strings.Join(fault.Names(), ", "), func(s string) error {
 		o.only = strings.Split(s, ",")
 		return nil
@@ -193,7 +193,13 @@ func prepare(o *options) (err error) {
 		return err
 	}
 	o.bin = filepath.Join(o.scratch, "millrace")
-	flags := []string{"-tags", strings.Trim("faults,"+o.tags, ",")} // with tag faults, the server's disks fail on request
+	flags := []string{"-tags", "faults"} // with this tag, the server's disks fail on request
+	if o.mutant != "" {
+		flags[1] += ",mutants"
+		if err := os.Setenv("MUTANT", o.mutant); err != nil {
+			return err
+		}
+	}
 	if err := cluster.Build(o.bin, flags...); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ import (
 
 // catcher is a test that has to catch a mutant.
 type catcher struct {
-	mutant string        // the letter of its build tag: "a" for mutant_a
+	mutant string        // its letter or digit, the value of MUTANT
 	bug    string        // a description
 	pkg    string        // the package of the test, below millrace
 	run    string        // the pattern for -test.run
@@ -115,7 +115,7 @@ func run(only []string) (ok bool, err error) {
 			}
 			healthy[c.pkg+c.run] = well
 		}
-		failed, took, err := c.try(dir, "mutant_"+c.mutant)
+		failed, took, err := c.try(dir, c.mutant)
 		if err != nil {
 			return false, err
 		}
@@ -132,25 +132,34 @@ func run(only []string) (ok bool, err error) {
 // failure matches the name of a failed test. In the output, the outermost comes first.
 var failure = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)|^panic: `)
 
-// try builds the test of c with a build tag and runs it. It returns the name of the test
-// that failed, or "" if all passed, and the duration of the run. A test that does not build
+// build returns the test binary of c's package, which it builds in dir at the first call.
+func (c catcher) build(dir string) (string, error) {
+	bin := filepath.Join(dir, strings.ReplaceAll(c.pkg, "/", "-")+".test")
+	if _, err := os.Stat(bin); err == nil {
+		return bin, nil
+	}
+	out, err := exec.Command("go", "test", "-c", "-vet=off", "-tags", "mutants", "-o", bin, "millrace/"+c.pkg).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", c.pkg, err, out)
+	}
+	return bin, nil
+}
+
+// try runs the test of c with a mutant, or with none if mutant is empty. It returns the name of the
+// test that failed, or "" if all passed, and the duration of the run. A test that does not build
 // is an error, because its failure would look like a mutant that was caught.
-func (c catcher) try(dir, tag string) (failed string, took time.Duration, err error) {
-	bin := filepath.Join(dir, strings.ReplaceAll(c.pkg, "/", "-")+"-"+tag+".test")
-	args := []string{"test", "-c", "-o", bin}
-	if tag != "" {
-		args = append(args, "-tags", tag)
+func (c catcher) try(dir, mutant string) (failed string, took time.Duration, err error) {
+	bin, err := c.build(dir)
+	if err != nil {
+		return "", 0, err
 	}
-	if out, err := exec.Command("go", append(args, "millrace/"+c.pkg)...).CombinedOutput(); err != nil {
-		return "", 0, fmt.Errorf("build %s with %q: %w\n%s", c.pkg, tag, err, out)
-	}
-	defer func() { _ = os.Remove(bin) }()
 	// A mutant that is caught after its limit counts as not caught. The test still gets twice
 	// that time, so that a test that hangs can say so itself.
 	ctx, cancel := context.WithTimeout(context.Background(), 2*c.limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, bin, "-test.run", c.run, "-test.v", "-test.failfast")
 	cmd.Dir = c.pkg
+	cmd.Env = append(cmd.Environ(), "MUTANT="+mutant)
 	began := time.Now()
 	out, err := cmd.CombinedOutput()
 	took = time.Since(began)

@@ -1,58 +1,34 @@
 package main
 
 import (
-	"go/build/constraint"
-	"go/parser"
-	"go/token"
 	"os"
-	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 )
 
-// TestEveryMutantHasACatcher checks that every mutant has a constant, a build tag that
-// selects only its file, and a test that has to catch it. A build without tags has none.
+// TestEveryMutantHasACatcher checks that every mutant is the constant false in a normal build, has a
+// letter that selects only its variable, and has a test that must catch it.
 func TestEveryMutantHasACatcher(t *testing.T) {
-	names, err := os.ReadFile("../../internal/mutant/mutant.go")
-	if err != nil {
-		t.Fatal(err)
+	find := func(file, pattern string) [][]string {
+		source, err := os.ReadFile("../../internal/mutant/" + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return regexp.MustCompile(pattern).FindAllStringSubmatch(string(source), -1)
 	}
-	named := regexp.MustCompile(`= active == '(.)'`).FindAllStringSubmatch(string(names), -1)
-	if len(named) != len(catchers) {
-		t.Errorf("%d names, %d catchers", len(named), len(catchers))
+	constants := find("mutant.go", `(?m)^\t(\w+) += (.*)$`)
+	variables := find("selected.go", `(?m)^\t(\w+) += active == "(.)"$`)
+	if len(constants) != len(catchers) || len(variables) != len(catchers) {
+		t.Fatalf("%d constants, %d variables, %d catchers", len(constants), len(variables), len(catchers))
 	}
+	seen := make(map[string]bool)
 	for i, c := range catchers {
-		if i < len(named) && named[i][1] != c.mutant {
-			t.Errorf("mutant %s has the name of %s", c.mutant, named[i][1])
+		if constants[i][2] != "false" {
+			t.Errorf("a normal build has %s", constants[i][0])
 		}
-	}
-	files, err := filepath.Glob("../../internal/mutant/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	build := func(tag string) (in []string) {
-		for _, path := range files {
-			f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments|parser.PackageClauseOnly)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, g := range f.Comments {
-				for _, line := range g.List {
-					if x, err := constraint.Parse(line.Text); err == nil && x.Eval(func(s string) bool { return s == tag }) {
-						in = append(in, filepath.Base(path))
-					}
-				}
-			}
+		if variables[i][1] != constants[i][1] || variables[i][2] != c.mutant || seen[c.mutant] {
+			t.Errorf("mutant %s has the constant %s and the variable %s", c.mutant, constants[i][1], variables[i][0])
 		}
-		return in
-	}
-	if got := build(""); len(got) != 1 || got[0] != "none.go" {
-		t.Errorf("a build without tags has %v", got)
-	}
-	for _, c := range catchers {
-		if got := build("mutant_" + c.mutant); strings.Join(got, " ") != c.mutant+".go" {
-			t.Errorf("a build with mutant_%s has %v", c.mutant, got)
-		}
+		seen[c.mutant] = true
 	}
 }

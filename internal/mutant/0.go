@@ -1,5 +1,0 @@
-//go:build mutant_0
-
-package mutant
-
-const active = '0'

@@ -1,5 +1,0 @@
-//go:build mutant_2
-
-package mutant
-
-const active = '2'

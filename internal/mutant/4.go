@@ -1,5 +1,0 @@
-//go:build mutant_4
-
-package mutant
-
-const active = '4'

@@ -1,5 +1,0 @@
-//go:build mutant_8
-
-package mutant
-
-const active = '8'

@@ -1,5 +1,0 @@
-//go:build mutant_9
-
-package mutant
-
-const active = '9'

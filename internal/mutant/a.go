@@ -1,5 +1,0 @@
-//go:build mutant_a
-
-package mutant
-
-const active = 'a'

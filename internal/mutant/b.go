@@ -1,5 +1,0 @@
-//go:build mutant_b
-
-package mutant
-
-const active = 'b'

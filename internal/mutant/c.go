@@ -1,5 +1,0 @@
-//go:build mutant_c
-
-package mutant
-
-const active = 'c'

@@ -1,5 +1,0 @@
-//go:build mutant_d
-
-package mutant
-
-const active = 'd'

@@ -1,5 +1,0 @@
-//go:build mutant_e
-
-package mutant
-
-const active = 'e'

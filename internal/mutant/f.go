@@ -1,5 +1,0 @@
-//go:build mutant_f
-
-package mutant
-
-const active = 'f'

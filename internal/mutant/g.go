@@ -1,5 +1,0 @@
-//go:build mutant_g
-
-package mutant
-
-const active = 'g'

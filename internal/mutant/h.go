@@ -1,5 +1,0 @@
-//go:build mutant_h
-
-package mutant
-
-const active = 'h'

@@ -1,5 +1,0 @@
-//go:build mutant_i
-
-package mutant
-
-const active = 'i'

@@ -1,5 +1,0 @@
-//go:build mutant_j
-
-package mutant
-
-const active = 'j'

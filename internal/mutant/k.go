@@ -1,5 +1,0 @@
-//go:build mutant_k
-
-package mutant
-
-const active = 'k'

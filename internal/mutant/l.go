@@ -1,5 +1,0 @@
-//go:build mutant_l
-
-package mutant
-
-const active = 'l'

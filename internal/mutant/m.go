@@ -1,5 +1,0 @@
-//go:build mutant_m
-
-package mutant
-
-const active = 'm'

@@ -1,5 +1,0 @@
-//go:build mutant_n
-
-package mutant
-
-const active = 'n'

@@ -1,5 +1,0 @@
-//go:build mutant_o
-
-package mutant
-
-const active = 'o'

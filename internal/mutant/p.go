@@ -1,5 +1,0 @@
-//go:build mutant_p
-
-package mutant
-
-const active = 'p'

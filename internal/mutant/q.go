@@ -1,5 +1,0 @@
-//go:build mutant_q
-
-package mutant
-
-const active = 'q'

@@ -1,5 +1,0 @@
-//go:build mutant_r
-
-package mutant
-
-const active = 'r'

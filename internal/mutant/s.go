@@ -1,5 +1,0 @@
-//go:build mutant_s
-
-package mutant
-
-const active = 's'

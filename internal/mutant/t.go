@@ -1,5 +1,0 @@
-//go:build mutant_t
-
-package mutant
-
-const active = 't'

@@ -1,5 +1,0 @@
-//go:build mutant_u
-
-package mutant
-
-const active = 'u'

@@ -1,5 +1,0 @@
-//go:build mutant_v
-
-package mutant
-
-const active = 'v'

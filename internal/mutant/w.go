@@ -1,5 +1,0 @@
-//go:build mutant_w
-
-package mutant
-
-const active = 'w'

@@ -1,5 +1,0 @@
-//go:build mutant_x
-
-package mutant
-
-const active = 'x'

@@ -1,5 +1,0 @@
-//go:build mutant_y
-
-package mutant
-
-const active = 'y'

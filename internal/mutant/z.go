@@ -1,5 +1,0 @@
-//go:build mutant_z
-
-package mutant
-
-const active = 'z'
