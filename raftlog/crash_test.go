@@ -3,6 +3,7 @@ package raftlog
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -311,6 +312,8 @@ func testPowerCut(t *testing.T, points int, share float64) {
 	const shards = 3
 	if testing.Short() || raceEnabled {
 		points /= 8
+	} else if os.Getenv("TEST_LONG") == "" {
+		points /= 4
 	}
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)

@@ -152,6 +152,7 @@ func TestBlockSurvivesBrokenLink(t *testing.T) {
 // A leader may have served an XREADGROUP before it was lost. When no other leader is found,
 // the reply is therefore INDOUBT. An XREAD changes nothing, so its reply is CLUSTERDOWN.
 func TestBlockRemembersDoubt(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct{ read, want string }{
 		{"XREADGROUP GROUP g c BLOCK 200 STREAMS %s >", "-" + textInDoubt},
 		{"XREAD BLOCK 200 STREAMS %s 0", "-" + textNoLeader},
@@ -182,6 +183,7 @@ func TestBlockRemembersDoubt(t *testing.T) {
 // command in its log. An entry may be delivered by it, so the reply is INDOUBT, whether the
 // call ended by its time or by CLIENT UNBLOCK.
 func TestDoubtAfterCancel(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct{ read, unblock, want string }{
 		{"XREADGROUP GROUP g c BLOCK 100 STREAMS %s >", "", "-" + textInDoubt},
 		{"XREADGROUP GROUP g c BLOCK 0 STREAMS %s >", "CLIENT UNBLOCK 1", "-" + textInDoubt},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"millrace/call"
 )
@@ -120,7 +121,7 @@ func TestSumWithFailure(t *testing.T) {
 
 // A write that is in doubt on one shard is in doubt as a whole, whatever the others answer.
 func TestPartInDoubt(t *testing.T) {
-	g := newRig(t, 2, func(c *Config) { c.Limits.StepKeys = 1 })
+	g := newRig(t, 2, func(c *Config) { c.Limits.StepKeys, c.Limits.Patience = 1, 300*time.Millisecond })
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c := g.dial()
 	for _, k := range []string{a, b} {
@@ -152,7 +153,7 @@ func TestPartInDoubt(t *testing.T) {
 // When one shard refuses its part, the reply tells what the others have done: a DEL is in doubt if
 // it has deleted a key, and an XREADGROUP answers the entries that it has delivered.
 func TestPartRefused(t *testing.T) {
-	g := newRig(t, 2, nil)
+	g := newRig(t, 2, func(c *Config) { c.Limits.Patience = 300 * time.Millisecond })
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c := g.dial()
 	for _, k := range []string{a, b} {

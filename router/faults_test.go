@@ -113,6 +113,7 @@ func TestOvertaken(t *testing.T) {
 
 // A write that is never answered is in doubt, and such a read times out. The connection lives on.
 func TestSilence(t *testing.T) {
+	t.Parallel()
 	g := newRig(t, 1, func(c *Config) {
 		c.Limits.Patience = 400 * time.Millisecond
 		c.Limits.Answer = 400 * time.Millisecond

@@ -144,6 +144,7 @@ func TestShareOfNothing(t *testing.T) {
 // TestShareWithoutLeader asks while a shard has no leader. No node counts its keys, so each
 // refuses.
 func TestShareWithoutLeader(t *testing.T) {
+	t.Parallel()
 	g := newNodes(t, 0, -1)
 	c := g[0].dial()
 	c.do("ASKING")

@@ -16,6 +16,7 @@ import (
 // replaced instances, a partition. Every call is answered once, and no value is taken
 // twice. A value may be missing only if a taker was told that it is in doubt.
 func TestBlockStress(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
 	c.leader()

@@ -231,6 +231,7 @@ func TestReadFailure(t *testing.T) {
 // Writes of one caller keep their order, however they are cut into records. Of two sent
 // in order under one term, the second is never done after the first was refused.
 func TestWriteOrder(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Limits.RecordBytes = 150 }
 	c.startAll()

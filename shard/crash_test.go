@@ -167,6 +167,7 @@ func (cl *clone) counted(key string, n int64) error {
 // A replica that is alone: after a power cut at any moment every acknowledged write is
 // there, also while snapshots are taken and the log is truncated.
 func TestCrashAlone(t *testing.T) {
+	t.Parallel()
 	const keys = 4
 	var acked [keys]atomic.Int64
 	cr := newCrasher(t, 11, crashPoints(250), func() func(*clone) error {
@@ -225,6 +226,7 @@ func TestCrashAlone(t *testing.T) {
 // opens, has every record that it acknowledged to the leader, and has a state that the
 // leader had at some time.
 func TestCrashInstall(t *testing.T) {
+	t.Parallel()
 	const id = "b"
 	var ackedIndex atomic.Uint64 // the last record of a completed write to the follower's log
 	var installs func() uint64
@@ -330,6 +332,7 @@ func (a *ackLog) StoreLog(l *raft.Log) error { return a.StoreLogs([]*raft.Log{l}
 // replica opens, and the diverged records are neither in the state nor in a log that
 // begins before the snapshot's end.
 func TestCrashConflict(t *testing.T) {
+	t.Parallel()
 	var before atomic.Uint64 // records up to it do not diverge
 	cr := newCrasher(t, 13, crashPoints(150), func() func(*clone) error {
 		return func(cl *clone) error { return cl.repaired(before.Load()) }

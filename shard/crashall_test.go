@@ -102,6 +102,7 @@ func (w *counting) settle(t *testing.T, n *testNode, must []int64) {
 // some part of the rest. When the replicas are back, every acknowledged write is there,
 // and their states are the same.
 func TestCrashAll(t *testing.T) {
+	t.Parallel()
 	rng := rand.New(rand.NewPCG(14, 1))
 	c := newTestCluster(t, "a", "b", "c")
 	c.fsOf = func(string) vfs.FS { return vfs.NewCrashableMem() }

@@ -97,6 +97,7 @@ func TestExpiryWithoutAsking(t *testing.T) {
 // A removal that is due when the leader dies is proposed by the next leader. A removal
 // that is due when a replica comes back is done there by the log alone.
 func TestExpiryAcrossLeaders(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = withStreams
 	c.startAll()
@@ -172,6 +173,7 @@ func TestEntriesGoByAge(t *testing.T) {
 // Deadlines come with a snapshot: a replica that got its names in one removes them when
 // it leads.
 func TestExpiryAfterSnapshot(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
 	small := smallLogs(60)
 	c.tune = func(id string, cfg *Config) {

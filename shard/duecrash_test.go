@@ -17,6 +17,7 @@ import (
 // TestDuePowerCut cuts the power at each sync while entries are promoted and others become dead letters. After each
 // cut the work goes on, and nothing is missing or there twice.
 func TestDuePowerCut(t *testing.T) {
+	t.Parallel()
 	const entries = 600 // more than one _DUE takes
 	key := streamNames(1)[0]
 	dead := "{" + key + "}:dead"

@@ -275,6 +275,7 @@ func (c *testCluster) anyLeader() *testNode {
 // A replica misses the end of the log. The heirs begin without it. Later it gets the rest of the log from
 // the others, also after they have restarted, and joins the heirs with the state that it has by then.
 func TestSplitLateReplica(t *testing.T) {
+	t.Parallel()
 	f := newFamily(t, "a", "b", "c")
 	f.parent.startAll()
 	l := f.parent.leader()
@@ -315,6 +316,7 @@ func TestSplitLateReplica(t *testing.T) {
 // A replica needs records that the log does not have any more when the shard is split. It gets the end of the
 // log in place of a snapshot, and then both heirs.
 func TestSplitBehindTheLog(t *testing.T) {
+	t.Parallel()
 	f := newFamily(t, "a", "b", "c")
 	steady := f.parent.tune
 	f.parent.tune = func(node string, cfg *Config) {
@@ -390,6 +392,7 @@ func TestSplitKeepsOwners(t *testing.T) {
 // The power of all replicas is cut around the end of the log. When they are back, each finds out by
 // itself whether the shard has ended. In the end there are two heirs that have every acknowledged write.
 func TestSplitPowerCut(t *testing.T) {
+	t.Parallel()
 	rng := rand.New(rand.NewPCG(66, 67))
 	for round := range powerCuts(12) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) { splitPowerCut(t, rng) })

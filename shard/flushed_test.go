@@ -50,6 +50,7 @@ func TestMarkerWaitsForFlush(t *testing.T) {
 
 // While no flush succeeds, a replica takes writes, drops the records that its marker covers, and can be closed.
 func TestFlushOnFullDisk(t *testing.T) {
+	t.Parallel()
 	fs := faultfs.New(vfs.NewMem())
 	var scarce atomic.Bool
 	c := newTestCluster(t, "a")

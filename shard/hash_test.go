@@ -38,6 +38,7 @@ func (c *testCluster) marksAgree(ids ...string) (common int, err error) {
 // Replicas take digests at the same indexes while writes go on, also a replica that came
 // by a snapshot. A replica with a wrong state shows it at the next digest.
 func TestDigests(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(id string, cfg *Config) {
 		smallLogs(60)(id, cfg)

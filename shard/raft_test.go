@@ -367,6 +367,7 @@ func (h *hungLog) hang(t *testing.T) func() {
 // others have elected another leader. Its peers answer its polls, and it must not answer
 // reads from its own state.
 func TestReadsOnStaleLeader(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
 	logs := map[string]*hungLog{}
 	c.wrapLog = func(id string, l LogStore) LogStore {
@@ -527,6 +528,7 @@ func TestRestartInstance(t *testing.T) {
 // A record that cannot be applied halts the shard on every replica, and nothing else. Its
 // calls are in doubt, later ones are refused, and the process lives.
 func TestHalt(t *testing.T) {
+	t.Parallel()
 	for _, poison := range []string{"FAIL", "PANIC"} {
 		t.Run(poison, func(t *testing.T) {
 			c := newTestCluster(t, "a", "b", "c")

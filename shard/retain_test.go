@@ -148,6 +148,7 @@ func TestQuietLog(t *testing.T) {
 // After a start the log's size is known as before. Otherwise it would be truncated only
 // by a process that itself writes as much as the bound.
 func TestLogIsCountedAtStart(t *testing.T) {
+	t.Parallel()
 	const bound = 100
 	c := newTestCluster(t, "a")
 	c.tune = smallLogs(bound)
@@ -277,6 +278,7 @@ func TestCutIsLookedAtAgain(t *testing.T) {
 // A snapshot that travels for longer than it takes to fill the log is the last one,
 // because the records written meanwhile are still there.
 func TestOneSnapshotIsEnough(t *testing.T) {
+	t.Parallel()
 	const records = 60
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = smallLogs(records)

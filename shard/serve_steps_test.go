@@ -10,6 +10,7 @@ import (
 
 // A blocked XREADGROUP gets an entry that is behind more others than one record passes over.
 func TestServedInSteps(t *testing.T) {
+	t.Parallel()
 	c := newStreamCluster(t, "a")
 	c.startAll()
 	n := c.leader()

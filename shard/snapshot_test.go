@@ -62,6 +62,7 @@ func (c *testCluster) truncated(id string, beyond uint64) {
 // A follower that was away until the log was truncated catches up by a snapshot, while
 // writes go on and stale reads run on it.
 func TestCatchUpBySnapshot(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = smallLogs(60)
 	c.startAll()
@@ -270,6 +271,7 @@ func TestDivergentSuffixThenSnapshot(t *testing.T) {
 // A snapshot that is damaged or cut short on its way leaves no trace. The next one is
 // installed.
 func TestDamagedSnapshot(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = smallLogs(40)
 	c.startAll()

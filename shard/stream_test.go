@@ -44,6 +44,7 @@ func (c *testCluster) work(round int, among ...string) (pending int) {
 // owners and times of delivery. So it is on a replica that got it by a snapshot, which
 // may lead later.
 func TestGroupsOnAllReplicas(t *testing.T) {
+	t.Parallel()
 	c := newStreamCluster(t, "a", "b", "c")
 	c.startAll()
 	c.leader().mustDo(t, call.Write, "XGROUP", "CREATE", "s", "g", "0", "MKSTREAM")

@@ -281,6 +281,7 @@ func TestBlockEnds(t *testing.T) {
 // A value reaches the call that waits for it, although an earlier call leaves at that
 // moment or has no use for the value. No later write comes to wake anybody once more.
 func TestBlockNobodyIsForgotten(t *testing.T) {
+	t.Parallel()
 	n := single(t)
 	for i := range 2000 {
 		stays := i%2 == 0

@@ -39,6 +39,7 @@ func TestFencedWriter(t *testing.T) {
 // more. The fence is still there after a change of leader, a split of the shard and a start of all nodes, and in copies of
 // the stream.
 func TestFence(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
 	c := Start(t, Options{Shards: 1})
 	waitReplicas(t, c, 3)

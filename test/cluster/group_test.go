@@ -66,6 +66,7 @@ type readers struct {
 // delivered by that call. After all connections have ended, no entry may be delivered to any
 // of their calls.
 func TestGroupOverAllShards(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Options{})
 	l := NewLedger()
 	r := &readers{t: t, c: c}
