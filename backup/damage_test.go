@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/node"
+	"millrace/node/offline"
 )
 
 // smallArchive fills a store with a backup and a few segments. The stream "b" has one entry in the backup,
@@ -42,7 +43,7 @@ func restore(t *testing.T, r *Repository, p *Point, dir string) error {
 	if err != nil {
 		return err
 	}
-	return node.Restore(dir, m, slog.New(slog.DiscardHandler), func(db *pebble.DB) error { return r.Rebuild(t.Context(), p, db) })
+	return offline.Restore(dir, m, slog.New(slog.DiscardHandler), func(db *pebble.DB) error { return r.Rebuild(t.Context(), p, db) })
 }
 
 // filesIn returns the names in a data directory, without its lock.

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"millrace/internal/datadir"
 )
 
 // AddressesFile is a file in the data directory with the addresses of a running node. Where
@@ -32,7 +34,7 @@ func (a Addresses) save(dir string) error {
 	if err != nil {
 		return err
 	}
-	return writeFileSync(filepath.Join(dir, AddressesFile), append(b, '\n'))
+	return datadir.WriteFile(filepath.Join(dir, AddressesFile), append(b, '\n'))
 }
 
 // advertise fills in the addresses under which clients and other nodes reach this node.

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"millrace/internal/datadir"
 )
 
 func TestAdvertised(t *testing.T) {
@@ -50,7 +52,7 @@ func TestAdvertisedClient(t *testing.T) {
 
 func TestSaveAddresses(t *testing.T) {
 	dir := t.TempDir()
-	want := Addresses{PID: 7, NodeID: randomID(), Client: "a:1", Peer: "b:2", Gossip: "c:3"}
+	want := Addresses{PID: 7, NodeID: datadir.RandomID(), Client: "a:1", Peer: "b:2", Gossip: "c:3"}
 	if err := want.save(dir); err != nil {
 		t.Fatal(err)
 	}

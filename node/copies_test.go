@@ -8,6 +8,8 @@ import (
 	"millrace/placement"
 )
 
+func testID(c byte) string { return strings.Repeat(string(c), 40) }
+
 // sizedMap returns a map with one shard, which has a replica on each active node as far as replicas allows.
 func sizedMap(replicas, expect, active, removed int) *placement.Map {
 	m := &placement.Map{Settings: placement.Settings{Replicas: replicas, Expect: expect}, Shards: []placement.Shard{{ID: 1}}}
@@ -24,7 +26,9 @@ func sizedMap(replicas, expect, active, removed int) *placement.Map {
 }
 
 func TestFewReplicasSeverity(t *testing.T) {
-	restored := func(old *placement.Map) *placement.Map { return restoredMap(old, identity{NodeID: testID('f')}) }
+	restored := func(old *placement.Map) *placement.Map {
+		return sizedMap(old.Settings.Replicas, old.IntendedNodes(), 1, 0)
+	}
 	for _, tc := range []struct {
 		name string
 		m    *placement.Map

@@ -69,7 +69,7 @@ func (h peerHandler) Probe(id uint32) call.Probe {
 // Hello implements peer.Handler.
 func (h peerHandler) Hello() peer.HelloInfo {
 	return peer.HelloInfo{
-		NodeID: h.n.id, ClusterID: h.n.clusterID(), Version: Version,
+		NodeID: h.n.id, ClusterID: h.n.dir.ClusterID(), Version: Version,
 		Expect: uint32(h.n.cfg.BootstrapExpect), Lowest: h.n.lowest.Load().(string),
 	}
 }

@@ -8,24 +8,17 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/datadir"
 	"millrace/internal/level"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
-)
-
-// Directories below the data directory.
-const (
-	raftlogDir = "raftlog"
-	stateDir   = "state"
-	stagingDir = "staging" // snapshots that are being sent or received
 )
 
 // databases is the number of databases of a node.
@@ -95,18 +88,18 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 		},
 	}
 	var err error
-	d.log, err = raftlog.Open(filepath.Join(dir, raftlogDir), raftlog.Options{
+	d.log, err = raftlog.Open(filepath.Join(dir, datadir.RaftlogDir), raftlog.Options{
 		FS: fs, Events: events, Logger: logger, Fatal: fatal, CacheBytes: memory / logCacheShare, BlockCache: d.cache, FileCache: d.files, MemTableBytes: memTable,
 		RenderCommand: shard.PrintRecord,
 	})
 	if err == nil {
-		d.state, err = disk.Open(filepath.Join(dir, stateDir), disk.Options{
+		d.state, err = disk.Open(filepath.Join(dir, datadir.StateDir), disk.Options{
 			Name: "state", FS: fs, Events: events, Logger: logger, Fatal: fatal, Cache: d.cache, FileCache: d.files, MemTableBytes: memTable,
 			NoWAL: true, ReclaimEvery: reclaimEvery,
 		})
 	}
 	if err != nil {
-		return nil, errors.Join(diskFailure(err), d.close())
+		return nil, errors.Join(datadir.Classify(err), d.close())
 	}
 	return d, nil
 }
@@ -118,37 +111,25 @@ func (d *disks) raise(to uint8) error {
 		return nil
 	}
 	if err := d.state.SeparateValues(); err != nil {
-		return diskFailure(err)
+		return datadir.Classify(err)
 	}
 	return d.log.UseSegments()
 }
 
 // checkComplete returns an error if a node that was in a cluster has lost its logs. Such a
 // node would have forgotten its votes, and could vote a second time in the same term.
-func (d *disks) checkComplete(dir string, id identity) error {
+func (d *disks) checkComplete(dir string, id datadir.Identity) error {
 	if id.ClusterID == "" {
 		return nil // a first start may have ended before it created the databases
 	}
 	shards, err := d.log.Shards()
 	if err != nil {
-		return diskFailure(err)
+		return datadir.Classify(err)
 	}
 	if !slices.Contains(shards, placement.MetaShard) {
-		return &diskError{disk.Corrupt, fmt.Errorf("%s belongs to a node of cluster %.8s, but its databases are gone: restore them, or start with an empty directory", dir, id.ClusterID)}
+		return datadir.Corrupt(fmt.Errorf("%s belongs to a node of cluster %.8s, but its databases are gone: restore them, or start with an empty directory", dir, id.ClusterID))
 	}
 	return nil
-}
-
-// diskFailure wraps err as a diskError with its class. It returns err unchanged if err does
-// not prove a failure of the disk, such as that of a locked directory.
-func diskFailure(err error) error {
-	if errors.Is(err, disk.ErrLocked) || errors.Is(err, disk.ErrNewerFormat) {
-		return err
-	}
-	if c := disk.Classify(err); c != disk.Failing || errors.Is(err, syscall.EIO) {
-		return &diskError{c, err}
-	}
-	return err
 }
 
 func (d *disks) close() error {

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"millrace/internal/datadir"
 	"millrace/internal/level"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -24,19 +25,19 @@ func TestExitCode(t *testing.T) {
 		{syscall.EROFS, 1},
 		{ErrForeign, 1},
 		{level.ErrMisfit, 13},
-		{diskFailure(disk.ErrNewerFormat), 13},
-		{diskFailure(disk.ErrLocked), 1},
-		{diskFailure(raftlog.ErrForeign), 1},
+		{datadir.Classify(disk.ErrNewerFormat), 13},
+		{datadir.Classify(disk.ErrLocked), 1},
+		{datadir.Classify(raftlog.ErrForeign), 1},
 		{fmt.Errorf("%w: shards", ErrConfig), 2},
 		{fmt.Errorf("%w: start it elsewhere", ErrRemoved), 13},
 		{fmt.Errorf("node.json: %w", syscall.ENOSPC), 10},
-		{diskFailure(syscall.EDQUOT), 10},
+		{datadir.Classify(syscall.EDQUOT), 10},
 		{fmt.Errorf("sync: %w", syscall.EIO), 11},
-		{diskFailure(syscall.EIO), 11},
-		{&diskError{disk.Hung, errors.New("hangs")}, 15},
+		{datadir.Classify(syscall.EIO), 11},
+		{&datadir.DiskError{Class: disk.Hung, Err: syscall.EIO}, 15},
 		{ErrIdentity, 12},
-		{diskFailure(fmt.Errorf("open: %w", disk.ErrCorrupt)), 12},
-		{errors.Join(errors.New("also"), fmt.Errorf("shard 1: %w", &diskError{disk.Corrupt, errors.New("x")})), 12},
+		{datadir.Classify(fmt.Errorf("open: %w", disk.ErrCorrupt)), 12},
+		{errors.Join(errors.New("also"), fmt.Errorf("shard 1: %w", datadir.Corrupt(errors.New("x")))), 12},
 	} {
 		if got := ExitCode(tc.err); got != tc.want {
 			t.Errorf("%v: exit code %d, want %d", tc.err, got, tc.want)

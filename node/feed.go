@@ -28,16 +28,16 @@ import (
 const sourceTimeout = 3 * time.Second
 
 func feedID(n *Node, _ context.Context, _ []string) resp.Value {
-	if n.clusterID() == "" {
+	if n.dir.ClusterID() == "" {
 		return operated(nil, errNoCluster)
 	}
-	return operated(n.clusterID(), nil)
+	return operated(n.dir.ClusterID(), nil)
 }
 
 // feed returns HEADS, ENTRIES or COUNTS. An empty cluster at the address of a source must not make a mirror delete its streams.
 func feed(kind string) func(*Node, context.Context, []string) resp.Value {
 	return func(n *Node, ctx context.Context, argv []string) resp.Value {
-		if argv[0] != n.clusterID() {
+		if argv[0] != n.dir.ClusterID() {
 			return resp.Err("ERR another cluster answers at this address")
 		}
 		if kind == "COUNTS" && n.activeLevel() < level.Three { // the leader may not know it

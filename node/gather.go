@@ -83,7 +83,7 @@ func (n *Node) serveParts(ctx context.Context) error {
 // gather asks all nodes for a part, and answers the JSON of the result of merge. merge gets the parts by node ID, and the
 // nodes that did not answer. If a node refuses the request, that is the answer.
 func gather[T any](ctx context.Context, n *Node, request []string, merge func(parts map[string]T, missing []string) any) resp.Value {
-	if n.clusterID() == "" {
+	if n.dir.ClusterID() == "" {
 		return operated(nil, errNoCluster)
 	}
 	select {

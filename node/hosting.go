@@ -11,7 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/kv"
+	"millrace/internal/datadir"
+	"millrace/node/internal/machine"
 	"millrace/node/peer"
 	"millrace/placement"
 	"millrace/shard"
@@ -162,7 +163,7 @@ func (h *hosting) open(s *placement.Shard) error {
 	state.CountLookups(&h.n.lookups)
 	state.CountChanges(&h.n.changes)
 	state.CountEvents(&h.n.events)
-	cfg := h.config(s.ID, s.First, s.Last, newMachine(streamMachine{state, func() bool { return h.n.space.lacking(s.ID) }}))
+	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, func() bool { return h.n.space.lacking(s.ID) }))
 	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0
 	old, err := h.onDisk(s.ID)
 	if err != nil {
@@ -205,33 +206,6 @@ func (h *hosting) appliedElsewhere(s *placement.Shard) uint64 {
 	return slices.Max(applied)
 }
 
-// streamMachine hands the state machine of Redis Streams to a shard. Package stream does
-// not know the shard's interfaces, so its blocked commands are passed on here.
-type streamMachine struct {
-	*stream.State
-	noSpace func() bool // whether the shard refuses commands that need room
-}
-
-var (
-	_ shard.Blocker   = streamMachine{}
-	_ shard.Coalescer = streamMachine{}
-	_ shard.Leveled   = streamMachine{}
-	_ shard.Marker    = streamMachine{}
-	_ shard.Keyed     = streamMachine{}
-	_ shard.Shortener = streamMachine{}
-)
-
-// Due is that of the state, but streams add no entries by themselves while clients may not either.
-func (m streamMachine) Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
-	if argv, againMS, err = m.State.Due(v, nowMS); m.noSpace() {
-		argv = stream.WithoutSpace(argv)
-	}
-	return argv, againMS, err
-}
-
-// Block implements shard.Blocker.
-func (m streamMachine) Block(argv [][]byte) shard.Blocked { return m.State.Block(argv) }
-
 // config returns the configuration of a replica: the given values, and the part that all
 // replicas of this node have in common.
 func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.Config {
@@ -243,7 +217,7 @@ func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.C
 	return shard.Config{
 		ID: id, NodeID: n.id, FirstSlot: first, LastSlot: last, Machine: m,
 		Log: n.disks.log.Store(id), State: n.disks.state.DB, Flusher: n.disks.state.Flusher,
-		StagingDir: filepath.Join(n.cfg.DataDir, stagingDir), FS: n.fs, SnapshotSlots: h.sends,
+		StagingDir: filepath.Join(n.cfg.DataDir, datadir.StagingDir), FS: n.fs, SnapshotSlots: h.sends,
 		Transport: func() raft.Transport {
 			return n.peers.Transport(id, peer.TransportOptions{Applied: h.applied(id), Room: func(leader string, bytes int64, snapshot bool) error { return n.room(id, leader, bytes, snapshot) }})
 		},
@@ -291,10 +265,8 @@ func (n *Node) learn(id uint32, leader string, term uint64) {
 // process at once; any other error ends Run.
 func (n *Node) shardFailed(id uint32, err error) {
 	err = fmt.Errorf("shard %d: %w", id, err)
-	if e := diskFailure(err); e != nil {
-		if de, ok := errors.AsType[*diskError](e); ok {
-			n.fatal(de.class, err)
-		}
+	if e, ok := errors.AsType[*datadir.DiskError](datadir.Classify(err)); ok {
+		n.fatal(e.Class, err)
 	}
 	n.fail(err)
 }

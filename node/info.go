@@ -66,7 +66,7 @@ func (n *Node) info(section string) []router.InfoField {
 	case "millrace":
 		halted := n.halted()
 		out := []router.InfoField{
-			{Name: "node_id", Value: n.id}, {Name: "cluster_id", Value: n.clusterID()},
+			{Name: "node_id", Value: n.id}, {Name: "cluster_id", Value: n.dir.ClusterID()},
 			field("shards_hosted", int64(len(n.replicas.all()))), field("shards_led", int64(len(n.ledShards()))),
 			field("shards_halted", int64(len(halted))),
 		}

@@ -96,7 +96,7 @@ func (n *Node) announce() {
 
 // gossipMeta returns the facts about this node that gossip spreads.
 func (n *Node) gossipMeta() gossip.Meta {
-	id := n.clusterID()
+	id := n.dir.ClusterID()
 	m := gossip.Meta{Levels: level.Served, InCluster: id != "", Draining: n.leaving(), Secrets: n.secrets.mark.Load()}
 	if n.space != nil {
 		m.Full, m.Scarce = n.space.low.Load(), n.space.scarce.Load()
@@ -147,7 +147,7 @@ func (n *Node) watchMembers(ctx context.Context) error {
 // and to serve on would split it. Otherwise meet logs the node, once.
 func (n *Node) meet(s gossip.Stranger, logged map[string]bool) error {
 	if s.Seed && time.Since(n.started) < strangerCheck {
-		return fmt.Errorf("%w: join: %s is a node of another cluster than %.8s, to which %s belongs", ErrOtherCluster, s.Addr, n.clusterID(), n.cfg.DataDir)
+		return fmt.Errorf("%w: join: %s is a node of another cluster than %.8s, to which %s belongs", ErrOtherCluster, s.Addr, n.dir.ClusterID(), n.cfg.DataDir)
 	}
 	if !logged[s.ID] {
 		n.log.Warn("a node of another cluster was refused", "id", s.ID, "gossip_addr", s.Addr)

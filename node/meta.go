@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/datadir"
 	"millrace/internal/level"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/node/peer"
 	"millrace/placement"
-	"millrace/raftlog/disk"
 	"millrace/shard"
 )
 
@@ -59,7 +59,7 @@ func openMeta(n *Node) error {
 	if err := m.machine.Load(); errors.Is(err, level.ErrMisfit) {
 		return err
 	} else if err != nil {
-		return &diskError{disk.Corrupt, err}
+		return datadir.Corrupt(err)
 	}
 	m.controller = placement.NewController(world{n}, n.log)
 	m.controller.DeadAfter = n.cfg.DeadAfter
@@ -168,7 +168,7 @@ func (m *metaGroup) run(ctx context.Context) error {
 // node.
 func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 	cur := m.machine.Map()
-	if m.n.clusterID() != "" {
+	if m.n.dir.ClusterID() != "" {
 		if err := m.checkRemoved(ctx, cur); err != nil {
 			return false, err
 		}
@@ -178,7 +178,7 @@ func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 	}
 	switch {
 	case cur != nil:
-		if err := m.n.adopt(cur); err != nil {
+		if err := m.n.dir.Adopt(cur, m.n.disks.raise); err != nil {
 			return false, err
 		}
 		m.n.announce()
@@ -191,7 +191,7 @@ func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 			return m.unled.IsZero(), nil
 		}
 		return false, m.attempt(m.join(ctx, cur.ClusterID))
-	case m.n.clusterID() != "":
+	case m.n.dir.ClusterID() != "":
 		return false, m.checkLost()
 	case m.leads():
 		// This process, or an earlier one that was killed here, has started the meta group,
@@ -210,7 +210,7 @@ func (m *metaGroup) checkLost() error {
 	if !st.Ready || st.Leader != m.n.id || m.machine.Map() != nil {
 		return nil
 	}
-	return &diskError{disk.Corrupt, fmt.Errorf("%s belongs to a node of cluster %.8s, but the cluster's map is gone", m.n.cfg.DataDir, m.n.clusterID())}
+	return datadir.Corrupt(fmt.Errorf("%s belongs to a node of cluster %.8s, but the cluster's map is gone", m.n.cfg.DataDir, m.n.dir.ClusterID()))
 }
 
 // creating reports whether this node has started the meta group, and only has to be elected
@@ -309,7 +309,7 @@ func (m *metaGroup) hello(ctx context.Context, addr string) (peer.HelloInfo, err
 // foundArgv returns the command that creates the cluster in the meta group.
 func (m *metaGroup) foundArgv() []string {
 	c := m.n.cfg
-	return append([]string{"FOUND", randomID(), fmt.Sprint(c.Shards), fmt.Sprint(c.Replicas), fmt.Sprint(c.BootstrapExpect)}, m.self()...)
+	return append([]string{"FOUND", datadir.RandomID(), fmt.Sprint(c.Shards), fmt.Sprint(c.Replicas), fmt.Sprint(c.BootstrapExpect)}, m.self()...)
 }
 
 // self returns this node's ID, addresses, levels and version, in the order that FOUND and NODE.JOIN

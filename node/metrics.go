@@ -11,6 +11,7 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
+	"millrace/internal/datadir"
 	"millrace/internal/latency"
 	"millrace/internal/version"
 	"millrace/node/census"
@@ -40,7 +41,7 @@ func (n *Node) nodeMetrics(s scrape) {
 	v := version.Get()
 	s.with("version", v.Version).with("revision", v.Revision()).with("goversion", runtime.Version()).with("node", n.id[:8]).
 		gauge("build_info", 1, "1; its labels are the version, the commit and the version of Go of the binary, and the first digits of the node's ID.")
-	s.gauge("in_cluster", boolGauge(n.clusterID() != ""), "1 once the node is in a cluster.")
+	s.gauge("in_cluster", boolGauge(n.dir.ClusterID() != ""), "1 once the node is in a cluster.")
 	s.gauge("ready", boolGauge(n.Ready() == nil), "1 while clients should use this node, as /readyz says.")
 	s.gauge("draining", boolGauge(n.draining.Load() || n.drained()), "1 while the node stops or is drained.")
 	var problems admin.Problems
@@ -132,10 +133,10 @@ func (n *Node) diskMetrics(s scrape) {
 	s.gauge("raftlog_cache_bytes", float64(m.CacheBytes), "Bytes of records that are kept in memory.")
 	s.counter("raftlog_cache_hits_total", float64(m.CacheHits), "Records read from memory.")
 	s.counter("raftlog_cache_misses_total", float64(m.CacheMisses), "Records read from disk.")
-	for name, pm := range map[string]*pebble.Metrics{raftlogDir: m.Pebble, stateDir: n.disks.state.Metrics()} {
+	for name, pm := range map[string]*pebble.Metrics{datadir.RaftlogDir: m.Pebble, datadir.StateDir: n.disks.state.Metrics()} {
 		s := s.with("database", name)
 		bytes := float64(disk.Usage(pm))
-		if name == raftlogDir {
+		if name == datadir.RaftlogDir {
 			bytes += float64(m.SegmentBytes)
 		}
 		s.gauge("pebble_disk_bytes", bytes, "Bytes of a database on disk.")

@@ -32,7 +32,7 @@ func mirrorCreate(n *Node, ctx context.Context, argv []string) resp.Value {
 	switch {
 	case err != nil:
 		return operated(nil, fmt.Errorf("the source: %w", err))
-	case cluster == n.clusterID():
+	case cluster == n.dir.ClusterID():
 		return resp.Err("ERR the source is this cluster")
 	case has[stream.MirrorPaused]:
 		state = stream.MirrorPaused

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +14,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/account"
-	"millrace/internal/level"
+	"millrace/internal/datadir"
 	"millrace/internal/repeat"
 	"millrace/mirror"
 	"millrace/node/census"
@@ -34,16 +32,13 @@ import (
 
 // Node is one Millrace process. Open makes it, and Run runs it until it stops.
 type Node struct {
-	cfg  Config
-	log  *slog.Logger
-	lock *os.File // holds the lock on the data directory
+	cfg Config
+	log *slog.Logger
+	dir *datadir.Dir
 
 	clock      clock
 	id         string     // this node's ID; it never changes after Open
 	announcing sync.Mutex // held by announce
-
-	identMu sync.Mutex
-	ident   identity // guarded by identMu
 
 	files     descriptors
 	account   *account.Account // of the memory for clients
@@ -141,7 +136,7 @@ func newNode(cfg Config) *Node {
 	}
 	n.census, n.puller, n.backups.sets = n.newCensus(), n.newPuller(), make(map[string]*viewSet)
 	if cfg.RequirePass != "" && len(cfg.Secret) == 0 {
-		n.cfg.Secret = []byte(randomID())
+		n.cfg.Secret = []byte(datadir.RandomID())
 	}
 	n.secrets.mark.Store(markOf(n.cfg.Secret, n.cfg.SecondSecret))
 	n.secrets.useForSessions(n.cfg.Secret)
@@ -156,25 +151,10 @@ func newNode(cfg Config) *Node {
 
 // openDir locks the data directory, and reads or creates this node's identity.
 func (n *Node) openDir() (err error) {
-	dir := n.cfg.DataDir
-	if err := prepareDir(dir); err != nil {
+	if n.dir, err = datadir.Open(n.cfg.DataDir); err != nil {
 		return err
 	}
-	if n.lock, err = lockDir(dir); err != nil {
-		return err
-	}
-	if n.ident, err = loadIdentity(dir); err != nil {
-		return err
-	}
-	if n.ident.ClusterID != "" {
-		if err := level.Check("the cluster", n.ident.Format, n.ident.Release); err != nil {
-			return fmt.Errorf("%s: %w", dir, err)
-		}
-	}
-	if _, err := os.Stat(filepath.Join(dir, recoveryFile)); err == nil {
-		return fmt.Errorf("%s: %w", dir, ErrRecovering)
-	}
-	n.id = n.ident.NodeID
+	n.id = n.dir.Identity().NodeID
 	n.log = n.log.With("node", n.id[:8])
 	n.lowest.Store(n.id)
 	return nil
@@ -209,7 +189,7 @@ func (n *Node) listen() (err error) {
 	}
 	n.peers, err = peer.Listen(peer.Config{
 		TLS:    between,
-		NodeID: n.id, ClusterID: n.clusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
+		NodeID: n.id, ClusterID: n.dir.ClusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
 		Resolve: n.resolve, Handler: peerHandler{n.replicas, n}, Logger: n.log,
 		Stalled: func() bool { return n.disks != nil && n.disks.stalled() },
 		Account: n.queued, Clock: n.clock.nowMS,
@@ -281,10 +261,11 @@ func (n *Node) openStorage() (err error) {
 		return err
 	}
 	n.layBallast()
-	if err := n.disks.checkComplete(dir, n.ident); err != nil || n.ident.ClusterID == "" {
+	id := n.dir.Identity()
+	if err := n.disks.checkComplete(dir, id); err != nil || id.ClusterID == "" {
 		return err
 	}
-	return n.disks.raise(n.ident.Format) // a crash may have come between the identity file and the databases
+	return n.disks.raise(id.Format) // a crash may have come between the identity file and the databases
 }
 
 // startReplicas finishes interrupted removals, and then opens the replica of the meta
@@ -377,8 +358,8 @@ func (n *Node) close() error {
 		errs = append(errs, n.disks.close())
 	}
 	n.tracer.Close()
-	if n.lock != nil {
-		n.lock.Close()
+	if n.dir != nil {
+		n.dir.Close()
 	}
 	return errors.Join(errs...)
 }

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"millrace/call"
+	"millrace/internal/datadir"
 	"millrace/internal/level"
 	"millrace/placement"
 )
@@ -199,21 +200,21 @@ func TestOpenFailureLeavesNothing(t *testing.T) {
 		if _, err := Open(c); err == nil || !strings.HasPrefix(err.Error(), setting+":") {
 			t.Errorf("%s: %v", setting, err)
 		}
-		if _, err := os.Stat(filepath.Join(dir, raftlogDir)); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, datadir.RaftlogDir)); err == nil {
 			t.Errorf("%s: databases were made", setting)
 		}
 	}
 	// A late failure: the databases open, but the logs of a node in a cluster are missing.
 	dir := t.TempDir()
-	id := identity{Format: level.Served.Min, NodeID: randomID(), ClusterID: randomID()}
-	if err := id.save(dir); err != nil {
+	id := datadir.Identity{Format: level.Served.Min, NodeID: datadir.RandomID(), ClusterID: datadir.RandomID()}
+	if err := id.Save(dir); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(testConfig(dir)); ExitCode(err) != 12 {
 		t.Errorf("a node of a cluster without its databases: %v", err)
 	}
 	// The directory is unlocked again.
-	if f, err := lockDir(dir); err != nil {
+	if f, err := datadir.Lock(dir); err != nil {
 		t.Error(err)
 	} else {
 		f.Close()
@@ -244,7 +245,7 @@ func TestFounderComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := runNode(t, testConfig(dir))
-	cluster := r.clusterID()
+	cluster := r.dir.ClusterID()
 	if !placement.ValidID(cluster) || r.meta.machine.Map().ClusterID != cluster {
 		t.Errorf("cluster %q, map %v", cluster, r.meta.machine.Map())
 	}

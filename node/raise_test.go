@@ -3,6 +3,7 @@ package node
 import (
 	"testing"
 
+	"millrace/internal/datadir"
 	"millrace/internal/level"
 	"millrace/placement"
 	"millrace/raftlog/disk"
@@ -15,9 +16,9 @@ func TestStateFormatFollowsLevel(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Run(expired())
-	m := &placement.Map{ClusterID: randomID()}
+	m := &placement.Map{ClusterID: datadir.RandomID()}
 	for _, m.Level = range []uint8{level.Operations, level.Three} {
-		if err := n.adopt(m); err != nil {
+		if err := n.dir.Adopt(m, n.disks.raise); err != nil {
 			t.Fatal(err)
 		}
 		if got := n.disks.state.FormatMajorVersion(); (got == disk.Format) != (m.Level < level.Three) {

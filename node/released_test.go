@@ -11,6 +11,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/redis/go-redis/v9"
 
+	"millrace/internal/datadir"
 	"millrace/internal/level"
 	"millrace/test/released"
 )
@@ -100,8 +101,8 @@ func TestMetricAliases(t *testing.T) {
 
 func TestErrNewerFormat(t *testing.T) {
 	c := testConfig(t.TempDir())
-	id := identity{Format: level.Served.Max + 1, NodeID: randomID()}
-	if err := id.save(c.DataDir); err != nil {
+	id := datadir.Identity{Format: level.Served.Max + 1, NodeID: datadir.RandomID()}
+	if err := id.Save(c.DataDir); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(c); !errors.Is(err, ErrNewerFormat) {

@@ -27,7 +27,7 @@ const (
 // tells how far it is committed. So while no leader of the meta group is in touch with this node,
 // checkRemoved reads the map of each node that gossip reaches.
 func (m *metaGroup) checkRemoved(ctx context.Context, own *placement.Map) error {
-	cluster := m.n.clusterID()
+	cluster := m.n.dir.ClusterID()
 	if removedIn(m.n.id, cluster, own, own) {
 		return m.removedError()
 	}

@@ -9,15 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 
+	"millrace/internal/datadir"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/shard"
 )
-
-// retirePrefix begins the name of the file that marks a replica as being removed. A removal
-// takes several steps, and a replica that has lost some of its parts cannot be opened. So
-// the next start repeats a removal whose mark is still there.
-const retirePrefix = "retiring-"
 
 // retirement is the content of the file "retiring-N", where N is the shard.
 type retirement struct {
@@ -28,7 +24,7 @@ type retirement struct {
 
 // path returns the path of the mark in the data directory dir.
 func (r retirement) path(dir string) string {
-	return filepath.Join(dir, fmt.Sprintf("%s%d", retirePrefix, r.Shard))
+	return filepath.Join(dir, fmt.Sprintf("%s%d", datadir.RetirePrefix, r.Shard))
 }
 
 // retire removes a replica that the map no longer gives this node, once the shard's leader
@@ -106,7 +102,7 @@ func (h *hosting) destroy(r retirement, remove func() error) error {
 		return err
 	}
 	path := r.path(h.n.cfg.DataDir)
-	if err := writeFileSync(path, append(b, '\n')); err != nil {
+	if err := datadir.WriteFile(path, append(b, '\n')); err != nil {
 		return err
 	}
 	done := make(chan struct{})
@@ -120,13 +116,13 @@ func (h *hosting) destroy(r retirement, remove func() error) error {
 	if <-done; err != nil {
 		return err
 	}
-	return removeFileSync(path)
+	return datadir.RemoveFile(path)
 }
 
 // finishRetiring repeats the removals that a crash has interrupted. It runs before any
 // replica is opened.
 func (h *hosting) finishRetiring() error {
-	paths, err := filepath.Glob(filepath.Join(h.n.cfg.DataDir, retirePrefix+"*"))
+	paths, err := filepath.Glob(filepath.Join(h.n.cfg.DataDir, datadir.RetirePrefix+"*"))
 	if err != nil {
 		return err
 	}
@@ -148,7 +144,7 @@ func (h *hosting) finishRetiring() error {
 		if err := shard.Destroy(h.config(r.Shard, r.First, r.Last, nil)); err != nil {
 			return err
 		}
-		if err := removeFileSync(path); err != nil {
+		if err := datadir.RemoveFile(path); err != nil {
 			return err
 		}
 		h.n.log.Info("an interrupted removal of a replica was finished", "shard", r.Shard)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"millrace/internal/datadir"
 	"millrace/node/peer"
 	"millrace/placement"
 	"millrace/resp"
@@ -28,7 +29,7 @@ type secrets struct {
 // secret, the key ends with the process.
 func (s *secrets) useForSessions(secret []byte) {
 	if len(secret) == 0 {
-		secret = []byte(randomID())
+		secret = []byte(datadir.RandomID())
 	}
 	s.session.Store(new(peer.DeriveKey(secret, "console sessions")))
 }

@@ -13,6 +13,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/datadir"
 	"millrace/internal/tick"
 	"millrace/placement"
 	"millrace/stream"
@@ -281,7 +282,7 @@ const startRoom = 64 << 20
 // spaceHint returns advice for the operator of a node whose disk is full.
 func (n *Node) spaceHint() string {
 	need := int64(startRoom)
-	for _, db := range []string{raftlogDir, stateDir} {
+	for _, db := range []string{datadir.RaftlogDir, datadir.StateDir} {
 		logs, _ := filepath.Glob(filepath.Join(n.cfg.DataDir, db, "*.log")) // fails for a bad pattern only
 		for _, path := range logs {
 			if st, err := os.Stat(path); err == nil {

@@ -19,7 +19,7 @@ import (
 	"millrace/admin"
 	"millrace/backup"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/node"
+	"millrace/node/offline"
 )
 
 func backupCommand() *cobra.Command {
@@ -288,7 +288,7 @@ func backupRestoreCommand() *cobra.Command {
 		}
 		syscall.Umask(0o077)
 		log, _, _ := newLogger("warn", "auto") // fails only for other words
-		if err := node.Restore(in.args[1], m, log, func(db *pebble.DB) error { return r.Rebuild(in.ctx, p, db) }); err != nil {
+		if err := offline.Restore(in.args[1], m, log, func(db *pebble.DB) error { return r.Rebuild(in.ctx, p, db) }); err != nil {
 			return err
 		}
 		defer in.cmd.PrintErrf("Start millrace server --data %s. Then start empty nodes with --join: until they have their copies, this is the only one.\n", in.args[1])

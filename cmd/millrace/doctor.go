@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/node"
+	"millrace/node/offline"
 	"millrace/raftlog/disk"
 )
 
@@ -40,7 +40,7 @@ Exit codes: 0 no problem found, 12 damaged, 1 the check was not possible.`
 
 func (o *operator) checkDirectory(w io.Writer, dir string) error {
 	p, began := newProgress(), time.Now()
-	up, err := node.Diagnose(dir, func(check string, keys int) {
+	up, err := offline.Diagnose(dir, func(check string, keys int) {
 		if time.Since(began) > quietFor {
 			p.line("%s: %d keys", check, keys)
 		}
@@ -55,7 +55,7 @@ func (o *operator) checkDirectory(w io.Writer, dir string) error {
 	return err
 }
 
-func printCheckup(w io.Writer, up node.Checkup) error {
+func printCheckup(w io.Writer, up offline.Checkup) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "CHECK\tRESULT\tDETAIL")
 	for _, c := range up.Checks {

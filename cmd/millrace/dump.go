@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"millrace/node"
+	"millrace/node/offline"
 )
 
 func dumpCommand() *cobra.Command {
@@ -19,14 +19,14 @@ func dumpCommand() *cobra.Command {
 			if dir == "" {
 				return usageError("--data is required")
 			}
-			o := node.DumpOptions{Log: part != "state", State: part != "log", Limit: limit}
+			o := offline.DumpOptions{Log: part != "state", State: part != "log", Limit: limit}
 			if part != "all" && part != "state" && part != "log" {
 				return usageError("--part: %q is not all, log or state", part)
 			}
 			p := newProgress()
 			defer p.end()
 			o.Progress = func(lines int) { p.line("%d lines", lines) }
-			return node.Dump(dir, cmd.OutOrStdout(), o)
+			return offline.Dump(dir, cmd.OutOrStdout(), o)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data `directory` (required)")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/node"
+	"millrace/node/offline"
 )
 
 func recoverCommand() *cobra.Command {
@@ -64,7 +64,7 @@ func surveyCommand() *cobra.Command {
 			if dir == "" {
 				return usageError("--data is required")
 			}
-			s, err := node.MakeSurvey(dir)
+			s, err := offline.MakeSurvey(dir)
 			if err != nil {
 				return err
 			}
@@ -84,13 +84,13 @@ func planCommand() *cobra.Command {
 			if len(args) == 0 {
 				return usageError("name the survey files of all survivors")
 			}
-			surveys := make([]node.Survey, len(args))
+			surveys := make([]offline.Survey, len(args))
 			for i, path := range args {
 				if err := readJSON(path, &surveys[i]); err != nil {
 					return usageError("%v", err)
 				}
 			}
-			p, err := node.PlanRecovery(surveys, accept)
+			p, err := offline.PlanRecovery(surveys, accept)
 			if err != nil {
 				return err
 			}
@@ -117,7 +117,7 @@ func applyCommand() *cobra.Command {
 			if dir == "" || path == "" {
 				return usageError("--data and --plan are required")
 			}
-			var p node.RecoveryPlan
+			var p offline.RecoveryPlan
 			if err := readJSON(path, &p); err != nil {
 				return usageError("%v", err)
 			}
@@ -125,7 +125,7 @@ func applyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return node.ApplyRecovery(dir, p, logger)
+			return offline.ApplyRecovery(dir, p, logger)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data `directory` (required)")
@@ -135,7 +135,7 @@ func applyCommand() *cobra.Command {
 
 func skipCommand() *cobra.Command {
 	var dir string
-	var o node.SkipOptions
+	var o offline.SkipOptions
 	var trial bool
 	cmd := &cobra.Command{
 		Use:   "skip --data DIR --shard N [--index I [--confirm CODE]]",
@@ -165,8 +165,8 @@ that record.`,
 			if trial {
 				return runTrial(cmd, dir, o, logger)
 			}
-			o.Try = func() (node.RecordFailure, error) { return tryInChild(cmd, dir, o) }
-			return node.SkipRecord(dir, o, cmd.OutOrStdout(), logger)
+			o.Try = func() (offline.RecordFailure, error) { return tryInChild(cmd, dir, o) }
+			return offline.SkipRecord(dir, o, cmd.OutOrStdout(), logger)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data `directory` (required)")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/node"
+	"millrace/node/offline"
 	"millrace/raftlog/disk"
 )
 
@@ -25,18 +25,18 @@ const recordPatience = time.Minute
 
 // trialStep is one line of JSON from the child.
 type trialStep struct {
-	Running uint64              // the index of the record that runs from now on; 0 if none does
-	Result  *node.RecordFailure // set in the last line, unless the child has met an error
+	Running uint64                 // the index of the record that runs from now on; 0 if none does
+	Result  *offline.RecordFailure // set in the last line, unless the child has met an error
 }
 
 // runTrial is the child.
-func runTrial(cmd *cobra.Command, dir string, o node.SkipOptions, logger *slog.Logger) error {
+func runTrial(cmd *cobra.Command, dir string, o offline.SkipOptions, logger *slog.Logger) error {
 	go func() { // ends with the process; an endless record must not outlive the parent, which holds the pipe
 		_, _ = io.Copy(io.Discard, cmd.InOrStdin())
 		os.Exit(1)
 	}()
 	out := json.NewEncoder(cmd.OutOrStdout())
-	failure, err := node.TryRecords(dir, o, func(index uint64) {
+	failure, err := offline.TryRecords(dir, o, func(index uint64) {
 		_ = out.Encode(trialStep{Running: index}) // fails only when the parent is gone
 	}, logger)
 	if err != nil {
@@ -45,11 +45,11 @@ func runTrial(cmd *cobra.Command, dir string, o node.SkipOptions, logger *slog.L
 	return out.Encode(trialStep{Result: &failure})
 }
 
-// tryInChild runs node.TryRecords in a child process.
-func tryInChild(cmd *cobra.Command, dir string, o node.SkipOptions) (node.RecordFailure, error) {
+// tryInChild runs offline.TryRecords in a child process.
+func tryInChild(cmd *cobra.Command, dir string, o offline.SkipOptions) (offline.RecordFailure, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return node.RecordFailure{}, err
+		return offline.RecordFailure{}, err
 	}
 	child := exec.CommandContext(cmd.Context(), self, "recover", "skip", "--trial", "--data="+dir, fmt.Sprint("--shard=", o.Shard), fmt.Sprint("--index=", o.Index))
 	child.Stderr = cmd.ErrOrStderr()
@@ -58,16 +58,16 @@ func tryInChild(cmd *cobra.Command, dir string, o node.SkipOptions) (node.Record
 
 // watchTrial runs child, which must be killed when ctx ends, and returns its result. If the child ends while a
 // record runs, or one runs for longer than patience, that record is the result.
-func watchTrial(ctx context.Context, child *exec.Cmd, patience time.Duration) (node.RecordFailure, error) {
+func watchTrial(ctx context.Context, child *exec.Cmd, patience time.Duration) (offline.RecordFailure, error) {
 	if _, err := child.StdinPipe(); err != nil { // Wait closes it
-		return node.RecordFailure{}, err
+		return offline.RecordFailure{}, err
 	}
 	out, err := child.StdoutPipe()
 	if err != nil {
-		return node.RecordFailure{}, err
+		return offline.RecordFailure{}, err
 	}
 	if err := child.Start(); err != nil {
-		return node.RecordFailure{}, err
+		return offline.RecordFailure{}, err
 	}
 	var last trialStep
 	endless := false
@@ -88,13 +88,13 @@ func watchTrial(ctx context.Context, child *exec.Cmd, patience time.Duration) (n
 	ended := child.Wait()
 	switch code := child.ProcessState.ExitCode(); {
 	case ctx.Err() != nil:
-		return node.RecordFailure{}, context.Cause(ctx)
+		return offline.RecordFailure{}, context.Cause(ctx)
 	case last.Result != nil:
 		return *last.Result, nil
 	case endless:
-		return node.RecordFailure{Index: last.Running, Why: fmt.Sprintf("it still ran after %v", patience)}, nil
+		return offline.RecordFailure{Index: last.Running, Why: fmt.Sprintf("it still ran after %v", patience)}, nil
 	case last.Running == 0 || code >= disk.Full.ExitCode(): // the disk's failure says nothing about the record
-		return node.RecordFailure{}, errors.Join(errors.New("the records could not be tried"), ended)
+		return offline.RecordFailure{}, errors.Join(errors.New("the records could not be tried"), ended)
 	}
-	return node.RecordFailure{Index: last.Running, Why: fmt.Sprintf("it ended the process (%v)", child.ProcessState)}, nil
+	return offline.RecordFailure{Index: last.Running, Why: fmt.Sprintf("it ended the process (%v)", child.ProcessState)}, nil
 }

@@ -12,6 +12,7 @@ import (
 	"millrace/cmd/millrace/internal/top"
 	"millrace/migrate"
 	"millrace/node"
+	"millrace/node/offline"
 	"millrace/test/bench"
 	"millrace/test/released"
 )
@@ -44,7 +45,7 @@ func TestReleasedFlags(t *testing.T) {
 
 // outputs has the types that subcommands print with -o json, that MILLRACE and /status answer, and of addresses.json. A list stands as its row.
 var outputs = map[string]any{
-	"status": admin.Status{}, "bench": bench.Report{}, "doctor-data": node.Checkup{}, "survey": node.Survey{}, "plan": node.RecoveryPlan{}, "addresses": node.Addresses{},
+	"status": admin.Status{}, "bench": bench.Report{}, "doctor-data": offline.Checkup{}, "survey": offline.Survey{}, "plan": offline.RecoveryPlan{}, "addresses": node.Addresses{},
 	"stream": admin.Stream{}, "stream-info": admin.StreamInfo{}, "group": admin.Group{}, "group-info": admin.GroupInfo{}, "entry": admin.Entry{},
 	"pending": admin.Pending{}, "consumer": admin.Consumer{}, "client": admin.Client{}, "slowlog": admin.Slow{}, "setting": admin.Setting{}, "user": admin.User{},
 	"events": admin.Events{}, "history": admin.History{}, "digest": admin.Digest{}, "mirror": admin.Mirror{}, "cluster": node.Cluster{}, "upgrade": node.Upgrade{},

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/node"
+	"millrace/node/offline"
 )
 
 // acked waits until want writes have been acknowledged.
@@ -71,7 +71,7 @@ func recoverFrom(t *testing.T, survivors ...*Node) {
 func checkup(t *testing.T, n *Node) {
 	t.Helper()
 	code, out := Exec(t, "doctor", "--data", n.Dir, "-o", "json")
-	var up node.Checkup
+	var up offline.Checkup
 	if err := json.Unmarshal([]byte(out), &up); err != nil || code != 0 || !up.Healthy || len(up.Replicas) == 0 {
 		t.Errorf("doctor: exit code %d, %v: %s", code, err, out)
 	}

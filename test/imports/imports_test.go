@@ -148,6 +148,21 @@ var rules = []rule{
 		why:    "the transport carries calls and Raft's messages and reads neither",
 	},
 	{
+		pkg:    "millrace/node/offline",
+		forbid: []string{"millrace/node", "millrace/node/peer", "millrace/node/gossip", "millrace/router", "net/…"},
+		why:    "it works on the files of a stopped node, and talks to nobody",
+	},
+	{
+		pkg:    "millrace/node/internal/machine",
+		forbid: []string{"millrace/node/…", "millrace/router", "millrace/placement"},
+		why:    "a record has the same effect on a running node and on a stopped one",
+	},
+	{
+		pkg:    "millrace/internal/datadir",
+		forbid: []string{"millrace/node/…", "millrace/router", "millrace/shard", "millrace/stream/…", "net/…"},
+		why:    "it knows the names in a data directory, and not the content of the databases",
+	},
+	{
 		pkg:    "millrace/node/gossip",
 		forbid: []string{"millrace/shard", "millrace/router", "millrace/placement", "millrace/node/peer", "github.com/hashicorp/raft"},
 		why:    "gossip is a hint; nothing that decides may hang on it",

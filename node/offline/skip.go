@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"cmp"
@@ -13,15 +13,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/datadir"
+	"millrace/node/internal/machine"
 	"millrace/placement"
 	"millrace/raftlog/disk"
 	"millrace/shard"
 	"millrace/stream"
 )
-
-// trialDir holds the copy of the state on which records are tried. It is below the data directory,
-// because a container may have no other place to write to.
-const trialDir = "trial"
 
 // RecordFailure names a record that cannot be applied. Its Index is 0 if there is no such record.
 type RecordFailure = shard.Failure
@@ -43,7 +41,7 @@ type SkipOptions struct {
 // record and what it has done to w. It refuses every record but the first one that fails in TryRecords.
 // A directory without the record needs no change, and that is no error.
 func SkipRecord(dir string, o SkipOptions, w io.Writer, logger *slog.Logger) (err error) {
-	off, err := openOffline(dir)
+	off, err := openStopped(dir)
 	if err != nil {
 		return err
 	}
@@ -109,21 +107,21 @@ func (o *SkipOptions) refusal(u shard.Unapplied, first RecordFailure) error {
 }
 
 // try runs TryRecords as opt says, and removes what a process that has ended there leaves behind.
-func (o *offline) try(opt SkipOptions, logger *slog.Logger) (RecordFailure, error) {
+func (o *stoppedNode) try(opt SkipOptions, logger *slog.Logger) (RecordFailure, error) {
 	if opt.Try == nil {
 		return TryRecords(o.dir, opt, func(uint64) {}, logger)
 	}
 	failure, err := opt.Try()
-	return failure, errors.Join(err, os.RemoveAll(filepath.Join(o.dir, trialDir)))
+	return failure, errors.Join(err, os.RemoveAll(filepath.Join(o.dir, datadir.TrialDir)))
 }
 
 // TryRecords applies the log of o.Shard to a copy of the state, up to o.Index or else to its end, and
 // returns the first record that fails. It calls begin with the index of each record before that runs, and with 0
 // after the last one. It works for SkipRecord, which holds the lock of dir meanwhile.
 func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slog.Logger) (_ RecordFailure, err error) {
-	off, trial := &offline{dir: dir}, filepath.Join(dir, trialDir)
+	off, trial := &stoppedNode{dir: dir}, filepath.Join(dir, datadir.TrialDir)
 	defer func() { err = errors.Join(err, off.closeDatabases(), os.RemoveAll(trial)) }()
-	if err := linkDatabase(filepath.Join(dir, stateDir), trial); err != nil {
+	if err := linkDatabase(filepath.Join(dir, datadir.StateDir), trial); err != nil {
 		return RecordFailure{}, fmt.Errorf("copy the state: %w", err)
 	}
 	off.state, err = disk.Open(trial, disk.Options{
@@ -132,14 +130,14 @@ func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slo
 		Tune: func(p *pebble.Options) { p.DisableAutomaticCompactions, p.L0StopWritesThreshold = true, math.MaxInt32 },
 	})
 	if err != nil {
-		return RecordFailure{}, diskFailure(err)
+		return RecordFailure{}, datadir.Classify(err)
 	}
 	cfg, err := off.openReplica(o.Shard, true, logger)
 	if err != nil {
 		return RecordFailure{}, err
 	}
 	if state, ok := cfg.Machine.(*stream.State); ok { // the machine of a running replica
-		cfg.Machine = newMachine(streamMachine{State: state})
+		cfg.Machine = machine.New(state, func() bool { return false })
 	}
 	defer begin(0)
 	return shard.Try(cfg, cmp.Or(o.Index, math.MaxUint64), begin)
@@ -175,7 +173,7 @@ func linkDatabase(from, to string) error {
 }
 
 // openReplica opens the Raft logs, and returns the configuration of a replica. The state must be open.
-func (o *offline) openReplica(id uint32, readOnly bool, logger *slog.Logger) (cfg shard.Config, err error) {
+func (o *stoppedNode) openReplica(id uint32, readOnly bool, logger *slog.Logger) (cfg shard.Config, err error) {
 	if err := o.openLog(readOnly, logger, exitOnFailure(logger)); err != nil {
 		return cfg, err
 	}

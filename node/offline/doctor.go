@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"bytes"
@@ -7,8 +7,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/hashicorp/raft"
-
+	"millrace/internal/datadir"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -65,7 +64,7 @@ type ReplicaCheck struct {
 
 // doctor is the state of one run of Diagnose.
 type doctor struct {
-	o      *offline
+	o      *stoppedNode
 	out    Checkup
 	failed chan error // the failure of a database; room for one
 	broken bool       // a goroutine hangs in a database, which can therefore not be closed
@@ -87,8 +86,8 @@ func Diagnose(dir string, progress func(check string, keys int)) (Checkup, error
 		progress = func(string, int) {}
 	}
 	d := &doctor{out: Checkup{Dir: dir}, failed: make(chan error, 1), report: progress}
-	o, err := openOffline(dir)
-	var failure *diskError
+	o, err := openStopped(dir)
+	var failure *datadir.DiskError
 	switch {
 	case errors.As(err, &failure):
 		d.check("identity", func(c *CheckResult) error { return err })
@@ -164,12 +163,12 @@ func (d *doctor) open(name string, open func(bool, *slog.Logger, func(disk.Class
 	return refused
 }
 
-// identity checks for marks of interrupted work. openOffline has checked the identity.
+// identity checks for marks of interrupted work. openStopped has checked the identity.
 func (d *doctor) identity(c *CheckResult) error {
 	c.Detail = fmt.Sprintf("node %.8s of cluster %.8s", d.out.NodeID, d.out.ClusterID)
-	names, err := marks(d.o.dir)
+	names, err := datadir.Marks(d.o.dir)
 	for _, name := range names {
-		if name == recoveryFile {
+		if name == datadir.RecoveryFile {
 			c.problem("a recovery was cut short: run millrace recover apply again")
 			continue
 		}
@@ -294,18 +293,13 @@ func (d *doctor) replicas(c *CheckResult) error {
 		}
 		r := ReplicaCheck{
 			Shard: p.Shard, FirstSlot: cfg.FirstSlot, LastSlot: cfg.LastSlot,
-			First: p.First, Last: p.Last, LastTerm: p.LastTerm, Records: p.Records, Bytes: p.Bytes, Voters: []string{},
+			First: p.First, Last: p.Last, LastTerm: p.LastTerm, Records: p.Records, Bytes: p.Bytes, Voters: voters(p),
 		}
 		if p.Marker != nil {
 			r.Snapshot = p.Marker.Index
 		}
 		if r.Applied, err = shard.AppliedOf(d.o.state.DB, cfg.FirstSlot); err != nil {
 			c.problem("shard %d: %v", p.Shard, err)
-		}
-		for _, s := range p.Configuration.Servers {
-			if s.Suffrage == raft.Voter {
-				r.Voters = append(r.Voters, string(s.ID))
-			}
 		}
 		d.out.Replicas = append(d.out.Replicas, r)
 	}
@@ -328,7 +322,7 @@ func (d *doctor) placement(c *CheckResult) error {
 		c.Detail = "no map yet: the node stopped before it received the map"
 		return nil
 	case d.m.ClusterID != d.out.ClusterID:
-		return fmt.Errorf("%s says cluster %.8s, but the map says %.8s", identityFile, d.out.ClusterID, d.m.ClusterID)
+		return fmt.Errorf("%s says cluster %.8s, but the map says %.8s", datadir.IdentityFile, d.out.ClusterID, d.m.ClusterID)
 	case d.m.Node(d.out.NodeID) == nil:
 		return fmt.Errorf("node %.8s is not in the map", d.out.NodeID)
 	}

@@ -1,25 +1,19 @@
-package node
+package offline
 
 import (
 	"errors"
 	"fmt"
 	"slices"
 
+	"millrace/internal/datadir"
 	"millrace/placement"
 )
-
-// recoveryFile marks a directory to which a recovery plan is being applied. A node does not
-// start on such a directory, because one part of it may belong to the old cluster and
-// another part to the new one.
-const recoveryFile = "recovery.json"
 
 // recoveryFormat is the version of surveys and plans.
 const recoveryFormat = 1
 
 // Errors of a recovery.
 var (
-	// ErrRecovering means that a recovery of the directory was begun and not finished.
-	ErrRecovering = errors.New("a recovery was cut short in this directory: run millrace recover apply again")
 	// ErrNoNeed means that for every shard a majority of its voters was surveyed.
 	ErrNoNeed = errors.New("every shard has a majority: start the nodes, there is nothing to recover")
 	// ErrPlan means that surveys contradict each other, or a plan does not fit a directory.
@@ -135,7 +129,7 @@ func newPlan(surveys []Survey) (p RecoveryPlan, shards []uint32, err error) {
 	if len(surveys) == 0 {
 		return p, nil, fmt.Errorf("%w: no surveys", ErrPlan)
 	}
-	p = RecoveryPlan{Format: recoveryFormat, OldCluster: surveys[0].ClusterID, NewCluster: randomID()}
+	p = RecoveryPlan{Format: recoveryFormat, OldCluster: surveys[0].ClusterID, NewCluster: datadir.RandomID()}
 	newest := uint64(0)
 	for _, s := range surveys {
 		switch {

@@ -1,14 +1,12 @@
-package node
+package offline
 
 import (
 	"errors"
 	"fmt"
 
-	"github.com/hashicorp/raft"
-
+	"millrace/internal/datadir"
 	"millrace/placement"
 	"millrace/raftlog"
-	"millrace/raftlog/disk"
 	"millrace/shard"
 )
 
@@ -54,10 +52,10 @@ func MakeSurvey(dir string) (s Survey, err error) {
 	for _, c := range up.Checks {
 		if len(c.Problems) > 0 {
 			// It is not always known which replica is damaged, so no replica is offered.
-			return s, &diskError{disk.Corrupt, fmt.Errorf("%s: %s: see millrace doctor", dir, c.Problems[0])}
+			return s, datadir.Corrupt(fmt.Errorf("%s: %s: see millrace doctor", dir, c.Problems[0]))
 		}
 	}
-	o, err := openOffline(dir)
+	o, err := openStopped(dir)
 	if err != nil {
 		return s, err
 	}
@@ -66,7 +64,7 @@ func MakeSurvey(dir string) (s Survey, err error) {
 }
 
 // survey reads the map and all replicas.
-func (o *offline) survey() (Survey, error) {
+func (o *stoppedNode) survey() (Survey, error) {
 	s := Survey{Format: recoveryFormat, NodeID: o.id.NodeID, ClusterID: o.id.ClusterID, Replicas: []SurveyedReplica{}}
 	if err := o.openState(true, nil, nil); err != nil {
 		return s, err
@@ -97,14 +95,9 @@ func (o *offline) survey() (Survey, error) {
 }
 
 // surveyReplica surveys the replica that has p in the Raft logs.
-func (o *offline) surveyReplica(m *placement.Map, p *raftlog.Part) (r SurveyedReplica, err error) {
-	r = SurveyedReplica{Shard: p.Shard, Voters: []string{}}
+func (o *stoppedNode) surveyReplica(m *placement.Map, p *raftlog.Part) (r SurveyedReplica, err error) {
+	r = SurveyedReplica{Shard: p.Shard, Voters: voters(p)}
 	r.LastTerm, r.LastIndex = p.End()
-	for _, s := range p.Configuration.Servers {
-		if s.Suffrage == raft.Voter {
-			r.Voters = append(r.Voters, string(s.ID))
-		}
-	}
 	cfg, err := o.replica(m, p.Shard, nil)
 	if err != nil {
 		r.Problem = err.Error()

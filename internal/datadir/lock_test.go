@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"errors"
@@ -6,25 +6,25 @@ import (
 	"testing"
 )
 
-func TestLockDir(t *testing.T) {
+func TestLock(t *testing.T) {
 	dir := t.TempDir()
-	f, err := lockDir(dir)
+	f, err := Lock(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// The lock belongs to the open file, so even this process cannot lock dir again.
-	if _, err := lockDir(dir); !errors.Is(err, ErrInUse) || ExitCode(err) != 1 {
+	if _, err := Lock(dir); !errors.Is(err, ErrInUse) {
 		t.Errorf("locked twice: %v", err)
 	}
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	again, err := lockDir(dir)
+	again, err := Lock(dir)
 	if err != nil {
 		t.Fatalf("after the lock was released: %v", err)
 	}
 	again.Close()
-	if _, err := lockDir(filepath.Join(dir, "nowhere")); err == nil || errors.Is(err, ErrInUse) {
+	if _, err := Lock(filepath.Join(dir, "nowhere")); err == nil || errors.Is(err, ErrInUse) {
 		t.Errorf("a missing directory: %v", err)
 	}
 }

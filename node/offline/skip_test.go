@@ -1,4 +1,4 @@
-package node
+package offline_test
 
 import (
 	"errors"
@@ -10,7 +10,11 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/redis/go-redis/v9"
 
+	"millrace/internal/datadir"
+	"millrace/node/offline"
+	"millrace/raftlog"
 	"millrace/shard"
 )
 
@@ -19,30 +23,26 @@ import (
 func crashed(t *testing.T) (dir string, acked uint64) {
 	t.Helper()
 	dir = stopped(t)
-	state, flushed := filepath.Join(dir, stateDir), filepath.Join(t.TempDir(), stateDir)
+	state, flushed := filepath.Join(dir, datadir.StateDir), filepath.Join(t.TempDir(), datadir.StateDir)
 	if err := os.CopyFS(flushed, os.DirFS(state)); err != nil {
 		t.Fatal(err)
 	}
-	n := runNode(t, testConfig(dir))
-	cl := dial(t, n.addrs.Client)
-	cl.send("XADD s * acknowledged yes")
-	cl.line()
-	cl.line()
-	if err := errors.Join(n.end(t), os.RemoveAll(state), os.Rename(flushed, state)); err != nil {
+	withNode(t, dir, func(c *redis.Client) { do(t, c, "XADD", "s", "*", "acknowledged", "yes") })
+	if err := errors.Join(os.RemoveAll(state), os.Rename(flushed, state)); err != nil {
 		t.Fatal(err)
 	}
-	o := &offline{dir: dir}
-	if err := o.openLog(false, nil, nil); err != nil {
+	db, err := raftlog.Open(filepath.Join(dir, datadir.RaftlogDir), raftlog.Options{})
+	if err != nil {
 		t.Fatal(err)
 	}
-	log := o.log.Store(1)
-	acked, err := log.LastIndex()
+	log := db.Store(1)
+	acked, err = log.LastIndex()
 	var l raft.Log
 	if err := errors.Join(err, log.GetLog(acked, &l)); err != nil {
 		t.Fatal(err)
 	}
 	bad := []*raft.Log{{Index: acked + 1, Term: l.Term, Data: []byte("no record")}, {Index: acked + 2, Term: l.Term, Data: []byte("nor this")}}
-	if err := errors.Join(log.StoreLogs(bad), o.closeDatabases()); err != nil {
+	if err := errors.Join(log.StoreLogs(bad), db.Close()); err != nil {
 		t.Fatal(err)
 	}
 	return dir, acked
@@ -54,11 +54,11 @@ func TestSkipOnlyFirstFailure(t *testing.T) {
 	// skip shows a record, and then confirms it with the code that was shown.
 	skip := func(index uint64) (string, error) {
 		var out strings.Builder
-		o, logger := SkipOptions{Shard: 1, Index: index}, slog.New(slog.DiscardHandler)
-		err := SkipRecord(dir, o, &out, logger)
+		o, logger := offline.SkipOptions{Shard: 1, Index: index}, slog.New(slog.DiscardHandler)
+		err := offline.SkipRecord(dir, o, &out, logger)
 		if m := regexp.MustCompile(`code (\w+):`).FindStringSubmatch(out.String()); m != nil {
 			o.Code = m[1]
-			err = SkipRecord(dir, o, &out, logger)
+			err = offline.SkipRecord(dir, o, &out, logger)
 		}
 		return out.String(), err
 	}
@@ -80,20 +80,16 @@ func TestSkipOnlyFirstFailure(t *testing.T) {
 			err != nil && !(errors.Is(err, shard.ErrSkip) && strings.Contains(err.Error(), step.refusal)) {
 			t.Fatalf("%+v: %v: %s", step, err, out)
 		}
-		if _, err := os.Stat(filepath.Join(dir, trialDir)); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, datadir.TrialDir)); err == nil {
 			t.Fatal("the copy of the state is left")
 		}
 	}
-	if up, err := Diagnose(dir, nil); err != nil || !up.Healthy {
+	if up, err := offline.Diagnose(dir, nil); err != nil || !up.Healthy {
 		t.Fatalf("%+v, %v", up, err)
 	}
-	n := runNode(t, testConfig(dir))
-	cl := dial(t, n.addrs.Client)
-	cl.send("XLEN s")
-	if got := cl.line(); !strings.HasPrefix(got, ":51") {
-		t.Errorf("XLEN: %q", got)
-	}
-	if err := n.end(t); err != nil {
-		t.Error(err)
-	}
+	withNode(t, dir, func(c *redis.Client) {
+		if got := do(t, c, "XLEN", "s"); got != "51" {
+			t.Errorf("XLEN: %s", got)
+		}
+	})
 }

@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"bufio"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/datadir"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -37,20 +38,20 @@ var errDumpLimit = errors.New("limit reached")
 
 // Dump prints the data directory of a node that is not running. It changes nothing.
 func Dump(dir string, w io.Writer, o DumpOptions) error {
-	b, err := os.ReadFile(filepath.Join(dir, identityFile))
+	b, err := os.ReadFile(filepath.Join(dir, datadir.IdentityFile))
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	if err := refuseLevelOne(dir); err != nil {
+	if err := datadir.RefuseLevelOne(dir); err != nil {
 		return err
 	}
-	lock, err := lockDir(dir)
+	lock, err := datadir.Lock(dir)
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
 	out := bufio.NewWriter(w)
-	fmt.Fprintf(out, "# %s\n%s", identityFile, b)
+	fmt.Fprintf(out, "# %s\n%s", datadir.IdentityFile, b)
 	lines := 0
 	line := func(text string) error {
 		if o.Limit > 0 && lines >= o.Limit {
@@ -64,11 +65,11 @@ func Dump(dir string, w io.Writer, o DumpOptions) error {
 		return err
 	}
 	if o.Log {
-		fmt.Fprintf(out, "# %s\n", raftlogDir)
+		fmt.Fprintf(out, "# %s\n", datadir.RaftlogDir)
 		err = dumpPart(dumpLog, dir, line)
 	}
 	if lines = 0; o.State && (err == nil || errors.Is(err, errDumpLimit)) {
-		fmt.Fprintf(out, "# %s\n", stateDir)
+		fmt.Fprintf(out, "# %s\n", datadir.StateDir)
 		err = dumpPart(dumpState, dir, line)
 	}
 	if errors.Is(err, errDumpLimit) {
@@ -85,7 +86,7 @@ func dumpPart(part func(string, func(disk.Class, error), func(string) error) err
 	done := make(chan error, 1)
 	fatal := func(class disk.Class, err error) {
 		printing.Lock() // for ever
-		done <- &diskError{class, err}
+		done <- &datadir.DiskError{Class: class, Err: err}
 		select {}
 	}
 	go func() {
@@ -100,9 +101,9 @@ func dumpPart(part func(string, func(disk.Class, error), func(string) error) err
 
 // dumpLog passes every line about the Raft logs to line, until line returns an error.
 func dumpLog(dir string, fatal func(disk.Class, error), line func(string) error) error {
-	db, err := raftlog.OpenReadOnly(filepath.Join(dir, raftlogDir), raftlog.Options{RenderCommand: shard.PrintRecord, Fatal: fatal})
+	db, err := raftlog.OpenReadOnly(filepath.Join(dir, datadir.RaftlogDir), raftlog.Options{RenderCommand: shard.PrintRecord, Fatal: fatal})
 	if err != nil {
-		return diskFailure(err)
+		return datadir.Classify(err)
 	}
 	defer db.Close()
 	var failed error
@@ -115,9 +116,9 @@ func dumpLog(dir string, fatal func(disk.Class, error), line func(string) error)
 
 // dumpState passes every line about the state to line, until line returns an error.
 func dumpState(dir string, fatal func(disk.Class, error), line func(string) error) (err error) {
-	db, err := disk.Open(filepath.Join(dir, stateDir), disk.Options{Name: "state", ReadOnly: true, Fatal: fatal})
+	db, err := disk.Open(filepath.Join(dir, datadir.StateDir), disk.Options{Name: "state", ReadOnly: true, Fatal: fatal})
 	if err != nil {
-		return diskFailure(err)
+		return datadir.Classify(err)
 	}
 	defer db.Close()
 	it, err := db.NewIter(&pebble.IterOptions{})

@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"cmp"
@@ -12,17 +12,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/datadir"
 	"millrace/internal/durable"
 	"millrace/internal/level"
+	"millrace/internal/version"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/shard"
 	"millrace/stream"
 )
-
-// restoreFile holds the identity while a restore is under way, and becomes identityFile at its end. It tells the
-// databases of an interrupted restore, which may be deleted, from those of a node that has lost its identity.
-const restoreFile = identityFile + ".restore"
 
 // Restore makes dir the data directory of the first node of a new cluster. old is the map of the cluster that was backed up, which
 // gives the shards, the users and the settings. fill writes the state of all shards.
@@ -36,8 +34,8 @@ func Restore(dir string, old *placement.Map, logger *slog.Logger, fill func(*peb
 	if err := cmp.Or(os.MkdirAll(dir, 0o700), checkRestorable(dir)); err != nil { // before the lock, which is a new file
 		return err
 	}
-	o := &offline{dir: dir, id: identity{Format: old.Level, Release: old.Release, NodeID: randomID(), ClusterID: randomID()}}
-	if o.lock, err = lockDir(dir); err != nil {
+	o := &stoppedNode{dir: dir, id: datadir.Identity{Format: old.Level, Release: old.Release, NodeID: datadir.RandomID(), ClusterID: datadir.RandomID()}}
+	if o.lock, err = datadir.Lock(dir); err != nil {
 		return err
 	}
 	defer o.lock.Close()
@@ -47,12 +45,12 @@ func Restore(dir string, old *placement.Map, logger *slog.Logger, fill func(*peb
 	if err := clearRestore(dir); err != nil {
 		return err
 	}
-	mark := filepath.Join(dir, restoreFile)
-	if err = o.id.saveAs(mark); err == nil {
+	mark := filepath.Join(dir, datadir.RestoreFile)
+	if err = o.id.SaveAs(mark); err == nil {
 		err = errors.Join(o.restore(old, logger, fill), o.closeDatabases())
 	}
 	if err == nil {
-		err = os.Rename(mark, filepath.Join(dir, identityFile))
+		err = os.Rename(mark, filepath.Join(dir, datadir.IdentityFile))
 	}
 	if err != nil {
 		return errors.Join(err, clearRestore(dir))
@@ -63,9 +61,9 @@ func Restore(dir string, old *placement.Map, logger *slog.Logger, fill func(*peb
 // checkRestorable returns an error unless dir is empty, or holds only an interrupted restore.
 func checkRestorable(dir string) error {
 	files, err := os.ReadDir(dir)
-	allowed := []string{lockFile, "lost+found", restoreFile + ".new"}
-	if slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() == restoreFile }) {
-		allowed = append(allowed, restoreFile, stateDir, raftlogDir, stagingDir)
+	allowed := []string{datadir.LockFile, "lost+found", datadir.RestoreFile + ".new"}
+	if slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() == datadir.RestoreFile }) {
+		allowed = append(allowed, datadir.RestoreFile, datadir.StateDir, datadir.RaftlogDir, datadir.StagingDir)
 	}
 	if slices.ContainsFunc(files, func(f os.DirEntry) bool { return !slices.Contains(allowed, f.Name()) }) {
 		return fmt.Errorf("%s is not empty", dir)
@@ -73,9 +71,9 @@ func checkRestorable(dir string) error {
 	return err
 }
 
-// clearRestore removes the files of a restore. restoreFile goes last, so that an interrupted removal can be repeated.
+// clearRestore removes the files of a restore. datadir.RestoreFile goes last, so that an interrupted removal can be repeated.
 func clearRestore(dir string) error {
-	for _, name := range []string{stateDir, raftlogDir, stagingDir, restoreFile + ".new", restoreFile} {
+	for _, name := range []string{datadir.StateDir, datadir.RaftlogDir, datadir.StagingDir, datadir.RestoreFile + ".new", datadir.RestoreFile} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err
 		}
@@ -83,7 +81,7 @@ func clearRestore(dir string) error {
 	return nil
 }
 
-func (o *offline) restore(old *placement.Map, logger *slog.Logger, fill func(*pebble.DB) error) error {
+func (o *stoppedNode) restore(old *placement.Map, logger *slog.Logger, fill func(*pebble.DB) error) error {
 	if _, err := o.openForRecovery(logger); err != nil {
 		return err
 	}
@@ -112,7 +110,7 @@ func (o *offline) restore(old *placement.Map, logger *slog.Logger, fill func(*pe
 }
 
 // takeOver keeps the fences of a shard above those that its lost records have given out. It may be repeated.
-func (o *offline) takeOver(s *placement.Shard, active uint8) error {
+func (o *stoppedNode) takeOver(s *placement.Shard, active uint8) error {
 	b := o.state.NewIndexedBatch()
 	defer b.Close()
 	if err := stream.TakeOver(pebblekv.NewBatch(b), s.First, s.Last, time.Now().UnixMilli(), active); err != nil {
@@ -123,11 +121,13 @@ func (o *offline) takeOver(s *placement.Shard, active uint8) error {
 
 // restoredMap returns a map in which one node has all shards. The node puts its addresses in when it starts.
 // The new cluster expects the nodes of the old one, so that it is not healthy with fewer copies.
-func restoredMap(old *placement.Map, id identity) *placement.Map {
+func restoredMap(old *placement.Map, id datadir.Identity) *placement.Map {
 	const nowhere = "127.0.0.1:1"
+	release := version.Get().Version
+	release = release[:min(len(release), placement.MaxReleaseBytes)]
 	m, self := old.Clone(), []string{id.NodeID}
 	m.ClusterID, m.NextShard, m.Ended, m.Settings.Expect, m.Settings.MovesPaused = id.ClusterID, old.NextID(), nil, old.IntendedNodes(), false
-	m.Nodes = []placement.Node{{ID: id.NodeID, PeerAddr: nowhere, ClientAddr: nowhere, Joined: 1, State: placement.Active, Levels: level.Served, Release: release()}}
+	m.Nodes = []placement.Node{{ID: id.NodeID, PeerAddr: nowhere, ClientAddr: nowhere, Joined: 1, State: placement.Active, Levels: level.Served, Release: release}}
 	for i, s := range m.Shards {
 		m.Shards[i] = placement.Shard{ID: s.ID, First: s.First, Last: s.Last, Version: m.Version, Founded: true, Founders: self, Replicas: self, Preferred: id.NodeID}
 	}

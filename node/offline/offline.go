@@ -1,16 +1,21 @@
-package node
+// Package offline works on the data directory of a node that is not running. [Dump], [Diagnose] and [MakeSurvey] only read it.
+// [ApplyRecovery], [SkipRecord] and [Restore] change it, and can be repeated after an interruption.
+//
+// The directory is locked meanwhile, so no node starts on it. The package opens no socket.
+package offline
 
 import (
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
 
+	"millrace/internal/datadir"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
@@ -20,49 +25,49 @@ import (
 	"millrace/stream"
 )
 
-// offline is the data directory of a node that is not running.
-type offline struct {
+// stoppedNode is the data directory of a node that is not running.
+type stoppedNode struct {
 	dir   string
-	id    identity
+	id    datadir.Identity
 	lock  io.Closer
 	log   *raftlog.DB
 	state *disk.DB
 }
 
-// openOffline locks dir and reads its identity. openLog and openState open the databases.
-func openOffline(dir string) (*offline, error) {
-	id, err := readIdentity(dir)
+// openStopped locks dir and reads its identity. openLog and openState open the databases.
+func openStopped(dir string) (*stoppedNode, error) {
+	id, err := datadir.ReadIdentity(dir)
 	if err != nil {
-		return nil, diskFailure(err)
+		return nil, datadir.Classify(err)
 	}
-	lock, err := lockDir(dir)
+	lock, err := datadir.Lock(dir)
 	if err != nil {
 		return nil, err
 	}
-	return &offline{dir: dir, id: id, lock: lock}, nil
+	return &stoppedNode{dir: dir, id: id, lock: lock}, nil
 }
 
 // openLog opens the Raft logs. fatal is called if a later read or write fails, and must not
 // return.
-func (o *offline) openLog(readOnly bool, logger *slog.Logger, fatal func(disk.Class, error)) (err error) {
+func (o *stoppedNode) openLog(readOnly bool, logger *slog.Logger, fatal func(disk.Class, error)) (err error) {
 	open := raftlog.Open
 	if readOnly {
 		open = raftlog.OpenReadOnly
 	}
-	o.log, err = open(filepath.Join(o.dir, raftlogDir), raftlog.Options{Logger: logger, Fatal: fatal, CacheBytes: -1})
-	return diskFailure(err)
+	o.log, err = open(filepath.Join(o.dir, datadir.RaftlogDir), raftlog.Options{Logger: logger, Fatal: fatal, CacheBytes: -1})
+	return datadir.Classify(err)
 }
 
 // openState opens the state in the same way as openLog.
-func (o *offline) openState(readOnly bool, logger *slog.Logger, fatal func(disk.Class, error)) (err error) {
-	o.state, err = disk.Open(filepath.Join(o.dir, stateDir), disk.Options{Name: "state", NoWAL: true, ReadOnly: readOnly, Logger: logger, Fatal: fatal, NoRetry: true})
-	return diskFailure(err)
+func (o *stoppedNode) openState(readOnly bool, logger *slog.Logger, fatal func(disk.Class, error)) (err error) {
+	o.state, err = disk.Open(filepath.Join(o.dir, datadir.StateDir), disk.Options{Name: "state", NoWAL: true, ReadOnly: readOnly, Logger: logger, Fatal: fatal, NoRetry: true})
+	return datadir.Classify(err)
 }
 
 // readMap returns the cluster map at the end of the meta group's log, or nil if there is no
 // map. After a crash the state may be behind the log. So readMap copies the state of the
 // meta group to memory and replays the log on the copy; the directory stays unchanged.
-func (o *offline) readMap() (_ *placement.Map, err error) {
+func (o *stoppedNode) readMap() (_ *placement.Map, err error) {
 	scratch, err := disk.Open("scratch", disk.Options{Name: "scratch", FS: vfs.NewMem()})
 	if err != nil {
 		return nil, err
@@ -83,13 +88,13 @@ func (o *offline) readMap() (_ *placement.Map, err error) {
 	}
 	m, err := placement.ReadMap(source)
 	if err != nil {
-		return nil, &diskError{disk.Corrupt, err}
+		return nil, datadir.Corrupt(err)
 	}
 	return m, nil
 }
 
 // copyMeta copies the state of the meta group to another database.
-func (o *offline) copyMeta(to *disk.DB) error {
+func (o *stoppedNode) copyMeta(to *disk.DB) error {
 	lo, hi := kv.SlotBounds(placement.MetaSlot, placement.MetaSlot)
 	it, err := o.state.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
@@ -103,10 +108,10 @@ func (o *offline) copyMeta(to *disk.DB) error {
 
 // replica returns the configuration of a replica, for functions of package shard that work
 // on a stopped one. m may be nil for the meta group.
-func (o *offline) replica(m *placement.Map, id uint32, logger *slog.Logger) (shard.Config, error) {
+func (o *stoppedNode) replica(m *placement.Map, id uint32, logger *slog.Logger) (shard.Config, error) {
 	cfg := shard.Config{
 		ID: id, NodeID: o.id.NodeID, Log: o.log.Store(id), State: o.state.DB,
-		StagingDir: filepath.Join(o.dir, stagingDir), FS: vfs.Default, Logger: logger,
+		StagingDir: filepath.Join(o.dir, datadir.StagingDir), FS: vfs.Default, Logger: logger,
 	}
 	if id == placement.MetaShard {
 		cfg.FirstSlot, cfg.LastSlot = placement.MetaSlot, placement.MetaSlot
@@ -123,10 +128,10 @@ func (o *offline) replica(m *placement.Map, id uint32, logger *slog.Logger) (sha
 }
 
 // close closes the databases that are open, and unlocks the directory.
-func (o *offline) close() error { return errors.Join(o.closeDatabases(), o.lock.Close()) }
+func (o *stoppedNode) close() error { return errors.Join(o.closeDatabases(), o.lock.Close()) }
 
 // closeDatabases is close without the release of the lock.
-func (o *offline) closeDatabases() error {
+func (o *stoppedNode) closeDatabases() error {
 	var errs []error
 	if o.state != nil {
 		errs = append(errs, o.state.Close())
@@ -137,18 +142,13 @@ func (o *offline) closeDatabases() error {
 	return errors.Join(errs...)
 }
 
-// marks returns the names of the files in dir that mark an interrupted removal of a replica
-// or an interrupted recovery.
-func marks(dir string) ([]string, error) {
-	files, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	var out []string
-	for _, f := range files {
-		if ok, _ := filepath.Match(retirePrefix+"*", f.Name()); ok || f.Name() == recoveryFile {
-			out = append(out, f.Name())
+// voters returns the IDs of the voters in a replica's last configuration. It is never nil, so that it is a list in JSON.
+func voters(p *raftlog.Part) []string {
+	ids := []string{}
+	for _, s := range p.Configuration.Servers {
+		if s.Suffrage == raft.Voter {
+			ids = append(ids, string(s.ID))
 		}
 	}
-	return out, nil
+	return ids
 }

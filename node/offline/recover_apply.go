@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/datadir"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/raftlog"
@@ -23,7 +24,7 @@ import (
 // repeated until it succeeds; until then, a node does not start on the directory. It takes
 // these steps:
 //
-//  1. Write the plan to recoveryFile, as a mark.
+//  1. Write the plan to datadir.RecoveryFile, as a mark.
 //  2. Change the replicas.
 //  3. Save the new cluster's ID as the node's identity.
 //  4. Remove the mark.
@@ -31,7 +32,7 @@ func ApplyRecovery(dir string, plan RecoveryPlan, logger *slog.Logger) (err erro
 	if err := plan.check(); err != nil {
 		return err
 	}
-	o, err := openOffline(dir)
+	o, err := openStopped(dir)
 	if err != nil {
 		return err
 	}
@@ -61,7 +62,7 @@ func ApplyRecovery(dir string, plan RecoveryPlan, logger *slog.Logger) (err erro
 		if err := plan.fits(o.id.NodeID, parts); err != nil {
 			return err
 		}
-		if err := writeFileSync(filepath.Join(dir, recoveryFile), mark); err != nil {
+		if err := datadir.WriteFile(filepath.Join(dir, datadir.RecoveryFile), mark); err != nil {
 			return err
 		}
 	}
@@ -70,7 +71,7 @@ func ApplyRecovery(dir string, plan RecoveryPlan, logger *slog.Logger) (err erro
 	}
 	id := o.id
 	id.ClusterID = plan.NewCluster
-	if err := id.save(dir); err != nil {
+	if err := id.Save(dir); err != nil {
 		return err
 	}
 	return removeMark(dir)
@@ -79,7 +80,7 @@ func ApplyRecovery(dir string, plan RecoveryPlan, logger *slog.Logger) (err erro
 // begun reports whether the plan in mark was begun in dir before. It returns an error if
 // another plan was begun: applied to different survivors, two plans would split the cluster.
 func begun(dir string, mark []byte) (bool, error) {
-	b, err := os.ReadFile(filepath.Join(dir, recoveryFile))
+	b, err := os.ReadFile(filepath.Join(dir, datadir.RecoveryFile))
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return false, nil
@@ -101,7 +102,7 @@ func exitOnFailure(logger *slog.Logger) func(disk.Class, error) {
 }
 
 // openForRecovery opens both databases for writing, and returns the shards in the logs.
-func (o *offline) openForRecovery(logger *slog.Logger) ([]raftlog.Part, error) {
+func (o *stoppedNode) openForRecovery(logger *slog.Logger) ([]raftlog.Part, error) {
 	fatal := exitOnFailure(logger)
 	if err := o.openLog(false, logger, fatal); err != nil {
 		return nil, err
@@ -112,9 +113,9 @@ func (o *offline) openForRecovery(logger *slog.Logger) ([]raftlog.Part, error) {
 	return o.log.Check(func(uint32, string) {}, nil)
 }
 
-// removeMark removes recoveryFile, if it exists.
+// removeMark removes datadir.RecoveryFile, if it exists.
 func removeMark(dir string) error {
-	err := removeFileSync(filepath.Join(dir, recoveryFile))
+	err := datadir.RemoveFile(filepath.Join(dir, datadir.RecoveryFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -143,7 +144,7 @@ func (p *RecoveryPlan) fits(node string, parts []raftlog.Part) error {
 
 // apply makes each kept replica the only voter of its shard, and removes the others. The
 // meta group comes last: its map gives the slots of the other shards.
-func (o *offline) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool, logger *slog.Logger) error {
+func (o *stoppedNode) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool, logger *slog.Logger) error {
 	m, err := o.readMap()
 	if err != nil {
 		return err
@@ -186,7 +187,7 @@ func (o *offline) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool, lo
 
 // applyMeta does the same with the replica of the meta group. Where it is kept, it also gets
 // the map of the new cluster.
-func (o *offline) applyMeta(plan *RecoveryPlan, logger *slog.Logger) error {
+func (o *stoppedNode) applyMeta(plan *RecoveryPlan, logger *slog.Logger) error {
 	cfg, err := o.replica(nil, placement.MetaShard, logger)
 	if err != nil {
 		return err

@@ -1,0 +1,7 @@
+//go:build !faults
+
+package machine
+
+import "millrace/shard"
+
+func withFaults(m streamMachine) shard.Machine { return m }

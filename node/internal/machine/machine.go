@@ -1,0 +1,42 @@
+// Package machine builds the state machine of a data shard. Packages stream and shard do not know each other, and meet here,
+// so that a running node and the trial of a record on a stopped one apply records in the same way.
+package machine
+
+import (
+	"millrace/kv"
+	"millrace/shard"
+	"millrace/stream"
+)
+
+// New returns the machine over state. The leader calls noSpace to learn whether the shard refuses commands
+// that need room. In a build with the tag faults, the machine cannot apply some records.
+func New(state *stream.State, noSpace func() bool) shard.Machine {
+	return withFaults(streamMachine{state, noSpace})
+}
+
+// streamMachine hands the state machine of Redis Streams to a shard. Package stream does
+// not know the shard's interfaces, so its blocked commands are passed on here.
+type streamMachine struct {
+	*stream.State
+	noSpace func() bool // whether the shard refuses commands that need room
+}
+
+var (
+	_ shard.Blocker   = streamMachine{}
+	_ shard.Coalescer = streamMachine{}
+	_ shard.Leveled   = streamMachine{}
+	_ shard.Marker    = streamMachine{}
+	_ shard.Keyed     = streamMachine{}
+	_ shard.Shortener = streamMachine{}
+)
+
+// Due is that of the state, but streams add no entries by themselves while clients may not either.
+func (m streamMachine) Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
+	if argv, againMS, err = m.State.Due(v, nowMS); m.noSpace() {
+		argv = stream.WithoutSpace(argv)
+	}
+	return argv, againMS, err
+}
+
+// Block implements shard.Blocker.
+func (m streamMachine) Block(argv [][]byte) shard.Blocked { return m.State.Block(argv) }
