@@ -74,11 +74,25 @@ nav:
       - explanation/architecture.md
       - explanation/consistency.md
       - explanation/failures.md
-      - explanation/numbers.md
       - explanation/performance.md
-      - explanation/reliability.md
-      - explanation/rehearsals.md
+      - explanation/testing.md
       - explanation/comparison.md
   - Development:
       - guide.md
-      - Decisions: decisions/README.md
+      - Design:
+          - design/README.md
+          - design/replication.md
+          - design/raft.md
+          - design/batching.md
+          - design/reads.md
+          - design/storage.md
+          - design/keyspace.md
+          - design/streams.md
+          - design/queues.md
+          - design/limits.md
+          - design/cluster.md
+          - design/recovery.md
+          - design/security.md
+          - design/moving-data.md
+          - design/observability.md
+          - design/deployment.md

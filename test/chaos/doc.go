@@ -1,6 +1,6 @@
 // Chaos runs a Millrace cluster under load, injects every fault it knows, and checks that
-// the cluster keeps its promises. docs/explanation/reliability.md lists the promises, the faults and
-// the results so far.
+// the cluster keeps its promises. docs/explanation/testing.md lists the promises, the faults and
+// the current result.
 //
 //	go run ./test/chaos -duration 60s -nodes 3 -shards 4
 //

@@ -27,8 +27,7 @@ var (
 	testFuncPattern = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
 	makePattern     = regexp.MustCompile(`^make ([a-z-]+)`)
 	targetPattern   = regexp.MustCompile(`(?m)^([a-z-]+):`)
-	decisionPattern = regexp.MustCompile(`(?i)\bdecision (\d+)\b`)
-	decisionName    = regexp.MustCompile(`^0*(\d+)-.*\.md$`)
+	pagePattern     = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
 )
 
 // tree is the part of the repository that documents refer to. Paths are slash-separated
@@ -39,7 +38,6 @@ type tree struct {
 	sources   []string        // all *.go
 	tests     map[string]bool // names of test and fuzz functions
 	targets   map[string]bool // of the Makefile
-	decisions map[string]bool // numbers, without leading zeros
 }
 
 // built are directories that exist only after a build or a run, so nothing in them is
@@ -48,7 +46,7 @@ var built = map[string]bool{".git": true, "bin": true, "data": true}
 
 func readTree(t *testing.T) *tree {
 	t.Helper()
-	tr := &tree{top: map[string]bool{}, tests: map[string]bool{}, targets: map[string]bool{}, decisions: map[string]bool{}}
+	tr := &tree{top: map[string]bool{}, tests: map[string]bool{}, targets: map[string]bool{}}
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -82,15 +80,6 @@ func readTree(t *testing.T) *tree {
 	}
 	for _, m := range targetPattern.FindAllStringSubmatch(read(t, "Makefile"), -1) {
 		tr.targets[m[1]] = true
-	}
-	pages, err := os.ReadDir(filepath.Join(root, "docs/decisions"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, page := range pages {
-		if m := decisionName.FindStringSubmatch(page.Name()); m != nil {
-			tr.decisions[m[1]] = true
-		}
 	}
 	return tr
 }
@@ -129,13 +118,12 @@ func TestDocuments(t *testing.T) {
 	}
 }
 
-// TestDecisions fails when a document or a comment names a decision without a page.
-func TestDecisions(t *testing.T) {
-	tr := readTree(t)
-	for _, file := range append(tr.documents, tr.sources...) {
-		for _, m := range decisionPattern.FindAllStringSubmatch(read(t, file), -1) {
-			if !tr.decisions[m[1]] {
-				t.Errorf("%s: there is no decision %s", file, m[1])
+// TestPagesInSources fails when a comment or a message names a page that is not there.
+func TestPagesInSources(t *testing.T) {
+	for _, file := range append(readTree(t).sources, "Makefile", ".ci/run") {
+		for _, page := range pagePattern.FindAllString(read(t, file), -1) {
+			if !exists(page) {
+				t.Errorf("%s: there is no page %s", file, page)
 			}
 		}
 	}
@@ -164,17 +152,41 @@ func anchors(page string) []string {
 	return all
 }
 
-// TestNavigation fails when a page is missing from the menu of the site or from its first page.
+// TestNavigation fails when a page is missing from the menu of the site or from its index.
+// The design pages have an index of their own.
 func TestNavigation(t *testing.T) {
-	menu, index := read(t, "mkdocs.yml"), read(t, "docs/index.md")
+	menu := read(t, "mkdocs.yml")
 	for _, doc := range readTree(t).documents {
 		page, ok := strings.CutPrefix(doc, "docs/")
-		if !ok || page == "index.md" || decisionName.MatchString(path.Base(page)) {
+		if !ok || page == "index.md" {
 			continue
 		}
-		if !strings.Contains(menu, " "+page+"\n") || !strings.Contains(index, "]("+page+")") {
-			t.Errorf("%s needs a line in mkdocs.yml and a link in docs/index.md", doc)
+		index, link := "docs/index.md", page
+		if name, ok := strings.CutPrefix(page, "design/"); ok && name != "README.md" {
+			index, link = "docs/design/README.md", name
 		}
+		if !strings.Contains(menu, " "+page+"\n") || !strings.Contains(read(t, index), "]("+link+")") {
+			t.Errorf("%s needs a line in mkdocs.yml and a link in %s", doc, index)
+		}
+	}
+}
+
+// TestReadmeFigures fails when a row of the README's table of figures is not on the page about performance.
+func TestReadmeFigures(t *testing.T) {
+	_, section, _ := strings.Cut(read(t, "README.md"), "\n## Numbers\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	page, rows := read(t, "docs/explanation/performance.md"), 0
+	for line := range strings.SplitSeq(section, "\n") {
+		if !strings.HasPrefix(line, "| ") {
+			continue
+		}
+		rows++
+		if !strings.Contains(page, line) {
+			t.Errorf("docs/explanation/performance.md lacks this row of README.md: %s", line)
+		}
+	}
+	if rows == 0 {
+		t.Error("README.md has no table under the heading Numbers")
 	}
 }
 

@@ -14,5 +14,5 @@
 // A [Window] is a short history of one stream. Porcupine decides whether some order of its
 // operations explains all replies (S6).
 //
-// docs/explanation/reliability.md lists the invariants by these names.
+// docs/explanation/testing.md lists the invariants by these names.
 package check

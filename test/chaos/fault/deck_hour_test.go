@@ -75,7 +75,7 @@ var yields = map[string]yield{
 }
 
 // TestHour checks that an hour of `make chaos` injects as many faults as
-// docs/explanation/reliability.md promises, and a quarter more, because a busy machine is slower.
+// docs/explanation/testing.md promises, and a quarter more, because a busy machine is slower.
 func TestHour(t *testing.T) {
 	w := newWorld(5)
 	w.Lab, w.SmallDisk, w.FaultyDisks = &netlab.Lab{}, 4, true
