@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 // scripted is a backend whose nodes answer from a script.
 type scripted struct {
+	mu      sync.Mutex
 	answers map[string][]*call.Result // by node; the last is repeated; nil: no answer
 	asked   []string                  // the calls in order, as "node@term"
 }
@@ -31,6 +33,8 @@ func (s *scripted) Submit(node string, calls ...*call.Call) {
 }
 
 func (s *scripted) submit(node string, c *call.Call) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	word := node + "@" + string(rune('0'+c.Term))
 	s.asked = append(s.asked, word)
 	all := s.answers[node]
@@ -84,7 +88,7 @@ var leaderCallerCases = []struct {
 		asked:   []string{"b@0", "c@0", "a@3"}},
 	{name: "the leader is gone, and a node that hangs does not delay the others for long", leader: "a", ask: []string{"b", "c"},
 		answers: map[string][]*call.Result{"b": {nil}, "c": {moved("c", 2), okReply}},
-		asked:   []string{"a@1", "b@0", "c@0", "c@2"}, within: time.Second},
+		asked:   []string{"a@1", "b@0", "a@1", "c@0", "c@2"}, within: time.Second},
 	{name: "a call in doubt is not repeated", leader: "a", ask: []string{"a", "b"},
 		answers: map[string][]*call.Result{"a": {failure(call.ErrInDoubt), okReply}}, want: "unknown", is: call.ErrInDoubt, asked: []string{"a@1"}},
 	{name: "a call in doubt after a move is not repeated", leader: "a", ask: []string{"b"},
@@ -110,12 +114,10 @@ func TestLeaderCaller(t *testing.T) {
 				if tc.leader != "" {
 					leaders.Learn(1, tc.leader, 1)
 				}
-				l := &leaderCaller{
-					backend: nodes, leaders: routerLeaders{leaders},
-					nodesToAsk: func(uint32) []string { return tc.ask },
-				}
+				l := newLeaderCaller(nodes, routerLeaders{leaders}, func(uint32) []string { return tc.ask })
 				began := time.Now()
 				v, err := l.do(context.Background(), 1, call.Write, []byte("X"))
+				l.calls.Close()
 				switch {
 				case tc.want == "" && tc.is == nil:
 					if err != nil || v.Int != 7 {

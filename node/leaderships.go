@@ -64,12 +64,14 @@ func (n *Node) findLeaders(ctx context.Context) error {
 			return nil
 		case <-t.C:
 		}
+		var unknown []uint32
 		for _, s := range n.maps.Table().Shards() {
 			r := n.replicas.get(s.ID)
-			if leader, term := n.leaders.Get(s.ID); leader == "" && (r == nil || r.Halted() != nil) && ctx.Err() == nil {
-				n.caller.find(ctx, s.ID, leader, term)
+			if leader, _ := n.leaders.Get(s.ID); leader == "" && (r == nil || r.Halted() != nil) {
+				unknown = append(unknown, s.ID)
 			}
 		}
+		n.caller.calls.Resolve(ctx, leaderHintTimeout, unknown)
 		t.Reset(tick.Until(findLeadersInterval))
 	}
 }

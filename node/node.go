@@ -199,7 +199,7 @@ func (n *Node) listen() (err error) {
 		return fmt.Errorf("peer-addr: %w", err)
 	}
 	n.delivery = &delivery{self: n.id, local: n.replicas, peers: n.peers}
-	n.caller = &leaderCaller{backend: n.delivery, leaders: routerLeaders{n.leaders}, nodesToAsk: n.nodesToAsk}
+	n.caller = newLeaderCaller(n.delivery, routerLeaders{n.leaders}, n.nodesToAsk)
 	if n.cfg.HTTPAddr != "" {
 		if n.http, err = listenHTTP(n.cfg, n.files.http, n, n.metrics); err != nil {
 			return fmt.Errorf("http-addr: %w", err)
@@ -345,6 +345,9 @@ func (n *Node) close() error {
 		n.http.ln.Close()
 	}
 	n.backups.closeIf(func(string, *viewSet) bool { return true })
+	if n.caller != nil {
+		n.caller.calls.Close()
+	}
 	errs = append(errs, n.replicas.close())
 	if n.gossip != nil {
 		// An error means that some node has not heard the goodbye. It will notice by itself.

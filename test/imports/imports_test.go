@@ -68,6 +68,12 @@ var rules = []rule{
 		why:    "it only computes times",
 	},
 	{
+		pkg:    "millrace/internal/dispatch",
+		forbid: []string{"millrace/…", "net"},
+		allow:  []string{"millrace/call", "millrace/internal/mutant", "millrace/internal/sizes"},
+		why:    "it takes calls to leaders for the router and for the node, and knows neither commands nor connections",
+	},
+	{
 		pkg:    "millrace/internal/lobby",
 		forbid: []string{"millrace/…"},
 		why:    "it only counts connections, for packages that do not know each other",

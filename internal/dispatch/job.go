@@ -1,0 +1,85 @@
+package dispatch
+
+import "millrace/call"
+
+// Owner is the caller's side of a job. Its methods are called with the mutex of the Pipeline
+// held, from any goroutine, and must not block.
+type Owner interface {
+	// Complete takes the result of the job, at most once. Only a closed Pipeline leaves
+	// a job without a result.
+	Complete(res call.Result)
+	// Paused reports whether the job has to wait, because there is no room for its reply.
+	// The caller calls [Pipeline.Resume] when that may have changed.
+	Paused() bool
+}
+
+// A Job is one call on its way to a result, over any number of attempts. The caller sets the
+// exported fields, and gives the job to one Pipeline, once. A Job may be a field of a larger
+// struct, so that it needs no allocation of its own.
+type Job struct {
+	Owner Owner
+	Cmds  [][][]byte  // see call.Call, also for Kind, Multi and Proto
+	Trace *call.Trace // copied into each attempt; may be nil
+	Shard uint32
+	Kind  call.Kind // any but ReadStale
+	Multi bool
+	Proto uint8
+	// Stale sends a read to the replica of this node. If that one refuses, the read goes to the leader.
+	Stale bool
+	// SizeBytes is the memory of the job, which bounds how many reads share a call.
+	SizeBytes int32
+
+	// The rest is guarded by the mutex of the Pipeline.
+	tries      int32
+	lane       *lane
+	seq        uint64   // its place among all jobs of the pipeline
+	retryUntil int64    // when its retry timeout ends
+	sentAt     int64    // of the last attempt
+	err        error    // the last refusal
+	cur        *attempt // in flight; nil: none
+	first      attempt
+}
+
+func (j *Job) blocks() bool { return j.Kind == call.Block || j.Kind == call.Wait }
+
+// InFlightSince returns when the job was last sent, if that attempt has no answer yet, and
+// otherwise Forever.
+func (j *Job) InFlightSince() int64 {
+	if j.cur == nil {
+		return Forever
+	}
+	return j.sentAt
+}
+
+// MayHaveRun reports whether a leader may have run a job that was given to [Pipeline.Start]:
+// it was served, an attempt is in flight, or an earlier one ended in doubt. This matters for a
+// blocking job, because its error is only that of its last attempt.
+func (j *Job) MayHaveRun() bool { return j.cur != nil || j.lane.doubt || j.lane.accepted >= j.seq }
+
+// attempt is one submission of a job, or of several reads that share a call. A job that is sent
+// again gets a new one, because a call that was submitted is never changed.
+type attempt struct {
+	call call.Call
+	jobs []*Job  // one for each command, but only one for a transaction
+	one  [1]*Job // the array under jobs for a single job
+}
+
+// done takes the answer from any goroutine.
+func (a *attempt) done(p *Pipeline, res call.Result) {
+	p.d.learn(a.call.Shard, res.Err)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, j := range a.jobs {
+		if j.cur != a { // it was abandoned
+			continue
+		}
+		own := call.Result{Err: res.Err}
+		if res.Err == nil {
+			var ok bool
+			if own.Reply, ok = res.ReplyTo(i); !ok {
+				own.Err = errDeferred
+			}
+		}
+		j.lane.answered(j, own)
+	}
+}
