@@ -20,7 +20,7 @@ BENCHSTAT     = v0.0.0-20260908200009-22c9c6c9d4da
 
 # Without cgo the binary is static. Only the race detector needs cgo.
 export CGO_ENABLED = 0
-race: export CGO_ENABLED = 1
+race race-all: export CGO_ENABLED = 1
 
 # Every command gets -trimpath. Otherwise the build and the tests would each compile all
 # dependencies, because the build cache keeps results by flags.
@@ -28,8 +28,10 @@ export GOFLAGS := $(strip $(GOFLAGS) -trimpath)
 
 .DEFAULT_GOAL := help
 
-help: ## Show the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# No target is a file, although some have the name of a directory.
+.PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' $(MAKEFILE_LIST))
+
+##@ Everyday
 
 # VCS=true writes the commit into the binary, for `millrace version`. Where git refuses the
 # repository, for example because another user owns it, the go command would refuse to
@@ -45,22 +47,36 @@ run: build ## Build and start one node on 127.0.0.1:6379, data in $(DATA)
 dev: build ## Start a local cluster of three nodes
 	bin/millrace dev $(ARGS)
 
-# -count=1 ignores cached results: some tests build the server that they run, and the cache
-# does not know that it changed. -p 4 runs four packages at once. Most tests wait for
-# clusters, so that two packages would leave two processors idle for most of the time.
-test: ## All tests that need nothing but Go, with the coverage of each package
-	@mkdir -p bin
-	$(GO) test -count=1 -p $(PACKAGES) -timeout 20m -coverprofile=bin/coverage.out ./...
+# test/runner runs go test without the tests that a list names, and says what was skipped.
+# make lint runs vet, so the tests need not.
+RUNNER = $(GO) run ./test/runner
 
-cover: ## The functions that the last `make test` did not reach, and the total
-	@$(GO) tool cover -func=bin/coverage.out | awk '$$NF == "0.0%" || $$1 == "total:"'
+test-quick: ## The tests that start no process, shortened; about a minute
+	$(RUNNER) -without test/long.txt,test/slow.txt -- -short -vet=off -p $(PACKAGES) -parallel 4 ./shard ./router \
+		$$($(GO) list ./... | grep -vE '^millrace/($(WITH_SERVERS))$$')
+
+# The packages whose tests start servers or other processes.
+WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|packages|releases)|test/compat/(clients|diff|golden|suites)
+
+# All clusters of the tests run the one binary that TEST_SERVER names. -count=1 ignores cached
+# results, because the cache does not know that this binary changed. Most tests wait for clusters,
+# so four packages run at once, and four tests in each. The slowest packages start first.
+test cover test-long: export TEST_SERVER = $(CURDIR)/bin/millrace
+ALL_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 30m ./test/cluster ./stream ./test/compat/... ./shard ./...
+
+# RAPID_CHECKS is the number of random cases of each property; make test-long takes rapid's 100.
+test: build ## The tests that need nothing but Go, without the long ones
+	RAPID_CHECKS=$${RAPID_CHECKS:-50} $(RUNNER) -without test/long.txt -- $(ALL_TESTS)
 
 # -short shortens or skips tests of one goroutine, where the race detector finds nothing. All tests of
 # stream are of that kind; those of shard run its code in several goroutines.
-race: ## The same under the race detector, without most tests that run in one goroutine
-	$(GO) test -count=1 -p $(PACKAGES) -timeout 20m -race -short -vet=off $$($(GO) list ./... | grep -vx millrace/stream)
+RACE = -race -short -count=1 -vet=off -parallel 2 -timeout 30m
 
-check: lint cross apidiff licenses-check vulncheck sbom ## All checks that run no test: the next six
+race: ## The race detector on the concurrent packages and on a few real clusters; needs a C compiler
+	$(RUNNER) -without test/long.txt,test/slow.txt -- $(RACE) -p 3 ./shard ./router ./node/... ./raftlog/... ./backup ./mirror ./internal/...
+	$(RUNNER) -- $(RACE) -run '^Test($(RACE_CLUSTERS))$$' ./test/cluster
+
+RACE_CLUSTERS = KillNodes|StopAndMove|GroupOverAllShards|UsersOnAllNodes|TimeWakesBlockedReaders
 
 lint: ## Formatting, go.mod, vet and the linters of .golangci.yml
 	@test -z "$$(gofmt -l .)" || { echo "not gofmt-ed:"; gofmt -l .; exit 1; }
@@ -70,47 +86,8 @@ lint: ## Formatting, go.mod, vet and the linters of .golangci.yml
 	$(GO) vet -tags mutants ./internal/mutant
 	$(GO) run $(GOLANGCI_LINT) run --allow-serial-runners ./...
 
-cross: ## Compile for linux/arm64, and with the tests for darwin/arm64
-	GOOS=linux GOARCH=arm64 $(GO) build ./...
-	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
-
-.PHONY: apidiff
-apidiff: ## Compare the exported Go names with those of the newest release (RELEASE); needs the history of git
-	./tools/apidiff.sh $(APIDIFF) $(RELEASE)
-
-licenses-check: ## Compare the licences of all dependencies with THIRD_PARTY_LICENSES.md
-	./tools/licenses.sh | diff -u THIRD_PARTY_LICENSES.md - || { echo "run make licenses, and look at the diff"; exit 1; }
-
-vulncheck: ## Look for known vulnerabilities in the code that is called
-	./tools/vulncheck.sh $(GOVULNCHECK) ./...
-
-sbom: build ## List the modules in bin/millrace for scanners, in bin/millrace.cdx.json (CycloneDX)
-	./tools/sbom.sh $(CYCLONEDX) bin/millrace
-
-licenses: ## Rewrite THIRD_PARTY_LICENSES.md
-	@mkdir -p bin
-	./tools/licenses.sh >bin/licenses.md && mv bin/licenses.md THIRD_PARTY_LICENSES.md
-
-fuzz: ## Every fuzz target for FUZZTIME (30s)
-	./test/fuzz.sh $(FUZZTIME)
-
-golden: ## Rewrite the expected replies of the command scripts; look at the diff
-	$(GO) test ./stream -rewrite
-
-monitoring-test: build ## The console in Chromium, top in tmux, and the metrics in Prometheus; needs the packages of .ci/run
-	cd test/monitoring && $(GO) test -count=1 . $(ARGS)
-
-# Most of these tests wait for pods, so that all of them run at once.
-helm-test: build ## Lint and render the Helm chart, then run its pods and roll them under load; needs root and promtool (ARGS=-short: no pods)
-	cd test/deploy && $(GO) test -count=1 -v -parallel 8 -timeout 20m . $(ARGS)
-
-.PHONY: helm-test
-
-monitoring-cost: ## Print the costs of census, lists and scrapes beside their bounds, in three minutes (STREAMS=100000)
-	$(MAKE) monitoring-test ARGS="-v -run TestCost -cost-streams $(or $(STREAMS),100000) $(ARGS)"
-
-screenshots: ## Rewrite the pictures in docs/images
-	$(MAKE) monitoring-test ARGS="-run TestPictures -pictures $(CURDIR)/docs/images"
+gate: ## All that a change must pass (.ci/run); installs Debian packages when run as root
+	bash .ci/run
 
 docs: ## Rewrite the pages that are made from code
 	$(GO) test ./admin -run TestProblemsPage -rewrite
@@ -119,9 +96,119 @@ docs: ## Rewrite the pages that are made from code
 	$(GO) test ./deploy/helm -rewrite
 	$(GO) test ./cmd/millrace ./test/docs -run TestReference -rewrite
 
-site: ## Build the documentation as a site in bin/site, and check its links; needs mkdocs
-	@command -v mkdocs >/dev/null || { echo "install the packages mkdocs and mkdocs-material"; exit 1; }
-	PYTHONDONTWRITEBYTECODE=1 mkdocs build --strict
+bench: ## Compare Millrace with Redis and NATS JetStream on this machine (ARGS="-quick")
+	$(GO) build -o bin/judge ./test/bench/judge
+	bin/judge $(ARGS)
+
+clean: ## Remove everything that make built, but not the secrets of make compose
+	rm -rf bin
+
+help: ## Show the targets
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+##@ More tests
+
+# With TEST_LONG, some tests make more rounds.
+test-long: build ## All that the gate leaves out: long tests, more seeds, race-all, cross, mutants, chaos-short, abuse-short
+	TEST_LONG=1 $(RUNNER) -- $(ALL_TESTS)
+	$(MAKE) race-all
+	$(MAKE) cross
+	$(MAKE) mutants
+	$(MAKE) chaos-short
+	$(MAKE) abuse-short
+
+race-all: ## The race detector on all packages and all clusters
+	$(RUNNER) -- $(RACE) -p 2 $$($(GO) list ./... | grep -vE '^millrace/stream(/|$$)')
+
+cover: build ## Run all tests with coverage, and print the functions that they do not reach
+	$(RUNNER) -- -coverprofile=bin/coverage.out $(ALL_TESTS)
+	@$(GO) tool cover -func=bin/coverage.out | awk '$$NF == "0.0%" || $$1 == "total:"'
+
+fuzz: ## Every fuzz target for FUZZTIME (30s)
+	./test/fuzz.sh $(FUZZTIME)
+
+mutants: ## Run tests against the wrong implementations of internal/mutant; each must fail (ARGS="a b": only those)
+	$(GO) run ./test/mutants $(ARGS)
+
+golden: ## Rewrite the expected replies of the command scripts; look at the diff
+	$(GO) test ./stream -rewrite
+
+monitoring-test: build ## The console in Chromium, top in tmux, and the metrics in Prometheus; needs the packages of .ci/run
+	cd test/monitoring && $(GO) test -count=1 . $(ARGS)
+
+##@ Checks
+
+check: lint cross apidiff licenses-check vulncheck sbom ## All checks that run no test: lint, cross, apidiff, licenses-check, vulncheck, sbom
+
+cross: cross-darwin ## make cross-darwin, and compile for linux/arm64
+	GOOS=linux GOARCH=arm64 $(GO) build ./...
+
+cross-darwin: ## Compile with the tests for darwin/arm64: another system and another processor in one build
+	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
+
+apidiff: ## Compare the exported Go names with those of the newest release (RELEASE); needs the history of git
+	./tools/apidiff.sh $(APIDIFF) $(RELEASE)
+
+licenses-check: ## Compare the licences of all dependencies with THIRD_PARTY_LICENSES.md
+	./tools/licenses.sh | diff -u THIRD_PARTY_LICENSES.md - || { echo "run make licenses, and look at the diff"; exit 1; }
+
+licenses: ## Rewrite THIRD_PARTY_LICENSES.md
+	@mkdir -p bin
+	./tools/licenses.sh >bin/licenses.md && mv bin/licenses.md THIRD_PARTY_LICENSES.md
+
+vulncheck: ## Look for known vulnerabilities in the code that is called
+	./tools/vulncheck.sh $(GOVULNCHECK) ./...
+
+sbom: build ## List the modules in bin/millrace for scanners, in bin/millrace.cdx.json (CycloneDX)
+	./tools/sbom.sh $(CYCLONEDX) bin/millrace
+
+##@ Compatibility
+
+clients: ## Every client of test/compat/clients against three nodes; needs the packages of .ci/run
+	$(GO) test ./test/compat/clients -count=1 -timeout 15m -installed
+
+examples: ## Run the programs of examples/clients against three nodes and kill the leader (ARGS=-all: Java and Rust must run too)
+	$(GO) test ./test/examples -run TestExamples -count=1 -v -timeout 15m -installed $(ARGS)
+
+diff: ## Compare a million replies with redis-server's (COMMANDS=1000000)
+	$(GO) test ./test/compat/diff -run TestRedis -count=1 -v -timeout 2h -commands=$(or $(COMMANDS),1000000)
+
+compat: ## make diff with a newer Redis, which it builds first from Debian's source
+	REDIS86=$$(test/compat/redis86.sh) $(GO) test ./test/compat/diff -count=1 -v -timeout 2h -commands=$(or $(COMMANDS),1000000)
+
+suites: ## Run Redis's own tests against a node; builds Redis first, as make compat does, and needs tclsh
+	REDIS86=$$(test/compat/redis86.sh) $(GO) test ./test/compat/suites -count=1 -v -timeout 20m
+
+mixed: build ## Upgrade three nodes from the commit or tag OLD to this version and back, under load
+	@test -n "$(OLD)" || { echo "usage: make mixed OLD=<commit or tag>"; exit 2; }
+	rm -rf bin/old && mkdir -p bin/old/source
+	git archive $(OLD) | tar -x -C bin/old/source
+	cd bin/old/source && $(GO) build -buildvcs=false -o ../millrace ./cmd/millrace
+	rm -rf bin/old/source
+	$(GO) test ./test/cluster -run 'TestMixed$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
+	$(GO) test ./test/compat/diff -run TestThreeNodes -count=1 -timeout 20m -commands=$(or $(COMMANDS),100000) -old=$(CURDIR)/bin/old/millrace
+
+##@ Faults and overload
+
+chaos-short: ## Break a cluster of three for a minute and check all invariants (DURATION, REPLAY, SEED)
+	$(GO) build -o bin/chaos ./test/chaos
+	bin/chaos -duration $(or $(DURATION),60s) -replay $(or $(REPLAY),15s) -nodes $(or $(NODES),3) -shards $(or $(SHARDS),4) -seed $(or $(SEED),0) -rate 4000 $(ARGS)
+
+chaos: ## Break a cluster of five in every known way for an hour (DURATION, SEED, NODES, SHARDS)
+	$(GO) build -o bin/chaos ./test/chaos
+	bin/chaos -duration $(or $(DURATION),1h) -replay $(or $(REPLAY),2m) -nodes $(or $(NODES),5) -shards $(or $(SHARDS),9) -seed $(or $(SEED),0) -era 6m -rate 4000 $(ARGS)
+
+chaos-long: ## make chaos for a day, before a release
+	$(MAKE) chaos DURATION=$(or $(DURATION),24h)
+
+abuse-quick: ## Five patterns of make abuse, which the gate runs
+	$(RUNNER) -- -count=1 -vet=off ./test/abuse -abuse=exec-of-ranges,many-half-words,unread-ranges,flood-of-writes,strangers -abuse-redis=false
+
+abuse-short: ## The worst patterns of make abuse, for a minute or two
+	$(MAKE) abuse ABUSE=short
+
+abuse: ## Clients that do their worst to three nodes with little memory (ABUSE=long, or names of patterns; ARGS="-abuse-large-rate 1mb")
+	$(GO) test ./test/abuse -count=1 -v -timeout 1h -abuse=$(or $(ABUSE),long) $(ARGS)
 
 cluster-test: build ## Kill nodes for two minutes under load and check every invariant (DURATION=2m)
 	$(GO) test ./test/cluster -run TestKillNodes -count=1 -v -timeout 20m -kill-duration=$(or $(DURATION),2m)
@@ -132,6 +219,12 @@ rehearse: ## Decommission, restart and lose nodes, and split shards, under load;
 	$(GO) test ./test/cluster -run TestCutOffController -lab $(REHEARSE)
 
 REHEARSE = -count=1 -v -timeout 2h -parallel 3 -rehearse-mib=$(or $(MIB),1024) -rehearse-silence=$(or $(SILENCE),90s)
+
+prove: ## Benchmark, compatibility suites and a chaos run, with one report in bin/proof (ARGS="-size smallest", see docs/how-to/prove.md)
+	$(GO) build -buildvcs=false -o bin/prove ./test/prove
+	bin/prove $(ARGS)
+
+##@ Import, backup and mirror
 
 migrate-demo: ## Move a working application from redis-server to three nodes and back, with faults on the way
 	$(GO) test ./test/cluster -run TestMigration -count=1 -v -source "$${REDIS86:-redis-server}"
@@ -146,6 +239,12 @@ migrate-sources: ## Run the tests of import against Redis 6.0, 7.0 and 8.6 and V
 migrate-size: ## Import a large Redis under load; prints rate, memory, lag and pause (MIB=1024, ARGS="-import-kill 20s")
 	$(GO) test ./test/cluster -run TestImportAtSize -count=1 -v -timeout 2h -import-mib=$(or $(MIB),1024) $(ARGS)
 
+migrate-giant: ## Import one stream from a file, and print the memory of the tool (MIB=4096)
+	$(GO) test ./test/cluster -run TestImportGiantStream -count=1 -v -timeout 1h -giant-mib=$(or $(MIB),4096)
+
+migrate-file: ## Import a file into three nodes and print the rate, in turn with another binary (MIB=1024, BEFORE=path, ROUNDS=1)
+	$(GO) test ./test/cluster -run TestImportFileRate -count=1 -v -timeout 1h -file-mib=$(or $(MIB),1024) -file-rounds=$(or $(ROUNDS),1) -old=$(abspath $(BEFORE))
+
 backup-size: ## Back up and restore a large cluster under load; prints latencies, sizes and times (MIB=1024)
 	$(GO) test ./test/cluster -run TestBackupAtSize -count=1 -v -timeout 2h -backup-mib=$(or $(MIB),1024) $(ARGS)
 
@@ -156,78 +255,20 @@ backup-moments: ## Restore 100 moments of an archive, and print its lag at the d
 	$(GO) test ./test/cluster -run 'TestArchive$$' -count=1 -v -timeout 30m -archive-moments=100
 	$(GO) test ./test/cluster -run 'TestArchive$$' -count=1 -v -timeout 30m -archive-every=10s
 
-migrate-giant: ## Import one stream from a file, and print the memory of the tool (MIB=4096)
-	$(GO) test ./test/cluster -run TestImportGiantStream -count=1 -v -timeout 1h -giant-mib=$(or $(MIB),4096)
-
-migrate-file: ## Import a file into three nodes and print the rate, in turn with another binary (MIB=1024, BEFORE=path, ROUNDS=1)
-	$(GO) test ./test/cluster -run TestImportFileRate -count=1 -v -timeout 1h -file-mib=$(or $(MIB),1024) -file-rounds=$(or $(ROUNDS),1) -old=$(abspath $(BEFORE))
-
 mirror-lag: ## Print the lag of a mirror whose source takes 10,000 XADDs a second
 	$(GO) test ./test/cluster -run TestMirrorLag -count=1 -v -mirror-lag=90s
 
 mirror-drill: ## Fail over to a mirror and back, with faults in and between both clusters; needs namespaces (ROUNDS=50, APART=10m)
 	$(GO) test ./test/cluster -run TestMirrorDrill -count=1 -v -timeout 2h -lab -mirror-rounds=$(or $(ROUNDS),50) -mirror-apart=$(or $(APART),10m)
 
-mixed: build ## Upgrade three nodes from the commit or tag OLD to this version and back, under load
-	@test -n "$(OLD)" || { echo "usage: make mixed OLD=<commit or tag>"; exit 2; }
-	rm -rf bin/old && mkdir -p bin/old/source
-	git archive $(OLD) | tar -x -C bin/old/source
-	cd bin/old/source && $(GO) build -buildvcs=false -o ../millrace ./cmd/millrace
-	rm -rf bin/old/source
-	$(GO) test ./test/cluster -run 'TestMixed$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
-	$(GO) test ./test/compat/diff -run TestThreeNodes -count=1 -timeout 20m -commands=$(or $(COMMANDS),100000) -old=$(CURDIR)/bin/old/millrace
+##@ Measurements
 
-mutants: ## Run tests against the wrong implementations of internal/mutant; each must fail (ARGS="a b": only those)
-	$(GO) run ./test/mutants $(ARGS)
-
-diff: ## Compare a million replies with redis-server's (COMMANDS=1000000)
-	$(GO) test ./test/compat/diff -run TestRedis -count=1 -v -timeout 2h -commands=$(or $(COMMANDS),1000000)
-
-clients: ## Every client of test/compat/clients against three nodes; needs the packages of .ci/run
-	$(GO) test ./test/compat/clients -count=1 -timeout 15m -installed
-
-.PHONY: examples
-examples: ## Run the programs of examples/clients against three nodes and kill the leader (ARGS=-all: Java and Rust must run too)
-	$(GO) test ./test/examples -run TestExamples -count=1 -v -timeout 15m -installed $(ARGS)
-
-compat: ## make diff with a newer Redis, which it builds first from Debian's source
-	REDIS86=$$(test/compat/redis86.sh) $(GO) test ./test/compat/diff -count=1 -v -timeout 2h -commands=$(or $(COMMANDS),1000000)
-
-suites: ## Run Redis's own tests against a node; builds Redis first, as make compat does, and needs tclsh
-	REDIS86=$$(test/compat/redis86.sh) $(GO) test ./test/compat/suites -count=1 -v -timeout 20m
-
-chaos-short: ## Break a cluster of three for a minute and check all invariants (DURATION, REPLAY, SEED)
-	$(GO) build -o bin/chaos ./test/chaos
-	bin/chaos -duration $(or $(DURATION),60s) -replay $(or $(REPLAY),15s) -nodes $(or $(NODES),3) -shards $(or $(SHARDS),4) -seed $(or $(SEED),0) -rate 4000 $(ARGS)
-
-chaos: ## Break a cluster of five in every known way for an hour (DURATION, SEED, NODES, SHARDS)
-	$(GO) build -o bin/chaos ./test/chaos
-	bin/chaos -duration $(or $(DURATION),1h) -replay $(or $(REPLAY),2m) -nodes $(or $(NODES),5) -shards $(or $(SHARDS),9) -seed $(or $(SEED),0) -era 6m -rate 4000 $(ARGS)
-
-chaos-long: ## make chaos for a day, before a release
-	$(MAKE) chaos DURATION=$(or $(DURATION),24h)
-
-abuse: ## Clients that do their worst to three nodes with little memory (ABUSE=long, or names of patterns; ARGS="-abuse-large-rate 1mb")
-	$(GO) test ./test/abuse -count=1 -v -timeout 1h -abuse=$(or $(ABUSE),long) $(ARGS)
-
-abuse-short: ## The worst patterns of make abuse, for a minute or two
-	$(MAKE) abuse ABUSE=short
-
-bench: ## Compare Millrace with Redis and NATS JetStream on this machine (ARGS="-quick", see docs/explanation/performance.md)
-	$(GO) build -o bin/judge ./test/bench/judge
-	bin/judge $(ARGS)
-
-.PHONY: prove
-prove: ## Benchmark, compatibility suites and a chaos run, with one report in bin/proof (ARGS="-size smallest", see docs/how-to/prove.md)
-	$(GO) build -buildvcs=false -o bin/prove ./test/prove
-	bin/prove $(ARGS)
+bench-compare: ## Compare the Go benchmarks of BASE (main) and this tree (PKG, BENCH, COUNT)
+	./tools/bench-compare.sh $(BENCHSTAT) $(BASE)
 
 scale: ## Print how costs rise with the number of entries, streams, groups and more (ARGS="-only entries -scale-by 20")
 	$(GO) build -o bin/judge ./test/bench/judge
 	bin/judge -scale $(ARGS)
-
-bench-compare: ## Compare the Go benchmarks of BASE (main) and this tree (PKG, BENCH, COUNT)
-	./tools/bench-compare.sh $(BENCHSTAT) $(BASE)
 
 memory-test: build ## Send 2 GiB of entries through a node with 256 MiB, print resident memory
 	$(GO) test ./test/cluster -run TestMemory -count=1 -v -timeout 30m -memory-bytes=2147483648
@@ -244,8 +285,22 @@ queue-scale: ## Let millions of entries fall due at once, and print the delay of
 idle: build ## Measure the processor time of three idle nodes with 16 shards
 	./test/bench/idle.sh
 
+monitoring-cost: ## Print the costs of census, lists and scrapes beside their bounds, in three minutes (STREAMS=100000)
+	$(MAKE) monitoring-test ARGS="-v -run TestCost -cost-streams $(or $(STREAMS),100000) $(ARGS)"
+
+##@ Documentation
+
+site: ## Build the documentation as a site in bin/site, and check its links; needs mkdocs
+	@command -v mkdocs >/dev/null || { echo "install the packages mkdocs and mkdocs-material"; exit 1; }
+	PYTHONDONTWRITEBYTECODE=1 mkdocs build --strict
+
+screenshots: ## Rewrite the pictures in docs/images
+	$(MAKE) monitoring-test ARGS="-run TestPictures -pictures $(CURDIR)/docs/images"
+
 dump-demo: build ## Write a few entries and print the data directory
 	./test/dump-demo.sh
+
+##@ Images, packages and releases
 
 IMAGE = $(GO) run -C deploy/image . -license $(CURDIR)/LICENSE -license $(CURDIR)/THIRD_PARTY_LICENSES.md
 
@@ -259,9 +314,23 @@ image-oci: ## Write the image for amd64 and arm64 to bin/millrace.oci.tar, witho
 	GOOS=linux GOARCH=arm64 $(GO) build -buildvcs=$(VCS) -o bin/image/arm64 ./cmd/millrace
 	$(IMAGE) -oci $(CURDIR)/bin/millrace.oci.tar $(CURDIR)/bin/image/amd64 $(CURDIR)/bin/image/arm64
 
-image-test: image ## Run the image and each profile of deploy/compose-user, and build the image twice
+image-check: ## Test the program that writes the image
 	$(GO) test -C deploy/image -count=1 .
+
+image-test: image image-check ## Run the image and each profile of deploy/compose-user, and build the image twice
 	$(GO) test ./test/packages -count=1 -v -timeout 30m -run 'TestImage|TestCompose' -containers $(ARGS)
+
+compose: ## Start three nodes in containers on this machine, with secrets of their own
+	./deploy/compose/secrets.sh
+	docker-compose -f deploy/compose/docker-compose.yml up -d --build
+
+compose-test: image ## Three containers: write, kill the leader, check
+	./deploy/compose/secrets.sh
+	$(GO) test ./deploy/compose -count=1 -v -timeout 10m -compose
+
+# Most of these tests wait for pods, so that all of them run at once.
+helm-test: build ## Lint and render the Helm chart, then run its pods and roll them under load; needs root and promtool (ARGS=-short: no pods)
+	cd test/deploy && $(GO) test -count=1 -v -parallel 8 -timeout 20m . $(ARGS)
 
 unit-check: ## Let systemd-analyze judge the unit of systemd
 	$(GO) test ./test/packages -count=1 -run TestUnit -systemd
@@ -277,18 +346,3 @@ release-notes: ## Print the notes of the release; fails without a clean tree, a 
 
 release: release-notes test ## Test the tag of this commit, and write its files to bin/dist; uploads nothing
 	GORELEASER="$(GORELEASER)" CYCLONEDX=$(CYCLONEDX) ./tools/release.sh
-
-.PHONY: image-oci image-test unit-check packages packages-test release-notes release
-
-compose: ## Start three nodes in containers on this machine, with secrets of their own
-	./deploy/compose/secrets.sh
-	docker-compose -f deploy/compose/docker-compose.yml up -d --build
-
-compose-test: image ## Three containers: write, kill the leader, check
-	./deploy/compose/secrets.sh
-	$(GO) test ./deploy/compose -count=1 -v -timeout 10m -compose
-
-clean: ## Remove everything that make built, but not the secrets of make compose
-	rm -rf bin
-
-.PHONY: mirror-lag backup-moments migrate-giant migrate-file backup-faults backup-size queue-scale mirror-drill migrate-demo migrate-sources migrate-size monitoring-test monitoring-cost screenshots rehearse mixed mutants help build run dev test cover race check lint cross licenses-check vulncheck sbom licenses bench-compare fuzz golden cluster-test chaos-short chaos chaos-long abuse abuse-short bench scale memory-test space-test probe idle diff clients compat suites docs site dump-demo image compose compose-test clean

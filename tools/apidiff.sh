@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 version=$1 release=$2
 
 if ! git cat-file -e "$release^{commit}" 2>/dev/null; then
-  echo "!!! THE COMMIT $release IS NOT IN THIS CLONE: the Go API was NOT compared. Run git fetch --unshallow !!!" >&2
+  echo "SKIPPED: the Go API was not compared, because the commit $release is not in this clone; run git fetch --unshallow" >&2
   exit 0
 fi
 

@@ -18,7 +18,7 @@ cat "$output"
 # for both and prints the code. The one error that passes is a connection that failed.
 if grep -qx 'exit status 1' "$output" &&
   grep -Eq '^govulncheck: fetching vulnerabilities: .*(dial tcp|proxyconnect|connection re|i/o timeout|handshake timeout|deadline exceeded)' "$output"; then
-  echo "!!! THE VULNERABILITY DATABASE CANNOT BE REACHED: dependencies were NOT checked !!!"
+  echo "SKIPPED: the dependencies were not checked, because the database of vulnerabilities cannot be reached"
   exit 0
 fi
 exit 1

@@ -23,6 +23,7 @@ var (
 	niceness = flag.Int("abuse-nice", 0, "niceness of the enemies; with 19, they only get processors that are idle, so that the times of others show the nodes alone")
 	cpus     = flag.String("abuse-cpus", "", "processors of the enemies, as taskset takes them; run the test itself on the others, so that the times of others show the nodes alone")
 	rate     = flag.String("abuse-large-rate", "0", "--large-rate of each node once the data is there, as CONFIG SET takes it")
+	compare  = flag.Bool("abuse-redis", true, "also run each pattern against redis-server, unless -abuse is short")
 	maxFiles = flag.Int("abuse-files", 4096, "limit of open files of each node")
 )
 
@@ -67,7 +68,7 @@ func TestAbuse(t *testing.T) {
 	g.setRate(t, *rate)
 	calm := g.during(func() { time.Sleep(*spell) })
 	var other *rival
-	if *form != "short" { // it would take twice as long
+	if *compare && *form != "short" { // it would take twice as long
 		other = newRival(s)
 	}
 	t.Logf("%-28s %10s %12s %6s %12s %8s %8s %12s", "pattern", "peak MiB", "p99", "times", "worst", "errors", "free MiB", "Redis p99")

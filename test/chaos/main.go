@@ -71,7 +71,7 @@ func run() int {
 		inside, code, err := enter(&o)
 		switch {
 		case errors.Is(err, netlab.ErrUnavailable):
-			log.Printf("!!! THIS RUN INJECTS NO NETWORK FAULTS: %v", err)
+			log.Printf("SKIPPED: all network faults: %v", err)
 			o.network = networkLoopback
 		case err != nil:
 			log.Print(err)

@@ -42,8 +42,16 @@ var built struct {
 // NextVersion are the flags of Build for a server that claims to be the next release, with a feature level of its own.
 var NextVersion = []string{"-ldflags", fmt.Sprint("-X millrace/internal/level.newest=", level.Served.Max+1)}
 
-// Build builds the server as bin, with the race detector if this program has it.
+// serverEnv names the environment variable with the absolute path of a server that is built already.
+// make test sets it, so that all packages share one binary.
+const serverEnv = "TEST_SERVER"
+
+// Build builds the server as bin, with the race detector if this program has it. If serverEnv
+// names a server and no flags are needed, bin becomes a link to that server.
 func Build(bin string, flags ...string) error {
+	if shared := os.Getenv(serverEnv); shared != "" && len(flags)+len(raceFlags) == 0 {
+		return os.Symlink(shared, bin)
+	}
 	args := append(append([]string{"build", "-o", bin}, raceFlags...), flags...)
 	out, err := exec.Command("go", append(args, "millrace/cmd/millrace")...).CombinedOutput()
 	if err != nil {

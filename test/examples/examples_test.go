@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	installed = flag.Bool("installed", false, "also run the programs that are not in Go")
+	installed = flag.Bool("installed", os.Getenv("TEST_INSTALLED") != "", "also run the programs that are not in Go")
 	all       = flag.Bool("all", false, "fail if Maven or Cargo cannot fetch the libraries for Java or Rust")
 )
 

@@ -16,7 +16,7 @@ import (
 	"millrace/test/cluster"
 )
 
-var installed = flag.Bool("installed", false,
+var installed = flag.Bool("installed", os.Getenv("TEST_INSTALLED") != "",
 	"also run the clients that are not in Go; needs redis-tools, python3-redis, php-cli, php-redis, php-predis, php-symfony-redis-messenger, php-symfony-event-dispatcher, ruby-redis, libredis-perl, node-redis, libhiredis-dev, gcc and coreutils")
 
 func TestMain(m *testing.M) {
