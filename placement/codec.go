@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"millrace/internal/level"
+	"millrace/internal/wire"
 )
 
 // The encoding of a map, which is the value of the map's key. Numbers are unsigned
@@ -42,25 +43,25 @@ var ErrFormat = errors.New("placement: not a map of a known format")
 
 // Append appends the encoding of m to dst. m must pass Check.
 func (m *Map) Append(dst []byte) []byte {
-	dst = appendText(append(dst, m.Level), m.Release)
+	dst = wire.AppendBytes(append(dst, m.Level), m.Release)
 	dst = binary.AppendUvarint(dst, m.Version)
-	dst = appendText(dst, m.ClusterID)
-	dst = appendBool(dst, m.AutoFinalize)
+	dst = wire.AppendBytes(dst, m.ClusterID)
+	dst = wire.AppendBool(dst, m.AutoFinalize)
 	for _, n := range []int{m.Settings.Shards, m.Settings.Replicas, m.Settings.Expect, len(m.Nodes)} {
 		dst = binary.AppendUvarint(dst, uint64(n))
 	}
 	for i := range m.Nodes {
 		n := &m.Nodes[i]
 		for _, s := range []string{n.ID, n.PeerAddr, n.ClientAddr, n.GossipAddr, n.HTTPAddr, n.ClientTLSAddr} {
-			dst = appendText(dst, s)
+			dst = wire.AppendBytes(dst, s)
 		}
 		dst = binary.AppendUvarint(dst, n.Joined)
 		dst = binary.AppendUvarint(dst, uint64(n.State))
 		dst = append(dst, n.Levels.Min, n.Levels.Max)
-		dst = appendText(dst, n.Release)
-		dst = appendBool(dst, n.Drained)
+		dst = wire.AppendBytes(dst, n.Release)
+		dst = wire.AppendBool(dst, n.Drained)
 		if m.Level >= level.Operations {
-			dst = binary.AppendUvarint(appendText(dst, n.Locality), n.DrainedUntilMS)
+			dst = binary.AppendUvarint(wire.AppendBytes(dst, n.Locality), n.DrainedUntilMS)
 		}
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(m.Shards)))
@@ -69,7 +70,7 @@ func (m *Map) Append(dst []byte) []byte {
 		for _, n := range []uint64{uint64(s.ID), uint64(s.First), uint64(s.Last), s.Version} {
 			dst = binary.AppendUvarint(dst, n)
 		}
-		dst = appendBool(dst, s.Founded)
+		dst = wire.AppendBool(dst, s.Founded)
 		dst = m.appendRefs(dst, s.Founders)
 		dst = m.appendRefs(dst, s.Replicas)
 		preferred := 0
@@ -81,13 +82,13 @@ func (m *Map) Append(dst []byte) []byte {
 			dst = binary.AppendUvarint(dst, n)
 		}
 		if m.Level >= level.Operations {
-			dst = appendBool(dst, s.Pinned)
+			dst = wire.AppendBool(dst, s.Pinned)
 		}
 	}
 	dst = binary.AppendUvarint(dst, m.UsersVersion)
 	dst = binary.AppendUvarint(dst, uint64(len(m.Users)))
 	for _, u := range m.Users {
-		dst = binary.AppendUvarint(appendText(appendText(dst, u.Name), u.Rules), u.Made)
+		dst = binary.AppendUvarint(wire.AppendBytes(wire.AppendBytes(dst, u.Name), u.Rules), u.Made)
 	}
 	dst = binary.AppendUvarint(dst, uint64(m.NextShard))
 	dst = binary.AppendUvarint(dst, uint64(len(m.Ended)))
@@ -97,21 +98,10 @@ func (m *Map) Append(dst []byte) []byte {
 	}
 	if m.Level >= level.Operations {
 		dst = append(dst, byte(m.Settings.AutoSplit))
-		dst = appendBool(binary.AppendUvarint(dst, uint64(m.Settings.SnapshotMiB)), m.Settings.MovesPaused)
+		dst = wire.AppendBool(binary.AppendUvarint(dst, uint64(m.Settings.SnapshotMiB)), m.Settings.MovesPaused)
 		dst = append(dst, byte(m.Settings.Balance))
 	}
 	return dst
-}
-
-func appendBool(dst []byte, v bool) []byte {
-	if v {
-		return append(dst, 1)
-	}
-	return append(dst, 0)
-}
-
-func appendText(dst []byte, s string) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }
 
 func (m *Map) appendRefs(dst []byte, ids []string) []byte {
@@ -125,10 +115,10 @@ func (m *Map) appendRefs(dst []byte, ids []string) []byte {
 
 // DecodeMap decodes the bytes that Append wrote. Its errors wrap ErrFormat.
 func DecodeMap(b []byte) (*Map, error) {
-	d := decoder{rest: b}
+	d := decoder{Reader: wire.Reader{Rest: b}}
 	m := d.readMap()
-	if d.err == nil && len(d.rest) > 0 {
-		d.fail("%d bytes follow the end of the map", len(d.rest))
+	if d.err == nil && len(d.Rest) > 0 {
+		d.fail("%d bytes follow the end of the map", len(d.Rest))
 	}
 	if d.err == nil {
 		if err := m.Check(); err != nil {
@@ -141,14 +131,14 @@ func DecodeMap(b []byte) (*Map, error) {
 	return m, nil
 }
 
-// decoder reads from rest. After the first error it keeps err and returns zero values.
+// decoder reads the fields of a map, and keeps the first error, which names its field.
 type decoder struct {
-	rest []byte
-	err  error
+	wire.Reader
+	err error
 }
 
 func (d *decoder) fail(format string, args ...any) {
-	if d.err == nil {
+	if d.Require(false); d.err == nil {
 		d.err = fmt.Errorf("%w: %s", ErrFormat, fmt.Sprintf(format, args...))
 	}
 }
@@ -156,47 +146,34 @@ func (d *decoder) fail(format string, args ...any) {
 // number reads a varint up to limit. It accepts only the shortest form, because a map has
 // exactly one encoding.
 func (d *decoder) number(what string, limit uint64) uint64 {
-	if d.err != nil {
-		return 0
-	}
-	n, size := binary.Uvarint(d.rest)
-	if size <= 0 || size > 1 && d.rest[size-1] == 0 {
+	b := d.Rest
+	n := d.Uvarint()
+	switch size := len(b) - len(d.Rest); {
+	case d.Bad || size > 1 && b[size-1] == 0:
 		d.fail("%s: not a varint in its shortest form", what)
-		return 0
-	}
-	if n > limit {
+	case n > limit:
 		d.fail("%s: %d is above %d", what, n, limit)
-		return 0
+	default:
+		return n
 	}
-	d.rest = d.rest[size:]
-	return n
+	return 0
 }
 
 func (d *decoder) byte(what string) uint8 {
-	if d.err == nil && len(d.rest) == 0 {
+	if len(d.Rest) == 0 {
 		d.fail("%s: no bytes are left", what)
 	}
-	if d.err != nil {
-		return 0
-	}
-	b := d.rest[0]
-	d.rest = d.rest[1:]
-	return b
+	return d.U8()
 }
 
 func (d *decoder) text(what string) string { return d.textUpTo(what, maxAddrBytes) }
 
 func (d *decoder) textUpTo(what string, limit uint64) string {
 	n := d.number(what, limit)
-	if d.err == nil && n > uint64(len(d.rest)) {
-		d.fail("%s: only %d of %d bytes are there", what, len(d.rest), n)
+	if n > uint64(len(d.Rest)) {
+		d.fail("%s: only %d of %d bytes are there", what, len(d.Rest), n)
 	}
-	if d.err != nil {
-		return ""
-	}
-	s := string(d.rest[:n])
-	d.rest = d.rest[n:]
-	return s
+	return string(d.Take(n))
 }
 
 func (d *decoder) readMap() *Map {

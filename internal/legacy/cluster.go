@@ -110,9 +110,9 @@ func (c *Cluster) shardCount() (count uint32, err error) {
 			return 0, fmt.Errorf("%s: %w", d.path, err)
 		}
 		if ok {
-			r := decoder{rest: b}
-			version, _, _, n := r.u8(), r.uvarint(), r.bytes(), r.uvarint()
-			if r.bad || version != 1 || n == 0 || n > maxShards {
+			r := decode(b)
+			version, _, _, n := r.U8(), r.Uvarint(), r.Bytes(), r.Uvarint()
+			if r.Bad || version != 1 || n == 0 || n > maxShards {
 				return 0, damaged("%s: the cluster map cannot be read", d.path)
 			}
 			return uint32(n), nil

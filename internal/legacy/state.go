@@ -78,16 +78,16 @@ func openState(r kv.Reader, firstSlot, lastSlot uint16) (*state, error) {
 	if err != nil || !ok {
 		return s, err
 	}
-	d := decoder{rest: position}
+	d := decode(position)
 	d.version()
-	s.applied, _, s.clockMS = d.u64(), d.u64(), int64(d.u64())
+	s.applied, _, s.clockMS = d.U64(), d.U64(), int64(d.U64())
 	system, ok, err := r.Get(with(own, 's'))
 	if ok {
-		d.rest = system
+		d.Rest = system
 		d.version()
-		s.names, s.modified = d.u64(), d.u64()
+		s.names, s.modified = d.U64(), d.U64()
 		for i := range s.settings {
-			s.settings[i] = d.uvarint()
+			s.settings[i] = d.Uvarint()
 		}
 	}
 	return s, cmp.Or(err, d.check("a record of the shard"))
@@ -121,8 +121,8 @@ func (s *state) scanRange(skip int, lo, hi []byte, visit func(rest, value *decod
 		return err
 	}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		rest, value := decoder{rest: bytes.Clone(it.Key()[skip:])}, decoder{rest: bytes.Clone(it.Value())}
-		if err = visit(&rest, &value); err == nil && (rest.bad || value.bad) {
+		rest, value := decode(bytes.Clone(it.Key()[skip:])), decode(bytes.Clone(it.Value()))
+		if err = visit(&rest, &value); err == nil && (rest.Bad || value.Bad) {
 			err = damaged("the record %.100q cannot be decoded", it.Key())
 		}
 	}
@@ -153,8 +153,8 @@ type node struct {
 
 func decodeNode(first rdb.ID, d *decoder) node {
 	d.version()
-	n := node{first: first, last: d.id(), total: d.uvarint(), live: d.uvarint(), bytes: d.uvarint()}
-	d.u64()
+	n := node{first: first, last: d.id(), total: d.Uvarint(), live: d.Uvarint(), bytes: d.Uvarint()}
+	d.U64()
 	return n
 }
 
@@ -166,17 +166,17 @@ func (s *state) head(name []byte) (*head, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
-	d := &decoder{rest: b}
-	h := &head{name: prefix[4:], prefix: prefix, kind: d.u8()}
+	d := decode(b)
+	h := &head{name: prefix[4:], prefix: prefix, kind: d.U8()}
 	d.version()
-	h.expireAtMS, h.modified, h.length = d.varint(), d.uvarint(), d.uvarint()
+	h.expireAtMS, h.modified, h.length = d.Varint(), d.Uvarint(), d.Uvarint()
 	if h.kind != typeString {
-		d.bad = d.bad || h.kind != typeStream
-		h.added, h.last, h.maxDeleted, _, _ = d.uvarint(), d.id(), d.id(), d.id(), d.id()
-		h.groups, _, _, _ = d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint()
-		h.tail = decodeNode(d.id(), d)
-		h.idmp.Seconds, h.idmp.MaxSize, _, _ = d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint()
-		h.idmp.Added, h.idmp.Duplicates = d.uvarint(), d.uvarint()
+		d.Bad = d.Bad || h.kind != typeStream
+		h.added, h.last, h.maxDeleted, _, _ = d.Uvarint(), d.id(), d.id(), d.id(), d.id()
+		h.groups, _, _, _ = d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()
+		h.tail = decodeNode(d.id(), &d)
+		h.idmp.Seconds, h.idmp.MaxSize, _, _ = d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()
+		h.idmp.Added, h.idmp.Duplicates = d.Uvarint(), d.Uvarint()
 	}
 	return h, d.check(fmt.Sprintf("the head of %.100q", name))
 }
@@ -190,14 +190,14 @@ func (s *state) eachHead(visit func(*head) error) (err error) {
 	defer func() { err = errors.Join(err, it.Close()) }()
 	names := uint64(0)
 	for ok := it.First(); ok; {
-		d := decoder{rest: it.Key()}
-		slot, n := d.u16(), d.u16()
+		d := decode(it.Key())
+		slot, n := d.U16(), d.U16()
 		if n > maxNameLen {
 			ok = it.SeekGE(binary.BigEndian.AppendUint16(nil, slot+1))
 			continue
 		}
-		h, err := s.head(d.take(uint64(n)))
-		if err == nil && (d.bad || h == nil) {
+		h, err := s.head(d.Take(uint64(n)))
+		if err == nil && (d.Bad || h == nil) {
 			err = damaged("the record %.100q belongs to no name", it.Key())
 		}
 		if err == nil {

@@ -60,7 +60,7 @@ func (s *state) chunks(h *head, yield func(*rdb.Chunk) bool) error {
 				c, size = &rdb.Chunk{ID: id, Bytes: c.Bytes}, 0
 			}
 			count++
-			size += len(value.rest) + 64
+			size += len(value.Rest) + 64
 			addEntry(c, id, value)
 			return nil
 		})
@@ -91,9 +91,9 @@ func (s *state) chunks(h *head, yield func(*rdb.Chunk) bool) error {
 // addEntry decodes an entry, and appends it to c.
 func addEntry(c *rdb.Chunk, id rdb.ID, value *decoder) {
 	e := rdb.Entry{ID: id}
-	for pairs := value.uvarint(); pairs > 0 && !value.bad; pairs-- {
-		field := value.bytes()
-		e.Words = append(e.Words, field, value.bytes())
+	for pairs := value.Uvarint(); pairs > 0 && !value.Bad; pairs-- {
+		field := value.Bytes()
+		e.Words = append(e.Words, field, value.Bytes())
 		if len(c.Entries) == 0 {
 			c.Fields = append(c.Fields, field)
 		}
@@ -105,9 +105,9 @@ func addEntry(c *rdb.Chunk, id rdb.ID, value *decoder) {
 func (s *state) groups(h *head, out *rdb.Stream) error {
 	err := s.scan(with(h.prefix, 'g'), func(name, value *decoder) error {
 		value.version()
-		gid := value.uvarint()
-		g := rdb.Group{Name: name.rest, Delivered: value.id(), EntriesRead: value.varint()}
-		pending, consumers := value.uvarint(), value.uvarint()
+		gid := value.Uvarint()
+		g := rdb.Group{Name: name.Rest, Delivered: value.id(), EntriesRead: value.Varint()}
+		pending, consumers := value.Uvarint(), value.Uvarint()
 		err := s.members(h, gid, &g)
 		out.Groups = append(out.Groups, g)
 		return cmp.Or(err, checkCount("pending entries", pending, uint64(len(g.Pending))), checkCount("consumers", consumers, uint64(len(g.Consumers))))
@@ -120,9 +120,9 @@ func (s *state) members(h *head, gid uint64, g *rdb.Group) error {
 	owners := map[uint64]int{0: rdb.Nobody} // indexes of consumers, by cid
 	err := s.scan(binary.BigEndian.AppendUint64(with(h.prefix, 'c'), gid), func(_, value *decoder) error {
 		value.version()
-		owners[value.uvarint()] = len(g.Consumers)
-		c := rdb.Consumer{SeenMS: value.varint(), ActiveMS: value.varint()}
-		_, _, _, c.Name = value.uvarint(), value.id(), value.uvarint(), value.bytes()
+		owners[value.Uvarint()] = len(g.Consumers)
+		c := rdb.Consumer{SeenMS: value.Varint(), ActiveMS: value.Varint()}
+		_, _, _, c.Name = value.Uvarint(), value.id(), value.Uvarint(), value.Bytes()
 		g.Consumers = append(g.Consumers, c)
 		return nil
 	})
@@ -131,9 +131,9 @@ func (s *state) members(h *head, gid uint64, g *rdb.Group) error {
 	}
 	return s.scan(binary.BigEndian.AppendUint64(with(h.prefix, 'p'), gid), func(key, value *decoder) error {
 		value.version()
-		owner, known := owners[value.uvarint()]
-		at := value.uvarint()
-		p := rdb.Pending{ID: key.id(), Owner: owner, Deliveries: value.uvarint()}
+		owner, known := owners[value.Uvarint()]
+		at := value.Uvarint()
+		p := rdb.Pending{ID: key.id(), Owner: owner, Deliveries: value.Uvarint()}
 		switch {
 		case !known:
 			return damaged("the pending entry %v has no consumer", p.ID)
@@ -152,11 +152,11 @@ func (s *state) producers(h *head, out *rdb.Stream) error {
 	m := h.idmp
 	out.IDMP = &m
 	err := s.scan(with(h.prefix, 'f'), func(key, iid *decoder) error {
-		n := key.u16()
-		producer := key.take(uint64(n))
-		b, _, err := s.kv.Get(slices.Concat(binary.BigEndian.AppendUint16(with(h.prefix, 'd'), n), producer, iid.rest))
-		d := decoder{rest: b}
-		entry, _, recordedMS := d.id(), d.uvarint(), d.varint()
+		n := key.U16()
+		producer := key.Take(uint64(n))
+		b, _, err := s.kv.Get(slices.Concat(binary.BigEndian.AppendUint16(with(h.prefix, 'd'), n), producer, iid.Rest))
+		d := decode(b)
+		entry, _, recordedMS := d.id(), d.Uvarint(), d.Varint()
 		if err = cmp.Or(err, d.check("an idempotent ID")); err != nil || recordedMS <= s.clockMS-int64(m.Seconds)*1000 {
 			return err
 		}
@@ -164,7 +164,7 @@ func (s *state) producers(h *head, out *rdb.Stream) error {
 			m.Producers = append(m.Producers, rdb.Producer{Name: producer})
 		}
 		p := &m.Producers[len(m.Producers)-1]
-		p.IIDs = append(p.IIDs, rdb.IID{Text: iid.rest, Entry: entry})
+		p.IIDs = append(p.IIDs, rdb.IID{Text: iid.Rest, Entry: entry})
 		return nil
 	})
 	slices.SortFunc(m.Producers, func(a, b rdb.Producer) int { return bytes.Compare(a.Name, b.Name) })

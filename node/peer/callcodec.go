@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"millrace/call"
+	"millrace/internal/wire"
 )
 
 // The payloads of calls, replies and probes. A call's shard is in the head of its frame.
@@ -103,41 +104,41 @@ func callKind(payload []byte) call.Kind {
 // decodeCall fills c from payload. The words of c are slices of payload; the lists of
 // commands and of words come from the arena words.
 func decodeCall(c *call.Call, payload []byte, words *wordArena) error {
-	r := &reader{b: payload}
-	c.Term = r.u64()
-	c.Kind = call.Kind(r.u8())
-	flags := r.u8()
-	c.Proto = r.u8()
-	c.TimeoutMS = r.u32()
-	c.Lane = r.u32()
-	c.BlockMS = r.u64()
+	r := newReader(payload)
+	c.Term = r.U64()
+	c.Kind = call.Kind(r.U8())
+	flags := r.U8()
+	c.Proto = r.U8()
+	c.TimeoutMS = r.U32()
+	c.Lane = r.U32()
+	c.BlockMS = r.U64()
 	c.Multi = flags&flagMulti != 0
 	if flags&flagTrace != 0 {
 		t := new(call.Trace)
-		copy(t.TraceID[:], r.take(len(t.TraceID)))
-		copy(t.SpanID[:], r.take(len(t.SpanID)))
+		copy(t.TraceID[:], r.Take(uint64(len(t.TraceID))))
+		copy(t.SpanID[:], r.Take(uint64(len(t.SpanID))))
 		c.Trace = t
 	}
 	if c.Kind < call.Read || c.Kind > call.Admin || flags&^(flagMulti|flagTrace) != 0 || c.Proto != 2 && c.Proto != 3 {
-		r.bad = true
+		r.Bad = true
 	}
-	n := int(r.u32())
-	if n > len(r.b)/4 { // every command takes at least the 4 bytes of its word count
-		r.bad = true
+	n := int(r.U32())
+	if n > len(r.Rest)/4 { // every command takes at least the 4 bytes of its word count
+		r.Bad = true
 	}
-	if r.bad {
+	if r.Bad {
 		return r.done("a call")
 	}
 	c.Cmds = words.commands(n)
 	for i := range c.Cmds {
-		m := int(r.u32())
-		if m > len(r.b)/4 { // every word takes at least the 4 bytes of its length
-			r.bad = true
+		m := int(r.U32())
+		if m > len(r.Rest)/4 { // every word takes at least the 4 bytes of its length
+			r.Bad = true
 			break
 		}
 		cmd := words.words(m)
 		for j := range cmd {
-			cmd[j] = r.take(int(r.u32())) // an empty word is not nil
+			cmd[j] = r.Take(uint64(r.U32())) // an empty word is not nil
 		}
 		c.Cmds[i] = cmd
 	}
@@ -266,8 +267,8 @@ func decodeResult(payload []byte, a *byteArena) (call.Result, error) {
 	case code == codeReplies:
 		return decodeReplies(rest, a)
 	case code == codeNotLeader:
-		r := &reader{b: rest}
-		nl := &call.NotLeader{Term: r.u64(), Leader: r.str8()}
+		r := newReader(rest)
+		nl := &call.NotLeader{Term: r.U64(), Leader: r.str8()}
 		return call.Result{Err: nl}, r.done("a reply")
 	case int(code) < len(errorCodes) && errorCodes[code] != nil:
 		base := errorCodes[code]
@@ -281,22 +282,22 @@ func decodeResult(payload []byte, a *byteArena) (call.Result, error) {
 
 // decodeReplies reads the replies to several commands. Each ends behind the one before.
 func decodeReplies(payload []byte, a *byteArena) (call.Result, error) {
-	r := &reader{b: payload}
-	n := int(r.u32())
-	if n > len(r.b)/4 {
-		r.bad = true
+	r := newReader(payload)
+	n := int(r.U32())
+	if n > len(r.Rest)/4 {
+		r.Bad = true
 		return call.Result{}, r.done("replies")
 	}
 	ends := make([]int, n)
 	last := 0
 	for i := range ends {
-		ends[i] = int(r.u32())
-		r.bad = r.bad || ends[i] <= last
+		ends[i] = int(r.U32())
+		r.Bad = r.Bad || ends[i] <= last
 		last = ends[i]
 	}
-	reply := r.take(len(r.b))
-	if r.bad || last != len(reply) {
-		r.bad = true
+	reply := r.Take(uint64(len(r.Rest)))
+	if r.Bad || last != len(reply) {
+		r.Bad = true
 		return call.Result{}, r.done("replies")
 	}
 	if a != nil {
@@ -317,15 +318,15 @@ func appendProbe(b []byte, shards []uint32) []byte {
 }
 
 func decodeProbe(payload []byte) ([]uint32, error) {
-	r := &reader{b: payload}
-	n := int(r.u16())
-	if n > maxProbeShards || n > len(r.b)/4 {
-		r.bad = true
+	r := newReader(payload)
+	n := int(r.U16())
+	if n > maxProbeShards || n > len(r.Rest)/4 {
+		r.Bad = true
 		return nil, r.done("a probe")
 	}
 	shards := make([]uint32, n)
 	for i := range shards {
-		shards[i] = r.u32()
+		shards[i] = r.U32()
 	}
 	return shards, r.done("a probe")
 }
@@ -337,9 +338,9 @@ func appendProbes(b []byte, ps []call.Probe) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(len(ps)))
 	for i := range ps {
 		p := &ps[i]
-		b = appendBool(b, p.Hosted)
-		b = appendBool(b, p.Draining)
-		b = appendBool(b, p.Halted)
+		b = wire.AppendBool(b, p.Hosted)
+		b = wire.AppendBool(b, p.Draining)
+		b = wire.AppendBool(b, p.Halted)
 		b = binary.BigEndian.AppendUint64(b, p.Term)
 		b = binary.BigEndian.AppendUint64(b, p.LastIndex)
 		b = binary.BigEndian.AppendUint64(b, p.Applied)
@@ -349,15 +350,15 @@ func appendProbes(b []byte, ps []call.Probe) []byte {
 }
 
 func decodeProbes(payload []byte) ([]call.Probe, error) {
-	r := &reader{b: payload}
-	n := int(r.u16())
-	if n > maxProbeShards || n > len(r.b)/minProbeAnswer {
-		r.bad = true
+	r := newReader(payload)
+	n := int(r.U16())
+	if n > maxProbeShards || n > len(r.Rest)/minProbeAnswer {
+		r.Bad = true
 		return nil, r.done("a probe's answer")
 	}
 	ps := make([]call.Probe, n)
 	for i := range ps {
-		ps[i] = call.Probe{Hosted: r.bool(), Draining: r.bool(), Halted: r.bool(), Term: r.u64(), LastIndex: r.u64(), Applied: r.u64(), Leader: r.str8()}
+		ps[i] = call.Probe{Hosted: r.Bool(), Draining: r.Bool(), Halted: r.Bool(), Term: r.U64(), LastIndex: r.U64(), Applied: r.U64(), Leader: r.str8()}
 	}
 	return ps, r.done("a probe's answer")
 }

@@ -158,25 +158,25 @@ func appendGreeting(b []byte, g *greeting, hello bool) []byte {
 // parseGreeting reads a hello or a challenge. It fails with ErrHandshake on bytes that
 // are no greeting, and with ErrVersion on that of a node with which this one shares no level.
 func parseGreeting(b []byte, hello bool) (greeting, error) {
-	r := &reader{b: b}
+	r := newReader(b)
 	var g greeting
-	if string(r.take(len(magic))) != magic {
+	if string(r.Take(uint64(len(magic)))) != magic {
 		return g, fmt.Errorf("%w: no %q at its start", ErrHandshake, magic)
 	}
-	g.levels = level.Range{Min: r.u8(), Max: r.u8()}
-	if !r.bad && !g.levels.Meets(level.Served) {
+	g.levels = level.Range{Min: r.U8(), Max: r.U8()}
+	if !r.Bad && !g.levels.Meets(level.Served) {
 		return g, fmt.Errorf("%w: it serves level %v, this one %v", ErrVersion, g.levels, level.Served)
 	}
-	g.code = r.u8()
-	g.run = r.u64()
-	g.nonce = r.take(nonceSize)
+	g.code = r.U8()
+	g.run = r.U64()
+	g.nonce = r.Take(nonceSize)
 	g.node, g.cluster = r.str8(), r.str8()
 	if hello {
 		g.target = r.str8()
 	}
 	g.address = r.str8()
 	if g.levels.Max > level.Served.Max {
-		r.b = nil // fields of a later level
+		r.Rest = nil // fields of a later level
 	}
 	if err := r.done("the greeting"); err != nil {
 		return g, fmt.Errorf("%w: %w", ErrHandshake, err)

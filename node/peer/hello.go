@@ -19,8 +19,8 @@ func appendHello(b []byte, h *HelloInfo) []byte {
 }
 
 func decodeHello(payload []byte) (HelloInfo, error) {
-	r := &reader{b: payload}
-	h := HelloInfo{NodeID: r.str8(), ClusterID: r.str8(), Version: r.str8(), Expect: r.u32(), Lowest: r.str8()}
+	r := newReader(payload)
+	h := HelloInfo{NodeID: r.str8(), ClusterID: r.str8(), Version: r.str8(), Expect: r.U32(), Lowest: r.str8()}
 	return h, r.done("a hello")
 }
 

@@ -54,14 +54,14 @@ func (f *listFSM) Restore(rc io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.restores++
-	r := &reader{b: b}
-	applied := r.u64()
+	r := newReader(b)
+	applied := r.U64()
 	if applied <= f.applied {
 		return nil
 	}
 	f.applied, f.records = applied, nil
-	for len(r.b) > 0 && !r.bad {
-		f.records = append(f.records, string(r.bytes32()))
+	for len(r.Rest) > 0 && !r.Bad {
+		f.records = append(f.records, string(r.Bytes32()))
 	}
 	return r.done("a test snapshot")
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"millrace/internal/wire"
 )
 
 // The payloads of Raft's messages. b16 is a u16 length and that many bytes; b8 and b32
@@ -48,9 +50,9 @@ func rpcHeaderSize(h *raft.RPCHeader) int { return 1 + 2 + len(h.ID) + 2 + len(h
 
 func (r *reader) rpcHeader() raft.RPCHeader {
 	return raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersion(r.u8()),
-		ID:              r.bytes16(),
-		Addr:            r.bytes16(),
+		ProtocolVersion: raft.ProtocolVersion(r.U8()),
+		ID:              r.Bytes16(),
+		Addr:            r.Bytes16(),
 	}
 }
 
@@ -85,23 +87,23 @@ func appendEntries(b []byte, m *raft.AppendEntriesRequest) []byte {
 
 // decodeAppendEntries reads an AppendEntries. Its byte fields are slices of payload.
 func decodeAppendEntries(payload []byte) (*raft.AppendEntriesRequest, error) {
-	r := &reader{b: payload}
-	m := &raft.AppendEntriesRequest{RPCHeader: r.rpcHeader(), Term: r.u64(), Leader: r.bytes16()}
-	m.PrevLogEntry, m.PrevLogTerm, m.LeaderCommitIndex = r.u64(), r.u64(), r.u64()
-	n := int(r.u32())
-	if n > len(r.b)/logOverhead {
-		r.bad = true
+	r := newReader(payload)
+	m := &raft.AppendEntriesRequest{RPCHeader: r.rpcHeader(), Term: r.U64(), Leader: r.Bytes16()}
+	m.PrevLogEntry, m.PrevLogTerm, m.LeaderCommitIndex = r.U64(), r.U64(), r.U64()
+	n := int(r.U32())
+	if n > len(r.Rest)/logOverhead {
+		r.Bad = true
 	}
-	if n > 0 && !r.bad {
+	if n > 0 && !r.Bad {
 		logs := make([]raft.Log, n)
 		m.Entries = make([]*raft.Log, n)
 		for i := range logs {
 			l := &logs[i]
-			l.Index, l.Term, l.Type = r.u64(), r.u64(), raft.LogType(r.u8())
-			if at := int64(r.u64()); at != noTime {
+			l.Index, l.Term, l.Type = r.U64(), r.U64(), raft.LogType(r.U8())
+			if at := int64(r.U64()); at != noTime {
 				l.AppendedAt = time.Unix(0, at)
 			}
-			l.Data, l.Extensions = r.bytes32(), r.bytes32()
+			l.Data, l.Extensions = r.Bytes32(), r.Bytes32()
 			m.Entries[i] = l
 		}
 	}
@@ -114,13 +116,13 @@ func appendVote(b []byte, m *raft.RequestVoteRequest) []byte {
 	b = appendBytes16(b, m.Candidate)
 	b = binary.BigEndian.AppendUint64(b, m.LastLogIndex)
 	b = binary.BigEndian.AppendUint64(b, m.LastLogTerm)
-	return appendBool(b, m.LeadershipTransfer)
+	return wire.AppendBool(b, m.LeadershipTransfer)
 }
 
 func decodeVote(payload []byte) (*raft.RequestVoteRequest, error) {
-	r := &reader{b: payload}
-	m := &raft.RequestVoteRequest{RPCHeader: r.rpcHeader(), Term: r.u64(), Candidate: r.bytes16(),
-		LastLogIndex: r.u64(), LastLogTerm: r.u64(), LeadershipTransfer: r.bool()}
+	r := newReader(payload)
+	m := &raft.RequestVoteRequest{RPCHeader: r.rpcHeader(), Term: r.U64(), Candidate: r.Bytes16(),
+		LastLogIndex: r.U64(), LastLogTerm: r.U64(), LeadershipTransfer: r.Bool()}
 	return m, r.done("RequestVote")
 }
 
@@ -132,13 +134,13 @@ func appendPreVote(b []byte, m *raft.RequestPreVoteRequest) []byte {
 }
 
 func decodePreVote(payload []byte) (*raft.RequestPreVoteRequest, error) {
-	r := &reader{b: payload}
-	m := &raft.RequestPreVoteRequest{RPCHeader: r.rpcHeader(), Term: r.u64(), LastLogIndex: r.u64(), LastLogTerm: r.u64()}
+	r := newReader(payload)
+	m := &raft.RequestPreVoteRequest{RPCHeader: r.rpcHeader(), Term: r.U64(), LastLogIndex: r.U64(), LastLogTerm: r.U64()}
 	return m, r.done("RequestPreVote")
 }
 
 func decodeTimeoutNow(payload []byte) (*raft.TimeoutNowRequest, error) {
-	r := &reader{b: payload}
+	r := newReader(payload)
 	m := &raft.TimeoutNowRequest{RPCHeader: r.rpcHeader()}
 	return m, r.done("TimeoutNow")
 }
@@ -157,12 +159,12 @@ func appendInstall(b []byte, m *raft.InstallSnapshotRequest) []byte {
 }
 
 func decodeInstall(payload []byte) (*raft.InstallSnapshotRequest, error) {
-	r := &reader{b: payload}
-	m := &raft.InstallSnapshotRequest{RPCHeader: r.rpcHeader(), SnapshotVersion: raft.SnapshotVersion(r.u8()),
-		Term: r.u64(), Leader: r.bytes16(), LastLogIndex: r.u64(), LastLogTerm: r.u64(),
-		Peers: r.bytes32(), Configuration: r.bytes32(), ConfigurationIndex: r.u64(), Size: int64(r.u64())}
+	r := newReader(payload)
+	m := &raft.InstallSnapshotRequest{RPCHeader: r.rpcHeader(), SnapshotVersion: raft.SnapshotVersion(r.U8()),
+		Term: r.U64(), Leader: r.Bytes16(), LastLogIndex: r.U64(), LastLogTerm: r.U64(),
+		Peers: r.Bytes32(), Configuration: r.Bytes32(), ConfigurationIndex: r.U64(), Size: int64(r.U64())}
 	if m.Size < 0 {
-		r.bad = true
+		r.Bad = true
 	}
 	return m, r.done("InstallSnapshot")
 }
@@ -215,21 +217,21 @@ func appendRPCAnswer(b []byte, resp raft.RPCResponse) []byte {
 		ok = appendRPCHeader(ok, &m.RPCHeader)
 		ok = binary.BigEndian.AppendUint64(ok, m.Term)
 		ok = binary.BigEndian.AppendUint64(ok, m.LastLog)
-		return appendBool(appendBool(ok, m.Success), m.NoRetryBackoff)
+		return wire.AppendBool(wire.AppendBool(ok, m.Success), m.NoRetryBackoff)
 	case *raft.RequestVoteResponse:
 		ok = appendRPCHeader(ok, &m.RPCHeader)
 		ok = binary.BigEndian.AppendUint64(ok, m.Term)
-		return appendBool(appendBytes16(ok, m.Peers), m.Granted)
+		return wire.AppendBool(appendBytes16(ok, m.Peers), m.Granted)
 	case *raft.RequestPreVoteResponse:
 		ok = appendRPCHeader(ok, &m.RPCHeader)
 		ok = binary.BigEndian.AppendUint64(ok, m.Term)
-		return appendBool(ok, m.Granted)
+		return wire.AppendBool(ok, m.Granted)
 	case *raft.TimeoutNowResponse:
 		return appendRPCHeader(ok, &m.RPCHeader)
 	case *raft.InstallSnapshotResponse:
 		ok = appendRPCHeader(ok, &m.RPCHeader)
 		ok = binary.BigEndian.AppendUint64(ok, m.Term)
-		return appendBool(ok, m.Success)
+		return wire.AppendBool(ok, m.Success)
 	case nil:
 		return appendRPCError(b, errNoAnswer)
 	}
@@ -240,29 +242,29 @@ func appendRPCAnswer(b []byte, resp raft.RPCResponse) []byte {
 // response. resp keeps no slice of payload. The error of the other node is returned as
 // a RemoteError or as an ErrNoReplica, an impossible payload as ErrMalformed.
 func decodeRPCAnswer(payload []byte, resp any) error {
-	r := &reader{b: payload}
-	switch r.u8() {
+	r := newReader(payload)
+	switch r.U8() {
 	case statusOK:
 	case statusError:
 		return RemoteError(payload[1:])
 	case statusAbsent:
 		return absentError(payload[1:])
 	default:
-		r.bad = true
+		r.Bad = true
 	}
 	h := r.rpcHeader()
 	h.ID, h.Addr = append([]byte(nil), h.ID...), append([]byte(nil), h.Addr...)
 	switch m := resp.(type) {
 	case *raft.AppendEntriesResponse:
-		*m = raft.AppendEntriesResponse{RPCHeader: h, Term: r.u64(), LastLog: r.u64(), Success: r.bool(), NoRetryBackoff: r.bool()}
+		*m = raft.AppendEntriesResponse{RPCHeader: h, Term: r.U64(), LastLog: r.U64(), Success: r.Bool(), NoRetryBackoff: r.Bool()}
 	case *raft.RequestVoteResponse:
-		*m = raft.RequestVoteResponse{RPCHeader: h, Term: r.u64(), Peers: append([]byte(nil), r.bytes16()...), Granted: r.bool()}
+		*m = raft.RequestVoteResponse{RPCHeader: h, Term: r.U64(), Peers: append([]byte(nil), r.Bytes16()...), Granted: r.Bool()}
 	case *raft.RequestPreVoteResponse:
-		*m = raft.RequestPreVoteResponse{RPCHeader: h, Term: r.u64(), Granted: r.bool()}
+		*m = raft.RequestPreVoteResponse{RPCHeader: h, Term: r.U64(), Granted: r.Bool()}
 	case *raft.TimeoutNowResponse:
 		*m = raft.TimeoutNowResponse{RPCHeader: h}
 	case *raft.InstallSnapshotResponse:
-		*m = raft.InstallSnapshotResponse{RPCHeader: h, Term: r.u64(), Success: r.bool()}
+		*m = raft.InstallSnapshotResponse{RPCHeader: h, Term: r.U64(), Success: r.Bool()}
 	default:
 		return fmt.Errorf("peer: no answer can be read into a %T", resp)
 	}

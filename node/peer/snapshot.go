@@ -40,15 +40,15 @@ func appendChunk(b []byte, shard uint32, data []byte) []byte {
 
 // decodeChunk checks a chunk and returns its data, a slice of payload.
 func decodeChunk(payload []byte) ([]byte, error) {
-	r := &reader{b: payload}
-	sum := r.u32()
-	if r.bad || len(r.b) == 0 {
+	r := newReader(payload)
+	sum := r.U32()
+	if r.Bad || len(r.Rest) == 0 {
 		return nil, fmt.Errorf("%w: a chunk without data", ErrMalformed)
 	}
-	if crc32.Checksum(r.b, castagnoli) != sum {
+	if crc32.Checksum(r.Rest, castagnoli) != sum {
 		return nil, ErrSnapshotCorrupt
 	}
-	return r.b, nil
+	return r.Rest, nil
 }
 
 // writeFrame writes a frame to a snapshot's connection, within Limits.SnapshotProgress.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/wire"
 	"millrace/raftlog/disk"
 )
 
@@ -69,14 +70,10 @@ func (l *listing) add(shard uint32, p place) {
 
 // readListing calls fn for each record of a segment's listing, and returns the end of the last one.
 func readListing(b []byte, segment uint64, fn func(shard uint32, p place)) (end uint32, err error) {
-	for len(b) > 0 {
-		var v [4]uint64
-		for i := range v {
-			var n int
-			if v[i], n = binary.Uvarint(b); n <= 0 {
-				return 0, fmt.Errorf("%w: its listing is cut short", disk.ErrCorrupt)
-			}
-			b = b[n:]
+	for r := (wire.Reader{Rest: b}); !r.Done(); {
+		v := [...]uint64{r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()}
+		if r.Bad {
+			return 0, fmt.Errorf("%w: its listing is cut short", disk.ErrCorrupt)
 		}
 		if max(v[0], v[2], v[3], uint64(end)+v[2]+v[3]) > math.MaxUint32 || v[1] == 0 || v[3] <= headerLen {
 			return 0, fmt.Errorf("%w: its listing has a number out of range", disk.ErrCorrupt)
