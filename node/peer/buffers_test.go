@@ -14,38 +14,24 @@ import (
 func TestCutBuffersAreShared(t *testing.T) {
 	const size = keepBuffer + 1
 	fill := func(b []byte) []byte { return append(b, bytes.Repeat([]byte{1}, size)...) }
-	var small sendQueue
-	var large largeQueue
-	for name, q := range map[string]struct {
-		push func()
-		cut  func() []byte
-	}{
-		"send queue": {
-			func() { small.append(&outFrame{size: size, payload: fill}) },
-			func() []byte { return small.cut(1) },
-		},
-		"large queue": {
-			func() { large.push(largeFrame{b: (&outFrame{typ: typeCall, size: size, payload: fill}).prepare()}) },
-			func() []byte { large.cut(callQueue, 0); return large.cut(callQueue, 0) }, // the last part
-		},
-	} {
-		shared := false
-		for range 50 { // a pool may drop a buffer
-			q.push()
-			b := q.cut()
-			scribble := func() (hit bool) {
-				clear(takeBuffer(frameSize + size)[:frameSize+size])
-				return b[len(b)-1] == 0
-			}
-			if scribble() {
-				t.Fatalf("%s: a buffer is shared while it is written", name)
-			}
-			q.cut()
-			shared = scribble() || shared
+	var q sendQueue
+	shared := false
+	for range 50 { // a pool may drop a buffer
+		q.append(&outFrame{typ: typeCall, size: size, payload: fill})
+		q.cut()
+		b := q.cut() // the last part
+		scribble := func() (hit bool) {
+			clear(takeBuffer(frameSize + size)[:frameSize+size])
+			return b[len(b)-1] == 0
 		}
-		if !shared {
-			t.Errorf("%s: no buffer was used again", name)
+		if scribble() {
+			t.Fatal("a buffer is shared while it is written")
 		}
+		q.cut()
+		shared = scribble() || shared
+	}
+	if !shared {
+		t.Error("no buffer was used again")
 	}
 }
 
@@ -54,7 +40,7 @@ func TestFrameIsAllocatedOnce(t *testing.T) {
 	for _, size := range []int{partSize, maxAppendBytes} {
 		wire := append(appendHead(nil, typeAppend, 1, 1, size), make([]byte, partSize)...)
 		for range size/partSize - 1 {
-			wire = append(appendHead(wire, typePart, raftQueue, 0, partSize), make([]byte, partSize)...)
+			wire = append(appendHead(wire, typePart, appendChannel, 0, partSize), make([]byte, partSize)...)
 		}
 		fr := newFrameReader(bytes.NewReader(wire))
 		var before, after runtime.MemStats

@@ -425,16 +425,14 @@ func appendEntriesCount(n uint32) []byte {
 func TestSendQueue(t *testing.T) {
 	var q sendQueue
 	add := func(n int) {
-		q.in = append(appendHead(q.in, typeCall, 0, 0, n), make([]byte, n)...)
-		q.total += uint64(frameSize + n)
+		q.append(&outFrame{typ: typeCall, size: n, payload: func(b []byte) []byte { return append(b, make([]byte, n)...) }})
 	}
-	add(100)
-	add(100)
-	add(1000)
-	add(10)
-	// cut returns whole frames: as many as fit, but at least one.
-	for i, want := range []int{2 * (frameSize + 100), frameSize + 1000, frameSize + 10, 0} {
-		if got := len(q.cut(300)); got != want {
+	for _, n := range []int{100, 100, partSize, 10, partSize + 5, 20} {
+		add(n)
+	}
+	// cut returns whole frames, as many as fit, or one part.
+	for i, want := range []int{2 * (frameSize + 100), burst, frameSize + 10, burst, frameSize + 5, frameSize + 20, 0} {
+		if got := len(q.cut()); got != want {
 			t.Fatalf("cut %d: %d bytes, want %d", i, got, want)
 		}
 	}
@@ -442,9 +440,9 @@ func TestSendQueue(t *testing.T) {
 		t.Errorf("handed %d of %d", q.handed, q.total)
 	}
 	add(keepBuffer)
-	q.cut(1)
-	q.cut(1)
-	q.cut(1)
+	q.cut()
+	q.cut()
+	q.cut()
 	if cap(q.in) > keepBuffer || cap(q.out) > keepBuffer {
 		t.Errorf("a large buffer was kept: %d, %d", cap(q.in), cap(q.out))
 	}

@@ -38,7 +38,6 @@ type conn struct {
 	idle   *time.Timer // runs flushLazy
 	idling bool        // idle is running
 	queues [queueCount]sendQueue
-	large  [queueCount]largeQueue
 	share  account.Share // of the bytes in the queue of calls
 	// Requests of ours that the other node has yet to answer.
 	pending    requestTable
@@ -154,7 +153,7 @@ func (c *conn) fail(err error) {
 	cancel := c.inBlocked
 	c.inBlocked = nil
 	c.share.Set(c.p.cfg.Account, 0)
-	handed, handedLarge := c.queues[callQueue].handed, c.large[callQueue].handed
+	handed := c.queues[callQueue].handed
 	c.idle.Stop()
 	c.wake.Broadcast()
 	c.mu.Unlock()
@@ -166,11 +165,7 @@ func (c *conn) fail(err error) {
 		o := &open[i]
 		switch {
 		case o.call != nil:
-			unsent := o.at >= handed
-			if o.large {
-				unsent = o.at >= handedLarge
-			}
-			o.call.Done(call.Result{Err: brokenCall(o.call.Kind, unsent)})
+			o.call.Done(call.Result{Err: brokenCall(o.call.Kind, o.at >= handed)})
 		case o.rpc != nil:
 			o.rpc.ch <- rpcAnswer{err: fmt.Errorf("%w: %w", ErrNotConnected, err)}
 		case o.probe != nil:

@@ -17,19 +17,9 @@ func (c *conn) submit(calls []*call.Call) {
 		err  error
 	}
 	var out []refused
-	var large map[*call.Call][]byte // encoded before c is locked
-	for _, cl := range calls {
-		if n := callSize(cl); hasParts(typeCall, n) && n <= maxCallPayload {
-			if large == nil {
-				large = make(map[*call.Call][]byte)
-			}
-			f := callFrame(cl)
-			large[cl] = f.prepare()
-		}
-	}
 	c.mu.Lock()
 	for _, cl := range calls {
-		if err := c.queueCall(cl, large[cl]); err != nil {
+		if err := c.queueCall(cl); err != nil {
 			out = append(out, refused{cl, err})
 		}
 	}
@@ -39,18 +29,11 @@ func (c *conn) submit(calls []*call.Call) {
 	}
 }
 
-// callFrame returns the frame of a call, without its request number.
-func callFrame(cl *call.Call) outFrame {
-	return outFrame{typ: typeCall, shard: cl.Shard, size: callSize(cl), lane: cl.Lane,
-		payload: func(b []byte) []byte { return appendCall(b, cl) }}
-}
-
-// queueCall queues one call, or returns why it cannot be queued. large is its frame if that is
-// large. The caller holds mu.
-func (c *conn) queueCall(cl *call.Call, large []byte) error {
-	f := callFrame(cl)
-	if f.size > maxCallPayload {
-		return fmt.Errorf("%w: %d bytes", call.ErrTooLarge, f.size)
+// queueCall queues one call, or returns why it cannot be queued. The caller holds mu.
+func (c *conn) queueCall(cl *call.Call) error {
+	size := callSize(cl)
+	if size > maxCallPayload {
+		return fmt.Errorf("%w: %d bytes", call.ErrTooLarge, size)
 	}
 	lim := &c.p.cfg.Limits
 	switch {
@@ -59,17 +42,14 @@ func (c *conn) queueCall(cl *call.Call, large []byte) error {
 	case c.full(callQueue), blocks(cl.Kind) && len(c.outBlocked) >= lim.Blocked, !blocks(cl.Kind) && c.outCalls >= lim.Calls:
 		return call.ErrOverloaded
 	}
-	r := pendingRequest{call: cl, at: c.queues[callQueue].total}
-	if large != nil || c.staysBehind(callQueue, &f) {
-		r.at, r.large = c.large[callQueue].total, true
-	}
-	f.request = c.pending.add(r)
+	request := c.pending.add(pendingRequest{call: cl, at: c.queues[callQueue].total})
 	if blocks(cl.Kind) {
-		c.outBlocked[cl] = f.request
+		c.outBlocked[cl] = request
 	} else {
 		c.outCalls++
 	}
-	c.sendPrepared(callQueue, f, large)
+	c.send(callQueue, outFrame{typ: typeCall, shard: cl.Shard, request: request, size: size,
+		payload: func(b []byte) []byte { return appendCall(b, cl) }})
 	return nil
 }
 
@@ -84,7 +64,7 @@ func (c *conn) cancel(cl *call.Call) {
 	}
 	delete(c.outBlocked, cl)
 	c.outCalls++ // until it is answered it counts as a call that does not block
-	c.send(callQueue, outFrame{typ: typeCancel, shard: cl.Shard, request: request, last: true})
+	c.send(callQueue, outFrame{typ: typeCancel, shard: cl.Shard, request: request})
 }
 
 // onReply answers the call that a reply belongs to. A reply to a call that is not
@@ -200,9 +180,9 @@ const smallAnswer = 1 << 10
 // answer sends the handler's answer to the other node.
 func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 	f := replyFrame(cl.Shard, request, res)
-	var large []byte
-	if len(res.Reply) < maxReplyPayload {
-		large = f.prepare()
+	var large []byte // encoded before c is locked, because to copy up to 128 MiB would keep heartbeats waiting
+	if f.size > partSize && len(res.Reply) < maxReplyPayload {
+		large = f.encode(takeBuffer(frameSize + f.size))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -224,9 +204,12 @@ func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 			err = call.ErrTooLarge
 		}
 		f = replyFrame(cl.Shard, request, &call.Result{Err: fmt.Errorf("%w: a reply of %d bytes did not fit the connection", err, len(res.Reply))})
-		large = nil
+	} else if large != nil {
+		c.queues[callQueue].startBuffer(large)
+		c.queued(callQueue, false)
+		return
 	}
-	c.sendPrepared(callQueue, f, large)
+	c.send(callQueue, f)
 }
 
 // replyFrame returns the frame of a reply.

@@ -232,7 +232,7 @@ func TestBreakBeforeTheSocket(t *testing.T) {
 	eventually(t, "the first call is written", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return c.large[callQueue].handed > 0
+		return c.queues[callQueue].handed > 0
 	})
 	p.cut()
 	var unsent, doubt int
@@ -444,10 +444,10 @@ func TestQueuesTakeTurns(t *testing.T) {
 	put(raftQueue, typeAppend, many)
 	put(callQueue, typeProbe, 1) // marks the end of the replies
 	c.mu.Unlock()
-	if got := until(typeAppend); got > callBurst {
+	if got := until(typeAppend); got > burst {
 		t.Errorf("Raft waited behind %d bytes of replies", got)
 	}
-	if got := until(typeCall); got > raftBurst {
+	if got := until(typeCall); got > burst {
 		t.Errorf("replies waited behind %d bytes of Raft frames", got)
 	}
 	until(typeProbe)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"millrace/internal/sizes"
 )
 
 // A frame. Integers are big-endian; length counts the bytes after itself.
@@ -22,15 +24,15 @@ import (
 //
 // A call, a reply or an AppendEntries of more than partSize bytes is sent in parts, so that other frames pass it. Its length
 // counts all parts, but only the first one follows its head. Each of the others is the payload of a frame of its own, of
-// typePart with request 0. Its shard is the number of the send queue, so that one large frame of each queue can be under way. For
-// example, a heartbeat passes a reply of 600 KiB:
+// typePart with request 0. Its shard is a channel, 0 for an AppendEntries and 1 for the others, so that one large frame of each
+// channel can be under way. For example, a heartbeat passes a reply of 600 KiB:
 //
 //	| head of the reply, 600 KiB | 256 KiB | heartbeat | head, 256 KiB | 256 KiB | head, 88 KiB | 88 KiB |
 const (
 	lengthSize = 4
 	headSize   = 13 // type, shard, request; no length is smaller
 	frameSize  = lengthSize + headSize
-	partSize   = 256 << 10
+	partSize   = sizes.FramePart
 )
 
 type frameType uint8
@@ -103,6 +105,20 @@ func hasParts(t frameType, payload int) bool {
 	return payload > partSize && (t == typeCall || t == typeCall|answer || t == typeAppend)
 }
 
+// The channels of the parts of large frames.
+const (
+	appendChannel = iota
+	callChannel
+	channelCount
+)
+
+func partChannel(t frameType) uint32 {
+	if t == typeAppend {
+		return appendChannel
+	}
+	return callChannel
+}
+
 // ErrFrameTooLarge means that a frame, sent or received, exceeds the limit of its type.
 var ErrFrameTooLarge = errors.New("peer: frame larger than its type may be")
 
@@ -133,7 +149,7 @@ type frameReader struct {
 	buf  []byte // buf[r:w] has arrived and was not yet returned
 	r, w int
 
-	parted [queueCount]partedFrame // by the number of the other node's send queue
+	parted [channelCount]partedFrame
 }
 
 // partedFrame is a frame of which some parts have arrived, in payload.
@@ -173,15 +189,12 @@ func (fr *frameReader) next() (frame, error) {
 	}
 	n := int(length - headSize)
 	switch {
-	case f.typ == typePart && f.shard < queueCount:
+	case f.typ == typePart && f.shard < channelCount:
 		return fr.part(&fr.parted[f.shard], n)
 	case f.typ == typePart:
-		return frame{}, fmt.Errorf("%w: a part of queue %d", ErrMalformed, f.shard)
+		return frame{}, fmt.Errorf("%w: a part of channel %d", ErrMalformed, f.shard)
 	case hasParts(f.typ, n):
-		p := &fr.parted[callQueue]
-		if f.typ == typeAppend {
-			p = &fr.parted[raftQueue]
-		}
+		p := &fr.parted[partChannel(f.typ)]
 		if p.whole > 0 {
 			return frame{}, fmt.Errorf("%w: type 0x%02x between the parts of another frame", ErrMalformed, uint8(f.typ))
 		}
@@ -205,7 +218,7 @@ func (fr *frameReader) next() (frame, error) {
 // the buffer counts as one that has to be read.
 func (fr *frameReader) hasNext() bool {
 	have := fr.w - fr.r
-	return have >= frameSize && have >= lengthSize+int(binary.BigEndian.Uint32(fr.buf[fr.r:]))
+	return have >= frameSize && have >= frameLength(fr.buf[fr.r:])
 }
 
 // fill reads until the buffer holds n bytes, which must fit it. It takes more bytes if
@@ -272,6 +285,9 @@ func (fr *frameReader) read(b []byte) error {
 	}
 	return err
 }
+
+// frameLength returns the bytes of the frame that begins at b, head included.
+func frameLength(b []byte) int { return lengthSize + int(binary.BigEndian.Uint32(b)) }
 
 // putLength writes n as the length of the frame that begins at b.
 func putLength(b []byte, n int) { binary.BigEndian.PutUint32(b, uint32(n)) }

@@ -16,21 +16,21 @@ import (
 
 // Large frames of any size arrive as they were sent, with a ping after each part. Those of the two queues take turns.
 func TestParts(t *testing.T) {
-	types := [queueCount][]frameType{raftQueue: {typeAppend, typeAppend}, callQueue: {typeCall, typeCall | answer}}
+	types := [channelCount][]frameType{appendChannel: {typeAppend, typeAppend}, callChannel: {typeCall, typeCall | answer}}
 	for _, n := range []int{partSize + 1, 2 * partSize, 2*partSize + 1, 7*partSize + 100} {
-		var queues [queueCount]largeQueue
+		var queues [channelCount]sendQueue
 		payload := func(typ frameType, i int) []byte { return bytes.Repeat([]byte{byte(typ), byte(i), 3}, n)[:n] }
 		for queue := range queues {
 			for i, typ := range types[queue] {
-				queues[queue].push(largeFrame{b: append(appendHead(nil, typ, 5, 6, n), payload(typ, i)...)})
+				queues[queue].append(&outFrame{typ: typ, shard: 5, request: 6, size: n, payload: func(b []byte) []byte { return append(b, payload(typ, i)...) }})
 			}
 		}
 		var wire []byte
 		pings := 0
-		for queues[raftQueue].waiting()+queues[callQueue].waiting() > 0 {
+		for queues[appendChannel].waiting()+queues[callChannel].waiting() > 0 {
 			for queue := range queues {
-				b := queues[queue].cut(queue, 0)
-				if len(b) > callBurst {
+				b := queues[queue].cut()
+				if len(b) > burst {
 					t.Fatalf("%d bytes are sent at once", len(b))
 				}
 				wire = appendHead(append(wire, b...), typePing, 0, 0, 0)
@@ -38,7 +38,7 @@ func TestParts(t *testing.T) {
 			}
 		}
 		fr := newFrameReader(iotest.HalfReader(bytes.NewReader(wire)))
-		var got [queueCount]int
+		var got [channelCount]int
 		for {
 			f, err := fr.next()
 			if err == io.EOF {
@@ -54,17 +54,14 @@ func TestParts(t *testing.T) {
 			case typePart:
 				continue
 			}
-			queue := callQueue
-			if f.typ == typeAppend {
-				queue = raftQueue
-			}
+			queue := partChannel(f.typ)
 			i := got[queue]
 			got[queue]++
 			if f.typ != types[queue][i] || f.shard != 5 || f.request != 6 || !bytes.Equal(f.payload, payload(f.typ, i)) || cap(f.payload) != n {
 				t.Errorf("%d bytes: got %d with capacity %d for shard %d, request %d", n, len(f.payload), cap(f.payload), f.shard, f.request)
 			}
 		}
-		if got != [queueCount]int{2, 2} || pings != 0 {
+		if got != [channelCount]int{2, 2} || pings != 0 {
 			t.Errorf("%d bytes: got %d frames, and %d pings are missing", n, got, pings)
 		}
 	}
@@ -75,10 +72,10 @@ func TestWrongParts(t *testing.T) {
 	begin := append(appendHead(nil, typeCall, 1, 1, partSize+10), make([]byte, partSize)...)
 	for name, next := range map[string][]byte{
 		"another large call": appendHead(nil, typeCall, 1, 2, partSize+10),
-		"a part too long":    append(appendHead(nil, typePart, callQueue, 0, 11), make([]byte, 11)...),
-		"an empty part":      appendHead(nil, typePart, callQueue, 0, 0),
-		"a part of Raft's":   append(appendHead(nil, typePart, raftQueue, 0, 10), make([]byte, 10)...),
-		"a third queue":      append(appendHead(nil, typePart, queueCount, 0, 10), make([]byte, 10)...),
+		"a part too long":    append(appendHead(nil, typePart, callChannel, 0, 11), make([]byte, 11)...),
+		"an empty part":      appendHead(nil, typePart, callChannel, 0, 0),
+		"a part of Raft's":   append(appendHead(nil, typePart, appendChannel, 0, 10), make([]byte, 10)...),
+		"a third channel":    append(appendHead(nil, typePart, channelCount, 0, 10), make([]byte, 10)...),
 	} {
 		fr := newFrameReader(bytes.NewReader(append(bytes.Clone(begin), next...)))
 		if f, err := fr.next(); err != nil || f.typ != typePart {
@@ -104,7 +101,10 @@ func TestHeartbeatPassesLargeFrames(t *testing.T) {
 		c.send(queue, outFrame{typ: typ, size: size, payload: func(b []byte) []byte { return append(b, make([]byte, size)...) }})
 	}
 	put(callQueue, typeCall|answer, 16<<20)
-	put(raftQueue, typeAppend, 16<<20)
+	large := outFrame{typ: typeAppend, size: 16 << 20, payload: func(b []byte) []byte { return append(b, make([]byte, 16<<20)...) }}
+	if _, err := c.sendRPC(large, pendingRPCs.Get().(*pendingRPC)); err != nil {
+		t.Fatal(err)
+	}
 	var writer sync.WaitGroup
 	writer.Go(c.write)
 	in := &counter{r: theirs}
@@ -112,7 +112,7 @@ func TestHeartbeatPassesLargeFrames(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(raftQueue, typeAnnounce, 100)
-	fr := newFrameReader(io.MultiReader(bytes.NewReader(appendHead(nil, typeAppend, 0, 0, 16<<20)), in))
+	fr := newFrameReader(io.MultiReader(bytes.NewReader(appendHead(nil, typeCall|answer, 0, 0, 16<<20)), in))
 	until := func(typ frameType) {
 		for f, err := fr.next(); f.typ != typ; f, err = fr.next() {
 			if err != nil {
@@ -124,11 +124,11 @@ func TestHeartbeatPassesLargeFrames(t *testing.T) {
 		}
 	}
 	until(typeAnnounce)
-	if most := 2*callBurst + frameSize + 100 + readBuffer; in.n > most {
+	if most := 2*burst + frameSize + 100 + readBuffer; in.n > most {
 		t.Errorf("the heartbeat came after %d bytes, want at most %d", in.n, most)
 	}
-	until(typeAppend)
 	until(typeCall | answer)
+	until(typeAppend)
 	theirs.Close()
 	c.fail(io.EOF)
 	writer.Wait()
@@ -142,8 +142,8 @@ func pipeConn(a *testNode, nc net.Conn) *conn {
 	return c
 }
 
-// TestSmallCallsPass sends small calls behind large ones. They pass those of other lanes only, and a cancellation passes none.
-func TestSmallCallsPass(t *testing.T) {
+// Calls of any size, and their cancellations, arrive in the order in which they were sent.
+func TestCallsKeepTheirOrder(t *testing.T) {
 	a := newNet(t, 1, nil).nodes[0]
 	ours, theirs := net.Pipe()
 	if err := theirs.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
@@ -153,7 +153,7 @@ func TestSmallCallsPass(t *testing.T) {
 	one := func(shard, lane uint32, size int) *call.Call {
 		return &call.Call{Shard: shard, Lane: lane, Kind: call.Write, Cmds: [][][]byte{{make([]byte, size)}}, Done: func(call.Result) {}}
 	}
-	for range 3 { // more than a burst, so that the first large frame has to wait for a write of its own
+	for range 3 { // more than a burst
 		c.submit([]*call.Call{one(8, 0, 200<<10)})
 	}
 	blocked := one(7, 0, 1)
@@ -173,7 +173,7 @@ func TestSmallCallsPass(t *testing.T) {
 			got = append(got, f.shard)
 		}
 	}
-	if want := []uint32{8, 8, 8, 9, 4, 5, 7, 1, 2, 3, 6, 7}; !slices.Equal(got, want) {
+	if want := []uint32{8, 8, 8, 9, 1, 2, 3, 4, 5, 6, 7, 7}; !slices.Equal(got, want) {
 		t.Errorf("the calls arrive in the order %d, want %d", got, want)
 	}
 	theirs.Close()

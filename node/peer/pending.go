@@ -17,7 +17,6 @@ type requestTable struct {
 type pendingRequest struct {
 	uses  uint32
 	at    uint64 // the total of its queue when it was queued
-	large bool   // whether that is a largeQueue
 	call  *call.Call
 	rpc   *pendingRPC
 	probe *probeBatch

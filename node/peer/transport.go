@@ -263,17 +263,20 @@ func (t *Transport) ask(id raft.ServerID, f outFrame, resp any) error {
 
 // sendRPC queues the frame of an RPC and returns its request number.
 func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
-	large := f.prepare()
+	queue := raftQueue
+	if hasParts(f.typ, f.size) {
+		queue = appendQueue
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cause != nil {
 		return 0, ErrNotConnected
 	}
-	if c.full(raftQueue) {
-		return 0, fmt.Errorf("%w: %d", ErrQueueFull, c.waiting(raftQueue))
+	if c.full(queue) {
+		return 0, fmt.Errorf("%w: %d", ErrQueueFull, c.queues[queue].waiting())
 	}
 	f.request = c.pending.add(pendingRequest{rpc: w})
-	c.sendPrepared(raftQueue, f, large)
+	c.send(queue, f)
 	return f.request, nil
 }
 
