@@ -7,11 +7,11 @@ import (
 	"millrace/call"
 )
 
-// accept queues a Write, or returns why it is refused.
-func (p *proposer) accept(c *call.Call) error {
+// accept queues a write, or returns why it is refused. wt is as in queueLocked.
+func (p *proposer) accept(c *call.Call, wt *waiter) error {
 	now := p.watch.now()
 	p.mu.Lock()
-	err := p.queueLocked(c, now)
+	err := p.queueLocked(c, wt, now)
 	wake := err == nil && p.wakesLocked(now)
 	p.mu.Unlock()
 	if wake {
@@ -28,7 +28,7 @@ func (p *proposer) acceptAll(calls []*call.Call, last *waiter) {
 	var refused []error // by call; nil while none is refused
 	p.mu.Lock()
 	for i, c := range calls {
-		if err := p.queueLocked(c, now); err != nil {
+		if err := p.queueLocked(c, nil, now); err != nil {
 			if refused == nil {
 				refused = make([]error, len(calls))
 			}
@@ -41,7 +41,7 @@ func (p *proposer) acceptAll(calls []*call.Call, last *waiter) {
 	case refused != nil: // it must not overtake a refused call of its lane
 		lastErr = refused[slices.IndexFunc(refused, func(err error) bool { return err != nil })]
 	default:
-		lastErr = p.queueTakerLocked(last, now)
+		lastErr = p.queueLocked(last.call, last, now)
 	}
 	wake := p.wakesLocked(now)
 	p.mu.Unlock()
@@ -58,8 +58,9 @@ func (p *proposer) acceptAll(calls []*call.Call, last *waiter) {
 	}
 }
 
-// queueLocked queues a write, or returns why it is refused.
-func (p *proposer) queueLocked(c *call.Call, now int64) error {
+// queueLocked queues a write, or returns why it is refused. wt is the waiter of a blocked call that
+// takes entries, which is also registered. For other calls it is nil.
+func (p *proposer) queueLocked(c *call.Call, wt *waiter, now int64) error {
 	size := callSize(c)
 	switch {
 	case size < 0:
@@ -70,12 +71,15 @@ func (p *proposer) queueLocked(c *call.Call, now int64) error {
 		return p.stopped
 	case c.Term == 0 || c.Term != p.term:
 		return p.hint()
-	case len(p.queue) >= p.cfg.Limits.QueueCalls || p.bytes+size > p.roomFor(size) && len(p.queue) > 0:
+	case !p.queue.admits(size, &p.cfg.Limits):
 		p.counters.overloaded.Add(1)
 		return call.ErrOverloaded
+	case wt != nil:
+		if err := p.waits.register(wt, now); err != nil {
+			return err
+		}
 	}
-	p.queue = append(p.queue, queued{call: c, size: size, deadlineNS: now + int64(c.TimeoutMS)*int64(time.Millisecond)})
-	p.bytes += size
+	p.queue.push(queued{call: c, waiter: wt, size: size, deadlineNS: now + int64(c.TimeoutMS)*int64(time.Millisecond)})
 	p.fresh++
 	return nil
 }
@@ -84,7 +88,7 @@ func (p *proposer) queueLocked(c *call.Call, now int64) error {
 // the last time. The first call that waits starts the search for calls that waited too long.
 // After that the goroutine has something to do only when a record may go.
 func (p *proposer) wakesLocked(now int64) bool {
-	wake := p.idle && p.fresh > 0 && (len(p.queue) == p.fresh || p.roomLocked() && p.holdLocked(now) <= 0)
+	wake := p.idle && p.fresh > 0 && (p.queue.len() == p.fresh || p.roomLocked() && p.holdLocked(now) <= 0)
 	p.fresh = 0
 	if wake {
 		p.idle = false

@@ -16,6 +16,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/mutant"
+	"millrace/internal/wire"
 	"millrace/kv"
 )
 
@@ -38,21 +39,16 @@ const (
 var ErrGap = errors.New("the log was truncated")
 
 func appendPair(b, first, second []byte) []byte {
-	b = append(binary.AppendUvarint(b, uint64(len(first))), first...)
-	return append(binary.AppendUvarint(b, uint64(len(second))), second...)
+	return wire.AppendBytes(wire.AppendBytes(b, first), second)
 }
 
 func eachPair(piece []byte, visit func(first, second []byte) error) error {
-	for len(piece) > 0 {
-		var pair [2][]byte
-		for i := range pair {
-			n, size := binary.Uvarint(piece)
-			if size <= 0 || n > uint64(len(piece)-size) {
-				return errors.New("a piece is cut short")
-			}
-			pair[i], piece = piece[size:size+int(n)], piece[size+int(n):]
+	for r := (wire.Reader{Rest: piece}); !r.Done(); {
+		first, second := r.Bytes(), r.Bytes()
+		if r.Bad {
+			return errors.New("a piece is cut short")
 		}
-		if err := visit(pair[0], pair[1]); err != nil {
+		if err := visit(first, second); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/account"
+	"millrace/internal/sizes"
 	"millrace/kv"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -338,7 +339,7 @@ func orInt[T int | int64 | uint64 | time.Duration](v *T, def T) {
 
 // withDefaults fills zero fields.
 func (l Limits) withDefaults() Limits {
-	orInt(&l.RecordBytes, 128<<10)
+	orInt(&l.RecordBytes, sizes.Batch)
 	orInt(&l.MaxCallBytes, call.MaxBytes)
 	orInt(&l.InFlight, 4)
 	orInt(&l.QueueCalls, 65536)

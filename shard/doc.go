@@ -21,6 +21,7 @@
 //
 //	shared.go     configuration, clocks, positions: everything without dependencies
 //	propose.go    the proposer turns waiting writes into records
+//	queue.go      its queue decides which writes the next record takes
 //	read.go       reads wait for a read index, for which poll.go asks the voters
 //	wait.go       blocked calls wait in order of arrival (waiter, waitkeys, waitlook, timeout)
 //	view.go       views of the state, and the machine's methods that read

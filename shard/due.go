@@ -136,7 +136,7 @@ func (d *due) ask(term uint64) {
 		Shard: d.cfg.ID, Term: term, Kind: call.Write, Cmds: [][][]byte{argv}, Proto: 2, TimeoutMS: dueTimeoutMS,
 		Done: func(res call.Result) { d.done(term, res) },
 	}
-	if err := d.writes.accept(c); err != nil {
+	if err := d.writes.accept(c, nil); err != nil {
 		d.done(term, call.Result{Err: err})
 	}
 }

@@ -138,7 +138,7 @@ func (a *admin) split(ctx context.Context, term uint64, at uint16, heir uint32, 
 		Shard: a.cfg.ID, Term: term, Kind: call.Admin, Proto: 2, TimeoutMS: uint32(a.cfg.Timing.Transfer.Milliseconds()),
 		Cmds: endCommand(at, heir),
 		Done: func(r call.Result) { done <- r },
-	}); err != nil {
+	}, nil); err != nil {
 		return err
 	}
 	select {

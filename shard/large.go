@@ -21,16 +21,10 @@ type Sizer interface {
 }
 
 const (
-	// smallReply is the memory up to which reads run beside each other. A read whose reply
-	// takes more is dropped, and runs again when its turn among the large reads comes.
-	smallReply = 512 << 10
 	// waitedReply is the memory after which the reply to a read that may block ends. Its caller
 	// goes on after the last entry.
 	waitedReply = 1 << 20
-	// crowdedReply is the size from which on the reply to a blocked call waits for its turn while
-	// the clients of the node hold much. At the first look, half of it is enough, and it always waits for its turn.
-	crowdedReply = 64 << 10
-	// roomPatience is the longest that such a reply waits for the node's clients to take others.
+	// roomPatience is the longest that a large reply to a blocked call waits for the node's clients to take others.
 	roomPatience = time.Second
 	// ratePatience is the longest that it waits for the rate of large replies. All shards share the queue, so
 	// without a limit one could not be closed while the calls of another wait.

@@ -67,7 +67,7 @@ func newLeadership(sh *shared, p *leaderParts, a *admin) *leadership {
 func (l *leadership) accept(c *call.Call) error {
 	switch c.Kind {
 	case call.Write:
-		return l.parts.writes.accept(c)
+		return l.parts.writes.accept(c, nil)
 	case call.Read:
 		return l.parts.reads.accept(c)
 	case call.Block, call.Wait:

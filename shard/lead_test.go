@@ -129,7 +129,7 @@ func TestEarlyCalls(t *testing.T) {
 	s.lead.update(s.role)
 	s.submit("w3", call.Write, 7)
 	var got []string
-	for _, q := range s.writes.queue {
+	for _, q := range s.writes.queue.calls {
 		got = append(got, string(q.call.Cmds[0][2]))
 	}
 	if fmt.Sprint(got) != "[w1 w2 w3]" || len(s.reads.queue) != 1 || s.waits.count.Load() != 0 {

@@ -13,6 +13,10 @@ import (
 // while nothing else wakes the goroutine that keeps them.
 const expiryTick = 100 * time.Millisecond
 
+// mostUnderWay is the number of bytes in flight beside which no other record is proposed. Full records
+// stay far below it. Without it, a small call would wait for InFlight large ones.
+const mostUnderWay = 1 << 20
+
 // raftApply is the part of *raft.Raft that proposes.
 type raftApply interface {
 	Apply(cmd []byte, timeout time.Duration) raft.ApplyFuture
@@ -31,25 +35,22 @@ type proposer struct {
 	waits *waits
 
 	mu      sync.Mutex
-	queue   []queued  // guarded by mu, as all below
-	bytes   int       // of the queue
-	term    uint64    // the term this replica leads in; 0 while it does not
-	raft    raftApply // of that term
-	opened  bool      // the term's first record was handed to Raft
-	ready   bool      // the term's first record was applied, so writes go out
-	paused  bool      // a leadership transfer is under way
-	stopped error     // why no more calls are taken; nil while they are
-	seq     uint64    // of the last record
-	single  bool      // one record is in flight at a time; see takeBack
-	rest    int       // calls that the next record takes at most, if not zero; see takeBack
-	passed  bool      // the last record let small calls pass large ones; see turns.go
-	settled bool      // since the last record was applied, it is known which blocked calls wait
-	serve   bool      // waiting calls may find something
-	idle    bool      // the goroutine waits on wake
-	fresh   int       // calls queued since wakesLocked; zero while mu is free
-	scanNS  int64     // when the whole queue was last searched for calls that waited too long
-	openNS  int64     // when the term's first record was first due
-	pace    pace      // decides whether the next record waits to become fuller
+	queue   writeQueue // guarded by mu, as all below
+	term    uint64     // the term this replica leads in; 0 while it does not
+	raft    raftApply  // of that term
+	opened  bool       // the term's first record was handed to Raft
+	ready   bool       // the term's first record was applied, so writes go out
+	paused  bool       // a leadership transfer is under way
+	stopped error      // why no more calls are taken; nil while they are
+	seq     uint64     // of the last record
+	single  bool       // one record is in flight at a time; see takeBack
+	settled bool       // since the last record was applied, it is known which blocked calls wait
+	serve   bool       // waiting calls may find something
+	idle    bool       // the goroutine waits on wake
+	fresh   int        // calls queued since wakesLocked; zero while mu is free
+	scanNS  int64      // when the whole queue was last searched for calls that waited too long
+	openNS  int64      // when the term's first record was first due
+	pace    pace       // decides whether the next record waits to become fuller
 
 	wake signal
 	quit chan struct{} // closed by end
@@ -67,8 +68,8 @@ func (p *proposer) wakeUp(serve bool) {
 	p.serve = p.serve || serve
 	if p.inflight.len() == 0 {
 		p.settled = true
-		p.single = p.single && len(p.queue) > 0
-		p.pace.applied(len(p.queue), p.watch.now(), p.cfg.Timing.Linger)
+		p.single = p.single && p.queue.len() > 0
+		p.pace.applied(p.queue.len(), p.watch.now(), p.cfg.Timing.Linger)
 	}
 	wake := p.idle
 	p.idle = false
@@ -106,7 +107,8 @@ func (p *proposer) setReady(term uint64) {
 func (p *proposer) close(refusal error) {
 	p.mu.Lock()
 	p.term, p.raft, p.ready = 0, nil, false
-	queue := p.takeQueueLocked()
+	queue := p.queue.calls
+	p.queue = writeQueue{}
 	p.mu.Unlock()
 	for i := range queue {
 		queue[i].refuse(refusal)
@@ -127,12 +129,6 @@ func (p *proposer) stop(refusal error) {
 func (p *proposer) end() {
 	close(p.quit)
 	<-p.done
-}
-
-func (p *proposer) takeQueueLocked() []queued {
-	q := p.queue
-	p.queue, p.bytes = nil, 0
-	return q
 }
 
 // pause holds writes back while the leadership of term is handed over, until resume or
@@ -215,7 +211,7 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 	var expired []queued
 	if now-p.scanNS >= int64(expiryTick) {
 		p.scanNS = now
-		expired = p.expireLocked(now, expired)
+		expired = p.queue.expire(now, expired)
 	}
 	var prop *proposal
 	hold := time.Duration(0)
@@ -239,7 +235,7 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 		// in flight or in the queue.
 		p.inflight.add(prop)
 	} else {
-		if len(p.queue) > 0 {
+		if p.queue.len() > 0 {
 			wait = expiryTick
 			if hold > 0 {
 				wait = min(wait, hold)
@@ -256,78 +252,64 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 
 // roomLocked reports whether a record may be proposed now. A record's cost is fsyncs and
 // messages, and a fuller one needs no more of them. So while one is under way, the next
-// waits until it is full. While blocked calls take entries, there is one at a time; see serve.go. A
-// record of small calls that have passed large ones goes alone, because Raft would send and store a large one with it.
+// waits until it is full. While blocked calls take entries, there is one at a time; see serve.go.
 func (p *proposer) roomLocked() bool {
 	n, bytes := p.inflight.load()
 	return n == 0 && p.settled ||
-		!p.single && !p.passed && n < p.cfg.Limits.InFlight && bytes < mostUnderWay &&
-			p.bytes >= p.cfg.Limits.RecordBytes && p.waits.takers.Load() == 0
+		!p.single && n < p.cfg.Limits.InFlight && bytes < mostUnderWay &&
+			p.queue.bytes >= p.cfg.Limits.RecordBytes && p.waits.takers.Load() == 0
 }
 
 // holdLocked returns for how long the queue is held back so that the record becomes
 // fuller. Zero or less means not at all.
 func (p *proposer) holdLocked(now int64) time.Duration {
-	if len(p.queue) == 0 || p.bytes >= p.cfg.Limits.RecordBytes {
+	if p.queue.len() == 0 || p.queue.bytes >= p.cfg.Limits.RecordBytes {
 		return 0
 	}
-	return p.pace.hold(len(p.queue), now)
+	return p.pace.hold(p.queue.len(), now)
 }
 
-// fillLocked moves the head of the queue into a proposal. It returns nil when no call has
-// time left. Calls that waited too long are appended to expired.
-func (p *proposer) fillLocked(now int64, expired []queued) (*proposal, []queued) {
-	size, n := recordHeaderLen, 0
-	late := false
-	most := len(p.queue)
-	if p.rest > 0 {
-		most = min(most, p.rest)
-	} else if small := p.passLocked(); small > 0 {
-		most = small
+// takeBack takes a proposal out of those in flight that was not run to its end, and queues
+// the calls that were not run again. The returned proposal has only those that were run. It
+// is nil if the end of the term has taken the proposal before.
+//
+// This works only if no later record is in flight, because that one may have later calls of
+// the same lanes. Then the calls are refused, and their senders keep the order. From a stop
+// until the queue is empty, one record is in flight at a time, so that it is rare.
+func (p *proposer) takeBack(ans *answer) *proposal {
+	p.mu.Lock()
+	// Both happen under the lock, so that no record is proposed in between.
+	prop := p.inflight.take(p.inflight.origin, ans.proposal.seq)
+	if prop == nil {
+		p.mu.Unlock()
+		return nil
 	}
-	p.rest = 0
-	for n < most && (n == 0 || size+p.queue[n].size <= p.cfg.Limits.RecordBytes) {
-		size += p.queue[n].size
-		late = late || p.queue[n].deadlineNS <= now
-		n++
-	}
-	if n == 0 {
-		return nil, expired
-	}
-	if late { // rare: the calls that have time left are tried again
-		expired = p.expireLocked(now, expired)
-		if len(p.queue) == 0 {
-			return nil, expired
+	rest := prop.calls[ans.ran:]
+	prop.calls = prop.calls[:ans.ran:ans.ran]
+	p.single = true
+	var refused []queued
+	var refusal error
+	var canceled finished
+	switch {
+	case p.stopped != nil:
+		refused, refusal = rest, p.stopped
+	case p.term != prop.term:
+		refused, refusal = rest, p.hint()
+	default:
+		if p.inflight.len() > 0 {
+			refusal = call.ErrOverloaded
+			p.counters.overloaded.Add(uint64(len(rest)))
+			refused, rest = rest, nil
 		}
-		prop, _ := p.fillLocked(now, nil)
-		return prop, expired
+		canceled = p.waits.unboard(rest)
+		p.queue.requeue(rest, ans.dear)
 	}
-	prop := &proposal{bytes: size}
-	p.bytes -= size - recordHeaderLen
-	if n == len(p.queue) {
-		prop.calls, p.queue = p.queue, make([]queued, 0, n) // the next record is likely to be as full
-		return prop, expired
+	p.mu.Unlock()
+	canceled.give()
+	for i := range refused {
+		refused[i].refuse(refusal)
 	}
-	prop.calls = append(make([]queued, 0, n), p.queue[:n]...)
-	clear(p.queue[:n])
-	p.queue = p.queue[n:]
-	return prop, expired
-}
-
-// expireLocked moves the calls that have waited too long from the queue to expired.
-func (p *proposer) expireLocked(now int64, expired []queued) []queued {
-	kept := p.queue[:0]
-	for _, q := range p.queue {
-		if q.deadlineNS > now {
-			kept = append(kept, q)
-		} else {
-			expired = append(expired, q)
-			p.bytes -= q.size
-		}
-	}
-	clear(p.queue[len(kept):])
-	p.queue = kept
-	return expired
+	return prop
 }
 
 // encode returns the bytes of prop. Raft keeps them, so they are never reused.
@@ -351,7 +333,7 @@ func (p *proposer) encode(prop *proposal) []byte {
 func (p *proposer) lengths() (calls, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.queue), p.bytes
+	return p.queue.len(), p.queue.bytes
 }
 
 // isReady reports whether the writes of term go out.

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/sizes"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -340,15 +341,13 @@ func (r *reads) runChunk(chunk []pendingRead) {
 	})
 }
 
-// enoughBytes is the size of the replies after which a call of several reads leaves the others out.
-const enoughBytes = 128 << 10
-
 // replyBuffers holds the buffers in which the replies to several reads are collected. Their size is not known in
 // advance, and a new buffer that grows would leave more garbage than the replies have bytes.
 var replyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // runSmall runs the commands of c in order, until they have taken Timing.Reading or answered
-// enoughBytes, or until one would change the state. small is false if the first reply is a large one, which is dropped.
+// sizes.Batch, or until one would change the state. small is false if the first reply needs too much of sizes.Bulk.
+// That reply is dropped, and the read runs again among the large reads of the node.
 func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Result, small bool) {
 	until := r.watch.now() + int64(r.cfg.Timing.Reading)
 	buf := replyBuffers.Get().(*[]byte)
@@ -358,13 +357,13 @@ func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Resul
 	for rest := c.Cmds; len(rest) > 0; {
 		cmds := firstOf(rest, c.Multi)
 		rest = rest[len(cmds):]
-		val, taken, err := r.views.read(v, nowMS, cmds, c.Multi, smallReply)
+		val, taken, err := r.views.read(v, nowMS, cmds, c.Multi, sizes.Bulk)
 		switch {
 		case errors.Is(err, kv.ErrReadOnly): // the commands behind it must see its changes
 			return call.Result{Reply: bytes.Clone(*buf), Ends: append([]int{}, ends...)}, true
 		case err != nil:
 			return call.Result{Err: err}, true
-		case taken > smallReply/2: // an XREAD may have ended its reply early
+		case taken > sizes.Bulk/2: // an XREAD may have ended its reply early
 			return call.Result{Reply: bytes.Clone(*buf), Ends: ends}, len(ends) > 0
 		}
 		if len(cmds) == len(c.Cmds) {
@@ -375,7 +374,7 @@ func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Resul
 		}
 		*buf = resp.AppendValue(*buf, val, int(c.Proto))
 		ends = append(ends, len(*buf))
-		if len(*buf) > enoughBytes || r.watch.now() > until {
+		if len(*buf) > sizes.Batch || r.watch.now() > until {
 			break
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"millrace/internal/sizes"
 )
 
 // A record is committed as soon as a majority has it. A follower that answers after that has helped no client, but it has paid
@@ -18,9 +20,6 @@ const (
 	longestRest = 20 * time.Millisecond
 	// restStep is the least time between two looks whether the follower is needed.
 	restStep = 5 * time.Millisecond
-	// restBytes is the size of a message beyond which its follower does not rest. It may be catching up, and
-	// a larger message would save little.
-	restBytes = 512 << 10
 	// wakeFor is how long no follower rests after wakeFollowers.
 	wakeFor = time.Second
 )
@@ -61,7 +60,7 @@ func holdAnswer(r raftProgress, m *raft.AppendEntriesRequest, took time.Duration
 		bytes += len(l.Data)
 	}
 	step := max(restStep, took)
-	for left := longestRest; bytes <= restBytes && left >= step; left -= step {
+	for left := longestRest; bytes <= sizes.Bulk && left >= step; left -= step {
 		before := r.LastIndex()
 		if !sleep(step) {
 			return

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/sizes"
 )
 
 // madeUpLog is a log whose ends a test moves.
@@ -38,7 +39,7 @@ func TestRest(t *testing.T) {
 		{"steps are as long as a slow disk needs", records(1, 10), 9, 8 * time.Millisecond, busy, 16 * time.Millisecond},
 		{"the follower is slower than a rest", records(1, 10), 9, time.Second, busy, 0},
 		{"it catches up with many records", records(maxAppendEntries, 10), 9, time.Millisecond, busy, 0},
-		{"it catches up with many bytes", records(2, restBytes), 9, time.Millisecond, busy, 0},
+		{"it catches up with many bytes", records(2, sizes.Bulk), 9, time.Millisecond, busy, 0},
 		{"the message has no record", nil, 9, time.Millisecond, busy, 0},
 	} {
 		log, got := &madeUpLog{last: 10, commit: tc.commit}, time.Duration(0)

@@ -40,35 +40,6 @@ const (
 	maxAged = 16
 )
 
-// acceptTaker queues a blocked call that takes entries, or returns why it is refused.
-func (p *proposer) acceptTaker(wt *waiter) error {
-	now := p.watch.now()
-	p.mu.Lock()
-	err := p.queueTakerLocked(wt, now)
-	wake := err == nil && p.wakesLocked(now)
-	p.mu.Unlock()
-	if wake {
-		p.wake.send()
-	}
-	return err
-}
-
-// queueTakerLocked registers and queues a blocked call that takes entries.
-func (p *proposer) queueTakerLocked(wt *waiter, now int64) error {
-	if err := p.queueLocked(wt.call, now); err != nil {
-		return err
-	}
-	last := len(p.queue) - 1
-	if err := p.waits.register(wt, now); err != nil {
-		p.bytes -= p.queue[last].size
-		p.fresh--
-		p.queue = p.queue[:last]
-		return err
-	}
-	p.queue[last].waiter = wt
-	return nil
-}
-
 // serveSoon has the next record serve waiting calls, even if no call is in the queue.
 func (p *proposer) serveSoon() {
 	p.mu.Lock()
@@ -83,8 +54,8 @@ func (p *proposer) serveSoon() {
 func (p *proposer) recordLocked(now int64, expired []queued) (*proposal, []queued) {
 	for {
 		var prop *proposal
-		prop, expired = p.fillLocked(now, expired)
-		if prop = p.boardLocked(prop); prop != nil || len(p.queue) == 0 {
+		prop, expired = p.queue.take(&p.cfg.Limits, now, expired)
+		if prop = p.boardLocked(prop); prop != nil || p.queue.len() == 0 {
 			return prop, expired
 		}
 		// All calls at the head of the queue were canceled.
@@ -107,17 +78,9 @@ func (p *proposer) boardLocked(prop *proposal) *proposal {
 	// A newcomer may have been canceled in the queue. So there can be one although nobody waits.
 	if len(newcomers) > 0 || p.waits.takers.Load() > 0 {
 		servings, left := p.waits.board(calls, newcomers)
-		for i := range left {
-			p.bytes += left[i].size
-		}
-		if len(left) > 0 {
-			p.queue = append(left, p.queue...)
-		}
+		p.queue.pushFront(left)
 		prop.calls = append(calls, servings...)
-		prop.bytes = recordHeaderLen
-		for i := range prop.calls {
-			prop.bytes += prop.calls[i].size
-		}
+		prop.bytes = recordHeaderLen + sizeOf(prop.calls)
 	}
 	if len(prop.calls) == 0 {
 		return nil

@@ -83,7 +83,7 @@ func (w *waits) accept(c *call.Call) error {
 		return err
 	}
 	if wt.takes {
-		return w.writes.acceptTaker(wt)
+		return w.writes.accept(wt.call, wt)
 	}
 	return w.register(wt, w.watch.now())
 }

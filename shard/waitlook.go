@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/sizes"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -53,7 +54,7 @@ func (w *waits) look(list []*waiter, first bool) []verdict {
 			default:
 				out[i] = w.lookByReading(v, nowMS, wt, first)
 				n := len(out[i].reply)
-				if room -= n; n > crowdedReply && (w.cfg.LargeReads.busy() || w.cfg.LargeReads.throttle.On()) {
+				if room -= n; n > sizes.Large && (w.cfg.LargeReads.busy() || w.cfg.LargeReads.throttle.On()) {
 					out[i].reply, out[i].later = nil, true
 				}
 			}
@@ -69,7 +70,7 @@ func (w *waits) lookByReading(v kv.Reader, nowMS int64, wt *waiter, first bool) 
 	var val resp.Value
 	if first {
 		var taken int
-		if val, taken, out.err = w.views.read(v, nowMS, wt.call.Cmds, false, crowdedReply); out.err == nil && taken > crowdedReply/2 {
+		if val, taken, out.err = w.views.read(v, nowMS, wt.call.Cmds, false, sizes.Large); out.err == nil && taken > sizes.Large/2 {
 			return verdict{ready: true, later: true}
 		}
 	} else {

@@ -39,7 +39,7 @@ const (
 	LeftForgotten = false
 	// PeersInTheClear (p): nodes do not use TLS among each other.
 	PeersInTheClear = false
-	// CallsOvertake (q): between nodes, a small call passes a large one of the same client.
+	// CallsOvertake (q): in a shard's queue, a small call passes a large one of the same client.
 	CallsOvertake = false
 	// SealIgnored (r): deliveries of a history are counted although it has changed since it was read.
 	SealIgnored = false

@@ -48,7 +48,7 @@ var catchers = []catcher{
 	{"n", "an EXEC that is undone stays in memory", "stream", "^TestBudgetUndo$", time.Minute},
 	{"o", "an entry that a record has left wakes nobody", "shard", "^TestBlockNobodyIsForgotten$", time.Minute},
 	{"p", "nodes use no TLS among each other", "node/peer", "^TestAlteredBytes$", time.Minute},
-	{"q", "a small call passes a large one of its client", "node/peer", "^TestSmallCallsPass$", time.Minute},
+	{"q", "a small call passes a large one of its client", "shard", "^TestSmallWritesPass$", time.Minute},
 	{"r", "a history that has changed since it was read", "stream", "^TestHistorySealed$", time.Minute},
 	{"w", "a split run of pending entries loses one", "stream", "^TestRunsSplit$", time.Minute},
 	{"s", "the commit index announced without proof", "shard", "^TestAnnouncement$", time.Minute},

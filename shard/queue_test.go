@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -20,10 +21,23 @@ func queueOf(names string) (*proposer, map[*call.Call]string) {
 			size = 900
 		}
 		named[c] = name
-		p.queue = append(p.queue, queued{call: c, size: size, deadlineNS: 1})
-		p.bytes += size
+		p.queue.push(queued{call: c, size: size, deadlineNS: 1})
 	}
 	return p, named
+}
+
+// recordsOf empties the queue, and returns the names of the calls in each record.
+func recordsOf(p *proposer, named map[*call.Call]string) string {
+	var records []string
+	for p.queue.len() > 0 {
+		prop, _ := p.queue.take(&p.cfg.Limits, 0, nil)
+		var list []string
+		for _, q := range prop.calls {
+			list = append(list, named[q.call])
+		}
+		records = append(records, strings.Join(list, " "))
+	}
+	return strings.Join(records, " | ")
 }
 
 func TestSmallWritesPass(t *testing.T) {
@@ -35,20 +49,11 @@ func TestSmallWritesPass(t *testing.T) {
 		{"A1 b1 b2 b3 b4 b5 b6 b7 b8 b9 b10 b11", "b1 b2 b3 b4 b5 b6 b7 b8 b9 | A1 | b10 b11"}, // A has its turn
 	} {
 		p, named := queueOf(tc.queue)
-		var records []string
-		for len(p.queue) > 0 {
-			prop, _ := p.fillLocked(0, nil)
-			var list []string
-			for _, q := range prop.calls {
-				list = append(list, named[q.call])
-			}
-			records = append(records, strings.Join(list, " "))
-		}
-		if got := strings.Join(records, " | "); got != tc.records {
+		if got := recordsOf(p, named); got != tc.records {
 			t.Errorf("queue %s: got the records %s, want %s", tc.queue, got, tc.records)
 		}
-		if p.bytes != 0 {
-			t.Errorf("queue %s: %d bytes are left of an empty queue", tc.queue, p.bytes)
+		if p.queue.bytes != 0 {
+			t.Errorf("queue %s: %d bytes are left of an empty queue", tc.queue, p.queue.bytes)
 		}
 	}
 }
@@ -57,7 +62,7 @@ func TestSmallWritesPass(t *testing.T) {
 func TestRoomForSmallWrites(t *testing.T) {
 	p, _ := queueOf("A1 A2 A3")
 	write := func(size int) error {
-		return p.queueLocked(&call.Call{Term: 1, Cmds: [][][]byte{{make([]byte, size)}}}, 0)
+		return p.queueLocked(&call.Call{Term: 1, Cmds: [][][]byte{{make([]byte, size)}}}, nil, 0)
 	}
 	if err := write(900); err == nil {
 		t.Error("a fourth large write was taken")
@@ -79,15 +84,25 @@ func TestBytesUnderWay(t *testing.T) {
 	}
 }
 
-// A record of small calls that pass large ones goes alone.
-func TestSmallWritesGoAlone(t *testing.T) {
-	p, _ := queueOf("A1 b1 A2 A3")
-	p.waits, p.inflight, p.cfg.Limits.InFlight = new(waits), newInflight(1), 4
-	for _, want := range []bool{false, true} { // b1, then A1
-		prop, _ := p.fillLocked(0, nil)
-		p.inflight.add(prop)
-		if got := p.roomLocked(); got != want {
-			t.Errorf("beside %d calls, there is room for another record: %v", len(prop.calls), got)
-		}
+// After a record that was stopped, the lanes with expensive calls come last, and the next record takes only older calls.
+func TestExpensiveLanesComeLast(t *testing.T) {
+	p, named := queueOf("b1 a3 c1")
+	stopped, _ := p.queue.take(&p.cfg.Limits, 0, nil)
+	meanwhile, more := queueOf("a4 c2")
+	maps.Copy(named, more)
+	p.queue = meanwhile.queue
+	p.queue.requeue(stopped.calls, []uint32{'a'})
+	if got, want := recordsOf(p, named), "b1 c1 | c2 a3 a4"; got != want || p.queue.bytes != 0 {
+		t.Errorf("got the records %s, want %s; %d bytes are left", got, want, p.queue.bytes)
+	}
+}
+
+// Calls that have waited too long are in no record.
+func TestLateCallsExpire(t *testing.T) {
+	p, named := queueOf("a1 b1 c1")
+	p.queue.calls[1].deadlineNS = 0
+	prop, expired := p.queue.take(&p.cfg.Limits, 0, nil)
+	if len(prop.calls) != 2 || len(expired) != 1 || named[expired[0].call] != "b1" || p.queue.bytes != 0 {
+		t.Errorf("%d calls are proposed and %d have expired; %d bytes are left", len(prop.calls), len(expired), p.queue.bytes)
 	}
 }

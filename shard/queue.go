@@ -1,0 +1,171 @@
+package shard
+
+import (
+	"slices"
+
+	"millrace/internal/mutant"
+	"millrace/internal/sizes"
+)
+
+// writeQueue holds the calls that wait for a record, and decides which of them the next record takes.
+// The calls of one lane keep their order. Other lanes may pass a lane with large calls (see promoteSmall) or
+// with expensive ones (see requeue). The proposer owns the queue and guards it with its mutex.
+type writeQueue struct {
+	calls  []queued
+	bytes  int  // sum of their sizes
+	limit  int  // most calls that the next record takes, if not zero; see requeue
+	passed bool // the last record let small calls pass large ones
+}
+
+// maxPassed bounds the calls that small ones pass for one record, because each of them has to be looked at.
+const maxPassed = 1024
+
+// isLarge reports whether a call of so many bytes lets others pass.
+func isLarge(size int, lim *Limits) bool { return size > min(sizes.Large, lim.RecordBytes/2) }
+
+func (q *writeQueue) len() int { return len(q.calls) }
+
+// admits reports whether there is room for a call of the given size. The last quarter of the bytes is
+// for small calls, so that large ones cannot have others refused. An empty queue takes any size.
+func (q *writeQueue) admits(size int, lim *Limits) bool {
+	most := lim.QueueBytes
+	if isLarge(size, lim) {
+		most -= most / 4
+	}
+	return q.len() < lim.QueueCalls && (q.bytes+size <= most || q.len() == 0)
+}
+
+func (q *writeQueue) push(c queued) {
+	q.calls = append(q.calls, c)
+	q.bytes += c.size
+}
+
+// pushFront puts calls that were taken back before all others.
+func (q *writeQueue) pushFront(list []queued) {
+	if len(list) > 0 {
+		q.calls, q.bytes = slices.Concat(list, q.calls), q.bytes+sizeOf(list)
+	}
+}
+
+// requeue is pushFront for the calls of a record that was not run to its end. The expensive lanes then let all
+// others pass. Say a record had calls of the lanes A, B and C, and the calls of A are expensive:
+//
+//	record  A1 A2 | B1 A3 C1       stopped after A2
+//	queue   A4 C2                  came meanwhile
+//	then    B1 C1 C2 A3 A4
+//
+// The commands of blocked calls come last in a record (see serve.go). So that they get to run,
+// the next record takes no calls that came meanwhile.
+func (q *writeQueue) requeue(list []queued, expensive []uint32) {
+	slices.Sort(expensive)
+	isExpensive := func(c *queued) bool {
+		_, found := slices.BinarySearch(expensive, c.call.Lane)
+		return found && (c.waiter == nil || c.call.Lane != 0) // such a blocked call belongs to no lane
+	}
+	last, first := split(list, isExpensive)
+	later, soon := split(q.calls, isExpensive)
+	q.calls, q.bytes, q.limit = slices.Concat(first, soon, last, later), q.bytes+sizeOf(list), len(first)
+}
+
+// promoteSmall moves the small calls that the next record takes to the front, and returns their number. It returns
+// zero if no call has to let others pass. Say the lanes A and B have large calls, in capitals, and small ones:
+//
+//	queue    A1 A2 a3 B1 b2 c1
+//	records  c1 | A1 | A2 | a3 | B1 | b2
+//
+// a3 and b2 stay behind the large calls of their lanes. Every second record begins with the first call of the
+// queue, so that large calls do not starve.
+func (q *writeQueue) promoteSmall(lim *Limits) int {
+	if q.passed {
+		q.passed = false
+		return 0
+	}
+	var behind map[uint32]bool // lanes with a large call
+	var stay []queued
+	n, size := 0, recordHeaderLen
+	for i := 0; i < q.len() && len(stay) < maxPassed; i++ {
+		c := q.calls[i]
+		if behind[c.call.Lane] && !mutant.CallsOvertake || isLarge(c.size, lim) {
+			if behind == nil {
+				behind = make(map[uint32]bool)
+			}
+			behind[c.call.Lane] = true
+			stay = append(stay, c)
+			continue
+		}
+		if size += c.size; size > lim.RecordBytes {
+			break
+		}
+		q.calls[n] = c
+		n++
+	}
+	copy(q.calls[n:], stay)
+	if len(stay) == 0 {
+		return 0
+	}
+	q.passed = n > 0
+	return n
+}
+
+// take moves the calls of the next record into a proposal. It returns nil when no call has
+// time left. Calls that waited too long are appended to expired.
+func (q *writeQueue) take(lim *Limits, now int64, expired []queued) (*proposal, []queued) {
+	most := q.len()
+	if q.limit > 0 {
+		most, q.limit = min(most, q.limit), 0
+	} else if small := q.promoteSmall(lim); small > 0 {
+		most = small
+	}
+	size, n := recordHeaderLen, 0
+	for ; n < most && (n == 0 || size+q.calls[n].size <= lim.RecordBytes); n++ {
+		if q.calls[n].deadlineNS <= now { // rare: the calls that have time left are tried again
+			return q.take(lim, now, q.expire(now, expired))
+		}
+		size += q.calls[n].size
+	}
+	if n == 0 {
+		return nil, expired
+	}
+	prop := &proposal{bytes: size}
+	q.bytes -= size - recordHeaderLen
+	if n == q.len() {
+		prop.calls, q.calls = q.calls, make([]queued, 0, n) // the next record is likely to be as full
+		return prop, expired
+	}
+	prop.calls = append(make([]queued, 0, n), q.calls[:n]...)
+	clear(q.calls[:n])
+	q.calls = q.calls[n:]
+	return prop, expired
+}
+
+// expire moves the calls that have waited too long to expired.
+func (q *writeQueue) expire(now int64, expired []queued) []queued {
+	q.calls = slices.DeleteFunc(q.calls, func(c queued) bool {
+		if c.deadlineNS <= now {
+			expired, q.bytes = append(expired, c), q.bytes-c.size
+		}
+		return c.deadlineNS <= now
+	})
+	return expired
+}
+
+// sizeOf returns the bytes that calls add to a record.
+func sizeOf(list []queued) (bytes int) {
+	for i := range list {
+		bytes += list[i].size
+	}
+	return bytes
+}
+
+// split returns the elements of list for which yes returns true, and the others, both in
+// order.
+func split(list []queued, yes func(*queued) bool) (in, out []queued) {
+	for i := range list {
+		if yes(&list[i]) {
+			in = append(in, list[i])
+		} else {
+			out = append(out, list[i])
+		}
+	}
+	return in, out
+}
