@@ -1,15 +1,20 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"millrace/internal/datadir"
+	"millrace/internal/tick"
+	"millrace/node/peer"
 )
 
 // AddressesFile is a file in the data directory with the addresses of a running node. Where
@@ -39,27 +44,27 @@ func (a Addresses) save(dir string) error {
 
 // advertise fills in the addresses under which clients and other nodes reach this node.
 func (n *Node) advertise() error {
-	n.addrs = Addresses{PID: os.Getpid(), NodeID: n.id}
+	n.members.addrs = Addresses{PID: os.Getpid(), NodeID: n.members.id}
 	var err error
-	if n.clients != nil {
-		if n.addrs.Client, err = advertisedClient(n.clients.Addr().String(), n.cfg); err != nil {
+	if n.listeners.clients != nil {
+		if n.members.addrs.Client, err = advertisedClient(n.listeners.clients.Addr().String(), n.cfg); err != nil {
 			return err
 		}
 	}
-	if n.tlsClients != nil {
+	if n.listeners.tlsClients != nil {
 		c := n.cfg
-		if host, _, err := splitAdvertised(c.AdvertiseClient); err == nil && n.clients != nil {
+		if host, _, err := splitAdvertised(c.AdvertiseClient); err == nil && n.listeners.clients != nil {
 			c.AdvertiseClient = host // the port is that of the address without TLS
 		}
-		if n.addrs.ClientTLS, err = advertisedClient(n.tlsClients.Addr().String(), c); err != nil {
+		if n.members.addrs.ClientTLS, err = advertisedClient(n.listeners.tlsClients.Addr().String(), c); err != nil {
 			return err
 		}
 	}
-	if n.addrs.Peer, err = advertised(n.peers.Addr().String(), n.cfg.Advertise); err != nil {
+	if n.members.addrs.Peer, err = advertised(n.peers.Addr().String(), n.cfg.Advertise); err != nil {
 		return err
 	}
-	if n.http != nil {
-		n.addrs.HTTP, err = advertised(n.http.ln.Addr().String(), n.cfg.Advertise)
+	if n.listeners.http != nil {
+		n.members.addrs.HTTP, err = advertised(n.listeners.http.Addr().String(), n.cfg.Advertise)
 	}
 	return err
 }
@@ -117,5 +122,71 @@ func splitAdvertised(s string) (host, port string, err error) {
 	return host, port, checkHost(host)
 }
 
-// Addresses returns the addresses at which clients and other nodes reach this node.
-func (n *Node) Addresses() Addresses { return n.addrs }
+// A node that has not reached itself at its advertised address after advertisePatience logs a
+// warning, and one more each advertiseRepeat.
+const (
+	advertisePatience = 5 * time.Second
+	advertiseRepeat   = time.Minute
+)
+
+// checkAdvertised connects to the address that this node tells the others, until it reaches
+// itself there. A wrong --advertise is hard to find otherwise: this node sees the others, and
+// they do not see it.
+func (ms *members) checkAdvertised(ctx context.Context) error {
+	warn := time.Now().Add(advertisePatience)
+	for {
+		why := ms.reachItself(ctx, ms.addrs.Peer)
+		if why == nil || ctx.Err() != nil {
+			return nil
+		}
+		if now := time.Now(); now.After(warn) {
+			warn = now.Add(advertiseRepeat)
+			ms.log.Warn("this node does not reach itself at the address that it advertises, so other nodes may not either",
+				"address", ms.addrs.Peer, "error", why, "remedy", "set --advertise to the name or an address of this machine, and let the firewall pass the port")
+		}
+		if !tick.Sleep(ctx, time.Second) {
+			return nil
+		}
+	}
+}
+
+// reachItself returns nil if this node answers at addr.
+func (ms *members) reachItself(ctx context.Context, addr string) error {
+	info, err := ms.hello(ctx, addr)
+	switch {
+	case errors.Is(err, peer.ErrSameNode):
+		return nil
+	case err == nil:
+		return fmt.Errorf("another node, %.8s, answers there", info.NodeID)
+	}
+	return err
+}
+
+// ErrCopied is wrapped by the error of a node that finds another one with its ID. One of the two data directories is a copy.
+var ErrCopied = errors.New("two nodes run on copies of one data directory")
+
+// copied returns the error of a node whose twin runs. evidence says where. The node that started later ends, which
+// may be the original.
+func copied(evidence error) error {
+	return fmt.Errorf("%w (%w): keep the original; stop the node that has the copy, and start it on an empty directory", ErrCopied, evidence)
+}
+
+// checkOriginal returns ErrCopied if a node with this node's ID answers at the address at which
+// dir was last used. It runs before this node talks to the others, which would otherwise take it for the
+// original after a restart, and drop their connections to that one.
+//
+// An original that has moved since the copy was made is found by gossip, a few seconds later.
+func (ms *members) checkOriginal(dir string) error {
+	var last Addresses
+	b, err := os.ReadFile(filepath.Join(dir, AddressesFile))
+	if moved := err == nil && json.Unmarshal(b, &last) == nil && last.Peer != ms.addrs.Peer; !moved {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), helloTimeout)
+	defer cancel()
+	// This node answers no greeting yet, so it cannot meet itself under another name.
+	if _, err := ms.peers.Hello(ctx, last.Peer); errors.Is(err, peer.ErrSameNode) {
+		return copied(fmt.Errorf("node %.8s answers at %s", ms.id, last.Peer))
+	}
+	return nil
+}

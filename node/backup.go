@@ -9,9 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"millrace/admin"
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/tick"
+	"millrace/placement"
 	"millrace/resp"
 	"millrace/shard"
 )
@@ -23,7 +25,7 @@ import (
 //	SUM|READ token shard node key    the SHA-256 or the bytes of a piece of that view, its size, the next key
 //	LOG shard after until            a piece of records, its last index, 1 if it reaches the time
 //	KEEP|CLOSE token                 renews or ends the views of a token on all nodes
-//	ARCHIVED until every             see archive.go
+//	ARCHIVED until every             see archiveReport
 
 const (
 	// viewLease is how long views stay open without a KEEP. They keep deleted data on the disk.
@@ -37,6 +39,19 @@ var errNoView = errors.New("the view of this backup is closed: its node has rest
 
 // errNotJoined makes the tool turn to another node. After ERR, an archive would take its records for lost.
 var errNotJoined = resp.Err("CLUSTERDOWN " + errNoCluster.Error())
+
+// backups runs MILLRACE BACKUP.
+type backups struct {
+	members  *members
+	replicas *replicas
+	space    *space
+	leaders  *placement.Leaders
+	caller   *leaderCaller
+	gatherer *gatherer
+	clock    *clock
+	views    backupViews
+	archive  archiveReport
+}
 
 // backupViews are the open views of a node, by token.
 type backupViews struct {
@@ -64,110 +79,93 @@ func (b *backupViews) closeIf(over func(token string, s *viewSet) bool) {
 	}
 }
 
-// watchBackups closes the views that nobody wants any more, and all when room is short, until ctx ends.
-func (n *Node) watchBackups(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(tick.Until(time.Second)):
-			n.backups.closeIf(func(_ string, s *viewSet) bool { return time.Since(s.heard) > viewLease || n.space.low.Load() })
-		}
+// watch closes the views that nobody wants any more, and all when room is short, until ctx ends.
+func (b *backups) watch(ctx context.Context) error {
+	for tick.Sleep(ctx, tick.Until(time.Second)) {
+		b.views.closeIf(func(_ string, s *viewSet) bool { return time.Since(s.heard) > viewLease || b.space.low.Load() })
 	}
+	return nil
 }
 
-func backupMap(n *Node, _ context.Context, _ []string) resp.Value {
-	m := n.maps.Table().Map()
+func (b *backups) clusterMap(_ context.Context, _ []string) resp.Value {
+	m := b.members.maps.Table().Map()
 	if len(m.Shards) == 0 {
 		return errNotJoined
 	}
-	return resp.Array(resp.Bulk(m.Append(nil)), resp.Int(n.clock.nowMS()))
+	return resp.Array(resp.Bulk(m.Append(nil)), resp.Int(b.clock.nowMS()))
 }
 
 // askLeader writes an empty record, and asks the node that has taken it for a part. So the state there has all
 // acknowledged writes, and its clock is the present.
-func (n *Node) askLeader(ctx context.Context, shardID string, request ...string) resp.Value {
-	if len(n.maps.Table().Shards()) == 0 {
+func (b *backups) askLeader(ctx context.Context, shardID string, request ...string) resp.Value {
+	if len(b.members.maps.Table().Shards()) == 0 {
 		return errNotJoined
 	}
-	s, err := n.shardNamed(shardID)
+	s, err := b.members.shardNamed(shardID)
 	if err != nil {
 		return operated(nil, err)
 	}
-	if _, err = n.caller.do(ctx, s.ID, call.Write, words([]string{"_MARK", "0", "0"})...); err != nil {
+	if _, err = b.caller.do(ctx, s.ID, call.Write, words([]string{"_MARK", "0", "0"})...); err != nil {
 		return resp.Err("TRYAGAIN " + err.Error())
 	}
-	leader, _ := n.leaders.Get(s.ID)
-	return n.askOne(ctx, leader, request...)
+	leader, _ := b.leaders.Get(s.ID)
+	return b.gatherer.askOne(ctx, leader, request...)
 }
 
-func (n *Node) askOne(ctx context.Context, node string, request ...string) resp.Value {
-	ctx, cancel := context.WithTimeout(ctx, partTimeout)
-	defer cancel()
-	if v := n.askPart(ctx, node, request); !v.IsNull() {
-		return v
-	}
-	return errNoAnswer(node)
+func (b *backups) open(ctx context.Context, argv []string) resp.Value {
+	return b.askLeader(ctx, argv[1], "open", argv[0], argv[1])
 }
 
-func errNoAnswer(node string) resp.Value {
-	return resp.Err(fmt.Sprintf("TRYAGAIN node %.8q does not answer", node))
+func (b *backups) records(ctx context.Context, argv []string) resp.Value {
+	return b.askLeader(ctx, argv[0], append([]string{"log"}, argv...)...)
 }
 
-func backupOpen(n *Node, ctx context.Context, argv []string) resp.Value {
-	return n.askLeader(ctx, argv[1], "open", argv[0], argv[1])
-}
-
-func backupLog(n *Node, ctx context.Context, argv []string) resp.Value {
-	return n.askLeader(ctx, argv[0], append([]string{"log"}, argv...)...)
-}
-
-// backupPiece returns SUM or READ. They pass the reply of the node on without a copy. It has only strings and
+// piece returns SUM or READ. They pass the reply of the node on without a copy. It has only strings and
 // integers, or is an error, so it suits both protocol versions.
-func backupPiece(form string) func(*Node, context.Context, []string) resp.Value {
-	return func(n *Node, ctx context.Context, argv []string) resp.Value {
+func (b *backups) piece(form string) runFunc {
+	return func(ctx context.Context, argv []string) resp.Value {
 		ctx, cancel := context.WithTimeout(ctx, partTimeout)
 		defer cancel()
-		if reply := n.askPartEncoded(ctx, argv[2], []string{"piece", argv[0], argv[1], argv[3], form}); reply != nil {
+		if reply := b.gatherer.askPartEncoded(ctx, argv[2], []string{"piece", argv[0], argv[1], argv[3], form}); reply != nil {
 			return resp.Raw(reply)
 		}
 		return errNoAnswer(argv[2])
 	}
 }
 
-// backupLease returns KEEP or CLOSE.
-func backupLease(action string) func(*Node, context.Context, []string) resp.Value {
-	return func(n *Node, ctx context.Context, argv []string) resp.Value {
-		return gather(ctx, n, []string{"lease", argv[0], action}, func(map[string]bool, []string) any { return true })
+// lease returns KEEP or CLOSE.
+func (b *backups) lease(action string) runFunc {
+	return func(ctx context.Context, argv []string) resp.Value {
+		return gather(ctx, b.gatherer, []string{"lease", argv[0], action}, func(map[string]bool, []string) any { return true })
 	}
 }
 
 var errMovedOn = resp.Err("TRYAGAIN the shard has another leader")
 
 // led returns the replica of a shard if it is the leader, and has applied the records of all earlier ones.
-func (n *Node) led(shardID string) *shard.Shard {
+func (b *backups) led(shardID string) *shard.Shard {
 	id, _ := strconv.ParseUint(shardID, 10, 32) // askLeader has checked it
-	if s := n.replicas.get(uint32(id)); s != nil && s.Status().Ready {
+	if s := b.replicas.get(uint32(id)); s != nil && s.Status().Ready {
 		return s
 	}
 	return nil
 }
 
-func openPart(n *Node, _ context.Context, argv []string) resp.Value {
-	b, s := &n.backups, n.led(argv[1])
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	set := b.sets[argv[0]]
+func (b *backups) openPart(_ context.Context, argv []string) resp.Value {
+	views, s := &b.views, b.led(argv[1])
+	views.mu.Lock()
+	defer views.mu.Unlock()
+	set := views.sets[argv[0]]
 	switch {
 	case s == nil:
 		return errMovedOn
 	case len(argv[0]) > maxToken || argv[1] != fmt.Sprint(s.Status().Shard): // 1 and 01 would be two views
 		return errSyntax
-	case set == nil && len(b.sets) == maxBackups:
+	case set == nil && len(views.sets) == maxBackups:
 		return resp.Err("OVERLOADED Two other backups are under way, or were killed less than 30 s ago.")
 	case set == nil:
 		set = &viewSet{heard: time.Now(), views: make(map[string]*shard.BackupView)}
-		b.sets[argv[0]] = set
+		views.sets[argv[0]] = set
 	}
 	if set.views[argv[1]] == nil {
 		v, err := s.BackupView()
@@ -177,13 +175,13 @@ func openPart(n *Node, _ context.Context, argv []string) resp.Value {
 		set.views[argv[1]] = v
 	}
 	v := set.views[argv[1]]
-	return resp.Array(resp.BulkString(n.id), resp.Int(int64(v.Index)), resp.Int(v.ClockMS))
+	return resp.Array(resp.BulkString(b.members.id), resp.Int(int64(v.Index)), resp.Int(v.ClockMS))
 }
 
-func piecePart(n *Node, _ context.Context, argv []string) resp.Value {
-	n.backups.mu.Lock()
-	defer n.backups.mu.Unlock()
-	set := n.backups.sets[argv[0]]
+func (b *backups) piecePart(_ context.Context, argv []string) resp.Value {
+	b.views.mu.Lock()
+	defer b.views.mu.Unlock()
+	set := b.views.sets[argv[0]]
 	if set == nil || set.views[argv[1]] == nil {
 		return operated(nil, errNoView)
 	}
@@ -200,13 +198,13 @@ func piecePart(n *Node, _ context.Context, argv []string) resp.Value {
 	return resp.Raw(resp.Encode(resp.Array(resp.Bulk(piece), size, resp.Bulk(next)), 2))
 }
 
-func logPart(n *Node, _ context.Context, argv []string) resp.Value {
+func (b *backups) logPart(_ context.Context, argv []string) resp.Value {
 	after, err := strconv.ParseUint(argv[1], 10, 63)
 	untilMS, err2 := strconv.ParseInt(argv[2], 10, 64)
 	if err != nil || err2 != nil {
 		return command.ErrNotInteger
 	}
-	s := n.led(argv[0])
+	s := b.led(argv[0])
 	if s == nil {
 		return errMovedOn
 	}
@@ -217,12 +215,69 @@ func logPart(n *Node, _ context.Context, argv []string) resp.Value {
 	return resp.Array(resp.Bulk(piece), resp.Int(int64(last)), resp.Bool(complete))
 }
 
-func leasePart(n *Node, _ context.Context, argv []string) resp.Value {
-	n.backups.closeIf(func(token string, s *viewSet) bool {
+func (b *backups) leasePart(_ context.Context, argv []string) resp.Value {
+	b.views.closeIf(func(token string, s *viewSet) bool {
 		if token == argv[0] {
 			s.heard = time.Now()
 		}
 		return token == argv[0] && argv[1] == "close"
 	})
 	return operated(true, nil)
+}
+
+// An archive is written by a process outside of the cluster. It sends MILLRACE BACKUP ARCHIVED to one node as often as it
+// writes a segment, and that node tells all. Nodes keep the report in memory only, so a restarted node waits for the next one.
+
+// archiveSlack is the lag that is no problem yet, on top of twice the time between two segments.
+const archiveSlack = 30 * time.Second
+
+// archiveReport holds the newest report of an archive.
+type archiveReport struct {
+	mu      sync.Mutex
+	untilMS int64         // guarded by mu, as every is; zero: there was none
+	every   time.Duration // between two segments
+}
+
+// note takes a report. An older one than the newest changes nothing, and a time of zero forgets the archive.
+func (a *archiveReport) note(untilMS int64, every time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if untilMS == 0 || untilMS > a.untilMS {
+		a.untilMS, a.every = untilMS, every
+	}
+}
+
+// status returns nil if no archive has reported.
+func (a *archiveReport) status(nowMS int64) *admin.ArchiveStatus {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.untilMS == 0 {
+		return nil
+	}
+	lagMS := max(nowMS-a.untilMS, 0)
+	return &admin.ArchiveStatus{UntilMS: a.untilMS, LagMS: lagMS, Behind: lagMS > (2*a.every + archiveSlack).Milliseconds()}
+}
+
+// archiveStatus returns nil if no archive has reported.
+func (b *backups) archiveStatus() *admin.ArchiveStatus { return b.archive.status(b.clock.nowMS()) }
+
+func (b *backups) archived(ctx context.Context, argv []string) resp.Value {
+	return gather(ctx, b.gatherer, append([]string{"archived"}, argv...), func(map[string]bool, []string) any { return true })
+}
+
+func (b *backups) archivedPart(_ context.Context, argv []string) resp.Value {
+	untilMS, err := strconv.ParseUint(argv[0], 10, 63)
+	everyMS, err2 := strconv.ParseUint(argv[1], 10, 32)
+	if err != nil || err2 != nil {
+		return command.ErrNotInteger
+	}
+	// A time in the future would make all later reports look older.
+	b.archive.note(min(int64(untilMS), b.clock.nowMS()), time.Duration(everyMS)*time.Millisecond)
+	return operated(true, nil)
+}
+
+func (b *backups) collect(s scrape) {
+	if a := b.archiveStatus(); a != nil {
+		s.gauge("archive_lag_seconds", float64(a.LagMS)/1000, "Age of the newest moment that the archive can restore. It is missing until an archive has reported to this process.")
+	}
 }

@@ -18,7 +18,7 @@ func TestBackupCopiesAPieceOnce(t *testing.T) {
 	const size = 1 << 20
 	n := runNode(t, testConfig(filepath.Join(t.TempDir(), "data")))
 	defer n.end(t)
-	nc, err := net.Dial("tcp", n.addrs.Client)
+	nc, err := net.Dial("tcp", n.members.addrs.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,12 +27,12 @@ func TestBackupCopiesAPieceOnce(t *testing.T) {
 	if _, err := c.Do("SET", "k", strings.Repeat("v", size)); err != nil {
 		t.Fatal(err)
 	}
-	shard := fmt.Sprint(n.maps.Table().Shards()[0].ID)
+	shard := fmt.Sprint(n.members.maps.Table().Shards()[0].ID)
 	if v := operateDo(n.Node, "backup open token "+shard); v.IsErr() {
 		t.Fatal(v)
 	}
 	read := func(from string) []byte {
-		return resp.Encode(n.operate(t.Context(), words([]string{"backup", "read", "token", shard, n.id, from})), 2)
+		return resp.Encode(n.services.commands.run(t.Context(), "MILLRACE", words([]string{"backup", "read", "token", shard, n.members.id, from})), 2)
 	}
 	first := read("")
 	want := bytes.Clone(first)

@@ -66,10 +66,9 @@ func TestBallastWithoutBlocks(t *testing.T) {
 			}
 		}
 		var log bytes.Buffer
-		c.BallastBytes, c.Logger = step.bytes, slog.New(slog.NewTextHandler(&log, nil))
-		n := newNode(c)
-		n.fs = &sizedFS{reservingFS{vfs.Default, step.ignores}, 1 << 40, 1 << 39}
-		n.layBallast()
+		s := &space{dir: c.DataDir, log: slog.New(slog.NewTextHandler(&log, nil))}
+		s.fs = &sizedFS{reservingFS{vfs.Default, step.ignores}, 1 << 40, 1 << 39}
+		s.layBallast(step.bytes)
 		if got := log.String(); !strings.Contains(got, step.want) || step.want == "" && got != "" {
 			t.Errorf("%s: the log has %q, want %q", step.name, got, step.want)
 		}

@@ -60,27 +60,27 @@ func TestCatchUpAsksOnce(t *testing.T) {
 // TestReadyWithoutLeader shows that a node needs the leaders of all shards only once, and that its metrics
 // report a later loss.
 func TestReadyWithoutLeader(t *testing.T) {
-	n := newNode(testConfig(t.TempDir()))
-	n.space = new(space)
-	n.maps.Publish(&placement.Map{Version: 1, ClusterID: testID('e'), Shards: []placement.Shard{{ID: 1, Last: 99}, {ID: 2, First: 100, Last: 16383}}})
-	n.leaders.Learn(1, "a", 1)
-	if err := n.Ready(); !errors.Is(err, errUnled) {
+	ms := &members{id: "me", maps: placement.NewHolder()}
+	h := &health{members: ms, replicas: newReplicas(ms, nil), space: new(space), leaders: placement.NewLeaders(), certs: new(certificates)}
+	ms.maps.Publish(&placement.Map{Version: 1, ClusterID: testID('e'), Shards: []placement.Shard{{ID: 1, Last: 99}, {ID: 2, First: 100, Last: 16383}}})
+	h.leaders.Learn(1, "a", 1)
+	if err := h.ready(); !errors.Is(err, errUnled) {
 		t.Errorf("before shard 2 had a leader: %v", err)
 	}
-	n.leaders.Learn(2, "a", 1)
-	if err := n.Ready(); err != nil {
+	h.leaders.Learn(2, "a", 1)
+	if err := h.ready(); err != nil {
 		t.Errorf("with all leaders: %v", err)
 	}
-	n.leaders.Forget(2, 1)
-	if err := n.Ready(); err != nil {
+	h.leaders.Forget(2, 1)
+	if err := h.ready(); err != nil {
 		t.Errorf("after shard 2 has lost its leader: %v", err)
 	}
 	var own admin.Problems
-	if n.ownProblems(false, &own); len(own) != 1 || own[0].Code != admin.NoLeader.Code || own[0].Subject != admin.OfShard(2) {
+	if h.ownProblems(false, &own); len(own) != 1 || own[0].Code != admin.NoLeader.Code || own[0].Subject != admin.OfShard(2) {
 		t.Errorf("the node reports %+v", own)
 	}
-	n.draining.Store(true)
-	if n.Ready() == nil {
+	ms.draining.Store(true)
+	if h.ready() == nil {
 		t.Error("a node that stops is ready")
 	}
 }
@@ -90,8 +90,8 @@ func TestCatchesUpUnasked(t *testing.T) {
 	r := runNode(t, testConfig(t.TempDir()))
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	await(ctx, r.catchUp.done.Load)
-	if err := r.end(t); err != nil || !r.catchUp.done.Load() {
-		t.Errorf("caught up: %t; %v", r.catchUp.done.Load(), err)
+	await(ctx, r.services.health.catchUp.done.Load)
+	if err := r.end(t); err != nil || !r.services.health.catchUp.done.Load() {
+		t.Errorf("caught up: %t; %v", r.services.health.catchUp.done.Load(), err)
 	}
 }

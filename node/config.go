@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -137,7 +138,7 @@ type Config struct {
 	// HTTPToken lets a client of HTTPAddr that sends it see the status and the metrics; empty: none.
 	HTTPToken string
 	// HTTPHosts are further names under which browsers and other clients may ask for the pages of
-	// HTTPAddr; see guardHTTP.
+	// HTTPAddr, beside IP addresses and names without a dot.
 	HTTPHosts []string
 	// Logger receives all log lines; nil: they are discarded.
 	Logger *slog.Logger
@@ -345,4 +346,30 @@ func isLoopback(addr string) bool {
 	}
 	ip := net.ParseIP(host)
 	return ip != nil && ip.IsLoopback()
+}
+
+// checkHTTPToken refuses a token that can be guessed, and one that protects nothing.
+func (c Config) checkHTTPToken() error {
+	switch n := len(c.HTTPToken); {
+	case n == 0:
+		return nil
+	case n < MinSecretBytes:
+		return badSetting("http-token-file", "the token has %d bytes; at least %d are needed", n, MinSecretBytes)
+	case c.RequirePass == "":
+		return badSetting("http-token-file", "without requirepass, everybody can read the pages without the token")
+	}
+	return nil
+}
+
+// httpHosts returns the names under which the HTTP pages of a node may be asked for, beside
+// IP addresses and names without a dot.
+func (c Config) httpHosts() []string {
+	hosts := append([]string{c.Advertise}, c.HTTPHosts...)
+	if host, _, err := splitAdvertised(c.AdvertiseClient); err == nil {
+		hosts = append(hosts, host)
+	}
+	if name, err := os.Hostname(); err == nil {
+		hosts = append(hosts, name)
+	}
+	return hosts
 }

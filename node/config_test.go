@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -94,6 +95,15 @@ func TestValidate(t *testing.T) {
 			t.Errorf("%s: %v, want an error that names %q", tc.name, err, tc.want)
 		case ExitCode(err) != 2 && err != nil:
 			t.Errorf("%s: exit code %d", tc.name, ExitCode(err))
+		}
+	}
+}
+
+func TestHTTPHosts(t *testing.T) {
+	hosts := Config{Advertise: "node1.example.com", AdvertiseClient: "public.example.com:7001", HTTPHosts: []string{"metrics.example.com"}}.httpHosts()
+	for _, want := range []string{"node1.example.com", "public.example.com", "metrics.example.com"} {
+		if !slices.Contains(hosts, want) {
+			t.Errorf("%q lacks %s", hosts, want)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func (b *browser) want(page, form string, status int, texts ...string) string {
 	if r.RemoteAddr, r.Host, r.Header = b.from, cmp.Or(b.header.Get("Host"), "localhost"), b.header.Clone(); form != "" {
 		r.Method = "POST"
 	}
-	b.n.http.srv.Handler.ServeHTTP(w, r)
+	b.n.http.Handler.ServeHTTP(w, r)
 	if cookie, _, _ := strings.Cut(w.Header().Get("Set-Cookie"), ";"); cookie != "" {
 		b.header.Set("Cookie", cookie)
 	}

@@ -3,32 +3,49 @@ package node
 import (
 	"context"
 	"encoding/hex"
+	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/resp"
 	"millrace/shard"
 )
 
-// debugCommands are the subcommands of DEBUG. They show the inside of this node to tests, or
+// debugger runs DEBUG.
+type debugger struct {
+	log      *slog.Logger
+	replicas *replicas
+	shards   *shardClient
+	clock    *clock
+	fs       vfs.FS
+}
+
+// commands returns the subcommands of DEBUG. They show the inside of this node to tests, or
 // disturb the node.
-var debugCommands = subcommands{
-	"shardhash": {
-		usage:   "SHARDHASH [NOW]",
-		summary: "Show digests of the states of this node's replicas, with their applied indexes. NOW takes one of each replica, which reads all of its state.",
-		max:     1, run: debugShardHash,
-	},
-	"transfer": {
-		usage:   "TRANSFER <shard> <node-id>",
-		summary: "Hand the leadership of a shard to a node that is a voter of the shard. The controller may hand it back to the preferred node later.",
-		min:     2, max: 2, run: debugTransfer,
-	},
-	"clock-offset": {
-		usage:   "CLOCK-OFFSET [<milliseconds>]",
-		summary: "Show or set the milliseconds that are added to the system's clock.",
-		max:     1, run: debugClockOffset,
-	},
+func (d *debugger) commands() subcommands {
+	all := subcommands{
+		"shardhash": {
+			usage:   "SHARDHASH [NOW]",
+			summary: "Show digests of the states of this node's replicas, with their applied indexes. NOW takes one of each replica, which reads all of its state.",
+			max:     1, run: d.shardHash,
+		},
+		"transfer": {
+			usage:   "TRANSFER <shard> <node-id>",
+			summary: "Hand the leadership of a shard to a node that is a voter of the shard. The controller may hand it back to the preferred node later.",
+			min:     2, max: 2, run: d.transfer,
+		},
+		"clock-offset": {
+			usage:   "CLOCK-OFFSET [<milliseconds>]",
+			summary: "Show or set the milliseconds that are added to the system's clock.",
+			max:     1, run: d.clockOffset,
+		},
+	}
+	d.addFault(all)
+	return all
 }
 
 // maxClockOffsetMS is the greatest CLOCK-OFFSET, ten years.
@@ -37,12 +54,7 @@ const maxClockOffsetMS = 10 * 365 * 24 * 3600 * 1000
 // digestEvery is the DigestEvery of shards on a node with EnableDebug; see shard.Config.
 const digestEvery = 128
 
-// debug runs a subcommand of DEBUG.
-func (n *Node) debug(ctx context.Context, words [][]byte) resp.Value {
-	return debugCommands.run(n, ctx, "DEBUG", words)
-}
-
-// debugShardHash answers a map for each replica, in the order of the shards:
+// shardHash answers a map for each replica, in the order of the shards:
 //
 //	shard    the shard's number; 0 is the meta group
 //	applied  the applied index
@@ -54,23 +66,15 @@ func (n *Node) debug(ctx context.Context, words [][]byte) resp.Value {
 // With NOW it reads the whole state of every replica. Without NOW it shows the digests that
 // were taken every 128 records. Each of those reads the state at some 300 MB/s; they are
 // taken less often if they would use more than a fiftieth of the time.
-func debugShardHash(n *Node, ctx context.Context, argv []string) resp.Value {
+func (d *debugger) shardHash(ctx context.Context, argv []string) resp.Value {
 	if len(argv) == 1 && !strings.EqualFold(argv[0], "now") {
-		return resp.Err("ERR syntax error")
+		return errSyntax
 	}
-	ids := make([]uint32, 0, len(n.replicas.all()))
-	for id, s := range n.replicas.all() {
-		if s.Ended() != nil {
-			continue // its state belongs to other shards
-		}
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
 	var out []resp.Value
-	for _, id := range ids {
-		s := n.replicas.get(id)
-		if s == nil {
-			continue // the replica was removed in the meantime
+	for _, id := range slices.Sorted(maps.Keys(d.replicas.all())) {
+		s := d.replicas.get(id)
+		if s == nil || s.Ended() != nil {
+			continue // it was removed in the meantime, or its state belongs to other shards
 		}
 		marks := s.Digests()
 		var newest shard.Digest
@@ -99,26 +103,26 @@ func debugShardHash(n *Node, ctx context.Context, argv []string) resp.Value {
 	return resp.Array(out...)
 }
 
-// debugClockOffset sets the clock's offset if argv has one, and answers the offset.
-func debugClockOffset(n *Node, _ context.Context, argv []string) resp.Value {
+// clockOffset sets the clock's offset if argv has one, and answers the offset.
+func (d *debugger) clockOffset(_ context.Context, argv []string) resp.Value {
 	if len(argv) == 1 {
 		ms, err := strconv.ParseInt(argv[0], 10, 64)
 		if err != nil || ms < -maxClockOffsetMS || ms > maxClockOffsetMS {
 			return resp.Err("ERR value is not an integer or out of range")
 		}
-		n.clock.offsetMS.Store(ms)
-		n.log.Warn("DEBUG changed the offset of the clock", "offset_ms", ms)
+		d.clock.offsetMS.Store(ms)
+		d.log.Warn("DEBUG changed the offset of the clock", "offset_ms", ms)
 	}
-	return resp.Int(n.clock.offsetMS.Load())
+	return resp.Int(d.clock.offsetMS.Load())
 }
 
-// debugTransfer transfers the leadership of a shard.
-func debugTransfer(n *Node, ctx context.Context, argv []string) resp.Value {
+// transfer transfers the leadership of a shard.
+func (d *debugger) transfer(ctx context.Context, argv []string) resp.Value {
 	id, err := strconv.ParseUint(argv[0], 10, 32)
 	if err != nil {
 		return resp.Err("ERR value is not an integer or out of range")
 	}
-	if err := (world{n}).Transfer(ctx, uint32(id), argv[1]); err != nil {
+	if err := d.shards.Transfer(ctx, uint32(id), argv[1]); err != nil {
 		return resp.Err("ERR " + err.Error())
 	}
 	return resp.OK

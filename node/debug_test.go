@@ -11,13 +11,17 @@ import (
 	"millrace/resp"
 )
 
+func debugCommands(n *Node) subcommands {
+	return (&debugger{n.log, n.replicas, n.shards, &n.clock, n.space.fs}).commands()
+}
+
 // debugDo runs a subcommand of DEBUG, given as one line.
 func debugDo(n *Node, line string) resp.Value {
 	var argv [][]byte
 	for w := range strings.FieldsSeq(line) {
 		argv = append(argv, []byte(w))
 	}
-	return n.debug(context.Background(), argv)
+	return debugCommands(n).run(context.Background(), "DEBUG", argv)
 }
 
 // field returns the value of a field of a map reply.
@@ -37,7 +41,7 @@ func TestDebugCommands(t *testing.T) {
 	c.EnableDebug = true
 	n := runNode(t, c)
 	defer n.end(t)
-	cl := dial(t, n.addrs.Client)
+	cl := dial(t, n.members.addrs.Client)
 
 	for range digestEvery + 8 { // one record each
 		cl.send("XADD s * f v")
@@ -78,7 +82,7 @@ func TestDebugCommands(t *testing.T) {
 			t.Errorf("%s: %v", tc.line, v)
 		}
 	}
-	if v := debugDo(n.Node, "HELP"); len(v.Elems) != 3+2*len(debugCommands) {
+	if v := debugDo(n.Node, "HELP"); len(v.Elems) != 3+2*len(debugCommands(n.Node)) {
 		t.Errorf("help has %d lines", len(v.Elems))
 	}
 }
@@ -89,7 +93,7 @@ func TestClockOffset(t *testing.T) {
 	c.EnableDebug = true
 	n := runNode(t, c)
 	defer n.end(t)
-	cl := dial(t, n.addrs.Client)
+	cl := dial(t, n.members.addrs.Client)
 	add := func() (ms int64) {
 		t.Helper()
 		cl.send("XADD s * f v")

@@ -55,21 +55,22 @@ func (d *delivery) isLocal(node string) bool { return node == d.self }
 // peerHandler answers the requests of other nodes with this node's replicas.
 type peerHandler struct {
 	*replicas
-	n *Node
+	expect  int         // Config.BootstrapExpect
+	stalled func() bool // whether the disk hangs
 }
 
 // Probe implements peer.Handler.
 func (h peerHandler) Probe(id uint32) call.Probe {
 	p := h.replicas.Probe(id)
 	// While its disk hangs, this node sends nothing as a leader. A shard that was handed to it would wait for an election.
-	p.Draining = p.Hosted && (h.n.leadsNothing() || h.n.disks.stalled())
+	p.Draining = p.Hosted && (h.members.leadsNothing() || h.stalled())
 	return p
 }
 
 // Hello implements peer.Handler.
 func (h peerHandler) Hello() peer.HelloInfo {
 	return peer.HelloInfo{
-		NodeID: h.n.id, ClusterID: h.n.dir.ClusterID(), Version: Version,
-		Expect: uint32(h.n.cfg.BootstrapExpect), Lowest: h.n.lowest.Load().(string),
+		NodeID: h.members.id, ClusterID: h.members.dir.ClusterID(), Version: Version,
+		Expect: uint32(h.expect), Lowest: h.members.lowest.Load().(string),
 	}
 }

@@ -3,9 +3,15 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"strconv"
 	"time"
 
+	"millrace/admin"
 	"millrace/call"
+	"millrace/command"
 	"millrace/internal/tick"
 	"millrace/placement"
 	"millrace/resp"
@@ -23,6 +29,15 @@ const (
 	// digestsRequest is an Admin call that any replica answers, with its digests as JSON.
 	digestsRequest = "DIGESTS"
 )
+
+// digests finds replicas whose data differs: all the time, and on MILLRACE DIGEST.
+type digests struct {
+	log      *slog.Logger
+	members  *members
+	replicas *replicas
+	caller   *leaderCaller
+	gatherer *gatherer
+}
 
 // asksDigests reports whether c asks for the digests of a replica.
 func asksDigests(c *call.Call) bool {
@@ -52,43 +67,36 @@ func firstDifference(a, b []shard.Digest) uint64 {
 	return 0
 }
 
-// compareDigests compares the replicas of the shards that this node leads with its own, until ctx ends.
-func (n *Node) compareDigests(ctx context.Context) error {
-	t := time.NewTimer(tick.Until(digestInterval))
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.C:
-			t.Reset(tick.Until(digestInterval))
-		}
-		for id, s := range n.replicas.all() {
-			found := n.differences(ctx, id, s)
+// watch compares the replicas of the shards that this node leads with its own, until ctx ends.
+func (d *digests) watch(ctx context.Context) error {
+	for tick.Sleep(ctx, tick.Until(digestInterval)) {
+		for id, s := range d.replicas.all() {
+			found := d.differences(ctx, id, s)
 			for node, index := range found {
 				if s.Differing()[node] == 0 {
-					n.log.Error("a replica has other data than the leader", "shard", id, "replica", node, "index", index)
+					d.log.Error("a replica has other data than the leader", "shard", id, "replica", node, "index", index)
 				}
 			}
 			s.NoteDiffering(found)
 		}
 	}
+	return nil
 }
 
 // differences asks the other replicas of a shard, if this node leads it. It maps the nodes of those
 // that differ to the index of the last record that both had applied.
-func (n *Node) differences(ctx context.Context, id uint32, s *shard.Shard) map[string]uint64 {
+func (d *digests) differences(ctx context.Context, id uint32, s *shard.Shard) map[string]uint64 {
 	own, st := s.Digests(), s.Status()
-	if id == placement.MetaShard || st.Leader != n.id || len(own) == 0 {
+	if id == placement.MetaShard || st.Leader != d.members.id || len(own) == 0 {
 		return nil
 	}
 	found := make(map[string]uint64)
 	for _, other := range append(st.Voters, st.Nonvoters...) {
-		if other == n.id {
+		if other == d.members.id {
 			continue
 		}
 		actx, cancel := context.WithTimeout(ctx, probeTimeout)
-		v, err := n.caller.ask(actx, other, newCall(id, 0, call.Admin, [][]byte{[]byte(digestsRequest)}))
+		v, err := d.caller.ask(actx, other, newCall(id, 0, call.Admin, [][]byte{[]byte(digestsRequest)}))
 		cancel()
 		var theirs []shard.Digest
 		if err != nil || v.IsErr() || json.Unmarshal(v.Str, &theirs) != nil {
@@ -101,10 +109,76 @@ func (n *Node) differences(ctx context.Context, id uint32, s *shard.Shard) map[s
 	return found
 }
 
-// differing returns the number of replicas that differed at the last comparison.
-func (n *Node) differing() (replicas int) {
-	for _, s := range n.replicas.all() {
-		replicas += len(s.Differing())
+// MILLRACE DIGEST START shard [MiB a second]: puts a mark into the shard's log, and answers its token.
+func (d *digests) start(ctx context.Context, argv []string) resp.Value {
+	s, err := d.members.shardNamed(argv[0])
+	if err != nil {
+		return operated(nil, err)
 	}
-	return replicas
+	mib := uint64(50)
+	if len(argv) > 1 {
+		if mib, err = strconv.ParseUint(argv[1], 10, 16); err != nil || mib == 0 {
+			return command.ErrNotInteger
+		}
+	}
+	token := 1 + rand.Uint64N(1<<52) // clients may keep it in a double
+	_, err = d.caller.do(ctx, s.ID, call.Write, words([]string{"_MARK", fmt.Sprint(token), fmt.Sprint(mib << 20)})...)
+	return operated(token, err)
+}
+
+// MILLRACE DIGEST GET shard token: how far each replica is, and where those that are done differ.
+func (d *digests) get(ctx context.Context, argv []string) resp.Value {
+	s, err := d.members.shardNamed(argv[0])
+	if err != nil {
+		return operated(nil, err)
+	}
+	token, err := strconv.ParseUint(argv[1], 10, 64)
+	if err != nil || token == 0 {
+		return command.ErrNotInteger
+	}
+	return gather(ctx, d.gatherer, []string{"digest", argv[0]}, func(parts map[string]shard.Verification, _ []string) any {
+		return compareReplicas(s, token, parts)
+	})
+}
+
+func (d *digests) part(_ context.Context, argv []string) resp.Value {
+	id, _ := strconv.ParseUint(argv[0], 10, 32) // digestGet has checked it
+	if s := d.replicas.get(uint32(id)); s != nil {
+		return operated(s.Verification(), nil)
+	}
+	return operated(shard.Verification{}, nil)
+}
+
+// compareReplicas returns a digest for each replica of s.
+func compareReplicas(s *placement.Shard, token uint64, parts map[string]shard.Verification) []admin.Digest {
+	out, done := make([]admin.Digest, len(s.Replicas)), make(map[int][]uint64)
+	for i, node := range s.Replicas {
+		v, answered := parts[node]
+		state := admin.DigestReading
+		switch {
+		case !answered:
+			state = admin.DigestSilent
+		case v.Token != token:
+			state, v = admin.DigestWaiting, shard.Verification{}
+		case v.Failed:
+			state = admin.DigestFailed
+		case len(v.Sums) == int(s.Last-s.First)+1:
+			state, done[i] = admin.DigestDone, v.Sums
+		}
+		out[i] = admin.Digest{Shard: s.ID, Node: node, State: state, Index: v.Index, Keys: v.Keys, Bytes: v.Bytes, Differs: []int{}}
+	}
+	for i, sums := range done {
+		for slot, sum := range sums {
+			alike := 0
+			for _, other := range done {
+				if other[slot] == sum {
+					alike++
+				}
+			}
+			if 2*alike <= len(done) {
+				out[i].Differs = append(out[i].Differs, int(s.First)+slot)
+			}
+		}
+	}
+	return out
 }

@@ -36,14 +36,14 @@ func TestDigestsAreAnswered(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.EnableDebug = true // more digests
 	r := runNode(t, c)
-	w := dial(t, r.addrs.Client)
+	w := dial(t, r.members.addrs.Client)
 	for range digestEvery + 8 {
 		w.send("INCR k")
 		w.line()
 	}
 	var got []shard.Digest
 	for len(got) == 0 && t.Context().Err() == nil {
-		v, err := r.caller.ask(t.Context(), r.id, newCall(1, 0, call.Admin, [][]byte{[]byte(digestsRequest)}))
+		v, err := r.shards.caller.ask(t.Context(), r.members.id, newCall(1, 0, call.Admin, [][]byte{[]byte(digestsRequest)}))
 		if err != nil || v.IsErr() || json.Unmarshal(v.Str, &got) != nil {
 			t.Fatalf("%s, %v", v.Str, err)
 		}
@@ -51,7 +51,7 @@ func TestDigestsAreAnswered(t *testing.T) {
 	if got[0].Index%digestEvery != 0 || got[0].Parts != 1 || got[0].Sum == [32]byte{} {
 		t.Errorf("%+v", got[0])
 	}
-	if d := r.differences(t.Context(), 1, r.replicas.get(1)); len(d) != 0 {
+	if d := r.services.digests.differences(t.Context(), 1, r.replicas.get(1)); len(d) != 0 {
 		t.Errorf("a single replica differs: %v", d)
 	}
 	if err := r.end(t); err != nil {

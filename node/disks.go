@@ -1,12 +1,14 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 
 	"millrace/internal/datadir"
 	"millrace/internal/level"
+	"millrace/internal/tick"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -52,6 +55,7 @@ type disks struct {
 	state *disk.DB
 	cache *pebble.Cache
 	files *pebble.FileCache
+	fatal func(disk.Class, error) // see openDisks
 
 	stalls atomic.Int64 // times that Pebble began to hold writes up
 	awake  awake
@@ -70,7 +74,7 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 	memory := budget.memory
 	debug.SetMemoryLimit(memory)
 	memTable := uint64(min(max(memory/memTableShare, minMemTable), maxMemTable))
-	d := &disks{cache: disk.NewCache(memory/blockCacheShare, memTable, databases), files: pebble.NewFileCache(1, budget.tables)}
+	d := &disks{cache: disk.NewCache(memory/blockCacheShare, memTable, databases), files: pebble.NewFileCache(1, budget.tables), fatal: fatal}
 	events := disk.Events{
 		BackgroundError: full,
 		Stall: func(begin bool, _ string) {
@@ -163,4 +167,52 @@ func (d *disks) noteSlow(now time.Time, took time.Duration) (_ time.Duration, ha
 // one second longer than that.
 func (d *disks) stalled() bool {
 	return d.log.SyncPending() > stallWithhold || time.Since(time.Unix(0, d.slowAt.Load())) < stallWithhold+time.Second
+}
+
+const (
+	// stallWithhold is the age of a log sync at which this node stops sending heartbeats,
+	// so that other nodes take over its shards.
+	stallWithhold = 2 * time.Second
+	// stallExit is the age of a disk operation at which the process ends, because its
+	// replicas are of no use without the disk.
+	stallExit = 10 * time.Second
+	// stallInterval is the time between two checks for a hanging log sync.
+	stallInterval = time.Second
+)
+
+// watchStalls ends the process when a sync of the Raft log has hung for stallExit. By then
+// other nodes lead its shards, and a supervisor starts it again, because the disk may only have paused.
+func (d *disks) watchStalls(ctx context.Context) error {
+	for tick.Sleep(ctx, tick.Until(stallInterval)) {
+		if took := d.awake.atMost(time.Now(), d.log.SyncPending()); took > stallExit {
+			d.fatal(disk.Hung, fmt.Errorf("a sync of the raft log has hung for %v", took.Round(time.Second)))
+		}
+	}
+	return nil
+}
+
+// sleepAfter is the gap between two calls of atMost that means the process was stopped in
+// between. While an operation hangs, somebody calls atMost every two seconds.
+const sleepAfter = 3 * time.Second
+
+// awake knows how long the process has run without a pause. If the process or its machine
+// was suspended for 25 seconds, a sync that was under way seems to have taken 25 seconds,
+// although nothing is wrong with the disk. So an operation counts as hanging only for the
+// time that the process has run since. Any goroutine may use awake.
+type awake struct {
+	mu        sync.Mutex
+	since     time.Time // end of the last pause; guarded by mu
+	lastAsked time.Time // last call of atMost; guarded by mu
+}
+
+// atMost returns the smaller of took and the time for which the process has run, at now,
+// since its last pause.
+func (a *awake) atMost(now time.Time, took time.Duration) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if now.Sub(a.lastAsked) > sleepAfter {
+		a.since = now
+	}
+	a.lastAsked = now
+	return min(took, now.Sub(a.since))
 }

@@ -7,6 +7,18 @@
 // map and the shard's leader both say that the replica lives elsewhere. A failing disk
 // ends the process with an exit code that names the kind of failure.
 //
+// A Node is an assembly of parts, and no part sees the Node. Each line needs only earlier ones:
+//
+//	limits, space, disks  file descriptors, memory, free room, the two databases
+//	members               this node and the others, from the map and from gossip
+//	replicas, delivery    the running replicas, and the way of a call to one
+//	shardClient           the node's own requests to shards
+//	hosting, metaGroup    open and remove replicas; join a cluster and run its controller
+//	leaderships           hands leaderships over
+//	services              health, metrics and the subcommands of MILLRACE (operate.go)
+//
+// node.go and services.go connect the parts, and run.go lists their background tasks.
+//
 // Whether a request for a replica is handled here or sent to another node is decided in
 // delivery.go, and nowhere else in this package.
 package node

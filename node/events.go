@@ -13,6 +13,12 @@ import (
 	"millrace/resp"
 )
 
+// eventLog runs MILLRACE EVENTS.
+type eventLog struct {
+	logged   *history.Events
+	gatherer *gatherer
+}
+
 // eventQuery holds the options of MILLRACE EVENTS.
 type eventQuery struct {
 	after int64 // -1: the newest events are wanted
@@ -43,12 +49,12 @@ func (q eventQuery) cut(events []admin.Event) []admin.Event {
 }
 
 // MILLRACE EVENTS [AFTER id] [COUNT n]
-func showEvents(n *Node, ctx context.Context, argv []string) resp.Value {
+func (l *eventLog) show(ctx context.Context, argv []string) resp.Value {
 	q, err := parseEvents(argv)
 	if err != nil {
 		return operated(nil, err)
 	}
-	return gather(ctx, n, append([]string{"events"}, argv...), func(parts map[string][]admin.Event, missing []string) any {
+	return gather(ctx, l.gatherer, append([]string{"events"}, argv...), func(parts map[string][]admin.Event, missing []string) any {
 		all := []admin.Event{}
 		for node, events := range parts {
 			for _, e := range events {
@@ -61,7 +67,7 @@ func showEvents(n *Node, ctx context.Context, argv []string) resp.Value {
 	})
 }
 
-func eventsPart(n *Node, _ context.Context, argv []string) resp.Value {
+func (l *eventLog) part(_ context.Context, argv []string) resp.Value {
 	q, err := parseEvents(argv)
-	return operated(q.cut(n.logged.After(q.after)), err)
+	return operated(q.cut(l.logged.After(q.after)), err)
 }

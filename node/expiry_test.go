@@ -15,7 +15,7 @@ func TestExpiry(t *testing.T) {
 	c.EnableDebug = true
 	n := runNode(t, c)
 	defer n.end(t)
-	cl := dial(t, n.addrs.Client)
+	cl := dial(t, n.members.addrs.Client)
 	ask := func(line string) string {
 		t.Helper()
 		cl.send(line)
@@ -23,7 +23,7 @@ func TestExpiry(t *testing.T) {
 	}
 	info := func(section string) (fields string) {
 		t.Helper()
-		for _, f := range n.info(section) {
+		for _, f := range (&infoSource{n.members, n.replicas, n.shards, 0}).fields(section) {
 			fields += f.Name + ":" + f.Value + " "
 		}
 		return strings.TrimSpace(fields)

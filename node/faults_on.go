@@ -42,17 +42,18 @@ func openFS(dir string) (vfs.FS, error) {
 	return fs, nil
 }
 
-func init() {
-	debugCommands["fault"] = subcommand{
+// addFault adds DEBUG FAULT.
+func (d *debugger) addFault(to subcommands) {
+	to["fault"] = subcommand{
 		usage:   "FAULT [CLEAR | CUT | <effect> [<amount>] [ops=…] [files=…] [under=…] [after=n] [times=n]]",
 		summary: "Show, remove or add rules by which this node's disk fails, or cut its power.",
-		max:     16, run: debugFault,
+		max:     16, run: d.fault,
 	}
 }
 
-// debugFault changes the rules as argv says, and answers the rules.
-func debugFault(n *Node, _ context.Context, argv []string) resp.Value {
-	fs := n.fs.(*faultfs.FS)
+// fault changes the rules as argv says, and answers the rules.
+func (d *debugger) fault(_ context.Context, argv []string) resp.Value {
+	fs := d.fs.(*faultfs.FS)
 	switch {
 	case len(argv) == 1 && strings.EqualFold(argv[0], "clear"):
 		fs.Clear()
@@ -67,7 +68,7 @@ func debugFault(n *Node, _ context.Context, argv []string) resp.Value {
 			return resp.Err("ERR " + err.Error())
 		}
 	}
-	n.log.Warn("disk faults", "rules", fmt.Sprint(fs.Rules()))
+	d.log.Warn("disk faults", "rules", fmt.Sprint(fs.Rules()))
 	var out []resp.Value
 	for _, r := range fs.Rules() {
 		out = append(out, resp.BulkString(r.String()))

@@ -4,11 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"millrace/call"
-	"millrace/node/census"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -27,19 +27,13 @@ const (
 	maxGathers = 4
 )
 
-// parts are the requests that a node answers about itself.
-var parts = subcommands{
-	"streams":  {min: 1, max: 10, run: listingPart(census.Streams)},
-	"groups":   {min: 1, max: 10, run: listingPart(census.Groups)},
-	"history":  {min: 1, max: maxSeries + 2, run: historyPart},
-	"events":   {max: 4, run: eventsPart},
-	"digest":   {min: 1, max: 1, run: digestPart},
-	"mirrors":  {run: mirrorsPart},
-	"open":     {min: 2, max: 2, run: openPart},
-	"piece":    {min: 4, max: 4, run: piecePart},
-	"log":      {min: 3, max: 3, run: logPart},
-	"lease":    {min: 2, max: 2, run: leasePart},
-	"archived": {min: 2, max: 2, run: archivedPart},
+// gatherer asks all nodes for their parts, and answers the requests for this node's.
+type gatherer struct {
+	members *members
+	caller  *leaderCaller
+	slots   chan struct{} // holds a value for each gather that runs
+	queue   <-chan waitingPart
+	parts   subcommands
 }
 
 // asksPart reports whether c is a request for a part.
@@ -47,13 +41,13 @@ func asksPart(c *call.Call) bool {
 	return c.Kind == call.Admin && len(c.Cmds) == 1 && len(c.Cmds[0]) > 1 && string(c.Cmds[0][0]) == partRequest
 }
 
-// waitingPart is a request in the queue of serveParts.
+// waitingPart is a request in the queue of gatherer.serve.
 type waitingPart struct {
 	call     *call.Call
 	deadline time.Time
 }
 
-// queuePart hands c to serveParts, or refuses it.
+// queuePart hands c to gatherer.serve, or refuses it.
 func (r *replicas) queuePart(c *call.Call) {
 	select {
 	case r.parts <- waitingPart{c, time.Now().Add(partTimeout)}:
@@ -62,16 +56,16 @@ func (r *replicas) queuePart(c *call.Call) {
 	}
 }
 
-// serveParts answers requests for parts until ctx ends.
-func (n *Node) serveParts(ctx context.Context) error {
+// serve answers requests for parts until ctx ends.
+func (g *gatherer) serve(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case p := <-n.replicas.parts:
+		case p := <-g.queue:
 			ctx, cancel := context.WithDeadline(ctx, p.deadline)
 			res := call.Result{Err: call.ErrTimeout}
-			if v := parts.run(n, ctx, partRequest, p.call.Cmds[0][1:]); ctx.Err() == nil {
+			if v := g.parts.run(ctx, partRequest, p.call.Cmds[0][1:]); ctx.Err() == nil {
 				res = call.Result{Reply: resp.Encode(v, int(p.call.Proto))}
 			}
 			cancel()
@@ -82,23 +76,23 @@ func (n *Node) serveParts(ctx context.Context) error {
 
 // gather asks all nodes for a part, and answers the JSON of the result of merge. merge gets the parts by node ID, and the
 // nodes that did not answer. If a node refuses the request, that is the answer.
-func gather[T any](ctx context.Context, n *Node, request []string, merge func(parts map[string]T, missing []string) any) resp.Value {
-	if n.dir.ClusterID() == "" {
+func gather[T any](ctx context.Context, g *gatherer, request []string, merge func(parts map[string]T, missing []string) any) resp.Value {
+	if g.members.dir.ClusterID() == "" {
 		return operated(nil, errNoCluster)
 	}
 	select {
-	case n.gathers <- struct{}{}:
-		defer func() { <-n.gathers }()
+	case g.slots <- struct{}{}:
+		defer func() { <-g.slots }()
 	case <-time.After(partTimeout):
 		return resp.Err("OVERLOADED Too many clients ask about the cluster at once.")
 	}
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
-	nodes := n.maps.Table().Nodes()
+	nodes := g.members.maps.Table().Nodes()
 	replies := make([]resp.Value, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
-		wg.Go(func() { replies[i] = n.askPart(ctx, node.ID, request) })
+		wg.Go(func() { replies[i] = g.askPart(ctx, node.ID, request) })
 	}
 	wg.Wait()
 	got, missing := make(map[string]T), []string{}
@@ -116,17 +110,30 @@ func gather[T any](ctx context.Context, n *Node, request []string, merge func(pa
 	return operated(merge(got, missing), nil)
 }
 
+func (g *gatherer) askOne(ctx context.Context, node string, request ...string) resp.Value {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	if v := g.askPart(ctx, node, request); !v.IsNull() {
+		return v
+	}
+	return errNoAnswer(node)
+}
+
+func errNoAnswer(node string) resp.Value {
+	return resp.Err(fmt.Sprintf("TRYAGAIN node %.8q does not answer", node))
+}
+
 // askPart returns the reply of a node, or null if none comes.
-func (n *Node) askPart(ctx context.Context, node string, request []string) resp.Value {
-	v, _, _ := resp.ParseValue(n.askPartEncoded(ctx, node, request)) // null after an error
+func (g *gatherer) askPart(ctx context.Context, node string, request []string) resp.Value {
+	v, _, _ := resp.ParseValue(g.askPartEncoded(ctx, node, request)) // null after an error
 	return v
 }
 
 // askPartEncoded returns the reply of a node in RESP3, or nil if none comes. It asks again if there was no connection,
 // because two nodes without a common shard connect only when they have something to say.
-func (n *Node) askPartEncoded(ctx context.Context, node string, request []string) []byte {
-	for try := 0; try < 3 && n.alive(node); try++ {
-		reply, err := n.caller.askEncoded(ctx, node, newCall(placement.MetaShard, 0, call.Admin, words(append([]string{partRequest}, request...))))
+func (g *gatherer) askPartEncoded(ctx context.Context, node string, request []string) []byte {
+	for try := 0; try < 3 && g.members.alive(node); try++ {
+		reply, err := g.caller.askEncoded(ctx, node, newCall(placement.MetaShard, 0, call.Admin, words(append([]string{partRequest}, request...))))
 		if !errors.Is(err, call.ErrNotSent) {
 			return reply
 		}

@@ -38,7 +38,7 @@ func TestDiscardWholeShard(t *testing.T) {
 		return keys
 	}
 	const cut = 12288 // the first slot of the shard that stays
-	for _, s := range []placement.Shard{{ID: 1, Last: cut - 1, Founders: []string{n.id}}, {ID: 2, First: cut, Last: placement.Slots - 1, Founders: []string{n.id}}} {
+	for _, s := range []placement.Shard{{ID: 1, Last: cut - 1, Founders: []string{n.members.id}}, {ID: 2, First: cut, Last: placement.Slots - 1, Founders: []string{n.members.id}}} {
 		if err := n.hosting.open(&s); err != nil {
 			t.Fatal(err)
 		}

@@ -2,8 +2,11 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -15,6 +18,7 @@ import (
 	"millrace/node/internal/machine"
 	"millrace/node/peer"
 	"millrace/placement"
+	"millrace/raftlog"
 	"millrace/shard"
 	"millrace/stream"
 )
@@ -26,19 +30,23 @@ const hostingRetry = 2 * time.Second
 // hosting opens and removes replicas until this node has exactly those that the map gives
 // it. The goroutine of run is the only one that opens and removes replicas of data shards.
 type hosting struct {
-	n       *Node
+	id, dir  string // of this node
+	log      *slog.Logger
+	machine  *placement.Machine
+	members  *members
+	replicas *replicas
+	disks    *disks
+	space    *space
+	peers    *peer.Peers
+	common   shard.Config // the part that all replicas share
+	// status asks the leader of a shard for its status.
+	status      func(ctx context.Context, id uint32) (shard.Status, error)
+	learn       func(id uint32, leader string, term uint64) // see shard.Config.OnLeader
+	shardFailed func(id uint32, err error)                  // see shard.Config.OnFatal
+
 	changed chan struct{}   // signalled after a new map was published; room for one
 	met     map[string]bool // the nodes of the map that meet has connected to; owned by run
-	// noRoom is set for the rest of a round once flushMap has given up; owned by run.
-	noRoom bool
-	// sends limits how many snapshots this node sends at a time, counted over all shards.
-	sends chan struct{}
-	// status asks the leader of a shard for its status; tests replace it.
-	status func(ctx context.Context, id uint32) (shard.Status, error)
-}
-
-func newHosting(n *Node) *hosting {
-	return &hosting{n: n, changed: make(chan struct{}, 1), met: make(map[string]bool), sends: make(chan struct{}, shard.SendsDefault), status: n.shardStatus}
+	noRoom  bool            // set for the rest of a round once flushMap has given up; owned by run
 }
 
 // notify starts a round soon, because the map has changed. It does not block.
@@ -70,7 +78,7 @@ func (h *hosting) run(ctx context.Context) error {
 // reconcile goes once over the map, and opens or removes replicas where they differ from it.
 func (h *hosting) reconcile(ctx context.Context) error {
 	h.noRoom = false
-	m := h.n.meta.machine.Map()
+	m := h.machine.Map()
 	if m == nil {
 		return nil
 	}
@@ -80,7 +88,7 @@ func (h *hosting) reconcile(ctx context.Context) error {
 	}
 	for i := range m.Shards {
 		s := &m.Shards[i]
-		open := h.n.replicas.get(s.ID) != nil
+		open := h.replicas.get(s.ID) != nil
 		if !open {
 			switch may, err := h.mayOpen(m, s); {
 			case err != nil:
@@ -90,11 +98,11 @@ func (h *hosting) reconcile(ctx context.Context) error {
 			}
 		}
 		switch {
-		case s.ShouldHost(h.n.id) && !open:
+		case s.ShouldHost(h.id) && !open:
 			if err := h.open(s); err != nil {
 				return fmt.Errorf("open shard %d: %w", s.ID, err)
 			}
-		case !s.ShouldHost(h.n.id) && !open:
+		case !s.ShouldHost(h.id) && !open:
 			// This node may have stopped before it removed a replica that has moved away. It
 			// opens that replica like a wanted one, because only the shard's leader can
 			// confirm that it is no longer needed; a later round then retires it.
@@ -105,7 +113,7 @@ func (h *hosting) reconcile(ctx context.Context) error {
 			if err != nil {
 				return fmt.Errorf("open shard %d: %w", s.ID, err)
 			}
-		case !s.ShouldHost(h.n.id) && open:
+		case !s.ShouldHost(h.id) && open:
 			if err := h.retire(ctx, s); err != nil {
 				return fmt.Errorf("remove the replica of shard %d: %w", s.ID, err)
 			}
@@ -131,8 +139,8 @@ func (h *hosting) flushMap() (bool, error) {
 	if h.noRoom {
 		return false, nil
 	}
-	done, wait := h.n.disks.state.Flusher.Start()
-	if h.noRoom = !h.n.space.await(done); h.noRoom {
+	done, wait := h.disks.state.Flusher.Start()
+	if h.noRoom = !h.space.await(done); h.noRoom {
 		return false, nil
 	}
 	err := wait()
@@ -144,26 +152,26 @@ func (h *hosting) flushMap() (bool, error) {
 func (h *hosting) meet(m *placement.Map) {
 	for i := range m.Nodes {
 		id := m.Nodes[i].ID
-		if id != h.n.id && m.Nodes[i].State != placement.Removed && !h.met[id] {
+		if id != h.id && m.Nodes[i].State != placement.Removed && !h.met[id] {
 			h.met[id] = true
-			h.n.peers.Connect(id)
+			h.peers.Connect(id)
 		}
 	}
 }
 
 // onDisk reports whether the Raft log on disk holds anything of a shard.
 func (h *hosting) onDisk(id uint32) (bool, error) {
-	ids, err := h.n.disks.log.Shards()
+	ids, err := h.disks.log.Shards()
 	return slices.Contains(ids, id), err
 }
 
 // open starts this node's replica of a data shard.
 func (h *hosting) open(s *placement.Shard) error {
 	state := stream.NewState(s.First, s.Last)
-	state.CountLookups(&h.n.lookups)
-	state.CountChanges(&h.n.changes)
-	state.CountEvents(&h.n.events)
-	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, func() bool { return h.n.space.lacking(s.ID) }))
+	state.CountLookups(&h.replicas.counts.lookups)
+	state.CountChanges(&h.replicas.counts.changes)
+	state.CountEvents(&h.replicas.counts.events)
+	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, func() bool { return h.space.lacking(s.ID) }))
 	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0
 	old, err := h.onDisk(s.ID)
 	if err != nil {
@@ -180,13 +188,13 @@ func (h *hosting) open(s *placement.Shard) error {
 	}
 	r, err := shard.Open(cfg)
 	if errors.Is(err, shard.ErrForeignState) {
-		h.n.log.Warn("a replica cannot be opened yet", "shard", s.ID, "error", err)
+		h.log.Warn("a replica cannot be opened yet", "shard", s.ID, "error", err)
 		return nil // a later round tries again
 	}
 	if err != nil {
 		return err
 	}
-	h.n.replicas.put(s.ID, r)
+	h.replicas.put(s.ID, r)
 	return nil
 }
 
@@ -198,7 +206,7 @@ func (h *hosting) appliedElsewhere(s *placement.Shard) uint64 {
 	var wg sync.WaitGroup
 	for i, node := range s.Replicas {
 		wg.Go(func() {
-			p, _ := h.n.delivery.Probe(ctx, node, s.ID) // zero after an error
+			p, _ := h.common.Prober.Probe(ctx, node, s.ID) // zero after an error
 			applied[i] = p.Applied
 		})
 	}
@@ -206,67 +214,313 @@ func (h *hosting) appliedElsewhere(s *placement.Shard) uint64 {
 	return slices.Max(applied)
 }
 
-// config returns the configuration of a replica: the given values, and the part that all
-// replicas of this node have in common.
+// config returns the configuration of a replica.
 func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.Config {
-	n := h.n
-	digests, digestBytes := uint64(productionDigestEvery), uint64(productionDigestBytes)
-	if n.cfg.EnableDebug {
-		digests, digestBytes = digestEvery, 0
+	c := h.common
+	c.ID, c.FirstSlot, c.LastSlot, c.Machine = id, first, last, m
+	c.Log, c.State, c.Flusher, c.FS = h.disks.log.Store(id), h.disks.state.DB, h.disks.state.Flusher, h.space.fs
+	c.Transport = func() raft.Transport {
+		room := func(leader string, bytes int64, snapshot bool) error { return h.room(id, leader, bytes, snapshot) }
+		return h.peers.Transport(id, peer.TransportOptions{Applied: h.applied(id), Room: room})
 	}
-	return shard.Config{
-		ID: id, NodeID: n.id, FirstSlot: first, LastSlot: last, Machine: m,
-		Log: n.disks.log.Store(id), State: n.disks.state.DB, Flusher: n.disks.state.Flusher,
-		StagingDir: filepath.Join(n.cfg.DataDir, datadir.StagingDir), FS: n.fs, SnapshotSlots: h.sends,
-		Transport: func() raft.Transport {
-			return n.peers.Transport(id, peer.TransportOptions{Applied: h.applied(id), Room: func(leader string, bytes int64, snapshot bool) error { return n.room(id, leader, bytes, snapshot) }})
-		},
-		Prober: n.delivery, LargeReads: n.large,
-		Clock: n.clock.nowMS, ClockOf: n.peers.Clock, Level: n.level,
-		Limits: shard.Limits{
-			LogRecords: uint64(n.cfg.LogRecords), TrailingRecords: uint64(n.cfg.LogRecords / 4),
-			QueueBytes: int(min(max(n.cfg.MemoryBytes/writeQueueShare, minWriteQueue), maxWriteQueue)),
-		},
-		Scarce:      n.space.low.Load,
-		MovesPaused: func() bool { return id != placement.MetaShard && n.maps.Table().Map().Settings.MovesPaused },
-		OnLeader:    func(leader string, term uint64) { n.learn(id, leader, term) },
-		OnDue:       func(names int64) { n.expired.Add(names) },
-		OnEnd:       h.notify,
-		OnFatal:     func(err error) { n.shardFailed(id, err) },
-		Logger:      n.log, Metrics: n.stages, DigestEvery: digests, DigestBytes: digestBytes,
+	c.MovesPaused = func() bool { return id != placement.MetaShard && h.members.maps.Table().Map().Settings.MovesPaused }
+	c.OnLeader = func(leader string, term uint64) { h.learn(id, leader, term) }
+	c.OnEnd = h.notify
+	c.OnFatal = func(err error) { h.shardFailed(id, err) }
+	return c
+}
+
+// room returns why this node does not take bytes of a shard from the leader on another node, or nil.
+func (h *hosting) room(id uint32, leader string, bytes int64, snapshot bool) error {
+	if snapshot {
+		return h.space.takes(bytes, nil)
 	}
+	return h.space.takes(bytes, func() bool {
+		if h.space.fullShard(id) != diskRoom {
+			return true
+		}
+		m, ok := h.members.gossip.Lookup(leader)
+		return ok && m.Meta.Draining // its disk is nearly full, or it stops
+	})
 }
 
 // applied returns a function that tells the transport the applied index of a replica, or 0
 // while the replica is not running.
 func (h *hosting) applied(id uint32) func() uint64 {
 	return func() uint64 {
-		if r := h.n.replicas.get(id); r != nil {
+		if r := h.replicas.get(id); r != nil {
 			return r.Applied()
 		}
 		return 0
 	}
 }
 
-// learn records which node leads a shard, as one of this node's replicas has seen it. An
-// empty leader means that the leader of term is lost.
-func (n *Node) learn(id uint32, leader string, term uint64) {
-	if leader == "" {
-		n.leaders.Forget(id, term)
-	} else {
-		n.leaders.Learn(id, leader, term)
+// When a shard is split, its replica on this node leaves its slots to two heirs: see shard/end.go. Two shards
+// must never write to the same slots of a node. So an heir is opened only once the replica of its parent,
+// if this node has one, has come to the end of the log.
+
+// hostEnded opens the replicas of shards that were split, because the other replicas may need their logs. It
+// removes what is left of shards that the map does not have any more.
+func (h *hosting) hostEnded(ctx context.Context, m *placement.Map) error {
+	for i := range m.Ended {
+		e := &m.Ended[i]
+		s := &placement.Shard{ID: e.ID, First: m.Shard(e.Heir).First, Last: m.Shard(e.Heir + 1).Last, Founded: true}
+		onDisk, err := h.onDisk(e.ID)
+		r := h.replicas.get(e.ID)
+		switch {
+		case err != nil:
+		case r == nil && onDisk:
+			err = h.open(s)
+		case r != nil && r.Ended() == nil && !slices.Contains(e.Replicas, h.id):
+			err = h.retire(ctx, s) // it had left this node shortly before the split
+		}
+		if err != nil {
+			return fmt.Errorf("shard %d, which was split: %w", e.ID, err)
+		}
 	}
-	if id == placement.MetaShard {
-		n.meta.notify()
+	ids, err := h.disks.log.Shards()
+	if err != nil {
+		return err
 	}
+	for _, id := range ids {
+		if id != placement.MetaShard && id < m.NextID() && m.Shard(id) == nil && m.EndedShard(id) == nil {
+			if err := h.discard(m, id); err != nil {
+				return fmt.Errorf("remove shard %d, which was split: %w", id, err)
+			}
+		}
+	}
+	return nil
 }
 
-// shardFailed handles an error after which a replica cannot go on. A disk failure ends the
-// process at once; any other error ends Run.
-func (n *Node) shardFailed(id uint32, err error) {
-	err = fmt.Errorf("shard %d: %w", id, err)
-	if e, ok := errors.AsType[*datadir.DiskError](datadir.Classify(err)); ok {
-		n.fatal(e.Class, err)
+// discard removes what is left of a shard that was split. All its members have come to the end of the log.
+// So if this node's replica has not, it had left this node before, and its state is of no use.
+func (h *hosting) discard(m *placement.Map, id uint32) error {
+	if r := h.replicas.get(id); r != nil {
+		h.replicas.put(id, nil)
+		if err := r.Close(); err != nil {
+			return err
+		}
 	}
-	n.fail(err)
+	if flushed, err := h.flushMap(); !flushed {
+		return err
+	}
+	gone, err := shard.Discard(h.disks.log.Store(id))
+	if err != nil {
+		return err
+	}
+	for i := range m.Shards {
+		s := &m.Shards[i]
+		owner, err := shard.OwnerOf(h.disks.state.DB, s.First)
+		if err != nil {
+			return err
+		}
+		if !gone && owner == id {
+			last, err := h.lastUnowned(m, i)
+			if err != nil {
+				return err
+			}
+			if err := h.destroy(retirement{id, s.First, last}, func() error { return shard.Destroy(h.config(id, s.First, last, nil)) }); err != nil {
+				return err
+			}
+			gone = true
+		}
+	}
+	if gone {
+		h.log.Info("the log of a shard that was split is gone", "shard", id)
+		return nil
+	}
+	return h.disks.log.Store(id).Remove()
+}
+
+// lastUnowned returns the last slot of a former shard that began with shard i of the map. The map does not say
+// where the former shard ended. But this node has no replica of the heirs that follow, so the slots go on to the
+// next shard that has a replica here. Those of other shards on the way are empty.
+func (h *hosting) lastUnowned(m *placement.Map, i int) (uint16, error) {
+	last := m.Shards[i].Last
+	for _, s := range m.Shards[i+1:] {
+		owner, err := shard.OwnerOf(h.disks.state.DB, s.First)
+		if err != nil || owner != 0 || h.replicas.get(s.ID) != nil {
+			return last, err
+		}
+		if onDisk, err := h.onDisk(s.ID); err != nil || onDisk {
+			return last, err
+		}
+		// The parent of a right heir may have its state there.
+		if free, err := h.mayOpen(m, &s); err != nil || !free {
+			return last, err
+		}
+		last = s.Last
+	}
+	return last, nil
+}
+
+// mayOpen reports whether no other replica of this node writes to the slots of s.
+func (h *hosting) mayOpen(m *placement.Map, s *placement.Shard) (bool, error) {
+	parent := m.ParentOf(s.ID)
+	if parent == nil {
+		return true, nil
+	}
+	if r := h.replicas.get(parent.ID); r != nil {
+		return r.Ended() != nil, nil
+	}
+	onDisk, err := h.onDisk(parent.ID)
+	return !onDisk, err
+}
+
+// leftBehind reports whether this node has the replica of a shard that the map does not want here: its
+// log, or the state that its parent has left.
+func (h *hosting) leftBehind(s *placement.Shard) (bool, error) {
+	onDisk, err := h.onDisk(s.ID)
+	if err != nil || onDisk || s.Parent == 0 {
+		return onDisk, err
+	}
+	owner, err := shard.OwnerOf(h.disks.state.DB, s.First)
+	return owner == s.ID, err
+}
+
+// founders returns the founders with which this node opens a replica, or nil if it must get everything
+// from the shard's leader. A replica that begins with the state of its parent can do so at any time, with or
+// without a vote.
+func (h *hosting) founders(s *placement.Shard) []string {
+	if s.Parent != 0 || !s.Founded && slices.Contains(s.Founders, h.id) {
+		return s.Founders
+	}
+	return nil
+}
+
+// retirement is the content of the file "retiring-N", where N is the shard.
+type retirement struct {
+	Shard uint32 `json:"shard"`
+	First uint16 `json:"first_slot"`
+	Last  uint16 `json:"last_slot"`
+}
+
+// path returns the path of the mark in the data directory dir.
+func (r retirement) path(dir string) string {
+	return filepath.Join(dir, fmt.Sprintf("%s%d", datadir.RetirePrefix, r.Shard))
+}
+
+// retire removes a replica that the map no longer gives this node, once the shard's leader
+// confirms that its Raft configuration does not contain it. It takes four steps:
+//
+//  1. Ask the leader while the replica runs, and flush the map.
+//  2. Close the replica.
+//  3. Ask the leader again.
+//  4. Destroy the replica.
+//
+// The first answer may soon be out of date. The shard may be handed back to this node, and
+// a running replica, which has nearly all of the log, may become a voter at once. A closed
+// replica cannot: before it becomes a voter, the leader asks it how far it is, and gets no
+// answer. It does not vote or acknowledge records either, so the term on its disk remains
+// the last term that it has seen. So the second answer stays true.
+func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
+	r := h.replicas.get(s.ID)
+	term, err := h.lastTerm(s.ID)
+	if err != nil || r.Probe().Term < term { // a replica that does not run shows the term 0
+		return err
+	}
+	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.id, term, st) {
+		return nil // still a member, or no leader answers: the replica stays
+	}
+	if flushed, err := h.flushMap(); err != nil {
+		return err
+	} else if !flushed {
+		h.space.dropBallast()
+		return nil // a later round tries again
+	}
+	h.replicas.put(s.ID, nil)
+	if err := r.Close(); err != nil {
+		return err
+	}
+	if term, err = h.lastTerm(s.ID); err != nil {
+		return err
+	}
+	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.id, term, st) {
+		return nil // the next round opens it again
+	}
+	if err := h.destroy(retirement{s.ID, s.First, s.Last}, func() error {
+		return shard.Destroy(h.config(s.ID, s.First, s.Last, nil))
+	}); err != nil {
+		return err
+	}
+	h.log.Info("this node's replica was removed, because the shard has moved away", "shard", s.ID)
+	return nil
+}
+
+// lastTerm returns the last term that this node's replica of a shard has seen. That is 0 if no leader has ever talked
+// to it, for example because the map took it back at once.
+func (h *hosting) lastTerm(id uint32) (uint64, error) {
+	term, err := h.disks.log.Store(id).GetUint64([]byte("CurrentTerm"))
+	if errors.Is(err, raftlog.ErrNotFound) {
+		return 0, nil
+	}
+	return term, err
+}
+
+// mayRetire reports whether st, the status that a leader answered, proves that node is no
+// member of the shard. term is the last term that node's replica has seen. A leader of an
+// older term was paused or cut off, and may not know that node was added since. One that is not ready
+// still applies records of earlier terms, and shows a configuration that is long past. But the leader of a
+// shard that was split is never ready, and shows its last configuration.
+func mayRetire(node string, term uint64, st shard.Status) bool {
+	return (st.Ready || st.End != nil) && st.Term >= term && len(st.Voters) > 0 &&
+		!slices.Contains(st.Voters, node) && !slices.Contains(st.Nonvoters, node)
+}
+
+// destroy sets the mark, runs remove, and removes the mark. Every step is synced. If a
+// crash could bring the mark back later, the next start would destroy a newer replica.
+func (h *hosting) destroy(r retirement, remove func() error) error {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	path := r.path(h.dir)
+	if err := datadir.WriteFile(path, append(b, '\n')); err != nil {
+		return err
+	}
+	done := make(chan struct{})
+	go func() { // waited for below, because the slots must not be used before it has ended
+		defer close(done)
+		err = remove()
+	}()
+	if !h.space.await(done) {
+		h.space.dropBallast()
+	}
+	if <-done; err != nil {
+		return err
+	}
+	return datadir.RemoveFile(path)
+}
+
+// finishRetiring repeats the removals that a crash has interrupted. It runs before any
+// replica is opened.
+func (h *hosting) finishRetiring() error {
+	paths, err := filepath.Glob(filepath.Join(h.dir, datadir.RetirePrefix+"*"))
+	if err != nil {
+		return err
+	}
+	for _, path := range paths {
+		if filepath.Ext(path) == ".new" { // a crash came before the mark was set
+			if err := os.Remove(path); err != nil {
+				return err
+			}
+			continue
+		}
+		b, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		var r retirement
+		if err := json.Unmarshal(b, &r); err != nil || r.Shard == placement.MetaShard || r.path(h.dir) != path {
+			return fmt.Errorf("%s does not name the replica to remove: %w", path, err)
+		}
+		if err := shard.Destroy(h.config(r.Shard, r.First, r.Last, nil)); err != nil {
+			return err
+		}
+		if err := datadir.RemoveFile(path); err != nil {
+			return err
+		}
+		h.log.Info("an interrupted removal of a replica was finished", "shard", r.Shard)
+	}
+	return nil
 }

@@ -16,12 +16,20 @@ import (
 // replica reads only a number on disk and its memory.
 const keyCountTimeout = time.Second
 
+// infoSource supplies the fields that the node adds to INFO.
+type infoSource struct {
+	members     *members
+	replicas    *replicas
+	shards      *shardClient
+	memoryBytes int64
+}
+
 // ledKeys returns the number of keys in the shards that this node leads, and how many of
 // those expire. The sum over all nodes is then the number of all keys, as in Redis Cluster.
-func (n *Node) ledKeys() (keys, expires int64) {
-	for _, id := range n.ledShards() {
+func (i *infoSource) ledKeys() (keys, expires int64) {
+	for _, id := range i.replicas.ledShards() {
 		ctx, cancel := context.WithTimeout(context.Background(), keyCountTimeout)
-		if v, err := n.readReplica(ctx, id, "_KEYSPACE"); err == nil {
+		if v, err := i.shards.readReplica(ctx, id, "_KEYSPACE"); err == nil {
 			keys += v.Elems[0].Int
 			expires += v.Elems[1].Int
 		}
@@ -31,13 +39,13 @@ func (n *Node) ledKeys() (keys, expires int64) {
 }
 
 // resetStats starts the counters that info returns from zero.
-func (n *Node) resetStats() {
-	n.expired.Store(0)
-	n.lookups.Reset()
+func (i *infoSource) resetStats() {
+	i.replicas.counts.expired.Store(0)
+	i.replicas.counts.lookups.Reset()
 }
 
-// info returns the fields that the node adds to a section of INFO.
-func (n *Node) info(section string) []router.InfoField {
+// fields returns the fields that the node adds to a section of INFO.
+func (i *infoSource) fields(section string) []router.InfoField {
 	field := func(name string, v int64) router.InfoField {
 		return router.InfoField{Name: name, Value: strconv.FormatInt(v, 10)}
 	}
@@ -48,26 +56,26 @@ func (n *Node) info(section string) []router.InfoField {
 		heap, resident := memoryInUse()
 		return []router.InfoField{
 			field("used_memory", heap), field("used_memory_rss", resident),
-			field("maxmemory", n.cfg.MemoryBytes),
+			field("maxmemory", i.memoryBytes),
 		}
 	case "persistence":
-		return []router.InfoField{field("rdb_changes_since_last_save", int64(n.changes.Load()))}
+		return []router.InfoField{field("rdb_changes_since_last_save", int64(i.replicas.counts.changes.Load()))}
 	case "stats":
 		return []router.InfoField{
-			field("expired_keys", n.expired.Load()),
+			field("expired_keys", i.replicas.counts.expired.Load()),
 			// A name is removed soon after its deadline, so hardly any name is stale.
 			{Name: "expired_stale_perc", Value: "0.00"},
-			field("keyspace_hits", int64(n.lookups.Hits())), field("keyspace_misses", int64(n.lookups.Misses())),
+			field("keyspace_hits", int64(i.replicas.counts.lookups.Hits())), field("keyspace_misses", int64(i.replicas.counts.lookups.Misses())),
 		}
 	case "keyspace":
-		if keys, expires := n.ledKeys(); keys > 0 {
+		if keys, expires := i.ledKeys(); keys > 0 {
 			return []router.InfoField{{Name: "db0", Value: fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", keys, expires)}}
 		}
 	case "millrace":
-		halted := n.halted()
+		halted := i.replicas.halted()
 		out := []router.InfoField{
-			{Name: "node_id", Value: n.id}, {Name: "cluster_id", Value: n.dir.ClusterID()},
-			field("shards_hosted", int64(len(n.replicas.all()))), field("shards_led", int64(len(n.ledShards()))),
+			{Name: "node_id", Value: i.members.id}, {Name: "cluster_id", Value: i.members.dir.ClusterID()},
+			field("shards_hosted", int64(len(i.replicas.all()))), field("shards_led", int64(len(i.replicas.ledShards()))),
 			field("shards_halted", int64(len(halted))),
 		}
 		for _, h := range halted {

@@ -2,9 +2,14 @@ package node
 
 import (
 	"context"
+	"log/slog"
+	"slices"
+	"sync"
 	"time"
 
 	"millrace/internal/tick"
+	"millrace/placement"
+	"millrace/shard"
 )
 
 const (
@@ -17,61 +22,111 @@ const (
 	findLeadersInterval = time.Second / 2
 )
 
-// drained reports whether an operator has drained this node.
-func (n *Node) drained() bool {
-	self := n.maps.Table().Node(n.id)
-	return self != nil && self.Drained
+// leaderships gives away the leaderships that this node should not have, and finds the leaders that it does not know.
+type leaderships struct {
+	log      *slog.Logger
+	members  *members
+	replicas *replicas
+	leaders  *placement.Leaders
+	caller   *leaderCaller
+	delivery *delivery
 }
 
-// leadsNothing reports whether other nodes should have the leaderships of this one. Its answers
-// to probes say so.
-func (n *Node) leadsNothing() bool { return n.leaving() || n.drained() }
-
-// watchLeaderships hands over the leaderships that this node has but should not have, until ctx
+// watch hands over the leaderships that this node has but should not have, until ctx
 // ends. Some may come later, because a drained node can still win an election.
-func (n *Node) watchLeaderships(ctx context.Context) error {
-	t := time.NewTimer(tick.Until(leadershipsInterval))
-	defer t.Stop()
+func (l *leaderships) watch(ctx context.Context) error {
 	var tried time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.C:
-			t.Reset(tick.Until(leadershipsInterval))
-		}
+	for tick.Sleep(ctx, tick.Until(leadershipsInterval)) {
 		switch {
-		case !n.leadsNothing() || n.draining.Load(): // a node that stops hands them over itself
+		case !l.members.leadsNothing() || l.members.draining.Load(): // a node that stops hands them over itself
 			tried = time.Time{}
 		case time.Since(tried) > handOverInterval:
 			tried = time.Now()
 			hctx, cancel := context.WithTimeout(ctx, transferTimeout)
-			n.handOver(hctx)
+			l.handOver(hctx)
 			cancel()
 		}
 	}
+	return nil
 }
 
 // findLeaders looks for the unknown leaders of shards that this node has no working replica of, until ctx ends. The
 // commands of clients would find them. But no client may come before the node is ready, and it is not ready before
 // it knows all leaders.
-func (n *Node) findLeaders(ctx context.Context) error {
-	t := time.NewTimer(tick.Until(findLeadersInterval))
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.C:
-		}
+func (l *leaderships) findLeaders(ctx context.Context) error {
+	for tick.Sleep(ctx, tick.Until(findLeadersInterval)) {
 		var unknown []uint32
-		for _, s := range n.maps.Table().Shards() {
-			r := n.replicas.get(s.ID)
-			if leader, _ := n.leaders.Get(s.ID); leader == "" && (r == nil || r.Halted() != nil) {
+		for _, s := range l.members.maps.Table().Shards() {
+			r := l.replicas.get(s.ID)
+			if leader, _ := l.leaders.Get(s.ID); leader == "" && (r == nil || r.Halted() != nil) {
 				unknown = append(unknown, s.ID)
 			}
 		}
-		n.caller.calls.Resolve(ctx, leaderHintTimeout, unknown)
-		t.Reset(tick.Until(findLeadersInterval))
+		l.caller.calls.Resolve(ctx, leaderHintTimeout, unknown)
 	}
+	return nil
+}
+
+// handOverPause is the pause after which a failed transfer is tried again.
+const handOverPause = 50 * time.Millisecond
+
+// handOver transfers the leadership of every shard that this node leads to another voter,
+// all of them in parallel. It tries again what fails, until ctx ends.
+func (l *leaderships) handOver(ctx context.Context) {
+	var wg sync.WaitGroup
+	for id, s := range l.replicas.all() {
+		wg.Go(func() {
+			for l.handOverShard(ctx, id, s) != nil {
+				if !tick.Sleep(ctx, handOverPause) {
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// handOverShard transfers the leadership of a shard, if this node has it and another voter
+// answers.
+func (l *leaderships) handOverShard(ctx context.Context, id uint32, s *shard.Shard) error {
+	st := s.Status()
+	if st.Leader != l.members.id || len(st.Voters) < 2 || st.End != nil { // nobody calls a shard that was split
+		return nil
+	}
+	heir := l.heir(ctx, id, st.Voters)
+	if heir == "" {
+		l.log.Warn("no other voter can take over a leadership", "shard", id)
+		return nil
+	}
+	err := s.Transfer(ctx, heir)
+	if err != nil {
+		l.log.Warn("a leadership transfer failed", "shard", id, "to", heir[:8], "error", err)
+	}
+	return err
+}
+
+// heir returns the voter that should lead a shard after this node: of those that answer
+// and may lead, the preferred one if it has caught up, and otherwise the one with the longest log.
+// It returns "" if there is none.
+func (l *leaderships) heir(ctx context.Context, id uint32, voters []string) string {
+	preferred := ""
+	if s := l.members.maps.Table().ShardByID(id); s != nil {
+		preferred = s.Preferred
+	}
+	best, last := "", uint64(0)
+	for _, v := range slices.Sorted(slices.Values(voters)) {
+		if m, ok := l.members.gossip.Lookup(v); v == l.members.id || ok && m.Meta.Draining {
+			continue
+		}
+		pctx, cancel := context.WithTimeout(ctx, probeTimeout)
+		p, err := l.delivery.Probe(pctx, v, id)
+		cancel()
+		if v == preferred {
+			p.LastIndex += placement.TransferWithin
+		}
+		if err == nil && p.Hosted && !p.Halted && !p.Draining && (best == "" || p.LastIndex > last) {
+			best, last = v, p.LastIndex
+		}
+	}
+	return best
 }

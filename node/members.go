@@ -3,69 +3,53 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"net"
-	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"millrace/internal/datadir"
 	"millrace/internal/level"
 	"millrace/node/gossip"
+	"millrace/node/peer"
 	"millrace/placement"
 )
 
-const (
-	// strangerCheck is the time after the start during which it ends the node to meet, at an
-	// address it was told to join, a node of another cluster.
-	strangerCheck = 15 * time.Second
-	// maxStrangersLogged limits the memory for nodes of other clusters that were logged. Any
-	// further ones are logged each time they are met.
-	maxStrangersLogged = 256
-)
+// members knows the nodes of the cluster, from the map and from gossip, and tells them about this one. Open sets
+// peers, addrs and gossip. After that, any goroutine may use it.
+type members struct {
+	id      string // this node's ID
+	log     *slog.Logger
+	dir     *datadir.Dir
+	space   *space
+	started time.Time
+	addrs   Addresses
+	maps    *placement.Holder
+	peers   *peer.Peers
+	gossip  *gossip.Gossip
 
-// startGossip makes this node known to the others.
-func (n *Node) startGossip() error {
-	var key, second []byte
-	if len(n.cfg.Secret) > 0 {
-		key, second = gossipKeys(n.cfg.Secret, n.cfg.SecondSecret)
-	}
-	g, err := gossip.Start(gossip.Config{
-		NodeID: n.id, BindAddr: n.cfg.GossipAddr, Advertise: n.cfg.Advertise, Label: "millrace",
-		SecretKey: key, SecondKey: second, Seeds: n.cfg.Join, PeersFile: filepath.Join(n.cfg.DataDir, "peers.json"),
-		Meta: n.gossipMeta(), Logger: n.log, MaxStreams: n.files.gossip,
-	})
-	if errors.Is(err, gossip.ErrHost) {
-		return fmt.Errorf("advertise: %w; set --advertise to a name that this machine can resolve, or to an IP address of it", err)
-	}
-	if err != nil {
-		return fmt.Errorf("gossip-addr: %w", err)
-	}
-	n.gossip = g
-	n.addrs.Gossip = g.LocalAddr()
-	return nil
-}
-
-// namesOthers reports whether --join names any node but this one.
-func (n *Node) namesOthers() bool {
-	for _, addr := range n.cfg.Join {
-		if !n.isSelf(addr) {
-			return true
-		}
-	}
-	return false
+	lowest      atomic.Value             // string: the node that should create a cluster, as seen from here; see placement.Greeting
+	waitsFor    atomic.Pointer[string]   // why this node is in no cluster yet; nil at first
+	secretsMark atomic.Uint64            // markOf the cluster secrets in use
+	draining    atomic.Bool              // whether this node is stopping
+	announcing  sync.Mutex               // held by announce
+	routed      atomic.Pointer[topology] // the last result of topology, which each command asks for
 }
 
 // isSelf reports whether addr is this node's gossip address: its port, and its host or an
 // address of this machine.
-func (n *Node) isSelf(addr string) bool {
+func (ms *members) isSelf(addr string) bool {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		host, port = addr, strconv.Itoa(gossip.DefaultPort)
 	}
-	own, ownPort, err := net.SplitHostPort(n.addrs.Gossip)
+	own, ownPort, err := net.SplitHostPort(ms.addrs.Gossip)
 	if err != nil || port != ownPort {
 		return false
 	}
@@ -88,21 +72,19 @@ func (n *Node) isSelf(addr string) bool {
 
 // announce spreads the facts about this node as they are now. One call after the other does so, so
 // that older facts never follow newer ones.
-func (n *Node) announce() {
-	n.announcing.Lock()
-	defer n.announcing.Unlock()
-	n.gossip.SetMeta(n.gossipMeta())
+func (ms *members) announce() {
+	ms.announcing.Lock()
+	defer ms.announcing.Unlock()
+	ms.gossip.SetMeta(ms.gossipMeta())
 }
 
 // gossipMeta returns the facts about this node that gossip spreads.
-func (n *Node) gossipMeta() gossip.Meta {
-	id := n.dir.ClusterID()
-	m := gossip.Meta{Levels: level.Served, InCluster: id != "", Draining: n.leaving(), Secrets: n.secrets.mark.Load()}
-	if n.space != nil {
-		m.Full, m.Scarce = n.space.low.Load(), n.space.scarce.Load()
-		if d := n.space.disk(); d.Total > 0 {
-			m.DiskMiB, m.DiskUsed = uint32(min(d.Total>>20, math.MaxUint32)), uint8(100*(d.Used>>20)/max(d.Total>>20, 1))
-		}
+func (ms *members) gossipMeta() gossip.Meta {
+	id := ms.dir.ClusterID()
+	m := gossip.Meta{Levels: level.Served, InCluster: id != "", Draining: ms.leaving(), Secrets: ms.secretsMark.Load()}
+	m.Full, m.Scarce = ms.space.low.Load(), ms.space.scarce.Load()
+	if d := ms.space.disk(); d.Total > 0 {
+		m.DiskMiB, m.DiskUsed = uint32(min(d.Total>>20, math.MaxUint32)), uint8(100*(d.Used>>20)/max(d.Total>>20, 1))
 	}
 	if id != "" {
 		m.Cluster, _ = strconv.ParseUint(id[:16], 16, 64) // always hex digits: see placement.ValidID
@@ -110,7 +92,7 @@ func (n *Node) gossipMeta() gossip.Meta {
 	for _, p := range []struct {
 		addr string
 		to   *uint16
-	}{{n.addrs.Peer, &m.PeerPort}, {cmp.Or(n.addrs.Client, n.addrs.ClientTLS), &m.ClientPort}, {n.addrs.HTTP, &m.HTTPPort}} {
+	}{{ms.addrs.Peer, &m.PeerPort}, {cmp.Or(ms.addrs.Client, ms.addrs.ClientTLS), &m.ClientPort}, {ms.addrs.HTTP, &m.HTTPPort}} {
 		if _, port, err := placement.SplitAddr(p.addr); err == nil {
 			*p.to = uint16(port)
 		}
@@ -118,62 +100,98 @@ func (n *Node) gossipMeta() gossip.Meta {
 	return m
 }
 
-// watchMembers passes gossip's hints on until ctx ends. It returns an error when another
-// node uses this node's ID, or when this node was told to join another cluster than its own.
-func (n *Node) watchMembers(ctx context.Context) error {
-	logged := make(map[string]bool) // IDs of nodes of other clusters
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-n.gossip.Events():
-			n.meta.controller.Wake()
-			n.meta.notify()
-		case err := <-n.gossip.Conflict():
-			return copied(err)
-		case s := <-n.gossip.Strangers():
-			if err := n.meet(s, logged); err != nil {
-				return err
-			}
-			if len(logged) < maxStrangersLogged {
-				logged[s.ID] = true
-			}
-		}
-	}
-}
-
-// meet handles a node of another cluster. If it was found at an address of --join soon
-// after the start, meet returns an error: the operator takes both nodes for one cluster,
-// and to serve on would split it. Otherwise meet logs the node, once.
-func (n *Node) meet(s gossip.Stranger, logged map[string]bool) error {
-	if s.Seed && time.Since(n.started) < strangerCheck {
-		return fmt.Errorf("%w: join: %s is a node of another cluster than %.8s, to which %s belongs", ErrOtherCluster, s.Addr, n.dir.ClusterID(), n.cfg.DataDir)
-	}
-	if !logged[s.ID] {
-		n.log.Warn("a node of another cluster was refused", "id", s.ID, "gossip_addr", s.Addr)
-	}
-	return nil
-}
-
 // alive reports whether gossip reaches a node. This is a hint, except for this node itself.
-func (n *Node) alive(id string) bool {
-	if id == n.id {
+func (ms *members) alive(id string) bool {
+	if id == ms.id {
 		return true
 	}
-	m, ok := n.gossip.Lookup(id)
+	m, ok := ms.gossip.Lookup(id)
 	return ok && m.Alive
 }
 
 // resolve returns the address to dial for a node. Gossip's address comes before that of
 // the map, because it is newer after the node has restarted under another address.
-func (n *Node) resolve(id string) (string, bool) {
-	if n.gossip != nil {
-		if m, ok := n.gossip.Lookup(id); ok && m.Alive {
+func (ms *members) resolve(id string) (string, bool) {
+	if ms.gossip != nil {
+		if m, ok := ms.gossip.Lookup(id); ok && m.Alive {
 			return m.PeerAddr(), true
 		}
 	}
-	if node := n.maps.Table().Node(id); node != nil {
+	if node := ms.maps.Table().Node(id); node != nil {
 		return node.PeerAddr, true
 	}
 	return "", false
+}
+
+// level returns the active feature level of the cluster, or 0 while there is none.
+func (ms *members) level() uint8 { return ms.maps.Table().Map().Level }
+
+// leaving reports whether other nodes should take over the leaderships of this one,
+// because it is stopping or its disk is nearly full.
+func (ms *members) leaving() bool {
+	return ms.draining.Load() || ms.space.low.Load()
+}
+
+// drained reports whether an operator has drained this node.
+func (ms *members) drained() bool {
+	self := ms.maps.Table().Node(ms.id)
+	return self != nil && self.Drained
+}
+
+// leadsNothing reports whether other nodes should have the leaderships of this one. Its answers
+// to probes say so.
+func (ms *members) leadsNothing() bool { return ms.leaving() || ms.drained() }
+
+// hello greets the node at addr and returns its answer.
+func (ms *members) hello(ctx context.Context, addr string) (peer.HelloInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
+	defer cancel()
+	return ms.peers.Hello(ctx, addr)
+}
+
+// otherSecrets returns the IDs of the nodes that have read other cluster secrets than this one.
+func (ms *members) otherSecrets() []string {
+	var ids []string
+	for _, m := range ms.gossip.Members() {
+		if m.Alive && m.ID != ms.id && m.Meta.Secrets != ms.secretsMark.Load() {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+// minNodePrefix is the number of digits of an ID that name a node, if no other ID begins with them.
+const minNodePrefix = 4
+
+// nodeNamed returns the ID of the node that name stands for: "self", an address for clients, an ID or its
+// first digits.
+func (ms *members) nodeNamed(name string) (string, error) {
+	if strings.EqualFold(name, "self") {
+		return ms.id, nil
+	}
+	id := ""
+	for _, node := range ms.maps.Table().Nodes() {
+		prefix := len(name) >= minNodePrefix && strings.HasPrefix(node.ID, strings.ToLower(name))
+		if !prefix && name != node.ClientAddr && name != node.ClientTLSAddr {
+			continue
+		}
+		if id != "" {
+			return "", fmt.Errorf("more than one node is called %.80q: give more digits of the ID", name)
+		}
+		id = node.ID
+	}
+	if id == "" {
+		return "", fmt.Errorf("no node is called %.80q: millrace node list shows all", name)
+	}
+	return id, nil
+}
+
+// shardNamed returns the shard with the ID in word.
+func (ms *members) shardNamed(word string) (*placement.Shard, error) {
+	id, err := strconv.ParseUint(word, 10, 32)
+	s := ms.maps.Table().ShardByID(uint32(id))
+	if err != nil || s == nil {
+		return nil, fmt.Errorf("no shard %.40q: it may be split already; millrace shard list shows all", word)
+	}
+	return s, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -11,8 +12,7 @@ import (
 	"millrace/call"
 	"millrace/internal/datadir"
 	"millrace/internal/level"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/node/gossip"
 	"millrace/node/peer"
 	"millrace/placement"
 	"millrace/shard"
@@ -38,37 +38,39 @@ const (
 // metaGroup is this node's part in the meta group. It owns the replica of shard 0, brings
 // this node into a cluster, and runs the controller while this node leads the group.
 type metaGroup struct {
-	n          *Node
+	id         string // of this node
+	cfg        *Config
+	log        *slog.Logger
+	members    *members
+	replicas   *replicas
+	disks      *disks
+	hosting    *hosting
+	caller     *leaderCaller
+	upgrades   *upgrades
 	machine    *placement.Machine
 	controller *placement.Controller
-	wake       chan struct{} // signalled when the map or the leader has changed; room for one
-	lastWhy    string        // the last logged reason for being in no cluster; owned by run
-	compared   bool          // the settings of this node have been compared with the cluster's; owned by run
-	created    bool          // this process has started the group; owned by run
-	unled      time.Time     // since when the group has no leader, as seen from here; zero if it has one; owned by run
+
+	wake     chan struct{} // signalled when the map or the leader has changed; room for one
+	lastWhy  string        // the last logged reason for being in no cluster; owned by run
+	compared bool          // the settings of this node have been compared with the cluster's; owned by run
+	created  bool          // this process has started the group; owned by run
+	unled    time.Time     // since when the group has no leader, as seen from here; zero if it has one; owned by run
 }
 
-// openMeta starts this node's replica of the meta group from its state on disk. The
+// start starts this node's replica of the meta group from its state on disk. The
 // replica of an empty node has no voters: it waits until this node creates a cluster or
 // is added to one.
-func openMeta(n *Node) error {
-	m := &metaGroup{n: n, wake: make(chan struct{}, 1)}
-	m.machine = placement.NewMachine(func(read func(kv.Reader) error) error {
-		return read(pebblekv.Reader{R: n.disks.state.DB})
-	})
+func (m *metaGroup) start() error {
 	if err := m.machine.Load(); errors.Is(err, level.ErrMisfit) {
 		return err
 	} else if err != nil {
 		return datadir.Corrupt(err)
 	}
-	m.controller = placement.NewController(world{n}, n.log)
-	m.controller.DeadAfter = n.cfg.DeadAfter
-	n.meta = m // before the replica runs, because it calls n.meta
 	m.machine.OnChange(func(cur *placement.Map) {
-		n.maps.Publish(cur)
-		n.disks.state.Flusher.Within(mapFlushDelay)
-		n.peers.SetSnapshotRate(cur.Settings.SnapshotRate())
-		n.hosting.notify()
+		m.members.maps.Publish(cur)
+		m.disks.state.Flusher.Within(mapFlushDelay)
+		m.members.peers.SetSnapshotRate(cur.Settings.SnapshotRate())
+		m.hosting.notify()
 		m.controller.Wake()
 		m.notify()
 	})
@@ -78,16 +80,16 @@ func openMeta(n *Node) error {
 // open starts the replica. If create is set and the replica has no state yet, it becomes
 // the only voter of a new group.
 func (m *metaGroup) open(create bool) error {
-	cfg := m.n.hosting.config(placement.MetaShard, placement.MetaSlot, placement.MetaSlot, m.machine)
+	cfg := m.hosting.config(placement.MetaShard, placement.MetaSlot, placement.MetaSlot, m.machine)
 	cfg.Timing.CommitTimeout = mapCommitTimeout
 	if create {
-		cfg.Founders = []string{m.n.id}
+		cfg.Founders = []string{m.id}
 	}
 	s, err := shard.Open(cfg)
 	if err != nil {
 		return fmt.Errorf("open the meta group: %w", err)
 	}
-	m.n.replicas.put(placement.MetaShard, s)
+	m.replicas.put(placement.MetaShard, s)
 	return nil
 }
 
@@ -101,8 +103,8 @@ func (m *metaGroup) notify() {
 
 // leads reports whether this node believes that it leads the meta group.
 func (m *metaGroup) leads() bool {
-	s := m.n.replicas.get(placement.MetaShard)
-	return s != nil && s.Status().Leader == m.n.id
+	s := m.replicas.get(placement.MetaShard)
+	return s != nil && s.Status().Leader == m.id
 }
 
 // run joins or creates a cluster, keeps this node's addresses in the map up to date, and
@@ -168,7 +170,7 @@ func (m *metaGroup) run(ctx context.Context) error {
 // node.
 func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 	cur := m.machine.Map()
-	if m.n.dir.ClusterID() != "" {
+	if m.members.dir.ClusterID() != "" {
 		if err := m.checkRemoved(ctx, cur); err != nil {
 			return false, err
 		}
@@ -178,20 +180,20 @@ func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 	}
 	switch {
 	case cur != nil:
-		if err := m.n.dir.Adopt(cur, m.n.disks.raise); err != nil {
+		if err := m.members.dir.Adopt(cur, m.disks.raise); err != nil {
 			return false, err
 		}
-		m.n.announce()
+		m.members.announce()
 		if !m.compared {
 			m.compared = true
-			m.n.compareSettings(cur.Settings)
+			m.compareSettings(cur.Settings)
 		}
 		if m.placed(cur) {
 			m.autoFinalize(ctx, cur)
 			return m.unled.IsZero(), nil
 		}
 		return false, m.attempt(m.join(ctx, cur.ClusterID))
-	case m.n.dir.ClusterID() != "":
+	case m.members.dir.ClusterID() != "":
 		return false, m.checkLost()
 	case m.leads():
 		// This process, or an earlier one that was killed here, has started the meta group,
@@ -206,18 +208,18 @@ func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 // checkLost returns an error if the cluster's map is lost: this node was in a cluster,
 // leads the meta group, and has applied all of its log, but has no map.
 func (m *metaGroup) checkLost() error {
-	st := m.n.replicas.get(placement.MetaShard).Status()
-	if !st.Ready || st.Leader != m.n.id || m.machine.Map() != nil {
+	st := m.replicas.get(placement.MetaShard).Status()
+	if !st.Ready || st.Leader != m.id || m.machine.Map() != nil {
 		return nil
 	}
-	return datadir.Corrupt(fmt.Errorf("%s belongs to a node of cluster %.8s, but the cluster's map is gone", m.n.cfg.DataDir, m.n.dir.ClusterID()))
+	return datadir.Corrupt(fmt.Errorf("%s belongs to a node of cluster %.8s, but the cluster's map is gone", m.cfg.DataDir, m.members.dir.ClusterID()))
 }
 
 // creating reports whether this node has started the meta group, and only has to be elected
 // as its one voter. An earlier process may have started it and been killed.
 func (m *metaGroup) creating() bool {
-	s := m.n.replicas.get(placement.MetaShard)
-	return m.created || s != nil && slices.Contains(s.Status().Voters, m.n.id)
+	s := m.replicas.get(placement.MetaShard)
+	return m.created || s != nil && slices.Contains(s.Status().Voters, m.id)
 }
 
 // attempt logs err, the result of a step that is repeated soon, if it is not nil. It returns err if
@@ -236,30 +238,30 @@ func (m *metaGroup) attempt(err error) error {
 
 // waiting logs why this node is in no cluster yet. It logs the same reason only once.
 func (m *metaGroup) waiting(why string) {
-	m.n.waitsFor.Store(&why)
+	m.members.waitsFor.Store(&why)
 	if why != m.lastWhy {
 		m.lastWhy = why
-		m.n.log.Info("not in a cluster yet", "why", why)
+		m.log.Info("not in a cluster yet", "why", why)
 	}
 }
 
 // placed reports whether the map has this node with its present addresses and version.
 func (m *metaGroup) placed(cur *placement.Map) bool {
-	node, a := cur.Node(m.n.id), m.n.addrs
+	node, a := cur.Node(m.id), m.members.addrs
 	return node != nil && node.PeerAddr == a.Peer && node.ClientAddr == a.Client && node.GossipAddr == a.Gossip && node.HTTPAddr == a.HTTP &&
 		node.ClientTLSAddr == a.ClientTLS && node.Levels == level.Served && node.Release == release() &&
-		(node.Locality == m.n.cfg.Locality || cur.Level < level.Operations)
+		(node.Locality == m.cfg.Locality || cur.Level < level.Operations)
 }
 
 // decide greets every node that gossip reaches. From their answers, placement.Decide tells
 // whether this node creates a cluster, joins one or waits.
 func (m *metaGroup) decide(ctx context.Context) error {
 	g := m.greeting()
-	for _, member := range m.n.gossip.Members() {
-		if member.ID == m.n.id || !member.Alive {
+	for _, member := range m.members.gossip.Members() {
+		if member.ID == m.id || !member.Alive {
 			continue
 		}
-		info, err := m.hello(ctx, member.PeerAddr())
+		info, err := m.members.hello(ctx, member.PeerAddr())
 		if errors.Is(err, peer.ErrVersion) && member.Meta.InCluster {
 			return fmt.Errorf("%w: the nodes of the cluster serve level %v, and %s serves %v: install their version",
 				level.ErrMisfit, member.Meta.Levels, release(), level.Served)
@@ -269,10 +271,10 @@ func (m *metaGroup) decide(ctx context.Context) error {
 		}
 		g.Answers = append(g.Answers, placement.Answer{NodeID: info.NodeID, ClusterID: info.ClusterID, Expect: int(info.Expect), Lowest: info.Lowest})
 	}
-	m.n.lowest.Store(g.Lowest())
+	m.members.lowest.Store(g.Lowest())
 	switch d := placement.Decide(g); d.Verdict {
 	case placement.CreateCluster:
-		m.n.log.Info("creating a cluster", "why", d.Why)
+		m.log.Info("creating a cluster", "why", d.Why)
 		return m.create()
 	case placement.JoinCluster:
 		return m.attempt(m.join(ctx, d.ClusterID))
@@ -285,8 +287,8 @@ func (m *metaGroup) decide(ctx context.Context) error {
 // create starts the meta group with this node as its only voter. Once this node is elected,
 // step proposes the cluster itself.
 func (m *metaGroup) create() error {
-	s := m.n.replicas.get(placement.MetaShard)
-	m.n.replicas.put(placement.MetaShard, nil)
+	s := m.replicas.get(placement.MetaShard)
+	m.replicas.put(placement.MetaShard, nil)
 	if err := s.Close(); err != nil {
 		return err
 	}
@@ -296,27 +298,20 @@ func (m *metaGroup) create() error {
 
 // greeting returns this node's own part of the input of placement.Decide.
 func (m *metaGroup) greeting() placement.Greeting {
-	return placement.Greeting{Self: m.n.id, Expect: m.n.cfg.BootstrapExpect, Seeds: m.n.namesOthers()}
-}
-
-// hello greets the node at addr and returns its answer.
-func (m *metaGroup) hello(ctx context.Context, addr string) (peer.HelloInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
-	defer cancel()
-	return m.n.peers.Hello(ctx, addr)
+	return placement.Greeting{Self: m.id, Expect: m.cfg.BootstrapExpect, Seeds: m.namesOthers()}
 }
 
 // foundArgv returns the command that creates the cluster in the meta group.
 func (m *metaGroup) foundArgv() []string {
-	c := m.n.cfg
+	c := m.cfg
 	return append([]string{"FOUND", datadir.RandomID(), fmt.Sprint(c.Shards), fmt.Sprint(c.Replicas), fmt.Sprint(c.BootstrapExpect)}, m.self()...)
 }
 
 // self returns this node's ID, addresses, levels and version, in the order that FOUND and NODE.JOIN
 // expect.
 func (m *metaGroup) self() []string {
-	a := m.n.addrs
-	return []string{m.n.id, a.Peer, a.Client, a.Gossip, a.HTTP, a.ClientTLS, fmt.Sprint(level.Served.Min), fmt.Sprint(level.Served.Max), release(), m.n.cfg.Locality}
+	a := m.members.addrs
+	return []string{m.id, a.Peer, a.Client, a.Gossip, a.HTTP, a.ClientTLS, fmt.Sprint(level.Served.Min), fmt.Sprint(level.Served.Max), release(), m.cfg.Locality}
 }
 
 // join adds this node to the cluster's map, or changes its addresses there.
@@ -328,21 +323,189 @@ func (m *metaGroup) join(ctx context.Context, clusterID string) error {
 // level.ErrMisfit if this version does not fit the cluster.
 func (m *metaGroup) propose(ctx context.Context, argv []string) error {
 	w := words(argv)
-	if refusal, ok := placement.Check(w, m.n.level()); !ok {
+	if refusal, ok := placement.Check(w, m.members.level()); !ok {
 		return errors.New(string(refusal.Str))
 	}
-	reply, err := m.n.caller.do(ctx, placement.MetaShard, call.Write, w...)
+	reply, err := m.caller.do(ctx, placement.MetaShard, call.Write, w...)
 	if why, misfit := strings.CutPrefix(string(reply.Str), "MISFIT "); misfit && reply.IsErr() {
 		return fmt.Errorf("%w: %s", level.ErrMisfit, why)
 	}
 	return err
 }
 
-// words returns argv as the words of a call.
-func words(argv []string) [][]byte {
-	out := make([][]byte, len(argv))
-	for i, w := range argv {
-		out[i] = []byte(w)
+// compareSettings warns of settings for a new cluster that this node was given, although its cluster
+// exists and has others.
+func (m *metaGroup) compareSettings(s placement.Settings) {
+	if c := m.cfg; c.ShardsGiven && c.Shards != s.Shards {
+		m.log.Warn("the setting shards is ignored, because the cluster exists", "given", c.Shards, "created_with", s.Shards)
 	}
-	return out
+	if c := m.cfg; c.ReplicasGiven && c.Replicas != s.Replicas {
+		m.log.Warn("the setting replicas is ignored, because the cluster exists: millrace cluster set replicas changes it", "given", c.Replicas, "cluster_has", s.Replicas)
+	}
+}
+
+// autoFinalize finalizes an upgrade if the map cur says so, and this node leads the meta group.
+func (m *metaGroup) autoFinalize(ctx context.Context, cur *placement.Map) {
+	if !cur.AutoFinalize || !m.leads() || cur.LevelBlocker() != nil {
+		return
+	}
+	if err := m.upgrades.finalize(ctx); err != nil {
+		m.log.Warn("the upgrade is not finalized yet", "error", err) // the next step tries again
+		return
+	}
+	m.log.Info("the upgrade is finalized", "level", cur.Level+1)
+}
+
+// checkLevel returns an error if this version does not serve the feature level of the cluster. cur is
+// this node's map, or nil. If the level rose while this node was running, its replica of the meta
+// group has halted before it took the new map.
+func (m *metaGroup) checkLevel(cur *placement.Map) error {
+	if s := m.replicas.get(placement.MetaShard); s != nil {
+		if err := s.Halted(); errors.Is(err, level.ErrMisfit) {
+			return err
+		}
+	}
+	if cur == nil {
+		return nil
+	}
+	return level.Check("the cluster", cur.Level, cur.Release)
+}
+
+const (
+	// strangerCheck is the time after the start during which it ends the node to meet, at an
+	// address it was told to join, a node of another cluster.
+	strangerCheck = 15 * time.Second
+	// maxStrangersLogged limits the memory for nodes of other clusters that were logged. Any
+	// further ones are logged each time they are met.
+	maxStrangersLogged = 256
+)
+
+// watchMembers passes gossip's hints on until ctx ends. It returns an error when another
+// node uses this node's ID, or when this node was told to join another cluster than its own.
+func (m *metaGroup) watchMembers(ctx context.Context) error {
+	logged := make(map[string]bool) // IDs of nodes of other clusters
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-m.members.gossip.Events():
+			m.controller.Wake()
+			m.notify()
+		case err := <-m.members.gossip.Conflict():
+			return copied(err)
+		case s := <-m.members.gossip.Strangers():
+			if err := m.meetStranger(s, logged); err != nil {
+				return err
+			}
+			if len(logged) < maxStrangersLogged {
+				logged[s.ID] = true
+			}
+		}
+	}
+}
+
+// meetStranger handles a node of another cluster. If it was found at an address of --join soon
+// after the start, meet returns an error: the operator takes both nodes for one cluster,
+// and to serve on would split it. Otherwise meet logs the node, once.
+func (m *metaGroup) meetStranger(s gossip.Stranger, logged map[string]bool) error {
+	if s.Seed && time.Since(m.members.started) < strangerCheck {
+		return fmt.Errorf("%w: join: %s is a node of another cluster than %.8s, to which %s belongs", ErrOtherCluster, s.Addr, m.members.dir.ClusterID(), m.cfg.DataDir)
+	}
+	if !logged[s.ID] {
+		m.log.Warn("a node of another cluster was refused", "id", s.ID, "gossip_addr", s.Addr)
+	}
+	return nil
+}
+
+// namesOthers reports whether --join names any node but this one.
+func (m *metaGroup) namesOthers() bool {
+	for _, addr := range m.cfg.Join {
+		if !m.members.isSelf(addr) {
+			return true
+		}
+	}
+	return false
+}
+
+// ErrRemoved is wrapped by the error with which Run ends on a node that was removed from its cluster.
+var ErrRemoved = errors.New("this node was removed from the cluster")
+
+const (
+	// unledPatience is how long the meta group may have no leader, as seen from this node, before
+	// it asks other nodes whether it was removed. Elections take less.
+	unledPatience = 3 * time.Second
+	// mapTimeout limits the question to one node for its map.
+	mapTimeout = time.Second
+)
+
+// checkRemoved returns an error if this node was removed from its cluster. The others send a
+// removed node no more changes of the map, and refuse to elect it, for ever. Its own map, own, may
+// still list it, or be nil: a crash can take the map, and the log brings it back only once a leader
+// tells how far it is committed. So while no leader of the meta group is in touch with this node,
+// checkRemoved reads the map of each node that gossip reaches.
+func (m *metaGroup) checkRemoved(ctx context.Context, own *placement.Map) error {
+	cluster := m.members.dir.ClusterID()
+	if removedIn(m.id, cluster, own, own) {
+		return m.removedError()
+	}
+	s := m.replicas.get(placement.MetaShard)
+	switch {
+	case s == nil || s.Probe().Leader != "":
+		m.unled = time.Time{}
+		return nil
+	case m.unled.IsZero():
+		m.unled = time.Now()
+	}
+	if time.Since(m.unled) < unledPatience {
+		return nil
+	}
+	m.unled = time.Now() // the next question comes after the same time
+	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
+	defer cancel()
+	maps := make(chan *placement.Map)
+	asked := 0
+	for _, member := range m.members.gossip.Members() {
+		if member.ID != m.id && member.Alive {
+			asked++
+			go func() { maps <- m.mapOf(ctx, member.ID) }() // the loop below waits for it
+		}
+	}
+	removed := false
+	for range asked {
+		removed = removedIn(m.id, cluster, own, <-maps) || removed
+	}
+	if removed {
+		return m.removedError()
+	}
+	return nil
+}
+
+func (m *metaGroup) removedError() error {
+	return fmt.Errorf("%w, which refuses it for ever: start it on an empty directory instead of %s, and it joins as a new node", ErrRemoved, m.cfg.DataDir)
+}
+
+// mapOf returns the map of another node, or nil if it does not answer.
+func (m *metaGroup) mapOf(ctx context.Context, node string) *placement.Map {
+	v, err := m.caller.ask(ctx, node, newCall(placement.MetaShard, 0, call.ReadStale, words([]string{"MAP"})))
+	if err != nil || v.IsErr() || v.IsNull() {
+		return nil
+	}
+	theirs, err := placement.DecodeMap(v.Str)
+	if err != nil {
+		return nil
+	}
+	return theirs
+}
+
+// removedIn reports whether theirs, a map of the cluster that is as new as own or newer, proves
+// that node id was removed. A full map drops removed nodes, so a node that own lists and theirs does
+// not was removed too. own may be nil.
+func removedIn(id, cluster string, own, theirs *placement.Map) bool {
+	if theirs == nil || theirs.ClusterID != cluster || own != nil && theirs.Version < own.Version {
+		return false
+	}
+	if n := theirs.Node(id); n != nil {
+		return n.State == placement.Removed
+	}
+	return own != nil && own.Node(id) != nil
 }

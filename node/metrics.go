@@ -16,37 +16,56 @@ import (
 	"millrace/internal/version"
 	"millrace/node/census"
 	"millrace/node/peer"
+	"millrace/node/tracing"
 	"millrace/raftlog/disk"
+	"millrace/router"
 	"millrace/shard"
 	"millrace/stream"
 )
 
-// registerMetrics adds this node's metrics to /metrics. A scrape reads memory, and asks no other node.
-func (n *Node) registerMetrics() {
-	chooser := &census.Chooser{Patterns: n.cfg.MetricsStreams, Top: n.cfg.MetricsTop}
-	n.metrics.MustRegister(
-		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), n.stages.calls, n.stages.bytes,
-		collector(func(s scrape) {
-			for _, part := range []func(scrape){n.nodeMetrics, n.routerMetrics, n.stages.collect, n.shardMetrics, n.diskMetrics, n.peerMetrics, n.queueMetrics, n.mirrorMetrics, n.archiveMetrics, n.summedAliases} {
-				part(s)
-			}
-			tables := n.census.Tables()
-			s.gauge("census_shards_missing", float64(max(len(n.ledShards())-len(tables), 0)), "Shards that this node leads and has not counted yet. The totals of streams, groups and entries lack them.")
-			censusMetrics(s, tables, chooser)
-		}),
-	)
+// exporter turns the state of other parts into metrics. A scrape reads memory, and asks no other node.
+type exporter struct {
+	health   *health
+	members  *members
+	replicas *replicas
+	disks    *disks
+	space    *space
+	router   *router.Router
+	certs    *certificates
+	tracer   *tracing.Tracer
+	census   *census.Census
+	chooser  *census.Chooser
+	more     []func(scrape) // of parts that write their own metrics
 }
 
-func (n *Node) nodeMetrics(s scrape) {
+// registry returns the metrics of /metrics.
+func (x *exporter) registry() *prometheus.Registry {
+	reg, stages := prometheus.NewRegistry(), x.replicas.counts.stages
+	parts := append([]func(scrape){x.nodeMetrics, x.routerMetrics, stages.collect, x.shardMetrics, x.diskMetrics, x.peerMetrics, x.queueMetrics, x.summedAliases}, x.more...)
+	reg.MustRegister(
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), stages.calls, stages.bytes,
+		collector(func(s scrape) {
+			for _, part := range parts {
+				part(s)
+			}
+			tables := x.census.Tables()
+			s.gauge("census_shards_missing", float64(max(len(x.replicas.ledShards())-len(tables), 0)), "Shards that this node leads and has not counted yet. The totals of streams, groups and entries lack them.")
+			censusMetrics(s, tables, x.chooser)
+		}),
+	)
+	return reg
+}
+
+func (x *exporter) nodeMetrics(s scrape) {
 	v := version.Get()
-	s.with("version", v.Version).with("revision", v.Revision()).with("goversion", runtime.Version()).with("node", n.id[:8]).
+	s.with("version", v.Version).with("revision", v.Revision()).with("goversion", runtime.Version()).with("node", x.members.id[:8]).
 		gauge("build_info", 1, "1; its labels are the version, the commit and the version of Go of the binary, and the first digits of the node's ID.")
-	s.gauge("in_cluster", boolGauge(n.dir.ClusterID() != ""), "1 once the node is in a cluster.")
-	s.gauge("ready", boolGauge(n.Ready() == nil), "1 while clients should use this node, as /readyz says.")
-	s.gauge("draining", boolGauge(n.draining.Load() || n.drained()), "1 while the node stops or is drained.")
+	s.gauge("in_cluster", boolGauge(x.members.dir.ClusterID() != ""), "1 once the node is in a cluster.")
+	s.gauge("ready", boolGauge(x.health.ready() == nil), "1 while clients should use this node, as /readyz says.")
+	s.gauge("draining", boolGauge(x.members.draining.Load() || x.members.drained()), "1 while the node stops or is drained.")
 	var problems admin.Problems
-	n.ownProblems(false, &problems)
-	n.mapProblems(n.maps.Table(), n.nodeStatuses(n.maps.Table(), nil), &problems)
+	x.health.ownProblems(false, &problems)
+	x.health.mapProblems(x.members.maps.Table(), x.health.nodeStatuses(x.members.maps.Table(), nil), &problems)
 	counts := map[string]float64{admin.NotReady.Code: 0, admin.NoLeader.Code: 0}
 	for _, p := range problems {
 		counts[p.Code]++
@@ -54,20 +73,20 @@ func (n *Node) nodeMetrics(s scrape) {
 	for code, count := range counts {
 		s.with("code", code).gauge("problems", count, "Problems that this node knows without asking the leaders of shards; problems.md explains the codes.")
 	}
-	s.gauge("replicas_differing", float64(n.differing()), "Replicas with other data than this node, of the shards that it leads.")
-	s.gauge("shards_halted", float64(len(n.halted())), "Shards whose replica on this node cannot apply a record, and does nothing any more.")
-	s.gauge("other_secrets_nodes", float64(len(n.otherSecrets())), "Nodes that have read other cluster secrets than this one.")
-	s.counter("spans_dropped_total", float64(n.tracer.Dropped()), "Spans of traces that were beyond a bound, or that the collector did not take.")
-	for listener, c := range n.certs.of {
+	s.gauge("replicas_differing", float64(x.replicas.differing()), "Replicas with other data than this node, of the shards that it leads.")
+	s.gauge("shards_halted", float64(len(x.replicas.halted())), "Shards whose replica on this node cannot apply a record, and does nothing any more.")
+	s.gauge("other_secrets_nodes", float64(len(x.members.otherSecrets())), "Nodes that have read other cluster secrets than this one.")
+	s.counter("spans_dropped_total", float64(x.tracer.Dropped()), "Spans of traces that were beyond a bound, or that the collector did not take.")
+	for listener, c := range x.certs.of {
 		s.with("listener", listener).gauge("tls_certificate_expiry_seconds", time.Until(c.Material().Expires).Seconds(), "Seconds until a listener's certificate, or the last authority that it trusts, expires.")
 	}
-	for listener, count := range map[string]float64{"client": float64(n.certs.refusals.client.Load()), "http": float64(n.certs.refusals.http.Load()), "peer": float64(n.peers.TLSRefused())} {
+	for listener, count := range map[string]float64{"client": float64(x.certs.refusals.client.Load()), "http": float64(x.certs.refusals.http.Load()), "peer": float64(x.members.peers.TLSRefused())} {
 		s.with("listener", listener).counter("tls_handshakes_refused_total", count, "TLS connections that ended before their handshake was complete, for example because of a certificate.")
 	}
 }
 
-func (n *Node) routerMetrics(s scrape) {
-	for _, k := range n.router.Counters() {
+func (x *exporter) routerMetrics(s scrape) {
+	for _, k := range x.router.Counters() {
 		s := s
 		if k.Label != "" {
 			s = s.with(k.Label, k.Kind)
@@ -78,24 +97,24 @@ func (n *Node) routerMetrics(s scrape) {
 			s.counter(k.Name, k.Value, k.Help)
 		}
 	}
-	n.router.Latencies(func(command string, h *latency.Histogram) {
+	x.router.Latencies(func(command string, h *latency.Histogram) {
 		var examples []prometheus.Exemplar
-		if e, ok := n.tracer.Example(command); ok {
+		if e, ok := x.tracer.Example(command); ok {
 			examples = append(examples, prometheus.Exemplar{Value: e.Took.Seconds(), Timestamp: e.At, Labels: prometheus.Labels{"trace_id": e.TraceID}})
 		}
 		s.with("command", command).histogram("command_seconds", h, "Time from a whole command on a client's connection to its reply. Blocking calls are left out.", examples...)
 	})
 }
 
-func (n *Node) shardMetrics(s scrape) {
-	t := n.maps.Table()
-	for id, replica := range n.replicas.all() {
+func (x *exporter) shardMetrics(s scrape) {
+	t := x.members.maps.Table()
+	for id, replica := range x.replicas.all() {
 		s, st := s.with("shard", fmt.Sprint(id)), replica.Status()
 		left := int64(0)
 		for _, p := range st.Sending {
 			left += p.TotalBytes - p.SentBytes
 		}
-		s.gauge("shard_leader", boolGauge(st.Leader == n.id), "1 where this node leads the shard.")
+		s.gauge("shard_leader", boolGauge(st.Leader == x.members.id), "1 where this node leads the shard.")
 		s.gauge("shard_term", float64(st.Term), "Raft term of this node's replica. It rises with each election.")
 		s.gauge("shard_last_index", float64(st.LastIndex), "Last record in this replica's log.")
 		s.gauge("shard_commit_index", float64(st.Commit), "Last record that this replica knows to be on a majority of disks.")
@@ -124,8 +143,8 @@ func replicaLag(st *shard.Status) (lag uint64) {
 	return lag
 }
 
-func (n *Node) diskMetrics(s scrape) {
-	m := n.disks.log.Metrics()
+func (x *exporter) diskMetrics(s scrape) {
+	m := x.disks.log.Metrics()
 	s.histogram("raftlog_sync_seconds", m.Syncs, "Durations of synced commits of the Raft log.")
 	s.gauge("raftlog_sync_pending_seconds", m.SyncPending.Seconds(), "Age of the oldest sync under way.")
 	s.counter("raftlog_records_total", float64(m.Records), "Records written to the Raft log.")
@@ -133,7 +152,7 @@ func (n *Node) diskMetrics(s scrape) {
 	s.gauge("raftlog_cache_bytes", float64(m.CacheBytes), "Bytes of records that are kept in memory.")
 	s.counter("raftlog_cache_hits_total", float64(m.CacheHits), "Records read from memory.")
 	s.counter("raftlog_cache_misses_total", float64(m.CacheMisses), "Records read from disk.")
-	for name, pm := range map[string]*pebble.Metrics{datadir.RaftlogDir: m.Pebble, datadir.StateDir: n.disks.state.Metrics()} {
+	for name, pm := range map[string]*pebble.Metrics{datadir.RaftlogDir: m.Pebble, datadir.StateDir: x.disks.state.Metrics()} {
 		s := s.with("database", name)
 		bytes := float64(disk.Usage(pm))
 		if name == datadir.RaftlogDir {
@@ -145,20 +164,20 @@ func (n *Node) diskMetrics(s scrape) {
 		s.gauge("pebble_memtable_bytes", float64(pm.MemTable.Size), "Bytes in memtables.")
 		s.gauge("pebble_read_amplification", float64(pm.ReadAmp()), "Tables that a read may have to search.")
 	}
-	s.counter("pebble_write_stalls_total", float64(n.disks.stalls.Load()), "Times that a database held writes up, because flushes or compactions were behind.")
-	s.gauge("disk_size_bytes", float64(n.space.disk().Total), "Size of the disk of the data directory.")
-	s.gauge("disk_free_bytes", float64(n.space.free.Load()), "Free bytes on the disk of the data directory, checked every second.")
-	s.gauge("disk_low", boolGauge(n.space.low.Load()), "1 while the disk is nearly full: this node hands over its leaderships and refuses commands that need room.")
+	s.counter("pebble_write_stalls_total", float64(x.disks.stalls.Load()), "Times that a database held writes up, because flushes or compactions were behind.")
+	s.gauge("disk_size_bytes", float64(x.space.disk().Total), "Size of the disk of the data directory.")
+	s.gauge("disk_free_bytes", float64(x.space.free.Load()), "Free bytes on the disk of the data directory, checked every second.")
+	s.gauge("disk_low", boolGauge(x.space.low.Load()), "1 while the disk is nearly full: this node hands over its leaderships and refuses commands that need room.")
 }
 
-func (n *Node) peerMetrics(s scrape) {
+func (x *exporter) peerMetrics(s scrape) {
 	links := make(map[string]peer.LinkStats)
-	for _, l := range n.peers.Stats() {
+	for _, l := range x.members.peers.Stats() {
 		links[l.Node] = l
 	}
-	for _, node := range n.maps.Table().Nodes() {
+	for _, node := range x.members.maps.Table().Nodes() {
 		s, l := s.with("peer", node.ID[:8]), links[node.ID]
-		s.gauge("peer_up", boolGauge(n.alive(node.ID)), "1 for each node that gossip reaches, this one included.")
+		s.gauge("peer_up", boolGauge(x.members.alive(node.ID)), "1 for each node that gossip reaches, this one included.")
 		s.gauge("peer_rtt_seconds", l.RTT.Seconds(), "Time of the last ping to a node; 0 without a connection.")
 		for direction, bytes := range map[string]uint64{"in": l.BytesIn, "out": l.BytesOut} {
 			s.with("direction", direction).counter("peer_bytes_total", float64(bytes), "Bytes read from a node, and written to it.")
@@ -167,17 +186,17 @@ func (n *Node) peerMetrics(s scrape) {
 }
 
 // queueMetrics counts the things that streams do by themselves. Each replica counts them.
-func (n *Node) queueMetrics(s scrape) {
-	s.counter("due_units_total", float64(n.events[stream.DueWork].Load()), "Units of work that streams did by themselves on this node's replicas.")
-	s.counter("trimmed_entries_total", float64(n.events[stream.Trimmed].Load()), "Entries that policies deleted on this node's replicas.")
-	s.counter("trimmed_pending_total", float64(n.events[stream.TrimmedPending].Load()), "Pending entries that policies deleted on this node's replicas.")
-	s.counter("redeliveries_total", float64(n.events[stream.Redelivered].Load()), "Entries that retry policies delivered again on this node's replicas.")
-	s.counter("group_pauses_total", float64(n.events[stream.GroupPaused].Load()), "Times that DEAD-PAUSE paused a group on this node's replicas.")
-	s.counter("promoted_entries_total", float64(n.events[stream.Promoted].Load()), "Delayed and repeating entries that were added on this node's replicas.")
-	s.counter("compacted_entries_total", float64(n.events[stream.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
-	s.counter("filter_errors_total", float64(n.events[stream.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
+func (x *exporter) queueMetrics(s scrape) {
+	s.counter("due_units_total", float64(x.replicas.counts.events[stream.DueWork].Load()), "Units of work that streams did by themselves on this node's replicas.")
+	s.counter("trimmed_entries_total", float64(x.replicas.counts.events[stream.Trimmed].Load()), "Entries that policies deleted on this node's replicas.")
+	s.counter("trimmed_pending_total", float64(x.replicas.counts.events[stream.TrimmedPending].Load()), "Pending entries that policies deleted on this node's replicas.")
+	s.counter("redeliveries_total", float64(x.replicas.counts.events[stream.Redelivered].Load()), "Entries that retry policies delivered again on this node's replicas.")
+	s.counter("group_pauses_total", float64(x.replicas.counts.events[stream.GroupPaused].Load()), "Times that DEAD-PAUSE paused a group on this node's replicas.")
+	s.counter("promoted_entries_total", float64(x.replicas.counts.events[stream.Promoted].Load()), "Delayed and repeating entries that were added on this node's replicas.")
+	s.counter("compacted_entries_total", float64(x.replicas.counts.events[stream.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
+	s.counter("filter_errors_total", float64(x.replicas.counts.events[stream.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
 	for reason, e := range map[string]stream.Event{"timeout": stream.DeadTimedOut, "failed": stream.DeadFailed, "rejected": stream.DeadRejected} {
-		s.with("reason", reason).counter("dead_letters_total", float64(n.events[e].Load()), "Entries that became dead letters on this node's replicas.")
+		s.with("reason", reason).counter("dead_letters_total", float64(x.replicas.counts.events[e].Load()), "Entries that became dead letters on this node's replicas.")
 	}
 }
 
@@ -238,4 +257,12 @@ func (m *stageMetrics) collect(s scrape) {
 		s.with("stage", stage).histogram("write_stage_seconds", h, "Time that the first call of a record was queued, that the record took to reach a majority of disks, and that a batch of records took to apply.")
 	}
 	s.histogram("read_index_seconds", &m.readIndex, "Time that a leader took to confirm its term for some reads.")
+}
+
+// summedAliases adds the aliases that stand for a sum of several series.
+func (x *exporter) summedAliases(s scrape) {
+	syncs := x.disks.log.Metrics().Syncs
+	s.counter("raftlog_syncs_total", float64(syncs.Count()), sameAs("millrace_raftlog_sync_seconds_count"))
+	s.counter(syncSecondsAlias, syncs.Sum().Seconds(), sameAs("millrace_raftlog_sync_seconds_sum"))
+	s.counter("router_error_replies_total", float64(x.router.Activity().Errors), sameAs("sum(millrace_errors_total)"))
 }

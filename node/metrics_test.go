@@ -41,13 +41,16 @@ func TestMetrics(t *testing.T) {
 	if err := client.Get(ctx, "s").Err(); err == nil {
 		t.Fatal("GET reads a stream")
 	}
-	if !await(t.Context(), func() bool { r.census.Refresh(ctx); return census.Sum(r.census.Tables()).Entries == 1 }) {
+	if !await(t.Context(), func() bool {
+		r.services.listings.census.Refresh(ctx)
+		return census.Sum(r.services.listings.census.Tables()).Entries == 1
+	}) {
 		t.Fatal("the stream is not counted")
 	}
-	if v := r.changeMirror(ctx, "m", "paused", "m:", "host:1", "c"); v.IsErr() || !await(t.Context(), func() bool { return r.puller.Progress() != nil }) {
+	if v := r.services.mirrors.changeMirror(ctx, "m", "paused", "m:", "host:1", "c"); v.IsErr() || !await(t.Context(), func() bool { return r.services.mirrors.puller.Progress() != nil }) {
 		t.Fatalf("no mirror: %s", v.Str)
 	}
-	r.archive.note(1, 0)
+	r.services.backups.archive.note(1, 0)
 	families := scraped(t, r.Node)
 	t.Run("names", func(t *testing.T) { testNames(t, families) })
 	t.Run("released", func(t *testing.T) { testReleasedMetrics(t, families) })
@@ -66,7 +69,7 @@ func TestMetrics(t *testing.T) {
 
 func scraped(t *testing.T, n *Node) []*dto.MetricFamily {
 	t.Helper()
-	families, err := n.metrics.Gather()
+	families, err := n.services.exporter.registry().Gather()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,49 +3,86 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
+	"net"
+	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"millrace/admin"
 	"millrace/call"
 	"millrace/internal/level"
+	"millrace/kv"
 	"millrace/mirror"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/stream"
 )
 
+// mirrors runs MILLRACE MIRROR and FEED, and copies streams for the shards that this node leads.
+type mirrors struct {
+	log          *slog.Logger
+	members      *members
+	replicas     *replicas
+	shards       *shardClient
+	gatherer     *gatherer
+	certs        *certificates
+	passwordFile string // see Config.MirrorPasswordFile
+	puller       *mirror.Puller
+}
+
+// run copies until ctx ends.
+func (mr *mirrors) run(ctx context.Context) error { return mr.puller.Run(ctx, mr.log) }
+
+func (mr *mirrors) newPuller() *mirror.Puller {
+	return &mirror.Puller{Target: mirror.Target{
+		Parts: mr.ledParts, Dial: mr.dialSource, Feed: mr.ownFeed, Level: mr.members.level, CopyLag: mr.copyLag,
+		Note: func(ctx context.Context, shard uint32, argv ...string) error {
+			_, err := mr.shards.caller.do(ctx, shard, call.Write, words(argv)...)
+			return err
+		},
+		Write: func(ctx context.Context, key string, commands [][]string) ([]resp.Value, error) {
+			v, err := mr.shards.callSlot(ctx, kv.Slot([]byte(key)), call.Write, key, commands...)
+			if len(commands) == 1 && (err == nil || v.IsErr()) {
+				return []resp.Value{v}, nil
+			}
+			return v.Elems, err
+		},
+	}}
+}
+
 // MILLRACE MIRROR CREATE name from prefix [PAUSED] [EXACT]
-func mirrorCreate(n *Node, ctx context.Context, argv []string) resp.Value {
+func (mr *mirrors) create(ctx context.Context, argv []string) resp.Value {
 	has, ok := switches(argv[3:], stream.MirrorPaused, "exact")
 	if !ok {
 		return errSyntax
 	}
-	cluster, err := n.sourceID(ctx, strings.Split(argv[1], ","))
+	cluster, err := mr.sourceID(ctx, strings.Split(argv[1], ","))
 	state := stream.MirrorFollowing
 	switch {
 	case err != nil:
 		return operated(nil, fmt.Errorf("the source: %w", err))
-	case cluster == n.dir.ClusterID():
+	case cluster == mr.members.dir.ClusterID():
 		return resp.Err("ERR the source is this cluster")
 	case has[stream.MirrorPaused]:
 		state = stream.MirrorPaused
 	}
 	change := []string{argv[0], state, argv[2], argv[1], cluster}
-	if !has["exact"] && n.activeLevel() >= level.Three {
+	if !has["exact"] && mr.members.level() >= level.Three {
 		change = append(change, "TAGGED")
 	}
-	return n.changeMirror(ctx, change...)
+	return mr.changeMirror(ctx, change...)
 }
 
 // sourceID returns the ID of the cluster at the first address that answers.
-func (n *Node) sourceID(ctx context.Context, addresses []string) (id string, err error) {
+func (mr *mirrors) sourceID(ctx context.Context, addresses []string) (id string, err error) {
 	for _, address := range addresses {
 		if _, err := parseSource(address); err != nil {
 			return "", err
@@ -53,7 +90,7 @@ func (n *Node) sourceID(ctx context.Context, addresses []string) (id string, err
 		if id == "" {
 			ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 			var c *admin.Conn
-			if c, err = n.dialSource(ctx, address); err == nil {
+			if c, err = mr.dialSource(ctx, address); err == nil {
 				err = c.Operate(&id, "FEED", "ID")
 			}
 			cancel() // closes c
@@ -62,47 +99,25 @@ func (n *Node) sourceID(ctx context.Context, addresses []string) (id string, err
 	return id, err
 }
 
-// mirrorState returns PAUSE, RESUME, PROMOTE or DROP.
-func mirrorState(state string) func(*Node, context.Context, []string) resp.Value {
-	return func(n *Node, ctx context.Context, argv []string) resp.Value {
-		return n.changeMirror(ctx, argv[0], state)
+// setState returns PAUSE, RESUME, PROMOTE or DROP.
+func (mr *mirrors) setState(state string) runFunc {
+	return func(ctx context.Context, argv []string) resp.Value {
+		return mr.changeMirror(ctx, argv[0], state)
 	}
 }
 
 // changeMirror sends _MIRROR to all shards. One without a leader does not keep the others from a promotion.
-func (n *Node) changeMirror(ctx context.Context, argv ...string) resp.Value {
-	if _, err := n.askShards(ctx, call.Write, append([]string{"_MIRROR"}, argv...)...); err != nil {
+func (mr *mirrors) changeMirror(ctx context.Context, argv ...string) resp.Value {
+	if _, err := mr.shards.askShards(ctx, call.Write, append([]string{"_MIRROR"}, argv...)...); err != nil {
 		return operated(nil, err)
 	}
-	n.log.Info("a mirror has changed", "mirror", argv[0], "state", argv[1])
+	mr.log.Info("a mirror has changed", "mirror", argv[0], "state", argv[1])
 	return operated(argv[1], nil)
 }
 
-// askShards runs a command in all data shards at once.
-func (n *Node) askShards(ctx context.Context, kind call.Kind, argv ...string) ([]resp.Value, error) {
-	shards := n.maps.Table().Shards()
-	if len(shards) == 0 {
-		return nil, errNoCluster
-	}
-	var g errgroup.Group
-	replies := make([]resp.Value, len(shards))
-	for i, s := range shards {
-		g.Go(func() (err error) {
-			if replies[i], err = n.caller.do(ctx, s.ID, kind, words(argv)...); replies[i].IsErr() {
-				return admin.Refusal(replies[i].Str)
-			}
-			if err != nil && kind == call.Write {
-				return fmt.Errorf("%w: other shards may have done it, so repeat the command (%w)", call.ErrInDoubt, err)
-			}
-			return err
-		})
-	}
-	return replies, g.Wait()
-}
-
 // MILLRACE MIRROR LIST
-func mirrorList(n *Node, ctx context.Context, _ []string) resp.Value {
-	replies, err := n.askShards(ctx, call.Read, "_MIRRORS")
+func (mr *mirrors) list(ctx context.Context, _ []string) resp.Value {
+	replies, err := mr.shards.askShards(ctx, call.Read, "_MIRRORS")
 	byName := make(map[string][]stream.Mirror)
 	for _, v := range replies {
 		var all []stream.Mirror
@@ -114,17 +129,17 @@ func mirrorList(n *Node, ctx context.Context, _ []string) resp.Value {
 			byName[m.Name] = append(byName[m.Name], m)
 		}
 	}
-	return gather(ctx, n, []string{"mirrors"}, func(parts map[string][]mirror.Progress, _ []string) any {
+	return gather(ctx, mr.gatherer, []string{"mirrors"}, func(parts map[string][]mirror.Progress, _ []string) any {
 		rows, progress := []admin.Mirror{}, slices.Concat(slices.Collect(maps.Values(parts))...)
 		for _, name := range slices.Sorted(maps.Keys(byName)) {
-			rows = append(rows, mirrorRow(byName[name], n.maps.Table().Shards(), progress))
+			rows = append(rows, mirrorRow(byName[name], mr.members.maps.Table().Shards(), progress))
 		}
 		return rows
 	})
 }
 
-func mirrorsPart(n *Node, _ context.Context, _ []string) resp.Value {
-	return operated(n.puller.Progress(), nil)
+func (mr *mirrors) progressPart(_ context.Context, _ []string) resp.Value {
+	return operated(mr.puller.Progress(), nil)
 }
 
 // mirrorRow describes a mirror by its definitions in the shards, and the progress that their leaders report.
@@ -153,21 +168,21 @@ func mirrorRow(stored []stream.Mirror, shards []placement.Shard, progress []mirr
 	return row
 }
 
-// mirrorProgress returns the progress that all nodes report. It lacks that of nodes which do not answer in time.
-func (n *Node) mirrorProgress(ctx context.Context) (all []mirror.Progress) {
+// allProgress returns the progress that all nodes report. It lacks that of nodes which do not answer in time.
+func (mr *mirrors) allProgress(ctx context.Context) (all []mirror.Progress) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	gather(ctx, n, []string{"mirrors"}, func(parts map[string][]mirror.Progress, _ []string) any {
+	gather(ctx, mr.gatherer, []string{"mirrors"}, func(parts map[string][]mirror.Progress, _ []string) any {
 		all = slices.Concat(slices.Collect(maps.Values(parts))...)
 		return nil
 	})
 	return all
 }
 
-// mirrorCopyLag is mirror.Target.CopyLag.
-func (n *Node) mirrorCopyLag(ctx context.Context, name string) (lag time.Duration, known bool) {
-	progress := n.mirrorProgress(ctx)
-	for _, s := range n.maps.Table().Shards() {
+// copyLag is mirror.Target.CopyLag.
+func (mr *mirrors) copyLag(ctx context.Context, name string) (lag time.Duration, known bool) {
+	progress := mr.allProgress(ctx)
+	for _, s := range mr.members.maps.Table().Shards() {
 		i := slices.IndexFunc(progress, func(p mirror.Progress) bool { return p.Name == name && p.Shard == s.ID && (p.CopyLag > 0 || p.Synced) })
 		if i < 0 {
 			return 0, false
@@ -180,12 +195,12 @@ func (n *Node) mirrorCopyLag(ctx context.Context, name string) (lag time.Duratio
 // mirrorLate is the lag from which a mirror is mentioned in the status.
 const mirrorLate = time.Minute
 
-// mirrorProblems adds the problems of the mirrors, each with its worst shard.
-func (n *Node) mirrorProblems(ctx context.Context, to *admin.Problems) {
-	if !n.mayMirror(ctx) {
+// problems adds the problems of the mirrors, each with its worst shard.
+func (mr *mirrors) problems(ctx context.Context, to *admin.Problems) {
+	if !mr.mayMirror(ctx) {
 		return
 	}
-	progress := n.mirrorProgress(ctx)
+	progress := mr.allProgress(ctx)
 	slices.SortFunc(progress, func(a, b mirror.Progress) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Lag, a.Lag)) })
 	told := make(map[[2]string]bool)
 	add := func(k admin.Kind, p mirror.Progress, format string, args ...any) {
@@ -208,28 +223,117 @@ func (n *Node) mirrorProblems(ctx context.Context, to *admin.Problems) {
 }
 
 // mayMirror reports false if a replica of this node knows that the cluster has no mirror, so that a status need not ask all nodes.
-func (n *Node) mayMirror(ctx context.Context) bool {
-	for _, s := range n.maps.Table().Shards() {
-		if n.replicas.get(s.ID) == nil {
+func (mr *mirrors) mayMirror(ctx context.Context) bool {
+	for _, s := range mr.members.maps.Table().Shards() {
+		if mr.replicas.get(s.ID) == nil {
 			continue
 		}
 		var all []stream.Mirror
-		if v, err := n.readReplica(ctx, s.ID, "_MIRRORS"); err == nil && json.Unmarshal(v.Str, &all) == nil {
+		if v, err := mr.shards.readReplica(ctx, s.ID, "_MIRRORS"); err == nil && json.Unmarshal(v.Str, &all) == nil {
 			return slices.ContainsFunc(all, func(m stream.Mirror) bool { return m.State != stream.MirrorPromoted })
 		}
 	}
-	return len(n.maps.Table().Shards()) > 0
+	return len(mr.members.maps.Table().Shards()) > 0
 }
 
-func (n *Node) mirrorMetrics(s scrape) {
-	for _, p := range n.puller.Progress() {
+func (mr *mirrors) collect(s scrape) {
+	for _, p := range mr.puller.Progress() {
 		s := s.with("mirror", p.Name).with("shard", fmt.Sprint(p.Shard))
 		s.gauge("mirror_lag_seconds", p.Lag.Seconds(), "Time since a shard that this node leads had all entries of a mirror's source. The next leader goes on from it.")
-		stalled := 0.0
-		if p.Stalled() {
-			stalled = 1
-		}
-		s.gauge("mirror_stalled", stalled, "1 if that shard has not caught up for 30 s and has a problem, such as a source that does not answer.")
+		s.gauge("mirror_stalled", boolGauge(p.Stalled()), "1 if that shard has not caught up for 30 s and has a problem, such as a source that does not answer.")
 		s.gauge("mirror_lag_entries", float64(p.LagEntries), "Entries of the source that the last round found missing in that shard.")
+	}
+}
+
+// ownFeed reads this cluster for its mirrors. CUTS and COUNTS go to this node's replica, because another node may not know them.
+func (mr *mirrors) ownFeed(ctx context.Context, result any, argv ...string) (err error) {
+	var v resp.Value
+	if s := mr.members.maps.Table().Shard(kv.Slot([]byte(argv[1]))); s != nil && (argv[0] == "CUTS" || argv[0] == "COUNTS") {
+		v, err = mr.shards.readReplica(ctx, s.ID, append([]string{"_" + argv[0]}, argv[1:]...)...)
+	} else {
+		v, err = mr.shards.readFeed(ctx, argv[0], argv[1:])
+	}
+	return cmp.Or(err, json.Unmarshal(v.Str, result))
+}
+
+func (mr *mirrors) ledParts(ctx context.Context) (parts []mirror.Part) {
+	for _, id := range mr.replicas.ledShards() {
+		var all []stream.Mirror
+		v, err := mr.shards.readReplica(ctx, id, "_MIRRORS")
+		if s := mr.members.maps.Table().ShardByID(id); s != nil && err == nil && json.Unmarshal(v.Str, &all) == nil {
+			for _, m := range all {
+				parts = append(parts, mirror.Part{Mirror: m, Shard: id, First: s.First, Last: s.Last})
+			}
+		}
+	}
+	return parts
+}
+
+// sourceTimeout bounds the connection to a source, and again the log-in.
+const sourceTimeout = 3 * time.Second
+
+func parseSource(address string) (*url.URL, error) {
+	if !strings.Contains(address, "://") {
+		address = "redis://" + address
+	}
+	if u, err := url.Parse(address); err == nil && (u.Scheme == "redis" || u.Scheme == "rediss") && u.Port() != "" {
+		if _, secret := u.User.Password(); !secret {
+			return u, nil
+		}
+	}
+	return nil, errors.New("a source is HOST:PORT or redis[s]://[USER@]HOST:PORT, with its password in --mirror-password-file of the nodes")
+}
+
+func (mr *mirrors) dialSource(ctx context.Context, address string) (*admin.Conn, error) {
+	u, err := parseSource(address)
+	if err != nil {
+		return nil, err
+	}
+	nc, err := (&net.Dialer{Timeout: sourceTimeout}).DialContext(ctx, "tcp", u.Host)
+	if err != nil {
+		return nil, err
+	}
+	if u.Scheme == "rediss" {
+		nc = tls.Client(nc, mr.certs.of["client"].AsClient(u.Hostname()))
+	}
+	c := admin.NewConn(ctx, nc, mirror.MaxReplyBytes)
+	if mr.passwordFile == "" {
+		return c, nil
+	}
+	defer time.AfterFunc(sourceTimeout, c.Close).Stop()
+	password, err := os.ReadFile(mr.passwordFile)
+	if err == nil {
+		_, err = c.Do("AUTH", cmp.Or(u.User.Username(), "default"), strings.TrimRight(string(password), "\r\n"))
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// MILLRACE FEED lets a mirror of another cluster read this one; package stream has the replies.
+
+func (mr *mirrors) feedID(_ context.Context, _ []string) resp.Value {
+	if mr.members.dir.ClusterID() == "" {
+		return operated(nil, errNoCluster)
+	}
+	return operated(mr.members.dir.ClusterID(), nil)
+}
+
+// feed returns HEADS, ENTRIES or COUNTS. An empty cluster at the address of a source must not make a mirror delete its streams.
+func (mr *mirrors) feed(kind string) runFunc {
+	return func(ctx context.Context, argv []string) resp.Value {
+		if argv[0] != mr.members.dir.ClusterID() {
+			return resp.Err("ERR another cluster answers at this address")
+		}
+		if kind == "COUNTS" && mr.members.level() < level.Three { // the leader may not know it
+			return resp.Err(string(mirror.ErrUnserved))
+		}
+		v, err := mr.shards.readFeed(ctx, kind, argv[1:])
+		if err != nil && !v.IsErr() {
+			return operated(nil, err)
+		}
+		return v
 	}
 }

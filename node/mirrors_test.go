@@ -30,14 +30,14 @@ func TestStalledMirrorIsNotHealthy(t *testing.T) {
 		}
 	}()
 	r := runNode(t, testConfig(t.TempDir()))
-	if _, err := r.callSlot(t.Context(), 0, call.Write, "",
+	if _, err := r.shards.callSlot(t.Context(), 0, call.Write, "",
 		[]string{"_MIRROR", "m", "following", "", source.Addr().String(), "c"},
 		[]string{"_MIRROR", "m", "BEHIND", fmt.Sprint(time.Now().Add(-time.Minute).UnixMilli())}); err != nil {
 		t.Fatal(err)
 	}
 	var rows []admin.Mirror
 	if !await(t.Context(), func() bool {
-		return json.Unmarshal(mirrorList(r.Node, t.Context(), nil).Str, &rows) == nil && strings.HasPrefix(rows[0].Problem, "the source: ")
+		return json.Unmarshal(r.services.mirrors.list(t.Context(), nil).Str, &rows) == nil && strings.HasPrefix(rows[0].Problem, "the source: ")
 	}) || rows[0].State != admin.Stalled {
 		t.Fatalf("the list has %+v", rows)
 	}
@@ -45,7 +45,7 @@ func TestStalledMirrorIsNotHealthy(t *testing.T) {
 	if st := r.Status(t.Context()); st.Healthy || !slices.ContainsFunc(st.Problems, stalled) {
 		t.Errorf("the status has %v", st.Problems)
 	}
-	r.changeMirror(t.Context(), "m", stream.MirrorPromoted)
+	r.services.mirrors.changeMirror(t.Context(), "m", stream.MirrorPromoted)
 	if st := r.Status(t.Context()); slices.ContainsFunc(st.Problems, stalled) {
 		t.Errorf("after the promotion, the status has %v", st.Problems)
 	}
@@ -56,7 +56,7 @@ func TestStalledMirrorIsNotHealthy(t *testing.T) {
 
 func TestRestoreRaisesFences(t *testing.T) {
 	lost := runNode(t, testConfig(t.TempDir()))
-	m, dir, floor := lost.maps.Table().Map(), t.TempDir(), stream.FenceFloor(time.Now().UnixMilli())
+	m, dir, floor := lost.members.maps.Table().Map(), t.TempDir(), stream.FenceFloor(time.Now().UnixMilli())
 	if err := lost.end(t); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestRestoreRaisesFences(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := runNode(t, testConfig(dir))
-	if v, err := r.callSlot(t.Context(), 0, call.Write, "s", []string{"XFENCE", "s"}); err != nil || uint64(v.Int) <= floor {
+	if v, err := r.shards.callSlot(t.Context(), 0, call.Write, "s", []string{"XFENCE", "s"}); err != nil || uint64(v.Int) <= floor {
 		t.Errorf("the first fence is %d, %v", v.Int, err)
 	}
 	if err := r.end(t); err != nil {

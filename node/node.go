@@ -1,25 +1,23 @@
 package node
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
-	"sync"
-	"sync/atomic"
+	"path/filepath"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/prometheus/client_golang/prometheus"
-
-	"millrace/call"
-	"millrace/internal/account"
+	"millrace/admin"
 	"millrace/internal/datadir"
 	"millrace/internal/repeat"
-	"millrace/mirror"
-	"millrace/node/census"
+	"millrace/kv"
+	"millrace/kv/pebblekv"
 	"millrace/node/gossip"
 	"millrace/node/history"
+	"millrace/node/internal/httpserver"
 	"millrace/node/peer"
 	"millrace/node/tracing"
 	"millrace/placement"
@@ -27,143 +25,93 @@ import (
 	"millrace/resp"
 	"millrace/router"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // Node is one Millrace process. Open makes it, and Run runs it until it stops.
+//
+// A Node only opens, connects and closes its parts. No part sees the Node: each gets the parts that it needs.
 type Node struct {
-	cfg Config
-	log *slog.Logger
-	dir *datadir.Dir
+	cfg    Config
+	log    *slog.Logger
+	logged history.Events  // the log lines that MILLRACE EVENTS shows
+	tracer *tracing.Tracer // nil: nothing is traced
+	clock  clock
+	limits *limits
 
-	clock      clock
-	id         string     // this node's ID; it never changes after Open
-	announcing sync.Mutex // held by announce
+	dir   *datadir.Dir
+	space *space
+	disks *disks
 
-	files     descriptors
-	account   *account.Account // of the memory for clients
-	queued    *account.Account // of the memory of calls and replies for other nodes
-	largeRate atomic.Int64     // Config.LargeRate, until CONFIG SET changes it
-	large     *shard.LargeReads
-	fs        vfs.FS // the file system of the databases and of staged snapshots
-	space     *space
-	disks     *disks
-	clients   net.Listener // for clients without TLS; nil if there are none. The router owns it once router is set
-	// tlsClients is the same for clients with TLS.
-	tlsClients net.Listener
-	peers      *peer.Peers
-	gossip     *gossip.Gossip
-	router     *router.Router
-	http       *httpServer // nil if HTTPAddr is empty
-	certs      certificates
-	secrets    secrets
-	metrics    *prometheus.Registry
+	certs     certificates
+	listeners listeners
+	peers     *peer.Peers
+	members   *members
 
-	stages  *stageMetrics
-	census  *census.Census
-	series  map[string]*history.Series // by name; the map never changes
-	logged  history.Events
-	backups backupViews
-	archive archiveReport
-	puller  *mirror.Puller
-	gathers chan struct{}   // holds a value for each gather that runs
-	tracer  *tracing.Tracer // nil: nothing is traced
+	replicas    *replicas
+	shards      *shardClient
+	hosting     *hosting
+	meta        *metaGroup
+	leaderships *leaderships
 
-	replicas *replicas
-	delivery *delivery
-	maps     *placement.Holder
-	routed   atomic.Pointer[topology] // the last result of topology, which each command asks for
-	leaders  *placement.Leaders
-	meta     *metaGroup
-	hosting  *hosting
-	caller   *leaderCaller
-	addrs    Addresses
+	router   *router.Router
+	services *services
+	http     *httpserver.Server // nil if HTTPAddr is empty
 
-	lowest   atomic.Value           // string: the node that should create a cluster, as seen from here; see placement.Greeting
-	waitsFor atomic.Pointer[string] // why this node is in no cluster yet; nil at first
-	draining atomic.Bool
-	catchUp  catchUp
 	stopping chan struct{} // closed when a client has sent SHUTDOWN
-	lookups  stream.Lookups
-	events   stream.Events
-	changes  atomic.Uint64 // commands that this node's shards have applied, and that changed something
-	expired  atomic.Int64  // expired names that this node's shards have removed
 	failed   chan error    // the first error that ends Run; room for one
-	started  time.Time
 }
 
 // Open opens the listeners and the disks, and starts this node's replicas. If it fails,
 // it closes everything again, and has at most filled a directory that was empty.
-func Open(cfg Config) (_ *Node, err error) {
+func Open(cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	n := newNode(cfg)
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, n.close())
-		}
-	}()
+	dir, err := datadir.Open(cfg.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	n := newNode(cfg, dir)
 	for _, step := range []func() error{
-		n.openDir,
-		n.openCertificates,
+		func() error { return n.certs.open(&n.cfg, n.log) },
 		n.startTracer,
 		n.listen, // before the disks, so that a port in use is found before anything is written
 		n.advertise,
-		n.checkOriginal,
+		func() error { return n.members.checkOriginal(cfg.DataDir) },
 		n.openStorage,
 		n.startGossip,
 		n.startReplicas,
 		n.startRouter,
+		func() error { return n.members.addrs.save(cfg.DataDir) },
 	} {
 		if err := step(); err != nil {
-			return nil, err
+			return nil, errors.Join(err, n.close())
 		}
-	}
-	if err := n.addrs.save(cfg.DataDir); err != nil {
-		return nil, err
 	}
 	return n, nil
 }
 
-// newNode returns a Node with nothing open.
-func newNode(cfg Config) *Node {
-	n := &Node{
-		cfg: cfg, log: cfg.Logger, account: account.New(cfg.MemoryBytes / clientShare), queued: account.New(cfg.MemoryBytes / peerShare), metrics: prometheus.NewRegistry(), replicas: newReplicas(),
-		maps: placement.NewHolder(), leaders: placement.NewLeaders(),
-		failed: make(chan error, 1), stopping: make(chan struct{}), started: time.Now(),
-		stages: newStageMetrics(), series: newSeries(), gathers: make(chan struct{}, maxGathers),
-	}
-	n.census, n.puller, n.backups.sets = n.newCensus(), n.newPuller(), make(map[string]*viewSet)
+// newNode returns a Node that has opened nothing but its directory.
+func newNode(cfg Config, dir *datadir.Dir) *Node {
 	if cfg.RequirePass != "" && len(cfg.Secret) == 0 {
-		n.cfg.Secret = []byte(datadir.RandomID())
+		cfg.Secret = []byte(datadir.RandomID())
 	}
-	n.secrets.mark.Store(markOf(n.cfg.Secret, n.cfg.SecondSecret))
-	n.secrets.useForSessions(n.cfg.Secret)
-	n.largeRate.Store(cfg.LargeRate)
-	n.large = shard.NewLargeReads(n.account, n.queued, &n.largeRate)
-	if n.log == nil {
-		n.log = slog.New(slog.DiscardHandler)
-	}
-	n.log = slog.New(slog.NewMultiHandler(n.log.Handler(), repeat.NewHandler(n.logged.Handler())))
+	n := &Node{cfg: cfg, dir: dir, limits: newLimits(&cfg), failed: make(chan error, 1), stopping: make(chan struct{})}
+	id, log := dir.Identity().NodeID, cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	n.log = slog.New(slog.NewMultiHandler(log.Handler(), repeat.NewHandler(n.logged.Handler()))).With("node", id[:8])
+	n.space = &space{dir: cfg.DataDir, log: n.log}
+	n.members = &members{id: id, log: n.log, dir: dir, maps: placement.NewHolder(), space: n.space, started: time.Now()}
+	n.members.lowest.Store(id)
+	n.members.secretsMark.Store(markOf(cfg.Secret, cfg.SecondSecret))
+	n.replicas = newReplicas(n.members, n.space)
+	n.shards = &shardClient{log: n.log, members: n.members, replicas: n.replicas, leaders: placement.NewLeaders()}
 	return n
-}
-
-// openDir locks the data directory, and reads or creates this node's identity.
-func (n *Node) openDir() (err error) {
-	if n.dir, err = datadir.Open(n.cfg.DataDir); err != nil {
-		return err
-	}
-	n.id = n.dir.Identity().NodeID
-	n.log = n.log.With("node", n.id[:8])
-	n.lowest.Store(n.id)
-	return nil
 }
 
 // startTracer prepares traces, if there is a collector for them.
 func (n *Node) startTracer() (err error) {
 	if n.cfg.Tracing.Endpoint != "" {
-		n.tracer, err = tracing.New(n.cfg.Tracing, n.id, n.log)
+		n.tracer, err = tracing.New(n.cfg.Tracing, n.members.id, n.log)
 		n.replicas.tracer = n.tracer
 	}
 	return err
@@ -177,56 +125,72 @@ func (n *Node) listen() (err error) {
 	if err != nil {
 		return err
 	}
-	if n.files, err = divideDescriptors(limit); err != nil {
+	if n.limits.files, err = divideDescriptors(limit); err != nil {
 		return err
 	}
-	if err := n.listenClients(); err != nil {
+	if err := n.listeners.open(&n.cfg, &n.certs); err != nil {
 		return err
 	}
 	between, err := n.certs.betweenNodes(n.cfg.PeerTLS)
 	if err != nil {
 		return err
 	}
+	stalled := func() bool { return n.disks != nil && n.disks.stalled() }
 	n.peers, err = peer.Listen(peer.Config{
 		TLS:    between,
-		NodeID: n.id, ClusterID: n.dir.ClusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
-		Resolve: n.resolve, Handler: peerHandler{n.replicas, n}, Logger: n.log,
-		Stalled: func() bool { return n.disks != nil && n.disks.stalled() },
-		Account: n.queued, Clock: n.clock.nowMS,
-		Limits: peer.Limits{Handshakes: n.files.handshakes},
+		NodeID: n.members.id, ClusterID: n.dir.ClusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
+		Resolve: n.members.resolve, Handler: peerHandler{n.replicas, n.cfg.BootstrapExpect, stalled}, Stalled: stalled, Logger: n.log,
+		Account: n.limits.queued, Clock: n.clock.nowMS,
+		Limits: peer.Limits{Handshakes: n.limits.files.handshakes},
 	})
 	if err != nil {
 		return fmt.Errorf("peer-addr: %w", err)
 	}
-	n.delivery = &delivery{self: n.id, local: n.replicas, peers: n.peers}
-	n.caller = newLeaderCaller(n.delivery, routerLeaders{n.leaders}, n.nodesToAsk)
-	if n.cfg.HTTPAddr != "" {
-		if n.http, err = listenHTTP(n.cfg, n.files.http, n, n.metrics); err != nil {
-			return fmt.Errorf("http-addr: %w", err)
-		}
-		n.http.ln = n.certs.listenHTTP(n.http.ln, n.cfg.HTTPTLS)
-	}
+	n.members.peers = n.peers
+	n.shards.delivery = &delivery{self: n.members.id, local: n.replicas, peers: n.peers}
+	n.shards.caller = newLeaderCaller(n.shards.delivery, routerLeaders{n.shards.leaders}, n.shards.nodesToAsk)
 	if err := checkFree(n.cfg.GossipAddr); err != nil {
 		return fmt.Errorf("gossip-addr: %w", err)
 	}
 	return nil
 }
 
-// listenClients opens the listeners for clients.
-func (n *Node) listenClients() (err error) {
-	if n.cfg.ClientAddr != "" {
-		if n.clients, err = net.Listen("tcp", n.cfg.ClientAddr); err != nil {
+// listeners are the listeners for clients and for HTTP. Each is nil if it has no address.
+type listeners struct {
+	clients, tlsClients, http net.Listener
+}
+
+// open opens the listeners that cfg has addresses for.
+func (l *listeners) open(cfg *Config, certs *certificates) (err error) {
+	if cfg.ClientAddr != "" {
+		if l.clients, err = net.Listen("tcp", cfg.ClientAddr); err != nil {
 			return fmt.Errorf("client-addr: %w", err)
 		}
 	}
-	if n.cfg.ClientTLSAddr != "" {
-		ln, err := net.Listen("tcp", n.cfg.ClientTLSAddr)
+	if cfg.ClientTLSAddr != "" {
+		ln, err := net.Listen("tcp", cfg.ClientTLSAddr)
 		if err != nil {
 			return fmt.Errorf("tls-port: %w", err)
 		}
-		n.tlsClients = n.certs.listenClients(ln, n.cfg.ClientTLS)
+		l.tlsClients = certs.listenClients(ln, cfg.ClientTLS)
+	}
+	if cfg.HTTPAddr != "" {
+		ln, err := net.Listen("tcp", cfg.HTTPAddr)
+		if err != nil {
+			return fmt.Errorf("http-addr: %w", err)
+		}
+		l.http = certs.listenHTTP(ln, cfg.HTTPTLS)
 	}
 	return nil
+}
+
+// close closes the listeners. Their servers may have done so already.
+func (l *listeners) close() {
+	for _, ln := range []net.Listener{l.clients, l.tlsClients, l.http} {
+		if ln != nil {
+			ln.Close()
+		}
+	}
 }
 
 // checkFree returns an error if gossip could not listen on addr, over both TCP and UDP.
@@ -246,21 +210,19 @@ func checkFree(addr string) error {
 // openStorage opens the databases, and checks that they are complete.
 func (n *Node) openStorage() (err error) {
 	dir := n.cfg.DataDir
-	if n.fs, err = openFS(dir); err != nil {
+	if n.space.fs, err = openFS(dir); err != nil {
 		return err
 	}
-	n.space = &space{fs: n.fs, dir: dir}
-	n.replicas.space, n.replicas.level = n.space, n.level
 	if _, err := n.space.check(time.Now()); err != nil { // before replicas take anything
 		return err
 	}
-	if n.disks, err = openDisks(n.fs, dir, diskBudget{n.cfg.MemoryBytes, n.files.tables}, n.log, n.fatal, n.space.diskFull); err != nil {
+	if n.disks, err = openDisks(n.space.fs, dir, diskBudget{n.cfg.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.diskFull); err != nil {
 		if ExitCode(err) == disk.Full.ExitCode() {
-			err = fmt.Errorf("%w; %s", err, n.spaceHint())
+			err = fmt.Errorf("%w; %s", err, n.space.hint())
 		}
 		return err
 	}
-	n.layBallast()
+	n.space.layBallast(n.cfg.BallastBytes)
 	id := n.dir.Identity()
 	if err := n.disks.checkComplete(dir, id); err != nil || id.ClusterID == "" {
 		return err
@@ -268,65 +230,130 @@ func (n *Node) openStorage() (err error) {
 	return n.disks.raise(id.Format) // a crash may have come between the identity file and the databases
 }
 
+// startGossip makes this node known to the others.
+func (n *Node) startGossip() error {
+	var key, second []byte
+	if len(n.cfg.Secret) > 0 {
+		key, second = gossipKeys(n.cfg.Secret, n.cfg.SecondSecret)
+	}
+	g, err := gossip.Start(gossip.Config{
+		NodeID: n.members.id, BindAddr: n.cfg.GossipAddr, Advertise: n.cfg.Advertise, Label: "millrace",
+		SecretKey: key, SecondKey: second, Seeds: n.cfg.Join, PeersFile: filepath.Join(n.cfg.DataDir, "peers.json"),
+		Meta: n.members.gossipMeta(), Logger: n.log, MaxStreams: n.limits.files.gossip,
+	})
+	if errors.Is(err, gossip.ErrHost) {
+		return fmt.Errorf("advertise: %w; set --advertise to a name that this machine can resolve, or to an IP address of it", err)
+	}
+	if err != nil {
+		return fmt.Errorf("gossip-addr: %w", err)
+	}
+	n.members.gossip = g
+	n.members.addrs.Gossip = g.LocalAddr()
+	return nil
+}
+
 // startReplicas finishes interrupted removals, and then opens the replica of the meta
 // group. The map in the meta group lists the other replicas of this node; hosting.run
 // opens those.
 func (n *Node) startReplicas() error {
-	n.hosting = newHosting(n)
+	ms, shards, state := n.members, n.shards, n.disks.state.DB
+	machine := placement.NewMachine(func(read func(kv.Reader) error) error { return read(pebblekv.Reader{R: state}) })
+	n.hosting = &hosting{
+		id: ms.id, dir: n.cfg.DataDir, log: n.log, machine: machine, members: ms, replicas: n.replicas, disks: n.disks, space: n.space,
+		peers: n.peers, common: n.shardConfig(), status: shards.shardStatus, learn: n.learn, shardFailed: n.shardFailed,
+		changed: make(chan struct{}, 1), met: make(map[string]bool),
+	}
+	n.meta = &metaGroup{
+		id: ms.id, cfg: &n.cfg, log: n.log, machine: machine, members: ms, replicas: n.replicas, disks: n.disks, hosting: n.hosting,
+		caller: shards.caller, upgrades: &upgrades{machine, ms, shards}, wake: make(chan struct{}, 1),
+	}
+	n.meta.controller = placement.NewController(world{shards, n.meta}, n.log)
+	n.meta.controller.DeadAfter = n.cfg.DeadAfter
+	n.leaderships = &leaderships{log: n.log, members: ms, replicas: n.replicas, leaders: shards.leaders, caller: shards.caller, delivery: shards.delivery}
 	if err := n.hosting.finishRetiring(); err != nil {
 		return err
 	}
-	return openMeta(n)
+	return n.meta.start()
 }
 
-// startRouter makes the router, which takes over the listener for clients.
+// shardConfig returns the configuration that all replicas of this node have in common.
+func (n *Node) shardConfig() shard.Config {
+	counts := &n.replicas.counts
+	c := shard.Config{
+		NodeID: n.members.id, StagingDir: filepath.Join(n.cfg.DataDir, datadir.StagingDir), SnapshotSlots: make(chan struct{}, shard.SendsDefault),
+		Prober: n.shards.delivery, LargeReads: n.limits.large, Clock: n.clock.nowMS, ClockOf: n.peers.Clock, Level: n.members.level,
+		Limits: shard.Limits{
+			LogRecords: uint64(n.cfg.LogRecords), TrailingRecords: uint64(n.cfg.LogRecords / 4),
+			QueueBytes: int(min(max(n.cfg.MemoryBytes/writeQueueShare, minWriteQueue), maxWriteQueue)),
+		},
+		Scarce: n.space.low.Load, OnDue: func(names int64) { counts.expired.Add(names) },
+		Logger: n.log, Metrics: counts.stages, DigestEvery: productionDigestEvery, DigestBytes: productionDigestBytes,
+	}
+	if n.cfg.EnableDebug {
+		c.DigestEvery, c.DigestBytes = digestEvery, 0
+	}
+	return c
+}
+
+// learn records which node leads a shard, as one of this node's replicas has seen it. An
+// empty leader means that the leader of term is lost.
+func (n *Node) learn(id uint32, leader string, term uint64) {
+	if leader == "" {
+		n.shards.leaders.Forget(id, term)
+	} else {
+		n.shards.leaders.Learn(id, leader, term)
+	}
+	if id == placement.MetaShard {
+		n.meta.notify()
+	}
+}
+
+// shardFailed handles an error after which a replica cannot go on. A disk failure ends the
+// process at once; any other error ends Run.
+func (n *Node) shardFailed(id uint32, err error) {
+	err = fmt.Errorf("shard %d: %w", id, err)
+	if e, ok := errors.AsType[*datadir.DiskError](datadir.Classify(err)); ok {
+		n.fatal(e.Class, err)
+	}
+	n.fail(err)
+}
+
+// startRouter makes the router, which takes over the listeners for clients, and the parts that need it.
 func (n *Node) startRouter() (err error) {
+	info := &infoSource{n.members, n.replicas, n.shards, n.cfg.MemoryBytes}
 	rc := router.Config{
-		NodeID: n.id, Listener: n.clients, TLSListener: n.tlsClients, Backend: n.delivery, Topology: n.topology, Leaders: routerLeaders{n.leaders},
-		Users: clusterUsers{n}, RequirePass: n.cfg.RequirePass, Version: Version, Info: n.info, ResetStats: n.resetStats, Progress: n.progress, CatchUp: n.applyAcknowledged, Shutdown: n.shutdown(), Operate: n.operate, DiskUsed: n.space.fullest.Load,
-		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.account, LargeRate: &n.largeRate, Level: n.level,
+		NodeID: n.members.id, Listener: n.listeners.clients, TLSListener: n.listeners.tlsClients, Backend: n.shards.delivery, Topology: n.members.topology, Leaders: routerLeaders{n.shards.leaders},
+		Users: clusterUsers{n.members.maps, n.shards.caller}, RequirePass: n.cfg.RequirePass, Version: Version, Info: info.fields, ResetStats: info.resetStats,
+		Progress: n.shards.progress, CatchUp: n.shards.applyAcknowledged, Shutdown: n.shutdown(), DiskUsed: n.space.fullest.Load,
+		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.limits.account, LargeRate: &n.limits.largeRate, Level: n.members.level,
+		Operate: func(ctx context.Context, argv [][]byte) resp.Value {
+			return n.services.commands.run(ctx, "MILLRACE", argv)
+		},
 		Limits: router.Limits{
-			MaxConnections: n.files.clients, Connections: n.clientsAtOnce(),
-			OutputHardBytes: int(min(64<<20, n.account.Limit())), Input: n.inputLimits(),
+			MaxConnections: n.limits.files.clients, Connections: n.limits.clientsAtOnce(),
+			OutputHardBytes: int(min(64<<20, n.limits.account.Limit())), Input: n.limits.inputLimits(),
 		},
 	}
 	if n.cfg.Audit != nil {
-		rc.Audit = n.cfg.Audit.With("node", n.id[:8])
+		rc.Audit = n.cfg.Audit.With("node", n.members.id[:8])
 	}
 	if n.tracer != nil {
 		rc.Trace = n.tracer.Begin
 	}
-	n.warnShortPassword()
+	n.cfg.warnShortPassword(n.log)
 	if n.cfg.EnableDebug {
 		n.log.Warn("enable-debug is set: clients can disturb this node with DEBUG")
-		rc.Debug = n.debug
+		commands := (&debugger{n.log, n.replicas, n.shards, &n.clock, n.space.fs}).commands()
+		rc.Debug = func(ctx context.Context, argv [][]byte) resp.Value { return commands.run(ctx, "DEBUG", argv) }
 	}
 	if n.router, err = router.New(rc); err != nil {
 		return err
 	}
+	n.services = n.newServices()
 	if n.cfg.HTTPAddr != "" {
-		n.registerMetrics()
-		n.mountConsole()
+		n.http = n.newHTTP()
 	}
 	return nil
-}
-
-// idleClientBytes is about the memory of a client that does nothing, with its sockets in the
-// kernel.
-const idleClientBytes = 32 << 10
-
-// clientsAtOnce returns how many clients may be connected unless CONFIG SET maxclients says
-// otherwise: 10,000, or fewer if there are fewer files, or if idle clients alone would fill the
-// memory budget. With 64 MiB they are 2,048.
-func (n *Node) clientsAtOnce() int {
-	return int(min(10_000, int64(n.files.clients), n.cfg.MemoryBytes/idleClientBytes))
-}
-
-// inputLimits returns the limits of one command: the defaults, or less if a command would fill the
-// account for clients. With 128 MiB a word has at most 8 MiB, twice as much as a command may have.
-func (n *Node) inputLimits() resp.Limits {
-	word := int(min(int64(resp.DefaultLimits.MaxBulk), max(n.account.Limit()/4, call.MaxBytes)))
-	return resp.Limits{MaxBulk: word, MaxCommand: word + 2<<20}
 }
 
 // close closes everything that is open, in the reverse order of Open.
@@ -334,25 +361,19 @@ func (n *Node) close() error {
 	var errs []error
 	if n.router != nil {
 		errs = append(errs, n.router.Close())
-	} else {
-		for _, l := range []net.Listener{n.clients, n.tlsClients} {
-			if l != nil {
-				l.Close()
-			}
-		}
 	}
-	if n.http != nil {
-		n.http.ln.Close()
+	n.listeners.close()
+	if n.services != nil {
+		n.services.backups.views.closeIf(func(string, *viewSet) bool { return true })
 	}
-	n.backups.closeIf(func(string, *viewSet) bool { return true })
-	if n.caller != nil {
-		n.caller.calls.Close()
+	if n.shards.caller != nil {
+		n.shards.caller.calls.Close()
 	}
 	errs = append(errs, n.replicas.close())
-	if n.gossip != nil {
+	if n.members.gossip != nil {
 		// An error means that some node has not heard the goodbye. It will notice by itself.
-		_ = n.gossip.Leave(leaveTimeout)
-		errs = append(errs, n.gossip.Close())
+		_ = n.members.gossip.Leave(leaveTimeout)
+		errs = append(errs, n.members.gossip.Close())
 	}
 	if n.peers != nil {
 		n.peers.Close()
@@ -361,8 +382,34 @@ func (n *Node) close() error {
 		errs = append(errs, n.disks.close())
 	}
 	n.tracer.Close()
-	if n.dir != nil {
-		n.dir.Close()
-	}
+	n.dir.Close()
 	return errors.Join(errs...)
 }
+
+// Ready returns nil when clients should use this node: it has the cluster's map, has once known a
+// leader of every shard, has no halted replica, and is not drained. Otherwise the error says which of these is missing.
+//
+// A shard that loses its leader later leaves the node ready. All nodes would report that loss together, and a
+// load balancer would then keep clients from the other shards too.
+func (n *Node) Ready() error { return n.services.health.ready() }
+
+// CaughtUp returns nil once the leaders of all shards have reached this node's replicas and found them
+// up to date. From then on it always returns nil, so that a burst of writes does not take the node
+// out of a load balancer.
+//
+// Ready does not wait for that, because a node that is behind can forward commands. But a program that
+// restarts one node after the other must wait: until then, the next node's shards have no majority without it.
+func (n *Node) CaughtUp(ctx context.Context) error { return n.services.health.caughtUp(ctx) }
+
+// Status asks the leaders and replicas of all shards for their state, and lists everything
+// that an operator should know.
+func (n *Node) Status(ctx context.Context) admin.Status { return n.services.health.status(ctx) }
+
+// ReloadFiles reads the files of all certificates and secrets now, instead of within five seconds.
+func (n *Node) ReloadFiles() {
+	n.log.Info("the files of certificates and secrets are read again")
+	n.services.credentials.refresh(true)
+}
+
+// Addresses returns the addresses at which clients and other nodes reach this node.
+func (n *Node) Addresses() Addresses { return n.members.addrs }

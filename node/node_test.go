@@ -139,7 +139,7 @@ func TestStopLeavesNothing(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	for round := range 2 {
 		n := runNode(t, testConfig(dir))
-		writer, blocked, idle := dial(t, n.addrs.Client), dial(t, n.addrs.Client), dial(t, n.addrs.Client)
+		writer, blocked, idle := dial(t, n.members.addrs.Client), dial(t, n.members.addrs.Client), dial(t, n.members.addrs.Client)
 		idle.send("PING")
 		if got := idle.line(); got != "+PONG" {
 			t.Fatal(got)
@@ -163,7 +163,7 @@ func TestStopLeavesNothing(t *testing.T) {
 		if err := n.end(t); err != nil {
 			t.Errorf("Run returned %v", err)
 		}
-		if _, err := net.DialTimeout("tcp", n.addrs.Client, time.Second); err == nil {
+		if _, err := net.DialTimeout("tcp", n.members.addrs.Client, time.Second); err == nil {
 			t.Error("the stopped node still listens")
 		}
 	}
@@ -261,13 +261,13 @@ func TestUnknownMetaCommand(t *testing.T) {
 	if err := r.meta.propose(context.Background(), []string{"SHARDS.FLY", "1"}); err == nil || !strings.Contains(err.Error(), "unknown command") {
 		t.Errorf("from this node: %v", err)
 	}
-	leader, term := r.leaders.Get(placement.MetaShard)
+	leader, term := r.shards.leaders.Get(placement.MetaShard)
 	answer := make(chan call.Result, 1)
-	peerHandler{r.replicas, r.Node}.Submit(&call.Call{
+	peerHandler{replicas: r.replicas, stalled: r.disks.stalled}.Submit(&call.Call{
 		Shard: placement.MetaShard, Term: term, Kind: call.Write, Cmds: [][][]byte{words([]string{"SHARDS.FLY"})}, Proto: 2, TimeoutMS: 1000,
 		Done: func(res call.Result) { answer <- res },
 	})
-	if res := <-answer; leader != r.id || res.Err != nil || !strings.HasPrefix(string(res.Reply), "-ERR unknown command") {
+	if res := <-answer; leader != r.members.id || res.Err != nil || !strings.HasPrefix(string(res.Reply), "-ERR unknown command") {
 		t.Errorf("from a peer: %q, %v", res.Reply, res.Err)
 	}
 	if err := r.end(t); err != nil {
@@ -281,13 +281,13 @@ func TestRemovalIsFinished(t *testing.T) {
 	checkGoroutines(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	r := runNode(t, testConfig(dir))
-	w := dial(t, r.addrs.Client)
+	w := dial(t, r.members.addrs.Client)
 	w.send("XADD s 1-1 a b")
 	w.line()
 	if err := r.end(t); err != nil {
 		t.Fatal(err)
 	}
-	h := &hosting{n: &Node{space: new(space), cfg: testConfig(dir)}}
+	h := &hosting{space: new(space), dir: dir}
 	err := h.destroy(retirement{Shard: 1, First: 0, Last: placement.Slots - 1}, func() error { return errors.New("power cut") })
 	if err == nil || err.Error() != "power cut" {
 		t.Fatal(err)
@@ -324,7 +324,7 @@ func TestReadyBeforeCluster(t *testing.T) {
 	if st.Healthy || len(st.Problems) == 0 || st.ClusterID != "" || len(st.Shards) != 0 {
 		t.Errorf("%+v", st)
 	}
-	if _, err := n.caller.do(expired(), placement.MetaShard, call.Admin, []byte("STATUS")); err == nil {
+	if _, err := n.shards.caller.do(expired(), placement.MetaShard, call.Admin, []byte("STATUS")); err == nil {
 		t.Error("a meta group without a leader answers")
 	}
 	if err := n.close(); err != nil {

@@ -39,8 +39,8 @@ func TestReleasedRoutes(t *testing.T) {
 	for route := range released.Lines(t, "route") {
 		method, path, _ := strings.Cut(route, " ")
 		request, w := httptest.NewRequestWithContext(canceled(t), method, "http://localhost"+path, nil), httptest.NewRecorder()
-		r.http.mux.ServeHTTP(w, request)
-		_, pattern := r.http.mux.Handler(request)
+		r.http.Pages.ServeHTTP(w, request)
+		_, pattern := r.http.Pages.Handler(request)
 		byIndex := pattern == "/debug/pprof/" && path != pattern // the index would answer for a page that is gone
 		if !byIndex && w.Code != http.StatusMethodNotAllowed && !strings.HasPrefix(w.Body.String(), "404 page not found") {
 			today = append(today, route)
@@ -70,7 +70,7 @@ func TestMetricAliases(t *testing.T) {
 	for accept, kind := range map[string]string{"text/plain": "counter", "application/openmetrics-text": "unknown"} {
 		request, w := httptest.NewRequest(http.MethodGet, "/metrics", nil), httptest.NewRecorder()
 		request.Header.Set("Accept", accept)
-		r.http.mux.ServeHTTP(w, request)
+		r.http.Pages.ServeHTTP(w, request)
 		values, types := make(map[string]string), make(map[string]string)
 		for line := range strings.Lines(strings.ReplaceAll(w.Body.String(), metricPrefix, "")) {
 			if words := strings.Fields(line); words[0] != "#" {

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -22,16 +24,25 @@ type replicas struct {
 	byID atomic.Pointer[map[uint32]*shard.Shard] // replaced as a whole, never changed
 	mu   sync.Mutex                              // held while byID is replaced
 
-	space *space // nil: never refuse a call for lack of room
-	// level returns the active feature level of the cluster, or 0 while there is none.
-	level func() uint8
+	members *members
+	space   *space
+	counts  counters
 
 	parts  chan waitingPart // see gather.go
 	tracer *tracing.Tracer  // nil: nothing is traced
 }
 
-func newReplicas() *replicas {
-	r := &replicas{level: func() uint8 { return 0 }, parts: make(chan waitingPart, partQueue)}
+// counters count the work of all replicas of a node, for INFO and the metrics.
+type counters struct {
+	lookups stream.Lookups
+	events  stream.Events
+	changes atomic.Uint64 // commands that changed something
+	expired atomic.Int64  // expired keys that were removed
+	stages  *stageMetrics
+}
+
+func newReplicas(ms *members, s *space) *replicas {
+	r := &replicas{members: ms, space: s, counts: counters{stages: newStageMetrics()}, parts: make(chan waitingPart, partQueue)}
 	r.byID.Store(&map[uint32]*shard.Shard{})
 	return r
 }
@@ -93,11 +104,11 @@ func (r *replicas) refuses(s *shard.Shard, c *call.Call) (res call.Result, refus
 	if c.Kind == call.Write {
 		// A node of a newer version may send a command that this version does not know. In
 		// the log it would halt every replica of this version, so it is refused here.
-		if refusal := unknownIn(c, r.level()); refusal != nil {
+		if refusal := unknownIn(c, r.members.level()); refusal != nil {
 			return call.Result{Reply: resp.AppendValue(nil, *refusal, int(c.Proto))}, true
 		}
 	}
-	if r.space != nil && r.space.refuses(c) {
+	if r.space.refuses(c) {
 		return call.Result{Err: call.ErrNoSpace}, true
 	}
 	return call.Result{}, false
@@ -137,23 +148,52 @@ func (r *replicas) Probe(id uint32) call.Probe {
 	return s.Probe()
 }
 
+// ledShards returns the data shards of the map that this node leads.
+func (r *replicas) ledShards() (ids []uint32) {
+	t := r.members.maps.Table()
+	for id, s := range r.all() {
+		if id != placement.MetaShard && t.ShardByID(id) != nil && s.Probe().Leader == r.members.id {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// haltedShard is a shard whose replica on this node does nothing any more.
+type haltedShard struct {
+	shard  uint32
+	reason error
+}
+
+// halted returns the halted shards of this node in order.
+func (r *replicas) halted() []haltedShard {
+	var out []haltedShard
+	for id, s := range r.all() {
+		if err := s.Halted(); err != nil {
+			out = append(out, haltedShard{id, err})
+		}
+	}
+	slices.SortFunc(out, func(a, b haltedShard) int { return cmp.Compare(a.shard, b.shard) })
+	return out
+}
+
+// differing returns the number of replicas that differed at the last comparison.
+func (r *replicas) differing() (replicas int) {
+	for _, s := range r.all() {
+		replicas += len(s.Differing())
+	}
+	return replicas
+}
+
 // close closes all replicas in parallel, because each one waits for its work under way.
 func (r *replicas) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var (
-		wg   sync.WaitGroup
-		mu   sync.Mutex
-		errs []error
-	)
-	for _, s := range *r.byID.Load() {
-		wg.Go(func() {
-			if err := s.Close(); err != nil {
-				mu.Lock()
-				errs = append(errs, err)
-				mu.Unlock()
-			}
-		})
+	all := slices.Collect(maps.Values(r.all()))
+	errs := make([]error, len(all))
+	var wg sync.WaitGroup
+	for i, s := range all {
+		wg.Go(func() { errs[i] = s.Close() })
 	}
 	wg.Wait()
 	r.byID.Store(&map[uint32]*shard.Shard{})

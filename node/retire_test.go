@@ -55,7 +55,7 @@ func TestRetireThinksAgain(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	s := &placement.Shard{ID: 1, Last: placement.Slots - 1, Founders: []string{n.id}}
+	s := &placement.Shard{ID: 1, Last: placement.Slots - 1, Founders: []string{n.members.id}}
 	if err := n.hosting.open(s); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestRetireThinksAgain(t *testing.T) {
 	}
 	gone := shard.Status{Ready: true, Term: math.MaxUint64, Voters: []string{"other"}}
 	back := gone
-	back.Nonvoters = []string{n.id}
+	back.Nonvoters = []string{n.members.id}
 	answers := []shard.Status{gone, back, gone, gone}
 	n.hosting.status = func(context.Context, uint32) (shard.Status, error) {
 		if runs := n.replicas.get(1) != nil; runs != (len(answers)%2 == 0) {
@@ -136,23 +136,24 @@ func openCramped(t *testing.T, s *placement.Shard) (*Node, *crampedFS) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fs := &crampedFS{FS: n.fs}
+	fs := &crampedFS{FS: n.space.fs}
 	meta := n.replicas.get(placement.MetaShard)
 	n.replicas.put(placement.MetaShard, nil)
 	if err := errors.Join(meta.Close(), n.disks.close()); err != nil {
 		t.Fatal(err)
 	}
-	n.fs = fs
-	if n.disks, err = openDisks(fs, c.DataDir, diskBudget{c.MemoryBytes, n.files.tables}, n.log, n.fatal, n.space.diskFull); err != nil {
+	n.space.fs = fs
+	if n.disks, err = openDisks(fs, c.DataDir, diskBudget{c.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.diskFull); err != nil {
 		t.Fatal(err)
 	}
+	n.hosting.disks = n.disks
 	t.Cleanup(func() {
 		fs.full.Store(false)
 		if err := n.close(); err != nil {
 			t.Error(err)
 		}
 	})
-	s.Founders = []string{n.id}
+	s.Founders = []string{n.members.id}
 	if err := n.hosting.open(s); err != nil {
 		t.Fatal(err)
 	}
@@ -221,9 +222,8 @@ func TestDiskFillsDuringRetire(t *testing.T) {
 // TestFinishRetiringRefuses shows that a mark with wrong content ends the start, and that a
 // mark that was never set is removed.
 func TestFinishRetiringRefuses(t *testing.T) {
-	n := &Node{cfg: Config{DataDir: t.TempDir()}}
-	h := newHosting(n)
-	mark := retirement{Shard: 3}.path(n.cfg.DataDir)
+	h := &hosting{dir: t.TempDir()}
+	mark := retirement{Shard: 3}.path(h.dir)
 	for content, fine := range map[string]bool{"": false, `{"shard":4}`: false, "{": false} {
 		if err := os.WriteFile(mark, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
@@ -238,7 +238,7 @@ func TestFinishRetiringRefuses(t *testing.T) {
 	if err := h.finishRetiring(); err != nil {
 		t.Error(err)
 	}
-	if left, _ := os.ReadDir(n.cfg.DataDir); len(left) != 0 {
+	if left, _ := os.ReadDir(h.dir); len(left) != 0 {
 		t.Errorf("files left: %v", left)
 	}
 }

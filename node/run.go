@@ -21,38 +21,50 @@ const (
 	leaveTimeout    = 2 * time.Second // telling the other nodes, on their connections and through gossip
 )
 
+// tasks returns the background tasks of a node. Run gives each a goroutine, and waits for all of them. A task is
+// a method of the part whose state it works on. It returns nil when its context ends, and an error stops the node.
+func (n *Node) tasks() []func(context.Context) error {
+	s := n.services
+	tasks := []func(context.Context) error{
+		n.peers.Serve,             // Raft messages, forwarded commands
+		n.router.Serve,            // one or two goroutines for each client
+		n.hosting.run,             // opens and removes replicas to match the map
+		n.meta.run,                // joins or creates a cluster; runs the controller while this node leads
+		n.meta.watchMembers,       // wakes the controller; ends a node whose ID is in use elsewhere
+		n.members.checkAdvertised, // warns of an address that leads elsewhere
+		n.members.watchSpace,      // refuses commands that need room while there is little
+		n.disks.watchStalls,       // ends the process if the log's disk hangs
+		n.leaderships.watch,       // hands leaderships over while this node should have none
+		n.leaderships.findLeaders, // this node is not ready before it knows them
+		s.health.awaitCatchUp,     // after that, other nodes do not matter for its readiness
+		s.credentials.watchFiles,  // takes new certificates and secrets into use
+		s.digests.watch,           // finds replicas with other data
+		s.listings.census.Run,     // counts streams and groups
+		s.recorder.run,            // adds a point to the history each second
+		s.backups.watch,           // closes the views that backups have left
+		s.mirrors.run,             // copies streams from other clusters
+	}
+	for range partWorkers {
+		tasks = append(tasks, s.gatherer.serve)
+	}
+	if n.http != nil {
+		tasks = append(tasks, func(ctx context.Context) error { return n.http.Serve(ctx, n.listeners.http) })
+	}
+	return tasks
+}
+
 // Run serves until ctx ends, a client sends SHUTDOWN, or a part fails. Then it closes
 // everything. Unless a part failed, it first hands over leaderships and answers the
 // commands that were already sent, and returns nil.
 func (n *Node) Run(ctx context.Context) error {
-	n.log.Info("millrace is up", "version", Version, "commit", version.Get().Revision(), "client_addr", n.addrs.Client, "client_tls_addr", n.addrs.ClientTLS, "peer_addr", n.addrs.Peer,
-		"gossip_addr", n.addrs.Gossip, "http_addr", n.addrs.HTTP, "data", n.cfg.DataDir)
+	n.log.Info("millrace is up", "version", Version, "commit", version.Get().Revision(), "client_addr", n.members.addrs.Client, "client_tls_addr", n.members.addrs.ClientTLS, "peer_addr", n.members.addrs.Peer,
+		"gossip_addr", n.members.addrs.Gossip, "http_addr", n.members.addrs.HTTP, "data", n.cfg.DataDir)
 	// The parts have a context of their own, because drain needs them after ctx has ended.
 	partsCtx, stop := context.WithCancel(context.Background())
 	defer stop()
 	g, partsCtx := errgroup.WithContext(partsCtx)
-	g.Go(func() error { return n.peers.Serve(partsCtx) })    // Raft messages, forwarded commands
-	g.Go(func() error { return n.hosting.run(partsCtx) })    // opens and removes replicas to match the map
-	g.Go(func() error { return n.meta.run(partsCtx) })       // joins or creates a cluster; runs the controller while this node leads
-	g.Go(func() error { return n.watchSpace(partsCtx) })     // refuses commands that need room while there is little
-	g.Go(func() error { return n.compareDigests(partsCtx) }) // finds replicas with other data
-	g.Go(func() error { return n.watchLeaderships(partsCtx) })
-	g.Go(func() error { return n.findLeaders(partsCtx) })  // this node is not ready before it knows them
-	g.Go(func() error { return n.awaitCatchUp(partsCtx) }) // after that, other nodes do not matter for its readiness
-	g.Go(func() error { return n.watchStalls(partsCtx) })  // ends the process if the log's disk hangs
-	g.Go(func() error { return n.router.Serve(partsCtx) }) // one or two goroutines for each client
-	g.Go(func() error { return n.watchMembers(partsCtx) }) // wakes the controller; ends a node whose ID is in use elsewhere
-	g.Go(func() error { return n.checkAdvertised(partsCtx) })
-	g.Go(func() error { return n.watchFiles(partsCtx) }) // takes new certificates and secrets into use
-	g.Go(func() error { return n.census.Run(partsCtx) })
-	g.Go(func() error { return n.recordSeries(partsCtx) })
-	g.Go(func() error { return n.watchBackups(partsCtx) })
-	g.Go(func() error { return n.puller.Run(partsCtx, n.log) })
-	for range partWorkers {
-		g.Go(func() error { return n.serveParts(partsCtx) })
-	}
-	if n.http != nil {
-		g.Go(func() error { return n.http.serve(partsCtx) })
+	for _, task := range n.tasks() {
+		g.Go(func() error { return task(partsCtx) })
 	}
 	var cause error
 	select {
@@ -76,28 +88,22 @@ func (n *Node) Run(ctx context.Context) error {
 // that no client has to wait for an election.
 func (n *Node) drain() {
 	n.log.Info("stopping: leaderships move to other nodes, then connections close")
-	n.draining.Store(true)
-	n.announce()
+	n.members.draining.Store(true)
+	n.members.announce()
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
-	n.handOver(ctx)
+	n.leaderships.handOver(ctx)
 	cancel()
 	ctx, cancel = context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	if err := n.router.Drain(ctx); err != nil {
 		n.log.Warn("connections were closed before every command was answered", "error", err)
 	}
-	n.handOver(ctx) // a leadership may have come while the first ones went
+	n.leaderships.handOver(ctx) // a leadership may have come while the first ones went
 	ctx, cancel = context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	if err := n.peers.Leave(ctx); err != nil {
 		n.log.Warn("a node still waits for answers from this one", "error", err)
 	}
-}
-
-// leaving reports whether other nodes should take over the leaderships of this one,
-// because it is stopping or its disk is nearly full.
-func (n *Node) leaving() bool {
-	return n.draining.Load() || n.space != nil && n.space.low.Load()
 }
 
 // shutdown returns the function with which a client's SHUTDOWN stops the node, or nil if
@@ -123,7 +129,7 @@ func (n *Node) fail(err error) {
 func (n *Node) fatal(class disk.Class, err error) {
 	hint := "docs/how-to/recovery.md says what to do for this exit code"
 	if class == disk.Full {
-		hint = n.spaceHint()
+		hint = n.space.hint()
 	}
 	n.log.Error("the process ends: "+class.String(), "error", err, "exit_code", class.ExitCode(), "hint", hint)
 	os.Exit(class.ExitCode())

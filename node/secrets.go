@@ -5,46 +5,53 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"millrace/internal/datadir"
+	"millrace/internal/tick"
 	"millrace/node/peer"
 	"millrace/placement"
 	"millrace/resp"
 )
 
-// secrets is the state of this node's cluster secrets.
-type secrets struct {
-	mark    atomic.Uint64          // markOf those in use
-	session atomic.Pointer[[]byte] // signs the cookies of the console
+// credentials keeps the certificates and the cluster secrets up to date with their files.
+type credentials struct {
+	log         *slog.Logger
+	certs       *certificates
+	members     *members
+	machine     *placement.Machine
+	readSecrets func() (first, second []byte, err error) // nil: they never change
+	session     atomic.Pointer[[]byte]                   // signs the cookies of the console
 
-	mu      sync.Mutex // held while they are read again
+	mu      sync.Mutex // held while the secrets are read again
 	refused string     // why those in the file cannot be used, as last logged; guarded by mu
 	read    uint64     // markOf those in the file, as last read; guarded by mu
 }
 
 // useForSessions derives the key for cookies from the cluster secret, so that all nodes accept them. Without a
 // secret, the key ends with the process.
-func (s *secrets) useForSessions(secret []byte) {
+func (c *credentials) useForSessions(secret []byte) {
 	if len(secret) == 0 {
 		secret = []byte(datadir.RandomID())
 	}
-	s.session.Store(new(peer.DeriveKey(secret, "console sessions")))
+	c.session.Store(new(peer.DeriveKey(secret, "console sessions")))
 }
 
 // shortPassword is the number of bytes below which a password is worth a guess from many addresses at once.
 const shortPassword = 12
 
 // warnShortPassword warns if other machines can reach this node and its password is short.
-func (n *Node) warnShortPassword() {
-	if p := n.cfg.RequirePass; p == "" || len(p) >= shortPassword {
+func (c Config) warnShortPassword(log *slog.Logger) {
+	if p := c.RequirePass; p == "" || len(p) >= shortPassword {
 		return
 	}
-	for _, addr := range []string{n.cfg.ClientAddr, n.cfg.ClientTLSAddr} {
+	for _, addr := range []string{c.ClientAddr, c.ClientTLSAddr} {
 		if addr != "" && !isLoopback(addr) {
-			n.log.Warn("the password of --requirepass is short, and other machines may try to guess it: take a longer one, as ACL GENPASS makes them", "address", addr)
+			log.Warn("the password of --requirepass is short, and other machines may try to guess it: take a longer one, as ACL GENPASS makes them", "address", addr)
 			return
 		}
 	}
@@ -78,53 +85,58 @@ func gossipKeys(first, second []byte) (key, secondKey []byte) {
 	return peer.DeriveKey(first, "gossip"), secondKey
 }
 
+// fileInterval is the time between two looks at the files of certificates and secrets.
+const fileInterval = 5 * time.Second
+
+// watchFiles reads the files of certificates and secrets again and again, until ctx ends.
+func (c *credentials) watchFiles(ctx context.Context) error {
+	for tick.Sleep(ctx, tick.Until(fileInterval)) {
+		c.refresh(false)
+	}
+	return nil
+}
+
+// refresh reads all files again. With insist it also reports errors that it has reported before.
+func (c *credentials) refresh(insist bool) {
+	c.certs.refresh(insist)
+	c.refreshSecrets(insist)
+}
+
 // refreshSecrets reads the cluster secrets again, and takes them into use if they have changed.
 // With insist it also reports an error that it has reported before.
-func (n *Node) refreshSecrets(insist bool) {
-	if n.cfg.ReadSecrets == nil {
+func (c *credentials) refreshSecrets(insist bool) {
+	if c.readSecrets == nil {
 		return
 	}
-	s := &n.secrets
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	first, second, err := n.cfg.ReadSecrets()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	first, second, err := c.readSecrets()
 	if err == nil {
 		err = checkSecrets(first, second)
 	}
 	// Somebody may be writing the file just now, so its content must be the same twice.
-	same := insist || markOf(first, second) == s.read
-	s.read = markOf(first, second)
+	same := insist || markOf(first, second) == c.read
+	c.read = markOf(first, second)
 	if !same {
 		return
 	}
-	if err == nil && s.read != s.mark.Load() {
-		if err = n.gossip.SetKeys(gossipKeys(first, second)); err == nil {
-			n.secrets.useForSessions(first)
-			n.peers.SetSecrets(first, second)
-			s.mark.Store(markOf(first, second))
-			n.announce()
-			n.log.Info("new cluster secrets are in use", "a_second_is_accepted", len(second) > 0)
+	if err == nil && c.read != c.members.secretsMark.Load() {
+		if err = c.members.gossip.SetKeys(gossipKeys(first, second)); err == nil {
+			c.useForSessions(first)
+			c.members.peers.SetSecrets(first, second)
+			c.members.secretsMark.Store(markOf(first, second))
+			c.members.announce()
+			c.log.Info("new cluster secrets are in use", "a_second_is_accepted", len(second) > 0)
 		}
 	}
 	if err == nil {
-		s.refused = ""
+		c.refused = ""
 		return
 	}
-	if text := err.Error(); insist || text != s.refused {
-		n.log.Warn("the cluster secrets in the file cannot be used, so those before stay in use", "error", err)
-		s.refused = text
+	if text := err.Error(); insist || text != c.refused {
+		c.log.Warn("the cluster secrets in the file cannot be used, so those before stay in use", "error", err)
+		c.refused = text
 	}
-}
-
-// otherSecrets returns the IDs of the nodes that have read other cluster secrets than this one.
-func (n *Node) otherSecrets() []string {
-	var ids []string
-	for _, m := range n.gossip.Members() {
-		if m.Alive && m.ID != n.id && m.Meta.Secrets != n.secrets.mark.Load() {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
 }
 
 // NodeSecrets is a part of the answer to MILLRACE SECRET COMPARE: the secrets of one node.
@@ -142,13 +154,13 @@ type NodeSecrets struct {
 // and a node never tells them to a client.
 func SecretsMark(first, second []byte) string { return fmt.Sprintf("%016x", markOf(first, second)) }
 
-func secretCompare(n *Node, _ context.Context, marks []string) resp.Value {
-	return operated(n.compareSecrets(marks))
+func (c *credentials) secretCompare(_ context.Context, marks []string) resp.Value {
+	return operated(c.compareSecrets(marks))
 }
 
 // compareSecrets returns which of the marks the secrets of each node have.
-func (n *Node) compareSecrets(marks []string) ([]NodeSecrets, error) {
-	m := n.meta.machine.Map()
+func (c *credentials) compareSecrets(marks []string) ([]NodeSecrets, error) {
+	m := c.machine.Map()
 	if m == nil {
 		return nil, errNoCluster
 	}
@@ -158,10 +170,10 @@ func (n *Node) compareSecrets(marks []string) ([]NodeSecrets, error) {
 		if node.State == placement.Removed {
 			continue
 		}
-		s := NodeSecrets{ID: node.ID, Addr: node.ClientAddr, Alive: n.alive(node.ID)}
-		mark := n.secrets.mark.Load()
-		if node.ID != n.id {
-			member, _ := n.gossip.Lookup(node.ID)
+		s := NodeSecrets{ID: node.ID, Addr: node.ClientAddr, Alive: c.members.alive(node.ID)}
+		mark := c.members.secretsMark.Load()
+		if node.ID != c.members.id {
+			member, _ := c.members.gossip.Lookup(node.ID)
 			mark = member.Meta.Secrets
 		}
 		if s.Alive && mark != 0 { // 0: the node has no secret

@@ -27,6 +27,18 @@ var seriesNames = []string{
 	"cpu", "memory", "budget", "sync", "clock", "certificate", "lag", "pending",
 }
 
+// recorder keeps the series of this node, and runs MILLRACE HISTORY.
+type recorder struct {
+	series      map[string]*history.Series // by name; the map never changes
+	router      *router.Router
+	disks       *disks
+	replicas    *replicas
+	census      *census.Census
+	certs       *certificates
+	gatherer    *gatherer
+	memoryBytes int64
+}
+
 func newSeries() map[string]*history.Series {
 	all := make(map[string]*history.Series)
 	for _, name := range seriesNames {
@@ -43,47 +55,43 @@ type reading struct {
 	syncs         int64
 }
 
-func (n *Node) reading() reading {
+func (r *recorder) reading() reading {
 	var usage syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for other arguments
-	syncs := n.disks.log.Syncs()
-	return reading{n.router.Activity(), time.Now(), usage.Utime.Nano() + usage.Stime.Nano(), int64(syncs.Sum()), syncs.Count()}
+	syncs := r.disks.log.Syncs()
+	return reading{r.router.Activity(), time.Now(), usage.Utime.Nano() + usage.Stime.Nano(), int64(syncs.Sum()), syncs.Count()}
 }
 
-// recordSeries adds a point to all series each second, until ctx ends.
-func (n *Node) recordSeries(ctx context.Context) error {
-	for then := n.reading(); ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(tick.Until(time.Second)):
-		}
-		now := n.reading()
-		for name, v := range n.points(&then, &now) {
-			n.series[name].Add(v)
+// run adds a point to all series each second, until ctx ends.
+func (r *recorder) run(ctx context.Context) error {
+	for then := r.reading(); tick.Sleep(ctx, tick.Until(time.Second)); {
+		now := r.reading()
+		for name, v := range r.points(&then, &now) {
+			r.series[name].Add(v)
 		}
 		then = now
 	}
+	return nil
 }
 
 // points returns the value of each series between two readings.
-func (n *Node) points(then, now *reading) map[string]float64 {
+func (r *recorder) points(then, now *reading) map[string]float64 {
 	rate := func(a, b int64) float64 { return float64(max(b-a, 0)) / max(now.at.Sub(then.at).Seconds(), 1e-3) } // CONFIG RESETSTAT lowers counters
-	took, totals := now.Latency.Since(then.Latency), census.Sum(n.census.Tables())
+	took, totals := now.Latency.Since(then.Latency), census.Sum(r.census.Tables())
 	_, resident := memoryInUse()
 	p := map[string]float64{
 		"writes": rate(then.Writes, now.Writes), "reads": rate(then.Reads, now.Reads), "errors": rate(then.Errors, now.Errors),
 		"p50": float64(took.Quantile(0.5)) / 1e9, "p99": float64(took.Quantile(0.99)) / 1e9,
 		"in": rate(then.BytesIn, now.BytesIn), "out": rate(then.BytesOut, now.BytesOut),
 		"clients": float64(now.Clients), "blocked": float64(now.Blocked),
-		"cpu": rate(then.cpuNS, now.cpuNS) / 1e9, "memory": float64(resident), "budget": float64(n.cfg.MemoryBytes),
+		"cpu": rate(then.cpuNS, now.cpuNS) / 1e9, "memory": float64(resident), "budget": float64(r.memoryBytes),
 		"sync": float64(now.syncNS-then.syncNS) / 1e9 / float64(max(now.syncs-then.syncs, 1)),
 		"lag":  float64(totals.MaxLag), "pending": float64(totals.Pending), "clock": 0, "certificate": 0,
 	}
-	if meta := n.replicas.get(placement.MetaShard); meta != nil {
+	if meta := r.replicas.get(placement.MetaShard); meta != nil {
 		p["clock"] = meta.ClockSkew().Seconds()
 	}
-	for _, s := range n.certs.of {
+	for _, s := range r.certs.of {
 		if left := time.Until(s.Material().Expires).Seconds(); p["certificate"] == 0 || left < p["certificate"] {
 			p["certificate"] = left
 		}
@@ -109,21 +117,21 @@ func parseHistory(argv []string) (names []string, seconds int, err error) {
 }
 
 // MILLRACE HISTORY series … [LAST seconds]
-func showHistory(n *Node, ctx context.Context, argv []string) resp.Value {
+func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 	_, seconds, err := parseHistory(argv)
 	if err != nil {
 		return operated(nil, err)
 	}
-	return gather(ctx, n, append([]string{"history"}, argv...), func(parts map[string]map[string][]float32, missing []string) any {
+	return gather(ctx, r.gatherer, append([]string{"history"}, argv...), func(parts map[string]map[string][]float32, missing []string) any {
 		return admin.History{StepSeconds: history.Step(seconds), Nodes: parts, Missing: missing}
 	})
 }
 
-func historyPart(n *Node, _ context.Context, argv []string) resp.Value {
+func (r *recorder) part(_ context.Context, argv []string) resp.Value {
 	names, seconds, err := parseHistory(argv)
 	points := make(map[string][]float32)
 	for _, name := range names {
-		points[name] = n.series[name].Last(seconds)
+		points[name] = r.series[name].Last(seconds)
 	}
 	return operated(points, err)
 }

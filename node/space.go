@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -47,7 +49,8 @@ const (
 // still runs commands that delete. A leader refuses the same commands while the disks of most of its
 // shard's replicas are nearly full: they would refuse the records, and with them all later deletions.
 type space struct {
-	fs  vfs.FS
+	fs  vfs.FS // of the databases and of staged snapshots
+	log *slog.Logger
 	dir string
 
 	low     atomic.Bool                          // whether the disk is nearly full
@@ -200,49 +203,33 @@ func grows(c *call.Call, scarce bool) bool {
 	return false
 }
 
-// room returns why this node does not take bytes of a shard from the leader on another node, or nil.
-func (n *Node) room(id uint32, leader string, bytes int64, snapshot bool) error {
-	if snapshot {
-		return n.space.takes(bytes, nil)
-	}
-	return n.space.takes(bytes, func() bool {
-		if n.space.fullShard(id) != diskRoom {
-			return true
-		}
-		m, ok := n.gossip.Lookup(leader)
-		return ok && m.Meta.Draining // its disk is nearly full, or it stops
-	})
-}
-
 // watchSpace checks the free space until ctx ends.
-func (n *Node) watchSpace(ctx context.Context) error {
-	t := time.NewTimer(tick.Until(spaceInterval))
-	defer t.Stop()
+func (ms *members) watchSpace(ctx context.Context) error {
 	held := false
 	for {
-		changed, err := n.space.check(time.Now())
-		low, scarce := n.space.low.Load(), n.space.scarce.Load()
+		changed, err := ms.space.check(time.Now())
+		low, scarce := ms.space.low.Load(), ms.space.scarce.Load()
 		switch {
 		case err != nil:
-			n.log.Warn("the free space of the disk cannot be read", "error", err)
+			ms.log.Warn("the free space of the disk cannot be read", "error", err)
 		case changed && low:
-			n.log.Error("the disk is nearly full: commands that need room are refused", "free_bytes", n.space.free.Load())
+			ms.log.Error("the disk is nearly full: commands that need room are refused", "free_bytes", ms.space.free.Load())
 		case changed:
-			n.log.Info("there is room on the disk again", "free_bytes", n.space.free.Load())
+			ms.log.Info("there is room on the disk again", "free_bytes", ms.space.free.Load())
 		}
-		n.announce() // sends nothing if all is as before
+		ms.announce() // sends nothing if all is as before
 		fullest := uint8(0)
-		for _, m := range n.gossip.Members() { // this node is one of them
+		for _, m := range ms.gossip.Members() { // this node is one of them
 			if m.Alive {
 				fullest = max(fullest, m.Meta.DiskUsed)
 			}
 		}
-		n.space.fullest.Store(int64(fullest))
-		if m := n.meta.machine.Map(); m != nil {
+		ms.space.fullest.Store(int64(fullest))
+		if m := ms.maps.Table().Map(); m.ClusterID != "" {
 			full := fullShards(m, func(node string) diskState {
-				member, ok := n.gossip.Lookup(node)
+				member, ok := ms.gossip.Lookup(node)
 				isLow, isScarce := member.Meta.Full, member.Meta.Scarce
-				if node == n.id {
+				if node == ms.id {
 					ok, isLow, isScarce = true, low, scarce
 				} else {
 					ok = ok && member.Alive
@@ -257,20 +244,17 @@ func (n *Node) watchSpace(ctx context.Context) error {
 				}
 				return diskRoom
 			})
-			n.space.full.Store(&full)
+			ms.space.full.Store(&full)
 		}
 		switch {
 		case !low:
 			held = false
-		case !held && n.space.held.Swap(false):
+		case !held && ms.space.held.Swap(false):
 			held = true
-			n.log.Error("replicas on this node do not catch up: " + errLastRoom.Error())
+			ms.log.Error("replicas on this node do not catch up: " + errLastRoom.Error())
 		}
-		select {
-		case <-ctx.Done():
+		if !tick.Sleep(ctx, tick.Until(spaceInterval)) {
 			return nil
-		case <-t.C:
-			t.Reset(tick.Until(spaceInterval))
 		}
 	}
 }
@@ -279,21 +263,80 @@ func (n *Node) watchSpace(ctx context.Context) error {
 // to tables.
 const startRoom = 64 << 20
 
-// spaceHint returns advice for the operator of a node whose disk is full.
-func (n *Node) spaceHint() string {
+// hint returns advice for the operator of a node whose disk is full.
+func (s *space) hint() string {
 	need := int64(startRoom)
 	for _, db := range []string{datadir.RaftlogDir, datadir.StateDir} {
-		logs, _ := filepath.Glob(filepath.Join(n.cfg.DataDir, db, "*.log")) // fails for a bad pattern only
+		logs, _ := filepath.Glob(filepath.Join(s.dir, db, "*.log")) // fails for a bad pattern only
 		for _, path := range logs {
 			if st, err := os.Stat(path); err == nil {
 				need += st.Size()
 			}
 		}
 	}
-	hint := fmt.Sprintf("make %d MiB of room on the disk of %s", (need+1<<20-1)>>20, n.cfg.DataDir)
-	path := filepath.Join(n.cfg.DataDir, ballastFile)
+	hint := fmt.Sprintf("make %d MiB of room on the disk of %s", (need+1<<20-1)>>20, s.dir)
+	path := filepath.Join(s.dir, ballastFile)
 	if _, err := os.Stat(path); err == nil {
 		hint += fmt.Sprintf("; or remove %s, start the node, and delete streams that are not needed", path)
 	}
 	return hint
+}
+
+const (
+	// ballastFile only takes up room. When the disk is full, an operator removes it, so that
+	// the node has room to start and clients can delete data. See also dropBallast.
+	ballastFile = "ballast"
+	// ballastShare limits the ballast to 1/100 of the disk.
+	ballastShare = 100
+	// hollowBelow is the room that a file system may count for a file without any blocks of data.
+	hollowBelow = 64 << 10
+)
+
+// layBallast creates the ballast file, unless it has its blocks already or the disk has little room.
+func (s *space) layBallast(wantBytes int64) {
+	u, err := s.fs.GetDiskUsage(s.dir)
+	if err != nil || wantBytes == 0 {
+		return
+	}
+	path, size := filepath.Join(s.dir, ballastFile), min(uint64(wantBytes), u.TotalBytes/ballastShare)
+	old, err := os.Stat(path)
+	existed := err == nil
+	if existed && !hollow(old, size) || !existed && !errors.Is(err, os.ErrNotExist) {
+		return
+	}
+	if u.AvailBytes < 2*(size+reserveOf(u.TotalBytes)) {
+		s.log.Warn("no ballast file was made: the disk has little room", "free_bytes", u.AvailBytes)
+		return
+	}
+	f, err := s.fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err == nil {
+		err = errors.Join(f.Preallocate(0, int64(size)), f.Close())
+	}
+	if err != nil {
+		s.log.Warn("no ballast file was made", "error", errors.Join(err, s.fs.RemoveAll(path)))
+		return
+	}
+	if made, err := os.Stat(path); err == nil && hollow(made, size) {
+		s.log.Warn("the ballast file has no blocks, so that removing it frees no room", "path", path,
+			"remedy", "reserve room with the tools of the file system, and set --ballast 0")
+	} else if existed {
+		s.log.Warn("the ballast file had no blocks, and was made again", "path", path)
+	}
+}
+
+// dropBallast removes the ballast file, if there is one, for the removal of a replica on a full disk. Pebble frees
+// the replica's room only after a flush, and the flush needs room first. The next start makes the file again.
+func (s *space) dropBallast() {
+	if err := s.fs.Remove(filepath.Join(s.dir, ballastFile)); !errors.Is(err, os.ErrNotExist) {
+		s.log.Warn("the disk is too full to remove a replica, so the ballast file is given up", "error", err)
+	}
+}
+
+// hollow reports whether a ballast that should take size bytes takes almost none, or less than half of its length.
+// A copy of the file loses its blocks, and a file system that compresses or copies on write may accept a
+// reservation without making it. A ballast that is only smaller than size, because the setting has changed, is not hollow.
+func hollow(file os.FileInfo, size uint64) bool {
+	st, ok := file.Sys().(*syscall.Stat_t)
+	const blockBytes = 512 // the unit of st_blocks on every file system
+	return ok && st.Blocks*blockBytes < max(file.Size()/2, int64(min(size, hollowBelow)))
 }

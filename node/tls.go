@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"millrace/internal/secure"
-	"millrace/internal/tick"
 )
 
 // TLS configures the TLS of one listener.
@@ -69,17 +67,17 @@ type certificates struct {
 	refusals struct{ client, http atomic.Uint64 }
 }
 
-// openCertificates reads the files of all listeners.
-func (n *Node) openCertificates() error {
-	n.certs.log, n.certs.of = n.log, map[string]*secure.Store{}
+// open reads the files of all listeners.
+func (c *certificates) open(cfg *Config, log *slog.Logger) error {
+	c.log, c.of = log, map[string]*secure.Store{}
 	byFiles := map[secure.Files]*secure.Store{}
 	for _, l := range []struct {
 		name string
 		tls  TLS
 		addr string
 	}{
-		{"peer", n.cfg.PeerTLS, n.cfg.PeerAddr}, // first, because it demands most of a certificate
-		{"client", n.cfg.ClientTLS, n.cfg.ClientTLSAddr}, {"http", n.cfg.HTTPTLS, n.cfg.HTTPAddr},
+		{"peer", cfg.PeerTLS, cfg.PeerAddr}, // first, because it demands most of a certificate
+		{"client", cfg.ClientTLS, cfg.ClientTLSAddr}, {"http", cfg.HTTPTLS, cfg.HTTPAddr},
 	} {
 		if !l.tls.On() || l.addr == "" {
 			continue
@@ -91,30 +89,11 @@ func (n *Node) openCertificates() error {
 				return fmt.Errorf("%w: certificate: %w", ErrConfig, err)
 			}
 			byFiles[l.tls.Files] = s
-			n.certs.stores = append(n.certs.stores, s)
+			c.stores = append(c.stores, s)
 		}
-		n.certs.of[l.name] = s
+		c.of[l.name] = s
 	}
 	return nil
-}
-
-// fileInterval is the time between two looks at the files of certificates and secrets.
-const fileInterval = 5 * time.Second
-
-// watchFiles reads the files of certificates and secrets again and again, until ctx ends.
-func (n *Node) watchFiles(ctx context.Context) error {
-	t := time.NewTimer(tick.Until(fileInterval))
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.C:
-			t.Reset(tick.Until(fileInterval))
-			n.certs.refresh(false)
-			n.refreshSecrets(false)
-		}
-	}
 }
 
 // refresh reads the files of the certificates again. With insist it also reports broken files
@@ -129,13 +108,6 @@ func (c *certificates) refresh(insist bool) {
 			c.log.Info("a new certificate is in use", "file", s.Files().Cert, "expires", s.Material().Expires)
 		}
 	}
-}
-
-// ReloadFiles reads the files of all certificates and secrets now, instead of within five seconds.
-func (n *Node) ReloadFiles() {
-	n.log.Info("the files of certificates and secrets are read again")
-	n.certs.refresh(true)
-	n.refreshSecrets(true)
 }
 
 // betweenNodes returns the TLS of the connections to other nodes, or nil if this node has no

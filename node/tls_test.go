@@ -22,6 +22,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"millrace/internal/secure"
+	"millrace/node/internal/httpserver"
 )
 
 // testAuthority signs the certificates of a test, whose files are in a directory of its own.
@@ -124,18 +125,17 @@ func TestHTTPS(t *testing.T) {
 	if body != "ok\n" {
 		t.Errorf("with TLS: %q", body)
 	}
-	r.http.mux.HandleFunc("GET /encrypted", func(w http.ResponseWriter, r *http.Request) {
-		r.RemoteAddr = "192.0.2.1:5"
-		fmt.Fprint(w, mayCarryPassword(r))
+	r.http.Pages.HandleFunc("GET /encrypted", func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, httpserver.Encrypted(r))
 	})
 	if body, _ := get("https://" + addr + "/encrypted"); body != "true" {
-		t.Errorf("a password over TLS is accepted: %s", body)
+		t.Errorf("a request over TLS counts as encrypted: %s", body)
 	}
 	if body, _ := get("http://" + addr + "/readyz"); !strings.Contains(body, "https://") {
 		t.Errorf("without TLS: %q", body)
 	}
 	log.want(t, "a TLS connection was refused", "listener=http", "remote=127.0.0.1:", "it does not speak TLS")
-	if n, err := testutil.GatherAndCount(r.metrics, "millrace_tls_certificate_expiry_seconds"); n != 1 {
+	if n, err := testutil.GatherAndCount(r.services.exporter.registry(), "millrace_tls_certificate_expiry_seconds"); n != 1 {
 		t.Errorf("%d certificates in the metrics, %v", n, err)
 	}
 

@@ -8,12 +8,12 @@ import (
 )
 
 // topology returns the newest cluster map in the form that the router needs.
-func (n *Node) topology() router.Topology {
-	table := n.maps.Table()
-	t := n.routed.Load()
+func (ms *members) topology() router.Topology {
+	table := ms.maps.Table()
+	t := ms.routed.Load()
 	if t == nil || t.t != table {
-		t = &topology{table, n}
-		n.routed.Store(t)
+		t = &topology{table, ms}
+		ms.routed.Store(t)
 	}
 	return t
 }
@@ -21,8 +21,8 @@ func (n *Node) topology() router.Topology {
 // topology implements router.Topology with a routing table, and with gossip's hint about
 // which nodes are alive.
 type topology struct {
-	t *placement.Table
-	n *Node
+	t       *placement.Table
+	members *members
 }
 
 // Version implements router.Topology.
@@ -72,7 +72,7 @@ func (t *topology) Nodes() []router.NodeInfo {
 		tlsHost, tlsPort, _ := placement.SplitAddr(n.ClientTLSAddr)
 		_, peerPort, _ := placement.SplitAddr(n.PeerAddr)
 		out = append(out, router.NodeInfo{
-			ID: n.ID, Host: cmp.Or(host, tlsHost), Port: port, TLSPort: tlsPort, PeerPort: peerPort, Alive: t.n.alive(n.ID),
+			ID: n.ID, Host: cmp.Or(host, tlsHost), Port: port, TLSPort: tlsPort, PeerPort: peerPort, Alive: t.members.alive(n.ID),
 		})
 	}
 	return out
@@ -90,38 +90,4 @@ func (l routerLeaders) Learn(shard uint32, node string, term uint64) {
 func (l routerLeaders) Watch(shard uint32) <-chan struct{} {
 	_, _, changed := l.Leaders.Watch(shard)
 	return changed
-}
-
-// nodesToAsk returns the nodes that may know the leader of a shard, the likeliest first:
-// this node if it has a replica, and then the other nodes that the map gives one.
-func (n *Node) nodesToAsk(shard uint32) []string {
-	var nodes []string
-	if n.replicas.get(shard) != nil {
-		nodes = append(nodes, n.id)
-	}
-	wanted := n.maps.Table().Replicas(shard)
-	for _, id := range wanted {
-		if id != n.id {
-			nodes = append(nodes, id)
-		}
-	}
-	if shard != placement.MetaShard && len(wanted) == 1 {
-		// While the only replica moves, the map names its new node, which has yet to hear of the leader.
-		for _, other := range n.maps.Table().Nodes() {
-			if other.ID != n.id && other.ID != wanted[0] && n.alive(other.ID) {
-				nodes = append(nodes, other.ID)
-			}
-		}
-	}
-	if len(nodes) > 1 || shard != placement.MetaShard {
-		return nodes
-	}
-	// This node has no map yet. Every node that is in the cluster has a replica of the meta
-	// group, and gossip tells which nodes are.
-	for _, m := range n.gossip.Members() {
-		if m.ID != n.id && m.Meta.InCluster {
-			nodes = append(nodes, m.ID)
-		}
-	}
-	return nodes
 }

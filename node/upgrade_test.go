@@ -12,7 +12,7 @@ import (
 )
 
 func operateDo(n *Node, line string) resp.Value {
-	return n.operate(context.Background(), words(strings.Fields(line)))
+	return n.services.commands.run(context.Background(), "MILLRACE", words(strings.Fields(line)))
 }
 
 // TestUpgradeOfOneNode shows the answers of a node whose version has no newer level.
@@ -24,7 +24,7 @@ func TestUpgradeOfOneNode(t *testing.T) {
 	if err := json.Unmarshal(v.Str, &u); err != nil {
 		t.Fatalf("%s: %v", v.Str, err)
 	}
-	if u.Level != level.Served.Max || !u.AutoFinalize || len(u.Nodes) != 1 || u.Nodes[0] != (NodeVersion{n.id, release(), level.Served.String(), true}) {
+	if u.Level != level.Served.Max || !u.AutoFinalize || len(u.Nodes) != 1 || u.Nodes[0] != (NodeVersion{n.members.id, release(), level.Served.String(), true}) {
 		t.Errorf("upgrade auto on: %s", v.Str)
 	}
 	for _, tc := range []struct{ line, want string }{

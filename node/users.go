@@ -10,20 +10,24 @@ import (
 
 	"millrace/acl"
 	"millrace/call"
+	"millrace/internal/tick"
 	"millrace/placement"
 	"millrace/router"
 )
 
 // clusterUsers implements router.Users with the cluster map.
-type clusterUsers struct{ n *Node }
+type clusterUsers struct {
+	maps   *placement.Holder
+	caller *leaderCaller
+}
 
 // Version implements router.Users.
-func (u clusterUsers) Version() uint64 { return u.n.maps.Table().Map().UsersVersion }
+func (u clusterUsers) Version() uint64 { return u.maps.Table().Map().UsersVersion }
 
 // Rules implements router.Users.
 func (u clusterUsers) Rules() map[string]acl.Rules {
 	rules := map[string]acl.Rules{}
-	for _, user := range u.n.maps.Table().Map().Users {
+	for _, user := range u.maps.Table().Map().Users {
 		rules[user.Name] = acl.Rules{Text: user.Rules, Made: user.Made}
 	}
 	return rules
@@ -38,7 +42,7 @@ func (u clusterUsers) Change(ctx context.Context, version uint64, rules map[stri
 	for _, name := range slices.Sorted(maps.Keys(rules)) {
 		argv = append(argv, []byte(name), []byte(rules[name]))
 	}
-	reply, err := u.n.caller.do(ctx, placement.MetaShard, call.Write, argv...)
+	reply, err := u.caller.do(ctx, placement.MetaShard, call.Write, argv...)
 	if err != nil {
 		if reply.IsErr() && strings.HasPrefix(string(reply.Str), "STALE") {
 			_ = await(ctx, func() bool { return u.Version() != version }) // else the next try is as stale
@@ -46,7 +50,7 @@ func (u clusterUsers) Change(ctx context.Context, version uint64, rules map[stri
 		}
 		return err
 	}
-	if !await(ctx, func() bool { return u.n.maps.Table().Version() >= uint64(reply.Int) }) {
+	if !await(ctx, func() bool { return u.maps.Table().Version() >= uint64(reply.Int) }) {
 		return call.ErrInDoubt // it is done, but this node does not know it yet
 	}
 	return nil
@@ -55,10 +59,8 @@ func (u clusterUsers) Change(ctx context.Context, version uint64, rules map[stri
 // await waits until done reports true, and returns false if ctx ends before.
 func await(ctx context.Context, done func() bool) bool {
 	for !done() {
-		select {
-		case <-ctx.Done():
+		if !tick.Sleep(ctx, mapPause) {
 			return false
-		case <-time.After(mapPause):
 		}
 	}
 	return true

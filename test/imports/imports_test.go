@@ -174,6 +174,12 @@ var rules = []rule{
 		why:    "gossip is a hint; nothing that decides may hang on it",
 	},
 	{
+		pkg:    "millrace/node/internal/httpserver",
+		forbid: []string{"millrace/…", "github.com/…"},
+		allow:  []string{"millrace/admin", "millrace/console", "millrace/internal/lobby", "millrace/router"},
+		why:    "it decides who may see a page, and gets the content from its caller",
+	},
+	{
 		pkg:    "millrace/admin",
 		forbid: []string{"millrace/…"},
 		allow:  []string{"millrace/resp", "millrace/call"},

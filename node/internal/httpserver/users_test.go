@@ -1,4 +1,4 @@
-package node
+package httpserver
 
 import (
 	"context"
@@ -9,22 +9,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"millrace/admin"
 	"millrace/router"
 )
 
-// pageUsers are a source of pages and its users: "admin", "reader" who may run INFO, and "app".
+// pageUsers are the users "admin", "reader" who may run INFO, and "app".
 // The password of each is "right".
-type pageUsers struct {
-	readySource
-	open bool
-}
+type pageUsers struct{ open bool }
 
-func (p pageUsers) Status(context.Context) admin.Status { return admin.Status{} }
-func (p pageUsers) users() httpUsers                    { return p }
-func (p pageUsers) NeedsPassword(string) bool           { return !p.open }
+func (p pageUsers) NeedsPassword(string) bool { return !p.open }
 
 func (p pageUsers) Authorize(_ context.Context, _ netip.Addr, user, password, command string) error {
 	switch {
@@ -69,19 +62,18 @@ func TestPagesKnowUsers(t *testing.T) {
 		"nothing, none needed":        {true, func(*http.Request) {}, places{200, 200, 200}, places{200, 403, 403}},
 		"wrong password, none needed": {true, login("admin", "wrong"), places{200, 200, 200}, places{200, 403, 403}},
 	} {
-		s, err := listenHTTP(Config{HTTPAddr: "127.0.0.1:0", Pprof: true, HTTPToken: token}, 1, pageUsers{open: test.open}, prometheus.NewRegistry())
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.ln.Close()
+		s := New(Config{
+			Users: pageUsers{test.open}, Token: token, Pprof: true, Ready: func() error { return nil },
+			Status: func(context.Context) admin.Status { return admin.Status{} }, Metrics: func(http.ResponseWriter, *http.Request) {},
+		})
 		ask := func(page, from string, conn any) int {
 			ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP("2001:db8::2"), Port: 9646})
 			ctx = context.WithValue(ctx, http.ServerContextKey, &http.Server{Addr: "[2001:db8::2]:9646"})
-			r := httptest.NewRequestWithContext(context.WithValue(ctx, httpConn{}, conn), http.MethodGet, page, nil)
+			r := httptest.NewRequestWithContext(context.WithValue(ctx, connKey{}, conn), http.MethodGet, page, nil)
 			r.Host, r.RemoteAddr = "127.0.0.1", from
 			test.with(r)
 			w := httptest.NewRecorder()
-			s.srv.Handler.ServeHTTP(w, r)
+			s.Handler.ServeHTTP(w, r)
 			if asks := w.Header().Get("WWW-Authenticate"); strings.HasPrefix(asks, "Basic") && from == there && conn == nil {
 				t.Errorf("%s with %s: a browser is asked for a password that would travel in the clear", page, name)
 			}
@@ -118,7 +110,7 @@ func TestSameMachine(t *testing.T) {
 		ctx = context.WithValue(ctx, http.ServerContextKey, &http.Server{Addr: test.listen})
 		r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/status", nil)
 		r.RemoteAddr = test.from
-		if got := sameMachine(r); got != test.want {
+		if got := SameMachine(r); got != test.want {
 			t.Errorf("a node that listens at %s takes %s for a client on its machine: %t, want %t", test.listen, test.from, got, test.want)
 		}
 	}

@@ -1,4 +1,4 @@
-package node
+package httpserver
 
 import (
 	"net"
@@ -9,11 +9,11 @@ import (
 	"millrace/internal/lobby"
 )
 
-// httpLimit bounds the connections of an HTTP server, so that no number of them keeps a health
+// connLimit bounds the connections of an HTTP server, so that no number of them keeps a health
 // check out. When there is one too many, the one that has waited longest for a request is closed.
 // If all others are being answered, the newcomer gets the place of the oldest one from the address
 // that has the most: clients that do not read their answers would keep their places for minutes.
-type httpLimit struct {
+type connLimit struct {
 	max int
 
 	mu   sync.Mutex
@@ -24,12 +24,12 @@ type httpLimit struct {
 	late map[net.Conn]struct{}
 }
 
-func newHTTPLimit(most int) *httpLimit {
-	return &httpLimit{max: most, late: make(map[net.Conn]struct{})}
+func newConnLimit(most int) *connLimit {
+	return &connLimit{max: most, late: make(map[net.Conn]struct{})}
 }
 
 // note is the server's ConnState.
-func (l *httpLimit) note(nc net.Conn, s http.ConnState) {
+func (l *connLimit) note(nc net.Conn, s http.ConnState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i := slices.Index(l.idle, nc); i >= 0 {
@@ -53,7 +53,7 @@ func (l *httpLimit) note(nc net.Conn, s http.ConnState) {
 }
 
 // makeRoom closes a connection, and reports whether it found one. l.mu is held.
-func (l *httpLimit) makeRoom() bool {
+func (l *connLimit) makeRoom() bool {
 	if len(l.idle) > 0 {
 		_ = l.idle[0].Close()
 		l.idle = l.idle[1:]

@@ -2,8 +2,49 @@ package node
 
 import (
 	"fmt"
+	"sync/atomic"
 	"syscall"
+
+	"millrace/call"
+	"millrace/internal/account"
+	"millrace/resp"
+	"millrace/shard"
 )
+
+// limits divides the file descriptors and the memory for clients among the parts of a node.
+type limits struct {
+	memoryBytes int64
+	files       descriptors
+	account     *account.Account // of the memory for clients
+	queued      *account.Account // of the memory of calls and replies for other nodes
+	largeRate   atomic.Int64     // Config.LargeRate, until CONFIG SET changes it
+	large       *shard.LargeReads
+}
+
+func newLimits(cfg *Config) *limits {
+	l := &limits{memoryBytes: cfg.MemoryBytes, account: account.New(cfg.MemoryBytes / clientShare), queued: account.New(cfg.MemoryBytes / peerShare)}
+	l.largeRate.Store(cfg.LargeRate)
+	l.large = shard.NewLargeReads(l.account, l.queued, &l.largeRate)
+	return l
+}
+
+// idleClientBytes is about the memory of a client that does nothing, with its sockets in the
+// kernel.
+const idleClientBytes = 32 << 10
+
+// clientsAtOnce returns how many clients may be connected unless CONFIG SET maxclients says
+// otherwise: 10,000, or fewer if there are fewer files, or if idle clients alone would fill the
+// memory budget. With 64 MiB they are 2,048.
+func (l *limits) clientsAtOnce() int {
+	return int(min(10_000, int64(l.files.clients), l.memoryBytes/idleClientBytes))
+}
+
+// inputLimits returns the limits of one command: the defaults, or less if a command would fill the
+// account for clients. With 128 MiB a word has at most 8 MiB, twice as much as a command may have.
+func (l *limits) inputLimits() resp.Limits {
+	word := int(min(int64(resp.DefaultLimits.MaxBulk), max(l.account.Limit()/4, call.MaxBytes)))
+	return resp.Limits{MaxBulk: word, MaxCommand: word + 2<<20}
+}
 
 // descriptors is how a process divides its file descriptors. Clients get what the rest
 // leaves, so that no number of connections takes a descriptor from the disk or from the

@@ -1,4 +1,4 @@
-package node
+package httpserver
 
 import (
 	"net/http"
@@ -8,7 +8,7 @@ import (
 
 func TestGuardHTTP(t *testing.T) {
 	page := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { writeOK(w) })
-	guarded := guardHTTP(page, Config{Advertise: "node1.example.com", AdvertiseClient: "public.example.com:7001", HTTPHosts: []string{"metrics.example.com"}}.httpHosts())
+	guarded := guardHosts(page, []string{"node1.example.com", "public.example.com", "metrics.example.com"})
 	for _, test := range []struct {
 		host, path string
 		status     int

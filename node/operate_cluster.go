@@ -38,12 +38,12 @@ func (c *Cluster) LacksNodes() string {
 	return fmt.Sprintf("%d replicas of each shard need as many active nodes, and the cluster has %d", c.Replicas, c.Nodes)
 }
 
-func clusterShow(n *Node, ctx context.Context, _ []string) resp.Value {
-	return operated(n.cluster(ctx))
+func (o *operator) clusterShow(ctx context.Context, _ []string) resp.Value {
+	return operated(o.cluster(ctx))
 }
 
 // clusterSet changes a setting of the cluster. The word FEWER accepts that each shard loses replicas.
-func clusterSet(n *Node, ctx context.Context, argv []string) resp.Value {
+func (o *operator) clusterSet(ctx context.Context, argv []string) resp.Value {
 	fewer := "0"
 	if len(argv) > 2 {
 		if !strings.EqualFold(argv[2], "fewer") {
@@ -52,18 +52,18 @@ func clusterSet(n *Node, ctx context.Context, argv []string) resp.Value {
 		fewer = "1"
 	}
 	if replicas, err := strconv.Atoi(argv[1]); err == nil && strings.EqualFold(argv[0], "replicas") && fewer == "0" {
-		if why := n.maps.Table().Map().FewerReplicas(replicas); why != "" {
+		if why := o.members.maps.Table().Map().FewerReplicas(replicas); why != "" {
 			return operated(nil, fmt.Errorf("%w: %s", ErrUnsafe, why))
 		}
 	}
-	if err := n.changeMap(ctx, "SETTINGS.SET", strings.ToLower(argv[0]), argv[1], fewer); err != nil {
+	if err := o.shards.changeMap(ctx, "SETTINGS.SET", strings.ToLower(argv[0]), argv[1], fewer); err != nil {
 		return operated(nil, err)
 	}
-	return operated(n.cluster(ctx))
+	return operated(o.cluster(ctx))
 }
 
-func (n *Node) cluster(ctx context.Context) (*Cluster, error) {
-	m := n.maps.Table().Map()
+func (o *operator) cluster(ctx context.Context) (*Cluster, error) {
+	m := o.members.maps.Table().Map()
 	if m.ClusterID == "" {
 		return nil, errNoCluster
 	}
@@ -75,7 +75,7 @@ func (n *Node) cluster(ctx context.Context) (*Cluster, error) {
 	}
 	for i := 0; i < len(ids) && c.WaitsFor == ""; i++ {
 		s := admin.ShardStatus{ID: ids[i]}
-		st, err := n.placementStatus(ctx, s.ID)
+		st, err := o.shards.placementStatus(ctx, s.ID)
 		if why := m.Waits(s.ID, &st); err != nil {
 			c.WaitsFor = s.Name() + " has no leader that answers"
 		} else if why != "" {
@@ -86,15 +86,4 @@ func (n *Node) cluster(ctx context.Context) (*Cluster, error) {
 		c.WaitsFor = c.LacksNodes()
 	}
 	return c, nil
-}
-
-// compareSettings warns of settings for a new cluster that this node was given, although its cluster
-// exists and has others.
-func (n *Node) compareSettings(s placement.Settings) {
-	if c := n.cfg; c.ShardsGiven && c.Shards != s.Shards {
-		n.log.Warn("the setting shards is ignored, because the cluster exists", "given", c.Shards, "created_with", s.Shards)
-	}
-	if c := n.cfg; c.ReplicasGiven && c.Replicas != s.Replicas {
-		n.log.Warn("the setting replicas is ignored, because the cluster exists: millrace cluster set replicas changes it", "given", c.Replicas, "cluster_has", s.Replicas)
-	}
 }

@@ -1,9 +1,8 @@
-package node
+package httpserver
 
 import (
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -11,26 +10,13 @@ import (
 	"millrace/console"
 )
 
-// httpHosts returns the names under which the HTTP pages of a node may be asked for, beside
-// IP addresses and names without a dot.
-func (c Config) httpHosts() []string {
-	hosts := append([]string{c.Advertise}, c.HTTPHosts...)
-	if host, _, err := splitAdvertised(c.AdvertiseClient); err == nil {
-		hosts = append(hosts, host)
-	}
-	if name, err := os.Hostname(); err == nil {
-		hosts = append(hosts, name)
-	}
-	return hosts
-}
-
-// guardHTTP adds headers for browsers to every page, and refuses requests for an unknown host.
+// guardHosts adds headers for browsers to every page, and refuses requests for an unknown host.
 //
 // A web page of an attacker can make its own name, evil.example, point to the address of a node.
 // The browser of somebody in the node's network then reads the node's pages for the attacker. But
 // it names evil.example as the host. Health checks are answered under any name: they tell nothing
 // of interest, and load balancers name the service.
-func guardHTTP(next http.Handler, hosts []string) http.Handler {
+func guardHosts(next http.Handler, hosts []string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("X-Content-Type-Options", "nosniff")

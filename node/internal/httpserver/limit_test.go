@@ -1,4 +1,4 @@
-package node
+package httpserver
 
 import (
 	"errors"
@@ -10,27 +10,27 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 )
 
-type readySource struct{ httpSource }
-
-func (readySource) Ready() error { return nil }
+// listen returns a server of a ready node, for at most conns connections, and its listener.
+func listen(t *testing.T, conns int) (*Server, net.Listener) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return New(Config{Conns: conns, Ready: func() error { return nil }}), ln
+}
 
 // TestHTTPLimit checks that idle connections keep no health check out, and that a request
 // under way is not cut off.
 func TestHTTPLimit(t *testing.T) {
 	const most = 4
-	s, err := listenHTTP(Config{HTTPAddr: "127.0.0.1:0"}, most, readySource{}, prometheus.NewRegistry())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s, ln := listen(t, most)
 	began, release := make(chan struct{}), make(chan struct{})
-	s.mux.HandleFunc("GET /slow", func(w http.ResponseWriter, _ *http.Request) { close(began); <-release; writeOK(w) })
-	go func() { _ = s.srv.Serve(s.ln) }() // ended by Close
+	s.Pages.HandleFunc("GET /slow", func(w http.ResponseWriter, _ *http.Request) { close(began); <-release; writeOK(w) })
+	go func() { _ = s.srv.Serve(ln) }() // ended by Close
 	defer s.srv.Close()
-	addr := s.ln.Addr().String()
+	addr := ln.Addr().String()
 	slow := make(chan error, 1)
 	go func() { slow <- get("http://" + addr + "/slow") }()
 	<-began
@@ -60,22 +60,19 @@ func TestHTTPLimit(t *testing.T) {
 // and that not more than twice the limit of pages is made at once.
 func TestHTTPAnswersNotRead(t *testing.T) {
 	const most = 4
-	s, err := listenHTTP(Config{HTTPAddr: "127.0.0.1:0"}, most, readySource{}, prometheus.NewRegistry())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s, ln := listen(t, most)
 	began, slowBegan, release := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	s.mux.HandleFunc("GET /large", func(w http.ResponseWriter, _ *http.Request) {
+	s.Pages.HandleFunc("GET /large", func(w http.ResponseWriter, _ *http.Request) {
 		began <- struct{}{}
 		for err := error(nil); err == nil; {
 			_, err = w.Write(make([]byte, 1<<20))
 		}
 	})
-	s.mux.HandleFunc("GET /slow", func(http.ResponseWriter, *http.Request) { slowBegan <- struct{}{}; <-release })
-	go func() { _ = s.srv.Serve(s.ln) }() // ended by Close
+	s.Pages.HandleFunc("GET /slow", func(http.ResponseWriter, *http.Request) { slowBegan <- struct{}{}; <-release })
+	go func() { _ = s.srv.Serve(ln) }() // ended by Close
 	defer s.srv.Close()
 	defer close(release)
-	addr := s.ln.Addr().String()
+	addr := ln.Addr().String()
 	ask := func(page string) net.Conn {
 		nc, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -114,13 +111,10 @@ func TestHTTPAnswersNotRead(t *testing.T) {
 
 // A request that announces a body and does not send it keeps no place.
 func TestHTTPBodyIsNotAwaited(t *testing.T) {
-	s, err := listenHTTP(Config{HTTPAddr: "127.0.0.1:0"}, 4, readySource{}, prometheus.NewRegistry())
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = s.srv.Serve(s.ln) }() // ended by Close
+	s, ln := listen(t, 4)
+	go func() { _ = s.srv.Serve(ln) }() // ended by Close
 	defer s.srv.Close()
-	nc, err := net.Dial("tcp", s.ln.Addr().String())
+	nc, err := net.Dial("tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +122,7 @@ func TestHTTPBodyIsNotAwaited(t *testing.T) {
 	if _, err := io.WriteString(nc, "GET /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	_ = nc.SetReadDeadline(time.Now().Add(httpReadTimeout / 2))
+	_ = nc.SetReadDeadline(time.Now().Add(readTimeout / 2))
 	if answer, err := io.ReadAll(nc); err != nil || !strings.HasPrefix(string(answer), "HTTP/1.1 200 OK") {
 		t.Errorf("got %q, %v", answer, err)
 	}

@@ -1,4 +1,4 @@
-package node
+package httpserver
 
 import (
 	"context"
@@ -18,25 +18,23 @@ const (
 	adminCommand = "debug"
 )
 
-// httpUsers knows the users of the cluster. The router implements it.
-type httpUsers interface {
+// Users knows the users of the cluster. The router implements it.
+type Users interface {
 	// NeedsPassword reports whether clients must log in to run a command.
 	NeedsPassword(command string) bool
 	// Authorize returns nil if the password is the user's, who may run the command.
 	Authorize(ctx context.Context, from netip.Addr, user, password, command string) error
 }
 
-func (n *Node) users() httpUsers { return n.router }
-
-// httpDoor decides who may see a page.
-type httpDoor struct {
-	users  func() httpUsers
+// access decides who may see a page.
+type access struct {
+	users  Users
 	token  string // opens the pages for infoCommand; empty: none
 	strict bool   // clients on the same machine have to log in too
 }
 
 // guard shows a page only to those who may run a command.
-func (d httpDoor) guard(command string, page http.HandlerFunc) http.HandlerFunc {
+func (d access) guard(command string, page http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		status, why := d.refusal(r, command)
 		if why == "" {
@@ -55,12 +53,12 @@ func (d httpDoor) guard(command string, page http.HandlerFunc) http.HandlerFunc 
 }
 
 // refusal returns why a client may not see a page for command, or "".
-func (d httpDoor) refusal(r *http.Request, command string) (status int, why string) {
-	local, users := sameMachine(r), d.users()
+func (d access) refusal(r *http.Request, command string) (status int, why string) {
+	local := SameMachine(r)
 	header := r.Header.Get("Authorization")
 	user, password, basic := r.BasicAuth()
 	switch {
-	case !users.NeedsPassword(command):
+	case !d.users.NeedsPassword(command):
 		if command == adminCommand && !local {
 			return http.StatusForbidden, "profiles are for clients on the same machine while no password is set"
 		}
@@ -76,7 +74,7 @@ func (d httpDoor) refusal(r *http.Request, command string) (status int, why stri
 		return http.StatusForbidden, "passwords are accepted over https:// only, or from the same machine; change this one, because it was sent in the clear"
 	case basic:
 		from, _ := netip.ParseAddrPort(r.RemoteAddr) // net/http has made it
-		switch err := users.Authorize(r.Context(), from.Addr(), user, password, command); {
+		switch err := d.users.Authorize(r.Context(), from.Addr(), user, password, command); {
 		case errors.Is(err, router.ErrNoPermission):
 			return http.StatusForbidden, err.Error() + ": it needs the right to " + strings.ToUpper(command)
 		case err != nil:
@@ -88,25 +86,38 @@ func (d httpDoor) refusal(r *http.Request, command string) (status int, why stri
 }
 
 // opens reports whether a header Authorization has the token.
-func (d httpDoor) opens(header string) bool {
+func (d access) opens(header string) bool {
 	scheme, token, _ := strings.Cut(header, " ")
 	return d.token != "" && strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare([]byte(token), []byte(d.token)) == 1
 }
 
-// httpConn is the key of a request's connection in its context.
-type httpConn struct{}
+// connKey is the key of a request's connection in its context.
+type connKey struct{}
 
-// mayCarryPassword reports whether nobody can read a request on its way.
-func mayCarryPassword(r *http.Request) bool {
-	c, ok := r.Context().Value(httpConn{}).(interface{ Encrypted() bool })
-	return ok && c.Encrypted() || sameMachine(r)
+// Encrypted reports whether a request has come over TLS.
+func Encrypted(r *http.Request) bool {
+	c, ok := r.Context().Value(connKey{}).(interface{ Encrypted() bool })
+	return ok && c.Encrypted()
 }
 
-// sameMachine reports whether a client runs on this machine. It comes from loopback, or from the
+// Certified reports whether the client of a request has shown a valid certificate.
+func Certified(r *http.Request) bool {
+	c, ok := r.Context().Value(connKey{}).(interface{ Certified() bool })
+	return ok && c.Certified()
+}
+
+// mayCarryPassword reports whether nobody can read a request on its way.
+func mayCarryPassword(r *http.Request) bool { return Encrypted(r) || SameMachine(r) }
+
+// SameMachine reports whether a client runs on this machine. It comes from loopback, or from the
 // address that it asks if the node listens at that address only. A node in a container listens at
 // all, and there the clients of a published port can seem to have the container's own address.
-func sameMachine(r *http.Request) bool {
-	if isLoopback(r.RemoteAddr) {
+func SameMachine(r *http.Request) bool {
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	if err != nil {
+		return false
+	}
+	if from.Addr().Unmap().IsLoopback() {
 		return true
 	}
 	srv, ok := r.Context().Value(http.ServerContextKey).(*http.Server)
@@ -118,19 +129,5 @@ func sameMachine(r *http.Request) bool {
 		return false
 	}
 	asked, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	return ok && err == nil && from.Addr().Unmap() == asked.AddrPort().Addr().Unmap()
-}
-
-// checkHTTPToken refuses a token that can be guessed, and one that protects nothing.
-func (c Config) checkHTTPToken() error {
-	switch n := len(c.HTTPToken); {
-	case n == 0:
-		return nil
-	case n < MinSecretBytes:
-		return badSetting("http-token-file", "the token has %d bytes; at least %d are needed", n, MinSecretBytes)
-	case c.RequirePass == "":
-		return badSetting("http-token-file", "without requirepass, everybody can read the pages without the token")
-	}
-	return nil
+	return ok && from.Addr().Unmap() == asked.AddrPort().Addr().Unmap()
 }

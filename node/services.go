@@ -1,0 +1,63 @@
+package node
+
+import (
+	"millrace/console"
+	"millrace/node/census"
+	"millrace/node/internal/httpserver"
+)
+
+// services are the parts that serve operators and their tools. They are made last, and no client's command on a key
+// passes through them.
+type services struct {
+	gatherer    *gatherer
+	health      *health
+	operator    *operator
+	upgrades    *upgrades
+	credentials *credentials
+	backups     *backups
+	mirrors     *mirrors
+	digests     *digests
+	listings    *listings
+	recorder    *recorder
+	events      *eventLog
+	exporter    *exporter
+	commands    subcommands // of MILLRACE
+}
+
+// newServices makes the services, and gives each one the parts that it needs.
+func (n *Node) newServices() *services {
+	cfg, ms, replicas, shards, caller := &n.cfg, n.members, n.replicas, n.shards, n.shards.caller
+	g := &gatherer{members: ms, caller: caller, queue: replicas.parts, slots: make(chan struct{}, maxGathers)}
+	s := &services{gatherer: g, upgrades: n.meta.upgrades, events: &eventLog{&n.logged, g}}
+	s.credentials = &credentials{log: n.log, certs: &n.certs, members: ms, machine: n.meta.machine, readSecrets: cfg.ReadSecrets}
+	s.credentials.useForSessions(cfg.Secret)
+	s.backups = &backups{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, caller: caller, gatherer: g, clock: &n.clock}
+	s.backups.views.sets = make(map[string]*viewSet)
+	s.mirrors = &mirrors{log: n.log, members: ms, replicas: replicas, shards: shards, gatherer: g, certs: &n.certs, passwordFile: cfg.MirrorPasswordFile}
+	s.mirrors.puller = s.mirrors.newPuller()
+	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}
+	counted := census.New(census.Config{Led: replicas.ledShards, Read: shards.readReplica, Bytes: int(min(cfg.MemoryBytes/censusShare, maxCensusBytes))})
+	s.listings = &listings{census: counted, members: ms, gatherer: g, readable: n.router.Readable}
+	s.recorder = &recorder{series: newSeries(), router: n.router, disks: n.disks, replicas: replicas, census: counted, certs: &n.certs, gatherer: g, memoryBytes: cfg.MemoryBytes}
+	s.health = &health{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, shards: shards, certs: &n.certs, mirrors: s.mirrors, backups: s.backups}
+	s.operator = &operator{members: ms, shards: shards, health: s.health, closeClients: n.router.CloseSome}
+	s.exporter = &exporter{
+		health: s.health, members: ms, replicas: replicas, disks: n.disks, space: n.space, router: n.router, certs: &n.certs, tracer: n.tracer,
+		census: counted, chooser: &census.Chooser{Patterns: cfg.MetricsStreams, Top: cfg.MetricsTop}, more: []func(scrape){s.mirrors.collect, s.backups.collect},
+	}
+	s.commands, g.parts = s.operations(), s.parts()
+	return s
+}
+
+// newHTTP makes the server of the pages for health, status and metrics, and of the console.
+func (n *Node) newHTTP() *httpserver.Server {
+	cfg, s := &n.cfg, n.services
+	c := httpserver.Config{
+		Addr: cfg.HTTPAddr, Conns: n.limits.files.http, Hosts: cfg.httpHosts(), Users: n.router, Token: cfg.HTTPToken, Strict: cfg.MetricsAuth,
+		Ready: s.health.ready, CaughtUp: s.health.caughtUp, Status: s.health.statusInTime, Metrics: metricsPage(s.exporter.registry()), Pprof: cfg.Pprof,
+	}
+	if cfg.Console != "off" {
+		c.Console = console.New(consoleDoor{cfg, n.router, n.members, s.health, s.credentials})
+	}
+	return httpserver.New(c)
+}

@@ -1,0 +1,311 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"millrace/admin"
+	"millrace/placement"
+	"millrace/resp"
+)
+
+// status is Node.Status.
+func (h *health) status(ctx context.Context) admin.Status {
+	t := h.members.maps.Table()
+	st := admin.Status{NodeID: h.members.id, ClusterID: t.ClusterID(), Version: Version}
+	st.Shards = h.shards.shardStatuses(ctx, t)
+	st.Nodes = h.nodeStatuses(t, st.Shards)
+	problems := admin.Problems{}
+	unled := unled(&st)
+	if unled != "" {
+		problems.Add(admin.NoLeader, admin.OfCluster, "%s", unled)
+	}
+	h.ownProblems(unled != "", &problems)
+	for i := range st.Shards {
+		s := &st.Shards[i]
+		wanted := slices.DeleteFunc(slices.Clone(t.Replicas(s.ID)), func(id string) bool { return t.Node(id).State == placement.Dead })
+		shardProblems(s, wanted, h.members.id, &problems)
+		copyProblems(s, len(wanted), t.Map(), &problems)
+		if s.Cut > 0 {
+			problems.Add(admin.ShardWaits, admin.OfShard(s.ID), "shard %d is to be split at slot %d", s.ID, s.Cut)
+		}
+		if shard := t.ShardByID(s.ID); shard != nil && t.Map().Crowded(shard) {
+			problems.Add(admin.ShardCrowded, admin.OfShard(s.ID), "shard %d has replicas in one place, and could be in more", s.ID)
+		}
+		loadProblems(s, t.Map(), &problems)
+	}
+	h.mapProblems(t, st.Nodes, &problems)
+	h.mirrors.problems(ctx, &problems)
+	if st.Archive = h.backups.archiveStatus(); st.Archive != nil && st.Archive.Behind {
+		problems.Add(admin.ArchiveBehind, admin.OfCluster, "the archive is %v behind", st.Archive.Lag())
+	}
+	slices.SortStableFunc(problems, func(a, b admin.Problem) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
+	st.Problems, st.Healthy = problems, problems.Healthy()
+	return st
+}
+
+// statusTimeout limits the questions of a status that a client has asked for.
+const statusTimeout = 4 * time.Second
+
+// statusInTime is status within statusTimeout.
+func (h *health) statusInTime(ctx context.Context) admin.Status {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	return h.status(ctx)
+}
+
+// MILLRACE STATUS: the JSON of the page /status.
+func (h *health) showStatus(ctx context.Context, _ []string) resp.Value {
+	return operated(h.statusInTime(ctx), nil)
+}
+
+// mapProblems adds the problems that the cluster map and gossip show.
+func (h *health) mapProblems(t *placement.Table, nodes []admin.NodeStatus, to *admin.Problems) {
+	for i := range nodes {
+		nodeProblems(&nodes[i], to)
+	}
+	fewReplicas(t.Map(), to)
+	if t.ClusterID() != "" && t.Map().LevelBlocker() == nil {
+		to.Add(admin.UpgradeOpen, admin.OfCluster, "all nodes serve a higher feature level than the active one, %d", t.Map().Level)
+	}
+	if t.Map().Settings.MovesPaused {
+		to.Add(admin.MovesPaused, admin.OfCluster, "moves are paused, so new replicas wait for their copies")
+	}
+	for _, id := range h.members.otherSecrets() {
+		to.Add(admin.OtherSecrets, admin.OfNode(id), "node %.8s has read other cluster secrets than this node", id)
+	}
+}
+
+// unled returns which shards have no leader and which nodes are missing, in one sentence for all shards,
+// or "" if all have a leader.
+func unled(st *admin.Status) string {
+	var shards, missing []string
+	for i := range st.Shards {
+		if s := &st.Shards[i]; s.Leader == "" {
+			shards = append(shards, s.Name())
+		}
+	}
+	for i := range st.Nodes {
+		if n := &st.Nodes[i]; !n.Alive {
+			missing = append(missing, fmt.Sprintf("%.8s (%s)", n.ID, n.PeerAddr))
+		}
+	}
+	which := strings.Join(shards, ", ")
+	switch {
+	case len(shards) == 0:
+		return ""
+	case len(shards) == len(st.Shards):
+		which = "all shards and the cluster map"
+	case len(shards) > maxNamed:
+		which = fmt.Sprintf("%d of %d shards", len(shards), len(st.Shards))
+	}
+	if len(missing) == 0 {
+		return fmt.Sprintf("no leader answers for %s, although this node reaches all %d nodes: an election may be under way", which, len(st.Nodes))
+	}
+	more, reached := "", len(st.Nodes)-len(missing)
+	if len(missing) > maxNamed {
+		more, missing = fmt.Sprintf(" and %d others", len(missing)-maxNamed), missing[:maxNamed]
+	}
+	return fmt.Sprintf("no leader answers for %s: this node reaches %d of %d nodes, and not %s%s", which, reached, len(st.Nodes), strings.Join(missing, ", "), more)
+}
+
+// maxNamed limits the shards or nodes that one problem names.
+const maxNamed = 5
+
+// ownProblems adds the problems of this node. unled says that shards without a leader are listed already.
+func (h *health) ownProblems(unled bool, to *admin.Problems) {
+	if err := h.ready(); err != nil && !errors.Is(err, errDrained) && !errors.Is(err, errHalted) && !(unled && errors.Is(err, errUnled)) {
+		to.Add(admin.NotReady, admin.OfNode(h.members.id), "this node: %v", err)
+	}
+	if id, ok := h.unledShard(); ok && !unled && h.catchUp.knewLeaders.Load() {
+		to.Add(admin.NoLeader, admin.OfShard(id), "this node knows no leader of shard %d", id)
+	}
+	for _, s := range h.replicas.halted() {
+		to.Add(admin.ShardHalted, admin.OfShard(s.shard), "this node: shard %d has halted: %v", s.shard, s.reason)
+	}
+	if h.space.low.Load() {
+		to.Add(admin.DiskFull, admin.OfNode(h.members.id), "this node: its disk is nearly full, %d bytes are free", h.space.free.Load())
+	}
+	expired, expiring := h.certs.problems(time.Now())
+	for _, text := range expired {
+		to.Add(admin.CertificateEnded, admin.OfNode(h.members.id), "this node: %s", text)
+	}
+	for _, text := range expiring {
+		to.Add(admin.CertificateEnding, admin.OfNode(h.members.id), "this node: %s", text)
+	}
+}
+
+// nodeStatuses returns the nodes of the map.
+func (h *health) nodeStatuses(t *placement.Table, shards []admin.ShardStatus) []admin.NodeStatus {
+	out := []admin.NodeStatus{}
+	for _, node := range t.Nodes() {
+		ns := admin.NodeStatus{
+			ID: node.ID, ClientAddr: node.ClientAddr, ClientTLSAddr: node.ClientTLSAddr, PeerAddr: node.PeerAddr, HTTPAddr: node.HTTPAddr,
+			State: node.State.String(), Drained: node.Drained, Locality: node.Locality, Release: node.Release, Alive: h.members.alive(node.ID),
+		}
+		var d placement.Disk
+		if node.ID == h.members.id {
+			d = h.space.disk()
+		} else if m, ok := h.members.gossip.Lookup(node.ID); ok && m.Alive {
+			d, ns.DiskLow = diskOf(&m.Meta), m.Meta.Full
+		}
+		ns.DiskBytes, ns.DiskUsedBytes = d.Total, d.Used
+		for i := range shards {
+			s := &shards[i]
+			if s.ID == placement.MetaShard {
+				ns.MetaVoter = s.Leader == "" || slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return r.Voter && r.Node == node.ID })
+				continue
+			}
+			if s.Leader == node.ID {
+				ns.Leads++
+			}
+			if s.Leader == "" || s.Has(node.ID) {
+				ns.Replicas++
+				ns.Bytes += s.Bytes
+			}
+		}
+		out = append(out, ns)
+	}
+	for i := range out {
+		if out[i].State == placement.Leaving.String() {
+			out[i].WaitsFor = waitsFor(out[i].ID, out, shards)
+		}
+	}
+	return out
+}
+
+// nodeProblems adds the problems of a node.
+func nodeProblems(ns *admin.NodeStatus, to *admin.Problems) {
+	switch {
+	case ns.State == placement.Dead.String():
+		to.Add(admin.NodeIsDead, admin.OfNode(ns.ID), "node %.8s is dead: other nodes get its replicas", ns.ID)
+	case !ns.Alive:
+		to.Add(admin.NodeUnreachable, admin.OfNode(ns.ID), "node %.8s: gossip does not reach it", ns.ID)
+	}
+	if ns.DiskLow {
+		to.Add(admin.DiskFull, admin.OfNode(ns.ID), "node %.8s: its disk is nearly full", ns.ID)
+	}
+	if ns.Drained {
+		to.Add(admin.NodeDrained, admin.OfNode(ns.ID), "node %.8s is drained, so it leads nothing", ns.ID)
+	}
+	if ns.State == placement.Leaving.String() {
+		to.Add(admin.NodeLeaves, admin.OfNode(ns.ID), "node %.8s leaves the cluster, and %s", ns.ID, cmp.Or(ns.Needed(), "can be stopped"))
+	}
+}
+
+// shardProblems adds how a shard differs from a healthy one. wanted are the nodes that the map gives a
+// replica, and self is this node.
+func shardProblems(s *admin.ShardStatus, wanted []string, self string, to *admin.Problems) {
+	if s.Leader == "" {
+		return // nobody knows which replicas there are; see unled
+	}
+	for _, r := range s.Replicas {
+		switch {
+		case r.Halted && r.Node == self: // ownProblems has it, with the reason
+		case r.Halted:
+			to.Add(admin.ShardHalted, admin.OfShard(s.ID), "shard %d has halted on node %.8s; the status of that node says why", s.ID, r.Node)
+		case !r.Reached:
+			to.Add(admin.ReplicaSilent, admin.OfShard(s.ID), "shard %d: the replica on %.8s does not answer", s.ID, r.Node)
+		case !r.Healthy():
+			to.Add(admin.ReplicaBehind, admin.OfShard(s.ID), "shard %d: the replica on %.8s is %d records behind", s.ID, r.Node, r.Lag)
+		}
+		if r.DiffersAt > 0 {
+			to.Add(admin.ReplicaDiffers, admin.OfShard(s.ID), "shard %d: the replica on %.8s has other data than the leader at record %d", s.ID, r.Node, r.DiffersAt)
+		}
+		if r.Snapshot != nil {
+			to.Add(admin.ReplicaCopied, admin.OfShard(s.ID), "shard %d is copied to %.8s: %v", s.ID, r.Node, r.Snapshot)
+		}
+	}
+	for _, id := range wanted {
+		if !s.Has(id) {
+			to.Add(admin.ReplicaMissing, admin.OfShard(s.ID), "shard %d: no replica on %.8s yet", s.ID, id)
+		}
+	}
+}
+
+// loadProblems adds that a shard should be split, unless the setting auto-split is off, or that a slot is too busy.
+func loadProblems(s *admin.ShardStatus, m *placement.Map, to *admin.Problems) {
+	if hot := placement.HotSlot(&s.Load); hot != "" {
+		to.Add(admin.SlotHot, admin.OfShard(s.ID), "shard %d: %s", s.ID, hot)
+	}
+	shard := m.Shard(s.ID)
+	if shard == nil || m.Settings.AutoSplit == placement.SplitOff {
+		return
+	}
+	k := admin.ShardLarge
+	switch at, why := m.SplitAdvice(shard, &placement.ShardStatus{Bytes: s.Bytes, Middle: s.Middle, Load: s.Load}); {
+	case why != "" && m.Settings.AutoSplit == placement.SplitOn:
+		k.Remedy = "it will be split, unless the cluster has 8 shards for each node"
+		to.Add(k, admin.OfShard(s.ID), "shard %d %s", s.ID, why)
+	case why != "":
+		k.Remedy = fmt.Sprintf("millrace shard split %d --at %d divides it while clients use it", s.ID, at)
+		to.Add(k, admin.OfShard(s.ID), "shard %d %s", s.ID, why)
+	case s.Bytes > placement.LargeShard && s.Cut == 0:
+		to.Add(k, admin.OfShard(s.ID), "shard %d has %d GiB, most of them in few slots", s.ID, s.Bytes>>30)
+	}
+}
+
+// fewReplicas adds that the map gives a shard fewer replicas than the setting. That is a notice in a cluster
+// that never was larger, and otherwise a warning.
+func fewReplicas(m *placement.Map, to *admin.Problems) {
+	few, k := fewest(m.Shards), admin.FewReplicas
+	if few == 0 || few >= m.Settings.Replicas {
+		return
+	}
+	if few < m.RequiredCopies() {
+		k.Severity = admin.Warning
+		if nodes := len(m.Active()); nodes < m.RequiredCopies() {
+			k.Remedy += fmt.Sprintf(". To keep fewer copies on purpose, run millrace cluster set replicas %d --allow-fewer-replicas", nodes)
+		} else {
+			k.Remedy = "the cluster has the nodes for more; they get their replicas unless they are drained or unreachable"
+		}
+	}
+	to.Add(k, admin.OfCluster, "there are shards with %d of %d replicas", few, m.Settings.Replicas)
+}
+
+// fewest returns the least number of replicas that the map gives a shard, or 0 without shards.
+func fewest(shards []placement.Shard) int {
+	few := 0
+	for i := range shards {
+		if n := len(shards[i].Replicas); few == 0 || n < few {
+			few = n
+		}
+	}
+	return few
+}
+
+// copyProblems adds that replicas of a shard still lack their copy or their vote. wanted is the number of nodes
+// that the map gives a replica. Votes matter because a write is acknowledged without the replicas that have none.
+func copyProblems(s *admin.ShardStatus, wanted int, m *placement.Map, to *admin.Problems) {
+	if s.Leader == "" {
+		return // nobody knows which replicas there are; see unled
+	}
+	if n := complete(s); s.ID != placement.MetaShard && n < min(wanted, len(s.Replicas), m.Settings.Replicas) {
+		to.Add(admin.ReplicaMissing, admin.OfShard(s.ID), "shard %d: only %d of its replicas have their copy", s.ID, n)
+		return
+	}
+	voters := 0
+	for _, r := range s.Replicas {
+		if r.Voter {
+			voters++
+		}
+	}
+	if want := m.RequiredVoters(s.ID); voters < want {
+		to.Add(admin.ReplicaMissing, admin.OfShard(s.ID), "%s has %d of %d voters", s.Name(), voters, want)
+	}
+}
+
+// complete returns the number of replicas that have their copy. The second of two replicas has it without a vote.
+func complete(s *admin.ShardStatus) (n int) {
+	for _, r := range s.Replicas {
+		if r.Voter || r.Applied > 0 && r.Lag <= admin.HealthyLag {
+			n++
+		}
+	}
+	return n
+}
