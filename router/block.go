@@ -1,15 +1,38 @@
 package router
 
 import (
-	"bytes"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"millrace/call"
+	"millrace/internal/dispatch"
 	"millrace/resp"
-	"millrace/stream"
 )
+
+// A blockedRead is an XREAD or XREADGROUP with BLOCK. It waits as jobs in the connection's
+// pipeline, and holds no goroutine meanwhile: the writer calls step when the request comes to the
+// head of the list, and again after each event, such as an answer, a timer or CLIENT UNBLOCK.
+//
+// If all keys are on one shard, a single Block job takes the command to that shard's leader.
+// Otherwise a Wait job goes to each shard, and when one of them has an entry, the command reads
+// from all without blocking. So an entry is never delivered to a call that has already returned.
+//
+// The fields belong to the reader until the request is in the list, and then to the writer.
+type blockedRead struct {
+	*xread
+	admitted bool             // it counts in Router.blocked
+	end      int64            // of the BLOCK time; zero until that has begun
+	unblock  chan unblockMode // nil before the first step
+
+	jobs    []*serialJob
+	since   int64       // when the jobs were started; zero: not yet
+	until   int64       // when the wait for them ends
+	timer   *time.Timer // causes a step at until
+	stopped ending      // why the Block job was canceled
+	round   int         // of reading and waiting, over several shards
+}
 
 // unblockMode is the way in which CLIENT UNBLOCK ends a call.
 type unblockMode uint8
@@ -19,37 +42,34 @@ const (
 	unblockError
 )
 
-// runBlocked runs an XREAD or XREADGROUP with BLOCK, in the writer.
-//
-// If all keys are on one shard, its leader keeps the call. Otherwise the call waits on
-// all its shards, and when one of them has an entry, it reads from all without blocking.
-// So an entry is never delivered to a call that has already returned.
-func (c *conn) runBlocked(q *request, x *xread) []byte {
-	ahead := c.takeAhead()
-	if ahead == nil && !c.r.enterBlocked() {
-		return errorReply(textOverloaded)
-	}
-	defer c.r.leaveBlocked()
-	unblock := make(chan unblockMode, 1)
-	c.pipe.unblock.Store(&unblock)
-	defer c.pipe.unblock.Store(nil)
+// ending is a reason why a blocked read ends without an answer; zero is none.
+type ending uint8
 
-	if ahead != nil {
-		return c.blockOne(q, x, ahead, unblock)
-	}
-	// The time begins now, when the commands that were pipelined before have ended.
-	if x.end == 0 {
-		x.end = c.r.blockEnd(x)
-	}
-	end := x.end
-	if reply := c.pin(q, x, end); reply != nil {
-		return reply
-	}
-	if len(x.parts) == 1 {
-		return c.blockOne(q, x, newErrands(c, q.proto, c.blockErrand(x, end)), unblock)
-	}
-	return c.blockMany(q, x, end, unblock)
-}
+const (
+	endGone      ending = iota + 1 // the client has left, or the router closes
+	endDrained                     // the connection is drained
+	endTime                        // the time has passed
+	endUnblocked                   // CLIENT UNBLOCK
+	endError                       // CLIENT UNBLOCK with ERROR
+)
+
+// A blocked call ends within its BLOCK time plus two seconds.
+const (
+	// blockGrace is the time by which a leader's null may be late. Even with a short BLOCK time, a shard
+	// checks the streams once. So a null means that there were no entries, and not that the shard was busy
+	// or had no leader.
+	blockGrace = time.Second
+	// settleTime bounds the wait for the answer to a canceled call, which may carry delivered entries.
+	settleTime = 500 * time.Millisecond
+	// maxBlockMS is the BLOCK time from which on a call waits for ever: 146 years.
+	maxBlockMS = math.MaxInt64 / 2_000_000
+)
+
+// graced adds blockGrace to the end of a BLOCK time.
+func graced(end int64) int64 { return min(end, forever-int64(blockGrace)) + int64(blockGrace) }
+
+// nobody is the reply to a client that has left, and to all when the router closes: none.
+var nobody = []byte{}
 
 // enterBlocked counts a blocked client, and reports whether there is room for it.
 func (r *Router) enterBlocked() bool {
@@ -62,385 +82,284 @@ func (r *Router) enterBlocked() bool {
 	return true
 }
 
-// blockEnd returns when the time of a blocking call ends that begins now.
-func (r *Router) blockEnd(x *xread) int64 {
-	if x.BlockMS > 0 && x.BlockMS < maxBlockMS {
-		return r.now() + x.BlockMS*1e6
-	}
-	return forever
-}
-
 func (r *Router) leaveBlocked() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.blocked--
 }
 
-// maxBlockMS is the BLOCK time from which on a call waits for ever: 146 years.
-const maxBlockMS = math.MaxInt64 / 2_000_000
-
-// nobody is the reply to a client that has left, and to all when the router closes: none.
-var nobody = []byte{}
-
-// graced adds to until the time by which a leader's null may be late.
-func graced(until int64) int64 {
-	if until > forever-int64(blockGrace) {
-		return forever
-	}
-	return until + int64(blockGrace)
+// block queues x as a blocked read.
+func (x *xread) block() {
+	b, c := &blockedRead{xread: x}, x.q.c
+	x.q.blocks, c.blocked = true, b
+	b.sendAhead()
+	c.serially(x.q, b.step)
 }
 
-// pin replaces each ID "$" of an XREAD by the present last ID of its stream, so that the
-// call reads the entries added after this moment, also when it moves to another leader.
-// It returns a reply only if the call ends here. It leaves an XREADGROUP alone, which is
-// refused later because "$" is no ID there.
-func (c *conn) pin(q *request, x *xread, end int64) []byte {
-	if x.Grouped {
-		return nil
+// sendAhead lets an XREADGROUP travel with the XACKs before it, so that both need one record. Only
+// an XACK may be overtaken like this, because its effect and that of a read of new entries are independent.
+func (b *blockedRead) sendAhead() {
+	p := b.q.c.pipe
+	if !b.Grouped || len(b.parts) != 1 || !b.readsNewOnly() || !p.onlyAcks() || !b.admit() {
+		return
 	}
-	var list []*errand
-	var at [][]int
-	for p := range x.parts {
-		argv := [][]byte{[]byte("_XLASTID")}
-		var which []int
-		for _, i := range x.parts[p].at {
-			if bytes.Equal(x.IDs[i], dollar) {
-				argv = append(argv, x.Keys[i])
-				which = append(which, i)
-			}
-		}
-		if len(which) > 0 {
-			at = append(at, which)
-			list = append(list, c.errand(x.parts[p].shard, call.Read, argv, end))
-		}
-	}
-	if len(list) == 0 {
-		return nil
-	}
-	if reply := c.gather(q, list, end); reply != nil {
-		return reply
-	}
-	ids := append([][]byte(nil), x.IDs...)
-	for n, e := range list {
-		v, _, err := resp.ParseValue(e.res.Reply)
-		if err != nil || len(v.Elems) != len(at[n]) {
-			return errorReply(textInternal)
-		}
-		for k, i := range at[n] {
-			ids[i] = v.Elems[k].Str
-		}
-	}
-	x.IDs = ids
-	return nil
-}
-
-var dollar = []byte("$")
-
-// errand returns an errand with the usual patience, or less for a blocking call that ends
-// at end before that.
-func (c *conn) errand(shard uint32, kind call.Kind, argv [][]byte, end int64) *errand {
-	now := c.r.now()
-	return &errand{
-		route: route{r: c.r, shard: shard}, kind: kind, cmds: [][][]byte{argv},
-		began: now, deadline: min(now+int64(c.r.lim.Patience), graced(end)),
+	b.jobs = b.newJobs(call.Block)
+	end := b.blockEnd()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.calls.SendAhead(&b.jobs[0].Job, dispatch.Limits{Deadline: graced(end), BlockUntil: end}) {
+		b.end = end
 	}
 }
 
-// gather runs errands that do not block, all at once. It returns nil if each has a proper
-// answer. Otherwise it returns INDOUBT if a write is in doubt, or else a reply for the first failure
-// in their order.
-func (c *conn) gather(q *request, list []*errand, end int64) []byte {
-	c.pipe.dropGathered() // what the request keeps of earlier answers, it counts itself
-	es := newErrands(c, q.proto, list...)
-	defer es.close()
-	until := min(c.r.now()+int64(c.r.lim.Patience+c.r.lim.Answer), graced(end))
-	switch why, _ := es.run(false, until, nil); why {
+// readsNewOnly reports whether an XREADGROUP reads nothing but new entries.
+func (x *xread) readsNewOnly() bool {
+	return !x.Claims && !slices.ContainsFunc(x.IDs, func(id []byte) bool { return !isNew(id) })
+}
+
+// onlyAcks reports whether there are commands without an answer, and all of them are XACKs.
+func (p *pipeline) onlyAcks() (some bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for q := p.head; q != nil; q = q.next {
+		if !q.done && (q.cmd == nil || q.cmd.Name != "xack") {
+			return false
+		}
+		some = some || !q.done
+	}
+	return some
+}
+
+func (b *blockedRead) admit() bool {
+	b.admitted = b.admitted || b.r.enterBlocked()
+	return b.admitted
+}
+
+// blockEnd returns when the BLOCK time ends if it begins now.
+func (b *blockedRead) blockEnd() int64 {
+	if b.BlockMS > 0 && b.BlockMS < maxBlockMS {
+		return b.r.now() + b.BlockMS*1e6
+	}
+	return forever
+}
+
+// step takes the read as far as it can go. It returns the reply, or nil if the read waits.
+func (b *blockedRead) step() (reply []byte) {
+	reply = nobody // so that a panic closes the read too
+	defer func() {
+		if reply != nil {
+			b.close()
+		}
+	}()
+	if b.unblock == nil {
+		if !b.admit() {
+			return errorReply(textOverloaded)
+		}
+		b.unblock = make(chan unblockMode, 1)
+		b.q.c.pipe.unblock.Store(&b.unblock)
+		if b.end == 0 { // the time begins when the commands that were pipelined before have ended
+			b.end = b.blockEnd()
+		}
+	}
+	return b.placed(b.advance)
+}
+
+// advance is step for one placement of the keys on shards.
+func (b *blockedRead) advance() (reply []byte) {
+	if b.jobs == nil {
+		if failed := b.pin(b.end); failed != nil {
+			return failed
+		}
+	}
+	if len(b.parts) == 1 {
+		reply = b.onOneShard()
+	} else {
+		reply = b.onShards()
+	}
+	if reply != nil {
+		b.dropJobs()
+		b.round = 0
+	}
+	return reply
+}
+
+// close gives back all that the read holds, also if its connection has ended while it waited.
+func (b *blockedRead) close() {
+	b.dropJobs()
+	b.q.c.pipe.unblock.Store(nil)
+	b.q.c.blocked = nil
+	if b.admitted {
+		b.r.leaveBlocked()
+	}
+}
+
+// newJobs returns a job for each part.
+func (b *blockedRead) newJobs(kind call.Kind) []*serialJob {
+	jobs := make([]*serialJob, len(b.parts))
+	for i := range jobs {
+		jobs[i] = b.q.serialJob(b.parts[i].shard, kind, b.sub(i, true))
+	}
+	return jobs
+}
+
+// startJobs starts the jobs unless they run, and waits for them until a time. The pipeline's mutex is held.
+func (b *blockedRead) startJobs(until int64) {
+	if b.since != 0 {
+		return
+	}
+	calls := b.q.c.pipe.calls
+	for _, j := range b.jobs {
+		calls.Start(&j.Job, dispatch.Limits{Deadline: graced(b.end), BlockUntil: b.end})
+	}
+	b.since = b.r.now()
+	b.waitUntil(until)
+	calls.Flush()
+}
+
+func (b *blockedRead) dropJobs() {
+	if b.jobs == nil {
+		return
+	}
+	p := b.q.c.pipe
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.drop(b.jobs)
+	b.waitUntil(forever)
+	b.jobs, b.since, b.stopped = nil, 0, 0
+}
+
+func (b *blockedRead) waitUntil(until int64) {
+	if b.timer != nil {
+		b.timer.Stop()
+	}
+	if b.until = until; until != forever {
+		b.timer = time.AfterFunc(time.Duration(until-b.r.now()), b.q.c.pipe.wake)
+	}
+}
+
+// interrupted returns the reason to stop waiting, if there is one. The pipeline's mutex is held.
+func (b *blockedRead) interrupted() ending {
+	switch p := b.q.c.pipe; {
+	case p.dead, p.readerDone && !p.draining:
+		return endGone
+	case b.r.now() >= b.until:
+		return endTime
+	case p.readerDone:
+		return endDrained
+	case len(b.unblock) == 0:
+		return 0
+	case <-b.unblock == unblockError:
+		return endError
+	}
+	return endUnblocked
+}
+
+// endReply returns the reply of a read that has ended without entries.
+func (b *blockedRead) endReply(why ending) []byte {
+	switch why {
 	case endGone:
 		return nobody
-	case endTime:
-		for _, e := range list {
-			if !e.done {
-				c.r.stats.abandoned.Add(1)
-				err := call.ErrTimeout
-				if e.kind == call.Write && e.cur != nil {
-					err = call.ErrInDoubt
-				}
-				es.finish(e, call.Result{Err: err})
-			}
-		}
-	}
-	var first []byte
-	for _, e := range list {
-		reply := failure(e.kind, part{e.res.Reply, e.res.Err})
-		if e.kind == call.Write && errors.Is(e.res.Err, call.ErrInDoubt) {
-			return reply
-		}
-		if first == nil {
-			first = reply
-		}
-	}
-	return first
-}
-
-// blockErrand returns the errand of a call that blocks on one shard until end.
-func (c *conn) blockErrand(x *xread, end int64) *errand {
-	e := c.errand(x.parts[0].shard, call.Block, x.sub(0, true), end)
-	e.deadline = end
-	return e
-}
-
-// blockOne leaves the call, the only errand of es, to one shard, wherever its leader goes.
-func (c *conn) blockOne(q *request, x *xread, es *errands, unblock <-chan unblockMode) []byte {
-	e := es.list[0]
-	why, mode := es.run(false, graced(e.deadline), unblock)
-	if why == endGone && !c.pipe.isDraining() {
-		return nobody
-	}
-	if !e.done {
-		es.settle(e)
-	}
-	silent := !e.done && e.cur != nil
-	switch {
-	case e.done && e.res.Err == nil:
-		return e.res.Reply
-	case x.Grouped && (e.doubt || silent): // entries may have been delivered
-		return errorReply(textInDoubt)
-	case e.done:
-		return errorReply(errorText(e.kind, e.res.Err))
-	case why == endGone:
+	case endDrained:
 		return errorReply(textStopping)
-	case why == endUnblocked && mode == unblockError:
+	case endError:
 		return errorReply(textUnblocked)
-	case why == endTime && silent:
-		return errorReply(errorText(e.kind, call.ErrTimeout))
-	case why == endTime:
-		return errorReply(errorText(e.kind, orNoLeader(e.res.Err)))
 	}
-	return encode(resp.NullArray(), q.proto)
+	return encode(resp.NullArray(), b.q.proto)
 }
 
-// blockMany waits on all shards, and reads from all when one of them has an entry. As in
-// Redis, an XREAD that has waited leaves out keys that hold another type by then.
-func (c *conn) blockMany(q *request, x *xread, end int64, unblock <-chan unblockMode) []byte {
-	var waitNS int64 // how long the last wait took
-	for round := 0; ; round++ {
-		began := c.r.now()
-		reply := c.readAll(q, x, end, round > 0)
-		if !isNull(reply) || c.r.now() >= end {
-			return reply
-		}
-		// If reading takes longer than waiting, a group is working through entries that it passes over.
-		if behind := x.Grouped && waitNS < c.r.now()-began; round > maxHops && !behind {
-			// Other calls took the entries each time, or a shard reports entries that no read finds.
-			c.nap(pause(round - maxHops))
-		}
-		list := make([]*errand, len(x.parts))
-		for p := range x.parts {
-			list[p] = c.errand(x.parts[p].shard, call.Wait, x.sub(p, true), end)
-			list[p].deadline = end
-		}
-		es := newErrands(c, q.proto, list...)
-		began = c.r.now()
-		why, mode := es.run(true, end, unblock)
-		waitNS = c.r.now() - began
-		switch {
-		case why == endGone && c.pipe.isDraining():
-			return errorReply(textStopping)
-		case why == endGone:
-			return nobody
-		case why == endUnblocked && mode == unblockError:
-			return errorReply(textUnblocked)
-		case why == endUnblocked, why == endTime:
-			return encode(resp.NullArray(), q.proto)
-		}
-		ready := false
-		for _, e := range list {
-			switch {
-			case !e.done:
-			case e.res.Err == nil:
-				ready = ready || !isNull(e.res.Reply)
-			case c.r.now() >= end: // there was no leader until the end
-			default:
-				return errorReply(errorText(e.kind, e.res.Err))
-			}
-		}
-		if !ready && c.r.now() >= end {
-			return encode(resp.NullArray(), q.proto)
-		}
+// onOneShard leaves the command to one shard, wherever its leader goes. If the read is interrupted, it
+// cancels the job and waits for the answer, so that entries that were just delivered are not thrown away.
+func (b *blockedRead) onOneShard() []byte {
+	if b.jobs == nil {
+		b.jobs = b.newJobs(call.Block)
 	}
-}
-
-// nap waits for d, or until the client leaves.
-func (c *conn) nap(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-c.pipe.gone:
-	}
-}
-
-// checkGroups asks all shards of an XREADGROUP for key and group, and checks the IDs. As
-// in Redis, no entry of any key is delivered unless all arguments are right. It returns
-// the first refusal in the order of the arguments, nil if there is none.
-func (c *conn) checkGroups(q *request, x *xread, end int64) []byte {
-	checks := make([]*errand, len(x.parts))
-	for p := range x.parts {
-		argv := [][]byte{[]byte("_XGROUPCHECK"), x.Group}
-		for _, i := range x.parts[p].at {
-			argv = append(argv, x.Keys[i])
-		}
-		checks[p] = c.errand(x.parts[p].shard, call.Read, argv, end)
-	}
-	if reply := c.gather(q, checks, end); reply != nil {
-		return reply
-	}
-	refusals := make([]*resp.Value, len(x.Keys))
-	for p, e := range checks {
-		v, _, err := resp.ParseValue(e.res.Reply)
-		if err != nil || len(v.Elems) != len(x.parts[p].at) {
-			return errorReply(textInternal)
-		}
-		for k, i := range x.parts[p].at {
-			if v.Elems[k].IsErr() {
-				refusals[i] = &v.Elems[k]
-			}
-		}
-	}
-	for i, refusal := range refusals {
-		if refusal == nil {
-			refusal = stream.ReadIDRefusal(x.IDs[i], true)
-		}
-		if refusal != nil {
-			return encode(*refusal, q.proto)
-		}
-	}
-	return nil
-}
-
-// refuseID answers an XREAD over several shards whose ID at position at is no ID. As in
-// Redis, a key up to that position that is no stream is reported first.
-func (c *conn) refuseID(q *request, x *xread, at int, refusal *resp.Value) []byte {
-	if reply := c.checkTypes(q, x, at, forever); reply != nil {
-		return reply
-	}
-	return encode(*refusal, q.proto)
-}
-
-// checkTypes asks the shards whether each key up to position last is a stream or does not
-// exist. It returns the refusal if a key holds another type, otherwise nil.
-func (c *conn) checkTypes(q *request, x *xread, last int, end int64) []byte {
-	var checks []*errand
-	for _, part := range x.parts {
-		argv := [][]byte{[]byte("_XLASTID")}
-		for _, i := range part.at {
-			if i <= last {
-				argv = append(argv, x.Keys[i])
-			}
-		}
-		if len(argv) > 1 {
-			checks = append(checks, c.errand(part.shard, call.Read, argv, end))
-		}
-	}
-	return c.gather(q, checks, end)
-}
-
-// readAll reads once from all shards of x without blocking, in the writer.
-func (c *conn) readAll(q *request, x *xread, end int64, waited bool) []byte {
-	kind := kindOf(x.cmd)
-	if kind == call.Write {
-		if reply := c.checkGroups(q, x, end); reply != nil {
-			return reply
-		}
-	}
-	if kind == call.Read && waited {
-		on := *x
-		on.name = "_xreadon" // an XREAD that has waited
-		x = &on
-	}
-	if x.Capped() {
-		return c.readInTurn(q, x, end, waited)
-	}
-	list := make([]*errand, len(x.parts))
-	for p := range x.parts {
-		list[p] = c.errand(x.parts[p].shard, kind, x.sub(p, false), end)
-	}
-	if reply := c.gather(q, list, end); reply != nil {
-		if got := x.delivered(q.proto, list); got != nil && len(reply) > 0 {
-			return got
-		}
-		return reply
-	}
-	parts := make([]part, len(list))
-	for p, e := range list {
-		parts[p] = part{reply: e.res.Reply}
-	}
-	return x.merge(q.proto, parts)
-}
-
-// delivered returns the reply to an XREADGROUP that some shards have not done: the entries that
-// the other shards have delivered, which nobody would get otherwise. It returns nil if there are
-// none, and if a shard is in doubt.
-func (x *xread) delivered(proto uint8, list []*errand) []byte {
-	parts := make([]part, len(list))
-	for p, e := range list {
-		switch {
-		case e.kind != call.Write, mayHaveRun(e.res.Err):
+	p, j := b.q.c.pipe, b.jobs[0]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	b.startJobs(graced(b.end))
+	if !j.done && b.stopped == 0 {
+		switch b.stopped = b.interrupted(); b.stopped {
+		case 0:
 			return nil
-		case failure(e.kind, part{e.res.Reply, e.res.Err}) != nil:
-			parts[p].reply = encode(resp.NullArray(), proto)
-		default:
-			parts[p].reply = e.res.Reply
+		case endGone:
+			return nobody
 		}
+		j.canceled = true
+		b.waitUntil(b.r.now() + int64(settleTime))
+		p.calls.Cancel(&j.Job)
+		p.calls.Flush()
 	}
-	if got := x.merge(proto, parts); !isNull(got) {
-		return got
+	switch {
+	case !j.done && b.r.now() < b.until:
+		return nil
+	case j.done && j.res.Err == nil && j.res.Reply == nil:
+		return errorReply(textInternal)
+	case j.done && j.res.Err == nil:
+		return j.res.Reply
+	case errors.Is(j.res.Err, errOutput):
+		return errorReply(textUnheard)
+	case b.Grouped && j.MayHaveRun(): // entries may have been delivered
+		return errorReply(textInDoubt)
+	case b.stopped != 0 && b.stopped != endTime:
+		return b.endReply(b.stopped)
+	case !j.done:
+		return errorReply(textTimeout)
 	}
-	return nil
+	return errorReply(errorText(j.Kind, j.res.Err))
 }
 
-// maxInTurn bounds the answers that readInTurn keeps, as a shard bounds those of one call.
-const maxInTurn = 16 << 20
+// eagerRounds is how many rounds of onShards follow each other without a pause.
+const eagerRounds = 4
 
-// readInTurn reads once from the parts of a capped x, one after another. Each part may use
-// the rest of the caps, and reading ends when nothing is left. So no entry is delivered
-// that the reply has no room for. For example, with MAXCOUNT 10 and 7 entries from the
-// first part, the second part is asked for 3. Reading also ends once the answers have maxInTurn
-// bytes; the client reads the other keys with its next call.
-func (c *conn) readInTurn(q *request, x *xread, end int64, waited bool) []byte {
-	kind := kindOf(x.cmd)
-	if kind == call.Read && !waited {
-		// As on one shard, a key that is no stream is refused even if the reply ends before it.
-		if reply := c.checkTypes(q, x, len(x.Keys)-1, end); reply != nil {
-			return reply
-		}
-	}
-	var parts []part
-	entries, size, kept := int64(0), int64(0), 0
-	for p := range x.parts {
-		left, ok := x.After(entries, size)
-		if !ok {
-			break
-		}
-		rest := *x
-		rest.Read = left
-		e, reply := c.readPart(q, &rest, p, end)
-		if reply != nil {
-			if entries > 0 && len(reply) > 0 && !mayHaveRun(e.res.Err) {
-				break // what the parts before have delivered must reach the client
+// onShards reads from all shards, and waits on all if none has an entry. As in Redis, an XREAD
+// that has waited leaves out keys that hold another type by then.
+func (b *blockedRead) onShards() []byte {
+	for waitedNS := int64(0); ; b.round++ {
+		if b.jobs == nil {
+			began := b.r.now()
+			if reply := b.readAll(b.end, b.round > 0); !isNull(reply) || b.r.now() >= b.end {
+				return reply
 			}
+			// If reading takes longer than waiting, a group is working through entries that it passes over.
+			if behind := b.Grouped && waitedNS < b.r.now()-began; b.round > eagerRounds && !behind {
+				// Other calls took the entries each time, or a shard reports entries that no read finds.
+				b.q.c.pipe.sleep(dispatch.Backoff(b.round-eagerRounds), nil)
+			}
+			b.jobs = b.newJobs(call.Wait)
+		}
+		if reply, again := b.awaitEntry(); !again {
 			return reply
 		}
-		v, _, err := resp.ParseValue(e.res.Reply)
-		if err != nil {
-			return errorReply(textInternal)
+		waitedNS = b.r.now() - b.since
+		b.dropJobs()
+	}
+}
+
+// awaitEntry checks the Wait jobs. It reports whether to read again; otherwise it returns the reply,
+// or nil if the jobs still wait.
+func (b *blockedRead) awaitEntry() (reply []byte, again bool) {
+	p := b.q.c.pipe
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	b.startJobs(b.end)
+	if !slices.ContainsFunc(b.jobs, func(j *serialJob) bool { return j.done }) {
+		if why := b.interrupted(); why != 0 {
+			return b.endReply(why), false
 		}
-		n, b := stream.ReadTaken(v)
-		entries, size = entries+n, size+b
-		parts = append(parts, part{reply: e.res.Reply})
-		if kept += len(e.res.Reply); kept > maxInTurn {
-			break
+		return nil, false
+	}
+	inTime, ready := b.r.now() < b.end, false
+	for _, j := range b.jobs {
+		switch {
+		case !j.done:
+		case j.res.Err == nil:
+			ready = ready || !isNull(j.res.Reply)
+		case inTime: // otherwise there was no leader until the end
+			return errorReply(errorText(j.Kind, j.res.Err)), false
 		}
 	}
-	return x.merge(q.proto, parts)
+	if !ready && !inTime {
+		return b.endReply(endTime), false
+	}
+	return nil, true
 }

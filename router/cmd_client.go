@@ -425,6 +425,7 @@ func runClientUnblock(c *conn, q *request, argv [][]byte) {
 		if ch := o.pipe.unblock.Load(); ch != nil {
 			select {
 			case *ch <- mode:
+				o.pipe.wake()
 				c.answer(q, resp.Int(1))
 				return
 			default: // another CLIENT UNBLOCK came first

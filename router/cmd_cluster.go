@@ -135,7 +135,7 @@ func (r *Router) clusterView() clusterView {
 		v.byID[n.ID] = n
 	}
 	for _, s := range v.shards {
-		node, term := r.leader(s.ID)
+		node, term := r.calls.Leader(s.ID)
 		if _, known := v.byID[node]; term == 0 || !known {
 			node = ""
 		}
@@ -166,19 +166,13 @@ const findTime = time.Second
 
 // findLeaders waits until the leaders missing in v are known, at most for findTime.
 func (r *Router) findLeaders(v clusterView) {
-	var missing []*search
-	found := make(chan struct{}, len(v.shards))
-	deadline := r.now() + int64(findTime)
+	var missing []uint32
 	for i, s := range v.shards {
 		if v.leader[i] == "" {
-			w := &search{deadline: deadline, found: func(string, uint64) { found <- struct{}{} }}
-			missing = append(missing, w)
-			r.seeker(s.ID).add(w)
+			missing = append(missing, s.ID)
 		}
 	}
-	for range missing { // each search ends at its deadline at the latest
-		<-found
-	}
+	r.calls.Resolve(r.ctx, findTime, missing)
 }
 
 // members returns the nodes of shard i as CLUSTER NODES shows them: its leader, then the

@@ -210,7 +210,7 @@ func (c *conn) setEverywhere(q *request, changes []change, cmds [][][]byte) {
 	}
 	q.waiting = len(shards)
 	for i, s := range shards {
-		q.spread[i] = job{part: i, shard: s.ID, kind: call.Write, cmds: cmds, multi: len(cmds) > 1}
+		q.spread[i] = newJob(i, s.ID, call.Write, cmds, len(cmds) > 1)
 	}
 	c.launch(q)
 }

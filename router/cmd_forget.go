@@ -49,8 +49,7 @@ func runClusterForget(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, "ERR CLUSTER FORGET is not allowed in a transaction")
 	default:
 		c.serially(q, func() []byte {
-			e := c.errand(metaShard, call.Write, [][]byte{[]byte("NODE.LEAVE"), []byte(id), []byte("0")}, forever)
-			if reply := c.gather(q, []*errand{e}, forever); reply != nil {
+			if _, reply := q.ask(metaShard, call.Write, [][]byte{[]byte("NODE.LEAVE"), []byte(id), []byte("0")}, forever); reply != nil {
 				return reply
 			}
 			return encode(resp.OK, q.proto)

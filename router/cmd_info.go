@@ -95,7 +95,7 @@ func runInfo(c *conn, q *request, argv [][]byte) {
 		if !all && !(byDefault && s.byDefault) && !slices.Contains(names, s.name) {
 			continue
 		}
-		if at := len(texts); s.name == "persistence" && c.r.catchUp != nil && !q.inExec && c.pipe.hasWritten() {
+		if at := len(texts); s.name == "persistence" && c.r.catchUp != nil && !q.inExec && len(c.pipe.written()) > 0 {
 			texts, late = append(texts, ""), func() { texts[at] = c.infoText(s) }
 			continue
 		}

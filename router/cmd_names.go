@@ -181,17 +181,17 @@ func runRandomKey(c *conn, q *request, _ [][]byte) {
 
 // randomKey runs a RANDOMKEY in the writer. calls ask each shard for its number of names.
 func (c *conn) randomKey(q *request, calls []subcall) []byte {
-	list := make([]*errand, len(calls))
+	list := make([]*serialJob, len(calls))
 	for i, sub := range calls {
-		list[i] = c.errand(sub.shard, call.Read, sub.argv, forever)
+		list[i] = q.serialJob(sub.shard, call.Read, sub.argv)
 	}
-	if reply := c.gather(q, list, forever); reply != nil {
+	if reply := q.gather(list, forever); reply != nil {
 		return reply
 	}
 	sizes := make([]int64, len(list))
 	left := int64(0)
-	for i, e := range list {
-		v, _, err := resp.ParseValue(e.res.Reply)
+	for i, j := range list {
+		v, _, err := resp.ParseValue(j.res.Reply)
 		if err != nil || v.Kind != resp.KindInt {
 			return errorReply(textInternal)
 		}
@@ -206,12 +206,12 @@ func (c *conn) randomKey(q *request, calls []subcall) []byte {
 			at -= sizes[i]
 		}
 		argv := [][]byte{[]byte("_RANDOMKEY"), strconv.AppendUint(nil, rand.Uint64(), 10)}
-		e := c.errand(calls[i].shard, call.Read, argv, forever)
-		if reply := c.gather(q, []*errand{e}, forever); reply != nil {
+		j, reply := q.ask(calls[i].shard, call.Read, argv, forever)
+		if reply != nil {
 			return reply
 		}
-		if !isNull(e.res.Reply) {
-			return e.res.Reply
+		if !isNull(j.res.Reply) {
+			return j.res.Reply
 		}
 		left -= sizes[i]
 		sizes[i] = 0
@@ -279,16 +279,16 @@ func (c *conn) overSlot(q *request, command string, slot uint16, limit int64, ta
 		size := 0
 		for cursor := []byte("0"); ; {
 			step := min(limit, stream.MaxSlotStep)
-			e := c.errand(shard, call.Read, [][]byte{
+			j, refusal := q.ask(shard, call.Read, [][]byte{
 				[]byte(command), strconv.AppendUint(nil, uint64(slot), 10), cursor, strconv.AppendInt(nil, step, 10),
 			}, forever)
-			if refusal := c.gather(q, []*errand{e}, forever); refusal != nil {
+			if refusal != nil {
 				return refusal
 			}
-			if size += len(e.res.Reply); size > c.r.outputHard() {
+			if size += len(j.res.Reply); size > c.r.outputHard() {
 				return errorReply(textOutput)
 			}
-			answer, _, err := elements(e.res.Reply)
+			answer, _, err := elements(j.res.Reply)
 			if err != nil || len(answer) != 2 {
 				return errorReply(textInternal)
 			}

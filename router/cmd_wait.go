@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"millrace/command"
@@ -114,18 +115,9 @@ func (c *conn) waitFor(q *request, n, timeoutMS int64, reply func(others int) re
 
 // written returns the shards that this connection has written to, or all if there are none.
 func (c *conn) written() []uint32 {
-	var out []uint32
-	c.pipe.mu.Lock()
-	split := false
-	for id := range c.pipe.wrote {
-		out = append(out, id)
-		split = split || c.r.gone(id)
-	}
-	c.pipe.mu.Unlock()
-	if split { // any shard may have the writes by now
+	out := c.pipe.written()
+	if len(out) == 0 || slices.ContainsFunc(out, c.r.wasSplit) { // after a split, any shard may have the writes
 		out = nil
-	}
-	if len(out) == 0 {
 		for _, s := range c.r.topology().Shards() {
 			out = append(out, s.ID)
 		}

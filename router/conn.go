@@ -3,6 +3,7 @@ package router
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"runtime/debug"
 	"time"
@@ -26,6 +27,7 @@ type conn struct {
 	large   *largeLimiter // makes large commands and replies wait for the large-rate
 	in      *reader
 	out     *writer
+	blocked *blockedRead // the one that has yet to end; nil: none
 }
 
 // newConn returns a connection. It needs no password if open is true.
@@ -34,7 +36,7 @@ func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c.session = newSession(r.access, c, c.sock, id, open)
 	c.session.early = r.topology().Version() == 0
 	c.scope = &scope{cluster: r, sock: c.sock, setting: &r.settings.scope}
-	c.pipe = newPipeline(r.budget, c.sock, open)
+	c.pipe = newPipeline(r.budget, c.sock, r.calls, open)
 	c.large = &largeLimiter{budget: r.budget, pipe: c.pipe}
 	c.in = newReader(c.pipe, c.large, open)
 	c.out = &writer{pipe: c.pipe, large: c.large, observe: r.observe}
@@ -50,7 +52,9 @@ func (c *conn) serve() {
 	}()
 	c.read()
 	<-written
-	c.dropAhead()
+	if c.blocked != nil {
+		c.blocked.close()
+	}
 }
 
 // read runs the reader. A command that panics ends its connection, not the node. A client that
@@ -184,43 +188,30 @@ func (c *conn) serially(q *request, fn func() []byte) {
 
 // single sends argv to one shard; its answer is the reply.
 func (c *conn) single(q *request, shard uint32, kind call.Kind, argv [][]byte) {
-	q.job = job{part: -1, shard: shard, kind: kind, one: [1][][]byte{argv}}
-	q.job.cmds = q.job.one[:]
+	q.job.set(-1, shard, kind, argv)
 	c.launch(q)
 }
 
-// launch puts q at the end of the list and its job into a lane, or its jobs when it is spread
-// over shards. The caller has set their shard, part, kind, cmds and multi. The reader pumps the
-// lanes: see reader.run.
+// launch puts q at the end of the list and queues its job, or its jobs when it is spread over
+// shards. The reader submits them: see reader.run.
 func (c *conn) launch(q *request) {
 	c.pipe.mu.Lock()
 	defer c.pipe.mu.Unlock()
 	c.pipe.link(q)
 	if q.spread == nil {
-		c.enterLane(q, &q.job).hold()
-		return
+		c.addJob(q, &q.job)
 	}
 	for i := range q.spread {
-		c.enterLane(q, &q.spread[i]).hold()
+		c.addJob(q, &q.spread[i])
 	}
 }
 
-// enterLane queues a job of q in the lane to its shard. c.pipe.mu is held.
-func (c *conn) enterLane(q *request, j *job) *lane {
-	j.req, j.proto = q, q.proto
-	j.deadline = q.start + int64(c.r.lim.Patience)
-	j.local = c.session.readOnly && j.kind == call.Read && !j.multi && c.r.hosts(j.shard)
-	if j.kind == call.Write {
-		c.pipe.wrote[j.shard] = struct{}{}
+// addJob queues a job of q behind the connection's other jobs on its shard. c.pipe.mu is held.
+func (c *conn) addJob(q *request, j *job) {
+	j.req, j.Owner, j.Proto, j.SizeBytes = q, j, q.proto, int32(min(q.memory, math.MaxInt32))
+	j.Stale = c.session.readOnly && j.Kind == call.Read && !j.Multi && c.r.hosts(j.Shard)
+	if q.span != nil {
+		j.Trace = &q.span.Trace
 	}
-	c.pipe.entered++
-	j.seq = c.pipe.entered
-	l := c.laneTo(j.shard)
-	if l.left || l.empty() && c.r.gone(j.shard) { // the reader has looked at an older map
-		if shard, ok := home(c.r.topology(), j.cmds); ok {
-			l = c.laneTo(shard)
-		}
-	}
-	l.push(j)
-	return l
+	c.pipe.calls.Add(&j.Job, q.start)
 }

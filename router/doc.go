@@ -2,12 +2,11 @@
 // calls on the right shards, and their answers into replies in the order of the
 // commands.
 //
-// A [Router] owns the client listener and two goroutines per connection. The reader
-// (conn.go) takes commands off the socket and dispatches them. The writer (writer.go)
-// sends replies in order, and runs the commands that must run alone. A lane (lane.go) is
-// a connection's line to one shard: it keeps the order of the connection's commands on
-// that shard, and sends a command again when the shard says that it was not done. A
-// command whose outcome is unknown is never repeated.
+// A [Router] owns the client listener and two goroutines per connection (conn.go). The reader
+// takes commands off the socket and runs their handlers, which append requests to the
+// connection's pipeline. The writer sends the replies in that order. A request reaches its
+// shards as jobs (job.go) of package dispatch, which finds the leader, keeps the order, sends a
+// job again that was not done, and never repeats a write whose outcome is unknown.
 //
 // The router promises a client:
 //
@@ -19,8 +18,9 @@
 //   - A client that does not read its replies costs at most [Limits.OutputHardBytes]
 //     and delays nobody else.
 //
-// Blocking calls, and reads of groups that span shards, run alone on their connection
-// (block.go). Meanwhile the reader only checks that the client is still connected.
+// A serial request runs alone on its connection, while the reader only checks that the client
+// is still there. The writer runs its rounds of calls. A blocking read (block.go) is a serial
+// request that is parked while its jobs wait.
 //
 // The router knows shards, peers and the cluster map only through the interfaces of
 // topology.go. It holds no data.

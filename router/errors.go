@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"millrace/call"
-	"millrace/internal/mutant"
+	"millrace/internal/dispatch"
 	"millrace/resp"
 )
 
@@ -62,47 +62,11 @@ func textManyKeys(limit int) string {
 	return fmt.Sprintf("ERR The command names more than %d keys; send it in parts", limit)
 }
 
-// errOvertaken ends a job that was refused while a later job of its lane was accepted.
-// Sending it again would change the order.
-var errOvertaken = errors.New("router: overtaken by a later command")
-
 // errOutput takes the place of a reply that is larger, with others of its request, than the output limit.
 var errOutput = errors.New("router: the replies are larger than the output limit")
 
 // mayHaveRun reports whether a write that ended with err may have been done.
 func mayHaveRun(err error) bool { return errors.Is(err, call.ErrInDoubt) || errors.Is(err, errOutput) }
-
-// outcome tells whether a call was done, and whether it may be sent again.
-type outcome uint8
-
-const (
-	outcomeDone    outcome = iota // there is a reply
-	outcomeRefused                // not done; may be sent again
-	outcomeInDoubt                // may have been done; never sent again
-	outcomeFinal                  // not done, and not worth sending again
-)
-
-// judge returns the outcome of a call of a kind that ended with err. A read has no effect,
-// so a read in doubt counts as not done.
-func judge(kind call.Kind, err error) outcome {
-	switch {
-	case err == nil:
-		return outcomeDone
-	case errors.Is(err, call.ErrInDoubt):
-		if kind == call.Write && !mutant.RetryInDoubt {
-			return outcomeInDoubt
-		}
-		return outcomeRefused
-	case errors.Is(err, call.ErrTooLarge), errors.Is(err, call.ErrCanceled), errors.Is(err, errOvertaken), errors.Is(err, errOutput):
-		return outcomeFinal
-	}
-	return outcomeRefused
-}
-
-// busy reports whether err is a refusal of a leader that may well take the call later.
-func busy(err error) bool {
-	return errors.Is(err, call.ErrOverloaded) || errors.Is(err, call.ErrNoSpace)
-}
 
 // errorText returns the error for the client of a call of a kind that ended with err.
 func errorText(kind call.Kind, err error) string {
@@ -119,7 +83,7 @@ func errorText(kind call.Kind, err error) string {
 		return textTooLarge
 	case errors.Is(err, call.ErrCanceled):
 		return textCanceled
-	case errors.Is(err, errOvertaken):
+	case errors.Is(err, dispatch.ErrOvertaken):
 		return textOvertaken
 	case errors.Is(err, errOutput) && kind == call.Read:
 		return textOutput

@@ -41,19 +41,19 @@ func (c *conn) sumInSteps(q *request, calls []subcall) []byte {
 	sum := int64(0)
 	for from, left := 1, true; left; from += c.r.lim.StepKeys {
 		left = false
-		var list []*errand
+		var list []*serialJob
 		for i := range calls {
 			argv := calls[i].argv
 			if from >= len(argv) {
 				continue
 			}
 			to := min(from+c.r.lim.StepKeys, len(argv))
-			list = append(list, c.errand(calls[i].shard, kindOf(q.cmd), append(argv[:1:1], argv[from:to]...), forever))
+			list = append(list, q.serialJob(calls[i].shard, kindOf(q.cmd), append(argv[:1:1], argv[from:to]...)))
 			left = left || to < len(argv)
 		}
-		reply := c.gather(q, list, forever)
-		for _, e := range list {
-			if v, _, err := resp.ParseValue(e.res.Reply); err == nil && v.Kind == resp.KindInt {
+		reply := q.gather(list, forever)
+		for _, j := range list {
+			if v, _, err := resp.ParseValue(j.res.Reply); err == nil && v.Kind == resp.KindInt {
 				sum += v.Int
 			} else if reply == nil {
 				return errorReply(textInternal)
@@ -128,9 +128,7 @@ func (c *conn) spread(q *request, kind call.Kind, calls []subcall, build func(*r
 	q.spread = make([]job, len(calls))
 	q.waiting = len(calls)
 	for i, sub := range calls {
-		j := &q.spread[i]
-		*j = job{part: i, shard: sub.shard, kind: kind, one: [1][][]byte{sub.argv}}
-		j.cmds = j.one[:]
+		q.spread[i].set(i, sub.shard, kind, sub.argv)
 	}
 	c.launch(q)
 }

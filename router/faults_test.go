@@ -61,12 +61,7 @@ func TestWaitsForLeader(t *testing.T) {
 	c.want("XLEN s", ":0")
 	g.cl.move(0, -1)
 	c.send("XADD s 1-1 a b")
-	eventually(t, "the router looks for a leader", func() bool {
-		s := g.r.seeker(1)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.running
-	})
+	eventually(t, "the router looks for a leader", func() bool { return g.r.calls.Searches(1) > 0 })
 	g.cl.move(0, 2)
 	if got := c.recv(); got != `"1-1"` {
 		t.Errorf("got %s", got)
@@ -144,9 +139,13 @@ func TestSeekersAreShared(t *testing.T) {
 			t.Errorf("got %s", got)
 		}
 	}
-	g.r.seekMu.Lock()
-	defer g.r.seekMu.Unlock()
-	if asked := g.r.seekers[1].next; asked > 100 {
+	asked := 0
+	for _, box := range g.cl.boxes {
+		box.mu.Lock()
+		asked += len(box.submits)
+		box.mu.Unlock()
+	}
+	if asked > 100 {
 		t.Errorf("%d questions for %d connections in %v", asked, n, 300*time.Millisecond)
 	}
 }

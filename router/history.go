@@ -24,28 +24,27 @@ func (x *xread) reviews() bool {
 func isNew(id []byte) bool { return stream.ReadIDRefusal(id, true) == nil && stream.ReadsNew(id) }
 
 // review runs an XREADGROUP that asks for the history of a consumer, in the writer, one stream after another.
-func (c *conn) review(q *request, x *xread) []byte {
+func (x *xread) review() []byte {
 	if len(x.parts) > 1 {
-		if reply := c.checkGroups(q, x, forever); reply != nil {
+		if reply := x.checkGroups(forever); reply != nil {
 			return reply
 		}
-		return c.readInTurn(q, x, forever, false)
+		return x.readInTurn(forever, false)
 	}
-	e, reply := c.readPart(q, x, 0, forever)
+	j, reply := x.readPart(0, forever)
 	if reply != nil {
 		return reply
 	}
-	return e.res.Reply
+	return j.res.Reply
 }
 
-// readPart reads part p of x. It returns an errand with the answer, and a reply if the call ends here.
-func (c *conn) readPart(q *request, x *xread, p int, end int64) (*errand, []byte) {
+// readPart reads part p of x. It returns a job with the answer, and a reply if the call ends here.
+func (x *xread) readPart(p int, end int64) (*serialJob, []byte) {
 	part := &x.parts[p]
 	if i := part.at[0]; x.Grouped && len(part.at) == 1 && !isNew(x.IDs[i]) {
-		return c.readHistory(q, x, p, end)
+		return x.readHistory(p, end)
 	}
-	e := c.errand(part.shard, kindOf(x.cmd), x.sub(p, false), end)
-	return e, c.gather(q, []*errand{e}, end)
+	return x.q.ask(part.shard, kindOf(x.cmd), x.sub(p, false), end)
 }
 
 // readHistory is readPart for the history of a consumer in one stream. A history may take megabytes, so it is not read
@@ -54,43 +53,43 @@ func (c *conn) readPart(q *request, x *xread, p int, end int64) (*errand, []byte
 //
 // That record also takes those entries from the consumer that a retry policy withholds, but only some thousands. An empty
 // reply would tell the consumer that it has no others, so the history is read again then.
-func (c *conn) readHistory(q *request, x *xread, p int, end int64) (*errand, []byte) {
-	for until := c.r.now() + int64(c.r.lim.Patience); ; {
-		if e, reply, done := c.readSealed(q, x, p, end); done {
-			return e, reply
+func (x *xread) readHistory(p int, end int64) (*serialJob, []byte) {
+	for until := x.r.now() + int64(x.r.lim.Patience); ; {
+		if j, reply, done := x.readSealed(p, end); done {
+			return j, reply
 		}
-		e := c.errand(x.parts[p].shard, call.Write, x.sub(p, false), end)
-		if reply := c.gather(q, []*errand{e}, end); reply != nil || hasEntries(e.res.Reply) {
-			return e, reply
+		j, reply := x.q.ask(x.parts[p].shard, call.Write, x.sub(p, false), end)
+		if reply != nil || hasEntries(j.res.Reply) {
+			return j, reply
 		}
-		if c.r.now() >= until {
-			return e, errorReply(errorText(call.Read, call.ErrTimeout))
+		if x.r.now() >= until {
+			return j, errorReply(errorText(call.Read, call.ErrTimeout))
 		}
 	}
 }
 
 // readSealed reads a history on a view, and counts its deliveries by a record. done is false if that record has refused each try.
-func (c *conn) readSealed(q *request, x *xread, p int, end int64) (_ *errand, reply []byte, done bool) {
+func (x *xread) readSealed(p int, end int64) (_ *serialJob, reply []byte, done bool) {
 	shard := x.parts[p].shard
 	look := *x
 	look.name = "_XHISTORY"
 	for range reviewTries {
-		e := c.errand(shard, call.Read, look.sub(p, false), end)
-		if reply := c.gather(q, []*errand{e}, end); reply != nil {
-			return e, reply, true
+		j, reply := x.q.ask(shard, call.Read, look.sub(p, false), end)
+		if reply != nil {
+			return j, reply, true
 		}
-		most, seal, history, err := openHistory(e.res.Reply)
+		most, seal, history, err := openHistory(j.res.Reply)
 		if err != nil {
-			return e, errorReply(textInternal), true
+			return j, errorReply(textInternal), true
 		}
 		argv := append([][]byte{[]byte("_XREVIEWED"), most, seal}, x.sub(p, false)[1:]...)
-		e = c.errand(shard, call.Write, argv, end)
-		if reply := c.gather(q, []*errand{e}, end); reply != nil {
-			return e, reply, true
+		j, reply = x.q.ask(shard, call.Write, argv, end)
+		if reply != nil {
+			return j, reply, true
 		}
-		if !isNull(e.res.Reply) {
-			e.res.Reply = history
-			return e, nil, true
+		if !isNull(j.res.Reply) {
+			j.res.Reply = history
+			return j, nil, true
 		}
 	}
 	return nil, nil, false

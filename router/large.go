@@ -57,7 +57,7 @@ func (l *largeLimiter) command(argv [][]byte) {
 		return
 	}
 	if l.paid = min(l.paid-size, 0); -l.paid >= leastTurn {
-		l.pipe.pumpHeld() // the commands before it need not wait
+		l.pipe.submit() // the commands before it need not wait
 		l.wait(-l.paid)
 		l.paid = 0
 	}
@@ -80,9 +80,7 @@ func (l *largeLimiter) wait(bytes int) {
 	p.lastSeen.Store(p.now())
 	p.mu.Lock()
 	p.throttled--
-	for _, lane := range p.lanes {
-		lane.waitsForClient()
-	}
+	p.calls.Extend()
 }
 
 // trickles reports whether a large command has been read for too long while memory is scarce. Its client may have left long ago,

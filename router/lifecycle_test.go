@@ -71,12 +71,7 @@ func TestClose(t *testing.T) {
 	g.blocked(0, 1)
 	blockedMany.send("XREAD BLOCK 0 STREAMS " + a + " " + b + " 0 0")
 	waiting.send("XADD "+b+" * k v", "XLEN "+a)
-	eventually(t, "a write waits for a leader", func() bool {
-		s := g.r.seeker(2)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return len(s.searches) >= 2
-	})
+	eventually(t, "a write waits for a leader", func() bool { return g.r.calls.Searches(2) >= 2 })
 	g.cl.hold(0, true)
 	silent.send("XLEN " + a)
 	done := make(chan struct{})

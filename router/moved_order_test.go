@@ -17,7 +17,7 @@ import (
 // stepped is a connection whose shard is split again and again. The test makes every step of it: a command is read, a
 // shard takes a call, an answer arrives. So a seed stands for one order of the steps. It is a Backend.
 type stepped struct {
-	mu    sync.Mutex // guards the rest; seekers call Submit and topology as well
+	mu    sync.Mutex // guards the rest; resolvers call Submit and topology as well
 	rng   *rand.Rand
 	maps  []*fakeMap // all maps, the newest last; a split adds one
 	seen  int        // index of the map that the router has
@@ -160,13 +160,13 @@ func TestOrderOverSplits(t *testing.T) {
 				case step < 3 && len(sent) < commands:
 					send()
 				case step < 5:
-					c.pipe.pumpHeld()
+					c.pipe.submit()
 				case step < 7 && w.take(), step < 9 && w.deliver():
 				case step == 9 && splits > 0 && len(sent) > 5:
 					splits--
 					w.split()
 				default:
-					time.Sleep(time.Millisecond) // for the seekers
+					time.Sleep(time.Millisecond) // for the resolvers
 				}
 				synctest.Wait()
 			}
@@ -182,7 +182,7 @@ func TestOrderOverSplits(t *testing.T) {
 			}
 			c.pipe.kill()
 			r.stop()
-			r.wg.Wait()
+			r.calls.Close()
 		})
 		if t.Failed() {
 			return

@@ -157,8 +157,8 @@ func TestPipelineOverSplits(t *testing.T) {
 func TestMetaGroupIsNotSplit(t *testing.T) {
 	g := newRig(t, 1, nil)
 	g.dial().want("PING", "+PONG")
-	if r := g.r; r.gone(metaShard) || r.gone(1) || !r.gone(7) {
-		t.Errorf("gone are: the meta group %v, shard 1 %v, shard 7 %v", r.gone(metaShard), r.gone(1), r.gone(7))
+	if r := g.r; r.wasSplit(metaShard) || r.wasSplit(1) || !r.wasSplit(7) {
+		t.Errorf("gone are: the meta group %v, shard 1 %v, shard 7 %v", r.wasSplit(metaShard), r.wasSplit(1), r.wasSplit(7))
 	}
 }
 

@@ -172,7 +172,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	case len(cmds) == 0:
 		c.answerBytes(q, splice(local, nil))
 	case len(cmds) == len(local) && (len(cmds) > 1 || kind == call.Write):
-		q.job = job{part: -1, shard: shard, kind: kind, cmds: cmds, multi: true}
+		q.job = newJob(-1, shard, kind, cmds, true)
 		c.launch(q)
 	default:
 		c.execMixed(q, shard, kind, cmds, local)
@@ -202,7 +202,7 @@ func (c *conn) execMixed(q *request, shard uint32, kind call.Kind, cmds [][][]by
 		return splice(local, raw)
 	}
 	q.waiting = 1
-	q.job = job{part: 0, shard: shard, kind: kind, cmds: cmds, multi: multi}
+	q.job = newJob(0, shard, kind, cmds, multi)
 	c.launch(q)
 }
 

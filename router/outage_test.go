@@ -12,9 +12,7 @@ func TestOutageBeginsAndEnds(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) { c.Limits.Patience = time.Second })
 	c, key := g.dial(), g.cl.key(0, 0)
 	outages := func() map[uint32]bool {
-		g.r.outages.mu.Lock()
-		defer g.r.outages.mu.Unlock()
-		return map[uint32]bool{1: g.r.outages.until[1] > 0, 2: g.r.outages.until[2] > 0}
+		return map[uint32]bool{1: g.r.calls.HasOutage(1), 2: g.r.calls.HasOutage(2)}
 	}
 	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrNotSent} })
 	c.want("XLEN "+key, "-"+textNoLeader)
@@ -32,12 +30,28 @@ func TestOutageBeginsAndEnds(t *testing.T) {
 func TestOutageRefusesSoon(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = time.Hour })
 	c := g.dial()
-	g.r.noteOutage(1, call.Write, call.ErrOverloaded)
-	if g.r.patienceCut(1) != 0 {
+	// anHourAgo runs a write that arrived an hour ago, so that its first refusal ends it.
+	anHourAgo := func() {
+		o := newConn(g.r, &deaf{closed: make(chan struct{})}, 0, true)
+		defer o.pipe.kill()
+		q := o.begin(nil, nil)
+		q.start -= int64(time.Hour)
+		o.single(q, 1, call.Write, argvOf("SET k v"))
+		eventually(t, "the write ends", func() bool {
+			o.pipe.mu.Lock()
+			defer o.pipe.mu.Unlock()
+			o.pipe.calls.Flush()
+			return q.done
+		})
+	}
+	c.want("XLEN s", ":0")
+	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrOverloaded} })
+	if anHourAgo(); g.r.calls.HasOutage(1) {
 		t.Error("a shard with a busy leader has an outage")
 	}
+	g.cl.setFault(nil)
 	g.cl.move(0, -1)
-	g.r.noteOutage(1, call.Write, errNoLeader)
+	anHourAgo()
 	for _, command := range []string{"XADD s 1-1 a b", "XLEN s", "DBSIZE", "SCAN 0"} {
 		c.want(command, "-"+textNoLeader)
 	}
@@ -51,11 +65,11 @@ func TestOutageNeedsSilence(t *testing.T) {
 	c := g.dial()
 	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrOverloaded} })
 	c.send("XADD s 1-1 a b", "XLEN s")
-	if a, b := c.recv(), c.recv(); g.r.outages.some.Load() {
+	if a, b := c.recv(), c.recv(); g.r.calls.HasOutage(1) {
 		t.Errorf("an outage after %s and %s", a, b)
 	}
 	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrNotSent} })
-	if c.want("SCAN 0", "-"+textNoLeader); !g.r.outages.some.Load() {
+	if c.want("SCAN 0", "-"+textNoLeader); !g.r.calls.HasOutage(1) {
 		t.Error("no outage after a SCAN without a leader")
 	}
 }

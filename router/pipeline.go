@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/dispatch"
 )
 
 // A pipeline is the list of a connection's requests, in the order of their commands. The reader
@@ -22,34 +22,27 @@ type pipeline struct {
 	ending   chan struct{}                    // closed once the connection is drained or dead
 
 	mu   sync.Mutex
-	work sync.Cond // wakes the writer: a reply is ready, or a lane may send
+	work sync.Cond // wakes the writer: a reply is ready, or a job may be sent
 	room sync.Cond // wakes the reader: there is room for another request
 
 	// Guarded by mu.
 	head, tail *request
 	inFlight   int // requests in the list
 	mem        memUsage
-	throttled  int  // how many of reader and writer wait for the large-rate
-	guarding   bool // the reader watches the client while a serial request runs
-	draining   bool // no more commands are read
-	readerDone bool // no more requests come
-	dead       bool // nothing is sent any more
-
-	// The way to the shards. Guarded by mu.
-	lanes   map[uint32]*lane
-	entered uint64              // jobs that have entered a lane
-	pumps   []*lane             // lanes that the writer has to pump
-	choked  bool                // a lane waits until the client has taken replies
-	ahead   *errands            // of a blocking request that has not begun; see sendAhead
-	wrote   map[uint32]struct{} // shards that writes were sent to
+	throttled  int                // how many of reader and writer wait for the large-rate
+	guarding   bool               // the reader watches the client while a serial request runs
+	draining   bool               // no more commands are read
+	readerDone bool               // no more requests come
+	dead       bool               // nothing is sent any more
+	calls      *dispatch.Pipeline // takes the jobs of the requests to their shards
 }
 
-func newPipeline(b *budget, sock *socket, authed bool) *pipeline {
+func newPipeline(b *budget, sock *socket, d *dispatch.Dispatcher, authed bool) *pipeline {
 	p := &pipeline{
 		shared: b.shared, sock: sock, mem: memUsage{budget: b, preAuth: !authed}, gone: make(chan struct{}), ending: make(chan struct{}),
-		lanes: make(map[uint32]*lane, 2), wrote: make(map[uint32]struct{}, 2),
 	}
 	p.work.L, p.room.L = &p.mu, &p.mu
+	p.calls = d.NewPipeline(&p.mu, p.work.Signal)
 	p.lastSeen.Store(p.now())
 	return p
 }
@@ -76,7 +69,7 @@ func (p *pipeline) waitRoom() bool {
 		if p.inFlight < inFlight && p.mem.inBytes < input && p.mem.outBytes < output {
 			return true
 		}
-		if len(p.pumps) > 0 {
+		if p.calls.Pending() {
 			p.work.Signal() // the held jobs go out, so that there will be room
 		}
 		p.room.Wait()
@@ -135,32 +128,6 @@ func (p *pipeline) push(reply []byte) {
 	}
 }
 
-// finishJob takes the answer of a job. p.mu is held.
-func (p *pipeline) finishJob(j *job, res call.Result) {
-	q := j.req
-	if p.dead {
-		return // calls that are under way keep the connection's requests, so they must keep no replies
-	}
-	if res.Err != nil {
-		p.stats.callFailed(j.kind, res.Err)
-	}
-	if j.part >= 0 {
-		q.parts[j.part] = part{res.Reply, res.Err}
-		p.mem.outBytes += len(res.Reply)
-		p.mem.report()
-		q.waiting--
-		if q.waiting == 0 {
-			p.finish(q, nil)
-		}
-		return
-	}
-	reply := res.Reply
-	if res.Err != nil {
-		reply = appendError(nil, errorText(j.kind, res.Err))
-	}
-	p.finish(q, reply)
-}
-
 // finish ends q, which is in the list, with a reply, or with nil if build makes the
 // reply. p.mu is held.
 func (p *pipeline) finish(q *request, reply []byte) {
@@ -187,13 +154,13 @@ func (p *pipeline) finish(q *request, reply []byte) {
 
 // hasWork reports whether the writer has anything to do. p.mu is held.
 func (p *pipeline) hasWork() bool {
-	if p.dead || len(p.pumps) > 0 {
+	if p.dead || p.calls.Pending() {
 		return true
 	}
 	if p.head == nil {
 		return p.readerDone
 	}
-	return p.head.done || p.head.serial != nil
+	return p.head.done || p.head.serial != nil && !p.head.parked
 }
 
 // takeDone moves the finished requests at the head of the list to done. p.mu is held.
@@ -211,7 +178,7 @@ func (p *pipeline) takeDone(done []*request) []*request {
 	}
 	if len(done) > taken {
 		p.lastSeen.Store(p.now()) // the time in which a call was blocked is not idle time
-		p.rouse()
+		p.calls.Resume()
 	}
 	return done
 }
@@ -225,37 +192,39 @@ func (p *pipeline) sent(bytes int) {
 		p.mem.noteBehind(p.now())
 	}
 	p.mem.report()
-	p.rouse()
+	p.calls.Resume()
 	p.room.Signal()
 }
 
-// takePumps takes the lanes that have jobs to be sent. p.mu is held.
-func (p *pipeline) takePumps() []*lane {
-	pumps := p.pumps
-	p.pumps = nil
-	for _, l := range pumps {
-		l.flagged = false
-	}
-	return pumps
-}
-
-// pumpHeld pumps the lanes that got jobs.
-func (p *pipeline) pumpHeld() {
+// submit sends the jobs that were queued.
+func (p *pipeline) submit() {
 	p.mu.Lock()
-	pumps := p.takePumps()
-	p.mu.Unlock()
-	for _, l := range pumps {
-		l.pump()
-	}
+	defer p.mu.Unlock()
+	p.calls.Flush()
 }
 
-// sleep holds the reader for d, or until wake is closed. Earlier commands go on meanwhile. It returns
+// unpark tells the serial request that runs, or is parked, of an event that it may wait for. p.mu is held.
+func (p *pipeline) unpark() {
+	if p.head != nil {
+		p.head.parked = false
+	}
+	p.work.Signal()
+}
+
+// wake is unpark for a caller that does not hold p.mu.
+func (p *pipeline) wake() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.unpark()
+}
+
+// sleep holds the reader, or a serial request, for d, or until wake is closed. Earlier commands go on meanwhile. It returns
 // false if the client has left.
 func (p *pipeline) sleep(d time.Duration, wake <-chan struct{}) bool {
 	if d == 0 {
 		return true
 	}
-	p.pumpHeld()
+	p.submit()
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -282,22 +251,6 @@ func (p *pipeline) usage() (m memUsage, inFlight int) {
 	return p.mem, p.inFlight
 }
 
-// noteGathered takes a reply of size bytes for the serial request that runs, and reports whether the
-// client may have it.
-func (p *pipeline) noteGathered(size int) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.dead || p.mem.gathered+size > p.outputHard() {
-		return false
-	}
-	p.mem.gathered += size
-	p.mem.report()
-	return true
-}
-
-// dropGathered gives back the memory that noteGathered has taken.
-func (p *pipeline) dropGathered() { p.account(func(m *memUsage) { m.gathered = 0 }) }
-
 // blocked returns the request of the blocking call that runs, or nil.
 func (p *pipeline) blocked() *request {
 	p.mu.Lock()
@@ -308,10 +261,11 @@ func (p *pipeline) blocked() *request {
 	return p.head
 }
 
-func (p *pipeline) hasWritten() bool {
+// written returns the shards that writes were sent to.
+func (p *pipeline) written() []uint32 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.wrote) > 0
+	return p.calls.Written()
 }
 
 // sweep closes the connection if it has been idle for more than idle nanoseconds (zero: no limit),
@@ -335,9 +289,9 @@ func (p *pipeline) sweep(now, idle int64) {
 			continue
 		}
 		for _, j := range q.jobs() {
-			if j.cur != nil && now-j.sentAt > int64(p.lim.Answer) {
+			if j.InFlightSince() < now-int64(p.lim.Answer) {
 				p.stats.abandoned.Add(1)
-				j.lane.abandon(j)
+				p.calls.Abandon(&j.Job)
 			}
 		}
 	}
@@ -352,7 +306,7 @@ func (p *pipeline) closeInput() {
 		close(p.gone)
 	}
 	p.readerDone = true
-	p.work.Signal()
+	p.unpark()
 }
 
 // drain ends the connection once the running commands are answered. A blocked read gets TRYAGAIN.
@@ -401,6 +355,7 @@ func (p *pipeline) killLocked() bool {
 		close(p.ending)
 	}
 	p.dead, p.mem.released = true, true
+	p.calls.Close()
 	p.head, p.tail = nil, nil // otherwise the calls under way would keep all replies
 	p.mem.report()
 	if !p.readerDone {

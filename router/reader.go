@@ -25,13 +25,13 @@ func newReader(p *pipeline, large *largeLimiter, authed bool) *reader {
 
 func (r *reader) setLimits(authed bool) { r.rd.SetLimits(r.pipe.inputLimits(authed)) }
 
-// maxHeld is the number of commands after which the lanes are pumped even if the client has sent
+// maxHeld is the number of commands after which their jobs are submitted even if the client has sent
 // more.
 const maxHeld = 64
 
 // run passes commands to handle, which appends their requests to the pipeline, until the connection
 // is to end or a read fails. It returns the error of that read. Commands that have arrived together
-// are handled before their lanes are pumped, so that a shard gets them together.
+// are handled before their jobs are submitted, so that a shard gets them together.
 func (r *reader) run(handle func(argv [][]byte) *request) error {
 	held := 0
 	for r.pipe.waitRoom() {
@@ -40,7 +40,7 @@ func (r *reader) run(handle func(argv [][]byte) *request) error {
 		case err == nil:
 			q := handle(argv)
 			if held++; held == maxHeld || !r.rd.HasCommand() {
-				r.pipe.pumpHeld()
+				r.pipe.submit()
 				held = 0
 			}
 			if q.last || q.serial != nil && !r.guard(q) {

@@ -1,8 +1,6 @@
 package router
 
 import (
-	"errors"
-
 	"millrace/acl"
 	"millrace/call"
 	"millrace/command"
@@ -37,8 +35,10 @@ type request struct {
 	// time of the client's own goroutine and not of a shard's.
 	build func(*request) []byte
 	// serial runs in the writer once the request is at the head of the list, and returns
-	// the reply. The reader dispatches nothing before it is done.
+	// the reply. The reader dispatches nothing before it is done. If it returns nil, the request is
+	// parked, and serial runs again after pipeline.unpark.
 	serial func() []byte
+	parked bool // guarded by c.pipe.mu
 	failed bool // the reply is an error
 	last   bool // close the connection once the reply is sent
 
@@ -65,7 +65,7 @@ func (q *request) run(reply func() []byte) (out []byte) {
 
 // writes reports whether the command, or a command of the EXEC, writes.
 func (q *request) writes() bool {
-	return q.job.kind == call.Write || q.cmd != nil && kindOf(q.cmd) == call.Write
+	return q.job.Kind == call.Write || q.cmd != nil && kindOf(q.cmd) == call.Write
 }
 
 // tooLarge returns the error that takes the place of a reply beyond the output limit. ERR would
@@ -94,66 +94,6 @@ type part struct {
 	reply []byte // encoded, in the protocol of the job
 	err   error  // instead of a reply; an error of package call
 }
-
-// job is one call in a lane, from the moment it is queued to its answer. Fields
-// without a guard are set before it is queued.
-type job struct {
-	req  *request
-	part int // index in req.parts, or -1: the answer is the reply
-	lane *lane
-
-	shard uint32
-	kind  call.Kind
-	cmds  [][][]byte
-	one   [1][][]byte // the array under cmds for a single command
-	multi bool
-	proto uint8
-
-	deadline int64 // in r.now() time: when patience ends
-
-	// Guarded by c.pipe.mu.
-	seq     uint64 // its place among all jobs of the connection
-	tries   int
-	err     error // of the last attempt
-	cur     *attempt
-	sentAt  int64 // of the last attempt
-	first   attempt
-	local   bool // a stale read, to send to the replica of this node
-	settled bool
-}
-
-// attempt is one submission of a job, or of several reads that share a call. A job that is sent
-// again gets a new one, since a call that was submitted is never changed.
-type attempt struct {
-	call call.Call
-	jobs []*job  // one for each command, but only one for an EXEC
-	one  [1]*job // the array under jobs for a single job
-}
-
-// done takes the answer from any goroutine.
-func (a *attempt) done(res call.Result) {
-	l := a.jobs[0].lane
-	l.r.learn(a.call.Shard, res.Err)
-	l.c.pipe.mu.Lock()
-	defer l.c.pipe.mu.Unlock()
-	for i, j := range a.jobs {
-		if j.settled || j.cur != a { // it was given up
-			continue
-		}
-		j.cur = nil
-		own := call.Result{Err: res.Err}
-		if res.Err == nil {
-			var ok bool
-			if own.Reply, ok = res.ReplyTo(i); !ok {
-				own.Err = errLeft
-			}
-		}
-		l.answered(j, own)
-	}
-}
-
-// errLeft is the answer for a read that the shard has left for another call; see call.Result.
-var errLeft = errors.New("router: the read was left for another call")
 
 // words returns how many bytes the words of a command have.
 func words(argv [][]byte) int {

@@ -18,6 +18,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/account"
+	"millrace/internal/dispatch"
 	"millrace/internal/lobby"
 	"millrace/internal/throttle"
 	"millrace/internal/tick"
@@ -55,9 +56,7 @@ type Router struct {
 	shared
 	self       string
 	plain, tls net.Listener // for clients without TLS and with TLS; one may be nil
-	backend    Backend
 	topology   func() Topology
-	leaders    Leaders
 	version    string
 	info       func(string) []InfoField
 	resetStats func()                                          // may be nil
@@ -71,6 +70,7 @@ type Router struct {
 	trace      func(*command.Command, [][]byte) *call.Span     // may be nil
 	dir        string
 
+	calls    *dispatch.Dispatcher // takes calls to the leaders of shards
 	table    command.Table
 	handlers map[*command.Command]handler
 	access   *access // users, log-ins and the audit log
@@ -81,11 +81,7 @@ type Router struct {
 	pausing  pausing
 
 	stop context.CancelFunc
-	wg   sync.WaitGroup // Serve, connections, seekers, sweeper
-
-	seekMu  sync.Mutex
-	seekers map[uint32]*seeker
-	outages outages
+	wg   sync.WaitGroup // Serve, connections, sweeper
 
 	mu       sync.Mutex
 	conns    map[uint64]*conn
@@ -104,10 +100,10 @@ func New(cfg Config) (*Router, error) {
 	}
 	r := &Router{
 		shared: shared{lim: cfg.Limits, settings: newSettings(&cfg.Limits, cfg.KeyspaceScope), log: cmp.Or(cfg.Logger, slog.Default()), start: time.Now()},
-		self:   cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, backend: cfg.Backend, topology: cfg.Topology, leaders: cfg.Leaders,
+		self:   cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, topology: cfg.Topology,
 		version: cmp.Or(cfg.Version, "dev"), info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush,
 		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
-		seekers: make(map[uint32]*seeker), conns: make(map[uint64]*conn),
+		conns: make(map[uint64]*conn),
 	}
 	r.settings.logLevel = cmp.Or(cfg.LogLevel, new(slog.LevelVar))
 	r.settings.largeRate = cmp.Or(cfg.LargeRate, new(atomic.Int64))
@@ -127,6 +123,7 @@ func New(cfg Config) (*Router, error) {
 		shared: &r.shared, account: cmp.Or(cfg.Account, account.New(defaultAccount)), large: throttle.New(r.settings.largeRate),
 		clients: r.clients, over: make(chan struct{}, 1),
 	}
+	r.calls = r.newDispatcher(&cfg)
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	return r, nil
 }
@@ -266,6 +263,7 @@ func (r *Router) Close() error {
 	}
 	r.stop() // after the clients, so that none is told that there is no leader
 	r.wg.Wait()
+	r.calls.Close()
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/dispatch"
 	"millrace/internal/latency"
 )
 
@@ -167,11 +168,11 @@ func (s *stats) callFailed(kind call.Kind, err error) {
 	switch {
 	case errors.Is(err, call.ErrInDoubt) && kind == call.Write:
 		s.inDoubt.Add(1)
-	case busy(err):
+	case dispatch.Busy(err):
 		s.overloaded.Add(1)
 	case errors.Is(err, call.ErrTimeout):
 		s.timedOut.Add(1)
-	case errors.Is(err, call.ErrTooLarge), errors.Is(err, call.ErrCanceled), errors.Is(err, errOvertaken), errors.Is(err, errOutput):
+	case errors.Is(err, call.ErrTooLarge), errors.Is(err, call.ErrCanceled), errors.Is(err, dispatch.ErrOvertaken), errors.Is(err, errOutput):
 		s.otherFailed.Add(1)
 	default:
 		s.noLeader.Add(1)

@@ -34,16 +34,15 @@ func (c *conn) runIDsInSteps(q *request, shard uint32, argv [][]byte, ids comman
 			step[ids.Count] = strconv.AppendInt(nil, int64(to-from), 10)
 		}
 		step = append(append(step, argv[from:to]...), argv[ids.To:]...)
-		e := c.errand(shard, kindOf(q.cmd), step, forever)
-		reply := c.gather(q, []*errand{e}, forever)
+		j, reply := q.ask(shard, kindOf(q.cmd), step, forever)
 		switch {
-		case errors.Is(e.res.Err, errOutput):
+		case errors.Is(j.res.Err, errOutput):
 			size, arrays = c.r.outputHard()+1, nil // the remaining steps are done all the same
 			continue
 		case reply != nil:
 			return failedStep(reply, from > ids.From)
 		}
-		reply = e.res.Reply
+		reply = j.res.Reply
 		if reply[0] == ':' {
 			v, _, err := resp.ParseValue(reply)
 			if err != nil {
@@ -89,11 +88,11 @@ func failedStep(reply []byte, begun bool) []byte {
 func (c *conn) runToEnd(q *request, shard uint32, argv [][]byte) []byte {
 	sum := int64(0)
 	for {
-		e := c.errand(shard, kindOf(q.cmd), argv, forever)
-		if reply := c.gather(q, []*errand{e}, forever); reply != nil {
+		j, reply := q.ask(shard, kindOf(q.cmd), argv, forever)
+		if reply != nil {
 			return failedStep(reply, sum > 0)
 		}
-		v, _, err := resp.ParseValue(e.res.Reply)
+		v, _, err := resp.ParseValue(j.res.Reply)
 		if err != nil || v.Kind != resp.KindInt {
 			return errorReply(textInternal)
 		}

@@ -56,11 +56,11 @@ func (c *conn) watch(q *request, shard uint32, keys [][]byte) []byte {
 	case len(c.session.watched)+added > c.r.lim.Watched || size > c.r.lim.MultiBytes:
 		return errorReply(textWatched)
 	}
-	e := c.errand(shard, call.Read, argv, forever)
-	if reply := c.gather(q, []*errand{e}, forever); reply != nil {
+	j, reply := q.ask(shard, call.Read, argv, forever)
+	if reply != nil {
 		return reply
 	}
-	v, _, err := resp.ParseValue(e.res.Reply)
+	v, _, err := resp.ParseValue(j.res.Reply)
 	if err != nil || len(v.Elems) != added {
 		return errorReply(textInternal)
 	}
@@ -99,13 +99,13 @@ func (c *conn) execWatched(q *request, shard uint32, queue []queued, watched []w
 			}
 		}
 	}
-	q.job.kind = kind
-	e := c.errand(shard, kind, nil, forever)
-	e.cmds, e.multi = cmds, true
-	if reply := c.gather(q, []*errand{e}, forever); reply != nil {
+	q.job.Kind = kind
+	j := q.serialJob(shard, kind, nil)
+	j.Cmds, j.Multi = cmds, true
+	if reply := q.gather([]*serialJob{j}, forever); reply != nil {
 		return reply
 	}
-	raw, _, err := elements(e.res.Reply)
+	raw, _, err := elements(j.res.Reply)
 	switch {
 	case err != nil || len(raw) != len(cmds):
 		return errorReply(textInternal)

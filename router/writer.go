@@ -25,7 +25,7 @@ type writer struct {
 	observe func(q *request, reply []byte)
 }
 
-// run sends replies, pumps the lanes that became ready, and runs serial requests. It ends the
+// run sends replies, submits the jobs that became ready, and runs serial requests. It ends the
 // connection when a write fails, or when the reader has ended and every request is answered.
 func (w *writer) run() {
 	p := w.pipe
@@ -44,19 +44,16 @@ func (w *writer) run() {
 			}
 			return
 		}
-		if pumps := p.takePumps(); len(pumps) > 0 {
-			p.mu.Unlock()
-			for _, l := range pumps {
-				l.pump()
-			}
-			p.mu.Lock()
-		}
-		if q := p.head; q != nil && !q.done && q.serial != nil {
+		p.calls.Flush()
+		if q := p.head; q != nil && !q.done && q.serial != nil && !q.parked {
+			q.parked = true // before it runs, so that no event is lost
 			p.mu.Unlock()
 			reply := q.run(q.serial)
 			p.mu.Lock()
-			p.mem.gathered = 0
-			p.finish(q, reply)
+			if reply != nil {
+				p.mem.gathered = 0
+				p.finish(q, reply)
+			}
 		}
 		done = p.takeDone(done[:0])
 		p.mu.Unlock()

@@ -13,10 +13,13 @@ import (
 // xread is one XREAD or XREADGROUP of a client, split over shards.
 type xread struct {
 	command.Read
+	r     *Router
+	q     *request
 	cmd   *command.Command
 	name  string  // the name under which the shards run it
 	parts []xpart // one for each call to a shard
-	end   int64   // when the time of a blocking call ends; zero until it has begun
+	// placings is how often the keys were divided again, because a shard was split.
+	placings int
 }
 
 // xpart is the part of an xread for one shard: the keys at the positions at. A key is in
@@ -34,7 +37,7 @@ type xpart struct {
 // runXRead runs XREAD and XREADGROUP over any keys.
 func runXRead(c *conn, q *request, argv [][]byte) {
 	cmd := q.cmd
-	x, e := c.r.parseXRead(cmd, argv)
+	x, e := c.r.parseXRead(q, argv)
 	if e != nil {
 		c.answer(q, *e)
 		return
@@ -42,20 +45,18 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 	bad, noID := x.badID()
 	switch {
 	case noID != nil && len(x.parts) > 1:
-		c.serially(q, func() []byte { return c.refuseID(q, x, bad, noID) })
+		c.serially(q, func() []byte { return x.refuseID(bad, noID) })
 	case x.reviews():
-		c.serially(q, func() []byte { return c.review(q, x) })
+		c.serially(q, x.review)
 	case x.Blocks:
-		q.blocks = true
-		c.sendAhead(q, x)
-		c.serially(q, func() []byte { return c.placed(x, func() []byte { return c.runBlocked(q, x) }) })
+		x.block()
 	case len(x.parts) == 1:
 		c.single(q, x.parts[0].shard, kindOf(cmd), argv)
 	case cmd.Is(command.Write), x.Capped():
 		// Every shard has to find key and group before any of them delivers, and no later
 		// command of this connection may run in between. In a capped call, a part depends
 		// on the size of the parts before it.
-		c.serially(q, func() []byte { return c.placed(x, func() []byte { return c.readAll(q, x, forever, false) }) })
+		c.serially(q, func() []byte { return x.placed(func() []byte { return x.readAll(forever, false) }) })
 	default:
 		calls := make([]subcall, len(x.parts))
 		for i := range x.parts {
@@ -67,13 +68,14 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 
 // parseXRead reads the words of a call and splits its keys over shards. This is the only
 // place where the router reads these words.
-func (r *Router) parseXRead(cmd *command.Command, argv [][]byte) (*xread, *resp.Value) {
+func (r *Router) parseXRead(q *request, argv [][]byte) (*xread, *resp.Value) {
+	cmd := q.cmd
 	args, e := command.ParseRead(argv, cmd.Is(command.Write))
 	if e != nil {
 		return nil, e
 	}
-	x := &xread{Read: args, cmd: cmd, name: cmd.Name}
-	if refusal := x.place(r); refusal != "" {
+	x := &xread{Read: args, r: r, q: q, cmd: cmd, name: cmd.Name}
+	if refusal := x.place(); refusal != "" {
 		e := resp.Err(refusal)
 		return nil, &e
 	}
@@ -95,12 +97,12 @@ func (x *xread) badID() (at int, refusal *resp.Value) {
 }
 
 // place splits the keys over shards.
-func (x *xread) place(r *Router) (refusal string) {
+func (x *xread) place() (refusal string) {
 	part := make(map[uint32]int, 1) // the last part of a shard
 	seen := make(map[string]int)    // the part a key was put in last, and one
 	noClaim, reviews := false, x.reviews()
 	for i, key := range x.Keys {
-		shard, refusal := r.locate(key)
+		shard, refusal := x.r.locate(key)
 		if refusal != "" {
 			return refusal
 		}
@@ -124,8 +126,8 @@ func (x *xread) place(r *Router) (refusal string) {
 			x.parts[0].at = append(x.parts[0].at, i)
 		}
 	}
-	if len(x.Keys) > r.lim.FanOut { // a blocked call looks at all of them when one gets an entry
-		return textManyKeys(r.lim.FanOut)
+	if len(x.Keys) > x.r.lim.FanOut { // a blocked call looks at all of them when one gets an entry
+		return textManyKeys(x.r.lim.FanOut)
 	}
 	return ""
 }
