@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"millrace/test/bench"
+	"millrace/internal/bench"
 )
 
 func benchCommand() *cobra.Command {

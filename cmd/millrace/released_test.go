@@ -10,10 +10,10 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/top"
+	"millrace/internal/bench"
 	"millrace/migrate"
 	"millrace/node"
 	"millrace/node/offline"
-	"millrace/test/bench"
 	"millrace/test/released"
 )
 

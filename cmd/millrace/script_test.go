@@ -21,9 +21,9 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/top"
+	"millrace/internal/bench"
 	"millrace/node"
 	"millrace/resp"
-	"millrace/test/bench"
 )
 
 // TestMain keeps the tests away from the contexts of the person who runs them.

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
+	"millrace/internal/bench"
 	"millrace/node"
 	"millrace/resp"
-	"millrace/test/bench"
 )
 
 // Without --addr, the HTTP pages stand in for a client port that is closed or wants a password.

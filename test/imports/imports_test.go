@@ -109,6 +109,12 @@ var rules = []rule{
 		why:    "it turns the files of a stopped cluster into keys, and talks to nobody",
 	},
 	{
+		pkg:    "millrace/internal/bench",
+		forbid: []string{"millrace/…"},
+		allow:  []string{"millrace/resp", "millrace/kv"},
+		why:    "it is a client, and puts the same load on any server of the protocol",
+	},
+	{
 		pkg:    "millrace/resp",
 		forbid: []string{"millrace/…"},
 		why:    "the protocol knows no command",
@@ -200,6 +206,11 @@ var rules = []rule{
 		pkg:    "millrace/cmd",
 		forbid: []string{"millrace/shard", "millrace/router", "millrace/placement", "github.com/hashicorp/…"},
 		why:    "the command line sees a node, not its parts",
+	},
+	{
+		pkg:    "millrace/cmd",
+		forbid: []string{"millrace/test/…"},
+		why:    "the shipped binary contains no test code",
 	},
 }
 

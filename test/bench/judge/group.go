@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"millrace/internal/bench/wire"
 	"millrace/resp"
-	"millrace/test/bench/wire"
 )
 
 // regroup gives each stream a new group g that has read nothing.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"millrace/internal/bench/wire"
 	"millrace/resp"
-	"millrace/test/bench/wire"
 )
 
 // A batch that is sent again and again stays well-formed, and its values neither repeat nor compress.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"millrace/test/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/test/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // row is a kind of load with its aims.

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"millrace/internal/bench/wire"
 	"millrace/test/bench/machine"
-	"millrace/test/bench/wire"
 )
 
 // growth is a number that grows on a node without replicas, such as the entries of a stream. The

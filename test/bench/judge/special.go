@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	millbench "millrace/test/bench"
-	"millrace/test/bench/wire"
+	millbench "millrace/internal/bench"
+	"millrace/internal/bench/wire"
 )
 
 // fsyncSamples is the number of bare fsyncs before and after a turn of row alone.

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"millrace/test/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // Progress describes the progress of a run.

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"millrace/test/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // ring is a cycle of requests in one piece of memory, so that a batch is a slice of it.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"millrace/test/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // setupConns bounds the streams that are prepared or removed at the same time.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strconv"
 
+	"millrace/internal/bench/wire"
 	"millrace/kv"
-	"millrace/test/bench/wire"
 )
 
 // place is a server to connect to, with the numbers of the streams that its connections

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"millrace/internal/bench/wire"
 	"millrace/resp"
-	"millrace/test/bench/wire"
 )
 
 const (

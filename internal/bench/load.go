@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/test/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // load is the state that the workers of a run share.
