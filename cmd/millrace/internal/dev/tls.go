@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"net"
@@ -9,13 +9,13 @@ import (
 )
 
 // certificates returns the files of the certificate that all nodes of dev share.
-func (o *devOptions) certificates() secure.Files {
-	file := func(name string) string { return filepath.Join(o.dir, name) }
+func (o *Config) certificates() secure.Files {
+	file := func(name string) string { return filepath.Join(o.Dir, name) }
 	return secure.Files{Cert: file("node.crt"), Key: file("node.key"), CA: file("ca.crt")}
 }
 
 // makeCertificates makes an authority, whose key is not kept, and a certificate for this machine.
-func (o *devOptions) makeCertificates() error {
+func (o *Config) makeCertificates() error {
 	const year = 365 * 24 * time.Hour
 	a, err := secure.NewAuthority("millrace dev", year)
 	if err != nil {
@@ -26,8 +26,8 @@ func (o *devOptions) makeCertificates() error {
 
 // tlsArgs returns the arguments with which a node, counted from 0, serves clients with TLS. They
 // need no certificate.
-func (o *devOptions) tlsArgs(i int) []string {
-	if !o.tls {
+func (o *Config) tlsArgs(i int) []string {
+	if !o.TLS {
 		return nil
 	}
 	_, port, _ := net.SplitHostPort(o.address(i, 4))

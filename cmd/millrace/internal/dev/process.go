@@ -1,15 +1,12 @@
-package main
+package dev
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -17,36 +14,21 @@ import (
 	"millrace/raftlog/disk"
 )
 
-// devCluster is the local cluster of millrace dev.
-type devCluster struct {
-	o       *devOptions
-	out     io.Writer
-	crashes atomic.Int32 // ends of nodes that nobody asked for
-	lost    atomic.Int32 // nodes that are not started again
+// Times of a node of the local cluster.
+const (
+	stopGrace    = 20 * time.Second // to stop, before it is killed
+	restartPause = 3 * time.Second  // between its end and its next start
+	settled      = 10 * time.Second // a node that has run for so long has started well
+	maxStarts    = 3                // starts in a row that may fail
 
-	mu    sync.Mutex // held while a line is printed, too
-	nodes []*devNode // guarded by mu
-}
+	// maxLogBytes is the size above which a log is put aside when its node starts. One such
+	// log is kept.
+	maxLogBytes = 16 << 20
+)
 
-// add makes a node known to kill.
-func (d *devCluster) add(n *devNode) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.nodes = append(d.nodes, n)
-}
-
-// kill kills all nodes.
-func (d *devCluster) kill() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, n := range d.nodes {
-		_ = n.cmd.Process.Kill() // fails only if the process has ended already
-	}
-}
-
-// devNode is one server process of a local cluster.
-type devNode struct {
-	d      *devCluster
+// process is one server process of a local cluster.
+type process struct {
+	d      *cluster
 	number int // from 1
 	self   string
 	args   []string
@@ -56,14 +38,14 @@ type devNode struct {
 	done chan struct{} // closed once the process has ended
 }
 
-func (n *devNode) logPath() string { return n.dir + ".log" }
+func (n *process) logPath() string { return n.dir + ".log" }
 
 // start starts the process. Its log goes on where that of an earlier process has ended.
-func (n *devNode) start() error {
+func (n *process) start() error {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		return err
 	}
-	if info, err := os.Stat(n.logPath()); err == nil && info.Size() > devLogBytes {
+	if info, err := os.Stat(n.logPath()); err == nil && info.Size() > maxLogBytes {
 		if err := os.Rename(n.logPath(), n.logPath()+".old"); err != nil {
 			return err
 		}
@@ -92,7 +74,7 @@ func (n *devNode) start() error {
 
 // keep starts the process again whenever it ends, until ctx ends; then it stops the
 // process. It returns an error if the process ends soon after several starts in a row.
-func (n *devNode) keep(ctx context.Context) error {
+func (n *process) keep(ctx context.Context) error {
 	for failed, began := 0, time.Now(); ; began = time.Now() {
 		select {
 		case <-ctx.Done():
@@ -104,17 +86,17 @@ func (n *devNode) keep(ctx context.Context) error {
 		if why := incurable(n.cmd.ProcessState.ExitCode()); why != "" {
 			return n.giveUp(ctx, why)
 		}
-		if failed++; time.Since(began) > devSettled {
+		if failed++; time.Since(began) > settled {
 			failed = 1
 		}
-		if failed == devStarts {
+		if failed == maxStarts {
 			return fmt.Errorf("node %d has ended after each of %d starts (%s): see %s", n.number, failed, n.cmd.ProcessState, n.logPath())
 		}
-		n.d.say("node %d has ended (%s); it starts again in %v. Its log: %s", n.number, n.cmd.ProcessState, devPause, n.logPath())
+		n.d.say("node %d has ended (%s); it starts again in %v. Its log: %s", n.number, n.cmd.ProcessState, restartPause, n.logPath())
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(devPause):
+		case <-time.After(restartPause):
 		}
 		if err := n.start(); err != nil {
 			return err
@@ -138,8 +120,8 @@ func incurable(code int) string {
 
 // giveUp leaves the process ended, for the reason why, while the other nodes go on. It returns
 // an error if no other node is left.
-func (n *devNode) giveUp(ctx context.Context, why string) error {
-	if int(n.d.lost.Add(1)) == n.d.o.nodes {
+func (n *process) giveUp(ctx context.Context, why string) error {
+	if int(n.d.lost.Add(1)) == n.d.o.Nodes {
 		return fmt.Errorf("node %d has ended (%s), and no node is left: see %s", n.number, why, n.logPath())
 	}
 	n.d.say("node %d has ended (%s) and is not started again; the others go on. The end of %s says what to do", n.number, why, n.logPath())
@@ -148,18 +130,18 @@ func (n *devNode) giveUp(ctx context.Context, why string) error {
 }
 
 // stop stops the process in order, or kills it if that takes too long.
-func (n *devNode) stop() {
+func (n *process) stop() {
 	_ = n.cmd.Process.Signal(syscall.SIGTERM) // fails only if the process has ended already
 	select {
 	case <-n.done:
-	case <-time.After(devStopGrace):
+	case <-time.After(stopGrace):
 		_ = n.cmd.Process.Kill()
 		<-n.done
 	}
 }
 
 // pid returns the process ID.
-func (n *devNode) pid() int {
+func (n *process) pid() int {
 	n.d.mu.Lock()
 	defer n.d.mu.Unlock()
 	return n.cmd.Process.Pid
@@ -167,7 +149,7 @@ func (n *devNode) pid() int {
 
 // addresses waits for the file in which the node reports its listen addresses. It returns an
 // error if the process ends before.
-func (n *devNode) addresses(ctx context.Context) (node.Addresses, error) {
+func (n *process) addresses(ctx context.Context) (node.Addresses, error) {
 	deadline := time.Now().Add(30 * time.Second)
 	for {
 		b, err := os.ReadFile(filepath.Join(n.dir, node.AddressesFile))
