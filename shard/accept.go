@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/shard/internal/format"
 )
 
 // accept queues a write, or returns why it is refused. wt is as in queueLocked.
@@ -61,7 +62,7 @@ func (p *proposer) acceptAll(calls []*call.Call, last *waiter) {
 // queueLocked queues a write, or returns why it is refused. wt is the waiter of a blocked call that
 // takes entries, which is also registered. For other calls it is nil.
 func (p *proposer) queueLocked(c *call.Call, wt *waiter, now int64) error {
-	size := callSize(c)
+	size := format.CallSize(c)
 	switch {
 	case size < 0:
 		return errEmptyCall

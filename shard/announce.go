@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/mutant"
+	"millrace/shard/internal/format"
 )
 
 // announceAfter is how long a shard applies no record before its leader announces the
@@ -34,7 +35,7 @@ type announcer struct {
 
 	mu        sync.Mutex
 	term      uint64                      // guarded by mu, as all below: the term that the rest belongs to
-	at        applied                     // the last record applied here
+	at        format.Position             // the last record applied here
 	followers map[raft.ServerID]*follower // those that have acknowledged a record in the term
 	timer     *time.Timer                 // runs announce
 	armed     bool                        // timer is running
@@ -57,7 +58,7 @@ func newAnnouncer(sh *shared) *announcer {
 }
 
 // applied notes that this replica has applied the log up to at.
-func (a *announcer) applied(at applied) {
+func (a *announcer) applied(at format.Position) {
 	term := a.leads()
 	if term == 0 {
 		return
@@ -91,7 +92,7 @@ func (a *announcer) stored(id raft.ServerID, term, index, commit uint64) {
 // the present one.
 func (a *announcer) inTerm(term uint64) bool {
 	if term > a.term {
-		a.term, a.at = term, applied{}
+		a.term, a.at = term, format.Position{}
 		clear(a.followers)
 	}
 	return term == a.term
@@ -104,7 +105,7 @@ func (a *announcer) arm() {
 	}
 	for _, f := range a.followers {
 		if a.lacks(f) {
-			a.armed, a.seen = true, a.at.index
+			a.armed, a.seen = true, a.at.Index
 			a.timer.Reset(announceAfter)
 			return
 		}
@@ -115,9 +116,9 @@ func (a *announcer) arm() {
 // is committed.
 func (a *announcer) lacks(f *follower) bool {
 	if mutant.AnnounceUnproved {
-		return !f.busy && f.knows < a.at.index
+		return !f.busy && f.knows < a.at.Index
 	}
-	return !f.busy && f.stored >= a.at.index && f.knows < a.at.index
+	return !f.busy && f.stored >= a.at.Index && f.knows < a.at.Index
 }
 
 // announce sends announcements, unless records are under way. Those carry the commit index
@@ -126,12 +127,12 @@ func (a *announcer) announce() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.armed = false
-	if a.at.index != a.seen {
+	if a.at.Index != a.seen {
 		a.arm()
 		return
 	}
 	inst := a.current.Load()
-	if inst == nil || a.leads() != a.term || a.at.term != a.term || a.inflight.len() > 0 {
+	if inst == nil || a.leads() != a.term || a.at.Term != a.term || a.inflight.len() > 0 {
 		return
 	}
 	conf := a.configs.last()
@@ -146,13 +147,13 @@ func (a *announcer) announce() {
 
 // tell sends one announcement. A follower that cannot be reached learns the commit index
 // from Raft later.
-func (a *announcer) tell(to *endpoint, id raft.ServerID, f *follower, at applied) {
+func (a *announcer) tell(to *endpoint, id raft.ServerID, f *follower, at format.Position) {
 	ok := to.announce(id, a.cfg.NodeID, at)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	f.busy = false
 	if ok {
-		f.knows = max(f.knows, at.index)
+		f.knows = max(f.knows, at.Index)
 		a.arm() // for records that were applied meanwhile
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/shard/internal/format"
 )
 
 // Followers learn at once that a lone write is committed, although Raft would tell them
@@ -33,7 +34,7 @@ func TestFollowersLearnCommit(t *testing.T) {
 	c.eventually("nothing is left to announce", func() bool {
 		news.mu.Lock()
 		defer news.mu.Unlock()
-		return !news.armed && news.at.index == n.shard.gate.index.Load()
+		return !news.armed && news.at.Index == n.shard.gate.index.Load()
 	})
 	for _, id := range c.others(n.id) {
 		c.eventually(id+" counts as having all records", func() bool {
@@ -99,7 +100,7 @@ func TestAnnouncement(t *testing.T) {
 	news.stored("c", 5, 7, 6)
 	news.stored("d", 5, 8, 6) // no replica any more
 	news.stored("b", 4, 9, 9) // late
-	news.applied(applied{index: 8, term: 5})
+	news.applied(format.Position{Index: 8, Term: 5})
 	select {
 	case m := <-far.told:
 		if m.Term != 5 || m.PrevLogEntry != 8 || m.PrevLogTerm != 5 || m.LeaderCommitIndex != 8 || len(m.Entries) != 0 || string(m.ID) != "a" {
@@ -122,7 +123,7 @@ func TestAnnouncement(t *testing.T) {
 	// Nothing is announced while a record is under way, or in another term.
 	sh.inflight.add(&proposal{seq: 1})
 	news.stored("b", 5, 9, 8)
-	news.applied(applied{index: 9, term: 5})
+	news.applied(format.Position{Index: 9, Term: 5})
 	waitFor(t, "the timer has run", func() bool { news.mu.Lock(); defer news.mu.Unlock(); return !news.armed })
 	sh.inflight.take(sh.inflight.origin, 1)
 	sh.open.Store(6)

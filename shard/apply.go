@@ -15,6 +15,7 @@ import (
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
+	"millrace/shard/internal/format"
 )
 
 // errHalted is the error of a shard that met a record it cannot apply, and does nothing
@@ -28,7 +29,7 @@ type applyObserver interface {
 	// applied says that the records up to at were committed and their calls were answered.
 	// Blocked calls on keys, or on every key if all is true, are worth a look. There may
 	// be room for another record in flight.
-	applied(at applied, keys [][]byte, all bool)
+	applied(at format.Position, keys [][]byte, all bool)
 	// takeBack takes the proposal of ans, which was not run to its end, out of those in
 	// flight, and sees to the calls that were not run. It returns the proposal with the
 	// others, or nil if the end of the term has taken it before.
@@ -46,14 +47,14 @@ type applier struct {
 	digests  *digester
 	observer applyObserver
 
-	now     applied // the state's position; owned by the goroutine that applies
-	running uint64  // the index of the record that runs; likewise
+	now     format.Position // the state's position; owned by the goroutine that applies
+	running uint64          // the index of the record that runs; likewise
 
 	halted atomic.Bool
 	still  bool // the replica does not run, and its log must not change
 
-	answers []answer     // of the batch; reused
-	memory  recordMemory // of the record that runs
+	answers []answer       // of the batch; reused
+	memory  format.Decoder // of the record that runs
 }
 
 const (
@@ -96,14 +97,14 @@ func (a *applier) load() error {
 	}
 	if end != nil {
 		a.over.Store(end)
-		at = applied{index: end.Index, term: end.Term}
+		at = format.Position{Index: end.Index, Term: end.Term}
 	}
-	at.shard = a.cfg.ID
+	at.Shard = a.cfg.ID
 	a.now = at
-	a.clock.observe(at.clockMS)
+	a.clock.observe(at.ClockMS)
 	a.cfg.Machine.Reset()
 	a.reached(at)
-	a.gate.advance(at.index)
+	a.gate.advance(at.Index)
 	return nil
 }
 
@@ -147,7 +148,7 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 		}
 	}()
 	start := a.watch.now()
-	for n < len(logs) && logs[n].Index <= a.now.index {
+	for n < len(logs) && logs[n].Index <= a.now.Index {
 		a.noteConfig(logs[n]) // applied before a restart
 		n++
 	}
@@ -181,7 +182,7 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	// The answers come first, and the look at blocked calls last: a blocked call whose
 	// command found nothing must wait again by the time its key is looked at.
 	a.giveAnswers(start)
-	a.gate.advance(at.index)
+	a.gate.advance(at.Index)
 	if a.over.Load() != nil && a.cfg.OnEnd != nil {
 		a.cfg.OnEnd()
 	}
@@ -191,7 +192,7 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	keys, all := a.cfg.Machine.Touched()
 	a.observer.applied(at, keys, all)
 	if a.over.Load() == nil {
-		a.digests.applied(at.index)
+		a.digests.applied(at.Index)
 	}
 	a.meter.worked(a.watch.now() - start)
 	return n + records, nil
@@ -200,13 +201,13 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 // fill runs records from the front of logs on b, until b holds Limits.ApplyBytes or a
 // digest is due. It returns their number and the position after the last. opened is the
 // term that one of them has opened for this replica, or 0.
-func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at applied, opened uint64, err error) {
+func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at format.Position, opened uint64, err error) {
 	at = a.now
 	kv := pebblekv.NewBatch(b)
 	for n < len(logs) && (n == 0 || b.Len() < a.cfg.Limits.ApplyBytes) {
 		l := logs[n]
 		n++
-		at.index, at.term = l.Index, l.Term
+		at.Index, at.Term = l.Index, l.Term
 		a.running = l.Index
 		switch l.Type {
 		case raft.LogCommand:
@@ -220,27 +221,27 @@ func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at applied, op
 		case raft.LogConfiguration:
 			a.noteConfig(l)
 		}
-		if a.digests.noteMark() || a.digests.due(at.index) || a.over.Load() != nil {
+		if a.digests.noteMark() || a.digests.due(at.Index) || a.over.Load() != nil {
 			break
 		}
 	}
 	if err := a.cfg.Machine.Flush(kv); err != nil {
-		return 0, at, 0, fmt.Errorf("%w: flush at index %d: %w", errHalted, at.index, err)
+		return 0, at, 0, fmt.Errorf("%w: flush at index %d: %w", errHalted, at.Index, err)
 	}
 	return n, at, opened, nil
 }
 
 // commit commits b together with the position that the state has reached by it.
-func (a *applier) commit(b *pebble.Batch, at applied) error {
+func (a *applier) commit(b *pebble.Batch, at format.Position) error {
 	end := a.over.Load()
 	if end == nil { // otherwise the slots belong to the heirs
-		if err := b.Set(a.appliedKey, at.encode(), nil); err != nil {
+		if err := b.Set(a.appliedKey, at.Encode(), nil); err != nil {
 			return fmt.Errorf("%w: %w", errHalted, err)
 		}
 	}
 	// Not synced: the log is, and it is kept until the state is flushed.
 	if err := b.Commit(pebble.NoSync); err != nil {
-		return fmt.Errorf("%w: commit at index %d: %w", errHalted, at.index, err)
+		return fmt.Errorf("%w: commit at index %d: %w", errHalted, at.Index, err)
 	}
 	if end != nil {
 		if err := a.seal(end); err != nil {
@@ -249,7 +250,7 @@ func (a *applier) commit(b *pebble.Batch, at applied) error {
 	}
 	a.cfg.Machine.Committed()
 	a.now = at
-	a.clock.observe(at.clockMS)
+	a.clock.observe(at.ClockMS)
 	a.reached(at)
 	return nil
 }
@@ -264,14 +265,14 @@ func (a *applier) noteConfig(l *raft.Log) {
 
 // applyRecord runs the calls of one record. It reports whether the record is the first of
 // a term that this replica leads.
-func (a *applier) applyRecord(kv kv.Batch, at *applied, l *raft.Log) (opens bool, err error) {
-	defer a.memory.release()
-	r, err := a.memory.decode(l.Data)
+func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (opens bool, err error) {
+	defer a.memory.Release()
+	r, err := a.memory.Decode(l.Data)
 	if err != nil {
 		return false, err
 	}
-	ours := a.inflight.get(r.origin, r.seq)
-	if r.term != l.Term {
+	ours := a.inflight.get(r.Origin, r.Seq)
+	if r.Term != l.Term {
 		// The record's author had stopped leading in the term that its calls were sent
 		// for.
 		if ours != nil {
@@ -279,15 +280,15 @@ func (a *applier) applyRecord(kv kv.Batch, at *applied, l *raft.Log) (opens bool
 		}
 		return false, nil
 	}
-	at.clockMS = max(at.clockMS, r.nowMS)
+	at.ClockMS = max(at.ClockMS, r.NowMS)
 	if mutant.ClockInApply {
-		at.clockMS = a.cfg.Clock()
+		at.ClockMS = a.cfg.Clock()
 	}
 	if m, ok := a.cfg.Machine.(Leveled); ok {
-		m.SetLevel(r.level)
+		m.SetLevel(r.Level)
 	}
-	if ours != nil && len(ours.calls) != len(r.list) {
-		return false, fmt.Errorf("%d calls in the record, %d wait", len(r.list), len(ours.calls))
+	if ours != nil && len(ours.calls) != len(r.Calls) {
+		return false, fmt.Errorf("%d calls in the record, %d wait", len(r.Calls), len(ours.calls))
 	}
 	m, coalesces := a.cfg.Machine.(Coalescer)
 	if coalesces {
@@ -304,16 +305,16 @@ func (a *applier) applyRecord(kv kv.Batch, at *applied, l *raft.Log) (opens bool
 // runCalls runs the calls of r until they have cost enough, and returns their number. ours is
 // the proposal whose clients wait for the replies, or nil. Only for ours reply bytes are
 // built. No call is run behind the end of the log.
-func (a *applier) runCalls(kv kv.Batch, at applied, r *record, ours *proposal) (ran int, err error) {
+func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *proposal) (ran int, err error) {
 	var ans answer
 	var buf []byte
 	if ours != nil {
-		ans = answer{proposal: ours, replies: make([][]byte, len(r.list))}
-		buf = make([]byte, 0, 32*len(r.list))
+		ans = answer{proposal: ours, replies: make([][]byte, len(r.Calls))}
+		buf = make([]byte, 0, 32*len(r.Calls))
 	}
-	for cost := 0; ran < len(r.list) && cost <= maxRecordCost && (a.over.Load() == nil || mutant.BeyondTheEnd); ran++ {
-		c := &r.list[ran]
-		if mutant.AckOnLeaderOnly && ours == nil && isAck(a.cfg.Machine, c.cmds[0]) {
+	for cost := 0; ran < len(r.Calls) && cost <= maxRecordCost && (a.over.Load() == nil || mutant.BeyondTheEnd); ran++ {
+		c := &r.Calls[ran]
+		if mutant.AckOnLeaderOnly && ours == nil && isAck(a.cfg.Machine, c.Commands[0]) {
 			continue
 		}
 		v, spent, err := a.runCall(kv, at, c, ours == nil)
@@ -327,7 +328,7 @@ func (a *applier) runCalls(kv kv.Batch, at applied, r *record, ours *proposal) (
 		q := &ours.calls[ran]
 		if q.waiter != nil {
 			if ans.values == nil {
-				ans.values = make([]resp.Value, len(r.list))
+				ans.values = make([]resp.Value, len(r.Calls))
 			}
 			ans.values[ran] = v
 			continue
@@ -351,26 +352,26 @@ func (a *applier) runCalls(kv kv.Batch, at applied, r *record, ours *proposal) (
 
 // runCall runs one call, and returns its reply and its cost. follows says that no client of
 // this replica waits for it.
-func (a *applier) runCall(kv kv.Batch, at applied, c *recordCall, follows bool) (v resp.Value, cost int, err error) {
-	if c.ends {
-		v, err = a.endLog(kv, at, c.cmds[0])
+func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follows bool) (v resp.Value, cost int, err error) {
+	if c.Ends {
+		v, err = a.endLog(kv, at, c.Commands[0])
 		return v, 0, err
 	}
 	if m, ok := a.cfg.Machine.(interface{ IgnoreBudget(yes bool) }); ok && mutant.BudgetOnLeaderOnly {
 		m.IgnoreBudget(follows)
 	}
-	replies, refusal, err := a.cfg.Machine.Apply(kv, at.clockMS, c.cmds)
+	replies, refusal, err := a.cfg.Machine.Apply(kv, at.ClockMS, c.Commands)
 	if err != nil {
 		return v, 0, err
 	}
-	if refusal == nil && len(replies) != len(c.cmds) {
-		return v, 0, fmt.Errorf("%d replies for %d commands", len(replies), len(c.cmds))
+	if refusal == nil && len(replies) != len(c.Commands) {
+		return v, 0, fmt.Errorf("%d replies for %d commands", len(replies), len(c.Commands))
 	}
 	if m, ok := a.cfg.Machine.(Metered); ok {
 		cost = m.Spent()
 	}
 	if !follows {
-		v = replyOf(c.multi, replies, refusal)
+		v = replyOf(c.Multi, replies, refusal)
 	}
 	return v, cost, nil
 }

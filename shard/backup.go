@@ -18,6 +18,7 @@ import (
 	"millrace/internal/mutant"
 	"millrace/internal/wire"
 	"millrace/kv"
+	"millrace/shard/internal/format"
 )
 
 // A backup of a shard is its state at one index, and the records after it. Both leave in pieces, which are
@@ -70,14 +71,14 @@ func (s *Shard) BackupView() (*BackupView, error) {
 	if err != nil {
 		return nil, err
 	}
-	at, err := applied{}, call.ErrMoved
+	at, err := format.Position{}, call.ErrMoved
 	if it.SeekGE(s.appliedKey) && bytes.Equal(it.Key(), s.appliedKey) && s.over.Load() == nil {
-		at, err = decodeApplied(it.Value())
+		at, err = format.DecodePosition(it.Value())
 	}
 	if err != nil {
 		return nil, errors.Join(err, it.Close())
 	}
-	return &BackupView{at.index, at.clockMS, it}, nil
+	return &BackupView{at.Index, at.ClockMS, it}, nil
 }
 
 // Piece returns the piece that begins at a key, and the first key of the next one. That is empty at the end.
@@ -125,11 +126,11 @@ func (s *Shard) Records(after uint64, untilMS int64) (piece []byte, last uint64,
 		if l.Type != raft.LogCommand {
 			continue
 		}
-		if complete = stampedAfter(&l, untilMS); complete {
+		if complete = format.StampedAfter(&l, untilMS); complete {
 			break
 		}
 		logs = append(logs, l)
-		size += uvarintLen(placeLen) + placeLen + uvarintLen(len(l.Data)) + len(l.Data)
+		size += format.UvarintLen(placeLen) + placeLen + format.UvarintLen(len(l.Data)) + len(l.Data)
 	}
 	switch {
 	case s.over.Load() != nil:
@@ -166,7 +167,7 @@ func (r *Rebuilder) State(piece []byte) error {
 		case bytes.Compare(key, r.replica.lo) < 0 || bytes.Compare(key, r.replica.hi) >= 0:
 			return fmt.Errorf("the key %.20x is not of shard %d", key, r.replica.cfg.ID)
 		case bytes.Equal(key, r.replica.appliedKey):
-			r.replica.applier.now, err = decodeApplied(value)
+			r.replica.applier.now, err = format.DecodePosition(value)
 		}
 		return cmp.Or(err, b.Set(key, value, nil))
 	})
@@ -184,7 +185,7 @@ func (r *Rebuilder) Records(piece []byte, untilMS int64) error {
 			return ErrRecord
 		}
 		l := &raft.Log{Index: binary.BigEndian.Uint64(place), Term: binary.BigEndian.Uint64(place[8:]), Type: raft.LogCommand, Data: data}
-		r.over = r.over || stampedAfter(l, untilMS)
+		r.over = r.over || format.StampedAfter(l, untilMS)
 		if !r.over || mutant.RestoreOvershoots {
 			logs = append(logs, l)
 		}
@@ -203,8 +204,8 @@ func Adopt(cfg Config) error {
 	if err != nil {
 		return err
 	}
-	at.index, at.term, at.shard = 1, 1, cfg.ID
-	if err := cfg.State.Set(kv.SystemKey(cfg.FirstSlot, kv.SystemApplied), at.encode(), pebble.NoSync); err != nil {
+	at.Index, at.Term, at.Shard = 1, 1, cfg.ID
+	if err := cfg.State.Set(kv.SystemKey(cfg.FirstSlot, kv.SystemApplied), at.Encode(), pebble.NoSync); err != nil {
 		return err
 	}
 	if err := cfg.flush(); err != nil { // before the marker claims record 1

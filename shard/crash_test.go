@@ -121,7 +121,7 @@ func (cl *clone) replay() error {
 	if err != nil {
 		return err
 	}
-	for i := cl.applier.now.index + 1; i <= last; i++ {
+	for i := cl.applier.now.Index + 1; i <= last; i++ {
 		l := new(raft.Log)
 		if err := cl.store.GetLog(i, l); err != nil {
 			return fmt.Errorf("record %d of %d: %w", i, last, err)
@@ -293,7 +293,7 @@ func (cl *clone) installed(must uint64) error {
 	if err := cl.replay(); err != nil {
 		return err
 	}
-	if got := cl.applier.now.index; got < must {
+	if got := cl.applier.now.Index; got < must {
 		return fmt.Errorf("it has %d, and acknowledged %d", got, must)
 	}
 	return cl.counted("k", 0)
@@ -401,8 +401,8 @@ func (cl *clone) repaired(before uint64) error {
 	if err != nil || !ok || m.Index <= before {
 		return err
 	}
-	if m.Applied > cl.applier.now.index {
-		return fmt.Errorf("applied %d, %v", cl.applier.now.index, m)
+	if m.Applied > cl.applier.now.Index {
+		return fmt.Errorf("applied %d, %v", cl.applier.now.Index, m)
 	}
 	last, err := cl.store.LastIndex()
 	if err != nil || last == 0 {
@@ -450,8 +450,8 @@ func TestCrashDestroy(t *testing.T) {
 				return err
 			}
 			last, err := cl.store.LastIndex()
-			if err != nil || last != 0 || cl.applier.now.index != 0 {
-				return fmt.Errorf("log to %d, applied %d, %v", last, cl.applier.now.index, err)
+			if err != nil || last != 0 || cl.applier.now.Index != 0 {
+				return fmt.Errorf("log to %d, applied %d, %v", last, cl.applier.now.Index, err)
 			}
 			return nil
 		}

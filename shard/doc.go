@@ -28,13 +28,15 @@
 //	apply.go      the applier is Raft's state machine
 //	hash.go       digests compare the replicas' states
 //	snapshot.go   snapshots are markers, plus files that are made when one is sent (export,
-//	              snapformat, receive); recover.go brings disk and log into line at a start
+//	              receive); recover.go brings disk and log into line at a start
 //	flushed.go    markers wait for a flush of the state, and stale reads for the replay after a crash
 //	lead.go       the leadership opens and closes the terms of this replica
 //	due.go        the leader proposes the changes that are due by time alone
 //	admin.go      membership changes and leadership transfers
 //	supervise.go  the supervisor owns the *raft.Raft, and can replace it while everything
 //	              else lives on; logstore, transport and retain wrap its surroundings
+//
+// The bytes of records, snapshots and system keys are in the package internal/format.
 //
 // The package knows no command by name. A command's meaning belongs to the [Machine].
 package shard

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 	"millrace/kv/pebblekv"
 	"millrace/raftlog"
 	"millrace/resp"
+	"millrace/shard/internal/format"
 )
 
 // A shard is split by the last record of its log. The record names a slot and two heirs. Say shard 2 has
@@ -46,51 +46,8 @@ import (
 // snapshot with the end and no other key. That removes its old state, and the heirs begin there without any, as
 // on a new node.
 
-// End is the end of a shard's log.
-type End struct {
-	Index uint64 `json:"index"` // of the last record
-	Term  uint64 `json:"term"`
-	At    uint16 `json:"at"`   // the first slot of the right heir
-	Heir  uint32 `json:"heir"` // the left heir; the right one is Heir + 1
-}
-
-// The bytes of an End are the value of the system key with the tag kv.SystemEnd, and of endKey in the
-// database of the Raft log:
-//
-//	 0         1       5       9      17     25
-//	+---------+-------+-------+------+------+------+
-//	| version | shard | index | term | at   | heir |
-//	| u8 = 1  | u32   | u64   | u64  | u16  | u32  |
-//	+---------+-------+-------+------+------+------+
-const (
-	endVersion = 1
-	endLen     = 27
-)
-
+// endKey holds the End in the database of the Raft log.
 var endKey = []byte("End")
-
-func (e *End) encode(shard uint32) []byte {
-	b := binary.BigEndian.AppendUint32([]byte{endVersion}, shard)
-	b = binary.BigEndian.AppendUint64(b, e.Index)
-	b = binary.BigEndian.AppendUint64(b, e.Term)
-	b = binary.BigEndian.AppendUint16(b, e.At)
-	return binary.BigEndian.AppendUint32(b, e.Heir)
-}
-
-// decodeEnd returns the end of a shard, or an error if b is that of another one.
-func decodeEnd(shard uint32, b []byte) (*End, error) {
-	if len(b) != endLen || b[0] != endVersion || binary.BigEndian.Uint32(b[1:]) != shard {
-		return nil, fmt.Errorf("shard %d: %x is not the end of its log: %w", shard, b, ErrForeignState)
-	}
-	return &End{
-		Index: binary.BigEndian.Uint64(b[5:]), Term: binary.BigEndian.Uint64(b[13:]),
-		At: binary.BigEndian.Uint16(b[21:]), Heir: binary.BigEndian.Uint32(b[23:]),
-	}, nil
-}
-
-// ErrForeignState says that another shard's state is in the slots of a replica. Opening the replica would
-// destroy that state.
-var ErrForeignState = errors.New("another shard has the slots on this node")
 
 // Splitter is implemented by a Machine whose shard can be split.
 type Splitter interface {
@@ -159,7 +116,7 @@ func endCommand(at uint16, heir uint32) [][][]byte {
 
 // endLog applies the last record, which at describes. All replicas refuse it alike, with an error reply,
 // if the shard cannot be split there.
-func (a *applier) endLog(b kv.Batch, at applied, argv [][]byte) (resp.Value, error) {
+func (a *applier) endLog(b kv.Batch, at format.Position, argv [][]byte) (resp.Value, error) {
 	if len(argv) != 3 {
 		return resp.Value{}, fmt.Errorf("%w: %d words", ErrRecord, len(argv))
 	}
@@ -168,7 +125,7 @@ func (a *applier) endLog(b kv.Batch, at applied, argv [][]byte) (resp.Value, err
 	if err := errors.Join(err, err2); err != nil {
 		return resp.Value{}, fmt.Errorf("%w: %w", ErrRecord, err)
 	}
-	e := &End{Index: at.index, Term: at.term, At: uint16(slot), Heir: uint32(heir)}
+	e := &End{Index: at.Index, Term: at.Term, At: uint16(slot), Heir: uint32(heir)}
 	m, ok := a.cfg.Machine.(Splitter)
 	if !ok || !m.MaySplit(e.At) || e.Heir <= a.cfg.ID {
 		return resp.Err(fmt.Sprintf("ERR the shard cannot be split at slot %d into %d and %d", slot, heir, heir+1)), nil
@@ -183,12 +140,12 @@ func (a *applier) endLog(b kv.Batch, at applied, argv [][]byte) (resp.Value, err
 		id   uint32
 		slot uint16
 	}{{e.Heir, a.cfg.FirstSlot}, {e.Heir + 1, e.At}} {
-		born := applied{index: 1, term: 1, clockMS: at.clockMS, shard: h.id}
-		if err := b.Set(kv.SystemKey(h.slot, kv.SystemApplied), born.encode()); err != nil {
+		born := format.Position{Index: 1, Term: 1, ClockMS: at.ClockMS, Shard: h.id}
+		if err := b.Set(kv.SystemKey(h.slot, kv.SystemApplied), born.Encode()); err != nil {
 			return resp.Value{}, err
 		}
 	}
-	if err := b.Set(kv.SystemKey(a.cfg.FirstSlot, kv.SystemEnd), e.encode(a.cfg.ID)); err != nil {
+	if err := b.Set(kv.SystemKey(a.cfg.FirstSlot, kv.SystemEnd), format.EncodeEnd(a.cfg.ID, e)); err != nil {
 		return resp.Value{}, err
 	}
 	// Reads look at it after they have taken their view. So none sees writes of the heirs.
@@ -206,7 +163,7 @@ func (a *applier) seal(e *End) error {
 			return fmt.Errorf("shard %d: flush the state: %w", a.cfg.ID, err)
 		}
 	}
-	if err := a.cfg.Log.Set(endKey, e.encode(a.cfg.ID)); err != nil {
+	if err := a.cfg.Log.Set(endKey, format.EncodeEnd(a.cfg.ID, e)); err != nil {
 		return fmt.Errorf("shard %d: write the end of the log: %w", a.cfg.ID, err)
 	}
 	a.cfg.Logger.Info("the shard was split", "shard", a.cfg.ID, "index", e.Index, "slot", e.At, "heirs", []uint32{e.Heir, e.Heir + 1})
@@ -217,14 +174,14 @@ func (a *applier) seal(e *End) error {
 func (a *applier) skipEnded(logs []*raft.Log) error {
 	for _, l := range logs {
 		a.noteConfig(l)
-		if l.Index <= a.now.index {
+		if l.Index <= a.now.Index {
 			continue
 		}
-		a.now.index, a.now.term = l.Index, l.Term
+		a.now.Index, a.now.Term = l.Index, l.Term
 		if l.Type != raft.LogCommand {
 			continue
 		}
-		origin, seq, ok := recordOrigin(l.Data)
+		origin, seq, ok := format.RecordOrigin(l.Data)
 		if !ok {
 			return fmt.Errorf("%w: record at index %d: %w", errHalted, l.Index, ErrRecord)
 		}
@@ -237,30 +194,30 @@ func (a *applier) skipEnded(logs []*raft.Log) error {
 			}
 		}
 	}
-	a.gate.advance(a.now.index)
+	a.gate.advance(a.now.Index)
 	a.observer.applied(a.now, nil, false)
 	return nil
 }
 
 // loadEnd returns the end of the log of a replica that is about to start, or nil. at is the position in
 // the state. If a crash came before the end was sealed, loadEnd does so.
-func (a *applier) loadEnd(at applied) (*End, error) {
+func (a *applier) loadEnd(at format.Position) (*End, error) {
 	b, err := a.cfg.Log.Get(endKey)
 	if err == nil && len(b) > 0 {
-		return decodeEnd(a.cfg.ID, b)
+		return format.DecodeEnd(a.cfg.ID, b)
 	}
 	if err != nil && !errors.Is(err, raftlog.ErrNotFound) {
 		return nil, err
 	}
-	if at.shard == a.cfg.ID || mutant.TwoOwners {
+	if at.Shard == a.cfg.ID || mutant.TwoOwners {
 		return nil, nil
 	}
 	b, ok, err := pebblekv.Reader{R: a.cfg.State}.Get(kv.SystemKey(a.cfg.FirstSlot, kv.SystemEnd))
-	if err != nil || !ok && at.shard == 0 {
+	if err != nil || !ok && at.Shard == 0 {
 		return nil, err
 	}
-	e, err := decodeEnd(a.cfg.ID, b)
-	if at.shard == 0 && errors.Is(err, ErrForeignState) {
+	e, err := format.DecodeEnd(a.cfg.ID, b)
+	if at.Shard == 0 && errors.Is(err, ErrForeignState) {
 		return nil, nil // the snapshot of another shard has left it, and no state
 	}
 	if err != nil {
@@ -283,7 +240,7 @@ func (s *supervisor) beget(log LogStore) (bool, error) {
 		return false, err
 	}
 	at, err := readApplied(s.cfg.State, s.cfg.FirstSlot)
-	if err != nil || at.shard != s.cfg.ID || at.index != 1 {
+	if err != nil || at.Shard != s.cfg.ID || at.Index != 1 {
 		return false, err
 	}
 	err = s.cfg.beginAtOne(log)
@@ -311,7 +268,7 @@ func (c *Config) founders() (conf raft.Configuration) {
 // OwnerOf returns the shard whose state begins at firstSlot, or 0 if there is none.
 func OwnerOf(state pebble.Reader, firstSlot uint16) (uint32, error) {
 	at, err := readApplied(state, firstSlot)
-	return at.shard, err
+	return at.Shard, err
 }
 
 // Discard removes what is left of a replica whose log has ended. It reports false, and removes nothing,

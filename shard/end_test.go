@@ -17,6 +17,7 @@ import (
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
+	"millrace/shard/internal/format"
 	"millrace/stream"
 )
 
@@ -484,7 +485,7 @@ func TestRecordBehindTheEnd(t *testing.T) {
 	f.parent.startAll()
 	f.split()
 	s := f.parent.anyLeader().shard
-	record := appendCall(appendRecordHeader(nil, recordHeader{term: s.leads(), calls: 1}), 0, [][][]byte{words("SET", "x", "late")})
+	record := format.AppendCall(format.AppendHeader(nil, format.Record{Term: s.leads()}, 1), format.Call{Commands: [][][]byte{words("SET", "x", "late")}})
 	late := s.supervisor.current.Load().raft.Apply(record, 0)
 	if err := late.Error(); err != nil {
 		t.Fatal(err)
@@ -502,15 +503,15 @@ func TestRecordBehindTheEnd(t *testing.T) {
 // TestEndRecord shows the last record of a log as the dump tool does.
 func TestEndRecord(t *testing.T) {
 	c := &call.Call{Kind: call.Admin, Cmds: endCommand(4096, 7)}
-	b := appendCall(appendRecordHeader(nil, recordHeader{term: 3, calls: 1}), flagsOf(c), c.Cmds)
+	b := format.AppendCall(format.AppendHeader(nil, format.Record{Term: 3}, 1), format.CallOf(c))
 	if got := PrintRecord(b); !strings.HasSuffix(got, ` split ["end" "4096" "7"]`) {
 		t.Error(got)
 	}
 	e := End{Index: 5, Term: 6, At: 4096, Heir: 7}
-	if got, err := decodeEnd(9, e.encode(9)); err != nil || *got != e {
+	if got, err := format.DecodeEnd(9, format.EncodeEnd(9, &e)); err != nil || *got != e {
 		t.Errorf("%v, %v", got, err)
 	}
-	if _, err := decodeEnd(8, e.encode(9)); !errors.Is(err, ErrForeignState) {
+	if _, err := format.DecodeEnd(8, format.EncodeEnd(9, &e)); !errors.Is(err, ErrForeignState) {
 		t.Errorf("the end of another shard: %v", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"millrace/internal/mutant"
 	"millrace/kv"
 	"millrace/raftlog/disk"
+	"millrace/shard/internal/format"
 )
 
 // errNothing says that the shard's state is empty: it does not even have an applied
@@ -25,7 +26,7 @@ var errNothing = errors.New("shard: no state to export")
 // export is the shard's state as files in a directory of their own, which are being read.
 type export struct {
 	io.Reader
-	header  snapHeader
+	header  format.SnapshotHeader
 	fs      vfs.FS
 	dir     string
 	table   *tableWriter // being written; nil between tables
@@ -46,12 +47,12 @@ func newExport(sh *shared, dir string, stop <-chan struct{}) (_ *export, err err
 			err = errors.Join(fmt.Errorf("export: %w", err), e.Close())
 		}
 	}()
-	e.header = snapHeader{level: cfg.Level(), shard: cfg.ID, firstSlot: cfg.FirstSlot, lastSlot: cfg.LastSlot}
+	e.header = format.SnapshotHeader{Level: cfg.Level(), Shard: cfg.ID, FirstSlot: cfg.FirstSlot, LastSlot: cfg.LastSlot}
 	if err := e.writeTables(sh, stop); err != nil {
 		return nil, err
 	}
-	readers := []io.Reader{bytes.NewReader(e.header.encode())}
-	for i := range e.header.files {
+	readers := []io.Reader{bytes.NewReader(e.header.Encode())}
+	for i := range e.header.Files {
 		f, err := cfg.FS.Open(cfg.FS.PathJoin(dir, tableName(i)))
 		if err != nil {
 			return nil, err
@@ -66,7 +67,7 @@ func newExport(sh *shared, dir string, stop <-chan struct{}) (_ *export, err err
 func tableName(i int) string { return fmt.Sprintf("%06d.sst", i) }
 
 // size returns the number of bytes that the export reads as.
-func (e *export) size() int64 { return int64(e.header.len()) + e.header.contentBytes() }
+func (e *export) size() int64 { return int64(e.header.Len()) + e.header.ContentBytes() }
 
 // Close implements io.Closer. It removes the files.
 func (e *export) Close() error {
@@ -116,7 +117,7 @@ func (e *export) writeTables(sh *shared, stop <-chan struct{}) (err error) {
 			return err
 		}
 		if !found && string(it.Key()) == string(sh.appliedKey) {
-			if e.header.applied, err = decodeApplied(v); err != nil {
+			if e.header.Applied, err = format.DecodePosition(v); err != nil {
 				return err
 			}
 			found = true
@@ -139,8 +140,8 @@ func (e *export) writeTables(sh *shared, stop <-chan struct{}) (err error) {
 
 // writeEnd writes the snapshot of a shard that was split: the end of its log, and no other key. See End.
 func (e *export) writeEnd(cfg *Config, end *End) error {
-	e.header.applied = applied{index: end.Index, term: end.Term, shard: cfg.ID}
-	if err := e.writeKey(cfg, kv.SystemKey(cfg.FirstSlot, kv.SystemEnd), end.encode(cfg.ID)); err != nil {
+	e.header.Applied = format.Position{Index: end.Index, Term: end.Term, Shard: cfg.ID}
+	if err := e.writeKey(cfg, kv.SystemKey(cfg.FirstSlot, kv.SystemEnd), format.EncodeEnd(cfg.ID, end)); err != nil {
 		return err
 	}
 	return e.finishTable()
@@ -150,7 +151,7 @@ func (e *export) writeEnd(cfg *Config, end *End) error {
 // and finishes one that is large enough.
 func (e *export) writeKey(cfg *Config, key, value []byte) (err error) {
 	if e.table == nil {
-		if e.table, err = newTableWriter(cfg, cfg.FS.PathJoin(e.dir, tableName(len(e.header.files)))); err != nil {
+		if e.table, err = newTableWriter(cfg, cfg.FS.PathJoin(e.dir, tableName(len(e.header.Files)))); err != nil {
 			return err
 		}
 	}
@@ -174,12 +175,12 @@ func (e *export) finishTable() error {
 	if err := t.w.Close(); err != nil {
 		return err
 	}
-	if len(e.header.files) >= maxSnapFiles {
-		return fmt.Errorf("more than %d files", maxSnapFiles)
+	if len(e.header.Files) >= format.MaxSnapshotFiles {
+		return fmt.Errorf("more than %d files", format.MaxSnapshotFiles)
 	}
-	f := snapFile{size: t.out.size}
-	t.out.hash.Sum(f.sum[:0])
-	e.header.files = append(e.header.files, f)
+	f := format.SnapshotFile{Size: t.out.size}
+	t.out.hash.Sum(f.Sum[:0])
+	e.header.Files = append(e.header.Files, f)
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/mutant"
+	"millrace/shard/internal/format"
 )
 
 // The state has no write-ahead log. Pebble flushes whole batches in the order of their commits, so a crash leaves
@@ -47,11 +48,11 @@ func (sh *shared) flushedIndex() (index uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	at, err := decodeApplied(v)
-	if err != nil || at.shard != sh.cfg.ID { // after a split the key is an heir's
+	at, err := format.DecodePosition(v)
+	if err != nil || at.Shard != sh.cfg.ID { // after a split the key is an heir's
 		return 0, err
 	}
-	return at.index, nil
+	return at.Index, nil
 }
 
 // awaitFlush returns once the state is on disk up to index, which is applied. Under load a memtable fills soon, so
@@ -134,14 +135,14 @@ func (sh *shared) noteLogEnd() error {
 	if err := sh.cfg.Log.GetLog(last, &l); err != nil {
 		return err
 	}
-	sh.replayTo.Store(&applied{index: l.Index, term: l.Term})
+	sh.replayTo.Store(&format.Position{Index: l.Index, Term: l.Term})
 	return nil
 }
 
 // reached lets stale reads in once the state is at that end, or has left its slots to heirs. The last records
 // may never be committed. Then a record of a later term takes their place, and it follows all that were.
-func (sh *shared) reached(at applied) {
-	if end := sh.replayTo.Load(); end != nil && (at.index >= end.index || at.term > end.term || sh.over.Load() != nil) {
+func (sh *shared) reached(at format.Position) {
+	if end := sh.replayTo.Load(); end != nil && (at.Index >= end.Index || at.Term > end.Term || sh.over.Load() != nil) {
 		sh.replayTo.Store(nil)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/raftlog/disk/faultfs"
+	"millrace/shard/internal/format"
 	"millrace/stream"
 )
 
@@ -136,9 +137,9 @@ func TestStaleReadsAfterCrash(t *testing.T) {
 
 // TestReached ends the wait of stale reads at the end of the old log, or at a record that has replaced it.
 func TestReached(t *testing.T) {
-	for at, want := range map[applied]bool{{index: 99, term: 3}: false, {index: 100, term: 3}: true, {index: 92, term: 4}: true} {
+	for at, want := range map[format.Position]bool{{Index: 99, Term: 3}: false, {Index: 100, Term: 3}: true, {Index: 92, Term: 4}: true} {
 		sh := new(shared)
-		sh.replayTo.Store(&applied{index: 100, term: 3})
+		sh.replayTo.Store(&format.Position{Index: 100, Term: 3})
 		if sh.reached(at); (sh.replayTo.Load() == nil) != want {
 			t.Errorf("%+v: want %v", at, want)
 		}

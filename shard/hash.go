@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/kv"
+	"millrace/shard/internal/format"
 )
 
 const (
@@ -236,11 +237,11 @@ func (d *digester) read(ctx context.Context, it *pebble.Iterator, slowly bool) (
 			unpaid = 0
 		}
 		if string(it.Key()) == string(d.appliedKey) {
-			at, err := decodeApplied(v)
+			at, err := format.DecodePosition(v)
 			if err != nil {
 				return got, err
 			}
-			got.Index = at.index
+			got.Index = at.Index
 		}
 	}
 	if err := it.Error(); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"millrace/call"
 	"millrace/resp"
+	"millrace/shard/internal/format"
 )
 
 // queued is a call that waits to be proposed, or was proposed.
@@ -114,7 +115,7 @@ func (f *inflight) takeAll() []*proposal {
 
 // markAppended notes that a record is about to be written to our log.
 func (f *inflight) markAppended(data []byte) {
-	if origin, seq, ok := recordOrigin(data); ok {
+	if origin, seq, ok := format.RecordOrigin(data); ok {
 		if p := f.get(origin, seq); p != nil {
 			p.appended.Store(true)
 		}

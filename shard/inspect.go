@@ -12,22 +12,23 @@ import (
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/raftlog"
+	"millrace/shard/internal/format"
 )
 
 // readApplied returns the position of the state that begins at firstSlot, or zeros if there is none.
-func readApplied(state pebble.Reader, firstSlot uint16) (applied, error) {
+func readApplied(state pebble.Reader, firstSlot uint16) (format.Position, error) {
 	v, ok, err := pebblekv.Reader{R: state}.Get(kv.SystemKey(firstSlot, kv.SystemApplied))
 	if err != nil || !ok {
-		return applied{}, err
+		return format.Position{}, err
 	}
-	return decodeApplied(v)
+	return format.DecodePosition(v)
 }
 
 // AppliedOf returns the applied index that a state holds for the shard that begins at
 // firstSlot, or zero if it has none.
 func AppliedOf(state pebble.Reader, firstSlot uint16) (uint64, error) {
 	at, err := readApplied(state, firstSlot)
-	return at.index, err
+	return at.Index, err
 }
 
 // offline returns c for a replica that does not run: with defaults, and without peers.
@@ -58,10 +59,10 @@ func newStillReplica(cfg *Config) *stillReplica {
 // nobody is an applyObserver for replicas that do not run.
 type nobody struct{}
 
-func (nobody) opened(uint64)                   {}
-func (nobody) ended()                          {}
-func (nobody) applied(applied, [][]byte, bool) {}
-func (nobody) takeBack(*answer) *proposal      { return nil }
+func (nobody) opened(uint64)                           {}
+func (nobody) ended()                                  {}
+func (nobody) applied(format.Position, [][]byte, bool) {}
+func (nobody) takeBack(*answer) *proposal              { return nil }
 
 // Replay brings a copy of a replica's state up to the end of its log, committed or not.
 // It changes nothing but config.State, which must be the copy.
@@ -75,7 +76,7 @@ func Replay(config Config) error {
 	if err != nil {
 		return err
 	}
-	if at := s.applier.now.index; ok && at < m.Applied {
+	if at := s.applier.now.Index; ok && at < m.Applied {
 		return fmt.Errorf("shard %d: %w: applied %d, %v", cfg.ID, ErrStateBehind, at, m)
 	}
 	_, _, err = s.replay(cfg.Log)
@@ -99,7 +100,7 @@ func Inspect(cfg Config, part *raftlog.Part) error {
 			return fmt.Errorf("%w: applied %d, %v", ErrStateBehind, applied, m)
 		}
 		h, err := checkStaged(&cfg, cfg.FS.PathJoin(cfg.StagingDir, strconv.FormatUint(uint64(cfg.ID), 10), m.Staged), true)
-		if err == nil && h.applied.index != m.Applied {
+		if err == nil && h.Applied.Index != m.Applied {
 			err = fmt.Errorf("%w: %v", ErrSnapshot, &h)
 		}
 		if err != nil {
@@ -157,7 +158,7 @@ func Force(config Config, change func(*pebble.Batch) error) (err error) {
 	}
 	id := raft.ServerID(cfg.NodeID)
 	if err := cfg.Log.PutMarker(raftlog.Marker{
-		Index: last, Term: term, Applied: s.applier.now.index, ConfigurationIndex: last, Version: int(raft.SnapshotVersionMax),
+		Index: last, Term: term, Applied: s.applier.now.Index, ConfigurationIndex: last, Version: int(raft.SnapshotVersionMax),
 		Configuration: raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}},
 	}); err != nil {
 		return fail(err)
@@ -172,7 +173,7 @@ func (s *stillReplica) replay(log LogStore) (term, last uint64, err error) {
 	if last, err = log.LastIndex(); err != nil || last == 0 {
 		return 0, 0, err
 	}
-	for i := s.applier.now.index + 1; i <= last; i++ {
+	for i := s.applier.now.Index + 1; i <= last; i++ {
 		l := new(raft.Log)
 		switch err := log.GetLog(i, l); {
 		case errors.Is(err, raft.ErrLogNotFound) && s.covered(i):

@@ -4,6 +4,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/shard/internal/format"
 )
 
 // raftLeader is the part of *raft.Raft that a leader's parts need.
@@ -74,7 +75,7 @@ func (l *leaderParts) ended() { l.stop(call.ErrMoved) }
 func (l *leaderParts) takeBack(ans *answer) *proposal { return l.writes.takeBack(ans) }
 
 // applied implements applyObserver.
-func (l *leaderParts) applied(at applied, keys [][]byte, all bool) {
+func (l *leaderParts) applied(at format.Position, keys [][]byte, all bool) {
 	l.news.applied(at)
 	l.writes.wakeUp(l.waits.applied(keys, all))
 	l.due.noteNext()

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/shard/internal/format"
 )
 
 // expiryTick is how often waiting calls are searched for those that have waited too long,
@@ -219,7 +220,7 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 	case p.term == 0:
 	case !p.opened && !p.paused:
 		p.opened = true
-		prop = &proposal{opening: true, bytes: recordHeaderLen}
+		prop = &proposal{opening: true, bytes: format.RecordHeaderLen}
 	case p.ready && !p.paused && p.roomLocked():
 		if hold = p.holdLocked(now); hold <= 0 {
 			prop, expired = p.recordLocked(now, expired)
@@ -314,13 +315,12 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 
 // encode returns the bytes of prop. Raft keeps them, so they are never reused.
 func (p *proposer) encode(prop *proposal) []byte {
-	data := appendRecordHeader(make([]byte, 0, prop.bytes), recordHeader{
-		level: p.cfg.Level(), origin: p.inflight.origin, seq: prop.seq, term: prop.term,
-		nowMS: p.clock.now(), calls: len(prop.calls),
-	})
+	data := format.AppendHeader(make([]byte, 0, prop.bytes), format.Record{
+		Level: p.cfg.Level(), Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term, NowMS: p.clock.now(),
+	}, len(prop.calls))
 	for i := range prop.calls {
 		c := prop.calls[i].call
-		data = appendCall(data, flagsOf(c), c.Cmds)
+		data = format.AppendCall(data, format.CallOf(c))
 		p.meter.call(c.Cmds[0])
 	}
 	p.meter.bytes.Add(uint64(len(data)))

@@ -5,6 +5,7 @@ import (
 
 	"millrace/internal/mutant"
 	"millrace/internal/sizes"
+	"millrace/shard/internal/format"
 )
 
 // writeQueue holds the calls that wait for a record, and decides which of them the next record takes.
@@ -82,7 +83,7 @@ func (q *writeQueue) promoteSmall(lim *Limits) int {
 	}
 	var behind map[uint32]bool // lanes with a large call
 	var stay []queued
-	n, size := 0, recordHeaderLen
+	n, size := 0, format.RecordHeaderLen
 	for i := 0; i < q.len() && len(stay) < maxPassed; i++ {
 		c := q.calls[i]
 		if behind[c.call.Lane] && !mutant.CallsOvertake || isLarge(c.size, lim) {
@@ -116,7 +117,7 @@ func (q *writeQueue) take(lim *Limits, now int64, expired []queued) (*proposal, 
 	} else if small := q.promoteSmall(lim); small > 0 {
 		most = small
 	}
-	size, n := recordHeaderLen, 0
+	size, n := format.RecordHeaderLen, 0
 	for ; n < most && (n == 0 || size+q.calls[n].size <= lim.RecordBytes); n++ {
 		if q.calls[n].deadlineNS <= now { // rare: the calls that have time left are tried again
 			return q.take(lim, now, q.expire(now, expired))
@@ -127,7 +128,7 @@ func (q *writeQueue) take(lim *Limits, now int64, expired []queued) (*proposal, 
 		return nil, expired
 	}
 	prop := &proposal{bytes: size}
-	q.bytes -= size - recordHeaderLen
+	q.bytes -= size - format.RecordHeaderLen
 	if n == q.len() {
 		prop.calls, q.calls = q.calls, make([]queued, 0, n) // the next record is likely to be as full
 		return prop, expired

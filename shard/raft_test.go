@@ -15,6 +15,7 @@ import (
 	"millrace/call"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
+	"millrace/shard/internal/format"
 )
 
 // The state must not depend on how Raft cuts the log into batches, nor on restarts in
@@ -23,9 +24,9 @@ func TestBatchesDoNotMatter(t *testing.T) {
 	var logs []*raft.Log
 	logs = append(logs, &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})})
 	for i := uint64(2); i < 200; i++ {
-		b := appendRecordHeader(nil, recordHeader{origin: 1, seq: i, term: 5, nowMS: int64(1000 - i%7), calls: 2})
-		b = appendCall(b, 0, [][][]byte{words("APPEND", fmt.Sprint("k", i%4), fmt.Sprint("v", i))})
-		b = appendCall(b, flagMulti, [][][]byte{words("TAKE", fmt.Sprint("k", i%3)), words("GROW", fmt.Sprint("k", i%4), "3000"), words("NOW")})
+		b := format.AppendHeader(nil, format.Record{Origin: 1, Seq: i, Term: 5, NowMS: int64(1000 - i%7)}, 2)
+		b = format.AppendCall(b, format.Call{Commands: [][][]byte{words("APPEND", fmt.Sprint("k", i%4), fmt.Sprint("v", i))}})
+		b = format.AppendCall(b, format.Call{Multi: true, Commands: [][][]byte{words("TAKE", fmt.Sprint("k", i%3)), words("GROW", fmt.Sprint("k", i%4), "3000"), words("NOW")}})
 		term := uint64(5)
 		if i%10 == 0 {
 			term = 6 // stored under another term than its author's: skipped
@@ -52,8 +53,8 @@ func TestBatchesDoNotMatter(t *testing.T) {
 				s = loadedApplier(cfg)
 			}
 		}
-		if s.halted.Load() || s.now.index != 199 {
-			t.Fatalf("halted %v at %d", s.halted.Load(), s.now.index)
+		if s.halted.Load() || s.now.Index != 199 {
+			t.Fatalf("halted %v at %d", s.halted.Load(), s.now.Index)
 		}
 		return dumpRange(t, db.DB, s.lo, s.hi)
 	}

@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"millrace/kv"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"millrace/kv"
+	"millrace/shard/internal/format"
 )
 
 // headerName is the file in which a staged snapshot keeps its header.
@@ -23,7 +25,7 @@ type receiver struct {
 	cfg    *Config
 	dir    string
 	head   []byte // of the header, until it is complete
-	header snapHeader
+	header format.SnapshotHeader
 	parsed bool
 	next   int // number of the file to be written next
 
@@ -59,32 +61,32 @@ func (r *receiver) Write(p []byte) (int, error) {
 }
 
 func (r *receiver) writeHeader(p []byte) (int, error) {
-	want := snapFixedLen
-	if len(r.head) >= snapFixedLen {
+	want := format.SnapshotFixedLen
+	if len(r.head) >= format.SnapshotFixedLen {
 		var err error
-		if want, err = snapHeaderLen(r.head); err != nil {
+		if want, err = format.SnapshotHeaderLen(r.head); err != nil {
 			return 0, err
 		}
 	}
 	n := min(len(p), want-len(r.head))
 	r.head = append(r.head, p[:n]...)
-	if len(r.head) < want || want == snapFixedLen {
+	if len(r.head) < want || want == format.SnapshotFixedLen {
 		return n, nil
 	}
-	h, err := decodeSnapHeader(r.head)
+	h, err := format.DecodeSnapshotHeader(r.head)
 	if err != nil {
 		return n, err
 	}
-	if err := h.isOf(r.cfg); err != nil {
+	if err := checkOwner(&h, r.cfg); err != nil {
 		return n, err
 	}
 	r.header, r.parsed = h, true
 	return n, writeSynced(r.cfg.FS, r.cfg.FS.PathJoin(r.dir, headerName), r.head)
 }
 
-// isOf refuses a snapshot of another shard.
-func (h *snapHeader) isOf(cfg *Config) error {
-	if h.shard != cfg.ID || h.firstSlot != cfg.FirstSlot || h.lastSlot != cfg.LastSlot {
+// checkOwner refuses a snapshot of another shard.
+func checkOwner(h *format.SnapshotHeader, cfg *Config) error {
+	if h.Shard != cfg.ID || h.FirstSlot != cfg.FirstSlot || h.LastSlot != cfg.LastSlot {
 		return fmt.Errorf("%w: %v, wanted shard %d, slots %d-%d", ErrSnapshot, h, cfg.ID, cfg.FirstSlot, cfg.LastSlot)
 	}
 	return nil
@@ -92,14 +94,14 @@ func (h *snapHeader) isOf(cfg *Config) error {
 
 func (r *receiver) writeFile(p []byte) (int, error) {
 	if r.file == nil {
-		if r.next == len(r.header.files) {
+		if r.next == len(r.header.Files) {
 			return 0, fmt.Errorf("%w: %d bytes after its end", ErrSnapshot, len(p))
 		}
 		f, err := r.cfg.FS.Create(r.cfg.FS.PathJoin(r.dir, tableName(r.next)), vfs.WriteCategoryUnspecified)
 		if err != nil {
 			return 0, err
 		}
-		r.file, r.hash, r.left = f, sha256.New(), r.header.files[r.next].size
+		r.file, r.hash, r.left = f, sha256.New(), r.header.Files[r.next].Size
 	}
 	n := int(min(uint64(len(p)), r.left))
 	r.hash.Write(p[:n]) // first, because a file may spoil the bytes that it is given
@@ -114,7 +116,7 @@ func (r *receiver) writeFile(p []byte) (int, error) {
 	if err != nil {
 		return n, err
 	}
-	if !bytes.Equal(r.hash.Sum(nil), r.header.files[r.next].sum[:]) {
+	if !bytes.Equal(r.hash.Sum(nil), r.header.Files[r.next].Sum[:]) {
 		return n, fmt.Errorf("%w: checksum of file %d", ErrSnapshot, r.next)
 	}
 	r.next++
@@ -122,19 +124,19 @@ func (r *receiver) writeFile(p []byte) (int, error) {
 }
 
 // finish makes the received files durable, once they are complete and checked.
-func (r *receiver) finish() (snapHeader, error) {
-	if !r.parsed || r.file != nil || r.next < len(r.header.files) {
-		return snapHeader{}, fmt.Errorf("%w: cut short at file %d of %d", ErrSnapshot, r.next, len(r.header.files))
+func (r *receiver) finish() (format.SnapshotHeader, error) {
+	if !r.parsed || r.file != nil || r.next < len(r.header.Files) {
+		return format.SnapshotHeader{}, fmt.Errorf("%w: cut short at file %d of %d", ErrSnapshot, r.next, len(r.header.Files))
 	}
 	lo, hi := kv.SlotBounds(r.cfg.FirstSlot, r.cfg.LastSlot)
-	for i := range r.header.files {
+	for i := range r.header.Files {
 		if err := checkTable(r.cfg.FS, r.cfg.FS.PathJoin(r.dir, tableName(i)), lo, hi); err != nil {
-			return snapHeader{}, err
+			return format.SnapshotHeader{}, err
 		}
 	}
 	// The files, their directory, and its name in the directory above.
 	if err := syncDir(r.cfg.FS, r.dir); err != nil {
-		return snapHeader{}, err
+		return format.SnapshotHeader{}, err
 	}
 	return r.header, syncDir(r.cfg.FS, r.cfg.FS.PathDir(r.dir))
 }
@@ -151,19 +153,19 @@ func (r *receiver) discard() error {
 
 // checkStaged reads a staged snapshot's header. With content it also checks all of its
 // files.
-func checkStaged(cfg *Config, dir string, content bool) (snapHeader, error) {
+func checkStaged(cfg *Config, dir string, content bool) (format.SnapshotHeader, error) {
 	b, err := readFile(cfg.FS, cfg.FS.PathJoin(dir, headerName))
 	if err != nil {
-		return snapHeader{}, err
+		return format.SnapshotHeader{}, err
 	}
-	h, err := decodeSnapHeader(b)
+	h, err := format.DecodeSnapshotHeader(b)
 	if err == nil {
-		err = h.isOf(cfg)
+		err = checkOwner(&h, cfg)
 	}
 	if err != nil || !content {
 		return h, err
 	}
-	for i, want := range h.files {
+	for i, want := range h.Files {
 		f, err := cfg.FS.Open(cfg.FS.PathJoin(dir, tableName(i)))
 		if err != nil {
 			return h, err
@@ -173,7 +175,7 @@ func checkStaged(cfg *Config, dir string, content bool) (snapHeader, error) {
 		if err := errors.Join(err, f.Close()); err != nil {
 			return h, err
 		}
-		if uint64(n) != want.size || !bytes.Equal(sum.Sum(nil), want.sum[:]) {
+		if uint64(n) != want.Size || !bytes.Equal(sum.Sum(nil), want.Sum[:]) {
 			return h, fmt.Errorf("%w: staged file %d has changed", ErrSnapshot, i)
 		}
 	}

@@ -47,7 +47,7 @@ func (s *snapshots) recover(log LogStore) error {
 			if _, err := s.install(log, m, true); err != nil {
 				return err
 			}
-		} else if at := s.applier.now.index; at < m.Applied {
+		} else if at := s.applier.now.Index; at < m.Applied {
 			return fmt.Errorf("shard %d: %w: applied %d, %v", s.cfg.ID, ErrStateBehind, at, m)
 		}
 		if _, err := s.reconcile(log, m); err != nil {
@@ -96,7 +96,7 @@ func (s *snapshots) checkLog(log LogStore, m raftlog.Marker) error {
 	if err != nil {
 		return err
 	}
-	if err := checkEnds(first, last, s.applier.now.index, m); err != nil {
+	if err := checkEnds(first, last, s.applier.now.Index, m); err != nil {
 		return fmt.Errorf("shard %d: %w", s.cfg.ID, err)
 	}
 	return nil
@@ -152,18 +152,18 @@ func (s *snapshots) reconcile(log LogStore, m raftlog.Marker) (conflict bool, er
 // The goroutine that applies calls it, or the supervisor between Raft instances.
 func (s *snapshots) install(log LogStore, m raftlog.Marker, atStart bool) (conflict bool, err error) {
 	dir := s.cfg.FS.PathJoin(s.dir, m.Staged)
-	if s.applier.now.index < m.Applied || mutant.StaleSnapshots {
+	if s.applier.now.Index < m.Applied || mutant.StaleSnapshots {
 		h, err := checkStaged(s.cfg, dir, atStart)
-		if err == nil && h.applied.index != m.Applied {
+		if err == nil && h.Applied.Index != m.Applied {
 			err = fmt.Errorf("%w: %v", ErrSnapshot, &h)
 		}
 		if err != nil {
 			return false, fmt.Errorf("shard %d: %w: %w (%v)", s.cfg.ID, ErrStaged, err, m)
 		}
-		if err := s.applier.replace(dir, len(h.files)); err != nil {
+		if err := s.applier.replace(dir, len(h.Files)); err != nil {
 			return false, fmt.Errorf("shard %d: install the snapshot at %d: %w", s.cfg.ID, m.Index, err)
 		}
-		s.cfg.Logger.Info("installed a snapshot", "shard", s.cfg.ID, "index", m.Index, "bytes", h.contentBytes())
+		s.cfg.Logger.Info("installed a snapshot", "shard", s.cfg.ID, "index", m.Index, "bytes", h.ContentBytes())
 	}
 	// The state must be durable before the marker stops naming the files, also if the
 	// state was reached in another way. An ingest that overlaps a memtable is only queued behind it.

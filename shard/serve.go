@@ -8,6 +8,7 @@ import (
 	"millrace/call"
 	"millrace/internal/mutant"
 	"millrace/resp"
+	"millrace/shard/internal/format"
 )
 
 // Blocked calls that take entries, such as XREADGROUP, are served at the end of a record. Say alice and
@@ -80,7 +81,7 @@ func (p *proposer) boardLocked(prop *proposal) *proposal {
 		servings, left := p.waits.board(calls, newcomers)
 		p.queue.pushFront(left)
 		prop.calls = append(calls, servings...)
-		prop.bytes = recordHeaderLen + sizeOf(prop.calls)
+		prop.bytes = format.RecordHeaderLen + sizeOf(prop.calls)
 	}
 	if len(prop.calls) == 0 {
 		return nil
@@ -125,7 +126,7 @@ func (w *waits) board(calls, newcomers []queued) (servings, left []queued) {
 	slices.SortFunc(list, func(a, b *waiter) int { return cmp.Compare(a.number, b.number) })
 	size := 0
 	for _, wt := range list {
-		n := callSize(wt.call)
+		n := format.CallSize(wt.call)
 		if size += n; len(servings) == maxServings || len(servings) > 0 && size > w.cfg.Limits.RecordBytes {
 			break
 		}

@@ -12,6 +12,7 @@ import (
 	"millrace/call"
 	"millrace/kv"
 	"millrace/raftlog/disk"
+	"millrace/shard/internal/format"
 )
 
 // shared is the ground on which the parts of one replica stand: configuration, clocks,
@@ -40,7 +41,7 @@ type shared struct {
 	over    atomic.Pointer[End]      // the end of the log; nil while it goes on
 	haltErr atomic.Pointer[error]    // why the shard does nothing any more; nil while it works
 
-	replayTo atomic.Pointer[applied] // the end of the log at the start; nil once the state has reached it
+	replayTo atomic.Pointer[format.Position] // the end of the log at the start; nil once the state has reached it
 
 	noRestUntilNS atomic.Int64 // on the stopwatch; see wakeFollowers
 

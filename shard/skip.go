@@ -12,6 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
+
+	"millrace/shard/internal/format"
 )
 
 // A record that no replica can apply is skipped by emptying it: each replica's log gets, at
@@ -38,7 +40,7 @@ var ErrNoRecord = errors.New("this replica does not have the record")
 
 // emptied returns the data of an emptied record. Its origin and seq are 0, which no
 // proposer uses, so that the record can be recognized.
-func emptied(term uint64) []byte { return appendRecordHeader(nil, recordHeader{term: term}) }
+func emptied(term uint64) []byte { return format.AppendHeader(nil, format.Record{Term: term}, 0) }
 
 // Unapplied describes a record that a replica has in its log and not in its state on disk. It may
 // have been applied before a crash; see Try.
@@ -129,8 +131,8 @@ func (u *Unapplied) hasCalls() bool {
 	if u.log.Type != raft.LogCommand {
 		return false
 	}
-	r, err := decodeRecord(u.log.Data)
-	return err != nil || len(r.list) > 0 || u.Skipped
+	r, err := format.DecodeRecord(u.log.Data)
+	return err != nil || len(r.Calls) > 0 || u.Skipped
 }
 
 // Failure names a record that cannot be applied. Its Index is 0 if there is no such record.
@@ -150,7 +152,7 @@ func Try(config Config, until uint64, begin func(index uint64)) (Failure, error)
 		return Failure{}, err
 	}
 	m, _, err := cfg.Log.Marker()
-	switch at := s.applier.now.index; {
+	switch at := s.applier.now.Index; {
 	case err != nil:
 		return Failure{}, err
 	case at < m.Applied && m.Staged != "":
@@ -162,7 +164,7 @@ func Try(config Config, until uint64, begin func(index uint64)) (Failure, error)
 	if err != nil {
 		return Failure{}, err
 	}
-	for i := max(s.applier.now.index, m.Index) + 1; i <= min(last, until); i++ {
+	for i := max(s.applier.now.Index, m.Index) + 1; i <= min(last, until); i++ {
 		l := new(raft.Log)
 		if err := cfg.Log.GetLog(i, l); err != nil {
 			return Failure{}, fmt.Errorf("shard %d: read record %d: %w", cfg.ID, i, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/shard/internal/format"
 )
 
 // skipPoison stops all replicas, skips the record with a command that none can apply, and
@@ -72,7 +73,7 @@ func TestSkipRefuses(t *testing.T) {
 		t.Errorf("no record: %v", err)
 	}
 	l := n.log.Store(testShard)
-	opening := &raft.Log{Index: done + 1, Term: 9, Data: appendRecordHeader(nil, recordHeader{origin: 1, seq: 1, term: 9})}
+	opening := &raft.Log{Index: done + 1, Term: 9, Data: format.AppendHeader(nil, format.Record{Origin: 1, Seq: 1, Term: 9}, 0)}
 	if err := l.StoreLog(opening); err != nil {
 		t.Fatal(err)
 	}

@@ -60,7 +60,7 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if a.over.Load() != nil { // the state belongs to the heirs
 		return nil, raft.ErrNothingNewToSnapshot
 	}
-	return fsmSnapshot{applied: a.now.index}, nil
+	return fsmSnapshot{applied: a.now.Index}, nil
 }
 
 // fsmSnapshot is a snapshot of our own being taken.
@@ -181,16 +181,16 @@ func (o *offer) make(args *raft.InstallSnapshotRequest, begin func() error) erro
 	s.sending.Add(1)
 	e.release = func() { s.sending.Add(-1); release() }
 	o.export = e
-	at := e.header.applied
-	conf, ok := s.configs.at(at.index)
+	at := e.header.Applied
+	conf, ok := s.configs.at(at.Index)
 	if !ok {
-		return fmt.Errorf("shard %d: the configuration at index %d is unknown", s.cfg.ID, at.index)
+		return fmt.Errorf("shard %d: the configuration at index %d is unknown", s.cfg.ID, at.Index)
 	}
-	o.meta.Index, o.meta.Term, o.meta.Size = at.index, at.term, e.size()
+	o.meta.Index, o.meta.Term, o.meta.Size = at.Index, at.Term, e.size()
 	o.meta.Configuration, o.meta.ConfigurationIndex = conf.Configuration, conf.index
-	args.LastLogIndex, args.LastLogTerm, args.Size = at.index, at.term, e.size()
+	args.LastLogIndex, args.LastLogTerm, args.Size = at.Index, at.Term, e.size()
 	args.Configuration, args.ConfigurationIndex = raft.EncodeConfiguration(conf.Configuration), conf.index
-	s.cfg.Logger.Info("sending a snapshot", "shard", s.cfg.ID, "index", at.index, "bytes", e.size())
+	s.cfg.Logger.Info("sending a snapshot", "shard", s.cfg.ID, "index", at.Index, "bytes", e.size())
 	return nil
 }
 
@@ -267,14 +267,14 @@ func (s *sink) Close() error {
 		return nil
 	}
 	h, err := s.recv.finish()
-	if err == nil && h.applied.index != s.index {
-		err = fmt.Errorf("%w: sent as of index %d, its state is of %d", ErrSnapshot, s.index, h.applied.index)
+	if err == nil && h.Applied.Index != s.index {
+		err = fmt.Errorf("%w: sent as of index %d, its state is of %d", ErrSnapshot, s.index, h.Applied.Index)
 	}
 	if err == nil {
 		err = s.store.stage(raftlog.Marker{
-			Index: s.index, Term: s.term, Applied: h.applied.index,
+			Index: s.index, Term: s.term, Applied: h.Applied.Index,
 			Configuration: s.configuration, ConfigurationIndex: s.configurationIndex,
-			Staged: s.name, StagedBytes: h.contentBytes(), Version: s.version,
+			Staged: s.name, StagedBytes: h.ContentBytes(), Version: s.version,
 		})
 	}
 	if err != nil {

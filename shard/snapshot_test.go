@@ -382,7 +382,7 @@ func TestForeignSnapshot(t *testing.T) {
 			}
 			rest = rest[k:]
 		}
-		if h, err := r.finish(); err != nil || h.applied != e.header.applied {
+		if h, err := r.finish(); err != nil || h.Applied != e.header.Applied {
 			t.Fatalf("pieces of %d: %v, %v", size, &h, err)
 		}
 		if err := r.discard(); err != nil {

@@ -129,7 +129,7 @@ func (s *supervisor) start() (*instance, error) {
 	}
 	// Raft applies the records since the last snapshot once more, which takes a while. What the state
 	// already has is committed, and its configuration is needed from the start.
-	applied := s.applier.now.index
+	applied := s.applier.now.Index
 	inst.log.replayed(m.Index+1, func(l *raft.Log) {
 		if l.Index <= applied {
 			s.applier.noteConfig(l)

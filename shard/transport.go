@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/mutant"
+	"millrace/shard/internal/format"
 )
 
 // errEnded refuses a message of an instance that has ended.
@@ -187,12 +188,12 @@ func (e *endpoint) append(id raft.ServerID, target raft.ServerAddress, args *raf
 
 // announce tells a node that the log up to at is committed, and reports whether the node
 // has taken it. The message leads in at.term, and waits for no node.
-func (e *endpoint) announce(id raft.ServerID, self string, at applied) bool {
+func (e *endpoint) announce(id raft.ServerID, self string, at format.Position) bool {
 	me := e.EncodePeer(raft.ServerID(self), raft.ServerAddress(self))
 	args := &raft.AppendEntriesRequest{
 		RPCHeader:    raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: me},
-		Term:         at.term,
-		PrevLogEntry: at.index, PrevLogTerm: at.term, LeaderCommitIndex: at.index,
+		Term:         at.Term,
+		PrevLogEntry: at.Index, PrevLogTerm: at.Term, LeaderCommitIndex: at.Index,
 	}
 	if mutant.AnnounceUnproved {
 		args.PrevLogEntry, args.PrevLogTerm = 0, 0

@@ -145,6 +145,11 @@ var rules = []rule{
 		why:    "a shard is one Raft group and does not know of other shards or of clients",
 	},
 	{
+		pkg:    "millrace/shard/internal/format",
+		forbid: []string{"millrace/shard", "os", "time", "github.com/cockroachdb/…"},
+		why:    "a format is bytes and values; it knows neither a replica nor its disk",
+	},
+	{
 		pkg:    "millrace/placement",
 		forbid: []string{"millrace/shard", "millrace/stream/…", "millrace/router", "millrace/node/…", "github.com/hashicorp/…", "github.com/cockroachdb/…", "net"},
 		why:    "the map and its controller are decided from values; the node acts on them",

@@ -1,4 +1,4 @@
-package shard
+package format
 
 import (
 	"fmt"
@@ -10,9 +10,9 @@ const recordCalls = 64
 
 // benchRecord appends a record of XADDs to dst.
 func benchRecord(dst []byte, cmds [][][][]byte) []byte {
-	dst = appendRecordHeader(dst, recordHeader{origin: 1, seq: 2, term: 3, nowMS: 1_700_000_000_000, calls: len(cmds)})
+	dst = AppendHeader(dst, Record{Origin: 1, Seq: 2, Term: 3, NowMS: 1_700_000_000_000}, len(cmds))
 	for _, c := range cmds {
-		dst = appendCall(dst, 0, c)
+		dst = AppendCall(dst, Call{Commands: c})
 	}
 	return dst
 }
@@ -42,8 +42,8 @@ func BenchmarkDecodeRecord(b *testing.B) {
 	b.SetBytes(int64(len(data)))
 	b.ReportAllocs()
 	for b.Loop() {
-		if r, err := decodeRecord(data); err != nil || len(r.list) != recordCalls {
-			b.Fatal(len(r.list), err)
+		if r, err := DecodeRecord(data); err != nil || len(r.Calls) != recordCalls {
+			b.Fatal(len(r.Calls), err)
 		}
 	}
 }

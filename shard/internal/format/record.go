@@ -1,0 +1,271 @@
+// Package format holds the bytes of a shard: the record in the Raft log (record.go), the header of a snapshot
+// (snapshot.go), and the system keys in the state (system.go). Each is drawn beside its writer, reader and printer.
+//
+// Other versions read these bytes, so a change needs a new feature level. The package does no I/O, and a decoder
+// allocates in proportion to its input, whatever the counts in the input claim.
+package format
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hashicorp/raft"
+
+	"millrace/call"
+	"millrace/internal/level"
+	"millrace/internal/wire"
+)
+
+// A record is the data of one item of the Raft log: calls, and one clock for all of them.
+// Fixed integers are big-endian. Counts and lengths are uvarints.
+//
+//	 0        1        9       17      25      33       37
+//	+--------+--------+-------+-------+-------+--------+---------+
+//	| level  | origin | seq   | term  | nowMS | ncalls | calls … |
+//	| u8     | u64    | u64   | u64   | i64   | u32    |         |
+//	+--------+--------+-------+-------+-------+--------+---------+
+//
+//	a call:     flags u8 (1: multi, 2: end of the log) | number of commands | commands
+//	a command:  number of arguments | arguments, each its length and its bytes
+//
+// level is the feature level that was active when the record was made. It says how the rest is read.
+// origin and seq find the calls that wait for the replies, on the replica that proposed
+// the record; apply does not look at them. term is the term in which the author led: all
+// replicas skip a record that Raft stored under another term. A new leader's first record
+// has no calls, and neither has one that an operator has emptied; see shard.Skip.
+const (
+	// RecordHeaderLen is the length of a record without calls.
+	RecordHeaderLen = 37
+
+	flagMulti = 1 << 0
+	flagEnd   = 1 << 1
+)
+
+// ErrRecord is returned for bytes that are not a record this version knows.
+var ErrRecord = errors.New("shard: bad record")
+
+// Record is a decoded record. A replica skips it if Raft has stored it under another term.
+type Record struct {
+	Level       uint8 // 0 is written as 1
+	Origin, Seq uint64
+	Term        uint64
+	NowMS       int64 // the author's clock; the shard's clock is the greatest so far
+	Calls       []Call
+}
+
+// Call is one call of a Record.
+type Call struct {
+	Multi    bool // its commands take effect together, as one transaction
+	Ends     bool // it splits the shard; see End
+	Commands [][][]byte
+}
+
+// AppendHeader appends the start of a record with the fields of r. It ignores r.Calls: the caller
+// goes on with AppendCall, ncalls times.
+func AppendHeader(dst []byte, r Record, ncalls int) []byte {
+	dst = append(dst, max(r.Level, 1))
+	dst = binary.BigEndian.AppendUint64(dst, r.Origin)
+	dst = binary.BigEndian.AppendUint64(dst, r.Seq)
+	dst = binary.BigEndian.AppendUint64(dst, r.Term)
+	dst = binary.BigEndian.AppendUint64(dst, uint64(r.NowMS))
+	return binary.BigEndian.AppendUint32(dst, uint32(ncalls))
+}
+
+// CallOf returns c as a record holds it.
+func CallOf(c *call.Call) Call {
+	return Call{Multi: c.Multi, Ends: c.Kind == call.Admin, Commands: c.Cmds}
+}
+
+// AppendCall appends a call to a record.
+func AppendCall(dst []byte, c Call) []byte {
+	var flags byte
+	if c.Multi {
+		flags |= flagMulti
+	}
+	if c.Ends {
+		flags |= flagEnd
+	}
+	dst = binary.AppendUvarint(append(dst, flags), uint64(len(c.Commands)))
+	for _, argv := range c.Commands {
+		dst = binary.AppendUvarint(dst, uint64(len(argv)))
+		for _, arg := range argv {
+			dst = wire.AppendBytes(dst, arg)
+		}
+	}
+	return dst
+}
+
+// CallSize returns what AppendCall adds for c, or -1 for a call that holds no command
+// or an empty one.
+func CallSize(c *call.Call) int {
+	if len(c.Cmds) == 0 {
+		return -1
+	}
+	n := 1 + UvarintLen(len(c.Cmds))
+	for _, argv := range c.Cmds {
+		if len(argv) == 0 {
+			return -1
+		}
+		n += UvarintLen(len(argv))
+		for _, w := range argv {
+			n += UvarintLen(len(w)) + len(w)
+		}
+	}
+	return n
+}
+
+// UvarintLen returns the length of v as a uvarint.
+func UvarintLen(v int) int {
+	n := 1
+	for ; v >= 0x80; v >>= 7 {
+		n++
+	}
+	return n
+}
+
+// RecordOrigin reads origin and seq without decoding the rest.
+func RecordOrigin(data []byte) (origin, seq uint64, ok bool) {
+	if len(data) < RecordHeaderLen || level.Readable(data[0]) != nil {
+		return 0, 0, false
+	}
+	return binary.BigEndian.Uint64(data[1:]), binary.BigEndian.Uint64(data[9:]), true
+}
+
+// StampedAfter reports whether a record moves the shard's clock beyond a time. One of another term does not, because it is skipped.
+func StampedAfter(l *raft.Log, ms int64) bool {
+	return len(l.Data) >= RecordHeaderLen && binary.BigEndian.Uint64(l.Data[17:]) == l.Term && int64(binary.BigEndian.Uint64(l.Data[25:])) > ms
+}
+
+// DecodeRecord reads data. The arguments in the result are parts of data. The error wraps ErrRecord.
+func DecodeRecord(data []byte) (Record, error) { return new(Decoder).Decode(data) }
+
+// Decoder decodes one record after another in the same memory. The zero value is ready for use.
+type Decoder struct {
+	calls []Call
+	cmds  [][][]byte
+	args  [][]byte
+}
+
+// keptArgs bounds the arguments of a record whose memory is used again.
+const keptArgs = 16 << 10
+
+// Release lets go of the last record's data, and of the memory of a large record.
+func (d *Decoder) Release() {
+	if cap(d.args) > keptArgs {
+		*d = Decoder{}
+		return
+	}
+	clear(d.args)
+}
+
+// Decode is DecodeRecord. The result is valid until the next call.
+func (d *Decoder) Decode(data []byte) (Record, error) {
+	if len(data) == 0 {
+		return Record{}, fmt.Errorf("%w: empty", ErrRecord)
+	}
+	if err := level.Readable(data[0]); err != nil {
+		return Record{}, fmt.Errorf("%w: %w", ErrRecord, err)
+	}
+	r := wire.Reader{Rest: data}
+	rec := Record{Level: r.U8(), Origin: r.U64(), Seq: r.U64(), Term: r.U64(), NowMS: int64(r.U64())}
+	ncalls := r.U32()
+	// One walk checks and counts, a second one fills: at most three allocations for any record.
+	ncmds, nargs, err := measureCalls(r, ncalls)
+	if err != nil {
+		return Record{}, err
+	}
+	calls, cmds, args := slices.Grow(d.calls[:0], int(ncalls)), slices.Grow(d.cmds[:0], ncmds), slices.Grow(d.args[:0], nargs)
+	for range ncalls {
+		flags, first := r.U8(), len(cmds)
+		for range r.Uvarint() {
+			start := len(args)
+			for range r.Uvarint() {
+				args = append(args, r.Bytes())
+			}
+			cmds = append(cmds, slices.Clip(args[start:]))
+		}
+		calls = append(calls, Call{Multi: flags&flagMulti != 0, Ends: flags&flagEnd != 0, Commands: slices.Clip(cmds[first:])})
+	}
+	d.calls, d.cmds, d.args, rec.Calls = calls, cmds, args, calls
+	return rec, nil
+}
+
+// measureCalls checks that r holds exactly ncalls calls, and counts their commands and arguments. Each of these
+// takes at least one byte, so the counts are bounded by the length of the data.
+func measureCalls(r wire.Reader, ncalls uint32) (cmds, args int, err error) {
+	if r.Bad {
+		return 0, 0, fmt.Errorf("%w: its header is cut short", ErrRecord)
+	}
+	for i := range ncalls {
+		flags, ncmds := r.U8(), r.Uvarint()
+		r.Require(flags&^(flagMulti|flagEnd) == 0 && ncmds > 0)
+		for ; ncmds > 0 && !r.Bad; ncmds-- {
+			nargs := r.Uvarint()
+			r.Require(nargs > 0)
+			for ; nargs > 0 && !r.Bad; nargs-- {
+				r.Bytes()
+				args++
+			}
+			cmds++
+		}
+		if r.Bad {
+			return 0, 0, fmt.Errorf("%w: call %d of %d, with flags %#x, is malformed or cut short", ErrRecord, i, ncalls, flags)
+		}
+	}
+	if !r.Done() {
+		return 0, 0, fmt.Errorf("%w: %d bytes after its end", ErrRecord, len(r.Rest))
+	}
+	return cmds, args, nil
+}
+
+// PrintRecord describes a record on one line, for the dump tool and for errors. Long
+// words are cut, but it must not be used where payloads must not be seen.
+func PrintRecord(data []byte) string {
+	r, err := DecodeRecord(data)
+	if err != nil {
+		return fmt.Sprintf("? %d bytes: %v", len(data), err)
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "origin=%016x seq=%d term=%d now=%d", r.Origin, r.Seq, r.Term, r.NowMS)
+	switch {
+	case len(r.Calls) == 0 && r.Origin == 0 && r.Seq == 0:
+		b.WriteString(" (skipped)")
+	case len(r.Calls) == 0:
+		b.WriteString(" (new term)")
+	}
+	const maxWord, maxWords = 40, 24
+	for _, c := range r.Calls {
+		if c.Multi {
+			b.WriteString(" multi")
+		}
+		if c.Ends {
+			b.WriteString(" split")
+		}
+		for _, argv := range c.Commands {
+			b.WriteString(" [")
+			for i, w := range argv {
+				if i > 0 {
+					b.WriteByte(' ')
+				}
+				if i == maxWords {
+					fmt.Fprintf(&b, "… %d more", len(argv)-i)
+					break
+				}
+				cut := w
+				if len(cut) > maxWord {
+					cut = cut[:maxWord]
+				}
+				b.WriteString(strconv.Quote(string(cut)))
+				if len(cut) < len(w) {
+					fmt.Fprintf(&b, "…%d", len(w))
+				}
+			}
+			b.WriteByte(']')
+		}
+	}
+	return b.String()
+}
