@@ -49,14 +49,10 @@ type backups struct {
 	caller   *leaderCaller
 	gatherer *gatherer
 	clock    *clock
-	views    backupViews
 	archive  archiveReport
-}
 
-// backupViews are the open views of a node, by token.
-type backupViews struct {
 	mu   sync.Mutex
-	sets map[string]*viewSet // guarded by mu, with all that they hold
+	sets map[string]*viewSet // the open views by token; guarded by mu, with all that they hold
 }
 
 type viewSet struct {
@@ -66,7 +62,7 @@ type viewSet struct {
 }
 
 // closeIf closes the sets for which over returns true.
-func (b *backupViews) closeIf(over func(token string, s *viewSet) bool) {
+func (b *backups) closeIf(over func(token string, s *viewSet) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for token, s := range b.sets {
@@ -82,7 +78,7 @@ func (b *backupViews) closeIf(over func(token string, s *viewSet) bool) {
 // watch closes the views that nobody wants any more, and all when room is short, until ctx ends.
 func (b *backups) watch(ctx context.Context) error {
 	for tick.Sleep(ctx, tick.Until(time.Second)) {
-		b.views.closeIf(func(_ string, s *viewSet) bool { return time.Since(s.heard) > viewLease || b.space.low.Load() })
+		b.closeIf(func(_ string, s *viewSet) bool { return time.Since(s.heard) > viewLease || b.space.low.Load() })
 	}
 	return nil
 }
@@ -152,20 +148,20 @@ func (b *backups) led(shardID string) *shard.Shard {
 }
 
 func (b *backups) openPart(_ context.Context, argv []string) resp.Value {
-	views, s := &b.views, b.led(argv[1])
-	views.mu.Lock()
-	defer views.mu.Unlock()
-	set := views.sets[argv[0]]
+	s := b.led(argv[1])
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	set := b.sets[argv[0]]
 	switch {
 	case s == nil:
 		return errMovedOn
 	case len(argv[0]) > maxToken || argv[1] != fmt.Sprint(s.Status().Shard): // 1 and 01 would be two views
 		return errSyntax
-	case set == nil && len(views.sets) == maxBackups:
+	case set == nil && len(b.sets) == maxBackups:
 		return resp.Err("OVERLOADED Two other backups are under way, or were killed less than 30 s ago.")
 	case set == nil:
 		set = &viewSet{heard: time.Now(), views: make(map[string]*shard.BackupView)}
-		views.sets[argv[0]] = set
+		b.sets[argv[0]] = set
 	}
 	if set.views[argv[1]] == nil {
 		v, err := s.BackupView()
@@ -179,9 +175,9 @@ func (b *backups) openPart(_ context.Context, argv []string) resp.Value {
 }
 
 func (b *backups) piecePart(_ context.Context, argv []string) resp.Value {
-	b.views.mu.Lock()
-	defer b.views.mu.Unlock()
-	set := b.views.sets[argv[0]]
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	set := b.sets[argv[0]]
 	if set == nil || set.views[argv[1]] == nil {
 		return operated(nil, errNoView)
 	}
@@ -216,7 +212,7 @@ func (b *backups) logPart(_ context.Context, argv []string) resp.Value {
 }
 
 func (b *backups) leasePart(_ context.Context, argv []string) resp.Value {
-	b.views.closeIf(func(token string, s *viewSet) bool {
+	b.closeIf(func(token string, s *viewSet) bool {
 		if token == argv[0] {
 			s.heard = time.Now()
 		}

@@ -142,7 +142,7 @@ func (d *digests) get(ctx context.Context, argv []string) resp.Value {
 }
 
 func (d *digests) part(_ context.Context, argv []string) resp.Value {
-	id, _ := strconv.ParseUint(argv[0], 10, 32) // digestGet has checked it
+	id, _ := strconv.ParseUint(argv[0], 10, 32) // get has checked it
 	if s := d.replicas.get(uint32(id)); s != nil {
 		return operated(s.Verification(), nil)
 	}

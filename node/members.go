@@ -128,9 +128,7 @@ func (ms *members) level() uint8 { return ms.maps.Table().Map().Level }
 
 // leaving reports whether other nodes should take over the leaderships of this one,
 // because it is stopping or its disk is nearly full.
-func (ms *members) leaving() bool {
-	return ms.draining.Load() || ms.space.low.Load()
-}
+func (ms *members) leaving() bool { return ms.draining.Load() || ms.space.low.Load() }
 
 // drained reports whether an operator has drained this node.
 func (ms *members) drained() bool {

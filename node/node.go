@@ -364,7 +364,7 @@ func (n *Node) close() error {
 	}
 	n.listeners.close()
 	if n.services != nil {
-		n.services.backups.views.closeIf(func(string, *viewSet) bool { return true })
+		n.services.backups.closeIf(func(string, *viewSet) bool { return true })
 	}
 	if n.shards.caller != nil {
 		n.shards.caller.calls.Close()

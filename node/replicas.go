@@ -57,8 +57,7 @@ func (r *replicas) all() map[uint32]*shard.Shard { return *r.byID.Load() }
 func (r *replicas) put(id uint32, s *shard.Shard) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m := make(map[uint32]*shard.Shard, len(*r.byID.Load())+1)
-	maps.Copy(m, *r.byID.Load())
+	m := maps.Clone(r.all())
 	if s == nil {
 		delete(m, id)
 	} else {

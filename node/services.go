@@ -32,7 +32,7 @@ func (n *Node) newServices() *services {
 	s.credentials = &credentials{log: n.log, certs: &n.certs, members: ms, machine: n.meta.machine, readSecrets: cfg.ReadSecrets}
 	s.credentials.useForSessions(cfg.Secret)
 	s.backups = &backups{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, caller: caller, gatherer: g, clock: &n.clock}
-	s.backups.views.sets = make(map[string]*viewSet)
+	s.backups.sets = make(map[string]*viewSet)
 	s.mirrors = &mirrors{log: n.log, members: ms, replicas: replicas, shards: shards, gatherer: g, certs: &n.certs, passwordFile: cfg.MirrorPasswordFile}
 	s.mirrors.puller = s.mirrors.newPuller()
 	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}
