@@ -8,6 +8,9 @@
 // shards as jobs (job.go) of package dispatch, which finds the leader, keeps the order, sends a
 // job again that was not done, and never repeats a write whose outcome is unknown.
 //
+// The session of a connection (session.go) holds its user, protocol and transaction, and decides
+// whether a command is allowed. The memory of all connections counts against one budget (memory.go).
+//
 // The router promises a client:
 //
 //   - Commands of one connection on one shard take effect in the order they were
