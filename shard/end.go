@@ -65,7 +65,7 @@ func (s *Shard) Ended() *End {
 	return nil
 }
 
-// Split ends the shard's log and leaves its slots to the shards heir and heir + 1. See End. Every
+// Split ends the shard's log and leaves its slots to the shards heir and heir + 1. See the top of this file. Every
 // replica must be nearly caught up.
 func (s *Shard) Split(ctx context.Context, at uint16, heir uint32, configurationIndex uint64) error {
 	return s.admin.split(ctx, s.leads(), at, heir, configurationIndex)

@@ -138,7 +138,7 @@ func (e *export) writeTables(sh *shared, stop <-chan struct{}) (err error) {
 	return e.finishTable()
 }
 
-// writeEnd writes the snapshot of a shard that was split: the end of its log, and no other key. See End.
+// writeEnd writes the snapshot of a shard that was split: the end of its log, and no other key. See end.go.
 func (e *export) writeEnd(cfg *Config, end *End) error {
 	e.header.Applied = format.Position{Index: end.Index, Term: end.Term, Shard: cfg.ID}
 	if err := e.writeKey(cfg, kv.SystemKey(cfg.FirstSlot, kv.SystemEnd), format.EncodeEnd(cfg.ID, end)); err != nil {

@@ -60,7 +60,7 @@ type Record struct {
 // Call is one call of a Record.
 type Call struct {
 	Multi    bool // its commands take effect together, as one transaction
-	Ends     bool // it splits the shard; see End
+	Ends     bool // it splits the shard; see shard/end.go
 	Commands [][][]byte
 }
 

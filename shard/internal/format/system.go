@@ -21,7 +21,7 @@ import (
 //	| u8 = 2  | u64   | u64  | i64     | u32   |
 //	+---------+-------+------+---------+-------+
 //
-// The shard's ID is there because a shard that was split leaves its slots to others; see End.
+// The shard's ID is there because a shard that was split leaves its slots to others; see shard/end.go.
 const (
 	appliedVersion = 2
 	appliedLen     = 29
