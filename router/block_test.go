@@ -2,6 +2,7 @@ package router
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -52,6 +53,20 @@ func TestBlockedClientLeaves(t *testing.T) {
 		}
 		g.blocked(0, 0)
 	}
+}
+
+// No goroutine waits for a blocked read, on one shard or on several.
+func TestBlockedReadIsParked(t *testing.T) {
+	g := newRig(t, 2, nil)
+	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
+	g.dial().send("XREAD BLOCK 0 STREAMS " + a + " $")
+	g.dial().send("XREAD BLOCK 0 STREAMS " + a + " " + b + " $ $")
+	g.blocked(0, 2)
+	g.blocked(1, 1)
+	buf := make([]byte, 1<<20)
+	eventually(t, "the writers have left the reads", func() bool {
+		return !strings.Contains(string(buf[:runtime.Stack(buf, true)]), "(*blockedRead)")
+	})
 }
 
 // A blocking read sees the writes that were pipelined before it.

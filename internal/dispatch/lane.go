@@ -7,6 +7,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/mutant"
+	"millrace/internal/sizes"
 )
 
 // A lane takes jobs to the leader of one shard. It keeps them in order while many of them are
@@ -76,7 +77,7 @@ const (
 	// maxBatch bounds the calls that a lane submits together.
 	maxBatch = 256
 	// maxSharedBytes bounds the memory of the reads that share a call.
-	maxSharedBytes = 256 << 10
+	maxSharedBytes = sizes.Burst
 	// maxHops is how many refusals in a row may be followed by another try at once. After
 	// that the lane searches, which includes a pause, so that two replicas that name each
 	// other as the leader cannot make it spin.
