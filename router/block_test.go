@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/sizes"
 	"millrace/resp"
 )
 
@@ -43,7 +44,7 @@ func TestBlockOneShard(t *testing.T) {
 // A blocked call ends when its client leaves, even if the client has sent more than is read ahead.
 func TestBlockedClientLeaves(t *testing.T) {
 	g := newRig(t, 1, nil)
-	for _, behind := range []int{1, 3 * smallShare / 2, 12 << 20} { // the last is more than the buffers of the system take
+	for _, behind := range []int{1, 3 * sizes.Large / 2, 12 << 20} { // the last is more than the buffers of the system take
 		c := g.dial()
 		c.send("XREAD BLOCK 0 STREAMS s $")
 		g.blocked(0, 1)

@@ -5,19 +5,17 @@ import (
 	"sync/atomic"
 
 	"millrace/command"
+	"millrace/internal/sizes"
 )
 
 // With a large-rate, the large commands and replies of all connections share so many bytes per second, and
 // the small ones of other connections do not wait for them. A large command waits while it is read, and a large reply while
 // it is sent. For example, at 4 MiB/s forty clients that write values of 1 MiB get one turn each in ten seconds.
 
-// largeBytes is the size above which a command or a reply is large.
-const largeBytes = 64 << 10
-
 // A turn has at least leastTurn bytes, so that a long MULTI does not wait for each command. It has at most
 // mostTurn, so that one command does not keep the others waiting for long.
 const (
-	leastTurn = largeBytes / 2
+	leastTurn = sizes.Large / 2
 	mostTurn  = 1 << 20
 )
 
@@ -36,7 +34,7 @@ func (l *largeLimiter) on() bool { return l.budget.large.On() }
 // reading waits until the reader may have so many bytes of memory for a command that is not complete.
 // Only the reader calls it.
 func (l *largeLimiter) reading(bytes int) {
-	if more := bytes - max(l.paid, largeBytes); more >= leastTurn && l.on() {
+	if more := bytes - max(l.paid, sizes.Large); more >= leastTurn && l.on() {
 		l.since.CompareAndSwap(0, l.budget.now())
 		l.wait(more)
 		l.paid = bytes
@@ -53,7 +51,7 @@ func (l *largeLimiter) command(argv [][]byte) {
 		return
 	}
 	size := memoryOf(argv)
-	if m, _ := l.pipe.usage(); size+m.keptBytes <= largeBytes {
+	if m, _ := l.pipe.usage(); size+m.keptBytes <= sizes.Large {
 		return
 	}
 	if l.paid = min(l.paid-size, 0); -l.paid >= leastTurn {

@@ -16,8 +16,6 @@ const (
 	// that would hold more than preAuthShare is closed. A log-in takes a few hundred bytes.
 	preAuthTotal = 2 << 20
 	preAuthShare = 4 << 10
-	// smallShare is how much a connection may hold while the account is busy.
-	smallShare = 64 << 10
 	// requestBytes is the approximate memory of a request without its arguments, and wordBytes that
 	// of an argument without its bytes.
 	requestBytes = 512
@@ -30,7 +28,7 @@ func memoryOf(argv [][]byte) int { return requestBytes + len(argv)*wordBytes + w
 // A budget bounds the memory that a node holds for all its clients. Each connection reports its
 // usage to the node's account (package account). Any goroutine may use a budget.
 //
-// While the account is busy, a connection that holds more than smallShare gets nothing more
+// While the account is busy, a connection that holds more than sizes.Large gets nothing more
 // read, until it has taken replies. Beyond the limit, the client that holds the most is closed,
 // then the next, until the rest fits. For example, with a limit of 128 MiB and forty clients that
 // ask for 50 MiB each and read nothing, two are served and the others are closed.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/internal/dispatch"
+	"millrace/internal/sizes"
 )
 
 // A pipeline is the list of a connection's requests, in the order of their commands. The reader
@@ -63,7 +64,7 @@ func (p *pipeline) waitRoom() bool {
 		inFlight, output = min(inFlight, preAuthInFlight), min(output, preAuthOutput)
 	}
 	if p.mem.budget.account.Busy() {
-		input, output = min(input, smallShare), min(output, smallShare)
+		input, output = min(input, sizes.Large), min(output, sizes.Large)
 	}
 	for !p.dead && !p.draining {
 		if p.inFlight < inFlight && p.mem.inBytes < input && p.mem.outBytes < output {

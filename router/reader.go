@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"millrace/internal/sizes"
 	"millrace/resp"
 )
 
@@ -140,7 +141,7 @@ func (r *reader) mayGoOn(err error) bool {
 // a call that blocks they are many, because a client that leaves is noticed at the end of its bytes.
 func (r *reader) readsAhead() int {
 	if r.pipe.unblock.Load() == nil || r.pipe.mem.budget.account.Busy() {
-		return smallShare
+		return sizes.Large
 	}
 	return r.pipe.lim.InFlightBytes
 }

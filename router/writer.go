@@ -3,14 +3,14 @@ package router
 import (
 	"sync"
 	"time"
+
+	"millrace/internal/sizes"
 )
 
 const (
 	// writeBuffer is how many bytes of replies are collected before they are sent;
 	// a single reply from that size on is sent from where it is.
 	writeBuffer = 32 << 10
-	// writeChunk is what one write hands over: a client has WriteStall for each.
-	writeChunk = 256 << 10
 )
 
 // writeBuffers are lent to writers for one round each, so that idle connections hold none.
@@ -113,9 +113,9 @@ func (w *writer) flush(done []*request) bool {
 
 // put writes b to the client, which may take the time of stall for each chunk of it.
 func (w *writer) put(b []byte) bool {
-	large := len(b) > largeBytes // only a single reply is that long
+	large := len(b) > sizes.Large // only a single reply is that long
 	for len(b) > 0 {
-		chunk := b[:min(len(b), writeChunk)]
+		chunk := b[:min(len(b), sizes.Burst)] // the client has WriteStall for each
 		if large && w.large.on() {
 			w.large.wait(len(chunk))
 		}
@@ -132,7 +132,7 @@ func (w *writer) put(b []byte) bool {
 func (w *writer) stall() time.Duration {
 	p := w.pipe
 	if p.mem.budget.account.Busy() {
-		if m, _ := p.usage(); m.held() > smallShare {
+		if m, _ := p.usage(); m.held() > sizes.Large {
 			return p.lim.WriteStall / 10
 		}
 	}

@@ -76,8 +76,6 @@ const (
 const (
 	// maxBatch bounds the calls that a lane submits together.
 	maxBatch = 256
-	// maxSharedBytes bounds the memory of the reads that share a call.
-	maxSharedBytes = sizes.Burst
 	// maxHops is how many refusals in a row may be followed by another try at once. After
 	// that the lane searches, which includes a pause, so that two replicas that name each
 	// other as the leader cannot make it spin.
@@ -260,7 +258,7 @@ func (l *lane) shares(j *Job, size int32) bool {
 	}
 	next := l.queue[0]
 	return next.Kind == call.Read && !next.Multi && next.Stale == j.Stale && next.Proto == j.Proto &&
-		next.SizeBytes <= maxSharedBytes-size
+		next.SizeBytes <= sizes.Burst-size
 }
 
 // answered takes the answer to the attempt of j that is in flight.
