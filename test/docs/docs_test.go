@@ -263,7 +263,7 @@ func TestMissing(t *testing.T) {
 		}
 	}
 	for link, broken := range map[string]bool{
-		"../nothing.go": true, "../README.md#nothing": true, "../README.md#numbers": false, "#nothing": true, "#8-the-reply": false,
+		"../nothing.go": true, "../README.md#nothing": true, "../README.md#numbers": false, "#nothing": true, "#the-path": false,
 	} {
 		if brokenLink(t, "docs/guide.md", link) != broken {
 			t.Errorf("%s: broken is %v", link, !broken)
