@@ -35,6 +35,7 @@
 // A data type is a new family. Its TYPE_format.go draws its records. It needs a [Type] and its fields in
 // core_metadata.go, a kind of key in core_keylayout.go, and its key ranges in core_records.go, which COPY, DEL
 // and MEMORY USAGE walk. Then add its cases to key_type.go, key_object.go, and the dump_ and inspect_ files.
+// Package migrate needs to know the type too, in facts.go and elements.go.
 //
 // Work that becomes due with time is a function in its family, and an item of the list in core_due.go.
 package stream
