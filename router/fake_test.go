@@ -24,6 +24,8 @@ import (
 // machine, on a Pebble in memory. Tests move leaders with move. One goroutine per node handles
 // the calls to that node in their order, as over one connection.
 type cluster struct {
+	panics atomic.Bool // the next Submit does
+
 	t      testing.TB
 	nodes  []string
 	shards []*fakeShard
@@ -209,6 +211,9 @@ func (cl *cluster) hold(node int, on bool) {
 
 // Submit implements Backend.
 func (cl *cluster) Submit(node string, calls ...*call.Call) {
+	if cl.panics.Swap(false) {
+		panic("in the backend")
+	}
 	box := cl.boxes[node]
 	if box == nil {
 		for _, c := range calls {

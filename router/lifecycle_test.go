@@ -144,6 +144,8 @@ func TestPanicsStayWithTheirClient(t *testing.T) {
 	c := g.dial()
 	c.want("RANDOMKEY", "-"+textPanic)
 	c.want("PING", "+PONG")
+	g.cl.panics.Store(true)
+	c.want("XREAD BLOCK 10 STREAMS s 0", "-"+textPanic)
 	c.send("TIME")
 	c.ended()
 	other.want("PING", "+PONG")

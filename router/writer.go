@@ -29,7 +29,6 @@ type writer struct {
 // connection when a write fails, or when the reader has ended and every request is answered.
 func (w *writer) run() {
 	p := w.pipe
-	defer p.kill()
 	var done []*request // of one round, reused
 	for {
 		p.mu.Lock()
@@ -42,7 +41,7 @@ func (w *writer) run() {
 			if orderly {
 				p.sock.sayGoodbye()
 			}
-			return
+			break
 		}
 		p.calls.Flush()
 		if q := p.head; q != nil && !q.done && q.serial != nil && !q.parked {
@@ -58,10 +57,11 @@ func (w *writer) run() {
 		done = p.takeDone(done[:0])
 		p.mu.Unlock()
 		if len(done) > 0 && !w.flush(done) {
-			return
+			break
 		}
 		clear(done)
 	}
+	p.kill() // not deferred, because a panic may hold the mutex
 }
 
 // flush sends the replies of done, and reports whether the connection goes on.

@@ -150,12 +150,10 @@ func (l *lane) pump() {
 		return
 	}
 	l.pumping = true
-	mu, backend := l.p.mu, l.p.d.cfg.Backend
+	backend := l.p.d.cfg.Backend
 	for node := l.fillBatch(); len(l.batch) > 0; node = l.fillBatch() {
 		follower := l.addFollower()
-		mu.Unlock()
-		backend.Submit(node, l.batch...)
-		mu.Lock()
+		l.p.unlocked(func() { backend.Submit(node, l.batch...) })
 		clear(l.batch)
 		if follower != nil {
 			follower.pumping = false
@@ -165,9 +163,7 @@ func (l *lane) pump() {
 	l.pumping = false
 	if c, node := l.withdraw, l.node; c != nil {
 		l.withdraw = nil
-		mu.Unlock()
-		backend.Cancel(node, c)
-		mu.Lock()
+		l.p.unlocked(func() { backend.Cancel(node, c) })
 	}
 }
 
@@ -400,6 +396,9 @@ func (l *lane) resume(node string, term uint64) {
 	if l.p.d.cfg.WasSplit(l.shard) {
 		l.leave()
 		return
+	}
+	if _, led := l.p.d.Leader(l.shard); led == 0 && l.solo && len(l.queue) > 0 && l.queue[0].blocks() {
+		l.queue[0].err = errNoLeader // it gives up on a busy leader, but waits for a missing one
 	}
 	l.expire()
 	l.node, l.term = node, term

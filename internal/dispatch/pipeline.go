@@ -150,6 +150,13 @@ func (p *Pipeline) Flush() {
 	}
 }
 
+// unlocked calls f without the mutex. It holds the mutex again even if f panics, so that a caller can recover.
+func (p *Pipeline) unlocked(f func()) {
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	f()
+}
+
 // Resume asks the owners of paused jobs again. The pause does not count against any retry timeout.
 func (p *Pipeline) Resume() {
 	if !p.paused {

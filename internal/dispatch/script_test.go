@@ -24,6 +24,7 @@ import (
 // to shard 3. The nodes are a, b and c, and "a@1" is node a in term 1.
 //
 //	leader NODE=TERM [shard=N]       gives a hint; the default shard is 1
+//	forget                           drops the hint
 //	add JOB… [shard=N]               Pipeline.Add
 //	start JOB… [block=MS]            Pipeline.Start; the deadline is a second after the block time
 //	ahead JOB, cancel JOB, abandon JOB
@@ -160,6 +161,8 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "leader":
 		s.Learn(uint32(shard), args[0].Key, number(t, args[0].Vals[0]))
+	case "forget":
+		delete(s.hints, uint32(shard))
 	case "tick":
 		s.nowNS += int64(number(t, args[0].Key)) * 1e6
 	case "split":
