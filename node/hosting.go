@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/datadir"
+	"millrace/internal/wake"
 	"millrace/node/internal/machine"
 	"millrace/node/peer"
 	"millrace/placement"
@@ -44,18 +45,13 @@ type hosting struct {
 	learn       func(id uint32, leader string, term uint64) // see shard.Config.OnLeader
 	shardFailed func(id uint32, err error)                  // see shard.Config.OnFatal
 
-	changed chan struct{}   // signalled after a new map was published; room for one
+	changed wake.Signal     // signalled after a new map was published
 	met     map[string]bool // the nodes of the map that meet has connected to; owned by run
 	noRoom  bool            // set for the rest of a round once flushMap has given up; owned by run
 }
 
 // notify starts a round soon, because the map has changed. It does not block.
-func (h *hosting) notify() {
-	select {
-	case h.changed <- struct{}{}:
-	default:
-	}
-}
+func (h *hosting) notify() { h.changed.Send() }
 
 // run reconciles until ctx ends. It returns an error if a replica cannot be opened or
 // removed, because the disk is then likely to be broken.

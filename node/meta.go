@@ -12,6 +12,7 @@ import (
 	"millrace/call"
 	"millrace/internal/datadir"
 	"millrace/internal/level"
+	"millrace/internal/wake"
 	"millrace/node/gossip"
 	"millrace/node/peer"
 	"millrace/placement"
@@ -50,11 +51,11 @@ type metaGroup struct {
 	machine    *placement.Machine
 	controller *placement.Controller
 
-	wake     chan struct{} // signalled when the map or the leader has changed; room for one
-	lastWhy  string        // the last logged reason for being in no cluster; owned by run
-	compared bool          // the settings of this node have been compared with the cluster's; owned by run
-	created  bool          // this process has started the group; owned by run
-	unled    time.Time     // since when the group has no leader, as seen from here; zero if it has one; owned by run
+	wake     wake.Signal // signalled when the map or the leader has changed
+	lastWhy  string      // the last logged reason for being in no cluster; owned by run
+	compared bool        // the settings of this node have been compared with the cluster's; owned by run
+	created  bool        // this process has started the group; owned by run
+	unled    time.Time   // since when the group has no leader, as seen from here; zero if it has one; owned by run
 }
 
 // start starts this node's replica of the meta group from its state on disk. The
@@ -94,12 +95,7 @@ func (m *metaGroup) open(create bool) error {
 }
 
 // notify makes run take its next step soon. It does not block.
-func (m *metaGroup) notify() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
+func (m *metaGroup) notify() { m.wake.Send() }
 
 // leads reports whether this node believes that it leads the meta group.
 func (m *metaGroup) leads() bool {

@@ -13,6 +13,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/datadir"
 	"millrace/internal/repeat"
+	"millrace/internal/wake"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/node/gossip"
@@ -261,11 +262,11 @@ func (n *Node) startReplicas() error {
 	n.hosting = &hosting{
 		id: ms.id, dir: n.cfg.DataDir, log: n.log, machine: machine, members: ms, replicas: n.replicas, disks: n.disks, space: n.space,
 		peers: n.peers, common: n.shardConfig(), status: shards.shardStatus, learn: n.learn, shardFailed: n.shardFailed,
-		changed: make(chan struct{}, 1), met: make(map[string]bool),
+		changed: wake.NewSignal(), met: make(map[string]bool),
 	}
 	n.meta = &metaGroup{
 		id: ms.id, cfg: &n.cfg, log: n.log, machine: machine, members: ms, replicas: n.replicas, disks: n.disks, hosting: n.hosting,
-		caller: shards.caller, upgrades: &upgrades{machine, ms, shards}, wake: make(chan struct{}, 1),
+		caller: shards.caller, upgrades: &upgrades{machine, ms, shards}, wake: wake.NewSignal(),
 	}
 	n.meta.controller = placement.NewController(world{shards, n.meta}, n.log)
 	n.meta.controller.DeadAfter = n.cfg.DeadAfter

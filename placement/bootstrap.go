@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -104,11 +105,7 @@ func Decide(g Greeting) Decision {
 			return Decision{Verdict: JoinCluster, ClusterID: id, Via: via, Why: "node " + shortID(via) + " belongs to this cluster"}
 		}
 	}
-	ids := make([]string, 0, len(clusters))
-	for id := range clusters {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
+	ids := slices.Sorted(maps.Keys(clusters))
 	return Decision{Why: fmt.Sprintf("nodes of %d clusters answer (%s): --join must name nodes of one cluster only", len(ids), shortIDs(ids))}
 }
 

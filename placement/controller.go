@@ -6,6 +6,9 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"millrace/internal/tick"
+	"millrace/internal/wake"
 )
 
 const (
@@ -82,7 +85,7 @@ type Controller struct {
 
 	world World
 	log   *slog.Logger
-	wake  chan struct{}
+	wake  wake.Signal
 
 	// Owned by Run.
 	steady    map[uint32]steadiness
@@ -111,17 +114,12 @@ func NewController(world World, log *slog.Logger) *Controller {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &Controller{world: world, log: log, wake: make(chan struct{}, 1)}
+	return &Controller{world: world, log: log, wake: wake.NewSignal()}
 }
 
 // Wake starts a round soon, because the map, a member or a leader has changed. It never
 // blocks and may be called at any time, also while the controller does not run.
-func (c *Controller) Wake() {
-	select {
-	case c.wake <- struct{}{}:
-	default: // a round is due already
-	}
-}
+func (c *Controller) Wake() { c.wake.Send() }
 
 // Run works in rounds until ctx ends, and returns once all its goroutines have ended. It
 // starts without any memory of an earlier Run. Only one Run may be active at a time.
@@ -140,10 +138,8 @@ func (c *Controller) Run(ctx context.Context) {
 			return
 		case <-c.wake:
 			// Wait a moment, so that several changes at once lead to one round.
-			select {
-			case <-ctx.Done():
+			if !tick.Sleep(ctx, progressPause) {
 				return
-			case <-time.After(progressPause):
 			}
 		case <-timer.C:
 		}

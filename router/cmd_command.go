@@ -2,6 +2,7 @@ package router
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"strings"
 
@@ -55,12 +56,7 @@ var commandHelp = []string{
 
 // sorted returns all commands by name.
 func (r *Router) sorted() []*command.Command {
-	out := make([]*command.Command, 0, len(r.table))
-	for _, cmd := range r.table {
-		out = append(out, cmd)
-	}
-	slices.SortFunc(out, func(a, b *command.Command) int { return strings.Compare(a.Name, b.Name) })
-	return out
+	return slices.SortedFunc(maps.Values(r.table), func(a, b *command.Command) int { return strings.Compare(a.Name, b.Name) })
 }
 
 // named returns the command with a name, which may be "xgroup|create"; nil if none.

@@ -2,6 +2,7 @@ package router
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -204,12 +205,7 @@ func (e *events) add(name string, now time.Time, ms int64) {
 func (e *events) names() []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var out []string
-	for name := range e.series {
-		out = append(out, name)
-	}
-	slices.Sort(out)
-	return out
+	return slices.Sorted(maps.Keys(e.series))
 }
 
 // history returns a copy of a series, empty if there was no such event.

@@ -9,6 +9,7 @@ import (
 
 	"millrace/internal/account"
 	"millrace/internal/throttle"
+	"millrace/internal/wake"
 )
 
 const (
@@ -37,9 +38,9 @@ type budget struct {
 	account      *account.Account
 	large        *throttle.Throttle // see large.go
 	clients      func() []*conn
-	preAuthBytes atomic.Int64  // held by the clients that have yet to log in
-	over         chan struct{} // asks the sweeper to call evict; room for one
-	evicting     sync.Mutex    // held while clients are chosen and closed
+	preAuthBytes atomic.Int64 // held by the clients that have yet to log in
+	over         wake.Signal  // asks the sweeper to call evict
+	evicting     sync.Mutex   // held while clients are chosen and closed
 }
 
 // evict closes the clients that hold the most, until the account is within its limit.
@@ -107,10 +108,7 @@ func (m *memUsage) held() int {
 func (m *memUsage) report() {
 	held := m.held()
 	if m.share.Set(m.budget.account, held) {
-		select {
-		case m.budget.over <- struct{}{}:
-		default:
-		}
+		m.budget.over.Send()
 	}
 	if !m.preAuth {
 		held = 0

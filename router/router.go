@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -22,6 +23,7 @@ import (
 	"millrace/internal/lobby"
 	"millrace/internal/throttle"
 	"millrace/internal/tick"
+	"millrace/internal/wake"
 	"millrace/resp"
 )
 
@@ -121,7 +123,7 @@ func New(cfg Config) (*Router, error) {
 	}
 	r.budget = &budget{
 		shared: &r.shared, account: cmp.Or(cfg.Account, account.New(defaultAccount)), large: throttle.New(r.settings.largeRate),
-		clients: r.clients, over: make(chan struct{}, 1),
+		clients: r.clients, over: wake.NewSignal(),
 	}
 	r.calls = r.newDispatcher(&cfg)
 	r.ctx, r.stop = context.WithCancel(context.Background())
@@ -191,10 +193,7 @@ func (r *Router) accept(l net.Listener) error {
 		// on more slowly.
 		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 		r.log.Warn("a client could not be accepted", "error", err, "pause", pause)
-		select {
-		case <-time.After(pause):
-		case <-r.ctx.Done():
-		}
+		tick.Sleep(r.ctx, pause)
 	}
 }
 
@@ -271,11 +270,7 @@ func (r *Router) Close() error {
 func (r *Router) clients() []*conn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := make([]*conn, 0, len(r.conns))
-	for _, c := range r.conns {
-		out = append(out, c)
-	}
-	return out
+	return slices.AppendSeq(make([]*conn, 0, len(r.conns)), maps.Values(r.conns))
 }
 
 // textProtected refuses a client from another machine while there is no password. It

@@ -16,7 +16,7 @@ func (p *proposer) accept(c *call.Call, wt *waiter) error {
 	wake := err == nil && p.wakesLocked(now)
 	p.mu.Unlock()
 	if wake {
-		p.wake.send()
+		p.wake.Send()
 	}
 	return err
 }
@@ -47,7 +47,7 @@ func (p *proposer) acceptAll(calls []*call.Call, last *waiter) {
 	wake := p.wakesLocked(now)
 	p.mu.Unlock()
 	if wake {
-		p.wake.send()
+		p.wake.Send()
 	}
 	if lastErr != nil {
 		last.call.Done(call.Result{Err: lastErr})

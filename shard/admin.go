@@ -156,8 +156,9 @@ func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value,
 
 // begin waits for the turn, and then for the leader to be ready. By then every
 // configuration of earlier terms is applied here, and no change is under way. The caller
-// ends its turn with finish, unless begin has failed.
-func (a *admin) begin(ctx context.Context, term uint64) (*instance, error) {
+// ends its turn with finish, unless begin has failed. An index other than 0 names the
+// configuration that the change was meant for, which has to be the newest.
+func (a *admin) begin(ctx context.Context, term, index uint64) (*instance, error) {
 	select {
 	case a.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -167,6 +168,9 @@ func (a *admin) begin(ctx context.Context, term uint64) (*instance, error) {
 	if err == nil && a.over.Load() != nil {
 		err = call.ErrMoved
 	}
+	if now := a.configs.last().index; err == nil && index != 0 && index != now {
+		err = fmt.Errorf("%w: it is of index %d, not %d", ErrConfigChanged, now, index)
+	}
 	if err != nil {
 		<-a.turn
 		return nil, err
@@ -175,14 +179,6 @@ func (a *admin) begin(ctx context.Context, term uint64) (*instance, error) {
 }
 
 func (a *admin) finish() { <-a.turn }
-
-// meant refuses a change that was meant for another configuration than the newest.
-func (a *admin) meant(index uint64) error {
-	if now := a.configs.last().index; index != 0 && index != now {
-		return fmt.Errorf("%w: it is of index %d, not %d", ErrConfigChanged, now, index)
-	}
-	return nil
-}
 
 // wait waits until done returns true, and returns the instance that runs then. It fails
 // when the term ends, the shard stops or ctx ends.
@@ -255,14 +251,11 @@ func (a *admin) seen(ctx context.Context, done func() bool) bool {
 }
 
 func (a *admin) addNonvoter(ctx context.Context, term uint64, id string, index uint64) error {
-	inst, err := a.begin(ctx, term)
+	inst, err := a.begin(ctx, term, index)
 	if err != nil {
 		return err
 	}
 	defer a.finish()
-	if err := a.meant(index); err != nil {
-		return err
-	}
 	if s, ok := a.member(id); ok {
 		if s.Suffrage == raft.Nonvoter {
 			return nil
@@ -277,14 +270,11 @@ func (a *admin) addNonvoter(ctx context.Context, term uint64, id string, index u
 // addVoter gives a caught-up non-voter a vote. Raft itself would make an empty replica a
 // voter at once, and then the loss of one more replica would stop the shard.
 func (a *admin) addVoter(ctx context.Context, term uint64, id string, index uint64) error {
-	inst, err := a.begin(ctx, term)
+	inst, err := a.begin(ctx, term, index)
 	if err != nil {
 		return err
 	}
 	defer a.finish()
-	if err := a.meant(index); err != nil {
-		return err
-	}
 	s, ok := a.member(id)
 	if !ok {
 		return fmt.Errorf("%w: %s is not a member", ErrMember, id)
@@ -301,14 +291,11 @@ func (a *admin) addVoter(ctx context.Context, term uint64, id string, index uint
 }
 
 func (a *admin) remove(ctx context.Context, term uint64, id string, index uint64) error {
-	inst, err := a.begin(ctx, term)
+	inst, err := a.begin(ctx, term, index)
 	if err != nil {
 		return err
 	}
 	defer a.finish()
-	if err := a.meant(index); err != nil {
-		return err
-	}
 	s, ok := a.member(id)
 	if !ok {
 		return nil
@@ -359,7 +346,7 @@ const maxHeirBehind = 1024
 func (a *admin) transfer(ctx context.Context, term uint64, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Timing.Transfer)
 	defer cancel()
-	if _, err := a.begin(ctx, term); err != nil {
+	if _, err := a.begin(ctx, term, 0); err != nil {
 		return err
 	}
 	defer a.finish()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/wake"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -35,7 +36,7 @@ type due struct {
 	nextMS  atomic.Int64 // when something will be due, as the machine told after the last record; zero: never
 	armedMS atomic.Int64 // the time for which the supervisor has its timer; zero: it has none
 	endNS   atomic.Int64 // when the last question ended, by the stopwatch
-	sooner  signal       // tells the supervisor to set its timer
+	sooner  wake.Signal  // tells the supervisor to set its timer
 
 	// Owned by the goroutine that has set busy.
 	asked   bool   // applied and againMS hold the last answer
@@ -45,7 +46,7 @@ type due struct {
 }
 
 func newDue(sh *shared, v *viewer, p *proposer) *due {
-	return &due{shared: sh, views: v, writes: p, sooner: newSignal()}
+	return &due{shared: sh, views: v, writes: p, sooner: wake.NewSignal()}
 }
 
 // DueBehind returns for how long the oldest work has been due that is not done yet.
@@ -72,7 +73,7 @@ func (d *due) hurry() {
 		return
 	}
 	if armedMS := d.armedMS.Load(); armedMS == 0 || nextMS < armedMS {
-		d.sooner.send()
+		d.sooner.Send()
 	}
 }
 

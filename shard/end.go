@@ -76,13 +76,10 @@ const maxEndBehind = 64
 
 // split proposes the last record and waits until it is applied here.
 func (a *admin) split(ctx context.Context, term uint64, at uint16, heir uint32, index uint64) error {
-	if _, err := a.begin(ctx, term); err != nil {
+	if _, err := a.begin(ctx, term, index); err != nil {
 		return err
 	}
 	defer a.finish()
-	if err := a.meant(index); err != nil {
-		return err
-	}
 	for _, s := range a.configs.last().Servers {
 		if string(s.ID) != a.cfg.NodeID {
 			if _, err := a.caughtUp(ctx, string(s.ID), maxEndBehind); err != nil {

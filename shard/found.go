@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"millrace/internal/tick"
 )
 
 const (
@@ -51,10 +53,8 @@ func (s *supervisor) opened(ctx context.Context, id string) bool {
 		if p, err := s.cfg.Prober.Probe(ctx, id, s.cfg.ID); err == nil && p.Hosted {
 			return true
 		}
-		select {
-		case <-ctx.Done():
+		if !tick.Sleep(ctx, foundingPoll) {
 			return false
-		case <-time.After(foundingPoll):
 		}
 	}
 }

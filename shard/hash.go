@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/tick"
 	"millrace/kv"
 	"millrace/shard/internal/format"
 )
@@ -230,10 +231,7 @@ func (d *digester) read(ctx context.Context, it *pebble.Iterator, slowly bool) (
 		h.Write(it.Key())
 		h.Write(v)
 		if unpaid += len(it.Key()) + len(v); slowly && unpaid > 1<<20 {
-			select {
-			case <-ctx.Done():
-			case <-time.After(time.Duration(unpaid) * time.Second / digestRate):
-			}
+			tick.Sleep(ctx, time.Duration(unpaid)*time.Second/digestRate)
 			unpaid = 0
 		}
 		if string(it.Key()) == string(d.appliedKey) {

@@ -103,7 +103,7 @@ func (l *leadership) take(c *call.Call) error {
 			return call.ErrOverloaded
 		}
 		l.early = append(l.early, c)
-		l.orders.look.send()
+		l.orders.look.Send()
 		return nil
 	}
 	return l.accept(c)

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/wake"
 	"millrace/shard/internal/format"
 )
 
@@ -53,13 +54,13 @@ type proposer struct {
 	openNS  int64      // when the term's first record was first due
 	pace    pace       // decides whether the next record waits to become fuller
 
-	wake signal
+	wake wake.Signal
 	quit chan struct{} // closed by end
 	done chan struct{} // closed when the goroutine has ended
 }
 
 func newProposer(sh *shared) *proposer {
-	return &proposer{shared: sh, wake: newSignal(), quit: make(chan struct{}), done: make(chan struct{})}
+	return &proposer{shared: sh, wake: wake.NewSignal(), quit: make(chan struct{}), done: make(chan struct{})}
 }
 
 // wakeUp makes the goroutine look again, because a record was applied and there is room. serve
@@ -76,7 +77,7 @@ func (p *proposer) wakeUp(serve bool) {
 	p.idle = false
 	p.mu.Unlock()
 	if wake {
-		p.wake.send()
+		p.wake.Send()
 	}
 }
 
@@ -89,7 +90,7 @@ func (p *proposer) open(term uint64, r raftApply) {
 	p.openNS = p.watch.now()
 	p.pace = pace{}
 	p.idle = false
-	p.wake.send()
+	p.wake.Send()
 }
 
 // setReady lets the writes of term go out, because its first record was applied.
@@ -99,7 +100,7 @@ func (p *proposer) setReady(term uint64) {
 	if p.term == term {
 		p.ready = true
 		p.idle = false
-		p.wake.send()
+		p.wake.Send()
 	}
 }
 
@@ -157,7 +158,7 @@ func (p *proposer) resume(term uint64) {
 	p.paused, p.opened, p.ready = false, false, false
 	p.openNS = p.watch.now()
 	p.idle = false
-	p.wake.send()
+	p.wake.Send()
 }
 
 // reopen proposes the term's first record once more if Raft has not taken it, and returns
@@ -170,7 +171,7 @@ func (p *proposer) reopen() time.Duration {
 	}
 	p.opened, p.settled = false, true
 	p.idle = false
-	p.wake.send()
+	p.wake.Send()
 	return time.Duration(p.watch.now() - p.openNS)
 }
 

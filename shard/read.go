@@ -13,6 +13,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/sizes"
+	"millrace/internal/wake"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -71,14 +72,14 @@ type reads struct {
 
 	ally string // the voter to ask first; owned by run; see askAlly
 
-	wake   signal
+	wake   wake.Signal
 	ctx    context.Context
 	cancel context.CancelFunc
 	done   chan struct{}
 }
 
 func newReads(sh *shared, v *viewer) *reads {
-	r := &reads{shared: sh, views: v, wake: newSignal(), done: make(chan struct{})}
+	r := &reads{shared: sh, views: v, wake: wake.NewSignal(), done: make(chan struct{})}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
 }
@@ -126,7 +127,7 @@ func (r *reads) push(term uint64, p pendingRead) error {
 	r.queue = append(r.queue, p)
 	if r.idle {
 		r.idle = false
-		r.wake.send()
+		r.wake.Send()
 	}
 	return nil
 }
@@ -176,7 +177,7 @@ func (r *reads) setReady(term uint64) {
 	if r.term == term {
 		r.ready = true
 		r.idle = false
-		r.wake.send()
+		r.wake.Send()
 	}
 }
 

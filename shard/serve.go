@@ -47,7 +47,7 @@ func (p *proposer) serveSoon() {
 	p.serve = true
 	p.idle = false
 	p.mu.Unlock()
-	p.wake.send()
+	p.wake.Send()
 }
 
 // recordLocked returns the next record with calls, or nil if there is nothing to propose. Calls that waited

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/call"
+	"millrace/internal/wake"
 	"millrace/kv"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"
@@ -103,13 +104,13 @@ func (sh *shared) roles() raftRole {
 
 // orders is how the other parts ask the supervisor for something. Asking never blocks.
 type orders struct {
-	look    signal     // Raft's role may have changed
-	logFull signal     // the log is over its bound
-	replace chan cause // capacity 1: end the instance and start the next one
+	look    wake.Signal // Raft's role may have changed
+	logFull wake.Signal // the log is over its bound
+	replace chan cause  // capacity 1: end the instance and start the next one
 }
 
 func newOrders() *orders {
-	return &orders{look: newSignal(), logFull: newSignal(), replace: make(chan cause, 1)}
+	return &orders{look: wake.NewSignal(), logFull: wake.NewSignal(), replace: make(chan cause, 1)}
 }
 
 // replaceSoon asks for the end of the Raft instance. If the same was asked before,

@@ -99,7 +99,7 @@ func (s *supervisor) appended() {
 }
 
 // overfull implements logObserver.
-func (s *supervisor) overfull() { s.orders.logFull.send() }
+func (s *supervisor) overfull() { s.orders.logFull.Send() }
 
 // start starts a Raft instance on the data on disk.
 func (s *supervisor) start() (*instance, error) {

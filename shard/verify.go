@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/zeebo/xxh3"
+
+	"millrace/internal/tick"
 )
 
 // Marker is implemented by a Machine with a command that asks all replicas for a Verification.
@@ -86,10 +88,8 @@ func (d *digester) sumSlots(ctx context.Context, it *pebble.Iterator, v *Verific
 			continue
 		}
 		d.publish(*v)
-		select {
-		case <-ctx.Done():
+		if !tick.Sleep(ctx, time.Duration((v.Bytes-paid)*uint64(time.Second)/rate)) {
 			return
-		case <-time.After(time.Duration((v.Bytes - paid) * uint64(time.Second) / rate)):
 		}
 		paid = v.Bytes
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/wake"
 )
 
 // maxBlockMS is "for ever" for timers: longer than any process lives.
@@ -49,7 +50,7 @@ type waits struct {
 	served   []*keyQueue // queues to look at after the record under way, because it serves their calls
 	ready    []*waiter   // idle takers that may find something: the next record serves them
 
-	wake signal // a timer or an aging waiter is the new first
+	wake wake.Signal // a timer or an aging waiter is the new first
 	quit chan struct{}
 	done chan struct{}
 }
@@ -58,7 +59,7 @@ func newWaits(sh *shared, v *viewer, r *reads, p *proposer) *waits {
 	w := &waits{
 		shared: sh, blocker: v.blocker, views: v, reads: r, writes: p,
 		registry: newRegistry(),
-		wake:     newSignal(), quit: make(chan struct{}), done: make(chan struct{}),
+		wake:     wake.NewSignal(), quit: make(chan struct{}), done: make(chan struct{}),
 	}
 	p.waits = w
 	return w
@@ -143,7 +144,7 @@ func (w *waits) register(wt *waiter, now int64) error {
 		first = w.registry.addTimer(wt, now+int64(min(c.BlockMS, maxBlockMS))*int64(time.Millisecond)) || first
 	}
 	if first {
-		w.wake.send()
+		w.wake.Send()
 	}
 	return nil
 }

@@ -113,40 +113,29 @@ func parseRangeID(b []byte, missingSeq uint64) (ID, bool) {
 
 // parseStart reads the start of an interval and returns the first ID in it, or a refusal.
 // "(" before an ID excludes the ID. For example, "(5-1" returns 5-2.
-func parseStart(b []byte) (ID, *resp.Value) {
-	if len(b) > 1 && b[0] == '(' {
-		id, ok := parseID(b[1:], 0)
-		if !ok {
-			return ID{}, &errInvalidID
-		}
-		id, err := id.Succ()
-		if err != nil {
-			return ID{}, &errInvalidStart
-		}
-		return id, nil
-	}
-	id, ok := parseRangeID(b, 0)
-	if !ok {
-		return ID{}, &errInvalidID
-	}
-	return id, nil
-}
+func parseStart(b []byte) (ID, *resp.Value) { return parseBound(b, 0, ID.Succ, &errInvalidStart) }
 
 // parseEnd reads the end of an interval and returns the last ID in it, or a refusal. "("
 // before an ID excludes the ID. For example, "(5-1" returns 5-0.
 func parseEnd(b []byte) (ID, *resp.Value) {
+	return parseBound(b, math.MaxUint64, ID.Pred, &errInvalidEnd)
+}
+
+// parseBound reads one end of an interval. seq completes an ID that has no sequence number.
+// inward steps over an excluded ID; where it fails, the refusal is noNeighbor.
+func parseBound(b []byte, seq uint64, inward func(ID) (ID, error), noNeighbor *resp.Value) (ID, *resp.Value) {
 	if len(b) > 1 && b[0] == '(' {
-		id, ok := parseID(b[1:], math.MaxUint64)
+		id, ok := parseID(b[1:], seq)
 		if !ok {
 			return ID{}, &errInvalidID
 		}
-		id, err := id.Pred()
+		id, err := inward(id)
 		if err != nil {
-			return ID{}, &errInvalidEnd
+			return ID{}, noNeighbor
 		}
 		return id, nil
 	}
-	id, ok := parseRangeID(b, math.MaxUint64)
+	id, ok := parseRangeID(b, seq)
 	if !ok {
 		return ID{}, &errInvalidID
 	}

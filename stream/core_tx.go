@@ -137,15 +137,25 @@ func (tx *Tx) loadHead(name []byte) (*Head, error) {
 	return h, nil
 }
 
-// stream returns the stream at name, or nil when there is none. It returns a refusal when
-// the name holds another type.
-func (tx *Tx) stream(name []byte) (*Head, *resp.Value, error) {
+// headOf returns the head at name, or nil when there is none. It returns a refusal when the
+// name holds another type than t.
+func (tx *Tx) headOf(name []byte, t Type) (*Head, *resp.Value, error) {
 	h, err := tx.head(name)
 	if err != nil || h == nil {
 		return nil, nil, err
 	}
-	if h.Type != TypeStream {
+	if h.Type != t {
 		return nil, &wrongType, nil
+	}
+	return h, nil, nil
+}
+
+// stream returns the stream at name, or nil when there is none. It returns a refusal when
+// the name holds another type.
+func (tx *Tx) stream(name []byte) (*Head, *resp.Value, error) {
+	h, refusal, err := tx.headOf(name, TypeStream)
+	if h == nil {
+		return nil, refusal, err
 	}
 	return h, nil, tx.catchUp(h)
 }

@@ -149,19 +149,6 @@ func parseElementKey(rest []byte) (hash uint64, name []byte, ok bool) {
 	return uint64(rest[0])<<32 | uint64(binary.BigEndian.Uint32(rest[1:])), rest[elementHashLen:], true
 }
 
-// collection returns the head of the hash or sorted set at name: nil if there is none, and
-// a refusal if the name holds another type.
-func (tx *Tx) collection(name []byte, t Type) (*Head, *resp.Value, error) {
-	h, err := tx.head(name)
-	if err != nil || h == nil {
-		return nil, nil, err
-	}
-	if h.Type != t {
-		return nil, &wrongType, nil
-	}
-	return h, nil, nil
-}
-
 // A read with room for less than smallRead runs beside a few others in the shard, which wait for it. So it ends
 // after maxSmallWalk elements, as if its reply were too large. Its caller then runs it again where large reads do.
 const (
@@ -300,7 +287,7 @@ func (tx *Tx) scanElements(argv [][]byte, t Type) (resp.Value, error) {
 	if refusal := checkCursor(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], t)
+	h, refusal, err := tx.headOf(argv[1], t)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}

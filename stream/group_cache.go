@@ -233,10 +233,15 @@ func (tx *Tx) streamGroup(key, name []byte) (*Head, *group, *resp.Value, error) 
 	return h, g, nil, err
 }
 
-// noGroup is the refusal of XPENDING, XCLAIM and similar commands.
-func noGroup(key, group []byte) *resp.Value {
-	e := resp.Err("NOGROUP No such key '" + inText(key) + "' or consumer group '" + inText(group) + "'")
-	return &e
+// existingGroup is streamGroup for XPENDING, XCLAIM and similar commands, which refuse a
+// missing stream or group.
+func (tx *Tx) existingGroup(key, name []byte) (*Head, *group, *resp.Value, error) {
+	h, g, refusal, err := tx.streamGroup(key, name)
+	if g == nil && refusal == nil && err == nil {
+		e := resp.Err("NOGROUP No such key '" + inText(key) + "' or consumer group '" + inText(name) + "'")
+		refusal = &e
+	}
+	return h, g, refusal, err
 }
 
 // noGroupForKey is the refusal of XGROUP and XINFO CONSUMERS.

@@ -25,10 +25,8 @@ var xack = Command{
 func runXAck(tx *Tx, argv [][]byte) (resp.Value, error) {
 	h, g, refusal, err := tx.streamGroup(argv[1], argv[2])
 	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case refusal != nil:
-		return *refusal, nil
+	case err != nil || refusal != nil:
+		return refused(refusal, err)
 	case g == nil:
 		return resp.Int(0), nil // even if the IDs are malformed, as in Redis
 	}

@@ -114,14 +114,9 @@ func parseClaim(argv [][]byte, nowMS int64) (a claimArgs, refusal *resp.Value) {
 }
 
 func runXClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
-	h, g, refusal, err := tx.streamGroup(argv[1], argv[2])
-	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case refusal != nil:
-		return *refusal, nil
-	case g == nil:
-		return *noGroup(argv[1], argv[2]), nil
+	h, g, refusal, err := tx.existingGroup(argv[1], argv[2])
+	if err != nil || refusal != nil {
+		return refused(refusal, err)
 	}
 	a, refusal := parseClaim(argv, tx.NowMS)
 	if refusal != nil {

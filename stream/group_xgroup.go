@@ -121,11 +121,16 @@ func parseXGroupOptions(argv [][]byte, create bool) (o xgroupOptions, refusal *r
 }
 
 // xgroupTarget returns the stream and the group that a subcommand of XGROUP names. A missing
-// stream is refused; a missing group is nil.
+// stream or group is refused.
 func (tx *Tx) xgroupTarget(argv [][]byte) (*Head, *group, *resp.Value, error) {
 	h, g, refusal, err := tx.streamGroup(argv[2], argv[3])
-	if h == nil && refusal == nil && err == nil {
-		refusal = &errXGroupNoKey
+	switch {
+	case err != nil || refusal != nil:
+		return nil, nil, refusal, err
+	case h == nil:
+		return nil, nil, &errXGroupNoKey, nil
+	case g == nil:
+		return nil, nil, noGroupForKey(argv[2], argv[3]), nil
 	}
-	return h, g, refusal, err
+	return h, g, nil, nil
 }

@@ -192,11 +192,8 @@ func runXGroupCfgSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return refused(refusal, err)
 	}
 	h, g, refusal, err := tx.xgroupTarget(argv)
-	switch {
-	case err != nil || refusal != nil:
+	if err != nil || refusal != nil {
 		return refused(refusal, err)
-	case g == nil:
-		return *noGroupForKey(argv[2], argv[3]), nil
 	}
 	p := newRetryPolicy(groupRules{})
 	if g.retry != nil {

@@ -39,10 +39,8 @@ func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	h, g, refusal, err := tx.streamGroup(argv[2], argv[3])
 	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case refusal != nil:
-		return *refusal, nil
+	case err != nil || refusal != nil:
+		return refused(refusal, err)
 	case h == nil && !o.mkStream:
 		return errXGroupNoKey, nil
 	case len(argv) > xgroupCreateMax:

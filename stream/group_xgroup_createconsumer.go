@@ -22,13 +22,8 @@ var xgroupCreateConsumer = Command{
 
 func runXGroupCreateConsumer(tx *Tx, argv [][]byte) (resp.Value, error) {
 	h, g, refusal, err := tx.xgroupTarget(argv)
-	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case refusal != nil:
-		return *refusal, nil
-	case g == nil:
-		return *noGroupForKey(argv[2], argv[3]), nil
+	if err != nil || refusal != nil {
+		return refused(refusal, err)
 	}
 	c, err := tx.consumer(h, g, argv[4])
 	if err != nil {

@@ -21,12 +21,12 @@ var xgroupDestroy = Command{
 }
 
 func runXGroupDestroy(tx *Tx, argv [][]byte) (resp.Value, error) {
-	h, g, refusal, err := tx.xgroupTarget(argv)
+	h, g, refusal, err := tx.streamGroup(argv[2], argv[3])
 	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case refusal != nil:
-		return *refusal, nil
+	case err != nil || refusal != nil:
+		return refused(refusal, err)
+	case h == nil:
+		return errXGroupNoKey, nil
 	case g == nil:
 		return resp.Int(0), nil
 	}

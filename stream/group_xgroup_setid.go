@@ -38,12 +38,8 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	h, g, refusal, err := tx.xgroupTarget(argv)
 	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case refusal != nil:
-		return *refusal, nil
-	case g == nil:
-		return *noGroupForKey(argv[2], argv[3]), nil
+	case err != nil || refusal != nil:
+		return refused(refusal, err)
 	case len(argv) > xgroupSetIDMax:
 		return *badSubcommand(argv), nil
 	}

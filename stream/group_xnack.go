@@ -107,12 +107,9 @@ func parseNack(argv [][]byte) (a nackArgs, refusal *resp.Value) {
 }
 
 func runXNack(tx *Tx, argv [][]byte) (resp.Value, error) {
-	h, g, refusal, err := tx.streamGroup(argv[1], argv[2])
-	switch {
-	case err != nil || refusal != nil:
+	h, g, refusal, err := tx.existingGroup(argv[1], argv[2])
+	if err != nil || refusal != nil {
 		return refused(refusal, err)
-	case g == nil:
-		return *noGroup(argv[1], argv[2]), nil
 	}
 	a, refusal := parseNack(argv)
 	if refusal != nil {

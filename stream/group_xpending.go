@@ -90,14 +90,10 @@ func runXPending(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, g, refusal, err := tx.streamGroup(argv[1], argv[2])
+	h, g, refusal, err := tx.existingGroup(argv[1], argv[2])
 	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case refusal != nil:
-		return *refusal, nil
-	case g == nil:
-		return *noGroup(argv[1], argv[2]), nil
+	case err != nil || refusal != nil:
+		return refused(refusal, err)
 	case a.summary:
 		return tx.pendingSummary(h, g)
 	}

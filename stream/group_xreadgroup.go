@@ -131,11 +131,8 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	}
 	reads, refusal, err := tx.groupReads(&a)
-	if err != nil {
-		return resp.Value{}, err
-	}
-	if refusal != nil {
-		return *refusal, nil
+	if err != nil || refusal != nil {
+		return refused(refusal, err)
 	}
 	limit := groupLimit(&a, tx.room(maxReadGroupBytes))
 	memory := limit.memory

@@ -29,7 +29,7 @@ func runHDel(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal := checkNames(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeHash)
+	h, refusal, err := tx.headOf(argv[1], TypeHash)
 	switch {
 	case err != nil || refusal != nil:
 		return refused(refusal, err)

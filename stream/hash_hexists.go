@@ -20,7 +20,7 @@ var hexists = Command{
 }
 
 func runHExists(tx *Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := tx.collection(argv[1], TypeHash)
+	h, refusal, err := tx.headOf(argv[1], TypeHash)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}

@@ -55,7 +55,7 @@ var hvals = Command{
 
 // allFields returns the names or the values of all fields, or a map of both.
 func (tx *Tx) allFields(name []byte, names, values bool) (resp.Value, error) {
-	h, refusal, err := tx.collection(name, TypeHash)
+	h, refusal, err := tx.headOf(name, TypeHash)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}

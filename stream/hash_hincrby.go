@@ -41,7 +41,7 @@ func runHIncrBy(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeHash)
+	h, refusal, err := tx.headOf(argv[1], TypeHash)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}

@@ -21,7 +21,7 @@ var hlen = Command{
 
 // elementCount returns the reply of HLEN and ZCARD.
 func (tx *Tx) elementCount(name []byte, t Type) (resp.Value, error) {
-	h, refusal, err := tx.collection(name, t)
+	h, refusal, err := tx.headOf(name, t)
 	switch {
 	case err != nil || refusal != nil:
 		return refused(refusal, err)

@@ -66,7 +66,7 @@ func (tx *Tx) hset(argv [][]byte) (added int64, refusal *resp.Value, err error) 
 	if refusal := checkHSet(argv); refusal != nil {
 		return 0, refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeHash)
+	h, refusal, err := tx.headOf(argv[1], TypeHash)
 	if err == nil && refusal == nil {
 		refusal, err = tx.lookAhead(h, argv[2:], 2)
 	}
@@ -94,7 +94,7 @@ func (tx *Tx) hset(argv [][]byte) (added int64, refusal *resp.Value, err error) 
 
 // hashToChange returns the hash at name, made if there is none, and counts a modification.
 func (tx *Tx) hashToChange(name []byte) (h *Head, refusal *resp.Value, err error) {
-	h, refusal, err = tx.collection(name, TypeHash)
+	h, refusal, err = tx.headOf(name, TypeHash)
 	switch {
 	case err != nil || refusal != nil:
 		return nil, refusal, err

@@ -26,7 +26,7 @@ func runHSetNX(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal := checkFields(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeHash)
+	h, refusal, err := tx.headOf(argv[1], TypeHash)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}

@@ -164,12 +164,9 @@ func runXAckAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal, err := tx.findOutputs(argv, a.outputs); err != nil || refusal != nil {
 		return refused(refusal, err)
 	}
-	h, g, refusal, err := tx.streamGroup(argv[1], argv[2])
-	switch {
-	case err != nil || refusal != nil:
+	h, g, refusal, err := tx.existingGroup(argv[1], argv[2])
+	if err != nil || refusal != nil {
 		return refused(refusal, err)
-	case g == nil:
-		return *noGroup(argv[1], argv[2]), nil
 	}
 	if refusal, err = tx.checkOwner(h, g, argv[3], a.ids); err != nil || refusal != nil {
 		return refused(refusal, err)

@@ -15,19 +15,6 @@ const maxStringBytes = 4 << 20
 // errStringTooLong is Redis's refusal of a value that is too long.
 var errStringTooLong = resp.Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
 
-// stringAt returns the head of the string at name, or nil when there is none. It returns a
-// refusal when the name holds another type.
-func (tx *Tx) stringAt(name []byte) (*Head, *resp.Value, error) {
-	h, err := tx.head(name)
-	if err != nil || h == nil {
-		return nil, nil, err
-	}
-	if h.Type != TypeString {
-		return nil, &wrongType, nil
-	}
-	return h, nil, nil
-}
-
 // valueKey returns the key of the value of the string h. It is valid until the next key is
 // built.
 func (tx *Tx) valueKey(h *Head) []byte {
@@ -51,7 +38,7 @@ func (tx *Tx) stringValue(h *Head) ([]byte, error) {
 // bulkAt returns the value of the string at name as a reply, or null when there is none,
 // and its head.
 func (tx *Tx) bulkAt(name []byte) (v resp.Value, h *Head, refusal *resp.Value, err error) {
-	h, refusal, err = tx.stringAt(name)
+	h, refusal, err = tx.headOf(name, TypeString)
 	if err != nil || refusal != nil || h == nil {
 		return resp.Null(), nil, refusal, err
 	}

@@ -29,7 +29,7 @@ func runMGet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	size := uint64(0)
 	for i, name := range argv[1:] {
 		out[i] = resp.Null()
-		h, refusal, err := tx.stringAt(name)
+		h, refusal, err := tx.headOf(name, TypeString)
 		if err != nil {
 			return resp.Value{}, err
 		}

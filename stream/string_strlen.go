@@ -20,7 +20,7 @@ var strlen = Command{
 }
 
 func runStrLen(tx *Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := tx.stringAt(argv[1])
+	h, refusal, err := tx.headOf(argv[1], TypeString)
 	switch {
 	case err != nil || refusal != nil:
 		return refused(refusal, err)

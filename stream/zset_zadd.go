@@ -132,7 +132,7 @@ func parseZAdd(argv [][]byte, incr bool) (a zaddArgs, refusal *resp.Value) {
 }
 
 func (tx *Tx) zadd(name []byte, a *zaddArgs) (resp.Value, error) {
-	h, refusal, err := tx.collection(name, TypeZSet)
+	h, refusal, err := tx.headOf(name, TypeZSet)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}

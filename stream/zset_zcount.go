@@ -28,7 +28,7 @@ func runZCount(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeZSet)
+	h, refusal, err := tx.headOf(argv[1], TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return refused(refusal, err)

@@ -68,7 +68,7 @@ func (tx *Tx) pop(argv [][]byte, greatest bool) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeZSet)
+	h, refusal, err := tx.headOf(argv[1], TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return refused(refusal, err)

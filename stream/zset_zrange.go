@@ -231,7 +231,7 @@ func (tx *Tx) zrange(argv [][]byte, form zrangeForm) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeZSet)
+	h, refusal, err := tx.headOf(argv[1], TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return refused(refusal, err)

@@ -54,7 +54,7 @@ func (tx *Tx) rankOf(argv [][]byte, reverse bool) (resp.Value, error) {
 	if refusal := checkRank(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeZSet)
+	h, refusal, err := tx.headOf(argv[1], TypeZSet)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}

@@ -27,7 +27,7 @@ func runZRem(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal := checkNames(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeZSet)
+	h, refusal, err := tx.headOf(argv[1], TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return refused(refusal, err)

@@ -80,7 +80,7 @@ func runZRemRangeByRank(tx *Tx, argv [][]byte) (resp.Value, error) {
 // removeRange removes the members that take has put into t, or all, and answers how many
 // there were.
 func (tx *Tx) removeRange(name []byte, take func(h *Head, t *taken) (all bool, refusal *resp.Value, err error)) (resp.Value, error) {
-	h, refusal, err := tx.collection(name, TypeZSet)
+	h, refusal, err := tx.headOf(name, TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return refused(refusal, err)

@@ -36,7 +36,7 @@ var zmscore = Command{
 }
 
 func runZScore(tx *Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := tx.collection(argv[1], TypeZSet)
+	h, refusal, err := tx.headOf(argv[1], TypeZSet)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}
@@ -51,7 +51,7 @@ func runZMScore(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal := checkNames(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.collection(argv[1], TypeZSet)
+	h, refusal, err := tx.headOf(argv[1], TypeZSet)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}

@@ -237,10 +237,8 @@ func (o *operator) wait(ctx context.Context, look func() (waitsFor string, err e
 			p.line("waiting: %s", waitsFor)
 			shown = time.Now()
 		}
-		select {
-		case <-ctx.Done():
+		if !tick.Sleep(ctx, time.Second) {
 			return &codeError{exitUnhealthy, fmt.Errorf("not done within %v: %s", o.timeout, waitsFor)}
-		case <-time.After(time.Second):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"millrace/internal/repeat"
+	"millrace/internal/tick"
 	"millrace/node"
 )
 
@@ -117,10 +118,8 @@ func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 // greet tells a person at a terminal how to go on, once the node serves clients.
 func greet(ctx context.Context, n *node.Node, cfg node.Config) {
 	for n.Ready() != nil {
-		select {
-		case <-ctx.Done():
+		if !tick.Sleep(ctx, 100*time.Millisecond) {
 			return
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 	addr, secure, login := n.Addresses().Client, "", ""

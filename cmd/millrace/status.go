@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
+	"millrace/internal/tick"
 	"millrace/node"
 )
 
@@ -218,10 +219,8 @@ func waitHealthy(ctx context.Context, from statusSource, st admin.Status, err er
 			p.line("waiting for the cluster to be healthy, %.0f s: %s", waited.Seconds(), why)
 			next += time.Second
 		}
-		select {
-		case <-ctx.Done():
+		if !tick.Sleep(ctx, statusPoll) {
 			return st, err
-		case <-time.After(statusPoll):
 		}
 		if s, e := from.status(ctx); ctx.Err() == nil {
 			st, err = s, e

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/wake"
 )
 
 // Backend takes calls to nodes, this one included.
@@ -85,7 +86,7 @@ func (d *Dispatcher) Close() {
 	d.mu.Lock()
 	d.closed = true
 	for _, r := range d.resolvers {
-		r.wake()
+		r.woken.Send()
 	}
 	d.mu.Unlock()
 	d.running.Wait()
@@ -136,9 +137,9 @@ func (d *Dispatcher) Do(ctx context.Context, j *Job) call.Result {
 	if t, ok := ctx.Deadline(); ok {
 		deadline = d.cfg.Now() + int64(time.Until(t))
 	}
-	w := &waiter{woken: make(chan struct{}, 1)}
+	w := &waiter{woken: wake.NewSignal()}
 	j.Owner = w
-	p := d.NewPipeline(&w.mu, w.wake)
+	p := d.NewPipeline(&w.mu, w.woken.Send)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p.Start(j, Limits{Deadline: deadline})
@@ -158,8 +159,8 @@ func (d *Dispatcher) Do(ctx context.Context, j *Job) call.Result {
 
 // waiter is the Owner of the job of Do.
 type waiter struct {
-	woken chan struct{} // has room for one
-	mu    sync.Mutex    // guards the pipeline, and the fields below
+	woken wake.Signal
+	mu    sync.Mutex // guards the pipeline, and the fields below
 	done  bool
 	res   call.Result
 }
@@ -168,12 +169,5 @@ func (w *waiter) Paused() bool { return false }
 
 func (w *waiter) Complete(res call.Result) {
 	w.done, w.res = true, res
-	w.wake()
-}
-
-func (w *waiter) wake() {
-	select {
-	case w.woken <- struct{}{}:
-	default:
-	}
+	w.woken.Send()
 }

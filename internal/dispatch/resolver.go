@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/wake"
 )
 
 // A resolver finds the leader of one shard for all lanes of a Dispatcher. One goroutine asks
@@ -13,7 +14,7 @@ import (
 type resolver struct {
 	d     *Dispatcher
 	shard uint32
-	woken chan struct{} // has room for one
+	woken wake.Signal
 
 	// Guarded by d.mu.
 	searches []*search
@@ -69,12 +70,12 @@ func (d *Dispatcher) beginSearch(shard uint32, s *search) bool {
 	}
 	r := d.resolvers[shard]
 	if r == nil {
-		r = &resolver{d: d, shard: shard, woken: make(chan struct{}, 1)}
+		r = &resolver{d: d, shard: shard, woken: wake.NewSignal()}
 		d.resolvers[shard] = r
 	}
 	r.searches = append(r.searches, s)
 	if r.running {
-		r.wake()
+		r.woken.Send()
 		return true
 	}
 	r.running, r.askAt, r.askPause = true, 0, askMin
@@ -99,13 +100,6 @@ func (d *Dispatcher) Searches(shard uint32) int {
 		return len(r.searches)
 	}
 	return 0
-}
-
-func (r *resolver) wake() {
-	select {
-	case r.woken <- struct{}{}:
-	default:
-	}
 }
 
 // run steps the resolver until no search is left: when Leaders reports a change, when a search

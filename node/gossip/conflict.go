@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"millrace/internal/wake"
 )
 
 // ErrConflict means that another process runs under this node's ID and was started first.
@@ -26,7 +28,7 @@ type conflicts struct {
 	start  time.Time   // when the process there was started, as it announced
 	proved time.Time   // when at first answered a ping; zero before
 
-	seen chan struct{} // signalled at each sighting; capacity 1
+	seen wake.Signal // signalled at each sighting; capacity 1
 }
 
 // conflictDelegate receives name conflicts from memberlist, which holds its lock.
@@ -52,7 +54,7 @@ func (d conflictDelegate) NotifyConflict(existing, other *memberlist.Node) {
 		d.c.proved = time.Time{}
 	}
 	d.c.start = a.start
-	signal(d.c.seen)
+	d.c.seen.Send()
 }
 
 // recent reports whether the name was sighted within the last d.

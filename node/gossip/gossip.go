@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"millrace/internal/wake"
 )
 
 // Gossip is this node's part in the gossip of all nodes, from Start to Close. Its
@@ -32,7 +34,7 @@ type Gossip struct {
 	conflicts *conflicts
 	strangers *strangers
 	meta      atomic.Pointer[[]byte] // the encoded announcement
-	announce  chan struct{}          // signalled when meta has changed; capacity 1
+	announce  wake.Signal            // signalled when meta has changed; capacity 1
 	conflict  chan error             // see Conflict; capacity 1
 
 	stop    context.CancelFunc
@@ -57,9 +59,9 @@ func Start(cfg Config) (*Gossip, error) {
 		start:     time.UnixMilli(time.Now().UnixMilli()),
 		members:   newMembers(),
 		keys:      &memberlist.Keyring{},
-		conflicts: &conflicts{seen: make(chan struct{}, 1)},
+		conflicts: &conflicts{seen: wake.NewSignal()},
 		strangers: newStrangers(),
-		announce:  make(chan struct{}, 1),
+		announce:  wake.NewSignal(),
 		trouble:   newSeedTrouble(),
 		conflict:  make(chan error, 1),
 		stop:      stop,
@@ -159,7 +161,7 @@ func (g *Gossip) SetMeta(m Meta) {
 	if old := g.meta.Swap(&b); old == nil || string(*old) == string(b) {
 		return
 	}
-	signal(g.announce)
+	g.announce.Send()
 }
 
 // Events returns a channel that is signalled after Members has changed. One signal may

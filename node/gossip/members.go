@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"millrace/internal/wake"
 )
 
 // maxGone bounds the number of gone members that are remembered. Beyond it, the member
@@ -61,12 +63,12 @@ type members struct {
 	mu      sync.Mutex
 	all     map[string]Member // guarded by mu
 	current atomic.Pointer[roster]
-	changed chan struct{} // signalled after each change; capacity 1
-	news    chan struct{} // the same, for keep
+	changed wake.Signal // signalled after each change; capacity 1
+	news    wake.Signal // the same, for keep
 }
 
 func newMembers() *members {
-	m := &members{all: make(map[string]Member), changed: make(chan struct{}, 1), news: make(chan struct{}, 1)}
+	m := &members{all: make(map[string]Member), changed: wake.NewSignal(), news: wake.NewSignal()}
 	m.current.Store(&roster{})
 	return m
 }
@@ -103,8 +105,8 @@ func (m *members) heard(n *memberlist.Node, alive bool) {
 		return cmp.Compare(a.ID, b.ID)
 	})}
 	m.current.Store(s)
-	signal(m.changed)
-	signal(m.news)
+	m.changed.Send()
+	m.news.Send()
 }
 
 // forgetLocked drops one gone member if there are more than maxGone. The caller holds
@@ -122,14 +124,5 @@ func (m *members) forgetLocked() {
 	}
 	if gone > maxGone {
 		delete(m.all, oldest)
-	}
-}
-
-// signal sends on a channel of capacity 1 without blocking. A signal that is still
-// there stands for this one too.
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
 	}
 }

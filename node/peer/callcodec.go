@@ -129,14 +129,14 @@ func decodeCall(c *call.Call, payload []byte, words *wordArena) error {
 	if r.Bad {
 		return r.done("a call")
 	}
-	c.Cmds = words.commands(n)
+	c.Cmds = cut(&words.cs, words.chunk, n)
 	for i := range c.Cmds {
 		m := int(r.U32())
 		if m > len(r.Rest)/4 { // every word takes at least the 4 bytes of its length
 			r.Bad = true
 			break
 		}
-		cmd := words.words(m)
+		cmd := cut(&words.ws, words.chunk, m)
 		for j := range cmd {
 			cmd[j] = r.Take(uint64(r.U32())) // an empty word is not nil
 		}
@@ -157,27 +157,16 @@ type wordArena struct {
 // arenaWords is the chunk of a connection's arena.
 const arenaWords = 512
 
-func (a *wordArena) words(n int) [][]byte {
-	if n > a.chunk/4 {
-		return make([][]byte, n)
+// cut returns n elements of free, which it replaces by a new chunk if they are not there.
+func cut[T any](free *[]T, chunk, n int) []T {
+	if n > chunk/4 {
+		return make([]T, n)
 	}
-	if n > len(a.ws) {
-		a.ws = make([][]byte, a.chunk)
+	if n > len(*free) {
+		*free = make([]T, chunk)
 	}
-	s := a.ws[:n:n]
-	a.ws = a.ws[n:]
-	return s
-}
-
-func (a *wordArena) commands(n int) [][][]byte {
-	if n > a.chunk/4 {
-		return make([][][]byte, n)
-	}
-	if n > len(a.cs) {
-		a.cs = make([][][]byte, a.chunk)
-	}
-	s := a.cs[:n:n]
-	a.cs = a.cs[n:]
+	s := (*free)[:n:n]
+	*free = (*free)[n:]
 	return s
 }
 

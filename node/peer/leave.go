@@ -2,6 +2,8 @@ package peer
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 )
 
@@ -20,10 +22,7 @@ import (
 func (p *Peers) Leave(ctx context.Context) error {
 	p.mu.Lock()
 	p.leaving = true
-	conns := make([]*conn, 0, len(p.conns))
-	for c := range p.conns {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(p.conns))
 	p.mu.Unlock()
 	for _, c := range conns {
 		c.leave()

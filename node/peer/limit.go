@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"millrace/internal/tick"
 )
 
 // rateLimit spreads bytes over time. At 1,000 bytes a second, 100 bytes pass at once
@@ -24,18 +26,10 @@ func (p *Peers) SetSnapshotRate(rate int64) {
 
 // wait returns nil once n more bytes may be sent, or the error of ctx.
 func (r *rateLimit) wait(ctx context.Context, n int) error {
-	d := r.take(time.Now(), n)
-	if d <= 0 {
-		return ctx.Err()
+	if d := r.take(time.Now(), n); d > 0 {
+		tick.Sleep(ctx, d)
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return ctx.Err()
 }
 
 // take books n bytes and returns the time to wait before sending them.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/wake"
 )
 
 // ErrNotConnected means that a Raft RPC found no connection to the node, or that the
@@ -40,7 +41,7 @@ type link struct {
 	mu      sync.Mutex
 	seeking bool          // seek is running
 	wanted  time.Time     // when a caller last asked for a connection
-	kick    chan struct{} // ends the pause between two attempts; capacity 1
+	kick    wake.Signal   // ends the pause between two attempts, because something has changed
 	up      chan struct{} // closed and replaced whenever a connection is attached
 	hint    string        // the address that the node gave itself; empty if none
 	fresh   bool          // hint is newer than the last attempt, so it is dialled next
@@ -58,7 +59,7 @@ const (
 )
 
 func newLink(p *Peers, node string) *link {
-	l := &link{p: p, node: node, kick: make(chan struct{}, 1), up: make(chan struct{})}
+	l := &link{p: p, node: node, kick: wake.NewSignal(), up: make(chan struct{})}
 	l.stats.Node = node
 	l.probes.l = l
 	return l
@@ -109,14 +110,6 @@ func (l *link) hinted() string {
 	return l.hint
 }
 
-// kicked ends the pause of seek, because something has changed. The caller holds mu.
-func (l *link) kicked() {
-	select {
-	case l.kick <- struct{}{}:
-	default:
-	}
-}
-
 // attach makes c the connection of the link, and ends the one before.
 func (l *link) attach(c *conn) {
 	l.mu.Lock()
@@ -127,7 +120,7 @@ func (l *link) attach(c *conn) {
 	}
 	l.stats.Connects++
 	l.stats.LastError = ""
-	l.kicked()
+	l.kick.Send()
 	close(l.up)
 	l.up = make(chan struct{})
 	l.mu.Unlock()
@@ -177,7 +170,7 @@ func (l *link) dialMe(who identity) {
 		}
 		l.hint, l.fresh = who.address, true
 	}
-	l.kicked()
+	l.kick.Send()
 	l.mu.Unlock()
 	l.want()
 }

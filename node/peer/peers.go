@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -119,10 +121,7 @@ func (p *Peers) Close() {
 func (p *Peers) stop() {
 	p.mu.Lock()
 	p.closing = true
-	conns := make([]*conn, 0, len(p.conns))
-	for c := range p.conns {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(p.conns))
 	for nc := range p.open {
 		nc.Close()
 	}
@@ -188,9 +187,7 @@ func (p *Peers) accept() error {
 		// Most likely the process has no file descriptor left, and may have one soon.
 		delay = min(max(2*delay, 5*time.Millisecond), time.Second)
 		p.cfg.Logger.Error("cannot accept a peer connection", "err", err, "retry_in", delay)
-		select {
-		case <-time.After(delay):
-		case <-p.ctx.Done():
+		if !tick.Sleep(p.ctx, delay) {
 			return nil
 		}
 	}
@@ -358,11 +355,8 @@ func (p *Peers) keep() {
 		case <-p.ctx.Done():
 			return
 		}
-		conns = conns[:0]
 		p.mu.Lock()
-		for c := range p.conns {
-			conns = append(conns, c)
-		}
+		conns = slices.AppendSeq(conns[:0], maps.Keys(p.conns))
 		p.mu.Unlock()
 		cluster := p.cfg.ClusterID()
 		for i, c := range conns {

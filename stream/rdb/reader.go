@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"strconv"
@@ -35,13 +36,7 @@ func (a ID) less(b ID) bool { return a.MS < b.MS || a.MS == b.MS && a.Seq < b.Se
 
 // Compare orders IDs as a stream does.
 func (a ID) Compare(b ID) int {
-	switch {
-	case a == b:
-		return 0
-	case a.less(b):
-		return -1
-	}
-	return 1
+	return cmp.Or(cmp.Compare(a.MS, b.MS), cmp.Compare(a.Seq, b.Seq))
 }
 
 // reader reads the parts of a value. After the first error everything reads as zero, so

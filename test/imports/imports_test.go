@@ -70,13 +70,18 @@ var rules = []rule{
 	{
 		pkg:    "millrace/internal/dispatch",
 		forbid: []string{"millrace/…", "net"},
-		allow:  []string{"millrace/call", "millrace/internal/mutant", "millrace/internal/sizes"},
+		allow:  []string{"millrace/call", "millrace/internal/mutant", "millrace/internal/sizes", "millrace/internal/wake"},
 		why:    "it takes calls to leaders for the router and for the node, and knows neither commands nor connections",
 	},
 	{
 		pkg:    "millrace/internal/lobby",
 		forbid: []string{"millrace/…"},
 		why:    "it only counts connections, for packages that do not know each other",
+	},
+	{
+		pkg:    "millrace/internal/wake",
+		forbid: []string{"millrace/…"},
+		why:    "it only wakes goroutines, for packages that do not know each other",
 	},
 	{
 		pkg:    "millrace/internal/tick",

@@ -25,11 +25,3 @@ func (n *Noise) Fill(b []byte) {
 	binary.LittleEndian.PutUint64(rest[:], n.pcg.Uint64())
 	copy(b, rest[:])
 }
-
-// Renew gives each request of a batch a new value. ends holds the end of each request. A request
-// ends with its value of size bytes and CRLF, both in the Redis protocol and in that of NATS.
-func (n *Noise) Renew(batch []byte, ends []int, size int) {
-	for _, end := range ends {
-		n.Fill(batch[end-2-size : end-2])
-	}
-}

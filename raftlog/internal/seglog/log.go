@@ -85,7 +85,7 @@ func (l *Log) rotateLocked() error {
 	}
 	l.listing = listing{bytes: l.listing.bytes[:0]}
 	l.active.Store(w)
-	l.tidier.wake()
+	l.tidier.woken.Send()
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (l *Log) Delete(shard uint32, lo, hi uint64, b *pebble.Batch, commit func()
 	l.catalog.must(b.Set(cutsKey(shard), l.addCut(shard, lo, hi).encode(), nil))
 	commit()
 	l.index.remove(shard, lo, hi)
-	l.tidier.wake()
+	l.tidier.woken.Send()
 }
 
 func (l *Log) addCut(shard uint32, lo, hi uint64) cuts {

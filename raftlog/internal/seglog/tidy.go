@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/internal/mutant"
+	"millrace/internal/wake"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 
 // tidier is the goroutine that gives disk space back, and what it remembers.
 type tidier struct {
-	woken   chan struct{}
+	woken   wake.Signal
 	stopped chan struct{}
 	running sync.WaitGroup
 
@@ -40,7 +41,7 @@ type usage struct {
 }
 
 func (t *tidier) start(l *Log) {
-	t.woken, t.stopped = make(chan struct{}, 1), make(chan struct{})
+	t.woken, t.stopped = wake.NewSignal(), make(chan struct{})
 	t.running.Go(func() {
 		ticker := time.NewTicker(tidyEvery)
 		defer ticker.Stop()
@@ -54,13 +55,6 @@ func (t *tidier) start(l *Log) {
 			l.Tidy(time.Now())
 		}
 	})
-}
-
-func (t *tidier) wake() {
-	select {
-	case t.woken <- struct{}{}:
-	default:
-	}
 }
 
 func (t *tidier) stop() {

@@ -136,7 +136,7 @@ func (s *system) worker(ctx context.Context, stream string) (lane, error) {
 	read := wire.Request(nil, "XREADGROUP", "GROUP", "g", "c", "COUNT", "1", "STREAMS", stream, ">")
 	var ids [][]byte
 	return lane{close: c.Close, step: func() (int, error) {
-		values.Renew(add, []int{len(add)}, valueBytes)
+		renew(values, add, []int{len(add)}, valueBytes)
 		if err := c.Send(add); err != nil {
 			return 0, err
 		}

@@ -19,7 +19,7 @@ func TestRenewedValues(t *testing.T) {
 	sc, values := addScript(1, 2, size, []string{"s", "longer"}, false), wire.NewNoise()
 	var all bytes.Buffer
 	for range rounds {
-		values.Renew(sc.batches[0], sc.ends[0], size)
+		renew(values, sc.batches[0], sc.ends[0], size)
 		for rest := sc.batches[0]; len(rest) > 0; {
 			v, n, err := resp.ParseValue(rest)
 			if err != nil || len(v.Elems) != 5 {

@@ -27,7 +27,7 @@ func natsWriter(ctx context.Context, s *system, stream string, depth, size int) 
 	}
 	values := wire.NewNoise()
 	return lane{close: c.close, step: func() (int, error) {
-		values.Renew(batch, ends, size)
+		renew(values, batch, ends, size)
 		if err := c.send(batch); err != nil {
 			return 0, err
 		}

@@ -54,7 +54,7 @@ func (sc *script) lane(ctx context.Context, s *system, addr string, from int) (l
 		batch := sc.batches[at]
 		if sc.size > 0 {
 			buf = append(append(buf[:0], batch...), s.confirm...)
-			values.Renew(buf, sc.ends[at], sc.size)
+			renew(values, buf, sc.ends[at], sc.size)
 			batch = buf
 		}
 		at = (at + 1) % len(sc.batches)
@@ -218,4 +218,12 @@ func fillPlace(c *wire.Conn, streams []string, worker, entries int) error {
 		}
 	}
 	return flush()
+}
+
+// renew gives each request of a batch a new value. ends holds the end of each request. A request
+// ends with its value of size bytes and CRLF, both in the Redis protocol and in that of NATS.
+func renew(n *wire.Noise, batch []byte, ends []int, size int) {
+	for _, end := range ends {
+		n.Fill(batch[end-2-size : end-2])
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"millrace/internal/tick"
 	"millrace/node"
 	"millrace/raftlog/disk"
 )
@@ -93,10 +94,8 @@ func (n *process) keep(ctx context.Context) error {
 			return fmt.Errorf("node %d has ended after each of %d starts (%s): see %s", n.number, failed, n.cmd.ProcessState, n.logPath())
 		}
 		n.d.say("node %d has ended (%s); it starts again in %v. Its log: %s", n.number, n.cmd.ProcessState, restartPause, n.logPath())
-		select {
-		case <-ctx.Done():
+		if !tick.Sleep(ctx, restartPause) {
 			return nil
-		case <-time.After(restartPause):
 		}
 		if err := n.start(); err != nil {
 			return err
