@@ -156,12 +156,7 @@ func (l *Problems) Add(k Kind, of Subject, format string, args ...any) {
 
 // Healthy reports whether l has notices only.
 func (l Problems) Healthy() bool {
-	for _, p := range l {
-		if p.Severity != Notice {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(l, func(p Problem) bool { return p.Severity != Notice })
 }
 
 // Why returns the problems on one line.

@@ -24,13 +24,13 @@ const (
 // leaderCaller makes the node's own calls, such as STATUS, and decodes their replies. Package
 // dispatch takes a call to the leader of its shard, as it does for the commands of clients.
 type leaderCaller struct {
-	backend dispatch.Backend
+	backend call.Nodes
 	calls   *dispatch.Dispatcher
 }
 
 // newLeaderCaller returns a leaderCaller, whose dispatcher has to be closed. Its calls stay with the
 // shard that they name, and get the whole timeout also during an outage.
-func newLeaderCaller(backend dispatch.Backend, leaders dispatch.Leaders, informants func(shard uint32) []string) *leaderCaller {
+func newLeaderCaller(backend call.Nodes, leaders call.Leaders, informants func(shard uint32) []string) *leaderCaller {
 	start := time.Now()
 	return &leaderCaller{backend, dispatch.New(dispatch.Config{
 		Backend: backend, Leaders: leaders, Informants: informants, Now: func() int64 { return int64(time.Since(start)) },

@@ -415,12 +415,7 @@ func (m *metaGroup) meetStranger(s gossip.Stranger, logged map[string]bool) erro
 
 // namesOthers reports whether --join names any node but this one.
 func (m *metaGroup) namesOthers() bool {
-	for _, addr := range m.cfg.Join {
-		if !m.members.isSelf(addr) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(m.cfg.Join, func(addr string) bool { return !m.members.isSelf(addr) })
 }
 
 // ErrRemoved is wrapped by the error with which Run ends on a node that was removed from its cluster.

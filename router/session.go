@@ -1,6 +1,7 @@
 package router
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -160,12 +161,7 @@ func (s *session) writes(cmd *command.Command) bool {
 	if cmd.Name != "exec" || s.tx == nil {
 		return cmd.Is(command.Write)
 	}
-	for _, it := range s.tx.queue {
-		if it.cmd.Is(command.Write) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.tx.queue, func(it queued) bool { return it.cmd.Is(command.Write) })
 }
 
 // current returns the session's user as its rules are now, or nil if it was deleted.

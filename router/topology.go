@@ -3,28 +3,10 @@ package router
 import "millrace/call"
 
 // Backend takes calls to nodes, this one included.
-type Backend interface {
-	// Submit sends calls to one shard to a node and returns at once; each call's Done is
-	// called later, or before Submit returns. Calls to one node arrive in the order of Submit
-	// as long as the connection to it lives. The slice belongs to the caller again when Submit
-	// returns.
-	Submit(node string, calls ...*call.Call)
-	// Cancel withdraws a Block or Wait call that was submitted to node.
-	Cancel(node string, c *call.Call)
-}
+type Backend = call.Nodes
 
-// Leaders knows the believed leader of each shard. A belief is a hint: a wrong one costs
-// a call that is refused.
-type Leaders interface {
-	// Get returns the leader of shard and the term in which it leads. node is empty if no
-	// leader is known.
-	Get(shard uint32) (node string, term uint64)
-	// Learn takes a hint. An older term than the known one is ignored.
-	Learn(shard uint32, node string, term uint64)
-	// Watch returns a channel that is closed when the answer of Get for shard may have
-	// changed since the call of Watch.
-	Watch(shard uint32) <-chan struct{}
-}
+// Leaders knows the believed leader of each shard.
+type Leaders = call.Leaders
 
 // Topology is one version of the cluster map. It does not change.
 type Topology interface {

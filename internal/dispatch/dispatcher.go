@@ -11,31 +11,12 @@ import (
 	"millrace/internal/wake"
 )
 
-// Backend takes calls to nodes, this one included.
-type Backend interface {
-	// Submit sends calls for one shard to a node, in order, and returns at once. It may
-	// call their Done before it returns.
-	Submit(node string, calls ...*call.Call)
-	// Cancel withdraws a call that the node still holds. The call's Done is called either way.
-	Cancel(node string, c *call.Call)
-}
-
-// Leaders knows the believed leader of each shard. A wrong belief costs one refused call.
-type Leaders interface {
-	// Get returns the leader of a shard and its term. node is empty if none is known.
-	Get(shard uint32) (node string, term uint64)
-	// Learn takes a hint, and ignores it if its term is older than the known one.
-	Learn(shard uint32, node string, term uint64)
-	// Watch returns a channel that is closed when the answer of Get may have changed.
-	Watch(shard uint32) <-chan struct{}
-}
-
 // Config is the environment of a Dispatcher. Its functions may be called from any goroutine,
 // also with the mutex of a Pipeline held.
 type Config struct {
 	Self    string // the ID of this node, which gets the stale reads
-	Backend Backend
-	Leaders Leaders
+	Backend call.Nodes
+	Leaders call.Leaders
 	// Informants returns the nodes that may know the leader of a shard.
 	Informants func(shard uint32) []string
 	// WasSplit reports whether the cluster map has child shards in the place of a shard. If

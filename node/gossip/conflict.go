@@ -28,7 +28,7 @@ type conflicts struct {
 	start  time.Time   // when the process there was started, as it announced
 	proved time.Time   // when at first answered a ping; zero before
 
-	seen wake.Signal // signalled at each sighting; capacity 1
+	seen wake.Signal // signalled at each sighting
 }
 
 // conflictDelegate receives name conflicts from memberlist, which holds its lock.

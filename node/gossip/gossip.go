@@ -34,8 +34,8 @@ type Gossip struct {
 	conflicts *conflicts
 	strangers *strangers
 	meta      atomic.Pointer[[]byte] // the encoded announcement
-	announce  wake.Signal            // signalled when meta has changed; capacity 1
-	conflict  chan error             // see Conflict; capacity 1
+	announce  wake.Signal            // signalled when meta has changed
+	conflict  chan error             // see Conflict
 
 	stop    context.CancelFunc
 	running sync.WaitGroup // counts keep and watch

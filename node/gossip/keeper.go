@@ -80,12 +80,7 @@ func (g *Gossip) pause(round int) time.Duration {
 
 // alone reports whether no other member is alive.
 func (g *Gossip) alone() bool {
-	for _, m := range g.Members() {
-		if m.Alive && m.ID != g.cfg.NodeID {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(g.Members(), func(m Member) bool { return m.Alive && m.ID != g.cfg.NodeID })
 }
 
 // rejoin contacts the seeds and the known peers that are not alive, at most joins at a

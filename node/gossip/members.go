@@ -63,7 +63,7 @@ type members struct {
 	mu      sync.Mutex
 	all     map[string]Member // guarded by mu
 	current atomic.Pointer[roster]
-	changed wake.Signal // signalled after each change; capacity 1
+	changed wake.Signal // signalled after each change
 	news    wake.Signal // the same, for keep
 }
 
