@@ -24,7 +24,7 @@ import (
 // machine, on a Pebble in memory. Tests move leaders with move. One goroutine per node handles
 // the calls to that node in their order, as over one connection.
 type cluster struct {
-	panics atomic.Bool // the next Submit does
+	panics atomic.Bool // the next Submit of a Block does
 
 	t      testing.TB
 	nodes  []string
@@ -211,7 +211,7 @@ func (cl *cluster) hold(node int, on bool) {
 
 // Submit implements Backend.
 func (cl *cluster) Submit(node string, calls ...*call.Call) {
-	if cl.panics.Swap(false) {
+	if calls[0].Kind == call.Block && cl.panics.Swap(false) {
 		panic("in the backend")
 	}
 	box := cl.boxes[node]

@@ -144,6 +144,7 @@ func TestPanicsStayWithTheirClient(t *testing.T) {
 	c := g.dial()
 	c.want("RANDOMKEY", "-"+textPanic)
 	c.want("PING", "+PONG")
+	c.want("XLEN s", ":0") // so that the leader is known, and the request itself submits
 	g.cl.panics.Store(true)
 	c.want("XREAD BLOCK 10 STREAMS s 0", "-"+textPanic)
 	c.send("TIME")

@@ -274,19 +274,6 @@ func parseOutputLimits(value string) (set change, fault string) {
 
 // outputHard is how many bytes of replies a client may make the router hold. The limit that is set
 // cannot be above the node's own.
-func (r *Router) outputHard() int {
-	if hard := r.settings.output[normalClients].Load().hard; hard > 0 {
-		return int(min(max(hard, leastOutput), int64(r.lim.OutputHardBytes)))
-	}
-	return r.lim.OutputHardBytes
-}
-
-// outputPause is how many bytes of replies may wait for a client before the router reads nothing more
-// from it. It is well below the hard limit, so that a client that reads its replies does not come there.
-func (r *Router) outputPause() int { return min(r.lim.OutputSoftBytes, r.outputHard()/2) }
-
-// outputHard is how many bytes of replies a client may make the router hold. The limit that is set
-// cannot be above the node's own.
 func (s *shared) outputHard() int {
 	if hard := s.settings.output[normalClients].Load().hard; hard > 0 {
 		return int(min(max(hard, leastOutput), int64(s.lim.OutputHardBytes)))

@@ -45,7 +45,7 @@ func (r *Reader) fixed(n int) (b []byte) {
 	return b
 }
 
-// U8, U16, U32 and U64 read an integer of so many bits.
+// U8 reads an integer of 8 bits, and U16, U32 and U64 read wider ones.
 func (r *Reader) U8() uint8   { return r.fixed(1)[0] }
 func (r *Reader) U16() uint16 { return binary.BigEndian.Uint16(r.fixed(2)) }
 func (r *Reader) U32() uint32 { return binary.BigEndian.Uint32(r.fixed(4)) }
@@ -78,7 +78,7 @@ func (r *Reader) Varint() int64 {
 // Bytes reads what AppendBytes wrote. The result shares memory with the input.
 func (r *Reader) Bytes() []byte { return r.Take(r.Uvarint()) }
 
-// Bytes8, Bytes16 and Bytes32 are Bytes with a length of so many bits. For length 0 they return nil.
+// Bytes8 is Bytes with a length of 8 bits; Bytes16 and Bytes32 have wider lengths. For length 0 they return nil.
 func (r *Reader) Bytes8() []byte  { return r.some(uint64(r.U8())) }
 func (r *Reader) Bytes16() []byte { return r.some(uint64(r.U16())) }
 func (r *Reader) Bytes32() []byte { return r.some(uint64(r.U32())) }
