@@ -65,7 +65,7 @@ func TestOwnWords(t *testing.T) {
 	}
 	ours := textsOf(dial(t, cluster.Start(t, cluster.Options{Nodes: 1, Shards: 1}).Addrs()[0]))
 	for _, path := range servers {
-		theirs := textsOf(dial(t, startRedis(t, path, "--cluster-enabled", "yes")))
+		theirs := textsOf(dial(t, startClusterRedis(t, path)))
 		compared := 0
 		for about, texts := range theirs {
 			for _, our := range ours[about] {

@@ -60,6 +60,17 @@ func startRedis(t testing.TB, path string, more ...string) (addr string) {
 	}
 }
 
+// startClusterRedis is startRedis in cluster mode. Its bus needs a free port too: by default it takes the
+// client port plus 10,000, which another connection may have, and Redis then exits.
+func startClusterRedis(t testing.TB, path string) (addr string) {
+	t.Helper()
+	bus, err := cluster.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startRedis(t, path, "--cluster-enabled", "yes", "--cluster-port", bus)
+}
+
 // client is a connection to a server. Its failures end the test.
 type client struct {
 	t  testing.TB

@@ -113,7 +113,7 @@ func TestShapes(t *testing.T) {
 	if err != nil {
 		t.Skip("there is no redis-server to compare with")
 	}
-	theirs := dial(t, startRedis(t, path, "--cluster-enabled", "yes"))
+	theirs := dial(t, startClusterRedis(t, path))
 	if v := versionOf(t, theirs); v != v70 {
 		t.Skipf("the explained differences are those to Redis 7.0; this is %d.%d", v/100, v%100)
 	}
