@@ -92,7 +92,7 @@ func ApplyRecovery(dir string, plan RecoveryPlan, logger *slog.Logger) error {
 
 // SkipRecord calls [offline.SkipRecord].
 func SkipRecord(dir string, o SkipOptions, w io.Writer, logger *slog.Logger) error {
-	return offline.SkipRecord(dir, o, w, logger)
+	return offline.SkipRecord(dir, o, nil, w, logger)
 }
 
 // Restore calls [offline.Restore].

@@ -165,8 +165,8 @@ that record.`,
 			if trial {
 				return runTrial(cmd, dir, o, logger)
 			}
-			o.Try = func() (offline.RecordFailure, error) { return tryInChild(cmd, dir, o) }
-			return offline.SkipRecord(dir, o, cmd.OutOrStdout(), logger)
+			inChild := func() (offline.RecordFailure, error) { return tryInChild(cmd, dir, o) }
+			return offline.SkipRecord(dir, o, inChild, cmd.OutOrStdout(), logger)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data `directory` (required)")

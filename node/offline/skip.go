@@ -31,22 +31,22 @@ type SkipOptions struct {
 	// Code is the code that SkipRecord has printed for the record, on this or another
 	// replica. Without it nothing is changed.
 	Code string
-	// Try runs TryRecords with these options in another process, so that it can name a record that ends
-	// that process or never returns. If it is nil, TryRecords runs in this process.
-	Try func() (RecordFailure, error)
 }
 
 // SkipRecord empties a record that no replica of its shard can apply, in the data directory
 // of a node that is not running. The nodes of all replicas must do the same. It prints the
 // record and what it has done to w. It refuses every record but the first one that fails in TryRecords.
 // A directory without the record needs no change, and that is no error.
-func SkipRecord(dir string, o SkipOptions, w io.Writer, logger *slog.Logger) (err error) {
+//
+// inChild runs TryRecords with o in another process, so that it can name a record that ends that process or
+// never returns. If it is nil, TryRecords runs in this process.
+func SkipRecord(dir string, o SkipOptions, inChild func() (RecordFailure, error), w io.Writer, logger *slog.Logger) (err error) {
 	off, err := openStopped(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, off.close()) }()
-	failure, err := off.try(o, logger)
+	failure, err := off.try(o, inChild, logger)
 	if err != nil {
 		return err
 	}
@@ -106,12 +106,12 @@ func (o *SkipOptions) refusal(u shard.Unapplied, first RecordFailure) error {
 	return fmt.Errorf("shard %d: %w: %s", o.Shard, shard.ErrSkip, why)
 }
 
-// try runs TryRecords as opt says, and removes what a process that has ended there leaves behind.
-func (o *stoppedNode) try(opt SkipOptions, logger *slog.Logger) (RecordFailure, error) {
-	if opt.Try == nil {
+// try runs TryRecords here or by inChild, and removes what a process that has ended there leaves behind.
+func (o *stoppedNode) try(opt SkipOptions, inChild func() (RecordFailure, error), logger *slog.Logger) (RecordFailure, error) {
+	if inChild == nil {
 		return TryRecords(o.dir, opt, func(uint64) {}, logger)
 	}
-	failure, err := opt.Try()
+	failure, err := inChild()
 	return failure, errors.Join(err, os.RemoveAll(filepath.Join(o.dir, datadir.TrialDir)))
 }
 

@@ -55,10 +55,10 @@ func TestSkipOnlyFirstFailure(t *testing.T) {
 	skip := func(index uint64) (string, error) {
 		var out strings.Builder
 		o, logger := offline.SkipOptions{Shard: 1, Index: index}, slog.New(slog.DiscardHandler)
-		err := offline.SkipRecord(dir, o, &out, logger)
+		err := offline.SkipRecord(dir, o, nil, &out, logger)
 		if m := regexp.MustCompile(`code (\w+):`).FindStringSubmatch(out.String()); m != nil {
 			o.Code = m[1]
-			err = offline.SkipRecord(dir, o, &out, logger)
+			err = offline.SkipRecord(dir, o, nil, &out, logger)
 		}
 		return out.String(), err
 	}
