@@ -20,7 +20,17 @@ export GOFLAGS="${GOFLAGS:-$(go env GOFLAGS)} -buildvcs=false"
 (cd "$work/tree" && "$work/apidiff" -m -w "$work/release" millrace)
 # apidiff exits with 0 whatever it finds, and names each package that it leaves out.
 "$work/apidiff" -m -incompatible "$work/release" millrace >"$work/changes" 2>"$work/log" || { cat "$work/log" >&2; exit 1; }
-if grep -vE '^- (\./test/|package millrace/test/)' "$work/changes"; then
+grep -vE '^- (\./test/|package millrace/test/)' "$work/changes" >"$work/public" || true
+
+# apidiff calls a type changed that has moved to another package and left an alias, and so all that uses it.
+# Such a name is compatible if it still has each field, method and signature that it had.
+changed='^- (\./[a-z/]+)\.\(?\*?([A-Za-z0-9]+)[^ ]*: changed from .*'
+mapfile -t names < <(sed -nE "s#$changed#\1.\2#p" "$work/public" | sort -u)
+go build -o "$work/apishape" ./test/apishape
+(cd "$work/tree" && "$work/apishape" "${names[@]}") | sort >"$work/before"
+"$work/apishape" "${names[@]}" | sort >"$work/after"
+{ grep -vE "$changed" "$work/public" || true; comm -23 "$work/before" "$work/after" | sed 's/^/- gone or changed: /'; } >"$work/broken"
+if grep . "$work/broken"; then
   echo "these changes break programs for $release: keep the old names beside the new ones" >&2
   exit 1
 fi
