@@ -31,24 +31,28 @@ func TestBackupCopiesAPieceOnce(t *testing.T) {
 	if v := operateDo(n.Node, "backup open token "+shard); v.IsErr() {
 		t.Fatal(v)
 	}
-	read := func(from string) []byte {
-		return resp.Encode(n.services.commands.run(t.Context(), "MILLRACE", words([]string{"backup", "read", "token", shard, n.members.id, from})), 2)
+	ask := func(verb, from string) []byte {
+		return resp.Encode(n.services.commands.run(t.Context(), "MILLRACE", words([]string{"backup", verb, "token", shard, n.members.id, from})), 2)
 	}
-	first := read("")
+	allocated := func(verb string) int64 {
+		least := int64(1 << 62) // the node's own work allocates too
+		for range 5 {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			ask(verb, "")
+			runtime.ReadMemStats(&after)
+			least = min(least, int64(after.TotalAlloc-before.TotalAlloc))
+		}
+		return least
+	}
+	first := ask("read", "")
 	want := bytes.Clone(first)
-	least := uint64(1 << 62) // the node's own work allocates too
-	for range 5 {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		read("")
-		runtime.ReadMemStats(&after)
-		least = min(least, after.TotalAlloc-before.TotalAlloc)
-	}
-	if len(first) < size || least > size+size/2 {
-		t.Errorf("a piece of %d bytes took %d bytes", len(first), least)
+	// SUM reads the same piece without sending it. Under the race detector, some of Pebble's iterators copy each value.
+	if read, sum := allocated("read"), allocated("sum"); len(first) < size || read-sum > size+size/2 {
+		t.Errorf("a piece of %d bytes took %d bytes, and its sum %d", len(first), read, sum)
 	}
 	v, _, _ := resp.ParseValue(first)
-	if read(string(v.Elems[2].Str)); !bytes.Equal(first, want) {
+	if ask("read", string(v.Elems[2].Str)); !bytes.Equal(first, want) {
 		t.Error("the next piece has changed the first one")
 	}
 }
