@@ -51,7 +51,7 @@ dev: build ## Start a local cluster of three nodes
 # make lint runs vet, so the tests need not.
 RUNNER = $(GO) run ./test/runner
 
-test-quick: ## The tests that start no process, shortened; about a minute
+test-quick: ## The tests that start no process, shortened; a minute or two
 	$(RUNNER) -without test/long.txt,test/slow.txt -- -short -vet=off -p $(PACKAGES) -parallel 4 ./shard ./router \
 		$$($(GO) list ./... | grep -vE '^millrace/($(WITH_SERVERS))$$')
 
