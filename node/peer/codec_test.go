@@ -422,6 +422,20 @@ func appendEntriesCount(n uint32) []byte {
 	return append(appendHead(nil, typeAppend, 1, 1, len(b)), b...)
 }
 
+// A heartbeat waits behind the AppendEntries of its queue, so one write takes many of them.
+func TestRaftQueueIsWide(t *testing.T) {
+	q := sendQueue{wide: raftBurst}
+	const n = partSize * 3 / 4
+	for range 8 {
+		q.append(&outFrame{typ: typeAppend, size: n, payload: func(b []byte) []byte { return append(b, make([]byte, n)...) }})
+	}
+	for i, frames := range []int{5, 3, 0} {
+		if got, want := len(q.cut()), frames*(frameSize+n); got != want {
+			t.Errorf("cut %d: %d bytes, want %d", i, got, want)
+		}
+	}
+}
+
 func TestSendQueue(t *testing.T) {
 	var q sendQueue
 	add := func(n int) {

@@ -86,7 +86,7 @@ type Limits struct {
 	Calls int
 	// Blocked is the same bound for Block and Wait calls. 65,536.
 	Blocked int
-	// QueueBytes bounds each of a connection's two send queues, for Raft and for calls.
+	// QueueBytes bounds each of a connection's three send queues: for Raft, large AppendEntries and calls.
 	// While a queue holds as much, further calls are answered call.ErrOverloaded and
 	// Raft RPCs fail. The last frame may exceed the bound. 32 MiB.
 	QueueBytes int

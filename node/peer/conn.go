@@ -81,6 +81,7 @@ var (
 func (p *Peers) run(nc net.Conn, who identity, attached func()) {
 	c := &conn{p: p, l: p.link(who.node), nc: nc, peer: who, done: make(chan struct{}), left: make(chan struct{}),
 		outBlocked: map[*call.Call]uint64{}, inBlocked: map[uint64]*call.Call{}, since: time.Now()}
+	c.queues[raftQueue].wide = raftBurst
 	c.wake = sync.NewCond(&c.mu)
 	c.idle = time.AfterFunc(time.Hour, c.flushLazy)
 	c.idle.Stop()

@@ -17,9 +17,18 @@ func (c *conn) submit(calls []*call.Call) {
 		err  error
 	}
 	var out []refused
+	var large map[*call.Call][]byte // encoded before c is locked, because to copy megabytes would keep heartbeats waiting
+	for _, cl := range calls {
+		if f := callFrame(cl); f.size > partSize && f.size <= maxCallPayload {
+			if large == nil {
+				large = map[*call.Call][]byte{}
+			}
+			large[cl] = f.encode(takeBuffer(frameSize + f.size))
+		}
+	}
 	c.mu.Lock()
 	for _, cl := range calls {
-		if err := c.queueCall(cl); err != nil {
+		if err := c.queueCall(cl, large[cl]); err != nil {
 			out = append(out, refused{cl, err})
 		}
 	}
@@ -29,11 +38,16 @@ func (c *conn) submit(calls []*call.Call) {
 	}
 }
 
-// queueCall queues one call, or returns why it cannot be queued. The caller holds mu.
-func (c *conn) queueCall(cl *call.Call) error {
-	size := callSize(cl)
-	if size > maxCallPayload {
-		return fmt.Errorf("%w: %d bytes", call.ErrTooLarge, size)
+// callFrame returns the frame of a call, without a request number.
+func callFrame(cl *call.Call) outFrame {
+	return outFrame{typ: typeCall, shard: cl.Shard, size: callSize(cl), payload: func(b []byte) []byte { return appendCall(b, cl) }}
+}
+
+// queueCall queues one call, or returns why it cannot be queued. encoded is its frame, or nil. The caller holds mu.
+func (c *conn) queueCall(cl *call.Call, encoded []byte) error {
+	f := callFrame(cl)
+	if f.size > maxCallPayload {
+		return fmt.Errorf("%w: %d bytes", call.ErrTooLarge, f.size)
 	}
 	lim := &c.p.cfg.Limits
 	switch {
@@ -42,14 +56,13 @@ func (c *conn) queueCall(cl *call.Call) error {
 	case c.full(callQueue), blocks(cl.Kind) && len(c.outBlocked) >= lim.Blocked, !blocks(cl.Kind) && c.outCalls >= lim.Calls:
 		return call.ErrOverloaded
 	}
-	request := c.pending.add(pendingRequest{call: cl, at: c.queues[callQueue].total})
+	f.request = c.pending.add(pendingRequest{call: cl, at: c.queues[callQueue].total})
 	if blocks(cl.Kind) {
-		c.outBlocked[cl] = request
+		c.outBlocked[cl] = f.request
 	} else {
 		c.outCalls++
 	}
-	c.send(callQueue, outFrame{typ: typeCall, shard: cl.Shard, request: request, size: size,
-		payload: func(b []byte) []byte { return appendCall(b, cl) }})
+	c.sendEncoded(callQueue, f, encoded)
 	return nil
 }
 
@@ -204,12 +217,9 @@ func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 			err = call.ErrTooLarge
 		}
 		f = replyFrame(cl.Shard, request, &call.Result{Err: fmt.Errorf("%w: a reply of %d bytes did not fit the connection", err, len(res.Reply))})
-	} else if large != nil {
-		c.queues[callQueue].startBuffer(large)
-		c.queued(callQueue, false)
-		return
+		large = nil
 	}
-	c.send(callQueue, f)
+	c.sendEncoded(callQueue, f, large)
 }
 
 // replyFrame returns the frame of a reply.

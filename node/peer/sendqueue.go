@@ -19,8 +19,12 @@ const (
 	queueCount         // the number of queues
 )
 
-// burst is the most that one write takes from a queue.
+// burst is the most that one write takes from a queue, and the size of the first part of a large frame.
 const burst = frameSize + partSize
+
+// raftBurst replaces burst and keepBuffer for raftQueue. Its frames are never sent in parts, and a heartbeat
+// waits behind them, so it gets the greater share of each write.
+const raftBurst = 4 * partSize
 
 // keepBuffer is the largest buffer that a send queue keeps once it is empty. A larger
 // one is exchanged for one of this size, so that the queue does not grow from nothing again.
@@ -35,6 +39,7 @@ type sendQueue struct {
 	off     int    // out[:off] was handed to the socket
 	left    int    // bytes of a frame in out whose first part was handed to the socket
 	channel uint32 // of that frame's parts
+	wide    int    // raftBurst for raftQueue, otherwise 0
 	// total counts all bytes ever queued, handed the bytes given to the socket. A frame
 	// that was queued when total was 900 has not left this process while handed ≤ 900.
 	total, handed uint64
@@ -45,10 +50,11 @@ func (q *sendQueue) waiting() int { return int(q.total - q.handed) }
 
 // append encodes f at the end of the queue. Only a small buffer grows, so that a long queue is never copied.
 func (q *sendQueue) append(f *outFrame) {
-	if len(q.in)+frameSize+f.size > max(cap(q.in), keepBuffer) {
-		q.startBuffer(takeBuffer(max(frameSize+f.size, keepBuffer)))
+	keep := max(keepBuffer, q.wide)
+	if len(q.in)+frameSize+f.size > max(cap(q.in), keep) {
+		q.startBuffer(takeBuffer(max(frameSize+f.size, keep)))
 	} else if need := len(q.in) + frameSize + f.size; need > cap(q.in) {
-		grown := append(takeBuffer(max(need, min(2*cap(q.in), keepBuffer), 4<<10)), q.in...)
+		grown := append(takeBuffer(max(need, min(2*cap(q.in), keep), 4<<10)), q.in...)
 		releaseBuffer(q.in)
 		q.in = grown
 	}
@@ -81,7 +87,7 @@ func (q *sendQueue) cut() []byte {
 		q.left -= n
 		b = q.out[q.off-frameSize : q.off+n]
 		appendHead(b[:0], typePart, q.channel, 0, n)
-	case len(b) <= burst:
+	case len(b) <= max(burst, q.wide):
 		n = len(b)
 	default:
 		for n+frameLength(b[n:]) <= burst {
@@ -107,7 +113,7 @@ func (q *sendQueue) nextBuffer() {
 		q.filled = slices.Delete(q.filled, 0, 1)
 		return
 	}
-	if cap(q.out) > keepBuffer {
+	if cap(q.out) > max(keepBuffer, q.wide) {
 		releaseBuffer(q.out)
 		q.out = takeBuffer(keepBuffer)
 	}
@@ -144,6 +150,17 @@ func (f *outFrame) encode(b []byte) []byte {
 // and has seen that the connection is alive.
 func (c *conn) send(queue int, f outFrame) {
 	c.queues[queue].append(&f)
+	c.queued(queue, f.lazy)
+}
+
+// sendEncoded is send for a large frame that was encoded before its request number was known. If encoded is nil, f is encoded now.
+func (c *conn) sendEncoded(queue int, f outFrame, encoded []byte) {
+	if encoded == nil {
+		c.send(queue, f)
+		return
+	}
+	appendHead(encoded[:0], f.typ, f.shard, f.request, len(encoded)-frameSize)
+	c.queues[queue].startBuffer(encoded)
 	c.queued(queue, f.lazy)
 }
 

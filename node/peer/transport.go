@@ -264,8 +264,9 @@ func (t *Transport) ask(id raft.ServerID, f outFrame, resp any) error {
 // sendRPC queues the frame of an RPC and returns its request number.
 func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
 	queue := raftQueue
+	var large []byte // encoded before c is locked, because to copy megabytes would keep heartbeats waiting
 	if hasParts(f.typ, f.size) {
-		queue = appendQueue
+		queue, large = appendQueue, f.encode(takeBuffer(frameSize+f.size))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -276,7 +277,7 @@ func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
 		return 0, fmt.Errorf("%w: %d", ErrQueueFull, c.queues[queue].waiting())
 	}
 	f.request = c.pending.add(pendingRequest{rpc: w})
-	c.send(queue, f)
+	c.sendEncoded(queue, f, large)
 	return f.request, nil
 }
 
