@@ -51,8 +51,9 @@ dev: build ## Start a local cluster of three nodes
 # make lint runs vet, so the tests need not.
 RUNNER = $(GO) run ./test/runner
 
-test-quick: ## The tests that start no process, shortened; a minute or two
-	$(RUNNER) -without test/long.txt,test/slow.txt -- -short -vet=off -p $(PACKAGES) -parallel 4 ./shard ./router \
+# These tests mostly wait, so eight packages run at once, the slowest first.
+test-quick: ## The tests that start no process, shortened; about a minute
+	$(RUNNER) -without test/long.txt,test/slow.txt -- -short -vet=off -p 8 -parallel 8 ./router ./shard ./stream ./node ./node/peer ./raftlog \
 		$$($(GO) list ./... | grep -vE '^millrace/($(WITH_SERVERS))$$')
 
 # The packages whose tests start servers or other processes.

@@ -188,9 +188,9 @@ func TestInProcess(t *testing.T) {
 	n.report(t)
 }
 
-// TestReplay stops and starts nodes, and then compares every reply of some clients, and some backups, with
+// TestRepliesAgainstLogs stops and starts nodes, and then compares every reply of some clients, and some backups, with
 // the logs on the nodes' disks.
-func TestReplay(t *testing.T) {
+func TestRepliesAgainstLogs(t *testing.T) {
 	n := startNodes(t, 1, wholeLog)
 	load := workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Recorded: replayClients, Repository: t.TempDir()}
 	e, stops := n.work(t, load, 0, 3)

@@ -61,7 +61,7 @@ var catchers = []catcher{
 	{"1", "decoded values outlive a record", "shard", "^TestNotesBelongToAState$", time.Minute},
 	{"2", "a split shard goes on behind its end", "shard", "^TestRecordBehindTheEnd$", time.Minute},
 	{"3", "two shards own the same slots", "shard", "^TestSplitKeepsOwners$", time.Minute},
-	{"4", "a restore goes beyond its moment", "test/chaos", "^TestReplay$", 2 * time.Minute},
+	{"4", "a restore goes beyond its moment", "test/chaos", "^TestRepliesAgainstLogs$", 2 * time.Minute},
 	{"5", "a policy trims entries that are not acknowledged", "test/chaos/replay", "^TestModel$", time.Minute},
 	{"6", "followers hear of a commit that the leader's disk lacks", "shard", "^TestLeaderWaitsForItsDisk$", time.Minute},
 	{"7", "a torn tail of the Raft log is taken for data", "raftlog/internal/seglog", "^TestPowerCut$", time.Minute},
