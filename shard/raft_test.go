@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -574,6 +575,24 @@ func TestHalt(t *testing.T) {
 			c.skipPoison(poison)
 		})
 	}
+}
+
+// A replica that was away while the others halted never had the record. It needs no skipping.
+func TestHaltWithoutOneReplica(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, "a", "b", "c")
+	c.startAll()
+	n := c.leader()
+	n.mustDo(t, call.Write, "APPEND", "k", "v")
+	c.converge()
+	away := c.ids[(slices.Index(c.ids, n.id)+1)%len(c.ids)]
+	c.stop(away)
+	if _, err := n.do(t, call.Write, "FAIL"); !errors.Is(err, call.ErrInDoubt) {
+		t.Fatalf("the poison: %v", err)
+	}
+	c.eventually("the leader is halted", func() bool { return n.shard.Status().State == "halted" })
+	c.start(away)
+	c.skipPoison("FAIL")
 }
 
 // listKeys returns a dump without the applied index.

@@ -16,10 +16,15 @@ import (
 func (c *testCluster) skipPoison(command string) {
 	t := c.t
 	t.Helper()
-	code := ""
+	code, lacking := "", 0
 	for _, id := range c.ids {
 		cfg := c.quiet(id)
 		list, err := ListUnapplied(cfg, 100)
+		// A majority can halt before the others have the record. These later get it in its skipped form.
+		if err == nil && len(list) == 0 && lacking < len(c.ids)/2 {
+			lacking++
+			continue
+		}
 		if err != nil || len(list) != 1 || !strings.Contains(list[0].Text, command) {
 			t.Fatalf("%+v, %v", list, err)
 		}
