@@ -52,7 +52,7 @@ dev: build ## Start a local cluster of three nodes
 RUNNER = $(GO) run ./test/runner
 
 # These tests mostly wait, so eight packages run at once, the slowest first.
-test-quick: ## The tests that start no process, shortened; about a minute
+test-quick: ## The tests that start no process, shortened; little more than a minute
 	$(RUNNER) -without test/long.txt,test/slow.txt -- -short -vet=off -p 8 -parallel 8 ./router ./shard ./stream ./node ./node/peer ./raftlog \
 		$$($(GO) list ./... | grep -vE '^millrace/($(WITH_SERVERS))$$')
 
