@@ -1,0 +1,171 @@
+package textfile
+
+import (
+	"encoding/binary"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+func inUTF16(order binary.AppendByteOrder, text string) string {
+	var b []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		b = order.AppendUint16(b, unit)
+	}
+	return string(b)
+}
+
+// encodings returns text in each encoding. The first three have a mark.
+func encodings(text string) []string {
+	le, be := inUTF16(binary.LittleEndian, text), inUTF16(binary.BigEndian, text)
+	return []string{markUTF8 + text, markLE + le, markBE + be, text, le, be}
+}
+
+func save(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestEncodings(t *testing.T) {
+	for _, text := range []string{"", "a", "a,b\r\nZoë,😀 \ufffd\r", strings.Repeat("x😀é\n", 3000)} {
+		for i, saved := range encodings(text) {
+			if got, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(saved)))); string(got) != text || err != nil {
+				t.Errorf("encoding %d of %.20q: %.20q, %v", i, text, got, err)
+			}
+		}
+	}
+}
+
+func TestNotText(t *testing.T) {
+	for _, tc := range []struct {
+		saved, before, cause string
+		line                 int
+	}{
+		{"a\r\nb\rc\nZo\xeb\n", "a\r\nb\rc\nZo", "Latin-1", 4},
+		{"caf\xc3", "caf", "not UTF-8", 1},
+		{"text\n\x00", "text\n", "zero byte", 2},
+		{markLE + "a\x00\n\x00b", "a\n", "UTF-16", 2},
+		{markLE + "a\x00\x00\xd8b\x00", "a", "UTF-16", 1},
+		{markLE + "\x00\x00a\x00\x00\x00", "", "UTF-32", 1},
+		{"\x1f\x8b\x08\x00", "", "gzip", 1},
+		{"PK\x03\x04", "", "xlsx", 1},
+	} {
+		got, err := io.ReadAll(NewReader(strings.NewReader(tc.saved)))
+		if e, ok := errors.AsType[*EncodingError](err); !ok || e.Line != tc.line || !strings.Contains(e.Cause, tc.cause) || string(got) != tc.before {
+			t.Errorf("%q: %q, %v", tc.saved, got, err)
+		}
+	}
+}
+
+func TestRead(t *testing.T) {
+	path := save(t, markUTF8+"a\r\nb\rc\n")
+	if got, err := Read(path, 10); got != "a\nb\nc\n" || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+	for _, large := range []string{path, "/dev/zero"} {
+		if _, err := Read(large, 9); err == nil || !strings.Contains(err.Error(), "at most 9 bytes") {
+			t.Errorf("%s: %v", large, err)
+		}
+	}
+}
+
+func TestReadPEM(t *testing.T) {
+	const block = "-----BEGIN X-----\nAA==\n-----END X-----\n"
+	cases := map[string]string{markUTF8 + block + markUTF8 + block: block + block, "Zo\xeb\n" + block: "Zo\xeb\n" + block}
+	for _, saved := range encodings(strings.ReplaceAll(block, "\n", "\r\n")) {
+		cases[saved] = block
+	}
+	for saved, want := range cases {
+		if got, err := ReadPEM(save(t, saved)); string(got) != want || err != nil {
+			t.Errorf("%q: %q, %v", saved, got, err)
+		}
+	}
+}
+
+func TestPath(t *testing.T) {
+	t.Setenv("HOME", "/home/ann")
+	t.Chdir(t.TempDir())
+	for s, want := range map[string]string{"~": "/home/ann", "~/a": "/home/ann/a", "~bob/a": "~bob/a", "a/~": "a/~", "": ""} {
+		if got := Path(s); got != want {
+			t.Errorf("%q: %q, want %q", s, got, want)
+		}
+	}
+	if err := os.MkdirAll("~/old", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if got := Path("~/old"); got != "~/old" {
+		t.Errorf("a directory that exists has become %q", got)
+	}
+}
+
+func TestSecretAsText(t *testing.T) {
+	for _, password := range []string{"correct-horse-42", "p пароль"} {
+		for _, end := range []string{"", "\n", " \r\n"} {
+			for _, saved := range encodings(password + end) {
+				if s, err := ReadSecret(save(t, saved)); s.Text != password || err != nil {
+					t.Errorf("%q: %q, %v", saved, s.Text, err)
+				}
+			}
+		}
+	}
+}
+
+// TestSecretAsBytes shows that random bytes stay as they are, also if they begin like UTF-16.
+func TestSecretAsBytes(t *testing.T) {
+	random, b := rand.NewChaCha8([32]byte{}), make([]byte, 32)
+	for range 2000 {
+		for _, start := range []string{"", markLE, markBE, markUTF8, "a\x00", "a\r\nb"} {
+			random.Read(b)
+			copy(b, start)
+			if got := parseSecret(b).Text; got != strings.TrimSpace(string(b)) {
+				t.Fatalf("%q has become %q", b, got)
+			}
+		}
+	}
+}
+
+func TestTry(t *testing.T) {
+	for saved, want := range map[string][]string{"pw\r\n": {"pw"}, markUTF8 + "pw\n": {"pw", markUTF8 + "pw"}, "pw \n": {"pw", "pw "}} {
+		var tried []string
+		err := parseSecret([]byte(saved)).Try(func(password string) error {
+			if tried = append(tried, password); password != want[len(want)-1] {
+				return errors.New("wrong")
+			}
+			return nil
+		})
+		if err != nil || !slices.Equal(tried, want) {
+			t.Errorf("%q: tried %q, %v", saved, tried, err)
+		}
+	}
+}
+
+// FuzzReader checks that the result is UTF-8 however the input is cut, and that text survives each encoding.
+func FuzzReader(f *testing.F) {
+	for _, saved := range encodings("a\r\né😀") {
+		f.Add(saved)
+	}
+	f.Fuzz(func(t *testing.T, saved string) {
+		whole, err := io.ReadAll(NewReader(strings.NewReader(saved)))
+		cut, cutErr := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(saved))))
+		if !utf8.Valid(whole) || string(whole) != string(cut) || (err == nil) != (cutErr == nil) {
+			t.Fatalf("%q, %v; byte by byte %q, %v", whole, err, cut, cutErr)
+		}
+		for _, again := range encodings(string(whole))[:3] {
+			if got, err := Decode([]byte(again)); got != lineEnds.Replace(string(whole)) || err != nil {
+				t.Fatalf("%q: %q, %v", again, got, err)
+			}
+		}
+	})
+}
