@@ -196,37 +196,3 @@ func CompareIDs(a, b string) int {
 
 // IsID reports whether s has the form of an ID: 17-0, or 17.
 func IsID(s string) bool { return idForm.MatchString(s) }
-
-// Place returns the ID after which a reader goes on. s is an ID, "start", a time such as 2026-05-01T12:00:00Z, or
-// a duration such as 15m, which means so long before now. A time without a zone is in UTC.
-func Place(s string, now time.Time) (string, error) {
-	before := func(t time.Time) (string, error) {
-		if t.After(now) {
-			return "", fmt.Errorf("%s is in the future; a time without a zone is in UTC", s)
-		}
-		if t.UnixMilli() <= 0 {
-			return "0-0", nil
-		}
-		return fmt.Sprint(t.UnixMilli()-1, "-", maxSequence), nil
-	}
-	d, err := time.ParseDuration(s)
-	if days, e := strconv.ParseUint(strings.TrimSuffix(s, "d"), 10, 16); e == nil {
-		d, err = time.Duration(days)*24*time.Hour, nil
-	}
-	switch {
-	case s == "start":
-		return "0-0", nil
-	case IsID(s) && strings.Contains(s, "-"):
-		return s, nil
-	case IsID(s):
-		return s + "-0", nil
-	case err == nil && d > 0:
-		return before(now.Add(-d))
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", time.DateTime, time.DateOnly} {
-		if t, err := time.Parse(layout, s); err == nil {
-			return before(t)
-		}
-	}
-	return "", fmt.Errorf("%.60q is not an ID, start, a time like 2026-05-01T12:00:00Z, or a duration like 15m", s)
-}

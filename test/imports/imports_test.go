@@ -43,6 +43,11 @@ var rules = []rule{
 		why:    "every replica must come to the same verdict",
 	},
 	{
+		pkg:    "millrace/internal/input",
+		forbid: []string{"millrace/…", "os", "net"},
+		why:    "a value means the same on every machine",
+	},
+	{
 		pkg:    "millrace/internal/glob",
 		forbid: []string{"millrace/…"},
 		why:    "it only matches bytes",
@@ -198,13 +203,13 @@ var rules = []rule{
 	{
 		pkg:    "millrace/admin",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/resp", "millrace/call"},
+		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/input"},
 		why:    "it is a client, and knows a node only by its replies",
 	},
 	{
 		pkg:    "millrace/console",
 		forbid: []string{"millrace/…", "github.com/…"},
-		allow:  []string{"millrace/admin"},
+		allow:  []string{"millrace/admin", "millrace/internal/input"},
 		why:    "the console can do only the things that a client can",
 	},
 	{
