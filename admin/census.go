@@ -20,10 +20,14 @@ type Stream struct {
 	Lag             int64 `json:"lag"`
 	Pending         int64 `json:"pending"`
 	OldestPendingMS int64 `json:"oldest_pending_ms"`
+	Scheduled       int64 `json:"scheduled"` // delayed and repeating entries
 }
 
 // UnknownLag is the Lag of a group that is very far behind in a stream with deleted entries.
 const UnknownLag = -1
+
+// UnknownDepth is the DeadDepth of a group whose dead letters the user may not read.
+const UnknownDepth = -1
 
 // Group is a row of MILLRACE GROUPS.
 type Group struct {
@@ -37,6 +41,10 @@ type Group struct {
 	// OldestPendingMS is the time since the pending entry with the least ID was last delivered; 0 without one.
 	OldestPendingMS int64 `json:"oldest_pending_ms"`
 	DeadLetters     int64 `json:"dead_letters"` // ever made
+	// DeadStream is the group's DEAD-LETTER, and DeadDepth the number of entries in it now, or UnknownDepth.
+	DeadStream Text  `json:"dead_stream,omitempty"`
+	DeadDepth  int64 `json:"dead_depth"`
+	DeadShared bool  `json:"dead_shared,omitempty"` // other groups send their letters there too
 	// Trend has the lags of up to 30 earlier counts, the oldest first. It begins with the first lag above zero.
 	Trend        []float32 `json:"trend,omitempty"`
 	TrendSeconds int       `json:"trend_seconds,omitempty"` // between its last two counts
@@ -48,6 +56,19 @@ func (g *Group) LagText() string {
 		return "unknown"
 	}
 	return Number(g.Lag)
+}
+
+// DeadText returns the present depth of the group's stream of dead letters for people to read, or "-" if it has none.
+func (g *Group) DeadText() string {
+	switch {
+	case g.DeadDepth == UnknownDepth:
+		return "unknown"
+	case g.DeadStream == "":
+		return "-"
+	case g.DeadShared && g.DeadDepth > 0:
+		return Number(g.DeadDepth) + " shared"
+	}
+	return Number(g.DeadDepth)
 }
 
 // Listing answers MILLRACE STREAMS or GROUPS. It has only streams that the user may read with XRANGE.

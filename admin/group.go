@@ -54,6 +54,7 @@ func (c *Conn) Complete(groups []Group) {
 		if i := slices.IndexFunc(groups, func(g Group) bool { return g.Stream == row.Stream && g.Name == row.Name }); i >= 0 {
 			g := &groups[i]
 			g.Shard, g.OldestPendingMS, g.DeadLetters = row.Shard, row.OldestPendingMS, row.DeadLetters
+			g.DeadStream, g.DeadDepth, g.DeadShared = row.DeadStream, row.DeadDepth, row.DeadShared
 			g.Trend, g.TrendSeconds = row.Trend, row.TrendSeconds
 			if g.Lag == UnknownLag {
 				g.Lag = row.Lag

@@ -57,7 +57,7 @@ func streamsPage(v *view) error {
 
 func groupsPage(v *view) error {
 	v.Title = "Groups"
-	s, q := v.listing(groupColumns, "name", "", "consumers", "lag", "pending", "age", "dead")
+	s, q := v.listing(groupColumns, "name", "", "consumers", "lag", "pending", "age", "depth")
 	l, err := v.conn.Groups(q)
 	s.groupRows(l.Rows)
 	endListing(v, s, &l)
@@ -73,6 +73,15 @@ var groupColumns = []string{"Stream", "Group", "#Consumers", "#Lag", "#Pending",
 func (s *section) groupRows(groups []admin.Group) {
 	for _, g := range groups {
 		s.row(streamCell(g.Stream), cell{Text: g.Name.String(), Href: href("group", "key", string(g.Stream), "group", string(g.Name)), Class: "name"},
-			number(g.Consumers), figure(g.LagText()), number(g.Pending), figure(admin.Age(g.OldestPendingMS)), number(g.DeadLetters))
+			number(g.Consumers), figure(g.LagText()), number(g.Pending), figure(admin.Age(g.OldestPendingMS)), deadCell(&g))
 	}
+}
+
+// deadCell shows how many dead letters wait now, and leads to them.
+func deadCell(g *admin.Group) cell {
+	c := figure(g.DeadText())
+	if g.DeadDepth > 0 {
+		c.Href = href("dead", "key", string(g.Stream), "group", string(g.Name))
+	}
+	return c
 }

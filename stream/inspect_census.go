@@ -10,8 +10,9 @@ import (
 
 // The census asks a shard for its streams and groups in steps; see package node/census. The rows are arrays:
 //
-//	stream: name, entries, bytes, added, time of the last ID, number of groups, [group …]
-//	group:  name, last delivered ID, consumers, lag or -1, pending, idle ms of the first pending entry, dead letters
+//	stream: name, entries, bytes, added, time of the last ID, number of groups, [group …], scheduled entries
+//	group:  name, last delivered ID, consumers, lag or -1, pending, idle ms of the first pending entry, dead letters ever made,
+//	        the name of their stream or "", entries in that stream
 //
 // Heads and groups are decoded past the caches, which belong to the streams that clients use.
 
@@ -82,7 +83,7 @@ func runCensus(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		groups, err := c.groups(h, nil)
 		rows = append(rows, resp.Array(resp.BulkString(string(name)), countValue(h.Length), countValue(h.Tail.Bytes/max(h.Tail.Total, 1)*h.Length),
-			countValue(h.Added), countValue(h.Last.MS), countValue(h.GroupCount), groups))
+			countValue(h.Added), countValue(h.Last.MS), countValue(h.GroupCount), groups, countValue(h.sched.count)))
 		return true, err
 	})
 	return resp.Array(resp.Int(int64(next)), resp.Int(names), resp.Array(rows...)), err
@@ -143,7 +144,7 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	idleMS, letters := int64(0), uint64(0)
+	idleMS := int64(0)
 	err = c.tx.eachPending(h, g, ID{}, MaxID, func(_ ID, p pendingEntry) (bool, error) {
 		c.work++
 		if p.cid != 0 { // a released entry has no time of delivery
@@ -151,10 +152,28 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 		}
 		return idleMS == 0 && c.work < censusStep+censusReleased, nil
 	})
-	if g.retry != nil {
-		letters = g.retry.deadLetters
+	if err != nil {
+		return resp.Value{}, err
 	}
-	return resp.Array(resp.Bulk(g.name), idValue(g.delivered), countValue(g.consumers), resp.Int(lag), countValue(g.pending), resp.Int(idleMS), countValue(letters)), err
+	letters, dead := uint64(0), ""
+	if g.retry != nil {
+		letters, dead = g.retry.deadLetters, g.retry.deadLetter
+	}
+	depth, err := c.depth(dead)
+	return resp.Array(resp.Bulk(g.name), idValue(g.delivered), countValue(g.consumers), resp.Int(lag), countValue(g.pending), resp.Int(idleMS),
+		countValue(letters), resp.BulkString(dead), countValue(depth)), err
+}
+
+// depth returns the length of a group's stream of dead letters, which is in the group's own slot. dead is empty if there is none.
+func (c *censusWalk) depth(dead string) (uint64, error) {
+	if dead == "" {
+		return 0, nil
+	}
+	h, err := c.stream([]byte(dead))
+	if err != nil || h == nil {
+		return 0, err
+	}
+	return h.Length, nil
 }
 
 // lag returns the number of entries after the position of g. Where XINFO GROUPS has no lag, the entries are counted. If they are

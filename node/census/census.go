@@ -146,6 +146,7 @@ func (c *Census) walk(ctx context.Context, b *builder) error {
 			}
 		}
 		if cursor = p.next; cursor == 0 {
+			b.markShared()
 			rest()
 			return nil
 		}

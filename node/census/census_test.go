@@ -24,8 +24,8 @@ func shardOf(streams, bytes int, worked *time.Duration) Config {
 		to := min(from+500, streams)
 		var rows []resp.Value
 		for i := from; i < to; i++ {
-			group := resp.Array(resp.BulkString("g"), resp.BulkString("0-0"), n(1), n(i), n(2), n(0), n(0))
-			rows = append(rows, resp.Array(resp.BulkString(fmt.Sprint("s", i)), n(i), n(i), resp.Int(time.Now().UnixMilli()/100), n(0), n(1), resp.Array(group)))
+			group := resp.Array(resp.BulkString("g"), resp.BulkString("0-0"), n(1), n(i), n(2), n(0), n(0), resp.BulkString(""), n(0))
+			rows = append(rows, resp.Array(resp.BulkString(fmt.Sprint("s", i)), n(i), n(i), resp.Int(time.Now().UnixMilli()/100), n(0), n(1), resp.Array(group), n(0)))
 		}
 		time.Sleep(10 * time.Millisecond)
 		*worked += 10 * time.Millisecond
@@ -70,7 +70,7 @@ func TestListing(t *testing.T) {
 		}
 		for options, want := range map[string]string{
 			"COUNT 3": "s0 s1 s10 of 29", "sort LAG desc offset 1 count 2": "s27 s26 of 29", "MATCH *9 DESC": "s9 s19 of 2", "COUNT 0": "of 29", "OFFSET 99": "of 29",
-			"COUNT 1001": "COUNT takes a number from 0 to 1000", "MATCH": "syntax error", "SORT x": "SORT takes name, age, bytes, entries, groups, lag, pending, rate",
+			"COUNT 1001": "COUNT takes a number from 0 to 1000", "MATCH": "syntax error", "SORT x": "SORT takes name, age, bytes, entries, groups, lag, pending, rate, scheduled",
 		} {
 			q, err := Streams.Parse(strings.Fields(options))
 			if err != nil {

@@ -23,6 +23,8 @@ type Kind[T any] struct {
 	leftOut func(*Table) int64
 	key     func(*T) GroupKey
 	sorts   map[string]func(*T) float64
+	// conceal, if set, clears the facts in a row that are about other streams, unless visible accepts these.
+	conceal func(row *T, visible func(name []byte) bool)
 }
 
 // Streams lists streams.
@@ -39,13 +41,14 @@ var Streams = Kind[admin.Stream]{
 	leftOut: func(t *Table) int64 { return t.Streams - int64(len(t.streams)) },
 	key:     func(s *admin.Stream) GroupKey { return GroupKey{Stream: s.Name} },
 	sorts: map[string]func(*admin.Stream) float64{
-		"entries": func(s *admin.Stream) float64 { return float64(s.Entries) },
-		"bytes":   func(s *admin.Stream) float64 { return float64(s.Bytes) },
-		"groups":  func(s *admin.Stream) float64 { return float64(s.Groups) },
-		"lag":     func(s *admin.Stream) float64 { return float64(s.Lag) },
-		"pending": func(s *admin.Stream) float64 { return float64(s.Pending) },
-		"age":     func(s *admin.Stream) float64 { return float64(s.OldestPendingMS) },
-		"rate":    func(s *admin.Stream) float64 { return s.Rate },
+		"entries":   func(s *admin.Stream) float64 { return float64(s.Entries) },
+		"bytes":     func(s *admin.Stream) float64 { return float64(s.Bytes) },
+		"groups":    func(s *admin.Stream) float64 { return float64(s.Groups) },
+		"lag":       func(s *admin.Stream) float64 { return float64(s.Lag) },
+		"pending":   func(s *admin.Stream) float64 { return float64(s.Pending) },
+		"age":       func(s *admin.Stream) float64 { return float64(s.OldestPendingMS) },
+		"rate":      func(s *admin.Stream) float64 { return s.Rate },
+		"scheduled": func(s *admin.Stream) float64 { return float64(s.Scheduled) },
 	},
 }
 
@@ -60,6 +63,12 @@ var Groups = Kind[admin.Group]{
 		"pending":   func(g *admin.Group) float64 { return float64(g.Pending) },
 		"age":       func(g *admin.Group) float64 { return float64(g.OldestPendingMS) },
 		"dead":      func(g *admin.Group) float64 { return float64(g.DeadLetters) },
+		"depth":     func(g *admin.Group) float64 { return float64(g.DeadDepth) },
+	},
+	conceal: func(g *admin.Group, visible func([]byte) bool) {
+		if g.DeadStream != "" && !visible([]byte(g.DeadStream)) {
+			g.DeadStream, g.DeadDepth, g.DeadShared = "", admin.UnknownDepth, false
+		}
 	},
 }
 
@@ -163,7 +172,9 @@ func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Que
 	l.Total, l.AgeMS = total, time.Since(Sum(tables).At).Milliseconds()
 	nameBytes := 0
 	for _, row := range rows {
-		l.Rows = append(l.Rows, *row)
+		if l.Rows = append(l.Rows, *row); k.conceal != nil {
+			k.conceal(&l.Rows[len(l.Rows)-1], visible)
+		}
 		nameBytes += k.key(row).bytes()
 	}
 	if nameBytes > maxNameBytes {

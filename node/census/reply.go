@@ -26,12 +26,13 @@ func parsePage(v resp.Value) page {
 		f := row.Elems
 		p.streams = append(p.streams, countedStream{
 			Stream: admin.Stream{
-				Name:    admin.Text(f[0].Str),
-				Entries: f[1].Int,
-				Bytes:   f[2].Int,
-				Added:   f[3].Int,
-				LastMS:  f[4].Int,
-				Groups:  f[5].Int,
+				Name:      admin.Text(f[0].Str),
+				Entries:   f[1].Int,
+				Bytes:     f[2].Int,
+				Added:     f[3].Int,
+				LastMS:    f[4].Int,
+				Groups:    f[5].Int,
+				Scheduled: f[7].Int,
 			},
 			groups: parseGroups(f[6]),
 		})
@@ -50,6 +51,8 @@ func parseGroups(v resp.Value) (groups []admin.Group) {
 			Pending:         f[4].Int,
 			OldestPendingMS: f[5].Int,
 			DeadLetters:     f[6].Int,
+			DeadStream:      admin.Text(f[7].Str),
+			DeadDepth:       f[8].Int,
 		})
 	}
 	return groups

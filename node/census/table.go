@@ -58,7 +58,7 @@ type streamRow struct {
 
 const (
 	// rowBytes is about the memory of a row and its place in a map, without names and trend.
-	rowBytes    = 176
+	rowBytes    = 208
 	trendPoints = 30
 	// maxName bounds the names of a row, in bytes. One client with longer ones must not make lists slow or large for all.
 	maxName = 1024
@@ -146,9 +146,21 @@ func (b *builder) continueTrend(g, old *admin.Group) {
 	}
 }
 
+// markShared marks the groups whose stream of dead letters serves another group too. Such groups are in one slot, and so in one table.
+func (b *builder) markShared() {
+	first := map[admin.Text]*admin.Group{}
+	for _, g := range b.groups {
+		if other := first[g.DeadStream]; other != nil {
+			g.DeadShared, other.DeadShared = true, true
+		} else if g.DeadStream != "" {
+			first[g.DeadStream] = g
+		}
+	}
+}
+
 func streamBytes(s *streamRow) int { return rowBytes + len(s.Name) }
 func groupBytes(g *admin.Group) int {
-	return rowBytes + len(g.Stream) + len(g.Name) + len(g.Position) + 4*cap(g.Trend)
+	return rowBytes + len(g.Stream) + len(g.Name) + len(g.Position) + len(g.DeadStream) + 4*cap(g.Trend)
 }
 
 // take counts memory. Beyond the bound, the quietest streams or groups go, from the kind that has more rows.
