@@ -96,12 +96,12 @@ func eventsPage(v *view) error {
 }
 
 func (v *view) events(title string, count int) {
-	s := v.add(&section{ID: "events", Title: title, Live: true, Head: head("Time (UTC)", "Node", "Level", "Event", "Detail")})
+	s := v.add(&section{ID: "events", Title: title, Live: true, Head: head("Time (UTC)", "Node", "Level", "Event")})
 	var events admin.Events
 	s.failed(v.conn.Operate(&events, "EVENTS", "COUNT", strconv.Itoa(count)))
 	s.warn(admin.Silent(events.Missing))
 	for _, e := range slices.Backward(events.Rows) {
-		s.row(token(e.Time()), token(short(e.Node)), toned(strings.ToLower(e.Level), tones[e.Level]), text(e.Text), code(e.Detail))
+		s.row(token(e.Time()), token(short(e.Node)), toned(strings.ToLower(e.Level), tones[e.Level]), text(e.Sentence()))
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -105,7 +104,7 @@ func eventsCommand() *cobra.Command {
 			return err
 		}
 		return cmp.Or(printRows(&o, in.out, events.Rows, columns.Of[admin.Event]{Head: "TIME (UTC),NODE,LEVEL,EVENT", Row: func(e admin.Event) []any {
-			return []any{e.Time(), fmt.Sprintf("%.8s", e.Node), e.Level, admin.Text(strings.TrimSpace(e.Text + "  " + e.Detail))}
+			return []any{e.Time(), fmt.Sprintf("%.8s", e.Node), e.Level, e.Sentence()}
 		}}), incomplete(admin.Silent(events.Missing)))
 	}))
 	cmd.Flags().IntVar(&count, "count", 50, "`number` of events, at most 1000")
