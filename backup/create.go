@@ -41,6 +41,7 @@ type run struct {
 	cluster        *client
 	bytesPerSecond int64
 	m              Manifest
+	earlier        []*Manifest // the backups that the repository had before, the oldest first
 	views          []view
 	tookFile       *atomic.Pointer[time.Time] // when the store last took a file
 	silent         atomic.Bool                // the store has been silent for maxSilence
@@ -98,6 +99,9 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 	if b.silent.Load() && admin.Refused(err, "ERR") { // a node has probably closed its views, and cannot know why
 		err = fmt.Errorf("%w, and then: %w", errViewsLost, err)
 	}
+	if err == nil {
+		b.cluster.reportBackups(ctx, r.address(), append(b.earlier, &b.m))
+	}
 	return &b.m, err
 }
 
@@ -129,6 +133,7 @@ func (b *run) begin(ctx context.Context) error {
 	if len(earlier) > 0 && earlier[0].Cluster != cluster.ClusterID {
 		return fmt.Errorf("the repository has backups of cluster %.8s, and this is %.8s: give each cluster its own", earlier[0].Cluster, cluster.ClusterID)
 	}
+	b.earlier = earlier
 	if b.m.Map, err = b.putPiece(ctx, piecesDir, cluster.encoded); err != nil {
 		return err
 	}

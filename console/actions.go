@@ -130,6 +130,16 @@ var actions = map[string]action{
 		effect: "Writes to the shard wait for a moment.",
 	},
 
+	// Mirrors. Only the command line creates one, because a node connects to the address of its source.
+	"pause-mirror": {
+		title: "Pause", command: "MILLRACE MIRROR PAUSE $name", back: "mirrors",
+		effect: "The mirror copies nothing until it is resumed. Clients still cannot write to its streams.",
+	},
+	"resume-mirror": {
+		title: "Resume", command: "MILLRACE MIRROR RESUME $name", back: "mirrors",
+		effect: "The mirror copies all that is missing.",
+	},
+
 	// Clients, settings and users.
 	"kill": {
 		title: "Kill", command: "CLIENT KILL ID $id ADDR $addr", back: "clients",

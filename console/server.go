@@ -83,6 +83,8 @@ var pages = map[string]func(*view) error{
 	"GET /ui/{$}":          overviewPage,
 	"GET /ui/nodes":        nodesPage,
 	"GET /ui/shards":       shardsPage,
+	"GET /ui/mirrors":      mirrorsPage,
+	"GET /ui/backups":      backupsPage,
 	"GET /ui/events":       eventsPage,
 	"GET /ui/streams":      streamsPage,
 	"GET /ui/stream":       streamPage,

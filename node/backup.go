@@ -26,6 +26,7 @@ import (
 //	LOG shard after until            a piece of records, its last index, 1 if it reaches the time
 //	KEEP|CLOSE token                 renews or ends the views of a token on all nodes
 //	ARCHIVED until every             see archiveReport
+//	REPORT repository total …        see backupCatalog
 
 const (
 	// viewLease is how long views stay open without a KEEP. They keep deleted data on the disk.

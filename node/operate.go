@@ -39,6 +39,10 @@ func (s *services) operations() subcommands {
 		"backup keep":     {usage: "BACKUP KEEP token", summary: "Keep the views for another 30 seconds.", min: 1, max: 1, run: s.backups.lease("keep")},
 		"backup close":    {usage: "BACKUP CLOSE token", summary: "Close the views.", min: 1, max: 1, run: s.backups.lease("close")},
 		"backup archived": {usage: "BACKUP ARCHIVED until every", summary: "Note how far an archive is, in ms; 0 forgets it.", min: 2, max: 2, run: s.backups.archived},
+		"backup report":   {usage: "BACKUP REPORT repository total [id time bytes new-bytes ...]", summary: "Note the newest backups of a repository; a total of 0 forgets it.", min: 2, max: maxReportWords, run: s.catalog.report},
+
+		"backups": {usage: "BACKUPS", summary: "Show the backups that were reported, and how far the archive is.", run: s.catalog.show},
+		"mirrors": {usage: "MIRRORS", summary: "As MIRROR LIST, with a right of its own.", run: s.mirrors.list},
 
 		"mirror create":  {usage: "MIRROR CREATE name from prefix [PAUSED] [EXACT]", summary: "Copy the streams with a prefix from another cluster. EXACT leaves out those that have it in a leading {tag}.", min: 3, max: 5, run: s.mirrors.create},
 		"mirror list":    {usage: "MIRROR LIST", summary: "Show the mirrors with their lags.", run: s.mirrors.list},
@@ -94,6 +98,8 @@ func (s *services) parts() subcommands {
 		"log":      {min: 3, max: 3, run: s.backups.logPart},
 		"lease":    {min: 2, max: 2, run: s.backups.leasePart},
 		"archived": {min: 2, max: 2, run: s.backups.archivedPart},
+		"report":   {min: 3, max: 1 + maxReportWords, run: s.catalog.reportPart},
+		"backups":  {run: s.catalog.part},
 	}
 }
 

@@ -15,6 +15,7 @@ type services struct {
 	upgrades    *upgrades
 	credentials *credentials
 	backups     *backups
+	catalog     *backupCatalog
 	mirrors     *mirrors
 	digests     *digests
 	listings    *listings
@@ -33,6 +34,7 @@ func (n *Node) newServices() *services {
 	s.credentials.useForSessions(cfg.Secret)
 	s.backups = &backups{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, caller: caller, gatherer: g, clock: &n.clock}
 	s.backups.sets = make(map[string]*viewSet)
+	s.catalog = &backupCatalog{gatherer: g, clock: &n.clock, archive: s.backups.archiveStatus}
 	s.mirrors = &mirrors{log: n.log, members: ms, replicas: replicas, shards: shards, gatherer: g, certs: &n.certs, passwordFile: cfg.MirrorPasswordFile}
 	s.mirrors.puller = s.mirrors.newPuller()
 	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}

@@ -23,7 +23,10 @@ var (
 		"xgroup|destroy": true, "xgroup|delconsumer": true, "xgroup|setid": true,
 	}
 	// polled are sent by monitors every few seconds. They must also work when the disk of the audit log is full.
-	polled = map[string]bool{"info": true, "millrace|status": true, "millrace|ready": true, "millrace|events": true, "millrace|feed": true}
+	polled = map[string]bool{
+		"info": true, "millrace|status": true, "millrace|ready": true, "millrace|events": true, "millrace|feed": true,
+		"millrace|backups": true, "millrace|mirrors": true,
+	}
 )
 
 // audited reports whether a command that was allowed belongs in the audit log.

@@ -29,6 +29,8 @@ func millraceLines() []line {
 		count("groups"+listing, -2, "Lists the groups of these streams."),
 		count("history series... [LAST seconds:int]", -3, "Shows how numbers of each node have changed."),
 		serverLine("events [AFTER id:int] [COUNT count:int]", -2, operator|command.NoMulti, command.OwnSince, "Shows elections, moves and warnings of all nodes.", runMillrace).costs("O(N) for N nodes."),
+		serverLine("backups", 2, operator|command.NoMulti, command.OwnSince, "Lists the backups that millrace backup has reported, and how far the archive is.", runMillrace).costs("O(N) for N nodes."),
+		serverLine("mirrors", 2, operator|command.NoMulti, command.OwnSince, "Lists the mirrors, for a user that need not have the right to change them.", runMillrace).costs("O(N) for N shards."),
 		sub("digest action:(start:(START shard [rate:int]) | get:(GET shard token))", "Compares the replicas of a shard."),
 		sub("backup action [word...]", "Reads all data and users for millrace backup, whatever keys the user may read."),
 		sub("feed action [word...]", "Reads all streams for the mirror of another cluster, regardless of the user's key patterns."),
