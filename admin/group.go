@@ -31,17 +31,23 @@ type GroupInfo struct {
 	Group
 	// Policy has the fields of XINFO GROUPS key POLICY that are set, such as dead-letter.
 	Policy map[string]Text `json:"policy"`
+	// Retry has the same with exact numbers.
+	Retry Retry `json:"-"`
 }
 
 // Group describes a group. The census adds the fields that XINFO does not know, if the user may ask it.
 func (c *Conn) Group(key, name string) (GroupInfo, error) {
 	groups, err := c.groupsOf(key, named(name))
 	if err != nil || len(groups) == 0 {
-		return GroupInfo{}, cmp.Or(err, error(Refusal(fmt.Sprintf("NOGROUP the stream %v has no group %v", Text(key), Text(name)))))
+		return GroupInfo{}, cmp.Or(err, noGroup(key, name))
 	}
 	policy, err := c.glance(named(name), "XINFO", "GROUPS", key, "POLICY")
 	c.Complete(groups)
-	return GroupInfo{groups[0], policyOf(at(policy, 0))}, err
+	return GroupInfo{groups[0], policyOf(at(policy, 0)), retryOf(at(policy, 0))}, err
+}
+
+func noGroup(key, name string) error {
+	return Refusal(fmt.Sprintf("NOGROUP the stream %v has no group %v", Text(key), Text(name)))
 }
 
 // Complete adds the census's knowledge to groups of one stream. It leaves alone those that the census does not have.

@@ -118,14 +118,27 @@ const (
 
 // Count returns the number of entries between two bounds of XRANGE: "17 entries", or "more than 10,000 entries" if counting takes too long.
 func (c *Conn) Count(key, from, to string) (string, error) {
-	n, began := int64(0), time.Now()
-	for _, err := range c.Walk(key, from, to, Page, false) {
-		if err != nil || n == maxSteps || n > Page && time.Since(began) > countFor {
-			return "more than " + Counted(n, "entry"), err
+	n, all, err := c.count(key, from, to, time.Now().Add(countFor))
+	return textIf(!all, "more than ") + Counted(n, "entry"), err
+}
+
+func (c *Conn) count(key, from, to string, deadline time.Time) (n int64, all bool, err error) {
+	return c.scan(key, from, to, deadline, func(*Entry) error { return nil })
+}
+
+// scan calls visit with the entries between two bounds of XRANGE, but with at most maxSteps, and with little more than a page after
+// the deadline. It returns their number, and whether they were all.
+func (c *Conn) scan(key, from, to string, deadline time.Time, visit func(*Entry) error) (n int64, all bool, err error) {
+	for e, err := range c.Walk(key, from, to, Page, false) {
+		if err != nil || n == maxSteps || n > Page && time.Now().After(deadline) {
+			return n, false, err
+		}
+		if err := visit(&e); err != nil {
+			return n, false, err
 		}
 		n++
 	}
-	return Counted(n, "entry"), nil
+	return n, true, nil
 }
 
 // StreamInfo is XINFO STREAM without its entries.
@@ -137,6 +150,8 @@ type StreamInfo struct {
 	LastID  string `json:"last_id"`  // the greatest ever
 	// Policy has the fields of XINFO STREAM key POLICY that are set.
 	Policy map[string]Text `json:"policy"`
+	// Retention has the same with exact numbers.
+	Retention Retention `json:"-"`
 }
 
 // Stream describes a stream as it is now.
@@ -148,7 +163,8 @@ func (c *Conn) Stream(key string) (StreamInfo, error) {
 	policy, err := c.Do("XINFO", "STREAM", key, "POLICY")
 	return StreamInfo{
 		Entries: Field(v, "length").Int, Added: Field(v, "entries-added").Int, Groups: Field(v, "groups").Int,
-		FirstID: Plain(Field(v, "recorded-first-entry-id")), LastID: Plain(Field(v, "last-generated-id")), Policy: policyOf(policy),
+		FirstID: Plain(Field(v, "recorded-first-entry-id")), LastID: Plain(Field(v, "last-generated-id")),
+		Policy: policyOf(policy), Retention: retentionOf(policy),
 	}, err
 }
 

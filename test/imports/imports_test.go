@@ -53,6 +53,12 @@ var rules = []rule{
 		why:    "it only matches bytes",
 	},
 	{
+		pkg:    "millrace/internal/hashtag",
+		forbid: []string{"millrace/…"},
+		allow:  []string{"millrace/kv"},
+		why:    "it only compares names, for the router and for clients",
+	},
+	{
 		pkg:    "millrace/internal/wire",
 		forbid: []string{"millrace/…"},
 		why:    "it reads fields, and knows no format",
@@ -203,7 +209,7 @@ var rules = []rule{
 	{
 		pkg:    "millrace/admin",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/input"},
+		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/input", "millrace/internal/cron", "millrace/internal/glob", "millrace/internal/hashtag"},
 		why:    "it is a client, and knows a node only by its replies",
 	},
 	{
