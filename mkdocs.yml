@@ -35,6 +35,7 @@ nav:
   - How-to:
       - how-to/applications.md
       - how-to/clients.md
+      - how-to/go-tests.md
       - how-to/retention.md
       - how-to/migration.md
       - how-to/cluster.md

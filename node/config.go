@@ -77,6 +77,9 @@ type Config struct {
 
 	// MemoryBytes is the budget that caches, memtables and the Go heap share.
 	MemoryBytes int64
+	// Embedded says that the process belongs to another program, such as a test. The node then
+	// does not make MemoryBytes the memory limit of the Go runtime.
+	Embedded bool
 
 	// LargeRate is the bytes per second that large commands and replies share; 0: no limit.
 	LargeRate int64

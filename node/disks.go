@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -72,7 +71,6 @@ type diskBudget struct {
 // return; full is called when a flush or a compaction met a full disk.
 func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fatal func(disk.Class, error), full func(error)) (*disks, error) {
 	memory := budget.memory
-	debug.SetMemoryLimit(memory)
 	memTable := uint64(min(max(memory/memTableShare, minMemTable), maxMemTable))
 	d := &disks{cache: disk.NewCache(memory/blockCacheShare, memTable, databases), files: pebble.NewFileCache(1, budget.tables), fatal: fatal}
 	events := disk.Events{

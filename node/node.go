@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"runtime/debug"
 	"time"
 
 	"millrace/admin"
@@ -211,6 +212,9 @@ func checkFree(addr string) error {
 // openStorage opens the databases, and checks that they are complete.
 func (n *Node) openStorage() (err error) {
 	dir := n.cfg.DataDir
+	if !n.cfg.Embedded {
+		debug.SetMemoryLimit(n.cfg.MemoryBytes)
+	}
 	if n.space.fs, err = openFS(dir); err != nil {
 		return err
 	}

@@ -115,6 +115,13 @@ func (n *Node) shutdown() func() {
 	return sync.OnceFunc(func() { close(n.stopping) })
 }
 
+// ErrAborted is returned by Run after Abort.
+var ErrAborted = errors.New("the node was aborted")
+
+// Abort makes Run close everything without handing over leaderships or waiting for commands. The other
+// nodes must elect new leaders, as after a crash. The disks are closed in order.
+func (n *Node) Abort() { n.fail(ErrAborted) }
+
 // fail makes Run close everything and return err. Only the first error counts.
 func (n *Node) fail(err error) {
 	select {

@@ -219,6 +219,11 @@ var rules = []rule{
 		why:    "the console can do only the things that a client can",
 	},
 	{
+		pkg:    "millrace/millracetest",
+		forbid: []string{"millrace/test/…", "millrace/cmd/…", "os/exec"},
+		why:    "other modules import it, and it needs no binary",
+	},
+	{
 		pkg:    "millrace/migrate",
 		forbid: []string{"millrace/node", "millrace/shard", "millrace/router"},
 		why:    "an import can do only the things that a client can",
