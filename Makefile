@@ -44,6 +44,13 @@ build: ## Build bin/millrace, static
 run: build ## Build and start one node on 127.0.0.1:6379, data in $(DATA)
 	bin/millrace server --data $(DATA) $(ARGS)
 
+# PREFIX=~/.local needs no root. make does not expand the ~ itself, and not every shell does.
+PREFIX ?= /usr/local
+BINDIR  = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))/bin
+
+install: build ## Build, and copy the program to PREFIX/bin (/usr/local/bin; PREFIX=~/.local needs no root)
+	@./tools/install.sh bin/millrace "$(BINDIR)"
+
 dev: build ## Start a local cluster of three nodes
 	bin/millrace dev $(ARGS)
 
@@ -68,6 +75,7 @@ ALL_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 30m ./test/clu
 # RAPID_CHECKS is the number of random cases of each property; make test-long takes rapid's 100.
 test: build ## The tests that need nothing but Go, without the long ones
 	RAPID_CHECKS=$${RAPID_CHECKS:-50} $(RUNNER) -without test/long.txt -- $(ALL_TESTS)
+	$(GO) test -C examples/gotest -count=1 .
 
 # -short shortens or skips tests of one goroutine, where the race detector finds nothing. All tests of
 # stream are of that kind; those of shard run its code in several goroutines.
@@ -321,9 +329,11 @@ image-check: ## Test the program that writes the image
 image-test: image image-check ## Run the image and each profile of deploy/compose-user, and build the image twice
 	$(GO) test ./test/packages -count=1 -v -timeout 30m -run 'TestImage|TestCompose' -containers $(ARGS)
 
-compose: ## Start three nodes in containers on this machine, with secrets of their own
+COMPOSE ?= $(if $(shell command -v docker-compose),docker-compose,docker compose)
+
+compose: image ## Start three nodes in containers on this machine, with secrets of their own; pulls nothing
 	./deploy/compose/secrets.sh
-	docker-compose -f deploy/compose/docker-compose.yml up -d --build
+	$(COMPOSE) -f deploy/compose/docker-compose.yml up -d
 
 compose-test: image ## Three containers: write, kill the leader, check
 	./deploy/compose/secrets.sh
@@ -335,6 +345,9 @@ helm-test: build ## Lint and render the Helm chart, then run its pods and roll t
 
 unit-check: ## Let systemd-analyze judge the unit of systemd
 	$(GO) test ./test/packages -count=1 -run TestUnit -systemd
+
+uninstall: ## Remove the program from PREFIX/bin; data stays
+	rm -f "$(BINDIR)/millrace"
 
 packages: ## Write archives, .deb, .rpm and the image of this tree to bin/dist, as a snapshot
 	GORELEASER="$(GORELEASER)" CYCLONEDX=$(CYCLONEDX) ./tools/release.sh --snapshot

@@ -4,8 +4,8 @@
 #   redis-cli -c -p 7001 -a "$(cat deploy/compose/secrets/password)"
 #   curl -H "Authorization: Bearer $(cat deploy/compose/secrets/http-token)" http://127.0.0.1:9001/metrics
 #
-# `make compose` runs secrets.sh, which makes the secrets once, and then `docker-compose up -d --build`. Without
-# --build, an image that is there is used: `make image` makes one without the network.
+# `make compose` runs `make image`, which pulls nothing, then secrets.sh, which makes the secrets once, and then
+# `docker-compose up -d`. Without Go, `docker-compose up -d --build` builds the image from the Dockerfile.
 # `make compose-test` starts this cluster, kills the leader and checks the data.
 version: "3.7"
 

@@ -1,0 +1,17 @@
+package packages
+
+import "testing"
+
+// TestMakeInstall runs the recipes in a copy of the Makefile with a stand-in for the program, because other tests run bin/millrace meanwhile.
+func TestMakeInstall(t *testing.T) {
+	need(t, "make", "make")
+	dir := t.TempDir()
+	sh := shell{t: t, dir: root, env: []string{"DIR=" + dir, "HOME=" + dir + "/my home", "MAKEFLAGS="}}
+	sh.run(`mkdir $DIR/tools $DIR/bin; cp Makefile $DIR; cp tools/install.sh $DIR/tools; printf '#!/bin/sh\necho runs\n' >$DIR/bin/millrace`)
+	sh.dir = dir
+	sh.run(`make -o build install 'PREFIX=~/.local'`, "installed "+dir+"/my home/.local/bin/millrace", "not on your path")
+	sh.run(`"$HOME/.local/bin/millrace"`, "runs")
+	sh.run(`make -o build install DESTDIR=$DIR/stage PREFIX=/usr; stage/usr/bin/millrace`, "runs")
+	sh.fails(`make -o build install PREFIX=$DIR/Makefile`, "You may not write to")
+	sh.run(`make uninstall 'PREFIX=~/.local'; test ! -e "$HOME/.local/bin/millrace"`)
+}
