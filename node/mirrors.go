@@ -10,15 +10,15 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"millrace/admin"
 	"millrace/call"
+	"millrace/internal/address"
 	"millrace/internal/level"
+	"millrace/internal/textfile"
 	"millrace/kv"
 	"millrace/mirror"
 	"millrace/placement"
@@ -64,17 +64,24 @@ func (mr *mirrors) create(ctx context.Context, argv []string) resp.Value {
 	if !ok {
 		return errSyntax
 	}
-	cluster, err := mr.sourceID(ctx, strings.Split(argv[1], ","))
+	from, err := checkSource(argv[1])
+	if err != nil && mr.isStored(ctx, argv[0], argv[1]) {
+		from, err = argv[1], nil
+	}
+	var cluster string
+	if err == nil {
+		cluster, err = mr.sourceID(ctx, strings.Split(from, ","))
+	}
 	state := stream.MirrorFollowing
 	switch {
 	case err != nil:
-		return operated(nil, fmt.Errorf("the source: %w", err))
+		return operated(nil, fmt.Errorf("the source: %w", sourceHint(err)))
 	case cluster == mr.members.dir.ClusterID():
 		return resp.Err("ERR the source is this cluster")
 	case has[stream.MirrorPaused]:
 		state = stream.MirrorPaused
 	}
-	change := []string{argv[0], state, argv[2], argv[1], cluster}
+	change := []string{argv[0], state, argv[2], from, cluster}
 	if !has["exact"] && mr.members.level() >= level.Three {
 		change = append(change, "TAGGED")
 	}
@@ -83,17 +90,15 @@ func (mr *mirrors) create(ctx context.Context, argv []string) resp.Value {
 
 // sourceID returns the ID of the cluster at the first address that answers.
 func (mr *mirrors) sourceID(ctx context.Context, addresses []string) (id string, err error) {
-	for _, address := range addresses {
-		if _, err := parseSource(address); err != nil {
-			return "", err
+	for _, from := range addresses {
+		ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+		var c *admin.Conn
+		if c, err = mr.dialSource(ctx, from); err == nil {
+			err = c.Operate(&id, "FEED", "ID")
 		}
-		if id == "" {
-			ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
-			var c *admin.Conn
-			if c, err = mr.dialSource(ctx, address); err == nil {
-				err = c.Operate(&id, "FEED", "ID")
-			}
-			cancel() // closes c
+		cancel() // closes c
+		if id != "" {
+			break
 		}
 	}
 	return id, err
@@ -272,38 +277,69 @@ func (mr *mirrors) ledParts(ctx context.Context) (parts []mirror.Part) {
 // sourceTimeout bounds the connection to a source, and again the log-in.
 const sourceTimeout = 3 * time.Second
 
-func parseSource(address string) (*url.URL, error) {
-	if !strings.Contains(address, "://") {
-		address = "redis://" + address
+// checkSource returns the addresses of a source as a mirror stores them. Each has its port, because a node of an earlier release needs that.
+func checkSource(from string) (string, error) {
+	nodes, err := address.ParseNodes(from)
+	if errors.Is(err, address.ErrPassword) {
+		return "", fmt.Errorf("%w, which belongs in --mirror-password-file of the nodes", err)
 	}
-	if u, err := url.Parse(address); err == nil && (u.Scheme == "redis" || u.Scheme == "rediss") && u.Port() != "" {
-		if _, secret := u.User.Password(); !secret {
-			return u, nil
+	if err != nil {
+		return "", err
+	}
+	addresses := strings.Split(from, ",")
+	for i, n := range nodes {
+		if addresses[i] = strings.TrimSpace(addresses[i]); !strings.Contains(addresses[i], n.HostPort) {
+			addresses[i] = n.String()
 		}
 	}
-	return nil, errors.New("a source is HOST:PORT or redis[s]://[USER@]HOST:PORT, with its password in --mirror-password-file of the nodes")
+	return strings.Join(addresses, ","), nil
 }
 
-func (mr *mirrors) dialSource(ctx context.Context, address string) (*admin.Conn, error) {
-	u, err := parseSource(address)
+// isStored reports whether a mirror already has these addresses. An earlier release took a URL with
+// any database, and a failback creates such a mirror again.
+func (mr *mirrors) isStored(ctx context.Context, name, from string) bool {
+	replies, _ := mr.shards.askShards(ctx, call.Read, "_MIRRORS") // a shard that does not answer has no say
+	return slices.ContainsFunc(replies, func(v resp.Value) bool {
+		var all []stream.Mirror
+		return json.Unmarshal(v.Str, &all) == nil && slices.ContainsFunc(all, func(m stream.Mirror) bool { return m.Name == name && m.From == from })
+	})
+}
+
+// sourceHint adds the likely cause to an error of the first exchange with a source.
+func sourceHint(err error) error {
+	switch {
+	case admin.Refused(err, "NOAUTH", "WRONGPASS"):
+		return fmt.Errorf("%w Mirrors take the password from --mirror-password-file of each node", err)
+	case errors.Is(err, admin.ErrNoReply):
+		return fmt.Errorf("%w; name its port for clients, with rediss:// if and only if that speaks TLS, where this node shows its --tls-cert-file", err)
+	}
+	return err
+}
+
+func (mr *mirrors) dialSource(ctx context.Context, from string) (*admin.Conn, error) {
+	source, err := address.Parse(from)
 	if err != nil {
 		return nil, err
 	}
-	nc, err := (&net.Dialer{Timeout: sourceTimeout}).DialContext(ctx, "tcp", u.Host)
+	nc, err := (&net.Dialer{Timeout: sourceTimeout}).DialContext(ctx, "tcp", source.HostPort)
 	if err != nil {
 		return nil, err
 	}
-	if u.Scheme == "rediss" {
-		nc = tls.Client(nc, mr.certs.of["client"].AsClient(u.Hostname()))
+	if source.TLS {
+		host, _, _ := net.SplitHostPort(source.HostPort) // Parse has joined it
+		nc = tls.Client(nc, mr.certs.of["client"].AsClient(host))
 	}
 	c := admin.NewConn(ctx, nc, mirror.MaxReplyBytes)
 	if mr.passwordFile == "" {
 		return c, nil
 	}
 	defer time.AfterFunc(sourceTimeout, c.Close).Stop()
-	password, err := os.ReadFile(mr.passwordFile)
+	password, err := textfile.ReadSecret(mr.passwordFile)
 	if err == nil {
-		_, err = c.Do("AUTH", cmp.Or(u.User.Username(), "default"), strings.TrimRight(string(password), "\r\n"))
+		err = password.Try(func(password string) error {
+			_, err := c.Do("AUTH", cmp.Or(source.User, "default"), password)
+			return err
+		})
 	}
 	if err != nil {
 		c.Close()

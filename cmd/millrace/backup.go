@@ -130,14 +130,14 @@ func (o *operator) printBackups(w io.Writer, rows ...backupRow) error {
 }
 
 func rateFlag(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().Int("rate", 64, "`MiB` of the cluster's data that are read in a second; 0 means no limit")
+	cmd.Flags().Var(&sizeValue{new(int64(64 << 20)), 1 << 20}, "rate", "`size` of the cluster's data that is read in a second, in MiB or with a unit; 0 means no limit")
 	return cmd
 }
 
 // source returns the cluster at --addr, after one try to reach each node until one answers. Later, a backup waits for nodes that are away.
 func (o *operator) source(ctx context.Context, cmd *cobra.Command) (backup.Source, error) {
-	rate, _ := cmd.Flags().GetInt("rate") // rateFlag has added it
-	source := backup.Source{BytesPerSecond: int64(rate) << 20}
+	rate := cmd.Flags().Lookup("rate").Value.(*sizeValue) // rateFlag has added it
+	source := backup.Source{BytesPerSecond: *rate.bytes}
 	err := errors.New("no node is named")
 	for addr := range strings.SplitSeq(o.addr, ",") {
 		one := *o
@@ -214,7 +214,7 @@ func backupListCommand() *cobra.Command {
 }
 
 func atFlag(cmd *cobra.Command, at *string) {
-	cmd.Flags().StringVar(at, "at", "latest", "`moment`: the ID of a backup, a time in its archive such as 2026-05-01T12:00:00Z, or latest")
+	cmd.Flags().StringVar(at, "at", "latest", "`moment`: the ID of a backup, a time in its archive such as 2026-05-01T12:00:00Z (UTC if it has no zone), an age such as 15m, or latest")
 }
 
 func backupVerifyCommand() *cobra.Command {
@@ -226,7 +226,7 @@ func backupVerifyCommand() *cobra.Command {
 		if deep {
 			check = r.VerifyDeep
 		}
-		p, err := r.Find(in.ctx, at)
+		p, err := findMoment(in.ctx, in.cmd, r, at)
 		if err == nil {
 			err = check(in.ctx, p)
 		}
@@ -275,7 +275,7 @@ func backupRestoreCommand() *cobra.Command {
 	var o operator
 	at := ""
 	cmd := o.repositoryVerb("restore REPOSITORY DIRECTORY", "Fill an empty data directory, for the first node of a new cluster", func(in *invocation, r *backup.Repository) error {
-		p, err := r.Find(in.ctx, at)
+		p, err := findMoment(in.ctx, in.cmd, r, at)
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,10 +20,11 @@ func benchCommand() *cobra.Command {
 		cfg      bench.Config
 		mode     string
 		password string
+		size     = int64(100)
 	)
 	const short = "Put load on a Millrace or Redis server and print rates and latencies"
 	cmd := o.endless(o.command("bench", short, noArgs, func(ctx context.Context, cmd *cobra.Command, _ []string) error {
-		cfg.Mode, o.password = bench.Mode(mode), cmp.Or(password, o.password)
+		cfg.Mode, cfg.Size, o.password = bench.Mode(mode), int(min(size, math.MaxInt)), cmp.Or(password, o.password)
 		return o.runBench(ctx, cmd.OutOrStdout(), cfg)
 	}))
 	f := cmd.Flags()
@@ -34,7 +36,7 @@ func benchCommand() *cobra.Command {
 	f.IntVar(&cfg.Clients, "clients", 50, "`number` of connections")
 	f.IntVar(&cfg.Depth, "depth", 16, "`number` of commands in flight on each connection")
 	f.IntVar(&cfg.Streams, "streams", 16, "`number` of streams")
-	f.IntVar(&cfg.Size, "size", 100, "size of a value in `bytes`")
+	f.Var(&sizeValue{&size, 1}, "size", "`size` of a value, in bytes or with a unit")
 	f.Int64Var(&cfg.Count, "count", 0, "end after this `number` of commands")
 	f.DurationVar(&cfg.Duration, "duration", 0, "end after this `time` (10s if --count is not given either)")
 	f.IntVar(&cfg.ReadCount, "read-count", 0, "COUNT of a read, the `number` of entries of one stream (default 10; 100 in mode group)")
@@ -71,7 +73,7 @@ func (o *operator) runBench(ctx context.Context, w io.Writer, cfg bench.Config) 
 	})
 	p.end()
 	if err != nil {
-		return tlsHint(err)
+		return o.explain(ctx, cfg.Addrs[0], err)
 	}
 	err = o.print(w, r, func(w io.Writer) error {
 		_, err := fmt.Fprint(w, r)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/internal/input"
 	"millrace/node"
 )
 
@@ -77,7 +78,7 @@ func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bo
 		if c.MovesPaused {
 			moves = "paused"
 		}
-		fmt.Fprintf(t, "snapshot-rate\t%dMiB/s\nmoves\t%s\n", c.SnapshotRate>>20, moves)
+		fmt.Fprintf(t, "snapshot-rate\t%s/s\nmoves\t%s\n", input.FormatSize(int64(c.SnapshotRate)), moves)
 		if c.WaitsFor != "" {
 			fmt.Fprintf(t, "waits\t%s\n", c.WaitsFor)
 		}
@@ -122,10 +123,11 @@ func upgradeAutoCommand() *cobra.Command {
 	var o operator
 	return o.command("auto on|off", "Finalize each upgrade as soon as all nodes have the new version, or only by hand", oneArg,
 		func(ctx context.Context, cmd *cobra.Command, args []string) error {
-			if args[0] != "on" && args[0] != "off" {
+			on, err := input.Bool(args[0])
+			if err != nil {
 				return usageError("%q is neither on nor off", args[0])
 			}
-			return o.changeUpgrade(ctx, cmd, "AUTO", args[0])
+			return o.changeUpgrade(ctx, cmd, "AUTO", onOff[on])
 		})
 }
 

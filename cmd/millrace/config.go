@@ -64,6 +64,7 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.Bool("enable-flush", false, "allow clients to use FLUSHALL and FLUSHDB, which remove all data of the cluster")
 	fs.String("log-level", "info", "log `level`: debug, info, warn or error")
 	fs.String("log-format", "auto", "log `format`: text, json, or auto, which is text on a terminal and JSON otherwise")
+	readTyped(fs)
 }
 
 // serverSettings are the settings merged from flags, environment, file and defaults.

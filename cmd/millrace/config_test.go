@@ -188,7 +188,7 @@ func TestUsageErrors(t *testing.T) {
 		"an invalid boolean":           {envs: map[string]string{"MILLRACE_PPROF": "maybe"}, want: []string{`pprof: "maybe" is not true or false`}},
 		"an invalid size":              {args: []string{"--memory", "lots"}, want: []string{"memory", "lots"}},
 		"a size too small":             {args: []string{"--memory", "1MiB"}, want: []string{"memory", "below"}},
-		"an invalid address":           {args: []string{"--client-addr", "here"}, want: []string{"client-addr", "here"}},
+		"an invalid address":           {args: []string{"--client-addr", "here:there"}, want: []string{"client-addr", "here"}},
 		"too many replicas":            {args: []string{"--replicas", "9"}, want: []string{"replicas"}},
 		"no secret file":               {args: []string{"--cluster-secret-file", "/nowhere"}, want: []string{"cluster-secret-file", "/nowhere"}},
 		"an empty secret":              {args: []string{"--cluster-secret-file", empty}, want: []string{"cluster-secret-file", "empty"}},

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/textfile"
 )
 
 // toolEnvPrefix is the prefix of flags in the environment, for subcommands that connect to a node.
@@ -26,6 +27,9 @@ var (
 	fileFlags  = []string{"password-file", "cacert", "cert", "key"}
 	savedFlags = append([]string{"addr", "user", "tls", "sni"}, fileFlags...)
 )
+
+// maxContextsBytes limits the file with the contexts.
+const maxContextsBytes = 4 << 20
 
 // contexts is the file with saved flags.
 type contexts struct {
@@ -41,12 +45,18 @@ func loadContexts() (*contexts, error) {
 		return c, nil // without a home, as in a container, there are none
 	}
 	c.path = filepath.Join(dir, "millrace", "contexts.json")
-	b, err := os.ReadFile(c.path)
-	if err == nil {
-		err = json.Unmarshal(b, c)
+	text, err := textfile.Read(c.path, maxContextsBytes)
+	if errors.Is(err, os.ErrNotExist) {
+		return c, nil
 	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal([]byte(cmp.Or(strings.TrimSpace(text), "{}")), c); err != nil {
 		return nil, fmt.Errorf("%s: %w", c.path, err)
+	}
+	if c.Flags == nil { // the file says null
+		c.Flags = map[string]map[string]string{}
 	}
 	return c, nil
 }
@@ -74,8 +84,12 @@ func (c *contexts) check(name string) error {
 func fillFlags(fs *pflag.FlagSet) error {
 	fill := func(names []string, value func(name string) string) error {
 		for _, name := range names {
-			if v := value(name); v != "" && !fs.Changed(name) && fs.Set(name, v) != nil {
-				return usageError("the environment or the context has %q for --%s, which is not valid", v, name)
+			v := value(name)
+			if v == "" || fs.Changed(name) {
+				continue
+			}
+			if bad, ok := errors.AsType[*pflag.InvalidValueError](fs.Set(name, v)); ok {
+				return usageError("--%s in the environment or the context: %s", name, badValue(bad))
 			}
 		}
 		return nil

@@ -7,6 +7,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/dev"
+	"millrace/internal/input"
 	"millrace/node"
 )
 
@@ -30,6 +31,9 @@ Ctrl-C stops the nodes in order; a second Ctrl-C kills them.`,
 			}
 			if o.Port != 0 && (o.Port < 1024 || o.Port > 65535-dev.Ports) {
 				return usageError("--port: %d is neither 0 nor between 1024 and %d", o.Port, 65535-dev.Ports)
+			}
+			if _, err := input.Size(o.Memory); err != nil {
+				return usageError("--memory: %v", err)
 			}
 			if o.TLS && o.Port == 0 {
 				return usageError("--tls needs a --port")

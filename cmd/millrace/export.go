@@ -40,7 +40,7 @@ func exportCommand() *cobra.Command {
 		}
 		exit := r.Fatal
 		r.Fatal = func(err error) { cleanUp(); exit(err) }
-		p, err := r.Find(ctx, at)
+		p, err := findMoment(ctx, cmd, r, at)
 		if err != nil {
 			return err
 		}
@@ -88,5 +88,5 @@ func leftOut(counts []migrate.Count) error {
 
 func (o *operator) printCounts(w io.Writer, counts []migrate.Count) error {
 	newProgress().end()
-	return printRows(o, w, counts, columns.Of[migrate.Count]{Head: "KIND,#NUMBER,FOR EXAMPLE", Row: func(c migrate.Count) []any { return []any{c.Kind, c.Number, c.Example} }})
+	return printRows(o, w, counts, columns.Of[migrate.Count]{Head: "KIND,#NUMBER,FOR EXAMPLE", Row: func(c migrate.Count) []any { return []any{c.Kind, c.Number, unlessEmpty(c.Example)} }})
 }

@@ -29,7 +29,7 @@ func flagError(cmd *cobra.Command, err error) error {
 // badValue says which values a flag takes, after err has refused one.
 func badValue(err *pflag.InvalidValueError) string {
 	want := map[string]string{
-		"int": "a whole number", "float64": "a number", "bool": "true or false", "duration": "a time such as 30s or 5m",
+		"int": "a whole number", "float64": "a number", "bool": "true or false",
 		"stringSlice": "a list such as a:1,b:2",
 	}[err.GetFlag().Value.Type()]
 	switch {

@@ -7,15 +7,14 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"net/url"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
+	"millrace/internal/address"
 	"millrace/migrate"
 )
 
@@ -62,15 +61,15 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 
 // withSource calls use with the server in --from.
 func (i *importer) withSource(cmd *cobra.Command, use func(migrate.Redis) error) error {
-	i.source.addr = i.from
-	u, err := url.Parse(i.from)
-	if err != nil || u.Host == "" || i.source.checkAddr() != nil {
-		return usageError("--from is redis[s]://[USER@]HOST:PORT[/DATABASE], with the password in --from-password-file")
-	}
-	database, err := databaseOf(u)
+	server, err := sourceServer(i.from)
 	if err != nil {
 		return err
 	}
+	database, err := server.Database()
+	if err != nil {
+		return usageError("--from: %v", err)
+	}
+	i.source.addr, i.source.user, i.source.secure.on = server.HostPort, server.User, server.TLS
 	password, err := secretFile(cmd.Flags(), "from-password-file")
 	if err != nil {
 		return err
@@ -85,18 +84,21 @@ func (i *importer) withSource(cmd *cobra.Command, use func(migrate.Redis) error)
 	return use(source)
 }
 
-// databaseOf returns the number of the database in the URL of a source. Some clients write it as ?db=N.
-func databaseOf(u *url.URL) (uint64, error) {
-	inPath, inQuery := strings.Trim(u.Path, "/"), u.Query().Get("db")
-	if inPath != "" && inQuery != "" && inPath != inQuery {
-		return 0, usageError("--from names two databases, %q and %q", inPath, inQuery)
+// sourceServer returns the server that --from names. It does not take the name of a file for a host.
+func sourceServer(from string) (address.Server, error) {
+	_, noFile := os.Stat(from)
+	kind, _, _ := strings.Cut(from, ":")
+	if noFile == nil || kind == "rdb" || kind == "aof" || strings.HasSuffix(from, ".rdb") || strings.HasSuffix(from, ".aof") {
+		return address.Server{}, usageError("--from: write redis://HOST for a server; only import itself reads rdb:FILE and aof:FILE")
 	}
-	text := cmp.Or(inPath, inQuery, "0")
-	n, err := strconv.ParseUint(text, 10, 31)
+	server, err := address.Parse(from)
+	if errors.Is(err, address.ErrPassword) {
+		return server, usageError("--from: other users of this machine can read a password there; use --from-password-file")
+	}
 	if err != nil {
-		return 0, usageError("--from: %q is not the number of a database", text)
+		return server, usageError("--from: %v", err)
 	}
-	return n, nil
+	return server, nil
 }
 
 // dialSource connects to a node of the source, with its settings for TLS. A Redis Cluster names its nodes by their IP

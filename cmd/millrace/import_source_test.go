@@ -3,24 +3,23 @@ package main
 import (
 	"crypto/tls"
 	"net"
-	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"millrace/internal/secure"
 )
 
-func TestDatabaseOfSource(t *testing.T) {
-	const refused = -1
-	for tail, want := range map[string]int{
-		"": 0, "/": 0, "/0": 0, "/10": 10, "/3/": 3, "?db=4": 4, "/4?db=4": 4,
-		"/x": refused, "/-1": refused, "/1/2": refused, "/1?db=2": refused, "/99999999999": refused,
+func TestSourceServer(t *testing.T) {
+	for from, want := range map[string]string{
+		"old": "old:6379", "old:7000": "old:7000", "::1": "[::1]:6379", "rediss://ann@old/2": "rediss://ann@old:6379",
+		"dump.rdb": "rdb:FILE", "main.go": "rdb:FILE", "rdb:x": "rdb:FILE", "redis://:pw@old": "--from-password-file",
 	} {
-		u, _ := url.Parse("redis://old:6379" + tail)
-		if got, err := databaseOf(u); (err != nil) != (want == refused) || err == nil && int(got) != want {
-			t.Errorf("%q: %d, %v", tail, got, err)
+		server, err := sourceServer(from)
+		if err == nil && server.String() != want || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, %v; want %q", from, server, err, want)
 		}
 	}
 }

@@ -81,6 +81,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root := rootCommand()
 	root.SetOut(stdout)
 	root.SetErr(stderr)
+	args, err := joinSwitches(root, args)
+	if err != nil {
+		return report(stderr, err)
+	}
 	root.SetArgs(args)
 	return report(stderr, root.ExecuteContext(ctx))
 }
@@ -120,6 +124,7 @@ func rootCommand() *cobra.Command {
 	add("This program:", contextCommand(), cheatCommand(), versionCommand())
 	root.SetHelpCommandGroupID("This program:")
 	root.SetCompletionCommandGroupID("This program:")
+	readTypedBelow(root)
 	return root
 }
 

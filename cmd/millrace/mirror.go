@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/address"
 	"millrace/migrate"
 	"millrace/mirror"
 	"millrace/stream"
@@ -52,7 +52,7 @@ func (o *operator) printMirrors(in *invocation) error {
 			lag = admin.Age(m.LagMS)
 		}
 		names := strings.Join(mirrorPrefixes(m), "*,") + "*"
-		return []any{admin.Text(m.Name), admin.Text(names), m.State, lag, int64(m.LagEntries), admin.Text(m.From), admin.Text(cmp.Or(m.Problem, omission(m)))}
+		return []any{admin.Text(m.Name), admin.Text(names), m.State, lag, int64(m.LagEntries), admin.Text(m.From), unlessEmpty(admin.Text(cmp.Or(m.Problem, omission(m))))}
 	}})
 }
 
@@ -84,7 +84,7 @@ func mirrorCreateCommand() *cobra.Command {
 		}
 		return plan, nil
 	})
-	cmd.Flags().StringVar(&from, "from", "", "`addresses` at which the nodes reach the source, with commas: HOST:PORT or redis[s]://[USER@]HOST:PORT")
+	cmd.Flags().StringVar(&from, "from", "", "`addresses` at which the nodes reach the source, with commas: HOST[:PORT] or redis[s]://[USER@]HOST[:PORT]")
 	cmd.Flags().StringVar(&prefix, "prefix", "", "`text` with which the names of the streams begin, or their {tag} if that comes first")
 	cmd.Flags().BoolVar(&exact, "exact", false, "leave out names that have the prefix in a {tag}, such as {q:jobs}:dead with the prefix q:")
 	return cmd
@@ -97,8 +97,18 @@ func mirrorEffect(prefix string) string {
 // withOther calls use with a connection to another cluster, as the same user and with the same certificates.
 func (o *operator) withOther(ctx context.Context, addresses string, use func(*admin.Conn) error) error {
 	other := *o
-	other.addr = regexp.MustCompile(`(rediss?://)?([^,@]*@)?`).ReplaceAllString(addresses, "")
-	other.secure.on = strings.HasPrefix(addresses, "rediss:")
+	var hosts []string
+	for s := range strings.SplitSeq(addresses, ",") {
+		server, err := address.Parse(s)
+		if err != nil {
+			return usageError("the other cluster: %v", err)
+		}
+		if len(hosts) == 0 {
+			other.secure.on = server.TLS
+		}
+		hosts = append(hosts, server.HostPort)
+	}
+	other.addr = strings.Join(hosts, ",")
 	return other.with(ctx, use)
 }
 
@@ -135,6 +145,9 @@ func mirrorFailBackCommand() *cobra.Command {
 	cmd := o.endless(o.verb("failback NAME", "Move the writes back to this cluster from the one that was promoted; may be repeated", func(in *invocation) error {
 		if from == "" {
 			return usageError("--from is required")
+		}
+		if _, err := address.ParseNodes(from); err != nil {
+			return usageError("--from: %v", err)
 		}
 		return o.withOther(in.ctx, from, func(other *admin.Conn) error {
 			f := mirror.FailBack{Name: in.args[0], Here: in.Conn, There: other, From: from, Progress: occasionally()}

@@ -10,7 +10,6 @@ import (
 	"io"
 	"math"
 	"net"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -20,6 +19,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
+	"millrace/internal/address"
+	"millrace/internal/input"
 	"millrace/internal/tick"
 	"millrace/node"
 )
@@ -28,6 +29,7 @@ import (
 // subcommands that do so have its flags.
 type operator struct {
 	addr, user, password, output string
+	passwordFrom                 string // the file or the variable, for errors
 	timeout                      time.Duration
 	yes, dryRun                  bool
 	watch                        time.Duration
@@ -35,7 +37,7 @@ type operator struct {
 }
 
 func (o *operator) flags(fs *pflag.FlagSet) {
-	fs.StringVar(&o.addr, "addr", node.DefaultConfig().ClientAddr, "client `address` of any node: HOST:PORT or redis[s]://[USER@]HOST:PORT; of several with commas, the first that takes a connection")
+	fs.StringVar(&o.addr, "addr", node.DefaultConfig().ClientAddr, "client `address` of any node: HOST[:PORT] or redis[s]://[USER@]HOST[:PORT]; of several with commas, the first that takes a connection")
 	fs.String("context", "", "`name` of saved flags; see millrace context")
 	fs.StringVar(&o.user, "user", "default", "`name` of a user who may do this")
 	fs.String("password-file", "", "`file` with the password of --user; without it, "+passwordEnv+" or REDISCLI_AUTH has the password")
@@ -52,7 +54,7 @@ func (o *operator) command(use, short string, args cobra.PositionalArgs, run fun
 		if err := o.check(cmd.Flags()); err != nil {
 			return err
 		}
-		if d, err := time.ParseDuration(optional(args, 0)); err == nil && d > 0 && o.watch > 0 {
+		if d, err := input.Duration(optional(args, 0)); err == nil && d > 0 && o.watch > 0 {
 			return usageError("write --watch=%s", args[0])
 		}
 		return o.repeat(cmd, func(ctx context.Context) error { return run(ctx, cmd, args) })
@@ -107,20 +109,26 @@ func (o *operator) check(fs *pflag.FlagSet) error {
 	return o.checkAddr()
 }
 
-// checkAddr replaces URLs in --addr by their hosts.
+// checkAddr replaces each address in --addr by its HOST:PORT, and takes the user and TLS from a URL.
 func (o *operator) checkAddr() error {
-	addrs := strings.Split(o.addr, ",")
-	for i, addr := range addrs {
-		if u, err := url.Parse(addr); err == nil && u.Host != "" && (u.Scheme == "redis" || u.Scheme == "rediss") {
-			if _, has := u.User.Password(); has {
-				return usageError("--addr: other users of this machine can read a password there; use --password-file")
-			}
-			addrs[i], o.user = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379")), cmp.Or(u.User.Username(), o.user)
-			o.secure.on = o.secure.on || u.Scheme == "rediss"
-		}
-		if _, _, err := net.SplitHostPort(addrs[i]); err != nil {
-			return usageError("--addr: %q is not HOST:PORT", addr)
-		}
+	switch err := o.useNodes(o.addr); {
+	case errors.Is(err, address.ErrPassword):
+		return usageError("--addr: other users of this machine can read a password there; use --password-file")
+	case err != nil:
+		return usageError("--addr: %v", err)
+	}
+	return nil
+}
+
+// useNodes makes o connect to the nodes in a list such as --addr takes.
+func (o *operator) useNodes(list string) error {
+	nodes, err := address.ParseNodes(list)
+	if err != nil {
+		return err
+	}
+	addrs := make([]string, len(nodes))
+	for i, n := range nodes {
+		addrs[i], o.user, o.secure.on = n.HostPort, cmp.Or(n.User, o.user), o.secure.on || n.TLS
 	}
 	o.addr = strings.Join(addrs, ",")
 	return nil
@@ -138,7 +146,12 @@ func (o *operator) load(fs *pflag.FlagSet) (err error) {
 		return usageError("--output: %q is not table, wide, json, jsonl or yaml", o.output)
 	}
 	o.password, err = secretFile(fs, "password-file")
-	o.password = cmp.Or(o.password, os.Getenv(passwordEnv), os.Getenv("REDISCLI_AUTH"))
+	o.passwordFrom = fs.Lookup("password-file").Value.String()
+	for _, name := range []string{passwordEnv, "REDISCLI_AUTH"} {
+		if o.password == "" {
+			o.password, o.passwordFrom = os.Getenv(name), name
+		}
+	}
 	return err
 }
 
@@ -151,16 +164,28 @@ func (o *operator) do(ctx context.Context, result any, words ...string) error {
 func (o *operator) connect(ctx context.Context) (*admin.Conn, error) {
 	nc, err := o.dial(ctx)
 	if err != nil {
-		return nil, tlsHint(err)
+		return nil, o.explain(ctx, o.addr, err)
 	}
 	c := admin.NewConn(ctx, nc, 0)
-	if o.password != "" || o.user != "default" {
-		if _, err := c.Do("AUTH", o.user, o.password); err != nil {
-			c.Close()
-			return nil, err
-		}
+	if err := o.logIn(c); err != nil {
+		c.Close()
+		return nil, o.explain(ctx, c.Addr(), err)
 	}
 	return c, nil
+}
+
+// logIn sends the password. Without one it still exchanges a command over TLS, because a node refuses
+// a certificate only after the client's handshake is done, and a change must not be in doubt for that.
+func (o *operator) logIn(c *admin.Conn) (err error) {
+	switch {
+	case o.password != "" || o.user != "default":
+		_, err = c.Do("AUTH", o.user, o.password)
+	case o.secure.on:
+		if _, err = c.Do("PING"); admin.Refused(err, "NOAUTH", "NOPERM") {
+			return nil
+		}
+	}
+	return err
 }
 
 // with calls use with such a connection, and adds a remedy to its errors.
@@ -168,12 +193,15 @@ func (o *operator) with(ctx context.Context, use func(*admin.Conn) error) error 
 	c, err := o.connect(ctx)
 	if err == nil {
 		defer c.Close()
-		err = use(c)
+		if err = use(c); errors.Is(err, admin.ErrNoReply) {
+			err = o.explain(ctx, c.Addr(), err)
+		}
 	}
+	_, explained := errors.AsType[*causeError](err)
 	switch {
 	case admin.Refused(err, "NOAUTH"):
 		return fmt.Errorf("%w Name a file with the password in --password-file", err)
-	case !errors.Is(err, admin.ErrNoReply) || errors.Is(err, admin.ErrInDoubt):
+	case explained || !errors.Is(err, admin.ErrNoReply) || errors.Is(err, admin.ErrInDoubt):
 		return err
 	case errors.Is(ctx.Err(), context.Canceled):
 		return errors.New("interrupted")

@@ -77,7 +77,7 @@ func TestClusterUpgrade(t *testing.T) {
 		{"status -o json", 0, `"blocked": "node ab runs 0.1.0"`},
 		{"status --wait --timeout 500ms", 10, "not done within 500ms: node ab runs 0.1.0, and node cd"},
 		{"status extra", 2, "takes no argument"},
-		{"status --addr nowhere", 2, "HOST:PORT"},
+		{"status --addr no:wh:ere", 2, "HOST:PORT"},
 		{"status --addr " + deadAddr, 1, "refused"},
 		{"status --password-file /none", 2, "password-file"},
 		{"auto on", 0, "finalized automatically\nall nodes serve level 3"},

@@ -62,6 +62,14 @@ func printRows[T any](o *operator, w io.Writer, rows []T, t columns.Of[T]) error
 	})
 }
 
+// unlessEmpty returns the cell for a text that may be absent. A table shows an absent text as "-", and an empty name in quotes.
+func unlessEmpty(t admin.Text) string {
+	if t == "" {
+		return ""
+	}
+	return t.String()
+}
+
 // printFacts writes one thing. Its table has a line for each name and value in facts, and then for each in more.
 func (o *operator) printFacts(w io.Writer, result any, more map[string]admin.Text, facts ...any) error {
 	return o.print(w, result, func(w io.Writer) error {

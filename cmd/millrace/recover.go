@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/internal/textfile"
 	"millrace/node/offline"
 )
 
@@ -46,7 +47,7 @@ func readJSON(path string, v any) error {
 		return err
 	}
 	defer f.Close()
-	dec := json.NewDecoder(f)
+	dec := json.NewDecoder(textfile.NewReader(f))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(v); err != nil {
 		return fmt.Errorf("%s: %w", path, err)

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"text/tabwriter"
@@ -16,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
+	"millrace/internal/address"
 	"millrace/internal/tick"
 	"millrace/node"
 )
@@ -132,8 +132,9 @@ func newHTTPClient(addr string, secure *clientTLS) (*httpClient, error) {
 	secure.on = secure.on || isHTTPS
 	host, _ = strings.CutPrefix(host, "http://")
 	host, _, _ = strings.Cut(host, "/")
-	if _, _, err := net.SplitHostPort(host); err != nil {
-		return nil, usageError("--addr: %q is neither HOST:PORT nor http://HOST:PORT", addr)
+	host, err := address.WithPort(host, portOf(node.DefaultConfig().HTTPAddr))
+	if err != nil {
+		return nil, usageError("--addr: %v", err)
 	}
 	conf, err := secure.config()
 	if err != nil {
@@ -182,6 +183,9 @@ func (c *httpClient) get(ctx context.Context, page string) ([]byte, error) {
 	}
 	r, err := c.client.Do(req)
 	if err != nil {
+		if certificateAlert(err) != "" {
+			return nil, fmt.Errorf("%w; the node demands a client certificate that it trusts: see --cert and --key", err)
+		}
 		return nil, tlsHint(err)
 	}
 	defer r.Body.Close()

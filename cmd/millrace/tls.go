@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -14,7 +15,10 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"millrace/internal/address"
+	"millrace/internal/input"
 	"millrace/internal/secure"
+	"millrace/internal/textfile"
 	"millrace/node"
 )
 
@@ -39,6 +43,7 @@ func serverTLSFlags(fs *pflag.FlagSet) {
 
 // loadTLS sets the ports for clients and the TLS of each listener from the flags.
 func loadTLS(fs *pflag.FlagSet, c *node.Config) error {
+	addDefaultPorts(c)
 	if err := loadPorts(fs, c); err != nil {
 		return err
 	}
@@ -56,6 +61,33 @@ func loadTLS(fs *pflag.FlagSet, c *node.Config) error {
 		return err
 	}
 	return loadTLSMode(fs, "http-tls", &c.HTTPTLS)
+}
+
+// addDefaultPorts completes the addresses of c that are hosts alone. Validate reports those that are malformed.
+func addDefaultPorts(c *node.Config) {
+	complete := func(addr *string, preset string) {
+		if full, err := address.WithPort(*addr, portOf(preset)); err == nil {
+			*addr = full
+		}
+	}
+	if on, err := input.Bool(c.HTTPAddr); err == nil && !on {
+		c.HTTPAddr = "" // "off" is not meant as a host
+	}
+	d := node.DefaultConfig()
+	complete(&c.ClientAddr, d.ClientAddr)
+	complete(&c.PeerAddr, d.PeerAddr)
+	complete(&c.GossipAddr, d.GossipAddr)
+	complete(&c.HTTPAddr, d.HTTPAddr)
+	for i := range c.Join {
+		complete(&c.Join[i], d.GossipAddr)
+	}
+	c.Advertise, c.AdvertiseClient = address.Unbracket(c.Advertise), address.Unbracket(c.AdvertiseClient)
+}
+
+// portOf returns the port of a default address.
+func portOf(addr string) string {
+	_, port, _ := net.SplitHostPort(addr)
+	return port
 }
 
 // loadPorts sets the addresses for clients from port and tls-port.
@@ -168,7 +200,7 @@ func (t *clientTLS) config() (*tls.Config, error) {
 	}
 	c := &tls.Config{ServerName: t.sni, MinVersion: tls.VersionTLS12}
 	if t.cacert != "" {
-		b, err := os.ReadFile(t.cacert)
+		b, err := textfile.ReadPEM(t.cacert)
 		if err != nil {
 			return nil, usageError("--cacert: %v", err)
 		}
@@ -178,13 +210,26 @@ func (t *clientTLS) config() (*tls.Config, error) {
 		}
 	}
 	if t.cert != "" || t.key != "" {
-		pair, err := tls.LoadX509KeyPair(t.cert, t.key)
+		pair, err := t.keyPair()
 		if err != nil {
 			return nil, usageError("--cert with --key: %v", err)
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
 	return c, nil
+}
+
+// keyPair reads the certificate to show, with its key.
+func (t *clientTLS) keyPair() (tls.Certificate, error) {
+	if t.cert == "" || t.key == "" {
+		return tls.Certificate{}, errors.New("one needs the other")
+	}
+	cert, certErr := textfile.ReadPEM(t.cert)
+	key, keyErr := textfile.ReadPEM(t.key)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }
 
 // tlsHint adds the remedy to an error of a connection, if its reason is TLS.
@@ -197,6 +242,9 @@ func tlsHint(err error) error {
 	}
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
 		return fmt.Errorf("%w; name one of these with --sni", err)
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "handshake" && !errors.Is(err, context.Canceled) {
+		return fmt.Errorf("%w; the port does not speak TLS, or the node hangs", err)
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"time"
 
@@ -22,10 +23,10 @@ const maxSlotsNamed = 16
 
 func verifyCommand() *cobra.Command {
 	var o operator
-	rate, deep := 0, false
+	rate, deep := int64(50<<20), false
 	cmd := o.endless(o.verb("verify [SHARD...]", "Compare the data of all replicas while clients work; exit code 12 if they differ, 10 if one was not read", func(in *invocation) error {
-		if rate < 1 {
-			return usageError("--rate is at least 1")
+		if rate < 1<<20 || rate>>20 > math.MaxUint16 {
+			return usageError("--rate is at least 1 MiB, and less than 64 GiB")
 		}
 		ids := in.args
 		if len(ids) == 0 {
@@ -39,7 +40,7 @@ func verifyCommand() *cobra.Command {
 		}
 		rows, failed := []admin.Digest{}, error(nil)
 		for i, id := range ids {
-			some, err := o.verifyShard(in, id, rate, bar(uint64(i), uint64(len(ids))))
+			some, err := o.verifyShard(in, id, int(rate>>20), bar(uint64(i), uint64(len(ids))))
 			rows, failed = append(rows, some...), errors.Join(failed, err)
 		}
 		err := printRows(&o, in.out, rows, columns.Of[admin.Digest]{Head: "#SHARD,NODE,STATE,#RECORD,#READ,#SLOTS THAT DIFFER", Row: func(d admin.Digest) []any {
@@ -50,7 +51,7 @@ func verifyCommand() *cobra.Command {
 		}})
 		return errors.Join(verdict(in, rows, deep), failed, err)
 	}))
-	cmd.Flags().IntVar(&rate, "rate", 50, "`MiB` that each replica reads in a second")
+	cmd.Flags().Var(&sizeValue{&rate, 1 << 20}, "rate", "`size` that each replica reads in a second, in MiB or with a unit; it is rounded down to whole MiB")
 	cmd.Flags().BoolVar(&deep, "deep", false, "also list the keys in slots that differ")
 	return cmd
 }

@@ -48,6 +48,11 @@ var rules = []rule{
 		why:    "a value means the same on every machine",
 	},
 	{
+		pkg:    "millrace/internal/address",
+		forbid: []string{"millrace/…"},
+		why:    "it only reads text, for the node and the command line",
+	},
+	{
 		pkg:    "millrace/internal/glob",
 		forbid: []string{"millrace/…"},
 		why:    "it only matches bytes",

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"syscall"
+	"time"
+
+	"millrace/admin"
+	"millrace/resp"
+)
+
+// causeError replaces the text of an error of a connection by its cause and a remedy.
+type causeError struct {
+	text string
+	err  error
+}
+
+func (e *causeError) Error() string { return e.text }
+func (e *causeError) Unwrap() error { return e.err }
+
+// explain returns err, an error of a connection to addr, in words that name its cause if that can be found.
+func (o *operator) explain(ctx context.Context, addr string, err error) error {
+	if _, done := errors.AsType[*causeError](err); done || err == nil {
+		return err
+	}
+	_, otherProtocol := errors.AsType[*resp.ProtocolError](err)
+	_, noTLS := errors.AsType[tls.RecordHeaderError](err)
+	alert, cause := certificateAlert(err), ""
+	switch {
+	case admin.Refused(err, "WRONGPASS"):
+		cause = fmt.Sprintf("%v The user is %v, and %s", err, admin.Text(o.user), o.passwordSource())
+	case alert != "" && o.secure.cert == "":
+		cause = fmt.Sprintf("%s demands a client certificate: name one with --cert and --key (%s)", addr, alert)
+	case alert != "":
+		cause = fmt.Sprintf("%s refuses the client certificate %s: it has expired, or no authority that the node trusts has signed it for clients (%s)", addr, o.secure.cert, alert)
+	case noTLS:
+		cause = addr + " does not speak TLS: leave out --tls, or name the node's --tls-port"
+	case otherProtocol && !errors.Is(err, admin.ErrInDoubt):
+		cause = addr + " answers, but not in the Redis protocol: --addr wants the address for clients, not the one for HTTP or for nodes"
+	case !o.secure.on && hungUp(err) && speaksTLS(ctx, addr):
+		cause = addr + " speaks TLS: add --tls, and --cacert if the node has an authority of its own"
+	default:
+		return tlsHint(err)
+	}
+	return &causeError{cause, err}
+}
+
+// passwordSource says where the password of o is from.
+func (o *operator) passwordSource() string {
+	if o.password == "" {
+		return "no password was given: name a file with it in --password-file"
+	}
+	return "the password is from " + o.passwordFrom
+}
+
+// certificateAlert returns the alert with which a server has refused the client's certificate or its absence, or "".
+// Package tls exports no type for an alert that it receives.
+func certificateAlert(err error) string {
+	op, ok := errors.AsType[*net.OpError](err)
+	if ok && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate") {
+		return op.Err.Error()
+	}
+	return ""
+}
+
+// hungUp reports whether the other side has closed the connection.
+func hungUp(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
+}
+
+// probeTimeout limits the handshake of speaksTLS.
+const probeTimeout = time.Second
+
+// speaksTLS reports whether addr answers a handshake of TLS. Such a port hangs up on a plain command
+// without a word, as a node does that stops.
+func speaksTLS(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	nc, err := new(tls.Dialer).DialContext(ctx, "tcp", addr)
+	if err == nil {
+		nc.Close()
+	}
+	_, shownCertificate := errors.AsType[*tls.CertificateVerificationError](err)
+	return err == nil || shownCertificate
+}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"millrace/admin"
+	"millrace/backup"
+	"millrace/internal/input"
+)
+
+// echoTime says on standard error how a time was read. A time without a zone is in UTC, which the person may not expect.
+func echoTime(cmd *cobra.Command, flag, typed string, t time.Time) {
+	cmd.PrintErrf("%s %s is %s\n", flag, typed, input.FormatTime(t))
+}
+
+// findMoment returns the point of a repository that --at names, and echoes its time unless --at is latest or the ID of a backup.
+func findMoment(ctx context.Context, cmd *cobra.Command, r *backup.Repository, at string) (*backup.Point, error) {
+	p, err := r.Find(ctx, at)
+	if err == nil && at != "latest" && at != p.Backup.ID {
+		echoTime(cmd, "--at", at, p.Time)
+	}
+	return p, err
+}
+
+// echoPlaces echoes each flag of cmd that names a place in a stream by a time or an age. It sets the
+// flag to the ID for that time, so that the command acts on the very time that was shown.
+func echoPlaces(cmd *cobra.Command) (err error) {
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if placeholder, _ := pflag.UnquoteUsage(f); placeholder != "place" || err != nil {
+			return
+		}
+		typed := f.Value.String()
+		if id, t, ok := timeOfPlace(typed, time.Now()); ok {
+			echoTime(cmd, "--"+f.Name, typed, t)
+			err = f.Value.Set(id)
+		}
+	})
+	return err
+}
+
+// timeOfPlace returns the ID and the time of a place that is given as a time or an age. The command reports a wrong place.
+func timeOfPlace(typed string, now time.Time) (id string, t time.Time, ok bool) {
+	if _, err := strconv.Atoi(typed); err == nil && strings.ContainsAny(typed, "+-") {
+		return "", t, false // a number of entries
+	}
+	id, err := admin.Place(typed, now)
+	if err != nil || id == typed || id == typed+"-0" {
+		return "", t, false
+	}
+	t, err = input.Time(typed, now)
+	return id, t, err == nil
+}
