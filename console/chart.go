@@ -27,6 +27,7 @@ type chart struct {
 type line struct {
 	Name, Now string
 	Points    string // for a polyline of SVG
+	Area      string // the same for a polygon that reaches down to the axis
 	values    []float32
 }
 
@@ -45,10 +46,13 @@ func newChart(title string, step int, show func(float64) string, lines ...line) 
 	for i := range lines {
 		l := &lines[i]
 		var points strings.Builder
+		x := chartWidth
 		for end := len(l.values); end > 0; end -= stride {
 			peak := slices.Max(l.values[max(end-stride, 0):end])
-			fmt.Fprintf(&points, "%d,%.1f ", chartWidth-chartWidth*(len(l.values)-end)/(n-1), chartHeight*(1-float64(peak)/top))
+			x = chartWidth - chartWidth*(len(l.values)-end)/(n-1)
+			fmt.Fprintf(&points, "%d,%.1f ", x, chartHeight*(1-float64(peak)/top))
 		}
+		l.Area = fmt.Sprintf("%s%d,%d %d,%d", &points, x, chartHeight, chartWidth, chartHeight)
 		l.Points, l.Now = points.String(), show(admin.Last(l.values))
 	}
 	for ago := 0; ago < n; ago += (n + chartDataRows - 1) / chartDataRows {

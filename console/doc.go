@@ -4,5 +4,5 @@
 // commands. So the console can do nothing that the user could not do with redis-cli.
 //
 // A page is a function in page_*.go that adds sections (view.go); one template shows them all. A change is a line in
-// the table of actions.go. Everything works without JavaScript; static/console.js only keeps pages fresh.
+// the table of actions.go. Everything works without JavaScript; static/console.js only keeps pages fresh, and copies.
 package console

@@ -18,13 +18,14 @@ func groupPage(v *view) error {
 		return err
 	}
 	v.Actions = v.offer(args{"key": key, "group": name}, "reset", "delete-group")
-	s := v.add(&section{ID: "info", Live: true, Tiles: append([]tile{
+	s := v.add(&section{ID: "info", Live: true, Tiles: []tile{
 		{Label: "Lag", Value: g.LagText()}, {Label: "Pending", Value: admin.Number(g.Pending)},
-		{Label: "Oldest pending", Value: admin.Age(g.OldestPendingMS)}, {Label: "Position", Value: g.Position},
-	}, policyTiles(g.Policy)...)})
+		{Label: "Oldest pending", Value: admin.Age(g.OldestPendingMS)}, {Label: "Position", Value: g.Position, Tone: "small"},
+	}})
 	if len(g.Trend) > 0 && g.Lag != admin.UnknownLag {
 		s.Charts = []chart{newChart("Lag", cmp.Or(g.TrendSeconds, 1), entries, line{Name: "entries", values: append(g.Trend, float32(g.Lag))})}
 	}
+	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: policyFacts(g.Policy)})
 	s = v.add(&section{ID: "consumers", Title: "Consumers", Live: true, Head: head("Consumer", "#Pending", "#Idle", "Actions"), Empty: "No consumer has read yet."})
 	consumers, err := v.conn.Consumers(key, name)
 	if !s.failed(err) && g.Consumers > admin.BriefElems {
@@ -44,35 +45,44 @@ func groupPage(v *view) error {
 }
 
 func (v *view) pending(key, group string) {
-	s := v.add(&section{ID: "pending", Title: "Pending entries", Head: head("ID", "Consumer", "#Idle", "#Deliveries", "Fields", "Actions"), Empty: "No entry is pending."})
+	s := v.add(&section{ID: "pending", Title: "Pending entries", Head: entryHead("Consumer", "Idle", "Deliveries"), Empty: "No entry is pending."})
 	list, err := v.conn.Pending(key, group, cmp.Or(v.param("from"), "-"), pendingRows+1)
 	s.failed(err)
-	bytes := 0
-	for i, p := range list {
-		if i == pendingRows || bytes > maxShownBytes {
+	for _, p := range list {
+		if s.full(pendingRows) {
 			s.Links = []link{{Text: "Next", Href: v.here("from", p.ID)}}
 			return
 		}
-		fields := text("The entry was deleted.")
-		if found, err := v.conn.Range(key, p.ID, p.ID, 1); err != nil {
-			fields = text(sentence(err))
-		} else if len(found) > 0 {
-			fields, bytes = fieldsCell(key, &found[0]), bytes+len(found[0].Summary())
+		cells := []cell{text(p.Consumer), text(admin.Age(p.IdleMS)), deliveries(p.Deliveries)}
+		found, err := v.conn.Range(key, p.ID, p.ID, 1)
+		var row *entryRow
+		if len(found) > 0 {
+			row = newEntryRow(key, &found[0], cells...)
+		} else {
+			row = newEntryRow("", &admin.Entry{ID: p.ID}, cells...)
+			if row.Missing = "The entry was deleted."; err != nil {
+				row.Missing = sentence(err)
+			}
 		}
-		s.row(token(p.ID), code(p.Consumer), figure(admin.Age(p.IdleMS)), number(p.Deliveries), fields,
-			cell{Links: v.offer(args{"key": key, "group": group, "id": p.ID}, "ack", "nack", "claim")})
+		row.Actions = v.offer(args{"key": key, "group": group, "id": p.ID}, "ack", "nack", "claim")
+		s.Entries = append(s.Entries, row)
 	}
 }
 
 func (v *view) deadLetters(key, group, dead string) {
-	s := v.add(&section{ID: "dead", Title: "Dead letters", Head: head("ID", "Time", "Fields", "Actions"), Empty: "There are no dead letters."})
-	v.entryRows(s, dead, cmp.Or(v.param("letters"), "+"), "letters", func(e *admin.Entry) []cell {
+	s := v.add(&section{ID: "dead", Title: "Dead letters", Head: letterHead(), Empty: "There are no dead letters."})
+	v.entryRows(s, dead, cmp.Or(v.param("letters"), "+"), "letters", func(e *admin.Entry) *entryRow {
 		if e.Cut && e.Get("_dead-reason") == "" {
-			return append(entryCells(dead, e), text("It has too many fields to tell its group: use millrace dlq."))
+			if s.Notes == nil {
+				s.warn("Letters with an unknown reason have too many fields to tell their group: use millrace dlq.")
+			}
+			return letterRow(dead, e)
 		}
 		if !e.LetterOf(key, group) {
 			return nil
 		}
-		return append(entryCells(dead, e), cell{Links: v.offer(args{"key": key, "group": group, "dead": dead, "id": e.ID}, "replay")})
+		row := letterRow(dead, e)
+		row.Actions = v.offer(args{"key": key, "group": group, "dead": dead, "id": e.ID}, "replay")
+		return row
 	})
 }

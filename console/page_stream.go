@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,10 +14,6 @@ import (
 )
 
 const (
-	// maxSearched bounds the entries that a page reads to find those that match a filter.
-	maxSearched = 900
-	// maxShownBytes ends a list of large entries early.
-	maxShownBytes = 256 << 10
 	// maxExportBytes bounds a download, which is held in memory so that it is never cut short unnoticed.
 	maxExportBytes = 4 << 20
 	// exportPage entries of a megabyte fit into maxReplyBytes.
@@ -31,6 +26,16 @@ func streamLink(key string) link {
 	return link{Text: admin.Text(key).String(), Href: href("stream", "key", key)}
 }
 
+// streamTabs links the pages of a stream to each other.
+func (v *view) streamTabs(key string) {
+	for _, tab := range []struct{ title, page string }{
+		{"Entries", "stream"},
+		{"Tail", "tail"},
+	} {
+		v.Tabs = append(v.Tabs, link{Text: tab.title, Href: href(tab.page, "key", key), Current: v.r.URL.Path == href(tab.page)})
+	}
+}
+
 func streamPage(v *view) error {
 	key := v.param("key")
 	v.Title, v.Above = admin.Text(key).String(), []link{aboveStream}
@@ -38,99 +43,90 @@ func streamPage(v *view) error {
 	if err != nil {
 		return err
 	}
-	v.Actions = append([]link{{Text: "Tail", Href: href("tail", "key", key)}, {Text: "Export", Href: href("export", "key", key)}},
-		v.offer(args{"key": key}, "produce", "new-group", "retain", "trim", "delete-stream")...)
-	v.add(&section{ID: "info", Live: true, Tiles: append([]tile{
-		{Label: "Entries", Value: admin.Number(info.Entries)}, {Label: "Ever added", Value: admin.Number(info.Added)},
-		{Label: "First ID", Value: info.FirstID}, {Label: "Last ID", Value: info.LastID},
-	}, policyTiles(info.Policy)...)})
-	s := v.add(&section{ID: "groups", Title: "Groups", Live: true, Head: head(groupColumns...), Empty: "No group reads this stream."})
-	groups, err := v.conn.GroupsOf(key)
-	s.failed(err)
-	v.conn.Complete(groups)
-	if s.groupRows(groups); info.Groups > admin.BriefElems {
-		s.Links = []link{{Text: "All " + admin.Number(info.Groups) + " groups", Href: href("groups", "match", key)}}
-	}
+	v.streamTabs(key)
+	v.Actions = append([]link{{Text: "Export", Href: href("export", "key", key)}}, v.offer(args{"key": key}, "produce", "trim", "delete-stream")...)
 	if !v.poll {
 		v.browse(key)
 	}
+	v.add(&section{ID: "info", Side: true, Live: true, Facts: []fact{
+		{"Entries", admin.Number(info.Entries)}, {"Ever added", admin.Number(info.Added)}, {"First ID", info.FirstID}, {"Last ID", info.LastID},
+	}})
+	v.streamGroups(key, info.Groups)
+	v.add(&section{ID: "policy", Title: "Retention", Side: true, Live: true, Facts: policyFacts(info.Policy), Actions: v.change(args{"key": key}, "retain")})
 	return nil
 }
 
-func policyTiles(policy map[string]admin.Text) (tiles []tile) {
-	for _, name := range slices.Sorted(maps.Keys(policy)) {
-		tiles = append(tiles, tile{Label: name, Value: policy[name].String(), Tone: "small"})
+// streamGroups shows the groups of a stream, which has total of them.
+func (v *view) streamGroups(key string, total int64) {
+	s := v.add(&section{ID: "groups", Title: "Groups", Side: true, Live: true, Head: head("Group", "#Lag", "#Pending"), Empty: "No group reads this stream."})
+	s.Actions = v.offer(args{"key": key}, "new-group")
+	groups, err := v.conn.GroupsOf(key)
+	s.failed(err)
+	v.conn.Complete(groups)
+	for _, g := range groups {
+		s.row(cell{Text: g.Name.String(), Href: href("group", "key", key, "group", string(g.Name)), Class: "name"}, figure(g.LagText()), number(g.Pending))
 	}
-	return tiles
+	if total > admin.BriefElems {
+		s.Links = []link{{Text: "All " + admin.Number(total) + " groups", Href: href("groups", "match", key)}}
+	}
+}
+
+// change offers an action beside the heading of the settings that it changes.
+func (v *view) change(a args, action string) []link {
+	links := v.offer(a, action)
+	for i := range links {
+		links[i].Text = "Change"
+	}
+	return links
+}
+
+func policyFacts(policy map[string]admin.Text) (facts []fact) {
+	for _, name := range slices.Sorted(maps.Keys(policy)) {
+		facts = append(facts, fact{name, policy[name].String()})
+	}
+	return facts
 }
 
 // browse shows entries, the newest first. It reads with XREVRANGE, so that no group notices.
 func (v *view) browse(key string) {
-	s := v.add(&section{ID: "entries", Title: "Entries, the newest first", Empty: "No entries were found."})
-	s.Head = head("ID", "Time", "Fields", "Actions")
+	s := v.add(&section{ID: "entries", Head: entryHead(), Empty: "No entries were found."})
 	s.Form = v.search("Show",
 		input{Name: "key", Type: "hidden"},
-		input{Name: "until", Label: "Up to an ID, a time, or an age like 15m"},
-		input{Name: "filter", Label: "With a text, such as status=paid", Type: "search"})
+		input{Name: "filter", Label: "With a text", Placeholder: "status=paid", Type: "search"},
+		input{Name: "until", Label: "Up to", Placeholder: "an ID, a time, or an age like 15m"})
 	until, filter := "+", v.param("filter")
 	if place := v.param("until"); place != "" {
 		var err error
 		if until, err = admin.Place(place, time.Now()); s.failed(err) {
 			return
 		}
+		s.Links = []link{{Text: "Newest", Href: v.here("until", "")}}
 	}
-	v.entryRows(s, key, until, "until", func(e *admin.Entry) []cell {
-		if !strings.Contains(e.Summary(), filter) {
+	v.entryRows(s, key, until, "until", func(e *admin.Entry) *entryRow {
+		if !matches(e, filter) {
 			if e.Cut && s.Notes == nil {
 				s.warn("Of large entries, only the beginning was searched.")
 			}
 			return nil
 		}
-		return append(entryCells(key, e), cell{Links: v.offer(args{"key": key, "id": e.ID}, "delete-entry")})
+		row := newEntryRow(key, e)
+		row.Tools = append(row.Tools, v.offer(args{"key": key, "id": e.ID}, "delete-entry")...)
+		return row
 	})
 }
 
-// entryRows fills a table with the entries for which row returns cells, from until downwards. If more follow, it
-// adds a link with the next ID in the parameter param.
-func (v *view) entryRows(s *section, key, until, param string, row func(*admin.Entry) []cell) {
-	read, bytes := 0, 0
-	for e, err := range v.conn.Walk(key, until, "-", admin.Page, true) {
-		if s.failed(err) {
-			return
-		}
-		if read++; len(s.Rows) == pageRows || read > maxSearched || bytes > maxShownBytes {
-			s.Links = []link{{Text: "Older", Href: v.here(param, e.ID)}, {Text: fmt.Sprintf("%d entries were read", read-1)}}
-			return
-		}
-		if cells := row(&e); cells != nil {
-			s.row(cells...)
-			bytes += len(e.Summary())
-		}
+// matches reports whether filter is a part of the fields of e, written as name=value. Such a filter also finds a
+// member of JSON in a field: status=paid finds {"status": "paid"}.
+func matches(e *admin.Entry, filter string) bool {
+	if filter == "" || strings.Contains(e.Summary(), filter) {
+		return true
 	}
-}
-
-func entryCells(key string, e *admin.Entry) []cell {
-	return []cell{token(e.ID), token(e.Time()), fieldsCell(key, e)}
-}
-
-func fieldsCell(key string, e *admin.Entry) (c cell) {
-	for _, f := range e.Fields {
-		c.Fields = append(c.Fields, [2]string{f[0].String(), showValue(f[1])})
+	name, want, pair := strings.Cut(filter, "=")
+	if !pair {
+		return slices.ContainsFunc(e.Fields, func(f [2]admin.Text) bool { return strings.Contains(string(f[1]), filter) })
 	}
-	if e.Cut {
-		c.Links = []link{{Text: "Shortened: download all", Href: href("export", "key", key, "id", e.ID)}}
-	}
-	return c
-}
-
-// showValue indents long JSON, unless it is so deep that it would be mostly blanks.
-func showValue(value admin.Text) string {
-	var out bytes.Buffer
-	s := value.String()
-	if len(s) > 60 && strings.Count(s, "[")+strings.Count(s, "{") < 32 && json.Indent(&out, []byte(s), "", "  ") == nil && out.Len() < 4*len(s) {
-		return out.String()
-	}
-	return s
+	root := entryValue(e, pageValues)
+	return root.has(quote(name), want)
 }
 
 // export sends a small stream, or one entry, as JSON lines.

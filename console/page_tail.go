@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -21,8 +20,8 @@ const (
 
 func tailPage(v *view) error {
 	key := v.param("key")
-	v.Title = "Tail"
-	v.Above = []link{aboveStream, streamLink(key)}
+	v.Title, v.Above = admin.Text(key).String(), []link{aboveStream}
+	v.streamTabs(key)
 	v.Actions = []link{{Text: "Reload", Href: v.here()}}
 	newest, err := v.conn.Newest(key, "+", 10)
 	if err != nil {
@@ -32,14 +31,14 @@ func tailPage(v *view) error {
 	if len(newest) > 0 {
 		after = newest[0].ID
 	}
-	s := v.add(&section{ID: "tail", Head: head("ID", "Time", "Fields"), Tail: href("tail/events", "key", key, "after", after)})
+	s := v.add(&section{ID: "tail", Head: entryHead(), Tail: href("tail/events", "key", key, "after", after)})
 	for _, e := range newest {
-		s.row(entryCells(key, &e)...)
+		s.Entries = append(s.Entries, newEntryRow(key, &e))
 	}
 	return nil
 }
 
-// serveTail sends new entries as server-sent events. Each is a row of the table, as a string of JSON.
+// serveTail sends new entries as server-sent events. Each is a row of the list, as a string of JSON.
 func (s *server) serveTail(v *view) {
 	v.poll = true // a tail does not keep its session alive
 	if !v.resume() || !v.enter(s.tails, v.User, tailPause) {
@@ -65,10 +64,10 @@ func (s *server) serveTail(v *view) {
 		v.allowWriting()
 		fmt.Fprint(v.w, ":\n\n") // a comment, for proxies that close silent connections
 		if skipped {
-			v.sendRow([]cell{{}, {}, toned(textSkipped, warning)})
+			v.sendEvent(`<p class="gap warning">` + textSkipped + `</p>`)
 		}
 		for _, e := range entries {
-			v.sendRow(entryCells(key, &e))
+			v.sendRow(newEntryRow(key, &e))
 			after = e.ID
 		}
 		if browser.Flush() != nil {
@@ -99,10 +98,12 @@ func (v *view) following(key, after string) (entries []admin.Entry, skipped bool
 	return newest, true, nil
 }
 
-// sendRow sends a row of the table as an event.
-func (v *view) sendRow(cells []cell) {
-	var row strings.Builder
-	_ = layout().ExecuteTemplate(&row, "row", cells) // the same template has made the page
-	data, _ := json.Marshal(row.String())            // cannot fail for a string
-	fmt.Fprintf(v.w, "data: %s\n\n", data)
+// sendRow sends a row of the list as an event.
+func (v *view) sendRow(row *entryRow) {
+	var out strings.Builder
+	_ = layout().ExecuteTemplate(&out, "entry", row) // the same template has made the page
+	v.sendEvent(out.String())
 }
+
+// sendEvent sends HTML as a string of JSON.
+func (v *view) sendEvent(html string) { fmt.Fprintf(v.w, "data: %s\n\n", quote(html)) }

@@ -88,6 +88,7 @@ var pages = map[string]func(*view) error{
 	"GET /ui/events":       eventsPage,
 	"GET /ui/streams":      streamsPage,
 	"GET /ui/stream":       streamPage,
+	"GET /ui/entry":        entryPage,
 	"GET /ui/tail":         tailPage,
 	"GET /ui/export":       export,
 	"GET /ui/groups":       groupsPage,

@@ -19,6 +19,7 @@ type view struct {
 	LoggedIn bool   // with a cookie
 	Title    string
 	Above    []link // the pages that this one is below
+	Tabs     []link // the pages beside this one
 	Actions  []link
 	Error    string
 	Sections []*section
@@ -35,16 +36,20 @@ type view struct {
 // section is a part of a page. All its fields but ID are optional.
 type section struct {
 	ID, Title string
-	Live      bool // the script replaces all but Title and Form every two seconds
+	Side      bool   // it stands in a narrow column beside the others, or below them on a small screen
+	Live      bool   // the script replaces all but Title, Actions and Form every two seconds
+	Actions   []link // beside the title
 	Form      *form
 	Notes     []note
 	Code      string // a command
 	Tiles     []tile
+	Facts     []fact
 	Charts    []chart
-	Head      []heading
+	Head      []heading // of Rows or of Entries
 	Rows      [][]cell
+	Entries   []*entryRow
 	Empty     string // stands for a table without rows
-	Tail      string // address of events with further rows
+	Tail      string // address of events with further entries
 	Links     []link
 }
 
@@ -58,6 +63,7 @@ const (
 type (
 	note struct{ Tone, Text string }
 	tile struct{ Label, Value, Tone string }
+	fact struct{ Label, Value string }
 	link struct {
 		Text, Href string
 		Current    bool
@@ -69,7 +75,7 @@ type (
 	}
 	cell struct {
 		Text, Href, Class string
-		Fields            [][2]string // of an entry
+		Label             string // the heading of its column, which a small screen shows in each row
 		Links             []link
 	}
 	form struct {
@@ -80,6 +86,8 @@ type (
 	input struct {
 		Name, Label, Value, Hint, Complete string
 		Type                               string // of HTML, or "area"; empty: text
+		Placeholder                        string
+		Choices                            [][2]string // value and label of each option of a select
 	}
 )
 
@@ -105,6 +113,31 @@ func head(names ...string) []heading {
 func (v *view) add(s *section) *section {
 	v.Sections = append(v.Sections, s)
 	return s
+}
+
+// Column returns the sections of the side column, or the others.
+func (v *view) Column(side bool) []*section {
+	return slices.DeleteFunc(slices.Clone(v.Sections), func(s *section) bool { return s.Side != side })
+}
+
+// LabelledRows returns the rows, and gives each cell the heading of its column.
+func (s *section) LabelledRows() [][]cell {
+	for _, row := range s.Rows {
+		for i := range min(len(row), len(s.Head)) {
+			row[i].Label = s.Head[i].Text
+		}
+	}
+	return s.Rows
+}
+
+// LabelledEntries does the same for the further cells of entries, which follow the time and the ID.
+func (s *section) LabelledEntries() []*entryRow {
+	for _, row := range s.Entries {
+		for i := range min(len(row.Cells), len(s.Head)-2) {
+			row.Cells[i].Label = s.Head[2+i].Text
+		}
+	}
+	return s.Entries
 }
 
 func (s *section) row(cells ...cell) { s.Rows = append(s.Rows, cells) }

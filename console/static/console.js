@@ -1,4 +1,4 @@
-// Keeps pages fresh. Every page and action also works without this script.
+// Keeps pages fresh, and copies entries. Every page and action also works without this script.
 "use strict";
 
 const pollMS = 2000;
@@ -56,8 +56,12 @@ async function poll() {
 function tail(rows) {
   const events = new EventSource(rows.dataset.tail);
   let waiting = [];
+  // Rows wait while an entry is open, so that it stays where its reader looks.
   const show = () => {
-    if (paused()) return;
+    const reading = rows.querySelector(".entry > [open]");
+    rows.parentElement.querySelector(".line > :last-child").textContent =
+      waiting.length && (reading || paused()) ? `Fields (new entries wait until you ${paused() ? "go on" : "close the open one"})` : "Fields";
+    if (reading || paused()) return;
     for (const row of waiting.splice(0)) rows.insertAdjacentHTML("afterbegin", row); // the node has escaped it
     while (rows.children.length > tailRows) rows.lastElementChild.remove();
   };
@@ -65,6 +69,7 @@ function tail(rows) {
     waiting = [...waiting.slice(-tailRows), JSON.parse(e.data)];
     show();
   };
+  rows.addEventListener("toggle", (e) => e.target.matches(".entry > *") && show(), true);
   events.onerror = () => {
     events.close();
     stale("The tail has ended. Reload the page to go on.");
@@ -72,6 +77,49 @@ function tail(rows) {
   pause.addEventListener("click", show);
   addEventListener("pagehide", () => events.close());
 }
+
+// copy puts a text on the clipboard, and reports whether it could. Browsers offer navigator.clipboard only with TLS or on localhost.
+async function copy(text) {
+  if (await navigator.clipboard?.writeText(text).then(() => true, () => false)) return true;
+  const focused = document.activeElement;
+  const area = Object.assign(document.createElement("textarea"), { value: text, className: "offscreen", readOnly: true });
+  document.body.append(area);
+  area.select();
+  const done = document.execCommand("copy");
+  area.remove();
+  focused.focus({ preventScroll: true });
+  return done;
+}
+
+async function copyPart(button) {
+  const label = (button.dataset.label ??= button.textContent);
+  const done = await copy(button.closest(".entry").querySelector(button.dataset.copy).textContent.trim());
+  button.textContent = done ? "Copied" : "The browser refuses to copy";
+  setTimeout(() => (button.textContent = label), 1500);
+}
+
+// fold closes all objects and arrays in an entry, or opens them again.
+function fold(button) {
+  const open = button.textContent !== "Fold";
+  for (const part of button.closest(".entry").querySelectorAll(".json ul details")) part.open = open;
+  button.textContent = open ? "Fold" : "Unfold";
+}
+
+// complete replaces the beginning of a large entry with the whole one. If that fails, the entry still says that it is shortened.
+async function complete(entry) {
+  const answer = await fetch(entry.dataset.whole, { signal: AbortSignal.timeout(15000) });
+  const whole = new DOMParser().parseFromString(await answer.text(), "text/html").querySelector(".opened");
+  if (!whole) return;
+  entry.querySelector(".opened").replaceWith(whole);
+  delete entry.dataset.whole;
+}
+
+document.documentElement.classList.add("scripted");
+document.addEventListener("toggle", (e) => e.target.open && e.target.dataset.whole && complete(e.target).catch(() => {}), true);
+document.addEventListener("click", (e) => {
+  if (e.target.matches("[data-copy]")) copyPart(e.target);
+  if (e.target.matches("[data-fold]")) fold(e.target);
+});
 
 if (document.querySelector("[data-live], [data-tail]")) {
   pause.hidden = false;
@@ -82,7 +130,7 @@ if (document.querySelector("[data-live], [data-tail]")) {
 }
 
 addEventListener("keydown", (e) => {
-  if (e.target.matches("input, textarea") || e.ctrlKey || e.metaKey || e.altKey) return;
+  if (e.target.matches("input, select, textarea") || e.ctrlKey || e.metaKey || e.altKey) return;
   const search = document.querySelector("[type=search]");
   if (e.key === "p") pause?.click();
   if (e.key === "/" && search) {
