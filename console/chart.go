@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -41,7 +42,7 @@ func newChart(title string, step int, show func(float64) string, lines ...line) 
 		}
 	}
 	top = roundUp(top)
-	c := chart{Title: title, Top: show(top), Ago: admin.Seconds(float64(n*step)) + " ago", Lines: lines}
+	c := chart{Title: title, Top: show(top), Ago: admin.Seconds(float64((n-1)*step)) + " ago", Lines: lines}
 	stride := (n + chartPoints - 1) / chartPoints
 	for i := range lines {
 		l := &lines[i]
@@ -54,6 +55,9 @@ func newChart(title string, step int, show func(float64) string, lines ...line) 
 		}
 		l.Area = fmt.Sprintf("%s%d,%d %d,%d", &points, x, chartHeight, chartWidth, chartHeight)
 		l.Points, l.Now = points.String(), show(admin.Last(l.values))
+		if len(l.values) == 0 {
+			l.Now = "-"
+		}
 	}
 	for ago := 0; ago < n; ago += (n + chartDataRows - 1) / chartDataRows {
 		row := []string{admin.Seconds(float64(ago * step))}
@@ -77,4 +81,38 @@ func roundUp(v float64) float64 {
 		}
 	}
 	return 10 * unit
+}
+
+// trends adds charts of the rate and the lag of the stream key, or of its group. lag and pending are its present
+// numbers. A user without the right to that command gets no charts.
+func (v *view) trends(s *section, key string, group *admin.Text, lag, pending int64) {
+	if !v.may("MILLRACE", "HISTORY", "lag") {
+		return
+	}
+	last := cmp.Or(v.param("last"), "300")
+	subject, rates, lagName := []string{"STREAM", key}, []string{"added"}, "most lag"
+	if group != nil {
+		subject, rates, lagName = append(subject, "GROUP", string(*group)), append(rates, "read"), "lag"
+	}
+	var h admin.History
+	if s.failed(v.conn.Operate(&h, slices.Concat([]string{"HISTORY", "lag", "pending"}, rates, subject, []string{"LAST", last})...)) {
+		return
+	}
+	s.warn(admin.Silent(h.Missing))
+	lags, pendings := h.Max("lag"), h.Max("pending")
+	if lag != admin.UnknownLag {
+		lags, pendings = append(lags, float32(lag)), append(pendings, float32(pending))
+	}
+	var lines []line
+	for _, name := range rates {
+		lines = append(lines, line{Name: name, values: h.Max(name)})
+	}
+	s.Charts = []chart{
+		newChart("Entries a second", h.StepSeconds, admin.Rate, lines...),
+		newChart("Entries that wait", h.StepSeconds, entries, line{Name: lagName, values: lags}, line{Name: "pending", values: pendings}),
+	}
+	s.Links = []link{
+		{Text: "5 minutes", Href: v.here("last", "300"), Current: last == "300"},
+		{Text: "1 hour", Href: v.here("last", "3600"), Current: last == "3600"},
+	}
 }

@@ -22,10 +22,8 @@ func groupPage(v *view) error {
 		{Label: "Lag", Value: g.LagText()}, {Label: "Pending", Value: admin.Number(g.Pending)},
 		{Label: "Oldest pending", Value: admin.Age(g.OldestPendingMS)}, {Label: "Position", Value: g.Position, Tone: "small"},
 	}})
-	if len(g.Trend) > 0 && g.Lag != admin.UnknownLag {
-		s.Charts = []chart{newChart("Lag", cmp.Or(g.TrendSeconds, 1), entries, line{Name: "entries", values: append(g.Trend, float32(g.Lag))})}
-	}
-	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: policyFacts(g.Policy)})
+	v.trends(s, key, &g.Name, g.Lag, g.Pending)
+	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: g.Retry.Facts()})
 	s = v.add(&section{ID: "consumers", Title: "Consumers", Live: true, Head: head("Consumer", "#Pending", "#Idle", "Actions"), Empty: "No consumer has read yet."})
 	consumers, err := v.conn.Consumers(key, name)
 	if !s.failed(err) && g.Consumers > admin.BriefElems {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -48,16 +47,30 @@ func streamPage(v *view) error {
 	if !v.poll {
 		v.browse(key)
 	}
-	v.add(&section{ID: "info", Side: true, Live: true, Facts: []fact{
-		{"Entries", admin.Number(info.Entries)}, {"Ever added", admin.Number(info.Added)}, {"First ID", info.FirstID}, {"Last ID", info.LastID},
+	v.add(&section{ID: "info", Side: true, Live: true, Facts: []admin.Fact{
+		{Label: "Entries", Value: admin.Number(info.Entries)}, {Label: "Ever added", Value: admin.Number(info.Added)},
+		{Label: "First ID", Value: info.FirstID}, {Label: "Last ID", Value: info.LastID},
 	}})
-	v.streamGroups(key, info.Groups)
-	v.add(&section{ID: "policy", Title: "Retention", Side: true, Live: true, Facts: policyFacts(info.Policy), Actions: v.change(args{"key": key}, "retain")})
+	charts := v.add(&section{ID: "trends", Side: true, Live: true})
+	var lag, pending int64
+	for _, g := range v.streamGroups(key, info.Groups) {
+		lag, pending = max(lag, lagOf(&g, info.Entries)), pending+g.Pending
+	}
+	v.trends(charts, key, nil, lag, pending)
+	v.add(&section{ID: "policy", Title: "Retention", Side: true, Live: true, Facts: info.Retention.Facts(), Actions: v.change(args{"key": key}, "retain")})
 	return nil
 }
 
-// streamGroups shows the groups of a stream, which has total of them.
-func (v *view) streamGroups(key string, total int64) {
+// lagOf returns the lag of a group in a stream with some entries. An unknown lag counts as all of them, as in the census.
+func lagOf(g *admin.Group, entries int64) int64 {
+	if g.Lag == admin.UnknownLag {
+		return entries
+	}
+	return g.Lag
+}
+
+// streamGroups shows and returns the first groups of a stream, which has total of them.
+func (v *view) streamGroups(key string, total int64) []admin.Group {
 	s := v.add(&section{ID: "groups", Title: "Groups", Side: true, Live: true, Head: head("Group", "#Lag", "#Pending"), Empty: "No group reads this stream."})
 	s.Actions = v.offer(args{"key": key}, "new-group")
 	groups, err := v.conn.GroupsOf(key)
@@ -69,6 +82,7 @@ func (v *view) streamGroups(key string, total int64) {
 	if total > admin.BriefElems {
 		s.Links = []link{{Text: "All " + admin.Number(total) + " groups", Href: href("groups", "match", key)}}
 	}
+	return groups
 }
 
 // change offers an action beside the heading of the settings that it changes.
@@ -78,13 +92,6 @@ func (v *view) change(a args, action string) []link {
 		links[i].Text = "Change"
 	}
 	return links
-}
-
-func policyFacts(policy map[string]admin.Text) (facts []fact) {
-	for _, name := range slices.Sorted(maps.Keys(policy)) {
-		facts = append(facts, fact{name, policy[name].String()})
-	}
-	return facts
 }
 
 // browse shows entries, the newest first. It reads with XREVRANGE, so that no group notices.

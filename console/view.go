@@ -43,7 +43,7 @@ type section struct {
 	Notes     []note
 	Code      string // a command
 	Tiles     []tile
-	Facts     []fact
+	Facts     []admin.Fact
 	Charts    []chart
 	Head      []heading // of Rows or of Entries
 	Rows      [][]cell
@@ -63,7 +63,6 @@ const (
 type (
 	note struct{ Tone, Text string }
 	tile struct{ Label, Value, Tone string }
-	fact struct{ Label, Value string }
 	link struct {
 		Text, Href string
 		Current    bool

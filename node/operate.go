@@ -25,7 +25,7 @@ func (s *services) operations() subcommands {
 
 		"streams": {usage: "STREAMS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List streams with their sizes, rates and lags.", max: 9, run: showListing(s.listings, "streams", census.Streams)},
 		"groups":  {usage: "GROUPS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List the groups of the streams that match.", max: 9, run: showListing(s.listings, "groups", census.Groups)},
-		"history": {usage: "HISTORY series [series ...] [LAST seconds]", summary: "Show how numbers of each node have changed.", min: 1, max: maxSeries + 2, run: s.recorder.show},
+		"history": {usage: "HISTORY series [series ...] [STREAM key [GROUP name]] [LAST seconds]", summary: "Show how numbers of each node, or of a stream or a group, have changed.", min: 1, max: maxSeries + 2, run: s.recorder.show},
 		"events":  {usage: "EVENTS [AFTER id] [COUNT n]", summary: "Show elections, moves and warnings of all nodes.", max: 4, run: s.events.show},
 
 		"digest start": {usage: "DIGEST START shard [MiB/s]", summary: "Let all replicas of a shard digest their data at the same record.", min: 1, max: 2, run: s.digests.start},

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -21,6 +22,9 @@ import (
 // maxSeries bounds the series of one MILLRACE HISTORY.
 const maxSeries = 16
 
+// trendShare is the part of the memory budget for the series of single streams and groups: one in so many.
+const trendShare = 64
+
 // seriesNames are the series of MILLRACE HISTORY. docs/how-to/monitoring.md has their units.
 var seriesNames = []string{
 	"writes", "reads", "errors", "p50", "p99", "in", "out", "clients", "blocked",
@@ -30,6 +34,7 @@ var seriesNames = []string{
 // recorder keeps the series of this node, and runs MILLRACE HISTORY.
 type recorder struct {
 	series      map[string]*history.Series // by name; the map never changes
+	trends      *census.Trends             // the series of single streams and groups
 	router      *router.Router
 	disks       *disks
 	replicas    *replicas
@@ -69,6 +74,9 @@ func (r *recorder) run(ctx context.Context) error {
 		for name, v := range r.points(&then, &now) {
 			r.series[name].Add(v)
 		}
+		if !now.at.Truncate(census.TrendStep).Equal(then.at.Truncate(census.TrendStep)) { // so all nodes step together
+			r.trends.Add(r.census.Tables())
+		}
 		then = now
 	}
 	return nil
@@ -99,39 +107,83 @@ func (r *recorder) points(then, now *reading) map[string]float64 {
 	return p
 }
 
-// parseHistory reads "series … [LAST seconds]".
-func parseHistory(argv []string) (names []string, seconds int, err error) {
-	seconds = 300
-	if n := len(argv); n > 2 && strings.EqualFold(argv[n-2], "last") {
-		if seconds, err = strconv.Atoi(argv[n-1]); err != nil || seconds < 1 || seconds > history.MaxSeconds {
-			return nil, 0, fmt.Errorf("LAST takes a number from 1 to %d", history.MaxSeconds)
-		}
-		argv = argv[:n-2]
-	}
-	for _, name := range argv {
-		if !slices.Contains(seriesNames, name) {
-			return nil, 0, fmt.Errorf("there is no series %.40q: there are %s", name, strings.Join(seriesNames, ", "))
-		}
-	}
-	return argv, seconds, nil
+// historyQuery is the arguments of MILLRACE HISTORY.
+type historyQuery struct {
+	names   []string
+	subject *census.Subject // nil for the series of whole nodes
+	seconds int
 }
 
-// MILLRACE HISTORY series … [LAST seconds]
+// parseHistory reads "series … [STREAM key [GROUP name]] [LAST seconds]".
+func parseHistory(argv []string) (q historyQuery, err error) {
+	option := func(name string) (value string, found bool) {
+		if found = len(argv) > 1 && strings.EqualFold(argv[0], name); found {
+			value, argv = argv[1], argv[2:]
+		}
+		return value, found
+	}
+	n := 1
+	for n < len(argv) && !strings.EqualFold(argv[n], "stream") && !strings.EqualFold(argv[n], "last") {
+		n++
+	}
+	q, argv = historyQuery{names: argv[:n], seconds: 300}, argv[n:]
+	known := seriesNames
+	if key, found := option("stream"); found {
+		group, ofGroup := option("group")
+		q.subject, known = &census.Subject{Stream: admin.Text(key), Group: admin.Text(group), OfGroup: ofGroup}, census.TrendSeries[:]
+	}
+	if last, found := option("last"); found {
+		if q.seconds, err = strconv.Atoi(last); err != nil || q.seconds < 1 || q.seconds > history.MaxSeconds {
+			return q, fmt.Errorf("LAST takes a number from 1 to %d", history.MaxSeconds)
+		}
+	}
+	if len(argv) > 0 {
+		return q, fmt.Errorf("syntax error at %.40q: after the series come [STREAM key [GROUP name]] [LAST seconds]", argv[0])
+	}
+	for _, name := range q.names {
+		if !slices.Contains(known, name) {
+			return q, fmt.Errorf("there is no series %.40q: there are %s", name, strings.Join(known, ", "))
+		}
+		if name == "read" && !q.subject.OfGroup {
+			return q, errors.New("the series read needs a GROUP")
+		}
+	}
+	return q, nil
+}
+
+// MILLRACE HISTORY series … [STREAM key [GROUP name]] [LAST seconds]
 func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
-	_, seconds, err := parseHistory(argv)
+	q, err := parseHistory(argv)
 	if err != nil {
 		return operated(nil, err)
 	}
+	step := history.Step(q.seconds)
+	if q.subject != nil {
+		if !r.router.Readable(router.UserOf(ctx))([]byte(q.subject.Stream)) {
+			return resp.Err("NOPERM This user may not read that stream with XRANGE.")
+		}
+		step = int(census.TrendStep.Seconds())
+	}
 	return gather(ctx, r.gatherer, append([]string{"history"}, argv...), func(parts map[string]map[string][]float32, missing []string) any {
-		return admin.History{StepSeconds: history.Step(seconds), Nodes: parts, Missing: missing}
+		return admin.History{StepSeconds: step, Nodes: parts, Missing: missing}
 	})
 }
 
 func (r *recorder) part(_ context.Context, argv []string) resp.Value {
-	names, seconds, err := parseHistory(argv)
-	points := make(map[string][]float32)
-	for _, name := range names {
-		points[name] = r.series[name].Last(seconds)
+	q, err := parseHistory(argv)
+	if err != nil {
+		return operated(nil, err)
 	}
-	return operated(points, err)
+	points := make(map[string][]float32)
+	if q.subject == nil {
+		for _, name := range q.names {
+			points[name] = r.series[name].Last(q.seconds)
+		}
+		return operated(points, nil)
+	}
+	trend := r.trends.Last(r.census.Tables(), *q.subject, q.seconds)
+	for _, name := range q.names {
+		points[name] = append([]float32{}, trend[name]...) // [] in JSON, not null
+	}
+	return operated(points, nil)
 }

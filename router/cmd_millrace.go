@@ -27,7 +27,7 @@ func millraceLines() []line {
 		look("ready", "Tells whether this node serves clients, or why not."),
 		count("streams"+listing, -2, "Lists the streams that the user may read, with sizes, rates and lags."),
 		count("groups"+listing, -2, "Lists the groups of these streams."),
-		count("history series... [LAST seconds:int]", -3, "Shows how numbers of each node have changed."),
+		count("history series... subject:[STREAM stream [GROUP group]] [LAST seconds:int]", -3, "Shows how numbers of each node, or of a stream or a group, have changed."),
 		serverLine("events [AFTER id:int] [COUNT count:int]", -2, operator|command.NoMulti, command.OwnSince, "Shows elections, moves and warnings of all nodes.", runMillrace).costs("O(N) for N nodes."),
 		serverLine("backups", 2, operator|command.NoMulti, command.OwnSince, "Lists the backups that millrace backup has reported, and how far the archive is.", runMillrace).costs("O(N) for N nodes."),
 		serverLine("mirrors", 2, operator|command.NoMulti, command.OwnSince, "Lists the mirrors, for a user that need not have the right to change them.", runMillrace).costs("O(N) for N shards."),

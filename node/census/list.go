@@ -54,7 +54,15 @@ var Streams = Kind[admin.Stream]{
 
 // Groups lists groups.
 var Groups = Kind[admin.Group]{
-	rows:    func(t *Table) iter.Seq[*admin.Group] { return maps.Values(t.groups) },
+	rows: func(t *Table) iter.Seq[*admin.Group] {
+		return func(yield func(*admin.Group) bool) {
+			for _, g := range t.groups {
+				if !yield(&g.Group) {
+					return
+				}
+			}
+		}
+	},
 	leftOut: func(t *Table) int64 { return t.Groups - int64(len(t.groups)) },
 	key:     func(g *admin.Group) GroupKey { return GroupKey{g.Stream, g.Name} },
 	sorts: map[string]func(*admin.Group) float64{

@@ -41,7 +41,7 @@ func Sum(tables map[uint32]*Table) Totals {
 type Table struct {
 	Totals
 	streams map[admin.Text]*streamRow
-	groups  map[GroupKey]*admin.Group
+	groups  map[GroupKey]*groupRow
 	// sampled is when rates and trends last moved on. Counts that follow sooner than interval keep them.
 	sampled time.Time
 }
@@ -56,9 +56,15 @@ type streamRow struct {
 	addedThen int64 // at Table.sampled
 }
 
+type groupRow struct {
+	admin.Group
+	passedThen int64   // entries ever added that were no longer a part of its lag at Table.sampled; -1 if unknown
+	rate       float64 // at which that number grows, a second
+}
+
 const (
 	// rowBytes is about the memory of a row and its place in a map, without names and trend.
-	rowBytes    = 208
+	rowBytes    = 224
 	trendPoints = 30
 	// maxName bounds the names of a row, in bytes. One client with longer ones must not make lists slow or large for all.
 	maxName = 1024
@@ -74,7 +80,7 @@ type builder struct {
 
 func newBuilder(shard uint32, old *Table, bytes int) *builder {
 	b := &builder{shard: shard, old: cmp.Or(old, &Table{}), bytes: bytes}
-	b.Table = &Table{Totals: Totals{At: time.Now()}, streams: map[admin.Text]*streamRow{}, groups: map[GroupKey]*admin.Group{}, sampled: b.old.sampled}
+	b.Table = &Table{Totals: Totals{At: time.Now()}, streams: map[admin.Text]*streamRow{}, groups: map[GroupKey]*groupRow{}, sampled: b.old.sampled}
 	if b.At.Sub(b.sampled) >= interval {
 		b.sampled = b.At
 	}
@@ -110,10 +116,12 @@ func (b *builder) addStream(s *streamRow) {
 }
 
 // addGroup adds a group to the table, and to the sums of its stream.
-func (b *builder) addGroup(s *streamRow, g admin.Group) {
+func (b *builder) addGroup(s *streamRow, counted admin.Group) {
+	g := groupRow{Group: counted}
 	g.Stream, g.Shard = s.Name, b.shard
 	key := GroupKey{g.Stream, g.Name}
 	b.continueTrend(&g, b.old.groups[key])
+	b.continueRate(&g, b.old.groups[key], s.Added)
 
 	lag := g.Lag
 	if lag == admin.UnknownLag {
@@ -129,8 +137,22 @@ func (b *builder) addGroup(s *streamRow, g admin.Group) {
 	}
 }
 
+// continueRate gives g its rate since the count before. old is its row there, or nil.
+func (b *builder) continueRate(g, old *groupRow, added int64) {
+	if g.passedThen = added - g.Lag; g.Lag == admin.UnknownLag {
+		g.passedThen = -1
+	}
+	switch {
+	case old == nil:
+	case !b.samples():
+		g.rate, g.passedThen = old.rate, old.passedThen
+	case old.passedThen >= 0:
+		g.rate = float64(max(g.passedThen-old.passedThen, 0)) / b.At.Sub(b.old.sampled).Seconds()
+	}
+}
+
 // continueTrend gives g the trend of its row in the count before, which may be nil, and a new point if one is due.
-func (b *builder) continueTrend(g, old *admin.Group) {
+func (b *builder) continueTrend(g, old *groupRow) {
 	if old != nil {
 		g.Trend, g.TrendSeconds = old.Trend, old.TrendSeconds
 	}
@@ -148,7 +170,7 @@ func (b *builder) continueTrend(g, old *admin.Group) {
 
 // markShared marks the groups whose stream of dead letters serves another group too. Such groups are in one slot, and so in one table.
 func (b *builder) markShared() {
-	first := map[admin.Text]*admin.Group{}
+	first := map[admin.Text]*groupRow{}
 	for _, g := range b.groups {
 		if other := first[g.DeadStream]; other != nil {
 			g.DeadShared, other.DeadShared = true, true
@@ -159,7 +181,7 @@ func (b *builder) markShared() {
 }
 
 func streamBytes(s *streamRow) int { return rowBytes + len(s.Name) }
-func groupBytes(g *admin.Group) int {
+func groupBytes(g *groupRow) int {
 	return rowBytes + len(g.Stream) + len(g.Name) + len(g.Position) + len(g.DeadStream) + 4*cap(g.Trend)
 }
 
@@ -167,7 +189,7 @@ func groupBytes(g *admin.Group) int {
 func (b *builder) take(bytes int) {
 	for b.used += bytes; b.used > b.bytes; {
 		if len(b.groups) > len(b.streams) {
-			b.used -= dropQuarter(b.groups, groupBytes, func(x, y *admin.Group) int {
+			b.used -= dropQuarter(b.groups, groupBytes, func(x, y *groupRow) int {
 				return cmp.Or(cmp.Compare(uint64(x.Lag), uint64(y.Lag)), cmp.Compare(x.OldestPendingMS, y.OldestPendingMS))
 			})
 			continue

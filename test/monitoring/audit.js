@@ -1,8 +1,11 @@
-// Returns the faults of a page that a person would meet: sideways scrolling, weak contrast, controls out of the tab order.
+// Returns the faults of a page that a person would meet: sideways scrolling, columns that a phone hides, weak contrast, controls out of the tab order.
 (() => {
   const faults = new Set();
   const root = document.documentElement;
   if (root.scrollWidth > root.clientWidth) faults.add(`${root.scrollWidth} pixels wide`);
+  for (const e of document.querySelectorAll(".table, .entries")) {
+    if (root.clientWidth <= 390 && e.scrollWidth > e.clientWidth) faults.add(`a part of ${e.parentElement.id} is out of sight`);
+  }
   if (document.scripts.length !== 1) faults.add("a foreign script");
   if (document.querySelectorAll("h1").length !== 1) faults.add("not one heading");
   if (/[\0\u202e\ufffd]/.test(document.body.innerText)) faults.add("raw bytes of a name");

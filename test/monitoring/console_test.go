@@ -120,7 +120,7 @@ func (b *browser) act(title string, inputs ...string) {
 // audit checks the page in all sizes and colours, and that a screen reader has a name for each control.
 func (b *browser) audit() {
 	b.t.Helper()
-	for _, width := range []int64{320, 360, 1280} {
+	for _, width := range []int64{320, 390, 1280} {
 		for _, scheme := range []string{"dark", "light"} {
 			if b.look(width, scheme); b.eval(auditScript) != "" {
 				b.t.Errorf("%s at %d, %s: %s", b.eval("location.href"), width, scheme, b.eval(auditScript))

@@ -2,6 +2,7 @@ package monitoring
 
 import (
 	"cmp"
+	"encoding/base64"
 	"flag"
 	"fmt"
 	"html"
@@ -17,7 +18,7 @@ import (
 
 var pictures = flag.String("pictures", "", "directory for the screenshots of the documentation")
 
-// TestPictures runs a small shop for a minute, and takes screenshots.
+// TestPictures runs a small shop for three minutes, and takes screenshots.
 func TestPictures(t *testing.T) {
 	if *pictures == "" {
 		t.Skip("make screenshots runs it")
@@ -26,10 +27,10 @@ func TestPictures(t *testing.T) {
 	b, do, term := newBrowser(t, c.Nodes[0]), connect(t, c.Nodes[0]), newTerminal(t, c.Nodes[0].Addr.Client)
 	shop(do)
 	term.after("millrace top\r", "analytics")
-	for i := range 700 {
+	for i := range 1800 {
 		next := time.After(100 * time.Millisecond)
-		for n := range 20 + int(10*math.Sin(float64(i)/70)) {
-			do("XADD %s * item coffee total 4.50", []string{"clicks", "orders", "clicks", "payments", "emails"}[n%5])
+		for n := range 20 + int(10*math.Sin(float64(i)/140)) {
+			do("XADD %s * order %s", []string{"clicks", "orders", "clicks", "payments", "emails"}[n%5], word(order(6*i+n/5)))
 		}
 		for _, key := range []string{"orders", "payments", "emails", "clicks"} {
 			do("XLEN %s", key)
@@ -46,6 +47,15 @@ func TestPictures(t *testing.T) {
 		png, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
 		b.check(cmp.Or(err, os.WriteFile(filepath.Join(*pictures, "console-"+p[0]+".png"), png, 0o644)))
 	}
+	b.look(1280, "light")
+	b.open("stream?key=orders")
+	b.eval(`{
+		const entry = document.querySelectorAll(".entry > details")[3];
+		entry.open = true;
+		for (const n of [3, 6]) entry.querySelectorAll("details")[n].open = false;
+	}`)
+	png, err := base64.StdEncoding.DecodeString(fmt.Sprint(b.call("Page.captureScreenshot", params{})["data"]))
+	b.check(cmp.Or(err, os.WriteFile(filepath.Join(*pictures, "console-stream.png"), png, 0o644)))
 }
 
 func terminalPicture(screen string) []byte {
