@@ -32,6 +32,9 @@ func Refused(err error, prefixes ...string) bool {
 	return ok && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(string(r), p) })
 }
 
+// NeedsTLS is the reply of a port with TLS to a client without.
+const NeedsTLS = "ERR This port is for clients with TLS"
+
 // ErrInDoubt is wrapped by the error of a change that may have been made.
 var ErrInDoubt = errors.New("the outcome is unknown: look before you repeat")
 

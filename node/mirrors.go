@@ -310,8 +310,10 @@ func sourceHint(err error) error {
 	switch {
 	case admin.Refused(err, "NOAUTH", "WRONGPASS"):
 		return fmt.Errorf("%w Mirrors take the password from --mirror-password-file of each node", err)
+	case admin.Refused(err, admin.NeedsTLS):
+		return fmt.Errorf("%w: write rediss://HOST:PORT", err)
 	case errors.Is(err, admin.ErrNoReply):
-		return fmt.Errorf("%w; name its port for clients, with rediss:// if and only if that speaks TLS, where this node shows its --tls-cert-file", err)
+		return fmt.Errorf("%w; name its port for clients, and write rediss:// only for a port with TLS, to which a node shows its --tls-cert-file", err)
 	}
 	return err
 }

@@ -73,7 +73,7 @@ func (o *operator) runBench(ctx context.Context, w io.Writer, cfg bench.Config) 
 	})
 	p.end()
 	if err != nil {
-		return o.explain(ctx, cfg.Addrs[0], err)
+		return o.explain(cfg.Addrs[0], err)
 	}
 	err = o.print(w, r, func(w io.Writer) error {
 		_, err := fmt.Fprint(w, r)

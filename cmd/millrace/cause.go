@@ -1,15 +1,11 @@
 package main
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strings"
-	"syscall"
-	"time"
 
 	"millrace/admin"
 	"millrace/resp"
@@ -25,7 +21,7 @@ func (e *causeError) Error() string { return e.text }
 func (e *causeError) Unwrap() error { return e.err }
 
 // explain returns err, an error of a connection to addr, in words that name its cause if that can be found.
-func (o *operator) explain(ctx context.Context, addr string, err error) error {
+func (o *operator) explain(addr string, err error) error {
 	if _, done := errors.AsType[*causeError](err); done || err == nil {
 		return err
 	}
@@ -43,8 +39,8 @@ func (o *operator) explain(ctx context.Context, addr string, err error) error {
 		cause = addr + " does not speak TLS: leave out --tls, or name the node's --tls-port"
 	case otherProtocol && !errors.Is(err, admin.ErrInDoubt):
 		cause = addr + " answers, but not in the Redis protocol: --addr wants the address for clients, not the one for HTTP or for nodes"
-	case !o.secure.on && hungUp(err) && speaksTLS(ctx, addr):
-		cause = addr + " speaks TLS: add --tls, and --cacert if the node has an authority of its own"
+	case admin.Refused(err, admin.NeedsTLS):
+		cause = addr + " is for clients with TLS: add --tls, and --cacert if the node has an authority of its own"
 	default:
 		return tlsHint(err)
 	}
@@ -67,25 +63,4 @@ func certificateAlert(err error) string {
 		return op.Err.Error()
 	}
 	return ""
-}
-
-// hungUp reports whether the other side has closed the connection.
-func hungUp(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
-}
-
-// probeTimeout limits the handshake of speaksTLS.
-const probeTimeout = time.Second
-
-// speaksTLS reports whether addr answers a handshake of TLS. Such a port hangs up on a plain command
-// without a word, as a node does that stops.
-func speaksTLS(ctx context.Context, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	nc, err := new(tls.Dialer).DialContext(ctx, "tcp", addr)
-	if err == nil {
-		nc.Close()
-	}
-	_, shownCertificate := errors.AsType[*tls.CertificateVerificationError](err)
-	return err == nil || shownCertificate
 }

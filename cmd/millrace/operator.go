@@ -164,12 +164,12 @@ func (o *operator) do(ctx context.Context, result any, words ...string) error {
 func (o *operator) connect(ctx context.Context) (*admin.Conn, error) {
 	nc, err := o.dial(ctx)
 	if err != nil {
-		return nil, o.explain(ctx, o.addr, err)
+		return nil, o.explain(o.addr, err)
 	}
 	c := admin.NewConn(ctx, nc, 0)
 	if err := o.logIn(c); err != nil {
 		c.Close()
-		return nil, o.explain(ctx, c.Addr(), err)
+		return nil, o.explain(c.Addr(), err)
 	}
 	return c, nil
 }
@@ -193,8 +193,8 @@ func (o *operator) with(ctx context.Context, use func(*admin.Conn) error) error 
 	c, err := o.connect(ctx)
 	if err == nil {
 		defer c.Close()
-		if err = use(c); errors.Is(err, admin.ErrNoReply) {
-			err = o.explain(ctx, c.Addr(), err)
+		if err = use(c); errors.Is(err, admin.ErrNoReply) || admin.Refused(err, admin.NeedsTLS) {
+			err = o.explain(c.Addr(), err)
 		}
 	}
 	_, explained := errors.AsType[*causeError](err)
