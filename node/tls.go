@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/admin"
 	"millrace/internal/secure"
 )
 
@@ -132,7 +133,7 @@ func (c *certificates) refused(listener string, count *atomic.Uint64) func(net.A
 const handshakeTimeout = 5 * time.Second
 
 // clientRefusal is the answer to a Redis client without TLS at the port for TLS.
-const clientRefusal = "-ERR This port is for clients with TLS\r\n"
+const clientRefusal = "-" + admin.NeedsTLS + "\r\n"
 
 // listenClients adds TLS to a listener for clients.
 func (c *certificates) listenClients(ln net.Listener, t TLS) net.Listener {
