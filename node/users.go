@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -14,6 +15,18 @@ import (
 	"millrace/placement"
 	"millrace/router"
 )
+
+// MaxUsersFileBytes limits an ACL file. The cluster map has room for about as many bytes of rules.
+const MaxUsersFileBytes = 512 << 10
+
+// ParseUsers returns the users of a Redis ACL file, as [acl.ParseFile] does with the commands of a node.
+func ParseUsers(text string) ([]*acl.User, error) {
+	users, err := acl.ParseFile(router.Commands(), text)
+	if len(users) > placement.MaxUsers {
+		return nil, fmt.Errorf("it has %d users; a cluster has at most %d", len(users), placement.MaxUsers)
+	}
+	return users, err
+}
 
 // clusterUsers implements router.Users with the cluster map.
 type clusterUsers struct {

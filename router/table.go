@@ -124,6 +124,12 @@ func (l line) named() command.Command {
 	return cmd
 }
 
+// Commands returns the commands that clients can send, by name.
+func Commands() command.Table {
+	table, _ := buildTable()
+	return table
+}
+
 // buildTable returns all commands by name, and the handlers of those that do not simply
 // go to the shard of their keys.
 func buildTable() (command.Table, map[*command.Command]handler) {

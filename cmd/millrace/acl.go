@@ -2,11 +2,12 @@ package main
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"millrace/acl"
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 )
@@ -14,15 +15,18 @@ import (
 func aclCommand() *cobra.Command {
 	var o operator
 	set := o.change("set USER [RULE...]", "Create a user or add rules, as ACL SETUSER does; write -- before rules that begin with a minus", true, func(in *invocation) (admin.Plan, error) {
-		words := append([]string{"ACL", "SETUSER"}, in.args...)
+		words := []string{"ACL", "SETUSER", in.args[0]}
+		for _, rule := range in.args[1:] {
+			words = append(words, hashed(rule))
+		}
 		password, err := secretFile(in.cmd.Flags(), "new-password-file")
 		if password != "" {
-			words = append(words, "resetpass", fmt.Sprintf("#%x", sha256.Sum256([]byte(password))))
+			words = append(words, "resetpass", "#"+acl.Hash(password))
 		}
 		return admin.Plan{Words: words, Effect: "Changes the user on all nodes. Wrong rules can lock it out."}, err
 	})
 	set.Flags().String("new-password-file", "", "`file` with the password that replaces those of the user")
-	return group("acl", "List, create, change and delete users", set,
+	return group("acl", "List, create, change, load and delete users", set, aclLoadCommand(),
 		o.verb("list", "Show the users with their rules", func(in *invocation) error {
 			users, err := in.Users()
 			if err != nil {
@@ -36,4 +40,16 @@ func aclCommand() *cobra.Command {
 			}
 			return admin.Plan{Words: []string{"ACL", "DELUSER", in.args[0]}, Effect: "Deletes the user, and closes its connections."}, nil
 		}))
+}
+
+// hashed returns a rule with the same effect that has a hash in place of a password, because the
+// command is shown in questions and errors.
+func hashed(rule string) string {
+	if password, ok := strings.CutPrefix(rule, ">"); ok {
+		return "#" + acl.Hash(password)
+	}
+	if password, ok := strings.CutPrefix(rule, "<"); ok {
+		return "!" + acl.Hash(password)
+	}
+	return rule
 }

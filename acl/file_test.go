@@ -1,0 +1,56 @@
+package acl
+
+import (
+	"strings"
+	"testing"
+
+	"millrace/command"
+)
+
+var fileCommands = command.Table{"xadd": {Name: "xadd"}}
+
+func TestParseFile(t *testing.T) {
+	users, err := ParseFile(fileCommands, "# ours\n\nuser default off\n  USER Ann\tON  >\"pw\" #"+Hash("old")+" ~a:* -subscribe (+xadd ~log) \n")
+	if err != nil || len(users) != 2 {
+		t.Fatalf("%v, %v", users, err)
+	}
+	want := "on sanitize-payload #" + Hash(`"pw"`) + " #" + Hash("old") + " ~a:* resetchannels -@all -subscribe (~log resetchannels -@all +xadd)"
+	if users[0].Name != Default || users[0].Enabled || users[1].Name != "Ann" || users[1].Rules() != want {
+		t.Errorf("%s: %s\n%s: %s", users[0].Name, users[0].Rules(), users[1].Name, users[1].Rules())
+	}
+}
+
+// TestBadFiles also shows that no error has the password, which is hunter2.
+func TestBadFiles(t *testing.T) {
+	for text, want := range map[string]string{
+		"user a\n\nuser b >hunter2 ~* +xad":            `line 3: rule 3 after the name, "+xad": Unknown command`,
+		"user a on hunter2":                            "line 1: rule 2 after the name: Syntax error",
+		"user a >my -hunter2":                          "rule 2 after the name: Unknown",
+		"user a #hunter2":                              "64 characters",
+		"user a <hunter2":                              "does not exist",
+		"user a (>hunter2)":                            "Syntax error",
+		"user a (>hunter2":                             "parenthesis",
+		"user >hunter2":                                "must begin with the word user and a name",
+		"requirepass hunter2":                          "must begin with the word user and a name",
+		"user a\nuser b\nuser a":                       `line 3: the user "a" is a duplicate of line 1`,
+		"user a" + strings.Repeat(" on", maxLineBytes): "more than 65536 bytes",
+	} {
+		if _, err := ParseFile(fileCommands, text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%.40q: %v; want %s", text, err, want)
+		}
+	}
+}
+
+// FuzzParseFile checks that ACL SETUSER makes the same user from the rules of each user of a file.
+func FuzzParseFile(f *testing.F) {
+	f.Add("user a on >p ~a* &c +xadd limit:clients=1 (%R~b +@read)\n# x\nuser b")
+	f.Fuzz(func(t *testing.T, text string) {
+		users, _ := ParseFile(fileCommands, text)
+		for _, u := range users {
+			same, err := NewDefault("x").Apply(fileCommands, strings.Fields("reset "+u.Rules()))
+			if err != nil || same.Rules() != u.Rules() {
+				t.Fatalf("%s: %v", u.Rules(), err)
+			}
+		}
+	})
+}
