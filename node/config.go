@@ -98,6 +98,9 @@ type Config struct {
 	ReadSecrets func() (first, second []byte, err error)
 	// RequirePass is the password of the default user; empty: none is needed.
 	RequirePass string
+	// SecondPass is accepted wherever RequirePass is; empty: none. It has the undecoded bytes of the
+	// password's file, for clients that read the same file and keep its byte order mark.
+	SecondPass string
 
 	// KeyspaceScope is "cluster" or "node": whether DBSIZE, SCAN, KEYS and RANDOMKEY answer for the
 	// whole cluster, or for the shards that this node leads, as cluster-aware clients expect.

@@ -328,7 +328,7 @@ func (n *Node) startRouter() (err error) {
 	info := &infoSource{n.members, n.replicas, n.shards, n.cfg.MemoryBytes}
 	rc := router.Config{
 		NodeID: n.members.id, Listener: n.listeners.clients, TLSListener: n.listeners.tlsClients, Backend: n.shards.delivery, Topology: n.members.topology, Leaders: routerLeaders{n.shards.leaders},
-		Users: clusterUsers{n.members.maps, n.shards.caller}, RequirePass: n.cfg.RequirePass, Version: Version, Info: info.fields, ResetStats: info.resetStats,
+		Users: clusterUsers{n.members.maps, n.shards.caller}, RequirePass: n.cfg.RequirePass, SecondPass: n.cfg.SecondPass, Version: Version, Info: info.fields, ResetStats: info.resetStats,
 		Progress: n.shards.progress, CatchUp: n.shards.applyAcknowledged, Shutdown: n.shutdown(), DiskUsed: n.space.fullest.Load,
 		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.limits.account, LargeRate: &n.limits.largeRate, Level: n.members.level,
 		Operate: func(ctx context.Context, argv [][]byte) resp.Value {

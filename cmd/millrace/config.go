@@ -1,20 +1,11 @@
 package main
 
 import (
-	"errors"
-	"fmt"
-	"regexp"
-	"sort"
-	"strconv"
 	"strings"
 
-	"github.com/knadh/koanf/parsers/yaml"
-	"github.com/knadh/koanf/providers/env/v2"
-	"github.com/knadh/koanf/providers/file"
-	"github.com/knadh/koanf/v2"
 	"github.com/spf13/pflag"
 
-	"millrace/internal/secure"
+	"millrace/internal/input"
 	"millrace/node"
 )
 
@@ -35,9 +26,9 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.Int("bootstrap-expect", d.BootstrapExpect, "`number` of empty nodes that create a cluster together; must be the same on all of them")
 	fs.Int("shards", d.Shards, "`number` of shards of a new cluster")
 	fs.Int("replicas", d.Replicas, "`number` of replicas of each shard of a new cluster")
-	fs.String("memory", formatBytes(d.MemoryBytes), "memory budget of the process, a `size` such as 512MiB")
+	fs.String("memory", input.FormatSize(d.MemoryBytes), "memory budget of the process, a `size` such as 512MiB, 1gb or 1.5G")
 	fs.String("large-rate", "0", "`size` per second that commands and replies above 64 KiB share, so that small ones stay fast; 0 means no limit")
-	fs.String("ballast", formatBytes(d.BallastBytes), "disk space to reserve as DIR/ballast, a `size` of at most 1 % of the disk; remove that file if the disk is full")
+	fs.String("ballast", input.FormatSize(d.BallastBytes), "disk space to reserve as DIR/ballast, a `size` of at most 1 % of the disk; remove that file if the disk is full")
 	fs.Int("log-records", d.LogRecords, "`number` of records a shard's log may hold before it is truncated to a quarter; a replica further behind receives a snapshot")
 	fs.String("cluster-secret-file", "", "`file` with the secret that every node of the cluster must know, and in a second line one that is accepted too; without it, nodes listen for each other on loopback only")
 	fs.String("requirepass", "", "`password` that clients must send; without it, only clients on loopback are served")
@@ -93,12 +84,12 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 	c.Advertise, c.AdvertiseClient, c.RequirePass = str("advertise"), str("advertise-client"), str("requirepass")
 	c.BootstrapExpect, c.Shards, c.Replicas = num("bootstrap-expect"), num("shards"), num("replicas")
 	c.ShardsGiven, c.ReplicasGiven = fs.Changed("shards"), fs.Changed("replicas")
-	c.LogRecords, c.KeyspaceScope = num("log-records"), str("keyspace-scope")
+	c.LogRecords, c.KeyspaceScope = num("log-records"), strings.ToLower(str("keyspace-scope"))
 	c.Join, _ = fs.GetStringSlice("join")
 	c.Locality, c.MirrorPasswordFile = str("locality"), str("mirror-password-file")
 	c.DeadAfter, _ = fs.GetDuration("dead-after")
 	c.EnableShutdown, _ = fs.GetBool("enable-shutdown")
-	c.Console, c.MetricsTop, c.Tracing.Endpoint = str("console"), num("metrics-top"), str("otlp-endpoint")
+	c.Console, c.MetricsTop, c.Tracing.Endpoint = strings.ToLower(str("console")), num("metrics-top"), str("otlp-endpoint")
 	c.MetricsStreams, _ = fs.GetStringSlice("metrics-streams")
 	c.MetricsAuth, _ = fs.GetBool("metrics-auth")
 	c.Tracing.Ratio, _ = fs.GetFloat64("trace-ratio")
@@ -109,13 +100,13 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 	c.EnableDebug, _ = fs.GetBool("enable-debug")
 	c.EnableFlush, _ = fs.GetBool("enable-flush")
 	var err error
-	if c.MemoryBytes, err = parseBytes(str("memory")); err != nil {
+	if c.MemoryBytes, err = input.Size(str("memory")); err != nil {
 		return serverSettings{}, usageError("memory: %v", err)
 	}
-	if c.LargeRate, err = parseBytes(str("large-rate")); err != nil {
+	if c.LargeRate, err = input.Rate(str("large-rate")); err != nil {
 		return serverSettings{}, usageError("large-rate: %v", err)
 	}
-	if c.BallastBytes, err = parseBytes(str("ballast")); err != nil {
+	if c.BallastBytes, err = input.Size(str("ballast")); err != nil {
 		return serverSettings{}, usageError("ballast: %v", err)
 	}
 	if err := loadSecrets(fs, &c); err != nil {
@@ -128,150 +119,4 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 		return serverSettings{}, &codeError{exitUsage, err}
 	}
 	return serverSettings{node: c, logLevel: str("log-level"), logFormat: str("log-format"), auditLog: str("audit-log")}, nil
-}
-
-// envPrefix is the prefix of settings in the environment.
-const envPrefix = "MILLRACE_"
-
-// serviceLink matches the variables that Kubernetes sets in every pod for a Service whose name begins with
-// "millrace", such as MILLRACE_SERVICE_HOST=10.96.0.7 and MILLRACE_PORT=tcp://10.96.0.7:6379. They are no settings.
-var serviceLink = regexp.MustCompile(`^\w+_(SERVICE_(HOST|PORT\w*)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)\w*=)`)
-
-// mergeSettings sets each flag that was not given on the command line to its value in the
-// environment, or otherwise in the file that --config or MILLRACE_CONFIG names.
-func mergeSettings(fs *pflag.FlagSet) error {
-	envs := koanf.New(noNesting)
-	if err := envs.Load(env.Provider(noNesting, env.Opt{Prefix: envPrefix, TransformFunc: func(key, value string) (string, any) {
-		if key == passwordEnv || strings.HasPrefix(key, toolEnvPrefix) {
-			return "", nil // it is for the tools
-		}
-		if serviceLink.MatchString(key + "=" + value) {
-			return "", nil
-		}
-		return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(key, envPrefix)), "_", "-"), value
-	}}), nil); err != nil {
-		return err
-	}
-	if err := setFlags(fs, envs, "environment (MILLRACE_…)"); err != nil {
-		return err
-	}
-	path := fs.Lookup("config").Value.String()
-	if path == "" {
-		return nil
-	}
-	k := koanf.New(noNesting)
-	if err := k.Load(file.Provider(path), yaml.Parser()); err != nil {
-		return usageError("config %s: %v", path, err)
-	}
-	if k.Exists("config") {
-		return usageError("config %s: a file cannot name another file with config", path)
-	}
-	if k.String("requirepass") != "" {
-		if err := secure.CheckPrivate(path); err != nil {
-			return usageError("config: %v, because it has a password (requirepass)", err)
-		}
-	}
-	return setFlags(fs, k, "config "+path)
-}
-
-// noNesting is a delimiter for koanf that no name contains, because names have no parts.
-const noNesting = "\x00"
-
-// setFlags sets the flags that have not been set yet to the values in k. where names the
-// source of k in errors.
-func setFlags(fs *pflag.FlagSet, k *koanf.Koanf, where string) error {
-	var bad []string
-	for _, key := range k.Keys() {
-		f := fs.Lookup(key)
-		if f == nil || f.Name == "help" {
-			name := strings.ReplaceAll(key, noNesting, ".")
-			if near := nearestFlag(fs, key); near != "" {
-				name += fmt.Sprintf(" (did you mean %s?)", near)
-			}
-			bad = append(bad, name)
-			continue
-		}
-		text, err := settingText(f, k.Get(key))
-		if err != nil {
-			return usageError("%s: %s: %v", where, key, err)
-		}
-		if f.Changed {
-			continue
-		}
-		err = fs.Set(key, text)
-		if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-			return usageError("%s: %s: %s", where, key, badValue(invalid))
-		}
-		if err != nil {
-			return usageError("%s: %s: %v", where, key, err)
-		}
-	}
-	if len(bad) == 0 {
-		return nil
-	}
-	sort.Strings(bad)
-	return usageError("%s: unknown settings: %s", where, strings.Join(bad, ", "))
-}
-
-// settingText returns the value v of a setting as text for flag f. It refuses a number or
-// a boolean for a text setting, because YAML reads an unquoted 007 as the number 7: a
-// password would silently become another one.
-func settingText(f *pflag.Flag, v any) (string, error) {
-	kind := f.Value.Type()
-	switch v := v.(type) {
-	case string:
-		return v, nil
-	case bool, int, int64, uint64, float64:
-		if kind == "string" && f.Name != "memory" && f.Name != "ballast" && f.Name != "large-rate" {
-			return "", fmt.Errorf("%v is read as a %T; put it in quotes", v, v)
-		}
-		return fmt.Sprint(v), nil
-	case []any:
-		if kind != "stringSlice" {
-			return "", errors.New("this setting cannot be a list")
-		}
-		words := make([]string, len(v))
-		for i, w := range v {
-			word, ok := w.(string)
-			if !ok {
-				return "", fmt.Errorf("%v is read as a %T; put it in quotes", w, w)
-			}
-			words[i] = word
-		}
-		return strings.Join(words, ","), nil
-	case nil:
-		return "", errors.New("the setting has no value")
-	}
-	return "", fmt.Errorf("%v is not a valid value", v)
-}
-
-var byteUnits = []struct {
-	suffix string
-	bytes  int64
-}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}}
-
-// parseBytes parses a size: "512MiB", "2GiB", or a plain number of bytes.
-func parseBytes(s string) (int64, error) {
-	num, unit := strings.TrimSpace(s), int64(1)
-	for _, u := range byteUnits {
-		if rest, ok := strings.CutSuffix(num, u.suffix); ok {
-			num, unit = strings.TrimSpace(rest), u.bytes
-			break
-		}
-	}
-	n, err := strconv.ParseInt(num, 10, 64)
-	if err != nil || n < 0 || n > (1<<62)/unit {
-		return 0, fmt.Errorf("%q is not a size such as 512MiB", s)
-	}
-	return n * unit, nil
-}
-
-// formatBytes formats n in the greatest unit that divides it: 536870912 as "512MiB".
-func formatBytes(n int64) string {
-	for _, u := range byteUnits {
-		if n >= u.bytes && n%u.bytes == 0 {
-			return strconv.FormatInt(n/u.bytes, 10) + u.suffix
-		}
-	}
-	return "0"
 }

@@ -169,43 +169,39 @@ func TestUsageErrors(t *testing.T) {
 		yaml string
 		want []string // in the error
 	}{
-		"unknown in the environment":   {envs: map[string]string{"MILLRACE_SHARD": "1"}, want: []string{"environment", "shard"}},
-		"unknown in the file":          {yaml: "shards: 1\nshrads: 2\nreplics: 1", want: []string{"f.yaml", "replics (did you mean replicas?), shrads (did you mean shards?)"}},
-		"underscores in the file":      {yaml: "client_addr: 127.0.0.1:1", want: []string{"client_addr (did you mean client-addr?)"}},
-		"a setting of redis.conf":      {yaml: "maxmemory: 1gb", want: []string{"maxmemory (did you mean memory?)"}},
-		"nested in the file":           {yaml: "server:\n  shards: 1", want: []string{"server.shards"}},
-		"help is not a setting":        {yaml: "help: true", want: []string{"help"}},
-		"a file that names a file":     {yaml: "config: other.yaml", want: []string{"cannot name another"}},
-		"invalid YAML":                 {yaml: "shards: [", want: []string{"f.yaml"}},
-		"no such file":                 {args: []string{"--config", "/nowhere/f.yaml"}, want: []string{"/nowhere/f.yaml"}},
-		"an invalid number":            {envs: map[string]string{"MILLRACE_SHARDS": "six"}, want: []string{`shards: "six" is not a whole number`}},
-		"a fraction":                   {yaml: "replicas: 2.5", want: []string{"replicas"}},
-		"a list of numbers":            {yaml: "join: [1]", want: []string{"join", "quotes"}},
-		"a list for a text":            {yaml: "client-addr: [a]", want: []string{"client-addr", "list"}},
-		"a password that is a number":  {yaml: "requirepass: 007", want: []string{"requirepass", "quotes"}},
-		"a password that is a boolean": {yaml: "requirepass: true", want: []string{"requirepass", "quotes"}},
-		"no value":                     {yaml: "memory:", want: []string{"memory", "no value"}},
-		"an invalid boolean":           {envs: map[string]string{"MILLRACE_PPROF": "maybe"}, want: []string{`pprof: "maybe" is not true or false`}},
-		"an invalid size":              {args: []string{"--memory", "lots"}, want: []string{"memory", "lots"}},
-		"a size too small":             {args: []string{"--memory", "1MiB"}, want: []string{"memory", "below"}},
-		"an invalid address":           {args: []string{"--client-addr", "here:there"}, want: []string{"client-addr", "here"}},
-		"too many replicas":            {args: []string{"--replicas", "9"}, want: []string{"replicas"}},
-		"no secret file":               {args: []string{"--cluster-secret-file", "/nowhere"}, want: []string{"cluster-secret-file", "/nowhere"}},
-		"an empty secret":              {args: []string{"--cluster-secret-file", empty}, want: []string{"cluster-secret-file", "empty"}},
-		"a short secret":               {args: []string{"--cluster-secret-file", secret}, want: []string{"cluster-secret-file", "5 bytes"}},
-		"a short second secret":        {args: []string{"--cluster-secret-file", second}, want: []string{"cluster-secret-file", "second secret has 5 bytes"}},
-		"three secrets":                {args: []string{"--cluster-secret-file", third}, want: []string{"cluster-secret-file", "more than two lines"}},
-		"a secret for everybody":       {args: []string{"--cluster-secret-file", open}, want: []string{"cluster-secret-file", "0644", "chmod 600"}},
-		"a password for everybody":     {args: []string{"--requirepass-file", open}, want: []string{"requirepass-file", "chmod 600"}},
-		"settings with a password":     {args: []string{"--config", shown}, want: []string{"shown.yaml", "chmod 600", "requirepass"}},
-		"two passwords":                {args: []string{"--requirepass", "x", "--requirepass-file", secret}, want: []string{"requirepass-file", "requirepass is set too"}},
-		"a token for everybody":        {args: []string{"--http-token-file", open}, want: []string{"http-token-file", "chmod 600"}},
-		"a short token":                {args: []string{"--requirepass", "x", "--http-token-file", secret}, want: []string{"http-token-file", "5 bytes"}},
-		"a token that opens nothing":   {args: []string{"--http-token-file", long}, want: []string{"http-token-file", "requirepass"}},
-		"a key for everybody":          {args: []string{"--tls-key-file", open}, want: []string{"tls-key-file", "chmod 600"}},
-		"nodes with only a password":   {args: []string{"--requirepass", "x", "--join", "127.0.0.1:7"}, want: []string{"requirepass", "cluster-secret-file"}},
-		"beyond loopback":              {args: []string{"--peer-addr", ":7947"}, want: []string{"peer-addr", "loopback"}},
-		"no directory":                 {args: []string{"--data", ""}, want: []string{"--data"}},
+		"unknown in the environment": {envs: map[string]string{"MILLRACE_SHARD": "1"}, want: []string{"environment", "shard"}},
+		"unknown in the file":        {yaml: "shards: 1\nshrads: 2\nreplics: 1", want: []string{"f.yaml", "shrads in line 2 (did you mean shards?), replics in line 3 (did you mean replicas?)"}},
+		"a setting of redis.conf":    {yaml: "maxmemory: 1gb", want: []string{"maxmemory in line 1 (did you mean memory?)"}},
+		"nested in the file":         {yaml: "server:\n  shards: 1", want: []string{"line 1: server", "not nested"}},
+		"help is not a setting":      {yaml: "help: true", want: []string{"help"}},
+		"a file that names a file":   {yaml: "config: other.yaml", want: []string{"cannot name another"}},
+		"invalid YAML":               {yaml: "shards: [", want: []string{"f.yaml"}},
+		"no such file":               {args: []string{"--config", "/nowhere/f.yaml"}, want: []string{"/nowhere/f.yaml"}},
+		"an invalid number":          {envs: map[string]string{"MILLRACE_SHARDS": "six"}, want: []string{`shards: "six" is not a whole number`}},
+		"a fraction":                 {yaml: "replicas: 2.5", want: []string{"replicas"}},
+		"a list for a text":          {yaml: "client-addr: [a]", want: []string{"client-addr", "list"}},
+		"no value":                   {yaml: "memory:", want: []string{"memory", "no value"}},
+		"an invalid boolean":         {envs: map[string]string{"MILLRACE_PPROF": "maybe"}, want: []string{`pprof: "maybe" is not true or false`}},
+		"an invalid size":            {args: []string{"--memory", "lots"}, want: []string{"memory", "lots"}},
+		"a size too small":           {args: []string{"--memory", "1MiB"}, want: []string{"memory", "below"}},
+		"an invalid address":         {args: []string{"--client-addr", "here:there"}, want: []string{"client-addr", "here"}},
+		"too many replicas":          {args: []string{"--replicas", "9"}, want: []string{"replicas"}},
+		"no secret file":             {args: []string{"--cluster-secret-file", "/nowhere"}, want: []string{"cluster-secret-file", "/nowhere"}},
+		"an empty secret":            {args: []string{"--cluster-secret-file", empty}, want: []string{"cluster-secret-file", "empty"}},
+		"a short secret":             {args: []string{"--cluster-secret-file", secret}, want: []string{"cluster-secret-file", "5 bytes"}},
+		"a short second secret":      {args: []string{"--cluster-secret-file", second}, want: []string{"cluster-secret-file", "second secret has 5 bytes"}},
+		"three secrets":              {args: []string{"--cluster-secret-file", third}, want: []string{"cluster-secret-file", "more than two lines"}},
+		"a secret for everybody":     {args: []string{"--cluster-secret-file", open}, want: []string{"cluster-secret-file", "0644", "chmod 600"}},
+		"a password for everybody":   {args: []string{"--requirepass-file", open}, want: []string{"requirepass-file", "chmod 600"}},
+		"settings with a password":   {args: []string{"--config", shown}, want: []string{"shown.yaml", "chmod 600", "requirepass"}},
+		"two passwords":              {args: []string{"--requirepass", "x", "--requirepass-file", secret}, want: []string{"requirepass-file", "requirepass is set too"}},
+		"a token for everybody":      {args: []string{"--http-token-file", open}, want: []string{"http-token-file", "chmod 600"}},
+		"a short token":              {args: []string{"--requirepass", "x", "--http-token-file", secret}, want: []string{"http-token-file", "5 bytes"}},
+		"a token that opens nothing": {args: []string{"--http-token-file", long}, want: []string{"http-token-file", "requirepass"}},
+		"a key for everybody":        {args: []string{"--tls-key-file", open}, want: []string{"tls-key-file", "chmod 600"}},
+		"nodes with only a password": {args: []string{"--requirepass", "x", "--join", "127.0.0.1:7"}, want: []string{"requirepass", "cluster-secret-file"}},
+		"beyond loopback":            {args: []string{"--peer-addr", ":7947"}, want: []string{"peer-addr", "loopback"}},
+		"no directory":               {args: []string{"--data", ""}, want: []string{"--data"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := load(t, tc.args, tc.envs, tc.yaml)
@@ -219,27 +215,6 @@ func TestUsageErrors(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestParseBytes(t *testing.T) {
-	for _, tc := range []struct {
-		text string
-		want int64 // negative if the text is refused
-	}{
-		{"0", 0}, {"1", 1}, {"7B", 7}, {"2KiB", 2 << 10}, {"512MiB", 512 << 20}, {" 3 GiB ", 3 << 30},
-		{"", -1}, {"-1", -1}, {"1.5GiB", -1}, {"1GB", -1}, {"MiB", -1}, {"1mib", -1},
-		{"9223372036854775807", -1}, {"9999999999GiB", -1}, {"0x10", -1},
-	} {
-		got, err := parseBytes(tc.text)
-		if tc.want < 0 && err == nil || tc.want >= 0 && (got != tc.want || err != nil) {
-			t.Errorf("%q: %d, %v; want %d", tc.text, got, err, tc.want)
-		}
-		if err == nil {
-			if back, err := parseBytes(formatBytes(got)); back != got || err != nil {
-				t.Errorf("%q is formatted as %s, which parses to another size", tc.text, formatBytes(got))
-			}
-		}
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/address"
 	"millrace/internal/input"
+	"millrace/internal/textfile"
 	"millrace/internal/tick"
 	"millrace/node"
 )
@@ -29,6 +30,7 @@ import (
 // subcommands that do so have its flags.
 type operator struct {
 	addr, user, password, output string
+	passwordFile                 textfile.Secret
 	passwordFrom                 string // the file or the variable, for errors
 	timeout                      time.Duration
 	yes, dryRun                  bool
@@ -145,7 +147,8 @@ func (o *operator) load(fs *pflag.FlagSet) (err error) {
 	if !slices.Contains([]string{"table", "wide", "json", "jsonl", "yaml"}, o.output) {
 		return usageError("--output: %q is not table, wide, json, jsonl or yaml", o.output)
 	}
-	o.password, err = secretFile(fs, "password-file")
+	o.passwordFile, err = readSecret(fs, "password-file")
+	o.password = o.passwordFile.Text
 	o.passwordFrom = fs.Lookup("password-file").Value.String()
 	for _, name := range []string{passwordEnv, "REDISCLI_AUTH"} {
 		if o.password == "" {
@@ -178,6 +181,11 @@ func (o *operator) connect(ctx context.Context) (*admin.Conn, error) {
 // a certificate only after the client's handshake is done, and a change must not be in doubt for that.
 func (o *operator) logIn(c *admin.Conn) (err error) {
 	switch {
+	case o.password != "" && o.password == o.passwordFile.Text:
+		err = o.passwordFile.Try(func(password string) error {
+			_, err := c.Do("AUTH", o.user, password)
+			return err
+		})
 	case o.password != "" || o.user != "default":
 		_, err = c.Do("AUTH", o.user, o.password)
 	case o.secure.on:

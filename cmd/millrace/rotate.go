@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/internal/secure"
+	"millrace/internal/textfile"
 	"millrace/node"
 )
 
@@ -201,12 +202,12 @@ func readSecrets(path string) ([]string, error) {
 	if err := secure.CheckPrivate(path); err != nil {
 		return nil, err
 	}
-	b, err := os.ReadFile(path)
+	file, err := textfile.ReadSecret(path)
 	if err != nil {
 		return nil, err
 	}
 	var lines []string
-	for line := range strings.Lines(strings.TrimSpace(string(b))) {
+	for line := range strings.Lines(clusterSecretText(file)) {
 		if line = strings.TrimSpace(line); len(line) < node.MinSecretBytes {
 			return nil, usageError("%s: a secret has %d bytes; at least %d are needed", path, len(line), node.MinSecretBytes)
 		}

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"millrace/internal/textfile"
 )
 
 // Files names the PEM files of a listener.
@@ -95,7 +96,7 @@ func (s *Store) read() (m *Material, sum [sha256.Size]byte, err error) {
 		if name == "" {
 			continue
 		}
-		b, fault := os.ReadFile(name)
+		b, fault := textfile.ReadPEM(name)
 		if fault != nil {
 			err = errors.Join(err, fault)
 			b = []byte(fault.Error())

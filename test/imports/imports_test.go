@@ -64,6 +64,11 @@ var rules = []rule{
 		why:    "it only compares names, for the router and for clients",
 	},
 	{
+		pkg:    "millrace/internal/textfile",
+		forbid: []string{"millrace/…"},
+		why:    "it decodes text, and knows no format",
+	},
+	{
 		pkg:    "millrace/internal/wire",
 		forbid: []string{"millrace/…"},
 		why:    "it reads fields, and knows no format",

@@ -88,7 +88,9 @@ func (d access) refusal(r *http.Request, command string) (status int, why string
 // opens reports whether a header Authorization has the token.
 func (d access) opens(header string) bool {
 	scheme, token, _ := strings.Cut(header, " ")
-	return d.token != "" && strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare([]byte(token), []byte(d.token)) == 1
+	const mark = "\ufeff" // Prometheus sends the byte order mark of the token's file
+	given, want := strings.TrimPrefix(token, mark), strings.TrimPrefix(d.token, mark)
+	return want != "" && strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare([]byte(given), []byte(want)) == 1
 }
 
 // connKey is the key of a request's connection in its context.

@@ -64,6 +64,8 @@ log:
   the cluster has stream-policies, which apply to imported streams too: "They may delete imported entries. See [Import under a retention](../how-to/migration.md#import-under-a-retention)."
   the snapshot cannot be read to its end, so the import copies key by key, as with --scan: "The source has a type that is newer than the tool. Stop the writers of the source, because a scan cannot follow them."
   the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause: "Stop all Sentinels before the cut-over. Give the source's user `+pubsub\\|numsub`, so that the tool can check that."
+  "the file of the cluster secret has a byte order mark or is UTF-16, and its bytes count as they are":
+    "A node with the same text in a plain file has another secret. Give all nodes the same bytes, or [replace the secret](../how-to/cluster-secret.md)."
   "a command panicked":
     "The node goes on. This is a bug: keep the log for a report."
   "a read failed":
