@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"os"
 	"regexp"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -89,6 +87,9 @@ func streamTailCommand() *cobra.Command {
 	count := 0
 	cmd := o.endless(o.verb("tail STREAM", "Show the last ten entries and then each new one, until Ctrl-C; no group notices", func(in *invocation) error {
 		after, err := tailStart(in, from)
+		if err == nil {
+			warnIfMissing(in, in.args[0])
+		}
 		for shown := 0; err == nil; {
 			var entries []admin.Entry
 			entries, err = in.Await(in.args[0], after, 5*time.Second)
@@ -116,6 +117,36 @@ func streamTailCommand() *cobra.Command {
 	cmd.Flags().StringVarP(&format, "format", "f", defaultFormat, "`text` for each entry: %i is its ID, %t its time, %f all fields, %{name} one value")
 	cmd.Flags().IntVar(&count, "count", 0, "end after this `number` of entries")
 	return cmd
+}
+
+// warnIfMissing says so if a stream does not exist, because its name may be mistyped. A user who may not ask gets no warning.
+func warnIfMissing(in *invocation, name string) {
+	if n, err := in.Do("EXISTS", name); err != nil || n.Int > 0 {
+		return
+	}
+	hint := ""
+	if near := similarStream(in, name); near != "" {
+		hint = fmt.Sprintf("; did you mean %v?", admin.Text(near))
+	}
+	in.cmd.PrintErrf("waiting: there is no stream %v yet%s\n", admin.Text(name), hint)
+}
+
+// similarStream returns the stream whose name the user probably meant, or "" if none is near.
+func similarStream(in *invocation, name string) string {
+	l, _ := in.Streams(admin.Query{Count: admin.MaxCount})
+	if l.Total > len(l.Rows) { // among many streams, look at those that begin alike too
+		alike, _ := in.Streams(admin.Query{Match: admin.Literal(name[:len(name)/2]) + "*", Count: admin.MaxCount})
+		l.Rows = append(l.Rows, alike.Rows...)
+	}
+	best, least := "", min(3, len(name)/2+1) // names at this distance are not near
+	for _, s := range l.Rows {
+		if other := string(s.Name); other != name && max(len(other)-len(name), len(name)-len(other)) < least {
+			if d := distance(strings.ToLower(name), strings.ToLower(other)); d < least {
+				best, least = other, d
+			}
+		}
+	}
+	return best
 }
 
 // tailStart returns the ID after which a tail begins.
@@ -165,70 +196,4 @@ func streamExportCommand() *cobra.Command {
 	}))
 	cmd.Flags().StringVar(&from, "from", "start", "begin after this `place`: start, an ID, a time, or an age such as 15m")
 	return cmd
-}
-
-func streamAddCommand() *cobra.Command {
-	var o operator
-	keepIDs := false
-	cmd := o.endless(o.verb("add STREAM [NAME=VALUE...]", "Add an entry; without fields, one for each JSON object on standard input", func(in *invocation) error {
-		add := func(words []string) error {
-			id, err := in.Change(words...)
-			if err != nil {
-				return err
-			}
-			return o.printEntry(in.out, &admin.Entry{ID: admin.Plain(id), Fields: [][2]admin.Text{}}, `%i\n`)
-		}
-		if len(in.args) > 1 {
-			words, err := admin.Add(in.args[0], "*", in.args[1:])
-			if err != nil {
-				return usageError("%v", err)
-			}
-			return add(words)
-		}
-		if f, ok := in.cmd.InOrStdin().(*os.File); ok && isTerminal(f) {
-			return usageError("give fields as NAME=VALUE, or JSON lines through a pipe")
-		}
-		for n, lines := 0, json.NewDecoder(in.cmd.InOrStdin()); ; n++ {
-			words, err := readEntry(lines, keepIDs)
-			if errors.Is(err, io.EOF) {
-				return nil
-			}
-			if err == nil {
-				err = add(append([]string{"XADD", in.args[0]}, words...))
-			}
-			if err != nil {
-				return fmt.Errorf("after %s: %w", admin.Counted(int64(n), "entry"), err)
-			}
-		}
-	}))
-	cmd.Flags().BoolVar(&keepIDs, "keep-ids", false, "give the lines of an export their old IDs")
-	return cmd
-}
-
-// readEntry returns the ID and the fields for the next object: a line of an export, or any other, such as {"item": 7}.
-// The fields of another one are sorted, and values that are no strings stay JSON.
-func readEntry(lines *json.Decoder, keepID bool) ([]string, error) {
-	var object map[string]json.RawMessage
-	if err := lines.Decode(&object); err != nil {
-		return nil, err
-	}
-	var id string
-	var fields [][]admin.Text
-	words := []string{"*"}
-	exported := len(object) == 2 && json.Unmarshal(object["id"], &id) == nil && json.Unmarshal(object["fields"], &fields) == nil
-	if exported && admin.IsID(id) && !slices.ContainsFunc(fields, func(f []admin.Text) bool { return len(f) != 2 }) {
-		if keepID {
-			words[0] = id
-		}
-		for _, f := range fields {
-			words = append(words, string(f[0]), string(f[1]))
-		}
-		return words, nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(object)) {
-		value := string(object[name])
-		_ = json.Unmarshal(object[name], &value) // changes only strings
-		words = append(words, name, value)
-	}
-	return words, nil
 }
