@@ -122,7 +122,7 @@ func Add(key, id string, fields []string) ([]string, error) {
 	words := []string{"XADD", key, id}
 	for _, f := range fields {
 		name, value, ok := strings.Cut(f, "=")
-		if !ok {
+		if !ok || strings.HasPrefix(f, `{"`) && strings.HasSuffix(f, "}") { // JSON may have a = in a value
 			return nil, fmt.Errorf("the field %.40q is not name=value", f)
 		}
 		words = append(words, name, value)
