@@ -36,6 +36,7 @@ nav:
       - how-to/applications.md
       - how-to/clients.md
       - how-to/go-tests.md
+      - how-to/load.md
       - how-to/retention.md
       - how-to/migration.md
       - how-to/cluster.md

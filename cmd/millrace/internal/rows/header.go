@@ -198,7 +198,7 @@ func (s *search) guess(all []reading) (reading, error) {
 	case slices.ContainsFunc(h.cells, numberOrDate.MatchString):
 		return h, errorAt(h.line, "%s looks like data, not like a header; name the columns with --columns, or the line of the header with --header-line", excerpt(h.text))
 	case strings.HasPrefix(h.text, "# "), strings.HasPrefix(h.text, "//"),
-		h.padded && row.cells != nil && !isPadded(row.text, h.separator) && !slices.ContainsFunc(row.cells, numberOrDate.MatchString):
+		h.padded && row.cells != nil && !strings.Contains(row.text, string(h.separator)+" ") && !slices.ContainsFunc(row.cells, numberOrDate.MatchString):
 		return h, titleOrHeader(h.record)
 	case len(s.titles) > 0:
 		// "name," above "tea,green" may lack a name, and "name" above "Doe, Jane" may be the header of one column.

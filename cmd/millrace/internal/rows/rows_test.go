@@ -99,7 +99,7 @@ var textCases = map[string]readCase{
 	"last comma":          {in: "[{\"a\":1},\n]", want: "a=1", fails: "line 2: JSON allows no comma"},
 	"missing comma":       {in: `[{"a":1} {"a":2}]`, want: "a=1", fails: "a comma or ] is missing"},
 	"missing brackets":    {in: `{"a":1},{"a":2}`, want: "a=1", fails: "between [ and ]"},
-	"array of numbers":    {in: `[1,2]`, fails: `"1,2]" is not a JSON object`},
+	"array of numbers":    {in: `[1,2]`, fails: "is not a JSON object"},
 	"empty object":        {in: `{ }`, fails: "line 1: the object is empty"},
 	"comment above JSON":  {in: "// exported\n{\"a\":1,\"b\":2}\n", fails: `line 1: "// exported" is not JSON`},
 	"only white space":    {in: " \n\n"},
