@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"millrace/command"
+	"millrace/internal/input"
 )
 
 // Quota bounds the clients of a user on one node, and the commands and bytes of all of them together in a
@@ -40,9 +41,13 @@ func (u *User) setLimit(rule string) (why string) {
 		next.commands, next.bytes, next.clients, next.disk = u.Quota.commands, u.Quota.bytes, u.Quota.clients, u.Quota.disk
 	}
 	name, value, _ := strings.Cut(rule, "=")
-	n, ok := command.ParseMemory([]byte(value))
+	read := input.Size
+	if name == "commands" || name == "bytes" {
+		read = input.Rate
+	}
+	n, err := read(value)
 	switch {
-	case !ok || n > maxRate:
+	case err != nil || n > maxRate:
 		return whyLimit
 	case name == "commands":
 		next.commands = n

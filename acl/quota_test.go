@@ -18,6 +18,9 @@ func TestLimitRules(t *testing.T) {
 		{"limit:disk=70 limit:clients=9", "limit:clients=9 limit:disk=70"},
 		{"limit:disk=70 limit:disk=0", ""},
 		{"limit:commands=5 reset", ""},
+		{"limit:commands=1.5k limit:bytes=1.5MiB/s", "limit:commands=1500 limit:bytes=1572864"},
+		{"limit:bytes=4M", "limit:bytes=4000000"},
+		{"limit:bytes=4Ki", "limit:bytes=4096"},
 	} {
 		rules := user(t, test.rules).Rules()
 		var shown []string
@@ -33,7 +36,7 @@ func TestLimitRules(t *testing.T) {
 			t.Errorf("%q becomes %q when it is read again", rules, again)
 		}
 	}
-	for _, rule := range []string{"limit:", "limit:commands", "limit:commands=", "limit:commands=-1", "limit:bytes=2gb", "limit:keys=1", "limit:disk=100", "(limit:commands=1)"} {
+	for _, rule := range []string{"limit:", "limit:commands", "limit:commands=", "limit:commands=-1", "limit:bytes=2gb", "limit:keys=1", "limit:clients=1.5", "limit:disk=100", "(limit:commands=1)"} {
 		if u, err := New("joe").Apply(table, []string{rule}); err == nil {
 			t.Errorf("%q is accepted as %s", rule, u.Rules())
 		}

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"millrace/internal/input"
 )
 
 // Manifest is one backup.
@@ -127,7 +129,8 @@ func (r *Repository) PointOf(ctx context.Context, m *Manifest, at time.Time) (*P
 	return p, nil
 }
 
-// Find returns a point by its name: the ID of a backup, a time in RFC 3339, or "latest".
+// Find returns a point by its name: the ID of a backup, "latest", or a time in any form of [input.Time]. A time in whole seconds
+// that no archive has also names the first backup within that second, because tools print times without their fraction.
 func (r *Repository) Find(ctx context.Context, name string) (*Point, error) {
 	all, unread := r.Backups(ctx)
 	if name == "latest" && errors.Is(unread, ErrDamaged) {
@@ -136,24 +139,52 @@ func (r *Repository) Find(ctx context.Context, name string) (*Point, error) {
 	if name == "latest" && len(all) > 0 && unread == nil { // an older one must not pass for it
 		return r.latest(ctx, all)
 	}
-	at, notTime := time.Parse(time.RFC3339, name)
-	for _, m := range slices.Backward(all) {
-		if m.ID == name {
-			return r.PointOf(ctx, m, m.Time)
+	if i := slices.IndexFunc(all, func(m *Manifest) bool { return m.ID == name }); i >= 0 {
+		return r.PointOf(ctx, all[i], all[i].Time)
+	}
+	hint := "millrace backup list shows the IDs and times"
+	if at, err := input.Time(name, time.Now()); err == nil {
+		p, nearest, err := r.findTime(ctx, all, at)
+		if p != nil || err != nil {
+			return p, err
 		}
-		if notTime != nil || at.Before(m.Time) {
+		hint = "that is " + input.FormatTime(at) + nearest + "; " + hint
+	} else if name != "latest" {
+		hint = err.Error() + "; " + hint
+	}
+	return nil, errors.Join(fmt.Errorf("no backup or archive has %.60q: %s", name, hint), unread)
+}
+
+// findTime returns the point at a time. If there is none, nearest names the moments around it that can be restored.
+func (r *Repository) findTime(ctx context.Context, all []*Manifest, at time.Time) (p *Point, nearest string, err error) {
+	var before time.Time
+	var next *Manifest
+	for _, m := range slices.Backward(all) {
+		if at.Before(m.Time) {
+			next = m
 			continue
 		}
 		switch until, err := r.ArchivedUntil(ctx, m); {
-		case errors.Is(err, ErrDamaged): // an earlier moment does not need the last segment
-			return r.PointOf(ctx, m, at)
+		case errors.Is(err, ErrDamaged), err == nil && !at.After(until): // an earlier moment does not need a damaged last segment
+			p, err = r.PointOf(ctx, m, at)
+			return p, "", err
 		case err != nil:
-			return nil, err
-		case !at.After(until):
-			return r.PointOf(ctx, m, at)
+			return nil, "", err
+		case until.After(before):
+			before = until
 		}
 	}
-	return nil, errors.Join(fmt.Errorf("no backup or archive has %q: millrace backup list shows the IDs and times", name), unread)
+	if next != nil && next.Time.Truncate(time.Second).Equal(at) {
+		p, err = r.PointOf(ctx, next, next.Time)
+		return p, "", err
+	}
+	if !before.IsZero() {
+		nearest += ", the last moment before it is " + input.FormatTime(before)
+	}
+	if next != nil {
+		nearest += ", the first moment after it is " + input.FormatTime(next.Time)
+	}
+	return nil, nearest, nil
 }
 
 // latest returns the last moment. An archive may reach beyond a backup that was taken beside it.

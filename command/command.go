@@ -102,7 +102,8 @@ type Command struct {
 	// command never reaches the log.
 	Check func(argv [][]byte) *resp.Value
 	// Resolve adds words that only one node may work out, because replicas could differ in them, such as
-	// the offsets of a time zone. It leaves words alone that Check refuses. Nil for most commands.
+	// the offsets of a time zone. It also rewrites values into the forms that every release reads, such as
+	// 1h30m into 90m. Check refuses its result whenever it refuses argv. Nil for most commands.
 	Resolve func(argv [][]byte) [][]byte
 	// IDs finds the entry IDs in argv, for a command that may name thousands. Nil for other
 	// commands.

@@ -99,7 +99,7 @@ var memoryUnits = map[string]int64{
 }
 
 // ParseMemory reads a number of bytes: digits and a unit, such as "4kb". The rule is that
-// of Redis's memtoull.
+// of Redis's memtoull. Records hold sizes in this form; package input reads those that people type.
 func ParseMemory(b []byte) (n int64, ok bool) {
 	digits := 0
 	for digits < len(b) && '0' <= b[digits] && b[digits] <= '9' {

@@ -12,6 +12,7 @@ import (
 	"millrace/admin"
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/input"
 	"millrace/internal/tick"
 	"millrace/placement"
 	"millrace/resp"
@@ -115,14 +116,18 @@ func (d *digests) start(ctx context.Context, argv []string) resp.Value {
 	if err != nil {
 		return operated(nil, err)
 	}
-	mib := uint64(50)
+	rate := int64(50 << 20)
 	if len(argv) > 1 {
-		if mib, err = strconv.ParseUint(argv[1], 10, 16); err != nil || mib == 0 {
+		word := argv[1]
+		if _, err := strconv.Atoi(word); err == nil {
+			word += "MiB"
+		}
+		if rate, err = input.Rate(word); err != nil || rate < 1e6 || rate >= 64<<30 {
 			return command.ErrNotInteger
 		}
 	}
 	token := 1 + rand.Uint64N(1<<52) // clients may keep it in a double
-	_, err = d.caller.do(ctx, s.ID, call.Write, words([]string{"_MARK", fmt.Sprint(token), fmt.Sprint(mib << 20)})...)
+	_, err = d.caller.do(ctx, s.ID, call.Write, words([]string{"_MARK", fmt.Sprint(token), fmt.Sprint(rate)})...)
 	return operated(token, err)
 }
 

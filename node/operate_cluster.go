@@ -56,7 +56,8 @@ func (o *operator) clusterSet(ctx context.Context, argv []string) resp.Value {
 			return operated(nil, fmt.Errorf("%w: %s", ErrUnsafe, why))
 		}
 	}
-	if err := o.shards.changeMap(ctx, "SETTINGS.SET", strings.ToLower(argv[0]), argv[1], fewer); err != nil {
+	name := strings.ToLower(argv[0])
+	if err := o.shards.changeMap(ctx, "SETTINGS.SET", name, placement.PlainSetting(name, argv[1]), fewer); err != nil {
 		return operated(nil, err)
 	}
 	return operated(o.cluster(ctx))

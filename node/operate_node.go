@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/input"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -24,10 +26,13 @@ func (o *operator) nodeList(ctx context.Context, _ []string) resp.Value {
 // nodeDrain drains a node, unless a shard would have no majority without it. After a number of seconds, if
 // one is given, that ends by itself.
 func (o *operator) nodeDrain(ctx context.Context, argv []string) resp.Value {
-	seconds := uint64(0)
+	seconds := int64(0)
 	if len(argv) > 1 {
 		var err error
-		if seconds, err = strconv.ParseUint(argv[1], 10, 31); err != nil || seconds == 0 {
+		switch seconds, err = input.Seconds(argv[1]); {
+		case errors.Is(err, input.ErrUnit):
+			return operated(nil, err)
+		case err != nil || seconds == 0 || seconds > math.MaxInt32:
 			return resp.Err("ERR value is not an integer or out of range")
 		}
 	}
@@ -35,7 +40,7 @@ func (o *operator) nodeDrain(ctx context.Context, argv []string) resp.Value {
 		if err := o.needs(ctx, id); err != nil || seconds == 0 {
 			return []string{"NODE.DRAIN", id, "1"}, err
 		}
-		return []string{"NODE.DRAINFOR", id, fmt.Sprint(uint64(time.Now().UnixMilli()) + 1000*seconds)}, nil
+		return []string{"NODE.DRAINFOR", id, fmt.Sprint(time.Now().UnixMilli() + 1000*seconds)}, nil
 	})
 }
 

@@ -5,9 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"strconv"
 	"sync"
 
+	"millrace/internal/input"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -109,11 +110,11 @@ func (up *upgrades) askVersions(ctx context.Context, m *placement.Map) error {
 }
 
 func (up *upgrades) setAuto(ctx context.Context, argv []string) resp.Value {
-	on, known := map[string]string{"on": "1", "off": "0"}[strings.ToLower(argv[0])]
-	if !known {
+	on, err := input.Bool(argv[0])
+	if err != nil {
 		return errSyntax
 	}
-	if err := up.shards.changeMap(ctx, "LEVEL.AUTO", on); err != nil {
+	if err := up.shards.changeMap(ctx, "LEVEL.AUTO", strconv.FormatBool(on)); err != nil {
 		return operated(nil, err)
 	}
 	return operated(up.status())

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"millrace/internal/input"
 	"millrace/internal/level"
 )
 
@@ -92,6 +93,25 @@ const (
 
 // SnapshotRate returns how many bytes a second each node may send for all its snapshots together.
 func (s Settings) SnapshotRate() int64 { return int64(cmp.Or(s.SnapshotMiB, defaultSnapshotMiB)) << 20 }
+
+// PlainSetting rewrites the value of a setting, as an operator has typed it, into the form that SETTINGS.SET has in every release.
+// For example, the snapshot-rate 1.5G becomes 1431MiB, the nearest whole number. A value that it cannot read stays as it is.
+func PlainSetting(name, value string) string {
+	if rate, err := input.Rate(value); name == "snapshot-rate" && err == nil && rate >= 1e6 && rate <= maxSnapshotMiB<<20 {
+		return fmt.Sprint((rate+1<<19)>>20, "MiB")
+	}
+	words, isSwitch := switchSettings[name]
+	switch on, err := input.Bool(value); {
+	case !isSwitch || err != nil:
+		return value
+	case on:
+		return words.on
+	}
+	return words.off
+}
+
+// switchSettings holds the settings that can be switched on and off, with their words for that.
+var switchSettings = map[string]struct{ on, off string }{"auto-split": {"on", "off"}, "balance": {"load", "off"}, "moves": {"on", "paused"}}
 
 // settingsSet changes a setting of the cluster.
 func settingsSet(m *Map, args []string) (*Map, error) {

@@ -165,7 +165,7 @@ func (r *Router) checkChanges(pairs [][]byte) (changes []change, cmds [][][]byte
 			if e := cmd.Check(argv); e != nil {
 				return nil, nil, string(e.Str)
 			}
-			cmds = append(cmds, argv)
+			cmds = append(cmds, cmd.Resolved(argv))
 			continue
 		}
 		ch, fault := p.check(r, string(value))

@@ -127,6 +127,7 @@ func (c *conn) runKeyed(q *request, argv [][]byte) {
 		c.refuse(q, refusal)
 		return
 	}
+	argv = cmd.Resolved(argv)
 	if ids, ok := c.inSteps(cmd, argv); ok {
 		c.serially(q, func() []byte { return c.runIDsInSteps(q, shard, argv, ids) })
 		return
@@ -135,7 +136,7 @@ func (c *conn) runKeyed(q *request, argv [][]byte) {
 		c.serially(q, func() []byte { return c.runToEnd(q, shard, argv) })
 		return
 	}
-	c.single(q, shard, kindOf(cmd), cmd.Resolved(argv))
+	c.single(q, shard, kindOf(cmd), argv)
 }
 
 // refusalOf returns the error that the words of a command alone deserve, or nil.
@@ -173,7 +174,7 @@ func (c *conn) runManyKeys(q *request, argv [][]byte) {
 		c.answer(q, *e)
 		return
 	}
-	c.single(q, shard, kindOf(q.cmd), argv)
+	c.single(q, shard, kindOf(q.cmd), q.cmd.Resolved(argv))
 }
 
 // runKeyless runs a command of the state machine that names no key, such as XINFO HELP.

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"millrace/command"
+	"millrace/internal/input"
 	"millrace/internal/sizes"
 )
 
@@ -95,9 +95,9 @@ func showLargeRate(r *Router) string { return strconv.FormatInt(r.settings.large
 
 // parseLargeRate reads a number of bytes, which may have a unit: 4mb.
 func parseLargeRate(value string) (set change, fault string) {
-	rate, ok := command.ParseMemory([]byte(value))
+	rate, err := input.Rate(value)
 	switch {
-	case !ok:
+	case err != nil:
 		return nil, "argument must be a memory value"
 	case rate != 0 && rate < LeastLargeRate:
 		return nil, "argument must be 0 or at least " + strconv.Itoa(LeastLargeRate)

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"errors"
 	"log/slog"
 	"math"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"millrace/acl"
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/input"
 )
 
 // settings are the parameters that CONFIG SET changes on this node. They begin with a value
@@ -67,7 +69,8 @@ type parameter struct {
 	at       func(s *settings) *atomic.Int64
 	unit     int64
 	min, max int64
-	words    []string // the values, if they are words; the number to store is an index
+	period   time.Duration // what a 1 stands for, if the value is a duration
+	words    []string      // the values, if they are words; the number to store is an index
 	parse    func(value string) (change, string)
 	// immutable parameters cannot be set in Redis either.
 	immutable bool
@@ -89,6 +92,12 @@ func number(name string, unit, low, high int64, at func(s *settings) *atomic.Int
 		name: name, at: at, unit: unit, min: low, max: high,
 		get: func(r *Router) string { return strconv.FormatInt(at(r.settings).Load()/unit, 10) },
 	}
+}
+
+// in makes a number a duration, whose value counts periods or has a unit of its own: 300 or 5m.
+func (p parameter) in(period time.Duration) parameter {
+	p.period = period
+	return p
 }
 
 // choice is a parameter that can be set on this node to one of some words.
@@ -114,7 +123,7 @@ var parameters = []parameter{
 	immutable("dir", func(r *Router) string { return r.dir }),
 	choice("keyspace-scope", Scopes, func(s *settings) *atomic.Int64 { return &s.scope }),
 	{name: "large-rate", get: showLargeRate, parse: parseLargeRate},
-	number("latency-monitor-threshold", 1, 0, math.MaxInt64, func(s *settings) *atomic.Int64 { return &s.latencyMS }),
+	number("latency-monitor-threshold", 1, 0, math.MaxInt64, func(s *settings) *atomic.Int64 { return &s.latencyMS }).in(time.Millisecond),
 	fixed("latency-tracking", "yes"),
 	{name: "loglevel", get: showLogLevel, parse: parseLogLevel},
 	number("maxclients", 1, 1, math.MaxUint32, func(s *settings) *atomic.Int64 { return &s.maxClients }),
@@ -134,9 +143,9 @@ var parameters = []parameter{
 	}},
 	fixed("save", ""),
 	fixed("slave-read-only", "yes"),
-	number("slowlog-log-slower-than", 1, -1, math.MaxInt64, func(s *settings) *atomic.Int64 { return &s.slowMicros }),
+	number("slowlog-log-slower-than", 1, -1, math.MaxInt64, func(s *settings) *atomic.Int64 { return &s.slowMicros }).in(time.Microsecond),
 	number("slowlog-max-len", 1, 0, maxSlowLen, func(s *settings) *atomic.Int64 { return &s.slowLen }),
-	number("timeout", int64(time.Second), 0, math.MaxInt32, func(s *settings) *atomic.Int64 { return &s.idle }),
+	number("timeout", int64(time.Second), 0, math.MaxInt32, func(s *settings) *atomic.Int64 { return &s.idle }).in(time.Second),
 	immutable("tls-port", func(r *Router) string { return portOf(r.tls) }),
 }
 
@@ -167,7 +176,7 @@ func (p *parameter) check(r *Router, value string) (ch change, fault string) {
 		return nil, "the password is changed by a command of its own, outside of a transaction"
 	}
 	if p.at == nil {
-		if now := p.get(r); value != now {
+		if now := p.get(r); !sameValue(value, now) {
 			return nil, "Millrace has it fixed at '" + now + "'"
 		}
 		return func(*settings) {}, ""
@@ -180,6 +189,13 @@ func (p *parameter) check(r *Router, value string) (ch change, fault string) {
 		return func(s *settings) { p.at(s).Store(int64(i)) }, ""
 	}
 	n, ok := command.ParseInt([]byte(value))
+	if !ok && p.period != 0 {
+		var err error
+		if n, err = input.Count(value, p.period); errors.Is(err, input.ErrUnit) {
+			return nil, err.Error()
+		}
+		ok = err == nil
+	}
 	switch {
 	case !ok:
 		return nil, "argument couldn't be parsed into an integer"
@@ -189,6 +205,17 @@ func (p *parameter) check(r *Router, value string) (ch change, fault string) {
 		return nil, "argument must be between " + strconv.FormatInt(p.min, 10) + " and " + strconv.FormatInt(p.max, 10) + " inclusive"
 	}
 	return func(s *settings) { p.at(s).Store(n * p.unit) }, ""
+}
+
+// sameValue reports whether value is a way to write now, which is a word, a switch or a number of bytes.
+func sameValue(value, now string) bool {
+	if on, err := input.Bool(value); err == nil && (now == "yes" || now == "no") {
+		return on == (now == "yes")
+	}
+	if n, err := input.Size(value); err == nil {
+		return strconv.FormatInt(n, 10) == now
+	}
+	return strings.EqualFold(value, now)
 }
 
 // logLevelWords are Redis's words for logLevels. Even "nothing" logs errors, because the reason for an exit is one.
@@ -255,10 +282,13 @@ func parseOutputLimits(value string) (set change, fault string) {
 		if class < 0 {
 			return nil, "Invalid client class specified in buffer limit configuration."
 		}
-		hard, ok1 := command.ParseMemory([]byte(words[1]))
-		soft, ok2 := command.ParseMemory([]byte(words[2]))
-		seconds, ok3 := command.ParseInt([]byte(words[3]))
-		if !ok1 || !ok2 || !ok3 || seconds < 0 || seconds > math.MaxInt32 {
+		hard, err1 := input.Size(words[1])
+		soft, err2 := input.Size(words[2])
+		seconds, err3 := input.Seconds(words[3])
+		if errors.Is(err3, input.ErrUnit) {
+			return nil, err3.Error()
+		}
+		if errors.Join(err1, err2, err3) != nil || seconds > math.MaxInt32 {
 			return nil, "Error in hard, soft or soft_seconds setting in buffer limit configuration."
 		}
 		limits[class] = &outputLimit{hard, soft, seconds}

@@ -1,11 +1,13 @@
 package stream
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
 
 	"millrace/command"
+	"millrace/internal/input"
 	"millrace/resp"
 )
 
@@ -15,11 +17,16 @@ var setting = Command{
 	Command: command.Command{
 		Name: "_setting", Arity: 3, Flags: command.Write | command.Internal, Group: "server",
 		Summary: "Sets a stream-* parameter of one shard.",
+		Resolve: resolver(resolveSetting).resolve,
 		Check: func(argv [][]byte) *resp.Value {
+			argv, refusal := resolveSetting(argv)
+			if refusal != nil {
+				return refusal
+			}
 			if string(argv[1]) == policiesName {
 				return checkPolicies(argv[2])
 			}
-			_, _, refusal := parseSetting(new(settings), argv)
+			_, _, refusal = parseSetting(new(settings), argv)
 			return refusal
 		},
 	},
@@ -75,6 +82,33 @@ var settingTable = []struct {
 	{"stream-idmp-maxsize", false, minIDMPSize, maxIDMPSize, func(s *settings) *uint64 { return &s.idmpMaxSize }},
 }
 
+func settingRefusal(name, fault string) *resp.Value {
+	return new(resp.Err("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + fault))
+}
+
+// resolveSetting makes the value plain; see core_values.go. It leaves a value alone for which parseSetting has a refusal of Redis.
+func resolveSetting(argv [][]byte) ([][]byte, *resp.Value) {
+	name, value := string(argv[1]), string(argv[2])
+	switch name {
+	case policiesName:
+		var err error
+		if value, err = plainPolicies(value); err != nil {
+			return argv, settingRefusal(name, err.Error())
+		}
+	case "stream-node-max-bytes":
+		if plain, err := plainSize(value); err == nil {
+			value = plain
+		}
+	case "stream-idmp-duration":
+		if seconds, err := input.Seconds(value); err == nil {
+			value = strconv.FormatInt(seconds, 10)
+		} else if errors.Is(err, input.ErrUnit) {
+			return argv, settingRefusal(name, err.Error())
+		}
+	}
+	return [][]byte{argv[0], argv[1], []byte(value)}, nil
+}
+
 func parseSetting(s *settings, argv [][]byte) (field *uint64, n uint64, refusal *resp.Value) {
 	for _, p := range settingTable {
 		if string(argv[1]) != p.name {
@@ -90,8 +124,7 @@ func parseSetting(s *settings, argv [][]byte) (field *uint64, n uint64, refusal 
 			fault = fmt.Sprintf("argument must be between %d and %d inclusive", p.min, p.max)
 		}
 		if !ok || n < p.min || n > p.max {
-			e := resp.Err("ERR CONFIG SET failed (possibly related to argument '" + p.name + "') - " + fault)
-			return nil, 0, &e
+			return nil, 0, settingRefusal(p.name, fault)
 		}
 		return p.field(s), uint64(n), nil
 	}

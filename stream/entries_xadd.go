@@ -2,6 +2,7 @@ package stream
 
 import (
 	"math"
+	"slices"
 
 	"millrace/command"
 	"millrace/resp"
@@ -31,6 +32,7 @@ var xadd = Command{
 		Summary:    "Adds an entry to the end of a stream, which need not exist before.",
 		Complexity: "O(N) for an entry of N bytes, plus the trim, which costs as much as XTRIM.",
 		Check:      checkXAdd,
+		Resolve:    resolver(resolveXAdd).resolve,
 	},
 	Work: trimWork,
 	Run:  runXAdd,
@@ -173,8 +175,23 @@ func parseAdd(argv [][]byte) (a addArgs, refusal *resp.Value) {
 // zeroID reports whether the entry is to have the ID 0-0, which no entry can have.
 func (a *addArgs) zeroID() bool { return !a.auto && !a.autoSeq && a.id.IsZero() }
 
+// resolveXAdd makes the value of DELAY or AT plain. Only parseAdd can tell these options from fields with the same names.
+func resolveXAdd(argv [][]byte) ([][]byte, *resp.Value) {
+	isDelay := func(word []byte) bool { return command.IsWord(word, "DELAY") || command.IsWord(word, "AT") }
+	if string(argv[2]) == "*" || !slices.ContainsFunc(argv[2:], isDelay) {
+		return argv, nil
+	}
+	if a, _ := parseAdd(argv); a.delay.index != 0 {
+		return plainOptions(argv, a.delay.index, a.delay.index+2)
+	}
+	return argv, nil
+}
+
 func checkXAdd(argv [][]byte) *resp.Value {
-	_, refusal := parseAdd(argv)
+	argv, refusal := resolveXAdd(argv)
+	if refusal == nil {
+		_, refusal = parseAdd(argv)
+	}
 	return refusal
 }
 

@@ -18,6 +18,8 @@ var xcfgset = Command{
 		Since:      "8.6.0", Group: "stream",
 		Summary:    "Sets for how long a stream remembers idempotent IDs and how many of each producer, and which entries it deletes by itself.",
 		Complexity: "O(1), however many idempotent IDs a change makes the stream forget.",
+		Check:      resolver(resolveCfgSet).check,
+		Resolve:    resolver(resolveCfgSet).resolve,
 	},
 	Work: Work{Fixed: 50},
 	Run:  runXCfgSet,
@@ -32,8 +34,10 @@ var (
 	errCfgSizeTwice     = resp.Err("ERR IDMP-MAXSIZE specified multiple times")
 )
 
-// parseCfg reads the options. A zero result means that the option is not given. XCFGSET has no
-// Check, because Redis looks at the key before the options.
+func resolveCfgSet(argv [][]byte) ([][]byte, *resp.Value) { return plainOptions(argv, 2, len(argv)) }
+
+// parseCfg reads the options. A zero result means that the option is not given. Check does not
+// call it, because Redis looks at the key before the options.
 func parseCfg(opts [][]byte) (seconds, size int64, change policyChange, refusal *resp.Value) {
 	if len(opts) == 0 {
 		return 0, 0, change, &errCfgNone

@@ -25,7 +25,12 @@ var xgroupCfgSet = Command{
 		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
 		Summary:    "Sets when a group delivers entries again that were not acknowledged, and when it gives them up.",
 		Complexity: "O(1); pending entries get their new times later.",
+		Resolve:    resolver(resolveGroupCfgSet).resolve,
 		Check: func(argv [][]byte) *resp.Value {
+			argv, refusal := resolveGroupCfgSet(argv)
+			if refusal != nil {
+				return refusal
+			}
 			return parseGroupOptions(argv, &groupRules{})
 		},
 	},
@@ -138,6 +143,10 @@ var errDeadItself = resp.Err("ERR DEAD-LETTER must be OFF or the name of another
 func (p *groupRules) setPaused(value []byte) bool {
 	p.paused = command.IsWord(value, "YES")
 	return p.paused || command.IsWord(value, "NO")
+}
+
+func resolveGroupCfgSet(argv [][]byte) ([][]byte, *resp.Value) {
+	return plainOptions(argv, 4, len(argv))
 }
 
 // parseGroupOptions reads the options of an XGROUP CFGSET into p, which is empty.

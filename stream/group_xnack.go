@@ -21,6 +21,8 @@ var xnack = Command{
 		Summary:    "Gives pending entries back to their group, which delivers them to the next consumer that claims.",
 		Complexity: "O(K) for K IDs.",
 		IDs:        idsCounted,
+		Check:      resolver(resolveNack).check,
+		Resolve:    resolver(resolveNack).resolve,
 	},
 	Work: Work{Fixed: 100, Word: 18},
 	Run:  runXNack,
@@ -58,6 +60,16 @@ type nackArgs struct {
 	retries int64 // delivery count to set; negative when it is not given
 	delayMS int64 // negative when it is not given
 	force   bool
+}
+
+// resolveNack makes the value of the last DELAY plain, which is the one that counts. No ID or number can be mistaken for that word.
+func resolveNack(argv [][]byte) ([][]byte, *resp.Value) {
+	for i := len(argv) - 2; i >= 6; i-- {
+		if command.IsWord(argv[i], "DELAY") {
+			return plainOptions(argv, i, i+2)
+		}
+	}
+	return argv, nil
 }
 
 func parseNack(argv [][]byte) (a nackArgs, refusal *resp.Value) {

@@ -158,6 +158,7 @@ func (tx *Tx) knownValue(h *Head, id ID) resp.Value {
 type delayArg struct {
 	given, relative bool
 	ms              int64
+	index           int // of the option in argv, also if its value was refused; zero: there is none
 }
 
 var (
@@ -176,6 +177,7 @@ func (d *delayArg) option(argv [][]byte, i int) (int, *resp.Value) {
 	if d.given {
 		return i, &command.ErrSyntax
 	}
+	d.index = i
 	parse := command.ParseInt
 	if relative {
 		parse = parseDuration
@@ -184,7 +186,7 @@ func (d *delayArg) option(argv [][]byte, i int) (int, *resp.Value) {
 	if !ok || ms < 0 || relative && ms > maxDelayMS {
 		return i, &errDelay
 	}
-	*d = delayArg{true, relative, ms}
+	*d = delayArg{true, relative, ms, i}
 	return i + 1, nil
 }
 

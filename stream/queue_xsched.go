@@ -55,14 +55,8 @@ var xschedSet = Command{
 		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
 		Summary:    "Adds an entry to a stream again and again, with a period or at the times of a cron expression.",
 		Complexity: "O(N) for an entry of N bytes.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := resolveCron(argv)
-			return refusal
-		},
-		Resolve: func(argv [][]byte) [][]byte {
-			argv, _ = resolveCron(argv)
-			return argv
-		},
+		Check:      resolver(resolveSchedSet).check,
+		Resolve:    resolver(resolveSchedSet).resolve,
 	},
 	Work: trimWork,
 	Run:  runXSchedSet,
@@ -94,6 +88,18 @@ type schedArgs struct {
 
 // timesWord is the option that resolveCron adds. Its value is a cron.Times.
 const timesWord = "_TIMES"
+
+func resolveSchedSet(argv [][]byte) ([][]byte, *resp.Value) {
+	id := 4
+	for id < len(argv) && string(argv[id]) != "*" {
+		id += 2
+	}
+	argv, refusal := plainOptions(argv, 4, min(id, len(argv)))
+	if refusal != nil {
+		return argv, refusal
+	}
+	return resolveCron(argv)
+}
 
 // resolveCron adds the times of a cron expression to the words of an XSCHED SET. So only one node needs the parser and the table of
 // time zones, and replicas with other versions of them compute the same. After a refusal the words are unchanged.

@@ -204,25 +204,6 @@ var policyOptions = []policyOption{
 	{"FULL-BYTES", command.ParseMemory, 1024, maxInt64 - 2, "at least 1024 bytes", func(s *ruleSet) *limit { return &s.fullBytes }},
 }
 
-// durationUnits are the units of a duration, in milliseconds.
-var durationUnits = []struct {
-	name string
-	ms   int64
-}{{"ms", 1}, {"s", 1000}, {"m", 60_000}, {"h", 3_600_000}, {"d", 86_400_000}, {"", 1}}
-
-// parseDuration reads a number of milliseconds, or a number with one of the units ms, s, m, h and d.
-func parseDuration(b []byte) (ms int64, ok bool) {
-	for _, u := range durationUnits {
-		digits, found := strings.CutSuffix(strings.ToLower(string(b)), u.name)
-		if !found {
-			continue
-		}
-		n, ok := command.ParseInt([]byte(digits))
-		return n * u.ms, ok && n >= 0 && n <= maxInt64/u.ms
-	}
-	return 0, false
-}
-
 // policyChange is what one XCFGSET changes.
 type policyChange struct {
 	limits  map[string]limit // by the name of the option

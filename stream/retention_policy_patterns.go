@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 
 	"millrace/internal/glob"
@@ -35,7 +36,13 @@ const (
 	policyWalkNames = 200
 )
 
-// parsePolicies reads the text of stream-policies. fault says which rule is wrong, and why.
+// Faults of a rule.
+var (
+	errRuleForm   = errors.New("it must be a pattern, and then options with a value each")
+	errRuleOption = errors.New("syntax error")
+)
+
+// parsePolicies reads the text of stream-policies as a record has it; see plainPolicies. fault says which rule is wrong, and why.
 func parsePolicies(text []byte) (rules []policyRule, fault string) {
 	if len(text) > maxPoliciesText {
 		return nil, fmt.Sprintf("argument must have at most %d bytes", maxPoliciesText)
@@ -52,12 +59,12 @@ func parsePolicies(text []byte) (rules []policyRule, fault string) {
 			return wrong(fmt.Sprintf("there may be at most %d rules", maxPolicyRules))
 		}
 		if len(words) == 1 || len(words)%2 == 0 {
-			return wrong("it must be a pattern, and then options with a value each")
+			return wrong(errRuleForm.Error())
 		}
 		var change policyChange
 		for i := 1; i < len(words); i += 2 {
 			if !isPolicyOption(words[i]) {
-				return wrong("syntax error")
+				return wrong(errRuleOption.Error())
 			}
 			if refusal := change.set(words[i], words[i+1]); refusal != nil {
 				return wrong(string(bytes.TrimPrefix(refusal.Str, []byte("ERR "))))
@@ -194,8 +201,7 @@ const policiesName = "stream-policies"
 // checkPolicies refuses a wrong text for CONFIG SET.
 func checkPolicies(text []byte) *resp.Value {
 	if _, fault := parsePolicies(text); fault != "" {
-		e := resp.Err("ERR CONFIG SET failed (possibly related to argument '" + policiesName + "') - " + fault)
-		return &e
+		return settingRefusal(policiesName, fault)
 	}
 	return nil
 }
