@@ -64,6 +64,7 @@ nav:
       - reference/limits.md
       - reference/settings.md
       - reference/parameters.md
+      - reference/values.md
       - reference/formats.md
       - reference/command-line.md
       - reference/cli.md

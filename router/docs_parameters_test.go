@@ -70,7 +70,7 @@ func TestParametersPage(t *testing.T) {
 	page.WriteString("# Parameters\n\n<!-- Made by `make docs` from router/settings.go and router/docs_parameters_test.go. -->\n\n" +
 		"CONFIG GET and `millrace config get` show these parameters of a running node. A change for *one node* holds until that node stops.\n" +
 		"A change for *the cluster* holds for all nodes, and outlives restarts. The other parameters exist because tools for Redis ask for them.\n" +
-		"[Settings](settings.md) are given when a node starts.\n\n| parameter | CONFIG SET changes it for | meaning |\n|---|---|---|\n")
+		"[Settings](settings.md) are given when a node starts. Sizes and durations may have [units](values.md).\n\n| parameter | CONFIG SET changes it for | meaning |\n|---|---|---|\n")
 	for _, name := range names {
 		fmt.Fprintf(&page, "| `%s` | %s | %s |\n", name, reach[name], parameterNotes[name])
 	}

@@ -36,7 +36,7 @@ func TestOutputLimitValues(t *testing.T) {
 		{"normal -1 2 3", wrongNumber, ""},
 		{"normal 1 2 -3", wrongNumber, ""},
 		{"normal 1xb 2 3", wrongNumber, ""},
-		{"normal 1 2 7s", wrongNumber, "normal 8 9 10 slave 1 2 4 pubsub 7 8 9"},
+		{"normal 1 2 seven", wrongNumber, "normal 8 9 10 slave 1 2 4 pubsub 7 8 9"},
 		{"normal 0 0 0", "+OK", "normal 0 0 0 slave 1 2 4 pubsub 7 8 9"},
 	} {
 		c.raw(resp.AppendCommand(nil, []byte("CONFIG"), []byte("SET"), []byte(name), []byte(test.value)))

@@ -98,8 +98,9 @@ func TestDurationsInEachDoor(t *testing.T) {
 
 func TestTimesAndSwitchesInEachDoor(t *testing.T) {
 	c := valuesClient(t)
-	for _, value := range []string{"2020-05-01 12:00:00", "2020-05-01T14:00:00+02:00", "1588334400000"} {
-		door{set: "XADD s AT % * f v"}.takes(c, value, nil)
+	for _, value := range []string{"1971-01-01 00:00:00", "1971-01-01T02:00:00+02:00", "31536000000", "@31536000"} { // the fake clock is in 1970
+		c.do("DEL t")
+		door{"XADD t AT % * f v", "XSCHED LIST t", ":%d,"}.takes(c, value, 31_536_000_000)
 	}
 	for value, want := range map[string]string{"yes": "YES", "TRUE": "YES", "on": "YES", "no": "NO", "false": "NO", "off": "NO"} {
 		door{"XGROUP CFGSET s g PAUSED %", "XINFO GROUPS s POLICY", `"paused", "%s"`}.takes(c, value, want)
