@@ -112,6 +112,11 @@ type Config struct {
 	// The node that leads the meta group applies its own value.
 	DeadAfter time.Duration
 
+	// StreamPolicies are rules for the cluster's parameter stream-policies. They count only with StreamPoliciesGiven,
+	// and replace only the rules that this node was given at its last start, or none.
+	StreamPolicies      string
+	StreamPoliciesGiven bool
+
 	// The TLS of ClientTLSAddr and of HTTPAddr.
 	ClientTLS, HTTPTLS TLS
 	// PeerTLS has the certificate that this node shows to other nodes. Without one, TLS protects
@@ -202,6 +207,9 @@ func (c Config) Validate() error {
 	}
 	if !slices.Contains(router.Scopes, c.KeyspaceScope) {
 		return badSetting("keyspace-scope", "%q is not one of %s", c.KeyspaceScope, strings.Join(router.Scopes, ", "))
+	}
+	if err := CheckStreamPolicies(c.StreamPolicies); err != nil {
+		return badSetting(policiesName, "%v", err)
 	}
 	if err := c.checkMonitoring(); err != nil {
 		return err

@@ -107,3 +107,18 @@ func TestHTTPHosts(t *testing.T) {
 		}
 	}
 }
+
+// TestSecondPass shows that a node accepts both passwords, and no other.
+func TestSecondPass(t *testing.T) {
+	c := testConfig(t.TempDir())
+	c.RequirePass, c.SecondPass, c.BallastBytes = "secret", "\ufeffsecret", 0
+	n := runNode(t, c)
+	defer n.end(t)
+	s := dial(t, n.members.addrs.Client)
+	for password, right := range map[string]bool{c.RequirePass: true, c.SecondPass: true, "other": false} {
+		s.send("AUTH " + password)
+		if got := s.line(); (got == "+OK") != right {
+			t.Errorf("%q: %s", password, got)
+		}
+	}
+}

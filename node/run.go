@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -46,6 +47,9 @@ func (n *Node) tasks() []func(context.Context) error {
 	}
 	for range partWorkers {
 		tasks = append(tasks, s.gatherer.serve)
+	}
+	if c := &n.cfg; c.StreamPoliciesGiven {
+		tasks = append(tasks, startPolicies{n.log, c.StreamPolicies, filepath.Join(c.DataDir, policiesFile), n.shards.askShards}.run)
 	}
 	if n.http != nil {
 		tasks = append(tasks, func(ctx context.Context) error { return n.http.Serve(ctx, n.listeners.http) })

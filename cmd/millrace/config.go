@@ -36,6 +36,8 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.String("keyspace-scope", d.KeyspaceScope, "`scope` of DBSIZE, SCAN and KEYS: cluster, or node for the shards that this node leads, as cluster-aware clients expect")
 	fs.String("locality", "", "`places` of this node, the largest first: region=eu,zone=a; the replicas of a shard are spread over them")
 	fs.Duration("dead-after", d.DeadAfter, "`time` after which a silent node's replicas move to other nodes, if there are enough; 0 means never; must be the same on all nodes")
+	fs.String("stream-policies", "", "`rules` of retention for the whole cluster, such as 'log:* TRIM-MAXAGE 30d'; they replace only those of this node's last start, not those of CONFIG SET")
+	fs.String("stream-policies-file", "", "`file` with these rules, one in each line")
 	serverTLSFlags(fs)
 	fs.Bool("enable-shutdown", false, "allow clients to stop this node with SHUTDOWN")
 	fs.String("mirror-password-file", "", "`file` with the password that mirrors give to their sources")
@@ -108,6 +110,9 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 	}
 	if c.BallastBytes, err = input.Size(str("ballast")); err != nil {
 		return serverSettings{}, usageError("ballast: %v", err)
+	}
+	if err := loadPolicies(fs, &c); err != nil {
+		return serverSettings{}, err
 	}
 	if err := loadSecrets(fs, &c); err != nil {
 		return serverSettings{}, err

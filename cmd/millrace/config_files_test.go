@@ -177,3 +177,32 @@ func TestSavedClusterSecrets(t *testing.T) {
 		}
 	}
 }
+
+func TestPoliciesSetting(t *testing.T) {
+	const one, two = "log:* TRIM-MAXAGE 30d", "job:* TRIM-MAXLEN 0"
+	for form, saved := range savedForms("# ours\n" + one + "\n\n  " + two + "\n") {
+		if c, err := configOf("--data=d", "--stream-policies-file", privateFile(t, saved)); c.StreamPolicies != one+"; "+two || !c.StreamPoliciesGiven || err != nil {
+			t.Errorf("%s: %q, %v", form, c.StreamPolicies, err)
+		}
+	}
+	for yaml, want := range map[string]string{
+		one + "; " + two: one + "; " + two, "\n- " + one + "\n- " + two: one + "\n" + two, "|-\n  " + one + "\n  " + two: one + "\n" + two, "[]": "",
+	} {
+		if s, err := load(t, nil, nil, "stream-policies: "+yaml); s.node.StreamPolicies != want || !s.node.StreamPoliciesGiven || err != nil {
+			t.Errorf("%q: %q, %v", yaml, s.node.StreamPolicies, err)
+		}
+	}
+	bad := privateFile(t, one+"\n\njob:* TRIM-MAXLEN many")
+	for want, args := range map[string][]string{
+		"line 3: rule 2: TRIM-MAXLEN": {"--stream-policies-file", bad},
+		"stream-policies: rule 1":     {"--stream-policies", "log:*"},
+		"is set too":                  {"--stream-policies", one, "--stream-policies-file", bad},
+	} {
+		if _, err := load(t, args, nil, ""); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v", args, err)
+		}
+	}
+	if s, err := load(t, nil, map[string]string{"MILLRACE_STREAM_POLICIES": one}, ""); s.node.StreamPolicies != one || err != nil {
+		t.Errorf("environment: %q, %v", s.node.StreamPolicies, err)
+	}
+}

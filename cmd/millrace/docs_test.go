@@ -43,8 +43,31 @@ func settingsPage() string {
 	fs := pflag.NewFlagSet("server", pflag.ContinueOnError)
 	serverFlags(fs)
 	writeFlags(&b, fs, func(*pflag.Flag) bool { return true })
-	return b.String()
+	return b.String() + settingsFiles
 }
+
+// settingsFiles is the end of the page of settings. It has ' for each backtick.
+var settingsFiles = strings.ReplaceAll(`
+## The YAML file
+
+The file is one document with a line 'name: value' for each setting. A name may be in any letter case, and have '_' for '-'. A value is written
+as for its flag: 'memory: 1gb', 'enable-flush: yes', 'data: ~/millrace'. Text stays as it is written, so 'requirepass: 007' keeps its zeros.
+A second document, a duplicate name and a tab as indentation are refused with their line.
+
+'millrace config check --config redis.conf' prints the YAML that is equivalent to a file of Redis, without its password. It also lists the
+directives that are unnecessary or have no equivalent.
+
+## Encodings of files
+
+Settings, passwords, tokens, certificates, keys, users and rules may be in UTF-8 or UTF-16, with or without a byte order mark, and with
+any line ends. Each kind has [a limit of size](limits.md#files).
+
+| file | special case |
+|---|---|
+| a password or a token | Bytes that are not such text count as they are. Blanks at both ends do not count. |
+| '--requirepass-file' with a byte order mark | The node accepts the password with and without the mark, because a client may read the same file. |
+| the cluster secret | A byte order mark is part of the secret, so all nodes need the same bytes. The server and 'config check' warn of it. |
+`, "'", "`")
 
 func cliPage() string {
 	var b strings.Builder

@@ -66,6 +66,8 @@ log:
   the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause: "Stop all Sentinels before the cut-over. Give the source's user `+pubsub\\|numsub`, so that the tool can check that."
   "the file of the cluster secret has a byte order mark or is UTF-16, and its bytes count as they are":
     "A node with the same text in a plain file has another secret. Give all nodes the same bytes, or [replace the secret](../how-to/cluster-secret.md)."
+  "the setting stream-policies is ignored, because the cluster has other rules: millrace config set stream-policies changes them":
+    "CONFIG SET or another node has set them. See [Keep the rules in a file](../how-to/retention.md#keep-the-rules-in-a-file)."
   "a command panicked":
     "The node goes on. This is a bug: keep the log for a report."
   "a read failed":
