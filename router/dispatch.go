@@ -167,7 +167,7 @@ func (c *conn) runManyKeys(q *request, argv [][]byte) {
 	}
 	shard, refusal := c.r.oneSlot(names)
 	if refusal != "" {
-		c.refuse(q, refusal)
+		c.refuse(q, explainSlots(refusal, q.cmd, argv))
 		return
 	}
 	if e := refusalOf(q.cmd, argv); e != nil {

@@ -129,7 +129,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	}
 	shard, refusal := c.r.slotOf(tx.queue, watched)
 	if refusal != "" {
-		c.refuse(q, refusal)
+		c.refuse(q, explainQueuedSlots(refusal, tx.queue))
 		return
 	}
 	if len(watched) > 0 {

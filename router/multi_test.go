@@ -41,6 +41,8 @@ var multiCases = []struct {
 		[]string{"XADD A 3-1 k v; XADD A 4-1 k v"}},
 	{"two slots", []string{"MULTI", "+OK", "XADD A * k v", "+QUEUED", "XADD B * k v", "+QUEUED", "EXEC",
 		"-" + textCrossSlot, "PING", "+PONG"}, nil},
+	{"dead letters in another slot", []string{"MULTI", "+OK", "XGROUP CFGSET orders g DEAD-LETTER orders:dead", "+QUEUED", "EXEC",
+		"-" + textCrossSlot + ". Dead letters must be in the slot of their stream: use {orders}:dead"}, nil},
 	{"two slots in one command", []string{"MULTI", "+OK", "DEL A B", "+QUEUED", "EXEC", "-" + textCrossSlot}, nil},
 	{"discard", []string{"MULTI", "+OK", "XADD A * k v", "+QUEUED", "DISCARD", "+OK", "EXEC", "-ERR EXEC without MULTI"}, nil},
 	{"discard without multi", []string{"DISCARD", "-ERR DISCARD without MULTI"}, nil},
