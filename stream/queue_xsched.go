@@ -35,8 +35,8 @@ var xschedHelp = Command{
 			"XSCHED <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
 			"SET <key> <name> <EVERY duration|CRON expression [TZ zone]> [EX s|PX ms] [UNTIL unix-ms] * <field> <value> ...",
 			"    Add an entry again and again. An older one with this name is replaced.",
-			"LIST <key> [COUNT n] [AFTER ticket]",
-			"    Show the delayed and the repeating entries, the next one first.",
+			"LIST <key> [COUNT n] [AFTER ticket] [ONLY ticket|name] [FULL]",
+			"    Show the delayed and the repeating entries, the next one first. FULL adds when they repeat and end.",
 			"CANCEL <key> <ticket|name> [<ticket|name> ...]",
 			"    Delete delayed or repeating entries.",
 			"HELP",
@@ -224,11 +224,12 @@ func (tx *Tx) admitsSchedule(h *Head, s *scheduled) (*resp.Value, error) {
 	return refusal, err
 }
 
-// XSCHED LIST key [COUNT n] [AFTER ticket]: answers [[ticket, due-ms, name or null, [field, value, …]], …] in the order of promotion.
+// XSCHED LIST key [COUNT n] [AFTER ticket] [ONLY ticket | name] [FULL]: answers [[ticket, due-ms, name or null, [field, value, …]], …] in the
+// order of promotion. FULL adds a map to each row, which says when the entry repeats and ends; see queue_xsched_list.go.
 var xschedList = Command{
 	Command: command.Command{
 		Name: "xsched|list", Arity: -3, Flags: command.ReadOnly, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
-		Usage:      "key [COUNT count:int] [AFTER ticket]",
+		Usage:      "key [COUNT count:int] [AFTER ticket] [ONLY ticket-or-name] [FULL]",
 		Categories: []string{"read", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
 		Summary:    "Lists the delayed and the repeating entries of a stream, the next one first.",
 		Complexity: "O(N) for N entries in the answer.",
@@ -247,44 +248,6 @@ var (
 	errSchedMany  = resp.Err(fmt.Sprintf("ERR XSCHED CANCEL takes at most %d tickets and names", maxSchedCount))
 	errTicket     = resp.Err("ERR AFTER needs a ticket, such as @1733000060000-7")
 )
-
-func runXSchedList(tx *Tx, argv [][]byte) (resp.Value, error) {
-	count, last := int64(defaultSchedCount), ID{}
-	for words := argv[3:]; len(words) > 0; words = words[2:] {
-		var ok bool
-		switch {
-		case len(words) > 1 && command.IsWord(words[0], "COUNT"):
-			if count, ok = command.ParseInt(words[1]); !ok || count < 1 || count > maxSchedCount {
-				return errSchedCount, nil
-			}
-		case len(words) > 1 && command.IsWord(words[0], "AFTER"):
-			if last, ok = parseTicket(words[1]); !ok {
-				return errTicket, nil
-			}
-		default:
-			return command.ErrSyntax, nil
-		}
-	}
-	h, refusal, err := tx.stream(argv[2])
-	if err != nil || refusal != nil {
-		return refused(refusal, err)
-	}
-	if h == nil {
-		return resp.Array(), nil
-	}
-	var rows []resp.Value
-	size := tx.replySize()
-	err = tx.eachScheduled(h, last, func(ticket ID, record []byte) (bool, error) {
-		s, err := decodeScheduled(record)
-		if err != nil || ticket == last {
-			return true, err
-		}
-		fields, err := entryElems(s.entry, 0)
-		rows = append(rows, resp.Array(ticketValue(ticket), resp.Int(int64(ticket.MS)), textOrNull(string(s.name)), resp.Array(fields...)))
-		return int64(len(rows)) < count, firstError(err, size.add(&rows[len(rows)-1]))
-	})
-	return tx.sized(resp.Array(rows...), err)
-}
 
 // XSCHED CANCEL key ticket | name …: deletes scheduled entries, and answers how many there were. One that was promoted already does
 // not count.
