@@ -99,6 +99,20 @@ func (c *Conn) DeadDepths(groups []Group) ([]DeadGroup, error) {
 	return rows, err
 }
 
+// DeadGroups is Groups for those that have ever made dead letters, with their depths. q must sort by dead, the greatest first.
+func (c *Conn) DeadGroups(q Query) (Listing[DeadGroup], error) {
+	l, err := c.Groups(q)
+	if err != nil {
+		return Listing[DeadGroup]{}, err
+	}
+	listed := len(l.Rows)
+	rows, err := c.DeadDepths(slices.DeleteFunc(l.Rows, func(g Group) bool { return g.DeadLetters == 0 }))
+	if len(rows) < listed { // no later row has any
+		l.Total = len(rows)
+	}
+	return Listing[DeadGroup]{rows, l.Total, l.AgeMS, l.LeftOut, l.Shards, l.Missing}, err
+}
+
 // letterCounter remembers the replies that several groups of a list have in common.
 type letterCounter struct {
 	*Conn

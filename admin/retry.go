@@ -201,6 +201,15 @@ func (c *Conn) PlanRetry(key, group string, v Values) (Plan, error) {
 	return Plan{slices.Concat([]string{"XGROUP", "CFGSET", key, group}, words), joined(" ", next.Sentence(), left)}, nil
 }
 
+// PlanPause plans to pause a group, or to resume it.
+func (c *Conn) PlanPause(key, group string, pause bool) (Plan, error) {
+	p, err := c.PlanRetry(key, group, Values{"paused": strconv.FormatBool(pause)})
+	if p.Effect = "The group delivers entries."; pause {
+		p.Effect = "The group delivers nothing until it is resumed. It still takes acknowledgements."
+	}
+	return p, err
+}
+
 // checkLetterStream returns the reason why dead cannot take the dead letters of key, or nil.
 func (c *Conn) checkLetterStream(key, dead string) error {
 	switch advice := hashtag.DeadLetterAdvice(key, dead); {

@@ -24,8 +24,23 @@ millrace group lag orders billing --max 1000
 millrace stream add orders item=7 total=12.50
 millrace stream tail orders --from 15m -f '%i:%{total}\n'
 
+# Delete old entries
+millrace retention set orders --max-age 30d --max-size 10GiB --dry-run
+millrace retention rule set 'log:*' --max-age 7d
+millrace retention show orders
+
+# Retry entries that fail, and put them aside after five tries
+millrace retry set orders billing --ack-timeout 30s --backoff 1s,5s,1m --max-deliveries 5 --dead-letter '{orders}:dead'
+millrace retry show orders billing
+
+# Add an entry later, or again and again
+millrace schedule add jobs task=remind --in 10m
+millrace schedule add jobs task=report --name report --cron '0 6 * * MON-FRI' --tz Europe/Berlin
+millrace schedule list jobs
+
 # Deliver the last hour again, or the entries that failed
 millrace group reset orders billing --to 1h --dry-run
+millrace dlq list
 millrace dlq peek orders billing
 millrace dlq replay orders billing
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -30,7 +31,7 @@ func (o *operator) complete(cmd *cobra.Command, args []string, begun string) (na
 }
 
 // plainName matches names that are safe to hand to a shell. Any client can call a stream $(reboot).
-var plainName = regexp.MustCompile(`^[\pL\pN_{][\pL\pN_:.{}/@+-]*$`)
+var plainName = regexp.MustCompile(`^[\pL\pN_{@][\pL\pN_:.{}/@+-]*$`)
 
 func namesFor(c *admin.Conn, kind string, args []string, begun string) (names []string) {
 	var st admin.Status
@@ -49,6 +50,11 @@ func namesFor(c *admin.Conn, kind string, args []string, begun string) (names []
 		consumers, _ := c.Consumers(args[0], args[1])
 		for _, c := range consumers {
 			names = append(names, string(c.Name))
+		}
+	case "SCHEDULE":
+		scheduled, _ := c.Schedules(args[0], "", admin.BriefElems)
+		for _, s := range scheduled {
+			names = append(names, cmp.Or(string(s.Name), s.Ticket))
 		}
 	case "NODE", "OLD", "NEW", "FROM", "TO":
 		_ = c.Operate(&st.Nodes, "NODE", "LIST")

@@ -27,7 +27,13 @@ func groupCommand() *cobra.Command {
 		return in.PlanReset(in.args[0], in.args[1], to, time.Now())
 	})
 	reset.Flags().StringVar(&to, "to", "", "`place`: start, end, an ID, a time, an age such as 15m, or entries with a sign, such as -10")
-	return group("group", "List consumer groups with their lag, and create, move or delete one", create, reset, groupLagCommand(), groupPendingCommand(),
+	return group("group", "List consumer groups with their lag, and create, move, pause or delete one", create, reset, groupLagCommand(), groupPendingCommand(),
+		o.change("pause STREAM GROUP", "Stop all deliveries of a group; it still takes acknowledgements", false, func(in *invocation) (admin.Plan, error) {
+			return in.PlanPause(in.args[0], in.args[1], true)
+		}),
+		o.change("resume STREAM GROUP", "Let a paused group deliver again", false, func(in *invocation) (admin.Plan, error) {
+			return in.PlanPause(in.args[0], in.args[1], false)
+		}),
 		listFlags(o.verb("list [PATTERN]", "Show the groups of the streams that match", func(in *invocation) error {
 			return printListing(&o, in, q, in.Groups, columns.Groups)
 		}), &q, "consumers, lag, pending, age or dead"),
@@ -36,7 +42,7 @@ func groupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return o.printFacts(in.out, g, g.Policy, "position", g.Position, "lag", columns.Lag(&g.Group), "pending", g.Pending, "oldest pending", admin.Age(g.OldestPendingMS), "consumers", g.Consumers)
+			return o.printFacts(in.out, g, g.Retry.Facts(), "position", g.Position, "lag", columns.Lag(&g.Group), "pending", g.Pending, "oldest pending", admin.Age(g.OldestPendingMS), "consumers", g.Consumers)
 		})),
 		o.change("delete STREAM GROUP", "Delete a group with its position and pending entries", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanDeleteGroup(in.args[0], in.args[1])

@@ -117,7 +117,7 @@ func rootCommand() *cobra.Command {
 	}
 	add("Run:", serverCommand(), devCommand())
 	add("Look:", statusCommand(), topCommand(), eventsCommand(), slowLogCommand())
-	add("Work with data:", streamCommand(), groupCommand(), consumerCommand(), dlqCommand())
+	add("Work with data:", streamCommand(), groupCommand(), consumerCommand(), retentionCommand(), retryCommand(), dlqCommand(), scheduleCommand())
 	add("Operate:", clusterCommand(), nodeCommand(), shardCommand(), clientCommand(), configCommand(), aclCommand())
 	add("Move data:", backupCommand(), importCommand(), exportCommand(), mirrorCommand())
 	add("Check and repair:", doctorCommand(), verifyCommand(), benchCommand(), debugCommand(), dumpCommand(), recoverCommand())

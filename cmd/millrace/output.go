@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math"
 	"os"
 	"reflect"
@@ -71,10 +70,10 @@ func unlessEmpty(t admin.Text) string {
 }
 
 // printFacts writes one thing. Its table has a line for each name and value in facts, and then for each in more.
-func (o *operator) printFacts(w io.Writer, result any, more map[string]admin.Text, facts ...any) error {
+func (o *operator) printFacts(w io.Writer, result any, more []admin.Fact, facts ...any) error {
 	return o.print(w, result, func(w io.Writer) error {
-		for _, name := range slices.Sorted(maps.Keys(more)) {
-			facts = append(facts, name, more[name])
+		for _, f := range more {
+			facts = append(facts, f.Label, f.Value)
 		}
 		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 		for f := range slices.Chunk(facts, 2) {

@@ -50,6 +50,7 @@ var outputs = map[string]any{
 	"pending": admin.Pending{}, "consumer": admin.Consumer{}, "client": admin.Client{}, "slowlog": admin.Slow{}, "setting": admin.Setting{}, "user": admin.User{},
 	"events": admin.Events{}, "history": admin.History{}, "digest": admin.Digest{}, "mirror": admin.Mirror{}, "cluster": node.Cluster{}, "upgrade": node.Upgrade{},
 	"secrets": node.NodeSecrets{}, "top": top.Sample{}, "outcome": outcome{}, "doctor": finding{}, "context": contextRow{}, "bundle": bundle{}, "backup": backupRow{},
+	"retention": admin.Retention{}, "rule": admin.Rule{}, "retry": admin.Retry{}, "schedule": admin.Scheduled{}, "dlq": admin.DeadGroup{},
 	"count": migrate.Count{}, "version": versionReport{}, "rotate": nodeStep{},
 }
 

@@ -94,6 +94,7 @@ func decodes(ts *testscript.TestScript, _ bool, args []string) {
 		&admin.Status{}, &[]admin.NodeStatus{}, &[]admin.ShardStatus{}, &[]admin.Stream{}, &[]admin.Group{}, &admin.StreamInfo{}, &admin.GroupInfo{}, &admin.Entry{},
 		&[]admin.Entry{}, &[]admin.Pending{}, &[]admin.Consumer{}, &[]admin.Client{}, &[]admin.Slow{}, &[]admin.Setting{}, &[]admin.User{}, &[]admin.Event{},
 		&[]admin.Digest{}, &node.Cluster{}, &node.Upgrade{}, &top.Sample{}, &outcome{}, &[]finding{}, &[]contextRow{}, &bundle{}, &[]backupRow{},
+		&admin.Retention{}, &[]admin.Rule{}, &admin.Retry{}, &admin.Scheduled{}, &[]admin.Scheduled{}, &[]admin.DeadGroup{},
 		&bench.Report{},
 	} {
 		if out := ts.ReadFile("stdout"); fmt.Sprintf("%T", v) == "*"+args[0] && !strings.Contains(out, "null") {

@@ -30,7 +30,7 @@ func streamCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return o.printFacts(in.out, s, s.Policy, "entries", s.Entries, "ever added", s.Added, "first ID", s.FirstID, "last ID", s.LastID, "groups", s.Groups)
+			return o.printFacts(in.out, s, s.Retention.Facts(), "entries", s.Entries, "ever added", s.Added, "first ID", s.FirstID, "last ID", s.LastID, "groups", s.Groups)
 		})),
 		o.verb("get STREAM ID", "Show one entry", func(in *invocation) error {
 			found, err := in.Range(in.args[0], in.args[1], in.args[1], 1)

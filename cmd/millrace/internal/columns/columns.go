@@ -61,3 +61,15 @@ var (
 
 // Lag returns the lag of a group without commas, like the other counts, so that awk can add them up.
 func Lag(g *admin.Group) string { return strings.ReplaceAll(g.LagText(), ",", "") }
+
+// DeadGroups is Groups with the dead letters that are left. "10000+" means that there may be more.
+var DeadGroups = Of[admin.DeadGroup]{Groups.Head + ",#DEAD NOW,LETTERS IN", func(g admin.DeadGroup) []any {
+	now, stream := fmt.Sprint(g.Waiting), ""
+	if !g.Exact {
+		now += "+"
+	}
+	if g.LetterStream != "" {
+		stream = g.LetterStream.String()
+	}
+	return append(Groups.Row(g.Group), now, stream)
+}}

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+func retentionCommand() *cobra.Command {
+	var o operator
+	set := optionFlags(retentionChange(&o, "set STREAM", "Set which entries a stream keeps", func(cmd *cobra.Command) (admin.Values, error) {
+		return optionValues(cmd, admin.RetentionOptions)
+	}), admin.RetentionOptions)
+	set.Long = "Set which entries a stream keeps. Options that are not given stay as they are.\n" +
+		"The value off removes a limit, and default leaves it to the rule for the stream's name.\n" +
+		"A new or tighter limit asks first, and says how many entries it deletes."
+	set.Example = "  millrace retention set events --max-age 30d --max-size 256MiB\n  millrace retention set jobs --max-entries 0 --refs acked --full-size 1GiB"
+	return group("retention", "Show and set which entries streams keep", set, ruleCommand(),
+		o.watchFlag(o.verb("show STREAM", "Show the limits of a stream, and how much they have deleted", func(in *invocation) error {
+			s, err := in.Stream(in.args[0])
+			if err != nil {
+				return planError(in, err)
+			}
+			return o.printFacts(in.out, s.Retention, s.Retention.Facts())
+		})),
+		retentionChange(&o, "clear STREAM", "Take back all limits that were set for a stream; a rule for its name still applies", func(*cobra.Command) (admin.Values, error) {
+			return clearedValues(admin.RetentionOptions), nil
+		}))
+}
+
+// retentionChange returns a subcommand that gives a stream some values. It asks first if the stream then deletes more.
+func retentionChange(o *operator, use, short string, values func(*cobra.Command) (admin.Values, error)) *cobra.Command {
+	return o.dryRunFlag(o.verb(use, short, func(in *invocation) error {
+		v, err := values(in.cmd)
+		if err != nil {
+			return err
+		}
+		p, deletes, err := in.PlanRetention(in.args[0], v, time.Now())
+		if err != nil {
+			return planError(in, err)
+		}
+		return o.carryOut(in, p, deletes, func() (string, error) {
+			reply, err := in.Change(p.Words...)
+			return admin.Plain(reply), err
+		})
+	}))
+}
+
+func ruleCommand() *cobra.Command {
+	var o operator
+	first := false
+	set := optionFlags(o.change("set PATTERN", "Set the limits of all present and future streams whose names fit a pattern", true, func(in *invocation) (admin.Plan, error) {
+		v, err := optionValues(in.cmd, admin.LimitOptions)
+		if err != nil {
+			return admin.Plan{}, err
+		}
+		p, err := in.PlanRule(in.args[0], v, first, time.Now())
+		return p, planError(in, err)
+	}), admin.LimitOptions)
+	set.Flags().BoolVar(&first, "first", false, "put the rule before all others; otherwise a new rule comes last")
+	set.Long = "Set the limits of all present and future streams whose names fit a pattern. The first rule that fits a name counts.\n" +
+		"Options that are not given stay as they are, and the value default removes one from the rule."
+	set.Example = "  millrace retention rule set 'log:*' --max-age 30d"
+	return group("rule", "List, set and delete limits by patterns of names", set,
+		o.verb("list", "Show the rules; the first one that fits a name counts", func(in *invocation) error {
+			rules, err := in.Rules()
+			if err != nil {
+				return err
+			}
+			return printRows(&o, in.out, rules, columns.Of[admin.Rule]{Head: "PATTERN,#MAX AGE,#MAX ENTRIES,#MAX SIZE,#FULL AT,REFS", Row: func(r admin.Rule) []any {
+				v := r.Values()
+				return []any{r.Pattern, v["max-age"], v["max-entries"], v["max-size"], v["full-size"], v["refs"]}
+			}})
+		}),
+		o.change("delete PATTERN", "Delete a rule", true, func(in *invocation) (admin.Plan, error) {
+			return in.PlanDeleteRule(admin.ParseText(in.args[0]), time.Now())
+		}))
+}
