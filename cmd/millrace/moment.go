@@ -36,7 +36,7 @@ func echoPlaces(cmd *cobra.Command) (err error) {
 			return
 		}
 		typed := f.Value.String()
-		if id, t, ok := timeOfPlace(typed, time.Now()); ok {
+		if id, t, ok := timeOfPlace(typed, time.Now().Truncate(time.Millisecond)); ok {
 			echoTime(cmd, "--"+f.Name, typed, t)
 			err = f.Value.Set(id)
 		}

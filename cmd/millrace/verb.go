@@ -104,7 +104,7 @@ func (o *operator) carryOut(in *invocation, p admin.Plan, destroys bool, do func
 	if result.Reply, err = do(); err != nil {
 		return err
 	}
-	return o.printFacts(in.out, result, nil, "effect", p.Effect, "reply", result.Reply)
+	return o.printFacts(in.out, result, nil, "effect", p.Effect, "reply", unlessEmpty(admin.Text(admin.ParseText(result.Reply))))
 }
 
 // listFlags adds the flags that choose rows of the census.
