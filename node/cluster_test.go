@@ -47,6 +47,8 @@ func TestClusterSettings(t *testing.T) {
 		{"cluster set snapshot-rate 1T", `ERR "1T" is not a rate`},
 		{"upgrade auto true", `"auto_finalize":true`},
 		{"upgrade auto no", `"auto_finalize":false`},
+		{"history writes last 1m", `"step_seconds":1`},
+		{"history writes last 6M", `ERR LAST: "6M" is ambiguous`},
 		{"node drain self 6M", `ERR "6M" is ambiguous`},
 		{"digest start 1 100k", "ERR value is not an integer"},
 		{"cluster set moves on", `"moves_paused":false`},

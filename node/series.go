@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/input"
 	"millrace/internal/tick"
 	"millrace/node/census"
 	"millrace/node/history"
@@ -112,6 +113,7 @@ type historyQuery struct {
 	names   []string
 	subject *census.Subject // nil for the series of whole nodes
 	seconds int
+	hasLast bool // whether the last argument gave seconds
 }
 
 // parseHistory reads "series … [STREAM key [GROUP name]] [LAST seconds]".
@@ -133,9 +135,14 @@ func parseHistory(argv []string) (q historyQuery, err error) {
 		q.subject, known = &census.Subject{Stream: admin.Text(key), Group: admin.Text(group), OfGroup: ofGroup}, census.TrendSeries[:]
 	}
 	if last, found := option("last"); found {
-		if q.seconds, err = strconv.Atoi(last); err != nil || q.seconds < 1 || q.seconds > history.MaxSeconds {
+		seconds, err := input.Seconds(last)
+		if errors.Is(err, input.ErrUnit) {
+			return q, fmt.Errorf("LAST: %w", err)
+		}
+		if err != nil || seconds < 1 || seconds > history.MaxSeconds {
 			return q, fmt.Errorf("LAST takes a number from 1 to %d", history.MaxSeconds)
 		}
+		q.seconds, q.hasLast = int(seconds), true
 	}
 	if len(argv) > 0 {
 		return q, fmt.Errorf("syntax error at %.40q: after the series come [STREAM key [GROUP name]] [LAST seconds]", argv[0])
@@ -156,6 +163,9 @@ func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 	q, err := parseHistory(argv)
 	if err != nil {
 		return operated(nil, err)
+	}
+	if q.hasLast { // nodes of the release before read no unit
+		argv[len(argv)-1] = strconv.Itoa(q.seconds)
 	}
 	step := history.Step(q.seconds)
 	if q.subject != nil {
