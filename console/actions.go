@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
 	"strings"
@@ -20,10 +21,42 @@ type action struct {
 	command string
 	effect  string // a sentence for the preview
 	// plan, if set, makes the command and the sentence instead, for example to count the entries that it deletes.
-	plan   func(c *admin.Conn, a args) (admin.Plan, error)
-	inputs []input // are asked for before the preview
-	retype string  // the argument that has to be typed again, because the action destroys it
-	back   string  // the page after it
+	plan func(c *admin.Conn, a args) (admin.Plan, error)
+	// propose stands in for plan if the action takes several commands, or is harmless at times.
+	propose func(c *admin.Conn, a args) (proposal, error)
+	inputs  []input                                      // are asked for before the preview
+	present func(c *admin.Conn, a args) (present, error) // if set, it fills the inputs
+	retype  string                                       // the argument that has to be typed again, because the action destroys it
+	back    string                                       // the page after it
+	outcome func(answer string) string                   // if set, it makes the sentence for that page from the answer of proposal.run
+}
+
+// proposal is a plan with the way to confirm and run it.
+type proposal struct {
+	admin.Plan
+	harmless bool // nothing has to be typed again
+	// run, if set, carries the plan out instead of its Words. Its answer must match shortReply.
+	run func() (answer string, err error)
+}
+
+// proposal returns the change that act makes with these arguments.
+func (act *action) proposal(c *admin.Conn, a args) (p proposal, err error) {
+	switch {
+	case act.propose != nil:
+		p, err = act.propose(c, a)
+	case act.plan != nil:
+		p.Plan, err = act.plan(c, a)
+	default:
+		p.Plan = admin.Plan{Words: a.words(act.command), Effect: act.effect}
+	}
+	p.harmless = p.harmless || act.retype == ""
+	if p.run == nil {
+		p.run = func() (string, error) {
+			reply, err := c.Change(p.Words...)
+			return cmp.Or(admin.Plain(reply), "nothing"), err
+		}
+	}
+	return p, err
 }
 
 var (
@@ -50,8 +83,12 @@ var actions = map[string]action{
 	},
 	"retain": {
 		title: "Retention", command: "XCFGSET $key *options", retype: "key", back: "stream",
-		inputs: []input{{Name: "options", Label: "Options", Hint: "As for XCFGSET, such as: TRIM-MAXAGE 30d TRIM-MAXBYTES 1gb"}},
-		effect: "The stream deletes the entries beyond these limits, now and from now on.",
+		inputs:  optionInputs(admin.RetentionOptions, input{Name: "options", Label: "Further options", Hint: "As for XCFGSET, such as: IDMP-DURATION 600"}),
+		present: presentRetention, propose: proposeRetention,
+	},
+	"cancel": {
+		title: "Cancel", command: "XSCHED CANCEL $key $which", back: "scheduled",
+		plan: func(c *admin.Conn, a args) (admin.Plan, error) { return c.PlanUnschedule(a["key"], a["which"]) },
 	},
 	"trim": {
 		title: "Trim", command: "XTRIM $key MAXLEN 0", retype: "key", back: "stream",
@@ -84,6 +121,10 @@ var actions = map[string]action{
 			return c.PlanReset(a["key"], a["group"], a["to"], a.now())
 		},
 	},
+	"retry": {
+		title: "Retry policy", command: "XGROUP CFGSET $key $group PAUSED NO", back: "group",
+		inputs: optionInputs(admin.RetryOptions), present: presentRetry, plan: planRetry,
+	},
 	"delete-group": {
 		title: "Delete group", command: "XGROUP DESTROY $key $group", retype: "group", back: "stream",
 		plan: func(c *admin.Conn, a args) (admin.Plan, error) { return c.PlanDeleteGroup(a["key"], a["group"]) },
@@ -107,9 +148,26 @@ var actions = map[string]action{
 		inputs: []input{{Name: "consumer", Label: "For the consumer"}},
 		effect: "The consumer finds the entry when it reads its pending ones.",
 	},
-	"replay": {
-		title: "Replay", command: "XREPLAY $dead $key IDS 1 $id", back: "group",
-		effect: "The group gets the entry again, and the letter is deleted. The answer 0 means that the entry is gone.",
+
+	// Dead letters.
+	"replay":        replayOne("group"),
+	"replay-letter": replayOne("dead"),
+	"delete-letter": {
+		title: "Delete", command: "XDELEX $dead IDS 1 $id", back: "dead",
+		effect: "Deletes one dead letter. The group does not get its entry again.",
+	},
+	"replay-all": {
+		title: "Replay all", command: "XREPLAY $dead $key IDS 1 0-1", back: "dead",
+		inputs: []input{{Name: "deleted", Label: "If the stream has deleted an entry", Choices: [][2]string{
+			{"keep", "Keep its letter"}, {"readd", "Add the entry anew, for all groups"},
+		}}},
+		propose: proposeReplay,
+		outcome: letterOutcome("Replayed", "The entries of the others are gone: replay again and let them be added anew, or purge their letters."),
+	},
+	"purge-all": {
+		title: "Purge all", command: "XDELEX $dead IDS 1 0-1", retype: "group", back: "dead",
+		propose: proposePurge,
+		outcome: letterOutcome("Deleted", "The others were gone already."),
 	},
 
 	// Nodes and shards.
@@ -168,6 +226,14 @@ var actions = map[string]action{
 		title: "Delete", command: "ACL DELUSER $name", retype: "name", back: "users",
 		effect: "Deletes the user, and closes its connections.",
 	},
+}
+
+// replayOne returns the action that replays one dead letter, and then leads to a page.
+func replayOne(back string) action {
+	return action{
+		title: "Replay", command: "XREPLAY $dead $key IDS 1 $id", back: back,
+		effect: "The group gets the entry again, and the letter is deleted. The answer 0 means that the entry is gone.",
+	}
 }
 
 func planSet(_ *admin.Conn, a args) (admin.Plan, error) {

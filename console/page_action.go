@@ -31,38 +31,36 @@ func actionPage(v *view) error {
 	if v.query.Has("key") {
 		v.Above = []link{aboveStream, streamLink(a["key"])}
 	}
+	if v.query.Has("key") && v.query.Has("group") {
+		v.Above = append(v.Above, groupLink(a["key"], a["group"]))
+	}
 	if v.r.Method != http.MethodPost && !v.may(a.words(act.command)...) {
 		return admin.Refusal("NOPERM This user may not do that, or the console is read-only.") // a POST is left to the router, which also logs it
 	}
 	if v.r.Method != http.MethodPost && len(act.inputs) > 0 {
-		v.askInputs(&act)
+		return v.firstInputs(&act, a)
+	}
+	p, err := act.proposal(v.conn, a)
+	if err != nil {
+		v.askInputs(&act, a)
+		return err
+	}
+	if posted.Get("confirm") != fingerprint(p.Plan) {
+		v.preview(&act, a, p)
 		return nil
 	}
-	plan := admin.Plan{Words: a.words(act.command), Effect: act.effect}
-	if act.plan != nil {
-		var err error
-		if plan, err = act.plan(v.conn, a); err != nil {
-			v.askInputs(&act)
-			return err
-		}
-	}
-	if posted.Get("confirm") != fingerprint(plan) {
-		v.preview(&act, a, plan)
-		return nil
-	}
-	if act.retype != "" && admin.ParseText(posted.Get("retyped")) != a[act.retype] {
-		v.preview(&act, a, plan)
+	if !p.harmless && admin.ParseText(posted.Get("retyped")) != a[act.retype] {
+		v.preview(&act, a, p)
 		return errors.New("the name is not the same, so nothing was done")
 	}
-	reply, err := v.conn.Change(plan.Words...)
+	answer, err := p.run()
 	if err != nil {
 		if !errors.Is(err, admin.ErrInDoubt) {
-			v.askInputs(&act)
+			v.askInputs(&act, a)
 		}
 		return err
 	}
-	answer := shortReply.FindString(cmp.Or(admin.Plain(reply), "nothing"))
-	back := href(act.back, "key", a["key"], "group", a["group"], "done", name, "reply", answer)
+	back := href(act.back, "key", a["key"], "group", a["group"], "done", name, "reply", shortReply.FindString(answer))
 	http.Redirect(v.w, v.r, back, http.StatusSeeOther)
 	return errAnswered
 }
@@ -74,7 +72,9 @@ func (v *view) actionArgs(act *action) args {
 		a[name] = v.param(name)
 	}
 	for _, in := range act.inputs {
-		a[in.Name] = v.r.PostForm.Get(in.Name)
+		if delete(a, in.Name); v.r.PostForm.Has(in.Name) { // an option that is missing is not the same as an empty one
+			a[in.Name] = v.r.PostForm.Get(in.Name)
+		}
 	}
 	a["now"] = cmp.Or(v.r.PostForm.Get("now"), fmt.Sprint(time.Now().UnixMilli()))
 	return a
@@ -85,30 +85,48 @@ func fingerprint(p admin.Plan) string {
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(admin.Line(p.Words))))
 }
 
-// askInputs adds the form for the inputs of an action, with the values that were posted.
-func (v *view) askInputs(act *action) {
+// firstInputs adds the form for the inputs of an action, filled with the present values if it has any.
+func (v *view) firstInputs(act *action, a args) (err error) {
+	var p present
+	if act.present != nil {
+		if p, err = act.present(v.conn, a); err != nil {
+			return err
+		}
+		v.add(&section{ID: "present", Notes: p.notes})
+	}
+	v.askInputs(act, p.values)
+	return nil
+}
+
+// askInputs adds the form for the inputs of an action, with values by their names.
+func (v *view) askInputs(act *action, values map[string]string) {
 	f := &form{Method: "post", Action: v.here(), Button: "Preview"}
 	for _, in := range act.inputs {
-		in.Value = cmp.Or(v.r.PostForm.Get(in.Name), in.Value)
+		in.Value = cmp.Or(values[in.Name], in.Value)
 		f.Inputs = append(f.Inputs, in)
 	}
 	if f.Inputs != nil {
-		v.add(&section{ID: "inputs", Title: v.query.Get("name") + v.query.Get("group"), Form: f})
+		v.add(&section{ID: "inputs", Title: v.query.Get("name"), Form: f})
 	}
 }
 
 // preview adds the command, its effect, and the form that confirms it.
-func (v *view) preview(act *action, a args, plan admin.Plan) {
-	f := &form{Method: "post", Action: v.here(), Button: act.title, Danger: act.retype != "", Inputs: []input{
-		{Name: "confirm", Type: "hidden", Value: fingerprint(plan)}, {Name: "now", Type: "hidden", Value: a["now"]},
+func (v *view) preview(act *action, a args, p proposal) {
+	f := &form{Method: "post", Action: v.here(), Button: act.title, Danger: !p.harmless, Inputs: []input{
+		{Name: "confirm", Type: "hidden", Value: fingerprint(p.Plan)}, {Name: "now", Type: "hidden", Value: a["now"]},
 	}}
-	for _, in := range act.inputs {
-		f.Inputs = append(f.Inputs, input{Name: in.Name, Type: "hidden", Value: a[in.Name]})
+	if act.present != nil {
+		f.Button = "Save"
 	}
-	if act.retype != "" {
+	for _, in := range act.inputs {
+		if value, posted := a[in.Name]; posted {
+			f.Inputs = append(f.Inputs, input{Name: in.Name, Type: "hidden", Value: value})
+		}
+	}
+	if !p.harmless {
 		f.Inputs = append(f.Inputs, input{Name: "retyped", Label: "Type the name to confirm", Hint: admin.Text(a[act.retype]).String()})
 	}
-	v.add(&section{ID: "plan", Code: admin.Line(plan.Words), Notes: []note{{Text: plan.Effect}}})
+	v.add(&section{ID: "plan", Code: admin.Line(p.Words), Notes: []note{{Text: p.Effect}}})
 	v.add(&section{ID: "confirm", Form: f})
 }
 
@@ -121,5 +139,9 @@ func (v *view) Done() string {
 	if !ok {
 		return ""
 	}
-	return act.title + ": the node answered " + cmp.Or(shortReply.FindString(v.param("reply")), "OK") + "."
+	answer := shortReply.FindString(v.param("reply"))
+	if act.outcome != nil {
+		return act.outcome(answer)
+	}
+	return act.title + ": the node answered " + cmp.Or(answer, "OK") + "."
 }

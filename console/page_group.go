@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"millrace/admin"
 )
@@ -22,8 +23,11 @@ func groupPage(v *view) error {
 		{Label: "Lag", Value: g.LagText()}, {Label: "Pending", Value: admin.Number(g.Pending)},
 		{Label: "Oldest pending", Value: admin.Age(g.OldestPendingMS)}, {Label: "Position", Value: g.Position, Tone: "small"},
 	}})
+	if g.Retry.DeadLetter != "" {
+		s.Tiles = slices.Insert(s.Tiles, 3, deadTile(&g.Group))
+	}
 	v.trends(s, key, &g.Name, g.Lag, g.Pending)
-	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: g.Retry.Facts()})
+	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: g.Retry.Facts(), Actions: v.change(args{"key": key, "group": name}, "retry")})
 	s = v.add(&section{ID: "consumers", Title: "Consumers", Live: true, Head: head("Consumer", "#Pending", "#Idle", "Actions"), Empty: "No consumer has read yet."})
 	consumers, err := v.conn.Consumers(key, name)
 	if !s.failed(err) && g.Consumers > admin.BriefElems {
@@ -35,8 +39,8 @@ func groupPage(v *view) error {
 	}
 	if !v.poll { // these rows must not move under the pointer
 		v.pending(key, name)
-		if dead, ok := g.Policy["dead-letter"]; ok {
-			v.deadLetters(key, name, string(dead))
+		if dead := string(g.Retry.DeadLetter); dead != "" {
+			v.deadLetters(key, name, dead)
 		}
 	}
 	return nil
@@ -65,22 +69,4 @@ func (v *view) pending(key, group string) {
 		row.Actions = v.offer(args{"key": key, "group": group, "id": p.ID}, "ack", "nack", "claim")
 		s.Entries = append(s.Entries, row)
 	}
-}
-
-func (v *view) deadLetters(key, group, dead string) {
-	s := v.add(&section{ID: "dead", Title: "Dead letters", Head: letterHead(), Empty: "There are no dead letters."})
-	v.entryRows(s, dead, cmp.Or(v.param("letters"), "+"), "letters", func(e *admin.Entry) *entryRow {
-		if e.Cut && e.Get("_dead-reason") == "" {
-			if s.Notes == nil {
-				s.warn("Letters with an unknown reason have too many fields to tell their group: use millrace dlq.")
-			}
-			return letterRow(dead, e)
-		}
-		if !e.LetterOf(key, group) {
-			return nil
-		}
-		row := letterRow(dead, e)
-		row.Actions = v.offer(args{"key": key, "group": group, "dead": dead, "id": e.ID}, "replay")
-		return row
-	})
 }

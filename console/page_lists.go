@@ -8,15 +8,23 @@ import (
 	"millrace/admin"
 )
 
+var matchInput = input{Name: "match", Label: "Part of a stream's name, or a pattern with *", Type: "search"}
+
+// match returns the pattern for the text in matchInput.
+func (v *view) match() string {
+	typed := v.param(matchInput.Name)
+	if typed == "" || strings.Contains(typed, "*") {
+		return typed
+	}
+	return "*" + admin.Literal(typed) + "*"
+}
+
 // listing adds the section for a list of the census, and returns the query of the request. sorts has the word of SORT for each column.
 func (v *view) listing(columns []string, sorts ...string) (*section, admin.Query) {
-	q := admin.Query{Match: v.param("match"), Sort: cmp.Or(v.param("sort"), "name"), Desc: v.param("desc") == "true", Offset: v.offset(), Count: pageRows}
-	if !strings.Contains(q.Match, "*") && q.Match != "" {
-		q.Match = "*" + admin.Literal(q.Match) + "*"
-	}
+	q := admin.Query{Match: v.match(), Sort: cmp.Or(v.param("sort"), "name"), Desc: v.param("desc") == "true", Offset: v.offset(), Count: pageRows}
 	s := v.add(&section{ID: "list", Live: true, Head: head(columns...), Empty: "Nothing was found."})
 	s.Form = v.search("Search",
-		input{Name: "match", Label: "Part of a stream's name, or a pattern with *", Type: "search"},
+		matchInput,
 		input{Name: "sort", Type: "hidden"},
 		input{Name: "desc", Type: "hidden"})
 	for i, by := range sorts {
@@ -68,11 +76,15 @@ func streamCell(name admin.Text) cell {
 	return cell{Text: name.String(), Href: href("stream", "key", string(name)), Class: "name"}
 }
 
+func groupCell(g *admin.Group) cell {
+	return cell{Text: g.Name.String(), Href: href("group", "key", string(g.Stream), "group", string(g.Name)), Class: "name"}
+}
+
 var groupColumns = []string{"Stream", "Group", "#Consumers", "#Lag", "#Pending", "#Oldest pending", "#Dead letters"}
 
 func (s *section) groupRows(groups []admin.Group) {
 	for _, g := range groups {
-		s.row(streamCell(g.Stream), cell{Text: g.Name.String(), Href: href("group", "key", string(g.Stream), "group", string(g.Name)), Class: "name"},
+		s.row(streamCell(g.Stream), groupCell(&g),
 			number(g.Consumers), figure(g.LagText()), number(g.Pending), figure(admin.Age(g.OldestPendingMS)), deadCell(&g))
 	}
 }

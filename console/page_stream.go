@@ -30,6 +30,7 @@ func (v *view) streamTabs(key string) {
 	for _, tab := range []struct{ title, page string }{
 		{"Entries", "stream"},
 		{"Tail", "tail"},
+		{"Scheduled", "scheduled"},
 	} {
 		v.Tabs = append(v.Tabs, link{Text: tab.title, Href: href(tab.page, "key", key), Current: v.r.URL.Path == href(tab.page)})
 	}
