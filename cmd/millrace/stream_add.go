@@ -211,7 +211,10 @@ func (a *streamAdd) addRows(ctx context.Context, src *source) error {
 			err = &codeError{exitUnhealthy, fmt.Errorf("not done within %v (--timeout)", a.timeout)}
 		}
 	}
-	if l.Added() > 0 && l.Unbroken() {
+	if l.Unbroken() {
+		if l.Added() == 0 {
+			return fmt.Errorf("nothing was added: %w", err)
+		}
 		a.note(fmt.Sprintf("to go on behind the added entries, give the same input and --skip %d", a.skip+l.Added()))
 	}
 	return fmt.Errorf("after %s: %w", admin.Counted(l.Added(), "entry"), err)

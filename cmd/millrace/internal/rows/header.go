@@ -203,8 +203,9 @@ func (s *search) guess(all []reading) (reading, error) {
 	case len(s.titles) > 0:
 		// "name," above "tea,green" may lack a name, and "name" above "Doe, Jane" may be the header of one column.
 		above := s.titles[len(s.titles)-1]
-		likeName := above.end.line == h.line && len(h.cells) == 2 && !strings.Contains(above.filled()[0], " ")
-		if likeName && (len(above.cells) == 2 || h.padded) || row.cells == nil && errors.Is(ended(s.err), errEnd) && s.at.offset == len(s.kept) {
+		lacksName := len(above.cells) == 2 && !strings.Contains(above.filled()[0], " ")
+		isLastLine := errors.Is(ended(s.err), errEnd) && h.end.offset == len(s.kept)
+		if above.end.line == h.line && len(h.cells) == 2 && (lacksName || h.padded) || isLastLine {
 			return h, titleOrHeader(s.titles[0].record)
 		}
 	}

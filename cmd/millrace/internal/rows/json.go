@@ -119,14 +119,18 @@ func (j *objects) tableHint() string {
 	return "; if this is a table, add --format csv"
 }
 
+// jsonRules are those that hand-written JSON, and the output of other languages, break most often.
+const jsonRules = "JSON needs double quotes around names and text, and has no NaN, no comments and no comma before a }"
+
 // explain adds the line to an error of the decoder.
 func (j *objects) explain(err error) error {
 	f := &j.frame
+	found := excerpt(string(bytes.TrimSpace(f.passed)))
 	switch _, syntax := errors.AsType[*json.SyntaxError](err); {
 	case syntax && f.last != f.first:
-		return errorAt(f.last, "the object that begins on line %d is not JSON: %v", f.first, err)
+		return errorAt(f.last, "the object that begins on line %d is not JSON: %v, in %s; %s", f.first, err, found, jsonRules)
 	case syntax:
-		return errorAt(f.last, "this is not JSON: %v", err)
+		return errorAt(f.last, "this is not JSON: %v, in %s; %s", err, found, jsonRules)
 	case err == io.ErrUnexpectedEOF: //nolint:errorlint // a wrapped one comes from the caller's reader
 		return errorAt(f.first, "the input ends before the } that closes this object, so it may be cut off")
 	}
@@ -140,10 +144,11 @@ type frame struct {
 	line int // of the next byte in src
 
 	// These describe the current object.
-	first, last       int   // its first line, and the last one that was passed on
-	size, depth       int   // bytes so far; open braces and brackets
-	inString, escaped bool  // the last byte was within a string; it was the backslash of an escape
-	marks             []int // offsets of its own colons and commas
+	first, last       int    // its first line, and the last one that was passed on
+	size, depth       int    // bytes so far; open braces and brackets
+	inString, escaped bool   // the last byte was within a string; it was the backslash of an escape
+	marks             []int  // offsets of its own colons and commas
+	passed            []byte // by the last Read; only a message uses it, because it is in the decoder's buffer
 }
 
 func (f *frame) begin() { *f = frame{src: f.src, line: f.line, first: f.line, marks: f.marks[:0]} }
@@ -169,7 +174,8 @@ func (f *frame) Read(p []byte) (int, error) {
 			break
 		}
 	}
-	return f.src.Read(p[:n])
+	f.passed = p[:n]
+	return f.src.Read(f.passed)
 }
 
 func (f *frame) step(c byte) {

@@ -146,6 +146,7 @@ var textCases = map[string]readCase{
 	"brackets in names":  {in: "[a],[b]\n1,2\n", fails: "--format csv"},
 	"format csv":         {in: "[a],[b]\n1,2\n", opts: Options{Format: "csv"}, want: "[a]=1 [b]=2"},
 	"totals":             {in: "a,b\nTotal,2\n", want: "a=Total b=2", says: "line 2 looks like a row of totals"},
+	"units":              {in: "a,b\n,kg\ntea,2\n", want: "a= b=kg / a=tea b=2", says: "line 2 looks like units"},
 	"only a header":      {in: "item,count\n"},
 }
 

@@ -18,6 +18,7 @@ type table struct {
 	header reading  // has no line if the table has no header
 	names  []string // of the columns; a column without one must be empty
 	last   record   // the last row
+	rows   int      // so far
 
 	empty, repeated skipped
 }
@@ -87,6 +88,9 @@ func (t *table) next() (Row, error) {
 		case t.isHeader(rec):
 			t.repeated.add(rec.line)
 		default:
+			if t.rows++; t.rows == 2 && t.header.line > 0 && looksLikeLabels(t.last, rec) {
+				t.opts.note("line %d looks like units or a second header, and is an entry like the others (--skip 1 leaves it out): %s", t.last.line, excerpt(t.last.text))
+			}
 			t.last = rec
 			return t.row(rec)
 		}
@@ -97,6 +101,19 @@ func (t *table) isHeader(rec record) bool {
 	return slices.EqualFunc(rec.cells[:rec.width()], t.header.cells[:t.header.width()], func(a, b string) bool {
 		return strings.TrimSpace(a) == strings.TrimSpace(b)
 	})
+}
+
+// looksLikeLabels reports whether first has no digit, but has text above a number or a date in second.
+func looksLikeLabels(first, second record) bool {
+	if strings.ContainsAny(first.text, "0123456789") {
+		return false
+	}
+	for i := range min(len(first.cells), len(second.cells)) {
+		if first.cells[i] != "" && numberOrDate.MatchString(second.cells[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 func (t *table) row(rec record) (Row, error) {
