@@ -100,7 +100,7 @@ func (l *Loader) Flush(ctx context.Context) error {
 			}
 		default:
 			l.broken = errors.Is(err, admin.ErrInDoubt)
-			l.err = fmt.Errorf("%s: %w", describe(batch), err)
+			l.err = fmt.Errorf("%s: %w", describe(batch, l.broken), err)
 		}
 	}
 	clear(l.queue)
@@ -108,11 +108,16 @@ func (l *Loader) Flush(ctx context.Context) error {
 	return l.err
 }
 
-func describe(batch []Row) string {
+// describe names a batch that has failed.
+func describe(batch []Row, inDoubt bool) string {
 	if len(batch) == 1 {
 		return fmt.Sprint("line ", batch[0].Line)
 	}
-	return fmt.Sprintf("the %s of lines %d to %d, which are added together or not at all", admin.Counted(int64(len(batch)), "entry"), batch[0].Line, batch[len(batch)-1].Line)
+	entries := fmt.Sprintf("the %s of lines %d to %d", admin.Counted(int64(len(batch)), "entry"), batch[0].Line, batch[len(batch)-1].Line)
+	if inDoubt {
+		return "either all or none of " + entries + " were added"
+	}
+	return entries + " were not added"
 }
 
 func (l *Loader) xadd(row Row) []string {

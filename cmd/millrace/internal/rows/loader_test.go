@@ -95,9 +95,9 @@ func TestLoader(t *testing.T) {
 		"no EXEC":         {node: fakeNode{refuse: at("EXEC", 0, "EXECABORT because of: NOPERM x"), room: total}, added: total},
 		"no XADD":         {node: fakeNode{refuse: at("XADD", 0, "NOPERM x"), room: total}, fails: "line 1: NOPERM"},
 		"full":            {node: fakeNode{refuse: at("", 0, ""), room: 5}, added: 5, largest: 4, fails: "line 6: FULL"},
-		"no leader":       {node: fakeNode{refuse: at("EXEC", 2, "CLUSTERDOWN x"), room: total}, added: 3, largest: 2, fails: "4 entries of lines 4 to 7"},
-		"in doubt":        {node: fakeNode{refuse: at("EXEC", 2, "INDOUBT x"), room: total}, added: 3, largest: 2, fails: "lines 4 to 7", inDoubt: true},
-		"lost at EXEC":    {node: fakeNode{refuse: at("EXEC", 2, "hang up"), room: total}, added: 3, largest: 2, fails: "lines 4 to 7", inDoubt: true},
+		"no leader":       {node: fakeNode{refuse: at("EXEC", 2, "CLUSTERDOWN x"), room: total}, added: 3, largest: 2, fails: "4 entries of lines 4 to 7 were not added"},
+		"in doubt":        {node: fakeNode{refuse: at("EXEC", 2, "INDOUBT x"), room: total}, added: 3, largest: 2, fails: "all or none of the 4 entries of lines 4 to 7", inDoubt: true},
+		"lost at EXEC":    {node: fakeNode{refuse: at("EXEC", 2, "hang up"), room: total}, added: 3, largest: 2, fails: "all or none of the 4 entries of lines 4 to 7", inDoubt: true},
 		"lost before any": {node: fakeNode{refuse: at("MULTI", 2, "hang up"), room: total}, added: 3, largest: 2, fails: "lines 4 to 7"},
 	} {
 		t.Run(name, func(t *testing.T) {
