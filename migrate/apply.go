@@ -236,6 +236,9 @@ func (r *round) copyBetweenSlots(from, to string) error {
 
 // flush applies the steps.
 func (r *round) flush() error {
+	if r.DryRun {
+		return r.rehearse()
+	}
 	var g errgroup.Group
 	g.SetLimit(slotConnections)
 	for slot, steps := range r.steps {

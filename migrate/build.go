@@ -44,6 +44,7 @@ type builder struct {
 
 	draft     bool      // key is the name of a draft
 	renewedAt time.Time // when the life of the draft was prolonged; owned by sending
+	dry       bool      // the steps are checked, and not sent
 }
 
 // build replaces a key of the target with a large value. After a refusal, no part of the new value is left.
@@ -53,6 +54,9 @@ func (im *Import) build(k *rdb.Key) error {
 
 // buildWith is build for a value whose commands fill adds. A stream gets the settings s, which must be none for a key of a file.
 func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
+	if im.DryRun {
+		return rehearseBuild(k, fill)
+	}
 	im.building <- struct{}{}
 	defer func() { <-im.building }()
 	key := string(k.Name)
@@ -130,6 +134,9 @@ func (b *builder) flush() {
 
 // send applies steps, and keeps a draft alive.
 func (b *builder) send(steps []step) error {
+	if b.dry {
+		return refusalOfSteps(steps)
+	}
 	if err := b.apply(steps); err != nil || !b.draft || time.Since(b.renewedAt) < draftRenewal {
 		return err
 	}
@@ -176,7 +183,11 @@ func (b *builder) stream(k *rdb.Key) {
 	// XTRIM deletes the stand-ins before the first entry, and leaves the greatest deleted ID alone.
 	// In a transaction it could stop early.
 	if len(standIns) > 0 {
-		b.addStep(step{words: []string{"XTRIM", b.key, "MAXLEN", fmt.Sprint(s.Length)}, alone: true})
+		trim := []string{"XTRIM", b.key, "MAXLEN", fmt.Sprint(s.Length)}
+		if len(s.Ends) > 0 { // entries may have expired meanwhile
+			trim = []string{"XTRIM", b.key, "MINID", s.First().String()}
+		}
+		b.addStep(step{words: trim, alone: true})
 	}
 	b.addStep(step{
 		words: []string{"XSETID", b.key, s.Last.String(), "ENTRIESADDED", fmt.Sprint(s.Added), "MAXDELETEDID", s.MaxDeleted.String()},
@@ -226,7 +237,11 @@ func (b *builder) entry(e rdb.Entry) {
 		return
 	}
 	words := make([]string, 0, 3+len(e.Words))
-	words = append(words, "XADD", b.key, e.ID.String())
+	words = append(words, "XADD", b.key)
+	if e.EndMS != 0 {
+		words = append(words, "PXAT", fmt.Sprint(e.EndMS))
+	}
+	words = append(words, e.ID.String())
 	for _, w := range e.Words {
 		words = append(words, string(w))
 	}

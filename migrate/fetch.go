@@ -87,6 +87,9 @@ func (c *comparer) restoreAsItIs(t *Tally, k *rdb.Key, payload []byte, s setting
 	if bytesOf(restore) > call.MaxBytes {
 		return errNoDump
 	}
+	if c.DryRun {
+		return c.settle(t, key, nil)
+	}
 	_, err := c.target.do(restore...)
 	if admin.Refused(err, "ERR") { // it has too many entries
 		return errNoDump

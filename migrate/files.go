@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/zeebo/xxh3"
@@ -36,6 +37,9 @@ func (im *Import) Files(path string, appendOnly bool) error {
 	im.replay = &replay{}
 	if im.Replace {
 		im.replay.used = make(map[xxh3.Uint128]bool)
+	}
+	if im.DryRun {
+		return im.readFiles(files)
 	}
 	return cmp.Or(im.readFiles(files), im.restoreDeadlines(), im.recountAges(), im.forgetPositions()) // all of them, also after an error
 }
@@ -149,6 +153,8 @@ func mapped(path string, use func([]byte) error) error {
 type replay struct {
 	// used has hashes of the keys that the file has named so far. It is nil if the target was empty.
 	used map[xxh3.Uint128]bool
+	// foreseen has hashes of the keys that a dry run has counted.
+	foreseen sync.Map
 }
 
 // firstUse notes a key, and reports whether the target may still have its value from before the import.

@@ -31,6 +31,9 @@ func (im *Import) Replicate(source Redis, dir string, follow bool) error {
 	if ended(dir) {
 		return errEnded
 	}
+	if im.DryRun {
+		return im.rehearseReplication(source)
+	}
 	g, ctx := errgroup.WithContext(im.target.ctx)
 	parts, err := im.split(ctx, source)
 	if err = cmp.Or(err, checkSlots(dir, parts)); err != nil {

@@ -26,6 +26,8 @@ type Options struct {
 	Replace bool
 	// Strict ends the import at the first thing that Millrace cannot take. Otherwise such things are counted.
 	Strict bool
+	// DryRun changes nothing on either side, and counts the keys by what would happen to them; see dryrun.go.
+	DryRun bool
 	// Progress is called often with the present state, by one goroutine at a time.
 	Progress func(format string, args ...any)
 	Log      *slog.Logger
@@ -127,6 +129,15 @@ func (im *Import) eachTargetKey(visit func(key string) error) error {
 
 // checkEmpty keeps an import from overwriting data by mistake.
 func (im *Import) checkEmpty() error {
+	if im.DryRun { // it goes on, to count the keys that are in the way
+		return nil
+	}
+	return im.CheckTarget()
+}
+
+// CheckTarget returns the error with which an import refuses to begin, because the target has keys that match. A dry
+// run does not end with that error by itself.
+func (im *Import) CheckTarget() error {
 	if im.Replace {
 		return nil
 	}

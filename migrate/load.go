@@ -189,6 +189,9 @@ func (im *Import) restore(t *Tally, commands [][]string) error {
 	if len(commands) == 0 {
 		return nil
 	}
+	if im.DryRun {
+		return im.rehearseRestores(t, commands)
+	}
 	var replies []resp.Value
 	err := im.target.with(func(c *admin.Conn) (err error) {
 		replies, err = c.Pipeline(commands...)
@@ -207,6 +210,9 @@ func (im *Import) restore(t *Tally, commands [][]string) error {
 
 // settle counts a key whose load has ended with err. A key beyond a limit of Millrace is left out; other errors are returned.
 func (im *Import) settle(t *Tally, key string, err error) error {
+	if err == nil && im.DryRun {
+		return im.foresee(t, key)
+	}
 	if err == nil {
 		t.Add(loaded, key)
 		return nil
@@ -224,6 +230,9 @@ func (im *Import) settle(t *Tally, key string, err error) error {
 func (im *Import) dropReplaced(key string) error {
 	if !im.Replace {
 		return nil
+	}
+	if im.DryRun {
+		return im.foreseeDrop(key)
 	}
 	return im.drop(key)
 }

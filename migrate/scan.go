@@ -68,7 +68,7 @@ func (im *Import) scan(fromMillrace bool) error {
 		c.Progress("copying %v", admin.Text(key))
 		return c.copyUnlessEqual(key)
 	}))
-	if err != nil {
+	if err != nil || c.DryRun {
 		return err
 	}
 	result, err := c.mend(c.compare)

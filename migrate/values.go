@@ -83,10 +83,17 @@ func readWhole(k *rdb.Key) *rdb.Key {
 
 // VerifyValues is Verify for a source that does not change.
 func (im *Import) VerifyValues(source Values) error {
+	return im.verifyEach(func(visit func(*fileKey) error) error {
+		return source(func(k *rdb.Key) error { return visit(&fileKey{Key: k}) })
+	})
+}
+
+// verifyEach compares the keys that source visits with those of the target.
+func (im *Import) verifyEach(source func(visit func(*fileKey) error) error) error {
 	result := new(comparison)
 	defer func() { im.merge(result.Counts()...) }()
 	names := make(map[string]bool)
-	err := source(func(k *rdb.Key) error {
+	err := source(func(k *fileKey) error {
 		key := string(k.Name)
 		if !im.Match.has(key) {
 			return nil
@@ -117,7 +124,7 @@ type mismatch string
 func (m mismatch) Error() string { return string(m) + " not the same" }
 
 // compareValue returns the verdict on a key.
-func (im *Import) compareValue(k *rdb.Key) (verdict, error) {
+func (im *Import) compareValue(k *fileKey) (verdict, error) {
 	key := string(k.Name)
 	deadline, err := im.target.do("PEXPIRETIME", key)
 	if err != nil {
@@ -132,13 +139,18 @@ func (im *Import) compareValue(k *rdb.Key) (verdict, error) {
 		err = mismatch("its deadline is")
 	case k.Stream != nil:
 		if err = im.compareGroups(key, k.Stream); err == nil {
-			err = im.compareEntries(k)
+			err = cmp.Or(im.compareEntries(k.Key), im.compareOptions(k))
 		}
+	case k.elements != nil:
+		err = im.compareElements(k)
 	default:
 		var v resp.Value
 		if v, err = im.target.do("GET", key); err == nil && !bytes.Equal(v.Str, k.String) {
 			err = mismatch("its value is")
 		}
+	}
+	if k.readErr != nil {
+		return verdict{}, k.readErr
 	}
 	if _, differs := errors.AsType[mismatch](err); differs || admin.Refused(err, "WRONGTYPE") {
 		return verdict{different, err.Error()}, nil

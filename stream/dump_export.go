@@ -54,7 +54,7 @@ func (tx *Tx) exportChunks(h *Head, s *rdb.Stream, yield func(*rdb.Chunk) bool) 
 		if atMS := endOf(raw); atMS != 0 && s.Ends == nil {
 			s.Ends = []rdb.End{{ID: rdb.ID(id), AtMS: atMS}}
 		}
-		c.Entries, c.Bytes = append(c.Entries, rdb.Entry{ID: rdb.ID(id), Words: words}), c.Bytes+len(raw)
+		c.Entries, c.Bytes = append(c.Entries, rdb.Entry{ID: rdb.ID(id), Words: words, EndMS: endOf(raw)}), c.Bytes+len(raw)
 		c.ID = c.Entries[0].ID
 		if len(c.Entries) == defaultChunkMaxEntries || c.Bytes >= defaultChunkMaxBytes {
 			more, c = yield(c), new(rdb.Chunk)

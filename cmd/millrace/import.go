@@ -39,6 +39,9 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 		i.Log, _, _ = newLogger("info", "auto") // fails only for other words
 		im := migrate.NewImport(ctx, i.Options)
 		err := run(cmd, im)
+		if err == nil && i.DryRun {
+			err = im.CheckTarget()
+		}
 		if err != nil && cmd.Context().Err() != nil {
 			err = errors.New("interrupted")
 		}
@@ -46,10 +49,10 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 		if err != nil && len(counts) == 0 {
 			return err
 		}
-		return cmp.Or(i.printCounts(cmd.OutOrStdout(), counts), err, leftOut(counts))
+		return cmp.Or(i.printCounts(cmd.OutOrStdout(), counts), err, i.conclude(cmd, counts))
 	}))
 	fs := cmd.Flags()
-	fs.StringVar(&i.from, "from", "", "the `source`: redis[s]://[USER@]HOST:PORT[/DATABASE] of a server or of any node of a Redis Cluster; for import also rdb:FILE, or aof:FILE or DIRECTORY; for import and verify also dir:PATH[,PATH...], the data directories of a stopped cluster of level 1")
+	fs.StringVar(&i.from, "from", "", "the `source`: redis[s]://[USER@]HOST:PORT[/DATABASE] of a server or of any node of a Redis Cluster; for import also rdb:FILE, or aof:FILE or DIRECTORY; for import and verify also FILE.jsonl, which export wrote, or dir:PATH[,PATH...], the data directories of a stopped cluster of level 1")
 	fs.String("from-password-file", "", "`file` with the password for the source")
 	fs.StringVar(&i.source.secure.cacert, "from-cacert", "", "PEM `file` with the authorities of a source with TLS")
 	fs.StringVar(&i.source.secure.cert, "from-cert", "", "PEM `file` with the certificate to show to it")
@@ -121,20 +124,28 @@ func (i *importer) dialSource(ctx context.Context, addr string) (net.Conn, error
 func importCommand() *cobra.Command {
 	var i importer
 	var follow, scan bool
-	cmd := i.verb("import", "Copy the data of a Redis server or its files, and with --follow its further writes; exit code 10 if something is left out", func(cmd *cobra.Command, im *migrate.Import) error {
-		kind, path, _ := strings.Cut(i.from, ":")
-		switch files := kind == "rdb" || kind == "aof"; {
+	cmd := i.verb("import", "Copy the data of a Redis server, its files or an export, and with --follow the further writes of the server; exit code 10 if something is left out", func(cmd *cobra.Command, im *migrate.Import) error {
+		kind, path, err := fileSource(i.from)
+		switch files := kind != ""; {
+		case err != nil:
+			return err
 		case follow && (files || scan || i.spool == ""):
 			return usageError("--follow needs a server in --from and a directory in --spool, and excludes --scan")
 		case strings.HasPrefix(i.from, fromDirs) && (follow || scan):
 			return usageError("--follow and --scan need a server in --from")
 		case strings.HasPrefix(i.from, fromDirs):
 			return i.withDirs(cmd, im.Load)
+		case kind == migrate.KindLines:
+			return im.Lines(path)
 		case files:
-			return im.Files(path, kind == "aof")
+			return im.Files(path, kind == migrate.KindAOF)
 		case scan:
 			cmd.PrintErrln("--scan cannot follow writes: stop the writers of the source before its last run")
 			return i.withSource(cmd, im.Scan)
+		case i.DryRun && follow && hasFiles(i.spool):
+			return usageError("--dry-run is for an import that has not begun, and %s is not empty: use millrace import verify", i.spool)
+		case i.DryRun:
+			cmd.PrintErrln("The dry run reads the present keys with SCAN and DUMP. It does not try whether the source accepts a replica.")
 		case !follow:
 			dir, err := os.MkdirTemp(i.spool, "millrace-import-")
 			if err != nil {
@@ -149,6 +160,7 @@ func importCommand() *cobra.Command {
 	cmd.Flags().StringVar(&i.spool, "spool", "", "`directory` for the snapshot and the commands that wait")
 	cmd.Flags().BoolVar(&scan, "scan", false, "use SCAN and DUMP, for a server that refuses replicas")
 	cmd.Flags().BoolVar(&i.Strict, "strict", false, "end at the first key or command that Millrace cannot take")
+	cmd.Flags().BoolVar(&i.DryRun, "dry-run", false, "count the keys that would be copied, replaced, refused or left out, and change nothing on either side")
 	cmd.AddCommand(importVerifyCommand(), importCutOverCommand())
 	return cmd
 }
@@ -158,6 +170,14 @@ func importVerifyCommand() *cobra.Command {
 	return i.verb("verify", "Compare the values, groups and pending entries of the source and the cluster; exit code 12 if it differs", func(cmd *cobra.Command, im *migrate.Import) error {
 		if strings.HasPrefix(i.from, fromDirs) {
 			return i.withDirs(cmd, im.VerifyValues)
+		}
+		switch kind, path, err := fileSource(i.from); {
+		case err != nil:
+			return err
+		case kind == migrate.KindLines:
+			return im.VerifyLines(path)
+		case kind != "":
+			return usageError("verify does not read the files of Redis: load them into a Redis, and name that in --from")
 		}
 		return i.withSource(cmd, im.Verify)
 	})

@@ -34,6 +34,7 @@ type Chunk struct {
 type Entry struct {
 	ID    ID
 	Words [][]byte // fields and their values in turn
+	EndMS int64    // its deadline, or zero. Only an export sets it: a payload has Stream.Ends
 }
 
 // chunk reads a chunk, whose key must be above after.

@@ -77,6 +77,7 @@ var moves = []move{
 	{name: "promotion", move: byPromotion, loses: lostByPromotion},
 	{name: "failback", move: byFailback, loses: lostByFailback},
 	{name: "export", move: byExport, loses: lostByExport},
+	{name: "lines", move: byLines},
 	{name: "scan", move: byScan, loses: lostByScan},
 }
 
@@ -179,6 +180,12 @@ func byExport(t *testing.T, source *Cluster) (*Node, string) {
 	file, target := filepath.Join(t.TempDir(), "all.rdb"), featureCluster(t)
 	said := mustExec(t, 10, "export", file, addrFlag(source))
 	return target.Nodes[0], said + mustExec(t, 0, "import", "--from=rdb:"+file, addrFlag(target))
+}
+
+func byLines(t *testing.T, source *Cluster) (*Node, string) {
+	file, target := filepath.Join(t.TempDir(), "all.jsonl"), featureCluster(t)
+	said := mustExec(t, 0, "export", file, addrFlag(source))
+	return target.Nodes[0], said + mustExec(t, 0, "import", "--from="+file, addrFlag(target))
 }
 
 func byScan(t *testing.T, source *Cluster) (*Node, string) {

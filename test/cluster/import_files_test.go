@@ -43,7 +43,7 @@ func (r *importRig) contents() []string {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return slices.Sorted(strings.Lines(regexp.MustCompile(`"seen_ms":\d+`).ReplaceAllString(string(b), "")))
+	return slices.Sorted(strings.Lines(regexp.MustCompile(`"seen_ms":\d+|"active_ms":-?\d+,`).ReplaceAllString(string(b), "")))
 }
 
 // TestImportOfExport takes the data of a node to Redis and back, once from the running node and once from a backup.

@@ -345,11 +345,11 @@ func TestImportRedisCluster(t *testing.T) {
 	}
 }
 
-// TestExportCountsLosses exports a stream with a property that no file has.
+// TestExportCountsLosses exports a stream with a property that no RDB file has.
 func TestExportCountsLosses(t *testing.T) {
 	r := newImportRig(t)
 	do(t, r.target, "XADD", "s", "IDMP", "p", "1", "*", "f", "v")
-	if out := mustExec(t, 10, "export", filepath.Join(t.TempDir(), "all.jsonl"), r.addr); !strings.Contains(out, "idempotent IDs") {
+	if out := mustExec(t, 10, "export", filepath.Join(t.TempDir(), "all.rdb"), r.addr); !strings.Contains(out, "idempotent IDs") {
 		t.Error(out)
 	}
 }

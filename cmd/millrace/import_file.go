@@ -1,0 +1,52 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"millrace/migrate"
+)
+
+// fileSource returns the kind and the path of the files that --from names. Without a prefix such as "rdb:", the content
+// decides. kind is empty for a server and for data directories.
+func fileSource(from string) (kind, path string, err error) {
+	kind, path, found := strings.Cut(from, ":")
+	switch {
+	case found && slices.Contains([]string{migrate.KindRDB, migrate.KindAOF, migrate.KindLines}, kind):
+		return kind, path, nil
+	case strings.HasPrefix(from, fromDirs), strings.Contains(from, "://"):
+		return "", "", nil
+	}
+	// A mistyped name of a file must not be looked up as a host.
+	likeFile := !found && strings.Contains(from, "/") ||
+		slices.Contains([]string{".jsonl", ".ndjson", ".json", ".rdb", ".aof"}, strings.ToLower(filepath.Ext(from)))
+	if _, err := os.Stat(from); err != nil && !likeFile {
+		return "", "", nil
+	}
+	kind, err = migrate.KindOf(from)
+	return kind, from, err
+}
+
+// hasFiles reports whether dir is a directory that is not empty.
+func hasFiles(dir string) bool {
+	entries, _ := os.ReadDir(dir) // a missing one has none
+	return len(entries) > 0
+}
+
+// conclude says that a dry run has changed nothing. It returns an error with exitUnhealthy if something is left out.
+func (i *importer) conclude(cmd *cobra.Command, counts []migrate.Count) error {
+	err := leftOut(counts)
+	if !i.DryRun {
+		return err
+	}
+	cmd.PrintErrln("This was a dry run: nothing has changed.")
+	if err != nil {
+		return &codeError{exitUnhealthy, errors.New("some things would be left out")}
+	}
+	return nil
+}
