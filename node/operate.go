@@ -61,6 +61,7 @@ func (s *services) operations() subcommands {
 		"node canstop":      {usage: "NODE CANSTOP node", summary: "Tell whether all shards have a majority without a node.", min: 1, max: 1, run: s.operator.nodeCanStop},
 		"node undrain":      {usage: "NODE UNDRAIN node", summary: "End DRAIN, DECOMMISSION or REPLACE of a node.", min: 1, max: 1, run: s.operator.nodeUndrain},
 		"node decommission": {usage: "NODE DECOMMISSION node [FEWER] [FORCE]", summary: "Move all replicas of a node to others, and remove it once it is stopped.", min: 1, max: 3, run: s.operator.nodeDecommission},
+		"node canleave":     {usage: "NODE CANLEAVE node [FEWER] [FORCE]", summary: "Tell which replicas and leaderships DECOMMISSION would move, or why it would be refused.", min: 1, max: 3, run: s.operator.nodeCanLeave},
 		"node replace":      {usage: "NODE REPLACE node heir [FORCE]", summary: "The same, and another node gets the replicas.", min: 2, max: 3, run: s.operator.nodeReplace},
 		"node forget":       {usage: "NODE FORGET node [LOST]", summary: "Remove a dead node that holds no replicas, or whose replicas are lost for good.", min: 1, max: 2, run: s.operator.nodeForget},
 		"node close":        {usage: "NODE CLOSE number", summary: "Close so many client connections of this node, which must be drained, once their commands are answered.", min: 1, max: 1, run: s.operator.nodeClose},

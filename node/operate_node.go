@@ -83,19 +83,22 @@ func (o *operator) nodeDecommission(ctx context.Context, argv []string) resp.Val
 	if !ok {
 		return errSyntax
 	}
-	return o.changeNode(ctx, argv[0], func(id string) ([]string, error) {
-		why := o.members.maps.Table().Map().TooFewWithout(id)
-		switch {
-		case why != "" && has["fewer"]: // nothing is copied
-			return []string{"NODE.LEAVE", id, "1"}, nil
-		case why == "" && !has["force"]:
-			why = unfitHeirs(o.health.status(ctx), id, "")
-		}
-		if why != "" {
-			return nil, fmt.Errorf("%w: %s", ErrUnsafe, why)
-		}
-		return []string{"NODE.LEAVE", id, "0"}, nil
-	})
+	return o.changeNode(ctx, argv[0], func(id string) ([]string, error) { return o.leaveCommand(ctx, id, has) })
+}
+
+// leaveCommand returns the command of the meta group for a decommission with the words in has, unless that is not safe.
+func (o *operator) leaveCommand(ctx context.Context, id string, has map[string]bool) ([]string, error) {
+	why := o.members.maps.Table().Map().TooFewWithout(id)
+	switch {
+	case why != "" && has["fewer"]: // nothing is copied
+		return []string{"NODE.LEAVE", id, "1"}, nil
+	case why == "" && !has["force"]:
+		why = unfitHeirs(o.health.status(ctx), id, "")
+	}
+	if why != "" {
+		return nil, fmt.Errorf("%w: %s", ErrUnsafe, why)
+	}
+	return []string{"NODE.LEAVE", id, "0"}, nil
 }
 
 // nodeReplace makes a node leave, and gives its replicas to another one. The word FORCE accepts an heir in

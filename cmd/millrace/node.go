@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
 	"millrace/node"
 )
 
@@ -114,8 +115,9 @@ func (o *operator) whenSafe(ctx context.Context, words []string) error {
 }
 
 func nodeDecommissionCommand() *cobra.Command {
+	var o operator
 	fewer := false
-	cmd := nodeLeaveCommand("decommission NODE", "Move all replicas of a node to others, and remove it once it is stopped; exit code 3 if too few nodes would stay", oneArg,
+	cmd := o.nodeLeaveCommand("decommission NODE", "Move all replicas of a node to others, and remove it once it is stopped; exit code 3 if too few nodes would stay", oneArg,
 		func(args []string) []string {
 			if fewer {
 				return []string{"DECOMMISSION", args[0], "FEWER"}
@@ -123,11 +125,33 @@ func nodeDecommissionCommand() *cobra.Command {
 			return []string{"DECOMMISSION", args[0]}
 		})
 	cmd.Flags().BoolVar(&fewer, "allow-fewer-replicas", false, "go on although each shard loses a replica for good")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "show which replicas and leaderships would move, or why it would be refused, and change nothing")
 	return cmd
 }
 
+// showMoves is the dry run of a decommission. words are the node and the options.
+func (o *operator) showMoves(ctx context.Context, cmd *cobra.Command, words []string) error {
+	var moves []admin.Move
+	err := o.do(ctx, &moves, append([]string{"NODE", "CANLEAVE"}, words...)...)
+	if admin.Refused(err, "ERR unknown subcommand", "ERR syntax error") {
+		return fmt.Errorf("the node at %s has a version without --dry-run, so nothing was done: upgrade it", o.addr)
+	}
+	if err != nil {
+		return err
+	}
+	err = printRows(o, cmd.OutOrStdout(), moves, columns.Of[admin.Move]{Head: "#SHARD,WOULD MOVE,#SIZE,TO,NOTE", Row: func(m admin.Move) []any {
+		size := ""
+		if m.Bytes > 0 {
+			size = admin.Size(m.Bytes)
+		}
+		return []any{m.Shard, m.What, size, fmt.Sprintf("%.8s", m.To), m.Note}
+	}})
+	cmd.PrintErrln("This was a dry run: nothing has changed. The cluster may choose other nodes if their load or health changes.")
+	return err
+}
+
 func nodeReplaceCommand() *cobra.Command {
-	return nodeLeaveCommand("replace OLD NEW", "Move all replicas of a node, which may be dead, to another one, and remove it once it is stopped", twoArgs,
+	return new(operator).nodeLeaveCommand("replace OLD NEW", "Move all replicas of a node, which may be dead, to another one, and remove it once it is stopped", twoArgs,
 		func(args []string) []string { return []string{"REPLACE", args[0], args[1]} })
 }
 
@@ -143,8 +167,7 @@ func numArgs(cmd *cobra.Command, args []string, n int) error {
 
 // nodeLeaveCommand returns a command after which a node leaves the cluster. words returns its action of
 // MILLRACE NODE.
-func nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(args []string) []string) *cobra.Command {
-	var o operator
+func (o *operator) nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(args []string) []string) *cobra.Command {
 	var wait, force bool
 	cmd := o.command(use, short, args, func(ctx context.Context, cmd *cobra.Command, args []string) error {
 		all := uint64(0) // bytes at the first look
@@ -152,6 +175,9 @@ func nodeLeaveCommand(use, short string, args cobra.PositionalArgs, words func(a
 		action := words(args)
 		if force {
 			action = append(action, "FORCE")
+		}
+		if o.dryRun {
+			return o.showMoves(ctx, cmd, action[1:])
 		}
 		return o.awaitNodes(ctx, cmd, action, func(n *admin.NodeStatus) string {
 			why := n.Needed()
