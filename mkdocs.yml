@@ -66,6 +66,7 @@ nav:
       - reference/parameters.md
       - reference/values.md
       - reference/formats.md
+      - reference/export.md
       - reference/command-line.md
       - reference/cli.md
       - reference/exit-codes.md
