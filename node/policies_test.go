@@ -37,7 +37,7 @@ func TestStartPolicies(t *testing.T) {
 	dir, shards := t.TempDir(), &policyShards{}
 	for _, step := range []struct {
 		why, node, given, want string // without a node, given comes from CONFIG SET
-		fails                  bool
+		fails, agrees          bool
 	}{
 		{why: "the first node of a cluster without rules", node: "1", given: a, want: a},
 		{why: "a node with the same file", node: "2", given: a, want: a},
@@ -45,6 +45,7 @@ func TestStartPolicies(t *testing.T) {
 		{why: "a changed file, while a shard is away", node: "1", given: b, want: b, fails: true},
 		{why: "a node whose file has not changed", node: "2", given: a, want: b},
 		{why: "the same change on a later node", node: "2", given: b, want: b},
+		{why: "the same rules in other words", node: "2", given: "\"b\"  TRIM-MAXLEN 2\n* TRIM-MAXLEN 9\n", want: b, agrees: true},
 		{why: "CONFIG SET", given: c, want: c},
 		{why: "a restart after CONFIG SET", node: "1", given: b, want: c},
 		{why: "a changed file after CONFIG SET", node: "1", given: a, want: c},
@@ -58,7 +59,7 @@ func TestStartPolicies(t *testing.T) {
 		} else if err := (startPolicies{slog.New(slog.NewTextHandler(&log, nil)), step.given, filepath.Join(dir, step.node), shards.ask}).run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if shards.rules != [2]string{step.want, step.want} || strings.Contains(log.String(), "is ignored") != (step.given != step.want) {
+		if shards.rules != [2]string{step.want, step.want} || strings.Contains(log.String(), "is ignored") != (step.given != step.want && !step.agrees) {
 			t.Fatalf("%s: %q\n%s", step.why, shards.rules, &log)
 		}
 	}

@@ -66,8 +66,11 @@ func readUsers(path string) ([]*acl.User, error) {
 
 // loadEffect says what becomes of the present users when users are loaded by the user named self.
 func loadEffect(users []*acl.User, present []string, self string) string {
-	var created, replaced, sentences []string
+	var created, replaced, open, sentences []string
 	for _, u := range users {
+		if u.Enabled && u.NoPass { // ACL SAVE of Redis writes such a line for the user default
+			open = append(open, u.Name)
+		}
 		if slices.Contains(present, u.Name) {
 			replaced = append(replaced, u.Name)
 		} else {
@@ -90,6 +93,7 @@ func loadEffect(users []*acl.User, present []string, self string) string {
 	say("Creates", created)
 	say("Replaces", replaced)
 	say("Keeps", slices.DeleteFunc(slices.Clone(present), func(name string) bool { return slices.Contains(replaced, name) }))
+	say("Lets anybody log in without a password as", open)
 	if slices.Contains(replaced, self) {
 		sentences = append(sentences, fmt.Sprintf("You are logged in as %v, and wrong rules can lock you out.", admin.Text(self)))
 	}

@@ -61,7 +61,7 @@ func clusterSecrets(fs *pflag.FlagSet) (first, second []byte, err error) {
 
 // clusterSecretText returns the lines of a file with cluster secrets. The bytes count as they are, with
 // a byte order mark, because a node of release 0.1 accepts no other secret during an upgrade. Only a
-// file that this release refuses is decoded, such as UTF-16 from PowerShell.
+// file that release 0.1 refuses is decoded, such as UTF-16 from PowerShell.
 func clusterSecretText(file textfile.Secret) string {
 	lines := strings.Split(file.Raw(), "\n")
 	if len(lines) > 2 || slices.ContainsFunc(lines, func(l string) bool { return len(strings.TrimSpace(l)) < node.MinSecretBytes }) {

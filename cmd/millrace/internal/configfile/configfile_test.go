@@ -44,6 +44,8 @@ func TestRefusals(t *testing.T) {
 		"data: x\n\x1a":                      "line 2 has a control character",
 		"server:\n  shards: 1":               "line 1: server: settings are not nested",
 		"data: ~":                            "line 1: data: the setting has no value",
+		"```yaml\ndata: x\n```":              "line 1 is a code fence",
+		"port: 1\ndata:\u00a0x\n":            "line 2 has a no-break space",
 		"- data: x":                          "line 1 is not a setting",
 		"port 7000\ndata: x":                 "near line 2",
 		"requirepass:hunter2":                "line 1 is not a setting",

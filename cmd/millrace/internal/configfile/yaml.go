@@ -5,6 +5,7 @@
 package configfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -40,6 +41,31 @@ func Parse(text string) ([]Setting, error) {
 	if directives := redisDirectives(text); directives != nil {
 		return nil, errors.New(adviseOnRedis(directives))
 	}
+	settings, err := parseYAML(text)
+	if err != nil {
+		return nil, cmp.Or(pasteError(text), err)
+	}
+	return settings, nil
+}
+
+// noBreakSpace matches a line with a no-break space before, within or after its name or its dash.
+var noBreakSpace = regexp.MustCompile(`^ *[\w.-]*:?[\x{a0}\x{202f}]`)
+
+// pasteError names a trace that a web page or a chat has left in text, or returns nil. The parser's
+// own error would blame another line, or something invisible.
+func pasteError(text string) error {
+	for i, line := range strings.Split(text, "\n") {
+		switch {
+		case strings.HasPrefix(line, "```"):
+			return fmt.Errorf("line %d is a code fence of Markdown: remove it", i+1)
+		case noBreakSpace.MatchString(line):
+			return fmt.Errorf("line %d has a no-break space, which YAML takes for a letter: replace it by a plain space", i+1)
+		}
+	}
+	return nil
+}
+
+func parseYAML(text string) ([]Setting, error) {
 	root, err := onlyDocument(text)
 	if root == nil {
 		return nil, err
