@@ -28,7 +28,7 @@ func (f *facts) add(applies bool, label, value string) {
 // Option is a setting of a policy. The command line makes a flag of it, and the console an input.
 type Option struct {
 	Name, Label, Help string
-	Kind              string // of its value, such as "duration"
+	Kind              string // the word in Help that stands for the value, such as "duration"
 
 	word  string // in the command
 	unset string // the word that takes it back

@@ -57,15 +57,15 @@ const (
 
 // LimitOptions are the options of a rule for many streams.
 var LimitOptions = []Option{
-	{"max-age", "Max age", "delete entries after this time, such as 12h or 30d", "duration",
+	{"max-age", "Max age", "delete entries after this duration, such as 12h or 30d", "duration",
 		trimMaxAge, byDefault, orWords(durationReader(time.Second, 3650*day), off, byDefault)},
-	{"max-entries", "Max entries", "keep so many of the newest entries", "number",
+	{"max-entries", "Max entries", "keep this number of the newest entries", "number",
 		trimMaxLen, byDefault, orWords(countReader(0, math.MaxInt64-2), off, byDefault)},
 	{"max-size", "Max size", "keep the newest entries that fit into this size, such as 256MiB", "size",
 		trimMaxBytes, byDefault, orWords(sizeWord, off, byDefault)},
 	{"full-size", "Full at", "refuse new entries at this size, such as 1GiB", "size",
 		fullBytes, byDefault, orWords(sizeWord, off, byDefault)},
-	{"refs", "Unacknowledged entries", "acked keeps an entry until all groups have acknowledged it; delref deletes it from their pending entries too; keepref leaves it pending", "mode",
+	{"refs", "Unacknowledged entries", "the mode acked keeps an entry until all groups have acknowledged it; delref deletes it from their pending entries too; keepref leaves it pending", "mode",
 		trimRefs, byDefault, orWords(unknownRefs, delRef, keepRef, acked, byDefault)},
 }
 

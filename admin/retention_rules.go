@@ -64,7 +64,8 @@ func parseRules(text string) []Rule {
 	return rules
 }
 
-// formatRules returns the text for rules. It writes a stored age of 6M as 6m, because a node refuses the capital in a new text.
+// formatRules returns the text for rules. Rules that an older release has stored keep their meaning: an age of 6M becomes 6m, and a
+// quote at the start of a pattern gets a backslash. Otherwise a node would drop the quotes, and the rule would fit other streams.
 func formatRules(rules []Rule) string {
 	parts := make([]string, len(rules))
 	for i, r := range rules {
@@ -74,7 +75,8 @@ func formatRules(rules []Rule) string {
 				words[j] = strings.ToLower(words[j])
 			}
 		}
-		parts[i] = string(r.Pattern) + " " + strings.Join(words, " ")
+		quoted := strings.IndexAny(string(r.Pattern), "\"'“‘\ufeff") == 0
+		parts[i] = textIf(quoted, `\`) + string(r.Pattern) + " " + strings.Join(words, " ")
 	}
 	return strings.Join(parts, "; ")
 }

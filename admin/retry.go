@@ -39,17 +39,17 @@ const (
 
 // RetryOptions are the options of PlanRetry.
 var RetryOptions = []Option{
-	{"ack-timeout", "Ack timeout", "a delivery has failed if it is not acknowledged within this time, such as 30s", "duration",
+	{"ack-timeout", "Ack timeout", "a delivery has failed if it is not acknowledged within this duration, such as 30s", "duration",
 		"ACK-TIMEOUT", off, orWords(durationReader(100*time.Millisecond, maxRetryWait), off)},
-	{"backoff", "Backoff", "pauses after the first, second … failed delivery, such as 1s,5s,1m; the last one repeats", "durations",
+	{"backoff", "Backoff", "pauses after the first, second … failed delivery, such as 1s,5s,1m; the last one repeats", "pauses",
 		"BACKOFF", off, orWords(backoffWord, off)},
-	{"max-deliveries", "Max deliveries", "give an entry up after so many failed deliveries", "number",
+	{"max-deliveries", "Max deliveries", "give an entry up after this number of failed deliveries", "number",
 		"MAX-DELIVERIES", off, orWords(countReader(1, 10_000), off)},
 	{"dead-letter", "Dead-letter stream", "copy an entry that is given up to this stream, such as {orders}:dead for orders", "stream",
 		"DEAD-LETTER", off, orWords(nameWord, off)},
-	{"dead-pause", "Pause after", "pause the group after so many dead letters in a row", "number",
+	{"dead-pause", "Pause after", "pause the group after this number of dead letters in a row", "number",
 		"DEAD-PAUSE", off, orWords(countReader(1, 1_000_000), off)},
-	{"paused", "Paused", "yes stops all deliveries, and no resumes them", "switch", "PAUSED", "NO", pausedWord},
+	{"paused", "Paused", "a switch: yes stops all deliveries, and no resumes them", "switch", "PAUSED", "NO", pausedWord},
 }
 
 func backoffWord(s string) (string, error) {

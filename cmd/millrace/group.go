@@ -29,10 +29,12 @@ func groupCommand() *cobra.Command {
 	reset.Flags().StringVar(&to, "to", "", "`place`: start, end, an ID, a time, an age such as 15m, or entries with a sign, such as -10")
 	return group("group", "List consumer groups with their lag, and create, move, pause or delete one", create, reset, groupLagCommand(), groupPendingCommand(),
 		o.change("pause STREAM GROUP", "Stop all deliveries of a group; it still takes acknowledgements", false, func(in *invocation) (admin.Plan, error) {
-			return in.PlanPause(in.args[0], in.args[1], true)
+			p, err := in.PlanPause(in.args[0], in.args[1], true)
+			return p, planError(in, err)
 		}),
 		o.change("resume STREAM GROUP", "Let a paused group deliver again", false, func(in *invocation) (admin.Plan, error) {
-			return in.PlanPause(in.args[0], in.args[1], false)
+			p, err := in.PlanPause(in.args[0], in.args[1], false)
+			return p, planError(in, err)
 		}),
 		listFlags(o.verb("list [PATTERN]", "Show the groups of the streams that match", func(in *invocation) error {
 			return printListing(&o, in, q, in.Groups, columns.Groups)

@@ -16,7 +16,7 @@ var optionChoices = map[string][]string{"refs": {"acked", "delref", "keepref", "
 // optionFlags gives cmd a flag for each option of a policy. Package admin reads the values, as it does for the console.
 func optionFlags(cmd *cobra.Command, options []admin.Option) *cobra.Command {
 	for _, o := range options {
-		cmd.Flags().String(o.Name, "", fmt.Sprintf("`%s`: %s", o.Kind, o.Help))
+		cmd.Flags().String(o.Name, "", strings.Replace(o.Help, o.Kind, "`"+o.Kind+"`", 1))
 		choices, ok := optionChoices[o.Name]
 		if !ok {
 			choices = []string{"off"}
