@@ -101,7 +101,7 @@ func (v *view) trends(s *section, key string, group *admin.Text, lag, pending in
 	s.warn(admin.Silent(h.Missing))
 	lags, pendings := h.Max("lag"), h.Max("pending")
 	if lag != admin.UnknownLag {
-		lags, pendings = append(lags, float32(lag)), append(pendings, float32(pending))
+		lags, pendings = endWith(lags, lag), endWith(pendings, pending)
 	}
 	var lines []line
 	for _, name := range rates {
@@ -115,4 +115,9 @@ func (v *view) trends(s *section, key string, group *admin.Text, lag, pending in
 		{Text: "5 minutes", Href: v.here("last", "300"), Current: last == "300"},
 		{Text: "1 hour", Href: v.here("last", "3600"), Current: last == "3600"},
 	}
+}
+
+// endWith replaces the newest point with the present number, so that a chart agrees with the figures beside it.
+func endWith(points []float32, now int64) []float32 {
+	return append(points[:max(len(points)-1, 0)], float32(now))
 }

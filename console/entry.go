@@ -93,13 +93,16 @@ func downloadLink(key, id string) link {
 
 func letterHead() []heading { return entryHead("Reason", "Deliveries") }
 
-// letterRow returns the row for a dead letter in the stream dead.
+// letterRow returns the row for a dead letter in the stream dead. Its preview leaves out the fields that the group has added.
 func letterRow(dead string, e *admin.Entry) *entryRow {
 	n, err := strconv.ParseInt(string(e.Get("_dead-deliveries")), 10, 64)
 	if err != nil {
 		return newEntryRow(dead, e, text("unknown"), text("-"))
 	}
-	return newEntryRow(dead, e, toned(e.Get("_dead-reason").String(), bad), deliveries(n))
+	row := newEntryRow(dead, e, toned(e.Get("_dead-reason").String(), bad), deliveries(n))
+	own := slices.DeleteFunc(slices.Clone(e.Fields), func(f [2]admin.Text) bool { return strings.HasPrefix(string(f[0]), "_dead-") })
+	row.Preview = rowOf(&admin.Entry{Fields: own, Cut: e.Cut}, listValues).Preview
+	return row
 }
 
 // deliveries shows how often an entry was delivered. XNACK FATAL replaces that number with the greatest one.

@@ -101,7 +101,7 @@ func (v *view) browse(key string) {
 	s.Form = v.search("Show",
 		input{Name: "key", Type: "hidden"},
 		input{Name: "filter", Label: "With a text", Placeholder: "status=paid", Type: "search"},
-		input{Name: "until", Label: "Up to", Placeholder: "an ID, a time, or an age like 15m"})
+		input{Name: "until", Label: "Up to", Placeholder: "an ID, a time, or 15m"})
 	until, filter := "+", v.param("filter")
 	if place := v.param("until"); place != "" {
 		var err error

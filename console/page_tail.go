@@ -18,12 +18,15 @@ const (
 	tailFor   = 15 * time.Minute
 )
 
+// tailStart older entries fill the screen of a new tail.
+const tailStart = 25
+
 func tailPage(v *view) error {
 	key := v.param("key")
 	v.Title, v.Above = admin.Text(key).String(), []link{aboveStream}
 	v.streamTabs(key)
 	v.Actions = []link{{Text: "Reload", Href: v.here()}}
-	newest, err := v.conn.Newest(key, "+", 10)
+	newest, err := v.conn.Newest(key, "+", tailStart)
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ type view struct {
 // section is a part of a page. All its fields but ID are optional.
 type section struct {
 	ID, Title string
-	Side      bool   // it stands in a narrow column beside the others, or below them on a small screen
+	Side      bool   // it stands in a narrow column beside the earlier ones, or below them on a small screen
 	Live      bool   // the script replaces all but Title, Actions and Form every two seconds
 	Actions   []link // beside the title
 	Form      *form
@@ -114,9 +114,22 @@ func (v *view) add(s *section) *section {
 	return s
 }
 
-// Column returns the sections of the side column, or the others.
-func (v *view) Column(side bool) []*section {
-	return slices.DeleteFunc(slices.Clone(v.Sections), func(s *section) bool { return s.Side != side })
+// columns are the sections of a page by their place. Main and Side stand beside each other.
+type columns struct{ Main, Side, Below []*section }
+
+// Columns places the sections. Those that follow a side section have the whole width below it.
+func (v *view) Columns() (c columns) {
+	for _, s := range v.Sections {
+		switch {
+		case s.Side:
+			c.Side = append(c.Side, s)
+		case c.Side == nil:
+			c.Main = append(c.Main, s)
+		default:
+			c.Below = append(c.Below, s)
+		}
+	}
+	return c
 }
 
 // LabelledRows returns the rows, and gives each cell the heading of its column.

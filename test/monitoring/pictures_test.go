@@ -27,9 +27,9 @@ func TestPictures(t *testing.T) {
 	b, do, term := newBrowser(t, c.Nodes[0]), connect(t, c.Nodes[0]), newTerminal(t, c.Nodes[0].Addr.Client)
 	shop(do)
 	term.after("millrace top\r", "analytics")
-	for i := range 1800 {
-		next := time.After(100 * time.Millisecond)
-		for n := range 20 + int(10*math.Sin(float64(i)/140)) {
+	for i, began := 0, time.Now(); time.Since(began) < 3*time.Minute; i++ {
+		next := time.After(500 * time.Millisecond)
+		for n := range 20 + int(10*math.Sin(time.Since(began).Seconds()/18)) {
 			do("XADD %s * order %s", []string{"clicks", "orders", "clicks", "payments", "emails"}[n%5], word(order(6*i+n/5)))
 		}
 		for _, key := range []string{"orders", "payments", "emails", "clicks"} {
@@ -41,20 +41,19 @@ func TestPictures(t *testing.T) {
 		<-next
 	}
 	os.WriteFile(filepath.Join(*pictures, "top.svg"), terminalPicture(term.tmux("capture-pane", "-p")), 0o644)
-	for _, p := range [][3]string{{"overview", "", "light"}, {"group", "group?key=orders&group=billing", "dark"}} {
-		b.look(1280, p[2])
-		b.open(p[1])
-		png, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
-		b.check(cmp.Or(err, os.WriteFile(filepath.Join(*pictures, "console-"+p[0]+".png"), png, 0o644)))
-	}
+	b.look(1280, "dark")
+	b.open("group?key=orders&group=billing")
+	png, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
+	b.check(cmp.Or(err, os.WriteFile(filepath.Join(*pictures, "console-group.png"), png, 0o644)))
+
 	b.look(1280, "light")
 	b.open("stream?key=orders")
 	b.eval(`{
-		const entry = document.querySelectorAll(".entry > details")[3];
+		const entry = document.querySelectorAll(".entry > details")[2];
 		entry.open = true;
 		for (const n of [3, 6]) entry.querySelectorAll("details")[n].open = false;
-	}`)
-	png, err := base64.StdEncoding.DecodeString(fmt.Sprint(b.call("Page.captureScreenshot", params{})["data"]))
+	} 0`)
+	png, err = base64.StdEncoding.DecodeString(fmt.Sprint(b.call("Page.captureScreenshot", params{})["data"]))
 	b.check(cmp.Or(err, os.WriteFile(filepath.Join(*pictures, "console-stream.png"), png, 0o644)))
 }
 
