@@ -26,6 +26,7 @@ func TestPictures(t *testing.T) {
 	c := start(t)
 	b, do, term := newBrowser(t, c.Nodes[0]), connect(t, c.Nodes[0]), newTerminal(t, c.Nodes[0].Addr.Client)
 	shop(do)
+	do("XCFGSET orders TRIM-MAXAGE 30d")
 	term.after("millrace top\r", "analytics")
 	for i, began := 0, time.Now(); time.Since(began) < 3*time.Minute; i++ {
 		next := time.After(500 * time.Millisecond)
