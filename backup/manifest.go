@@ -143,7 +143,7 @@ func (r *Repository) Find(ctx context.Context, name string) (*Point, error) {
 		return r.PointOf(ctx, all[i], all[i].Time)
 	}
 	hint := "millrace backup list shows the IDs and times"
-	if at, err := input.Time(name, time.Now()); err == nil {
+	if at, err := input.Time(name, time.Now().Truncate(time.Millisecond)); err == nil {
 		p, nearest, err := r.findTime(ctx, all, at)
 		if p != nil || err != nil {
 			return p, err
