@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -136,12 +137,14 @@ type sizeValue struct {
 	unit  int64 // in bytes: 1, or 1 MiB
 }
 
+// bareRate matches a number without a unit of size, such as 64 or 0.5/s.
+var bareRate = regexp.MustCompile(`^\s*(\+?[\d.]+)\s*(?i:/s)?\s*$`)
+
 func (v *sizeValue) Set(s string) error {
-	s = strings.TrimSuffix(strings.TrimSpace(s), "/s")
-	if v.unit == 1<<20 && s != "" && strings.Trim(s, "0123456789.") == "" {
-		s += "MiB"
+	if v.unit == 1<<20 {
+		s = bareRate.ReplaceAllString(s, "${1}MiB")
 	}
-	n, err := input.Size(s)
+	n, err := input.Rate(s)
 	if err == nil {
 		*v.bytes = n
 	}

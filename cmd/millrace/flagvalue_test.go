@@ -53,6 +53,8 @@ func TestFlagValues(t *testing.T) {
 	for _, c := range []struct{ command, flag, typed, want string }{
 		{"backup create", "rate", "4", "4"},
 		{"backup create", "rate", "0", "0"},
+		{"backup create", "rate", "+4", "4"},
+		{"backup create", "rate", "4 /s", "4"},
 		{"backup create", "rate", "0.5", "524288B"},
 		{"backup archive", "rate", "1gb", "1024"},
 		{"export", "rate", "100M", "100000000B"},
