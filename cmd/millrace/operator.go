@@ -211,10 +211,10 @@ func (o *operator) with(ctx context.Context, use func(*admin.Conn) error) error 
 		return fmt.Errorf("%w Name a file with the password in --password-file", err)
 	case explained || !errors.Is(err, admin.ErrNoReply) || errors.Is(err, admin.ErrInDoubt):
 		return err
-	case errors.Is(ctx.Err(), context.Canceled):
-		return errors.New("interrupted")
-	case ctx.Err() != nil:
+	case errors.Is(context.Cause(ctx), context.DeadlineExceeded):
 		return &codeError{exitUnhealthy, fmt.Errorf("%s has not answered within %v (--timeout)", o.addr, o.timeout)}
+	case ctx.Err() != nil:
+		return errors.New("interrupted")
 	}
 	return fmt.Errorf("%w: the node has stopped, or --addr wants the address for clients", err)
 }

@@ -32,10 +32,9 @@ const streamAddExamples = `  millrace stream add orders item=tea count=2
 // streamAdd is a run of "stream add".
 type streamAdd struct {
 	operator
-	file    string
-	read    rows.Options
-	keepIDs bool
-	skip    int64 // rows at the start
+	file string
+	read rows.Options
+	skip int64 // rows at the start
 
 	cmd  *cobra.Command
 	key  string
@@ -61,7 +60,7 @@ func streamAddCommand() *cobra.Command {
 	fs.IntVar(&a.read.HeaderLine, "header-line", 0, "`number` of the line with the names of the columns")
 	fs.StringSliceVar(&a.read.Columns, "columns", nil, "`names` for the columns of a table without a header; with --header-line, they replace the header")
 	fs.Int64Var(&a.skip, "skip", 0, "`number` of entries to leave out at the start, to go on with a load that has stopped")
-	fs.BoolVar(&a.keepIDs, "keep-ids", false, "give the lines of an export their old IDs")
+	fs.BoolVar(&a.read.KeepIDs, "keep-ids", false, "give the lines of an export their old IDs")
 	fs.BoolVar(&a.dryRun, "dry-run", false, "print the entries, and add nothing; needs no cluster")
 	return cmd
 }
@@ -87,12 +86,23 @@ func (a *streamAdd) run(ctx context.Context, cmd *cobra.Command, args []string) 
 			return usageError("%.200q is not NAME=VALUE, a JSON object or the name of a file", args[1])
 		}
 		return a.addFile(ctx, args[1])
-	case len(args) == 2 && exists(args[1]):
-		a.note("this argument is taken as a field; to load the file of that name, use --file")
 	}
-	words, err := admin.Add(a.key, "*", args[1:])
+	return a.addFields(ctx, args[1:])
+}
+
+// addFields adds one entry from arguments of the form NAME=VALUE.
+func (a *streamAdd) addFields(ctx context.Context, fields []string) error {
+	words, err := admin.Add(a.key, "*", fields)
 	if err != nil {
 		return usageError("%v", err)
+	}
+	for _, name := range []string{"format", "encoding", "separator", "header-line", "columns", "skip"} {
+		if a.cmd.Flags().Changed(name) {
+			return usageError("--%s is for a file, but %.200q is a field; if it is the name of a file, put --file before it", name, fields[0])
+		}
+	}
+	if len(fields) == 1 && exists(fields[0]) {
+		a.note("this argument is taken as a field; to load the file of that name, use --file")
 	}
 	if a.dryRun {
 		return errors.Join(a.printRow(rows.Row{Words: words[3:]}), a.out.Flush())
@@ -178,11 +188,15 @@ func (a *streamAdd) addRows(ctx context.Context, src *source) error {
 		src.before = a.out.Flush
 		return errors.Join(a.each(src, a.printRow), a.out.Flush())
 	}
-	connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancel) })()
+	connCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(nil)
+	hangUp := func() { cancel(ctx.Err()) }
+	connected := context.AfterFunc(ctx, hangUp) // while it connects, no batch is in flight
+	defer connected()
 	var l *rows.Loader
 	err := a.with(connCtx, func(c *admin.Conn) error {
+		connected()
+		defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, hangUp) })()
 		l = rows.NewLoader(c, a.key, a.printIDs, a.note)
 		// Whatever was read is sent before the next read, which may wait for a long time.
 		src.before = func() error {
@@ -230,11 +244,11 @@ func (a *streamAdd) each(src *source, use func(rows.Row) error) error {
 		if seen++; seen <= a.skip {
 			continue
 		}
-		if a.keepIDs && row.ID == "" && !warned {
+		if a.read.KeepIDs && row.ID == "" && !warned {
 			warned = true
 			a.note(fmt.Sprintf("line %d is no line of stream export, so it gets a new ID in spite of --keep-ids", row.Line))
 		}
-		if !a.keepIDs {
+		if !a.read.KeepIDs {
 			row.ID = ""
 		}
 		if err := use(row); err != nil {

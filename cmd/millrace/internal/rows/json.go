@@ -22,7 +22,9 @@ type objects struct {
 	dec   *json.Decoder   // reads from frame
 	raw   json.RawMessage // the last object
 	place place
-	begun bool // an object was read
+
+	begun    bool // an object was read
+	noExport bool // one of them was no line of "millrace export"
 }
 
 // place is a position between two objects.
@@ -55,14 +57,31 @@ func (j *objects) next() (Row, error) {
 	if err != nil {
 		return Row{}, errorAt(f.first, "%v", err)
 	}
-	if !j.begun && !j.opts.saysJSON() && isFullExport(words) {
-		return Row{}, errorAt(f.first, "this is a file of millrace export, which holds whole keys; load it with millrace import --from FILE, or add --format json to store its lines as entries")
+	if err := j.refuseFullExport(words); err != nil {
+		return Row{}, err
 	}
 	j.begun = true
 	if id, fields := exportedEntry(members, words); fields != nil {
 		return Row{Line: f.first, ID: id, Words: fields}, nil
 	}
 	return Row{Line: f.first, Words: words}, nil
+}
+
+// refuseFullExport returns an error if the input begins like a file of "millrace export". The line of a string has only
+// key, type and value, as other people's objects may have too. It gets a note, and the first line of another kind decides.
+func (j *objects) refuseFullExport(words []string) error {
+	if j.opts.saysJSON() || j.noExport {
+		return nil
+	}
+	switch kind := fullExportType(words); {
+	case kind == "":
+		j.noExport = true
+	case kind != "string" || j.opts.KeepIDs:
+		return errorAt(j.frame.first, "this is a file of millrace export, which holds whole keys; load it with millrace import --from FILE, or add --format json to store its lines as entries")
+	case !j.begun:
+		j.opts.note("line %d becomes an entry; if this is a file of millrace export, load it with millrace import --from FILE instead", j.frame.first)
+	}
+	return nil
 }
 
 // seek goes to the brace that opens the next object.
@@ -273,9 +292,12 @@ func exportedEntry(members, words []string) (id string, fields []string) {
 		return "", nil
 	}
 	for _, pair := range pairs {
+		if len(pair) != 2 {
+			return "", nil
+		}
 		for _, value := range pair {
 			word, ok := exportedText(value)
-			if !ok || len(pair) != 2 {
+			if !ok {
 				return "", nil
 			}
 			fields = append(fields, word)
@@ -305,8 +327,8 @@ var exportMembers = map[string][]string{
 	"string": {"value"}, "field": {"field", "value"}, "member": {"member", "score"},
 }
 
-// isFullExport reports whether words are those of a line of "millrace export".
-func isFullExport(words []string) bool {
+// fullExportType returns the type of the line of "millrace export" that has these words, or "" if none has.
+func fullExportType(words []string) string {
 	values := map[string]string{}
 	for pair := range slices.Chunk(words, 2) {
 		values[pair[0]] = pair[1]
@@ -314,5 +336,8 @@ func isFullExport(words []string) bool {
 	lacks := func(name string) bool { _, ok := values[name]; return !ok }
 	wanted := exportMembers[values["type"]]
 	exact := len(values) == len(wanted)+2 || values["type"] == "stream" // no other file has the members of a stream
-	return wanted != nil && exact && !lacks("key") && !slices.ContainsFunc(wanted, lacks)
+	if wanted == nil || !exact || lacks("key") || slices.ContainsFunc(wanted, lacks) {
+		return ""
+	}
+	return values["type"]
 }

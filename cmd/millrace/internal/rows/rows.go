@@ -69,6 +69,7 @@ type Options struct {
 	Separator  string   // one character, or its name
 	HeaderLine int      // from 1
 	Columns    []string // names for the columns; unless HeaderLine is set too, the table has no header
+	KeepIDs    bool     // the input is meant to be from "millrace stream export"
 	// Note is told how the input was understood, and which lines were skipped. It is called a few times at most, and may be nil.
 	Note func(text string)
 }
