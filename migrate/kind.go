@@ -48,6 +48,17 @@ func KindOf(path string) (string, error) {
 	return KindLines, nil
 }
 
+// IsExport reports whether a file begins with a line of an export.
+func IsExport(path string) bool {
+	f, err := openRegular(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, err = newRecordReader(f).next()
+	return err == nil
+}
+
 // openRegular opens a file that can be read more than once.
 func openRegular(path string) (*os.File, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,7 +20,7 @@ import (
 
 // Lines imports the JSON lines that Export has written. It changes nothing if a line is damaged. It is safe to repeat with Replace.
 func (im *Import) Lines(path string) error {
-	if err := im.checkEmpty(); err != nil {
+	if err := cmp.Or(checkFirstLine(path), im.checkEmpty()); err != nil {
 		return err
 	}
 	im.warnOfPolicies()
@@ -33,6 +34,19 @@ func (im *Import) Lines(path string) error {
 		return err
 	}
 	return l.setDeadLetters()
+}
+
+// checkFirstLine refuses a file of another format, so that its user is not told to add --replace first.
+func checkFirstLine(path string) error {
+	data, err := openRegular(path)
+	if err != nil {
+		return err
+	}
+	defer data.Close()
+	if _, err := newRecordReader(data).next(); errors.Is(err, errNoExport) {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
 }
 
 // VerifyLines is Verify for the JSON lines that Export has written.
@@ -115,6 +129,11 @@ func (l *linesLoader) key(k *fileKey) error {
 	}
 	restore := []string{"RESTORE", key, fmt.Sprint(k.ExpireAtMS), string(k.payload()), "REPLACE", "ABSTTL"}
 	size := bytesOf(restore)
+	// RESTORE also bounds the records of a value, and the work for its filters. A tiny value reaches neither bound.
+	if size > chunkBytes && k.kind != "string" && refusalOf(restore) != nil {
+		k.large, k.Hash, k.ZSet = true, nil, nil
+		return l.loadLarge(k)
+	}
 	if size > wholeBytes {
 		return l.restore(&l.Tally, [][]string{restore})
 	}
@@ -172,7 +191,7 @@ func (l *linesLoader) loadLarge(k *fileKey) error {
 	l.Progress("loading %v", admin.Text(key))
 	err := l.buildWith(k.Key, rules, func(b *builder) {
 		b.exported(k, func(done int64) {
-			l.Progress("loading %v: %s of its parts are done", admin.Text(key), admin.Number(done))
+			l.Progress("loading %v: %s lines are done", admin.Text(key), admin.Number(done))
 		})
 		b.wait()
 		b.err = cmp.Or(b.err, k.readErr)

@@ -17,13 +17,16 @@ import (
 func fileSource(from string) (kind, path string, err error) {
 	kind, path, found := strings.Cut(from, ":")
 	switch {
+	case found && (kind == migrate.KindRDB || kind == migrate.KindAOF) && migrate.IsExport(path):
+		return "", "", usageError("%s has the JSON lines of an export: leave out %q", path, kind+":")
 	case found && slices.Contains([]string{migrate.KindRDB, migrate.KindAOF, migrate.KindLines}, kind):
 		return kind, path, nil
 	case strings.HasPrefix(from, fromDirs), strings.Contains(from, "://"):
 		return "", "", nil
 	}
-	// A mistyped name of a file must not be looked up as a host.
-	likeFile := !found && strings.Contains(from, "/") ||
+	// A mistyped name of a file must not be looked up as a host. HOST/3 names a database.
+	_, database, slash := strings.Cut(from, "/")
+	likeFile := !found && slash && strings.Trim(database, "0123456789") != "" ||
 		slices.Contains([]string{".jsonl", ".ndjson", ".json", ".rdb", ".aof"}, strings.ToLower(filepath.Ext(from)))
 	if _, err := os.Stat(from); err != nil && !likeFile {
 		return "", "", nil

@@ -113,3 +113,23 @@ func TestDryRunOfRedis(t *testing.T) {
 		t.Errorf("the cluster has %s", got)
 	}
 }
+
+// TestImportOfManyPending loads a stream that is small enough for RESTORE, but has more records than that takes.
+func TestImportOfManyPending(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	const pending = 34_000
+	text := fmt.Appendf(nil, `{"added":%d,"key":"q","last_id":"%[1]d-0","max_deleted_id":"0-0","type":"stream"}
+{"entries_read":%[1]d,"group":"g","key":"q","position":"%[1]d-0","type":"group"}
+{"consumer":"c","group":"g","key":"q","seen_ms":1,"type":"consumer"}
+`, pending)
+	for i := 1; i <= pending; i++ {
+		text = fmt.Appendf(text, `{"consumer":"c","delivered_ms":1,"deliveries":1,"group":"g","id":"%d-0","key":"q","type":"pending"}`+"\n", i)
+	}
+	c, file := featureCluster(t), filepath.Join(t.TempDir(), "in.jsonl")
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	mustExec(t, 0, "import", "--from", file, addrFlag(c))
+	mustExec(t, 0, "import", "verify", "--from", file, addrFlag(c))
+}

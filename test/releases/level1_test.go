@@ -129,3 +129,13 @@ func TestLevel1Refusals(t *testing.T) {
 		t.Errorf("the refused imports have left %d keys", keys)
 	}
 }
+
+func TestLevel1DryRun(t *testing.T) {
+	t.Parallel()
+	root, n := unpack(t, level1), startEmpty(t)
+	expectUntouched(t, root)
+	millrace(t, 0, "would be copied", "import", "--dry-run", from(root, "1", "2", "3"), "--addr", n.Addr.Client)
+	if keys := do(t, connect(t, n), "DBSIZE"); keys.Int != 0 {
+		t.Errorf("the dry run has made %d keys", keys.Int)
+	}
+}

@@ -43,3 +43,12 @@ func TestLevel2Export(t *testing.T) {
 	millrace(t, 0, "", "import", "--from", "rdb:"+filepath.Join(unpack(t, "testdata/level2/export.tar.zst"), "export.rdb"), "--addr", n.Addr.Client)
 	compare(t, n, "testdata/level2/export.json")
 }
+
+// TestLevel2BackupAsLines takes the data of the release through JSON lines into this version.
+func TestLevel2BackupAsLines(t *testing.T) {
+	t.Parallel()
+	addr, file := "--addr="+startEmpty(t).Addr.Client, filepath.Join(t.TempDir(), "all.jsonl")
+	millrace(t, 0, "", "export", file, "--from-backup", unpack(t, "testdata/level2/backup.tar.zst"))
+	millrace(t, 0, "keys", "import", "--from", file, addr)
+	millrace(t, 0, "equal", "import", "verify", "--from", file, addr)
+}
