@@ -156,7 +156,7 @@ func TestPages(t *testing.T) {
 		}
 	}
 	name := url.QueryEscape(hostile)
-	lists, details := []string{"", "streams", "groups", "slowlog"}, []string{"stream?key=" + name, "tail?key=" + name, "group?key=" + name + "&group=" + name}
+	lists, details := []string{"", "streams", "groups", "queues", "slowlog"}, []string{"stream?key=" + name, "tail?key=" + name, "group?key=" + name + "&group=" + name}
 	walk(lists...)
 	do("XGROUP CREATE %s %[1]s 0 MKSTREAM", hostile)
 	walk(details...)
@@ -164,6 +164,9 @@ func TestPages(t *testing.T) {
 	do("CONFIG SET slowlog-log-slower-than 0")
 	do("XADD %s * %[1]s %[1]s large %s", hostile, strings.Repeat("x", 9000))
 	do("XREADGROUP GROUP %s %[1]s STREAMS %[1]s >", hostile)
+	do("XSCHED SET %s %[1]s EVERY 1h * %[1]s %[1]s", hostile)
+	do("MILLRACE BACKUP REPORT %s 1 20260101-000000.000 1767225600000 2048 1024", hostile)
+	walk("mirrors", "backups", "scheduled?key="+name, "dead?key=orders&group=billing", "do/retry?key=orders&group=billing", "do/retain?key=orders")
 	walk(slices.Concat(details, lists, []string{"nodes", "shards", "events", "clients", "settings", "users", "login",
 		"stream?key=orders", "group?key=orders&group=billing", "do/new-stream", "do/delete-stream?key=" + name})...)
 	b.fill("retyped", hostile)
@@ -207,6 +210,27 @@ func TestJourney(t *testing.T) {
 		b.shows("answered 61")
 		b.press("Log out")
 	}
+}
+
+// TestQueueJourney changes a retry policy, and replays all dead letters.
+func TestQueueJourney(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	b, do := newBrowser(t, c.Nodes[0]), connect(t, c.Nodes[0])
+	shop(do)
+	b.open("do/retry?key=orders&group=billing")
+	b.fill("backoff", "1.5s, 1h30m")
+	b.press("Preview")
+	b.shows("XGROUP CFGSET orders billing BACKOFF 1500ms,90m\n")
+	b.press("Save")
+	b.shows("1h30m")
+	eventually(t, "the census has the letter", func() bool { return strings.Contains(do("MILLRACE GROUPS"), `"dead_depth":1`) })
+	b.open("queues")
+	b.press("Replay all")
+	b.press("Preview")
+	b.press("Replay all")
+	b.shows("Replayed 1 dead letter.")
+	b.shows("There are no dead letters")
 }
 
 // TestLive shows that pages follow the cluster without a reload.
