@@ -87,7 +87,7 @@ var actions = map[string]action{
 		present: presentRetention, propose: proposeRetention,
 	},
 	"cancel": {
-		title: "Cancel", command: "XSCHED CANCEL $key $which", back: "scheduled",
+		title: "Unschedule", command: "XSCHED CANCEL $key $which", back: "scheduled",
 		plan: func(c *admin.Conn, a args) (admin.Plan, error) { return c.PlanUnschedule(a["key"], a["which"]) },
 	},
 	"trim": {
@@ -190,11 +190,11 @@ var actions = map[string]action{
 
 	// Mirrors. Only the command line creates one, because a node connects to the address of its source.
 	"pause-mirror": {
-		title: "Pause", command: "MILLRACE MIRROR PAUSE $name", back: "mirrors",
+		title: "Pause mirror", command: "MILLRACE MIRROR PAUSE $name", back: "mirrors",
 		effect: "The mirror copies nothing until it is resumed. Clients still cannot write to its streams.",
 	},
 	"resume-mirror": {
-		title: "Resume", command: "MILLRACE MIRROR RESUME $name", back: "mirrors",
+		title: "Resume mirror", command: "MILLRACE MIRROR RESUME $name", back: "mirrors",
 		effect: "The mirror copies all that is missing.",
 	},
 

@@ -92,7 +92,7 @@ func (v *view) firstInputs(act *action, a args) (err error) {
 		if p, err = act.present(v.conn, a); err != nil {
 			return err
 		}
-		v.add(&section{ID: "present", Notes: p.notes})
+		v.add(&section{ID: "present", Notes: []note{{Text: p.text}}})
 	}
 	v.askInputs(act, p.values)
 	return nil

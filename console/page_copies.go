@@ -67,18 +67,18 @@ func backupsPage(v *view) error {
 	s.Empty = "No backup was reported since the nodes started. There may be older ones."
 	for _, r := range b.Repositories {
 		for _, one := range r.Backups {
-			s.row(token(utc(one.TimeMS)), token(one.ID.String()), figure(admin.Size(uint64(one.Bytes))), figure(admin.Size(uint64(one.NewBytes))), code(r.Address))
+			exact := time.UnixMilli(one.TimeMS).UTC().Format(time.DateTime + ".000") // as --at, a rounded time would be before the backup
+			s.row(token(exact), token(one.ID.String()), figure(admin.Size(uint64(one.Bytes))), figure(admin.Size(uint64(one.NewBytes))), code(r.Address))
 		}
 		if int64(len(r.Backups)) < r.Total {
 			s.Notes = append(s.Notes, note{Text: fmt.Sprintf("These are the newest %d of %s in %v.", len(r.Backups), admin.Counted(r.Total, "backup"), r.Address)})
 		}
 	}
-	v.add(&section{
-		ID: "how", Title: "The whole list",
-		Notes: []note{{Text: "Nodes never open a repository. They remember its list as the last backup reported it, until all of them have restarted. " +
-			"So a later prune or a damaged file does not show here. Ask the repository itself, on a machine that can reach it."}},
-		Code: "millrace backup list REPOSITORY\nmillrace backup verify REPOSITORY\nmillrace backup create REPOSITORY --addr HOST:PORT",
-	})
+	v.add(&section{ID: "source", Title: "The whole list", Notes: []note{{
+		Text: "Nodes never open a repository. They remember its list as the last backup reported it, until all of them have restarted. " +
+			"So a later prune or a damaged file does not show here. These commands ask the repository itself, on a machine that can reach it:",
+	}}})
+	v.add(&section{ID: "how", Code: "millrace backup list REPOSITORY\nmillrace backup verify REPOSITORY"})
 	return nil
 }
 

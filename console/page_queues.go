@@ -12,6 +12,8 @@ import (
 // scheduledStreams is the number of streams with scheduled entries on the page of queues. Each costs a command for its next entry.
 const scheduledStreams = 20
 
+const nothingScheduled = "No entry is scheduled. XADD with DELAY and XSCHED SET add entries later."
+
 // queuesPage shows the entries that wait outside of their streams: dead letters, and scheduled entries.
 func queuesPage(v *view) error {
 	v.Title = "Queues"
@@ -40,15 +42,15 @@ func (v *view) deadGroups(match string) error {
 				continue
 			}
 		}
-		s.row(streamCell(g.Stream), groupCell(&g), waiting, number(g.DeadLetters), streamCell(g.DeadStream),
-			cell{Links: v.letterActions(key, name, string(g.DeadStream))})
+		links := append([]link{{Text: "Show", Href: waiting.Href}}, v.letterActions(key, name, string(g.DeadStream))...)
+		s.row(streamCell(g.Stream), groupCell(&g), waiting, number(g.DeadLetters), streamCell(g.DeadStream), cell{Links: links})
 	}
 	return err
 }
 
 func (v *view) schedulingStreams(match string) error {
 	s := v.add(&section{ID: "scheduled", Title: "Scheduled entries", Head: head("Stream", "#Scheduled", "Next (UTC)", "Due", "Repeats")})
-	s.Empty = "No entry is scheduled. XADD with DELAY and XSCHED SET add entries later."
+	s.Empty = nothingScheduled
 	l, err := v.conn.Streams(admin.Query{Match: match, Sort: "scheduled", Desc: true, Count: scheduledStreams + 1})
 	s.warn(l.Gaps())
 	for i, r := range slices.DeleteFunc(l.Rows, func(r admin.Stream) bool { return r.Scheduled == 0 }) {
@@ -59,7 +61,7 @@ func (v *view) schedulingStreams(match string) error {
 		name, count := streamCell(r.Name), number(r.Scheduled)
 		name.Href = href("scheduled", "key", string(r.Name))
 		if next, _ := v.conn.Schedules(string(r.Name), "", 1); len(next) > 0 { // the stream's own page names an error
-			s.row(name, count, token(utc(next[0].DueMS)), text(dueIn(next[0].DueMS)), repeats(&next[0]))
+			s.row(name, count, token(utc(next[0].DueMS)), text(dueIn(next[0].DueMS)), text(next[0].Repeats()))
 		} else {
 			s.row(name, count, text("-"), text("-"), text("-"))
 		}
@@ -75,8 +77,6 @@ func dueIn(dueMS int64) string {
 	return "now"
 }
 
-func repeats(e *admin.Scheduled) cell { return text(e.Repeats()) }
-
 // scheduledPage shows the delayed and the repeating entries of a stream, the next one first.
 func scheduledPage(v *view) error {
 	key := v.param("key")
@@ -86,7 +86,7 @@ func scheduledPage(v *view) error {
 		return err
 	}
 	v.streamTabs(key)
-	s := v.add(&section{ID: "scheduled", Head: entryHead("Due", "Repeats"), Empty: "No entry is scheduled. XADD with DELAY and XSCHED SET add entries later."})
+	s := v.add(&section{ID: "scheduled", Head: entryHead("Due", "Repeats"), Empty: nothingScheduled})
 	s.Head[0].Text, s.Head[1].Text = "Next (UTC)", "Ticket or name"
 	list, err := v.conn.Schedules(key, v.param("after"), pageRows+1)
 	for i, e := range list {
@@ -105,7 +105,7 @@ func scheduledPage(v *view) error {
 func (v *view) scheduledRow(key string, e *admin.Scheduled) *entryRow {
 	entry := e.Entry()
 	which := cmp.Or(string(e.Name), e.Ticket) // a repeating entry gets a new ticket each time
-	row := newEntryRow("", &entry, text(dueIn(e.DueMS)), repeats(e))
+	row := newEntryRow("", &entry, text(dueIn(e.DueMS)), text(e.Repeats()))
 	row.Time, row.ID, row.Actions = utc(e.DueMS), admin.Text(which).String(), v.offer(args{"key": key, "which": which}, "cancel")
 	for _, f := range e.Facts() {
 		if f.Label != "fields" && f.Label != "due" && f.Label != "name" {

@@ -41,7 +41,7 @@ func optionInputs(options []admin.Option, further ...input) (inputs []input) {
 // present is the state that a form begins with.
 type present struct {
 	values admin.Values // by the name of the input
-	notes  []note
+	text   string       // stands above the form
 }
 
 func presentOf(values admin.Values, sentence, help string) present {
@@ -50,7 +50,7 @@ func presentOf(values admin.Values, sentence, help string) present {
 		shown.Set(name, value)
 	}
 	values[shownInput.Name] = shown.Encode()
-	return present{values, []note{{Text: "Now: " + sentence + " " + help}}}
+	return present{values, sentence + " " + help}
 }
 
 func presentRetention(c *admin.Conn, a args) (present, error) {

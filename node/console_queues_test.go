@@ -215,7 +215,7 @@ func TestConsoleLists(t *testing.T) {
 	}
 	b.shows("queues", "/ui/scheduled?key=s")
 	b.want("stream?key=s", "", 200, "/ui/scheduled?key=s")
-	page := b.want("scheduled?key=s", "", 200, "51 scheduled entries", "report", "in 49 d", "!in 50 d", "!<b>")
+	page := b.want("scheduled?key=s", "", 200, "51 scheduled entries", "report", "every 1h", "in 49 d", "!in 50 d", "!<b>")
 	b.want(html.UnescapeString(regexp.MustCompile(`scheduled\?after=[^"]*`).FindString(page)), "", 200, "in 50 d", "!report")
 	b.want("do/cancel?key=s&which=report", formOf(b.want("do/cancel?key=s&which=report", "", 200, "1 repeating entry")), 303, "reply=1")
 	b.want("scheduled?key=s", "", 200, "50 scheduled entries", "!report")
