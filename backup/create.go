@@ -148,7 +148,7 @@ func (b *run) begin(ctx context.Context) error {
 		momentMS = max(momentMS, v.clockMS)
 	}
 	b.m.Segment, err = b.copySegment(ctx, piecesDir, momentMS)
-	b.m.ID = b.m.Time.Format("20060102-150405.000")
+	b.m.ID = b.m.Time.Format(idLayout)
 	b.m.Cluster = cluster.ClusterID
 	return err
 }

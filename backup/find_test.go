@@ -13,7 +13,7 @@ func TestFindTime(t *testing.T) {
 	r := must(Init(ctx, directory(t.TempDir()), nil))
 	first := time.Date(2020, 12, 26, 20, 4, 17, 771e6, time.UTC)
 	second := first.Add(2 * time.Hour)
-	id := func(at time.Time) string { return at.Format("20060102-150405.000") }
+	id := func(at time.Time) string { return at.Format(idLayout) }
 	for _, at := range []time.Time{first, second} {
 		must(0, r.publish(ctx, manifestFile(id(at)), &Manifest{ID: id(at), Segment: Segment{Time: at}}))
 	}
@@ -36,6 +36,7 @@ func TestFindTime(t *testing.T) {
 		"2020-12-26 22:00":        "that is 2020-12-26 22:00:00 UTC, the last moment before it is 2020-12-26 21:04:17.771 UTC, the first moment after it is 2020-12-26 22:04:17.771 UTC",
 		"2020-12-26 20:04:16":     "the first moment after it is 2020-12-26 20:04:17.771 UTC",
 		"2020-12-26 22:04:17.500": "no backup or archive has",
+		id(inside):                "no backup or archive has",
 		"6M":                      "ambiguous",
 		"last week":               "is not a time",
 	} {

@@ -129,6 +129,9 @@ func (r *Repository) PointOf(ctx context.Context, m *Manifest, at time.Time) (*P
 	return p, nil
 }
 
+// idLayout makes the ID of a backup from its time.
+const idLayout = "20060102-150405.000"
+
 // Find returns a point by its name: the ID of a backup, "latest", or a time in any form of [input.Time]. A time in whole seconds
 // that no archive has also names the first backup within that second, because tools print times without their fraction.
 func (r *Repository) Find(ctx context.Context, name string) (*Point, error) {
@@ -143,14 +146,17 @@ func (r *Repository) Find(ctx context.Context, name string) (*Point, error) {
 		return r.PointOf(ctx, all[i], all[i].Time)
 	}
 	hint := "millrace backup list shows the IDs and times"
-	if at, err := input.Time(name, time.Now().Truncate(time.Millisecond)); err == nil {
+	_, notID := time.Parse(idLayout, name)
+	switch at, err := input.Time(name, time.Now().Truncate(time.Millisecond)); {
+	case notID == nil, name == "latest": // the archive of an earlier backup must not pass for one that is damaged or gone
+	case err != nil:
+		hint = err.Error() + "; " + hint
+	default:
 		p, nearest, err := r.findTime(ctx, all, at)
 		if p != nil || err != nil {
 			return p, err
 		}
 		hint = "that is " + input.FormatTime(at) + nearest + "; " + hint
-	} else if name != "latest" {
-		hint = err.Error() + "; " + hint
 	}
 	return nil, errors.Join(fmt.Errorf("no backup or archive has %.60q: %s", name, hint), unread)
 }
