@@ -49,17 +49,6 @@ func NewDefault(password string) *User {
 	return u
 }
 
-// WithSecondPassword returns a user that accepts password too. It returns u itself if password is
-// empty, or if u needs none.
-func (u *User) WithSecondPassword(password string) *User {
-	if password == "" || u.NoPass {
-		return u
-	}
-	u = u.clone()
-	u.addPassword(Hash(password))
-	return u
-}
-
 // Hash returns the form in which a password is kept.
 func Hash(password string) string {
 	sum := sha256.Sum256([]byte(password))

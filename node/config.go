@@ -98,7 +98,7 @@ type Config struct {
 	ReadSecrets func() (first, second []byte, err error)
 	// RequirePass is the password of the default user; empty: none is needed.
 	RequirePass string
-	// SecondPass is accepted wherever RequirePass is; empty: none. It has the undecoded bytes of the
+	// SecondPass is another way to write RequirePass; empty: none. It has the undecoded bytes of the
 	// password's file, for clients that read the same file and keep its byte order mark.
 	SecondPass string
 

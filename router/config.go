@@ -35,7 +35,7 @@ type Config struct {
 	// RequirePass is the password of the default user until Users has rules for that user. If
 	// it is empty, there is none, and only clients on the loopback interface are served.
 	RequirePass string
-	// SecondPass is accepted wherever RequirePass is; empty: none.
+	// SecondPass is another way to write RequirePass; empty: none. Both are valid or neither is.
 	SecondPass string
 	// Audit gets a line for each command that administers, deletes or resets, for each change by a Guest, and
 	// for each refusal. A command whose line cannot be written is refused. nil: nothing is written.

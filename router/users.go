@@ -91,6 +91,8 @@ type access struct {
 	diskUsed func() int64 // see Config
 	auditLog *slog.Logger // may be nil
 
+	otherForm map[string]string // see otherForms
+
 	list     atomic.Pointer[accessList]
 	replaced sync.Once // done once the log says that the password of first is not valid any more
 	logins   logins    // wrong passwords
@@ -112,7 +114,8 @@ func (a *access) users() *acl.Users {
 		a.log.Error("some users cannot log in: make them again with ACL SETUSER name reset …", "error", err)
 	}
 	a.list.Store(&accessList{version, users})
-	if d := users.Get(acl.Default); len(a.first.Passwords) > 0 && !slices.Contains(d.Passwords, a.first.Passwords[0]) {
+	isGiven := func(hash string) bool { return hash == a.first.Passwords[0] || a.otherForm[hash] != "" }
+	if d := users.Get(acl.Default); len(a.first.Passwords) > 0 && !slices.ContainsFunc(d.Passwords, isGiven) {
 		a.replaced.Do(func() {
 			a.log.Warn("the password given with --requirepass is not valid any more: the cluster keeps another for the default user, set with CONFIG SET requirepass or ACL SETUSER")
 		})
@@ -142,10 +145,28 @@ func (a *access) accepts(user, pass []byte) *acl.User {
 		noUser.Accepts(pass)
 		return nil
 	}
-	if !u.Accepts(pass) {
+	if !u.Accepts(pass) && !a.acceptsOtherForm(u, pass) {
 		return nil
 	}
 	return u
+}
+
+// otherForms maps the hash of each form of a password to its other form. It returns nil if there is only one.
+// The default user gets only one of them, because the other would stay valid after ACL SETUSER default <password.
+func otherForms(one, other string) map[string]string {
+	if one == "" || other == "" || one == other {
+		return nil
+	}
+	return map[string]string{acl.Hash(one): other, acl.Hash(other): one}
+}
+
+// acceptsOtherForm reports whether u is the default user, and has the other form of pass.
+func (a *access) acceptsOtherForm(u *acl.User, pass []byte) bool {
+	if u.Name != acl.Default || a.otherForm == nil {
+		return false
+	}
+	other, has := a.otherForm[acl.Hash(string(pass))]
+	return has && u.Accepts([]byte(other))
 }
 
 // verify returns the user of a log-in from an address, or nil if the name or the password is wrong.

@@ -1,0 +1,29 @@
+package router
+
+import "testing"
+
+// TestFormsOfAPassword shows that the two forms of a password are valid together, or not at all.
+func TestFormsOfAPassword(t *testing.T) {
+	const plain, marked = "old", "\ufeffold"
+	for change, valid := range map[string]bool{
+		"ACL SETUSER default >new":                 true,
+		"ACL SETUSER default resetpass >" + marked: true, // as release 0.1 stores it
+		"ACL SETUSER default >new <old":            false,
+		"ACL SETUSER default off":                  false,
+		"CONFIG SET requirepass new":               false,
+	} {
+		r := newRig(t, 1, func(c *Config) { c.RequirePass, c.SecondPass = plain, marked })
+		c := r.dial()
+		c.want("AUTH "+marked, "+OK")
+		c.want("ACL SETUSER ann on >old", "+OK")
+		c.want(change, "+OK")
+		for _, pass := range []string{plain, marked} {
+			if got := r.r.access.accepts([]byte("default"), []byte(pass)) != nil; got != valid {
+				t.Errorf("after %s, %q is accepted: %t", change, pass, got)
+			}
+		}
+		if r.r.access.accepts([]byte("ann"), []byte(marked)) != nil {
+			t.Error("another user accepts the second form")
+		}
+	}
+}
