@@ -46,7 +46,7 @@ run: build ## Build and start one node on 127.0.0.1:6379, data in $(DATA)
 
 # PREFIX=~/.local needs no root. make does not expand the ~ itself, and not every shell does.
 PREFIX ?= /usr/local
-BINDIR  = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))/bin
+BINDIR  = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX)/bin)
 
 install: build ## Build, and copy the program to PREFIX/bin (/usr/local/bin; PREFIX=~/.local needs no root)
 	@./tools/install.sh bin/millrace "$(BINDIR)"
