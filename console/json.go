@@ -28,8 +28,8 @@ const (
 	listValues, pageValues = 500, 20_000
 	// previewBytes is more than the widest line shows.
 	previewBytes = 200
-	// hexBytes of a binary value are shown beside it.
-	hexBytes = 16
+	// hexBytes of a binary value are shown beside it, or textBytes if it is mostly text.
+	hexBytes, textBytes = 16, 1024
 )
 
 // value is a part of an entry.
@@ -53,10 +53,7 @@ func entryValue(e *admin.Entry, most int) value {
 		switch {
 		case !utf8.Valid(raw):
 			v.text = `{"base64":"` + base64.StdEncoding.EncodeToString(raw) + `"}` // as in an export
-			v.note = fmt.Sprintf("binary, %s: % x", admin.Counted(int64(len(raw)), "byte"), raw[:min(len(raw), hexBytes)])
-			if len(raw) > hexBytes {
-				v.note += " …"
-			}
+			v.note = describeBytes(raw)
 		case json.Compact(&compact, raw) == nil && nests(compact.String()):
 			v.text = compact.String()
 			v.unfold(maxDepth, &most)
@@ -66,6 +63,25 @@ func entryValue(e *admin.Entry, most int) value {
 		root.members = append(root.members, v)
 	}
 	return root
+}
+
+// describeBytes returns the size and the beginning of a value that is not UTF-8. If that is mostly text, as
+// Latin-1 is, it stays readable: "M\xfcller".
+func describeBytes(raw []byte) string {
+	start, letters := raw[:min(len(raw), textBytes)], 0
+	for _, b := range start {
+		if b >= ' ' && b <= '~' {
+			letters++
+		}
+	}
+	format := "not UTF-8, %s: %q"
+	if 4*letters <= 3*len(start) {
+		format, start = "binary, %s: % x", raw[:min(len(raw), hexBytes)]
+	}
+	if len(start) < len(raw) {
+		format += " …"
+	}
+	return fmt.Sprintf(format, admin.Counted(int64(len(raw)), "byte"), start)
 }
 
 // nests reports whether a JSON text is an object or an array.

@@ -45,6 +45,7 @@ func TestEntryAsJSON(t *testing.T) {
 		{"broken", `{"a": 1`, `"broken":"{\"a\": 1"`, `broken: {"a": 1`},
 		{"<b>", `{"</span>":"<script>&amp;"}`, `"<b>":{"</span>":"<script>&amp;"}`, "<b>: {</span>: <script>&amp;}"},
 		{"a\n", "[\"\u202e\U000e0041\"]", `"a\n":["\u202e\udb40\udc41"]`, `a\n: [\u202e\udb40\udc41]`},
+		{"name", "M\xfcller", `"name":{"base64":"TfxsbGVy"}`, `name: not UTF-8, 6 bytes: "M\xfcller"`},
 		{"\xff", "\x89PNG", `"\"\\xff\"":{"base64":"iVBORw=="}`, `\"\\xff\": binary, 4 bytes: 89 50 4e 47`},
 	} {
 		row := rowOf(entryWith(c.name, c.value), listValues)
