@@ -191,8 +191,8 @@ func example() *Stream {
 	}
 	return &Stream{
 		Chunks: []Chunk{
-			{ID: ID{1, 1}, Entries: []Entry{{ID{1, 1}, word("f", "v")}, {ID{2, 0}, word("f", "12")}}},
-			{ID: ID{3, 0}, Entries: []Entry{{ID{3, 5}, word("f", "v", "g", "")}, {ID{3, 6}, word("f", "v")}}},
+			{ID: ID{1, 1}, Entries: []Entry{{ID: ID{1, 1}, Words: word("f", "v")}, {ID: ID{2, 0}, Words: word("f", "12")}}},
+			{ID: ID{3, 0}, Entries: []Entry{{ID: ID{3, 5}, Words: word("f", "v", "g", "")}, {ID: ID{3, 6}, Words: word("f", "v")}}},
 		},
 		Length: 4, Last: ID{9, 0}, MaxDeleted: ID{2, 5}, Added: 12,
 		Groups: []Group{
