@@ -254,7 +254,7 @@ func TestLive(t *testing.T) {
 		t.Errorf("after the key p, the button Pause is pressed: %s", got)
 	}
 	b.open("tail?key=fresh0")
-	do("XADD fresh0 * f %s", hostile)
+	do("XADD fresh0 * text <script>alert(1)</script> f %s", hostile) // hostile is not UTF-8, so it shows as bytes
 	b.shows("alert(1)")
 	b.audit()
 
