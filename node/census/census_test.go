@@ -105,6 +105,19 @@ func tableOf(groups []admin.Group) map[uint32]*Table {
 	return map[uint32]*Table{1: b.Table}
 }
 
+// The depth of a hidden stream of letters neither shows in the order, nor takes the place of a visible one.
+func TestHiddenDepthIsNotSorted(t *testing.T) {
+	tables := tableOf([]admin.Group{{Stream: "a", DeadStream: "hidden", DeadDepth: 9}, {Stream: "b", DeadStream: "open", DeadDepth: 1}})
+	q := admin.Query{Match: "*", Sort: "depth", Desc: true, Count: 2}
+	l, err := Groups.Part(t.Context(), tables, q, func(name []byte) bool { return string(name) != "hidden" })
+	if err != nil || l.Rows[0].Stream != "b" || l.Rows[1].DeadDepth != admin.UnknownDepth || l.Rows[1].DeadStream != "" {
+		t.Errorf("%+v, %v", l.Rows, err)
+	}
+	if l, _ = Groups.Part(t.Context(), tables, q, all); l.Rows[0].DeadDepth != 9 {
+		t.Errorf("a user who may read all gets %+v", l.Rows)
+	}
+}
+
 // A group that is too far behind to be counted must not look like one without lag.
 func TestUnknownLagIsLarge(t *testing.T) {
 	tables := tableOf([]admin.Group{{Stream: "a", Name: "g", Lag: 5}, {Stream: "b", Name: "g", Lag: admin.UnknownLag}})

@@ -23,8 +23,8 @@ type Kind[T any] struct {
 	leftOut func(*Table) int64
 	key     func(*T) GroupKey
 	sorts   map[string]func(*T) float64
-	// conceal, if set, clears the facts in a row that are about other streams, unless visible accepts these.
-	conceal func(row *T, visible func(name []byte) bool)
+	// conceal, if set, returns row, or a copy without the facts about other streams that visible refuses.
+	conceal func(row *T, visible func(name []byte) bool) *T
 }
 
 // Streams lists streams.
@@ -73,10 +73,12 @@ var Groups = Kind[admin.Group]{
 		"dead":      func(g *admin.Group) float64 { return float64(g.DeadLetters) },
 		"depth":     func(g *admin.Group) float64 { return float64(g.DeadDepth) },
 	},
-	conceal: func(g *admin.Group, visible func([]byte) bool) {
+	conceal: func(g *admin.Group, visible func([]byte) bool) *admin.Group {
 		if g.DeadStream != "" && !visible([]byte(g.DeadStream)) {
+			g = new(*g)
 			g.DeadStream, g.DeadDepth, g.DeadShared = "", admin.UnknownDepth, false
 		}
+		return g
 	},
 }
 
@@ -170,19 +172,35 @@ func (k Kind[T]) first(tables map[uint32]*Table, q admin.Query, keep func(*T) bo
 	return rows[:min(n, len(rows))], total
 }
 
+// seenWith returns k with concealed rows. Rows are concealed before they are sorted, because their order would tell a hidden number.
+func (k Kind[T]) seenWith(visible func(name []byte) bool) Kind[T] {
+	if k.conceal == nil {
+		return k
+	}
+	seen := k
+	seen.rows = func(t *Table) iter.Seq[*T] {
+		return func(yield func(*T) bool) {
+			for row := range k.rows(t) {
+				if !yield(k.conceal(row, visible)) {
+					return
+				}
+			}
+		}
+	}
+	return seen
+}
+
 // Part returns this node's part of a listing, of the streams that visible accepts.
 func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Query, visible func(name []byte) bool) (l admin.Listing[T], err error) {
 	pattern, name := []byte(q.Match), []byte(nil)
-	rows, total := k.first(tables, q, func(row *T) bool {
+	rows, total := k.seenWith(visible).first(tables, q, func(row *T) bool {
 		name = append(name[:0], k.key(row).Stream...)
 		return ctx.Err() == nil && visible(name) && match(pattern, name) // in this order, the time tells nothing about hidden names
 	})
 	l.Total, l.AgeMS = total, time.Since(Sum(tables).At).Milliseconds()
 	nameBytes := 0
 	for _, row := range rows {
-		if l.Rows = append(l.Rows, *row); k.conceal != nil {
-			k.conceal(&l.Rows[len(l.Rows)-1], visible)
-		}
+		l.Rows = append(l.Rows, *row)
 		nameBytes += k.key(row).bytes()
 	}
 	if nameBytes > maxNameBytes {
