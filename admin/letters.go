@@ -185,6 +185,9 @@ type LetterPlan struct {
 	missing string // explains the letters that a step leaves alone
 }
 
+// IDs returns the IDs of the letters, the oldest first.
+func (p *LetterPlan) IDs() []string { return slices.Clone(p.ids) }
+
 // PlanReplay plans to give dead letters back to their group. With readd, an entry that its stream has deleted is added anew, for all groups.
 func (c *Conn) PlanReplay(key, group string, readd bool, which LetterChoice) (LetterPlan, error) {
 	dead, ids, letters, err := c.chooseLetters(key, group, which)

@@ -34,7 +34,8 @@ type action struct {
 // proposal is a plan with the way to confirm and run it.
 type proposal struct {
 	admin.Plan
-	harmless bool // nothing has to be typed again
+	harmless bool     // nothing has to be typed again
+	unshown  []string // the words that Words leave out; a confirmation holds only for these
 	// run, if set, carries the plan out instead of its Words. Its answer must match shortReply.
 	run func() (answer string, err error)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"time"
 
 	"millrace/admin"
@@ -45,7 +46,7 @@ func actionPage(v *view) error {
 		v.askInputs(&act, a)
 		return err
 	}
-	if posted.Get("confirm") != fingerprint(p.Plan) {
+	if posted.Get("confirm") != fingerprint(p.Plan, p.unshown...) {
 		v.preview(&act, a, p)
 		return nil
 	}
@@ -81,8 +82,8 @@ func (v *view) actionArgs(act *action) args {
 }
 
 // fingerprint names the command of a plan in the form that confirms it.
-func fingerprint(p admin.Plan) string {
-	return fmt.Sprintf("%x", sha256.Sum256([]byte(admin.Line(p.Words))))
+func fingerprint(p admin.Plan, unshown ...string) string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(admin.Line(slices.Concat(p.Words, unshown)))))
 }
 
 // firstInputs adds the form for the inputs of an action, filled with the present values if it has any.
@@ -113,7 +114,7 @@ func (v *view) askInputs(act *action, values map[string]string) {
 // preview adds the command, its effect, and the form that confirms it.
 func (v *view) preview(act *action, a args, p proposal) {
 	f := &form{Method: "post", Action: v.here(), Button: act.title, Danger: !p.harmless, Inputs: []input{
-		{Name: "confirm", Type: "hidden", Value: fingerprint(p.Plan)}, {Name: "now", Type: "hidden", Value: a["now"]},
+		{Name: "confirm", Type: "hidden", Value: fingerprint(p.Plan, p.unshown...)}, {Name: "now", Type: "hidden", Value: a["now"]},
 	}}
 	if act.present != nil {
 		f.Button = "Save"

@@ -113,7 +113,7 @@ func letterProposal(c *admin.Conn, plan admin.LetterPlan, err error) (proposal, 
 	if err == nil && plan.Letters == 0 {
 		err = errors.New("the group has no dead letters")
 	}
-	return proposal{Plan: plan.Plan, run: func() (string, error) {
+	return proposal{Plan: plan.Plan, unshown: plan.IDs(), run: func() (string, error) {
 		done, err := c.CarryOut(plan)
 		if _, refused := errors.AsType[admin.Refusal](err); refused || errors.Is(err, admin.ErrInDoubt) {
 			return "", err
