@@ -177,7 +177,7 @@ func (c *Conn) planRules(rules []Rule, pattern, effect string, now time.Time) (P
 		total = loss{total.least + one.least, total.most + one.most, total.of + one.of, total.estimated || one.estimated}
 	}
 	p.Effect = joined(" ", effect,
-		textIf(l.Total == 0, "No stream fits at this moment."),
+		textIf(l.Total == 0, "No stream that this user may read fits at this moment."),
 		textIf(l.Total > 0, fmt.Sprintf("At this moment that deletes %v in %s.", total, Counted(int64(len(l.Rows)), "stream"))),
 		textIf(l.Total > len(l.Rows), fmt.Sprintf("That leaves out %s.", Counted(int64(l.Total-len(l.Rows)), "smaller stream"))), l.Gaps())
 	return p, nil

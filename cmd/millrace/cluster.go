@@ -78,7 +78,7 @@ func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bo
 		if c.MovesPaused {
 			moves = "paused"
 		}
-		fmt.Fprintf(t, "snapshot-rate\t%s/s\nmoves\t%s\n", input.FormatSize(int64(c.SnapshotRate)), moves)
+		fmt.Fprintf(t, "snapshot-rate\t%s/s\nmoves\t%s\n", input.FormatSize(c.SnapshotRate), moves)
 		if c.WaitsFor != "" {
 			fmt.Fprintf(t, "waits\t%s\n", c.WaitsFor)
 		}

@@ -82,7 +82,11 @@ func describe(k *Key) string {
 	}
 	text := ""
 	for c := range k.Chunks {
-		text += fmt.Sprintf("%s", c.Entries)
+		var entries []string
+		for _, e := range c.Entries {
+			entries = append(entries, fmt.Sprintf("{%s %s}", e.ID, e.Words))
+		}
+		text += fmt.Sprint(entries)
 	}
 	g := k.Stream.Groups[0]
 	return fmt.Sprintf("%s at %v, %d pending, %d consumers", text, g.Delivered, len(g.Pending), len(g.Consumers))
