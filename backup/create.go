@@ -99,7 +99,7 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 	if b.silent.Load() && admin.Refused(err, "ERR") { // a node has probably closed its views, and cannot know why
 		err = fmt.Errorf("%w, and then: %w", errViewsLost, err)
 	}
-	if err == nil {
+	if err == nil && !r.Temporary {
 		b.cluster.reportBackups(ctx, r.address(), append(b.earlier, &b.m))
 	}
 	return &b.m, err

@@ -42,6 +42,8 @@ type Repository struct {
 	// Fatal must end the process. Visit calls it if the disk of its temporary directory fails or is full, because
 	// the database cannot return that error. Without it, Visit panics then.
 	Fatal func(error)
+	// Temporary says that the repository is removed after use. Its backups are not reported to the nodes.
+	Temporary bool
 
 	store      Store
 	bucket     *bucket // the store, if it is one: it has storage classes, and deletes many files at once
@@ -78,7 +80,7 @@ func Open(ctx context.Context, store Store) (*Repository, error) {
 	var s settings
 	switch err := r.getJSON(ctx, settingsFile, &s); {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, errors.New("there is no " + settingsFile + ": millrace backup init makes a repository")
+		return nil, fmt.Errorf("there is no %s in %s: check the address, or make a repository with millrace backup init", settingsFile, r.address())
 	case err != nil:
 		return nil, err
 	case s.Format != format:

@@ -9,6 +9,7 @@ import (
 
 	"millrace/acl"
 	"millrace/admin"
+	"millrace/cmd/millrace/internal/configfile"
 	"millrace/internal/textfile"
 	"millrace/node"
 )
@@ -44,6 +45,8 @@ FILE has a line for each user, as the aclfile of Redis has and as ACL LIST print
 
     user ann on >PASSWORD ~orders:* +@stream
 
+Of a redis.conf, only these lines are read.
+
 The whole file is checked before any user changes. A line replaces all rules and passwords of
 its user. Users that the file lacks stay as they are. Only hashes of the passwords are sent.`
 	return cmd
@@ -53,6 +56,9 @@ func readUsers(path string) ([]*acl.User, error) {
 	text, err := textfile.Read(path, node.MaxUsersFileBytes)
 	if err != nil {
 		return nil, usageError("%v", err)
+	}
+	if text, err = configfile.UserLines(text); err != nil {
+		return nil, usageError("%s: %v", path, err)
 	}
 	users, err := node.ParseUsers(text)
 	switch {

@@ -222,9 +222,9 @@ func backupVerifyCommand() *cobra.Command {
 	at, deep := "", false
 	cmd := o.repositoryVerb("verify REPOSITORY", "Check that the files for a moment are there, or with --deep that it can be restored; exit code 12 if not", func(in *invocation, r *backup.Repository) error {
 		warnOfLifecycle(in.ctx, in.cmd, r)
-		check := r.Verify
+		check, verdict := r.Verify, "all its files are there. --deep checks their contents too"
 		if deep {
-			check = r.VerifyDeep
+			check, verdict = r.VerifyDeep, "all data was rebuilt, and every sum and count is right"
 		}
 		p, err := findMoment(in.ctx, in.cmd, r, at)
 		if err == nil {
@@ -233,6 +233,7 @@ func backupVerifyCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		defer in.cmd.PrintErrf("Verified backup %s: %s.\n", p.Backup.ID, verdict)
 		return o.printBackups(in.out, rowOf(p.Backup, p.Time))
 	})
 	atFlag(cmd, &at)

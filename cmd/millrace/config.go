@@ -19,7 +19,7 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.String("client-addr", d.ClientAddr, "listen `address` for Redis clients")
 	fs.String("peer-addr", d.PeerAddr, "listen `address` for other nodes: Raft and forwarded commands")
 	fs.String("gossip-addr", d.GossipAddr, "listen `address` for gossip, TCP and UDP")
-	fs.String("http-addr", d.HTTPAddr, "listen `address` for the console, /livez, /readyz, /status and /metrics; empty turns HTTP off")
+	fs.String("http-addr", d.HTTPAddr, "listen `address` for the console, /livez, /readyz, /status and /metrics; off, no, false or an empty value turns HTTP off")
 	fs.String("advertise", "", "`host` under which other nodes and clients reach this node (default: the host of each listen address)")
 	fs.String("advertise-client", "", "`address` under which clients reach this node if it is another one, as HOST, HOST:PORT or :PORT; for published ports of containers")
 	fs.StringSlice("join", nil, "gossip addresses of nodes to join, as `HOST:PORT,...`")

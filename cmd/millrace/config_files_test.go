@@ -206,3 +206,28 @@ func TestPoliciesSetting(t *testing.T) {
 		t.Errorf("environment: %q, %v", s.node.StreamPolicies, err)
 	}
 }
+
+func TestHTTPOff(t *testing.T) {
+	for _, value := range []string{"off", "no", "false", "False", `""`} {
+		if c, err := configOf("--data=d", "--config", privateFile(t, "http-addr: "+value)); c.HTTPAddr != "" || err != nil {
+			t.Errorf("%s: %q, %v", value, c.HTTPAddr, err)
+		}
+	}
+}
+
+func TestUsersOfRedisConf(t *testing.T) {
+	users, err := readUsers(privateFile(t, "bind 127.0.0.1\nuser ann on \">secret\" \"(~a +xadd)\"\nsave \"\"\nuser bob off\n"))
+	if len(users) != 2 || !users[0].Accepts([]byte("secret")) || err != nil {
+		t.Errorf("%v, %v", users, err)
+	}
+	for text, want := range map[string]string{
+		"port 1\n\nuser ann +@raed\n":        "line 3: rule 1",
+		"port 1\nuser ann \">hunter2 on\"\n": "line 2: a quote",
+		"user ann on\nusr bob on\n":          "line 2: it must begin",
+		"port 1\n":                           "has no users",
+	} {
+		if _, err := readUsers(privateFile(t, text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}

@@ -54,8 +54,8 @@ The file is one document with a line 'name: value' for each setting. A name may 
 as for its flag: 'memory: 1gb', 'enable-flush: yes', 'data: ~/millrace'. Text stays as it is written, so 'requirepass: 007' keeps its zeros.
 A second document, a duplicate name and a tab as indentation are refused with their line.
 
-'millrace config check --config redis.conf' prints the YAML that is equivalent to a file of Redis, without its password. It also lists the
-directives that are unnecessary or have no equivalent.
+'millrace config check --config redis.conf' refuses a file of Redis with exit code 2, and prints the equivalent YAML on standard error, without the password.
+It also lists the directives that are unnecessary or have no equivalent.
 
 ## Encodings of files
 

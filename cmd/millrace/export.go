@@ -21,8 +21,13 @@ func exportCommand() *cobra.Command {
 	var from, at, match string
 	cmd := rateFlag(identityFlag(o.endless(o.command("export FILE", "Write all keys at one moment to FILE.rdb, which Redis loads, or to FILE.jsonl", argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
 		ending := filepath.Ext(args[0])
-		if _, err := os.Lstat(args[0]); err == nil || ending != ".rdb" && ending != ".jsonl" {
-			return usageError("the file must be new, and end with .rdb or .jsonl")
+		switch _, err := os.Lstat(args[0]); {
+		case ending != ".rdb" && ending != ".jsonl":
+			return usageError("%s must end with .rdb or .jsonl, which chooses the format", args[0])
+		case err == nil:
+			return usageError("%s exists already, and an export overwrites nothing", args[0])
+		case from == "" && at != "latest":
+			return usageError("--at needs --from-backup: the cluster has only its present state")
 		}
 		cleanUp := func() {}
 		if from == "" {
@@ -51,6 +56,7 @@ func exportCommand() *cobra.Command {
 		}); err != nil {
 			return err
 		}
+		defer warnOfNoKeys(cmd, counts, migrate.Pattern(match))
 		return cmp.Or(o.printCounts(cmd.OutOrStdout(), counts), leftOut(counts))
 	}))))
 	cmd.Long, cmd.ValidArgsFunction = cmd.Short+".\nTMPDIR needs room for up to two copies of the data. The exit code is 10 if the file cannot hold everything.", nil
@@ -72,10 +78,21 @@ func (o *operator) temporaryBackup(ctx context.Context, cmd *cobra.Command) (dir
 	store, _ := backup.OpenStore(dir) // cannot fail for a path
 	r, err := backup.Init(ctx, store, nil)
 	if err == nil {
-		r.Progress = byteProgress()
+		r.Progress, r.Temporary = byteProgress(), true
 		_, err = r.Create(ctx, source)
 	}
 	return dir, err
+}
+
+// warnOfNoKeys says why counts is empty, if it is.
+func warnOfNoKeys(cmd *cobra.Command, counts []migrate.Count, match migrate.Pattern) {
+	switch {
+	case len(counts) > 0:
+	case match == "*":
+		cmd.PrintErrln("warning: there are no keys")
+	default:
+		cmd.PrintErrf("warning: no key matches --match %q\n", match)
+	}
 }
 
 // leftOut returns an error with exitUnhealthy if counts has things that did not arrive.

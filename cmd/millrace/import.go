@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -15,6 +16,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/address"
+	"millrace/internal/repeat"
 	"millrace/migrate"
 )
 
@@ -23,6 +25,7 @@ type importer struct {
 	operator
 	migrate.Options
 	from, spool string
+	follow      bool
 	source      operator // Redis
 }
 
@@ -36,7 +39,10 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 			return err
 		}
 		i.Target, i.Progress = i.connect, occasionally()
-		i.Log, _, _ = newLogger("info", "auto") // fails only for other words
+		i.Log = slog.New(repeat.NewHandler(plainLog{w: os.Stderr}))
+		if i.follow || !i.forPeople() {
+			i.Log, _, _ = newLogger("info", "auto") // fails only for other words
+		}
 		im := migrate.NewImport(ctx, i.Options)
 		err := run(cmd, im)
 		if err == nil && i.DryRun {
@@ -48,6 +54,9 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 		counts := im.Counts()
 		if err != nil && len(counts) == 0 {
 			return err
+		}
+		if !i.follow && cmd.Name() != "cutover" { // these may go on from keys that are copied already
+			defer warnOfNoKeys(cmd, counts, i.Match)
 		}
 		return cmp.Or(i.printCounts(cmd.OutOrStdout(), counts), err, i.conclude(cmd, counts))
 	}))
@@ -123,15 +132,15 @@ func (i *importer) dialSource(ctx context.Context, addr string) (net.Conn, error
 
 func importCommand() *cobra.Command {
 	var i importer
-	var follow, scan bool
+	var scan bool
 	cmd := i.verb("import", "Copy the data of a Redis server, its files or an export, and with --follow the further writes of the server; exit code 10 if something is left out", func(cmd *cobra.Command, im *migrate.Import) error {
 		kind, path, err := fileSource(i.from)
 		switch files := kind != ""; {
 		case err != nil:
 			return err
-		case follow && (files || scan || i.spool == ""):
+		case i.follow && (files || scan || i.spool == ""):
 			return usageError("--follow needs a server in --from and a directory in --spool, and excludes --scan")
-		case strings.HasPrefix(i.from, fromDirs) && (follow || scan):
+		case strings.HasPrefix(i.from, fromDirs) && (i.follow || scan):
 			return usageError("--follow and --scan need a server in --from")
 		case strings.HasPrefix(i.from, fromDirs):
 			return i.withDirs(cmd, im.Load)
@@ -142,11 +151,11 @@ func importCommand() *cobra.Command {
 		case scan:
 			cmd.PrintErrln("--scan cannot follow writes: stop the writers of the source before its last run")
 			return i.withSource(cmd, im.Scan)
-		case i.DryRun && follow && hasFiles(i.spool):
+		case i.DryRun && i.follow && hasFiles(i.spool):
 			return usageError("--dry-run is for an import that has not begun, and %s is not empty: use millrace import verify", i.spool)
 		case i.DryRun:
 			cmd.PrintErrln("The dry run reads the present keys with SCAN and DUMP. It does not try whether the source accepts a replica.")
-		case !follow:
+		case !i.follow:
 			dir, err := os.MkdirTemp(i.spool, "millrace-import-")
 			if err != nil {
 				return err
@@ -154,9 +163,9 @@ func importCommand() *cobra.Command {
 			defer func() { _ = os.RemoveAll(dir) }()
 			i.spool = dir
 		}
-		return i.withSource(cmd, func(r migrate.Redis) error { return im.Replicate(r, i.spool, follow) })
+		return i.withSource(cmd, func(r migrate.Redis) error { return im.Replicate(r, i.spool, i.follow) })
 	})
-	cmd.Flags().BoolVar(&follow, "follow", false, "apply the source's further writes until millrace import cutover; after an interruption it goes on")
+	cmd.Flags().BoolVar(&i.follow, "follow", false, "apply the source's further writes until millrace import cutover; after an interruption it goes on")
 	cmd.Flags().StringVar(&i.spool, "spool", "", "`directory` for the snapshot and the commands that wait")
 	cmd.Flags().BoolVar(&scan, "scan", false, "use SCAN and DUMP, for a server that refuses replicas")
 	cmd.Flags().BoolVar(&i.Strict, "strict", false, "end at the first key or command that Millrace cannot take")

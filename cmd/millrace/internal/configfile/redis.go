@@ -51,6 +51,30 @@ func redisDirectives(text string) []directive {
 	return all
 }
 
+// UserLines returns the user directives of a redis.conf as an ACL file, each in its old line. It returns any other text
+// unchanged, so that a mistyped line of an ACL file is not skipped.
+func UserLines(text string) (string, error) {
+	directives := redisDirectives(text)
+	if !slices.ContainsFunc(directives, func(d directive) bool {
+		return d.name != "user" && (slices.Contains(translated, d.name) || remarkOn(d.name) != nil)
+	}) {
+		return text, nil
+	}
+	lines := make([]string, directives[len(directives)-1].line)
+	for _, d := range directives {
+		if d.name != "user" {
+			continue
+		}
+		for _, arg := range d.args {
+			if strings.ContainsAny(arg, "\r\n") || strings.ContainsAny(arg, " \t") && arg[0] != '(' {
+				return "", fmt.Errorf("line %d: a quote is not closed, or a rule has a space; give such a password as #HASH", d.line)
+			}
+		}
+		lines[d.line-1] = "user " + strings.Join(d.args, " ")
+	}
+	return strings.Join(lines, "\n"), nil
+}
+
 // The directives that become settings. Those in sameInRedis keep their names and values.
 var (
 	sameInRedis = strings.Fields("tls-port tls-cert-file tls-key-file tls-ca-cert-file tls-auth-clients")
