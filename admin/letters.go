@@ -218,17 +218,22 @@ func (c *Conn) chooseLetters(key, group string, which LetterChoice) (dead string
 		upTo = fmt.Sprint(max(which.Until.UnixMilli(), 0))
 	}
 	wanted := slices.Compact(slices.Sorted(slices.Values(which.IDs)))
+	hint := ""
 	dead, err = c.eachLetter(key, group, upTo, func(e Entry) bool {
 		if more = which.Most > 0 && len(ids) == which.Most; more {
 			return false
 		}
 		if _, named := slices.BinarySearch(wanted, e.ID); named || len(wanted) == 0 {
 			ids = append(ids, e.ID)
+		} else if entry := string(e.Get("_dead-id")); hint == "" {
+			if _, named := slices.BinarySearch(wanted, entry); named && !slices.Contains(ids, entry) {
+				hint = fmt.Sprintf("; %s is the ID of an entry, whose letter is %s: take IDs from the column LETTER of millrace dlq peek", entry, e.ID)
+			}
 		}
 		return len(wanted) == 0 || len(ids) < len(wanted)
 	})
 	if err == nil && len(ids) < len(wanted) {
-		err = fmt.Errorf("only %d of the %d IDs are letters of the group, so nothing was done", len(ids), len(wanted))
+		err = fmt.Errorf("only %d of the %d IDs are letters of the group, so nothing was done%s", len(ids), len(wanted), hint)
 	}
 	return dead, ids, textIf(more, "the oldest ") + Counted(int64(len(ids)), "dead letter"), err
 }

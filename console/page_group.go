@@ -55,7 +55,7 @@ func (v *view) pending(key, group string) {
 			s.Links = []link{{Text: "Next", Href: v.here("from", p.ID)}}
 			return
 		}
-		cells := []cell{text(p.Consumer), text(admin.Age(p.IdleMS)), deliveries(p.Deliveries)}
+		cells := []cell{text(cmp.Or(p.Consumer, "-")), text(admin.Age(p.IdleMS)), deliveries(p.Deliveries)}
 		found, err := v.conn.Range(key, p.ID, p.ID, 1)
 		var row *entryRow
 		if len(found) > 0 {

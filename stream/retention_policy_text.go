@@ -22,25 +22,60 @@ func plainPolicies(text string) (string, error) {
 	if len(text) > maxPoliciesText {
 		return text, nil
 	}
-	words, marked, err := policyWords(text)
-	if len(words) == 1 && marked && strings.ContainsFunc(words[0].text, unicode.IsSpace) { // the quotes are around the whole text
-		words, _, err = policyWords(words[0].text)
-	}
+	rules, marked, err := plainRules(text)
 	if err != nil {
 		return text, err
-	}
-	var rules []string
-	for len(words) > 0 {
-		var rule string
-		if rule, words, err = cutRule(words); err != nil {
-			return text, fmt.Errorf("rule %d: %w", len(rules)+1, err)
-		}
-		rules = append(rules, rule)
 	}
 	if _, fault := parsePolicies([]byte(text)); fault == "" && !marked {
 		return text, nil
 	}
 	return strings.Join(rules, "; "), nil
+}
+
+// plainRules returns the plain text of each rule, or of those before a wrong one. marked is that of policyWords.
+func plainRules(text string) (rules []string, marked bool, err error) {
+	words, marked, err := policyWords(text)
+	if len(words) == 1 && marked && strings.ContainsFunc(words[0].text, unicode.IsSpace) { // the quotes are around the whole text
+		words, _, err = policyWords(words[0].text)
+	}
+	if err != nil {
+		return nil, marked, err
+	}
+	for len(words) > 0 {
+		var rule string
+		if rule, words, err = cutRule(words); err != nil {
+			return rules, marked, fmt.Errorf("rule %d: %w", len(rules)+1, err)
+		}
+		rules = append(rules, rule)
+	}
+	return rules, marked, nil
+}
+
+// unknownOptionError is a word that stands in the place of an option. Its text is the reply of CONFIG SET.
+type unknownOptionError string
+
+func (unknownOptionError) Error() string { return errRuleOption.Error() }
+
+// CheckWrittenPolicies makes the checks that stream-policies get in a setting or a file, beyond those of CONFIG SET.
+// It names an unknown option, and refuses an age without a unit: meant as seconds, it would delete entries far too early.
+func CheckWrittenPolicies(text string) error {
+	rules, _, err := plainRules(text)
+	if word, ok := errors.AsType[unknownOptionError](err); ok {
+		var names []string
+		for i := range policyOptions {
+			names = append(names, policyOptions[i].name)
+		}
+		return fmt.Errorf("rule %d: %.40q is not an option; the options are %s and TRIM-REFS", len(rules)+1, string(word), strings.Join(names, ", "))
+	}
+	for i, rule := range rules {
+		for option := range slices.Chunk(strings.Fields(rule)[1:], 2) {
+			age := option[1]
+			if strings.EqualFold(option[0], "TRIM-MAXAGE") && strings.Trim(age, "0123456789") == "" && strings.Trim(age, "0") != "" {
+				return fmt.Errorf("rule %d: TRIM-MAXAGE %.40s needs a unit: write %.40[2]ss for seconds, or %.40[2]sms for milliseconds", i+1, age)
+			}
+		}
+	}
+	return err
 }
 
 // policyWord is a word of stream-policies without its quotes.
@@ -116,7 +151,7 @@ func cutRule(words []policyWord) (rule string, rest []policyWord, err error) {
 			return "", nil, err
 		}
 		if !isPolicyOption([]byte(option)) {
-			return "", nil, errRuleOption
+			return "", nil, unknownOptionError(option)
 		}
 		if value == "" || strings.ContainsFunc(value, endsPolicyWord) {
 			return "", nil, fmt.Errorf("%s: %.40q is not one value; a semicolon or a line end separates rules", option, value)

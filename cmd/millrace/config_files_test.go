@@ -187,6 +187,7 @@ func TestPoliciesSetting(t *testing.T) {
 	}
 	for yaml, want := range map[string]string{
 		one + "; " + two: one + "; " + two, "\n- " + one + "\n- " + two: one + "\n" + two, "|-\n  " + one + "\n  " + two: one + "\n" + two, "[]": "",
+		"|-\n  # ours\n  " + one + "\n    # jobs\n  " + two: one + "\n" + two, "x TRIM-MAXAGE OFF": "x TRIM-MAXAGE OFF", "x TRIM-MAXAGE 90 s": "x TRIM-MAXAGE 90 s",
 	} {
 		if s, err := load(t, nil, nil, "stream-policies: "+yaml); s.node.StreamPolicies != want || !s.node.StreamPoliciesGiven || err != nil {
 			t.Errorf("%q: %q, %v", yaml, s.node.StreamPolicies, err)
@@ -194,9 +195,12 @@ func TestPoliciesSetting(t *testing.T) {
 	}
 	bad := privateFile(t, one+"\n\njob:* TRIM-MAXLEN many")
 	for want, args := range map[string][]string{
-		"line 3: rule 2: TRIM-MAXLEN": {"--stream-policies-file", bad},
-		"stream-policies: rule 1":     {"--stream-policies", "log:*"},
-		"is set too":                  {"--stream-policies", one, "--stream-policies-file", bad},
+		"line 3: rule 2: TRIM-MAXLEN":                 {"--stream-policies-file", bad},
+		"stream-policies: rule 1":                     {"--stream-policies", "log:*"},
+		"write 86400s for seconds, or 86400ms":        {"--stream-policies", "log:* TRIM-MAXAGE 86400"},
+		"line 2: rule 2: TRIM-MAXAGE 60 needs a unit": {"--stream-policies-file", privateFile(t, one+"\nx TRIM-MAXLEN 5 trim-maxage '60'")},
+		`"max-age" is not an option; the options are`: {"--stream-policies", "log:* max-age 7d"},
+		"is set too": {"--stream-policies", one, "--stream-policies-file", bad},
 	} {
 		if _, err := load(t, args, nil, ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", args, err)

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"millrace/internal/textfile"
 	"millrace/node"
+	"millrace/stream"
 )
 
 // maxPoliciesFileBytes limits a file of rules for stream-policies, with its comments.
@@ -19,6 +22,10 @@ func loadPolicies(fs *pflag.FlagSet, c *node.Config) (err error) {
 	path := fs.Lookup("stream-policies-file").Value.String()
 	switch {
 	case path == "":
+		c.StreamPolicies = withoutComments(c.StreamPolicies)
+		if err := checkPolicies(c.StreamPolicies); err != nil {
+			return usageError("stream-policies: %v", err)
+		}
 		return nil
 	case c.StreamPolicies != "":
 		return usageError("stream-policies-file: stream-policies is set too")
@@ -39,13 +46,24 @@ func readPolicies(path string) (string, error) {
 	}
 	var rules []string
 	for i, line := range strings.Split(text, "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		if line = strings.TrimSpace(line); line == "" || isComment(line) {
 			continue
 		}
 		rules = append(rules, line)
-		if err := node.CheckStreamPolicies(strings.Join(rules, "; ")); err != nil {
+		if err := checkPolicies(strings.Join(rules, "; ")); err != nil {
 			return "", fmt.Errorf("%s: line %d: %w", path, i+1, err)
 		}
 	}
 	return strings.Join(rules, "; "), nil
+}
+
+// checkPolicies returns the first fault in the rules of a setting or a file.
+func checkPolicies(text string) error {
+	return cmp.Or(stream.CheckWrittenPolicies(text), node.CheckStreamPolicies(text))
+}
+
+func isComment(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "#") }
+
+func withoutComments(text string) string {
+	return strings.Join(slices.DeleteFunc(strings.Split(text, "\n"), isComment), "\n")
 }

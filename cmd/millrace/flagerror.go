@@ -13,6 +13,9 @@ import (
 // flagError returns a usage error for an error of pflag, in words for a person at a terminal:
 // pflag names functions of Go where a value is malformed.
 func flagError(cmd *cobra.Command, err error) error {
+	if before := cmd.Flags().Args(); len(before) > 0 && cmd.HasSubCommands() && argName(cmd, 0) == "" {
+		return unknownCommand(cmd, before[0]) // the flag may be right for the verb that was meant
+	}
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedShortnames() == "" {
 		hint := fmt.Sprintf("see %s --help", cmd.CommandPath())
 		if near := nearestFlag(cmd.Flags(), unknown.GetSpecifiedName()); near != "" {

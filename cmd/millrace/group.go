@@ -98,7 +98,7 @@ func groupPendingCommand() *cobra.Command {
 			defer in.cmd.PrintErrln("there may be more: see --count")
 		}
 		return printRows(&o, in.out, rows, columns.Of[admin.Pending]{Head: "ID,CONSUMER,#IDLE,#DELIVERIES", Row: func(p admin.Pending) []any {
-			return []any{p.ID, p.Consumer, admin.Age(p.IdleMS), p.Deliveries}
+			return []any{p.ID, unlessEmpty(p.Consumer), admin.Age(p.IdleMS), p.Deliveries}
 		}})
 	}))
 	cmd.Flags().IntVar(&count, "count", 100, "`number` of entries")

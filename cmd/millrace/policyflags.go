@@ -59,7 +59,23 @@ func planError(in *invocation, err error) error {
 		return usageError("--%w", err)
 	}
 	if admin.Refused(err, "ERR no such key") {
-		return fmt.Errorf("there is no stream %v; millrace group create makes one with its first group", admin.Text(in.args[0]))
+		return fmt.Errorf("there is no stream %v%s", admin.Text(in.args[0]), missingStreamHint(in, in.args[0]))
 	}
 	return err
+}
+
+// missingStreamHint returns advice for the name of a stream that does not exist, to follow the error.
+func missingStreamHint(in *invocation, name string) string {
+	noun := in.cmd.Parent().Name()
+	if noun == "retention" && strings.ContainsAny(name, "*?[") {
+		verb := map[string]string{"set": "set", "show": "list", "clear": "delete"}[in.cmd.Name()]
+		return "; for a pattern of names, use millrace retention rule " + verb
+	}
+	if near := similarStream(in, name); near != "" {
+		return fmt.Sprintf("; did you mean %v?", admin.Text(near))
+	}
+	if noun == "group" || noun == "retry" {
+		return "; millrace group create makes one with its first group"
+	}
+	return "; millrace stream list shows the streams"
 }

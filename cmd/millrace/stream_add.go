@@ -70,6 +70,9 @@ var jsonArgument = regexp.MustCompile(`^\s*(\[\s*)?\{(\s*"|[^=]*$)`)
 
 func (a *streamAdd) run(ctx context.Context, cmd *cobra.Command, args []string) error {
 	a.cmd, a.key, a.out, a.show = cmd, admin.ParseText(args[0]), bufio.NewWriter(cmd.OutOrStdout()), occasionally()
+	if len(args) > 1 && strings.Contains(args[0], "=") && args[0] == a.key {
+		a.note(fmt.Sprintf("warning: %.200q looks like a field, but the first argument is the name of the stream", a.key))
+	}
 	switch err := a.read.Check(); {
 	case err != nil:
 		return usageError("%v", err)
@@ -116,6 +119,11 @@ func (a *streamAdd) addFields(ctx context.Context, fields []string) error {
 	})
 }
 
+// fileHint is for a user who has given a file in the place of the stream.
+func (a *streamAdd) fileHint() string {
+	return fmt.Sprintf("the first argument is the stream; to load the file, write millrace stream add STREAM %v", admin.Text(a.key))
+}
+
 func exists(path string) bool {
 	_, err := os.Stat(textfile.Path(path))
 	return err == nil
@@ -143,6 +151,8 @@ func (a *streamAdd) addFile(ctx context.Context, name string) error {
 		}
 		defer f.Close()
 		in, a.read.Name = f, name
+	case name == "" && f != nil && isTerminal(f) && exists(a.key):
+		return usageError("%s", a.fileHint())
 	case name == "" && f != nil && isTerminal(f):
 		return usageError("give fields as NAME=VALUE, a JSON object, or the name of a file; or send rows through a pipe")
 	}
@@ -256,6 +266,8 @@ func (a *streamAdd) each(src *source, use func(rows.Row) error) error {
 		}
 	}
 	switch {
+	case seen == 0 && a.read.Name == "" && exists(a.key):
+		a.note("the input has no entries; " + a.fileHint())
 	case seen == 0:
 		a.note("the input has no entries")
 	case a.skip > 0:

@@ -75,7 +75,7 @@ func nanoseconds(s string, bare time.Duration) (*big.Rat, error) {
 	}
 	if t := all[0]; len(all) == 1 && t.unit == "" {
 		if t.number.Sign() != 0 && (bare == 0 || strings.Contains(t.digits, ".")) {
-			return nil, fmt.Errorf("%.40q needs a unit, such as %[2]ss, %[2]sm or %[2]sh", s, t.digits)
+			return nil, fmt.Errorf("%.40q needs a unit, such as %[2]sms, %[2]ss, %[2]sm or %[2]sh", s, t.digits)
 		}
 		return t.times(int64(bare)), nil
 	}

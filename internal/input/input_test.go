@@ -42,7 +42,7 @@ func TestDuration(t *testing.T) {
 		"6m": 6 * time.Minute, "6MS": 6 * time.Millisecond, "6MIN": 6 * time.Minute, "2 days": 2 * day, "+5s": 5 * time.Second, "1.5 µs": 1500,
 	}, map[string]string{
 		"6M": "write 6m for minutes, or 180d for months", "1H30M": "ambiguous", "6 M": "ambiguous", "6mo": "such as 180d", "1y": "such as 365d",
-		"30": "needs a unit", "1h30": "not a duration", "": "not a duration", "-1s": "not a duration", "5x": "not a duration", "1,5h": "not a duration",
+		"30": "needs a unit, such as 30ms, 30s", "1h30": "not a duration", "": "not a duration", "-1s": "not a duration", "5x": "not a duration", "1,5h": "not a duration",
 		"99999w": "too long",
 	})
 	check(t, Millis, map[string]int64{"1500": 1500, "1.5s": 1500, "1w": 604_800_000, "9223372036854775807": math.MaxInt64},

@@ -17,6 +17,8 @@ var (
 	separatorLine = regexp.MustCompile(`^"?(?i:sep)=(.)"?[,;\t ]*\n?$`)
 	// numberOrDate matches cells such as 7, -1,5 and 2026-05-01T12:00:00Z, which are seldom the name of a column.
 	numberOrDate = regexp.MustCompile(`^\s*[-+]?\d[-+\d.,:/ TZ]*$`)
+	// jsonObject matches a cell that begins as a JSON object does, such as the value in a dump of keys and values.
+	jsonObject = regexp.MustCompile(`^\s*(\[\s*)?\{\s*["}]`)
 )
 
 // reading is a line as it splits with one separator.
@@ -195,7 +197,7 @@ func (s *search) guess(all []reading) (reading, error) {
 	}
 	row := s.firstRow(h)
 	switch {
-	case slices.ContainsFunc(h.cells, numberOrDate.MatchString):
+	case slices.ContainsFunc(h.cells, numberOrDate.MatchString), slices.ContainsFunc(h.cells, jsonObject.MatchString):
 		return h, errorAt(h.line, "%s looks like data, not like a header; name the columns with --columns, or the line of the header with --header-line", excerpt(h.text))
 	case strings.HasPrefix(h.text, "# "), strings.HasPrefix(h.text, "//"),
 		h.padded && row.cells != nil && !strings.Contains(row.text, string(h.separator)+" ") && !slices.ContainsFunc(row.cells, numberOrDate.MatchString):

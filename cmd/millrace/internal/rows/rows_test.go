@@ -135,6 +135,8 @@ var textCases = map[string]readCase{
 	"twin columns":       {in: "a,b,a\n1,2,3\n", want: "a=1 b=2 a=3", says: `several columns are named "a"`},
 	"nameless column":    {in: ",a,b\n0,x,y\n", fails: `line 2: "0" is in column 1, which has no name on line 1`},
 	"new names":          {in: ",a,b\n0,x,y\n", opts: Options{HeaderLine: 1, Columns: []string{"n", "a", "b"}}, want: "n=0 a=x b=y"},
+	"keys and JSON":      {in: "k1\t{\"a\":1,\"b\":2}\nk2\t{\"a\":3,\"b\":4}\n", fails: "--columns"},
+	"named JSON":         {in: "k1\t{\"a\":1,\"b\":2}\n", opts: Options{Columns: []string{"k", "v"}}, want: `k=k1 v={"a":1,"b":2}`},
 	"no header":          {in: "tea,2\ncafé,007\n", fails: "looks like data"},
 	"columns":            {in: "tea;2\ncafé;007\n", opts: Options{Columns: []string{"item", "count"}}, want: teas},
 	"years as names":     {in: "land,2026\nPeru,1\n", opts: Options{HeaderLine: 1}, want: "land=Peru 2026=1"},
