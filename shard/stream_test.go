@@ -46,6 +46,7 @@ func (c *testCluster) work(round int, among ...string) (pending int) {
 func TestGroupsOnAllReplicas(t *testing.T) {
 	t.Parallel()
 	c := newStreamCluster(t, "a", "b", "c")
+	c.steady()
 	c.startAll()
 	c.leader().mustDo(t, call.Write, "XGROUP", "CREATE", "s", "g", "0", "MKSTREAM")
 	round, pending := 1, 0
