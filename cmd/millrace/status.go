@@ -226,7 +226,9 @@ func waitHealthy(ctx context.Context, from statusSource, st admin.Status, err er
 		if !tick.Sleep(ctx, statusPoll) {
 			return st, err
 		}
-		if s, e := from.status(ctx); ctx.Err() == nil {
+		// An attempt that the deadline has cut short would hide the cause. A dial sees the deadline before ctx.Err does.
+		s, e := from.status(ctx)
+		if end, ok := ctx.Deadline(); ctx.Err() == nil && (!ok || time.Now().Before(end)) {
 			st, err = s, e
 		}
 	}
