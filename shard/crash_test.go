@@ -368,11 +368,15 @@ func TestCrashConflict(t *testing.T) {
 		c.converge()
 		before.Store(a.shard.Probe().LastIndex)
 		c.diverge(a)
-		restarts := a.shard.Status().Restarts
+		restarts, longer := a.shard.Status().Restarts, a.shard.Probe().LastIndex > c.leader("b", "c").shard.Probe().LastIndex
+		term := c.leader("b", "c").shard.lead.leads()
 		cr.active.Store(true)
 		c.net.isolate("a", c.ids, false, true)
-		if a.shard.Probe().LastIndex > c.leader("b", "c").shard.Probe().LastIndex {
-			c.eventually("the instance was replaced", func() bool { return a.shard.Status().Restarts > restarts || t.Failed() })
+		if longer {
+			// Another leader may still have the old records. It then overwrites the diverged ones, and sends no snapshot.
+			c.eventually("the instance was replaced", func() bool {
+				return a.shard.Status().Restarts > restarts || c.leader().shard.lead.leads() != term || t.Failed()
+			})
 		}
 		c.converge()
 		cr.active.Store(false)
