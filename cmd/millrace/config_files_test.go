@@ -43,7 +43,7 @@ func savedForms(text string) map[string]string {
 
 // TestSettingValues takes each kind of value through a flag, the environment and the file.
 func TestSettingValues(t *testing.T) {
-	t.Setenv("HOME", "/home/ann")
+	t.Setenv("HOME", "/the-home")
 	fields := map[string]func(node.Config) string{
 		"memory":               func(c node.Config) string { return fmt.Sprint(c.MemoryBytes) },
 		"ballast":              func(c node.Config) string { return fmt.Sprint(c.BallastBytes) },
@@ -65,7 +65,7 @@ func TestSettingValues(t *testing.T) {
 		"console":              {"off": "off", "false": "off", "yes": "on", "Read-Only": "read-only"},
 		"shards":               {"16": "16", "0x10": "16", "2.5": refused},
 		"requirepass":          {"007": "007", "1e3": "1e3", "12345678901234567890123": "12345678901234567890123", "True": "True", "~/x": "~/x"},
-		"mirror-password-file": {"~/password": "/home/ann/password", "2026": "2026"},
+		"mirror-password-file": {"~/password": "/the-home/password", "2026": "2026"},
 	} {
 		for value, want := range values {
 			for _, source := range []string{"flag", "environment", "file"} {
@@ -104,9 +104,9 @@ func configOf(args ...string) (node.Config, error) {
 }
 
 func TestSavedSettings(t *testing.T) {
-	t.Setenv("HOME", "/home/ann")
+	t.Setenv("HOME", "/the-home")
 	for form, saved := range savedForms("---\n# Zoë's node\nData: ~/millrace\n\nmemory: 1gb\nENABLE_FLUSH: yes\n---\n") {
-		if c, err := configOf("--config", privateFile(t, saved)); c.DataDir != "/home/ann/millrace" || c.MemoryBytes != 1<<30 || !c.EnableFlush || err != nil {
+		if c, err := configOf("--config", privateFile(t, saved)); c.DataDir != "/the-home/millrace" || c.MemoryBytes != 1<<30 || !c.EnableFlush || err != nil {
 			t.Errorf("%s: %q, %d, %t, %v", form, c.DataDir, c.MemoryBytes, c.EnableFlush, err)
 		}
 	}

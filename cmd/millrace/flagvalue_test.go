@@ -17,12 +17,12 @@ import (
 
 // TestEveryFlagReadsTypedValues walks all commands, so that it also covers a flag that is added later.
 func TestEveryFlagReadsTypedValues(t *testing.T) {
-	t.Setenv("HOME", "/home/ann")
+	t.Setenv("HOME", "/the-home")
 	const refused = ""
 	forms := map[string]map[string]string{
 		"duration": {"1h30m": "1h30m0s", "1.5h": "1h30m0s", "7d": "168h0m0s", "1w": "168h0m0s", "0": "0s", "6M": refused, "5": refused},
 		"bool":     {"yes": "true", "No": "false", "on": "true", "off": "false", "true": "true", "0": "false", "maybe": refused},
-		"path":     {"~/x": "/home/ann/x", "~": "/home/ann", "a/~/x": "a/~/x"},
+		"path":     {"~/x": "/the-home/x", "~": "/the-home", "a/~/x": "a/~/x"},
 	}
 	seen := map[string]int{}
 	for todo := []*cobra.Command{rootCommand()}; len(todo) > 0; todo = append(todo[1:], todo[0].Commands()...) {
@@ -49,7 +49,7 @@ func TestEveryFlagReadsTypedValues(t *testing.T) {
 }
 
 func TestFlagValues(t *testing.T) {
-	t.Setenv("HOME", "/home/ann")
+	t.Setenv("HOME", "/the-home")
 	for _, c := range []struct{ command, flag, typed, want string }{
 		{"backup create", "rate", "4", "4"},
 		{"backup create", "rate", "0", "0"},
@@ -68,9 +68,9 @@ func TestFlagValues(t *testing.T) {
 		{"server", "http-tls", "off", "no"},
 		{"server", "tls-auth-clients", "optional", "optional"},
 		{"server", "console", "no", "off"},
-		{"import", "from", "rdb:~/dump.rdb", "rdb:/home/ann/dump.rdb"},
-		{"import", "from", "dir:~/a,~/b", "dir:/home/ann/a,/home/ann/b"},
-		{"import", "from", "~/all.jsonl", "/home/ann/all.jsonl"},
+		{"import", "from", "rdb:~/dump.rdb", "rdb:/the-home/dump.rdb"},
+		{"import", "from", "dir:~/a,~/b", "dir:/the-home/a,/the-home/b"},
+		{"import", "from", "~/all.jsonl", "/the-home/all.jsonl"},
 		{"import", "from", "redis://old:6379/1", "redis://old:6379/1"},
 	} {
 		cmd, _, _ := rootCommand().Find(strings.Fields(c.command))
@@ -82,14 +82,14 @@ func TestFlagValues(t *testing.T) {
 }
 
 func TestPathArguments(t *testing.T) {
-	t.Setenv("HOME", "/home/ann")
+	t.Setenv("HOME", "/the-home")
 	for line, want := range map[string]string{
-		"backup restore ~/a ~/b":        "/home/ann/a /home/ann/b",
+		"backup restore ~/a ~/b":        "/the-home/a /the-home/b",
 		"backup list s3://b/~/a":        "s3://b/~/a",
-		"export ~/a.rdb":                "/home/ann/a.rdb",
-		"debug bundle ~/a":              "/home/ann/a",
-		"recover plan ~/a ~/b":          "/home/ann/a /home/ann/b",
-		"cluster secret rotate ~/a ~/b": "/home/ann/a /home/ann/b",
+		"export ~/a.rdb":                "/the-home/a.rdb",
+		"debug bundle ~/a":              "/the-home/a",
+		"recover plan ~/a ~/b":          "/the-home/a /the-home/b",
+		"cluster secret rotate ~/a ~/b": "/the-home/a /the-home/b",
 		"acl set ann ~/a":               "ann ~/a",
 		"stream delete ~":               "~",
 	} {
@@ -127,7 +127,7 @@ func TestSwitchWithSpace(t *testing.T) {
 
 // TestServerValuesAtEachDoor gives each setting as a flag, in the environment and in YAML.
 func TestServerValuesAtEachDoor(t *testing.T) {
-	t.Setenv("HOME", "/home/ann")
+	t.Setenv("HOME", "/the-home")
 	for _, c := range []struct {
 		name, typed string
 		ok          func(serverSettings) bool
@@ -135,7 +135,7 @@ func TestServerValuesAtEachDoor(t *testing.T) {
 		{"dead-after", "1w", func(s serverSettings) bool { return s.node.DeadAfter == 7*24*time.Hour }},
 		{"pprof", "yes", func(s serverSettings) bool { return s.node.Pprof }},
 		{"console", "no", func(s serverSettings) bool { return s.node.Console == "off" }},
-		{"audit-log", "~/audit", func(s serverSettings) bool { return s.auditLog == "/home/ann/audit" }},
+		{"audit-log", "~/audit", func(s serverSettings) bool { return s.auditLog == "/the-home/audit" }},
 		{"client-addr", "0.0.0.0", func(s serverSettings) bool { return s.node.ClientAddr == "0.0.0.0:6379" }},
 		{"peer-addr", "::1", func(s serverSettings) bool { return s.node.PeerAddr == "[::1]:7947" }},
 		{"gossip-addr", "[::1]", func(s serverSettings) bool { return s.node.GossipAddr == "[::1]:7946" }},

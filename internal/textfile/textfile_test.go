@@ -95,9 +95,9 @@ func TestReadPEM(t *testing.T) {
 }
 
 func TestPath(t *testing.T) {
-	t.Setenv("HOME", "/home/ann")
+	t.Setenv("HOME", "/the-home")
 	t.Chdir(t.TempDir())
-	for s, want := range map[string]string{"~": "/home/ann", "~/a": "/home/ann/a", "~bob/a": "~bob/a", "a/~": "a/~", "": ""} {
+	for s, want := range map[string]string{"~": "/the-home", "~/a": "/the-home/a", "~bob/a": "~bob/a", "a/~": "a/~", "": ""} {
 		if got := Path(s); got != want {
 			t.Errorf("%q: %q, want %q", s, got, want)
 		}
