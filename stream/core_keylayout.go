@@ -39,6 +39,7 @@ import (
 //	                           'a'    dueMS u64, number u64       scheduled entry (queue_scheduled.go)
 //	                           'y'    name                        ticket of a repeating entry
 //	                           'k'    hash 16 B                   newest entry with a value (retention_compaction.go)
+//	                           'L'    –                           layout of a root or a partition (partition_head.go)
 //
 // slot comes first, so that the keys of a slot are adjacent and a shard is one range of keys.
 // The number of a value is never used again. Therefore RENAME changes only the head, and a name
@@ -83,6 +84,7 @@ const (
 	kindScheduled = 'a'
 	kindRepeating = 'y'
 	kindNewest    = 'k'
+	kindLayout    = 'L'
 
 	// MaxKeyLen is the greatest length of a name, in bytes. Greater lengths mark other keys.
 	MaxKeyLen = valueLen - 1

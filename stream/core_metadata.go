@@ -37,6 +37,7 @@ const (
 //	|      | u8 = 5   | the same, and then: origin: epoch, number: uvarints                |
 //	|      | + 128    | any of these, and then: span (entries_block.go)                    |
 //	|      |          | garbage (entries_block_reclaim.go)                                 |
+//	|      | + 64     | any of these, and then: part (partition_head.go)                   |
 //	+------+----------+--------------------------------------------------------------------+
 //
 //	a string:
@@ -104,6 +105,8 @@ type Head struct {
 	span    blockSpan   // of the blocks of entries; see entries_block.go
 	garbage garbageHead // deleted entries that are still stored; see entries_block_reclaim.go
 
+	part *partHead // nil: it is neither a root nor a partition; see partition_head.go
+
 	Elements elementsHead // of a hash or a sorted set; see element_format.go
 
 	prefix    []byte            // of the keys of all records but the head; nil before Tx.register
@@ -134,12 +137,14 @@ const (
 	headVersionCopy = 5 // of a stream that a mirror has written
 	// headBlocks is added to the version of a stream that has blocks or garbage, which exist from level 3 on.
 	headBlocks = 128
+	// headPart is added to the version of a root or a partition.
+	headPart = 64
 )
 
 // knownHead reports whether a head of a type can have a version.
 func knownHead(t Type, version byte) bool {
 	if t == TypeStream {
-		version &^= headBlocks
+		version &^= headBlocks | headPart
 		return headVersion <= version && version <= headVersionCopy
 	}
 	return TypeString <= t && t <= TypeZSet && version == headVersion
@@ -192,7 +197,11 @@ func (h *Head) append(b []byte) []byte {
 	if !h.span.none() || h.garbage != (garbageHead{}) {
 		blocks = headBlocks
 	}
-	b = append(b, byte(h.Type), v|blocks)
+	part := byte(0)
+	if h.part != nil {
+		part = headPart
+	}
+	b = append(b, byte(h.Type), v|blocks|part)
 	b = binary.AppendVarint(b, h.ExpireAtMS)
 	b = binary.AppendUvarint(b, h.Modified)
 	b = binary.AppendUvarint(b, h.Number)
@@ -224,6 +233,9 @@ func (h *Head) append(b []byte) []byte {
 	if blocks != 0 {
 		b = h.garbage.append(h.span.append(b))
 	}
+	if part != 0 {
+		b = h.part.append(b)
+	}
 	return b
 }
 
@@ -234,7 +246,7 @@ func decodeHead(name, b []byte) (*Head, error) {
 	if !knownHead(h.Type, v) {
 		return nil, fmt.Errorf("stream: head of %q has type %d, version %d: not known here", name, h.Type, v)
 	}
-	v, blocks := v&^headBlocks, v&headBlocks != 0
+	v, blocks, part := v&^(headBlocks|headPart), v&headBlocks != 0, v&headPart != 0
 	h.ExpireAtMS, h.Modified, h.Number = r.Varint(), r.Uvarint(), r.Uvarint()
 	h.prefix = valuePrefix(kv.Slot(name), h.Number)
 	h.Length = r.Uvarint()
@@ -263,6 +275,9 @@ func decodeHead(name, b []byte) (*Head, error) {
 	}
 	if blocks {
 		h.span, h.garbage = readSpan(&r), readGarbage(&r)
+	}
+	if part {
+		h.part = readPart(&r)
 	}
 	return h, r.err("head", name)
 }

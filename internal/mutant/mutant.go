@@ -84,4 +84,10 @@ const (
 	MarkerUnflushed = false
 	// ReadsGoBack (0): after a crash, a replica answers stale reads before it has applied its log again.
 	ReadsGoBack = false
+	// WatermarkSkipped (A): a merged read of a partitioned stream does not close the partitions that are behind its cursor.
+	WatermarkSkipped = false
+	// ChildEarly (B): after a SCALE, a group reads a new partition without waiting for its parent.
+	ChildEarly = false
+	// PartRepeated (C): a part of an intent runs again when it is delivered again.
+	PartRepeated = false
 )

@@ -44,4 +44,7 @@ var (
 	SegmentDroppedEarly    = active == "8"
 	MarkerUnflushed        = active == "9"
 	ReadsGoBack            = active == "0"
+	WatermarkSkipped       = active == "A"
+	ChildEarly             = active == "B"
+	PartRepeated           = active == "C"
 )

@@ -1,0 +1,93 @@
+package partition
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"millrace/kv"
+)
+
+var orders = &Layout{
+	Name: []byte("orders"), Field: []byte("customer"), Number: 17, Version: 3,
+	Salts: []uint32{0, 1, 2, 3, 4, 5, 6, 41, 8, 9, 10, 11}, Earlier: []int{2, 4},
+}
+
+func TestNames(t *testing.T) {
+	if got := string(orders.NameOf(7)); got != "{p7.41}orders" {
+		t.Errorf("partition 7 is %q", got)
+	}
+	if root, p, ok := ParseName([]byte("{p255.41}{orders}:dead")); string(root) != "{orders}:dead" || p != 255 || !ok {
+		t.Errorf("got %q, %d, %v", root, p, ok)
+	}
+	for _, name := range []string{"orders", "{p7}orders", "{p07.1}orders", "{p256.1}orders", "{p7.41", "{p+7.41}orders"} {
+		if _, _, ok := ParseName([]byte(name)); ok {
+			t.Errorf("%q counts as a partition", name)
+		}
+	}
+}
+
+func TestKeysAndParents(t *testing.T) {
+	// 0xCBF43926 is the check value of CRC-32/IEEE.
+	if got := OfKey([]byte("123456789"), 251); got != 0xCBF43926%251 {
+		t.Errorf("the partition of the check string is %d", got)
+	}
+	for p, want := range []int{-1, -1, 0, 1, 0, 1, 2, 3, 0, 1, 2, 3} {
+		if got, ok := orders.Parent(p); ok != (want >= 0) || ok && got != want {
+			t.Errorf("parent of %d: %d, %v; want %d", p, got, ok, want)
+		}
+	}
+}
+
+func TestEnvelopeAndRedirect(t *testing.T) {
+	inner, stamp, ok := Unwrap(orders.For(7, [][]byte{[]byte("XLEN"), orders.Name}, 1))
+	if !ok || stamp != (Stamp{17, 3}) || string(inner[1]) != "{p7.41}orders" {
+		t.Errorf("got %q, %v, %v", inner, stamp, ok)
+	}
+	for _, want := range []*Redirect{{orders, false}, {orders, true}} {
+		if got := RedirectIn([]byte("-" + want.Text() + "\r\n")); !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+	if got := RedirectIn([]byte("-ERR no\r\n")); got != nil {
+		t.Errorf("an error counts as %+v", got)
+	}
+}
+
+func FuzzLayout(f *testing.F) {
+	f.Add(orders.Append(nil))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		l, err := DecodeLayout(b)
+		if err != nil {
+			return
+		}
+		if again, err := DecodeLayout(l.Append(nil)); err != nil || !reflect.DeepEqual(again, l) {
+			t.Fatalf("%+v came back as %+v, %v", l, again, err)
+		}
+	})
+}
+
+func evenShards(n int) (shards []Slots) {
+	for i := range n {
+		shards = append(shards, Slots{uint16(i * kv.Slots / n), uint16((i+1)*kv.Slots/n - 1)})
+	}
+	return shards
+}
+
+func TestPlace(t *testing.T) {
+	for _, c := range []struct{ shards, partitions, laterShards int }{{3, 12, 3}, {3, 12, 6}, {3, 12, 12}, {6, 24, 12}, {1, 256, 256}, {256, 256, 256}, {8, 3, 8}} {
+		half := Place(orders.Name, nil, c.partitions/2, evenShards(c.shards))
+		salts := Place(orders.Name, half, c.partitions, evenShards(c.shards))
+		if !slices.Equal(salts[:len(half)], half) {
+			t.Errorf("%+v: partitions have moved", c)
+		}
+		later := evenShards(c.laterShards)
+		counts := make([]int, len(later))
+		for p, salt := range salts {
+			counts[shardOf(later, kv.Slot(Name(orders.Name, p, salt)))]++
+		}
+		if slices.Max(counts)-slices.Min(counts) > 1 {
+			t.Errorf("%+v: partitions by shard: %v", c, counts)
+		}
+	}
+}
