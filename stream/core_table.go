@@ -49,6 +49,7 @@ var all = []*Command{
 	&xinfo,
 	&xlen,
 	&xnack,
+	&xpage,
 	&xpending,
 	&xrange,
 	&xread,
@@ -59,6 +60,7 @@ var all = []*Command{
 	&xrevrange,
 	&xsched,
 	&xsetid,
+	&xsummary,
 	&xtrim,
 	// hashes
 	&hdel,

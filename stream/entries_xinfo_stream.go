@@ -47,7 +47,7 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	out, err := tx.streamFields(h)
+	out, err := tx.streamFields(h, radixExactMax)
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -78,9 +78,9 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Map(out...), nil
 }
 
-// streamFields returns the fields that both forms of XINFO STREAM answer.
-func (tx *Tx) streamFields(h *Head) ([]resp.Value, error) {
-	keys, nodes, err := tx.radixTree(h)
+// streamFields returns the fields that both forms of XINFO STREAM answer. It reads at most so many chunks.
+func (tx *Tx) streamFields(h *Head, chunks uint64) ([]resp.Value, error) {
+	keys, nodes, err := tx.radixTree(h, chunks)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ const radixExactMax = 10000
 //   - a run for the bytes between two of the above, if the way has more than its first byte
 //
 // For example, one key alone has two: the root, which is a run of 16 bytes, and the leaf.
-func (tx *Tx) radixTree(h *Head) (keys, nodes uint64, err error) {
+func (tx *Tx) radixTree(h *Head, most uint64) (keys, nodes uint64, err error) {
 	if h.Chunks == 0 {
 		return 0, 1, nil
 	}
@@ -164,13 +164,13 @@ func (tx *Tx) radixTree(h *Head) (keys, nodes uint64, err error) {
 		lo, hi := tx.bounds(h, kindChunk, front.First, h.Tail.First)
 		err = tx.scan(lo, hi, func(key, _ []byte) (bool, error) {
 			t.add([idBytes]byte(key[len(key)-idBytes:]))
-			return t.keys < radixExactMax, tx.step(1)
+			return t.keys < most, tx.step(1)
 		})
 		if err != nil {
 			return 0, 0, err
 		}
 	}
-	if t.keys < radixExactMax {
+	if t.keys < most {
 		t.add([idBytes]byte(h.Tail.First.appendBytes(nil)))
 	}
 	nodes = t.nodes

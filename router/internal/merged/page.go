@@ -1,0 +1,114 @@
+package merged
+
+import (
+	"errors"
+	"slices"
+
+	"millrace/call"
+	"millrace/internal/fanout"
+	"millrace/resp"
+	"millrace/stream"
+)
+
+// shardsOf divides the partitions for which want is true by their shards. A nil want takes all.
+func (r *Request) shardsOf(want func(p int) bool) ([]fanout.Group, error) {
+	groups, err := fanout.Groups(r.Cluster, r.Layout)
+	if want == nil {
+		return groups, err
+	}
+	for i := range groups {
+		groups[i].Partitions = slices.DeleteFunc(groups[i].Partitions, func(p int) bool { return !want(p) })
+	}
+	return slices.DeleteFunc(groups, func(g fanout.Group) bool { return len(g.Partitions) == 0 }), err
+}
+
+// callFor returns the call of one command in an envelope: the words, and then the names of the partitions of g.
+func (r *Request) callFor(g fanout.Group, kind call.Kind, words ...[]byte) fanout.Call {
+	argv := r.Layout.Stamp().Wrap(words)
+	for _, p := range g.Partitions {
+		argv = append(argv, r.Layout.NameOf(p))
+	}
+	return fanout.Call{Shard: g.Shard, Kind: kind, Cmds: [][][]byte{argv}, Proto: 3}
+}
+
+// gather makes a call for each group, whose reply has width elements for each partition. It passes them to take.
+func (r *Request) gather(groups []fanout.Group, width int, callOf func(fanout.Group) fanout.Call, take func(p int, v []resp.Value) error) error {
+	calls := make([]fanout.Call, len(groups))
+	for i, g := range groups {
+		calls[i] = callOf(g)
+	}
+	for i, res := range r.Cluster.Do(calls) {
+		v, err := fanout.Decode(res)
+		if err != nil {
+			return err
+		}
+		if len(v.Elems) != width*len(groups[i].Partitions) {
+			return fanout.ErrShape
+		}
+		for j, p := range groups[i].Partitions {
+			if err := take(p, v.Elems[j*width:(j+1)*width]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// readPages reads a page from each partition that has a span, with one call for each shard.
+func (r *Request) readPages(query stream.PageQuery, spans map[int]stream.PageSpan, take func(p int, page *stream.Page)) error {
+	groups, err := r.shardsOf(func(p int) bool { _, ok := spans[p]; return ok })
+	if err != nil {
+		return err
+	}
+	return r.gather(groups, 2, func(g fanout.Group) fanout.Call {
+		query.Spans = query.Spans[:0]
+		for _, p := range g.Partitions {
+			query.Spans = append(query.Spans, spans[p])
+		}
+		return r.callFor(g, call.Read, []byte("_XPAGE"), query.Append(nil))
+	}, func(p int, v []resp.Value) error {
+		page, ok := stream.DecodePage(v[0].Str, v[1].Str)
+		if !ok {
+			return fanout.ErrShape
+		}
+		take(p, &page)
+		return nil
+	})
+}
+
+// emptyPages returns a page without rows for each partition.
+func (r *Request) emptyPages() ([]stream.Page, error) {
+	pages, spans := make([]stream.Page, r.Layout.Len()), make(map[int]stream.PageSpan)
+	for p := range pages {
+		spans[p] = stream.PageSpan{From: stream.MaxID}
+	}
+	return pages, r.readPages(stream.PageQuery{}, spans, func(p int, page *stream.Page) { pages[p] = *page })
+}
+
+// closeTries bounds the rounds of _XCLOSE whose outcome is in doubt. A repetition does no harm.
+const closeTries = 3
+
+// closePartitions raises the watermarks of the partitions for which want is true to id.
+func (r *Request) closePartitions(id stream.ID, want func(p int) bool) error {
+	groups, err := r.shardsOf(want)
+	if err != nil {
+		return err
+	}
+	calls := make([]fanout.Call, len(groups))
+	for i, g := range groups {
+		calls[i] = r.callFor(g, call.Write, []byte("_XCLOSE"), id.Append(nil))
+	}
+	for try := 1; len(calls) > 0; try++ {
+		var again []fanout.Call
+		for i, res := range r.Cluster.Do(calls) {
+			switch err := fanout.Failure(res); {
+			case errors.Is(err, call.ErrInDoubt) && try < closeTries:
+				again = append(again, calls[i])
+			case err != nil:
+				return err
+			}
+		}
+		calls = again
+	}
+	return nil
+}

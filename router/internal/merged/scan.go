@@ -1,0 +1,310 @@
+package merged
+
+import (
+	"cmp"
+	"container/heap"
+	"slices"
+
+	"millrace/stream"
+)
+
+// The sizes of a scan's pages.
+const (
+	scanRows   = 1 << 14 // of all partitions together in a round, before pages grow
+	scanBytes  = 8 << 20 // that wait to be merged; one row may come on top
+	pageGrowth = 4       // of the next page of a partition whose rows were all used
+	maxGrowth  = 256
+)
+
+// A scan visits the rows of all partitions in the order of their IDs. It works in rounds:
+//
+//  1. It reads a small page from each partition. The greatest last ID among them ends the range, so that the scan
+//     has every write that was acknowledged before it began, and does not chase later ones.
+//  2. It merges the pages until the next row is one that it has not read, or until a partition without
+//     further rows could still assign a lower ID than that row's.
+//  3. In the second case it closes the partitions up to the end of the range. Then it reads the partitions
+//     that it needs, and goes on with step 2.
+//
+// A reverse scan closes before it visits anything, if its first row needs that.
+type scan struct {
+	r        *Request
+	query    stream.PageQuery
+	from, to stream.ID // both included
+	count    int64     // of rows that the visitor takes at most, without those that miss the filter; zero: unknown
+	bytes    int       // that wait to be merged, if that is less than scanBytes; zero: no such limit
+
+	ends    ends
+	cursors []*cursor // by partition
+	share   stream.PageSpan
+	taken   int64 // rows of count
+}
+
+// cursor is the position of a scan in one partition.
+type cursor struct {
+	partition int
+	rows      []stream.PageRow // read and not yet visited
+	data      []byte           // of rows
+	closed    stream.ID        // the partition gets no more entries up to here
+	growth    int              // the size of its next page, in shares
+
+	more      bool      // whether there may be unread rows in the range
+	next      stream.ID // no unread row comes before it
+	nextBytes int       // of the row next; zero: unknown
+	reread    bool      // whether the partition was closed after its last page, which may lack rows therefore
+}
+
+// head returns the ID of the cursor's next row, which may be unread.
+func (c *cursor) head() stream.ID {
+	if len(c.rows) > 0 {
+		return c.rows[0].ID
+	}
+	return c.next
+}
+
+// A visitor takes a row and its bytes, which are valid during the call. It returns false to end the scan.
+type visitor func(row stream.PageRow, data []byte) bool
+
+func (s *scan) run(visit visitor) error {
+	if err := s.begin(); err != nil {
+		return err
+	}
+	for {
+		done, open := s.merge(visit)
+		if done {
+			return nil
+		}
+		if open {
+			if err := s.close(); err != nil {
+				return err
+			}
+		}
+		if err := s.read(s.needed()); err != nil {
+			return err
+		}
+	}
+}
+
+// begin reads the first pages, and fixes the end of the range.
+func (s *scan) begin() error {
+	n := s.r.Layout.Len()
+	s.share = stream.PageSpan{Count: scanRows / n, Units: stream.FilterUnits / n}
+	if s.count > 0 && s.count < scanRows {
+		mean := int(s.count) / n
+		s.share.Count = min(mean+mean/2+2, s.share.Count)
+	}
+	for p := range n {
+		c := &cursor{partition: p, growth: 1, more: true, next: s.from}
+		if s.query.Reverse {
+			c.next = s.to
+		}
+		s.cursors = append(s.cursors, c)
+	}
+	if err := s.read(s.cursors); err != nil || s.query.Scheduled {
+		return err
+	}
+	if end := s.ends.readable(); end.Less(s.to) {
+		s.to = end
+	}
+	if s.query.Reverse {
+		return s.closeTop()
+	}
+	return nil
+}
+
+// closeTop makes the greatest row the end of a reverse scan. It closes the partitions that are behind it, and forgets their pages.
+func (s *scan) closeTop() error {
+	var top stream.ID
+	for _, c := range s.cursors {
+		if (len(c.rows) > 0 || c.more) && top.Less(c.head()) {
+			top = c.head()
+		}
+	}
+	if top.Less(s.to) {
+		s.to = top
+	}
+	behind := func(p int) bool { return s.cursors[p].closed.Less(s.to) }
+	if err := s.r.closePartitions(s.ends.greatest, behind); err != nil {
+		return err
+	}
+	for p, c := range s.cursors {
+		// A mirror's copy may have rows above the end.
+		if behind(p) || s.to.Less(c.head()) && (len(c.rows) > 0 || c.more) {
+			*c = cursor{partition: p, growth: 1, more: true, next: s.to, reread: true}
+		}
+	}
+	return nil
+}
+
+// merge visits rows until the scan is done or needs a round. open says that it needs to close partitions.
+func (s *scan) merge(visit visitor) (done, open bool) {
+	q, safe := cursorHeap{compare: s.compare}, stream.MaxID
+	exhausted := func(c *cursor) bool {
+		if len(c.rows) > 0 || c.more {
+			return false
+		}
+		if !s.query.Reverse && !s.query.Scheduled && c.closed.Less(safe) {
+			safe = c.closed
+		}
+		return true
+	}
+	q.cursors = slices.DeleteFunc(slices.Clone(s.cursors), exhausted)
+	for heap.Init(&q); len(q.cursors) > 0; {
+		c := q.cursors[0]
+		switch id := c.head(); {
+		case s.to.Less(id) || id.Less(s.from):
+			return true, false
+		case safe.Less(id) || len(c.rows) == 0:
+			return false, safe.Less(id)
+		}
+		row := c.rows[0]
+		if !visit(row, c.data[:row.Size]) {
+			return true, false
+		}
+		s.taken += int64(min(row.Size, 1))
+		if c.rows, c.data = c.rows[1:], c.data[row.Size:]; len(c.rows) == 0 {
+			c.rows, c.data, c.growth = nil, nil, min(c.growth*pageGrowth, maxGrowth)
+		}
+		if exhausted(c) {
+			heap.Pop(&q)
+		} else {
+			heap.Fix(&q, 0)
+		}
+	}
+	return true, false
+}
+
+// close closes all partitions up to the end of the range, so that a scan does that only once.
+func (s *scan) close() error {
+	behind := func(p int) bool { return s.cursors[p].closed.Less(s.to) }
+	if err := s.r.closePartitions(s.ends.greatest, behind); err != nil {
+		return err
+	}
+	for p, c := range s.cursors {
+		if !behind(p) {
+			continue
+		}
+		if !c.more {
+			after, _ := c.closed.Succ() // it is below s.to
+			c.more, c.reread, c.next, c.nextBytes = true, true, slices.MaxFunc([]stream.ID{after, s.from}, stream.ID.Compare), 0
+		}
+		c.closed = s.ends.greatest
+	}
+	return nil
+}
+
+// needed returns the cursors that the next round reads, the most urgent first: those that are low on rows
+// and may have one before the scan ends.
+func (s *scan) needed() []*cursor {
+	horizon := s.horizon()
+	needed := slices.DeleteFunc(slices.Clone(s.cursors), func(c *cursor) bool {
+		return !c.more || !c.reread && (s.compare(horizon, c.next) < 0 || !s.low(c))
+	})
+	slices.SortFunc(needed, func(a, b *cursor) int { return s.compare(a.next, b.next) })
+	return needed
+}
+
+// low reports whether the rows of c are no more than a first page.
+func (s *scan) low(c *cursor) bool {
+	count, units := 0, 0
+	for _, row := range c.rows {
+		count, units = count+min(row.Size, 1), units+row.Units
+	}
+	return count <= s.share.Count && units <= s.share.Units
+}
+
+// horizon returns an ID beyond which the scan needs no rows, judging by those that it has read.
+func (s *scan) horizon() stream.ID {
+	var ids []stream.ID
+	if s.count > 0 {
+		for _, c := range s.cursors {
+			for _, row := range c.rows {
+				if row.Size > 0 {
+					ids = append(ids, row.ID)
+				}
+			}
+		}
+	}
+	switch left := s.left(); {
+	case len(ids) >= left:
+		slices.SortFunc(ids, s.compare)
+		return ids[left-1]
+	case s.query.Reverse:
+		return s.from
+	}
+	return s.to
+}
+
+// left returns the number of rows that a further page should have at most.
+func (s *scan) left() int {
+	if s.count == 0 {
+		return stream.MaxPageRows
+	}
+	return int(min(max(s.count-s.taken, 1), stream.MaxPageRows))
+}
+
+// read reads the next page of some cursors. They share the free memory, and the first has room for its next row in any case.
+func (s *scan) read(cursors []*cursor) error {
+	free := min(s.r.replyRoom(stream.MaxRangeBytes)/4, cmp.Or(s.bytes, scanBytes), scanBytes)
+	for _, c := range s.cursors {
+		free -= len(c.data)
+	}
+	spans := make(map[int]stream.PageSpan, len(cursors))
+	for i, c := range cursors {
+		span := stream.PageSpan{From: c.next, To: s.to, Count: s.share.Count, Units: s.share.Units, Bytes: max(free, 0) / (len(cursors) - i)}
+		if s.query.Reverse {
+			span.From, span.To = s.from, c.next
+		}
+		if len(c.rows) == 0 {
+			span.Count, span.Units = span.Count*c.growth, min(span.Units*c.growth, stream.FilterUnits)
+		}
+		if i == 0 || c.nextBytes <= free {
+			span.Bytes = max(span.Bytes, c.nextBytes)
+		}
+		span.Count = min(span.Count, s.left())
+		free -= span.Bytes
+		spans[c.partition] = span
+	}
+	return s.r.readPages(s.query, spans, s.add)
+}
+
+// add appends a page to the rows of its partition. It copies the bytes, so that a cursor does not keep a shard's whole reply.
+func (s *scan) add(p int, page *stream.Page) {
+	if s.ends.pages < len(s.cursors) {
+		s.ends.add(page)
+	}
+	c := s.cursors[p]
+	c.rows, c.data = append(c.rows, page.Rows...), slices.Concat(c.data, page.Data)
+	c.more, c.next, c.nextBytes, c.reread = page.More, page.Next, page.NextBytes, false
+	if closed := closedUpTo(page); c.closed.Less(closed) {
+		c.closed = closed
+	}
+}
+
+// compare orders IDs in the direction of the scan.
+func (s *scan) compare(a, b stream.ID) int {
+	if s.query.Reverse {
+		return b.Compare(a)
+	}
+	return a.Compare(b)
+}
+
+// replyRoom returns the bytes that the reply may take: most, or less if the client's output limit is lower.
+func (r *Request) replyRoom(most int) int { return min(cmp.Or(r.MaxReplyBytes, most), most) }
+
+// cursorHeap has the cursor with the first head on top. It implements heap.Interface, and never grows.
+type cursorHeap struct {
+	cursors []*cursor
+	compare func(a, b stream.ID) int
+}
+
+func (h *cursorHeap) Len() int { return len(h.cursors) }
+func (h *cursorHeap) Less(i, j int) bool {
+	return h.compare(h.cursors[i].head(), h.cursors[j].head()) < 0
+}
+func (h *cursorHeap) Swap(i, j int) { h.cursors[i], h.cursors[j] = h.cursors[j], h.cursors[i] }
+func (h *cursorHeap) Push(any)      {}
+
+func (h *cursorHeap) Pop() any {
+	h.cursors = h.cursors[:len(h.cursors)-1]
+	return nil
+}
