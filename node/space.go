@@ -16,6 +16,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/datadir"
+	"millrace/internal/partition"
 	"millrace/internal/tick"
 	"millrace/placement"
 	"millrace/stream"
@@ -190,6 +191,7 @@ func grows(c *call.Call, scarce bool) bool {
 		if len(argv) == 0 {
 			continue
 		}
+		argv = partition.Inner(argv)
 		switch cmd, _ := stream.Lookup(argv); {
 		case cmd == nil:
 		case command.Delivers[cmd.Name] || cmd.Declares(argv):

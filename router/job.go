@@ -6,6 +6,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/dispatch"
+	"millrace/internal/partition"
 	"millrace/kv"
 	"millrace/stream"
 )
@@ -211,6 +212,7 @@ func (r *Router) wasSplit(shard uint32) bool {
 func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 	t := r.topology()
 	for _, argv := range cmds {
+		argv = partition.Inner(argv)
 		cmd, _ := stream.Lookup(argv)
 		if cmd == nil {
 			return 0, false

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"millrace/command"
+	"millrace/internal/partition"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -16,19 +17,21 @@ import (
 type Blocked struct {
 	state   *State
 	cmd     *Command // nil when the words are no blocking command
+	in      invocation
 	read    command.Read
 	refusal *resp.Value              // of the words
 	looked  atomic.Pointer[[]misses] // with FILTER: one for each stream
 }
 
-// Block reads the words of a blocking command, XREAD or XREADGROUP.
+// Block reads the words of a blocking command, XREAD or XREADGROUP, with or without an envelope.
 func (s *State) Block(argv [][]byte) *Blocked {
-	c, refusal := Lookup(argv)
-	if c == nil || refusal != nil || c.Blocked == nil {
+	in := invoke(argv)
+	c := in.cmd
+	if c == nil || in.malformed != nil || c.Blocked == nil {
 		return &Blocked{state: s}
 	}
-	b := &Blocked{state: s, cmd: c}
-	b.read, b.refusal = command.ParseRead(argv, c.Is(command.Write))
+	b := &Blocked{state: s, cmd: c, in: in}
+	b.read, b.refusal = command.ParseRead(in.argv, c.Is(command.Write))
 	return b
 }
 
@@ -51,10 +54,14 @@ func (b *Blocked) Takes() (group string, most int, ok bool) {
 	if most = maxReadGroupEntries; b.read.Count > 0 {
 		most = int(min(b.read.Count, maxReadGroupEntries))
 	}
+	which := stockAll
 	if b.read.NoAck {
-		return stockNew + string(b.read.Group), most, true
+		which = stockNew
 	}
-	return stockAll + string(b.read.Group), most, true
+	if b.in.enveloped {
+		which = stockStamp + string(appendUvarints(nil, b.in.stamp.Number, b.in.stamp.Version)) + which
+	}
+	return which + string(b.read.Group), most, true
 }
 
 // Ready reports whether the command would answer data or an error if it ran at nowMS on v.
@@ -62,10 +69,21 @@ func (b *Blocked) Ready(v kv.Reader, nowMS int64) (bool, error) {
 	if !b.blocks() {
 		return true, nil // so that it is answered with the refusal
 	}
-	if b.read.Filter != nil {
-		return b.readyFiltered(b.state.reading(v, nowMS))
+	tx := b.state.reading(v, nowMS)
+	ready, err := b.finds(tx)
+	if err != nil || ready || !b.in.enveloped && !tx.metPartitioned {
+		return ready, err
 	}
-	return b.cmd.Blocked.Ready(b.state.reading(v, nowMS), &b.read)
+	o, err := tx.checkKeys(&b.in)
+	return o.stands(), err
+}
+
+// finds is Ready without the check of the keys.
+func (b *Blocked) finds(tx *Tx) (bool, error) {
+	if b.read.Filter != nil {
+		return b.readyFiltered(tx)
+	}
+	return b.cmd.Blocked.Ready(tx, &b.read)
 }
 
 // Read runs a command that does not write and was found Ready after it had waited. A key
@@ -76,11 +94,13 @@ func (b *Blocked) Read(v kv.Reader, nowMS int64) (resp.Value, error) {
 	}
 	tx := b.state.reading(v, nowMS)
 	tx.lookups, tx.waited, tx.within = b.state.lookups, true, waitedBytes
-	var out resp.Value
-	a, err := b.rest(tx)
-	if err == nil {
-		out, err = b.cmd.Blocked.Read(tx, &a)
-	}
+	out, err := tx.readChecked(&b.in, func() (resp.Value, error) {
+		a, err := b.rest(tx)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		return b.cmd.Blocked.Read(tx, &a)
+	})
 	if err != nil {
 		return resp.Value{}, fmt.Errorf("stream: %s: %w", b.cmd.Name, err)
 	}
@@ -92,6 +112,7 @@ func (s *State) Key(argv [][]byte) []byte {
 	if len(argv) == 0 {
 		return nil
 	}
+	argv = partition.Inner(argv)
 	c, refusal := Lookup(argv)
 	if c == nil || refusal != nil {
 		return nil
@@ -111,7 +132,7 @@ func (s *State) Key(argv [][]byte) []byte {
 
 // Adds returns the stream to which a command adds an entry, or nil if it is no XADD.
 func (s *State) Adds(argv [][]byte) []byte {
-	if len(argv) < 2 || !command.IsWord(argv[0], "XADD") {
+	if argv = partition.Inner(argv); len(argv) < 2 || !command.IsWord(argv[0], "XADD") {
 		return nil
 	}
 	return argv[1]
@@ -121,16 +142,33 @@ func (s *State) Adds(argv [][]byte) []byte {
 const (
 	stockAll = "*"
 	stockNew = ">" // only those that were never delivered, because the calls have the option NOACK
+	// stockStamp and the two uvarints of a stamp come before that byte if the calls are in an envelope.
+	stockStamp = "@"
 )
 
+// checkStock takes the stamp off a group's name in Stock. ok is false if the calls that wait would be refused for the stream h.
+func checkStock(h *Head, group string) (rest string, ok bool) {
+	if group[:1] != stockStamp {
+		return group, h == nil || h.part == nil || h.isPartition() && h.part.phase != phaseClosed
+	}
+	r := readRecord([]byte(group[1:]))
+	stamp := partition.Stamp{Number: r.Uvarint(), Version: r.Uvarint()}
+	return group[len(group)-len(r.Rest):], h.isPartition() && h.part.fits(stamp) && h.part.phase != phaseClosed
+}
+
 // Stock returns how many entries of the stream at key wait for a group. If the number is not known, it
-// returns the length of the stream. Without the stream or the group, each waiting call is to be
+// returns the length of the stream. Without the stream or the group, or with a stale stamp, each waiting call is to be
 // answered with an error, so Stock returns the greatest number.
 //
 // The owner of s calls it between two batches. It uses the heads and groups in memory.
 func (s *State) Stock(v kv.Reader, nowMS int64, key []byte, group string) (int, error) {
 	tx := s.reading(v, nowMS)
 	tx.state = s
+	h, err := tx.loadHead(key)
+	group, ok := checkStock(h, group)
+	if err != nil || h == nil || !ok {
+		return math.MaxInt32, err
+	}
 	h, g, refusal, err := tx.streamGroup(key, []byte(group[1:]))
 	switch {
 	case err != nil:

@@ -7,6 +7,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/mutant"
+	"millrace/internal/partition"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream/internal/cfloat"
@@ -147,7 +148,7 @@ func budgetOf(cmds [][][]byte) (units int, undoable bool) {
 	if len(cmds) > 1 {
 		return maxCallCost, true
 	}
-	if c, _ := Lookup(cmds[0]); c != nil && c.Is(command.Large) {
+	if c, _ := Lookup(partition.Inner(cmds[0])); c != nil && c.Is(command.Large) {
 		return maxLargeCost, true
 	}
 	return math.MaxInt, false

@@ -180,7 +180,7 @@ func earliest(aMS, bMS int64) int64 {
 
 // mayAppend reports whether a duty can add an entry to h now. A nil h is a missing stream.
 func (tx *Tx) mayAppend(h *Head) bool {
-	return !tx.noSpace && (h == nil || h.Type == TypeStream && !h.expired(tx.NowMS) && h.Last != MaxID && !h.fullWith(0))
+	return !tx.noSpace && (h == nil || h.Type == TypeStream && !h.isRoot() && !h.expired(tx.NowMS) && h.Last != MaxID && !h.fullWith(0))
 }
 
 // appendOwn adds an entry that no XADD brings, under the next ID. A nil h is a missing stream, which is created
@@ -189,6 +189,9 @@ func (tx *Tx) appendOwn(h *Head, name []byte, words [][]byte, endMS int64) error
 	a, last := addArgs{auto: true, words: words, endMS: endMS}, ID{}
 	if h != nil {
 		last = h.Last
+	}
+	if h.isPartition() {
+		a.into = h
 	}
 	id, _ := a.nextID(last, tx.NowMS) // no refusal, because the caller has looked at h.Last
 	_, err := tx.add(h, name, &a, id)

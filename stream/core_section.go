@@ -19,21 +19,26 @@ import (
 //	+---------+---------------+-----------------+---------------+----------------------+
 //	| u8 = 2  | the same, and then: agenda (core_timeindex.go): count uvarint, firstMS |
 //	+---------+------------------------------------------------------------------------+
+//	| + 64    | any of these, and then: partitions uvarint                             |
+//	+---------+------------------------------------------------------------------------+
 //
 // An empty section has no record.
 type section struct {
-	slot      uint16 // under which its system keys stand
-	names     uint64
-	deadlines timetable
-	agenda    timetable
-	cleanups  uint64 // groups that _CLEANUP has to look at
-	dirty     bool   // whether Flush has to write it
+	slot       uint16 // under which its system keys stand
+	names      uint64
+	partitions uint64 // of these names
+	deadlines  timetable
+	agenda     timetable
+	cleanups   uint64 // groups that _CLEANUP has to look at
+	dirty      bool   // whether Flush has to write it
 }
 
 // The versions of the record of a section. It has the second one only while a stream is on the agenda.
 const (
 	sectionVersion       = 1
 	sectionVersionAgenda = 2
+	// sectionPartitions is added to the version while the section has partitions.
+	sectionPartitions = 64
 )
 
 func (s *section) encode() []byte {
@@ -46,6 +51,10 @@ func (s *section) encode() []byte {
 	if s.agenda.count > 0 {
 		b = s.agenda.append(b)
 	}
+	if s.partitions > 0 {
+		b[0] |= sectionPartitions
+		b = binary.AppendUvarint(b, s.partitions)
+	}
 	return b
 }
 
@@ -53,12 +62,16 @@ func (s *section) encode() []byte {
 func decodeSection(slot uint16, b []byte) (*section, error) {
 	r := readRecord(b)
 	v := r.U8()
+	v, partitions := v&^sectionPartitions, v&sectionPartitions != 0
 	if v != sectionVersion && v != sectionVersionAgenda {
 		return nil, fmt.Errorf("stream: section record has version %d: not known here", v)
 	}
 	s := &section{slot: slot, names: r.Uvarint(), deadlines: readTimetable(&r), cleanups: r.Uvarint()}
 	if v == sectionVersionAgenda {
 		s.agenda = readTimetable(&r)
+	}
+	if partitions {
+		s.partitions = r.Uvarint()
 	}
 	return s, r.err("section record", nil)
 }

@@ -98,7 +98,7 @@ func NewState(firstSlot, lastSlot uint16) *State {
 
 // Apply runs the commands of one call at nowMS: a single command, or all of an EXEC. It
 // returns one reply for each command, or the refusal of the whole call, which then has
-// changed nothing. After a Guard command that answers null, the other commands of the call
+// changed nothing. Such a refusal may be a redirect; see partition_guard.go. After a Guard command that answers null, the other commands of the call
 // are not run, and their replies are null. The slice of replies is valid until the next call. An error means that this
 // replica cannot go on.
 func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
@@ -128,7 +128,14 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		keyBuf: s.tx.keyBuf, valueBuf: s.tx.valueBuf, unsettled: s.tx.unsettled[:0], loosened: s.tx.loosened[:0],
 		closedIter: s.tx.closedIter, searches: s.tx.searches[:0], ruled: s.tx.ruled[:0],
 	}
-	replies, err = s.run(cmds)
+	if len(cmds) > 1 {
+		if refusal, err = s.tx.checkCall(cmds); refusal != nil || err != nil {
+			return nil, refusal, err
+		}
+	}
+	if replies, err = s.run(cmds); s.tx.redirected && len(cmds) == 1 {
+		return nil, &replies[0], nil
+	}
 	if err == nil && s.tx.spent <= budget {
 		if err = s.tx.applyPolicies(); errors.Is(err, errOverspent) {
 			s.tx.spent, err = budget+1, nil
@@ -158,43 +165,73 @@ func (s *State) run(cmds [][][]byte) ([]resp.Value, error) {
 	if len(cmds) != 1 {
 		replies = make([]resp.Value, len(cmds))
 	}
-	for i, argv := range cmds {
-		c, refusal := Lookup(argv)
-		if len(s.mirrors) > 0 && c != nil && refusal == nil {
-			refusal = s.tx.refuseMirrored(c, argv)
-		}
+	for i, words := range cmds {
+		in := invoke(words)
+		v, ran, err := s.tx.runInvocation(&in)
 		switch {
-		case refusal != nil:
-			replies[i] = *refusal
-			continue
-		case c == nil || c.Run == nil:
-			return nil, fmt.Errorf("%w: %q", ErrUnknownCommand, command.Printable(argv[0], 64))
-		}
-		s.tx.changed = false
-		v, err := matched(c.Run(&s.tx, argv))
-		if errors.Is(err, errOverspent) {
+		case errors.Is(err, errOverspent):
 			s.tx.spent = s.tx.budget + 1
 			return nil, nil
-		}
-		if err != nil {
-			return nil, fmt.Errorf("stream: %s: %w", c.Name, err)
-		}
-		if err := s.tx.end(); err != nil {
-			return nil, fmt.Errorf("stream: %s: %w", c.Name, err)
-		}
-		if s.tx.changed && s.changes != nil {
-			s.changes.Add(1)
-		}
-		if !s.tx.spendOn(argv, &v) {
+		case err != nil:
+			return nil, err
+		case ran && !s.tx.spendOn(in.argv, &v):
 			return nil, nil
 		}
 		replies[i] = v
-		if guardFails(c, v) {
+		if guardFails(in.cmd, v) {
 			setNull(replies[i+1:])
 			break
 		}
 	}
 	return replies, nil
+}
+
+// runCommand runs one command of a write, with or without an envelope. A redirect is its reply. The caller takes the units
+// of the words and the reply. The error wraps errOverspent or ErrUnknownCommand if that is the cause.
+func (tx *Tx) runCommand(words [][]byte) (resp.Value, error) {
+	in := invoke(words)
+	v, _, err := tx.runInvocation(&in)
+	tx.redirected = false // the call that holds the command goes on
+	return v, err
+}
+
+// runInvocation is runCommand for a command that was looked up. ran is false if its words or its keys have kept it from running.
+func (tx *Tx) runInvocation(in *invocation) (v resp.Value, ran bool, err error) {
+	s, c := tx.state, in.cmd
+	switch {
+	case in.malformed != nil:
+		return *in.malformed, false, nil
+	case c == nil || c.Run == nil:
+		return v, false, fmt.Errorf("%w: %q", ErrUnknownCommand, command.Printable(in.argv[0], 64))
+	}
+	if in.enveloped || s.sys.partitioned {
+		switch o, err := tx.checkKeys(in); {
+		case err != nil:
+			return v, false, fmt.Errorf("stream: %s: %w", c.Name, err)
+		case o.stands():
+			tx.redirected = o.redirect != nil
+			return o.reply(), false, nil
+		}
+	}
+	if len(s.mirrors) > 0 {
+		if refusal := tx.refuseMirrored(c, in.argv); refusal != nil {
+			return in.nameRoots(*refusal), false, nil
+		}
+	}
+	tx.changed = false
+	if v, err = matched(c.Run(tx, in.argv)); err == nil {
+		err = tx.end()
+	}
+	if err != nil {
+		return v, true, fmt.Errorf("stream: %s: %w", c.Name, err)
+	}
+	if tx.changed && s.changes != nil {
+		s.changes.Add(1)
+	}
+	if in.enveloped {
+		v = in.nameRoots(v)
+	}
+	return v, true, nil
 }
 
 // Flush writes all changes that Apply kept in memory into b. The owner calls it once for a
@@ -319,21 +356,24 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 	} else {
 		replies = make([]resp.Value, len(cmds))
 	}
-	for i, argv := range cmds {
+	for i, words := range cmds {
 		tx.lookups, tx.waited = s.lookups, false
-		c, v, err := tx.read(argv)
+		in := invoke(words)
+		v, err := tx.read(&in)
 		if err != nil {
 			return nil, nil, 0, err
 		}
-		fits := tx.spendOn(argv, &v)
+		fits := tx.spendOn(in.argv, &v)
 		switch {
+		case tx.redirected:
+			return nil, new(v), 0, nil
 		case tx.taken == math.MaxInt, within > 0 && tx.taken >= within && i+1 < len(cmds):
 			return nil, nil, math.MaxInt, nil
 		case !fits:
 			return nil, &errReadBudget, 0, nil
 		}
 		replies[i] = v
-		if guardFails(c, v) {
+		if guardFails(in.cmd, v) {
 			setNull(replies[i+1:])
 			break
 		}
@@ -356,29 +396,50 @@ func setNull(replies []resp.Value) {
 	}
 }
 
-// read runs a reading command. c is nil when the words name none and are refused.
-func (tx *Tx) read(argv [][]byte) (c *Command, out resp.Value, err error) {
-	c, refusal := Lookup(argv)
-	if refusal != nil {
-		return nil, *refusal, nil
-	}
-	if c != nil && c.Is(command.Idle) {
-		return c, out, kv.ErrReadOnly
-	}
-	if c == nil || c.Run == nil || c.Is(command.Write) {
-		return nil, resp.Value{}, fmt.Errorf("stream: %q is not a reading command", command.Printable(argv[0], 64))
-	}
-	if c.Is(command.Internal) {
+// read runs a reading command, and sets tx.redirected if its reply is a redirect. The keys of a plain command are checked
+// afterwards, and only if it has met a root or a partition, so that other reads pay nothing for the check.
+func (tx *Tx) read(in *invocation) (out resp.Value, err error) {
+	c := in.cmd
+	switch {
+	case in.malformed != nil:
+		return *in.malformed, nil
+	case c != nil && c.Is(command.Idle):
+		return out, kv.ErrReadOnly
+	case c == nil || c.Run == nil || c.Is(command.Write):
+		return out, fmt.Errorf("stream: %q is not a reading command", command.Printable(in.argv[0], 64))
+	case c.Is(command.Internal):
 		tx.lookups = nil
 	}
-	if out, err = matched(c.Run(tx, argv)); errors.Is(err, errOverspent) {
+	out, err = tx.readChecked(in, func() (resp.Value, error) { return matched(c.Run(tx, in.argv)) })
+	if errors.Is(err, errOverspent) {
 		tx.spent = tx.budget // with the command itself it is too much
-		return c, out, nil
+		return out, nil
 	}
 	if err != nil {
-		return nil, resp.Value{}, fmt.Errorf("stream: %s: %w", c.Name, err)
+		return resp.Value{}, fmt.Errorf("stream: %s: %w", c.Name, err)
 	}
-	return c, out, nil
+	return out, nil
+}
+
+// readChecked returns the reply of run, which reads for a command, unless there is an objection to the command's keys.
+func (tx *Tx) readChecked(in *invocation, run func() (resp.Value, error)) (out resp.Value, err error) {
+	if !in.enveloped {
+		tx.metPartitioned = false
+		if out, err = run(); err != nil || !tx.metPartitioned {
+			return out, err
+		}
+	}
+	switch o, err := tx.checkKeys(in); {
+	case err != nil:
+		return out, err
+	case o.stands():
+		tx.redirected = o.redirect != nil
+		return o.reply(), nil
+	case !in.enveloped:
+		return out, nil
+	}
+	out, err = run()
+	return in.nameRoots(out), err
 }
 
 // reading returns the Tx of a reading command on v. It is valid until the next call of reading on v.

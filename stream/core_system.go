@@ -17,6 +17,7 @@ import (
 //	| u8 = 4  | the same, and then: agenda (core_timeindex.go): count uvarint, firstMS |
 //	|         | uvarint | walk uvarint                                                 |
 //	| u8 = 5  | the same as 4, and then: level u8                                      |
+//	| + 64    | any of these, and then: partitions uvarint                             |
 //	+---------+------------------------------------------------------------------------+
 type system struct {
 	keys      uint64 // number of names
@@ -27,7 +28,10 @@ type system struct {
 	cleanups  uint64 // number of groups that _CLEANUP has to look at
 	settings  settings
 	level     uint8 // the highest feature level of the records so far; zero below level.Three
-	dirty     bool  // whether Flush has to write it
+	// partitioned says that the shard has had a root or a partition. Until then no write needs a check of its keys.
+	partitioned bool
+	partitions  uint64 // number of the names that are partitions, which clients do not see
+	dirty       bool   // whether Flush has to write it
 }
 
 // settings holds Redis's stream-* parameters. They are part of the state, because they
@@ -53,6 +57,8 @@ const (
 	systemVersion       = 3
 	systemVersionAgenda = 4
 	systemVersionLevel  = 5
+	// systemPartitioned is added to the version once the shard has had a root or a partition.
+	systemPartitioned = 64
 )
 
 func (s *system) encode() []byte {
@@ -75,12 +81,17 @@ func (s *system) encode() []byte {
 	if version >= systemVersionLevel {
 		b = append(b, s.level)
 	}
+	if s.partitioned {
+		b[0] |= systemPartitioned
+		b = binary.AppendUvarint(b, s.partitions)
+	}
 	return b
 }
 
 func decodeSystem(b []byte) (*system, error) {
 	r := readRecord(b)
 	v := r.U8()
+	v, partitioned := v&^systemPartitioned, v&systemPartitioned != 0
 	if v < systemVersion || v > systemVersionLevel {
 		return nil, fmt.Errorf("stream: system record has version %d: not known here", v)
 	}
@@ -94,6 +105,9 @@ func decodeSystem(b []byte) (*system, error) {
 	}
 	if v >= systemVersionLevel {
 		s.level = r.U8()
+	}
+	if partitioned {
+		s.partitioned, s.partitions = true, r.Uvarint()
 	}
 	return s, r.err("system record", nil)
 }

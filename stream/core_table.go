@@ -2,6 +2,7 @@ package stream
 
 import (
 	"millrace/command"
+	"millrace/internal/partition"
 	"millrace/resp"
 )
 
@@ -39,6 +40,7 @@ var all = []*Command{
 	&xautoclaim,
 	&xcfgset,
 	&xclaim,
+	&xclose,
 	&xdel,
 	&xdelex,
 	&xfence,
@@ -47,6 +49,8 @@ var all = []*Command{
 	&xhistory,
 	&xidmprecord,
 	&xinfo,
+	&xknown,
+	&xlayout,
 	&xlen,
 	&xnack,
 	&xpage,
@@ -206,9 +210,9 @@ func Lookup(argv [][]byte) (*Command, *resp.Value) {
 }
 
 // Knows reports whether a record may hold a command: [State.Apply] runs it, or refuses it for its
-// number of words. Any other command would halt the shard. argv has at least one word.
+// number of words. Any other command would halt the shard. argv has at least one word, and may be an envelope.
 func Knows(argv [][]byte) bool {
-	c, _ := Lookup(argv)
+	c, _ := Lookup(partition.Inner(argv))
 	return c != nil && c.Run != nil
 }
 

@@ -45,6 +45,9 @@ type Tx struct {
 
 	mirroring bool // whether a mirror has sent the call; see _MIRRORED
 
+	metPartitioned bool // whether the command has loaded the head of a root or a partition; see Tx.read
+	redirected     bool // whether the check of its keys has answered a redirect
+
 	reply [1]resp.Value // of a read that is a single command
 
 	listBuf          []byte     // for the next entryList of a read; nil: it is taken, or there is none
@@ -134,6 +137,9 @@ func (tx *Tx) loadHead(name []byte) (*Head, error) {
 			}
 		}
 	}
+	if h != nil && h.part != nil {
+		tx.metPartitioned = true
+	}
 	return h, nil
 }
 
@@ -184,6 +190,13 @@ func (tx *Tx) addName(h *Head) error {
 	tx.state.cachedNames += len(h.Name)
 	tx.state.sys.keys++
 	sec.names++
+	if h.part != nil {
+		tx.state.sys.partitioned = true
+	}
+	if h.isPartition() {
+		tx.state.sys.partitions++
+		sec.partitions++
+	}
 	tx.changeSection(sec)
 	tx.modified(h)
 	if err := tx.batch.Set(indexKey(h.Name), nil); err != nil {
@@ -208,6 +221,10 @@ func (tx *Tx) dropName(h *Head) error {
 	delete(tx.state.cached, string(h.Name))
 	tx.state.sys.keys--
 	sec.names--
+	if h.isPartition() {
+		tx.state.sys.partitions--
+		sec.partitions--
+	}
 	tx.changeSection(sec)
 	tx.touch(h.Name)
 	if err := firstError(tx.batch.Delete(indexKey(h.Name)), tx.batch.Delete(headKey(h.Name))); err != nil {
@@ -285,11 +302,11 @@ func (tx *Tx) scanFrom(lo, hi, first []byte, f func(key, value []byte) (bool, er
 	return it.Error()
 }
 
-// keyCount returns the number of names of this shard.
+// keyCount returns the number of names of this shard, without those of partitions.
 func (tx *Tx) keyCount() (uint64, error) {
 	sys, err := tx.system()
 	if err != nil {
 		return 0, err
 	}
-	return sys.keys, nil
+	return sys.keys - sys.partitions, nil
 }

@@ -74,7 +74,7 @@ func (tx *Tx) exportElements(h *Head, k *rdb.Key) error {
 		argv[0] = []byte("HSCAN")
 	}
 	for {
-		_, v, err := tx.read(argv)
+		v, err := tx.read(new(invoke(argv)))
 		if err != nil || v.IsErr() {
 			return firstError(err, fmt.Errorf("export %q: %s", h.Name, v.Str))
 		}

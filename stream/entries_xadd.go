@@ -67,6 +67,7 @@ type addArgs struct {
 	autoIID    bool     // whether iid is computed from words (IDMPAUTO)
 	words      [][]byte // fields and values in turn
 	delay      delayArg
+	into       *Head // the partition that gets the entry; nil: it is an ordinary stream
 	end        deadlineArg
 	endMS      int64 // the deadline of the entry, once place was called; zero: none
 }
@@ -203,6 +204,8 @@ func (a *addArgs) nextID(last ID, nowMS int64) (ID, *resp.Value) {
 	}
 	id := a.id
 	switch {
+	case a.into != nil:
+		return a.into.nextPartitionID(nowMS), nil
 	case a.auto:
 		id, _ = last.Next(uint64(max(nowMS, 0))) // no error, because last is not MaxID
 		return id, nil
@@ -230,23 +233,23 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if h == nil && a.noMkStream {
 		return resp.Null(), nil
 	}
+	if h.isPartition() {
+		if refusal := a.unfitForPartitions(); refusal != nil {
+			return *refusal, nil
+		}
+		a.into = h
+	}
 	var last ID
-	var fence uint64
 	if h != nil {
-		last, fence = h.Last, h.Fence
+		last = h.Last
 		if a.pid != nil {
 			if id, ok, err := tx.knownIID(h, &a); err != nil || ok {
 				return tx.knownValue(h, id), err
 			}
 		}
 	}
-	if refusal := a.cond.check(fence, last); refusal != nil && !tx.mirroring {
-		return *refusal, nil
-	}
-	if h != nil && h.policy != nil && !tx.mirroring {
-		if refusal, err := tx.fullFor(h, &a); err != nil || refusal != nil {
-			return refused(refusal, err)
-		}
+	if refusal, err := tx.refuseEntry(h, &a); err != nil || refusal != nil {
+		return refused(refusal, err)
 	}
 	if a.delay.dueMS(tx.NowMS) > tx.NowMS {
 		return tx.delay(h, argv[1], &a)
@@ -267,6 +270,25 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	return tx.newID(id), nil
+}
+
+// refuseEntry returns the refusal of a new entry by the stream h, which may be missing, or nil.
+func (tx *Tx) refuseEntry(h *Head, a *addArgs) (*resp.Value, error) {
+	if h.isPartition() {
+		if refusal := h.part.refuseAdd(a, tx.NowMS); refusal != nil {
+			return refusal, nil
+		}
+	}
+	switch {
+	case tx.mirroring:
+		return nil, nil
+	case h == nil:
+		return a.cond.check(0, ID{}), nil
+	}
+	if refusal := a.cond.check(h.Fence, h.Last); refusal != nil || h.policy == nil {
+		return refusal, nil
+	}
+	return tx.fullFor(h, a)
 }
 
 // place returns the ID under which the entry is added to a stream with this last ID, or the refusal.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/partition"
 	"millrace/resp"
 )
 
@@ -50,4 +51,6 @@ func runXAck(tx *Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // IsAck reports whether argv is an XACK. Package shard needs it for one of its mutants.
-func (s *State) IsAck(argv [][]byte) bool { return strings.EqualFold(string(argv[0]), xack.Name) }
+func (s *State) IsAck(argv [][]byte) bool {
+	return strings.EqualFold(string(partition.Inner(argv)[0]), xack.Name)
+}

@@ -31,7 +31,7 @@ var keyspace = Command{
 		if err != nil {
 			return resp.Value{}, err
 		}
-		return resp.Array(resp.Int(int64(sys.keys)), resp.Int(int64(sys.deadlines.count))), nil
+		return resp.Array(resp.Int(int64(sys.keys-sys.partitions)), resp.Int(int64(sys.deadlines.count))), nil
 	},
 }
 

@@ -41,7 +41,7 @@ func (tx *Tx) removeAll() error {
 	}
 	clear(s.cached)
 	s.sys.keys, s.sys.deadlines, s.sys.agenda, s.sys.cleanups = 0, timetable{}, timetable{}, 0
-	s.sys.dirty = true
+	s.sys.partitions, s.sys.dirty = 0, true
 	s.dropSections()
 	s.touched, s.touchedAll = nil, true
 	// Two system keys, which stay, come after all keys of names in the first slot. The ranges leave

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"millrace/internal/partition"
@@ -30,8 +29,8 @@ const (
 // the head is written with each batch.
 //
 //	+------+-------+-----------------------------------------------+-------------+---------------------+
-//	| root | phase | number, version, count, index, change, owes:  | field, with | watermark: short ID |
-//	| u8   | u8    | uvarints                                      | its length  |                     |
+//	| root | phase | number, version, count, index, change, owes,  | field, with | watermark: short ID |
+//	| u8   | u8    | scaledMS: uvarints                            | its length  |                     |
 //	+------+-------+-----------------------------------------------+-------------+---------------------+
 type partHead struct {
 	root  bool
@@ -46,12 +45,14 @@ type partHead struct {
 	owes uint64
 	// watermark is below all future IDs of this partition. It may be an ID of another partition.
 	watermark ID
+	// scaledMS is the time at which this partition took the version of the last SCALE; zero: it is younger than that.
+	scaledMS int64
 }
 
 func (p *partHead) append(b []byte) []byte {
 	b = append(wire.AppendBool(b, p.root), byte(p.phase))
-	b = appendUvarints(b, p.stamp.Number, p.stamp.Version, uint64(p.count), uint64(p.index), p.change)
-	return p.watermark.appendShort(wire.AppendBytes(binary.AppendUvarint(b, p.owes), p.field))
+	b = appendUvarints(b, p.stamp.Number, p.stamp.Version, uint64(p.count), uint64(p.index), p.change, p.owes, uint64(p.scaledMS))
+	return p.watermark.appendShort(wire.AppendBytes(b, p.field))
 }
 
 func readPart(r *recordReader) *partHead {
@@ -59,6 +60,7 @@ func readPart(r *recordReader) *partHead {
 	count, index := r.Uvarint(), r.Uvarint()
 	r.Require(index < count && count <= partition.Max && p.phase <= phaseScaling)
 	p.count, p.index, p.change, p.owes = int(count), int(index), r.Uvarint(), r.Uvarint()
+	p.scaledMS = int64(r.Uvarint())
 	p.field, p.watermark = append([]byte(nil), r.Bytes()...), r.shortID()
 	return p
 }
@@ -80,7 +82,7 @@ func (h *Head) closedUpTo() ID {
 // createRoot creates the root of l, whose name must be missing, and sets l.Number.
 func (tx *Tx) createRoot(l *partition.Layout) (*Head, error) {
 	h := newStreamHead(append([]byte(nil), l.Name...), tx.settings())
-	h.part = &partHead{root: true, phase: phaseClosed}
+	h.part = &partHead{root: true, phase: phaseClosed, field: l.Field}
 	if err := tx.register(h); err != nil {
 		return nil, err
 	}
@@ -91,7 +93,7 @@ func (tx *Tx) createRoot(l *partition.Layout) (*Head, error) {
 // createPartition creates partition p of l, whose name must be missing.
 func (tx *Tx) createPartition(l *partition.Layout, p int, phase partPhase) (*Head, error) {
 	h := newStreamHead(l.NameOf(p), tx.settings())
-	h.part = &partHead{phase: phase, index: p}
+	h.part = &partHead{phase: phase, index: p, field: l.Field}
 	if err := tx.register(h); err != nil {
 		return nil, err
 	}
@@ -100,6 +102,9 @@ func (tx *Tx) createPartition(l *partition.Layout, p int, phase partPhase) (*Hea
 
 // setLayout gives the root or partition h a layout, and wakes the calls that wait on it.
 func (tx *Tx) setLayout(h *Head, l *partition.Layout) error {
+	if old := h.part.stamp.Version; old != 0 && old != l.Version {
+		h.part.scaledMS = tx.NowMS
+	}
 	h.part.stamp, h.part.count, h.part.field = l.Stamp(), l.Len(), append([]byte(nil), l.Field...)
 	tx.dirty(h)
 	tx.touchHead(h)

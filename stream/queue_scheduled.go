@@ -231,7 +231,11 @@ func (tx *Tx) delay(h *Head, name []byte, a *addArgs) (_ resp.Value, err error) 
 }
 
 func (h *Head) newTicket(dueMS int64) ID {
-	h.sched.last++
+	if h.isPartition() {
+		h.sched.last = h.part.nextSeq(h.sched.last)
+	} else {
+		h.sched.last++
+	}
 	return ID{uint64(dueMS), h.sched.last}
 }
 
