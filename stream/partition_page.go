@@ -5,6 +5,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/filter"
+	"millrace/internal/level"
 	"millrace/internal/partition"
 	"millrace/resp"
 )
@@ -26,12 +27,10 @@ var xpage = Command{
 	Command: command.Command{
 		Name: "_xpage", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "stream",
 		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO access"},
-		Summary: "Returns some entries of partitions, with their last IDs and watermarks.",
+		Summary: "Returns some entries of partitions, with their last IDs and watermarks.", Level: level.Three,
 	},
 	Run: runXPage,
 }
-
-var errNoPartition = resp.Err("ERR the key is no partition")
 
 func runXPage(tx *Tx, argv [][]byte) (resp.Value, error) {
 	keys := argv[2:]
@@ -178,7 +177,7 @@ var xsummary = Command{
 	Command: command.Command{
 		Name: "_xsummary", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "stream",
 		Keys:    command.Keys{First: 3, Last: -1, Step: 1, Access: "RO access"},
-		Summary: "Describes partitions, without their entries.",
+		Summary: "Describes partitions, without their entries.", Level: level.Three,
 	},
 	Run: runXSummary,
 }

@@ -1,0 +1,150 @@
+package merged
+
+import (
+	"slices"
+	"strconv"
+
+	"millrace/call"
+	"millrace/internal/fanout"
+	"millrace/resp"
+	"millrace/stream"
+)
+
+func init() {
+	Funcs["xlen"] = xlen
+	Funcs["memory|usage"] = memoryUsage
+	Funcs["xinfo|stream"] = xinfoStream
+}
+
+// xlen answers XLEN.
+func xlen(r *Request) ([]byte, error) {
+	pages, err := r.emptyPages()
+	length := int64(0)
+	for p := range pages {
+		length += int64(pages[p].Length)
+	}
+	return resp.Encode(resp.Int(length), int(r.Proto)), err
+}
+
+// memoryUsage answers MEMORY USAGE with the sum of the partitions. The root, which has no entries, is left out.
+func memoryUsage(r *Request) ([]byte, error) {
+	sizes, err := r.repeatOnPartitions(2)
+	sum := int64(0)
+	for _, v := range sizes {
+		sum += v.Int
+	}
+	return resp.Encode(resp.Int(sum), int(r.Proto)), err
+}
+
+// repeatOnPartitions runs the request's command, which only reads, on each partition. key is the index of the stream's name.
+func (r *Request) repeatOnPartitions(key int) ([]resp.Value, error) {
+	groups, err := r.shardsOf(nil)
+	if err != nil {
+		return nil, err
+	}
+	replies := make([]resp.Value, r.Layout.Len())
+	return replies, r.gather(groups, 1, func(g fanout.Group) fanout.Call {
+		c := fanout.Call{Shard: g.Shard, Kind: call.Read, Multi: true, Proto: 3}
+		for _, p := range g.Partitions {
+			c.Cmds = append(c.Cmds, r.Layout.For(p, r.Argv, key))
+		}
+		return c
+	}, func(p int, v []resp.Value) error {
+		if replies[p] = v[0]; v[0].IsErr() {
+			return fanout.Refusal(v[0].Str)
+		}
+		return nil
+	})
+}
+
+// xinfoStream answers all forms of XINFO STREAM.
+func xinfoStream(r *Request) ([]byte, error) {
+	a, refusal := stream.ParseStreamInfo(r.Argv)
+	if refusal != nil {
+		return nil, fanout.Refusal(refusal.Str)
+	}
+	var info resp.Value
+	var err error
+	if a.Policy {
+		info, err = r.streamPolicy()
+	} else {
+		info, err = r.streamInfo(a)
+	}
+	return resp.Encode(info, int(r.Proto)), err
+}
+
+// streamPolicy returns the reply to XINFO STREAM POLICY. All partitions have the same rules, and each applies the limits by itself.
+func (r *Request) streamPolicy() (resp.Value, error) {
+	policies, err := r.repeatOnPartitions(2)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	return foldMaps(policies, folds{
+		"bytes": foldSum, "trimmed": foldSum, "trimmed-pending": foldSum, "expiring": foldSum, "scheduled": foldSum,
+		"scheduled-bytes": foldSum, "walk": foldYes, "next-step-ms": foldEarliest,
+	}), nil
+}
+
+var summaryFolds = folds{
+	"length": foldSum, "radix-tree-keys": foldSum, "radix-tree-nodes": foldSum, "entries-added": foldSum,
+	"max-deleted-entry-id": foldID(false), "recorded-first-entry-id": foldID(true),
+	"pids-tracked": foldSum, "iids-tracked": foldSum, "iids-added": foldSum, "iids-duplicates": foldSum,
+	"groups": foldGreatest,
+}
+
+// streamInfo returns the reply to XINFO STREAM, with or without FULL. It closes the partitions after it has read their
+// summaries, so that each ID in the reply is a safe cursor.
+func (r *Request) streamInfo(a stream.StreamInfoArgs) (resp.Value, error) {
+	summaries, err := r.summaries(a)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	last, err := Greatest(r)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	info := foldMaps(summaries, summaryFolds)
+	*mapField(info, "last-generated-id") = resp.BulkString(last.String())
+	if a.Full {
+		groups, err := r.fullGroups(summaries, a.Count)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		entries, err := (&scan{r: r, to: last, count: a.Count}).list()
+		return resp.Map(slices.Concat(info.Elems[:len(info.Elems)-2],
+			[]resp.Value{resp.BulkString("entries"), entries, resp.BulkString("groups"), groups})...), err
+	}
+	for i, name := range []string{"first-entry", "last-entry"} {
+		s, entry := scan{r: r, query: stream.PageQuery{Reverse: i == 1}, to: last, count: 1}, resp.Null()
+		err := s.run(func(_ stream.PageRow, data []byte) bool {
+			entry = resp.Raw(slices.Clone(data))
+			return false
+		})
+		if err != nil {
+			return resp.Value{}, err
+		}
+		info.Elems = append(info.Elems, resp.BulkString(name), entry)
+	}
+	return info, nil
+}
+
+// summaries returns the reply of each partition to _XSUMMARY. Its last field is "groups".
+func (r *Request) summaries(a stream.StreamInfoArgs) ([]resp.Value, error) {
+	groups, err := r.shardsOf(nil)
+	if err != nil {
+		return nil, err
+	}
+	if !a.Full {
+		a.Count = -1
+	}
+	all := make([]resp.Value, r.Layout.Len())
+	return all, r.gather(groups, 1, func(g fanout.Group) fanout.Call {
+		room := r.replyRoom(stream.MaxRangeBytes) / len(all) * len(g.Partitions)
+		return r.callFor(g, call.Read, []byte("_XSUMMARY"), strconv.AppendInt(nil, a.Count, 10), []byte(strconv.Itoa(room)))
+	}, func(p int, v []resp.Value) error {
+		if all[p] = v[0]; len(v[0].Elems) == 0 {
+			return fanout.ErrShape
+		}
+		return nil
+	})
+}
