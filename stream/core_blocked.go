@@ -184,10 +184,11 @@ func (s *State) Stock(v kv.Reader, nowMS int64, key []byte, group string) (int, 
 			return 0, err
 		}
 	}
+	ready += g.readyParked(h)
 	if !(&groupRead{h: h, g: g}).hasNew() {
 		return ready, nil
 	}
-	n, ok := g.lag(h)
+	n, ok := g.unread(h)
 	if !ok {
 		n = int64(h.Length)
 	}

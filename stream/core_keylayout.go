@@ -31,6 +31,7 @@ import (
 //	                           'p'    gid u64, ms u64, seq u64    run of pending entries (pending_run_format.go)
 //	                           'q'    gid u64, cid u64, ms, seq   run by consumer
 //	                           't'    gid u64, due u64, ms, seq   run by order of claims
+//	                           'O'    gid u64, epoch u64, …       busy keys and parked entries (ordered_format.go)
 //	                           'h'    hash u40, field             field of a hash (element_format.go)
 //	                           'm'    hash u40, member            member of a sorted set
 //	                           's'    score u64, member           member by score (zset_format.go)
@@ -72,6 +73,7 @@ const (
 	kindPending   = 'p'
 	kindOwned     = 'q'
 	kindDue       = 't'
+	kindOrder     = 'O'
 	kindIID       = 'd'
 	kindIIDOrder  = 'f'
 	kindIIDAge    = 'w'
@@ -248,6 +250,9 @@ func printValueKey(slot uint16, number uint64, kind byte, rest []byte) string {
 		return fmt.Sprintf("owned %s gid=%d cid=%d %v", at, u64(0), u64(8), idOfKey(rest))
 	case kind == kindDue && len(rest) == 16+idBytes:
 		return fmt.Sprintf("due %s gid=%d due=%#x %v", at, u64(0), u64(8), idOfKey(rest))
+	}
+	if k, ok := parseOrderKey(rest); ok && kind == kindOrder {
+		return "order " + at + " " + k.print()
 	}
 	if e, ok := endOfKey(rest); ok && kind == kindEnd {
 		return fmt.Sprintf("end %s %d %v", at, e.atMS, e.id)

@@ -162,6 +162,9 @@ func (tx *Tx) groupSpans(h *Head, g *group, one func(key []byte) error, span fun
 	if err := firstError(tx.writeRuns(h, g), one(appendGroupKey(nil, h.prefix, g.name))); err != nil {
 		return err
 	}
+	if err := tx.orderSpans(h, g, one, span); err != nil {
+		return err
+	}
 	if g.retry != nil {
 		if err := one(appendRetryKey(nil, h.prefix, g.name)); err != nil {
 			return err

@@ -68,6 +68,9 @@ func (tx *Tx) fewRecords(h *Head) (keys [][]byte, err error) {
 	}
 	members := uint64(0)
 	for _, g := range groups {
+		if g.order.scattered() {
+			return nil, errManyRecords
+		}
 		members += g.consumers
 	}
 	if members > pointDeleteMax {

@@ -212,6 +212,9 @@ func (d *dumper) group(g *group) error {
 		return true, d.budget.Pending()
 	})
 	out.Policy = g.retry.dumped(turns, index)
+	if err == nil {
+		out.Order, err = d.order(g, out.Pending)
+	}
 	d.out.Groups = append(d.out.Groups, out)
 	return err
 }

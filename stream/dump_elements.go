@@ -31,6 +31,9 @@ func restoredRecords(s *rdb.Stream) int {
 	}
 	for i := range s.Groups {
 		n += 1 + 2*len(s.Groups[i].Consumers) + 3*len(s.Groups[i].Pending)
+		if o := s.Groups[i].Order; o != nil {
+			n += 2*len(s.Groups[i].Pending) + 3*len(o.Parked)
+		}
 	}
 	if s.IDMP != nil {
 		for i := range s.IDMP.Producers {

@@ -34,6 +34,9 @@ func Export(r kv.Reader, first, last uint16, nowMS int64, visit func(*rdb.Key) e
 			if err == nil && h.policy != nil && !h.policy.empty() { // no file has stream-policies, so its rules count as the stream's own
 				k.Stream.Policy = h.policy.ruleSet.append(nil)
 			}
+			if err == nil {
+				rewindParked(k.Stream)
+			}
 			k.Chunks = func(yield func(*rdb.Chunk) bool) { walkErr = firstError(walkErr, tx.exportChunks(h, k.Stream, yield)) }
 		}
 		if err == nil {

@@ -87,7 +87,7 @@ func restorableQueue(s *rdb.Stream) bool {
 		if p.filter != "" {
 			units -= filter.CompileCost(p.filter)
 		}
-		if !ok || units < 0 || p.filterRefusal() != nil {
+		if !ok || units < 0 || p.filterRefusal() != nil || !restorableOrder(&s.Groups[i]) {
 			return false
 		}
 	}

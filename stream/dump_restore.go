@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 	"millrace/stream/rdb"
 )
@@ -117,6 +118,9 @@ func runRestore(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	}
 	v, refusal := decodeRestore(name, argv[3])
+	if refusal == nil && tx.Level < level.Three && hasOrdered(v.Stream) {
+		return errOrderedLevel, nil
+	}
 	if s := v.Stream; refusal == nil && s != nil {
 		own, _ := parseRules(s.Policy) // restorable has checked it
 		refusal, err = tx.refuseCompacted(name, string(s.Compact), &policy{own: own})
@@ -293,7 +297,7 @@ func (tx *Tx) restoreGroup(h *Head, from *rdb.Group) error {
 			return err
 		}
 	}
-	return nil
+	return tx.restoreOrder(h, g, from)
 }
 
 // restoreIDMP adds idempotent IDs to h. A payload does not say when each was recorded.

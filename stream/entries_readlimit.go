@@ -39,6 +39,7 @@ type readLimit struct {
 	maxSize  int64 // zero: no limit
 	memory   int   // bytes of memory that the reply may still take; only XREADGROUP counts them
 	skips    int   // units for entries that the call may still pass over, and for filters
+	examined int   // entries of ordered groups so far; see maxExamined
 }
 
 // full reports whether no further entry may follow. MAXSIZE never excludes the first entry.

@@ -165,7 +165,7 @@ func (tx *Tx) destroyGroup(h *Head, g *group) error {
 			return err
 		}
 	}
-	if err := tx.clearGroup(h, g); err != nil {
+	if err := firstError(tx.clearGroup(h, g), tx.clearOrder(h, g)); err != nil {
 		return fmt.Errorf("clear group %q of %q: %w", g.name, h.Name, err)
 	}
 	pending := g.pending + g.leftoverCount()

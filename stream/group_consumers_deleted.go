@@ -133,7 +133,7 @@ func (tx *Tx) dropHidden(h *Head, g *group, id ID) error {
 	if err != nil {
 		return err
 	}
-	return tx.countLeftovers(h, g, p.cid, 1)
+	return firstError(tx.countLeftovers(h, g, p.cid, 1), tx.freeKeys(h, g, id))
 }
 
 // countLeftovers counts that n leftovers of consumer cid are removed.
@@ -231,6 +231,9 @@ func (tx *Tx) cleanUp(h *Head, g *group, l leftover, most int) error {
 			return false, err
 		}
 		r := g.runs[i]
+		if err := tx.freeKeys(h, g, r.ids...); err != nil {
+			return false, err
+		}
 		left := len(r.ids)
 		n += left
 		r.ids = nil

@@ -18,6 +18,7 @@ import (
 //	|         | leftovers: number uvarint, and of each cid uvarint, count uvarint,       |
 //	|         | from 16                                                               |
 //	| u8 = 4  | the same, and then: retry: length uvarint, bytes (queue_retry_policy.go) |
+//	| + 16    | the same, and then: ordering (ordered_format.go)                      |
 //	+---------+-----------------------------------------------------------------------+
 type group struct {
 	name        []byte
@@ -46,6 +47,7 @@ type group struct {
 	leftovers []leftover // of deleted consumers, by number; see group_consumers_deleted.go
 
 	retry *retryPolicy // nil: as in Redis, only claims deliver entries again; see queue_retry_policy.go
+	order *ordering    // nil: entries with the same key do not wait for each other; see ordered_group.go
 
 	runs        []*run      // the runs in memory, by start; see pending_run_cache.go
 	changedRuns []*run      // runs that flush has to write
@@ -125,12 +127,17 @@ func (g *group) encode() []byte {
 	if g.more() {
 		b = wire.AppendBytes(b, g.retry.append(nil))
 	}
+	if g.ordered() {
+		b[0] |= groupOrdered
+		b = g.order.append(b)
+	}
 	return b
 }
 
 func decodeGroup(name, b []byte) (*group, error) {
 	r := readRecord(b)
 	v := r.U8()
+	v, ordered := v&^groupOrdered, v&groupOrdered != 0
 	if v != groupVersion && v != groupVersionMore {
 		return nil, fmt.Errorf("stream: group %q has version %d: not known here", name, v)
 	}
@@ -146,6 +153,9 @@ func decodeGroup(name, b []byte) (*group, error) {
 	var err error
 	if v == groupVersionMore {
 		g.retry, err = readRetryPolicy(r.Bytes())
+	}
+	if ordered {
+		g.order = readOrdering(&r)
 	}
 	return g, firstError(err, r.err("group", name))
 }
@@ -175,7 +185,7 @@ func decodeConsumer(b []byte) (*consumer, error) {
 // flush writes the changed runs and consumers of g, and g itself when it was changed, into b.
 func (g *group) flush(b kv.Batch, prefix []byte) error {
 	if !g.gone {
-		if err := g.flushRuns(b, prefix); err != nil {
+		if err := firstError(g.flushRuns(b, prefix), g.flushTable(b, prefix)); err != nil {
 			return err
 		}
 	}

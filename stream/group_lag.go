@@ -60,9 +60,15 @@ func (c *lagCounter) progress(g *group) (read, lag resp.Value, err error) {
 	return read, resp.Int(n), firstError(err, c.tx.step(before-c.left))
 }
 
-// count returns the number of entries after the position of g. It counts them one by one in the chunk of the position, and then
-// chunk by chunk. If that takes too many records, exact is false and n is the length of the stream, which is never too little.
+// count is countUnread with the parked entries.
 func (c *lagCounter) count(g *group) (n int64, exact bool, err error) {
+	n, exact, err = c.countUnread(g)
+	return g.withParked(c.h, n), exact, err
+}
+
+// countUnread returns the number of entries after the position of g. It counts them one by one in the chunk of the position, and then
+// chunk by chunk. If that takes too many records, exact is false and n is the length of the stream, which is never too little.
+func (c *lagCounter) countUnread(g *group) (n int64, exact bool, err error) {
 	tx, h := c.tx, c.h
 	switch {
 	case !g.delivered.Less(h.LastEntry):

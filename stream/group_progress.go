@@ -51,8 +51,14 @@ func (g *group) advance(h *Head, id ID) {
 	g.delivered = id
 }
 
-// lag returns the number of entries of h that g has not read, and whether it is known.
+// lag returns the number of entries of h that g has not delivered, and whether it is known.
 func (g *group) lag(h *Head) (int64, bool) {
+	n, ok := g.unread(h)
+	return g.withParked(h, n), ok
+}
+
+// unread is lag without the parked entries.
+func (g *group) unread(h *Head) (int64, bool) {
 	switch {
 	case h.Length == 0:
 		return 0, true

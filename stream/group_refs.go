@@ -1,6 +1,6 @@
 package stream
 
-// An entry is referenced while a group may still need it: it is pending in the group, or it
+// An entry is referenced while a group may still need it: it is pending or parked in the group, or it
 // was not delivered to the group yet. The options KEEPREF, DELREF and ACKED of commands that
 // delete entries decide about references; see refPolicy.
 
@@ -12,7 +12,7 @@ const groupsUnit = 64
 type holders struct {
 	listed bool
 	unread ID       // some group has not read the entries after it
-	groups []*group // those with pending entries
+	groups []*group // those with pending or parked entries
 }
 
 // listHolders finds out which groups of the stream may need entries, and takes the units for a look at them.
@@ -26,7 +26,7 @@ func (f *finder) listHolders() error {
 		f.holders = holders{listed: true, unread: MaxID}
 		for _, g := range groups {
 			f.holders.unread = minID(f.holders.unread, g.delivered)
-			if g.pending > 0 || len(g.leftovers) > 0 {
+			if g.pending > 0 || len(g.leftovers) > 0 || g.parked() > 0 {
 				f.holders.groups = append(f.holders.groups, g)
 			}
 		}
@@ -50,11 +50,14 @@ func (f *finder) referenced(id ID, acked *group) (bool, error) {
 		if _, ok, err := f.pendingIn(g, id); ok || err != nil {
 			return ok, err
 		}
+		if ok, err := f.parkedIn(g, id); ok || err != nil {
+			return ok, err
+		}
 	}
 	return false, nil
 }
 
-// dropReferences removes the pending entry id from every group of the stream but acked,
+// dropReferences removes the pending or parked entry id from every group of the stream but acked,
 // which has just acknowledged it; nil is no group.
 func (f *finder) dropReferences(id ID, acked *group) error {
 	if err := f.listHolders(); err != nil {
@@ -65,6 +68,9 @@ func (f *finder) dropReferences(id ID, acked *group) error {
 			continue
 		}
 		_, ok, err := f.pendingIn(g, id)
+		if err == nil && !ok {
+			err = f.unpark(g, id)
+		}
 		if err != nil {
 			return err
 		}

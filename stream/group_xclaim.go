@@ -122,6 +122,9 @@ func runXClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
+	if a.force && g.ordered() {
+		return errOrderedForce, nil
+	}
 	if g.delivered.Less(a.lastID) {
 		g.delivered = a.lastID
 		tx.changedGroup(h, g)

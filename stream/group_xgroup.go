@@ -53,6 +53,8 @@ var xgroupHelp = Command{
 			"      Start an empty stream where there is none.",
 			"    * ENTRIESREAD entries_read",
 			"      Say how many entries the group has read, for its lag.",
+			"    * ORDERED field",
+			"      Keep at most one entry pending for each value of this field.",
 			"CREATECONSUMER <key> <groupname> <consumer>",
 			"    Add a consumer before its first read.",
 			"DELCONSUMER <key> <groupname> <consumer>",
@@ -94,6 +96,7 @@ func badSubcommand(argv [][]byte) *resp.Value {
 type xgroupOptions struct {
 	mkStream    bool
 	entriesRead int64
+	ordered     []byte // the field; nil: the group is not ordered
 }
 
 // parseXGroupOptions reads the options of XGROUP CREATE, or of SETID when create is false.
@@ -103,6 +106,11 @@ func parseXGroupOptions(argv [][]byte, create bool) (o xgroupOptions, refusal *r
 		switch {
 		case create && command.IsWord(argv[i], "MKSTREAM"):
 			o.mkStream = true
+		case create && command.IsWord(argv[i], "ORDERED") && i+1 < len(argv) && o.ordered == nil:
+			i++
+			if o.ordered = argv[i]; len(o.ordered) == 0 || len(o.ordered) > maxOrderedField {
+				return o, &errOrderedField
+			}
 		case command.IsWord(argv[i], "ENTRIESREAD") && i+1 < len(argv):
 			i++
 			n, ok := command.ParseInt(argv[i])

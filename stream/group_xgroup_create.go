@@ -2,15 +2,16 @@ package stream
 
 import (
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
-// XGROUP CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD n]: creates a group that reads the
-// entries after id. "$" is the greatest ID of the stream.
+// XGROUP CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD n] [ORDERED field]: creates a group that reads the
+// entries after id. "$" is the greatest ID of the stream. For ORDERED, see ordered_group.go.
 var xgroupCreate = Command{
 	Command: command.Command{
 		Name: "xgroup|create", Arity: -5, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW insert"},
-		Usage: "key groupname id:(id|new_id=$) [MKSTREAM] [ENTRIESREAD entries_read:int]",
+		Usage: "key groupname id:(id|new_id=$) [MKSTREAM] [ENTRIESREAD entries_read:int] [ORDERED field]",
 		History: []string{
 			"7.0.0 `ENTRIESREAD` is new.",
 		},
@@ -28,7 +29,7 @@ var xgroupCreate = Command{
 	Run:  runXGroupCreate,
 }
 
-// xgroupCreateMax is the greatest number of words of XGROUP CREATE. Redis counts them after it
+// xgroupCreateMax is the greatest number of words of XGROUP CREATE without ORDERED. Redis counts them after it
 // has looked at the stream, so Check does not.
 const xgroupCreateMax = 8
 
@@ -37,13 +38,20 @@ func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
+	most := xgroupCreateMax
+	if o.ordered != nil {
+		if tx.Level < level.Three {
+			return errOrderedLevel, nil
+		}
+		most += 2
+	}
 	h, g, refusal, err := tx.streamGroup(argv[2], argv[3])
 	switch {
 	case err != nil || refusal != nil:
 		return refused(refusal, err)
 	case h == nil && !o.mkStream:
 		return errXGroupNoKey, nil
-	case len(argv) > xgroupCreateMax:
+	case len(argv) > most:
 		return *badSubcommand(argv), nil
 	}
 	var delivered ID
@@ -67,6 +75,9 @@ func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
 	case h.GroupCount >= maxGroups:
 		return errManyGroups, nil
 	}
-	tx.createGroup(h, argv[3], delivered, h.readAtMost(o.entriesRead))
+	g = tx.createGroup(h, argv[3], delivered, h.readAtMost(o.entriesRead))
+	if o.ordered != nil {
+		g.order = newOrdering(o.ordered)
+	}
 	return resp.OK, nil
 }

@@ -7,7 +7,7 @@ import (
 
 // XGROUP SETID key group <id | $> [ENTRIESREAD n]: makes the group continue after id. As in
 // Redis it wakes no blocked call, even if there are entries after id; the next XADD does. In a group
-// with options of XGROUP CFGSET it wakes them.
+// with options of XGROUP CFGSET it wakes them, and so it does in an ordered group, which also forgets its parked entries.
 var xgroupSetID = Command{
 	Command: command.Command{
 		Name: "xgroup|setid", Arity: -5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW update"},
@@ -23,7 +23,7 @@ var xgroupSetID = Command{
 			return refusal
 		},
 	},
-	Work: Work{Fixed: 50},
+	Work: Work{Fixed: 50 + 2*tablePages},
 	Run:  runXGroupSetID,
 }
 
@@ -54,8 +54,8 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 	g.delivered = delivered
 	g.entriesRead = h.readAtMost(o.entriesRead)
 	tx.changedGroup(h, g)
-	if g.retry != nil {
+	if g.retry != nil || g.ordered() {
 		tx.touchHead(h)
 	}
-	return resp.OK, nil
+	return resp.OK, tx.dropParked(h, g)
 }

@@ -51,6 +51,7 @@ func runXInfoGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 			if rows[i], err = tx.groupPolicy(h, g); err != nil {
 				return tx.sized(resp.Value{}, err)
 			}
+			rows[i] = g.withOrder(rows[i])
 			continue
 		}
 		read, lag, err := lags.progress(g)

@@ -127,6 +127,9 @@ func runXNack(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
+	if a.force && g.ordered() {
+		return errOrderedForce, nil
+	}
 	if a.delayMS >= 0 && !g.retry.on() {
 		return errNackPolicy, nil
 	}

@@ -99,6 +99,9 @@ func (tx *Tx) groupReads(a *command.Read) ([]groupRead, *resp.Value, error) {
 		if g == nil {
 			return nil, noGroupToRead(key, a.Group), nil
 		}
+		if a.NoAck && g.ordered() {
+			return nil, &errOrderedNoAck, nil
+		}
 		reads[i] = groupRead{h: h, g: g}
 		if refusal := ReadIDRefusal(a.IDs[i], true); refusal != nil {
 			return nil, refusal, nil
@@ -122,8 +125,10 @@ func ReadsNew(word []byte) bool {
 	return fresh
 }
 
-// hasNew reports whether the stream has entries that the group has not delivered yet.
-func (r *groupRead) hasNew() bool { return r.h.Length > 0 && r.g.delivered.Less(r.h.LastEntry) }
+// hasNew reports whether the stream has entries after the position of the group, and the position may move.
+func (r *groupRead) hasNew() bool {
+	return r.h.Length > 0 && r.g.delivered.Less(r.h.LastEntry) && !r.g.order.stopped()
+}
 
 func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 	a, refusal := command.ParseRead(argv, true)
@@ -269,6 +274,10 @@ func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 	if err != nil {
 		return nil, err
 	}
+	if r.g.ordered() {
+		err = tx.deliverOrdered(r, c, extra, &take)
+		return take.entries, err
+	}
 	if !r.hasNew() || take.full() || r.g.filters() && limit.skips <= 0 {
 		return take.entries, nil
 	}
@@ -362,7 +371,7 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 			return true, nil
 		case r.g.paused():
 			continue
-		case r.hasNew():
+		case r.hasNew(), r.g.readyParked(r.h) > 0:
 			return true, nil
 		case r.g.retry.on():
 			if a.NoAck {

@@ -323,6 +323,7 @@ type groupCheck struct {
 	owned   map[ID]uint64          // the owner of each run, from the index of owners
 	due     map[ID]uint64          // the place of each run, from the order of claims
 	owns    map[uint64]map[ID]bool // the entries of each owner
+	order   orderCheck
 }
 
 func newValueCheck(h *Head) *valueCheck {
@@ -390,6 +391,8 @@ func (c *valueCheck) add(kind byte, rest, value []byte) (err error) {
 	case kindNewest:
 		c.newest++
 		_, err = storedID(value)
+	case kindOrder:
+		err = c.addOrder(rest, value)
 	case kindRetry:
 		c.retries = append(c.retries, string(rest))
 	case kindGroup:
@@ -586,6 +589,7 @@ func (g *groupCheck) finish() error {
 		err.that(p.cid != 0 || p.time < gr.released, "%v was released as number %d of %d", id, p.time, gr.released)
 	}
 	g.checkRuns(&err)
+	g.checkOrder(&err)
 	for cid := range g.owns {
 		_, left := gr.findLeftover(cid)
 		err.that(left || cid == 0 || g.members[cid] != nil, "consumer %d owns entries and does not exist", cid)

@@ -110,6 +110,7 @@ func (tx *Tx) sampleGroups(h *Head, n int64) (uint64, error) {
 			return false, err
 		}
 		groups.add(key, value)
+		groups.bytes += g.orderBytes()
 		for _, kind := range [...]byte{kindName, kindConsumer} {
 			lo := appendGIDKey(nil, h.prefix, kind, g.gid)
 			bytes, err := tx.sample(lo, after(lo), g.consumers, n)

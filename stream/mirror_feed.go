@@ -143,11 +143,11 @@ func (c *censusWalk) feedGroups(h *Head) (rows []FeedGroup, err error) {
 		if g.retry != nil {
 			row.DeadLetter = []byte(g.retry.deadLetter)
 		}
-		err := c.tx.eachPending(h, g, ID{}, g.delivered, func(id ID, _ pendingEntry) (_ bool, err error) {
-			before, _ := id.Pred() // no entry has the ID 0-0
+		first, ok, err := c.tx.firstUnacked(h, g)
+		if err == nil && ok && !g.delivered.Less(first) {
+			before, _ := first.Pred() // no entry has the ID 0-0
 			row.Done, err = c.tx.lastUpTo(h, before)
-			return false, err
-		})
+		}
 		rows = append(rows, row)
 		return c.work < most, err
 	})

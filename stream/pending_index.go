@@ -184,6 +184,9 @@ func (tx *Tx) dropPending(h *Head, g *group, id ID) error {
 	h.held.letGo(id, id)
 	g.checkEmpty()
 	tx.changedGroup(h, g)
+	if g.ordered() {
+		return firstError(tx.disown(h, g, cid), tx.freeKeys(h, g, id))
+	}
 	return tx.disown(h, g, cid)
 }
 

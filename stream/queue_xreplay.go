@@ -182,6 +182,11 @@ func (tx *Tx) replay(h *Head, l *letter, readd bool) (int64, error) {
 	if underWay && tx.Level >= level.Three {
 		return replayPending, nil
 	}
+	if g.ordered() && !r.pending {
+		if free, err := tx.admitReplayed(h, g, l.id); err != nil || !free {
+			return replayPending, err
+		}
+	}
 	tx.touchHead(h)
 	return replayPending, tx.release(h, g, l.id, &r, &nackArgs{retries: 0})
 }

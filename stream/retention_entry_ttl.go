@@ -246,6 +246,9 @@ func (f *finder) endUnits(e entryEnd) (int, error) {
 		if g.mayHold(e.id) {
 			n++
 		}
+		if g.mayBeParked(e.id) {
+			n += parkUnits
+		}
 	}
 	return n, nil
 }

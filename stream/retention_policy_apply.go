@@ -250,6 +250,9 @@ func (tx *Tx) freeBefore(h *Head, refs refPolicy) (ID, error) {
 		if g.pending > 0 || len(g.leftovers) > 0 {
 			free = minID(free, g.minPending)
 		}
+		if refs == ackedRef && g.parked() > 0 {
+			free = minID(free, g.order.first)
+		}
 		if refs == ackedRef && g.delivered.Less(free) {
 			free, _ = g.delivered.Succ() // no error, because an ID is greater
 		}

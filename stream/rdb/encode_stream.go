@@ -80,6 +80,13 @@ func appendProperties(b []byte, s *Stream) []byte {
 		if p := s.Groups[i].Policy; p != nil {
 			b = appendString(appendLength(append(b, propertyGroup), uint64(i)), p)
 		}
+		if o := s.Groups[i].Order; o != nil {
+			b = appendString(appendString(appendLength(append(b, propertyOrder), uint64(i)), o.Field), o.Keys)
+			b = appendLength(b, uint64(len(o.Parked)))
+			for _, id := range o.Parked {
+				b = appendID(b, id)
+			}
+		}
 	}
 	if len(b) == without+len(propertyTrailer) {
 		return b[:without]

@@ -54,6 +54,7 @@ const (
 	propertyTickets   = 'T' // a length
 	propertyScheduled = 'S' // an ID and a string; there may be many
 	propertyGroup     = 'G' // the index of a group, and a string; one for each group at most
+	propertyOrder     = 'O' // the index of a group, two strings, and a length with as many IDs; one for each group at most
 )
 
 // Stream is a stream in a payload.
@@ -101,6 +102,14 @@ type Group struct {
 	Pending     []Pending // in the order of their IDs
 	Consumers   []Consumer
 	Policy      []byte // its retry policy, as package stream encodes it; nil: none
+	Order       *Order // nil: the group is not ordered
+}
+
+// Order is the state of a group that has at most one pending entry for each value of a field.
+type Order struct {
+	Field  []byte
+	Keys   []byte // for each pending entry, a hash of its value, as package stream encodes it
+	Parked []ID   // entries up to Group.Delivered that are still to be delivered, in rising order
 }
 
 // Consumer is a member of a group. Times are in milliseconds since the Unix epoch.
@@ -395,8 +404,25 @@ func (r *reader) properties(s *Stream) {
 			} else {
 				r.fail("group %d does not exist, or has two policies", i)
 			}
+		case name == propertyOrder:
+			r.order(s)
 		default:
 			r.fail("property %q is not known, or comes too often", name)
 		}
 	}
+}
+
+// order reads the property of an ordered group.
+func (r *reader) order(s *Stream) {
+	i := r.length()
+	if i >= uint64(len(s.Groups)) || s.Groups[i].Order != nil {
+		r.fail("group %d does not exist, or has two orders", i)
+		return
+	}
+	o := &Order{Field: r.string(), Keys: r.string()}
+	for n := r.length(); n > 0 && r.err == nil; n-- {
+		o.Parked = append(o.Parked, r.id())
+		r.stop(r.budget.Pending())
+	}
+	s.Groups[i].Order = o
 }

@@ -1,0 +1,129 @@
+package stream
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// orderCheck collects the records that only an ordered group has; see [Check]. The zero value has none.
+type orderCheck struct {
+	records []orderRecord
+}
+
+type orderRecord struct {
+	orderKey
+	value []byte
+}
+
+// addOrder takes a record of an ordered group. rest is its key after the kind.
+func (c *valueCheck) addOrder(rest, value []byte) error {
+	if _, err := printOrderValue(rest, value); err != nil {
+		return err
+	}
+	key, _ := parseOrderKey(append([]byte(nil), rest...))
+	order := &c.of(key.gid).order
+	order.records = append(order.records, orderRecord{key, append([]byte(nil), value...)})
+	return nil
+}
+
+// orderFound is what these records say.
+type orderFound struct {
+	busy                     map[keyHash]busyKey
+	pending, parked          map[ID]keyHash
+	queues                   map[keyHash][]ID
+	tickets                  map[uint64]keyHash
+	pages                    uint64
+	spiltPending, spiltReady uint64
+}
+
+// decode reads the records, whose form addOrder has verified.
+func (c *orderCheck) decode(err *disagreement, o *ordering) orderFound {
+	f := orderFound{
+		busy: map[keyHash]busyKey{}, pending: map[ID]keyHash{}, parked: map[ID]keyHash{}, queues: map[keyHash][]ID{}, tickets: map[uint64]keyHash{},
+	}
+	addBusy := func(k busyKey) {
+		_, twice := f.busy[k.hash]
+		err.that(!twice, "the key %x is busy twice", k.hash)
+		f.busy[k.hash] = k
+	}
+	for _, r := range c.records {
+		epoch := o.epoch
+		switch r.part {
+		case orderPage:
+			p, _ := decodeBusyPage(int(r.rest[0]), r.value)
+			for k := range p.all {
+				addBusy(*k)
+			}
+			epoch, f.pages = 0, f.pages|1<<r.rest[0]
+		case orderBusy:
+			k, _ := decodeSpilt(r.value, o.epoch)
+			addBusy(k)
+			err.that(k.hash == keyHash(r.rest), "the key %x is stored under %x", k.hash, r.rest)
+			if k.isReady() {
+				f.spiltReady++
+			} else {
+				epoch, f.spiltPending = 0, f.spiltPending+1
+			}
+		case orderPending:
+			epoch, f.pending[idOfKey(r.rest)] = 0, keyHash(r.value)
+		case orderParked:
+			f.parked[idOfKey(r.rest)] = keyHash(r.value)
+		case orderQueue:
+			f.queues[keyHash(r.rest)] = append(f.queues[keyHash(r.rest)], idOfKey(r.rest))
+		case orderReady:
+			f.tickets[binary.BigEndian.Uint64(r.rest)] = keyHash(r.value)
+		}
+		err.that(r.epoch == epoch, "the record %q %x is of epoch %d, not %d", r.part, r.rest, r.epoch, epoch)
+	}
+	return f
+}
+
+// checkOrder verifies that each pending entry has a busy key of its own, and that each parked entry waits for one.
+func (g *groupCheck) checkOrder(err *disagreement) {
+	o := g.group.order
+	if o == nil {
+		err.count("records about an order", 0, uint64(len(g.order.records)))
+		return
+	}
+	f := g.order.decode(err, o)
+	owners := map[ID]bool{}
+	var ready, queued uint64
+	for hash, k := range f.busy {
+		if k.isReady() {
+			ready++
+			err.that(f.tickets[k.ticket] == hash && o.firstTicket <= k.ticket && k.ticket < o.nextTicket, "the key %x does not have its ticket %d", hash, k.ticket)
+			err.that(f.parked[k.id] == hash, "%v is ready and not parked", k.id)
+		} else {
+			_, ok := g.pending[k.id]
+			owners[k.id] = true
+			err.that(ok, "the key %x is busy with %v, which is not pending", hash, k.id)
+			err.that(k.slot != noSlot || f.pending[k.id] == hash, "%v does not lead to its key %x", k.id, hash)
+		}
+		queue := f.queues[hash]
+		queued += k.queued
+		err.count(fmt.Sprintf("entries in the queue of %x", hash), k.queued, uint64(len(queue)))
+		err.that(len(queue) == 0 || queue[0] == k.next, "the queue of %x does not begin with %v", hash, k.next)
+		for _, id := range queue {
+			err.that(f.parked[id] == hash, "%v is in the queue of %x and not parked", id, hash)
+		}
+		delete(f.queues, hash)
+	}
+	first := o.last
+	for id := range f.parked {
+		_, pending := g.pending[id]
+		first = minID(first, id)
+		err.that(!pending && !o.last.Less(id) && !g.group.delivered.Less(id), "the parked entry %v is pending, or beyond a bound", id)
+	}
+	err.that(first == o.first, "the first parked entry is %v, not %v", first, o.first)
+	err.that(f.pages == o.pages, "the table has the pages %#x, not %#x", f.pages, o.pages)
+	err.count("queues of free keys", 0, uint64(len(f.queues)))
+	err.count("keys with a pending entry", uint64(len(g.pending)), uint64(len(f.busy))-ready)
+	err.count("pending entries with a key", uint64(len(g.pending)), uint64(len(owners)))
+	err.count("ready entries", o.ready, ready)
+	err.count("tickets", o.ready, uint64(len(f.tickets)))
+	err.count("parked entries", o.parked, uint64(len(f.parked)))
+	err.count("ready and queued entries", o.parked, ready+queued)
+	err.count("spilt keys with a ready entry", o.spiltReady, f.spiltReady)
+	err.count("spilt keys with a pending entry", o.spiltPending, f.spiltPending)
+	err.count("pending entries of spilt keys", o.spiltPending, uint64(len(f.pending)))
+}
