@@ -13,9 +13,8 @@ const Slots = 16384
 //	| u16  | u16    | u8  |      |
 //	+------+--------+-----+------+
 //
-// slot is the first slot of the shard, or for the last four tags that of the section, so that the key
-// lies in the shard's range. Only keys with the tags SystemExpiry, SystemAgenda and
-// SystemCleanup have a rest: package stream draws it.
+// slot is the first slot of the shard, or that of the section for a key that belongs to one, so that the key
+// lies in the shard's range. Only keys of sections may have a rest: package stream draws it.
 //
 // A section is a run of SectionSlots slots: 0 to 63, 64 to 127 and so on. A shard may begin within a
 // section. Then the keys of that section stand under the shard's first slot, so that each shard has its own.
@@ -46,6 +45,16 @@ const (
 	SystemFloors   = 'f' // package stream: the floors of fences; see fencefloor.go there
 	SystemAgenda   = 't' // package stream: the times at which streams have work to do; see agenda.go there
 	SystemExpiry   = 'x' // package stream: the deadlines of names, in order; see expiry.go there
+	SystemIntents  = 'i' // package stream: the open intents of the shard; see intent_format.go there
+)
+
+// The tags of the intents and receipts of a section, which package stream draws in intent_format.go. They are adjacent,
+// so that one range holds them all.
+const (
+	SystemLedger  = 'I'
+	SystemIntent  = 'J'
+	SystemAccount = 'K'
+	SystemReceipt = 'L'
 )
 
 // SystemKey returns the system key with this tag, without a rest. slot is the first slot of the

@@ -6,6 +6,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/dispatch"
+	"millrace/internal/intent"
 	"millrace/internal/partition"
 	"millrace/kv"
 	"millrace/stream"
@@ -212,6 +213,9 @@ func (r *Router) wasSplit(shard uint32) bool {
 func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 	t := r.topology()
 	for _, argv := range cmds {
+		if slot, _, ok := intent.Address(argv); ok {
+			return t.ShardOf(slot)
+		}
 		argv = partition.Inner(argv)
 		cmd, _ := stream.Lookup(argv)
 		if cmd == nil {

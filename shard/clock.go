@@ -35,13 +35,23 @@ const maxSkewMS = 2000
 // reading is the time that a clock showed at a moment of the stopwatch.
 type reading struct{ ms, atNS int64 }
 
-func (c *shardClock) now() int64 {
+func (c *shardClock) now() int64 { return c.observe(c.own()) }
+
+// own returns the node's clock, held near the median.
+func (c *shardClock) own() int64 {
 	ms := c.node()
 	if m := c.median.Load(); m != nil {
 		median := m.at(c.watch.now())
 		ms = min(max(ms, median-maxSkewMS), median+maxSkewMS)
 	}
-	return c.observe(ms)
+	return ms
+}
+
+// follow raises the clock to the time of another shard, unless that is further ahead than two sound clocks can be apart.
+func (c *shardClock) follow(ms int64) {
+	if ms <= c.own()+2*maxSkewMS {
+		c.observe(ms)
+	}
 }
 
 // at returns the time that the clock shows at another moment.

@@ -53,6 +53,13 @@ type Leveled interface {
 	SetLevel(level uint8)
 }
 
+// Causal is implemented by a Machine with commands that follow from records of other shards.
+type Causal interface {
+	// Cause returns the time of the record that a command follows from, or zero. The leader tries not to stamp the
+	// command earlier. It may run beside the applier.
+	Cause(argv [][]byte) (ms int64)
+}
+
 // Coalescer is implemented by a Machine that stores the effects of a record's calls together. Unlike a batch, a record is
 // the same on all replicas.
 type Coalescer interface {

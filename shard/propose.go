@@ -316,6 +316,13 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 
 // encode returns the bytes of prop. Raft keeps them, so they are never reused.
 func (p *proposer) encode(prop *proposal) []byte {
+	if m, ok := p.cfg.Machine.(Causal); ok {
+		for i := range prop.calls {
+			if ms := m.Cause(prop.calls[i].call.Cmds[0]); ms > 0 {
+				p.clock.follow(ms)
+			}
+		}
+	}
 	data := format.AppendHeader(make([]byte, 0, prop.bytes), format.Record{
 		Level: p.cfg.Level(), Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term, NowMS: p.clock.now(),
 	}, len(prop.calls))

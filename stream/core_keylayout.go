@@ -194,6 +194,10 @@ func PrintKey(key []byte) string {
 		atMS, name := timeOfKey(key)
 		return fmt.Sprintf("%s slot=%d %d %q", what, slot, atMS, name)
 	}
+	if n == kv.SystemLen && len(key) > 4 && isIntentTag(key[4]) {
+		text, _ := printIntentKey(key)
+		return text
+	}
 	if n == kv.SystemLen {
 		return fmt.Sprintf("system slot=%d tag=%q", slot, key[4:])
 	}

@@ -46,7 +46,7 @@ func (s *State) Split(b kv.Batch, at uint16) error {
 			return err
 		}
 	}
-	return nil
+	return s.splitIntents(b, at)
 }
 
 // count sets the counts of s to the sums over the sections of the slots first to last.

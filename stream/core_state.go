@@ -81,6 +81,8 @@ type State struct {
 
 	events *Events // nil: not counted
 
+	intents intentNews
+
 	spendthrift bool // see IgnoreBudget
 
 	markToken, markRate uint64 // see Marked
@@ -277,6 +279,7 @@ func (s *State) flushHeads(b kv.Batch) error {
 // Committed keeps the caches within their bounds after a commit. It drops decoded heads
 // above maxCached, in any order, and the decoded groups of streams that have too many, or of all streams.
 func (s *State) Committed() {
+	s.intents.committed()
 	for _, h := range s.bulky {
 		h.dropGroups()
 	}

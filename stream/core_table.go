@@ -129,6 +129,16 @@ var all = []*Command{
 	&msetnx,
 	&msetex,
 	&lcs,
+	// intents
+	&abandonedCmd,
+	&beginCmd,
+	&deliverCmd,
+	&endCmd,
+	&floorsCmd,
+	&forgetCmd,
+	&loadIntentCmd,
+	&receiptsCmd,
+	&roomCmd,
 	// any name
 	&cleanupCmd,
 	&dueCmd,

@@ -82,6 +82,9 @@ func (c *shardCheck) add(key, value []byte) error {
 		s, err := decodeSection(slot, value)
 		c.sections[slot] = s
 		return err
+	case n == kv.SystemLen && isIntentTag(key[4]):
+		_, err := printIntentValue(key, value)
+		return err
 	case n == kv.SystemLen:
 		return nil
 	case n == indexLen:

@@ -30,6 +30,9 @@ func printValue(key, value []byte) (string, error) {
 		return "", fmt.Errorf("stream: key of %d bytes", len(key))
 	}
 	n := int(binary.BigEndian.Uint16(key[2:]))
+	if n == kv.SystemLen && isIntentTag(key[4]) {
+		return printIntentValue(key, value)
+	}
 	if n == kv.SystemLen {
 		return printSystem(key[4], value)
 	}

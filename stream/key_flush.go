@@ -9,7 +9,7 @@ import (
 )
 
 // _FLUSH: removes every name of the shard. For FLUSHALL the router sends it to every shard.
-// Settings stay. The counter of modifications also stays, so that a name that is created
+// Settings, intents and receipts stay. The counter of modifications also stays, so that a name that is created
 // again gets a new number. The work is a few range tombstones however large the shard is;
 // compactions free the space later.
 var flushCmd = Command{
@@ -17,7 +17,7 @@ var flushCmd = Command{
 		Name: "_flush", Arity: 1, Flags: command.Write | command.Internal, Group: "server",
 		Summary: "Removes all keys of one shard.",
 	},
-	Work: Work{Fixed: 20},
+	Work: Work{Fixed: 20 + 2*maxSections},
 	Run: func(tx *Tx, _ [][]byte) (resp.Value, error) {
 		if tx.state.sys.keys == 0 && tx.state.sys.cleanups == 0 {
 			return resp.OK, nil
@@ -55,7 +55,7 @@ func (tx *Tx) removeAll() error {
 		tx.batch.DeleteRange(cleanupBounds(tx.firstSlot)),
 		tx.batch.Delete(kv.SystemKey(tx.firstSlot, kv.SystemSection)))
 	if err == nil && tx.firstSlot < tx.lastSlot {
-		err = tx.batch.DeleteRange(rest, hi)
+		err = tx.removeAround(rest, hi)
 	}
 	return err
 }
