@@ -17,7 +17,7 @@ import (
 // handler answers a request or sends it to shards. The reader goroutine owns the connection. It
 // starts the writer, and ends after it.
 //
-// Locks are taken in this order: Router.mu, session.mu, pipeline.mu.
+// Locks are taken in this order: rerouter.gate, Router.mu, session.mu, pipeline.mu.
 type conn struct {
 	r       *Router
 	sock    *socket
@@ -25,6 +25,7 @@ type conn struct {
 	scope   *scope        // how the client sees the cluster
 	pipe    *pipeline     // the requests between reader and writer, and their memory
 	large   *largeLimiter // makes large commands and replies wait for the large-rate
+	routes  *rerouter     // keeps the order while the layouts of partitioned streams change
 	in      *reader
 	out     *writer
 	blocked *blockedRead // the one that has yet to end; nil: none
@@ -39,7 +40,8 @@ func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c.pipe = newPipeline(r.budget, c.sock, r.calls, open)
 	c.large = &largeLimiter{budget: r.budget, pipe: c.pipe}
 	c.in = newReader(c.pipe, c.large, open)
-	c.out = &writer{pipe: c.pipe, large: c.large, observe: r.observe}
+	c.routes = &rerouter{pipe: c.pipe, cache: &r.layouts, route: c.route}
+	c.out = &writer{pipe: c.pipe, large: c.large, routes: c.routes, observe: r.observe}
 	return c
 }
 
@@ -89,6 +91,8 @@ func (c *conn) handle(argv [][]byte) *request {
 		c.session.update(func(s *session) { s.unverified = false })
 	}
 	c.large.command(argv)
+	c.routes.enter(argv)
+	defer c.routes.gate.Unlock()
 	return c.dispatch(argv)
 }
 
@@ -116,6 +120,7 @@ func (c *conn) hold(d time.Duration) { c.pipe.sleep(d, c.r.ctx.Done()) }
 // sweep closes the connection if it is overdue, or gives up on its overdue calls.
 func (c *conn) sweep() {
 	now, p := c.r.now(), c.pipe
+	c.routes.sweep()
 	switch {
 	case c.session.authOverdue(now):
 		c.r.stats.authTimeouts.Add(1)
@@ -213,5 +218,9 @@ func (c *conn) addJob(q *request, j *job) {
 	if q.span != nil {
 		j.Trace = &q.span.Trace
 	}
-	c.pipe.calls.Add(&j.Job, q.start)
+	arrived := q.start
+	if q.retry != nil { // the replica of this node may lag behind the layout
+		j.Stale, arrived = false, c.r.now()
+	}
+	c.pipe.calls.Add(&j.Job, arrived)
 }

@@ -56,13 +56,18 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		if !cmd.Is(command.Admin) && cmd.Name != "exec" {
 			c.r.monitors.show(c.sock.addr, argv)
 		}
-		if run := c.r.handlers[cmd]; run != nil {
-			run(c, q, argv)
-		} else {
-			c.runKeyed(q, argv)
-		}
+		c.route(q, argv)
 	}
 	return q
+}
+
+// route runs the handler of a command that has passed all checks.
+func (c *conn) route(q *request, argv [][]byte) {
+	if run := c.r.handlers[q.cmd]; run != nil {
+		run(c, q, argv)
+	} else {
+		c.runKeyed(q, argv)
+	}
 }
 
 // forbidden refuses a command that the session does not permit, and reports whether it did.
@@ -128,6 +133,9 @@ func (c *conn) runKeyed(q *request, argv [][]byte) {
 		return
 	}
 	argv = cmd.Resolved(argv)
+	if c.runPartitioned(q, argv, key) {
+		return
+	}
 	if ids, ok := c.inSteps(cmd, argv); ok {
 		c.serially(q, func() []byte { return c.runIDsInSteps(q, shard, argv, ids) })
 		return
@@ -172,6 +180,9 @@ func (c *conn) runManyKeys(q *request, argv [][]byte) {
 	}
 	if e := refusalOf(q.cmd, argv); e != nil {
 		c.answer(q, *e)
+		return
+	}
+	if q.cmd.Name == "xreplay" && c.runPartitioned(q, argv, keys[1]) {
 		return
 	}
 	c.single(q, shard, kindOf(q.cmd), q.cmd.Resolved(argv))

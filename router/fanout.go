@@ -24,11 +24,14 @@ func runSum(c *conn, q *request, argv [][]byte) {
 	switch {
 	case refusal != "":
 		c.refuse(q, refusal)
-	case len(argv)-1 > c.r.lim.StepKeys:
-		c.serially(q, func() []byte { return c.sumInSteps(q, calls) })
+	case len(argv)-1 > c.r.lim.StepKeys || q.writes() && c.namesPartitioned(argv[1:]):
+		c.serially(q, func() []byte { return c.sumInSteps(q, calls, 0) })
 	case len(calls) == 1:
 		c.single(q, calls[0].shard, kindOf(q.cmd), argv)
 	default:
+		if q.writes() {
+			q.again = deleteRest(q, calls)
+		}
 		c.spread(q, kindOf(q.cmd), calls, buildSum)
 	}
 }
@@ -36,9 +39,8 @@ func runSum(c *conn, q *request, argv [][]byte) {
 // sumInSteps runs a command like DEL with many keys in the writer. Each shard gets Limits.StepKeys
 // of its keys at a time, so that the commands of other clients run in between. For example, a DEL of
 // 300,000 keys of one slot is 300 records, none of which holds the shard for more than a few
-// milliseconds. If a step of a DEL fails after others were done, the reply is INDOUBT.
-func (c *conn) sumInSteps(q *request, calls []subcall) []byte {
-	sum := int64(0)
+// milliseconds. If a step of a DEL fails after others were done, the reply is INDOUBT. The count begins at sum.
+func (c *conn) sumInSteps(q *request, calls []subcall, sum int64) []byte {
 	for from, left := 1, true; left; from += c.r.lim.StepKeys {
 		left = false
 		var list []*serialJob
@@ -51,7 +53,11 @@ func (c *conn) sumInSteps(q *request, calls []subcall) []byte {
 			list = append(list, q.serialJob(calls[i].shard, kindOf(q.cmd), append(argv[:1:1], argv[from:to]...)))
 			left = left || to < len(argv)
 		}
-		reply := q.gather(list, forever)
+		if !c.pipe.await(list, forever) {
+			return nobody
+		}
+		q.deleteRefused(list)
+		reply := firstFailure(list)
 		for _, j := range list {
 			if v, _, err := resp.ParseValue(j.res.Reply); err == nil && v.Kind == resp.KindInt {
 				sum += v.Int

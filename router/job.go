@@ -39,7 +39,7 @@ func (j *job) set(part int, shard uint32, kind call.Kind, argv [][]byte) {
 // sent that the client waits for next. So a pipeline of large reads costs the memory of a few.
 func (j *job) Paused() bool {
 	p := j.req.c.pipe
-	return p.mem.outBytes >= p.outputPause() && j.req != p.head
+	return p.mem.outBytes >= p.outputPause() && j.req != p.head && !p.settling
 }
 
 // Complete implements dispatch.Owner.
@@ -130,6 +130,11 @@ func (q *request) gather(jobs []*serialJob, end int64) (failed []byte) {
 	if !q.c.pipe.await(jobs, graced(end)) {
 		return nobody
 	}
+	return firstFailure(jobs)
+}
+
+// firstFailure returns the result of gather for jobs that have ended.
+func firstFailure(jobs []*serialJob) (failed []byte) {
 	for _, j := range jobs {
 		reply := failure(j.Kind, part{j.res.Reply, j.res.Err})
 		if j.Kind == call.Write && errors.Is(j.res.Err, call.ErrInDoubt) {

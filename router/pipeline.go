@@ -32,6 +32,7 @@ type pipeline struct {
 	mem        memUsage
 	throttled  int                // how many of reader and writer wait for the large-rate
 	guarding   bool               // the reader watches the client while a serial request runs
+	settling   bool               // the rerouter waits for all jobs, so none is paused
 	draining   bool               // no more commands are read
 	readerDone bool               // no more requests come
 	dead       bool               // nothing is sent any more
@@ -70,7 +71,7 @@ func (p *pipeline) waitRoom() bool {
 		if p.inFlight < inFlight && p.mem.inBytes < input && p.mem.outBytes < output {
 			return true
 		}
-		if p.calls.Pending() {
+		if p.calls.Pending() || p.needsRerouter() {
 			p.work.Signal() // the held jobs go out, so that there will be room
 		}
 		p.room.Wait()
@@ -78,8 +79,12 @@ func (p *pipeline) waitRoom() bool {
 	return false
 }
 
-// link puts q at the end of the list. p.mu is held.
+// link puts q at the end of the list, unless it has its place and waits for its launch. p.mu is held.
 func (p *pipeline) link(q *request) {
+	if q.unlaunched() {
+		q.retry.waits = false
+		return
+	}
 	if p.tail == nil {
 		p.head = q
 	} else {
@@ -130,8 +135,12 @@ func (p *pipeline) push(reply []byte) {
 }
 
 // finish ends q, which is in the list, with a reply, or with nil if build makes the
-// reply. p.mu is held.
+// reply. A redirect leaves q to the rerouter. p.mu is held.
 func (p *pipeline) finish(q *request, reply []byte) {
+	if q.noteRedirect(reply) {
+		p.work.Signal()
+		return
+	}
 	hard := p.outputHard()
 	if len(reply) > hard {
 		reply = appendError(nil, q.tooLarge())
@@ -144,8 +153,12 @@ func (p *pipeline) finish(q *request, reply []byte) {
 	if p.mem.outBytes > hard && !p.dead {
 		p.closeSlow()
 	}
-	if p.head == q {
+	if p.head == q || p.settling {
 		p.work.Signal()
+	}
+	if q.retry != nil && q.retry.guarded != nil {
+		q = q.retry.guarded
+		q.done = true
 	}
 	if p.guarding && q.serial != nil {
 		p.sock.interrupt()
@@ -155,7 +168,7 @@ func (p *pipeline) finish(q *request, reply []byte) {
 
 // hasWork reports whether the writer has anything to do. p.mu is held.
 func (p *pipeline) hasWork() bool {
-	if p.dead || p.calls.Pending() {
+	if p.dead || p.calls.Pending() || p.needsRerouter() {
 		return true
 	}
 	if p.head == nil {
@@ -202,6 +215,9 @@ func (p *pipeline) submit() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.calls.Flush()
+	if p.needsRerouter() {
+		p.work.Signal()
+	}
 }
 
 // unpark tells the serial request that runs, or is parked, of an event that it may wait for. p.mu is held.
@@ -286,7 +302,7 @@ func (p *pipeline) sweep(now, idle int64) {
 		if now-q.start < int64(p.lim.Patience+p.lim.Answer) {
 			return // those behind it are younger
 		}
-		if q.done || q.serial != nil {
+		if q.done || q.unlaunched() || q.serial != nil {
 			continue
 		}
 		for _, j := range q.jobs() {

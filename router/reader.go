@@ -33,6 +33,8 @@ const maxHeld = 64
 // run passes commands to handle, which appends their requests to the pipeline, until the connection
 // is to end or a read fails. It returns the error of that read. Commands that have arrived together
 // are handled before their jobs are submitted, so that a shard gets them together.
+//
+// The end of the reader ends all serial work. So run first waits for the answers to pipelined requests, which may be redirected.
 func (r *reader) run(handle func(argv [][]byte) *request) error {
 	held := 0
 	for r.pipe.waitRoom() {
@@ -44,13 +46,19 @@ func (r *reader) run(handle func(argv [][]byte) *request) error {
 				r.pipe.submit()
 				held = 0
 			}
-			if q.last || q.serial != nil && !r.guard(q) {
+			if q.serial != nil && (q.last || !r.guard(q)) {
+				return nil
+			}
+			if q.last {
+				r.pipe.awaitAnswers()
 				return nil
 			}
 		case !errors.Is(err, os.ErrDeadlineExceeded): // waitRoom knows the reason for an interrupt
+			r.pipe.awaitAnswers()
 			return err
 		}
 	}
+	r.pipe.awaitAnswers()
 	return nil
 }
 

@@ -42,6 +42,10 @@ type request struct {
 	failed bool // the reply is an error
 	last   bool // close the connection once the reply is sent
 
+	// again takes the place of the command's handler if the request has to be done again; see rerouter.
+	again func(fresh *request)
+	retry *retry // nil for most requests; guarded by c.pipe.mu
+
 	parts   []part // of a request that spans shards, in the order they were made
 	waiting int    // parts without an answer; guarded by c.pipe.mu
 	spread  []job  // the jobs whose answers are parts

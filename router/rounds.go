@@ -50,7 +50,9 @@ func failedRound(kind call.Kind, err error) []byte {
 	if refusal, ok := errors.AsType[fanout.Refusal](err); ok {
 		return errorReply(string(refusal))
 	}
-	switch {
+	switch redirect := redirectIn(err); {
+	case redirect != nil && !errors.Is(err, call.ErrInDoubt):
+		return errorReply(redirect.Text())
 	case errors.Is(err, errGone):
 		return nobody
 	case errors.Is(err, fanout.ErrNoShard):

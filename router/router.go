@@ -77,6 +77,7 @@ type Router struct {
 	handlers map[*command.Command]handler
 	access   *access // users, log-ins and the audit log
 	budget   *budget // the memory of all clients
+	layouts  layoutCache
 	slowlog  slowlog
 	events   events
 	monitors monitors

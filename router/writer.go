@@ -19,8 +19,9 @@ var writeBuffers = sync.Pool{New: func() any { b := make([]byte, 0, writeBuffer)
 // A writer sends the replies of a connection in the order of its pipeline. It belongs to the
 // goroutine that runs it.
 type writer struct {
-	pipe  *pipeline
-	large *largeLimiter
+	pipe   *pipeline
+	large  *largeLimiter
+	routes *rerouter
 	// observe counts a command and its reply, before the reply is sent.
 	observe func(q *request, reply []byte)
 }
@@ -44,7 +45,11 @@ func (w *writer) run() {
 			break
 		}
 		p.calls.Flush()
-		if q := p.head; q != nil && !q.done && q.serial != nil && !q.parked {
+		if q := p.head; p.needsRerouter() {
+			p.mu.Unlock()
+			w.routes.step(q)
+			p.mu.Lock()
+		} else if q != nil && !q.done && q.serial != nil && !q.parked {
 			q.parked = true // before it runs, so that no event is lost
 			p.mu.Unlock()
 			reply := q.run(q.serial)
@@ -55,6 +60,7 @@ func (w *writer) run() {
 			}
 		}
 		done = p.takeDone(done[:0])
+		w.routes.reopen(false)
 		p.mu.Unlock()
 		if len(done) > 0 && !w.flush(done) {
 			break
@@ -62,6 +68,7 @@ func (w *writer) run() {
 		clear(done)
 	}
 	p.kill() // not deferred, because a panic may hold the mutex
+	w.routes.reopen(true)
 }
 
 // flush sends the replies of done, and reports whether the connection goes on.

@@ -1,0 +1,127 @@
+package router
+
+import (
+	"strconv"
+
+	"millrace/command"
+	"millrace/internal/level"
+	"millrace/internal/partition"
+	"millrace/router/internal/merged"
+)
+
+// xpartLines are XPART and its subcommands.
+func xpartLines() []line {
+	sub := func(usage string, arity int, flags command.Flags, access, summary string, run handler) line {
+		kind := "read"
+		if flags&command.Write != 0 {
+			kind = "write"
+		}
+		return line{run: run, cmd: command.Command{
+			Name: usage, Arity: arity, Flags: flags | command.NoMulti, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: access},
+			Categories: []string{kind, "stream", "slow"}, Since: command.OwnSince, Level: level.Three,
+			Summary: summary, Complexity: "O(P) for P partitions.",
+		}}
+	}
+	return []line{container("xpart", "stream", command.OwnSince, "Creates, enlarges and describes partitioned streams.",
+		sub("create key partitions:int BY field", 6, command.Write|command.DenyOOM, "RW insert",
+			"Creates a stream whose entries are spread over partitions by the value of a field.", runXPartCreate),
+		helpLine(command.OwnSince, xpartHelp).inCategories("stream", "slow"),
+		sub("info key", 3, command.ReadOnly, "RO access",
+			"Describes a partitioned stream and each of its partitions.", runXPartInfo),
+		sub("scale key partitions:int", 4, command.Write|command.DenyOOM, "RW update",
+			"Multiplies the partitions of a stream, and keeps the entries of each key in order.", runXPartScale).
+			costs("O(P*G) for P partitions and G groups."),
+	)}
+}
+
+var xpartHelp = []string{
+	"XPART <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+	"CREATE <key> <partitions> BY <field>",
+	"    Create a stream with 1 to 256 partitions. Entries with the same value of <field> stay in order.",
+	"SCALE <key> <partitions>",
+	"    Raise the number of partitions to a multiple of the present one.",
+	"INFO <key>",
+	"    Show the field and the partitions, each with its shard and length.",
+	"HELP",
+	"    List the subcommands.",
+}
+
+const (
+	textPartitions     = "ERR partitions must be between 1 and 256"
+	textNotPartitioned = "ERR not a partitioned stream"
+)
+
+// parsePartitions reads the number of partitions in XPART CREATE or SCALE, and checks the key.
+func (r *Router) parsePartitions(argv [][]byte) (n int, refusal string) {
+	n, err := strconv.Atoi(string(argv[3]))
+	if err != nil || n < 1 || n > partition.Max {
+		return 0, textPartitions
+	}
+	_, refusal = r.locate(argv[2])
+	return n, refusal
+}
+
+// XPART CREATE key partitions BY field
+func runXPartCreate(c *conn, q *request, argv [][]byte) {
+	n, refusal := c.r.parsePartitions(argv)
+	if !command.IsWord(argv[4], "BY") {
+		refusal = textSyntax
+	}
+	if refusal != "" {
+		c.refuse(q, refusal)
+		return
+	}
+	c.serially(q, func() []byte {
+		return q.runChange(argv[2], c.r.appendSalts([][]byte{[]byte("CREATE"), argv[5]}, argv[2], nil, n))
+	})
+}
+
+// XPART SCALE key partitions
+func runXPartScale(c *conn, q *request, argv [][]byte) {
+	n, refusal := c.r.parsePartitions(argv)
+	if refusal != "" {
+		c.refuse(q, refusal)
+		return
+	}
+	c.withLayout(q, argv[2], func(l *partition.Layout) []byte {
+		words := [][]byte{[]byte("SCALE"), strconv.AppendInt(nil, int64(n), 10), strconv.AppendUint(nil, l.Version, 10)}
+		return q.runChange(l.Name, c.r.appendSalts(words, l.Name, l.Salts, n))
+	})
+}
+
+// XPART INFO key
+func runXPartInfo(c *conn, q *request, argv [][]byte) {
+	if _, refusal := c.r.locate(argv[2]); refusal != "" {
+		c.refuse(q, refusal)
+		return
+	}
+	c.withLayout(q, argv[2], func(l *partition.Layout) []byte { return q.runMerged(merged.Funcs["xpart|info"], l, argv) })
+}
+
+// withLayout makes q a serial request that runs with the layout that the root of name has now.
+func (c *conn) withLayout(q *request, name []byte, run func(*partition.Layout) []byte) {
+	c.serially(q, func() []byte {
+		l, failed := q.relearn(name, forever)
+		switch {
+		case failed != nil:
+			return failed
+		case l == nil:
+			return errorReply(textNotPartitioned)
+		}
+		return run(l)
+	})
+}
+
+// appendSalts appends the salts of n partitions of the stream name, and places those that it does not have yet.
+func (r *Router) appendSalts(words [][]byte, name []byte, salts []uint32, n int) [][]byte {
+	var shards []partition.Slots
+	for _, s := range r.topology().Shards() {
+		for _, slots := range s.Slots {
+			shards = append(shards, partition.Slots(slots))
+		}
+	}
+	for _, salt := range partition.Place(name, salts, n, shards)[:n] {
+		words = append(words, strconv.AppendUint(nil, uint64(salt), 10))
+	}
+	return words
+}

@@ -1,0 +1,193 @@
+package merged
+
+import (
+	"slices"
+	"strconv"
+
+	"millrace/command"
+	"millrace/internal/partition"
+	"millrace/resp"
+	"millrace/stream"
+)
+
+// Some writes need no rounds: their words say what each partition has to do. [Divide] makes their parts, and
+// [Join] makes the reply. Both are pure, so that pipelined jobs and transactions can share them.
+
+// Part is the share of one partition in a command.
+type Part struct {
+	Partition int
+	Argv      [][]byte // in an envelope
+	Reply     []byte   // encoded; the caller sets it before Join
+	at        []int    // where its IDs are among the words of the command; nil: it has the whole command
+}
+
+// IDs returns the number of IDs that Divide has given to p.
+func (p *Part) IDs() int { return len(p.at) }
+
+// idList says where a command has its IDs.
+type idList struct {
+	key     int  // index of the stream's name
+	from    int  // index of the first ID, or of the first word that may be IDS
+	counted bool // IDS and their number precede them
+	options bool // other words may follow them
+	tickets bool // they are tickets or names
+	most    int  // a command with more is refused; zero: no bound
+}
+
+var idLists = map[string]idList{
+	"xack":          {key: 1, from: 3},
+	"xdel":          {key: 1, from: 2},
+	"xclaim":        {key: 1, from: 5, options: true},
+	"xackdel":       {key: 1, from: 3, counted: true},
+	"xdelex":        {key: 1, from: 2, counted: true},
+	"xnack":         {key: 1, from: 4, counted: true},
+	"xreplay":       {key: 2, from: 3, counted: true},
+	"xsched|cancel": {key: 2, from: 3, tickets: true, most: stream.MaxTickets},
+}
+
+// Divides reports whether [Divide] knows cmd.
+func Divides(cmd *command.Command) bool {
+	_, byID := idLists[cmd.Name]
+	return byID || cmd.Name == "xadd" || cmd.Name == "xtrim"
+}
+
+// LASTID would make each partition skip the entries below one ID, although no partition has delivered them.
+var errLastID = resp.Err("ERR LASTID is not supported on a partitioned stream")
+
+// Divide returns the parts of a command, at most one for each partition, or a refusal. argv has passed Command.Check.
+//
+// An ID of a partition that l lacks goes to the partition that would be its parent. That one answers as for
+// any missing ID, or redirects if l is out of date. A malformed command goes to partition 0, which refuses it.
+func Divide(l *partition.Layout, cmd *command.Command, argv [][]byte) ([]Part, *resp.Value) {
+	return DivideRest(l, cmd, argv, nil, len(argv))
+}
+
+// DivideRest is Divide without the work of the parts that are done, which may stem from an earlier version of l.
+// No part gets more than stepIDs IDs, so a partition may get several parts. They must run in order.
+func DivideRest(l *partition.Layout, cmd *command.Command, argv [][]byte, done []Part, stepIDs int) ([]Part, *resp.Value) {
+	switch cmd.Name {
+	case "xadd":
+		entry, _ := stream.EntryOf(argv)
+		p := l.OfKey(partition.Key(entry, l.Field))
+		return []Part{{Partition: p, Argv: l.For(p, argv, 1)}}, nil
+	case "xtrim":
+		return toAll(l, argv, done), nil
+	}
+	list := idLists[cmd.Name]
+	from, to := list.find(argv)
+	if list.options && slices.ContainsFunc(argv[to:], func(w []byte) bool { return command.IsWord(w, "LASTID") }) {
+		return nil, &errLastID
+	}
+	parts := list.assign(l, argv[:to], from, done, stepIDs)
+	if len(parts) == 0 && len(done) == 0 {
+		parts = []Part{{}}
+	}
+	for i := range parts {
+		p := &parts[i]
+		p.Argv = l.For(p.Partition, list.words(argv, from, to, p.at), list.key)
+		if cmd.Name == "xreplay" { // the dead letters of a partition have its tag
+			p.Argv[partition.EnvelopeWords+1] = partition.Name(argv[1], p.Partition, l.Salts[p.Partition])
+		}
+	}
+	return parts, nil
+}
+
+// toAll gives the whole command to each partition that is not done.
+func toAll(l *partition.Layout, argv [][]byte, done []Part) (parts []Part) {
+	var skip [partition.Max]bool
+	for i := range done {
+		skip[done[i].Partition] = true
+	}
+	for p := range l.Len() {
+		if !skip[p] {
+			parts = append(parts, Part{Partition: p, Argv: l.For(p, argv, 1)})
+		}
+	}
+	return parts
+}
+
+// find returns where the IDs are in argv. The range is empty if the command is malformed.
+func (list idList) find(argv [][]byte) (from, to int) {
+	from, to = list.from, len(argv)
+	switch {
+	case list.options:
+		for to = from; to < len(argv); to++ {
+			if _, ok := stream.ParseEntryID(argv[to]); !ok {
+				break
+			}
+		}
+	case list.counted:
+		to = from
+		for i := from; i+1 < len(argv); i++ {
+			if !command.IsWord(argv[i], "IDS") {
+				continue
+			}
+			n, ok := command.ParseInt(argv[i+1])
+			if !ok || n < 1 || n > int64(len(argv)-i-2) {
+				return from, from
+			}
+			from, to = i+2, i+2+int(n) // the last list counts
+			i = to - 1
+		}
+	case list.most > 0 && to-from > list.most:
+		to = from
+	}
+	return from, to
+}
+
+// assign divides the IDs in argv[from:] that no part in done has. It returns nil if one of them is malformed.
+func (list idList) assign(l *partition.Layout, argv [][]byte, from int, done []Part, stepIDs int) (parts []Part) {
+	var skip []bool
+	if len(done) > 0 {
+		skip = make([]bool, len(argv))
+	}
+	for i := range done {
+		for _, at := range done[i].at {
+			skip[at] = true
+		}
+	}
+	var newest [partition.Max]int32 // one more than the index of a partition's last part
+	for at := from; at < len(argv); at++ {
+		if skip != nil && skip[at] {
+			continue
+		}
+		p, ok := list.partitionOf(argv[at])
+		if !ok {
+			return nil
+		}
+		p %= l.Len()
+		if newest[p] == 0 || len(parts[newest[p]-1].at) >= stepIDs {
+			parts = append(parts, Part{Partition: p, at: make([]int, 0, min(len(argv)-at, 16))})
+			newest[p] = int32(len(parts))
+		}
+		part := &parts[newest[p]-1]
+		part.at = append(part.at, at)
+	}
+	return parts
+}
+
+// partitionOf returns the partition that has assigned an ID or a ticket. A partitioned stream has no schedules
+// with names, so any partition can say that a name is missing.
+func (list idList) partitionOf(word []byte) (p int, ok bool) {
+	if list.tickets {
+		ticket, _ := stream.ParseTicket(word)
+		return partition.OfSeq(ticket.Seq), true
+	}
+	id, ok := stream.ParseEntryID(word)
+	return partition.OfSeq(id.Seq), ok
+}
+
+// words returns argv with the words at the indexes at in place of argv[from:to].
+func (list idList) words(argv [][]byte, from, to int, at []int) [][]byte {
+	if at == nil || len(at) == to-from {
+		return argv
+	}
+	out := append(make([][]byte, 0, len(argv)-(to-from)+len(at)), argv[:from]...)
+	if list.counted {
+		out[from-1] = strconv.AppendInt(nil, int64(len(at)), 10)
+	}
+	for _, i := range at {
+		out = append(out, argv[i])
+	}
+	return append(out, argv[to:]...)
+}

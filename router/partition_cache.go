@@ -1,0 +1,129 @@
+package router
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/call"
+	"millrace/internal/fanout"
+	"millrace/internal/partition"
+	"millrace/resp"
+)
+
+// maxLayouts bounds the layouts that a node caches. Beyond it, a new one replaces another at random, and
+// the next command on that stream takes two more round trips.
+const maxLayouts = 4096
+
+// A belief is what a node has learned about a partitioned stream. It may be out of date, because the partitions check it.
+type belief struct {
+	layout *partition.Layout
+	// forgotten is set for a partition once it has said that it has no idempotent IDs from before the last SCALE.
+	forgotten []atomic.Bool
+}
+
+func newBelief(l *partition.Layout) *belief { return &belief{l, make([]atomic.Bool, l.Len())} }
+
+// beliefs is one version of a layoutCache. It is never changed.
+type beliefs struct{ byName map[string]*belief }
+
+// of returns the belief about a name, or nil. b may be nil.
+func (b *beliefs) of(name []byte) *belief {
+	if b == nil {
+		return nil
+	}
+	return b.byName[string(name)]
+}
+
+// A layoutCache holds the layouts that the clients of a node have needed. Any goroutine may use it.
+type layoutCache struct {
+	mu     sync.Mutex              // held to replace newest
+	newest atomic.Pointer[beliefs] // nil while no layout is known
+}
+
+// learn notes the layout of a name. A nil layout says that the name is no partitioned stream.
+func (lc *layoutCache) learn(name []byte, l *partition.Layout) {
+	lc.mu.Lock()
+	defer lc.mu.Unlock()
+	old := lc.newest.Load()
+	known := old.of(name)
+	if known == nil && l == nil || known != nil && l != nil && known.layout.Stamp() == l.Stamp() {
+		return
+	}
+	byName := map[string]*belief{}
+	if old != nil {
+		byName = maps.Clone(old.byName)
+	}
+	delete(byName, string(name))
+	if l != nil {
+		for victim := range byName {
+			if len(byName) < maxLayouts {
+				break
+			}
+			delete(byName, victim)
+		}
+		byName[string(name)] = newBelief(l)
+	}
+	if len(byName) == 0 {
+		lc.newest.Store(nil)
+		return
+	}
+	lc.newest.Store(&beliefs{byName})
+}
+
+// layoutOf returns the layout by which a handler routes a command on name, or nil for an ordinary key.
+func (c *conn) layoutOf(name []byte) *partition.Layout {
+	if b := c.routes.view.of(name); b != nil {
+		return b.layout
+	}
+	return nil
+}
+
+const textChanging = "TRYAGAIN The partitioned stream is being changed. The command was not done."
+
+// relearn asks the root for the layout of name, and caches the answer. The layout is nil if name is no partitioned stream.
+// While a change keeps the stream closed, relearn waits, but not beyond the retry timeout or end, which is the end of the
+// request's BLOCK time, or forever. It runs in the writer.
+func (q *request) relearn(name []byte, end int64) (l *partition.Layout, failed []byte) {
+	r := q.c.r
+	until := min(r.now()+int64(r.lim.Patience), graced(end))
+	for try := 1; ; try++ {
+		v, err := fanout.Ask(rounds{q, end}, name, call.Read, [][]byte{[]byte("_XLAYOUT"), name})
+		if err == nil {
+			l, err = layoutIn(v)
+		}
+		switch {
+		case err == nil:
+			r.layouts.learn(name, l)
+			return l, nil
+		case redirectIn(err) == nil:
+			return nil, failedRound(call.Read, err)
+		case r.now() >= until:
+			return nil, errorReply(textChanging)
+		case !q.c.pipe.sleep(changePause(try), nil):
+			return nil, nobody
+		}
+	}
+}
+
+// layoutIn decodes a reply of _XLAYOUT.
+func layoutIn(v resp.Value) (*partition.Layout, error) {
+	if v.IsNull() {
+		return nil, nil
+	}
+	if len(v.Elems) > 0 {
+		if l, err := partition.DecodeLayout(v.Elems[0].Str); err == nil && l.Len() > 0 {
+			return l, nil
+		}
+	}
+	return nil, fanout.ErrShape
+}
+
+// changePause returns the pause after a number of tries that have met a change: from 1 ms, doubling up to 32 ms.
+func changePause(tries int) time.Duration {
+	if tries == 0 {
+		return 0
+	}
+	return time.Millisecond << min(tries-1, 5)
+}

@@ -1,0 +1,105 @@
+package router
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"millrace/call"
+	"millrace/internal/courier"
+	"millrace/internal/fanout"
+	"millrace/internal/partition"
+	"millrace/resp"
+)
+
+// change gives the root name a change, and drives it to its end. It runs in the writer.
+func (q *request) change(name []byte, words [][]byte) (resp.Value, error) {
+	cluster := rounds{q, forever}
+	v, err := fanout.Ask(cluster, name, call.Write, slices.Concat([][]byte{[]byte("_XCHANGE"), name}, words))
+	if err != nil {
+		return v, err
+	}
+	return courier.Finish(cluster, v)
+}
+
+// runChange returns the reply to a change. While another one is under way that is a redirect, so the request is repeated.
+func (q *request) runChange(name []byte, words [][]byte) []byte {
+	v, err := q.change(name, words)
+	if err != nil {
+		return failedRound(call.Write, err)
+	}
+	return encode(v, q.proto)
+}
+
+// namesPartitioned reports whether one of the keys is believed to be a partitioned stream.
+func (c *conn) namesPartitioned(keys [][]byte) bool {
+	return c.routes.view != nil && slices.ContainsFunc(keys, func(key []byte) bool { return c.layoutOf(key) != nil })
+}
+
+// deleteRest returns request.again for the DEL q, which is spread over shards as calls. It repeats only the calls that a root has refused.
+func deleteRest(q *request, calls []subcall) func(*request) {
+	return func(fresh *request) {
+		var rest []subcall
+		answered := &request{cmd: q.cmd}
+		for i, p := range q.parts {
+			if partition.RedirectIn(p.reply) != nil {
+				rest = append(rest, calls[i])
+			} else {
+				answered.parts = append(answered.parts, p)
+			}
+		}
+		sum, failed := sumOf(answered)
+		if failed != nil {
+			q.c.answerBytes(fresh, failed)
+			return
+		}
+		q.c.serially(fresh, func() []byte { return q.c.sumInSteps(fresh, rest, sum) })
+	}
+}
+
+// deleteRefused does the work of those jobs of a DEL that a root has refused, and replaces their results.
+func (q *request) deleteRefused(jobs []*serialJob) {
+	for _, j := range jobs {
+		r := partition.RedirectIn(j.res.Reply)
+		if r == nil {
+			continue
+		}
+		switch n, err := q.deleteAmong(j.Cmds[0], r.Layout.Name); {
+		case err == nil:
+			j.res = call.Result{Reply: encode(resp.Int(n), q.proto)}
+		case n > 0 || errors.Is(err, call.ErrInDoubt):
+			j.res = call.Result{Err: call.ErrInDoubt}
+		default:
+			j.res = call.Result{Reply: failedRound(call.Write, err)}
+		}
+	}
+}
+
+// deleteAmong runs a DEL whose keys are on one shard, and which the partitioned stream root has refused. It deletes
+// that stream by a change and sends the other keys again, until no root is left among them.
+func (q *request) deleteAmong(argv [][]byte, root []byte) (deleted int64, err error) {
+	r := q.c.r
+	until := r.now() + int64(r.lim.Patience)
+	for tries := 0; ; tries++ {
+		v, err := q.change(root, [][]byte{[]byte("DEL")})
+		switch {
+		case err == nil:
+			r.layouts.learn(root, nil)
+			keys := slices.DeleteFunc(slices.Clone(argv[1:]), func(key []byte) bool { return bytes.Equal(key, root) })
+			if deleted, argv = deleted+v.Int, append(argv[:1:1], keys...); len(keys) == 0 {
+				return deleted, nil
+			}
+			tries, until = 0, r.now()+int64(r.lim.Patience)
+		case redirectIn(err) == nil:
+			return deleted, err
+		case r.now() >= until || !q.c.pipe.sleep(changePause(tries), nil):
+			return deleted, fanout.Refusal(textChanging)
+		}
+		v, err = fanout.Ask(rounds{q, forever}, argv[1], call.Write, argv)
+		redirect := redirectIn(err)
+		if redirect == nil {
+			return deleted + v.Int, err
+		}
+		root = redirect.Layout.Name
+	}
+}
