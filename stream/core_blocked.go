@@ -175,7 +175,7 @@ func (s *State) Stock(v kv.Reader, nowMS int64, key []byte, group string) (int, 
 		return 0, err
 	case refusal != nil || g == nil:
 		return math.MaxInt32, nil
-	case g.paused():
+	case g.withholds():
 		return 0, nil
 	}
 	ready := 0

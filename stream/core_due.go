@@ -35,7 +35,10 @@ type duty func(tx *Tx, h *Head, most int) (units int, nextMS int64, err error)
 // duties lists all kinds of work.
 var duties []duty
 
-func init() { duties = []duty{endEntries, sweepEnds, retain, tendRetries, promote, tendCompaction} } // not above, because commands refer to the list
+// The list is set here, because commands refer to it.
+func init() {
+	duties = []duty{endEntries, sweepEnds, retain, tendRetries, promote, tendCompaction, releaseChildren}
+}
 
 // The bounds of one _DUE. It takes a few milliseconds. A stream with more work than dueOfStream goes back to the agenda,
 // behind those that were due before.

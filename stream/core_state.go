@@ -139,7 +139,10 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		return nil, &replies[0], nil
 	}
 	if err == nil && s.tx.spent <= budget {
-		if err = s.tx.applyPolicies(); errors.Is(err, errOverspent) {
+		if err = s.tx.applyPolicies(); err == nil {
+			err = s.tx.watchCuts()
+		}
+		if errors.Is(err, errOverspent) {
 			s.tx.spent, err = budget+1, nil
 		}
 	}

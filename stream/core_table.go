@@ -40,6 +40,8 @@ var all = []*Command{
 	&xautoclaim,
 	&xcfgset,
 	&xclaim,
+	&xapply,
+	&xchange,
 	&xclose,
 	&xdel,
 	&xdelex,
@@ -64,6 +66,7 @@ var all = []*Command{
 	&xrevrange,
 	&xsched,
 	&xsetid,
+	&xstep,
 	&xsummary,
 	&xtrim,
 	// hashes

@@ -57,6 +57,7 @@ type Tx struct {
 	emptied          [][]byte   // keys of holes to delete when the command ends; see Tx.dropEmptied
 	loosened         []loosened // bounds to make exact when the command ends; see Tx.tightenPending
 	ruled            []*Head    // streams with a policy that the call has changed; see Tx.applyPolicies
+	debtors          []debtor   // changed partitions for which children wait; see Tx.watchCuts
 	searches         []*group   // groups with an open iterator; see Tx.searchRun
 }
 
@@ -251,6 +252,9 @@ func (tx *Tx) dirty(h *Head) {
 	if p := h.policy; p != nil && !p.noted {
 		p.noted = true
 		tx.ruled = append(tx.ruled, h)
+	}
+	if h.part != nil && h.part.owes > 0 {
+		tx.noteDebtor(h, nil)
 	}
 	if !h.dirty {
 		h.dirty = true

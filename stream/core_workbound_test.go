@@ -88,6 +88,7 @@ func (r *rig) worksOn(argv [][]byte) (ops int, reply resp.Value) {
 // of workRig. "{ids}" stands for the IDs of 1,000 entries all over the stream, "{n}" for the
 // number of entries, "{letters}" for the IDs 1-0 to 1000-0, and "{outs}" for 100 outputs of an XACKADD.
 var workLines = map[string][]string{
+	"_xchange":              {"_XCHANGE parted CREATE k 1 2 3"},
 	"xack":                  {"XACK s g0 {ids}"},
 	"xackadd":               {"XACKADD s back c IDS 1000 {ids} ADD out * FIELDS 1 f v", "XACKADD s back c IDS 1 1-0 {outs}"},
 	"xackdel":               {"XACKDEL s g0 KEEPREF IDS 1000 {ids}", "XACKDEL s g0 DELREF IDS 1000 {ids}", "XACKDEL held last ACKED IDS 1000 {ids}"},

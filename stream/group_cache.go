@@ -134,6 +134,9 @@ func (tx *Tx) scanHot(lo, hi []byte, f func(key, value []byte) (bool, error)) (e
 // changedGroup marks g as changed, so that Flush writes it.
 func (tx *Tx) changedGroup(h *Head, g *group) {
 	tx.dirty(h)
+	if g.wait.owed > 0 {
+		tx.noteDebtor(h, g)
+	}
 	if !g.dirty {
 		g.dirty = true
 		h.changed = append(h.changed, g)

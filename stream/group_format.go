@@ -20,6 +20,8 @@ import (
 //	| u8 = 4  | the same, and then: retry: length uvarint, bytes (queue_retry_policy.go) |
 //	| + 16    | the same, and then: ordering (ordered_format.go)                      |
 //	+---------+-----------------------------------------------------------------------+
+//
+// 32 is added to the version if a groupWait (partition_wait.go) follows at the end.
 type group struct {
 	name        []byte
 	gid         uint64
@@ -48,6 +50,8 @@ type group struct {
 
 	retry *retryPolicy // nil: as in Redis, only claims deliver entries again; see queue_retry_policy.go
 	order *ordering    // nil: entries with the same key do not wait for each other; see ordered_group.go
+
+	wait groupWait // zero unless the stream is a partition that has seen a SCALE; see partition_wait.go
 
 	runs        []*run      // the runs in memory, by start; see pending_run_cache.go
 	changedRuns []*run      // runs that flush has to write
@@ -131,6 +135,10 @@ func (g *group) encode() []byte {
 		b[0] |= groupOrdered
 		b = g.order.append(b)
 	}
+	if g.wait != (groupWait{}) {
+		b[0] |= groupWaits
+		b = g.wait.append(b)
+	}
 	return b
 }
 
@@ -138,6 +146,7 @@ func decodeGroup(name, b []byte) (*group, error) {
 	r := readRecord(b)
 	v := r.U8()
 	v, ordered := v&^groupOrdered, v&groupOrdered != 0
+	v, waits := v&^groupWaits, v&groupWaits != 0
 	if v != groupVersion && v != groupVersionMore {
 		return nil, fmt.Errorf("stream: group %q has version %d: not known here", name, v)
 	}
@@ -156,6 +165,9 @@ func decodeGroup(name, b []byte) (*group, error) {
 	}
 	if ordered {
 		g.order = readOrdering(&r)
+	}
+	if waits {
+		g.wait = readWait(&r)
 	}
 	return g, firstError(err, r.err("group", name))
 }

@@ -204,16 +204,21 @@ func runXGroupCfgSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}
+	return resp.OK, tx.configureGroup(h, g, argv[4:])
+}
+
+// configureGroup sets options of g that parseGroupOptions has accepted.
+func (tx *Tx) configureGroup(h *Head, g *group, options [][]byte) error {
 	p := newRetryPolicy(groupRules{})
 	if g.retry != nil {
 		*p = *g.retry
 	}
-	_ = setGroupOptions(argv[4:], &p.groupRules) // they were accepted above
-	tx.touchHead(h)                              // a blocked XREADGROUP may find entries, if the group was paused
+	_ = setGroupOptions(options, &p.groupRules)
+	tx.touchHead(h) // a blocked XREADGROUP may find entries, if the group was paused
 	if tx.Level >= level.Three && g.paused() && !p.paused && p.deadPause > 0 {
 		p.resumedMS, p.deadRun = uint64(tx.NowMS), 0
 	}
-	return resp.OK, tx.changeRetry(h, g, p)
+	return tx.changeRetry(h, g, p)
 }
 
 // changeRetry gives g the policy p, and has _DUE bring the pending entries in line with it.

@@ -257,7 +257,7 @@ func (t *readTake) addNew(id ID, raw []byte, extra int) error {
 // have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
 func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.Value, error) {
 	c, err := tx.attend(r.h, r.g, a.Consumer)
-	if err != nil || r.g.paused() {
+	if err != nil || r.g.withholds() {
 		return nil, err
 	}
 	take := newReadTake(r.h.Name, a, limit)
@@ -369,7 +369,7 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 		switch {
 		case !r.fresh:
 			return true, nil
-		case r.g.paused():
+		case r.g.withholds():
 			continue
 		case r.hasNew(), r.g.readyParked(r.h) > 0:
 			return true, nil

@@ -159,17 +159,17 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 	if g.retry != nil {
 		letters, dead = g.retry.deadLetters, g.retry.deadLetter
 	}
-	depth, err := c.depth(dead)
+	depth, err := c.depth(h, dead)
 	return resp.Array(resp.Bulk(g.name), idValue(g.delivered), countValue(g.consumers), resp.Int(lag), countValue(g.pending), resp.Int(idleMS),
 		countValue(letters), resp.BulkString(dead), countValue(depth)), err
 }
 
 // depth returns the length of a group's stream of dead letters, which is in the group's own slot. dead is empty if there is none.
-func (c *censusWalk) depth(dead string) (uint64, error) {
+func (c *censusWalk) depth(of *Head, dead string) (uint64, error) {
 	if dead == "" {
 		return 0, nil
 	}
-	h, err := c.stream([]byte(dead))
+	h, err := c.stream(of.beside(dead))
 	if err != nil || h == nil {
 		return 0, err
 	}

@@ -276,6 +276,9 @@ func (tx *Tx) refuseMirrored(c *Command, argv [][]byte) *resp.Value {
 	if tx.mirroring || !c.Is(command.Write) || c.Is(command.Guard) {
 		return nil
 	}
+	if c.Name == "_xstep" || c.Name == "_xapply" { // a change that has begun must end
+		return nil
+	}
 	if c.Name == "_flush" && slices.ContainsFunc(tx.state.mirrors, Mirror.holds) {
 		return new(resp.Err("MIRRORED some keys are written by a mirror; promote it first"))
 	}

@@ -30,7 +30,7 @@ const (
 //
 //	+------+-------+-----------------------------------------------+-------------+---------------------+
 //	| root | phase | number, version, count, index, change, owes,  | field, with | watermark: short ID |
-//	| u8   | u8    | scaledMS: uvarints                            | its length  |                     |
+//	| u8   | u8    | scaledMS: uvarints                            | its length  | family: familyHead  |
 //	+------+-------+-----------------------------------------------+-------------+---------------------+
 type partHead struct {
 	root  bool
@@ -45,6 +45,7 @@ type partHead struct {
 	owes uint64
 	// watermark is below all future IDs of this partition. It may be an ID of another partition.
 	watermark ID
+	family    familyHead
 	// scaledMS is the time at which this partition took the version of the last SCALE; zero: it is younger than that.
 	scaledMS int64
 }
@@ -52,7 +53,7 @@ type partHead struct {
 func (p *partHead) append(b []byte) []byte {
 	b = append(wire.AppendBool(b, p.root), byte(p.phase))
 	b = appendUvarints(b, p.stamp.Number, p.stamp.Version, uint64(p.count), uint64(p.index), p.change, p.owes, uint64(p.scaledMS))
-	return p.watermark.appendShort(wire.AppendBytes(b, p.field))
+	return p.family.append(p.watermark.appendShort(wire.AppendBytes(b, p.field)))
 }
 
 func readPart(r *recordReader) *partHead {
@@ -62,6 +63,7 @@ func readPart(r *recordReader) *partHead {
 	p.count, p.index, p.change, p.owes = int(count), int(index), r.Uvarint(), r.Uvarint()
 	p.scaledMS = int64(r.Uvarint())
 	p.field, p.watermark = append([]byte(nil), r.Bytes()...), r.shortID()
+	p.family = readFamily(r)
 	return p
 }
 

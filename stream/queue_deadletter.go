@@ -113,7 +113,7 @@ func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 	if err != nil || !exists || tx.ended(h, raw) {
 		return true, firstError(err, tx.dropPending(h, g, id))
 	}
-	p, name := g.retry, []byte(g.retry.deadLetter)
+	p, name := g.retry, h.beside(g.retry.deadLetter)
 	tx.changedGroup(h, g)
 	// A name that has expired is left to _EXPIRE, because its removal would change the agenda during the walk over it.
 	to, err := tx.loadHead(name)
@@ -124,7 +124,7 @@ func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if to == h || !takes || tx.mirrorOf(name) != nil { // to is h after a RENAME below level 3
+	if to == h || !takes || !h.sendsLettersTo(to) || tx.mirrorOf(name) != nil { // to is h after a RENAME below level 3
 		p.stuckMS = min(max(2*p.stuckMS, minStuckMS), maxStuckMS)
 		p.stuckUntilMS = uint64(tx.NowMS) + p.stuckMS
 		return false, tx.stepRead(len(raw))
@@ -189,7 +189,7 @@ func (tx *Tx) letterWords(h *Head, g *group, id ID, e pendingEntry, raw []byte) 
 		return nil, err
 	}
 	reason, _ := e.reason()
-	values := [len(letterFields)][]byte{h.Name, id.Append(nil), g.name, owner, strconv.AppendUint(nil, e.deliveries, 10), []byte(reason)}
+	values := [len(letterFields)][]byte{h.rootName(), id.Append(nil), g.name, owner, strconv.AppendUint(nil, e.deliveries, 10), []byte(reason)}
 	words = slices.Grow(words, 2*len(values))
 	for i, v := range values {
 		words = append(words, []byte(letterFields[i]), v)
@@ -258,7 +258,7 @@ func (tx *Tx) discardTwins(h *Head, added *readded) error {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(writers)) {
-		dead, _, err := tx.stream([]byte(name))
+		dead, _, err := tx.stream(h.beside(name))
 		if err != nil {
 			return err
 		}

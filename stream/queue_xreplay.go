@@ -84,11 +84,15 @@ func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	answers := make([]resp.Value, len(ids))
 	var added readded
+	source := argv[2] // as letters name it
+	if h != nil {
+		source = h.rootName()
+	}
 	for i, id := range ids {
 		answer := int64(replayNoLetter)
 		l, ok, err := tx.letter(dead, id)
 		switch {
-		case !ok || !bytes.Equal(l.stream, argv[2]):
+		case !ok || !bytes.Equal(l.stream, source):
 		case added.has(&l):
 			answer = replayAdded
 		default:
@@ -119,7 +123,7 @@ func (tx *Tx) admitsLetters(h, dead *Head, ids []ID) (*resp.Value, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !ok || !bytes.Equal(l.stream, h.Name) || h.compaction.field != "" {
+		if !ok || !bytes.Equal(l.stream, h.rootName()) || h.compaction.field != "" {
 			continue
 		}
 		there, err := tx.hasEntryOf(h, &l)
