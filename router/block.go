@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/dispatch"
+	"millrace/internal/partition"
 	"millrace/resp"
 )
 
@@ -32,6 +33,8 @@ type blockedRead struct {
 	timer   *time.Timer // causes a step at until
 	stopped ending      // why the Block job was canceled
 	round   int         // of reading and waiting, over several shards
+
+	mixed *mixedWait // nil while all names are taken for ordinary streams
 }
 
 // unblockMode is the way in which CLIENT UNBLOCK ends a call.
@@ -88,11 +91,15 @@ func (r *Router) leaveBlocked() {
 	r.blocked--
 }
 
-// block queues x as a blocked read.
-func (x *xread) block() {
+// block queues x as a blocked read. m is nil unless x names a partitioned stream.
+func (x *xread) block(m *mixedRead) {
 	b, c := &blockedRead{xread: x}, x.q.c
 	x.q.blocks, c.blocked = true, b
-	b.sendAhead()
+	if m != nil {
+		b.mix(m)
+	} else {
+		b.sendAhead()
+	}
 	c.serially(x.q, b.step)
 }
 
@@ -161,7 +168,13 @@ func (b *blockedRead) step() (reply []byte) {
 			b.end = b.blockEnd()
 		}
 	}
-	return b.placed(b.advance)
+	if b.mixed == nil {
+		if reply := b.placed(b.advance); partition.RedirectIn(reply) == nil {
+			return reply
+		}
+		b.mix(b.xread.mixed())
+	}
+	return b.onPartitions()
 }
 
 // advance is step for one placement of the keys on shards.
@@ -188,6 +201,9 @@ func (b *blockedRead) close() {
 	b.dropJobs()
 	b.q.c.pipe.unblock.Store(nil)
 	b.q.c.blocked = nil
+	if b.mixed != nil {
+		b.r.groups.queues.leave(&b.mixed.queued, false)
+	}
 	if b.admitted {
 		b.r.leaveBlocked()
 	}
@@ -217,7 +233,7 @@ func (b *blockedRead) startJobs(until int64) {
 }
 
 func (b *blockedRead) dropJobs() {
-	if b.jobs == nil {
+	if b.jobs == nil && b.since == 0 {
 		return
 	}
 	p := b.q.c.pipe
@@ -294,6 +310,8 @@ func (b *blockedRead) onOneShard() []byte {
 		return nil
 	case j.done && j.res.Err == nil && j.res.Reply == nil:
 		return errorReply(textInternal)
+	case b.stopped != 0 && b.stopped != endTime && partition.RedirectIn(j.res.Reply) != nil:
+		return b.endReply(b.stopped)
 	case j.done && j.res.Err == nil:
 		return j.res.Reply
 	case errors.Is(j.res.Err, errOutput):

@@ -82,6 +82,7 @@ type Router struct {
 	events   events
 	monitors monitors
 	pausing  pausing
+	groups   groupReaders
 
 	stop context.CancelFunc
 	wg   sync.WaitGroup // Serve, connections, sweeper

@@ -1,0 +1,175 @@
+package router
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+
+	"millrace/call"
+	"millrace/internal/dispatch"
+	"millrace/internal/fanout"
+	"millrace/internal/wire"
+)
+
+// A mixedWait is the part of a blockedRead that names partitioned streams. It reads without blocking, and waits with
+// a Wait job for each shard of each stream. Whatever ends a job, be it an entry, a SCALE or a DEL, it reads again.
+type mixedWait struct {
+	*mixedRead
+	waiting bool
+	targets []shardOfKey // for each job; without partitions for ordinary streams
+	queued  queuedRead   // of an XREADGROUP
+	futile  int          // waits in a row that ended at once, although no entry was found after them
+}
+
+const (
+	// heldPoll is the pause between two reads of a mirror's copy whose new entries are not readable yet. A Wait
+	// job would end at once.
+	heldPoll = 25 * time.Millisecond
+	// shortWait is the time within which a wait counts as having ended at once.
+	shortWait = 10 * time.Millisecond
+	// eagerGroupRounds is eagerRounds for a group, which may be working through entries that it passes over.
+	eagerGroupRounds = 64
+)
+
+// mix makes b a read of the streams of m.
+func (b *blockedRead) mix(m *mixedRead) {
+	b.mixed = &mixedWait{mixedRead: m, queued: queuedRead{wake: b.q.c.pipe.wake}}
+}
+
+// onPartitions takes a read of partitioned streams as far as it can go. It returns nil if the read waits.
+func (b *blockedRead) onPartitions() []byte {
+	w := b.mixed
+	for w.end = b.end; ; {
+		if w.waiting {
+			if reply, again := b.awaitPartitions(); !again {
+				return reply
+			}
+		}
+		last := b.r.now() >= b.end
+		if last && w.waited && !b.Grouped {
+			return b.endReply(endTime)
+		}
+		// At the end of its time a consumer looks once more, because null must not hide a shard without a leader.
+		w.pass.mayWait, w.pass.lookFirst = !last, w.waited
+		if reply := b.readInQueue(); !isNull(reply) || last {
+			b.r.groups.queues.leave(&w.queued, !isNull(reply))
+			return reply
+		}
+		w.waited, w.waiting, w.pass.ready = true, true, shardOfKey{}
+		eager := eagerRounds
+		if b.Grouped {
+			eager = eagerGroupRounds
+			b.r.groups.queues.join(&w.queued, w.queueKey())
+		}
+		if w.futile > eager {
+			b.q.c.pipe.sleep(min(dispatch.Backoff(w.futile-eager), time.Duration(max(b.end-b.r.now(), 0))), nil)
+		}
+	}
+}
+
+// readInQueue reads once. If that takes long, the consumer gives up its place, so that the next one watches the shards.
+func (b *blockedRead) readInQueue() []byte {
+	w := b.mixed
+	if b.Grouped && w.waited {
+		slow := time.AfterFunc(tryTimeout, func() { b.r.groups.queues.leave(&w.queued, false) })
+		defer slow.Stop()
+	}
+	return w.read()
+}
+
+// queueKey returns the same for all consumers that are ready at the same moments.
+func (w *mixedWait) queueKey() string {
+	key := wire.AppendBool(wire.AppendBool(wire.AppendBytes(nil, w.Group), w.NoAck), w.Claims)
+	key = binary.AppendVarint(key, w.MinIdleMS)
+	for i, name := range w.Keys {
+		if key = wire.AppendBool(wire.AppendBytes(key, name), w.layouts[i] != nil); w.layouts[i] != nil {
+			key = binary.AppendUvarint(binary.AppendUvarint(key, w.layouts[i].Number), w.layouts[i].Version)
+		}
+	}
+	return string(key)
+}
+
+// awaitPartitions reports whether to read again. Otherwise it returns the reply, or nil if the read still waits.
+func (b *blockedRead) awaitPartitions() (reply []byte, again bool) {
+	w := b.mixed
+	first, called := b.r.groups.queues.state(&w.queued)
+	until := b.end
+	if first && b.jobs == nil && b.r.now() < b.end {
+		if failed := b.newWaits(); failed != nil {
+			return failed, false
+		}
+		if slices.Contains(w.held, true) {
+			until = min(b.end, b.r.now()+int64(heldPoll))
+		}
+	}
+	if reply, again = b.checkWaits(until); !again && (reply != nil || !called) {
+		return reply, false
+	}
+	if w.futile++; b.jobs == nil || b.r.now()-b.since > int64(shortWait) {
+		w.futile = 0
+	}
+	b.dropJobs()
+	w.waiting = false
+	return nil, true
+}
+
+// newWaits makes the Wait jobs.
+func (b *blockedRead) newWaits() (failed []byte) {
+	w := b.mixed
+	b.jobs, b.since, w.targets = []*serialJob{}, 0, nil
+	add := func(t shardOfKey, argv [][]byte) {
+		b.jobs, w.targets = append(b.jobs, b.q.serialJob(t.shard, call.Wait, argv)), append(w.targets, t)
+	}
+	for _, s := range w.spans() {
+		l := w.layouts[s.first]
+		if l == nil {
+			x, failed := w.ordinary(s, w.Read)
+			if failed != nil {
+				return failed
+			}
+			for p := range x.parts {
+				add(shardOfKey{shard: x.parts[p].shard}, x.sub(p, true))
+			}
+			continue
+		}
+		shards, err := fanout.Groups(rounds{b.q, b.end}, l)
+		if err != nil {
+			return failedRound(call.Read, err)
+		}
+		for _, g := range shards {
+			if !w.held[s.first] {
+				add(shardOfKey{s.first, g.Shard, g.Partitions}, partitionWords(b.name, w.Read, l, g.Partitions, w.IDs[s.first]))
+			}
+		}
+	}
+	return nil
+}
+
+// checkWaits starts the Wait jobs unless they run, and looks at them. Its results are those of awaitPartitions.
+func (b *blockedRead) checkWaits(until int64) (reply []byte, again bool) {
+	p, w := b.q.c.pipe, b.mixed
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	b.startJobs(until)
+	switch why := b.interrupted(); why {
+	case 0:
+	case endTime:
+		return nil, true
+	default:
+		return b.endReply(why), false
+	}
+	for i, j := range b.jobs {
+		switch err := j.res.Err; {
+		case !j.done:
+			continue
+		case err != nil && !errors.Is(err, call.ErrMoved):
+			return errorReply(errorText(j.Kind, err)), false
+		case err == nil && bytes.HasPrefix(j.res.Reply, []byte("+")):
+			w.pass.ready = w.targets[i]
+		}
+		again = true
+	}
+	return nil, again
+}

@@ -1,0 +1,344 @@
+package router
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"time"
+
+	"millrace/call"
+	"millrace/command"
+	"millrace/internal/dispatch"
+	"millrace/internal/fanout"
+	"millrace/internal/partition"
+	"millrace/resp"
+	"millrace/router/internal/merged"
+)
+
+// A delivery gets new entries of a partitioned stream for a consumer:
+//
+//  1. It tries the shard whose turn it is, with one XREADGROUP for all its partitions. On a busy stream that is all.
+//  2. It asks all shards which partitions are ready. That takes no record.
+//  3. It reads from the first shard that names some. If others were faster, it goes back to 2.
+//
+// Only one shard is read at a time, so COUNT holds and no entry is delivered that the reply has no room for.
+type delivery struct {
+	*mixedRead
+	key    int
+	layout *partition.Layout
+	args   command.Read   // for the call to a shard, without its keys
+	shards []fanout.Group // those that have not failed
+	turn   int            // the partition that is read first
+	missed []byte         // the error of a shard that may have entries, but did not answer
+}
+
+const (
+	// tryTimeout is how long a try waits for its shard to have a leader. Other shards may have entries meanwhile.
+	tryTimeout = 100 * time.Millisecond
+	// readyTimeout is the same for a shard that has just reported entries.
+	readyTimeout = time.Second
+)
+
+func (m *mixedRead) newDelivery(key int, a command.Read) (d *delivery, failed []byte) {
+	l := m.layouts[key]
+	shards, err := fanout.Groups(rounds{m.q, m.end}, l)
+	if err != nil {
+		return nil, failedRound(call.Read, err)
+	}
+	if a.Blocks = false; a.Count > 0 {
+		a.MaxCount = a.Count // COUNT alone would hold for each partition
+	}
+	return &delivery{mixedRead: m, key: key, layout: l, args: a, shards: shards}, nil
+}
+
+// partitionWords returns a read with the options of a for some partitions, in an envelope. All get the same ID.
+func partitionWords(name string, a command.Read, l *partition.Layout, partitions []int, id []byte) [][]byte {
+	argv := slices.Grow(a.Words(name, nil), 2*len(partitions))
+	for _, p := range partitions {
+		argv = append(argv, l.NameOf(p))
+	}
+	for range partitions {
+		argv = append(argv, id)
+	}
+	return l.Stamp().Wrap(argv)
+}
+
+var newEntries = []byte(">")
+
+// run returns the reply for the stream: entries, null, or an error.
+func (d *delivery) run() []byte {
+	turn := d.r.groups.turns.next(d.layout, d.Group, d.Consumer)
+	d.turn = turn
+	if g, timeout := d.first(); g.Partitions != nil {
+		if reply := d.take(g, timeout); reply != nil {
+			return reply
+		}
+	}
+	// A read may find nothing although a partition is ready, because the one before it has used up the work of the call
+	// on entries that a filter passes over. So each partition gets to be the first.
+	until := min(d.r.now()+int64(d.r.lim.Patience), d.end)
+	for round := range d.layout.Len() + eagerRounds {
+		if round > 0 && d.r.now() >= until {
+			break
+		}
+		g, failed := d.look(false)
+		if failed != nil {
+			return failed
+		}
+		if g.Partitions == nil {
+			break
+		}
+		d.turn = g.Partitions[(turn+round)%len(g.Partitions)]
+		if reply := d.take(g, readyTimeout); reply != nil {
+			return reply
+		}
+	}
+	if d.missed != nil && !d.pass.mayWait {
+		return d.missed
+	}
+	return encode(resp.NullArray(), d.q.proto)
+}
+
+// first returns the partitions to try before any look, which may be none, and how long to wait for their leader.
+func (d *delivery) first() (fanout.Group, time.Duration) {
+	if ready := d.pass.ready; ready.partitions != nil && ready.key == d.key {
+		return fanout.Group{Shard: ready.shard, Partitions: ready.partitions}, readyTimeout
+	}
+	if d.pass.lookFirst {
+		return fanout.Group{}, 0
+	}
+	at := slices.IndexFunc(d.shards, func(g fanout.Group) bool { return slices.Contains(g.Partitions, d.turn) })
+	for i := range d.shards {
+		g := d.shards[(at+i)%len(d.shards)]
+		if !d.r.groups.silent.avoids(g.Shard, d.r.now()) && !d.r.calls.HasOutage(g.Shard) {
+			return g, tryTimeout
+		}
+	}
+	return fanout.Group{}, 0
+}
+
+// take reads from partitions of one shard. It returns nil if the delivery goes on.
+func (d *delivery) take(g fanout.Group, timeout time.Duration) []byte {
+	at, _ := slices.BinarySearch(g.Partitions, d.turn)
+	order := slices.Concat(g.Partitions[at:], g.Partitions[:at])
+	j := d.q.serialJob(g.Shard, call.Write, partitionWords(d.name, d.args, d.layout, order, newEntries))
+	p, jobs := d.q.c.pipe, []*serialJob{j}
+	p.startAll(jobs, min(d.r.now()+int64(timeout), graced(d.end)))
+	switch at, present := p.awaitAny(jobs, d.lastMoment()); {
+	case !present:
+		return nobody
+	case at < 0:
+		p.abandon(j)
+	}
+	switch err := d.heard(j); {
+	case err == nil && isNull(j.res.Reply):
+		return nil
+	case err == nil:
+		return d.spliced(j.res.Reply)
+	case mayHaveRun(err), errors.Is(err, call.ErrMoved):
+		return errorReply(errorText(call.Write, err))
+	case timeout == readyTimeout: // a look would only find it ready again
+		d.missed = errorReply(errorText(call.Write, err))
+		d.shards = slices.DeleteFunc(d.shards, func(o fanout.Group) bool { return o.Shard == g.Shard })
+		d.pass.mayWait = d.pass.mayWait && !dispatch.Busy(err)
+	}
+	return nil
+}
+
+// lastMoment returns how long a call that begins now may be waited for.
+func (d *delivery) lastMoment() int64 {
+	return min(d.r.now()+int64(d.r.lim.Patience+d.r.lim.Answer), graced(d.end))
+}
+
+// heard notes whether the shard of a job that has ended has a leader, and returns the job's error.
+func (d *delivery) heard(j *serialJob) error {
+	switch err := j.res.Err; {
+	case err == nil:
+		d.r.groups.silent.forget(j.Shard)
+	case errors.Is(err, call.ErrInDoubt), errorText(call.Read, err) == textNoLeader:
+		d.r.groups.silent.note(j.Shard, d.r.now())
+	}
+	return j.res.Err
+}
+
+// spliced returns the answer of a shard as a reply about the root. The entries are copied, but not decoded.
+func (d *delivery) spliced(reply []byte) []byte {
+	if len(reply) > 0 && reply[0] == '-' {
+		return merged.AboutRoot(d.layout, reply)
+	}
+	n, pieces, err := entriesOfStreams(reply)
+	if err != nil {
+		return errorReply(textInternal)
+	}
+	return oneStream(d.layout.Name, n, d.q.proto, pieces...)
+}
+
+// entriesOfStreams returns the number of all entries in a reply of XREADGROUP, and the encoded entries of each stream.
+func entriesOfStreams(reply []byte) (total int, pieces [][]byte, err error) {
+	streams, rest, err := openArray(reply)
+	for ; streams > 0 && err == nil; streams-- {
+		rest = bytes.TrimPrefix(rest, []byte("*2\r\n")) // RESP2 has an array for each pair
+		var n int
+		if rest, err = skipValues(rest, 1); err == nil {
+			n, rest, err = openArray(rest)
+		}
+		entries := rest
+		if rest = nil; streams > 1 && err == nil {
+			rest, err = skipValues(entries, n)
+		}
+		total, pieces = total+n, append(pieces, entries[:len(entries)-len(rest)])
+	}
+	return total, pieces, err
+}
+
+// skipValues returns the bytes after the first n encoded values of b.
+func skipValues(b []byte, n int) ([]byte, error) {
+	for range n {
+		var f resp.Framer
+		used, done, err := f.Next(b)
+		if err != nil || !done {
+			return nil, errors.Join(errShape, err)
+		}
+		b = b[used:]
+	}
+	return b, nil
+}
+
+// checkGroup returns the refusal of a missing group. One shard's answer is enough.
+func (d *delivery) checkGroup() (failed []byte) {
+	_, failed = d.look(true)
+	return failed
+}
+
+// look asks all shards at once, and returns the ready partitions of the first that has some. With firstAnswer, it
+// ends at the first answer.
+func (d *delivery) look(firstAnswer bool) (ready fanout.Group, failed []byte) {
+	p, began, asked := d.q.c.pipe, d.r.now(), slices.Clone(d.shards)
+	jobs := make([]*serialJob, len(asked))
+	for i, g := range asked {
+		jobs[i] = d.q.serialJob(g.Shard, call.Read, partitionWords("_XREADY", d.args, d.layout, g.Partitions, newEntries))
+	}
+	last := d.lastMoment()
+	p.startAll(jobs, last)
+	defer func() { p.dropAll(jobs) }()
+	for len(jobs) > 0 {
+		until := min(d.lookEnd(jobs, began), last)
+		at, present := p.awaitAny(jobs, until)
+		if !present {
+			return ready, nobody
+		}
+		if at < 0 {
+			d.unanswered(jobs, until == last)
+			break
+		}
+		j, g := jobs[at], asked[at]
+		jobs, asked = slices.Delete(jobs, at, at+1), slices.Delete(asked, at, at+1)
+		if err := d.heard(j); errors.Is(err, call.ErrMoved) {
+			return ready, replyMoved
+		} else if err != nil {
+			d.missed = errorReply(errorText(call.Read, err))
+			continue
+		}
+		if ready, failed = d.readyOf(g, j.res.Reply); failed != nil || ready.Partitions != nil || firstAnswer {
+			return ready, failed
+		}
+	}
+	return ready, nil
+}
+
+// lookEnd returns until when a look that began at a time waits for the jobs that have no answer yet.
+func (d *delivery) lookEnd(jobs []*serialJob, began int64) (until int64) {
+	for _, j := range jobs {
+		since, silent := d.r.groups.silent.since(j.Shard, began)
+		switch {
+		case d.pass.mayWait && silent:
+		case d.pass.mayWait:
+			until = began + int64(tryTimeout)
+		case silent:
+			until = max(until, since+int64(electionTime), began+int64(silentTimeout))
+		default:
+			return forever
+		}
+	}
+	return until
+}
+
+// unanswered notes the shards that a look has given up on. overdue says that they have had all the time of a call.
+func (d *delivery) unanswered(jobs []*serialJob, overdue bool) {
+	d.missed = errorReply(textNoLeader)
+	for _, j := range jobs {
+		if overdue {
+			d.r.groups.silent.note(j.Shard, d.r.now())
+		}
+	}
+}
+
+// readyOf reads the answer to _XREADY for the partitions g.
+func (d *delivery) readyOf(g fanout.Group, reply []byte) (ready fanout.Group, failed []byte) {
+	v, _, err := resp.ParseValue(reply)
+	switch {
+	case err == nil && v.IsErr():
+		return ready, merged.AboutRoot(d.layout, reply)
+	case err != nil || len(v.Elems) != len(g.Partitions):
+		return ready, errorReply(textInternal)
+	}
+	ready.Shard = g.Shard
+	for i, p := range g.Partitions {
+		if v.Elems[i].Int != 0 {
+			ready.Partitions = append(ready.Partitions, p)
+		}
+	}
+	return ready, nil
+}
+
+// startAll starts jobs that do not block. One that was not done is sent again until deadline.
+func (p *pipeline) startAll(jobs []*serialJob, deadline int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mem.gathered = 0
+	for _, j := range jobs {
+		p.calls.Start(&j.Job, dispatch.Limits{Deadline: deadline})
+	}
+	p.calls.Flush()
+}
+
+// awaitAny waits until one of the jobs has ended, and returns its index, or -1 from the time until on. present is
+// false if the client has left. A drain does not end the wait, because a job may deliver entries.
+func (p *pipeline) awaitAny(jobs []*serialJob, until int64) (at int, present bool) {
+	timer := time.AfterFunc(time.Duration(until-p.now()), p.wake)
+	defer timer.Stop()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for {
+		switch at := slices.IndexFunc(jobs, func(j *serialJob) bool { return j.done }); {
+		case p.calls.Pending():
+			p.calls.Flush()
+		case at >= 0:
+			return at, true
+		case p.dead, p.readerDone && !p.draining:
+			p.drop(jobs)
+			return -1, false
+		case p.now() >= until:
+			return -1, true
+		default:
+			p.work.Wait()
+		}
+	}
+}
+
+// abandon ends a job without waiting for its answer any longer.
+func (p *pipeline) abandon(j *serialJob) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !j.done {
+		p.stats.abandoned.Add(1)
+		p.calls.Abandon(&j.Job)
+	}
+}
+
+// dropAll is drop for a caller that does not hold p.mu.
+func (p *pipeline) dropAll(jobs []*serialJob) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.drop(jobs)
+}
