@@ -49,9 +49,9 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 	case m != nil:
 		x.block(m)
 	case noID != nil && len(x.parts) > 1:
-		c.serially(q, func() []byte { return x.orMixed(x.refuseID(bad, noID)) })
+		c.serially(q, func() []byte { return x.refuseID(bad, noID) })
 	case x.reviews():
-		c.serially(q, func() []byte { return x.orMixed(x.review()) })
+		c.serially(q, x.review)
 	case x.Blocks:
 		x.block(nil)
 	case len(x.parts) == 1:
@@ -60,7 +60,7 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 		// Every shard has to find key and group before any of them delivers, and no later
 		// command of this connection may run in between. In a capped call, a part depends
 		// on the size of the parts before it.
-		c.serially(q, func() []byte { return x.orMixed(x.placed(func() []byte { return x.readAll(forever, false) })) })
+		c.serially(q, func() []byte { return x.placed(func() []byte { return x.readAll(forever, false) }) })
 	default:
 		calls := make([]subcall, len(x.parts))
 		for i := range x.parts {

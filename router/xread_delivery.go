@@ -12,7 +12,6 @@ import (
 	"millrace/internal/fanout"
 	"millrace/internal/partition"
 	"millrace/resp"
-	"millrace/router/internal/merged"
 )
 
 // A delivery gets new entries of a partitioned stream for a consumer:
@@ -164,7 +163,7 @@ func (d *delivery) heard(j *serialJob) error {
 // spliced returns the answer of a shard as a reply about the root. The entries are copied, but not decoded.
 func (d *delivery) spliced(reply []byte) []byte {
 	if len(reply) > 0 && reply[0] == '-' {
-		return merged.AboutRoot(d.layout, reply)
+		return reply
 	}
 	n, pieces, err := entriesOfStreams(reply)
 	if err != nil {
@@ -278,7 +277,7 @@ func (d *delivery) readyOf(g fanout.Group, reply []byte) (ready fanout.Group, fa
 	v, _, err := resp.ParseValue(reply)
 	switch {
 	case err == nil && v.IsErr():
-		return ready, merged.AboutRoot(d.layout, reply)
+		return ready, reply
 	case err != nil || len(v.Elems) != len(g.Partitions):
 		return ready, errorReply(textInternal)
 	}

@@ -66,21 +66,11 @@ func (x *xread) mixed() *mixedRead {
 	return &mixedRead{xread: x, layouts: make([]*partition.Layout, len(x.Keys)), held: make([]bool, len(x.Keys)), end: forever}
 }
 
-// orMixed returns the reply of a read that took all names for ordinary. If that is a redirect, it reads again.
-func (x *xread) orMixed(reply []byte) []byte {
-	if partition.RedirectIn(reply) == nil {
-		return reply
-	}
-	return x.mixed().follow(reply)
-}
-
-// read reads once from all streams.
-func (m *mixedRead) read() []byte { return m.follow(m.readSpans()) }
-
-// follow returns reply, unless that says that a layout or the map of shards has changed. Then it reads again.
-func (m *mixedRead) follow(reply []byte) []byte {
+// read reads once from all streams. If a layout or the map of shards has changed, it begins again.
+func (m *mixedRead) read() []byte {
 	until := min(m.r.now()+int64(m.r.lim.Patience), graced(m.end))
 	for tries := 0; ; tries++ {
+		reply := m.readSpans()
 		redirect := partition.RedirectIn(reply)
 		switch {
 		case redirect == nil && !bytes.Equal(reply, replyMoved):
@@ -96,7 +86,6 @@ func (m *mixedRead) follow(reply []byte) []byte {
 			}
 		}
 		m.pass.ready = shardOfKey{}
-		reply = m.readSpans()
 	}
 }
 

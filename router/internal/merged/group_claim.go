@@ -1,0 +1,233 @@
+package merged
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"millrace/call"
+	"millrace/command"
+	"millrace/internal/fanout"
+	"millrace/internal/partition"
+	"millrace/kv"
+	"millrace/resp"
+	"millrace/stream"
+)
+
+func init() { Funcs["xautoclaim"] = xautoclaim }
+
+// A retaking is an XAUTOCLAIM or the read of a history. It surveys the pending lists, chooses the entries with the least IDs, and
+// then has their partitions change just these. See stream/partition_group_pending.go.
+type retaking struct {
+	pendingMerge
+	shared [][]byte // the words after the key that both steps have
+	looks  int      // pending entries that it may still walk over
+	rounds int      // of surveys that it may still make
+}
+
+// maxSurveys bounds the rounds of surveys of an XAUTOCLAIM. Its cursor leads to the rest.
+const maxSurveys = 32
+
+func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []byte) *retaking {
+	t := &retaking{shared: [][]byte{group, consumer, []byte(purpose), minIdle}}
+	t.pendingMerge = pendingMerge{r: r,
+		words: func(from stream.ID, count int) [][]byte {
+			return append(t.command("_XSURVEY", nil), from.Append(nil), strconv.AppendInt(nil, int64(count), 10))
+		},
+		open: func(reply resp.Value, _ int) ([]resp.Value, resp.Value) {
+			if len(reply.Elems) != 2 {
+				return []resp.Value{{}}, resp.Null() // a row of the wrong shape
+			}
+			return reply.Elems[1].Elems, reply.Elems[0]
+		},
+	}
+	return t
+}
+
+func (t *retaking) command(name string, key []byte) [][]byte {
+	return append([][]byte{[]byte(name), key}, t.shared...)
+}
+
+// choose returns the next IDs by partition: at most count, and none after the one with which their entries reach maxBytes.
+func (t *retaking) choose(count, maxBytes int) (map[int][]stream.ID, error) {
+	chosen := make(map[int][]stream.ID)
+	for maxBytes = min(maxBytes, stream.RetakeBytes); count > 0 && maxBytes > 0 && t.looks > 0 && t.rounds > 0 && !t.ended(); {
+		row, ok, err := t.step()
+		if err != nil {
+			return nil, err
+		}
+		if !ok {
+			t.rounds--
+			continue
+		}
+		t.looks--
+		if size := row.Elems[1].Int; size != stream.SurveyPassed {
+			count, maxBytes = count-1, maxBytes-int(size)
+			if chosen[row.partition] = append(chosen[row.partition], row.id); len(chosen[row.partition]) == stream.RetakeIDs {
+				break
+			}
+		}
+	}
+	return chosen, nil
+}
+
+// retaken is the outcome of the second step.
+type retaken struct {
+	entries, dropped []resp.Value // in the order of their IDs
+	err              error        // of a partition that has not done its part, or call.ErrInDoubt
+	missed           stream.ID    // with err: the least ID of such a part
+}
+
+// take has the partitions change the chosen entries. If there are none, one partition notes that the consumer was there.
+// A pending entry never leaves its partition, so a SCALE since the survey does not matter.
+func (t *retaking) take(chosen map[int][]stream.ID) (out retaken) {
+	if len(chosen) == 0 {
+		chosen[0] = nil
+	}
+	l, partitions := t.r.Layout, slices.Sorted(maps.Keys(chosen))
+	calls := make([]fanout.Call, len(partitions))
+	for i, p := range partitions {
+		argv := t.command("_XRETAKE", l.NameOf(p))
+		for _, id := range chosen[p] {
+			argv = append(argv, id.Append(nil))
+		}
+		if calls[i], out.err = t.r.writeTo(p, argv); out.err != nil {
+			return out
+		}
+	}
+	out.missed = stream.MaxID
+	for i, res := range t.r.Cluster.Do(calls) {
+		v, err := fanout.Decode(res)
+		if err == nil && len(v.Elems) != 2 {
+			err = fanout.ErrShape
+		}
+		if err == nil {
+			out.entries, out.dropped = append(out.entries, v.Elems[0].Elems...), append(out.dropped, v.Elems[1].Elems...)
+			continue
+		}
+		out.err = graver(out.err, err)
+		if ids := chosen[partitions[i]]; ids != nil {
+			out.missed = lesserID(out.missed, ids[0])
+		}
+	}
+	byID := func(a, b resp.Value) int { return idOfEntry(a).Compare(idOfEntry(b)) }
+	slices.SortFunc(out.entries, byID)
+	slices.SortFunc(out.dropped, byID)
+	return out
+}
+
+// writeTo returns the call of a write on partition p that holds for all versions of the stream.
+func (r *Request) writeTo(p int, argv [][]byte) (fanout.Call, error) {
+	shard, ok := r.Cluster.ShardOf(kv.Slot(r.Layout.NameOf(p)))
+	if !ok {
+		return fanout.Call{}, fanout.ErrNoShard
+	}
+	argv = partition.Stamp{Number: r.Layout.Number, Version: partition.AnyVersion}.Wrap(argv)
+	return fanout.Call{Shard: shard, Kind: call.Write, Cmds: [][][]byte{argv}, Proto: r.Proto}, nil
+}
+
+// graver returns the error to report of two writes, of which the first may have none.
+func graver(first, second error) error {
+	if first == nil || errors.Is(second, call.ErrInDoubt) {
+		return second
+	}
+	return first
+}
+
+// partlyDone returns the error of a command that has failed with err after some partitions had done their parts.
+func partlyDone(err error) error {
+	if errors.Is(err, call.ErrInDoubt) {
+		return err
+	}
+	return fmt.Errorf("%w: a part has failed: %s", call.ErrInDoubt, err.Error()) // not wrapped, because it says "not done"
+}
+
+// idOfEntry returns the ID of an entry in a reply, which may be just an ID.
+func idOfEntry(v resp.Value) stream.ID {
+	if len(v.Elems) > 0 {
+		v = v.Elems[0]
+	}
+	return idInBulk(v)
+}
+
+func xautoclaim(r *Request) ([]byte, error) {
+	a, refusal := stream.ParseAutoClaim(r.Argv)
+	if refusal != nil {
+		return nil, fanout.Refusal(refusal.Str)
+	}
+	purpose := stream.SurveyClaim
+	if a.JustID {
+		purpose = stream.SurveyJustID
+	}
+	t := r.newRetaking(r.Argv[2], r.Argv[3], purpose, r.Argv[4])
+	t.looks, t.rounds = a.Looks, maxSurveys
+	if err := t.begin(a.Start, a.Count); err != nil {
+		return nil, err
+	}
+	chosen, err := t.choose(a.Count, stream.RetakeBytes)
+	if err != nil {
+		return nil, err
+	}
+	cursor, _ := t.position()
+	got := t.take(chosen)
+	if got.err != nil {
+		if errors.Is(got.err, call.ErrInDoubt) || len(got.entries)+len(got.dropped) == 0 {
+			return nil, got.err
+		}
+		cursor = got.missed // the next call meets the entries that were left out
+	}
+	return resp.Encode(resp.Array(resp.Bulk(cursor.Append(nil)), resp.Array(got.entries...), resp.Array(got.dropped...)), int(r.Proto)), nil
+}
+
+// The bounds of a history, as on an ordinary stream, and of the steps that find no entry because a retry policy withholds all.
+const (
+	maxHistoryEntries = 10_000
+	maxHistoryBytes   = 16 << 20
+	maxHistorySteps   = 1000
+)
+
+// History returns the n encoded entries after an ID that are pending for the consumer of a, and counts one more delivery of each.
+// It leaves out none below the last one. It honours the options of a as for the first stream of a reply.
+func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, err error) {
+	id, _ := stream.ParseReadID(after)
+	from, err := id.Succ()
+	if err != nil {
+		return 0, nil, nil //nolint:nilerr // nothing follows the greatest ID
+	}
+	count := int(min(cmp.Or(a.Count, a.MaxCount, maxHistoryEntries), maxHistoryEntries))
+	room := r.replyRoom(maxHistoryBytes) / 2 // the last entry goes beyond it
+	if a.MaxSize > 0 {
+		around := len(resp.Encode(resp.Array(resp.Bulk(r.Layout.Name), resp.Array()), 2))
+		room = int(max(min(int64(room), a.MaxSize-int64(around)), 1))
+	}
+	t := r.newRetaking(a.Group, a.Consumer, stream.SurveyHistory, []byte("0"))
+	t.looks, t.rounds = maxHistorySteps*stream.RetakeIDs, maxHistorySteps
+	if err := t.begin(from, count); err != nil {
+		return 0, nil, err
+	}
+	for step := 0; step == 0 || n < count && len(entries) < room && !t.ended(); step++ {
+		var got retaken
+		if step == maxHistorySteps || t.looks == 0 || t.rounds == 0 {
+			got.err = call.ErrTimeout
+		} else if chosen, err := t.choose(count-n, room-len(entries)); err != nil {
+			got.err = err
+		} else {
+			got = t.take(chosen)
+		}
+		for _, v := range got.entries {
+			if got.err != nil && got.missed.Less(idOfEntry(v)) {
+				return 0, nil, partlyDone(got.err) // the client would go on after a gap
+			}
+			entries, n = resp.AppendValue(entries, stream.Project(v, a.Fields), int(r.Proto)), n+1
+		}
+		if got.err != nil && (n == 0 || errors.Is(got.err, call.ErrInDoubt)) {
+			return 0, nil, got.err
+		} else if got.err != nil {
+			break
+		}
+	}
+	return n, entries, nil
+}

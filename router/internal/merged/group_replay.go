@@ -1,0 +1,83 @@
+package merged
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+
+	"millrace/call"
+	"millrace/internal/fanout"
+	"millrace/internal/partition"
+	"millrace/resp"
+	"millrace/stream"
+)
+
+func init() { Funcs["xreplay"] = xreplay }
+
+// noLetter is XREPLAY's answer for an ID that is no dead letter of the stream.
+var noLetter = resp.Int(-1)
+
+// xreplay answers XREPLAY. The layout is that of its second key. The letters of partition p are in partition p of the
+// dead-letter stream, which has the same hash tag. So each letter goes back in one step.
+func xreplay(r *Request) ([]byte, error) {
+	ids, readd, refusal := stream.ParseReplay(r.Argv)
+	if refusal != nil {
+		return nil, fanout.Refusal(refusal.Str)
+	}
+	answers := slices.Repeat([]resp.Value{noLetter}, len(ids))
+	places := make(map[int][]int) // of the IDs of each partition
+	for i, id := range ids {
+		// A partition that the layout lacks is asked of another one, which finds no letter, or that the layout is stale.
+		p := partition.OfSeq(id.Seq) % r.Layout.Len()
+		places[p] = append(places[p], i)
+	}
+	if _, err := r.emptyPages(); err != nil { // so that a stale layout or a missing leader is met before any write
+		return nil, err
+	}
+	partitions := slices.Sorted(maps.Keys(places))
+	calls := make([]fanout.Call, len(partitions))
+	for i, p := range partitions {
+		argv := [][]byte{r.Argv[0], partition.Name(r.Argv[1], p, r.Layout.Salts[p]), r.Layout.NameOf(p)}
+		if readd {
+			argv = append(argv, []byte("READD"))
+		}
+		argv = append(argv, []byte("IDS"), strconv.AppendInt(nil, int64(len(places[p])), 10))
+		for _, at := range places[p] {
+			argv = append(argv, ids[at].Append(nil))
+		}
+		var err error
+		if calls[i], err = r.writeTo(p, argv); err != nil {
+			return nil, err
+		}
+		if readd { // an entry that is added anew must not go to the partition that had its key before a SCALE
+			calls[i].Cmds[0] = r.Layout.Stamp().Wrap(argv)
+		}
+	}
+	return r.joinReplays(r.Cluster.Do(calls), answers, func(i int) []int { return places[partitions[i]] })
+}
+
+// joinReplays returns the reply to an XREPLAY. places returns the indexes of the IDs that a call had.
+func (r *Request) joinReplays(results []call.Result, answers []resp.Value, places func(call int) []int) ([]byte, error) {
+	var failed error
+	changed := false
+	for i, res := range results {
+		v, err := fanout.Decode(res)
+		if err == nil && len(v.Elems) != len(places(i)) {
+			err = fanout.ErrShape
+		}
+		if err != nil {
+			failed = graver(failed, err)
+			continue
+		}
+		for j, at := range places(i) {
+			answers[at], changed = v.Elems[j], changed || v.Elems[j].Int > 0
+		}
+	}
+	switch {
+	case failed != nil && changed:
+		return nil, partlyDone(failed)
+	case failed != nil:
+		return nil, failed
+	}
+	return resp.Encode(resp.Array(answers...), int(r.Proto)), nil
+}
