@@ -93,6 +93,9 @@ func runXGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 
 // firstUndelivered returns the least ID of h that g has yet to deliver, or null.
 func (tx *Tx) firstUndelivered(h *Head, g *group) (first resp.Value, err error) {
+	if g.parked() > 0 {
+		return idValue(g.order.first), nil
+	}
 	from, end := g.delivered.Succ()
 	if first = resp.Null(); end != nil {
 		return first, nil
