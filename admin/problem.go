@@ -83,6 +83,8 @@ var (
 		"wait until it has its copy, and stop no other node before")
 	NodeUnreachable = kind("node-unreachable", Warning, "A node is down, or the network to it is.",
 		"start it, or take it out with millrace node decommission")
+	IntentOld = kind("intent-old", Warning, "A transaction over several shards, or a change of a partitioned stream, was committed half a minute ago and is not complete.",
+		"it is finished by itself when all its shards have leaders; otherwise look for clocks that are more than four seconds apart")
 	MirrorStalled = kind("mirror-stalled", Warning, "A mirror has not caught up for half a minute, because its source is silent or a stream cannot be copied.",
 		"millrace mirror list names the cause. If the source is lost, run millrace mirror promote")
 	MirrorBehind = kind("mirror-behind", Notice, "A mirror is more than a minute behind its source, so that a promotion would lose the writes since.",

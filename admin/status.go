@@ -76,6 +76,10 @@ type ShardStatus struct {
 	Replicas  []ReplicaStatus `json:"replicas"`
 	// Middle is the place where a split divides the bytes best. Only large shards have it.
 	Middle call.Middle `json:"middle,omitzero"`
+	// OpenIntents counts the transactions and the changes of partitioned streams that this shard has committed and
+	// that other shards have yet to finish. OldestIntentMS is the age of the oldest.
+	OpenIntents    int   `json:"open_intents,omitempty"`
+	OldestIntentMS int64 `json:"oldest_intent_ms,omitempty"`
 }
 
 // ReplicaStatus is one replica of a shard.

@@ -128,6 +128,8 @@ func (x *exporter) shardMetrics(s scrape) {
 		s.gauge("shard_snapshot_remaining_bytes", float64(left), "Bytes that this replica still has to send of the snapshots that are under way.")
 		s.gauge("shard_busy_ratio", st.Load.Busy, "Part of the time that this node spends on a shard that it leads, over five minutes; 0 for others.")
 		s.gauge("shard_calls_per_second", st.Load.Calls, "Calls to a shard that this node leads, over five minutes; 0 for others.")
+		s.gauge("shard_open_intents", float64(st.OpenIntents), "Transactions over several shards, and changes of partitioned streams, that this shard has committed and that are not complete.")
+		s.gauge("shard_oldest_intent_seconds", float64(st.OldestIntentMS)/1e3, "Age of the oldest open intent of this replica; 0 without any.")
 		s.gauge("due_behind_seconds", replica.DueBehind().Seconds(), "For how long the oldest work that time has made due waits at this replica.")
 		s.gauge("clock_skew_seconds", replica.ClockSkew().Seconds(), "How far this node's clock is ahead of the median of the clocks of the shard's voters.")
 	}

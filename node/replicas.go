@@ -10,6 +10,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/wake"
 	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/resp"
@@ -30,6 +31,8 @@ type replicas struct {
 
 	parts  chan waitingPart // see gather.go
 	tracer *tracing.Tracer  // nil: nothing is traced
+
+	unattended wake.Signal // a replica has committed an intent that no router drives; see couriers
 }
 
 // counters count the work of all replicas of a node, for INFO and the metrics.
@@ -42,7 +45,7 @@ type counters struct {
 }
 
 func newReplicas(ms *members, s *space) *replicas {
-	r := &replicas{members: ms, space: s, counts: counters{stages: newStageMetrics()}, parts: make(chan waitingPart, partQueue)}
+	r := &replicas{members: ms, space: s, counts: counters{stages: newStageMetrics()}, parts: make(chan waitingPart, partQueue), unattended: wake.NewSignal()}
 	r.byID.Store(&map[uint32]*shard.Shard{})
 	return r
 }

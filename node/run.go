@@ -43,6 +43,7 @@ func (n *Node) tasks() []func(context.Context) error {
 		s.listings.census.Run,     // counts streams and groups
 		s.recorder.run,            // adds a point to the history each second
 		s.backups.watch,           // closes the views that backups have left
+		s.couriers.run,            // finishes transactions and changes that no router drives
 		s.mirrors.run,             // copies streams from other clusters
 	}
 	for range partWorkers {

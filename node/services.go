@@ -17,6 +17,7 @@ type services struct {
 	backups     *backups
 	catalog     *backupCatalog
 	mirrors     *mirrors
+	couriers    *couriers
 	digests     *digests
 	listings    *listings
 	recorder    *recorder
@@ -37,6 +38,7 @@ func (n *Node) newServices() *services {
 	s.catalog = &backupCatalog{gatherer: g, clock: &n.clock, archive: s.backups.archiveStatus}
 	s.mirrors = &mirrors{log: n.log, members: ms, replicas: replicas, shards: shards, gatherer: g, certs: &n.certs, passwordFile: cfg.MirrorPasswordFile}
 	s.mirrors.puller = s.mirrors.newPuller()
+	s.couriers = &couriers{log: n.log, replicas: replicas, shards: shards}
 	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}
 	counted := census.New(census.Config{Led: replicas.ledShards, Read: shards.readReplica, Bytes: int(min(cfg.MemoryBytes/censusShare, maxCensusBytes))})
 	s.listings = &listings{census: counted, members: ms, gatherer: g, readable: n.router.Readable}

@@ -16,6 +16,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/datadir"
+	"millrace/internal/intent"
 	"millrace/internal/partition"
 	"millrace/internal/tick"
 	"millrace/placement"
@@ -176,8 +177,13 @@ func fullShards(m *placement.Map, state func(node string) diskState) map[uint32]
 
 // refuses reports whether c must be refused because the disk is nearly full, or those of most replicas.
 func (s *space) refuses(c *call.Call) bool {
-	return s.lacking(c.Shard) && (c.Kind == call.Write || c.Kind == call.Block) &&
+	return s.lacking(c.Shard) && (c.Kind == call.Write || c.Kind == call.Block || asksRoom(c)) &&
 		c.Shard != placement.MetaShard && grows(c, s.scarce.Load() || s.fullShard(c.Shard) == diskScarce)
+}
+
+// asksRoom reports whether c is the read with which a router asks for room before it commits a transaction.
+func asksRoom(c *call.Call) bool {
+	return len(c.Cmds) > 0 && len(c.Cmds[0]) > 0 && string(c.Cmds[0][0]) == intent.CmdRoom
 }
 
 // lacking reports whether the disk is nearly full, or those of most replicas of a shard.

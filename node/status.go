@@ -38,6 +38,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 			problems.Add(admin.ShardCrowded, admin.OfShard(s.ID), "shard %d has replicas in one place, and could be in more", s.ID)
 		}
 		loadProblems(s, t.Map(), &problems)
+		intentProblems(s, &problems)
 	}
 	h.mapProblems(t, st.Nodes, &problems)
 	h.mirrors.problems(ctx, &problems)
@@ -247,6 +248,16 @@ func loadProblems(s *admin.ShardStatus, m *placement.Map, to *admin.Problems) {
 		to.Add(k, admin.OfShard(s.ID), "shard %d %s", s.ID, why)
 	case s.Bytes > placement.LargeShard && s.Cut == 0:
 		to.Add(k, admin.OfShard(s.ID), "shard %d has %d GiB, most of them in few slots", s.ID, s.Bytes>>30)
+	}
+}
+
+// oldIntent is the age from which an open intent is a problem. An election delays one by a few seconds.
+const oldIntent = 30 * time.Second
+
+// intentProblems adds that a shard has an intent that does not end.
+func intentProblems(s *admin.ShardStatus, to *admin.Problems) {
+	if age := time.Duration(s.OldestIntentMS) * time.Millisecond; age >= oldIntent {
+		to.Add(admin.IntentOld, admin.OfShard(s.ID), "shard %d has %d open intents, the oldest for %v", s.ID, s.OpenIntents, age.Round(time.Second))
 	}
 }
 

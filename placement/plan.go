@@ -47,6 +47,10 @@ type ShardStatus struct {
 	Load        call.Load
 	Servers     []Server
 	End         *End // of a shard that was split; otherwise nil
+
+	// OpenIntents and OldestIntentMS are passed on to the status of the cluster.
+	OpenIntents    int
+	OldestIntentMS int64
 }
 
 // Server returns the member with the given ID, or nil.

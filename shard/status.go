@@ -42,6 +42,9 @@ type Status struct {
 	StateBytes uint64 `json:"state_bytes"`
 	// Load is what this replica has measured as the leader.
 	Load call.Load `json:"load"`
+	// OpenIntents counts the intents of a Coordinator, and OldestIntentMS is the age of the oldest.
+	OpenIntents    int   `json:"open_intents,omitempty"`
+	OldestIntentMS int64 `json:"oldest_intent_ms,omitempty"`
 	// End is the end of the log of a shard that was split.
 	End *End `json:"end,omitempty"`
 
@@ -116,6 +119,8 @@ func (r *reporter) status() Status {
 		Load:        r.meter.last(), End: r.over.Load(), Sending: r.snapshots.board.all(),
 	}
 	st.Differing = r.differing()
+	open, oldest := r.openIntents()
+	st.OpenIntents, st.OldestIntentMS = open, oldest.Milliseconds()
 	st.QueueCalls, st.QueueBytes = r.parts.writes.lengths()
 	if st.End == nil {
 		st.StateBytes, _ = r.cfg.State.EstimateDiskUsage(r.lo, r.hi)

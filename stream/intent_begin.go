@@ -60,9 +60,9 @@ func (*State) Cause(argv [][]byte) (ms int64) {
 	return 0
 }
 
-// _BEGIN: see intent.CmdBegin.
+// _BEGIN: see intent.CmdBegin. The router has asked for room if the transaction adds entries. Others may drain a full disk.
 var beginCmd = Command{
-	Command: intentCommand("_begin", command.Write|command.DenyOOM, "Commits a transaction over several shards."),
+	Command: intentCommand("_begin", command.Write, "Commits a transaction over several shards."),
 	Work:    Work{Fixed: 10},
 	Run:     intentStep(runBegin).run,
 }
@@ -107,7 +107,9 @@ func (tx *Tx) storeIntent(home uint16, in *intent.Intent) ([]byte, error) {
 	}
 	encoded := in.Append(nil)
 	tx.spend(1 + len(encoded)/readUnit)
-	tx.state.intents.note(in.Unattended)
+	if in.Unattended {
+		tx.state.intents.unattended = true
+	}
 	return encoded, firstError(tx.batch.Set(intentKey(in.ID), encoded), tx.book(home, &l, 1, len(encoded)))
 }
 

@@ -158,7 +158,6 @@ func (tx *Tx) storeReceipt(home uint16, id intent.ID, path []byte, c *receipt) e
 		}
 	}
 	a.next = max(a.next, id.Seq+1)
-	tx.state.intents.note(false)
 	return firstError(tx.batch.Set(accountKey(home, id.Home), encodeCounts(a.fields())), tx.batch.Set(receiptKey(home, id, path), c.encode()))
 }
 

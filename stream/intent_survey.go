@@ -2,7 +2,6 @@ package stream
 
 import (
 	"encoding/binary"
-	"sync/atomic"
 
 	"millrace/command"
 	"millrace/internal/intent"
@@ -101,21 +100,25 @@ var floorsCmd = Command{
 var receiptsCmd = Command{
 	Command: intentCommand("_receipts", command.ReadOnly, "Lists the sections that keep receipts, and for whom."),
 	Run: intentStep(func(tx *Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
-		var pairs []byte
-		_, used, err := tx.intentLoad()
-		for slot := int(tx.firstSlot); used && err == nil && slot <= int(tx.lastSlot); slot = kv.NextSection(slot) {
-			home := uint16(slot)
-			err = tx.scan(kv.SystemKey(home, kv.SystemAccount), kv.SystemKey(home, kv.SystemAccount+1), func(key, value []byte) (bool, error) {
-				var a account
-				err := decodeCounts(key, value, a.fields())
-				if a.floor < a.next {
-					pairs = intent.AppendIDs(pairs, []intent.ID{{Home: home}, {Home: binary.BigEndian.Uint16(key[systemRest:]), Seq: a.floor}})
-				}
-				return true, err
-			})
-		}
-		return tx.answer(intent.Done, pairs), err
+		pairs, err := tx.accountsWithReceipts()
+		return tx.answer(intent.Done, intent.AppendIDs(nil, pairs)), err
 	}).run,
+}
+
+func (tx *Tx) accountsWithReceipts() (pairs []intent.ID, err error) {
+	_, used, err := tx.intentLoad()
+	for slot := int(tx.firstSlot); used && err == nil && slot <= int(tx.lastSlot); slot = kv.NextSection(slot) {
+		home := uint16(slot)
+		err = tx.scan(kv.SystemKey(home, kv.SystemAccount), kv.SystemKey(home, kv.SystemAccount+1), func(key, value []byte) (bool, error) {
+			var a account
+			err := decodeCounts(key, value, a.fields())
+			if a.floor < a.next {
+				pairs = append(pairs, intent.ID{Home: home}, intent.ID{Home: binary.BigEndian.Uint16(key[systemRest:]), Seq: a.floor})
+			}
+			return true, err
+		})
+	}
+	return pairs, err
 }
 
 // OpenIntents returns the number of open intents on a view, and the time of the oldest. It may run beside the owner of s.
@@ -134,30 +137,24 @@ func (s *State) OpenIntents(v kv.Reader) (open int, oldestMS int64, err error) {
 	return int(load.open), oldestMS, err
 }
 
-// intentNews tells the node that a shard has work for a courier, so that an idle shard need not be asked.
-type intentNews struct {
-	stored, unattended bool          // in the batch; owned by the goroutine that applies
-	batches            atomic.Uint64 // committed batches that have stored an intent or a receipt
-	wake               func()        // nil: nobody listens
+// HasReceipts reports whether a view has any receipts. It may run beside the owner of s.
+func (s *State) HasReceipts(v kv.Reader) (bool, error) {
+	pairs, err := (&Tx{kv: v, firstSlot: s.firstSlot, lastSlot: s.lastSlot}).accountsWithReceipts()
+	return len(pairs) > 0, err
 }
 
-func (n *intentNews) note(unattended bool) {
-	n.stored, n.unattended = true, n.unattended || unattended
+// intentNews tells the node of Unattended intents, so that it need not poll for them.
+type intentNews struct {
+	unattended bool   // the batch has one; owned by the goroutine that applies
+	wake       func() // nil: nobody listens
 }
 
 func (n *intentNews) committed() {
-	if !n.stored {
-		return
-	}
-	n.batches.Add(1)
 	if n.unattended && n.wake != nil {
 		n.wake()
 	}
-	n.stored, n.unattended = false, false
+	n.unattended = false
 }
 
 // OnUnattended makes s call wake after each commit of an Unattended intent. wake must not block. It is set before the first record.
 func (s *State) OnUnattended(wake func()) { s.intents.wake = wake }
-
-// IntentBatches returns a number that rises with each commit of intents or receipts. It may run beside the owner of s.
-func (s *State) IntentBatches() uint64 { return s.intents.batches.Load() }

@@ -247,6 +247,11 @@ func printStatus(w io.Writer, st admin.Status) {
 	if st.Archive != nil {
 		fmt.Fprintf(w, "the archive is %v behind\n", st.Archive.Lag())
 	}
+	for _, s := range st.Shards {
+		if s.OpenIntents > 0 {
+			fmt.Fprintf(w, "shard %d has %d open intents, the oldest for %v\n", s.ID, s.OpenIntents, time.Duration(s.OldestIntentMS)*time.Millisecond)
+		}
+	}
 	if len(st.Nodes) == 0 {
 		return // the node is in no cluster yet
 	}

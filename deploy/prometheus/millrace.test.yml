@@ -9,6 +9,7 @@ tests:
       - {series: 'millrace_problems{code="no-leader"}', values: '1x60'}
       - {series: 'millrace_shard_leader{shard="1"}', values: '0x60'}
       - {series: 'millrace_shards_halted', values: '1x60'}
+      - {series: 'millrace_shard_oldest_intent_seconds{shard="1"}', values: '0+60x60'}
       - {series: 'millrace_shard_wanted_replicas{shard="1"}', values: '3x60'}
       - {series: 'millrace_shard_replica_lag{shard="1"}', values: '5000x60'}
       - {series: 'millrace_replicas_differing', values: '1x60'}
@@ -57,6 +58,7 @@ tests:
           - {labels: '{alertname="MillraceGroupLagGrowing"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagUnknown"}', value: 1}
           - {labels: '{alertname="MillracePendingOld"}', value: 1}
+          - {labels: '{alertname="MillraceIntentOld"}', value: 1}
           - {labels: '{alertname="MillraceMirrorStalled"}', value: 1}
           - {labels: '{alertname="MillraceMirrorBehind"}', value: 1}
           - {labels: '{alertname="MillraceArchiveBehind"}', value: 1}

@@ -71,17 +71,16 @@ func slotOf(c fanout.Cluster, shard uint32) (uint16, bool) {
 	return 0, false
 }
 
-// Forget lets a shard delete the receipts of intents that have ended. had reports whether the shard had any
-// receipts, so that another call is due later. A coordinator that fails holds up only its own receipts.
-func Forget(c fanout.Cluster, shard uint32) (had bool, err error) {
+// Forget lets a shard delete the receipts of intents that have ended. A coordinator that fails holds up only its own receipts.
+func Forget(c fanout.Cluster, shard uint32) error {
 	slot, ok := slotOf(c, shard)
 	if !ok {
-		return true, fanout.ErrNoShard
+		return fanout.ErrNoShard
 	}
 	a, err := ask(c, read(intent.CmdReceipts, slot, nil))
 	pairs, errIDs := intent.DecodeIDs(a.Payload)
-	if err = cmp.Or(err, errIDs); err != nil || len(pairs) == 0 {
-		return err != nil, err
+	if len(pairs) == 0 {
+		return cmp.Or(err, errIDs)
 	}
 	d := newDriver(c, sweepPatience)
 	floors, first := d.floors(pairs)
@@ -105,7 +104,7 @@ func Forget(c fanout.Cluster, shard uint32) (had bool, err error) {
 			}
 		}
 	}
-	return true, first
+	return first
 }
 
 // forgetsAtOnce bounds the _FORGETs that share a record, because clients wait behind it.

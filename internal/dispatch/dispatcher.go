@@ -113,35 +113,44 @@ func (d *Dispatcher) Resolve(ctx context.Context, timeout time.Duration, shards 
 
 // Do runs one job that does not block, and waits for its result. It sets j.Owner. When ctx
 // ends first, the job is abandoned: see [Pipeline.Abandon].
-func (d *Dispatcher) Do(ctx context.Context, j *Job) call.Result {
+func (d *Dispatcher) Do(ctx context.Context, j *Job) call.Result { return d.DoAll(ctx, []*Job{j})[0] }
+
+// DoAll is Do for jobs that run at once, in no order.
+func (d *Dispatcher) DoAll(ctx context.Context, jobs []*Job) []call.Result {
 	deadline := int64(Forever)
 	if t, ok := ctx.Deadline(); ok {
 		deadline = d.cfg.Now() + int64(time.Until(t))
 	}
-	w := &waiter{woken: wake.NewSignal()}
-	j.Owner = w
-	p := d.NewPipeline(&w.mu, w.woken.Send)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	p.Start(j, Limits{Deadline: deadline})
-	for p.Flush(); !w.done; p.Flush() {
-		w.mu.Unlock()
-		select {
-		case <-w.woken:
-		case <-ctx.Done():
-		}
-		w.mu.Lock()
-		if ctx.Err() != nil {
-			p.Abandon(j)
-		}
+	var mu sync.Mutex // guards the pipeline and the waiters
+	woken, waiters := wake.NewSignal(), make([]waiter, len(jobs))
+	p := d.NewPipeline(&mu, woken.Send)
+	mu.Lock()
+	defer mu.Unlock()
+	for i, j := range jobs {
+		waiters[i].woken, j.Owner = woken, &waiters[i]
+		p.Start(j, Limits{Deadline: deadline})
 	}
-	return w.res
+	results := make([]call.Result, len(jobs))
+	for i, j := range jobs {
+		for p.Flush(); !waiters[i].done; p.Flush() {
+			mu.Unlock()
+			select {
+			case <-woken:
+			case <-ctx.Done():
+			}
+			mu.Lock()
+			if ctx.Err() != nil {
+				p.Abandon(j)
+			}
+		}
+		results[i] = waiters[i].res
+	}
+	return results
 }
 
-// waiter is the Owner of the job of Do.
+// waiter is the Owner of a job of DoAll.
 type waiter struct {
 	woken wake.Signal
-	mu    sync.Mutex // guards the pipeline, and the fields below
 	done  bool
 	res   call.Result
 }

@@ -22,12 +22,14 @@ type streamMachine struct {
 }
 
 var (
-	_ shard.Blocker   = streamMachine{}
-	_ shard.Coalescer = streamMachine{}
-	_ shard.Leveled   = streamMachine{}
-	_ shard.Marker    = streamMachine{}
-	_ shard.Keyed     = streamMachine{}
-	_ shard.Shortener = streamMachine{}
+	_ shard.Blocker     = streamMachine{}
+	_ shard.Causal      = streamMachine{}
+	_ shard.Coordinator = streamMachine{}
+	_ shard.Coalescer   = streamMachine{}
+	_ shard.Leveled     = streamMachine{}
+	_ shard.Marker      = streamMachine{}
+	_ shard.Keyed       = streamMachine{}
+	_ shard.Shortener   = streamMachine{}
 )
 
 // Due is that of the state, but streams add no entries by themselves while clients may not either.

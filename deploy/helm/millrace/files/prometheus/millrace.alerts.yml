@@ -149,6 +149,13 @@ groups:
         annotations:
           summary: "{{ $labels.group }} of {{ $labels.stream }} has an entry that is pending for {{ $value | humanizeDuration }}."
           runbook_url: docs/reference/problems.md#pending-old
+      - alert: MillraceIntentOld
+        expr: min by (job, shard) (millrace_shard_oldest_intent_seconds) > 30
+        for: 0s
+        labels: {severity: warning, code: intent-old}
+        annotations:
+          summary: "Shard {{ $labels.shard }} has a transaction or a change that is incomplete after {{ $value | humanizeDuration }}."
+          runbook_url: docs/reference/problems.md#intent-old
       - alert: MillraceMirrorStalled
         expr: max by (job, mirror) (millrace_mirror_stalled) > 0
         for: 0s

@@ -1,0 +1,42 @@
+package shard
+
+import (
+	"time"
+
+	"millrace/kv"
+	"millrace/kv/pebblekv"
+)
+
+// Coordinator is implemented by a Machine that stores work for other shards. Its methods may run beside the applier.
+type Coordinator interface {
+	// OpenIntents returns the number of intents that have not ended, and the time of the oldest.
+	OpenIntents(v kv.Reader) (open int, oldestMS int64, err error)
+	// HasReceipts reports whether the shard remembers work that it has done for others.
+	HasReceipts(v kv.Reader) (bool, error)
+}
+
+// OpenIntents returns the number of open intents in this replica, and the age of the oldest.
+func (s *Shard) OpenIntents() (open int, oldest time.Duration) { return s.openIntents() }
+
+// A failed read counts as no intent here. The next command that needs the key reports it.
+func (sh *shared) openIntents() (open int, oldest time.Duration) {
+	m, ok := sh.cfg.Machine.(Coordinator)
+	if !ok || sh.over.Load() != nil { // after a split, the keys belong to other shards
+		return 0, 0
+	}
+	open, atMS, err := m.OpenIntents(pebblekv.Reader{R: sh.cfg.State})
+	if err != nil || atMS == 0 {
+		return 0, 0
+	}
+	return open, time.Duration(max(sh.clock.own(), sh.clock.last.Load(), atMS)-atMS) * time.Millisecond
+}
+
+// HasReceipts reports whether this replica has receipts of intents.
+func (s *Shard) HasReceipts() bool {
+	m, ok := s.cfg.Machine.(Coordinator)
+	if !ok {
+		return false
+	}
+	has, err := m.HasReceipts(pebblekv.Reader{R: s.cfg.State})
+	return has && err == nil
+}
