@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/partition"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
@@ -27,13 +28,23 @@ func FuzzApply(f *testing.F) {
 			f.Add(commandsOf(part))
 		}
 	}
+	for _, script := range partitionedSeeds {
+		f.Add([]byte(script))
+	}
 	f.Fuzz(func(t *testing.T, script []byte) {
 		each, whole := newMemKV(), newMemKV()
 		first, second := stream.NewState(0, kv.Slots-1), stream.NewState(0, kv.Slots-1)
 		nowMS := int64(1_000_000)
+		partitioned := bytes.HasPrefix(script, []byte(fuzzPartitioned))
+		if partitioned {
+			err := errors.Join(stream.CreatePartitioned(first, each, fuzzLayout()), stream.CreatePartitioned(second, whole, fuzzLayout()))
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
 		lines := bytes.Split(script, []byte("\n"))
 		for i, line := range lines[:min(len(lines), 100)] {
-			argv := bytes.Fields(line)
+			argv, stamp, enveloped := partition.Unwrap(bytes.Fields(line))
 			if len(argv) == 0 {
 				continue
 			}
@@ -43,15 +54,21 @@ func FuzzApply(f *testing.F) {
 			}
 			nowMS += int64(i) * 97
 			argv = c.Resolved(argv)
-			one, two := applyOne(t, first, each, nowMS, argv), applyOne(t, second, whole, nowMS, argv)
+			words := argv
+			if enveloped {
+				words = stamp.Wrap(argv)
+			}
+			one, two := applyOne(t, first, each, nowMS, words), applyOne(t, second, whole, nowMS, words)
+			partitioned = partitioned || enveloped || c.Name == "_xchange"
 			if one != two {
 				t.Fatalf("%q answers\n%s\nwritten each time, and\n%s\nwritten once", argv, one, two)
 			}
 			if first.Spent() != second.Spent() {
 				t.Fatalf("%q costs %d written each time, and %d written once", argv, first.Spent(), second.Spent())
 			}
-			// Only Check can say why words are not resolved; it then quotes a value. A mirror refuses a write before it looks at the words.
-			if c.Check != nil && c.Name != "xsched|set" && c.Name != "_setting" && !strings.HasPrefix(one, "-MIRRORED") {
+			// Only Check can say why words are not resolved; it then quotes a value. A mirror refuses a write before it looks at the words,
+			// and so does the check of keys.
+			if c.Check != nil && !partitioned && c.Name != "xsched|set" && c.Name != "_setting" && !strings.HasPrefix(one, "-MIRRORED") {
 				if refusal := c.Check(argv); refusal != nil && !bytes.Contains(refusal.Str, []byte(`: "`)) && resp.Print(*refusal, 3) != one {
 					t.Fatalf("%q: Check answers %v, Run %s", argv, refusal, one)
 				}
@@ -75,6 +92,21 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
+// A script that begins with fuzzPartitioned runs on a state with the stream of fuzzLayout, whose stamp is the word "\x01\x01".
+const fuzzPartitioned = "PARTITIONED\n"
+
+func fuzzLayout() *partition.Layout {
+	return &partition.Layout{Name: []byte("s"), Field: []byte("k"), Version: 1, Salts: []uint32{0, 0}}
+}
+
+var partitionedSeeds = []string{
+	fuzzPartitioned + "_PART \x01\x01 XGROUP CREATE {p0.0}s g 0\n_PART \x01\x01 XADD {p0.0}s IDMP p 1 * f v\n_PART \x01\x01 _XCLOSE 2000000-1 {p0.0}s {p1.0}s\n" +
+		"_PART \x01\x00 XADD {p1.0}s DELAY 50 * k a\n_PART \x01\x00 XADD {p1.0}s * f v\n_DUE\n_PART \x01\x01 XREADGROUP GROUP g c STREAMS {p0.0}s >\n" +
+		"_PART \x01\x01 _XKNOWN {p0.0}s IDMP p 1 * f v\n_PART \x01\x02 XTRIM {p0.0}s MAXLEN 0\n_PART \x01\x01 DEL {p1.0}s\n_XLAYOUT s\nSCAN 0",
+	fuzzPartitioned + "XADD s * k a\nXADD {p1.0}s * k a\nXADD {p1.0}s 9999999-0 k a\nSET s v\nRENAME {p0.0}s t\nCOPY {p1.0}s t\nPEXPIRE s 1\n_FLUSH\nXADD s * k a",
+	fuzzPartitioned + "_MIRROR m following s from cluster\n_MIRRORED s 1000097 0-0 7\n_MIRRORED {p0.0}s 1000097 0-0 7\n_HEADS 0 s\n_ENTRIES {p0.0}s 0-0 9\n_DUE",
+}
+
 // commandsOf returns the first lines of a script without the replies.
 func commandsOf(script string) []byte {
 	var lines []string
@@ -87,9 +119,12 @@ func commandsOf(script string) []byte {
 
 // applyOne applies one command and returns its reply as text.
 func applyOne(t testing.TB, s *stream.State, kv *memKV, nowMS int64, argv [][]byte) string {
-	replies, _, err := s.Apply(kv, nowMS, [][][]byte{argv})
+	replies, refusal, err := s.Apply(kv, nowMS, [][][]byte{argv})
 	if err != nil {
 		t.Fatalf("%q: %v", argv, err)
+	}
+	if refusal != nil {
+		return resp.Print(*refusal, 3)
 	}
 	return resp.Print(replies[0], 3)
 }

@@ -242,6 +242,8 @@ func printValueKey(slot uint16, number uint64, kind byte, rest []byte) string {
 		return fmt.Sprintf("repeating %s %q", at, rest)
 	case kind == kindNewest:
 		return fmt.Sprintf("newest %s %x", at, rest)
+	case kind == kindLayout && len(rest) == 0:
+		return "layout " + at
 	case kind == kindRetry:
 		return fmt.Sprintf("retry %s %q", at, rest)
 	case kind == kindName && len(rest) >= 8:

@@ -61,6 +61,11 @@ func (tx *Tx) eachRecord(h *Head, f func(key, value []byte) (bool, error)) error
 	case TypeHash, TypeZSet:
 		return h.elementRecords(span)
 	}
+	if h.part != nil {
+		if err := one(h.namedKey(kindLayout, nil)); err != nil {
+			return err
+		}
+	}
 	if err := tx.entrySpans(h, span); err != nil {
 		return err
 	}

@@ -122,6 +122,7 @@ var workLines = map[string][]string{
 		"XTRIM s MAXLEN 0", "XTRIM s MAXLEN 50", "XTRIM s MINID 500", "XTRIM s MAXLEN ~ 0 LIMIT 0", "XTRIM s MAXLEN 0 DELREF",
 		"XTRIM held MAXLEN 0 ACKED", "XTRIM held MINID 99999999 ACKED", "XTRIM gone MAXLEN 0",
 	},
+	"_xclose":  {"_XCLOSE 5-0 {p0.0}parts {p1.0}parts"},
 	"_cleanup": {"_CLEANUP"},
 	"_due":     {"_DUE"},
 }
@@ -165,6 +166,7 @@ func workRig(t *testing.T, n int) *rig {
 			t.Fatalf("%s: %v", line, v)
 		}
 	}
+	r.partitioned("parts", 2)
 	r.nowMS += 1000
 	return r
 }

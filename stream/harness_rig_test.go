@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/command"
+	"millrace/internal/partition"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
@@ -77,6 +78,10 @@ func (r *rig) show(line string) string {
 // command on the database, and applies a writing command as a record of its own.
 func (r *rig) run(argv [][]byte) resp.Value {
 	r.t.Helper()
+	if inner, _, ok := partition.Unwrap(argv); ok {
+		c, _ := stream.Lookup(inner)
+		return r.call(c.Is(command.Write), argv)
+	}
 	c, refusal := stream.Lookup(argv)
 	if refusal != nil {
 		return *refusal
@@ -92,7 +97,23 @@ func (r *rig) run(argv [][]byte) resp.Value {
 	if c.Is(command.Write) {
 		return opened(r.apply(c.Resolved(argv))[0])
 	}
-	return opened(r.read(argv)[0])
+	return r.call(false, argv)
+}
+
+// call applies or reads a command as it is. A refusal of the call is its reply.
+func (r *rig) call(write bool, argv [][]byte) resp.Value {
+	r.t.Helper()
+	if write {
+		return opened(r.apply(argv)[0])
+	}
+	replies, refusal, err := r.state.Read(r.reader(), r.nowMS, [][][]byte{argv})
+	switch {
+	case err != nil:
+		r.t.Fatalf("%s: %v", argv, err)
+	case refusal != nil:
+		return *refusal
+	}
+	return opened(replies[0])
 }
 
 // opened returns v with elements in place of those that are encoded already.

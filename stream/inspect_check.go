@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"millrace/internal/partition"
 	"millrace/kv"
 )
 
@@ -50,6 +51,7 @@ type shardCheck struct {
 	// their system keys.
 	sections, counted map[uint16]*section
 	unclean           [][]byte // the cleanup keys that there must be
+	partitioned       bool     // whether there is a root or a partition
 }
 
 // add takes the next key of the shard.
@@ -113,6 +115,10 @@ func (c *shardCheck) addHead(name, value []byte) error {
 		c.agenda.heads[string(h.Name)] = h.dueMS()
 	}
 	c.count(kv.SectionSlot(c.first, kv.Slot(name))).names++
+	if h.isPartition() {
+		c.count(kv.SectionSlot(c.first, kv.Slot(name))).partitions++
+	}
+	c.partitioned = c.partitioned || h.part != nil
 	c.highest = max(c.highest, h.Number, h.Modified)
 	c.heads[h.Number] = newValueCheck(h)
 	c.index.names[string(name)] = true
@@ -187,7 +193,7 @@ func (c *shardCheck) finish(sys *system) error {
 	if c.names != sys.keys {
 		return fmt.Errorf("stream: the shard counts %d names and has %d", sys.keys, c.names)
 	}
-	return c.finishSections()
+	return firstError(c.checkPartitionCounts(sys), c.finishSections())
 }
 
 // count returns the counts of the section whose system keys stand under slot.
@@ -208,6 +214,7 @@ func (c *shardCheck) finishSections() error {
 			return fmt.Errorf("stream: the section of slot %d has no record", slot)
 		}
 		err.count(fmt.Sprintf("names of the section of slot %d", slot), got.names, want.names)
+		err.count(fmt.Sprintf("partitions of the section of slot %d", slot), got.partitions, want.partitions)
 		err.count(fmt.Sprintf("deadlines of the section of slot %d", slot), got.deadlines.count, want.deadlines.count)
 		err.count(fmt.Sprintf("streams on the agenda of the section of slot %d", slot), got.agenda.count, want.agenda.count)
 		err.count(fmt.Sprintf("cleanups of the section of slot %d", slot), got.cleanups, want.cleanups)
@@ -310,7 +317,8 @@ type valueCheck struct {
 	retries []string // names of the groups that have a key for a retry policy
 
 	sched  schedCheck
-	newest uint64 // keys for compaction
+	newest uint64            // keys for compaction
+	layout *partition.Layout // nil: there was none
 
 	elements elementCheck
 }
@@ -396,6 +404,8 @@ func (c *valueCheck) add(kind byte, rest, value []byte) (err error) {
 		_, err = storedID(value)
 	case kindOrder:
 		err = c.addOrder(rest, value)
+	case kindLayout:
+		c.layout, err = partition.DecodeLayout(value)
 	case kindRetry:
 		c.retries = append(c.retries, string(rest))
 	case kindGroup:
@@ -506,6 +516,7 @@ func (c *valueCheck) finish() error {
 	err.that(!h.Last.Less(h.LastEntry), "greatest ID %v is below the last entry %v", h.Last, h.LastEntry)
 	err.count("groups", h.GroupCount, uint64(len(c.groups)))
 	c.checkRetries(&err)
+	c.checkPartitioned(&err)
 	c.sched.finish(&err, h)
 	err.count("keys for compaction", h.compaction.keys, c.newest)
 	pending := uint64(0)

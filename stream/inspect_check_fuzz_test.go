@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/partition"
 	"millrace/kv"
 	"millrace/stream"
 )
@@ -18,6 +19,7 @@ XGROUP CREATE s g 0
 XREADGROUP GROUP g c COUNT 2 STREAMS s >
 XGROUP CREATECONSUMER s g d
 XADD i IDMP p 1 * f v
+XADD {p0.0}p * k v
 SET k v PX 100000
 HSET h a 1 b 2
 ZADD z 1 a 2 b`
@@ -28,6 +30,9 @@ ZADD z 1 a 2 b`
 func FuzzCheck(f *testing.F) {
 	sound := newMemKV()
 	state := stream.NewState(0, kv.Slots-1)
+	if err := stream.CreatePartitioned(state, sound, &partition.Layout{Name: []byte("p"), Field: []byte("k"), Version: 1, Salts: []uint32{0}}); err != nil {
+		f.Fatal(err)
+	}
 	for line := range strings.SplitSeq(damaged, "\n") {
 		applyOne(f, state, sound, 1_000_000, argvOf(strings.Fields(line)...))
 	}

@@ -72,6 +72,8 @@ func printValueRecord(kind byte, rest, value []byte) (string, error) {
 		return printIDMPRecord(&Head{}, kind, value)
 	case kindValue:
 		return fmt.Sprintf("%q", value), nil
+	case kindLayout:
+		return printLayout(value)
 	case kindRetry:
 		if len(value) != 0 {
 			return "", fmt.Errorf("stream: the key of a retry policy has a value")
@@ -151,7 +153,7 @@ func printSystem(tag byte, value []byte) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return fmt.Sprintf("names=%d expires=%d dueMS=%d cleanups=%d", s.names, s.deadlines.count, s.deadlines.firstMS, s.cleanups) + s.agenda.print(), nil
+		return fmt.Sprintf("names=%d expires=%d dueMS=%d cleanups=%d", s.names, s.deadlines.count, s.deadlines.firstMS, s.cleanups) + s.agenda.print() + printPartitions(s.partitions), nil
 	case tag == kv.SystemPolicies, tag == kv.SystemMirrors, tag == kv.SystemFloors:
 		return fmt.Sprintf("%q", value), nil
 	case tag != kv.SystemState:
@@ -163,7 +165,7 @@ func printSystem(tag byte, value []byte) (string, error) {
 	}
 	return fmt.Sprintf("keys=%d modified=%d expires=%d dueMS=%d cleanups=%d nodeMaxEntries=%d nodeMaxBytes=%d idmpSeconds=%d idmpMaxSize=%d",
 		s.keys, s.modified, s.deadlines.count, s.deadlines.firstMS, s.cleanups,
-		s.settings.chunkMaxEntries, s.settings.chunkMaxBytes, s.settings.idmpSeconds, s.settings.idmpMaxSize) + s.agenda.print() + s.printWalk(), nil
+		s.settings.chunkMaxEntries, s.settings.chunkMaxBytes, s.settings.idmpSeconds, s.settings.idmpMaxSize) + s.agenda.print() + s.printWalk() + printPartitions(s.partitions), nil
 }
 
 // printEntries describes an entry or a block. rest is its key after the kind.
@@ -247,7 +249,7 @@ func (h *Head) print() string {
 	if h.compaction != (compaction{}) {
 		rest += fmt.Sprintf(" compaction=%+v", h.compaction)
 	}
-	rest += h.policy.print()
+	rest += h.policy.print() + h.part.print()
 	m := &h.IDMP
 	return fmt.Sprintf("%v expireAtMS=%d modified=%d number=%d length=%d added=%d last=%v maxDeleted=%v first=%v lastEntry=%v groups=%d nextGID=%d pending=%d nodes=%d "+
 		"tail=[%v %s] idmp=[seconds=%d maxSize=%d pids=%d iids=%d added=%d duplicates=%d nextSeq=%d oldestSeq=%d newestMS=%d]",

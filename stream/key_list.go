@@ -88,6 +88,8 @@ const (
 	// maxRandomLook bounds the names that are looked at. Expired names count for it, but
 	// not for the window.
 	maxRandomLook = 1024
+	// maxRandomHidden bounds the partitions that are passed meanwhile. There may be 256 of them for each name.
+	maxRandomHidden = 16_384
 )
 
 func runRandomKey(tx *Tx, argv [][]byte) (resp.Value, error) {
@@ -105,8 +107,12 @@ func runRandomKey(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	start := place(first.slot())<<hashBits | place(random>>(64-hashBits))
 	var window [][]byte
-	looked := 0
+	looked, passed := 0, 0
 	take := func(name []byte) (bool, error) {
+		if hidden, err := tx.hidden(name); err != nil || hidden {
+			passed++
+			return passed < maxRandomHidden && (passed < maxRandomLook || len(window) == 0), err
+		}
 		looked++
 		_, alive, err := tx.life(name)
 		if alive {
@@ -152,7 +158,7 @@ func (tx *Tx) firstName(from place) (place, error) {
 }
 
 // _SLOTNAMES slot cursor max: answers the next cursor and about max names of a slot, from
-// cursor on, expired names included. The cursor is 0 in the first call, and 0 is answered at
+// cursor on, expired names included and partitions left out. The cursor is 0 in the first call, and 0 is answered at
 // the end.
 var slotNames = Command{
 	Command: command.Command{
@@ -206,8 +212,11 @@ func (tx *Tx) slotStep(argv [][]byte, f func(name []byte)) (next resp.Value, err
 		last = p
 		left--
 		work += len(name)
-		f(name)
-		return true, nil
+		hidden, err := tx.hidden(name)
+		if err == nil && !hidden {
+			f(name)
+		}
+		return true, err
 	})
 	return resp.BulkString(strconv.FormatUint(uint64(end), 10)), err
 }

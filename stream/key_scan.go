@@ -145,13 +145,16 @@ func runScan(tx *Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Array(resp.BulkString(strconv.FormatUint(uint64(next), 10)), resp.Array(names...)), nil
 }
 
-// wanted reports whether an indexed name matches the pattern of a, has not expired, and holds a value
+// wanted reports whether an indexed name matches the pattern of a, is no partition, has not expired, and holds a value
 // of the type of a. cost is the work of matching, plus the bytes of the name when it is wanted.
 func (tx *Tx) wanted(name []byte, a *scanArgs) (ok bool, cost int, err error) {
 	if a.pattern != nil {
 		if ok, cost, err = tx.match(a.pattern, name); err != nil || !ok {
 			return false, cost, err
 		}
+	}
+	if hidden, err := tx.hidden(name); err != nil || hidden {
+		return false, cost, err
 	}
 	if !a.alive || a.typ != nil {
 		t, alive, err := tx.life(name)

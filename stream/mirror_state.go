@@ -263,6 +263,9 @@ func (tx *Tx) addedMS(id ID) int64 {
 
 // mirrorOf returns the mirror that keeps clients from writing to a name, or nil. Only a write may call it.
 func (tx *Tx) mirrorOf(name []byte) *Mirror {
+	if len(tx.state.mirrors) > 0 {
+		name = tx.matchedName(name)
+	}
 	for i := range tx.state.mirrors {
 		if m := &tx.state.mirrors[i]; m.holds() && m.Covers(name) {
 			return m
@@ -283,7 +286,7 @@ func (tx *Tx) refuseMirrored(c *Command, argv [][]byte) *resp.Value {
 		return new(resp.Err("MIRRORED some keys are written by a mirror; promote it first"))
 	}
 	for _, i := range c.KeyIndexes(argv) {
-		m := tx.mirrorOf(argv[i])
+		m := tx.mirrorOfKey(c, argv[i])
 		if m != nil && c.Name == "del" { // a value of another type is in the mirror's way
 			if h, _ := tx.loadHead(argv[i]); h == nil || h.Type != TypeStream { // DEL meets the same error
 				continue

@@ -17,6 +17,7 @@ import (
 //	CONFIG SET stream-policies "log:* TRIM-MAXAGE 30d; job:* TRIM-MAXLEN 0 TRIM-REFS ACKED"
 //
 // The first rule that fits a name counts. An option that XCFGSET has set for the stream itself comes before it.
+// A partition has the rule that fits the name of its root.
 //
 // Each shard keeps the text in a system key. The head of a stream has a copy of its rule, so that no command has to look
 // at patterns. The copy is made when the name is created. After a change of the parameter, _DUE looks at all names, some at a time.
@@ -141,7 +142,7 @@ func (tx *Tx) shownPolicy(h *Head) (*policy, error) {
 	}
 	text, err := tx.policiesText()
 	rules, _ := parsePolicies(text)
-	return p.with(ruleFor(rules, h.Name)), err
+	return p.with(ruleFor(rules, h.rootName())), err
 }
 
 // inherit gives the stream h the first rule that fits its name.
@@ -150,7 +151,7 @@ func (tx *Tx) inherit(h *Head) error {
 	if err != nil {
 		return err
 	}
-	given := ruleFor(rules, h.Name)
+	given := ruleFor(rules, h.rootName())
 	p := h.policy
 	if p == nil {
 		p = &policy{}

@@ -25,6 +25,7 @@ errors:
   "TRYAGAIN": "Not done, for a reason that passes: the shard was slow or was split, or the node stops."
   "UNBLOCKED": "Another client has ended this blocking call with CLIENT UNBLOCK."
   "WRONGLAST": "XADD with IFLAST: the stream has another last ID. Read the new entries, and decide again."
+  "WRONGPART": "Not done: the command names a single partition, and must be sent to the partitioned stream; or the entry's key belongs to another partition."
   "WRONGPASS": "The user or the password is wrong, or the user is switched off."
   "WRONGTYPE": "The key holds a value of another type."
 
