@@ -196,7 +196,6 @@ func (s *State) run(cmds [][][]byte) ([]resp.Value, error) {
 func (tx *Tx) runCommand(words [][]byte) (resp.Value, error) {
 	in := invoke(words)
 	v, _, err := tx.runInvocation(&in)
-	tx.redirected = false // the call that holds the command goes on
 	return v, err
 }
 
@@ -230,6 +229,7 @@ func (tx *Tx) runInvocation(in *invocation) (v resp.Value, ran bool, err error) 
 	if err != nil {
 		return v, true, fmt.Errorf("stream: %s: %w", c.Name, err)
 	}
+	tx.redirected = false // a command that this one has run may have set it
 	if tx.changed && s.changes != nil {
 		s.changes.Add(1)
 	}

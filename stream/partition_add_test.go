@@ -1,6 +1,7 @@
 package stream_test
 
 import (
+	"strings"
 	"testing"
 
 	"millrace/stream"
@@ -64,29 +65,30 @@ func TestKnownAfterScale(t *testing.T) {
 	r.expectLines(`
 		@1.2 _XKNOWN {p0.0}s IDMP p 1 * k e => "1000000-0"
 		@1.2 _XKNOWN {p0.0}s IDMPAUTO p * k e => "1000000-1000"
-		@1.2 _XKNOWN {p0.0}s IDMP p 2 * k e => (nil)
+		@1.2 _XKNOWN {p0.0}s IDMP p 2 * k e => $-1
 		@1.2 _XKNOWN {p0.0}s IDMP p 2 * k => -ERR wrong number
 		_XKNOWN missing IDMP p 2 * k e => -ERR not a partition`)
 	r.nowMS += 99_999
-	r.expectLines("@1.2 _XKNOWN {p0.0}s IDMP p 1 * k e => (nil)")
+	r.expectLines("@1.2 _XKNOWN {p0.0}s IDMP p 1 * k e => $-1")
 	r.nowMS++
 	r.expectLines("@1.2 _XKNOWN {p0.0}s IDMP p 1 * k e => :0")
 }
 
 // A name may become a root or a partition after a group has named it as its DEAD-LETTER.
 func TestNoForeignLettersInPartitionedStreams(t *testing.T) {
-	for _, dead := range []string{"s", "{p0.0}s"} {
+	for dead, tag := range map[string]string{"s": "{s}", "{p0.0}s": "{p0.0}"} {
 		r := newRig(t)
-		r.expectLines(`
+		names := strings.NewReplacer("jobs", tag+"jobs", "dead", dead)
+		r.expectLines(names.Replace(`
 			XADD jobs 1-1 k b => "1-1"
 			XGROUP CREATE jobs g 0 => +OK
-			XGROUP CFGSET jobs g ACK-TIMEOUT 1s MAX-DELIVERIES 1 DEAD-LETTER ` + dead + ` => +OK
-			XREADGROUP GROUP g c STREAMS jobs > => [`)
+			XGROUP CFGSET jobs g ACK-TIMEOUT 1s MAX-DELIVERIES 1 DEAD-LETTER dead => +OK
+			XREADGROUP GROUP g c STREAMS jobs > => [`))
 		r.partitioned("s", 2)
 		r.nowMS += 2000
 		r.do("_DUE")
-		r.expectLines(`
+		r.expectLines(names.Replace(`
 			XLEN {p0.0}s => :0
-			XPENDING jobs g => [:1,`)
+			XPENDING jobs g => [:1,`))
 	}
 }

@@ -113,7 +113,7 @@ func TestRootAnswersOrRedirects(t *testing.T) {
 		GET s => -WRONGTYPE
 		HSET s f v => -WRONGTYPE
 		SET s v GET => -WRONGTYPE
-		SET s v NX => (nil)
+		SET s v NX => $-1
 		MSETNX s v => :0
 		RENAMENX plain s => :0
 		SET s v => -ERR SET is not supported on a partitioned stream
@@ -176,8 +176,8 @@ func TestEnvelopeChecksItsStamp(t *testing.T) {
 		@1.1 XREADGROUP GROUP g c STREAMS {p1.0}s > => -NOGROUP No such key 's' or
 		XPENDING {p1.0}s g => -NOGROUP No such key '{p1.0}s' or
 		@1.1 _XLAYOUT s => [
-		_XLAYOUT {p0.0}s => (nil)
-		_XLAYOUT plain => (nil)`)
+		_XLAYOUT {p0.0}s => $-1
+		_XLAYOUT plain => $-1`)
 	r.setPart("{p0.0}s", doubled(l), stream.PhaseReady)
 	r.setPart("{p1.0}s", l, stream.PhaseClosed)
 	r.setPart("s", l, stream.PhaseClosed)
