@@ -256,6 +256,11 @@ func (tx *Tx) dirty(h *Head) {
 	if h.part != nil && h.part.owes > 0 {
 		tx.noteDebtor(h, nil)
 	}
+	tx.queueFlush(h)
+}
+
+// queueFlush is dirty for a change that gives the policy of h nothing to do.
+func (tx *Tx) queueFlush(h *Head) {
 	if !h.dirty {
 		h.dirty = true
 		tx.state.dirty = append(tx.state.dirty, h)

@@ -150,7 +150,7 @@ func runXClose(tx *Tx, argv [][]byte) (resp.Value, error) {
 	for _, h := range heads {
 		if h.closedUpTo().Less(id) {
 			h.part.watermark = id
-			tx.dirty(h)
+			tx.queueFlush(h)
 		}
 	}
 	return resp.OK, nil

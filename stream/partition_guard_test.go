@@ -97,6 +97,7 @@ func TestRootAnswersOrRedirects(t *testing.T) {
 	r.partitioned("s", 2)
 	r.do("XADD plain 1-1 f v")
 	r.do("XGROUP CREATE plain g 0")
+	r.do("SET {s}a v")
 	payload := r.do("DUMP plain").Str
 	before := r.storedRecords()
 	for _, line := range []string{
@@ -115,17 +116,17 @@ func TestRootAnswersOrRedirects(t *testing.T) {
 		SET s v GET => -WRONGTYPE
 		SET s v NX => $-1
 		MSETNX s v => :0
-		RENAMENX plain s => :0
+		RENAMENX {s}a s => :0
 		SET s v => -ERR SET is not supported on a partitioned stream
 		MSET a v s v => -ERR MSET is not supported
 		MSETEX 1 s v => -ERR MSETEX is not supported
 		SETEX s 9 v => -ERR SETEX is not supported
 		DELEX s => -ERR DELEX is not supported
 		PEXPIRE s 9 => -ERR PEXPIRE is not supported
-		RENAME s t => -ERR RENAME is not supported
-		RENAME plain s => -ERR RENAME is not supported
-		COPY s t => -ERR COPY is not supported
-		COPY plain s REPLACE => -ERR COPY is not supported
+		RENAME s {s}t => -ERR RENAME is not supported
+		RENAME {s}a s => -ERR RENAME is not supported
+		COPY s {s}t => -ERR COPY is not supported
+		COPY {s}a s REPLACE => -ERR COPY is not supported
 		DUMP s => -ERR DUMP is not supported
 		_MODIFIED s => -ERR WATCH is not supported
 		XFENCE s => -ERR XFENCE is not supported
