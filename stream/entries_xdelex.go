@@ -22,7 +22,7 @@ var xdelex = Command{
 		Complexity: "O(K) for K IDs; with DELREF or ACKED, O(K*G) for G groups.",
 		IDs:        idsCounted,
 	},
-	Work: Work{Fixed: 100, Word: 10, WordGroup: 8},
+	Work: Work{Fixed: 100, Word: 10, WordGroup: 24},
 	Run:  runXDelEx, // without a Check, because Redis looks at the key before the options
 }
 

@@ -134,3 +134,8 @@ func WalkAndDelete(s *State, b kv.Batch, name string, id ID) (seen []ID, err err
 	})
 	return seen, firstError(err, tx.end())
 }
+
+// PretendParked makes a decoded ordered group count n more parked entries than it has.
+func PretendParked(s *State, name, group string, n uint64) {
+	s.cached[name].groups[group].order.parked += n
+}

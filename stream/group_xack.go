@@ -19,7 +19,7 @@ var xack = Command{
 		Complexity: "O(K) for K IDs.",
 		IDs:        idsFrom(3, false),
 	},
-	Work: Work{Fixed: 100, Word: 12},
+	Work: Work{Fixed: 100 + tablePages, Word: 20},
 	Run:  runXAck,
 }
 

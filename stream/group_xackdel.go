@@ -20,7 +20,7 @@ var xackdel = Command{
 		Complexity: "O(K) for K IDs; with DELREF or ACKED, O(K*G) for G groups.",
 		IDs:        idsCounted,
 	},
-	Work: Work{Fixed: 100, Word: 18, WordGroup: 8},
+	Work: Work{Fixed: 100, Word: 18, WordGroup: 24},
 	Run:  runXAckDel, // without a Check, because Redis looks at the key before the options
 }
 

@@ -21,7 +21,7 @@ var xclaim = Command{
 		IDs:        idsFrom(5, true),
 		Check:      func(argv [][]byte) *resp.Value { return command.CheckGroupNames(argv[2:4]...) },
 	},
-	Work: Work{Fixed: 100, Word: 20},
+	Work: Work{Fixed: 100 + tablePages, Word: 24},
 	Run:  runXClaim,
 }
 

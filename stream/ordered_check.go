@@ -86,12 +86,14 @@ func (g *groupCheck) checkOrder(err *disagreement) {
 		return
 	}
 	f := g.order.decode(err, o)
-	owners := map[ID]bool{}
+	owners, tickets := map[ID]bool{}, map[uint64]bool{}
 	var ready, queued uint64
 	for hash, k := range f.busy {
 		if k.isReady() {
 			ready++
-			err.that(f.tickets[k.ticket] == hash && o.firstTicket <= k.ticket && k.ticket < o.nextTicket, "the key %x does not have its ticket %d", hash, k.ticket)
+			tickets[k.ticket] = true
+			err.that(o.firstTicket <= k.ticket && k.ticket < o.nextTicket, "the ticket %d is beyond a bound", k.ticket)
+			err.that(k.slot != noSlot || f.tickets[k.ticket] == hash, "the ticket %d does not lead to its key %x", k.ticket, hash)
 			err.that(f.parked[k.id] == hash, "%v is ready and not parked", k.id)
 		} else {
 			_, ok := g.pending[k.id]
@@ -100,9 +102,11 @@ func (g *groupCheck) checkOrder(err *disagreement) {
 			err.that(k.slot != noSlot || f.pending[k.id] == hash, "%v does not lead to its key %x", k.id, hash)
 		}
 		queue := f.queues[hash]
-		queued += k.queued
+		if queued += k.queued; k.queued > 0 {
+			err.that(len(queue) == 0 || k.next.Less(queue[0]), "the queue of %x does not begin with %v", hash, k.next)
+			queue = append(queue, k.next)
+		}
 		err.count(fmt.Sprintf("entries in the queue of %x", hash), k.queued, uint64(len(queue)))
-		err.that(len(queue) == 0 || queue[0] == k.next, "the queue of %x does not begin with %v", hash, k.next)
 		for _, id := range queue {
 			err.that(f.parked[id] == hash, "%v is in the queue of %x and not parked", id, hash)
 		}
@@ -120,7 +124,8 @@ func (g *groupCheck) checkOrder(err *disagreement) {
 	err.count("keys with a pending entry", uint64(len(g.pending)), uint64(len(f.busy))-ready)
 	err.count("pending entries with a key", uint64(len(g.pending)), uint64(len(owners)))
 	err.count("ready entries", o.ready, ready)
-	err.count("tickets", o.ready, uint64(len(f.tickets)))
+	err.count("tickets", o.ready, uint64(len(tickets)))
+	err.count("tickets of spilt keys", o.spiltReady, uint64(len(f.tickets)))
 	err.count("parked entries", o.parked, uint64(len(f.parked)))
 	err.count("ready and queued entries", o.parked, ready+queued)
 	err.count("spilt keys with a ready entry", o.spiltReady, f.spiltReady)

@@ -114,6 +114,5 @@ func (b busyKeys) restoreParked(entries *entryCursor, id ID) error {
 	case k != nil:
 		return b.park(k, id)
 	}
-	ticket, err := b.drawTicket(hash)
-	return firstError(err, b.occupy(hash, id, ticket), b.list(hash, id))
+	return firstError(b.occupy(hash, id, b.drawTicket()), b.list(hash, id))
 }

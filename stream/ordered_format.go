@@ -18,8 +18,8 @@ import (
 //	            0           'i'    ID 16                the hash of that key, by the pending entry
 //	            from 1      'k'    hash 16              busy key outside the table, with a ready entry
 //	            from 1      'p'    ID 16                the hash of a parked or ready entry's key
-//	            from 1      'q'    hash 16, ID 16       nothing: a parked entry in the queue of its key
-//	            from 1      'r'    ticket u64           the hash of a key with a ready entry
+//	            from 1      'q'    hash 16, ID 16       nothing: an entry in the queue of its key, behind the first
+//	            from 1      'r'    ticket u64           the hash of a key outside the table, by its ticket
 //
 // Epoch 0 holds what is known about pending entries, and the group's present epoch all about parked ones. XGROUP SETID begins
 // the next epoch, and so drops a million parked IDs with one range tombstone.
@@ -92,7 +92,7 @@ type ordering struct {
 	parked      uint64 // entries that the group has passed and not delivered, the ready ones included
 	first, last ID     // the least of them, and an upper bound; 0-0 if there is none
 
-	// Each key with a ready entry has a ticket, and keys are served in the order of their tickets. An order by ID would make each
+	// Each key with a ready entry has a ticket, and keys are served in the order of their tickets. An index by ID would make each
 	// read cross the tombstones between an old backlog and the position of the group.
 	ready       uint64
 	firstTicket uint64 // lower bound of the tickets in use

@@ -122,8 +122,7 @@ func (f *finder) unpark(g *group, id ID) error {
 	}
 	f.looks += unparkLooks
 	f.tx.changedGroup(f.h, g)
-	_, err = b.drop(k, id)
-	return err
+	return b.drop(k, id)
 }
 
 // dropParked makes g forget all its parked entries. The keys of its pending entries stay busy.

@@ -1,9 +1,6 @@
 package stream
 
-import (
-	"encoding/binary"
-	"slices"
-)
+import "slices"
 
 // parkUnits are the units for parking an entry, or for taking it out again.
 const parkUnits = 2
@@ -17,10 +14,6 @@ func (b busyKeys) parkedKey(id ID) []byte { return id.appendBytes(b.key(b.epoch,
 
 func (b busyKeys) queueKey(hash keyHash, id ID) []byte {
 	return id.appendBytes(append(b.key(b.epoch, orderQueue), hash[:]...))
-}
-
-func (b busyKeys) readyKey(ticket uint64) []byte {
-	return binary.BigEndian.AppendUint64(b.key(b.epoch, orderReady), ticket)
 }
 
 // idAfter returns the ID in the next key that differs from key only in the ID at its end. There must be one.
@@ -45,11 +38,14 @@ func (b busyKeys) ofParked(id ID) (*busyKey, error) {
 }
 
 // park puts id, which is neither pending nor parked, into the queue of k.
-func (b busyKeys) park(k *busyKey, id ID) error {
-	if k.queued++; k.queued == 1 || id.Less(k.next) {
+func (b busyKeys) park(k *busyKey, id ID) (err error) {
+	if k.queued++; k.queued == 1 {
 		k.next = id
+	} else {
+		err = b.tx.batch.Set(b.queueKey(k.hash, maxID(id, k.next)), nil)
+		k.next = minID(id, k.next)
 	}
-	return firstError(b.tx.batch.Set(b.queueKey(k.hash, id), nil), b.save(k), b.list(k.hash, id))
+	return firstError(err, b.save(k), b.list(k.hash, id))
 }
 
 // list adds id to the parked entries of the group.
@@ -75,8 +71,11 @@ func (b busyKeys) unlist(id ID) (err error) {
 func (b busyKeys) dequeue(k *busyKey, id ID) (err error) {
 	if k.queued--; k.queued == 0 {
 		k.next = ID{}
-	} else if id == k.next {
+		return nil
+	}
+	if id == k.next {
 		k.next, err = b.idAfter(b.queueKey(k.hash, id))
+		id = k.next
 	}
 	return firstError(err, b.tx.batch.Delete(b.queueKey(k.hash, id)))
 }
@@ -91,20 +90,18 @@ func (b busyKeys) promote(k *busyKey, ticket uint64) error {
 }
 
 // drawTicket lines a key up behind those with a ready entry, and wakes the blocked readers.
-func (b busyKeys) drawTicket(hash keyHash) (uint64, error) {
-	ticket := b.nextTicket
+func (b busyKeys) drawTicket() uint64 {
 	b.nextTicket++
 	b.ready++
 	b.tx.touchHead(b.h)
-	return ticket, b.tx.batch.Set(b.readyKey(ticket), hash[:])
+	return b.nextTicket - 1
 }
 
-// returnTicket takes k out of that line. The caller changes or frees k.
-func (b busyKeys) returnTicket(k *busyKey) error {
+// returnTicket counts one key less in that line. The caller changes or frees the key.
+func (b busyKeys) returnTicket() {
 	if b.ready--; b.ready == 0 {
 		b.firstTicket = b.nextTicket
 	}
-	return b.tx.batch.Delete(b.readyKey(k.ticket))
 }
 
 // finish notes that id is no longer pending. The next entry of its key becomes ready.
@@ -116,30 +113,31 @@ func (b busyKeys) finish(id ID) error {
 	case k.queued == 0:
 		return b.free(k)
 	}
-	ticket, err := b.drawTicket(k.hash)
-	return firstError(err, b.promote(k, ticket), b.tx.step(parkUnits))
+	return firstError(b.promote(k, b.drawTicket()), b.tx.step(parkUnits))
 }
 
 // begin notes that the ready entry of k becomes pending.
 func (b busyKeys) begin(k *busyKey) error {
-	return firstError(b.returnTicket(k), b.change(k, k.id, 0), b.unlist(k.id))
+	b.returnTicket()
+	return firstError(b.change(k, k.id, 0), b.unlist(k.id))
 }
 
 // drop forgets the parked or ready entry id of k, because the stream no longer has it. If it was ready, the next entry of k takes its
-// place. drop reports whether k is still busy.
-func (b busyKeys) drop(k *busyKey, id ID) (busy bool, err error) {
+// place.
+func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 	if b.stopped() {
 		b.tx.touchHead(b.h)
 	}
-	switch busy = k.queued > 0; {
+	switch {
 	case id != k.id:
 		err = firstError(b.dequeue(k, id), b.save(k))
-	case busy:
+	case k.queued > 0:
 		err = b.promote(k, k.ticket)
 	default:
-		err = firstError(b.returnTicket(k), b.free(k))
+		b.returnTicket()
+		err = b.free(k)
 	}
-	return busy, firstError(err, b.unlist(id))
+	return firstError(err, b.unlist(id))
 }
 
 // dropAll forgets all parked and ready entries, in a number of steps that does not depend on theirs.

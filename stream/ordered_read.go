@@ -1,10 +1,6 @@
 package stream
 
-import (
-	"slices"
-
-	"millrace/internal/filter"
-)
+import "millrace/internal/filter"
 
 const (
 	// maxExamined bounds the entries that one XREADGROUP delivers from ordered groups, parks or finds deleted. An entry counts once
@@ -90,7 +86,7 @@ func (o *orderedRead) dropTrimmed() error {
 		}
 		k, err := o.named(v)
 		if err == nil {
-			_, err = o.drop(k, o.first)
+			err = o.drop(k, o.first)
 		}
 		if err != nil {
 			return err
@@ -100,44 +96,36 @@ func (o *orderedRead) dropTrimmed() error {
 }
 
 // takeReady delivers ready entries in the order of their tickets.
-func (o *orderedRead) takeReady() error {
-	if o.ready == 0 || !o.goesOn() {
-		return nil
-	}
+func (o *orderedRead) takeReady() (err error) {
 	entries := o.tx.entryCursor(o.h)
-	lo := slices.Clone(o.readyKey(o.firstTicket))
-	err := o.tx.scan(lo, o.readyKey(o.nextTicket), func(_, value []byte) (bool, error) {
-		k, err := o.named(value)
-		if err != nil {
-			return false, err
+	for err == nil && o.ready > 0 && o.goesOn() && !entries.exhausted() {
+		var k *busyKey
+		if k, err = o.ofTicket(o.firstTicket); err == nil && k != nil {
+			err = o.takeReadyOf(k, entries)
+		} else {
+			o.examine(nil)
+			o.firstTicket++
 		}
-		o.firstTicket = k.ticket
-		for waits := true; waits && err == nil; {
-			if !o.goesOn() || entries.exhausted() {
-				return false, nil
-			}
-			waits, err = o.takeReadyOf(k, entries)
-		}
-		return o.ready > 0, err
-	})
+	}
 	return firstError(err, entries.close())
 }
 
-// takeReadyOf delivers the ready entry of k, or drops it if it was deleted. It reports whether k has another ready entry now.
-func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) (bool, error) {
+// takeReadyOf delivers the ready entry of k, which has the first ticket, or drops the entry if it was deleted.
+func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	id := k.id
 	raw, exists, err := entries.get(id)
 	if err != nil {
-		return false, err
+		return err
 	}
 	o.examine(raw)
 	if !exists || o.tx.ended(o.h, raw) || o.hashOf(raw) != k.hash { // after XSETID, another entry may have the ID
 		return o.drop(k, id)
 	}
+	o.firstTicket++
 	if err := firstError(o.take.addNew(id, raw, o.extra), o.begin(k)); err != nil {
-		return false, err
+		return err
 	}
-	return false, o.tx.deliverNew(o.r, o.c, id)
+	return o.tx.deliverNew(o.r, o.c, id)
 }
 
 // takeNew moves the position of the group on. It delivers the entries whose keys are free, and parks the others.

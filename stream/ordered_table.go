@@ -65,12 +65,29 @@ func decodeBusyPage(number int, b []byte) (*busyPage, error) {
 
 // busyTable is the decoded table of a group.
 type busyTable struct {
-	pages  [tablePages]*busyPage // nil: not used so far
-	byHash map[keyHash]*busyKey
-	byID   map[ID]*busyKey // by the pending or ready entry
+	pages    [tablePages]*busyPage // nil: not used so far
+	byHash   map[keyHash]*busyKey
+	byID     map[ID]*busyKey     // the keys with a pending entry
+	byTicket map[uint64]*busyKey // the keys with a ready entry
 
 	full, dirty, stored uint64 // a bit for each page that has no free slot, that flush has to write, and that has a record
 	buf                 []byte // of flush
+}
+
+func (t *busyTable) index(k *busyKey) {
+	if k.isReady() {
+		t.byTicket[k.ticket] = k
+	} else {
+		t.byID[k.id] = k
+	}
+}
+
+func (t *busyTable) unindex(k *busyKey) {
+	if k.isReady() {
+		delete(t.byTicket, k.ticket)
+	} else {
+		delete(t.byID, k.id)
+	}
 }
 
 // busyKeys finds and changes the busy keys of one group, whether they are in the table or not. A *busyKey that it returns is
@@ -88,7 +105,7 @@ func (tx *Tx) busyKeys(h *Head, g *group) (busyKeys, error) {
 	if b.table != nil {
 		return b, nil
 	}
-	t := &busyTable{byHash: map[keyHash]*busyKey{}, byID: map[ID]*busyKey{}, stored: b.pages}
+	t := &busyTable{byHash: map[keyHash]*busyKey{}, byID: map[ID]*busyKey{}, byTicket: map[uint64]*busyKey{}, stored: b.pages}
 	for left := b.pages; left != 0; left &= left - 1 {
 		n := bits.TrailingZeros64(left)
 		v, err := b.indexed(append(b.key(0, orderPage), byte(n)))
@@ -100,7 +117,8 @@ func (tx *Tx) busyKeys(h *Head, g *group) (busyKeys, error) {
 			return b, err
 		}
 		for k := range p.all {
-			t.byHash[k.hash], t.byID[k.id] = k, k
+			t.byHash[k.hash] = k
+			t.index(k)
 		}
 		if t.pages[n] = p; p.used == math.MaxUint64 {
 			t.full |= 1 << n
@@ -183,6 +201,22 @@ func (b busyKeys) ofPending(id ID) (*busyKey, error) {
 	return b.named(v)
 }
 
+// ofTicket returns the key that has this ticket, or nil if the ticket was returned.
+func (b busyKeys) ofTicket(ticket uint64) (*busyKey, error) {
+	if k := b.table.byTicket[ticket]; k != nil || b.spiltReady == 0 {
+		return k, nil
+	}
+	v, ok, err := b.tx.kv.Get(b.ticketKey(ticket))
+	if err != nil || !ok {
+		return nil, err
+	}
+	return b.named(v)
+}
+
+func (b busyKeys) ticketKey(ticket uint64) []byte {
+	return binary.BigEndian.AppendUint64(b.key(b.epoch, orderReady), ticket)
+}
+
 // occupy makes a free key busy with the entry id. A zero ticket means that the entry is pending.
 func (b busyKeys) occupy(hash keyHash, id ID, ticket uint64) error {
 	t := b.table
@@ -201,7 +235,8 @@ func (b busyKeys) occupy(hash keyHash, id ID, ticket uint64) error {
 	}
 	k := &p.keys[i]
 	*k = busyKey{hash: hash, id: id, ticket: ticket, slot: n*pageSlots + i}
-	t.byHash[hash], t.byID[id] = k, k
+	t.byHash[hash] = k
+	t.index(k)
 	t.dirty |= 1 << n
 	b.pages |= 1 << n
 	return nil
@@ -214,7 +249,7 @@ func (b busyKeys) free(k *busyKey) error {
 	}
 	t, n := b.table, k.slot/pageSlots
 	delete(t.byHash, k.hash)
-	delete(t.byID, k.id)
+	t.unindex(k)
 	t.full &^= 1 << n
 	t.dirty |= 1 << n
 	if t.pages[n].used &^= 1 << (k.slot % pageSlots); t.pages[n].used == 0 {
@@ -230,9 +265,9 @@ func (b busyKeys) change(k *busyKey, id ID, ticket uint64) error {
 		k.id, k.ticket = id, ticket
 		return firstError(err, b.spill(k))
 	}
-	delete(b.table.byID, k.id)
+	b.table.unindex(k)
 	k.id, k.ticket = id, ticket
-	b.table.byID[id] = k
+	b.table.index(k)
 	return b.save(k)
 }
 
@@ -256,7 +291,7 @@ func (b busyKeys) spiltKey(k *busyKey) []byte {
 func (b busyKeys) spill(k *busyKey) error {
 	if k.isReady() {
 		b.spiltReady++
-		return b.save(k)
+		return firstError(b.save(k), b.tx.batch.Set(b.ticketKey(k.ticket), k.hash[:]))
 	}
 	b.spiltPending++
 	return firstError(b.save(k), b.tx.batch.Set(k.id.appendBytes(b.key(0, orderPending)), k.hash[:]))
@@ -267,7 +302,7 @@ func (b busyKeys) unspill(k *busyKey) error {
 	err := b.tx.batch.Delete(b.spiltKey(k))
 	if k.isReady() {
 		b.spiltReady--
-		return err
+		return firstError(err, b.tx.batch.Delete(b.ticketKey(k.ticket)))
 	}
 	b.spiltPending--
 	return firstError(err, b.tx.batch.Delete(k.id.appendBytes(b.key(0, orderPending))))
