@@ -185,7 +185,11 @@ func (c *conn) runManyKeys(q *request, argv [][]byte) {
 	if q.cmd.Name == "xreplay" && c.runPartitioned(q, argv, keys[1]) {
 		return
 	}
-	c.single(q, shard, kindOf(q.cmd), q.cmd.Resolved(argv))
+	argv = q.cmd.Resolved(argv)
+	if q.cmd.Name == "xgroup|cfgset" && c.runPartitioned(q, argv, keys[0]) {
+		return
+	}
+	c.single(q, shard, kindOf(q.cmd), argv)
 }
 
 // runKeyless runs a command of the state machine that names no key, such as XINFO HELP.
