@@ -1,8 +1,16 @@
 package router
 
 import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
 	"millrace/command"
 	"millrace/internal/hashtag"
+	"millrace/internal/level"
+	"millrace/router/internal/merged"
+	"millrace/stream"
 )
 
 // explainSlots adds a remedy to a CROSSSLOT refusal if the command is an XGROUP CFGSET whose DEAD-LETTER is in another slot.
@@ -19,10 +27,68 @@ func explainSlots(refusal string, cmd *command.Command, argv [][]byte) string {
 	return refusal
 }
 
-// explainQueuedSlots is explainSlots for the commands of a transaction.
-func explainQueuedSlots(refusal string, queue []queued) string {
+// refuseSlots returns the refusal of a transaction whose keys have several slots, or "" if it may be run.
+func (r *Router) refuseSlots(queue []queued, watched []watchedKey) string {
 	for _, it := range queue {
-		refusal = explainSlots(refusal, it.cmd, it.argv)
+		if explained := explainSlots(textCrossSlot, it.cmd, it.argv); explained != textCrossSlot {
+			return explained
+		}
 	}
-	return refusal
+	word := confining(queue)
+	if len(watched) > 0 {
+		word = "WATCH"
+	}
+	switch {
+	case r.level != nil && r.level() < level.Three && word == "":
+		return fmt.Sprintf("%s. A transaction over several slots needs feature level %d, and the cluster is at %d: see millrace cluster upgrade",
+			textCrossSlot, level.Three, r.level())
+	case r.level != nil && r.level() < level.Three, word != "" && !mayShareAPartition(queue, watched):
+		return textConfined(word)
+	}
+	return ""
+}
+
+// confining returns the first command that confines a transaction to one slot, or "".
+func confining(queue []queued) string {
+	for _, it := range queue {
+		if !stream.MaySpanSlots(it.cmd, it.argv) && len(it.cmd.KeyIndexes(it.argv)) > 0 {
+			return wordOf(it.cmd)
+		}
+	}
+	return ""
+}
+
+// wordOf returns the name by which a refusal calls a command that confines a transaction.
+func wordOf(cmd *command.Command) string {
+	switch cmd.Name {
+	case "xadd":
+		return "XADD with IFLAST or FENCE"
+	case "_watched":
+		return "WATCH"
+	}
+	return strings.ToUpper(strings.ReplaceAll(cmd.Name, "|", " "))
+}
+
+// mayShareAPartition reports whether the keys of a transaction could all end in the slot of one partition: some
+// commands go to a partition if their stream has any, and all other keys have a tag like that of a partition.
+func mayShareAPartition(queue []queued, watched []watchedKey) (may bool) {
+	untagged := func(key []byte) bool { return !bytes.Contains(key, []byte("{p")) }
+	for _, it := range queue {
+		if merged.Divides(it.cmd) && (it.cmd.Name != "xadd" || stream.MaySpanSlots(it.cmd, it.argv)) {
+			may = true
+		} else if slices.ContainsFunc(it.cmd.KeyIndexes(it.argv), func(i int) bool { return untagged(it.argv[i]) }) {
+			return false
+		}
+	}
+	return may && !slices.ContainsFunc(watched, func(w watchedKey) bool { return untagged(w.key) })
+}
+
+// textConfined refuses a transaction over several slots because of a command.
+func textConfined(word string) string {
+	return textCrossSlot + ". A transaction with " + word + " needs all its keys in one slot: give them the same {tag}, or do without MULTI"
+}
+
+// textOnPartitions refuses a transaction with a command that needs all partitions of a stream.
+func textOnPartitions(word string) string {
+	return textCrossSlot + ". " + word + " on a partitioned stream cannot be in a transaction: send it without MULTI"
 }

@@ -399,7 +399,7 @@ func (s *fakeShard) write(c *call.Call) []byte {
 	b := s.db.NewIndexedBatch()
 	defer b.Close()
 	kv := pebblekv.NewBatch(b)
-	s.nowMS++
+	s.nowMS = max(s.nowMS+1, s.state.Cause(c.Cmds[0]))
 	replies, refusal, err := s.state.Apply(kv, s.nowMS, c.Cmds)
 	if err == nil {
 		err = s.state.Flush(kv)

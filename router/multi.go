@@ -1,6 +1,8 @@
 package router
 
 import (
+	"slices"
+
 	"millrace/call"
 	"millrace/command"
 	"millrace/kv"
@@ -112,7 +114,7 @@ func (c *conn) enqueue(q *request, argv [][]byte) {
 var replyQueued = []byte("+QUEUED\r\n")
 
 // EXEC runs the queued commands. Those on keys are one call to the shard of their one
-// slot, all or nothing. The others run here, in their places. If one of the commands
+// slot, all or nothing; multi_shards.go has the other cases. The others run here, in their places. If one of the commands
 // writes, the call becomes a record: of GET a, PING and INCR a the first and the third.
 // Otherwise it is a read on one view, which costs the log and the other replicas nothing.
 func runExec(c *conn, q *request, _ [][]byte) {
@@ -128,8 +130,12 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		return
 	}
 	shard, refusal := c.r.slotOf(tx.queue, watched)
+	spans := refusal == textCrossSlot
+	if spans {
+		refusal = c.r.refuseSlots(tx.queue, watched)
+	}
 	if refusal != "" {
-		c.refuse(q, explainQueuedSlots(refusal, tx.queue))
+		c.refuse(q, refusal)
 		return
 	}
 	if len(watched) > 0 {
@@ -139,7 +145,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 				it.denied = textWatchedLogin
 			}
 		}
-		c.serially(q, func() []byte { return c.execWatched(q, shard, tx.queue, watched) })
+		c.serially(q, func() []byte { return c.execWatched(q, tx.queue, watched) })
 		return
 	}
 	// local holds the replies made here; nil marks a reply that the shard makes.
@@ -168,15 +174,42 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			return
 		}
 	}
+	q.again = func(fresh *request) { c.execSerially(fresh, tx.queue, local) } // a root has refused it
 	switch {
 	case len(cmds) == 0:
 		c.answerBytes(q, splice(local, nil))
+	case spans || c.hasPartitioned(tx.queue):
+		c.execSerially(q, tx.queue, local)
 	case len(cmds) == len(local) && (len(cmds) > 1 || kind == call.Write):
 		q.job = newJob(-1, shard, kind, cmds, true)
 		c.launch(q)
 	default:
 		c.execMixed(q, shard, kind, cmds, local)
 	}
+}
+
+// hasPartitioned reports whether a key of a transaction is believed to be a partitioned stream.
+func (c *conn) hasPartitioned(queue []queued) bool {
+	return c.routes.view != nil && slices.ContainsFunc(queue, func(it queued) bool {
+		return slices.ContainsFunc(it.cmd.KeyIndexes(it.argv), func(i int) bool { return c.layoutOf(it.argv[i]) != nil })
+	})
+}
+
+// execSerially runs, in the writer, the commands of an EXEC that have no reply in local.
+func (c *conn) execSerially(q *request, queue []queued, local [][]byte) {
+	var cmds []queued
+	for i, it := range queue {
+		if local[i] == nil {
+			cmds = append(cmds, it)
+		}
+	}
+	c.serially(q, func() []byte {
+		replies, failed := q.execOnShards(cmds)
+		if failed != nil {
+			return failed
+		}
+		return splice(local, replies)
+	})
 }
 
 // execMixed runs an EXEC of which some replies are made here, or of which the only command
@@ -275,6 +308,9 @@ func (r *Router) slotOf(queue []queued, watched []watchedKey) (shard uint32, ref
 		for _, i := range it.cmd.KeyIndexes(it.argv) {
 			keys = append(keys, it.argv[i])
 		}
+	}
+	if slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > stream.MaxKeyLen }) {
+		return 0, textTooLong
 	}
 	return r.oneSlot(keys)
 }

@@ -39,13 +39,13 @@ var multiCases = []struct {
 	{"a failing command does not undo the others", []string{"MULTI", "+OK", "XADD A 3-1 k v", "+QUEUED", "XADD A 4-1 k v", "+QUEUED", "EXEC",
 		`[-ERR The ID specified in XADD is equal or smaller than the target stream top item, "4-1"]`},
 		[]string{"XADD A 3-1 k v; XADD A 4-1 k v"}},
-	{"two slots", []string{"MULTI", "+OK", "XADD A * k v", "+QUEUED", "XADD B * k v", "+QUEUED", "EXEC",
-		"-" + textCrossSlot, "PING", "+PONG"}, nil},
+	{"two slots", []string{"MULTI", "+OK", "XADD A * k v", "+QUEUED", "XLEN B", "+QUEUED", "EXEC",
+		"-" + textConfined("XLEN"), "PING", "+PONG"}, nil},
 	{"dead letters in another slot", []string{"MULTI", "+OK", "XGROUP CFGSET orders g DEAD-LETTER orders:dead", "+QUEUED", "EXEC",
 		"-" + textCrossSlot + ". Dead letters must be in the slot of their stream: use {orders}:dead",
 		"XGROUP CFGSET {shop}:orders g DEAD-LETTER orders:dead",
 		"-" + textCrossSlot + ". Dead letters must be in the slot of their stream: use {shop}:orders:dead"}, nil},
-	{"two slots in one command", []string{"MULTI", "+OK", "DEL A B", "+QUEUED", "EXEC", "-" + textCrossSlot}, nil},
+	{"two slots in one command", []string{"MULTI", "+OK", "DEL A B", "+QUEUED", "EXEC", "-" + textConfined("DEL")}, nil},
 	{"discard", []string{"MULTI", "+OK", "XADD A * k v", "+QUEUED", "DISCARD", "+OK", "EXEC", "-ERR EXEC without MULTI"}, nil},
 	{"discard without multi", []string{"DISCARD", "-ERR DISCARD without MULTI"}, nil},
 	{"nested", []string{"MULTI", "+OK", "MULTI", "-ERR MULTI calls can not be nested", "WATCH a", "-ERR WATCH inside MULTI is not allowed",
@@ -250,7 +250,7 @@ func TestEveryCommandInMulti(t *testing.T) {
 					c.want(other, "+QUEUED")
 					queued := c.do(line)
 					got := c.do("EXEC")
-					if alone := got == "-"+textCrossSlot || queued != "+QUEUED"; !alone && !strings.HasPrefix(got, "[") || strings.Contains(got, "nternal") {
+					if alone := strings.HasPrefix(got, "-"+textCrossSlot) || queued != "+QUEUED"; !alone && !strings.HasPrefix(got, "[") || strings.Contains(got, "nternal") {
 						t.Errorf("%s with %s, watched %v: %s, then %s", line, other, watch, queued, got)
 					}
 					c.want("ECHO here", `"here"`)

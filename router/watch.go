@@ -7,6 +7,7 @@ import (
 
 	"millrace/call"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 // watchedKey is a name that an EXEC depends on, with its modification number as it was
@@ -84,31 +85,23 @@ func runUnwatch(c *conn, q *request, _ [][]byte) {
 // execWatched runs an EXEC that depends on watched keys, in the writer. The commands that
 // need no shard run only after the shard has found no key changed. If all commands read,
 // so does the guard: it compares the numbers on the view that the commands read.
-func (c *conn) execWatched(q *request, shard uint32, queue []queued, watched []watchedKey) []byte {
+func (c *conn) execWatched(q *request, queue []queued, watched []watchedKey) []byte {
 	guard := [][]byte{[]byte("_WATCHED")}
 	for _, w := range watched {
 		guard = append(guard, w.key, strconv.AppendInt(nil, w.number, 10))
 	}
-	cmds, kind := append(make([][][]byte, 0, 1+len(queue)), guard), call.Read
+	guardCmd, _ := stream.Lookup(guard)
+	cmds := append(make([]queued, 0, 1+len(queue)), queued{cmd: &guardCmd.Command, argv: guard})
 	sent := make([]bool, len(queue))
 	for i, it := range queue {
 		if sent[i] = it.refusal() == nil && it.forShard(); sent[i] {
-			cmds = append(cmds, it.argv)
-			if kindOf(it.cmd) == call.Write {
-				kind = call.Write
-			}
+			cmds = append(cmds, it)
 		}
 	}
-	q.job.Kind = kind
-	j := q.serialJob(shard, kind, nil)
-	j.Cmds, j.Multi = cmds, true
-	if reply := q.gather([]*serialJob{j}, forever); reply != nil {
-		return reply
-	}
-	raw, _, err := elements(j.res.Reply)
+	raw, failed := q.execOnShards(cmds)
 	switch {
-	case err != nil || len(raw) != len(cmds):
-		return errorReply(textInternal)
+	case failed != nil:
+		return failed
 	case isNull(raw[0]):
 		return encode(resp.NullArray(), q.proto)
 	}

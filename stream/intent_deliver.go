@@ -210,11 +210,3 @@ func (tx *Tx) forget(home uint16, floor intent.ID, most int) (n int, err error) 
 	a.floor = floor.Seq
 	return n, firstError(err, tx.batch.Set(accountKey(home, floor.Home), encodeCounts(a.fields())))
 }
-
-// AddedEntry returns the fields and values of an XADD, or nil if its words are malformed.
-func AddedEntry(argv [][]byte) [][]byte {
-	if a, refusal := parseAdd(argv); refusal == nil {
-		return a.words
-	}
-	return nil
-}

@@ -144,7 +144,8 @@ func readdress(argv [][]byte, l *partition.Layout) [][]byte {
 		argv[1] = l.Name
 		return argv
 	}
-	argv[1] = l.NameOf(l.OfKey(partition.Key(stream.AddedEntry(argv), l.Field)))
+	entry, _ := stream.EntryOf(argv)
+	argv[1] = l.NameOf(l.OfKey(partition.Key(entry, l.Field)))
 	return partition.Stamp{Number: l.Number, Version: partition.AnyVersion}.Wrap(argv)
 }
 

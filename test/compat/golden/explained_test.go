@@ -51,4 +51,5 @@ var explained = []difference{
 	{"p9", regexp.MustCompile(`^GET x`), regexp.MustCompile(`^\$-1$`), "There are no subscriptions, in which nothing else is allowed."},
 	{"p10", regexp.MustCompile(`^CLUSTER (INFO|SLOTS|SHARDS|NODES|MYID)`), nil, "Another cluster, of six shards."},
 	{"p10", regexp.MustCompile(`^XREAD STREAMS a b`), regexp.MustCompile(`^\*-1$`), "XREAD over any streams: docs/guide.md, 6."},
+	{"p10", regexp.MustCompile(`^EXEC$`), regexp.MustCompile(`^."\d+-0", "\d+-0".$`), "A transaction of XADDs may span slots."},
 }

@@ -1,0 +1,259 @@
+package router
+
+import (
+	"bytes"
+	"slices"
+
+	"millrace/call"
+	"millrace/internal/courier"
+	"millrace/internal/dispatch"
+	"millrace/internal/fanout"
+	"millrace/internal/intent"
+	"millrace/internal/partition"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// A transaction that has several slots, partitioned streams or watched keys runs in the writer. If one shard has all its keys,
+// it is one call. Otherwise it takes three rounds:
+//
+//  1. A read asks each shard for its leader, for room, and for the layouts of the keys. A failure means "not done".
+//  2. The shard of the first command commits an intent. From now on all parts will run, and a failure is INDOUBT.
+//  3. The parts are delivered, and the client gets their replies. The intent is ended behind its back.
+
+// execOnShards runs the commands of a transaction that have keys, and returns their replies, or else the reply
+// to the whole transaction. It begins again while a layout or the map of shards turns out to be old.
+func (q *request) execOnShards(cmds []queued) (replies [][]byte, failed []byte) {
+	r := q.c.r
+	until := r.now() + int64(r.lim.Patience)
+	for tries := 0; ; tries++ {
+		view := r.layouts.newest.Load()
+		p := planExec(cmds, view)
+		q.job.Kind = p.kind
+		if failed = q.runPlan(p, view); failed == nil {
+			return p.replies(), nil
+		}
+		redirect := partition.RedirectIn(failed)
+		if redirect != nil {
+			failed = errorReply(textChanging)
+		} else if !bytes.Equal(failed, errorReply(textMoved)) {
+			return nil, failed
+		}
+		if r.now() >= until || !q.c.pipe.sleep(changePause(tries), nil) {
+			return nil, failed
+		}
+		if redirect != nil {
+			if _, failed = q.relearn(redirect.Layout.Name, forever); failed != nil {
+				return nil, failed
+			}
+		}
+	}
+}
+
+// runPlan gives all parts of p their replies, or returns a failure.
+func (q *request) runPlan(p *execPlan, view *beliefs) (failed []byte) {
+	if p.refusal != "" {
+		if failed := q.checkShards(p, view, nil); failed != nil {
+			return failed
+		}
+		return errorReply(p.refusal)
+	}
+	if failed := q.dropRepeats(p); failed != nil {
+		return failed
+	}
+	pieces := p.pieces()
+	shards := make([]uint32, len(pieces))
+	for i, pc := range pieces {
+		var refusal string
+		if shards[i], refusal = q.c.r.locateSlot(pc.slot); refusal != "" {
+			return errorReply(refusal)
+		}
+	}
+	if slices.ContainsFunc(shards, func(s uint32) bool { return s != shards[0] }) {
+		if failed := q.checkShards(p, view, pieces); failed != nil {
+			return failed
+		}
+		return q.runIntent(intentOf(pieces, shards))
+	}
+	if p.unchecked {
+		failed = q.checkShards(p, view, nil)
+	}
+	if failed != nil || len(pieces) == 0 {
+		return failed
+	}
+	return q.runOnShard(shards[0], p.kind, pieces)
+}
+
+// dropRepeats answers the XADDs whose idempotent IDs an ancestor of their partition knows from before a SCALE.
+func (q *request) dropRepeats(p *execPlan) (failed []byte) {
+	byStream := make(map[*partition.Layout][]*plannedCommand)
+	for i := range p.cmds {
+		if c := &p.cmds[i]; c.cmd.Name == "xadd" && c.layout != nil && len(c.layout.Earlier) > 0 {
+			byStream[c.layout] = append(byStream[c.layout], c)
+		}
+	}
+	for l, adds := range byStream {
+		argvs := make([][][]byte, len(adds))
+		for i, c := range adds {
+			argvs[i] = c.argv
+		}
+		known, failed := q.askAncestors(l, argvs)
+		if failed != nil {
+			return failed
+		}
+		for i, c := range adds {
+			if known[i] != nil {
+				c.reply, c.parts = known[i], nil
+			}
+		}
+	}
+	return nil
+}
+
+// runOnShard runs pieces as one call.
+func (q *request) runOnShard(shard uint32, kind call.Kind, pieces []piece) (failed []byte) {
+	j := q.serialJob(shard, kind, nil)
+	j.Cmds, j.Multi = make([][][]byte, len(pieces)), true
+	for i, pc := range pieces {
+		j.Cmds[i] = pc.Argv
+	}
+	if failed := q.gather([]*serialJob{j}, forever); failed != nil {
+		return failed
+	}
+	raw, _, err := elements(j.res.Reply)
+	if err != nil || len(raw) != len(pieces) {
+		return errorReply(textInternal)
+	}
+	for i, pc := range pieces {
+		pc.Reply = raw[i]
+	}
+	return nil
+}
+
+// checkShards takes the first round. It fails with a redirect if view is wrong about a key of p. The shards of pieces must
+// have leaders, and room if their pieces need it.
+func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) (failed []byte) {
+	checks := shardChecks{cluster: rounds{q, forever}, asked: make(map[string]bool), layouts: make(map[uint32]int), rooms: make(map[uint32]bool)}
+	for i := range p.cmds {
+		if c := &p.cmds[i]; c.cmd != nil { // nil behind a refusal
+			for _, at := range c.cmd.KeyIndexes(c.argv) {
+				checks.askLayout(c.argv[at])
+			}
+		}
+	}
+	for _, pc := range pieces {
+		if pc.grows {
+			checks.askRoom(pieces[0].slot) // for the intent
+			checks.askRoom(pc.slot)
+		}
+	}
+	for _, pc := range pieces {
+		checks.askLeader(pc)
+	}
+	var stale []byte
+	for i, res := range checks.cluster.Do(checks.calls) {
+		v, err := fanout.Decode(res)
+		if err != nil {
+			return failedRound(call.Read, err)
+		}
+		if asked := checks.calls[i]; asked.Multi {
+			if name := q.learnLayouts(asked.Cmds, v.Elems, view); name != nil {
+				stale = name
+			}
+		}
+	}
+	if stale != nil {
+		return rerouted(stale)
+	}
+	return nil
+}
+
+// learnLayouts caches the answers to _XLAYOUTs. It returns a name that is changing or about which view is wrong, or nil.
+func (q *request) learnLayouts(questions [][][]byte, answers []resp.Value, view *beliefs) (stale []byte) {
+	for i, v := range answers[:min(len(answers), len(questions))] {
+		name := questions[i][1]
+		l, err := layoutIn(v)
+		b := view.of(name)
+		if err == nil && (l == nil && b == nil || l != nil && b != nil && l.Stamp() == b.layout.Stamp()) {
+			continue
+		}
+		if stale = name; err == nil {
+			q.c.r.layouts.learn(name, l)
+		}
+	}
+	return stale
+}
+
+// shardChecks collects the calls of the first round: two for each shard at most.
+type shardChecks struct {
+	cluster fanout.Cluster
+	calls   []fanout.Call
+	asked   map[string]bool // names
+	layouts map[uint32]int  // the index of each shard's call with _XLAYOUTs
+	rooms   map[uint32]bool // shards that are asked for room
+}
+
+func (s *shardChecks) askLayout(name []byte) {
+	shard, ok := s.cluster.ShardOf(kv.Slot(name))
+	if !ok || s.asked[string(name)] {
+		return
+	}
+	s.asked[string(name)] = true
+	i, known := s.layouts[shard]
+	if !known {
+		i, s.layouts[shard] = len(s.calls), len(s.calls)
+		s.calls = append(s.calls, fanout.Call{Shard: shard, Kind: call.Read, Multi: true, Proto: 3})
+	}
+	s.calls[i].Cmds = append(s.calls[i].Cmds, [][]byte{[]byte("_XLAYOUT"), name})
+}
+
+func (s *shardChecks) askRoom(slot uint16) {
+	if shard, ok := s.cluster.ShardOf(slot); ok && !s.rooms[shard] {
+		s.rooms[shard] = true
+		s.calls = append(s.calls, fanout.Call{Shard: shard, Kind: call.Read, Cmds: [][][]byte{intent.Command(intent.CmdRoom, slot, 0, nil)}, Proto: 3})
+	}
+}
+
+// askLeader makes sure that the shard of pc gets some read.
+func (s *shardChecks) askLeader(pc piece) {
+	shard, _ := s.cluster.ShardOf(pc.slot)
+	if _, asked := s.layouts[shard]; !asked && !s.rooms[shard] {
+		s.askLayout(partition.Inner(pc.Argv)[1])
+	}
+}
+
+// runIntent takes the second and the third round. within has the pieces of each part.
+func (q *request) runIntent(in *intent.Intent, within [][]piece) (failed []byte) {
+	cluster := rounds{q, forever}
+	if err := courier.Begin(cluster, in); err != nil {
+		return failedRound(call.Write, err)
+	}
+	replies, end, err := courier.Deliver(cluster, in)
+	if err != nil {
+		return errorReply(textUnfinished)
+	}
+	q.c.pipe.sendAndForget(end)
+	for i, part := range replies {
+		for k, v := range part {
+			within[i][k].Reply = encode(v, q.proto)
+		}
+	}
+	return nil
+}
+
+const textUnfinished = "INDOUBT The transaction is committed, but a shard did not answer. All its commands will be done; do not repeat it."
+
+// sendAndForget starts a call whose result does not matter. If it fails, the shard's leader does its work a second later.
+func (p *pipeline) sendAndForget(c fanout.Call) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	j := &dispatch.Job{Owner: noOwner{}, Shard: c.Shard, Kind: c.Kind, Cmds: c.Cmds, Proto: c.Proto}
+	p.calls.Start(j, dispatch.Limits{Deadline: forever})
+	p.calls.Flush()
+}
+
+// noOwner is the dispatch.Owner of a job that nobody waits for.
+type noOwner struct{}
+
+func (noOwner) Paused() bool         { return false }
+func (noOwner) Complete(call.Result) {}
