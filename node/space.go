@@ -198,6 +198,12 @@ func grows(c *call.Call, scarce bool) bool {
 			continue
 		}
 		argv = partition.Inner(argv)
+		if len(argv) > 2 && command.IsWord(argv[0], "_XCHANGE") { // the client's command counts
+			argv = argv[2:]
+			if command.IsWord(argv[0], "SCALE") || scarce && command.IsWord(argv[0], "CREATE") {
+				return true
+			}
+		}
 		switch cmd, _ := stream.Lookup(argv); {
 		case cmd == nil:
 		case command.Delivers[cmd.Name] || cmd.Declares(argv):

@@ -78,6 +78,18 @@ func (q *request) noteRedirect(reply []byte) bool {
 	return true
 }
 
+// audible returns an error in place of the reply nobody. A request that is done again may have others behind it, whose
+// replies the client would take for its own.
+func (q *request) audible(reply []byte) []byte {
+	switch {
+	case reply == nil || len(reply) > 0:
+		return reply
+	case q.writes():
+		return errorReply(textInDoubt)
+	}
+	return errorReply(textStopping)
+}
+
 // redirected reports whether q has got a redirect, and unlaunched whether it waits for its launch. The pipeline's mutex is held.
 func (q *request) redirected() bool { return q.retry != nil && q.retry.redirect != nil }
 func (q *request) unlaunched() bool { return q.retry != nil && q.retry.waits }
@@ -95,6 +107,11 @@ func (r *rerouter) enter(argv [][]byte) {
 		r.pipe.awaitAnswers()
 		r.gate.Lock()
 	}
+	r.refresh()
+}
+
+// refresh takes the newest view, unless a request of an older one may be unanswered. The gate is held.
+func (r *rerouter) refresh() {
 	if newest := r.cache.newest.Load(); newest != r.view && r.pipe.isEmpty() {
 		r.view = newest
 	}
@@ -104,9 +121,7 @@ func (r *rerouter) enter(argv [][]byte) {
 func (r *rerouter) sweep() {
 	if r.gate.TryLock() {
 		defer r.gate.Unlock()
-		if newest := r.cache.newest.Load(); newest != r.view && r.pipe.isEmpty() {
-			r.view = newest
-		}
+		r.refresh()
 	}
 }
 
@@ -135,35 +150,47 @@ func (r *rerouter) reopen(ended bool) {
 func (r *rerouter) replace(head *request) {
 	p := r.pipe
 	all := p.settle()
+	if all == nil {
+		return
+	}
 	failed := r.relearnAll(head, all)
 	plan := planRedo(all)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.dead {
-		return
-	}
 	p.mem.gathered = 0
 	link := &p.head
 	for i, q := range all {
-		if plan[i] != keepAnswer {
-			fresh := p.substitute(link, q)
-			var reply []byte
-			if plan[i] == overtaken {
-				reply = errorReply(textOvertaken)
-			} else if q.redirected() {
-				reply = failed[string(q.retry.redirect.Layout.Name)]
-			}
-			if fresh.retry.waits = reply == nil; reply == nil {
-				r.waiting++
-			} else if p.finish(fresh, failedStep(reply, fresh.retry.begun)); p.dead {
-				return
-			}
-			if q == r.serial {
-				r.serial = nil
-			}
+		if p.dead {
+			return
 		}
-		link = &(*link).next
+		switch {
+		case plan[i] == keepAnswer:
+		case plan[i] == overtaken:
+			r.renew(link, errorReply(textOvertaken))
+		case q.redirected():
+			r.renew(link, failed[string(q.retry.redirect.Layout.Name)])
+		default:
+			r.renew(link, nil)
+		}
+		if *link != nil {
+			link = &(*link).next
+		}
 	}
+}
+
+// renew replaces the request to which link points. The fresh one waits for its launch, or ends with the error
+// failed if that is not nil. The pipeline's mutex is held.
+func (r *rerouter) renew(link **request, failed []byte) {
+	if *link == r.serial {
+		r.serial = nil
+	}
+	fresh := r.pipe.substitute(link)
+	if failed != nil {
+		r.pipe.finish(fresh, failedStep(failed, fresh.retry.begun))
+		return
+	}
+	fresh.retry.waits = true
+	r.waiting++
 }
 
 // relearnAll asks for the layouts of the streams that have redirected one of all. It returns the error replies for
@@ -221,7 +248,7 @@ func (r *rerouter) launch(head *request) {
 	}
 }
 
-// settle waits until no job is under way, and returns the requests. It runs in the writer.
+// settle waits until no job is under way, and returns the requests, or nil if the connection has ended. It runs in the writer.
 func (p *pipeline) settle() (all []*request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -237,7 +264,9 @@ func (p *pipeline) settle() (all []*request) {
 			p.work.Wait()
 		}
 	}
-	p.settling = false
+	if p.settling = false; p.dead {
+		return nil
+	}
 	return all
 }
 
@@ -253,10 +282,10 @@ func (p *pipeline) unlaunched() (batch []*request) {
 	return batch
 }
 
-// substitute puts a fresh request for the same command in the place of q, to which link points. The jobs of q cannot be
+// substitute puts a fresh request for the same command in the place of the one to which link points. The old jobs cannot be
 // used again, because a backend may still hold their calls. p.mu is held.
-func (p *pipeline) substitute(link **request, q *request) *request {
-	state := retry{}
+func (p *pipeline) substitute(link **request) *request {
+	q, state := *link, retry{}
 	if q.retry != nil {
 		state = retry{guarded: q.retry.guarded, tries: q.retry.tries, until: q.retry.until, begun: q.retry.begun}
 	}

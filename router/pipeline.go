@@ -141,6 +141,9 @@ func (p *pipeline) finish(q *request, reply []byte) {
 		p.work.Signal()
 		return
 	}
+	if q.retry != nil && q.next != nil {
+		reply = q.audible(reply)
+	}
 	hard := p.outputHard()
 	if len(reply) > hard {
 		reply = appendError(nil, q.tooLarge())

@@ -54,6 +54,22 @@ func Divides(cmd *command.Command) bool {
 // LASTID would make each partition skip the entries below one ID, although no partition has delivered them.
 var errLastID = resp.Err("ERR LASTID is not supported on a partitioned stream")
 
+// Each part repeats the words of its command that are not IDs, so these are bounded.
+const maxSharedWords, maxSharedBytes = 64, 128 << 10
+
+var errSharedWords = resp.Err("ERR the names and options of the command are too long for a partitioned stream")
+
+// tooLongToShare reports whether the words of argv outside of argv[from:to] exceed these bounds.
+func tooLongToShare(argv [][]byte, from, to int) bool {
+	size := 0
+	for i, word := range argv {
+		if i < from || i >= to {
+			size += len(word)
+		}
+	}
+	return len(argv)-(to-from) > maxSharedWords || size > maxSharedBytes
+}
+
 // Divide returns the parts of a command, at most one for each partition, or a refusal. argv has passed Command.Check.
 //
 // An ID of a partition that l lacks goes to the partition that would be its parent. That one answers as for
@@ -71,6 +87,9 @@ func DivideRest(l *partition.Layout, cmd *command.Command, argv [][]byte, done [
 		p := l.OfKey(partition.Key(entry, l.Field))
 		return []Part{{Partition: p, Argv: l.For(p, argv, 1)}}, nil
 	case "xtrim":
+		if tooLongToShare(argv, 0, 0) {
+			return nil, &errSharedWords
+		}
 		return toAll(l, argv, done), nil
 	}
 	list := idLists[cmd.Name]
@@ -81,6 +100,9 @@ func DivideRest(l *partition.Layout, cmd *command.Command, argv [][]byte, done [
 	parts := list.assign(l, argv[:to], from, done, stepIDs)
 	if len(parts) == 0 && len(done) == 0 {
 		parts = []Part{{}}
+	}
+	if len(parts) > 1 && tooLongToShare(argv, from, to) {
+		return nil, &errSharedWords
 	}
 	for i := range parts {
 		p := &parts[i]
