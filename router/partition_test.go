@@ -1,17 +1,21 @@
 package router
 
 import (
+	"bufio"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"millrace/call"
 	"millrace/internal/partition"
+	"millrace/resp"
 )
 
 // tap is a Backend that counts the commands for a cluster, and may answer a call in its place.
@@ -70,6 +74,7 @@ type partRig struct {
 	*rig
 	tap   *tap
 	admin *client
+	nowMS atomic.Int64 // of all shards, because a step of a change waits for the time of the step before
 }
 
 func newPartRig(t *testing.T, change func(*Config)) *partRig {
@@ -83,6 +88,14 @@ func newPartRig(t *testing.T, change func(*Config)) *partRig {
 		if c.Backend = g.tap; change != nil {
 			change(c)
 		}
+	})
+	g.nowMS.Store(cl.shards[0].nowMS)
+	cl.setFault(func(_ string, c *call.Call) fault {
+		s := cl.shard(c.Shard)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.nowMS = g.nowMS.Add(1)
+		return fault{}
 	})
 	g.admin.want("XPART CREATE orders 4 BY k", "+OK")
 	return g
@@ -260,11 +273,7 @@ func TestIdempotentIDsAfterScale(t *testing.T) {
 	if got, asked := c.recv(), g.tap.count("_XKNOWN")-before; got != ":160" || asked == 0 || asked > 24 {
 		t.Errorf("XLEN is %s after %d calls to ancestors", got, asked)
 	}
-	for _, s := range g.cl.shards {
-		s.mu.Lock()
-		s.nowMS += time.Hour.Milliseconds()
-		s.mu.Unlock()
-	}
+	g.nowMS.Add(time.Hour.Milliseconds())
 	c.ids(adds(160, 176, true))
 	before = g.tap.count("_XKNOWN")
 	if c.ids(adds(176, 192, true)); g.tap.count("_XKNOWN") != before {
@@ -380,6 +389,25 @@ func TestDeleteInStepsAmongPartitionedStreams(t *testing.T) {
 	g := newPartRig(t, func(c *Config) { c.Limits.StepKeys = 2 })
 	g.wantAll(g.admin, "XPART CREATE {orders}2 2 BY k", "+OK", "MSET {orders}a 1 {orders}b 1 {orders}c 1", "+OK")
 	g.wantAll(g.dial(), "UNLINK {orders}a {orders}b orders {orders}2 {orders}c none", ":5", "DBSIZE", ":0")
+}
+
+// A read that blocks is redirected too, and the writes before it are done first.
+func TestRedirectOfReads(t *testing.T) {
+	g := newPartRig(t, nil)
+	g.admin.want("XGROUP CREATE orders g 0", "+OK")
+	g.wantAll(g.dial(), "XADD orders * k a", `"`, "XREADGROUP GROUP g me BLOCK 0 STREAMS orders >", `[["orders", [[`, "XPENDING orders g", "[:1,")
+	g.wantAll(g.admin, "DEL orders", ":1", "XADD orders 1-1 k a", `"1-1"`)
+	g.wantAll(g.dial(), "XREAD BLOCK 0 STREAMS orders 0", `[["orders", [["1-1"`, "PING", "+PONG")
+	g.wantAll(g.admin, "DEL orders", ":1", "XPART CREATE orders 2 BY k", "+OK", "XADD orders * k a", `"`)
+	nc, err := g.r.Connect(netip.MustParseAddrPort("127.0.0.1:1"), Guest{ReadOnly: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	guest := &client{t: t, nc: nc, vr: resp.NewValueReader(bufio.NewReader(nc), 1<<20)}
+	guest.want("XREAD BLOCK 1 STREAMS orders $", "nilarray")
+	guest.want("XLEN orders", ":1")
+	guest.want("XPART SCALE orders 4", "-"+textReadOnlyGuest)
 }
 
 // A client may close its side of the connection behind its last command.

@@ -41,7 +41,6 @@ var idLists = map[string]idList{
 	"xackdel":       {key: 1, from: 3, counted: true},
 	"xdelex":        {key: 1, from: 2, counted: true},
 	"xnack":         {key: 1, from: 4, counted: true},
-	"xreplay":       {key: 2, from: 3, counted: true},
 	"xsched|cancel": {key: 2, from: 3, tickets: true, most: stream.MaxTickets},
 }
 
@@ -107,9 +106,6 @@ func DivideRest(l *partition.Layout, cmd *command.Command, argv [][]byte, done [
 	for i := range parts {
 		p := &parts[i]
 		p.Argv = l.For(p.Partition, list.words(argv, from, to, p.at), list.key)
-		if cmd.Name == "xreplay" { // the dead letters of a partition have its tag
-			p.Argv[partition.EnvelopeWords+1] = partition.Name(argv[1], p.Partition, l.Salts[p.Partition])
-		}
 	}
 	return parts, nil
 }
