@@ -193,3 +193,18 @@ func TestFullShards(t *testing.T) {
 		}
 	}
 }
+
+// A change of a partitioned stream needs the room that the client's command would need.
+func TestChangesNeedRoom(t *testing.T) {
+	for line, want := range map[string][2]bool{ // when the disk is nearly full, and when room is scarce
+		"_XCHANGE s DEL":                 {false, false},
+		"_XCHANGE s CREATE k 1 2":        {false, true},
+		"_XCHANGE s XGROUP CREATE s g 0": {false, true},
+		"_XCHANGE s SCALE 2 1 1 2":       {true, true},
+	} {
+		c := &call.Call{Cmds: [][][]byte{bytes.Fields([]byte(line))}}
+		if got := [2]bool{grows(c, false), grows(c, true)}; got != want {
+			t.Errorf("%s: got %v, want %v", line, got, want)
+		}
+	}
+}
