@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/call"
+	"millrace/internal/partition"
 	"millrace/placement"
 )
 
@@ -121,6 +122,16 @@ func TestDeclarationsNeedNoRoom(t *testing.T) {
 		c := &call.Call{Cmds: [][][]byte{bytes.Fields([]byte(line))}}
 		if grows(c, false) == passes || !grows(c, true) {
 			t.Errorf("%.40s needs room: %v; when room is scarce: %v", line, grows(c, false), grows(c, true))
+		}
+	}
+}
+
+// A command in an envelope needs room as it does without one. Merged reads close partitions, and must go on.
+func TestRoomForEnvelopes(t *testing.T) {
+	for line, needs := range map[string]bool{"XADD {p0.0}s * k v": true, "XACK {p0.0}s g 1-0": false, "_XCLOSE 1-0 {p0.0}s": false} {
+		c := &call.Call{Cmds: [][][]byte{partition.Stamp{Number: 1, Version: 1}.Wrap(bytes.Fields([]byte(line)))}}
+		if grows(c, true) != needs {
+			t.Errorf("%s needs room: %v", line, !needs)
 		}
 	}
 }
