@@ -57,7 +57,7 @@ type Tx struct {
 	emptied          [][]byte   // keys of holes to delete when the command ends; see Tx.dropEmptied
 	loosened         []loosened // bounds to make exact when the command ends; see Tx.tightenPending
 	ruled            []*Head    // streams with a policy that the call has changed; see Tx.applyPolicies
-	debtors          []debtor   // changed partitions for which children wait; see Tx.watchCuts
+	debtors          *debtors   // changed partitions for which children wait; see Tx.watchCuts
 	searches         []*group   // groups with an open iterator; see Tx.searchRun
 }
 

@@ -98,7 +98,7 @@ func (tx *Tx) familyOf(h *Head) ([]*Head, error) {
 			if err != nil {
 				return nil, err
 			}
-			if dead.isRoot() && len(family) < maxFamily && !slices.Contains(family, dead) {
+			if dead.isRoot() && dead.part.family.source == string(family[i].Name) && len(family) < maxFamily && !slices.Contains(family, dead) {
 				family = append(family, dead)
 			}
 		}

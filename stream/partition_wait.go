@@ -120,9 +120,18 @@ type debtor struct {
 	g *group
 }
 
+// debtors are those of a call, each once, in the order of their first changes.
+type debtors struct {
+	list []debtor
+	seen map[debtor]bool
+}
+
 func (tx *Tx) noteDebtor(h *Head, g *group) {
-	if d := (debtor{h, g}); !slices.Contains(tx.debtors, d) {
-		tx.debtors = append(tx.debtors, d)
+	if tx.debtors == nil {
+		tx.debtors = &debtors{seen: make(map[debtor]bool)}
+	}
+	if all, d := tx.debtors, (debtor{h, g}); !all.seen[d] {
+		all.list, all.seen[d] = append(all.list, d), true
 	}
 }
 
@@ -131,11 +140,11 @@ const removalPauseMS = 1000
 
 // watchCuts puts the partitions on the agenda that the call may have brought past a cut.
 func (tx *Tx) watchCuts() (err error) {
-	if len(tx.debtors) == 0 {
+	if tx.debtors == nil {
 		return nil
 	}
 	defer tx.forgetRuled() // their policies were applied before
-	for _, d := range tx.debtors {
+	for _, d := range tx.debtors.list {
 		h, f, passed := d.h, &d.h.part.family, 0
 		switch {
 		case h.gone:
