@@ -14,6 +14,7 @@ func (p *partHead) print() string {
 		return ""
 	}
 	common := fmt.Sprintf("of=%d number=%d version=%d field=%q phase=%d change=%d", p.count, p.stamp.Number, p.stamp.Version, p.field, p.phase, p.change)
+	common += p.family.print()
 	if p.root {
 		return " root=[" + common + "]"
 	}
@@ -40,6 +41,7 @@ func printPartitions(n uint64) string {
 func (c *valueCheck) checkPartitioned(err *disagreement) {
 	h, p, l := c.head, c.head.part, c.layout
 	err.that((p == nil) == (l == nil), "only one of its head and its records says that it is partitioned")
+	c.checkWaits(err)
 	if p == nil || l == nil {
 		return
 	}

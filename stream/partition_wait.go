@@ -59,6 +59,33 @@ func readFamily(r *recordReader) (f familyHead) {
 	return f
 }
 
+func (f *familyHead) print() (text string) {
+	if len(f.cuts) > 0 {
+		text = fmt.Sprintf(" cuts=%v removed=%d", f.cuts, f.removed)
+	}
+	if f.source != "" {
+		text += fmt.Sprintf(" source=%q", f.source)
+	}
+	return text
+}
+
+// checkWaits verifies the waits and debts of the groups against the head.
+func (c *valueCheck) checkWaits(err *disagreement) {
+	p, owes := c.head.part, uint64(0)
+	for _, found := range c.groups {
+		g := found.group
+		if g == nil || g.wait == (groupWait{}) {
+			continue
+		}
+		fits := c.head.isPartition() && g.wait.owed <= uint64(len(p.family.cuts)) && max(g.wait.since, g.wait.owedSince) <= p.change
+		err.that(fits, "group %q has%s, which does not fit its head", g.name, g.wait.print())
+		owes += min(g.wait.owed, 1)
+	}
+	if p != nil {
+		err.count("groups for which children wait", p.owes, owes)
+	}
+}
+
 // groupWaits is added to the version of a group whose record ends with a groupWait.
 const groupWaits = 32
 
