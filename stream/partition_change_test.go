@@ -13,6 +13,8 @@ import (
 	"millrace/internal/intent"
 	"millrace/internal/partition"
 	"millrace/kv"
+	"millrace/kv/pebblekv"
+	"millrace/stream"
 )
 
 func TestChangeReplies(t *testing.T) {
@@ -238,4 +240,37 @@ func FuzzChangePlan(f *testing.F) {
 		r.RunWords([][]byte{[]byte("_XSTEP"), []byte("s"), word, plan, reply})
 		r.RunDue()
 	})
+}
+
+// TestWorkOfChanges counts the operations of each step of a SCALE of the largest family.
+func TestWorkOfChanges(t *testing.T) {
+	r := newChangeRig(t)
+	r.change("XPART CREATE {t}0 1 BY k")
+	for i := range 32 {
+		for g := range 256 {
+			r.change(fmt.Sprintf("XGROUP CREATE {t}%d %d 0", i, g))
+		}
+		if i < 31 {
+			r.change(fmt.Sprintf("XGROUP CFGSET {t}%d 0 DEAD-LETTER {t}%d", i, i+1))
+		}
+	}
+	step, _ := stream.Lookup(fanouttest.Words("_XSTEP name step plan"))
+	most := 0
+	r.Intercept = func(c fanout.Call, run func() call.Result) call.Result {
+		r.View(func(v kv.Reader) error {
+			shard, b := r.Shards[c.Shard], &opsBatch{Batch: v.(pebblekv.Batch)}
+			s := stream.NewState(shard.First, shard.Last)
+			if _, _, err := s.Apply(b, shard.NowMS, c.Cmds); err != nil {
+				return err
+			}
+			err := s.Flush(b)
+			most = max(most, b.ops)
+			return err
+		})
+		return run()
+	}
+	r.change("XPART SCALE {t}0 2")
+	if most < 32*256 || most > step.Work.Fixed {
+		t.Errorf("the greatest step makes %d operations, and the bound is %d", most, step.Work.Fixed)
+	}
 }
