@@ -69,6 +69,7 @@ var all = []*Command{
 	&xrevrange,
 	&xsched,
 	&xsetid,
+	&xstatus,
 	&xstep,
 	&xsummary,
 	&xsurvey,

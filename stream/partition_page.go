@@ -68,12 +68,8 @@ func runXPage(tx *Tx, argv [][]byte) (resp.Value, error) {
 
 // isCopy reports whether a mirror writes the partition h. Unlike mirrorOf, it also works in a read.
 func (tx *Tx) isCopy(h *Head) (bool, error) {
-	if h.Origin.Epoch == 0 {
-		return false, nil
-	}
 	all, err := loadMirrors(tx.kv, tx.firstSlot)
-	root, _, _ := partition.ParseName(h.Name)
-	return slices.ContainsFunc(all, func(m Mirror) bool { return m.holds() && m.Covers(root) }), err
+	return slices.ContainsFunc(all, func(m Mirror) bool { return m.holds() && m.Covers(h.rootName()) }), err
 }
 
 // pageWriter makes the pages of one _XPAGE.
@@ -213,3 +209,38 @@ func runXSummary(tx *Tx, argv [][]byte) (resp.Value, error) {
 
 // ErrMergedTooLarge refuses a read of a partitioned stream whose reply is above MaxRangeBytes or the client's output limit.
 var ErrMergedTooLarge = resp.Err("ERR the reply would take too much memory; ask for fewer entries with COUNT, if the command has it")
+
+// _XSTATUS key [key …]: answers two numbers for each of the partitions: its length, and how many of its groups wait for its parent.
+var xstatus = Command{
+	Command: command.Command{
+		Name: "_xstatus", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "stream",
+		Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
+		Summary: "Counts the entries and the waiting groups of partitions.", Level: level.Three,
+	},
+	Run: runXStatus,
+}
+
+func runXStatus(tx *Tx, argv [][]byte) (resp.Value, error) {
+	if len(argv[1:]) > partition.Max {
+		return command.ErrSyntax, nil
+	}
+	var out []resp.Value
+	for _, key := range argv[1:] {
+		h, err := tx.head(key)
+		if err != nil || !h.isPartition() {
+			return errNoPartition, err
+		}
+		groups, err := tx.listGroups(h)
+		if err = firstError(err, tx.step(len(groups))); err != nil {
+			return resp.Value{}, err
+		}
+		waiting := uint64(0)
+		for _, g := range groups {
+			if g.waits() {
+				waiting++
+			}
+		}
+		out = append(out, countValue(h.Length), countValue(waiting))
+	}
+	return resp.Array(out...), nil
+}
