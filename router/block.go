@@ -97,6 +97,7 @@ func (x *xread) block(m *mixedRead) {
 	x.q.blocks, c.blocked = true, b
 	if m != nil {
 		b.mix(m)
+		m.sendAhead(b.admit)
 	} else {
 		b.sendAhead()
 	}

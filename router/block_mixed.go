@@ -73,7 +73,10 @@ func (b *blockedRead) onPartitions() []byte {
 func (b *blockedRead) readInQueue() []byte {
 	w := b.mixed
 	if b.Grouped && w.waited {
-		slow := time.AfterFunc(tryTimeout, func() { b.r.groups.queues.leave(&w.queued, false) })
+		slow := time.AfterFunc(tryTimeout, func() {
+			b.r.groups.queues.leave(&w.queued, false)
+			w.queued.wake() // the read may have ended just now
+		})
 		defer slow.Stop()
 	}
 	return w.read()

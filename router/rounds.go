@@ -37,6 +37,8 @@ func (r rounds) Do(calls []fanout.Call) []call.Result {
 	for i, j := range jobs {
 		if results[i] = j.res; !present {
 			results[i] = call.Result{Err: errors.Join(errGone, call.ErrInDoubt)}
+		} else if j.Kind == call.Write && errors.Is(j.res.Err, errOutput) { // it was done
+			results[i].Err = errors.Join(errOutput, call.ErrInDoubt)
 		}
 	}
 	return results

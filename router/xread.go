@@ -45,6 +45,7 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 	bad, noID := x.badID()
 	switch m := x.partitioned(); {
 	case m != nil && (!x.Blocks || x.reviews()):
+		m.sendAhead(func() bool { return true })
 		c.serially(q, m.read)
 	case m != nil:
 		x.block(m)

@@ -28,6 +28,7 @@ type delivery struct {
 	args   command.Read   // for the call to a shard, without its keys
 	shards []fanout.Group // those that have not failed
 	turn   int            // the partition that is read first
+	ahead  *serialJob     // the try, if sendAhead has made it
 	missed []byte         // the error of a shard that may have entries, but did not answer
 }
 
@@ -66,17 +67,22 @@ var newEntries = []byte(">")
 
 // run returns the reply for the stream: entries, null, or an error.
 func (d *delivery) run() []byte {
-	turn := d.r.groups.turns.next(d.layout, d.Group, d.Consumer)
-	d.turn = turn
-	if g, timeout := d.first(); g.Partitions != nil {
-		if reply := d.take(g, timeout); reply != nil {
+	try, timeout := d.ahead, tryTimeout
+	if try == nil {
+		try, timeout = d.first()
+	}
+	if try != nil {
+		if reply := d.take(try, timeout); reply != nil {
 			return reply
 		}
 	}
 	// A read may find nothing although a partition is ready, because the one before it has used up the work of the call
 	// on entries that a filter passes over. So each partition gets to be the first.
-	until := min(d.r.now()+int64(d.r.lim.Patience), d.end)
-	for round := range d.layout.Len() + eagerRounds {
+	turn, rounds, until := d.turn, d.layout.Len()+eagerRounds, min(d.r.now()+int64(d.r.lim.Patience), d.end)
+	if d.pass.mayWait {
+		rounds = 1 // the wait ends at once if more is ready
+	}
+	for round := range rounds {
 		if round > 0 && d.r.now() >= until {
 			break
 		}
@@ -88,7 +94,7 @@ func (d *delivery) run() []byte {
 			break
 		}
 		d.turn = g.Partitions[(turn+round)%len(g.Partitions)]
-		if reply := d.take(g, readyTimeout); reply != nil {
+		if reply := d.take(d.readOf(g), readyTimeout); reply != nil {
 			return reply
 		}
 	}
@@ -98,29 +104,77 @@ func (d *delivery) run() []byte {
 	return encode(resp.NullArray(), d.q.proto)
 }
 
-// first returns the partitions to try before any look, which may be none, and how long to wait for their leader.
-func (d *delivery) first() (fanout.Group, time.Duration) {
+// first returns the read to try before any look, or nil, and how long to wait for its leader.
+func (d *delivery) first() (*serialJob, time.Duration) {
+	d.turn = d.r.groups.turns.next(d.layout, d.Group, d.Consumer)
 	if ready := d.pass.ready; ready.partitions != nil && ready.key == d.key {
-		return fanout.Group{Shard: ready.shard, Partitions: ready.partitions}, readyTimeout
+		return d.readOf(fanout.Group{Shard: ready.shard, Partitions: ready.partitions}), readyTimeout
 	}
 	if d.pass.lookFirst {
-		return fanout.Group{}, 0
+		return nil, 0
 	}
 	at := slices.IndexFunc(d.shards, func(g fanout.Group) bool { return slices.Contains(g.Partitions, d.turn) })
 	for i := range d.shards {
 		g := d.shards[(at+i)%len(d.shards)]
 		if !d.r.groups.silent.avoids(g.Shard, d.r.now()) && !d.r.calls.HasOutage(g.Shard) {
-			return g, tryTimeout
+			return d.readOf(g), tryTimeout
 		}
 	}
-	return fanout.Group{}, 0
+	return nil, 0
 }
 
-// take reads from partitions of one shard. It returns nil if the delivery goes on.
-func (d *delivery) take(g fanout.Group, timeout time.Duration) []byte {
+// readOf returns the job that reads from the partitions g.
+func (d *delivery) readOf(g fanout.Group) *serialJob {
 	at, _ := slices.BinarySearch(g.Partitions, d.turn)
 	order := slices.Concat(g.Partitions[at:], g.Partitions[:at])
-	j := d.q.serialJob(g.Shard, call.Write, partitionWords(d.name, d.args, d.layout, order, newEntries))
+	return d.q.serialJob(g.Shard, call.Write, partitionWords(d.name, d.args, d.layout, order, newEntries))
+}
+
+// sendAhead lets the try of an XREADGROUP of one stream travel with the XACKs before it, as blockedRead.sendAhead does. So a worker
+// needs one round trip for both. It runs in the reader. admit is asked last.
+func (m *mixedRead) sendAhead(admit func() bool) {
+	p := m.q.c.pipe
+	if !m.Grouped || len(m.Keys) != 1 || !m.readsNewOnly() || !p.onlyAcks() || !admit() {
+		return
+	}
+	d, failed := m.newDelivery(0, m.Read)
+	if failed != nil {
+		return
+	}
+	j, timeout := d.first()
+	if j == nil {
+		return
+	}
+	limits := dispatch.Limits{Deadline: m.r.now() + int64(timeout)}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if same, known := p.acksOn(j.Shard, m.r.wasSplit); known && same {
+		p.calls.SendAhead(&j.Job, limits) // if the XACKs have left already, take starts the job
+	} else if known {
+		p.calls.Start(&j.Job, limits)
+	}
+	d.ahead, m.ahead = j, d
+}
+
+// acksOn reports whether a request without an answer has a job for a shard. A read must not overtake that XACK, because it could
+// get the entry once more as a retry. known is false if a request is being routed anew. p.mu is held.
+func (p *pipeline) acksOn(shard uint32, wasSplit func(uint32) bool) (same, known bool) {
+	for q := p.head; q != nil; q = q.next {
+		if q.done {
+			continue
+		}
+		for _, j := range q.jobs() {
+			if q.retry != nil || wasSplit(j.Shard) {
+				return false, false
+			}
+			same = same || j.Shard == shard
+		}
+	}
+	return same, true
+}
+
+// take runs a read from partitions of one shard. It returns nil if the delivery goes on.
+func (d *delivery) take(j *serialJob, timeout time.Duration) []byte {
 	p, jobs := d.q.c.pipe, []*serialJob{j}
 	p.startAll(jobs, min(d.r.now()+int64(timeout), graced(d.end)))
 	switch at, present := p.awaitAny(jobs, d.lastMoment()); {
@@ -138,7 +192,7 @@ func (d *delivery) take(g fanout.Group, timeout time.Duration) []byte {
 		return errorReply(errorText(call.Write, err))
 	case timeout == readyTimeout: // a look would only find it ready again
 		d.missed = errorReply(errorText(call.Write, err))
-		d.shards = slices.DeleteFunc(d.shards, func(o fanout.Group) bool { return o.Shard == g.Shard })
+		d.shards = slices.DeleteFunc(d.shards, func(o fanout.Group) bool { return o.Shard == j.Shard })
 		d.pass.mayWait = d.pass.mayWait && !dispatch.Busy(err)
 	}
 	return nil

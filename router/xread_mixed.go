@@ -21,6 +21,7 @@ type mixedRead struct {
 	layouts []*partition.Layout // for each key; nil: ordinary
 	end     int64               // of the BLOCK time, or forever
 
+	ahead  *delivery // see sendAhead
 	pass   readPass
 	waited bool   // the keys and groups were found in order before
 	held   []bool // for each key: a mirror's copy has entries that it cannot show yet
@@ -192,7 +193,7 @@ func (m *mixedRead) readSpans() []byte {
 	}
 	var found readSum
 	var failed []byte
-	claims := m.Claims
+	claims, reviews := m.Claims, m.reviews()
 	for _, s := range spans {
 		a, ok := m.After(found.entries, found.size)
 		if !ok || len(found.pairs) > maxInTurn {
@@ -204,10 +205,10 @@ func (m *mixedRead) readSpans() []byte {
 		case len(reply) == 0, bytes.HasPrefix(reply, []byte("-INDOUBT")):
 			return reply
 		case reply[0] != '-':
-			if err := found.add(reply, m.Capped()); err != nil {
+			if err := found.add(reply, m.Capped() || reviews); err != nil {
 				return errorReply(textInternal)
 			}
-		case !m.Grouped, !isNew(m.IDs[s.first]) && found.streams == 0:
+		case !m.Grouped, reviews && found.entries == 0:
 			return reply
 		case failed == nil: // entries of the other streams must reach the client all the same
 			failed = reply
@@ -226,16 +227,16 @@ func (m *mixedRead) readSpans() []byte {
 type readSum struct {
 	pairs         []byte // encoded names with their entries
 	streams       int
-	entries, size int64 // as MAXCOUNT and MAXSIZE count them; only if the read is capped
+	entries, size int64 // as MAXCOUNT and MAXSIZE count them; only if add is told to count
 }
 
-func (s *readSum) add(reply []byte, capped bool) error {
+func (s *readSum) add(reply []byte, count bool) error {
 	if isNull(reply) {
 		return nil
 	}
 	n, pairs, err := openArray(reply)
 	s.pairs, s.streams = append(s.pairs, pairs...), s.streams+n
-	if err != nil || !capped {
+	if err != nil || !count {
 		return err
 	}
 	v, _, err := resp.ParseValue(reply)
@@ -266,6 +267,10 @@ func (m *mixedRead) readSpan(s span, a command.Read) []byte {
 			return m.failed(err)
 		}
 		return oneStream(m.Keys[i], n, m.q.proto, entries)
+	}
+	if d := m.ahead; d != nil {
+		m.ahead = nil
+		return d.run()
 	}
 	d, failed := m.newDelivery(i, a)
 	if failed != nil {

@@ -117,6 +117,8 @@ func (tx *Tx) checkKey(in *invocation, at int) (objection, error) {
 		return objection{}, nil
 	case in.namesDeadLetters(at) && in.cmd.Name != "xreplay":
 		return objection{refusal: &errDeadLetterPartitioned}, nil
+	case in.namesDeadLetters(at) && h.isRoot(): // XREPLAY is routed by its other key, so that one has to redirect
+		return objection{}, nil
 	}
 	if refusal := refusePartitioned(in, at, h); refusal != nil {
 		return objection{refusal: refusal}, nil

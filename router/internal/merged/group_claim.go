@@ -94,7 +94,7 @@ func (t *retaking) take(chosen map[int][]stream.ID) (out retaken) {
 		for _, id := range chosen[p] {
 			argv = append(argv, id.Append(nil))
 		}
-		if calls[i], out.err = t.r.writeTo(p, argv); out.err != nil {
+		if calls[i], out.err = t.r.writeTo(p, partition.Stamp{Number: l.Number, Version: partition.AnyVersion}, argv); out.err != nil {
 			return out
 		}
 	}
@@ -119,14 +119,13 @@ func (t *retaking) take(chosen map[int][]stream.ID) (out retaken) {
 	return out
 }
 
-// writeTo returns the call of a write on partition p that holds for all versions of the stream.
-func (r *Request) writeTo(p int, argv [][]byte) (fanout.Call, error) {
+// writeTo returns the call of a write on partition p.
+func (r *Request) writeTo(p int, stamp partition.Stamp, argv [][]byte) (fanout.Call, error) {
 	shard, ok := r.Cluster.ShardOf(kv.Slot(r.Layout.NameOf(p)))
 	if !ok {
 		return fanout.Call{}, fanout.ErrNoShard
 	}
-	argv = partition.Stamp{Number: r.Layout.Number, Version: partition.AnyVersion}.Wrap(argv)
-	return fanout.Call{Shard: shard, Kind: call.Write, Cmds: [][][]byte{argv}, Proto: r.Proto}, nil
+	return fanout.Call{Shard: shard, Kind: call.Write, Cmds: [][][]byte{stamp.Wrap(argv)}, Proto: r.Proto}, nil
 }
 
 // graver returns the error to report of two writes, of which the first may have none.

@@ -31,8 +31,14 @@ func xreplay(r *Request) ([]byte, error) {
 		p := partition.OfSeq(id.Seq) % r.Layout.Len()
 		places[p] = append(places[p], i)
 	}
-	if _, err := r.emptyPages(); err != nil { // so that a stale layout or a missing leader is met before any write
-		return nil, err
+	if len(places) > 1 { // so that a stale layout or a missing leader is met before any write
+		err := r.readEach(
+			func(p int) bool { return places[p] != nil },
+			func(p int) [][]byte { return r.Layout.For(p, [][]byte{[]byte("XLEN"), nil}, 1) },
+			func(int, resp.Value) error { return nil })
+		if err != nil {
+			return nil, err
+		}
 	}
 	partitions := slices.Sorted(maps.Keys(places))
 	calls := make([]fanout.Call, len(partitions))
@@ -46,11 +52,8 @@ func xreplay(r *Request) ([]byte, error) {
 			argv = append(argv, ids[at].Append(nil))
 		}
 		var err error
-		if calls[i], err = r.writeTo(p, argv); err != nil {
+		if calls[i], err = r.writeTo(p, r.Layout.Stamp(), argv); err != nil {
 			return nil, err
-		}
-		if readd { // an entry that is added anew must not go to the partition that had its key before a SCALE
-			calls[i].Cmds[0] = r.Layout.Stamp().Wrap(argv)
 		}
 	}
 	return r.joinReplays(r.Cluster.Do(calls), answers, func(i int) []int { return places[partitions[i]] })
