@@ -9,8 +9,11 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/courier"
+	"millrace/internal/fanout"
 	"millrace/internal/partition"
 	"millrace/kv"
+	"millrace/kv/pebblekv"
 	"millrace/resp"
 )
 
@@ -31,10 +34,10 @@ func (c *client) addKeys(n int) {
 }
 
 // keyOn returns a key of s whose partition is on a shard.
-func (g *rig) keyOn(shard uint32) int {
+func (g *rig) keyOn(shard int) int {
 	l := g.r.layouts.newest.Load().of([]byte("s")).layout
 	for key := 0; ; key++ {
-		if at, _ := g.cl.topology().ShardOf(kv.Slot(l.NameOf(l.OfKey(fmt.Append(nil, key))))); at == shard {
+		if at, _ := g.cl.topology().ShardOf(kv.Slot(l.NameOf(l.OfKey(fmt.Append(nil, key))))); at == g.cl.shards[shard].id {
 			return key
 		}
 	}
@@ -85,6 +88,39 @@ func (g *rig) blockedOnAll(n int) {
 	for shard := range g.cl.shards {
 		g.blocked(shard, n)
 	}
+}
+
+// runDuties does the work that is due, and finishes the intents that nobody attends to, as the leaders of the shards would.
+func (cl *cluster) runDuties() {
+	for _, s := range cl.shards {
+		for {
+			s.mu.Lock()
+			argv, _, err := s.state.Due(pebblekv.Reader{R: s.db}, s.nowMS)
+			s.mu.Unlock()
+			if argv == nil || err != nil {
+				break
+			}
+			leadersOf{cl}.Do([]fanout.Call{{Shard: s.id, Kind: call.Write, Cmds: [][][]byte{argv}, Proto: 2}})
+		}
+		if err := courier.Sweep(leadersOf{cl}, s.id); err != nil {
+			cl.t.Error(err)
+		}
+	}
+}
+
+// leadersOf is a fanout.Cluster that needs no router.
+type leadersOf struct{ *cluster }
+
+func (l leadersOf) ShardOf(slot uint16) (uint32, bool) { return l.topology().ShardOf(slot) }
+func (leadersOf) Sleep(time.Duration) bool             { return true }
+
+func (l leadersOf) Do(calls []fanout.Call) (results []call.Result) {
+	for _, c := range calls {
+		s := l.shard(c.Shard)
+		res, _ := s.serve(s.leader, &call.Call{Term: s.term, Kind: c.Kind, Cmds: c.Cmds, Multi: c.Multi, Proto: c.Proto})
+		results = append(results, res)
+	}
+	return results
 }
 
 func TestPartitionedGroupGetsEachEntryOnce(t *testing.T) {
@@ -178,7 +214,7 @@ func TestReadOfMixedNames(t *testing.T) {
 func TestBlockedOnPartitions(t *testing.T) {
 	const noGroup = "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option"
 	for _, read := range []string{
-		"XREAD BLOCK 0 STREAMS s $", "XREAD BLOCK 0 STREAMS s +", "XREAD BLOCK 0 FILTER k=='7' STREAMS s 0", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >",
+		"XREAD BLOCK 0 STREAMS s $", "XREAD BLOCK 0 STREAMS s +", "XREAD BLOCK 0 FILTER f.k=='7' STREAMS s 0", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >",
 	} {
 		grouped := strings.HasPrefix(read, "XREADGROUP")
 		g, w := newGroupRig(t)
@@ -202,7 +238,9 @@ func TestBlockedOnPartitions(t *testing.T) {
 		block()
 		w.want("XPART SCALE s 12", "+OK")
 		g.cl.move(1, 2)
-		ends(fmt.Sprintf(`[["s", [[%s, ["k", "7"]]]]]`, w.do("XADD s * k 7")))
+		added := w.do("XADD s * k 7")
+		g.cl.runDuties() // the parent releases the group of the new partition
+		ends(fmt.Sprintf(`[["s", [[%s, ["k", "7"]]]]]`, added))
 
 		w.do("XTRIM s MAXLEN 0")
 		block()
@@ -226,7 +264,7 @@ func TestBlockedWhileANameBecomesPartitioned(t *testing.T) {
 		c, w := g.dial(), startRig(t, g.cl, 1, nil).dial()
 		c.send(read)
 		shard, _ := g.cl.topology().ShardOf(kv.Slot([]byte("s")))
-		g.blocked(int(shard), 1)
+		g.blocked(int(shard)-1, 1)
 		w.want("XPART CREATE s 6 BY k", "+OK")
 		if want, got := fmt.Sprintf(`[["s", [[%s, ["k", "1"]]]]]`, w.do("XADD s * k 1")), c.recv(); got != want {
 			t.Errorf("%s: got %s, want %s", read, got, want)
@@ -240,7 +278,7 @@ func TestBlockedOnPartitionsOverASplit(t *testing.T) {
 	c.send("XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
 	g.blockedOnAll(1)
 	key, slots := g.keyOn(0), g.cl.shards[0].slots
-	g.cl.split(0, slots.Last/2/kv.SectionSlots*kv.SectionSlots, 10)()
+	g.cl.split(1, slots.Last/2/kv.SectionSlots*kv.SectionSlots, 10)()
 	if w.do(fmt.Sprint("XADD s * k ", key)); len(c.streamsRead()["s"]) != 1 {
 		t.Error("the entry did not arrive")
 	}
