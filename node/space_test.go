@@ -90,6 +90,8 @@ func TestSpaceRefuses(t *testing.T) {
 		{true, 1, call.Write, []string{"xdel", "xadd"}},
 		{false, 1, call.Write, []string{"XDEL", "DEL", "XTRIM", "XACK"}},
 		{false, 1, call.Read, []string{"XRANGE"}},
+		{true, 1, call.Read, []string{"_ROOM"}},
+		{false, 1, call.Write, []string{"_BEGIN", "_DELIVER", "_END", "_FORGET"}},
 		{false, placement.MetaShard, call.Write, []string{"NODE.STATE"}},
 		{false, 1, call.Write, nil}, // a record that the shard itself proposes
 	} {

@@ -103,3 +103,13 @@ func TestLeaderWithAWrongClock(t *testing.T) {
 	}
 	c.converge()
 }
+
+// The clock follows another shard's as far as two sound clocks can be apart. Following does not move that limit.
+func TestClockFollowsACause(t *testing.T) {
+	c := &shardClock{node: func() int64 { return 10_000 }}
+	for _, step := range []struct{ causeMS, wantMS int64 }{{9_000, 10_000}, {14_001, 10_000}, {14_000, 14_000}, {15_000, 14_000}} {
+		if c.follow(step.causeMS); c.now() != step.wantMS {
+			t.Errorf("after a cause at %d the clock shows %d, want %d", step.causeMS, c.now(), step.wantMS)
+		}
+	}
+}

@@ -116,7 +116,7 @@ func TestWorkOfKeys(t *testing.T) {
 	for _, n := range sizes {
 		r := keyWorkRig(t, n)
 		for _, c := range stream.Commands() {
-			if !c.Is(command.Write) || c.Group == "stream" || c.Name == "_xstep" || c.Name == "_xapply" { // see TestWorkOfChanges
+			if !c.Is(command.Write) || c.Group == "stream" || c.Name == "_xstep" || c.Name == "_xapply" || c.Group == "transactions" { // see TestWorkOfChanges and TestWorkOfIntents
 				continue
 			}
 			if len(keyWorkLines[c.Name]) == 0 {

@@ -20,7 +20,7 @@ const (
 )
 
 var (
-	errIntents     = resp.Err("OVERLOADED too many transactions of this shard wait for other shards; nothing was done")
+	errIntents     = resp.Err("OVERLOADED Too many transactions of this shard wait for other shards. The command was not done.")
 	errIntentWords = resp.Err("ERR the words of a command about intents are malformed, or meant for another shard")
 )
 

@@ -38,6 +38,17 @@ var rules = []rule{
 		why:    "a format is bytes and values; it knows neither commands nor state",
 	},
 	{
+		pkg:    "millrace/internal/intent",
+		forbid: []string{"millrace/…", "time", "os", "math/rand/v2"},
+		allow:  []string{"millrace/internal/wire", "millrace/kv", "millrace/resp"},
+		why:    "the state machine stores these forms, so they must be the same on every replica",
+	},
+	{
+		pkg:    "millrace/internal/courier",
+		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "net"},
+		why:    "routers and leaders drive intents alike, through a fanout.Cluster",
+	},
+	{
 		pkg:    "millrace/internal/filter",
 		forbid: []string{"millrace/…", "time", "os", "math/rand/v2"},
 		why:    "every replica must come to the same verdict",

@@ -142,6 +142,17 @@ func (c *Cluster) RunDue() {
 	}
 }
 
+// Split splits a shard before slot at. It keeps the lower slots, and a new last shard gets the others.
+func (c *Cluster) Split(shard int, at uint16) {
+	c.t.Helper()
+	s, b := c.Shards[shard], c.db.NewIndexedBatch()
+	defer b.Close()
+	c.check(s.State.Split(pebblekv.NewBatch(b), at))
+	c.check(b.Commit(pebble.NoSync))
+	c.Shards = append(c.Shards, &Shard{partition.Slots{First: at, Last: s.Last}, stream.NewState(at, s.Last), s.NowMS})
+	s.Last, s.State = at-1, stream.NewState(s.First, at-1)
+}
+
 // View calls f with the stored state of all shards, and fails the test if f fails.
 func (c *Cluster) View(f func(kv.Reader) error) {
 	c.t.Helper()

@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// TestTransactionsOutliveTheirRouter kills a node while its clients send transactions over all shards. The
+// leaders must finish those that were committed.
+func TestTransactionsOutliveTheirRouter(t *testing.T) {
+	t.Parallel()
+	skipIfShort(t)
+	c := Start(t, Options{Shards: 3})
+	waitReplicas(t, c, 3)
+	ctx, streams := context.Background(), []string{"a", "b", "c"} // one on each shard
+	doomed, other := client(c.Nodes[0].Addr.Client), client(c.Nodes[1].Addr.Client)
+	defer doomed.Close()
+	defer other.Close()
+	var done atomic.Int64
+	var wg sync.WaitGroup
+	for w := range 9 {
+		wg.Go(func() {
+			for {
+				tx := doomed.TxPipeline()
+				for i := range streams {
+					tx.XAdd(ctx, &redis.XAddArgs{Stream: streams[(w+i)%len(streams)], Values: []string{"f", "v"}})
+				}
+				if _, err := tx.Exec(ctx); err != nil {
+					return
+				}
+				done.Add(1)
+			}
+		})
+	}
+	eventually(t, "transactions are done", func() bool { return done.Load() > 200 })
+	c.Kill(c.Nodes[0])
+	wg.Wait()
+	eventually(t, "all transactions are whole", func() bool {
+		st, err := c.Status(c.Nodes[1])
+		for _, s := range st.Shards {
+			if s.Leader == "" || s.OpenIntents > 0 {
+				t.Logf("shard %d has the leader %.8q and %d open intents", s.ID, s.Leader, s.OpenIntents)
+				return false
+			}
+		}
+		n := other.XLen(ctx, "a").Val()
+		return err == nil && n >= done.Load() && other.XLen(ctx, "b").Val() == n && other.XLen(ctx, "c").Val() == n
+	})
+}
