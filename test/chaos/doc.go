@@ -13,6 +13,7 @@
 //	netlab/    hosts in network namespaces of their own, whose links can be broken
 //	client/    a Redis client that tells a reply, "not done" and "unknown" apart
 //	check/     the clients' knowledge, and the invariants it is checked against
+//	keyed/     the same for partitioned streams, ordered groups and transactions over shards
 //	replay/    compares the clients' replies with the committed log
 //	measure/   throughput, latency, and the time each shard took no writes
 //	workload/  the clients

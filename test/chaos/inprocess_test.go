@@ -15,6 +15,7 @@ import (
 
 	"millrace/node"
 	"millrace/test/chaos/check"
+	"millrace/test/chaos/keyed"
 	"millrace/test/chaos/measure"
 	"millrace/test/chaos/replay"
 	"millrace/test/chaos/workload"
@@ -176,7 +177,7 @@ func (n *nodes) report(t *testing.T) {
 // and all checks, while one node after another is stopped and started.
 func TestInProcess(t *testing.T) {
 	n := startNodes(t, 3, 400)
-	e, stops := n.work(t, workload.Load{Writers: 2, Depth: 8, Rate: 400, Consumers: 2, ManyStreams: 12}, *inTime, 0)
+	e, stops := n.work(t, workload.Load{Writers: 2, Depth: 8, Rate: 400, Consumers: 2, ManyStreams: 12, Keyed: *inTime}, *inTime, 0)
 	if err := e.Finish(everywhere); err != nil {
 		t.Fatal(err)
 	}
@@ -185,6 +186,34 @@ func TestInProcess(t *testing.T) {
 	if total.Acked == 0 || sum.Linearizable == 0 {
 		t.Error("no XADD was acknowledged or no history was checked, so the run proves nothing")
 	}
+	n.mustHaveSeen(t, keyed.SawWrite, keyed.SawRead, keyed.SawOrdered, keyed.SawOrderedParts, keyed.SawPlain, keyed.SawWhole)
+	n.report(t)
+}
+
+func (n *nodes) mustHaveSeen(t *testing.T, sights ...keyed.Sight) {
+	counts := n.verdicts.Keyed.Counts()
+	t.Log(counts)
+	for _, s := range sights {
+		if counts[s] == 0 {
+			t.Errorf("no %s, so the run proves nothing", s)
+		}
+	}
+}
+
+// TestKeyedWithoutFaults scales a stream while no node stops, so that each SCALE finds a group that lags, and the cursors
+// stay close behind the writers.
+func TestKeyedWithoutFaults(t *testing.T) {
+	n := startNodes(t, 3, 400)
+	e, err := workload.Start(n.env, 1, workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Keyed: *inTime}, n.verdicts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(*inTime)
+	e.Stop()
+	if err := e.Finish(everywhere); err != nil {
+		t.Error(err)
+	}
+	n.mustHaveSeen(t, keyed.SawScale, keyed.SawMove, keyed.SawLag, keyed.SawEnd)
 	n.report(t)
 }
 
@@ -194,6 +223,23 @@ func TestRepliesAgainstLogs(t *testing.T) {
 	n := startNodes(t, 1, wholeLog)
 	load := workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Recorded: replayClients, Repository: t.TempDir()}
 	e, stops := n.work(t, load, 0, 3)
+	n.compareWithLogs(t, e, stops)
+}
+
+// TestTransactionsInBackups is TestRepliesAgainstLogs with several shards, so that the logs and the backups hold intents.
+func TestTransactionsInBackups(t *testing.T) {
+	n := startNodes(t, 3, wholeLog)
+	load := workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Recorded: 2, Repository: t.TempDir(), Keyed: *inTime}
+	e, stops := n.work(t, load, *inTime, 3)
+	if err := e.Finish(everywhere); err != nil {
+		t.Error(err)
+	}
+	n.compareWithLogs(t, e, stops)
+	n.mustHaveSeen(t, keyed.SawRestored)
+}
+
+// compareWithLogs stops the nodes, and compares the replies and backups of an ended era with their logs.
+func (n *nodes) compareWithLogs(t *testing.T, e *workload.Era, stops int) {
 	recorded, err := e.EndRecorded(everywhere)
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,9 @@ func (c *chaos) write() (err error) {
 		kept, n := c.problems.All()
 		counts := c.world.Counts()
 		counts["most memory of a node, MiB"] = int(c.memory.Load())
+		for sight, n := range c.verdicts.Keyed.Counts() {
+			counts[string(sight)] = n
+		}
 		if c.cluster != nil {
 			counts["snapshots installed"] = c.installs + c.inLogs(fault.InstalledLine)
 		}

@@ -106,10 +106,15 @@ func (c *chaos) conclude(err error) error {
 			c.problems.Add("L1", "%s: of %d samples, 99 %% took at most %v and the longest took %v; the promise is %v", p.Name, p.Samples, p.P99, p.Max, p.Within)
 		}
 	}
+	if unseen := c.verdicts.Keyed.Unseen(); err == nil && len(unseen) > 0 && c.mustSeeAll() {
+		err = fmt.Errorf("the run proves too little, because it saw no %q", unseen)
+		c.ended = err.Error()
+	}
 	if werr := c.write(); werr != nil {
 		return errors.Join(err, werr)
 	}
 	c.summary()
+	c.logSights()
 	if _, n := c.problems.All(); n > 0 {
 		c.keepLogs()
 		return errors.Join(err, fmt.Errorf("%w: %d violations", errBroken, n))
@@ -119,6 +124,12 @@ func (c *chaos) conclude(err error) error {
 	}
 	return err
 }
+
+// longRun is the duration from which on each check of package keyed must have seen something.
+const longRun = 10 * time.Minute
+
+// mustSeeAll reports whether the run is long, and has all kinds of faults and backups.
+func (c *chaos) mustSeeAll() bool { return c.duration >= longRun && len(c.only) == 0 && c.replay > 0 }
 
 // stop ends the cluster and then its network.
 func (c *chaos) stop() {
@@ -159,6 +170,7 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 	if err := c.locate(); err != nil {
 		return nil, err
 	}
+	load.Keyed = took
 	e, err := workload.Start(c.env, c.eras, load, &c.verdicts)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"log"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -45,6 +47,14 @@ func (c *chaos) summary() {
 	w := c.verdicts.Sum()
 	c.logf("%d XADDs acknowledged, %d unknown, %d refused; %d faults: %d kills, %d pauses, %d partitions; %d histories linearizable, %d not checked; %d replies and %d reads compared with the replayed log; %d violations",
 		t.Acked, t.Unknown, t.Refused, n["faults"], n["kills"], n["pauses"], n["partitions"], w.Linearizable, w.NotChecked, c.replayed.Replies, c.replayed.Reads, violations)
+}
+
+// logSights logs how much each check of package keyed has seen.
+func (c *chaos) logSights() {
+	counts := c.verdicts.Keyed.Counts()
+	for _, s := range slices.Sorted(maps.Keys(counts)) {
+		c.logf("%8d %s", counts[s], s)
+	}
 }
 
 // watchMemory keeps the most memory that any node had resident, and reports each process

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"time"
 
 	"millrace/admin"
@@ -29,6 +30,7 @@ type backups struct {
 	env   *Env
 	repo  *backup.Repository
 	began map[string]time.Duration // by ID: when a backup was asked for; owned by takeSome while the clients run
+	last  string                   // the ID of the backup of takeLast, when the era has deleted its other streams
 }
 
 // newBackups makes a repository in dir.
@@ -76,24 +78,24 @@ func (b *backups) archive(ctx context.Context, _ uint64) {
 // takeSome is a client that takes one backup after another.
 func (b *backups) takeSome(ctx context.Context, _ uint64) {
 	for sleep(ctx, rand.N(backupEvery)); ctx.Err() == nil; sleep(ctx, backupEvery) {
-		_ = b.take(ctx) // a fault may end it
+		_, _ = b.take(ctx) // a fault may end it
 	}
 }
 
-func (b *backups) take(ctx context.Context) error {
+func (b *backups) take(ctx context.Context) (id string, err error) {
 	began := b.env.Book.Now()
 	m, err := b.repo.Create(ctx, b.source())
-	if err == nil {
-		b.began[m.ID] = began
+	if err != nil {
+		return "", err
 	}
-	return err
+	b.began[m.ID] = began
+	return m.ID, nil
 }
 
 // takeLast takes a backup that must succeed, because all faults are healed. It may have to wait
 // until the nodes forget the views of backups that a fault has ended.
-func (b *backups) takeLast(ctx context.Context) error {
-	err := b.take(ctx)
-	for ; err != nil && ctx.Err() == nil; err = b.take(ctx) {
+func (b *backups) takeLast(ctx context.Context) (err error) {
+	for b.last, err = b.take(ctx); err != nil && ctx.Err() == nil; b.last, err = b.take(ctx) {
 		sleep(ctx, time.Second)
 	}
 	if err != nil {
@@ -118,7 +120,10 @@ func (b *backups) restore(r *Recorded) error {
 			return fmt.Errorf("backup %s has a shard that begins with slot %d, and the cluster has none", p.Backup.ID, first)
 		}))
 	}
-	return err
+	if err != nil || r.keyed == nil {
+		return err
+	}
+	return r.keyed.checkBackups(b.repo, slices.DeleteFunc(points, func(p *backup.Point) bool { return p.Backup.ID == b.last }))
 }
 
 // points returns the moments to restore.

@@ -5,6 +5,9 @@
 // A [Recorded] keeps every operation of some clients. It is compared with the shards' logs
 // when the nodes have stopped.
 //
+// The files keyed*.go have the clients of a partitioned stream, of ordered groups and of transactions over
+// several shards. They tell a keyed.Model instead of the book.
+//
 // A run consists of eras. An [Era] has streams of its own. At its end they are read back
 // from every replica and deleted, so that neither the servers' disks nor the book grow
 // with the length of a run.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -53,6 +54,9 @@ type Load struct {
 	Recorded    int // clients whose every reply is compared with the shards' logs
 	// Repository is a new directory for backups, which are compared with the logs too; empty: none is taken. It needs Recorded.
 	Repository string
+	// Keyed is the time over which the SCALEs of a partitioned stream are spread. With 0, the era has none of the clients that
+	// package keyed checks.
+	Keyed time.Duration
 }
 
 // Era is a part of a run with streams of its own.
@@ -69,7 +73,8 @@ type Era struct {
 	trims   []*check.Stream // for trim and lag
 	pairs   []*check.Stream // one in each shard, for twins
 
-	recorded *Recorded // nil: no history is recorded
+	recorded *Recorded  // nil: no history is recorded
+	keyed    *keyedLoad // nil: see Load.Keyed
 
 	stopWriting context.CancelFunc
 	stopReading context.CancelFunc
@@ -112,6 +117,12 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 	defer s.drop()
 	for _, st := range e.insists {
 		if _, err := e.ask(ctx, s, "XCFGSET", st.Name, "IDMP-DURATION", idmpSeconds, "IDMP-MAXSIZE", idmpTokens); err != nil {
+			return nil, err
+		}
+	}
+	if load.Keyed > 0 {
+		var err error
+		if e.keyed, err = e.newKeyedLoad(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -197,6 +208,9 @@ func (e *Era) run() {
 	reader(func(ctx context.Context, id uint64) { e.lag(ctx, id, e.trims) })
 	reader(func(ctx context.Context, id uint64) { e.tail(ctx, id, e.hot) })
 	reader(func(ctx context.Context, id uint64) { e.tail(ctx, id, e.probes) })
+	if e.keyed != nil {
+		e.keyed.run(writer, reader)
+	}
 }
 
 // Stop stops the writers and then the readers, and waits until their calls have ended.
@@ -236,6 +250,11 @@ func (e *Era) Finish(hosts func(shard uint32) []int) error {
 	if err := e.drain(); err != nil {
 		return err
 	}
+	if e.keyed != nil {
+		if err := e.keyed.finish(); err != nil {
+			return err
+		}
+	}
 	for _, st := range e.all() {
 		for _, node := range hosts(st.Shard) {
 			if err := e.checkReplica(st, node); err != nil {
@@ -259,12 +278,14 @@ func (e *Era) Finish(hosts func(shard uint32) []int) error {
 
 // ask repeats a command until a node replies. An error reply is returned as an error.
 func (e *Era) ask(ctx context.Context, s *session, words ...string) (reply, error) {
+	last := errors.New("no connection")
 	for {
 		c := s.get(ctx)
 		if c == nil {
-			return reply{}, fmt.Errorf("%w: no node answered %v", ErrNotQuiet, words)
+			return reply{}, fmt.Errorf("%w: no node answered %.200q: %w", ErrNotQuiet, strings.Join(words, " "), last)
 		}
-		r, o, _ := s.do(c, words...)
+		r, o, err := s.do(c, words...)
+		last = err
 		if o == client.Replied {
 			if r.isError() {
 				return r, fmt.Errorf("%v: %s", words, r.text())

@@ -23,6 +23,7 @@ type Recorded struct {
 	History *replay.History
 	Streams []RecordedStream // in the order of Env.Slots
 	backups *backups         // nil: none is taken
+	keyed   *keyedLoad       // nil: the era has none
 }
 
 // RecordedStream is one stream of a Recorded. A second stream in the same shard gets two
@@ -46,7 +47,7 @@ func (r *RecordedStream) Keep(words []string) bool {
 
 // record marks the begin of the histories and creates their streams.
 func (e *Era) record(ctx context.Context) error {
-	e.recorded = &Recorded{History: &replay.History{}}
+	e.recorded = &Recorded{History: &replay.History{}, keyed: e.keyed}
 	s := e.env.session(5, e.number)
 	defer s.drop()
 	for i, sh := range e.env.Slots {

@@ -1,8 +1,11 @@
 package workload
 
 import (
+	"strings"
+
 	"millrace/resp"
 	"millrace/test/chaos/check"
+	"millrace/test/chaos/keyed"
 )
 
 // reply reads a reply in the expected shape. A part with another shape reads as zero, so
@@ -49,6 +52,21 @@ func (r reply) items() []check.Item {
 func (r reply) item() check.Item {
 	fields := r.at(1)
 	return check.Item{ID: r.at(0).id(), Payload: fields.field("p").text(), Filler: fields.field("v").text()}
+}
+
+// keyedEntries returns the entries of an array, with their keys and payloads.
+func (r reply) keyedEntries() []keyed.Entry {
+	entries := make([]keyed.Entry, r.len())
+	for i := range entries {
+		fields := r.at(i).at(1)
+		entries[i] = keyed.Entry{ID: r.at(i).at(0).id(), Key: fields.field(keyField).text(), Payload: fields.field("p").text()}
+	}
+	return entries
+}
+
+// refusedAs reports whether r is an error with a first word.
+func (r reply) refusedAs(word string) bool {
+	return r.isError() && strings.HasPrefix(r.text(), word+" ")
 }
 
 // count returns a number, or -1 for null.

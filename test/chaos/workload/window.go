@@ -10,6 +10,7 @@ import (
 
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/client"
+	"millrace/test/chaos/keyed"
 )
 
 // Bounds of a window. They are small because Porcupine's time grows fast with the number
@@ -36,6 +37,8 @@ type Windows struct {
 // use.
 type Verdicts struct {
 	Dir string // directory of Porcupine's pages
+	// Keyed counts what the checks of package keyed have seen.
+	Keyed keyed.Tally
 
 	mu   sync.Mutex
 	sum  Windows    // guarded by mu

@@ -1,0 +1,13 @@
+// Package keyed is the model of partitioned streams, ordered groups and transactions over several shards. Like package
+// check, it keeps the knowledge of a chaos run's clients and adds a violation for each reply that contradicts it. It talks
+// to no server and shares no code with one.
+//
+// A [Model] lasts for one era. Its [Stream]s check the IDs of entries (K1, K2), a [Cursor] checks reads in the order of IDs (K3),
+// and a [Group] the order of deliveries (K4, K5). A [View] is all data of the cluster at rest or of a restored backup,
+// in which each [Transaction] must be whole or absent (T1).
+//
+// A write with an unknown outcome may happen at any later time, and a delivery may happen without a reply. So no check
+// concludes anything from the order of two calls, unless the first one had its reply before the second one began.
+//
+// docs/explanation/testing.md lists the invariants by these names.
+package keyed
