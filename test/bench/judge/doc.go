@@ -9,6 +9,9 @@
 // A long row (long.go) has one turn of a minute on new servers. It also measures the processor
 // time and the bytes written to disk for one copy.
 //
+// The rows of pairs.go compare a feature of Millrace with a plain load on the same cluster. Row nodes (nodes.go) measures
+// one partitioned stream on clusters of 3, 6 and 9 nodes.
+//
 // With -scale it measures one node of Millrace instead, and how the costs of its commands rise
 // with the number of entries, streams, groups and more (scale.go).
 //

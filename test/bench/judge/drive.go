@@ -31,6 +31,11 @@ type sample struct {
 	WrittenB float64 `json:"written_b,omitempty"`
 	// Long is set in the long rows.
 	Long *longFigures `json:"long,omitempty"`
+	// Plain is the rate of the load that a row of pairs.go is compared with, and ByPlain is Value divided by it.
+	Plain   float64 `json:"plain,omitempty"`
+	ByPlain float64 `json:"by_plain,omitempty"`
+	// Clusters is set in row nodes, for each of clusterSizes.
+	Clusters []clusterFigures `json:"clusters,omitempty"`
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

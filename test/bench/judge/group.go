@@ -85,7 +85,7 @@ func ack(dst []byte, stream string, ids [][]byte) []byte {
 }
 
 // delivered appends the IDs in a reply to XREAD or XREADGROUP of one stream to ids. It
-// calls each, unless nil, with every value. The reply is [[stream, [[id, [field, value]], …]]].
+// calls each, unless nil, with the last value of every entry. The reply is [[stream, [[id, [field, value, …]], …]]].
 // The IDs are copies.
 func delivered(ids [][]byte, reply []byte, each func(value []byte)) ([][]byte, error) {
 	if bytes.HasPrefix(reply, []byte("*-1")) {
@@ -109,10 +109,13 @@ func delivered(ids [][]byte, reply []byte, each func(value []byte)) ([][]byte, e
 		}
 		last := &ids[len(ids)-1]
 		*last = append((*last)[:0], t.Bulk()...)
-		if t.Array() != 2 || t.Bad {
+		words := t.Array()
+		if words < 2 || t.Bad {
 			return ids, errMalformed
 		}
-		t.Bulk()
+		for range words - 1 {
+			t.Bulk()
+		}
 		if value := t.Bulk(); each != nil {
 			each(value)
 		}

@@ -46,6 +46,9 @@ func median(turns []sample) sample {
 		CPUUS:    of(func(s sample) float64 { return s.CPUUS }),
 		WrittenB: of(func(s sample) float64 { return s.WrittenB }),
 		Long:     turns[0].Long, // a long row has one turn
+		Plain:    of(func(s sample) float64 { return s.Plain }),
+		ByPlain:  of(byPlain),
+		Clusters: turns[0].Clusters,
 	}
 }
 
@@ -135,6 +138,9 @@ func (r *row) show(s sample) string {
 	if s.CPUUS > 0 {
 		text += fmt.Sprintf(", %s µs of processor each", number(s.CPUUS))
 	}
+	if s.Plain > 0 {
+		text += fmt.Sprintf(", %s of the plain load's %s%s", number(s.ByPlain), number(s.Plain), r.unit)
+	}
 	if s.Long != nil {
 		text += fmt.Sprintf(", %s bytes written for one copy of a byte", number(s.Long.Whole.Written))
 	}
@@ -145,7 +151,7 @@ func (r *row) show(s sample) string {
 func (r *result) write(w io.Writer, out string) error {
 	fmt.Fprintf(w, "# Millrace beside its peers\n\n%s.\nRounds: %d, of %g s for each system. The figures are medians; the systems took turns within each row.\n", r.Machine, r.Rounds, float64(r.DurationMS)/1000)
 	fmt.Fprintf(w, "\n## Figures\n\n%s", r.figures())
-	fmt.Fprint(w, r.longTable())
+	fmt.Fprint(w, r.longTable(), r.pairTable(), r.clusterTable())
 	fmt.Fprintf(w, "\n## Latency in ms, p50 / p99\n\n%s", r.latencies())
 	fmt.Fprintf(w, "\n## Aims\n\n%s", r.aims())
 	for _, m := range r.Rows {

@@ -15,7 +15,7 @@ type row struct {
 	less             bool // a smaller value is better
 	once             bool // one turn is enough, because it is long
 	slow             bool // left out by -quick, unless -only names the row
-	long             bool // made by longRow
+	long             bool // has servers of its own, as the rows of longRow
 	load             func(s *system) load
 	goals            []goal
 }
@@ -206,6 +206,27 @@ var rows = []row{
 		key: "tails", title: "1,000 clients tail a stream with 50 XADD/s: p50 of the delay", unit: " ms", less: true,
 		load:  on(load{turn: tailsTurn}, millrace, redis),
 		goals: []goal{atMost("p50 in ms", value, 60, 0)},
+	}, {
+		key: "part-xadd", title: "XADD to 12 partitions, 48 clients on all nodes, 16 in flight each; plain: 12 streams", unit: "/s",
+		load:  on(load{createPartitioned, paired(partitionedAdds(false), partitionedAdds(true))}, millrace),
+		goals: []goal{atLeast("times 12 ordinary streams", byPlain, 0.8)},
+	}, {
+		key: "part-group", title: "XACK 10 and XREADGROUP COUNT 10 on 12 partitions, 36 consumers on all nodes; plain: 12 streams", unit: " entries/s",
+		load:  on(load{fillPartitioned, paired(partitionedReads(false), partitionedReads(true))}, millrace),
+		goals: []goal{atLeast("times 12 ordinary streams", byPlain, 0.8)},
+	}, {
+		key: "ordered", title: "the same in an ordered group with 10,000 keys, one stream, 16 consumers; plain: an ordinary group", unit: " entries/s",
+		load:  on(load{fillOrdered, paired(orderedReads("ORDERED", keyField), orderedReads())}, millrace),
+		goals: []goal{atLeast("times an ordinary group", byPlain, 0.7)},
+	}, {
+		key: "multi", title: "1,000 XADDs over 10 streams in MULTI and EXEC, 3 clients; plain: a pipeline", unit: "/s",
+		load: on(load{turn: paired(batches(true), batches(false))}, millrace),
+	}, {
+		key: "nodes", title: "XADD to one partitioned stream: processor time for an entry with 6 nodes, by that with 3", unit: "", less: true, once: true, slow: true, long: true,
+		load: on(load{turn: nodesTurn}, millrace),
+		goals: []goal{atMost("6 nodes by 3", value, 1.3, 0),
+			atMost("6 nodes: entries of a shard, % from the mean", entrySpread, 10, 0),
+			atMost("6 nodes: processor time of a node, % from the mean", cpuSpread, 25, 0)},
 	}, {
 		key: "growth", title: "XADD MAXLEN ~ 1000 to 1,000 streams: processor time at the end, by that at the start", unit: "", less: true, once: true, slow: true,
 		load:  on(load{turn: growthTurn}, millrace, redis),
