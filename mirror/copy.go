@@ -10,6 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/level"
+	"millrace/internal/partition"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -27,15 +28,23 @@ var errGroups = errors.New("it has too many groups, so only its entries are copi
 type copier struct {
 	pair
 	*Target
-	source Feed
-	name   string
-	epoch  uint64
-	sweep  sweep // goes on where the last round ended
+	source  Feed
+	name    string
+	epoch   uint64
+	sweep   sweep                  // goes on where the last round ended
+	covered func(name []byte) bool // whether some mirror copies a name from the source
 }
 
-// run copies entries, deletions, the fence and the groups. It returns errBehind if the stream needs another turn.
-// The stream here is no stray, see pair.stray.
-func (c *copier) run(ctx context.Context) (err error) {
+// run does one turn, and returns errBehind if the stream needs another.
+func (c *copier) run(ctx context.Context) error {
+	if c.here.Part != nil || c.there.Part != nil {
+		return c.runPartitioned(ctx)
+	}
+	return c.runStream(ctx)
+}
+
+// runStream copies entries, deletions, the fence and the groups. The stream here is no stray, see pair.stray.
+func (c *copier) runStream(ctx context.Context) (err error) {
 	switch {
 	case c.here.Number == 0: // the stream is new
 	case c.there.Number == 0 && c.here.Length == 0 && c.here.Scheduled > 0: // these entries come after a promotion
@@ -45,7 +54,10 @@ func (c *copier) run(ctx context.Context) (err error) {
 	case c.there.Last.Less(c.here.Last): // XSETID has taken IDs back, or the source has lost entries
 		return cmp.Or(c.rewind(ctx, c.there.Added < c.here.Added), errBehind)
 	}
-	if err = c.copyEntries(ctx); err != nil && !errors.Is(err, errBehind) {
+	if err = c.copyEntries(ctx); err == nil && c.there.IsPartition() {
+		err = c.raiseWatermark(ctx, c.there.Part.Closed)
+	}
+	if err != nil && !errors.Is(err, errBehind) {
 		return err
 	}
 	// The first entries of a compacted stream are gone because newer ones have replaced them, so these must be here first.
@@ -65,12 +77,18 @@ func (c *copier) run(ctx context.Context) (err error) {
 
 // guard returns the command that lets a call write to a stream, if that still has the last ID of its head. See _MIRRORED for origin.
 func guard(name string, h *stream.FeedHead, epoch, origin uint64) []string {
+	if h.IsPartition() {
+		return []string{"_MIRRORPART", name, fmt.Sprint(epoch), h.Last.String(), fmt.Sprint(origin), fmt.Sprint(h.Number)}
+	}
 	return []string{"_MIRRORED", name, fmt.Sprint(epoch), h.Last.String(), fmt.Sprint(origin)}
 }
 
 // guarded runs commands that begin with a guard.
 func (t *Target) guarded(ctx context.Context, name string, commands [][]string) ([]resp.Value, error) {
 	replies, err := t.Write(ctx, name, commands)
+	if err != nil && partition.ParseRedirect([]byte(err.Error())) != nil { // the name has become a root
+		return nil, errChanged
+	}
 	if err = cmp.Or(err, refusalIn(replies)); err == nil && (len(replies) == 0 || replies[len(replies)-1].IsNull()) {
 		err = errChanged
 	}
@@ -124,14 +142,15 @@ func (c *copier) copyEntries(ctx context.Context) error {
 }
 
 // copyTail appends all entries that the source has behind the last one here, also those that are newer than c.there. A compaction
-// may have replaced an entry by one of these, and the old one must not go before the new one is here.
+// may have replaced an entry by one of these, and the old one must not go before the new one is here. A partition stops at its next cut.
 func (c *copier) copyTail(ctx context.Context) error {
-	if c.here.Last == stream.MaxID {
+	to, _ := c.nextCut()
+	if !c.here.Last.Less(to) {
 		return nil
 	}
 	from, _ := c.here.Last.Succ() // there is a greater ID
 	turns := pagesInTurn
-	for page, err := range c.source.pages(ctx, &c.there, from, stream.MaxID) {
+	for page, err := range c.source.pages(ctx, &c.there, from, to) {
 		if err == nil {
 			err = c.write(ctx, c.there.Number, appends(c.name, page)...)
 		}

@@ -3,4 +3,5 @@
 // The leader of a shard works in rounds (puller.go, round.go). It reads the heads of its own streams and of the source's (feed.go), and
 // writes the difference: names (rename.go), entries (copy.go), deletions (sweep.go) and groups (groups.go). Each write names the last ID
 // that it expects, so a late or repeated one does nothing. A stream is deleted only after all that may have replaced it is here.
+// A partitioned stream is defined by the leader of its root (root.go), and filled by those of its partitions (partition.go).
 package mirror

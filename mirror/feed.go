@@ -12,7 +12,7 @@ import (
 	"millrace/stream"
 )
 
-// Feed reads a cluster. It runs HEADS, ENTRIES or COUNTS of MILLRACE FEED, and stores the JSON in result.
+// Feed reads a cluster. It runs a question of MILLRACE FEED, such as HEADS or ENTRIES, and stores the JSON in result.
 type Feed func(ctx context.Context, result any, words ...string) error
 
 // errChanged ends the work on a stream until the next round.
@@ -24,7 +24,8 @@ func (f Feed) pages(ctx context.Context, h *stream.FeedHead, from, to stream.ID)
 	return func(yield func([]stream.FeedEntry, error) bool) {
 		for h.Number != 0 {
 			var page stream.FeedEntries
-			if err := f(ctx, &page, "ENTRIES", string(h.Name), from.String(), to.String()); err != nil || page.Number != h.Number {
+			err := f(ctx, &page, "ENTRIES", string(h.Name), from.String(), to.String())
+			if err != nil || page.Number != h.Number || h.IsPartition() && page.Cuts != len(h.Part.Cuts) {
 				yield(nil, cmp.Or(err, errChanged))
 				return
 			}
@@ -64,13 +65,20 @@ type listing struct {
 // heads returns the streams of a mirror from a cursor on.
 func (f Feed) heads(ctx context.Context, m stream.Mirror, cursor uint64) (page stream.FeedHeads, err error) {
 	err = f(ctx, &page, "HEADS", fmt.Sprint(cursor), m.Prefix)
-	if err == nil && m.Tagged && (page.Tagged != nil || page.Version == 0) {
+	if page.Unfold(); err == nil && m.Tagged && (page.Tagged != nil || page.Version == 0) {
 		var more stream.FeedHeads
 		err = f(ctx, &more, "HEADS", fmt.Sprint(cursor), stream.TagPrefix(m.Prefix))
+		more.Unfold()
 		page.Next, page.Tagged = min(page.Next, more.Next), nil
 		page.Heads = slices.DeleteFunc(append(page.Heads, more.Heads...), func(h stream.FeedHead) bool { return h.Cursor >= page.Next })
 	}
 	return page, err
+}
+
+// head returns one stream. Only a cluster at feature level 3 answers.
+func (f Feed) head(ctx context.Context, name []byte) (h stream.FeedHead, err error) {
+	err = f(ctx, &h, "HEAD", string(name))
+	return h, err
 }
 
 // list returns the streams from a cursor on. It reads the target first, so that a stream that only the target has is really gone at the source.

@@ -1,11 +1,14 @@
 package mirror
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 
+	"millrace/internal/level"
 	"millrace/stream"
 )
 
@@ -15,6 +18,9 @@ const (
 	// unknownRead is the ENTRIESREAD of a group whose count is not known.
 	unknownRead = -1
 )
+
+// errOrdered says that all but the ordered groups of a stream is copied.
+var errOrdered = errors.New("its ordered groups are not copied, because they need feature level 3 in this cluster")
 
 // position is the place of a group, as XINFO GROUPS shows it.
 type position struct {
@@ -29,40 +35,82 @@ func positionOf(g stream.FeedGroup) position {
 	return position{g.Delivered, *g.Read}
 }
 
-// copyGroups puts each group before its oldest pending entry at the source. whole says that all entries are here.
+// copyGroups puts each group before its oldest pending or parked entry at the source. whole says that all entries are here.
 func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 	if c.here.MoreGroups || c.there.MoreGroups {
 		return errGroups
 	}
 	var commands [][]string
-	positions := make(map[string]position)
+	var lacking error
+	here := make(map[string]stream.FeedGroup)
 	for _, g := range c.here.Groups {
-		positions[string(g.Name)] = positionOf(g)
+		here[string(g.Name)] = g
 	}
 	for _, g := range c.there.Groups {
-		name, verb := string(g.Name), "SETID"
-		have, ok := positions[name]
-		delete(positions, name)
-		if !ok {
-			have, verb = position{read: unknownRead}, "CREATE"
+		have, exists := here[string(g.Name)]
+		// The pending entries that an ordered group has from before a failback would keep their keys busy.
+		keeps := exists && sameGroup(have, g) && (g.Ordered == nil || have.Done == have.Delivered)
+		switch {
+		case !keeps && c.here.IsPartition():
+			lacking = errWaits
+			continue
+		case g.Ordered != nil && c.Level() < level.Three:
+			lacking = errOrdered
+			continue
+		case keeps:
+			delete(here, string(g.Name))
 		}
-		want, err := c.place(ctx, g, have, whole)
+		more, err := c.groupCommands(ctx, g, have, keeps, whole)
 		if err != nil {
 			return err
 		}
-		if !ok || want != have {
-			commands = append(commands, []string{"XGROUP", verb, c.name, name, want.id.String(), "ENTRIESREAD", fmt.Sprint(want.read)})
-		}
+		commands = append(commands, more...)
 	}
-	for name := range positions {
-		commands = slices.Insert(commands, 0, []string{"XGROUP", "DESTROY", c.name, name})
+	for name := range here {
+		if !c.here.IsPartition() { // otherwise the root destroys it
+			commands = slices.Insert(commands, 0, []string{"XGROUP", "DESTROY", c.name, name})
+		}
 	}
 	for some := range slices.Chunk(commands, groupsAtOnce) {
 		if err := c.write(ctx, 0, some...); err != nil {
 			return err
 		}
 	}
-	return nil
+	return lacking
+}
+
+// groupCommands returns the commands that move the group have to the position of g. Unless keeps is set they create it, with the options that it had.
+func (c *copier) groupCommands(ctx context.Context, g, have stream.FeedGroup, keeps, whole bool) ([][]string, error) {
+	name, verb, from := string(g.Name), "SETID", positionOf(have)
+	if !keeps {
+		verb, from = "CREATE", position{read: unknownRead}
+	}
+	want, err := c.place(ctx, g, from, whole)
+	if err != nil || keeps && want == from {
+		return nil, err
+	}
+	words := []string{"XGROUP", verb, c.name, name, want.id.String(), "ENTRIESREAD", fmt.Sprint(want.read)}
+	if keeps {
+		return [][]string{words}, nil
+	}
+	commands := [][]string{append(words, orderedWords(g)...)}
+	if options := optionChanges(nil, have.Options, ""); options != nil {
+		commands = append(commands, append([]string{"XGROUP", "CFGSET", c.name, name}, options...))
+	}
+	return commands, nil
+}
+
+// sameGroup reports whether two groups agree in all that only XGROUP CREATE sets.
+func sameGroup(a, b stream.FeedGroup) bool {
+	return bytes.Equal(a.Name, b.Name) && bytes.Equal(a.Ordered, b.Ordered) && (a.Ordered == nil) == (b.Ordered == nil)
+}
+
+// orderedWords returns the option of XGROUP CREATE that orders a group like g.
+func orderedWords(g stream.FeedGroup) []string {
+	if g.Ordered == nil {
+		return nil
+	}
+	return []string{"ORDERED", string(g.Ordered)}
 }
 
 // place returns the position for the copy of g. It is never beyond the entries that are here. For example, g has read 40 entries,

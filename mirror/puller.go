@@ -45,6 +45,8 @@ type Target struct {
 	Note func(ctx context.Context, shard uint32, words ...string) error
 	// Write runs commands as one call in the shard of a key.
 	Write func(ctx context.Context, key string, commands [][]string) ([]resp.Value, error)
+	// Finish drives the intent in a reply of Write to its end, and returns any other reply as it is.
+	Finish func(ctx context.Context, reply resp.Value) (resp.Value, error)
 	// Dial connects to an address of a source, and logs in. The connection ends with ctx.
 	Dial func(ctx context.Context, address string) (*admin.Conn, error)
 }

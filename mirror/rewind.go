@@ -25,7 +25,15 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 	case c.there.Number == 0 && c.here.Scheduled == 0:
 		return c.write(ctx, 0, []string{"DEL", c.name})
 	}
-	return c.write(ctx, c.there.Number, []string{"XSETID", c.name, common.String()}, []string{"PERSIST", c.name})
+	commands := [][]string{{"XSETID", c.name, common.String()}, {"PERSIST", c.name}}
+	if c.here.IsPartition() {
+		lower, err := c.lowerWatermark(ctx, common)
+		if err != nil {
+			return err
+		}
+		commands = slices.Insert(commands, 0, lower)
+	}
+	return c.write(ctx, c.there.Number, commands...)
 }
 
 // lastCommon returns the last entry that both sides have, and before which this side lacks none. It returns 0-0 if there is none.

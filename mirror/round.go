@@ -61,6 +61,7 @@ type round struct {
 	mu         sync.Mutex // guards the rest while streams are copied
 	behind     bool       // a stream lacks entries
 	changed    bool       // a stream was renamed or deleted while it was copied
+	waits      bool       // a root or a partition waits for others
 	unfinished map[uint16]bool
 	open       map[value]sweep
 	err        error
@@ -79,8 +80,8 @@ func (r *round) run(ctx context.Context) {
 	}
 	r.replace(ctx)
 	_ = r.workers.Wait()
-	whole := r.err == nil && !r.behind && !r.changed
-	if r.err == nil && !r.behind {
+	whole := r.err == nil && !r.behind && !r.waits && !r.changed
+	if r.err == nil && !r.behind && !r.waits {
 		r.copied, r.almost = r.almost, r.began
 	}
 	if whole {
@@ -134,7 +135,7 @@ func (r *round) walk(ctx context.Context) error {
 			for _, g := range p.there.Groups {
 				r.mention(g.DeadLetter)
 			}
-			if p.here.Number == 0 || p.stray(r.part.Epoch) {
+			if p.here.Part == nil && (p.here.Number == 0 || p.stray(r.part.Epoch)) { // a partitioned stream is never renamed
 				waiting[name] = &p
 			} else {
 				r.start(ctx, name, &p)
@@ -223,7 +224,7 @@ func (r *round) start(ctx context.Context, name string, p *pair) {
 }
 
 func (r *round) copier(name string, p *pair) *copier {
-	return &copier{pair: *p, Target: r.Target, source: r.source, name: name, epoch: r.part.Epoch}
+	return &copier{pair: *p, Target: r.Target, source: r.source, name: name, epoch: r.part.Epoch, covered: r.covered}
 }
 
 // noteGone notes a copy whose original is gone.
@@ -280,8 +281,11 @@ func (r *round) failed(name string, slot uint16, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case errors.Is(err, errGroups):
+	case errors.Is(err, errGroups), errors.Is(err, errOrdered):
 		r.groupsErr = err
+		return
+	case errors.Is(err, errWaits):
+		r.waits = true
 		return
 	case errors.Is(err, errBehind):
 		r.behind = true

@@ -3,8 +3,10 @@ package mirror
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"millrace/internal/partition"
 	"millrace/internal/tick"
 	"millrace/kv"
 	"millrace/stream"
@@ -35,6 +37,34 @@ type verifier struct {
 	report         func(verdict, name string)
 	grace          time.Duration
 	suspects       []suspect
+	partitioned    map[string]string // the worst verdict so far about each partitioned stream, by the name of its root
+}
+
+// judge reports the verdict about a stream. Those about a root and its partitions wait for the end, and become one.
+func (v *verifier) judge(verdict string, h *stream.FeedHead) {
+	name := h.Name
+	if h.IsPartition() {
+		name, _, _ = partition.ParseName(name)
+	}
+	order := []string{Equal, Behind, Different}
+	if h.Part == nil {
+		v.report(verdict, string(name))
+	} else if slices.Index(order, verdict) > slices.Index(order, v.partitioned[string(name)]) {
+		v.partitioned[string(name)] = verdict
+	}
+}
+
+// compareRoots returns the verdict about the definition of a name that is a root on one side at least.
+func (p *pair) compareRoots() string {
+	switch {
+	case !p.here.IsRoot() || !p.there.IsRoot() || p.here.Origin.Number != p.there.Number && p.here.Origin.Number != 0:
+		return Behind
+	case !grewFrom(p.there.Part.Layout, p.here.Part.Layout):
+		return Different
+	case p.here.Part.Layout.Len() < p.there.Part.Layout.Len():
+		return Behind
+	}
+	return Equal
 }
 
 // suspect is an entry that only the copy has. It is a difference unless the mirror deletes it soon.
@@ -44,21 +74,24 @@ type suspect struct {
 }
 
 func (v *verifier) run(ctx context.Context, prefix string) error {
+	v.partitioned = make(map[string]string)
 	for cursor := uint64(0); cursor < stream.SlotCursor(kv.Slots); {
 		l, err := list(ctx, v.target, v.source, stream.Mirror{Prefix: prefix}, cursor)
 		if err != nil {
 			return err
 		}
 		cursor = l.next
-		for name, p := range l.pairs {
+		for _, p := range l.pairs {
 			verdict, surplus, err := v.compare(ctx, &p)
 			switch {
 			case err != nil && !errors.Is(err, errChanged):
 				return err
+			case surplus.IsZero() && p.there.Number != 0:
+				v.judge(verdict, &p.there)
 			case surplus.IsZero():
-				v.report(verdict, name)
+				v.judge(verdict, &p.here)
 			default:
-				v.suspects = append(v.suspects, suspect{stream.FeedHead{Name: p.here.Name, Number: p.here.Number}, surplus})
+				v.suspects = append(v.suspects, suspect{stream.FeedHead{Name: p.here.Name, Number: p.here.Number, Part: p.here.Part}, surplus})
 			}
 		}
 		if len(v.suspects) >= maxSuspects {
@@ -67,11 +100,20 @@ func (v *verifier) run(ctx context.Context, prefix string) error {
 			}
 		}
 	}
-	return v.judgeSuspects(ctx)
+	if err := v.judgeSuspects(ctx); err != nil {
+		return err
+	}
+	for name, verdict := range v.partitioned {
+		v.report(verdict, name)
+	}
+	return nil
 }
 
 // compare returns the verdict about one stream, or else an entry that only the copy has.
 func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplus stream.ID, err error) {
+	if p.here.IsRoot() || p.there.IsRoot() {
+		return p.compareRoots(), p.here.First, nil
+	}
 	if p.there.Number == 0 || p.here.Origin.Number != p.there.Number && p.here.Origin.Number != 0 {
 		return Behind, p.here.First, nil
 	}
@@ -104,9 +146,9 @@ func (v *verifier) judgeSuspects(ctx context.Context) error {
 			case err != nil && !errors.Is(err, errChanged):
 				return err
 			case !still:
-				v.report(Behind, string(s.head.Name))
+				v.judge(Behind, &s.head)
 			case over:
-				v.report(Different, string(s.head.Name))
+				v.judge(Different, &s.head)
 			default:
 				left = append(left, s)
 			}

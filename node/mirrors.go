@@ -17,12 +17,14 @@ import (
 	"millrace/admin"
 	"millrace/call"
 	"millrace/internal/address"
+	"millrace/internal/courier"
 	"millrace/internal/level"
 	"millrace/internal/textfile"
 	"millrace/kv"
 	"millrace/mirror"
 	"millrace/placement"
 	"millrace/resp"
+	"millrace/router"
 	"millrace/stream"
 )
 
@@ -55,7 +57,27 @@ func (mr *mirrors) newPuller() *mirror.Puller {
 			}
 			return v.Elems, err
 		},
+		Finish: func(ctx context.Context, reply resp.Value) (resp.Value, error) {
+			return courier.Finish(mr.cluster(ctx), reply)
+		},
 	}}
+}
+
+// cluster returns this cluster for calls that end with ctx.
+func (mr *mirrors) cluster(ctx context.Context) nodeCluster {
+	return nodeCluster{ctx, mr.members, mr.shards.caller.calls}
+}
+
+// askFeed answers a question of MILLRACE FEED about this cluster.
+func (mr *mirrors) askFeed(ctx context.Context, kind string, argv []string) (resp.Value, error) {
+	if kind != "CLOSE" {
+		return mr.shards.readFeed(ctx, kind, argv)
+	}
+	if len(argv[0]) > stream.MaxKeyLen {
+		return resp.Value{}, errors.New("the name is too long")
+	}
+	end, err := router.CloseStream(mr.cluster(ctx), []byte(argv[0]))
+	return operated(end, nil), err
 }
 
 // MILLRACE MIRROR CREATE name from prefix [PAUSED] [EXACT]
@@ -256,7 +278,7 @@ func (mr *mirrors) ownFeed(ctx context.Context, result any, argv ...string) (err
 	if s := mr.members.maps.Table().Shard(kv.Slot([]byte(argv[1]))); s != nil && (argv[0] == "CUTS" || argv[0] == "COUNTS") {
 		v, err = mr.shards.readReplica(ctx, s.ID, append([]string{"_" + argv[0]}, argv[1:]...)...)
 	} else {
-		v, err = mr.shards.readFeed(ctx, argv[0], argv[1:])
+		v, err = mr.askFeed(ctx, argv[0], argv[1:])
 	}
 	return cmp.Or(err, json.Unmarshal(v.Str, result))
 }
@@ -359,16 +381,16 @@ func (mr *mirrors) feedID(_ context.Context, _ []string) resp.Value {
 	return operated(mr.members.dir.ClusterID(), nil)
 }
 
-// feed returns HEADS, ENTRIES or COUNTS. An empty cluster at the address of a source must not make a mirror delete its streams.
+// feed returns HEADS, HEAD, ENTRIES, COUNTS or CLOSE. An empty cluster at the address of a source must not make a mirror delete its streams.
 func (mr *mirrors) feed(kind string) runFunc {
 	return func(ctx context.Context, argv []string) resp.Value {
 		if argv[0] != mr.members.dir.ClusterID() {
 			return resp.Err("ERR another cluster answers at this address")
 		}
-		if kind == "COUNTS" && mr.members.level() < level.Three { // the leader may not know it
+		if kind != "HEADS" && kind != "ENTRIES" && mr.members.level() < level.Three { // the leader may not know it
 			return resp.Err(string(mirror.ErrUnserved))
 		}
-		v, err := mr.shards.readFeed(ctx, kind, argv[1:])
+		v, err := mr.askFeed(ctx, kind, argv[1:])
 		if err != nil && !v.IsErr() {
 			return operated(nil, err)
 		}

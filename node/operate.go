@@ -53,6 +53,8 @@ func (s *services) operations() subcommands {
 
 		"feed id":      {usage: "FEED ID", summary: "For the mirrors of other clusters: the ID of this one.", run: s.mirrors.feedID},
 		"feed heads":   {usage: "FEED HEADS cluster cursor prefix", summary: "Some streams with their last IDs and groups.", min: 3, max: 3, run: s.mirrors.feed("HEADS")},
+		"feed head":    {usage: "FEED HEAD cluster key", summary: "One stream with its last ID and groups.", min: 2, max: 2, run: s.mirrors.feed("HEAD")},
+		"feed close":   {usage: "FEED CLOSE cluster key", summary: "Raises the watermarks of a partitioned stream to its greatest ID.", min: 2, max: 2, run: s.mirrors.feed("CLOSE")},
 		"feed entries": {usage: "FEED ENTRIES cluster key from to", summary: "Some entries of a stream.", min: 4, max: 4, run: s.mirrors.feed("ENTRIES")},
 		"feed counts":  {usage: "FEED COUNTS cluster key after end [end ...]", summary: "The numbers of entries in some ranges of a stream.", min: 4, max: 35, run: s.mirrors.feed("COUNTS")},
 

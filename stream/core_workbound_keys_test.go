@@ -63,6 +63,8 @@ var keyWorkLines = map[string][]string{
 	"_mark":            {"_MARK 1 1"},
 	"_mirror":          {"_MIRROR m following mirrored: host:1 c"},
 	"_mirrored":        {"_MIRRORED s 1 0-0 1"},
+	"_mirrorpart":      {"_MIRRORPART s 1 0-0 1 1 5-0"},
+	"_mirrorchange":    {"_MIRRORCHANGE mirrored:s 1 0 1 CREATE k 1 2"},
 	"_setting":         {"_SETTING stream-node-max-entries 7"},
 }
 

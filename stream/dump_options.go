@@ -102,30 +102,36 @@ var turnNames = [...]string{turnRetry: "retry", turnLast: "last", turnTimedOut: 
 // RetryOf returns the policy of g. It has no options if g has none.
 func RetryOf(g *rdb.Group) Retry {
 	p, turns, _ := restoredPolicy(g) // Export or SetRetry has written it
-	r := Retry{Options: Options{}, Redeliveries: p.redeliveries, DeadLetters: p.deadLetters, DeadRun: p.deadRun, Turns: map[rdb.ID]Turn{}}
-	var pauses []string
-	for _, ms := range p.backoffMS {
-		pauses = append(pauses, strconv.FormatUint(ms, 10))
-	}
-	for name, n := range map[string]uint64{"ack-timeout": p.ackTimeoutMS, "max-deliveries": p.maxDeliveries, "dead-pause": p.deadPause} {
-		if n != 0 {
-			r.Options[name] = strconv.FormatUint(n, 10)
-		}
-	}
-	for name, text := range map[string]string{"backoff": strings.Join(pauses, ","), "dead-letter": p.deadLetter, "filter": p.filter} {
-		if text != "" {
-			r.Options[name] = text
-		}
-	}
-	if p.paused {
-		r.Options["paused"] = "YES"
-	}
+	r := Retry{Options: p.options(), Redeliveries: p.redeliveries, DeadLetters: p.deadLetters, DeadRun: p.deadRun, Turns: map[rdb.ID]Turn{}}
 	for id, t := range turns {
 		if t.state != turnNone && int(t.state) < len(turnNames) {
 			r.Turns[rdb.ID(id)] = Turn{State: turnNames[t.state], AtMS: t.at, LastOwner: int(t.owner) - 1}
 		}
 	}
 	return r
+}
+
+// options returns the options of XGROUP CFGSET that give a group the rules of p.
+func (p *retryPolicy) options() Options {
+	o := Options{}
+	var pauses []string
+	for _, ms := range p.backoffMS {
+		pauses = append(pauses, strconv.FormatUint(ms, 10))
+	}
+	for name, n := range map[string]uint64{"ack-timeout": p.ackTimeoutMS, "max-deliveries": p.maxDeliveries, "dead-pause": p.deadPause} {
+		if n != 0 {
+			o[name] = strconv.FormatUint(n, 10)
+		}
+	}
+	for name, text := range map[string]string{"backoff": strings.Join(pauses, ","), "dead-letter": p.deadLetter, "filter": p.filter} {
+		if text != "" {
+			o[name] = text
+		}
+	}
+	if p.paused {
+		o["paused"] = "YES"
+	}
+	return o
 }
 
 // SetRetry is the reverse of RetryOf, for a group of the stream at key that has all its pending entries. It refuses the

@@ -233,7 +233,7 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if h == nil && a.noMkStream {
 		return resp.Null(), nil
 	}
-	if h.isPartition() {
+	if h.isPartition() && !tx.mirroring {
 		if refusal := a.unfitForPartitions(); refusal != nil {
 			return *refusal, nil
 		}
@@ -274,7 +274,7 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 
 // refuseEntry returns the refusal of a new entry by the stream h, which may be missing, or nil.
 func (tx *Tx) refuseEntry(h *Head, a *addArgs) (*resp.Value, error) {
-	if h.isPartition() {
+	if h.isPartition() && !tx.mirroring {
 		if refusal := h.part.refuseAdd(a, tx.NowMS); refusal != nil {
 			return refusal, nil
 		}

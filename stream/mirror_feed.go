@@ -25,6 +25,8 @@ const FeedVersion = 1
 type FeedHeads struct {
 	Heads []FeedHead
 	Next  uint64
+	// Partitions are further heads; see FeedHeads.Unfold.
+	Partitions []FeedHead `json:",omitempty"`
 
 	Version  int    // FeedVersion, or 0
 	Modified uint64 // the greatest number that the shard has given to a value; needs FeedVersion
@@ -46,6 +48,9 @@ type FeedHead struct {
 	MaxDeleted ID     `json:",omitzero"`  // needs FeedVersion
 	Fence      uint64 `json:",omitempty"` // needs FeedVersion
 	Compacted  bool   `json:",omitempty"` // needs FeedVersion
+
+	Part      *FeedPart `json:",omitempty"` // nil: it is an ordinary stream
+	AllGroups bool      `json:",omitempty"` // MoreGroups is only meant for earlier releases; see FeedHeads.Unfold
 }
 
 // FeedGroup describes a group.
@@ -56,6 +61,9 @@ type FeedGroup struct {
 
 	Read       *int64 `json:",omitempty"` // entries-read; nil: not known; needs FeedVersion
 	DeadLetter []byte `json:",omitempty"` // the stream for its dead letters; needs FeedVersion
+
+	Ordered []byte      `json:",omitzero"`  // the field of an ordered group
+	Options FeedOptions `json:",omitempty"` // of XGROUP CFGSET; only for the group of a root, and for an ordered group
 }
 
 // FeedEntries are some entries of a range.
@@ -63,6 +71,7 @@ type FeedEntries struct {
 	Number  uint64 // of the stream; 0: there is none
 	Entries []FeedEntry
 	More    bool // the range may have further ones
+	Cuts    int  `json:",omitempty"` // of a partition
 }
 
 // FeedEntry is an entry.
@@ -110,8 +119,9 @@ func runHeads(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return false, nil
 		}
 		last = p
-		wanted := mirrorsName(prefix, name)
-		if !wanted && (tag == "" || page.Tagged != nil || !mirrorsName(tag, name)) {
+		owner := tx.matchedName(name)
+		wanted := mirrorsName(prefix, owner)
+		if !wanted && (tag == "" || page.Tagged != nil || !mirrorsName(tag, owner)) {
 			c.read(name)
 			return true, nil
 		}
@@ -120,28 +130,46 @@ func runHeads(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return true, err
 		}
 		if !wanted {
-			page.Tagged = h.Name
+			page.Tagged = h.rootName()
 			return true, nil
 		}
-		groups, err := c.feedGroups(h)
-		page.Heads = append(page.Heads, FeedHead{
-			Name: h.Name, Cursor: uint64(p), Number: h.Number, Origin: h.Origin, First: h.First, Last: h.Last, Length: h.Length, Added: h.Added,
-			Scheduled: h.sched.count, Groups: groups, MoreGroups: uint64(len(groups)) < h.GroupCount, MaxDeleted: h.MaxDeleted, Fence: h.Fence,
-			Compacted: h.compaction.field != "",
-		})
+		head, err := c.feedHead(h)
+		head.Cursor = uint64(p)
+		page.add(head)
 		return true, err
 	}))
+}
+
+// feedHead describes h, without its cursor.
+func (c *censusWalk) feedHead(h *Head) (FeedHead, error) {
+	groups, err := c.feedGroups(h)
+	head := FeedHead{
+		Name: h.Name, Number: h.Number, Origin: h.Origin, First: h.First, Last: h.Last, Length: h.Length, Added: h.Added,
+		Scheduled: h.sched.count, Groups: groups, MoreGroups: uint64(len(groups)) < h.GroupCount, MaxDeleted: h.MaxDeleted, Fence: h.Fence,
+		Compacted: h.compaction.field != "",
+	}
+	if err == nil && h.part != nil {
+		head.Part, err = c.tx.feedPart(h)
+	}
+	if h.isRoot() {
+		c.work += h.part.count/8 + len(groups) // for its layout, and for the groups of its source
+	}
+	return head, err
 }
 
 func (c *censusWalk) feedGroups(h *Head) (rows []FeedGroup, err error) {
 	most := c.work + feedGroups
 	err = c.eachGroup(h, nil, func(g *group) (bool, error) {
-		row := FeedGroup{Name: g.name, Delivered: g.delivered, Done: g.delivered}
+		row := FeedGroup{Name: g.name, Delivered: g.delivered, Done: g.delivered, Ordered: g.orderedBy()}
 		if g.entriesRead != unknownRead {
 			row.Read = new(g.entriesRead)
 		}
 		if g.retry != nil {
 			row.DeadLetter = []byte(g.retry.deadLetter)
+		}
+		if g.retry != nil && (h.isRoot() || g.ordered() && h.part == nil) {
+			row.Options = feedOptions(g.retry.options())
+			c.work += len(g.retry.filter) >> 10
 		}
 		first, ok, err := c.tx.firstUnacked(h, g)
 		if err == nil && ok && !g.delivered.Less(first) {
@@ -174,7 +202,13 @@ func runEntries(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || h == nil {
 		return jsonValue(FeedEntries{}, err)
 	}
+	if h.isRoot() {
+		return errFeedRoot, nil
+	}
 	page, size, to, reverse := FeedEntries{Number: h.Number}, 0, end, end.Less(from)
+	if h.isPartition() {
+		page.Cuts = len(h.part.family.cuts)
+	}
 	if reverse {
 		from, to = to, from
 	}

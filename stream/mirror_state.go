@@ -81,7 +81,7 @@ var mirrorCmd = Command{
 		Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
 		Summary: "Creates or changes a mirror in one shard.",
 	},
-	Work: valueWork,
+	Work: Work{Fixed: valueWork.Fixed + 4*maxWokenAtPromotion},
 	Run:  runMirror,
 }
 
@@ -108,6 +108,7 @@ func runMirror(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	if i := tx.holdingMirror(m.Name); i >= 0 && !m.holds() && tx.Level >= level.Three {
 		err = raiseFloors(tx.batch, tx.firstSlot, tx.NowMS, tx.state.mirrors[i].Prefixes()...)
+		err = firstError(err, tx.wakeParents())
 	}
 	return resp.OK, firstError(err, tx.setMirrors(all))
 }
@@ -211,6 +212,16 @@ var mirrored = Command{
 }
 
 func runMirrored(tx *Tx, argv [][]byte) (resp.Value, error) {
+	if tx.state.sys.partitioned {
+		if h, err := tx.loadHead(argv[1]); err != nil || h != nil && h.part != nil {
+			return resp.Null(), err
+		}
+	}
+	return tx.admitMirror(argv)
+}
+
+// admitMirror is _MIRRORED for any stream.
+func (tx *Tx) admitMirror(argv [][]byte) (resp.Value, error) {
 	epoch, _ := parseUnsigned(argv[2])
 	last, _ := parseID(argv[3], 0)
 	number, _ := parseUnsigned(argv[4])

@@ -113,7 +113,7 @@ func (tx *Tx) checkKey(in *invocation, at int) (objection, error) {
 		return objection{}, err
 	case in.enveloped:
 		return tx.checkEnveloped(in, at, h)
-	case h == nil || h.part == nil:
+	case h == nil || h.part == nil, tx.mirroring && h.isPartition():
 		return objection{}, nil
 	case in.namesDeadLetters(at) && in.cmd.Name != "xreplay":
 		return objection{refusal: &errDeadLetterPartitioned}, nil

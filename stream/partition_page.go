@@ -1,8 +1,6 @@
 package stream
 
 import (
-	"slices"
-
 	"millrace/command"
 	"millrace/internal/filter"
 	"millrace/internal/level"
@@ -52,7 +50,9 @@ func runXPage(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return errNoPartition, err
 		}
 		if i == 0 {
-			w.Copy, err = tx.isCopy(h)
+			var m *Mirror
+			m, err = tx.copiedBy(h)
+			w.Copy = m != nil
 		}
 		if err = firstError(err, w.fill(h, q.Spans[i])); err == nil {
 			err = size.take(len(w.Data))
@@ -64,12 +64,6 @@ func runXPage(tx *Tx, argv [][]byte) (resp.Value, error) {
 		out = append(out, meta, data)
 	}
 	return resp.Array(out...), nil
-}
-
-// isCopy reports whether a mirror writes the partition h. Unlike mirrorOf, it also works in a read.
-func (tx *Tx) isCopy(h *Head) (bool, error) {
-	all, err := loadMirrors(tx.kv, tx.firstSlot)
-	return slices.ContainsFunc(all, func(m Mirror) bool { return m.holds() && m.Covers(h.rootName()) }), err
 }
 
 // pageWriter makes the pages of one _XPAGE.

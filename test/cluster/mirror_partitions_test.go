@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"millrace/admin"
+)
+
+// TestMirrorOfPartitions mirrors a partitioned stream through a SCALE into a cluster with other shards, promotes it, and moves the writes back.
+func TestMirrorOfPartitions(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	a, b := Start(t, Options{Nodes: 1, Shards: 3}).Nodes[0], Start(t, Options{Nodes: 1, Shards: 2}).Nodes[0]
+	conns := map[*Node]*admin.Conn{a: adminConn(t, a), b: adminConn(t, b)}
+	do := func(n *Node, line string) string {
+		t.Helper()
+		v, err := conns[n].Do(strings.Fields(line)...)
+		if err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		return admin.Plain(v)
+	}
+	add := func(n *Node) {
+		t.Helper()
+		for key := range 20 {
+			do(n, fmt.Sprint("XADD eu:orders * customer ", key))
+		}
+	}
+	same := func(copied *Node) {
+		t.Helper()
+		mirrored(t, copied)
+		for _, line := range []string{"XRANGE eu:orders - +", "XREVRANGE eu:orders + - COUNT 3", "XINFO GROUPS eu:orders POLICY", "XLEN {eu:orders}:dead"} {
+			if x, y := do(a, line), do(b, line); x != y {
+				t.Fatalf("%s answers\n%s\nand\n%s", line, x, y)
+			}
+		}
+		mustExec(t, 0, "mirror", "verify", "dc", "--addr", copied.Addr.Client)
+	}
+	do(a, "XPART CREATE eu:orders 2 BY customer")
+	do(a, "XGROUP CREATE eu:orders g 0 ORDERED customer")
+	do(a, "XGROUP CFGSET eu:orders g MAX-DELIVERIES 3 DEAD-LETTER {eu:orders}:dead")
+	add(a)
+	mustExec(t, 0, "mirror", "create", "dc", "--prefix=eu:", "--from", a.Addr.Client, "--addr", b.Addr.Client, "--yes")
+	same(b)
+	add(a)
+	do(a, "XPART SCALE eu:orders 6")
+	add(a)
+	same(b)
+
+	mustExec(t, 0, "mirror", "promote", "dc", "--addr", b.Addr.Client, "--yes")
+	add(b)
+	last := make(map[string]string)
+	for range 80 {
+		read := strings.Split(do(b, "XREADGROUP GROUP g c COUNT 1 BLOCK 5000 STREAMS eu:orders >"), ",")
+		if len(read) != 4 || read[1][:13] < last[read[3]] {
+			t.Fatalf("the group reads %v after %v", read, last)
+		}
+		last[read[3]] = read[1][:13] // the milliseconds
+		do(b, "XACK eu:orders g "+read[1])
+	}
+	do(b, "XPART SCALE eu:orders 12")
+	add(b)
+
+	mustExec(t, 0, "mirror", "failback", "dc", "--from", b.Addr.Client, "--addr", a.Addr.Client, "--yes")
+	add(a)
+	same(b)
+	if n := do(a, "XLEN eu:orders"); n != "120" {
+		t.Errorf("the stream has %s entries", n)
+	}
+}
