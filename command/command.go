@@ -122,7 +122,7 @@ type IDs struct {
 }
 
 // Delivers has the commands that leave consumers and pending entries behind. They take little room.
-var Delivers = map[string]bool{"xreadgroup": true, "_xreviewed": true, "xclaim": true, "xautoclaim": true, "xnack": true}
+var Delivers = map[string]bool{"xreadgroup": true, "_xreviewed": true, "_xretake": true, "xclaim": true, "xautoclaim": true, "xnack": true}
 
 // maxDeclaration bounds the bytes of the words of a declaration.
 const maxDeclaration = 4096

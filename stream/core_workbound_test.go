@@ -107,6 +107,7 @@ var workLines = map[string][]string{
 	"xgroup|setid":          {"XGROUP SETID s g0 0"},
 	"xidmprecord":           {"XIDMPRECORD s p i 5-0"},
 	"_xreviewed":            {"_XREVIEWED 10000 {seal} GROUP g0 c STREAMS s 0"},
+	"_xretake":              {"_XRETAKE s g0 c HISTORY 0 {ids}", "_XRETAKE s g0 d CLAIM 0 {ids}", "_XRETAKE again g d JUSTID 0 {ids}"},
 	"xnack":                 {"XNACK s g0 FAIL IDS 1000 {ids}", "XNACK s g0 FATAL IDS 1000 {ids} FORCE", "XNACK again g FAIL IDS 1000 {ids}"},
 	"xreadgroup": {
 		"XREADGROUP GROUP g0 c STREAMS s 0", "XREADGROUP GROUP fresh c STREAMS s >", "XREADGROUP GROUP fresh c NOACK STREAMS s >",
