@@ -17,13 +17,14 @@ func TestTransactionsOutliveTheirRouter(t *testing.T) {
 	c := Start(t, Options{Shards: 3})
 	waitReplicas(t, c, 3)
 	ctx, streams := context.Background(), []string{"a", "b", "c"} // one on each shard
-	doomed, other := client(c.Nodes[0].Addr.Client), client(c.Nodes[1].Addr.Client)
-	defer doomed.Close()
+	other := client(c.Nodes[1].Addr.Client)
 	defer other.Close()
 	var done atomic.Int64
 	var wg sync.WaitGroup
 	for w := range 9 {
 		wg.Go(func() {
+			doomed := client(c.Nodes[0].Addr.Client)
+			defer doomed.Close()
 			for {
 				tx := doomed.TxPipeline()
 				for i := range streams {
@@ -40,7 +41,7 @@ func TestTransactionsOutliveTheirRouter(t *testing.T) {
 	c.Kill(c.Nodes[0])
 	wg.Wait()
 	eventually(t, "all transactions are whole", func() bool {
-		st, err := c.Status(c.Nodes[1])
+		st, _ := c.Status(c.Nodes[1]) // with a node down, the cluster is not healthy
 		for _, s := range st.Shards {
 			if s.Leader == "" || s.OpenIntents > 0 {
 				t.Logf("shard %d has the leader %.8q and %d open intents", s.ID, s.Leader, s.OpenIntents)
@@ -48,6 +49,6 @@ func TestTransactionsOutliveTheirRouter(t *testing.T) {
 			}
 		}
 		n := other.XLen(ctx, "a").Val()
-		return err == nil && n >= done.Load() && other.XLen(ctx, "b").Val() == n && other.XLen(ctx, "c").Val() == n
+		return len(st.Shards) > 0 && n >= done.Load() && other.XLen(ctx, "b").Val() == n && other.XLen(ctx, "c").Val() == n
 	})
 }
