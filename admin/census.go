@@ -21,6 +21,10 @@ type Stream struct {
 	Pending         int64 `json:"pending"`
 	OldestPendingMS int64 `json:"oldest_pending_ms"`
 	Scheduled       int64 `json:"scheduled"` // delayed and repeating entries
+	// Partitions is 0 for an ordinary stream. Otherwise Shard is that of the stream's name, and the numbers cover all
+	// partitions but the Uncounted ones, which did not answer.
+	Partitions int32 `json:"partitions,omitempty"`
+	Uncounted  int32 `json:"uncounted_partitions,omitempty"`
 }
 
 // UnknownLag is the Lag of a group that is very far behind in a stream with deleted entries.
@@ -48,6 +52,13 @@ type Group struct {
 	// Trend has the lags of up to 30 earlier counts, the oldest first. It begins with the first lag above zero.
 	Trend        []float32 `json:"trend,omitempty"`
 	TrendSeconds int       `json:"trend_seconds,omitempty"` // between its last two counts
+	// Ordered is the field of an ordered group. Parked entries wait for an earlier one with their key, and are a part of Lag.
+	Ordered Text  `json:"ordered,omitempty"`
+	Parked  int64 `json:"parked,omitempty"`
+	// Partitions and Uncounted are those of its Stream. In WaitingPartitions the group waits after a SCALE.
+	Partitions        int32 `json:"partitions,omitempty"`
+	Uncounted         int32 `json:"uncounted_partitions,omitempty"`
+	WaitingPartitions int32 `json:"waiting_partitions,omitempty"`
 }
 
 // LagText returns the lag for people to read.

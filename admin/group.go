@@ -43,6 +43,7 @@ func (c *Conn) Group(key, name string) (GroupInfo, error) {
 	}
 	policy, err := c.glance(named(name), "XINFO", "GROUPS", key, "POLICY")
 	c.Complete(groups)
+	groups[0].Ordered, groups[0].Parked = Text(Field(at(policy, 0), "ordered").Str), Field(at(policy, 0), "parked").Int
 	return GroupInfo{groups[0], policyOf(at(policy, 0)), retryOf(at(policy, 0))}, err
 }
 
@@ -62,6 +63,8 @@ func (c *Conn) Complete(groups []Group) {
 			g.Shard, g.OldestPendingMS, g.DeadLetters = row.Shard, row.OldestPendingMS, row.DeadLetters
 			g.DeadStream, g.DeadDepth, g.DeadShared = row.DeadStream, row.DeadDepth, row.DeadShared
 			g.Trend, g.TrendSeconds = row.Trend, row.TrendSeconds
+			g.Ordered, g.Parked = row.Ordered, row.Parked
+			g.Partitions, g.Uncounted, g.WaitingPartitions = row.Partitions, row.Uncounted, row.WaitingPartitions
 			if g.Lag == UnknownLag {
 				g.Lag = row.Lag
 			}

@@ -28,7 +28,11 @@ func (c *Conn) PlanTrim(key, keep string) (Plan, error) {
 		return Plan{}, fmt.Errorf("%.40q is not a number of entries", keep)
 	}
 	s, err := c.Stream(key)
-	return Plan{[]string{"XTRIM", key, "MAXLEN", fmt.Sprint(n)}, fmt.Sprintf("Deletes all but the newest %s: at this moment %s of %s.", Counted(int64(n), "entry"), Number(max(s.Entries-int64(n), 0)), Number(s.Entries))}, err
+	words := []string{"XTRIM", key, "MAXLEN", fmt.Sprint(n)}
+	if s.Partitioning != nil {
+		return Plan{words, s.partitionedTrim(int64(n))}, err
+	}
+	return Plan{words, fmt.Sprintf("Deletes all but the newest %s: at this moment %s of %s.", Counted(int64(n), "entry"), Number(max(s.Entries-int64(n), 0)), Number(s.Entries))}, err
 }
 
 // PlanDeleteGroup plans to delete a group.
@@ -74,7 +78,9 @@ func (c *Conn) PlanReset(key, group, to string, now time.Time) (Plan, error) {
 		effect, after, upTo = "The group gets %s again.", id, g.Position
 	}
 	n, err := c.Count(key, "("+after, upTo)
-	return Plan{[]string{"XGROUP", "SETID", key, group, id}, fmt.Sprintf(effect, n) + " Pending entries stay pending."}, err
+	return Plan{[]string{"XGROUP", "SETID", key, group, id}, joined(" ", fmt.Sprintf(effect, n), "Pending entries stay pending.",
+		textIf(c.Partitioned(key), "All partitions get this position. The count starts from the slowest one, so others may repeat more or skip fewer entries."),
+		textIf(g.Parked > 0, "The group drops "+Counted(g.Parked, "parked entry")+", and never delivers those up to the new position."))}, err
 }
 
 // target returns the ID for XGROUP SETID. It is never beyond the stream's last ID, because the group would miss entries that are yet to come.

@@ -225,6 +225,9 @@ func (c *Conn) PlanRetention(key string, v Values, now time.Time) (p Plan, delet
 		return Plan{}, false, err
 	}
 	p = Plan{slices.Concat([]string{"XCFGSET", key}, words), next.Sentence()}
+	if s.limitsEach(&next) {
+		p.Effect += " Limits of entries and size apply to each of " + Counted(int64(s.Partitioning.Count), "partition") + "."
+	}
 	if !next.tighter(&old.Limits) && (!next.compacts() || old.compacts() && old.Compact == next.Compact) {
 		return p, false, nil
 	}

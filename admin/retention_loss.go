@@ -46,7 +46,7 @@ func (c *Conn) lossOf(key string, s *StreamInfo, r *Retention, now, deadline tim
 		return l, nil
 	}
 	if r.MaxEntries != nil {
-		l.trim(s.Entries-*r.MaxEntries, s.Entries-*r.MaxEntries)
+		l.trim(s.beyond(*r.MaxEntries))
 	}
 	if r.MaxAgeMS > 0 {
 		least, most, err := c.tooOld(key, s, now.UnixMilli(), r.MaxAgeMS, deadline)
@@ -59,9 +59,9 @@ func (c *Conn) lossOf(key string, s *StreamInfo, r *Retention, now, deadline tim
 		if err != nil {
 			return l, err
 		}
-		over := s.Entries - min(r.MaxBytes/size, s.Entries)
-		l.estimated = over > l.least
-		l.trim(over, over)
+		least, most := s.beyond(r.MaxBytes / size)
+		l.estimated = least > l.least
+		l.trim(least, most)
 	}
 	if r.Refs == acked {
 		l.least = 0 // the groups may hold any of them

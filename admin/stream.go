@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"regexp"
@@ -152,6 +153,8 @@ type StreamInfo struct {
 	Policy map[string]Text `json:"policy"`
 	// Retention has the same with exact numbers.
 	Retention Retention `json:"-"`
+	// Partitioning is nil for an ordinary stream.
+	Partitioning *Partitioning `json:"partitioning,omitempty"`
 }
 
 // Stream describes a stream as it is now.
@@ -161,11 +164,12 @@ func (c *Conn) Stream(key string) (StreamInfo, error) {
 		return StreamInfo{}, err
 	}
 	policy, err := c.Do("XINFO", "STREAM", key, "POLICY")
+	parts, errParts := c.partitioning(key, policy)
 	return StreamInfo{
 		Entries: Field(v, "length").Int, Added: Field(v, "entries-added").Int, Groups: Field(v, "groups").Int,
 		FirstID: Plain(Field(v, "recorded-first-entry-id")), LastID: Plain(Field(v, "last-generated-id")),
-		Policy: policyOf(policy), Retention: retentionOf(policy),
-	}, err
+		Policy: policyOf(policy), Retention: retentionOf(policy), Partitioning: parts,
+	}, cmp.Or(err, errParts)
 }
 
 // policyOf returns the fields of an XINFO … POLICY that are set, so that a stream without a policy shows none.
@@ -174,7 +178,7 @@ func policyOf(v resp.Value) map[string]Text {
 	for i := 0; i < len(v.Elems); i += 2 {
 		name, value := Plain(at(v, i)), at(v, i+1)
 		switch {
-		case isUnset(name, value), name == "name", name == "next-retry-ms":
+		case isUnset(name, value), name == "name", name == "next-retry-ms", name == "partitions", name == "parked":
 		case name == "ack-timeout", name == "trim-maxage":
 			set[name] = Text(Age(value.Int))
 		default:

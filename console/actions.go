@@ -107,9 +107,11 @@ var actions = map[string]action{
 		inputs: []input{
 			{Name: "group", Label: "Name"},
 			{Name: "from", Label: "From", Value: "end", Hint: "start, end, an ID, a time, or an age like 15m."},
+			{Name: "ordered", Label: "Ordered by", Hint: "Optional: a field. Entries with the same value are delivered one at a time."},
 		},
 		plan: func(_ *admin.Conn, a args) (admin.Plan, error) {
-			return admin.PlanCreate(a["key"], a["group"], a["from"], a.now())
+			p, err := admin.PlanCreate(a["key"], a["group"], a["from"], a.now())
+			return p.Ordered(a["ordered"]), err
 		},
 	},
 	"reset": {

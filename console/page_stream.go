@@ -58,8 +58,23 @@ func streamPage(v *view) error {
 		lag, pending = max(lag, lagOf(&g, info.Entries)), pending+g.Pending
 	}
 	v.trends(charts, key, nil, lag, pending)
-	v.add(&section{ID: "policy", Title: "Retention", Side: true, Live: true, Facts: info.Retention.Facts(), Actions: v.change(args{"key": key}, "retain")})
+	v.add(&section{ID: "policy", Title: "Retention", Side: true, Live: true, Facts: info.RetentionFacts(), Actions: v.change(args{"key": key}, "retain")})
+	if info.Partitioning != nil {
+		v.partitions(info.Partitioning)
+	}
 	return nil
+}
+
+// partitions adds the section for the partitions of a stream.
+func (v *view) partitions(p *admin.Partitioning) {
+	s := v.add(&section{ID: "partitions", Title: "Partitions", Live: true, Head: head("Partition", "#Shard", "#Entries", "#Waiting groups")})
+	s.Facts, s.Empty = p.Facts(), "This user may not run XPART INFO."
+	for _, part := range p.Partitions {
+		s.row(text(part.Number), number(int64(part.Shard)), number(part.Entries), number(part.WaitingGroups))
+	}
+	if slices.ContainsFunc(p.Partitions, func(part admin.Partition) bool { return part.WaitingGroups > 0 }) {
+		s.warn("A group delivers nothing from a new partition until it has caught up in the older one that had its keys.")
+	}
 }
 
 // lagOf returns the lag of a group in a stream with some entries. An unknown lag counts as all of them, as in the census.

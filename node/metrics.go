@@ -215,12 +215,22 @@ func censusMetrics(s scrape, tables map[uint32]*census.Table, chooser *census.Ch
 	s.gauge("census_series_left_out", float64(choice.LeftOut), "Streams and groups that should have series, but are too many or have too long names.")
 	for _, row := range choice.Streams {
 		s := s.with("stream", row.Name.String())
+		if row.Partitions > 0 {
+			s.gauge("stream_partitions", float64(row.Partitions), "Partitions of a partitioned stream. The node that leads the shard of its name has all series of the stream and its groups, summed over the partitions.")
+			s.gauge("stream_partitions_uncounted", float64(row.Uncounted), "Partitions of a stream that did not answer the last count. While there are any, the other series of the stream and its groups are absent.")
+		}
+		if row.Uncounted > 0 { // a partial sum would look like the reset of a counter, or like a backlog that is gone
+			continue
+		}
 		s.gauge("stream_entries", float64(row.Entries), "Entries in a stream.")
 		s.gauge("stream_bytes", float64(row.Bytes), "Estimated size of a stream's entries, before compression.")
 		s.counter("stream_added_total", float64(row.Added), "Entries ever added to a stream.")
 		s.gauge("stream_last_entry_timestamp_seconds", float64(row.LastMS)/1e3, "Time in the greatest ID of a stream.")
 	}
 	for _, row := range choice.Groups {
+		if row.Uncounted > 0 {
+			continue
+		}
 		s := s.with("stream", row.Stream.String()).with("group", row.Name.String())
 		if row.Lag != admin.UnknownLag {
 			s.gauge("group_lag", float64(row.Lag), "Entries that a group has not been given yet.")
@@ -228,6 +238,12 @@ func censusMetrics(s scrape, tables map[uint32]*census.Table, chooser *census.Ch
 		s.gauge("group_pending", float64(row.Pending), "Entries that a group was given, and has not acknowledged.")
 		s.gauge("group_oldest_pending_seconds", float64(row.OldestPendingMS)/1e3, "Time since a group's first pending entry was last delivered.")
 		s.counter("group_dead_letters_total", float64(row.DeadLetters), "Entries that a group has given up.")
+		if row.Ordered != "" {
+			s.gauge("group_parked", float64(row.Parked), "Entries that an ordered group has passed and not delivered yet, because their key was busy. They are a part of its lag.")
+		}
+		if row.Partitions > 0 {
+			s.gauge("group_waiting_partitions", float64(row.WaitingPartitions), "New partitions from which a group delivers nothing until it has caught up in the older ones.")
+		}
 	}
 }
 

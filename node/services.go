@@ -40,7 +40,10 @@ func (n *Node) newServices() *services {
 	s.mirrors.puller = s.mirrors.newPuller()
 	s.couriers = &couriers{log: n.log, replicas: replicas, shards: shards}
 	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}
-	counted := census.New(census.Config{Led: replicas.ledShards, Read: shards.readReplica, Bytes: int(min(cfg.MemoryBytes/censusShare, maxCensusBytes))})
+	counted := census.New(census.Config{
+		Led: replicas.ledShards, Read: shards.readReplica, ShardOf: shards.shardOf, Ask: shards.readLeader,
+		Bytes: int(min(cfg.MemoryBytes/censusShare, maxCensusBytes)),
+	})
 	s.listings = &listings{census: counted, members: ms, gatherer: g, readable: n.router.Readable}
 	s.recorder = &recorder{series: newSeries(), trends: census.NewTrends(int(cfg.MemoryBytes / trendShare)), router: n.router, disks: n.disks, replicas: replicas, census: counted, certs: &n.certs, gatherer: g, memoryBytes: cfg.MemoryBytes}
 	s.health = &health{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, shards: shards, certs: &n.certs, mirrors: s.mirrors, backups: s.backups}

@@ -265,6 +265,19 @@ func (sc *shardClient) readReplica(ctx context.Context, shard uint32, argv ...st
 	return v, err
 }
 
+// readLeader runs a command that only reads on the leader of a shard. An error reply is an error.
+func (sc *shardClient) readLeader(ctx context.Context, shard uint32, argv ...string) (resp.Value, error) {
+	return sc.caller.do(ctx, shard, call.Read, words(argv)...)
+}
+
+// shardOf returns the shard that has a key now.
+func (sc *shardClient) shardOf(key []byte) (uint32, bool) {
+	if s := sc.members.maps.Table().Shard(kv.Slot(key)); s != nil {
+		return s.ID, true
+	}
+	return 0, false
+}
+
 // callSlot runs commands for a key as one call on the leader of its slot.
 func (sc *shardClient) callSlot(ctx context.Context, slot uint16, kind call.Kind, key string, commands ...[]string) (resp.Value, error) {
 	s := sc.members.maps.Table().Shard(slot)

@@ -164,6 +164,7 @@ var all = []*Command{
 	&keyspace,
 	&census,
 	&censusGroups,
+	&censusParts,
 	&mark,
 	&mirrorCmd,
 	&mirrorsCmd,

@@ -10,9 +10,11 @@ import (
 
 // The census asks a shard for its streams and groups in steps; see package node/census. The rows are arrays:
 //
-//	stream: name, entries, bytes, added, time of the last ID, number of groups, [group …], scheduled entries
+//	stream: name, entries, bytes, added, time of the last ID, number of groups, [group …], scheduled entries,
+//	        and of a root its layout
 //	group:  name, last delivered ID, consumers, lag or -1, pending, idle ms of the first pending entry, dead letters ever made,
-//	        the name of their stream or "", entries in that stream
+//	        the name of their stream or "", entries in that stream, and if the group is ordered or in a partition:
+//	        its ORDERED field or "", parked entries, 1 if it waits for its parent, hashes of its consumers
 //
 // Heads and groups are decoded past the caches, which belong to the streams that clients use.
 
@@ -24,8 +26,9 @@ const (
 	censusReleased = 1000
 )
 
-// _CENSUS cursor: the next cursor or 0, the number of names that were looked at, and the streams among them. A
-// stream may lack some of its groups.
+// _CENSUS cursor: the next cursor or 0, the number of names that were looked at, the streams among them, and the
+// entries and the pending entries of the partitions that were passed. A stream may lack some of its groups. A partition
+// has no row, and is not counted as a name.
 var census = Command{
 	Command: command.Command{
 		Name: "_census", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server",
@@ -69,6 +72,8 @@ func runCensus(tx *Tx, argv [][]byte) (resp.Value, error) {
 		rows       []resp.Value
 		names      int64
 		next, last place
+		entries    uint64 // of partitions, as pending
+		pending    uint64
 	)
 	err := tx.eachName(place(from), func(p place, name []byte) (bool, error) {
 		if c.work >= censusStep && p != last {
@@ -76,17 +81,33 @@ func runCensus(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return false, nil
 		}
 		last = p
-		names++
 		h, err := c.stream(name)
-		if err != nil || h == nil {
+		if err == nil && h.isPartition() {
+			n, err := c.pendingIn(h)
+			entries, pending = entries+h.Length, pending+n
+			return true, err
+		}
+		if names++; err != nil || h == nil {
 			return true, err
 		}
 		groups, err := c.groups(h, nil)
-		rows = append(rows, resp.Array(resp.BulkString(string(name)), countValue(h.Length), countValue(h.Tail.Bytes/max(h.Tail.Total, 1)*h.Length),
-			countValue(h.Added), countValue(h.Last.MS), countValue(h.GroupCount), groups, countValue(h.sched.count)))
+		row := censusRow(h, groups)
+		if err == nil && h.isRoot() {
+			l, err := tx.layout(h)
+			if err != nil {
+				return false, err
+			}
+			row.Elems = append(row.Elems, resp.Bulk(l.Append(nil)))
+		}
+		rows = append(rows, row)
 		return true, err
 	})
-	return resp.Array(resp.Int(int64(next)), resp.Int(names), resp.Array(rows...)), err
+	return resp.Array(resp.Int(int64(next)), resp.Int(names), resp.Array(rows...), countValue(entries), countValue(pending)), err
+}
+
+func censusRow(h *Head, groups resp.Value) resp.Value {
+	return resp.Array(resp.BulkString(string(h.Name)), countValue(h.Length), countValue(h.Tail.Bytes/max(h.Tail.Total, 1)*h.Length),
+		countValue(h.Added), countValue(h.Last.MS), countValue(h.GroupCount), groups, countValue(h.sched.count))
 }
 
 func countValue(n uint64) resp.Value { return resp.Int(int64(min(n, math.MaxInt64))) }
@@ -160,8 +181,18 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 		letters, dead = g.retry.deadLetters, g.retry.deadLetter
 	}
 	depth, err := c.depth(h, dead)
-	return resp.Array(resp.Bulk(g.name), idValue(g.delivered), countValue(g.consumers), resp.Int(lag), countValue(g.pending), resp.Int(idleMS),
-		countValue(letters), resp.BulkString(dead), countValue(depth)), err
+	row := resp.Array(resp.Bulk(g.name), idValue(g.delivered), countValue(g.consumers), resp.Int(lag), countValue(g.pending), resp.Int(idleMS),
+		countValue(letters), resp.BulkString(dead), countValue(depth))
+	if err != nil || !g.ordered() && !h.isPartition() {
+		return row, err
+	}
+	waits := int64(0)
+	if g.waits() {
+		waits = 1
+	}
+	hashes, err := c.consumerHashes(h, g)
+	row.Elems = append(row.Elems, resp.BulkString(string(g.orderedBy())), countValue(g.parked()), resp.Int(waits), resp.Bulk(hashes))
+	return row, err
 }
 
 // depth returns the length of a group's stream of dead letters, which is in the group's own slot. dead is empty if there is none.

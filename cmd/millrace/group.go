@@ -15,11 +15,16 @@ import (
 func groupCommand() *cobra.Command {
 	var o operator
 	var q admin.Query
-	var from, to string
+	var from, to, ordered string
 	create := o.change("create STREAM GROUP", "Create a group, and its stream if there is none", false, func(in *invocation) (admin.Plan, error) {
-		return admin.PlanCreate(in.args[0], in.args[1], from, time.Now())
+		if ordered == "" && in.cmd.Flags().Changed("ordered") {
+			return admin.Plan{}, usageError("--ordered needs the name of a field")
+		}
+		p, err := admin.PlanCreate(in.args[0], in.args[1], from, time.Now())
+		return p.Ordered(admin.ParseText(ordered)), err
 	})
 	create.Flags().StringVar(&from, "from", "end", "deliver the entries after this `place`: start, end, an ID, a time, or an age such as 15m")
+	create.Flags().StringVar(&ordered, "ordered", "", "deliver the entries with the same value of this `field` one at a time, in order")
 	reset := o.change("reset STREAM GROUP", "Move a group, so that it gets entries again or skips some", true, func(in *invocation) (admin.Plan, error) {
 		if to == "" {
 			return admin.Plan{}, usageError("--to is required")
@@ -44,7 +49,7 @@ func groupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return o.printFacts(in.out, g, g.Retry.Facts(), "position", g.Position, "lag", columns.Lag(&g.Group), "pending", g.Pending, "oldest pending", admin.Age(g.OldestPendingMS), "consumers", g.Consumers)
+			return o.printFacts(in.out, g, append(g.OrderFacts(), g.Retry.Facts()...), "position", g.Position, "lag", columns.Lag(&g.Group), "pending", g.Pending, "oldest pending", admin.Age(g.OldestPendingMS), "consumers", g.Consumers)
 		})),
 		o.change("delete STREAM GROUP", "Delete a group with its position and pending entries", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanDeleteGroup(in.args[0], in.args[1])

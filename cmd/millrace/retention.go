@@ -24,7 +24,7 @@ func retentionCommand() *cobra.Command {
 			if err != nil {
 				return planError(in, err)
 			}
-			return o.printFacts(in.out, s.Retention, s.Retention.Facts())
+			return o.printFacts(in.out, s.Retention, s.RetentionFacts())
 		})),
 		retentionChange(&o, "clear STREAM", "Take back all limits that were set for a stream; a rule for its name still applies", func(*cobra.Command) (admin.Values, error) {
 			return clearedValues(admin.RetentionOptions), nil

@@ -21,16 +21,17 @@ import (
 func streamCommand() *cobra.Command {
 	var o operator
 	var q admin.Query
-	return group("stream", "List, read, write and delete streams", streamTailCommand(), streamAddCommand(), streamExportCommand(),
+	return group("stream", "List, create, read, write and delete streams", streamCreateCommand(), streamScaleCommand(), streamTailCommand(), streamAddCommand(), streamExportCommand(),
 		listFlags(o.verb("list [PATTERN]", "Show streams with their sizes, rates and lags", func(in *invocation) error {
 			return printListing(&o, in, q, in.Streams, columns.Streams)
 		}), &q, "entries, bytes, rate, groups, lag, pending or age"),
-		o.watchFlag(o.verb("info STREAM", "Show the counts and the policy of a stream", func(in *invocation) error {
+		o.watchFlag(o.verb("info STREAM", "Show the counts, the policy and the partitions of a stream", func(in *invocation) error {
 			s, err := in.Stream(in.args[0])
 			if err != nil {
 				return err
 			}
-			return o.printFacts(in.out, s, s.Retention.Facts(), "entries", s.Entries, "ever added", s.Added, "first ID", s.FirstID, "last ID", s.LastID, "groups", s.Groups)
+			err = o.printFacts(in.out, s, append(s.Partitioning.Facts(), s.RetentionFacts()...), "entries", s.Entries, "ever added", s.Added, "first ID", s.FirstID, "last ID", s.LastID, "groups", s.Groups)
+			return cmp.Or(err, o.printPartitions(in, s.Partitioning))
 		})),
 		o.verb("get STREAM ID", "Show one entry", func(in *invocation) error {
 			found, err := in.Range(in.args[0], in.args[1], in.args[1], 1)
@@ -39,7 +40,7 @@ func streamCommand() *cobra.Command {
 			}
 			return o.printEntry(in.out, &found[0], defaultFormat)
 		}),
-		o.change("trim STREAM NUMBER", "Keep the newest entries, and delete the others", true, func(in *invocation) (admin.Plan, error) {
+		o.change("trim STREAM NUMBER", "Keep the newest entries of a stream, or of each of its partitions, and delete the others", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanTrim(in.args[0], in.args[1])
 		}),
 		o.change("remove STREAM ID...", "Delete some entries", true, func(in *invocation) (admin.Plan, error) {

@@ -206,6 +206,9 @@ func (a *streamAdd) addRows(ctx context.Context, src *source) error {
 	var l *rows.Loader
 	err := a.with(connCtx, func(c *admin.Conn) error {
 		connected()
+		if a.read.KeepIDs && c.Partitioned(a.key) {
+			return usageError("nothing was added: a partitioned stream assigns all IDs itself, so leave out --keep-ids")
+		}
 		defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, hangUp) })()
 		l = rows.NewLoader(c, a.key, a.printIDs, a.note)
 		// Whatever was read is sent before the next read, which may wait for a long time.

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/admin"
 	"millrace/internal/tick"
 	"millrace/resp"
 )
@@ -34,6 +35,9 @@ type Config struct {
 	Led func() []uint32
 	// Read runs a command on the node's replica of a shard.
 	Read func(ctx context.Context, shard uint32, words ...string) (resp.Value, error)
+	// ShardOf returns the shard of a key, and Ask runs a read on the leader of a shard. Only partitioned streams need them.
+	ShardOf func(key []byte) (shard uint32, ok bool)
+	Ask     func(ctx context.Context, shard uint32, words ...string) (resp.Value, error)
 	// Bytes bounds the memory of all rows.
 	Bytes int
 }
@@ -75,7 +79,7 @@ func (c *Census) Run(ctx context.Context) error {
 // It returns at once if half of the saved working time is used up. Otherwise clients that ask for lists without a pause
 // would wait for the pauses of the census, and hold up the node's other answers about the cluster.
 func (c *Census) Refresh(ctx context.Context) {
-	if t := Sum(c.Tables()); t.Names+t.Groups > quickRows || time.Since(*c.paidUntil.Load()) < burst*share/2 {
+	if t := Sum(c.Tables()); t.rows() > quickRows || time.Since(*c.paidUntil.Load()) < burst*share/2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, refreshWait)
@@ -125,7 +129,7 @@ func (c *Census) count(ctx context.Context, age time.Duration) {
 func (c *Census) walk(ctx context.Context, b *builder) error {
 	began := time.Now()
 	rest := func() {
-		c.rest(ctx, time.Since(began), b.Names+b.Groups)
+		c.rest(ctx, time.Since(began), b.rows())
 		began = time.Now()
 	}
 	step := func(words ...string) (resp.Value, error) {
@@ -139,9 +143,9 @@ func (c *Census) walk(ctx context.Context, b *builder) error {
 			return err
 		}
 		p := parsePage(v)
-		b.Names += p.names
+		b.Names, b.Entries, b.Pending = b.Names+p.names, b.Entries+p.entries, b.Pending+p.pending
 		for _, s := range p.streams {
-			if err := addWithGroups(b, s, step); err != nil {
+			if err := c.add(ctx, b, &s, step, rest); err != nil {
 				return err
 			}
 		}
@@ -153,22 +157,41 @@ func (c *Census) walk(ctx context.Context, b *builder) error {
 	}
 }
 
-// addWithGroups hands a stream and all its groups to b. It asks step for the groups that did not fit into the page.
-func addWithGroups(b *builder, s countedStream, step func(words ...string) (resp.Value, error)) error {
-	row, left := b.newRow(s.Stream), s.Groups
+// stepFunc runs a command on the shard that is being counted.
+type stepFunc func(words ...string) (resp.Value, error)
+
+// eachGroup calls f with all groups of s. It asks step for those that did not fit into the page.
+func eachGroup(s *countedStream, step stepFunc, f func(admin.Group)) error {
+	left := s.Groups
 	for groups := s.groups; len(groups) > 0; {
 		for _, g := range groups {
-			b.addGroup(row, g)
+			f(g)
 		}
 		if left -= int64(len(groups)); left <= 0 {
 			break
 		}
-		nextName := string(groups[len(groups)-1].Name) + "\x00"
-		v, err := step("_CENSUSGROUPS", string(s.Name), nextName)
+		v, err := step("_CENSUSGROUPS", string(s.Name), nameAfter(groups))
 		if err != nil {
 			return err
 		}
 		groups = parseGroups(v)
+	}
+	return nil
+}
+
+// add hands a stream and all its groups to b.
+func (c *Census) add(ctx context.Context, b *builder, s *countedStream, step stepFunc, rest func()) error {
+	if s.layout != nil {
+		var groups []admin.Group // a partitioned stream has few
+		if err := eachGroup(s, step, func(g admin.Group) { groups = append(groups, g) }); err != nil {
+			return err
+		}
+		s.groups, s.Groups = groups, int64(len(groups))
+		c.addPartitions(ctx, b, s, rest)
+	}
+	row := b.newRow(s.Stream)
+	if err := eachGroup(s, step, func(g admin.Group) { b.addGroup(row, g) }); err != nil {
+		return err
 	}
 	b.addStream(row)
 	return nil

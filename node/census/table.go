@@ -9,7 +9,8 @@ import (
 	"millrace/admin"
 )
 
-// Totals cover all streams and groups, also those without a row.
+// Totals cover all streams and groups, also those without a row. The entries and the pending entries of a partition count
+// in its own shard. All else of a partitioned stream counts in the shard of its root.
 type Totals struct {
 	Names           int64 // keys of all types
 	Streams, Groups int64
@@ -18,7 +19,11 @@ type Totals struct {
 	MaxLag          int64 // an unknown lag counts as all entries of its stream
 	OldestPendingMS int64
 	At              time.Time // when the count began; of a Sum, the oldest
+	partitionRows   int64     // partitions and their groups that were asked for
 }
+
+// rows returns a measure for the work of a count.
+func (t *Totals) rows() int64 { return t.Names + t.Groups + t.partitionRows }
 
 // Sum returns the totals of several tables.
 func Sum(tables map[uint32]*Table) Totals {
@@ -29,6 +34,7 @@ func Sum(tables map[uint32]*Table) Totals {
 		sum.Groups += t.Groups
 		sum.Entries += t.Entries
 		sum.Pending += t.Pending
+		sum.partitionRows += t.partitionRows
 		sum.MaxLag, sum.OldestPendingMS = max(sum.MaxLag, t.MaxLag), max(sum.OldestPendingMS, t.OldestPendingMS)
 		if t.At.Before(sum.At) {
 			sum.At = t.At
@@ -53,7 +59,7 @@ func (k GroupKey) bytes() int { return len(k.Stream) + len(k.Name) }
 
 type streamRow struct {
 	admin.Stream
-	addedThen int64 // at Table.sampled
+	addedThen int64 // at Table.sampled; -1 if partitions were uncounted
 }
 
 type groupRow struct {
@@ -64,7 +70,7 @@ type groupRow struct {
 
 const (
 	// rowBytes is about the memory of a row and its place in a map, without names and trend.
-	rowBytes    = 224
+	rowBytes    = 256
 	trendPoints = 30
 	// maxName bounds the names of a row, in bytes. One client with longer ones must not make lists slow or large for all.
 	maxName = 1024
@@ -76,10 +82,11 @@ type builder struct {
 	old         *Table
 	shard       uint32
 	used, bytes int
+	silent      map[uint32]bool // shards that have not answered a question about partitions
 }
 
 func newBuilder(shard uint32, old *Table, bytes int) *builder {
-	b := &builder{shard: shard, old: cmp.Or(old, &Table{}), bytes: bytes}
+	b := &builder{shard: shard, old: cmp.Or(old, &Table{}), bytes: bytes, silent: map[uint32]bool{}}
 	b.Table = &Table{Totals: Totals{At: time.Now()}, streams: map[admin.Text]*streamRow{}, groups: map[GroupKey]*groupRow{}, sampled: b.old.sampled}
 	if b.At.Sub(b.sampled) >= interval {
 		b.sampled = b.At
@@ -94,20 +101,25 @@ func (b *builder) samples() bool { return b.sampled.Equal(b.At) }
 func (b *builder) newRow(counted admin.Stream) *streamRow {
 	s := &streamRow{Stream: counted, addedThen: counted.Added}
 	s.Shard = b.shard
+	if s.Uncounted > 0 {
+		s.addedThen = -1
+		return s
+	}
 	switch old := b.old.streams[s.Name]; {
 	case old == nil:
-	case b.samples():
-		s.Rate = float64(max(s.Added-old.addedThen, 0)) / b.At.Sub(b.old.sampled).Seconds()
-	default:
+	case !b.samples():
 		s.Rate, s.addedThen = old.Rate, old.addedThen
+	case old.addedThen >= 0:
+		s.Rate = float64(max(s.Added-old.addedThen, 0)) / b.At.Sub(b.old.sampled).Seconds()
 	}
 	return s
 }
 
 func (b *builder) addStream(s *streamRow) {
 	b.Streams++
-	b.Entries += s.Entries
-	b.Pending += s.Pending
+	if s.Partitions == 0 {
+		b.Entries, b.Pending = b.Entries+s.Entries, b.Pending+s.Pending
+	}
 	b.MaxLag, b.OldestPendingMS = max(b.MaxLag, s.Lag), max(b.OldestPendingMS, s.OldestPendingMS)
 	if len(s.Name) <= maxName {
 		b.streams[s.Name] = s
@@ -139,7 +151,7 @@ func (b *builder) addGroup(s *streamRow, counted admin.Group) {
 
 // continueRate gives g its rate since the count before. old is its row there, or nil.
 func (b *builder) continueRate(g, old *groupRow, added int64) {
-	if g.passedThen = added - g.Lag; g.Lag == admin.UnknownLag {
+	if g.passedThen = added - g.Lag; g.Lag == admin.UnknownLag || g.Uncounted > 0 {
 		g.passedThen = -1
 	}
 	switch {
@@ -182,7 +194,7 @@ func (b *builder) markShared() {
 
 func streamBytes(s *streamRow) int { return rowBytes + len(s.Name) }
 func groupBytes(g *groupRow) int {
-	return rowBytes + len(g.Stream) + len(g.Name) + len(g.Position) + len(g.DeadStream) + 4*cap(g.Trend)
+	return rowBytes + len(g.Stream) + len(g.Name) + len(g.Position) + len(g.DeadStream) + len(g.Ordered) + 4*cap(g.Trend)
 }
 
 // take counts memory. Beyond the bound, the quietest streams or groups go, from the kind that has more rows.

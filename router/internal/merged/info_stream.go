@@ -79,10 +79,12 @@ func (r *Request) streamPolicy() (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	return foldMaps(policies, folds{
+	policy := foldMaps(policies, folds{
 		"bytes": foldSum, "trimmed": foldSum, "trimmed-pending": foldSum, "expiring": foldSum, "scheduled": foldSum,
 		"scheduled-bytes": foldSum, "walk": foldYes, "next-step-ms": foldEarliest,
-	}), nil
+	})
+	policy.Elems = append(policy.Elems, resp.BulkString("partitions"), resp.Int(int64(len(policies))))
+	return policy, nil
 }
 
 var summaryFolds = folds{

@@ -45,7 +45,11 @@ func TestInfoStream(t *testing.T) {
 		r.Run(fmt.Sprint("XDEL o ", r.added[id]))
 	}
 	for _, form := range []string{"", "FULL", "FULL COUNT 3", "FULL COUNT 0", "POLICY"} {
-		sameFields(t, r.ask("XINFO STREAM s "+form), r.Run("XINFO STREAM o "+form), "radix-tree-keys", "radix-tree-nodes", "bytes")
+		want := r.Run("XINFO STREAM o " + form)
+		if form == "POLICY" {
+			want.Elems = append(want.Elems, resp.BulkString("partitions"), resp.Int(4))
+		}
+		sameFields(t, r.ask("XINFO STREAM s "+form), want, "radix-tree-keys", "radix-tree-nodes", "bytes")
 	}
 	if v := r.try("XINFO STREAM s FULL 3"); v.String() != r.Run("XINFO STREAM o FULL 3").String() {
 		t.Errorf("got %v", v)

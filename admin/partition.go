@@ -1,0 +1,147 @@
+package admin
+
+import (
+	"fmt"
+	"strconv"
+
+	"millrace/internal/partition"
+	"millrace/resp"
+)
+
+// Partitioning is XPART INFO. If the user may not run that, only Count is set.
+type Partitioning struct {
+	Count      int         `json:"count"`
+	Field      Text        `json:"field,omitempty"`
+	Version    int64       `json:"version,omitempty"`
+	State      string      `json:"state,omitempty"` // ready or changing
+	Partitions []Partition `json:"partitions,omitempty"`
+}
+
+// Partition is one partition of a stream.
+type Partition struct {
+	Number  int64  `json:"number"`
+	Name    Text   `json:"name"`
+	Shard   uint32 `json:"shard"`
+	Entries int64  `json:"entries"`
+	// WaitingGroups deliver nothing from this partition until they have caught up in the one that had its keys before a SCALE.
+	WaitingGroups int64 `json:"waiting_groups"`
+}
+
+// partitioning describes the partitions of the stream with this reply to XINFO STREAM POLICY. It returns nil for an ordinary stream.
+func (c *Conn) partitioning(key string, policy resp.Value) (*Partitioning, error) {
+	count := int(Field(policy, "partitions").Int)
+	if count == 0 {
+		return nil, nil
+	}
+	v, err := c.Do("XPART", "INFO", key)
+	if Refused(err, "NOPERM") {
+		return &Partitioning{Count: count}, nil
+	}
+	rows := each(Field(v, "partitions"), func(p resp.Value) Partition {
+		return Partition{Field(p, "number").Int, Text(Field(p, "name").Str), uint32(Field(p, "shard").Int), Field(p, "length").Int, Field(p, "waiting-groups").Int}
+	})
+	return &Partitioning{max(count, len(rows)), Text(Field(v, "field").Str), Field(v, "version").Int, Plain(Field(v, "state")), rows}, err
+}
+
+// Partitioned reports whether key is a partitioned stream. It is false if the node does not tell, as for a user without XINFO.
+func (c *Conn) Partitioned(key string) bool {
+	policy, _ := c.Do("XINFO", "STREAM", key, "POLICY")
+	return Field(policy, "partitions").Int > 0
+}
+
+// Facts describes the partitioning line by line. There is no line if p is nil.
+func (p *Partitioning) Facts() []Fact {
+	var f facts
+	if p != nil {
+		f.add(true, "partitions", strconv.Itoa(p.Count)+textIf(p.State == "changing", " (a change is under way)"))
+		f.add(p.Field != "", "partitioned by", p.Field.String())
+	}
+	return f
+}
+
+// beyond returns bounds for the number of entries that go if the stream, or each of its partitions, keeps so many.
+func (s *StreamInfo) beyond(keep int64) (least, most int64) {
+	p, most := s.Partitioning, max(s.Entries-keep, 0)
+	switch {
+	case p == nil || most == 0:
+		return most, most
+	case len(p.Partitions) == 0:
+		return max(s.Entries-keep*int64(p.Count), 0), most
+	}
+	for _, part := range p.Partitions {
+		least += max(part.Entries-keep, 0)
+	}
+	return least, least
+}
+
+// partitionedTrim returns the effect of XTRIM MAXLEN on a partitioned stream.
+func (s *StreamInfo) partitionedTrim(keep int64) string {
+	l := loss{of: s.Entries}
+	l.trim(s.beyond(keep))
+	return fmt.Sprintf("Deletes all but the newest %s in each of %s: at this moment %v.", Counted(keep, "entry"), Counted(int64(s.Partitioning.Count), "partition"), l)
+}
+
+// CheckPartitions returns an error unless a stream can have n partitions.
+func CheckPartitions(n int) error {
+	if n < 1 || n > partition.Max {
+		return fmt.Errorf("a stream has 1 to %d partitions", partition.Max)
+	}
+	return nil
+}
+
+// PlanPartitioned plans to create a stream with n partitions, among which the value of a field chooses.
+func PlanPartitioned(key string, n int, field string) Plan {
+	effect := fmt.Sprintf("Creates a stream with %s, unless it exists. Entries with the same %v stay in order.", Counted(int64(n), "partition"), Text(field))
+	return Plan{[]string{"XPART", "CREATE", key, strconv.Itoa(n), "BY", field}, effect}
+}
+
+// PlanScale plans to give a partitioned stream n partitions.
+func (c *Conn) PlanScale(key string, n int) (Plan, error) {
+	s, err := c.Stream(key)
+	if err != nil {
+		return Plan{}, err
+	}
+	if s.Partitioning == nil {
+		return Plan{}, fmt.Errorf("the stream %v has no partitions, and cannot get any: millrace stream create makes a new one", Text(key))
+	}
+	plan, now := Plan{Words: []string{"XPART", "SCALE", key, strconv.Itoa(n)}}, s.Partitioning.Count
+	switch {
+	case n%now != 0:
+		return Plan{}, fmt.Errorf("the stream has %d partitions, and can only grow to a multiple of that", now)
+	case n == now:
+		plan.Effect = "Changes nothing: the stream has " + Counted(int64(n), "partition") + " already."
+	default:
+		plan.Effect = fmt.Sprintf("Grows the stream from %d to %d partitions, for good. A group reads a new partition once it has caught up in the old one.", now, n)
+	}
+	return plan, nil
+}
+
+// Ordered returns p, a plan of PlanCreate, for a group that is ordered by a field. If field is empty, it returns p.
+func (p Plan) Ordered(field string) Plan {
+	if field == "" {
+		return p
+	}
+	words := append(p.Words[:len(p.Words):len(p.Words)], "ORDERED", field)
+	return Plan{words, fmt.Sprintf("%s Of the entries with the same %v, one at a time is pending.", p.Effect, Text(field))}
+}
+
+// OrderFacts describes the order of a group and its waits line by line. An ordinary group has no line.
+func (g *Group) OrderFacts() []Fact {
+	var f facts
+	f.add(g.Ordered != "", "ordered by", g.Ordered.String())
+	f.add(g.Ordered != "", "parked", strconv.FormatInt(g.Parked, 10))
+	f.add(g.WaitingPartitions > 0, "waits in", Counted(int64(g.WaitingPartitions), "partition")+", until it has caught up in the older ones")
+	return f
+}
+
+// RetentionFacts is Retention.Facts, with a line more if limits apply to each partition.
+func (s *StreamInfo) RetentionFacts() []Fact {
+	f := facts(s.Retention.Facts())
+	f.add(s.limitsEach(&s.Retention), "limits apply to", "each partition")
+	return f
+}
+
+// limitsEach reports whether s is partitioned, and r limits entries or bytes.
+func (s *StreamInfo) limitsEach(r *Retention) bool {
+	return s.Partitioning != nil && (r.MaxEntries != nil || r.MaxBytes > 0 || r.FullBytes > 0)
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+func streamCreateCommand() *cobra.Command {
+	var o operator
+	partitions, field := 0, ""
+	cmd := o.change("create STREAM", "Create a stream that is spread over several partitions", false, func(in *invocation) (admin.Plan, error) {
+		if field == "" || !in.cmd.Flags().Changed("partitions") {
+			return admin.Plan{}, usageError("--partitions and --by are required; a stream without partitions is created by its first entry")
+		}
+		if err := admin.CheckPartitions(partitions); err != nil {
+			return admin.Plan{}, usageError("--partitions: %v", err)
+		}
+		return admin.PlanPartitioned(in.args[0], partitions, admin.ParseText(field)), nil
+	})
+	cmd.Example = "  millrace stream create orders --partitions 12 --by customer"
+	cmd.Flags().IntVar(&partitions, "partitions", 0, "`number` of partitions, 1 to 256 (required); four for each node are a good start")
+	cmd.Flags().StringVar(&field, "by", "", "`field` whose value chooses the partition of an entry (required)")
+	return cmd
+}
+
+func streamScaleCommand() *cobra.Command {
+	var o operator
+	cmd := o.change("scale STREAM PARTITIONS", "Give a partitioned stream a multiple of its partitions; this cannot be undone", true, func(in *invocation) (admin.Plan, error) {
+		n, _ := strconv.Atoi(in.args[1]) // the check refuses the result of a failure
+		if err := admin.CheckPartitions(n); err != nil {
+			return admin.Plan{}, usageError("%.40q: %v", in.args[1], err)
+		}
+		return in.PlanScale(in.args[0], n)
+	})
+	cmd.Example = "  millrace stream scale orders 24"
+	return cmd
+}
+
+// printPartitions writes the table below the facts of a partitioned stream. Other formats have the partitions in the stream's object.
+func (o *operator) printPartitions(in *invocation, p *admin.Partitioning) error {
+	if p == nil || len(p.Partitions) == 0 || !o.forPeople() {
+		return nil
+	}
+	fmt.Fprintln(in.out)
+	return printRows(o, in.out, p.Partitions, columns.Of[admin.Partition]{Head: "#PARTITION,NAME,#SHARD,#ENTRIES,#WAITING GROUPS", Row: func(p admin.Partition) []any {
+		return []any{p.Number, p.Name, p.Shard, p.Entries, p.WaitingGroups}
+	}})
+}
