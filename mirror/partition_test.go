@@ -273,3 +273,24 @@ func TestEarlierReleaseIsToldNothingFalse(t *testing.T) {
 		}
 	}
 }
+
+func TestPromotionReleasesChildrenAtOnce(t *testing.T) {
+	a, b := newCluster(t, 1, 1000), newCluster(t, 1, 1000)
+	a.grow("s", 1)
+	a.change("s", "XGROUP CREATE s g 0")
+	a.add("s", 4)
+	a.grow("s", 2)
+	a.consume("s", "g")
+	follow(a, b).catchUp("s")
+	waiting := func() int64 {
+		b.settle()
+		return b.each("s", "_XSTATUS #")[1].Elems[1].Int
+	}
+	if waiting() != 1 {
+		t.Error("the copy has released its child, although the source may still move the group back")
+	}
+	promotedMS := b.Shards[0].NowMS
+	if b.everywhere("_MIRROR m promoted"); waiting() != 0 || b.Shards[0].NowMS > promotedMS+4000 {
+		t.Errorf("the child is not released within %d ms", b.Shards[0].NowMS-promotedMS)
+	}
+}

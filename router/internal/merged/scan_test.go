@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/command"
 	"millrace/internal/fanout"
 	"millrace/stream"
 )
@@ -234,5 +235,31 @@ func TestSchedList(t *testing.T) {
 		if !slices.Equal(got, want) || r.writes > 0 {
 			t.Errorf("%s: got %v with %d writes, want %v", options, got, r.writes, want)
 		}
+	}
+}
+
+func TestReadersOfACopyStopAtTheLowestWatermark(t *testing.T) {
+	r := newReadRig(t, 1, 3)
+	for i := range 40 {
+		if r.add(i, ""); i == 29 {
+			r.ask("XREVRANGE s + - COUNT 1")
+		}
+		r.Sleep(0)
+	}
+	r.Run("_MIRROR m following s host:1 c")
+	r.writes = 0
+	lowest, err := Greatest(&Request{Cluster: r, Layout: r.layout})
+	want := between(r.added, stream.ID{}, lowest)
+	if err != nil || len(want) < 30 || len(want) == 40 {
+		t.Fatalf("%d entries are up to %v: %v", len(want), lowest, err)
+	}
+	backward := entryIDsOf(r.ask("XREVRANGE s + -"))
+	slices.Reverse(backward)
+	if forward := entryIDsOf(r.ask("XRANGE s - +")); !slices.Equal(forward, want) || !slices.Equal(backward, want) {
+		t.Errorf("got %v and %v, want %v", forward, backward, want)
+	}
+	f, err := Read(&Request{Cluster: r, Layout: r.layout}, &command.Read{}, lowest.Append(nil))
+	if err != nil || f.N > 0 || !f.Held || r.writes > 0 {
+		t.Errorf("got %+v, %v after %d writes", f, err, r.writes)
 	}
 }
