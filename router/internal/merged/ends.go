@@ -60,6 +60,3 @@ func (r *Request) closeEnds() (e ends, err error) {
 	}
 	return e, r.closePartitions(e.greatest, func(p int) bool { return closedUpTo(&pages[p]).Less(e.readable()) })
 }
-
-// CloseAll closes all partitions up to id.
-func CloseAll(r *Request, id stream.ID) error { return r.closePartitions(id, nil) }
