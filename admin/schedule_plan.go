@@ -74,6 +74,9 @@ func (c *Conn) PlanSchedule(key string, w When, fields []string, now time.Time) 
 		p.Effect += " An entry expires " + input.FormatDuration(ttl) + " after it is added."
 	}
 	if w.Name != "" {
+		if c.Partitioned(key) {
+			return Plan{}, fmt.Errorf("%v is partitioned, so it takes delayed entries but no repeating ones", Text(key))
+		}
 		if old, found, _ := c.Schedule(key, w.Name); found { // a user who may only write gets no such sentence
 			p.Effect += fmt.Sprintf(" It replaces the one with this name (%s), whose next time stays if the times are the same.", old.Repeats())
 		}

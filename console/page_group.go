@@ -26,14 +26,16 @@ func groupPage(v *view) error {
 	if g.Retry.DeadLetter != "" {
 		s.Tiles = slices.Insert(s.Tiles, 3, deadTile(&g.Group))
 	}
-	if g.Ordered != "" {
-		s.Tiles = slices.Insert(s.Tiles, 1, tile{Label: "Parked", Value: admin.Number(g.Parked)}, tile{Label: "Ordered by", Value: g.Ordered.String(), Tone: "small"})
-	}
 	if g.WaitingPartitions > 0 {
 		s.warn("The group waits in " + admin.Counted(int64(g.WaitingPartitions), "new partition") + ", until it has caught up in the older ones.")
 	}
 	v.trends(s, key, &g.Name, g.Lag, g.Pending)
 	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: g.Retry.Facts(), Actions: v.change(args{"key": key, "group": name}, "retry")})
+	if g.Ordered != "" {
+		v.add(&section{ID: "order", Title: "Order", Side: true, Live: true, Facts: []admin.Fact{
+			{Label: "Ordered by", Value: g.Ordered.String()}, {Label: "Parked", Value: admin.Number(g.Parked)},
+		}})
+	}
 	s = v.add(&section{ID: "consumers", Title: "Consumers", Live: true, Head: head("Consumer", "#Pending", "#Idle", "Actions"), Empty: "No consumer has read yet."})
 	consumers, err := v.conn.Consumers(key, name)
 	if !s.failed(err) && g.Consumers > admin.BriefElems {

@@ -48,10 +48,10 @@ func streamPage(v *view) error {
 	if !v.poll {
 		v.browse(key)
 	}
-	v.add(&section{ID: "info", Side: true, Live: true, Facts: []admin.Fact{
+	v.add(&section{ID: "info", Side: true, Live: true, Facts: append([]admin.Fact{
 		{Label: "Entries", Value: admin.Number(info.Entries)}, {Label: "Ever added", Value: admin.Number(info.Added)},
 		{Label: "First ID", Value: info.FirstID}, {Label: "Last ID", Value: info.LastID},
-	}})
+	}, info.Partitioning.Facts()...)})
 	charts := v.add(&section{ID: "trends", Side: true, Live: true})
 	var lag, pending int64
 	for _, g := range v.streamGroups(key, info.Groups) {
@@ -68,7 +68,7 @@ func streamPage(v *view) error {
 // partitions adds the section for the partitions of a stream.
 func (v *view) partitions(p *admin.Partitioning) {
 	s := v.add(&section{ID: "partitions", Title: "Partitions", Live: true, Head: head("Partition", "#Shard", "#Entries", "#Waiting groups")})
-	s.Facts, s.Empty = p.Facts(), "This user may not run XPART INFO."
+	s.Empty = "This user may not run XPART INFO."
 	for _, part := range p.Partitions {
 		s.row(text(part.Number), number(int64(part.Shard)), number(part.Entries), number(part.WaitingGroups))
 	}

@@ -38,12 +38,16 @@ func TestMetrics(t *testing.T) {
 	if err := client.XAdd(ctx, &redis.XAddArgs{Stream: "s", Values: []string{"f", "v"}}).Err(); err != nil {
 		t.Fatal(err)
 	}
+	ask := asker(t, client)
+	ask("XPART CREATE p 2 BY k")
+	ask("XGROUP CREATE p g 0 ORDERED k")
 	if err := client.Get(ctx, "s").Err(); err == nil {
 		t.Fatal("GET reads a stream")
 	}
 	if !await(t.Context(), func() bool {
 		r.services.listings.census.Refresh(ctx)
-		return census.Sum(r.services.listings.census.Tables()).Entries == 1
+		sum := census.Sum(r.services.listings.census.Tables())
+		return sum.Groups == 2 && sum.Entries == 1
 	}) {
 		t.Fatal("the stream is not counted")
 	}

@@ -24,6 +24,11 @@ millrace group lag orders billing --max 1000
 millrace stream add orders item=7 total=12.50
 millrace stream tail orders --from 15m -f '%i:%{total}\n'
 
+# Spread a stream over the cluster, and keep each customer's entries in order
+millrace stream create payments --partitions 12 --by customer
+millrace group create payments billing --ordered customer
+millrace stream scale payments 24
+
 # Delete old entries
 millrace retention set orders --max-age 30d --max-size 10GiB --dry-run
 millrace retention rule set 'log:*' --max-age 7d
