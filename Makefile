@@ -194,7 +194,7 @@ mixed: build ## Upgrade three nodes from the commit or tag OLD to this version a
 	git archive $(OLD) | tar -x -C bin/old/source
 	cd bin/old/source && $(GO) build -buildvcs=false -o ../millrace ./cmd/millrace
 	rm -rf bin/old/source
-	$(GO) test ./test/cluster -run 'TestMixed$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
+	$(GO) test ./test/cluster -run 'TestMixed(Partitions)?$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
 	$(GO) test ./test/compat/diff -run TestThreeNodes -count=1 -timeout 20m -commands=$(or $(COMMANDS),100000) -old=$(CURDIR)/bin/old/millrace
 
 ##@ Faults and overload

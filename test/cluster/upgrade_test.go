@@ -13,7 +13,7 @@ import (
 	"millrace/internal/level"
 )
 
-var oldBinary = flag.String("old", "", "the server of another version, for TestMixed and TestImportFileRate")
+var oldBinary = flag.String("old", "", "the server of another version, for TestMixed, TestMixedPartitions and TestImportFileRate")
 
 // install restarts nodes one after the other, each with the server binary bin.
 func (c *Cluster) install(bin string, nodes ...*Node) {

@@ -22,8 +22,12 @@
 // go-redis, redis-py, phpredis and redis-cli run once more over TLS with client certificates, plain and
 // cluster-aware (tls_test.go).
 //
+// go-redis, redis-py and node-redis run the same session on a partitioned stream, and Watermill runs
+// a program of its own there. redis-py's default pipeline spans all shards (partitioned_test.go).
+//
 // count_test.go counts keys with the cluster-aware ones while --keyspace-scope is node.
 //
 // The Go libraries run with every `go test`. The others come from Debian's packages and run
 // only with -installed, as in `make clients`. With it, a missing package is a failure.
+// Watermill too needs -installed, because its modules must be downloaded.
 package clients

@@ -1,0 +1,360 @@
+package cluster
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"millrace/internal/level"
+	"millrace/internal/partition"
+)
+
+// partitionOf returns the partition that has assigned an ID.
+func partitionOf(id string) int {
+	_, seq := splitID(id)
+	return partition.OfSeq(seq)
+}
+
+// wantPartitions checks how many partitions have assigned the IDs.
+func wantPartitions(t *testing.T, ids []string, want int) {
+	t.Helper()
+	used := make(map[int]bool)
+	for _, id := range ids {
+		used[partitionOf(id)] = true
+	}
+	if len(used) != want {
+		t.Errorf("the entries are in %d partitions, want %d", len(used), want)
+	}
+}
+
+// partitionsOf returns the name and the shard of each partition.
+func partitionsOf(t *testing.T, n *Node, stream string) (names []string, shards []uint32) {
+	t.Helper()
+	cl := client(n.Addr.Client)
+	defer cl.Close()
+	info, err := cl.Do(t.Context(), "XPART", "INFO", stream).Result()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range info.(map[any]any)["partitions"].([]any) {
+		p := row.(map[any]any)
+		names, shards = append(names, p["name"].(string)), append(shards, uint32(p["shard"].(int64)))
+	}
+	return names, shards
+}
+
+// scaleAndCrash kills a node within the few milliseconds that a SCALE takes, and repeats the SCALE until it is confirmed.
+func scaleAndCrash(t *testing.T, c *Cluster, victim *Node, stream string, partitions int) {
+	t.Helper()
+	line, via := fmt.Sprint("XPART SCALE ", stream, " ", partitions), c.Nodes[rand.N(len(c.Nodes))]
+	var first sync.WaitGroup
+	first.Go(func() { t.Logf("%s: %s", line, reply(via, line)) })
+	time.Sleep(rand.N(30 * time.Millisecond))
+	c.Kill(victim)
+	first.Wait()
+	c.Restart(victim)
+	eventually(t, line, func() bool { return reply(via, line) == "OK" })
+	c.WaitHealthy()
+}
+
+// TestPartitionedStream has keyed writes, an ordered group, cursors and transactions over shards on one cluster, while the stream is
+// scaled and a node is killed. Then it checks the rights of users.
+func TestPartitionedStream(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 3})
+	waitReplicas(t, c, 3)
+	wantReply(t, c.Nodes[0], "XPART CREATE orders 2 BY k", "OK")
+	keyed, moved := startKeyedLoad(t, c, "orders"), startTransfers(t, c, 2)
+	keyed.goesOn()
+	scaleAndCrash(t, c, c.Leader(c.Nodes[0], 1), "orders", 4)
+	keyed.goesOn()
+	moved.goesOn()
+	moved.end()
+	wantPartitions(t, keyed.end(), 4)
+	checkPartitionRights(t, c)
+}
+
+// checkPartitionRights shows that ACL checks the name as it is sent, on every node.
+func checkPartitionRights(t *testing.T, c *Cluster) {
+	names, _ := partitionsOf(t, c.Nodes[0], "orders")
+	for user, rights := range map[string]string{"byname": "~orders +@all", "direct": "~{p*}orders +@all", "reader": "%R~orders +@read"} {
+		wantReply(t, c.Nodes[0], "ACL SETUSER "+user+" on >pw "+rights, "OK")
+		for _, n := range c.Nodes {
+			eventually(t, "the node knows "+user, func() bool { return !strings.HasPrefix(as(n, user, "pw", "PING"), "WRONGPASS") })
+		}
+	}
+	for _, row := range []struct{ line, allowed string }{
+		{"XADD orders * v 1", "byname"},
+		{"XREADGROUP GROUP g ann STREAMS orders >", "byname"},
+		{"XGROUP CREATECONSUMER orders g bob", "byname"},
+		{"XPART CREATE orders 4 BY k", "byname"},
+		{"XPART SCALE orders 4", "byname"},
+		{"XPART INFO orders", "byname reader"},
+		{"XRANGE orders - + COUNT 1", "byname reader"},
+		{"XADD " + names[0] + " * v 1", "direct"}, // the empty key is in partition 0
+		{"XREADGROUP GROUP g ann STREAMS " + names[0] + " >", "direct"},
+		{"XLEN " + names[1], "direct"},
+		{"XPART INFO journal", ""},
+	} {
+		for _, n := range c.Nodes {
+			for _, user := range []string{"byname", "direct", "reader"} {
+				cl := redis.NewClient(&redis.Options{Addr: n.Addr.Client, Username: user, Password: "pw"})
+				err := cl.Do(t.Context(), toAny(strings.Fields(row.line))...).Err()
+				cl.Close()
+				allowed := strings.Contains(row.allowed, user)
+				if allowed && err != nil && err != redis.Nil || !allowed && !redis.HasErrorPrefix(err, "NOPERM") {
+					t.Errorf("%s as %s: %v; allowed is %v", row.line, user, err, allowed)
+				}
+			}
+		}
+	}
+}
+
+// TestScaleUnderKills scales three streams from 2 to 4 and 12 partitions, with each node killed during each step. An ordinary stream
+// has the same clients.
+func TestScaleUnderKills(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 3})
+	waitReplicas(t, c, 3)
+	ordinary := startKeyedLoad(t, c, "ordinary")
+	for i, victim := range c.Nodes {
+		stream := fmt.Sprint("orders-", i)
+		wantReply(t, victim, "XPART CREATE "+stream+" 2 BY k", "OK")
+		l := startKeyedLoad(t, c, stream)
+		for _, partitions := range []int{4, 12} {
+			l.goesOn()
+			scaleAndCrash(t, c, victim, stream, partitions)
+		}
+		l.goesOn()
+		wantPartitions(t, l.end(), 12)
+	}
+	ordinary.end()
+	sameCopies(t, c)
+}
+
+// TestCursorsWithWrongClocks kills each leader while the nodes' clocks are two seconds apart. Three replicas stamp their records with
+// the median of their clocks, so it takes single replicas to keep the partitions' IDs that far apart.
+func TestCursorsWithWrongClocks(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
+			c := Start(t, Options{Shards: 3, Args: []string{"--enable-debug", "--replicas", strconv.Itoa(replicas)}})
+			waitReplicas(t, c, replicas)
+			if replicas == 1 {
+				awaitOneShardEach(t, c)
+			}
+			skew := func(n *Node) {
+				offset := strconv.Itoa(2000 * n.Index)
+				wantReply(t, n, "DEBUG CLOCK-OFFSET "+offset, offset)
+			}
+			for _, n := range c.Nodes {
+				skew(n)
+			}
+			wantReply(t, c.Nodes[0], "XPART CREATE orders 6 BY k", "OK")
+			l := startKeyedLoad(t, c, "orders")
+			for shard := range uint32(3) {
+				l.goesOn()
+				leader := c.Leader(c.Nodes[0], shard+1)
+				crash(c, leader)
+				skew(leader)
+			}
+			l.goesOn()
+			wantPartitions(t, l.end(), 6)
+		})
+	}
+}
+
+// awaitOneShardEach waits until each node has the only replica of one shard with slots.
+func awaitOneShardEach(t *testing.T, c *Cluster) {
+	t.Helper()
+	eventually(t, "each node has one shard", func() bool {
+		leaders := make(map[string]bool)
+		for _, s := range c.HealthyStatus(c.Nodes[0]).Shards {
+			if s.ID != 0 && len(s.Replicas) == 1 && s.Unsettled == "" {
+				leaders[s.Leader] = true
+			}
+		}
+		return len(leaders) == len(c.Nodes)
+	})
+}
+
+// addKeyed adds n entries, whose keys a function of their number gives, and returns their IDs.
+func addKeyed(t *testing.T, cl *redis.Client, stream string, n int, key func(i int) string) (ids []string) {
+	t.Helper()
+	p := cl.Pipeline()
+	for i := range n {
+		p.XAdd(t.Context(), &redis.XAddArgs{Stream: stream, Values: []string{"k", key(i)}})
+		if p.Len() < 1000 && i < n-1 {
+			continue
+		}
+		adds, err := p.Exec(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, add := range adds {
+			ids = append(ids, add.(*redis.StringCmd).Val())
+		}
+	}
+	return ids
+}
+
+// finishExactly reads and acknowledges in the group g until it has got all of want. No other entry may come.
+func finishExactly(t *testing.T, cl *redis.Client, stream string, want []string) {
+	t.Helper()
+	for left := slices.Clone(want); len(left) > 0; {
+		got, err := onlyStream(cl.XReadGroup(t.Context(), &redis.XReadGroupArgs{
+			Group: "g", Consumer: "bob", Streams: []string{stream, ">"}, Count: 100, Block: HealthyTimeout,
+		}))
+		if err != nil {
+			t.Fatalf("%s: with %d entries left: %v", stream, len(left), err)
+		}
+		var ids []string
+		for _, m := range got {
+			i := slices.Index(left, m.ID)
+			if i < 0 {
+				t.Fatalf("%s: the group delivers %v", stream, m)
+			}
+			ids, left = append(ids, m.ID), slices.Delete(left, i, i+1)
+		}
+		if acked, err := cl.XAck(t.Context(), stream, "g", ids...).Result(); int(acked) != len(ids) {
+			t.Fatalf("%s: XACK of %d entries: %d, %v", stream, len(ids), acked, err)
+		}
+	}
+}
+
+// TestStuckKey leaves the first of a key's 100,000 entries pending. The keys behind them finish, and after a crash the key goes on.
+func TestStuckKey(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 3})
+	waitReplicas(t, c, 3)
+	n := c.Nodes[0]
+	wantReply(t, n, "XPART CREATE partitioned 4 BY k", "OK")
+	for _, stream := range []string{"ordinary", "partitioned"} {
+		cl := client(n.Addr.Client)
+		defer cl.Close()
+		wantReply(t, n, "XGROUP CREATE "+stream+" g 0 MKSTREAM ORDERED k", "OK")
+		stuck := addKeyed(t, cl, stream, 100_000, func(int) string { return "stuck" })
+		wantReply(t, n, "XREADGROUP GROUP g ann COUNT 1 STREAMS "+stream+" >", fmt.Sprintf("map[%s:[[%s [k stuck]]]]", stream, stuck[0]))
+		finishExactly(t, cl, stream, addKeyed(t, cl, stream, 2000, func(i int) string { return strconv.Itoa(i % 100) }))
+		crash(c, c.Nodes[1])
+		if info := reply(n, "XINFO GROUPS "+stream+" POLICY"); !strings.Contains(info, "parked:99999 ") {
+			t.Errorf("%s: %s", stream, info)
+		}
+		wantReply(t, n, "XACK "+stream+" g "+stuck[0], "1")
+		for i := 1; i < 10; i++ {
+			finishExactly(t, cl, stream, stuck[i:i+1])
+		}
+	}
+}
+
+// TestOneShardDown kills the only replica of a shard. A group reads the other partitions, and reads in the order of IDs fail
+// rather than leave entries out. It does so for each shard, so also for that of the stream's name.
+func TestOneShardDown(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 3, Args: []string{"--replicas", "1"}})
+	awaitOneShardEach(t, c)
+	wantReply(t, c.Nodes[0], "XPART CREATE orders 6 BY k", "OK")
+	wantReply(t, c.Nodes[0], "XGROUP CREATE orders g 0", "OK")
+	_, shards := partitionsOf(t, c.Nodes[0], "orders")
+	for down := uint32(1); down <= 3; down++ {
+		victim := c.Leader(c.Nodes[0], down)
+		via := others(c, victim)[0]
+		cl := redis.NewClient(&redis.Options{Addr: via.Addr.Client, MaxRetries: -1, ReadTimeout: HealthyTimeout})
+		defer cl.Close()
+		var reachable, lost []string
+		for _, id := range addKeyed(t, cl, "orders", 300, strconv.Itoa) {
+			if shards[partitionOf(id)] == down {
+				lost = append(lost, id)
+			} else {
+				reachable = append(reachable, id)
+			}
+		}
+		c.Kill(victim)
+		began := time.Now()
+		finishExactly(t, cl, "orders", reachable)
+		t.Logf("without shard %d, the group got %d of 300 entries in %v", down, len(reachable), time.Since(began).Round(time.Millisecond))
+		var reads sync.WaitGroup
+		for _, line := range []string{"XREAD STREAMS orders 0", "XRANGE orders - +", "XLEN orders"} {
+			reads.Go(func() {
+				if err := cl.Do(t.Context(), toAny(strings.Fields(line))...).Err(); !redis.HasErrorPrefix(err, "CLUSTERDOWN") {
+					t.Errorf("%s without shard %d: %v", line, down, err)
+				}
+			})
+		}
+		reads.Wait()
+		c.Restart(victim)
+		c.WaitHealthy()
+		finishExactly(t, cl, "orders", lost)
+	}
+}
+
+// TestMixedPartitions upgrades a cluster from feature level 2 under load. Partitioned streams, ordered groups and transactions over
+// shards are refused until the upgrade is finalized, and then work beside the old data. `make mixed` runs it.
+func TestMixedPartitions(t *testing.T) {
+	if *oldBinary == "" {
+		t.Skip("needs -old: see make mixed")
+	}
+	c := Start(t, Options{Shards: 3, Binary: *oldBinary})
+	waitReplicas(t, c, 3)
+	n := c.Nodes[0]
+	if !atLevel(n, level.Three-1) {
+		t.Skip("needs a server of feature level 2")
+	}
+	this, err := binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantReply(t, n, "XGROUP CREATE old g 0 MKSTREAM", "OK")
+	wantReply(t, n, "XADD old 1-1 k a", "1-1")
+	wantReply(t, n, "XADD old 2-1 k a", "2-1")
+	wantReply(t, n, "XREADGROUP GROUP g ann COUNT 1 STREAMS old >", "map[old:[[1-1 [k a]]]]")
+	l, accounts := startLoad("mixed", 6, c.Addrs()...), nameInEachShard(t, c)
+	for _, upgraded := range c.Nodes {
+		c.install(this, upgraded)
+		for _, line := range []string{"XPART CREATE orders 2 BY k", "XGROUP CREATE old ordered 0 ORDERED k"} {
+			got := reply(upgraded, line)
+			byOldLeader := upgraded.Index < len(c.Nodes)-1 && strings.HasSuffix(got, "Try XGROUP HELP.") // it does not know ORDERED
+			if !byOldLeader && !strings.Contains(got, "needs feature level 3") {
+				t.Errorf("%s on node %d: %s", line, upgraded.Index+1, got)
+			}
+		}
+		conn := adminConn(t, upgraded)
+		mustDo(t, conn, "MULTI")
+		for _, account := range accounts {
+			mustDo(t, conn, "XADD", account, "*", "transfer", "early")
+		}
+		if _, err := conn.Do("EXEC"); err == nil || !strings.Contains(err.Error(), "CROSSSLOT") {
+			t.Errorf("EXEC over shards on node %d: %v", upgraded.Index+1, err)
+		}
+		conn.Close()
+	}
+	wantReply(t, n, "EXISTS orders "+strings.Join(accounts, " "), "0")
+	mustOperate(t, n, "UPGRADE FINALIZE")
+	for _, n := range c.Nodes {
+		eventually(t, "the node has the new level", func() bool { return atLevel(n, level.Served.Max) })
+	}
+	wantReply(t, n, "XPART CREATE orders 2 BY k", "OK")
+	keyed, moved := startKeyedLoad(t, c, "orders"), startTransfers(t, c, 2)
+	keyed.goesOn()
+	moved.goesOn()
+	moved.end()
+	wantPartitions(t, keyed.end(), 2)
+	wantReply(t, n, "XREADGROUP GROUP g ann STREAMS old 0", "map[old:[[1-1 [k a]]]]")
+	wantReply(t, n, "XREADGROUP GROUP g ann STREAMS old >", "map[old:[[2-1 [k a]]]]")
+	wantReply(t, n, "XGROUP CREATE old ordered 0 ORDERED k", "OK")
+	wantReply(t, n, "XREADGROUP GROUP ordered ann STREAMS old >", "map[old:[[1-1 [k a]]]]")
+	l.end(t, c)
+	sameCopies(t, c)
+}
