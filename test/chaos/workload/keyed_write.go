@@ -20,6 +20,8 @@ const (
 	// tokensEach is the number of tokens after which a producer takes a new name. It is below idmpTokens, so that no token is forgotten.
 	tokensEach    = 5000
 	transferEvery = 80 * time.Millisecond
+	// transferTimeout outlasts the five seconds for which a router repeats a command. Otherwise few transactions would end as not done.
+	transferTimeout = 8 * time.Second
 )
 
 // keyedAdd returns the XADD of a write, with options before the ID.
@@ -107,6 +109,7 @@ func (k *keyedLoad) offer(s *session, c *client.Conn, offers []offer) (open []of
 // first command decides which shard coordinates.
 func (k *keyedLoad) transfer(ctx context.Context, id uint64) {
 	s := k.env.session(id, int(id))
+	s.opt.Reply = transferTimeout
 	defer s.drop()
 	for c := s.get(ctx); c != nil; c = s.get(ctx) {
 		from := s.rng.IntN(len(k.ledgers))
