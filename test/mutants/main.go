@@ -68,6 +68,9 @@ var catchers = []catcher{
 	{"8", "a segment of the Raft log is deleted too early", "raftlog/internal/seglog", "^TestPowerCut$", time.Minute},
 	{"9", "the marker of a received snapshot is beyond the flushed index", "shard", "^TestCrashInstall$", time.Minute},
 	{"0", "stale reads go back in time after a crash", "shard", "^TestStaleReadsAfterCrash$", time.Minute},
+	{"A", "a merged read leaves the partitions behind its cursor open", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
+	{"B", "a new partition's group does not wait for its parent", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
+	{"C", "a part of a transaction runs again", "internal/courier", "^TestRouterDiesAtEachStep$", time.Minute},
 }
 
 func main() {
