@@ -32,6 +32,7 @@ nav:
       - tutorials/first-stream.md
       - tutorials/three-nodes.md
       - tutorials/work-queue.md
+      - tutorials/partitions.md
   - How-to:
       - how-to/applications.md
       - how-to/clients.md
@@ -60,6 +61,7 @@ nav:
   - Reference:
       - reference/commands.md
       - reference/queues.md
+      - reference/partitions.md
       - reference/errors.md
       - reference/limits.md
       - reference/settings.md
@@ -93,6 +95,8 @@ nav:
           - design/keyspace.md
           - design/streams.md
           - design/queues.md
+          - design/partitions.md
+          - design/transactions.md
           - design/limits.md
           - design/cluster.md
           - design/recovery.md

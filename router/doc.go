@@ -25,6 +25,10 @@
 // is still there. The writer runs its rounds of calls. A blocking read (block.go) is a serial
 // request that is parked while its jobs wait.
 //
+// A command on a partitioned stream is routed by a cached layout (partition_route.go), and is routed
+// again, in order, if a shard finds that layout old (partition_redo.go). Package merged answers the
+// commands that need several partitions. A transaction over several shards is an intent (multi_shards.go).
+//
 // The router knows shards, peers and the cluster map only through the interfaces of
 // topology.go. It holds no data.
 package router

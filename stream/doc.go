@@ -20,6 +20,9 @@
 //	group_      consumer groups and their commands
 //	pending_    the storage and the indexes of a group's pending entries
 //	queue_      retry policies, dead letters, scheduled entries
+//	ordered_    groups with at most one pending entry for each key
+//	partition_  roots and partitions: the check of envelopes, IDs, changes, and the pieces of merged reads
+//	intent_     work that spans shards: open intents and the receipts of their parts
 //	string_, hash_, zset_  the other data types; element_ is the storage of the last two
 //	dump_       DUMP, RESTORE, export and import; package rdb has their format
 //	mirror_     the two ends of a copy between clusters

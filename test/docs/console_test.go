@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -73,6 +74,9 @@ func follow(t *testing.T, binary, doc string, steps []step) {
 		}
 	}
 	d := newDesk(t, binary)
+	if slices.ContainsFunc(steps, func(s step) bool { return strings.HasPrefix(s.command, "orders ") }) {
+		d.buildExample("orders")
+	}
 	for _, s := range steps {
 		if err := d.do(s); err != nil {
 			t.Fatalf("%s:%d: %v\nA command that cannot run in this test belongs in a block of the type sh.", doc, s.line, err)
@@ -119,6 +123,14 @@ func newDesk(t *testing.T, binary string) *desk {
 	d.start(shell, func() { input.Close() })
 	fmt.Fprintln(input, `set -o pipefail; trap 'trap : TERM; kill 0; wait' EXIT`)
 	return d
+}
+
+// buildExample puts a program of the directory examples on the path.
+func (d *desk) buildExample(name string) {
+	out, err := exec.Command("go", "build", "-o", filepath.Join(d.dir, "bin", name), "millrace/examples/"+name).CombinedOutput()
+	if err != nil {
+		d.t.Fatalf("build the example %s: %v\n%s", name, err, out)
+	}
 }
 
 func (d *desk) must(err error) {

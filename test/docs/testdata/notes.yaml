@@ -3,7 +3,7 @@
 # First words of error replies.
 errors:
   "BUSYGROUP": "XGROUP CREATE: the stream has this group already."
-  "BUSYKEY": "RESTORE: the key exists. REPLACE overwrites it."
+  "BUSYKEY": "The name is taken. RESTORE overwrites it with REPLACE; XPART and the DEAD-LETTER of a partitioned stream need a free one."
   "CLUSTERDOWN": "Not done: the shard has no leader that answers, or the node is in no cluster yet."
   "CROSSSLOT": "The command needs all its keys in one slot. Give them the same `{tag}`. The error of an EXEC names the command that keeps it from spanning slots."
   "DENIED": "The node has no password, and so serves only clients on its own machine."
@@ -22,7 +22,7 @@ errors:
   "NOTBUSY": "There is no script to kill."
   "NOTPENDING": "XACKADD: an entry is not pending for this consumer, so nothing was added or acknowledged."
   "OVERLOADED": "Not done: a queue of the node is full, a shard has too many open intents, or the user has reached one of [its limits](../how-to/users.md#limit-a-user)."
-  "TRYAGAIN": "Not done, for a reason that passes: the shard was slow or was split, or the node stops."
+  "TRYAGAIN": "Not done, for a reason that passes: the shard was slow or was split, a partitioned stream is being changed, or the node stops."
   "UNBLOCKED": "Another client has ended this blocking call with CLIENT UNBLOCK."
   "WRONGLAST": "XADD with IFLAST: the stream has another last ID. Read the new entries, and decide again."
   "WRONGPART": "Not done: the command names a single partition, and must be sent to the partitioned stream; or the entry's key belongs to another partition."
