@@ -58,11 +58,13 @@ func confining(queue []queued) string {
 	return ""
 }
 
+const conditionalAdd = "XADD with IFLAST or FENCE"
+
 // wordOf returns the name by which a refusal calls a command that confines a transaction.
 func wordOf(cmd *command.Command) string {
 	switch cmd.Name {
 	case "xadd":
-		return "XADD with IFLAST or FENCE"
+		return conditionalAdd
 	case "_watched":
 		return "WATCH"
 	}
