@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strconv"
 
-	"millrace/internal/partition"
 	"millrace/resp"
 )
 
@@ -81,10 +80,13 @@ func (s *StreamInfo) partitionedTrim(keep int64) string {
 	return fmt.Sprintf("Deletes all but the newest %s in each of %s: at this moment %v.", Counted(keep, "entry"), Counted(int64(s.Partitioning.Count), "partition"), l)
 }
 
+// maxPartitions is the bound of XPART. A plan checks it, so that a dry run does not promise a change that the node refuses.
+const maxPartitions = 256
+
 // CheckPartitions returns an error unless a stream can have n partitions.
 func CheckPartitions(n int) error {
-	if n < 1 || n > partition.Max {
-		return fmt.Errorf("a stream has 1 to %d partitions", partition.Max)
+	if n < 1 || n > maxPartitions {
+		return fmt.Errorf("a stream has 1 to %d partitions", maxPartitions)
 	}
 	return nil
 }
