@@ -128,7 +128,17 @@ func (r *Repository) eachPiece(ctx context.Context, pieces []Piece, use func(Pie
 }
 
 // Visit rebuilds p in a temporary directory, and calls visit with the state and the slots of each shard.
-func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Reader, first, last uint16) error) (err error) {
+func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Reader, first, last uint16) error) error {
+	return r.visit(ctx, p, false, visit)
+}
+
+// VisitSettled is Visit for a state without half a transaction or half a change of a partitioned stream: it finishes those
+// that are under way at p. Each state can read the keys of all shards.
+func (r *Repository) VisitSettled(ctx context.Context, p *Point, visit func(state kv.Reader, first, last uint16) error) error {
+	return r.visit(ctx, p, true, visit)
+}
+
+func (r *Repository) visit(ctx context.Context, p *Point, settled bool, visit func(state kv.Reader, first, last uint16) error) (err error) {
 	m, err := r.Map(ctx, p)
 	if err != nil {
 		return err
@@ -143,7 +153,9 @@ func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Re
 		return err
 	}
 	defer db.Close()
-	err = r.Rebuild(ctx, p, db.DB)
+	if err = r.Rebuild(ctx, p, db.DB); err == nil && settled {
+		err = settle(ctx, db.DB, m, p.Time.UnixMilli())
+	}
 	for i := 0; err == nil && i < len(m.Shards); i++ {
 		err = visit(pebblekv.Reader{R: db.DB}, m.Shards[i].First, m.Shards[i].Last)
 	}

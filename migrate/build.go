@@ -57,6 +57,9 @@ func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
 	if im.DryRun {
 		return rehearseBuild(k, fill)
 	}
+	if isPartitioned(im.target, string(k.Name)) {
+		return errPartitionedTarget
+	}
 	im.building <- struct{}{}
 	defer func() { <-im.building }()
 	key := string(k.Name)
@@ -166,7 +169,11 @@ func (b *builder) value(k *rdb.Key) {
 func (b *builder) stream(k *rdb.Key) {
 	s := k.Stream
 	for _, g := range s.Groups {
-		b.add("XGROUP", "CREATE", b.key, string(g.Name), "0", "MKSTREAM")
+		create := []string{"XGROUP", "CREATE", b.key, string(g.Name), "0", "MKSTREAM"}
+		if g.Order != nil { // rewindOrdered has taken its pending entries
+			create = append(create, "ORDERED", string(g.Order.Field))
+		}
+		b.add(create...)
 		for _, c := range g.Consumers {
 			b.add("XGROUP", "CREATECONSUMER", b.key, string(g.Name), string(c.Name))
 		}

@@ -32,13 +32,15 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 	if asRDB {
 		file = rdb.NewFileWriter(w)
 	}
-	err := r.Visit(ctx, p, func(state kv.Reader, first, last uint16) error {
+	err := r.VisitSettled(ctx, p, func(state kv.Reader, first, last uint16) error {
 		return stream.Export(state, first, last, p.Time.UnixMilli(), func(k *rdb.Key) error {
 			if !match.has(string(k.Name)) || bytes.HasPrefix(k.Name, []byte(positionPrefix)) {
 				return ctx.Err()
 			}
 			t.Add("keys", string(k.Name))
+			t.notePartitioned(k)
 			if k.Stream != nil && asRDB {
+				t.rewindParked(k)
 				adoptReleased(k.Stream)
 				defer t.losses(k) // deadlines of entries show only while these are written
 			}
@@ -78,6 +80,7 @@ func (t *Tally) losses(k *rdb.Key) {
 		"fence":                      s.Fence != 0,
 		"retention":                  s.Policy != nil || s.Ends != nil || len(s.Compact) > 0,
 		"retry policies and filters": slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil }),
+		"order of groups":            slices.ContainsFunc(s.Groups, isOrdered),
 	} {
 		if has {
 			t.Add(LeftOut+"a stream's "+kind, string(k.Name))

@@ -118,6 +118,12 @@ func (c *comparer) fetchStream(t *Tally, k *rdb.Key) (err error) {
 	if err != nil {
 		return err
 	}
+	if c.fromMillrace && isPartitioned(c.source.pool, key) {
+		if isPartitioned(c.target, key) { // a key that is left out would be deleted there
+			return errPartitionedTarget
+		}
+		return c.leaveOut(t, "partitioned streams, which an export or a mirror can copy", key)
+	}
 	// Samples would be the oldest entries, which may be far smaller than the others. Millrace refuses to measure a
 	// long stream, and a managed server may refuse any.
 	usage, err := c.source.do("MEMORY", "USAGE", key, "SAMPLES", "0")
@@ -125,6 +131,9 @@ func (c *comparer) fetchStream(t *Tally, k *rdb.Key) (err error) {
 		if err := c.fetchDump(t, k, s); !errors.Is(err, errNoDump) {
 			return err
 		}
+	}
+	if c.fromMillrace && slices.ContainsFunc(s.groups, isOrderedRow) { // no command lists parked entries
+		return c.leaveOut(t, "large streams with an ordered group, which an export or a mirror can copy", key)
 	}
 	if err := c.fetchPages(t, k, s); !vanished(err) {
 		return err
@@ -278,9 +287,15 @@ func (im *Import) copyGroupDetails() error {
 		if !im.source.slots.has(key) {
 			return nil
 		}
-		groups, err := im.source.do("XINFO", "GROUPS", key)
+		var groups resp.Value
+		here, err := readSettings(im.target, key)
+		if err == nil {
+			groups, err = im.source.do("XINFO", "GROUPS", key)
+		}
 		for i := 0; err == nil && i < len(groups.Elems); i++ {
-			err = im.copyDetailsOf(key, groups.Elems[i])
+			if !here.orders(field(groups.Elems[i], "name")) { // SETID would drop its parked entries, and its payload had the details
+				err = im.copyDetailsOf(key, groups.Elems[i])
+			}
 		}
 		if vanished(err) { // it is only in the cluster, or has expired
 			return nil

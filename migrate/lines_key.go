@@ -61,7 +61,7 @@ func newKey(r *record, line int) (*keyBuilder, error) {
 	case "field", "member":
 		return k, k.add(r, line)
 	case "stream":
-		k.Stream = &rdb.Stream{Last: rdb.ID(*r.LastID), MaxDeleted: rdb.ID(*r.MaxDeletedID), Added: *r.Added, Fence: r.Fence, Tickets: r.Tickets}
+		k.Stream = &rdb.Stream{Last: rdb.ID(*r.LastID), MaxDeleted: rdb.ID(*r.MaxDeletedID), Added: *r.Added, Fence: r.Fence, Tickets: r.Tickets, Partitions: int(r.Partitions)}
 		k.budget.Left, k.groups, k.producers = wholeStreamBytes, make(map[string]*groupBuilder), make(map[string]int)
 		if k.Stream.MaxDeleted.Compare(k.Stream.Last) > 0 {
 			return nil, errors.New("max_deleted_id is above last_id")
@@ -86,7 +86,7 @@ func (k *keyBuilder) add(r *record, line int) error {
 		return k.entry(r)
 	case r.Type == "group":
 		return k.group(r)
-	case r.Type == "consumer", r.Type == "pending", r.Type == "retry":
+	case r.Type == "consumer", r.Type == "pending", r.Type == "parked", r.Type == "retry":
 		return k.addToGroup(r)
 	case r.Type == "retention" && k.Stream.Policy == nil && k.Stream.Compact == nil:
 		return stream.SetRetention(k.Stream, optionsOf(r))
@@ -194,12 +194,13 @@ func (k *keyBuilder) group(r *record) error {
 		return fmt.Errorf("the group %v comes twice", admin.Text(r.Group))
 	}
 	k.groups[string(r.Group)] = &groupBuilder{index: len(k.Stream.Groups), consumers: make(map[string]int), retry: stream.Retry{Turns: make(map[rdb.ID]stream.Turn)}}
-	k.Stream.Groups = append(k.Stream.Groups, rdb.Group{Name: r.Group, Delivered: rdb.ID(*r.Position), EntriesRead: *r.EntriesRead})
+	order, err := orderOf(r)
+	k.Stream.Groups = append(k.Stream.Groups, rdb.Group{Name: r.Group, Delivered: rdb.ID(*r.Position), EntriesRead: *r.EntriesRead, Order: order})
 	k.charge(k.budget.Group(r.Group))
-	return nil
+	return err
 }
 
-// addToGroup takes a consumer, a pending entry or a retry policy.
+// addToGroup takes a consumer, a pending or parked entry, or a retry policy.
 func (k *keyBuilder) addToGroup(r *record) error {
 	b := k.groups[string(r.Group)]
 	if b == nil {
@@ -213,6 +214,9 @@ func (k *keyBuilder) addToGroup(r *record) error {
 	case r.Type == "retry":
 		b.retry.Options, b.retryLine = optionsOf(r), k.last
 		b.retry.Redeliveries, b.retry.DeadLetters, b.retry.DeadRun = r.Redeliveries, r.DeadLetters, r.DeadRun
+	case r.Type == "parked":
+		k.charge(k.budget.Pending())
+		return addParked(g, rdb.ID(*r.ID))
 	case r.Type == "pending" && !known:
 		return fmt.Errorf("no line before it has the consumer %v", admin.Text(r.Consumer))
 	case r.Type == "pending":
@@ -251,7 +255,7 @@ func (b *groupBuilder) pending(g *rdb.Group, r *record) error {
 		b.retry.Turns[p.ID] = stream.Turn{State: r.Turn, AtMS: r.TurnMS, LastOwner: owner}
 	}
 	g.Pending = append(g.Pending, p)
-	return nil
+	return addKeyHash(g, r.KeyHash)
 }
 
 func (k *keyBuilder) scheduled(r *record) error {

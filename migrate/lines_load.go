@@ -118,6 +118,7 @@ func (l *linesLoader) key(k *fileKey) error {
 	if k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli() {
 		return l.load(&l.Tally, k.Key) // which counts it as expired
 	}
+	l.notePartitioned(k.Key)
 	for i := 0; k.Stream != nil && i < len(k.Stream.Groups); i++ {
 		g := &k.Stream.Groups[i]
 		if to := stream.RetryOf(g).Options["dead-letter"]; to != "" {
@@ -185,6 +186,9 @@ func (l *linesLoader) loadLarge(k *fileKey) error {
 		}
 		if len(k.Stream.Scheduled) > 0 {
 			l.Add("large streams whose scheduled entries get new tickets", key)
+		}
+		if rewindOrdered(k.Stream) {
+			l.Add(rewound, key)
 		}
 		rules = settingsOf(k.Stream)
 	}

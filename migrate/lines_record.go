@@ -42,6 +42,7 @@ type record struct {
 	Added        *uint64         `json:"added"`
 	Fence        uint64          `json:"fence"`
 	Tickets      uint64          `json:"tickets"`
+	Partitions   uint16          `json:"partitions"`
 	Options      map[string]text `json:"options"`
 	ID           *lineID         `json:"id"`
 	Fields       [][]text        `json:"fields"`
@@ -50,6 +51,8 @@ type record struct {
 	Group        text    `json:"group"`
 	Position     *lineID `json:"position"`
 	EntriesRead  *int64  `json:"entries_read"`
+	Ordered      text    `json:"ordered"`
+	KeyHash      []byte  `json:"key_hash"`
 	Consumer     text    `json:"consumer"`
 	SeenMS       uint64  `json:"seen_ms"`
 	ActiveMS     *int64  `json:"active_ms"`
@@ -109,6 +112,8 @@ func (r *record) complete() error {
 	case "pending":
 		return need("a group, a consumer, an id, deliveries and delivered_ms",
 			r.Group != nil && r.Consumer != nil && r.ID != nil && r.Deliveries != nil && r.DeliveredMS != nil)
+	case "parked":
+		return need("a group and an id", r.Group != nil && r.ID != nil)
 	case "retry":
 		return need("a group and options", r.Group != nil && len(r.Options) > 0)
 	case "retention":

@@ -73,7 +73,7 @@ func (j *lineWriter) Close() error { return nil }
 func (j *lineWriter) stream(k *rdb.Key) {
 	s := k.Stream
 	head := object{"last_id": s.Last.String(), "added": s.Added, "max_deleted_id": s.MaxDeleted.String()}
-	j.line("stream", head.with("fence", s.Fence).with("tickets", s.Tickets))
+	j.line("stream", head.with("fence", s.Fence).with("tickets", s.Tickets).with("partitions", uint64(s.Partitions)))
 	for c := range k.Chunks {
 		for _, e := range c.Entries {
 			j.line("entry", object{"id": e.ID.String(), "fields": pairsOf(e.Words)}.with("expires_ms", uint64(e.EndMS)))
@@ -114,7 +114,7 @@ func textOptions(o stream.Options) map[string]admin.Text {
 // group writes the pending entries without an owner as those of the consumer releasedTo, as an RDB file has them.
 func (j *lineWriter) group(g *rdb.Group) {
 	group, retry, released := admin.Text(g.Name), stream.RetryOf(g), releaseOrder(g)
-	j.line("group", object{"group": group, "position": g.Delivered.String(), "entries_read": g.EntriesRead})
+	j.groupHead(g)
 	for _, c := range g.Consumers {
 		o := object{"group": group, "consumer": admin.Text(c.Name), "seen_ms": c.SeenMS}
 		if c.ActiveMS != c.SeenMS {
@@ -131,7 +131,7 @@ func (j *lineWriter) group(g *rdb.Group) {
 			order[p.ID] = uint64(i + 1)
 		}
 	}
-	for _, p := range g.Pending {
+	for i, p := range g.Pending {
 		o := object{"group": group, "id": p.ID.String(), "consumer": releasedTo, "deliveries": p.Deliveries, "delivered_ms": p.DeliveredMS}
 		if p.Owner != rdb.Nobody {
 			o["consumer"] = admin.Text(g.Consumers[p.Owner].Name)
@@ -141,11 +141,27 @@ func (j *lineWriter) group(g *rdb.Group) {
 				o["last_consumer"] = admin.Text(g.Consumers[t.LastOwner].Name)
 			}
 		}
+		if g.Order != nil {
+			o["key_hash"] = g.Order.Keys[i*keyHashBytes:][:keyHashBytes]
+		}
 		j.line("pending", o.with("release_order", order[p.ID]))
 	}
 	if len(retry.Options) > 0 {
 		o := object{"group": group, "options": textOptions(retry.Options)}
 		j.line("retry", o.with("redeliveries", retry.Redeliveries).with("dead_letters", retry.DeadLetters).with("dead_run", retry.DeadRun))
+	}
+}
+
+// groupHead writes the first line of a group, and its parked entries.
+func (j *lineWriter) groupHead(g *rdb.Group) {
+	o := object{"group": admin.Text(g.Name), "position": g.Delivered.String(), "entries_read": g.EntriesRead}
+	var parked []rdb.ID
+	if g.Order != nil {
+		o["ordered"], parked = admin.Text(g.Order.Field), g.Order.Parked
+	}
+	j.line("group", o)
+	for _, id := range parked {
+		j.line("parked", object{"group": admin.Text(g.Name), "id": id.String()})
 	}
 }
 

@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -219,6 +220,9 @@ func (im *Import) settle(t *Tally, key string, err error) error {
 	}
 	if !admin.Refused(err, "ERR") {
 		return err
+	}
+	if strings.HasSuffix(err.Error(), "on a partitioned stream") {
+		return keyError(key, errPartitionedTarget)
 	}
 	if err := im.leaveOut(t, fmt.Sprintf("keys that were refused (%.60s)", err), key); err != nil {
 		return err

@@ -138,7 +138,10 @@ func (im *Import) compareValue(k *fileKey) (verdict, error) {
 	case max(deadline.Int, 0) != k.ExpireAtMS:
 		err = mismatch("its deadline is")
 	case k.Stream != nil:
-		if err = im.compareGroups(key, k.Stream); err == nil {
+		if err = im.compareGroups(key, k.Stream); err != nil && rewindOrdered(k.Stream) { // as the import of a large stream does
+			err = im.compareGroups(key, k.Stream)
+		}
+		if err == nil {
 			err = cmp.Or(im.compareEntries(k.Key), im.compareOptions(k))
 		}
 	case k.elements != nil:

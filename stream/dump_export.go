@@ -14,12 +14,14 @@ import (
 
 // Export calls visit with each key of the slots first to last that is alive at nowMS. The entries of a stream are
 // read while visit asks for its chunks. All other parts of one value are in memory. It is for a state that no node uses.
+//
+// A partitioned stream comes as one stream with the slot of its root. So r must have the keys of all shards, and no change may be under way.
 func Export(r kv.Reader, first, last uint16, nowMS int64, visit func(*rdb.Key) error) error {
 	s := NewState(first, last)
 	return s.reading(r, nowMS).eachName(0, func(_ place, name []byte) (bool, error) {
 		tx := s.reading(r, nowMS) // one for each name, because it keeps the heads that it has read
 		h, err := tx.head(name)
-		if err != nil || h == nil {
+		if err != nil || h == nil || h.isPartition() {
 			return true, err
 		}
 		k := &rdb.Key{Name: name, ExpireAtMS: h.ExpireAtMS}
@@ -30,14 +32,11 @@ func Export(r kv.Reader, first, last uint16, nowMS int64, visit func(*rdb.Key) e
 		case h.hasElements():
 			err = tx.exportElements(h, k)
 		default:
-			k.Stream, err = tx.newDumper(h, rdb.Budget{Left: math.MaxInt}).rest()
-			if err == nil && h.policy != nil && !h.policy.empty() { // no file has stream-policies, so its rules count as the stream's own
-				k.Stream.Policy = h.policy.ruleSet.append(nil)
+			var holders []*Head
+			k.Stream, holders, err = tx.exportStream(h)
+			k.Chunks = func(yield func(*rdb.Chunk) bool) {
+				walkErr = firstError(walkErr, tx.exportChunks(holders, k.Stream, yield))
 			}
-			if err == nil {
-				rewindParked(k.Stream)
-			}
-			k.Chunks = func(yield func(*rdb.Chunk) bool) { walkErr = firstError(walkErr, tx.exportChunks(h, k.Stream, yield)) }
 		}
 		if err == nil {
 			err = visit(k)
@@ -46,10 +45,29 @@ func Export(r kv.Reader, first, last uint16, nowMS int64, visit func(*rdb.Key) e
 	})
 }
 
-// exportChunks yields the entries of h in chunks of Redis's usual size. It notes one deadline of an entry in s, if there is any.
-func (tx *Tx) exportChunks(h *Head, s *rdb.Stream, yield func(*rdb.Chunk) bool) error {
+// exportStream returns all of the stream h but its entries, and the streams that hold these.
+func (tx *Tx) exportStream(h *Head) (*rdb.Stream, []*Head, error) {
+	if h.isRoot() {
+		return tx.exportPartitioned(h)
+	}
+	d := tx.newDumper(h, rdb.Budget{Left: math.MaxInt})
+	d.out.Policy = h.exportedPolicy()
+	s, err := d.rest()
+	return s, []*Head{h}, err
+}
+
+// exportedPolicy returns the rules of h. No file has stream-policies, so its rules count as the stream's own.
+func (h *Head) exportedPolicy() []byte {
+	if h.policy != nil && !h.policy.empty() {
+		return h.policy.ruleSet.append(nil)
+	}
+	return h.policy.rules()
+}
+
+// exportChunks yields the entries of holders in chunks of Redis's usual size. It notes one deadline of an entry in s, if there is any.
+func (tx *Tx) exportChunks(holders []*Head, s *rdb.Stream, yield func(*rdb.Chunk) bool) error {
 	c, more := new(rdb.Chunk), true
-	err := tx.walkEntries(h, ID{}, MaxID, false, func(id ID, raw []byte) (bool, error) {
+	err := tx.walkMerged(holders, func(id ID, raw []byte) (bool, error) {
 		words, err := entryWords(bytes.Clone(raw))
 		if err != nil {
 			return false, err

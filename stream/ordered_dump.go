@@ -38,17 +38,6 @@ func (d *dumper) order(g *group, pending []rdb.Pending) (*rdb.Order, error) {
 	return out, err
 }
 
-// rewindParked places the groups of s before their parked entries, for formats that cannot hold those. Later entries that were
-// acknowledged are then delivered again, but none is lost.
-func rewindParked(s *rdb.Stream) {
-	for i := range s.Groups {
-		if g := &s.Groups[i]; g.Order != nil && len(g.Order.Parked) > 0 {
-			before, _ := ID(g.Order.Parked[0]).Pred() // no entry has the ID 0-0
-			g.Delivered, g.EntriesRead, g.Order.Parked = rdb.ID(before), unknownRead, nil
-		}
-	}
-}
-
 // hasOrdered reports whether s, which may be nil, has an ordered group.
 func hasOrdered(s *rdb.Stream) bool {
 	return s != nil && slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Order != nil })

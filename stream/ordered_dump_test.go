@@ -48,12 +48,12 @@ func TestOrderedRestoreRefusals(t *testing.T) {
 
 func TestOrderedExportLosesNothing(t *testing.T) {
 	r := parkedRig(t)
-	var position rdb.ID
+	var parked []rdb.ID
 	err := stream.Export(r.reader(), 0, kv.Slots-1, r.nowMS, func(k *rdb.Key) error {
-		position = k.Stream.Groups[0].Delivered
+		parked = k.Stream.Groups[0].Order.Parked
 		return nil
 	})
-	if err != nil || position.MS != 2 {
-		t.Fatalf("the group is exported at %v, error %v", position, err)
+	if err != nil || len(parked) == 0 || parked[0].MS != 3 {
+		t.Fatalf("the group is exported with the parked IDs %v, error %v", parked, err)
 	}
 }

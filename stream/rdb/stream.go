@@ -72,6 +72,8 @@ type Stream struct {
 	Scheduled  []Scheduled
 	Groups     []Group
 	IDMP       *IDMP // nil: the stream has had no idempotent producer; never nil when an entry was released
+	// Partitions is the number of partitions that an export has merged into this stream; zero: it had none. No payload has it.
+	Partitions int
 }
 
 // First returns the ID of the first entry, or 0-0 when there is none.

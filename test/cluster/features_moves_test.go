@@ -15,54 +15,71 @@ import (
 type move struct {
 	name   string
 	args   []string // of the source's server
+	shards int      // of the source; zero: two
 	suffix string   // that the move appends to the names
 	// move returns the node that has the streams afterwards, and the output of the tools that were used.
 	move  func(t *testing.T, source *Cluster) (target *Node, said string)
 	loses map[string]loss // by the name of a feature
+	// leavesOutPartitioned says that nothing of a partitioned stream arrives.
+	leavesOutPartitioned bool
 }
 
 const (
-	mirrorsPage   = "how-to/mirrors.md"
-	migrationPage = "how-to/migration.md"
-	notMirrored   = "consumers, policies, deadlines, idempotent IDs, entries that are not due yet | are not copied"
-	notExported   = "Redis has no place for schedules, policies and fences, and the format has none for idempotent IDs"
-	goesBack      = "Each group gets all entries from its oldest pending one on"
+	mirrorsPage     = "how-to/mirrors.md"
+	migrationPage   = "how-to/migration.md"
+	exportPage      = "reference/export.md"
+	becomesOrdinary = "An export has a partitioned stream as one ordinary stream"
+	notScanned      = "`import --scan` leaves out partitioned streams"
+	notMirrored     = "consumers, policies, deadlines, idempotent IDs, entries that are not due yet | are not copied"
+	notExported     = "Redis has no place for schedules, policies and fences, and the format has none for idempotent IDs"
+	goesBack        = "Each group gets all entries from its oldest pending one on"
 )
 
 var (
 	lostDeadLetter = map[string]loss{"letters": {page: "reference/queues.md", manual: "Set DEAD-LETTER again after COPY and RESTORE"}}
 
 	lostByPromotion = map[string]loss{
-		"pending":    {mirrorsPage, goesBack, goesBack},
-		"policy":     {mirrorsPage, notMirrored, "no policies"},
-		"pattern":    {mirrorsPage, "The `stream-policies` of `b` do not trim", "no policies"},
-		"retries":    {mirrorsPage, notMirrored, "no policies"},
-		"letters":    {mirrorsPage, notMirrored, "no policies"},
-		"delayed":    {mirrorsPage, notMirrored, "delayed or repeating entries"},
-		"repeating":  {mirrorsPage, notMirrored, "delayed or repeating entries"},
-		"expiry":     {mirrorsPage, notMirrored, "deadlines"},
-		"compaction": {mirrorsPage, notMirrored, "no policies"},
-		"filter":     {mirrorsPage, notMirrored, "filters"},
-		"idmp":       {mirrorsPage, notMirrored, "idempotent IDs"},
+		"pending":           {mirrorsPage, goesBack, goesBack},
+		"policy":            {mirrorsPage, notMirrored, "no policies"},
+		"pattern":           {mirrorsPage, "The `stream-policies` of `b` do not trim", "no policies"},
+		"retries":           {mirrorsPage, notMirrored, "no policies"},
+		"letters":           {mirrorsPage, notMirrored, "no policies"},
+		"delayed":           {mirrorsPage, notMirrored, "delayed or repeating entries"},
+		"repeating":         {mirrorsPage, notMirrored, "delayed or repeating entries"},
+		"expiry":            {mirrorsPage, notMirrored, "deadlines"},
+		"compaction":        {mirrorsPage, notMirrored, "no policies"},
+		"filter":            {mirrorsPage, notMirrored, "filters"},
+		"idmp":              {mirrorsPage, notMirrored, "idempotent IDs"},
+		"ordered":           {mirrorsPage, goesBack, goesBack},
+		"partitioned-queue": {mirrorsPage, notMirrored, "no policies"},
 	}
 	lostByFailback = map[string]loss{
 		"pending": {mirrorsPage, goesBack, goesBack},
+		"ordered": {mirrorsPage, goesBack, goesBack},
 	}
 	lostByExport = map[string]loss{
-		"policy":     {migrationPage, notExported, "a stream's retention"},
-		"pattern":    {migrationPage, "also the rules from `stream-policies`", "a stream's retention"},
-		"retries":    {migrationPage, notExported, "retry policies"},
-		"letters":    {migrationPage, notExported, "retry policies"},
-		"delayed":    {migrationPage, notExported, "delayed or repeating entries"},
-		"repeating":  {migrationPage, notExported, "delayed or repeating entries"},
-		"expiry":     {migrationPage, notExported, "a stream's retention"},
-		"compaction": {migrationPage, notExported, "a stream's retention"},
-		"filter":     {migrationPage, notExported, "filters"},
-		"fence":      {migrationPage, notExported, "a stream's fence"},
-		"idmp":       {migrationPage, notExported, "idempotent IDs"},
+		"policy":            {migrationPage, notExported, "a stream's retention"},
+		"pattern":           {migrationPage, "also the rules from `stream-policies`", "a stream's retention"},
+		"retries":           {migrationPage, notExported, "retry policies"},
+		"letters":           {migrationPage, notExported, "retry policies"},
+		"delayed":           {migrationPage, notExported, "delayed or repeating entries"},
+		"repeating":         {migrationPage, notExported, "delayed or repeating entries"},
+		"expiry":            {migrationPage, notExported, "a stream's retention"},
+		"compaction":        {migrationPage, notExported, "a stream's retention"},
+		"filter":            {migrationPage, notExported, "filters"},
+		"fence":             {migrationPage, notExported, "a stream's fence"},
+		"idmp":              {migrationPage, notExported, "idempotent IDs"},
+		"ordered":           {exportPage, "An RDB file has no place for ORDERED", "order of groups"},
+		"partitions":        {exportPage, becomesOrdinary, "become ordinary ones"},
+		"partitioned-queue": {migrationPage, notExported, "retry policies"},
+	}
+	lostByLines = map[string]loss{
+		"partitions": {exportPage, becomesOrdinary, "become ordinary ones"},
 	}
 	lostByScan = map[string]loss{
-		"pattern": {migrationPage, "Give the new cluster the same `stream-policies` first", "stream-policies of the source"},
+		"pattern":           {migrationPage, "Give the new cluster the same `stream-policies` first", "stream-policies of the source"},
+		"partitions":        {exportPage, notScanned, "left out: partitioned streams"},
+		"partitioned-queue": {exportPage, notScanned, "left out: partitioned streams"},
 	}
 )
 
@@ -71,14 +88,14 @@ var moves = []move{
 	{name: "rename", suffix: ":new", move: byCommand("RENAME")},
 	{name: "copy", suffix: ":new", move: byCommand("COPY"), loses: lostDeadLetter},
 	{name: "restore", suffix: ":new", move: byPayload, loses: lostDeadLetter},
-	{name: "split", move: bySplit},
-	{name: "snapshot", move: bySnapshot, args: []string{"--replicas=1"}},
+	{name: "split", move: bySplit, shards: 1},
+	{name: "snapshot", move: bySnapshot, shards: 1, args: []string{"--replicas=1"}},
 	{name: "backup", move: byBackup},
 	{name: "promotion", move: byPromotion, loses: lostByPromotion},
 	{name: "failback", move: byFailback, loses: lostByFailback},
 	{name: "export", move: byExport, loses: lostByExport},
-	{name: "lines", move: byLines},
-	{name: "scan", move: byScan, loses: lostByScan},
+	{name: "lines", move: byLines, loses: lostByLines},
+	{name: "scan", move: byScan, loses: lostByScan, leavesOutPartitioned: true},
 }
 
 func featureCluster(t *testing.T, args ...string) *Cluster {
@@ -97,10 +114,22 @@ func mustDo(t *testing.T, c *admin.Conn, words ...string) string {
 	return admin.Plain(v)
 }
 
+// mustRefuse runs a command that no partitioned stream takes.
+func mustRefuse(t *testing.T, c *admin.Conn, words ...string) {
+	t.Helper()
+	if _, err := c.Do(words...); !admin.Refused(err, "ERR "+words[0]+" is not supported on a partitioned stream") {
+		t.Errorf("%q: %v", words, err)
+	}
+}
+
 func byCommand(name string) func(*testing.T, *Cluster) (*Node, string) {
 	return func(t *testing.T, source *Cluster) (*Node, string) {
 		c := adminConn(t, source.Nodes[0])
 		for _, f := range features {
+			if f.partitioned {
+				mustRefuse(t, c, name, f.key(), f.key()+":new")
+				continue
+			}
 			mustDo(t, c, name, f.key(), f.key()+":new")
 		}
 		return source.Nodes[0], ""
@@ -110,6 +139,10 @@ func byCommand(name string) func(*testing.T, *Cluster) (*Node, string) {
 func byPayload(t *testing.T, source *Cluster) (*Node, string) {
 	c := adminConn(t, source.Nodes[0])
 	for _, f := range features {
+		if f.partitioned {
+			mustRefuse(t, c, "DUMP", f.key())
+			continue
+		}
 		mustDo(t, c, "RESTORE", f.key()+":new", "0", mustDo(t, c, "DUMP", f.key()))
 	}
 	return source.Nodes[0], ""

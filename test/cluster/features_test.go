@@ -19,7 +19,7 @@ import (
 //
 // The scripts have one step in a line: a command, and behind "=>" a regular expression for its whole reply as admin.Plain
 // prints it. Without one, any reply but an error is right. A step that begins with "until" is repeated until it fits.
-// KEY stands for the stream's name, and DEAD for the name of its dead letters.
+// KEY stands for the stream's name, and DEAD for the name of its dead letters. ID is the first ID in the reply before.
 type feature struct {
 	name   string
 	before string // gives the state to a stream that has the entries of plainStream
@@ -27,6 +27,18 @@ type feature struct {
 	works  string // then lets the state have its effect
 	// instead replaces plainStream.works, if the state changes its replies.
 	instead string
+	// remains shows what is left after a move that loses the state.
+	remains string
+	// partitioned marks a stream that has nothing of plainStream, because it takes no IDs. Commands refuse to move it.
+	partitioned bool
+}
+
+// base returns the part of plainStream that the feature's stream has.
+func (f feature) base() feature {
+	if f.partitioned {
+		return feature{}
+	}
+	return plainStream
 }
 
 // plainStream is the state that every move keeps for every stream.
@@ -182,24 +194,106 @@ var features = []feature{
 			XTRIM KEY MAXLEN 3 => 1
 			XRANGE KEY - + => 2-0,[^-]*,3-0,[^-]*,9-0,item,oil`,
 	},
+	{
+		name: "ordered",
+		before: `XGROUP CREATE KEY workers 0 ORDERED kind
+			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-0,[^-]*,2-0,[^-]*`,
+		shows: `XINFO GROUPS KEY POLICY => .*,ordered,kind,parked,1
+			XPENDING KEY workers - + 9 => 1-0,ann,\d+,1,2-0,ann,\d+,1`,
+		works: `XACK KEY workers 2-0 => 1
+			XREADGROUP GROUP workers bob STREAMS KEY > => ()
+			XACK KEY workers 1-0 => 1
+			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,3-0,[^-]*`,
+		remains: `XREADGROUP GROUP workers bob COUNT 2 STREAMS KEY > => KEY,1-0,[^-]*,2-0,[^-]*
+			XACK KEY workers 1-0 => 1
+			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,3-0,[^-]*`,
+	},
+	{
+		// The key a moves from partition 1 to 3, and the key d stays in partition 0.
+		name: "partitions", partitioned: true,
+		before: `XPART CREATE KEY 2 BY k
+			XGROUP CREATE KEY workers 0 ORDERED k
+			XADD KEY * k a n 1 => \d+-1
+			XPART SCALE KEY 4
+			XADD KEY * k a n 2 => \d+-\d*3
+			XADD KEY * k d n 3`,
+		shows: `XPART INFO KEY => field,k,version,2,state,ready,.*,number,3,.*
+			XINFO GROUPS KEY POLICY => .*,ordered,k,parked,0
+			XLEN KEY => 3`,
+		works: `XADD KEY * k a n 4 => \d+-\d*3
+			until XREADGROUP GROUP workers ann COUNT 1 STREAMS KEY > => KEY,\d+-1,k,a,n,1
+			XACK KEY workers ID => 1
+			until XREADGROUP GROUP workers ann COUNT 1 STREAMS KEY > => KEY,\d+-\d*3,k,a,n,2
+			XACK KEY workers ID => 1
+			until XREADGROUP GROUP workers ann COUNT 1 STREAMS KEY > => KEY,\d+-\d*3,k,a,n,4`,
+		remains: `XLEN KEY => 3
+			XRANGE KEY - + => .*\d+-1,k,a,n,1,.*\d+-\d*3,k,a,n,2.*
+			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,.*k,a,n,1.*`,
+	},
+	{
+		name: "partitioned-queue", partitioned: true,
+		before: `XPART CREATE KEY 2 BY k
+			XCFGSET KEY TRIM-MAXLEN 2 IDMP-DURATION 3600
+			XGROUP CREATE KEY workers 0 ORDERED k
+			XGROUP CFGSET KEY workers ACK-TIMEOUT 1h MAX-DELIVERIES 2 DEAD-LETTER DEAD
+			XADD KEY IDMP till 17 * k a n 1
+			XREADGROUP GROUP workers ann STREAMS KEY >
+			XNACK KEY workers FATAL IDS 1 ID
+			until XLEN DEAD => 1
+			XPART SCALE KEY 4
+			XADD KEY * k a n 2
+			XADD KEY * k a n 3
+			XADD KEY DELAY 1h * k d n later => @.*`,
+		shows: `XINFO STREAM KEY POLICY => trim-maxlen,[28],.*
+			XINFO GROUPS KEY POLICY => .*,max-deliveries,2,.*dead-letter,DEAD,.*,ordered,k,.*
+			XSCHED LIST KEY => @[^@]*,k,d,n,later
+			XADD KEY IDMP till 17 * k a n 1 => \d+-1
+			XLEN KEY => 3`,
+		works: `until XREADGROUP GROUP workers ann STREAMS KEY > => KEY,[-\d]+,k,a,n,2
+			XNACK KEY workers FAIL IDS 1 ID DELAY 50
+			until XREADGROUP GROUP workers bob STREAMS KEY > => KEY,[-\d]+,k,a,n,2
+			XNACK KEY workers FAIL IDS 1 ID
+			until XRANGE DEAD - + => .*k,a,n,1,.*k,a,n,2,.*
+			until XREADGROUP GROUP workers bob STREAMS KEY > => KEY,[-\d]+,k,a,n,3`,
+		remains: `XRANGE KEY - + => .*k,a,n,1,.*k,a,n,2,.*k,a,n,3
+			XLEN DEAD => 1`,
+	},
+	{
+		// The tags a and b are in different halves of the slots.
+		name: "transaction",
+		before: `MULTI
+			XADD KEY 4-0 order 17
+			XADD {a}invoices 1-0 order 17
+			XADD {b}parcels 1-0 order 17
+			EXEC => 4-0,1-0,1-0`,
+		shows: `XRANGE KEY 4-0 + => 4-0,order,17
+			XRANGE {a}invoices - + => 1-0,order,17
+			XRANGE {b}parcels - + => 1-0,order,17`,
+		works: `MULTI
+			XDEL KEY 4-0
+			XADD {a}invoices 2-0 order 18
+			XADD {b}parcels 2-0 order 18
+			EXEC => 1,2-0,2-0`,
+	},
 }
 
 // key returns the name of the feature's stream before the move. All names of a feature are in one slot.
 func (f feature) key() string { return "{" + f.name + "}" }
 
+var entryID = regexp.MustCompile(`\d+-\d+`)
+
 // run runs a script on the feature's stream with the name key, up to the first reply that does not fit.
 func (f feature) run(t *testing.T, c *admin.Conn, key, script string) error {
 	t.Helper()
-	dead := f.key() + ":dead"
+	dead, got := f.key()+":dead", ""
 	for line := range strings.Lines(script) {
 		step, want, checked := strings.Cut(strings.TrimSpace(line), " => ")
 		step, repeated := strings.CutPrefix(step, "until ")
 		words := strings.Fields(step)
 		for i, w := range words {
-			words[i] = cmp.Or(map[string]string{"KEY": key, "DEAD": dead}[w], w)
+			words[i] = cmp.Or(map[string]string{"KEY": key, "DEAD": dead, "ID": entryID.FindString(got)}[w], w)
 		}
 		want = strings.NewReplacer("KEY", regexp.QuoteMeta(key), "DEAD", regexp.QuoteMeta(dead)).Replace(want)
-		var got string
 		fits := func() bool {
 			v, err := c.Do(words...)
 			var refusal admin.Refusal
@@ -247,37 +341,46 @@ func TestFeaturesAgainstMoves(t *testing.T) {
 	for _, m := range moves {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
-			source := featureCluster(t, m.args...)
+			source := Start(t, Options{Nodes: 1, Shards: cmp.Or(m.shards, 2), Args: append([]string{"--ballast=0"}, m.args...)})
 			c := adminConn(t, source.Nodes[0])
 			mustDo(t, c, "CONFIG", "SET", "stream-policies", featurePolicies)
 			for _, f := range features {
-				if err := errors.Join(f.run(t, c, f.key(), plainStream.before), f.run(t, c, f.key(), f.before)); err != nil {
+				if err := errors.Join(f.run(t, c, f.key(), f.base().before), f.run(t, c, f.key(), f.before)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			target, said := m.move(t, source)
 			for _, f := range features {
-				t.Run(f.name, func(t *testing.T) {
-					c, key := adminConn(t, target), f.key()+m.suffix
-					if err := f.run(t, c, key, plainStream.shows); err != nil {
-						t.Fatal(err)
-					}
-					err := f.run(t, c, key, f.shows)
-					switch l, lost := m.loses[f.name]; {
-					case lost && err == nil:
-						t.Error("the state has arrived: take its loss out of the table and the manual")
-					case lost:
-						l.check(t, said)
-					case err != nil:
-						t.Error(err)
-					default:
-						if err := errors.Join(f.run(t, c, key, cmp.Or(f.instead, plainStream.works)), f.run(t, c, key, f.works)); err != nil {
-							t.Error(err)
-						}
-					}
-				})
+				t.Run(f.name, func(t *testing.T) { f.check(t, adminConn(t, target), m, said) })
 			}
 		})
+	}
+}
+
+// check examines the feature's stream after a move, whose tools have said something.
+func (f feature) check(t *testing.T, c *admin.Conn, m move, said string) {
+	key := f.key()
+	if !f.partitioned {
+		key += m.suffix
+	}
+	if err := f.run(t, c, key, f.base().shows); err != nil {
+		t.Fatal(err)
+	}
+	err := f.run(t, c, key, f.shows)
+	switch l, lost := m.loses[f.name]; {
+	case lost && err == nil:
+		t.Fatal("the state has arrived: take its loss out of the table and the manual")
+	case lost && f.partitioned && m.leavesOutPartitioned:
+		l.check(t, said)
+		err = f.run(t, c, key, "EXISTS KEY => 0")
+	case lost:
+		l.check(t, said)
+		err = f.run(t, c, key, f.remains)
+	case err == nil:
+		err = errors.Join(f.run(t, c, key, cmp.Or(f.instead, f.base().works)), f.run(t, c, key, f.works))
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }
 

@@ -1,0 +1,121 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"millrace/call"
+	"millrace/internal/courier"
+	"millrace/internal/fanout"
+	"millrace/kv/pebblekv"
+	"millrace/placement"
+	"millrace/resp"
+	"millrace/stream"
+)
+
+const (
+	// settlePause is the age from which a sweep drives an intent.
+	settlePause = time.Second
+	// settleRounds bounds the sweeps over all shards. An intent needs another one only if it waits for that of a later shard.
+	settleRounds = 100
+)
+
+// scratchCluster is a fanout.Cluster of the rebuilt states of all shards, without Raft. Its shards are numbered from 0, and share one clock.
+type scratchCluster struct {
+	db     *pebble.DB
+	shards []placement.Shard
+	states []*stream.State
+	nowMS  int64
+	err    error // the first failure of a state; no call runs after it
+}
+
+// settle finishes the open intents of the states in db, as the leaders of a restored cluster would.
+func settle(ctx context.Context, db *pebble.DB, m *placement.Map, nowMS int64) error {
+	c := &scratchCluster{db: db, shards: m.Shards, nowMS: nowMS}
+	for _, s := range m.Shards {
+		c.states = append(c.states, stream.NewState(s.First, s.Last))
+	}
+	var stuck error // a later sweep may get further
+	for range settleRounds {
+		c.Sleep(settlePause)
+		settled := true
+		for i, s := range c.states {
+			open, _, err := s.OpenIntents(pebblekv.Reader{R: db})
+			if err = cmp.Or(err, c.err, ctx.Err()); err != nil {
+				return err
+			}
+			if open > 0 {
+				settled, stuck = false, cmp.Or(courier.Sweep(c, uint32(i)), stuck)
+			}
+		}
+		if settled {
+			return nil
+		}
+	}
+	return errors.Join(errors.New("a transaction or a change of a partitioned stream is under way at this moment, and cannot be finished; choose another moment"), stuck)
+}
+
+// ShardOf implements fanout.Cluster.
+func (c *scratchCluster) ShardOf(slot uint16) (uint32, bool) {
+	i := slices.IndexFunc(c.shards, func(s placement.Shard) bool { return s.First <= slot && slot <= s.Last })
+	return uint32(i), i >= 0
+}
+
+// Sleep implements fanout.Cluster. It only moves the clock.
+func (c *scratchCluster) Sleep(d time.Duration) bool {
+	c.nowMS += max(d.Milliseconds(), 1)
+	return c.err == nil
+}
+
+// Do implements fanout.Cluster.
+func (c *scratchCluster) Do(calls []fanout.Call) []call.Result {
+	results := make([]call.Result, len(calls))
+	for i, one := range calls {
+		if c.err == nil {
+			results[i].Reply, c.err = c.run(one)
+		}
+		results[i].Err = c.err
+	}
+	return results
+}
+
+func (c *scratchCluster) run(one fanout.Call) ([]byte, error) {
+	s := c.states[one.Shard]
+	if one.Kind == call.Read {
+		replies, refusal, err := s.Read(pebblekv.Reader{R: c.db}, c.nowMS, one.Cmds)
+		if err != nil {
+			return nil, err
+		}
+		return encodeReply(one, replies, refusal), nil
+	}
+	b := c.db.NewIndexedBatch()
+	defer b.Close()
+	batch := pebblekv.NewBatch(b)
+	replies, refusal, err := s.Apply(batch, c.nowMS, one.Cmds)
+	if err != nil {
+		return nil, err
+	}
+	reply := encodeReply(one, replies, refusal)
+	if err := s.Flush(batch); err != nil {
+		return nil, err
+	}
+	err = b.Commit(pebble.NoSync)
+	s.Committed()
+	s.Touched()
+	return reply, err
+}
+
+func encodeReply(one fanout.Call, replies []resp.Value, refusal *resp.Value) []byte {
+	switch {
+	case refusal != nil:
+		return resp.Encode(*refusal, int(one.Proto))
+	case one.Multi:
+		return resp.Encode(resp.Array(replies...), int(one.Proto))
+	}
+	return resp.Encode(replies[0], int(one.Proto))
+}
