@@ -34,12 +34,17 @@ type scratchCluster struct {
 	err    error // the first failure of a state; no call runs after it
 }
 
-// settle finishes the open intents of the states in db, as the leaders of a restored cluster would.
-func settle(ctx context.Context, db *pebble.DB, m *placement.Map, nowMS int64) error {
+func newScratchCluster(db *pebble.DB, m *placement.Map, nowMS int64) *scratchCluster {
 	c := &scratchCluster{db: db, shards: m.Shards, nowMS: nowMS}
 	for _, s := range m.Shards {
 		c.states = append(c.states, stream.NewState(s.First, s.Last))
 	}
+	return c
+}
+
+// settle finishes the open intents of the states in db, as the leaders of a restored cluster would.
+func settle(ctx context.Context, db *pebble.DB, m *placement.Map, nowMS int64) error {
+	c := newScratchCluster(db, m, nowMS)
 	var stuck error // a later sweep may get further
 	for range settleRounds {
 		c.Sleep(settlePause)

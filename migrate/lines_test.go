@@ -45,6 +45,30 @@ const queueLines = `{"added":2,"fence":7,"key":"q","last_id":"2-0","max_deleted_
 {"id":"1-0","iid":"17","key":"q","producer":"till","type":"idempotent"}
 `
 
+// orderedLines has a merged stream, and an ordered group with a pending and a parked entry.
+const orderedLines = `{"added":2,"key":"o","last_id":"2-0","max_deleted_id":"0-0","partitions":4,"type":"stream"}
+{"entries_read":2,"group":"g","key":"o","ordered":"k","position":"2-0","type":"group"}
+{"group":"g","id":"2-0","key":"o","type":"parked"}
+{"consumer":"c","group":"g","key":"o","seen_ms":5,"type":"consumer"}
+{"consumer":"c","delivered_ms":5,"deliveries":1,"group":"g","id":"1-0","key":"o","key_hash":"AAECAwQFBgcICQoLDA0ODw==","type":"pending"}
+`
+
+func TestOrderedLines(t *testing.T) {
+	if got, err := rewritten(orderedLines); got != orderedLines || err != nil {
+		t.Errorf("%v\n%s", err, got)
+	}
+	for _, c := range []struct{ old, bad, want string }{
+		{`"ordered":"k"`, `"ordered":""`, "line 2: ordered must name a field"},
+		{`"ordered":"k",`, ``, "line 3: the group g is not ordered"},
+		{`"id":"2-0"`, `"id":"3-0"`, "line 3: the parked entry 3-0 is not between"},
+		{`DA0ODw==`, ``, "line 5: each pending entry of an ordered group"},
+	} {
+		if _, err := rewritten(strings.Replace(orderedLines, c.old, c.bad, 1)); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("with %s: %v", c.bad, err)
+		}
+	}
+}
+
 func fileOf(text string) *exportFile {
 	return &exportFile{data: strings.NewReader(text), size: int64(len(text))}
 }
