@@ -57,8 +57,8 @@ func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
 	if im.DryRun {
 		return rehearseBuild(k, fill)
 	}
-	if isPartitioned(im.target, string(k.Name)) {
-		return errPartitionedTarget
+	if err := im.checkReplaceable(string(k.Name)); err != nil {
+		return err
 	}
 	im.building <- struct{}{}
 	defer func() { <-im.building }()

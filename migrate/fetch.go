@@ -118,9 +118,9 @@ func (c *comparer) fetchStream(t *Tally, k *rdb.Key) (err error) {
 	if err != nil {
 		return err
 	}
-	if c.fromMillrace && isPartitioned(c.source.pool, key) {
-		if isPartitioned(c.target, key) { // a key that is left out would be deleted there
-			return errPartitionedTarget
+	if c.fromMillrace && s.partitioned() {
+		if err := c.checkReplaceable(key); err != nil { // a key that is left out would be deleted there
+			return err
 		}
 		return c.leaveOut(t, "partitioned streams, which an export or a mirror can copy", key)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/admin"
 	"millrace/stream/rdb"
 )
 
@@ -23,18 +22,14 @@ func (t *Tally) notePartitioned(k *rdb.Key) {
 	}
 }
 
-// isPartitioned reports whether a server says that key is a partitioned stream. If it fails, so does the next command.
-func isPartitioned(server *pool, key string) (is bool) {
-	_ = server.with(func(c *admin.Conn) error {
-		replies, err := c.Pipeline([]string{"XPART", "INFO", key})
-		if err != nil {
-			return err
-		}
-		if err = firstRefusal(replies); admin.Passing(err) {
-			return err
-		}
-		is = err == nil
-		return nil
-	})
-	return is
+// partitioned reports whether s are the settings of a partitioned stream.
+func (s settings) partitioned() bool { return s.number("partitions") > 0 }
+
+// checkReplaceable returns an error if key is a partitioned stream in the target.
+func (im *Import) checkReplaceable(key string) error {
+	s, err := readSettings(im.target, key)
+	if s.partitioned() {
+		return errPartitionedTarget
+	}
+	return err
 }

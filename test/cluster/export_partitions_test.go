@@ -55,5 +55,7 @@ func TestExportOfPartitions(t *testing.T) {
 		XREADGROUP GROUP behind ann STREAMS KEY > => KEY,[-\d]+,k,d,n,2,[-\d]+,k,a,n,3
 		XREADGROUP GROUP done ann STREAMS KEY > => ()`)
 	run("slarge", `XREADGROUP GROUP g ann STREAMS KEY > => KEY,2-0,[^-]*
-		XINFO GROUPS KEY POLICY => .*,ordered,k,parked,3`)
+		XREADGROUP GROUP g ann STREAMS KEY > => ()
+		XACK KEY g 2-0 => 1
+		until XREADGROUP GROUP g ann STREAMS KEY > => KEY,3-0,[^-]*`)
 }

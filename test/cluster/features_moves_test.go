@@ -51,7 +51,7 @@ var (
 		"filter":            {mirrorsPage, notMirrored, "filters"},
 		"idmp":              {mirrorsPage, notMirrored, "idempotent IDs"},
 		"ordered":           {mirrorsPage, goesBack, goesBack},
-		"partitioned-queue": {mirrorsPage, notMirrored, "no policies"},
+		"partitioned-queue": {mirrorsPage, notMirrored, "delayed or repeating entries"},
 	}
 	lostByFailback = map[string]loss{
 		"pending": {mirrorsPage, goesBack, goesBack},
