@@ -145,7 +145,7 @@ func (tx *Tx) changeCreate(h *Head, l *partition.Layout, words [][]byte) (resp.V
 	case h.isRoot() && bytes.Equal(field, l.Field) && (len(salts) == l.Len() || slices.Contains(l.Earlier, len(salts))):
 		return resp.OK, nil // a program may declare its stream at each start, also after a SCALE
 	case h != nil:
-		return errBusyKey, nil
+		return nameTaken(h, l, field), nil
 	}
 	if refusal, err := tx.intentRoom(); refusal != nil || err != nil {
 		return refused(refusal, err)
@@ -155,6 +155,17 @@ func (tx *Tx) changeCreate(h *Head, l *partition.Layout, words [][]byte) (resp.V
 		return resp.Value{}, err
 	}
 	return tx.beginStep(c, stepCreate, nil)
+}
+
+// nameTaken refuses XPART CREATE by field over h, and says how h differs from the stream that was asked for.
+func nameTaken(h *Head, l *partition.Layout, field []byte) resp.Value {
+	switch {
+	case !h.isRoot():
+		return resp.Err("BUSYKEY the key exists, and cannot be turned into a partitioned stream; choose another name")
+	case !bytes.Equal(field, l.Field):
+		return resp.Err("BUSYKEY the stream exists and is partitioned by '" + inText(l.Field) + "', which cannot be changed")
+	}
+	return resp.Err(fmt.Sprintf("BUSYKEY the stream exists and its number of partitions is %d; XPART SCALE can multiply that", l.Len()))
 }
 
 // addRoot creates a root, which is closed until c has created its partitions.
