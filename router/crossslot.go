@@ -90,6 +90,11 @@ func textConfined(word string) string {
 	return textCrossSlot + ". A transaction with " + word + " needs all its keys in one slot: give them the same {tag}, or do without MULTI"
 }
 
+// textConfinedByPartitions is textConfined for a transaction with a partitioned stream, where a common tag does not help.
+func textConfinedByPartitions(word string) string {
+	return textCrossSlot + ". A transaction with " + word + " needs all its keys in one slot, but each partition of a stream has its own: do without MULTI"
+}
+
 // textOnPartitions refuses a transaction with a command that needs all partitions of a stream.
 func textOnPartitions(word string) string {
 	return textCrossSlot + ". " + word + " on a partitioned stream cannot be in a transaction: send it without MULTI"

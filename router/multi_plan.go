@@ -79,6 +79,9 @@ func planExec(cmds []queued, view *beliefs) *execPlan {
 	}
 	if word := confining(cmds); word != "" && len(slots) > 1 {
 		p.refusal = textConfined(word)
+		if slices.ContainsFunc(p.cmds, func(c plannedCommand) bool { return c.layout != nil }) {
+			p.refusal = textConfinedByPartitions(word)
+		}
 	}
 	return p
 }

@@ -184,7 +184,8 @@ func TestExecOnPartitions(t *testing.T) {
 	if v := c.transact("INCR "+sibling, "XADD orders * customer c1"); len(v.Elems) != 2 || v.Elems[0].Int != 1 || v.Elems[1].IsErr() {
 		t.Errorf("in one partition's slot: %s", show(v))
 	}
-	c.wantExec("-"+textConfined("INCR"), "INCR {p9.9}other", "XADD orders * customer c1")
+	c.wantExec("-"+textConfinedByPartitions("INCR"), "INCR {p9.9}other", "XADD orders * customer c1")
+	c.wantExec("-"+textConfinedByPartitions("GET"), "XADD orders * customer c1", "GET {orders}:count")
 
 	// A refusal must not follow from an old layout.
 	admin.want("DEL orders", ":1")
