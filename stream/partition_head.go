@@ -74,12 +74,7 @@ func (h *Head) isRoot() bool { return h != nil && h.part != nil && h.part.root }
 func (h *Head) isPartition() bool { return h != nil && h.part != nil && !h.part.root }
 
 // closedUpTo returns the ID up to which the partition h gets no more entries.
-func (h *Head) closedUpTo() ID {
-	if h.Last.Less(h.part.watermark) {
-		return h.part.watermark
-	}
-	return h.Last
-}
+func (h *Head) closedUpTo() ID { return maxID(h.Last, h.part.watermark) }
 
 // createRoot creates the root of l, whose name must be missing, and sets l.Number.
 func (tx *Tx) createRoot(l *partition.Layout) (*Head, error) {

@@ -202,6 +202,9 @@ func (tx *Tx) cutsPassed(h *Head, g *group) (int, error) {
 	if len(cuts) == 0 || g.gone || g.waits() {
 		return 0, nil
 	}
+	if g.ordered() && len(g.leftovers) > 0 { // firstUnacked would walk over them in each call; the last _CLEANUP asks again
+		return 0, nil
+	}
 	before := func(id ID) { // keeps the cuts before an entry that the group is not done with
 		n, _ := slices.BinarySearchFunc(cuts, id, ID.Compare)
 		cuts = cuts[:n]

@@ -64,6 +64,31 @@ func TestWaitingGroupCostsNothing(t *testing.T) {
 	})
 }
 
+func TestParentDoesNotWalkLeftovers(t *testing.T) {
+	const keys = 4200
+	r := newChangeRig(t)
+	r.change("XPART CREATE s 1 BY k", "XGROUP CREATE s g 0 ORDERED k")
+	name := r.layout("s").NameOf(0)
+	for i := range keys {
+		if r.Run(fmt.Sprintf("XADD %s * k other%d", name, i)); i%10 == 9 {
+			r.Sleep(time.Millisecond) // so that the next entries are a run of their own
+			r.on("s", 0, "XREADGROUP GROUP g gone STREAMS @s >")
+		}
+	}
+	first, last := r.add("first"), r.add("last")
+	r.expect(0, readAsG, last)
+	r.change("XPART SCALE s 2", "XGROUP DELCONSUMER s g gone -> 4200")
+	newer := r.add(keyIn(1, 2))
+	r.expect(0, "XACK @s g "+first, "1")
+	shard, _ := r.ShardOf(kv.Slot(name))
+	if units := r.Shards[shard].State.Spent(); units > 100 {
+		t.Errorf("XACK takes %d units", units)
+	}
+	r.expect(0, "XACK @s g "+last, "1")
+	r.settle(time.Second)
+	r.expect(1, readAsG, newer)
+}
+
 func TestWaitingParentKeepsChildren(t *testing.T) {
 	r := newChangeRig(t)
 	r.change("XPART CREATE s 1 BY k", "XGROUP CREATE s g 0")
