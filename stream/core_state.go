@@ -226,10 +226,10 @@ func (tx *Tx) runInvocation(in *invocation) (v resp.Value, ran bool, err error) 
 	if v, err = matched(c.Run(tx, in.argv)); err == nil {
 		err = tx.end()
 	}
+	tx.redirected = false // a command that this one has run may have set it
 	if err != nil {
 		return v, true, fmt.Errorf("stream: %s: %w", c.Name, err)
 	}
-	tx.redirected = false // a command that this one has run may have set it
 	if tx.changed && s.changes != nil {
 		s.changes.Add(1)
 	}
