@@ -335,11 +335,16 @@ func (tx *Tx) deliverNew(r *groupRead, c *consumer, id ID) error {
 }
 
 // deliverClaimed gives c the entries of the group that have been pending for minIdleMS, those
-// pending for the longest time first. Entries that were deleted from the stream are skipped.
+// pending for the longest time first. Entries that were deleted from the stream are skipped, or leave an ordered group.
 func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *readTake) error {
+	gone := maxGoneRetries
 	next, err := tx.eachClaimable(r, claimableBelow(tx.NowMS, minIdleMS), &take.limit.skips, func(id ID, raw []byte, p pendingEntry) (bool, error) {
-		if take.full() {
+		if take.full() || gone == 0 {
 			return false, nil
+		}
+		if raw == nil {
+			gone--
+			return true, tx.dropPending(r.h, r.g, id)
 		}
 		v, err := entryValueWith(id, raw, 2)
 		if err != nil {
@@ -394,7 +399,7 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 
 // canClaim reports whether a pending entry that still exists in the stream lies below a place in the order of
 // claims. The answer is also true after many entries that do not exist: then the call itself has to run,
-// because it notes that they can be skipped.
+// because it notes that they can be skipped. In an ordered group one is enough, because the call frees its key.
 func (tx *Tx) canClaim(r *groupRead, below uint64) (ok bool, err error) {
 	skips := maxClaimSkips
 	_, err = tx.eachClaimable(r, below, &skips, func(ID, []byte, pendingEntry) (bool, error) {

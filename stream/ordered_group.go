@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -58,6 +59,14 @@ func (g *group) parked() uint64 {
 
 // stopped reports whether the position must wait until fewer entries are parked. o may be nil.
 func (o *ordering) stopped() bool { return o != nil && o.parked >= maxParked }
+
+// touchStopped wakes the blocked readers of h before a trim that does not look at the groups. It may take the parked entries at which
+// a position has stopped, and only a read finds that out. If nothing is pending, such a group has ready entries, and no reader sleeps.
+func (tx *Tx) touchStopped(h *Head) {
+	if tx.Level >= level.Three && h.Pending > 0 {
+		tx.touchHead(h)
+	}
+}
 
 // withParked adds the parked entries of g to the number of entries after its position. Some of them may have been deleted, but
 // the result does not exceed the length of the stream for that.

@@ -155,9 +155,33 @@ func TestOrderedPositionStops(t *testing.T) {
 	wantAvailable(r, 0)
 	r.do("XACK s g 1-0")
 	wantOrdered(r, 2) // and 4-0 is parked
+	r.state.Touched()
 	r.do("XTRIM s MINID 4")
+	if names, _ := r.state.Touched(); len(names) == 0 {
+		t.Error("the trim wakes no blocked reader")
+	}
 	wantAvailable(r, 1)
 	wantOrdered(r, 5)
+}
+
+// Otherwise the key of a worker that has crashed would stay busy for ever, once its entry is trimmed.
+func TestOrderedClaimFreesKeyOfDeletedEntry(t *testing.T) {
+	const claim = "XREADGROUP GROUP g other CLAIM 100 STREAMS s >"
+	r := newRig(t)
+	r.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+	fillOrdered(r, 1, 2, oneKey)
+	wantOrdered(r, 1)
+	r.do("XTRIM s MAXLEN 1")
+	for _, want := range [][]int{nil, {2}} {
+		if ready, err := r.state.Block(argvOf(strings.Fields(claim)...)).Ready(r.reader(), r.nowMS); err != nil || ready != (want != nil) {
+			t.Errorf("ready %v, error %v; want the entries %v", ready, err, want)
+		}
+		if got := orderedNumbers(r.do(claim)); !slices.Equal(got, want) {
+			t.Errorf("the read answers %v, not %v", got, want)
+		}
+		r.nowMS += 100
+	}
+	checkOrdered(r)
 }
 
 // The pending entries of a deleted consumer keep their keys busy until _CLEANUP has removed them.

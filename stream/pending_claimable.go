@@ -6,6 +6,8 @@ import "fmt"
 // were deleted from the stream; as in Redis they stay pending. There may be a million of them before the
 // first one that it can deliver, and every call would skip them again. So the group holds the place up to
 // which an earlier call has skipped all.
+//
+// An ordered group drops them instead, because their keys would stay busy for ever.
 
 // claimPlace is a place in the order of claims.
 type claimPlace struct {
@@ -37,7 +39,8 @@ type claimVisit struct {
 
 // eachClaimable calls f on the pending entries of r.g whose place in the order of claims is below a due
 // and whose entries exist, in that order, until f returns false or an error. It takes one from skips for
-// each other one, and ends when skips is zero. It returns the place that comes next.
+// each other one, and ends when skips is zero. It returns the place that comes next. In an ordered group, f also
+// gets the deleted entries, with a nil raw.
 func (tx *Tx) eachClaimable(r *groupRead, below uint64, skips *int, f func(id ID, raw []byte, p pendingEntry) (bool, error)) (next claimPlace, err error) {
 	h, g := r.h, r.g
 	v := claimVisit{tx: tx, h: h, g: g, from: claimPlace{g.minDue, g.minDueID}, next: claimPlace{due: below}, skips: skips, visit: f}
@@ -92,8 +95,10 @@ func (v *claimVisit) take() (bool, error) {
 			}
 		}
 		if !exists || v.tx.ended(v.h, raw) {
-			*v.skips--
-			continue
+			if raw = nil; hidden || !v.g.ordered() {
+				*v.skips--
+				continue
+			}
 		}
 		if more, err := v.visit(id, raw, v.run.pendingEntry); err != nil || !more {
 			v.next = at

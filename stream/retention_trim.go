@@ -190,6 +190,7 @@ func (tx *Tx) trim(h *Head, t *trimArgs) (uint64, error) {
 	if t.refs != keepRef && h.GroupCount > 0 {
 		return tx.trimRefs(h, t)
 	}
+	tx.touchStopped(h)
 	front, err := tx.frontChunk(h)
 	if err != nil {
 		return 0, err
