@@ -89,10 +89,7 @@ func (q *request) relearn(name []byte, end int64) (l *partition.Layout, failed [
 	r := q.c.r
 	until := min(r.now()+int64(r.lim.Patience), graced(end))
 	for try := 1; ; try++ {
-		v, err := fanout.Ask(rounds{q, end}, name, call.Read, [][]byte{[]byte("_XLAYOUT"), name})
-		if err == nil {
-			l, err = layoutIn(v)
-		}
+		l, err := askLayout(rounds{q, end}, name)
 		switch {
 		case err == nil:
 			r.layouts.learn(name, l)
@@ -105,6 +102,15 @@ func (q *request) relearn(name []byte, end int64) (l *partition.Layout, failed [
 			return nil, nobody
 		}
 	}
+}
+
+// askLayout asks the root once for the layout of name, which is nil if name is no partitioned stream. The error may be a redirect.
+func askLayout(c fanout.Cluster, name []byte) (*partition.Layout, error) {
+	v, err := fanout.Ask(c, name, call.Read, [][]byte{[]byte("_XLAYOUT"), name})
+	if err != nil {
+		return nil, err
+	}
+	return layoutIn(v)
 }
 
 // layoutIn decodes a reply of _XLAYOUT.

@@ -48,9 +48,9 @@ func (r *rerouter) postpone(q *request) {
 	q.retry = &retry{waits: true}
 }
 
-// askForBatch asks the ancestors about the XADDs among unlaunched requests, and notes their answers. It returns
-// the redirect of an ancestor, or nil.
-func (r *rerouter) askForBatch(batch []*request) *partition.Redirect {
+// askForBatch asks the ancestors about the XADDs among unlaunched requests, and notes their answers. If an ancestor
+// redirects, it returns the XADDs to that stream, and the redirect.
+func (r *rerouter) askForBatch(batch []*request) ([]*request, *partition.Redirect) {
 	byStream := make(map[*belief][]*request)
 	for _, q := range batch {
 		if q.cmd.Name != "xadd" {
@@ -69,7 +69,7 @@ func (r *rerouter) askForBatch(batch []*request) *partition.Redirect {
 		}
 		known, failed := batch[0].askAncestors(b.layout, argvs)
 		if redirect := partition.RedirectIn(failed); redirect != nil {
-			return redirect
+			return adds, redirect
 		}
 		for i, q := range adds {
 			q.retry.asked = b
@@ -80,7 +80,7 @@ func (r *rerouter) askForBatch(batch []*request) *partition.Redirect {
 			}
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // A question is a command for an ancestor about one XADD.

@@ -45,7 +45,7 @@ type retry struct {
 
 	guarded *request // the serial request that it replaces, for which the reader waits
 	tries   int      // requests that it replaces
-	until   int64    // when it is given up; zero until it has been at the head
+	until   int64    // when it is given up; zero until it has been the first that is redirected
 	begun   bool     // a request that it replaces has done a part of the write
 	asked   *belief  // by which its ancestors were asked
 	known   []byte   // their reply to the XADD; nil: they do not know it
@@ -132,7 +132,7 @@ func (r *rerouter) step(head *request) {
 		r.holding = true
 	}
 	if head.retry.waits {
-		r.launch(head)
+		r.launch()
 	} else {
 		r.replace(head)
 	}
@@ -146,14 +146,14 @@ func (r *rerouter) reopen(ended bool) {
 	}
 }
 
-// replace takes the steps 1 to 3.
-func (r *rerouter) replace(head *request) {
+// replace takes the steps 1 to 3. first is the first redirected request.
+func (r *rerouter) replace(first *request) {
 	p := r.pipe
 	all := p.settle()
 	if all == nil {
 		return
 	}
-	failed := r.relearnAll(head, all)
+	failed := r.relearnAll(first, all)
 	plan := planRedo(all)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -195,14 +195,14 @@ func (r *rerouter) renew(link **request, failed []byte) {
 
 // relearnAll asks for the layouts of the streams that have redirected one of all. It returns the error replies for
 // the names whose requests have to end.
-func (r *rerouter) relearnAll(head *request, all []*request) map[string][]byte {
+func (r *rerouter) relearnAll(first *request, all []*request) map[string][]byte {
 	p, failed := r.pipe, make(map[string][]byte)
 	now := p.now()
-	if head.retry.until == 0 {
-		head.retry.until = now + int64(p.lim.Patience)
+	if first.retry.until == 0 {
+		first.retry.until = now + int64(p.lim.Patience)
 	}
-	if now >= head.retry.until || !p.sleep(changePause(head.retry.tries), nil) {
-		failed[string(head.retry.redirect.Layout.Name)] = errorReply(textChanging)
+	if now >= first.retry.until || !p.sleep(changePause(first.retry.tries), nil) {
+		failed[string(first.retry.redirect.Layout.Name)] = errorReply(textChanging)
 	}
 	for _, q := range all {
 		if !q.redirected() {
@@ -210,21 +210,19 @@ func (r *rerouter) relearnAll(head *request, all []*request) map[string][]byte {
 		}
 		name := q.retry.redirect.Layout.Name
 		if _, asked := failed[string(name)]; !asked {
-			_, failed[string(name)] = head.relearn(name, now+int64(p.lim.Patience))
+			_, failed[string(name)] = first.relearn(name, now+int64(p.lim.Patience))
 		}
 	}
 	return failed
 }
 
 // launch takes step 4.
-func (r *rerouter) launch(head *request) {
+func (r *rerouter) launch() {
 	r.view = r.cache.newest.Load()
 	batch := r.pipe.unlaunched()
-	if redirect := r.askForBatch(batch); redirect != nil {
-		r.pipe.mu.Lock()
-		defer r.pipe.mu.Unlock()
-		r.waiting--
-		head.retry.waits, head.retry.redirect = false, redirect
+	if adds, redirect := r.askForBatch(batch); redirect != nil {
+		r.redirectAll(adds, redirect)
+		r.replace(adds[0])
 		return
 	}
 	for _, q := range batch {
@@ -246,6 +244,16 @@ func (r *rerouter) launch(head *request) {
 			return
 		}
 	}
+}
+
+// redirectAll gives one redirect to unlaunched requests, so that they share one wait for their stream.
+func (r *rerouter) redirectAll(unlaunched []*request, redirect *partition.Redirect) {
+	r.pipe.mu.Lock()
+	defer r.pipe.mu.Unlock()
+	for _, q := range unlaunched {
+		q.retry.waits, q.retry.redirect = false, redirect
+	}
+	r.waiting -= len(unlaunched)
 }
 
 // settle waits until no job is under way, and returns the requests, or nil if the connection has ended. It runs in the writer.

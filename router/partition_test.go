@@ -484,3 +484,37 @@ func TestLayoutCacheIsBounded(t *testing.T) {
 		t.Errorf("the cache has %d layouts", len(now.byName))
 	}
 }
+
+// The end of a command that was done again must not disturb the reader, which watches the client of the blocked read behind it.
+func TestRedirectBeforeBlockedRead(t *testing.T) {
+	g := newPartRig(t, nil)
+	g.cl.hold(0, true)
+	c := g.dial()
+	c.sendWhole("XLEN orders", "XREAD BLOCK 0 STREAMS other $")
+	g.underWay(2)
+	g.cl.hold(0, false)
+	if got := c.recv(); got != ":0" {
+		t.Fatal(got)
+	}
+	c.nc.Close()
+	eventually(t, "the router sees that the client has left", func() bool { return len(g.r.clients()) == 0 })
+}
+
+// XADDs that wait for ancestors share one wait for a closed stream, as other commands of a pipeline do.
+func TestIdempotentAddsToClosedStream(t *testing.T) {
+	g := newPartRig(t, func(c *Config) { c.Limits.Patience = 100 * time.Millisecond })
+	g.admin.want("XPART SCALE orders 64", "+OK")
+	c := g.dial()
+	eventually(t, "the router knows the layout", func() bool { return c.do("XLEN orders") == ":0" })
+	g.tap.answerFor("_X", -1, errorReply((&partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}, Busy: true}).Text()))
+	const n = 40
+	c.send(slices.Repeat([]string{"XADD orders IDMP me 1 * k c0"}, n)...) // this key has moved
+	for range n {
+		if got := c.recv(); got != "-"+textChanging {
+			t.Fatal(got)
+		}
+	}
+	if asked := g.tap.count("_XKNOWN"); asked > n/4 {
+		t.Errorf("%d XADDs have waited in %d turns", n, asked)
+	}
+}

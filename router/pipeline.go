@@ -31,7 +31,7 @@ type pipeline struct {
 	inFlight   int // requests in the list
 	mem        memUsage
 	throttled  int                // how many of reader and writer wait for the large-rate
-	guarding   bool               // the reader watches the client while a serial request runs
+	guarded    *request           // the serial request during which the reader watches the client; nil: none
 	settling   bool               // the rerouter waits for all jobs, so none is paused
 	draining   bool               // no more commands are read
 	readerDone bool               // no more requests come
@@ -163,7 +163,7 @@ func (p *pipeline) finish(q *request, reply []byte) {
 		q = q.retry.guarded
 		q.done = true
 	}
-	if p.guarding && q.serial != nil {
+	if q == p.guarded { // not for a serial request before it, which the rerouter has launched
 		p.sock.interrupt()
 		p.room.Signal()
 	}

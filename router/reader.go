@@ -67,7 +67,7 @@ func (r *reader) run(handle func(argv [][]byte) *request) error {
 // closed.
 func (r *reader) reserve(bytes int) bool {
 	p, b := r.pipe, r.pipe.mem.budget
-	if !p.guarding { // bytes that guard reads ahead are paid for later
+	if p.guarded == nil { // bytes that guard reads ahead are paid for later
 		r.large.reading(bytes)
 	}
 	p.mu.Lock()
@@ -99,7 +99,7 @@ const hangUpPause = time.Second
 func (r *reader) guard(q *request) bool {
 	p := r.pipe
 	p.mu.Lock()
-	p.guarding = true
+	p.guarded = q
 	for !q.done && !p.dead {
 		if p.draining {
 			if q.blocks {
@@ -120,12 +120,12 @@ func (r *reader) guard(q *request) bool {
 				wake.Stop()
 			}
 		default:
-			p.guarding = false
+			p.guarded = nil
 			p.mu.Unlock()
 			return false
 		}
 	}
-	p.guarding = false
+	p.guarded = nil
 	ok := !p.dead && !p.draining
 	if ok {
 		p.sock.resume()

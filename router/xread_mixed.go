@@ -301,9 +301,6 @@ func (m *mixedRead) request(key int) *merged.Request {
 
 // failed returns the reply for an error of package merged.
 func (m *mixedRead) failed(err error) []byte {
-	if redirect, ok := errors.AsType[*partition.Redirect](err); ok {
-		return errorReply(redirect.Text())
-	}
 	if m.Grouped && errors.Is(err, call.ErrInDoubt) {
 		return failedRound(call.Write, err)
 	}

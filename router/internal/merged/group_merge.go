@@ -9,8 +9,8 @@ import (
 	"millrace/stream"
 )
 
-// readEach runs a reading command on each partition for which want is true, with one call for each shard. words returns
-// the command in its envelope. The first refusal ends it.
+// readEach runs a reading command on each partition for which want is nil or true, with one call for each shard. words
+// returns the command in its envelope. The first refusal ends it.
 func (r *Request) readEach(want func(p int) bool, words func(p int) [][]byte, take func(p int, v resp.Value) error) error {
 	groups, err := r.shardsOf(want)
 	if err != nil {

@@ -38,23 +38,10 @@ func memoryUsage(r *Request) ([]byte, error) {
 
 // repeatOnPartitions runs the request's command, which only reads, on each partition. key is the index of the stream's name.
 func (r *Request) repeatOnPartitions(key int) ([]resp.Value, error) {
-	groups, err := r.shardsOf(nil)
-	if err != nil {
-		return nil, err
-	}
 	replies := make([]resp.Value, r.Layout.Len())
-	return replies, r.gather(groups, 1, func(g fanout.Group) fanout.Call {
-		c := fanout.Call{Shard: g.Shard, Kind: call.Read, Multi: true, Proto: 3}
-		for _, p := range g.Partitions {
-			c.Cmds = append(c.Cmds, r.Layout.For(p, r.Argv, key))
-		}
-		return c
-	}, func(p int, v []resp.Value) error {
-		if replies[p] = v[0]; v[0].IsErr() {
-			return fanout.Refusal(v[0].Str)
-		}
-		return nil
-	})
+	return replies, r.readEach(nil,
+		func(p int) [][]byte { return r.Layout.For(p, r.Argv, key) },
+		func(p int, v resp.Value) error { replies[p] = v; return nil })
 }
 
 // xinfoStream answers all forms of XINFO STREAM.
