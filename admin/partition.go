@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"millrace/resp"
@@ -123,7 +124,7 @@ func (p Plan) Ordered(field string) Plan {
 	if field == "" {
 		return p
 	}
-	words := append(p.Words[:len(p.Words):len(p.Words)], "ORDERED", field)
+	words := append(slices.Clip(p.Words), "ORDERED", field)
 	return Plan{words, fmt.Sprintf("%s Of the entries with the same %v, one at a time is pending.", p.Effect, Text(field))}
 }
 

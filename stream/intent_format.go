@@ -160,9 +160,9 @@ func printIntentValue(key, value []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text := fmt.Sprintf("atMS=%d unattended=%t tail=%q then=%q", in.AtMS, in.Unattended, in.Tail, in.Then)
+	text := fmt.Appendf(nil, "atMS=%d unattended=%t tail=%q then=%q", in.AtMS, in.Unattended, in.Tail, in.Then)
 	for _, p := range in.Parts {
-		text += fmt.Sprintf(" %d:%q", p.Slot, p.Cmds)
+		text = fmt.Appendf(text, " %d:%q", p.Slot, p.Cmds)
 	}
-	return text, nil
+	return string(text), nil
 }

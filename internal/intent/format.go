@@ -3,6 +3,7 @@ package intent
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"millrace/internal/wire"
 	"millrace/kv"
@@ -94,7 +95,7 @@ type Delivery struct {
 // Below returns the path of part i of an intent if path is nil. Otherwise it returns the path of the i-th
 // part that takes commands which the part at path has passed on.
 func Below(path []byte, i int) []byte {
-	return binary.AppendUvarint(path[:len(path):len(path)], uint64(i))
+	return binary.AppendUvarint(slices.Clip(path), uint64(i))
 }
 
 // maxPathBytes bounds a path, because it is part of a key.

@@ -207,7 +207,7 @@ func TestClaimsWithAFailingShard(t *testing.T) {
 		r.add(i, "x")
 		r.deliver("a")
 	}
-	failure := error(call.ErrOverloaded)
+	failure := call.ErrOverloaded
 	r.Intercept = func(c fanout.Call, run func() call.Result) call.Result {
 		if c.Kind == call.Write && c.Shard == 1 {
 			return call.Result{Err: failure}

@@ -66,7 +66,7 @@ func readAmongWrites(t *testing.T, seed uint64) error {
 			if slices.Reverse(o.ids); len(o.ids) == count {
 				o.from = o.ids[0]
 			}
-			o.to = slices.MaxFunc(append(o.ids[:len(o.ids):len(o.ids)], acked), stream.ID.Compare)
+			o.to = slices.MaxFunc(append(slices.Clip(o.ids), acked), stream.ID.Compare)
 			seen = append(seen, o)
 		default:
 			o.line = fmt.Sprintf([]string{"XRANGE s (%[2]v + COUNT %[1]d", "XREAD COUNT %d STREAMS s %v"}[rnd.IntN(2)], count, cursor)
