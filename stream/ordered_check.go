@@ -31,7 +31,7 @@ type orderFound struct {
 	busy                     map[keyHash]busyKey
 	pending, parked          map[ID]keyHash
 	queues                   map[keyHash][]ID
-	tickets                  map[uint64]keyHash
+	ranks                    map[uint64]keyHash
 	pages                    uint64
 	spiltPending, spiltReady uint64
 }
@@ -39,7 +39,7 @@ type orderFound struct {
 // decode reads the records, whose form addOrder has verified.
 func (c *orderCheck) decode(err *disagreement, o *ordering) orderFound {
 	f := orderFound{
-		busy: map[keyHash]busyKey{}, pending: map[ID]keyHash{}, parked: map[ID]keyHash{}, queues: map[keyHash][]ID{}, tickets: map[uint64]keyHash{},
+		busy: map[keyHash]busyKey{}, pending: map[ID]keyHash{}, parked: map[ID]keyHash{}, queues: map[keyHash][]ID{}, ranks: map[uint64]keyHash{},
 	}
 	addBusy := func(k busyKey) {
 		_, twice := f.busy[k.hash]
@@ -71,7 +71,7 @@ func (c *orderCheck) decode(err *disagreement, o *ordering) orderFound {
 		case orderQueue:
 			f.queues[keyHash(r.rest)] = append(f.queues[keyHash(r.rest)], idOfKey(r.rest))
 		case orderReady:
-			f.tickets[binary.BigEndian.Uint64(r.rest)] = keyHash(r.value)
+			f.ranks[binary.BigEndian.Uint64(r.rest)] = keyHash(r.value)
 		}
 		err.that(r.epoch == epoch, "the record %q %x is of epoch %d, not %d", r.part, r.rest, r.epoch, epoch)
 	}
@@ -86,14 +86,14 @@ func (g *groupCheck) checkOrder(err *disagreement) {
 		return
 	}
 	f := g.order.decode(err, o)
-	owners, tickets := map[ID]bool{}, map[uint64]bool{}
+	owners, ranks := map[ID]bool{}, map[uint64]bool{}
 	var ready, queued uint64
 	for hash, k := range f.busy {
 		if k.isReady() {
 			ready++
-			tickets[k.ticket] = true
-			err.that(o.firstTicket <= k.ticket && k.ticket < o.nextTicket, "the ticket %d is beyond a bound", k.ticket)
-			err.that(k.slot != noSlot || f.tickets[k.ticket] == hash, "the ticket %d does not lead to its key %x", k.ticket, hash)
+			ranks[k.rank] = true
+			err.that(o.firstRank <= k.rank && k.rank < o.nextRank, "the rank %d is beyond a bound", k.rank)
+			err.that(k.slot != noSlot || f.ranks[k.rank] == hash, "the rank %d does not lead to its key %x", k.rank, hash)
 			err.that(f.parked[k.id] == hash, "%v is ready and not parked", k.id)
 		} else {
 			_, ok := g.pending[k.id]
@@ -124,8 +124,8 @@ func (g *groupCheck) checkOrder(err *disagreement) {
 	err.count("keys with a pending entry", uint64(len(g.pending)), uint64(len(f.busy))-ready)
 	err.count("pending entries with a key", uint64(len(g.pending)), uint64(len(owners)))
 	err.count("ready entries", o.ready, ready)
-	err.count("tickets", o.ready, uint64(len(tickets)))
-	err.count("tickets of spilt keys", o.spiltReady, uint64(len(f.tickets)))
+	err.count("ranks", o.ready, uint64(len(ranks)))
+	err.count("ranks of spilt keys", o.spiltReady, uint64(len(f.ranks)))
 	err.count("parked entries", o.parked, uint64(len(f.parked)))
 	err.count("ready and queued entries", o.parked, ready+queued)
 	err.count("spilt keys with a ready entry", o.spiltReady, f.spiltReady)

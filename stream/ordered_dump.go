@@ -103,5 +103,5 @@ func (b busyKeys) restoreParked(entries *entryCursor, id ID) error {
 	case k != nil:
 		return b.park(k, id)
 	}
-	return firstError(b.occupy(hash, id, b.drawTicket()), b.list(hash, id))
+	return firstError(b.occupy(hash, id, b.drawRank()), b.list(hash, id))
 }

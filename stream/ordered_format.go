@@ -19,7 +19,7 @@ import (
 //	            from 1      'k'    hash 16              busy key outside the table, with a ready entry
 //	            from 1      'p'    ID 16                the hash of a parked or ready entry's key
 //	            from 1      'q'    hash 16, ID 16       nothing: an entry in the queue of its key, behind the first
-//	            from 1      'r'    ticket u64           the hash of a key outside the table, by its ticket
+//	            from 1      'r'    rank u64             the hash of a key outside the table, by its rank
 //
 // Epoch 0 holds what is known about pending entries, and the group's present epoch all about parked ones. XGROUP SETID begins
 // the next epoch, and so drops a million parked IDs with one range tombstone.
@@ -81,7 +81,7 @@ const groupOrdered = 16
 // ordering is the part of a group's record that only an ordered group has. All numbers but pages are uvarints.
 //
 //	+----------------------+-------+--------+-------+-------------+------------+--------------+------------+
-//	| field: length, bytes | epoch | parked | ready | firstTicket | nextTicket | spiltPending | spiltReady |
+//	| field: length, bytes | epoch | parked | ready | firstRank   | nextRank   | spiltPending | spiltReady |
 //	+----------------------+-------+--------+-------+-------------+------------+--------------+------------+
 //	| pages u64 | first, last: short IDs |
 //	+-----------+------------------------+
@@ -92,11 +92,11 @@ type ordering struct {
 	parked      uint64 // entries that the group has passed and not delivered, the ready ones included
 	first, last ID     // the least of them, and an upper bound; 0-0 if there is none
 
-	// Each key with a ready entry has a ticket, and keys are served in the order of their tickets. An index by ID would make each
+	// Each key with a ready entry has a rank, and keys are served in the order of their ranks. An index by ID would make each
 	// read cross the tombstones between an old backlog and the position of the group.
-	ready       uint64
-	firstTicket uint64 // lower bound of the tickets in use
-	nextTicket  uint64
+	ready     uint64
+	firstRank uint64 // lower bound of the ranks in use
+	nextRank  uint64
 
 	pages                    uint64 // a bit for each page of the table that has a key
 	spiltPending, spiltReady uint64 // busy keys outside the table
@@ -105,18 +105,18 @@ type ordering struct {
 }
 
 func newOrdering(field []byte) *ordering {
-	return &ordering{field: string(field), epoch: 1, firstTicket: 1, nextTicket: 1}
+	return &ordering{field: string(field), epoch: 1, firstRank: 1, nextRank: 1}
 }
 
 func (o *ordering) append(b []byte) []byte {
 	b = wire.AppendBytes(b, []byte(o.field))
-	b = appendUvarints(b, o.epoch, o.parked, o.ready, o.firstTicket, o.nextTicket, o.spiltPending, o.spiltReady)
+	b = appendUvarints(b, o.epoch, o.parked, o.ready, o.firstRank, o.nextRank, o.spiltPending, o.spiltReady)
 	return o.last.appendShort(o.first.appendShort(binary.BigEndian.AppendUint64(b, o.pages)))
 }
 
 func readOrdering(r *recordReader) *ordering {
 	return &ordering{
-		field: string(r.Bytes()), epoch: r.Uvarint(), parked: r.Uvarint(), ready: r.Uvarint(), firstTicket: r.Uvarint(), nextTicket: r.Uvarint(),
+		field: string(r.Bytes()), epoch: r.Uvarint(), parked: r.Uvarint(), ready: r.Uvarint(), firstRank: r.Uvarint(), nextRank: r.Uvarint(),
 		spiltPending: r.Uvarint(), spiltReady: r.Uvarint(), pages: r.U64(), first: r.shortID(), last: r.shortID(),
 	}
 }
@@ -126,8 +126,8 @@ func (o *ordering) print() string {
 	if o == nil {
 		return ""
 	}
-	return fmt.Sprintf(" ordered=[%q epoch=%d parked=%d,%v,%v ready=%d tickets=%d,%d pages=%#x spilt=%d,%d]",
-		o.field, o.epoch, o.parked, o.first, o.last, o.ready, o.firstTicket, o.nextTicket, o.pages, o.spiltPending, o.spiltReady)
+	return fmt.Sprintf(" ordered=[%q epoch=%d parked=%d,%v,%v ready=%d ranks=%d,%d pages=%#x spilt=%d,%d]",
+		o.field, o.epoch, o.parked, o.first, o.last, o.ready, o.firstRank, o.nextRank, o.pages, o.spiltPending, o.spiltReady)
 }
 
 // hashOf returns the hash of the key of the entry with the record raw. Without the field, the key is the empty string.
@@ -146,14 +146,14 @@ func (o *ordering) hashOf(raw []byte) keyHash {
 // busyKey is a key that has a pending entry or a ready one.
 //
 //	+---------+-------------+----------------+----------------+-------------------------------------+
-//	| hash 16 | id short ID | ticket uvarint | queued uvarint | next: short ID, if queued is not 0  |
+//	| hash 16 | id short ID | rank uvarint   | queued uvarint | next: short ID, if queued is not 0  |
 //	+---------+-------------+----------------+----------------+-------------------------------------+
 //
 // Outside the table, the epoch in which the record was written follows as a uvarint. The queue of an older epoch is empty.
 type busyKey struct {
 	hash   keyHash
 	id     ID     // the pending or ready entry
-	ticket uint64 // zero: id is pending
+	rank   uint64 // zero: id is pending
 	queued uint64 // entries that are parked behind id
 	next   ID     // the least of them
 
@@ -163,11 +163,11 @@ type busyKey struct {
 // noSlot is the slot of a key outside the table.
 const noSlot = -1
 
-func (k *busyKey) isReady() bool { return k.ticket != 0 }
+func (k *busyKey) isReady() bool { return k.rank != 0 }
 
 func (k *busyKey) append(b []byte) []byte {
 	b = k.id.appendShort(append(b, k.hash[:]...))
-	b = binary.AppendUvarint(binary.AppendUvarint(b, k.ticket), k.queued)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, k.rank), k.queued)
 	if k.queued > 0 {
 		b = k.next.appendShort(b)
 	}
@@ -175,7 +175,7 @@ func (k *busyKey) append(b []byte) []byte {
 }
 
 func readBusyKey(r *recordReader, slot int) busyKey {
-	k := busyKey{hash: readKeyHash(r), id: r.shortID(), ticket: r.Uvarint(), queued: r.Uvarint(), slot: slot}
+	k := busyKey{hash: readKeyHash(r), id: r.shortID(), rank: r.Uvarint(), queued: r.Uvarint(), slot: slot}
 	if k.queued > 0 {
 		k.next = r.shortID()
 	}
@@ -193,7 +193,7 @@ func decodeSpilt(b []byte, epoch uint64) (busyKey, error) {
 }
 
 func (k *busyKey) print() string {
-	return fmt.Sprintf("%x %v ticket=%d queued=%d,%v", k.hash, k.id, k.ticket, k.queued, k.next)
+	return fmt.Sprintf("%x %v rank=%d queued=%d,%v", k.hash, k.id, k.rank, k.queued, k.next)
 }
 
 // print describes k for PrintKey.

@@ -80,27 +80,27 @@ func (b busyKeys) dequeue(k *busyKey, id ID) (err error) {
 	return firstError(err, b.tx.batch.Delete(b.queueKey(k.hash, id)))
 }
 
-// promote makes the first entry in the queue of k ready, under this ticket.
-func (b busyKeys) promote(k *busyKey, ticket uint64) error {
+// promote makes the first entry in the queue of k ready, under this rank.
+func (b busyKeys) promote(k *busyKey, rank uint64) error {
 	id := k.next
 	if err := b.dequeue(k, id); err != nil {
 		return err
 	}
-	return b.change(k, id, ticket)
+	return b.change(k, id, rank)
 }
 
-// drawTicket lines a key up behind those with a ready entry, and wakes the blocked readers.
-func (b busyKeys) drawTicket() uint64 {
-	b.nextTicket++
+// drawRank lines a key up behind those with a ready entry, and wakes the blocked readers.
+func (b busyKeys) drawRank() uint64 {
+	b.nextRank++
 	b.ready++
 	b.tx.touchHead(b.h)
-	return b.nextTicket - 1
+	return b.nextRank - 1
 }
 
-// returnTicket counts one key less in that line. The caller changes or frees the key.
-func (b busyKeys) returnTicket() {
+// returnRank counts one key less in that line. The caller changes or frees the key.
+func (b busyKeys) returnRank() {
 	if b.ready--; b.ready == 0 {
-		b.firstTicket = b.nextTicket
+		b.firstRank = b.nextRank
 	}
 }
 
@@ -113,12 +113,12 @@ func (b busyKeys) finish(id ID) error {
 	case k.queued == 0:
 		return b.free(k)
 	}
-	return firstError(b.promote(k, b.drawTicket()), b.tx.step(parkUnits))
+	return firstError(b.promote(k, b.drawRank()), b.tx.step(parkUnits))
 }
 
 // begin notes that the ready entry of k becomes pending.
 func (b busyKeys) begin(k *busyKey) error {
-	b.returnTicket()
+	b.returnRank()
 	return firstError(b.change(k, k.id, 0), b.unlist(k.id))
 }
 
@@ -132,9 +132,9 @@ func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 	case id != k.id:
 		err = firstError(b.dequeue(k, id), b.save(k))
 	case k.queued > 0:
-		err = b.promote(k, k.ticket)
+		err = b.promote(k, k.rank)
 	default:
-		b.returnTicket()
+		b.returnRank()
 		err = b.free(k)
 	}
 	return firstError(err, b.unlist(id))
@@ -157,6 +157,6 @@ func (b busyKeys) dropAll() (err error) {
 	b.h.held.letGo(b.first, b.last)
 	b.epoch++
 	b.parked, b.first, b.last = 0, ID{}, ID{}
-	b.ready, b.spiltReady, b.firstTicket = 0, 0, b.nextTicket
+	b.ready, b.spiltReady, b.firstRank = 0, 0, b.nextRank
 	return err
 }

@@ -95,22 +95,22 @@ func (o *orderedRead) dropTrimmed() error {
 	return nil
 }
 
-// takeReady delivers ready entries in the order of their tickets.
+// takeReady delivers ready entries in the order of their ranks.
 func (o *orderedRead) takeReady() (err error) {
 	entries := o.tx.entryCursor(o.h)
 	for err == nil && o.ready > 0 && o.goesOn() && !entries.exhausted() {
 		var k *busyKey
-		if k, err = o.ofTicket(o.firstTicket); err == nil && k != nil {
+		if k, err = o.ofRank(o.firstRank); err == nil && k != nil {
 			err = o.takeReadyOf(k, entries)
 		} else {
 			o.examine(nil)
-			o.firstTicket++
+			o.firstRank++
 		}
 	}
 	return firstError(err, entries.close())
 }
 
-// takeReadyOf delivers the ready entry of k, which has the first ticket, or drops the entry if it was deleted.
+// takeReadyOf delivers the ready entry of k, which has the first rank, or drops the entry if it was deleted.
 func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	id := k.id
 	raw, exists, err := entries.get(id)
@@ -121,7 +121,7 @@ func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	if !exists || o.tx.ended(o.h, raw) || o.hashOf(raw) != k.hash { // after XSETID, another entry may have the ID
 		return o.drop(k, id)
 	}
-	o.firstTicket++
+	o.firstRank++
 	if err := firstError(o.take.addNew(id, raw, o.extra), o.begin(k)); err != nil {
 		return err
 	}

@@ -65,10 +65,10 @@ func decodeBusyPage(number int, b []byte) (*busyPage, error) {
 
 // busyTable is the decoded table of a group.
 type busyTable struct {
-	pages    [tablePages]*busyPage // nil: not used so far
-	byHash   map[keyHash]*busyKey
-	byID     map[ID]*busyKey     // the keys with a pending entry
-	byTicket map[uint64]*busyKey // the keys with a ready entry
+	pages  [tablePages]*busyPage // nil: not used so far
+	byHash map[keyHash]*busyKey
+	byID   map[ID]*busyKey     // the keys with a pending entry
+	byRank map[uint64]*busyKey // the keys with a ready entry
 
 	full, dirty, stored uint64 // a bit for each page that has no free slot, that flush has to write, and that has a record
 	buf                 []byte // of flush
@@ -76,7 +76,7 @@ type busyTable struct {
 
 func (t *busyTable) index(k *busyKey) {
 	if k.isReady() {
-		t.byTicket[k.ticket] = k
+		t.byRank[k.rank] = k
 	} else {
 		t.byID[k.id] = k
 	}
@@ -84,7 +84,7 @@ func (t *busyTable) index(k *busyKey) {
 
 func (t *busyTable) unindex(k *busyKey) {
 	if k.isReady() {
-		delete(t.byTicket, k.ticket)
+		delete(t.byRank, k.rank)
 	} else {
 		delete(t.byID, k.id)
 	}
@@ -105,7 +105,7 @@ func (tx *Tx) busyKeys(h *Head, g *group) (busyKeys, error) {
 	if b.table != nil {
 		return b, nil
 	}
-	t := &busyTable{byHash: map[keyHash]*busyKey{}, byID: map[ID]*busyKey{}, byTicket: map[uint64]*busyKey{}, stored: b.pages}
+	t := &busyTable{byHash: map[keyHash]*busyKey{}, byID: map[ID]*busyKey{}, byRank: map[uint64]*busyKey{}, stored: b.pages}
 	for left := b.pages; left != 0; left &= left - 1 {
 		n := bits.TrailingZeros64(left)
 		v, err := b.indexed(append(b.key(0, orderPage), byte(n)))
@@ -201,28 +201,28 @@ func (b busyKeys) ofPending(id ID) (*busyKey, error) {
 	return b.named(v)
 }
 
-// ofTicket returns the key that has this ticket, or nil if the ticket was returned.
-func (b busyKeys) ofTicket(ticket uint64) (*busyKey, error) {
-	if k := b.table.byTicket[ticket]; k != nil || b.spiltReady == 0 {
+// ofRank returns the key that has this rank, or nil if the rank was returned.
+func (b busyKeys) ofRank(rank uint64) (*busyKey, error) {
+	if k := b.table.byRank[rank]; k != nil || b.spiltReady == 0 {
 		return k, nil
 	}
-	v, ok, err := b.tx.kv.Get(b.ticketKey(ticket))
+	v, ok, err := b.tx.kv.Get(b.rankKey(rank))
 	if err != nil || !ok {
 		return nil, err
 	}
 	return b.named(v)
 }
 
-func (b busyKeys) ticketKey(ticket uint64) []byte {
-	return binary.BigEndian.AppendUint64(b.key(b.epoch, orderReady), ticket)
+func (b busyKeys) rankKey(rank uint64) []byte {
+	return binary.BigEndian.AppendUint64(b.key(b.epoch, orderReady), rank)
 }
 
-// occupy makes a free key busy with the entry id. A zero ticket means that the entry is pending.
-func (b busyKeys) occupy(hash keyHash, id ID, ticket uint64) error {
+// occupy makes a free key busy with the entry id. A zero rank means that the entry is pending.
+func (b busyKeys) occupy(hash keyHash, id ID, rank uint64) error {
 	t := b.table
 	n := bits.TrailingZeros64(^t.full)
 	if n == tablePages {
-		return b.spill(&busyKey{hash: hash, id: id, ticket: ticket, slot: noSlot})
+		return b.spill(&busyKey{hash: hash, id: id, rank: rank, slot: noSlot})
 	}
 	if t.pages[n] == nil {
 		t.pages[n] = new(busyPage)
@@ -234,7 +234,7 @@ func (b busyKeys) occupy(hash keyHash, id ID, ticket uint64) error {
 		t.full |= 1 << n
 	}
 	k := &p.keys[i]
-	*k = busyKey{hash: hash, id: id, ticket: ticket, slot: n*pageSlots + i}
+	*k = busyKey{hash: hash, id: id, rank: rank, slot: n*pageSlots + i}
 	t.byHash[hash] = k
 	t.index(k)
 	t.dirty |= 1 << n
@@ -259,14 +259,14 @@ func (b busyKeys) free(k *busyKey) error {
 }
 
 // change makes id the entry of k, as occupy does, and stores the queue of k too.
-func (b busyKeys) change(k *busyKey, id ID, ticket uint64) error {
+func (b busyKeys) change(k *busyKey, id ID, rank uint64) error {
 	if k.slot == noSlot {
 		err := b.unspill(k)
-		k.id, k.ticket = id, ticket
+		k.id, k.rank = id, rank
 		return firstError(err, b.spill(k))
 	}
 	b.table.unindex(k)
-	k.id, k.ticket = id, ticket
+	k.id, k.rank = id, rank
 	b.table.index(k)
 	return b.save(k)
 }
@@ -291,7 +291,7 @@ func (b busyKeys) spiltKey(k *busyKey) []byte {
 func (b busyKeys) spill(k *busyKey) error {
 	if k.isReady() {
 		b.spiltReady++
-		return firstError(b.save(k), b.tx.batch.Set(b.ticketKey(k.ticket), k.hash[:]))
+		return firstError(b.save(k), b.tx.batch.Set(b.rankKey(k.rank), k.hash[:]))
 	}
 	b.spiltPending++
 	return firstError(b.save(k), b.tx.batch.Set(k.id.appendBytes(b.key(0, orderPending)), k.hash[:]))
@@ -302,7 +302,7 @@ func (b busyKeys) unspill(k *busyKey) error {
 	err := b.tx.batch.Delete(b.spiltKey(k))
 	if k.isReady() {
 		b.spiltReady--
-		return firstError(err, b.tx.batch.Delete(b.ticketKey(k.ticket)))
+		return firstError(err, b.tx.batch.Delete(b.rankKey(k.rank)))
 	}
 	b.spiltPending--
 	return firstError(err, b.tx.batch.Delete(k.id.appendBytes(b.key(0, orderPending))))
