@@ -102,7 +102,7 @@ func TestRootAnswersOrRedirects(t *testing.T) {
 	before := r.storedRecords()
 	for _, line := range []string{
 		"XADD s * k d", "XLEN s", "XRANGE s - +", "XREAD STREAMS plain s 0 0", "XREADGROUP GROUP g c STREAMS plain s > >", "XACK s g 1-1", "XINFO STREAM s",
-		"XGROUP CREATE s g 0", "XCFGSET s TRIM-MAXLEN 1", "DEL plain s", "UNLINK s", "MEMORY USAGE s", "XSCHED LIST s", "XREPLAY s plain IDS 1 1-1", "_XLASTID s",
+		"XGROUP CREATE s g 0", "XCFGSET s TRIM-MAXLEN 1", "DEL plain s", "UNLINK s", "MEMORY USAGE s", "XSCHED LIST s", "XREPLAY plain s IDS 1 1-1", "_XLASTID s",
 	} {
 		r.expectLines(line + " => redirect s v1 n2")
 	}

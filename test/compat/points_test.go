@@ -378,7 +378,7 @@ var points = []point{
 		{"xreadgroup", "XREADGROUP GROUP COUNT STREAMS STREAMS s >", `[["s", [["6-0", ["f", "6"]]]]]`},
 	}},
 	{number: 56, name: "a transaction over slots", here: []shown{
-		{"router/multi_test.go", "multiCases", `{"two slots", []string{"MULTI", "+OK", "XADD A * k v", "+QUEUED", "XADD B * k v", "+QUEUED", "EXEC",`},
+		{"router/multi_test.go", "multiCases", `{"two slots", []string{"MULTI", "+OK", "XADD A * k v", "+QUEUED", "XLEN B", "+QUEUED", "EXEC",`},
 	}},
 	{number: 57, name: "XNACK", here: []shown{
 		{"xnack", "XPENDING s g - + 10", `[["1-0", "", :-1, :1], ["2-0", "c1", :0, :1], ["3-0", "", :-1, :0]]`},

@@ -150,7 +150,7 @@ func withoutForeign(v resp.Value) resp.Value {
 }
 
 // ownCommands are Millrace's own.
-var ownCommands = []string{"millrace", "xackadd", "xfence", "xgroup|cfgset", "xreplay", "xsched"}
+var ownCommands = []string{"millrace", "xackadd", "xfence", "xgroup|cfgset", "xpart", "xreplay", "xsched"}
 
 // TestCommandInfo compares the reply to COMMAND for each command that both have.
 func TestCommandInfo(t *testing.T) {
@@ -197,6 +197,7 @@ var docsDifferences = []tableDifference{
 	{"set", "history", "IFEQ, IFNE and those of digests are newer."},
 	{"xadd", "arguments", "KEEPREF, DELREF, ACKED, IDMP and IDMPAUTO are newer."},
 	{"xadd", "history", "KEEPREF, DELREF, ACKED, IDMP and IDMPAUTO are newer."},
+	{"xgroup|create", "arguments", "ORDERED is Millrace's own."},
 	{"xinfo|consumers", "history", "The field inactive is newer."},
 	{"xinfo|groups", "arguments", "POLICY is Millrace's own."},
 	{"xinfo|stream", "arguments", "POLICY is Millrace's own."},
