@@ -323,11 +323,11 @@ func (p *pipeline) isEmpty() bool {
 	return p.head == nil
 }
 
-// awaitAnswers holds the reader until all requests are done. None of them may be serial.
+// awaitAnswers holds the reader until all requests are done, or the connection has ended. None of them may be serial.
 func (p *pipeline) awaitAnswers() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for q := p.head; q != nil; {
+	for q := p.head; q != nil && !p.dead; {
 		if q.done {
 			q = q.next
 			continue

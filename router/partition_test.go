@@ -518,3 +518,19 @@ func TestIdempotentAddsToClosedStream(t *testing.T) {
 		t.Errorf("%d XADDs have waited in %d turns", n, asked)
 	}
 }
+
+// The reader may append a request while another goroutine closes the connection. Nobody answers that request.
+func TestReaderEndsAfterKill(t *testing.T) {
+	p := &pipeline{dead: true, head: &request{}}
+	p.work.L, p.room.L = &p.mu, &p.mu
+	ended := make(chan struct{})
+	go func() {
+		p.awaitAnswers()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(10 * time.Second):
+		t.Fatal("the reader waits for an answer on a closed connection")
+	}
+}
