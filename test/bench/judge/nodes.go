@@ -81,7 +81,9 @@ func (b *bench) measureCluster(ctx context.Context, like *system, nodes int) (f 
 	if err != nil {
 		return f, err
 	}
-	got, err := drive(ctx, s.pids, lanes, b.long/time.Duration(len(clusterSizes)))
+	turn := b.long / time.Duration(len(clusterSizes))
+	defer b.profile(ctx, s, "nodes"+strconv.Itoa(nodes), turn)()
+	got, err := drive(ctx, s.pids, lanes, turn)
 	if err != nil {
 		return f, err
 	}
