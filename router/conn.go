@@ -29,6 +29,7 @@ type conn struct {
 	in      *reader
 	out     *writer
 	blocked *blockedRead // the one that has yet to end; nil: none
+	stay    stay         // at one partition; only handlers use it
 }
 
 // newConn returns a connection. It needs no password if open is true.

@@ -141,7 +141,11 @@ func (m *mixedRead) sendAhead(admit func() bool) {
 	if failed != nil {
 		return
 	}
-	j, timeout := d.first()
+	j, timeout := d.besideAcks(), tryTimeout
+	if j == nil {
+		j, timeout = d.first()
+		m.q.c.stay = stay{turn: d.turn, left: stayReads, until: m.r.now() + int64(stayTime)}
+	}
 	if j == nil {
 		return
 	}
@@ -154,6 +158,36 @@ func (m *mixedRead) sendAhead(admit func() bool) {
 		p.calls.Start(&j.Job, limits)
 	}
 	d.ahead, m.ahead = j, d
+}
+
+// A stay lets a fast worker read one partition several times in a row. Then its XACKs and its next read go to
+// the same shard, and share a message and a record. The two bounds keep the other partitions from waiting long.
+type stay struct {
+	turn  int   // the partition
+	left  int   // further reads
+	until int64 // when it ends in any case
+}
+
+const (
+	stayReads = 7
+	stayTime  = 100 * time.Millisecond
+)
+
+// besideAcks returns the next read of the connection's stay, or nil if that has ended or the XACKs are for other shards.
+func (d *delivery) besideAcks() *serialJob {
+	s, p := &d.q.c.stay, d.q.c.pipe
+	at := slices.IndexFunc(d.shards, func(g fanout.Group) bool { return slices.Contains(g.Partitions, s.turn) })
+	if at < 0 || s.left == 0 || d.r.now() >= s.until {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if same, _ := p.acksOn(d.shards[at].Shard, d.r.wasSplit); !same {
+		return nil
+	}
+	s.left--
+	d.turn = s.turn
+	return d.readOf(d.shards[at])
 }
 
 // acksOn reports whether a request without an answer has a job for a shard. A read must not overtake that XACK, because it could

@@ -382,6 +382,21 @@ func TestPartitionedReadTravelsWithAcks(t *testing.T) {
 	}
 }
 
+func TestStayEnds(t *testing.T) {
+	_, c := newGroupRig(t)
+	c.addKeys(600)
+	id, served := "0-1", map[string]bool{}
+	for range 6 * (1 + stayReads) {
+		c.sendWhole("XACK s g "+id, "XREADGROUP GROUP g c COUNT 1 STREAMS s >")
+		c.recv()
+		id = c.streamsRead()["s"][0]
+		served[id[len(id)-1:]] = true
+	}
+	if len(served) != 6 {
+		t.Errorf("a worker that acknowledges each entry has read only the partitions %v", served)
+	}
+}
+
 // heldCalls returns the number of calls that no node has begun to handle.
 func (cl *cluster) heldCalls() (n int) {
 	for _, box := range cl.boxes {
