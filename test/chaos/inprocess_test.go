@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -214,6 +215,32 @@ func TestKeyedWithoutFaults(t *testing.T) {
 		t.Error(err)
 	}
 	n.mustHaveSeen(t, keyed.SawScale, keyed.SawMove, keyed.SawLag, keyed.SawEnd)
+	n.report(t)
+}
+
+// TestTransactionsOverCrashes ends nodes between the steps of their clients' transactions, so that leaders deliver parts once more.
+func TestTransactionsOverCrashes(t *testing.T) {
+	n := startNodes(t, 3, 400)
+	e, err := workload.Start(n.env, 1, workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Keyed: *inTime, Hurried: true}, n.verdicts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 2 * len(n.servers) {
+		time.Sleep(time.Second)
+		s := n.servers[i%len(n.servers)]
+		s.n.Abort()
+		if err := <-s.done; !errors.Is(err, node.ErrAborted) {
+			t.Fatalf("an aborted node ended with %v", err)
+		}
+		s.cancel()
+		s.start(t)
+		awaitHealthy(t, n.servers)
+	}
+	e.Stop()
+	if err := e.Finish(everywhere); err != nil {
+		t.Error(err)
+	}
+	n.mustHaveSeen(t, keyed.SawWhole, keyed.SawUnknown)
 	n.report(t)
 }
 

@@ -70,7 +70,7 @@ var catchers = []catcher{
 	{"0", "stale reads go back in time after a crash", "shard", "^TestStaleReadsAfterCrash$", time.Minute},
 	{"A", "a merged read leaves the partitions behind its cursor open", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
 	{"B", "a new partition's group does not wait for its parent", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
-	{"C", "a part of a transaction runs again", "internal/courier", "^TestRouterDiesAtEachStep$", time.Minute},
+	{"C", "a part of a transaction runs again", "test/chaos", "^TestTransactionsOverCrashes$", 2 * time.Minute},
 }
 
 func main() {

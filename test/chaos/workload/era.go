@@ -57,6 +57,8 @@ type Load struct {
 	// Keyed is the time over which the SCALEs of a partitioned stream are spread. With 0, the era has none of the clients that
 	// package keyed checks.
 	Keyed time.Duration
+	// Hurried sends the transactions of these clients without a pause, so that each crash meets some.
+	Hurried bool
 }
 
 // Era is a part of a run with streams of its own.

@@ -121,7 +121,9 @@ func (k *keyedLoad) transfer(ctx context.Context, id uint64) {
 		if !k.transact(s, c, t) {
 			s.fail(ctx)
 		}
-		sleep(ctx, transferEvery)
+		if !k.load.Hurried {
+			sleep(ctx, transferEvery)
+		}
 	}
 }
 
