@@ -103,13 +103,13 @@ var (
 	ShardWaits = kind("shard-split-waits", Notice, "A split was asked for, and is not done yet.",
 		"it is split when all its replicas have caught up; millrace shard unsplit takes that back")
 	ShardLarge = kind("shard-large", Notice, "A shard is too large or too busy.",
-		"trim the largest streams, or use several")
+		"trim the largest streams, or use several or partitioned ones")
 	ShardCrowded = kind("shard-crowded", Notice, "Replicas of a shard share a locality, although another one has a node.",
 		"a replica moves by itself, unless the shard is pinned, moves are paused, or the other place has no room")
 	UpgradeOpen = kind("upgrade-open", Notice, "All nodes have a new version, and its features are still switched off.",
 		"run millrace cluster upgrade finalize once you do not want to go back")
 	SlotHot = kind("slot-hot", Notice, "One stream or one {tag} keeps a shard busy, so that a split would not help.",
-		"use several streams")
+		"use several streams, or a partitioned one")
 	NodeIsDead = kind("node-dead", Notice, "A node was silent for so long that others get its replicas.",
 		"start it, or remove it with millrace node forget")
 	NodeDrained = kind("node-drained", Notice, "An operator has drained a node.",
