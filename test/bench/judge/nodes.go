@@ -24,6 +24,8 @@ var clusterSizes = []int{3, 6, 9}
 const (
 	partitionsPerNode = 4
 	clientsPerNode    = 4
+	// deepBatch is the number of XADDs in flight for a client of row nodes-deep, so that each of nine shards gets dozens at once.
+	deepBatch = 250
 )
 
 // clusterFigures are the costs of one entry in a cluster. Each figure of the busiest node is the greatest of any node.
@@ -42,21 +44,23 @@ type clusterFigures struct {
 func entrySpread(s sample) float64 { return s.Clusters[1].EntrySpread }
 func cpuSpread(s sample) float64   { return s.Clusters[1].CPUSpread }
 
-// nodesTurn measures one partitioned stream on a new cluster of each size.
-func nodesTurn(ctx context.Context, b *bench, like *system) (got sample, err error) {
-	for _, nodes := range clusterSizes {
-		f, err := b.measureCluster(ctx, like, nodes)
-		if err != nil {
-			return sample{}, fmt.Errorf("%d nodes: %w", nodes, err)
+// nodesTurn measures one partitioned stream on a new cluster of each size. Each client has depth XADDs in flight.
+func nodesTurn(depth int) func(context.Context, *bench, *system) (sample, error) {
+	return func(ctx context.Context, b *bench, like *system) (got sample, err error) {
+		for _, nodes := range clusterSizes {
+			f, err := b.measureCluster(ctx, like, nodes, depth)
+			if err != nil {
+				return sample{}, fmt.Errorf("%d nodes: %w", nodes, err)
+			}
+			b.say("  %d nodes: %s entries/s, %s µs of processor each", nodes, number(f.Rate), number(f.CPUUS))
+			got.Clusters = append(got.Clusters, f)
 		}
-		b.say("  %d nodes: %s entries/s, %s µs of processor each", nodes, number(f.Rate), number(f.CPUUS))
-		got.Clusters = append(got.Clusters, f)
+		got.Value = got.Clusters[1].CPUUS / got.Clusters[0].CPUUS
+		return got, nil
 	}
-	got.Value = got.Clusters[1].CPUUS / got.Clusters[0].CPUUS
-	return got, nil
 }
 
-func (b *bench) measureCluster(ctx context.Context, like *system, nodes int) (f clusterFigures, err error) {
+func (b *bench) measureCluster(ctx context.Context, like *system, nodes, depth int) (f clusterFigures, err error) {
 	dir := filepath.Join(b.dir, like.key, "sized") // beside the binary of the other rows
 	defer func() { _ = os.RemoveAll(dir) }()
 	s, err := startMillrace(dir, nodes, "--shards", strconv.Itoa(nodes), "--memory", memoryBudget)
@@ -71,7 +75,7 @@ func (b *bench) measureCluster(ctx context.Context, like *system, nodes int) (f 
 		return f, err
 	}
 	clients := nodes * clientsPerNode
-	lanes, err := openLanes(clients, keyedScript([]string{partitionedName}).onAllNodes(ctx, s, clients))
+	lanes, err := openLanes(clients, keyedScript([]string{partitionedName}, depth).onAllNodes(ctx, s, clients))
 	if err != nil {
 		return f, err
 	}
@@ -82,7 +86,7 @@ func (b *bench) measureCluster(ctx context.Context, like *system, nodes int) (f 
 		return f, err
 	}
 	turn := b.long / time.Duration(len(clusterSizes))
-	defer b.profile(ctx, s, "nodes"+strconv.Itoa(nodes), turn)()
+	defer b.profile(ctx, s, fmt.Sprintf("nodes-%dx%d", nodes, depth), turn)()
 	got, err := drive(ctx, s.pids, lanes, turn)
 	if err != nil {
 		return f, err
@@ -198,12 +202,12 @@ func spread(all []float64) (percent float64) {
 	return percent
 }
 
-// clusterTable shows the clusters of row nodes. It is empty if that was not measured.
+// clusterTable shows the clusters of the rows nodes and nodes-deep. It is empty if neither was measured.
 func (r *result) clusterTable() string {
-	t := [][]string{{"nodes", "entries/s", "µs, all nodes", "µs, busiest", "bytes to disk, busiest", "network bytes, busiest", "spread of entries", "spread of µs"}}
+	t := [][]string{{"row", "nodes", "entries/s", "µs, all nodes", "µs, busiest", "bytes to disk, busiest", "network bytes, busiest", "spread of entries", "spread of µs"}}
 	for _, m := range r.Rows {
 		for _, f := range m.Medians[millrace].Clusters {
-			t = append(t, []string{strconv.Itoa(f.Nodes), number(f.Rate), number(f.CPUUS), number(f.BusiestCPUUS), number(f.BusiestDiskB),
+			t = append(t, []string{m.Key, strconv.Itoa(f.Nodes), number(f.Rate), number(f.CPUUS), number(f.BusiestCPUUS), number(f.BusiestDiskB),
 				number(f.BusiestNetworkB), number(f.EntrySpread) + " %", number(f.CPUSpread) + " %"})
 		}
 	}

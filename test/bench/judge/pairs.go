@@ -54,7 +54,7 @@ func (r *result) pairTable() string {
 const (
 	keyField = "k"
 	keyCount = 10_000
-	// keyedDepth is the number of XADDs in a batch of keyedScript.
+	// keyedDepth is the usual number of XADDs in a batch of keyedScript.
 	keyedDepth = 16
 
 	partitionedName = "bench-partitioned"
@@ -62,10 +62,10 @@ const (
 	orderedName     = "bench-ordered"
 )
 
-// keyedScript builds one XADD for each key. Of several streams, a key gets the one with the number of its partition.
-func keyedScript(streams []string) *script {
+// keyedScript builds one XADD for each key, in batches of depth. Of several streams, a key gets the one with the number of its partition.
+func keyedScript(streams []string, depth int) *script {
 	value, i := string(make([]byte, valueBytes)), 0
-	sc := newScript(keyCount/keyedDepth, keyedDepth, "$", func(dst []byte) []byte {
+	sc := newScript(keyCount/depth, depth, "$", func(dst []byte) []byte {
 		i++
 		key := "c" + strconv.Itoa(i)
 		stream := streams[crc32.ChecksumIEEE([]byte(key))%uint32(len(streams))]
@@ -165,14 +165,14 @@ func partitionedAdds(plain bool) turnFunc {
 		if err != nil {
 			return sample{}, err
 		}
-		return b.driveLanes(ctx, s, clients, keyedScript(streams).onAllNodes(ctx, s, clients))
+		return b.driveLanes(ctx, s, clients, keyedScript(streams, keyedDepth).onAllNodes(ctx, s, clients))
 	}
 }
 
 // fillKeyed adds entries of all keys, enough for a turn of consumers.
 func (b *bench) fillKeyed(ctx context.Context, s *system, streams []string) error {
 	const clients = 16
-	lanes, err := openLanes(clients, keyedScript(streams).onAllNodes(ctx, s, clients))
+	lanes, err := openLanes(clients, keyedScript(streams, keyedDepth).onAllNodes(ctx, s, clients))
 	if err != nil {
 		return err
 	}

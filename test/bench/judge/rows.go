@@ -223,10 +223,13 @@ var rows = []row{
 		load: on(load{turn: paired(batches(true), batches(false))}, millrace),
 	}, {
 		key: "nodes", title: "XADD to one partitioned stream: processor time for an entry with 6 nodes, by that with 3", unit: "", less: true, once: true, slow: true, long: true,
-		load: on(load{turn: nodesTurn}, millrace),
+		load: on(load{turn: nodesTurn(keyedDepth)}, millrace),
 		goals: []goal{atMost("6 nodes by 3", value, 1.3, 0),
 			atMost("6 nodes: entries of a shard, % from the mean", entrySpread, 10, 0),
 			atMost("6 nodes: processor time of a node, % from the mean", cpuSpread, 25, 0)},
+	}, {
+		key: "nodes-deep", title: "the same with 250 instead of 16 in flight for each client", unit: "", less: true, once: true, slow: true, long: true,
+		load: on(load{turn: nodesTurn(deepBatch)}, millrace),
 	}, {
 		key: "growth", title: "XADD MAXLEN ~ 1000 to 1,000 streams: processor time at the end, by that at the start", unit: "", less: true, once: true, slow: true,
 		load:  on(load{turn: growthTurn}, millrace, redis),
