@@ -254,6 +254,9 @@ func (r *round) count(s step, refusal error) error {
 		return r.leaveOut(&r.Tally, "an entry beyond FULL-BYTES of XCFGSET or stream-policies", s.key)
 	}
 	if refusal != nil {
+		if err := r.checkReplaceable(s.key); err != nil { // it would take the next XTRIM or XACK
+			return keyError(s.key, err)
+		}
 		return r.leaveOut(&r.Tally, "a refused "+strings.ToUpper(s.words[0]), s.key)
 	}
 	r.Add("commands", s.key)

@@ -338,7 +338,7 @@ func sameScore(a, b string) bool {
 func (im *Import) compareOptions(k *fileKey) error {
 	s := k.Stream
 	retention := stream.RetentionOf(s)
-	if len(retention) == 0 && s.Fence == 0 && s.Scheduled == nil && !slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil }) {
+	if len(retention) == 0 && s.Fence == 0 && s.Scheduled == nil && !slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil || isOrdered(g) }) {
 		return nil
 	}
 	here, err := readSettings(im.target, string(k.Name))
@@ -356,10 +356,11 @@ func (im *Import) compareOptions(k *fileKey) error {
 	same := has(here.policy, retention) && uint64(here.number("fence")) == s.Fence &&
 		here.number("scheduled") == int64(len(s.Scheduled)) && len(here.groups) == len(s.Groups)
 	for i := 0; same && i < len(s.Groups); i++ {
-		same = has(here.groups[i], stream.RetryOf(&s.Groups[i]).Options)
+		g := &s.Groups[i]
+		same = has(here.groups[i], stream.RetryOf(g).Options) && (g.Order == nil || field(here.groups[i], "ordered") == string(g.Order.Field))
 	}
 	if !same {
-		return mismatch("its retention, fence, retry policies or scheduled entries are")
+		return mismatch("its retention, fence, retry policies, ordered groups or scheduled entries are")
 	}
 	return nil
 }

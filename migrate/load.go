@@ -235,6 +235,9 @@ func (im *Import) dropReplaced(key string) error {
 	if !im.Replace {
 		return nil
 	}
+	if err := im.checkReplaceable(key); err != nil {
+		return keyError(key, err)
+	}
 	if im.DryRun {
 		return im.foreseeDrop(key)
 	}

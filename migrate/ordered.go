@@ -3,6 +3,7 @@ package migrate
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"millrace/admin"
@@ -28,6 +29,9 @@ func isOrdered(g rdb.Group) bool { return g.Order != nil }
 // isOrderedRow is isOrdered for a row of XINFO GROUPS key POLICY.
 func isOrderedRow(row resp.Value) bool { return field(row, "ordered") != "" }
 
+// sameOrder reports whether two such rows have the same ORDERED, or none.
+func sameOrder(a, b resp.Value) bool { return field(a, "ordered") == field(b, "ordered") }
+
 // orders reports whether the stream has an ordered group with a name.
 func (s settings) orders(group string) bool {
 	return slices.ContainsFunc(s.groups, func(row resp.Value) bool { return field(row, "name") == group && isOrderedRow(row) })
@@ -43,6 +47,7 @@ func rewind(g *rdb.Group) bool {
 		return false
 	}
 	before, _ := stream.ID(slices.MinFunc(oldest, rdb.ID.Compare)).Pred() // no entry has the ID 0-0
+	before.Seq = min(before.Seq, math.MaxInt64)                           // few clients can parse more
 	if rdb.ID(before).Compare(g.Delivered) < 0 {
 		g.Delivered, g.EntriesRead = rdb.ID(before), -1
 	}

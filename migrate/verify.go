@@ -3,6 +3,7 @@ package migrate
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -195,6 +196,9 @@ func (c *comparer) compareSettings(key string, here settings) (verdict, error) {
 	if !here.same(there) {
 		return verdict{different, "its retention, its fence or the retry policy of a group differs"}, nil
 	}
+	if !slices.EqualFunc(here.groups, there.groups, sameOrder) {
+		return verdict{different, "the order of a group differs"}, nil
+	}
 	if _, leftOut := c.leftOut.Load(key); !leftOut {
 		a, errThere := there.hashScheduled(c.source.pool, key)
 		b, errHere := here.hashScheduled(c.target, key)
@@ -235,6 +239,9 @@ func (c *comparer) mendKey(key string) error {
 		if there, err := c.source.do("EXISTS", key); err != nil || there.Int > 0 {
 			return keyError(key, err)
 		}
+	}
+	if err := c.checkReplaceable(key); err != nil {
+		return keyError(key, err)
 	}
 	return c.drop(key)
 }

@@ -150,7 +150,24 @@ func (tx *Tx) mergeGroup(s *rdb.Stream, of *group, parts []*Head) (rdb.Group, er
 		}
 	}
 	out.Policy = policy.dumped(nil, nil)
-	return out, nil
+	if out.EntriesRead != unknownRead {
+		return out, nil
+	}
+	last, err := tx.lastOfAllUpTo(parts, ID(out.Delivered)) // few clients can parse the ID before 5-0
+	out.Delivered = rdb.ID(last)
+	return out, err
+}
+
+// lastOfAllUpTo returns the last entry of some streams that is not behind an ID, or 0-0.
+func (tx *Tx) lastOfAllUpTo(streams []*Head, id ID) (last ID, err error) {
+	for _, h := range streams {
+		own, err := tx.lastUpTo(h, id)
+		if err != nil {
+			return last, err
+		}
+		last = maxID(last, own)
+	}
+	return last, nil
 }
 
 // firstUnfinished returns the least ID that is pending, parked or unread in g, and whether there is one.
