@@ -294,3 +294,25 @@ func TestPromotionReleasesChildrenAtOnce(t *testing.T) {
 		t.Errorf("the child is not released within %d ms", b.Shards[0].NowMS-promotedMS)
 	}
 }
+
+// TestFailBackKeepsGroupsAtAnyTime promotes the old side after each number of rounds, as if the other side were lost.
+func TestFailBackKeepsGroupsAtAnyTime(t *testing.T) {
+	for rounds := range 5 {
+		a, b := newCluster(t, 2, 1000), newCluster(t, 1, 1000)
+		a.grow("s", 2)
+		a.change("s", "XGROUP CREATE s g 0 ORDERED k")
+		a.change("s", "XGROUP CFGSET s g MAX-DELIVERIES 9")
+		a.add("s", 8)
+		follow(a, b).catchUp("s")
+		b.everywhere("_MIRROR m promoted")
+		back := follow(b, a)
+		for i := range rounds {
+			back.round(i % 2)
+		}
+		a.everywhere("_MIRROR m promoted")
+		if got := a.describe("s"); !strings.Contains(got, "g k map[max-deliveries:9]") {
+			t.Fatalf("after %d rounds the stream is\n%s", rounds, got)
+		}
+		wantKeyOrder(t, a.consume("s", "g"), 8)
+	}
+}

@@ -171,11 +171,24 @@ func (c *copier) adopt(ctx context.Context) error {
 		return c.discard(ctx)
 	}
 	for _, g := range c.here.Groups {
-		if err := c.alter(ctx, "XGROUP", "DESTROY", c.name, string(g.Name)); err != nil {
+		if err := c.renewGroup(ctx, g.Name); err != nil {
 			return err
 		}
 	}
 	return c.change(ctx, c.name, &c.here, c.epoch, c.there.Number)
+}
+
+// renewGroup destroys a group. If the source has it, it is created again at once, because the source may be lost before the next round.
+func (c *copier) renewGroup(ctx context.Context, name []byte) error {
+	err := c.alter(ctx, "XGROUP", "DESTROY", c.name, string(name))
+	i := slices.IndexFunc(c.there.Groups, func(g stream.FeedGroup) bool { return bytes.Equal(g.Name, name) })
+	if err != nil || i < 0 {
+		return err
+	}
+	if err := c.defineGroup(ctx, c.there.Groups[i], nil, false); !errors.Is(err, errWaits) { // define does the rest
+		return err
+	}
+	return nil
 }
 
 // discard sets the entries of all partitions aside, and deletes the stream.
