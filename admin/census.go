@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 )
 
@@ -93,16 +94,29 @@ type Listing[T any] struct {
 	Missing []uint32 `json:"missing"` // shards without a leader, or whose new leader still counts
 }
 
-// Gaps returns a sentence about the rows that l lacks, or "".
+// Gaps returns a sentence about the rows or partitions that l lacks, or "".
 func (l *Listing[T]) Gaps() string {
 	switch {
 	case len(l.Missing) > 0:
 		return fmt.Sprintf("%d of %d shards answered. These have no leader, or are still being counted: %v.", len(l.Shards), len(l.Shards)+len(l.Missing), l.Missing)
 	case l.LeftOut > 0:
 		return Number(l.LeftOut) + " rows are left out: the quietest if memory is short, and those with names above 1 KiB."
+	case l.hasUncounted():
+		return "Some partitions did not answer, so the numbers of their streams are too low."
 	}
 	return ""
 }
+
+// hasUncounted reports whether a row of l lacks some of its partitions.
+func (l *Listing[T]) hasUncounted() bool {
+	return slices.ContainsFunc(l.Rows, func(row T) bool {
+		r, ok := any(&row).(interface{ uncounted() bool })
+		return ok && r.uncounted()
+	})
+}
+
+func (s *Stream) uncounted() bool { return s.Uncounted > 0 }
+func (g *Group) uncounted() bool  { return g.Uncounted > 0 }
 
 // Bounds of a Query.
 const (

@@ -65,7 +65,7 @@ func (c *Conn) Complete(groups []Group) {
 			g.Trend, g.TrendSeconds = row.Trend, row.TrendSeconds
 			g.Ordered, g.Parked = row.Ordered, row.Parked
 			g.Partitions, g.Uncounted, g.WaitingPartitions = row.Partitions, row.Uncounted, row.WaitingPartitions
-			if g.Lag == UnknownLag {
+			if g.Lag == UnknownLag && row.Uncounted == 0 {
 				g.Lag = row.Lag
 			}
 		}

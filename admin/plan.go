@@ -18,7 +18,8 @@ type Plan struct {
 // PlanDelete plans to delete a stream. It refuses keys of other types.
 func (c *Conn) PlanDelete(key string) (Plan, error) {
 	s, err := c.Stream(key)
-	return Plan{[]string{"DEL", key}, fmt.Sprintf("Deletes the stream %v, at this moment with %s and %s.", Text(key), Counted(s.Entries, "entry"), Counted(s.Groups, "group"))}, err
+	effect := fmt.Sprintf("Deletes the stream %v, at this moment with %s and %s.", Text(key), Counted(s.Entries, "entry"), Counted(s.Groups, "group"))
+	return Plan{[]string{"DEL", key}, effect + textIf(s.Partitioning != nil, " If a group names it as DEAD-LETTER, an empty stream takes its place.")}, err
 }
 
 // PlanTrim plans to keep the newest entries of a stream. keep is their number.

@@ -142,6 +142,8 @@ var (
 		"repair the time service of its machine")
 	GroupLag = kind("group-lag", Warning, "A group reads more slowly than its stream grows.",
 		"millrace consumer list shows whether its consumers still read; start more of them")
+	PartitionsUncounted = kind("partitions-uncounted", Warning, "Partitions of a stream do not answer the census. The stream and its groups have no series meanwhile, so their alerts cannot fire.",
+		"millrace status names shards without a leader, and millrace shard list the busy ones")
 	PendingOld = kind("pending-old", Warning, "An entry was delivered long ago, and is not acknowledged.",
 		"millrace group pending names its consumer; claim the entry, or give the group an ACK-TIMEOUT")
 	DeadLetters = kind("dead-letters", Warning, "A group has given entries up.",

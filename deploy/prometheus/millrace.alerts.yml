@@ -142,6 +142,13 @@ groups:
         annotations:
           summary: "{{ $labels.group }} of {{ $labels.stream }} is so far behind that its lag is not counted."
           runbook_url: docs/reference/problems.md#group-lag
+      - alert: MillracePartitionsUncounted
+        expr: max by (job, stream) (millrace_stream_partitions_uncounted) > 0
+        for: 5m
+        labels: {severity: warning, code: partitions-uncounted}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.stream }} do not answer, so the lags of its groups are unknown."
+          runbook_url: docs/reference/problems.md#partitions-uncounted
       - alert: MillracePendingOld
         expr: max by (job, stream, group) (millrace_group_oldest_pending_seconds) > 900
         for: 5m

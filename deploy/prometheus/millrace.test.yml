@@ -26,6 +26,7 @@ tests:
       - {series: 'millrace_group_lag{stream="s",group="g"}', values: '0+100x60'}
       - {series: 'millrace_group_pending{stream="s",group="far"}', values: '0x60'}
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '0+60x60'}
+      - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '2x60'}
       - {series: 'millrace_dead_letters_total', values: '0+1x60'}
       - {series: 'millrace_archive_lag_seconds', values: '0+60x60'}
       - {series: 'millrace_mirror_lag_seconds{mirror="m",shard="1"}', values: '0+60x60'}
@@ -57,6 +58,7 @@ tests:
           - {labels: '{alertname="MillraceCertExpiry"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagGrowing"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagUnknown"}', value: 1}
+          - {labels: '{alertname="MillracePartitionsUncounted"}', value: 1}
           - {labels: '{alertname="MillracePendingOld"}', value: 1}
           - {labels: '{alertname="MillraceIntentOld"}', value: 1}
           - {labels: '{alertname="MillraceMirrorStalled"}', value: 1}
@@ -89,6 +91,7 @@ tests:
       - {series: 'millrace_group_lag{stream="s",group="g"}', values: '9000-100x60'}
       - {series: 'millrace_group_pending{stream="s",group="g"}', values: '0x60'}
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '5x60'}
+      - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '0x60'}
       - {series: 'millrace_dead_letters_total', values: '3x60'}
       - {series: 'millrace_shard_applied_index{shard="1"}', values: '9x60'}
       - {series: 'millrace_raftlog_sync_seconds_bucket{le="1"}', values: '0+100x60'}
