@@ -258,6 +258,24 @@ func TestSplit(t *testing.T) {
 	f.check()
 }
 
+// The controller needs the status of a shard that was split, also from a node without a replica and after an election.
+func TestSplitShardNamesItsLeader(t *testing.T) {
+	f := newFamily(t, "a", "b", "c")
+	f.parent.startAll()
+	f.parent.leader()
+	f.split()
+	for _, n := range f.parent.nodes {
+		f.parent.eventually("a replica at its end names the leader", func() bool {
+			question, done := newCall(call.Read, 0, "ping")
+			ended := n.shard.Ended() != nil
+			n.shard.Submit(question)
+			_, err := await(t, done)
+			hint, ok := errors.AsType[*call.NotLeader](err)
+			return ended && ok && hint.Leader != "" && hint.Term == f.parent.anyLeader().shard.leads()
+		})
+	}
+}
+
 // anyLeader returns the node whose replica leads, even if it takes no calls.
 func (c *testCluster) anyLeader() *testNode {
 	c.t.Helper()

@@ -86,6 +86,9 @@ func (l *leadership) accept(c *call.Call) error {
 // If Raft does not lead in the call's term now, that term is over or never began here, so
 // the call is refused.
 func (l *leadership) take(c *call.Call) error {
+	if c.Term == 0 && l.over.Load() != nil {
+		return l.hint() // not call.ErrMoved: the controller must find the leader of a split shard, to remove that shard
+	}
 	if c.Term == l.open.Load() || c.Term == 0 {
 		return l.accept(c)
 	}
