@@ -157,3 +157,52 @@ func toAny(words []string) []any {
 	}
 	return out
 }
+
+// TestSplitThenLeaderLost kills the leader of a shard between its split and its removal from the map. The controller has no
+// replica of that shard, so it must ask for the next leader. Otherwise the lost node could never be forgotten.
+func TestSplitThenLeaderLost(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Nodes: 5, Shards: 5})
+	node := func(id string) *Node {
+		return c.Nodes[slices.IndexFunc(c.Nodes, func(n *Node) bool { return n.ID() == id })]
+	}
+	var controller, leader *Node
+	var id uint32
+	eventually(t, "a shard has no replica on the controller's node", func() bool {
+		st, err := c.Status(c.Nodes[0])
+		if err != nil || st.Shards[0].Leader == "" {
+			return false
+		}
+		controller = node(st.Shards[0].Leader)
+		for _, s := range st.Shards[1:] {
+			if s.Leader != "" && s.Leader == s.Preferred && !slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return r.Node == controller.ID() }) {
+				id, leader = s.ID, node(s.Leader)
+			}
+		}
+		return leader != nil
+	})
+	cl := client(controller.Addr.Client)
+	defer cl.Close()
+	if err := cl.Do(t.Context(), "MILLRACE", "SHARD", "SPLIT", id).Err(); err != nil {
+		t.Fatal(err)
+	}
+	ended := func() (replicas int) {
+		for _, n := range c.Nodes {
+			replicas += min(strings.Count(c.LogTail(n, 50), `msg="the shard was split"`), 1)
+		}
+		return replicas
+	}
+	for end := time.Now().Add(time.Minute); ended() < 3; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("the shard was not split")
+		}
+	}
+	lost := leader.ID()
+	c.Kill(leader)
+	eventually(t, "the node is forgotten", func() bool { return cl.Do(t.Context(), "CLUSTER", "FORGET", lost).Err() == nil })
+	eventually(t, "the node is off the map", func() bool {
+		text, err := cl.Do(t.Context(), "CLUSTER", "NODES").Text()
+		return err == nil && !strings.Contains(text, lost)
+	})
+}
