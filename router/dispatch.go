@@ -49,7 +49,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		c.refuseCached(q, argv)
 	default:
 		c.session.lastCmd.Store(cmd)
-		c.awaitPause(cmd)
+		c.awaitPause(cmd, argv)
 		if c.r.trace != nil {
 			q.span = c.r.trace(cmd, argv)
 		}

@@ -25,7 +25,7 @@ type rerouter struct {
 	cache *layoutCache
 	route func(q *request, argv [][]byte) // runs the handler of a command
 
-	// gate is held by the reader while it dispatches a command, and by the writer during the steps above.
+	// gate is held by the reader while it dispatches a command, except during CLIENT PAUSE, and by the writer during the steps above.
 	// It is taken before all other locks, and guards the fields below.
 	gate      sync.Mutex
 	view      *beliefs

@@ -76,11 +76,18 @@ func (p *pausing) left() (actions string, d time.Duration) {
 }
 
 // awaitPause holds the reader of c until its command may run, or until the client is
-// killed.
-func (c *conn) awaitPause(cmd *command.Command) {
+// killed. The reader leaves the rerouter's gate meanwhile, because the writer needs it to
+// answer earlier commands that were redirected.
+func (c *conn) awaitPause(cmd *command.Command, argv [][]byte) {
 	for cmd.Name != "client|unpause" {
 		d, ended := c.r.pausing.holds(c.session.writes(cmd))
-		if d == 0 || !c.pipe.sleep(d, ended) {
+		if d == 0 {
+			return
+		}
+		c.routes.gate.Unlock()
+		alive := c.pipe.sleep(d, ended)
+		c.routes.enter(argv)
+		if !alive {
 			return
 		}
 	}

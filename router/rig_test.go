@@ -148,9 +148,8 @@ func (c *client) ended() {
 // because one that is still awake may submit the first commands before the reader has queued the others.
 func (c *client) sendWhole(lines ...string) {
 	c.t.Helper()
-	buf := make([]byte, 1<<20)
 	eventually(c.t, "the writers sleep", func() bool {
-		for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+		for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 			if strings.Contains(stack, "router.(*writer).run(") && !strings.Contains(stack, "[sync.Cond.Wait") {
 				return false
 			}
@@ -158,6 +157,12 @@ func (c *client) sendWhole(lines ...string) {
 		return true
 	})
 	c.send(lines...)
+}
+
+// allStacks returns the stacks of all goroutines.
+func allStacks() string {
+	buf := make([]byte, 1<<20)
+	return string(buf[:runtime.Stack(buf, true)])
 }
 
 // underWay waits until a client has n commands under way.
