@@ -58,7 +58,7 @@ func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
 		return rehearseBuild(k, fill)
 	}
 	if err := im.checkReplaceable(string(k.Name)); err != nil {
-		return err
+		return keyError(string(k.Name), err)
 	}
 	im.building <- struct{}{}
 	defer func() { <-im.building }()

@@ -24,12 +24,12 @@ const (
 	wouldApply   = "commands that would be applied"
 )
 
-// foresee counts keys that would arrive.
+// foresee counts keys that would arrive. It fails, as the import would, if one is to replace a partitioned stream.
 func (im *Import) foresee(t *Tally, keys ...string) error {
 	var questions [][]string
 	for _, key := range keys {
 		if im.replay.firstForeseen(key) {
-			questions = append(questions, []string{"EXISTS", key})
+			questions = append(questions, []string{"TYPE", key})
 		}
 	}
 	if questions == nil {
@@ -39,9 +39,15 @@ func (im *Import) foresee(t *Tally, keys ...string) error {
 	if err != nil {
 		return err
 	}
-	for i, exists := range replies {
-		switch key := questions[i][1]; {
-		case exists.Int == 0:
+	for i, reply := range replies {
+		key, kind := questions[i][1], admin.Plain(reply)
+		if im.Replace && kind == "stream" {
+			if err := im.checkReplaceable(key); err != nil {
+				return keyError(key, err)
+			}
+		}
+		switch {
+		case kind == "none":
 			t.Add(wouldCopy, key)
 		case im.Replace:
 			t.Add(wouldReplace, key)
@@ -71,6 +77,18 @@ func (im *Import) foreseeDrop(key string) error {
 		return nil
 	}
 	return err
+}
+
+// errPartitionedLetters is the refusal of a DEAD-LETTER that leads from an ordinary stream to a partitioned one.
+var errPartitionedLetters error = admin.Refusal("BUSYKEY DEAD-LETTER names a partitioned stream that does not belong to this stream")
+
+// foreseeDeadLetter returns the error that DEAD-LETTER would get on the imported stream key, if letters is a partitioned stream.
+func (im *Import) foreseeDeadLetter(key, letters string) error {
+	s, err := readSettings(im.target, letters)
+	if s.partitioned() {
+		err = errPartitionedLetters
+	}
+	return keyError(key, err)
 }
 
 // refusalOf returns the refusal that a command would get from any cluster, or nil.

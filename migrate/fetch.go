@@ -119,10 +119,7 @@ func (c *comparer) fetchStream(t *Tally, k *rdb.Key) (err error) {
 		return err
 	}
 	if c.fromMillrace && s.partitioned() {
-		if err := c.checkReplaceable(key); err != nil { // a key that is left out would be deleted there
-			return err
-		}
-		return c.leaveOut(t, "partitioned streams, which an export or a mirror can copy", key)
+		return c.leaveOutStream(t, "partitioned streams, which an export or a mirror can copy", key)
 	}
 	// Samples would be the oldest entries, which may be far smaller than the others. Millrace refuses to measure a
 	// long stream, and a managed server may refuse any.
@@ -133,12 +130,20 @@ func (c *comparer) fetchStream(t *Tally, k *rdb.Key) (err error) {
 		}
 	}
 	if c.fromMillrace && slices.ContainsFunc(s.groups, isOrderedRow) { // no command lists parked entries
-		return c.leaveOut(t, "large streams with an ordered group, which an export or a mirror can copy", key)
+		return c.leaveOutStream(t, "large streams with an ordered group, which an export or a mirror can copy", key)
 	}
 	if err := c.fetchPages(t, k, s); !vanished(err) {
 		return err
 	}
 	return nil
+}
+
+// leaveOutStream is leaveOut for a whole stream. Its key would then be deleted in the target, so it must not be partitioned there.
+func (c *comparer) leaveOutStream(t *Tally, kind, key string) error {
+	if err := c.checkReplaceable(key); err != nil {
+		return err
+	}
+	return c.leaveOut(t, kind, key)
 }
 
 // fetchPages loads a stream while it reads its entries in pages. If clients write meanwhile, the copy may differ from the source.

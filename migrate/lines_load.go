@@ -160,11 +160,11 @@ func (l *linesLoader) flush() error {
 }
 
 func (l *linesLoader) setDeadLetters() error {
-	if l.DryRun {
-		return nil
-	}
 	for _, words := range l.deadLetters {
 		l.restoring.Go(func() error {
+			if l.DryRun {
+				return l.foreseeDeadLetter(words[2], words[5])
+			}
 			if _, err := l.target.do(words...); !vanished(err) { // otherwise the stream was left out, or has expired
 				return keyError(words[2], err)
 			}

@@ -93,9 +93,14 @@ func vanished(err error) bool {
 	return admin.Refused(err, "ERR no such key", "ERR The XGROUP subcommand requires the key to exist", "WRONGTYPE", "NOGROUP")
 }
 
+// keyError puts the name of a key before err, unless err is nil or begins with that name.
 func keyError(key string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("key %v: %w", admin.Text(key), err)
+	prefix := fmt.Sprintf("key %v: ", admin.Text(key))
+	if strings.HasPrefix(err.Error(), prefix) {
+		return err
+	}
+	return fmt.Errorf("%s%w", prefix, err)
 }

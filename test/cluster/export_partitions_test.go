@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"millrace/admin"
 )
 
 // TestExportOfPartitions follows groups through an export, and lets an import meet a partitioned stream.
@@ -58,4 +60,54 @@ func TestExportOfPartitions(t *testing.T) {
 		XREADGROUP GROUP g ann STREAMS KEY > => ()
 		XACK KEY g 2-0 => 1
 		until XREADGROUP GROUP g ann STREAMS KEY > => KEY,3-0,[^-]*`)
+}
+
+// TestDryRunMeetsPartitions wants the same refusal from a dry run as from the import, for each way in which a key arrives.
+func TestDryRunMeetsPartitions(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	source, target, dir := featureCluster(t), featureCluster(t), t.TempDir()
+	from, to := adminConn(t, source.Nodes[0]), adminConn(t, target.Nodes[0])
+	mustDo(t, from, "SET", "text", "v")
+	mustDo(t, from, "XADD", "small", "1", "k", "a")
+	for i := 1; i <= 5; i++ { // too large for RESTORE
+		mustDo(t, from, "XADD", "large", fmt.Sprint(i), "k", strings.Repeat("x", 1<<20))
+		mustDo(t, from, "XADD", "ordered", fmt.Sprint(i), "k", "a", "pad", strings.Repeat("x", 1<<20))
+	}
+	mustDo(t, from, "XGROUP", "CREATE", "ordered", "g", "0", "ORDERED", "k")
+	mustDo(t, from, "XGROUP", "CREATE", "jobs", "g", "0", "MKSTREAM")
+	mustDo(t, from, "XGROUP", "CFGSET", "jobs", "g", "DEAD-LETTER", "{jobs}:dead")
+	lines, snapshot, commands := filepath.Join(dir, "all.jsonl"), filepath.Join(dir, "all.rdb"), filepath.Join(dir, "all.aof")
+	mustExec(t, 0, "export", lines, addrFlag(source))
+	mustExec(t, 10, "export", snapshot, addrFlag(source))
+	if err := os.WriteFile(commands, admin.AppendCommand(nil, "XADD", "small", "1-0", "k", "a"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	names := []string{"text", "small", "large", "ordered", "{jobs}:dead"}
+	for _, name := range names {
+		mustDo(t, to, "XPART", "CREATE", name, "2", "BY", "k")
+	}
+	refuses := func(want string, args ...string) {
+		t.Helper()
+		for _, mode := range []string{"--dry-run", "--dry-run=false"} {
+			code, said := Exec(t, append([]string{"import", mode, "--replace", addrFlag(target)}, args...)...)
+			if code != 1 || !strings.Contains(said, want) || strings.Count(said, ": key ") != 1 {
+				t.Errorf("%s %v: exit code %d\n%s", mode, args, code, said)
+			}
+		}
+	}
+	for _, name := range names[:4] {
+		want := "key " + name + ": the cluster has a partitioned stream"
+		refuses(want, "--match", name, "--from", lines)
+		refuses(want, "--match", name, "--from", "rdb:"+snapshot)
+		refuses(want, "--match", name, "--from", "redis://"+source.Nodes[0].Addr.Client, "--scan")
+	}
+	refuses("key small: the cluster has a partitioned stream", "--from", "aof:"+commands)
+	refuses("key jobs: BUSYKEY DEAD-LETTER names a partitioned stream", "--match=jobs", "--from", lines)
+	for _, name := range names {
+		mustDo(t, to, "XPART", "INFO", name)
+	}
+	if said := mustExec(t, 0, "import", "--dry-run", "--replace", "--match=jobs", "--from", "rdb:"+snapshot, addrFlag(target)); !strings.Contains(said, "would be replaced") {
+		t.Errorf("of an ordinary stream the dry run says %s", said)
+	}
 }
