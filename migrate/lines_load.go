@@ -345,6 +345,9 @@ func (im *Import) compareOptions(k *fileKey) error {
 	if err != nil {
 		return err
 	}
+	if s.Partitions > 0 && here.partitioned() {
+		here = here.merged()
+	}
 	has := func(row resp.Value, o stream.Options) bool {
 		for name, value := range o {
 			if cmp.Or(field(row, name), "OFF") != value {

@@ -163,6 +163,10 @@ func (im *Import) compareValue(k *fileKey) (verdict, error) {
 
 // compareGroups returns a mismatch unless the target's stream has the counters, groups and pending entries of s.
 func (im *Import) compareGroups(key string, s *rdb.Stream) error {
+	merged, err := im.isMerged(key, s)
+	if err != nil {
+		return err
+	}
 	replies, err := im.target.doAll([]string{"XINFO", "STREAM", key}, []string{"XINFO", "GROUPS", key})
 	if err != nil {
 		return err
@@ -172,6 +176,12 @@ func (im *Import) compareGroups(key string, s *rdb.Stream) error {
 		field(about, "last-generated-id") == s.Last.String() && len(rows) == len(s.Groups)
 	for i := 0; same && i < len(rows); i++ { // both are in the order of names
 		g, row := s.Groups[i], rows[i]
+		if merged && field(row, "name") == string(g.Name) {
+			if same, err = im.sameMergedPosition(key, row, g.Delivered); err != nil {
+				return err
+			}
+			continue
+		}
 		same = field(row, "name") == string(g.Name) && field(row, "last-delivered-id") == g.Delivered.String() &&
 			field(row, "consumers") == strconv.Itoa(len(g.Consumers)) && field(row, "pending") == strconv.Itoa(len(g.Pending))
 		if !same {

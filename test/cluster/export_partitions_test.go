@@ -111,3 +111,57 @@ func TestDryRunMeetsPartitions(t *testing.T) {
 		t.Errorf("of an ordinary stream the dry run says %s", said)
 	}
 }
+
+// TestVerifyOfPartitions compares a partitioned stream with its exports. Each step changes the stream, so that only a new export is equal.
+func TestVerifyOfPartitions(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	cluster, dir := featureCluster(t), t.TempDir()
+	c, before := adminConn(t, cluster.Nodes[0]), ""
+	for i, script := range []string{
+		`XPART CREATE KEY 4 BY k
+		XCFGSET KEY TRIM-MAXLEN 50
+		XGROUP CREATE KEY g 0
+		XGROUP CREATE KEY ordered 0 ORDERED k`,
+		`XADD KEY * k a n 1
+		XRANGE KEY - +
+		XADD KEY * k d n 2
+		XRANGE KEY - +
+		XADD KEY * k a n 3
+		XREADGROUP GROUP g ann STREAMS KEY >`,
+		`XPENDING KEY g - + 1
+		XACK KEY g ID => 1`,
+		`XREADGROUP GROUP ordered ann STREAMS KEY >
+		XPENDING KEY ordered - + 1
+		XACK KEY ordered ID => 1`,
+		`XPENDING KEY ordered - + 1
+		XACK KEY ordered ID => 1`, // the third entry is parked, and none is pending
+		`XCFGSET KEY TRIM-MAXLEN 100 FULL-BYTES 1000000`,
+		`XPART SCALE KEY 8`,
+		`XPENDING KEY g - + 1
+		XDEL KEY ID => 1`,
+		`XPENDING KEY g - + 1
+		XACK KEY g ID => 1
+		XPENDING KEY g - + 1
+		XACK KEY g ID => 1
+		XADD KEY * k b n 4
+		XDEL KEY ID => 1`,
+		`XGROUP SETID KEY g 0`,
+		`XGROUP CREATE KEY late $`,
+	} {
+		if err := (feature{name: "s"}).run(t, c, "s", script); err != nil {
+			t.Fatal(err)
+		}
+		file := filepath.Join(dir, fmt.Sprint(i, ".jsonl"))
+		mustExec(t, 0, "export", file, addrFlag(cluster))
+		if code, said := Exec(t, "import", "verify", "--from", file, addrFlag(cluster)); code != 0 {
+			t.Errorf("step %d differs from its export: %s", i, said)
+		}
+		if before != "" {
+			if _, said := Exec(t, "import", "verify", "--from", before, addrFlag(cluster)); !strings.Contains(said, "is different") {
+				t.Errorf("step %d against the export before it: %s", i, said)
+			}
+		}
+		before = file
+	}
+}
