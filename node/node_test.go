@@ -46,6 +46,12 @@ func runNode(t *testing.T, c Config) *running {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return runOpened(t, n)
+}
+
+// runOpened is runNode for a node that is open.
+func runOpened(t *testing.T, n *Node) *running {
+	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	r := &running{n, stop, make(chan error, 1)}
 	go func() { r.done <- n.Run(ctx) }()

@@ -72,6 +72,8 @@ tests:
       - {series: 'millrace_problems{code="not-ready"}', values: '0x60'}
       - {series: 'millrace_shard_leader{shard="1"}', values: '1x60'}
       - {series: 'millrace_shards_halted', values: '0x60'}
+      - {series: 'millrace_shard_oldest_intent_seconds{shard="1",instance="leader"}', values: '5x60'}
+      - {series: 'millrace_shard_oldest_intent_seconds{shard="1",instance="behind"}', values: '0+60x60'}
       - {series: 'millrace_shard_wanted_replicas{shard="1"}', values: '1x60'}
       - {series: 'millrace_shard_replica_lag{shard="1"}', values: '30x60'}
       - {series: 'millrace_replicas_differing', values: '0x60'}
