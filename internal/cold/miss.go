@@ -1,0 +1,38 @@
+package cold
+
+import "fmt"
+
+// AheadBytes bounds the plain bytes of [Miss.Ahead].
+const AheadBytes = 8 << 20
+
+// Source has the blocks that a read may use. The view of a read implements it.
+type Source interface {
+	// ColdBlock returns a block, or nil if it is not at hand. It never waits for the bucket in a node.
+	ColdBlock(Ref) *Block
+}
+
+// Miss is the error of a command that needs blocks which are not at hand. It is no failure: the caller gets the
+// blocks and runs the command again. That run may miss further blocks.
+type Miss struct {
+	Need  []Ref // at least one
+	Ahead []Ref // the blocks that follow in the direction of a range; empty for look-ups of single entries
+}
+
+func (m *Miss) Error() string {
+	return fmt.Sprintf("the cold entries from %v to %v are not at hand", m.Need[0].First, m.Need[0].Last)
+}
+
+// Lost is the error for a block that the bucket cannot give although it answers: the object is missing or damaged,
+// or no identity decrypts it.
+type Lost struct {
+	Ref   Ref
+	Cause error
+}
+
+// Error returns the text of the reply, without its first word TIERLOST.
+func (l *Lost) Error() string {
+	return fmt.Sprintf("the entries from %v to %v in object %s cannot be read: %v", l.Ref.First, l.Ref.Last, l.Ref.Object, l.Cause)
+}
+
+// Unwrap returns the cause.
+func (l *Lost) Unwrap() error { return l.Cause }
