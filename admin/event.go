@@ -91,6 +91,8 @@ var mapSentences = map[string]string{
 	"LEVEL.SET":      "the feature level is raised to {1}",
 	"LEVEL.AUTO 1":   "upgrades are finalized automatically",
 	"LEVEL.AUTO 0":   "upgrades are finalized by hand",
+	"TIER.MARKER":    "the bucket of tiered storage is recorded",
+	"TIER.ADOPT":     "the objects of cluster {1} are adopted",
 	"SETTINGS.SET":   "the cluster's setting {1} is {2}",
 }
 

@@ -117,6 +117,13 @@ type Config struct {
 	StreamPolicies      string
 	StreamPoliciesGiven bool
 
+	// Tier is the bucket for cold entries: a directory, file:///PATH or s3://BUCKET/PREFIX. Empty: no tiered storage.
+	Tier string
+	// TierCacheBytes bounds the cache of cold blocks in the data directory; 0: blocks are cached in memory only.
+	TierCacheBytes int64
+	// TierIdentityFile has age identities. The first encrypts new segments, and all decrypt. Empty: no encryption.
+	TierIdentityFile string
+
 	// The TLS of ClientTLSAddr and of HTTPAddr.
 	ClientTLS, HTTPTLS TLS
 	// PeerTLS has the certificate that this node shows to other nodes. Without one, TLS protects
@@ -170,6 +177,7 @@ func DefaultConfig() Config {
 		LogRecords:      65536,
 		MemoryBytes:     512 << 20,
 		BallastBytes:    128 << 20,
+		TierCacheBytes:  1 << 30,
 		KeyspaceScope:   router.Scopes[0],
 		DeadAfter:       15 * time.Minute,
 		Console:         "on",
@@ -212,6 +220,9 @@ func (c Config) Validate() error {
 		return badSetting(policiesName, "%v", err)
 	}
 	if err := c.checkMonitoring(); err != nil {
+		return err
+	}
+	if err := c.checkTier(); err != nil {
 		return err
 	}
 	if err := c.checkTLS(); err != nil {
@@ -302,6 +313,17 @@ func (c Config) checkMonitoring() error {
 		return badSetting("otlp-endpoint", "it is not a URL like http://localhost:4318")
 	case !(c.Tracing.Ratio >= 0 && c.Tracing.Ratio <= 1):
 		return badSetting("trace-ratio", "%v is not between 0 and 1", c.Tracing.Ratio)
+	}
+	return nil
+}
+
+// checkTier checks the settings of tiered storage. It does not ask the bucket, because a node must start while that is away.
+func (c Config) checkTier() error {
+	switch {
+	case c.TierCacheBytes < 0:
+		return badSetting("tier-cache", "%d bytes is below 0", c.TierCacheBytes)
+	case c.Tier == "" && c.TierIdentityFile != "":
+		return badSetting("tier-identity-file", "it needs the setting tier")
 	}
 	return nil
 }

@@ -28,6 +28,8 @@ type Cluster struct {
 	MovesPaused bool `json:"moves_paused"`
 	// WaitsFor names a shard that does not have the desired replicas yet; empty if there is none.
 	WaitsFor string `json:"waits_for"`
+	// TierGraceMS is how long an object stays in the bucket after its last use; 0 in a cluster without tiered storage.
+	TierGraceMS int64 `json:"tier_grace_ms,omitempty"`
 }
 
 // LacksNodes returns why the shards cannot get their replicas, or "" if the cluster has enough nodes for them.
@@ -70,6 +72,9 @@ func (o *operator) cluster(ctx context.Context) (*Cluster, error) {
 	}
 	c := &Cluster{ID: m.ClusterID, Level: m.Level, Shards: len(m.Shards), Replicas: m.Settings.Replicas, Nodes: len(m.Active()), AutoSplit: m.Settings.AutoSplit.String()}
 	c.SnapshotRate, c.MovesPaused, c.Balance = m.Settings.SnapshotRate(), m.Settings.MovesPaused, m.Settings.Balance.String()
+	if m.HasTier() {
+		c.TierGraceMS = m.Settings.TierGrace().Milliseconds()
+	}
 	ids := []uint32{placement.MetaShard}
 	for i := range m.Shards {
 		ids = append(ids, m.Shards[i].ID)

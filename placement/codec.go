@@ -23,6 +23,8 @@ import (
 //	+----------------+---+-----------------------------------+------------+---+----------------+
 //	| from level 2 on: auto-split | snapshot rate in MiB | moves paused 0/1 | balance |
 //	+-----------------------------+----------------------+------------------+---------+
+//	| from level 3 on, only if Map.HasTier: see appendTier |
+//	+------------------------------------------------------+
 //
 //	node:  | id text | peer text | client text | gossip text | http text | client-tls text | joined | state |
 //	       | min level | max level | release text | drained 0/1 | from level 2 on: locality text | drained until ms |
@@ -101,6 +103,9 @@ func (m *Map) Append(dst []byte) []byte {
 		dst = wire.AppendBool(binary.AppendUvarint(dst, uint64(m.Settings.SnapshotMiB)), m.Settings.MovesPaused)
 		dst = append(dst, byte(m.Settings.Balance))
 	}
+	if m.HasTier() {
+		dst = m.appendTier(dst)
+	}
 	return dst
 }
 
@@ -117,6 +122,9 @@ func (m *Map) appendRefs(dst []byte, ids []string) []byte {
 func DecodeMap(b []byte) (*Map, error) {
 	d := decoder{Reader: wire.Reader{Rest: b}}
 	m := d.readMap()
+	if d.err == nil && len(d.Rest) > 0 && m.Level >= level.Three {
+		d.tier(m)
+	}
 	if d.err == nil && len(d.Rest) > 0 {
 		d.fail("%d bytes follow the end of the map", len(d.Rest))
 	}
@@ -321,6 +329,9 @@ func (m *Map) String() string {
 	}
 	for _, e := range m.Ended {
 		fmt.Fprintf(&b, "ended shard %d replicas=%s heirs=%d,%d\n", e.ID, shortIDs(e.Replicas), e.Heir, e.Heir+1)
+	}
+	if m.HasTier() {
+		fmt.Fprintf(&b, "tier marker=%s grace=%v adopted=%s\n", m.Tier.Marker, m.Settings.TierGrace(), shortIDs(m.Tier.Adopted))
 	}
 	for _, u := range m.Users {
 		fmt.Fprintf(&b, "user %q\n", u.Name) // the rules have sums of passwords

@@ -78,7 +78,11 @@ func lookup(argv [][]byte) (*command, error) {
 	case "LEVEL.AUTO":
 		return &command{name, "LEVEL.AUTO 0|1", 2, withMap(levelAuto)}, nil
 	case "SETTINGS.SET":
-		return &command{name, "SETTINGS.SET replicas|balance|auto-split|snapshot-rate|moves value fewer-replicas (0 or 1)", 4, withMap(settingsSet)}, nil
+		return &command{name, "SETTINGS.SET replicas|balance|auto-split|snapshot-rate|moves|tier-grace value fewer-replicas (0 or 1)", 4, withMap(settingsSet)}, nil
+	case "TIER.MARKER":
+		return &command{name, "TIER.MARKER marker", 2, withMap(tierMarker)}, nil
+	case "TIER.ADOPT":
+		return &command{name, "TIER.ADOPT cluster", 2, withMap(tierAdopt)}, nil
 	case "USERS.SET":
 		return &command{name, "USERS.SET users-version name rules [name rules ...]", -4, withMap(usersSet)}, nil
 	}
@@ -91,6 +95,8 @@ func (c *command) leastLevel() uint8 {
 	switch c.name {
 	case "NODE.CHANGE", "NODE.DRAINFOR", "NODE.UNDRAIN", "SETTINGS.SET", "SHARD.MOVE", "SHARD.PIN":
 		return level.Operations
+	case "TIER.MARKER", "TIER.ADOPT":
+		return level.Three
 	}
 	return 0
 }

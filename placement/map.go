@@ -210,6 +210,7 @@ type Map struct {
 	Users     []User  // sorted by name
 	// UsersVersion is the version of the map in which the users last changed; 0 if never.
 	UsersVersion uint64
+	Tier         Tier
 }
 
 // Clone returns a deep copy of m.
@@ -218,6 +219,7 @@ func (m *Map) Clone() *Map {
 	c.Nodes = slices.Clone(m.Nodes)
 	c.Shards = slices.Clone(m.Shards)
 	c.Users = slices.Clone(m.Users)
+	c.Tier.Adopted = slices.Clone(m.Tier.Adopted)
 	c.Ended = slices.Clone(m.Ended) // nothing changes their replicas
 	for i := range c.Shards {
 		c.Shards[i].Founders = slices.Clone(c.Shards[i].Founders)
@@ -355,6 +357,9 @@ func (m *Map) Check() error {
 		return fmt.Errorf("the shards end at slot %d", next-1)
 	}
 	if err := m.checkSplits(); err != nil {
+		return err
+	}
+	if err := m.checkTier(); err != nil {
 		return err
 	}
 	return m.checkUsers()

@@ -27,6 +27,8 @@ type Settings struct {
 	MovesPaused bool
 	// Balance says for which reasons replicas and leaderships move between healthy nodes.
 	Balance Balance
+	// TierGraceMS is the setting tier-grace; 0 is the default. See TierGrace.
+	TierGraceMS int64
 }
 
 // check returns the first invalid setting as an error, or nil.
@@ -119,6 +121,8 @@ func settingsSet(m *Map, args []string) (*Map, error) {
 	switch args[0] {
 	case "replicas":
 		return setReplicas(m, args)
+	case "tier-grace":
+		return setTierGrace(m, args[1])
 	case "auto-split":
 		i := slices.Index(autoSplits[:], value)
 		if i < 0 {
@@ -144,7 +148,7 @@ func settingsSet(m *Map, args []string) (*Map, error) {
 		}
 		s.MovesPaused = value == "paused"
 	default:
-		return refuse("there is no setting %.40q that can change: there are replicas, balance, auto-split, snapshot-rate and moves", args[0])
+		return refuse("there is no setting %.40q that can change: there are replicas, balance, auto-split, snapshot-rate and moves, and tier-grace for tiered storage", args[0])
 	}
 	if s != m.Settings {
 		m = m.next()

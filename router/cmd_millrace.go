@@ -36,7 +36,7 @@ func millraceLines() []line {
 		sub("feed action [word...]", "Reads all streams for the mirror of another cluster, regardless of the user's key patterns."),
 		sub("mirror action:(LIST | create:(CREATE name from prefix [PAUSED] [EXACT]) | pause:(PAUSE name) | resume:(RESUME name) | promote:(PROMOTE name) | drop:(DROP name))", "Copies streams from another cluster, or takes over from it."),
 		sub("upgrade action:(STATUS | FINALIZE | AUTO on_off:(ON|OFF))", "Shows the versions of the nodes, or ends an upgrade of all of them."),
-		sub("cluster action:(SHOW | set:(SET setting:(replicas | balance | auto-split | snapshot-rate | moves) value [FEWER]))", "Shows the settings of the cluster, or changes one."),
+		sub("cluster action:(SHOW | set:(SET setting:(replicas | balance | auto-split | snapshot-rate | moves | tier-grace) value [FEWER]))", "Shows the settings of the cluster, or changes one."),
 		sub("node action:(LIST | drain:(DRAIN node [seconds]) | canstop:(CANSTOP node) | undrain:(UNDRAIN node) | decommission:(DECOMMISSION node [FEWER] [FORCE]) | canleave:(CANLEAVE node [FEWER] [FORCE]) | replace:(REPLACE node heir [FORCE]) | forget:(FORGET node [LOST]) | close:(CLOSE number))", "Lists the nodes, or takes one away for a while or for good."),
 		sub("shard action:(LIST | transfer:(TRANSFER shard node) | move:(MOVE shard from to) | pin:(PIN shard) | unpin:(UNPIN shard) | split:(SPLIT shard [where:(slot:int | BYTES | LOAD)]) | unsplit:(UNSPLIT shard))", "Lists the shards, moves one, or splits one while clients use it."),
 		sub("secret compare:(COMPARE mark...)", "Tells which nodes have read which cluster secrets."),

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -31,7 +32,7 @@ func clusterShowCommand() *cobra.Command {
 func clusterSetCommand() *cobra.Command {
 	var o operator
 	fewer, wait := false, false
-	cmd := o.command("set SETTING VALUE", "Change replicas, balance, auto-split, snapshot-rate or moves; exit code 3 if shards would lose replicas", twoArgs,
+	cmd := o.command("set SETTING VALUE", "Change replicas, balance, auto-split, snapshot-rate, moves or tier-grace; exit code 3 if shards would lose replicas", twoArgs,
 		func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			words := []string{"SET", args[0], args[1]}
 			if fewer {
@@ -45,7 +46,8 @@ func clusterSetCommand() *cobra.Command {
   balance off|counts|load   whether nodes are made even by numbers of shards, or by bytes and busy time too
   auto-split off|advise|on  whether status names shards that are too busy or too large, or they are split
   snapshot-rate 64MiB       the bytes that each node may send in a second when it copies shards
-  moves on|paused           while moves are paused, new replicas wait for their copies`
+  moves on|paused           while moves are paused, new replicas wait for their copies
+  tier-grace 1h             how long an object of tiered storage stays in the bucket after its last use; at least 1s`
 	cmd.Flags().BoolVar(&fewer, "allow-fewer-replicas", false, "go on although each shard loses replicas")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until every shard has its replicas; exit code 10 if there are too few nodes for them until --timeout")
 	return cmd
@@ -79,6 +81,9 @@ func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bo
 			moves = "paused"
 		}
 		fmt.Fprintf(t, "snapshot-rate\t%s/s\nmoves\t%s\n", input.FormatSize(c.SnapshotRate), moves)
+		if c.TierGraceMS != 0 {
+			fmt.Fprintf(t, "tier-grace\t%s\n", input.FormatDuration(time.Duration(c.TierGraceMS)*time.Millisecond))
+		}
 		if c.WaitsFor != "" {
 			fmt.Fprintf(t, "waits\t%s\n", c.WaitsFor)
 		}

@@ -38,6 +38,9 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.Duration("dead-after", d.DeadAfter, "`time` after which a silent node's replicas move to other nodes, if there are enough; 0 means never; must be the same on all nodes")
 	fs.String("stream-policies", "", "`rules` of retention for the whole cluster, such as 'log:* TRIM-MAXAGE 30d'; they replace only those of this node's last start, not those of CONFIG SET")
 	fs.String("stream-policies-file", "", "`file` with these rules, one in each line")
+	fs.String("tier", "", "`bucket` for the entries beyond a stream's local limits: a directory that all nodes share, or s3://BUCKET/PREFIX")
+	fs.String("tier-cache", input.FormatSize(d.TierCacheBytes), "disk space for entries that were read from the bucket, a `size` such as 1GiB")
+	fs.String("tier-identity-file", "", "`file` with age identities: the first encrypts what goes to the bucket, and all decrypt")
 	serverTLSFlags(fs)
 	fs.Bool("enable-shutdown", false, "allow clients to stop this node with SHUTDOWN")
 	fs.String("mirror-password-file", "", "`file` with the password that mirrors give to their sources")
@@ -110,6 +113,10 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 	}
 	if c.BallastBytes, err = input.Size(str("ballast")); err != nil {
 		return serverSettings{}, usageError("ballast: %v", err)
+	}
+	c.Tier, c.TierIdentityFile = str("tier"), str("tier-identity-file")
+	if c.TierCacheBytes, err = input.Size(str("tier-cache")); err != nil {
+		return serverSettings{}, usageError("tier-cache: %v", err)
 	}
 	if err := loadPolicies(fs, &c); err != nil {
 		return serverSettings{}, err

@@ -46,6 +46,7 @@ Ctrl-C stops the nodes in order; a second Ctrl-C kills them.`,
 	cmd.Flags().IntVar(&o.Port, "port", defaultDevPort, "client `port` of the first node; HTTP is 10 above it, the nodes' own ports 20 and 30; 0 lets the system choose")
 	cmd.Flags().StringVar(&o.Dir, "dir", "", "`directory` to keep the data in (default: a temporary directory that is removed at the end)")
 	cmd.Flags().StringVar(&o.Memory, "memory", "512MiB", "memory budget of each node, a `size` such as 512MiB")
+	cmd.Flags().StringVar(&o.Tier, "tier", "", "`bucket` for tiered storage: a directory, or s3://BUCKET/PREFIX")
 	cmd.Flags().BoolVar(&o.TLS, "tls", false, "also serve clients with TLS, 40 above their port, with certificates that are made for this cluster")
 	return cmd
 }

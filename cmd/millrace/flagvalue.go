@@ -101,7 +101,7 @@ func translatorOf(f *pflag.Flag) func(string) (string, error) {
 
 // namesPath reports whether a placeholder in the help stands for a path.
 func namesPath(placeholder string) bool {
-	return slices.Contains([]string{"file", "directory", "repository", "survey"}, strings.ToLower(strings.Trim(placeholder, "[].…")))
+	return slices.Contains([]string{"file", "directory", "repository", "bucket", "survey"}, strings.ToLower(strings.Trim(placeholder, "[].…")))
 }
 
 // expandPaths returns args with ~ expanded in those that the usage line of cmd calls paths.

@@ -127,6 +127,7 @@ func restoredMap(old *placement.Map, id datadir.Identity) *placement.Map {
 	release = release[:min(len(release), placement.MaxReleaseBytes)]
 	m, self := old.Clone(), []string{id.NodeID}
 	m.ClusterID, m.NextShard, m.Ended, m.Settings.Expect, m.Settings.MovesPaused = id.ClusterID, old.NextID(), nil, old.IntendedNodes(), false
+	m.Tier.Adopted = nil // the old cluster may still run, and use the objects that it has adopted
 	m.Nodes = []placement.Node{{ID: id.NodeID, PeerAddr: nowhere, ClientAddr: nowhere, Joined: 1, State: placement.Active, Levels: level.Served, Release: release}}
 	for i, s := range m.Shards {
 		m.Shards[i] = placement.Shard{ID: s.ID, First: s.First, Last: s.Last, Version: m.Version, Founded: true, Founders: self, Replicas: self, Preferred: id.NodeID}

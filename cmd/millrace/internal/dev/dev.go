@@ -38,6 +38,7 @@ type Config struct {
 	Port   int    // of the first node's clients; 0 lets the system choose all ports
 	Dir    string // for data and logs; empty means a temporary directory
 	Memory string // the value of each node's --memory
+	Tier   string // the value of each node's --tier; empty: none
 	TLS    bool   // also serve clients with TLS; needs a Port
 
 	// Connect returns the command line with which the user connects to a client address.
@@ -173,6 +174,9 @@ func (d *cluster) run(ctx context.Context) error {
 			"--peer-addr", d.o.address(i, 2), "--gossip-addr", d.o.address(i, 3), "--bootstrap-expect", strconv.Itoa(d.o.Nodes),
 			"--shards", strconv.Itoa(d.o.Shards), "--memory", d.o.Memory}
 		n.args = append(n.args, d.o.tlsArgs(i)...)
+		if d.o.Tier != "" {
+			n.args = append(n.args, "--tier", d.o.Tier)
+		}
 		if seed != "" {
 			n.args = append(n.args, "--join", seed)
 		}
