@@ -57,6 +57,17 @@ const (
 	SystemReceipt = 'L'
 )
 
+// The tags of tiered storage, which package stream draws in its files cold_*.go. The first four are those of a section. The
+// first three follow those of intents, because FLUSHALL spares both.
+const (
+	SystemSegment  = 'M'
+	SystemGarbage  = 'N'
+	SystemOrphans  = 'O'
+	SystemTierHint = 'P'
+	SystemLoaded   = 'b'
+	SystemBlock    = 'B'
+)
+
 // SystemKey returns the system key with this tag, without a rest. slot is the first slot of the
 // shard, or that of a section.
 func SystemKey(slot uint16, tag byte) []byte {

@@ -24,6 +24,7 @@ import (
 //	                           'e'    ms u64, seq u64             entry
 //	                           'e'    ms u64, seq u64, 'b'        block of entries up to this one (entries_block.go)
 //	                           'x'    ms u64, seq u64             deleted entries of that block (entries_block_holes.go)
+//	                           'G'    ms u64, seq u64             deleted entries of a cold block (cold_gaps.go)
 //	                           'n'    ms u64, seq u64             chunk: a run of entries
 //	                           'g'    group name                  group
 //	                           'i'    gid u64, consumer name      consumer's number
@@ -66,6 +67,7 @@ const (
 	kindValue     = 'v'
 	kindEntry     = 'e'
 	kindHoles     = 'x'
+	kindGaps      = 'G'
 	kindChunk     = 'n'
 	kindGroup     = 'g'
 	kindName      = 'i'

@@ -38,6 +38,7 @@ const (
 //	|      | + 128    | any of these, and then: span (entries_block.go)                    |
 //	|      |          | garbage (entries_block_reclaim.go)                                 |
 //	|      | + 64     | any of these, and then: part (partition_head.go)                   |
+//	|      | + 32     | any of these, and then: tier (cold_head.go)                        |
 //	+------+----------+--------------------------------------------------------------------+
 //
 //	a string:
@@ -107,6 +108,8 @@ type Head struct {
 
 	part *partHead // nil: it is neither a root nor a partition; see partition_head.go
 
+	tier *tierHead // nil: it has neither cold entries nor an upload; see cold_head.go
+
 	Elements elementsHead // of a hash or a sorted set; see element_format.go
 
 	prefix    []byte            // of the keys of all records but the head; nil before Tx.register
@@ -139,12 +142,14 @@ const (
 	headBlocks = 128
 	// headPart is added to the version of a root or a partition.
 	headPart = 64
+	// headTier is added to the version of a stream with a tierHead.
+	headTier = 32
 )
 
 // knownHead reports whether a head of a type can have a version.
 func knownHead(t Type, version byte) bool {
 	if t == TypeStream {
-		version &^= headBlocks | headPart
+		version &^= headBlocks | headPart | headTier
 		return headVersion <= version && version <= headVersionCopy
 	}
 	return TypeString <= t && t <= TypeZSet && version == headVersion
@@ -201,7 +206,11 @@ func (h *Head) append(b []byte) []byte {
 	if h.part != nil {
 		part = headPart
 	}
-	b = append(b, byte(h.Type), v|blocks|part)
+	tier := byte(0)
+	if h.tier != nil {
+		tier = headTier
+	}
+	b = append(b, byte(h.Type), v|blocks|part|tier)
 	b = binary.AppendVarint(b, h.ExpireAtMS)
 	b = binary.AppendUvarint(b, h.Modified)
 	b = binary.AppendUvarint(b, h.Number)
@@ -236,6 +245,9 @@ func (h *Head) append(b []byte) []byte {
 	if part != 0 {
 		b = h.part.append(b)
 	}
+	if tier != 0 {
+		b = h.tier.append(b)
+	}
 	return b
 }
 
@@ -246,7 +258,7 @@ func decodeHead(name, b []byte) (*Head, error) {
 	if !knownHead(h.Type, v) {
 		return nil, fmt.Errorf("stream: head of %q has type %d, version %d: not known here", name, h.Type, v)
 	}
-	v, blocks, part := v&^(headBlocks|headPart), v&headBlocks != 0, v&headPart != 0
+	v, blocks, part, tier := v&^(headBlocks|headPart|headTier), v&headBlocks != 0, v&headPart != 0, v&headTier != 0
 	h.ExpireAtMS, h.Modified, h.Number = r.Varint(), r.Uvarint(), r.Uvarint()
 	h.prefix = valuePrefix(kv.Slot(name), h.Number)
 	h.Length = r.Uvarint()
@@ -278,6 +290,9 @@ func decodeHead(name, b []byte) (*Head, error) {
 	}
 	if part {
 		h.part = readPart(&r)
+	}
+	if tier {
+		h.tier = readTier(&r)
 	}
 	return h, r.err("head", name)
 }

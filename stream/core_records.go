@@ -98,12 +98,18 @@ func (tx *Tx) eachRecord(h *Head, f func(key, value []byte) (bool, error)) error
 	return nil
 }
 
-// entrySpans seals the open block of h, and calls span on the ranges of its blocks and their holes.
+// entrySpans seals the open block of h, and calls span on the ranges of its blocks, their holes, and the gaps of its cold blocks.
 func (tx *Tx) entrySpans(h *Head, span func(lo, hi []byte) error) error {
 	if err := tx.seal(h); err != nil || h.Length == 0 {
 		return err
 	}
-	err := span(h.First.appendBytes(h.namedKey(kindEntry, nil)), h.appendEntriesEnd(nil, h.span.end(h.LastEntry)))
+	var err error
+	if h.hasCold() && h.tier.deletedMS != 0 {
+		err = span(h.idSpan(kindGaps, h.tier.from, h.tier.last))
+	}
+	if err == nil && !h.isCold(h.LastEntry) {
+		err = span(h.hotFrom().appendBytes(h.namedKey(kindEntry, nil)), h.appendEntriesEnd(nil, h.span.end(h.LastEntry)))
+	}
 	if g := &h.garbage; err == nil && !g.to.Less(h.First) {
 		err = span(h.idSpan(kindHoles, maxID(g.from, h.First), g.to))
 	}

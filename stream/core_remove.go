@@ -28,12 +28,16 @@ var errManyRecords = errors.New("stream: the value has many records")
 
 // remove removes the name and the value of h.
 func (tx *Tx) remove(h *Head) error {
-	if err := firstError(tx.step(removalCost), tx.dropName(h)); err != nil {
+	hadCold := h.hasCold()
+	if err := firstError(tx.step(removalCost), tx.removeTier(h), tx.dropName(h)); err != nil {
 		return err
 	}
 	h.gone, h.open = true, nil
 	h.dirty = true // so that a later change does not queue it for Flush again
-	keys, err := tx.fewRecords(h)
+	keys, err := [][]byte(nil), errManyRecords
+	if !hadCold {
+		keys, err = tx.fewRecords(h)
+	}
 	if errors.Is(err, errManyRecords) || errors.Is(err, errReplySize) { // or long names
 		tx.state.removed = append(tx.state.removed, keyRange{h.prefix, after(h.prefix)})
 		err = nil

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"millrace/command"
+	"millrace/internal/cold"
 	"millrace/internal/level"
 	"millrace/internal/mutant"
 	"millrace/kv"
@@ -83,6 +84,11 @@ type State struct {
 
 	intents intentNews
 
+	loaded     *loadedList   // nil until read
+	coldBlocks decodedBlocks // some of them
+	missed     *cold.Miss    // see Missed
+	wishes     []cold.Ref    // see Wishes
+
 	spendthrift bool // see IgnoreBudget
 
 	markToken, markRate uint64 // see Marked
@@ -119,16 +125,22 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	if mutant.BudgetOnLeaderOnly && s.spendthrift {
 		budget, undoable = math.MaxInt, false
 	}
+	s.missed = nil
+	s.tx = Tx{
+		NowMS: nowMS, Level: active, firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: budget,
+		keyBuf: s.tx.keyBuf, valueBuf: s.tx.valueBuf, unsettled: s.tx.unsettled[:0], loosened: s.tx.loosened[:0],
+		closedIter: s.tx.closedIter, searches: s.tx.searches[:0], ruled: s.tx.ruled[:0],
+	}
+	if !undoable && s.sys.tiered {
+		if undoable, err = s.tx.mayMiss(cmds[0]); err != nil {
+			return nil, nil, err
+		}
+	}
 	var point savepoint
 	if undoable {
 		if point, err = s.save(b); err != nil {
 			return nil, nil, err
 		}
-	}
-	s.tx = Tx{
-		NowMS: nowMS, Level: active, firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: b, batch: b, state: s, budget: budget,
-		keyBuf: s.tx.keyBuf, valueBuf: s.tx.valueBuf, unsettled: s.tx.unsettled[:0], loosened: s.tx.loosened[:0],
-		closedIter: s.tx.closedIter, searches: s.tx.searches[:0], ruled: s.tx.ruled[:0],
 	}
 	if len(cmds) > 1 {
 		if refusal, err = s.tx.checkCall(cmds); refusal != nil || err != nil {
@@ -138,13 +150,17 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	if replies, err = s.run(cmds); s.tx.redirected && len(cmds) == 1 {
 		return nil, &replies[0], nil
 	}
-	if err == nil && s.tx.spent <= budget {
+	if err == nil && s.tx.spent <= budget && s.tx.miss == nil {
 		if err = s.tx.applyPolicies(); err == nil {
 			err = s.tx.watchCuts()
 		}
 		if errors.Is(err, errOverspent) {
 			s.tx.spent, err = budget+1, nil
 		}
+	}
+	if s.tx.isMiss(err) {
+		refusal, err = s.refuseMiss(point, undoable)
+		return nil, refusal, err
 	}
 	err = firstError(err, s.tx.closeSearches())
 	if err == nil && s.tx.spent > budget {
@@ -174,6 +190,10 @@ func (s *State) run(cmds [][][]byte) ([]resp.Value, error) {
 		in := invoke(words)
 		v, ran, err := s.tx.runInvocation(&in)
 		switch {
+		case s.tx.isMiss(err) && namesEntries(in.cmd):
+			return nil, s.tx.missNamed(in.argv)
+		case s.tx.isMiss(err):
+			return nil, nil
 		case errors.Is(err, errOverspent):
 			s.tx.spent = s.tx.budget + 1
 			return nil, nil
@@ -321,7 +341,7 @@ func (s *State) Reset() {
 	s.resetRuns()
 	s.decoded, s.cachedNames = 0, 0
 	s.withRecent, s.withAhead, s.aheadRefused = 0, 0, 0
-	s.sys = nil
+	s.sys, s.loaded = nil, nil
 	s.dropSections()
 	s.removed = nil
 	s.rules, s.rulesLoaded = nil, false
@@ -417,6 +437,9 @@ func (tx *Tx) read(in *invocation) (out resp.Value, err error) {
 		tx.lookups = nil
 	}
 	out, err = tx.readChecked(in, func() (resp.Value, error) { return matched(c.Run(tx, in.argv)) })
+	if tx.isMiss(err) {
+		return resp.Value{}, tx.miss
+	}
 	if errors.Is(err, errOverspent) {
 		tx.spent = tx.budget // with the command itself it is too much
 		return out, nil

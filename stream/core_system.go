@@ -18,6 +18,7 @@ import (
 //	|         | uvarint | walk uvarint                                                 |
 //	| u8 = 5  | the same as 4, and then: level u8                                      |
 //	| + 64    | any of these, and then: partitions uvarint                             |
+//	| + 32    | any of these, and nothing more: the shard has had tiering              |
 //	+---------+------------------------------------------------------------------------+
 type system struct {
 	keys      uint64 // number of names
@@ -31,6 +32,7 @@ type system struct {
 	// partitioned says that the shard has had a root or a partition. Until then no write needs a check of its keys.
 	partitioned bool
 	partitions  uint64 // number of the names that are partitions, which clients do not see
+	tiered      bool   // whether a stream has ever asked for an upload; until then no call can need a cold block
 	dirty       bool   // whether Flush has to write it
 }
 
@@ -59,6 +61,7 @@ const (
 	systemVersionLevel  = 5
 	// systemPartitioned is added to the version once the shard has had a root or a partition.
 	systemPartitioned = 64
+	systemTiered      = 32
 )
 
 func (s *system) encode() []byte {
@@ -81,6 +84,9 @@ func (s *system) encode() []byte {
 	if version >= systemVersionLevel {
 		b = append(b, s.level)
 	}
+	if s.tiered {
+		b[0] |= systemTiered
+	}
 	if s.partitioned {
 		b[0] |= systemPartitioned
 		b = binary.AppendUvarint(b, s.partitions)
@@ -91,11 +97,11 @@ func (s *system) encode() []byte {
 func decodeSystem(b []byte) (*system, error) {
 	r := readRecord(b)
 	v := r.U8()
-	v, partitioned := v&^systemPartitioned, v&systemPartitioned != 0
+	v, partitioned, tiered := v&^(systemPartitioned|systemTiered), v&systemPartitioned != 0, v&systemTiered != 0
 	if v < systemVersion || v > systemVersionLevel {
 		return nil, fmt.Errorf("stream: system record has version %d: not known here", v)
 	}
-	s := &system{keys: r.U64(), modified: r.U64()}
+	s := &system{keys: r.U64(), modified: r.U64(), tiered: tiered}
 	for _, v := range [...]*uint64{&s.settings.chunkMaxEntries, &s.settings.chunkMaxBytes, &s.settings.idmpSeconds, &s.settings.idmpMaxSize} {
 		*v = r.Uvarint()
 	}

@@ -147,6 +147,16 @@ var all = []*Command{
 	&loadIntentCmd,
 	&receiptsCmd,
 	&roomCmd,
+	// tiered storage
+	&tierBegin,
+	&tierCommit,
+	&tierForget,
+	&tierGarbage,
+	&tierLoad,
+	&tierRead,
+	&tierSegments,
+	&tierSweep,
+	&tierWork,
 	// any name
 	&cleanupCmd,
 	&dueCmd,

@@ -3,6 +3,7 @@ package stream
 import (
 	"fmt"
 
+	"millrace/internal/cold"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -43,6 +44,11 @@ type Tx struct {
 	// taken from the budget, because a call must not be refused for the way in which its entries are stored.
 	blockBytes int
 
+	coldUsed  map[cold.Ref]bool // the cold blocks that the call has used
+	coldBytes int               // their plain bytes
+	miss      *cold.Miss        // the blocks without which the call must not succeed; see cold_miss.go
+	missHead  *Head             // their stream
+
 	mirroring bool // whether a mirror has sent the call; see _MIRRORED
 
 	metPartitioned bool // whether the command has loaded the head of a root or a partition; see Tx.read
@@ -66,6 +72,11 @@ func (tx *Tx) end() error {
 	for _, h := range tx.unsettled {
 		if err := tx.settle(h); err != nil {
 			return err
+		}
+		if h.hasCold() && !h.gone {
+			if err := tx.dropPassedSegments(h); err != nil {
+				return err
+			}
 		}
 	}
 	tx.unsettled = tx.unsettled[:0]
@@ -204,7 +215,7 @@ func (tx *Tx) addName(h *Head) error {
 		return fmt.Errorf("index %q: %w", h.Name, err)
 	}
 	if h.Type == TypeStream {
-		return tx.inherit(h)
+		return firstError(tx.putHint(h), tx.inherit(h))
 	}
 	return nil
 }
@@ -213,7 +224,7 @@ func (tx *Tx) addName(h *Head) error {
 func (tx *Tx) dropName(h *Head) error {
 	sec, err := tx.sectionOf(h.Name)
 	if err == nil {
-		err = firstError(tx.dropDeadline(h), tx.setDue(h, 0, 0))
+		err = firstError(tx.dropDeadline(h), tx.setDue(h, 0, 0), tx.dropHint(h))
 	}
 	if err != nil {
 		return err

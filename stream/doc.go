@@ -17,6 +17,7 @@
 //	key_        commands for keys of any type, and the deadlines of keys
 //	entries_    adding, reading and deleting entries; blocks, chunks, idempotent producers, fences
 //	retention_  XTRIM, and the policies by which a stream deletes entries itself
+//	cold_       entries in a bucket: the manifest, uploads, loaded blocks, garbage
 //	group_      consumer groups and their commands
 //	pending_    the storage and the indexes of a group's pending entries
 //	queue_      retry policies, dead letters, scheduled entries

@@ -64,6 +64,12 @@ func (tx *Tx) holesOf(h *Head, last ID) (holes, error) {
 // erase moves Head.First if id is there and the next live entry is in the same block.
 func (c *entryCursor) erase(id ID) error {
 	tx, h := c.tx, c.h
+	if h.isCold(id) {
+		return c.eraseCold(id)
+	}
+	if h.tier != nil {
+		h.tier.upload.noteDeleted(id)
+	}
 	if h.open != nil && h.open.spans(id) {
 		if err := tx.seal(h); err != nil {
 			return err

@@ -121,7 +121,10 @@ func (tx *Tx) rewriteHoled(h *Head, most int) (units int, err error) {
 // rewriteBlockOf replaces the block that spans id by its live entries, if it has others. They get blocks of at most
 // half as many entries, so that no entry is written more than eight times, however slowly its neighbours are deleted.
 func (tx *Tx) rewriteBlockOf(h *Head, id ID) (err error) {
-	it, err := tx.entryIter(h, h.First, MaxID)
+	if h.isCold(id) {
+		return nil
+	}
+	it, err := tx.entryIter(h, h.hotFrom(), MaxID)
 	if err != nil {
 		return err
 	}

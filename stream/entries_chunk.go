@@ -193,7 +193,7 @@ func (tx *Tx) appendChunk(h *Head, id ID, words [][]byte, size uint64) error {
 		return nil
 	}
 	set := tx.settings()
-	if !h.Tail.full(size, set.chunkMaxEntries, set.chunkMaxBytes) {
+	if !h.Tail.full(size, set.chunkMaxEntries, set.chunkMaxBytes) && !h.isCold(h.Tail.First) {
 		h.Tail.add(id, words, fields)
 		return nil
 	}

@@ -135,7 +135,7 @@ func (tx *Tx) getEntry(h *Head, id ID) (raw []byte, ok bool, err error) {
 		raw, ok = h.recent.find(id)
 		return raw, ok, nil
 	}
-	if h.open != nil || !h.span.none() {
+	if h.open != nil || !h.span.none() || h.isCold(id) {
 		c := entryCursor{tx: tx, h: h, narrow: true, prepaid: true}
 		raw, ok, err = c.get(id)
 		return bytes.Clone(raw), ok, firstError(err, c.close())
@@ -153,6 +153,11 @@ func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64, endMS int64)
 	raw, err := tx.storeEntry(h, id, words, endMS)
 	if err != nil {
 		return err
+	}
+	if h.tier != nil {
+		if err := tx.addedBeside(h, id); err != nil {
+			return err
+		}
 	}
 	if h.Length == 0 {
 		h.First = id
@@ -216,15 +221,15 @@ func (tx *Tx) settle(h *Head) error {
 	if err != nil {
 		return err
 	}
-	ok := true
+	id, ok := ID{}, true
 	if ends&firstEnd != 0 {
-		if ok = it.first(); ok {
-			h.First = it.id()
+		if id, ok = it.firstID(); ok {
+			h.First = id
 		}
 	}
 	if ends&lastEnd != 0 && ok {
-		if ok = it.last(); ok {
-			h.LastEntry = it.id()
+		if id, ok = it.lastID(); ok {
+			h.LastEntry = id
 		}
 	}
 	if err := it.close(); err != nil || ok {

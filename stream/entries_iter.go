@@ -7,7 +7,7 @@ import (
 	"millrace/kv"
 )
 
-// entryIter walks the live entries of a stream, whether they are stored alone, in blocks, or in the open block.
+// entryIter walks the live entries of a stream, whether they are stored alone, in blocks, in the open block, or cold.
 // It shows the entries that there were when it was opened, but may leave out those that were deleted since.
 // When a move returns false, close tells whether the entries ended or a read failed.
 type entryIter struct {
@@ -15,7 +15,10 @@ type entryIter struct {
 	h        *Head
 	from, to ID // of the entries, both included
 
-	stored kv.Iterator // nil if all entries are in the open block
+	cold   *coldIter // nil if the range has no cold entries; otherwise from is the first hot ID
+	inCold bool      // whether the iterator stands at a cold entry
+
+	stored kv.Iterator // nil if all entries are cold or in the open block
 	open   block       // the open block, which follows the stored ones
 
 	in       *block // &decoded or &open; nil if the iterator is in no block
@@ -43,6 +46,12 @@ func (tx *Tx) entryIter(h *Head, from, to ID) (*entryIter, error) {
 	if h.LastEntry.Less(to) {
 		it.to = h.LastEntry
 	}
+	if h.isCold(it.from) {
+		it.cold, it.from = tx.coldIter(h, it.from, it.to), following(h.tier.last)
+		if h.isCold(it.to) {
+			return it, nil
+		}
+	}
 	if h.open != nil {
 		if it.open = h.open.block; !it.from.Less(it.open.ids[0]) {
 			return it, nil
@@ -60,6 +69,9 @@ func (tx *Tx) entryIter(h *Head, from, to ID) (*entryIter, error) {
 // close returns the first error of the iterator, which must not be used afterwards.
 func (it *entryIter) close() error {
 	err := it.err
+	if it.cold != nil {
+		err = firstError(err, it.cold.err)
+	}
 	if it.stored != nil {
 		err = firstError(it.stored.Error(), err, it.stored.Close())
 	}
@@ -73,10 +85,18 @@ func (it *entryIter) close() error {
 }
 
 // id returns the ID of the entry at which the iterator stands.
-func (it *entryIter) id() ID { return it.in.ids[it.at] }
+func (it *entryIter) id() ID {
+	if it.inCold {
+		return it.cold.id()
+	}
+	return it.in.ids[it.at]
+}
 
 // value returns the value of that entry. It is valid until the next move.
 func (it *entryIter) value() []byte {
+	if it.inCold {
+		return it.cold.value()
+	}
 	if it.alone() {
 		return it.stored.Value()
 	}
@@ -84,9 +104,11 @@ func (it *entryIter) value() []byte {
 }
 
 // alone reports whether the entry is stored under a key of its own.
-func (it *entryIter) alone() bool { return it.in == &it.decoded && len(it.decoded.ids) == 1 }
+func (it *entryIter) alone() bool {
+	return !it.inCold && it.in == &it.decoded && len(it.decoded.ids) == 1
+}
 
-// storedBytes returns the bytes of the entry with its share of the key and the rows of its block.
+// storedBytes returns the bytes of a hot entry with its share of the key and the rows of its block.
 func (it *entryIter) storedBytes() uint64 {
 	const keyBytes, rowBytes = valuePrefixLen + 1 + idBytes, 3
 	n := len(it.value()) + keyBytes/len(it.in.ids)
@@ -97,42 +119,62 @@ func (it *entryIter) storedBytes() uint64 {
 }
 
 // first moves to the first entry.
-func (it *entryIter) first() bool { return it.seek(it.from) }
+func (it *entryIter) first() bool { return it.seek(ID{}) }
 
 // seek moves to the first entry from id on.
 func (it *entryIter) seek(id ID) bool {
+	if it.cold != nil && it.inColdPart(it.cold.seek(id)) {
+		return it.inCold
+	}
 	it.place(maxID(id, it.from))
 	return it.forward()
 }
 
 // find moves to the entry id, and reports whether there is one. It is cheapest when the IDs of the calls rise.
 func (it *entryIter) find(id ID) bool {
+	if it.cold != nil && it.inColdPart(it.cold.find(id)) {
+		return it.inCold
+	}
 	it.valid = !id.Less(it.from) && !it.to.Less(id) && it.place(id) && !it.holes.has(it.at)
 	return it.valid
 }
 
 // next moves to the next entry.
 func (it *entryIter) next() bool {
-	it.at++
+	switch {
+	case !it.inCold:
+		it.at++
+	case it.inColdPart(it.cold.move(+1)):
+		return it.inCold
+	default:
+		it.place(it.from)
+	}
 	return it.forward()
 }
 
 // last moves to the last entry.
-func (it *entryIter) last() bool {
-	if it.place(it.to) {
+func (it *entryIter) last() bool { return it.lastHot() || it.lastCold() }
+
+// lastHot moves to the last entry that is not cold.
+func (it *entryIter) lastHot() bool {
+	if it.inCold = false; it.place(it.to) {
 		return it.backward()
 	}
 	if it.in == nil && it.err == nil { // no block ends at to or later
 		it.enter(it.stored != nil && it.stored.Last())
 		it.at = len(it.decoded.ids)
 	}
-	return it.prev()
+	it.at--
+	return it.backward()
 }
 
 // prev moves to the entry before.
 func (it *entryIter) prev() bool {
+	if it.inCold {
+		return it.inColdPart(it.cold.move(-1)) && it.inCold
+	}
 	it.at--
-	return it.backward()
+	return it.backward() || it.lastCold()
 }
 
 // place moves to the first entry from id on, live or not, and reports whether that is id.

@@ -237,12 +237,13 @@ func (tx *Tx) eachLedger(f func(home uint16, l *ledger) (bool, error)) error {
 	return nil
 }
 
-// removeAround deletes the keys in [lo, hi), which begins after the shard's first slot, except intents and receipts. Without
-// them, a transaction could run in part, or a part twice.
+// removeAround deletes the keys in [lo, hi), which begins after the shard's first slot, except intents, receipts and the records of objects in the bucket. Without
+// them, a transaction could run in part, or a part twice, and objects would leak.
 func (tx *Tx) removeAround(lo, hi []byte) error {
 	_, used, err := tx.intentLoad()
+	used = used || tx.state.sys.tiered
 	for slot := kv.NextSection(int(tx.firstSlot)); used && err == nil && slot <= int(tx.lastSlot); slot = kv.NextSection(slot) {
-		from, to := intentBounds(uint16(slot))
+		from, to := tagBounds(uint16(slot), kv.SystemLedger, kv.SystemOrphans)
 		err = tx.scan(from, to, func(_, _ []byte) (bool, error) {
 			before := lo
 			lo = to

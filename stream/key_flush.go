@@ -9,7 +9,7 @@ import (
 )
 
 // _FLUSH: removes every name of the shard. For FLUSHALL the router sends it to every shard.
-// Settings, intents and receipts stay. The counter of modifications also stays, so that a name that is created
+// Settings, intents, receipts and the records of objects in the bucket stay. The counter of modifications also stays, so that a name that is created
 // again gets a new number. The work is a few range tombstones however large the shard is;
 // compactions free the space later.
 var flushCmd = Command{
@@ -49,6 +49,7 @@ func (tx *Tx) removeAll() error {
 	lo, hi := kv.SlotBounds(tx.firstSlot, tx.lastSlot)
 	_, rest := kv.SlotBounds(tx.firstSlot, tx.firstSlot)
 	err := firstError(
+		tx.orphanAll(),
 		tx.batch.DeleteRange(lo, kv.SystemKey(tx.firstSlot, 0)),
 		tx.batch.DeleteRange(timeBounds(tx.firstSlot, kv.SystemExpiry, 0)),
 		tx.batch.DeleteRange(timeBounds(tx.firstSlot, kv.SystemAgenda, 0)),

@@ -283,16 +283,19 @@ func (tx *Tx) entryAfter(h *Head, n uint64) (at ID, err error) {
 		h.ahead = make([]ID, 0, aheadMax)
 	}
 	h.ahead = h.ahead[:0]
-	i := uint64(0)
+	i, ahead := uint64(0), uint64(aheadMax)
+	if h.hasCold() {
+		ahead = 0
+	}
 	err = tx.walkEntries(h, h.First, MaxID, false, func(id ID, _ []byte) (bool, error) {
-		if i > 0 && len(h.ahead) < aheadMax {
+		if i > 0 && uint64(len(h.ahead)) < ahead {
 			h.ahead = append(h.ahead, id)
 		}
 		if i == n {
 			at = id
 		}
 		i++
-		return i <= max(n, aheadMax), nil
+		return i <= max(n, ahead), nil
 	})
 	if err == nil && i <= n {
 		err = fmt.Errorf("stream: %q counts %d entries and has %d", h.Name, h.Length, i)
@@ -305,7 +308,7 @@ func (tx *Tx) entryAfter(h *Head, n uint64) (at ID, err error) {
 func (tx *Tx) dropEntries(h *Head, count uint64, upTo ID) error {
 	var err error
 	switch {
-	case !h.span.none():
+	case !h.span.none() || h.hasCold():
 		h.ahead = slices.Delete(h.ahead, 0, int(min(count, uint64(len(h.ahead)))))
 		return tx.leaveBefore(h, count, upTo)
 	case count <= uint64(len(h.ahead)):
@@ -329,7 +332,7 @@ func (tx *Tx) dropEntries(h *Head, count uint64, upTo ID) error {
 
 // dropAll deletes all entries and chunks of h.
 func (tx *Tx) dropAll(h *Head) error {
-	from := h.First
+	from := h.hotFrom()
 	if h.trimmed.count > 0 {
 		from = h.trimmed.from
 	}
@@ -348,6 +351,9 @@ func (tx *Tx) dropAll(h *Head) error {
 		p.sizes.bytes = 0
 	}
 	tx.modified(h)
+	if h.hasCold() {
+		return tx.releaseCold(h)
+	}
 	return nil
 }
 

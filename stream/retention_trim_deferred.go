@@ -60,10 +60,10 @@ func (tx *Tx) leaveEntries(h *Head, count uint64, next *chunk) error {
 	if err != nil {
 		return err
 	}
-	if !it.first() {
+	first, ok := it.firstID()
+	if !ok {
 		return firstError(it.close(), fmt.Errorf("stream: the chunk %v of %q has no entries", next.First, h.Name))
 	}
-	first := it.id()
 	if err := it.close(); err != nil {
 		return err
 	}
@@ -77,6 +77,13 @@ func (tx *Tx) leaveEntries(h *Head, count uint64, next *chunk) error {
 // leaveBefore takes the first count entries from h, which are those before first, the new Head.First. It deletes them
 // only if too many are stored.
 func (tx *Tx) leaveBefore(h *Head, count uint64, first ID) error {
+	if h.hasCold() {
+		if count = tx.leaveCold(h, count); count == 0 {
+			h.First = first
+			tx.modified(h)
+			return nil
+		}
+	}
 	if h.trimmed.count == 0 {
 		h.trimmed.from = h.First
 	}
