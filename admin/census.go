@@ -22,10 +22,20 @@ type Stream struct {
 	Pending         int64 `json:"pending"`
 	OldestPendingMS int64 `json:"oldest_pending_ms"`
 	Scheduled       int64 `json:"scheduled"` // delayed and repeating entries
+	// ColdBytes is the part of Bytes that is in the bucket of tiered storage.
+	ColdBytes int64 `json:"cold_bytes,omitempty"`
 	// Partitions is 0 for an ordinary stream. Otherwise Shard is that of the stream's name, and the numbers cover all
 	// partitions but the Uncounted ones, which did not answer.
 	Partitions int32 `json:"partitions,omitempty"`
 	Uncounted  int32 `json:"uncounted_partitions,omitempty"`
+}
+
+// LocalBytes returns the part of Bytes that is on the nodes' disks.
+func (s *Stream) LocalBytes() int64 { return max(s.Bytes-s.ColdBytes, 0) }
+
+// AnyCold reports whether one of the streams has entries in the bucket.
+func AnyCold(streams []Stream) bool {
+	return slices.ContainsFunc(streams, func(s Stream) bool { return s.ColdBytes > 0 })
 }
 
 // UnknownLag is the Lag of a group that is very far behind in a stream with deleted entries.

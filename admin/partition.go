@@ -146,5 +146,5 @@ func (s *StreamInfo) RetentionFacts() []Fact {
 
 // limitsEach reports whether s is partitioned, and r limits entries or bytes.
 func (s *StreamInfo) limitsEach(r *Retention) bool {
-	return s.Partitioning != nil && (r.MaxEntries != nil || r.MaxBytes > 0 || r.FullBytes > 0)
+	return s.Partitioning != nil && (r.MaxEntries != nil || r.MaxBytes > 0 || r.FullBytes > 0 || r.LocalMaxBytes > 0)
 }

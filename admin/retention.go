@@ -21,6 +21,9 @@ type Limits struct {
 	MaxBytes   int64  `json:"max_bytes,omitempty"`
 	FullBytes  int64  `json:"full_bytes,omitempty"` // XADD is refused at this size
 	Refs       string `json:"refs"`                 // DELREF, KEEPREF or ACKED, as for TRIM-REFS
+	// Entries beyond the local limits are not deleted. They move to the bucket of tiered storage.
+	LocalMaxAgeMS int64 `json:"local_max_age_ms,omitempty"`
+	LocalMaxBytes int64 `json:"local_max_bytes,omitempty"`
 }
 
 // Retention is XINFO STREAM key POLICY: the limits in force, and their effects so far.
@@ -39,6 +42,11 @@ type Retention struct {
 	Fence            int64    `json:"fence,omitempty"`
 	Walking          bool     `json:"walking"`                // a new setting is still being applied to old entries
 	NextStepMS       int64    `json:"next_step_ms,omitempty"` // when the stream next looks for due work, since the Unix epoch
+	// LocalBytes are the part of Bytes on the nodes' disks, and ColdBytes the part in the bucket. Both are 0 without tiering.
+	LocalBytes   int64 `json:"local_bytes,omitempty"`
+	ColdBytes    int64 `json:"cold_bytes,omitempty"`
+	ColdEntries  int64 `json:"cold_entries,omitempty"`
+	ColdSegments int64 `json:"cold_segments,omitempty"`
 }
 
 // The options of XCFGSET, and the values of TRIM-REFS.
@@ -49,6 +57,9 @@ const (
 	fullBytes    = "FULL-BYTES"
 	trimRefs     = "TRIM-REFS"
 	compactBy    = "COMPACT"
+
+	localMaxAge   = "LOCAL-MAXAGE"
+	localMaxBytes = "LOCAL-MAXBYTES"
 
 	delRef  = "DELREF"
 	keepRef = "KEEPREF"
@@ -67,6 +78,18 @@ var LimitOptions = []Option{
 		fullBytes, byDefault, orWords(sizeWord, off, byDefault)},
 	{"refs", "Unacknowledged entries", "the mode acked keeps an entry until all groups have acknowledged it; delref deletes it from their pending entries too; keepref leaves it pending", "mode",
 		trimRefs, byDefault, orWords(unknownRefs, delRef, keepRef, acked, byDefault)},
+	{"local-age", "Local age", "move entries to the bucket of tiered storage after this duration, such as 1d", "duration",
+		localMaxAge, byDefault, orWords(durationReader(time.Second, 3650*day), off, byDefault)},
+	{"local-size", "Local size", "move the oldest entries to the bucket when those on the disks exceed this size, such as 256MiB", "size",
+		localMaxBytes, byDefault, orWords(localSizeWord, off, byDefault)},
+}
+
+// localSizeWord is sizeWord with the least size of LOCAL-MAXBYTES.
+func localSizeWord(s string) (string, error) {
+	if n, err := input.Size(s); err == nil && n < 1<<20 {
+		return "", fmt.Errorf("%.40q is less than 1MiB, which is 1,048,576 bytes", s)
+	}
+	return sizeWord(s)
 }
 
 // RetentionOptions are the options of PlanRetention.
@@ -89,6 +112,10 @@ func retentionOf(v resp.Value) Retention {
 		Scheduled: n("scheduled"), ScheduledBytes: n("scheduled-bytes"), Fence: n("fence"),
 		Walking: Plain(Field(v, "walk")) == "YES", NextStepMS: n("next-step-ms"),
 	}
+	r.LocalMaxAgeMS, r.LocalMaxBytes = n("local-maxage"), n("local-maxbytes")
+	if r.ColdEntries = n("cold-entries"); r.tiers() || r.ColdEntries > 0 {
+		r.LocalBytes, r.ColdBytes, r.ColdSegments = n("local-bytes"), n("cold-bytes"), n("cold-segments")
+	}
 	if most := Field(v, "trim-maxlen"); !most.IsNull() {
 		r.MaxEntries = &most.Int
 	}
@@ -104,6 +131,10 @@ func (l *Limits) set(option, word string) {
 		l.MaxBytes, _ = input.Size(word)
 	case fullBytes:
 		l.FullBytes, _ = input.Size(word)
+	case localMaxAge:
+		l.LocalMaxAgeMS, _ = input.Millis(word)
+	case localMaxBytes:
+		l.LocalMaxBytes, _ = input.Size(word)
 	case trimMaxLen:
 		l.MaxEntries = nil
 		if n, err := strconv.ParseInt(word, 10, 64); err == nil {
@@ -127,6 +158,10 @@ func (l *Limits) text(option string) string {
 		return input.FormatSize(l.MaxBytes)
 	case option == fullBytes && l.FullBytes > 0:
 		return input.FormatSize(l.FullBytes)
+	case option == localMaxAge && l.LocalMaxAgeMS > 0:
+		return millis(l.LocalMaxAgeMS)
+	case option == localMaxBytes && l.LocalMaxBytes > 0:
+		return input.FormatSize(l.LocalMaxBytes)
 	case option == trimRefs:
 		return strings.ToLower(l.Refs)
 	}
@@ -135,6 +170,9 @@ func (l *Limits) text(option string) string {
 
 // trims reports whether a limit deletes entries.
 func (l *Limits) trims() bool { return l.MaxAgeMS > 0 || l.MaxEntries != nil || l.MaxBytes > 0 }
+
+// tiers reports whether a limit moves entries to the bucket.
+func (l *Limits) tiers() bool { return l.LocalMaxAgeMS > 0 || l.LocalMaxBytes > 0 }
 
 // tighter reports whether l deletes an entry that old would keep.
 func (l *Limits) tighter(old *Limits) bool {
@@ -156,7 +194,8 @@ func (l *Limits) predicate() string {
 	case l.Refs == acked && l.trims():
 		keeps += ", but deletes only entries that all groups have acknowledged"
 	}
-	return keeps + textIf(l.FullBytes > 0, ", and refuses new entries at "+l.text(fullBytes))
+	moves := joined(" or ", textIf(l.LocalMaxAgeMS > 0, "after "+l.text(localMaxAge)), textIf(l.LocalMaxBytes > 0, "beyond "+l.text(localMaxBytes)))
+	return keeps + textIf(l.FullBytes > 0, ", and refuses new entries at "+l.text(fullBytes)) + textIf(l.tiers(), ", and moves entries to the bucket "+moves)
 }
 
 // Sentence describes the retention: "The stream keeps entries for 30d."
@@ -199,6 +238,8 @@ func (r *Retention) Facts() []Fact {
 	f.add(r.Compact != "", "compacted by", r.Compact.String()+textIf(r.CompactSuspended, " (suspended while unacknowledged entries stay)"))
 	f.add(len(f) == 0, "retention", "none")
 	f.add(r.Bytes > 0, "size", Size(uint64(r.Bytes)))
+	f.add(r.tiers() || r.ColdEntries > 0, "local", Size(uint64(r.LocalBytes)))
+	f.add(r.ColdEntries > 0, "cold", Size(uint64(r.ColdBytes))+": "+Counted(r.ColdEntries, "entry")+" in "+Counted(r.ColdSegments, "segment"))
 	f.add(r.Trimmed > 0, "deleted so far", Counted(r.Trimmed, "entry")+textIf(r.TrimmedPending > 0, ", and "+Number(r.TrimmedPending)+" pending in groups"))
 	f.add(r.Expiring > 0, "expiring", Counted(r.Expiring, "entry"))
 	f.add(r.Scheduled > 0, "scheduled", Counted(r.Scheduled, "entry")+", "+Size(uint64(r.ScheduledBytes)))
@@ -220,6 +261,7 @@ func (c *Conn) PlanRetention(key string, v Values, now time.Time) (p Plan, delet
 		return Plan{}, false, err
 	}
 	old := &s.Retention
+	words = old.withoutIdleLocal(words)
 	next, err := c.changedRetention(key, old, words)
 	if err != nil {
 		return Plan{}, false, err
@@ -234,6 +276,20 @@ func (c *Conn) PlanRetention(key string, v Values, now time.Time) (p Plan, delet
 	lost, err := c.lossOf(key, &s, &next, now, time.Now().Add(countFor))
 	p.Effect += fmt.Sprintf(" At this moment that deletes %v.", lost)
 	return p, true, err
+}
+
+// withoutIdleLocal drops the options that take back a local limit which is not set, unless no other option is left. So
+// a plan that clears all options also works below feature level 3.
+func (r *Retention) withoutIdleLocal(words []string) (kept []string) {
+	for pair := range slices.Chunk(words, 2) {
+		if local := pair[0] == localMaxAge || pair[0] == localMaxBytes; !local || pair[1] != byDefault || r.owns(pair[0]) {
+			kept = append(kept, pair...)
+		}
+	}
+	if kept == nil {
+		return words
+	}
+	return kept
 }
 
 // changedRetention returns the retention that a stream has after an XCFGSET with these options.

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
 	"regexp"
@@ -123,9 +122,17 @@ func (c *Conn) Count(key, from, to string) (string, error) {
 	return textIf(!all, "more than ") + Counted(n, "entry"), err
 }
 
+// count stops at cold entries that cannot be read, because the change that is being planned may be the way past them.
 func (c *Conn) count(key, from, to string, deadline time.Time) (n int64, all bool, err error) {
-	return c.scan(key, from, to, deadline, func(*Entry) error { return nil })
+	n, all, err = c.scan(key, from, to, deadline, func(*Entry) error { return nil })
+	if unreadable(err) {
+		return n, false, nil
+	}
+	return n, all, err
 }
+
+// unreadable reports whether err may be the reply to a read of cold entries that the bucket does not give.
+func unreadable(err error) bool { return Refused(err, "TIERLOST", "TRYAGAIN") }
 
 // scan calls visit with the entries between two bounds of XRANGE, but with at most maxSteps, and with little more than a page after
 // the deadline. It returns their number, and whether they were all.
@@ -157,19 +164,26 @@ type StreamInfo struct {
 	Partitioning *Partitioning `json:"partitioning,omitempty"`
 }
 
-// Stream describes a stream as it is now.
+// Stream describes a stream as it is now. It reads no cold entry, so that it works while the bucket is away.
 func (c *Conn) Stream(key string) (StreamInfo, error) {
-	v, err := c.glance(nil, "XINFO", "STREAM", key)
+	policy, err := c.Do("XINFO", "STREAM", key, "POLICY")
 	if err != nil {
 		return StreamInfo{}, err
 	}
-	policy, err := c.Do("XINFO", "STREAM", key, "POLICY")
-	parts, errParts := c.partitioning(key, policy)
+	words := []string{"XINFO", "STREAM", key}
+	if Field(policy, "cold-entries").Int > 0 { // older nodes know neither
+		words = append(words, "COUNTS")
+	}
+	v, err := c.glance(nil, words...)
+	if err != nil {
+		return StreamInfo{}, err
+	}
+	parts, err := c.partitioning(key, policy)
 	return StreamInfo{
 		Entries: Field(v, "length").Int, Added: Field(v, "entries-added").Int, Groups: Field(v, "groups").Int,
 		FirstID: Plain(Field(v, "recorded-first-entry-id")), LastID: Plain(Field(v, "last-generated-id")),
 		Policy: policyOf(policy), Retention: retentionOf(policy), Partitioning: parts,
-	}, cmp.Or(err, errParts)
+	}, err
 }
 
 // policyOf returns the fields of an XINFO … POLICY that are set, so that a stream without a policy shows none.
@@ -179,7 +193,7 @@ func policyOf(v resp.Value) map[string]Text {
 		name, value := Plain(at(v, i)), at(v, i+1)
 		switch {
 		case isUnset(name, value), name == "name", name == "next-retry-ms", name == "partitions", name == "parked":
-		case name == "ack-timeout", name == "trim-maxage":
+		case name == "ack-timeout", name == "trim-maxage", name == "local-maxage":
 			set[name] = Text(Age(value.Int))
 		default:
 			set[name] = Text(Plain(value))

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -55,9 +56,20 @@ func streamsPage(v *view) error {
 	columns := []string{"Stream", "#Entries", "#Size", "#Added/s", "#Groups", "#Most lag", "#Pending", "#Oldest pending"}
 	s, q := v.listing(columns, "name", "entries", "bytes", "rate", "groups", "lag", "pending", "age")
 	l, err := v.conn.Streams(q)
+	const afterSize = 3
+	tiered := admin.AnyCold(l.Rows)
+	if tiered {
+		s.Head = slices.Insert(s.Head, afterSize, head("#Local", "#Cold")...)
+	}
 	for _, r := range l.Rows {
-		s.row(streamCell(r.Name), number(r.Entries), figure(admin.Size(uint64(r.Bytes))), figure(admin.Rate(r.Rate)),
-			number(r.Groups), number(r.Lag), number(r.Pending), figure(admin.Age(r.OldestPendingMS)))
+		cells := []cell{
+			streamCell(r.Name), number(r.Entries), size(r.Bytes), figure(admin.Rate(r.Rate)),
+			number(r.Groups), number(r.Lag), number(r.Pending), figure(admin.Age(r.OldestPendingMS)),
+		}
+		if tiered {
+			cells = slices.Insert(cells, afterSize, size(r.LocalBytes()), size(r.ColdBytes))
+		}
+		s.row(cells...)
 	}
 	endListing(v, s, &l)
 	return err
@@ -71,6 +83,8 @@ func groupsPage(v *view) error {
 	endListing(v, s, &l)
 	return err
 }
+
+func size(bytes int64) cell { return figure(admin.Size(uint64(bytes))) }
 
 func streamCell(name admin.Text) cell {
 	return cell{Text: name.String(), Href: href("stream", "key", string(name)), Class: "name"}

@@ -38,8 +38,8 @@ var xinfoHelp = Command{
 			"    Describe each consumer of a group.",
 			"GROUPS <key> [POLICY]",
 			"    Describe each group of a stream. POLICY describes when they deliver entries again.",
-			"STREAM <key> [FULL [COUNT <count>] | POLICY]",
-			"    Describe a stream; FULL adds entries, groups and consumers. POLICY describes which entries it deletes by itself.",
+			"STREAM <key> [FULL [COUNT <count>] | POLICY | COUNTS]",
+			"    Describe a stream; FULL adds entries, groups and consumers. POLICY describes which entries it deletes by itself. COUNTS reads no entry.",
 			"HELP",
 			"    List the subcommands.",
 		), nil

@@ -5,13 +5,14 @@ import (
 	"millrace/resp"
 )
 
-// XINFO STREAM key [FULL [COUNT count] | POLICY]: answers a map about the stream, and with FULL also
+// XINFO STREAM key [FULL [COUNT count] | POLICY | COUNTS]: answers a map about the stream, and with FULL also
 // its entries, groups and consumers. POLICY answers another map, about the entries that the stream deletes by
-// itself. It is Millrace's own, because some clients refuse fields that they do not know.
+// itself. It is Millrace's own, because some clients refuse fields that they do not know. COUNTS leaves out the first
+// and the last entry, and so never needs the bucket of tiered storage.
 var xinfoStream = Command{
 	Command: command.Command{
 		Name: "xinfo|stream", Arity: -3, Flags: command.ReadOnly,
-		Usage: "key variant:[FULL full:([COUNT count:int]) | POLICY]",
+		Usage: "key variant:[FULL full:([COUNT count:int]) | POLICY | COUNTS]",
 		History: []string{
 			"6.0.0 `FULL` is new.",
 			"7.0.0 Five fields are new: of a stream, `entries-added`, `max-deleted-entry-id`, `recorded-first-entry-id`; of a group, `entries-read` and `lag`.",
@@ -43,7 +44,7 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 		p, err := tx.shownPolicy(h)
 		return tx.policyFields(h, p), err
 	}
-	full, count, refusal := parseFull(argv)
+	a, refusal := ParseStreamInfo(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}
@@ -51,16 +52,19 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	if full {
-		entries, err := tx.readEntries(h, ID{}, MaxID, count, false)
+	if a.Full {
+		entries, err := tx.readEntries(h, ID{}, MaxID, a.Count, false)
 		if err != nil || entries.IsErr() {
 			return entries, err
 		}
-		groups, err := tx.fullGroups(h, count)
+		groups, err := tx.fullGroups(h, a.Count)
 		if err != nil {
 			return tx.sized(groups, err)
 		}
 		out = append(out, resp.BulkString("entries"), entries, resp.BulkString("groups"), groups)
+		return resp.Map(out...), nil
+	}
+	if out = append(out, resp.BulkString("groups"), resp.Int(int64(h.GroupCount))); a.Counts {
 		return resp.Map(out...), nil
 	}
 	first, err := tx.entryOrNull(h, h.First)
@@ -72,7 +76,6 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	out = append(out,
-		resp.BulkString("groups"), resp.Int(int64(h.GroupCount)),
 		resp.BulkString("first-entry"), first,
 		resp.BulkString("last-entry"), last)
 	return resp.Map(out...), nil

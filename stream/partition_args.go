@@ -22,13 +22,14 @@ func ParseReadID(word []byte) (ID, *resp.Value) {
 
 // StreamInfoArgs holds the options of XINFO STREAM.
 type StreamInfoArgs struct {
-	Policy, Full bool
-	Count        int64 // of FULL; zero: no limit
+	Policy, Counts, Full bool
+	Count                int64 // of FULL; zero: no limit
 }
 
 // ParseStreamInfo reads the words of XINFO STREAM.
 func ParseStreamInfo(argv [][]byte) (a StreamInfoArgs, refusal *resp.Value) {
-	if a.Policy = len(argv) == 4 && command.IsWord(argv[3], "POLICY"); !a.Policy {
+	a.Counts = len(argv) == 4 && command.IsWord(argv[3], "COUNTS")
+	if a.Policy = len(argv) == 4 && command.IsWord(argv[3], "POLICY"); !a.Policy && !a.Counts {
 		a.Full, a.Count, refusal = parseFull(argv)
 	}
 	return a, refusal

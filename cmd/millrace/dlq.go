@@ -35,7 +35,7 @@ func dlqCommand() *cobra.Command {
 			return in.PlanPurge(in.args[0], in.args[1], which)
 		}),
 		o.verb("list [PATTERN]", "Show the groups that have ever made dead letters, and how many of those are left", func(in *invocation) error {
-			return printListing(&o, in, admin.Query{Sort: "dead", Count: admin.MaxCount}, in.DeadGroups, columns.DeadGroups)
+			return printListing(&o, in, admin.Query{Sort: "dead", Count: admin.MaxCount}, in.DeadGroups, columns.DeadGroups.ForAll)
 		}))
 }
 

@@ -42,7 +42,7 @@ func groupCommand() *cobra.Command {
 			return p, planError(in, err)
 		}),
 		listFlags(o.verb("list [PATTERN]", "Show the groups of the streams that match", func(in *invocation) error {
-			return printListing(&o, in, q, in.Groups, columns.Groups)
+			return printListing(&o, in, q, in.Groups, columns.Groups.ForAll)
 		}), &q, "consumers, lag, pending, age or dead"),
 		o.watchFlag(o.verb("info STREAM GROUP", "Show the position and the policy of a group", func(in *invocation) error {
 			g, err := in.Group(in.args[0], in.args[1])

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,7 +18,8 @@ func retentionCommand() *cobra.Command {
 	set.Long = "Set which entries a stream keeps. Options that are not given stay as they are.\n" +
 		"The value off removes a limit, and default leaves it to the rule for the stream's name.\n" +
 		"A new or tighter limit asks first, and says how many entries it deletes."
-	set.Example = "  millrace retention set events --max-age 30d --max-size 256MiB\n  millrace retention set jobs --max-entries 0 --refs acked --full-size 1GiB"
+	set.Example = "  millrace retention set events --max-age 30d --max-size 256MiB\n  millrace retention set jobs --max-entries 0 --refs acked --full-size 1GiB\n" +
+		"  millrace retention set events --max-age 730d --local-size 256MiB"
 	return group("retention", "Show and set which entries streams keep", set, ruleCommand(),
 		o.watchFlag(o.verb("show STREAM", "Show the limits of a stream, and how much they have deleted", func(in *invocation) error {
 			s, err := in.Stream(in.args[0])
@@ -70,12 +72,24 @@ func ruleCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printRows(&o, in.out, rules, columns.Of[admin.Rule]{Head: "PATTERN,#MAX AGE,#MAX ENTRIES,#MAX SIZE,#FULL AT,REFS", Row: func(r admin.Rule) []any {
-				v := r.Values()
-				return []any{r.Pattern, v["max-age"], v["max-entries"], v["max-size"], v["full-size"], v["refs"]}
-			}})
+			return printRows(&o, in.out, rules, ruleColumns(rules))
 		}),
 		o.change("delete PATTERN", "Delete a rule", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanDeleteRule(admin.ParseText(in.args[0]), time.Now())
 		}))
+}
+
+// ruleColumns returns the table of rules. It has the local limits only if a rule names one.
+func ruleColumns(rules []admin.Rule) columns.Of[admin.Rule] {
+	head, options := "PATTERN,#MAX AGE,#MAX ENTRIES,#MAX SIZE,#FULL AT,REFS", []string{"max-age", "max-entries", "max-size", "full-size", "refs"}
+	if slices.ContainsFunc(rules, func(r admin.Rule) bool { return r.Values()["local-age"] != "" || r.Values()["local-size"] != "" }) {
+		head, options = head+",#LOCAL AGE,#LOCAL SIZE", append(options, "local-age", "local-size")
+	}
+	return columns.Of[admin.Rule]{Head: head, Row: func(r admin.Rule) []any {
+		row, values := []any{r.Pattern}, r.Values()
+		for _, name := range options {
+			row = append(row, values[name])
+		}
+		return row
+	}}
 }

@@ -23,7 +23,7 @@ func streamCommand() *cobra.Command {
 	var q admin.Query
 	return group("stream", "List, create, read, write and delete streams", streamCreateCommand(), streamScaleCommand(), streamTailCommand(), streamAddCommand(), streamExportCommand(),
 		listFlags(o.verb("list [PATTERN]", "Show streams with their sizes, rates and lags", func(in *invocation) error {
-			return printListing(&o, in, q, in.Streams, columns.Streams)
+			return printListing(&o, in, q, in.Streams, columns.StreamsFor)
 		}), &q, "entries, bytes, rate, groups, lag, pending or age"),
 		o.watchFlag(o.verb("info STREAM", "Show the counts, the policy and the partitions of a stream", func(in *invocation) error {
 			s, err := in.Stream(in.args[0])

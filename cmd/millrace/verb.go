@@ -116,7 +116,7 @@ func listFlags(cmd *cobra.Command, q *admin.Query, sorts string) *cobra.Command 
 }
 
 // printListing writes rows of the census, and says on standard error which are missing.
-func printListing[T any](o *operator, in *invocation, q admin.Query, list func(admin.Query) (admin.Listing[T], error), t columns.Of[T]) error {
+func printListing[T any](o *operator, in *invocation, q admin.Query, list func(admin.Query) (admin.Listing[T], error), table func(rows []T) columns.Of[T]) error {
 	q.Match, q.Desc = optional(in.args, 0), q.Sort != "name"
 	l, err := list(q)
 	if admin.Refused(err, "ERR SORT", "ERR COUNT", "ERR OFFSET") {
@@ -125,7 +125,7 @@ func printListing[T any](o *operator, in *invocation, q admin.Query, list func(a
 	if err != nil {
 		return err
 	}
-	err = printRows(o, in.out, l.Rows, t)
+	err = printRows(o, in.out, l.Rows, table(l.Rows))
 	if len(l.Rows) < l.Total {
 		in.cmd.PrintErrf("%d of %s rows; a pattern, --sort and --offset choose others\n", len(l.Rows), admin.Number(int64(l.Total)))
 	}

@@ -94,6 +94,9 @@ func (r *Request) streamInfo(a stream.StreamInfoArgs) (resp.Value, error) {
 	}
 	info := foldMaps(summaries, summaryFolds)
 	*mapField(info, "last-generated-id") = resp.BulkString(last.String())
+	if a.Counts {
+		return info, nil
+	}
 	if a.Full {
 		groups, err := r.fullGroups(summaries, a.Count)
 		if err != nil {

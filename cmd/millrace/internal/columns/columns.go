@@ -46,6 +46,9 @@ func (t Of[T]) Lines(rows []T, most int) []string {
 	return lines
 }
 
+// ForAll returns t, for a caller that chooses a table by its rows.
+func (t Of[T]) ForAll([]T) Of[T] { return t }
+
 // The tables that both a subcommand and top show.
 var (
 	Streams = Of[admin.Stream]{"STREAM,#ENTRIES,#SIZE,#ADDED/S,#GROUPS,#LAG,#PENDING,#OLDEST", func(s admin.Stream) []any {
@@ -58,6 +61,17 @@ var (
 		return []any{c.ID, c.Addr, c.Name, c.User, c.Command, admin.Seconds(float64(c.IdleSeconds)), admin.Size(uint64(c.MemoryBytes)), c.Blocked, c.Node}
 	}}
 )
+
+// StreamsFor returns Streams, with two more columns if one of the rows has entries in the bucket. They come last, so
+// that the others keep their numbers for awk.
+func StreamsFor(rows []admin.Stream) Of[admin.Stream] {
+	if !admin.AnyCold(rows) {
+		return Streams
+	}
+	return Of[admin.Stream]{Streams.Head + ",#LOCAL,#COLD", func(s admin.Stream) []any {
+		return append(Streams.Row(s), admin.Size(uint64(s.LocalBytes())), admin.Size(uint64(s.ColdBytes)))
+	}}
+}
 
 // Lag returns the lag of a group without commas, like the other counts, so that awk can add them up.
 func Lag(g *admin.Group) string { return strings.ReplaceAll(g.LagText(), ",", "") }

@@ -87,7 +87,7 @@ func (m *model) body() []string {
 			return map[string]float64{"calls": s.Load.Calls, "bytes": float64(s.Bytes)}[m.by()]
 		}))
 	case "streams":
-		return table(m, columns.Streams, s.Streams)
+		return table(m, columns.StreamsFor(s.Streams), s.Streams)
 	case "groups":
 		return table(m, columns.Groups, s.Groups)
 	case "clients":
