@@ -121,7 +121,7 @@ func TestWorkOfKeys(t *testing.T) {
 			if !c.Is(command.Write) || c.Group == "stream" || c.Name == "_xstep" || c.Name == "_xapply" || c.Group == "transactions" { // see TestWorkOfChanges and TestWorkOfIntents
 				continue
 			}
-			if len(keyWorkLines[c.Name]) == 0 {
+			if len(keyWorkLines[c.Name]) == 0 && !strings.HasPrefix(c.Name, "_tier") { // see TestWorkOfUploads
 				t.Errorf("%s: keyWorkLines has no call", c.Name)
 			}
 			for _, line := range keyWorkLines[c.Name] {
