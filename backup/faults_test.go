@@ -5,10 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -345,48 +341,6 @@ func TestViewsOfSilentStore(t *testing.T) {
 		stop()
 		if after := renewed.Sub(took); after < 15*time.Second || after > 25*time.Second {
 			t.Errorf("the last renewal is %v after the last file", after)
-		}
-	})
-}
-
-// A bucket that stops in the middle of a file gives an error.
-func TestStalledBucket(t *testing.T) {
-	s3 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
-		w.Header().Set("Content-Length", "1000")
-		w.Write([]byte("half"))
-		w.(http.Flusher).Flush()
-		<-r.Context().Done()
-	}))
-	defer s3.Close()
-	t.Setenv("AWS_ACCESS_KEY_ID", "id")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	store := must(openStore("s3://bucket?region=r&endpoint="+s3.URL, 100*time.Millisecond))
-	if _, err := store.Get(ctx, "file"); !errors.Is(err, os.ErrDeadlineExceeded) || ctx.Err() != nil {
-		t.Error(err)
-	}
-}
-
-// A connection may send for long before its reply comes, but must not stop.
-func TestWatchedConn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		near, far := net.Pipe()
-		c, began := watchedConn{near, maxStall}, time.Now()
-		go func() {
-			for range 10 {
-				time.Sleep(maxStall / 2)
-				io.CopyN(io.Discard, far, 1)
-			}
-		}()
-		go func() {
-			for err := error(nil); err == nil; {
-				_, err = c.Write([]byte{0})
-			}
-		}()
-		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != 6*maxStall {
-			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
 }

@@ -147,7 +147,7 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 // deleteAll deletes files in any order, and returns how many are gone.
 func (r *Repository) deleteAll(ctx context.Context, names []string) (int, error) {
 	if r.bucket != nil {
-		return r.bucket.deleteAll(ctx, names)
+		return r.bucket.DeleteAll(ctx, names)
 	}
 	return deleteInOrder(ctx, r.store, names)
 }

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"path/filepath"
-	"strings"
 
 	"millrace/admin"
 )
@@ -24,7 +23,7 @@ func (c *client) reportBackups(ctx context.Context, address string, all []*Manif
 func (r *Repository) address() string {
 	switch s := r.store.(type) {
 	case *bucket:
-		return strings.TrimSuffix(s.object(""), "/")
+		return s.Address()
 	case directory:
 		if whole, err := filepath.Abs(string(s)); err == nil {
 			return whole

@@ -2,12 +2,8 @@ package backup
 
 import (
 	"context"
-	"net"
-	"net/http"
 	"sync/atomic"
 	"time"
-
-	"github.com/minio/minio-go/v7"
 )
 
 // maxStall is how long a connection to a bucket may move no byte. Without a limit, one connection that hangs
@@ -26,37 +22,4 @@ func (s *notingStore) Put(ctx context.Context, name string, content []byte) erro
 		s.took.Store(new(time.Now()))
 	}
 	return err
-}
-
-// watchedTransport returns a transport whose requests fail when their connection has moved no byte for stall.
-func watchedTransport(secure bool, stall time.Duration) (*http.Transport, error) {
-	t, err := minio.DefaultTransport(secure)
-	if err != nil {
-		return nil, err
-	}
-	dial := t.DialContext
-	t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		c, err := dial(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		return watchedConn{c, stall}, nil
-	}
-	return t, nil
-}
-
-// watchedConn moves both deadlines with each read and each write, because net/http waits in Read while it sends a file.
-type watchedConn struct {
-	net.Conn
-	stall time.Duration
-}
-
-func (c watchedConn) Read(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(c.stall)) // fails only if Read does
-	return c.Conn.Read(b)
-}
-
-func (c watchedConn) Write(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(c.stall)) // fails only if Write does
-	return c.Conn.Write(b)
 }

@@ -1,13 +1,9 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"net/url"
 	"os"
 	"path"
 	"path/filepath"
@@ -15,6 +11,7 @@ import (
 	"time"
 
 	"millrace/internal/durable"
+	"millrace/internal/objstore"
 )
 
 // Store keeps files. Names have slashes. Its methods are safe for concurrent use.
@@ -31,30 +28,20 @@ type Store interface {
 // OpenStore returns the store at a path, at file:///PATH, or at s3://BUCKET/PREFIX?endpoint=URL&region=NAME. Endpoint and region
 // default to the environment variables of AWS. Credentials come from the environment, the shared files of AWS, or the role of
 // the machine, unless the address has anonymous=true.
-func OpenStore(address string) (Store, error) { return openStore(address, maxStall) }
-
-func openStore(address string, stall time.Duration) (Store, error) {
-	if !strings.Contains(address, "://") {
-		return directory(address), nil
-	}
-	u, err := url.Parse(address)
+func OpenStore(address string) (Store, error) {
+	dir, b, err := objstore.Open(address, maxStall)
 	switch {
-	case err == nil && u.Scheme == "file" && u.Host == "":
-		return directory(u.Path), nil
-	case err != nil || u.Scheme != "s3" || u.User != nil:
+	case errors.Is(err, objstore.ErrAddress):
 		return nil, errors.New("a repository is a path, file:///PATH or s3://BUCKET/PREFIX")
-	}
-	at, err := locate(u)
-	if err != nil {
+	case err != nil:
 		return nil, err
+	case b != nil:
+		return &bucket{b}, nil
 	}
-	transport, err := watchedTransport(at.secure(), stall)
-	if err != nil {
-		return nil, err
-	}
-	return openBucket(at, transport, retryTime(stall))
+	return directory(dir), nil
 }
 
+// directory is a Store in a file system.
 type directory string
 
 func (d directory) path(name string) string { return filepath.Join(string(d), name) }
@@ -67,41 +54,23 @@ func (d directory) Put(ctx context.Context, name string, content []byte) error {
 	if _, err := os.Stat(d.path(settingsFile)); err != nil && name != settingsFile {
 		return fmt.Errorf("the repository is away: %w", err)
 	}
-	if err := makeDir(filepath.Dir(d.path(name))); err != nil {
-		return err
-	}
-	return durable.Write(d.path(name), func(w io.Writer) error {
-		_, err := w.Write(content)
-		return err
-	})
-}
-
-// makeDir is os.MkdirAll that survives a crash.
-func makeDir(dir string) error {
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return cmp.Or(makeDir(filepath.Dir(dir)), os.MkdirAll(dir, 0o700), durable.SyncDir(filepath.Dir(dir)))
+	return objstore.Dir(d).Put(ctx, name, content)
 }
 
 func (d directory) Get(_ context.Context, name string) ([]byte, error) {
 	return os.ReadFile(d.path(name))
 }
 
-func (d directory) List(_ context.Context, dir string) (map[string]time.Time, error) {
-	files := make(map[string]time.Time)
-	return files, fs.WalkDir(os.DirFS(string(d)), dir, func(name string, e fs.DirEntry, err error) error {
-		if err == nil && !e.IsDir() {
-			var info fs.FileInfo
-			if info, err = e.Info(); err == nil {
-				files[name] = info.ModTime()
-			}
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		return err
-	})
+func (d directory) List(ctx context.Context, dir string) (map[string]time.Time, error) {
+	return timesOf(objstore.Dir(d).List(ctx, dir))
+}
+
+func timesOf(files map[string]objstore.File, err error) (map[string]time.Time, error) {
+	times := make(map[string]time.Time, len(files))
+	for name, f := range files {
+		times[name] = f.Time
+	}
+	return times, err
 }
 
 func (d directory) Delete(_ context.Context, name string) error {

@@ -1,4 +1,4 @@
-package backup
+package objstore
 
 import (
 	"context"
@@ -25,12 +25,12 @@ const (
 	reachFor = 5 * time.Second
 )
 
-// retryTime returns how long a request is repeated after its first failure: 90 s. That outlasts a further try that stalls, and
-// the minute that S3 may take to grow with its load.
+// retryTime returns how long a request is repeated after its first failure. That outlasts a further try that stalls and,
+// with the 90 s of a backup, the minute that S3 may take to grow with its load.
 func retryTime(stall time.Duration) time.Duration { return stall * 3 / 2 }
 
 // do repeats a request until it succeeds, fails for good, or has failed for b.retryFor. Its error names the operation and the file.
-func (b *bucket) do(ctx context.Context, operation, name string, request func(*minio.Client) error) error {
+func (b *Bucket) do(ctx context.Context, operation, name string, request func(*minio.Client) error) error {
 	var firstFailure time.Time
 	mended := false
 	for tries, pause := 1, firstPause; ; tries, pause = tries+1, min(2*pause, maxPause) {
@@ -63,7 +63,7 @@ func (b *bucket) do(ctx context.Context, operation, name string, request func(*m
 }
 
 // mend corrects the region or renews the credentials if err asks for that, and reports whether it has.
-func (b *bucket) mend(err error) bool {
+func (b *Bucket) mend(err error) bool {
 	reply, replied := errors.AsType[*bucketError](err)
 	if replied && reply.Code == "ExpiredToken" && b.creds != nil {
 		b.creds.Expire()
@@ -73,7 +73,7 @@ func (b *bucket) mend(err error) bool {
 }
 
 // timeFor returns how long a request is repeated after err.
-func (b *bucket) timeFor(err error) time.Duration {
+func (b *Bucket) timeFor(err error) time.Duration {
 	reply, replied := errors.AsType[*bucketError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
@@ -126,9 +126,9 @@ func (e *bucketError) Error() string {
 	return text
 }
 
-// Is makes a missing object fs.ErrNotExist, and an object in cold storage ErrDamaged.
+// Is makes a missing object fs.ErrNotExist, and an object in cold storage ErrArchived.
 func (e *bucketError) Is(target error) bool {
-	return target == fs.ErrNotExist && e.Code == minio.NoSuchKey || target == ErrDamaged && e.Code == "InvalidObjectState"
+	return target == fs.ErrNotExist && e.Code == minio.NoSuchKey || target == ErrArchived && e.Code == "InvalidObjectState"
 }
 
 // passingCodes may come without a status of 5xx: for one key of a batch, or for an upload that arrived cut or changed.

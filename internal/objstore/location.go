@@ -1,4 +1,4 @@
-package backup
+package objstore
 
 import (
 	"cmp"
@@ -11,7 +11,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-// location says where a repository in a bucket is.
+// location says where the files in a bucket are.
 type location struct {
 	endpoint *url.URL
 	name     string
