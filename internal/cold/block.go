@@ -157,8 +157,11 @@ func (r Ref) Decode(stored []byte) (*Block, error) {
 	return b, err
 }
 
+// BeginsBlock reports whether b begins with the codec of a block.
+func BeginsBlock(b []byte) bool { return len(b) > 0 && (b[0] == codecPlain || b[0] == codecZstd) }
+
 func decode(stored []byte) (*Block, error) {
-	if len(stored) == 0 || stored[0] != codecPlain && stored[0] != codecZstd {
+	if !BeginsBlock(stored) {
 		return nil, fmt.Errorf("%w: its codec is not known", ErrDamaged)
 	}
 	body := stored[1:]

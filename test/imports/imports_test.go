@@ -106,6 +106,19 @@ var rules = []rule{
 		why:    "it takes calls to leaders for the router and for the node, and knows neither commands nor connections",
 	},
 	{
+		pkg:    "millrace/internal/objstore",
+		forbid: []string{"millrace/…"},
+		allow:  []string{"millrace/internal/durable", "millrace/internal/tick"},
+		why:    "it keeps files for backups and for tiered storage, and knows neither",
+	},
+	{
+		pkg:    "millrace/internal/tier",
+		except: []string{"millrace/internal/tier/keeper"},
+		forbid: []string{"millrace/…"},
+		allow:  []string{"millrace/internal/cold", "millrace/internal/objstore", "millrace/internal/textfile"},
+		why:    "it keeps segments for nodes and for offline tools, and knows neither streams nor shards",
+	},
+	{
 		pkg:    "millrace/internal/lobby",
 		forbid: []string{"millrace/…"},
 		why:    "it only counts connections, for packages that do not know each other",
