@@ -54,6 +54,7 @@ type Node struct {
 	hosting     *hosting
 	meta        *metaGroup
 	leaderships *leaderships
+	tier        *tiering // nil without a bucket
 
 	router   *router.Router
 	services *services
@@ -80,6 +81,7 @@ func Open(cfg Config) (*Node, error) {
 		n.listen, // before the disks, so that a port in use is found before anything is written
 		n.advertise,
 		func() error { return n.members.checkOriginal(cfg.DataDir) },
+		func() (err error) { n.tier, err = openTiering(&n.cfg, n.shards, n.log); return err },
 		n.openStorage,
 		n.startGossip,
 		n.startReplicas,
@@ -375,6 +377,9 @@ func (n *Node) close() error {
 		n.shards.caller.calls.Close()
 	}
 	errs = append(errs, n.replicas.close())
+	if n.tier != nil {
+		n.tier.reader.Close()
+	}
 	if n.members.gossip != nil {
 		// An error means that some node has not heard the goodbye. It will notice by itself.
 		_ = n.members.gossip.Leave(leaveTimeout)

@@ -52,6 +52,9 @@ func (n *Node) tasks() []func(context.Context) error {
 	if c := &n.cfg; c.StreamPoliciesGiven {
 		tasks = append(tasks, startPolicies{n.log, c.StreamPolicies, filepath.Join(c.DataDir, policiesFile), n.shards.askShards}.run)
 	}
+	if n.tier != nil {
+		tasks = append(tasks, n.tier.keeper.Run)
+	}
 	if n.http != nil {
 		tasks = append(tasks, func(ctx context.Context) error { return n.http.Serve(ctx, n.listeners.http) })
 	}

@@ -30,6 +30,8 @@ const (
 	// TrialDir holds a copy of the state on which records are tried. It is below the data directory,
 	// because a container may have no other place to write to.
 	TrialDir = "trial"
+	// TierCacheDir holds blocks that were read from the bucket of tiered storage. Each start empties it.
+	TierCacheDir = "tier-cache"
 )
 
 // Marks of work that takes several steps. A mark is written before the first step and removed after the last.
