@@ -49,6 +49,11 @@ var rules = []rule{
 		why:    "routers and leaders drive intents alike, through a fanout.Cluster",
 	},
 	{
+		pkg:    "millrace/internal/tier/keeper",
+		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "millrace/stream/…", "millrace/placement"},
+		why:    "it knows a shard only by the commands of package cold",
+	},
+	{
 		pkg:    "millrace/internal/filter",
 		forbid: []string{"millrace/…", "time", "os", "math/rand/v2"},
 		why:    "every replica must come to the same verdict",
