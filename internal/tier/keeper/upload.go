@@ -148,10 +148,6 @@ func (u *upload) write() error {
 	if err := u.Bucket.Put(ctx, u.object, u.fill); err != nil {
 		return err
 	}
-	// If a directory was unmounted meanwhile, the object may be on the disk below it.
-	if err := u.Bucket.Check(ctx); err != nil {
-		return err
-	}
 	// While this node was paused, a new leader may have abandoned the upload and collected its name. Then only this
 	// node can delete the object, and it may do so only before it sends a commit. If the upload is still open
 	// now, the object exists before its name becomes garbage.
