@@ -56,7 +56,7 @@ func Start() *Server {
 	s := &Server{memory: s3mem.New(), changed: make(chan struct{})}
 	_ = s.memory.CreateBucket(bucket) // fails only if it exists
 	s.s3 = gofakes3.New(s.memory).Server()
-	s.http = httptest.NewServer(http.HandlerFunc(s.serve))
+	s.http = httptest.NewServer(s)
 	return s
 }
 
@@ -119,7 +119,8 @@ func (s *Server) Remove(name string) {
 	_, _ = s.memory.DeleteObject(bucket, name) // fails only without the bucket
 }
 
-func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
+// ServeHTTP serves the same bucket, with its faults and counts, on a listener of the caller.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	number := s.arrive(r)
 	f, ok := s.wait(r)
 	reply := httptest.NewRecorder()
