@@ -165,6 +165,9 @@ func (r *Router) checkChanges(pairs [][]byte) (changes []change, cmds [][][]byte
 			if e := cmd.Check(argv); e != nil {
 				return nil, nil, string(e.Str)
 			}
+			if name == "stream-policies" && !r.tiered && stream.PoliciesNeedTier(string(value)) {
+				return nil, nil, textNoTier
+			}
 			cmds = append(cmds, cmd.Resolved(argv))
 			continue
 		}

@@ -59,6 +59,8 @@ type Config struct {
 	Debug func(ctx context.Context, argv [][]byte) resp.Value
 	// Level returns the active feature level of the cluster. If it is nil, commands of all levels run.
 	Level func() uint8
+	// Tiered says that the node has a bucket for cold entries. Otherwise LOCAL-MAXBYTES and LOCAL-MAXAGE are refused.
+	Tiered bool
 	// DiskUsed returns the percent of the cluster's fullest disk that is used. It may be nil.
 	DiskUsed func() int64
 	// Operate runs MILLRACE, in the same way. If it is nil, MILLRACE is refused.

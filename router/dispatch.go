@@ -13,6 +13,8 @@ import (
 	"millrace/stream"
 )
 
+const textNoTier = "ERR tiered storage is not configured"
+
 // dispatch starts the command argv and returns its request, which is in the list.
 // The order of the checks is Redis's: known, number of words, password, MULTI.
 func (c *conn) dispatch(argv [][]byte) *request {
@@ -42,6 +44,8 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		q.last = true
 		c.answerBytes(q, nil)
 	case c.forbidden(q): // and refused
+	case cmd.Name == "xcfgset" && !c.r.tiered && stream.OptionsNeedTier(argv[2:]):
+		c.reject(q, []byte(textNoTier))
 	case c.session.tx != nil && !runsInMulti[cmd.Name]:
 		c.session.lastCmd.Store(cmd)
 		c.enqueue(q, argv)

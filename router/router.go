@@ -63,6 +63,7 @@ type Router struct {
 	info       func(string) []InfoField
 	resetStats func()                                          // may be nil
 	flush      bool                                            // FLUSHALL is allowed
+	tiered     bool                                            // see Config
 	debug      func(context.Context, [][]byte) resp.Value      // nil: DEBUG is refused
 	operate    func(context.Context, [][]byte) resp.Value      // nil: MILLRACE is refused
 	level      func() uint8                                    // see Config
@@ -107,7 +108,7 @@ func New(cfg Config) (*Router, error) {
 		self:   cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, topology: cfg.Topology,
 		version: cmp.Or(cfg.Version, "dev"), info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush,
 		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
-		conns: make(map[uint64]*conn),
+		tiered: cfg.Tiered, conns: make(map[uint64]*conn),
 	}
 	r.settings.logLevel = cmp.Or(cfg.LogLevel, new(slog.LevelVar))
 	r.settings.largeRate = cmp.Or(cfg.LargeRate, new(atomic.Int64))

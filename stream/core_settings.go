@@ -8,6 +8,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/input"
+	"millrace/internal/level"
 	"millrace/resp"
 )
 
@@ -35,6 +36,9 @@ var setting = Command{
 		if string(argv[1]) == policiesName {
 			if refusal := checkPolicies(argv[2]); refusal != nil {
 				return *refusal, nil
+			}
+			if tx.Level < level.Three && anyRule(argv[2], ruleSet.hasLocal) {
+				return errLocalLevel, nil
 			}
 			return resp.OK, tx.setPolicies(argv[2])
 		}

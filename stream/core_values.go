@@ -30,6 +30,7 @@ import (
 var plainForms = map[string]func(value string) (string, error){
 	"ACK-TIMEOUT": plainDuration, "DELAY": plainDuration, "EVERY": plainDuration, "TRIM-MAXAGE": plainDuration, "BACKOFF": plainDurations,
 	"FULL-BYTES": plainSize, "TRIM-MAXBYTES": plainSize,
+	"LOCAL-MAXBYTES": plainSize, "LOCAL-MAXAGE": plainDuration,
 	"AT": plainTime, "UNTIL": plainTime,
 	"PAUSED": plainSwitch,
 }

@@ -176,7 +176,7 @@ func decodeRestore(name, payload []byte) (rdb.Value, *resp.Value) {
 
 // restorable reports whether the policies and the idempotent IDs of s keep the bounds that commands keep.
 func restorable(s *rdb.Stream) bool {
-	if _, ok := parseRules(s.Policy); !ok || !restorableQueue(s) {
+	if own, ok := parseRules(s.Policy); !ok || own.hasLocal() || !restorableQueue(s) {
 		return false
 	}
 	m := s.IDMP
@@ -224,7 +224,7 @@ func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error 
 		if p == nil {
 			p = &policy{}
 		}
-		p.own, p.sizes, p.ages = own, sizesHead{}, agesHead{}
+		p.own, p.sizes, p.ages, p.local.ages = own, sizesHead{}, agesHead{}, agesHead{}
 		if err := tx.setPolicy(h, p); err != nil {
 			return err
 		}

@@ -176,6 +176,9 @@ func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64, endMS int64)
 		if n, ok := p.maxAgeMS.get(); ok {
 			p.ages.added(id, tx.addedMS(id), int64(n))
 		}
+		if n, ok := p.localAgeMS.get(); ok {
+			p.local.ages.added(id, tx.addedMS(id), int64(n))
+		}
 		return tx.appendSized(h, id, words, size)
 	}
 	return tx.appendChunk(h, id, words, size)

@@ -288,6 +288,9 @@ func (tx *Tx) refuseEntry(h *Head, a *addArgs) (*resp.Value, error) {
 	if refusal := a.cond.check(h.Fence, h.Last); refusal != nil || h.policy == nil {
 		return refusal, nil
 	}
+	if a.end.text != nil && h.tiered() {
+		return &errTierMixed, nil
+	}
 	return tx.fullFor(h, a)
 }
 

@@ -6,22 +6,24 @@ import (
 )
 
 // XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE n] [TRIM-MAXLEN n] [TRIM-MAXBYTES bytes]
-// [TRIM-MAXAGE duration] [TRIM-REFS KEEPREF | DELREF | ACKED] [FULL-BYTES bytes] [COMPACT field]: sets how long a stream remembers
+// [TRIM-MAXAGE duration] [TRIM-REFS KEEPREF | DELREF | ACKED] [FULL-BYTES bytes] [COMPACT field]
+// [LOCAL-MAXBYTES bytes] [LOCAL-MAXAGE duration]: sets how long a stream remembers
 // idempotent IDs, and how many for each producer. A change forgets all of them. The other options are Millrace's own. They
 // say which entries the stream deletes by itself; see retention_policy.go and retention_compaction.go. OFF takes one back.
+// The last two say which entries move to the bucket; see retention_local.go.
 var xcfgset = Command{
 	Command: command.Command{
 		Name: "xcfgset", Arity: -2, Flags: command.Write | command.Fast,
-		Usage:      "key [IDMP-DURATION duration:int] [IDMP-MAXSIZE maxsize:int] [TRIM-MAXLEN maxlen] [TRIM-MAXBYTES maxbytes] [TRIM-MAXAGE maxage] [TRIM-REFS refs] [FULL-BYTES fullbytes] [COMPACT field]",
+		Usage:      "key [IDMP-DURATION duration:int] [IDMP-MAXSIZE maxsize:int] [TRIM-MAXLEN maxlen] [TRIM-MAXBYTES maxbytes] [TRIM-MAXAGE maxage] [TRIM-REFS refs] [FULL-BYTES fullbytes] [COMPACT field] [LOCAL-MAXBYTES localbytes] [LOCAL-MAXAGE localage]",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Categories: []string{"write", "stream", "fast"},
 		Since:      "8.6.0", Group: "stream",
-		Summary:    "Sets for how long a stream remembers idempotent IDs and how many of each producer, and which entries it deletes by itself.",
+		Summary:    "Sets for how long a stream remembers idempotent IDs and how many of each producer, and which entries it deletes by itself or moves to the bucket.",
 		Complexity: "O(1), however many idempotent IDs a change makes the stream forget.",
 		Check:      resolver(resolveCfgSet).check,
 		Resolve:    resolver(resolveCfgSet).resolve,
 	},
-	Work: Work{Fixed: 50},
+	Work: Work{Fixed: 50 + scheduledLooks},
 	Run:  runXCfgSet,
 }
 
@@ -92,6 +94,9 @@ func runXCfgSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	repeated := tx.compactionWaits(h) && !change.hasRefs && change.compact != nil && *change.compact == h.compaction.field
 	if change.compactsUnacked(h) && !repeated {
 		return errCompactAcked, nil
+	}
+	if refusal, err := tx.refuseLocal(h, &change); err != nil || refusal != nil {
+		return refused(refusal, err)
 	}
 	if err := tx.changePolicy(h, &change); err != nil {
 		return resp.Value{}, err

@@ -244,6 +244,9 @@ func (tx *Tx) schedule(h *Head, ticket ID, s *scheduled) error {
 	if h.sched.count == 0 || ticket.Less(h.sched.first) {
 		h.sched.first = ticket
 	}
+	if s.expires() {
+		h.noteExpiring()
+	}
 	h.sched.count++
 	h.sched.bytes += uint64(len(s.entry))
 	tx.modified(h)

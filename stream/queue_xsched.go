@@ -213,6 +213,9 @@ func runXSchedSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 // admitsSchedule is Tx.admits for a repeating entry. A program declares it at each start, so a full stream takes it in place of
 // one that is no smaller, and a stream with a fence in place of the same one.
 func (tx *Tx) admitsSchedule(h *Head, s *scheduled) (*resp.Value, error) {
+	if s.expires() && h.tiered() {
+		return &errTierMixed, nil
+	}
 	refusal, err := tx.admits(h)
 	if err != nil || refusal == nil || tx.Level < level.Three {
 		return refusal, err

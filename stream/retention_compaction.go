@@ -95,9 +95,10 @@ func (tx *Tx) refuseCompacted(name []byte, field string, p *policy) (*resp.Value
 	return &errCompactAcked, nil
 }
 
-// compactionWaits reports whether TRIM-REFS ACKED keeps h from being compacted.
+// compactionWaits reports whether TRIM-REFS ACKED keeps h from being compacted. So do cold entries, which a partition
+// may have when its root takes COMPACT.
 func (tx *Tx) compactionWaits(h *Head) bool {
-	return tx.Level >= level.Three && h.compaction.field != "" && h.policy.keepsUnacked()
+	return tx.Level >= level.Three && h.compaction.field != "" && (h.policy.keepsUnacked() || h.usesBucket())
 }
 
 // compactsOld reports whether _DUE has entries of h to compact.

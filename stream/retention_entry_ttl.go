@@ -165,6 +165,7 @@ func (e *endsHead) over(raw []byte, nowMS int64) bool {
 
 // addEnd notes that the entry id of h, which is new, ends at atMS.
 func (tx *Tx) addEnd(h *Head, id ID, atMS int64) error {
+	h.noteExpiring()
 	e := entryEnd{atMS, id}
 	key, found := e.key(h), false
 	var err error

@@ -3,6 +3,7 @@ package stream
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 
 	"millrace/command"
@@ -16,6 +17,7 @@ import (
 //	+----------------+------------------+-----------------+-------------------------+
 //	| own: a ruleSet | given: a ruleSet | trimmed uvarint | trimmedPending uvarint  |
 //	| sizes (retention_sizes.go) | ages (retention_ages.go)                         |
+//	| only if own or given has a local limit: local (retention_local.go)            |
 //	+-------------------------------------------------------------------------------+
 //
 // A head of version 4 without a policy has a zero in its place.
@@ -29,6 +31,7 @@ type policy struct {
 
 	sizes sizesHead
 	ages  agesHead
+	local localHead
 
 	noted bool // in memory only: whether it is in Tx.ruled
 }
@@ -37,14 +40,25 @@ type policy struct {
 //
 //	+--------+----------------+------------------+------------------+-------------------+---------+
 //	| u8 = 1 | maxLen uvarint | maxBytes uvarint | maxAgeMS uvarint | fullBytes uvarint | refs u8 |
-//	+--------+----------------+------------------+------------------+-------------------+---------+
+//	| u8 = 2 | the same, and then: localBytes uvarint, localAgeMS uvarint                         |
+//	+--------+------------------------------------------------------------------------------------+
+//
+// Version 2 is written only if a local limit is set, which needs level 3.
 type ruleSet struct {
 	maxLen    limit // entries
 	maxBytes  limit // of the entries; see chunk.size
 	maxAgeMS  limit
 	fullBytes limit     // bytes at which XADD is refused
 	refs      refChoice // how trims treat the groups
+
+	localBytes, localAgeMS limit // beyond which entries become cold; see retention_local.go
 }
+
+// The versions of a ruleSet.
+const (
+	rulesVersion      = 1
+	rulesVersionLocal = 2
+)
 
 // refChoice is a refPolicy plus 1, or 0 if none was set. Then it is delRef.
 type refChoice byte
@@ -78,7 +92,7 @@ func (p *policy) empty() bool { return p.own == ruleSet{} && p.given == ruleSet{
 // combine finds out which rules are in force.
 func (p *policy) combine() {
 	p.ruleSet = p.own
-	for _, o := range policyOptions {
+	for _, o := range limitOptions {
 		if f := o.field(&p.ruleSet); *f == 0 {
 			*f = *o.field(&p.given)
 		}
@@ -102,8 +116,10 @@ func (p *policy) with(given ruleSet) *policy {
 	return &q
 }
 
-// sized reports whether a rule needs the bytes of the stream.
-func (p *policy) sized() bool { return max(p.maxBytes, p.fullBytes) > limitOff }
+// sized reports whether a rule or tiering needs the bytes of the stream h.
+func (p *policy) sized(h *Head) bool {
+	return max(p.maxBytes, p.fullBytes, p.localBytes, p.localAgeMS) > limitOff || h.usesBucket()
+}
 
 // append writes p, which may be nil.
 func (p *policy) append(b []byte) []byte {
@@ -112,23 +128,34 @@ func (p *policy) append(b []byte) []byte {
 	}
 	b = p.given.append(p.own.append(b))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, p.trimmed), p.trimmedPending)
-	return p.ages.append(p.sizes.append(b))
+	if b = p.ages.append(p.sizes.append(b)); p.hasLocal() {
+		b = p.local.append(b)
+	}
+	return b
 }
 
 func (s *ruleSet) append(b []byte) []byte {
-	b = append(b, 1)
+	version := byte(rulesVersion)
+	if s.hasLocal() {
+		version = rulesVersionLocal
+	}
+	b = append(b, version)
 	for _, l := range [...]limit{s.maxLen, s.maxBytes, s.maxAgeMS, s.fullBytes} {
 		b = binary.AppendUvarint(b, uint64(l))
 	}
-	return append(b, byte(s.refs))
+	if b = append(b, byte(s.refs)); s.hasLocal() {
+		b = appendUvarints(b, uint64(s.localBytes), uint64(s.localAgeMS))
+	}
+	return b
 }
 
-// rules returns the stream's own rules for DUMP, or nil if there are none.
+// rules returns the stream's own rules for DUMP, or nil if there are none. It leaves the local limits out, because
+// a payload may go to a cluster without a bucket.
 func (p *policy) rules() []byte {
-	if p == nil || p.own == (ruleSet{}) {
+	if p == nil || p.own.withoutLocal() == (ruleSet{}) {
 		return nil
 	}
-	return p.own.append(nil)
+	return new(p.own.withoutLocal()).append(nil)
 }
 
 // parseRules reads rules from a payload, and reports whether XCFGSET could have set them.
@@ -137,9 +164,8 @@ func parseRules(b []byte) (s ruleSet, ok bool) {
 		return s, true
 	}
 	r := readRecord(b)
-	r.Require(r.U8() == 1)
-	s = readRules(&r)
-	for _, o := range policyOptions {
+	s = readRules(&r, r.U8())
+	for _, o := range limitOptions {
 		if n, set := o.field(&s).get(); set && (n > maxInt64 || int64(n) < o.min || int64(n) > o.max) {
 			return s, false
 		}
@@ -148,26 +174,32 @@ func parseRules(b []byte) (s ruleSet, ok bool) {
 }
 
 func readPolicy(r *recordReader) *policy {
-	if version := r.U8(); version != 1 {
-		r.Bad = r.Bad || version != 0
+	version := r.U8()
+	if version == 0 {
 		return nil
 	}
-	p := &policy{own: readRules(r)}
-	r.Require(r.U8() == 1)
-	p.given = readRules(r)
+	p := &policy{own: readRules(r, version)}
+	p.given = readRules(r, r.U8())
 	p.combine()
 	p.trimmed, p.trimmedPending = r.Uvarint(), r.Uvarint()
 	p.sizes, p.ages = readSizes(r), readAges(r)
+	if p.hasLocal() {
+		p.local = readLocal(r)
+	}
 	return p
 }
 
 // readRules reads a ruleSet after its version.
-func readRules(r *recordReader) (s ruleSet) {
+func readRules(r *recordReader, version byte) (s ruleSet) {
 	for _, l := range [...]*limit{&s.maxLen, &s.maxBytes, &s.maxAgeMS, &s.fullBytes} {
 		*l = limit(r.Uvarint())
 	}
 	if s.refs = refChoice(r.U8()); s.refs > 1+refChoice(ackedRef) {
 		r.Bad = true
+	}
+	if version != rulesVersion {
+		s.localBytes, s.localAgeMS = limit(r.Uvarint()), limit(r.Uvarint())
+		r.Require(version == rulesVersionLocal && s.hasLocal())
 	}
 	return s
 }
@@ -176,8 +208,8 @@ func (p *policy) print() string {
 	if p == nil {
 		return ""
 	}
-	return fmt.Sprintf(" policy=[maxLen=%d maxBytes=%d maxAgeMS=%d fullBytes=%d refs=%d trimmed=%d,%d bytes=%d upTo=%v ages=%v]",
-		p.maxLen, p.maxBytes, p.maxAgeMS, p.fullBytes, p.refs, p.trimmed, p.trimmedPending, p.sizes.bytes, p.sizes.upTo, p.ages)
+	return fmt.Sprintf(" policy=[maxLen=%d maxBytes=%d maxAgeMS=%d fullBytes=%d refs=%d trimmed=%d,%d bytes=%d upTo=%v ages=%v%s]",
+		p.maxLen, p.maxBytes, p.maxAgeMS, p.fullBytes, p.refs, p.trimmed, p.trimmedPending, p.sizes.bytes, p.sizes.upTo, p.ages, p.printLocal())
 }
 
 // policyOption is an option of XCFGSET with a number.
@@ -204,6 +236,9 @@ var policyOptions = []policyOption{
 	{"FULL-BYTES", command.ParseMemory, 1024, maxInt64 - 2, "at least 1024 bytes", func(s *ruleSet) *limit { return &s.fullBytes }},
 }
 
+// limitOptions are all options with a number.
+var limitOptions = slices.Concat(policyOptions, localOptions)
+
 // policyChange is what one XCFGSET changes.
 type policyChange struct {
 	limits  map[string]limit // by the name of the option
@@ -215,8 +250,8 @@ type policyChange struct {
 // isPolicyOption reports whether word is an option of a policy.
 func isPolicyOption(word []byte) bool {
 	name := strings.ToUpper(string(word))
-	for i := range policyOptions {
-		if policyOptions[i].name == name {
+	for i := range limitOptions {
+		if limitOptions[i].name == name {
 			return true
 		}
 	}
@@ -245,7 +280,7 @@ func (c *policyChange) set(option, value []byte) *resp.Value {
 	if c.limits == nil {
 		c.limits = make(map[string]limit)
 	}
-	for _, o := range policyOptions {
+	for _, o := range limitOptions {
 		if o.name != name {
 			continue
 		}
@@ -272,7 +307,7 @@ func (c *policyChange) none() bool { return len(c.limits) == 0 && !c.hasRefs }
 
 // apply changes s.
 func (c *policyChange) apply(s *ruleSet) {
-	for _, o := range policyOptions {
+	for _, o := range limitOptions {
 		if l, ok := c.limits[o.name]; ok {
 			*o.field(s) = l
 		}
@@ -297,16 +332,19 @@ func (tx *Tx) changePolicy(h *Head, c *policyChange) error {
 		p = &policy{}
 	}
 	c.apply(&p.own)
+	if c.hasLocal() {
+		p.local.expiring = false
+	}
 	return tx.setPolicy(h, p)
 }
 
 // setPolicy gives h the policy p, of which own or given has changed. The work that follows from it begins at once.
 func (tx *Tx) setPolicy(h *Head, p *policy) error {
-	if p.empty() {
+	if p.empty() && !h.usesBucket() {
 		waited := tx.compactionWaits(h)
 		h.policy = nil
 		tx.dirty(h)
-		if p.ruleSet != allOff { // the rules that were in force
+		if p.withoutLocal() != allOff { // the rules that were in force
 			tx.noteGaps(h)
 		}
 		if waited {
@@ -317,7 +355,7 @@ func (tx *Tx) setPolicy(h *Head, p *policy) error {
 	p.combine()
 	h.policy = p
 	p.start(h, tx.NowMS)
-	if tx.Level >= level.Three && p.sized() && h.Chunks <= 1 { // so that FULL-BYTES holds from the first entry of a new stream on
+	if tx.Level >= level.Three && p.sized(h) && h.Chunks <= 1 && !h.usesBucket() { // so that FULL-BYTES holds from the first entry of a new stream on
 		p.sizes = sizesHead{bytes: h.Tail.size(), upTo: MaxID}
 	}
 	tx.dirty(h)
@@ -326,9 +364,10 @@ func (tx *Tx) setPolicy(h *Head, p *policy) error {
 
 // start begins or ends to note the sizes and ages of entries.
 func (p *policy) start(h *Head, nowMS int64) {
-	if !p.sized() {
+	if !p.sized(h) {
 		p.sizes = sizesHead{}
 	}
+	p.startLocal(h, nowMS)
 	if p.maxAgeMS <= limitOff {
 		p.ages = agesHead{}
 	} else if !p.ages.on {
@@ -353,6 +392,11 @@ func (tx *Tx) policyFields(h *Head, p *policy) resp.Value {
 	if p.own.refs != 0 {
 		own = append(own, resp.BulkString("trim-refs"))
 	}
+	for _, o := range localOptions {
+		if *o.field(&p.own) != 0 {
+			own = append(own, resp.BulkString(strings.ToLower(o.name)))
+		}
+	}
 	refs := [...]string{keepRef: "KEEPREF", delRef: "DELREF", ackedRef: "ACKED"}[p.refs.policy()]
 	bytes, next := resp.Null(), resp.Null()
 	if p.sizes.complete() {
@@ -362,7 +406,7 @@ func (tx *Tx) policyFields(h *Head, p *policy) resp.Value {
 		next = resp.Int(h.AgendaMS)
 	}
 	c, suspended := h.compaction, []resp.Value(nil)
-	if tx.Level >= level.Three && c.field != "" && p.keepsUnacked() {
+	if tx.Level >= level.Three && c.field != "" && (p.keepsUnacked() || h.usesBucket()) {
 		c, suspended = compaction{}, []resp.Value{resp.BulkString("compact-suspended"), resp.BulkString(c.field)}
 	}
 	out = append(out,
@@ -376,7 +420,10 @@ func (tx *Tx) policyFields(h *Head, p *policy) resp.Value {
 		resp.BulkString("scheduled"), resp.Int(int64(h.sched.count)),
 		resp.BulkString("scheduled-bytes"), resp.Int(int64(h.sched.bytes)),
 		resp.BulkString("fence"), numberOrNull(h.Fence),
-		resp.BulkString("walk"), yesOrNo(c.walking || p.sized() && !p.sizes.complete()),
+		resp.BulkString("walk"), yesOrNo(c.walking || p.sized(h) && !p.sizes.complete()),
 		resp.BulkString("next-step-ms"), next)
+	if tx.Level >= level.Three {
+		out = append(out, p.tierFields(h)...)
+	}
 	return resp.Map(append(out, suspended...)...)
 }

@@ -71,7 +71,7 @@ func retain(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 		return 0, 0, nil
 	}
 	r := retention{tx: tx, h: h, exact: true, left: most * retainWork}
-	if p := h.policy; p.sized() && !p.sizes.complete() {
+	if p := h.policy; p.sized(h) && !p.sizes.complete() {
 		n, err := tx.measure(h, most)
 		if err != nil || !p.sizes.complete() {
 			return n, tx.NowMS, err
@@ -103,7 +103,7 @@ func (r *retention) at(atMS int64) {
 // run deletes the entries that the policy does not keep.
 func (r *retention) run() error {
 	h, p := r.h, r.h.policy
-	if p.sized() && !p.sizes.complete() {
+	if p.sized(h) && !p.sizes.complete() {
 		r.at(r.tx.NowMS) // to add them up
 	}
 	if h.Length == 0 {

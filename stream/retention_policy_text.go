@@ -62,16 +62,16 @@ func CheckWrittenPolicies(text string) error {
 	rules, _, err := plainRules(text)
 	if word, ok := errors.AsType[unknownOptionError](err); ok {
 		var names []string
-		for i := range policyOptions {
-			names = append(names, policyOptions[i].name)
+		for i := range limitOptions {
+			names = append(names, limitOptions[i].name)
 		}
 		return fmt.Errorf("rule %d: %.40q is not an option; the options are %s and TRIM-REFS", len(rules)+1, string(word), strings.Join(names, ", "))
 	}
 	for i, rule := range rules {
 		for option := range slices.Chunk(strings.Fields(rule)[1:], 2) {
-			age := option[1]
-			if strings.EqualFold(option[0], "TRIM-MAXAGE") && strings.Trim(age, "0123456789") == "" && strings.Trim(age, "0") != "" {
-				return fmt.Errorf("rule %d: TRIM-MAXAGE %.40s needs a unit: write %.40[2]ss for seconds, or %.40[2]sms for milliseconds", i+1, age)
+			name, age := strings.ToUpper(option[0]), option[1]
+			if (name == "TRIM-MAXAGE" || name == "LOCAL-MAXAGE") && strings.Trim(age, "0123456789") == "" && strings.Trim(age, "0") != "" {
+				return fmt.Errorf("rule %d: %s %.40s needs a unit: write %.40[3]ss for seconds, or %.40[3]sms for milliseconds", i+1, name, age)
 			}
 		}
 	}

@@ -69,6 +69,7 @@ func (r *Request) streamPolicy() (resp.Value, error) {
 	policy := foldMaps(policies, folds{
 		"bytes": foldSum, "trimmed": foldSum, "trimmed-pending": foldSum, "expiring": foldSum, "scheduled": foldSum,
 		"scheduled-bytes": foldSum, "walk": foldYes, "next-step-ms": foldEarliest,
+		"local-bytes": foldSum, "cold-bytes": foldSum, "cold-entries": foldSum, "cold-segments": foldSum,
 	})
 	policy.Elems = append(policy.Elems, resp.BulkString("partitions"), resp.Int(int64(len(policies))))
 	return policy, nil
