@@ -116,7 +116,7 @@ var features = []feature{
 		name:   "repeating",
 		before: `XSCHED SET KEY report EVERY 1d * task report`,
 		shows: `XSCHED LIST KEY => @[^@]*,report,task,report
-			XINFO STREAM KEY POLICY => .*,next-step-ms,\d+`,
+			XINFO STREAM KEY POLICY => .*,next-step-ms,\d+,.*`,
 		works: `XSCHED SET KEY report EVERY 1s * task report
 			until XRANGE KEY (3-0 + COUNT 1 => .*,task,report,_sched-name,report,.*
 			XSCHED CANCEL KEY report => 1
@@ -125,7 +125,7 @@ var features = []feature{
 	{
 		name:   "expiry",
 		before: `XADD KEY EX 3600 4-0 offer tea`,
-		shows:  `XINFO STREAM KEY POLICY => .*,expiring,1,.*,next-step-ms,\d+`,
+		shows:  `XINFO STREAM KEY POLICY => .*,expiring,1,.*,next-step-ms,\d+,.*`,
 		works: `XADD KEY PX 100 5-0 offer milk
 			until XRANGE KEY 4-0 + => 4-0,offer,tea`,
 	},
