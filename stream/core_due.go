@@ -157,6 +157,10 @@ func (tx *Tx) allDuties(h *Head, most int) (units int, err error) {
 	return units, err
 }
 
+// coldPauseMS is the time after which a duty looks again for a cold block that it has wished. So a stream that waits for the
+// bucket costs four records a second.
+const coldPauseMS = 250
+
 // minDutyUnits is the share of a duty when those before it have used all units up.
 const minDutyUnits = 32
 
@@ -165,6 +169,9 @@ func (tx *Tx) doDuties(h *Head, some []duty, most int) (units int, err error) {
 	nextMS := int64(0)
 	for _, do := range some {
 		n, atMS, err := do(tx, h, max(most-units, minDutyUnits))
+		if tx.forgive(err) { // _DUE is not undone, because the work of other streams must not wait for the bucket
+			atMS, err = tx.NowMS+coldPauseMS, nil
+		}
 		if err != nil {
 			return units, fmt.Errorf("work of %q: %w", h.Name, err)
 		}

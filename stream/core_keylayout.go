@@ -236,6 +236,8 @@ func printValueKey(slot uint16, number uint64, kind byte, rest []byte) string {
 		return "block " + at + " " + idFromBytes(rest).String()
 	case kind == kindHoles && len(rest) == idBytes:
 		return "holes " + at + " " + idOfKey(rest).String()
+	case kind == kindGaps && len(rest) == idBytes:
+		return "gaps " + at + " " + idOfKey(rest).String()
 	case kind == kindGroup:
 		return fmt.Sprintf("group %s %q", at, rest)
 	case kind == kindScheduled && len(rest) == idBytes:

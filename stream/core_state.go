@@ -83,6 +83,7 @@ type State struct {
 	events *Events // nil: not counted
 
 	intents intentNews
+	tooCold int // see deliverWithout; zero outside of it
 
 	loaded     *loadedList   // nil until read
 	coldBlocks decodedBlocks // some of them
@@ -160,6 +161,9 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	}
 	if s.tx.isMiss(err) {
 		refusal, err = s.refuseMiss(point, undoable)
+		if refusal == &errTooCold && err == nil && s.tx.ofPart > 0 && s.tooCold == 0 {
+			return s.deliverWithout(s.tx.ofPart, b, cmds)
+		}
 		return nil, refusal, err
 	}
 	err = firstError(err, s.tx.closeSearches())

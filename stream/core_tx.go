@@ -49,6 +49,8 @@ type Tx struct {
 	miss      *cold.Miss        // the blocks without which the call must not succeed; see cold_miss.go
 	missHead  *Head             // their stream
 
+	ofPart int // the number of the latest command that a _DELIVER has run, from 1; zero in other calls
+
 	mirroring bool // whether a mirror has sent the call; see _MIRRORED
 
 	metPartitioned bool // whether the command has loaded the head of a root or a partition; see Tx.read

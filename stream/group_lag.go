@@ -68,6 +68,7 @@ func (c *lagCounter) count(g *group) (n int64, exact bool, err error) {
 
 // countUnread returns the number of entries after the position of g. It counts them one by one in the chunk of the position, and then
 // chunk by chunk. If that takes too many records, exact is false and n is the length of the stream, which is never too little.
+// If the position is inside an absent cold block, exact is false too, and all entries of that block count.
 func (c *lagCounter) countUnread(g *group) (n int64, exact bool, err error) {
 	tx, h := c.tx, c.h
 	switch {
@@ -89,6 +90,12 @@ func (c *lagCounter) countUnread(g *group) (n int64, exact bool, err error) {
 		}
 		return c.left > end, nil
 	})
+	if exact = !tx.forgive(err); !exact {
+		n, err = 0, nil
+		if exact = !g.delivered.Less(within.Last); !exact {
+			n = int64(within.Live)
+		}
+	}
 	if err == nil && within.First != h.Tail.First {
 		n += int64(h.Tail.Live)
 		lo, hi := tx.bounds(h, kindChunk, within.First, h.Tail.First)
@@ -104,5 +111,5 @@ func (c *lagCounter) countUnread(g *group) (n int64, exact bool, err error) {
 	if c.left <= end {
 		return int64(h.Length), false, err
 	}
-	return n, true, err
+	return n, exact, err
 }

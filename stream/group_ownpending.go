@@ -55,7 +55,7 @@ func (tx *Tx) eachOfHistory(r *groupRead, c *consumer, take *readTake, withheld 
 		}
 		raw, ok, err := existing.get(id)
 		if err != nil {
-			return false, err
+			return false, tx.cutAt(r, take.limit, err)
 		}
 		if ok = ok && !tx.ended(r.h, raw); ok && withheld(p) {
 			take.limit.skips -= 2 + len(raw)/readUnit

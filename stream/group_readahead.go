@@ -52,6 +52,9 @@ func (tx *Tx) eachNew(h *Head, from ID, f func(id ID, raw []byte) (bool, error))
 	if from.Less(h.First) {
 		from = h.First
 	}
+	if h.coldFrom(from) { // no copies, because all replicas must miss the same blocks
+		return tx.walkEntries(h, from, MaxID, false, take)
+	}
 	if h.next.covers(from) {
 		h.next.used = true
 		last := h.next.ids[len(h.next.ids)-1]

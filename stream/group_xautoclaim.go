@@ -129,6 +129,10 @@ func runXAutoClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return true, tx.giveUp(h, g, id, p)
 		}
 		raw, exists, err := entries.get(id)
+		if tx.endsAtMiss(err, len(claimed)+len(deleted) > 0) {
+			next = id
+			return false, nil
+		}
 		if err = firstError(err, tx.stepRead(len(raw))); err != nil {
 			return false, err
 		}

@@ -112,6 +112,9 @@ func runXReviewed(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	r := &reads[0]
 	list, seal, err := tx.reviewed(r, a.Consumer, int(min(most, maxReadGroupEntries)))
+	if tx.forgive(err) {
+		return resp.Null(), nil // one record can end at the absent cold block, and this one cannot
+	}
 	if err != nil || !bytes.Equal(seal, argv[2]) && !mutant.SealIgnored {
 		return resp.Null(), err
 	}
@@ -197,7 +200,7 @@ func (s seal) sum() []byte {
 }
 
 // presence finds out which pending entries the stream still has. It reads an entry only if others of its chunk were
-// deleted. After RESTORE it can be wrong, because a restored chunk does not count deleted entries. Then the seals
+// deleted. After RESTORE or an upload it can be wrong, because such a chunk does not count deleted entries. Then the seals
 // differ, and the router leaves the call to one record.
 type presence struct {
 	tx      *Tx

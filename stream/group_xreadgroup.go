@@ -83,6 +83,7 @@ type groupRead struct {
 	g     *group
 	fresh bool // whether the ID is ">", which asks for new entries
 	after ID   // otherwise the history is read after this ID
+	cut   bool // whether the read has ended at an absent cold block; see group_cold.go
 
 	retried map[ID]bool // the retries in the reply that are after the position of the group
 }
@@ -160,7 +161,9 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		var entries []resp.Value
 		if r.fresh {
-			entries, err = tx.deliver(r, &a, &limit)
+			if entries, err = tx.deliver(r, &a, &limit); err == nil {
+				err = tx.wishUnread(r.h, r.g)
+			}
 		} else {
 			// In Redis, an ID other than ">" switches CLAIM off for all later streams.
 			a.Claims = false
@@ -169,7 +172,7 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if err != nil {
 			return resp.Value{}, err
 		}
-		if len(entries) > 0 || !r.fresh {
+		if len(entries) > 0 || !r.fresh && !r.cut { // an empty list would say that the history has ended
 			reply = append(reply, resp.Bulk(a.Keys[i]), resp.Array(entries...))
 		}
 	}
@@ -271,8 +274,8 @@ func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 	case a.Claims && !r.g.retry.on():
 		err = tx.deliverClaimed(r, c, a.MinIdleMS, &take)
 	}
-	if err != nil {
-		return nil, err
+	if err != nil || r.cut {
+		return take.entries, err
 	}
 	if r.g.ordered() {
 		err = tx.deliverOrdered(r, c, extra, &take)
@@ -313,7 +316,7 @@ func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 		}
 		return !take.full() && (only == nil || limit.skips > 0), nil
 	})
-	return take.entries, err
+	return take.entries, tx.cutAt(r, limit, err)
 }
 
 // deliverNew makes id pending for c, delivered once. The entry may be pending already, if
@@ -357,7 +360,7 @@ func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *r
 		c.activeMS = tx.NowMS
 		return true, tx.movePending(r.h, r.g, id, c, p)
 	})
-	if err == nil {
+	if err = tx.cutAt(r, take.limit, err); err == nil {
 		tx.skippedTo(r.h, r.g, next)
 	}
 	return err
@@ -399,12 +402,16 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 
 // canClaim reports whether a pending entry that still exists in the stream lies below a place in the order of
 // claims. The answer is also true after many entries that do not exist: then the call itself has to run,
-// because it notes that they can be skipped. In an ordered group one is enough, because the call frees its key.
+// because it notes that they can be skipped. In an ordered group one is enough, because the call frees its key. It is true at an absent
+// cold block too, because the call has the block loaded.
 func (tx *Tx) canClaim(r *groupRead, below uint64) (ok bool, err error) {
 	skips := maxClaimSkips
 	_, err = tx.eachClaimable(r, below, &skips, func(ID, []byte, pendingEntry) (bool, error) {
 		ok = true
 		return false, nil
 	})
+	if tx.forgive(err) {
+		return true, nil
+	}
 	return ok || skips == 0, err
 }

@@ -16,7 +16,7 @@ import (
 // names and groups have left no keys.
 //
 // Check is for tests and for inspecting data directories. It keeps the records of one value
-// and the heads of one slot in memory.
+// and the heads of one slot in memory, and the manifests of the shard. It does not read cold entries.
 func Check(r kv.Reader, first, last uint16) error {
 	sys, err := loadSystem(r, first)
 	if err != nil {
@@ -26,7 +26,7 @@ func Check(r kv.Reader, first, last uint16) error {
 	if err != nil {
 		return err
 	}
-	c := shardCheck{first: first, sections: make(map[uint16]*section), counted: make(map[uint16]*section), heads: make(map[uint64]*valueCheck), cleanups: make(map[string]bool), deadlines: newTimesCheck("deadline", first), agenda: newTimesCheck("time on the agenda", first)}
+	c := shardCheck{first: first, tier: newTierCheck(), sections: make(map[uint16]*section), counted: make(map[uint16]*section), heads: make(map[uint64]*valueCheck), cleanups: make(map[string]bool), deadlines: newTimesCheck("deadline", first), agenda: newTimesCheck("time on the agenda", first)}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		err = c.add(it.Key(), it.Value())
 	}
@@ -44,6 +44,7 @@ type shardCheck struct {
 	index     indexCheck
 	deadlines timesCheck
 	agenda    timesCheck
+	tier      tierCheck
 	highest   uint64          // greatest number of a modification in any head
 	first     uint16          // slot of the shard
 	cleanups  map[string]bool // the cleanup keys
@@ -87,6 +88,8 @@ func (c *shardCheck) add(key, value []byte) error {
 	case n == kv.SystemLen && isIntentTag(key[4]):
 		_, err := printIntentValue(key, value)
 		return err
+	case n == kv.SystemLen && isTierTag(key[4]):
+		return c.tier.add(key, value)
 	case n == kv.SystemLen:
 		return nil
 	case n == indexLen:
@@ -154,7 +157,11 @@ func (c *shardCheck) finishValue(v *valueCheck) error {
 			c.unclean = append(c.unclean, cleanupKey(kv.SectionSlot(c.first, kv.Slot(v.head.Name)), v.head.Name, g.group.name))
 		}
 	}
-	return v.finish()
+	err := v.finish()
+	if v.head.tier != nil {
+		c.tier.streams = append(c.tier.streams, v.cold)
+	}
+	return err
 }
 
 // finishValues verifies the last values of a slot: that of the latest record, and those without
@@ -193,7 +200,7 @@ func (c *shardCheck) finish(sys *system) error {
 	if c.names != sys.keys {
 		return fmt.Errorf("stream: the shard counts %d names and has %d", sys.keys, c.names)
 	}
-	return firstError(c.checkPartitionCounts(sys), c.finishSections())
+	return firstError(c.checkPartitionCounts(sys), c.finishSections(), c.tier.finish(sys, c.first))
 }
 
 // count returns the counts of the section whose system keys stand under slot.
@@ -306,7 +313,8 @@ type valueCheck struct {
 
 	value  []byte // of a string; nil: there was no value
 	stored entriesCheck
-	ids    []ID                   // of the live entries, once all records are added
+	cold   coldStream
+	ids    []ID                   // of the live entries that are not cold, once all records are added
 	ends   map[entryEnd]bool      // the deadlines in the entries, and whether they have a key
 	keys   []entryEnd             // the keys of deadlines
 	chunks []chunk                // all but the last, which is in the head
@@ -338,7 +346,7 @@ type groupCheck struct {
 }
 
 func newValueCheck(h *Head) *valueCheck {
-	return &valueCheck{head: h, iids: make(map[byte]uint64), ends: make(map[entryEnd]bool), groups: make(map[uint64]*groupCheck)}
+	return &valueCheck{head: h, cold: coldStream{head: h}, iids: make(map[byte]uint64), ends: make(map[entryEnd]bool), groups: make(map[uint64]*groupCheck)}
 }
 
 // of returns the groupCheck with this number, which it creates if necessary.
@@ -375,6 +383,8 @@ func (c *valueCheck) add(kind byte, rest, value []byte) (err error) {
 		err = c.stored.addBlock(rest, value)
 	case kindHoles:
 		err = c.stored.addHoles(rest, value)
+	case kindGaps:
+		err = c.addGaps(rest, value)
 	case kindEnd:
 		e, ok := endOfKey(rest)
 		if !ok {
@@ -492,14 +502,20 @@ func (c *valueCheck) finish() error {
 			c.ends[e] = false
 		}
 	}
-	err.count("entries", h.Length, uint64(len(c.ids)))
-	var first, last ID
-	if n := len(c.ids); n > 0 {
-		first, last = c.ids[0], c.ids[n-1]
+	length, first, last := uint64(len(c.ids)), ID{}, ID{}
+	if h.hasCold() { // coldStream.checkRows verifies the ends that are cold
+		length, first, last = length+h.tier.entries, minID(h.First, h.tier.last), minID(h.LastEntry, h.tier.last)
+	} else if length > 0 {
+		first = c.ids[0]
 	}
+	if n := len(c.ids); n > 0 {
+		last = c.ids[n-1]
+	}
+	err.count("entries", h.Length, length)
 	err.that(h.First == first, "first entry %v, not %v", h.First, first)
 	err.that(h.LastEntry == last, "last entry %v, not %v", h.LastEntry, last)
 	c.checkChunks(&err)
+	c.checkCold(&err)
 	err.count("deadlines of entries", h.ends.count, uint64(len(c.keys)))
 	for _, e := range c.keys {
 		err.that(h.ends.first.atMS < e.atMS || h.ends.first.atMS == e.atMS && !e.id.Less(h.ends.first.id), "a deadline is before the first, %v", h.ends.first)
@@ -570,8 +586,13 @@ func (c *valueCheck) checkChunks(err *disagreement) {
 		for live < len(ids) && !n.Last.Less(ids[live]) {
 			live++
 		}
-		err.that(live > 0 || h.deadTail(), "chunk %v has no entries", n.First)
-		err.count("entries of a chunk", n.Live, uint64(live))
+		if h.isCold(n.First) {
+			c.cold.chunks = append(c.cold.chunks, n)
+			err.that(n.Live > 0 && live == 0, "the cold chunk %v has %d live entries, and %d stored ones", n.First, n.Live, live)
+		} else {
+			err.that(live > 0 || h.deadTail(), "chunk %v has no entries", n.First)
+			err.count("entries of a chunk", n.Live, uint64(live))
+		}
 		err.that(live == 0 || !ids[0].Less(n.First), "entry before chunk %v", n.First)
 		err.that(n.Live <= n.Total, "chunk %v has %d live entries of %d", n.First, n.Live, n.Total)
 		err.that(i == 0 || c.chunks[i-1].Last.Less(n.First), "chunk %v overlaps the one before", n.First)

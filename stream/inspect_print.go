@@ -33,6 +33,9 @@ func printValue(key, value []byte) (string, error) {
 	if n == kv.SystemLen && isIntentTag(key[4]) {
 		return printIntentValue(key, value)
 	}
+	if n == kv.SystemLen && isTierTag(key[4]) {
+		return printTierValue(key, value)
+	}
 	if n == kv.SystemLen {
 		return printSystem(key[4], value)
 	}
@@ -95,6 +98,9 @@ func printValueRecord(kind byte, rest, value []byte) (string, error) {
 	case kindHoles:
 		d, err := decodeHoles(value)
 		return d.print(), err
+	case kindGaps:
+		g, err := decodeGaps(value)
+		return g.print(), err
 	case kindChunk:
 		if len(rest) != idBytes {
 			return "", fmt.Errorf("stream: chunk key of %d bytes", len(rest))
@@ -249,7 +255,7 @@ func (h *Head) print() string {
 	if h.compaction != (compaction{}) {
 		rest += fmt.Sprintf(" compaction=%+v", h.compaction)
 	}
-	rest += h.policy.print() + h.part.print()
+	rest += h.policy.print() + h.part.print() + h.tier.print()
 	m := &h.IDMP
 	return fmt.Sprintf("%v expireAtMS=%d modified=%d number=%d length=%d added=%d last=%v maxDeleted=%v first=%v lastEntry=%v groups=%d nextGID=%d pending=%d nodes=%d "+
 		"tail=[%v %s] idmp=[seconds=%d maxSize=%d pids=%d iids=%d added=%d duplicates=%d nextSeq=%d oldestSeq=%d newestMS=%d]",

@@ -16,8 +16,9 @@ import (
 // A participant runs the parts that couriers bring. It keeps a receipt of each until the coordinator's floor has passed
 // the intent. From then on it keeps only the floor, which refuses a delivery that comes late.
 
-// _DELIVER: see intent.CmdDeliver. The part is due, so it is never refused for room and never undone. If it
-// spends more than the budget of a call, it stops between two commands.
+// _DELIVER: see intent.CmdDeliver. The part is due, so it is never refused for room or for its cost. If it
+// spends more than the budget of a call, it stops between two commands. Only a miss of a cold block undoes the call, with
+// the receipt, so that the next delivery runs these commands again.
 var deliverCmd = Command{
 	Command: intentCommand("_deliver", command.Write, "Runs a part of an intent, unless it has run."),
 	Work:    nestedWork,
@@ -69,10 +70,10 @@ func (tx *Tx) runPart(d *intent.Delivery, c *receipt) (intent.Status, error) {
 	}
 	redirects := make(map[string]uint64) // the first command that has got each
 	for i, argv := range rest {
-		if i > 0 && tx.spent > maxCallCost {
+		if i > 0 && (tx.spent > maxCallCost || 0 < tx.state.tooCold && tx.state.tooCold <= i+1) {
 			return intent.More, nil
 		}
-		v, err := tx.runNested(words(argv))
+		v, err := tx.runOfPart(i+1, words(argv))
 		if err != nil {
 			return 0, err
 		}
@@ -87,6 +88,23 @@ func (tx *Tx) runPart(d *intent.Delivery, c *receipt) (intent.Status, error) {
 		c.ran, c.replies = c.ran+1, resp.AppendValue(c.replies, v, 2)
 	}
 	return intent.Done, nil
+}
+
+// runOfPart runs the nth command of this delivery, unless that has needed too many cold blocks.
+func (tx *Tx) runOfPart(n int, argv [][]byte) (resp.Value, error) {
+	if tx.state.tooCold == n {
+		return errTooCold, nil
+	}
+	tx.ofPart = n
+	return tx.runNested(argv)
+}
+
+// deliverWithout repeats a _DELIVER that was undone because its nth command has needed too many cold blocks. Otherwise the
+// intent would stay open for ever. The repetition ends before that command. If it is the first, the refusal is its reply.
+func (s *State) deliverWithout(n int, b kv.Batch, cmds [][][]byte) ([]resp.Value, *resp.Value, error) {
+	s.tooCold = n
+	defer func() { s.tooCold = 0 }()
+	return s.Apply(b, s.tx.NowMS, cmds)
 }
 
 func redirectOf(v resp.Value) *partition.Redirect {

@@ -174,7 +174,10 @@ func (c *censusWalk) feedGroups(h *Head) (rows []FeedGroup, err error) {
 		first, ok, err := c.tx.firstUnacked(h, g)
 		if err == nil && ok && !g.delivered.Less(first) {
 			before, _ := first.Pred() // no entry has the ID 0-0
-			row.Done, err = c.tx.lastUpTo(h, before)
+			// Without the cold block, the ID before serves as well. Otherwise one lost segment would stop the mirror of all streams.
+			if row.Done, err = c.tx.lastUpTo(h, before); c.tx.forgive(err) {
+				row.Done, err = before, nil
+			}
 		}
 		rows = append(rows, row)
 		return c.work < most, err
@@ -212,14 +215,18 @@ func runEntries(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if reverse {
 		from, to = to, from
 	}
-	return jsonValue(&page, tx.eachEntry(h, from, to, reverse, func(id ID, raw []byte) (bool, error) {
+	err = tx.eachEntry(h, from, to, reverse, func(id ID, raw []byte) (bool, error) {
 		words, err := entryWords(bytes.Clone(raw))
 		size += len(h.Name) + len(raw) + 8*len(words) // as an XADD
 		if page.More = len(page.Entries) == feedEntries || size > feedBytes && len(page.Entries) > 0; !page.More {
 			page.Entries = append(page.Entries, FeedEntry{id, words})
 		}
 		return !page.More, err
-	}))
+	})
+	if len(page.Entries) > 0 && tx.forgive(err) { // the next page begins with the absent cold block
+		page.More, err = true, nil
+	}
+	return jsonValue(&page, err)
 }
 
 // A mirror finds the entries that its source has deleted by counting both sides in ranges of IDs. Chunks know the number of their
@@ -346,6 +353,9 @@ func (c *censusWalk) countRange(h *Head, after, to ID) (n uint64, err error) {
 		})
 		end, _ := whole.Pred() // whole is not before from
 		err, from = firstError(err, walk(from, end)), last.First
+	}
+	if err == nil && h.coldFrom(from) && !maxID(last.First, h.First).Less(from) && !to.Less(last.Last) {
+		return n + last.Live, nil // so that a range of whole cold blocks fetches none
 	}
 	err = firstError(err, walk(from, to))
 	return n, err

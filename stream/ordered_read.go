@@ -50,10 +50,10 @@ func (tx *Tx) deliverOrdered(r *groupRead, c *consumer, extra int, take *readTak
 	if err := o.dropTrimmed(); err != nil {
 		return err
 	}
-	if err := o.takeReady(); err != nil {
-		return err
+	if err = o.takeReady(); err == nil {
+		err = o.takeNew()
 	}
-	if err := o.takeNew(); err != nil {
+	if err = tx.cutAt(r, take.limit, err); err != nil {
 		return err
 	}
 	if len(take.entries) == 0 && (r.hasNew() || o.ready > 0) {

@@ -91,7 +91,7 @@ func runXGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 	return reply, nil
 }
 
-// firstUndelivered returns the least ID of h that g has yet to deliver, or null.
+// firstUndelivered returns the least ID of h that g has yet to deliver, or null. Inside an absent cold block it is a lower bound.
 func (tx *Tx) firstUndelivered(h *Head, g *group) (first resp.Value, err error) {
 	if g.parked() > 0 {
 		return idValue(g.order.first), nil
@@ -100,10 +100,10 @@ func (tx *Tx) firstUndelivered(h *Head, g *group) (first resp.Value, err error) 
 	if first = resp.Null(); end != nil {
 		return first, nil
 	}
-	err = tx.eachEntry(h, from, MaxID, false, func(id ID, _ []byte) (bool, error) {
+	id, ok, err := tx.firstBetween(h, from, MaxID)
+	if ok {
 		first = idValue(id)
-		return false, nil
-	})
+	}
 	return first, err
 }
 

@@ -210,12 +210,13 @@ func (tx *Tx) cutsPassed(h *Head, g *group) (int, error) {
 		cuts = cuts[:n]
 	}
 	if from, err := g.delivered.Succ(); err == nil {
-		err = tx.walkEntries(h, from, cuts[len(cuts)-1], false, func(id ID, _ []byte) (bool, error) {
-			before(id)
-			return false, nil
-		})
+		// Inside an absent cold block, a cut may count as passed only when the group has read the entry after it.
+		id, ok, err := tx.firstBetween(h, from, cuts[len(cuts)-1])
 		if err != nil {
 			return 0, err
+		}
+		if ok {
+			before(id)
 		}
 	}
 	if len(cuts) > 0 && g.ordered() {

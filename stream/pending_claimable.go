@@ -91,6 +91,7 @@ func (v *claimVisit) take() (bool, error) {
 		if !hidden {
 			var err error
 			if raw, exists, err = v.entries.get(id); err != nil {
+				v.next = at // for a caller that ends at an absent cold block
 				return false, err
 			}
 		}

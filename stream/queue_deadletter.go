@@ -83,13 +83,17 @@ func (tx *Tx) eachSpent(h *Head, g *group, f func(id ID, p pendingEntry) (bool, 
 func (tx *Tx) burySpent(h *Head, g *group, most int) (units int, nextMS int64, err error) {
 	p, before := g.retry, tx.spent
 	open := func() bool { return p.deadLetter != "" && !p.paused && p.stuckUntilMS <= uint64(tx.NowMS) }
-	buried := 0
+	buried, waits := 0, false
 	next, err := tx.eachSpent(h, g, func(id ID, e pendingEntry) (bool, error) {
 		if !open() || buried > 0 && tx.spent-before >= most {
 			return false, nil
 		}
 		buried++
-		return tx.bury(h, g, id, e)
+		left, err := tx.bury(h, g, id, e)
+		if waits = tx.forgive(err); waits {
+			return false, nil
+		}
+		return left, err
 	})
 	if err != nil {
 		return 0, 0, err
@@ -103,7 +107,29 @@ func (tx *Tx) burySpent(h *Head, g *group, most int) (units int, nextMS int64, e
 			nextMS = max(nextMS, tx.NowMS, int64(p.stuckUntilMS))
 		}
 	}
+	if waits && err == nil {
+		nextMS, err = tx.NowMS+coldPauseMS, tx.wishSpent(h, g)
+	}
 	return tx.spent - before, nextMS, err
+}
+
+// The bounds of wishSpent: the entries that it looks at, and the blocks that these may lie in.
+const wishedSpent, wishedSpentBlocks = 256, 16
+
+// wishSpent asks for the cold blocks of the next spent entries. Otherwise each block would cost a pause of its own.
+func (tx *Tx) wishSpent(h *Head, g *group) error {
+	entries, blocks, latest := wishedSpent, wishedSpentBlocks, chunk{}
+	_, err := tx.eachSpent(h, g, func(id ID, _ pendingEntry) (_ bool, err error) {
+		if !id.Less(h.First) && h.coldFrom(id) && (id.Less(latest.First) || latest.Last.Less(id)) {
+			if _, _, err = tx.getEntry(h, id); err == nil || tx.forgive(err) {
+				latest, err = tx.chunkOf(h, id)
+			}
+			blocks--
+		}
+		entries--
+		return entries > 0 && blocks > 0, err
+	})
+	return err
 }
 
 // bury turns the spent entry id into a dead letter, and reports whether it has left the group. An entry that was deleted from
@@ -228,6 +254,9 @@ func (tx *Tx) acknowledge(h *Head, g *group, id ID) error {
 // twinUnits bounds the search for twins. A small letter takes one unit.
 const twinUnits = 100_000
 
+// twinColdBytes is the size of the cold blocks that the search has loaded in each direction of a stream.
+const twinColdBytes = 1 << 20
+
 // readded holds the entries that one XREPLAY has added anew.
 type readded struct {
 	letters map[ID][]letter // by the old ID of the entry; after a DEL, several entries may have had it
@@ -296,13 +325,14 @@ func (tx *Tx) letterWriters(h *Head) (map[string]map[string]bool, error) {
 }
 
 // findTwins returns the letters in dead that one of the groups has made of an entry in added. It spends about so many units
-// in each direction, but no more than a quarter of the rest of the budget.
+// in each direction, but no more than a quarter of the rest of the budget. After twinColdBytes it ends at an absent cold block.
 func (tx *Tx) findTwins(dead *Head, groups map[string]bool, added *readded, units int) (twins []ID, err error) {
 	for _, reverse := range [...]bool{false, true} {
 		from, to, end := added.first, MaxID, tx.spent+min(units, (tx.budget-tx.spent)/4)
 		if reverse {
 			from, to = ID{}, added.first
 		}
+		coldEnd := tx.coldWeight() + twinColdBytes
 		err = tx.eachEntry(dead, from, to, reverse, func(id ID, raw []byte) (bool, error) {
 			words, err := entryWords(raw)
 			if l, ok := parseLetter(words); ok && groups[string(l.group)] && added.has(&l) && (!reverse || id != to) {
@@ -310,7 +340,7 @@ func (tx *Tx) findTwins(dead *Head, groups map[string]bool, added *readded, unit
 			}
 			return tx.spent < end, firstError(err, tx.step(len(words)/64+len(raw)/readUnit))
 		})
-		if err != nil {
+		if err != nil && (tx.coldWeight() < coldEnd || !tx.forgive(err)) {
 			return nil, err
 		}
 	}

@@ -25,7 +25,7 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 		raw, exists, err := entries.get(id)
 		switch {
 		case err != nil:
-			return false, err
+			return false, tx.cutAt(r, take.limit, err)
 		case !exists || r.h.ends.over(raw, tx.NowMS):
 			gone--
 			return true, tx.dropPending(r.h, r.g, id)
