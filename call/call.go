@@ -134,6 +134,9 @@ var (
 	ErrNoSpace = errors.New("call: the disk of the leader is nearly full")
 	// ErrTooLarge says that the call has more than MaxBytes. It is not retried.
 	ErrTooLarge = errors.New("call: the call is larger than a record may be")
+	// ErrCold says that a Write needs cold entries that its shard had not loaded. The leader has loaded them
+	// since, or is still at it, so the call may be sent again at once.
+	ErrCold = errors.New("call: the cold entries of the call were not loaded")
 	// ErrInDoubt says that the call may or may not have been done, now or later.
 	ErrInDoubt = errors.New("call: the outcome is unknown")
 	// ErrCanceled says that the caller canceled a Block or Wait that had not been served.

@@ -296,6 +296,9 @@ func (n *Node) shardConfig() shard.Config {
 		Scarce: n.space.low.Load, OnDue: func(names int64) { counts.expired.Add(names) },
 		Logger: n.log, Metrics: counts.stages, DigestEvery: productionDigestEvery, DigestBytes: productionDigestBytes,
 	}
+	if n.tier != nil {
+		c.Cold = n.tier.reader
+	}
 	if n.cfg.EnableDebug {
 		c.DigestEvery, c.DigestBytes = digestEvery, 0
 	}

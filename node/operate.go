@@ -126,7 +126,7 @@ func operated(result any, err error) resp.Value {
 		return resp.Err("INDOUBT " + err.Error())
 	case unled, errors.Is(err, call.ErrNotSent):
 		return resp.Err("CLUSTERDOWN " + err.Error())
-	case errors.Is(err, call.ErrTimeout):
+	case errors.Is(err, call.ErrTimeout), errors.Is(err, call.ErrCold):
 		return resp.Err("TRYAGAIN " + err.Error())
 	case err != nil:
 		return resp.Err("ERR " + err.Error())

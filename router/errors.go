@@ -30,6 +30,7 @@ const (
 	textStopping   = "TRYAGAIN The node stops or is drained, and closes this connection. The command was not done."
 	textMoved      = "TRYAGAIN The shard was split just now. The command was not done."
 	textOvertaken  = "TRYAGAIN The shard refused the command and took a later one of this connection. The command was not done."
+	textCold       = "TRYAGAIN The shard had yet to load the cold entries that the command needs. The command was not done."
 	textOverloaded = "OVERLOADED Too much is waiting. The command was not done."
 	textNoSpace    = "NOSPACE The disks of the shard are nearly full. The command was not done."
 	textUserSpace  = "NOSPACE The disks are fuller than this user may fill them. The command was not done."
@@ -79,6 +80,8 @@ func errorText(kind call.Kind, err error) string {
 		return textNoSpace
 	case errors.Is(err, call.ErrTimeout):
 		return textTimeout
+	case errors.Is(err, call.ErrCold):
+		return textCold
 	case errors.Is(err, call.ErrTooLarge):
 		return textTooLarge
 	case errors.Is(err, call.ErrCanceled):

@@ -186,7 +186,7 @@ const outageTimeout = 100 * time.Millisecond
 func (r *Router) newDispatcher(cfg *Config) *dispatch.Dispatcher {
 	return dispatch.New(dispatch.Config{
 		Self: r.self, Backend: cfg.Backend, Leaders: cfg.Leaders, Informants: r.informants, WasSplit: r.wasSplit, Locate: r.home,
-		Now: r.now, RetryTimeout: r.lim.Patience, OutageTimeout: outageTimeout, ReadsPerCall: r.lim.ReadAhead,
+		Now: r.now, RetryTimeout: r.lim.Patience, OutageTimeout: outageTimeout, ReadsPerCall: r.lim.ReadAhead, ColdKeys: coldKeys,
 	})
 }
 

@@ -170,7 +170,7 @@ func (s *stats) callFailed(kind call.Kind, err error) {
 		s.inDoubt.Add(1)
 	case dispatch.Busy(err):
 		s.overloaded.Add(1)
-	case errors.Is(err, call.ErrTimeout):
+	case errors.Is(err, call.ErrTimeout), errors.Is(err, call.ErrCold):
 		s.timedOut.Add(1)
 	case errors.Is(err, call.ErrTooLarge), errors.Is(err, call.ErrCanceled), errors.Is(err, dispatch.ErrOvertaken), errors.Is(err, errOutput):
 		s.otherFailed.Add(1)

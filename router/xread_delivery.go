@@ -227,7 +227,7 @@ func (d *delivery) take(j *serialJob, timeout time.Duration) []byte {
 	case timeout == readyTimeout: // a look would only find it ready again
 		d.missed = errorReply(errorText(call.Write, err))
 		d.shards = slices.DeleteFunc(d.shards, func(o fanout.Group) bool { return o.Shard == j.Shard })
-		d.pass.mayWait = d.pass.mayWait && !dispatch.Busy(err)
+		d.pass.mayWait = d.pass.mayWait && !dispatch.Busy(err) && !errors.Is(err, call.ErrCold)
 	}
 	return nil
 }

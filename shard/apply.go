@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/cold"
 	"millrace/internal/mutant"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -34,6 +35,10 @@ type applyObserver interface {
 	// flight, and sees to the calls that were not run. It returns the proposal with the
 	// others, or nil if the end of the term has taken it before.
 	takeBack(ans *answer) *proposal
+	// missed takes a call that was refused for lack of cold blocks, and sees to its answer.
+	missed(q *queued, m *cold.Miss)
+	// wished names cold blocks that commands will need soon.
+	wished(refs []cold.Ref)
 	// ended says that the log has ended: all calls are refused with call.ErrMoved from now on.
 	ended()
 }
@@ -46,6 +51,7 @@ type applier struct {
 	*shared
 	digests  *digester
 	observer applyObserver
+	tiered   Tiered // nil: the machine has no cold entries
 
 	now     format.Position // the state's position; owned by the goroutine that applies
 	running uint64          // the index of the record that runs; likewise
@@ -76,13 +82,28 @@ type answer struct {
 	values   []resp.Value // of blocked calls; nil without any
 	ran      int          // the calls from here on were not run; see maxRecordCost
 	dear     []uint32     // the lanes of dear calls
+
+	misses map[int]*cold.Miss // by call: the blocks for lack of which it was refused
 }
 
 // cut reports whether some of the record's calls were not run.
 func (ans *answer) cut() bool { return ans.refusal == nil && ans.ran < len(ans.proposal.calls) }
 
+// noteMiss notes that call i has missed blocks, unless m is nil.
+func (ans *answer) noteMiss(i int, m *cold.Miss) {
+	if m == nil {
+		return
+	}
+	if ans.misses == nil {
+		ans.misses = make(map[int]*cold.Miss)
+	}
+	ans.misses[i] = m
+}
+
 func newApplier(sh *shared, d *digester, o applyObserver) *applier {
-	return &applier{shared: sh, digests: d, observer: o}
+	a := &applier{shared: sh, digests: d, observer: o}
+	a.tiered, _ = sh.cfg.Machine.(Tiered)
+	return a
 }
 
 // load reads the position from the state. Caches of an earlier state go.
@@ -178,6 +199,9 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	}
 	if a.over.Load() != nil {
 		a.observer.ended()
+	}
+	if a.tiered != nil { // before the answers, so that a wish still finds a load that this batch has ended
+		a.observer.wished(a.tiered.Wishes())
 	}
 	// The answers come first, and the look at blocked calls last: a blocked call whose
 	// command found nothing must wait again by the time its key is looked at.
@@ -325,6 +349,9 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 		if ours == nil {
 			continue
 		}
+		if !c.Ends && a.tiered != nil {
+			ans.noteMiss(ran, a.tiered.Missed())
+		}
 		q := &ours.calls[ran]
 		if q.waiter != nil {
 			if ans.values == nil {
@@ -403,6 +430,8 @@ func (a *applier) giveAnswers(startNS int64) {
 			switch {
 			case ans.refusal != nil:
 				q.refuse(ans.refusal)
+			case ans.misses[j] != nil:
+				a.observer.missed(q, ans.misses[j])
 			case q.waiter != nil:
 				q.waiter.ran(ans.values[j], nil)
 			default:

@@ -185,6 +185,8 @@ type Config struct {
 	FS         vfs.FS
 	// LargeReads runs the large reads of all shards of a node. Default: this shard has its own.
 	LargeReads *LargeReads
+	// Cold gets the blocks of cold entries. If it is nil, a call that needs one gets an error reply.
+	Cold ColdStore
 	// SnapshotSlots bounds how many snapshots are sent at once, by its capacity: all
 	// shards that share the channel count together. If nil, the shard makes one for
 	// itself, of SendsDefault.
@@ -327,6 +329,8 @@ type Timing struct {
 	Reading time.Duration // 1 ms
 	// FlushWait is how long a snapshot waits for a flush of the state before it forces one.
 	FlushWait time.Duration // 2 s
+	// Cold is how long a call waits for cold blocks. Then its reply is TRYAGAIN.
+	Cold time.Duration // 5 s
 }
 
 // maxAppendEntries is Raft's bound on the records of one append to a follower, and of one
@@ -379,6 +383,7 @@ func (t Timing) withDefaults() Timing {
 	orInt(&t.Hold, 500*time.Millisecond)
 	orInt(&t.Linger, 4*time.Millisecond)
 	orInt(&t.FlushWait, 2*time.Second)
+	orInt(&t.Cold, 5*time.Second)
 	return t
 }
 
@@ -399,6 +404,9 @@ func (c Config) check() (Config, error) {
 	}
 	if c.LargeReads == nil {
 		c.LargeReads = NewLargeReads(account.New(4*maxLargeReply), account.New(maxLargeReply), new(atomic.Int64))
+	}
+	if c.Cold == nil {
+		c.Cold = noBucket{}
 	}
 	if c.SnapshotSlots == nil {
 		c.SnapshotSlots = make(chan struct{}, SendsDefault)

@@ -32,6 +32,8 @@
 //	flushed.go    markers wait for a flush of the state, and stale reads for the replay after a crash
 //	lead.go       the leadership opens and closes the terms of this replica
 //	due.go        the leader proposes the changes that are due by time alone
+//	cold.go       calls that need cold entries wait for the bucket: reads pin blocks (cold_pins), the leader
+//	              loads those of writes (cold_load), and blocked calls do either (cold_wait)
 //	admin.go      membership changes and leadership transfers
 //	supervise.go  the supervisor owns the *raft.Raft, and can replace it while everything
 //	              else lives on; logstore, transport and retain wrap its surroundings

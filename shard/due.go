@@ -144,7 +144,7 @@ func (d *due) ask(term uint64) {
 
 // done takes the result of a command that was due.
 func (d *due) done(term uint64, res call.Result) {
-	if res.Err == nil {
+	if res.Err == nil && !isError(res.Reply) { // after an error, asking again at once would spin
 		if v, _, err := resp.ParseValue(res.Reply); err == nil && v.Kind == resp.KindInt && d.cfg.OnDue != nil {
 			d.cfg.OnDue(v.Int)
 		}

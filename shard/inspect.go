@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
+	"millrace/internal/cold"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/raftlog"
@@ -61,6 +62,8 @@ type nobody struct{}
 
 func (nobody) opened(uint64)                           {}
 func (nobody) ended()                                  {}
+func (nobody) missed(*queued, *cold.Miss)              {}
+func (nobody) wished([]cold.Ref)                       {}
 func (nobody) applied(format.Position, [][]byte, bool) {}
 func (nobody) takeBack(*answer) *proposal              { return nil }
 

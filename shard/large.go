@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/account"
+	"millrace/internal/cold"
 	"millrace/internal/throttle"
 	"millrace/kv"
 	"millrace/resp"
@@ -43,13 +44,16 @@ type LargeReads struct {
 	most           int // bytes of memory of one reply
 	pool           *pool
 	throttle       *throttle.Throttle // of the memory of replies
+	pins           pinBudget
 }
 
 // NewLargeReads returns the LargeReads of a node. clients counts the memory that the node holds
 // for its own clients, and peers that of replies on their way to other nodes. rate has the bytes of memory that the
 // replies may take in a second; zero means no limit.
 func NewLargeReads(clients, peers *account.Account, rate *atomic.Int64) *LargeReads {
-	return &LargeReads{clients: clients, peers: peers, most: int(min(clients.Limit()/2, maxLargeReply)), pool: newPool(1), throttle: throttle.New(rate)}
+	l := &LargeReads{clients: clients, peers: peers, most: int(min(clients.Limit()/2, maxLargeReply)), pool: newPool(1), throttle: throttle.New(rate)}
+	l.pins.most = max(int64(l.most), minPinBytes) + cold.AheadBytes // a range meets the bound of its reply first
+	return l
 }
 
 // busy reports whether there is no room for another large reply, or whether it is too early for one.
@@ -101,12 +105,16 @@ func (r *reads) runLarge(p pendingRead) {
 			if l.busy() {
 				err = call.ErrOverloaded
 			}
-			r.finish(p.call, call.Result{Err: err})
+			r.finish(&p, call.Result{Err: err})
 			return
 		}
 		r.views.view(func(v kv.Reader, nowMS int64) {
 			c := p.call
-			val, taken, err := r.views.read(v, nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most)
+			val, taken, err := r.views.read(p.pins.on(v), nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most)
+			if m := missIn(err); m != nil {
+				r.park(p, m, r.runLarge)
+				return
+			}
 			l.throttle.Add(min(taken, l.most))
 			if taken == math.MaxInt {
 				val = l.errReply(c.Multi)
@@ -115,13 +123,15 @@ func (r *reads) runLarge(p pendingRead) {
 			if err == nil {
 				res.Reply = resp.Encode(val, int(c.Proto))
 			}
-			r.finish(c, res)
+			r.finish(&p, res)
 		})
 	})
 }
 
 // finish answers a read.
-func (r *reads) finish(c *call.Call, res call.Result) {
+func (r *reads) finish(p *pendingRead, res call.Result) {
+	c := p.call
+	p.pins.release()
 	r.waiting.Add(-1)
 	r.counters.reads.Add(uint64(res.Replies()))
 	if res.Err == nil {

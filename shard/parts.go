@@ -4,6 +4,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/cold"
 	"millrace/shard/internal/format"
 )
 
@@ -30,12 +31,14 @@ type leaderParts struct {
 	waits  *waits
 	news   *announcer
 	due    *due
+	loads  *loader
 }
 
 func newLeaderParts(sh *shared, v *viewer) *leaderParts {
 	l := &leaderParts{writes: newProposer(sh), reads: newReads(sh, v), news: newAnnouncer(sh)}
 	l.waits = newWaits(sh, v, l.reads, l.writes)
 	l.due = newDue(sh, v, l.writes)
+	l.loads = newLoader(sh, l.writes, l.waits)
 	return l
 }
 
@@ -73,6 +76,12 @@ func (l *leaderParts) ended() { l.stop(call.ErrMoved) }
 
 // takeBack implements applyObserver.
 func (l *leaderParts) takeBack(ans *answer) *proposal { return l.writes.takeBack(ans) }
+
+// missed implements applyObserver.
+func (l *leaderParts) missed(q *queued, m *cold.Miss) { l.loads.hold(q, m) }
+
+// wished implements applyObserver.
+func (l *leaderParts) wished(refs []cold.Ref) { l.loads.wish(refs) }
 
 // applied implements applyObserver.
 func (l *leaderParts) applied(at format.Position, keys [][]byte, all bool) {

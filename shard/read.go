@@ -35,6 +35,7 @@ type pendingRead struct {
 	call       *call.Call  // nil for a look
 	look       func(error) // called once every write that was answered before is visible, or with an error
 	deadlineNS int64
+	pins       *pins // nil unless it has missed cold blocks
 }
 
 func (r *pendingRead) refuse(err error) {
@@ -330,12 +331,16 @@ func (r *reads) runChunk(chunk []pendingRead) {
 		for i := range chunk {
 			p := &chunk[i]
 			if err := r.lateness(p); err != nil {
-				r.finish(p.call, call.Result{Err: err})
+				r.finish(p, call.Result{Err: err})
 				continue
 			}
-			if res, small := r.runSmall(v, nowMS, p.call); small {
-				r.finish(p.call, res)
-			} else {
+			res, small := r.runSmall(p.pins.on(v), nowMS, p.call)
+			switch m := missIn(res.Err); {
+			case m != nil:
+				r.park(*p, m, func(p pendingRead) { r.runChunk([]pendingRead{p}) })
+			case small:
+				r.finish(p, res)
+			default:
 				r.runLarge(*p)
 			}
 		}
@@ -362,6 +367,8 @@ func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Resul
 		switch {
 		case errors.Is(err, kv.ErrReadOnly): // the commands behind it must see its changes
 			return call.Result{Reply: bytes.Clone(*buf), Ends: append([]int{}, ends...)}, true
+		case len(ends) > 0 && missIn(err) != nil: // it comes again as the first of a call
+			return call.Result{Reply: bytes.Clone(*buf), Ends: ends}, true
 		case err != nil:
 			return call.Result{Err: err}, true
 		case taken > sizes.Bulk/2: // an XREAD may have ended its reply early

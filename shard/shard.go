@@ -171,6 +171,7 @@ func (s *Shard) Close() (err error) {
 		s.admin.end()
 		s.supervisor.end()
 		s.digests.end()
+		s.loads.end()
 		s.writes.end()
 		s.waits.end()
 		s.reads.end()

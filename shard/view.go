@@ -29,7 +29,8 @@ type viewer struct {
 	timed   Timed   // nil: time changes nothing in the machine
 	pool    *pool
 	sizer   Sizer          // nil: the machine cannot bound replies
-	large   sync.WaitGroup // large reads that wait or run
+	large   sync.WaitGroup // large reads that wait or run, and reads that wait for cold blocks
+	trail   trail
 	last    atomic.Pointer[notes]
 }
 
@@ -53,7 +54,8 @@ func (vw *viewer) run(job func()) { vw.pool.run(job) }
 // wait returns once all jobs are done.
 func (vw *viewer) wait() {
 	vw.pool.wait()
-	vw.large.Wait() // only jobs of the pool add to them
+	vw.large.Wait() // only jobs of the pool, and these reads themselves, add to them
+	vw.pool.wait()  // they may have started passes
 }
 
 // view calls f with a view of the state and the shard's time.
@@ -157,6 +159,9 @@ func (vw *viewer) stock(key, group string) (n int) {
 	var err error
 	defer vw.survive(&err, func() { n = 0 })
 	n, err = vw.blocker.Stock(pebblekv.Reader{R: vw.cfg.State}, vw.clock.now(), []byte(key), group)
+	if missIn(err) != nil { // the command of a call will miss too, and have the block loaded
+		return max(n, 1)
+	}
 	return n
 }
 
@@ -170,13 +175,13 @@ func (vw *viewer) due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, e
 // survive, deferred, ends a read that has panicked or has returned the error in err. A failure of the
 // disk is reported as fatal, and err becomes a refusal of the call. For all else, which is a bug,
 // then sets the results: otherwise a client could end one node after another by reading the same
-// key. A write among reads is left out, which is no failure.
+// key. A write among reads is left out, which is no failure. Nor is the miss of a cold block.
 func (vw *viewer) survive(err *error, then func()) {
 	switch p := recover(); {
 	case p != nil:
 		vw.cfg.Logger.Error("a read panicked", "shard", vw.cfg.ID, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 		then()
-	case *err == nil || errors.Is(*err, kv.ErrReadOnly) || errors.Is(*err, call.ErrMoved):
+	case *err == nil || errors.Is(*err, kv.ErrReadOnly) || errors.Is(*err, call.ErrMoved) || missIn(*err) != nil:
 	case ofDisk(*err):
 		vw.fatal(fmt.Errorf("shard %d: read: %w", vw.cfg.ID, *err))
 		*err = errors.Join(call.ErrStopping, *err)

@@ -27,6 +27,7 @@ const (
 	waiterIdle                        // waits for something to be added
 	waiterProposed                    // its command is in a record that was not applied yet
 	waiterQueued                      // it was ready, and its reply waits for its turn among the large reads
+	waiterCold                        // it waits for cold blocks; see cold_wait.go
 	waiterDone                        // answered
 )
 
@@ -50,6 +51,9 @@ type waiter struct {
 	canceled   bool  // likewise, for a call that was canceled
 	deadlineNS int64 // on the stopwatch; used only when it is in the timer heap
 	timer      int   // place in the timer heap; -1 when not there
+
+	coldUntilNS int64 // until when it may wait for cold blocks; zero if it has missed none since it last found nothing
+	touched     bool  // a pass has left it out while it waited for them
 }
 
 // reads reports whether a read serves the waiter, and its reply has what was found.

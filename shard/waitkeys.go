@@ -143,6 +143,7 @@ func (r *registry) remove(wt *waiter) {
 func (q *keyQueue) toLookAt() (list []*waiter) {
 	for e := q.waiters.Front(); e != nil; e = e.Next() {
 		wt := e.Value.(*waiter)
+		wt.touched = wt.state == waiterCold
 		if wt.state == waiterIdle && (!wt.takes || wt.blocked.Ages() && !wt.ready) {
 			list = append(list, wt)
 		}

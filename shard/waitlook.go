@@ -17,7 +17,9 @@ type verdict struct {
 	ready   bool   // there is something for the waiter
 	later   bool   // ready, but its reply must wait until the clients of the node hold less
 	reply   []byte // the answer, for a ready waiter that a read serves
-	err     error
+	err     error  // may be a *cold.Miss
+	first   bool   // the command was run for the first time
+	pins    *pins  // the blocks of the look; judgeLocked passes them on or releases them
 }
 
 // look looks at waiters, all on one view.
@@ -44,6 +46,9 @@ func (w *waits) look(list []*waiter, first bool) []verdict {
 				return
 			case !wt.reads():
 				out[i].ready, out[i].err = w.views.ready(v, nowMS, wt.blocked)
+				if wt.takes && missIn(out[i].err) != nil { // its command has the block loaded
+					out[i] = verdict{ready: true}
+				}
 				if out[i].ready && wt.takes {
 					aged++
 				}
@@ -53,14 +58,19 @@ func (w *waits) look(list []*waiter, first bool) []verdict {
 				out[i].leftOut = true
 			default:
 				out[i] = w.lookByReading(v, nowMS, wt, first)
-				n := len(out[i].reply)
-				if room -= n; n > sizes.Large && (w.cfg.LargeReads.busy() || w.cfg.LargeReads.throttle.On()) {
-					out[i].reply, out[i].later = nil, true
-				}
+				room -= len(out[i].reply)
+				w.postponeLarge(&out[i])
 			}
 		}
 	})
 	return out
+}
+
+// postponeLarge drops a large reply that has to wait for its turn.
+func (w *waits) postponeLarge(v *verdict) {
+	if len(v.reply) > sizes.Large && (w.cfg.LargeReads.busy() || w.cfg.LargeReads.throttle.On()) {
+		v.reply, v.later = nil, true
+	}
 }
 
 // lookByReading looks at a waiter whose command only reads, and runs the command. At the first look, a large reply is left to
@@ -68,7 +78,7 @@ func (w *waits) look(list []*waiter, first bool) []verdict {
 // the readers of the shard from everybody else.
 func (w *waits) lookByReading(v kv.Reader, nowMS int64, wt *waiter, first bool) (out verdict) {
 	var val resp.Value
-	if first {
+	if out.first = first; first {
 		var taken int
 		if val, taken, out.err = w.views.read(v, nowMS, wt.call.Cmds, false, sizes.Large); out.err == nil && taken > sizes.Large/2 {
 			return verdict{ready: true, later: true}
@@ -91,14 +101,18 @@ func (w *waits) lookByReading(v kv.Reader, nowMS int64, wt *waiter, first bool) 
 func (w *waits) judgeLocked(out *finished, wt *waiter, v verdict) {
 	switch {
 	case wt.state != waiterIdle:
+	case missIn(v.err) != nil:
+		w.fetchLocked(wt, v)
+		return
 	case v.err != nil:
 		w.finishLocked(out, wt, nil, v.err)
 	case v.later && wt.expired && w.cfg.LargeReads.early():
 		w.finishLocked(out, wt, nil, call.ErrOverloaded)
 	case v.later:
-		w.queueLocked(wt)
+		w.queueLocked(wt, v.pins)
+		return
 	case !v.ready:
-		wt.looked = true
+		wt.looked, wt.coldUntilNS = true, 0
 		if wt.expired {
 			w.finishLocked(out, wt, wt.null(), nil)
 		}
@@ -110,17 +124,18 @@ func (w *waits) judgeLocked(out *finished, wt *waiter, v verdict) {
 	default:
 		w.finishLocked(out, wt, v.reply, nil)
 	}
+	v.pins.release()
 }
 
 // queueLocked makes an idle waiter wait for its turn among the large reads of the node. Only jobs
 // of the viewer's pool call it.
-func (w *waits) queueLocked(wt *waiter) {
+func (w *waits) queueLocked(wt *waiter, p *pins) {
 	wt.state, wt.looked = waiterQueued, false
 	queuedNS := w.watch.now()
 	w.views.large.Add(1)
 	w.cfg.LargeReads.pool.run(func() {
 		defer w.views.large.Done()
-		w.lookInTurn(wt, queuedNS)
+		w.lookInTurn(wt, queuedNS, p)
 	})
 }
 
@@ -128,26 +143,28 @@ func (w *waits) queueLocked(wt *waiter) {
 // to take their replies, but only until roomPatience after the waiter was queued. Beyond that, the
 // router closes the clients that hold the most. The replies to other nodes are always taken. If the
 // rate of large replies allows none until ratePatience, the call is refused.
-func (w *waits) lookInTurn(wt *waiter, queuedNS int64) {
+func (w *waits) lookInTurn(wt *waiter, queuedNS int64, p *pins) {
 	l := w.cfg.LargeReads
 	within := func(d time.Duration) bool { return w.watch.now() < queuedNS+int64(d) }
 	for w.isQueued(wt) && (l.peers.Busy() || l.clients.Busy() && within(roomPatience) || l.early() && within(ratePatience)) {
 		l.pause()
 	}
 	if !w.isQueued(wt) {
+		p.release()
 		return
 	}
 	v := verdict{err: call.ErrOverloaded}
 	if !l.early() {
-		w.views.view(func(r kv.Reader, nowMS int64) { v = w.lookByReading(r, nowMS, wt, false) })
+		w.views.view(func(r kv.Reader, nowMS int64) { v = w.lookByReading(p.on(r), nowMS, wt, false) })
 		l.throttle.Add(len(v.reply))
 	}
+	v.pins = p
 	var out finished
 	w.mu.Lock()
 	if wt.state == waiterQueued {
 		wt.state = waiterIdle
-		w.judgeLocked(&out, wt, v)
 	}
+	w.judgeLocked(&out, wt, v)
 	if wt.state == waiterIdle { // somebody took the entry; passes have left the waiter out meanwhile
 		w.passAllLocked(wt.queues)
 	}

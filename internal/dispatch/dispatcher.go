@@ -25,6 +25,8 @@ type Config struct {
 	// Locate returns the shard that has all keys of a call, or false if there is no such
 	// shard. It is needed only with WasSplit.
 	Locate func(cmds [][][]byte) (shard uint32, ok bool)
+	// ColdKeys returns the keys of which a write may need cold entries; see cold.go. If it is nil, no write goes alone.
+	ColdKeys func(cmds [][][]byte) [][]byte
 	// Now is the clock of all times in this package, in nanoseconds. It never goes back.
 	Now func() int64
 	// RetryTimeout is how long a job that was not done is sent again.

@@ -45,6 +45,7 @@ type lane struct {
 	batch    []*call.Call // submitted together; owned by the goroutine that pumps
 	reads    int          // in flight
 	writes   int          // in flight: all other kinds
+	alone    *Job         // in flight, and nothing may follow it; see cold.go
 	accepted uint64       // greatest seq of a write that was done or is in doubt
 	extended int64        // no retry timeout of a queued job ends before this time
 	lastErr  error        // of the last answer
@@ -106,7 +107,7 @@ func (l *lane) empty() bool { return len(l.queue)+len(l.refused)+l.writes+l.read
 
 // ready reports whether the first queued job may be sent now.
 func (l *lane) ready() bool {
-	if l.state != laneOpen || l.held > 0 && !mutant.HeirsOvertake || l.carrier != nil || len(l.queue) == 0 || l.paused() {
+	if l.state != laneOpen || l.held > 0 && !mutant.HeirsOvertake || l.carrier != nil || l.alone != nil || len(l.queue) == 0 || l.paused() {
 		return false
 	}
 	return l.reads == 0 && (l.writes == 0 || l.queue[0].Kind == call.Write)
@@ -238,6 +239,9 @@ func (l *lane) take(a *attempt, now int64) *Job {
 	j.retryUntil = max(j.retryUntil, l.extended)
 	j.tries++
 	j.cur, j.sentAt = a, now
+	if l.p.goesAlone(j) {
+		l.alone = j
+	}
 	if j.Kind == call.Read {
 		l.reads++
 	} else {
@@ -260,6 +264,9 @@ func (l *lane) shares(j *Job, size int32) bool {
 // answered takes the answer to the attempt of j that is in flight.
 func (l *lane) answered(j *Job, res call.Result) {
 	j.cur = nil
+	if l.alone == j {
+		l.alone = nil
+	}
 	if j.Kind == call.Read {
 		l.reads--
 	} else {
@@ -306,6 +313,9 @@ func (l *lane) refuse(j *Job, err error) {
 	if j.blocks() && !Busy(j.err) { // its retry timeout counts from the first of the busy refusals in a row
 		j.retryUntil = l.p.d.cfg.Now() + int64(l.p.d.cfg.RetryTimeout)
 	}
+	if errors.Is(err, call.ErrCold) {
+		l.p.noteCold(j)
+	}
 	j.err = err
 	l.state = laneDraining
 	l.refused = insert(l.refused, j)
@@ -329,7 +339,9 @@ func (l *lane) drained() {
 			j.overtaken()
 			continue
 		}
-		why = cmp.Or(why, j.err)
+		if !errors.Is(j.err, call.ErrCold) { // its leader has let it wait already
+			why = cmp.Or(why, j.err)
+		}
 		again = append(again, j)
 	}
 	l.refused, l.queue, l.state = nil, append(again, l.queue...), laneOpen
@@ -348,7 +360,7 @@ func (l *lane) drained() {
 // overtaken ends a refused write that may not be sent again. The refusal of a busy leader is
 // kept, because it tells the client more.
 func (j *Job) overtaken() {
-	if !Busy(j.err) {
+	if !Busy(j.err) && !errors.Is(j.err, call.ErrCold) {
 		j.err = ErrOvertaken
 	}
 	j.Owner.Complete(call.Result{Err: j.err})
@@ -431,7 +443,7 @@ func (l *lane) expire() {
 			d.noteOutage(l.shard)
 		}
 		// A job that was never sent may have waited behind one that a busy leader has refused.
-		if j.err == nil && errors.Is(l.lastErr, call.ErrOverloaded) {
+		if j.err == nil && (errors.Is(l.lastErr, call.ErrOverloaded) || errors.Is(l.lastErr, call.ErrCold)) {
 			j.err = l.lastErr
 		}
 		j.Owner.Complete(call.Result{Err: cmp.Or(j.err, errNoLeader)})

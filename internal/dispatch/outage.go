@@ -1,9 +1,12 @@
 package dispatch
 
 import (
+	"errors"
 	"maps"
 	"sync"
 	"sync/atomic"
+
+	"millrace/call"
 )
 
 // outages remembers the shards for which a job has just waited in vain. An election takes less than
@@ -39,7 +42,7 @@ func (d *Dispatcher) noteOutage(shard uint32) {
 // noteAnswer ends the outage of a shard if an answer with the error err has come from a leader.
 func (d *Dispatcher) noteAnswer(shard uint32, err error) {
 	o := &d.outages
-	if !o.some.Load() || err != nil && !Busy(err) {
+	if !o.some.Load() || err != nil && !Busy(err) && !errors.Is(err, call.ErrCold) {
 		return
 	}
 	o.mu.Lock()

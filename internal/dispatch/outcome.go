@@ -54,7 +54,8 @@ func Busy(err error) bool {
 
 // leaderless reports whether a call ended with err for lack of a leader.
 func leaderless(kind call.Kind, err error) bool {
-	return judge(kind, err) == refused && !Busy(err) && !errors.Is(err, call.ErrTimeout) && !errors.Is(err, call.ErrMoved)
+	return judge(kind, err) == refused && !Busy(err) && !errors.Is(err, call.ErrTimeout) && !errors.Is(err, call.ErrMoved) &&
+		!errors.Is(err, call.ErrCold)
 }
 
 // notLeader reports whether err is the refusal of a replica that does not lead.

@@ -27,6 +27,8 @@ type Pipeline struct {
 	seq     uint64              // of the last job
 	paused  bool                // a lane waits for Resume
 	closed  bool
+
+	coldKeys map[string]bool // see cold.go; nil until a write has needed cold entries
 }
 
 // NewPipeline returns a Pipeline that mu guards. An answer arrives on a goroutine of a shard,

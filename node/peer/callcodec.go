@@ -49,6 +49,7 @@ var errorCodes = [...]error{
 
 	10: call.ErrNoSpace,
 	11: call.ErrMoved,
+	12: call.ErrCold, // only at feature level 3
 }
 
 // callSize returns the length of a call's payload.

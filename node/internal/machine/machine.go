@@ -30,6 +30,7 @@ var (
 	_ shard.Marker      = streamMachine{}
 	_ shard.Keyed       = streamMachine{}
 	_ shard.Shortener   = streamMachine{}
+	_ shard.Tiered      = streamMachine{}
 )
 
 // Due is that of the state, but streams add no entries by themselves while clients may not either.
