@@ -12,7 +12,7 @@ type Stream struct {
 	Name    Text    `json:"name"`
 	Shard   uint32  `json:"shard"`
 	Entries int64   `json:"entries"`
-	Bytes   int64   `json:"bytes"`   // of all entries before compression, estimated from the newest ones
+	Bytes   int64   `json:"bytes"`   // of all entries before compression, estimated from the newest ones unless some are cold
 	Added   int64   `json:"added"`   // entries ever added
 	Rate    float64 `json:"rate"`    // entries added a second, between the last two counts
 	LastMS  int64   `json:"last_ms"` // the first number of the greatest ID

@@ -73,6 +73,10 @@ var (
 		"make room, or delete streams")
 	CertificateEnded = kind("certificate-expired", Critical, "A certificate has expired, so that new connections fail.",
 		"replace the files; the node reads them again by itself")
+	TierUnreachable = kind("tier-unreachable", Critical, "A node cannot use the bucket of tiered storage. Reads of cold entries answer TRYAGAIN, and uploads pause, so that the disks fill. No entry is dropped.",
+		"millrace tier status shows the error of each node; check its --tier, its credentials, and the mount or the network")
+	TierLost = kind("tier-lost", Critical, "Within the last 15 minutes, a node has found a segment that is missing from the bucket, is damaged, or fits none of its identities. Reads of these entries answer TIERLOST.",
+		"millrace tier verify --deep names all such segments; put back the object or the identity, or pass the entries with XTRIM or XGROUP SETID")
 	ReplicaDiffers = kind("replica-differs", Warning, "A replica has other data than its leader. millrace verify names the slots.",
 		"it is a bug or a broken disk: docs/how-to/recovery.md says what to do")
 	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",
@@ -132,6 +136,8 @@ var (
 		"millrace events names the node that loses its leadership; look at its network, disk and processors")
 	DiskFilling = kind("disk-filling", Warning, "At the rate of the last hour, a disk is full within four hours.",
 		"millrace stream list --sort bytes names the largest streams; give them a retention, or add a node")
+	TierUploadsFailing = kind("tier-uploads-failing", Warning, "A node can read the bucket of tiered storage, but its uploads fail. Streams grow beyond their local limits.",
+		"millrace tier status shows the last error; check the node's right to write, and the room in the bucket")
 	CompactionBehind = kind("compaction-behind", Warning, "A disk cannot compact as fast as clients write. Writes will be held up.",
 		"add nodes, or use faster disks")
 	Overloaded = kind("overloaded", Warning, "Commands are refused with OVERLOADED, because a queue is full.",

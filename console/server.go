@@ -85,6 +85,7 @@ var pages = map[string]func(*view) error{
 	"GET /ui/shards":       shardsPage,
 	"GET /ui/mirrors":      mirrorsPage,
 	"GET /ui/backups":      backupsPage,
+	"GET /ui/tier":         tierPage,
 	"GET /ui/events":       eventsPage,
 	"GET /ui/streams":      streamsPage,
 	"GET /ui/stream":       streamPage,
@@ -234,7 +235,7 @@ func statusOf(err error) int {
 		return http.StatusForbidden
 	case admin.Refused(err, "ERR no such", "NOGROUP"):
 		return http.StatusNotFound
-	case errors.Is(err, admin.ErrNoReply), admin.Refused(err, "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "NOSPACE", "INDOUBT"):
+	case errors.Is(err, admin.ErrNoReply), admin.Refused(err, "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "NOSPACE", "INDOUBT", "TIERLOST"):
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusBadRequest

@@ -235,6 +235,7 @@ var menu = []struct{ title, page, command string }{
 	{"Shards", "shards", "MILLRACE STATUS"},
 	{"Mirrors", "mirrors", "MILLRACE MIRRORS"},
 	{"Backups", "backups", "MILLRACE BACKUPS"},
+	{"Tier", "tier", "MILLRACE TIERING"},
 	{"Events", "events", "MILLRACE EVENTS"},
 	{"Clients", "clients", "CLIENT LIST"},
 	{"Slow log", "slowlog", "SLOWLOG GET"},

@@ -248,7 +248,7 @@ func TestConsoleGuardsQueues(t *testing.T) {
 			ask("XSCHED SET q report EVERY 1h * f v")
 			b.shows("queues", "/ui/scheduled?key=q")
 			b.shows("queues", "{q}:dead")
-			pages := []string{"queues", "group?key=q&group=g", "dead?key=q&group=g", "scheduled?key=q", "mirrors", "backups"}
+			pages := []string{"queues", "group?key=q&group=g", "dead?key=q&group=g", "scheduled?key=q", "mirrors", "backups", "tier"}
 			if guard == "reader" {
 				ask("ACL SETUSER ann on >pw ~q +@read")
 				b.want("login", "user=ann&password=pw", 303)

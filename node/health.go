@@ -37,6 +37,7 @@ type health struct {
 	certs    *certificates
 	mirrors  *mirrors
 	backups  *backups
+	tier     *tierOperator
 	catchUp  catchUp
 }
 

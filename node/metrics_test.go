@@ -28,6 +28,7 @@ var rewrite = flag.Bool("rewrite", false, "rewrite docs/reference/metrics.md fro
 func TestMetrics(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.HTTPTLS = TLS{Files: newTestAuthority(t).files("http", time.Hour), Auth: secure.AuthNo, Plain: true}
+	c.Tier = t.TempDir()
 	r := runNode(t, c)
 	client := redis.NewClient(&redis.Options{Addr: r.Addresses().Client})
 	defer client.Close()

@@ -43,6 +43,7 @@ func (s *services) operations() subcommands {
 
 		"backups": {usage: "BACKUPS", summary: "Show the backups that were reported, and how far the archive is.", run: s.catalog.show},
 		"mirrors": {usage: "MIRRORS", summary: "As MIRROR LIST, with a right of its own.", run: s.mirrors.list},
+		"tiering": {usage: "TIERING", summary: "Show cold data, garbage, holds, and each node's use of the bucket.", run: s.tier.status},
 
 		"mirror create":  {usage: "MIRROR CREATE name from prefix [PAUSED] [EXACT]", summary: "Copy the streams with a prefix from another cluster. EXACT leaves out those that have it in a leading {tag}.", min: 3, max: 5, run: s.mirrors.create},
 		"mirror list":    {usage: "MIRROR LIST", summary: "Show the mirrors with their lags.", run: s.mirrors.list},
@@ -79,6 +80,11 @@ func (s *services) operations() subcommands {
 		"shard split":    {usage: "SHARD SPLIT shard [slot|BYTES|LOAD]", summary: "Split a shard into two, at a slot or where both get as many bytes or calls.", min: 1, max: 2, run: s.operator.shardSplit},
 		"shard unsplit":  {usage: "SHARD UNSPLIT shard", summary: "Take back a SPLIT that still waits for replicas.", min: 1, max: 1, run: s.operator.shardUnsplit},
 
+		"tier check":   {usage: "TIER CHECK shard cursor [DEEP]", summary: "Read the last block of some segments from the bucket, or all their blocks. The first cursor is 0.", min: 2, max: 3, run: s.tier.check},
+		"tier objects": {usage: "TIER OBJECTS", summary: "Count the objects in the bucket, and name those that no shard knows.", run: s.tier.objects},
+		"tier release": {usage: "TIER RELEASE hold", summary: "Drop a hold, so that the garbage of its period can be deleted.", min: 1, max: 1, run: s.tier.release},
+		"tier adopt":   {usage: "TIER ADOPT cluster", summary: "Declare a cluster dead, so that this one may delete its objects.", min: 1, max: 1, run: s.tier.adopt},
+
 		"secret compare": {usage: "SECRET COMPARE mark [mark ...]", summary: "Tell which of these marks the cluster secrets of each node have.", min: 1, max: 4, run: s.credentials.secretCompare},
 
 		"upgrade status":   {usage: "UPGRADE STATUS", summary: "Show the version and the feature levels of each node, and the cluster's active level.", run: s.upgrades.show},
@@ -103,6 +109,7 @@ func (s *services) parts() subcommands {
 		"archived": {min: 2, max: 2, run: s.backups.archivedPart},
 		"report":   {min: 3, max: 1 + maxReportWords, run: s.catalog.reportPart},
 		"backups":  {run: s.catalog.part},
+		"tier":     {max: 1, run: s.tier.part},
 	}
 }
 

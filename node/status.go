@@ -42,6 +42,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 	}
 	h.mapProblems(t, st.Nodes, &problems)
 	h.mirrors.problems(ctx, &problems)
+	h.tier.otherProblems(ctx, &problems)
 	if st.Archive = h.backups.archiveStatus(); st.Archive != nil && st.Archive.Behind {
 		problems.Add(admin.ArchiveBehind, admin.OfCluster, "the archive is %v behind", st.Archive.Lag())
 	}
@@ -132,6 +133,7 @@ func (h *health) ownProblems(unled bool, to *admin.Problems) {
 	if h.space.low.Load() {
 		to.Add(admin.DiskFull, admin.OfNode(h.members.id), "this node: its disk is nearly full, %d bytes are free", h.space.free.Load())
 	}
+	h.tier.ownProblems(to)
 	expired, expiring := h.certs.problems(time.Now())
 	for _, text := range expired {
 		to.Add(admin.CertificateEnded, admin.OfNode(h.members.id), "this node: %s", text)

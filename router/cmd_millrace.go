@@ -31,6 +31,7 @@ func millraceLines() []line {
 		serverLine("events [AFTER id:int] [COUNT count:int]", -2, operator|command.NoMulti, command.OwnSince, "Shows elections, moves and warnings of all nodes.", runMillrace).costs("O(N) for N nodes."),
 		serverLine("backups", 2, operator|command.NoMulti, command.OwnSince, "Lists the backups that millrace backup has reported, and how far the archive is.", runMillrace).costs("O(N) for N nodes."),
 		serverLine("mirrors", 2, operator|command.NoMulti, command.OwnSince, "Lists the mirrors, for a user that need not have the right to change them.", runMillrace).costs("O(N) for N shards."),
+		serverLine("tiering", 2, operator|command.NoMulti, command.OwnSince, "Shows the cold data, the garbage and the holds of tiered storage, and each node's use of the bucket.", runMillrace).costs("O(N) for N nodes and objects that are garbage."),
 		sub("digest action:(start:(START shard [rate:int]) | get:(GET shard token))", "Compares the replicas of a shard."),
 		sub("backup action [word...]", "Reads all data and users for millrace backup, whatever keys the user may read."),
 		sub("feed action [word...]", "Reads all streams for the mirror of another cluster, regardless of the user's key patterns."),
@@ -39,6 +40,7 @@ func millraceLines() []line {
 		sub("cluster action:(SHOW | set:(SET setting:(replicas | balance | auto-split | snapshot-rate | moves | tier-grace) value [FEWER]))", "Shows the settings of the cluster, or changes one."),
 		sub("node action:(LIST | drain:(DRAIN node [seconds]) | canstop:(CANSTOP node) | undrain:(UNDRAIN node) | decommission:(DECOMMISSION node [FEWER] [FORCE]) | canleave:(CANLEAVE node [FEWER] [FORCE]) | replace:(REPLACE node heir [FORCE]) | forget:(FORGET node [LOST]) | close:(CLOSE number))", "Lists the nodes, or takes one away for a while or for good."),
 		sub("shard action:(LIST | transfer:(TRANSFER shard node) | move:(MOVE shard from to) | pin:(PIN shard) | unpin:(UNPIN shard) | split:(SPLIT shard [where:(slot:int | BYTES | LOAD)]) | unsplit:(UNSPLIT shard))", "Lists the shards, moves one, or splits one while clients use it."),
+		sub("tier action:(check:(CHECK shard cursor [DEEP]) | OBJECTS | release:(RELEASE hold) | adopt:(ADOPT cluster))", "Checks the bucket of tiered storage, or lets the nodes delete more of its objects."),
 		sub("secret compare:(COMPARE mark...)", "Tells which nodes have read which cluster secrets."),
 		serverLine("help", 2, command.NoMulti, command.OwnSince, "Lists the subcommands, with a sentence on each.", runMillrace),
 	)}

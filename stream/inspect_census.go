@@ -11,7 +11,7 @@ import (
 // The census asks a shard for its streams and groups in steps; see package node/census. The rows are arrays:
 //
 //	stream: name, entries, bytes, added, time of the last ID, number of groups, [group …], scheduled entries,
-//	        and of a root its layout
+//	        and of a root its layout, or with cold entries null and their bytes
 //	group:  name, last delivered ID, consumers, lag or -1, pending, idle ms of the first pending entry, dead letters ever made,
 //	        the name of their stream or "", entries in that stream, and if the group is ordered or in a partition:
 //	        its ORDERED field or "", parked entries, 1 if it waits for its parent, hashes of its consumers
@@ -27,8 +27,8 @@ const (
 )
 
 // _CENSUS cursor: the next cursor or 0, the number of names that were looked at, the streams among them, and the
-// entries and the pending entries of the partitions that were passed. A stream may lack some of its groups. A partition
-// has no row, and is not counted as a name.
+// entries and the pending entries of the partitions that were passed. If any of both have cold entries, their number,
+// bytes and segments follow. A stream may lack some of its groups. A partition has no row, and is not counted as a name.
 var census = Command{
 	Command: command.Command{
 		Name: "_census", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server",
@@ -74,6 +74,7 @@ func runCensus(tx *Tx, argv [][]byte) (resp.Value, error) {
 		next, last place
 		entries    uint64 // of partitions, as pending
 		pending    uint64
+		inBucket   tierHead // only its counts
 	)
 	err := tx.eachName(place(from), func(p place, name []byte) (bool, error) {
 		if c.work >= censusStep && p != last {
@@ -82,6 +83,11 @@ func runCensus(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		last = p
 		h, err := c.stream(name)
+		if h != nil && h.hasCold() {
+			inBucket.entries += h.tier.entries
+			inBucket.bytes += h.tier.bytes
+			inBucket.segments += h.tier.segments
+		}
 		if err == nil && h.isPartition() {
 			n, err := c.pendingIn(h)
 			entries, pending = entries+h.Length, pending+n
@@ -102,12 +108,24 @@ func runCensus(tx *Tx, argv [][]byte) (resp.Value, error) {
 		rows = append(rows, row)
 		return true, err
 	})
-	return resp.Array(resp.Int(int64(next)), resp.Int(names), resp.Array(rows...), countValue(entries), countValue(pending)), err
+	reply := resp.Array(resp.Int(int64(next)), resp.Int(names), resp.Array(rows...), countValue(entries), countValue(pending))
+	if inBucket.segments > 0 {
+		reply.Elems = append(reply.Elems, countValue(inBucket.entries), countValue(inBucket.bytes), countValue(inBucket.segments))
+	}
+	return reply, err
 }
 
 func censusRow(h *Head, groups resp.Value) resp.Value {
-	return resp.Array(resp.BulkString(string(h.Name)), countValue(h.Length), countValue(h.Tail.Bytes/max(h.Tail.Total, 1)*h.Length),
+	bytes := h.Tail.Bytes / max(h.Tail.Total, 1) * h.Length
+	if h.hasCold() && h.measured() { // the newest entries say little about years of them
+		bytes = h.policy.sizes.bytes
+	}
+	row := resp.Array(resp.BulkString(string(h.Name)), countValue(h.Length), countValue(bytes),
 		countValue(h.Added), countValue(h.Last.MS), countValue(h.GroupCount), groups, countValue(h.sched.count))
+	if h.hasCold() {
+		row.Elems = append(row.Elems, resp.Null(), countValue(h.tier.bytes))
+	}
+	return row
 }
 
 func countValue(n uint64) resp.Value { return resp.Int(int64(min(n, math.MaxInt64))) }

@@ -34,6 +34,10 @@ millrace retention set orders --max-age 30d --max-size 10GiB --dry-run
 millrace retention rule set 'log:*' --max-age 7d
 millrace retention show orders
 
+# Keep two years, and all but the newest entries in a bucket (the nodes need --tier)
+millrace retention set orders --max-age 730d --local-size 256MiB
+millrace tier status
+
 # Retry entries that fail, and put them aside after five tries
 millrace retry set orders billing --ack-timeout 30s --backoff 1s,5s,1m --max-deliveries 5 --dead-letter '{orders}:dead'
 millrace retry show orders billing

@@ -118,7 +118,7 @@ func rootCommand() *cobra.Command {
 	add("Run:", serverCommand(), devCommand())
 	add("Look:", statusCommand(), topCommand(), eventsCommand(), slowLogCommand())
 	add("Work with data:", streamCommand(), groupCommand(), consumerCommand(), retentionCommand(), retryCommand(), dlqCommand(), scheduleCommand())
-	add("Operate:", clusterCommand(), nodeCommand(), shardCommand(), clientCommand(), configCommand(), aclCommand())
+	add("Operate:", clusterCommand(), nodeCommand(), shardCommand(), tierCommand(), clientCommand(), configCommand(), aclCommand())
 	add("Move data:", backupCommand(), importCommand(), exportCommand(), mirrorCommand())
 	add("Check and repair:", doctorCommand(), verifyCommand(), benchCommand(), debugCommand(), dumpCommand(), recoverCommand())
 	add("This program:", contextCommand(), cheatCommand(), versionCommand())
@@ -150,7 +150,7 @@ func report(stderr io.Writer, err error) int {
 		return exitDenied
 	case coded:
 		return ce.code
-	case errors.Is(err, backup.ErrDamaged), errors.Is(err, migrate.ErrDiffers):
+	case errors.Is(err, backup.ErrDamaged), errors.Is(err, migrate.ErrDiffers), admin.Refused(err, "TIERLOST"):
 		return exitDiffers
 	case errors.Is(err, admin.ErrInDoubt), admin.Refused(err, "INDOUBT"):
 		return exitInDoubt

@@ -184,6 +184,27 @@ groups:
         annotations:
           summary: "The archive is {{ $value | humanizeDuration }} behind."
           runbook_url: docs/reference/problems.md#archive-behind
+      - alert: MillraceTierUnreachable
+        expr: millrace_problems{code="tier-unreachable"} > 0
+        for: 2m
+        labels: {severity: critical, code: tier-unreachable}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the bucket of tiered storage."
+          runbook_url: docs/reference/problems.md#tier-unreachable
+      - alert: MillraceTierLost
+        expr: millrace_problems{code="tier-lost"} > 0
+        for: 0s
+        labels: {severity: critical, code: tier-lost}
+        annotations:
+          summary: "{{ $labels.instance }} has found a segment that is missing or damaged."
+          runbook_url: docs/reference/problems.md#tier-lost
+      - alert: MillraceTierUploadsFailing
+        expr: increase(millrace_tier_upload_failures_total[10m]) > 0 and increase(millrace_tier_uploads_total[10m]) == 0 and millrace_tier_reachable == 1
+        for: 15m
+        labels: {severity: warning, code: tier-uploads-failing}
+        annotations:
+          summary: "{{ $labels.instance }} reads the bucket, but all its uploads fail."
+          runbook_url: docs/reference/problems.md#tier-uploads-failing
       - alert: MillraceDeadLetters
         expr: max by (job) (increase(millrace_dead_letters_total[10m])) > 0
         for: 0s

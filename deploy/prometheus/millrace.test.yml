@@ -28,6 +28,11 @@ tests:
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '0+60x60'}
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '2x60'}
       - {series: 'millrace_dead_letters_total', values: '0+1x60'}
+      - {series: 'millrace_problems{code="tier-unreachable"}', values: '1x60'}
+      - {series: 'millrace_problems{code="tier-lost"}', values: '1x60'}
+      - {series: 'millrace_tier_reachable', values: '1x60'}
+      - {series: 'millrace_tier_uploads_total', values: '4x60'}
+      - {series: 'millrace_tier_upload_failures_total', values: '0+2x60'}
       - {series: 'millrace_archive_lag_seconds', values: '0+60x60'}
       - {series: 'millrace_mirror_lag_seconds{mirror="m",shard="1"}', values: '0+60x60'}
       - {series: 'millrace_mirror_stalled{mirror="m",shard="1"}', values: '1x60'}
@@ -64,6 +69,9 @@ tests:
           - {labels: '{alertname="MillraceMirrorStalled"}', value: 1}
           - {labels: '{alertname="MillraceMirrorBehind"}', value: 1}
           - {labels: '{alertname="MillraceArchiveBehind"}', value: 1}
+          - {labels: '{alertname="MillraceTierUnreachable"}', value: 1}
+          - {labels: '{alertname="MillraceTierLost"}', value: 1}
+          - {labels: '{alertname="MillraceTierUploadsFailing"}', value: 1}
           - {labels: '{alertname="MillraceDeadLetters"}', value: 1}
   - name: no alert fires
     interval: 1m
@@ -95,6 +103,9 @@ tests:
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '5x60'}
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '0x60'}
       - {series: 'millrace_dead_letters_total', values: '3x60'}
+      - {series: 'millrace_tier_reachable', values: '1x60'}
+      - {series: 'millrace_tier_uploads_total', values: '0+9x60'}
+      - {series: 'millrace_tier_upload_failures_total', values: '0+1x60'}
       - {series: 'millrace_shard_applied_index{shard="1"}', values: '9x60'}
       - {series: 'millrace_raftlog_sync_seconds_bucket{le="1"}', values: '0+100x60'}
       - {series: 'millrace_raftlog_sync_seconds_bucket{le="+Inf"}', values: '0+100x60'}

@@ -144,6 +144,7 @@ func (c *Census) walk(ctx context.Context, b *builder) error {
 		}
 		p := parsePage(v)
 		b.Names, b.Entries, b.Pending = b.Names+p.names, b.Entries+p.entries, b.Pending+p.pending
+		b.Add(p.cold)
 		for _, s := range p.streams {
 			if err := c.add(ctx, b, &s, step, rest); err != nil {
 				return err

@@ -115,6 +115,7 @@ func (sum *streamSum) take(s *shardCursor) {
 		if begins {
 			sum.Entries, sum.Bytes, sum.Added = sum.Entries+part.Entries, sum.Bytes+part.Bytes, sum.Added+part.Added
 			sum.Scheduled, sum.LastMS = sum.Scheduled+part.Scheduled, max(sum.LastMS, part.LastMS)
+			sum.ColdBytes += part.ColdBytes
 		}
 		for j := range part.groups {
 			if g := sum.groups[part.groups[j].Name]; g != nil {

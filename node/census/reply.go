@@ -15,6 +15,7 @@ type page struct {
 	streams []countedStream
 	// entries and pending are those of the partitions that the step has passed.
 	entries, pending int64
+	cold             admin.Cold // of all streams and partitions of the step
 }
 
 // countedStream is a stream in a page, with its first groups.
@@ -26,6 +27,7 @@ type countedStream struct {
 
 func parsePage(v resp.Value) page {
 	p := page{next: v.Elems[0].Int, names: v.Elems[1].Int, entries: optional(v, 3).Int, pending: optional(v, 4).Int}
+	p.cold = admin.Cold{ColdEntries: optional(v, 5).Int, ColdBytes: optional(v, 6).Int, ColdSegments: optional(v, 7).Int}
 	for _, row := range v.Elems[2].Elems {
 		p.streams = append(p.streams, parseStream(row))
 	}
@@ -43,10 +45,11 @@ func parseStream(row resp.Value) countedStream {
 			LastMS:    f[4].Int,
 			Groups:    f[5].Int,
 			Scheduled: f[7].Int,
+			ColdBytes: optional(row, 9).Int,
 		},
 		groups: parseGroups(f[6]),
 	}
-	if encoded := optional(row, 8).Str; encoded != nil {
+	if encoded := optional(row, 8).Str; len(encoded) > 0 {
 		s.layout, _ = partition.DecodeLayout(encoded) // the replica has just decoded it
 	}
 	return s

@@ -18,6 +18,7 @@ type Totals struct {
 	Pending         int64
 	MaxLag          int64 // an unknown lag counts as all entries of its stream
 	OldestPendingMS int64
+	admin.Cold                // as Entries
 	At              time.Time // when the count began; of a Sum, the oldest
 	partitionRows   int64     // partitions and their groups that were asked for
 }
@@ -34,6 +35,7 @@ func Sum(tables map[uint32]*Table) Totals {
 		sum.Groups += t.Groups
 		sum.Entries += t.Entries
 		sum.Pending += t.Pending
+		sum.Add(t.Cold)
 		sum.partitionRows += t.partitionRows
 		sum.MaxLag, sum.OldestPendingMS = max(sum.MaxLag, t.MaxLag), max(sum.OldestPendingMS, t.OldestPendingMS)
 		if t.At.Before(sum.At) {

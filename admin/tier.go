@@ -1,0 +1,233 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Tier answers MILLRACE TIERING. Its counts of cold data come from the census, and so are a few seconds old.
+type Tier struct {
+	Cluster string   `json:"cluster"` // the names of new objects begin with this ID
+	Adopted []string `json:"adopted"` // dead clusters whose objects this one may delete
+	GraceMS int64    `json:"grace_ms"`
+	Cold
+	// Garbage counts the objects that wait for the end of the grace, for a hold or for an adoption. GarbageBytes is their size.
+	Garbage      int64      `json:"garbage"`
+	GarbageBytes int64      `json:"garbage_bytes"`
+	Holds        []Hold     `json:"holds"`
+	Nodes        []TierNode `json:"nodes"`
+	// Gaps has a sentence for each part that could not be read. The numbers are too low then.
+	Gaps []string `json:"gaps"`
+}
+
+// Cold counts entries in the bucket.
+type Cold struct {
+	ColdEntries  int64 `json:"cold_entries"`
+	ColdBytes    int64 `json:"cold_bytes"` // before compression
+	ColdSegments int64 `json:"cold_segments"`
+}
+
+// Add adds the numbers of other to c.
+func (c *Cold) Add(other Cold) {
+	c.ColdEntries += other.ColdEntries
+	c.ColdBytes += other.ColdBytes
+	c.ColdSegments += other.ColdSegments
+}
+
+// Hold keeps the segments that were in use during a period from being deleted.
+type Hold struct {
+	Name   Text  `json:"name"`
+	Note   Text  `json:"note"`
+	FromMS int64 `json:"from_ms"` // since the Unix epoch
+	ToMS   int64 `json:"to_ms"`   // 0 for a period without an end
+}
+
+// Period returns the period of h for people to read.
+func (h *Hold) Period() string {
+	if h.ToMS == 0 {
+		return "from " + moment(h.FromMS) + " on"
+	}
+	return moment(h.FromMS) + " to " + moment(h.ToMS)
+}
+
+// TierNode is one node's use of the bucket. Its counters begin at the node's start.
+type TierNode struct {
+	Node      string `json:"node"`
+	Bucket    Text   `json:"bucket"` // empty if the node has no --tier
+	Encrypted bool   `json:"encrypted"`
+	// Unreachable says why the node cannot use the bucket; it is empty if it can.
+	Unreachable Text `json:"unreachable,omitempty"`
+	// Lost describes some segments that reads could not use lately.
+	Lost           []Text `json:"lost,omitempty"`
+	Cold                  // in the shards that the node leads
+	Waiting        int64  `json:"waiting"` // streams that wait for an upload
+	Uploads        int64  `json:"uploads"`
+	UploadedBytes  int64  `json:"uploaded_bytes"`
+	UploadFailures int64  `json:"upload_failures"`
+	Deleted        int64  `json:"deleted"` // objects
+	Fetched        int64  `json:"fetched"` // blocks
+	FetchedBytes   int64  `json:"fetched_bytes"`
+	CacheBytes     int64  `json:"cache_bytes"`
+	LastError      Text   `json:"last_error,omitempty"` // of an upload or a deletion
+}
+
+// State returns "ok", "unreachable" or "segments lost".
+func (n *TierNode) State() string {
+	switch {
+	case n.Unreachable != "":
+		return "unreachable"
+	case len(n.Lost) > 0:
+		return "segments lost"
+	}
+	return "ok"
+}
+
+// AddProblems adds the problems of n. who names the node in a sentence.
+func (n *TierNode) AddProblems(who string, to *Problems) {
+	if n.Unreachable != "" {
+		to.Add(TierUnreachable, OfNode(n.Node), "%s cannot use the bucket: %v", who, n.Unreachable)
+	}
+	if len(n.Lost) > 0 {
+		to.Add(TierLost, OfNode(n.Node), "%s: %v%s", who, n.Lost[0], textIf(len(n.Lost) > 1, "; other segments failed too"))
+	}
+}
+
+// Problems returns the problems of all nodes.
+func (t *Tier) Problems() (all Problems) {
+	for i := range t.Nodes {
+		t.Nodes[i].AddProblems(fmt.Sprintf("node %.8s", t.Nodes[i].Node), &all)
+	}
+	return all
+}
+
+// Facts describes the bucket and its content line by line.
+func (t *Tier) Facts() []Fact {
+	var buckets []string
+	for i := range t.Nodes {
+		if n := &t.Nodes[i]; n.Bucket != "" {
+			buckets = append(buckets, n.Bucket.String()+textIf(n.Encrypted, " (encrypted)"))
+		}
+	}
+	slices.Sort(buckets)
+	var f facts
+	f.add(true, "bucket", strings.Join(slices.Compact(buckets), ", "))
+	f.add(true, "cluster", t.Cluster)
+	f.add(len(t.Adopted) > 0, "adopted", strings.Join(t.Adopted, ", "))
+	f.add(true, "cold", Size(uint64(t.ColdBytes))+": "+Counted(t.ColdEntries, "entry")+" in "+Counted(t.ColdSegments, "segment"))
+	f.add(true, "garbage", Size(uint64(t.GarbageBytes))+" in "+Counted(t.Garbage, "object"))
+	f.add(true, "grace", millis(t.GraceMS))
+	return f
+}
+
+// Tier runs MILLRACE TIERING.
+func (c *Conn) Tier() (t Tier, err error) {
+	err = c.Operate(&t, "TIERING")
+	return t, err
+}
+
+// PlanRelease plans to drop a hold.
+func (c *Conn) PlanRelease(name string) (Plan, error) {
+	t, err := c.Tier()
+	if err != nil {
+		return Plan{}, err
+	}
+	p, period := Plan{Words: []string{"MILLRACE", "TIER", "RELEASE", name}}, "in its period"
+	if i := slices.IndexFunc(t.Holds, func(h Hold) bool { return h.Name == Text(name) }); i >= 0 {
+		period = t.Holds[i].Period()
+	} else if len(t.Gaps) == 0 { // otherwise it may be a hold that cannot be read
+		return Plan{}, fmt.Errorf("there is no hold %v; millrace tier status lists them", Text(name))
+	}
+	p.Effect = fmt.Sprintf("Lets the nodes delete the garbage that was in use %s. Backups and restored clusters that rely on this hold then lose cold entries.", period)
+	return p, nil
+}
+
+// PlanAdopt plans to take over the objects of a dead cluster.
+func PlanAdopt(cluster string) Plan {
+	return Plan{[]string{"MILLRACE", "TIER", "ADOPT", cluster}, fmt.Sprintf(
+		"Lets this cluster delete the objects of cluster %v once it needs them no more. If that cluster or another one that was restored from it still runs, it loses cold entries.", Text(cluster))}
+}
+
+// LostSegment is a segment that the bucket cannot give.
+type LostSegment struct {
+	Shard  uint32 `json:"shard"`
+	Object Text   `json:"object"`
+	// FirstID and LastID bound the entries that may be unreadable.
+	FirstID string `json:"first_id"`
+	LastID  string `json:"last_id"`
+	Cause   Text   `json:"cause"`
+}
+
+// TierStep answers MILLRACE TIER CHECK: some segments of one shard were read.
+type TierStep struct {
+	Segments  int64         `json:"segments"`
+	ReadBytes int64         `json:"read_bytes"`
+	Lost      []LostSegment `json:"lost"`
+	Next      string        `json:"next"` // the cursor of the next step; "0" after the last one
+}
+
+// MaxNamedObjects bounds the lost segments and the unknown objects that are named. All are counted.
+const MaxNamedObjects = 1000
+
+// TierObjects answers MILLRACE TIER OBJECTS: the bucket's list is compared with the manifests and the garbage lists.
+type TierObjects struct {
+	Objects     int64 `json:"objects"`
+	ObjectBytes int64 `json:"object_bytes"`
+	// Unknown objects have the name of this cluster or of an adopted one, and no shard knows them. Nothing deletes them.
+	Unknown      []Text `json:"unknown"`
+	UnknownCount int64  `json:"unknown_count"`
+	UnknownBytes int64  `json:"unknown_bytes"`
+	// Others has the number of objects of each other cluster, and Borrowed the number of them that this one uses or has as garbage.
+	Others   map[string]int64 `json:"others"`
+	Borrowed map[string]int64 `json:"borrowed"`
+}
+
+// TierReport is the result of VerifyTier.
+type TierReport struct {
+	Segments  int64         `json:"segments"`
+	ReadBytes int64         `json:"read_bytes"`
+	Lost      []LostSegment `json:"lost"`
+	LostCount int64         `json:"lost_count"`
+	TierObjects
+}
+
+// VerifyTier lets the node read the last block of each segment from the bucket, or all blocks if deep is set, and
+// look for unknown objects. It calls progress after each step. After an error, the report has the findings so far.
+func (c *Conn) VerifyTier(deep bool, progress func(*TierReport)) (TierReport, error) {
+	r := TierReport{Lost: []LostSegment{}, TierObjects: TierObjects{Unknown: []Text{}, Others: map[string]int64{}, Borrowed: map[string]int64{}}}
+	done := map[uint32]bool{}
+	for { // a split makes a new shard, which may have segments that the old one had yet to show
+		var shards []ShardStatus
+		if err := c.Operate(&shards, "SHARD", "LIST"); err != nil {
+			return r, err
+		}
+		if shards = slices.DeleteFunc(shards, func(s ShardStatus) bool { return s.ID == 0 || done[s.ID] }); len(shards) == 0 {
+			err := c.Operate(&r.TierObjects, "TIER", "OBJECTS")
+			return r, err
+		}
+		for _, s := range shards {
+			if err := c.verifyShardTier(&r, s.ID, deep, progress); err != nil {
+				return r, err
+			}
+			done[s.ID] = true
+		}
+	}
+}
+
+func (c *Conn) verifyShardTier(r *TierReport, shard uint32, deep bool, progress func(*TierReport)) error {
+	for cursor := ""; cursor != "0"; progress(r) {
+		words := []string{"TIER", "CHECK", fmt.Sprint(shard), cmp.Or(cursor, "0")}
+		if deep {
+			words = append(words, "DEEP")
+		}
+		var step TierStep
+		if err := c.Operate(&step, words...); err != nil {
+			return err
+		}
+		r.Segments, r.ReadBytes, r.LostCount = r.Segments+step.Segments, r.ReadBytes+step.ReadBytes, r.LostCount+int64(len(step.Lost))
+		r.Lost = append(r.Lost, step.Lost[:min(len(step.Lost), MaxNamedObjects-len(r.Lost))]...)
+		cursor = cmp.Or(step.Next, "0")
+	}
+	return nil
+}

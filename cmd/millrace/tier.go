@@ -1,0 +1,117 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+)
+
+func tierCommand() *cobra.Command {
+	var o operator
+	return group("tier", "Show and check the bucket of tiered storage",
+		o.watchFlag(o.verb("status", "Show cold data, garbage, holds and each node's use of the bucket; exit code 10 if there is a problem", o.printTier)),
+		tierVerifyCommand(),
+		o.change("release HOLD", "Drop the hold of a backup repository or a restore that is no longer needed", true, func(in *invocation) (admin.Plan, error) {
+			return in.PlanRelease(in.args[0])
+		}),
+		o.change("adopt CLUSTER", "Declare the cluster dead from which this one was restored, so that its objects can be deleted", true, func(in *invocation) (admin.Plan, error) {
+			return admin.PlanAdopt(in.args[0]), nil
+		}))
+}
+
+var (
+	tierNodeColumns = columns.Of[admin.TierNode]{Head: "NODE,STATE,#WAITING,#UPLOADS,#UPLOADED,#FAILED,#DELETED,#FETCHED,#CACHE,LAST ERROR", Row: func(n admin.TierNode) []any {
+		return []any{
+			fmt.Sprintf("%.8s", n.Node), n.State(), n.Waiting, n.Uploads, admin.Size(uint64(n.UploadedBytes)), n.UploadFailures, n.Deleted,
+			admin.Size(uint64(n.FetchedBytes)), admin.Size(uint64(n.CacheBytes)), unlessEmpty(n.LastError),
+		}
+	}}
+	holdColumns = columns.Of[admin.Hold]{Head: "HOLD,PERIOD,NOTE", Row: func(h admin.Hold) []any {
+		return []any{h.Name, h.Period(), unlessEmpty(h.Note)}
+	}}
+	lostColumns = columns.Of[admin.LostSegment]{Head: "LOST OBJECT,#SHARD,FIRST ID,LAST ID,CAUSE", Row: func(l admin.LostSegment) []any {
+		return []any{l.Object, l.Shard, l.FirstID, l.LastID, l.Cause}
+	}}
+	unknownColumns = columns.Of[admin.Text]{Head: "UNKNOWN OBJECT", Row: func(name admin.Text) []any { return []any{name} }}
+)
+
+func (o *operator) printTier(in *invocation) error {
+	t, err := in.Tier()
+	if err != nil {
+		return err
+	}
+	err = errors.Join(o.printFacts(in.out, t, t.Facts()), printBelow(o, in.out, t.Nodes, tierNodeColumns), printBelow(o, in.out, t.Holds, holdColumns))
+	faults := t.Gaps
+	for _, p := range t.Problems() {
+		faults = append(faults, p.Code+": "+p.Text)
+	}
+	return cmp.Or(err, incomplete(strings.Join(faults, "\n")))
+}
+
+// printBelow writes a further table after an empty line. It writes nothing without rows, or if the output is for programs.
+func printBelow[T any](o *operator, w io.Writer, rows []T, t columns.Of[T]) error {
+	if !o.forPeople() || len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w)
+	return printRows(o, w, rows, t)
+}
+
+func tierVerifyCommand() *cobra.Command {
+	var o operator
+	deep := false
+	cmd := o.endless(o.verb("verify", "Find lost segments and unknown objects; exit code 12 if a segment is lost, 10 if not all were read", func(in *invocation) error {
+		p := newProgress()
+		r, err := in.VerifyTier(deep, func(r *admin.TierReport) {
+			if p.tty {
+				p.line("%s, %s read, %d lost", admin.Counted(r.Segments, "segment"), admin.Size(uint64(r.ReadBytes)), r.LostCount)
+			}
+		})
+		p.end()
+		if admin.Refused(err, "TRYAGAIN", "CLUSTERDOWN", "OVERLOADED") {
+			err = incomplete("not all was checked: " + err.Error())
+		} else if err != nil && r.LostCount == 0 {
+			return err
+		}
+		err = errors.Join(err, o.printFacts(in.out, r, tierReportFacts(&r, err == nil)), printBelow(&o, in.out, r.Lost, lostColumns), printBelow(&o, in.out, r.Unknown, unknownColumns))
+		if r.LostCount > 0 {
+			const remedy = "put back the objects or the identity, or pass their entries with XTRIM or XGROUP SETID"
+			return errors.Join(&codeError{exitDiffers, fmt.Errorf("%s cannot be read: %s", admin.Counted(r.LostCount, "segment"), remedy)}, err)
+		}
+		return err
+	}))
+	cmd.Long = "The node at --addr reads the last block of each segment from the bucket, past its cache. That finds objects that are\n" +
+		"missing, cut short or encrypted for another identity. --deep reads all blocks, and so finds damage anywhere.\n" +
+		"Then the node lists the bucket. Objects that no shard knows are named, and never deleted.\n" +
+		"Exit codes: 0 all segments can be read, 12 one is lost, 10 not all were checked."
+	cmd.Flags().BoolVar(&deep, "deep", false, "read all blocks, and compare their checksums")
+	return cmd
+}
+
+// tierReportFacts describes a report line by line. listed says whether the bucket was listed.
+func tierReportFacts(r *admin.TierReport, listed bool) []admin.Fact {
+	var facts []admin.Fact
+	add := func(label, format string, args ...any) {
+		facts = append(facts, admin.Fact{Label: label, Value: fmt.Sprintf(format, args...)})
+	}
+	add("checked", "%s, of which %s were read", admin.Counted(r.Segments, "segment"), admin.Size(uint64(r.ReadBytes)))
+	add("lost", "%s", admin.Counted(r.LostCount, "segment"))
+	if !listed {
+		return facts
+	}
+	add("in the bucket", "%s, %s", admin.Counted(r.Objects, "object"), admin.Size(uint64(r.ObjectBytes)))
+	add("unknown", "%s, %s", admin.Counted(r.UnknownCount, "object"), admin.Size(uint64(r.UnknownBytes)))
+	for _, id := range slices.Sorted(maps.Keys(r.Others)) {
+		add("other cluster", "%v has %s, of which this one knows %s", admin.Text(id), admin.Counted(r.Others[id], "object"), admin.Number(r.Borrowed[id]))
+	}
+	return facts
+}
