@@ -85,7 +85,11 @@ func (h *Head) measured() bool { return h.policy != nil && h.policy.sizes.comple
 func (tx *Tx) nextUpload(h *Head, graceMS int64) (u upload, err error) {
 	t := h.tier
 	if h.Length > t.entries && h.measured() {
-		if u.to, err = tx.uploadEnd(h, tx.excess(h, t.draining)); err != nil || !u.to.IsZero() {
+		e, err := tx.excess(h, t.draining)
+		if err != nil {
+			return u, err
+		}
+		if u.to, err = tx.uploadEnd(h, e); err != nil || !u.to.IsZero() {
 			u.from = h.hotFrom()
 			return u, err
 		}

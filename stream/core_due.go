@@ -37,7 +37,7 @@ var duties []duty
 
 // The list is set here, because commands refer to it.
 func init() {
-	duties = []duty{endEntries, sweepEnds, retain, tendRetries, promote, tendCompaction, releaseChildren}
+	duties = []duty{endEntries, sweepEnds, retain, tendRetries, promote, tendCompaction, releaseChildren, tendTier}
 }
 
 // The bounds of one _DUE. It takes a few milliseconds. A stream with more work than dueOfStream goes back to the agenda,
@@ -147,7 +147,8 @@ func (tx *Tx) allDuties(h *Head, most int) (units int, err error) {
 		return 0, err
 	}
 	if tx.mirrorOf(h.Name) != nil { // only the source changes it
-		return 0, tx.wake(h, tx.NowMS+mirroredPauseMS)
+		units, err = tx.doDuties(h, []duty{tendTier}, most)
+		return units, firstError(err, tx.wake(h, tx.NowMS+mirroredPauseMS))
 	}
 	added, pending := h.Added, h.Pending
 	units, err = tx.doDuties(h, duties, most)

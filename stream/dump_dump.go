@@ -62,6 +62,8 @@ func runDump(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Bulk(rdb.EncodeString(b)), nil
 	case h.hasElements():
 		return tx.dumpElements(h)
+	case h.hasCold():
+		return *notWithCold("DUMP"), nil
 	}
 	s, err := tx.dumpStream(h)
 	switch {

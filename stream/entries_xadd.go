@@ -266,6 +266,7 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 	}
+	a.trim.byAdd = true
 	if _, err := tx.trim(h, &a.trim); err != nil {
 		return resp.Value{}, err
 	}

@@ -93,6 +93,8 @@ func runXSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return errSetIDDeleted, nil
 	case h.Length > 0 && a.last.Less(h.LastEntry):
 		return errSetIDSmall, nil
+	case h.hasCold() && a.last.Less(h.tier.last):
+		return *notWithCold("XSETID"), nil
 	case h.Length > 0 && a.added >= 0 && h.Length > uint64(a.added) && !tx.mirroring:
 		return errSetIDLength, nil
 	}

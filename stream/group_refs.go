@@ -67,21 +67,22 @@ func (f *finder) dropReferences(id ID, acked *group) error {
 		if g == acked {
 			continue
 		}
-		_, ok, err := f.pendingIn(g, id)
-		if err == nil && !ok {
-			err = f.unpark(g, id)
-		}
-		if err != nil {
-			return err
-		}
-		if !ok {
-			continue
-		}
-		if err := f.tx.dropPending(f.h, g, id); err != nil {
+		if err := f.dropReference(g, id); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// dropReference removes id from g if it is pending or parked there.
+func (f *finder) dropReference(g *group, id ID) error {
+	switch _, ok, err := f.pendingIn(g, id); {
+	case err != nil:
+		return err
+	case !ok:
+		return f.unpark(g, id)
+	}
+	return f.tx.dropPending(f.h, g, id)
 }
 
 // discardUnits are the units of discard, beside those for the groups that may hold the entry.

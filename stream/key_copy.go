@@ -91,6 +91,9 @@ func runCopy(tx *Tx, argv [][]byte) (resp.Value, error) {
 // nil. copyTo refuses a value that is too large before it
 // changes anything.
 func (tx *Tx) copyTo(h *Head, name []byte, old *Head) (refusal *resp.Value, err error) {
+	if h.hasCold() {
+		return notWithCold("COPY"), nil
+	}
 	if h.keyCount()-h.trimmed.count > copyMaxRecords {
 		return &errCopyLarge, nil
 	}
@@ -130,6 +133,7 @@ func (tx *Tx) copyTo(h *Head, name []byte, old *Head) (refusal *resp.Value, err 
 	made.ExpireAtMS = 0          // because setDeadline, below, adds only a new deadline
 	made.AgendaMS = 0            // likewise
 	made.garbage.dueMS = 0
+	made.tier = nil // because an upload belongs to one stream
 	if err := tx.register(made); err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func (tx *Tx) sampleRecords(h *Head, n int64) (size uint64, err error) {
 		err = firstError(err, e)
 	}
 	prefix := func(kind byte) []byte { return append(slices.Clip(h.prefix), kind) }
-	if h.Length > 0 {
+	if h.Length > h.coldPart().entries {
 		add(tx.sampleEntries(h, n))
 	}
 	if h.Chunks > 1 {
@@ -68,10 +68,10 @@ func (tx *Tx) sampleRecords(h *Head, n int64) (size uint64, err error) {
 	return size, nil
 }
 
-// sampleEntries estimates the size of all entries. It samples both ends, because old
+// sampleEntries estimates the size of all hot entries. It samples both ends, because old
 // entries may differ from new ones.
 func (tx *Tx) sampleEntries(h *Head, n int64) (uint64, error) {
-	it, err := tx.entryIter(h, ID{}, MaxID)
+	it, err := tx.entryIter(h, h.hotFrom(), MaxID)
 	if err != nil {
 		return 0, err
 	}
@@ -96,7 +96,7 @@ func (tx *Tx) sampleEntries(h *Head, n int64) (uint64, error) {
 			more = take(uint64(n)) && it.prev()
 		}
 	}
-	return t.of(h.Length), firstError(it.close(), err)
+	return t.of(h.Length - h.coldPart().entries), firstError(it.close(), err)
 }
 
 // sampleGroups estimates the size of all groups from n groups, and n consumers and n

@@ -198,7 +198,7 @@ func runMemoryUsage(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	records, blocks := 0, !h.span.none()
 	if blocks { // entries count in place of their keys, because a block may be large
-		records = int(min(h.Length, maxMemoryRecords+1))
+		records = int(min(h.Length-h.coldPart().entries, maxMemoryRecords+1))
 	}
 	err = tx.eachRecord(h, func(key, value []byte) (bool, error) {
 		size += uint64(len(key) + len(value))

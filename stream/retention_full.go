@@ -97,9 +97,9 @@ func (tx *Tx) makesRoom(h *Head, w *write) (bool, error) {
 	if err := firstError(r.acknowledge(w.group, w.acked), r.trim(&w.trim)); err != nil {
 		return false, err
 	}
-	// A stream that is longer than its target already has entries that the policy cannot delete.
+	// A stream that is longer than its target already has entries that the policy cannot delete, unless they are part of a cold block.
 	refs := h.policy.refs.policy()
-	if n, ok := h.policy.maxLen.get(); ok && h.Length <= n && (refs != ackedRef || h.GroupCount > 0) {
+	if n, ok := h.policy.maxLen.get(); ok && (h.Length <= n || h.isCold(h.First)) && (refs != ackedRef || h.GroupCount > 0) {
 		if err := r.trim(&trimArgs{by: trimMaxLen, maxLen: n, refs: refs, work: roomEntries}); err != nil {
 			return false, err
 		}
@@ -192,7 +192,12 @@ func (r *room) trim(t *trimArgs) error {
 		whole           = true // whether the trim goes on behind c
 		looked, deleted uint64
 	)
-	return f.close(tx.eachEntry(h, ID{}, MaxID, false, func(id ID, raw []byte) (_ bool, err error) {
+	if h.isCold(h.First) {
+		if passed, err := r.trimCold(f, t); !passed || r.enough() {
+			return f.close(err)
+		}
+	}
+	return f.close(tx.eachEntry(h, h.hotFrom(), MaxID, false, func(id ID, raw []byte) (_ bool, err error) {
 		if t.by == trimMaxLen && r.length <= t.maxLen || t.by == trimMinID && !id.Less(t.minID) {
 			return false, nil
 		}

@@ -86,6 +86,14 @@ func (l limit) get() (n uint64, ok bool) {
 	return uint64(l) - 2, true
 }
 
+// value returns the number as a reply, or null if there is none.
+func (l limit) value() resp.Value {
+	if n, ok := l.get(); ok {
+		return resp.Int(int64(n))
+	}
+	return resp.Null()
+}
+
 // empty reports whether nothing is set.
 func (p *policy) empty() bool { return p.own == ruleSet{} && p.given == ruleSet{} }
 
@@ -380,10 +388,7 @@ func (tx *Tx) policyFields(h *Head, p *policy) resp.Value {
 	var out []resp.Value
 	own := []resp.Value{}
 	for _, o := range policyOptions {
-		name, v := strings.ToLower(o.name), resp.Null()
-		if n, ok := o.field(&p.ruleSet).get(); ok {
-			v = resp.Int(int64(n))
-		}
+		name, v := strings.ToLower(o.name), o.field(&p.ruleSet).value()
 		if *o.field(&p.own) != 0 {
 			own = append(own, resp.BulkString(name))
 		}

@@ -44,10 +44,8 @@ func (tx *Tx) applyPolicies() error {
 		} else if err := r.run(); err != nil {
 			return err
 		}
-		if r.nextMS != 0 {
-			if err := tx.wake(h, r.nextMS); err != nil {
-				return err
-			}
+		if err := firstError(tx.resume(h, r.nextMS), tx.noteTiered(h)); err != nil {
+			return err
 		}
 	}
 	tx.forgetRuled()
@@ -146,6 +144,16 @@ func (r *retention) trimAge(maxAgeMS int64) error {
 		return err
 	}
 	first := h.First
+	if r.exact && first.Less(from) && h.isCold(from) { // the next block goes with its last entry
+		c, ok, err := tx.chunkFrom(h, from)
+		if err != nil || !ok {
+			return err
+		}
+		if from = following(h.tier.last); h.isCold(c.First) {
+			r.at(max(ages.endsMS(c.Last, maxAgeMS), tx.NowMS+retainPauseMS))
+			return nil
+		}
+	}
 	if r.exact && first.Less(from) && r.left > 0 { // a group holds it
 		err := tx.walkEntries(h, from, MaxID, false, func(id ID, _ []byte) (bool, error) {
 			first = id
@@ -172,6 +180,12 @@ func (r *retention) trimBytes(most uint64) error {
 		size, n := front.size(), front.Live
 		if over := sizes.bytes - most; over < size {
 			n = (over*front.Live + size - 1) / size
+		}
+		if n == front.Live && r.exact && h.isCold(front.First) && h.policy.keepsUnacked() {
+			more, err := r.tx.coldEntriesOver(h, sizes.bytes-most)
+			if n = max(n, more); err != nil {
+				return err
+			}
 		}
 		before := h.Length
 		if err := r.trim(trimArgs{by: trimMaxLen, maxLen: h.Length - n}); err != nil {

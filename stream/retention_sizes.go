@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// A stream with TRIM-MAXBYTES or FULL-BYTES knows how many bytes its entries take. Other streams do not, so that
+// A stream with TRIM-MAXBYTES, FULL-BYTES or tiering knows how many bytes its entries take. Other streams do not, so that
 // their heads stay as they are. When such a rule is set, _DUE adds up the chunks, some at a time.
 
 // sizesHead is the part of a policy about bytes.
@@ -79,8 +79,16 @@ func (tx *Tx) resize(h *Head, c *chunk) error {
 			return err
 		}
 	}
-	h.policy.sizes.bytes += c.size() - old.size()
+	h.addSize(c, c.size()-old.size())
 	return nil
+}
+
+// addSize counts n more bytes for the chunk c of h. n wraps around for fewer.
+func (h *Head) addSize(c *chunk, n uint64) {
+	h.policy.sizes.bytes += n
+	if h.isCold(c.First) {
+		h.tier.bytes += n
+	}
 }
 
 // measure adds up to most chunks of h that were not counted so far. It returns how many it read.
@@ -109,7 +117,7 @@ func (tx *Tx) measure(h *Head, most int) (n int, err error) {
 				return false, err
 			}
 			n++
-			s.bytes += c.size()
+			h.addSize(&c, c.size())
 			s.upTo, err = c.First.Succ()
 			return true, err
 		})
@@ -117,7 +125,7 @@ func (tx *Tx) measure(h *Head, most int) (n int, err error) {
 			return n, err
 		}
 	}
-	s.bytes += h.Tail.size()
+	h.addSize(&h.Tail, h.Tail.size())
 	s.upTo = MaxID
 	return n + 1, nil
 }

@@ -29,6 +29,8 @@ type trimArgs struct {
 	minID      ID
 	limit      uint64 // entries that one call may delete; zero: any number
 
+	byAdd bool // whether it is the trim of an XADD
+
 	// Only policies set these; see retention_policy_apply.go.
 	until ID  // whole chunks go only before it; 0-0: all may
 	work  int // operations on the key space after which the trim ends; zero: its usual bound
@@ -196,6 +198,9 @@ func (tx *Tx) trim(h *Head, t *trimArgs) (uint64, error) {
 		return 0, err
 	}
 	limit := t.effectiveLimit(tx.settings().chunkMaxEntries)
+	if h.isCold(front.First) { // or a LIMIT below the entries of a block would keep them for ever
+		limit = max(limit, front.Live)
+	}
 	if front.Live > limit {
 		return 0, nil
 	}
@@ -225,6 +230,9 @@ func (tx *Tx) trimWithin(h *Head, c chunk, t *trimArgs) (uint64, error) {
 	// After dropChunks, First may be a deleted entry of c.
 	if err := tx.settle(h); err != nil {
 		return 0, err
+	}
+	if h.isCold(c.First) && (t.blocksOnly() || t.idle(h)) {
+		return 0, nil
 	}
 	count, upTo, err := tx.countWithin(h, t)
 	if err != nil || count == 0 {
@@ -389,6 +397,7 @@ type chunkCut struct {
 	deleted uint64 // entries before it
 	chunks  uint64 // chunks before it
 	size    uint64 // what Head.sizeOf says of the chunks before it
+	cold    uint64 // the part of size that is cold
 }
 
 // dropChunks deletes the first chunks of h that may go as a whole, with their entries.
@@ -403,6 +412,9 @@ func (tx *Tx) dropChunks(h *Head, front chunk, t *trimArgs, limit uint64) (cut c
 			c, h.following = better, nil
 			if h.policy != nil {
 				h.policy.sizes = sizesHead{} // they have to be added up again
+			}
+			if h.hasCold() {
+				h.tier.bytes = 0
 			}
 		}
 	}
@@ -422,6 +434,9 @@ func (tx *Tx) dropChunks(h *Head, front chunk, t *trimArgs, limit uint64) (cut c
 	}
 	if h.policy != nil {
 		h.policy.sizes.bytes -= c.size
+	}
+	if h.hasCold() {
+		h.tier.bytes -= c.cold
 	}
 	h.Chunks -= c.chunks
 	h.front, h.frontDirty = chunk{}, false
@@ -448,6 +463,9 @@ func (tx *Tx) cutFromStart(h *Head, front chunk, t *trimArgs, limit uint64) (cut
 		}
 		length -= c.Live
 		cut.size += h.sizeOf(c)
+		if h.isCold(c.First) {
+			cut.cold += h.sizeOf(c)
+		}
 		cut.deleted += c.Live
 		cut.chunks++
 		switch h.Chunks - cut.chunks {

@@ -32,12 +32,19 @@ func (tx *Tx) trimRefs(h *Head, t *trimArgs) (deleted uint64, err error) {
 	if t.refs == ackedRef {
 		w.unread = w.f.holders.unread
 	}
-	it, err := tx.entryIter(h, h.First, h.LastEntry)
+	rest := span{h.First, h.LastEntry}
+	if h.isCold(h.First) {
+		if rest, err = w.trimCold(); err != nil || rest.to.IsZero() {
+			t.worked += w.work()
+			return w.deleted, w.f.close(err)
+		}
+	}
+	it, err := tx.entryIter(h, rest.from, rest.to)
 	if err != nil {
 		return 0, w.f.close(err)
 	}
 	err = w.run(it)
-	if err == nil && t.refs == ackedRef {
+	if err == nil && t.refs == ackedRef && !w.inBlock {
 		w.remember(it)
 	}
 	t.worked += w.work()
@@ -66,6 +73,9 @@ type refTrim struct {
 	looked  int    // entries so far
 	pending uint64 // Head.Pending at the start
 
+	blocks  int  // whole cold blocks that it has deleted; see retention_trim_cold.go
+	inBlock bool // whether it goes through the entries of a cold block, of which Head.held says nothing
+
 	liveN   uint64 // greatest number of live entries of a chunk that was visited
 	skipped bool   // whether the trim has jumped over held entries
 	stop    ID     // first entry of the chunk at which the trim ended; 0-0: where the iterator stands
@@ -74,7 +84,8 @@ type refTrim struct {
 
 // work returns about how many operations the trim has made.
 func (w *refTrim) work() int {
-	return trimEntryWork*w.looked + trimLookWork*w.f.looks + trimDropWork*int(w.pending-w.f.h.Pending) + w.f.visits
+	return trimEntryWork*w.looked + trimLookWork*w.f.looks + trimDropWork*int(w.pending-w.f.h.Pending) + w.f.visits +
+		trimBlockWork*w.blocks
 }
 
 // done reports whether the trim has made as many operations as it may.
@@ -163,7 +174,7 @@ func (w *refTrim) trimChunk(it *entryIter, last ID) (n uint64, reached bool, err
 // jump over a chunk at which the trim might have to end.
 func (w *refTrim) jump(it *entryIter) bool {
 	h, t := w.f.h, w.t
-	if t.refs != ackedRef || h.held.upTo.IsZero() {
+	if t.refs != ackedRef || h.held.upTo.IsZero() || w.inBlock {
 		return true
 	}
 	c := chunk{Live: h.held.liveN}
