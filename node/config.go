@@ -17,6 +17,7 @@ import (
 	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/router"
+	"millrace/stream"
 )
 
 // Version is the version of this build.
@@ -218,6 +219,9 @@ func (c Config) Validate() error {
 	}
 	if err := CheckStreamPolicies(c.StreamPolicies); err != nil {
 		return badSetting(policiesName, "%v", err)
+	}
+	if c.Tier == "" && stream.PoliciesNeedTier(c.StreamPolicies) {
+		return badSetting(policiesName, "tiered storage is not configured: LOCAL-MAXBYTES and LOCAL-MAXAGE need the setting tier")
 	}
 	if err := c.checkMonitoring(); err != nil {
 		return err
