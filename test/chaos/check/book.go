@@ -42,6 +42,8 @@ type Stream struct {
 	group   groupNotes
 	drained ID // see Drained
 	tails   []*Tail
+
+	removals removals
 }
 
 // state is the client's knowledge about an entry. It begins as sent. An unknown entry that

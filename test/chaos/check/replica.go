@@ -1,5 +1,7 @@
 package check
 
+import "time"
+
 // Replica compares one replica's copy of a stream, at a quiet point, with the clients'
 // knowledge. The caller passes all entries to Items, in the replica's order, and then
 // calls Done.
@@ -11,6 +13,7 @@ type Replica struct {
 	last  ID
 	first ID
 	count int
+	began time.Duration
 	tails []Tail // for each of the stream's tails, the one that would have read this replica
 }
 
@@ -18,7 +21,7 @@ type Replica struct {
 func (s *Stream) NewReplica(where string) *Replica {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := &Replica{s: s, where: where, seen: make([]uint64, len(s.entries)/64+1), prev: -1}
+	r := &Replica{s: s, where: where, seen: make([]uint64, len(s.entries)/64+1), prev: -1, began: s.book.Now()}
 	for range s.tails {
 		r.tails = append(r.tails, Tail{})
 	}
@@ -53,6 +56,9 @@ func (r *Replica) Items(items []Item) {
 		}
 		if it.Filler != Filler(it.Payload) {
 			s.book.Add("S4", "%s: %s: %v (%s) has a second value of %d bytes, which is not the one that was sent", s.Name, r.where, it.ID, it.Payload, len(it.Filler))
+		}
+		if s.removals.removedBefore(it.ID, r.began) {
+			s.book.Add("B2", "%s: %s: %v is there, though its removal was answered", s.Name, r.where, it.ID)
 		}
 		pos, _ := s.position(it.Payload)
 		if r.seen[pos/64]&(1<<(pos%64)) != 0 {
@@ -98,7 +104,7 @@ func (r *Replica) Done(info Info, drained bool) {
 		switch e.state {
 		case acked, found:
 			known++
-			trimmed := s.MaxLen > 0 && (r.count == 0 || e.id.Less(r.first))
+			trimmed := s.MaxLen > 0 && (r.count == 0 || e.id.Less(r.first)) || e.id.Less(s.removals.maybeCut)
 			if !here && !e.gone && !trimmed {
 				if lost == 0 {
 					firstLost = i

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -95,6 +96,17 @@ func (l *Lab) Start(host int, cmd *exec.Cmd) error {
 	started := make(chan error, 1)
 	l.hosts[host].jobs <- func() { started <- cmd.Start() } // a process inherits the namespace of the thread that starts it
 	return <-started
+}
+
+// Listen listens on a host, where the faults of links do not reach a loopback address.
+func (l *Lab) Listen(host int, addr string) (ln net.Listener, err error) {
+	done := make(chan struct{})
+	l.hosts[host].jobs <- func() { // a socket belongs to the namespace of the thread that opens it
+		ln, err = net.Listen("tcp", addr)
+		close(done)
+	}
+	<-done
+	return ln, err
 }
 
 // Set replaces the link from one host to another, in this direction only.

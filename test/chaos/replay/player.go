@@ -34,7 +34,13 @@ func Setup(stream string) [][]string {
 		{"XCFGSET", companion(stream, recent), "TRIM-MAXLEN", "4", "TRIM-MAXAGE", "3000"},
 		{"XGROUP", "CREATE", companion(stream, small), groupA, "0", "MKSTREAM"},
 		{"XCFGSET", companion(stream, small), "TRIM-MAXBYTES", "1024"},
+		{"XGROUP", "CREATE", companion(stream, old), groupA, "0", "MKSTREAM"},
 	}
+}
+
+// SetupTiered returns the commands that follow Setup if the cluster has a bucket.
+func SetupTiered(stream string) [][]string {
+	return [][]string{{"XCFGSET", companion(stream, old), "LOCAL-MAXAGE", "2000"}}
 }
 
 // The companions of a stream are further streams in its slot.
@@ -43,6 +49,7 @@ const (
 	workQueue = "work"   // entries go once they are acknowledged
 	recent    = "recent" // entries go by number and by age
 	small     = "small"  // entries go by bytes
+	old       = "old"    // entries move to the bucket, after SetupTiered
 )
 
 func companion(stream, kind string) string {
@@ -54,7 +61,7 @@ func companion(stream, kind string) string {
 
 // Companions returns the names of the other streams that Setup creates for a stream.
 func Companions(stream string) []string {
-	return []string{companion(stream, dead), companion(stream, workQueue), companion(stream, recent), companion(stream, small)}
+	return []string{companion(stream, dead), companion(stream, workQueue), companion(stream, recent), companion(stream, small), companion(stream, old)}
 }
 
 // manyEntries is more than the number of entries that a stream ever holds.
@@ -69,6 +76,7 @@ type Player struct {
 	Streams []string
 	Rand    *rand.Rand
 	Block   time.Duration // BLOCK time of the blocking calls
+	Tiered  bool          // the streams had SetupTiered
 
 	session uint64          // 0: the next operation begins a new session
 	n       int             // operations so far
@@ -108,6 +116,9 @@ func (p *Player) Next() Op {
 		g = groupB
 	}
 	switch k := p.Rand.IntN(150); {
+	case p.Tiered && p.insist == nil && p.n%tieredEvery == 0:
+		op.Reads = k%2 == 0
+		one(p.aging(st, op.Reads)...)
 	case k < 26 || p.insist != nil:
 		one(p.add(st)...)
 	case k >= 125:
@@ -326,6 +337,22 @@ func (p *Player) retaining(st string) [][]string {
 		out = append(out, []string{"XREADGROUP", "GROUP", groupA, consumerName(p.session), "COUNT", p.count(), "STREAMS", key, ">"}, ack)
 	}
 	return append(out, []string{"XRANGE", key, "-", "+"})
+}
+
+// tieredEvery is the number of operations of which one concerns a tiered stream.
+const tieredEvery = 8
+
+// aging returns an XADD to a tiered stream, or a read from the time of a known entry on. It returns no write that needs
+// cold entries, because the log does not show which of its attempts were undone.
+func (p *Player) aging(st string, read bool) []string {
+	key := companion(st, old)
+	switch {
+	case !read:
+		return []string{"XADD", key, "*", "p", payload(p.session, p.n)}
+	case p.Rand.IntN(2) == 0:
+		return []string{"XREVRANGE", key, p.id(st), "-", "COUNT", "40"}
+	}
+	return []string{"XRANGE", key, p.pick("-", p.id(st)), "+", "COUNT", "40"}
 }
 
 // read returns an XREADGROUP, and whether it blocks.

@@ -30,7 +30,8 @@ type consumer struct {
 	name    string
 	streams []*check.Stream
 	byName  map[string]*check.Stream
-	drain   bool // claim without a min-idle time, and acknowledge every entry
+	drain   bool          // claim without a min-idle time, and acknowledge every entry
+	slack   time.Duration // how much longer than usual a call may take
 }
 
 func (e *Era) consumer(id uint64, streams []*check.Stream) *consumer {
@@ -90,11 +91,11 @@ func (k *consumer) takeOrClaim(c *client.Conn, st *check.Stream) bool {
 // them. It returns false after a failure.
 func (k *consumer) taken(c *client.Conn, how check.Hand, minIdle, block time.Duration, streams []*check.Stream, words []string) bool {
 	began := k.env.Book.Now()
-	c.SetTimeout(block + hangSlack + time.Second)
+	c.SetTimeout(block + hangSlack + k.slack + time.Second)
 	r, o, err := k.do(c, words...)
-	c.SetTimeout(replyTimeout)
+	c.SetTimeout(k.opt.Reply)
 	ended := k.env.Book.Now()
-	if block > 0 && ended-began > block+hangSlack && k.env.Faults.Calm(c.Node, began-time.Second, ended) {
+	if block > 0 && ended-began > block+hangSlack+k.slack && k.env.Faults.Calm(c.Node, began-time.Second, ended) {
 		k.env.Book.Add("G9", "XREADGROUP BLOCK %d took %v through node %d, which was never disturbed: %v %v", block.Milliseconds(), ended-began, c.Node+1, o, err)
 	}
 	if o != client.Replied {

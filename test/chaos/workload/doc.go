@@ -8,6 +8,8 @@
 // The files keyed*.go have the clients of a partitioned stream, of ordered groups and of transactions over
 // several shards. They tell a keyed.Model instead of the book.
 //
+// If the nodes have a bucket, the clients of tiered.go read, consume, delete and trim cold entries.
+//
 // A run consists of eras. An [Era] has streams of its own. At its end they are read back
 // from every replica and deleted, so that neither the servers' disks nor the book grow
 // with the length of a run.

@@ -22,6 +22,7 @@ type Env struct {
 	Password string   // empty: the nodes need none
 	Slots    []Slots  // of each shard
 	Seed     uint64
+	Tier     string // the URL of the nodes' bucket; empty: they have none, and no stream is tiered
 }
 
 // Slots is the run of hash slots of a shard.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -75,8 +76,9 @@ type Era struct {
 	trims   []*check.Stream // for trim and lag
 	pairs   []*check.Stream // one in each shard, for twins
 
-	recorded *Recorded  // nil: no history is recorded
-	keyed    *keyedLoad // nil: see Load.Keyed
+	recorded *Recorded   // nil: no history is recorded
+	keyed    *keyedLoad  // nil: see Load.Keyed
+	tiered   *tieredLoad // nil: see Env.Tier
 
 	stopWriting context.CancelFunc
 	stopReading context.CancelFunc
@@ -128,6 +130,12 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 			return nil, err
 		}
 	}
+	if env.Tier != "" {
+		var err error
+		if e.tiered, err = e.newTieredLoad(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if load.Recorded > 0 {
 		if err := e.record(ctx); err != nil {
 			return nil, err
@@ -139,13 +147,20 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 
 // grouped returns the streams whose group is read by consumers.
 func (e *Era) grouped() []*check.Stream {
-	return append(append([]*check.Stream(nil), e.hot...), e.insists...)
+	grouped := slices.Concat(e.hot, e.insists)
+	if e.tiered != nil {
+		grouped = append(grouped, e.tiered.lagging...)
+	}
+	return grouped
 }
 
 func (e *Era) all() []*check.Stream {
 	var all []*check.Stream
 	for _, some := range [][]*check.Stream{e.probes, e.hot, e.insists, e.many, e.trims, e.pairs} {
 		all = append(all, some...)
+	}
+	if e.tiered != nil {
+		all = append(all, e.tiered.streams()...)
 	}
 	return all
 }
@@ -205,13 +220,16 @@ func (e *Era) run() {
 	}
 	id += 1 << 20
 	for range e.load.Consumers {
-		reader(func(ctx context.Context, id uint64) { e.consumer(id, e.grouped()).run(ctx) })
+		reader(func(ctx context.Context, id uint64) { e.consumer(id, slices.Concat(e.hot, e.insists)).run(ctx) })
 	}
 	reader(func(ctx context.Context, id uint64) { e.lag(ctx, id, e.trims) })
 	reader(func(ctx context.Context, id uint64) { e.tail(ctx, id, e.hot) })
 	reader(func(ctx context.Context, id uint64) { e.tail(ctx, id, e.probes) })
 	if e.keyed != nil {
 		e.keyed.run(writer, reader)
+	}
+	if e.tiered != nil {
+		e.tiered.run(writer, reader)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"millrace/resp"
@@ -42,6 +43,9 @@ type RecordedStream struct {
 
 // Keep reports whether a command may concern the stream, its companions or its marks.
 func (r *RecordedStream) Keep(words []string) bool {
+	if strings.HasPrefix(words[0], "_TIER") { // uploads change no reply
+		return false
+	}
 	return slices.ContainsFunc(words, func(w string) bool { return w == r.marks || w == "_DUE" || slices.Contains(r.keys, w) })
 }
 
@@ -60,7 +64,11 @@ func (e *Era) record(ctx context.Context) error {
 		if st.Begin, st.ClockMS, err = e.mark(ctx, s, &st, "begin"); err != nil {
 			return err
 		}
-		for _, words := range replay.Setup(st.Name) {
+		setup := replay.Setup(st.Name)
+		if e.env.Tier != "" {
+			setup = append(setup, replay.SetupTiered(st.Name)...)
+		}
+		for _, words := range setup {
 			st.Setup = append(st.Setup, words)
 			if err := e.insistOn(ctx, s, words); err != nil {
 				return err
@@ -114,7 +122,7 @@ func (e *Era) mark(ctx context.Context, s *session, st *RecordedStream, kind str
 func (e *Era) play(ctx context.Context, id uint64) {
 	s := e.env.session(id, int(id))
 	defer s.drop()
-	p := &replay.Player{History: e.recorded.History, Rand: s.rng, Block: recordedBlock}
+	p := &replay.Player{History: e.recorded.History, Rand: s.rng, Block: recordedBlock, Tiered: e.env.Tier != ""}
 	for _, st := range e.recorded.Streams {
 		p.Streams = append(p.Streams, st.Name)
 	}
