@@ -90,4 +90,8 @@ const (
 	ChildEarly = false
 	// PartRepeated (C): a part of an intent runs again when it is delivered again.
 	PartRepeated = false
+	// DroppedBeforeCommit (D): the entries of an upload leave the disk when it begins.
+	DroppedBeforeCommit = false
+	// LiveSegmentCollected (E): the object of an upload becomes garbage although its commit counts.
+	LiveSegmentCollected = false
 )

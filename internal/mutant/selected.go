@@ -47,4 +47,6 @@ var (
 	WatermarkSkipped       = active == "A"
 	ChildEarly             = active == "B"
 	PartRepeated           = active == "C"
+	DroppedBeforeCommit    = active == "D"
+	LiveSegmentCollected   = active == "E"
 )

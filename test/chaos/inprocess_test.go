@@ -114,6 +114,11 @@ type nodes struct {
 // startNodes starts three nodes, which end with the test. Each shard's log keeps
 // logRecords records.
 func startNodes(t *testing.T, shards, logRecords int) *nodes {
+	return startTiered(t, shards, logRecords, "")
+}
+
+// startTiered is startNodes with the URL of a bucket.
+func startTiered(t *testing.T, shards, logRecords int, bucket string) *nodes {
 	n := &nodes{problems: check.NewProblems(), rng: rand.New(rand.NewPCG(*inSeed, 1))}
 	dir := t.TempDir()
 	for i := range 3 {
@@ -122,6 +127,7 @@ func startNodes(t *testing.T, shards, logRecords int) *nodes {
 		cfg.ClientAddr, cfg.PeerAddr, cfg.GossipAddr, cfg.HTTPAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 		cfg.BootstrapExpect, cfg.Shards, cfg.MemoryBytes, cfg.LogRecords = 3, shards, 128<<20, logRecords
 		cfg.Logger = slog.New(slog.DiscardHandler)
+		cfg.Tier = bucket
 		if i > 0 {
 			cfg.Join = []string{n.servers[0].cfg.GossipAddr}
 		}
@@ -133,7 +139,7 @@ func startNodes(t *testing.T, shards, logRecords int) *nodes {
 	awaitHealthy(t, n.servers)
 	n.env = &workload.Env{
 		Book: check.NewBook(n.problems), Timeline: measure.NewTimeline(n.problems.Now), Shards: measure.NewShards(shards, n.problems.Now),
-		Faults: calm{n.problems}, Seed: *inSeed,
+		Faults: calm{n.problems}, Seed: *inSeed, Tier: bucket,
 	}
 	for _, s := range n.servers {
 		n.env.Addrs = append(n.env.Addrs, s.cfg.ClientAddr)

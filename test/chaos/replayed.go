@@ -73,6 +73,9 @@ func (c *chaos) replayEra(ctx context.Context, took time.Duration) error {
 	if err != nil {
 		return err
 	}
+	for i := range recorded.Streams {
+		c.leftStreams = append(c.leftStreams, replay.Companions(recorded.Streams[i].Name)...)
+	}
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}

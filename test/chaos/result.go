@@ -26,6 +26,11 @@ func (c *chaos) write() (err error) {
 		if c.cluster != nil {
 			counts["snapshots installed"] = c.installs + c.inLogs(fault.InstalledLine)
 		}
+		if c.bucket != nil {
+			n := c.bucket.Counts()
+			counts["cold entries at the ends of eras"] = c.coldEntries
+			counts["PUTs of the bucket"], counts["GETs of the bucket"], counts["DELETEs of the bucket"] = int(n.Puts), int(n.Gets), int(n.Deletes)
+		}
 		if c.lab != nil {
 			passed, dropped := c.lab.Packets()
 			counts["packets that passed"], counts["packets dropped on purpose"] = int(passed), int(dropped)

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net/http"
 	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/objstore/s3test"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/fault"
 	"millrace/test/chaos/measure"
@@ -38,6 +40,12 @@ type chaos struct {
 	verdicts  workload.Verdicts
 	replayed  replay.Counts
 	base      []usage // of each node, before the first fault
+
+	bucket        *s3test.Server // nil without -tier
+	bucketHosts   *http.Server   // serves it on the hosts of the lab; nil without a lab
+	bucketServing sync.WaitGroup // one goroutine for each of these hosts
+	coldEntries   int            // at the ends of all eras
+	leftStreams   []string       // streams that their eras have not deleted, and that may be tiered
 
 	installs int // snapshot installations counted in logs that were since emptied
 	began    time.Time
@@ -91,6 +99,9 @@ func (c *chaos) run(ctx context.Context) error {
 		if err == nil && c.replay > 0 {
 			err = c.replayEras(ctx)
 		}
+		if err == nil && c.tier {
+			err = c.emptyBucket()
+		}
 	}
 	if err != nil {
 		c.ended = err.Error()
@@ -136,6 +147,7 @@ func (c *chaos) stop() {
 	if c.cluster != nil {
 		c.cluster.Close()
 	}
+	c.closeBucket()
 	if c.lab != nil {
 		if err := c.lab.Close(); err != nil {
 			log.Print(err)
@@ -192,6 +204,11 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 	if err := c.world.CompareNow(); err != nil {
 		return nil, err
 	}
+	cold, err := e.ColdEntries()
+	if err != nil {
+		return nil, err
+	}
+	c.coldEntries += cold
 	if err := e.Finish(c.replicas); err != nil {
 		return nil, err
 	}

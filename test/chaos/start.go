@@ -41,6 +41,12 @@ func (c *chaos) start() error {
 	} else {
 		c.missing = append(c.missing, "network faults and full disks, because they need namespaces and /dev/net/tun")
 	}
+	if c.tier {
+		if err := c.openBucket(); err != nil {
+			return err
+		}
+		o.Args = append(o.Args, "--tier", c.bucket.URL(), "--tier-cache", tierCache)
+	}
 	c.cluster = cluster.New(c.bin, c.scratch, o)
 	c.world.Cluster, c.world.Lab, c.world.Password = c.cluster, c.lab, password
 	c.world.Overload = func(rng *rand.Rand, d time.Duration) { c.present.Load().Overload(rng, d) }
@@ -58,6 +64,12 @@ func (c *chaos) start() error {
 		return err
 	}
 	c.describe(password)
+	if c.tier {
+		c.env.Tier = c.bucket.URL()
+		if err := c.world.Operate("MILLRACE", "CLUSTER", "SET", "tier-grace", tierGrace.String()); err != nil {
+			return err
+		}
+	}
 	return c.measureBase()
 }
 

@@ -71,6 +71,8 @@ var catchers = []catcher{
 	{"A", "a merged read leaves the partitions behind its cursor open", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
 	{"B", "a new partition's group does not wait for its parent", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
 	{"C", "a part of a transaction runs again", "test/chaos", "^TestTransactionsOverCrashes$", 2 * time.Minute},
+	{"D", "entries leave the disk before their upload is committed", "test/chaos", "^TestTieredStreams$", 2 * time.Minute},
+	{"E", "a live segment is collected as garbage", "test/chaos", "^TestTieredStreams$", 2 * time.Minute},
 }
 
 func main() {

@@ -72,6 +72,9 @@ func (s *Server) URL() string {
 	return "s3://" + bucket + "?region=test&anonymous=true&endpoint=" + s.http.URL
 }
 
+// Addr returns the host and the port in URL.
+func (s *Server) Addr() string { return s.http.Listener.Addr().String() }
+
 // SetFaults replaces the faults.
 func (s *Server) SetFaults(f Faults) {
 	s.mu.Lock()

@@ -26,6 +26,13 @@ func (w *World) rightClock(node int) {
 	}
 }
 
+// LeadClocks lets the clocks of all nodes run ahead.
+func (w *World) LeadClocks(by time.Duration) {
+	for node := range w.nodes() {
+		_ = w.setClock(node, by) // a node that cannot be reached keeps its clock
+	}
+}
+
 // offsets are the distances of a clock jump.
 var offsets = []time.Duration{10 * time.Second, -10 * time.Second, 3 * time.Second, -3 * time.Second}
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/internal/objstore/s3test"
 	"millrace/test/chaos/netlab"
 )
 
@@ -37,6 +38,8 @@ type card struct {
 	// member marks a fault that takes a node's data away. A round has at most one such
 	// fault, because a shard does not survive two empty disks among three replicas.
 	member bool
+	// bucket marks a fault that needs a bucket. A round has at most one such fault, because healing one heals all.
+	bucket bool
 	nodes  int // the smallest number of nodes that it needs
 }
 
@@ -82,6 +85,11 @@ var cards = []card{
 	{name: "torn write", copies: 2, inject: disk("torn write", []string{"torn", "files=log", "after=20"}, 8*time.Second, 8*time.Second, true, killedBySignal), alone: true, faulty: true},
 	{name: "flipped bit", copies: 1, inject: disk("flipped bit", []string{"flip", "ops=read", "files=sst", "times=1"}, 4*time.Second, 4*time.Second, false, exitCorrupt), alone: true, faulty: true},
 	{name: "disk full", copies: 1, inject: diskFull, alone: true},
+	{name: "bucket down", copies: 2, inject: inBucket("is down", s3test.Faults{Down: true}, 7*time.Second), bucket: true},
+	{name: "bucket stalls", copies: 2, inject: inBucket("stalls", s3test.Faults{Stall: true}, 7*time.Second), bucket: true},
+	{name: "slow bucket", copies: 1, inject: inBucket("takes 400 ms for a request", s3test.Faults{Delay: 400 * time.Millisecond}, 5*time.Second), bucket: true},
+	{name: "cut bodies", copies: 1, inject: inBucket("cuts every third reply", s3test.Faults{CutEvery: 3}, 5*time.Second), bucket: true},
+	{name: "bucket refuses", copies: 1, inject: inBucket("answers every second request with 503", s3test.Faults{RefuseEvery: 2}, 5*time.Second), bucket: true},
 	{name: "replace", copies: 1, inject: replace, member: true, nodes: 4},
 	{name: "drain", copies: 1, inject: drain, alone: true},
 	{name: "replicas", copies: 1, inject: moreReplicas, member: true, nodes: 5},
@@ -105,7 +113,7 @@ func newDeck(rng *rand.Rand, w *World, only []string) *deck {
 	d := &deck{rng: rng}
 	for i := range cards {
 		c := &cards[i]
-		if c.network && w.Lab == nil || c.faulty && !w.FaultyDisks || c.nodes > w.nodes() ||
+		if c.network && w.Lab == nil || c.faulty && !w.FaultyDisks || c.bucket && w.Bucket == nil || c.nodes > w.nodes() ||
 			c.name == "overload" && w.Overload == nil || c.name == "giants" && w.Giants == nil || c.name == "disk full" && w.SmallDisk < 0 {
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/internal/objstore/s3test"
 	"millrace/test/chaos/netlab"
 )
 
@@ -63,6 +64,11 @@ var yields = map[string]yield{
 	"torn write":          {took: 5 * tenth},
 	"flipped bit":         {took: 5 * tenth},
 	"disk full":           {took: 43 * tenth},
+	"bucket down":         {took: 32 * tenth},
+	"bucket stalls":       {took: 32 * tenth},
+	"slow bucket":         {took: 25 * tenth},
+	"cut bodies":          {took: 25 * tenth},
+	"bucket refuses":      {took: 25 * tenth},
 	"giants":              {took: 75 * tenth},
 	"replace":             {took: 60 * tenth, members: 10},
 	"drain":               {took: 30 * tenth},
@@ -78,7 +84,7 @@ var yields = map[string]yield{
 // docs/explanation/testing.md promises, and a quarter more, because a busy machine is slower.
 func TestHour(t *testing.T) {
 	w := newWorld(5)
-	w.Lab, w.SmallDisk, w.FaultyDisks = &netlab.Lab{}, 4, true
+	w.Lab, w.SmallDisk, w.FaultyDisks, w.Bucket = &netlab.Lab{}, 4, true, &s3test.Server{}
 	w.Overload = func(*rand.Rand, time.Duration) {}
 	w.Giants = func(*rand.Rand, time.Duration) int { return 0 }
 	n, err := New(w, 3, nil)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/internal/objstore/s3test"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/netlab"
 	"millrace/test/cluster"
@@ -32,7 +33,7 @@ func deal(d *deck, n int) (names []string) {
 
 func TestDeck(t *testing.T) {
 	w := newWorld(5)
-	w.Lab, w.SmallDisk, w.FaultyDisks = &netlab.Lab{}, 0, true
+	w.Lab, w.SmallDisk, w.FaultyDisks, w.Bucket = &netlab.Lab{}, 0, true, &s3test.Server{}
 	w.Overload = func(*rand.Rand, time.Duration) {}
 	w.Giants = func(*rand.Rand, time.Duration) int { return 0 }
 	d := newDeck(rand.New(rand.NewPCG(1, 1)), w, nil)
@@ -65,7 +66,7 @@ func TestDeck(t *testing.T) {
 func TestDeckWithout(t *testing.T) {
 	d := newDeck(rand.New(rand.NewPCG(1, 1)), newWorld(3), nil)
 	for _, c := range d.all {
-		if c.network || c.faulty || c.name == "disk full" || c.name == "overload" || c.name == "ring" {
+		if c.network || c.faulty || c.bucket || c.name == "disk full" || c.name == "overload" || c.name == "ring" {
 			t.Errorf("the deck has %s", c.name)
 		}
 	}

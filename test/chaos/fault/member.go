@@ -94,6 +94,9 @@ func (w *World) await(except int, within time.Duration, goal string, done func(a
 	}
 }
 
+// Operate sends a command to the nodes, until one accepts it.
+func (w *World) Operate(words ...string) error { return w.operate(-1, words...) }
+
 // operate sends a command to the nodes other than except, until one accepts it.
 func (w *World) operate(except int, words ...string) error {
 	var last error

@@ -169,13 +169,15 @@ func (n *Nemesis) hand() []*card {
 	if c.alone || n.rng.Float64() >= combineShare {
 		return cs
 	}
-	network, member := c.network, c.member
+	network, member, bucket := c.network, c.member, c.bucket
 	for range 1 + n.rng.IntN(2) {
-		c := n.deck.deal(func(c *card) bool { return !c.alone && !(network && c.network) && !(member && c.member) })
+		c := n.deck.deal(func(c *card) bool {
+			return !c.alone && !(network && c.network) && !(member && c.member) && !(bucket && c.bucket)
+		})
 		if c == nil {
 			break
 		}
-		network, member = network || c.network, member || c.member
+		network, member, bucket = network || c.network, member || c.member, bucket || c.bucket
 		cs = append(cs, c)
 	}
 	return cs

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"millrace/internal/objstore/s3test"
 	"millrace/resp"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/client"
@@ -42,6 +43,8 @@ type World struct {
 	// SmallDisk is the node whose data directory is on a file system that can be filled;
 	// negative: none.
 	SmallDisk int
+	// Bucket has the nodes' cold entries; nil: they have no bucket.
+	Bucket *s3test.Server
 	// LogRecords is the number of records that a shard's log keeps.
 	LogRecords int
 	// Acked returns the number of XADDs acknowledged so far.

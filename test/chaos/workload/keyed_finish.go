@@ -198,7 +198,7 @@ func (k *keyedLoad) checkBackup(repo *backup.Repository, p *backup.Point, name s
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	ctx, cancel := context.WithTimeout(context.Background(), intentPatience+drainPatience)
 	defer cancel()
-	n, err := openRestored(ctx, repo, p, dir)
+	n, err := openRestored(ctx, repo, p, dir, k.env.Tier)
 	if err != nil {
 		return err
 	}
@@ -219,8 +219,8 @@ func (k *keyedLoad) checkBackup(repo *backup.Repository, p *backup.Point, name s
 	return nil
 }
 
-// openRestored restores a point to dir, and opens a node on it.
-func openRestored(ctx context.Context, repo *backup.Repository, p *backup.Point, dir string) (*node.Node, error) {
+// openRestored restores a point to dir, and opens a node on it. bucket is Env.Tier.
+func openRestored(ctx context.Context, repo *backup.Repository, p *backup.Point, dir, bucket string) (*node.Node, error) {
 	m, err := repo.Map(ctx, p)
 	if err != nil {
 		return nil, err
@@ -229,6 +229,7 @@ func openRestored(ctx context.Context, repo *backup.Repository, p *backup.Point,
 	cfg := node.DefaultConfig()
 	cfg.DataDir, cfg.MemoryBytes, cfg.Logger = dir, 128<<20, slog.New(slog.DiscardHandler)
 	cfg.ClientAddr, cfg.PeerAddr, cfg.GossipAddr, cfg.HTTPAddr = anyPort, anyPort, anyPort, anyPort
+	cfg.Tier = bucket
 	if err := offline.Restore(dir, m, cfg.Logger, func(db *pebble.DB) error { return repo.Rebuild(ctx, p, db) }); err != nil {
 		return nil, err
 	}
