@@ -5,6 +5,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/cold"
+	"millrace/internal/mutant"
 	"millrace/resp"
 )
 
@@ -93,6 +94,9 @@ func (tx *Tx) commitUpload(h *Head, s *cold.Segment) (resp.Value, error) {
 		}
 	}
 	s.BornMS = pending.BornMS
+	if mutant.LiveSegmentCollected {
+		err = firstError(err, tx.putGarbage(tx.home(h.Name), s, tx.NowMS))
+	}
 	return resp.Int(1), firstError(err, tx.putSegment(h, s))
 }
 

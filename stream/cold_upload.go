@@ -6,6 +6,7 @@ import (
 	"millrace/command"
 	"millrace/internal/cold"
 	"millrace/internal/level"
+	"millrace/internal/mutant"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -70,6 +71,11 @@ func runTierBegin(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Null(), tx.noteTier(h)
 	}
 	t.upload.object = object
+	if mutant.DroppedBeforeCommit && !t.upload.rewrite {
+		if err := tx.dropLocal(h, t.upload.to); err != nil {
+			return resp.Value{}, err
+		}
+	}
 	pending := cold.Segment{Object: object, BornMS: tx.NowMS}
 	return t.upload.reply(), firstError(tx.batch.Set(tx.uploadKey(h), pending.Append(nil)), tx.noteTier(h))
 }
