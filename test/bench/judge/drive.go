@@ -36,6 +36,8 @@ type sample struct {
 	ByPlain float64 `json:"by_plain,omitempty"`
 	// Clusters is set in row nodes, for each of clusterSizes.
 	Clusters []clusterFigures `json:"clusters,omitempty"`
+	// Cold is set in row tier-size: for some cold data, and for ten times as much.
+	Cold []coldCosts `json:"cold,omitempty"`
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

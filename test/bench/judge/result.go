@@ -49,6 +49,7 @@ func median(turns []sample) sample {
 		Plain:    of(func(s sample) float64 { return s.Plain }),
 		ByPlain:  of(byPlain),
 		Clusters: turns[0].Clusters,
+		Cold:     turns[0].Cold,
 	}
 }
 

@@ -231,6 +231,19 @@ var rows = []row{
 		key: "nodes-deep", title: "the same with 250 instead of 16 in flight for each client", unit: "", less: true, once: true, slow: true, long: true,
 		load: on(load{turn: nodesTurn(deepBatch)}, millrace),
 	}, {
+		key: "tier-xadd", title: "XADD of 1 KiB with tiering to a directory, 16 clients, 32 in flight each; plain: no local limit", unit: "/s", once: true, slow: true, long: true,
+		load:  on(load{turn: paired(tieredAdds(true), tieredAdds(false))}, millrace),
+		goals: []goal{atLeast("times the rate without tiering", byPlain, 0.8)},
+	}, {
+		key: "tier-scan", title: "XRANGE over a cold stream, from a bucket that takes 30 ms for a request; plain: a local stream", unit: " MiB/s", once: true, slow: true, long: true,
+		load:  on(load{turn: coldScanTurn}, millrace),
+		goals: []goal{atLeast("times a local scan", byPlain, 0.5)},
+	}, {
+		key: "tier-size", title: "ten times the cold data: the greatest growth of a node's memory, its start and the move of a replica", unit: "", less: true, once: true, slow: true, long: true,
+		load: on(load{turn: coldSizeTurn}, millrace),
+		goals: []goal{atMost("growth of memory", memoryGrowth, 1.2, 0), atMost("growth of the start", startGrowth, 1.2, 0),
+			atMost("growth of a move", moveGrowth, 1.2, 0)},
+	}, {
 		key: "growth", title: "XADD MAXLEN ~ 1000 to 1,000 streams: processor time at the end, by that at the start", unit: "", less: true, once: true, slow: true,
 		load:  on(load{turn: growthTurn}, millrace, redis),
 		goals: []goal{atMost("end by start", value, 1.2, 0)},

@@ -33,8 +33,9 @@ type system struct {
 	addrs     []string // of clients
 	pids      []int
 	stops     []func()
-	bin       string   // the binary, unless it is an installed one
-	httpAddrs []string // of the nodes of Millrace
+	bin       string           // the binary, unless it is an installed one
+	httpAddrs []string         // of the nodes of Millrace
+	cluster   *cluster.Cluster // of Millrace
 
 	// confirm follows a batch of writes, and confirmed holds the replies that say that
 	// enough copies have them. Both are empty for systems that confirm each write.
@@ -112,7 +113,7 @@ func startMillrace(dir string, nodes int, args ...string) (*system, error) {
 		return nil, err
 	}
 	c := cluster.New(bin, dir, cluster.Options{Nodes: nodes, Args: args, Hosts: hosts})
-	s := &system{key: millrace, name: "Millrace, three copies", bin: bin, stops: []func(){c.Close}}
+	s := &system{key: millrace, name: "Millrace, three copies", bin: bin, cluster: c, stops: []func(){c.Close}}
 	for _, n := range c.Nodes {
 		if err := c.Launch(n); err != nil {
 			s.close()
