@@ -47,19 +47,20 @@ func newBackups(ctx context.Context, env *Env, dir string) (*backups, error) {
 // source returns all nodes, in a random order.
 func (b *backups) source() (s backup.Source) {
 	for _, i := range rand.Perm(len(b.env.Addrs)) {
-		s.Nodes = append(s.Nodes, func(ctx context.Context) (*admin.Conn, error) { return b.connect(ctx, b.env.Addrs[i]) })
+		s.Nodes = append(s.Nodes, func(ctx context.Context) (*admin.Conn, error) { return b.env.connect(ctx, b.env.Addrs[i]) })
 	}
 	return s
 }
 
-func (b *backups) connect(ctx context.Context, addr string) (*admin.Conn, error) {
+// connect returns an operator's connection to a node.
+func (e *Env) connect(ctx context.Context, addr string) (*admin.Conn, error) {
 	nc, err := net.DialTimeout("tcp", addr, dialTimeout)
 	if err != nil {
 		return nil, err
 	}
 	c := admin.NewConn(ctx, nc, 0)
-	if b.env.Password != "" {
-		if _, err := c.Do("AUTH", b.env.Password); err != nil {
+	if e.Password != "" {
+		if _, err := c.Do("AUTH", e.Password); err != nil {
 			c.Close()
 			return nil, err
 		}

@@ -270,6 +270,11 @@ func (e *Era) Finish(hosts func(shard uint32) []int) error {
 	if err := e.drain(); err != nil {
 		return err
 	}
+	if e.tiered != nil {
+		if err := e.tiered.verify(); err != nil {
+			return err
+		}
+	}
 	if e.keyed != nil {
 		if err := e.keyed.finish(); err != nil {
 			return err

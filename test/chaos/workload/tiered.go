@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"millrace/admin"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/client"
 )
@@ -180,6 +181,28 @@ func (s *session) tryCold(ctx context.Context, words ...string) (r reply, done b
 		done = true
 	}
 	return r, done
+}
+
+// verify checks at a quiet point that the bucket has every segment in use, because a cache could hide a loss from reads.
+func (t *tieredLoad) verify() (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), drainPatience)
+	defer cancel()
+	for try := 0; ctx.Err() == nil; try++ {
+		var c *admin.Conn
+		if c, err = t.env.connect(ctx, t.env.Addrs[try%len(t.env.Addrs)]); err == nil {
+			var report admin.TierReport
+			report, err = c.VerifyTier(false, func(*admin.TierReport) {})
+			c.Close()
+			if report.LostCount > 0 {
+				t.env.Book.Add("B1", "%d segments in use cannot be read from the bucket, such as %+v", report.LostCount, report.Lost[0])
+			}
+			if err == nil {
+				return nil
+			}
+		}
+		sleep(ctx, restPause)
+	}
+	return fmt.Errorf("%w: verify the bucket: %w", ErrNotQuiet, err)
 }
 
 // ColdEntries returns how many entries of the era's tiered streams are in the bucket. It is called before Finish.
