@@ -62,8 +62,11 @@ func (c *copier) runStream(ctx context.Context) (err error) {
 	}
 	// The first entries of a compacted stream are gone because newer ones have replaced them, so these must be here first.
 	if err == nil || !c.there.Compacted {
-		if err := c.trim(ctx); err != nil {
-			return err
+		switch trimErr := c.trim(ctx); {
+		case isTryAgain(trimErr): // the groups need not wait for the bucket of this cluster
+			err = cmp.Or(err, trimErr)
+		case trimErr != nil:
+			return trimErr
 		}
 	}
 	if err := c.copyFence(ctx); err != nil {
@@ -84,8 +87,11 @@ func guard(name string, h *stream.FeedHead, epoch, origin uint64) []string {
 }
 
 // guarded runs commands that begin with a guard.
-func (t *Target) guarded(ctx context.Context, name string, commands [][]string) ([]resp.Value, error) {
-	replies, err := t.Write(ctx, name, commands)
+func (t *Target) guarded(ctx context.Context, name string, commands [][]string) (replies []resp.Value, err error) {
+	err = persist(ctx, writePatience, func() (err error) {
+		replies, err = t.Write(ctx, name, commands)
+		return err
+	})
 	if err != nil && partition.ParseRedirect([]byte(err.Error())) != nil { // the name has become a root
 		return nil, errChanged
 	}

@@ -147,6 +147,7 @@ type side struct {
 
 // firstLacking returns the first entry of a, up to an ID, for which b has no equal one, or 0-0.
 func firstLacking(ctx context.Context, a, b side, to stream.ID) (stream.ID, error) {
+	a.Feed, b.Feed = a.patient(), b.patient()
 	for page, err := range a.pages(ctx, a.head, stream.ID{}, to) {
 		if err == nil {
 			page, err = b.lacks(ctx, b.head, page)
@@ -163,7 +164,7 @@ func firstLacking(ctx context.Context, a, b side, to stream.ID) (stream.ID, erro
 
 // has reports whether the stream has an entry with an ID.
 func (s side) has(ctx context.Context, id stream.ID) (bool, error) {
-	for _, err := range s.pages(ctx, s.head, id, id) {
+	for _, err := range s.patient().pages(ctx, s.head, id, id) {
 		return err == nil, err
 	}
 	return false, nil

@@ -235,11 +235,11 @@ func (c *copier) scale(ctx context.Context) error {
 
 // define gives the root here the options and the groups of the source's. The partitions set the positions of the groups.
 func (c *copier) define(ctx context.Context) error {
-	want := maps.Clone(c.there.Part.Options)
+	want := sharedOptions(c.there.Part.Options)
 	if c.mustScale() {
 		delete(want, "compact") // it would forbid the SCALE
 	}
-	if words := optionChanges(c.here.Part.Options, want, "DEFAULT"); words != nil {
+	if words := optionChanges(sharedOptions(c.here.Part.Options), want, "DEFAULT"); words != nil {
 		if err := c.alter(ctx, append([]string{"XCFGSET", c.name}, words...)...); err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ func (mr *mirrors) newPuller() *mirror.Puller {
 			if len(commands) == 1 && (err == nil || v.IsErr()) {
 				return []resp.Value{v}, nil
 			}
-			return v.Elems, err
+			return v.Elems, cmp.Or(tryAgainIn(v), err)
 		},
 		Finish: func(ctx context.Context, reply resp.Value) (resp.Value, error) {
 			return courier.Finish(mr.cluster(ctx), reply)
@@ -280,7 +280,15 @@ func (mr *mirrors) ownFeed(ctx context.Context, result any, argv ...string) (err
 	} else {
 		v, err = mr.askFeed(ctx, argv[0], argv[1:])
 	}
-	return cmp.Or(err, json.Unmarshal(v.Str, result))
+	return cmp.Or(tryAgainIn(v), err, json.Unmarshal(v.Str, result))
+}
+
+// tryAgainIn returns a reply of TRYAGAIN as the error that another cluster would give, and nil for any other reply.
+func tryAgainIn(v resp.Value) error {
+	if v.IsErr() && strings.HasPrefix(string(v.Str), "TRYAGAIN") {
+		return admin.Refusal(v.Str)
+	}
+	return nil
 }
 
 func (mr *mirrors) ledParts(ctx context.Context) (parts []mirror.Part) {
