@@ -81,6 +81,9 @@ func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
 			b.err = im.holdPolicy(b.key)
 		}
 	}
+	if s.local != nil { // first, because the stream may be larger than the disks
+		b.add(append([]string{"XCFGSET", b.key}, s.local...)...)
+	}
 	fill(b)
 	b.finish(k, s)
 	if admin.Refused(b.err, "ERR") || b.draft && !admin.Passing(b.err) {

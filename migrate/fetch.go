@@ -74,7 +74,7 @@ func (c *comparer) loadPayload(t *Tally, k *rdb.Key, payload []byte, s settings)
 		return errNoDump
 	}
 	read.ExpireAtMS = k.ExpireAtMS
-	if read.Stream != nil && !s.same(settings{}) { // with RESTORE, stream-policies would act before the stream has its own rules
+	if read.Stream != nil && (!s.same(settings{}) || s.local != nil) { // with RESTORE, stream-policies would act before the stream has its own rules
 		return c.settle(t, string(k.Name), c.buildWith(read, s.of(read.Stream), func(b *builder) { b.value(read) }))
 	}
 	return c.load(t, read)
@@ -99,6 +99,9 @@ func (c *comparer) restoreAsItIs(t *Tally, k *rdb.Key, payload []byte, s setting
 			_, err = c.target.do(words...)
 		}
 	}
+	if err == nil && s.local != nil {
+		_, err = c.target.do(append([]string{"XCFGSET", key}, s.local...)...)
+	}
 	if vanished(err) {
 		return nil
 	}
@@ -109,14 +112,16 @@ func (c *comparer) restoreAsItIs(t *Tally, k *rdb.Key, payload []byte, s setting
 // those that the stream has been given in the target.
 func (c *comparer) fetchStream(t *Tally, k *rdb.Key) (err error) {
 	key := string(k.Name)
-	var s settings
-	if c.fromMillrace {
+	s, err := readSettings(c.target, key)
+	local := s.localLimits()
+	if err == nil && c.fromMillrace {
 		s, err = readSettings(c.source.pool, key)
-	} else {
-		s, err = readSettings(c.target, key)
 	}
 	if err != nil {
 		return err
+	}
+	if s.mayTier() {
+		s.local = local
 	}
 	if c.fromMillrace && s.partitioned() {
 		return c.leaveOutStream(t, "partitioned streams, which an export or a mirror can copy", key)

@@ -21,6 +21,9 @@ var groupOptions = []string{"ack-timeout", "backoff", "max-deliveries", "dead-le
 type settings struct {
 	policy resp.Value   // the reply to XINFO STREAM key POLICY
 	groups []resp.Value // the rows of XINFO GROUPS key POLICY
+	// local has the LOCAL options of XCFGSET that the key has in the target. Those of a source are never copied,
+	// because each cluster has its own disks, and may have no bucket.
+	local []string
 }
 
 // readSettings returns the settings of a stream. There are none if key is no stream, or if the server has no policies.
@@ -60,6 +63,21 @@ func (s settings) limits(key string) []string {
 		words = append(words, option, s.own(option))
 	}
 	return words
+}
+
+// localLimits returns the LOCAL options that XCFGSET has given to the stream, each with its value.
+func (s settings) localLimits() (words []string) {
+	for _, option := range []string{"local-maxbytes", "local-maxage"} {
+		if value := s.own(option); value != "DEFAULT" {
+			words = append(words, option, value)
+		}
+	}
+	return words
+}
+
+// mayTier reports whether a copy of the stream can have a local limit.
+func (s settings) mayTier() bool {
+	return field(s.policy, "compact") == "" && field(s.policy, "compact-suspended") == "" && s.number("expiring") == 0
 }
 
 // others returns the commands that give the other settings to the stream at key.
