@@ -101,6 +101,11 @@ func (b *run) clusterTime(ctx context.Context) (nowMS int64, err error) {
 	if err == nil && cluster.ClusterID != b.m.Cluster {
 		err = errOtherCluster
 	}
+	if err == nil && cluster.Tier.Marker != "" && !b.held.Load() { // it has got its bucket since the backup
+		ctx, cancel := context.WithTimeout(ctx, time.Second) // the records must not wait for the bucket
+		defer cancel()
+		_ = b.holdFrom(ctx, 0) // otherwise before the next segment
+	}
 	return cluster.nowMS, err
 }
 

@@ -45,6 +45,7 @@ type run struct {
 	views          []view
 	tookFile       *atomic.Pointer[time.Time] // when the store last took a file
 	silent         atomic.Bool                // the store has been silent for maxSilence
+	held           atomic.Bool                // the nodes have written the hold
 	read           map[uint32]int64           // the index up to which each shard's log is read
 	archivedMS     atomic.Int64               // the end of the newest segment
 }
@@ -94,7 +95,11 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 		if err := b.present(ctx, b.m.pieces(), piecesDir); err != nil {
 			return err
 		}
-		return b.publish(ctx, manifestFile(b.m.ID), &b.m)
+		if err := b.publish(ctx, manifestFile(b.m.ID), &b.m); err != nil {
+			return err
+		}
+		b.holdAfterwards(ctx)
+		return nil
 	})
 	if b.silent.Load() && admin.Refused(err, "ERR") { // a node has probably closed its views, and cannot know why
 		err = fmt.Errorf("%w, and then: %w", errViewsLost, err)
@@ -134,6 +139,9 @@ func (b *run) begin(ctx context.Context) error {
 		return fmt.Errorf("the repository has backups of cluster %.8s, and this is %.8s: give each cluster its own", earlier[0].Cluster, cluster.ClusterID)
 	}
 	b.earlier = earlier
+	if err := b.hold(ctx, cluster.Map); err != nil { // before the views, so that no object of theirs is deleted meanwhile
+		return err
+	}
 	if b.m.Map, err = b.putPiece(ctx, piecesDir, cluster.encoded); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@
 // A repository has these files:
 //
 //	repository.json          the format, and the public keys for encryption
+//	hold.json                the name of the hold that protects cold entries; only for a cluster with tiered storage
 //	pieces/ab/abcd…          a piece of a shard's state or records (shard/backup.go), named by its SHA-256
 //	backups/ID.json          a manifest: the pieces of one backup; it is written last
 //	logs/ID/00000001.json    a segment: the pieces with the records of the next seconds after that backup

@@ -15,6 +15,8 @@ import (
 
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
+
+	"millrace/internal/tier"
 )
 
 const (
@@ -42,8 +44,10 @@ type Repository struct {
 	// Fatal must end the process. Visit calls it if the disk of its temporary directory fails or is full, because
 	// the database cannot return that error. Without it, Visit panics then.
 	Fatal func(error)
-	// Temporary says that the repository is removed after use. Its backups are not reported to the nodes.
+	// Temporary says that the repository is removed after use. Its backups are not reported to the nodes, and get no hold.
 	Temporary bool
+	// Tier is the bucket with the cold entries of the backups, or nil. Only a restore, an export and a check need it.
+	Tier *tier.Bucket
 
 	store      Store
 	bucket     *bucket // the store, if it is one: it has storage classes, and deletes many files at once
@@ -181,6 +185,9 @@ func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {
 	}
 	return content, nil
 }
+
+// Readable reports whether r is not encrypted, or has identities.
+func (r *Repository) Readable() bool { return r.recipients == nil || r.Identities != nil }
 
 // hasKey reports whether one of the identities belongs to a recipient. It tells a wrong key from a
 // piece with a damaged header, for which age returns the same error.

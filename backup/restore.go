@@ -11,8 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/cold"
 	"millrace/kv"
-	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/raftlog/disk"
 	"millrace/shard"
@@ -127,7 +127,7 @@ func (r *Repository) eachPiece(ctx context.Context, pieces []Piece, use func(Pie
 	return nil
 }
 
-// Visit rebuilds p in a temporary directory, and calls visit with the state and the slots of each shard.
+// Visit rebuilds p in a temporary directory, and calls visit with the state and the slots of each shard. The state reads cold entries from Tier.
 func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Reader, first, last uint16) error) error {
 	return r.visit(ctx, p, false, visit)
 }
@@ -140,6 +140,9 @@ func (r *Repository) VisitSettled(ctx context.Context, p *Point, visit func(stat
 
 func (r *Repository) visit(ctx context.Context, p *Point, settled bool, visit func(state kv.Reader, first, last uint16) error) (err error) {
 	m, err := r.Map(ctx, p)
+	if err == nil {
+		err = r.CheckTier(ctx, m)
+	}
 	if err != nil {
 		return err
 	}
@@ -153,13 +156,16 @@ func (r *Repository) visit(ctx context.Context, p *Point, settled bool, visit fu
 		return err
 	}
 	defer db.Close()
+	view := r.newColdView(ctx, db.DB)
 	if err = r.Rebuild(ctx, p, db.DB); err == nil && settled {
-		err = settle(ctx, db.DB, m, p.Time.UnixMilli())
+		c := newScratchCluster(db.DB, m, p.Time.UnixMilli())
+		c.view, c.stored = view, func(ref cold.Ref) ([]byte, error) { return r.storedBlock(ctx, ref) }
+		err = c.settle(ctx)
 	}
 	for i := 0; err == nil && i < len(m.Shards); i++ {
-		err = visit(pebblekv.Reader{R: db.DB}, m.Shards[i].First, m.Shards[i].Last)
+		err = visit(view, m.Shards[i].First, m.Shards[i].Last)
 	}
-	return err
+	return view.explain(err)
 }
 
 // abandon returns the function for a failure of the database in dir. It removes dir, so that the disk does not stay full, and calls r.Fatal.
@@ -177,12 +183,15 @@ func (r *Repository) abandon(dir string) func(disk.Class, error) {
 	}
 }
 
-// VerifyDeep rebuilds p, and checks that the counts and indexes of all values agree.
+// VerifyDeep rebuilds p, and checks that the counts and indexes of all values agree. With Tier, it also reads all cold blocks.
 func (r *Repository) VerifyDeep(ctx context.Context, p *Point) error {
 	return r.Visit(ctx, p, func(state kv.Reader, first, last uint16) error {
 		if err := stream.Check(state, first, last); err != nil {
 			return damaged(manifestFile(p.Backup.ID), err)
 		}
-		return nil
+		if r.Tier == nil {
+			return nil
+		}
+		return r.verifyCold(ctx, state, first, last, p.Time.UnixMilli())
 	})
 }

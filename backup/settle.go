@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/call"
+	"millrace/internal/cold"
 	"millrace/internal/courier"
 	"millrace/internal/fanout"
 	"millrace/kv/pebblekv"
@@ -23,11 +24,15 @@ const (
 	settlePause = time.Second
 	// settleRounds bounds the sweeps over all shards. An intent needs another one only if it waits for that of a later shard.
 	settleRounds = 100
+	// maxLoads bounds how often one write is repeated with further cold blocks. Beyond it, the moment cannot be settled.
+	maxLoads = 4096
 )
 
 // scratchCluster is a fanout.Cluster of the rebuilt states of all shards, without Raft. Its shards are numbered from 0, and share one clock.
 type scratchCluster struct {
 	db     *pebble.DB
+	view   coldView                       // of db
+	stored func(cold.Ref) ([]byte, error) // fetches a block that a write needs
 	shards []placement.Shard
 	states []*stream.State
 	nowMS  int64
@@ -35,22 +40,22 @@ type scratchCluster struct {
 }
 
 func newScratchCluster(db *pebble.DB, m *placement.Map, nowMS int64) *scratchCluster {
-	c := &scratchCluster{db: db, shards: m.Shards, nowMS: nowMS}
+	c := &scratchCluster{db: db, view: coldView{Reader: pebblekv.Reader{R: db}}, shards: m.Shards, nowMS: nowMS}
+	c.stored = func(cold.Ref) ([]byte, error) { return nil, ErrNoTier }
 	for _, s := range m.Shards {
 		c.states = append(c.states, stream.NewState(s.First, s.Last))
 	}
 	return c
 }
 
-// settle finishes the open intents of the states in db, as the leaders of a restored cluster would.
-func settle(ctx context.Context, db *pebble.DB, m *placement.Map, nowMS int64) error {
-	c := newScratchCluster(db, m, nowMS)
+// settle finishes the open intents of the states, as the leaders of a restored cluster would.
+func (c *scratchCluster) settle(ctx context.Context) error {
 	var stuck error // a later sweep may get further
 	for range settleRounds {
 		c.Sleep(settlePause)
 		settled := true
 		for i, s := range c.states {
-			open, _, err := s.OpenIntents(pebblekv.Reader{R: db})
+			open, _, err := s.OpenIntents(c.view)
 			if err = cmp.Or(err, c.err, ctx.Err()); err != nil {
 				return err
 			}
@@ -92,27 +97,47 @@ func (c *scratchCluster) Do(calls []fanout.Call) []call.Result {
 func (c *scratchCluster) run(one fanout.Call) ([]byte, error) {
 	s := c.states[one.Shard]
 	if one.Kind == call.Read {
-		replies, refusal, err := s.Read(pebblekv.Reader{R: c.db}, c.nowMS, one.Cmds)
+		replies, refusal, err := s.Read(c.view, c.nowMS, one.Cmds)
 		if err != nil {
 			return nil, err
 		}
 		return encodeReply(one, replies, refusal), nil
 	}
+	for range maxLoads {
+		reply, miss, err := c.apply(s, one)
+		if err != nil || miss == nil {
+			return reply, err
+		}
+		for _, ref := range miss.Need {
+			stored, err := c.stored(ref)
+			if err == nil {
+				_, _, err = c.apply(s, fanout.Call{Proto: one.Proto, Cmds: [][][]byte{cold.LoadCommand(ref, stored)}})
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return nil, errors.New("a transaction that is under way at this moment needs too many cold entries; choose another moment")
+}
+
+// apply runs a write. If it returns a miss, the write was undone.
+func (c *scratchCluster) apply(s *stream.State, one fanout.Call) ([]byte, *cold.Miss, error) {
 	b := c.db.NewIndexedBatch()
 	defer b.Close()
 	batch := pebblekv.NewBatch(b)
 	replies, refusal, err := s.Apply(batch, c.nowMS, one.Cmds)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	reply := encodeReply(one, replies, refusal)
+	reply, miss := encodeReply(one, replies, refusal), s.Missed()
 	if err := s.Flush(batch); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	err = b.Commit(pebble.NoSync)
 	s.Committed()
 	s.Touched()
-	return reply, err
+	return reply, miss, err
 }
 
 func encodeReply(one fanout.Call, replies []resp.Value, refusal *resp.Value) []byte {

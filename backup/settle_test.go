@@ -116,7 +116,7 @@ func TestPartitionsAndIntents(t *testing.T) {
 	t.Run("export", func(t *testing.T) {
 		db, m := must(pebble.Open(t.TempDir(), nil)), must(a.Map(t.Context(), p))
 		defer db.Close()
-		if err := cmp.Or(a.Rebuild(t.Context(), p, db), leaveOpen(db, m), settle(t.Context(), db, m, time.Now().UnixMilli())); err != nil {
+		if err := cmp.Or(a.Rebuild(t.Context(), p, db), leaveOpen(db, m), newScratchCluster(db, m, time.Now().UnixMilli()).settle(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		streams := exportOf(t, db)

@@ -21,6 +21,7 @@ import (
 // MILLRACE BACKUP lets package backup read the cluster through one node. Unlike other subcommands, these answer arrays, because pieces are large:
 //
 //	MAP                              the cluster map, this node's time
+//	HOLD name from repository        see backupHolds
 //	OPEN token shard                 opens a view on the leader: its node, index, clock
 //	SUM|READ token shard node key    the SHA-256 or the bytes of a piece of that view, its size, the next key
 //	LOG shard after until            a piece of records, its last index, 1 if it reaches the time

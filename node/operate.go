@@ -32,6 +32,7 @@ func (s *services) operations() subcommands {
 		"digest get":   {usage: "DIGEST GET shard token", summary: "Show how far they are, and in which slots they differ.", min: 2, max: 2, run: s.digests.get},
 
 		"backup map":      {usage: "BACKUP MAP", summary: "For millrace backup: the cluster map.", run: s.backups.clusterMap},
+		"backup hold":     {usage: "BACKUP HOLD name from repository", summary: "Keep all cold entries that are in use from a time on, in ms.", min: 3, max: 3, run: s.holds.put},
 		"backup open":     {usage: "BACKUP OPEN token shard", summary: "Open a view of a shard.", min: 2, max: 2, run: s.backups.open},
 		"backup sum":      {usage: "BACKUP SUM token shard node key", summary: "The checksum of a piece of that view.", min: 4, max: 4, run: s.backups.piece("sum")},
 		"backup read":     {usage: "BACKUP READ token shard node key", summary: "The piece itself.", min: 4, max: 4, run: s.backups.piece("read")},

@@ -16,6 +16,7 @@ type services struct {
 	credentials *credentials
 	backups     *backups
 	catalog     *backupCatalog
+	holds       backupHolds
 	mirrors     *mirrors
 	tier        *tierOperator
 	couriers    *couriers
@@ -36,6 +37,7 @@ func (n *Node) newServices() *services {
 	s.credentials.useForSessions(cfg.Secret)
 	s.backups = &backups{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, caller: caller, gatherer: g, clock: &n.clock}
 	s.backups.sets = make(map[string]*viewSet)
+	s.holds = backupHolds{tier: n.tier, shards: shards}
 	s.catalog = &backupCatalog{gatherer: g, clock: &n.clock, archive: s.backups.archiveStatus}
 	s.mirrors = &mirrors{log: n.log, members: ms, replicas: replicas, shards: shards, gatherer: g, certs: &n.certs, passwordFile: cfg.MirrorPasswordFile}
 	s.mirrors.puller = s.mirrors.newPuller()

@@ -57,9 +57,10 @@ func (tx *Tx) exportStream(h *Head) (*rdb.Stream, []*Head, error) {
 }
 
 // exportedPolicy returns the rules of h. No file has stream-policies, so its rules count as the stream's own.
+// The local limits stay behind, because they suit only the disks of this cluster.
 func (h *Head) exportedPolicy() []byte {
-	if h.policy != nil && !h.policy.empty() {
-		return h.policy.ruleSet.append(nil)
+	if p := h.policy; p != nil && (p.own.withoutLocal() != ruleSet{} || p.given.withoutLocal() != ruleSet{}) {
+		return new(p.withoutLocal()).append(nil)
 	}
 	return h.policy.rules()
 }

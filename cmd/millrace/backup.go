@@ -20,6 +20,7 @@ import (
 	"millrace/backup"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/node/offline"
+	"millrace/placement"
 )
 
 func backupCommand() *cobra.Command {
@@ -52,6 +53,9 @@ func openRepository(ctx context.Context, cmd *cobra.Command, address string) (*b
 	}
 	r, err := backup.Open(ctx, store)
 	if err != nil {
+		return nil, err
+	}
+	if r.Tier, err = openTier(cmd); err != nil {
 		return nil, err
 	}
 	r.Progress = byteProgress()
@@ -230,15 +234,19 @@ func backupVerifyCommand() *cobra.Command {
 		if err == nil {
 			err = check(in.ctx, p)
 		}
+		var ofCold string
+		if err == nil {
+			ofCold, err = tierVerdict(in.ctx, r, p, deep)
+		}
 		if err != nil {
 			return err
 		}
-		defer in.cmd.PrintErrf("Verified backup %s: %s.\n", p.Backup.ID, verdict)
+		defer in.cmd.PrintErrf("Verified backup %s: %s.%s\n", p.Backup.ID, verdict, ofCold)
 		return o.printBackups(in.out, rowOf(p.Backup, p.Time))
 	})
 	atFlag(cmd, &at)
 	cmd.Flags().BoolVar(&deep, "deep", false, "rebuild all data in TMPDIR, and check every sum and count")
-	return cmd
+	return tierFlags(cmd)
 }
 
 func backupPruneCommand() *cobra.Command {
@@ -274,7 +282,7 @@ func backupPruneCommand() *cobra.Command {
 
 func backupRestoreCommand() *cobra.Command {
 	var o operator
-	at := ""
+	at, withoutTier := "", false
 	cmd := o.repositoryVerb("restore REPOSITORY DIRECTORY", "Fill an empty data directory, for the first node of a new cluster", func(in *invocation, r *backup.Repository) error {
 		p, err := findMoment(in.ctx, in.cmd, r, at)
 		if err != nil {
@@ -287,14 +295,47 @@ func backupRestoreCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		syscall.Umask(0o077)
-		log, _, _ := newLogger("warn", "auto") // fails only for other words
-		if err := offline.Restore(in.args[1], m, log, func(db *pebble.DB) error { return r.Rebuild(in.ctx, p, db) }); err != nil {
+		hold, objects, err := restore(in, r, p, m, withoutTier)
+		if err != nil {
 			return err
 		}
 		defer in.cmd.PrintErrf("Start millrace server --data %s. Then start empty nodes with --join: until they have their copies, this is the only one.\n", in.args[1])
-		return o.printBackups(in.out, rowOf(p.Backup, p.Time))
+		return cmp.Or(o.printBackups(in.out, rowOf(p.Backup, p.Time)), adviseOnCold(in.cmd, m, hold, objects))
 	})
 	atFlag(cmd, &at)
-	return cmd
+	cmd.Flags().BoolVar(&withoutTier, "without-tier", false, "restore a cluster with tiered storage although --tier is not given, so that no hold protects its cold entries")
+	return tierFlags(cmd)
+}
+
+// restore fills the data directory with p, whose map is m. If the state has cold entries and r a bucket, it leaves a hold there.
+func restore(in *invocation, r *backup.Repository, p *backup.Point, m *placement.Map, withoutTier bool) (hold string, objects backup.ColdObjects, err error) {
+	unprotected := r.Tier == nil && !withoutTier
+	switch {
+	case r.Tier != nil && withoutTier:
+		return "", objects, usageError("give --tier or --without-tier, not both")
+	case unprotected && m.Tier.Marker != "":
+		return "", objects, errRestoreNeedsTier
+	case r.Tier != nil: // first, because a prune may end the repository's hold during a long restore
+		if err = r.CheckTier(in.ctx, m); err == nil {
+			hold, err = holdPeriod(in.ctx, r.Tier, "restore", "a cluster restored from backup "+p.Backup.ID+" of cluster "+m.ClusterID, p.Time, p.Time)
+		}
+		if err != nil {
+			return "", objects, err
+		}
+	}
+	syscall.Umask(0o077)
+	log, _, _ := newLogger("warn", "auto") // fails only for other words
+	err = offline.Restore(in.args[1], m, log, func(db *pebble.DB) (err error) {
+		if err = r.Rebuild(in.ctx, p, db); err == nil {
+			objects, err = r.CountCold(in.ctx, p, m, db)
+		}
+		if err == nil && unprotected && objects.Needed > 0 { // the bucket is newer than the backup that the archive begins with
+			err = errRestoreNeedsTier
+		}
+		return err
+	})
+	if hold != "" && (err != nil || objects.Needed == 0) {
+		releaseHold(in.cmd, r.Tier, hold)
+	}
+	return hold, objects, err
 }

@@ -19,7 +19,7 @@ import (
 func exportCommand() *cobra.Command {
 	var o operator
 	var from, at, match string
-	cmd := rateFlag(identityFlag(o.endless(o.command("export FILE", "Write all keys at one moment to FILE.rdb, which Redis loads, or to FILE.jsonl", argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
+	cmd := rateFlag(tierFlags(identityFlag(o.endless(o.command("export FILE", "Write all keys at one moment to FILE.rdb, which Redis loads, or to FILE.jsonl", argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
 		ending := filepath.Ext(args[0])
 		switch _, err := os.Lstat(args[0]); {
 		case ending != ".rdb" && ending != ".jsonl":
@@ -31,8 +31,12 @@ func exportCommand() *cobra.Command {
 		}
 		cleanUp := func() {}
 		if from == "" {
+			release, err := holdForExport(ctx, cmd)
+			if err != nil {
+				return err
+			}
 			dir, err := o.temporaryBackup(ctx, cmd)
-			cleanUp = func() { _ = os.RemoveAll(dir) }
+			cleanUp = func() { _ = os.RemoveAll(dir); release() }
 			defer cleanUp()
 			if err != nil {
 				return err
@@ -58,7 +62,7 @@ func exportCommand() *cobra.Command {
 		}
 		defer warnOfNoKeys(cmd, counts, migrate.Pattern(match))
 		return cmp.Or(o.printCounts(cmd.OutOrStdout(), counts), leftOut(counts))
-	}))))
+	})))))
 	cmd.Long, cmd.ValidArgsFunction = cmd.Short+".\nTMPDIR needs room for up to two copies of the data. The exit code is 10 if the file cannot hold everything.", nil
 	atFlag(cmd, &at)
 	cmd.Flags().StringVar(&from, "from-backup", "", "`repository` to read instead of the cluster")

@@ -1,0 +1,159 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+	"golang.org/x/sync/errgroup"
+
+	"millrace/internal/cold"
+	"millrace/internal/tier"
+	"millrace/kv"
+	"millrace/kv/pebblekv"
+	"millrace/placement"
+	"millrace/stream"
+)
+
+// ErrNoTier is wrapped by the error of work that needs cold entries, in a repository without Tier.
+var ErrNoTier = errors.New("a backup does not contain cold entries: name the bucket of the cluster with --tier")
+
+// coldView is a rebuilt state. Its reads fetch cold blocks, if there is a source.
+type coldView struct {
+	pebblekv.Reader
+	source *tier.Source
+}
+
+func (r *Repository) newColdView(ctx context.Context, db *pebble.DB) coldView {
+	v := coldView{Reader: pebblekv.Reader{R: db}}
+	if r.Tier != nil {
+		v.source = r.Tier.Source(ctx)
+	}
+	return v
+}
+
+// ColdBlock implements cold.Source.
+func (v coldView) ColdBlock(ref cold.Ref) *cold.Block {
+	if v.source == nil {
+		return nil
+	}
+	return v.source.ColdBlock(ref)
+}
+
+// explain adds the cause to an error that is a miss.
+func (v coldView) explain(err error) error {
+	if _, missed := errors.AsType[*cold.Miss](err); !missed {
+		return err
+	}
+	if v.source == nil {
+		return fmt.Errorf("%w: %w", err, ErrNoTier)
+	}
+	return asDamage(cmp.Or(v.source.Err(), err))
+}
+
+// asDamage makes the error of a lost block an ErrDamaged.
+func asDamage(err error) error {
+	if _, lost := errors.AsType[*cold.Lost](err); lost {
+		return fmt.Errorf("%w: TIERLOST %w", ErrDamaged, err)
+	}
+	return err
+}
+
+// storedBlock returns a block as Tier has it.
+func (r *Repository) storedBlock(ctx context.Context, ref cold.Ref) ([]byte, error) {
+	if r.Tier == nil {
+		return nil, ErrNoTier
+	}
+	stored, err := r.Tier.Get(ctx, ref)
+	return stored, asDamage(err)
+}
+
+// CheckTier returns an error unless Tier is the bucket of the cluster with the map m. It does nothing without Tier.
+func (r *Repository) CheckTier(ctx context.Context, m *placement.Map) error {
+	if r.Tier == nil {
+		return nil
+	}
+	if m.Tier.Marker != "" { // an archive may reach from before the first marker
+		r.Tier.Expect(m.Tier.Marker)
+	}
+	if err := r.Tier.Check(ctx); err != nil {
+		return fmt.Errorf("--tier: %w", err)
+	}
+	return nil
+}
+
+// IsHeld reports whether a hold in Tier protects the cold entries of p.
+func (r *Repository) IsHeld(ctx context.Context, p *Point) (bool, error) {
+	holds, err := r.Tier.Holds(ctx)
+	atMS := uint64(p.Time.UnixMilli())
+	return slices.ContainsFunc(holds, func(h tier.Hold) bool { return h.Covers(atMS, atMS) }), err
+}
+
+// eachSegment calls visit with the segments of a rebuilt shard. It leaves out uploads that were under way.
+func eachSegment(state kv.Reader, first, last uint16, nowMS int64, visit func(*cold.Segment) error) error {
+	s := stream.NewState(first, last)
+	for cursor := []byte(nil); ; {
+		replies, refusal, err := s.Read(state, nowMS, [][][]byte{cold.SegmentsCommand(cursor)})
+		if err != nil {
+			return err
+		}
+		if refusal != nil {
+			return fmt.Errorf("list the segments: %s", refusal.Str)
+		}
+		page, err := cold.ParseSegments(replies[0])
+		for i := 0; err == nil && i < len(page.Segments); i++ {
+			if len(page.Segments[i].Rows) > 0 {
+				err = visit(&page.Segments[i])
+			}
+		}
+		if cursor = page.Next; err != nil || len(cursor) == 0 {
+			return err
+		}
+	}
+}
+
+// ColdObjects counts the objects with cold entries that a state needs.
+type ColdObjects struct {
+	Needed, Missing int
+	FirstMissing    string
+}
+
+// CountCold counts the objects that the state of p in db needs. With Tier, it also counts those that the bucket lacks.
+func (r *Repository) CountCold(ctx context.Context, p *Point, m *placement.Map, db *pebble.DB) (n ColdObjects, err error) {
+	var have map[string]tier.Object
+	if r.Tier != nil {
+		have, err = r.Tier.List(ctx)
+	}
+	for i := 0; err == nil && i < len(m.Shards); i++ {
+		err = eachSegment(pebblekv.Reader{R: db}, m.Shards[i].First, m.Shards[i].Last, p.Time.UnixMilli(), func(s *cold.Segment) error {
+			n.Needed++
+			if _, ok := have[s.Object]; !ok && r.Tier != nil {
+				n.Missing, n.FirstMissing = n.Missing+1, cmp.Or(n.FirstMissing, s.Object)
+			}
+			return ctx.Err()
+		})
+	}
+	return n, err
+}
+
+// verifyCold reads each cold block of a rebuilt shard from Tier, and checks its sum.
+func (r *Repository) verifyCold(ctx context.Context, state kv.Reader, first, last uint16, nowMS int64) error {
+	read := int64(0)
+	return eachSegment(state, first, last, nowMS, func(s *cold.Segment) error {
+		reading, ctx := errgroup.WithContext(ctx)
+		reading.SetLimit(transfers)
+		for _, ref := range s.Refs() {
+			reading.Go(func() error {
+				_, err := r.storedBlock(ctx, ref)
+				return err
+			})
+		}
+		err := reading.Wait()
+		read += s.Size()
+		r.report(read, 0)
+		return err
+	})
+}

@@ -1,0 +1,82 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"time"
+
+	"millrace/placement"
+)
+
+// A backup has the manifests of cold entries, and none of their objects. So the nodes keep a hold for each repository in the bucket
+// of tiered storage. It begins at the oldest backup and has no end, which also protects archives and the backup under way.
+
+// holdFile has the name of the repository's hold. An address would not do, because two machines may have the same path.
+const holdFile = "hold.json"
+
+// hold makes the nodes write the hold, if the cluster has a bucket. The caller has the lock of a backup.
+func (b *run) hold(ctx context.Context, cluster *placement.Map) error {
+	if cluster.Tier.Marker == "" || b.Temporary {
+		return nil
+	}
+	fromMS, err := b.oldestNeeded(ctx)
+	if err == nil {
+		err = b.holdFrom(ctx, fromMS)
+	}
+	return err
+}
+
+// holdFrom makes the nodes write the hold with a start. Zero protects all objects.
+func (b *run) holdFrom(ctx context.Context, fromMS int64) error {
+	name, err := b.holdName(ctx)
+	if err == nil {
+		_, err = b.cluster.ask(ctx, "HOLD", name, fromMS, fmt.Sprintf("%.500s", b.address()))
+	}
+	if err != nil {
+		return fmt.Errorf("protect the cold entries of the backups: %w", err)
+	}
+	b.held.Store(true)
+	return nil
+}
+
+// holdName returns the name of the repository's hold, and chooses one the first time.
+func (r *Repository) holdName(ctx context.Context) (name string, err error) {
+	err = r.getJSON(ctx, holdFile, &name)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrDamaged) { // a hold under a lost name stays until an operator releases it
+		name = "backup-" + strings.ToLower(rand.Text()[:12])
+		err = r.putJSON(ctx, holdFile, name)
+	}
+	return name, err
+}
+
+// oldestNeeded returns the time of the oldest backup, even a damaged one. It returns zero if there is none, or if another
+// backup is under way, because that one may have an earlier moment than all that are complete.
+func (r *Repository) oldestNeeded(ctx context.Context) (ms int64, err error) {
+	locks, err := r.store.List(ctx, locksDir) // first, because a backup writes its manifest before it gives up its lock
+	if err != nil || len(locks) > 1 {
+		return 0, err
+	}
+	ids, err := r.published(ctx, backupsDir)
+	for _, id := range ids {
+		if at, e := time.Parse(idLayout, id); e == nil {
+			return at.UnixMilli(), err
+		}
+	}
+	return 0, err
+}
+
+// holdAfterwards narrows the hold of a first backup to its moment. It also writes the hold of a cluster that has got its bucket during the backup.
+func (b *run) holdAfterwards(ctx context.Context) {
+	if len(b.earlier) > 0 && b.held.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, keepEvery)
+	defer cancel()
+	if cluster, err := b.cluster.overview(ctx); err == nil {
+		_ = b.hold(ctx, cluster.Map) // the backup is complete, and the next one writes the hold again
+	}
+}

@@ -1,0 +1,75 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"strconv"
+	"time"
+
+	"millrace/call"
+	"millrace/command"
+	"millrace/internal/cold"
+	"millrace/internal/tier"
+	"millrace/resp"
+)
+
+// putHoldTimeout bounds the write of a hold. After it, the tool turns to another node.
+const putHoldTimeout = 5 * time.Second
+
+// repositoryHold matches the names that BACKUP HOLD takes, so that it cannot replace the hold of a restored cluster.
+var repositoryHold = regexp.MustCompile(`^backup-[a-z0-9]{1,32}$`)
+
+// backupHolds runs MILLRACE BACKUP HOLD. The nodes write the hold of a repository, so that the tool needs no access to their bucket.
+type backupHolds struct {
+	tier   *tiering // nil without a bucket
+	shards *shardClient
+}
+
+// MILLRACE BACKUP HOLD name from repository
+func (h backupHolds) put(ctx context.Context, argv []string) resp.Value {
+	fromMS, err := strconv.ParseUint(argv[1], 10, 63)
+	switch {
+	case err != nil:
+		return command.ErrNotInteger
+	case !repositoryHold.MatchString(argv[0]):
+		return resp.Err("ERR the name of a repository's hold is backup- and up to 32 small letters or digits")
+	case len(argv[2]) > 2*maxAddressBytes:
+		return resp.Err("ERR the name of the repository is too long")
+	}
+	ctx, cancel := context.WithTimeout(ctx, putHoldTimeout)
+	defer cancel()
+	if h.tier == nil {
+		err = h.checkNothingCold(ctx)
+	} else if err = h.tier.keeper.Check(ctx); err == nil {
+		err = h.tier.bucket.PutHold(ctx, tier.Hold{Name: argv[0], Note: "the backups in " + argv[2], FromMS: fromMS})
+	}
+	if err != nil {
+		return resp.Err("TRYAGAIN the hold was not written: " + err.Error())
+	}
+	return resp.Array()
+}
+
+// checkNothingCold returns nil if no shard has a segment, so that a cluster which has given its bucket up can still be backed up.
+func (h backupHolds) checkNothingCold(ctx context.Context) error {
+	shards := h.shards.members.maps.Table().Shards()
+	if len(shards) == 0 {
+		return errNoCluster
+	}
+	for _, s := range shards {
+		for cursor, more := []byte(nil), true; more; more = len(cursor) > 0 {
+			v, err := h.shards.caller.do(ctx, s.ID, call.Read, cold.SegmentsCommand(cursor)...)
+			if err != nil {
+				return err
+			}
+			page, err := cold.ParseSegments(v)
+			if err != nil {
+				return err
+			}
+			if cursor = page.Next; len(page.Segments) > 0 {
+				return errors.New("the cluster has cold entries, and this node runs without --tier")
+			}
+		}
+	}
+	return nil
+}
