@@ -284,6 +284,9 @@ func (l *lane) answered(j *Job, res call.Result) {
 		}
 		if out == done {
 			l.hops = 0
+			if errors.Is(j.err, call.ErrCold) { // the jobs behind it have waited for its blocks
+				l.extend()
+			}
 		}
 		j.Owner.Complete(res)
 	case l.canceled:

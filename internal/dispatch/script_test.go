@@ -21,7 +21,7 @@ import (
 //
 // The first letter of a job's name is its kind: w for Write, r for Read, s for a stale read, b for
 // Block, a for Admin. When shard 1 is split, names that end in x go to shard 2, and those that end in y
-// to shard 3. The nodes are a, b and c, and "a@1" is node a in term 1.
+// to shard 3. The nodes are a, b and c, and "a@1" is node a in term 1. The last letter of a name is also its stream.
 //
 //	leader NODE=TERM [shard=N]       gives a hint; the default shard is 1
 //	forget                           drops the hint
@@ -45,6 +45,7 @@ func TestScripts(t *testing.T) {
 var failures = map[string]error{
 	"overloaded": call.ErrOverloaded, "notsent": call.ErrNotSent, "indoubt": call.ErrInDoubt, "toolarge": call.ErrTooLarge,
 	"moved": call.ErrMoved, "canceled": call.ErrCanceled, "noshard": call.ErrNoShard, "noleader": &call.NotLeader{},
+	"cold": call.ErrCold,
 }
 
 var kinds = map[byte]call.Kind{'w': call.Write, 'r': call.Read, 's': call.Read, 'b': call.Block, 'a': call.Admin}
@@ -75,6 +76,7 @@ func newScript() *script {
 			shard, ok := map[byte]uint32{'x': 2, 'y': 3}[name[len(name)-1]]
 			return shard, ok
 		},
+		ColdKeys:     func(cmds [][][]byte) [][]byte { return [][]byte{cmds[0][0][len(cmds[0][0])-1:]} },
 		RetryTimeout: 5 * time.Second, OutageTimeout: 100 * time.Millisecond, ReadsPerCall: 3,
 	})
 	s.d.start = func(*resolver) {}
