@@ -37,7 +37,7 @@ var setting = Command{
 			if refusal := checkPolicies(argv[2]); refusal != nil {
 				return *refusal, nil
 			}
-			if tx.Level < level.Three && anyRule(argv[2], ruleSet.hasLocal) {
+			if tx.Level < level.Three && anyRule(argv[2], func(r policyRule) bool { return r.namesLocal }) {
 				return errLocalLevel, nil
 			}
 			return resp.OK, tx.setPolicies(argv[2])

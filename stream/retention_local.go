@@ -163,11 +163,11 @@ func OptionsNeedTier(options [][]byte) bool {
 // PoliciesNeedTier reports whether text is a valid value of stream-policies in which a rule has a local limit.
 func PoliciesNeedTier(text string) bool {
 	plain, err := plainPolicies(text)
-	return err == nil && anyRule([]byte(plain), ruleSet.tiers)
+	return err == nil && anyRule([]byte(plain), func(r policyRule) bool { return r.rules.tiers() })
 }
 
 // anyRule reports whether f holds for a rule in the plain text of stream-policies.
-func anyRule(text []byte, f func(ruleSet) bool) bool {
+func anyRule(text []byte, f func(policyRule) bool) bool {
 	rules, _ := parsePolicies(text)
-	return slices.ContainsFunc(rules, func(r policyRule) bool { return f(r.rules) })
+	return slices.ContainsFunc(rules, f)
 }

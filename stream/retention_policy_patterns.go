@@ -27,6 +27,8 @@ import (
 type policyRule struct {
 	pattern []byte
 	rules   ruleSet
+	// namesLocal says that the text has a local limit, if only with DEFAULT. Release 0.1 refuses such a rule.
+	namesLocal bool
 }
 
 // The bounds of stream-policies. A pattern that takes more work than maxRuleWork on a name does not fit it.
@@ -71,7 +73,7 @@ func parsePolicies(text []byte) (rules []policyRule, fault string) {
 				return wrong(string(bytes.TrimPrefix(refusal.Str, []byte("ERR "))))
 			}
 		}
-		rule := policyRule{pattern: words[0]}
+		rule := policyRule{pattern: words[0], namesLocal: change.hasLocal()}
 		change.apply(&rule.rules)
 		rules = append(rules, rule)
 	}
