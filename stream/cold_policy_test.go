@@ -3,6 +3,7 @@ package stream_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -454,5 +455,35 @@ func TestRandomTrimsOfColdEntries(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A mirror's copy follows its own local limit, although its other rules wait for the promotion.
+func TestMirroredStreamUploads(t *testing.T) {
+	r := newLocalRig(t)
+	r.add(150, 100)
+	r.script("_MIRROR m following s host:1 c => +OK")
+	r.setPolicies("s LOCAL-MAXAGE 1s TRIM-MAXLEN 5")
+	r.pass(5000)
+	r.wantField("cold-entries", 150)
+}
+
+// A trim that finds its end from behind has not added up the chunks that it deletes.
+func TestLongTrimMeasuresColdBytesAgain(t *testing.T) {
+	r := newLocalRig(t)
+	r.blockEntries = 1
+	for range 34 {
+		r.apply(slices.Repeat([][][]byte{argvOf("XADD", "s", "*", "f", "v")}, 1000)...)
+	}
+	r.script("XCFGSET s LOCAL-MAXAGE 1s => +OK")
+	for r.policy("cold-entries") < 34_000 {
+		r.pass(10_000)
+	}
+	r.script("XTRIM s MAXLEN 10 => :33990")
+	r.wantField("cold-bytes", -1)
+	r.pass(0)
+	r.wantField("local-bytes", 0)
+	if n := r.policy("cold-bytes"); n <= 0 || len(r.objects) > 2 {
+		t.Errorf("%d cold bytes in %d objects", n, len(r.objects))
 	}
 }
