@@ -39,6 +39,7 @@ nav:
       - how-to/go-tests.md
       - how-to/load.md
       - how-to/retention.md
+      - how-to/tiering.md
       - how-to/migration.md
       - how-to/cluster.md
       - how-to/systemd.md
