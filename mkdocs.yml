@@ -96,6 +96,7 @@ nav:
           - design/keyspace.md
           - design/streams.md
           - design/queues.md
+          - design/tiering.md
           - design/partitions.md
           - design/transactions.md
           - design/limits.md
