@@ -57,13 +57,13 @@ func missIn(err error) *cold.Miss {
 // coldReply returns the error reply of a call that could not get its blocks. It leaves out why a bucket is away,
 // because that may name hosts and paths. The node's status has the cause.
 func coldReply(err error) []byte {
-	text := "TRYAGAIN The bucket did not give the cold entries in time. The command was not done."
+	reply := resp.Err("TRYAGAIN The bucket did not give the cold entries in time. The command was not done.")
 	if lost, ok := errors.AsType[*cold.Lost](err); ok {
-		text = "TIERLOST " + lost.Error()
+		reply = resp.Err("TIERLOST " + lost.Error())
 	} else if errors.Is(err, errNoBucket) || errors.Is(err, errTooCold) {
-		text = err.Error()
+		reply = resp.Err(err.Error())
 	}
-	return resp.Encode(resp.Err(text), 2) // errors look the same in both protocol versions
+	return resp.Encode(reply, 2) // errors look the same in both protocol versions
 }
 
 // contextUntil returns a context that ends with parent, or at a time on the stopwatch.
