@@ -31,13 +31,14 @@ persistence: {storageClass: fast}
 auth: {existingSecret: mine}
 tls: {enabled: true, required: false, authClients: optional, existingSecret: my-tls}
 extraHosts: [streams.example.com]
-settings: {log-records: 1000000, enable-flush: true, metrics-streams: ["a:*", b]}
+settings: {log-records: 1000000, enable-flush: true, metrics-streams: ["a:*", b], tier: "s3://cold/a?region=r&endpoint=https://s3.example.com"}
 service: {type: LoadBalancer, annotations: {a: b}}
 nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: disk, operator: Exists}]}]}}
 nodeSelector: {a: b}
 tolerations: [{key: a, operator: Exists}]
 topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}]
 priorityClassName: high
+serviceAccountName: streams
 monitoring: {prometheusRule: {runbookBase: "https://example.com/millrace/"}, dashboards: {annotations: {folder: Millrace}}}
 podLabels: {team: a, app.kubernetes.io/name: other}
 podAnnotations: {a: b}
@@ -236,8 +237,12 @@ func TestLongestName(t *testing.T) {
 }
 
 func TestSettings(t *testing.T) {
-	args := one[*appsv1.StatefulSet](t, fresh().with(t, everything)).Spec.Template.Spec.Containers[0].Args
-	for _, want := range []string{"--log-records=1000000", "--enable-flush=true", "--metrics-streams=a:*,b"} {
+	pod := one[*appsv1.StatefulSet](t, fresh().with(t, everything)).Spec.Template.Spec
+	if pod.ServiceAccountName != "streams" {
+		t.Errorf("the pods run as %q", pod.ServiceAccountName)
+	}
+	args := pod.Containers[0].Args
+	for _, want := range []string{"--log-records=1000000", "--enable-flush=true", "--metrics-streams=a:*,b", "--tier=s3://cold/a?region=r&endpoint=https://s3.example.com"} {
 		if !slices.Contains(args, want) {
 			t.Errorf("%s is not in %q", want, args)
 		}

@@ -76,6 +76,8 @@ nodeSelector: {}
 tolerations: []
 topologySpreadConstraints: []
 priorityClassName: ""
+# A ServiceAccount of your own, such as one whose role may use the bucket of tiered storage. Empty: the namespace's default.
+serviceAccountName: ""
 
 podDisruptionBudget:
   enabled: true

@@ -122,7 +122,7 @@ pod's fsGroup. The mode is 0440, because the server refuses a secret that everyb
 automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
 {{- with index $.Values $field }}
 {{ $field }}: {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -8,7 +8,7 @@ metadata:
 spec:
   podSelector:
     matchLabels: {{- include "millrace.selector" . | nindent 6 }}
-  # Egress stays open, for DNS, the sources of mirrors and the collector of traces.
+  # Egress stays open, for DNS, the bucket, the sources of mirrors and the collector of traces.
   policyTypes: [Ingress]
   ingress:
     - from:
