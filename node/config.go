@@ -14,6 +14,7 @@ import (
 
 	"millrace/internal/version"
 	"millrace/node/census"
+	"millrace/internal/tier"
 	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/router"
@@ -328,6 +329,11 @@ func (c Config) checkTier() error {
 		return badSetting("tier-cache", "%d bytes is below 0", c.TierCacheBytes)
 	case c.Tier == "" && c.TierIdentityFile != "":
 		return badSetting("tier-identity-file", "it needs the setting tier")
+	case c.Tier == "":
+		return nil
+	}
+	if err := tier.CheckAddress(c.Tier, c.DataDir); err != nil {
+		return badSetting("tier", "%v", err)
 	}
 	return nil
 }

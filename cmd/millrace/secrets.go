@@ -32,7 +32,7 @@ func loadSecrets(fs *pflag.FlagSet, c *node.Config) error {
 	case password.Text != "":
 		c.RequirePass, c.SecondPass = password.Text, password.Raw()
 	}
-	for _, flag := range []string{"tls-key-file", "peer-tls-key-file", "http-tls-key-file"} {
+	for _, flag := range []string{"tls-key-file", "peer-tls-key-file", "http-tls-key-file", "tier-identity-file"} {
 		if path := fs.Lookup(flag).Value.String(); path != "" {
 			if err := secure.CheckPrivate(path); err != nil {
 				return usageError("%s: %v", flag, err)

@@ -47,12 +47,12 @@ type keys struct {
 }
 
 func readKeys(path string) (*keys, error) {
-	secret, err := textfile.ReadSecret(path)
+	text, err := textfile.Read(path, textfile.MaxSecretBytes)
 	if err != nil {
 		return nil, err
 	}
 	k := &keys{}
-	if k.identities, err = age.ParseIdentities(strings.NewReader(secret.Text)); err != nil {
+	if k.identities, err = age.ParseIdentities(strings.NewReader(text)); err != nil {
 		return nil, err
 	}
 	switch first := k.identities[0].(type) {
