@@ -80,7 +80,7 @@ const firstTimeMS = 978_307_200_000
 // tooOld returns bounds for the entries that are older than maxAgeMS.
 func (c *Conn) tooOld(key string, s *StreamInfo, nowMS, maxAgeMS int64, deadline time.Time) (least, most int64, err error) {
 	newest, err := c.Newest(key, "+", 1)
-	if unreadable(err) {
+	if Unreadable(err) {
 		return 0, s.Entries, nil
 	}
 	if err != nil || len(newest) == 0 {

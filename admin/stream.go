@@ -125,14 +125,14 @@ func (c *Conn) Count(key, from, to string) (string, error) {
 // count stops at cold entries that cannot be read, because the change that is being planned may be the way past them.
 func (c *Conn) count(key, from, to string, deadline time.Time) (n int64, all bool, err error) {
 	n, all, err = c.scan(key, from, to, deadline, func(*Entry) error { return nil })
-	if unreadable(err) {
+	if Unreadable(err) {
 		return n, false, nil
 	}
 	return n, all, err
 }
 
-// unreadable reports whether err may be the reply to a read of cold entries that the bucket does not give.
-func unreadable(err error) bool { return Refused(err, "TIERLOST", "TRYAGAIN") }
+// Unreadable reports whether err may be the reply to a read of cold entries that the bucket does not give.
+func Unreadable(err error) bool { return Refused(err, "TIERLOST", "TRYAGAIN") }
 
 // scan calls visit with the entries between two bounds of XRANGE, but with at most maxSteps, and with little more than a page after
 // the deadline. It returns their number, and whether they were all.

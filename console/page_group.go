@@ -58,13 +58,20 @@ func (v *view) pending(key, group string) {
 	s := v.add(&section{ID: "pending", Title: "Pending entries", Head: entryHead("Consumer", "Idle", "Deliveries"), Empty: "No entry is pending."})
 	list, err := v.conn.Pending(key, group, cmp.Or(v.param("from"), "-"), pendingRows+1)
 	s.failed(err)
+	var away error // of the first entry that was not given in time; each further one would wait as long
 	for _, p := range list {
 		if s.full(pendingRows) {
 			s.Links = []link{{Text: "Next", Href: v.here("from", p.ID)}}
 			return
 		}
 		cells := []cell{text(cmp.Or(p.Consumer, "-")), text(admin.Age(p.IdleMS)), deliveries(p.Deliveries)}
-		found, err := v.conn.Range(key, p.ID, p.ID, 1)
+		var found []admin.Entry
+		if err = away; err == nil {
+			found, err = v.conn.Range(key, p.ID, p.ID, 1)
+		}
+		if admin.Refused(err, "TRYAGAIN") {
+			away = err
+		}
 		var row *entryRow
 		if len(found) > 0 {
 			row = newEntryRow(key, &found[0], cells...)

@@ -45,8 +45,9 @@ func streamPage(v *view) error {
 	}
 	v.streamTabs(key)
 	v.Actions = append([]link{{Text: "Export", Href: href("export", "key", key)}}, v.offer(args{"key": key}, "produce", "trim", "delete-stream")...)
+	var entries *section
 	if !v.poll {
-		v.browse(key)
+		entries = v.add(&section{ID: "entries", Head: entryHead(), Empty: "No entries were found."})
 	}
 	v.add(&section{ID: "info", Side: true, Live: true, Facts: append([]admin.Fact{
 		{Label: "Entries", Value: admin.Number(info.Entries)}, {Label: "Ever added", Value: admin.Number(info.Added)},
@@ -61,6 +62,9 @@ func streamPage(v *view) error {
 	v.add(&section{ID: "policy", Title: "Retention", Side: true, Live: true, Facts: info.RetentionFacts(), Actions: v.change(args{"key": key}, "retain")})
 	if info.Partitioning != nil {
 		v.partitions(info.Partitioning)
+	}
+	if entries != nil { // last, because cold entries may use up the time of the page
+		v.browse(entries, key)
 	}
 	return nil
 }
@@ -110,9 +114,8 @@ func (v *view) change(a args, action string) []link {
 	return links
 }
 
-// browse shows entries, the newest first. It reads with XREVRANGE, so that no group notices.
-func (v *view) browse(key string) {
-	s := v.add(&section{ID: "entries", Head: entryHead(), Empty: "No entries were found."})
+// browse fills s with entries, the newest first. It reads with XREVRANGE, so that no group notices.
+func (v *view) browse(s *section, key string) {
 	s.Form = v.search("Show",
 		input{Name: "key", Type: "hidden"},
 		input{Name: "filter", Label: "With a text", Placeholder: "status=paid", Type: "search"},

@@ -26,15 +26,24 @@ func tailPage(v *view) error {
 	v.Title, v.Above = admin.Text(key).String(), []link{aboveStream}
 	v.streamTabs(key)
 	v.Actions = []link{{Text: "Reload", Href: v.here()}}
-	newest, err := v.conn.Newest(key, "+", tailStart)
-	if err != nil {
-		return err
-	}
 	after := "0-0"
-	if len(newest) > 0 {
+	newest, unread := v.conn.Newest(key, "+", tailStart)
+	switch {
+	case admin.Unreadable(unread): // new entries need no bucket
+		info, err := v.conn.Stream(key)
+		if err != nil {
+			return err
+		}
+		after = info.LastID
+	case unread != nil:
+		return unread
+	case len(newest) > 0:
 		after = newest[0].ID
 	}
 	s := v.add(&section{ID: "tail", Head: entryHead(), Tail: href("tail/events", "key", key, "after", after)})
+	if unread != nil {
+		s.warn("Only new entries are shown. " + sentence(unread))
+	}
 	for _, e := range newest {
 		s.Entries = append(s.Entries, newEntryRow(key, &e))
 	}

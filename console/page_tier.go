@@ -31,6 +31,9 @@ func tierPage(v *view) error {
 		}
 		s.row(token(short(n.Node)), toned(n.State(), tone), number(n.Waiting), number(n.Uploads), size(n.UploadedBytes), number(n.UploadFailures),
 			number(n.Deleted), size(n.FetchedBytes), size(n.CacheBytes))
+		if n.LastError != "" {
+			s.warn("The last upload or deletion of node " + short(n.Node) + " has failed: " + n.LastError.String())
+		}
 	}
 	s = v.add(&section{ID: "holds", Title: "Holds", Live: true, Head: head("Hold", "Period", "Note"), Empty: "No backup or restore holds segments back."})
 	for _, h := range pageOf(v, s, t.Holds) {

@@ -157,6 +157,13 @@ func tailStart(in *invocation, from string) (string, error) {
 		return placeFlag(from)
 	}
 	newest, err := in.Newest(in.args[0], "+", back+1)
+	if admin.Unreadable(err) { // new entries need no bucket
+		if back > 0 {
+			in.cmd.PrintErrln("warning: only new entries are shown:", err)
+		}
+		s, err := in.Stream(in.args[0])
+		return s.LastID, err
+	}
 	if len(newest) <= back {
 		return "0-0", err
 	}
