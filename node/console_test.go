@@ -39,7 +39,11 @@ func consoleNode(t *testing.T, change func(*Config)) (*browser, *redis.Client) {
 	if err := client.Do(t.Context(), "XADD", "s", "1-1", "f", "<script>").Err(); err != nil {
 		t.Fatal(err)
 	}
-	return &browser{t, r.Node, "127.0.0.1:5", http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}}, client
+	return browserOf(t, r.Node), client
+}
+
+func browserOf(t *testing.T, n *Node) *browser {
+	return &browser{t, n, "127.0.0.1:5", http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}}
 }
 
 // want sends a GET, or a POST if there is a form. The answer must have a status and some texts, but not those after a "!".

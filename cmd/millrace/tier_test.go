@@ -1,0 +1,194 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"millrace/admin"
+	"millrace/internal/tick"
+	"millrace/internal/tier"
+	"millrace/node"
+)
+
+// tieredNode is a node with the stream s, whose oldest entries are in a directory.
+type tieredNode struct {
+	t            *testing.T
+	addr, bucket string
+}
+
+func startTieredNode(t *testing.T) *tieredNode {
+	c := node.DefaultConfig()
+	c.DataDir, c.Tier, c.Shards, c.BallastBytes = t.TempDir(), filepath.Join(t.TempDir(), "bucket"), 2, 0
+	c.ClientAddr, c.PeerAddr, c.GossipAddr, c.HTTPAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", ""
+	opened, err := node.Open(c)
+	must(t, err)
+	var running sync.WaitGroup
+	running.Go(func() { opened.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	n := &tieredNode{t, opened.Addresses().Client, c.Tier}
+	n.want("status --wait", exitOK)
+	must(t, (&operator{addr: n.addr, user: "default"}).with(t.Context(), func(c *admin.Conn) (err error) {
+		for i := 1; i <= 40 && err == nil; i++ {
+			_, err = c.Do("XADD", "s", fmt.Sprint(i), "v", strings.Repeat("v", 64<<10))
+		}
+		return err
+	}))
+	n.want("retention set s --local-size 1MiB", exitOK, "")
+	n.await("tier status", `in 1 segment\n`)
+	return n
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (n *tieredNode) run(line string) (code int, output string) {
+	code, stdout, stderr := execute(n.t, append(strings.Fields(line), "--addr", n.addr)...)
+	return code, stdout + stderr
+}
+
+// want runs a command, which must end with a code and write a match of each pattern.
+func (n *tieredNode) want(line string, code int, patterns ...string) {
+	n.t.Helper()
+	got, output := n.run(line)
+	for _, p := range append(patterns, "") {
+		if got != code || !regexp.MustCompile(p).MatchString(output) {
+			n.t.Fatalf("%s: exit code %d, want %d and %q\n%.2000s", line, got, code, p, output)
+		}
+	}
+}
+
+// await repeats a command until it writes a match of a pattern.
+func (n *tieredNode) await(line, pattern string) {
+	n.t.Helper()
+	ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
+	defer cancel()
+	for _, output := n.run(line); !regexp.MustCompile(pattern).MatchString(output); _, output = n.run(line) {
+		if !tick.Sleep(ctx, 50*time.Millisecond) {
+			n.t.Fatalf("%s: no %q\n%s", line, pattern, output)
+		}
+	}
+}
+
+// segment returns the path of the only segment.
+func (n *tieredNode) segment() string {
+	files, _ := filepath.Glob(filepath.Join(n.bucket, strings.Repeat("?", 40), "*"))
+	if len(files) != 1 {
+		n.t.Fatalf("the segments are %q", files)
+	}
+	return files[0]
+}
+
+func TestTierVerify(t *testing.T) {
+	t.Parallel()
+	n := startTieredNode(t)
+	n.want("tier verify --deep", exitOK, `checked +1 segment`, `lost +0 segments`, `in the bucket +1 object`, `unknown +0 objects`)
+
+	segment := n.segment()
+	sound, err := os.ReadFile(segment)
+	must(t, err)
+	damaged := append([]byte{sound[0], ^sound[1]}, sound[2:]...)
+	must(t, os.WriteFile(segment, damaged, 0o600))
+	n.want("tier verify", exitOK) // reads only the last block
+	n.want("tier verify --deep", exitDiffers, `lost +1 segment`, filepath.Base(segment)+` +\d +1-0 `)
+	must(t, os.Remove(segment))
+	n.want("tier verify", exitDiffers, `the object is missing`, `1 segment cannot be read`)
+	n.want("tier verify -o json", exitDiffers, `"lost_count": 1,`)
+
+	must(t, os.WriteFile(segment, sound, 0o600))
+	stray := filepath.Join(filepath.Dir(segment), "stray")
+	must(t, os.WriteFile(stray, nil, 0o600))
+	n.want("tier verify --deep", exitOK, `unknown +1 object`, `/stray\n`)
+	if _, err := os.Stat(stray); err != nil {
+		t.Errorf("an unknown object is gone: %v", err)
+	}
+}
+
+func TestTierReleaseAndAdopt(t *testing.T) {
+	t.Parallel()
+	n := startTieredNode(t)
+	segment := n.segment()
+	b, err := tier.Open(n.bucket, "")
+	must(t, err)
+	must(t, b.PutHold(t.Context(), tier.Hold{Name: "mine", Note: "for a test", FromMS: 1}))
+	n.want("cluster set tier-grace 1s", exitOK)
+	n.want("stream delete s --yes", exitOK)
+	n.await("tier status", `garbage .* in 1 object\n`)
+	n.want("tier status", exitOK, `mine +from 1970.* for a test`)
+	n.want("tier release other --yes", exitError, `there is no hold other`)
+	n.want("tier release mine", exitUsage, `--yes`)
+	n.want("tier release mine --dry-run", exitOK, `lose cold entries`)
+	n.want("tier status", exitOK, `garbage .* in 1 object\n`, `mine`)
+	n.want("tier release mine --yes", exitOK)
+	n.await("tier status", `garbage .* in 0 objects\n`)
+	if _, err := os.Stat(segment); err == nil {
+		t.Error("the segment outlives its hold")
+	}
+
+	own, other := filepath.Base(filepath.Dir(segment)), strings.Repeat("e", 40)
+	must(t, os.Mkdir(filepath.Join(n.bucket, other), 0o700))
+	must(t, os.WriteFile(filepath.Join(n.bucket, other, "object"), nil, 0o600))
+	n.want("tier verify", exitOK, other+` has 1 object, of which this one knows 0`, `unknown +0 objects`)
+	n.want("tier adopt eeee --yes", exitError, `is not a cluster ID`)
+	n.want("tier adopt --yes "+own, exitError, `is this cluster`)
+	n.want("tier adopt --yes "+other, exitOK)
+	n.want("tier status", exitOK, `adopted +`+other)
+	n.want("tier verify", exitOK, `unknown +1 object`)
+}
+
+// Only the commands that show cold entries need the bucket.
+func TestCommandsWithoutBucket(t *testing.T) {
+	t.Parallel()
+	n := startTieredNode(t)
+	must(t, os.Rename(n.bucket, n.bucket+".away"))
+	n.want("tier verify", exitUnhealthy, `lost +0 segments`, `not all was checked: .* is not mounted`)
+	n.want("tier status", exitUnhealthy, `tier-unreachable: node \w+ cannot use the bucket`, `in 1 segment`)
+	n.want("stream info s", exitOK, `cold .* in 1 segment`)
+	n.want("stream list", exitOK, `LOCAL +COLD`)
+	n.want("retention show s", exitOK, `local size +1MiB`)
+	n.want("group create s g", exitOK)
+	n.want("group info s g", exitOK)
+	n.want("top --once", exitOK)
+	must(t, os.Rename(n.bucket+".away", n.bucket))
+	n.want("tier verify", exitOK)
+	n.want("tier status", exitOK)
+}
+
+func TestTierSettings(t *testing.T) {
+	t.Setenv("HOME", "/the-home")
+	identity, err := age.GenerateX25519Identity()
+	must(t, err)
+	for form, saved := range savedForms("# public key: " + identity.Recipient().String() + "\n" + identity.String() + "\n") {
+		c, err := configOf("--config", privateFile(t, "data: /d\ntier: ~/cold\ntier-cache: 2gb\ntier-identity-file: "+privateFile(t, saved)))
+		if err != nil || c.Tier != "/the-home/cold" || c.TierCacheBytes != 2<<30 {
+			t.Fatalf("%q, %d, %v", c.Tier, c.TierCacheBytes, err)
+		}
+		if _, err := tier.Open(c.Tier, c.TierIdentityFile); err != nil {
+			t.Errorf("%s: %v", form, err)
+		}
+	}
+
+	const address = "s3://bucket/cold?region=r&anonymous=true&endpoint=http://" + deadAddr
+	t.Setenv("MILLRACE_TIER", address)
+	if c, err := configOf("--data", "/d"); err != nil || c.Tier != address {
+		t.Errorf("from the environment: %q, %v", c.Tier, err)
+	}
+	public := privateFile(t, identity.String())
+	must(t, os.Chmod(public, 0o644))
+	must(t, os.Chmod(filepath.Dir(public), 0o755))
+	if _, err := configOf("--data", "/d", "--tier-identity-file", public); !strings.Contains(fmt.Sprint(err), "chmod 600") {
+		t.Errorf("an identity that everybody may read: %v", err)
+	}
+}
