@@ -119,6 +119,9 @@ const (
 // Count returns the number of entries between two bounds of XRANGE: "17 entries", or "more than 10,000 entries" if counting takes too long.
 func (c *Conn) Count(key, from, to string) (string, error) {
 	n, all, err := c.count(key, from, to, time.Now().Add(countFor))
+	if !all && n == 0 {
+		return "an unknown number of entries", err
+	}
 	return textIf(!all, "more than ") + Counted(n, "entry"), err
 }
 

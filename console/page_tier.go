@@ -36,6 +36,9 @@ func tierPage(v *view) error {
 		}
 	}
 	s = v.add(&section{ID: "holds", Title: "Holds", Live: true, Head: head("Hold", "Period", "Note"), Empty: "No backup or restore holds segments back."})
+	if len(t.Gaps) > 0 {
+		s.Empty = "No hold is known."
+	}
 	for _, h := range pageOf(v, s, t.Holds) {
 		s.row(code(h.Name), text(h.Period()), text(h.Note))
 	}

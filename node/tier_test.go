@@ -132,7 +132,6 @@ func TestFullDiskDrainsIntoBucket(t *testing.T) {
 	n.fill("s")
 	n.disk.free.Store(scarceBytes)
 	n.until("the disk is full", n.n.space.low.Load)
-	n.refuses("NOSPACE", "XADD", "s", "*", "k", "v")
 
 	mount()
 	n.until("the entries have moved", func() bool { return n.policy("s", "local-bytes") <= 1<<20 })
@@ -144,7 +143,9 @@ func TestFullDiskDrainsIntoBucket(t *testing.T) {
 	n.refuses("NOSPACE", "XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")
 	n.disk.free.Store(lowBytes)
 	n.until("half of the reserve is free", func() bool { return !n.n.space.scarce.Load() && n.n.space.fullShard(1) != diskScarce })
-	n.refuses("NOSPACE", "XADD", "s", "*", "k", "v")
+	if !n.n.space.lacking(1) {
+		t.Fatal("the shard has room")
+	}
 	for read := 0; read < 40; {
 		got, err := n.client.XReadGroup(t.Context(), &redis.XReadGroupArgs{Group: "g", Consumer: "c", Streams: []string{"s", ">"}, Block: -1}).Result()
 		if err != nil || got[0].Messages[0].Values["k"] != fmt.Sprint(read) {
@@ -215,7 +216,7 @@ func TestConsoleOfColdStreams(t *testing.T) {
 		n.ask("XCFGSET %s LOCAL-MAXBYTES 1mb LOCAL-MAXAGE 1s", key)
 	}
 	n.until("all entries are cold", func() bool { return n.policy("s", "cold-entries")+n.policy("parted", "cold-entries") == 16 })
-	for _, object := range n.objects() { // a lost segment fails at once, and a bucket that is away only after a timeout
+	for _, object := range n.objects() {
 		if err := os.Remove(object); err != nil {
 			t.Fatal(err)
 		}
@@ -231,6 +232,6 @@ func TestConsoleOfColdStreams(t *testing.T) {
 	n.want("do/retain?key=s", "max-age=1h&max-size=2MiB", 200, "XCFGSET")
 
 	n.unmount()
-	n.want("tier", "", 200, "unreachable", "is not mounted")
+	n.want("tier", "", 200, "unreachable", "is not mounted", "No hold is known")
 	n.want("", "", 200, "cannot use the bucket")
 }

@@ -13,6 +13,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/placement"
 )
 
 func tierCommand() *cobra.Command {
@@ -111,6 +112,10 @@ func tierReportFacts(r *admin.TierReport, listed bool) []admin.Fact {
 	add("in the bucket", "%s, %s", admin.Counted(r.Objects, "object"), admin.Size(uint64(r.ObjectBytes)))
 	add("unknown", "%s, %s", admin.Counted(r.UnknownCount, "object"), admin.Size(uint64(r.UnknownBytes)))
 	for _, id := range slices.Sorted(maps.Keys(r.Others)) {
+		if !placement.ValidID(id) { // such as the files of a backup repository at the same address
+			add("no segments", "%v has %s", admin.Text(id), admin.Counted(r.Others[id], "object"))
+			continue
+		}
 		add("other cluster", "%v has %s, of which this one knows %s", admin.Text(id), admin.Counted(r.Others[id], "object"), admin.Number(r.Borrowed[id]))
 	}
 	return facts

@@ -110,7 +110,8 @@ func TestTierVerify(t *testing.T) {
 	must(t, os.WriteFile(segment, sound, 0o600))
 	stray := filepath.Join(filepath.Dir(segment), "stray")
 	must(t, os.WriteFile(stray, nil, 0o600))
-	n.want("tier verify --deep", exitOK, `unknown +1 object`, `/stray\n`)
+	must(t, os.WriteFile(filepath.Join(n.bucket, "repository.json"), nil, 0o600))
+	n.want("tier verify --deep", exitOK, `unknown +1 object`, `/stray\n`, `no segments +repository.json has 1 object`)
 	if _, err := os.Stat(stray); err != nil {
 		t.Errorf("an unknown object is gone: %v", err)
 	}
@@ -158,7 +159,8 @@ func TestCommandsWithoutBucket(t *testing.T) {
 	n.want("stream info s", exitOK, `cold .* in 1 segment`)
 	n.want("stream list", exitOK, `LOCAL +COLD`)
 	n.want("retention show s", exitOK, `local size +1MiB`)
-	n.want("group create s g", exitOK)
+	n.want("group create s g --from start", exitOK)
+	n.want("group reset s g --to end --dry-run", exitOK, `an unknown number of entries`)
 	n.want("group info s g", exitOK)
 	n.want("top --once", exitOK)
 	must(t, os.Rename(n.bucket+".away", n.bucket))

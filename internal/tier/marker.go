@@ -36,7 +36,7 @@ func (b *Bucket) CreateMarker(ctx context.Context) (id string, err error) {
 func (b *Bucket) anyMarker(ctx context.Context) (least string, err error) {
 	files, err := b.store.List(ctx, markersDir)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("list the markers in %s: %w", b.Address(), err)
 	}
 	for name := range files {
 		if id := strings.TrimPrefix(name, markersDir+"/"); validName(id) && (least == "" || id < least) {
