@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"millrace/internal/tier"
 	"millrace/internal/version"
 	"millrace/node/census"
-	"millrace/internal/tier"
 	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/router"
