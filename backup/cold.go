@@ -71,8 +71,8 @@ func (r *Repository) storedBlock(ctx context.Context, ref cold.Ref) ([]byte, err
 	return stored, asDamage(err)
 }
 
-// CheckTier returns an error unless Tier is the bucket of the cluster with the map m. It does nothing without Tier.
-func (r *Repository) CheckTier(ctx context.Context, m *placement.Map) error {
+// checkTier returns an error unless Tier is the bucket of the cluster with the map m. It does nothing without Tier.
+func (r *Repository) checkTier(ctx context.Context, m *placement.Map) error {
 	if r.Tier == nil {
 		return nil
 	}
@@ -85,8 +85,23 @@ func (r *Repository) CheckTier(ctx context.Context, m *placement.Map) error {
 	return nil
 }
 
-// IsHeld reports whether a hold in Tier protects the cold entries of p.
+// HadTier reports whether the cluster had a bucket at the time of the backup that p begins with.
+func (r *Repository) HadTier(ctx context.Context, p *Point) (bool, error) {
+	m, err := r.Map(ctx, p)
+	return err == nil && m.Tier.Marker != "", err
+}
+
+// IsHeld reports whether a hold in Tier protects the cold entries of p. If the repository is readable, it also checks that Tier is the right bucket.
 func (r *Repository) IsHeld(ctx context.Context, p *Point) (bool, error) {
+	if r.Readable() {
+		m, err := r.Map(ctx, p)
+		if err == nil {
+			err = r.checkTier(ctx, m)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
 	holds, err := r.Tier.Holds(ctx)
 	atMS := uint64(p.Time.UnixMilli())
 	return slices.ContainsFunc(holds, func(h tier.Hold) bool { return h.Covers(atMS, atMS) }), err
@@ -121,8 +136,8 @@ type ColdObjects struct {
 	FirstMissing    string
 }
 
-// CountCold counts the objects that the state of p in db needs. With Tier, it also counts those that the bucket lacks.
-func (r *Repository) CountCold(ctx context.Context, p *Point, m *placement.Map, db *pebble.DB) (n ColdObjects, err error) {
+// countCold counts the objects that the state of p in db needs. With Tier, it also counts those that the bucket lacks.
+func (r *Repository) countCold(ctx context.Context, p *Point, m *placement.Map, db *pebble.DB) (n ColdObjects, err error) {
 	var have map[string]tier.Object
 	if r.Tier != nil {
 		have, err = r.Tier.List(ctx)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/internal/tier"
 	"millrace/placement"
 )
 
@@ -17,6 +18,28 @@ import (
 
 // holdFile has the name of the repository's hold. An address would not do, because two machines may have the same path.
 const holdFile = "hold.json"
+
+// releaseTimeout bounds ReleaseHold. After it, the error names the hold for the operator.
+const releaseTimeout = 10 * time.Second
+
+// newHoldName returns a name that begins with kind, and that no other hold has.
+func newHoldName(kind string) string { return kind + "-" + strings.ToLower(rand.Text()[:12]) }
+
+// HoldPeriod protects the cold entries of a period with a new hold, whose name begins with kind. It returns that name.
+func HoldPeriod(ctx context.Context, b *tier.Bucket, kind, note string, from, to time.Time) (string, error) {
+	name := newHoldName(kind)
+	return name, b.PutHold(ctx, tier.Hold{Name: name, Note: note, FromMS: uint64(from.UnixMilli()), ToMS: uint64(to.UnixMilli())})
+}
+
+// ReleaseHold releases a hold of HoldPeriod, also after ctx has ended.
+func ReleaseHold(ctx context.Context, b *tier.Bucket, name string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+	defer cancel()
+	if err := b.Release(ctx, name); err != nil {
+		return fmt.Errorf("a hold is left in the bucket, so run millrace tier release %s: %w", name, err)
+	}
+	return nil
+}
 
 // hold makes the nodes write the hold, if the cluster has a bucket. The caller has the lock of a backup.
 func (b *run) hold(ctx context.Context, cluster *placement.Map) error {
@@ -47,7 +70,7 @@ func (b *run) holdFrom(ctx context.Context, fromMS int64) error {
 func (r *Repository) holdName(ctx context.Context) (name string, err error) {
 	err = r.getJSON(ctx, holdFile, &name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrDamaged) { // a hold under a lost name stays until an operator releases it
-		name = "backup-" + strings.ToLower(rand.Text()[:12])
+		name = newHoldName("backup")
 		err = r.putJSON(ctx, holdFile, name)
 	}
 	return name, err

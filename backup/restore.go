@@ -141,7 +141,7 @@ func (r *Repository) VisitSettled(ctx context.Context, p *Point, visit func(stat
 func (r *Repository) visit(ctx context.Context, p *Point, settled bool, visit func(state kv.Reader, first, last uint16) error) (err error) {
 	m, err := r.Map(ctx, p)
 	if err == nil {
-		err = r.CheckTier(ctx, m)
+		err = r.checkTier(ctx, m)
 	}
 	if err != nil {
 		return err

@@ -13,14 +13,11 @@ import (
 	"time"
 
 	"filippo.io/age"
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
 	"millrace/backup"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/node/offline"
-	"millrace/placement"
 )
 
 func backupCommand() *cobra.Command {
@@ -284,58 +281,25 @@ func backupRestoreCommand() *cobra.Command {
 	var o operator
 	at, withoutTier := "", false
 	cmd := o.repositoryVerb("restore REPOSITORY DIRECTORY", "Fill an empty data directory, for the first node of a new cluster", func(in *invocation, r *backup.Repository) error {
+		if r.Tier != nil && withoutTier {
+			return usageError("give --tier or --without-tier, not both")
+		}
 		p, err := findMoment(in.ctx, in.cmd, r, at)
 		if err != nil {
 			return err
 		}
-		m, err := r.Map(in.ctx, p)
-		if err == nil {
-			err = r.Verify(in.ctx, p) // so that a missing file is found before the directory is made
-		}
-		if err != nil {
-			return err
-		}
-		hold, objects, err := restore(in, r, p, m, withoutTier)
-		if err != nil {
+		syscall.Umask(0o077)
+		log, _, _ := newLogger("warn", "auto") // fails only for other words
+		restored, err := r.Restore(in.ctx, p, backup.RestoreOptions{Dir: in.args[1], WithoutTier: withoutTier, Log: log})
+		if errors.Is(err, backup.ErrNoTier) {
+			return errRestoreNeedsTier
+		} else if err != nil {
 			return err
 		}
 		defer in.cmd.PrintErrf("Start millrace server --data %s. Then start empty nodes with --join: until they have their copies, this is the only one.\n", in.args[1])
-		return cmp.Or(o.printBackups(in.out, rowOf(p.Backup, p.Time)), adviseOnCold(in.cmd, m, hold, objects))
+		return cmp.Or(o.printBackups(in.out, rowOf(p.Backup, p.Time)), adviseOnCold(in.cmd, restored))
 	})
 	atFlag(cmd, &at)
 	cmd.Flags().BoolVar(&withoutTier, "without-tier", false, "restore a cluster with tiered storage although --tier is not given, so that no hold protects its cold entries")
 	return tierFlags(cmd)
-}
-
-// restore fills the data directory with p, whose map is m. If the state has cold entries and r a bucket, it leaves a hold there.
-func restore(in *invocation, r *backup.Repository, p *backup.Point, m *placement.Map, withoutTier bool) (hold string, objects backup.ColdObjects, err error) {
-	unprotected := r.Tier == nil && !withoutTier
-	switch {
-	case r.Tier != nil && withoutTier:
-		return "", objects, usageError("give --tier or --without-tier, not both")
-	case unprotected && m.Tier.Marker != "":
-		return "", objects, errRestoreNeedsTier
-	case r.Tier != nil: // first, because a prune may end the repository's hold during a long restore
-		if err = r.CheckTier(in.ctx, m); err == nil {
-			hold, err = holdPeriod(in.ctx, r.Tier, "restore", "a cluster restored from backup "+p.Backup.ID+" of cluster "+m.ClusterID, p.Time, p.Time)
-		}
-		if err != nil {
-			return "", objects, err
-		}
-	}
-	syscall.Umask(0o077)
-	log, _, _ := newLogger("warn", "auto") // fails only for other words
-	err = offline.Restore(in.args[1], m, log, func(db *pebble.DB) (err error) {
-		if err = r.Rebuild(in.ctx, p, db); err == nil {
-			objects, err = r.CountCold(in.ctx, p, m, db)
-		}
-		if err == nil && unprotected && objects.Needed > 0 { // the bucket is newer than the backup that the archive begins with
-			err = errRestoreNeedsTier
-		}
-		return err
-	})
-	if hold != "" && (err != nil || objects.Needed == 0) {
-		releaseHold(in.cmd, r.Tier, hold)
-	}
-	return hold, objects, err
 }

@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,15 +10,10 @@ import (
 	"millrace/admin"
 	"millrace/backup"
 	"millrace/internal/tier"
-	"millrace/placement"
 )
 
-const (
-	// releaseTimeout bounds the release of a tool's own hold. After it, the tool names the hold for the operator.
-	releaseTimeout = 10 * time.Second
-	// exportHoldSlack is how far the hold of an export reaches to each side of its start, because only the cluster knows the exact moment.
-	exportHoldSlack = time.Hour
-)
+// exportHoldSlack is how far the hold of an export reaches to each side of its start, because only the cluster knows the exact moment.
+const exportHoldSlack = time.Hour
 
 // tierFlags adds the flags by which a tool reads the cold entries of a backup.
 func tierFlags(cmd *cobra.Command) *cobra.Command {
@@ -48,21 +41,6 @@ func openTier(cmd *cobra.Command) (*tier.Bucket, error) {
 	return b, nil
 }
 
-// holdPeriod protects the cold entries of a period with a new hold, whose name begins with kind. It returns that name.
-func holdPeriod(ctx context.Context, b *tier.Bucket, kind, note string, from, to time.Time) (string, error) {
-	name := kind + "-" + strings.ToLower(rand.Text()[:12])
-	return name, b.PutHold(ctx, tier.Hold{Name: name, Note: note, FromMS: uint64(from.UnixMilli()), ToMS: uint64(to.UnixMilli())})
-}
-
-// releaseHold releases a hold of holdPeriod, also after Ctrl-C.
-func releaseHold(cmd *cobra.Command, b *tier.Bucket, name string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), releaseTimeout)
-	defer cancel()
-	if err := b.Release(ctx, name); err != nil {
-		cmd.PrintErrf("warning: a hold is left in the bucket: %v. Run millrace tier release %s.\n", err, name)
-	}
-}
-
 // holdForExport protects the present cold entries until release is called. A bucket that takes no hold, for example
 // with credentials that only read, causes a warning: an export that loses an object fails, and leaves no file.
 func holdForExport(ctx context.Context, cmd *cobra.Command) (release func(), err error) {
@@ -74,30 +52,28 @@ func holdForExport(ctx context.Context, cmd *cobra.Command) (release func(), err
 		return nil, fmt.Errorf("--tier: %w", err)
 	}
 	now := time.Now()
-	name, err := holdPeriod(ctx, b, "export", "an export", now.Add(-exportHoldSlack), now.Add(exportHoldSlack))
+	name, err := backup.HoldPeriod(ctx, b, "export", "an export", now.Add(-exportHoldSlack), now.Add(exportHoldSlack))
 	if err != nil {
 		cmd.PrintErrf("warning: the bucket takes no hold, so the export may fail if it takes longer than tier-grace: %v\n", err)
 		return func() {}, nil
 	}
-	return func() { releaseHold(cmd, b, name) }, nil
+	return func() {
+		if err := backup.ReleaseHold(ctx, b, name); err != nil {
+			cmd.PrintErrln("warning:", err)
+		}
+	}, nil
 }
 
 // tierVerdict checks that the bucket protects the cold entries of p, and returns what backup verify says about them.
 func tierVerdict(ctx context.Context, r *backup.Repository, p *backup.Point, deep bool) (string, error) {
-	if r.Tier == nil && !deep { // the map of an encrypted repository needs a key, which this check does not
-		return "", nil
-	}
-	if deep || r.Readable() {
-		m, err := r.Map(ctx, p)
-		if err != nil || r.Tier == nil && m.Tier.Marker == "" {
+	if r.Tier == nil {
+		if !deep { // the map of an encrypted repository needs a key, which this check does not
+			return "", nil
+		}
+		if had, err := r.HadTier(ctx, p); !had {
 			return "", err
 		}
-		if r.Tier == nil {
-			return " Cold entries were not read: --tier checks them too.", nil
-		}
-		if err := r.CheckTier(ctx, m); err != nil {
-			return "", err
-		}
+		return " Cold entries were not read: --tier checks them too.", nil
 	}
 	held, err := r.IsHeld(ctx, p)
 	if err == nil && !held {
@@ -109,15 +85,19 @@ func tierVerdict(ctx context.Context, r *backup.Repository, p *backup.Point, dee
 // errRestoreNeedsTier ends a restore that could not protect its cold entries.
 var errRestoreNeedsTier = usageError("the cluster had tiered storage, and %v. --without-tier restores without protecting them, also if the bucket is lost", backup.ErrNoTier)
 
-// adviseOnCold tells the operator what a restored cluster needs from the bucket. hold is empty without one. It returns an error if objects are missing.
-func adviseOnCold(cmd *cobra.Command, old *placement.Map, hold string, n backup.ColdObjects) error {
+// adviseOnCold tells the operator what a restored cluster needs from the bucket. It returns an error if objects are missing.
+func adviseOnCold(cmd *cobra.Command, r backup.Restored) error {
+	n := r.Objects
 	switch objects := admin.Counted(int64(n.Needed), "object"); {
 	case n.Needed == 0:
-	case hold == "":
+	case r.Hold == "":
 		cmd.PrintErrf("warning: the cold entries are in %s of the bucket, which no hold of this restore protects. Nodes read them only with --tier.\n", objects)
 	default:
-		cmd.PrintErrf("Give each node the same --tier: the cold entries stay in %s there, protected by the hold %s.\n", objects, hold)
-		cmd.PrintErrf("Once the old cluster is gone for good, run millrace tier adopt %s, and then millrace tier release %s.\n", old.ClusterID, hold)
+		cmd.PrintErrf("Give each node the same --tier: the cold entries stay in %s there, protected by the hold %s.\n", objects, r.Hold)
+		cmd.PrintErrf("Once the old cluster is gone for good, run millrace tier adopt %s, and then millrace tier release %s.\n", r.OldCluster, r.Hold)
+	}
+	if r.RepositoryHold != "" { // it has no end, and no further backup of the old cluster moves its start
+		cmd.PrintErrf("Once you need this repository no more, run millrace tier release %s. Until then, the bucket keeps all that the new cluster deletes.\n", admin.Text(r.RepositoryHold))
 	}
 	if n.Missing > 0 {
 		return incomplete(fmt.Sprintf("restored, but the bucket lacks %d of %d objects, such as %s: their entries answer TIERLOST", n.Missing, n.Needed, n.FirstMissing))

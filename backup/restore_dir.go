@@ -1,0 +1,75 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"millrace/node/offline"
+)
+
+// RestoreOptions says where a restore goes.
+type RestoreOptions struct {
+	Dir string // the data directory; see offline.Restore
+	// WithoutTier permits a restore of a cluster with tiered storage although the repository has no Tier.
+	WithoutTier bool
+	Log         *slog.Logger
+}
+
+// Restored describes what a restored cluster needs from the bucket of tiered storage.
+type Restored struct {
+	OldCluster string // the ID of the cluster that was backed up
+	Objects    ColdObjects
+	// Hold protects Objects from the garbage collection of the old cluster. It is empty without Tier, and without objects.
+	Hold string
+	// RepositoryHold protects the backups of the old cluster. It is empty if Hold is, or if its name is lost.
+	RepositoryHold string
+}
+
+// Restore fills a data directory with p, for the first node of a new cluster. If the state has cold entries, it leaves a hold
+// in Tier. Without Tier, the error wraps ErrNoTier for a cluster that had a bucket, unless o.WithoutTier is set.
+func (r *Repository) Restore(ctx context.Context, p *Point, o RestoreOptions) (done Restored, err error) {
+	m, err := r.Map(ctx, p)
+	if err == nil {
+		err = r.Verify(ctx, p) // so that a missing file is found before the directory is made
+	}
+	if err == nil {
+		err = r.checkTier(ctx, m)
+	}
+	if err != nil {
+		return done, err
+	}
+	done.OldCluster = m.ClusterID
+	unprotected := r.Tier == nil && !o.WithoutTier
+	if unprotected && m.Tier.Marker != "" {
+		return done, ErrNoTier
+	}
+	if r.Tier != nil { // first, because a prune may end the repository's hold during a long restore
+		note := fmt.Sprintf("a cluster restored from backup %s of cluster %s", p.Backup.ID, m.ClusterID)
+		if done.Hold, err = HoldPeriod(ctx, r.Tier, "restore", note, p.Time, p.Time); err != nil {
+			return done, fmt.Errorf("protect the cold entries of the restored cluster: %w", err)
+		}
+	}
+	err = offline.Restore(o.Dir, m, o.Log, func(db *pebble.DB) (err error) {
+		if err = r.Rebuild(ctx, p, db); err == nil {
+			done.Objects, err = r.countCold(ctx, p, m, db)
+		}
+		if err == nil && unprotected && done.Objects.Needed > 0 { // the bucket is newer than the backup that the archive begins with
+			err = ErrNoTier
+		}
+		return err
+	})
+	switch {
+	case done.Hold == "":
+	case err == nil && done.Objects.Needed > 0:
+		_ = r.getJSON(ctx, holdFile, &done.RepositoryHold) // only for advice
+	default:
+		if left := ReleaseHold(ctx, r.Tier, done.Hold); left != nil {
+			o.Log.Warn("the restore could not release its hold", "error", left)
+		}
+		done.Hold = ""
+	}
+	return done, err
+}
