@@ -49,7 +49,7 @@ func TestInfoStream(t *testing.T) {
 		if form == "POLICY" {
 			want.Elems = append(want.Elems, resp.BulkString("partitions"), resp.Int(4))
 		}
-		sameFields(t, r.ask("XINFO STREAM s "+form), want, "radix-tree-keys", "radix-tree-nodes", "bytes")
+		sameFields(t, r.ask("XINFO STREAM s "+form), want, "radix-tree-keys", "radix-tree-nodes", "bytes", "local-bytes")
 	}
 	if v := r.try("XINFO STREAM s FULL 3"); v.String() != r.Run("XINFO STREAM o FULL 3").String() {
 		t.Errorf("got %v", v)
