@@ -109,19 +109,15 @@ func (b *backups) takeLast(ctx context.Context) (err error) {
 // restore restores each backup and some moments of the archive, and notes their data in r for [Recorded.Compare].
 func (b *backups) restore(r *Recorded) error {
 	ctx := context.Background()
-	var bucket *tier.Bucket
 	if b.env.Tier != "" {
 		var err error
-		if bucket, err = tier.Open(b.env.Tier, ""); err != nil {
+		if b.repo.Tier, err = tier.Open(b.env.Tier, ""); err != nil {
 			return err
 		}
 	}
 	points, err := b.points(ctx)
 	for _, p := range points {
 		err = errors.Join(err, b.repo.Visit(ctx, p, func(state kv.Reader, first, last uint16) error {
-			if bucket != nil {
-				state = tieredState{state, bucket.Source(ctx)}
-			}
 			for i := range r.Streams {
 				if st := &r.Streams[i]; b.env.Slots[i].First == int(first) {
 					return st.noteBackup(state, first, last, replay.Backup{
@@ -136,12 +132,6 @@ func (b *backups) restore(r *Recorded) error {
 		return err
 	}
 	return r.keyed.checkBackups(b.repo, slices.DeleteFunc(points, func(p *backup.Point) bool { return p.Backup.ID == b.last }))
-}
-
-// tieredState is a restored state whose reads fetch cold blocks.
-type tieredState struct {
-	kv.Reader
-	*tier.Source
 }
 
 // points returns the moments to restore.
