@@ -224,7 +224,8 @@ func (tx *Tx) settle(h *Head) error {
 	if err != nil {
 		return err
 	}
-	id, ok := ID{}, true
+	var id ID
+	ok := true
 	if ends&firstEnd != 0 {
 		if id, ok = it.firstID(); ok {
 			h.First = id

@@ -76,11 +76,11 @@ func (g *gaps) print() string {
 	if g.none() {
 		return "all deleted"
 	}
-	text := fmt.Sprintf("live=%v…%v", g.live.from, g.live.to)
+	text := fmt.Appendf(nil, "live=%v…%v", g.live.from, g.live.to)
 	for _, s := range g.between {
-		text += fmt.Sprintf(" (%v %v)", s.from, s.to)
+		text = fmt.Appendf(text, " (%v %v)", s.from, s.to)
 	}
-	return text
+	return string(text)
 }
 
 // print describes t, which may be nil, as a part of its head.

@@ -69,11 +69,6 @@ const (
 	receiptPath = receiptSeq + 8
 )
 
-// intentBounds returns the range of all four sorts of keys of a section.
-func intentBounds(home uint16) (lo, hi []byte) {
-	return kv.SystemKey(home, kv.SystemLedger), kv.SystemKey(home, kv.SystemReceipt+1)
-}
-
 func isIntentTag(tag byte) bool {
 	return tag == kv.SystemIntents || kv.SystemLedger <= tag && tag <= kv.SystemReceipt
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,8 +14,10 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/placement"
 )
+
+// clusterIDForm matches the prefixes in a bucket under which clusters keep segments.
+var clusterIDForm = regexp.MustCompile(`^[0-9a-f]{40}$`)
 
 func tierCommand() *cobra.Command {
 	var o operator
@@ -112,7 +115,7 @@ func tierReportFacts(r *admin.TierReport, listed bool) []admin.Fact {
 	add("in the bucket", "%s, %s", admin.Counted(r.Objects, "object"), admin.Size(uint64(r.ObjectBytes)))
 	add("unknown", "%s, %s", admin.Counted(r.UnknownCount, "object"), admin.Size(uint64(r.UnknownBytes)))
 	for _, id := range slices.Sorted(maps.Keys(r.Others)) {
-		if !placement.ValidID(id) { // such as the files of a backup repository at the same address
+		if !clusterIDForm.MatchString(id) { // such as the files of a backup repository at the same address
 			add("no segments", "%v has %s", admin.Text(id), admin.Counted(r.Others[id], "object"))
 			continue
 		}

@@ -57,7 +57,7 @@ func alertSelectors(t *testing.T) []string {
 // TestPrometheus scrapes three nodes with classic and with native histograms. Each panel has data, also after a node was killed.
 func TestPrometheus(t *testing.T) {
 	t.Parallel()
-	c, dir := start(t), t.TempDir()
+	c, dir := start(t, "--tier", t.TempDir()), t.TempDir()
 	do := connect(t, c.Nodes[0])
 	shop(do)
 	do("XGROUP CREATE %s %[1]s 0 MKSTREAM", hostile)
