@@ -73,14 +73,18 @@ func (n *tieredNode) fill(key string) {
 	}
 }
 
-// policy returns a number of XINFO STREAM POLICY.
-func (n *tieredNode) policy(key, field string) int64 {
+// policy returns a number of XINFO STREAM POLICY. It waits while the field is null, as bytes are until the stream is measured.
+func (n *tieredNode) policy(key, field string) (number int64) {
 	n.t.Helper()
-	reply, err := n.client.Do(n.t.Context(), "XINFO", "STREAM", key, "POLICY").Result()
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	return reply.(map[any]any)[field].(int64)
+	n.until(field+" is known", func() (known bool) {
+		reply, err := n.client.Do(n.t.Context(), "XINFO", "STREAM", key, "POLICY").Result()
+		if err != nil {
+			n.t.Fatal(err)
+		}
+		number, known = reply.(map[any]any)[field].(int64)
+		return known
+	})
+	return number
 }
 
 // metric returns the sum of the series of a gauge or a counter that have a label with a value, or of all if value is empty.
