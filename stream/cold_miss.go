@@ -116,7 +116,7 @@ func (tx *Tx) mayMiss(words [][]byte) (bool, error) {
 
 // namesEntries reports whether a command needs each entry whose ID is among its words.
 func namesEntries(c *Command) bool {
-	return c != nil && slices.Contains([]string{"xdel", "xdelex", "xackdel", "xclaim"}, c.Name)
+	return c != nil && slices.Contains([]string{"xdel", "xdelex", "xackdel", "xclaim", "xnack", "_xretake"}, c.Name)
 }
 
 // missNamed adds the blocks of the IDs among the words of a command to its miss, so that one repetition is enough.

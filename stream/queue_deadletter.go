@@ -136,8 +136,11 @@ func (tx *Tx) wishSpent(h *Head, g *group) error {
 // the stream leaves without a letter.
 func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 	raw, exists, err := tx.getEntry(h, id)
-	if err != nil || !exists || tx.ended(h, raw) {
-		return true, firstError(err, tx.dropPending(h, g, id))
+	if err != nil { // it may be a miss, which _DUE does not undo
+		return false, err
+	}
+	if !exists || tx.ended(h, raw) {
+		return true, tx.dropPending(h, g, id)
 	}
 	p, name := g.retry, h.beside(g.retry.deadLetter)
 	tx.changedGroup(h, g)
