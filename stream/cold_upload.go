@@ -12,7 +12,7 @@ import (
 )
 
 // The entries of an upload stay ordinary entries until its commit. Commands may trim or delete them meanwhile, and the
-// commit finds out which. Only a new entry within the range, after XSETID, ends the upload.
+// commit finds out which. Only an XSETID into the range ends the upload.
 
 const (
 	// maxUploadChunks bounds the chunks of an upload, which its commit replaces.
@@ -195,9 +195,10 @@ func (tx *Tx) abandonUpload(h *Head) error {
 	return tx.putGarbage(tx.home(h.Name), &s, tx.NowMS)
 }
 
-// addedBeside abandons the upload of h if the new entry id lies within its range.
-func (tx *Tx) addedBeside(h *Head, id ID) error {
-	if h.tier.upload.to.Less(id) {
+// cutUpload abandons the upload of h if its range goes beyond last, the new Head.Last. Otherwise new entries could get
+// IDs within the range, and would be neither in the segment nor hot.
+func (tx *Tx) cutUpload(h *Head, last ID) error {
+	if !last.Less(h.coldPart().upload.to) {
 		return nil
 	}
 	return firstError(tx.abandonUpload(h), tx.noteTier(h))

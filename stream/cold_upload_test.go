@@ -115,6 +115,23 @@ func TestCommandsDuringAnUpload(t *testing.T) {
 	}
 }
 
+// The segment would end behind the stream's last ID, so that a new entry would count as cold and deleted.
+func TestSetIDIntoAnUploadEndsIt(t *testing.T) {
+	r := agedRig(t, 10)
+	u := r.begin("s", 0)
+	r.put(u)
+	r.wantReply("XDEL s 9-0 10-0", ":2")
+	r.wantReply("XSETID s 10-0 MAXDELETEDID 1-0", "OK")
+	r.wantReply("XSETID s 8-0", "OK")
+	r.commit(u)
+	r.wantReply("XADD s 9-0 f new", "9-0")
+	r.wantIDs("1 2 3 4 5 6 7 8 9")
+	r.settle(60_000)
+	r.keep(0)
+	r.wantIDs("1 2 3 4 5 6 7 8 9")
+	r.wantObjects(1)
+}
+
 func TestDeposedLeaderCannotCommit(t *testing.T) {
 	r := agedRig(t, 6)
 	old := r.begin("s", 0)

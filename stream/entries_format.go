@@ -154,11 +154,6 @@ func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64, endMS int64)
 	if err != nil {
 		return err
 	}
-	if h.tier != nil {
-		if err := tx.addedBeside(h, id); err != nil {
-			return err
-		}
-	}
 	if h.Length == 0 {
 		h.First = id
 	}

@@ -102,7 +102,7 @@ func runXSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if err := tx.mayReturn(h); err != nil {
 			return resp.Value{}, err
 		}
-		if err := firstError(tx.cutTail(h, a.last), tx.clearAfter(h, a.last)); err != nil {
+		if err := firstError(tx.cutUpload(h, a.last), tx.cutTail(h, a.last), tx.clearAfter(h, a.last)); err != nil {
 			return resp.Value{}, err
 		}
 		// A mirror has taken entries back. A producer that repeats one of them must add it again.
