@@ -102,8 +102,8 @@ func (t *trail) follow(ref cold.Ref, next []cold.Ref) bool {
 }
 
 // pin fetches the blocks that a read has missed, and adds them to p, which may be nil. It also adds blocks that
-// follow, twice as many as p has, so that a long range runs a few times only: with 1, 4, 13 … blocks. A failure of
-// these is no error, because the read may end before them. After an error the pins are released.
+// follow, twice as many as the range has read, so that a long one runs a few times only: with 1, 4, 13 … blocks.
+// A failure of these is no error, because the read may end before them. After an error the pins are released.
 func (vw *viewer) pin(ctx context.Context, p *pins, m *cold.Miss) (*pins, error) {
 	if p == nil {
 		p = &pins{blocks: make(map[cold.Ref]*cold.Block), budget: &vw.cfg.LargeReads.pins}
@@ -115,7 +115,7 @@ func (vw *viewer) pin(ctx context.Context, p *pins, m *cold.Miss) (*pins, error)
 		}
 	}
 	extra := 0
-	for extra < min(2*len(p.blocks), len(m.Ahead)) && p.reserve(m.Ahead[extra]) == nil {
+	for extra < min(2*m.Behind, len(m.Ahead)) && p.reserve(m.Ahead[extra]) == nil {
 		extra++
 	}
 	refs := slices.Concat(m.Need, m.Ahead[:extra])

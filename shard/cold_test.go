@@ -220,6 +220,25 @@ func TestColdReads(t *testing.T) {
 	s.awaitReleased()
 }
 
+// Blocks that are pinned ahead count against the limit of a read. A read of many streams must not spend it on them.
+func TestShortRangesPinNothingAhead(t *testing.T) {
+	s := newColdShard(t, nil, "a")
+	s.shard.cfg.LargeReads.pins.most = 1 << 20 // four blocks
+	s.want(call.Read, "XREAD COUNT 1 STREAMS s s s s 135 0 45 105", entry(106))
+	s.awaitReleased()
+}
+
+// As in Redis, XGROUP SETID wakes no call. The next XADD does, and the call gets the cold entries.
+func TestColdAfterSetID(t *testing.T) {
+	s := newColdShard(t, nil, "a")
+	s.want(call.Write, "XGROUP SETID s g $", "+OK")
+	done := s.start(call.Block, "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS s >")
+	s.waiting(t, 1)
+	s.want(call.Write, "XGROUP SETID s g 20", "+OK")
+	s.want(call.Write, "XADD s 300 f v", "300-0")
+	s.wantOf(done, entry(21))
+}
+
 // A blocked read that finds nothing among the cold entries goes on waiting.
 func TestColdFilterWaits(t *testing.T) {
 	s := newColdShard(t, nil, "a")

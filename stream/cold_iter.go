@@ -19,6 +19,7 @@ type coldIter struct {
 	gaps  gaps        // of that block
 	block *cold.Block // nil until its entries are needed
 	at    int         // index in block
+	loads int         // blocks whose entries it has got so far
 	err   error
 }
 
@@ -112,13 +113,14 @@ func (c *coldIter) load(step int) bool {
 		if c.block, c.err = c.tx.coldBlock(*c.ref()); c.block == nil && c.err == nil {
 			c.err = c.missed(step)
 		}
+		c.loads++
 	}
 	return c.err == nil
 }
 
 // missed returns the error for the absence of the block in hand.
 func (c *coldIter) missed(step int) error {
-	m := &cold.Miss{Need: []cold.Ref{*c.ref()}}
+	m := &cold.Miss{Need: []cold.Ref{*c.ref()}, Behind: c.loads}
 	if step != 0 {
 		ahead := *c
 		if m.Ahead = ahead.further(step, cold.AheadBytes); ahead.err != nil {

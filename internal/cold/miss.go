@@ -16,6 +16,8 @@ type Source interface {
 type Miss struct {
 	Need  []Ref // at least one
 	Ahead []Ref // the blocks that follow in the direction of a range; empty for look-ups of single entries
+	// Behind is the number of blocks that the range has read before. It tells a long range from many short ones.
+	Behind int
 }
 
 func (m *Miss) Error() string {
