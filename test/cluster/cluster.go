@@ -136,13 +136,13 @@ func Start(tb testing.TB, o Options) *Cluster {
 }
 
 // StartOn starts a cluster of a single node on the existing data directory dir. It may lack its other nodes.
-func StartOn(tb testing.TB, dir string) *Cluster {
+func StartOn(tb testing.TB, dir string, args ...string) *Cluster {
 	tb.Helper()
 	bin, err := binary()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	c := &Cluster{tb: tb, bin: bin, dir: tb.TempDir(), opt: Options{Nodes: 1, Expect: 1}}
+	c := &Cluster{tb: tb, bin: bin, dir: tb.TempDir(), opt: Options{Nodes: 1, Expect: 1, Args: args}}
 	tb.Cleanup(c.stop)
 	c.Nodes = []*Node{{Dir: dir}}
 	c.Restart(c.Nodes[0])
