@@ -77,6 +77,7 @@ func New(cfg Config) *Keeper {
 // term is one leadership of a shard.
 type term struct {
 	shard   uint32
+	run     context.Context // ends with the keeper
 	ctx     context.Context // ends with the leadership
 	end     context.CancelFunc
 	again   wake.Signal // makes poll ask now
@@ -116,7 +117,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 func newTerm(ctx context.Context, shard uint32) *term {
-	t := &term{shard: shard, again: wake.NewSignal(), garbage: wake.NewSignal()}
+	t := &term{shard: shard, run: ctx, again: wake.NewSignal(), garbage: wake.NewSignal()}
 	t.ctx, t.end = context.WithCancel(ctx)
 	return t
 }

@@ -143,7 +143,9 @@ func (u *upload) read() error {
 
 // write writes the object, and returns nil if it may be committed.
 func (u *upload) write() error {
-	ctx, cancel := context.WithTimeout(u.term.ctx, uploadTimeout)
+	// The end of the leadership stops fill, but cancels no request. The bucket could still complete a cancelled
+	// one, after discard has found nothing to delete.
+	ctx, cancel := context.WithTimeout(u.term.run, uploadTimeout)
 	defer cancel()
 	if err := u.Bucket.Put(ctx, u.object, u.fill); err != nil {
 		return err
