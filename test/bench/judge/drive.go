@@ -31,7 +31,7 @@ type sample struct {
 	WrittenB float64 `json:"written_b,omitempty"`
 	// Long is set in the long rows.
 	Long *longFigures `json:"long,omitempty"`
-	// Plain is the rate of the load that a row of pairs.go is compared with, and ByPlain is Value divided by it.
+	// Plain is the result of the load that a row is compared with, and ByPlain is Value divided by it.
 	Plain   float64 `json:"plain,omitempty"`
 	ByPlain float64 `json:"by_plain,omitempty"`
 	// Clusters is set in row nodes, for each of clusterSizes.

@@ -42,7 +42,7 @@ func main() {
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "length of a turn")
 	flag.DurationVar(&o.growth, "growth", 3*time.Minute, "length of the only turn of row growth")
 	flag.Int64Var(&o.memory, "memory-bytes", 5<<30, "bytes of entries that row memory writes")
-	flag.DurationVar(&o.long, "long", time.Minute, "length of the only turn of the rows 1k, 1k-single, 1k-hot, 16k and replay, of both loads of row tier-xadd, and of all three clusters of the rows nodes and nodes-deep")
+	flag.DurationVar(&o.long, "long", time.Minute, "length of the only turn of the rows 1k, 1k-single, 1k-hot, 16k and replay, of both loads of row tier-xadd, of the stall of row tier-stall, and of all three clusters of the rows nodes and nodes-deep")
 	flag.Int64Var(&o.replay, "replay-bytes", 1<<30, "bytes of the stream that row replay reads; a node has 512 MiB of memory. Row tier-size has as many cold bytes, and row tier-scan a quarter")
 	flag.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of each node of Millrace in each row, from its last turn")
 	flag.StringVar(&o.only, "only", "", "rows, separated by commas: "+strings.Join(rowKeys(), ", ")+" (default all)")

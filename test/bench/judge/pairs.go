@@ -39,7 +39,7 @@ func byPlain(s sample) float64 { return s.ByPlain }
 
 // pairTable shows the paired rows. It is empty if there is none.
 func (r *result) pairTable() string {
-	t := [][]string{{"row", "rate", "plain load", "times the plain load"}}
+	t := [][]string{{"row", "result", "plain load", "times the plain load"}}
 	for _, m := range r.Rows {
 		if s := m.Medians[millrace]; s.Plain > 0 {
 			t = append(t, []string{m.Key, number(s.Value) + m.Unit, number(s.Plain) + m.Unit, number(s.ByPlain)})

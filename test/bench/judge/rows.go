@@ -239,6 +239,10 @@ var rows = []row{
 		load:  on(load{turn: coldScanTurn}, millrace),
 		goals: []goal{atLeast("times a local scan", byPlain, 0.5)},
 	}, {
+		key: "tier-stall", title: "p99 of XADD of 1 KiB while the bucket is stalled, 16 clients, 1 in flight each; plain: a working bucket", unit: " ms", less: true, once: true, slow: true, long: true,
+		load:  on(load{turn: stallTurn}, millrace),
+		goals: []goal{atMost("times the p99 with a working bucket", byPlain, 2, 0)},
+	}, {
 		key: "tier-size", title: "ten times the cold data: the greatest growth of a node's memory, its start and the move of a replica", unit: "", less: true, once: true, slow: true, long: true,
 		load: on(load{turn: coldSizeTurn}, millrace),
 		goals: []goal{atMost("growth of memory", memoryGrowth, 1.2, 0), atMost("growth of the start", startGrowth, 1.2, 0),

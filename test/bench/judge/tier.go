@@ -8,7 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
 	"millrace/internal/objstore/s3test"
@@ -17,7 +20,7 @@ import (
 
 const (
 	tierValue = 1 << 10
-	// tierLocal is the LOCAL-MAXBYTES of the streams of row tier-xadd, and leastLocal that of the other rows.
+	// tierLocal is the LOCAL-MAXBYTES of the streams that the rows tier-xadd and tier-stall write to, and leastLocal that of the others.
 	tierLocal  = 8 * mib
 	leastLocal = mib
 	// bucketDelay is the time that the bucket of row tier-scan takes for each request.
@@ -176,6 +179,64 @@ func coldScanTurn(ctx context.Context, b *bench, like *system) (got sample, err 
 		return err
 	})
 	return got, err
+}
+
+// stallTurn compares the p99 of XADD while the bucket answers nothing with that before, on one cluster. Each client has
+// one XADD in flight, so that the latency is that of a command and not of a queue.
+func stallTurn(ctx context.Context, b *bench, like *system) (got sample, err error) {
+	bucket := s3test.Start()
+	defer bucket.Close()
+	err = b.onOwnCluster(ctx, like, 3, bucket.URL(), func(s *system) error {
+		const key, streams, unread = "tier-stall", 4, "bench-unread"
+		err := errors.Join(s.fillCold(ctx, unread, 2*leastLocal), s.limitLocal(ctx, tierLocal, names(key, streams)...))
+		for _, name := range names(key, streams) { // so that uploads are due from the start
+			err = errors.Join(err, s.fillBytes(ctx, name, tierLocal))
+		}
+		if err != nil {
+			return err
+		}
+		lanes, err := longLoad{size: tierValue, depth: 1}.writers(ctx, s, key, streams)
+		if err != nil {
+			return err
+		}
+		defer closeLanes(lanes)
+		b.settleWithin(ctx, longSettle, s.pids...)
+		working, err := drive(ctx, s.pids, lanes, b.long/2) // shorter, because the bucket is in this process's memory
+		if err != nil {
+			return err
+		}
+		bucket.SetFaults(s3test.Faults{Stall: true})
+		if got, err = s.driveStalled(ctx, lanes, b.long, unread); err != nil {
+			return err
+		}
+		b.say("  %s XADDs a second with a working bucket, and %s with a stalled one", number(working.Value), number(got.Value))
+		got.Value, got.Plain, got.ByPlain = got.P99MS, working.P99MS, quotient(got.P99MS, working.P99MS)
+		bucket.SetFaults(s3test.Faults{})
+		return within(ctx, tierPatience, func() error { return s.readFirst(ctx, unread) })
+	})
+	return got, err
+}
+
+// driveStalled measures lanes for d, beside a client that keeps asking for a cold entry. That client must get TRYAGAIN.
+func (s *system) driveStalled(ctx context.Context, lanes []lane, d time.Duration, cold string) (sample, error) {
+	var reader errgroup.Group
+	reader.Go(func() error {
+		for end := time.Now().Add(d); time.Now().Before(end); {
+			if err := s.readFirst(ctx, cold); err == nil {
+				return errors.New("a cold entry was read although the bucket is stalled")
+			} else if !strings.Contains(err.Error(), "TRYAGAIN") {
+				return err
+			}
+		}
+		return nil
+	})
+	got, err := drive(ctx, s.pids, lanes, d)
+	return got, errors.Join(err, reader.Wait())
+}
+
+func (s *system) readFirst(ctx context.Context, stream string) error {
+	_, err := s.ask(ctx, "XRANGE", stream, "-", "+", "COUNT", "1")
+	return err
 }
 
 // coldCosts are the costs of a node with some cold data.
