@@ -32,10 +32,12 @@ func Export(r kv.Reader, first, last uint16, nowMS int64, visit func(*rdb.Key) e
 		case h.hasElements():
 			err = tx.exportElements(h, k)
 		default:
-			var holders []*Head
+			var holders []holder
 			k.Stream, holders, err = tx.exportStream(h)
 			k.Chunks = func(yield func(*rdb.Chunk) bool) {
-				walkErr = firstError(walkErr, tx.exportChunks(holders, k.Stream, yield))
+				if walkErr == nil {
+					walkErr = exportChunks(name, holders, k.Stream, yield)
+				}
 			}
 		}
 		if err == nil {
@@ -45,15 +47,21 @@ func Export(r kv.Reader, first, last uint16, nowMS int64, visit func(*rdb.Key) e
 	})
 }
 
+// holder is a stream that has entries of an exported stream, with the Tx that can read them.
+type holder struct {
+	tx *Tx
+	h  *Head
+}
+
 // exportStream returns all of the stream h but its entries, and the streams that hold these.
-func (tx *Tx) exportStream(h *Head) (*rdb.Stream, []*Head, error) {
+func (tx *Tx) exportStream(h *Head) (*rdb.Stream, []holder, error) {
 	if h.isRoot() {
 		return tx.exportPartitioned(h)
 	}
 	d := tx.newDumper(h, rdb.Budget{Left: math.MaxInt})
 	d.out.Policy = h.exportedPolicy()
 	s, err := d.rest()
-	return s, []*Head{h}, err
+	return s, []holder{{tx, h}}, err
 }
 
 // exportedPolicy returns the rules of h. No file has stream-policies, so its rules count as the stream's own.
@@ -66,9 +74,11 @@ func (h *Head) exportedPolicy() []byte {
 }
 
 // exportChunks yields the entries of holders in chunks of Redis's usual size. It notes one deadline of an entry in s, if there is any.
-func (tx *Tx) exportChunks(holders []*Head, s *rdb.Stream, yield func(*rdb.Chunk) bool) error {
-	c, more := new(rdb.Chunk), true
-	err := tx.walkMerged(holders, func(id ID, raw []byte) (bool, error) {
+// It returns an error unless it finds as many entries as s counts, because a file with a gap looks complete.
+func exportChunks(name []byte, holders []holder, s *rdb.Stream, yield func(*rdb.Chunk) bool) error {
+	c, more, found := new(rdb.Chunk), true, uint64(0)
+	err := walkMerged(holders, func(id ID, raw []byte) (bool, error) {
+		found++
 		words, err := entryWords(bytes.Clone(raw))
 		if err != nil {
 			return false, err
@@ -83,10 +93,15 @@ func (tx *Tx) exportChunks(holders []*Head, s *rdb.Stream, yield func(*rdb.Chunk
 		}
 		return more, nil
 	})
-	if err == nil && len(c.Entries) > 0 {
+	switch {
+	case err != nil || !more:
+		return err
+	case found != s.Length:
+		return fmt.Errorf("stream: %q counts %d entries, and the export has found %d", name, s.Length, found)
+	case len(c.Entries) > 0:
 		yield(c)
 	}
-	return err
+	return nil
 }
 
 // exportElements reads a hash or a sorted set with the command that has no bound on its size.

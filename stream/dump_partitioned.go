@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"millrace/kv"
 	"millrace/stream/rdb"
 )
 
@@ -16,14 +17,15 @@ import (
 // loses nothing, and gets later entries again that it has acknowledged.
 
 // exportPartitioned returns all of the merged stream of root but its entries, and the partitions that have these.
-func (tx *Tx) exportPartitioned(root *Head) (*rdb.Stream, []*Head, error) {
+func (tx *Tx) exportPartitioned(root *Head) (*rdb.Stream, []holder, error) {
 	parts, err := tx.partitionsOf(root)
 	if err != nil {
 		return nil, nil, err
 	}
 	s := &rdb.Stream{Partitions: root.part.count, Compact: []byte(root.compaction.field)}
-	for _, h := range parts {
-		d := tx.newDumper(h, rdb.Budget{Left: math.MaxInt})
+	for _, p := range parts {
+		h := p.h
+		d := p.tx.newDumper(h, rdb.Budget{Left: math.MaxInt})
 		if err := firstError(d.scheduled(), d.producers()); err != nil {
 			return nil, nil, err
 		}
@@ -38,7 +40,7 @@ func (tx *Tx) exportPartitioned(root *Head) (*rdb.Stream, []*Head, error) {
 		return nil, nil, err
 	}
 	for _, g := range groups {
-		merged, err := tx.mergeGroup(s, g, parts)
+		merged, err := mergeGroup(s, g, parts)
 		if err != nil {
 			return nil, nil, fmt.Errorf("group %q of %q: %w", g.name, root.Name, err)
 		}
@@ -48,7 +50,7 @@ func (tx *Tx) exportPartitioned(root *Head) (*rdb.Stream, []*Head, error) {
 }
 
 // partitionsOf returns the partitions of root, whatever their shards are. It lacks those that a FLUSHALL has reached before the root.
-func (tx *Tx) partitionsOf(root *Head) (parts []*Head, err error) {
+func (tx *Tx) partitionsOf(root *Head) (parts []holder, err error) {
 	l, err := tx.layout(root)
 	if err != nil {
 		return nil, err
@@ -58,11 +60,32 @@ func (tx *Tx) partitionsOf(root *Head) (parts []*Head, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if h.isPartition() && h.part.stamp.Number == l.Number {
-			parts = append(parts, h)
+		if !h.isPartition() || h.part.stamp.Number != l.Number {
+			continue
 		}
+		own, err := tx.inShardOf(kv.Slot(h.Name))
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, holder{own, h})
 	}
 	return parts, nil
+}
+
+// inShardOf returns a Tx that reads the keys of a slot of any shard. tx itself would look for their manifests under the wrong
+// slot, because that slot depends on where a shard begins. A shard that begins inside a section shows by its system record.
+func (tx *Tx) inShardOf(slot uint16) (*Tx, error) {
+	first := slot
+	for ; first > kv.SectionSlot(0, slot); first-- {
+		_, begins, err := tx.kv.Get(kv.SystemKey(first, kv.SystemState))
+		if err != nil {
+			return nil, err
+		}
+		if begins {
+			break
+		}
+	}
+	return &Tx{NowMS: tx.NowMS, Level: tx.Level, firstSlot: first, lastSlot: slot, kv: tx.kv, budget: math.MaxInt}, nil
 }
 
 // addUpLimits gives s the sum of the limits that each of its partitions has, so that an import trims and refuses nothing for them.
@@ -123,7 +146,7 @@ func newestIIDs(all []rdb.IID, most uint64) (kept []rdb.IID) {
 }
 
 // mergeGroup returns the group of the merged stream s for a group of its root.
-func (tx *Tx) mergeGroup(s *rdb.Stream, of *group, parts []*Head) (rdb.Group, error) {
+func mergeGroup(s *rdb.Stream, of *group, parts []holder) (rdb.Group, error) {
 	out := rdb.Group{Name: of.name, Delivered: s.Last, EntriesRead: int64(s.Added)}
 	if of.ordered() {
 		out.Order = &rdb.Order{Field: of.orderedBy()}
@@ -132,7 +155,8 @@ func (tx *Tx) mergeGroup(s *rdb.Stream, of *group, parts []*Head) (rdb.Group, er
 	if of.retry != nil {
 		policy = newRetryPolicy(of.retry.groupRules)
 	}
-	for _, h := range parts {
+	for _, part := range parts {
+		tx, h := part.tx, part.h
 		g, err := tx.group(h, of.name)
 		if err != nil || g == nil {
 			return out, firstError(err, fmt.Errorf("stream: %q lacks it", h.Name))
@@ -153,15 +177,15 @@ func (tx *Tx) mergeGroup(s *rdb.Stream, of *group, parts []*Head) (rdb.Group, er
 	if out.EntriesRead != unknownRead {
 		return out, nil
 	}
-	last, err := tx.lastOfAllUpTo(parts, ID(out.Delivered)) // few clients can parse the ID before 5-0
+	last, err := lastOfAllUpTo(parts, ID(out.Delivered)) // few clients can parse the ID before 5-0
 	out.Delivered = rdb.ID(last)
 	return out, err
 }
 
 // lastOfAllUpTo returns the last entry of some streams that is not behind an ID, or 0-0.
-func (tx *Tx) lastOfAllUpTo(streams []*Head, id ID) (last ID, err error) {
-	for _, h := range streams {
-		own, err := tx.lastUpTo(h, id)
+func lastOfAllUpTo(streams []holder, id ID) (last ID, err error) {
+	for _, s := range streams {
+		own, err := s.tx.lastUpTo(s.h, id)
 		if err != nil {
 			return last, err
 		}
@@ -185,7 +209,7 @@ func (tx *Tx) firstUnfinished(h *Head, g *group) (first ID, ok bool, err error) 
 }
 
 // walkMerged calls f on the entries of all streams in the order of their IDs, until f returns false or an error. It holds one block of each stream.
-func (tx *Tx) walkMerged(streams []*Head, f func(id ID, raw []byte) (bool, error)) (err error) {
+func walkMerged(streams []holder, f func(id ID, raw []byte) (bool, error)) (err error) {
 	var opened []*entryIter
 	defer func() {
 		for _, it := range opened {
@@ -193,16 +217,18 @@ func (tx *Tx) walkMerged(streams []*Head, f func(id ID, raw []byte) (bool, error
 		}
 	}()
 	var next iterHeap
-	for _, h := range streams {
-		if h.Length == 0 {
+	for _, s := range streams {
+		if s.h.Length == 0 {
 			continue
 		}
-		it, err := tx.entryIter(h, ID{}, MaxID)
+		it, err := s.tx.entryIter(s.h, ID{}, MaxID)
 		if err != nil {
 			return err
 		}
 		if opened = append(opened, it); it.first() {
 			next = append(next, it)
+		} else if it.err != nil {
+			return it.err
 		}
 	}
 	heap.Init(&next)
@@ -211,9 +237,13 @@ func (tx *Tx) walkMerged(streams []*Head, f func(id ID, raw []byte) (bool, error
 		if more, err := f(it.id(), it.value()); err != nil || !more {
 			return err
 		}
-		if it.next() {
+		clear(it.tx.coldUsed) // otherwise it grows with the stream
+		switch {
+		case it.next():
 			heap.Fix(&next, 0)
-		} else {
+		case it.err != nil:
+			return it.err
+		default:
 			heap.Pop(&next)
 		}
 	}

@@ -1,0 +1,111 @@
+package cluster
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// fillColdPartitions gives a new stream with four partitions cold entries in each, and then hot ones.
+func fillColdPartitions(t *testing.T, n *Node, key string) {
+	t.Helper()
+	mustPlay(t, n, key, `XPART CREATE KEY 4 BY k
+		XGROUP CREATE KEY workers 0`)
+	addSpread(t, n, key, 400)
+	mustPlay(t, n, key, `XREADGROUP GROUP workers ann COUNT 30 NOACK STREAMS KEY >`)
+	makeCold(t, n, key)
+	addSpread(t, n, key, 20)
+}
+
+// addSpread adds entries of 4 KiB, with as many values of the field k.
+func addSpread(t *testing.T, n *Node, key string, count int) {
+	t.Helper()
+	cl := client(n.Addr.Client)
+	defer cl.Close()
+	p := cl.Pipeline()
+	for i := range count {
+		p.Do(t.Context(), "XADD", key, "*", "k", i, "v", tierValue(i))
+	}
+	if _, err := p.Exec(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// makeCold moves all entries of a stream to the bucket. Later entries stay hot.
+func makeCold(t *testing.T, n *Node, key string) {
+	t.Helper()
+	mustPlay(t, n, key, fmt.Sprintf(`XCFGSET KEY LOCAL-MAXAGE 1s
+		until XINFO STREAM KEY POLICY => .*,cold-entries,%s,.*
+		XCFGSET KEY LOCAL-MAXAGE 1d`, reply(n, "XLEN "+key)))
+}
+
+// wantSameEntries checks that streams have entries, and the same ones on two nodes.
+func wantSameEntries(t *testing.T, source, target *Node, keys ...string) {
+	t.Helper()
+	from, to := adminConn(t, source), adminConn(t, target)
+	defer from.Close()
+	defer to.Close()
+	for _, key := range keys {
+		if want, got := mustDo(t, from, "XRANGE", key, "-", "+"), mustDo(t, to, "XRANGE", key, "-", "+"); got != want || got == "" {
+			t.Errorf("the entries of %s differ: the source has %d bytes, and the target %d", key, len(want), len(got))
+		}
+	}
+}
+
+// TestTierExport exports streams with cold entries in both formats, from the cluster and from a backup. The partitions
+// of a stream are in other shards than its root.
+func TestTierExport(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	source, b := startTiered(t, Options{Nodes: 1, Shards: 3})
+	target, n := featureCluster(t), source.Nodes[0]
+	keys := []string{"plain", "partitioned", "two"}
+	fillCold(t, n, "plain", 512)
+	mustPlay(t, n, "plain", "XDEL KEY 1-0 100-0 => 2")
+	fillColdPartitions(t, n, "partitioned")
+	mustPlay(t, n, "two", "XPART CREATE KEY 4 BY k") // some partitions are empty, and no entry is hot
+	addSpread(t, n, "two", 2)
+	makeCold(t, n, "two")
+	repo := filepath.Join(t.TempDir(), "repo")
+	mustExec(t, 0, "backup", "init", repo)
+	mustExec(t, 0, "backup", "create", repo, addrFlag(source))
+
+	// eachExport calls check with the arguments of each kind of export, and the name of its file.
+	eachExport := func(check func(file string, args ...string)) {
+		for _, from := range []string{addrFlag(source), "--from-backup=" + repo} {
+			for _, name := range []string{"all.rdb", "all.jsonl"} {
+				file := filepath.Join(t.TempDir(), name)
+				check(file, "export", file, from)
+			}
+		}
+	}
+	wantFailure := func(code int, text, file string, args ...string) {
+		t.Helper()
+		said := mustExec(t, code, args...)
+		if left, _ := os.ReadDir(filepath.Dir(file)); !strings.Contains(said, text) || len(left) > 0 {
+			t.Errorf("%v leaves %v, and says %s", args, left, said)
+		}
+	}
+	eachExport(func(file string, args ...string) {
+		for _, key := range keys {
+			wantFailure(1, "with --tier", file, append(args, "--match", key)...)
+		}
+		mustExec(t, 0, append(args, b.flag)...)
+		mustExec(t, 0, "import", "--from", file, addrFlag(target))
+		wantSameEntries(t, n, target.Nodes[0], keys...)
+		mustPlay(t, target.Nodes[0], "plain", `XINFO STREAM KEY POLICY => .*,local-maxbytes,,local-maxage,,.*
+			DEL plain partitioned two => 3`)
+	})
+
+	mustExec(t, 10, "import", "--scan", "--yes", "--from=redis://"+n.Addr.Client, addrFlag(target)) // it leaves out partitioned streams
+	wantSameEntries(t, n, target.Nodes[0], "plain")
+
+	for _, object := range b.segments() { // the other partitions must not hide the loss of one
+		content, file := b.Read(object), filepath.Join(t.TempDir(), "all.rdb")
+		b.Remove(object)
+		wantFailure(12, object, file, "export", file, "--from-backup="+repo, b.flag)
+		b.Write(object, content)
+	}
+}
