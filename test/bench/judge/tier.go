@@ -15,6 +15,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/objstore/s3test"
+	"millrace/node"
 	"millrace/test/cluster"
 )
 
@@ -266,7 +267,7 @@ func coldSizeTurn(ctx context.Context, b *bench, like *system) (got sample, err 
 			got.Cold = append(got.Cold, c)
 			b.say("  %s MiB cold: %s MiB of memory, start in %s ms, move in %s ms", number(c.ColdMiB), number(c.MemoryMiB), number(c.StartMS), number(c.MoveMS))
 			return err
-		}, "--shards", "1", "--log-records", "16")
+		}, "--shards", "1", "--log-records", strconv.Itoa(node.MinLogRecords))
 		if err != nil {
 			return sample{}, err
 		}
