@@ -21,7 +21,11 @@ func (c *client) reportBackups(ctx context.Context, address string, all []*Manif
 
 // address names the repository for people. It leaves out the endpoint of a bucket, which may hold a secret.
 func (r *Repository) address() string {
-	switch s := r.store.(type) {
+	store := r.store
+	if noting, ok := store.(*notingStore); ok {
+		store = noting.Store
+	}
+	switch s := store.(type) {
 	case *bucket:
 		return s.Address()
 	case directory:

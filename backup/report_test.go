@@ -32,3 +32,11 @@ func TestBackupsAreReported(t *testing.T) {
 		t.Errorf("after a total of 0: %+v", b)
 	}
 }
+
+// The hold of a repository names it, so that an operator knows which hold to release.
+func TestRunKnowsItsAddress(t *testing.T) {
+	dir := t.TempDir()
+	if got := must(Init(t.Context(), directory(dir), nil)).newRun(Source{}).address(); got != dir {
+		t.Errorf("the address is %q, want %q", got, dir)
+	}
+}
