@@ -26,13 +26,14 @@ type devRun struct {
 }
 
 // startDev starts a cluster of two nodes in dir.
-func startDev(t *testing.T, dir string) *devRun {
+func startDev(t *testing.T, dir string, args ...string) *devRun {
 	t.Helper()
 	bin, err := binary()
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := &devRun{Cmd: exec.Command(bin, "dev", "--port", "0", "-n", "2", "--shards", "1", "--dir", dir), t: t, bin: bin, dir: dir, lines: make(chan string, 100)}
+	r.Args = append(r.Args, args...)
 	out, err := r.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -96,6 +97,16 @@ func (r *devRun) end() error {
 	for range r.lines { // until it has ended
 	}
 	return r.Wait()
+}
+
+func TestDevNamesBadSetting(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	r := startDev(t, t.TempDir(), "--tier", "s3:/bucket")
+	r.await("tier: the address must be")
+	if err := r.end(); err == nil {
+		t.Error("dev ended with 0")
+	}
 }
 
 // TestDevSurvives kills a node of `millrace dev`. The cluster goes on, the node starts again,

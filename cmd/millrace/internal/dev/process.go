@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -171,8 +172,18 @@ func (n *process) addresses(ctx context.Context) (node.Addresses, error) {
 			if class := incurable(n.cmd.ProcessState.ExitCode()); class != "" {
 				why = class
 			}
-			return a, fmt.Errorf("node %d does not start (%s): see %s", n.number, why, n.logPath())
+			return a, fmt.Errorf("node %d does not start (%s): %s", n.number, why, n.lastWords())
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
+}
+
+// lastWords returns the error with which the process has ended, or points to the log if that does not end with one.
+func (n *process) lastWords() string {
+	log, _ := os.ReadFile(n.logPath()) // without it, the path is all that there is to say
+	log = bytes.TrimSpace(log)
+	if reason, ok := bytes.CutPrefix(log[bytes.LastIndexByte(log, '\n')+1:], []byte("millrace: ")); ok {
+		return string(reason)
+	}
+	return "see " + n.logPath()
 }
