@@ -201,6 +201,37 @@ func TestIdentities(t *testing.T) {
 	}
 }
 
+func TestIdentityFileAsTyped(t *testing.T) {
+	id := must(age.GenerateX25519Identity())
+	secret, public := id.String(), id.Recipient().String()
+	for text, wantErr := range map[string]string{
+		secret:                              "",
+		"\ufeff# new\r\n" + secret + "\r\n": "",
+		"  # new\n  " + secret + " \n \n":   "",
+		secret + " # since May":             "",
+		public:                              "line 1: this is a public key",
+		"Public key: " + public:             "line 1: this is a public key",
+		secret + "\n" + public:              "line 2: this is a public key",
+		"# public key: " + public:           "it has no identity",
+		"\n" + secret[:60]:                  "line 2: the identity is cut short",
+		strings.ToLower(secret):             "line 1: this is no identity",
+	} {
+		path := filepath.Join(t.TempDir(), "identity")
+		must(0, os.WriteFile(path, []byte(text), 0o600))
+		b, err := Open(t.TempDir(), path)
+		switch {
+		case wantErr != "":
+			if got := fmt.Sprint(err); !strings.Contains(got, wantErr) || strings.Contains(strings.ToUpper(got), secret[20:30]) {
+				t.Errorf("%q: %v, want %q without the secret", text, err, wantErr)
+			}
+		case err != nil:
+			t.Errorf("%q: %v", text, err)
+		case !slices.Equal(b.Identities(), []string{public[len(public)-8:]}):
+			t.Errorf("%q has the identities %q", text, b.Identities())
+		}
+	}
+}
+
 // A bucket without the cluster's marker loses nothing, and is not changed.
 func TestWrongBucket(t *testing.T) {
 	eachBucket(t, func(t *testing.T, b *Bucket) {

@@ -32,6 +32,10 @@ const (
 	headBytes = 4 << 10
 	// maxEnvelopes bounds the cached envelopes, of up to 68 KiB each. The least recently used one is dropped.
 	maxEnvelopes = 128
+
+	// nameBytes is the length of the end of a public key that names an identity. A whole key may have 2 KiB.
+	nameBytes    = 8
+	identityHint = "the file needs the line AGE-SECRET-KEY-… that age-keygen writes"
 )
 
 var (
@@ -43,28 +47,68 @@ var (
 type keys struct {
 	recipient  age.Recipient
 	identities []age.Identity
+	names      []string                      // of the identities
 	envelopes  *lru.Cache[string, *envelope] // by object
 }
 
+// readKeys reads a file of age-keygen. Unlike age, it allows blanks around an identity and a comment behind it.
 func readKeys(path string) (*keys, error) {
 	text, err := textfile.Read(path, textfile.MaxSecretBytes)
 	if err != nil {
 		return nil, err
 	}
 	k := &keys{}
-	if k.identities, err = age.ParseIdentities(strings.NewReader(text)); err != nil {
-		return nil, err
+	for i, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+		if err := k.add(line); err != nil {
+			return nil, fmt.Errorf("line %d: %w", i+1, err)
+		}
 	}
-	switch first := k.identities[0].(type) {
-	case *age.X25519Identity:
-		k.recipient = first.Recipient()
-	case *age.HybridIdentity:
-		k.recipient = first.Recipient()
-	default:
-		return nil, errors.New("its first identity cannot encrypt")
+	if len(k.identities) == 0 {
+		return nil, errors.New("it has no identity: " + identityHint)
 	}
 	k.envelopes, err = lru.New[string, *envelope](maxEnvelopes)
 	return k, err
+}
+
+// add appends the identity in a line. Its error does not quote the line, which may be a secret.
+func (k *keys) add(line string) error {
+	switch {
+	case strings.HasPrefix(strings.TrimPrefix(line, "Public key: "), "age1"):
+		return errors.New("this is a public key, which cannot decrypt: " + identityHint)
+	case !strings.HasPrefix(line, "AGE-SECRET-KEY-"):
+		return errors.New("this is no identity: " + identityHint)
+	}
+	parsed, err := age.ParseIdentities(strings.NewReader(line))
+	if err != nil {
+		return errors.New("the identity is cut short or mistyped")
+	}
+	var recipient age.Recipient
+	switch identity := parsed[0].(type) {
+	case *age.X25519Identity:
+		recipient = identity.Recipient()
+	case *age.HybridIdentity:
+		recipient = identity.Recipient()
+	default:
+		return errors.New("this kind of identity cannot encrypt")
+	}
+	if k.recipient == nil {
+		k.recipient = recipient
+	}
+	public := fmt.Sprint(recipient)
+	k.identities, k.names = append(k.identities, parsed[0]), append(k.names, public[len(public)-nameBytes:])
+	return nil
+}
+
+// Identities names the identities by the ends of their public keys. The first one encrypts. The caller must not change the list.
+func (b *Bucket) Identities() []string {
+	if b.keys == nil {
+		return nil
+	}
+	return b.keys.names
 }
 
 // encrypt writes the output of fill to w. A nil k leaves it plain.
