@@ -79,6 +79,8 @@ var (
 		"millrace tier verify --deep names all such segments; put back the object or the identity, or pass the entries with XTRIM or XGROUP SETID")
 	ReplicaDiffers = kind("replica-differs", Warning, "A replica has other data than its leader. millrace verify names the slots.",
 		"it is a bug or a broken disk: docs/how-to/recovery.md says what to do")
+	TierIdentityMissing = kind("tier-identity-missing", Warning, "A node lacks the identity with which another node has encrypted segments. If it leads their shard, reads of these entries answer TIERLOST.",
+		"add that identity to the --tier-identity-file of each node and restart them; keep all identities that were in use")
 	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",
 		"start its node, or take the node out with millrace node decommission")
 	ReplicaBehind = kind("replica-behind", Warning, "A voter is too far behind to stand in for another one.",
@@ -124,6 +126,8 @@ var (
 		"replace the files; the node reads them again by itself")
 	OtherSecrets = kind("other-secrets", Notice, "A change of the cluster secret is not complete.",
 		"give all nodes the same file with cluster secrets")
+	TierDiffers = kind("tier-settings-differ", Notice, "A change of the settings of tiered storage is not complete: a node lacks the bucket, or the identity with which another node encrypts.",
+		"give all nodes the same --tier and --tier-identity-file before streams get local limits")
 )
 
 // The kinds that show in measurements over time. Alerts and millrace doctor find them; a Status does not.

@@ -57,7 +57,9 @@ type TierNode struct {
 	Node      string `json:"node"`
 	Bucket    Text   `json:"bucket"` // empty if the node has no --tier
 	Encrypted bool   `json:"encrypted"`
-	// Unreachable says why the node cannot use the bucket; it is empty if it can.
+	// Identities has the end of the public key of each identity. The first one encrypts.
+	Identities []Text `json:"identities,omitempty"`
+	// Unreachable says why the node cannot use the bucket. It is empty if it can, or if it has none and leads no cold entries.
 	Unreachable Text `json:"unreachable,omitempty"`
 	// Lost describes some segments that reads could not use lately.
 	Lost           []Text `json:"lost,omitempty"`
@@ -73,13 +75,17 @@ type TierNode struct {
 	LastError      Text   `json:"last_error,omitempty"` // of an upload or a deletion
 }
 
-// State returns "ok", "unreachable" or "segments lost".
+// State returns "ok", "no bucket", "unreachable", "segments lost", or "failing" after a failed upload or deletion.
 func (n *TierNode) State() string {
 	switch {
+	case n.Bucket == "":
+		return "no bucket"
 	case n.Unreachable != "":
 		return "unreachable"
 	case len(n.Lost) > 0:
 		return "segments lost"
+	case n.LastError != "":
+		return "failing"
 	}
 	return "ok"
 }
@@ -94,12 +100,50 @@ func (n *TierNode) AddProblems(who string, to *Problems) {
 	}
 }
 
-// Problems returns the problems of all nodes.
+// Problems returns the problems of all nodes, and the differences between their settings.
 func (t *Tier) Problems() (all Problems) {
 	for i := range t.Nodes {
 		t.Nodes[i].AddProblems(fmt.Sprintf("node %.8s", t.Nodes[i].Node), &all)
 	}
+	t.AddDifferences(&all)
 	return all
+}
+
+// AddDifferences adds a problem for each node that lacks a bucket or an identity which other nodes use. Operators change
+// these settings node by node, so a difference is only a notice until there are entries that the node could not read.
+func (t *Tier) AddDifferences(to *Problems) {
+	hasBucket := slices.ContainsFunc(t.Nodes, func(n TierNode) bool { return n.Bucket != "" })
+	hasCold := slices.ContainsFunc(t.Nodes, func(n TierNode) bool { return n.ColdSegments > 0 })
+	for i := range t.Nodes {
+		switch n := &t.Nodes[i]; {
+		case n.Bucket != "":
+			t.addMissingIdentity(n, to)
+		case n.Unreachable != "": // AddProblems reports it
+		case hasCold:
+			to.Add(TierUnreachable, OfNode(n.Node), "node %.8s was started without --tier, and the cluster has cold entries", n.Node)
+		case hasBucket:
+			to.Add(TierDiffers, OfNode(n.Node), "node %.8s was started without --tier, so the shards that it leads upload nothing", n.Node)
+		}
+	}
+}
+
+// addMissingIdentity adds one problem if n cannot decrypt the segments of another node.
+func (t *Tier) addMissingIdentity(n *TierNode, to *Problems) {
+	var writer *TierNode
+	for i := range t.Nodes {
+		other := &t.Nodes[i]
+		if len(other.Identities) > 0 && !slices.Contains(n.Identities, other.Identities[0]) && (writer == nil || other.Uploads > writer.Uploads) {
+			writer = other
+		}
+	}
+	if writer == nil {
+		return
+	}
+	k := TierDiffers
+	if writer.Uploads > 0 {
+		k = TierIdentityMissing
+	}
+	to.Add(k, OfNode(n.Node), "node %.8s lacks the identity with which node %.8s encrypts; its public key ends with %v", n.Node, writer.Node, writer.Identities[0])
 }
 
 // Facts describes the bucket and its content line by line.
@@ -112,7 +156,7 @@ func (t *Tier) Facts() []Fact {
 	}
 	slices.Sort(buckets)
 	var f facts
-	f.add(true, "bucket", strings.Join(slices.Compact(buckets), ", "))
+	f.add(true, "bucket", cmp.Or(strings.Join(slices.Compact(buckets), ", "), "none"))
 	f.add(true, "cluster", t.Cluster)
 	f.add(len(t.Adopted) > 0, "adopted", strings.Join(t.Adopted, ", "))
 	f.add(true, "cold", Size(uint64(t.ColdBytes))+": "+Counted(t.ColdEntries, "entry")+" in "+Counted(t.ColdSegments, "segment"))

@@ -42,7 +42,7 @@ type tierOperator struct {
 	checking chan struct{} // holds a value while TIER CHECK or OBJECTS runs; others wait for it
 }
 
-// inUse reports whether this node or another one of the cluster has a bucket.
+// inUse reports whether this node or another one of the cluster has a bucket, or ever had one.
 func (o *tierOperator) inUse() bool {
 	return o.tier != nil || o.members.maps.Table().Map().Tier.Marker != ""
 }
@@ -64,7 +64,9 @@ func (o *tierOperator) lacksBucket() error {
 func (o *tierOperator) own() admin.TierNode {
 	n := admin.TierNode{Node: o.members.id, Cold: census.Sum(o.census.Tables()).Cold}
 	if o.tier == nil {
-		n.Unreachable = admin.Text(errNoTierHere.Error())
+		if n.ColdSegments > 0 { // otherwise the cluster may be getting its bucket, or have given it up
+			n.Unreachable = admin.Text(errNoTierHere.Error())
+		}
 		return n
 	}
 	kept, read := o.tier.keeper.Stats(), o.tier.reader.Stats()
@@ -73,6 +75,9 @@ func (o *tierOperator) own() admin.TierNode {
 	n.Deleted, n.Fetched, n.FetchedBytes, n.CacheBytes = int64(kept.Deleted), int64(read.Fetched), int64(read.FetchedBytes), read.CacheBytes
 	if kept.Unreachable != nil {
 		n.Unreachable = admin.Text(kept.Unreachable.Error())
+	}
+	for _, name := range o.tier.bucket.Identities() {
+		n.Identities = append(n.Identities, admin.Text(name))
 	}
 	lost := o.tier.reader.Lost()
 	for _, l := range lost[:min(len(lost), maxNamed)] {
@@ -112,7 +117,7 @@ func (o *tierOperator) ownProblems(to *admin.Problems) {
 	}
 }
 
-// otherProblems adds the problems of the other nodes. One that does not answer is a problem of another kind.
+// otherProblems adds the problems of the other nodes, and the differences between all. A node that does not answer is a problem of another kind.
 func (o *tierOperator) otherProblems(ctx context.Context, to *admin.Problems) {
 	if !o.inUse() {
 		return
@@ -125,6 +130,7 @@ func (o *tierOperator) otherProblems(ctx context.Context, to *admin.Problems) {
 			n.AddProblems(fmt.Sprintf("node %.8s", n.Node), to)
 		}
 	}
+	(&admin.Tier{Nodes: nodes}).AddDifferences(to)
 }
 
 // MILLRACE TIERING. It asks the nodes, the shards and the bucket at once, because each may be slow.
