@@ -34,6 +34,9 @@ func configCommand() *cobra.Command {
 		}),
 		set,
 		settingsCommand("check", "Check the flags, environment and file that a server would get; exit code 2 if one is wrong", func(cmd *cobra.Command) error {
+			if _, err := openTier(cmd); err != nil { // reads the identities, and asks the bucket nothing
+				return err
+			}
 			if secretIsUndecoded(cmd.Flags()) {
 				cmd.PrintErrln("warning: cluster-secret-file has a byte order mark or is UTF-16, and its bytes count as they are: " +
 					"give all nodes the same bytes, or replace the secret with millrace cluster secret rotate")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -31,11 +32,15 @@ func statusCommand() *cobra.Command {
 	var (
 		o           operator
 		wait, ready bool
+		ignored     []string
 	)
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show nodes, shards, leaders and lag; exit code 10 if the cluster is not healthy",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkProblemCodes(ignored); err != nil {
+				return err
+			}
 			from, err := o.statusSource(cmd.Flags())
 			if err != nil {
 				return err
@@ -49,7 +54,7 @@ func statusCommand() *cobra.Command {
 				}
 				st, err := from.status(ctx)
 				if wait {
-					st, err = waitHealthy(ctx, from, st, err)
+					st, err = waitHealthy(ctx, from, st, err, ignored...)
 				}
 				if err != nil {
 					return &codeError{exitUnhealthy, err}
@@ -57,7 +62,7 @@ func statusCommand() *cobra.Command {
 				if err := o.print(cmd.OutOrStdout(), st, func(w io.Writer) error { printStatus(w, st); return nil }); err != nil {
 					return err
 				}
-				if !st.Healthy {
+				if !healthyExcept(&st, ignored) {
 					return &codeError{code: exitUnhealthy}
 				}
 				return nil
@@ -70,7 +75,28 @@ func statusCommand() *cobra.Command {
 	cmd.Flags().String("token-file", "", "`file` with the token in the node's --http-token-file, for HTTP")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the cluster is healthy")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only check that the node serves clients; prints nothing if it does")
+	cmd.Flags().StringSliceVar(&ignored, "ignore", nil, "`codes` of problems that count neither for --wait nor for the exit code, such as tier-unreachable")
 	return cmd
+}
+
+func checkProblemCodes(codes []string) error {
+	for _, code := range codes {
+		if !slices.ContainsFunc(admin.Kinds, func(k admin.Kind) bool { return k.Code == code }) {
+			return usageError("--ignore: %q is not the code of a problem, such as tier-unreachable", code)
+		}
+	}
+	return nil
+}
+
+// without returns the problems whose codes are not ignored.
+func without(problems admin.Problems, ignored []string) admin.Problems {
+	return slices.DeleteFunc(slices.Clone(problems), func(p admin.Problem) bool { return slices.Contains(ignored, p.Code) })
+}
+
+// healthyExcept reports whether the cluster is healthy, or only problems with ignored codes keep it from that.
+func healthyExcept(st *admin.Status, ignored []string) bool {
+	rest := without(st.Problems, ignored)
+	return st.Healthy || len(rest) < len(st.Problems) && rest.Healthy()
 }
 
 // statusSource is a node that tells how the cluster is. Each call ends after statusTimeout.
@@ -209,16 +235,16 @@ func firstLine(b []byte) string {
 }
 
 // waitHealthy polls the status until the cluster is healthy or ctx ends, and returns the last
-// answer. st and err are the answer that the caller already has.
-func waitHealthy(ctx context.Context, from statusSource, st admin.Status, err error) (admin.Status, error) {
+// answer. st and err are the answer that the caller already has. Problems with ignored codes do not count.
+func waitHealthy(ctx context.Context, from statusSource, st admin.Status, err error, ignored ...string) (admin.Status, error) {
 	p, start := newProgress(), time.Now()
 	defer p.end()
 	next := 2 * time.Second
-	for err != nil || !st.Healthy {
+	for err != nil || !healthyExcept(&st, ignored) {
 		if waited := time.Since(start); waited > next {
 			why := fmt.Sprint(err)
-			if err == nil && len(st.Problems) > 0 {
-				why = st.Problems[0].Text
+			if rest := without(st.Problems, ignored); err == nil && len(rest) > 0 {
+				why = rest[0].Text
 			}
 			p.line("waiting for the cluster to be healthy, %.0f s: %s", waited.Seconds(), why)
 			next += time.Second

@@ -156,6 +156,9 @@ func TestCommandsWithoutBucket(t *testing.T) {
 	must(t, os.Rename(n.bucket, n.bucket+".away"))
 	n.want("tier verify", exitUnhealthy, `lost +0 segments`, `not all was checked: .* is not mounted`)
 	n.want("tier status", exitUnhealthy, `tier-unreachable: node \w+ cannot use the bucket`, `in 1 segment`)
+	n.want("status --ignore tier-lost", exitUnhealthy)
+	n.want("status --wait --ignore tier-lost,tier-unreachable", exitOK, `NOT healthy`, `critical tier-unreachable`)
+	n.want("status --ignore tier", exitUsage, `"tier" is not the code of a problem`)
 	n.want("stream info s", exitOK, `cold .* in 1 segment`)
 	n.want("stream list", exitOK, `LOCAL +COLD`)
 	n.want("retention show s", exitOK, `local size +1MiB`)
@@ -186,6 +189,10 @@ func TestTierSettings(t *testing.T) {
 	t.Setenv("MILLRACE_TIER", address)
 	if c, err := configOf("--data", "/d"); err != nil || c.Tier != address {
 		t.Errorf("from the environment: %q, %v", c.Tier, err)
+	}
+	code, _, stderr := execute(t, "config", "check", "--data", "/d", "--tier-identity-file", privateFile(t, identity.Recipient().String()))
+	if code != exitUsage || !strings.Contains(stderr, "this is a public key") {
+		t.Errorf("config check with a public key: exit code %d, %s", code, stderr)
 	}
 	public := privateFile(t, identity.String())
 	must(t, os.Chmod(public, 0o644))
