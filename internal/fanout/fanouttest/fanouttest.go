@@ -61,6 +61,9 @@ func (c *Cluster) check(err error) {
 	}
 }
 
+// DB returns the database that all shards share.
+func (c *Cluster) DB() *pebble.DB { return c.db }
+
 // Slots returns the slots of the shards, for partition.Place.
 func (c *Cluster) Slots() (all []partition.Slots) {
 	for _, s := range c.Shards {
