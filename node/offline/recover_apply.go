@@ -182,6 +182,9 @@ func (o *stoppedNode) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool
 			return err
 		}
 	}
+	if m != nil && m.Tier.Marker != "" { // only the operator knows that no majority of the old cluster runs and reads them
+		logger.Warn("the segments of the old cluster are never deleted unless you adopt it", "command", "millrace tier adopt "+plan.OldCluster)
+	}
 	return o.applyMeta(plan, logger)
 }
 

@@ -46,8 +46,8 @@ func copyDir(t *testing.T, from, to string) {
 	}
 }
 
-// recoverFrom follows docs/how-to/recovery.md for the survivors, which must be stopped.
-func recoverFrom(t *testing.T, survivors ...*Node) {
+// recoverFrom follows docs/how-to/recovery.md for the survivors, which must be stopped. It returns the output of recover apply.
+func recoverFrom(t *testing.T, survivors ...*Node) (said string) {
 	t.Helper()
 	dir := t.TempDir()
 	plan := filepath.Join(dir, "plan.json")
@@ -60,11 +60,10 @@ func recoverFrom(t *testing.T, survivors ...*Node) {
 	toFile(t, plan, args...)
 	for _, n := range survivors {
 		for range 2 { // a repetition does no harm
-			if code, out := Exec(t, "recover", "apply", "--data", n.Dir, "--plan", plan); code != 0 {
-				t.Fatalf("apply: exit code %d: %s", code, out)
-			}
+			said += mustExec(t, 0, "recover", "apply", "--data", n.Dir, "--plan", plan)
 		}
 	}
+	return said
 }
 
 // checkup runs millrace doctor, which must find no problem.

@@ -226,6 +226,8 @@ log:
     "From `millrace import`: Redis does not answer. The import goes on while Redis still has the missed commands."
   "the log conflicts with the snapshot":
     "The replica drops records that were never committed, and goes on from its leader's snapshot. This needs no action."
+  "the segments of the old cluster are never deleted unless you adopt it":
+    "From `millrace recover apply`, in a cluster with a bucket. Run `command` [once the lost nodes cannot come back](../how-to/recovery.md#cold-entries-after-a-recovery)."
   "the old cluster has a setting that an import does not copy: use millrace config set":
     "From `millrace import --from dir:`. Give the new cluster the parameter in `name` and `value`."
   "the password given with --requirepass is not valid any more: the cluster keeps another for the default user, set with CONFIG SET requirepass or ACL SETUSER":
