@@ -32,13 +32,16 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 	if asRDB {
 		file = rdb.NewFileWriter(w)
 	}
+	wanted := func(name []byte) bool {
+		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(name, []byte(positionPrefix))
+	}
 	err := r.VisitSettled(ctx, p, func(state kv.Reader, first, last uint16) error {
-		return stream.Export(state, first, last, p.Time.UnixMilli(), func(k *rdb.Key) error {
-			if !match.has(string(k.Name)) || bytes.HasPrefix(k.Name, []byte(positionPrefix)) {
-				return ctx.Err()
-			}
+		return stream.ExportSome(state, first, last, p.Time.UnixMilli(), wanted, func(k *rdb.Key) error {
 			t.Add("keys", string(k.Name))
 			t.notePartitioned(k)
+			if k.Stream != nil && k.Stream.Tiered {
+				t.Add(withoutLocal, string(k.Name))
+			}
 			if k.Stream != nil && asRDB {
 				t.rewindParked(k)
 				adoptReleased(k.Stream)
@@ -47,7 +50,7 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 			return cmp.Or(file.Write(k), ctx.Err())
 		})
 	})
-	return t.Counts(), cmp.Or(err, file.Close())
+	return t.Counts(), cmp.Or(err, ctx.Err(), file.Close())
 }
 
 // adoptReleased gives the pending entries without an owner to the consumer releasedTo.

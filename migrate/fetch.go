@@ -126,6 +126,12 @@ func (c *comparer) fetchStream(t *Tally, k *rdb.Key) (err error) {
 	if c.fromMillrace && s.partitioned() {
 		return c.leaveOutStream(t, "partitioned streams, which an export or a mirror can copy", key)
 	}
+	if c.fromMillrace && s.tiers() {
+		t.Add(withoutLocal, key)
+	}
+	if c.fromMillrace && s.number("cold-entries") > 0 { // DUMP refuses them
+		t.Add("streams that count as large, because they have cold entries", key)
+	}
 	// Samples would be the oldest entries, which may be far smaller than the others. Millrace refuses to measure a
 	// long stream, and a managed server may refuse any.
 	usage, err := c.source.do("MEMORY", "USAGE", key, "SAMPLES", "0")

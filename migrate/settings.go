@@ -17,6 +17,9 @@ var limitOptions = []string{"trim-maxlen", "trim-maxbytes", "trim-maxage", "full
 // groupOptions are the options of XGROUP CFGSET, as XINFO names them.
 var groupOptions = []string{"ack-timeout", "backoff", "max-deliveries", "dead-letter", "dead-pause", "filter", "paused"}
 
+// withoutLocal is the kind of the Count of streams that have a local limit at the source. A copy without one needs more disk.
+const withoutLocal = "streams whose local limits are not copied"
+
 // settings are the properties of a stream that only Millrace has. The zero value has none.
 type settings struct {
 	policy resp.Value   // the reply to XINFO STREAM key POLICY
@@ -74,6 +77,9 @@ func (s settings) localLimits() (words []string) {
 	}
 	return words
 }
+
+// tiers reports whether a local limit is in force.
+func (s settings) tiers() bool { return s.number("local-maxbytes") > 0 || s.number("local-maxage") > 0 }
 
 // mayTier reports whether a copy of the stream can have a local limit.
 func (s settings) mayTier() bool {

@@ -17,8 +17,16 @@ import (
 //
 // A partitioned stream comes as one stream with the slot of its root. So r must have the keys of all shards, and no change may be under way.
 func Export(r kv.Reader, first, last uint16, nowMS int64, visit func(*rdb.Key) error) error {
+	return ExportSome(r, first, last, nowMS, func([]byte) bool { return true }, visit)
+}
+
+// ExportSome is Export for the keys that wanted accepts. It reads nothing of the others, so it needs none of their cold entries.
+func ExportSome(r kv.Reader, first, last uint16, nowMS int64, wanted func(name []byte) bool, visit func(*rdb.Key) error) error {
 	s := NewState(first, last)
 	return s.reading(r, nowMS).eachName(0, func(_ place, name []byte) (bool, error) {
+		if !wanted(name) {
+			return true, nil
+		}
 		tx := s.reading(r, nowMS) // one for each name, because it keeps the heads that it has read
 		h, err := tx.head(name)
 		if err != nil || h == nil || h.isPartition() {
@@ -59,7 +67,7 @@ func (tx *Tx) exportStream(h *Head) (*rdb.Stream, []holder, error) {
 		return tx.exportPartitioned(h)
 	}
 	d := tx.newDumper(h, rdb.Budget{Left: math.MaxInt})
-	d.out.Policy = h.exportedPolicy()
+	d.out.Policy, d.out.Tiered = h.exportedPolicy(), h.policy.localRules(h).tiers()
 	s, err := d.rest()
 	return s, []holder{{tx, h}}, err
 }

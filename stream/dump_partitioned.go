@@ -32,7 +32,7 @@ func (tx *Tx) exportPartitioned(root *Head) (*rdb.Stream, []holder, error) {
 		s.Length, s.Added, s.Tickets = s.Length+h.Length, s.Added+h.Added, max(s.Tickets, d.out.Tickets)
 		s.Last, s.MaxDeleted = rdb.ID(maxID(ID(s.Last), h.Last)), rdb.ID(maxID(ID(s.MaxDeleted), h.MaxDeleted))
 		s.Scheduled, s.IDMP = append(s.Scheduled, d.out.Scheduled...), mergeProducers(s.IDMP, d.out.IDMP)
-		s.Policy = h.exportedPolicy() // all have the same
+		s.Policy, s.Tiered = h.exportedPolicy(), h.policy.localRules(h).tiers() // all have the same
 	}
 	slices.SortFunc(s.Scheduled, func(a, b rdb.Scheduled) int { return a.Ticket.Compare(b.Ticket) })
 	groups, err := tx.listGroups(root)

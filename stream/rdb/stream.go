@@ -74,6 +74,8 @@ type Stream struct {
 	IDMP       *IDMP // nil: the stream has had no idempotent producer; never nil when an entry was released
 	// Partitions is the number of partitions that an export has merged into this stream; zero: it had none. No payload has it.
 	Partitions int
+	// Tiered says that an export has left out a local limit of the stream. No payload has it.
+	Tiered bool
 }
 
 // First returns the ID of the first entry, or 0-0 when there is none.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -68,6 +69,7 @@ func TestTierExport(t *testing.T) {
 	mustPlay(t, n, "two", "XPART CREATE KEY 4 BY k") // some partitions are empty, and no entry is hot
 	addSpread(t, n, "two", 2)
 	makeCold(t, n, "two")
+	mustPlay(t, n, "hot", "XADD KEY 1-0 v 1")
 	repo := filepath.Join(t.TempDir(), "repo")
 	mustExec(t, 0, "backup", "init", repo)
 	mustExec(t, 0, "backup", "create", repo, addrFlag(source))
@@ -92,11 +94,17 @@ func TestTierExport(t *testing.T) {
 		for _, key := range keys {
 			wantFailure(1, "with --tier", file, append(args, "--match", key)...)
 		}
-		mustExec(t, 0, append(args, b.flag)...)
+		mustExec(t, 0, append(args, "--match=hot")...) // the other keys need no bucket then
+		if err := os.Remove(file); err != nil {
+			t.Fatal(err)
+		}
+		if said := mustExec(t, 0, append(args, b.flag)...); !regexp.MustCompile(`local limits are not copied +3 `).MatchString(said) {
+			t.Errorf("%v says %s", args, said)
+		}
 		mustExec(t, 0, "import", "--from", file, addrFlag(target))
 		wantSameEntries(t, n, target.Nodes[0], keys...)
 		mustPlay(t, target.Nodes[0], "plain", `XINFO STREAM KEY POLICY => .*,local-maxbytes,,local-maxage,,.*
-			DEL plain partitioned two => 3`)
+			DEL plain partitioned two hot => 4`)
 	})
 
 	mustExec(t, 10, "import", "--scan", "--yes", "--from=redis://"+n.Addr.Client, addrFlag(target)) // it leaves out partitioned streams
