@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+
+	"millrace/internal/objstore/s3test"
+)
+
+// TestTierMirror mirrors streams with cold entries. The mirror begins while the source's bucket is away, and has a bucket of its own.
+func TestTierMirror(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	source, sourceBucket := startTiered(t, Options{Nodes: 1, Shards: 2})
+	target, targetBucket := startTiered(t, Options{Nodes: 1, Shards: 1})
+	a, b := source.Nodes[0], target.Nodes[0]
+	fillCold(t, a, "plain", 1024)
+	fillColdPartitions(t, a, "partitioned")
+	mustPlay(t, a, "plain", "XGROUP CREATE KEY workers 100-0")
+	restartWith(source)
+	source.WaitHealthy()
+	mustPlay(t, a, "hot", "XADD KEY 1-0 v 1")
+
+	sourceBucket.SetFaults(s3test.Faults{Down: true})
+	mustExec(t, 0, "mirror", "create", "dc", "--from", a.Addr.Client, "--yes", addrFlag(target))
+	c := adminConn(t, b)
+	eventually(t, "the mirror names its problem", func() bool {
+		m, _ := c.Mirror("dc")
+		return strings.Contains(m.Problem, "TRYAGAIN")
+	})
+	mustPlay(t, b, "hot", `until XLEN KEY => 1
+		XLEN plain => 0
+		XLEN partitioned => 0`) // the hot entries wait for the cold ones
+	sourceBucket.SetFaults(s3test.Faults{})
+	same := func() {
+		t.Helper()
+		mirrored(t, b)
+		wantSameEntries(t, a, b, "plain", "partitioned")
+		mustExec(t, 0, "mirror", "verify", "dc", addrFlag(target))
+	}
+	same()
+	for _, key := range []string{"plain", "partitioned"} {
+		mustPlay(t, b, key, "XINFO STREAM KEY POLICY => .*,local-maxbytes,,local-maxage,,.*,cold-entries,0,.*")
+	}
+
+	mustExec(t, 0, "retention", "rule", "set", "*", "--local-age=1s", "--yes", addrFlag(target))
+	mustPlay(t, b, "plain", `until XINFO STREAM KEY POLICY => .*,cold-entries,1024,.*
+		until XINFO STREAM partitioned POLICY => .*,cold-entries,420,.*`)
+	for _, key := range []string{"plain", "partitioned"} { // these entries are cold on both sides
+		mustPlay(t, a, key, `XRANGE KEY - + COUNT 1
+			XDEL KEY ID => 1`)
+	}
+	mustPlay(t, a, "plain", `XDEL KEY 500-0 => 1
+		XTRIM KEY MINID 70-0 => 68`)
+	same()
+
+	mustExec(t, 0, "mirror", "promote", "dc", "--yes", addrFlag(target))
+	mustPlay(t, b, "plain", `XREADGROUP GROUP workers ann COUNT 1 STREAMS KEY > => (?s)KEY,101-0,v,.*
+		DEL plain partitioned hot => 3`)
+	awaitNoGarbage(t, targetBucket, b, "plain")
+}
