@@ -5,6 +5,7 @@ import (
 	"io"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,8 +21,12 @@ type move struct {
 	// move returns the node that has the streams afterwards, and the output of the tools that were used.
 	move  func(t *testing.T, source *Cluster) (target *Node, said string)
 	loses map[string]loss // by the name of a feature
-	// leavesOutPartitioned says that nothing of a partitioned stream arrives.
-	leavesOutPartitioned bool
+	// losesIfCold has the further losses of streams whose entries are cold.
+	losesIfCold map[string]loss
+	// leavesOut names the features whose loss is that of the whole stream.
+	leavesOut []string
+	// refusesCold says that a stream with cold entries stays under its name.
+	refusesCold bool
 }
 
 const (
@@ -32,6 +37,8 @@ const (
 	notScanned      = "`import --scan` leaves out partitioned streams"
 	notMirrored     = "consumers, policies, deadlines, idempotent IDs, entries that are not due yet | are not copied"
 	notExported     = "Redis has no place for schedules, policies and fences, and the format has none for idempotent IDs"
+	notLocal        = "local limits"
+	coldIsLarge     = "counts as large, whatever its size"
 	goesBack        = "Each group gets all entries from its oldest pending one on"
 )
 
@@ -52,10 +59,15 @@ var (
 		"idmp":              {mirrorsPage, notMirrored, "idempotent IDs"},
 		"ordered":           {mirrorsPage, goesBack, goesBack},
 		"partitioned-queue": {mirrorsPage, notMirrored, "delayed or repeating entries"},
+		"local-limit":       {mirrorsPage, notMirrored, "no policies"},
+		"cold":              {mirrorsPage, goesBack, goesBack},
+		"cold-partitions":   {mirrorsPage, notLocal, "no policies"},
 	}
 	lostByFailback = map[string]loss{
-		"pending": {mirrorsPage, goesBack, goesBack},
-		"ordered": {mirrorsPage, goesBack, goesBack},
+		"pending":         {mirrorsPage, goesBack, goesBack},
+		"ordered":         {mirrorsPage, goesBack, goesBack},
+		"cold":            {mirrorsPage, goesBack, goesBack},
+		"cold-partitions": {mirrorsPage, "so no entry stays pending there", goesBack},
 	}
 	lostByExport = map[string]loss{
 		"policy":            {migrationPage, notExported, "a stream's retention"},
@@ -72,22 +84,35 @@ var (
 		"ordered":           {exportPage, "An RDB file has no place for ORDERED", "order of groups"},
 		"partitions":        {exportPage, becomesOrdinary, "become ordinary ones"},
 		"partitioned-queue": {migrationPage, notExported, "retry policies"},
+		"local-limit":       {migrationPage, notLocal, notLocal},
+		"cold-partitions":   {exportPage, becomesOrdinary, "become ordinary ones"},
 	}
 	lostByLines = map[string]loss{
-		"partitions": {exportPage, becomesOrdinary, "become ordinary ones"},
+		"partitions":      {exportPage, becomesOrdinary, "become ordinary ones"},
+		"local-limit":     {migrationPage, notLocal, notLocal},
+		"cold-partitions": {exportPage, becomesOrdinary, "become ordinary ones"},
 	}
 	lostByScan = map[string]loss{
 		"pattern":           {migrationPage, "Give the new cluster the same `stream-policies` first", "stream-policies of the source"},
 		"partitions":        {exportPage, notScanned, "left out: partitioned streams"},
 		"partitioned-queue": {exportPage, notScanned, "left out: partitioned streams"},
+		"local-limit":       {migrationPage, notLocal, notLocal},
+		"cold-partitions":   {exportPage, notScanned, "left out: partitioned streams"},
+	}
+	lostByColdScan = map[string]loss{
+		"retries":   {migrationPage, "entries that wait for a back-off get new times", "count as large"},
+		"delayed":   {migrationPage, coldIsLarge, "delayed or repeating entries of a large stream"},
+		"repeating": {migrationPage, coldIsLarge, "delayed or repeating entries of a large stream"},
+		"idmp":      {migrationPage, coldIsLarge, "idempotent IDs of a large stream"},
+		"ordered":   {exportPage, "too large for DUMP or have cold entries", "large streams with an ordered group"},
 	}
 )
 
 var moves = []move{
 	{name: "none", move: func(_ *testing.T, c *Cluster) (*Node, string) { return c.Nodes[0], "" }},
 	{name: "rename", suffix: ":new", move: byCommand("RENAME")},
-	{name: "copy", suffix: ":new", move: byCommand("COPY"), loses: lostDeadLetter},
-	{name: "restore", suffix: ":new", move: byPayload, loses: lostDeadLetter},
+	{name: "copy", suffix: ":new", move: byCommand("COPY"), loses: lostDeadLetter, refusesCold: true},
+	{name: "restore", suffix: ":new", move: byPayload, loses: lostDeadLetter, refusesCold: true},
 	{name: "split", move: bySplit, shards: 1},
 	{name: "snapshot", move: bySnapshot, shards: 1, args: []string{"--replicas=1"}},
 	{name: "backup", move: byBackup},
@@ -95,7 +120,10 @@ var moves = []move{
 	{name: "failback", move: byFailback, loses: lostByFailback},
 	{name: "export", move: byExport, loses: lostByExport},
 	{name: "lines", move: byLines, loses: lostByLines},
-	{name: "scan", move: byScan, loses: lostByScan, leavesOutPartitioned: true},
+	{
+		name: "scan", move: byScan, loses: lostByScan, losesIfCold: lostByColdScan,
+		leavesOut: []string{"partitions", "partitioned-queue", "cold-partitions", "ordered"},
+	},
 }
 
 func featureCluster(t *testing.T, args ...string) *Cluster {
@@ -104,6 +132,16 @@ func featureCluster(t *testing.T, args ...string) *Cluster {
 }
 
 func addrFlag(c *Cluster) string { return "--addr=" + c.Nodes[0].Addr.Client }
+
+// withTier appends the flag --tier of c's servers to args, if they have one.
+func withTier(c *Cluster, args ...string) []string {
+	for _, arg := range c.opt.Args {
+		if strings.HasPrefix(arg, "--tier=") {
+			args = append(args, arg)
+		}
+	}
+	return args
+}
 
 func mustDo(t *testing.T, c *admin.Conn, words ...string) string {
 	t.Helper()
@@ -114,23 +152,31 @@ func mustDo(t *testing.T, c *admin.Conn, words ...string) string {
 	return admin.Plain(v)
 }
 
-// mustRefuse runs a command that no partitioned stream takes.
-func mustRefuse(t *testing.T, c *admin.Conn, words ...string) {
+// refuses reports whether the command cannot move the feature's stream. If so, it runs the command and checks the refusal.
+func (f feature) refuses(t *testing.T, c *admin.Conn, words ...string) bool {
 	t.Helper()
-	if _, err := c.Do(words...); !admin.Refused(err, "ERR "+words[0]+" is not supported on a partitioned stream") {
+	var why string
+	switch {
+	case f.partitioned:
+		why = "on a partitioned stream"
+	case f.cold && words[0] != "RENAME":
+		why = "with cold entries"
+	default:
+		return false
+	}
+	if _, err := c.Do(words...); !admin.Refused(err, "ERR "+words[0]+" is not supported "+why) {
 		t.Errorf("%q: %v", words, err)
 	}
+	return true
 }
 
 func byCommand(name string) func(*testing.T, *Cluster) (*Node, string) {
 	return func(t *testing.T, source *Cluster) (*Node, string) {
 		c := adminConn(t, source.Nodes[0])
 		for _, f := range features {
-			if f.partitioned {
-				mustRefuse(t, c, name, f.key(), f.key()+":new")
-				continue
+			if words := []string{name, f.key(), f.key() + ":new"}; !f.refuses(t, c, words...) {
+				mustDo(t, c, words...)
 			}
-			mustDo(t, c, name, f.key(), f.key()+":new")
 		}
 		return source.Nodes[0], ""
 	}
@@ -139,11 +185,9 @@ func byCommand(name string) func(*testing.T, *Cluster) (*Node, string) {
 func byPayload(t *testing.T, source *Cluster) (*Node, string) {
 	c := adminConn(t, source.Nodes[0])
 	for _, f := range features {
-		if f.partitioned {
-			mustRefuse(t, c, "DUMP", f.key())
-			continue
+		if !f.refuses(t, c, "DUMP", f.key()) {
+			mustDo(t, c, "RESTORE", f.key()+":new", "0", mustDo(t, c, "DUMP", f.key()))
 		}
-		mustDo(t, c, "RESTORE", f.key()+":new", "0", mustDo(t, c, "DUMP", f.key()))
 	}
 	return source.Nodes[0], ""
 }
@@ -183,8 +227,8 @@ func hasMetric(c *Cluster, n *Node, pattern string) bool {
 func byBackup(t *testing.T, source *Cluster) (*Node, string) {
 	repo, dir := filepath.Join(t.TempDir(), "repo"), filepath.Join(t.TempDir(), "data")
 	said := mustExec(t, 0, "backup", "init", repo) + mustExec(t, 0, "backup", "create", repo, addrFlag(source)) +
-		mustExec(t, 0, "backup", "restore", repo, dir, "--yes")
-	return StartOn(t, dir).Nodes[0], said
+		mustExec(t, 0, withTier(source, "backup", "restore", repo, dir, "--yes")...)
+	return StartOn(t, dir, withTier(source)...).Nodes[0], said
 }
 
 // promoted returns a cluster that has mirrored source, and was promoted after source had died.
@@ -211,13 +255,13 @@ func byFailback(t *testing.T, source *Cluster) (*Node, string) {
 
 func byExport(t *testing.T, source *Cluster) (*Node, string) {
 	file, target := filepath.Join(t.TempDir(), "all.rdb"), featureCluster(t)
-	said := mustExec(t, 10, "export", file, addrFlag(source))
+	said := mustExec(t, 10, withTier(source, "export", file, addrFlag(source))...)
 	return target.Nodes[0], said + mustExec(t, 0, "import", "--from=rdb:"+file, addrFlag(target))
 }
 
 func byLines(t *testing.T, source *Cluster) (*Node, string) {
 	file, target := filepath.Join(t.TempDir(), "all.jsonl"), featureCluster(t)
-	said := mustExec(t, 0, "export", file, addrFlag(source))
+	said := mustExec(t, 0, withTier(source, "export", file, addrFlag(source))...)
 	return target.Nodes[0], said + mustExec(t, 0, "import", "--from="+file, addrFlag(target))
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -19,7 +20,9 @@ import (
 //
 // The scripts have one step in a line: a command, and behind "=>" a regular expression for its whole reply as admin.Plain
 // prints it. Without one, any reply but an error is right. A step that begins with "until" is repeated until it fits.
-// KEY stands for the stream's name, and DEAD for the name of its dead letters. ID is the first ID in the reply before.
+// KEY stands for the stream's name, and DEAD for the name of its dead letters. ID is the first ID in the reply before,
+// or the first group of that step's expression if the group is named "id".
+// BIG is a value of 400 KiB: it fills a cold block, and three of them exceed the least LOCAL-MAXBYTES.
 type feature struct {
 	name   string
 	before string // gives the state to a stream that has the entries of plainStream
@@ -31,6 +34,8 @@ type feature struct {
 	remains string
 	// partitioned marks a stream that has nothing of plainStream, because it takes no IDs. Commands refuse to move it.
 	partitioned bool
+	// cold marks a stream that has entries in the bucket. COPY and DUMP refuse it.
+	cold bool
 }
 
 // base returns the part of plainStream that the feature's stream has.
@@ -56,6 +61,9 @@ var plainStream = feature{
 
 // featurePolicies is the parameter stream-policies of each cluster that has features at first.
 const featurePolicies = "{pattern}* TRIM-MAXLEN 3"
+
+// coldPartitionEntries matches all entries of the feature cold-partitions.
+const coldPartitionEntries = `\d+-\d*1,k,a,n,1,\d+-\d*1,k,a,n,2(,\d+-\d*1,k,a,n,[345],v,BIG){3}(,\d+-\d*0,k,d,n,[678],v,BIG){3}`
 
 var features = []feature{
 	{
@@ -259,6 +267,93 @@ var features = []feature{
 			XLEN DEAD => 1`,
 	},
 	{
+		name: "local-limit", cold: true,
+		before: `XCFGSET KEY LOCAL-MAXBYTES 1mb
+			XADD KEY 4-0 v BIG
+			XADD KEY 5-0 v BIG
+			XADD KEY 6-0 v BIG
+			until XINFO STREAM KEY POLICY => .*,cold-segments,1`,
+		shows: `XINFO STREAM KEY POLICY => .*,local-maxbytes,1048576,.*,cold-entries,5,cold-segments,1`,
+		works: `XADD KEY 7-0 v BIG
+			XADD KEY 8-0 v BIG
+			until XINFO STREAM KEY POLICY => .*,cold-entries,7,cold-segments,2
+			XRANGE KEY 4-0 + => 4-0,v,BIG,5-0,v,BIG,6-0,v,BIG,7-0,v,BIG,8-0,v,BIG`,
+		remains: `XINFO STREAM KEY POLICY => .*,local-maxbytes,,.*,cold-entries,0,cold-segments,0
+			XRANGE KEY 4-0 + => 4-0,v,BIG,5-0,v,BIG,6-0,v,BIG`,
+	},
+	{
+		// The entries up to 9-0 are cold. The group stands among them, and 7-0 is deleted but still in its segment.
+		// XREADGROUP may end its reply before a block that is not loaded, so each call after the upload asks for one entry.
+		name: "cold", cold: true,
+		before: `XADD KEY 4-0 v BIG
+			XADD KEY 5-0 item soap
+			XGROUP CREATE KEY workers 0
+			XREADGROUP GROUP workers ann STREAMS KEY >
+			XACK KEY workers 1-0 3-0 4-0 => 3
+			XADD KEY 6-0 v BIG
+			XADD KEY 7-0 gone deleted
+			XADD KEY 8-0 item rice
+			XADD KEY 9-0 v BIG
+			XADD KEY 10-0 v BIG
+			XCFGSET KEY LOCAL-MAXBYTES 1mb
+			until XINFO STREAM KEY POLICY => .*,cold-entries,9,.*
+			XDEL KEY 7-0 => 1`,
+		shows: `XLEN KEY => 9
+			XRANGE KEY 4-0 + => 4-0,v,BIG,5-0,item,soap,6-0,v,BIG,8-0,item,rice,9-0,v,BIG,10-0,v,BIG
+			XREVRANGE KEY 8-0 - COUNT 2 => 8-0,item,rice,6-0,v,BIG
+			XINFO STREAM KEY => .*,max-deleted-entry-id,7-0,entries-added,10,.*,first-entry,1-0,.*
+			XPENDING KEY workers - + 9 => 2-0,ann,\d+,1,5-0,ann,\d+,1
+			XINFO GROUPS KEY => .*,name,workers,.*,last-delivered-id,5-0,.*`,
+		instead: `XINFO GROUPS KEY => name,reader,[^-]*-delivered-id,2-0,.*`,
+		works: `XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,6-0,v,BIG
+			XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,8-0,item,rice
+			XCLAIM KEY workers bob 0 2-0 5-0 => 2-0,kind,paid,item,milk,5-0,item,soap
+			XDEL KEY 3-0 7-0 => 1
+			XTRIM KEY MAXLEN 7 => 1
+			XRANGE KEY - + COUNT 2 => 2-0,kind,paid,item,milk,4-0,v,BIG`,
+		remains: `XRANGE KEY 4-0 + => 4-0,v,BIG,5-0,item,soap,6-0,v,BIG,8-0,item,rice,9-0,v,BIG,10-0,v,BIG
+			XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,2-0,kind,paid,item,milk`,
+	},
+	{
+		// In each partition, all entries but the last are cold. The key a is in partition 1, and d in partition 0.
+		// The group is done with the first entry of a, the second one is pending, and the third one is deleted.
+		// The read between the keys gives the entries of d the greater IDs.
+		name: "cold-partitions", partitioned: true, cold: true,
+		before: `XPART CREATE KEY 2 BY k
+			XGROUP CREATE KEY workers 0
+			XADD KEY * k a n 1
+			until XREADGROUP GROUP workers ann NOACK STREAMS KEY > => KEY,.*,n,1
+			XADD KEY * k a n 2
+			until XREADGROUP GROUP workers ann STREAMS KEY > => KEY,.*,n,2
+			XADD KEY * k a gone deleted
+			XADD KEY * k a n 3 v BIG
+			XADD KEY * k a n 4 v BIG
+			XADD KEY * k a n 5 v BIG
+			XREVRANGE KEY + - COUNT 1
+			XADD KEY * k d n 6 v BIG
+			XADD KEY * k d n 7 v BIG
+			XADD KEY * k d n 8 v BIG
+			XCFGSET KEY LOCAL-MAXBYTES 1mb
+			until XINFO STREAM KEY POLICY => .*,cold-entries,7,.*
+			XRANGE KEY - + COUNT 3 => .*,(?P<id>[-\d]+),k,a,gone,deleted
+			XDEL KEY ID => 1`,
+		shows: `XRANGE KEY - + => ` + coldPartitionEntries + `
+			XINFO STREAM KEY POLICY => .*,local-maxbytes,1048576,.*,cold-entries,6,cold-segments,2,partitions,2
+			XPENDING KEY workers - + 9 => \d+-\d*1,ann,\d+,1`,
+		works: `until XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,[-\d]+,k,a,n,3,v,BIG
+			XAUTOCLAIM KEY workers bob 0 0 COUNT 1 => .*,k,a,n,2,.*
+			XPART SCALE KEY 4
+			XADD KEY * k a n 9 v BIG
+			XADD KEY * k a n 10 v BIG
+			XADD KEY * k a n 11 v BIG
+			until XINFO STREAM KEY POLICY => .*,cold-entries,8,cold-segments,3,partitions,4
+			XREVRANGE KEY + - COUNT 3 => .*,\d+-\d*3,k,a,n,9,v,BIG`,
+		// A failback loses only the pending entry, and the other moves lose the local limit too.
+		remains: `XRANGE KEY - + => ` + coldPartitionEntries + `
+			XINFO STREAM KEY POLICY => .*,local-maxbytes,(,.*,cold-entries,0|1048576,.*,cold-entries,6),.*
+			until XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,[-\d]+,k,a,n,2`,
+	},
+	{
 		// The tags a and b are in different halves of the slots.
 		name: "transaction",
 		before: `MULTI
@@ -280,35 +375,42 @@ var features = []feature{
 // key returns the name of the feature's stream before the move. All names of a feature are in one slot.
 func (f feature) key() string { return "{" + f.name + "}" }
 
-var entryID = regexp.MustCompile(`\d+-\d+`)
+var (
+	entryID  = regexp.MustCompile(`\d+-\d+`)
+	bigValue = strings.Repeat("0123456789abcdef", 400<<10/16)
+)
 
 // run runs a script on the feature's stream with the name key, up to the first reply that does not fit.
 func (f feature) run(t *testing.T, c *admin.Conn, key, script string) error {
 	t.Helper()
-	dead, got := f.key()+":dead", ""
+	dead, got, id := f.key()+":dead", "", ""
 	for line := range strings.Lines(script) {
 		step, want, checked := strings.Cut(strings.TrimSpace(line), " => ")
 		step, repeated := strings.CutPrefix(step, "until ")
 		words := strings.Fields(step)
 		for i, w := range words {
-			words[i] = cmp.Or(map[string]string{"KEY": key, "DEAD": dead, "ID": entryID.FindString(got)}[w], w)
+			words[i] = cmp.Or(map[string]string{"KEY": key, "DEAD": dead, "ID": id, "BIG": bigValue}[w], w)
 		}
 		want = strings.NewReplacer("KEY", regexp.QuoteMeta(key), "DEAD", regexp.QuoteMeta(dead)).Replace(want)
+		pattern := regexp.MustCompile("^(" + want + ")$")
 		fits := func() bool {
 			v, err := c.Do(words...)
 			var refusal admin.Refusal
-			switch got = admin.Plain(v); {
+			switch got = strings.ReplaceAll(admin.Plain(v), bigValue, "BIG"); {
 			case errors.As(err, &refusal):
 				got = string(refusal)
 			case err != nil:
-				t.Fatalf("%v: %v", words, err)
+				t.Fatalf("%.60v: %v", words, err)
 			}
-			return !checked && err == nil || checked && regexp.MustCompile("^("+want+")$").MatchString(got)
+			return !checked && err == nil || checked && pattern.MatchString(got)
 		}
 		if repeated {
-			eventually(t, fmt.Sprintf("%v answers %s", words, want), fits)
+			eventually(t, fmt.Sprintf("%.60v answers %s", words, want), fits)
 		} else if !fits() {
-			return fmt.Errorf("%v answers %q, want %q", words, got, want)
+			return fmt.Errorf("%.60v answers %q, want %q", words, got, want)
+		}
+		if id = entryID.FindString(got); pattern.SubexpIndex("id") >= 0 {
+			id = pattern.FindStringSubmatch(got)[pattern.SubexpIndex("id")]
 		}
 	}
 	return nil
@@ -341,38 +443,88 @@ func TestFeaturesAgainstMoves(t *testing.T) {
 	for _, m := range moves {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
-			source := Start(t, Options{Nodes: 1, Shards: cmp.Or(m.shards, 2), Args: append([]string{"--ballast=0"}, m.args...)})
-			c := adminConn(t, source.Nodes[0])
-			mustDo(t, c, "CONFIG", "SET", "stream-policies", featurePolicies)
-			for _, f := range features {
-				if err := errors.Join(f.run(t, c, f.key(), f.base().before), f.run(t, c, f.key(), f.before)); err != nil {
-					t.Fatal(err)
-				}
-			}
-			target, said := m.move(t, source)
-			for _, f := range features {
-				t.Run(f.name, func(t *testing.T) { f.check(t, adminConn(t, target), m, said) })
-			}
+			m.checkOn(t, m.startSource(t), features)
 		})
+	}
+}
+
+// TestColdFeaturesAgainstMoves is TestFeaturesAgainstMoves with all entries of the other features in the bucket.
+func TestColdFeaturesAgainstMoves(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	// Compaction and expiry refuse a local limit. A policy trims only whole cold blocks, so its replies differ.
+	rows := slices.DeleteFunc(slices.Clone(features), func(f feature) bool {
+		return f.cold || slices.Contains([]string{"compaction", "expiry", "policy", "pattern"}, f.name)
+	})
+	for _, m := range moves {
+		if m.refusesCold {
+			continue
+		}
+		if m.losesIfCold != nil {
+			m.loses = maps.Clone(m.loses)
+			maps.Copy(m.loses, m.losesIfCold)
+		}
+		t.Run(m.name, func(t *testing.T) {
+			t.Parallel()
+			source := m.startSource(t)
+			n, keys := source.Nodes[0], []string{"{a}invoices", "{b}parcels", "{letters}:dead", "{partitioned-queue}:dead"}
+			for _, f := range rows {
+				keys = append(keys, f.key())
+			}
+			for _, key := range keys {
+				wantReply(t, n, "XCFGSET "+key+" LOCAL-MAXAGE 1s", "OK")
+			}
+			for _, key := range keys {
+				mustPlay(t, n, key, `until XINFO STREAM KEY POLICY => .*,local-bytes,0,cold-bytes,[1-9].*`)
+			}
+			m.checkOn(t, source, rows)
+		})
+	}
+}
+
+// startSource starts a cluster that has the streams of all features, and a directory as its bucket.
+func (m move) startSource(t *testing.T) *Cluster {
+	args := append([]string{"--ballast=0", "--tier=" + t.TempDir()}, m.args...)
+	source := Start(t, Options{Nodes: 1, Shards: cmp.Or(m.shards, 2), Args: args})
+	c := adminConn(t, source.Nodes[0])
+	mustDo(t, c, "CONFIG", "SET", "stream-policies", featurePolicies)
+	for _, f := range features {
+		if err := errors.Join(f.run(t, c, f.key(), f.base().before), f.run(t, c, f.key(), f.before)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return source
+}
+
+// checkOn moves the streams of source, and checks those of some features.
+func (m move) checkOn(t *testing.T, source *Cluster, rows []feature) {
+	target, said := m.move(t, source)
+	for _, f := range rows {
+		t.Run(f.name, func(t *testing.T) { f.check(t, adminConn(t, target), m, said) })
 	}
 }
 
 // check examines the feature's stream after a move, whose tools have said something.
 func (f feature) check(t *testing.T, c *admin.Conn, m move, said string) {
 	key := f.key()
-	if !f.partitioned {
+	if !f.partitioned && (!f.cold || !m.refusesCold) {
 		key += m.suffix
+	}
+	l, lost := m.loses[f.name]
+	if lost && slices.Contains(m.leavesOut, f.name) {
+		l.check(t, said)
+		if err := f.run(t, c, key, "EXISTS KEY => 0"); err != nil {
+			t.Error(err)
+		}
+		return
 	}
 	if err := f.run(t, c, key, f.base().shows); err != nil {
 		t.Fatal(err)
 	}
 	err := f.run(t, c, key, f.shows)
-	switch l, lost := m.loses[f.name]; {
+	switch {
 	case lost && err == nil:
 		t.Fatal("the state has arrived: take its loss out of the table and the manual")
-	case lost && f.partitioned && m.leavesOutPartitioned:
-		l.check(t, said)
-		err = f.run(t, c, key, "EXISTS KEY => 0")
 	case lost:
 		l.check(t, said)
 		err = f.run(t, c, key, f.remains)
