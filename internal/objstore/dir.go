@@ -16,6 +16,9 @@ import (
 // PartSuffix ends the name of a file in a Dir that is being written, or whose writer was killed.
 const PartSuffix = ".part"
 
+// namesBatch is the number of names of a directory that Purge holds in memory.
+const namesBatch = 256
+
 // Dir is a directory with the methods of a Bucket. It cannot tell whether its file system is mounted.
 type Dir string
 
@@ -97,13 +100,7 @@ func (d Dir) Purge(_ context.Context, name string) error {
 	dir, base := filepath.Split(d.path(name))
 	err := os.Remove(d.path(name))
 	if errors.Is(err, fs.ErrNotExist) { // a Write that has finished leaves no part, which spares most calls the list
-		var entries []fs.DirEntry
-		entries, err = os.ReadDir(dir)
-		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), base+".") && strings.HasSuffix(e.Name(), PartSuffix) {
-				err = cmp.Or(err, os.Remove(filepath.Join(dir, e.Name())))
-			}
-		}
+		err = removeParts(dir, base)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -112,4 +109,26 @@ func (d Dir) Purge(_ context.Context, name string) error {
 		return err
 	}
 	return nil
+}
+
+// removeParts deletes the parts of the file base. It reads dir in batches, because that may have a million segments.
+func removeParts(dir, base string) (failure error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for err == nil {
+		var names []string
+		names, err = f.Readdirnames(namesBatch)
+		for _, name := range names {
+			if strings.HasSuffix(name, PartSuffix) && strings.HasPrefix(name, base+".") {
+				failure = cmp.Or(failure, os.Remove(filepath.Join(dir, name)))
+			}
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return failure
+	}
+	return err
 }

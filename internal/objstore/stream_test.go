@@ -3,6 +3,7 @@ package objstore
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"math/rand/v2"
@@ -89,7 +90,9 @@ func TestDirPurge(t *testing.T) {
 	ctx, d := t.Context(), Dir(t.TempDir())
 	must(0, d.Purge(ctx, "a/file"))
 	must(0, d.Put(ctx, "a/file2", nil))
-	must(0, os.WriteFile(d.path("a/file.123.part"), nil, 0o600))
+	for i := range namesBatch + 1 {
+		must(0, os.WriteFile(d.path(fmt.Sprintf("a/file.%d.part", i)), nil, 0o600))
+	}
 	must(0, d.Purge(ctx, "a/file"))
 	if files := must(d.List(ctx, "")); len(files) != 1 || files["a/file2"].Time.IsZero() {
 		t.Errorf("%v is left", files)
