@@ -28,13 +28,13 @@ type Bucket struct {
 	retryFor  time.Duration
 
 	client  atomic.Pointer[minio.Client] // replaced if the bucket is in another region
-	reached atomic.Bool                  // the endpoint has taken a connection
+	reached atomic.Bool                  // the endpoint has taken a connection, and may be S3
 }
 
 func openBucket(at location, transport http.RoundTripper, retryFor time.Duration) (*Bucket, error) {
-	b := &Bucket{location: at, transport: transport, retryFor: retryFor}
+	b := &Bucket{location: at, transport: s3Only{transport}, retryFor: retryFor}
 	if !at.anonymous {
-		b.creds = credentials.New(&credentialChain{})
+		b.creds = credentials.New(&credentialChain{transport: transport})
 	}
 	return b, b.useRegion(at.region)
 }

@@ -169,6 +169,7 @@ func TestBucketGivesUp(t *testing.T) {
 		"connection refused": func(*http.Request) (*http.Response, error) {
 			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 		},
+		"not one of S3":     func(*http.Request) (*http.Response, error) { return reply(404, "404 page not found"), nil },
 		"deadline exceeded": func(*http.Request) (*http.Response, error) { return refusal(503, "SlowDown"), nil },
 	} {
 		for name, operation := range operations {

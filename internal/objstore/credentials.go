@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -23,7 +24,8 @@ var errNoCredentials = errors.New("no credentials")
 //
 // The credentials.Credentials around it guards it with a mutex.
 type credentialChain struct {
-	source credentials.Provider // nil until one has had credentials
+	transport http.RoundTripper    // for the servers of roles; that of the client takes only replies of S3
+	source    credentials.Provider // nil until one has had credentials
 }
 
 func (c *credentialChain) IsExpired() bool { return c.source == nil || c.source.IsExpired() }
@@ -77,6 +79,9 @@ var errNoKeys = errors.New("no access key with a secret")
 // take returns the credentials of source, and keeps to it if they are complete.
 func (c *credentialChain) take(source credentials.Provider, cc *credentials.CredContext) (credentials.Value, error) {
 	bounded := *cc
+	if cc.Client != nil {
+		bounded.Client = &http.Client{Transport: c.transport, CheckRedirect: cc.Client.CheckRedirect}
+	}
 	if _, isRole := source.(*credentials.IAM); isRole {
 		ctx, cancel := context.WithTimeout(context.Background(), roleTimeout)
 		defer cancel()

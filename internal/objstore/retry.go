@@ -21,7 +21,7 @@ const (
 	// The pause between two tries doubles from firstPause to maxPause. Up to half of it is left out at random, so that
 	// the transfers do not return together.
 	firstPause, maxPause = 100 * time.Millisecond, 5 * time.Second
-	// reachFor is how long an endpoint is tried that has never taken a connection, because its address is probably wrong.
+	// reachFor is how long an endpoint is tried that has never answered as S3, because its address is probably wrong.
 	reachFor = 5 * time.Second
 )
 
@@ -35,7 +35,7 @@ func (b *Bucket) do(ctx context.Context, operation, name string, request func(*m
 	mended := false
 	for tries, pause := 1, firstPause; ; tries, pause = tries+1, min(2*pause, maxPause) {
 		err := explain(request(b.client.Load()))
-		if !isDialError(err) {
+		if !isDialError(err) && !errors.Is(err, errNotS3) {
 			b.reached.Store(true)
 		}
 		if err == nil {
