@@ -18,7 +18,7 @@ import (
 // maxStall is how long a connection to S3 may move no byte. A request that fails is repeated for 30 s.
 const maxStall = 20 * time.Second
 
-// store is an objstore.Dir or an *objstore.Bucket.
+// store is a mount or an *objstore.Bucket.
 type store interface {
 	Address() string
 	Put(ctx context.Context, name string, content []byte) error
@@ -55,7 +55,7 @@ type Object struct {
 // identities of age: the first one encrypts, and all decrypt.
 func Open(address, identityFile string) (*Bucket, error) {
 	dir, s3, err := objstore.Open(address, maxStall)
-	b := &Bucket{store: dir}
+	b := &Bucket{store: newMount(dir)}
 	switch {
 	case err != nil:
 		return nil, err

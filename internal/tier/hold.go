@@ -20,6 +20,8 @@ const (
 	holdFormat = 1
 	// maxHoldBytes bounds the object of a hold. PutHold refuses a larger one.
 	maxHoldBytes = 16 << 10
+	// maxHoldLists is how often Holds begins again because a listed hold is gone. After that, it counts as unreadable.
+	maxHoldLists = 3
 )
 
 // ErrNoHold means that the bucket has no hold of a name.
@@ -73,33 +75,44 @@ func (b *Bucket) PutHold(ctx context.Context, h Hold) error {
 // Holds returns the holds in the order of their names. If some cannot be read, it returns the others with an error that names
 // them. The caller must then delete no segment.
 func (b *Bucket) Holds(ctx context.Context) (holds []Hold, err error) {
-	err = b.guarded(ctx, func() error {
-		files, err := b.store.List(ctx, holdsDir)
-		if err != nil {
-			return err
-		}
-		var damage error
-		for _, object := range slices.Sorted(maps.Keys(files)) {
-			name := strings.TrimPrefix(object, holdsDir+"/")
-			if name == "" || strings.HasSuffix(name, objstore.PartSuffix) { // a folder that a console has made, or an unfinished write
-				continue
-			}
-			file, _, err := b.store.GetRange(ctx, object, 0, maxHoldBytes)
-			if errors.Is(err, fs.ErrNotExist) { // released since the list
-				continue
-			}
-			if err != nil {
-				return errors.Join(damage, fmt.Errorf("hold %s: %w", name, err))
-			}
-			if h, err := decodeHold(name, file); err != nil {
-				damage = errors.Join(damage, err)
-			} else {
-				holds = append(holds, h)
+	err = b.guarded(ctx, func() (err error) {
+		// A hold that is released after the list may have been replaced by one that the list lacks.
+		for range maxHoldLists {
+			if holds, err = b.readHolds(ctx); !errors.Is(err, fs.ErrNotExist) {
+				break
 			}
 		}
-		return damage
+		return err
 	})
 	return holds, err
+}
+
+// readHolds lists and reads the holds once. The error wraps fs.ErrNotExist if a listed one is gone.
+func (b *Bucket) readHolds(ctx context.Context) (holds []Hold, unread error) {
+	files, err := b.store.List(ctx, holdsDir)
+	if err != nil {
+		return nil, err
+	}
+	for _, object := range slices.Sorted(maps.Keys(files)) {
+		name := strings.TrimPrefix(object, holdsDir+"/")
+		if name == "" || strings.HasSuffix(name, objstore.PartSuffix) { // a folder that a console has made, or an unfinished write
+			continue
+		}
+		file, _, err := b.store.GetRange(ctx, object, 0, maxHoldBytes)
+		if err != nil {
+			unread = errors.Join(unread, fmt.Errorf("hold %s: %w", name, err))
+			if errors.Is(err, fs.ErrNotExist) {
+				continue
+			}
+			break // the others would wait for the bucket too
+		}
+		if h, err := decodeHold(name, file); err != nil {
+			unread = errors.Join(unread, err)
+		} else {
+			holds = append(holds, h)
+		}
+	}
+	return holds, unread
 }
 
 func decodeHold(name string, file []byte) (h Hold, err error) {

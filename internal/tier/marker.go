@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
-
-	"millrace/internal/objstore"
 )
 
 // A marker is named by its ID, so that nodes and clusters that create one at the same time overwrite nothing.
@@ -72,7 +70,7 @@ func (b *Bucket) guarded(ctx context.Context, do func() error) error {
 		return err
 	}
 	err := do()
-	if _, isDir := b.store.(objstore.Dir); isDir && err == nil {
+	if _, isDir := b.store.(mount); isDir && err == nil {
 		return b.Check(ctx)
 	}
 	return err
