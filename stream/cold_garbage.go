@@ -29,13 +29,11 @@ const (
 	sweepStep = 128
 )
 
+// putGarbage puts a segment or an upload on the garbage list. An upload counts as in use since its beginning, because this
+// cluster may be restored from one that went on to commit it.
 func (tx *Tx) putGarbage(home uint16, s *cold.Segment, diedMS int64) error {
-	bornMS := s.BornMS
-	if len(s.Rows) == 0 {
-		bornMS = diedMS
-	}
 	key := append(binary.BigEndian.AppendUint64(kv.SystemKey(home, kv.SystemGarbage), uint64(diedMS)), s.Object...)
-	return tx.batch.Set(key, binary.AppendUvarint(binary.AppendUvarint(nil, uint64(bornMS)), uint64(s.Size())))
+	return tx.batch.Set(key, binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.BornMS)), uint64(s.Size())))
 }
 
 func decodeGarbage(key, value []byte) (cold.Garbage, error) {

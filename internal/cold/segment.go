@@ -143,8 +143,7 @@ func (s *Segment) Refs() []Ref {
 type Garbage struct {
 	Key    []byte // for [ForgetCommand]
 	Object string
-	// BornMS and DiedMS bound the time in which a backup may have seen it in the manifest, in the shard's time.
-	// Both are the same if it never was in the manifest.
+	// BornMS is the shard's time at which its upload began, and DiedMS that at which it became garbage.
 	BornMS, DiedMS int64
 	Size           int64 // bytes before any encryption; zero if its upload was never committed
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"millrace/call"
+	"millrace/internal/cold"
 	"millrace/internal/tier"
 	"millrace/resp"
 )
@@ -210,4 +212,22 @@ func TestQueueBacksOff(t *testing.T) {
 	if q.size() != maxQueued {
 		t.Errorf("%d jobs", q.size())
 	}
+}
+
+// A cluster that was restored from the middle of an upload abandons it. But the old cluster went on to commit it, so a
+// cluster that was restored from a later moment needs the object, and has a hold for that moment.
+func TestUploadOfRestoredCluster(t *testing.T) {
+	r := newRig(t)
+	k, object := r.keeper(nil), otherID+"/segment"
+	r.cluster.Owns = func(string) bool { return true }
+	r.add(40)
+	r.run(call.Write, cold.BeginCommand([]byte("s"), object, 0))
+	must(t, r.bucket.Put(t.Context(), object, func(io.Writer) error { return nil }))
+	r.pass(time.Minute)
+	must(t, r.bucket.PutHold(t.Context(), tier.Hold{Name: "restore", FromMS: uint64(r.nowMS), ToMS: uint64(r.nowMS)}))
+	r.pass(time.Minute)
+	r.settle(k)
+	r.expect(k, 2, spared{held: 1})
+	must(t, r.bucket.Release(t.Context(), "restore"))
+	r.expect(k, 1, spared{})
 }
