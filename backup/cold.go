@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"golang.org/x/sync/errgroup"
@@ -137,7 +138,9 @@ type ColdObjects struct {
 }
 
 // countCold counts the objects that the state of p in db needs. With Tier, it also counts those that the bucket lacks.
-func (r *Repository) countCold(ctx context.Context, p *Point, m *placement.Map, db *pebble.DB) (n ColdObjects, err error) {
+// inherited has the other clusters that have uploaded some of them, each with the time at which its last such upload began.
+func (r *Repository) countCold(ctx context.Context, p *Point, m *placement.Map, db *pebble.DB) (n ColdObjects, inherited map[string]int64, err error) {
+	inherited = make(map[string]int64)
 	var have map[string]tier.Object
 	if r.Tier != nil {
 		have, err = r.Tier.List(ctx)
@@ -145,13 +148,16 @@ func (r *Repository) countCold(ctx context.Context, p *Point, m *placement.Map, 
 	for i := 0; err == nil && i < len(m.Shards); i++ {
 		err = eachSegment(pebblekv.Reader{R: db}, m.Shards[i].First, m.Shards[i].Last, p.Time.UnixMilli(), func(s *cold.Segment) error {
 			n.Needed++
+			if uploader, _, _ := strings.Cut(s.Object, "/"); uploader != m.ClusterID {
+				inherited[uploader] = max(inherited[uploader], s.BornMS)
+			}
 			if _, ok := have[s.Object]; !ok && r.Tier != nil {
 				n.Missing, n.FirstMissing = n.Missing+1, cmp.Or(n.FirstMissing, s.Object)
 			}
 			return ctx.Err()
 		})
 	}
-	return n, err
+	return n, inherited, err
 }
 
 // verifyCold reads each cold block of a rebuilt shard from Tier, and checks its sum.

@@ -11,6 +11,7 @@ import (
 
 	"millrace/internal/tier"
 	"millrace/placement"
+	"millrace/resp"
 )
 
 // A backup has the manifests of cold entries, and none of their objects. So the nodes keep a hold for each repository in the bucket
@@ -55,14 +56,15 @@ func (b *run) hold(ctx context.Context, cluster *placement.Map) error {
 
 // holdFrom makes the nodes write the hold with a start. Zero protects all objects.
 func (b *run) holdFrom(ctx context.Context, fromMS int64) error {
+	var written []resp.Value
 	name, err := b.holdName(ctx)
 	if err == nil {
-		_, err = b.cluster.ask(ctx, "HOLD", name, fromMS, fmt.Sprintf("%.500s", b.address()))
+		written, err = b.cluster.ask(ctx, "HOLD", name, fromMS, fmt.Sprintf("%.500s", b.address()))
 	}
 	if err != nil {
 		return fmt.Errorf("protect the cold entries of the backups: %w", err)
 	}
-	b.held.Store(true)
+	b.held.Store(len(written) > 0) // a node without --tier writes none, and other nodes may begin to upload
 	return nil
 }
 
@@ -92,7 +94,8 @@ func (r *Repository) oldestNeeded(ctx context.Context) (ms int64, err error) {
 	return 0, err
 }
 
-// holdAfterwards narrows the hold of a first backup to its moment. It also writes the hold of a cluster that has got its bucket during the backup.
+// holdAfterwards narrows the hold of a first backup to its moment. It also writes a hold that could not be written before
+// the backup, because the cluster or the node that was asked had no bucket.
 func (b *run) holdAfterwards(ctx context.Context) {
 	if len(b.earlier) > 0 && b.held.Load() {
 		return

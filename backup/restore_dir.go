@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/tier"
 	"millrace/node/offline"
 )
 
@@ -21,7 +24,9 @@ type RestoreOptions struct {
 // Restored describes what a restored cluster needs from the bucket of tiered storage.
 type Restored struct {
 	OldCluster string // the ID of the cluster that was backed up
-	Objects    ColdObjects
+	// EarlierClusters are the IDs of further clusters with objects that the state needs, because OldCluster was restored too.
+	EarlierClusters []string
+	Objects         ColdObjects
 	// Hold protects Objects from the garbage collection of the old cluster. It is empty without Tier, and without objects.
 	Hold string
 	// RepositoryHold protects the backups of the old cluster. It is empty if Hold is, or if its name is lost.
@@ -46,15 +51,21 @@ func (r *Repository) Restore(ctx context.Context, p *Point, o RestoreOptions) (d
 	if unprotected && m.Tier.Marker != "" {
 		return done, ErrNoTier
 	}
+	note := fmt.Sprintf("a cluster restored from backup %s of cluster %s", p.Backup.ID, m.ClusterID)
 	if r.Tier != nil { // first, because a prune may end the repository's hold during a long restore
-		note := fmt.Sprintf("a cluster restored from backup %s of cluster %s", p.Backup.ID, m.ClusterID)
 		if done.Hold, err = HoldPeriod(ctx, r.Tier, "restore", note, p.Time, p.Time); err != nil {
 			return done, fmt.Errorf("protect the cold entries of the restored cluster: %w", err)
 		}
 	}
 	err = offline.Restore(o.Dir, m, o.Log, func(db *pebble.DB) (err error) {
+		var inherited map[string]int64
 		if err = r.Rebuild(ctx, p, db); err == nil {
-			done.Objects, err = r.countCold(ctx, p, m, db)
+			done.Objects, inherited, err = r.countCold(ctx, p, m, db)
+		}
+		if done.EarlierClusters = slices.Sorted(maps.Keys(inherited)); err == nil && len(inherited) > 0 && r.Tier != nil {
+			// An earlier cluster may still run, and have given its objects up before p, but not before it uploaded the last of them.
+			fromMS := min(slices.Min(slices.Collect(maps.Values(inherited))), p.Time.UnixMilli())
+			err = r.Tier.PutHold(ctx, tier.Hold{Name: done.Hold, Note: note, FromMS: uint64(fromMS), ToMS: uint64(p.Time.UnixMilli())})
 		}
 		if err == nil && unprotected && done.Objects.Needed > 0 { // the bucket is newer than the backup that the archive begins with
 			err = ErrNoTier

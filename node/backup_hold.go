@@ -26,7 +26,8 @@ type backupHolds struct {
 	shards *shardClient
 }
 
-// MILLRACE BACKUP HOLD name from repository
+// MILLRACE BACKUP HOLD name from repository: an array with the name, once the hold is written. A node without a bucket
+// answers an empty array as long as nothing is cold.
 func (h backupHolds) put(ctx context.Context, argv []string) resp.Value {
 	fromMS, err := strconv.ParseUint(argv[1], 10, 63)
 	switch {
@@ -44,10 +45,13 @@ func (h backupHolds) put(ctx context.Context, argv []string) resp.Value {
 	} else if err = h.tier.keeper.Check(ctx); err == nil {
 		err = h.tier.bucket.PutHold(ctx, tier.Hold{Name: argv[0], Note: "the backups in " + argv[2], FromMS: fromMS})
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		return resp.Err("TRYAGAIN the hold was not written: " + err.Error())
+	case h.tier == nil:
+		return resp.Array()
 	}
-	return resp.Array()
+	return resp.Array(resp.Bulk([]byte(argv[0])))
 }
 
 // checkNothingCold returns nil if no shard has a segment, so that a cluster which has given its bucket up can still be backed up.

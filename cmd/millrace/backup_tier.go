@@ -95,6 +95,10 @@ func adviseOnCold(cmd *cobra.Command, r backup.Restored) error {
 	default:
 		cmd.PrintErrf("Give each node the same --tier: the cold entries stay in %s there, protected by the hold %s.\n", objects, r.Hold)
 		cmd.PrintErrf("Once the old cluster is gone for good, run millrace tier adopt %s, and then millrace tier release %s.\n", r.OldCluster, r.Hold)
+		for _, id := range r.EarlierClusters {
+			cmd.PrintErrf("Some objects are of the earlier cluster %s. Keep the hold until that one is gone and adopted too.\n", admin.Text(id))
+		}
+		cmd.PrintErrln("Keep the hold for as long as another restored cluster shares these objects.")
 	}
 	if r.RepositoryHold != "" { // it has no end, and no further backup of the old cluster moves its start
 		cmd.PrintErrf("Once you need this repository no more, run millrace tier release %s. Until then, the bucket keeps all that the new cluster deletes.\n", admin.Text(r.RepositoryHold))
