@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/admin"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -25,15 +26,32 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 	case c.there.Number == 0 && c.here.Scheduled == 0:
 		return c.write(ctx, 0, []string{"DEL", c.name})
 	}
-	commands := [][]string{{"XSETID", c.name, common.String()}, {"PERSIST", c.name}}
+	// The last ID cannot go back among cold entries. Then the stream is emptied and copied again. That loses nothing,
+	// because the source has each remaining entry, or has deleted it.
+	if err = c.lowerLast(ctx, common); admin.Refused(err, "ERR XSETID is not supported with cold entries") {
+		err = c.lowerLast(ctx, stream.ID{}, []string{"XTRIM", c.name, "MAXLEN", "0"})
+	}
+	if err != nil {
+		return err
+	}
+	// Only now the stream gets its origin. With a last ID that is too high, the next round would skip entries.
+	return c.write(ctx, c.there.Number, []string{"PERSIST", c.name})
+}
+
+// lowerLast runs commands, and sets the last ID in the same write.
+func (c *copier) lowerLast(ctx context.Context, last stream.ID, commands ...[]string) error {
 	if c.here.IsPartition() {
-		lower, err := c.lowerWatermark(ctx, common)
+		lower, err := c.lowerWatermark(ctx, last)
 		if err != nil {
 			return err
 		}
-		commands = slices.Insert(commands, 0, lower)
+		commands = append(commands, lower)
 	}
-	return c.write(ctx, c.there.Number, commands...)
+	err := c.write(ctx, 0, append(commands, []string{"XSETID", c.name, last.String()})...)
+	if err == nil {
+		c.here.Last = last
+	}
+	return err
 }
 
 // lastCommon returns the last entry that both sides have, and before which this side lacks none. It returns 0-0 if there is none.

@@ -59,3 +59,41 @@ func TestTierMirror(t *testing.T) {
 		DEL plain partitioned hot => 3`)
 	awaitNoGarbage(t, targetBucket, b, "plain")
 }
+
+// TestTierFailback moves the writes back to a cluster whose last entries were never copied, and are cold by now.
+// The other cluster has got entries with IDs before and after these.
+func TestTierFailback(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	source, _ := startTiered(t, Options{Nodes: 1, Shards: 1})
+	target := featureCluster(t)
+	a, b := source.Nodes[0], target.Nodes[0]
+	addTierEntries(t, a, "plain", 1, 200)
+	mustPlay(t, a, "plain", `XGROUP CREATE KEY workers 100-0
+		XREADGROUP GROUP workers ann COUNT 1 STREAMS KEY >
+		XPART CREATE partitioned 4 BY k`)
+	addSpread(t, a, "partitioned", 20)
+	mustExec(t, 0, "mirror", "create", "dc", "--from", a.Addr.Client, "--yes", addrFlag(target))
+	mirrored(t, b)
+	mustExec(t, 0, "mirror", "promote", "dc", "--yes", addrFlag(target))
+	mustPlay(t, b, "plain", `XADD KEY 250-0 v new
+		XADD KEY 400-0 v new`)
+	mustPlay(t, a, "plain", "XADD KEY 300-0 v lost")
+	for _, n := range []*Node{b, a, b} {
+		addSpread(t, n, "partitioned", 8)
+	}
+	makeCold(t, a, "plain")
+	makeCold(t, a, "partitioned")
+
+	mustExec(t, 0, "mirror", "failback", "dc", "--from", b.Addr.Client, "--yes", addrFlag(source))
+	mirrored(t, b)
+	wantSameEntries(t, a, b, "plain", "partitioned")
+	aside, _ := adminConn(t, a).Strings("KEYS", "unmirrored:*")
+	if lost := idsOf(t, a, aside); len(lost) != 9 {
+		t.Errorf("%v are set aside", lost)
+	}
+	mustPlay(t, a, "plain", `XLEN KEY => 202
+		XLEN partitioned => 36
+		XINFO STREAM KEY POLICY => .*,local-maxage,86400000,.*
+		XPENDING KEY workers => 1,101-0,101-0,ann,1`)
+}
