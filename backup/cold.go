@@ -55,9 +55,9 @@ func (v coldView) explain(err error) error {
 	return asDamage(cmp.Or(v.source.Err(), err))
 }
 
-// asDamage makes the error of a lost block an ErrDamaged.
+// asDamage makes the error of a lost block an ErrDamaged, unless the tool only lacks the identity for it.
 func asDamage(err error) error {
-	if _, lost := errors.AsType[*cold.Lost](err); lost {
+	if _, lost := errors.AsType[*cold.Lost](err); lost && !tier.LacksIdentity(err) {
 		return fmt.Errorf("%w: TIERLOST %w", ErrDamaged, err)
 	}
 	return err

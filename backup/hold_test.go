@@ -1,14 +1,20 @@
 package backup
 
 import (
+	"errors"
+	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"filippo.io/age"
+
 	"millrace/admin"
+	"millrace/internal/cold"
 	"millrace/internal/tier"
 )
 
@@ -75,5 +81,19 @@ func TestRestoreOfRestoredCluster(t *testing.T) {
 	}
 	if len(fromFirst.EarlierClusters) != 0 || !slices.Equal(fromSecond.EarlierClusters, []string{fromFirst.OldCluster}) {
 		t.Errorf("the earlier clusters are %v, and then %v", fromFirst.EarlierClusters, fromSecond.EarlierClusters)
+	}
+}
+
+func TestMissingIdentityIsNoDamage(t *testing.T) {
+	ctx, bucket, identity := t.Context(), t.TempDir(), filepath.Join(t.TempDir(), "identity")
+	must(0, os.WriteFile(identity, []byte(must(age.GenerateX25519Identity()).String()), 0o600))
+	writer := must(tier.Open(bucket, identity))
+	must(writer.CreateMarker(ctx))
+	must(0, writer.Put(ctx, "c/encrypted", func(io.Writer) error { return nil }))
+	r := &Repository{Tier: must(tier.Open(bucket, ""))}
+	for object, damaged := range map[string]bool{"c/encrypted": false, "c/missing": true} {
+		if _, err := r.storedBlock(ctx, cold.Ref{Object: object, Row: cold.Row{Size: 1}}); err == nil || errors.Is(err, ErrDamaged) != damaged {
+			t.Errorf("%s: %v", object, err)
+		}
 	}
 }

@@ -43,6 +43,11 @@ var (
 	errWrongIdentity = errors.New("no identity in --tier-identity-file decrypts the object")
 )
 
+// LacksIdentity reports whether a read has failed because no identity decrypts its segment, which may well be sound.
+func LacksIdentity(err error) bool {
+	return errors.Is(err, errNoIdentity) || errors.Is(err, errWrongIdentity)
+}
+
 // keys encrypts and decrypts segments.
 type keys struct {
 	recipient  age.Recipient
