@@ -2,7 +2,9 @@ package stream
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"sort"
 
 	"millrace/internal/cold"
 )
@@ -61,21 +63,26 @@ func (g *gaps) cut(before, after ID) {
 	case after.IsZero():
 		g.live.to = before
 	}
-	g.between = slices.DeleteFunc(g.between, func(s span) bool {
-		return before.Less(s.to) && (after.IsZero() || s.from.Less(after))
-	})
-	if !before.IsZero() && !after.IsZero() {
-		i, _ := slices.BinarySearchFunc(g.between, before, func(s span, id ID) int { return s.from.Compare(id) })
-		g.between = slices.Insert(g.between, i, span{before, after})
+	from := sort.Search(len(g.between), func(i int) bool { return before.Less(g.between[i].to) })
+	to := from
+	for to < len(g.between) && (after.IsZero() || g.between[to].from.Less(after)) {
+		to++
+	}
+	if g.between = slices.Delete(g.between, from, to); !before.IsZero() && !after.IsZero() {
+		g.between = slices.Insert(g.between, from, span{before, after})
 	}
 }
 
 func gapsKey(h *Head, last ID) []byte { return last.appendBytes(h.namedKey(kindGaps, nil)) }
 
-// gapsOf returns the gaps of a block of h.
+// gapsOf returns the gaps of a block of h. They may share their memory with tx.changedGaps.
 func (tx *Tx) gapsOf(h *Head, row *cold.Row) (gaps, error) {
 	if h.tier.deletedMS != 0 {
-		switch value, ok, err := tx.kv.Get(gapsKey(h, ID(row.Last))); {
+		key := gapsKey(h, ID(row.Last))
+		if g, ok := tx.changedGaps[string(key)]; ok {
+			return g, nil
+		}
+		switch value, ok, err := tx.kv.Get(key); {
 		case err != nil:
 			return gaps{}, err
 		case ok:
@@ -85,14 +92,30 @@ func (tx *Tx) gapsOf(h *Head, row *cold.Row) (gaps, error) {
 	return gaps{live: spanOf(row)}, nil
 }
 
-// putGaps stores the gaps of a block of h, and makes sure that its segment will be rewritten.
+// putGaps changes the gaps of a block of h, and makes sure that its segment will be rewritten.
 func (tx *Tx) putGaps(h *Head, row *cold.Row, g *gaps) error {
-	err := tx.batch.Set(gapsKey(h, ID(row.Last)), g.append(nil))
-	if err != nil || h.tier.deletedMS != 0 {
-		return err
+	if tx.changedGaps == nil {
+		tx.changedGaps = make(map[string]gaps)
+	}
+	if tx.changedGaps[string(gapsKey(h, ID(row.Last)))] = *g; h.tier.deletedMS != 0 {
+		return nil
 	}
 	h.tier.deletedMS = max(tx.NowMS, 1)
 	return tx.noteTier(h)
+}
+
+// storeGaps writes the changed gaps into the batch. That waits until the call ends or deletes records of gaps, because a
+// record grows with each deletion: an XDEL of every other entry would otherwise write 12 MB or more for each block.
+func (tx *Tx) storeGaps() (err error) {
+	if tx.changedGaps == nil {
+		return nil
+	}
+	for _, key := range slices.Sorted(maps.Keys(tx.changedGaps)) {
+		g := tx.changedGaps[key]
+		err = firstError(err, tx.batch.Set([]byte(key), g.append(nil)))
+	}
+	tx.changedGaps = nil
+	return err
 }
 
 // eraseCold is entryCursor.erase for a cold entry.

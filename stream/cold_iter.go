@@ -103,6 +103,9 @@ func (c *coldIter) enter(row int) bool {
 	if row != c.row {
 		c.row, c.block = row, nil
 		c.gaps, c.err = c.tx.gapsOf(c.h, &c.ref().Row)
+		if c.tx.changedGaps != nil { // the next deletion changes them in place
+			c.gaps.between = slices.Clone(c.gaps.between)
+		}
 	}
 	return c.err == nil
 }

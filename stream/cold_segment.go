@@ -82,7 +82,7 @@ func (tx *Tx) dropSegment(h *Head, s *cold.Segment) error {
 	if err != nil || h.tier.deletedMS == 0 {
 		return err
 	}
-	return tx.deleteEach(h.idSpan(kindGaps, ID(s.Rows[0].First), lastOf(s)))
+	return firstError(tx.storeGaps(), tx.deleteEach(h.idSpan(kindGaps, ID(s.Rows[0].First), lastOf(s))))
 }
 
 // dropPassedSegments drops the segments of h that end before Head.First, which is exact.
@@ -121,7 +121,7 @@ func (tx *Tx) releaseCold(h *Head) (err error) {
 		err = tx.abandonUpload(h)
 	}
 	if t.deletedMS != 0 {
-		err = firstError(err, tx.batch.DeleteRange(h.idSpan(kindGaps, t.from, t.last)))
+		err = firstError(err, tx.storeGaps(), tx.batch.DeleteRange(h.idSpan(kindGaps, t.from, t.last)))
 	}
 	err = firstError(err, tx.putOrphans(tx.home(h.Name), t.number, t.number))
 	*t = tierHead{wanted: t.wanted, draining: t.draining, upload: t.upload}

@@ -8,6 +8,7 @@ import (
 
 	"millrace/internal/cold"
 	"millrace/kv"
+	"millrace/kv/pebblekv"
 	"millrace/stream"
 )
 
@@ -130,6 +131,30 @@ func TestSetIDIntoAnUploadEndsIt(t *testing.T) {
 	r.keep(0)
 	r.wantIDs("1 2 3 4 5 6 7 8 9")
 	r.wantObjects(1)
+}
+
+// The gaps of a block grow with each deletion. If each one wrote them, the batch would take 12 MB for this one block.
+func TestCallWritesGapsOnce(t *testing.T) {
+	r := agedRig(t, cold.BlockEntries)
+	r.blockEntries = 0
+	r.keep(0)
+	r.load(r.segments()[0].Refs())
+	del, exec := argvOf("XDEL", "s"), [][][]byte{}
+	for i := 2; i < cold.BlockEntries; i += 2 {
+		id := fmt.Sprint(i, "-0")
+		del, exec = append(del, []byte(id)), append(exec, argvOf("XDEL", "s", id))
+	}
+	for _, call := range [][][][]byte{{del}, exec} {
+		b := r.db.NewIndexedBatch()
+		_, refusal, err := stream.NewState(0, kv.Slots-1).Apply(pebblekv.NewBatch(b), r.nowMS, call)
+		if err != nil || refusal != nil || b.Len() > 100_000 {
+			t.Errorf("%d commands write %d bytes: %v, %v", len(call), b.Len(), refusal, err)
+		}
+		b.Close()
+	}
+	r.apply(del)
+	r.wantReply("XRANGE s 4093 +", `[["4093-0", ["f", "value-4093."]], ["4095-0", `)
+	r.check(t)
 }
 
 func TestDeposedLeaderCannotCommit(t *testing.T) {

@@ -166,7 +166,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		}
 		return nil, refusal, err
 	}
-	err = firstError(err, s.tx.closeSearches())
+	err = firstError(err, s.tx.closeSearches(), s.tx.storeGaps())
 	if err == nil && s.tx.spent > budget {
 		refusal = &errBudget
 		if len(cmds) == 1 {

@@ -49,6 +49,8 @@ type Tx struct {
 	miss      *cold.Miss        // the blocks without which the call must not succeed; see cold_miss.go
 	missHead  *Head             // their stream
 
+	changedGaps map[string]gaps // by key, until Tx.storeGaps; nil: none
+
 	ofPart int // the number of the latest command that a _DELIVER has run, from 1; zero in other calls
 
 	mirroring bool // whether a mirror has sent the call; see _MIRRORED
