@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -128,4 +129,18 @@ func TestWalksOverTooManyBlocks(t *testing.T) {
 		}
 	}
 	r.wantEntries(got, "2200-0")
+}
+
+func TestAbsentManifestIsAnError(t *testing.T) {
+	r := agedRig(t, 8)
+	r.keep(0)
+	home := twinSlot - twinSlot%kv.SectionSlots
+	if err := r.db.DeleteRange(kv.SystemKey(home, kv.SystemSegment), kv.SystemKey(home, kv.SystemSegment+1), nil); err != nil {
+		t.Fatal(err)
+	}
+	for _, argv := range [][][]byte{argvOf("XRANGE", "s", "-", "+"), argvOf("XREVRANGE", "s", "6", "-")} {
+		if v, _, err := r.state.Read(r.reader(), r.nowMS, [][][]byte{argv}); err == nil || !strings.Contains(err.Error(), "has none") {
+			t.Errorf("%s: %v, %v", argv, v, err)
+		}
+	}
 }

@@ -51,7 +51,20 @@ func (tx *Tx) segmentFrom(h *Head, id ID) (s cold.Segment, err error) {
 		s, err = decodeSegment(key, value)
 		return false, err
 	})
+	if err == nil && len(s.Rows) == 0 {
+		err = tx.checkManifest(h)
+	}
 	return s, err
+}
+
+// checkManifest returns an error if h counts segments and has no record of one. A reader would otherwise take that for the
+// end of the cold entries, for example if it looks in the wrong section.
+func (tx *Tx) checkManifest(h *Head) error {
+	found, err := tx.hasKeys(tx.segmentKey(h, h.tier.from), append(tx.segmentKey(h, h.tier.last), 0))
+	if err == nil && !found && h.tier.segments > 0 {
+		err = fmt.Errorf("stream: %q counts %d segments and has none", h.Name, h.tier.segments)
+	}
+	return err
 }
 
 // segmentBefore returns the last segment of h that ends before id. It has no rows if there is none.
