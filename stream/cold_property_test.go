@@ -31,6 +31,8 @@ type coldPlayer struct {
 	groups []int // indexes in twinGroups
 	last   int   // the greatest first number of an ID of s
 	buries bool  // whether a group has dead letters
+
+	made []int // the first numbers of the IDs that were made up, and may still be parked
 }
 
 // Both shards answer alike, with these exceptions:
@@ -93,6 +95,7 @@ func (p *coldPlayer) ids(group string) (int, string) {
 // entry returns the ID and the fields of the next entry.
 func (p *coldPlayer) entry() string {
 	p.last += 1 + p.rnd.IntN(4)/3
+	p.made = append(p.made, p.last)
 	return fmt.Sprintf("%d-0 k %d v %s", p.last, p.rnd.IntN(4), strings.Repeat("v", 1+p.rnd.IntN(20)))
 }
 
@@ -123,7 +126,7 @@ func (p *coldPlayer) step() {
 	}{
 		{24, p.add}, {10, p.read}, {6, p.info}, {10, func() { p.both("%s", p.removal()) }}, {5, p.trim},
 		{24, p.readGroup}, {6, p.autoClaim}, {24, func() { p.both("%s", p.groupCommand()) }}, {4, p.replay}, {8, p.pipeline},
-		{2, p.refusals}, {1, p.replace}, {3, p.policy},
+		{4, p.history}, {1, p.flood}, {2, p.refusals}, {1, p.replace}, {3, p.policy},
 		{12, p.tick}, {30, func() { p.upload(p.key()) }}, {10, p.evict}, {3, p.collect}, {1, p.split},
 		{2, func() { p.loadWishes() }}, {2, p.keep},
 	}
@@ -308,6 +311,31 @@ func (p *coldPlayer) align(refs string) {
 			p.plain.do("XACK s " + twinGroups[i].name + " " + id) // its entry was deleted before
 		}
 	}
+	if refs == "DELREF" {
+		p.dropReferencesBefore(append(tiered, fmt.Sprint(p.last+1))[0])
+	}
+}
+
+// dropReferencesBefore removes the IDs before the first entry from all groups. DELREF takes all parked IDs within a cold block,
+// also those of entries that were deleted before. An ordinary stream keeps these, and no command lists them.
+func (p *coldPlayer) dropReferencesBefore(first string) {
+	var ids []string
+	p.made = slices.DeleteFunc(p.made, func(ms int) bool {
+		gone := ms < msOf(first)
+		if gone {
+			ids = append(ids, fmt.Sprint(ms, "-0"))
+		}
+		return gone
+	})
+	if len(ids) > 0 {
+		p.both("XDELEX s DELREF IDS %d %s", len(ids), strings.Join(ids, " "))
+	}
+}
+
+// msOf returns the first number of an ID.
+func msOf(id string) (ms int) {
+	_, _ = fmt.Sscanf(id, "%d", &ms)
+	return ms
 }
 
 // entriesOf returns the entries in a reply of XREADGROUP for one stream.
@@ -382,9 +410,54 @@ func (p *coldPlayer) autoClaim() {
 	}
 }
 
+// history reads a history in two steps, as a router does. The tiered shard may decline the second.
+func (p *coldPlayer) history() {
+	words := fmt.Sprint(" GROUP ", p.group(), " ", p.consumer(), " COUNT ", 1+p.rnd.IntN(12), " STREAMS s ", p.any("0", p.id()))
+	review := func(v resp.Value) string {
+		return fmt.Sprintf("_XREVIEWED %s %s%s", v.Elems[0].Str, v.Elems[1].Str, words)
+	}
+	got := p.one("_XHISTORY" + words)
+	if got.IsErr() {
+		return
+	}
+	if counted := p.one(review(got)); p.plain != nil {
+		want := p.plain.do("_XHISTORY" + words)
+		if p.same(words, got.Elems[2], want.Elems[2]); !counted.IsNull() {
+			p.same(words, counted, p.plain.do(review(want)))
+		}
+	}
+}
+
+// flood exceeds LOCAL-MAXBYTES, so that the half that may stay begins among some small entries of one record. The large
+// entries go at once, because they would end replies early.
+func (p *coldPlayer) flood() {
+	large := func(bytes int) string {
+		return string(p.both("XADD s %s%s", p.entry(), strings.Repeat("v", bytes)).Str)
+	}
+	p.one("XCFGSET s LOCAL-MAXBYTES 1mb")
+	first := large(520 << 10)
+	p.record("XADD s "+p.entry(), "XADD s "+p.entry(), "XADD s "+p.entry(), "XADD s "+p.entry())
+	last := large(512<<10 - p.rnd.IntN(120))
+	for range 1 + p.rnd.IntN(3) {
+		p.upload("s")
+	}
+	if p.plain != nil {
+		p.both("XDEL s %s %s", first, last)
+	}
+}
+
 func (p *coldPlayer) replay() {
-	if letters := idsIn(p.tiered.do("XRANGE {s}dead - +")); len(letters) > 0 {
-		p.both("XREPLAY {s}dead s IDS 2 %s %s", p.any(letters...), p.any(letters...))
+	letters, readd := idsIn(p.tiered.do("XRANGE {s}dead - +")), p.any("", "READD")
+	if len(letters) == 0 {
+		return
+	}
+	if readd != "" && len(letters) > 16 { // the search for twins ends at an absent block after so many
+		p.loadAll()
+	}
+	v := p.both("XREPLAY {s}dead s %s IDS 2 %s %s", readd, p.any(letters...), p.any(letters...))
+	if slices.ContainsFunc(v.Elems, func(n resp.Value) bool { return n.Int == 2 }) { // the new entries have IDs from the clock
+		p.last = max(p.last, int(p.tiered.nowMS))
+		p.both("XADD s %s", p.entry())
 	}
 }
 
@@ -456,11 +529,27 @@ func (p *coldPlayer) tick() {
 }
 
 // due is coldTwins.due with the blocks for dead letters, because a late letter would have another ID than on the other shard.
+// Without that shard it loads nothing, and checks that no entry leaves a group without its letter.
 func (p *coldPlayer) due() {
 	if p.plain != nil && p.buries {
 		p.loadAll()
 	}
+	letters := func() int64 {
+		fields := p.tiered.do("XINFO STREAM {s}dead").Elems
+		at := slices.IndexFunc(fields, func(v resp.Value) bool { return string(v.Str) == "entries-added" })
+		if at < 0 {
+			return 0
+		}
+		return fields[at+1].Int
+	}
+	const list = "XPENDING s retried - + 10000"
+	pending, before := idsIn(p.tiered.do(list)), letters()
 	p.coldTwins.due()
+	left := lacking(pending, idsIn(p.tiered.do(list)))
+	deleted := lacking(left, idsIn(p.tiered.do("XRANGE s - +")))
+	if made := letters() - before; made >= 0 && made < int64(len(left)-len(deleted)) {
+		p.Fatalf("%v have left the group, of which %v are deleted, and there are %d new letters", left, deleted, made)
+	}
 }
 
 // keep does all the work of the leader.

@@ -287,6 +287,9 @@ func (w *coldTwins) upload(name string) {
 			return
 		}
 	}
+	if !u.Rewrite && len(u.rows) > 1 && w.rnd.IntN(3) == 0 { // a full segment ends anywhere, also within a hot block
+		u.rows = u.rows[:1+w.rnd.IntN(len(u.rows))]
+	}
 	w.note("committed: %t", w.tiered.commit(u))
 	w.uploads = slices.Delete(w.uploads, i, i+1)
 }
