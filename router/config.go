@@ -57,7 +57,7 @@ type Config struct {
 	// Debug runs DEBUG, given the words after the first. It may take long, but must end
 	// with ctx. If it is nil, DEBUG is refused.
 	Debug func(ctx context.Context, argv [][]byte) resp.Value
-	// Level returns the active feature level of the cluster. If it is nil, commands of all levels run.
+	// Level returns the active feature level of the cluster, or 0 while the node has no map. If it is nil, commands of all levels run.
 	Level func() uint8
 	// Tiered says that the node has a bucket for cold entries. Otherwise LOCAL-MAXBYTES and LOCAL-MAXAGE are refused.
 	Tiered bool

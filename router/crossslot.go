@@ -39,6 +39,8 @@ func (r *Router) refuseSlots(queue []queued, watched []watchedKey) string {
 		word = "WATCH"
 	}
 	switch {
+	case !r.awaitLevel():
+		return textNoSlot
 	case r.level != nil && r.level() < level.Three && word == "":
 		return fmt.Sprintf("%s. A transaction over several slots needs feature level %d, and the cluster is at %d: see millrace cluster upgrade",
 			textCrossSlot, level.Three, r.level())

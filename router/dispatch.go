@@ -36,6 +36,8 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		c.reject(q, []byte(unknownCommand(argv)))
 	case !c.session.authed && !cmd.Is(command.NoAuth) && !c.r.Open():
 		c.reject(q, []byte(textNoAuth))
+	case cmd.Level != 0 && !c.r.awaitLevel():
+		c.reject(q, []byte(textNoSlot))
 	case cmd.Level != 0 && c.r.level != nil && cmd.Level > c.r.level():
 		c.reject(q, fmt.Appendf(nil, "ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", cmd.Name, cmd.Level, c.r.level()))
 	case c.session.tx != nil && cmd.Is(command.NoMulti):
@@ -274,6 +276,11 @@ func (r *Router) awaitShards() bool {
 			return false
 		}
 	}
+}
+
+// awaitLevel reports whether the cluster's feature level is known. It comes with the first map, for which awaitLevel waits.
+func (r *Router) awaitLevel() bool {
+	return r.level == nil || r.level() != 0 || r.awaitShards() && r.level() != 0
 }
 
 // maxEcho is how many bytes of a client's words an error text repeats; Redis's bound.

@@ -22,3 +22,15 @@ func TestCommandOfTheNextLevel(t *testing.T) {
 	active.Store(3)
 	c.want("ECHO a", `"a"`)
 }
+
+// A node that has just joined knows no level yet. Its clients get a refusal that they repeat, and no advice to upgrade.
+func TestLevelNotKnownYet(t *testing.T) {
+	var active atomic.Uint32
+	g := newRig(t, 2, func(c *Config) { c.Level = func() uint8 { return uint8(active.Load()) } })
+	c := g.dial()
+	a, b := "XADD "+g.cl.key(0, 0)+" 1-1 f v", "XADD "+g.cl.key(1, 0)+" 1-1 f v"
+	c.want("XPART SCALE orders 8", "-"+textNoSlot)
+	c.wantExec("-"+textNoSlot, a, b)
+	active.Store(3)
+	c.wantExec(`["1-1", "1-1"]`, a, b)
+}
