@@ -81,7 +81,9 @@ func tieredAdds(limited bool) turnFunc {
 	return func(ctx context.Context, b *bench, like *system) (got sample, err error) {
 		err = b.onOwnCluster(ctx, like, 3, "", func(s *system) error {
 			const key, streams = "tier-xadd", 16
+			profile := key + "-plain"
 			if limited {
+				profile = key
 				if err := s.limitLocal(ctx, tierLocal, names(key, streams)...); err != nil {
 					return err
 				}
@@ -91,6 +93,7 @@ func tieredAdds(limited bool) turnFunc {
 				return err
 			}
 			defer closeLanes(lanes)
+			defer b.profile(ctx, s, profile, b.long/2)()
 			if got, err = drive(ctx, s.pids, lanes, b.long/2); err != nil || !limited {
 				return err
 			}
