@@ -39,15 +39,16 @@ func (c *coldIter) usable() bool { return c.err == nil && c.h.hasCold() && c.h.t
 
 // blockFrom moves to the first block whose last live entry is id or later, if it begins within the bounds.
 func (c *coldIter) blockFrom(id ID) bool {
-	for id = maxID(id, c.least()); c.usable() && !c.to.Less(id); id = following(ID(c.ref().Last)) {
-		if !c.rowFrom(id) {
-			return false
-		}
+	for id = maxID(id, c.least()); c.usable() && !c.to.Less(id) && c.rowFrom(id); {
 		if !c.gaps.none() && !c.gaps.live.to.Less(id) {
 			return !c.to.Less(c.gaps.live.from)
 		}
-		if ID(c.ref().Last) == MaxID {
+		last := ID(c.ref().Last)
+		if !last.Less(c.to) {
 			break
+		}
+		if id = following(last); c.gaps.none() {
+			id = c.skipDeadFrom(id)
 		}
 	}
 	return false
@@ -60,8 +61,42 @@ func (c *coldIter) blockUpTo(id ID) bool {
 			return !c.gaps.live.to.Less(c.least())
 		}
 		id, _ = ID(c.ref().First).Pred() // no error, because no entry has the ID 0-0
+		if c.gaps.none() && !id.Less(c.least()) {
+			id = c.skipDeadUpTo(id)
+		}
 	}
 	return false
+}
+
+// A dead block has no live entry. It stays in the manifest until its segment is rewritten, and a trim with ACKED can leave any
+// number of them side by side. Only live blocks have chunks, so one search among the chunks passes them all.
+//
+// The result is only a bound, and the gaps decide: a command that deletes the last entry of a block removes the chunk later.
+
+// skipDeadFrom returns a lower bound of the live entries from id on, which follows a dead block. It searches up to c.to.
+func (c *coldIter) skipDeadFrom(id ID) ID {
+	next := c.h.Tail.First // the last chunk has no record
+	lo, hi := c.h.idSpan(kindChunk, id, c.to)
+	c.err = c.tx.scan(lo, hi, func(key, _ []byte) (bool, error) {
+		next = idOfKey(key)
+		return false, nil
+	})
+	return maxID(id, next)
+}
+
+// skipDeadUpTo returns an upper bound of the live entries up to id, which precedes a dead block.
+func (c *coldIter) skipDeadUpTo(id ID) ID {
+	if !id.Less(c.h.Tail.First) {
+		return minID(id, c.h.Tail.Last)
+	}
+	// Not Tx.chunkBefore, because an iterator may move while a caller holds a key in tx.keyBuf.
+	it, err := c.tx.kv.Iter(c.h.idSpan(kindChunk, ID{}, id))
+	if c.err = err; err != nil {
+		return ID{}
+	}
+	before, _, err := chunkAt(it, it.Last()) // before.Last is 0-0 if there is none
+	c.err = firstError(err, it.Close())
+	return minID(id, before.Last)
 }
 
 // inSegment reports whether id lies within the segment in hand.

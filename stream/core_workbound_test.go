@@ -18,11 +18,13 @@ import (
 // those over deleted keys, which Pebble makes by itself.
 type opsBatch struct {
 	pebblekv.Batch
-	ops int
+	ops     int
+	lookups int // calls of Get and Iter
 }
 
 func (c *opsBatch) Get(key []byte) ([]byte, bool, error) {
 	c.ops++
+	c.lookups++
 	return c.Batch.Get(key)
 }
 
@@ -42,6 +44,7 @@ func (c *opsBatch) DeleteRange(lo, hi []byte) error {
 }
 
 func (c *opsBatch) Iter(lo, hi []byte) (kv.Iterator, error) {
+	c.lookups++
 	it, err := c.Batch.Iter(lo, hi)
 	if err != nil {
 		return nil, err
@@ -67,6 +70,13 @@ func (i opsIter) Close() error {
 // its operations. It does not commit them.
 func (r *rig) worksOn(argv [][]byte) (ops int, reply resp.Value) {
 	r.t.Helper()
+	c, reply := r.countsOn(argv)
+	return c.ops, reply
+}
+
+// countsOn is worksOn with all counts.
+func (r *rig) countsOn(argv [][]byte) (*opsBatch, resp.Value) {
+	r.t.Helper()
 	b := r.db.NewIndexedBatch()
 	defer b.Close()
 	c := &opsBatch{Batch: pebblekv.NewBatch(b)}
@@ -79,9 +89,9 @@ func (r *rig) worksOn(argv [][]byte) (ops int, reply resp.Value) {
 		r.t.Fatalf("%.100s: %v", argv, err)
 	}
 	if refusal != nil {
-		return c.ops, *refusal
+		return c, *refusal
 	}
-	return c.ops, replies[0]
+	return c, replies[0]
 }
 
 // workLines are the calls that make a writing command work hardest, by its name. The state is that

@@ -40,7 +40,26 @@ func (tx *Tx) chunkFrom(h *Head, id ID) (c chunk, ok bool, err error) {
 	if c, err = tx.chunkOf(h, id); err != nil || !c.Last.Less(id) {
 		return c, err == nil, err
 	}
-	c = h.Tail
+	return tx.chunkRecordFrom(h, id)
+}
+
+// nextChunk is chunkFrom for an id that follows the end of a chunk, which may be deleted. It never searches backward,
+// because a trim would cross the tombstones of all chunks that it has deleted, again for each further one.
+func (tx *Tx) nextChunk(h *Head, id ID) (c chunk, ok bool, err error) {
+	if h.Length == 0 || h.Tail.Last.Less(id) {
+		return c, false, nil
+	}
+	if c, err = tx.frontChunk(h); err != nil || !c.Last.Less(id) {
+		return c, err == nil, err
+	}
+	return tx.chunkRecordFrom(h, id)
+}
+
+// chunkRecordFrom returns the first chunk record of h at id or later, or else the last chunk.
+func (tx *Tx) chunkRecordFrom(h *Head, id ID) (c chunk, ok bool, err error) {
+	if c = h.Tail; !id.Less(c.First) {
+		return c, true, nil
+	}
 	lo, hi := h.idSpan(kindChunk, id, h.Tail.First)
 	err = tx.scan(lo, hi[:len(hi)-1], func(key, value []byte) (_ bool, err error) {
 		c, err = decodeChunk(idOfKey(key), value)
@@ -52,8 +71,8 @@ func (tx *Tx) chunkFrom(h *Head, id ID) (c chunk, ok bool, err error) {
 // eachColdChunk calls f on the cold chunks of h in order, until f returns false or an error. f may delete its chunk.
 // passed means that f has not ended the walk, and that hot entries follow.
 func (tx *Tx) eachColdChunk(h *Head, f func(c chunk) (bool, error)) (passed bool, err error) {
-	for from := h.First; ; {
-		c, ok, err := tx.chunkFrom(h, from)
+	for from, find := h.First, tx.chunkFrom; ; find = tx.nextChunk {
+		c, ok, err := find(h, from)
 		if !ok || !h.isCold(c.First) {
 			return ok, err
 		}
