@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"millrace/internal/wake"
 )
 
 var (
@@ -38,6 +40,7 @@ type DB struct {
 
 	background    func(error)  // gets the errors of work in the background
 	rewrites      atomic.Int64 // blob files that Pebble may still rewrite
+	flushed       flushMeter   // for the reclaimer
 	stopReclaimer func()       // nil without a reclaimer
 
 	// Flusher forces flushes. It is nil unless the database is written without a WAL.
@@ -66,7 +69,7 @@ func open(dir string, o Options) (_ *DB, err error) {
 		return nil, err
 	}
 
-	db := &DB{name: o.Name, dir: dir, files: o.FS, fatal: o.Fatal}
+	db := &DB{name: o.Name, dir: dir, files: o.FS, fatal: o.Fatal, flushed: flushMeter{grown: wake.NewSignal()}}
 	db.lock, err = pebble.LockDirectory(dir, o.FS)
 	if err != nil {
 		return nil, lockError(err)
@@ -136,6 +139,11 @@ func (db *DB) openPebble(o Options, format pebble.FormatMajorVersion) (err error
 	opts := o.pebbleOptions(db.Fail, db.retries)
 	opts.Lock = db.lock
 	db.useBlobs(opts)
+	logFlush := opts.EventListener.FlushEnd
+	opts.EventListener.FlushEnd = func(i pebble.FlushInfo) {
+		logFlush(i)
+		db.flushed.add(i)
+	}
 	if opts.DisableWAL {
 		db.Flusher = &Flusher{flush: func() error { return db.DB.Flush() }}
 		opts.EventListener.FlushBegin = func(pebble.FlushInfo) { db.Flusher.began() }

@@ -101,7 +101,7 @@ type Options struct {
 	// Events.Slow. Zero means DefaultSlowAfter.
 	SlowAfter time.Duration
 	Events    Events
-	// ReclaimEvery is the time between two rounds that give the disk space of deleted keys back. The space is back
+	// ReclaimEvery is the longest time between two rounds that give the disk space of deleted keys back. The space is back
 	// after four rounds. Zero, or a format below BlobFormat, leaves it to the compactions that later writes cause.
 	ReclaimEvery time.Duration
 	// Tune, unless nil, may change Pebble's options before they are used.

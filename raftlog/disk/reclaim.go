@@ -2,9 +2,12 @@ package disk
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"millrace/internal/wake"
 )
 
 // A reclaimer gives the disk space of deleted values back. Pebble compacts only when writes fill its levels, so that
@@ -16,6 +19,9 @@ import (
 //  3. It lets Pebble rewrite the blob files that are left with enough garbage.
 //
 // A deletion is therefore flushed by the second round after it. Blob files with little garbage are rewritten two rounds later.
+//
+// Rounds come at an interval, and sooner if writes would fill the disk meanwhile. With 400 MiB free, for example,
+// a round follows each 50 MiB that flushes write. So a capped or tiered stream may turn over faster than its disk holds.
 type reclaimer struct {
 	db        *DB
 	flushes   int64                // Pebble's count at the round before
@@ -24,7 +30,28 @@ type reclaimer struct {
 	unchanged map[blobFile]int     // rounds that have seen a blob file with this garbage
 }
 
-// startReclaimer runs a round at each interval until stop, which waits for the goroutine.
+// pressedShare is the part of the free space that flushes may write before a round comes early: one in so many.
+const pressedShare = 8
+
+// flushMeter counts the bytes that Pebble has flushed since the last round.
+type flushMeter struct {
+	bytes atomic.Uint64
+	grown wake.Signal
+}
+
+// add is Pebble's FlushEnd event. It does not block.
+func (m *flushMeter) add(i pebble.FlushInfo) {
+	m.bytes.Add(i.InputBytes)
+	m.grown.Send()
+}
+
+// pressed reports whether a round is due before its time. It never is on a file system that does not tell its free space.
+func (db *DB) pressed() bool {
+	u, err := db.files.GetDiskUsage(db.dir)
+	return err == nil && db.flushed.bytes.Load() > max(u.AvailBytes/pressedShare, minDeadBytes)
+}
+
+// startReclaimer runs the rounds until stop, which waits for the goroutine.
 func (db *DB) startReclaimer(interval time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -38,9 +65,14 @@ func (db *DB) startReclaimer(interval time.Duration) (stop func()) {
 			case <-ctx.Done():
 				return
 			case <-ticker.C:
-				if err := r.round(ctx); err != nil && ctx.Err() == nil {
-					db.background(err)
+			case <-db.flushed.grown:
+				if !db.pressed() {
+					continue
 				}
+			}
+			db.flushed.bytes.Store(0)
+			if err := r.round(ctx); err != nil && ctx.Err() == nil {
+				db.background(err)
 			}
 		}
 	}()

@@ -137,3 +137,24 @@ func TestReclaimEvery(t *testing.T) {
 	byPoints(l, 0, 0, l.next)
 	eventually(t, "the space is back", func() bool { return l.stored() < 1<<20 })
 }
+
+// smallFS is a disk that always has 32 MiB free.
+type smallFS struct{ vfs.FS }
+
+func (smallFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{TotalBytes: 64 << 20, AvailBytes: 32 << 20}, nil
+}
+
+// TestReclaimEarly deletes entries on a small disk. Further writes bring the space back, although no round is due for an hour.
+func TestReclaimEarly(t *testing.T) {
+	const size = 32 << 10
+	l := openLogs(t, "db", Options{FS: smallFS{vfs.NewMem()}, ReclaimEvery: time.Hour, Tune: func(p *pebble.Options) {
+		p.DisableAutomaticCompactions = true
+	}})
+	l.add(1, 20<<20/size, size)
+	must(t, l.db.Flush())
+	byRange(l, 0, 0, l.next)
+	l.add(1, 5<<20/size, size)
+	must(t, l.db.Flush())
+	eventually(t, "the space is back", func() bool { return l.stored() < 8<<20 })
+}
