@@ -28,6 +28,10 @@ const (
 	// as nearly full: 1/20 of the disk, but at most 2 GiB.
 	maxReserve   = 2 << 30
 	reserveShare = 20
+	// minReserve holds a second of fast writes, the memtables and a new segment of the log, which all reach the
+	// disk after the last check that found room. A very small disk gives up only 1/minReserveShare of itself.
+	minReserve      = 128 << 20
+	minReserveShare = 5
 	// spaceInterval is the time between two checks of the free space.
 	spaceInterval = time.Second
 	// fullFor is the time for which the disk counts as nearly full after a flush or a
@@ -68,7 +72,9 @@ type space struct {
 }
 
 // reserveOf returns the reserve of a disk of total bytes.
-func reserveOf(total uint64) uint64 { return min(total/reserveShare, maxReserve) }
+func reserveOf(total uint64) uint64 {
+	return max(min(total/reserveShare, maxReserve), min(total/minReserveShare, minReserve))
+}
 
 // check reads the free space and sets low and scarce. It reports whether low has changed.
 func (s *space) check(now time.Time) (changed bool, err error) {

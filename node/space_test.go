@@ -62,6 +62,14 @@ func TestSpace(t *testing.T) {
 	}
 }
 
+func TestReserveOfSmallDisks(t *testing.T) {
+	for totalMiB, wantMiB := range map[uint64]uint64{100: 20, 640: 128, 1024: 128, 2560: 128, 5120: 256} {
+		if got := reserveOf(totalMiB << 20); got != wantMiB<<20 {
+			t.Errorf("a disk of %d MiB has a reserve of %d bytes, want %d MiB", totalMiB, got, wantMiB)
+		}
+	}
+}
+
 // TestSpaceRefuses shows which commands are refused while the disk is nearly full.
 func TestSpaceRefuses(t *testing.T) {
 	s := new(space)
