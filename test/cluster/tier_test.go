@@ -40,6 +40,8 @@ func TestTierLargerThanDisks(t *testing.T) {
 	for first := 1; first <= last; first += 2048 {
 		addTierEntries(t, n, "events", first, min(first+2047, last))
 		measure()
+		// The mock shares the processors with the nodes, and may be slower than the writer.
+		eventually(t, "the uploads keep up", func() bool { return policyNumber(n, "events", "local-bytes") <= 160<<20 })
 	}
 	awaitUploads(t, n, "events")
 	t.Logf("written in %v; %d segments; at most %d MiB on a disk", time.Since(began).Round(time.Second), len(b.segments()), peakBytes>>20)
