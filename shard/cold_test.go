@@ -138,7 +138,7 @@ func (s *coldShard) upload() {
 		page, err = cold.ParsePage(do(call.Read, cold.ReadCommand(name, segment.Object, page.Next)))
 		must(err)
 		for _, plain := range page.Blocks {
-			stored, row, err := cold.Seal(plain)
+			stored, row, err := new(cold.Sealer).Seal(plain)
 			must(err)
 			blocks, segment.Rows = append(blocks, stored), append(segment.Rows, row)
 		}

@@ -180,7 +180,7 @@ func (r *coldRig) put(u *coldUpload) bool {
 
 func (r *coldRig) seal(plain []byte) ([]byte, cold.Row) {
 	r.t.Helper()
-	stored, row, err := cold.Seal(plain)
+	stored, row, err := new(cold.Sealer).Seal(plain)
 	if err != nil {
 		r.t.Fatal(err)
 	}

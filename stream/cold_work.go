@@ -20,8 +20,21 @@ func (tx *Tx) eachTagged(tag byte, cursor []byte, f func(key, value []byte) (boo
 	return tx.eachRange(cursor, func(home uint16) (lo, hi []byte) { return tagBounds(home, tag, tag) }, f)
 }
 
-// eachRange is eachTagged for any range of each section. It finds nothing in a shard that has never had tiering.
+// eachRange is eachTagged for any range of each section.
 func (tx *Tx) eachRange(cursor []byte, bounds func(home uint16) (lo, hi []byte), f func(key, value []byte) (bool, error)) error {
+	return tx.eachBounds(cursor, bounds, func(lo, hi []byte) (bool, error) {
+		more := true
+		err := tx.scan(lo, hi, func(key, value []byte) (_ bool, err error) {
+			more, err = f(key, value)
+			return more, err
+		})
+		return more, err
+	})
+}
+
+// eachBounds calls f on the bounds of each section, from cursor on, until f returns false or an error. It does
+// nothing in a shard that has never had tiering.
+func (tx *Tx) eachBounds(cursor []byte, bounds func(home uint16) (lo, hi []byte), f func(lo, hi []byte) (bool, error)) error {
 	sys, err := tx.system()
 	more := err == nil && sys.tiered
 	for slot := int(tx.firstSlot); more && err == nil && slot <= int(tx.lastSlot); slot = kv.NextSection(slot) {
@@ -32,10 +45,7 @@ func (tx *Tx) eachRange(cursor []byte, bounds func(home uint16) (lo, hi []byte),
 		if bytes.Compare(cursor, lo) > 0 {
 			lo = cursor
 		}
-		err = tx.scan(lo, hi, func(key, value []byte) (_ bool, err error) {
-			more, err = f(key, value)
-			return more, err
-		})
+		more, err = f(lo, hi)
 	}
 	return err
 }
@@ -54,33 +64,53 @@ func runTierWork(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if !ok {
 		return command.ErrSyntax, nil
 	}
-	w, keys, nameBytes := cold.Work{NowMS: tx.NowMS}, 0, 0
-	err := tx.eachTagged(kv.SystemTierHint, argv[2], func(key, value []byte) (bool, error) {
-		if keys++; keys > maxPageKeys || len(w.Streams) == cold.PageItems || nameBytes > cold.BlockBytes {
-			w.Next = bytes.Clone(key)
-			return false, nil
-		}
-		r, name := readRecord(value), key[systemKeyLen:]
-		if sinceMS := int64(r.Uvarint()); sinceMS == 0 || tx.NowMS-sinceMS >= graceMS {
-			w.Streams, nameBytes = append(w.Streams, bytes.Clone(name)), nameBytes+len(name)
-		}
-		return true, r.err("hint", name)
-	})
-	if err != nil || len(argv[2]) > 0 {
-		return w.Reply(), err
-	}
-	found := func(yes *bool) func(_, _ []byte) (bool, error) {
-		return func(_, _ []byte) (bool, error) {
-			*yes = true
-			return false, nil
-		}
+	page := workPage{Work: cold.Work{NowMS: tx.NowMS}, graceMS: graceMS}
+	err := tx.eachBounds(argv[2], func(home uint16) (lo, hi []byte) { return tagBounds(home, kv.SystemGarbage, kv.SystemTierHint) },
+		func(lo, hi []byte) (bool, error) { return page.addSection(tx, lo, hi) })
+	if err != nil {
+		return resp.Value{}, err
 	}
 	l, err := tx.loaded()
-	if err == nil {
-		w.Sweep = l.stale(tx.NowMS)
-		err = firstError(tx.eachTagged(kv.SystemOrphans, nil, found(&w.Sweep)), tx.eachTagged(kv.SystemGarbage, nil, found(&w.Garbage)))
+	page.Sweep = page.Sweep || err == nil && l.stale(tx.NowMS)
+	return page.Reply(), err
+}
+
+// workPage is the reply of a _TIERWORK that is being built.
+type workPage struct {
+	cold.Work
+	graceMS          int64
+	hints, nameBytes int
+}
+
+// addSection adds the garbage, orphans and hints in [lo, hi), which lie in one section. It reports whether the page has room
+// for more. The leader asks five times a second and most sections are empty, so one iterator serves all three kinds.
+func (p *workPage) addSection(tx *Tx, lo, hi []byte) (more bool, err error) {
+	it, err := tx.kv.Iter(lo, hi)
+	if err != nil {
+		return false, err
 	}
-	return w.Reply(), err
+	defer func() { err = firstError(err, it.Close()) }()
+	for ok := it.First(); ok; {
+		key := it.Key()
+		if tag := key[systemKeyLen-1]; tag != kv.SystemTierHint {
+			p.Garbage, p.Sweep = p.Garbage || tag == kv.SystemGarbage, p.Sweep || tag == kv.SystemOrphans
+			ok = it.SeekGE(append(bytes.Clone(key[:systemKeyLen-1]), tag+1))
+			continue
+		}
+		if p.hints++; p.hints > maxPageKeys || len(p.Streams) == cold.PageItems || p.nameBytes > cold.BlockBytes {
+			p.Next = bytes.Clone(key)
+			return false, nil
+		}
+		r, name := readRecord(it.Value()), key[systemKeyLen:]
+		if sinceMS := int64(r.Uvarint()); sinceMS == 0 || p.NowMS-sinceMS >= p.graceMS {
+			p.Streams, p.nameBytes = append(p.Streams, bytes.Clone(name)), p.nameBytes+len(name)
+		}
+		if err := r.err("hint", name); err != nil {
+			return false, err
+		}
+		ok = it.Next()
+	}
+	return true, it.Error()
 }
 
 // _TIERGARBAGE graceMS cursor: see cold.GarbageCommand.

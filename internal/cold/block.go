@@ -87,6 +87,9 @@ func (b *Builder) Fits(n int) bool {
 // Add copies an entry, whose ID must be above those before.
 func (b *Builder) Add(id ID, value []byte) {
 	b.rows = binary.AppendUvarint(ID{id.MS - b.ms, id.Seq}.append(b.rows), uint64(len(value)))
+	if need := len(b.values) + len(value); need > cap(b.values) { // append grows by a quarter, and would copy a block five times
+		b.values = slices.Grow(b.values, max(min(16*need, BlockBytes), need)-len(b.values))
+	}
 	b.values = append(b.values, value...)
 	b.count, b.ms = b.count+1, id.MS
 }
@@ -115,20 +118,38 @@ var (
 	})
 )
 
+// plainRun is the number of blocks that a Sealer does not try to compress after one that did not shrink.
+const plainRun = 7
+
+// Sealer seals the blocks of one segment. The zero value is ready.
+type Sealer struct {
+	skip int // blocks that are still to be stored plain
+}
+
 // Seal returns the bytes to store for a block from [Builder.Finish], and its row of the manifest. They may be plain itself.
-func Seal(plain []byte) (stored []byte, row Row, err error) {
+func (s *Sealer) Seal(plain []byte) (stored []byte, row Row, err error) {
 	b, err := decode(plain)
 	if err != nil {
 		return nil, Row{}, err
 	}
-	stored = encoder().EncodeAll(plain[1:], append(make([]byte, 0, len(plain)), codecZstd))
-	if len(stored) > len(plain)-len(plain)/8 {
-		stored = plain
-	}
+	stored = s.compress(plain)
 	return stored, Row{
 		First: b.IDs[0], Last: b.IDs[len(b.IDs)-1], Count: uint32(len(b.IDs)),
 		Size: uint32(len(stored)), Sum: crc32.Checksum(stored, castagnoli), Plain: uint32(len(plain)),
 	}, nil
+}
+
+func (s *Sealer) compress(plain []byte) []byte {
+	if s.skip > 0 {
+		s.skip--
+		return plain
+	}
+	packed := encoder().EncodeAll(plain[1:], append(make([]byte, 0, len(plain)), codecZstd))
+	if len(packed) > len(plain)-len(plain)/8 {
+		s.skip = plainRun
+		return plain
+	}
+	return packed
 }
 
 // ErrDamaged is the cause of an error about bytes that are not those of the manifest.

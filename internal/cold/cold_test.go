@@ -19,7 +19,7 @@ func sealed(t testing.TB, values ...[]byte) ([]byte, cold.Ref) {
 	for i, v := range values {
 		b.Add(cold.ID{MS: 7 + uint64(i/2), Seq: uint64(i % 2)}, v)
 	}
-	stored, row, err := cold.Seal(b.Finish())
+	stored, row, err := new(cold.Sealer).Seal(b.Finish())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(ref.Append(nil))
 	f.Add((&cold.Segment{Object: "c/o", BornMS: 5, Rows: []cold.Row{ref.Row}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if stored, row, err := cold.Seal(b); err == nil && b[0] == 1 {
+		if stored, row, err := new(cold.Sealer).Seal(b); err == nil && b[0] == 1 {
 			if _, err := (cold.Ref{Row: row}).Decode(stored); err != nil {
 				t.Fatal(err)
 			}
@@ -120,4 +120,25 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("%v changes", ref)
 		}
 	})
+}
+
+// TestSealerTriesAgain seals text after noise. It stays plain for a few blocks, and is compressed from then on.
+func TestSealerTriesAgain(t *testing.T) {
+	noise := make([]byte, 9000)
+	if _, err := rand.NewChaCha8([32]byte{}).Read(noise); err != nil {
+		t.Fatal(err)
+	}
+	var s cold.Sealer
+	for i := range 12 {
+		var b cold.Builder
+		if i == 0 {
+			b.Add(cold.ID{MS: 1}, noise)
+		} else {
+			b.Add(cold.ID{MS: 1}, bytes.Repeat([]byte("order "), 500))
+		}
+		_, row, err := s.Seal(b.Finish())
+		if compressed := row.Size < row.Plain; err != nil || compressed != (i >= 8) {
+			t.Errorf("block %d: %d bytes are stored in %d, %v", i, row.Plain, row.Size, err)
+		}
+	}
 }

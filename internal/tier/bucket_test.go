@@ -41,7 +41,7 @@ func newSegment(object string, blocks, valueBytes int) (s segment) {
 		value := make([]byte, valueBytes)
 		random.Read(value)
 		b.Add(cold.ID{MS: uint64(i + 1)}, value)
-		stored, row, err := cold.Seal(b.Finish())
+		stored, row, err := new(cold.Sealer).Seal(b.Finish())
 		must(0, err)
 		s.content, manifest.Rows = append(s.content, stored...), append(manifest.Rows, row)
 	}

@@ -80,7 +80,6 @@ type term struct {
 	run     context.Context // ends with the keeper
 	ctx     context.Context // ends with the leadership
 	end     context.CancelFunc
-	again   wake.Signal // makes poll ask now
 	garbage wake.Signal // tells collect that the garbage list has objects
 }
 
@@ -117,7 +116,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 func newTerm(ctx context.Context, shard uint32) *term {
-	t := &term{shard: shard, run: ctx, again: wake.NewSignal(), garbage: wake.NewSignal()}
+	t := &term{shard: shard, run: ctx, garbage: wake.NewSignal()}
 	t.ctx, t.end = context.WithCancel(ctx)
 	return t
 }
@@ -135,7 +134,7 @@ func (k *Keeper) poll(t *term) {
 		if busy {
 			wait = busyInterval
 		}
-		pause(t.ctx, wait, t.again)
+		tick.Sleep(t.ctx, wait)
 	}
 }
 
@@ -171,15 +170,4 @@ func (k *Keeper) write(t *term, argv [][]byte) error {
 		return errors.New(string(v.Str))
 	}
 	return err
-}
-
-// pause returns after d, at a signal, or when ctx ends.
-func pause(ctx context.Context, d time.Duration, signal wake.Signal) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	case <-signal:
-	}
 }

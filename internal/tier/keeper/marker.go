@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/internal/tick"
+	"millrace/internal/wake"
 )
 
 const (
@@ -68,5 +69,16 @@ func (k *Keeper) watchMarker(ctx context.Context) {
 		} else if tick.Sleep(ctx, markerRetry) && err == nil {
 			pause(ctx, markerInterval-markerRetry, k.recheck)
 		}
+	}
+}
+
+// pause returns after d, at a signal, or when ctx ends.
+func pause(ctx context.Context, d time.Duration, signal wake.Signal) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	case <-signal:
 	}
 }

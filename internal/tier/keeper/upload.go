@@ -49,7 +49,7 @@ func (k *Keeper) runJob(j job) {
 		k.cfg.Logger.Warn("an upload to the bucket has failed, and will be repeated", "shard", j.term.shard, "error", err)
 		k.recheck.Send()
 	case committed:
-		j.term.again.Send() // the stream may have more
+		k.queue.add(j, time.Now()) // the stream may have more
 	}
 }
 
@@ -121,18 +121,19 @@ func (u *upload) begin(grace time.Duration) (due bool, err error) {
 }
 
 // page reads the page that begins at from. It returns cold.ErrAbandoned if the upload is no longer that of its stream.
-func (u *upload) page(from cold.ID) (cold.Page, error) {
-	v, err := u.Do(u.term.ctx, u.term.shard, call.Read, cold.ReadCommand([]byte(u.name), u.object, from))
+func (u *upload) page(kind call.Kind, from cold.ID) (cold.Page, error) {
+	v, err := u.Do(u.term.ctx, u.term.shard, kind, cold.ReadCommand([]byte(u.name), u.object, from))
 	if err != nil {
 		return cold.Page{}, fmt.Errorf("read the entries from %v on: %w", from, err)
 	}
 	return cold.ParsePage(v)
 }
 
-// read reads pages until u.blocks has a block, or the upload has no more.
+// read reads pages until u.blocks has a block, or the upload has no more. The local replica answers without waiting for
+// the writes under way: if it knows the upload it has all of its entries, and the commit finds out which have gone since.
 func (u *upload) read() error {
 	for len(u.blocks) == 0 && u.more {
-		p, err := u.page(u.next)
+		p, err := u.page(call.ReadStale, u.next)
 		if err != nil {
 			return err
 		}
@@ -153,17 +154,18 @@ func (u *upload) write() error {
 	// While this node was paused, a new leader may have abandoned the upload and collected its name. Then only this
 	// node can delete the object, and it may do so only before it sends a commit. If the upload is still open
 	// now, the object exists before its name becomes garbage.
-	_, err := u.page(u.To)
+	_, err := u.page(call.Read, u.To)
 	return err
 }
 
 // fill writes the sealed blocks to w.
 func (u *upload) fill(w io.Writer) error {
+	var sealer cold.Sealer
 	for u.Rewrite || len(u.rows) < cold.SegmentBlocks && u.bytes < cold.SegmentBytes {
 		if err := u.read(); err != nil || len(u.blocks) == 0 {
 			return err
 		}
-		stored, row, err := cold.Seal(u.blocks[0])
+		stored, row, err := sealer.Seal(u.blocks[0])
 		if err != nil {
 			return err
 		}
