@@ -104,7 +104,7 @@ func within(ctx context.Context, limit time.Duration, f func() error) error {
 		if err == nil || time.Now().After(deadline) {
 			return err
 		}
-		if err := pause(ctx, 50*time.Millisecond); err != nil {
+		if err := pause(ctx, 10*time.Millisecond); err != nil { // row tier-size times starts of about 100 ms with it
 			return err
 		}
 	}

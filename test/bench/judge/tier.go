@@ -30,7 +30,7 @@ const (
 	// tierPatience bounds the wait for uploads, and for a replica's move.
 	tierPatience = 5 * time.Minute
 	// sizeSamples is the number of starts and moves of which row tier-size takes the median.
-	sizeSamples = 3
+	sizeSamples = 7
 )
 
 // onOwnCluster calls f with a new cluster, whose files are deleted after it. The bucket is a directory if its URL is empty.
