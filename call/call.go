@@ -59,6 +59,8 @@ type Call struct {
 	BlockMS uint64
 	// Trace is nil unless the command was chosen to be traced.
 	Trace *Trace
+	// RequestID is nil unless the call is a Write whose outcome may be asked for later, or the Read that asks.
+	RequestID *RequestID
 	// Done is called exactly once, from any goroutine. It must not block.
 	Done func(Result)
 

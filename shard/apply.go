@@ -122,6 +122,7 @@ func (a *applier) load() error {
 	}
 	at.Shard = a.cfg.ID
 	a.now = at
+	a.replies.missTerm(at.Term)
 	a.clock.observe(at.ClockMS)
 	a.cfg.Machine.Reset()
 	a.reached(at)
@@ -346,6 +347,9 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 			return ran, fmt.Errorf("call %d: %w", ran, err)
 		}
 		cost += spent
+		if c.Proto != 0 && (a.tiered == nil || a.tiered.Missed() == nil) {
+			a.replies.add(c.RequestID(r.Term), resp.Encode(v, int(c.Proto)))
+		}
 		if ours == nil {
 			continue
 		}
@@ -397,7 +401,7 @@ func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follo
 	if m, ok := a.cfg.Machine.(Metered); ok {
 		cost = m.Spent()
 	}
-	if !follows {
+	if !follows || c.Proto != 0 {
 		v = replyOf(c.Multi, replies, refusal)
 	}
 	return v, cost, nil

@@ -26,6 +26,7 @@
 //	wait.go       blocked calls wait in order of arrival (waiter, waitkeys, waitlook, timeout)
 //	view.go       views of the state, and the machine's methods that read
 //	apply.go      the applier is Raft's state machine
+//	replies.go    every replica keeps some replies, so that the next leader can settle a write in doubt
 //	hash.go       digests compare the replicas' states
 //	snapshot.go   snapshots are markers, plus files that are made when one is sent (export,
 //	              receive); recover.go brings disk and log into line at a start

@@ -334,6 +334,10 @@ func (r *reads) runChunk(chunk []pendingRead) {
 				r.finish(p, call.Result{Err: err})
 				continue
 			}
+			if c := p.call; c.RequestID != nil {
+				r.finish(p, r.replies.inquire(*c.RequestID, c.Term))
+				continue
+			}
 			res, small := r.runSmall(p.pins.on(v), nowMS, p.call)
 			switch m := missIn(res.Err); {
 			case m != nil:

@@ -27,6 +27,7 @@ type shared struct {
 	watch    stopwatch
 	clock    *shardClock
 	inflight *inflight
+	replies  *replyCache
 	gate     *gate
 	configs  *configs
 	counters *counters
@@ -59,6 +60,7 @@ func newShared(cfg *Config) *shared {
 		watch:      watch,
 		clock:      &shardClock{node: cfg.Clock, watch: watch},
 		inflight:   newInflight(binary.BigEndian.Uint64(origin[:])),
+		replies:    new(replyCache),
 		gate:       new(gate),
 		configs:    new(configs),
 		counters:   new(counters),

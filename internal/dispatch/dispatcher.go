@@ -27,6 +27,8 @@ type Config struct {
 	Locate func(cmds [][][]byte) (shard uint32, ok bool)
 	// ColdKeys returns the keys of which a write may need cold entries; see cold.go. If it is nil, no write goes alone.
 	ColdKeys func(cmds [][][]byte) [][]byte
+	// WantsRequestID reports whether the outcome of a write in doubt is to be asked for; see inquiry.go. It may be nil.
+	WantsRequestID func(cmds [][][]byte) bool
 	// Now is the clock of all times in this package, in nanoseconds. It never goes back.
 	Now func() int64
 	// RetryTimeout is how long a job that was not done is sent again.
@@ -48,6 +50,8 @@ type Dispatcher struct {
 	start   func(*resolver) // runs a resolver; a scripted test steps it by hand instead
 	running sync.WaitGroup
 
+	requests *idSource
+
 	mu        sync.Mutex
 	resolvers map[uint32]*resolver // guarded by mu
 	closed    bool                 // guarded by mu
@@ -58,7 +62,7 @@ func New(cfg Config) *Dispatcher {
 	if cfg.WasSplit == nil {
 		cfg.WasSplit = func(uint32) bool { return false }
 	}
-	d := &Dispatcher{cfg: cfg, resolvers: make(map[uint32]*resolver)}
+	d := &Dispatcher{cfg: cfg, resolvers: make(map[uint32]*resolver), requests: newIDSource(cfg.Now())}
 	d.start = func(r *resolver) { d.running.Go(r.run) }
 	return d
 }

@@ -4,7 +4,8 @@
 //   - A call that was not done is sent again, to the same leader after a pause or to a new
 //     one, until [Config.RetryTimeout] has passed.
 //   - A write whose outcome is unknown is never sent again. It ends with call.ErrInDoubt,
-//     and every other error means that it was not done (outcome.go).
+//     and every other error means that it was not done (outcome.go). If the write has a
+//     request ID, the next leader is first asked for its outcome (inquiry.go).
 //   - The jobs that were added to one [Pipeline] take effect on each shard in the order in
 //     which they were added, across changes of leader and splits of shards.
 //

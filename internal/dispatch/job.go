@@ -38,6 +38,8 @@ type Job struct {
 	err        error    // the last refusal
 	cur        *attempt // in flight; nil: none
 	first      attempt
+
+	asksFor *call.RequestID // of an inquiry; nil in other jobs
 }
 
 func (j *Job) blocks() bool { return j.Kind == call.Block || j.Kind == call.Wait }
@@ -69,6 +71,9 @@ func (a *attempt) done(p *Pipeline, res call.Result) {
 	p.d.learn(a.call.Shard, res.Err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.inquires(a, res.Err) {
+		return
+	}
 	for i, j := range a.jobs {
 		if j.cur != a { // it was abandoned
 			continue

@@ -221,6 +221,10 @@ func (l *lane) prepare() *call.Call {
 		TimeoutMS: uint32(max(1, min(min(l.giveUpAt(j, 0)-now, int64(cfg.RetryTimeout))/1e6, 1<<31))),
 		Done:      func(res call.Result) { a.done(p, res) },
 	}
+	a.call.RequestID = j.asksFor
+	if j.Kind == call.Write && cfg.WantsRequestID != nil && cfg.WantsRequestID(cmds) {
+		a.call.RequestID = p.d.requests.issue(l.term, now)
+	}
 	if j.Stale {
 		a.call.Kind = call.ReadStale
 	}

@@ -20,7 +20,7 @@ import (
 // step and the pipeline is flushed. The output has the calls that were sent and the jobs that ended.
 //
 // The first letter of a job's name is its kind: w for Write, r for Read, s for a stale read, b for
-// Block, a for Admin. When shard 1 is split, names that end in x go to shard 2, and those that end in y
+// Block, a for Admin, k for a Write with a request ID. When shard 1 is split, names that end in x go to shard 2, and those that end in y
 // to shard 3. The nodes are a, b and c, and "a@1" is node a in term 1. The last letter of a name is also its stream.
 //
 //	leader NODE=TERM [shard=N]       gives a hint; the default shard is 1
@@ -35,7 +35,7 @@ import (
 //	close                            Dispatcher.Close
 //
 // A RESULT is ok, first (only the first of several reads was run), a key of failures, or (NODE,TERM)
-// for the refusal of a replica that knows the leader.
+// for the refusal of a replica that knows the leader. The inquiry about k1 is ask-k1, and its RESULT may be a key of verdicts.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, newScript().run)
@@ -48,7 +48,11 @@ var failures = map[string]error{
 	"cold": call.ErrCold,
 }
 
-var kinds = map[byte]call.Kind{'w': call.Write, 'r': call.Read, 's': call.Read, 'b': call.Block, 'a': call.Admin}
+var kinds = map[byte]call.Kind{'w': call.Write, 'r': call.Read, 's': call.Read, 'b': call.Block, 'a': call.Admin, 'k': call.Write}
+
+var verdicts = map[string]string{
+	"applied": string(call.Applied) + "the kept reply", "never": string(call.NeverApplied), "forgotten": string(call.Forgotten),
+}
 
 // script is the whole environment of a pipeline: its Backend, its Leaders and its clock.
 type script struct {
@@ -62,11 +66,13 @@ type script struct {
 	woken         bool // the pipeline has asked for a Flush
 	jobs          map[string]*Job
 	calls         map[string]*call.Call // without an answer
+	requests      map[call.RequestID]string
 	out           strings.Builder
 }
 
 func newScript() *script {
 	s := &script{hints: make(map[uint32]call.NotLeader), jobs: make(map[string]*Job), calls: make(map[string]*call.Call)}
+	s.requests = make(map[call.RequestID]string)
 	s.d = New(Config{
 		Self: "c", Backend: s, Leaders: s, Now: func() int64 { return s.nowNS },
 		Informants: func(uint32) []string { return []string{"a", "b", "c"} },
@@ -76,8 +82,9 @@ func newScript() *script {
 			shard, ok := map[byte]uint32{'x': 2, 'y': 3}[name[len(name)-1]]
 			return shard, ok
 		},
-		ColdKeys:     func(cmds [][][]byte) [][]byte { return [][]byte{cmds[0][0][len(cmds[0][0])-1:]} },
-		RetryTimeout: 5 * time.Second, OutageTimeout: 100 * time.Millisecond, ReadsPerCall: 3,
+		ColdKeys:       func(cmds [][][]byte) [][]byte { return [][]byte{cmds[0][0][len(cmds[0][0])-1:]} },
+		WantsRequestID: func(cmds [][][]byte) bool { return cmds[0][0][0] == 'k' },
+		RetryTimeout:   5 * time.Second, OutageTimeout: 100 * time.Millisecond, ReadsPerCall: 3,
 	})
 	s.d.start = func(*resolver) {}
 	s.p = s.d.NewPipeline(&s.mu, func() { s.woken = true })
@@ -106,6 +113,13 @@ func (s *script) Submit(node string, calls ...*call.Call) {
 		var names []string
 		for _, argv := range c.Cmds {
 			names = append(names, string(argv[0]))
+		}
+		switch {
+		case c.RequestID == nil:
+		case c.Kind == call.Write:
+			s.requests[*c.RequestID] = names[0]
+		default:
+			names[0] = "ask-" + s.requests[*c.RequestID]
 		}
 		s.calls[names[0]] = c
 		fmt.Fprintf(&s.out, " %s", strings.Join(names, "+"))
@@ -242,6 +256,8 @@ func (s *script) answer(t *testing.T, name string, result []string) {
 	switch {
 	case len(result) == 2:
 		res.Err = &call.NotLeader{Leader: result[0], Term: number(t, result[1])}
+	case verdicts[result[0]] != "":
+		res.Reply = []byte(verdicts[result[0]])
 	case result[0] == "first":
 		res.Reply = fmt.Appendf(nil, "reply to %s", name)
 	case result[0] == "ok":

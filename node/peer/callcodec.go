@@ -22,12 +22,16 @@ import (
 //	answer | n u16 | n × ( hosted u8 | draining u8 | halted u8 | Term u64 | LastIndex u64 | Applied u64 | Leader b8 ) |
 //
 // Flag 1 is Multi. With flag 2, | TraceID 16 | SpanID 8 | stands before n.
+// With flag 4, from level 3 on, a request ID follows that: | Term u64 | Sender u64 | Serial u64 |.
 
 const callFixed = 8 + 1 + 1 + 1 + 4 + 4 + 8 + 4
 
 const (
 	flagMulti = 1
 	flagTrace = 2
+
+	flagRequestID = 4
+	requestIDSize = 3 * 8
 )
 
 const (
@@ -58,6 +62,9 @@ func callSize(c *call.Call) int {
 	if t := c.Trace; t != nil {
 		n += len(t.TraceID) + len(t.SpanID)
 	}
+	if c.RequestID != nil {
+		n += requestIDSize
+	}
 	for _, cmd := range c.Cmds {
 		n += 4
 		for _, w := range cmd {
@@ -76,12 +83,20 @@ func appendCall(b []byte, c *call.Call) []byte {
 	if c.Trace != nil {
 		flags |= flagTrace
 	}
+	if c.RequestID != nil {
+		flags |= flagRequestID
+	}
 	b = append(b, byte(c.Kind), flags, c.Proto)
 	b = binary.BigEndian.AppendUint32(b, c.TimeoutMS)
 	b = binary.BigEndian.AppendUint32(b, c.Lane)
 	b = binary.BigEndian.AppendUint64(b, c.BlockMS)
 	if t := c.Trace; t != nil {
 		b = append(append(b, t.TraceID[:]...), t.SpanID[:]...)
+	}
+	if r := c.RequestID; r != nil {
+		b = binary.BigEndian.AppendUint64(b, r.Term)
+		b = binary.BigEndian.AppendUint64(b, r.Sender)
+		b = binary.BigEndian.AppendUint64(b, r.Serial)
 	}
 	b = binary.BigEndian.AppendUint32(b, uint32(len(c.Cmds)))
 	for _, cmd := range c.Cmds {
@@ -120,7 +135,11 @@ func decodeCall(c *call.Call, payload []byte, words *wordArena) error {
 		copy(t.SpanID[:], r.Take(uint64(len(t.SpanID))))
 		c.Trace = t
 	}
-	if c.Kind < call.Read || c.Kind > call.Admin || flags&^(flagMulti|flagTrace) != 0 || c.Proto != 2 && c.Proto != 3 {
+	if flags&flagRequestID != 0 {
+		c.RequestID = &call.RequestID{Term: r.U64(), Sender: r.U64(), Serial: r.U64()}
+		r.Require(c.Kind == call.Write || c.Kind == call.Read)
+	}
+	if c.Kind < call.Read || c.Kind > call.Admin || flags&^(flagMulti|flagTrace|flagRequestID) != 0 || c.Proto != 2 && c.Proto != 3 {
 		r.Bad = true
 	}
 	n := int(r.U32())

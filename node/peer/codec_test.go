@@ -177,6 +177,9 @@ func (rt roundTrip) raftAnswers() {
 
 func (rt roundTrip) calls() {
 	c := &call.Call{Term: rt.r.Uint64(), Kind: call.Kind(1 + rt.r.IntN(6)), Multi: rt.r.IntN(2) == 0, Proto: uint8(2 + rt.r.IntN(2)), TimeoutMS: rt.r.Uint32(), Lane: rt.r.Uint32(), BlockMS: rt.r.Uint64()}
+	if (c.Kind == call.Write || c.Kind == call.Read) && rt.r.IntN(2) == 0 {
+		c.RequestID = &call.RequestID{Term: rt.r.Uint64(), Sender: rt.r.Uint64(), Serial: rt.r.Uint64()}
+	}
 	c.Cmds = make([][][]byte, rt.r.IntN(4))
 	for i := range c.Cmds {
 		c.Cmds[i] = make([][]byte, rt.r.IntN(4))

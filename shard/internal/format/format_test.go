@@ -35,6 +35,10 @@ func TestRecordGolden(t *testing.T) {
 	if got := PrintRecord(b); got != line {
 		t.Fatalf("printed\n%s\nwant\n%s", got, line)
 	}
+	b = AppendCall(nil, Call{Proto: 3, Sender: 1, Serial: 2, Commands: [][][]byte{words("A")}})
+	if got := hex.EncodeToString(b); got != "04"+"03"+"0000000000000001"+"0000000000000002"+"01"+"01"+"0141" {
+		t.Fatalf("a call with a request ID: %s", got)
+	}
 	first := AppendHeader(nil, Record{Origin: 1, Seq: 1, Term: 2, NowMS: 5}, 0)
 	if got := PrintRecord(first); got != "origin=0000000000000001 seq=1 term=2 now=5 (new term)" {
 		t.Fatalf("printed %s", got)
@@ -53,7 +57,8 @@ func TestRecordRefused(t *testing.T) {
 		"header":         good[:RecordHeaderLen-1],
 		"no call":        head(1),
 		"many calls":     head(1 << 30),
-		"flags":          append(head(1), 4, 1, 1, 0),
+		"flags":          append(head(1), 0x80, 1, 1, 0),
+		"request ID":     append(head(1), 4, 2, 1, 1, 0),
 		"no commands":    append(head(1), 0, 0),
 		"no words":       append(head(1), 0, 1, 0),
 		"long word":      append(head(1), 0, 1, 1, 5, 'a'),
@@ -111,6 +116,7 @@ func encodeAgain(r Record) []byte {
 
 func FuzzRecord(f *testing.F) {
 	f.Add(AppendHeader(nil, Record{}, 0))
+	f.Add(AppendCall(AppendHeader(nil, Record{}, 1), Call{Proto: 3, Sender: 1, Serial: 2, Commands: [][][]byte{words("A")}}))
 	f.Add(AppendCall(AppendHeader(nil, Record{Origin: 1, Seq: 2, Term: 3, NowMS: -4}, 1), Call{Multi: true, Commands: [][][]byte{words("XADD", "s", "*", "f", "v"), words("")}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := DecodeRecord(b)
@@ -131,7 +137,11 @@ func FuzzRecord(f *testing.F) {
 		}
 		size := RecordHeaderLen
 		for _, c := range r.Calls {
-			size += CallSize(&call.Call{Cmds: c.Commands, Multi: c.Multi})
+			sent := call.Call{Cmds: c.Commands, Multi: c.Multi}
+			if c.Proto != 0 {
+				sent.RequestID = new(c.RequestID(r.Term))
+			}
+			size += CallSize(&sent)
 		}
 		if size != len(again) {
 			t.Fatalf("size %d, counted %d", len(again), size)

@@ -29,7 +29,8 @@ import (
 //	| u8     | u64    | u64   | u64   | i64   | u32    |         |
 //	+--------+--------+-------+-------+-------+--------+---------+
 //
-//	a call:     flags u8 (1: multi, 2: end of the log) | number of commands | commands
+//	a call:     flags u8 (1: multi, 2: end of the log, 4: request ID) | request ID | number of commands | commands
+//	a request ID:  RESP version u8 | sender u64 | serial u64; only with its flag, from level 3 on
 //	a command:  number of arguments | arguments, each its length and its bytes
 //
 // level is the feature level that was active when the record was made. It says how the rest is read.
@@ -43,6 +44,9 @@ const (
 
 	flagMulti = 1 << 0
 	flagEnd   = 1 << 1
+
+	flagRequestID = 1 << 2
+	requestIDLen  = 17
 )
 
 // ErrRecord is returned for bytes that are not a record this version knows.
@@ -62,6 +66,15 @@ type Call struct {
 	Multi    bool // its commands take effect together, as one transaction
 	Ends     bool // it splits the shard; see shard/end.go
 	Commands [][][]byte
+
+	// Proto is the RESP version in which replicas keep the reply. It is zero in a call without a request ID.
+	Proto          uint8
+	Sender, Serial uint64
+}
+
+// RequestID returns the request ID of c, which is in a record of term.
+func (c *Call) RequestID(term uint64) call.RequestID {
+	return call.RequestID{Term: term, Sender: c.Sender, Serial: c.Serial}
 }
 
 // AppendHeader appends the start of a record with the fields of r. It ignores r.Calls: the caller
@@ -77,7 +90,11 @@ func AppendHeader(dst []byte, r Record, ncalls int) []byte {
 
 // CallOf returns c as a record holds it.
 func CallOf(c *call.Call) Call {
-	return Call{Multi: c.Multi, Ends: c.Kind == call.Admin, Commands: c.Cmds}
+	out := Call{Multi: c.Multi, Ends: c.Kind == call.Admin, Commands: c.Cmds}
+	if r := c.RequestID; r != nil {
+		out.Proto, out.Sender, out.Serial = c.Proto, r.Sender, r.Serial
+	}
+	return out
 }
 
 // AppendCall appends a call to a record.
@@ -89,7 +106,13 @@ func AppendCall(dst []byte, c Call) []byte {
 	if c.Ends {
 		flags |= flagEnd
 	}
-	dst = binary.AppendUvarint(append(dst, flags), uint64(len(c.Commands)))
+	if c.Proto == 0 {
+		dst = append(dst, flags)
+	} else {
+		dst = append(dst, flags|flagRequestID, c.Proto)
+		dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, c.Sender), c.Serial)
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(c.Commands)))
 	for _, argv := range c.Commands {
 		dst = binary.AppendUvarint(dst, uint64(len(argv)))
 		for _, arg := range argv {
@@ -106,6 +129,9 @@ func CallSize(c *call.Call) int {
 		return -1
 	}
 	n := 1 + UvarintLen(len(c.Cmds))
+	if c.RequestID != nil {
+		n += requestIDLen
+	}
 	for _, argv := range c.Cmds {
 		if len(argv) == 0 {
 			return -1
@@ -181,6 +207,10 @@ func (d *Decoder) Decode(data []byte) (Record, error) {
 	calls, cmds, args := slices.Grow(d.calls[:0], int(ncalls)), slices.Grow(d.cmds[:0], ncmds), slices.Grow(d.args[:0], nargs)
 	for range ncalls {
 		flags, first := r.U8(), len(cmds)
+		c := Call{Multi: flags&flagMulti != 0, Ends: flags&flagEnd != 0}
+		if flags&flagRequestID != 0 {
+			c.Proto, c.Sender, c.Serial = r.U8(), r.U64(), r.U64()
+		}
 		for range r.Uvarint() {
 			start := len(args)
 			for range r.Uvarint() {
@@ -188,7 +218,8 @@ func (d *Decoder) Decode(data []byte) (Record, error) {
 			}
 			cmds = append(cmds, slices.Clip(args[start:]))
 		}
-		calls = append(calls, Call{Multi: flags&flagMulti != 0, Ends: flags&flagEnd != 0, Commands: slices.Clip(cmds[first:])})
+		c.Commands = slices.Clip(cmds[first:])
+		calls = append(calls, c)
 	}
 	d.calls, d.cmds, d.args, rec.Calls = calls, cmds, args, calls
 	return rec, nil
@@ -201,8 +232,14 @@ func measureCalls(r wire.Reader, ncalls uint32) (cmds, args int, err error) {
 		return 0, 0, fmt.Errorf("%w: its header is cut short", ErrRecord)
 	}
 	for i := range ncalls {
-		flags, ncmds := r.U8(), r.Uvarint()
-		r.Require(flags&^(flagMulti|flagEnd) == 0 && ncmds > 0)
+		flags := r.U8()
+		if flags&flagRequestID != 0 {
+			proto := r.U8()
+			r.Require(proto == 2 || proto == 3)
+			r.Take(requestIDLen - 1)
+		}
+		ncmds := r.Uvarint()
+		r.Require(flags&^(flagMulti|flagEnd|flagRequestID) == 0 && ncmds > 0)
 		for ; ncmds > 0 && !r.Bad; ncmds-- {
 			nargs := r.Uvarint()
 			r.Require(nargs > 0)
@@ -244,6 +281,9 @@ func PrintRecord(data []byte) string {
 		}
 		if c.Ends {
 			b.WriteString(" split")
+		}
+		if c.Proto != 0 {
+			fmt.Fprintf(&b, " request=%016x/%d", c.Sender, c.Serial)
 		}
 		for _, argv := range c.Commands {
 			b.WriteString(" [")
