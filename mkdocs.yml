@@ -95,6 +95,7 @@ nav:
           - design/storage.md
           - design/keyspace.md
           - design/streams.md
+          - design/lists.md
           - design/queues.md
           - design/tiering.md
           - design/partitions.md

@@ -96,7 +96,7 @@ func (q *Quota) Fills(cmd *command.Command, used int64) bool {
 	switch {
 	case q.disk == 0:
 		return false
-	case cmd.Is(command.DenyOOM):
+	case cmd.NeedsRoom():
 		return used > q.disk
 	}
 	return command.Delivers[cmd.Name] && q.Scarce(used)

@@ -124,6 +124,16 @@ type IDs struct {
 // Delivers has the commands that leave consumers and pending entries behind. They take little room.
 var Delivers = map[string]bool{"xreadgroup": true, "_xreviewed": true, "_xretake": true, "xclaim": true, "xautoclaim": true, "xnack": true}
 
+// NeedsRoom reports whether the command is refused while disks are nearly full. Redis refuses moves between lists too.
+// Here they go on, because workers drain their queues with them.
+func (c *Command) NeedsRoom() bool {
+	switch c.Name {
+	case "lmove", "rpoplpush", "blmove", "brpoplpush":
+		return false
+	}
+	return c.Is(DenyOOM)
+}
+
 // maxDeclaration bounds the bytes of the words of a declaration.
 const maxDeclaration = 4096
 

@@ -216,7 +216,7 @@ func grows(c *call.Call, scarce bool) bool {
 			if scarce {
 				return true
 			}
-		case cmd.Is(command.DenyOOM):
+		case cmd.NeedsRoom():
 			return true
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"millrace/call"
-	"millrace/command"
 	"millrace/internal/intent"
 	"millrace/internal/partition"
 	"millrace/kv"
@@ -120,7 +119,7 @@ func (p *execPlan) pieces() (all []piece) {
 	for i := range p.cmds {
 		c := &p.cmds[i]
 		for k := range c.parts {
-			all = append(all, piece{&c.parts[k], c.slotOf(&c.parts[k]), c.cmd.Is(command.DenyOOM)})
+			all = append(all, piece{&c.parts[k], c.slotOf(&c.parts[k]), c.cmd.NeedsRoom()})
 		}
 	}
 	return all

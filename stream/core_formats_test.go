@@ -73,6 +73,12 @@ var records = []struct {
 		Elements: elementsHead{Least: appendScored(nil, -1, []byte("a")), Greatest: appendScored(nil, 2.5, []byte("b")), Loose: 5},
 		prefix:   valuePrefix(kv.Slot([]byte("s")), 70),
 	}, func(v any) []byte { h := v.(Head); return h.append(nil) }, decodeTestHead, "0403004d460203000509400fffffffffffff6109c00400000000000062"},
+	{"head of a list", Head{
+		Name: []byte("s"), Type: TypeList, Modified: 77, Number: 70, Length: 3, prefix: valuePrefix(kv.Slot([]byte("s")), 70),
+		list: listHead{ends: [2]int64{-2, 5}, outer: [2]int64{1, 0}, gapped: [2]int64{-1, 5}},
+	}, func(v any) []byte { h := v.(Head); return h.append(nil) }, decodeTestHead, "0503004d4603030a0200010a"},
+	{"element of a list", listElement{position: -1, gaps: [2]int64{0, 300}, value: []byte("a")},
+		func(v any) []byte { e := v.(listElement); return e.append(nil) }, func(b []byte) (any, error) { return decodeListElement(-1, b) }, "0100ac020161"},
 	{"score", 2.5, func(v any) []byte { return appendScore(nil, v.(float64)) }, func(b []byte) (any, error) { return decodeScore(b) }, "01c004000000000000"},
 	{"empty head", Head{Name: []byte("s"), Type: TypeStream, prefix: valuePrefix(kv.Slot([]byte("s")), 0)},
 		func(v any) []byte { h := v.(Head); return h.append(nil) }, func(b []byte) (any, error) {

@@ -36,6 +36,7 @@ import (
 //	                           'h'    hash u40, field             field of a hash (element_format.go)
 //	                           'm'    hash u40, member            member of a sorted set
 //	                           's'    score u64, member           member by score (zset_format.go)
+//	                           'E'    position u64                element of a list (list_format.go)
 //	                           'l'    atMS u64, ms, seq           deadline of an entry (retention_entry_ttl.go)
 //	                           'r'    group name                  group with a retry policy (queue_retry_due.go)
 //	                           'a'    dueMS u64, number u64       scheduled entry (queue_scheduled.go)
@@ -89,6 +90,8 @@ const (
 	kindRepeating = 'y'
 	kindNewest    = 'k'
 	kindLayout    = 'L'
+
+	kindListElement = 'E'
 
 	// MaxKeyLen is the greatest length of a name, in bytes. Greater lengths mark other keys.
 	MaxKeyLen = valueLen - 1
@@ -248,6 +251,8 @@ func printValueKey(slot uint16, number uint64, kind byte, rest []byte) string {
 		return fmt.Sprintf("newest %s %x", at, rest)
 	case kind == kindLayout && len(rest) == 0:
 		return "layout " + at
+	case kind == kindListElement && len(rest) == positionBytes:
+		return fmt.Sprintf("element %s %d", at, positionOfKey(rest))
 	case kind == kindRetry:
 		return fmt.Sprintf("retry %s %q", at, rest)
 	case kind == kindName && len(rest) >= 8:

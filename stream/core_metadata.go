@@ -16,6 +16,7 @@ const (
 	TypeString Type = 2
 	TypeHash   Type = 3
 	TypeZSet   Type = 4
+	TypeList   Type = 5
 )
 
 // Head is the record of a name: its type, its deadline, and the counts and bounds of the
@@ -52,6 +53,8 @@ const (
 //	| type | version  | expireAtMS varint | modified uvarint | number uvarint         |
 //	| u8   | u8 = 3   | length uvarint | added uvarint | elements (element_format.go) |
 //	+------+----------+---------------------------------------------------------------+
+//
+//	a list: as a string, and then listHead (list_format.go)
 //
 // A short ID is two uvarints; see ID.appendShort.
 type Head struct {
@@ -112,6 +115,8 @@ type Head struct {
 
 	Elements elementsHead // of a hash or a sorted set; see element_format.go
 
+	list listHead // of a list; see list_format.go
+
 	prefix    []byte            // of the keys of all records but the head; nil before Tx.register
 	groups    map[string]*group // the decoded groups; not always all
 	allGroups []*group          // all groups in the order of their names; nil until needed
@@ -152,7 +157,7 @@ func knownHead(t Type, version byte) bool {
 		version &^= headBlocks | headPart | headTier
 		return headVersion <= version && version <= headVersionCopy
 	}
-	return TypeString <= t && t <= TypeZSet && version == headVersion
+	return TypeString <= t && t <= TypeList && version == headVersion
 }
 
 // more reports whether h has something that only version 4 can store.
@@ -189,6 +194,8 @@ func (h *Head) keyCount() uint64 {
 	switch h.Type {
 	case TypeString:
 		return 2
+	case TypeList:
+		return 1 + h.Length
 	case TypeHash:
 		return 1 + h.Length
 	case TypeZSet:
@@ -217,6 +224,9 @@ func (h *Head) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, h.Length)
 	if h.Type == TypeString {
 		return b
+	}
+	if h.Type == TypeList {
+		return h.list.append(b)
 	}
 	b = binary.AppendUvarint(b, h.Added)
 	if h.hasElements() {
@@ -263,6 +273,10 @@ func decodeHead(name, b []byte) (*Head, error) {
 	h.prefix = valuePrefix(kv.Slot(name), h.Number)
 	h.Length = r.Uvarint()
 	if h.Type == TypeString {
+		return h, r.err("head", name)
+	}
+	if h.Type == TypeList {
+		h.list = readListHead(&r)
 		return h, r.err("head", name)
 	}
 	h.Added = r.Uvarint()

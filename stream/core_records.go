@@ -56,6 +56,8 @@ func (tx *Tx) eachRecord(h *Head, f func(key, value []byte) (bool, error)) error
 		return err
 	}
 	switch h.Type {
+	case TypeList:
+		return tx.eachListRecord(h, f)
 	case TypeString:
 		return one(append(slices.Clip(h.prefix), kindValue))
 	case TypeHash, TypeZSet:

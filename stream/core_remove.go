@@ -57,6 +57,8 @@ func (tx *Tx) remove(h *Head) error {
 // before; see eachRecord.
 func (tx *Tx) fewRecords(h *Head) (keys [][]byte, err error) {
 	switch {
+	case h.Type == TypeList:
+		return tx.fewListRecords(h)
 	case h.Type == TypeString:
 		return [][]byte{slices.Clone(tx.valueKey(h))}, nil
 	case h.hasElements() && h.Length == 0:

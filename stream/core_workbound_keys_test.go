@@ -35,6 +35,18 @@ var keyWorkLines = map[string][]string{
 	"incr":             {"INCR n"},
 	"incrby":           {"INCRBY n 5"},
 	"incrbyfloat":      {"INCRBYFLOAT n 5"},
+	"linsert":          {"LINSERT l AFTER m1000 x", "LINSERT l BEFORE nothing x"},
+	"lmove":            {"LMOVE l new LEFT RIGHT"},
+	"lpop":             {"LPOP l", "LPOP l 100000"},
+	"lpush":            {"LPUSH l {members}"},
+	"lpushx":           {"LPUSHX l {members}"},
+	"lrem":             {"LREM l 0 m1000", "LREM l -1 nothing"},
+	"lset":             {"LSET l 1000 x"},
+	"ltrim":            {"LTRIM l 1 1", "LTRIM l 1 0"},
+	"rpop":             {"RPOP l 100000"},
+	"rpoplpush":        {"RPOPLPUSH l l"},
+	"rpush":            {"RPUSH new {members}"},
+	"rpushx":           {"RPUSHX l {members}"},
 	"mset":             {"MSET {many}", "MSET s v h v"},
 	"msetex":           {"MSETEX 500 {many} EX 100"},
 	"msetnx":           {"MSETNX new1 v new2 v", "MSETNX {many}"},
@@ -75,10 +87,13 @@ func keyWorkRig(t *testing.T, n int) *rig {
 	r := manyPending(t, n, 0)
 	for i := 0; i < n; i += 1000 {
 		fields, members := argvOf("HSET", "h"), argvOf("ZADD", "z")
+		elements := argvOf("RPUSH", "l")
 		for j := range 1000 {
 			m := fmt.Sprint("m", i+j)
+			elements = append(elements, []byte(m))
 			fields, members = append(fields, argvOf(m, "v")...), append(members, argvOf(fmt.Sprint(i+j), m)...)
 		}
+		r.run(elements)
 		r.run(fields)
 		r.run(members)
 	}

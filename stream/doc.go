@@ -25,6 +25,7 @@
 //	partition_  roots and partitions: the check of envelopes, IDs, changes, and the pieces of merged reads
 //	intent_     work that spans shards: open intents and the receipts of their parts
 //	string_, hash_, zset_  the other data types; element_ is the storage of the last two
+//	list_       lists
 //	dump_       DUMP, RESTORE, export and import; package rdb has their format
 //	mirror_     the two ends of a copy between clusters
 //	inspect_    consistency check, printer of records, census

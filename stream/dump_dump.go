@@ -60,6 +60,8 @@ func runDump(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 		return resp.Bulk(rdb.EncodeString(b)), nil
+	case h.Type == TypeList:
+		return tx.dumpList(h)
 	case h.hasElements():
 		return tx.dumpElements(h)
 	case h.hasCold():

@@ -78,6 +78,9 @@ func checkRestored(v *rdb.Value) *resp.Value {
 	if v.Stream != nil {
 		return checkRestoredStream(v.Stream)
 	}
+	if v.List != nil {
+		return checkNewElements(v.List)
+	}
 	if len(v.Hash)+len(v.ZSet) > maxRestoreElements {
 		return &errRestoreElements
 	}

@@ -37,6 +37,8 @@ func ExportSome(r kv.Reader, first, last uint16, nowMS int64, wanted func(name [
 		switch {
 		case h.Type == TypeString:
 			k.String, err = tx.stringValue(h)
+		case h.Type == TypeList:
+			k.Elements = tx.exportList(h, &walkErr)
 		case h.hasElements():
 			err = tx.exportElements(h, k)
 		default:

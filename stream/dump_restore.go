@@ -118,6 +118,9 @@ func runRestore(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	}
 	v, refusal := decodeRestore(name, argv[3])
+	if tx.Level < level.Three && rdb.IsList(argv[3]) && refusal != &errRestoreChecksum {
+		return errRestoreFormat, nil // as the releases without lists answer
+	}
 	if refusal == nil && tx.Level < level.Three && hasOrdered(v.Stream) {
 		return errOrderedLevel, nil
 	}
@@ -141,6 +144,8 @@ func runRestore(tx *Tx, argv [][]byte) (resp.Value, error) {
 	switch {
 	case expireAtMS != 0 && expireAtMS <= tx.NowMS:
 		// The deadline has passed already, so the name is not created.
+	case v.List != nil:
+		err = tx.restoreList(name, v.List, expireAtMS)
 	case v.Hash != nil:
 		err = tx.restoreHash(name, v.Hash, expireAtMS)
 	case v.ZSet != nil:

@@ -329,6 +329,7 @@ type valueCheck struct {
 	layout *partition.Layout // nil: there was none
 
 	elements elementCheck
+	list     listCheck
 }
 
 // groupCheck collects the keys of one group. They may come before the record of the group.
@@ -400,6 +401,8 @@ func (c *valueCheck) add(kind byte, rest, value []byte) (err error) {
 		c.chunks = append(c.chunks, n)
 	case kindField, kindMember, kindScore:
 		err = c.elements.add(c.head, kind, rest, value)
+	case kindListElement:
+		err = c.list.add(c.head, rest, value)
 	case kindIID, kindIIDOrder, kindIIDAge, kindProducer:
 		c.iids[kind]++
 		if _, err = printIDMPRecord(c.head, kind, value); err == nil && kind == kindProducer {
@@ -490,6 +493,9 @@ func (c *valueCheck) finish() error {
 	}
 	if h.hasElements() {
 		return c.finishElements()
+	}
+	if h.Type == TypeList {
+		return c.finishList()
 	}
 	if h.Type == TypeString {
 		return c.finishString()

@@ -73,6 +73,8 @@ func printValueRecord(kind byte, rest, value []byte) (string, error) {
 		return printElement(kind, value)
 	case kindIID, kindIIDOrder, kindIIDAge, kindProducer:
 		return printIDMPRecord(&Head{}, kind, value)
+	case kindListElement:
+		return printListElement(value)
 	case kindValue:
 		return fmt.Sprintf("%q", value), nil
 	case kindLayout:
@@ -220,6 +222,9 @@ func (c *chunk) print() string {
 func (h *Head) print() string {
 	if h.hasElements() {
 		return fmt.Sprintf("%v expireAtMS=%d modified=%d number=%d length=%d added=%d %s", h.Type, h.ExpireAtMS, h.Modified, h.Number, h.Length, h.Added, h.Elements.print(h.Type))
+	}
+	if h.Type == TypeList {
+		return fmt.Sprintf("%v expireAtMS=%d modified=%d number=%d length=%d %s", h.Type, h.ExpireAtMS, h.Modified, h.Number, h.Length, h.list.print())
 	}
 	if h.Type == TypeString {
 		return fmt.Sprintf("%v expireAtMS=%d modified=%d number=%d length=%d", h.Type, h.ExpireAtMS, h.Modified, h.Number, h.Length)

@@ -91,6 +91,8 @@ func (tx *Tx) encoding(h *Head) (resp.Value, error) {
 	switch {
 	case h.Type == TypeStream:
 		return resp.BulkString("stream"), nil
+	case h.Type == TypeList:
+		return tx.listEncoding(h)
 	case h.hasElements():
 		return resp.BulkString(h.elementEncoding()), nil
 	}
@@ -190,6 +192,10 @@ func runMemoryUsage(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	if samples > 0 && h.hasElements() {
 		n, err := tx.sampleElements(h, samples)
+		return resp.Int(int64(size + n)), err
+	}
+	if samples > 0 && h.Type == TypeList {
+		n, err := tx.sampleList(h, samples)
 		return resp.Int(int64(size + n)), err
 	}
 	if samples > 0 && h.Type == TypeStream {

@@ -37,6 +37,8 @@ func (t Type) String() string {
 		return "stream"
 	case TypeString:
 		return "string"
+	case TypeList:
+		return "list"
 	case TypeHash:
 		return "hash"
 	case TypeZSet:

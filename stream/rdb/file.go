@@ -49,20 +49,22 @@ type Place struct {
 	Database uint64 `json:"database"` // the one that is selected there
 }
 
-// Key is a key in a file. Of a stream, Value has at most the first and the last chunk.
+// Key is a key in a file. Of a stream, Value has at most the first and the last chunk, and of a list at most the first element.
 type Key struct {
 	Name       []byte
 	Database   uint64
 	ExpireAtMS int64 // 0: never
-	// Skipped names the type of a value that Millrace does not have, such as "list". Then there is no Value.
+	// Skipped names the type of a value that Millrace does not have, such as "module". Then there is no Value.
 	Skipped string
 	// Damage says why a value is inconsistent, such as a hash that has a field twice. Then Skipped names its type.
 	Damage error
-	// TooLarge marks a string of more than maxStringBytes. Then there is no Value.
+	// TooLarge marks a string, or a list with an element, of more than maxStringBytes. Then there is no Value.
 	TooLarge bool
 	Value
 	// Chunks yields all chunks of a stream, one at a time. It may be called several times.
 	Chunks iter.Seq[*Chunk]
+	// Elements yields all elements of a list, and is nil for other types. It may be called several times.
+	Elements iter.Seq[[]byte]
 	// End is the place after the key, if it was read from a file.
 	End Place
 
@@ -229,7 +231,7 @@ func (r *reader) value(kind byte, k *Key) {
 	}
 	r.recode = false
 	start := *r
-	if ahead := *r; kind == typeString && ahead.skipString() > maxStringBytes {
+	if ahead := *r; kind == typeString && ahead.skipString() > maxStringBytes || isListType(kind) && ahead.skipList(kind) > maxStringBytes {
 		*r, k.TooLarge = ahead, true
 		return
 	}
@@ -248,6 +250,12 @@ func (r *reader) value(kind byte, k *Key) {
 	k.Memory = start.budget.Left - r.budget.Left
 	k.kind, k.recode = kind, r.recode
 	k.raw = start.b[:len(start.b)-len(r.b)]
+	if v.List != nil {
+		k.Elements = func(yield func([]byte) bool) {
+			again := start
+			again.elements(kind)(yield)
+		}
+	}
 	k.Chunks = func(yield func(*Chunk) bool) {
 		again := start // the first reading has found all errors
 		for n := again.length(); n > 0 && k.Stream != nil; n-- {
@@ -330,6 +338,9 @@ func (f *FileWriter) Write(k *Key) error {
 	switch {
 	case k.Stream != nil:
 		f.stream(k)
+		return f.err
+	case k.Elements != nil:
+		f.list(k)
 		return f.err
 	case k.Hash != nil:
 		payload = EncodeHash(k.Hash, false)

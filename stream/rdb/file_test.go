@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 	"testing"
 )
 
-// oldFile is a file of Redis 5 or 6, made by hand: a remark, the data of a module, a list, a key of a module, a
+// oldFile is a file of Redis 5 or 6, made by hand: a remark, the data of a module, a damaged list, a key of a module, a
 // string with an expiry in seconds, and an empty stream with a group. It has no checksum.
 const oldFile = "REDIS0009\xfa\x01a\x01b\xf7\x01\x02\x01\x00\xfe\x00\xfb\x04\x01" + "\x0e\x01l\x01\x01x" + "\x07\x01m\x01\x05\x01x\x03abcd\x00" +
 	"\xfd\x02\x00\x00\x00\xf8\x05\x00\x01t\xc0\x07" + "\x0f\x01s\x00\x00\x05\x01\x01\x01g\x05\x01\x00\x00" + "\xff\x00\x00\x00\x00\x00\x00\x00\x00"
@@ -73,6 +74,8 @@ func describe(k *Key) string {
 	switch {
 	case k.Skipped != "":
 		return k.Skipped
+	case k.Elements != nil:
+		return fmt.Sprintf("%s", slices.Collect(k.Elements))
 	case k.Hash != nil:
 		return fmt.Sprintf("%s", k.Hash)
 	case k.ZSet != nil:
@@ -104,7 +107,7 @@ func TestRecordedFiles(t *testing.T) {
 		want := map[string]string{
 			"text": "aaa in 0 until 4102444800000", "elsewhere": "7 in 1 until 0",
 			"hash": "[{a 1} {b x}]", "expiring": "[{a 1} {b 2}]", "zset": "1.5 +Inf",
-			"list": "list", "set": "set", "ints": "set",
+			"list": "[a 1]", "set": "set", "ints": "set",
 			"stream": "[{1-1 [f a]} {3-1 [g c]}] at 2-1, 2 pending, 2 consumers",
 		}
 		maps.Copy(want, special)

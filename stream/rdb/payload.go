@@ -96,6 +96,7 @@ func openUpTo(version uint16, payload []byte) ([]byte, error) {
 type Value struct {
 	String []byte // the string, when all others are nil
 	Stream *Stream
+	List   [][]byte
 	Hash   []Field
 	ZSet   []Member
 	Memory int // bytes that the value took of the budget; of a string, they may be missing
@@ -126,6 +127,8 @@ func (r *reader) decode(kind byte) (v Value) {
 		v.String = r.string()
 	case typeStream, typeStream2, typeStream3, typeStream4, typeStream5:
 		v.Stream = r.stream(kind)
+	case typeList, typeListZiplist, typeListQuicklist, typeListNodes:
+		v.List = r.list(kind)
 	case typeHash, typeHashZiplist, typeHashListpack, typeHashMeta, typeHashListpackEx:
 		v.Hash = r.hash(kind)
 	case typeZSet, typeZSet2, typeZSetZiplist, typeZSetListpack:

@@ -16,6 +16,10 @@ const typeValkeyHash = 22
 // valueTypes has the types of Redis up to 8.10. The form of a stream is drawn in stream.go.
 var valueTypes = map[byte]valueType{
 	typeString:           {name: "string", form: "s"},
+	typeList:             {name: "list", form: "(s)"},
+	typeListZiplist:      {name: "list", form: "s"},
+	typeListQuicklist:    {name: "list", form: "(s)"},
+	typeListNodes:        {name: "list", form: "(ns)"},
 	typeHash:             {name: "hash", form: "(ss)"},
 	typeHashZipmap:       {name: "hash", form: "s"},
 	typeHashZiplist:      {name: "hash", form: "s"},
@@ -34,10 +38,6 @@ var valueTypes = map[byte]valueType{
 	typeStream4:          {name: "stream", form: "(ss) nnn nnnnn (snnn (888n) (s88 (88))) nn (s (snn)) nn"},
 	typeStream5:          {name: "stream", form: "(ss) nnn nnnnn (snnn (888n) (s88 (88)) (88)) nn (s (snn)) nn"},
 
-	1:  {name: "list", form: "(s)", foreign: true},
-	10: {name: "list", form: "s", foreign: true},
-	14: {name: "list", form: "(s)", foreign: true},
-	18: {name: "list", form: "(ns)", foreign: true},
 	2:  {name: "set", form: "(s)", foreign: true},
 	11: {name: "set", form: "s", foreign: true},
 	20: {name: "set", form: "s", foreign: true},

@@ -1,0 +1,105 @@
+package stream_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"millrace/kv"
+	"millrace/resp"
+	"millrace/stream"
+)
+
+// listModel is a list as a slice.
+type listModel []string
+
+// change draws a write on the list k, makes it in the model, and returns it. Few values make many gaps.
+func (m *listModel) change(t *rapid.T) string {
+	values := rapid.SampledFrom(strings.Fields("a b c d e f g h"))
+	v, l := values.Draw(t, "value"), *m
+	n, index := rapid.IntRange(0, 3).Draw(t, "count"), rapid.IntRange(0, max(len(l)-1, 0)).Draw(t, "index")
+	line := ""
+	switch rapid.SampledFrom(strings.Fields("rpush rpush lpush lrem lrem rrem rrem before after lpop rpop ltrim lset rotate copy")).Draw(t, "command") {
+	case "rpush":
+		more := rapid.SliceOfN(values, 1, 12).Draw(t, "values")
+		line, l = "RPUSH k "+strings.Join(more, " "), append(l, more...)
+	case "lpush":
+		line, l = "LPUSH k "+v, slices.Insert(l, 0, v)
+	case "lrem":
+		line, l = fmt.Sprint("LREM k ", n, " ", v), withoutFirst(l, n, v)
+	case "rrem":
+		slices.Reverse(l)
+		line, l = fmt.Sprint("LREM k ", -n, " ", v), withoutFirst(l, n, v)
+		slices.Reverse(l)
+	case "before":
+		if line = "LINSERT k BEFORE " + v + " x"; slices.Contains(l, v) {
+			l = slices.Insert(l, slices.Index(l, v), "x")
+		}
+	case "after":
+		if line = "LINSERT k AFTER " + v + " a"; slices.Contains(l, v) {
+			l = slices.Insert(l, slices.Index(l, v)+1, "a")
+		}
+	case "lpop":
+		line, l = fmt.Sprint("LPOP k ", n), l[min(n, len(l)):]
+	case "rpop":
+		line, l = "RPOP k", l[:max(len(l)-1, 0)]
+	case "ltrim":
+		line, l = fmt.Sprint("LTRIM k ", n, " ", index), l[min(n, index+1, len(l)):min(index+1, len(l))]
+	case "lset":
+		if line = fmt.Sprint("LSET k ", index, " ", v); len(l) > 0 {
+			l[index] = v
+		}
+	case "rotate":
+		if line = "LMOVE k k LEFT RIGHT"; len(l) > 0 {
+			l = append(l[1:], l[0])
+		}
+	case "copy":
+		line = "COPY k {k}copy REPLACE"
+	}
+	*m = l
+	return line
+}
+
+// withoutFirst deletes the first n elements that equal v, or all of them if n is zero.
+func withoutFirst(l listModel, n int, v string) listModel {
+	removed := 0
+	return slices.DeleteFunc(l, func(e string) bool {
+		if e == v {
+			removed++
+		}
+		return e == v && (n == 0 || removed <= n)
+	})
+}
+
+// TestListsAgainstModel runs random writes on one state, and in other batches on a second one. After each, every index has
+// the element of the model, and the records agree with each other.
+func TestListsAgainstModel(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		first, second := openRig(rt), &lazyRig{rig: openRig(rt)}
+		defer first.close()
+		defer second.close()
+		var model listModel
+		for range rapid.IntRange(20, 60).Draw(rt, "length") {
+			line := model.change(rt)
+			if a, b := first.show(line), resp.Print(second.run(argvOf(strings.Fields(line)...)), 2); a != b {
+				rt.Fatalf("%s answers %s, and in a batch %s", line, a, b)
+			}
+			first.state.Reset()
+			if err := stream.Check(first.reader(), 0, kv.Slots-1); err != nil {
+				rt.Fatalf("after %s: %v", line, err)
+			}
+			var all, each listModel
+			for i, e := range first.do("LRANGE k 0 -1").Elems {
+				all, each = append(all, string(e.Str)), append(each, string(first.do(fmt.Sprint("LINDEX k ", i)).Str))
+			}
+			if !slices.Equal(all, model) || !slices.Equal(each, model) {
+				rt.Fatalf("after %s: LRANGE has %v, LINDEX %v, and the model %v", line, all, each, model)
+			}
+		}
+		second.commit()
+		(&player{T: rt, first: first, second: second}).sameBytes()
+	})
+}
