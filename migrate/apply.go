@@ -141,6 +141,10 @@ func (r *round) split(name string, words []string, keys []int) error {
 		}
 	case "RENAME", "RENAMENX", "COPY":
 		return r.move(name, words)
+	case "LPUSH", "RPUSH", "LPUSHX", "RPUSHX":
+		r.push(words)
+	case "LMOVE", "RPOPLPUSH":
+		return r.moveElement(name, words)
 	case "XADD", "XTRIM":
 		plain, idmp := plainAppend(words)
 		r.step(first, plain...)

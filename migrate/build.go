@@ -162,6 +162,9 @@ func (b *builder) value(k *rdb.Key) {
 	for _, m := range k.ZSet {
 		b.add("ZADD", b.key, string(resp.AppendDouble(nil, m.Score)), string(m.Name))
 	}
+	if k.Elements != nil {
+		b.list(k.Elements)
+	}
 	if k.Stream != nil {
 		b.stream(k)
 	}

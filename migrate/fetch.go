@@ -41,6 +41,9 @@ func (c *comparer) fetch(t *Tally, key string) error {
 			return err
 		}
 	}
+	if kind == "list" {
+		return c.fetchList(t, k)
+	}
 	if kind != "string" {
 		return c.fetchElements(t, kind, k)
 	}

@@ -91,6 +91,8 @@ func (f *exportFile) check(progress func(offset int64) error) (last *fileKey, er
 // attach gives k the functions that yield its entries or elements.
 func (f *exportFile) attach(k *fileKey) {
 	switch k.kind {
+	case "element":
+		k.Elements = f.listElements(k)
 	case "stream":
 		k.Chunks = func(yield func(*rdb.Chunk) bool) {
 			if k.large {

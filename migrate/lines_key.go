@@ -58,6 +58,8 @@ func newKey(r *record, line int) (*keyBuilder, error) {
 	switch r.Type {
 	case "string":
 		k.String, k.large = r.Value, len(r.Value) > wholeStreamBytes
+	case "element":
+		k.listElement(r)
 	case "field", "member":
 		return k, k.add(r, line)
 	case "stream":
@@ -78,6 +80,9 @@ func (k *keyBuilder) add(r *record, line int) error {
 	switch {
 	case r.Type == "expiry" && k.ExpireAtMS == 0:
 		k.ExpireAtMS = r.AtMS
+		return nil
+	case r.Type == k.kind && r.Type == "element":
+		k.listElement(r)
 		return nil
 	case r.Type == k.kind && (r.Type == "field" || r.Type == "member"):
 		return k.element(r)
@@ -108,6 +113,7 @@ func (k *keyBuilder) charge(overspent error) {
 		return
 	}
 	k.large, k.Hash, k.ZSet = true, nil, nil
+	k.List = nil
 	if s := k.Stream; s != nil && len(s.Chunks) > 0 {
 		s.Chunks = []rdb.Chunk{{Entries: []rdb.Entry{s.Chunks[0].Entries[0]}}}
 	}
@@ -307,6 +313,8 @@ func (k *fileKey) payload() []byte {
 	switch {
 	case k.Stream != nil:
 		return rdb.EncodeStream(k.Stream)
+	case k.List != nil:
+		return rdb.EncodeList(k.List)
 	case k.Hash != nil:
 		return rdb.EncodeHash(k.Hash, false)
 	case k.ZSet != nil:

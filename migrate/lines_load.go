@@ -133,6 +133,7 @@ func (l *linesLoader) key(k *fileKey) error {
 	// RESTORE also bounds the records of a value, and the work for its filters. A tiny value reaches neither bound.
 	if size > chunkBytes && k.kind != "string" && refusalOf(restore) != nil {
 		k.large, k.Hash, k.ZSet = true, nil, nil
+		k.List = nil
 		return l.loadLarge(k)
 	}
 	if size > wholeBytes {
@@ -236,6 +237,8 @@ func (b *builder) exported(k *fileKey, progress func(done int64)) {
 		for piece := range slices.Chunk(k.String, batchBytes/2) {
 			b.add("APPEND", b.key, string(piece))
 		}
+	case "element":
+		b.list(k.Elements)
 	case "stream":
 		shown := *k.Key
 		shown.Chunks = func(yield func(*rdb.Chunk) bool) {

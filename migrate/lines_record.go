@@ -93,7 +93,7 @@ func (r *record) complete() error {
 		return errors.New("a number is above 9223372036854775807")
 	}
 	switch r.Type {
-	case "string":
+	case "string", "element":
 		return need("a value", r.Value != nil)
 	case "field":
 		return need("a field and a value", r.Field != nil && r.Value != nil)

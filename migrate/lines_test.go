@@ -53,6 +53,23 @@ const orderedLines = `{"added":2,"key":"o","last_id":"2-0","max_deleted_id":"0-0
 {"consumer":"c","delivered_ms":5,"deliveries":1,"group":"g","id":"1-0","key":"o","key_hash":"AAECAwQFBgcICQoLDA0ODw==","type":"pending"}
 `
 
+// listLines has a list in which an element repeats.
+const listLines = `{"key":"l","type":"element","value":"a"}
+{"key":"l","type":"element","value":""}
+{"key":"l","type":"element","value":"a"}
+{"at_ms":9781870400000,"key":"l","type":"expiry"}
+`
+
+func TestListLines(t *testing.T) {
+	large := strings.Repeat(`{"key":"large","type":"element","value":"`+strings.Repeat("x", 1000)+"\"}\n", wholeBytes/1000)
+	if got, err := rewritten(large + listLines); got != large+listLines || err != nil {
+		t.Errorf("%v\n%.1000s", err, got)
+	}
+	if _, err := rewritten(listLines + `{"key":"l","type":"element"}`); !strings.Contains(fmt.Sprint(err), "line 5: a line of the type element needs a value") {
+		t.Error(err)
+	}
+}
+
 func TestOrderedLines(t *testing.T) {
 	if got, err := rewritten(orderedLines); got != orderedLines || err != nil {
 		t.Errorf("%v\n%s", err, got)
@@ -217,6 +234,7 @@ func TestKindOf(t *testing.T) {
 func FuzzLines(f *testing.F) {
 	f.Add(releasedLines)
 	f.Add(queueLines)
+	f.Add(listLines)
 	f.Add(inUTF16(releasedLines, binary.LittleEndian))
 	f.Fuzz(func(t *testing.T, text string) {
 		once, err := rewritten(text)

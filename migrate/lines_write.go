@@ -48,6 +48,10 @@ func (j *lineWriter) line(kind string, o object) {
 func (j *lineWriter) Write(k *rdb.Key) error {
 	j.key = admin.Text(k.Name)
 	switch {
+	case k.Elements != nil:
+		for e := range k.Elements {
+			j.line("element", object{"value": admin.Text(e)})
+		}
 	case k.Hash != nil:
 		for _, f := range k.Hash {
 			j.line("field", object{"field": admin.Text(f.Name), "value": admin.Text(f.Value)})

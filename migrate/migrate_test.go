@@ -60,7 +60,12 @@ func TestSteps(t *testing.T) {
 		"SELECT 1; MOVE s 0":                            "left out: the command MOVE",
 		"RENAME s other":                                "DEL s",
 		"RENAME other s":                                "DEL s; left out: RENAME of a key that does not match",
-		"RPUSH s a; RPUSH other a":                      "left out: the command RPUSH",
+		"PFADD s a; PFADD other a":                      "left out: the command PFADD",
+		"RPUSH s a b; RPUSH other a":                    "RPUSH s a b",
+		"LPUSH s" + strings.Repeat(" a", 33):            "LPUSH s" + strings.Repeat(" a", 32) + "; LPUSH s a",
+		"RPOPLPUSH s{1}a s{1}b":                         "RPOPLPUSH s{1}a s{1}b",
+		"LMOVE s other left right":                      "LPOP s",
+		"RPOPLPUSH other s":                             "left out: RPOPLPUSH from a key that does not match",
 		"JSON.SET s . 1; SET s 1":                       "SET s 1; left out: the command JSON.SET",
 		"SELECT 1; SET s 1; FLUSHDB; SELECT 0; DEL s":   "DEL s; left out: commands in other databases than 0",
 		"SELECT 1; SET other 1":                         "",
@@ -72,7 +77,7 @@ func TestSteps(t *testing.T) {
 }
 
 func TestCommandsThatEndAnImport(t *testing.T) {
-	for _, line := range []string{"FLUSHALL", "FLUSHDB", "SWAPDB 0 1", "RESTORE-ASKING s 0 x", "RPUSH s a"} {
+	for _, line := range []string{"FLUSHALL", "FLUSHDB", "SWAPDB 0 1", "RESTORE-ASKING s 0 x", "PFADD s a"} {
 		if _, err := stepsOf(&Import{Options: Options{Match: "*", Strict: true}}, line); err == nil {
 			t.Errorf("%s is accepted", line)
 		}

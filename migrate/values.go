@@ -144,6 +144,8 @@ func (im *Import) compareValue(k *fileKey) (verdict, error) {
 		if err == nil {
 			err = cmp.Or(im.compareEntries(k.Key), im.compareOptions(k))
 		}
+	case k.Elements != nil:
+		err = im.compareList(k.Key)
 	case k.elements != nil:
 		err = im.compareElements(k)
 	default:
