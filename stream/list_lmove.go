@@ -31,7 +31,7 @@ var rpoplpush = Command{
 	Command: command.Command{
 		Name: "rpoplpush", Arity: 3, Flags: command.Write | command.DenyOOM, Level: level.Three,
 		Usage:      "source:key destination:key",
-		Deprecated: "6.2.0 `LMOVE` with `RIGHT` and `LEFT`",
+		Deprecated: "6.2.0 `LMOVE` with the `RIGHT` and `LEFT` arguments",
 		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
 		Categories: []string{"write", "list", "slow"},
 		Since:      "1.2.0", Group: "list",

@@ -103,3 +103,19 @@ func TestListsAgainstModel(t *testing.T) {
 		(&player{T: rt, first: first, second: second}).sameBytes()
 	})
 }
+
+// TestListsTripWatch checks which commands count as a modification of the list a, b. As in Redis, any LTRIM does.
+func TestListsTripWatch(t *testing.T) {
+	for line, trips := range map[string]bool{
+		"LPUSH l x": true, "RPOP l": true, "LPOP l 2": true, "LSET l 0 a": true, "LREM l 0 a": true, "LINSERT l AFTER a x": true,
+		"LTRIM l 0 -1": true, "RPOPLPUSH l l": true, "RPOPLPUSH l {l}other": true, "RPOPLPUSH {l}other l": true,
+		"LPOP l 0": false, "LSET l 2 x": false, "LREM l 0 x": false, "LINSERT l AFTER x x": false, "RPOPLPUSH {l}none l": false, "RPOPLPUSH l {l}text": false,
+	} {
+		r := newRig(t)
+		r.expectStarts("RPUSH l a b", ":2", "RPUSH {l}other c", ":1", "SET {l}text v", "+OK")
+		before := r.show("_MODIFIED l")
+		if r.do(line); (r.show("_MODIFIED l") != before) != trips {
+			t.Errorf("%s: a WATCH trips: %v", line, !trips)
+		}
+	}
+}

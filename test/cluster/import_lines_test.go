@@ -98,18 +98,18 @@ func TestImportOfLargeLines(t *testing.T) {
 func TestDryRunOfRedis(t *testing.T) {
 	r := newImportRig(t)
 	source, from := startRedis(t, t.TempDir())
-	if err := runLines(source, "XADD s 1-0 f v; SET old new; RPUSH list a"); err != nil {
+	if err := runLines(source, "XADD s 1-0 f v; SET old new; SETRANGE huge 5000000 x"); err != nil {
 		t.Fatal(err)
 	}
 	do(t, r.target, "SET", "old", "old")
-	do(t, r.target, "SET", "list", "old")
+	do(t, r.target, "SET", "huge", "old")
 	spool := filepath.Join(t.TempDir(), "spool")
-	r.run(10, `(?s)keys of the type list +1 .*would be copied +1 .*would be deleted.* 1 .*would be replaced +1 `, from, "--dry-run", "--replace", "--follow", "--spool", spool)
+	r.run(10, `(?s)keys that were refused .* +1 +huge.*would be copied +1 .*would be deleted.* 1 .*would be replaced +1 `, from, "--dry-run", "--replace", "--follow", "--spool", spool)
 	r.run(1, `would be refused without --replace +1 `, from, "--dry-run")
 	if _, err := os.Stat(spool); err == nil || !strings.Contains(source.Info(t.Context(), "stats").Val(), "sync_full:0") {
 		t.Error("the dry run has made a spool or a replica")
 	}
-	if got := fmt.Sprint(r.target.MGet(t.Context(), "old", "list").Val(), r.target.DBSize(t.Context()).Val()); got != "[old old] 2" {
+	if got := fmt.Sprint(r.target.MGet(t.Context(), "old", "huge").Val(), r.target.DBSize(t.Context()).Val()); got != "[old old] 2" {
 		t.Errorf("the cluster has %s", got)
 	}
 }

@@ -113,15 +113,16 @@ func TestImportOldFile(t *testing.T) {
 	module := "\xf7" + moduleID + "\x02\x01\x05\x03aux\x00" + "\x07\x04json" + moduleID + "\x01\x07\x02\x40\x80\x03four\x04eight888\x05" + rdbLiterals("text") + "\x00"
 	file := rdbFile(oldValues(), module, "\x00\x06bitmap", rdbZeros(4<<20), oldStreams(), "\xfe\x01\x00\x05other\x01v")
 	from := "--from=rdb:" + writeDump(t, file) + "/dump.rdb"
-	r.run(10, `keys +14 .*\s+keys that have expired +1 +gone\s+left out: keys in other databases than 0 +1 +other\s+`+
-		`left out: keys of the type list +1 +quicklist\s+left out: keys of the type module +1 +json\s+left out: keys of the type set +2 +intset\s+`+
+	r.run(10, `keys +15 .*\s+keys that have expired +1 +gone\s+left out: keys in other databases than 0 +1 +other\s+`+
+		`left out: keys of the type module +1 +json\s+left out: keys of the type set +2 +intset\s+`+
 		`left out: keys that were refused .*4 MiB\) +1 +bitmap`, from)
 	r.wantReplies(`
-		DBSIZE => 14
+		DBSIZE => 15
 		MGET i8 i16 empty i32 lzf later => -7,12345,,-2147483648,abcabcbcbcbcbcbcbc!,v
 		PEXPIRETIME later => 4102444800000
 		PEXPIRETIME lzf => -1
 		HMGET ziphash a b c d e f 0 => 12,-128,-32768,-8388608,2147483647,4294967296,zero
+		LRANGE quicklist 0 -1 => a,1,b
 		HSTRLEN ziphash long => 300
 		HMGET hash a 2 => 1,b
 		ZRANGE zipzset 0 -1 WITHSCORES => low,-inf,7,0.1,two,2
@@ -148,8 +149,8 @@ func TestImportOldFile(t *testing.T) {
 		r.t = t
 		for _, way := range [][]string{{"--from=rdb:" + dir + "/dump.rdb"}, {from, "--scan"}} {
 			do(t, r.target, "FLUSHALL")
-			r.run(10, `keys +14 `, way...)
-			r.run(0, `equal +14 `, "verify", from)
+			r.run(10, `keys +15 `, way...)
+			r.run(0, `equal +15 `, "verify", from)
 		}
 	})
 }
@@ -257,7 +258,8 @@ func TestImportFollowsOldMaster(t *testing.T) {
 	})
 	r.wantReplies(`
 		MGET i8 a b c d empty => -2,1,1,1,1,full
-		EXISTS later quicklist => 0
+		EXISTS later => 0
+		LRANGE quicklist 0 -1 => x,a,1,b
 		PEXPIRETIME lzf => 4102444800000
 		HMGET hash a b c => 2,3,1.5
 		ZRANGE zset 0 -1 => b

@@ -169,7 +169,7 @@ func TestImportSources(t *testing.T) {
 		if _, err := adminConn(t, n).Do("FLUSHALL"); err != nil {
 			t.Fatal(err)
 		}
-		if out := mustExec(t, 10, append([]string{"import", addr}, way...)...); !regexp.MustCompile(`left out: .* 1 +list`).MatchString(out) || strings.Contains(out, "refused") {
+		if out := mustExec(t, 10, append([]string{"import", addr}, way...)...); !regexp.MustCompile(`left out: .*other databases`).MatchString(out) || strings.Contains(out, "refused") {
 			t.Errorf("%v: %s", way, out)
 		}
 		mustExec(t, 0, "import", "verify", from, addr)

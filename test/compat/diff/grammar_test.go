@@ -90,6 +90,8 @@ const keysPerTag = 3 // keys for streams
 // The keys that are for another type most of the time.
 const (
 	stringKey = keysPerTag + iota
+	listKey
+	secondListKey
 	hashKey
 	zsetKey
 	allPerTag
@@ -328,6 +330,7 @@ func rules() []rule {
 		{5, v84, (*gen).stringIf},
 		{4, v50, (*gen).hashes},
 		{8, v50, (*gen).zsets},
+		{8, v50, (*gen).lists},
 		{2, v50, (*gen).multi},
 		{2, v82, (*gen).watch},
 	}
@@ -359,7 +362,7 @@ func (g *gen) emit(words []string) {
 func (g *gen) spoil(words []string) []string {
 	from := 2
 	switch words[0] {
-	case "XGROUP", "XINFO", "LCS":
+	case "XGROUP", "XINFO", "LCS", "LMOVE", "RPOPLPUSH":
 		from = 3
 	case "XIDMPRECORD", "XSETID", "DEL", "UNLINK", "EXISTS", "TOUCH", "MGET", "MSET", "MSETNX", "MSETEX", "KEYS", "RENAME", "RENAMENX", "COPY": // every word is a key, or no word may change
 		return words
@@ -406,6 +409,7 @@ func (g *gen) sane(words []string) []string {
 	if ofElements(words[0]) {
 		words = g.saneElements(words)
 	}
+	g.saneLists(words)
 	fix := func(i int, ok func(n int64) bool, instead string) {
 		if i >= len(words) {
 			return
