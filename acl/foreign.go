@@ -16,8 +16,8 @@ var foreignCommands = strings.Fields(`
 	georadiusbymember_ro geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex host: hpersist
 	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx lindex linsert llen lmove lmpop lpop lpos lpush
 	lpushx lrange lrem lset ltrim pfadd pfcount pfdebug pfmerge pfselftest post psubscribe publish punsubscribe
-	restore-asking rpop rpoplpush rpush rpushx sadd scard sdiff sdiffstore setbit sflush sinter sintercard sinterstore
-	sismember smembers smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe stralgo subscribe
+	restore-asking rpop rpoplpush rpush rpushx sdiff sdiffstore setbit sflush sinter sintercard sinterstore
+	smove sort sort_ro spublish ssubscribe stralgo subscribe
 	sunion sunionstore sunsubscribe trimslots unsubscribe vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
 	vrange vrem vsetattr vsim zdiff zdiffstore zinter zintercard zinterstore zlexcount zmpop zrandmember zrangestore
 	zremrangebylex zunion zunionstore`)

@@ -96,6 +96,11 @@ func (r *round) take(words []string) error {
 	if into := r.at.destination(name, words); into != r.database || r.at.Database != r.database {
 		return r.takeElsewhere(name, words, into)
 	}
+	if name == "SMOVE" && len(words) == 4 { // Redis sends it only if the member was there
+		r.step(words[1], "SREM", words[1], words[3])
+		r.step(words[2], "SADD", words[2], words[3])
+		return nil
+	}
 	target, replaces := replacedKey(name, words)
 	switch keys := keyIndexes(words); {
 	case len(keys) > 0:

@@ -156,6 +156,9 @@ func (b *builder) send(steps []step) error {
 func (b *builder) wait() { b.err = cmp.Or(b.err, b.sending.Wait()) }
 
 func (b *builder) value(k *rdb.Key) {
+	for _, member := range k.Set {
+		b.add("SADD", b.key, string(member))
+	}
 	for _, f := range k.Hash {
 		b.add("HSET", b.key, string(f.Name), string(f.Value))
 	}

@@ -14,23 +14,31 @@ import (
 // errExpiringFields ends the copy of a hash of which a field has a time to live.
 var errExpiringFields = errors.New("a field of the hash has a time to live")
 
-// walkElements visits the pages of a hash or a sorted set. A page has names and values in turn. Redis may return an element twice.
+// walkElements visits the pages of a hash, a set or a sorted set. A page has names and values in turn; the values of a set are null.
+// Redis may return an element twice.
 func (p *pool) walkElements(kind, key string, visit func(page []resp.Value) error) error {
-	scan := map[string]string{"hash": "HSCAN", "zset": "ZSCAN"}[kind]
+	scan := map[string]string{"hash": "HSCAN", "set": "SSCAN", "zset": "ZSCAN"}[kind]
 	for cursor := ""; cursor != "0"; {
 		v, err := p.do(scan, key, cmp.Or(cursor, "0"), "COUNT", "100")
 		if err != nil {
 			return err
 		}
 		cursor = admin.Plain(v.Elems[0])
-		if err := visit(v.Elems[1].Elems); err != nil {
+		page := v.Elems[1].Elems
+		if kind == "set" {
+			page = nil
+			for _, member := range v.Elems[1].Elems {
+				page = append(page, member, resp.Null())
+			}
+		}
+		if err := visit(page); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// fetchElements loads a hash or a sorted set while it reads it in pages. If clients write meanwhile, the copy may differ from the source.
+// fetchElements loads a hash, a set or a sorted set while it reads it in pages. If clients write meanwhile, the copy may differ from the source.
 func (im *Import) fetchElements(t *Tally, kind string, k *rdb.Key) error {
 	key := string(k.Name)
 	askTimes := kind == "hash"
@@ -42,9 +50,12 @@ func (im *Import) fetchElements(t *Tally, kind string, k *rdb.Key) error {
 				}
 			}
 			for pair := range slices.Chunk(page, 2) {
-				if name, value := string(pair[0].Str), string(pair[1].Str); kind == "hash" {
+				switch name, value := string(pair[0].Str), string(pair[1].Str); kind {
+				case "hash":
 					b.add("HSET", b.key, name, value)
-				} else {
+				case "set":
+					b.add("SADD", b.key, name)
+				default:
 					b.add("ZADD", b.key, value, name)
 				}
 			}

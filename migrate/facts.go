@@ -30,7 +30,7 @@ const ttlSlackMS = 1000
 
 // hasType reports whether Millrace has a type that TYPE names.
 func hasType(kind string) bool {
-	return kind == "string" || kind == "list" || kind == "hash" || kind == "zset" || kind == "stream"
+	return kind == "string" || kind == "list" || kind == "hash" || kind == "set" || kind == "zset" || kind == "stream"
 }
 
 // facts describe a key on one side.
@@ -135,7 +135,7 @@ func readFacts(server *pool, key string, d depth) (*facts, error) {
 	switch f.kind {
 	case "string":
 		err = f.text(server, key)
-	case "hash", "zset":
+	case "hash", "set", "zset":
 		err = f.elements(server, key)
 	case "list":
 		err = f.list(server, key)

@@ -67,7 +67,7 @@ func (f *exportFile) check(progress func(offset int64) error) (last *fileKey, er
 	var names repeats
 	defer names.close()
 	err = f.keys(func(rec *record, r *recordReader) error {
-		if rec.Type == "field" || rec.Type == "member" {
+		if isElement(rec.Type) {
 			name, _ := elementOf(rec)
 			if err := names.add(xxh3.Hash128Seed(name, xxh3.Hash(rec.Key)|1), r.line); err != nil {
 				return err
@@ -102,8 +102,13 @@ func (f *exportFile) attach(k *fileKey) {
 			for i := 0; i < len(k.Stream.Chunks) && yield(&k.Stream.Chunks[i]); i++ {
 			}
 		}
-	case "field", "member":
+	case "field", "member", setMember:
 		k.elements = func(yield func(name, value []byte) bool) {
+			for _, member := range k.Set {
+				if !yield(member, nil) {
+					return
+				}
+			}
 			for _, e := range k.Hash {
 				if !yield(e.Name, e.Value) {
 					return

@@ -29,7 +29,7 @@ type fileKey struct {
 	// large marks a value that one RESTORE does not make. Its entries or elements are not in memory: Chunks and
 	// elements read them from the file again, and set readErr if that fails.
 	large    bool
-	elements iter.Seq2[[]byte, []byte] // the names of a hash or a sorted set, with their values or scores
+	elements iter.Seq2[[]byte, []byte] // the names of a hash, a set or a sorted set, with their values or scores
 	count    int64                     // of these
 	readErr  error
 
@@ -60,7 +60,7 @@ func newKey(r *record, line int) (*keyBuilder, error) {
 		k.String, k.large = r.Value, len(r.Value) > wholeStreamBytes
 	case "element":
 		k.listElement(r)
-	case "field", "member":
+	case "field", "member", setMember:
 		return k, k.add(r, line)
 	case "stream":
 		k.Stream = &rdb.Stream{Last: rdb.ID(*r.LastID), MaxDeleted: rdb.ID(*r.MaxDeletedID), Added: *r.Added, Fence: r.Fence, Tickets: r.Tickets, Partitions: int(r.Partitions)}
@@ -84,7 +84,7 @@ func (k *keyBuilder) add(r *record, line int) error {
 	case r.Type == k.kind && r.Type == "element":
 		k.listElement(r)
 		return nil
-	case r.Type == k.kind && (r.Type == "field" || r.Type == "member"):
+	case r.Type == k.kind && isElement(r.Type):
 		return k.element(r)
 	case k.Stream == nil:
 	case r.Type == "entry":
@@ -112,8 +112,7 @@ func (k *keyBuilder) charge(overspent error) {
 	if overspent == nil || k.large {
 		return
 	}
-	k.large, k.Hash, k.ZSet = true, nil, nil
-	k.List = nil
+	k.large, k.Value = true, rdb.Value{Stream: k.Stream}
 	if s := k.Stream; s != nil && len(s.Chunks) > 0 {
 		s.Chunks = []rdb.Chunk{{Entries: []rdb.Entry{s.Chunks[0].Entries[0]}}}
 	}
@@ -131,6 +130,8 @@ func (k *keyBuilder) element(r *record) error {
 	k.count++
 	switch k.charge(k.budget.Element(name, len(value))); {
 	case k.large:
+	case r.Type == setMember:
+		k.Set = append(k.Set, name)
 	case r.Type == "member":
 		k.ZSet = append(k.ZSet, rdb.Member{Name: name, Score: score, Text: value})
 	default:
@@ -139,9 +140,20 @@ func (k *keyBuilder) element(r *record) error {
 	return nil
 }
 
-// elementOf returns the name and the value of a field, or the name and the score of a member.
+// setMember is the type of the line of a member of a set. That of a sorted set has the type "member".
+const setMember = "set_member"
+
+// isElement reports whether a line of a type is an element of a hash, a set or a sorted set.
+func isElement(lineType string) bool {
+	return lineType == "field" || lineType == "member" || lineType == setMember
+}
+
+// elementOf returns the name and the value of a field, or the name of a member and its score, if it has one.
 func elementOf(r *record) (name, value []byte) {
-	if r.Type == "member" {
+	switch r.Type {
+	case setMember:
+		return r.Member, nil
+	case "member":
 		return r.Member, []byte(*r.Score)
 	}
 	return r.Field, r.Value
@@ -315,6 +327,8 @@ func (k *fileKey) payload() []byte {
 		return rdb.EncodeStream(k.Stream)
 	case k.List != nil:
 		return rdb.EncodeList(k.List)
+	case k.Set != nil:
+		return rdb.EncodeSet(k.Set, false)
 	case k.Hash != nil:
 		return rdb.EncodeHash(k.Hash, false)
 	case k.ZSet != nil:

@@ -132,8 +132,7 @@ func (l *linesLoader) key(k *fileKey) error {
 	size := bytesOf(restore)
 	// RESTORE also bounds the records of a value, and the work for its filters. A tiny value reaches neither bound.
 	if size > chunkBytes && k.kind != "string" && refusalOf(restore) != nil {
-		k.large, k.Hash, k.ZSet = true, nil, nil
-		k.List = nil
+		k.large, k.Value = true, rdb.Value{Stream: k.Stream}
 		return l.loadLarge(k)
 	}
 	if size > wholeBytes {
@@ -252,9 +251,12 @@ func (b *builder) exported(k *fileKey, progress func(done int64)) {
 		b.queue(k.Stream, uint64(time.Now().UnixMilli()))
 	default:
 		for name, value := range k.elements {
-			if k.kind == "field" {
+			switch k.kind {
+			case "field":
 				b.add("HSET", b.key, string(name), string(value))
-			} else {
+			case setMember:
+				b.add("SADD", b.key, string(name))
+			default:
 				b.add("ZADD", b.key, string(value), string(name))
 			}
 			if done++; done%pageRows == 0 {
@@ -296,11 +298,14 @@ func (b *builder) queue(s *rdb.Stream, nowMS uint64) {
 	}
 }
 
-// compareElements returns a mismatch unless the target has the hash or the sorted set k.
+// compareElements returns a mismatch unless the target has the hash, set or sorted set k.
 func (im *Import) compareElements(k *fileKey) error {
 	count, read := "HLEN", "HGET"
-	if k.kind == "member" {
+	switch k.kind {
+	case "member":
 		count, read = "ZCARD", "ZSCORE"
+	case setMember:
+		count, read = "SCARD", "SISMEMBER"
 	}
 	n, err := im.target.do(count, string(k.Name))
 	if err != nil {
@@ -314,6 +319,9 @@ func (im *Import) compareElements(k *fileKey) error {
 		if same && err == nil && questions != nil {
 			replies, err = im.target.doAll(questions...)
 			same = slices.EqualFunc(replies, values, func(v resp.Value, want string) bool {
+				if k.kind == setMember {
+					return v.Int == 1
+				}
 				return !v.IsNull() && (string(v.Str) == want || k.kind == "member" && sameScore(string(v.Str), want))
 			})
 		}

@@ -99,6 +99,8 @@ func (r *record) complete() error {
 		return need("a field and a value", r.Field != nil && r.Value != nil)
 	case "member":
 		return need("a member and a score", r.Member != nil && r.Score != nil)
+	case setMember:
+		return need("a member", r.Member != nil)
 	case "expiry":
 		return need("at_ms, above 0", r.AtMS > 0)
 	case "stream":

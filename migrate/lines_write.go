@@ -52,6 +52,10 @@ func (j *lineWriter) Write(k *rdb.Key) error {
 		for e := range k.Elements {
 			j.line("element", object{"value": admin.Text(e)})
 		}
+	case k.Set != nil:
+		for _, member := range k.Set {
+			j.line(setMember, object{"member": admin.Text(member)})
+		}
 	case k.Hash != nil:
 		for _, f := range k.Hash {
 			j.line("field", object{"field": admin.Text(f.Name), "value": admin.Text(f.Value)})

@@ -190,7 +190,7 @@ func parsePosition(value []byte) int64 {
 // repeatable reports whether a command of a replication stream has the same effect when it runs twice in a row.
 func repeatable(words []string) bool {
 	switch strings.ToUpper(words[0]) {
-	case "SET", "SETEX", "PSETEX", "SETNX", "GETSET", "SETRANGE", "HSET", "HMSET", "HSETNX", "HDEL", "ZREM", "RESTORE",
+	case "SET", "SETEX", "PSETEX", "SETNX", "GETSET", "SETRANGE", "HSET", "HMSET", "HSETNX", "HDEL", "SADD", "SREM", "ZREM", "RESTORE",
 		"XADD", "XACK", "XCLAIM", "XDEL", "XTRIM":
 		return true
 	case "ZADD":

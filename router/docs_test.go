@@ -78,7 +78,7 @@ func usageOf(t *testing.T, cmd *command.Command) string {
 
 // pageGroups are the sections of the page: the groups of COMMAND DOCS.
 var pageGroups = []struct{ group, title string }{
-	{"stream", "Streams"}, {"generic", "Keys"}, {"string", "Strings"}, {"hash", "Hashes"}, {"list", "Lists"}, {"sorted-set", "Sorted sets"}, {"transactions", "Transactions"}, {"connection", "Connections"},
+	{"stream", "Streams"}, {"generic", "Keys"}, {"string", "Strings"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"}, {"sorted-set", "Sorted sets"}, {"transactions", "Transactions"}, {"connection", "Connections"},
 	{"cluster", "Cluster"}, {"server", "Server"}, {"scripting", "Scripts"},
 }
 
@@ -86,7 +86,6 @@ var pageGroups = []struct{ group, title string }{
 var absent = []struct{ names, why string }{
 	{"HRANDFIELD", "no use of it is known; HSCAN and HKEYS name the fields"},
 	{"HEXPIRE HPEXPIRE HTTL HPERSIST HGETEX HSETEX HGETDEL", "a field has no time to live of its own"},
-	{"SADD SREM SMEMBERS SISMEMBER", "no sets"},
 	{"BZPOPMIN BZPOPMAX ZMPOP BZMPOP", "a stream with a group is the queue"},
 	{"ZUNION ZINTER ZDIFF ZUNIONSTORE ZINTERSTORE ZDIFFSTORE ZINTERCARD ZRANGESTORE ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "sorted sets are kept beside streams, and not computed with"},
 	{"SETBIT GETBIT BITCOUNT BITFIELD PFADD PFCOUNT GEOADD GEOSEARCH", "no bitmaps, HyperLogLogs or positions"},

@@ -33,7 +33,7 @@ import (
 //	                           'q'    gid u64, cid u64, ms, seq   run by consumer
 //	                           't'    gid u64, due u64, ms, seq   run by order of claims
 //	                           'O'    gid u64, epoch u64, …       busy keys and parked entries (ordered_format.go)
-//	                           'h'    hash u40, field             field of a hash (element_format.go)
+//	                           'h'    hash u40, field             field of a hash, member of a set (element_format.go)
 //	                           'm'    hash u40, member            member of a sorted set
 //	                           's'    score u64, member           member by score (zset_format.go)
 //	                           'E'    position u64                element of a list (list_format.go)

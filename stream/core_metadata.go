@@ -17,6 +17,7 @@ const (
 	TypeHash   Type = 3
 	TypeZSet   Type = 4
 	TypeList   Type = 5
+	TypeSet    Type = 6
 )
 
 // Head is the record of a name: its type, its deadline, and the counts and bounds of the
@@ -48,7 +49,7 @@ const (
 //	| u8   | u8 = 3   | length uvarint                                           |
 //	+------+----------+----------------------------------------------------------+
 //
-//	a hash or a sorted set:
+//	a hash, a set or a sorted set:
 //	+------+----------+---------------------------------------------------------------+
 //	| type | version  | expireAtMS varint | modified uvarint | number uvarint         |
 //	| u8   | u8 = 3   | length uvarint | added uvarint | elements (element_format.go) |
@@ -113,7 +114,7 @@ type Head struct {
 
 	tier *tierHead // nil: it has neither cold entries nor an upload; see cold_head.go
 
-	Elements elementsHead // of a hash or a sorted set; see element_format.go
+	Elements elementsHead // of a hash, a set or a sorted set; see element_format.go
 
 	list listHead // of a list; see list_format.go
 
@@ -157,7 +158,7 @@ func knownHead(t Type, version byte) bool {
 		version &^= headBlocks | headPart | headTier
 		return headVersion <= version && version <= headVersionCopy
 	}
-	return TypeString <= t && t <= TypeList && version == headVersion
+	return TypeString <= t && t <= TypeSet && version == headVersion
 }
 
 // more reports whether h has something that only version 4 can store.
@@ -196,7 +197,7 @@ func (h *Head) keyCount() uint64 {
 		return 2
 	case TypeList:
 		return 1 + h.Length
-	case TypeHash:
+	case TypeHash, TypeSet:
 		return 1 + h.Length
 	case TypeZSet:
 		return 1 + 2*h.Length

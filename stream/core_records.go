@@ -60,7 +60,7 @@ func (tx *Tx) eachRecord(h *Head, f func(key, value []byte) (bool, error)) error
 		return tx.eachListRecord(h, f)
 	case TypeString:
 		return one(append(slices.Clip(h.prefix), kindValue))
-	case TypeHash, TypeZSet:
+	case TypeHash, TypeSet, TypeZSet:
 		return h.elementRecords(span)
 	}
 	if h.part != nil {

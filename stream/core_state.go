@@ -41,6 +41,7 @@ type State struct {
 	firstSlot, lastSlot uint16
 
 	level atomic.Uint32 // see SetLevel
+	draws atomic.Uint64 // random choices of reads; see Tx.generatorFor
 
 	cached map[string]*Head // the decoded heads, by name
 	// cachedNames are the bytes of the names of heads decoded since all were dropped; see maxCachedNames.
@@ -478,6 +479,7 @@ func (tx *Tx) readChecked(in *invocation, run func() (resp.Value, error)) (out r
 // reading returns the Tx of a reading command on v. It is valid until the next call of reading on v.
 func (s *State) reading(v kv.Reader, nowMS int64) *Tx {
 	tx := Tx{NowMS: nowMS, Level: s.recordLevel(), firstSlot: s.firstSlot, lastSlot: s.lastSlot, kv: v, budget: math.MaxInt}
+	tx.draws = &s.draws
 	n := notesOn(v)
 	if n == nil {
 		n = new(notes) // for this command only

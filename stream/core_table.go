@@ -107,6 +107,16 @@ var all = []*Command{
 	&rpoplpush,
 	&rpush,
 	&rpushx,
+	// sets
+	&sadd,
+	&scard,
+	&sismember,
+	&smembers,
+	&smismember,
+	&spop,
+	&srandmember,
+	&srem,
+	&sscan,
 	// sorted sets
 	&zadd,
 	&zcard,

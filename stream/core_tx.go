@@ -2,6 +2,7 @@ package stream
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"millrace/internal/cold"
 	"millrace/kv"
@@ -26,6 +27,7 @@ type Tx struct {
 
 	seen  map[string]*Head // the heads that a read has decoded; nil before the first
 	notes *notes           // of the view of a read; nil: none are kept
+	draws *atomic.Uint64   // see generatorFor; nil in a write
 
 	lookups *Lookups  // of names in a read; nil: not counted
 	ahead   lookahead // of the command that runs; see lookAhead

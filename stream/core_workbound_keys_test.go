@@ -57,6 +57,9 @@ var keyWorkLines = map[string][]string{
 	"restore":          {"RESTORE new 0 {dump}", "RESTORE edge0 0 {dump} REPLACE"},
 	"rename":           {"RENAME s {s}new", "RENAME {s}edge s", "RENAME s {s}edge"},
 	"renamenx":         {"RENAMENX s {s}new"},
+	"sadd":             {"SADD m {members}", "SADD new {members}"},
+	"spop":             {"SPOP m", "SPOP m 1000", "SPOP m 10000"},
+	"srem":             {"SREM m {members}"},
 	"set":              {"SET edge0 v", "SET s v EX 100", "SET k v GET"},
 	"setex":            {"SETEX edge0 100 v"},
 	"setnx":            {"SETNX new v"},
@@ -80,7 +83,7 @@ var keyWorkLines = map[string][]string{
 	"_setting":         {"_SETTING stream-node-max-entries 7"},
 }
 
-// keyWorkRig returns a state with values of n records: the stream s, the hash h and the sorted set z.
+// keyWorkRig returns a state with values of n records: the stream s, the hash h, the set m and the sorted set z.
 // edge0, edge1 and so on are hashes of 500 fields, {s}edge is another one, and due0, due1 and so on
 // have deadlines that have passed.
 func keyWorkRig(t *testing.T, n int) *rig {
@@ -88,14 +91,17 @@ func keyWorkRig(t *testing.T, n int) *rig {
 	for i := 0; i < n; i += 1000 {
 		fields, members := argvOf("HSET", "h"), argvOf("ZADD", "z")
 		elements := argvOf("RPUSH", "l")
+		set := argvOf("SADD", "m")
 		for j := range 1000 {
 			m := fmt.Sprint("m", i+j)
 			elements = append(elements, []byte(m))
+			set = append(set, []byte(m))
 			fields, members = append(fields, argvOf(m, "v")...), append(members, argvOf(fmt.Sprint(i+j), m)...)
 		}
 		r.run(elements)
 		r.run(fields)
 		r.run(members)
+		r.run(set)
 	}
 	edge := argvOf("HSET", "{s}edge")
 	for j := range 500 {

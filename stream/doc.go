@@ -1,4 +1,4 @@
-// Package stream is Redis Streams, and Redis strings, hashes and sorted sets, as a pure
+// Package stream is Redis Streams, and Redis strings, hashes, sets and sorted sets, as a pure
 // state machine over an ordered key space. It holds the commands and the stored formats.
 //
 // A command depends only on the state, which it sees through a [Tx], on the time that it
@@ -24,7 +24,7 @@
 //	ordered_    groups with at most one pending entry for each key
 //	partition_  roots and partitions: the check of envelopes, IDs, changes, and the pieces of merged reads
 //	intent_     work that spans shards: open intents and the receipts of their parts
-//	string_, hash_, zset_  the other data types; element_ is the storage of the last two
+//	string_, hash_, set_, zset_  the other data types; element_ is the storage of the last three
 //	list_       lists
 //	dump_       DUMP, RESTORE, export and import; package rdb has their format
 //	mirror_     the two ends of a copy between clusters

@@ -43,19 +43,23 @@ func restoredRecords(s *rdb.Stream) int {
 	return n
 }
 
-// dumpElements returns the reply of DUMP for a hash or a sorted set.
+// dumpElements returns the reply of DUMP for a hash, a set or a sorted set.
 func (tx *Tx) dumpElements(h *Head) (v resp.Value, err error) {
 	budget := tx.dumpBudget(h.Name)
 	var fields []rdb.Field
 	var members []rdb.Member
 	var refusal *resp.Value
-	if h.Type == TypeHash {
+	var set []byte
+	switch h.Type {
+	case TypeSet:
+		set, refusal, err = tx.dumpSet(h, budget)
+	case TypeHash:
 		refusal, err = tx.inOrder(h, func(name, record []byte) (bool, error) {
 			_, value, err := decodeField(record)
 			fields = append(fields, rdb.Field{Name: bytes.Clone(name), Value: bytes.Clone(value)})
 			return true, firstError(err, budget.Element(name, len(value)))
 		})
-	} else {
+	default:
 		refusal, err = tx.eachMember(h, scoreRange{}, false, func(score float64, member []byte) (bool, error) {
 			members = append(members, rdb.Member{Name: bytes.Clone(member), Score: score, Text: resp.AppendDouble(nil, score)})
 			return true, budget.Element(member, 0)
@@ -66,13 +70,15 @@ func (tx *Tx) dumpElements(h *Head) (v resp.Value, err error) {
 		return refused(tx.tooLarge(&errDumpTooLarge))
 	case err != nil || refusal != nil:
 		return refused(refusal, err)
+	case h.Type == TypeSet:
+		return resp.Bulk(set), nil
 	case h.Type == TypeHash:
 		return resp.Bulk(rdb.EncodeHash(fields, !h.Elements.Large)), nil
 	}
 	return resp.Bulk(rdb.EncodeZSet(members, !h.Elements.Large)), nil
 }
 
-// checkRestored refuses hashes and sorted sets that commands could not have made, or that
+// checkRestored refuses hashes, sets and sorted sets that commands could not have made, or that
 // are too many records for one step.
 func checkRestored(v *rdb.Value) *resp.Value {
 	if v.Stream != nil {
@@ -81,7 +87,7 @@ func checkRestored(v *rdb.Value) *resp.Value {
 	if v.List != nil {
 		return checkNewElements(v.List)
 	}
-	if len(v.Hash)+len(v.ZSet) > maxRestoreElements {
+	if len(v.Hash)+len(v.Set)+len(v.ZSet) > maxRestoreElements {
 		return &errRestoreElements
 	}
 	for _, f := range v.Hash {
@@ -90,6 +96,11 @@ func checkRestored(v *rdb.Value) *resp.Value {
 		}
 		if len(f.Value) > maxStringBytes {
 			return &errStringTooLong
+		}
+	}
+	for _, member := range v.Set {
+		if len(member) > maxElementBytes {
+			return &errSetMemberTooLong
 		}
 	}
 	for _, m := range v.ZSet {

@@ -114,11 +114,18 @@ func exportChunks(name []byte, holders []holder, s *rdb.Stream, yield func(*rdb.
 	return nil
 }
 
-// exportElements reads a hash or a sorted set with the command that has no bound on its size.
+// exportElements reads a hash, a set or a sorted set with the command that has no bound on its size.
 func (tx *Tx) exportElements(h *Head, k *rdb.Key) error {
 	argv := [][]byte{[]byte("ZSCAN"), h.Name, []byte("0"), []byte("COUNT"), []byte("100")}
-	if h.Type == TypeHash {
+	switch h.Type {
+	case TypeHash:
 		argv[0] = []byte("HSCAN")
+	case TypeSet:
+		_, err := tx.inOrder(h, func(member, _ []byte) (bool, error) { // only a record can be refused
+			k.Set = append(k.Set, bytes.Clone(member))
+			return true, nil
+		})
+		return err
 	}
 	for {
 		v, err := tx.read(new(invoke(argv)))

@@ -118,8 +118,8 @@ func runRestore(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	}
 	v, refusal := decodeRestore(name, argv[3])
-	if tx.Level < level.Three && rdb.IsList(argv[3]) && refusal != &errRestoreChecksum {
-		return errRestoreFormat, nil // as the releases without lists answer
+	if tx.Level < level.Three && (rdb.IsList(argv[3]) || rdb.IsSet(argv[3])) && refusal != &errRestoreChecksum {
+		return errRestoreFormat, nil // as the releases without lists and sets answer
 	}
 	if refusal == nil && tx.Level < level.Three && hasOrdered(v.Stream) {
 		return errOrderedLevel, nil
@@ -146,6 +146,8 @@ func runRestore(tx *Tx, argv [][]byte) (resp.Value, error) {
 		// The deadline has passed already, so the name is not created.
 	case v.List != nil:
 		err = tx.restoreList(name, v.List, expireAtMS)
+	case v.Set != nil:
+		err = tx.restoreSet(name, v.Set, expireAtMS)
 	case v.Hash != nil:
 		err = tx.restoreHash(name, v.Hash, expireAtMS)
 	case v.ZSet != nil:

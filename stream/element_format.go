@@ -14,8 +14,8 @@ import (
 	"millrace/resp"
 )
 
-// Hashes and sorted sets consist of elements: fields with values, or members with scores.
-// An element has a key that names it; a member has a second one in the order of scores
+// Hashes, sets and sorted sets consist of elements: fields with values, members, or members with scores.
+// An element has a key that names it; a member of a sorted set has a second one in the order of scores
 // (zset_format.go). The rest of the first key is
 //
 //	 0      5      5+n
@@ -24,7 +24,7 @@ import (
 //	| u40  | n B  |
 //	+------+------+
 //
-// The hash comes first so that HSCAN and ZSCAN can walk in its order: a cursor is a hash,
+// The hash comes first so that HSCAN, SSCAN and ZSCAN can walk in its order: a cursor is a hash,
 // which stays valid while elements come and go. The head counts the elements. It also
 // knows whether Redis would keep the collection as a listpack, because a client can see
 // the difference: OBJECT ENCODING, the order of HGETALL, a HSCAN that answers all at once.
@@ -56,12 +56,13 @@ var (
 	errReplyTooLarge  = resp.Err("ERR the reply would take more than 128 MiB of memory; ask for fewer elements")
 )
 
-// elementsHead is the part of a head that hashes and sorted sets have beside Length, the
+// elementsHead is the part of a head that hashes, sets and sorted sets have beside Length, the
 // number of elements, and Added, the number of those ever added.
 //
 //	+----------+--------------------------------------------------------+
 //	| large u8 | of a sorted set: loose uvarint, least and greatest,    |
 //	|          | each a length uvarint and its bytes                    |
+//	|          | of a set: integers uvarint                             |
 //	+----------+--------------------------------------------------------+
 type elementsHead struct {
 	// Large says that Redis would not keep the collection as a listpack. Like there, it
@@ -73,6 +74,8 @@ type elementsHead struct {
 	Least, Greatest []byte
 	// Loose counts removals since both were exact; see maxLoose.
 	Loose uint64
+	// Integers counts the members that were added to a set while it was an intset (set_format.go).
+	Integers uint64
 }
 
 func (e *elementsHead) append(b []byte, t Type) []byte {
@@ -81,6 +84,9 @@ func (e *elementsHead) append(b []byte, t Type) []byte {
 		large = 1
 	}
 	b = append(b, large)
+	if t == TypeSet {
+		b = binary.AppendUvarint(b, e.Integers)
+	}
 	if t == TypeZSet {
 		b = wire.AppendBytes(wire.AppendBytes(binary.AppendUvarint(b, e.Loose), e.Least), e.Greatest)
 	}
@@ -89,19 +95,24 @@ func (e *elementsHead) append(b []byte, t Type) []byte {
 
 func readElements(r *recordReader, t Type) elementsHead {
 	e := elementsHead{Large: r.U8() == 1}
+	if t == TypeSet {
+		e.Integers = r.Uvarint()
+	}
 	if t == TypeZSet {
 		e.Loose, e.Least, e.Greatest = r.Uvarint(), bytes.Clone(r.Bytes()), bytes.Clone(r.Bytes())
 	}
 	return e
 }
 
-// newElementsHead returns the head of a new hash or sorted set.
+// newElementsHead returns the head of a new hash, set or sorted set.
 func newElementsHead(name []byte, t Type) *Head {
 	return &Head{Name: bytes.Clone(name), Type: t}
 }
 
-// hasElements reports whether h is the head of a hash or a sorted set.
-func (h *Head) hasElements() bool { return h.Type == TypeHash || h.Type == TypeZSet }
+// hasElements reports whether h is the head of a hash, a set or a sorted set.
+func (h *Head) hasElements() bool {
+	return h.Type == TypeHash || h.Type == TypeZSet || h.Type == TypeSet
+}
 
 // elementKind returns the kind of the keys that name the elements of h.
 func (h *Head) elementKind() byte {
@@ -264,9 +275,12 @@ func (tx *Tx) inOrder(h *Head, f func(name, record []byte) (bool, error)) (refus
 	if err != nil || refusal != nil {
 		return refusal, err
 	}
-	if h.Type == TypeZSet {
+	switch h.Type {
+	case TypeZSet:
 		err = sortMembers(all)
-	} else {
+	case TypeSet:
+		err = sortSet(h, all)
+	default:
 		err = sortFields(all)
 	}
 	for _, e := range all {
@@ -281,7 +295,7 @@ func (tx *Tx) inOrder(h *Head, f func(name, record []byte) (bool, error)) (refus
 	return nil, err
 }
 
-// scanElements runs HSCAN and ZSCAN. Redis answers a listpack as a whole; otherwise the
+// scanElements runs HSCAN, SSCAN and ZSCAN. Redis answers a listpack as a whole; otherwise the
 // scan is one in the order of hashes.
 func (tx *Tx) scanElements(argv [][]byte, t Type) (resp.Value, error) {
 	if refusal := checkCursor(argv); refusal != nil {
@@ -341,9 +355,9 @@ func (r *elementReply) scanned(a *elementScan, h *Head, name, record []byte) err
 		}
 	}
 	field := resp.Bulk(bytes.Clone(name))
-	if h.Type == TypeHash {
+	if h.Type != TypeZSet {
 		_, value, err := decodeField(record)
-		if a.noValues {
+		if a.noValues || h.Type == TypeSet {
 			r.add(field)
 		} else {
 			r.add(field, resp.Bulk(bytes.Clone(value)))
@@ -355,13 +369,13 @@ func (r *elementReply) scanned(a *elementScan, h *Head, name, record []byte) err
 	return err
 }
 
-// elementScan holds the arguments of HSCAN or ZSCAN.
+// elementScan holds the arguments of HSCAN, SSCAN or ZSCAN.
 type elementScan struct {
 	scanArgs
 	noValues bool
 }
 
-// parseElementScan reads the words of HSCAN and ZSCAN.
+// parseElementScan reads the words of HSCAN, SSCAN and ZSCAN.
 func parseElementScan(argv [][]byte, t Type) (a elementScan, refusal *resp.Value) {
 	words := [][]byte{argv[0], argv[2]}
 	// The first fault counts, and words has the options before the one at hand.
@@ -390,7 +404,7 @@ func parseElementScan(argv [][]byte, t Type) (a elementScan, refusal *resp.Value
 
 var errNoValues = resp.Err("ERR NOVALUES option can only be used in HSCAN")
 
-// checkCursor refuses the cursor of HSCAN and ZSCAN if it is none; Redis looks at the
+// checkCursor refuses the cursor of HSCAN, SSCAN and ZSCAN if it is none; Redis looks at the
 // options only once the key was found to hold the right type.
 func checkCursor(argv [][]byte) *resp.Value {
 	_, refusal := parseScan([][]byte{argv[0], argv[2]})

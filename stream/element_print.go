@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"millrace/command"
 )
 
 // printElementKey shows the rest of a key of an element; at is the start of the text. ok is
@@ -43,8 +45,11 @@ func printElement(kind byte, value []byte) (string, error) {
 
 // print shows the part of a head that t has.
 func (e *elementsHead) print(t Type) string {
-	if t == TypeHash {
+	switch t {
+	case TypeHash:
 		return fmt.Sprintf("large=%v", e.Large)
+	case TypeSet:
+		return fmt.Sprintf("large=%v integers=%d", e.Large, e.Integers)
 	}
 	return fmt.Sprintf("large=%v loose=%d least=%s greatest=%s", e.Large, e.Loose, printBound(e.Least), printBound(e.Greatest))
 }
@@ -59,6 +64,8 @@ func printBound(b []byte) string {
 // elementEncoding returns the answer of OBJECT ENCODING.
 func (h *Head) elementEncoding() string {
 	switch {
+	case h.isIntset():
+		return "intset"
 	case !h.Elements.Large:
 		return "listpack"
 	case h.Type == TypeZSet:
@@ -70,7 +77,7 @@ func (h *Head) elementEncoding() string {
 // elementRecords calls span for the keys of all elements of h.
 func (h *Head) elementRecords(span func(lo, hi []byte) error) error {
 	lo := append(slices.Clip(h.prefix), h.elementKind())
-	if err := span(lo, after(lo)); err != nil || h.Type == TypeHash {
+	if err := span(lo, after(lo)); err != nil || h.Type != TypeZSet {
 		return err
 	}
 	return span(h.scoreBounds(nil, nil))
@@ -134,6 +141,11 @@ func (c *elementCheck) add(h *Head, kind byte, rest, value []byte) error {
 	}
 	c.err.that(!c.seqs[seq] && seq > 0 && seq <= h.Added, "field %q has the number %d of %d, or another one has it", name, seq, h.Added)
 	c.err.that(h.Elements.Large || len(name) <= compactBytes && len(v) <= compactBytes, "field %q is too large for a listpack", name)
+	if h.Type == TypeSet {
+		_, isInteger := command.ParseInt(name)
+		c.err.that(len(v) == 0, "member %q has a value", name)
+		c.err.that(isInteger || seq > h.Elements.Integers, "member %q of an intset is no integer", name)
+	}
 	c.seqs[seq] = true
 	return err
 }
@@ -141,14 +153,14 @@ func (c *elementCheck) add(h *Head, kind byte, rest, value []byte) error {
 // empty reports whether nothing was read.
 func (c *elementCheck) empty() bool { return len(c.seqs)+len(c.members)+len(c.scored) == 0 }
 
-// finish verifies the collected elements of the hash or sorted set h.
+// finish verifies the collected elements of the hash, set or sorted set h.
 func (c *elementCheck) finish(h *Head) error {
 	err := c.err
 	err.that(h.Length > 0, "there are no elements")
 	err.that(h.Added >= h.Length, "%d elements were added, and there are %d", h.Added, h.Length)
-	if h.Type == TypeHash {
+	if h.Type != TypeZSet {
 		err.count("fields", h.Length, uint64(len(c.seqs)))
-		err.that(len(c.members)+len(c.scored) == 0, "a hash has members")
+		err.that(len(c.members)+len(c.scored) == 0, "it has members of a sorted set")
 	} else {
 		err.count("members", h.Length, uint64(len(c.members)))
 		err.count("members in the order of scores", h.Length, uint64(len(c.scored)))
@@ -156,7 +168,7 @@ func (c *elementCheck) finish(h *Head) error {
 		err.that(h.Elements.Loose < maxLoose, "%d removals since the bounds were exact", h.Elements.Loose)
 	}
 	most := compactFields
-	if h.Type == TypeZSet {
+	if h.Type != TypeHash && !h.isIntset() {
 		most = compactMembers
 	}
 	err.that(h.Elements.Large || h.Length <= uint64(most), "%d elements are too many for a listpack", h.Length)

@@ -19,7 +19,7 @@ var hlen = Command{
 	Run: func(tx *Tx, argv [][]byte) (resp.Value, error) { return tx.elementCount(argv[1], TypeHash) },
 }
 
-// elementCount returns the reply of HLEN and ZCARD.
+// elementCount returns the reply of HLEN, SCARD and ZCARD.
 func (tx *Tx) elementCount(name []byte, t Type) (resp.Value, error) {
 	h, refusal, err := tx.headOf(name, t)
 	switch {

@@ -41,6 +41,8 @@ func (t Type) String() string {
 		return "list"
 	case TypeHash:
 		return "hash"
+	case TypeSet:
+		return "set"
 	case TypeZSet:
 		return "zset"
 	}

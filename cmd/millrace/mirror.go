@@ -29,7 +29,7 @@ func mirrorCommand() *cobra.Command {
 		})
 	}
 	const ends = "Clients may write to its streams. Entries that it has not copied yet stay behind, and it cannot be resumed. " +
-		"The copies have no policies, filters, deadlines, idempotent IDs, or delayed or repeating entries. " +
+		"Only streams are copied. The copies have no policies, filters, deadlines, idempotent IDs, or delayed or repeating entries. " +
 		"Only a partitioned stream keeps its policies. " + groupsGoBack
 	return group("mirror", "Keep copies of the streams of another cluster, and take over from it",
 		mirrorCreateCommand(),

@@ -342,6 +342,8 @@ func (f *FileWriter) Write(k *Key) error {
 	case k.Elements != nil:
 		f.list(k)
 		return f.err
+	case k.Set != nil:
+		payload = EncodeSet(k.Set, false)
 	case k.Hash != nil:
 		payload = EncodeHash(k.Hash, false)
 	case k.ZSet != nil:

@@ -76,6 +76,8 @@ func describe(k *Key) string {
 		return k.Skipped
 	case k.Elements != nil:
 		return fmt.Sprintf("%s", slices.Collect(k.Elements))
+	case k.Set != nil:
+		return fmt.Sprintf("%s", slices.SortedFunc(slices.Values(k.Set), bytes.Compare))
 	case k.Hash != nil:
 		return fmt.Sprintf("%s", k.Hash)
 	case k.ZSet != nil:
@@ -107,7 +109,7 @@ func TestRecordedFiles(t *testing.T) {
 		want := map[string]string{
 			"text": "aaa in 0 until 4102444800000", "elsewhere": "7 in 1 until 0",
 			"hash": "[{a 1} {b x}]", "expiring": "[{a 1} {b 2}]", "zset": "1.5 +Inf",
-			"list": "[a 1]", "set": "set", "ints": "set",
+			"list": "[a 1]", "set": "[a b]", "ints": "[1 2]",
 			"stream": "[{1-1 [f a]} {3-1 [g c]}] at 2-1, 2 pending, 2 consumers",
 		}
 		maps.Copy(want, special)

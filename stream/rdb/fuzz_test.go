@@ -33,6 +33,9 @@ func FuzzRDBStream(f *testing.F) {
 			}
 			return
 		}
+		if v.Set != nil { // see FuzzSet
+			return
+		}
 		if v.Hash != nil || v.ZSet != nil {
 			sameCollection(t, v)
 			return

@@ -98,6 +98,7 @@ type Value struct {
 	Stream *Stream
 	List   [][]byte
 	Hash   []Field
+	Set    [][]byte
 	ZSet   []Member
 	Memory int // bytes that the value took of the budget; of a string, they may be missing
 }
@@ -129,6 +130,8 @@ func (r *reader) decode(kind byte) (v Value) {
 		v.Stream = r.stream(kind)
 	case typeList, typeListZiplist, typeListQuicklist, typeListNodes:
 		v.List = r.list(kind)
+	case typeSet, typeSetIntset, typeSetListpack:
+		v.Set = r.set(kind)
 	case typeHash, typeHashZiplist, typeHashListpack, typeHashMeta, typeHashListpackEx:
 		v.Hash = r.hash(kind)
 	case typeZSet, typeZSet2, typeZSetZiplist, typeZSetListpack:

@@ -28,6 +28,9 @@ var valueTypes = map[byte]valueType{
 	typeHashListpackEx:   {name: "hash", form: "8s"},
 	typeTemplateListpack: {name: "hash", form: "s"},
 	typeTemplateArray:    {name: "hash", form: "t"},
+	typeSet:              {name: "set", form: "(s)"},
+	typeSetIntset:        {name: "set", form: "s"},
+	typeSetListpack:      {name: "set", form: "s"},
 	typeZSet:             {name: "zset", form: "(sf)"},
 	typeZSet2:            {name: "zset", form: "(s8)"},
 	typeZSetZiplist:      {name: "zset", form: "s"},
@@ -38,9 +41,6 @@ var valueTypes = map[byte]valueType{
 	typeStream4:          {name: "stream", form: "(ss) nnn nnnnn (snnn (888n) (s88 (88))) nn (s (snn)) nn"},
 	typeStream5:          {name: "stream", form: "(ss) nnn nnnnn (snnn (888n) (s88 (88)) (88)) nn (s (snn)) nn"},
 
-	2:  {name: "set", form: "(s)", foreign: true},
-	11: {name: "set", form: "s", foreign: true},
-	20: {name: "set", form: "s", foreign: true},
 	7:  {name: "module", form: "nm", foreign: true},
 	22: {name: ExpiringHash, form: "(nss)", foreign: true}, // of the release candidates of Redis 7.4, as is 23
 	23: {name: ExpiringHash, form: "s", foreign: true},

@@ -154,6 +154,19 @@ var features = []feature{
 		shows: `XREADGROUP GROUP workers ann STREAMS KEY > => KEY,2-0,kind,paid,item,milk`,
 	},
 	{
+		// The sets have the slot of the stream, and keep their names.
+		name: "sets",
+		before: `SADD {sets}numbers 3 1 2
+			SADD {sets}words tea milk
+			EXPIRE {sets}words 3600`,
+		shows: `SMEMBERS {sets}numbers => 1,2,3
+			SMEMBERS {sets}words => tea,milk
+			TTL {sets}words => \d{4}`,
+		works: `SADD {sets}numbers 2 0 => 1
+			SPOP {sets}numbers 9 => 0,1,2,3
+			SREM {sets}words tea salt => 1`,
+	},
+	{
 		name:   "fence",
 		before: `XFENCE KEY 7`,
 		shows: `XADD KEY FENCE 6 * a b => FENCED .*

@@ -250,18 +250,19 @@ func TestImportWithoutPSYNC(t *testing.T) {
 	sameGroups()
 }
 
-// TestImportScansLargeValues imports a hash and a sorted set that are too large for DUMP, and a hash whose field expires.
+// TestImportScansLargeValues imports a hash, a set and a sorted set that are too large for DUMP, and a hash whose field expires.
 func TestImportScansLargeValues(t *testing.T) {
 	r := newImportRig(t)
 	source, from := startRedis(t, t.TempDir())
 	for i := range 600 {
 		do(t, source, "HSET", "hash", i, noise(10<<10))
+		do(t, source, "SADD", "set", noise(10<<10))
 		do(t, source, "ZADD", "zset", float64(i)/3, noise(10<<10))
 	}
 	do(t, source, "ZADD", "zset", "-inf", "least")
 	do(t, source, "EXPIRE", "hash", 3600)
-	r.run(0, `keys +2 `, from, "--scan")
-	r.run(0, `equal +2 `, "verify", from)
+	r.run(0, `keys +3 `, from, "--scan")
+	r.run(0, `equal +3 `, "verify", from)
 	if strings.Contains(source.Info(t.Context(), "commandstats").Val(), "cmdstat_dump:") {
 		t.Error("a large value was read with DUMP")
 	}

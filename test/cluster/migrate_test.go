@@ -68,7 +68,7 @@ func runLines(cl *redis.Client, format string, args ...any) error {
 func fillRedis(t *testing.T, cl *redis.Client) {
 	var large strings.Builder
 	for i := 1; i <= 1200; i++ {
-		fmt.Fprintf(&large, "XADD large %d-1 f %0500[1]d; HSET bighash f%[1]d %0500[1]d; ZADD bigzset %[1]d.1 %0300[1]d;", i)
+		fmt.Fprintf(&large, "XADD large %d-1 f %0500[1]d; HSET bighash f%[1]d %0500[1]d; ZADD bigzset %[1]d.1 %0300[1]d; SADD bigset %0500[1]d;", i)
 	}
 	err := runLines(cl, "%s"+`XGROUP CREATE large g 0; XREADGROUP GROUP g ann COUNT 900 STREAMS large >; XCLAIM large g bob 0 700-1; XREADGROUP GROUP g idle STREAMS large 0;
 		XTRIM large MAXLEN 1150; XDEL large 500-1 1200-1; EXPIRE large 9999; SET text v EX 9999; HSET hash a 1; ZADD zset inf a -0 b; XGROUP CREATE jobs g 0 MKSTREAM`, &large)

@@ -1,0 +1,136 @@
+package stream
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"millrace/command"
+	"millrace/resp"
+	"millrace/stream/rdb"
+)
+
+// A set is stored as a hash whose fields have no values (hash_format.go).
+//
+// Clients can see in which of three forms Redis keeps a set, so the head tracks that too. An intset has
+// only integers, in rising order. The first other member turns it into a listpack, which appends all further
+// members. A larger set is a hash table, without an order. So SADD s 2 1 x 0 gives 1 2 x 0.
+// The rules are those of setTypeAddAux in redis src/t_set.c.
+
+// compactIntegers is the greatest size of an intset. It is Redis's default.
+const compactIntegers = 512
+
+var errSetMemberTooLong = resp.Err(fmt.Sprintf("ERR a member of a set has at most %d bytes", maxElementBytes))
+
+// isIntset reports whether Redis would keep the value of h as an intset.
+func (h *Head) isIntset() bool {
+	return h.Type == TypeSet && !h.Elements.Large && h.Elements.Integers == h.Added
+}
+
+// mostCompact returns the greatest size of the set h in its present form.
+func (h *Head) mostCompact() uint64 {
+	if h.isIntset() {
+		return compactIntegers
+	}
+	return compactMembers
+}
+
+// checkSetMembers is checkNames for a command on a set.
+func checkSetMembers(argv [][]byte) *resp.Value {
+	refusal := checkNames(argv)
+	if refusal == &errElementTooLong {
+		return &errSetMemberTooLong
+	}
+	return refusal
+}
+
+// inSet reports whether the set h has a member. h may be nil.
+func (tx *Tx) inSet(h *Head, member []byte) (bool, error) {
+	if h == nil || h.Length == 0 {
+		return false, nil
+	}
+	_, ok, err := tx.fieldValue(h, member)
+	return ok, err
+}
+
+// addToSet adds a member that the set h lacks.
+func (tx *Tx) addToSet(h *Head, member []byte) error {
+	if _, isInteger := command.ParseInt(member); isInteger && h.isIntset() {
+		h.Elements.Integers++
+	}
+	h.Added++
+	h.Length++
+	if len(member) > compactBytes || h.Length > h.mostCompact() {
+		h.Elements.Large = true
+	}
+	tx.valueBuf = appendField(tx.valueBuf[:0], h.Added, nil)
+	if err := tx.putElement(h, member, tx.valueBuf); err != nil {
+		return fmt.Errorf("put the member %q of %q: %w", member, h.Name, err)
+	}
+	return nil
+}
+
+// dropFromSet removes a member that the set h has. The command ends with shrunk.
+func (tx *Tx) dropFromSet(h *Head, member []byte) error {
+	h.Length--
+	if err := tx.deleteElement(h, member); err != nil {
+		return fmt.Errorf("delete the member %q of %q: %w", member, h.Name, err)
+	}
+	return nil
+}
+
+// shrunk counts a modification of the set h, and removes the set if it is empty.
+func (tx *Tx) shrunk(h *Head) error {
+	tx.modified(h)
+	if h.Length == 0 {
+		return tx.remove(h)
+	}
+	return nil
+}
+
+// sortSet puts all members of the small set h into Redis's order.
+func sortSet(h *Head, all []element) error {
+	if err := sortFields(all); err != nil {
+		return err
+	}
+	n := 0
+	for ; n < len(all); n++ {
+		if seq, _, _ := decodeField(all[n].record); seq > h.Elements.Integers { // sortFields has checked the record
+			break
+		}
+	}
+	slices.SortFunc(all[:n], func(a, b element) int {
+		x, _ := command.ParseInt(a.name)
+		y, _ := command.ParseInt(b.name)
+		return cmp.Compare(x, y)
+	})
+	return nil
+}
+
+// dumpSet returns the payload of the set h. The error is rdb.ErrTooLarge if it exceeds the budget.
+func (tx *Tx) dumpSet(h *Head, budget rdb.Budget) (payload []byte, refusal *resp.Value, err error) {
+	var members [][]byte
+	refusal, err = tx.inOrder(h, func(member, _ []byte) (bool, error) {
+		members = append(members, bytes.Clone(member))
+		return true, budget.Element(member, 0)
+	})
+	if err != nil || refusal != nil {
+		return nil, refusal, err
+	}
+	return rdb.EncodeSet(members, h.isIntset()), nil, nil
+}
+
+// restoreSet is restoreHash for a set.
+func (tx *Tx) restoreSet(name []byte, members [][]byte, expireAtMS int64) error {
+	h := newElementsHead(name, TypeSet)
+	if err := tx.register(h); err != nil {
+		return err
+	}
+	for _, member := range members { // no two are equal
+		if err := tx.addToSet(h, member); err != nil {
+			return err
+		}
+	}
+	return tx.setDeadline(h, expireAtMS)
+}
