@@ -21,7 +21,7 @@ import (
 
 const (
 	positionPrefix = "millrace-import:"
-	// A transaction ends after batchCommands, or before its words have batchBytes. Millrace allows 1 MiB.
+	// A transaction ends after batchCommands, or before its words have batchBytes. Release 0.1 allows 1 MiB.
 	batchCommands = 1000
 	batchBytes    = 512 << 10
 )

@@ -132,11 +132,11 @@ type Limits struct {
 	// OVERLOADED. Default 10,000.
 	Blocked int
 	// MultiCommands is how many commands a MULTI may queue, and MultiBytes how many
-	// bytes; more are refused, and EXEC with them. Defaults 10,000 and 1 MiB.
+	// bytes; more are refused, and EXEC with them. Defaults 10,000 and 4 MiB.
 	MultiCommands int
 	MultiBytes    int
 	// Watched is how many keys a connection may watch at once; a WATCH of more is
-	// refused. MultiBytes bounds their bytes. Default 1,000.
+	// refused. Their names have at most 1 MiB, or MultiBytes if that is less. Default 1,000.
 	Watched int
 	// ReadAhead is how many reads that a client has sent together may share a call to a shard.
 	// Others wait for its answer. Default 256.
@@ -182,7 +182,7 @@ func (l Limits) withDefaults() Limits {
 	d(&l.WriteStall, 60*time.Second)
 	n(&l.Blocked, 10_000)
 	n(&l.MultiCommands, 10_000)
-	n(&l.MultiBytes, 1<<20)
+	n(&l.MultiBytes, call.MaxBytes)
 	n(&l.Watched, 1_000)
 	n(&l.ReadAhead, 256)
 	n(&l.FanOut, 10_000)

@@ -149,6 +149,23 @@ func TestMultiFaults(t *testing.T) {
 	}
 }
 
+// Celery stores a message in a MULTI after it has popped it, so a refusal would lose the task.
+func TestLargeMulti(t *testing.T) {
+	c := newRig(t, 1, nil).dial()
+	for _, tc := range []struct {
+		size         int
+		queued, want string
+	}{
+		{4<<20 - 100, "+QUEUED", "[:1, :1]"},
+		{4 << 20, "-ERR The transaction is larger than allowed", "-EXECABORT Transaction discarded because of previous errors."},
+	} {
+		c.want("MULTI", "+OK")
+		c.want("ZADD {q}index 1 tag", "+QUEUED")
+		c.want("HSET {q}unacked tag "+strings.Repeat("x", tc.size), tc.queued)
+		c.want("EXEC", tc.want)
+	}
+}
+
 func TestMultiBounds(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.MultiCommands, c.Limits.MultiBytes = 3, 1000 })
 	c := g.dial()

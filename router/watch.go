@@ -18,7 +18,10 @@ type watchedKey struct {
 	number int64
 }
 
-// textWatched refuses a WATCH of more keys than Limits.Watched, or bytes than MultiBytes.
+// maxWatchedBytes bounds the names of watched keys. They share a call with the commands of the transaction.
+const maxWatchedBytes = 1 << 20
+
+// textWatched refuses a WATCH of more keys or bytes than Limits.Watched allows.
 const textWatched = "ERR More keys are watched than allowed"
 
 // WATCH key [key …]
@@ -54,7 +57,7 @@ func (c *conn) watch(q *request, shard uint32, keys [][]byte) []byte {
 	switch {
 	case added == 0:
 		return encode(resp.OK, q.proto)
-	case len(c.session.watched)+added > c.r.lim.Watched || size > c.r.lim.MultiBytes:
+	case len(c.session.watched)+added > c.r.lim.Watched || size > min(maxWatchedBytes, c.r.lim.MultiBytes):
 		return errorReply(textWatched)
 	}
 	j, reply := q.ask(shard, call.Read, argv, forever)
