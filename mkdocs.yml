@@ -94,6 +94,7 @@ nav:
           - design/reads.md
           - design/storage.md
           - design/keyspace.md
+          - design/sets.md
           - design/streams.md
           - design/lists.md
           - design/queues.md

@@ -106,10 +106,13 @@ func needs(cmd *command.Command, argv [][]byte, n int) access {
 }
 
 // variable returns the access of a command whose options decide about it: SET reads the
-// old value only with GET.
+// old value only with GET, and BITFIELD writes only with SET or INCRBY.
 func variable(cmd *command.Command, argv [][]byte) access {
 	if cmd.Name == "set" && !slices.ContainsFunc(argv[min(3, len(argv)):], func(w []byte) bool { return command.IsWord(w, "GET") }) {
 		return write
+	}
+	if cmd.Name == "bitfield" && !slices.ContainsFunc(argv[min(2, len(argv)):], func(w []byte) bool { return command.IsWord(w, "SET") || command.IsWord(w, "INCRBY") }) {
+		return read
 	}
 	return read | write
 }

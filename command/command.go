@@ -111,6 +111,10 @@ type Command struct {
 	// GoesOn reports whether a command that has answered n may have stopped at the bound of one step.
 	// Then it is sent again, and the reply is the sum. Nil for commands that never do.
 	GoesOn func(argv [][]byte, n int64) bool
+	// Step is an internal command that does a bounded part of this one, with the same arguments. Outside MULTI it is sent
+	// instead. It answers an array: a number, and the words after the key for the next step unless it was the last.
+	// The reply is the sum of the numbers. Nil for most commands.
+	Step *Command
 }
 
 // IDs is a run of entry IDs among the words of a command. The command can be done in steps that

@@ -33,7 +33,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		q.last = true
 		c.answerBytes(q, nil)
 	case cmd == nil:
-		c.reject(q, []byte(unknownCommand(argv)))
+		c.reject(q, []byte(refuseUnknown(argv)))
 	case !c.session.authed && !cmd.Is(command.NoAuth) && !c.r.Open():
 		c.reject(q, []byte(textNoAuth))
 	case cmd.Level != 0 && !c.r.awaitLevel():
@@ -144,6 +144,10 @@ func (c *conn) runKeyed(q *request, argv [][]byte) {
 	}
 	if ids, ok := c.inSteps(cmd, argv); ok {
 		c.serially(q, func() []byte { return c.runIDsInSteps(q, shard, argv, ids) })
+		return
+	}
+	if cmd.Step != nil && (c.r.level == nil || c.r.level() >= cmd.Step.Level) {
+		c.serially(q, func() []byte { return runSteps(q, shard, argv) })
 		return
 	}
 	if cmd.GoesOn != nil && cmd.GoesOn(argv, math.MaxInt64) {

@@ -78,19 +78,18 @@ func usageOf(t *testing.T, cmd *command.Command) string {
 
 // pageGroups are the sections of the page: the groups of COMMAND DOCS.
 var pageGroups = []struct{ group, title string }{
-	{"stream", "Streams"}, {"generic", "Keys"}, {"string", "Strings"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"}, {"sorted-set", "Sorted sets"}, {"transactions", "Transactions"}, {"connection", "Connections"},
+	{"stream", "Streams"}, {"generic", "Keys"}, {"string", "Strings"}, {"bitmap", "Bits"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"}, {"sorted-set", "Sorted sets"}, {"transactions", "Transactions"}, {"connection", "Connections"},
 	{"cluster", "Cluster"}, {"server", "Server"}, {"scripting", "Scripts"},
 }
 
 // absent are commands of Redis that Millrace answers as unknown, with the reason.
-var absent = []struct{ names, why string }{
+var absent = []absentCommands{
 	{"HRANDFIELD", "no use of it is known; HSCAN and HKEYS name the fields"},
-	{"HEXPIRE HPEXPIRE HTTL HPERSIST HGETEX HSETEX HGETDEL", "a field has no time to live of its own"},
-	{"BZPOPMIN BZPOPMAX ZMPOP BZMPOP", "a stream with a group is the queue"},
-	{"ZUNION ZINTER ZDIFF ZUNIONSTORE ZINTERSTORE ZDIFFSTORE ZINTERCARD ZRANGESTORE ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "sorted sets are kept beside streams, and not computed with"},
-	{"SETBIT GETBIT BITCOUNT BITFIELD PFADD PFCOUNT GEOADD GEOSEARCH", "no bitmaps, HyperLogLogs or positions"},
+	{"BZPOPMIN BZPOPMAX", "a stream with a group is the queue"},
+	{"ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "sorted sets are kept beside streams, and not computed with"},
+	{"SETBIT GETBIT BITCOUNT PFADD PFCOUNT GEOADD GEOSEARCH", "no HyperLogLogs or positions; BITFIELD reads and writes bits"},
 	{"SUBSCRIBE UNSUBSCRIBE PSUBSCRIBE PUNSUBSCRIBE PUBLISH PUBSUB SSUBSCRIBE SUNSUBSCRIBE SPUBLISH", "nothing that is lost when nobody listens; XREAD BLOCK with $ is the durable form"},
-	{"SORT SORT_RO RESTORE-ASKING PFDEBUG PFSELFTEST SENTINEL", "nothing here to use them on"},
+	{"RESTORE-ASKING PFDEBUG PFSELFTEST SENTINEL", "nothing here to use them on"},
 }
 
 func commandsMarkdown(t *testing.T) string {
@@ -137,7 +136,7 @@ func commandsMarkdown(t *testing.T) string {
 	b.Write(examples)
 	b.WriteString("\n## Not there\n\nThese, and every other name, are answered with Redis's `ERR unknown command`; the connection lives on.\n\n" +
 		"| Commands | Why |\n|---|---|\n")
-	for _, a := range absent {
+	for _, a := range slices.Concat(absentData, absent) {
 		names := strings.Fields(a.names)
 		for _, n := range names {
 			if r.table[strings.ToLower(n)] != nil {

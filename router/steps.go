@@ -101,3 +101,27 @@ func (c *conn) runToEnd(q *request, shard uint32, argv [][]byte) []byte {
 		}
 	}
 }
+
+// runSteps runs a command in the writer, as the steps that command.Command.Step describes. For example, a
+// ZREMRANGEBYSCORE of 50,000 members takes five.
+func runSteps(q *request, shard uint32, argv [][]byte) []byte {
+	name, key := []byte(q.cmd.Step.Name), argv[1]
+	step, sum := append([][]byte{name}, argv[1:]...), int64(0)
+	for {
+		j, reply := q.ask(shard, kindOf(q.cmd), step, forever)
+		if reply != nil {
+			return failedStep(reply, sum > 0)
+		}
+		v, _, err := resp.ParseValue(j.res.Reply)
+		if err != nil || len(v.Elems) == 0 {
+			return errorReply(textInternal)
+		}
+		if sum += v.Elems[0].Int; len(v.Elems) == 1 {
+			return encode(resp.Int(sum), q.proto)
+		}
+		step = [][]byte{name, key}
+		for _, word := range v.Elems[1:] {
+			step = append(step, word.Str)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -87,5 +88,61 @@ func TestStepFails(t *testing.T) {
 			return fault{}
 		})
 		c.want("XDEL s 1-1 2-1 3-1", tc.want)
+	}
+}
+
+// fillSorted gives the sorted set z the members 0 to n-1, each with itself as its score.
+func fillSorted(c *client, n int) {
+	c.do("DEL z")
+	for from := 0; from < n; from += 1000 {
+		var line strings.Builder
+		for i := from; i < from+1000; i++ {
+			fmt.Fprintf(&line, " %d %[1]d", i)
+		}
+		c.want("ZADD z"+line.String(), ":1000")
+	}
+}
+
+func TestRemoveRangeInSteps(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c := g.dial()
+	for _, tc := range []struct {
+		members      int
+		line         string
+		steps        int
+		want, remain string
+	}{
+		{51_000, "ZREMRANGEBYSCORE z (0 50000", 5, ":50000", `["0", "50001"]`},
+		{11_000, "ZREMRANGEBYRANK z 1 10000", 1, ":10000", `["0", "10001"]`},
+		{21_000, "ZREMRANGEBYRANK z 1 20500", 3, ":20500", `["0", "20501"]`},
+		{11_000, "ZREMRANGEBYRANK z -99999 -3", 2, ":10998", `["10998", "10999"]`},
+		{11_000, "ZREMRANGEBYRANK z -10999 -2", 2, ":10998", `["0", "10999"]`},
+		{11_000, "ZREMRANGEBYRANK z 2 99999", 2, ":10998", `["0", "1"]`},
+		{11_000, "ZREMRANGEBYSCORE z -inf +inf", 1, ":11000", "[]"},
+	} {
+		fillSorted(c, tc.members)
+		before := len(g.cl.applied(0))
+		c.send(tc.line, "ZRANGE z 0 1")
+		if got, remain, steps := c.recv(), c.recv(), len(g.cl.applied(0))-before; got != tc.want || remain != tc.remain || steps != tc.steps {
+			t.Errorf("%s: %s in %d steps, and %s remain", tc.line, got, steps, remain)
+		}
+	}
+	fillSorted(c, 11_000)
+	c.want("MULTI", "+OK")
+	c.want("ZREMRANGEBYSCORE z 1 +inf", "+QUEUED")
+	if got := c.do("EXEC"); !strings.Contains(got, "more than 10000 elements") {
+		t.Errorf("EXEC answers %s", got)
+	}
+	c.want("ZCARD z", ":11000")
+}
+
+// A replica of release 0.1 would halt at a step.
+func TestRemoveRangeBelowItsLevel(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return 2 } })
+	c := g.dial()
+	c.want("ZADD z 1 a 2 b", ":2")
+	c.want("ZREMRANGEBYSCORE z 1 1", ":1")
+	if all := g.cl.applied(0); !strings.Contains(all[len(all)-1], "ZREMRANGEBYSCORE") {
+		t.Errorf("the shard got %s", all[len(all)-1])
 	}
 }

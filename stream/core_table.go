@@ -130,6 +130,8 @@ var all = []*Command{
 	&zrangebyscore,
 	&zrank,
 	&zrem,
+	&zremRanks,
+	&zremScores,
 	&zremrangebyrank,
 	&zremrangebyscore,
 	&zrevrange,
@@ -140,6 +142,8 @@ var all = []*Command{
 	&zscore,
 	// strings
 	&appendCmd,
+	&bitfield,
+	&bitfieldRO,
 	&decr,
 	&decrby,
 	&delex,

@@ -16,6 +16,7 @@ import (
 // values with about as many records as are deleted one by one, and "{members}" for 1,000 elements.
 var keyWorkLines = map[string][]string{
 	"append":           {"APPEND k v", "APPEND new v"},
+	"bitfield":         {"BITFIELD k SET u8 0 1 INCRBY u8 8 1", "BITFIELD new SET u8 0 1"},
 	"copy":             {"COPY s new", "COPY h edge0 REPLACE"},
 	"decr":             {"DECR n"},
 	"decrby":           {"DECRBY n 5"},
@@ -72,6 +73,8 @@ var keyWorkLines = map[string][]string{
 	"zrem":             {"ZREM z {members}"},
 	"zremrangebyrank":  {"ZREMRANGEBYRANK z 5000 14999", "ZREMRANGEBYRANK z 0 -1", "ZREMRANGEBYRANK z 1 -1"},
 	"zremrangebyscore": {"ZREMRANGEBYSCORE z 1 9999", "ZREMRANGEBYSCORE z 1 15000", "ZREMRANGEBYSCORE z -inf +inf"},
+	"_zremranks":       {"_ZREMRANKS z 4000 -4000", "_ZREMRANKS z 1 -1"},
+	"_zremscores":      {"_ZREMSCORES z 1 +inf"},
 	"_cleanup":         {"_CLEANUP"},
 	"_expire":          {"_EXPIRE"},
 	"_flush":           {"_FLUSH"},

@@ -7,7 +7,7 @@ import (
 
 // ZREMRANGEBYSCORE key min max: removes the members of the sorted set at key with scores from min to
 // max, and answers how many there were. All of them go at once, however many they are; otherwise one
-// command removes at most maxElements.
+// command removes at most maxElements. Outside MULTI, the router sends steps instead (zset_zremstep.go).
 var zremrangebyscore = Command{
 	Command: command.Command{
 		Name: "zremrangebyscore", Arity: 4, Flags: command.Write,
@@ -17,13 +17,14 @@ var zremrangebyscore = Command{
 		Since:      "1.2.0", Group: "sorted-set",
 		Summary:    "Removes the members of a sorted set in a range of scores.",
 		Complexity: "O(M log N) for M members of N; O(1) for all.",
+		Step:       &zremScores.Command,
 		Check: func(argv [][]byte) *resp.Value {
 			_, refusal := parseScoreRange(argv[2], argv[3])
 			return refusal
 		},
 	},
 	Work: rangeWork,
-	Run:  runZRemRangeByScore,
+	Run:  func(tx *Tx, argv [][]byte) (resp.Value, error) { return (&rangeRemoval{tx: tx}).byScore(argv) },
 }
 
 // ZREMRANGEBYRANK key start stop: as ZREMRANGEBYSCORE, by ranks.
@@ -36,35 +37,46 @@ var zremrangebyrank = Command{
 		Since:      "2.0.0", Group: "sorted-set",
 		Summary:    "Removes the members of a sorted set in a range of ranks.",
 		Complexity: "O(S + M log N) for M members of N, with S between them and the nearer end; O(1) for all.",
+		Step:       &zremRanks.Command,
 		Check: func(argv [][]byte) *resp.Value {
 			_, _, refusal := parseRanks(argv[2], argv[3])
 			return refusal
 		},
 	},
 	Work: rangeWork,
-	Run:  runZRemRangeByRank,
+	Run:  func(tx *Tx, argv [][]byte) (resp.Value, error) { return (&rangeRemoval{tx: tx}).byRank(argv) },
 }
 
-func runZRemRangeByScore(tx *Tx, argv [][]byte) (resp.Value, error) {
-	r, refusal := parseScoreRange(argv[2], argv[3])
+// rangeRemoval removes a range of members from a sorted set.
+type rangeRemoval struct {
+	tx *Tx
+	// partial lets it stop at the bound of one step. Otherwise a larger range is refused.
+	partial bool
+	stopped bool  // whether it has left members of the range
+	length  int64 // of the sorted set before
+	taken   taken
+}
+
+func (r *rangeRemoval) byScore(argv [][]byte) (resp.Value, error) {
+	scores, refusal := parseScoreRange(argv[2], argv[3])
 	if refusal != nil {
 		return *refusal, nil
 	}
-	return tx.removeRange(argv[1], func(h *Head, t *taken) (bool, *resp.Value, error) {
-		if r.all(h) {
+	return r.remove(argv[1], func(h *Head) (bool, *resp.Value, error) {
+		if scores.all(h) {
 			return true, nil, nil
 		}
-		refusal, err := tx.eachMember(h, r, false, t.add)
+		refusal, err := r.tx.eachMember(h, scores, false, r.take)
 		return false, refusal, err
 	})
 }
 
-func runZRemRangeByRank(tx *Tx, argv [][]byte) (resp.Value, error) {
+func (r *rangeRemoval) byRank(argv [][]byte) (resp.Value, error) {
 	start, stop, refusal := parseRanks(argv[2], argv[3])
 	if refusal != nil {
 		return *refusal, nil
 	}
-	return tx.removeRange(argv[1], func(h *Head, t *taken) (bool, *resp.Value, error) {
+	return r.remove(argv[1], func(h *Head) (bool, *resp.Value, error) {
 		from, to, ok := rankRange(start, stop, h.Length)
 		if !ok {
 			return false, nil, nil
@@ -72,14 +84,26 @@ func runZRemRangeByRank(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if from == 0 && to == int64(h.Length)-1 {
 			return true, nil, nil
 		}
-		_, refusal, err := tx.eachRank(h, from, to, t.add)
+		_, refusal, err := r.tx.eachRank(h, from, to, r.take)
 		return false, refusal, err
 	})
 }
 
-// removeRange removes the members that take has put into t, or all, and answers how many
-// there were.
-func (tx *Tx) removeRange(name []byte, take func(h *Head, t *taken) (all bool, refusal *resp.Value, err error)) (resp.Value, error) {
+// take takes a member, and reports whether there may be more.
+func (r *rangeRemoval) take(score float64, member []byte) (bool, error) {
+	t := &r.taken
+	if r.partial {
+		r.tx.walked-- // because the step has its own bound for these; only the members before the range count
+		if r.stopped = len(t.members) == maxElements || t.bytes+t.keyBytes+len(member) > maxStepBytes; r.stopped {
+			return false, nil
+		}
+	}
+	return t.add(score, member)
+}
+
+// remove removes the members that find has taken, or all, and answers how many there were.
+func (r *rangeRemoval) remove(name []byte, find func(h *Head) (all bool, refusal *resp.Value, err error)) (resp.Value, error) {
+	tx := r.tx
 	h, refusal, err := tx.headOf(name, TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
@@ -87,19 +111,18 @@ func (tx *Tx) removeRange(name []byte, take func(h *Head, t *taken) (all bool, r
 	case h == nil:
 		return resp.Int(0), nil
 	}
-	t := taken{left: -1, keyBytes: len(h.prefix)}
-	all, refusal, err := take(h, &t)
+	r.length, r.taken = int64(h.Length), taken{left: -1, keyBytes: len(h.prefix)}
+	all, refusal, err := find(h)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}
 	if all {
-		n := h.Length
 		tx.modified(h)
-		return resp.Int(int64(n)), tx.remove(h)
+		return resp.Int(r.length), tx.remove(h)
 	}
-	refusal, err = tx.dropTaken(h, &t)
+	refusal, err = tx.dropTaken(h, &r.taken)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}
-	return resp.Int(int64(len(t.members))), nil
+	return resp.Int(int64(len(r.taken.members))), nil
 }

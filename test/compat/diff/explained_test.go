@@ -88,6 +88,23 @@ var explained = []difference{
 	},
 	{
 		before:  v72,
+		command: regexp.MustCompile(`(?i)^(SMEMBERS|SSCAN) `),
+		alike:   unordered,
+		reason:  "Before 7.2, only a set of integers has an order.",
+	},
+	{
+		restored: true,
+		command:  regexp.MustCompile(`(?i)^(SMEMBERS|SSCAN) `),
+		alike:    unordered,
+		reason:   "RESTORE sorts the leading integers of a set here, also those of a listpack.",
+	},
+	{
+		command: regexp.MustCompile(`(?i)^(SPOP|SRANDMEMBER) `),
+		alike:   unordered,
+		reason:  "Random members have no order.",
+	},
+	{
+		before:  v72,
 		command: regexp.MustCompile(`(?i)^Z`),
 		alike:   doubles,
 		reason:  "Since 7.2 a double has no more digits than it takes, and a whole one no exponent.",
@@ -113,7 +130,7 @@ var explained = []difference{
 	},
 	{
 		before:  v82,
-		command: regexp.MustCompile(`(?i)^[HZ]SCAN `),
+		command: regexp.MustCompile(`(?i)^[HSZ]SCAN `),
 		alike: func(ours, theirs *resp.Value) {
 			refused := func(v *resp.Value) bool { return v.String() == "-ERR invalid cursor" }
 			if refused(ours) != refused(theirs) {

@@ -93,6 +93,7 @@ const (
 	listKey
 	secondListKey
 	hashKey
+	setKey
 	zsetKey
 	allPerTag
 )
@@ -329,6 +330,8 @@ func rules() []rule {
 		{4, v50, (*gen).stringPart},
 		{5, v84, (*gen).stringIf},
 		{4, v50, (*gen).hashes},
+		{4, v50, (*gen).sets},
+		{2, v50, (*gen).bitfield},
 		{8, v50, (*gen).zsets},
 		{8, v50, (*gen).lists},
 		{2, v50, (*gen).multi},
@@ -405,7 +408,7 @@ func (g *gen) option() string {
 // sane replaces the arguments of a command that would make it wait, or make its reply
 // depend on milliseconds.
 func (g *gen) sane(words []string) []string {
-	words = slices.Clone(words)
+	words = g.saneSets(slices.Clone(words))
 	if ofElements(words[0]) {
 		words = g.saneElements(words)
 	}

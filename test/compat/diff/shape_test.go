@@ -71,6 +71,8 @@ var shapeLines = []string{
 	"SET {s}str y NX", "TTL {s}str", "TYPE {s}a", "TYPE {s}none", "EXPIRE {s}str 10", "KEYS nosuch*", "RANDOMKEY", "SCAN 0 MATCH nosuch", "EXISTS {s}a", "DUMP {s}none",
 	"RPUSH {s}l a b c", "LRANGE {s}l 0 -1", "LINDEX {s}l 9", "LPOS {s}l x", "LPOS {s}l a COUNT 1", "LPOP {s}l 1", "LPOP {s}none", "LPOP {s}none 1", "RPOPLPUSH {s}none {s}l",
 	"HSET {s}h f v g 1", "HGETALL {s}h", "HGETALL {s}none", "HGET {s}h none", "HMGET {s}h f none", "HKEYS {s}h", "HSCAN {s}h 0", "HINCRBYFLOAT {s}h g 1.5",
+	"SADD {s}m a", "SMEMBERS {s}m", "SMEMBERS {s}none", "SMISMEMBER {s}m a b", "SSCAN {s}m 0", "SRANDMEMBER {s}m 2", "SRANDMEMBER {s}none", "SPOP {s}m 2",
+	"SPOP {s}none", "SPOP {s}none 1", "BITFIELD {s}bits OVERFLOW FAIL SET u2 0 9 GET u2 0",
 	"ZADD {s}z 1 a 2 b 3 c", "ZADD {s}z INCR 1 a", "ZADD {s}z NX INCR 1 a", "ZRANGE {s}z 0 -1", "ZRANGE {s}z 0 -1 WITHSCORES", "ZRANGE {s}none 0 -1 WITHSCORES",
 	"ZSCORE {s}z a", "ZSCORE {s}z none", "ZMSCORE {s}z a none", "ZRANK {s}z a", "ZRANK {s}z none", "ZSCAN {s}z 0", "ZINCRBY {s}z 1 a", "ZCOUNT {s}z 0 9",
 	"ZPOPMIN {s}z", "ZPOPMAX {s}z 1", "ZPOPMIN {s}none", "OBJECT ENCODING {s}z",
