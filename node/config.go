@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/internal/database"
 	"millrace/internal/tier"
 	"millrace/internal/version"
 	"millrace/node/census"
@@ -107,6 +108,8 @@ type Config struct {
 	// KeyspaceScope is "cluster" or "node": whether DBSIZE, SCAN, KEYS and RANDOMKEY answer for the
 	// whole cluster, or for the shards that this node leads, as cluster-aware clients expect.
 	KeyspaceScope string
+	// DefaultDB is the database in which the connections of clients start, from 0 to 15.
+	DefaultDB int
 	// Locality says where the node runs, from the largest place to the smallest: "region=eu,zone=a". The
 	// replicas of a shard are spread over the places. See placement.CheckLocality.
 	Locality string
@@ -217,6 +220,9 @@ func (c Config) Validate() error {
 	}
 	if !slices.Contains(router.Scopes, c.KeyspaceScope) {
 		return badSetting("keyspace-scope", "%q is not one of %s", c.KeyspaceScope, strings.Join(router.Scopes, ", "))
+	}
+	if c.DefaultDB < 0 || c.DefaultDB >= database.Count {
+		return badSetting("default-db", "%d is not between 0 and %d", c.DefaultDB, database.Count-1)
 	}
 	if err := CheckStreamPolicies(c.StreamPolicies); err != nil {
 		return badSetting(policiesName, "%v", err)

@@ -10,6 +10,7 @@ import (
 
 	"millrace/internal/version"
 	"millrace/router"
+	"millrace/stream"
 )
 
 // keyCountTimeout limits the count of one replica's keys. Counting is quick, because the
@@ -24,18 +25,18 @@ type infoSource struct {
 	memoryBytes int64
 }
 
-// ledKeys returns the number of keys in the shards that this node leads, and how many of
-// those expire. The sum over all nodes is then the number of all keys, as in Redis Cluster.
-func (i *infoSource) ledKeys() (keys, expires int64) {
+// ledKeys counts the keys in the shards that this node leads. The sum over all nodes is then the number of all keys,
+// as in Redis Cluster.
+func (i *infoSource) ledKeys() *stream.KeyCounts {
+	var counts stream.KeyCounts
 	for _, id := range i.replicas.ledShards() {
 		ctx, cancel := context.WithTimeout(context.Background(), keyCountTimeout)
 		if v, err := i.shards.readReplica(ctx, id, "_KEYSPACE"); err == nil {
-			keys += v.Elems[0].Int
-			expires += v.Elems[1].Int
+			counts.Add(v)
 		}
 		cancel()
 	}
-	return keys, expires
+	return &counts
 }
 
 // resetStats starts the counters that info returns from zero.
@@ -68,9 +69,7 @@ func (i *infoSource) fields(section string) []router.InfoField {
 			field("keyspace_hits", int64(i.replicas.counts.lookups.Hits())), field("keyspace_misses", int64(i.replicas.counts.lookups.Misses())),
 		}
 	case "keyspace":
-		if keys, expires := i.ledKeys(); keys > 0 {
-			return []router.InfoField{{Name: "db0", Value: fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", keys, expires)}}
-		}
+		return router.KeyspaceInfo(i.ledKeys())
 	case "millrace":
 		halted := i.replicas.halted()
 		out := []router.InfoField{

@@ -8,9 +8,12 @@ import (
 	"strconv"
 	"sync"
 
+	"millrace/internal/database"
 	"millrace/internal/input"
+	"millrace/internal/level"
 	"millrace/placement"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 // Upgrade is the answer to MILLRACE UPGRADE: how far the nodes are with a new version.
@@ -83,7 +86,36 @@ func (up *upgrades) finalize(ctx context.Context) error {
 	if err := up.askVersions(ctx, m); err != nil {
 		return err
 	}
+	if m.Level+1 == level.Three {
+		if err := up.checkPrefixes(ctx); err != nil {
+			return err
+		}
+	}
 	return up.shards.changeMap(ctx, "LEVEL.SET", fmt.Sprint(m.Level+1), release())
+}
+
+// checkPrefixes returns an error if a key has the prefix of a numbered database. At level 3 it would leave database 0.
+func (up *upgrades) checkPrefixes(ctx context.Context) error {
+	for db := database.Number(1); db < database.Count; db++ {
+		shard, ok := up.shards.shardOf(db.Key(nil))
+		if !ok {
+			return errNoCluster
+		}
+		for cursor := ""; cursor != "0"; {
+			v, err := up.shards.readLeader(ctx, shard, "_SLOTNAMES", fmt.Sprint(db.Slot()), cmp.Or(cursor, "0"), fmt.Sprint(stream.MaxSlotStep))
+			if err != nil {
+				return fmt.Errorf("look for keys with the prefix %s: %w", db.Key(nil), err)
+			}
+			for _, name := range v.Elems[1].Elems {
+				if database.Of(name.Str) == db {
+					return fmt.Errorf("the key %.128q has the prefix that level 3 keeps for database %d: rename or delete all keys that begin with %s",
+						name.Str, db, db.Key(nil))
+				}
+			}
+			cursor = string(v.Elems[0].Str)
+		}
+	}
+	return nil
 }
 
 // askVersions returns an error unless each node answers and serves the level after that of m.

@@ -295,10 +295,10 @@ func (c *conn) describe() string {
 	if flags == "" {
 		flags = "N"
 	}
-	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=0 sub=0 psub=0 ssub=0 multi=%d watch=%d "+
+	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d sub=0 psub=0 ssub=0 multi=%d watch=%d "+
 		"qbuf=%d qbuf-free=0 argv-mem=%d multi-mem=%d rbs=0 rbp=0 obl=0 oll=%d omem=%d tot-mem=%d events=r cmd=%s user=%s redir=-1 resp=%d lib-name=%s lib-ver=%s "+
 		"io-thread=0 tot-net-in=%d tot-net-out=%d tot-cmds=%d\n",
-		s.id, sock.addr, sock.laddr, sock.fd, s.name, (now-s.created)/1e9, (now-c.pipe.lastSeen.Load())/1e9, flags, s.queued.Load(), s.watching.Load(),
+		s.id, sock.addr, sock.laddr, sock.fd, s.name, (now-s.created)/1e9, (now-c.pipe.lastSeen.Load())/1e9, flags, s.db, s.queued.Load(), s.watching.Load(),
 		m.readBytes, m.inBytes, m.keptBytes, inFlight, m.outBytes, m.held(), last, s.as, s.proto, s.libName, s.libVer,
 		sock.bytesIn.Load(), sock.bytesOut.Load(), s.commands.Load())
 }

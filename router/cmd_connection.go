@@ -2,7 +2,6 @@ package router
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"time"
 
@@ -52,7 +51,7 @@ func connectionLines() []line {
 			"6.2.0 Without a version it only describes the connection."),
 		cmd("auth [username] password", -2, anyTime|command.NoAuth, "1.0.0", "Logs in.", runAuth).history(
 			"6.0.0 Takes a user's name before the password."),
-		cmd("select index:int", 2, loadingFast, "1.0.0", "Takes database 0, the only one.", runSelect),
+		cmd("select index:int", 2, loadingFast, "1.0.0", "Chooses a database: 0, which is sharded, or 1 to 15, each of which is one slot.", runSelect),
 		cmd("quit", -1, anyTime|command.NoAuth, "1.0.0", "Ends the connection after its reply.", runQuit),
 		cmd("reset", 1, anyTime|command.NoAuth, "6.2.0", "Makes the connection as new.", runReset),
 		cmd("readonly", 1, loadingFast, "3.0.0",
@@ -78,20 +77,6 @@ func runPing(c *conn, q *request, argv [][]byte) {
 // ECHO message
 func runEcho(c *conn, q *request, argv [][]byte) { c.answer(q, resp.Bulk(argv[1])) }
 
-// SELECT 0: a cluster has one database.
-func runSelect(c *conn, q *request, argv [][]byte) {
-	switch n, ok := command.ParseInt(argv[1]); {
-	case !ok:
-		c.refuse(q, textNotInt)
-	case n < math.MinInt32 || n > math.MaxInt32:
-		c.refuse(q, "ERR value is out of range, value must between -2147483648 and 2147483647")
-	case n != 0:
-		c.refuse(q, "ERR SELECT is not allowed in cluster mode")
-	default:
-		c.answer(q, resp.OK)
-	}
-}
-
 // QUIT
 func runQuit(c *conn, q *request, _ [][]byte) {
 	q.last = true
@@ -103,6 +88,7 @@ func runReset(c *conn, q *request, _ [][]byte) {
 	c.r.monitors.remove(c.pipe)
 	c.session.reset()
 	c.scope.asCluster = false
+	c.use(c.firstDatabase())
 	c.pipe.account(func(m *memUsage) { m.noEvict = false })
 	q.mute, q.proto = false, 2
 	c.answer(q, resp.Simple("RESET"))
@@ -189,7 +175,7 @@ func runHello(c *conn, q *request, argv [][]byte) {
 		resp.BulkString("version"), resp.BulkString(RedisVersion),
 		resp.BulkString("proto"), resp.Int(int64(h.proto)),
 		resp.BulkString("id"), resp.Int(int64(c.session.id)),
-		resp.BulkString("mode"), resp.BulkString("cluster"),
+		resp.BulkString("mode"), resp.BulkString(c.scope.mode()),
 		resp.BulkString("role"), resp.BulkString("master"),
 		resp.BulkString("modules"), resp.Array(),
 	))

@@ -93,17 +93,25 @@ func runInfo(c *conn, q *request, argv [][]byte) {
 	all := slices.Contains(names, "all") || slices.Contains(names, "everything")
 	byDefault := slices.Contains(names, "default")
 	var texts []string
-	var late func() // fills in the section that counts changes
+	var late []func() // fill in the sections that need answers of shards
 	for i := range infoSections {
 		s := &infoSections[i]
 		if !all && !(byDefault && s.byDefault) && !slices.Contains(names, s.name) {
 			continue
 		}
-		if at := len(texts); s.name == "persistence" && c.r.catchUp != nil && !q.inExec && len(c.pipe.written()) > 0 {
-			texts, late = append(texts, ""), func() { texts[at] = c.infoText(s) }
-			continue
+		at, text := len(texts), ""
+		switch {
+		case s.name == "persistence" && c.r.catchUp != nil && !q.inExec && len(c.pipe.written()) > 0:
+			late = append(late, func() {
+				c.awaitOwnWrites()
+				texts[at] = c.infoText(s)
+			})
+		case s.name == "keyspace" && c.session.db != 0 && !q.inExec:
+			late = append(late, func() { texts[at] = s.text(q.wholeKeyspace()) })
+		default:
+			text = c.infoText(s)
 		}
-		texts = append(texts, c.infoText(s))
+		texts = append(texts, text)
 	}
 	reply := func() resp.Value { return resp.Verbatim(strings.Join(texts, "\r\n")) }
 	if late == nil {
@@ -111,8 +119,9 @@ func runInfo(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	c.serially(q, func() []byte {
-		c.awaitOwnWrites()
-		late()
+		for _, fill := range late {
+			fill()
+		}
 		return encode(reply(), q.proto)
 	})
 }
@@ -123,6 +132,12 @@ func (c *conn) infoText(s *infoSection) string {
 	if s.name == "replication" {
 		fields = c.scope.setRole(fields)
 	}
+	c.scope.setMode(fields)
+	return s.text(fields)
+}
+
+// text returns the section with these fields.
+func (s *infoSection) text(fields infoFields) string {
 	var b strings.Builder
 	b.WriteString("# " + s.title + "\r\n")
 	for _, f := range fields {

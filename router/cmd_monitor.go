@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/database"
 	"millrace/resp"
 )
 
@@ -76,9 +77,9 @@ func (m *monitors) remove(p *pipeline) {
 }
 
 // show sends the monitors a command from addr that is about to run.
-func (m *monitors) show(addr string, argv [][]byte) {
+func (m *monitors) show(db database.Number, addr string, argv [][]byte) {
 	if list := m.all(); list != nil {
-		line := monitorLine(time.Now(), addr, withoutSecrets(argv))
+		line := monitorLine(time.Now(), db, addr, withoutSecrets(argv))
 		for _, p := range list {
 			p.push(line)
 		}
@@ -86,14 +87,14 @@ func (m *monitors) show(addr string, argv [][]byte) {
 }
 
 // monitorLine is the line about a command: +1700000000.000123 [0 127.0.0.1:4711] "GET" "a".
-func monitorLine(now time.Time, addr string, argv [][]byte) []byte {
+func monitorLine(now time.Time, db database.Number, addr string, argv [][]byte) []byte {
 	b := []byte{'+'}
 	b = strconv.AppendInt(b, now.Unix(), 10)
 	b = append(b, '.')
 	micros := strconv.Itoa(1_000_000 + now.Nanosecond()/1000)
 	b = append(b, micros[1:]...)
-	b = append(b, " [0 "...)
-	b = append(b, addr...)
+	b = strconv.AppendInt(append(b, " ["...), int64(db), 10)
+	b = append(append(b, ' '), addr...)
 	b = append(b, ']')
 	for _, w := range argv {
 		b = appendQuoted(append(b, ' '), w)

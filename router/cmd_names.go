@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/database"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
@@ -22,28 +23,27 @@ func nameLines() []line {
 			Since: since, Summary: summary, Complexity: complexity, Group: "generic",
 		}, run: run}
 	}
-	flush := func(usage, summary string) line {
-		l := cmd(usage, -1, "1.0.0", summary, "O(1) in every shard; compactions free the space later.", runFlush).
+	flush := func(usage, summary, complexity string) line {
+		l := cmd(usage, -1, "1.0.0", summary, complexity, runFlush).
 			inGroup("server").inCategories("keyspace", "write", "slow", "dangerous").
 			history("4.0.0 Takes `ASYNC`.", "6.2.0 Takes `SYNC`.")
 		l.cmd.Flags = command.Write
 		return l
 	}
-	const oneDatabaseOnly = "Refused: a cluster has one database."
+	const refused = "Refused: databases may be on different shards."
 	return []line{
-		flush("flushall async:[ASYNC|SYNC]", "Deletes every key of the cluster."),
-		flush("flushdb async:[ASYNC|SYNC]", "Deletes every key of the cluster, which has one database."),
+		flush("flushall async:[ASYNC|SYNC]", "Deletes every key of the cluster.", "O(1) in every shard; compactions free the space later."),
+		flush("flushdb async:[ASYNC|SYNC]", "Deletes every key of the database.", "O(N) for N keys in a shard with a numbered database, and O(1) in the others."),
 		cmd("keys pattern:pattern", 2, "1.0.0", "Lists the keys whose names match a pattern.", "O(N) for N keys in the cluster.", runKeys).
 			tips("nondeterministic_output_order").inCategories("keyspace", "read", "slow", "dangerous"),
 		cmd("randomkey", 1, "1.0.0", "Picks a key at random.", "O(S) for S shards.", runRandomKey).tips("nondeterministic_output"),
-		oneDatabase("move key db:int", 3, "1.0.0", oneDatabaseOnly),
-		oneDatabase("swapdb index1:int index2:int", 3, "4.0.0", oneDatabaseOnly),
+		acrossDatabases("move key db:int", 3, "1.0.0", refused),
+		acrossDatabases("swapdb index1:int index2:int", 3, "4.0.0", refused),
 	}
 }
 
-// oneDatabase is the line of a command that a server in cluster mode refuses, because it
-// has one database.
-func oneDatabase(usage string, arity int, since, summary string) line {
+// acrossDatabases is the line of a command that is refused, because it needs two databases.
+func acrossDatabases(usage string, arity int, since, summary string) line {
 	name, _, _ := strings.Cut(usage, " ")
 	cmd := command.Command{
 		Name: usage, Arity: arity, Flags: command.Write | command.Fast, Categories: []string{"keyspace", "write", "fast"},
@@ -55,8 +55,13 @@ func oneDatabase(usage string, arity int, since, summary string) line {
 	} else {
 		cmd.Keys = command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"}
 	}
-	text := "ERR " + strings.ToUpper(name) + " is not allowed in cluster mode"
-	return line{cmd: cmd, run: func(c *conn, q *request, _ [][]byte) { c.refuse(q, text) }}
+	return line{cmd: cmd, run: func(c *conn, q *request, _ [][]byte) {
+		why := " is not allowed in cluster mode"
+		if c.session.db != 0 {
+			why = " is not supported, because databases may be on different shards"
+		}
+		c.refuse(q, "ERR "+strings.ToUpper(name)+why)
+	}}
 }
 
 // FLUSHALL, FLUSHDB [ASYNC | SYNC]. Every shard removes its names in a record of its own,
@@ -67,16 +72,27 @@ func runFlush(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	if !c.r.flush {
-		c.refuse(q, "ERR "+strings.ToUpper(q.cmd.Name)+" is not allowed: it removes all data of the cluster. "+
+		whole := "cluster"
+		if q.db != 0 {
+			whole = "database"
+		}
+		c.refuse(q, "ERR "+strings.ToUpper(q.cmd.Name)+" is not allowed: it removes all data of the "+whole+". "+
 			"A node that is to allow it is started with --enable-flush, or with enable-flush in its configuration")
 		return
 	}
-	calls, refusal := c.r.everyShard("_FLUSH")
-	if refusal != "" {
-		c.refuse(q, refusal)
-		return
+	words := []string{"_FLUSH"}
+	inSteps := q.cmd.Name == "flushdb" && c.r.awaitLevel() && c.r.hasDatabases()
+	if inSteps {
+		words = []string{"_FLUSHDB", "0"}
 	}
-	c.spread(q, call.Write, calls, buildOK)
+	switch calls, refusal := c.r.databaseShards(q.db, words...); {
+	case refusal != "":
+		c.refuse(q, refusal)
+	case inSteps:
+		c.serially(q, func() []byte { return q.flushDatabase(calls) })
+	default:
+		c.spread(q, call.Write, calls, buildOK)
+	}
 }
 
 // buildOK answers OK if no part failed. If only some did, the reply does not say that nothing was
@@ -111,6 +127,9 @@ func runScan(c *conn, q *request, argv [][]byte) {
 		c.answer(q, resp.Array(resp.BulkString("0"), resp.Array()))
 		return
 	}
+	if q.db != 0 {
+		slot = q.db.Slot()
+	}
 	shard, refusal := c.r.locateSlot(slot)
 	if refusal != "" {
 		c.refuse(q, refusal)
@@ -133,6 +152,16 @@ func (r *Router) everyShard(words ...string) (calls []subcall, refusal string) {
 		calls = append(calls, subcall{s.ID, argv})
 	}
 	return calls, ""
+}
+
+// databaseShards is everyShard for the shards that hold a database.
+func (r *Router) databaseShards(db database.Number, words ...string) (calls []subcall, refusal string) {
+	calls, refusal = r.everyShard(words...)
+	if db == 0 || refusal != "" {
+		return calls, refusal
+	}
+	calls[0].shard, refusal = r.locateSlot(db.Slot())
+	return calls[:1], refusal
 }
 
 // KEYS pattern: the matching names of all shards that the connection sees. Each shard answers for one moment, and

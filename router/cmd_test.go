@@ -69,7 +69,7 @@ var connectionReplies = []struct{ line, want string }{
 	{"CLIENT REPLY x", "-ERR syntax error"},
 	{"CLIENT REPLY ON", "+OK"},
 	{"SELECT 0", "+OK"},
-	{"SELECT 1", "-ERR SELECT is not allowed in cluster mode"},
+	{"SELECT 16", "-ERR DB index is out of range"},
 	{"SELECT x", "-ERR value is not an integer or out of range"},
 	{"SELECT 00", "-ERR value is not an integer or out of range"},
 	{"SELECT 2147483648", "-ERR value is out of range, value must between -2147483648 and 2147483647"},

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"millrace/command"
+	"millrace/internal/database"
 	"millrace/internal/level"
 	"millrace/internal/partition"
 	"millrace/router/internal/merged"
@@ -66,6 +67,9 @@ func runXPartCreate(c *conn, q *request, argv [][]byte) {
 	n, refusal := c.r.parsePartitions(argv)
 	if !command.IsWord(argv[4], "BY") {
 		refusal = textSyntax
+	}
+	if database.Of(argv[2]) != 0 {
+		refusal = textNoPartitions
 	}
 	if refusal != "" {
 		c.refuse(q, refusal)

@@ -14,6 +14,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/account"
+	"millrace/internal/database"
 	"millrace/resp"
 )
 
@@ -76,6 +77,8 @@ type Config struct {
 	Shutdown func()
 	// KeyspaceScope is one of Scopes; default the first. CONFIG SET keyspace-scope changes it.
 	KeyspaceScope string
+	// DefaultDB is the database in which connections start, from 0 to 15.
+	DefaultDB int
 	// DataDir is shown in CONFIG GET dir.
 	DataDir string
 	// Account counts the memory of clients and bounds it. Default: one of 128 MiB.
@@ -211,6 +214,8 @@ func (c Config) check() error {
 		return fmt.Errorf("%w: no backend, map or leaders", ErrConfig)
 	case c.KeyspaceScope != "" && !slices.Contains(Scopes, c.KeyspaceScope):
 		return fmt.Errorf("%w: keyspace scope %q", ErrConfig, c.KeyspaceScope)
+	case c.DefaultDB < 0 || c.DefaultDB >= database.Count:
+		return fmt.Errorf("%w: default database %d", ErrConfig, c.DefaultDB)
 	case c.Limits.OutputSoftBytes > c.Limits.OutputHardBytes:
 		return fmt.Errorf("%w: the soft output limit %d is above the hard one %d", ErrConfig,
 			c.Limits.OutputSoftBytes, c.Limits.OutputHardBytes)

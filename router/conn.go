@@ -43,6 +43,7 @@ func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c.in = newReader(c.pipe, c.large, open)
 	c.routes = &rerouter{pipe: c.pipe, cache: &r.layouts, route: c.route}
 	c.out = &writer{pipe: c.pipe, large: c.large, routes: c.routes, observe: r.observe}
+	c.use(r.defaultDB)
 	return c
 }
 
@@ -141,7 +142,7 @@ func (c *conn) sweep() {
 func (c *conn) begin(cmd *command.Command, argv [][]byte) *request {
 	s := c.session
 	return &request{
-		c: c, cmd: cmd, argv: argv, proto: s.proto, start: c.r.now(), memory: memoryOf(argv),
+		c: c, cmd: cmd, argv: argv, proto: s.proto, db: s.db, start: c.r.now(), memory: memoryOf(argv),
 		mute: s.mute == muteAll || s.mute == muteSkipping,
 	}
 }
@@ -178,7 +179,7 @@ func (c *conn) answerEach(q *request, head []byte, n int, element func(i int) []
 }
 
 // refuse replies to q with an error.
-func (c *conn) refuse(q *request, text string) { c.answer(q, resp.Err(text)) }
+func (c *conn) refuse(q *request, text string) { c.answer(q, resp.Err(c.r.hintAtDatabases(text))) }
 
 // errorReply encodes an error; errors look the same in both protocol versions.
 func errorReply(text string) []byte { return encode(resp.Err(text), 2) }
@@ -215,6 +216,7 @@ func (c *conn) launch(q *request) {
 // addJob queues a job of q behind the connection's other jobs on its shard. c.pipe.mu is held.
 func (c *conn) addJob(q *request, j *job) {
 	j.req, j.Owner, j.Proto, j.SizeBytes = q, j, q.proto, int32(min(q.memory, math.MaxInt32))
+	q.envelop(j.Shard, j.Kind, j.Cmds)
 	j.Stale = c.session.readOnly && j.Kind == call.Read && !j.Multi && c.r.hosts(j.Shard)
 	if q.span != nil {
 		j.Trace = &q.span.Trace

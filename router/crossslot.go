@@ -89,8 +89,10 @@ func mayShareAPartition(queue []queued, watched []watchedKey) (may bool) {
 
 // textConfined refuses a transaction over several slots because of a command.
 func textConfined(word string) string {
-	return textCrossSlot + ". A transaction with " + word + " needs all its keys in one slot: give them the same {tag}, or do without MULTI"
+	return textCrossSlot + ". A transaction with " + word + " needs all its keys in one slot: " + adviceOneTag
 }
+
+const adviceOneTag = "give them the same {tag}, or do without MULTI"
 
 // textConfinedByPartitions is textConfined for a transaction with a partitioned stream, where a common tag does not help.
 func textConfinedByPartitions(word string) string {

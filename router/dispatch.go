@@ -46,8 +46,11 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		q.last = true
 		c.answerBytes(q, nil)
 	case c.forbidden(q): // and refused
+	case q.db != 0 && c.refusedInDatabase(q):
 	case cmd.Name == "xcfgset" && !c.r.tiered && stream.OptionsNeedTier(argv[2:]):
 		c.reject(q, []byte(textNoTier))
+	case c.session.tx != nil && selectsAnother(cmd, argv, q.db): // the commands behind it must not run here
+		c.reject(q, []byte(textSelectInMulti))
 	case c.session.tx != nil && !runsInMulti[cmd.Name]:
 		c.session.lastCmd.Store(cmd)
 		c.enqueue(q, argv)
@@ -60,7 +63,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 			q.span = c.r.trace(cmd, argv)
 		}
 		if !cmd.Is(command.Admin) && cmd.Name != "exec" {
-			c.r.monitors.show(c.sock.addr, argv)
+			c.r.monitors.show(c.session.db, c.sock.addr, argv)
 		}
 		c.route(q, argv)
 	}
@@ -69,6 +72,9 @@ func (c *conn) dispatch(argv [][]byte) *request {
 
 // route runs the handler of a command that has passed all checks.
 func (c *conn) route(q *request, argv [][]byte) {
+	if q.db != 0 {
+		argv = q.qualify(argv)
+	}
 	if run := c.r.handlers[q.cmd]; run != nil {
 		run(c, q, argv)
 	} else {
@@ -106,7 +112,7 @@ func (c *conn) reject(q *request, text []byte) {
 	q.cmd = nil // the reply is counted as an error, but not as a call
 	if cmd != nil && cmd.Name == "exec" {
 		c.session.endTx()
-		c.r.monitors.show(c.sock.addr, q.argv)
+		c.r.monitors.show(c.session.db, c.sock.addr, q.argv)
 		c.refuse(q, "EXECABORT Transaction discarded because of: "+strings.TrimPrefix(string(text), "ERR "))
 		return
 	}

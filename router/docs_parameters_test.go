@@ -21,7 +21,7 @@ var parameterNotes = map[string]string{
 	"client-query-buffer-limit":  "Bytes of commands that one client may have in flight.",
 	"cluster-enabled":            "`yes`, also on a single node.",
 	"daemonize":                  "`no`.",
-	"databases":                  "`1`.",
+	"databases":                  "`16`.",
 	"dir":                        "The directory of `--data`.",
 	"keyspace-scope":             "`cluster` or `node`: [the keys that DBSIZE and SCAN see](../how-to/applications.md#counting-keys-with-a-cluster-aware-client).",
 	"large-rate":                 "Bytes per second for [large commands and replies](../how-to/sizing.md#keep-small-commands-fast), such as `4mb`; 0 means no limit.",

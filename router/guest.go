@@ -56,6 +56,7 @@ func (r *Router) Connect(from netip.AddrPort, g Guest) (net.Conn, error) {
 		return nil, errors.New(cmp.Or(refusal, "TRYAGAIN The node is stopping."))
 	}
 	c.session.guest = &g
+	c.use(c.firstDatabase())
 	defer r.launch(c)
 	if g.User != "" {
 		if refusal := c.session.enter(u); refusal != "" {

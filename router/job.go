@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/database"
 	"millrace/internal/dispatch"
 	"millrace/internal/intent"
 	"millrace/internal/partition"
@@ -81,6 +82,7 @@ type serialJob struct {
 func (q *request) serialJob(shard uint32, kind call.Kind, argv [][]byte) *serialJob {
 	j := &serialJob{req: q}
 	j.Job = dispatch.Job{Owner: j, Shard: shard, Kind: kind, Cmds: [][][]byte{argv}, Proto: q.proto}
+	q.envelop(shard, kind, j.Cmds)
 	return j
 }
 
@@ -220,6 +222,9 @@ func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 	for _, argv := range cmds {
 		if slot, _, ok := intent.Address(argv); ok {
 			return t.ShardOf(slot)
+		}
+		if _, db := database.Unwrap(argv); db != 0 {
+			return t.ShardOf(db.Slot())
 		}
 		argv = partition.Inner(argv)
 		cmd, _ := stream.Lookup(argv)

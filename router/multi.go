@@ -5,6 +5,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/database"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
@@ -21,7 +22,8 @@ type transaction struct {
 
 type queued struct {
 	cmd  *command.Command
-	argv [][]byte
+	argv [][]byte // with the prefix of the database, and resolved
+	sent [][]byte // as the client has sent them
 	// denied is the refusal of a command that the user may not run any more.
 	denied string
 }
@@ -94,7 +96,7 @@ func runDiscard(c *conn, q *request, _ [][]byte) {
 // words are checked before.
 func (c *conn) enqueue(q *request, argv [][]byte) {
 	lim := &c.r.lim
-	argv = q.cmd.Resolved(argv)
+	argv = q.cmd.Resolved(q.db.Qualify(q.cmd, argv))
 	size := words(argv)
 	if len(c.session.tx.queue) >= lim.MultiCommands || c.session.tx.bytes+size > lim.MultiBytes {
 		*c.session.tx = transaction{broken: true}
@@ -102,7 +104,7 @@ func (c *conn) enqueue(q *request, argv [][]byte) {
 		c.refuse(q, "ERR The transaction is larger than allowed")
 		return
 	}
-	c.session.tx.queue = append(c.session.tx.queue, queued{cmd: q.cmd, argv: argv})
+	c.session.tx.queue = append(c.session.tx.queue, queued{cmd: q.cmd, argv: argv, sent: q.argv})
 	c.session.tx.bytes += size
 	c.session.tx.memory += memoryOf(argv)
 	c.session.noteKept()
@@ -124,12 +126,12 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		return
 	}
 	c.session.endTx()
-	defer c.r.monitors.show(c.sock.addr, q.argv)
+	defer c.r.monitors.show(q.db, c.sock.addr, q.argv)
 	if tx.broken {
 		c.refuse(q, "EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
-	shard, refusal := c.r.slotOf(tx.queue, watched)
+	shard, refusal := c.r.slotOf(q.db, tx.queue, watched)
 	spans := refusal == textCrossSlot
 	if spans {
 		refusal = c.r.refuseSlots(tx.queue, watched)
@@ -141,7 +143,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	if len(watched) > 0 {
 		for i := range tx.queue {
 			it := &tx.queue[i]
-			if it.denied = c.session.deniedLater(q, it.cmd, it.argv); it.denied == "" && (it.cmd.Name == "auth" || it.cmd.Name == "hello") {
+			if it.denied = c.session.deniedLater(q, it.cmd, it.sent); it.denied == "" && (it.cmd.Name == "auth" || it.cmd.Name == "hello") {
 				it.denied = textWatchedLogin
 			}
 		}
@@ -158,10 +160,10 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			c.answerBytes(q, nil)
 			return
 		}
-		it.denied = c.session.deniedLater(q, it.cmd, it.argv)
+		it.denied = c.session.deniedLater(q, it.cmd, it.sent)
 		c.r.stats.executed(it.cmd)
 		if !it.cmd.Is(command.Admin) {
-			c.r.monitors.show(c.sock.addr, it.argv)
+			c.r.monitors.show(q.db, c.sock.addr, it.sent)
 		}
 		if local[i] = c.runLocally(q, it); local[i] == nil {
 			cmds = append(cmds, it.argv)
@@ -281,7 +283,7 @@ func (c *conn) runLocally(q *request, it queued) []byte {
 	if it.forShard() {
 		return nil
 	}
-	sub := &request{c: c, cmd: it.cmd, proto: q.proto, start: q.start, inExec: true}
+	sub := &request{c: c, cmd: it.cmd, proto: q.proto, db: q.db, start: q.start, inExec: true}
 	if run := c.r.handlers[it.cmd]; run != nil {
 		run(c, sub, it.argv)
 	} else {
@@ -294,9 +296,12 @@ func (c *conn) runLocally(q *request, it queued) []byte {
 }
 
 // slotOf returns the shard of the one slot with all keys of a transaction, also the
-// watched ones, or a refusal. Without keys the shard is zero.
-func (r *Router) slotOf(queue []queued, watched []watchedKey) (shard uint32, refusal string) {
-	keys := make([][]byte, 0, len(watched)+len(queue))
+// watched ones, or a refusal. Without keys the shard is that of a numbered database, or zero.
+func (r *Router) slotOf(db database.Number, queue []queued, watched []watchedKey) (shard uint32, refusal string) {
+	keys := make([][]byte, 0, 1+len(watched)+len(queue))
+	if db != 0 {
+		keys = append(keys, db.Key(nil))
+	}
 	for _, w := range watched {
 		keys = append(keys, w.key)
 	}

@@ -117,6 +117,7 @@ func (q *request) runOnShard(shard uint32, kind call.Kind, pieces []piece) (fail
 	for i, pc := range pieces {
 		j.Cmds[i] = pc.Argv
 	}
+	q.envelop(shard, kind, j.Cmds)
 	if failed := q.gather([]*serialJob{j}, forever); failed != nil {
 		return failed
 	}

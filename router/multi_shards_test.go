@@ -83,8 +83,8 @@ func TestExecOverShardsRefusals(t *testing.T) {
 		t.Errorf("at level 2: %s", got)
 	}
 	active.Store(3)
-	c.wantExec("-"+textConfined("XADD with IFLAST or FENCE"), a+" * f v", b+" IFLAST 0-0 * f v")
-	c.wantExec("-"+textConfined("XCLAIM"), a+" * f v", "XCLAIM "+g.cl.key(1, 0)+" g c 0 1-1")
+	c.wantExec("-"+textConfined("XADD with IFLAST or FENCE")+textUseDatabase, a+" * f v", b+" IFLAST 0-0 * f v")
+	c.wantExec("-"+textConfined("XCLAIM")+textUseDatabase, a+" * f v", "XCLAIM "+g.cl.key(1, 0)+" g c 0 1-1")
 	c.wantExec("-"+textTooLong, a+" * f v", b+" * f v", "XADD "+strings.Repeat("k", 1<<16)+" * f v")
 	c.wantExec("-"+textPlanTooLarge, "XDEL "+g.cl.key(1, 0)+strings.Repeat(" 1", maxPieceWords), a+" * f v")
 	if records := slices.Concat(g.cl.applied(0), g.cl.applied(1)); len(records) > 0 {
@@ -175,7 +175,7 @@ func TestExecOnPartitions(t *testing.T) {
 		"XDEL orders "+strings.Join(ids[6:9], " "), "XTRIM orders MAXLEN 0")
 	c.wantExec("-"+textOnPartitions("XLEN"), "XLEN orders")
 	c.wantExec("[+stream]", "TYPE orders")
-	c.wantExec("-"+textConfined("GET"), "XADD orders * customer c1", "GET k")
+	c.wantExec("-"+textConfined("GET")+textUseDatabase, "XADD orders * customer c1", "GET k")
 
 	// Other commands may share the slot of one partition.
 	l := g.r.layouts.newest.Load().of([]byte("orders")).layout

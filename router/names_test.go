@@ -203,7 +203,7 @@ func TestRenameAndCopyOfTwoSlots(t *testing.T) {
 	c := g.dial()
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	for _, line := range []string{"RENAME A B", "RENAMENX A B", "COPY A B", "COPY A B FOO", "COPY A B DB 3", "XACKADD A g c IDS 1 1-1 add B * FIELDS 1 f v"} {
-		c.want(strings.NewReplacer(" A", " "+a, " B", " "+b).Replace(line), "-"+textCrossSlot)
+		c.want(strings.NewReplacer(" A", " "+a, " B", " "+b).Replace(line), "-"+textCrossSlot+textUseDatabase)
 	}
 	c.want("COPY {k}1 {k}2 FOO", "-ERR syntax error")
 	c.want("COPY {k}1 {k}2 DB 3", "-ERR DB index is out of range")

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/call"
+	"millrace/internal/database"
 	"millrace/internal/partition"
 	"millrace/stream"
 )
@@ -72,6 +73,7 @@ func (q *request) keyUses() (unchanged, changed []keyUse) {
 			uses = &changed
 		}
 		for _, words := range j.Cmds {
+			words, _ = database.Unwrap(words)
 			argv, _, wrapped := partition.Unwrap(words)
 			cmd, refusal := stream.Lookup(argv)
 			if cmd == nil || refusal != nil {

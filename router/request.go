@@ -4,6 +4,7 @@ import (
 	"millrace/acl"
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/database"
 )
 
 // request is one command of a client on its way to a reply. Requests of a connection
@@ -13,8 +14,9 @@ type request struct {
 	c     *conn
 	next  *request // guarded by c.pipe.mu
 	cmd   *command.Command
-	argv  [][]byte
+	argv  [][]byte // as the client has sent them
 	proto uint8
+	db    database.Number
 	mute  bool // CLIENT REPLY OFF or SKIP: count it, but send nothing
 	// inExec: the command is part of an EXEC; its reply is kept in reply, and it is
 	// never in the list.

@@ -19,6 +19,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/account"
+	"millrace/internal/database"
 	"millrace/internal/dispatch"
 	"millrace/internal/lobby"
 	"millrace/internal/throttle"
@@ -72,6 +73,7 @@ type Router struct {
 	shutdown   func()                                          // nil: SHUTDOWN is refused
 	trace      func(*command.Command, [][]byte) *call.Span     // may be nil
 	dir        string
+	defaultDB  database.Number
 
 	calls    *dispatch.Dispatcher // takes calls to the leaders of shards
 	table    command.Table
@@ -108,7 +110,7 @@ func New(cfg Config) (*Router, error) {
 		self:   cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, topology: cfg.Topology,
 		version: cmp.Or(cfg.Version, "dev"), info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush,
 		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
-		tiered: cfg.Tiered, conns: make(map[uint64]*conn),
+		tiered: cfg.Tiered, defaultDB: database.Number(cfg.DefaultDB), conns: make(map[uint64]*conn),
 	}
 	r.settings.logLevel = cmp.Or(cfg.LogLevel, new(slog.LevelVar))
 	r.settings.largeRate = cmp.Or(cfg.LargeRate, new(atomic.Int64))

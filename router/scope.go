@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"millrace/call"
+	"millrace/internal/database"
 	"millrace/internal/mutant"
 	"millrace/resp"
 	"millrace/stream"
@@ -26,6 +27,8 @@ import (
 //
 // Most cluster-aware clients ask for the topology on one connection and count on others. For
 // them, the keyspace scope "node" makes every connection see one node from the start.
+//
+// A connection in a numbered database sees one server, with only the keys of that database.
 
 // Scopes are the values of the parameter keyspace-scope: what a connection sees that has not
 // asked for the topology.
@@ -34,7 +37,7 @@ var Scopes = []string{"cluster", "node"}
 // clusterSource is what a scope needs from the router.
 type clusterSource interface {
 	awaitShards() bool
-	everyShard(words ...string) (calls []subcall, refusal string)
+	databaseShards(db database.Number, words ...string) (calls []subcall, refusal string)
 	clusterView() clusterView
 	findLeaders(v clusterView)
 }
@@ -43,8 +46,9 @@ type clusterSource interface {
 type scope struct {
 	cluster   clusterSource
 	sock      *socket
-	setting   *atomic.Int64 // keyspace-scope: an index in Scopes
-	asCluster bool          // the client has asked for the topology
+	setting   *atomic.Int64   // keyspace-scope: an index in Scopes
+	asCluster bool            // the client has asked for the topology
+	db        database.Number // of the session
 }
 
 // clusterView returns the cluster with the ports that this client can use: those for TLS if it
@@ -78,7 +82,7 @@ func (sc *scope) clusterView() clusterView {
 }
 
 // seesNode reports whether the connection sees one node of a cluster.
-func (sc *scope) seesNode() bool { return sc.asCluster || sc.setting.Load() != 0 }
+func (sc *scope) seesNode() bool { return sc.db == 0 && (sc.asCluster || sc.setting.Load() != 0) }
 
 // asksTopology returns the handler of a command that asks for the topology.
 func asksTopology(run handler) handler {
@@ -91,7 +95,7 @@ func asksTopology(run handler) handler {
 // seenShards returns a call of one command for each shard that the connection sees, or a
 // refusal.
 func (sc *scope) seenShards(words ...string) (calls []subcall, refusal string) {
-	calls, refusal = sc.cluster.everyShard(words...)
+	calls, refusal = sc.cluster.databaseShards(sc.db, words...)
 	if refusal != "" || !sc.seesNode() {
 		return calls, refusal
 	}

@@ -9,6 +9,7 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
+	"millrace/internal/database"
 )
 
 // sessionHost is what a session needs from its connection.
@@ -55,6 +56,7 @@ type session struct {
 	// The owner holds mu to change the fields below, and other goroutines hold it to read them.
 	mu              sync.Mutex
 	proto           uint8
+	db              database.Number
 	name            string
 	libName, libVer string
 	tracking        tracking

@@ -13,6 +13,7 @@ import (
 	"millrace/acl"
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/database"
 	"millrace/internal/input"
 )
 
@@ -119,7 +120,7 @@ var parameters = []parameter{
 	{name: "client-query-buffer-limit", get: func(r *Router) string { return strconv.Itoa(r.lim.InFlightBytes) }},
 	immutable("cluster-enabled", func(*Router) string { return "yes" }),
 	immutable("daemonize", func(*Router) string { return "no" }),
-	immutable("databases", func(*Router) string { return "1" }),
+	immutable("databases", func(*Router) string { return strconv.Itoa(database.Count) }),
 	immutable("dir", func(r *Router) string { return r.dir }),
 	choice("keyspace-scope", Scopes, func(s *settings) *atomic.Int64 { return &s.scope }),
 	{name: "large-rate", get: showLargeRate, parse: parseLargeRate},

@@ -91,6 +91,10 @@ func (w *writer) flush(done []*request) bool {
 		if !q.pushed {
 			w.observe(q, reply)
 		}
+		if q.failed && q.hangsUp(reply) {
+			last = true
+			break
+		}
 		last = last || q.last
 		if q.mute {
 			continue

@@ -162,7 +162,7 @@ func (x *xread) merge(proto uint8, parts []part) []byte {
 		}
 		at := x.parts[p].at
 		for i, key := range keys {
-			for len(at) > 0 && !bytes.Equal(x.Keys[at[0]], key) {
+			for len(at) > 0 && !bytes.Equal(x.q.db.Name(x.Keys[at[0]]), key) {
 				at = at[1:]
 			}
 			if len(at) == 0 {

@@ -70,6 +70,7 @@ func (b *Blocked) Ready(v kv.Reader, nowMS int64) (bool, error) {
 		return true, nil // so that it is answered with the refusal
 	}
 	tx := b.state.reading(v, nowMS)
+	tx.db = b.in.db
 	ready, err := b.finds(tx)
 	if err != nil || ready || !b.in.enveloped && !tx.metPartitioned {
 		return ready, err
@@ -93,6 +94,7 @@ func (b *Blocked) Read(v kv.Reader, nowMS int64) (resp.Value, error) {
 		return resp.Value{}, fmt.Errorf("stream: a blocked command that cannot be read was served")
 	}
 	tx := b.state.reading(v, nowMS)
+	tx.db = b.in.db
 	tx.lookups, tx.waited, tx.within = b.state.lookups, true, waitedBytes
 	out, err := tx.readChecked(&b.in, func() (resp.Value, error) {
 		a, err := b.rest(tx)

@@ -76,9 +76,14 @@ const endPlace place = kv.Slots << hashBits
 
 // eachName calls f on the names from a place on, up to the end of the shard's slots, in
 // order, until f returns false or an error. name is valid only during the call.
-func (tx *Tx) eachName(from place, f func(p place, name []byte) (bool, error)) (err error) {
+func (tx *Tx) eachName(from place, f func(p place, name []byte) (bool, error)) error {
+	return tx.eachNameUpTo(from, tx.lastSlot, f)
+}
+
+// eachNameUpTo is eachName, but ends with the slot last.
+func (tx *Tx) eachNameUpTo(from place, last uint16, f func(p place, name []byte) (bool, error)) (err error) {
 	lo := from.appendKey(nil)
-	first, hi := kv.SlotBounds(tx.firstSlot, tx.lastSlot)
+	first, hi := kv.SlotBounds(tx.firstSlot, min(last, tx.lastSlot))
 	if string(lo) < string(first) {
 		lo = first
 	}

@@ -21,12 +21,15 @@ import (
 //	+---------+------------------------------------------------------------------------+
 //	| + 64    | any of these, and then: partitions uvarint                             |
 //	+---------+------------------------------------------------------------------------+
+//	| + 32    | any of these, and then, of its numbered database: names, expires       |
+//	+---------+------------------------------------------------------------------------+
 //
 // An empty section has no record.
 type section struct {
 	slot       uint16 // under which its system keys stand
 	names      uint64
-	partitions uint64 // of these names
+	partitions uint64   // of these names
+	database   KeyCount // those of these names that are in a numbered database
 	deadlines  timetable
 	agenda     timetable
 	cleanups   uint64 // groups that _CLEANUP has to look at
@@ -39,6 +42,8 @@ const (
 	sectionVersionAgenda = 2
 	// sectionPartitions is added to the version while the section has partitions.
 	sectionPartitions = 64
+	// sectionDatabase is added while the section has names of a numbered database.
+	sectionDatabase = 32
 )
 
 func (s *section) encode() []byte {
@@ -55,6 +60,10 @@ func (s *section) encode() []byte {
 		b[0] |= sectionPartitions
 		b = binary.AppendUvarint(b, s.partitions)
 	}
+	if s.database.Keys > 0 {
+		b[0] |= sectionDatabase
+		b = appendUvarints(b, s.database.Keys, s.database.Expires)
+	}
 	return b
 }
 
@@ -63,6 +72,7 @@ func decodeSection(slot uint16, b []byte) (*section, error) {
 	r := readRecord(b)
 	v := r.U8()
 	v, partitions := v&^sectionPartitions, v&sectionPartitions != 0
+	v, numbered := v&^sectionDatabase, v&sectionDatabase != 0
 	if v != sectionVersion && v != sectionVersionAgenda {
 		return nil, fmt.Errorf("stream: section record has version %d: not known here", v)
 	}
@@ -72,6 +82,9 @@ func decodeSection(slot uint16, b []byte) (*section, error) {
 	}
 	if partitions {
 		s.partitions = r.Uvarint()
+	}
+	if numbered {
+		s.database = KeyCount{Keys: r.Uvarint(), Expires: r.Uvarint()}
 	}
 	return s, r.err("section record", nil)
 }

@@ -193,6 +193,7 @@ func (s *State) run(cmds [][][]byte) ([]resp.Value, error) {
 	}
 	for i, words := range cmds {
 		in := invoke(words)
+		s.tx.db = in.db
 		v, ran, err := s.tx.runInvocation(&in)
 		switch {
 		case s.tx.isMiss(err) && namesEntries(in.cmd):
@@ -244,7 +245,9 @@ func (tx *Tx) runInvocation(in *invocation) (v resp.Value, ran bool, err error) 
 	}
 	if len(s.mirrors) > 0 {
 		if refusal := tx.refuseMirrored(c, in.argv); refusal != nil {
-			return in.nameRoots(*refusal), false, nil
+			v = in.nameRoots(*refusal)
+			tx.withoutPrefix(&v)
+			return v, false, nil
 		}
 	}
 	tx.changed = false
@@ -261,6 +264,7 @@ func (tx *Tx) runInvocation(in *invocation) (v resp.Value, ran bool, err error) 
 	if in.enveloped {
 		v = in.nameRoots(v)
 	}
+	tx.withoutPrefix(&v)
 	return v, true, nil
 }
 
@@ -390,6 +394,7 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 	for i, words := range cmds {
 		tx.lookups, tx.waited = s.lookups, false
 		in := invoke(words)
+		tx.db = in.db
 		v, err := tx.read(&in)
 		if err != nil {
 			return nil, nil, 0, err
@@ -452,6 +457,7 @@ func (tx *Tx) read(in *invocation) (out resp.Value, err error) {
 	if err != nil {
 		return resp.Value{}, fmt.Errorf("stream: %s: %w", c.Name, err)
 	}
+	tx.withoutPrefix(&out)
 	return out, nil
 }
 

@@ -200,6 +200,7 @@ var all = []*Command{
 	&expireat,
 	&expireCmd,
 	&flushCmd,
+	&flushDBCmd,
 	&expiretime,
 	&keysCmd,
 	&keyspace,

@@ -94,6 +94,9 @@ func (tx *Tx) enter(tag byte, name []byte, atMS int64) error {
 	}
 	tx.state.sys.times(tag).add(atMS)
 	sec.times(tag).add(atMS)
+	if tag == kv.SystemExpiry {
+		tx.countName(sec, name, 0, +1)
+	}
 	tx.changeSection(sec)
 	if err := tx.batch.Set(timeKey(sec.slot, tag, atMS, name), nil); err != nil {
 		return fmt.Errorf("enter %q at %d: %w", name, atMS, err)
@@ -109,6 +112,9 @@ func (tx *Tx) strike(tag byte, name []byte, atMS int64) error {
 	}
 	tx.state.sys.times(tag).drop()
 	sec.times(tag).drop()
+	if tag == kv.SystemExpiry {
+		tx.countName(sec, name, 0, -1)
+	}
 	tx.changeSection(sec)
 	if err := tx.batch.Delete(timeKey(sec.slot, tag, atMS, name)); err != nil {
 		return fmt.Errorf("strike %q at %d: %w", name, atMS, err)

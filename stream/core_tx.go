@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"millrace/internal/cold"
+	"millrace/internal/database"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -20,6 +21,8 @@ type Tx struct {
 	Level uint8
 
 	firstSlot, lastSlot uint16 // of the shard
+
+	db database.Number // of the command that runs, and of those that it runs itself
 
 	kv    kv.Reader
 	batch kv.Batch // nil in a read
@@ -208,6 +211,7 @@ func (tx *Tx) addName(h *Head) error {
 	tx.state.cachedNames += len(h.Name)
 	tx.state.sys.keys++
 	sec.names++
+	tx.countName(sec, h.Name, +1, 0)
 	if h.part != nil {
 		tx.state.sys.partitioned = true
 	}
@@ -239,6 +243,7 @@ func (tx *Tx) dropName(h *Head) error {
 	delete(tx.state.cached, string(h.Name))
 	tx.state.sys.keys--
 	sec.names--
+	tx.countName(sec, h.Name, -1, 0)
 	if h.isPartition() {
 		tx.state.sys.partitions--
 		sec.partitions--
@@ -326,13 +331,4 @@ func (tx *Tx) scanFrom(lo, hi, first []byte, f func(key, value []byte) (bool, er
 		}
 	}
 	return it.Error()
-}
-
-// keyCount returns the number of names of this shard, without those of partitions.
-func (tx *Tx) keyCount() (uint64, error) {
-	sys, err := tx.system()
-	if err != nil {
-		return 0, err
-	}
-	return sys.keys - sys.partitions, nil
 }

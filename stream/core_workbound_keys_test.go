@@ -77,6 +77,7 @@ var keyWorkLines = map[string][]string{
 	"_zremscores":      {"_ZREMSCORES z 1 +inf"},
 	"_cleanup":         {"_CLEANUP"},
 	"_expire":          {"_EXPIRE"},
+	"_flushdb":         {"SET {millrace-db-1}k v", "_FLUSHDB 0"},
 	"_flush":           {"_FLUSH"},
 	"_mark":            {"_MARK 1 1"},
 	"_mirror":          {"_MIRROR m following mirrored: host:1 c"},

@@ -150,7 +150,7 @@ func (tx *Tx) xread(a *command.Read) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 		tx.keepList(&list)
-		reply = append(reply, resp.Bulk(a.Keys[i]), list.reply())
+		reply = append(reply, resp.Bulk(tx.db.Name(a.Keys[i])), list.reply())
 	}
 	if reply == nil {
 		return resp.NullArray(), nil

@@ -127,7 +127,7 @@ func (tx *Tx) selectEntries(a *command.Read, f *filter.Filter, reads []streamRea
 			return resp.Value{}, err
 		}
 		if len(take.entries) > 0 {
-			reply = append(reply, resp.Bulk(a.Keys[i]), resp.Array(take.entries...))
+			reply = append(reply, resp.Bulk(tx.db.Name(a.Keys[i])), resp.Array(take.entries...))
 		}
 	}
 	return tx.readReply(a, reply, memory-limit.memory)

@@ -96,7 +96,7 @@ func runXHistory(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if !take.full() { // there must not be another entry when the deliveries are counted
 		most++
 	}
-	reply := resp.Pairs(resp.Bulk(a.Keys[0]), resp.Array(take.entries...))
+	reply := resp.Pairs(resp.Bulk(tx.db.Name(a.Keys[0])), resp.Array(take.entries...))
 	return resp.Array(resp.BulkString(strconv.Itoa(most)), resp.Bulk(s.sum()), reply), nil
 }
 

@@ -173,7 +173,7 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 		if len(entries) > 0 || !r.fresh && !r.cut { // an empty list would say that the history has ended
-			reply = append(reply, resp.Bulk(a.Keys[i]), resp.Array(entries...))
+			reply = append(reply, resp.Bulk(tx.db.Name(a.Keys[i])), resp.Array(entries...))
 		}
 	}
 	return tx.readReply(&a, reply, memory-limit.memory)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"millrace/internal/database"
 	"millrace/internal/partition"
 	"millrace/kv"
 )
@@ -118,6 +119,9 @@ func (c *shardCheck) addHead(name, value []byte) error {
 		c.agenda.heads[string(h.Name)] = h.dueMS()
 	}
 	c.count(kv.SectionSlot(c.first, kv.Slot(name))).names++
+	if database.Of(name) != 0 {
+		c.count(kv.SectionSlot(c.first, kv.Slot(name))).database.Keys++
+	}
 	if h.isPartition() {
 		c.count(kv.SectionSlot(c.first, kv.Slot(name))).partitions++
 	}
@@ -222,6 +226,8 @@ func (c *shardCheck) finishSections() error {
 		}
 		err.count(fmt.Sprintf("names of the section of slot %d", slot), got.names, want.names)
 		err.count(fmt.Sprintf("partitions of the section of slot %d", slot), got.partitions, want.partitions)
+		err.that(got.database.Keys <= want.database.Keys, // names from below level 3 are not counted
+			"the section of slot %d counts %d names of a numbered database, and has %d", slot, got.database.Keys, want.database.Keys)
 		err.count(fmt.Sprintf("deadlines of the section of slot %d", slot), got.deadlines.count, want.deadlines.count)
 		err.count(fmt.Sprintf("streams on the agenda of the section of slot %d", slot), got.agenda.count, want.agenda.count)
 		err.count(fmt.Sprintf("cleanups of the section of slot %d", slot), got.cleanups, want.cleanups)

@@ -161,7 +161,7 @@ func printSystem(tag byte, value []byte) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return fmt.Sprintf("names=%d expires=%d dueMS=%d cleanups=%d", s.names, s.deadlines.count, s.deadlines.firstMS, s.cleanups) + s.agenda.print() + printPartitions(s.partitions), nil
+		return fmt.Sprintf("names=%d expires=%d dueMS=%d cleanups=%d", s.names, s.deadlines.count, s.deadlines.firstMS, s.cleanups) + s.agenda.print() + printPartitions(s.partitions) + s.database.print(), nil
 	case tag == kv.SystemPolicies, tag == kv.SystemMirrors, tag == kv.SystemFloors:
 		return fmt.Sprintf("%q", value), nil
 	case tag != kv.SystemState:

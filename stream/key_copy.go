@@ -6,10 +6,11 @@ import (
 	"fmt"
 
 	"millrace/command"
+	"millrace/internal/database"
 	"millrace/resp"
 )
 
-// COPY source destination [DB 0] [REPLACE]: copies a value to another name, with its time
+// COPY source destination [DB index] [REPLACE]: copies a value to another name of the same database, with its time
 // to live, groups, pending entries and idempotent producers.
 var copyCmd = Command{
 	Command: command.Command{
@@ -21,7 +22,7 @@ var copyCmd = Command{
 		Summary:    "Gives a second key a copy of a value, with its time to live and its groups.",
 		Complexity: "O(N) for a value of N records; a string has two.",
 		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseCopy(argv)
+			_, refusal := parseCopy(argv, database.Of(argv[1]))
 			return refusal
 		},
 	},
@@ -40,10 +41,12 @@ const (
 var (
 	errSameObject = resp.Err("ERR source and destination objects are the same")
 	errDBIndex    = resp.Err("ERR DB index is out of range")
+	errCopyAcross = resp.Err("ERR Copying to another database is not supported: use DUMP and RESTORE")
 	errCopyLarge  = resp.Err(fmt.Sprintf("ERR The value is too large to be copied in one step: it has more than %d records or %d bytes", copyMaxRecords, copyMaxBytes))
 )
 
-func parseCopy(argv [][]byte) (replace bool, refusal *resp.Value) {
+// parseCopy reads the arguments of a COPY in the database own.
+func parseCopy(argv [][]byte, own database.Number) (replace bool, refusal *resp.Value) {
 	for i := 3; i < len(argv); i++ {
 		switch {
 		case command.IsWord(argv[i], "REPLACE"):
@@ -51,11 +54,14 @@ func parseCopy(argv [][]byte) (replace bool, refusal *resp.Value) {
 		case command.IsWord(argv[i], "DB") && i+1 < len(argv):
 			i++
 			db, ok := command.ParseInt(argv[i])
-			if !ok {
+			switch {
+			case !ok:
 				return false, &command.ErrNotInteger
-			}
-			if db != 0 { // there is one database, as in a Redis Cluster
+			case db == int64(own):
+			case own == 0 || db < 0 || db >= database.Count: // database 0 answers as a Redis Cluster
 				return false, &errDBIndex
+			default:
+				return false, &errCopyAcross
 			}
 		default:
 			return false, &command.ErrSyntax
@@ -68,7 +74,7 @@ func parseCopy(argv [][]byte) (replace bool, refusal *resp.Value) {
 }
 
 func runCopy(tx *Tx, argv [][]byte) (resp.Value, error) {
-	replace, refusal := parseCopy(argv)
+	replace, refusal := parseCopy(argv, tx.db)
 	if refusal != nil {
 		return *refusal, nil
 	}

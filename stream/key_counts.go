@@ -8,7 +8,7 @@ import (
 // This file has commands that the router sends to a shard. Their names start with "_". To
 // a client they are unknown commands.
 
-// _DBSIZE: the number of names of the shard.
+// _DBSIZE: the number of names that the command's database has in the shard.
 var dbSize = Command{
 	Command: command.Command{
 		Name: "_dbsize", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",
@@ -20,18 +20,23 @@ var dbSize = Command{
 	},
 }
 
-// _KEYSPACE: the number of names of the shard, and the number of those with a deadline.
+// _KEYSPACE: the number of names of the shard in database 0, and the number of those with a deadline. The same two
+// numbers follow for the other databases, up to the last one that has names here. [KeyCounts.Add] reads the answer.
 var keyspace = Command{
 	Command: command.Command{
 		Name: "_keyspace", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",
 		Summary: "Returns the numbers of keys and of keys with an expiration time of one shard.",
 	},
 	Run: func(tx *Tx, _ [][]byte) (resp.Value, error) {
-		sys, err := tx.system()
-		if err != nil {
-			return resp.Value{}, err
+		counts, err := tx.keyCounts()
+		var out []resp.Value
+		end := 2
+		for _, c := range counts {
+			if out = append(out, resp.Int(int64(c.Keys)), resp.Int(int64(c.Expires))); c.Keys > 0 {
+				end = len(out)
+			}
 		}
-		return resp.Array(resp.Int(int64(sys.keys-sys.partitions)), resp.Int(int64(sys.deadlines.count))), nil
+		return resp.Array(out[:end]...), err
 	},
 }
 

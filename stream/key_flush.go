@@ -18,15 +18,17 @@ var flushCmd = Command{
 		Summary: "Removes all keys of one shard.",
 	},
 	Work: Work{Fixed: 20 + 2*maxSections},
-	Run: func(tx *Tx, _ [][]byte) (resp.Value, error) {
-		if tx.state.sys.keys == 0 && tx.state.sys.cleanups == 0 {
-			return resp.OK, nil
-		}
-		if err := firstError(tx.step(flushCost), tx.removeAll()); err != nil {
-			return resp.Value{}, fmt.Errorf("remove all names: %w", err)
-		}
+	Run:  runFlush,
+}
+
+func runFlush(tx *Tx, _ [][]byte) (resp.Value, error) {
+	if tx.state.sys.keys == 0 && tx.state.sys.cleanups == 0 {
 		return resp.OK, nil
-	},
+	}
+	if err := firstError(tx.step(flushCost), tx.removeAll()); err != nil {
+		return resp.Value{}, fmt.Errorf("remove all names: %w", err)
+	}
+	return resp.OK, nil
 }
 
 // flushCost is the number of units that _FLUSH costs. Its range tombstones slow down each look-up

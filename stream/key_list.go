@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 
@@ -25,6 +26,9 @@ var keysCmd = Command{
 // plus the work of matching.
 const maxKeysWork = 64 << 20
 
+// passedNameWork is the work of passing a name of another database. So KEYS passes a million at most.
+const passedNameWork = 64
+
 var errKeysWork = resp.Err("ERR KEYS with this pattern is more work than one command may be. Use SCAN")
 
 func runKeys(tx *Tx, argv [][]byte) (resp.Value, error) {
@@ -39,6 +43,9 @@ func runKeys(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if n > uint64(max(limit, 0)) {
 		return resp.Err(fmt.Sprintf("ERR KEYS looks at every name, and a shard has %d of them, more than %d. Use SCAN", n, limit)), nil
 	}
+	if n == 0 && tx.db == 0 { // saves the walk over the names of numbered databases
+		return resp.Array(), nil
+	}
 	a := scanArgs{pattern: argv[1]}
 	if string(a.pattern) == "*" {
 		a.pattern = nil
@@ -48,10 +55,14 @@ func runKeys(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	names, work := []resp.Value{}, 0
 	size, most := 0, tx.room(maxKeysWork)
-	err = tx.eachName(0, func(_ place, name []byte) (bool, error) {
+	err = tx.eachNameOfDatabase(0, func(_ place, name []byte, own bool) (bool, error) {
+		if !own {
+			work += passedNameWork
+			return work < maxKeysWork, nil
+		}
 		found, cost, err := tx.wanted(name, &a)
 		if found {
-			names = append(names, resp.BulkString(string(name)))
+			names = append(names, resp.BulkString(string(tx.db.Name(name))))
 			size += valueBytes + len(name)
 		}
 		work += cost
@@ -99,47 +110,68 @@ func runRandomKey(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	// The low part of the number chooses the slot, the middle part the name in the window,
 	// and the high part the hash at which the window starts.
-	slots := uint64(tx.lastSlot-tx.firstSlot) + 1
-	slot := tx.firstSlot + uint16(random%slots)
-	first, err := tx.firstName(place(slot) << hashBits)
+	firstSlot, lastSlot := tx.databaseSlots()
+	slots := uint64(lastSlot-firstSlot) + 1
+	first, err := tx.firstName(place(firstSlot+uint16(random%slots)) << hashBits)
 	if err != nil || first == endPlace {
 		return resp.Null(), err
 	}
 	start := place(first.slot())<<hashBits | place(random>>(64-hashBits))
-	var window [][]byte
-	looked, passed := 0, 0
-	take := func(name []byte) (bool, error) {
-		if hidden, err := tx.hidden(name); err != nil || hidden {
-			passed++
-			return passed < maxRandomHidden && (passed < maxRandomLook || len(window) == 0), err
-		}
-		looked++
-		_, alive, err := tx.life(name)
-		if alive {
-			window = append(window, append([]byte(nil), name...))
-		}
-		return len(window) < randomWindow && looked < maxRandomLook, err
+	var w nameWindow
+	err = w.fill(tx, start, endPlace)
+	if err == nil { // continue at the first name of the shard, as on a ring
+		err = w.fill(tx, 0, start)
 	}
-	more := true
-	err = tx.eachName(start, func(_ place, name []byte) (_ bool, err error) {
-		more, err = take(name)
-		return more, err
-	})
-	if err == nil && more { // continue at the first name of the shard, as on a ring
-		err = tx.eachName(0, func(p place, name []byte) (bool, error) {
-			if p >= start {
+	if err != nil || len(w.names) == 0 {
+		return resp.Null(), err
+	}
+	return resp.Bulk(tx.db.Name(w.names[random/slots%uint64(len(w.names))])), nil
+}
+
+// nameWindow collects the names among which _RANDOMKEY chooses.
+type nameWindow struct {
+	names          [][]byte
+	looked, hidden int
+}
+
+func (w *nameWindow) full() bool {
+	return len(w.names) >= randomWindow || w.looked >= maxRandomLook || w.hidden >= maxRandomHidden || w.hidden >= maxRandomLook && len(w.names) > 0
+}
+
+// fill adds the names from one place up to another. It leaves a slot after maxRandomLook names of another database.
+func (w *nameWindow) fill(tx *Tx, from, to place) (err error) {
+	for err == nil && from < to && !w.full() {
+		start, passed := from, 0
+		from = to
+		err = tx.eachNameOfDatabase(start, func(p place, name []byte, own bool) (bool, error) {
+			switch {
+			case p >= to:
+				return false, nil
+			case own:
+				err := w.add(tx, name)
+				return !w.full(), err
+			case passed == maxRandomLook:
+				from = afterSlot(p.slot())
 				return false, nil
 			}
-			return take(name)
+			passed++
+			return true, nil
 		})
 	}
-	if err != nil {
-		return resp.Value{}, err
+	return err
+}
+
+func (w *nameWindow) add(tx *Tx, name []byte) error {
+	if hidden, err := tx.hidden(name); err != nil || hidden {
+		w.hidden++
+		return err
 	}
-	if len(window) == 0 {
-		return resp.Null(), nil
+	w.looked++
+	_, alive, err := tx.life(name)
+	if alive {
+		w.names = append(w.names, bytes.Clone(name))
 	}
-	return resp.Bulk(window[random/slots%uint64(len(window))]), nil
+	return err
 }
 
 // firstName returns the place of the first name at from or after it. When there is none, it

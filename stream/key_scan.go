@@ -11,7 +11,7 @@ import (
 // for the next call, or 0 at the end. A whole scan answers every name that exists during all
 // of it, and no name twice. One call looks at about COUNT names of one shard, the shard that
 // the cursor belongs to. At the end of the shard the next cursor is the first place of the
-// following slot, which belongs to another shard.
+// following slot, which belongs to another shard. A numbered database ends with its slot.
 var scan = Command{
 	Command: command.Command{
 		Name: "scan", Arity: -2, Flags: command.ReadOnly,
@@ -63,7 +63,7 @@ func parseScan(argv [][]byte) (a scanArgs, refusal *resp.Value) {
 	if !ok {
 		return a, &errCursor
 	}
-	a.from = place(cursor)
+	a.from = min(place(cursor), endPlace)
 	for i := 2; i < len(argv); i += 2 {
 		if i+1 == len(argv) {
 			return a, &command.ErrSyntax
@@ -119,19 +119,25 @@ func runScan(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	names := []resp.Value{}
 	next := afterSlot(tx.lastSlot)
+	if tx.db != 0 {
+		next = endPlace
+	}
 	var last place
-	looked, work := int64(0), 0
-	err = tx.eachName(a.from, func(p place, name []byte) (bool, error) {
+	looked, passed, work := int64(0), 0, 0
+	err = tx.eachNameOfDatabase(a.from, func(p place, name []byte, own bool) (bool, error) {
 		// Names that share a place are answered together, because no cursor lies between them.
-		if (looked >= a.count || work >= maxScanWork) && p != last {
+		if (looked >= a.count || passed >= maxScanCount || work >= maxScanWork) && p != last {
 			next = p
 			return false, nil
 		}
-		last = p
+		if last = p; !own {
+			passed++
+			return true, nil
+		}
 		looked++
 		found, cost, err := tx.wanted(name, &a)
 		if found {
-			names = append(names, resp.BulkString(string(name)))
+			names = append(names, resp.BulkString(string(tx.db.Name(name))))
 		}
 		work += cost
 		return true, err
@@ -149,7 +155,7 @@ func runScan(tx *Tx, argv [][]byte) (resp.Value, error) {
 // of the type of a. cost is the work of matching, plus the bytes of the name when it is wanted.
 func (tx *Tx) wanted(name []byte, a *scanArgs) (ok bool, cost int, err error) {
 	if a.pattern != nil {
-		if ok, cost, err = tx.match(a.pattern, name); err != nil || !ok {
+		if ok, cost, err = tx.match(a.pattern, tx.db.Name(name)); err != nil || !ok {
 			return false, cost, err
 		}
 	}

@@ -294,7 +294,7 @@ func (tx *Tx) refuseMirrored(c *Command, argv [][]byte) *resp.Value {
 		return nil
 	}
 	if c.Name == "_flush" && slices.ContainsFunc(tx.state.mirrors, Mirror.holds) {
-		return new(resp.Err("MIRRORED some keys are written by a mirror; promote it first"))
+		return &errFlushMirrored
 	}
 	for _, i := range c.KeyIndexes(argv) {
 		m := tx.mirrorOfKey(c, argv[i])

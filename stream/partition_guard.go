@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/database"
 	"millrace/internal/level"
 	"millrace/internal/partition"
 	"millrace/resp"
@@ -26,12 +27,14 @@ type invocation struct {
 	cmd       *Command    // nil: the table has no such command
 	malformed *resp.Value // the refusal of Lookup
 	argv      [][]byte
-	enveloped bool
+	db        database.Number
+	enveloped bool // in that of a layout
 	stamp     partition.Stamp
 }
 
 // invoke looks up a command, with or without an envelope.
 func invoke(words [][]byte) (in invocation) {
+	words, in.db = database.Unwrap(words)
 	in.argv, in.stamp, in.enveloped = partition.Unwrap(words)
 	in.cmd, in.malformed = Lookup(in.argv)
 	return in

@@ -7,6 +7,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"millrace/internal/database"
+	"millrace/internal/level"
 )
 
 // An entry is spent when its last delivery has failed, or when XNACK FATAL has rejected it. It stays pending, but no reader gets it. If
@@ -218,12 +221,20 @@ func (tx *Tx) letterWords(h *Head, g *group, id ID, e pendingEntry, raw []byte) 
 		return nil, err
 	}
 	reason, _ := e.reason()
-	values := [len(letterFields)][]byte{h.rootName(), id.Append(nil), g.name, owner, strconv.AppendUint(nil, e.deliveries, 10), []byte(reason)}
+	values := [len(letterFields)][]byte{tx.nameInLetters(h.rootName()), id.Append(nil), g.name, owner, strconv.AppendUint(nil, e.deliveries, 10), []byte(reason)}
 	words = slices.Grow(words, 2*len(values))
 	for i, v := range values {
 		words = append(words, []byte(letterFields[i]), v)
 	}
 	return words, nil
+}
+
+// nameInLetters returns the name by which a dead letter calls its stream: the one that the clients of its database use.
+func (tx *Tx) nameInLetters(key []byte) []byte {
+	if tx.Level < level.Three {
+		return key
+	}
+	return database.Of(key).Name(key)
 }
 
 // giveUp makes the pending entry id spent, because somebody asks for it although it has had all its deliveries. Its

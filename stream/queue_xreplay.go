@@ -84,9 +84,9 @@ func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	answers := make([]resp.Value, len(ids))
 	var added readded
-	source := argv[2] // as letters name it
+	source := tx.nameInLetters(argv[2])
 	if h != nil {
-		source = h.rootName()
+		source = tx.nameInLetters(h.rootName())
 	}
 	for i, id := range ids {
 		answer := int64(replayNoLetter)
@@ -123,7 +123,7 @@ func (tx *Tx) admitsLetters(h, dead *Head, ids []ID) (*resp.Value, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !ok || !bytes.Equal(l.stream, h.rootName()) || h.compaction.field != "" {
+		if !ok || !bytes.Equal(l.stream, tx.nameInLetters(h.rootName())) || h.compaction.field != "" {
 			continue
 		}
 		there, err := tx.hasEntryOf(h, &l)

@@ -39,7 +39,7 @@ func (tx *Tx) groupPolicy(h *Head, g *group) (resp.Value, error) {
 		resp.BulkString("ack-timeout"), numberOrNull(p.ackTimeoutMS),
 		resp.BulkString("backoff"), backoff,
 		resp.BulkString("max-deliveries"), numberOrNull(p.maxDeliveries),
-		resp.BulkString("dead-letter"), textOrNull(p.deadLetter),
+		resp.BulkString("dead-letter"), textOrNull(string(tx.db.Name([]byte(p.deadLetter)))),
 		resp.BulkString("dead-pause"), numberOrNull(p.deadPause),
 		resp.BulkString("filter"), textOrNull(p.filter),
 		resp.BulkString("paused"), yesOrNo(p.paused),

@@ -2,6 +2,8 @@ package partition
 
 import (
 	"encoding/binary"
+
+	"millrace/internal/database"
 )
 
 // A router sends a command for partitions in an envelope, which names the layout that the router believes in:
@@ -49,8 +51,9 @@ func Unwrap(argv [][]byte) (inner [][]byte, s Stamp, ok bool) {
 	return argv[EnvelopeWords:], Stamp{number, version}, true
 }
 
-// Inner returns the command in an envelope, or else argv.
+// Inner returns the command in the envelope of a layout or of a numbered database, or else argv.
 func Inner(argv [][]byte) [][]byte {
+	argv, _ = database.Unwrap(argv)
 	inner, _, _ := Unwrap(argv)
 	return inner
 }

@@ -107,7 +107,7 @@ var remarks = []remark{
 	{unnecessary, "hz dynamic-hz io-threads io-threads- tcp- lazyfree- activerehashing activedefrag active- jemalloc- hash-max- list- set-max- zset-max- hll-",
 		"they tune the internals of Redis"},
 	{noEquivalent, "maxmemory-policy maxmemory-samples", "nothing is evicted; stream-policies bounds streams"},
-	{noEquivalent, "databases", "there is only database 0"},
+	{noEquivalent, "databases", "there are always 16"},
 	{noEquivalent, "rename-command", "take the command from its users with millrace acl set"},
 	{noEquivalent, "unixsocket unixsocketperm", "clients connect by TCP"},
 	{noEquivalent, "include", "give that file to millrace config check too"},

@@ -1,0 +1,228 @@
+package router
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"millrace/call"
+	"millrace/command"
+	"millrace/internal/database"
+	"millrace/internal/level"
+	"millrace/resp"
+	"millrace/stream"
+)
+
+// A connection in a numbered database differs from one in database 0 in three ways:
+//
+//   - Its keys get the prefix of the database, after the user's rights were checked. Handlers see only the prefixed keys.
+//   - Its commands go to the shard in the envelope of package database.
+//   - It sees a standalone Redis, which has no CLUSTER command, and which closes the connection when it cannot answer.
+
+const (
+	textDBIndex       = "ERR DB index is out of range"
+	textSelectInMulti = "ERR SELECT cannot change the database in a transaction"
+	textNoCluster     = "ERR This instance has cluster support disabled"
+	textNoPartitions  = "ERR A numbered database is one slot, and has no partitioned streams: use database 0"
+	// textUseDatabase ends a CROSSSLOT refusal.
+	textUseDatabase = ". Any keys may be combined in the databases 1 to 15, such as redis://HOST:PORT/1"
+)
+
+// SELECT index
+func runSelect(c *conn, q *request, argv [][]byte) {
+	switch n, ok := command.ParseInt(argv[1]); {
+	case !ok:
+		c.refuse(q, textNotInt)
+	case n < math.MinInt32 || n > math.MaxInt32:
+		c.refuse(q, "ERR value is out of range, value must between -2147483648 and 2147483647")
+	case n < 0 || n >= database.Count:
+		c.refuse(q, textDBIndex)
+	default:
+		q.db = database.Number(n) // so that a node without a map closes the connection
+		if refusal := c.r.refuseDatabase(q.db); refusal != "" {
+			c.refuse(q, refusal)
+			return
+		}
+		c.use(q.db)
+		c.answer(q, resp.OK)
+	}
+}
+
+// selectsAnother reports whether a command is a SELECT of another database than db.
+func selectsAnother(cmd *command.Command, argv [][]byte, db database.Number) bool {
+	if cmd.Name != "select" {
+		return false
+	}
+	n, ok := command.ParseInt(argv[1])
+	return ok && n != int64(db)
+}
+
+// use makes db the database of the connection.
+func (c *conn) use(db database.Number) {
+	c.session.update(func(s *session) { s.db = db })
+	c.scope.db = db
+}
+
+// firstDatabase returns the database of a new connection. The console is in database 0, from which it reaches all keys.
+func (c *conn) firstDatabase() database.Number {
+	if c.session.guest != nil {
+		return 0
+	}
+	return c.r.defaultDB
+}
+
+// refuseDatabase returns the reason why the cluster does not have a database, or "".
+func (r *Router) refuseDatabase(db database.Number) string {
+	switch {
+	case db == 0 || r.level == nil:
+	case !r.awaitLevel():
+		return textNoSlot
+	case r.level() < level.Three:
+		return fmt.Sprintf("ERR database %d needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", db, level.Three, r.level())
+	}
+	return ""
+}
+
+// hasDatabases reports whether the cluster is known to have numbered databases.
+func (r *Router) hasDatabases() bool { return r.level == nil || r.level() >= level.Three }
+
+// refusedInDatabase refuses a command that the numbered database of its connection rules out, and reports whether it did.
+// The database may be too new for the cluster if it is the default one. Then the commands that lead to an upgrade still run.
+func (c *conn) refusedInDatabase(q *request) bool {
+	refusal := ""
+	switch {
+	case q.cmd.Group == "cluster":
+		refusal = textNoCluster
+	case q.cmd.Group != "connection" && !aboutCluster(q.cmd):
+		refusal = c.r.refuseDatabase(q.db)
+	}
+	if refusal != "" {
+		c.reject(q, []byte(refusal))
+	}
+	return refusal != ""
+}
+
+// aboutCluster reports whether a command does the same in all databases, as FLUSHALL and CONFIG do.
+func aboutCluster(cmd *command.Command) bool {
+	switch cmd.Name {
+	case "dbsize", "flushdb", "memory|stats", "memory|usage":
+		return false
+	}
+	return cmd.Group == "server"
+}
+
+// qualify returns the arguments that the handler of a request in a numbered database gets.
+func (q *request) qualify(argv [][]byte) [][]byte {
+	if aboutCluster(q.cmd) {
+		q.db = 0
+		return argv
+	}
+	qualified := q.db.Qualify(q.cmd, argv)
+	q.memory += words(qualified) - words(argv)
+	return qualified
+}
+
+// envelop puts the commands of a job into the envelope of the request's database. It changes cmds.
+func (q *request) envelop(shard uint32, kind call.Kind, cmds [][][]byte) {
+	if q.db == 0 || kind == call.Admin || shard == metaShard {
+		return
+	}
+	for i, argv := range cmds {
+		cmds[i] = q.db.Wrap(argv)
+	}
+}
+
+// hintAtDatabases adds to a CROSSSLOT refusal that a numbered database would not have it.
+func (r *Router) hintAtDatabases(refusal string) string {
+	if (refusal == textCrossSlot || strings.HasSuffix(refusal, adviceOneTag)) && r.hasDatabases() {
+		return refusal + textUseDatabase
+	}
+	return refusal
+}
+
+// clusterErrors begin the errors that a standalone Redis never answers.
+var clusterErrors = [][]byte{[]byte("-CLUSTERDOWN "), []byte("-TRYAGAIN "), []byte("-INDOUBT ")}
+
+// hangsUp reports whether the connection is closed in place of a reply. The clients of a standalone Redis take these
+// errors for fatal, but connect again after a close. They know that a command without a reply may have been done.
+func (q *request) hangsUp(reply []byte) bool {
+	return q.db != 0 && slices.ContainsFunc(clusterErrors, func(word []byte) bool { return bytes.HasPrefix(reply, word) })
+}
+
+// flushDatabase runs a FLUSHDB in the writer. calls has the first _FLUSHDB of each shard. The shards take their steps together.
+func (q *request) flushDatabase(calls []subcall) []byte {
+	for begun := false; len(calls) > 0; {
+		jobs := make([]*serialJob, len(calls))
+		for i, sub := range calls {
+			jobs[i] = q.serialJob(sub.shard, call.Write, sub.argv)
+		}
+		if !q.c.pipe.await(jobs, forever) {
+			return nobody
+		}
+		var rest []subcall
+		for i, j := range jobs {
+			next, _, err := resp.ParseValue(j.res.Reply)
+			if err != nil || next.Kind != resp.KindInt {
+				continue
+			}
+			if begun = true; next.Int != 0 {
+				rest = append(rest, subcall{calls[i].shard, [][]byte{calls[i].argv[0], strconv.AppendInt(nil, next.Int, 10)}})
+			}
+		}
+		if failed := firstFailure(jobs); failed != nil {
+			return failedStep(failed, begun)
+		}
+		calls = rest
+	}
+	return encode(resp.OK, q.proto)
+}
+
+// KeyspaceInfo returns the fields of INFO keyspace: one for each database that has keys.
+func KeyspaceInfo(counts *stream.KeyCounts) (fields []InfoField) {
+	for n, c := range counts {
+		if c.Keys > 0 {
+			fields = append(fields, InfoField{fmt.Sprint("db", n), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", c.Keys, c.Expires)})
+		}
+	}
+	return fields
+}
+
+// wholeKeyspace returns the fields of INFO keyspace for the whole cluster, as a standalone Redis has them. It runs in the
+// writer. A shard that does not answer within catchUpTime is left out, because INFO must answer without leaders too.
+func (q *request) wholeKeyspace() infoFields {
+	var jobs []*serialJob
+	for _, s := range q.c.r.topology().Shards() {
+		jobs = append(jobs, q.serialJob(s.ID, call.Read, [][]byte{[]byte("_KEYSPACE")}))
+	}
+	if !q.c.pipe.await(jobs, q.c.r.now()+int64(catchUpTime)) {
+		return nil
+	}
+	var counts stream.KeyCounts
+	for _, j := range jobs {
+		if v, _, err := resp.ParseValue(j.res.Reply); err == nil {
+			counts.Add(v)
+		}
+	}
+	return KeyspaceInfo(&counts)
+}
+
+// mode returns what HELLO and INFO call the server that the connection sees.
+func (sc *scope) mode() string {
+	if sc.db != 0 {
+		return "standalone"
+	}
+	return "cluster"
+}
+
+// setMode puts the mode that the connection sees into the fields of INFO.
+func (sc *scope) setMode(fields infoFields) {
+	if f := fields.named("redis_mode"); f != nil {
+		f.Value = sc.mode()
+	}
+	if f := fields.named("cluster_enabled"); f != nil && sc.db != 0 {
+		f.Value = "0"
+	}
+}

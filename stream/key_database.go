@@ -1,0 +1,134 @@
+package stream
+
+import (
+	"fmt"
+
+	"millrace/internal/database"
+	"millrace/internal/level"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// The names of a numbered database are ordinary names with a prefix; see package database. Most commands need not know.
+// A command that answers a name takes the prefix off with tx.db.Name, and one that lists names sees only those of tx.db.
+//
+// The section with the slot of a database counts its names. Below feature level 3 nothing is counted, and a name with
+// such a prefix is a name of database 0. A cluster does not reach level 3 while it has one.
+
+// KeyCount is the size of a database, or of its part in one shard.
+type KeyCount struct {
+	Keys    uint64
+	Expires uint64 // keys with a deadline
+}
+
+// print describes the numbered database of a section; it is empty if there is none.
+func (c KeyCount) print() string {
+	if c.Keys == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" dbNames=%d dbExpires=%d", c.Keys, c.Expires)
+}
+
+// KeyCounts has a KeyCount for each database.
+type KeyCounts [database.Count]KeyCount
+
+// Add adds a shard's answer to _KEYSPACE.
+func (k *KeyCounts) Add(answer resp.Value) {
+	for n := range min(len(answer.Elems)/2, len(k)) {
+		k[n].Keys += uint64(answer.Elems[2*n].Int)
+		k[n].Expires += uint64(answer.Elems[2*n+1].Int)
+	}
+}
+
+// countName adds keys and expires, each 1, 0 or -1, to the counts of sec if name is in a numbered database.
+// A name that was created while the level was raised has not been counted, so the counts must not fall below zero.
+func (tx *Tx) countName(sec *section, name []byte, keys, expires int64) {
+	if database.Of(name) == 0 || tx.Level < level.Three {
+		return
+	}
+	c := &sec.database
+	c.Keys = uint64(max(int64(c.Keys)+keys, 0))
+	c.Expires = min(uint64(max(int64(c.Expires)+expires, 0)), c.Keys)
+}
+
+// numberedCount returns the size of a numbered database, or zeros if it is in another shard.
+func (tx *Tx) numberedCount(n database.Number) (KeyCount, error) {
+	if n.Slot() < tx.firstSlot || n.Slot() > tx.lastSlot {
+		return KeyCount{}, nil
+	}
+	var sec *section
+	var err error
+	if home := kv.SectionSlot(tx.firstSlot, n.Slot()); tx.state != nil {
+		sec, err = tx.section(home)
+	} else {
+		sec, err = loadSection(tx.kv, home)
+	}
+	if err != nil {
+		return KeyCount{}, err
+	}
+	return sec.database, nil
+}
+
+// keyCounts returns the part of each database that is in this shard. Partitions do not count.
+func (tx *Tx) keyCounts() (counts KeyCounts, err error) {
+	sys, err := tx.system()
+	if err != nil {
+		return counts, err
+	}
+	rest := KeyCount{Keys: sys.keys - sys.partitions, Expires: sys.deadlines.count}
+	for n := database.Number(1); n < database.Count; n++ {
+		if counts[n], err = tx.numberedCount(n); err != nil {
+			return counts, err
+		}
+		rest.Keys -= counts[n].Keys
+		rest.Expires -= counts[n].Expires
+	}
+	counts[0] = rest
+	return counts, nil
+}
+
+// keyCount returns the number of names that the database of the command has in this shard.
+func (tx *Tx) keyCount() (uint64, error) {
+	if tx.db != 0 {
+		count, err := tx.numberedCount(tx.db)
+		return count.Keys, err
+	}
+	counts, err := tx.keyCounts()
+	return counts[0].Keys, err
+}
+
+// databaseSlots returns the first and the last slot in which the database of the command has names in this shard.
+func (tx *Tx) databaseSlots() (first, last uint16) {
+	if tx.db != 0 {
+		return tx.db.Slot(), tx.db.Slot()
+	}
+	return tx.firstSlot, tx.lastSlot
+}
+
+// eachNameOfDatabase is eachName for the slots of the command's database. These slots may have names of another
+// database too, for which own is false. The caller counts them, because its walk needs a bound.
+func (tx *Tx) eachNameOfDatabase(from place, f func(p place, name []byte, own bool) (bool, error)) error {
+	first, last := tx.databaseSlots()
+	var inUse database.Number // the latest numbered database that was found to count names
+	return tx.eachNameUpTo(max(from, place(first)<<hashBits), last, func(p place, name []byte) (bool, error) {
+		n := database.Of(name)
+		if tx.db == 0 && n != 0 && n != inUse {
+			count, err := tx.numberedCount(n)
+			if err != nil {
+				return false, err
+			}
+			if count.Keys == 0 { // the name is from below level 3
+				return f(p, name, true)
+			}
+			inUse = n
+		}
+		return f(p, name, n == tx.db)
+	})
+}
+
+// withoutPrefix takes the prefix of the command's database out of an error reply.
+func (tx *Tx) withoutPrefix(reply *resp.Value) {
+	if tx.db != 0 && reply.IsErr() {
+		reply.Str = tx.db.Text(reply.Str)
+	}
+}
