@@ -64,7 +64,7 @@ test-quick: ## The tests that start no process, shortened; little more than a mi
 		$$($(GO) list ./... | grep -vE '^millrace/($(WITH_SERVERS))$$')
 
 # The packages whose tests start servers or other processes.
-WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|packages|releases)|test/compat/(clients|diff|golden|suites)
+WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|frameworks|packages|releases)|test/compat/(clients|diff|golden|suites)
 
 # All clusters of the tests run the one binary that TEST_SERVER names. -count=1 ignores cached
 # results, because the cache does not know that this binary changed. Most tests wait for clusters,
@@ -178,6 +178,14 @@ clients: ## Every client of test/compat/clients against three nodes; needs the p
 
 examples: ## Run the programs of examples/clients against three nodes and kill the leader (ARGS=-all: Java and Rust must run too)
 	$(GO) test ./test/examples -run TestExamples -count=1 -v -timeout 15m -installed $(ARGS)
+
+# The runs mostly wait, so four go at once.
+frameworks frameworks-short: export TEST_SERVER = $(CURDIR)/bin/millrace
+frameworks: build ## Celery, RQ, Sidekiq, Laravel, asynq, redsync and Centrifuge while leaders are killed; see docs/how-to/frameworks.md (ARGS="-run Jobs")
+	$(GO) test ./test/frameworks -count=1 -v -parallel 4 -timeout 1h -skip TestShort -installed $(ARGS)
+
+frameworks-short: build ## Celery with one killed leader, which the gate runs; needs python3-celery and python3-redis
+	$(GO) test ./test/frameworks -count=1 -v -run TestShort -installed
 
 diff: ## Compare a million replies with redis-server's (COMMANDS=1000000)
 	$(GO) test ./test/compat/diff -run TestRedis -count=1 -v -timeout 2h -commands=$(or $(COMMANDS),1000000)

@@ -1,0 +1,133 @@
+package frameworks
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"millrace/test/cluster"
+)
+
+var (
+	installed = flag.Bool("installed", false, "run the frameworks, which must be installed")
+	failovers = flag.Int("failovers", 5, "failovers in each run of TestLostJobs")
+	logBytes  = flag.Int("log-bytes", 8<<10, "how much of an application's log a failed test shows")
+)
+
+func TestMain(m *testing.M) { os.Exit(cluster.RunMain(m)) }
+
+// jobsPerFault is the number of jobs around each kill. It comes when half of them are acknowledged.
+const jobsPerFault = 100
+
+// firstDatabase is in the slot of database 1.
+const firstDatabase = "{millrace-db-1}"
+
+// parallel skips the test without -installed.
+func parallel(t *testing.T) {
+	if !*installed {
+		t.Skip("the frameworks run in make frameworks")
+	}
+	t.Parallel()
+}
+
+// failOver sends jobs and kills the leader, a number of times. With isolated, the leader loses its replicas
+// before its jobs come, and dies a second later at the latest.
+func (r *run) failOver(s server, times int, isolated bool) {
+	r.startWorkers()
+	r.startProducer()
+	for range times {
+		s.prepare()
+		within := stepTimeout
+		if isolated {
+			s.isolate()
+			within = time.Second
+		}
+		r.send(jobsPerFault)
+		rest := jobsPerFault - r.collect(jobsPerFault/2, within)
+		s.kill()
+		if r.collect(rest, stepTimeout) < rest {
+			r.t.Fatal("the producer hangs")
+		}
+		s.restart()
+	}
+}
+
+// survive kills the leader of an application's keys while the clients use another node.
+func survive(t *testing.T, a app, db, kills int) {
+	key := a.key
+	if db == 1 {
+		key = firstDatabase
+	}
+	s := startNodes(t, key)
+	r := newRun(t, a, s.url(db))
+	r.failOver(s, kills, false)
+	y := r.mustFinish()
+	// In database 0, the producer may be told INDOUBT.
+	if y.refused > 0 && db > 0 || y.acked < kills*jobsPerFault/2 {
+		t.Errorf("%d jobs were refused", y.refused)
+	}
+	for _, number := range r.acked {
+		if _, err := os.Stat(filepath.Join(r.dir, fmt.Sprint(number, ".failed"))); a.retries && kindOf(number) == "failing" && err != nil {
+			t.Errorf("job %d has not failed", number)
+		}
+	}
+}
+
+// TestShort is the part that the gate runs.
+func TestShort(t *testing.T) {
+	parallel(t)
+	survive(t, celery, 1, 1)
+}
+
+func TestJobs(t *testing.T) {
+	parallel(t)
+	for db, apps := range [][]app{0: {asynq, redsync, centrifuge}, 1: {celery, rq, sidekiq, laravel, asynq, redsync, centrifuge}} {
+		for _, a := range apps {
+			t.Run(fmt.Sprintf("%s-db%d", a.name, db), func(t *testing.T) {
+				t.Parallel()
+				survive(t, a, db, 2)
+			})
+		}
+	}
+}
+
+func TestTwentyKills(t *testing.T) {
+	parallel(t)
+	for _, a := range []app{celery, sidekiq, rq} {
+		t.Run(a.name, func(t *testing.T) {
+			t.Parallel()
+			survive(t, a, 1, 20)
+		})
+	}
+}
+
+// TestLostJobs counts the jobs that are lost when the clients' own server is the leader and dies, on Redis and on
+// Millrace. A framework may drop a job when its connection breaks, so only Laravel, which never does, must lose none.
+func TestLostJobs(t *testing.T) {
+	parallel(t)
+	for _, a := range []app{celery, rq, sidekiq, laravel} {
+		for fault, isolated := range map[string]bool{"killed": false, "isolated": true} {
+			t.Run(a.name+"-"+fault+"-redis", func(t *testing.T) {
+				t.Parallel()
+				s := startRedisPair(t)
+				r := newRun(t, a, "redis://"+s.front.addr+"/1")
+				r.failOver(s, *failovers, isolated)
+				t.Log(r.finish())
+			})
+			t.Run(a.name+"-"+fault+"-millrace", func(t *testing.T) {
+				t.Parallel()
+				s := startNodes(t, firstDatabase)
+				s.front = startRelay(t, s.Nodes[0].Addr.Client)
+				r := newRun(t, a, s.url(1))
+				r.failOver(s, *failovers, isolated)
+				y := r.finish()
+				if t.Log(y); a.name == laravel.name && len(y.lost) > 0 {
+					t.Errorf("these jobs never ran: %v", y.lost)
+				}
+			})
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package frameworks
+
+import (
+	"io"
+	"net"
+	"sync"
+	"testing"
+	"time"
+)
+
+// relay is one address for a server that changes, as a load balancer gives it. A new connection waits until
+// the relay points to a server that answers.
+type relay struct {
+	addr string
+
+	mu    sync.Mutex
+	to    string     // guarded by mu, as conns is
+	conns []net.Conn // to the server
+}
+
+func startRelay(t *testing.T, to string) *relay {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &relay{addr: l.Addr().String(), to: to}
+	var running sync.WaitGroup
+	running.Go(func() {
+		for {
+			client, err := l.Accept()
+			if err != nil {
+				return
+			}
+			running.Go(func() {
+				defer client.Close()
+				server := r.dial()
+				for ; server == nil; server = r.dial() {
+					if t.Context().Err() != nil {
+						return
+					}
+					time.Sleep(poll)
+				}
+				running.Go(func() { io.Copy(server, client); server.Close() })
+				io.Copy(client, server)
+			})
+		}
+	})
+	t.Cleanup(func() {
+		l.Close()
+		r.point("")
+		running.Wait()
+	})
+	return r
+}
+
+// dial returns a connection to the server, or nil.
+func (r *relay) dial() net.Conn {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.to == "" {
+		return nil
+	}
+	server, err := net.Dial("tcp", r.to)
+	if err != nil {
+		return nil
+	}
+	r.conns = append(r.conns, server)
+	return server
+}
+
+// point closes all connections, and leads new ones to another server, or to none if to is empty.
+func (r *relay) point(to string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range r.conns {
+		c.Close()
+	}
+	r.to, r.conns = to, nil
+}
+
+func (r *relay) target() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.to
+}

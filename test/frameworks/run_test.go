@@ -1,0 +1,232 @@
+package frameworks
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const (
+	poll = 50 * time.Millisecond
+	// stepTimeout bounds each wait that only a fault can prolong.
+	stepTimeout = 3 * time.Minute
+)
+
+// run is an application at work on one server. Its processes end with the test.
+type run struct {
+	t   *testing.T
+	app app
+	url string
+	dir string // RUNS
+	log *os.File
+
+	exits atomic.Int64 // of workers
+
+	jobs    io.Writer   // the producer's input
+	answers chan string // its output; closed at its end
+	sent    int         // the greatest job number so far
+	acked   []int
+	refused int
+}
+
+func newRun(t *testing.T, a app, url string) *run {
+	r := &run{t: t, app: a.built(t), url: url, dir: t.TempDir()}
+	var err error
+	if r.log, err = os.OpenFile(filepath.Join(r.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		r.log.Close()
+		if log := r.read("log"); t.Failed() {
+			t.Logf("the log of %s ends with:\n%s", a.name, log[max(0, len(log)-*logBytes):])
+		}
+	})
+	return r
+}
+
+// read returns a file of the run, or nothing if it does not exist yet.
+func (r *run) read(name string) string {
+	b, _ := os.ReadFile(filepath.Join(r.dir, name))
+	return string(b)
+}
+
+// command returns a process of the application, in a group of its own, because workers have children.
+func (r *run) command(ctx context.Context, argv ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = "testdata", r.log, r.log
+	cmd.Env = append(cmd.Environ(), "REDIS_URL="+r.url, "RUNS="+r.dir, "PYTHONDONTWRITEBYTECODE=1")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	return cmd
+}
+
+// startWorkers starts the workers. Like a supervisor, it starts one again that has exited.
+func (r *run) startWorkers() {
+	ctx := r.t.Context()
+	var supervisors sync.WaitGroup
+	r.t.Cleanup(supervisors.Wait)
+	for range r.app.workers {
+		supervisors.Go(func() {
+			for ctx.Err() == nil {
+				cmd := r.command(ctx, r.app.worker...)
+				if err := cmd.Start(); err != nil {
+					r.t.Errorf("start a worker: %v", err)
+					return
+				}
+				err := cmd.Wait()
+				cmd.Cancel()
+				if ctx.Err() == nil {
+					r.exits.Add(1)
+					fmt.Fprintf(r.log, "a worker has exited: %v\n", err)
+					time.Sleep(time.Second)
+				}
+			}
+		})
+	}
+}
+
+// startProducer starts the producer, and returns once a job has run.
+func (r *run) startProducer() {
+	cmd := r.command(r.t.Context(), r.app.producer...)
+	cmd.Stdout = nil
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		r.jobs, err = cmd.StdinPipe()
+	}
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.answers = make(chan string, jobsPerFault)
+	go func() {
+		defer close(r.answers)
+		for lines := bufio.NewScanner(out); lines.Scan(); {
+			r.answers <- lines.Text()
+		}
+		cmd.Wait()
+	}()
+	r.t.Cleanup(func() {
+		for range r.answers {
+		}
+	})
+	// Job 0 is repeated, because a subscriber misses what is published before it has subscribed.
+	await(r.t, "the first job", func() bool {
+		fmt.Fprintln(r.jobs, "0 plain")
+		r.collect(1, stepTimeout)
+		time.Sleep(10 * poll)
+		return r.read("done") != ""
+	})
+	r.acked, r.refused = nil, 0
+}
+
+func await(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(stepTimeout); !ok(); time.Sleep(poll) {
+		if time.Now().After(deadline) {
+			t.Fatalf("waited %v in vain for %s", stepTimeout, what)
+		}
+	}
+}
+
+// kindOf returns the kind of a job: of ten, two are delayed and one fails.
+func kindOf(number int) string {
+	switch number % 10 {
+	case 3, 8:
+		return "delayed"
+	case 5:
+		return "failing"
+	}
+	return "plain"
+}
+
+// send gives the producer n more jobs, and does not wait for it.
+func (r *run) send(n int) {
+	for range n {
+		r.sent++
+		fmt.Fprintln(r.jobs, r.sent, kindOf(r.sent))
+	}
+}
+
+// collect takes up to n answers of the producer, and returns how many came in time.
+func (r *run) collect(n int, within time.Duration) int {
+	timeout := time.After(within)
+	for i := range n {
+		select {
+		case line := <-r.answers:
+			var number int
+			if _, err := fmt.Sscanf(line, "acked %d", &number); err == nil {
+				r.acked = append(r.acked, number)
+			} else if strings.HasPrefix(line, "refused ") {
+				r.refused++
+			} else {
+				r.t.Fatalf("the producer has ended, or said %q", line)
+			}
+		case <-timeout:
+			return i
+		}
+	}
+	return n
+}
+
+// tally is the result of a run.
+type tally struct {
+	acked, refused int
+	lost           []int // acknowledged, and never run
+	repeated       int   // jobs that ran more than once
+	exits          int
+}
+
+func (y tally) String() string {
+	return fmt.Sprintf("%d acknowledged, %d refused, %d lost, %d repeated, %d exits of workers", y.acked, y.refused, len(y.lost), y.repeated, y.exits)
+}
+
+// finish waits until all acknowledged jobs have run, or none has for the application's patience.
+func (r *run) finish() tally {
+	y := r.count()
+	for last := time.Now(); len(y.lost) > 0 && time.Since(last) < r.app.patience; {
+		time.Sleep(5 * poll)
+		before := len(y.lost)
+		if y = r.count(); len(y.lost) < before {
+			last = time.Now()
+		}
+	}
+	return y
+}
+
+func (r *run) count() tally {
+	y := tally{acked: len(r.acked), refused: r.refused, exits: int(r.exits.Load())}
+	runs := make(map[int]int)
+	for word := range strings.FieldsSeq(r.read("done")) {
+		number, _ := strconv.Atoi(word)
+		if runs[number]++; runs[number] == 2 && number > 0 {
+			y.repeated++
+		}
+	}
+	y.lost = slices.DeleteFunc(slices.Clone(r.acked), func(number int) bool { return runs[number] > 0 })
+	return y
+}
+
+// mustFinish is finish for a run that may lose no job and no worker.
+func (r *run) mustFinish() tally {
+	r.t.Helper()
+	y := r.finish()
+	r.t.Log(y)
+	if len(y.lost) > 0 || y.exits > 0 {
+		r.t.Errorf("%d workers have exited, and these jobs never ran: %v", y.exits, y.lost[:min(len(y.lost), 50)])
+	}
+	return y
+}

@@ -1,0 +1,53 @@
+// Package job has the parts that the applications in Go share. Each is the worker with the argument "work",
+// and otherwise the producer.
+package job
+
+import (
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+)
+
+// IsWorker reports whether the program is to be a worker.
+func IsWorker() bool { return len(os.Args) > 1 && os.Args[1] == "work" }
+
+// Path returns the path of a file in the directory RUNS.
+func Path(name string) string { return filepath.Join(os.Getenv("RUNS"), name) }
+
+// Produce calls enqueue for each job on the standard input.
+func Produce(enqueue func(number, kind string) error) {
+	for {
+		var number, kind string
+		if _, err := fmt.Scanln(&number, &kind); err != nil {
+			return
+		}
+		if err := enqueue(number, kind); err != nil {
+			log.Print(err)
+			fmt.Println("refused", number)
+		} else {
+			fmt.Println("acked", number)
+		}
+	}
+}
+
+// Run does a job.
+func Run(number, kind string) error {
+	if kind == "failing" && os.Mkdir(Path(number+".failed"), 0o700) == nil {
+		return errors.New("the first attempt fails")
+	}
+	done, err := os.OpenFile(Path("done"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(done, number)
+	return errors.Join(err, done.Close())
+}
+
+// Check ends the program if err is not nil.
+func Check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
