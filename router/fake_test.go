@@ -50,6 +50,7 @@ type fault struct {
 	silent bool  // the call is not answered, unless it is canceled and canceled is set
 	// canceled answers a silent call once it is canceled.
 	canceled error
+	reply    []byte // answered without asking the shard
 }
 
 // mailbox holds the calls on their way to one node.
@@ -308,8 +309,8 @@ func (cl *cluster) answer(node string, c *call.Call) {
 		cl.mu.Unlock()
 		return
 	}
-	if bad.err != nil && !bad.done {
-		c.Done(call.Result{Err: bad.err})
+	if bad.err != nil && !bad.done || bad.reply != nil {
+		c.Done(call.Result{Reply: bad.reply, Err: bad.err})
 		return
 	}
 	res, later := cl.shard(c.Shard).serve(node, c)

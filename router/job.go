@@ -189,7 +189,14 @@ func (r *Router) newDispatcher(cfg *Config) *dispatch.Dispatcher {
 	return dispatch.New(dispatch.Config{
 		Self: r.self, Backend: cfg.Backend, Leaders: cfg.Leaders, Informants: r.informants, WasSplit: r.wasSplit, Locate: r.home,
 		Now: r.now, RetryTimeout: r.lim.Patience, OutageTimeout: outageTimeout, ReadsPerCall: r.lim.ReadAhead, ColdKeys: coldKeys,
+		WantsRequestID: inNumberedDatabase,
 	})
+}
+
+// inNumberedDatabase reports whether a call comes from a numbered database, whose clients have no way to handle INDOUBT.
+func inNumberedDatabase(cmds [][][]byte) bool {
+	_, db := database.Unwrap(cmds[0])
+	return db != 0
 }
 
 // informants returns the nodes that may know the leader of a shard. These are its replicas, unless it has only one:

@@ -79,3 +79,48 @@ func TestInquiryAfterFailover(t *testing.T) {
 		t.Errorf("length %q", got)
 	}
 }
+
+// A replica that has the effect of a write from a snapshot, or from before its restart, never denies that write.
+func TestInquiryAfterSnapshotOrRestart(t *testing.T) {
+	for _, bySnapshot := range []bool{true, false} {
+		c := newTestCluster(t, "a", "b", "c")
+		c.tune = smallLogs(60)
+		c.steady()
+		c.startAll()
+		l := c.leader()
+		away := c.others(l.id)[0]
+		c.converge()
+		if bySnapshot {
+			c.net.isolate(away, c.ids, true, true)
+		}
+		id := &call.RequestID{Term: l.shard.lead.leads(), Sender: 7, Serial: 1}
+		w, done := newCall(call.Write, id.Term, "APPEND", "once", "v")
+		w.RequestID = id
+		l.shard.Submit(w)
+		if _, err := await(t, done); err != nil {
+			t.Fatal(err)
+		}
+		c.fill(300, 100, c.others(away)...)
+		if bySnapshot {
+			c.truncated(c.leader(c.others(away)...).id, 20)
+			c.net.isolate(away, c.ids, false, true)
+			c.eventually("a snapshot is installed", func() bool { return c.nodes[away].shard.Status().SnapshotsStaged > 0 })
+		} else {
+			c.truncated(away, 20)
+			c.stop(away)
+			c.start(away)
+		}
+		c.converge()
+		c.eventually("it leads", func() bool {
+			l := c.leader()
+			return l.id == away || l.shard.Transfer(background(t), away) == nil && c.leader().id == away
+		})
+		n := c.nodes[away]
+		ask, answer := newCall(call.Read, n.shard.lead.leads(), "PING")
+		ask.RequestID = id
+		n.shard.Submit(ask)
+		if got, err := await(t, answer); got != string(call.Forgotten) {
+			t.Errorf("by a snapshot: %v: %q, %v", bySnapshot, got, err)
+		}
+	}
+}
