@@ -63,6 +63,7 @@ nav:
       - reference/commands.md
       - reference/queues.md
       - reference/partitions.md
+      - reference/scripts.md
       - reference/errors.md
       - reference/limits.md
       - reference/settings.md
@@ -101,6 +102,7 @@ nav:
           - design/tiering.md
           - design/partitions.md
           - design/transactions.md
+          - design/scripts.md
           - design/limits.md
           - design/cluster.md
           - design/recovery.md

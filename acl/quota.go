@@ -97,10 +97,13 @@ func (q *Quota) Fills(cmd *command.Command, used int64) bool {
 	case q.disk == 0:
 		return false
 	case cmd.NeedsRoom():
-		return used > q.disk
+		return q.Low(used)
 	}
 	return command.Delivers[cmd.Name] && q.Scarce(used)
 }
+
+// Low reports whether the user's limit is passed, while the fullest disk is used to some percent.
+func (q *Quota) Low(used int64) bool { return q.disk != 0 && used > q.disk }
 
 // Scarce reports whether half of the room beyond the user's limit is gone, while the fullest disk is used to some percent.
 func (q *Quota) Scarce(used int64) bool { return q.disk != 0 && used > (q.disk+100)/2 }

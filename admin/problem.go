@@ -158,6 +158,8 @@ var (
 		"millrace group pending names its consumer; claim the entry, or give the group an ACK-TIMEOUT")
 	DeadLetters = kind("dead-letters", Warning, "A group has given entries up.",
 		"millrace dlq peek shows them with the reasons; mend the consumer, and run millrace dlq replay")
+	ScriptsOverBudget = kind("scripts-over-budget", Warning, "A script needed more work than one call may do, and was undone. A job queue that repeats this script stalls.",
+		"millrace config set script-budget 16 lets a backlog drain; see docs/reference/scripts.md")
 )
 
 // Problems collects problems.

@@ -68,6 +68,12 @@ const (
 	SystemBlock    = 'B'
 )
 
+// The tags of a shard's scripts, which package stream draws in eval_format.go.
+const (
+	SystemScripts      = 'S'
+	SystemScriptBudget = 'T'
+)
+
 // SystemKey returns the system key with this tag, without a rest. slot is the first slot of the
 // shard, or that of a section.
 func SystemKey(slot uint16, tag byte) []byte {

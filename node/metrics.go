@@ -198,6 +198,7 @@ func (x *exporter) queueMetrics(s scrape) {
 	s.counter("promoted_entries_total", float64(x.replicas.counts.events[stream.Promoted].Load()), "Delayed and repeating entries that were added on this node's replicas.")
 	s.counter("compacted_entries_total", float64(x.replicas.counts.events[stream.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
 	s.counter("filter_errors_total", float64(x.replicas.counts.events[stream.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
+	s.counter("scripts_over_budget_total", float64(x.replicas.counts.events[stream.OverBudget].Load()), "Calls with a script that were undone on this node's replicas, because they had spent their budget.")
 	for reason, e := range map[string]stream.Event{"timeout": stream.DeadTimedOut, "failed": stream.DeadFailed, "rejected": stream.DeadRejected} {
 		s.with("reason", reason).counter("dead_letters_total", float64(x.replicas.counts.events[e].Load()), "Entries that became dead letters on this node's replicas.")
 	}

@@ -77,15 +77,19 @@ func (r *replicas) Submit(calls ...*call.Call) {
 	from := 0
 	for i, c := range calls {
 		res, refused := r.refuses(s, c)
-		if !refused && !asksPart(c) {
+		marked := r.space.markScripts(c)
+		if !refused && marked == nil && !asksPart(c) {
 			continue
 		}
 		if from < i {
 			s.Submit(calls[from:i]...)
 		}
-		if from = i + 1; refused {
+		switch from = i + 1; {
+		case refused:
 			c.Done(res)
-		} else {
+		case marked != nil:
+			s.Submit(marked)
+		default:
 			r.queuePart(c)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -185,6 +186,20 @@ func fullShards(m *placement.Map, state func(node string) diskState) map[uint32]
 func (s *space) refuses(c *call.Call) bool {
 	return s.lacking(c.Shard) && (c.Kind == call.Write || c.Kind == call.Block || asksRoom(c)) &&
 		c.Shard != placement.MetaShard && grows(c, s.scarce.Load() || s.fullShard(c.Shard) == diskScarce)
+}
+
+// markScripts returns a copy of c in which scripts know that the disks are nearly full. It returns nil if they are not, or if c has no script.
+func (s *space) markScripts(c *call.Call) *call.Call {
+	if c.Kind != call.Write || !s.lacking(c.Shard) || !slices.ContainsFunc(c.Cmds, stream.RunsScript) {
+		return nil
+	}
+	room := stream.RoomLow
+	if s.scarce.Load() || s.fullShard(c.Shard) == diskScarce {
+		room = stream.RoomScarce
+	}
+	marked := *c
+	marked.Cmds = stream.WithRoom(c.Cmds, room)
+	return &marked
 }
 
 // asksRoom reports whether c is the read with which a router asks for room before it commits a transaction.

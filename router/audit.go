@@ -31,7 +31,7 @@ var (
 
 // audited reports whether a command that was allowed belongs in the audit log.
 func audited(cmd *command.Command, guest bool) bool {
-	if guest && cmd.Is(command.Write) || destroys[cmd.Name] {
+	if guest && mayWrite(cmd) || destroys[cmd.Name] {
 		return true
 	}
 	return (cmd.Is(command.Admin) || slices.Contains(cmd.Categories, "dangerous")) && !polled[cmd.Name]
@@ -39,6 +39,9 @@ func audited(cmd *command.Command, guest bool) bool {
 
 // withoutValues returns the words of a command without passwords, and only up to its first key if others may be data.
 func withoutValues(cmd *command.Command, argv [][]byte) [][]byte {
+	if cmd != nil && runsScript(cmd) { // the source and the arguments may be data
+		return argv[:1]
+	}
 	if cmd != nil && (cmd.Group != "stream" || cmd.Is(command.DenyOOM) || cmd.Is(command.ReadOnly)) && !destroys[cmd.Name] {
 		if keys := cmd.KeyIndexes(argv); len(keys) > 0 {
 			return argv[:keys[0]+1]

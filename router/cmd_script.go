@@ -1,8 +1,9 @@
 package router
 
 import (
-	"strings"
+	"bytes"
 
+	"millrace/call"
 	"millrace/command"
 	"millrace/resp"
 )
@@ -16,31 +17,29 @@ func scriptLine(usage string, arity int, flags command.Flags, since, summary str
 	return serverLine(usage, arity, flags|command.NoScript, since, summary, run).runningOnly().inCategories(cats...)
 }
 
-const (
-	summaryNoScripts   = "Refused: Millrace runs no scripts."
-	summaryNoFunctions = "Refused: Millrace runs no functions."
-)
+const summaryNoFunctions = "Refused: Millrace runs no functions."
 
 var (
-	noScripts = refusal("ERR Millrace runs no scripts and no functions")
-	notBusy   = refusal("NOTBUSY No scripts in execution right now.")
+	noFunctions = refusal("ERR Millrace runs no functions; use EVAL")
+	notBusy     = refusal("NOTBUSY No scripts in execution right now.")
 )
 
-// scriptLines are the commands about scripts and functions. Millrace runs neither:
-// nothing is ever loaded, so there is nothing to flush or to find.
+// scriptLines are the commands about scripts and functions. No function is ever loaded, so there is none to flush or to find.
 func scriptLines() []line {
-	script := container("script", "scripting", "2.6.0", "Commands about scripts, of which there are none.",
-		scriptLine("flush async:[ASYNC|SYNC]", -2, 0, "2.6.0", "Does nothing: no script is ever kept.",
-			flushOption("ERR SCRIPT FLUSH only support SYNC|ASYNC option")).history(
-			"6.2.0 Takes `ASYNC` and `SYNC`."),
-		scriptLine("exists sha1...", -3, 0, "2.6.0", "Answers 0 for each script: none is ever kept.", runScriptExists).
+	script := container("script", "scripting", "2.6.0", "Commands about the scripts that the shards keep.",
+		scriptLine("flush async:[ASYNC|SYNC]", -2, 0, "2.6.0", "Removes the kept scripts.", runScriptFlush).
+			costs("O(N) for N kept scripts.").history("6.2.0 Takes `ASYNC` and `SYNC`."),
+		scriptLine("exists sha1...", -3, 0, "2.6.0", "Says for each SHA-1 whether its script is kept.", runScriptExists).
 			costs("O(N) for N arguments."),
-		scriptLine("kill", 2, 0, "2.6.0", "Refused: no script ever runs.", notBusy),
-		scriptLine("load script", 3, 0, "2.6.0", summaryNoScripts, noScripts).with(command.Stale),
-		scriptLine("debug mode:(YES|SYNC|NO)", 3, 0, "3.2.0", summaryNoScripts, noScripts),
+		scriptLine("kill", 2, 0, "2.6.0", "Refused: the budget ends every script.", notBusy),
+		scriptLine("load script", 3, 0, "2.6.0", "Keeps a script for EVALSHA, and answers its SHA-1.", runScriptLoad).
+			costs("O(N) for N bytes.").with(command.Stale),
+		scriptLine("debug mode:(YES|SYNC|NO)", 3, 0, "3.2.0", "Refused: Millrace has no debugger for scripts.", refusal("ERR Millrace has no debugger for scripts")),
 		helpLine("5.0.0", scriptHelp).inCategories(categories(0, "scripting")...),
 	)
-	return append([]line{script, functionLine()}, evalLines()...)
+	noFunction := refusal("ERR Function not found")
+	return append(evalLines(), script, functionLine(),
+		callLine("fcall function", "7.0.0", summaryNoFunctions, noFunction), callLine("fcall_ro function", "7.0.0", summaryNoFunctions, noFunction))
 }
 
 // functionLine is FUNCTION with its subcommands.
@@ -52,43 +51,21 @@ func functionLine() line {
 		scriptLine("stats", 2, 0, "7.0.0", "Answers that no function is running.", runFunctionStats).tips("nondeterministic_output"),
 		scriptLine("kill", 2, 0, "7.0.0", "Refused: no function ever runs.", notBusy),
 		scriptLine("delete library-name", 3, command.Write, "7.0.0", "Refused: there are no libraries.", refusal("ERR Library not found")),
-		scriptLine("load [REPLACE] function-code", -3, command.Write|command.DenyOOM, "7.0.0", summaryNoFunctions, noScripts),
-		scriptLine("dump", 2, 0, "7.0.0", summaryNoFunctions, noScripts),
-		scriptLine("restore serialized-value policy:[FLUSH|APPEND|REPLACE]", -3, command.Write|command.DenyOOM, "7.0.0", summaryNoFunctions, noScripts),
+		scriptLine("load [REPLACE] function-code", -3, command.Write|command.DenyOOM, "7.0.0", summaryNoFunctions, noFunctions),
+		scriptLine("dump", 2, 0, "7.0.0", summaryNoFunctions, noFunctions),
+		scriptLine("restore serialized-value policy:[FLUSH|APPEND|REPLACE]", -3, command.Write|command.DenyOOM, "7.0.0", summaryNoFunctions, noFunctions),
 		helpLine("7.0.0", functionHelp).inCategories(categories(0, "scripting")...),
 	)
-}
-
-// evalLines are the commands that would run a script or a function.
-func evalLines() (out []line) {
-	noScript := refusal("NOSCRIPT No matching script. Please use EVAL.")
-	noFunction := refusal("ERR Function not found")
-	for _, f := range []struct {
-		usage, since string
-		run          handler
-	}{
-		{"eval script", "2.6.0", noScripts}, {"eval_ro script", "7.0.0", noScripts},
-		{"evalsha sha1", "2.6.0", noScript}, {"evalsha_ro sha1", "7.0.0", noScript},
-		{"fcall function", "7.0.0", noFunction}, {"fcall_ro function", "7.0.0", noFunction},
-	} {
-		l := scriptLine(f.usage+" numkeys:int [key...] [arg...]", -3, 0, f.since, "Refused: Millrace runs no scripts and no functions.", f.run).
-			inGroup("scripting").with(command.Stale | command.MovableKeys)
-		l.cmd.Keys = command.Keys{Count: 2, Every: 1, Access: "RW access update"}
-		if strings.Contains(f.usage, "_ro ") {
-			l = l.with(command.ReadOnly)
-			l.cmd.Keys.Access = "RO access"
-		}
-		out = append(out, l)
-	}
-	return out
 }
 
 var scriptHelp = []string{
 	"SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
 	"EXISTS <sha1> [<sha1> ...]",
-	"    Answers 0 for each script: none is ever kept.",
+	"    Answers 1 for each script that is kept, and 0 for the others.",
 	"FLUSH [ASYNC|SYNC]",
-	"    Does nothing: there is nothing to flush.",
+	"    Removes the kept scripts.",
+	"LOAD <script>",
+	"    Keeps the <script> for EVALSHA, and answers its SHA-1.",
 	"HELP",
 	"    Shows this list.",
 }
@@ -105,31 +82,109 @@ var functionHelp = []string{
 	"    Shows this list.",
 }
 
-// flushOption returns the handler of a FLUSH that has nothing to do. It refuses a word
-// other than SYNC and ASYNC with the text refused.
-func flushOption(refused string) handler {
-	return func(c *conn, q *request, argv [][]byte) {
-		if len(argv) > 3 || len(argv) == 3 && !command.IsWord(argv[2], "SYNC") && !command.IsWord(argv[2], "ASYNC") {
-			c.refuse(q, refused)
-			return
-		}
-		c.answer(q, resp.OK)
-	}
+// isFlushOption reports whether the words after a subcommand FLUSH are SYNC, ASYNC or none.
+func isFlushOption(argv [][]byte) bool {
+	return len(argv) == 2 || len(argv) == 3 && (command.IsWord(argv[2], "SYNC") || command.IsWord(argv[2], "ASYNC"))
 }
 
 // FUNCTION FLUSH [ASYNC|SYNC]
 func runFunctionFlush(c *conn, q *request, argv [][]byte) {
-	if len(argv) > 3 {
+	switch {
+	case len(argv) > 3:
 		c.refuse(q, badSubcommand(argv))
+	case !isFlushOption(argv):
+		c.refuse(q, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
+	default:
+		c.answer(q, resp.OK)
+	}
+}
+
+// SCRIPT LOAD script
+func runScriptLoad(c *conn, q *request, argv [][]byte) {
+	c.askScriptShards(q, argv, func(q *request) []byte {
+		for _, p := range q.parts { // the client may send it again, whatever the other shards have done
+			if reply := failure(call.Write, p); reply != nil {
+				return reply
+			}
+		}
+		return q.parts[0].reply
+	})
+}
+
+// SCRIPT FLUSH [ASYNC|SYNC]
+func runScriptFlush(c *conn, q *request, argv [][]byte) {
+	if c.r.beforeScripts() && isFlushOption(argv) {
+		c.answer(q, resp.OK)
 		return
 	}
-	flushOption("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")(c, q, argv)
+	c.askScriptShards(q, argv, buildOK)
 }
 
 // SCRIPT EXISTS sha1 …
 func runScriptExists(c *conn, q *request, argv [][]byte) {
-	n := len(argv) - 2
-	c.answerEach(q, resp.AppendArrayLen(nil, n), n, func(int) []resp.Value { return []resp.Value{resp.Int(0)} })
+	if n := len(argv) - 2; c.r.beforeScripts() {
+		c.answerEach(q, resp.AppendArrayLen(nil, n), n, func(int) []resp.Value { return []resp.Value{resp.Int(0)} })
+		return
+	}
+	c.askScriptShards(q, argv, buildExists)
+}
+
+// buildExists answers 1 for the scripts that all shards have. The answers differ only in digits, so it combines their bytes.
+func buildExists(q *request) []byte {
+	all := bytes.Clone(q.parts[0].reply)
+	for _, p := range q.parts {
+		if reply := failure(call.Read, p); reply != nil {
+			return reply
+		}
+		if len(p.reply) != len(all) {
+			return errorReply(textInternal)
+		}
+		for i, b := range p.reply {
+			all[i] = min(all[i], b)
+		}
+	}
+	return all
+}
+
+// askScriptShards sends a subcommand of SCRIPT to the shard of a numbered database, or from database 0 to all shards.
+func (c *conn) askScriptShards(q *request, argv [][]byte, build func(*request) []byte) {
+	argv, kind, refusal := c.r.storeCall(q.cmd, argv)
+	var calls []subcall
+	switch {
+	case refusal != "":
+	case q.inExec:
+		refusal = "ERR In database 0, " + wordOf(q.cmd) + " goes to all shards and is not allowed in a transaction"
+	case q.db != 0:
+		calls = make([]subcall, 1)
+		calls[0].shard, refusal = c.r.locateSlot(q.db.Slot())
+	default:
+		calls, refusal = c.r.everyShard()
+	}
+	if refusal != "" {
+		c.refuse(q, refusal)
+		return
+	}
+	for i := range calls {
+		calls[i].argv = argv
+	}
+	c.spread(q, kind, calls, build)
+}
+
+// storeCall returns the command with which a shard does SCRIPT LOAD, EXISTS or FLUSH, or a refusal.
+func (r *Router) storeCall(cmd *command.Command, argv [][]byte) (_ [][]byte, kind call.Kind, refusal string) {
+	if cmd.Name == "script|flush" && !isFlushOption(argv) {
+		return nil, 0, "ERR SCRIPT FLUSH only support SYNC|ASYNC option"
+	}
+	if refusal = r.refuseScripts(cmd); refusal != "" {
+		return nil, 0, refusal
+	}
+	switch cmd.Name {
+	case "script|load":
+		return [][]byte{[]byte("_SCRIPTLOAD"), argv[2]}, call.Write, r.syntax.check(argv[2])
+	case "script|flush":
+		return [][]byte{[]byte("_SCRIPTFLUSH")}, call.Write, ""
+	}
+	return append([][]byte{[]byte("_SCRIPTEXISTS")}, argv[2:]...), call.Read, ""
 }
 
 // FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]

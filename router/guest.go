@@ -27,7 +27,7 @@ const textReadOnlyGuest = "NOPERM The console is read-only."
 
 // refuses reports whether g, which may be nil, must not run cmd.
 func (g *Guest) refuses(cmd *command.Command) bool {
-	return g != nil && g.ReadOnly && (cmd.Is(command.Write) || cmd.Is(command.Admin) && !looks[cmd.Name])
+	return g != nil && g.ReadOnly && (mayWrite(cmd) || cmd.Is(command.Admin) && !looks[cmd.Name])
 }
 
 // looks are administrative commands that the console sends, and that change nothing.

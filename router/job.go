@@ -2,6 +2,7 @@ package router
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"millrace/call"
@@ -250,6 +251,9 @@ func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 			}
 			shard, ok = s, true
 		}
+	}
+	if !ok && slices.ContainsFunc(cmds, stream.RunsScript) {
+		return t.ShardOf(keylessSlotOf(0))
 	}
 	return shard, ok
 }

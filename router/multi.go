@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"slices"
 
 	"millrace/call"
@@ -26,7 +27,14 @@ type queued struct {
 	sent [][]byte // as the client has sent them
 	// denied is the refusal of a command that the user may not run any more.
 	denied string
+	// sealed is the kind of call, if argv is an internal command that the shard runs in place of cmd. Otherwise it is zero.
+	sealed call.Kind
+	// slot is where a sealed command goes if no command of the transaction has a key.
+	slot uint16
 }
+
+// kind returns how a shard handles a queued command.
+func (it *queued) kind() call.Kind { return cmp.Or(it.sealed, kindOf(it.cmd)) }
 
 // runsInMulti are the commands that MULTI does not queue.
 var runsInMulti = map[string]bool{
@@ -146,6 +154,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			if it.denied = c.session.deniedLater(q, it.cmd, it.sent); it.denied == "" && (it.cmd.Name == "auth" || it.cmd.Name == "hello") {
 				it.denied = textWatchedLogin
 			}
+			c.sealScript(q, it)
 		}
 		c.serially(q, func() []byte { return c.execWatched(q, tx.queue, watched) })
 		return
@@ -165,9 +174,10 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		if !it.cmd.Is(command.Admin) {
 			c.r.monitors.show(q.db, c.sock.addr, it.sent)
 		}
-		if local[i] = c.runLocally(q, it); local[i] == nil {
+		c.sealScript(q, &it)
+		if tx.queue[i], local[i] = it, c.runLocally(q, it); local[i] == nil {
 			cmds = append(cmds, it.argv)
-			if kindOf(it.cmd) == call.Write {
+			if it.kind() == call.Write {
 				kind = call.Write
 			}
 		}
@@ -271,7 +281,7 @@ func (it *queued) refusal() *resp.Value {
 // forShard reports whether the shard runs a queued command, if it is not refused.
 func (it *queued) forShard() bool {
 	key, many := onlyKey(it.cmd, it.argv)
-	return stream.Runs(it.cmd) && (key > 0 || many && len(it.cmd.KeyIndexes(it.argv)) > 0)
+	return it.sealed != 0 || stream.Runs(it.cmd) && (key > 0 || many && len(it.cmd.KeyIndexes(it.argv)) > 0)
 }
 
 // runLocally returns the reply of a queued command that needs no shard or is refused here;
@@ -316,6 +326,9 @@ func (r *Router) slotOf(db database.Number, queue []queued, watched []watchedKey
 	}
 	if slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > stream.MaxKeyLen }) {
 		return 0, textTooLong
+	}
+	if len(keys) == 0 && slices.ContainsFunc(queue, func(it queued) bool { return runsScript(it.cmd) }) {
+		return r.locateSlot(keylessSlotOf(db))
 	}
 	return r.oneSlot(keys)
 }

@@ -36,10 +36,11 @@ type execPlan struct {
 // A plannedCommand is a command with its parts: one for each of its partitions, or one for an ordinary key.
 type plannedCommand struct {
 	queued
-	layout *partition.Layout // nil: it is sent as it is
-	slot   uint16            // of its first key, if it is sent as it is
-	parts  []merged.Part
-	reply  []byte // if it has no parts
+	layout  *partition.Layout // nil: it is sent as it is
+	slot    uint16            // of its first key, if it is sent as it is
+	keyless bool              // it has no key, and goes with those of the other commands
+	parts   []merged.Part
+	reply   []byte // if it has no parts
 }
 
 // A piece is a part of a command, on its way to a slot.
@@ -60,7 +61,7 @@ func planExec(cmds []queued, view *beliefs) *execPlan {
 	}
 	pieces, size, longest := 0, 0, 0
 	for i, it := range cmds {
-		if kindOf(it.cmd) == call.Write {
+		if it.kind() == call.Write {
 			p.kind = call.Write
 		}
 		c := &p.cmds[i]
@@ -76,6 +77,11 @@ func planExec(cmds []queued, view *beliefs) *execPlan {
 			return p
 		}
 	}
+	for i := range p.cmds {
+		if c := &p.cmds[i]; c.keyless && len(slots) > 0 {
+			c.slot = slots[0]
+		}
+	}
 	if word := confining(cmds); word != "" && len(slots) > 1 {
 		p.refusal = textConfined(word)
 		if slices.ContainsFunc(p.cmds, func(c plannedCommand) bool { return c.layout != nil }) {
@@ -88,6 +94,10 @@ func planExec(cmds []queued, view *beliefs) *execPlan {
 // divide gives c its parts or its reply, or refuses the transaction. It calls meet with the slots of the parts.
 func (p *execPlan) divide(c *plannedCommand, view *beliefs, meet func(slot uint16)) {
 	keys := c.cmd.KeyIndexes(c.argv)
+	if len(keys) == 0 {
+		c.slot, c.keyless, c.parts = c.queued.slot, true, []merged.Part{{Argv: c.argv}}
+		return
+	}
 	if b := view.of(c.argv[keys[len(keys)-1]]); b != nil && merged.Divides(c.cmd) {
 		parts, refusal := merged.Divide(b.layout, c.cmd, c.argv)
 		if c.layout, c.parts = b.layout, parts; refusal != nil {

@@ -62,7 +62,8 @@ type Router struct {
 	topology   func() Topology
 	version    string
 	info       func(string) []InfoField
-	resetStats func()                                          // may be nil
+	resetStats func() // may be nil
+	syntax     syntaxCheck
 	flush      bool                                            // FLUSHALL is allowed
 	tiered     bool                                            // see Config
 	debug      func(context.Context, [][]byte) resp.Value      // nil: DEBUG is refused

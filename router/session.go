@@ -161,9 +161,9 @@ func (s *session) noteKept() {
 // writes reports whether a command may change data; for EXEC, whether a queued one may.
 func (s *session) writes(cmd *command.Command) bool {
 	if cmd.Name != "exec" || s.tx == nil {
-		return cmd.Is(command.Write)
+		return mayWrite(cmd)
 	}
-	return slices.ContainsFunc(s.tx.queue, func(it queued) bool { return it.cmd.Is(command.Write) })
+	return slices.ContainsFunc(s.tx.queue, func(it queued) bool { return mayWrite(it.cmd) })
 }
 
 // current returns the session's user as its rules are now, or nil if it was deleted.

@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 )
 
-// Nothing that a client sends is run as code, writes a file, or makes the node follow another server.
+// Nothing that a client sends is run as native code, touches a file, or makes the node follow another server.
 func TestNoForeignCode(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	for _, line := range []string{
-		"EVAL x 0", "EVAL_RO x 0", "EVALSHA x 0", "EVALSHA_RO x 0", "FCALL f 0", "FCALL_RO f 0", "SCRIPT LOAD x", "FUNCTION LOAD x", "FUNCTION RESTORE x",
+		"EVAL return(os.time()) 0", "EVAL return(io.stdin) 0", "EVAL return(loadstring('')) 0", "FCALL f 0", "FCALL_RO f 0", "FUNCTION LOAD x", "FUNCTION RESTORE x",
 		"MODULE LOAD /x.so", "MODULE LOADEX /x.so", "CONFIG SET dir /", "CONFIG SET dbfilename x", "CONFIG SET appendfilename x", "CONFIG SET loadmodule /x.so",
 		"SLAVEOF host 1", "REPLICAOF host 1", "PSYNC ? -1", "SYNC", "MIGRATE host 1 k 0 1000", "DEBUG LOADAOF", "DEBUG RELOAD", "FLUSHALL", "SHUTDOWN",
 	} {

@@ -113,6 +113,20 @@ func replyMemory(v *resp.Value) int {
 	return n
 }
 
+// refusalOfUndone returns the refusal of a call with so many commands that has spent its budget, or that a script has aborted.
+func (tx *Tx) refusalOfUndone(cmds int) *resp.Value {
+	switch {
+	case tx.abort != nil:
+		return tx.abort
+	case tx.hasScript:
+		tx.count(OverBudget, 1)
+		return &errOverBudget
+	case cmds == 1:
+		return &errLargeReply
+	}
+	return &errBudget
+}
+
 // savepoint is the state of a batch before a call that may have to be undone.
 type savepoint struct {
 	mark       kv.Mark

@@ -18,6 +18,7 @@ const (
 	Promoted     // a scheduled entry was added to its stream
 	Replaced     // compaction has deleted an entry
 	FilterFailed // the filter of a group could not be computed for an entry
+	OverBudget   // a call with a script was undone, because it had spent its budget
 	numEvents
 )
 

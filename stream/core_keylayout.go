@@ -203,6 +203,9 @@ func PrintKey(key []byte) string {
 		text, _ := printIntentKey(key)
 		return text
 	}
+	if n == kv.SystemLen && len(key) > 5 && key[4] == kv.SystemScripts {
+		return fmt.Sprintf("script slot=%d %x", slot, key[5:])
+	}
 	if n == kv.SystemLen {
 		return fmt.Sprintf("system slot=%d tag=%q", slot, key[4:])
 	}

@@ -27,6 +27,10 @@ var setting = Command{
 			if string(argv[1]) == policiesName {
 				return checkPolicies(argv[2])
 			}
+			if string(argv[1]) == scriptBudgetName {
+				_, refusal = parseScriptFactor(argv[2])
+				return refusal
+			}
 			_, _, refusal = parseSetting(new(settings), argv)
 			return refusal
 		},
@@ -41,6 +45,9 @@ var setting = Command{
 				return errLocalLevel, nil
 			}
 			return resp.OK, tx.setPolicies(argv[2])
+		}
+		if string(argv[1]) == scriptBudgetName {
+			return tx.setScriptFactor(argv[2])
 		}
 		field, n, refusal := parseSetting(tx.settings(), argv)
 		if refusal != nil {
@@ -68,6 +75,11 @@ var settingsCmd = Command{
 			n := strconv.FormatUint(*p.field(&sys.settings), 10)
 			out = append(out, resp.BulkString(p.name), resp.BulkString(n))
 		}
+		factor, err := tx.scriptFactor()
+		if err != nil {
+			return resp.Value{}, err
+		}
+		out = append(out, resp.BulkString(scriptBudgetName), resp.BulkString(strconv.Itoa(factor)))
 		text, err := tx.policiesText()
 		return resp.Map(append(out, resp.BulkString(policiesName), resp.Bulk(text))...), err
 	},
@@ -142,5 +154,5 @@ func SettingNames() []string {
 	for i, p := range settingTable {
 		names[i] = p.name
 	}
-	return append(names, policiesName)
+	return append(names, scriptBudgetName, policiesName)
 }

@@ -37,7 +37,7 @@ func (s *State) Split(b kv.Batch, at uint16) error {
 		}
 	}
 	s.Reset()
-	for _, tag := range []byte{kv.SystemPolicies, kv.SystemMirrors, kv.SystemFloors} {
+	for _, tag := range []byte{kv.SystemPolicies, kv.SystemMirrors, kv.SystemFloors, kv.SystemScriptBudget} {
 		value, ok, err := b.Get(kv.SystemKey(s.firstSlot, tag))
 		if err == nil && ok {
 			err = b.Set(kv.SystemKey(at, tag), value)
@@ -46,7 +46,7 @@ func (s *State) Split(b kv.Batch, at uint16) error {
 			return err
 		}
 	}
-	return s.splitIntents(b, at)
+	return firstError(s.copyScripts(b, at), s.splitIntents(b, at))
 }
 
 // count sets the counts of s to the sums over the sections of the slots first to last.

@@ -83,6 +83,8 @@ type State struct {
 
 	events *Events // nil: not counted
 
+	compiled compiledScripts
+
 	intents intentNews
 	tooCold int // see deliverWithout; zero outside of it
 
@@ -152,12 +154,12 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	if replies, err = s.run(cmds); s.tx.redirected && len(cmds) == 1 {
 		return nil, &replies[0], nil
 	}
-	if err == nil && s.tx.spent <= budget && s.tx.miss == nil {
+	if err == nil && s.tx.spent <= s.tx.budget && s.tx.miss == nil {
 		if err = s.tx.applyPolicies(); err == nil {
 			err = s.tx.watchCuts()
 		}
 		if errors.Is(err, errOverspent) {
-			s.tx.spent, err = budget+1, nil
+			s.tx.spent, err = s.tx.budget+1, nil
 		}
 	}
 	if s.tx.isMiss(err) {
@@ -168,11 +170,8 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		return nil, refusal, err
 	}
 	err = firstError(err, s.tx.closeSearches(), s.tx.storeGaps())
-	if err == nil && s.tx.spent > budget {
-		refusal = &errBudget
-		if len(cmds) == 1 {
-			refusal = &errLargeReply
-		}
+	if err == nil && (s.tx.spent > s.tx.budget || s.tx.abort != nil) {
+		refusal = s.tx.refusalOfUndone(len(cmds))
 		return nil, refusal, s.undo(b, point)
 	}
 	s.noteLevel(active)

@@ -168,6 +168,12 @@ var all = []*Command{
 	&msetnx,
 	&msetex,
 	&lcs,
+	// scripts
+	&evalCmd,
+	&evalSHACmd,
+	&scriptExistsCmd,
+	&scriptFlushCmd,
+	&scriptLoadCmd,
 	// intents
 	&abandonedCmd,
 	&beginCmd,

@@ -58,6 +58,10 @@ type Tx struct {
 
 	ofPart int // the number of the latest command that a _DELIVER has run, from 1; zero in other calls
 
+	hasScript bool        // whether the call has the budget of scripts; see Tx.allowScripts
+	inScript  bool        // whether a script runs the command
+	abort     *resp.Value // the refusal with which a script has the whole call undone; nil: none
+
 	mirroring bool // whether a mirror has sent the call; see _MIRRORED
 
 	metPartitioned bool // whether the command has loaded the head of a root or a partition; see Tx.read

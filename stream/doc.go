@@ -26,6 +26,7 @@
 //	intent_     work that spans shards: open intents and the receipts of their parts
 //	string_, hash_, set_, zset_  the other data types; element_ is the storage of the last three
 //	list_       lists
+//	eval_       Lua scripts: their calls, the host of their commands, and the stored scripts
 //	dump_       DUMP, RESTORE, export and import; package rdb has their format
 //	mirror_     the two ends of a copy between clusters
 //	inspect_    consistency check, printer of records, census

@@ -170,6 +170,9 @@ const (
 // walk counts an element that a command walks over beyond those that its words name, and
 // reports whether it may go on.
 func (tx *Tx) walk() bool {
+	if tx.inScript { // only its budget bounds it
+		return tx.spend(1)
+	}
 	tx.walked++
 	tx.spend(1)
 	switch {

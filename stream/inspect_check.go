@@ -46,6 +46,7 @@ type shardCheck struct {
 	deadlines timesCheck
 	agenda    timesCheck
 	tier      tierCheck
+	scripts   scriptsCheck
 	highest   uint64          // greatest number of a modification in any head
 	first     uint16          // slot of the shard
 	cleanups  map[string]bool // the cleanup keys
@@ -91,6 +92,8 @@ func (c *shardCheck) add(key, value []byte) error {
 		return err
 	case n == kv.SystemLen && isTierTag(key[4]):
 		return c.tier.add(key, value)
+	case n == kv.SystemLen && isScriptTag(key[4]):
+		return c.scripts.add(c.first, key, value)
 	case n == kv.SystemLen:
 		return nil
 	case n == indexLen:
@@ -204,7 +207,7 @@ func (c *shardCheck) finish(sys *system) error {
 	if c.names != sys.keys {
 		return fmt.Errorf("stream: the shard counts %d names and has %d", sys.keys, c.names)
 	}
-	return firstError(c.checkPartitionCounts(sys), c.finishSections(), c.tier.finish(sys, c.first))
+	return firstError(c.checkPartitionCounts(sys), c.finishSections(), c.tier.finish(sys, c.first), c.scripts.finish())
 }
 
 // count returns the counts of the section whose system keys stand under slot.

@@ -36,6 +36,9 @@ func printValue(key, value []byte) (string, error) {
 	if n == kv.SystemLen && isTierTag(key[4]) {
 		return printTierValue(key, value)
 	}
+	if n == kv.SystemLen && isScriptTag(key[4]) {
+		return printScriptValue(key[4:], value)
+	}
 	if n == kv.SystemLen {
 		return printSystem(key[4], value)
 	}

@@ -28,6 +28,7 @@ tests:
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '0+60x60'}
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '2x60'}
       - {series: 'millrace_dead_letters_total', values: '0+1x60'}
+      - {series: 'millrace_scripts_over_budget_total', values: '0+1x60'}
       - {series: 'millrace_problems{code="tier-unreachable"}', values: '1x60'}
       - {series: 'millrace_problems{code="tier-lost"}', values: '1x60'}
       - {series: 'millrace_tier_reachable', values: '1x60'}
@@ -73,6 +74,7 @@ tests:
           - {labels: '{alertname="MillraceTierLost"}', value: 1}
           - {labels: '{alertname="MillraceTierUploadsFailing"}', value: 1}
           - {labels: '{alertname="MillraceDeadLetters"}', value: 1}
+          - {labels: '{alertname="MillraceScriptsOverBudget"}', value: 1}
   - name: no alert fires
     interval: 1m
     input_series:
@@ -103,6 +105,7 @@ tests:
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '5x60'}
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '0x60'}
       - {series: 'millrace_dead_letters_total', values: '3x60'}
+      - {series: 'millrace_scripts_over_budget_total', values: '3x60'}
       - {series: 'millrace_tier_reachable', values: '1x60'}
       - {series: 'millrace_tier_uploads_total', values: '0+9x60'}
       - {series: 'millrace_tier_upload_failures_total', values: '0+1x60'}

@@ -144,7 +144,7 @@ func (t *Tracer) Begin(cmd *command.Command, argv [][]byte) *call.Span {
 
 // choose reports whether a command is traced, and returns the span of its producer, if there is one.
 func (t *Tracer) choose(cmd *command.Command, argv [][]byte) (parent trace.SpanContext, ok bool) {
-	if !cmd.Is(command.Write) && !cmd.Is(command.ReadOnly) && cmd.Name != "exec" {
+	if !cmd.Is(command.Write) && !cmd.Is(command.ReadOnly) && cmd.Name != "exec" && cmd.Name != "eval" && cmd.Name != "evalsha" {
 		return parent, false
 	}
 	if t.cfg.Entries && cmd.Name == "xadd" {

@@ -32,7 +32,6 @@ var explained = []difference{
 	{"p7", regexp.MustCompile(`^COMMAND COUNT`), regexp.MustCompile(`^:1\d\d$`), "There are fewer commands."},
 	{"p7", regexp.MustCompile(`^HELLO 3`), regexp.MustCompile(`"mode": "cluster"`), "It is a cluster, without modules."},
 	{"p7", regexp.MustCompile(`^CLIENT INFO`), regexp.MustCompile(`resp=3`), "Other connections; buffers are not told."},
-	{"p8", regexp.MustCompile(`^EVAL`), regexp.MustCompile(`runs no scripts`), "There are no scripts."},
 	{"p8", regexp.MustCompile(`^A> CLIENT ID`), regexp.MustCompile(`^:\d+$`), "Connections are counted from one."},
 	{"p8", regexp.MustCompile(`^CLIENT LIST`), regexp.MustCompile(`cmd=client.list`), "Other connections; buffers are not told."},
 	{"p8", regexp.MustCompile(`^INFO clients`), regexp.MustCompile(`blocked_clients:1`), "Other connections; blocking keys are not counted."},

@@ -111,7 +111,7 @@ var remarks = []remark{
 	{noEquivalent, "rename-command", "take the command from its users with millrace acl set"},
 	{noEquivalent, "unixsocket unixsocketperm", "clients connect by TCP"},
 	{noEquivalent, "include", "give that file to millrace config check too"},
-	{noEquivalent, "loadmodule notify-keyspace-events lua-time-limit", "there are no modules, keyspace events or scripts"},
+	{noEquivalent, "loadmodule notify-keyspace-events lua-time-limit", "there are no modules or keyspace events, and a budget ends scripts"},
 }
 
 // remarkOn returns the remark on a directive, or nil.

@@ -1,0 +1,108 @@
+package stream
+
+import (
+	"errors"
+	"fmt"
+
+	"millrace/command"
+	"millrace/internal/level"
+	"millrace/internal/lua"
+	"millrace/resp"
+)
+
+// _EVAL script numkeys [key …] [arg …] context: stores a script and runs it. _EVALSHA runs a stored one. The router
+// sends them for EVAL, EVALSHA and their _RO forms; see [ScriptContext].
+//
+// Every replica runs the script. It is one command, so it sees one time, and it is undone with its call.
+var (
+	evalCmd    = evalCommand("_eval", "Stores a script and runs it.")
+	evalSHACmd = evalCommand("_evalsha", "Runs a stored script.")
+)
+
+func evalCommand(name, summary string) Command {
+	return Command{
+		Command: command.Command{
+			Name: name, Arity: -4, Flags: command.Write | command.Internal | command.Large, Group: "scripting",
+			Keys:    command.Keys{Count: 2, Every: 1, Access: "RW access update"},
+			Summary: summary, Level: level.Three,
+		},
+		Work: Work{Fixed: 12 * (maxCallCost + maxScriptFactor*maxLargeCost)},
+	}
+}
+
+func init() { // not above, because a script refers to the table
+	evalCmd.Run = func(tx *Tx, argv [][]byte) (resp.Value, error) { return tx.eval(argv, tx.storedFromSource) }
+	evalSHACmd.Run = func(tx *Tx, argv [][]byte) (resp.Value, error) { return tx.eval(argv, tx.storedBySHA) }
+}
+
+var (
+	errManyKeys     = resp.Err("ERR Number of keys can't be greater than number of args")
+	errNegativeKeys = resp.Err("ERR Number of keys can't be negative")
+	errWriteFlag    = resp.Err("ERR Can not execute a script with write flag using *_ro command.")
+	errScriptRoom   = resp.Err("NOSPACE The disks are nearly full, and the script needs room. The command was not done.")
+	errOverBudget   = resp.Err(fmt.Sprintf("OVERBUDGET The script needs more work than one call may do, and was undone. "+
+		"Let it do less at a time, or raise the parameter script-budget (1 to %d).", maxScriptFactor))
+)
+
+// ScriptKeys returns the number of keys of a client's EVAL or EVALSHA, or the refusal of that number.
+func ScriptKeys(argv [][]byte) (int, *resp.Value) {
+	n, ok := command.ParseInt(argv[2])
+	switch {
+	case !ok:
+		return 0, &command.ErrNotInteger
+	case n > int64(len(argv)-3):
+		return 0, &errManyKeys
+	case n < 0:
+		return 0, &errNegativeKeys
+	}
+	return int(n), nil
+}
+
+// eval runs the script that find returns for argv[1].
+func (tx *Tx) eval(argv [][]byte, find func(word []byte) (*lua.Script, *resp.Value, error)) (resp.Value, error) {
+	argv, context := argv[:len(argv)-1], parseScriptContext(argv[len(argv)-1])
+	n, refusal := ScriptKeys(argv)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	if err := tx.allowScripts(); err != nil {
+		return resp.Value{}, err
+	}
+	script, refusal, err := find(argv[1])
+	if script == nil {
+		return refused(refusal, err)
+	}
+	if context.ReadOnly && script.Flags.Declared && !script.Flags.NoWrites {
+		return errWriteFlag, nil
+	}
+	keys := argv[3 : 3+n]
+	host, refusal := newScriptHost(tx, context, script.Flags, keys)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	in := lua.Input{Keys: make([][]byte, n), Args: argv[3+n:], Host: host, Seed: uint64(tx.NowMS)<<20 ^ tx.state.sys.modified}
+	for i, key := range keys {
+		in.Keys[i] = tx.db.Name(key)
+	}
+	tx.inScript = true
+	v, err := host.run(script, in)
+	tx.inScript, tx.changed = false, false // its commands were counted one by one
+	switch {
+	case errors.Is(err, lua.ErrBudget):
+		return v, errOverspent
+	case errors.Is(err, errNoRoom):
+		tx.abort = &errScriptRoom
+		return errScriptRoom, nil
+	}
+	return v, err
+}
+
+// allowScripts raises the budget of the call to that of scripts. All scripts of an EXEC share it.
+func (tx *Tx) allowScripts() error {
+	if tx.hasScript {
+		return nil
+	}
+	factor, err := tx.scriptFactor()
+	tx.hasScript, tx.budget = true, max(tx.budget, factor*maxLargeCost)
+	return err
+}
