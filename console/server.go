@@ -95,6 +95,8 @@ var pages = map[string]func(*view) error{
 	"GET /ui/groups":       groupsPage,
 	"GET /ui/group":        groupPage,
 	"GET /ui/queues":       queuesPage,
+	"GET /ui/lists":        listsPage,
+	"GET /ui/list":         listPage,
 	"GET /ui/dead":         deadPage,
 	"GET /ui/scheduled":    scheduledPage,
 	"GET /ui/slowlog":      slowLogPage,

@@ -231,6 +231,7 @@ var menu = []struct{ title, page, command string }{
 	{"Streams", "streams", "MILLRACE STREAMS"},
 	{"Groups", "groups", "MILLRACE GROUPS"},
 	{"Queues", "queues", "MILLRACE GROUPS"},
+	{"Lists", "lists", "SCAN 0"},
 	{"Nodes", "nodes", "MILLRACE STATUS"},
 	{"Shards", "shards", "MILLRACE STATUS"},
 	{"Mirrors", "mirrors", "MILLRACE MIRRORS"},
