@@ -61,6 +61,7 @@ var (
 		"partitioned-queue": {mirrorsPage, notMirrored, "delayed or repeating entries"},
 		"local-limit":       {mirrorsPage, notMirrored, "no policies"},
 		"sets":              {mirrorsPage, "sorted sets, users | are not copied", "Only streams are copied"},
+		"lists":             {mirrorsPage, "sorted sets, users | are not copied", "Only streams are copied"},
 		"cold":              {mirrorsPage, goesBack, goesBack},
 		"cold-partitions":   {mirrorsPage, notLocal, "no policies"},
 	}

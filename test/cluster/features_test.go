@@ -174,6 +174,25 @@ var features = []feature{
 		works: `XADD KEY FENCE 7 * a b => FENCED .*`,
 	},
 	{
+		// The lists have the slot of the stream, and keep their names. The first has a gap, and has had one at its left end.
+		name: "lists",
+		before: `RPUSH {lists}waiting a x b c x d
+			LREM {lists}waiting 0 x => 2
+			RPOPLPUSH {lists}waiting {lists}waiting => d
+			LMOVE {lists}waiting {lists}active LEFT RIGHT => d
+			LINSERT {lists}waiting AFTER c x
+			RPUSH {lists}waiting e
+			LREM {lists}waiting 1 x => 1
+			LPOP {lists}waiting => a
+			EXPIRE {lists}active 3600`,
+		shows: `LRANGE {lists}waiting 0 -1 => b,c,e
+			LRANGE {lists}active 0 -1 => d
+			TTL {lists}active => \d{4}`,
+		works: `LPUSH {lists}waiting f => 4
+			LINDEX {lists}waiting 2 => c
+			RPOP {lists}waiting 9 => e,c,b,f`,
+	},
+	{
 		name: "idmp",
 		before: `XCFGSET KEY IDMP-DURATION 3600
 			XADD KEY IDMP till 17 * a b`,
