@@ -56,7 +56,7 @@ func (q *request) runPlan(p *execPlan, view *beliefs) (failed []byte) {
 		if failed := q.checkShards(p, view, nil); failed != nil {
 			return failed
 		}
-		return errorReply(p.refusal)
+		return errorReply(q.c.r.hintAtDatabases(p.refusal))
 	}
 	if failed := q.dropRepeats(p); failed != nil {
 		return failed

@@ -90,7 +90,7 @@ func TestDatabaseListings(t *testing.T) {
 	for random := range uint64(20) {
 		r.wantIn(0, fmt.Sprint("_RANDOMKEY ", random*0x9e3779b97f4a7c15, ` => "last"`))
 	}
-	r.wantIn(0, "RENAME last x{millrace-db-1}")
+	r.wantIn(0, "DEL last", "SET x{millrace-db-1} v")
 	r.wantIn(1, `_KEYS k1199? 10 => -ERR KEYS looks at every name, and a shard has 12000 of them, more than 10. Use SCAN`, `_KEYS k11999 20000 => ["k11999"]`)
 	r.wantIn(2, `SCAN 0 => ["0", []]`, "_RANDOMKEY 7 => $-1", "SET {millrace-db-2}k v", `_RANDOMKEY 7 => "{millrace-db-2}k"`)
 	for db, want := range map[database.Number]int{0: 1, 1: 12_000, 2: 1} {
@@ -144,7 +144,7 @@ func TestDatabaseDeadLetters(t *testing.T) {
 	letters := r.doIn(4, "XRANGE dead - +")
 	for text, want := range map[string]string{
 		resp.Print(letters, 2):                        `"_dead-stream", "jobs"`,
-		resp.Print(r.doIn(4, "XINFO POLICY jobs"), 2): `"dead-letter", "dead"`,
+		resp.Print(r.doIn(4, "XINFO GROUPS jobs POLICY"), 2): `"dead-letter", "dead"`,
 	} {
 		if !strings.Contains(text, want) {
 			t.Fatalf("%s lacks %s", text, want)

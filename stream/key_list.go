@@ -36,14 +36,20 @@ func runKeys(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return errPattern, nil
 	}
 	limit, _ := command.ParseInt(argv[2])
-	n, err := tx.keyCount()
+	sys, err := tx.system()
 	if err != nil {
 		return resp.Value{}, err
+	}
+	n := sys.keys - sys.partitions
+	if n > uint64(max(limit, 0)) { // only those of the command's database count
+		if n, err = tx.keyCount(); err != nil {
+			return resp.Value{}, err
+		}
 	}
 	if n > uint64(max(limit, 0)) {
 		return resp.Err(fmt.Sprintf("ERR KEYS looks at every name, and a shard has %d of them, more than %d. Use SCAN", n, limit)), nil
 	}
-	if n == 0 && tx.db == 0 { // saves the walk over the names of numbered databases
+	if n == 0 { // saves the walk over the names of other databases
 		return resp.Array(), nil
 	}
 	a := scanArgs{pattern: argv[1]}

@@ -63,7 +63,7 @@ func parseScan(argv [][]byte) (a scanArgs, refusal *resp.Value) {
 	if !ok {
 		return a, &errCursor
 	}
-	a.from = min(place(cursor), endPlace)
+	a.from = place(cursor)
 	for i := 2; i < len(argv); i += 2 {
 		if i+1 == len(argv) {
 			return a, &command.ErrSyntax
