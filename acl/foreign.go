@@ -14,9 +14,9 @@ var foreignCommands = strings.Fields(`
 	arscan arseek arset bitcount bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax
 	bzpopmin clusterscan delifeq gcra geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
 	georadiusbymember_ro geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex host: hpersist
-	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx lindex linsert llen lmove lmpop lpop lpos lpush
-	lpushx lrange lrem lset ltrim pfadd pfcount pfdebug pfmerge pfselftest post psubscribe publish punsubscribe
-	restore-asking rpop rpoplpush rpush rpushx sdiff sdiffstore setbit sflush sinter sintercard sinterstore
+	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx lmpop
+	pfadd pfcount pfdebug pfmerge pfselftest post psubscribe publish punsubscribe
+	restore-asking sdiff sdiffstore setbit sflush sinter sintercard sinterstore
 	smove sort sort_ro spublish ssubscribe stralgo subscribe
 	sunion sunionstore sunsubscribe trimslots unsubscribe vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
 	vrange vrem vsetattr vsim zdiff zdiffstore zinter zintercard zinterstore zlexcount zmpop zrandmember zrangestore

@@ -22,6 +22,8 @@ XADD i IDMP p 1 * f v
 XADD {p0.0}p * k v
 SET k v PX 100000
 HSET h a 1 b 2
+RPUSH l a b c
+LREM l 1 b
 ZADD z 1 a 2 b`
 
 // FuzzCheck puts arbitrary bytes in the place of one key or value of a sound state, or leaves

@@ -6,9 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"pgregory.net/rapid"
 
 	"millrace/kv"
+	"millrace/kv/pebblekv"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -118,4 +120,49 @@ func TestListsTripWatch(t *testing.T) {
 			t.Errorf("%s: a WATCH trips: %v", line, !trips)
 		}
 	}
+}
+
+// TestCheckOfLists loses each element in turn, and puts back each record as it was before an LREM.
+func TestCheckOfLists(t *testing.T) {
+	r := newRig(t)
+	r.do("RPUSH l a b c d")
+	before := r.listRecords()
+	r.do("LREM l 1 b")
+	after := r.listRecords()
+	if len(before) != 4 || len(after) != 3 {
+		t.Fatalf("%d and %d records", len(before), len(after))
+	}
+	for key, old := range before {
+		for _, damage := range []func(*pebble.Batch) error{
+			func(b *pebble.Batch) error { return b.Delete([]byte(key), nil) },
+			func(b *pebble.Batch) error { return b.Set([]byte(key), []byte(old), nil) },
+		} {
+			b := r.db.NewIndexedBatch()
+			if err := damage(b); err != nil {
+				t.Fatal(err)
+			}
+			damaged := pebblekv.NewBatch(b)
+			now, _, _ := damaged.Get([]byte(key))
+			if err := stream.Check(damaged, 0, kv.Slots-1); (err == nil) != (string(now) == after[key]) {
+				t.Errorf("with %s: %v", stream.PrintRecord([]byte(key), now), err)
+			}
+			b.Close()
+		}
+	}
+}
+
+// listRecords returns the records of all elements of lists, by their keys.
+func (r *rig) listRecords() map[string]string {
+	it, err := r.db.NewIter(nil)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer it.Close()
+	records := make(map[string]string)
+	for ok := it.First(); ok; ok = it.Next() {
+		if strings.HasPrefix(stream.PrintKey(it.Key()), "element ") {
+			records[string(it.Key())] = string(it.Value())
+		}
+	}
+	return records
 }
