@@ -64,6 +64,7 @@ nav:
       - reference/queues.md
       - reference/partitions.md
       - reference/scripts.md
+      - reference/pubsub.md
       - reference/errors.md
       - reference/limits.md
       - reference/settings.md
@@ -103,6 +104,7 @@ nav:
           - design/partitions.md
           - design/transactions.md
           - design/scripts.md
+          - design/pubsub.md
           - design/limits.md
           - design/cluster.md
           - design/recovery.md

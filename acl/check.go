@@ -17,16 +17,17 @@ const (
 	Allowed Reason = iota
 	NoCommand
 	NoKey
+	NoChannel
 )
 
 // String returns the word that ACL LOG shows.
-func (r Reason) String() string { return [...]string{"allowed", "command", "key"}[r] }
+func (r Reason) String() string { return [...]string{"allowed", "command", "key", "channel"}[r] }
 
 // Denial is the answer to a command that a user may not run. Its Reason is Allowed if the
 // user may.
 type Denial struct {
 	Reason Reason
-	// Object is the command or the key that is not allowed.
+	// Object is the command, the key or the channel that is not allowed.
 	Object string
 }
 
@@ -37,10 +38,10 @@ type verdict struct {
 	first []string
 }
 
-// Unlimited reports whether u may run every command on every key.
+// Unlimited reports whether u may run every command on every key and channel.
 func (u *User) Unlimited() bool {
 	s := u.Selectors[0]
-	return s.base && len(s.rules) == 0 && s.allKeys
+	return s.base && len(s.rules) == 0 && s.allKeys && s.allChannels
 }
 
 // Check reports whether u may run cmd with the words argv, which have passed
@@ -65,6 +66,9 @@ func (u *User) Check(cmd *command.Command, argv [][]byte) Denial {
 func (s *Selector) check(cmd *command.Command, argv [][]byte) (d Denial, at int) {
 	if !cmd.Is(command.NoAuth) && !s.allows(cmd, argv) {
 		return Denial{NoCommand, cmd.Name}, 0
+	}
+	if !s.allChannels && cmd.Group == command.PubSub {
+		return s.checkChannels(cmd, argv)
 	}
 	if s.allKeys {
 		return Denial{}, 0

@@ -29,6 +29,10 @@ const (
 	// Admin is a request to the shard itself rather than to its state: membership,
 	// leadership transfer, status. Cmds[0] holds the request and its arguments.
 	Admin
+	// Follow asks for the messages that were published after an index of the log, and waits
+	// for some for at most BlockMS. It names no term. Package internal/pubsub/feed has the format of its
+	// words and of its reply. Only at feature level 3.
+	Follow
 )
 
 // Call is one request to the leader of a shard. Its fields are set before it is submitted

@@ -62,6 +62,9 @@ type Keys struct {
 	Access string
 }
 
+// PubSub is the Group of the commands on channels.
+const PubSub = "pubsub"
+
 // OwnSince is the Since of the commands that Redis does not have: the version of Millrace that introduced
 // them.
 const OwnSince = "0.1.0"

@@ -27,6 +27,8 @@ const (
 	maxGathers = 4
 )
 
+var errManyGathers = resp.Err("OVERLOADED Too many clients ask about the cluster at once.")
+
 // gatherer asks all nodes for their parts, and answers the requests for this node's.
 type gatherer struct {
 	members *members
@@ -84,7 +86,7 @@ func gather[T any](ctx context.Context, g *gatherer, request []string, merge fun
 	case g.slots <- struct{}{}:
 		defer func() { <-g.slots }()
 	case <-time.After(partTimeout):
-		return resp.Err("OVERLOADED Too many clients ask about the cluster at once.")
+		return errManyGathers
 	}
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()

@@ -121,6 +121,7 @@ func (x *exporter) shardMetrics(s scrape) {
 		s.gauge("shard_commit_index", float64(st.Commit), "Last record that this replica knows to be on a majority of disks.")
 		s.gauge("shard_applied_index", float64(st.Applied), "Last record in this replica's state.")
 		s.gauge("shard_blocked_calls", float64(st.Waiters), "Blocked calls that wait at this replica.")
+		s.gauge("shard_message_bytes", float64(replica.MessageBytes()), "Memory of the published messages that this replica keeps for nodes with subscribers.")
 		s.gauge("shard_bytes", float64(st.StateBytes), "About the size of this replica on disk, without the newest writes.")
 		s.gauge("shard_replica_lag", float64(replicaLag(&st)), "Committed records that the slowest voter lacks on its disk; 0 where this node does not lead.")
 		s.gauge("shard_wanted_replicas", float64(max(len(t.Replicas(id)), t.Map().RequiredCopies())), "Replicas that the shard has in a healthy cluster, even if nodes for them are missing.")

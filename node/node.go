@@ -340,6 +340,9 @@ func (n *Node) startRouter() (err error) {
 		Operate: func(ctx context.Context, argv [][]byte) resp.Value {
 			return n.services.commands.run(ctx, "MILLRACE", argv)
 		},
+		PubSubParts: func(ctx context.Context, words []string) resp.Value {
+			return n.services.gatherer.pubsubParts(ctx, words)
+		},
 		Limits: router.Limits{
 			MaxConnections: n.limits.files.clients, Connections: n.limits.clientsAtOnce(),
 			OutputHardBytes: int(min(64<<20, n.limits.account.Limit())), Input: n.limits.inputLimits(),

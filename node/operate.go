@@ -12,6 +12,7 @@ import (
 	"millrace/call"
 	"millrace/node/census"
 	"millrace/resp"
+	"millrace/router"
 	"millrace/stream"
 )
 
@@ -111,6 +112,7 @@ func (s *services) parts() subcommands {
 		"report":   {min: 3, max: 1 + maxReportWords, run: s.catalog.reportPart},
 		"backups":  {run: s.catalog.part},
 		"tier":     {max: 1, run: s.tier.part},
+		"pubsub":   {min: 1, max: 1 + router.MaxPubSubWords, run: pubsubPart(s.exporter.router)},
 	}
 }
 

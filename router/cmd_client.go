@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/command"
+	"millrace/internal/pubsub"
 	"millrace/resp"
 )
 
@@ -233,12 +234,12 @@ func runClientList(c *conn, q *request, argv [][]byte) {
 	switch {
 	case len(argv) == 2:
 	case len(argv) == 4 && command.IsWord(argv[2], "TYPE"):
-		normal, ok := isNormalType(argv[3])
+		ofType, ok := typeFilter(argv[3])
 		if !ok {
 			c.refuse(q, "ERR Unknown client type '"+string(cut(argv[3], maxEcho))+"'")
 			return
 		}
-		pick = func(*conn) bool { return normal }
+		pick = ofType
 	case len(argv) > 3 && command.IsWord(argv[2], "ID"):
 		ids := make(map[uint64]bool, len(argv)-3)
 		for _, w := range argv[3:] {
@@ -265,15 +266,20 @@ func runClientList(c *conn, q *request, argv [][]byte) {
 	c.answer(q, resp.Verbatim(b.String()))
 }
 
-// isNormalType reports whether a client type is "normal", which is the type of every
-// client here. ok is false for a word that is no type in Redis either.
-func isNormalType(word []byte) (normal, ok bool) {
+// typeFilter returns the filter for a type of clients. A client here has the type "pubsub" while it has a subscription, and
+// otherwise "normal". ok is false for a word that is no type in Redis either.
+func typeFilter(word []byte) (f clientFilter, ok bool) {
 	for _, t := range []string{"normal", "master", "replica", "slave", "pubsub"} {
 		if command.IsWord(word, t) {
-			return t == "normal", true
+			return func(o *conn) bool {
+				if o.session.subscriber.Load().Active() {
+					return t == "pubsub"
+				}
+				return t == "normal"
+			}, true
 		}
 	}
-	return false, false
+	return nil, false
 }
 
 // describe returns the connection's line of CLIENT LIST.
@@ -284,21 +290,23 @@ func (c *conn) describe() string {
 		last = cmd.Name
 	}
 	m, inFlight := c.pipe.usage()
+	sub := s.subscriber.Load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	flags := ""
-	for i, set := range []bool{c.pipe.unblock.Load() != nil, s.queued.Load() >= 0, s.tracking.on, c.r.monitors.has(c.pipe), m.noEvict} {
+	for i, set := range []bool{sub.Active(), c.pipe.unblock.Load() != nil, s.queued.Load() >= 0, s.tracking.on, c.r.monitors.has(c.pipe), m.noEvict} {
 		if set {
-			flags += "bxtOe"[i : i+1]
+			flags += "PbxtOe"[i : i+1]
 		}
 	}
 	if flags == "" {
 		flags = "N"
 	}
-	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d sub=0 psub=0 ssub=0 multi=%d watch=%d "+
+	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d watch=%d "+
 		"qbuf=%d qbuf-free=0 argv-mem=%d multi-mem=%d rbs=0 rbp=0 obl=0 oll=%d omem=%d tot-mem=%d events=r cmd=%s user=%s redir=-1 resp=%d lib-name=%s lib-ver=%s "+
 		"io-thread=0 tot-net-in=%d tot-net-out=%d tot-cmds=%d\n",
-		s.id, sock.addr, sock.laddr, sock.fd, s.name, (now-s.created)/1e9, (now-c.pipe.lastSeen.Load())/1e9, flags, s.db, s.queued.Load(), s.watching.Load(),
+		s.id, sock.addr, sock.laddr, sock.fd, s.name, (now-s.created)/1e9, (now-c.pipe.lastSeen.Load())/1e9, flags, s.db,
+		sub.Count(pubsub.Channel), sub.Count(pubsub.Pattern), sub.Count(pubsub.Sharded), s.queued.Load(), s.watching.Load(),
 		m.readBytes, m.inBytes, m.keptBytes, inFlight, m.outBytes, m.held(), last, s.as, s.proto, s.libName, s.libVer,
 		sock.bytesIn.Load(), sock.bytesOut.Load(), s.commands.Load())
 }
@@ -360,11 +368,11 @@ func (r *Router) killFilter(opt, val []byte) (f clientFilter, refused string) {
 	case command.IsWord(opt, "LADDR"):
 		return func(o *conn) bool { return o.sock.laddr == string(val) }, ""
 	case command.IsWord(opt, "TYPE"):
-		normal, ok := isNormalType(val)
+		ofType, ok := typeFilter(val)
 		if !ok {
 			return nil, "ERR Unknown client type '" + string(cut(val, maxEcho)) + "'"
 		}
-		return func(*conn) bool { return normal }, ""
+		return ofType, ""
 	case command.IsWord(opt, "USER"):
 		name := string(val)
 		if r.access.users().Get(name) == nil {

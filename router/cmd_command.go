@@ -114,8 +114,12 @@ var flagNames = []struct {
 // commandInfo is a command's element of COMMAND INFO.
 func commandInfo(cmd *command.Command) resp.Value {
 	var flags, cats, tips, subs []resp.Value
+	cmd = withShardedChannels(cmd)
+	if cmd.Group == command.PubSub && slices.Contains(cmd.Categories, "pubsub") {
+		flags = append(flags, resp.Simple("pubsub"))
+	}
 	for _, f := range flagNames {
-		if cmd.Is(f.flag) {
+		if cmd.Is(f.flag) && (f.flag != command.Write || !stream.Publishes(cmd)) { // it changes no key
 			flags = append(flags, resp.Simple(f.name))
 		}
 	}

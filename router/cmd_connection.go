@@ -64,10 +64,12 @@ func connectionLines() []line {
 
 // PING [message]
 func runPing(c *conn, q *request, argv [][]byte) {
-	switch len(argv) {
-	case 1:
+	switch n := len(argv); {
+	case n <= 2 && c.session.onlyListens():
+		c.answer(q, listeningPong(argv))
+	case n == 1:
 		c.answer(q, resp.Simple("PONG"))
-	case 2:
+	case n == 2:
 		c.answer(q, resp.Bulk(argv[1]))
 	default:
 		c.refuse(q, "ERR wrong number of arguments for 'ping' command")
@@ -86,6 +88,7 @@ func runQuit(c *conn, q *request, _ [][]byte) {
 // RESET makes the connection as new. An open transaction is dropped.
 func runReset(c *conn, q *request, _ [][]byte) {
 	c.r.monitors.remove(c.pipe)
+	c.dropSubscriptions()
 	c.session.reset()
 	c.scope.asCluster = false
 	c.use(c.firstDatabase())
@@ -170,7 +173,7 @@ func runHello(c *conn, q *request, argv [][]byte) {
 		}
 	})
 	q.proto = h.proto
-	c.answer(q, resp.Map(
+	reply := resp.Map(
 		resp.BulkString("server"), resp.BulkString("redis"),
 		resp.BulkString("version"), resp.BulkString(RedisVersion),
 		resp.BulkString("proto"), resp.Int(int64(h.proto)),
@@ -178,7 +181,8 @@ func runHello(c *conn, q *request, argv [][]byte) {
 		resp.BulkString("mode"), resp.BulkString(c.scope.mode()),
 		resp.BulkString("role"), resp.BulkString("master"),
 		resp.BulkString("modules"), resp.Array(),
-	))
+	)
+	c.r.hub.SetProto(c.session.subscriber.Load(), h.proto, func() { c.answer(q, reply) })
 }
 
 // hello holds the words of a HELLO.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"millrace/command"
+	"millrace/internal/pubsub"
 	"millrace/resp"
 )
 
@@ -342,7 +343,7 @@ func infoClients(r *Router, f *infoFields) {
 	f.add("client_recent_max_output_buffer", sizes.out)
 	f.add("blocked_clients", blocked)
 	f.add("tracking_clients", sizes.tracked)
-	f.add("pubsub_clients", 0)
+	f.add("pubsub_clients", r.hub.Stats().Subscribers)
 	f.add("watching_clients", sizes.watching)
 	f.add("clients_in_timeout_table", 0)
 	f.add("total_watched_keys", sizes.watched)
@@ -417,8 +418,12 @@ func infoStats(r *Router, f *infoFields) {
 	f.add("rejected_connections", s.rejected.Load())
 	f.zero("sync_full", "sync_partial_ok", "sync_partial_err", "evicted_keys")
 	f.add("evicted_clients", s.evicted.Load())
-	f.zero("total_eviction_exceeded_time", "current_eviction_exceeded_time",
-		"pubsub_channels", "pubsub_patterns", "pubsubshard_channels", "latest_fork_usec", "total_forks",
+	f.zero("total_eviction_exceeded_time", "current_eviction_exceeded_time")
+	topics := r.hub.Stats().Topics
+	f.add("pubsub_channels", topics[pubsub.Channel])
+	f.add("pubsub_patterns", topics[pubsub.Pattern])
+	f.add("pubsubshard_channels", topics[pubsub.Sharded])
+	f.zero("latest_fork_usec", "total_forks",
 		"migrate_cached_sockets", "slave_expires_tracked_keys", "active_defrag_hits", "active_defrag_misses",
 		"active_defrag_key_hits", "active_defrag_key_misses", "total_active_defrag_time", "current_active_defrag_time",
 		"tracking_total_keys", "tracking_total_items", "tracking_total_prefixes", "unexpected_error_replies")
@@ -430,7 +435,7 @@ func infoStats(r *Router, f *infoFields) {
 	f.add("acl_access_denied_auth", s.authFailures.Load())
 	f.add("acl_access_denied_cmd", s.deniedCommands.Load())
 	f.add("acl_access_denied_key", s.deniedKeys.Load())
-	f.zero("acl_access_denied_channel")
+	f.add("acl_access_denied_channel", s.deniedChannels.Load())
 	f.zero("client_query_buffer_limit_disconnections")
 	f.add("client_output_buffer_limit_disconnections", s.outputLimit.Load())
 	f.add("user_limit_refusals", s.beyondQuota.Load())

@@ -66,6 +66,9 @@ type Config struct {
 	DiskUsed func() int64
 	// Operate runs MILLRACE, in the same way. If it is nil, MILLRACE is refused.
 	Operate func(ctx context.Context, argv [][]byte) resp.Value
+	// PubSubParts returns an array with the result of Router.PubSubPart on each node that answers, or an error reply.
+	// Default: PUBSUB covers only this node.
+	PubSubParts func(ctx context.Context, words []string) resp.Value
 	// Progress returns how far the replicas of a shard are, as its leader knows. Default:
 	// WAIT answers 0.
 	Progress func(ctx context.Context, shard uint32) (Progress, error)

@@ -17,7 +17,7 @@ import (
 // handler answers a request or sends it to shards. The reader goroutine owns the connection. It
 // starts the writer, and ends after it.
 //
-// Locks are taken in this order: rerouter.gate, Router.mu, session.mu, pipeline.mu.
+// Locks are taken in this order: rerouter.gate, that of the pubsub.Hub, Router.mu, session.mu, pipeline.mu.
 type conn struct {
 	r       *Router
 	sock    *socket
@@ -131,7 +131,7 @@ func (c *conn) sweep() {
 		if p.kill() {
 			c.r.stats.evicted.Add(1)
 		}
-	case c.r.monitors.has(p):
+	case c.r.monitors.has(p), c.session.subscriber.Load().Active():
 		p.sweep(now, 0)
 	default:
 		p.sweep(now, c.r.settings.idle.Load())

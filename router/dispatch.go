@@ -46,6 +46,8 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		q.last = true
 		c.answerBytes(q, nil)
 	case c.forbidden(q): // and refused
+	case c.session.onlyListens() && !allowedWhileListening[cmd.Name]:
+		c.reject(q, textOnlyListens(cmd))
 	case q.db != 0 && c.refusedInDatabase(q):
 	case cmd.Name == "xcfgset" && !c.r.tiered && stream.OptionsNeedTier(argv[2:]):
 		c.reject(q, []byte(textNoTier))

@@ -80,6 +80,7 @@ func usageOf(t *testing.T, cmd *command.Command) string {
 var pageGroups = []struct{ group, title string }{
 	{"stream", "Streams"}, {"generic", "Keys"}, {"string", "Strings"}, {"bitmap", "Bits"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"}, {"sorted-set", "Sorted sets"}, {"transactions", "Transactions"}, {"connection", "Connections"},
 	{"cluster", "Cluster"}, {"server", "Server"}, {"scripting", "Scripts"},
+	{"pubsub", "Publish and subscribe"},
 }
 
 // absent are commands of Redis that Millrace answers as unknown, with the reason.
@@ -88,7 +89,6 @@ var absent = []absentCommands{
 	{"BZPOPMIN BZPOPMAX", "a stream with a group is the queue"},
 	{"ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "sorted sets are kept beside streams, and not computed with"},
 	{"SETBIT GETBIT BITCOUNT PFADD PFCOUNT GEOADD GEOSEARCH", "no HyperLogLogs or positions; BITFIELD reads and writes bits"},
-	{"SUBSCRIBE UNSUBSCRIBE PSUBSCRIBE PUNSUBSCRIBE PUBLISH PUBSUB SSUBSCRIBE SUNSUBSCRIBE SPUBLISH", "nothing that is lost when nobody listens; XREAD BLOCK with $ is the durable form"},
 	{"RESTORE-ASKING PFDEBUG PFSELFTEST SENTINEL", "nothing here to use them on"},
 }
 

@@ -227,6 +227,7 @@ func (r *Router) wasSplit(shard uint32) bool {
 // home returns the shard that has all keys of the commands of one call. ok is false if there is none.
 func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 	t := r.topology()
+	var channel []byte // of the first PUBLISH; it counts only if there are no keys
 	for _, argv := range cmds {
 		if slot, _, ok := intent.Address(argv); ok {
 			return t.ShardOf(slot)
@@ -238,6 +239,9 @@ func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 		cmd, _ := stream.Lookup(argv)
 		if cmd == nil {
 			return 0, false
+		}
+		if channel == nil && stream.Publishes(&cmd.Command) {
+			channel = append([]byte{}, argv[1]...)
 		}
 		if cmd.Name == "scan" { // it has no key, but its cursor has a slot
 			if slot, ok := stream.ScanSlot(argv[1]); ok {
@@ -254,6 +258,9 @@ func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 	}
 	if !ok && slices.ContainsFunc(cmds, stream.RunsScript) {
 		return t.ShardOf(keylessSlotOf(0))
+	}
+	if !ok && channel != nil {
+		return t.ShardOf(kv.Slot(channel))
 	}
 	return shard, ok
 }

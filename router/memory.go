@@ -87,6 +87,8 @@ type memUsage struct {
 	keptBytes int // of the commands queued by MULTI, and of the watched keys
 	gathered  int // of replies that a serial request has so far
 
+	subscribedBytes int // of the subscriptions
+
 	preAuth     bool  // the client has yet to log in
 	noEvict     bool  // CLIENT NO-EVICT ON
 	released    bool  // the connection is dead, so nothing counts
@@ -101,7 +103,7 @@ func (m *memUsage) held() int {
 	if m.released {
 		return 0
 	}
-	return m.readBytes + m.inBytes + m.outBytes + m.keptBytes + m.gathered
+	return m.readBytes + m.inBytes + m.outBytes + m.keptBytes + m.gathered + m.subscribedBytes
 }
 
 // report tells the budget what the connection holds by now.
@@ -133,7 +135,11 @@ func (m *memUsage) rank() int {
 // noteBehind notes whether the client is behind by the soft output limit at now, and reports whether it has
 // been for too long. A reply counts until the client has taken all of it.
 func (m *memUsage) noteBehind(now int64) (tooLong bool) {
-	l := m.budget.settings.output[normalClients].Load()
+	class := normalClients
+	if m.subscribedBytes > 0 {
+		class = pubsubClients
+	}
+	l := m.budget.settings.output[class].Load()
 	switch {
 	case l.soft == 0, m.released, int64(m.outBytes) < max(l.soft, leastOutput):
 		m.behindSince = 0

@@ -139,6 +139,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		c.refuse(q, "EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
+	c.r.sealMessages(q.db, tx.queue)
 	shard, refusal := c.r.slotOf(q.db, tx.queue, watched)
 	spans := refusal == textCrossSlot
 	if spans {
@@ -327,10 +328,23 @@ func (r *Router) slotOf(db database.Number, queue []queued, watched []watchedKey
 	if slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > stream.MaxKeyLen }) {
 		return 0, textTooLong
 	}
-	if len(keys) == 0 && slices.ContainsFunc(queue, func(it queued) bool { return runsScript(it.cmd) }) {
-		return r.locateSlot(keylessSlotOf(db))
+	if len(keys) == 0 {
+		if slot, ok := slotWithoutKeys(db, queue); ok {
+			return r.locateSlot(slot)
+		}
 	}
 	return r.oneSlot(keys)
+}
+
+// slotWithoutKeys returns the slot of a transaction that has no keys: that of its scripts, or else of its first PUBLISH.
+func slotWithoutKeys(db database.Number, queue []queued) (slot uint16, ok bool) {
+	if slices.ContainsFunc(queue, func(it queued) bool { return runsScript(it.cmd) }) {
+		return keylessSlotOf(db), true
+	}
+	if i := slices.IndexFunc(queue, func(it queued) bool { return stream.Publishes(it.cmd) }); i >= 0 {
+		return channelSlot(db, queue[i].argv[1]), true
+	}
+	return 0, false
 }
 
 // oneSlot returns the shard of keys that must be in one slot, or a refusal.

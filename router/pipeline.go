@@ -177,7 +177,7 @@ func (p *pipeline) hasWork() bool {
 	if p.head == nil {
 		return p.readerDone
 	}
-	return p.head.done || p.head.serial != nil && !p.head.parked
+	return p.head.done || p.head.serial != nil && !p.head.parked || p.pushBehindBlocked() != nil
 }
 
 // takeDone moves the finished requests at the head of the list to done. p.mu is held.
@@ -193,6 +193,7 @@ func (p *pipeline) takeDone(done []*request) []*request {
 		p.mem.inBytes -= q.memory
 		done = append(done, q)
 	}
+	done = p.takePushes(done)
 	if len(done) > taken {
 		p.lastSeen.Store(p.now()) // the time in which a call was blocked is not idle time
 		p.calls.Resume()

@@ -21,7 +21,7 @@ type request struct {
 	// inExec: the command is part of an EXEC; its reply is kept in reply, and it is
 	// never in the list.
 	inExec bool
-	// pushed: the reply is a line of MONITOR, and belongs to no command.
+	// pushed: the reply is a line of MONITOR, or the parts are published messages. It belongs to no command.
 	pushed bool
 	// blocks: it waits on purpose, so its duration is not counted, and Drain does not wait for it.
 	blocks bool

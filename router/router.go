@@ -22,6 +22,7 @@ import (
 	"millrace/internal/database"
 	"millrace/internal/dispatch"
 	"millrace/internal/lobby"
+	"millrace/internal/pubsub"
 	"millrace/internal/throttle"
 	"millrace/internal/tick"
 	"millrace/internal/wake"
@@ -88,6 +89,9 @@ type Router struct {
 	pausing  pausing
 	groups   groupReaders
 
+	hub         *pubsub.Hub                                // the subscribers of this node
+	pubsubParts func(context.Context, []string) resp.Value // see Config; may be nil
+
 	stop context.CancelFunc
 	wg   sync.WaitGroup // Serve, connections, sweeper
 
@@ -132,6 +136,7 @@ func New(cfg Config) (*Router, error) {
 		clients: r.clients, over: wake.NewSignal(),
 	}
 	r.calls = r.newDispatcher(&cfg)
+	r.hub, r.pubsubParts = r.newHub(&cfg), cfg.PubSubParts
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	return r, nil
 }
@@ -268,6 +273,7 @@ func (r *Router) Close() error {
 	}
 	r.stop() // after the clients, so that none is told that there is no leader
 	r.wg.Wait()
+	r.hub.Close()
 	r.calls.Close()
 	return nil
 }
@@ -340,6 +346,7 @@ func (r *Router) launch(c *conn) {
 // forget drops a connection that has ended.
 func (r *Router) forget(c *conn) {
 	r.monitors.remove(c.pipe)
+	r.hub.Leave(c.session.subscriber.Load())
 	r.access.seats.leave(&c.session.seat)
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -114,12 +114,6 @@ var serverReplies = []struct{ line, want string }{
 	{"REPLICAOF NO ONE", "-ERR REPLICAOF is not supported by Millrace: shards are placed by the cluster itself; see: millrace status"},
 	{"SWAPDB 0 1", "-ERR SWAPDB is not allowed in cluster mode"}, {"MOVE a 1", "-ERR MOVE is not allowed in cluster mode"},
 	{"LOLWUT VERSION abc", "-ERR value is not an integer or out of range"},
-	{"SUBSCRIBE x", "-ERR unknown command 'SUBSCRIBE', with args beginning with: 'x' "},
-	{"PSUBSCRIBE __keyspace@0__:*", "-ERR unknown command 'PSUBSCRIBE', with args beginning with: '__keyspace@0__:*' "},
-	{"PUBLISH x y", "-ERR unknown command 'PUBLISH', with args beginning with: 'x' 'y' "},
-	{"SPUBLISH x y", "-ERR unknown command 'SPUBLISH', with args beginning with: 'x' 'y' "},
-	{"PUBSUB CHANNELS", "-ERR unknown command 'PUBSUB', with args beginning with: 'CHANNELS' "},
-	{"UNSUBSCRIBE", "-ERR unknown command 'UNSUBSCRIBE'"},
 
 	{"WAIT 0 10", ":0"}, {"WAIT -1 10", ":0"}, // no replica is asked
 	{"WAIT abc 10", "-ERR value is not an integer or out of range"},

@@ -10,6 +10,7 @@ import (
 	"millrace/acl"
 	"millrace/command"
 	"millrace/internal/database"
+	"millrace/internal/pubsub"
 )
 
 // sessionHost is what a session needs from its connection.
@@ -52,6 +53,8 @@ type session struct {
 	commands atomic.Int64
 	queued   atomic.Int64 // commands queued by MULTI; -1 outside
 	watching atomic.Int64 // keys
+
+	subscriber atomic.Pointer[pubsub.Subscriber] // nil before the first SUBSCRIBE
 
 	// The owner holds mu to change the fields below, and other goroutines hold it to read them.
 	mu              sync.Mutex
@@ -272,6 +275,8 @@ func (s *session) deniedLater(q *request, cmd *command.Command, argv [][]byte) s
 		why = "no permission to execute the command or subcommand"
 	case acl.NoKey:
 		why = "no permission to touch the specified keys"
+	case acl.NoChannel:
+		why = "no permission to access one of the channels used as arguments"
 	}
 	return "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. " +
 		"This command is no longer allowed for the following reason: " + why
@@ -289,6 +294,8 @@ func (s *session) check(q *request, cmd *command.Command, argv [][]byte) acl.Den
 		return d
 	case acl.NoKey:
 		s.access.stats.deniedKeys.Add(1)
+	case acl.NoChannel:
+		s.access.stats.deniedChannels.Add(1)
 	default:
 		s.access.stats.deniedCommands.Add(1)
 	}
@@ -296,15 +303,15 @@ func (s *session) check(q *request, cmd *command.Command, argv [][]byte) acl.Den
 	return d
 }
 
-// denial describes what a user lacks. Only the answer to ACL DRYRUN names the key.
+// denial describes what a user lacks. Only the answer to ACL DRYRUN names the key or the channel.
 func denial(user string, d acl.Denial, verbose bool) string {
 	switch {
 	case d.Reason == acl.NoCommand:
 		return "User " + user + " has no permissions to run the '" + d.Object + "' command"
 	case verbose:
-		return "User " + user + " has no permissions to access the '" + command.Printable([]byte(d.Object), maxEcho) + "' key"
+		return "User " + user + " has no permissions to access the '" + command.Printable([]byte(d.Object), maxEcho) + "' " + d.Reason.String()
 	}
-	return "No permissions to access a key"
+	return "No permissions to access a " + d.Reason.String()
 }
 
 // noteDenial puts a refusal into the audit log and into ACL LOG.

@@ -243,11 +243,11 @@ func parseLogLevel(value string) (change, string) {
 // a number of seconds, then. Zero means no limit.
 type outputLimit struct{ hard, soft, seconds int64 }
 
-// clientClasses are the classes as CONFIG GET names them. All clients of Millrace are normal ones. The
-// limits of the others are kept and shown, so that tools can set them.
+// clientClasses are the classes as CONFIG GET names them. No client of Millrace is a replica. The
+// limits of that class are kept and shown, so that tools can set them.
 var clientClasses = [...]string{"normal", "slave", "pubsub"}
 
-const normalClients = 0 // index in clientClasses
+const normalClients, pubsubClients = 0, 2 // indexes in clientClasses
 
 // leastOutput is the least limit that has an effect. As in Redis, 16 KiB of replies are always allowed,
 // so that a CONFIG SET can undo one that was too small.
@@ -305,8 +305,10 @@ func parseOutputLimits(value string) (set change, fault string) {
 
 // outputHard is how many bytes of replies a client may make the router hold. The limit that is set
 // cannot be above the node's own.
-func (s *shared) outputHard() int {
-	if hard := s.settings.output[normalClients].Load().hard; hard > 0 {
+func (s *shared) outputHard() int { return s.outputHardOf(normalClients) }
+
+func (s *shared) outputHardOf(class int) int {
+	if hard := s.settings.output[class].Load().hard; hard > 0 {
 		return int(min(max(hard, leastOutput), int64(s.lim.OutputHardBytes)))
 	}
 	return s.lim.OutputHardBytes

@@ -13,6 +13,7 @@ import (
 	"millrace/command"
 	"millrace/internal/dispatch"
 	"millrace/internal/latency"
+	"millrace/internal/pubsub"
 )
 
 // stats holds the counters of the router since its start, or since CONFIG RESETSTAT.
@@ -22,6 +23,7 @@ type stats struct {
 	authFailures   atomic.Int64
 	deniedCommands atomic.Int64 // commands that a user may not run
 	deniedKeys     atomic.Int64 // commands with a key that a user may not use
+	deniedChannels atomic.Int64 // likewise, with a channel
 	beyondQuota    atomic.Int64 // commands of a user that had reached a limit
 	authTimeouts   atomic.Int64
 	crowdedOut     atomic.Int64
@@ -239,8 +241,8 @@ func (r *Router) Counters() []Counter {
 		kindCount{"protocol", s.protocolErrors.Load()}, kindCount{"output", s.outputLimit.Load()}, kindCount{"memory", s.evicted.Load()},
 		kindCount{"auth_timeout", s.authTimeouts.Load()}, kindCount{"auth_crowded", s.crowdedOut.Load()})
 	count("auth_failures_total", "Wrong passwords.", &s.authFailures)
-	kinds("access_denied_total", "object", "Commands that the rules of a user refused, by what was not allowed: the command or a key.",
-		kindCount{"command", s.deniedCommands.Load()}, kindCount{"key", s.deniedKeys.Load()})
+	kinds("access_denied_total", "object", "Commands that the rules of a user refused, by what was not allowed: the command, a key or a channel.",
+		kindCount{"command", s.deniedCommands.Load()}, kindCount{"key", s.deniedKeys.Load()}, kindCount{"channel", s.deniedChannels.Load()})
 	count("user_limit_refusals_total", "Commands that were refused because their user had reached a limit.", &s.beyondQuota)
 	out = append(out, Counter{Name: "large_wait_seconds_total", Help: "Time that connections have waited for their turns of large-rate. The waits of reads at a leader are not in it.", Value: r.budget.large.Waited().Seconds()})
 	kinds("network_bytes_total", "direction", "Bytes read from clients, and written to them.",
@@ -257,7 +259,20 @@ func (r *Router) Counters() []Counter {
 		}
 	})
 	kinds("commands_total", "command", "Commands that were run.", calls...)
-	return out
+	return append(out, pubsubCounters(r.hub.Stats())...)
+}
+
+func pubsubCounters(st pubsub.Stats) []Counter {
+	const topics = "Channels, patterns and sharded channels that have a subscriber on this node."
+	return []Counter{
+		{Name: "pubsub_clients", Help: "Clients with a subscription.", Value: float64(st.Subscribers), Gauge: true},
+		{"pubsub_topics", topics, "kind", "channel", float64(st.Topics[pubsub.Channel]), true},
+		{"pubsub_topics", topics, "kind", "pattern", float64(st.Topics[pubsub.Pattern]), true},
+		{"pubsub_topics", topics, "kind", "sharded", float64(st.Topics[pubsub.Sharded]), true},
+		{Name: "pubsub_fetched_total", Help: "Published messages that this node has fetched from shards. It fetches all while it has a subscriber.", Value: float64(st.Fetched)},
+		{Name: "pubsub_pushed_total", Help: "Messages for subscribers of this node, counted once for each of them.", Value: float64(st.Pushed)},
+		{Name: "pubsub_dropped_clients_total", Help: "Subscribers that were closed because this node could not fetch all messages of a shard.", Value: float64(st.Dropped)},
+	}
 }
 
 // kindCount is how often one kind of a thing happened.

@@ -148,6 +148,7 @@ func buildTable() (command.Table, map[*command.Command]handler) {
 	for _, group := range [][]line{
 		connectionLines(), clientLines(), commandLines(), clusterLines(), infoLines(), debugLines(), nameLines(), memoryLines(),
 		transactionLines(), xpartLines(),
+		pubsubLines(),
 		configLines(), serverLines(), slowlogLines(), latencyLines(), monitorLines(), aclLines(), millraceLines(), scriptLines(), waitLines(),
 	} {
 		for _, l := range group {
@@ -172,9 +173,10 @@ func buildTable() (command.Table, map[*command.Command]handler) {
 	return table, handlers
 }
 
-// fanOuts are the commands of the state machine whose keys may be on several shards.
+// fanOuts are the commands of the state machine whose keys may be on several shards, or that have no key to find their shard by.
 var fanOuts = map[string]handler{
 	"del": runSum, "unlink": runSum, "exists": runSum, "touch": runSum,
+	"publish": runPublish, "spublish": runPublish,
 	"mget":  runMGet,
 	"scan":  runScan,
 	"xread": runXRead, "xreadgroup": runXRead,

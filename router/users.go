@@ -253,15 +253,17 @@ func (r *Router) changeUsers(change func(*acl.Users) (rules map[string]string, r
 }
 
 // review ends the connections whose user was deleted, and those that are in a blocking command or
-// in MONITOR, which their user may not run any more. It also ends those that came before this node
-// knew the cluster's users, if they would need a password now.
+// in MONITOR, which their user may not run any more, or that have a subscription which it may not have. It also ends
+// those that came before this node knew the cluster's users, if they would need a password now.
 func (r *Router) review() {
 	users, open := r.access.users(), r.Open()
 	changed, mapped := r.access.source.Version() > 0, r.topology().Version() > 0
 	monitor := r.table["monitor"]
 	for _, c := range r.clients() {
+		var u *acl.User
 		c.session.update(func(s *session) {
-			u, blocked, early := s.userIn(users), c.pipe.blocked(), s.early
+			u = s.userIn(users)
+			blocked, early := c.pipe.blocked(), s.early
 			s.early = early && !mapped
 			if u == nil && !s.leaves || early && changed && !open ||
 				u != nil && r.monitors.has(c.pipe) && u.Check(monitor, [][]byte{[]byte("MONITOR")}).Reason != acl.Allowed ||
@@ -269,6 +271,9 @@ func (r *Router) review() {
 				c.pipe.kill()
 			}
 		})
+		if r.revoked(c.session.subscriber.Load(), u) {
+			c.pipe.kill()
+		}
 	}
 }
 

@@ -78,6 +78,13 @@ func (w *writer) flush(done []*request) bool {
 	buf := (*held)[:0]
 	freed, last := 0, false
 	for _, q := range done {
+		if q.pushed {
+			for _, frame := range q.parts {
+				if freed += frameBytes + len(frame.reply); !w.collect(&buf, frame.reply) {
+					return false
+				}
+			}
+		}
 		freed += len(q.reply)
 		reply := q.reply
 		if q.build != nil {
@@ -96,18 +103,7 @@ func (w *writer) flush(done []*request) bool {
 			break
 		}
 		last = last || q.last
-		if q.mute {
-			continue
-		}
-		if len(buf)+len(reply) > writeBuffer {
-			if !w.put(buf) {
-				return false
-			}
-			buf = buf[:0]
-		}
-		if len(reply) < writeBuffer {
-			buf = append(buf, reply...)
-		} else if !w.put(reply) {
+		if !q.mute && !w.collect(&buf, reply) {
 			return false
 		}
 	}
@@ -119,6 +115,21 @@ func (w *writer) flush(done []*request) bool {
 		return false
 	}
 	w.pipe.sent(freed)
+	return true
+}
+
+// collect adds reply to buf, or sends both if they do not fit. It reports whether the connection goes on.
+func (w *writer) collect(buf *[]byte, reply []byte) bool {
+	if len(*buf)+len(reply) > writeBuffer {
+		if !w.put(*buf) {
+			return false
+		}
+		*buf = (*buf)[:0]
+	}
+	if len(reply) >= writeBuffer {
+		return w.put(reply)
+	}
+	*buf = append(*buf, reply...)
 	return true
 }
 

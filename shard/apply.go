@@ -126,6 +126,7 @@ func (a *applier) load() error {
 	a.clock.observe(at.ClockMS)
 	a.cfg.Machine.Reset()
 	a.reached(at)
+	a.messages.loaded(at.Index, end)
 	a.gate.advance(at.Index)
 	return nil
 }
@@ -274,6 +275,7 @@ func (a *applier) commit(b *pebble.Batch, at format.Position) error {
 		}
 	}
 	a.cfg.Machine.Committed()
+	a.messages.committed(at.Index, end)
 	a.now = at
 	a.clock.observe(at.ClockMS)
 	a.reached(at)
@@ -323,6 +325,7 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 	if coalesces && err == nil {
 		err = m.EndRecord(kv)
 	}
+	a.messages.stage(a.cfg.Machine, l.Index)
 	a.counters.calls.Add(uint64(ran))
 	return ours != nil && ours.opening, err
 }

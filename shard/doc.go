@@ -24,6 +24,7 @@
 //	queue.go      its queue decides which writes the next record takes
 //	read.go       reads wait for a read index, for which poll.go asks the voters
 //	wait.go       blocked calls wait in order of arrival (waiter, waitkeys, waitlook, timeout)
+//	messages.go   published messages stay in a ring, from which nodes with subscribers fetch them
 //	view.go       views of the state, and the machine's methods that read
 //	apply.go      the applier is Raft's state machine
 //	replies.go    every replica keeps some replies, so that the next leader can settle a write in doubt

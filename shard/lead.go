@@ -202,6 +202,7 @@ func (l *leadership) lost(refusal error) {
 	l.term = 0
 	l.open.Store(0)
 	l.parts.close(refusal)
+	l.messages.release(nil)
 }
 
 // abandon answers the calls that were proposed and not applied. Raft must have left the

@@ -113,9 +113,12 @@ func (s *Shard) together(calls []*call.Call) int {
 // take takes one call, or refuses it.
 func (s *Shard) take(c *call.Call) {
 	var err error
-	if c.Kind == call.ReadStale { // it names no term
+	switch c.Kind {
+	case call.ReadStale: // it names no term
 		err = s.reads.acceptStale(c)
-	} else {
+	case call.Follow: // neither does this
+		err = s.follow(c)
+	default:
 		err = s.lead.take(c)
 	}
 	if err != nil {
@@ -125,6 +128,10 @@ func (s *Shard) take(c *call.Call) {
 
 // Cancel implements call.Backend.
 func (s *Shard) Cancel(c *call.Call) {
+	if c.Kind == call.Follow {
+		s.messages.release(c)
+		return
+	}
 	if s.lead.withdraw(c) {
 		c.Done(call.Result{Err: call.ErrCanceled})
 		return
@@ -175,6 +182,7 @@ func (s *Shard) Close() (err error) {
 		s.writes.end()
 		s.waits.end()
 		s.reads.end()
+		s.messages.close()
 		if s.ownFlusher {
 			err = s.cfg.Flusher.Close()
 		}

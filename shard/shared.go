@@ -32,6 +32,7 @@ type shared struct {
 	configs  *configs
 	counters *counters
 	meter    *meter
+	messages *messages
 	*standing
 	orders *orders
 
@@ -65,6 +66,7 @@ func newShared(cfg *Config) *shared {
 		configs:    new(configs),
 		counters:   new(counters),
 		meter:      newMeter(cfg),
+		messages:   newMessages(watch),
 		standing:   new(standing),
 		orders:     newOrders(),
 	}

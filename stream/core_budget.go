@@ -133,6 +133,7 @@ type savepoint struct {
 	touched    [][]byte
 	touchedAll bool
 	removed    []keyRange
+	published  int // bytes of State.published
 }
 
 // save writes the changes in memory into b, so that the call about to run can be undone.
@@ -140,7 +141,7 @@ func (s *State) save(b kv.Batch) (savepoint, error) {
 	if err := s.flushHeads(b); err != nil {
 		return savepoint{}, err
 	}
-	return savepoint{b.Mark(), s.touched, s.touchedAll, s.removed}, nil
+	return savepoint{b.Mark(), s.touched, s.touchedAll, s.removed, len(s.published)}, nil
 }
 
 // undo takes b back to p. The caches hold what the call has changed, so they are dropped.
@@ -149,6 +150,7 @@ func (s *State) undo(b kv.Batch, p savepoint) error {
 		s.Reset()
 	}
 	s.touched, s.touchedAll, s.removed = p.touched, p.touchedAll, p.removed
+	s.published = s.published[:p.published]
 	return b.Undo(p.mark)
 }
 

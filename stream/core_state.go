@@ -59,6 +59,8 @@ type State struct {
 
 	open openBlocks // the entries that the record has added
 
+	published []byte // see Published
+
 	runHolders []runHolder // groups with runs in memory
 	runMemory  int         // about the memory of these runs; see maxRunMemory
 

@@ -174,6 +174,11 @@ var all = []*Command{
 	&scriptExistsCmd,
 	&scriptFlushCmd,
 	&scriptLoadCmd,
+	// channels
+	&publish,
+	&spublish,
+	&countedPublish,
+	&countedSpublish,
 	// intents
 	&abandonedCmd,
 	&beginCmd,

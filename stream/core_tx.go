@@ -62,6 +62,8 @@ type Tx struct {
 	inScript  bool        // whether a script runs the command
 	abort     *resp.Value // the refusal with which a script has the whole call undone; nil: none
 
+	publishedBytes int // of the channels and messages of the call; see maxPublished
+
 	mirroring bool // whether a mirror has sent the call; see _MIRRORED
 
 	metPartitioned bool // whether the command has loaded the head of a root or a partition; see Tx.read

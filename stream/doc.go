@@ -27,6 +27,7 @@
 //	string_, hash_, set_, zset_  the other data types; element_ is the storage of the last three
 //	list_       lists
 //	eval_       Lua scripts: their calls, the host of their commands, and the stored scripts
+//	pubsub_     PUBLISH, whose messages the shard takes after each record
 //	dump_       DUMP, RESTORE, export and import; package rdb has their format
 //	mirror_     the two ends of a copy between clusters
 //	inspect_    consistency check, printer of records, census

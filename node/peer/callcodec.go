@@ -139,7 +139,7 @@ func decodeCall(c *call.Call, payload []byte, words *wordArena) error {
 		c.RequestID = &call.RequestID{Term: r.U64(), Sender: r.U64(), Serial: r.U64()}
 		r.Require(c.Kind == call.Write || c.Kind == call.Read)
 	}
-	if c.Kind < call.Read || c.Kind > call.Admin || flags&^(flagMulti|flagTrace|flagRequestID) != 0 || c.Proto != 2 && c.Proto != 3 {
+	if c.Kind < call.Read || c.Kind > call.Follow || flags&^(flagMulti|flagTrace|flagRequestID) != 0 || c.Proto != 2 && c.Proto != 3 {
 		r.Bad = true
 	}
 	n := int(r.U32())

@@ -390,7 +390,7 @@ func TestMalformedFrames(t *testing.T) {
 		{"ping with payload", frameOf(typePing, 1), ErrFrameTooLarge},
 		{"missing records", appendEntriesCount(1 << 31), ErrMalformed},
 		{"a call of kind 0", frameOf(typeCall, appendCall(nil, &call.Call{Proto: 2})...), ErrMalformed},
-		{"a call of kind 7", frameOf(typeCall, appendCall(nil, &call.Call{Proto: 2, Kind: 7})...), ErrMalformed},
+		{"a call of kind 8", frameOf(typeCall, appendCall(nil, &call.Call{Proto: 2, Kind: 8})...), ErrMalformed},
 		{"a call in RESP 4", frameOf(typeCall, appendCall(nil, &call.Call{Proto: 4, Kind: 1})...), ErrMalformed},
 		{"bytes behind a call", frameOf(typeCall, append(appendCall(nil, writeCall(1, "X")), 0)...), ErrMalformed},
 		{"an empty reply", frameOf(typeCall | answer), ErrMalformed},

@@ -183,7 +183,7 @@ func (c *conn) fail(err error) {
 // either way, because it has no effect.
 func brokenCall(k call.Kind, unsent bool) error {
 	switch k {
-	case call.Read, call.ReadStale, call.Wait:
+	case call.Read, call.ReadStale, call.Wait, call.Follow:
 		return call.ErrNotSent
 	case call.Write, call.Block, call.Admin:
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // blocks reports whether a call of kind k may stay open for as long as its BLOCK time.
-func blocks(k call.Kind) bool { return k == call.Block || k == call.Wait }
+func blocks(k call.Kind) bool { return k == call.Block || k == call.Wait || k == call.Follow }
 
 // submit queues calls, all before the writer can take one of them, so that they arrive
 // together. It answers those that cannot be queued.

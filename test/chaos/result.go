@@ -23,6 +23,7 @@ func (c *chaos) write() (err error) {
 		for sight, n := range c.verdicts.Keyed.Counts() {
 			counts[string(sight)] = n
 		}
+		c.verdicts.Messages.AddTo(counts)
 		if c.cluster != nil {
 			counts["snapshots installed"] = c.installs + c.inLogs(fault.InstalledLine)
 		}

@@ -44,6 +44,11 @@ var rules = []rule{
 		why:    "the state machine stores these forms, so they must be the same on every replica",
 	},
 	{
+		pkg:    "millrace/internal/pubsub",
+		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "millrace/stream/…", "net"},
+		why:    "it knows a shard only by its pages, and a connection only as a Sink",
+	},
+	{
 		pkg:    "millrace/internal/courier",
 		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "net"},
 		why:    "routers and leaders drive intents alike, through a fanout.Cluster",

@@ -29,6 +29,7 @@ var (
 	_ shard.Leveled     = streamMachine{}
 	_ shard.Marker      = streamMachine{}
 	_ shard.Keyed       = streamMachine{}
+	_ shard.Publisher   = streamMachine{}
 	_ shard.Shortener   = streamMachine{}
 	_ shard.Tiered      = streamMachine{}
 )

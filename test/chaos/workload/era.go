@@ -225,6 +225,7 @@ func (e *Era) run() {
 	reader(func(ctx context.Context, id uint64) { e.lag(ctx, id, e.trims) })
 	reader(func(ctx context.Context, id uint64) { e.tail(ctx, id, e.hot) })
 	reader(func(ctx context.Context, id uint64) { e.tail(ctx, id, e.probes) })
+	e.runChannels(writer, reader)
 	if e.keyed != nil {
 		e.keyed.run(writer, reader)
 	}

@@ -39,6 +39,8 @@ type Verdicts struct {
 	Dir string // directory of Porcupine's pages
 	// Keyed counts what the checks of package keyed have seen.
 	Keyed keyed.Tally
+	// Messages counts what the subscribers have seen.
+	Messages check.MessageCounts
 
 	mu   sync.Mutex
 	sum  Windows    // guarded by mu

@@ -151,6 +151,8 @@ log:
     "After a restart, the node may need `--join` to find the others. Look at the disk."
   "client closed: it does not read its replies":
     "The client has passed [the limit of its output](../how-to/sizing.md#memory-of-clients). Let it read while it sends."
+  "subscribers closed: they would miss messages":
+    "They have to subscribe again. If the shard had a leader all the time, this node cannot keep up with the publishers, or cannot reach that leader."
   "client closed: it does not read what MONITOR sends":
     "The client is slower than the commands that it watches."
   "client closed: it holds the most memory, and the clients of this node hold more than they may":
