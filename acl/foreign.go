@@ -11,8 +11,8 @@ import (
 // foreignCommands are the commands without subcommands that Redis 6 to 8 or Valkey 8 and 9 have, and Millrace lacks.
 var foreignCommands = strings.Fields(`
 	arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
-	arscan arseek arset bitcount bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax
-	bzpopmin clusterscan delifeq gcra geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
+	arscan arseek arset bitcount bitop bitpos blmpop bzmpop
+	clusterscan delifeq gcra geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
 	georadiusbymember_ro geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex host: hpersist
 	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx lmpop
 	pfadd pfcount pfdebug pfmerge pfselftest post psubscribe publish punsubscribe

@@ -74,6 +74,12 @@ const (
 	SystemScriptBudget = 'T'
 )
 
+// The tags of the leases of a section, which package stream draws in pop_lease_format.go. They are adjacent too.
+const (
+	SystemLease     = 'Q'
+	SystemLeaseTime = 'R'
+)
+
 // SystemKey returns the system key with this tag, without a rest. slot is the first slot of the
 // shard, or that of a section.
 func SystemKey(slot uint16, tag byte) []byte {

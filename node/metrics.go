@@ -87,6 +87,7 @@ func (x *exporter) nodeMetrics(s scrape) {
 }
 
 func (x *exporter) routerMetrics(s scrape) {
+	s.gauge("pops_unconfirmed", float64(x.router.UnconfirmedPops()), "Blocking pops that this node has answered, and whose leases it has yet to end.")
 	for _, k := range x.router.Counters() {
 		s := s
 		if k.Label != "" {
@@ -200,6 +201,9 @@ func (x *exporter) queueMetrics(s scrape) {
 	s.counter("compacted_entries_total", float64(x.replicas.counts.events[stream.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
 	s.counter("filter_errors_total", float64(x.replicas.counts.events[stream.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
 	s.counter("scripts_over_budget_total", float64(x.replicas.counts.events[stream.OverBudget].Load()), "Calls with a script that were undone on this node's replicas, because they had spent their budget.")
+	s.counter("pops_repeated_total", float64(x.replicas.counts.events[stream.PopRepeated].Load()), "Blocking pops that were repeated after a doubt and got their element again, on this node's replicas.")
+	s.counter("pops_returned_total", float64(x.replicas.counts.events[stream.PopReturned].Load()), "Popped elements that were put back on this node's replicas, because their replies were not confirmed.")
+	s.counter("pops_dropped_total", float64(x.replicas.counts.events[stream.PopDropped].Load()), "Such elements that were lost, because their keys held another type or were mirrored by then.")
 	for reason, e := range map[string]stream.Event{"timeout": stream.DeadTimedOut, "failed": stream.DeadFailed, "rejected": stream.DeadRejected} {
 		s.with("reason", reason).counter("dead_letters_total", float64(x.replicas.counts.events[e].Load()), "Entries that became dead letters on this node's replicas.")
 	}

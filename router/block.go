@@ -12,7 +12,7 @@ import (
 	"millrace/resp"
 )
 
-// A blockedRead is an XREAD or XREADGROUP with BLOCK. It waits as jobs in the connection's
+// A blockedRead is an XREAD or XREADGROUP with BLOCK, or a blocking pop. It waits as jobs in the connection's
 // pipeline, and holds no goroutine meanwhile: the writer calls step when the request comes to the
 // head of the list, and again after each event, such as an answer, a timer or CLIENT UNBLOCK.
 //
@@ -35,6 +35,7 @@ type blockedRead struct {
 	round   int         // of reading and waiting, over several shards
 
 	mixed *mixedWait // nil while all names are taken for ordinary streams
+	pop   [][]byte   // the words of _POP; nil unless it is a pop
 }
 
 // unblockMode is the way in which CLIENT UNBLOCK ends a call.
@@ -169,6 +170,9 @@ func (b *blockedRead) step() (reply []byte) {
 			b.end = b.blockEnd()
 		}
 	}
+	if b.pop != nil {
+		return b.stepPop()
+	}
 	if b.mixed == nil {
 		if reply := b.placed(b.advance); partition.RedirectIn(reply) == nil {
 			return reply
@@ -212,6 +216,9 @@ func (b *blockedRead) close() {
 
 // newJobs returns a job for each part.
 func (b *blockedRead) newJobs(kind call.Kind) []*serialJob {
+	if b.pop != nil {
+		return []*serialJob{b.q.serialJob(b.parts[0].shard, kind, b.pop)}
+	}
 	jobs := make([]*serialJob, len(b.parts))
 	for i := range jobs {
 		jobs[i] = b.q.serialJob(b.parts[i].shard, kind, b.sub(i, true))
@@ -317,7 +324,7 @@ func (b *blockedRead) onOneShard() []byte {
 		return j.res.Reply
 	case errors.Is(j.res.Err, errOutput):
 		return errorReply(textUnheard)
-	case b.Grouped && j.MayHaveRun(): // entries may have been delivered
+	case (b.Grouped || b.pop != nil) && j.MayHaveRun(): // entries may have been delivered
 		return errorReply(textInDoubt)
 	case b.stopped != 0 && b.stopped != endTime:
 		return b.endReply(b.stopped)

@@ -42,7 +42,7 @@ func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c.large = &largeLimiter{budget: r.budget, pipe: c.pipe}
 	c.in = newReader(c.pipe, c.large, open)
 	c.routes = &rerouter{pipe: c.pipe, cache: &r.layouts, route: c.route}
-	c.out = &writer{pipe: c.pipe, large: c.large, routes: c.routes, observe: r.observe}
+	c.out = &writer{pipe: c.pipe, large: c.large, routes: c.routes, confirms: r.confirms, observe: r.observe}
 	c.use(r.defaultDB)
 	return c
 }

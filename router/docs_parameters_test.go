@@ -33,6 +33,7 @@ var parameterNotes = map[string]string{
 	"maxmemory-clients":          "Bytes that all clients together may hold: a quarter of the budget.",
 	"maxmemory-policy":           "`noeviction`.",
 	"notify-keyspace-events":     "Empty: there are no keyspace events.",
+	"pop-lease":                  "Seconds after which [a popped element returns](../design/pops.md) if its reply was not confirmed; 30 at first. 0 turns leases off.",
 	"port":                       "The port for clients without TLS.",
 	"protected-mode":             "`yes`: without a password or a certificate, only clients on the same machine are served.",
 	"proto-max-bulk-len":         "Bytes of the largest command.",

@@ -86,7 +86,6 @@ var pageGroups = []struct{ group, title string }{
 // absent are commands of Redis that Millrace answers as unknown, with the reason.
 var absent = []absentCommands{
 	{"HRANDFIELD", "no use of it is known; HSCAN and HKEYS name the fields"},
-	{"BZPOPMIN BZPOPMAX", "a stream with a group is the queue"},
 	{"ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "sorted sets are kept beside streams, and not computed with"},
 	{"SETBIT GETBIT BITCOUNT PFADD PFCOUNT GEOADD GEOSEARCH", "no HyperLogLogs or positions; BITFIELD reads and writes bits"},
 	{"RESTORE-ASKING PFDEBUG PFSELFTEST SENTINEL", "nothing here to use them on"},

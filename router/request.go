@@ -5,6 +5,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/database"
+	"millrace/stream"
 )
 
 // request is one command of a client on its way to a reply. Requests of a connection
@@ -39,10 +40,11 @@ type request struct {
 	// serial runs in the writer once the request is at the head of the list, and returns
 	// the reply. The reader dispatches nothing before it is done. If it returns nil, the request is
 	// parked, and serial runs again after pipeline.unpark.
-	serial func() []byte
-	parked bool // guarded by c.pipe.mu
-	failed bool // the reply is an error
-	last   bool // close the connection once the reply is sent
+	serial  func() []byte
+	receipt stream.Receipt // of the lease of a pop, to confirm once the reply is sent; only the writer uses it
+	parked  bool           // guarded by c.pipe.mu
+	failed  bool           // the reply is an error
+	last    bool           // close the connection once the reply is sent
 
 	// again takes the place of the command's handler if the request has to be done again; see rerouter.
 	again func(fresh *request)

@@ -27,6 +27,7 @@ import (
 	"millrace/internal/tick"
 	"millrace/internal/wake"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 // RedisVersion is the version of Redis whose commands, replies and error texts Millrace
@@ -80,8 +81,9 @@ type Router struct {
 	calls    *dispatch.Dispatcher // takes calls to the leaders of shards
 	table    command.Table
 	handlers map[*command.Command]handler
-	access   *access // users, log-ins and the audit log
-	budget   *budget // the memory of all clients
+	access   *access    // users, log-ins and the audit log
+	budget   *budget    // the memory of all clients
+	confirms *confirmer // ends the leases of pops
 	layouts  layoutCache
 	slowlog  slowlog
 	events   events
@@ -138,6 +140,7 @@ func New(cfg Config) (*Router, error) {
 	r.calls = r.newDispatcher(&cfg)
 	r.hub, r.pubsubParts = r.newHub(&cfg), cfg.PubSubParts
 	r.ctx, r.stop = context.WithCancel(context.Background())
+	r.confirms = &confirmer{ctx: r.ctx, calls: r.calls, topology: r.topology, waiting: make(map[uint32][]stream.Receipt)}
 	return r, nil
 }
 
@@ -219,8 +222,8 @@ func (r *Router) refuseNew() {
 }
 
 // Drain stops accepting clients, lets every connection finish its commands, and closes
-// it. Blocked calls get no answer. Drain returns nil once no connection is left, or an
-// error if ctx ends first.
+// it. Blocked calls get no answer. Drain returns nil once no connection is left and all pops are
+// confirmed, or an error if ctx ends first.
 func (r *Router) Drain(ctx context.Context) error {
 	r.refuseNew()
 	r.pausing.stop()
@@ -233,12 +236,16 @@ func (r *Router) Drain(ctx context.Context) error {
 		r.mu.Lock()
 		left := len(r.conns)
 		r.mu.Unlock()
-		if left == 0 {
+		unconfirmed := r.UnconfirmedPops()
+		if left == 0 && unconfirmed == 0 {
 			return nil
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
+			if left == 0 {
+				return fmt.Errorf("router: %d pops are not confirmed, so their elements will return: %w", unconfirmed, ctx.Err())
+			}
 			return fmt.Errorf("router: %d clients are still connected: %w", left, ctx.Err())
 		}
 	}
@@ -274,6 +281,7 @@ func (r *Router) Close() error {
 	r.stop() // after the clients, so that none is told that there is no leader
 	r.wg.Wait()
 	r.hub.Close()
+	r.confirms.wg.Wait()
 	r.calls.Close()
 	return nil
 }

@@ -173,11 +173,12 @@ func buildTable() (command.Table, map[*command.Command]handler) {
 	return table, handlers
 }
 
-// fanOuts are the commands of the state machine whose keys may be on several shards, or that have no key to find their shard by.
+// fanOuts are the commands of the state machine whose keys may be on several shards, or that have no key to find their shard by, or that may block.
 var fanOuts = map[string]handler{
 	"del": runSum, "unlink": runSum, "exists": runSum, "touch": runSum,
 	"publish": runPublish, "spublish": runPublish,
 	"mget":  runMGet,
 	"scan":  runScan,
 	"xread": runXRead, "xreadgroup": runXRead,
+	"blpop": runPop, "brpop": runPop, "blmove": runPop, "brpoplpush": runPop, "bzpopmin": runPop, "bzpopmax": runPop,
 }

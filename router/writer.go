@@ -19,9 +19,10 @@ var writeBuffers = sync.Pool{New: func() any { b := make([]byte, 0, writeBuffer)
 // A writer sends the replies of a connection in the order of its pipeline. It belongs to the
 // goroutine that runs it.
 type writer struct {
-	pipe   *pipeline
-	large  *largeLimiter
-	routes *rerouter
+	pipe     *pipeline
+	large    *largeLimiter
+	routes   *rerouter
+	confirms *confirmer
 	// observe counts a command and its reply, before the reply is sent.
 	observe func(q *request, reply []byte)
 }
@@ -77,6 +78,7 @@ func (w *writer) flush(done []*request) bool {
 	defer writeBuffers.Put(held)
 	buf := (*held)[:0]
 	freed, last := 0, false
+	var leased *request // at most one, because a pop is serial
 	for _, q := range done {
 		if q.pushed {
 			for _, frame := range q.parts {
@@ -103,12 +105,18 @@ func (w *writer) flush(done []*request) bool {
 			break
 		}
 		last = last || q.last
+		if q.receipt != nil && !q.failed {
+			leased = q
+		}
 		if !q.mute && !w.collect(&buf, reply) {
 			return false
 		}
 	}
 	if !w.put(buf) {
 		return false
+	}
+	if leased != nil {
+		w.confirms.add(leased.receipt)
 	}
 	if last {
 		w.pipe.sock.sayGoodbye()

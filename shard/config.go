@@ -101,6 +101,14 @@ type Blocked interface {
 	Read(v kv.Reader, nowMS int64) (resp.Value, error)
 }
 
+// Popper is implemented by a Blocked that may pop an element of a list or a sorted set.
+type Popper interface {
+	// Pops reports whether it does. Then Takes is true, and the group has only pops.
+	Pops() bool
+	// Ignores reports whether a pop that has waited takes a reply for null, and goes on waiting.
+	Ignores(reply resp.Value) bool
+}
+
 // Metered is implemented by a Machine that counts the work of a call, so that a record
 // cannot hold the shard for long.
 type Metered interface {
@@ -123,6 +131,13 @@ type Timed interface {
 	// Next returns a time before which no command is due, or zero if none will be. The goroutine that applies calls it
 	// after each batch of records. It may return zero as long as no record was applied.
 	Next() int64
+}
+
+// Leaser is implemented by a Timed machine with leases, which end unless other nodes confirm them in time.
+type Leaser interface {
+	// Overdue is Due for leases. A new leader does not call it for Timing.LeaseGrace, because the confirmations
+	// may have waited for the election.
+	Overdue(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error)
 }
 
 // Shortener is implemented by a Timed machine that can do less work in a command, so that writes wait less for it.
@@ -331,6 +346,8 @@ type Timing struct {
 	FlushWait time.Duration // 2 s
 	// Cold is how long a call waits for cold blocks. Then its reply is TRYAGAIN.
 	Cold time.Duration // 5 s
+	// LeaseGrace is how long a new leader waits for confirmations before it ends leases; see Leaser.
+	LeaseGrace time.Duration // 5 s
 }
 
 // maxAppendEntries is Raft's bound on the records of one append to a follower, and of one
@@ -378,6 +395,7 @@ func (t Timing) withDefaults() Timing {
 	orInt(&t.Probe, time.Second)
 	orInt(&t.Reading, time.Millisecond)
 	orInt(&t.LogStall, 3*time.Second)
+	orInt(&t.LeaseGrace, 5*time.Second)
 	orInt(&t.Watch, 500*time.Millisecond)
 	orInt(&t.Transfer, 5*time.Second)
 	orInt(&t.Hold, 500*time.Millisecond)

@@ -43,6 +43,9 @@ type due struct {
 	applied uint64 // log items that were applied when it last asked
 	againMS int64  // when to ask again although nothing more is applied; zero: never
 	backlog backlog
+	term    uint64 // of the last question
+	graceNS int64  // when the leader of that term may begin to end leases, by the stopwatch
+	held    bool   // leases wait for that, so each tick asks again
 }
 
 func newDue(sh *shared, v *viewer, p *proposer) *due {
@@ -98,7 +101,10 @@ func (d *due) tick(term uint64) {
 	if d.views.timed == nil || d.over.Load() != nil || !d.busy.CompareAndSwap(false, true) {
 		return
 	}
-	if d.asked && d.applied == d.counters.applied.Load() && (d.againMS == 0 || d.clock.now() < d.againMS) {
+	if term != d.term {
+		d.term, d.graceNS, d.asked = term, d.watch.now()+int64(d.cfg.Timing.LeaseGrace), false
+	}
+	if d.asked && !d.held && d.applied == d.counters.applied.Load() && (d.againMS == 0 || d.clock.now() < d.againMS) {
 		d.busy.Store(false)
 		return
 	}
@@ -117,7 +123,7 @@ func (d *due) ask(term uint64) {
 	var argv [][]byte
 	var err error
 	d.views.view(func(v kv.Reader, nowMS int64) {
-		argv, d.againMS, err = d.views.due(v, nowMS)
+		argv, d.againMS, err = d.next(v, nowMS)
 	})
 	d.asked = err == nil
 	if err != nil || argv == nil {
@@ -140,6 +146,22 @@ func (d *due) ask(term uint64) {
 	if err := d.writes.accept(c, nil); err != nil {
 		d.done(term, call.Result{Err: err})
 	}
+}
+
+// next returns the command that is due, as Timed.Due does. Leases come first, because a backlog of other work may last long.
+func (d *due) next(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
+	argv, leaseMS, err := d.views.overdue(v, nowMS)
+	if err != nil {
+		return nil, 0, err
+	}
+	if d.held = argv != nil && d.watch.now() < d.graceNS; argv != nil && !d.held {
+		return argv, 0, nil
+	}
+	argv, againMS, err = d.views.due(v, nowMS)
+	if againMS == 0 || leaseMS != 0 && leaseMS < againMS {
+		againMS = leaseMS
+	}
+	return argv, againMS, err
 }
 
 // done takes the result of a command that was due.

@@ -32,6 +32,13 @@ import (
 // A command may also find nothing although entries are left, because its work is bounded: for example, it has
 // passed over 10,000 entries that a filter keeps from it. So the machine is asked as well after each command
 // that has found nothing, and the call is served again, one record after another, until no entry is left.
+//
+// Pops are takers too. But their elements often come from commands whose pushes the leader cannot foresee, such as
+// scripts, and a newcomer behind such a command would overtake the calls that wait. So a pop is served at the start of the
+// record, where the stock is known, unless it has waited and the record has a push for it. Say alice waits on the list l:
+//
+//	queue    EVAL …   BLPOP l carol   RPUSH l …
+//	record   BLPOP l carol  ║  EVAL …   RPUSH l …  ║  BLPOP l alice
 
 const (
 	// maxServings bounds the servings of a record. The next record has the others.
@@ -78,9 +85,9 @@ func (p *proposer) boardLocked(prop *proposal) *proposal {
 	newcomers, calls := prop.split()
 	// A newcomer may have been canceled in the queue. So there can be one although nobody waits.
 	if len(newcomers) > 0 || p.waits.takers.Load() > 0 {
-		servings, left := p.waits.board(calls, newcomers)
+		early, servings, left := p.waits.board(calls, newcomers)
 		p.queue.pushFront(left)
-		prop.calls = append(calls, servings...)
+		prop.calls = append(slices.Insert(calls, 0, early...), servings...)
 		prop.bytes = format.RecordHeaderLen + sizeOf(prop.calls)
 	}
 	if len(prop.calls) == 0 {
@@ -100,10 +107,16 @@ func (p *proposal) split() (blocked, others []queued) {
 // board returns the servings of a record with the given calls: those of waiting calls that may find
 // something, and those of newcomers that were not canceled. Like the calls, the servings take at most
 // RecordBytes, or there is just one. The later ones are left for the next record: waiting calls stay in
-// w.ready, and newcomers are returned.
-func (w *waits) board(calls, newcomers []queued) (servings, left []queued) {
+// w.ready, and newcomers are returned. The early servings come before the calls.
+func (w *waits) board(calls, newcomers []queued) (early, servings, left []queued) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	for _, q := range w.stocked {
+		if q.pops {
+			w.serveLocked(q)
+		}
+	}
+	known := len(w.ready)
 	for i := range calls {
 		for _, argv := range calls[i].call.Cmds {
 			if key := w.blocker.Adds(argv); key != nil {
@@ -117,6 +130,9 @@ func (w *waits) board(calls, newcomers []queued) (servings, left []queued) {
 	}
 	clear(w.stocked)
 	w.stocked = w.stocked[:0]
+	for i, wt := range w.ready {
+		wt.late = i >= known
+	}
 
 	list := w.ready
 	for i := range newcomers {
@@ -124,23 +140,29 @@ func (w *waits) board(calls, newcomers []queued) (servings, left []queued) {
 	}
 	list = slices.DeleteFunc(list, func(wt *waiter) bool { return wt.state == waiterDone })
 	slices.SortFunc(list, func(a, b *waiter) int { return cmp.Compare(a.number, b.number) })
-	size := 0
+	size, served := 0, 0
 	for _, wt := range list {
 		n := format.CallSize(wt.call)
-		if size += n; len(servings) == maxServings || len(servings) > 0 && size > w.cfg.Limits.RecordBytes {
+		if size += n; served == maxServings || served > 0 && size > w.cfg.Limits.RecordBytes {
 			break
 		}
-		wt.state, wt.ready = waiterProposed, false
-		servings = append(servings, queued{call: wt.call, waiter: wt, size: n, deadlineNS: math.MaxInt64})
+		q := queued{call: wt.call, waiter: wt, size: n, deadlineNS: math.MaxInt64}
+		if wt.pop != nil && !wt.late {
+			early = append(early, q)
+		} else {
+			servings = append(servings, q)
+		}
+		wt.state, wt.ready, wt.late = waiterProposed, false, false
+		served++
 	}
 	w.ready = nil
-	for _, wt := range list[len(servings):] {
+	for _, wt := range list[served:] {
 		if wt.ready {
 			w.ready = append(w.ready, wt)
 		}
 	}
 	left, _ = split(newcomers, func(q *queued) bool { return q.waiter.state == waiterNew })
-	return servings, left
+	return early, servings, left
 }
 
 // expectLocked notes that the record about to be proposed adds an entry to key.
@@ -164,7 +186,7 @@ func (w *waits) stockLocked(q *keyQueue, n int) {
 func (w *waits) serveLocked(q *keyQueue) {
 	for e := q.waiters.Front(); e != nil && q.stock > 0; e = e.Next() {
 		wt := e.Value.(*waiter)
-		if wt.state == waiterIdle {
+		if wt.state == waiterIdle && !(q.pops && wt.ready) { // a ready pop is counted against another element
 			w.readyLocked(wt)
 			q.stock -= min(wt.most, q.stock)
 		}
@@ -189,7 +211,7 @@ func (w *waits) ran(wt *waiter, v resp.Value, err error) {
 	case wt.state == waiterDone: // it was canceled before its command was proposed
 	case err != nil:
 		w.finishLocked(&out, wt, nil, err)
-	case !v.IsNull():
+	case !v.IsNull() && !wt.ignores(v):
 		w.finishLocked(&out, wt, resp.AppendValue(nil, v, int(wt.call.Proto)), nil)
 		if wt.aged { // there may be more for others: the pass has ended at maxAged
 			w.passAllLocked(wt.queues)

@@ -172,6 +172,16 @@ func (vw *viewer) due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, e
 	return vw.timed.Due(v, nowMS)
 }
 
+// overdue is due for leases.
+func (vw *viewer) overdue(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
+	l, ok := vw.cfg.Machine.(Leaser)
+	if !ok {
+		return nil, 0, nil
+	}
+	defer vw.survive(&err, func() { argv, againMS, err = nil, 0, call.ErrStopping })
+	return l.Overdue(v, nowMS)
+}
+
 // survive, deferred, ends a read that has panicked or has returned the error in err. A failure of the
 // disk is reported as fatal, and err becomes a refusal of the call. For all else, which is a bug,
 // then sets the results: otherwise a client could end one node after another by reading the same

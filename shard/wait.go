@@ -98,6 +98,9 @@ func (w *waits) waiter(c *call.Call) (*waiter, error) {
 	if group, most, ok := wt.blocked.Takes(); ok && c.Kind == call.Block {
 		wt.takes, wt.group, wt.most = true, group, most
 	}
+	if p, ok := wt.blocked.(Popper); ok && p.Pops() {
+		wt.pop = p
+	}
 	return wt, nil
 }
 

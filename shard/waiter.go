@@ -40,12 +40,14 @@ type waiter struct {
 	takes   bool    // whether it takes entries, so that its command has to be proposed
 	group   string  // takes them for this group
 	most    int     // entries of one key that it takes at most
+	pop     Popper  // nil unless the command pops
 	queues  []*keyQueue
 	places  []*list.Element // places[i] is its place in queues[i]
 
 	state      waiterState
 	looked     bool  // its command or a look has found nothing since its arrival
 	ready      bool  // it is in waits.ready
+	late       bool  // it is a pop that was made ready for a push of the record that is being made
 	aged       bool  // a look has found that time made it ready
 	expired    bool  // its time is over, and it is answered as soon as it may be
 	canceled   bool  // likewise, for a call that was canceled
@@ -58,6 +60,9 @@ type waiter struct {
 
 // reads reports whether a read serves the waiter, and its reply has what was found.
 func (wt *waiter) reads() bool { return wt.call.Kind == call.Block && !wt.takes }
+
+// ignores reports whether the waiter has found nothing although v is not null.
+func (wt *waiter) ignores(v resp.Value) bool { return wt.pop != nil && wt.looked && wt.pop.Ignores(v) }
 
 // null returns the reply for a waiter that has found nothing in its time.
 func (wt *waiter) null() []byte {

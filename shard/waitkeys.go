@@ -35,6 +35,7 @@ type waitedKey struct {
 // group, or those that only read.
 type keyQueue struct {
 	key, group string
+	pops       bool       // whether its waiters pop
 	waiters    *list.List // of *waiter
 	aging      int        // how many of them the passing of time may make ready
 
@@ -61,7 +62,7 @@ func (r *registry) queue(key string, wt *waiter) *keyQueue {
 	if q != nil {
 		return q
 	}
-	q = &keyQueue{key: key, group: wt.group, waiters: list.New()}
+	q = &keyQueue{key: key, group: wt.group, pops: wt.pop != nil, waiters: list.New()}
 	if !wt.takes {
 		k.readers = q
 		return q

@@ -19,14 +19,19 @@ type Blocked struct {
 	cmd     *Command // nil when the words are no blocking command
 	in      invocation
 	read    command.Read
+	pop     *Pop                     // nil unless the command is _POP
 	refusal *resp.Value              // of the words
 	looked  atomic.Pointer[[]misses] // with FILTER: one for each stream
 }
 
-// Block reads the words of a blocking command, XREAD or XREADGROUP, with or without an envelope.
+// Block reads the words of a blocking command, XREAD, XREADGROUP or _POP, with or without an envelope.
 func (s *State) Block(argv [][]byte) *Blocked {
 	in := invoke(argv)
 	c := in.cmd
+	if c == &popCmd && in.malformed == nil {
+		p, _ := ParsePop(in.argv[popHead:]) // its first run answers the refusal
+		return &Blocked{state: s, pop: &p, read: command.Read{Keys: p.Sources}}
+	}
 	if c == nil || in.malformed != nil || c.Blocked == nil {
 		return &Blocked{state: s}
 	}
@@ -38,7 +43,7 @@ func (s *State) Block(argv [][]byte) *Blocked {
 // blocks reports whether the words are those of a blocking command.
 func (b *Blocked) blocks() bool { return b.cmd != nil && b.refusal == nil }
 
-// Keys returns the names of the streams that the command waits on.
+// Keys returns the keys that the command waits on.
 func (b *Blocked) Keys() [][]byte { return b.read.Keys }
 
 // Ages reports whether time alone can make the command find something. For example,
@@ -46,8 +51,11 @@ func (b *Blocked) Keys() [][]byte { return b.read.Keys }
 func (b *Blocked) Ages() bool { return b.read.Claims }
 
 // Takes returns the group for which an XREADGROUP takes entries, in the form that Stock wants, and how many of one stream at
-// most. ok is false for an XREAD, which leaves all entries to others.
+// most. ok is false for an XREAD, which leaves all entries to others. All pops of one type count as a group.
 func (b *Blocked) Takes() (group string, most int, ok bool) {
+	if b.pop != nil {
+		return b.pop.stockGroup(), 1, true
+	}
 	if b.cmd == nil || !b.cmd.Is(command.Write) {
 		return "", 0, false
 	}
@@ -66,6 +74,10 @@ func (b *Blocked) Takes() (group string, most int, ok bool) {
 
 // Ready reports whether the command would answer data or an error if it ran at nowMS on v.
 func (b *Blocked) Ready(v kv.Reader, nowMS int64) (bool, error) {
+	if b.pop != nil {
+		h, _, err := b.state.reading(v, nowMS).firstSource(b.pop)
+		return h != nil, err
+	}
 	if !b.blocks() {
 		return true, nil // so that it is answered with the refusal
 	}
@@ -132,10 +144,13 @@ func (s *State) Key(argv [][]byte) []byte {
 	return argv[at]
 }
 
-// Adds returns the stream to which a command adds an entry, or nil if it is no XADD.
+// Adds returns the key to which an XADD adds an entry, or a push an element. It returns nil for other commands.
 func (s *State) Adds(argv [][]byte) []byte {
-	if argv = partition.Inner(argv); len(argv) < 2 || !command.IsWord(argv[0], "XADD") {
+	if argv = partition.Inner(argv); len(argv) < 2 {
 		return nil
+	}
+	if !command.IsWord(argv[0], "XADD") {
+		return pushedKey(argv)
 	}
 	return argv[1]
 }
@@ -166,6 +181,9 @@ func checkStock(h *Head, group string) (rest string, ok bool) {
 func (s *State) Stock(v kv.Reader, nowMS int64, key []byte, group string) (int, error) {
 	tx := s.reading(v, nowMS)
 	tx.state = s
+	if group == stockList || group == stockZSet {
+		return tx.popStock(key, group)
+	}
 	h, err := tx.loadHead(key)
 	group, ok := checkStock(h, group)
 	if err != nil || h == nil || !ok {

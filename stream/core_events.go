@@ -19,6 +19,9 @@ const (
 	Replaced     // compaction has deleted an entry
 	FilterFailed // the filter of a group could not be computed for an entry
 	OverBudget   // a call with a script was undone, because it had spent its budget
+	PopRepeated  // a pop in doubt was repeated, and has found its lease
+	PopReturned  // the element of an unconfirmed pop was put back
+	PopDropped   // its key has refused it
 	numEvents
 )
 

@@ -98,7 +98,7 @@ var records = []struct {
 		"020166017600820178787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878" +
 			"787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878" +
 			"787878787878787878787878787878787878"},
-	{"system", system{keys: 300, modified: 5, settings: settings{100, 4096, 100, 200}, deadlines: timetable{count: 3, firstMS: 1 << 41}, cleanups: 2},
+	{"system", system{keys: 300, modified: 5, settings: settings{100, 4096, 100, 200, 30}, deadlines: timetable{count: 3, firstMS: 1 << 41}, cleanups: 2},
 		func(v any) []byte { s := v.(system); return s.encode() },
 		func(b []byte) (any, error) {
 			s, err := decodeSystem(b)
@@ -107,7 +107,7 @@ var records = []struct {
 			}
 			return *s, nil
 		}, "03000000000000012c000000000000000564802064c8010380808080804002"},
-	{"system with an agenda", system{keys: 300, settings: settings{100, 4096, 100, 200}, agenda: timetable{count: 3, firstMS: 1 << 41}},
+	{"system with an agenda", system{keys: 300, settings: settings{100, 4096, 100, 200, 30}, agenda: timetable{count: 3, firstMS: 1 << 41}},
 		func(v any) []byte { s := v.(system); return s.encode() },
 		func(b []byte) (any, error) {
 			s, err := decodeSystem(b)

@@ -206,6 +206,9 @@ func PrintKey(key []byte) string {
 	if n == kv.SystemLen && len(key) > 5 && key[4] == kv.SystemScripts {
 		return fmt.Sprintf("script slot=%d %x", slot, key[5:])
 	}
+	if n == kv.SystemLen && len(key) > 4 && isLeaseTag(key[4]) {
+		return printLeaseKey(key)
+	}
 	if n == kv.SystemLen {
 		return fmt.Sprintf("system slot=%d tag=%q", slot, key[4:])
 	}

@@ -23,6 +23,8 @@ import (
 //	+---------+------------------------------------------------------------------------+
 //	| + 32    | any of these, and then, of its numbered database: names, expires       |
 //	+---------+------------------------------------------------------------------------+
+//	| + 16    | any of these, and then: leases (pop_lease.go): count uvarint, firstMS  |
+//	+---------+------------------------------------------------------------------------+
 //
 // An empty section has no record.
 type section struct {
@@ -32,6 +34,7 @@ type section struct {
 	database   KeyCount // those of these names that are in a numbered database
 	deadlines  timetable
 	agenda     timetable
+	leases     timetable
 	cleanups   uint64 // groups that _CLEANUP has to look at
 	dirty      bool   // whether Flush has to write it
 }
@@ -44,6 +47,8 @@ const (
 	sectionPartitions = 64
 	// sectionDatabase is added while the section has names of a numbered database.
 	sectionDatabase = 32
+	// sectionLeases is added while it has leases.
+	sectionLeases = 16
 )
 
 func (s *section) encode() []byte {
@@ -64,6 +69,10 @@ func (s *section) encode() []byte {
 		b[0] |= sectionDatabase
 		b = appendUvarints(b, s.database.Keys, s.database.Expires)
 	}
+	if s.leases.count > 0 {
+		b[0] |= sectionLeases
+		b = s.leases.append(b)
+	}
 	return b
 }
 
@@ -71,6 +80,7 @@ func (s *section) encode() []byte {
 func decodeSection(slot uint16, b []byte) (*section, error) {
 	r := readRecord(b)
 	v := r.U8()
+	v, leases := v&^sectionLeases, v&sectionLeases != 0
 	v, partitions := v&^sectionPartitions, v&sectionPartitions != 0
 	v, numbered := v&^sectionDatabase, v&sectionDatabase != 0
 	if v != sectionVersion && v != sectionVersionAgenda {
@@ -85,6 +95,9 @@ func decodeSection(slot uint16, b []byte) (*section, error) {
 	}
 	if numbered {
 		s.database = KeyCount{Keys: r.Uvarint(), Expires: r.Uvarint()}
+	}
+	if leases {
+		s.leases = readTimetable(&r)
 	}
 	return s, r.err("section record", nil)
 }
@@ -148,7 +161,7 @@ func (s *State) flushSections(b kv.Batch) error {
 		sec.dirty = false
 		key := kv.SystemKey(sec.slot, kv.SystemSection)
 		var err error
-		if sec.names == 0 && sec.cleanups == 0 {
+		if sec.names == 0 && sec.cleanups == 0 && sec.leases.count == 0 {
 			err = b.Delete(key)
 		} else {
 			err = b.Set(key, sec.encode())

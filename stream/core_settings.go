@@ -49,6 +49,9 @@ var setting = Command{
 		if string(argv[1]) == scriptBudgetName {
 			return tx.setScriptFactor(argv[2])
 		}
+		if string(argv[1]) == popLeaseName && tx.Level < level.Three {
+			return errPopLeaseLevel, nil
+		}
 		field, n, refusal := parseSetting(tx.settings(), argv)
 		if refusal != nil {
 			return *refusal, nil
@@ -96,6 +99,7 @@ var settingTable = []struct {
 	{"stream-node-max-entries", false, 0, math.MaxInt64, func(s *settings) *uint64 { return &s.chunkMaxEntries }},
 	{"stream-idmp-duration", false, minIDMPSeconds, maxIDMPSeconds, func(s *settings) *uint64 { return &s.idmpSeconds }},
 	{"stream-idmp-maxsize", false, minIDMPSize, maxIDMPSize, func(s *settings) *uint64 { return &s.idmpMaxSize }},
+	{popLeaseName, false, 0, maxPopLeaseSec, func(s *settings) *uint64 { return &s.popLeaseSeconds }},
 }
 
 func settingRefusal(name, fault string) *resp.Value {
@@ -115,7 +119,7 @@ func resolveSetting(argv [][]byte) ([][]byte, *resp.Value) {
 		if plain, err := plainSize(value); err == nil {
 			value = plain
 		}
-	case "stream-idmp-duration":
+	case "stream-idmp-duration", popLeaseName:
 		if seconds, err := input.Seconds(value); err == nil {
 			value = strconv.FormatInt(seconds, 10)
 		} else if errors.Is(err, input.ErrUnit) {

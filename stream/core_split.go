@@ -52,7 +52,7 @@ func (s *State) Split(b kv.Batch, at uint16) error {
 // count sets the counts of s to the sums over the sections of the slots first to last.
 func (s *system) count(r kv.Reader, first, last uint16) error {
 	s.keys, s.deadlines, s.agenda, s.cleanups = 0, timetable{}, timetable{}, 0
-	s.partitions = 0
+	s.partitions, s.leases = 0, timetable{}
 	for slot := int(first); slot <= int(last); slot = kv.NextSection(slot) {
 		sec, err := loadSection(r, uint16(slot))
 		if err != nil {
@@ -62,6 +62,7 @@ func (s *system) count(r kv.Reader, first, last uint16) error {
 		s.partitions += sec.partitions
 		s.deadlines.merge(&sec.deadlines)
 		s.agenda.merge(&sec.agenda)
+		s.leases.merge(&sec.leases)
 		s.cleanups += sec.cleanups
 	}
 	return nil

@@ -19,12 +19,15 @@ import (
 //	| u8 = 5  | the same as 4, and then: level u8                                      |
 //	| + 64    | any of these, and then: partitions uvarint                             |
 //	| + 32    | any of these, and nothing more: the shard has had tiering              |
+//	| + 16    | any of these, and then: leases (pop_lease.go): count uvarint, firstMS  |
+//	|         | uvarint | popLeaseSeconds uvarint                                      |
 //	+---------+------------------------------------------------------------------------+
 type system struct {
 	keys      uint64 // number of names
 	modified  uint64 // number of modifications ever; see Tx.modified
 	deadlines timetable
 	agenda    timetable
+	leases    timetable
 	walk      uint64 // the place from which on _DUE looks for streams with other rules of stream-policies, plus 1; zero: nowhere
 	cleanups  uint64 // number of groups that _CLEANUP has to look at
 	settings  settings
@@ -36,13 +39,14 @@ type system struct {
 	dirty       bool   // whether Flush has to write it
 }
 
-// settings holds Redis's stream-* parameters. They are part of the state, because they
+// settings holds Redis's stream-* parameters, and pop-lease. They are part of the state, because they
 // influence how commands change it.
 type settings struct {
 	chunkMaxEntries uint64 // stream-node-max-entries; zero: no limit
 	chunkMaxBytes   uint64 // stream-node-max-bytes; zero: no limit
 	idmpSeconds     uint64 // stream-idmp-duration, for new streams
 	idmpMaxSize     uint64 // stream-idmp-maxsize, for new streams
+	popLeaseSeconds uint64 // pop-lease; zero: pops take no lease
 }
 
 // defaultSettings holds Redis's defaults.
@@ -51,6 +55,7 @@ var defaultSettings = settings{
 	chunkMaxBytes:   defaultChunkMaxBytes,
 	idmpSeconds:     100,
 	idmpMaxSize:     100,
+	popLeaseSeconds: defaultPopLeaseSec,
 }
 
 // The versions of the record. It has the second one only while a stream is on the agenda, or a walk is under way,
@@ -62,6 +67,8 @@ const (
 	// systemPartitioned is added to the version once the shard has had a root or a partition.
 	systemPartitioned = 64
 	systemTiered      = 32
+	// systemLeases is added while the shard has leases, or pop-lease is not the default.
+	systemLeases = 16
 )
 
 func (s *system) encode() []byte {
@@ -91,12 +98,17 @@ func (s *system) encode() []byte {
 		b[0] |= systemPartitioned
 		b = binary.AppendUvarint(b, s.partitions)
 	}
+	if s.leases.count > 0 || s.settings.popLeaseSeconds != defaultPopLeaseSec {
+		b[0] |= systemLeases
+		b = binary.AppendUvarint(s.leases.append(b), s.settings.popLeaseSeconds)
+	}
 	return b
 }
 
 func decodeSystem(b []byte) (*system, error) {
 	r := readRecord(b)
 	v := r.U8()
+	v, leases := v&^systemLeases, v&systemLeases != 0
 	v, partitioned, tiered := v&^(systemPartitioned|systemTiered), v&systemPartitioned != 0, v&systemTiered != 0
 	if v < systemVersion || v > systemVersionLevel {
 		return nil, fmt.Errorf("stream: system record has version %d: not known here", v)
@@ -114,6 +126,9 @@ func decodeSystem(b []byte) (*system, error) {
 	}
 	if partitioned {
 		s.partitioned, s.partitions = true, r.Uvarint()
+	}
+	if s.settings.popLeaseSeconds = defaultPopLeaseSec; leases {
+		s.leases, s.settings.popLeaseSeconds = readTimetable(&r), r.Uvarint()
 	}
 	return s, r.err("system record", nil)
 }

@@ -17,7 +17,7 @@ type Command struct {
 	// Run executes the command. A refusal is a reply and changes nothing. An error means
 	// that the disk failed or the state is broken; it stops the shard.
 	Run func(tx *Tx, argv [][]byte) (resp.Value, error)
-	// Blocked is set for commands that can wait: XREAD and XREADGROUP.
+	// Blocked is set for the commands that can wait for entries: XREAD and XREADGROUP. Pops wait as _POP.
 	Blocked *blocking
 }
 
@@ -140,6 +140,16 @@ var all = []*Command{
 	&zrevrank,
 	&zscan,
 	&zscore,
+	// blocking pops
+	&blmove,
+	&blpop,
+	&brpop,
+	&brpoplpush,
+	&bzpopmax,
+	&bzpopmin,
+	&confirmCmd,
+	&popCmd,
+	&returnCmd,
 	// strings
 	&appendCmd,
 	&bitfield,

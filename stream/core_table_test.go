@@ -35,7 +35,7 @@ func TestTable(t *testing.T) {
 		if c.Is(command.Write) && c.Is(command.ReadOnly) {
 			t.Errorf("%s has the flags Write and ReadOnly", c.Name)
 		}
-		if c.Is(command.Blocking) != (c.Blocked != nil) {
+		if c.Group == "stream" && c.Is(command.Blocking) != (c.Blocked != nil) {
 			t.Errorf("%s is blocking and has no Blocked, or the reverse", c.Name)
 		}
 		if c.Is(command.Internal) != strings.HasPrefix(c.Name, "_") {

@@ -9,8 +9,8 @@ import (
 	"millrace/kv"
 )
 
-// A timetable lists names in the order of a time. A shard has two: the deadlines of names (key_deadlines.go), and the
-// agenda, which says when streams have work to do (core_due.go). Each name stands in a timetable at most once.
+// A timetable lists names in the order of a time. A shard has three: the deadlines of names (key_deadlines.go), the
+// agenda, which says when streams have work to do (core_due.go), and the ends of leases (pop_lease.go). Each name stands in a timetable at most once.
 //
 // A key for each name is in the section of the name; core_keylayout.go draws it. The records of the section and of the
 // shard hold the number of these keys and a time that none of them is before. That time moves to an earlier
@@ -72,16 +72,22 @@ func (t *timetable) due(nowMS int64) bool { return t.firstMS != 0 && t.firstMS <
 
 // times returns the timetable with this tag.
 func (s *section) times(tag byte) *timetable {
-	if tag == kv.SystemAgenda {
+	switch tag {
+	case kv.SystemAgenda:
 		return &s.agenda
+	case kv.SystemLeaseTime:
+		return &s.leases
 	}
 	return &s.deadlines
 }
 
 // times returns the sums over the timetables with this tag.
 func (s *system) times(tag byte) *timetable {
-	if tag == kv.SystemAgenda {
+	switch tag {
+	case kv.SystemAgenda:
 		return &s.agenda
+	case kv.SystemLeaseTime:
+		return &s.leases
 	}
 	return &s.deadlines
 }
@@ -126,6 +132,11 @@ func (tx *Tx) strike(tag byte, name []byte, atMS int64) error {
 // name comes first, so that no section waits for ever behind busy ones. f removes the name from the timetable. It may enter
 // it again at any time; this eachDue does not call it for the name twice.
 func (tx *Tx) eachDue(tag byte, full func() bool, f func(name []byte, atMS int64) error) error {
+	return tx.eachDueIn(tag, full, func(_ *section, name []byte, atMS int64) error { return f(name, atMS) })
+}
+
+// eachDueIn is eachDue for an f that needs the section.
+func (tx *Tx) eachDueIn(tag byte, full func() bool, f func(sec *section, name []byte, atMS int64) error) error {
 	var due []*section
 	err := tx.eachSection(func(sec *section) (bool, error) {
 		if sec.times(tag).due(tx.NowMS) {
@@ -156,7 +167,7 @@ func (tx *Tx) eachDue(tag byte, full func() bool, f func(name []byte, atMS int64
 }
 
 // dueOf is eachDue for one section.
-func (tx *Tx) dueOf(sec *section, tag byte, full func() bool, f func(name []byte, atMS int64) error) error {
+func (tx *Tx) dueOf(sec *section, tag byte, full func() bool, f func(sec *section, name []byte, atMS int64) error) error {
 	t := sec.times(tag)
 	// The scan starts where the last one ended, because it would have to skip the tombstones before it.
 	// A time alone does not say where: 100,000 names may be due in the same millisecond.
@@ -166,15 +177,19 @@ func (tx *Tx) dueOf(sec *section, tag byte, full func() bool, f func(name []byte
 	}
 	t.firstMS, t.first = 0, nil // f may set it again
 	nextMS, next := int64(0), []byte(nil)
+	if tag == kv.SystemLeaseTime {
+		nextMS = tx.NowMS + leaseHorizonMS
+		hi = timeKey(sec.slot, tag, nextMS, nil)
+	}
 	err := tx.scan(lo, hi, func(key, _ []byte) (bool, error) {
 		atMS, name := timeOfKey(key)
 		if atMS > tx.NowMS || full() {
 			nextMS, next = atMS, slices.Clone(key)
 			return false, nil
 		}
-		return true, f(name, atMS)
+		return true, f(sec, name, atMS)
 	})
-	if nextMS != 0 && (t.firstMS == 0 || nextMS < t.firstMS) {
+	if nextMS != 0 && t.count > 0 && (t.firstMS == 0 || nextMS < t.firstMS) {
 		t.firstMS, t.first = nextMS, next
 	}
 	tx.changeSection(sec)

@@ -233,6 +233,9 @@ func (tx *Tx) addName(h *Head) error {
 	if h.Type == TypeStream {
 		return firstError(tx.putHint(h), tx.inherit(h))
 	}
+	if h.Type == TypeZSet || h.Type == TypeList { // pops wait only while there is none
+		tx.touchHead(h)
+	}
 	return nil
 }
 

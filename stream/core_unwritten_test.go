@@ -22,7 +22,7 @@ func (s *State) Unwritten(r kv.Reader) error {
 		}
 	}
 	for _, sec := range s.sections {
-		if sec.names > 0 || sec.cleanups > 0 {
+		if sec.names > 0 || sec.cleanups > 0 || sec.leases.count > 0 {
 			c.same(kv.SystemKey(sec.slot, kv.SystemSection), sec.encode())
 		}
 	}

@@ -17,6 +17,15 @@ import (
 var keyWorkLines = map[string][]string{
 	"append":           {"APPEND k v", "APPEND new v"},
 	"bitfield":         {"BITFIELD k SET u8 0 1 INCRBY u8 8 1", "BITFIELD new SET u8 0 1"},
+	"blmove":           {"BLMOVE q due1 LEFT RIGHT 0"},
+	"blpop":            {"BLPOP due0 due1 due2 q 0"},
+	"brpop":            {"BRPOP {members} q 0"},
+	"brpoplpush":       {"BRPOPLPUSH q q 0"},
+	"bzpopmax":         {"BZPOPMAX z 0"},
+	"bzpopmin":         {"BZPOPMIN {members} z 0"},
+	"_pop":             {"_POP 0123456789abcdef BZPOPMIN {members} z 0", "_POP 0123456789abcdef BLMOVE q new LEFT LEFT 0"},
+	"_confirm":         {"_CONFIRM {receipt}"},
+	"_return":          {"_RETURN"},
 	"copy":             {"COPY s new", "COPY h edge0 REPLACE"},
 	"decr":             {"DECR n"},
 	"decrby":           {"DECRBY n 5"},
@@ -121,6 +130,7 @@ func keyWorkRig(t *testing.T, n int) *rig {
 	}
 	r.do("SET k " + strings.Repeat("x", 1000))
 	r.do("SET n 5")
+	r.do("RPUSH q a b c")
 	r.do("XGROUP CREATE s left 0")
 	r.do("XREADGROUP GROUP left c STREAMS s >")
 	r.do("XGROUP DELCONSUMER s left c")
@@ -152,9 +162,18 @@ func TestWorkOfKeys(t *testing.T) {
 			for _, line := range keyWorkLines[c.Name] {
 				argv := argvOf(strings.Fields(words.Replace(line))...)
 				for i := range argv {
+					if string(argv[i]) == "{receipt}" {
+						argv[i] = r.do("_POP fedcba9876543210 BZPOPMIN z 0").Elems[0].Str
+					}
 					if string(argv[i]) == "{dump}" {
 						argv[i] = r.do("DUMP s").Str
 					}
+				}
+				if c.Name == "_return" {
+					for i := range 300 {
+						r.do(fmt.Sprintf("_POP %016d BZPOPMAX z 0", i))
+					}
+					r.nowMS += 30_000
 				}
 				if c.Name == "_expire" {
 					r.nowMS += 2000

@@ -28,6 +28,7 @@
 //	list_       lists
 //	eval_       Lua scripts: their calls, the host of their commands, and the stored scripts
 //	pubsub_     PUBLISH, whose messages the shard takes after each record
+//	pop_        blocking pops of lists and sorted sets, and their leases
 //	dump_       DUMP, RESTORE, export and import; package rdb has their format
 //	mirror_     the two ends of a copy between clusters
 //	inspect_    consistency check, printer of records, census

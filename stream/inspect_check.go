@@ -47,6 +47,7 @@ type shardCheck struct {
 	agenda    timesCheck
 	tier      tierCheck
 	scripts   scriptsCheck
+	leases    leaseCheck
 	highest   uint64          // greatest number of a modification in any head
 	first     uint16          // slot of the shard
 	cleanups  map[string]bool // the cleanup keys
@@ -94,6 +95,8 @@ func (c *shardCheck) add(key, value []byte) error {
 		return c.tier.add(key, value)
 	case n == kv.SystemLen && isScriptTag(key[4]):
 		return c.scripts.add(c.first, key, value)
+	case n == kv.SystemLen && isLeaseTag(key[4]):
+		return c.leases.add(key, value, c.first, c.count(slot))
 	case n == kv.SystemLen:
 		return nil
 	case n == indexLen:
@@ -207,7 +210,7 @@ func (c *shardCheck) finish(sys *system) error {
 	if c.names != sys.keys {
 		return fmt.Errorf("stream: the shard counts %d names and has %d", sys.keys, c.names)
 	}
-	return firstError(c.checkPartitionCounts(sys), c.finishSections(), c.tier.finish(sys, c.first), c.scripts.finish())
+	return firstError(c.checkPartitionCounts(sys), c.finishSections(), c.tier.finish(sys, c.first), c.scripts.finish(), c.leases.finish(sys))
 }
 
 // count returns the counts of the section whose system keys stand under slot.
@@ -234,6 +237,7 @@ func (c *shardCheck) finishSections() error {
 		err.count(fmt.Sprintf("deadlines of the section of slot %d", slot), got.deadlines.count, want.deadlines.count)
 		err.count(fmt.Sprintf("streams on the agenda of the section of slot %d", slot), got.agenda.count, want.agenda.count)
 		err.count(fmt.Sprintf("cleanups of the section of slot %d", slot), got.cleanups, want.cleanups)
+		err.leases(fmt.Sprintf("the section of slot %d", slot), &got.leases, &want.leases)
 		err.that((got.deadlines.firstMS == 0) == (got.deadlines.count == 0), "the section of slot %d has %d deadlines, the first at %d", slot, got.deadlines.count, got.deadlines.firstMS)
 		err.that((got.agenda.firstMS == 0) == (got.agenda.count == 0), "the section of slot %d has %d streams on the agenda, the first at %d", slot, got.agenda.count, got.agenda.firstMS)
 	}

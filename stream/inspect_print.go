@@ -39,6 +39,9 @@ func printValue(key, value []byte) (string, error) {
 	if n == kv.SystemLen && isScriptTag(key[4]) {
 		return printScriptValue(key[4:], value)
 	}
+	if n == kv.SystemLen && isLeaseTag(key[4]) {
+		return printLeaseValue(key, value)
+	}
 	if n == kv.SystemLen {
 		return printSystem(key[4], value)
 	}
@@ -164,7 +167,7 @@ func printSystem(tag byte, value []byte) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return fmt.Sprintf("names=%d expires=%d dueMS=%d cleanups=%d", s.names, s.deadlines.count, s.deadlines.firstMS, s.cleanups) + s.agenda.print() + printPartitions(s.partitions) + s.database.print(), nil
+		return fmt.Sprintf("names=%d expires=%d dueMS=%d cleanups=%d", s.names, s.deadlines.count, s.deadlines.firstMS, s.cleanups) + s.agenda.print() + printPartitions(s.partitions) + s.database.print() + printLeases(&s.leases), nil
 	case tag == kv.SystemPolicies, tag == kv.SystemMirrors, tag == kv.SystemFloors:
 		return fmt.Sprintf("%q", value), nil
 	case tag != kv.SystemState:
@@ -176,7 +179,7 @@ func printSystem(tag byte, value []byte) (string, error) {
 	}
 	return fmt.Sprintf("keys=%d modified=%d expires=%d dueMS=%d cleanups=%d nodeMaxEntries=%d nodeMaxBytes=%d idmpSeconds=%d idmpMaxSize=%d",
 		s.keys, s.modified, s.deadlines.count, s.deadlines.firstMS, s.cleanups,
-		s.settings.chunkMaxEntries, s.settings.chunkMaxBytes, s.settings.idmpSeconds, s.settings.idmpMaxSize) + s.agenda.print() + s.printWalk() + printPartitions(s.partitions), nil
+		s.settings.chunkMaxEntries, s.settings.chunkMaxBytes, s.settings.idmpSeconds, s.settings.idmpMaxSize) + s.agenda.print() + s.printWalk() + printLeases(&s.leases) + printPartitions(s.partitions), nil
 }
 
 // printEntries describes an entry or a block. rest is its key after the kind.

@@ -143,7 +143,7 @@ func TestDatabaseDeadLetters(t *testing.T) {
 	r.wantIn(0, "_DUE")
 	letters := r.doIn(4, "XRANGE dead - +")
 	for text, want := range map[string]string{
-		resp.Print(letters, 2):                        `"_dead-stream", "jobs"`,
+		resp.Print(letters, 2):                               `"_dead-stream", "jobs"`,
 		resp.Print(r.doIn(4, "XINFO GROUPS jobs POLICY"), 2): `"dead-letter", "dead"`,
 	} {
 		if !strings.Contains(text, want) {

@@ -22,7 +22,7 @@ var flushCmd = Command{
 }
 
 func runFlush(tx *Tx, _ [][]byte) (resp.Value, error) {
-	if tx.state.sys.keys == 0 && tx.state.sys.cleanups == 0 {
+	if tx.state.sys.keys == 0 && tx.state.sys.cleanups == 0 && tx.state.sys.leases.count == 0 {
 		return resp.OK, nil
 	}
 	if err := firstError(tx.step(flushCost), tx.removeAll()); err != nil {
@@ -44,6 +44,8 @@ func (tx *Tx) removeAll() error {
 	clear(s.cached)
 	s.sys.keys, s.sys.deadlines, s.sys.agenda, s.sys.cleanups = 0, timetable{}, timetable{}, 0
 	s.sys.partitions, s.sys.dirty = 0, true
+	leased := s.sys.leases.count > 0
+	s.sys.leases = timetable{}
 	s.dropSections()
 	s.touched, s.touchedAll = nil, true
 	// Two system keys, which stay, come after all keys of names in the first slot. The ranges leave
@@ -57,6 +59,9 @@ func (tx *Tx) removeAll() error {
 		tx.batch.DeleteRange(timeBounds(tx.firstSlot, kv.SystemAgenda, 0)),
 		tx.batch.DeleteRange(cleanupBounds(tx.firstSlot)),
 		tx.batch.Delete(kv.SystemKey(tx.firstSlot, kv.SystemSection)))
+	if err == nil && leased {
+		err = tx.batch.DeleteRange(tagBounds(tx.firstSlot, kv.SystemLease, kv.SystemLeaseTime))
+	}
 	if err == nil && tx.firstSlot < tx.lastSlot {
 		err = tx.removeAround(rest, hi)
 	}

@@ -18,11 +18,11 @@ var flushDBCmd = Command{
 		Name: "_flushdb", Arity: 2, Flags: command.Write | command.Internal, Group: "server", Level: level.Three,
 		Summary: "Removes some keys of one database.",
 	},
-	Work: Work{Fixed: namesWork.Most(2*flushMaxNames, 0) + maxScanCount + flushCmd.Work.Fixed},
+	Work: Work{Fixed: namesWork.Most(2*flushMaxNames, 0) + 4*flushMaxNames + maxScanCount + flushCmd.Work.Fixed},
 	Run:  runFlushDB,
 }
 
-// flushMaxNames bounds the names that one _FLUSHDB removes. It passes at most maxScanCount names of other databases.
+// flushMaxNames bounds the names, and the leases, that one _FLUSHDB removes. It passes at most maxScanCount names of other databases.
 const flushMaxNames = 1000
 
 var errFlushMirrored = resp.Err("MIRRORED some keys are written by a mirror; promote it first")
@@ -34,12 +34,13 @@ func runFlushDB(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	if tx.db == 0 {
 		counts, err := tx.keyCounts()
-		switch {
+		leased, errLeases := tx.hasNumberedLeases()
+		switch err = firstError(err, errLeases); {
 		case err != nil:
 			return resp.Value{}, err
 		case slices.ContainsFunc(tx.state.mirrors, Mirror.holds):
 			return errFlushMirrored, nil
-		case !slices.ContainsFunc(counts[1:], func(c KeyCount) bool { return c.Keys > 0 }):
+		case !leased && !slices.ContainsFunc(counts[1:], func(c KeyCount) bool { return c.Keys > 0 }):
 			_, err = runFlush(tx, nil)
 			return resp.Int(0), err
 		}
@@ -50,6 +51,13 @@ func runFlushDB(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	if slices.ContainsFunc(names, func(name []byte) bool { return tx.mirrorOf(name) != nil }) {
 		return errFlushMirrored, nil
+	}
+	n, err := tx.dropLeases(tx.db, flushMaxNames)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	if n == flushMaxNames && next == 0 { // another step is needed, if only for leases
+		next = max(place(cursor), 1)
 	}
 	for _, name := range names {
 		h, err := tx.loadHead(name)

@@ -26,6 +26,8 @@ var (
 	_ shard.Causal      = streamMachine{}
 	_ shard.Coordinator = streamMachine{}
 	_ shard.Coalescer   = streamMachine{}
+	_ shard.Leaser      = streamMachine{}
+	_ shard.Popper      = (*stream.Blocked)(nil)
 	_ shard.Leveled     = streamMachine{}
 	_ shard.Marker      = streamMachine{}
 	_ shard.Keyed       = streamMachine{}

@@ -1,0 +1,53 @@
+package router
+
+import (
+	"crypto/rand"
+
+	"millrace/command"
+	"millrace/stream"
+)
+
+// runPop runs BLPOP and the other blocking pops. A pop waits like an XREADGROUP on one shard; see block.go. Its words
+// go there with a ticket, so that a repetition after a change of leader takes no second element.
+func runPop(c *conn, q *request, argv [][]byte) {
+	var names [][]byte
+	for _, k := range q.cmd.KeyIndexes(argv) {
+		names = append(names, argv[k])
+	}
+	shard, refusal := c.r.oneSlot(names)
+	p, e := stream.ParsePop(argv)
+	switch {
+	case refusal != "":
+		c.refuse(q, explainSlots(refusal, q.cmd, argv))
+	case e != nil:
+		c.answer(q, *e)
+	case len(p.Sources) > c.r.lim.FanOut:
+		c.refuse(q, textManyKeys(c.r.lim.FanOut))
+	case c.r.confirms.full():
+		c.refuse(q, textOverloaded)
+	default:
+		var ticket stream.Ticket
+		rand.Read(ticket[:])
+		x := &xread{Read: command.Read{Keys: p.Sources, BlockMS: p.TimeoutMS}, r: c.r, q: q, parts: []xpart{{shard: shard}}}
+		b := &blockedRead{xread: x, pop: stream.WrapPop(ticket, argv)}
+		q.blocks, c.blocked = true, b
+		c.serially(q, b.step)
+	}
+}
+
+// stepPop is step for a pop. It leaves the receipt of a lease in the request, for the writer. The job follows its keys
+// through a split by itself, because they are in one slot.
+func (b *blockedRead) stepPop() []byte {
+	reply, receipt := stream.UnwrapPop(b.onOneShard())
+	if len(receipt) == 0 {
+		return reply
+	}
+	// A write to a client that has just left would succeed. The check comes before the write, because a client may
+	// also leave right after it has read its reply.
+	if p := b.q.c.pipe; hungUp(p.sock.nc) {
+		p.kill()
+		return nobody
+	}
+	b.q.receipt = receipt
+	return reply
+}

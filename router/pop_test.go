@@ -1,0 +1,144 @@
+package router
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"millrace/call"
+	"millrace/kv"
+)
+
+// returnAll lets all leases of a shard end, and returns their elements.
+func (cl *cluster) returnAll(id uint32) {
+	s := cl.shard(id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.nowMS += 60_000
+	s.write(&call.Call{Cmds: [][][]byte{argvOf("_RETURN")}, Proto: 2})
+}
+
+// settle waits until the router has sent its confirmations, and then ends the other leases.
+func (g *rig) settle(shard uint32) {
+	g.t.Helper()
+	eventually(g.t, "all pops are confirmed", func() bool { return g.r.UnconfirmedPops() == 0 })
+	g.cl.returnAll(shard)
+}
+
+func isConfirm(c *call.Call) bool { return strings.EqualFold(string(c.Cmds[0][0]), "_CONFIRM") }
+
+func TestPopReplies(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c, other := g.dial(), g.dial()
+	c.send("BRPOP {k}a {k}b 0", "PING")
+	eventually(t, "the pop waits", func() bool { return g.cl.blockedCalls(0) == 1 })
+	other.want("RPUSH {k}b 1 2 3", ":3")
+	if got := c.recv() + c.recv(); got != `["{k}b", "3"]+PONG` {
+		t.Error(got)
+	}
+	c.want("BLMOVE {k}b {k}a LEFT LEFT 0", `"1"`)
+	c.want("SET {k}s v", "+OK")
+	c.want("BRPOPLPUSH {k}b {k}s 0", "-WRONGTYPE Operation against a key holding the wrong kind of value")
+	c.want("BLPOP {k}b -1", "-ERR timeout is negative")
+	if got := c.do("BLPOP a b 0"); !strings.HasPrefix(got, "-CROSSSLOT") {
+		t.Error(got)
+	}
+	c.send("BLPOP none 0.01")
+	if v, err := c.read(); err != nil || !v.IsNull() {
+		t.Errorf("after the timeout: %v, %v", v, err)
+	}
+	c.send("MULTI", "BLPOP {k}none 0", "EXEC")
+	c.recv()
+	c.recv()
+	if v, err := c.read(); err != nil || len(v.Elems) != 1 || !v.Elems[0].IsNull() {
+		t.Errorf("in a transaction: %v, %v", v, err)
+	}
+
+	id := strings.TrimPrefix(c.do("CLIENT ID"), ":")
+	c.send("BZPOPMIN z 0")
+	eventually(t, "the pop is unblocked", func() bool { return other.do("CLIENT UNBLOCK "+id+" ERROR") == ":1" })
+	if got := c.recv(); got != "-"+textUnblocked {
+		t.Error(got)
+	}
+	g.settle(1)
+	c.want("LRANGE {k}b 0 -1", `["2"]`)
+}
+
+// A pop whose answer is lost between the nodes is repeated, and takes one element.
+func TestPopInDoubt(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c := g.dial()
+	var calls atomic.Int32
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		if c.Kind == call.Block && calls.Add(1)%3 != 0 {
+			return fault{err: call.ErrInDoubt, done: true}
+		}
+		return fault{}
+	})
+	c.want("RPUSH l a b c", ":3")
+	c.want("BLPOP l 0", `["l", "a"]`)
+	c.want("BLMOVE l {l}2 LEFT LEFT 0", `"b"`)
+	c.want("LLEN {l}2", ":1") // by its reply the receipts were handed over
+	g.settle(1)
+	c.want("LRANGE l 0 -1", `["c"]`)
+}
+
+func TestPopOfClientThatLeaves(t *testing.T) {
+	g := newRig(t, 1, nil)
+	gone := g.dial()
+	gone.want("RPUSH l a", ":1")
+	left, c := g.r.clients()[0].pipe.gone, g.dial()
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		if c.Kind == call.Block { // the shard runs the pop once the client has left
+			gone.nc.Close()
+			<-left
+		}
+		return fault{}
+	})
+	gone.send("BLPOP l 0")
+	eventually(t, "the element is taken", func() bool { return c.do("LLEN l") == ":0" })
+	g.settle(1)
+	c.want("LRANGE l 0 -1", `["a"]`)
+}
+
+// Confirmations outlast failures and a split, and a router that stops in order waits for them.
+func TestConfirmationsAreRepeated(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c := g.dial()
+	var failed atomic.Int32
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		if isConfirm(c) {
+			failed.Add(1)
+			return fault{err: call.ErrInDoubt}
+		}
+		return fault{}
+	})
+	keys := []string{"a", "b"} // in the upper and the lower half of the slots
+	for _, key := range keys {
+		c.want("RPUSH "+key+" v", ":1")
+		c.want("BLPOP "+key+" 0", `["`+key+`", "v"]`)
+	}
+	eventually(t, "two attempts", func() bool { return failed.Load() >= 2 })
+	g.cl.split(1, kv.Slots/2, 7)()
+	g.cl.setFault(nil)
+	if err := g.r.Drain(context.Background()); err != nil || g.r.UnconfirmedPops() != 0 {
+		t.Fatalf("%d pops are unconfirmed: %v", g.r.UnconfirmedPops(), err)
+	}
+	c = startRig(t, g.cl, 1, nil).dial()
+	for _, key := range keys {
+		id, _ := g.cl.topology().ShardOf(kv.Slot([]byte(key)))
+		g.cl.returnAll(id)
+		c.want("LLEN "+key, ":0")
+	}
+}
+
+func TestPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c := g.dial()
+	c.want("RPUSH l a", ":1")
+	g.r.confirms.open.Store(maxUnconfirmed)
+	c.want("BLPOP l 0", "-"+textOverloaded)
+	g.r.confirms.open.Store(0)
+	c.want("BLPOP l 0", `["l", "a"]`)
+}
