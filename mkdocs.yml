@@ -61,6 +61,7 @@ nav:
       - how-to/release.md
   - Reference:
       - reference/commands.md
+      - reference/databases.md
       - reference/queues.md
       - reference/partitions.md
       - reference/scripts.md
@@ -101,6 +102,7 @@ nav:
           - design/lists.md
           - design/queues.md
           - design/tiering.md
+          - design/databases.md
           - design/partitions.md
           - design/transactions.md
           - design/scripts.md

@@ -105,7 +105,7 @@ func (c *Conn) Pending(key, group, from string, count int) ([]Pending, error) {
 
 // LetterOf reports whether e is a dead letter of a group. Several groups may share one stream of letters.
 func (e *Entry) LetterOf(key, group string) bool {
-	return e.Get("_dead-stream") == Text(key) && e.Get("_dead-group") == Text(group)
+	return sourceIn(key, e) == letterSource{Text(key), Text(group)}
 }
 
 // nameOf returns the name in a row of XINFO. If a brief Conn has cut it, it says so, and cannot be taken for a shorter name.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"millrace/internal/database"
 	"millrace/resp"
 )
 
@@ -19,13 +20,19 @@ type letterSource struct{ stream, group Text }
 
 // sourceOf returns the group of the entry e in the stream dead. If a brief Conn may have cut the names, it reads the entry again.
 func (c *Conn) sourceOf(dead string, e *Entry) (letterSource, error) {
-	from := letterSource{e.Get("_dead-stream"), e.Get("_dead-group")}
+	from := sourceIn(dead, e)
 	if !e.Cut || len(e.Fields) < BriefElems/2 && max(len(from.stream), len(from.group)) < briefLeast {
 		return from, nil
 	}
 	v, err := c.Do("XRANGE", dead, e.ID, e.ID)
 	whole := entryOf(at(v, 0))
-	return letterSource{whole.Get("_dead-stream"), whole.Get("_dead-group")}, err
+	return sourceIn(dead, &whole), err
+}
+
+// sourceIn returns the group that a letter names. A letter leaves out the prefix of a numbered database, so its stream gets
+// the prefix of the key beside, which is in the same database.
+func sourceIn(beside string, e *Entry) letterSource {
+	return letterSource{Text(database.Of([]byte(beside)).Key([]byte(e.Get("_dead-stream")))), e.Get("_dead-group")}
 }
 
 // EachLetter calls visit with the dead letters of a group, the oldest first, until visit returns false. It returns their stream.

@@ -76,7 +76,7 @@ func (r *round) takeElsewhere(name string, words []string, into uint64) error {
 	switch {
 	case strings.HasPrefix(name, "EVAL"): // a script may select any database
 		return r.leaveOut(&r.Tally, "the command "+name, key)
-	case !r.Match.has(key):
+	case !r.Match.has(key), !arrives && !leaves && r.takenElsewhere(r.at.Database):
 		return nil
 	case !arrives && !leaves:
 		return r.leaveOut(&r.Tally, "commands in "+r.otherDatabases(), key)
@@ -108,6 +108,8 @@ func (im *Import) ownKeys(t *Tally, keys []*rdb.Key) (own []*rdb.Key, err error)
 	for _, k := range keys {
 		if k.Database == im.database {
 			own = append(own, k)
+		}
+		if k.Database == im.database || im.takenElsewhere(k.Database) {
 			continue
 		}
 		if err := im.leaveOut(t, "keys in "+im.otherDatabases(), string(k.Name)); err != nil {
@@ -119,12 +121,16 @@ func (im *Import) ownKeys(t *Tally, keys []*rdb.Key) (own []*rdb.Key, err error)
 }
 
 // leaveOutDatabases counts the other databases of the source that have keys.
-func (im *Import) leaveOutDatabases() error {
-	keyspace, _ := im.source.info("keyspace") // a managed server may refuse it
+func (im *Import) leaveOutDatabases(fromMillrace bool) error {
+	source := im.source.pool
+	if fromMillrace { // only a numbered database sees the keys of all nodes
+		source = newPool(source.ctx, selecting(source.server, 1))
+	}
+	keyspace, _ := source.info("keyspace") // a managed server may refuse it
 	for name, about := range keyspace {
 		var database uint64
 		var keys int64
-		if _, err := fmt.Sscanf(name+":"+about, "db%d:keys=%d", &database, &keys); err != nil || database == im.database {
+		if _, err := fmt.Sscanf(name+":"+about, "db%d:keys=%d", &database, &keys); err != nil || database == im.database || im.takenElsewhere(database) {
 			continue
 		}
 		if err := im.leaveOut(&im.Tally, im.otherDatabases(), name); err != nil {

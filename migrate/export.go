@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"millrace/backup"
+	"millrace/internal/database"
 	"millrace/kv"
 	"millrace/stream"
 	"millrace/stream/rdb"
@@ -26,6 +27,7 @@ type keyWriter interface {
 }
 
 // Export writes the keys of a point of a backup as an RDB file, or as JSON lines. It counts the keys, and the things that the file cannot hold.
+// The keys of a numbered database are in that database of an RDB file, and have their stored names in JSON lines.
 func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, asRDB bool, w io.Writer) ([]Count, error) {
 	var t Tally
 	var file keyWriter = newLineWriter(w, &t)
@@ -33,7 +35,7 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 		file = rdb.NewFileWriter(w)
 	}
 	wanted := func(name []byte) bool {
-		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(name, []byte(positionPrefix))
+		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(database.Of(name).Name(name), []byte(positionPrefix))
 	}
 	err := r.VisitSettled(ctx, p, func(state kv.Reader, first, last uint16) error {
 		return stream.ExportSome(state, first, last, p.Time.UnixMilli(), wanted, func(k *rdb.Key) error {
@@ -47,7 +49,11 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 				adoptReleased(k.Stream)
 				defer t.losses(k) // deadlines of entries show only while these are written
 			}
-			return cmp.Or(file.Write(k), ctx.Err())
+			written := *k
+			if db := database.Of(k.Name); asRDB {
+				written.Database, written.Name = uint64(db), db.Name(k.Name)
+			}
+			return cmp.Or(file.Write(&written), ctx.Err())
 		})
 	})
 	return t.Counts(), cmp.Or(err, ctx.Err(), file.Close())

@@ -91,18 +91,21 @@ func (im *Import) resume(s *spool) error {
 		*st = state{ID: im.id, Cluster: cluster, Match: im.Match, Database: im.database}
 		return im.checkEmpty()
 	case st.Cluster != cluster || st.Match != im.Match:
-		return errors.New("the spool is for another cluster, or another --match")
+		return errors.New("the spool is for another cluster, or another --match or database in --addr")
 	}
 	im.id = s.state.ID
 	im.merge(s.state.Counts...)
 	return nil
 }
 
-// cluster returns the ID of the target.
+// cluster returns the ID of the target, with its database unless that is 0.
 func (im *Import) cluster() (string, error) {
 	about, err := im.target.info("millrace")
 	if err == nil && about["cluster_id"] == "" {
 		err = errors.New("--addr is no node of Millrace: --from names Redis, and --addr Millrace")
+	}
+	if im.Into != 0 {
+		return fmt.Sprint(about["cluster_id"], "/", im.Into), err
 	}
 	return about["cluster_id"], err
 }

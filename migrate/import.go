@@ -10,18 +10,30 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
+	"millrace/internal/database"
 	"millrace/internal/glob"
 )
 
-// Pattern chooses keys, as MATCH of SCAN does.
+// Pattern chooses keys, as MATCH of SCAN does. It sees the keys of a numbered database without their prefix, unless it begins with one.
 type Pattern string
 
-func (p Pattern) has(key string) bool { return p == "*" || glob.Match([]byte(p), []byte(key)) }
+func (p Pattern) has(key string) bool {
+	if p == "*" {
+		return true
+	}
+	name := []byte(key)
+	if database.Of([]byte(p)) == 0 {
+		name = database.Of(name).Name(name)
+	}
+	return glob.Match([]byte(p), name)
+}
 
 // Options say how data is imported.
 type Options struct {
 	Target Server
-	Match  Pattern
+	// Into is the database that Target selects, or 0. It is also the database that is read from the files of Redis.
+	Into  uint64
+	Match Pattern
 	// Replace accepts that the target has keys that match. Those that the source has too are overwritten.
 	Replace bool
 	// Strict ends the import at the first thing that Millrace cannot take. Otherwise such things are counted.
@@ -31,6 +43,8 @@ type Options struct {
 	// Progress is called often with the present state, by one goroutine at a time.
 	Progress func(format string, args ...any)
 	Log      *slog.Logger
+
+	oneOfAll bool // other imports take the other databases; see EachDatabase
 }
 
 // Import is one import. Its Tally counts the keys and commands, and the things that were left out.
@@ -59,7 +73,7 @@ func NewImport(ctx context.Context, o Options) *Import {
 		defer mu.Unlock()
 		show(format, args...)
 	}
-	return &Import{Options: o, target: newPool(ctx, o.Target), id: rand.Text()[:12], building: make(chan struct{}, builders)}
+	return &Import{Options: o, target: newPool(ctx, o.Target), id: rand.Text()[:12], database: o.Into, building: make(chan struct{}, builders)}
 }
 
 // split returns a part for each master of source. Their connections end with ctx.

@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"millrace/admin"
+	"millrace/internal/database"
 	"millrace/stream/rdb"
 )
 
@@ -20,6 +21,9 @@ type exportFile struct {
 	data     io.ReaderAt
 	size     int64
 	follower *recordReader // nil until a key is large
+
+	match     Pattern
+	databases [database.Count]bool // those in which check has found a key that matches
 }
 
 func (f *exportFile) reader() *recordReader {
@@ -76,6 +80,9 @@ func (f *exportFile) check(progress func(offset int64) error) (last *fileKey, er
 		return progress(r.offset)
 	}, func(k *fileKey) error {
 		last = k
+		if db := database.Of(k.Name); db != 0 && f.match.has(string(k.Name)) {
+			f.databases[db] = true
+		}
 		return names.add(xxh3.Hash128(k.Name), k.first)
 	})
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
+	"millrace/internal/database"
 	"millrace/resp"
 	"millrace/stream"
 	"millrace/stream/rdb"
@@ -26,7 +27,7 @@ func (im *Import) Lines(path string) error {
 	im.warnOfPolicies()
 	l := &linesLoader{Import: im}
 	l.restoring.SetLimit(connections)
-	err := im.eachExported(path, "loading", l.key)
+	err := im.eachExported(path, loading, l.key)
 	if err == nil {
 		err = l.flush()
 	}
@@ -54,6 +55,8 @@ func (im *Import) VerifyLines(path string) error {
 	return im.verifyEach(func(visit func(*fileKey) error) error { return im.eachExported(path, "comparing", visit) })
 }
 
+const loading = "loading"
+
 // eachExported checks a whole export, and then calls visit with each key that matches. doing names that work in the progress.
 func (im *Import) eachExported(path, doing string, visit func(*fileKey) error) error {
 	data, err := openRegular(path)
@@ -65,7 +68,7 @@ func (im *Import) eachExported(path, doing string, visit func(*fileKey) error) e
 	if err != nil {
 		return err
 	}
-	f, lines, total := &exportFile{data: data, size: info.Size()}, 0, int64(0)
+	f, lines, total := &exportFile{data: data, size: info.Size(), match: im.Match}, 0, int64(0)
 	show := func(doing string, offset, of int64) error {
 		if lines++; lines%256 == 0 {
 			im.Progress("%s the file: %s of %s", doing, admin.Size(uint64(offset)), admin.Size(uint64(of)))
@@ -76,6 +79,11 @@ func (im *Import) eachExported(path, doing string, visit func(*fileKey) error) e
 		total = offset
 		return show("checking", offset, f.size)
 	})
+	for db := database.Number(1); db < database.Count && err == nil; db++ {
+		if f.databases[db] {
+			err = im.checkStoredNames(db, doing == loading)
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", path, err)
 	}

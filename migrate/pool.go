@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
+	"millrace/internal/database"
 	"millrace/internal/tick"
 	"millrace/kv"
 	"millrace/resp"
@@ -136,6 +137,9 @@ func (p *pool) scansOneNode() bool {
 	if about, _ := p.info("millrace"); about["cluster_id"] == "" {
 		return false
 	}
+	if about, _ := p.info("cluster"); about["cluster_enabled"] == "0" { // a numbered database
+		return false
+	}
 	v, _ := p.do("CONFIG", "GET", "keyspace-scope") // a user may lack the right
 	return field(v, "keyspace-scope") == "node"
 }
@@ -150,7 +154,7 @@ func (p *pool) scanSlots(match Pattern, visit func(keys []string) error) error {
 		}
 		slots, err := p.doAll(questions...)
 		for i := 0; err == nil && i < len(slots); i++ {
-			err = visit(slices.DeleteFunc(texts(slots[i].Elems), func(key string) bool { return !match.has(key) }))
+			err = visit(slices.DeleteFunc(texts(slots[i].Elems), func(key string) bool { return !match.has(key) || database.Of([]byte(key)) != 0 }))
 		}
 		if err != nil {
 			return err

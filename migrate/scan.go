@@ -54,14 +54,14 @@ func (im *Import) splitByKeys(source Redis) (parts []*Import, fromMillrace bool,
 		return nil, true, errSameCluster
 	}
 	part := NewImport(ctx, im.Options)
-	part.source = &master{redis: source}
+	part.source, part.database = &master{redis: source}, source.Database
 	part.source.pool = newPool(ctx, part.source.connect)
 	return []*Import{part}, true, nil
 }
 
 func (im *Import) scan(fromMillrace bool) error {
 	c := &comparer{Import: im, depth: exact, excuse: true, fromMillrace: fromMillrace}
-	if err := c.leaveOutDatabases(); err != nil {
+	if err := c.leaveOutDatabases(fromMillrace); err != nil {
 		return err
 	}
 	err := c.source.eachKey(c.Match, oncePerKey(func(key string) error {

@@ -23,6 +23,8 @@ type Redis struct {
 	Login []string // the command that logs in; nil: none is needed
 	// Database is the number of the database whose keys are imported. The others are left out.
 	Database uint64
+	// Select makes connections select database 0 too, because those to Millrace may start in another one.
+	Select bool
 }
 
 // connect returns a connection to a node that is logged in, and has selected the database.
@@ -38,7 +40,7 @@ func (r Redis) connect(ctx context.Context, addr string) (*admin.Conn, error) {
 			return nil, fmt.Errorf("the source: %w", err)
 		}
 	}
-	if r.Database != 0 {
+	if r.Database != 0 || r.Select {
 		if _, err := c.Do("SELECT", fmt.Sprint(r.Database)); err != nil { // also in a Redis Cluster, which has only database 0
 			c.Close()
 			return nil, fmt.Errorf("database %d of the source: %w", r.Database, err)

@@ -27,6 +27,10 @@ type listings struct {
 func showListing[T any](l *listings, part string, kind census.Kind[T]) runFunc {
 	return func(ctx context.Context, argv []string) resp.Value {
 		q, err := kind.Parse(argv)
+		db := router.DatabaseOf(ctx)
+		if err == nil {
+			q, err = census.InDatabase(q, db)
+		}
 		if err != nil {
 			return operated(nil, err)
 		}
@@ -35,7 +39,7 @@ func showListing[T any](l *listings, part string, kind census.Kind[T]) runFunc {
 			shards = append(shards, s.ID)
 		}
 		return gather(ctx, l.gatherer, append([]string{part, router.UserOf(ctx)}, q.Words()...), func(parts map[string]admin.Listing[T], _ []string) any {
-			return kind.Merge(parts, q, shards)
+			return kind.WithoutPrefix(kind.Merge(parts, q, shards), db)
 		})
 	}
 }

@@ -169,7 +169,9 @@ func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 	}
 	step := history.Step(q.seconds)
 	if q.subject != nil {
-		if !r.router.Readable(router.UserOf(ctx))([]byte(q.subject.Stream)) {
+		key := router.DatabaseOf(ctx).Key([]byte(q.subject.Stream))
+		argv[len(q.names)+1] = string(key)
+		if !r.router.Readable(router.UserOf(ctx))(key) {
 			return resp.Err("NOPERM This user may not read that stream with XRANGE.")
 		}
 		step = int(census.TrendStep.Seconds())

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"millrace/internal/level"
 	"millrace/resp"
@@ -36,4 +37,35 @@ func TestUpgradeOfOneNode(t *testing.T) {
 			t.Errorf("%s: %s, want %s", tc.line, v.Str, tc.want)
 		}
 	}
+}
+
+// TestFinalizeKeepsPrefixedKeys founds a cluster at level 2, where a key may have the prefix of a numbered database.
+func TestFinalizeKeepsPrefixedKeys(t *testing.T) {
+	cfg, served := testConfig(filepath.Join(t.TempDir(), "data")), level.Served
+	t.Cleanup(func() { level.Served = served })
+	level.Served.Max = level.Three - 1
+	if err := runNode(t, cfg).end(t); err != nil {
+		t.Fatal(err)
+	}
+	level.Served = served
+	n := runNode(t, cfg)
+	defer n.end(t)
+	s := dial(t, n.members.addrs.Client)
+	want := func(line, reply string) {
+		t.Helper()
+		got := ""
+		for deadline := time.Now().Add(startTimeout); got == "" || strings.Contains(got, "no node has a version") && time.Now().Before(deadline); {
+			s.send(line) // again until the map has the node's new version
+			got = s.line()
+		}
+		if !strings.HasPrefix(got, reply) {
+			t.Fatalf("%s: got %s, want %s", line, got, reply)
+		}
+	}
+	want("SET {millrace-db-12}k v", "+OK")
+	want("MILLRACE UPGRADE FINALIZE", `-ERR the key "{millrace-db-12}k" has the prefix`)
+	want("SELECT 12", "-ERR database 12 needs feature level 3")
+	want("RENAME {millrace-db-12}k k{millrace-db-12}", "+OK")
+	want("DBSIZE", ":1")
+	want("MILLRACE UPGRADE FINALIZE", "$")
 }

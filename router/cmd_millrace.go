@@ -5,6 +5,7 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
+	"millrace/internal/database"
 )
 
 // millraceLines is MILLRACE, with which an administrator operates the cluster. The node runs
@@ -53,10 +54,20 @@ func runMillrace(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	ctx := context.WithValue(c.r.ctx, userKey{}, c.session.user.Name)
+	ctx = context.WithValue(ctx, databaseKey{}, c.session.db)
 	c.serially(q, func() []byte { return encode(c.r.operate(ctx, argv[1:]), q.proto) })
 }
 
-type userKey struct{}
+type (
+	userKey     struct{}
+	databaseKey struct{}
+)
+
+// DatabaseOf returns the database of the connection that runs MILLRACE, from the context of Config.Operate. For other contexts it returns 0.
+func DatabaseOf(ctx context.Context) database.Number {
+	db, _ := ctx.Value(databaseKey{}).(database.Number)
+	return db
+}
 
 // UserOf returns the user that runs MILLRACE, from the context of Config.Operate. For other contexts it returns "".
 func UserOf(ctx context.Context) string {
@@ -64,12 +75,18 @@ func UserOf(ctx context.Context) string {
 	return user
 }
 
-// Readable returns a function that reports whether a user may read a stream with XRANGE. It is for one goroutine.
+// Readable returns a function that reports whether a user may read a stream with XRANGE: by its stored name, or after
+// a SELECT of its database. It is for one goroutine.
 func (r *Router) Readable(user string) func(key []byte) bool {
 	u, xrange := r.access.users().Get(user), r.table["xrange"]
 	argv := [][]byte{[]byte("XRANGE"), nil, []byte("-"), []byte("+")}
+	reads := func(name []byte) bool {
+		argv[1] = name
+		return u.Unlimited() || u.Check(xrange, argv).Reason == acl.Allowed
+	}
+	selects := u != nil && u.Check(r.table["select"], [][]byte{[]byte("SELECT"), []byte("1")}).Reason == acl.Allowed
 	return func(key []byte) bool {
-		argv[1] = key
-		return u != nil && (u.Unlimited() || u.Check(xrange, argv).Reason == acl.Allowed)
+		db := database.Of(key)
+		return u != nil && (reads(key) || db != 0 && (selects || db == r.defaultDB) && reads(db.Name(key)))
 	}
 }

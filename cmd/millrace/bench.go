@@ -61,6 +61,9 @@ func (j *joined) Set(value string) error {
 // runBench runs cfg against the servers of o, and prints the report.
 func (o *operator) runBench(ctx context.Context, w io.Writer, cfg bench.Config) (err error) {
 	cfg.Addrs, cfg.Password = strings.Split(o.addr, ","), o.password
+	if o.selects {
+		cfg.Database = fmt.Sprint(o.database)
+	}
 	if o.user != "default" {
 		cfg.User = o.user
 	}

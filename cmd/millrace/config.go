@@ -58,7 +58,7 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.String("http-token-file", "", "`file` with a token that opens /status and /metrics to other machines, sent as Authorization: Bearer TOKEN")
 	fs.StringSlice("http-hosts", nil, "further `names` under which the HTTP address may be asked; IP addresses, the advertised names and names without a dot always work")
 	fs.Bool("enable-debug", false, "allow clients to use DEBUG, which can disturb the node; for tests")
-	fs.Bool("enable-flush", false, "allow clients to use FLUSHALL and FLUSHDB, which remove all data of the cluster")
+	fs.Bool("enable-flush", false, "allow clients to use FLUSHALL and FLUSHDB, which remove all data of the cluster or of a database")
 	fs.String("log-level", "info", "log `level`: debug, info, warn or error")
 	fs.String("log-format", "auto", "log `format`: text, json, or auto, which is text on a terminal and JSON otherwise")
 	readTyped(fs)

@@ -26,6 +26,7 @@ type importer struct {
 	migrate.Options
 	from, spool string
 	follow      bool
+	all         bool     // databases
 	source      operator // Redis
 }
 
@@ -38,16 +39,19 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 		if err := i.with(ctx, func(*admin.Conn) error { return nil }); err != nil {
 			return err
 		}
-		i.Target, i.Progress = i.connect, occasionally()
+		i.Target, i.Into, i.Progress = i.connect, i.database, occasionally()
 		i.Log = slog.New(repeat.NewHandler(plainLog{w: os.Stderr}))
 		if i.follow || !i.forPeople() {
 			i.Log, _, _ = newLogger("info", "auto") // fails only for other words
 		}
 		im := migrate.NewImport(ctx, i.Options)
-		err := run(cmd, im)
-		if err == nil && i.DryRun {
-			err = im.CheckTarget()
-		}
+		err := i.eachDatabase(ctx, cmd, im, func(im *migrate.Import) error {
+			err := run(cmd, im)
+			if err == nil && i.DryRun {
+				err = im.CheckTarget()
+			}
+			return err
+		})
 		if err != nil && cmd.Context().Err() != nil {
 			err = errors.New("interrupted")
 		}
@@ -71,22 +75,61 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 	return cmd
 }
 
-// withSource calls use with the server in --from.
-func (i *importer) withSource(cmd *cobra.Command, use func(migrate.Redis) error) error {
+func (i *importer) allDatabasesFlag(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().BoolVar(&i.all, "all-databases", false, "take the databases 0 to 15 of the source, one after another, each into the database with its number")
+	return cmd
+}
+
+// eachDatabase calls run with im, or for --all-databases with an import for each database of the source that has keys.
+func (i *importer) eachDatabase(ctx context.Context, cmd *cobra.Command, im *migrate.Import, run func(*migrate.Import) error) error {
+	if !i.all {
+		return run(im)
+	}
+	var numbers []uint64
+	kind, path, err := fileSource(i.from)
+	switch {
+	case err != nil:
+	case i.follow:
+		err = usageError("--follow takes one database: run an import for each, with its number in --from and --addr and a --spool of its own")
+	case i.database != 0:
+		err = usageError("--all-databases excludes a database in --addr")
+	case kind == migrate.KindLines, strings.HasPrefix(i.from, fromDirs): // they keep the numbers anyway
+		return run(im)
+	case kind != "":
+		numbers, err = migrate.FileDatabases(path)
+	default:
+		err = i.withSource(cmd, im, func(r migrate.Redis) (err error) {
+			numbers, err = r.Databases(ctx)
+			return err
+		})
+	}
+	if err != nil {
+		return err
+	}
+	return im.EachDatabase(numbers, cmd.Name() == "import", run)
+}
+
+// withSource calls use with the server in --from, as the source of im.
+func (i *importer) withSource(cmd *cobra.Command, im *migrate.Import, use func(migrate.Redis) error) error {
 	server, err := sourceServer(i.from)
 	if err != nil {
 		return err
 	}
-	database, err := server.Database()
-	if err != nil {
+	database, named, err := address.NamedDatabase(server)
+	switch {
+	case err != nil:
 		return usageError("--from: %v", err)
+	case i.all && database != 0:
+		return usageError("--all-databases excludes a database in --from")
+	case i.all:
+		database = im.Into
 	}
 	i.source.addr, i.source.user, i.source.secure.on = server.HostPort, server.User, server.TLS
 	password, err := secretFile(cmd.Flags(), "from-password-file")
 	if err != nil {
 		return err
 	}
-	source := migrate.Redis{Addr: i.source.addr, Dial: i.dialSource, Database: database}
+	source := migrate.Redis{Addr: i.source.addr, Dial: i.dialSource, Database: database, Select: i.all || named}
 	switch {
 	case i.source.user != "":
 		source.Login = []string{"AUTH", i.source.user, password}
@@ -134,6 +177,7 @@ func importCommand() *cobra.Command {
 	var i importer
 	var scan bool
 	cmd := i.verb("import", "Copy the data of a Redis server, its files or an export, and with --follow the further writes of the server; exit code 10 if something is left out", func(cmd *cobra.Command, im *migrate.Import) error {
+		spool := i.spool
 		kind, path, err := fileSource(i.from)
 		switch files := kind != ""; {
 		case err != nil:
@@ -150,7 +194,7 @@ func importCommand() *cobra.Command {
 			return im.Files(path, kind == migrate.KindAOF)
 		case scan:
 			cmd.PrintErrln("--scan cannot follow writes: stop the writers of the source before its last run")
-			return i.withSource(cmd, im.Scan)
+			return i.withSource(cmd, im, im.Scan)
 		case i.DryRun && i.follow && hasFiles(i.spool):
 			return usageError("--dry-run is for an import that has not begun, and %s is not empty: use millrace import verify", i.spool)
 		case i.DryRun:
@@ -161,9 +205,9 @@ func importCommand() *cobra.Command {
 				return err
 			}
 			defer func() { _ = os.RemoveAll(dir) }()
-			i.spool = dir
+			spool = dir
 		}
-		return i.withSource(cmd, func(r migrate.Redis) error { return im.Replicate(r, i.spool, i.follow) })
+		return i.withSource(cmd, im, func(r migrate.Redis) error { return im.Replicate(r, spool, i.follow) })
 	})
 	cmd.Flags().BoolVar(&i.follow, "follow", false, "apply the source's further writes until millrace import cutover; after an interruption it goes on")
 	cmd.Flags().StringVar(&i.spool, "spool", "", "`directory` for the snapshot and the commands that wait")
@@ -171,12 +215,12 @@ func importCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&i.Strict, "strict", false, "end at the first key or command that Millrace cannot take")
 	cmd.Flags().BoolVar(&i.DryRun, "dry-run", false, "count the keys that would be copied, replaced, refused or left out, and change nothing on either side")
 	cmd.AddCommand(importVerifyCommand(), importCutOverCommand())
-	return cmd
+	return i.allDatabasesFlag(cmd)
 }
 
 func importVerifyCommand() *cobra.Command {
 	var i importer
-	return i.verb("verify", "Compare the values, groups and pending entries of the source and the cluster; exit code 12 if it differs", func(cmd *cobra.Command, im *migrate.Import) error {
+	cmd := i.verb("verify", "Compare the values, groups and pending entries of the source and the cluster; exit code 12 if it differs", func(cmd *cobra.Command, im *migrate.Import) error {
 		if strings.HasPrefix(i.from, fromDirs) {
 			return i.withDirs(cmd, im.VerifyValues)
 		}
@@ -188,8 +232,9 @@ func importVerifyCommand() *cobra.Command {
 		case kind != "":
 			return usageError("verify does not read the files of Redis: load them into a Redis, and name that in --from")
 		}
-		return i.withSource(cmd, im.Verify)
+		return i.withSource(cmd, im, im.Verify)
 	})
+	return i.allDatabasesFlag(cmd)
 }
 
 func importCutOverCommand() *cobra.Command {
@@ -199,7 +244,7 @@ func importCutOverCommand() *cobra.Command {
 		if o.Spool == "" {
 			return usageError("--spool is required")
 		}
-		return i.withSource(cmd, func(r migrate.Redis) error {
+		return i.withSource(cmd, im, func(r migrate.Redis) error {
 			until, err := im.CutOver(r, o)
 			if err != nil {
 				return err

@@ -20,6 +20,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/address"
+	"millrace/internal/database"
 	"millrace/internal/input"
 	"millrace/internal/textfile"
 	"millrace/internal/tick"
@@ -36,10 +37,12 @@ type operator struct {
 	yes, dryRun                  bool
 	watch                        time.Duration
 	secure                       clientTLS
+	database                     uint64
+	selects                      bool // --addr names the database; otherwise a connection stays in the node's default one
 }
 
 func (o *operator) flags(fs *pflag.FlagSet) {
-	fs.StringVar(&o.addr, "addr", node.DefaultConfig().ClientAddr, "client `address` of any node: HOST[:PORT] or redis[s]://[USER@]HOST[:PORT]; of several with commas, the first that takes a connection")
+	fs.StringVar(&o.addr, "addr", node.DefaultConfig().ClientAddr, "client `address` of any node: HOST[:PORT] or redis[s]://[USER@]HOST[:PORT][/DATABASE]; of several with commas, the first that takes a connection")
 	fs.String("context", "", "`name` of saved flags; see millrace context")
 	fs.StringVar(&o.user, "user", "default", "`name` of a user who may do this")
 	fs.String("password-file", "", "`file` with the password of --user; without it, "+passwordEnv+" or REDISCLI_AUTH has the password")
@@ -111,7 +114,7 @@ func (o *operator) check(fs *pflag.FlagSet) error {
 	return o.checkAddr()
 }
 
-// checkAddr replaces each address in --addr by its HOST:PORT, and takes the user and TLS from a URL.
+// checkAddr replaces each address in --addr by its HOST:PORT, and takes the user, TLS and the database from a URL.
 func (o *operator) checkAddr() error {
 	switch err := o.useNodes(o.addr); {
 	case errors.Is(err, address.ErrPassword):
@@ -124,9 +127,17 @@ func (o *operator) checkAddr() error {
 
 // useNodes makes o connect to the nodes in a list such as --addr takes.
 func (o *operator) useNodes(list string) error {
-	nodes, err := address.ParseNodes(list)
+	nodes, err := address.ParseList(list)
 	if err != nil {
 		return err
+	}
+	switch number, named, err := address.NamedDatabase(nodes...); {
+	case err != nil:
+		return err
+	case number >= database.Count:
+		return fmt.Errorf("the URL names database %d, but a cluster has the databases 0 to %d", number, database.Count-1)
+	case named:
+		o.database, o.selects = number, true
 	}
 	addrs := make([]string, len(nodes))
 	for i, n := range nodes {
@@ -170,7 +181,10 @@ func (o *operator) connect(ctx context.Context) (*admin.Conn, error) {
 		return nil, o.explain(o.addr, err)
 	}
 	c := admin.NewConn(ctx, nc, 0)
-	if err := o.logIn(c); err != nil {
+	if err = o.logIn(c); err == nil && o.selects {
+		_, err = c.Do("SELECT", fmt.Sprint(o.database))
+	}
+	if err != nil {
 		c.Close()
 		return nil, o.explain(c.Addr(), err)
 	}

@@ -87,6 +87,9 @@ func verdict(in *invocation, rows []admin.Digest, deep bool) (err error) {
 		err = &codeError{exitDiffers, errors.New("replicas differ: if one node stands alone, replace it, and keep its directory and all logs for a report")}
 		slots := d.Differs[:min(len(d.Differs), maxSlotsNamed)]
 		in.cmd.PrintErrf("shard %d: node %.8s differs in %d slots, first in %v\n", d.Shard, d.Node, len(d.Differs), slots)
+		if deep {
+			_, _ = in.Do("SELECT", "0") // for CLUSTER, whose refusal is reported below
+		}
 		for i := 0; deep && i < len(slots); i++ {
 			keys, err := in.Strings("CLUSTER", "GETKEYSINSLOT", strconv.Itoa(slots[i]), "100")
 			report(in.cmd.ErrOrStderr(), err)

@@ -92,12 +92,21 @@ func Parse(s string) (Server, error) {
 
 // ParseNodes reads the addresses of nodes of a cluster, with commas between them. It refuses a database other than 0.
 func ParseNodes(list string) ([]Server, error) {
+	servers, err := ParseList(list)
+	for _, server := range servers {
+		if err := server.CheckNoDatabase(); err != nil {
+			return nil, err
+		}
+	}
+	return servers, err
+}
+
+// ParseList reads addresses with commas between them. The caller must use NamedDatabase.
+func ParseList(list string) ([]Server, error) {
 	var servers []Server
 	for s := range strings.SplitSeq(list, ",") {
 		server, err := Parse(s)
-		if err == nil {
-			err = server.CheckNoDatabase()
-		} else if !errors.Is(err, ErrPassword) && strings.Contains(list, "@") {
+		if err != nil && !errors.Is(err, ErrPassword) && strings.Contains(list, "@") {
 			err = errForm // s may be a part of a password with a comma
 		}
 		if err != nil {
@@ -106,6 +115,22 @@ func ParseNodes(list string) ([]Server, error) {
 		servers = append(servers, server)
 	}
 	return servers, nil
+}
+
+// NamedDatabase returns the database that any of the servers names. named is false if none does.
+func NamedDatabase(servers ...Server) (number uint64, named bool, err error) {
+	for _, s := range servers {
+		switch n, err := s.Database(); {
+		case err != nil:
+			return 0, false, err
+		case s.dbInPath == "" && s.dbInQuery == "":
+		case named && n != number:
+			return 0, false, fmt.Errorf("the URLs name two databases, %d and %d", number, n)
+		default:
+			number, named = n, true
+		}
+	}
+	return number, named, nil
 }
 
 // Database returns the number of the database, which is 0 by default. Some clients write it as ?db=N.
@@ -125,7 +150,7 @@ func (s Server) Database() (uint64, error) {
 func (s Server) CheckNoDatabase() error {
 	n, err := s.Database()
 	if n != 0 {
-		return fmt.Errorf("the URL names database %d, but a Millrace cluster has only database 0", n)
+		return fmt.Errorf("the URL names database %d, but only database 0 is possible here", n)
 	}
 	return err
 }

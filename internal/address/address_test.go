@@ -1,9 +1,22 @@
 package address
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
+
+func TestNamedDatabase(t *testing.T) {
+	for list, want := range map[string]string{
+		"a,redis://b": "0 false <nil>", "redis://a/0": "0 true <nil>", "a,redis://b?db=3,c/3": "3 true <nil>",
+		"a/0,b/3": "0 false the URLs name two databases, 0 and 3", "a/x": `0 false "x" is not the number of a database`,
+	} {
+		servers, err := ParseList(list)
+		if got := strings.TrimSpace(fmt.Sprintln(NamedDatabase(servers...))); err != nil || got != want {
+			t.Errorf("%s: %s, %v; want %s", list, got, err, want)
+		}
+	}
+}
 
 func TestParseNodes(t *testing.T) {
 	for list, want := range map[string]string{

@@ -32,6 +32,7 @@ type Config struct {
 	Addrs    []string    // host:port of the servers, which get the connections in turn
 	User     string      // empty: the default user
 	Password string      // sent with AUTH unless empty
+	Database string      // sent with SELECT unless empty
 	TLS      *tls.Config // nil: no TLS
 
 	// ClusterAware makes connections go to the leaders, as those of cluster clients do:

@@ -279,7 +279,7 @@ func (f *failures) total() int64 {
 }
 
 func dial(ctx context.Context, cfg *Config, addr string) (*wire.Conn, error) {
-	c, err := wire.Dial(ctx, addr, wire.Options{User: cfg.User, Password: cfg.Password, TLS: cfg.TLS, DialTimeout: cfg.DialTimeout, ReplyTimeout: cfg.ReplyTimeout})
+	c, err := wire.Dial(ctx, addr, wire.Options{User: cfg.User, Password: cfg.Password, Database: cfg.Database, TLS: cfg.TLS, DialTimeout: cfg.DialTimeout, ReplyTimeout: cfg.ReplyTimeout})
 	if err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
 	}

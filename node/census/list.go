@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/database"
 	"millrace/internal/glob"
 )
 
@@ -23,6 +24,7 @@ type Kind[T any] struct {
 	leftOut func(*Table) int64
 	key     func(*T) GroupKey
 	sorts   map[string]func(*T) float64
+	names   func(*T) []*admin.Text // of the streams in a row
 	// conceal, if set, returns row, or a copy without the facts about other streams that visible refuses.
 	conceal func(row *T, visible func(name []byte) bool) *T
 }
@@ -40,6 +42,7 @@ var Streams = Kind[admin.Stream]{
 	},
 	leftOut: func(t *Table) int64 { return t.Streams - int64(len(t.streams)) },
 	key:     func(s *admin.Stream) GroupKey { return GroupKey{Stream: s.Name} },
+	names:   func(s *admin.Stream) []*admin.Text { return []*admin.Text{&s.Name} },
 	sorts: map[string]func(*admin.Stream) float64{
 		"entries":   func(s *admin.Stream) float64 { return float64(s.Entries) },
 		"bytes":     func(s *admin.Stream) float64 { return float64(s.Bytes) },
@@ -65,6 +68,7 @@ var Groups = Kind[admin.Group]{
 	},
 	leftOut: func(t *Table) int64 { return t.Groups - int64(len(t.groups)) },
 	key:     func(g *admin.Group) GroupKey { return GroupKey{g.Stream, g.Name} },
+	names:   func(g *admin.Group) []*admin.Text { return []*admin.Text{&g.Stream, &g.DeadStream} },
 	sorts: map[string]func(*admin.Group) float64{
 		"lag":       func(g *admin.Group) float64 { return float64(uint64(g.Lag)) }, // an unknown lag is the greatest
 		"consumers": func(g *admin.Group) float64 { return float64(g.Consumers) },
@@ -121,6 +125,24 @@ func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
 		}
 	}
 	return q, nil
+}
+
+// InDatabase limits q to the streams of a numbered database. A listing for database 0 has all streams, under their stored names.
+func InDatabase(q admin.Query, db database.Number) (admin.Query, error) {
+	if q.Match = string(db.Key([]byte(q.Match))); len(q.Match) > MaxPattern {
+		return q, fmt.Errorf("the pattern is longer than %d bytes", MaxPattern-len(db.Key(nil)))
+	}
+	return q, nil
+}
+
+// WithoutPrefix returns l with the names that the clients of a database use. It changes the rows of l.
+func (k Kind[T]) WithoutPrefix(l admin.Listing[T], db database.Number) admin.Listing[T] {
+	for i := range l.Rows {
+		for _, name := range k.names(&l.Rows[i]) {
+			*name = admin.Text(db.Name([]byte(*name)))
+		}
+	}
+	return l
 }
 
 var errSyntax = errors.New("syntax error")

@@ -310,9 +310,10 @@ func ReadPayload(name, payload []byte) (*Key, error) {
 
 // FileWriter writes a file that Redis 7.0 and later load.
 type FileWriter struct {
-	w   io.Writer
-	sum uint64 // as package crc64 keeps it; see checksum
-	err error
+	w        io.Writer
+	sum      uint64 // as package crc64 keeps it; see checksum
+	database uint64 // of the last key
+	err      error
 }
 
 // NewFileWriter begins a file.
@@ -331,6 +332,10 @@ func (f *FileWriter) put(b []byte) {
 
 // Write adds a key. Each pending entry of a stream must have an owner. Its producers and properties are left out.
 func (f *FileWriter) Write(k *Key) error {
+	if k.Database != f.database {
+		f.database = k.Database
+		f.put(appendLength([]byte{opDatabase}, k.Database))
+	}
 	if k.ExpireAtMS != 0 {
 		f.put(appendTime([]byte{opExpireMS}, k.ExpireAtMS))
 	}

@@ -83,6 +83,7 @@ func (r *importRig) wantReplies(script string) {
 	}
 	c := admin.NewConn(r.t.Context(), nc, 0)
 	defer c.Close()
+	mustDo(r.t, c, "SELECT", fmt.Sprint(r.target.Options().DB))
 	for line := range strings.Lines(strings.TrimSpace(script)) {
 		command, want, _ := strings.Cut(strings.TrimSpace(line), " => ")
 		v, err := c.Do(strings.Fields(command)...)

@@ -157,7 +157,7 @@ var points = []point{
 		{"idmp", "XCFGSET nokey IDMP-DURATION 5", "-ERR no such key"},
 	}},
 	{number: 22, name: "IDMPAUTO, and the IDs that a copy of a stream knows",
-		not: "MOVE and SWAPDB need more than one database.",
+		not: "MOVE and SWAPDB are refused.",
 		here: []shown{
 			{"idmp", "XADD s idmpauto q * a 1 b 2", `"1000-2"`},
 			{"idmp", "XADD s IDMPAUTO q * b 2 a 1", `"1000-2"`},

@@ -34,6 +34,7 @@ type Options struct {
 	TLS          *tls.Config   // nil: no TLS
 	User         string        // empty: the default user
 	Password     string        // sent with AUTH unless empty
+	Database     string        // sent with SELECT unless empty
 	DialTimeout  time.Duration // bounds the time to connect; none if zero
 	ReplyTimeout time.Duration // bounds the wait for the replies to the requests of one Send
 }
@@ -60,6 +61,12 @@ func Dial(ctx context.Context, addr string, o Options) (*Conn, error) {
 		if err := c.Command(auth...); err != nil {
 			c.Close()
 			return nil, fmt.Errorf("%s: AUTH: %w", addr, err)
+		}
+	}
+	if o.Database != "" {
+		if err := c.Command("SELECT", o.Database); err != nil {
+			c.Close()
+			return nil, fmt.Errorf("%s: SELECT: %w", addr, err)
 		}
 	}
 	return c, nil

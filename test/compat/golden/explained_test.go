@@ -19,6 +19,7 @@ var unplayed = map[string]string{
 // a Redis without a cluster use such keys in one command.
 var inSlot = map[string]string{
 	"RENAME s t": "RENAME s {s}t",
+	"SELECT 1":   "A> SELECT 1", // so that the main connection stays with the slots of database 0
 }
 
 // explained are the intended differences. The test fails if no line needs one of them.
@@ -37,8 +38,6 @@ var explained = []difference{
 	{"p8", regexp.MustCompile(`^INFO clients`), regexp.MustCompile(`blocked_clients:1`), "Other connections; blocking keys are not counted."},
 	{"p9", regexp.MustCompile(`^OBJECT HELP$`), regexp.MustCompile(`List the subcommands`), "The sentences of HELP are our own."},
 	{"p9", regexp.MustCompile(`^HELLO( [23]|$)`), regexp.MustCompile(`"mode"[,:] "cluster"`), "It is a cluster, without modules."},
-	{"p9", regexp.MustCompile(`^SELECT 1`), regexp.MustCompile(`not allowed in cluster mode`), "It is a cluster."},
-	{"p9", regexp.MustCompile(`^CLUSTER|^READONLY|^ASKING`), nil, "It is a cluster."},
 	{"p9", regexp.MustCompile(`^CONFIG GET`), regexp.MustCompile(`"appendonly", "yes"`), "Every write is on disk."},
 	{"p9", regexp.MustCompile(`^WAITAOF`), regexp.MustCompile(`^..1, :0.$`), "Every write is on disk."},
 	{"p9", regexp.MustCompile(`^TIME`), nil, "Time goes on."},
@@ -49,6 +48,8 @@ var explained = []difference{
 	{"p9", regexp.MustCompile(`^PING$`), regexp.MustCompile(`^\+PONG$`), "There are no subscriptions, in which a PING is answered otherwise."},
 	{"p9", regexp.MustCompile(`^GET x`), regexp.MustCompile(`^\$-1$`), "There are no subscriptions, in which nothing else is allowed."},
 	{"p10", regexp.MustCompile(`^CLUSTER (INFO|SLOTS|SHARDS|NODES|MYID)`), nil, "Another cluster, of six shards."},
+	{"p10", regexp.MustCompile(`^SELECT 1`), regexp.MustCompile(`^\+OK$`), "There are numbered databases."},
+	{"p10", regexp.MustCompile(`^COPY a b`), regexp.MustCompile(`^-CROSSSLOT .*databases 1 to 15`), "The refusal names a remedy."},
 	{"p10", regexp.MustCompile(`^XREAD STREAMS a b`), regexp.MustCompile(`^\*-1$`), "XREAD over any streams: docs/guide.md, 6."},
 	{"p10", regexp.MustCompile(`^EXEC$`), regexp.MustCompile(`^."\d+-0", "\d+-0".$`), "A transaction of XADDs may span slots."},
 }

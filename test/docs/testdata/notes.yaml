@@ -5,7 +5,7 @@ errors:
   "BUSYGROUP": "XGROUP CREATE: the stream has this group already."
   "BUSYKEY": "The name is taken. RESTORE overwrites it with REPLACE; XPART and the DEAD-LETTER of a partitioned stream need a free one."
   "CLUSTERDOWN": "Not done: the shard has no leader that answers, or the node is in no cluster yet."
-  "CROSSSLOT": "The command needs all its keys in one slot. Give them the same `{tag}`; that does not help with a partitioned stream. The error of an EXEC names the command that keeps it from spanning slots."
+  "CROSSSLOT": "The command needs all its keys in one slot. Give them the same `{tag}`; that does not help with a partitioned stream. Or use one of [the databases 1 to 15](databases.md). The error of an EXEC names the command that keeps it from spanning slots."
   "DENIED": "The node has no password, and so serves only clients on its own machine."
   "ERR": "The command is unknown, has wrong arguments, or is beyond a [limit](limits.md)."
   "EXECABORT": "The transaction was discarded, because a command in it was refused or it needs too much work."

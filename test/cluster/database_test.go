@@ -1,0 +1,101 @@
+package cluster
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// wantIn runs lines of the form "command => reply" in a database of the target.
+func (r *importRig) wantIn(database int, lines string) {
+	r.t.Helper()
+	other := *r
+	other.target = onDatabase(r.t, r.target, database)
+	other.wantReplies(lines)
+}
+
+// TestImportAllDatabases takes three databases from Redis in each way, and then through both kinds of export.
+func TestImportAllDatabases(t *testing.T) {
+	r := newImportRig(t)
+	dir := t.TempDir()
+	source, from := startRedis(t, dir, "--databases", "20")
+	do(t, source, "SET", "k", "zero")
+	do(t, onDatabase(t, source, 1), "SET", "k", "one", "EX", 3600)
+	do(t, onDatabase(t, source, 15), "RPUSH", "k", "a", "b")
+	do(t, onDatabase(t, source, 15), "XADD", "s", "1-0", "f", "v")
+	do(t, source, "SAVE")
+	arrived := func() {
+		t.Helper()
+		r.wantIn(0, "DBSIZE => 1\nGET k => zero")
+		r.wantIn(1, "DBSIZE => 1\nGET k => one")
+		r.wantIn(15, "DBSIZE => 2\nLRANGE k 0 -1 => a,b\nXLEN s => 1")
+		r.run(0, `equal +4 `, "verify", from, "--all-databases")
+	}
+	for _, way := range [][]string{{from}, {from, "--scan"}, {"--from=rdb:" + dir + "/dump.rdb"}} {
+		do(t, r.target, "FLUSHALL")
+		r.run(0, `keys +4 `, append(way, "--all-databases")...)
+		arrived()
+	}
+
+	for _, file := range []string{filepath.Join(dir, "all.rdb"), filepath.Join(dir, "all.jsonl")} {
+		mustExec(t, 0, "export", file, r.addr)
+		do(t, r.target, "FLUSHDB")
+		r.run(1, "database 1: .*has keys already", "--from="+file, "--all-databases")
+		r.wantIn(0, "DBSIZE => 0\nFLUSHALL => OK")
+		r.run(0, `keys +4 `, "--from="+file, "--all-databases")
+		arrived()
+	}
+
+	do(t, onDatabase(t, source, 17), "SET", "k", "beyond")
+	r.run(10, `not imported: database 17 +1 `, from, "--all-databases", "--replace")
+}
+
+// TestImportIntoADatabase follows database 3 of Redis into database 2, and lists its streams there.
+func TestImportIntoADatabase(t *testing.T) {
+	r := newImportRig(t)
+	zero, server := startRedis(t, t.TempDir())
+	source, from, whole := onDatabase(t, zero, 3), server+"/3", r.addr
+	do(t, r.target, "XADD", "other", "1-0", "f", "v")
+	do(t, source, "XADD", "orders", "1-0", "f", "v")
+	r.addr, r.target = fmt.Sprintf("--addr=redis://%s/2", r.target.Options().Addr), onDatabase(t, r.target, 2)
+	r.follow(from)
+	r.arrives(source, "mark")
+	do(t, source, "RENAME", "mark", "moved")
+	r.run(0, "has ended", r.cutOver(from)...)
+	r.wantReplies("DBSIZE => 2\nXLEN orders => 1")
+	eventually(t, "the census has both streams", func() bool {
+		out := mustExec(t, 0, "stream", "list", whole)
+		return strings.Contains(out, "{millrace-db-2}orders") && strings.Contains(out, "other")
+	})
+	if out := mustExec(t, 0, "stream", "list", r.addr); !strings.Contains(out, "\norders ") || strings.Contains(out, "other") {
+		t.Errorf("the streams of database 2 are\n%s", out)
+	}
+}
+
+// TestDatabasesAgainstMoves keeps the keys of databases, and their counts, through a split, a snapshot and a backup.
+func TestDatabasesAgainstMoves(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	for _, m := range moves {
+		if m.name != "snapshot" && m.name != "backup" {
+			continue
+		}
+		t.Run(m.name, func(t *testing.T) {
+			t.Parallel()
+			source := featureCluster(t, m.args...)
+			on := func(n *Node) *importRig {
+				r := &importRig{t: t, target: client(n.Addr.Client)}
+				t.Cleanup(func() { r.target.Close() })
+				return r
+			}
+			for db := range 3 {
+				on(source.Nodes[0]).wantIn(db, fmt.Sprintf("SET k %d EX 3600 => OK\nRPUSH only%[1]d a => 1", db))
+			}
+			target, _ := m.move(t, source)
+			for db := range 3 {
+				on(target).wantIn(db, fmt.Sprintf("GET k => %d\nKEYS o* => only%[1]d\nDBSIZE => 2\nDEL k => 1\nDBSIZE => 1", db))
+			}
+		})
+	}
+}
