@@ -19,7 +19,16 @@ func TestMain(m *testing.M) { os.Exit(cluster.RunMain(m)) }
 var names = []string{
 	"unit/type/stream", "unit/type/stream-cgroups", "unit/type/string", "unit/type/incr",
 	"unit/type/hash", "unit/type/zset", "unit/expire", "unit/keyspace", "unit/scan", "unit/multi", "unit/dump",
+	"unit/type/list", "unit/type/list-3",
 	"unit/auth", "unit/acl", "unit/acl-v2",
+}
+
+// skipped are tests that must not even start, by suite. A name with a slash before it is a regular expression.
+var skipped = map[string][]string{
+	"unit/type/list": {
+		"/MPOP", // LMPOP and BLMPOP are not served, and each of their many tests would wait for a blocked client
+		"Blocking timeout following PAUSE should honor the timeout", // a paused client does not count as blocked, so the pause would never end
+	},
 }
 
 // edits change the copy of Redis's test program.
@@ -37,7 +46,7 @@ var edits = []struct{ file, old, new string }{
     if {$::dump_logs && $failed} {`},
 	// Redis's encodings do not exist here, so their settings have no effect.
 	{"tests/test_helper.tcl", "proc r {args} {\n", `proc r {args} {
-    if {[string match -nocase {config set *} $args] && [regexp {listpack|ziplist|stream-node|hash-|set-|proto-max} [lindex $args 2]]} { return OK }
+    if {[string match -nocase {config set *} $args] && [regexp {listpack|ziplist|stream-node|hash-|set-|proto-max|list-compress} [lindex $args 2]]} { return OK }
 `},
 	// These tests skip servers that somebody else has started, because they change their users. This one has no others.
 	{"tests/unit/acl.tcl", `{"acl external:skip"}`, `{"acl"}`},
@@ -68,6 +77,9 @@ func TestSuites(t *testing.T) {
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			cmd := exec.Command(tclsh, "tests/test_helper.tcl", "--host", host, "--port", port, "--single", name,
 				"--singledb", "--durable", "--ignore-encoding", "--no-latency", "--tags", "-needs:debug -needs:repl -needs:save -slow")
+			for _, test := range skipped[name] {
+				cmd.Args = append(cmd.Args, "--skiptest", test)
+			}
 			cmd.Dir = dir
 			out, _ := cmd.CombinedOutput() // it fails when a test fails
 			judge(t, filepath.Base(name), string(out), known)
