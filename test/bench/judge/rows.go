@@ -207,6 +207,18 @@ var rows = []row{
 		load:  on(load{turn: tailsTurn}, millrace, redis),
 		goals: []goal{atMost("p50 in ms", value, 60, 0)},
 	}, {
+		key: "list", title: "LPUSH to a worker that waits in BRPOP, 25 lists", unit: " jobs/s",
+		load:  on(load{turn: listTurn}, millrace, redis),
+		goals: []goal{of(redis, 0.25, 0.5)},
+	}, {
+		key: "script", title: "a script moves a job between a list, a hash and a stream, 50 clients, 16 queues", unit: " jobs/s",
+		load:  on(load{loadMoveJob, pipeline("script", 50, 16, moveJobs)}, millrace, redis),
+		goals: []goal{of(redis, 0.25, 0.5)},
+	}, {
+		key: "publish", title: "PUBLISH to 100 subscribers on all nodes, 16 in flight", unit: " messages/s",
+		load:  on(load{turn: publishTurn}, millrace, redis),
+		goals: []goal{of(redis, 0.25, 0.5)},
+	}, {
 		key: "part-xadd", title: "XADD to 12 partitions, 48 clients on all nodes, 16 in flight each; plain: 12 streams", unit: "/s",
 		load:  on(load{createPartitioned, paired(partitionedAdds(false), partitionedAdds(true))}, millrace),
 		goals: []goal{atLeast("times 12 ordinary streams", byPlain, 0.8)},
