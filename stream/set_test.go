@@ -144,6 +144,9 @@ func TestLargeSet(t *testing.T) {
 	if all := sortedMembers(r.do("SMEMBERS s")); len(all) != n || !slices.Equal(all, scanned) {
 		t.Errorf("SMEMBERS has %d members, and SSCAN %d", len(all), len(scanned))
 	}
+	if got := r.show("SCAN 0 TYPE set"); got != `["0", ["s"]]` {
+		t.Errorf("SCAN answers %s", got)
+	}
 	if usage := r.do("MEMORY USAGE s").Int; usage < 20*n || usage > 40*n {
 		t.Errorf("MEMORY USAGE is %d", usage)
 	}

@@ -24,7 +24,7 @@ const (
 	farAheadMS = 4_102_444_800_000
 )
 
-// oldValues are strings, hashes and sorted sets in each encoding, and the types that Millrace lacks.
+// oldValues are strings, hashes, sorted sets, lists and sets in each encoding.
 func oldValues() string {
 	score := func(f float64) string { return littleEndian(int64(math.Float64bits(f)), 8) }
 	return "\xfa\x09redis-ver\x065.0.14" + "\xfa\x0aredis-bits\xc0\x40" + "\xfa\x03lua\x08return 1" + "\xfe\x00\xfb\x14\x02" +
@@ -114,11 +114,13 @@ func TestImportOldFile(t *testing.T) {
 	module := "\xf7" + moduleID + "\x02\x01\x05\x03aux\x00" + "\x07\x04json" + moduleID + "\x01\x07\x02\x40\x80\x03four\x04eight888\x05" + rdbLiterals("text") + "\x00"
 	file := rdbFile(oldValues(), module, "\x00\x06bitmap", rdbZeros(4<<20), oldStreams(), "\xfe\x01\x00\x05other\x01v")
 	from := "--from=rdb:" + writeDump(t, file) + "/dump.rdb"
-	r.run(10, `keys +15 .*\s+keys that have expired +1 +gone\s+left out: keys in other databases than 0 +1 +other\s+`+
-		`left out: keys of the type module +1 +json\s+left out: keys of the type set +2 +intset\s+`+
+	r.run(10, `keys +17 .*\s+keys that have expired +1 +gone\s+left out: keys in other databases than 0 +1 +other\s+`+
+		`left out: keys of the type module +1 +json\s+`+
 		`left out: keys that were refused .*4 MiB\) +1 +bitmap`, from)
 	r.wantReplies(`
-		DBSIZE => 15
+		DBSIZE => 17
+		SMEMBERS intset => 1,2
+		SMEMBERS set => a,7
 		MGET i8 i16 empty i32 lzf later => -7,12345,,-2147483648,abcabcbcbcbcbcbcbc!,v
 		PEXPIRETIME later => 4102444800000
 		PEXPIRETIME lzf => -1
@@ -150,8 +152,8 @@ func TestImportOldFile(t *testing.T) {
 		r.t = t
 		for _, way := range [][]string{{"--from=rdb:" + dir + "/dump.rdb"}, {from, "--scan"}} {
 			do(t, r.target, "FLUSHALL")
-			r.run(10, `keys +15 `, way...)
-			r.run(0, `equal +15 `, "verify", from)
+			r.run(0, `keys +17 `, way...)
+			r.run(0, `equal +17 `, "verify", from)
 		}
 	})
 }

@@ -216,9 +216,10 @@ func TestImportLargeCommands(t *testing.T) {
 	r.run(12, `missing +1 +text`, r.cutOver(from)...)
 	do(t, source, "SET", "mark", "the pause is over")
 	r.run(10, `not compared: left out +1 +text`, r.cutOver(from, "--allow-left-out")...)
-	if stale, mended := r.target.Exists(t.Context(), "text", "t").Val(), r.target.ZCard(t.Context(), "ranks").Val(); stale != 0 || mended != 1 {
-		t.Errorf("%d old values are left, and the sorted set has %d members", stale, mended)
-	}
+	r.wantReplies(`
+		EXISTS text => 0
+		SMEMBERS t => a
+		ZCARD ranks => 1`)
 	r.run(1, "has ended with a cut-over", r.cutOver(from)...)
 }
 

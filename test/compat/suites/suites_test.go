@@ -18,7 +18,7 @@ func TestMain(m *testing.M) { os.Exit(cluster.RunMain(m)) }
 // names are the suites that make sense against a server of which the test controls nothing.
 var names = []string{
 	"unit/type/stream", "unit/type/stream-cgroups", "unit/type/string", "unit/type/incr",
-	"unit/type/hash", "unit/type/zset", "unit/expire", "unit/keyspace", "unit/scan", "unit/multi", "unit/dump",
+	"unit/type/hash", "unit/type/set", "unit/type/zset", "unit/bitfield", "unit/expire", "unit/keyspace", "unit/scan", "unit/multi", "unit/dump",
 	"unit/type/list", "unit/type/list-3",
 	"unit/auth", "unit/acl", "unit/acl-v2",
 }

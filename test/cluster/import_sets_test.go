@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"path/filepath"
+	"testing"
+)
+
+// TestImportFollowsSets follows the writes of sets, also those that Redis sends in another form or that Millrace lacks.
+// Then it takes the sets through both kinds of export, which build the large one with SADD.
+func TestImportFollowsSets(t *testing.T) {
+	r := newImportRig(t)
+	source, from := startRedis(t, t.TempDir())
+	for range 100 {
+		do(t, source, "SADD", "large", noise(10<<10))
+	}
+	r.follow(from)
+	r.arrives(source, "mark")
+	if err := runLines(source, "SADD a 1 2 3 4 5 x y; SMOVE a b x; SREM a y; SPOP a; SPOP a 2; BITFIELD bits INCRBY u8 #1 7"); err != nil {
+		t.Fatal(err)
+	}
+	r.arrives(source, "mark")
+	r.run(0, `equal +5 `, "verify", from)
+	r.run(0, "has ended", r.cutOver(from)...)
+
+	files := []string{filepath.Join(t.TempDir(), "all.jsonl"), filepath.Join(t.TempDir(), "all.rdb")}
+	for _, file := range files {
+		mustExec(t, 0, "export", file, "--addr="+r.target.Options().Addr)
+	}
+	for _, file := range []string{files[0], "rdb:" + files[1]} {
+		do(t, r.target, "FLUSHALL")
+		r.run(0, `keys +5 `, "--from="+file)
+		r.run(0, `equal +5 `, "verify", from)
+	}
+	r.run(0, `equal +5 `, "verify", "--from="+files[0])
+	r.wantReplies(`
+		SREM b x => 1
+		SADD b z => 1`)
+	r.run(12, `different +1 +b`, "verify", from)
+	r.run(12, `different +1 +b`, "verify", "--from="+files[0])
+}
