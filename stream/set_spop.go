@@ -16,7 +16,7 @@ var spop = Command{
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
 		Categories: []string{"write", "set", "fast"},
 		Since:      "1.0.0", Group: "set",
-		Summary:    "Removes random members from a set, and answers them.",
+		Summary:    "Takes members out of a set by chance, and answers them.",
 		Complexity: "O(N) for N members that are removed.",
 		History:    []string{"3.2.0 `count` is new."},
 		Tips:       []string{"nondeterministic_output"},

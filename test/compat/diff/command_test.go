@@ -182,6 +182,8 @@ func TestCommandInfo(t *testing.T) {
 // docsDifferences are the intended differences in COMMAND DOCS.
 var docsDifferences = []tableDifference{
 	{"acl|log", "history", "Its entries have had more fields since 7.2."},
+	{"bitfield", "arguments", "Newer releases have other names for the blocks."},
+	{"bitfield_ro", "arguments", "As of BITFIELD."},
 	{"client|kill", "arguments", "MAXAGE is newer."},
 	{"client|kill", "history", "MAXAGE is newer."},
 	{"client|list", "history", "Some fields are newer."},
