@@ -31,6 +31,7 @@ type Tx struct {
 	seen  map[string]*Head // the heads that a read has decoded; nil before the first
 	notes *notes           // of the view of a read; nil: none are kept
 	draws *atomic.Uint64   // see generatorFor; nil in a write
+	drawn uint64           // generators that the call has used
 
 	lookups *Lookups  // of names in a read; nil: not counted
 	ahead   lookahead // of the command that runs; see lookAhead

@@ -41,7 +41,8 @@ func (s *splitMix) below(n uint64) uint64 {
 // generatorFor returns a generator for one command on the set h. In a record, the seed follows from the record and the state.
 // A read on a view also counts itself, because otherwise all reads of one millisecond would answer alike.
 func (tx *Tx) generatorFor(h *Head) *splitMix {
-	parts := [...]uint64{uint64(tx.NowMS), h.Modified, uint64(tx.walked), 0}
+	parts := [...]uint64{uint64(tx.NowMS), h.Modified, tx.drawn, 0}
+	tx.drawn++
 	if tx.draws != nil {
 		parts[3] = tx.draws.Add(1)
 	}

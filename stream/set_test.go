@@ -201,3 +201,13 @@ func TestDumpSetLive(t *testing.T) {
 		}
 	}
 }
+
+// A script must get other members from each call, although neither its clock nor the set changes.
+func TestRandomMembersInScript(t *testing.T) {
+	c := caller{rig: newRig(t)}
+	c.fillSet("m", 5)
+	c.want(`local seen, n = {}, 0
+		for i = 1, 100 do seen[redis.call('srandmember', KEYS[1])] = true end
+		for _ in pairs(seen) do n = n + 1 end
+		return n`, "1 s", ":5")
+}
