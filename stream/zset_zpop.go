@@ -75,7 +75,7 @@ func (tx *Tx) pop(argv [][]byte, greatest bool) (resp.Value, error) {
 	case h == nil || count == 0:
 		return resp.Array(), nil
 	}
-	t := taken{left: max(count, 1), keyBytes: len(h.prefix)}
+	t := tx.newTaken(h, max(count, 1))
 	refusal, err = tx.eachMember(h, scoreRange{}, greatest, t.add)
 	if err == nil && refusal == nil {
 		refusal, err = tx.dropTaken(h, &t)
@@ -100,6 +100,17 @@ type taken struct {
 	left    int64 // how many more may be taken
 	// keyBytes is the length of their keys without their names, bytes that of all of them.
 	keyBytes, bytes int
+	mostBytes       int // the bound of bytes
+}
+
+// newTaken returns room for so many members of h; -1 is any number. In a script, only the budget bounds their bytes:
+// Laravel removes all due jobs at once, and each job is a member.
+func (tx *Tx) newTaken(h *Head, left int64) taken {
+	t := taken{left: left, keyBytes: len(h.prefix), mostBytes: maxStepBytes}
+	if tx.inScript {
+		t.mostBytes = (tx.budget - tx.spent) * writeUnit
+	}
+	return t
 }
 
 type takenMember struct {
@@ -112,12 +123,17 @@ func (t *taken) add(score float64, member []byte) (bool, error) {
 	t.members = append(t.members, takenMember{bytes.Clone(member), score})
 	t.bytes += t.keyBytes + len(member)
 	t.left--
-	return t.left != 0 && t.bytes <= maxStepBytes, nil
+	return t.left != 0 && t.bytes <= t.mostBytes, nil
 }
 
 // dropTaken removes the members that t has taken from h.
 func (tx *Tx) dropTaken(h *Head, t *taken) (*resp.Value, error) {
-	if t.bytes > maxStepBytes {
+	if tx.inScript {
+		if err := tx.step(len(t.members) + t.bytes/writeUnit); err != nil {
+			return nil, err
+		}
+	}
+	if t.bytes > t.mostBytes {
 		return &errWalkInRecord, nil
 	}
 	if len(t.members) == 0 {

@@ -94,7 +94,7 @@ func (r *rangeRemoval) take(score float64, member []byte) (bool, error) {
 	t := &r.taken
 	if r.partial {
 		r.tx.walked-- // because the step has its own bound for these; only the members before the range count
-		if r.stopped = len(t.members) == maxElements || t.bytes+t.keyBytes+len(member) > maxStepBytes; r.stopped {
+		if r.stopped = len(t.members) == maxElements || t.bytes+t.keyBytes+len(member) > t.mostBytes; r.stopped {
 			return false, nil
 		}
 	}
@@ -111,7 +111,7 @@ func (r *rangeRemoval) remove(name []byte, find func(h *Head) (all bool, refusal
 	case h == nil:
 		return resp.Int(0), nil
 	}
-	r.length, r.taken = int64(h.Length), taken{left: -1, keyBytes: len(h.prefix)}
+	r.length, r.taken = int64(h.Length), tx.newTaken(h, -1)
 	all, refusal, err := find(h)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
