@@ -8,8 +8,12 @@ import (
 )
 
 var table = command.Table{
-	"get":  {Name: "get", Arity: 2, Categories: []string{"read", "string", "fast"}, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"}},
-	"set":  {Name: "set", Arity: -3, Categories: []string{"write", "string", "slow"}, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update variable_flags"}},
+	"get": {Name: "get", Arity: 2, Categories: []string{"read", "string", "fast"}, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"}},
+	"set": {Name: "set", Arity: -3, Categories: []string{"write", "string", "slow"}, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update variable_flags"}},
+	"bitfield": {
+		Name: "bitfield", Arity: -2, Categories: []string{"write", "bitmap", "slow"},
+		Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update variable_flags"},
+	},
 	"copy": {Name: "copy", Arity: -3, Categories: []string{"write", "keyspace"}, Keys: command.Keys{First: 1, Last: 2, Step: 1, Access: "RO access; OW update"}},
 	"auth": {Name: "auth", Arity: -2, Flags: command.NoAuth, Categories: []string{"connection"}},
 	"xgroup": {Name: "xgroup", Arity: -2, Subcommands: []*command.Command{
@@ -42,6 +46,8 @@ func TestCheck(t *testing.T) {
 		{"+@all %R~a", "set a 1", "key a"},
 		{"+@all %W~a", "set a 1", ""},
 		{"+@all %W~a", "set a 1 GET", "key a"},
+		{"+@all %R~a", "bitfield a get u8 0", ""},
+		{"+@all %R~a", "bitfield a get u8 0 incrby u8 0 1", "key a"},
 		{"+@all %R~from %W~to", "copy from to", ""},
 		{"+@all %R~from %W~to", "copy to from", "key to"},
 		{"+xgroup|create ~*", "xgroup create s g $", ""},
