@@ -184,12 +184,15 @@ func (n *nodes) report(t *testing.T) {
 // and all checks, while one node after another is stopped and started.
 func TestInProcess(t *testing.T) {
 	n := startNodes(t, 3, 400)
-	e, stops := n.work(t, workload.Load{Writers: 2, Depth: 8, Rate: 400, Consumers: 2, ManyStreams: 12, Keyed: *inTime}, *inTime, 0)
+	e, stops := n.work(t, workload.Load{Writers: 2, Depth: 8, Rate: 400, Consumers: 2, ManyStreams: 12, Keyed: *inTime, Lists: true}, *inTime, 0)
 	if err := e.Finish(everywhere); err != nil {
 		t.Fatal(err)
 	}
 	total, sum := n.env.Timeline.Total(), n.verdicts.Sum()
 	t.Logf("%d stops; %+v; %+v", stops, total, sum)
+	if q := n.verdicts.Queues; q.Popped == 0 {
+		t.Errorf("nothing was popped: %+v", q)
+	}
 	if total.Acked == 0 || sum.Linearizable == 0 {
 		t.Error("no XADD was acknowledged or no history was checked, so the run proves nothing")
 	}

@@ -183,6 +183,7 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 		return nil, err
 	}
 	load.Keyed = took
+	load.Lists = true
 	e, err := workload.Start(c.env, c.eras, load, &c.verdicts)
 	if err != nil {
 		return nil, err

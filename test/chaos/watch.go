@@ -49,12 +49,15 @@ func (c *chaos) summary() {
 		t.Acked, t.Unknown, t.Refused, n["faults"], n["kills"], n["pauses"], n["partitions"], w.Linearizable, w.NotChecked, c.replayed.Replies, c.replayed.Reads, violations)
 }
 
-// logSights logs how much each check of package keyed has seen.
+// logSights logs how much each check of package keyed, and those of blocking pops, have seen.
 func (c *chaos) logSights() {
 	counts := c.verdicts.Keyed.Counts()
 	for _, s := range slices.Sorted(maps.Keys(counts)) {
 		c.logf("%8d %s", counts[s], s)
 	}
+	q := c.verdicts.Queues
+	c.logf("%8d blocking pops of %d acknowledged pushes: %d far from any fault, %d duplicates, %d elements lost by %d clients that gave up",
+		q.Popped, q.Acked, q.Settled, q.Twice, q.Lost, q.Abandoned)
 }
 
 // watchMemory keeps the most memory that any node had resident, and reports each process

@@ -60,6 +60,8 @@ type Load struct {
 	Keyed time.Duration
 	// Hurried sends the transactions of these clients without a pause, so that each crash meets some.
 	Hurried bool
+	// Lists adds the clients of lists.go, with blocking pops.
+	Lists bool
 }
 
 // Era is a part of a run with streams of its own.
@@ -78,6 +80,7 @@ type Era struct {
 
 	recorded *Recorded   // nil: no history is recorded
 	keyed    *keyedLoad  // nil: see Load.Keyed
+	lists    *listLoad   // nil: see Load.Lists
 	tiered   *tieredLoad // nil: see Env.Tier
 
 	stopWriting context.CancelFunc
@@ -127,6 +130,12 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 	if load.Keyed > 0 {
 		var err error
 		if e.keyed, err = e.newKeyedLoad(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if load.Lists {
+		var err error
+		if e.lists, err = e.newListLoad(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -229,6 +238,9 @@ func (e *Era) run() {
 	if e.keyed != nil {
 		e.keyed.run(writer, reader)
 	}
+	if e.lists != nil {
+		e.lists.run(writer, reader)
+	}
 	if e.tiered != nil {
 		e.tiered.run(writer, reader)
 	}
@@ -273,6 +285,11 @@ func (e *Era) Finish(hosts func(shard uint32) []int) error {
 	}
 	if e.tiered != nil {
 		if err := e.tiered.verify(); err != nil {
+			return err
+		}
+	}
+	if e.lists != nil {
+		if err := e.lists.finish(); err != nil {
 			return err
 		}
 	}

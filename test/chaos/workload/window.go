@@ -41,6 +41,8 @@ type Verdicts struct {
 	Keyed keyed.Tally
 	// Messages counts what the subscribers have seen.
 	Messages check.MessageCounts
+	// Queues counts what the checks of blocking pops have seen. Only Era.Finish changes it.
+	Queues check.QueueCounts
 
 	mu   sync.Mutex
 	sum  Windows    // guarded by mu
