@@ -142,3 +142,25 @@ func TestPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
 	g.r.confirms.open.Store(0)
 	c.want("BLPOP l 0", `["l", "a"]`)
 }
+
+func TestPopInNumberedDatabase(t *testing.T) {
+	g := newRig(t, 3, nil)
+	c := g.dial()
+	c.want("SELECT 2", "+OK")
+	c.want("RPUSH b 1 2", ":2")
+	c.want("BLPOP a b 0", `["b", "1"]`)
+	c.want("BRPOPLPUSH b a 0", `"2"`)
+	c.want("LLEN a", ":1")
+	c.do("HELLO 3")
+	c.want("ZADD z 1.5 m", ":1")
+	c.send("BZPOPMAX y z 0")
+	if v, err := c.read(); err != nil || len(v.Elems) != 3 || string(v.Elems[0].Str) != "z" || v.Elems[2].Float != 1.5 {
+		t.Errorf("in RESP3: %v, %v", v, err)
+	}
+	c.want("ACL SETUSER worker on nopass +@all ~a", "+OK")
+	c.want("AUTH worker any", "+OK")
+	if got := c.do("BLPOP a b 0"); !strings.HasPrefix(got, "-NOPERM") {
+		t.Error(got)
+	}
+	c.want("BLPOP a 0", `["a", "2"]`)
+}

@@ -49,7 +49,7 @@ var brpoplpush = Command{
 		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
 		Categories: []string{"write", "list", "slow", "blocking"},
 		Since:      "2.2.0", Group: "list",
-		Deprecated: "6.2.0 `BLMOVE` with `RIGHT` and `LEFT`",
+		Deprecated: "6.2.0 `BLMOVE` with the `RIGHT` and `LEFT` arguments",
 		History:    []string{historyTimeout},
 		Summary:    "Moves the last element of one list to the front of another, and waits if there is none.",
 		Complexity: "O(1)",

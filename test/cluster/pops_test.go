@@ -119,7 +119,8 @@ func TestPopsAcrossLeaderKill(t *testing.T) {
 			t.Errorf("%d of %d jobs have come", len(seen), jobs)
 		}
 	}
-	if err := cl.RPush(t.Context(), "jobs", slices.Repeat([]any{"end"}, 8)...).Err(); err != nil {
+	// The leader cannot foresee the pushes of a script.
+	if err := cl.Eval(t.Context(), "for i = 1, 8 do redis.call('RPUSH', KEYS[1], 'end') end return 1", []string{"jobs"}).Err(); err != nil {
 		t.Error(err)
 	}
 	workers.Wait()
