@@ -15,10 +15,10 @@ var foreignCommands = strings.Fields(`
 	clusterscan delifeq gcra geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
 	georadiusbymember_ro geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex host: hpersist
 	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx lmpop
-	pfadd pfcount pfdebug pfmerge pfselftest post psubscribe publish punsubscribe
+	pfadd pfcount pfdebug pfmerge pfselftest post
 	restore-asking sdiff sdiffstore setbit sflush sinter sintercard sinterstore
-	smove sort sort_ro spublish ssubscribe stralgo subscribe
-	sunion sunionstore sunsubscribe trimslots unsubscribe vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
+	smove sort sort_ro stralgo
+	sunion sunionstore trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
 	vrange vrem vsetattr vsim zdiff zdiffstore zinter zintercard zinterstore zlexcount zmpop zrandmember zrangestore
 	zremrangebylex zunion zunionstore`)
 
@@ -28,14 +28,13 @@ var foreignSubcommands = map[string]string{
 	"cluster":    "cancelslotmigrations flushslot getslotmigrations migrateslots migration slot-stats syncslots",
 	"commandlog": "get help len reset",
 	"hotkeys":    "get help reset start stop",
-	"pubsub":     "channels help numpat numsub shardchannels shardnumsub",
 	"script":     "show",
 }
 
 // foreignCategories are the categories of the modules that come with Redis 8 and Valkey.
 var foreignCategories = []string{"array", "bloom", "cms", "cuckoo", "json", "search", "tdigest", "timeseries", "topk"}
 
-// isForeign reports whether name is such a command or subcommand, as "publish" and "pubsub|channels" are. The commands of
+// isForeign reports whether name is such a command or subcommand, as "pfadd" and "hotkeys|get" are. The commands of
 // modules have a dot, as in "json.get".
 func isForeign(name string) bool {
 	parent, sub, isSub := strings.Cut(name, "|")

@@ -6,8 +6,8 @@ import (
 )
 
 func TestRulesAboutCommandsThatMillraceLacks(t *testing.T) {
-	const rules = "+@all -subscribe +publish -pubsub +pubsub|channels -client|capa +pfadd|jobs -json.set +ft.config|get -@search -set"
-	u := user(t, "on nopass ~* alldbs "+rules+" (+blpop ~a)")
+	const rules = "+@all -pfcount +geoadd -hotkeys +hotkeys|get -client|capa +pfadd|jobs -json.set +ft.config|get -@search -set"
+	u := user(t, "on nopass ~* alldbs "+rules+" (+blmpop ~a)")
 	users, err := Parse(table, map[string]Rules{"joe": {Text: u.Rules()}}, NewDefault(""))
 	if err != nil {
 		t.Fatal(err)
@@ -21,7 +21,7 @@ func TestRulesAboutCommandsThatMillraceLacks(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, d.Reason, want)
 		}
 	}
-	for rule := range strings.FieldsSeq("-subscrib +pubsub|chan -pubsub|help|x +pubsub|help|x +pubsub| -pfadd|jobs +@serch +json. +.get db=1 resetdbs") {
+	for rule := range strings.FieldsSeq("-pfcoun +hotkeys|ge -hotkeys|help|x +hotkeys|help|x +hotkeys| -pfadd|jobs +@serch +json. +.get db=1 resetdbs") {
 		if _, err := New("joe").Apply(table, []string{rule}); err == nil {
 			t.Errorf("%s is accepted", rule)
 		}

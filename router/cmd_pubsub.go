@@ -139,9 +139,7 @@ func subscribe(kind pubsub.Kind) handler {
 			return
 		}
 		c.noteSubscriptions()
-		if c.r.revoked(s, c.session.current()) { // Router.review may have come between the check and the subscription
-			c.pipe.kill()
-		}
+		c.endIfRevoked(c.session.current()) // Router.review may have come between the check and the subscription
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/acl"
 	"millrace/call"
 	"millrace/internal/pubsub/feed"
 	"millrace/kv"
@@ -360,7 +361,12 @@ func TestRevokedChannelClosesSubscriber(t *testing.T) {
 	}
 	admin.want("PUBLISH b1 m", ":1")
 	ofB.hears(`["pmessage", "b*", "b1", "m"]`)
-	admin.want("ACL DRYRUN ann SUBSCRIBE b2 c", `"User ann has no permissions to access the 'c' channel"`)
+	self := login()
+	self.do("HELLO 3")
+	self.do("SUBSCRIBE b2")
+	self.want("ACL SETUSER ann resetchannels &b1 &b2x", "+OK")
+	self.ended()
+	admin.want("ACL DRYRUN ann SUBSCRIBE b1 c", `"User ann has no permissions to access the 'c' channel"`)
 }
 
 func TestPubSubAddsUpNodes(t *testing.T) {
@@ -381,4 +387,22 @@ func TestPubSubAddsUpNodes(t *testing.T) {
 	c.want("PUBLISH a m", ":1")
 	c.want("READONLY", "+OK") // a client that knows of the cluster asks each node itself
 	c.want("PUBSUB NUMSUB a b", `["a", :1, "b", :0]`)
+}
+
+// A release without pub/sub has kept such rules without an effect.
+func TestStoredChannelRules(t *testing.T) {
+	const rules = "on nopass sanitize-payload ~* resetchannels &a* +@all -psubscribe -pubsub +pubsub|numsub -spublish +spublish|a1"
+	g, _ := newFeedRig(t, 1, func(c *Config) {
+		c.Users = &usersInMemory{version: 1, rules: map[string]acl.Rules{"ann": {Text: rules, Made: 1}}}
+	})
+	c := g.dial()
+	c.want("AUTH ann x", "+OK")
+	for line, allowed := range map[string]bool{
+		"SET k v": true, "PUBLISH a2 m": true, "PUBLISH b m": false, "PSUBSCRIBE a*": false,
+		"PUBSUB NUMSUB b": true, "PUBSUB NUMPAT": false, "SPUBLISH a1 m": true, "SPUBLISH a2 m": false,
+	} {
+		if got := c.do(line); strings.HasPrefix(got, "-NOPERM") == allowed {
+			t.Errorf("%s: %s", line, got)
+		}
+	}
 }

@@ -73,7 +73,24 @@ func (p *pipeline) endAfter(q *request) {
 	p.drain()
 }
 
-// revoked reports whether s has a subscription that the rules of u do not allow. s and u may be nil.
-func (r *Router) revoked(s *pubsub.Subscriber, u *acl.User) bool {
-	return u != nil && !u.Unlimited() && r.hub.Holds(s, func(k pubsub.Kind, name []byte) bool { return !u.MayHear(name, k == pubsub.Pattern) })
+// endIfRevoked ends the connection if it has a subscription that the rules of u do not allow. u may be nil. A client that
+// has changed the rules itself gets its reply first.
+func (c *conn) endIfRevoked(u *acl.User) {
+	s, hub := c.session.subscriber.Load(), c.r.hub
+	if u == nil || u.Unlimited() || !hub.Holds(s, func(k pubsub.Kind, name []byte) bool { return !u.MayHear(name, k == pubsub.Pattern) }) {
+		return
+	}
+	if !c.pipe.runs("acl|setuser") {
+		c.pipe.kill()
+		return
+	}
+	c.pipe.drain()
+	hub.Leave(s)
+}
+
+// runs reports whether the request at the head is the command with a name.
+func (p *pipeline) runs(name string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.head != nil && p.head.cmd != nil && p.head.cmd.Name == name
 }

@@ -271,9 +271,7 @@ func (r *Router) review() {
 				c.pipe.kill()
 			}
 		})
-		if r.revoked(c.session.subscriber.Load(), u) {
-			c.pipe.kill()
-		}
+		c.endIfRevoked(u)
 	}
 }
 

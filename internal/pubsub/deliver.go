@@ -51,8 +51,8 @@ func (f *fanOut) match(channel []byte, sharded bool) []*topic {
 	return f.matched
 }
 
-// deliver pushes messages to their subscribers, in order.
-func (f *fanOut) deliver(messages []feed.Message) {
+// deliver pushes messages to their subscribers, in order. It returns about how many subscribers got some.
+func (f *fanOut) deliver(messages []feed.Message) (woken int) {
 	f.fetched += int64(len(messages))
 	for len(messages) > 0 {
 		first, n := messages[0], 1
@@ -74,7 +74,8 @@ func (f *fanOut) deliver(messages []feed.Message) {
 		f.push(s)
 	}
 	clear(f.waiting)
-	f.waiting = f.waiting[:0]
+	woken, f.waiting = len(f.waiting), f.waiting[:0]
+	return woken
 }
 
 // queue gives each subscriber of t one frame with the messages.

@@ -392,27 +392,39 @@ func (h *Hub) follow(f *follower, shard uint32, after uint64) {
 				h.fail(f, shard, err)
 				return
 			}
-			if !h.take(f, after == feed.Now, page.Child, messages) {
+			woken, more := h.take(f, after == feed.Now, page.Child, messages)
+			if !more {
 				return
 			}
+			time.Sleep(batchPause(woken, len(page.Messages)))
 			after = page.Through
 		}
 	})
 }
 
-// take delivers the messages of a page, and reports whether its shard is to be followed further. first is true for the
-// page that only tells the index, and child is that of the page.
-func (h *Hub) take(f *follower, first bool, child uint32, messages []feed.Message) bool {
+// batchPause returns the pause after a page of so many bytes has woken so many subscribers. Each of them costs a system call,
+// however few messages it gets. So after a small page for many, the next messages are left to gather.
+func batchPause(woken, bytes int) time.Duration {
+	const fewSubscribers, fullPage, perSubscriber, longest = 8, 32 << 10, 100 * time.Microsecond, 5 * time.Millisecond
+	if woken < fewSubscribers || bytes >= fullPage {
+		return 0
+	}
+	return min(time.Duration(woken)*perSubscriber, longest)
+}
+
+// take delivers the messages of a page. It returns how many subscribers got some, and whether the shard is to be followed
+// further. first is true for the page that only tells the index, and child is that of the page.
+func (h *Hub) take(f *follower, first bool, child uint32, messages []feed.Message) (woken int, more bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.follower != f {
-		return false
+		return 0, false
 	}
 	if len(h.active) == 0 && time.Since(h.idleSince) > linger {
 		h.stopFollowing()
-		return false
+		return 0, false
 	}
-	h.fanOut.deliver(messages)
+	woken = h.fanOut.deliver(messages)
 	if child != 0 {
 		after := uint64(feed.ChildStart)
 		if first {
@@ -426,7 +438,7 @@ func (h *Hub) take(f *follower, first bool, child uint32, messages []feed.Messag
 			close(f.ready)
 		}
 	}
-	return child == 0
+	return woken, child == 0
 }
 
 // fail ends the period f, and closes all subscribers because they might miss messages of a shard.

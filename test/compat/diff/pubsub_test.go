@@ -2,11 +2,14 @@ package diff
 
 import (
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"millrace/resp"
 	"millrace/test/cluster"
@@ -106,4 +109,50 @@ func TestPubSub(t *testing.T) {
 			t.Fatalf("client %d: %s\n  Millrace  %q\n  Redis     %q", i, line, ours, theirs)
 		}
 	}
+}
+
+// BenchmarkFanOut publishes messages of 100 bytes to 100 subscribers, until all have arrived. Millrace has three nodes, and each
+// has a third of the clients.
+func BenchmarkFanOut(b *testing.B) {
+	path, err := exec.LookPath("redis-server")
+	if err != nil {
+		b.Skip("there is no redis-server to compare with")
+	}
+	ours, theirs := cluster.Start(b, cluster.Options{Shards: 3}).Addrs(), []string{startRedis(b, path)}
+	for _, load := range []struct{ publishers, depth int }{{1, 1}, {50, 1}, {4, 100}} {
+		name := fmt.Sprintf("publishers=%d/depth=%d/", load.publishers, load.depth)
+		b.Run(name+"millrace", func(b *testing.B) { fanOut(b, ours, load.publishers, load.depth) })
+		b.Run(name+"redis", func(b *testing.B) { fanOut(b, theirs, load.publishers, load.depth) })
+	}
+}
+
+func fanOut(b *testing.B, addrs []string, publishers, depth int) {
+	text := strings.Repeat("x", 100)
+	rounds := (b.N-1)/(publishers*depth) + 1
+	messages := rounds * publishers * depth
+	size := len(resp.AppendCommand(nil, []byte("message"), []byte("news"), []byte(text)))
+	batch := slices.Repeat([][]string{{"PUBLISH", "news", text}}, depth)
+	var wg sync.WaitGroup
+	for i := range 100 {
+		c := dial(b, addrs[i%len(addrs)])
+		c.do("SUBSCRIBE", "news")
+		c.nc.SetDeadline(time.Now().Add(time.Minute))
+		wg.Go(func() {
+			if _, err := io.CopyN(io.Discard, c.nc, int64(messages*size)); err != nil {
+				b.Errorf("subscriber %d: %v", i, err)
+			}
+		})
+	}
+	b.ResetTimer()
+	for i := range publishers {
+		c := dial(b, addrs[i%len(addrs)])
+		wg.Go(func() {
+			for range rounds {
+				c.send(batch...)
+				c.recv(depth)
+			}
+		})
+	}
+	wg.Wait()
+	b.ReportMetric(float64(messages)/b.Elapsed().Seconds(), "messages/s")
 }

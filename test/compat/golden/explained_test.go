@@ -12,7 +12,7 @@ type difference struct {
 
 // unplayed has the parts of the sessions, by their headings, that are not sent at all.
 var unplayed = map[string]string{
-	"keyspace events": "There are no subscriptions and no keyspace events.",
+	"keyspace events": "There are no keyspace events.",
 }
 
 // inSlot replaces lines whose keys are in different slots of a cluster. The transcripts of
@@ -30,7 +30,7 @@ var explained = []difference{
 	{"p7", regexp.MustCompile(`^XINFO STREAM s FULL$`), regexp.MustCompile(`"nacked-count"[,:] :0`), "The field nacked-count is newer."},
 	{"p7", regexp.MustCompile(`^XINFO HELP$`), regexp.MustCompile(`List the subcommands`), "The sentences of HELP are our own."},
 	{"p7", regexp.MustCompile(`^COMMAND INFO`), regexp.MustCompile(`^.."xadd", :-5, ~?.\+write, \+denyoom, \+fast., :1, :1, :1,`), "Keys have no notes."},
-	{"p7", regexp.MustCompile(`^COMMAND COUNT`), regexp.MustCompile(`^:1\d\d$`), "There are fewer commands."},
+	{"p7", regexp.MustCompile(`^COMMAND COUNT`), regexp.MustCompile(`^:(1\d|2[0-6])\d$`), "There are fewer commands."},
 	{"p7", regexp.MustCompile(`^HELLO 3`), regexp.MustCompile(`"mode": "cluster"`), "It is a cluster, without modules."},
 	{"p7", regexp.MustCompile(`^CLIENT INFO`), regexp.MustCompile(`resp=3`), "Other connections; buffers are not told."},
 	{"p8", regexp.MustCompile(`^A> CLIENT ID`), regexp.MustCompile(`^:\d+$`), "Connections are counted from one."},
@@ -44,9 +44,6 @@ var explained = []difference{
 	{"p9", regexp.MustCompile(`^DBSIZE`), regexp.MustCompile(`:0`), "The session before left a name behind."},
 	{"p9", regexp.MustCompile(`^SCAN 0`), regexp.MustCompile(`^."\d+", ...$`), "The session before left a name behind; a step of SCAN looks at a part of the shards."},
 	{"p9", regexp.MustCompile(`^LOLWUT`), regexp.MustCompile(`Millrace|~`), "A picture of our own."},
-	{"p9", regexp.MustCompile(`^(UN)?SUBSCRIBE`), regexp.MustCompile(`unknown command`), "There are no subscriptions."},
-	{"p9", regexp.MustCompile(`^PING$`), regexp.MustCompile(`^\+PONG$`), "There are no subscriptions, in which a PING is answered otherwise."},
-	{"p9", regexp.MustCompile(`^GET x`), regexp.MustCompile(`^\$-1$`), "There are no subscriptions, in which nothing else is allowed."},
 	{"p10", regexp.MustCompile(`^CLUSTER (INFO|SLOTS|SHARDS|NODES|MYID)`), nil, "Another cluster, of six shards."},
 	{"p10", regexp.MustCompile(`^SELECT 1`), regexp.MustCompile(`^\+OK$`), "There are numbered databases."},
 	{"p10", regexp.MustCompile(`^COPY a b`), regexp.MustCompile(`^-CROSSSLOT .*databases 1 to 15`), "The refusal names a remedy."},

@@ -20,11 +20,14 @@ var names = []string{
 	"unit/type/stream", "unit/type/stream-cgroups", "unit/type/string", "unit/type/incr",
 	"unit/type/hash", "unit/type/set", "unit/type/zset", "unit/bitfield", "unit/expire", "unit/keyspace", "unit/scan", "unit/multi", "unit/dump",
 	"unit/type/list", "unit/type/list-3",
+	"unit/pubsub", "unit/pubsubshard",
 	"unit/auth", "unit/acl", "unit/acl-v2",
 }
 
 // skipped are tests that must not even start, by suite. A name with a slash before it is a regular expression.
 var skipped = map[string][]string{
+	// There are no keyspace notifications, and the memory limit is fixed.
+	"unit/pubsub": {"/^Keyspace notifications", "/subscribe .* OOM"},
 	"unit/type/list": {
 		"/MPOP", // LMPOP and BLMPOP are not served, and each of their many tests would wait for a blocked client
 		"Blocking timeout following PAUSE should honor the timeout", // a paused client does not count as blocked, so the pause would never end
@@ -55,6 +58,7 @@ var edits = []struct{ file, old, new string }{
 	{"tests/unit/auth.tcl", `{"auth external:skip"}`, `{"auth"}`},
 	{"tests/unit/auth.tcl", `{"auth_binary_password external:skip"}`, `{"auth_binary_password"}`},
 	{"tests/unit/auth.tcl", `{tags {"masterauth"}}`, `{tags {"external:skip"}}`}, // it needs a second server
+	{"tests/unit/pubsubshard.tcl", `{"pubsubshard external:skip"}`, `{"pubsubshard"}`},
 	// A password that a suite asks for is there before its connection.
 	{"tests/support/server.tcl", "    if {[catch {set retval [uplevel 2 $code]} error]} {", "    if {$overrides ne {}} { reconnect }\n    if {[catch {set retval [uplevel 2 $code]} error]} {"},
 }
