@@ -1,13 +1,10 @@
 package lua
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/yuin/gopher-lua/ast"
-	"github.com/yuin/gopher-lua/parse"
 )
 
 // Limits of one function, which are those of Lua 5.1.
@@ -27,8 +24,10 @@ type proto struct {
 
 // A local is a local variable.
 type local struct {
-	name string
-	slot int
+	name   string
+	slot   int
+	owner  *proto
+	hidden *local // the variable of the same name in an outer scope, or nil
 	// captured says that a closure uses the variable, so that its slot holds a cell. It is
 	// final only when the variable's scope is compiled, so code reads it when it runs.
 	captured bool
@@ -45,18 +44,12 @@ type capture struct {
 type compiler struct {
 	parent *compiler
 	proto  *proto
-	locals []*local // in scope, innermost last
-	loops  int      // around the current statement
-	depth  int      // of the current node in the whole tree
-	nodes  int      // compiled and not yet charged to a statement
+	scope  map[string]*local // what each name means now; shared with parent
+	locals []*local          // of this function that are in scope, innermost last
+	loops  int               // around the current statement
+	depth  int               // of the current node in the whole tree
+	nodes  int               // compiled and not yet charged to a statement
 }
-
-type syntaxError struct {
-	line int
-	text string
-}
-
-func (e *syntaxError) Error() string { return fmt.Sprintf("%s:%d: %s", chunkName, e.line, e.text) }
 
 func failAt(node ast.PositionHolder, format string, a ...any) {
 	panic(&syntaxError{node.Line(), fmt.Sprintf(format, a...)})
@@ -64,9 +57,9 @@ func failAt(node ast.PositionHolder, format string, a ...any) {
 
 // compileChunk compiles the main function of a script.
 func compileChunk(src []byte) (p *proto, err error) {
-	stmts, err := parse.Parse(bytes.NewReader(src), chunkName)
+	stmts, err := parseChunk(src)
 	if err != nil {
-		return nil, parserError(err, src)
+		return nil, err
 	}
 	defer func() {
 		switch r := recover().(type) {
@@ -77,33 +70,16 @@ func compileChunk(src []byte) (p *proto, err error) {
 			err = &syntaxError{1, "internal error of the compiler"}
 		}
 	}()
-	c := &compiler{proto: &proto{variadic: true}}
+	c := &compiler{proto: &proto{variadic: true}, scope: map[string]*local{}}
 	c.proto.body = c.block(stmts)
 	return c.proto, nil
-}
-
-// parserError rewrites an error of gopher-lua in the form of Lua's.
-func parserError(err error, src []byte) error {
-	const maxToken = 80
-	e, ok := errors.AsType[*parse.Error](err)
-	if !ok {
-		return &syntaxError{1, "syntax error"}
-	}
-	line, token, text := e.Pos.Line, e.Token, e.Message
-	if line == parse.EOF {
-		line, token = 1+bytes.Count(src, []byte("\n")), "<eof>"
-	}
-	if text == "syntax error" || text == "Invalid token" {
-		text = "unexpected symbol"
-	}
-	return &syntaxError{line, fmt.Sprintf("%s near '%s'", text, token[:min(len(token), maxToken)])}
 }
 
 // descend counts a node and enters it. The caller defers ascend.
 func (c *compiler) descend(node ast.PositionHolder) {
 	c.nodes++
 	if c.depth++; c.depth > maxDepth {
-		failAt(node, "chunk has too many syntax levels")
+		failAt(node, tooDeep)
 	}
 }
 
@@ -123,37 +99,38 @@ func (c *compiler) declare(node ast.PositionHolder, names ...string) []*local {
 		failAt(node, "function has more than %d local variables", maxLocals)
 	}
 	for _, name := range names {
-		c.locals = append(c.locals, &local{name: name, slot: len(c.locals)})
+		l := &local{name: name, slot: len(c.locals), owner: c.proto, hidden: c.scope[name]}
+		c.locals, c.scope[name] = append(c.locals, l), l
 	}
 	c.nodes += len(names)
 	c.proto.slots = max(c.proto.slots, len(c.locals))
 	return slices.Clone(c.locals[first:])
 }
 
+// closeScope ends the scope of all variables of this function but the first n.
+func (c *compiler) closeScope(n int) {
+	for _, l := range slices.Backward(c.locals[n:]) {
+		c.scope[l.name] = l.hidden
+	}
+	c.locals = c.locals[:n]
+}
+
 // resolve finds the variable that id names, and its index among the upvalues, which is -1 for
 // a variable of this function. The variable is nil for a global.
 func (c *compiler) resolve(id *ast.IdentExpr) (variable *local, upvalue int) {
-	for _, l := range slices.Backward(c.locals) {
-		if l.name == id.Value {
-			return l, -1
-		}
+	variable = c.scope[id.Value]
+	if variable == nil || variable.owner == c.proto {
+		return variable, -1
 	}
-	// The scopes of the enclosing functions do not change while this one is compiled.
 	for i, captured := range c.proto.captures {
-		if captured.variable.name == id.Value {
-			return captured.variable, i
+		if captured.variable == variable {
+			return variable, i
 		}
-	}
-	if c.parent == nil {
-		return nil, -1
-	}
-	variable, outer := c.parent.resolve(id)
-	if variable == nil {
-		return nil, -1
 	}
 	if len(c.proto.captures) == maxUpvalues {
 		failAt(id, "function has more than %d upvalues", maxUpvalues)
 	}
+	_, outer := c.parent.resolve(id)
 	variable.captured = true
 	c.proto.captures = append(c.proto.captures, capture{variable, outer})
 	return variable, len(c.proto.captures) - 1
@@ -162,7 +139,8 @@ func (c *compiler) resolve(id *ast.IdentExpr) (variable *local, upvalue int) {
 // function compiles a function literal with the given parameters.
 func (c *compiler) function(e *ast.FunctionExpr, params []string) expr {
 	p := &proto{variadic: e.ParList.HasVargs}
-	inner := &compiler{parent: c, proto: p, depth: c.depth}
+	inner := &compiler{parent: c, proto: p, scope: c.scope, depth: c.depth}
+	defer inner.closeScope(0)
 	p.params = inner.declare(e, params...)
 	inner.takeSteps() // machine.enter pays for the parameters
 	p.body = inner.block(e.Stmts)

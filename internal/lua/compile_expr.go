@@ -112,10 +112,7 @@ func (c *compiler) multiple(node ast.Expr) list {
 		return func(m *machine) { m.pushAll(m.varargs) }
 	}
 	call := c.call(node.(*ast.FuncCallExpr))
-	return func(m *machine) {
-		at := call.run(m)
-		m.pay(int64(len(m.stack) - at)) // a long list may be handed up through many calls
-	}
+	return func(m *machine) { call.run(m) }
 }
 
 // describe names an expression as Lua's error messages do.

@@ -32,9 +32,6 @@ func (c *compiler) block(nodes []ast.Stmt) stmt {
 	return c.sequence(nodes)
 }
 
-// closeScope ends the scope of all variables but the first n.
-func (c *compiler) closeScope(n int) { c.locals = c.locals[:n] }
-
 // sequence compiles statements. Each pays for all nodes of its expressions before it runs,
 // also for those that "and" or "or" then skip.
 func (c *compiler) sequence(nodes []ast.Stmt) stmt {
@@ -386,7 +383,6 @@ func tailCall(site *callSite) stmt {
 			return flowTailCall
 		}
 		m.call(callee, at, &site.name)
-		m.pay(int64(len(m.stack) - at))
 		m.returned = at
 		return flowReturn
 	}

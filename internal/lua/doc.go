@@ -12,7 +12,7 @@
 // Results and costs are therefore part of the log format: a change of either needs a new
 // feature level.
 //
-// The parser is gopher-lua's. compile*.go turn its syntax tree into Go closures, which work
+// The parser is gopher-lua's (parse.go). compile*.go turn its syntax tree into Go closures, which work
 // on a machine (machine.go). Each library is a file lib_*.go, and reply.go converts between
 // Lua values and replies. docs/design/lua.md gives the reasons.
 package lua

@@ -99,8 +99,10 @@ func (m *machine) popFirst(at int) value {
 	return v
 }
 
-// moveDown moves the list that starts at slot from to slot to.
+// moveDown moves the list that starts at slot from to slot to. It pays, because a long
+// list may be handed up through many calls.
 func (m *machine) moveDown(to, from int) {
+	m.pay(int64(len(m.stack) - from))
 	m.stack = m.stack[:to+copy(m.stack[to:], m.stack[from:])]
 }
 
@@ -113,7 +115,7 @@ func (m *machine) call(callee value, at int, site *operand) {
 		}
 		m.stack = slices.Insert(m.stack, at, callee)
 	}
-	if len(m.callers) == maxDepth {
+	if len(m.callers) == maxDepth || len(m.stack) > maxStack {
 		m.throwf("stack overflow")
 	}
 	m.callers = append(m.callers, caller{m.line, site})

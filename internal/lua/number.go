@@ -53,15 +53,21 @@ func hasHexPrefix(s string) bool {
 	return len(s) >= 2 && s[0] == '0' && s[1]|0x20 == 'x'
 }
 
-// parseSteps returns the cost of parseNumber. With an exponent or many digits, strconv may
-// fall back on long arithmetic, which takes tens of microseconds.
+// isSlowNumber reports whether s is a decimal number with an exponent or many digits. strconv
+// may then fall back on long arithmetic, which takes tens of microseconds.
+func isSlowNumber(s string) bool {
+	if len(s) <= 40 && !strings.ContainsAny(s, "eE") {
+		return false
+	}
+	s = strings.TrimLeft(s, spaces+"+-.")
+	return isDigit(byteAt(s, 0)) && !hasHexPrefix(s)
+}
+
+// parseSteps returns the cost of parseNumber.
 func parseSteps(s string) int {
-	const longArithmetic = 1024
 	steps := 4 + len(s)/2
-	if len(s) > 40 || strings.ContainsAny(s, "eE") {
-		if t := strings.TrimLeft(s, spaces+"+-."); t != "" && isDigit(t[0]) {
-			steps += longArithmetic
-		}
+	if isSlowNumber(s) {
+		steps += 1024
 	}
 	return steps
 }

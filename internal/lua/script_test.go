@@ -68,7 +68,15 @@ var shaInError = regexp.MustCompile(`script: [0-9a-f]{40}`)
 
 // show prints a reply on one line, as a client of RESP3 sees it.
 func show(v resp.Value) string {
-	return shaInError.ReplaceAllString(resp.Print(v, 3), "script: SHA")
+	var b strings.Builder
+	for _, c := range []byte(shaInError.ReplaceAllString(resp.Print(v, 3), "script: SHA")) {
+		if c < ' ' || c > '~' {
+			fmt.Fprintf(&b, `\x%02x`, c)
+		} else {
+			b.WriteByte(c)
+		}
+	}
+	return b.String()
 }
 
 // An example is a script of a file in testdata. A line "=> reply" ends it, with the script's

@@ -64,6 +64,12 @@ var rules = []rule{
 		why:    "every replica must come to the same verdict",
 	},
 	{
+		pkg:    "millrace/internal/lua",
+		forbid: []string{"millrace/…", "time", "os", "math/rand", "math/rand/v2", "crypto/rand", "github.com/yuin/gopher-lua"},
+		allow:  []string{"millrace/resp", "millrace/internal/lua/portable"},
+		why:    "a script must have the same result and cost on every replica",
+	},
+	{
 		pkg:    "millrace/internal/input",
 		forbid: []string{"millrace/…", "os", "net"},
 		why:    "a value means the same on every machine",
