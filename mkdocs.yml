@@ -65,6 +65,7 @@ nav:
       - reference/queues.md
       - reference/partitions.md
       - reference/scripts.md
+      - reference/lua.md
       - reference/pubsub.md
       - reference/errors.md
       - reference/limits.md
@@ -106,6 +107,7 @@ nav:
           - design/partitions.md
           - design/transactions.md
           - design/scripts.md
+          - design/lua.md
           - design/pubsub.md
           - design/limits.md
           - design/cluster.md
