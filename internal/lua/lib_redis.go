@@ -99,7 +99,7 @@ func (m *machine) command(a args) resp.Value {
 func (m *machine) errorTable(text string) value { return m.newRecord(keyErr, m.newString(text)) }
 
 // refuse raises an error of the redis library, which is a table and has no position.
-func (m *machine) refuse(text string) { m.throw(m.errorTable("ERR " + text)) }
+func (m *machine) refuse(text string) { m.throw(m.errorTable(text)) }
 
 const errReplyArguments = "ERR wrong number or type of arguments"
 
@@ -129,7 +129,7 @@ func redisStatusReply(m *machine, a args) {
 func redisSHA1Hex(m *machine, a args) {
 	const digestBytes = 128 // also stands for the time of the last block
 	if len(a) != 1 {
-		m.refuse("wrong number of arguments")
+		m.refuse("ERR wrong number of arguments")
 	}
 	s, _ := m.toString(a[0])
 	m.alloc(len(s) + digestBytes)
@@ -138,12 +138,12 @@ func redisSHA1Hex(m *machine, a args) {
 
 func redisSetResp(m *machine, a args) {
 	if len(a) != 1 {
-		m.refuse("redis.setresp() requires one argument.")
+		m.refuse("ERR redis.setresp() requires one argument.")
 	}
 	f, _ := m.toNumber(a[0])
 	version := truncate(f)
 	if version != 2 && version != 3 {
-		m.refuse("RESP version must be 2 or 3.")
+		m.refuse("ERR RESP version must be 2 or 3.")
 	}
 	m.resp3 = version == 3
 }
@@ -152,23 +152,23 @@ func redisSetResp(m *machine, a args) {
 // again when it replays its log.
 func redisLog(m *machine, a args) {
 	if len(a) < 2 {
-		m.refuse("redis.log() requires two arguments or more.")
+		m.refuse("ERR redis.log() requires two arguments or more.")
 	}
 	f, ok := m.toNumber(a[0])
 	if !ok {
-		m.refuse("First argument must be a number (log level).")
+		m.refuse("ERR First argument must be a number (log level).")
 	}
 	if level := truncate(f); level < logDebug || level > logWarning {
-		m.refuse("Invalid debug level.")
+		m.refuse("ERR Invalid debug level.")
 	}
 }
 
 // redisSetRepl checks its argument and changes nothing, because every replica runs the script.
 func redisSetRepl(m *machine, a args) {
 	if len(a) != 1 {
-		m.refuse("redis.set_repl() requires two arguments.")
+		m.refuse("ERR redis.set_repl() requires two arguments.")
 	}
 	if f, _ := m.toNumber(a[0]); truncate(f)&^replAll != 0 {
-		m.refuse("Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
+		m.refuse("ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
 	}
 }
