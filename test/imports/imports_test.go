@@ -91,6 +91,12 @@ var rules = []rule{
 		why:    "it only compares names, for the router and for clients",
 	},
 	{
+		pkg:    "millrace/internal/database",
+		forbid: []string{"millrace/…"},
+		allow:  []string{"millrace/command", "millrace/kv"},
+		why:    "it only maps names, for the router, the state machine and clients",
+	},
+	{
 		pkg:    "millrace/internal/textfile",
 		forbid: []string{"millrace/…"},
 		why:    "it decodes text, and knows no format",
@@ -259,7 +265,7 @@ var rules = []rule{
 	{
 		pkg:    "millrace/admin",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/input", "millrace/internal/cron", "millrace/internal/glob", "millrace/internal/hashtag"},
+		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/input", "millrace/internal/cron", "millrace/internal/glob", "millrace/internal/hashtag", "millrace/internal/database"},
 		why:    "it is a client, and knows a node only by its replies",
 	},
 	{
