@@ -12,6 +12,7 @@ import (
 
 	"millrace/backup"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/database"
 	"millrace/internal/durable"
 	"millrace/migrate"
 )
@@ -55,7 +56,8 @@ func exportCommand() *cobra.Command {
 		}
 		var counts []migrate.Count
 		if err := durable.Write(args[0], func(w io.Writer) (err error) {
-			counts, err = migrate.Export(ctx, r, p, migrate.Pattern(match), ending == ".rdb", w)
+			ofDatabase := database.Number(o.database).Key([]byte(match))
+			counts, err = migrate.Export(ctx, r, p, migrate.Pattern(ofDatabase), ending == ".rdb", w)
 			return err
 		}); err != nil {
 			return err

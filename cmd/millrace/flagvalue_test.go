@@ -199,11 +199,11 @@ func TestPlaceIsEchoed(t *testing.T) {
 }
 
 func TestDatabaseIsNotIgnored(t *testing.T) {
-	url := "redis://" + deadAddr + "/1"
+	url := "redis://" + deadAddr + "/16"
 	for _, args := range [][]string{
 		{"stream", "list"}, {"status"}, {"bench"}, {"import", "--from", "rdb:x"}, {"export", filepath.Join(t.TempDir(), "a.rdb")},
 	} {
-		if code, _, stderr := execute(t, append(args, "--addr", url)...); code != exitUsage || !strings.Contains(stderr, "database 1") {
+		if code, _, stderr := execute(t, append(args, "--addr", url)...); code != exitUsage || !strings.Contains(stderr, "database 16") {
 			t.Errorf("%v: code %d, %s", args, code, stderr)
 		}
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -64,6 +65,9 @@ func TestImportIntoADatabase(t *testing.T) {
 	do(t, source, "RENAME", "mark", "moved")
 	r.run(0, "has ended", r.cutOver(from)...)
 	r.wantReplies("DBSIZE => 2\nXLEN orders => 1")
+	if out := mustExec(t, 0, "export", filepath.Join(t.TempDir(), "two.jsonl"), r.addr); !regexp.MustCompile(`keys +2 `).MatchString(out) {
+		t.Errorf("the export of database 2 has\n%s", out)
+	}
 	eventually(t, "the census has both streams", func() bool {
 		out := mustExec(t, 0, "stream", "list", whole)
 		return strings.Contains(out, "{millrace-db-2}orders") && strings.Contains(out, "other")
