@@ -166,3 +166,7 @@ func (r *rig) listRecords() map[string]string {
 	}
 	return records
 }
+
+func TestScanOfLists(t *testing.T) {
+	newRig(t).expectStarts("RPUSH l a", ":1", "HSET h f v", ":1", "SCAN 0 TYPE list", `["0", ["l"]]`)
+}
