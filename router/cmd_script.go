@@ -122,11 +122,14 @@ func runScriptFlush(c *conn, q *request, argv [][]byte) {
 
 // SCRIPT EXISTS sha1 …
 func runScriptExists(c *conn, q *request, argv [][]byte) {
-	if n := len(argv) - 2; c.r.beforeScripts() {
+	switch n := len(argv) - 2; {
+	case c.r.beforeScripts():
 		c.answerEach(q, resp.AppendArrayLen(nil, n), n, func(int) []resp.Value { return []resp.Value{resp.Int(0)} })
-		return
+	case n*len(":0\r\n") > c.r.outputHard():
+		c.refuse(q, textOutput)
+	default:
+		c.askScriptShards(q, argv, buildExists)
 	}
-	c.askScriptShards(q, argv, buildExists)
 }
 
 // buildExists answers 1 for the scripts that all shards have. The answers differ only in digits, so it combines their bytes.
