@@ -152,7 +152,9 @@ func (r *Router) refuseScripts(cmd *command.Command) string {
 // syntaxCheck keeps scripts that do not compile out of the log. It remembers the good ones, because some clients send
 // the whole script with each call.
 type syntaxCheck struct {
-	mu   sync.Mutex
+	compiling sync.Mutex // lets one connection compile at a time, because a compilation may take 20 MB
+
+	mu   sync.Mutex // guards good
 	good map[[sha256.Size]byte]struct{}
 }
 
@@ -168,6 +170,8 @@ func (s *syntaxCheck) check(source []byte) string {
 	if known {
 		return ""
 	}
+	s.compiling.Lock()
+	defer s.compiling.Unlock()
 	if _, err := lua.Compile(source); err != nil {
 		return err.Error()
 	}

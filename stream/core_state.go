@@ -85,7 +85,8 @@ type State struct {
 
 	events *Events // nil: not counted
 
-	compiled compiledScripts
+	compiled   compiledScripts
+	lastScript scriptSHA // of the call being applied; see Tx.stepScript
 
 	intents intentNews
 	tooCold int // see deliverWithout; zero outside of it

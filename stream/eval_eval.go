@@ -84,9 +84,11 @@ func (tx *Tx) eval(argv [][]byte, find func(word []byte) (*lua.Script, *resp.Val
 	for i, key := range keys {
 		in.Keys[i] = tx.db.Name(key)
 	}
-	tx.inScript = true
+	meter := &tombstoneMeter{Batch: tx.batch, tx: tx}
+	tx.inScript, tx.kv, tx.batch = true, meter, meter
 	v, err := host.run(script, in)
-	tx.inScript, tx.changed = false, false // its commands were counted one by one
+	tx.inScript, tx.kv, tx.batch = false, meter.Batch, meter.Batch
+	tx.changed = false // its commands were counted one by one
 	switch {
 	case errors.Is(err, lua.ErrBudget):
 		return v, errOverspent
@@ -102,6 +104,7 @@ func (tx *Tx) allowScripts() error {
 	if tx.hasScript {
 		return nil
 	}
+	tx.state.lastScript = scriptSHA{}
 	factor, err := tx.scriptFactor()
 	tx.hasScript, tx.budget = true, max(tx.budget, factor*maxLargeCost)
 	return err

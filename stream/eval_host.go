@@ -97,7 +97,7 @@ func (h *scriptHost) Call(argv [][]byte) (resp.Value, error) {
 		if h.lacksRoom(c, argv) {
 			return resp.Value{}, errNoRoom
 		}
-		h.wrote = h.wrote || c.Group != "pubsub"
+		h.wrote = h.wrote || !Publishes(&c.Command)
 	}
 	v, _, err := tx.runInvocation(&invocation{cmd: c, argv: argv, db: tx.db})
 	switch {
@@ -139,7 +139,7 @@ func (h *scriptHost) permit(c *Command, argv [][]byte) *resp.Value {
 
 // namedBytes returns the bytes of the keys or the channel of a command, and one more for each.
 func namedBytes(c *Command, argv [][]byte) (n int) {
-	if c.Group == "pubsub" {
+	if Publishes(&c.Command) {
 		return 1 + len(argv[1])
 	}
 	for _, i := range c.KeyIndexes(argv) {

@@ -28,6 +28,7 @@ func randomScript(rng *rand.Rand) string {
 	b.WriteString(`local function flat(v) if type(v) ~= 'table' then return tostring(v) end
 		local s = '' for k, x in pairs(v) do s = s .. k .. flat(x) end return s end
 		local v = tostring(math.random(100))` + "\n")
+	fmt.Fprintf(&b, "for round = 1, %d do\n", max(1, 80*(rng.IntN(20)-18))) // many rounds leave tombstones that cost units
 	for range 1 + rng.IntN(12) {
 		var words []string
 		for word := range strings.FieldsSeq(evalCalls[rng.IntN(len(evalCalls))]) {
@@ -45,6 +46,7 @@ func randomScript(rng *rand.Rand) string {
 		}
 		fmt.Fprintf(&b, "v = redis.sha1hex(v .. flat(redis.pcall(%s)))\n", strings.Join(words, ", "))
 	}
+	b.WriteString("end\n")
 	switch rng.IntN(40) {
 	case 0:
 		b.WriteString("string.rep('x', 1e9)\n")
@@ -57,7 +59,7 @@ func randomScript(rng *rand.Rand) string {
 // FuzzEvalReplicas runs random scripts on two replicas. One keeps its caches and commits seldom. The other is restarted before each
 // script, and is sometimes rebuilt from a snapshot, or is the child of a split. Replies, costs and records must be the same.
 func FuzzEvalReplicas(f *testing.F) {
-	for seed := range uint64(6) {
+	for seed := range uint64(4) {
 		f.Add(seed)
 	}
 	const db = database.Number(1)

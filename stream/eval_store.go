@@ -92,11 +92,24 @@ func (tx *Tx) storedBySHA(word []byte) (*lua.Script, *resp.Value, error) {
 		return nil, &ErrNoScript, nil
 	}
 	source, ok, err := tx.kv.Get(sourceKey(tx.firstSlot, sha))
-	if err = firstError(err, tx.stepRead(len(source))); err != nil || !ok {
+	if err = firstError(err, tx.stepScript(sha, source)); err != nil || !ok {
 		return nil, &ErrNoScript, err
 	}
 	script, refusal := tx.state.compiled.get(source)
 	return script, refusal, nil
+}
+
+// sourceUnit is how many bytes of a script cost a unit in each call. A replica may have to compile the script again. The price is far
+// below that of a compilation, but it bounds how many of them one record can cause.
+const sourceUnit = 64
+
+// stepScript takes the units for fetching a script. A call that repeats one script pays less, because it is compiled by then.
+func (tx *Tx) stepScript(sha scriptSHA, source []byte) error {
+	if last := &tx.state.lastScript; *last != sha {
+		*last = sha
+		return tx.step(len(source) / sourceUnit)
+	}
+	return tx.stepRead(len(source))
 }
 
 // storedFromSource returns the script of an EVAL, or a refusal. It stores the script if there is room.
@@ -113,11 +126,11 @@ func (tx *Tx) storedFromSource(source []byte) (*lua.Script, *resp.Value, error) 
 func (tx *Tx) storeScript(source []byte, load bool) (*lua.Script, *resp.Value, error) {
 	sha := shaOf(source)
 	old, known, err := tx.kv.Get(sourceKey(tx.firstSlot, sha))
-	cost := 4 * len(source) / readUnit
+	cost := 4 * len(source) / readUnit // for the SHA-1
 	if !known || string(old) != string(source) { // two scripts can have one SHA-1; the older one keeps it
 		cost += lua.CompileCost(min(len(source), lua.MaxScriptBytes))
 	}
-	if err = firstError(err, tx.step(cost)); err != nil {
+	if err = firstError(err, tx.step(cost), tx.stepScript(sha, source)); err != nil {
 		return nil, nil, err
 	}
 	script, refusal := tx.state.compiled.get(source)
@@ -179,8 +192,8 @@ type compiledScripts struct {
 
 const (
 	compiledOverhead = 512
-	// maxCompiledBytes leaves room for all stored scripts, and for some evicted ones. At this bound all are dropped.
-	maxCompiledBytes = maxStoredBytes + maxStoredScripts*compiledOverhead + 1<<20
+	// maxCompiledBytes bounds the sources in the cache. A compiled script takes up to 75 times as much memory.
+	maxCompiledBytes = 1 << 20
 )
 
 // get returns the compiled script, or the refusal of its source.
@@ -192,11 +205,17 @@ func (c *compiledScripts) get(source []byte) (*lua.Script, *resp.Value) {
 	if err != nil {
 		return nil, new(resp.Err(err.Error()))
 	}
-	size := len(source) + compiledOverhead
-	if c.bySource == nil || c.bytes+size > maxCompiledBytes {
-		*c = compiledScripts{bySource: make(map[string]*lua.Script)}
+	if c.bySource == nil {
+		c.bySource = make(map[string]*lua.Script)
+	}
+	c.bytes += len(source) + compiledOverhead
+	for old := range c.bySource { // in any order
+		if c.bytes <= maxCompiledBytes {
+			break
+		}
+		delete(c.bySource, old)
+		c.bytes -= len(old) + compiledOverhead
 	}
 	c.bySource[string(source)] = script
-	c.bytes += size
 	return script, nil
 }

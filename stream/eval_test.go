@@ -173,6 +173,30 @@ func TestEvalBudgetSetting(t *testing.T) {
 	old.wantShown("_SETTING script-budget 4", "feature level 3")
 }
 
+// Without a price for tombstones, these loops would take seconds.
+func TestEvalPaysForItsTombstones(t *testing.T) {
+	for _, body := range []string{
+		`redis.call('set', 'k', 'v'); redis.call('del', 'k')`,
+		`redis.call('set', i, 'v'); redis.call('del', i); redis.call('scan', 0)`,
+		`redis.call('hset', 'h', i, 1, 'stays', 1); redis.call('hdel', 'h', i); redis.call('hgetall', 'h')`,
+	} {
+		c := caller{rig: newRig(t), db: 1}
+		c.want("for i = 1, 1000 do "+body+" end return 'done'", "0", "done")
+		caller{rig: newRig(t), db: 1}.want("for i = 1, 5000 do "+body+" end", "0", "OVERBUDGET")
+	}
+}
+
+func TestEvalPublishesOnlyIfItIsKept(t *testing.T) {
+	c := caller{rig: newRig(t), db: 1}
+	c.want(`redis.call('publish', 'news', 'undone'); string.rep('x', 2^29)`, "0", "OVERBUDGET")
+	c.want(`redis.call('publish', 'news', 'kept'); error('late')`, "0", "late")
+	c.context.Room = stream.RoomLow
+	c.want(`redis.call('publish', 'news', 'undone'); redis.call('set', 'k', 1)`, "0", "NOSPACE")
+	if got := string(c.state.Published()); strings.Contains(got, "undone") || !strings.Contains(got, "kept") {
+		t.Errorf("published %q", got)
+	}
+}
+
 func TestEvalReadOnly(t *testing.T) {
 	c := caller{rig: newRig(t)}
 	c.want("#!lua flags=no-writes\n"+pcallArgs, "1 k SET k 1", "not allowed from read-only scripts")

@@ -1,0 +1,66 @@
+package stream
+
+import (
+	"encoding/binary"
+
+	"millrace/kv"
+)
+
+// tombstonesUnit is how many tombstones a read may pass for one unit.
+const tombstonesUnit = 32
+
+// tombstoneMeter is the batch of a running script. A read steps over the tombstones in its way, so a loop of HDEL and HGETALL
+// takes quadratic time for a linear number of commands. The storage cannot say how many steps a read has taken, because that
+// differs between replicas. So a read pays for all tombstones of this script that may be in its way.
+//
+// It counts only keys for which no cache decides whether they are read: a deleted head is in no replica's cache, and elements
+// and the index have none. Streams and lists keep their tombstones out of the way by themselves.
+type tombstoneMeter struct {
+	kv.Batch
+	tx      *Tx
+	byKey   map[string]int // for Get, which passes the older versions of a deleted key
+	byRange map[string]int // for Iter; see rangeOf
+}
+
+// Delete implements kv.Batch.
+func (m *tombstoneMeter) Delete(key []byte) error {
+	if walk, isHead := rangeOf(key), binary.BigEndian.Uint16(key[2:]) <= MaxKeyLen; isHead || walk != nil {
+		if m.byKey == nil {
+			m.byKey, m.byRange = make(map[string]int), make(map[string]int)
+		}
+		m.byKey[string(key)]++
+		if walk != nil {
+			m.byRange[string(walk)]++
+		}
+	}
+	return m.Batch.Delete(key)
+}
+
+// Get implements kv.Reader.
+func (m *tombstoneMeter) Get(key []byte) ([]byte, bool, error) {
+	m.tx.spend(m.byKey[string(key)] / tombstonesUnit)
+	return m.Batch.Get(key)
+}
+
+// Iter implements kv.Reader.
+func (m *tombstoneMeter) Iter(lo, hi []byte) (kv.Iterator, error) {
+	m.tx.spend(m.byRange[string(rangeOf(lo))] / tombstonesUnit)
+	return m.Batch.Iter(lo, hi)
+}
+
+// rangeOf returns the prefix that a key shares with the others of a walk: the elements of one kind of one value, or the
+// index of a slot. It returns nil for other keys.
+func rangeOf(key []byte) []byte {
+	if len(key) < 4 {
+		return nil
+	}
+	switch n := binary.BigEndian.Uint16(key[2:]); {
+	case n == indexLen:
+		return key[:4]
+	case n == valueLen && len(key) > valuePrefixLen:
+		if kind := key[valuePrefixLen]; kind == kindField || kind == kindMember || kind == kindScore {
+			return key[:valuePrefixLen+1]
+		}
+	}
+	return nil
+}
