@@ -184,7 +184,7 @@ func (n *nodes) report(t *testing.T) {
 // and all checks, while one node after another is stopped and started.
 func TestInProcess(t *testing.T) {
 	n := startNodes(t, 3, 400)
-	e, stops := n.work(t, workload.Load{Writers: 2, Depth: 8, Rate: 400, Consumers: 2, ManyStreams: 12, Keyed: *inTime, Lists: true}, *inTime, 0)
+	e, stops := n.work(t, workload.Load{Writers: 2, Depth: 8, Rate: 400, Consumers: 2, ManyStreams: 12, Keyed: *inTime, Lists: true, Scripts: true}, *inTime, 0)
 	if err := e.Finish(everywhere); err != nil {
 		t.Fatal(err)
 	}
@@ -195,6 +195,9 @@ func TestInProcess(t *testing.T) {
 	}
 	if total.Acked == 0 || sum.Linearizable == 0 {
 		t.Error("no XADD was acknowledged or no history was checked, so the run proves nothing")
+	}
+	if e.ScriptMoves() == 0 {
+		t.Error("no script has moved a token")
 	}
 	n.mustHaveSeen(t, keyed.SawWrite, keyed.SawRead, keyed.SawOrdered, keyed.SawOrderedParts, keyed.SawPlain, keyed.SawWhole)
 	n.report(t)

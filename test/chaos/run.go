@@ -184,6 +184,7 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 	}
 	load.Keyed = took
 	load.Lists = true
+	load.Scripts = true
 	e, err := workload.Start(c.env, c.eras, load, &c.verdicts)
 	if err != nil {
 		return nil, err

@@ -62,6 +62,8 @@ type Load struct {
 	Hurried bool
 	// Lists adds the clients of lists.go, with blocking pops.
 	Lists bool
+	// Scripts adds a client for each shard that moves tokens with a script.
+	Scripts bool
 }
 
 // Era is a part of a run with streams of its own.
@@ -82,6 +84,7 @@ type Era struct {
 	keyed    *keyedLoad  // nil: see Load.Keyed
 	lists    *listLoad   // nil: see Load.Lists
 	tiered   *tieredLoad // nil: see Env.Tier
+	scripts  *scriptLoad // nil: see Load.Scripts
 
 	stopWriting context.CancelFunc
 	stopReading context.CancelFunc
@@ -142,6 +145,12 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 	if env.Tier != "" {
 		var err error
 		if e.tiered, err = e.newTieredLoad(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if load.Scripts {
+		var err error
+		if e.scripts, err = e.newScriptLoad(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -244,6 +253,9 @@ func (e *Era) run() {
 	if e.tiered != nil {
 		e.tiered.run(writer, reader)
 	}
+	if e.scripts != nil {
+		e.scripts.run(writer)
+	}
 }
 
 // Stop stops the writers and then the readers, and waits until their calls have ended.
@@ -290,6 +302,11 @@ func (e *Era) Finish(hosts func(shard uint32) []int) error {
 	}
 	if e.lists != nil {
 		if err := e.lists.finish(); err != nil {
+			return err
+		}
+	}
+	if e.scripts != nil {
+		if err := e.scripts.finish(); err != nil {
 			return err
 		}
 	}
