@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"millrace/call"
 	"millrace/internal/partition"
 	"millrace/placement"
+	"millrace/stream"
 )
 
 // sizedFS is a file system on a disk of a given size.
@@ -71,6 +73,23 @@ func TestReserveOfSmallDisks(t *testing.T) {
 }
 
 // TestSpaceRefuses shows which commands are refused while the disk is nearly full.
+func TestSpaceMarksScripts(t *testing.T) {
+	s := new(space)
+	eval := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
+	c := &call.Call{Shard: 1, Kind: call.Write, Cmds: [][][]byte{stream.ScriptContext{}.Call(eval, false)}}
+	if s.markScripts(c) != nil {
+		t.Error("marked while there is room")
+	}
+	s.low.Store(true)
+	for _, room := range []stream.Room{stream.RoomLow, stream.RoomScarce} {
+		s.scarce.Store(room == stream.RoomScarce)
+		want := stream.ScriptContext{Room: room}.Call(eval, false)
+		if marked := s.markScripts(c); s.refuses(c) || marked == nil || !slices.EqualFunc(marked.Cmds[0], want, bytes.Equal) {
+			t.Errorf("refused: %t; marked as %v, want %q", s.refuses(c), marked, want)
+		}
+	}
+}
+
 func TestSpaceRefuses(t *testing.T) {
 	s := new(space)
 	ask := func(shard uint32, kind call.Kind, cmds ...string) bool {

@@ -45,7 +45,11 @@ const (
 var (
 	lostDeadLetter = map[string]loss{"letters": {page: "reference/queues.md", manual: "Set DEAD-LETTER again after COPY and RESTORE"}}
 
+	// lostScripts needs no word of a tool, because clients send a script again when they get NOSCRIPT.
+	lostScripts = loss{page: "reference/scripts.md", manual: "Mirrors, exports and imports do not copy scripts"}
+
 	lostByPromotion = map[string]loss{
+		"script":            lostScripts,
 		"pending":           {mirrorsPage, goesBack, goesBack},
 		"policy":            {mirrorsPage, notMirrored, "no policies"},
 		"pattern":           {mirrorsPage, "The `stream-policies` of `b` do not trim", "no policies"},
@@ -72,6 +76,7 @@ var (
 		"cold-partitions": {mirrorsPage, "so no entry stays pending there", goesBack},
 	}
 	lostByExport = map[string]loss{
+		"script":            lostScripts,
 		"policy":            {migrationPage, notExported, "a stream's retention"},
 		"pattern":           {migrationPage, "also the rules from `stream-policies`", "a stream's retention"},
 		"retries":           {migrationPage, notExported, "retry policies"},
@@ -90,11 +95,13 @@ var (
 		"cold-partitions":   {exportPage, becomesOrdinary, "become ordinary ones"},
 	}
 	lostByLines = map[string]loss{
+		"script":          lostScripts,
 		"partitions":      {exportPage, becomesOrdinary, "become ordinary ones"},
 		"local-limit":     {migrationPage, notLocal, notLocal},
 		"cold-partitions": {exportPage, becomesOrdinary, "become ordinary ones"},
 	}
 	lostByScan = map[string]loss{
+		"script":            lostScripts,
 		"pattern":           {migrationPage, "Give the new cluster the same `stream-policies` first", "stream-policies of the source"},
 		"partitions":        {exportPage, notScanned, "left out: partitioned streams"},
 		"partitioned-queue": {exportPage, notScanned, "left out: partitioned streams"},

@@ -154,6 +154,14 @@ var features = []feature{
 		shows: `XREADGROUP GROUP workers ann STREAMS KEY > => KEY,2-0,kind,paid,item,milk`,
 	},
 	{
+		// The script belongs to the stream's shard.
+		name:    "script",
+		before:  `EVAL return(redis.call('XRANGE',KEYS[1],'3-0','3-0')) 1 KEY => 3-0,.*`,
+		shows:   `EVALSHA 692a343635ecd92f2bd4d7f0d04e60ae79f9dc09 1 KEY => 3-0,kind,new,item,salt`,
+		works:   `EVAL return(redis.call('XADD',KEYS[1],'4-0','a','b')) 1 KEY => 4-0`,
+		remains: `EVAL return(redis.call('XRANGE',KEYS[1],'3-0','3-0')) 1 KEY => 3-0,kind,new,item,salt`,
+	},
+	{
 		// The sets have the slot of the stream, and keep their names.
 		name: "sets",
 		before: `SADD {sets}numbers 3 1 2
@@ -463,7 +471,7 @@ func (l loss) check(t *testing.T, said string) {
 	if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), l.manual) {
 		t.Errorf("%s does not say %q", l.page, l.manual)
 	}
-	if said != "" && (l.tool == "" || !strings.Contains(said, l.tool)) {
+	if said != "" && l != lostScripts && (l.tool == "" || !strings.Contains(said, l.tool)) {
 		t.Errorf("the tool does not say %q:\n%s", l.tool, said)
 	}
 }

@@ -21,7 +21,7 @@ var names = []string{
 	"unit/type/hash", "unit/type/set", "unit/type/zset", "unit/bitfield", "unit/expire", "unit/keyspace", "unit/scan", "unit/multi", "unit/dump",
 	"unit/type/list", "unit/type/list-3",
 	"unit/pubsub", "unit/pubsubshard",
-	"unit/auth", "unit/acl", "unit/acl-v2",
+	"unit/auth", "unit/acl", "unit/acl-v2", scripting,
 }
 
 // skipped are tests that must not even start, by suite. A name with a slash before it is a regular expression.
@@ -33,6 +33,9 @@ var skipped = map[string][]string{
 		"Blocking timeout following PAUSE should honor the timeout", // a paused client does not count as blocked, so the pause would never end
 	},
 }
+
+// scripting runs in a numbered database, because its scripts use keys that they do not declare.
+const scripting = "unit/scripting"
 
 // edits change the copy of Redis's test program.
 var edits = []struct{ file, old, new string }{
@@ -59,6 +62,8 @@ var edits = []struct{ file, old, new string }{
 	{"tests/unit/auth.tcl", `{"auth_binary_password external:skip"}`, `{"auth_binary_password"}`},
 	{"tests/unit/auth.tcl", `{tags {"masterauth"}}`, `{tags {"external:skip"}}`}, // it needs a second server
 	{"tests/unit/pubsubshard.tcl", `{"pubsubshard external:skip"}`, `{"pubsubshard"}`},
+	// There are no functions.
+	{"tests/unit/scripting.tcl", "foreach is_eval {0 1} {", "foreach is_eval {1} {"},
 	// A password that a suite asks for is there before its connection.
 	{"tests/support/server.tcl", "    if {[catch {set retval [uplevel 2 $code]} error]} {", "    if {$overrides ne {}} { reconnect }\n    if {[catch {set retval [uplevel 2 $code]} error]} {"},
 }
@@ -71,14 +76,20 @@ func TestSuites(t *testing.T) {
 		t.Skip("needs tclsh, and REDIS86 with a redis-server of test/compat/redis86.sh")
 	}
 	dir := prepare(t, source)
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Shards: 4, Args: []string{"--enable-flush"}})
-	host, port, err := net.SplitHostPort(c.Addrs()[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	options := cluster.Options{Nodes: 1, Shards: 4, Args: []string{"--enable-flush"}}
+	shared := cluster.Start(t, options)
 	known := readKnown(t)
 	for _, name := range names {
 		t.Run(filepath.Base(name), func(t *testing.T) {
+			c := shared
+			if own := options; name == scripting {
+				own.Args = []string{"--enable-flush", "--default-db=1"}
+				c = cluster.Start(t, own)
+			}
+			host, port, err := net.SplitHostPort(c.Addrs()[0])
+			if err != nil {
+				t.Fatal(err)
+			}
 			cmd := exec.Command(tclsh, "tests/test_helper.tcl", "--host", host, "--port", port, "--single", name,
 				"--singledb", "--durable", "--ignore-encoding", "--no-latency", "--tags", "-needs:debug -needs:repl -needs:save -slow")
 			for _, test := range skipped[name] {
