@@ -36,6 +36,7 @@ nav:
   - How-to:
       - how-to/applications.md
       - how-to/clients.md
+      - how-to/frameworks.md
       - how-to/go-tests.md
       - how-to/load.md
       - how-to/retention.md
