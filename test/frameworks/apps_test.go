@@ -28,12 +28,12 @@ var (
 	celery = app{
 		name: "celery", producer: []string{python, "celery_jobs.py"},
 		worker:  []string{python, "-m", "celery", "-A", "celery_jobs", "worker", "--concurrency", "2"},
-		workers: 1, retries: true, patience: 130 * time.Second, // it looks for dropped jobs every 100 s
+		workers: 1, retries: true, patience: time.Minute,
 	}
 	rq = app{
 		name: "rq", producer: []string{python, "rq_jobs.py"},
 		worker:  []string{"sh", "-c", `exec rq worker --with-scheduler --url "$REDIS_URL"`},
-		workers: 2, retries: true, patience: 80 * time.Second, // the lock of a dead scheduler lasts 61 s
+		workers: 2, retries: true, patience: 65 * time.Second, // the lock of a dead scheduler lasts 61 s
 	}
 	sidekiq = app{
 		name: "sidekiq", producer: []string{"ruby", "sidekiq_jobs.rb"},

@@ -115,7 +115,7 @@ func TestLostJobs(t *testing.T) {
 				s := startRedisPair(t)
 				r := newRun(t, a, "redis://"+s.front.addr+"/1")
 				r.failOver(s, *failovers, isolated)
-				t.Log(r.finish())
+				t.Log(r.salvage())
 			})
 			t.Run(a.name+"-"+fault+"-millrace", func(t *testing.T) {
 				t.Parallel()
@@ -123,7 +123,7 @@ func TestLostJobs(t *testing.T) {
 				s.front = startRelay(t, s.Nodes[0].Addr.Client)
 				r := newRun(t, a, s.url(1))
 				r.failOver(s, *failovers, isolated)
-				y := r.finish()
+				y := r.salvage()
 				if t.Log(y); a.name == laravel.name && len(y.lost) > 0 {
 					t.Errorf("these jobs never ran: %v", y.lost)
 				}

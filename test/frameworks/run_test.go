@@ -32,7 +32,8 @@ type run struct {
 	dir string // RUNS
 	log *os.File
 
-	exits atomic.Int64 // of workers
+	stopWorkers func()
+	exits       atomic.Int64 // of workers
 
 	jobs    io.Writer   // the producer's input
 	answers chan string // its output; closed at its end
@@ -74,9 +75,10 @@ func (r *run) command(ctx context.Context, argv ...string) *exec.Cmd {
 
 // startWorkers starts the workers. Like a supervisor, it starts one again that has exited.
 func (r *run) startWorkers() {
-	ctx := r.t.Context()
+	ctx, cancel := context.WithCancel(r.t.Context())
 	var supervisors sync.WaitGroup
-	r.t.Cleanup(supervisors.Wait)
+	r.stopWorkers = func() { cancel(); supervisors.Wait() }
+	r.t.Cleanup(r.stopWorkers)
 	for range r.app.workers {
 		supervisors.Go(func() {
 			for ctx.Err() == nil {
@@ -205,6 +207,17 @@ func (r *run) finish() tally {
 		}
 	}
 	return y
+}
+
+// salvage is finish, and then gives missing jobs a second chance with new workers. Otherwise jobs that are only stuck
+// would count as lost: RQ restarts its scheduler after ten minutes, and Celery looks for dropped jobs every 100 s.
+func (r *run) salvage() tally {
+	if y := r.finish(); len(y.lost) == 0 {
+		return y
+	}
+	r.stopWorkers()
+	r.startWorkers()
+	return r.finish()
 }
 
 func (r *run) count() tally {
