@@ -212,3 +212,10 @@ groups:
         annotations:
           summary: "Entries became dead letters."
           runbook_url: docs/reference/problems.md#dead-letters
+      - alert: MillraceScriptsOverBudget
+        expr: max by (job) (increase(millrace_scripts_over_budget_total[10m])) > 0
+        for: 0s
+        labels: {severity: warning, code: scripts-over-budget}
+        annotations:
+          summary: "Scripts were undone, because they had spent their budget."
+          runbook_url: docs/reference/problems.md#scripts-over-budget
