@@ -64,6 +64,9 @@ func TestTableAgainstRedis(t *testing.T) {
 		if len(info.Elems) < 7 {
 			continue // newer than this Redis, or internal
 		}
+		if stream.Publishes(&c.Command) {
+			continue // a write only here; test/compat/diff compares what COMMAND INFO shows of it
+		}
 		compared++
 		if got := info.Elems[1].Int; got != int64(c.Arity) && !newerArity[c.Name] {
 			t.Errorf("%s: arity %d, in Redis %d", c.Name, c.Arity, got)

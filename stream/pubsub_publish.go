@@ -47,7 +47,7 @@ func publishCommand(name, usage, since, complexity string, sharded bool) Command
 			Complexity: complexity,
 			Check:      checkPublish,
 		},
-		Work: Work{Fixed: 1},
+		Work: Work{Fixed: 10}, // it touches no key; these are the operations of any call
 		Run:  func(tx *Tx, argv [][]byte) (resp.Value, error) { return runPublish(tx, argv, sharded) },
 	}
 }
