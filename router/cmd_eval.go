@@ -39,6 +39,11 @@ func callLine(usage, since, summary string, run handler) line {
 // runsScript reports whether cmd is EVAL, EVALSHA or one of their _RO forms.
 func runsScript(cmd *command.Command) bool { return strings.HasPrefix(cmd.Name, "eval") }
 
+// managesScripts reports whether cmd reads or changes the scripts that a shard keeps.
+func managesScripts(cmd *command.Command) bool {
+	return cmd.Name == "script|load" || cmd.Name == "script|exists" || cmd.Name == "script|flush"
+}
+
 // mayWrite reports whether a command may change data. As in Redis, the commands of scripts lack the flag.
 func mayWrite(cmd *command.Command) bool {
 	switch cmd.Name {
@@ -120,10 +125,10 @@ func (c *conn) sealScript(q *request, it *queued) {
 	}
 	var argv [][]byte
 	kind := call.Write
-	switch name := it.cmd.Name; {
+	switch {
 	case runsScript(it.cmd):
 		argv, it.denied = c.scriptCall(it.cmd, it.argv)
-	case q.db != 0 && (name == "script|load" || name == "script|exists" || name == "script|flush"):
+	case managesScripts(it.cmd) && !c.r.beforeScripts():
 		argv, kind, it.denied = c.r.storeCall(it.cmd, it.argv)
 	default:
 		return

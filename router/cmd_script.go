@@ -155,8 +155,6 @@ func (c *conn) askScriptShards(q *request, argv [][]byte, build func(*request) [
 	var calls []subcall
 	switch {
 	case refusal != "":
-	case q.inExec:
-		refusal = "ERR In database 0, " + wordOf(q.cmd) + " goes to all shards and is not allowed in a transaction"
 	case q.db != 0:
 		calls = make([]subcall, 1)
 		calls[0].shard, refusal = c.r.locateSlot(q.db.Slot())

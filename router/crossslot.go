@@ -53,7 +53,7 @@ func (r *Router) refuseSlots(queue []queued, watched []watchedKey) string {
 // confining returns the first command that confines a transaction to one slot, or "".
 func confining(queue []queued) string {
 	for _, it := range queue {
-		if runsScript(it.cmd) || stream.Publishes(it.cmd) || !stream.MaySpanSlots(it.cmd, it.argv) && len(it.cmd.KeyIndexes(it.argv)) > 0 {
+		if runsScript(it.cmd) || managesScripts(it.cmd) || stream.Publishes(it.cmd) || !stream.MaySpanSlots(it.cmd, it.argv) && len(it.cmd.KeyIndexes(it.argv)) > 0 {
 			return wordOf(it.cmd)
 		}
 	}

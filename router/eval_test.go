@@ -76,7 +76,9 @@ func TestEvalInTransactions(t *testing.T) {
 	c.wantExec(`[+OK, :6, +PONG, :7, -ERR Number of keys can't be negative]`, "SET "+b+" 5", incr, "PING", "EVAL return(7) 0", "EVAL return(7) -1")
 	c.wantExec("[:7]", "EVAL return(7) 0")
 	c.wantExec("-"+textConfined("EVAL"), "XADD "+a+" 1-1 f v", "XADD "+g.cl.key(1, 1)+" 1-1 f v", "EVAL return(7) 0")
-	c.wantExec("[-ERR In database 0, SCRIPT LOAD goes to all shards and is not allowed in a transaction]", "SCRIPT LOAD return(8)")
+	sha := shaOf("return(8)")
+	c.wantExec(`["`+sha+`", [:1], :8, +OK, [:0]]`, "SCRIPT LOAD return(8)", "SCRIPT EXISTS "+sha, "EVALSHA "+sha+" 0", "SCRIPT FLUSH", "SCRIPT EXISTS "+sha)
+	c.wantExec("[[:0]]", "SCRIPT EXISTS "+sha)
 
 	c.want("WATCH "+b, "+OK")
 	c.wantExec("[:7, :7]", "EVAL return(7) 0", incr)

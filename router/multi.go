@@ -338,7 +338,7 @@ func (r *Router) slotOf(db database.Number, queue []queued, watched []watchedKey
 
 // slotWithoutKeys returns the slot of a transaction that has no keys: that of its scripts, or else of its first PUBLISH.
 func slotWithoutKeys(db database.Number, queue []queued) (slot uint16, ok bool) {
-	if slices.ContainsFunc(queue, func(it queued) bool { return runsScript(it.cmd) }) {
+	if slices.ContainsFunc(queue, func(it queued) bool { return runsScript(it.cmd) || managesScripts(it.cmd) }) {
 		return keylessSlotOf(db), true
 	}
 	if i := slices.IndexFunc(queue, func(it queued) bool { return stream.Publishes(it.cmd) }); i >= 0 {

@@ -132,11 +132,11 @@ func printScriptValue(tagged, value []byte) (string, error) {
 		return fmt.Sprintf("%q", value), nil
 	}
 	d, err := decodeDirectory(value)
-	text := fmt.Sprintf("scripts=%d", len(d))
+	text := fmt.Appendf(nil, "scripts=%d", len(d))
 	for _, s := range d {
-		text += fmt.Sprintf("; %x size=%d loaded=%t", s.sha, s.size, s.loaded)
+		text = fmt.Appendf(text, "; %x size=%d loaded=%t", s.sha, s.size, s.loaded)
 	}
-	return text, err
+	return string(text), err
 }
 
 // scriptsCheck compares the scripts of a shard with their directory, which comes first.

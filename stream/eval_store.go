@@ -126,7 +126,7 @@ func (tx *Tx) storedFromSource(source []byte) (*lua.Script, *resp.Value, error) 
 func (tx *Tx) storeScript(source []byte, load bool) (*lua.Script, *resp.Value, error) {
 	sha := shaOf(source)
 	old, known, err := tx.kv.Get(sourceKey(tx.firstSlot, sha))
-	cost := 4 * len(source) / readUnit // for the SHA-1
+	cost := 4 * len(source) / readUnit           // for the SHA-1
 	if !known || string(old) != string(source) { // two scripts can have one SHA-1; the older one keeps it
 		cost += lua.CompileCost(min(len(source), lua.MaxScriptBytes))
 	}

@@ -38,7 +38,7 @@ func TestGopherComputesWrongResults(t *testing.T) {
 		"local a,b=1,2 a,b=b,a return a..b":                                    "21",
 		"local function f(a,b) a,b=b,a+b return a..b end return f(1,2)":        "23",
 		"local x=1 local function f() x=x+1 end pcall(error) f() return x..''": "2",
-		"return '010'+0 ..''":                                                  "10",
+		"return '010'+0 ..''": "10",
 	} {
 		if ours, err := run(src, &testHost{budget: testBudget}); err != nil || string(ours.Str) != want {
 			t.Errorf("%s: %v, %v; want %s", src, ours, err, want)
