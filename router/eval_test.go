@@ -87,7 +87,7 @@ func TestEvalInTransactions(t *testing.T) {
 	c.wantExec("nilarray", incr)
 
 	c.want("SELECT 2", "+OK")
-	sha := shaOf("return(8)")
+	sha = shaOf("return(8)")
 	c.wantExec(`["`+sha+`", [:1], :8, +OK, [:0]]`, "SCRIPT LOAD return(8)", "SCRIPT EXISTS "+sha, "EVALSHA "+sha+" 0", "SCRIPT FLUSH", "SCRIPT EXISTS "+sha)
 	c.want("WATCH k", "+OK")
 	c.wantExec("[+OK]", "EVAL "+scriptPcall+" 0 SET k 1")
