@@ -97,6 +97,7 @@ nav:
           - design/raft.md
           - design/batching.md
           - design/reads.md
+          - design/pops.md
           - design/storage.md
           - design/keyspace.md
           - design/sets.md
