@@ -25,7 +25,7 @@ type Config struct {
 	Shards func() []uint32
 	// Informants returns the nodes that may know the leader of a shard, and none if the map lacks the shard.
 	Informants func(shard uint32) []string
-	// Pace is called after every few megabytes that were pushed. It may wait for the subscribers to catch up.
+	// Pace is called after every few megabytes that were pushed. It may wait for the subscribers to catch up, which holds only deliveries.
 	Pace func()
 	// SubscriberBytes bounds the memory of one subscriber's subscriptions.
 	SubscriberBytes int
@@ -122,6 +122,8 @@ type Hub struct {
 	cfg     Config
 	running sync.WaitGroup // the goroutines of followers
 
+	delivering sync.Mutex // is held during a delivery, also in its pauses, and is taken before mu
+
 	mu        sync.Mutex
 	topics    [kinds]map[string]*topic // guarded by mu, as all below
 	active    map[*Subscriber]struct{} // those with a subscription
@@ -138,8 +140,15 @@ func New(cfg Config) *Hub {
 	for k := range h.topics {
 		h.topics[k] = make(map[string]*topic)
 	}
-	h.fanOut = fanOut{topics: &h.topics, pace: cfg.Pace}
+	h.fanOut = fanOut{topics: &h.topics, pause: h.pause, drop: h.drop}
 	return h
+}
+
+// pause lets a delivery wait for its subscribers, and others use the hub meanwhile. h.mu is held.
+func (h *Hub) pause() {
+	h.mu.Unlock()
+	defer h.mu.Lock()
+	h.cfg.Pace()
 }
 
 // Close stops following the shards, and waits for the goroutines that did.
@@ -216,6 +225,7 @@ func (h *Hub) add(s *Subscriber, k Kind, name []byte) {
 }
 
 func (h *Hub) remove(s *Subscriber, t *topic) {
+	s.flush()
 	delete(s.topics[t.kind], string(t.name))
 	if delete(t.subscribers, s); len(t.subscribers) == 0 {
 		delete(h.topics[t.kind], string(t.name))
@@ -277,6 +287,7 @@ func (h *Hub) SetProto(s *Subscriber, proto uint8, ack func()) {
 	if s != nil {
 		h.mu.Lock()
 		defer h.mu.Unlock()
+		s.flush()
 		s.proto = proto
 	}
 	ack()
@@ -303,9 +314,11 @@ func (h *Hub) Holds(s *Subscriber, matches func(k Kind, name []byte) bool) bool 
 func (h *Hub) Receivers(channel []byte, sharded bool) (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, t := range h.fanOut.match(channel, sharded) {
-		n += len(t.subscribers)
-	}
+	h.fanOut.match(channel, sharded, func(t *topic, decided bool) {
+		if decided {
+			n += len(t.subscribers)
+		}
+	})
 	return n
 }
 
@@ -372,7 +385,7 @@ func (h *Hub) startFollowing() {
 func (h *Hub) stopFollowing() {
 	if h.follower != nil {
 		h.follower.stop()
-		h.follower = nil
+		h.follower, h.fanOut.stopped = nil, true
 	}
 }
 
@@ -415,6 +428,8 @@ func batchPause(woken, bytes int) time.Duration {
 // take delivers the messages of a page. It returns how many subscribers got some, and whether the shard is to be followed
 // further. first is true for the page that only tells the index, and child is that of the page.
 func (h *Hub) take(f *follower, first bool, child uint32, messages []feed.Message) (woken int, more bool) {
+	h.delivering.Lock()
+	defer h.delivering.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.follower != f {
@@ -424,7 +439,9 @@ func (h *Hub) take(f *follower, first bool, child uint32, messages []feed.Messag
 		h.stopFollowing()
 		return 0, false
 	}
-	woken = h.fanOut.deliver(messages)
+	if woken = h.fanOut.deliver(messages); h.follower != f {
+		return 0, false
+	}
 	if child != 0 {
 		after := uint64(feed.ChildStart)
 		if first {
@@ -453,8 +470,13 @@ func (h *Hub) fail(f *follower, shard uint32, err error) {
 		h.cfg.Log.Warn("subscribers closed: they would miss messages", "shard", shard, "subscribers", len(h.active), "error", err)
 	}
 	for s := range h.active {
-		h.dropped++
-		s.sink.Close() // first, so that the connection never goes on without its subscriptions
-		h.removeAll(s)
+		h.drop(s)
 	}
+}
+
+// drop closes a subscriber that might miss a message. h.mu is held.
+func (h *Hub) drop(s *Subscriber) {
+	h.dropped++
+	s.sink.Close() // first, so that the connection never goes on without its subscriptions
+	h.removeAll(s)
 }
