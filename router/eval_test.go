@@ -75,7 +75,7 @@ func TestEvalInTransactions(t *testing.T) {
 	incr := "EVAL " + scriptIncr + " 1 " + b
 	c.wantExec(`[+OK, :6, +PONG, :7, -ERR Number of keys can't be negative]`, "SET "+b+" 5", incr, "PING", "EVAL return(7) 0", "EVAL return(7) -1")
 	c.wantExec("[:7]", "EVAL return(7) 0")
-	c.wantExec("-"+textConfined("EVAL"), "XADD "+a+" 1-1 f v", "XADD "+g.cl.key(1, 1)+" 1-1 f v", "EVAL return(7) 0")
+	c.wantExec("-"+textConfined("EVAL")+textUseDatabase, "XADD "+a+" 1-1 f v", "XADD "+g.cl.key(1, 1)+" 1-1 f v", "EVAL return(7) 0")
 	sha := shaOf("return(8)")
 	c.wantExec(`["`+sha+`", [:1], :8, +OK, [:0]]`, "SCRIPT LOAD return(8)", "SCRIPT EXISTS "+sha, "EVALSHA "+sha+" 0", "SCRIPT FLUSH", "SCRIPT EXISTS "+sha)
 	c.wantExec("[[:0]]", "SCRIPT EXISTS "+sha)
@@ -183,4 +183,14 @@ func TestMayWrite(t *testing.T) {
 			t.Errorf("%s: a read-only console and CLIENT PAUSE WRITE must stop it: %t", line, want)
 		}
 	}
+}
+
+// A script that fails keeps its writes, so it is not done again behind a redirected command.
+func TestFailedScriptRunsOnce(t *testing.T) {
+	c := newPartRig(t, nil).dial()
+	c.sendWhole("XADD orders * k a", "EVAL redis.call('incr',KEYS[2])return(redis.call('xlen',KEYS[1])) 2 orders {orders}n")
+	if add, script := c.recv(), c.recv(); add != "-"+textOvertaken || script[0] != '-' {
+		t.Errorf("XADD answers %s, and the script %s", add, script)
+	}
+	c.want("GET {orders}n", `"1"`)
 }

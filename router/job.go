@@ -64,6 +64,7 @@ func (j *job) Complete(res call.Result) {
 	case res.Err != nil:
 		p.finish(q, errorReply(errorText(j.Kind, res.Err)))
 	default:
+		q.fromShard = true
 		p.finish(q, res.Reply)
 	}
 }

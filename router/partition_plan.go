@@ -103,6 +103,8 @@ func (j *job) wrote() bool {
 		answer = j.req.parts[j.part]
 	} else if j.req.redirected() {
 		return false
+	} else if j.req.scriptReplied() && mayWrite(j.req.cmd) {
+		return true
 	}
 	failed := failure(call.Write, answer)
 	return failed == nil || bytes.HasPrefix(failed, []byte("-INDOUBT "))

@@ -45,6 +45,8 @@ type request struct {
 	parked  bool           // guarded by c.pipe.mu
 	failed  bool           // the reply is an error
 	last    bool           // close the connection once the reply is sent
+	// fromShard: its one job has ended with a reply, and not with an error of the call. Guarded as done.
+	fromShard bool
 
 	// again takes the place of the command's handler if the request has to be done again; see rerouter.
 	again func(fresh *request)
@@ -75,6 +77,10 @@ func (q *request) run(reply func() []byte) (out []byte) {
 func (q *request) writes() bool {
 	return q.job.Kind == call.Write || q.cmd != nil && kindOf(q.cmd) == call.Write
 }
+
+// scriptReplied reports whether the reply may be a script's own. Then an error does not say that nothing was done:
+// the script chooses its words, and keeps the writes that it made before.
+func (q *request) scriptReplied() bool { return q.fromShard && q.cmd != nil && runsScript(q.cmd) }
 
 // tooLarge returns the error that takes the place of a reply beyond the output limit. ERR would
 // say of a write that nothing was done.
