@@ -64,7 +64,7 @@ func runConfigGet(c *conn, q *request, argv [][]byte) {
 	for i := range parameters {
 		p := &parameters[i]
 		if as, ok := asked(p.name); ok {
-			out = append(out, as, resp.BulkString(p.get(c.r)))
+			out = append(out, as, resp.BulkString(c.valueOf(p)))
 		}
 	}
 	isAsked := func(name string) bool {
@@ -98,6 +98,14 @@ func runConfigGet(c *conn, q *request, argv [][]byte) {
 		}
 		return encode(resp.Map(out...), q.proto)
 	})
+}
+
+// valueOf returns the value of a parameter as the connection sees it. A numbered database looks like a standalone Redis.
+func (c *conn) valueOf(p *parameter) string {
+	if p.name == "cluster-enabled" && c.session.db != 0 {
+		return "no"
+	}
+	return p.get(c.r)
 }
 
 const textConfigInExec = "ERR CONFIG asks the shards for the stream-* parameters, which is not allowed in a transaction"

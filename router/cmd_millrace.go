@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"strconv"
 
 	"millrace/acl"
 	"millrace/command"
@@ -84,9 +85,11 @@ func (r *Router) Readable(user string) func(key []byte) bool {
 		argv[1] = name
 		return u.Unlimited() || u.Check(xrange, argv).Reason == acl.Allowed
 	}
-	selects := u != nil && u.Check(r.table["select"], [][]byte{[]byte("SELECT"), []byte("1")}).Reason == acl.Allowed
+	selects := func(db database.Number) bool {
+		return u.Check(r.table["select"], [][]byte{[]byte("SELECT"), strconv.AppendInt(nil, int64(db), 10)}).Reason == acl.Allowed
+	}
 	return func(key []byte) bool {
 		db := database.Of(key)
-		return u != nil && (reads(key) || db != 0 && (selects || db == r.defaultDB) && reads(db.Name(key)))
+		return u != nil && (reads(key) || db != 0 && (db == r.defaultDB || selects(db)) && reads(db.Name(key)))
 	}
 }

@@ -90,6 +90,8 @@ func runFlush(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, refusal)
 	case inSteps:
 		c.serially(q, func() []byte { return q.flushDatabase(calls) })
+	case q.cmd.Name == "flushdb":
+		c.serially(q, func() []byte { return q.flushOnlyDatabase(calls) })
 	default:
 		c.spread(q, call.Write, calls, buildOK)
 	}

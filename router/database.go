@@ -27,6 +27,7 @@ const (
 	textSelectInMulti = "ERR SELECT cannot change the database in a transaction"
 	textNoCluster     = "ERR This instance has cluster support disabled"
 	textNoPartitions  = "ERR A numbered database is one slot, and has no partitioned streams: use database 0"
+	textLevelBehind   = "TRYAGAIN This node has yet to hear of the cluster's upgrade. The command was not done."
 	// textUseDatabase ends a CROSSSLOT refusal.
 	textUseDatabase = ". Any keys may be combined in the databases 1 to 15, such as redis://HOST:PORT/1"
 )
@@ -149,7 +150,7 @@ var clusterErrors = [][]byte{[]byte("-CLUSTERDOWN "), []byte("-TRYAGAIN "), []by
 // hangsUp reports whether the connection is closed in place of a reply. The clients of a standalone Redis take these
 // errors for fatal, but connect again after a close. They know that a command without a reply may have been done.
 func (q *request) hangsUp(reply []byte) bool {
-	return q.db != 0 && slices.ContainsFunc(clusterErrors, func(word []byte) bool { return bytes.HasPrefix(reply, word) })
+	return q.db != 0 && !q.scriptReplied() && slices.ContainsFunc(clusterErrors, func(word []byte) bool { return bytes.HasPrefix(reply, word) })
 }
 
 // flushDatabase runs a FLUSHDB in the writer. calls has the first _FLUSHDB of each shard. The shards take their steps together.
@@ -180,6 +181,29 @@ func (q *request) flushDatabase(calls []subcall) []byte {
 	return encode(resp.OK, q.proto)
 }
 
+// flushOnlyDatabase runs a FLUSHDB in the writer of a node that knows of no numbered databases. calls has the _FLUSH of each shard,
+// which would remove those too. So it first asks whether they have keys: other nodes may have heard of the upgrade earlier.
+func (q *request) flushOnlyDatabase(calls []subcall) []byte {
+	asks, jobs := make([]*serialJob, len(calls)), make([]*serialJob, len(calls))
+	for i, sub := range calls {
+		asks[i] = q.serialJob(sub.shard, call.Read, [][]byte{[]byte("_KEYSPACE")})
+		jobs[i] = q.serialJob(sub.shard, call.Write, sub.argv)
+	}
+	if failed := q.gather(asks, forever); failed != nil {
+		return failed
+	}
+	if counts := countsIn(asks); slices.ContainsFunc(counts[1:], func(c stream.KeyCount) bool { return c.Keys > 0 }) {
+		return errorReply(textLevelBehind)
+	}
+	if !q.c.pipe.await(jobs, forever) {
+		return nobody
+	}
+	if failed := firstFailure(jobs); failed != nil {
+		return failedStep(failed, slices.ContainsFunc(jobs, func(j *serialJob) bool { return bytes.HasPrefix(j.res.Reply, []byte("+")) }))
+	}
+	return encode(resp.OK, q.proto)
+}
+
 // KeyspaceInfo returns the fields of INFO keyspace: one for each database that has keys.
 func KeyspaceInfo(counts *stream.KeyCounts) (fields []InfoField) {
 	for n, c := range counts {
@@ -200,13 +224,18 @@ func (q *request) wholeKeyspace() infoFields {
 	if !q.c.pipe.await(jobs, q.c.r.now()+int64(catchUpTime)) {
 		return nil
 	}
+	return KeyspaceInfo(countsIn(jobs))
+}
+
+// countsIn adds up the answers to _KEYSPACE.
+func countsIn(jobs []*serialJob) *stream.KeyCounts {
 	var counts stream.KeyCounts
 	for _, j := range jobs {
 		if v, _, err := resp.ParseValue(j.res.Reply); err == nil {
 			counts.Add(v)
 		}
 	}
-	return KeyspaceInfo(&counts)
+	return &counts
 }
 
 // mode returns what HELLO and INFO call the server that the connection sees.

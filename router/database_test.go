@@ -1,6 +1,7 @@
 package router
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -112,14 +113,16 @@ func TestDatabaseLooksStandalone(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.DefaultDB, cfg.KeyspaceScope = 7, "node" })
 	monitor, c := g.dial(), g.dial()
 	standalone := []string{`HELLO => ~"mode", "standalone"`, "INFO => ~redis_mode:standalone", "INFO cluster => ~cluster_enabled:0", "CLIENT INFO => ~ db=7 ",
-		"CLUSTER SLOTS => -" + textNoCluster, "READONLY => -" + textNoCluster, `ROLE => ["master", :0, []]`, "DBSIZE => :1"}
+		"CLUSTER SLOTS => -" + textNoCluster, "READONLY => -" + textNoCluster, `ROLE => ["master", :0, []]`, "DBSIZE => :1",
+		`CONFIG GET cluster-enabled => ["cluster-enabled", "no"]`}
 	monitor.want("MONITOR", "+OK")
 	c.want("SET k v", "+OK")
 	if line := monitor.recv(); !strings.Contains(line, " [7 ") || !strings.HasSuffix(line, `"SET" "k" "v"`) {
 		t.Errorf("MONITOR shows %s", line)
 	}
 	c.wantAll(standalone...)
-	c.wantAll("SELECT 0 => +OK", `HELLO => ~"mode", "cluster"`, "INFO => ~cluster_enabled:1", "CLIENT INFO => ~ db=0 ", "GET k => nil", "RESET => +RESET")
+	c.wantAll("SELECT 0 => +OK", `CONFIG GET cluster-enabled => ~"yes"`, `HELLO => ~"mode", "cluster"`,
+		"INFO => ~cluster_enabled:1", "CLIENT INFO => ~ db=0 ", "GET k => nil", "RESET => +RESET")
 	c.wantAll(standalone...)
 }
 
@@ -170,4 +173,27 @@ func TestDatabaseAfterSplit(t *testing.T) {
 		t.Errorf("DBSIZE: %s", got)
 	}
 	g.dial().want("DBSIZE", ":0")
+}
+
+// A client would repeat the script after a close, although it was done.
+func TestDatabasePassesErrorsOfScripts(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c := g.dialDatabase("1")
+	const eval = `EVAL redis.call('incr','n')return(redis.error_reply(ARGV[1]..'\32busy')) 0 `
+	c.wantAll(eval+"TRYAGAIN => -TRYAGAIN busy", eval+"INDOUBT => -INDOUBT busy", `GET n => "2"`)
+	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrInDoubt} })
+	c.send(eval + "TRYAGAIN")
+	c.ended()
+}
+
+func TestReadableTestsTheDatabaseOfTheKey(t *testing.T) {
+	g := newRig(t, 1, nil)
+	for _, allowed := range []database.Number{1, 2} {
+		g.dial().want(fmt.Sprint("ACL SETUSER app reset on ~s +xrange +select|", allowed), "+OK")
+		for db := database.Number(1); db <= 3; db++ {
+			if got := g.r.Readable("app")(db.Key([]byte("s"))); got != (db == allowed) {
+				t.Errorf("with SELECT %d, a stream of database %d is readable: %t", allowed, db, got)
+			}
+		}
+	}
 }

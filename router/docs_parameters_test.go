@@ -19,7 +19,7 @@ var parameterNotes = map[string]string{
 	"bind":                       "The host of `--client-addr`.",
 	"client-output-buffer-limit": "Bytes of replies that may [wait for a client](../how-to/sizing.md#memory-of-clients).",
 	"client-query-buffer-limit":  "Bytes of commands that one client may have in flight.",
-	"cluster-enabled":            "`yes`, also on a single node.",
+	"cluster-enabled":            "`yes`, also on a single node; `no` in the databases 1 to 15.",
 	"daemonize":                  "`no`.",
 	"databases":                  "`16`.",
 	"dir":                        "The directory of `--data`.",

@@ -91,3 +91,12 @@ func TestOneDatabase(t *testing.T) {
 	c.want("SWAPDB x", "-ERR wrong number of arguments for 'swapdb' command")
 	c.want("MOVE a 1", "-ERR MOVE is not allowed in cluster mode")
 }
+
+func TestFlushDBOnNodeBehindTheUpgrade(t *testing.T) {
+	g := newRig(t, 2, func(cfg *Config) { cfg.EnableFlush, cfg.Level = true, func() uint8 { return 2 } })
+	c, one := g.dial(), startRig(t, g.cl, 1, nil).dialDatabase("1")
+	one.want("SET k v", "+OK")
+	c.wantAll("SET k v => +OK", "FLUSHDB => -"+textLevelBehind, `GET k => "v"`)
+	one.want("DEL k", ":1")
+	c.wantAll("FLUSHDB => +OK", "GET k => nil")
+}
