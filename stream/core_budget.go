@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"millrace/command"
+	"millrace/internal/level"
 	"millrace/internal/mutant"
 	"millrace/internal/partition"
 	"millrace/kv"
@@ -71,6 +72,15 @@ func (tx *Tx) stepRead(n int) error { return tx.step(n / readUnit) }
 // stepWrite takes the units for a value of n bytes that the command is about to write. The value may
 // be far larger than the words of the command: SETRANGE k 4194303 x writes 4 MiB.
 func (tx *Tx) stepWrite(n int) error { return tx.step(n / writeUnit) }
+
+// stepUnanswered takes n units for work that neither a reply nor a write pays for, as that before a refusal. Otherwise a
+// transaction or a script could repeat it for nothing. Below feature level 3 it is free.
+func (tx *Tx) stepUnanswered(n int) error {
+	if tx.Level < level.Three {
+		return nil
+	}
+	return tx.step(n)
+}
 
 // spendOn takes the units of a command that has answered reply.
 func (tx *Tx) spendOn(argv [][]byte, reply *resp.Value) bool {

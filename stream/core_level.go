@@ -1,6 +1,10 @@
 package stream
 
-import "millrace/internal/level"
+import (
+	"millrace/command"
+	"millrace/internal/level"
+	"millrace/resp"
+)
 
 // SetLevel sets the feature level of the record whose calls are applied next. A new State has the newest level.
 // The rules of a shard never go back: after one call at level 3, a record of level 2 follows the rules of level 3.
@@ -15,4 +19,18 @@ func (s *State) noteLevel(l uint8) {
 	if l >= level.Three && l > s.sys.level && s.sys.modified > 0 {
 		s.sys.level, s.sys.dirty = l, true
 	}
+}
+
+// errEarly refuses a call from a router that has heard of an upgrade before the leader has.
+var errEarly = resp.Err("TRYAGAIN The shard has yet to hear of the upgrade. The command was not done.")
+
+// needsLevelThree reports whether a command gets errEarly in a record below level 3. The internal commands of partitions,
+// intents and mirrors do not: their senders expect answers of their own.
+func needsLevelThree(words [][]byte) bool {
+	in := invoke(words)
+	c := in.cmd
+	if c == nil || c.Level < level.Three || in.db != 0 {
+		return in.db != 0
+	}
+	return !c.Is(command.Internal) || c.Group != "stream" && c.Group != "transactions" && !c.Is(command.Guard)
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/database"
 	"millrace/internal/level"
 )
 
@@ -21,4 +22,21 @@ func TestRulesNeverGoBack(t *testing.T) {
 			t.Errorf("after a record of level %d, RENAME to the stream's own dead letters answers %s", first, v.Str)
 		}
 	}
+}
+
+// A router may hear of an upgrade before the leader does.
+func TestEarlyCallsHaveNoEffect(t *testing.T) {
+	r := newRig(t)
+	r.state.SetLevel(2)
+	set := argvOf("SET", "k", "v")
+	for _, call := range [][][][]byte{
+		{database.Number(1).Wrap(argvOf("SET", "{millrace-db-1}k", "v"))},
+		{caller{rig: r}.words("redis.call('set', 'k', 'v')", "1 k")},
+		{set, argvOf("LPUSH", "{k}l", "v")},
+	} {
+		if v := r.apply(call...)[0]; !strings.HasPrefix(string(v.Str), "TRYAGAIN") {
+			t.Errorf("%s: %s", call, v.Str)
+		}
+	}
+	r.wantShown("_DBSIZE", ":0")
 }

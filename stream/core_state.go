@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync/atomic"
 
 	"millrace/command"
@@ -138,6 +139,9 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		keyBuf: s.tx.keyBuf, valueBuf: s.tx.valueBuf, unsettled: s.tx.unsettled[:0], loosened: s.tx.loosened[:0],
 		closedIter: s.tx.closedIter, searches: s.tx.searches[:0], ruled: s.tx.ruled[:0],
 	}
+	if active < level.Three && slices.ContainsFunc(cmds, needsLevelThree) {
+		return nil, &errEarly, nil
+	}
 	if !undoable && s.sys.tiered {
 		if undoable, err = s.tx.mayMiss(cmds[0]); err != nil {
 			return nil, nil, err
@@ -266,7 +270,9 @@ func (tx *Tx) runInvocation(in *invocation) (v resp.Value, ran bool, err error) 
 	if in.enveloped {
 		v = in.nameRoots(v)
 	}
-	tx.withoutPrefix(&v)
+	if tx.withoutPrefix(&v); v.IsErr() && c.Group == scriptGroup {
+		v = asClientError(v)
+	}
 	return v, true, nil
 }
 

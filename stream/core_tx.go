@@ -59,9 +59,10 @@ type Tx struct {
 
 	ofPart int // the number of the latest command that a _DELIVER has run, from 1; zero in other calls
 
-	hasScript bool        // whether the call has the budget of scripts; see Tx.allowScripts
-	inScript  bool        // whether a script runs the command
-	abort     *resp.Value // the refusal with which a script has the whole call undone; nil: none
+	hasScript bool            // whether the call has the budget of scripts; see Tx.allowScripts
+	inScript  bool            // whether a script runs the command
+	meter     *tombstoneMeter // nil before the first script
+	abort     *resp.Value     // the refusal with which a script has the whole call undone; nil: none
 
 	publishedBytes int // of the channels and messages of the call; see maxPublished
 

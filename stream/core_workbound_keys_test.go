@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/command"
+	"millrace/internal/database"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
 	"millrace/stream"
@@ -92,6 +93,10 @@ var keyWorkLines = map[string][]string{
 	"_expire":          {"_EXPIRE"},
 	"_flushdb":         {"SET {millrace-db-1}k v", "_FLUSHDB 0"},
 	"_flush":           {"_FLUSH"},
+	"_eval":            {"_EVAL while(1)do(redis.call)('hgetall','h')end 1 h {context}", "_EVAL while(1)do(redis.call)('zpopmin','z')end 1 z {context}"},
+	"_evalsha":         {"_EVALSHA {sha} 1 h {context}"},
+	"_scriptload":      {"_SCRIPTLOAD return(1)"},
+	"_scriptflush":     {"_SCRIPTFLUSH"},
 	"_mark":            {"_MARK 1 1"},
 	"_mirror":          {"_MIRROR m following mirrored: host:1 c"},
 	"_mirrored":        {"_MIRRORED s 1 0-0 1"},
@@ -169,6 +174,12 @@ func TestWorkOfKeys(t *testing.T) {
 					if string(argv[i]) == "{receipt}" {
 						argv[i] = r.do("_POP fedcba9876543210 BZPOPMIN z 0").Elems[0].Str
 					}
+					if string(argv[i]) == "{sha}" {
+						argv[i] = r.do("_SCRIPTLOAD while(1)do(redis.call)('hset','h','m1',1)end").Str
+					}
+					if string(argv[i]) == "{context}" {
+						argv[i] = stream.ScriptContext{}.Call(argv[:1], false)[1]
+					}
 					if string(argv[i]) == "{dump}" {
 						argv[i] = r.do("DUMP s").Str
 					}
@@ -220,7 +231,7 @@ func TestWorkOfReads(t *testing.T) {
 		{"SCAN 0 COUNT 1000000 TYPE zset", 20_800},
 		{"SCAN 0", 50},
 		{"_KEYS nothing* 100000", names + 1000},
-		{"_KEYS * 10000", 5}, // refused, because there are more names
+		{"_KEYS * 10000", 5 + database.Count}, // refused, because there are more names
 		{"_RANDOMKEY 123456789123", 2100},
 		{"_SLOTNAMES 15891 0 1000000", 10_100},
 		{"_SLOTCOUNT 15891 0 1000000", 10_100},
@@ -228,7 +239,8 @@ func TestWorkOfReads(t *testing.T) {
 		{"ZSCAN z 0 COUNT 1000000", 10_100},
 		{"MEMORY USAGE s SAMPLES 1000000", 40_000},
 		{"MEMORY USAGE h SAMPLES 1000000", 10_100},
-		{"DBSIZE", 5}, {"TTL s", 5}, {"TYPE s", 5}, {"EXISTS s h z", 5}, {"OBJECT ENCODING h", 5}, {"HLEN h", 5}, {"ZCARD z", 5},
+		{"DBSIZE", 5 + database.Count}, // the counts of the other databases are subtracted
+		{"TTL s", 5}, {"TYPE s", 5}, {"EXISTS s h z", 5}, {"OBJECT ENCODING h", 5}, {"HLEN h", 5}, {"ZCARD z", 5},
 	} {
 		line := strings.Replace(tc.line, "DBSIZE", "_DBSIZE", 1)
 		b := r.db.NewIndexedBatch()

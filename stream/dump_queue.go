@@ -79,6 +79,16 @@ func (tx *Tx) dropDeadLetter(h *Head, name []byte) error {
 	return tx.changeRetry(h, g, &p)
 }
 
+// filtersCost returns the units for the filters that restorableQueue compiles at most. s may be nil.
+func filtersCost(s *rdb.Stream) (units int) {
+	for i := 0; s != nil && i < len(s.Groups); i++ {
+		if p, _, _ := restoredPolicy(&s.Groups[i]); p.filter != "" {
+			units += filter.CompileCost(p.filter)
+		}
+	}
+	return min(units, maxCallCost)
+}
+
 // restorableQueue reports whether commands could have made the scheduled entries, the compaction and the retry policies of s.
 func restorableQueue(s *rdb.Stream) bool {
 	units := maxCallCost // for the compilation of filters: some hundred usual ones

@@ -128,6 +128,13 @@ func runRestore(tx *Tx, argv [][]byte) (resp.Value, error) {
 		own, _ := parseRules(s.Policy) // restorable has checked it
 		refusal, err = tx.refuseCompacted(name, string(s.Compact), &policy{own: own})
 	}
+	expired := expireAtMS != 0 && expireAtMS <= tx.NowMS
+	if err == nil && !tx.mirroring { // a mirror must be able to copy all that its source has taken
+		err = tx.stepUnanswered(filtersCost(v.Stream))
+	}
+	if err == nil && (refusal != nil || expired && v.String != nil) {
+		err = tx.stepUnanswered(max(v.Memory, len(argv[3])) / writeUnit)
+	}
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}
@@ -142,7 +149,7 @@ func runRestore(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	switch {
-	case expireAtMS != 0 && expireAtMS <= tx.NowMS:
+	case expired:
 		// The deadline has passed already, so the name is not created.
 	case v.List != nil:
 		err = tx.restoreList(name, v.List, expireAtMS)

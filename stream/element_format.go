@@ -460,7 +460,7 @@ func (tx *Tx) lookAhead(h *Head, words [][]byte, step int) (*resp.Value, error) 
 		}
 		if size += len(record); size > most {
 			if tx.batch != nil {
-				return &errLookBytes, it.Close()
+				return &errLookBytes, firstError(tx.stepUnanswered(size/readUnit), it.Close())
 			}
 			refusal, err := tx.tooLarge(&errLookBytes)
 			return refusal, firstError(err, it.Close())

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
@@ -19,10 +20,12 @@ var (
 	evalSHACmd = evalCommand("_evalsha", "Runs a stored script.")
 )
 
+const scriptGroup = "scripting"
+
 func evalCommand(name, summary string) Command {
 	return Command{
 		Command: command.Command{
-			Name: name, Arity: -4, Flags: command.Write | command.Internal | command.Large, Group: "scripting",
+			Name: name, Arity: -4, Flags: command.Write | command.Internal | command.Large, Group: scriptGroup,
 			Keys:    command.Keys{Count: 2, Every: 1, Access: "RW access update"},
 			Summary: summary, Level: level.Three,
 		},
@@ -84,7 +87,7 @@ func (tx *Tx) eval(argv [][]byte, find func(word []byte) (*lua.Script, *resp.Val
 	for i, key := range keys {
 		in.Keys[i] = tx.db.Name(key)
 	}
-	meter := &tombstoneMeter{Batch: tx.batch, tx: tx}
+	meter := tx.scriptBatch()
 	tx.inScript, tx.kv, tx.batch = true, meter, meter
 	v, err := host.run(script, in)
 	tx.inScript, tx.kv, tx.batch = false, meter.Batch, meter.Batch
@@ -97,6 +100,15 @@ func (tx *Tx) eval(argv [][]byte, find func(word []byte) (*lua.Script, *resp.Val
 		return errScriptRoom, nil
 	}
 	return v, err
+}
+
+// asClientError puts ERR before an error of a script that begins with "_". Nodes take such errors for messages to themselves:
+// after a redirect, the router would repeat a call that was done.
+func asClientError(v resp.Value) resp.Value {
+	if bytes.HasPrefix(v.Str, []byte("_")) {
+		v.Str = append([]byte("ERR "), v.Str...)
+	}
+	return v
 }
 
 // allowScripts raises the budget of the call to that of scripts. All scripts of an EXEC share it.

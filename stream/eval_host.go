@@ -6,6 +6,7 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
+	"millrace/internal/filter"
 	"millrace/internal/lua"
 	"millrace/kv"
 	"millrace/resp"
@@ -167,11 +168,27 @@ func (h *scriptHost) prepare(c *Command, argv [][]byte) ([][]byte, *resp.Value) 
 		}
 	}
 	if c.Check != nil {
+		if !h.tx.spend(checkCost(c, argv)) {
+			return nil, &errOverBudget
+		}
 		if e := c.Check(argv); e != nil && e.IsErr() {
 			return nil, e
 		}
 	}
 	return c.Resolved(argv), nil
+}
+
+// checkCost returns the units for the filter that the Check of a command compiles.
+func checkCost(c *Command, argv [][]byte) (units int) {
+	if c.Name != "xread" && c.Name != "xgroup|cfgset" {
+		return 0
+	}
+	for i, word := range argv[:len(argv)-1] {
+		if command.IsWord(word, "FILTER") {
+			units = max(units, filter.CompileCost(string(argv[i+1])))
+		}
+	}
+	return units
 }
 
 // lacksRoom reports whether a writing command ends the script, because the disks are too full for it.

@@ -63,7 +63,7 @@ var scriptFlushCmd = Command{
 }
 
 func scriptStoreCommand(name string, arity int, flags command.Flags, summary string) command.Command {
-	return command.Command{Name: name, Arity: arity, Flags: flags | command.Internal, Group: "scripting", Summary: summary, Level: level.Three}
+	return command.Command{Name: name, Arity: arity, Flags: flags | command.Internal, Group: scriptGroup, Summary: summary, Level: level.Three}
 }
 
 var (

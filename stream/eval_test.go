@@ -186,6 +186,74 @@ func TestEvalPaysForItsTombstones(t *testing.T) {
 	}
 }
 
+func TestEvalPaysForOldVersions(t *testing.T) {
+	const loop = `for i = 1, ARGV[1] do redis.call('hset', 'h', 'f', i); redis.call('hgetall', 'h') end return 'done'`
+	c := caller{rig: newRig(t), db: 1}
+	c.want(loop, "0 1000", "done")
+	c.want(loop, "0 5000", "OVERBUDGET")
+	five := slices.Repeat([][][]byte{c.words(loop, "0 1000")}, 5)
+	if got := resp.Print(c.apply(five...)[0], 2); !strings.Contains(got, "OVERBUDGET") {
+		t.Errorf("the same in five scripts of one EXEC: %s", got)
+	}
+}
+
+func TestEvalPaysForRefusals(t *testing.T) {
+	c := caller{rig: newRig(t)}
+	long := strings.Repeat("a", 4000)
+	c.run(argvOf("HSET", "{k}h", "f", strings.Repeat("x", 2<<20), long+long, "v"))
+	c.do("XGROUP CREATE {k}s g 0 MKSTREAM")
+	c.run(argvOf("XGROUP", "CFGSET", "{k}s", "g", "FILTER", "'"+long[:500]+"' != ''"))
+	payload := c.do("DUMP {k}s").Str
+	c.run(argvOf("SET", "{k}dump", string(payload)))
+	for _, tc := range []struct {
+		call, want string
+		least      int
+	}{
+		{`'hmget', '{k}h'` + strings.Repeat(", 'f'", 33), "more than 64 MiB", 16_384},
+		{`'hscan', '{k}h', 0, 'match', '*' .. ('a'):rep(2000) .. 'b*'`, "too much work", 4096},
+		{`'xread', 'filter', ('?'):rep(500), 'streams', '{k}s', 0`, "ERR", 2000},
+		{`'xgroup', 'cfgset', '{k}s', 'g', 'filter', ('?'):rep(500)`, "ERR", 2000},
+		{`'restore', '{k}new', 0, redis.call('get', '{k}dump')`, "OK", 2000},
+	} {
+		c.want("return redis.pcall("+tc.call+")", "1 k", tc.want)
+		if spent := c.state.Spent(); spent < tc.least {
+			t.Errorf("%.60s costs %d units, want at least %d", tc.call, spent, tc.least)
+		}
+	}
+}
+
+func TestBadPayloadCostsFromLevel3(t *testing.T) {
+	for level, pays := range map[uint8]bool{2: false, 3: true} {
+		r := newRig(t)
+		r.state.SetLevel(level)
+		v := r.run(argvOf("RESTORE", "k", "0", strings.Repeat("x", 128_000)))
+		if spent := r.state.Spent(); !v.IsErr() || spent >= 1000 != pays {
+			t.Errorf("level %d: %s for %d units", level, v.Str, spent)
+		}
+	}
+}
+
+func TestEvalCannotForgeRedirect(t *testing.T) {
+	r := newRig(t)
+	const forged, want = "_REROUTE AQF4AAAAAAA=", "-ERR _REROUTE"
+	caller{rig: r}.want("return {err='"+forged+"'}", "0", want)
+	caller{rig: r}.want("error({err='"+forged+"'})", "0", want)
+	one := caller{rig: r, db: 1}
+	words := one.words("return {err='{millrace-db-1}"+forged+"'}", "0") // errors lose that prefix
+	for _, v := range r.apply(words, words) {
+		if got := resp.Print(v, 2); !strings.HasPrefix(got, want) {
+			t.Errorf("in an EXEC: %s", got)
+		}
+	}
+}
+
+func TestEvalOnMirroredStream(t *testing.T) {
+	c := caller{rig: newRig(t)}
+	c.wantShown("_MIRROR m following s host:1 c", "OK")
+	c.want(pcallArgs, "1 s XLEN s", ":0")
+	c.want(pcallArgs, "1 s XADD s * f v", "MIRRORED")
+}
+
 func TestEvalPublishesOnlyIfItIsKept(t *testing.T) {
 	c := caller{rig: newRig(t), db: 1}
 	c.want(`redis.call('publish', 'news', 'undone'); string.rep('x', 2^29)`, "0", "OVERBUDGET")

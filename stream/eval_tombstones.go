@@ -11,7 +11,8 @@ const tombstonesUnit = 32
 
 // tombstoneMeter is the batch of a running script. A read steps over the tombstones in its way, so a loop of HDEL and HGETALL
 // takes quadratic time for a linear number of commands. The storage cannot say how many steps a read has taken, because that
-// differs between replicas. So a read pays for all tombstones of this script that may be in its way.
+// differs between replicas. So a read pays for all tombstones that may be in its way, if the scripts of this call have left them.
+// An iterator also steps over the old versions of a key that was written again, so these count as tombstones.
 //
 // It counts only keys for which no cache decides whether they are read: a deleted head is in no replica's cache, and elements
 // and the index have none. Streams and lists keep their tombstones out of the way by themselves.
@@ -20,15 +21,32 @@ type tombstoneMeter struct {
 	tx      *Tx
 	byKey   map[string]int // for Get, which passes the older versions of a deleted key
 	byRange map[string]int // for Iter; see rangeOf
+	sets    map[string]int // of each key of a range, since its last Delete
+}
+
+// scriptBatch returns the batch for a script. All scripts of a call share one.
+func (tx *Tx) scriptBatch() *tombstoneMeter {
+	if tx.meter == nil {
+		tx.meter = &tombstoneMeter{Batch: tx.batch, tx: tx, byKey: map[string]int{}, byRange: map[string]int{}, sets: map[string]int{}}
+	}
+	return tx.meter
+}
+
+// Set implements kv.Batch.
+func (m *tombstoneMeter) Set(key, value []byte) error {
+	if walk := rangeOf(key); walk != nil {
+		if m.sets[string(key)]++; m.sets[string(key)] > 1 {
+			m.byRange[string(walk)]++
+		}
+	}
+	return m.Batch.Set(key, value)
 }
 
 // Delete implements kv.Batch.
 func (m *tombstoneMeter) Delete(key []byte) error {
 	if walk, isHead := rangeOf(key), binary.BigEndian.Uint16(key[2:]) <= MaxKeyLen; isHead || walk != nil {
-		if m.byKey == nil {
-			m.byKey, m.byRange = make(map[string]int), make(map[string]int)
-		}
-		m.byKey[string(key)]++
+		m.byKey[string(key)] += max(m.sets[string(key)], 1)
+		delete(m.sets, string(key))
 		if walk != nil {
 			m.byRange[string(walk)]++
 		}

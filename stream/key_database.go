@@ -122,6 +122,9 @@ func (tx *Tx) eachNameOfDatabase(from place, f func(p place, name []byte, own bo
 			}
 			inUse = n
 		}
+		if tx.inScript && n != tx.db && !tx.spend(1) { // the script has paid only for its own names
+			return false, errOverspent
+		}
 		return f(p, name, n == tx.db)
 	})
 }

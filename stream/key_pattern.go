@@ -38,7 +38,7 @@ func (tx *Tx) match(pattern, s []byte) (ok bool, work int, err error) {
 		most, tooMuch = max(left, 0)*matchUnit, errOverspent
 	}
 	if ok, work = glob.MatchWithin(pattern, s, most); work > most {
-		return false, work, tooMuch
+		return false, work, firstError(tx.stepUnanswered(most/matchUnit), tooMuch)
 	}
 	return ok, work, tx.step(work / matchUnit)
 }

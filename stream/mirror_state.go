@@ -293,6 +293,9 @@ func (tx *Tx) refuseMirrored(c *Command, argv [][]byte) *resp.Value {
 	if c.Name == "_xstep" || c.Name == "_xapply" { // a change that has begun must end
 		return nil
 	}
+	if c.Group == scriptGroup { // the commands of a script come here one by one
+		return nil
+	}
 	if c.Name == "_flush" && slices.ContainsFunc(tx.state.mirrors, Mirror.holds) {
 		return &errFlushMirrored
 	}

@@ -116,10 +116,10 @@ func Decode(payload []byte, budget Budget) (Value, error) {
 		r.fail("%d bytes are left over", len(r.b))
 	}
 	if r.err != nil {
-		return Value{}, r.err
+		v = Value{}
 	}
-	v.Memory = budget.Left - r.budget.Left
-	return v, nil
+	v.Memory = budget.Left - r.budget.Left // also of a failure, for which the caller may charge
+	return v, r.err
 }
 
 func (r *reader) decode(kind byte) (v Value) {
