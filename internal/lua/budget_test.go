@@ -110,8 +110,8 @@ func TestBudgetEndsEveryScript(t *testing.T) {
 	}
 }
 
-// TestBudgetEndsAnywhere gives each example exactly its cost, and then less.
-func TestBudgetEndsAnywhere(t *testing.T) {
+// TestExamplesEndAtTheirCost gives each example exactly its cost, and then less.
+func TestExamplesEndAtTheirCost(t *testing.T) {
 	for _, path := range redisFiles(t) {
 		for _, e := range readExamples(t, path) {
 			full := &testHost{budget: testBudget}

@@ -64,8 +64,8 @@ func TestImportOfExport(t *testing.T) {
 	for _, dir := range []string{live, stored} {
 		_, from := startRedis(t, dir, "--sanitize-dump-payload", "yes")
 		do(t, r.target, "FLUSHALL")
-		r.run(0, `keys +15 `, from)
-		r.run(0, `equal +15 `, "verify", from)
+		r.run(0, `keys +16 `, from)
+		r.run(0, `equal +16 `, "verify", from)
 		got := r.contents()
 		for i := range min(len(got), len(want)) {
 			if got[i] != want[i] {
