@@ -150,7 +150,7 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 	}
 	if load.Scripts {
 		var err error
-		if e.scripts, err = e.newScriptLoad(ctx); err != nil {
+		if e.scripts, err = e.newScriptLoad(ctx, load.Recorded == 0); err != nil {
 			return nil, err
 		}
 	}

@@ -36,6 +36,10 @@ const (
 
 // scriptLoad has the clients of an era that run scripts.
 type scriptLoad struct {
+	// overspends is false in an era whose logs are replayed. A call that spends a whole budget ends its record, and the
+	// calls behind it stand in the log a second time. The replay cannot tell, because it runs only the recorded clients' calls.
+	overspends bool
+
 	era     *Era
 	sha     string // of scriptMove
 	tellers []*teller
@@ -69,11 +73,11 @@ func (l *ledger) check(moves, tokens, fresh int64) string {
 	return ""
 }
 
-func (e *Era) newScriptLoad(ctx context.Context) (*scriptLoad, error) {
+func (e *Era) newScriptLoad(ctx context.Context, overspends bool) (*scriptLoad, error) {
 	s := e.env.session(5, e.number)
 	defer s.drop()
 	loaded, err := e.ask(ctx, s, "SCRIPT", "LOAD", scriptMove)
-	l := &scriptLoad{era: e, sha: loaded.text()}
+	l := &scriptLoad{era: e, sha: loaded.text(), overspends: overspends}
 	for i := 0; i < len(e.env.Slots) && err == nil; i++ {
 		tag := "{" + e.env.name(fmt.Sprintf("bank-%d-%d", e.number, i), e.env.Slots[i]) + "}"
 		t := &teller{keys: []string{tag + "a", tag + "b", tag + "moves"}}
@@ -99,7 +103,7 @@ func (l *scriptLoad) move(ctx context.Context, s *session, t *teller) {
 	defer s.drop()
 	for c := s.get(ctx); c != nil; c = s.get(ctx) {
 		words := t.call("EVALSHA", l.sha, "teller")
-		overspends := s.rng.IntN(overspendEvery) == 0
+		overspends := l.overspends && s.rng.IntN(overspendEvery) == 0
 		if overspends {
 			words = append(words, "overspend")
 		}
