@@ -11,7 +11,7 @@ errors:
   "EXECABORT": "The transaction was discarded, because a command in it was refused or it needs too much work."
   "FENCED": "The XADD lacks the current [fence](commands.md#appends-with-conditions) of the stream: another writer has taken over."
   "FULL": "The stream has reached its `FULL-BYTES`, or its limit of scheduled entries; or a shard keeps as many loaded scripts as it may."
-  "INDOUBT": "The write may have been done, or may be done yet. The server never repeats it, except for a blocked XREADGROUP. That one also gets INDOUBT from CLIENT UNBLOCK if it has lost a leader while it waited."
+  "INDOUBT": "The write may have been done, or may be done yet. The server never repeats it, except for a blocking pop or a blocked XREADGROUP. The latter also gets INDOUBT from CLIENT UNBLOCK if it has lost a leader while it waited."
   "MIRRORED": "A [mirror](../how-to/mirrors.md) writes this key, so clients may only read it."
   "NOAUTH": "The client has to log in first."
   "NOGROUP": "The stream or the group does not exist."
