@@ -134,7 +134,10 @@ func TestNewLeaderWaitsForConfirmations(t *testing.T) {
 	for _, grace := range []time.Duration{time.Hour, time.Millisecond} {
 		c := newStreamCluster(t, "a")
 		tune := c.tune
-		c.tune = func(id string, cfg *Config) { tune(id, cfg); cfg.Timing.LeaseGrace = grace }
+		c.tune = func(id string, cfg *Config) {
+			tune(id, cfg)
+			cfg.Level, cfg.Timing.LeaseGrace = func() uint8 { return level.Three }, grace
+		}
 		c.startAll()
 		p := &popper{t: t, n: c.leader()}
 		p.gets(p.submit("RPUSH k elem; SET other v PX 40000"), "OK")
