@@ -167,6 +167,7 @@ func (h *hosting) open(s *placement.Shard) error {
 	state.CountLookups(&h.replicas.counts.lookups)
 	state.CountChanges(&h.replicas.counts.changes)
 	state.CountEvents(&h.replicas.counts.events)
+	state.CountJobEvents(&h.replicas.counts.jobs)
 	state.OnUnattended(h.replicas.unattended.Send)
 	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, func() bool { return h.space.lacking(s.ID) }))
 	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0

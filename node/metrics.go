@@ -200,10 +200,10 @@ func (x *exporter) queueMetrics(s scrape) {
 	s.counter("promoted_entries_total", float64(x.replicas.counts.events[stream.Promoted].Load()), "Delayed and repeating entries that were added on this node's replicas.")
 	s.counter("compacted_entries_total", float64(x.replicas.counts.events[stream.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
 	s.counter("filter_errors_total", float64(x.replicas.counts.events[stream.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
-	s.counter("scripts_over_budget_total", float64(x.replicas.counts.events[stream.OverBudget].Load()), "Calls with a script that were undone on this node's replicas, because they had spent their budget.")
-	s.counter("pops_repeated_total", float64(x.replicas.counts.events[stream.PopRepeated].Load()), "Blocking pops that were repeated after a doubt and got their element again, on this node's replicas.")
-	s.counter("pops_returned_total", float64(x.replicas.counts.events[stream.PopReturned].Load()), "Popped elements that were put back on this node's replicas, because their replies were not confirmed.")
-	s.counter("pops_dropped_total", float64(x.replicas.counts.events[stream.PopDropped].Load()), "Such elements that were lost, because their keys held another type or were mirrored by then.")
+	s.counter("scripts_over_budget_total", float64(x.replicas.counts.jobs.Load(stream.OverBudget)), "Calls with a script that were undone on this node's replicas, because they had spent their budget.")
+	s.counter("pops_repeated_total", float64(x.replicas.counts.jobs.Load(stream.PopRepeated)), "Blocking pops that were repeated after a doubt and got their element again, on this node's replicas.")
+	s.counter("pops_returned_total", float64(x.replicas.counts.jobs.Load(stream.PopReturned)), "Popped elements that were put back on this node's replicas, because their replies were not confirmed.")
+	s.counter("pops_dropped_total", float64(x.replicas.counts.jobs.Load(stream.PopDropped)), "Such elements that were lost, because their keys held another type or were mirrored by then.")
 	for reason, e := range map[string]stream.Event{"timeout": stream.DeadTimedOut, "failed": stream.DeadFailed, "rejected": stream.DeadRejected} {
 		s.with("reason", reason).counter("dead_letters_total", float64(x.replicas.counts.events[e].Load()), "Entries that became dead letters on this node's replicas.")
 	}

@@ -39,6 +39,7 @@ type replicas struct {
 type counters struct {
 	lookups stream.Lookups
 	events  stream.Events
+	jobs    stream.JobEvents
 	changes atomic.Uint64 // commands that changed something
 	expired atomic.Int64  // expired keys that were removed
 	stages  *stageMetrics

@@ -129,7 +129,7 @@ func (tx *Tx) refusalOfUndone(cmds int) *resp.Value {
 	case tx.abort != nil:
 		return tx.abort
 	case tx.hasScript:
-		tx.count(OverBudget, 1)
+		tx.countJob(OverBudget)
 		return &errOverBudget
 	case cmds == 1:
 		return &errLargeReply

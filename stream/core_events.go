@@ -18,10 +18,6 @@ const (
 	Promoted     // a scheduled entry was added to its stream
 	Replaced     // compaction has deleted an entry
 	FilterFailed // the filter of a group could not be computed for an entry
-	OverBudget   // a call with a script was undone, because it had spent its budget
-	PopRepeated  // a pop in doubt was repeated, and has found its lease
-	PopReturned  // the element of an unconfirmed pop was put back
-	PopDropped   // its key has refused it
 	numEvents
 )
 
@@ -35,5 +31,33 @@ func (s *State) CountEvents(e *Events) { s.events = e }
 func (tx *Tx) count(e Event, n uint64) {
 	if tx.state != nil && tx.state.events != nil && n > 0 {
 		tx.state.events[e].Add(n)
+	}
+}
+
+// JobEvent is an Event of scripts and blocking pops. It is a type of its own because the length of Events is part of the API.
+type JobEvent int
+
+// The job events.
+const (
+	OverBudget  JobEvent = iota // a call with a script was undone, because it had spent its budget
+	PopRepeated                 // a pop in doubt was repeated, and has found its lease
+	PopReturned                 // the element of an unconfirmed pop was put back
+	PopDropped                  // its key has refused it
+	numJobEvents
+)
+
+// JobEvents has the count of each JobEvent, for all States that share it.
+type JobEvents struct{ counts [numJobEvents]atomic.Uint64 }
+
+// Load returns the count of one event.
+func (j *JobEvents) Load(e JobEvent) uint64 { return j.counts[e].Load() }
+
+// CountJobEvents makes s count in j. It must be called before s is used.
+func (s *State) CountJobEvents(j *JobEvents) { s.jobEvents = j }
+
+// countJob counts an event once. A read counts nothing.
+func (tx *Tx) countJob(e JobEvent) {
+	if tx.state != nil && tx.state.jobEvents != nil {
+		tx.state.jobEvents.counts[e].Add(1)
 	}
 }

@@ -84,7 +84,8 @@ type State struct {
 	tx         Tx             // of the call being applied; reused
 	reply      [1]resp.Value  // of a call with one command; reused
 
-	events *Events // nil: not counted
+	events    *Events    // nil: not counted
+	jobEvents *JobEvents // likewise
 
 	compiled   compiledScripts
 	lastScript scriptSHA // of the call being applied; see Tx.stepScript

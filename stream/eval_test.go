@@ -130,8 +130,8 @@ func TestEvalErrorKeepsEarlierWrites(t *testing.T) {
 
 func TestEvalOverBudgetIsUndone(t *testing.T) {
 	c := caller{rig: newRig(t), db: 1}
-	var events stream.Events
-	c.state.CountEvents(&events)
+	var events stream.JobEvents
+	c.state.CountJobEvents(&events)
 	c.want(pcallArgs, "0 SET old 1", "OK")
 	const writes = `redis.call('del', 'old'); redis.call('xadd', 's', '*', 'f', 'v'); redis.call('zadd', 'z', 1, 'a') `
 	endless := []string{
@@ -144,7 +144,7 @@ func TestEvalOverBudgetIsUndone(t *testing.T) {
 	for _, script := range endless {
 		c.wantUndone(writes+script, "0", "OVERBUDGET")
 	}
-	if n := events[stream.OverBudget].Load(); n != uint64(len(endless)) {
+	if n := events.Load(stream.OverBudget); n != uint64(len(endless)) {
 		t.Errorf("%d refusals were counted", n)
 	}
 	c.wantShown("GET {millrace-db-1}old", "1")

@@ -191,9 +191,9 @@ func (tx *Tx) putBack(e *popped) error {
 	}
 	reply, err := tx.runCommand(argv)
 	if reply.IsErr() {
-		tx.count(PopDropped, 1)
+		tx.countJob(PopDropped)
 	} else {
-		tx.count(PopReturned, 1)
+		tx.countJob(PopReturned)
 	}
 	return err
 }

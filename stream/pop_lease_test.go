@@ -15,12 +15,12 @@ import (
 // leaseRig is a rig that runs pops as the router sends them.
 type leaseRig struct {
 	*rig
-	events stream.Events
+	events stream.JobEvents
 }
 
 func newLeaseRig(t *testing.T) *leaseRig {
 	r := &leaseRig{rig: newRig(t)}
-	r.state.CountEvents(&r.events)
+	r.state.CountJobEvents(&r.events)
 	return r
 }
 
@@ -121,7 +121,7 @@ func TestUnconfirmedElementsReturn(t *testing.T) {
 	r.pass(1)
 	r.want("LRANGE l 0 -1", `["a", "b", "d", "e", "f"]`)
 	r.want("ZRANGE z 0 -1 WITHSCORES", `["x", "0.1", "y", "7", "w", "inf"]`)
-	if n := r.events[stream.PopReturned].Load(); n != 6 {
+	if n := r.events.Load(stream.PopReturned); n != 6 {
 		t.Errorf("%d elements were counted", n)
 	}
 	r.noLeases()
@@ -173,7 +173,7 @@ func TestLeasesMeetOtherCommands(t *testing.T) {
 			r.sound()
 			r.pass(30_000)
 			r.want(c.ask, c.want)
-			if n := r.events[stream.PopDropped].Load(); n != c.dropped {
+			if n := r.events.Load(stream.PopDropped); n != c.dropped {
 				t.Errorf("%d elements were dropped", n)
 			}
 			r.noLeases()

@@ -78,7 +78,7 @@ func runPop(tx *Tx, argv [][]byte) (resp.Value, error) {
 	case err != nil:
 		return resp.Value{}, err
 	case found:
-		tx.count(PopRepeated, 1)
+		tx.countJob(PopRepeated)
 		return resp.Array(resp.Bulk(l.receipt()), l.reply(tx.db)), nil
 	}
 	h, mistyped, err := tx.firstSource(&p)
