@@ -134,3 +134,16 @@ func (tx *Tx) restoreSet(name []byte, members [][]byte, expireAtMS int64) error 
 	}
 	return tx.setDeadline(h, expireAtMS)
 }
+
+// lookUpMembers returns the set at argv[1], or nil if there is none, and reads the members in argv[2:] ahead.
+// Unless it refuses or fails, the caller must call endLookahead.
+func (tx *Tx) lookUpMembers(argv [][]byte) (h *Head, refusal *resp.Value, err error) {
+	if refusal = checkSetMembers(argv); refusal != nil {
+		return nil, refusal, nil
+	}
+	h, refusal, err = tx.headOf(argv[1], TypeSet)
+	if err == nil && refusal == nil {
+		refusal, err = tx.lookAhead(h, argv[2:], 1)
+	}
+	return h, refusal, err
+}

@@ -22,13 +22,7 @@ var smismember = Command{
 }
 
 func runSMIsMember(tx *Tx, argv [][]byte) (resp.Value, error) {
-	if refusal := checkSetMembers(argv); refusal != nil {
-		return *refusal, nil
-	}
-	h, refusal, err := tx.headOf(argv[1], TypeSet)
-	if err == nil && refusal == nil {
-		refusal, err = tx.lookAhead(h, argv[2:], 1)
-	}
+	h, refusal, err := tx.lookUpMembers(argv)
 	if err != nil || refusal != nil {
 		return refused(refusal, err)
 	}
