@@ -102,10 +102,10 @@ func (q *Quota) Fills(cmd *command.Command, used int64) bool {
 	return command.Delivers[cmd.Name] && q.Scarce(used)
 }
 
-// Low reports whether the user's limit is passed, while the fullest disk is used to some percent.
+// Low reports whether used, the percentage of the fullest disk that is taken, is above the user's limit.
 func (q *Quota) Low(used int64) bool { return q.disk != 0 && used > q.disk }
 
-// Scarce reports whether half of the room beyond the user's limit is gone, while the fullest disk is used to some percent.
+// Scarce reports whether used is more than halfway from the user's limit to 100: above 85 for a limit of 70.
 func (q *Quota) Scarce(used int64) bool { return q.disk != 0 && used > (q.disk+100)/2 }
 
 // Take takes a command of some bytes from the allowance that is left at now, in nanoseconds. If nothing is left, it

@@ -147,7 +147,9 @@ func (r *round) pushAcrossSlots(from, index, push, to string) error {
 		return fmt.Errorf("read %v: %w", admin.Text(from), err)
 	case r.DryRun || err == nil && !element.IsNull():
 		r.step(to, push, to, string(element.Str))
-	default: // the step is refused, and counted, unless an earlier run has applied the real one
+	default:
+		// The source list lacks the element. The target refuses a push without one, so the import counts a refusal.
+		// If the import has resumed behind the real push, the position of the slot skips this step.
 		r.step(to, push, to)
 	}
 	return r.flush()
