@@ -45,6 +45,9 @@ type State struct {
 	draws atomic.Uint64 // random choices of reads; see Tx.generatorFor
 
 	cached map[string]*Head // the decoded heads, by name
+	// dropped are names that were removed lately, and not added again. Pebble steps over all versions of a deleted key, and
+	// a lock or a list that is mostly empty leaves thousands of them. It has the bounds of cached.
+	dropped map[string]struct{}
 	// cachedNames are the bytes of the names of heads decoded since all were dropped; see maxCachedNames.
 	cachedNames int
 	dirty       []*Head    // heads that Flush has to write
@@ -109,6 +112,7 @@ type keyRange struct{ lo, hi []byte }
 // NewState returns the state machine of a shard with the slots firstSlot to lastSlot.
 func NewState(firstSlot, lastSlot uint16) *State {
 	s := &State{firstSlot: firstSlot, lastSlot: lastSlot, cached: make(map[string]*Head), sections: make(map[uint16]*section), round: 1}
+	s.dropped = make(map[string]struct{})
 	s.SetLevel(level.Served.Max)
 	return s
 }
@@ -340,6 +344,9 @@ func (s *State) Committed() {
 		most, s.cachedNames = 0, 0
 		s.resetRuns() // because it refers to heads
 	}
+	if len(s.dropped) > most {
+		s.dropped = make(map[string]struct{})
+	}
 	for name := range s.cached {
 		if len(s.cached) <= most {
 			return
@@ -352,6 +359,7 @@ func (s *State) Committed() {
 func (s *State) Reset() {
 	s.open.reset()
 	clear(s.cached)
+	clear(s.dropped)
 	clear(s.dirty)
 	s.dirty = s.dirty[:0]
 	clear(s.bulky)

@@ -336,3 +336,32 @@ func TestProducersThatAlternate(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// Pebble would step over every version of the head of a removed name. So a write must not look it up.
+func TestRemovedNameIsNotLookedUp(t *testing.T) {
+	r := newRig(t)
+	lookups := func(name string) int {
+		b := r.db.NewIndexedBatch()
+		defer b.Close()
+		c := &opsBatch{Batch: pebblekv.NewBatch(b)}
+		if replies, _, err := r.state.Apply(c, r.nowMS, [][][]byte{argvOf("DEL", name)}); err != nil || replies[0].Int != 0 {
+			t.Fatalf("DEL %s: %v, %v", name, replies, err)
+		}
+		return c.lookups
+	}
+	r.doAll("RPUSH l a;LPOP l")
+	if removed, unknown := lookups("l"), lookups("other"); removed != 0 || unknown == 0 {
+		t.Errorf("%d look-ups for a removed name, and %d for an unknown one", removed, unknown)
+	}
+	r.doAll("RPUSH l b")
+	r.state.Reset()
+	r.expect("LPOP l", `"b"`)
+
+	long := strings.Repeat("n", stream.MaxKeyLen-4)
+	for i := range 16<<20/len(long) + 1 {
+		r.apply(argvOf("SET", fmt.Sprint(long, i), "v"), argvOf("DEL", fmt.Sprint(long, i)))
+	}
+	if lookups("l") == 0 {
+		t.Error("the name is still remembered after 16 MiB of others")
+	}
+}

@@ -147,6 +147,9 @@ func (tx *Tx) loadHead(name []byte) (*Head, error) {
 		heads = tx.state.cached
 	}
 	h, ok := heads[string(name)]
+	if !ok && tx.state != nil {
+		_, ok = tx.state.dropped[string(name)]
+	}
 	if !ok {
 		v, found, err := tx.kv.Get(headKey(name))
 		if err != nil {
@@ -217,6 +220,7 @@ func (tx *Tx) addName(h *Head) error {
 	}
 	tx.state.cached[string(h.Name)] = h
 	tx.state.cachedNames += len(h.Name)
+	delete(tx.state.dropped, string(h.Name))
 	tx.state.sys.keys++
 	sec.names++
 	tx.countName(sec, h.Name, +1, 0)
@@ -252,6 +256,7 @@ func (tx *Tx) dropName(h *Head) error {
 	}
 	tx.changed = true
 	delete(tx.state.cached, string(h.Name))
+	tx.state.dropped[string(h.Name)] = struct{}{}
 	tx.state.sys.keys--
 	sec.names--
 	tx.countName(sec, h.Name, -1, 0)

@@ -176,7 +176,6 @@ func TestEvalBudgetSetting(t *testing.T) {
 // Without a price for tombstones, these loops would take seconds.
 func TestEvalPaysForItsTombstones(t *testing.T) {
 	for _, body := range []string{
-		`redis.call('set', 'k', 'v'); redis.call('del', 'k')`,
 		`redis.call('set', i, 'v'); redis.call('del', i); redis.call('scan', 0)`,
 		`redis.call('hset', 'h', i, 1, 'stays', 1); redis.call('hdel', 'h', i); redis.call('hgetall', 'h')`,
 	} {

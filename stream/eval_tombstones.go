@@ -14,8 +14,8 @@ const tombstonesUnit = 32
 // differs between replicas. So a read pays for all tombstones that may be in its way, if the scripts of this call have left them.
 // An iterator also steps over the old versions of a key that was written again, so these count as tombstones.
 //
-// It counts only keys for which no cache decides whether they are read: a deleted head is in no replica's cache, and elements
-// and the index have none. Streams and lists keep their tombstones out of the way by themselves.
+// It counts only keys for which no cache decides whether they are read: elements and the index. A head that the call has deleted
+// is not read again; see State.dropped. Streams and lists keep their tombstones out of the way by themselves.
 type tombstoneMeter struct {
 	kv.Batch
 	tx      *Tx
@@ -44,12 +44,10 @@ func (m *tombstoneMeter) Set(key, value []byte) error {
 
 // Delete implements kv.Batch.
 func (m *tombstoneMeter) Delete(key []byte) error {
-	if walk, isHead := rangeOf(key), binary.BigEndian.Uint16(key[2:]) <= MaxKeyLen; isHead || walk != nil {
+	if walk := rangeOf(key); walk != nil {
 		m.byKey[string(key)] += max(m.sets[string(key)], 1)
 		delete(m.sets, string(key))
-		if walk != nil {
-			m.byRange[string(walk)]++
-		}
+		m.byRange[string(walk)]++
 	}
 	return m.Batch.Delete(key)
 }
