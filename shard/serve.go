@@ -35,7 +35,8 @@ import (
 //
 // Pops are takers too. But their elements often come from commands whose pushes the leader cannot foresee, such as
 // scripts, and a newcomer behind such a command would overtake the calls that wait. So a pop is served at the start of the
-// record, where the stock is known, unless it has waited and the record has a push for it. Say alice waits on the list l:
+// record, where the stock is known, unless it has waited and the record has a push for it, or nobody else waits on its
+// keys. Say alice waits on the list l:
 //
 //	queue    EVAL …   BLPOP l carol   RPUSH l …
 //	record   BLPOP l carol  ║  EVAL …   RPUSH l …  ║  BLPOP l alice
@@ -147,7 +148,7 @@ func (w *waits) board(calls, newcomers []queued) (early, servings, left []queued
 			break
 		}
 		q := queued{call: wt.call, waiter: wt, size: n, deadlineNS: math.MaxInt64}
-		if wt.pop != nil && !wt.late {
+		if wt.pop != nil && !wt.late && (wt.looked || !wt.alone()) {
 			early = append(early, q)
 		} else {
 			servings = append(servings, q)

@@ -109,6 +109,25 @@ func TestPopsInOrderOfArrival(t *testing.T) {
 	}
 }
 
+// A pop that arrives with a push shares its record, unless it would overtake a pop that waits.
+func TestLonePopSharesRecordWithPush(t *testing.T) {
+	t.Parallel()
+	p := newPopper(t)
+	const unforeseen = "RPUSH {k}2 elem; RENAME {k}2 k"
+	p.gets(p.submit("SET other v"), "OK")     // comes after the first records of the term
+	before := p.n.shard.Probe().LastIndex + 1 // together ends with a record without calls
+	var popped <-chan call.Result
+	p.n.together(func() { popped, _ = p.pop("BLPOP k 0"), p.submit(unforeseen) })
+	p.gets(popped, "elem")
+	if records := p.n.shard.Probe().LastIndex - before; records != 1 {
+		t.Errorf("a pop and a push took %d records", records)
+	}
+
+	first := p.wait("BLPOP k 0", 1)
+	p.n.together(func() { _, _ = p.submit(unforeseen), p.pop("BLPOP {k}3 k 0") })
+	p.gets(first, "elem")
+}
+
 func TestPopOutlastsOtherTypes(t *testing.T) {
 	t.Parallel()
 	p := newPopper(t)

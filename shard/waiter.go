@@ -2,6 +2,7 @@ package shard
 
 import (
 	"container/list"
+	"slices"
 
 	"millrace/call"
 	"millrace/resp"
@@ -60,6 +61,11 @@ type waiter struct {
 
 // reads reports whether a read serves the waiter, and its reply has what was found.
 func (wt *waiter) reads() bool { return wt.call.Kind == call.Block && !wt.takes }
+
+// alone reports whether no other waiter is in its queues.
+func (wt *waiter) alone() bool {
+	return !slices.ContainsFunc(wt.queues, func(q *keyQueue) bool { return q.waiters.Len() > 1 })
+}
 
 // ignores reports whether the waiter has found nothing although v is not null.
 func (wt *waiter) ignores(v resp.Value) bool { return wt.pop != nil && wt.looked && wt.pop.Ignores(v) }
