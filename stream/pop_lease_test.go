@@ -217,6 +217,21 @@ func TestPopLeaseSetting(t *testing.T) {
 	}
 }
 
+func TestLeasesAcrossSnapshot(t *testing.T) {
+	r := newLeaseRig(t)
+	r.do("RPUSH l a b c")
+	r.pop(1, "BLPOP l 0", `["l", "a"]`)
+	got := r.pop(2, "BLPOP l 0", `["l", "b"]`)
+	replica := &leaseRig{rig: r.fromSnapshot(t)}
+	replica.pop(1, "BLPOP l 0", `["l", "a"]`)
+	if n := replica.confirm(got); n != 1 {
+		t.Errorf("%d leases were confirmed", n)
+	}
+	replica.pass(30_000)
+	replica.want("LRANGE l 0 -1", `["a", "c"]`)
+	replica.noLeases()
+}
+
 // Many leases return in several records, each in the heir that has its key.
 func TestLeasesAcrossSplit(t *testing.T) {
 	r := newLeaseRig(t)

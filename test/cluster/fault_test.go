@@ -91,6 +91,19 @@ func (l *load) resumed(t *testing.T) {
 	})
 }
 
+// drainsWithoutRoom checks that the list {q}jobs, which holds a and b, takes no job on full disks, but gives both to workers.
+func drainsWithoutRoom(t *testing.T, cl *redis.Client) {
+	t.Helper()
+	ctx := context.Background()
+	eventually(t, "a push is refused with NOSPACE", func() bool { return redis.HasErrorPrefix(cl.RPush(ctx, "{q}jobs", "c").Err(), "NOSPACE ") })
+	if got, err := cl.BLPop(ctx, time.Second, "{q}jobs").Result(); err != nil || got[1] != "a" {
+		t.Errorf("BLPOP: %q, %v", got, err)
+	}
+	if got, err := cl.BLMove(ctx, "{q}jobs", "{q}busy", "LEFT", "LEFT", time.Second).Result(); err != nil || got != "b" {
+		t.Errorf("BLMOVE: %q, %v", got, err)
+	}
+}
+
 // TestDiskFull has disks run full. A node with a nearly full disk gives up its leaderships.
 // When the disks of all nodes are nearly full, commands that need room are refused with
 // NOSPACE, while reads and commands that free room are served. A node whose log meets a full
@@ -115,6 +128,9 @@ func TestDiskFull(t *testing.T) {
 	ctx := context.Background()
 	cl := client(rest[0].Addr.Client)
 	defer cl.Close()
+	if err := cl.RPush(ctx, "{q}jobs", "a", "b").Err(); err != nil {
+		t.Fatal(err)
+	}
 	for _, o := range rest {
 		fault(t, o, "space 1000")
 	}
@@ -131,6 +147,7 @@ func TestDiskFull(t *testing.T) {
 	if err := cl.XLen(ctx, "own").Err(); err != nil {
 		t.Errorf("a read: %v", err)
 	}
+	drainsWithoutRoom(t, cl)
 	for _, o := range c.Nodes {
 		fault(t, o, "clear")
 	}
