@@ -23,7 +23,7 @@ type outcome uint8
 const (
 	done     outcome = iota // there is a reply
 	refused                 // not done; may be sent again
-	inDoubt                 // may have been done; never sent again
+	inDoubt                 // may have been done; not sent again, unless an inquiry finds that it was not
 	rejected                // not done, and not worth sending again
 )
 
