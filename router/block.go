@@ -57,7 +57,7 @@ const (
 	endError                       // CLIENT UNBLOCK with ERROR
 )
 
-// A blocked call ends within its BLOCK time plus two seconds.
+// A blocked read ends within its BLOCK time plus two seconds. A pop has longer; see deadline.
 const (
 	// blockGrace is the time by which a leader's null may be late. Even with a short BLOCK time, a shard
 	// checks the streams once. So a null means that there were no entries, and not that the shard was busy
@@ -70,7 +70,19 @@ const (
 )
 
 // graced adds blockGrace to the end of a BLOCK time.
-func graced(end int64) int64 { return min(end, forever-int64(blockGrace)) + int64(blockGrace) }
+func graced(end int64) int64 { return extended(end, blockGrace) }
+
+// extended adds d to a time, up to forever.
+func extended(end int64, d time.Duration) int64 { return min(end, forever-int64(d)) + int64(d) }
+
+// deadline returns when the jobs are given up. A pop waits for a leader as long as a write does: workers pop with a timeout
+// of a second or two, and would otherwise lose their connection in each election.
+func (b *blockedRead) deadline() int64 {
+	if b.pop != nil {
+		return extended(b.end, max(blockGrace, b.r.lim.Patience))
+	}
+	return graced(b.end)
+}
 
 // nobody is the reply to a client that has left, and to all when the router closes: none.
 var nobody = []byte{}
@@ -233,7 +245,7 @@ func (b *blockedRead) startJobs(until int64) {
 	}
 	calls := b.q.c.pipe.calls
 	for _, j := range b.jobs {
-		calls.Start(&j.Job, dispatch.Limits{Deadline: graced(b.end), BlockUntil: b.end})
+		calls.Start(&j.Job, dispatch.Limits{Deadline: b.deadline(), BlockUntil: b.end})
 	}
 	b.since = b.r.now()
 	b.waitUntil(until)
@@ -300,7 +312,7 @@ func (b *blockedRead) onOneShard() []byte {
 	p, j := b.q.c.pipe, b.jobs[0]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	b.startJobs(graced(b.end))
+	b.startJobs(b.deadline())
 	if !j.done && b.stopped == 0 {
 		switch b.stopped = b.interrupted(); b.stopped {
 		case 0:

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"millrace/call"
 	"millrace/kv"
@@ -82,6 +83,32 @@ func TestPopInDoubt(t *testing.T) {
 	c.want("LLEN {l}2", ":1") // by its reply the receipts were handed over
 	g.settle(1)
 	c.want("LRANGE l 0 -1", `["c"]`)
+}
+
+// An election may outlast the timeout of a pop. The pop then gets its answer from the next leader.
+func TestShortPopOutlastsElection(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = time.Minute })
+	empty, full := g.dial(), g.dial()
+	empty.want("SELECT 1", "+OK")
+	full.want("RPUSH l a", ":1")
+	elected := time.Now().Add(2 * blockGrace)
+	g.cl.setFault(func(string, *call.Call) fault {
+		if time.Now().Before(elected) {
+			return fault{err: call.ErrInDoubt}
+		}
+		return fault{}
+	})
+	empty.send("BRPOP l 0.01")
+	full.want("BRPOP l 0.01", `["l", "a"]`)
+	if v, err := empty.read(); err != nil || !v.IsNull() {
+		t.Errorf("the pop of an empty list: %v, %v", v, err)
+	}
+}
+
+func TestPopWithoutLeaderEnds(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = 100 * time.Millisecond })
+	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrInDoubt} })
+	g.dial().want("BRPOP l 0.01", "-"+textInDoubt)
 }
 
 func TestPopOfClientThatLeaves(t *testing.T) {
