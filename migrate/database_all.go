@@ -12,7 +12,8 @@ import (
 )
 
 // EachDatabase runs an import for each of the databases, one after another, and adds their counts to those of im. Each
-// has Into set to its database. If an import is to write, all databases are checked for keys first.
+// has Into set to its database. If an import is to write, all databases are checked for keys first. A database that
+// differs does not end the run, so that the counts cover all.
 func (im *Import) EachDatabase(numbers []uint64, writes bool, run func(*Import) error) error {
 	imports := make([]*Import, len(numbers))
 	for i, n := range numbers {
@@ -27,12 +28,16 @@ func (im *Import) EachDatabase(numbers []uint64, writes bool, run func(*Import) 
 		}
 	}
 	defer im.collect(imports)
+	var differences []error
 	for _, one := range imports {
-		if err := run(one); err != nil {
+		switch err := run(one); {
+		case errors.Is(err, ErrDiffers):
+			differences = append(differences, fmt.Errorf("database %d: %w", one.Into, err))
+		case err != nil:
 			return fmt.Errorf("database %d: %w", one.Into, err)
 		}
 	}
-	return nil
+	return errors.Join(differences...)
 }
 
 // into returns an Import like im for another database of the target.

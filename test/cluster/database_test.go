@@ -48,6 +48,10 @@ func TestImportAllDatabases(t *testing.T) {
 		arrived()
 	}
 
+	do(t, onDatabase(t, r.target, 1), "SET", "k", "other")
+	do(t, onDatabase(t, r.target, 15), "LPOP", "k")
+	r.run(12, `(?s)database 1: .*database 15: `, "verify", from, "--all-databases")
+
 	do(t, onDatabase(t, source, 17), "SET", "k", "beyond")
 	r.run(10, `not imported: database 17 +1 `, from, "--all-databases", "--replace")
 }
