@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 
@@ -57,7 +58,30 @@ func listsPage(v *view) error {
 			s.row(cell{Text: admin.Text(names[i]).String(), Href: href("list", "key", names[i], "db", db), Class: "name"}, number(lengths[i].Int))
 		}
 	}
+	if err == nil {
+		s.Links = append(s.Links, v.otherDatabases(db)...)
+	}
 	return err
+}
+
+var keyspaceLine = regexp.MustCompile(`(?m)^db(\d+):keys=(\d+)`)
+
+// otherDatabases returns links to the numbered databases with keys, except shown. It leaves the connection in database 1, whose INFO
+// covers all shards. A user who may not ask, or a cluster without databases, gets no links.
+func (v *view) otherDatabases(shown string) (links []link) {
+	if !v.may("SELECT", "1") || !v.may("INFO") {
+		return nil
+	}
+	replies, err := v.conn.Pipeline([]string{"SELECT", "1"}, []string{"INFO", "keyspace"})
+	if err != nil {
+		return nil
+	}
+	for _, m := range keyspaceLine.FindAllStringSubmatch(string(replies[1].Str), -1) {
+		if keys, _ := strconv.ParseInt(m[2], 10, 64); m[1] != "0" && m[1] != shown {
+			links = append(links, link{Text: "Database " + m[1] + " has " + admin.Counted(keys, "key"), Href: href("lists", "db", m[1])})
+		}
+	}
+	return links
 }
 
 // scanLists returns the sorted names of some lists from a cursor on, and the cursor for more.

@@ -19,7 +19,8 @@ func TestConsoleListKeys(t *testing.T) {
 	b.want("list?key=text", "", 400, "WRONGTYPE")
 
 	ask("RPUSH {millrace-db-3}celery task")
-	b.want("lists?db=3", "", 200, "/ui/list?db=3&amp;key=celery", "!key=jobs")
+	b.want("lists", "", 200, "/ui/lists?db=3", "Database 3 has 1 key<", "!Database 0")
+	b.want("lists?db=3", "", 200, "/ui/list?db=3&amp;key=celery", "!key=jobs", "!Database 3 has")
 	b.want("list?db=3&key=celery", "", 200, ">task<")
 
 	ask("ACL SETUSER ann on >pw ~other +@read")
