@@ -65,9 +65,8 @@ func survive(t *testing.T, a app, db, kills int) {
 	r := newRun(t, a, s.url(db))
 	r.failOver(s, kills, false)
 	y := r.mustFinish()
-	// In database 0, the producer may be told INDOUBT.
-	if y.refused > 0 && db > 0 || y.acked < kills*jobsPerFault/2 {
-		t.Errorf("%d jobs were refused", y.refused)
+	if y.acked != kills*jobsPerFault {
+		t.Errorf("%d jobs were acknowledged, and %d refused", y.acked, y.refused)
 	}
 	for _, number := range r.acked {
 		if _, err := os.Stat(filepath.Join(r.dir, fmt.Sprint(number, ".failed"))); a.retries && kindOf(number) == "failing" && err != nil {

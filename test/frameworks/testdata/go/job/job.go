@@ -8,6 +8,8 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 )
 
 // IsWorker reports whether the program is to be a worker.
@@ -16,14 +18,25 @@ func IsWorker() bool { return len(os.Args) > 1 && os.Args[1] == "work" }
 // Path returns the path of a file in the directory RUNS.
 func Path(name string) string { return filepath.Join(os.Getenv("RUNS"), name) }
 
-// Produce calls enqueue for each job on the standard input.
+// Produce calls enqueue for each job on the standard input. In database 0 it repeats a call that fails, as on a Redis Cluster:
+// a write may end in doubt there, and a cluster client talks to the leader itself.
 func Produce(enqueue func(number, kind string) error) {
+	repeats := 0
+	if strings.HasSuffix(os.Getenv("REDIS_URL"), "/0") {
+		repeats = 100
+	}
 	for {
 		var number, kind string
 		if _, err := fmt.Scanln(&number, &kind); err != nil {
 			return
 		}
-		if err := enqueue(number, kind); err != nil {
+		err := enqueue(number, kind)
+		for i := 0; err != nil && i < repeats; i++ {
+			log.Print(err)
+			time.Sleep(200 * time.Millisecond)
+			err = enqueue(number, kind)
+		}
+		if err != nil {
 			log.Print(err)
 			fmt.Println("refused", number)
 		} else {
