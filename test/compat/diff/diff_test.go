@@ -85,6 +85,7 @@ type pair struct {
 	sent    int            // number of commands compared
 	found   *session       // the last one that differed
 	done    map[string]int // number of effective commands, by name
+	lacking []string       // commands that the server of -old does not have
 }
 
 // enoughForAll is a number of commands after which every command was effective at least
@@ -114,6 +115,10 @@ func compare(t *testing.T, path string, nodes int) {
 		p.ours = append(p.ours, dial(t, a))
 	}
 	p.oracle = versionOf(t, p.theirs)
+	if *oldNode != "" {
+		p.lacking = slices.DeleteFunc(p.names(), func(name string) bool { return !p.ours[0].do("COMMAND", "INFO", name).Elems[0].IsNull() })
+		t.Logf("left out, because the old server lacks them: %v", p.lacking)
+	}
 	defer func() {
 		if p.found != nil {
 			t.Logf("Millrace and Redis %d.%d differ:\n%s", p.oracle/100, p.oracle%100, p.shrink(*p.found))
@@ -132,7 +137,7 @@ func compare(t *testing.T, path string, nodes int) {
 	// If a command was always refused or never had anything to do, its replies compare
 	// nothing. In a short run this happens by chance.
 	for _, name := range p.names() {
-		if p.sent >= enoughForAll && p.done[name] == 0 {
+		if p.sent >= enoughForAll && p.done[name] == 0 && !slices.Contains(p.lacking, name) {
 			t.Errorf("%s was never effective", name)
 		}
 	}
@@ -170,6 +175,7 @@ func (p *pair) sequence(t *rapid.T) {
 	head := g.head()
 	g.groups()
 	t.Repeat(map[string]func(*rapid.T){"command": func(t *rapid.T) { g.seeded(t).command() }})
+	g.out = slices.DeleteFunc(g.out, func(words []string) bool { return slices.Contains(p.lacking, words[0]) })
 	s := session{node: node, slow: g.claims, prefix: prefix, keys: g.keys(), head: len(head), cmds: append(head, g.out...)}
 	p.sent += len(s.cmds)
 	if text := p.run(s); text != "" {
