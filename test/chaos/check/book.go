@@ -77,7 +77,7 @@ type entry struct {
 	finished   bool          // an XACK returned 1, at finishedAt
 	fuzzy      bool          // count is not reliable
 	count      int32         // the delivery count that XPENDING should show
-	handedAt   time.Duration // begin of the last call that handed it out
+	last       span          // of the calls that handed it out, the one that began last
 	countedAt  time.Duration // end of the last call that changed the count
 	setAt      time.Duration // end of the last call that set the count, by RETRYCOUNT
 	finishedAt time.Duration

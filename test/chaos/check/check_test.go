@@ -373,6 +373,23 @@ var groupStories = []told{
 		s.Delivered(claimedID("y", 3*sec, 10*sec, 11*sec), Item{ID: a.ID}, true)
 		s.Delivered(claimedID("z", 3*sec, 11*sec, 12*sec), Item{ID: a.ID}, true)
 	}, []string{"G8"}},
+	{"G8: the reply of an earlier claim comes last", StreamOptions{Group: grouped}, func(s *story) {
+		_, a := s.add(1)
+		s.Delivered(fresh("x", 0, sec), a, true)
+		s.Delivered(claimed("z", 3*sec, 14*sec, 15*sec), a, true)
+		s.Delivered(claimed("y", 3*sec, 10*sec, 16*sec), a, true)
+	}, nil},
+	{"G8: two claims that are too close in either order", StreamOptions{Group: grouped}, func(s *story) {
+		_, a := s.add(1)
+		s.Delivered(fresh("x", 0, sec), a, true)
+		s.Delivered(claimed("z", 3*sec, 14*sec, 15*sec), a, true)
+		s.Delivered(claimed("y", 3*sec, 13*sec, 16*sec), a, true)
+	}, []string{"G8"}},
+	{"G8: a slow claim cannot precede the first delivery", StreamOptions{Group: grouped}, func(s *story) {
+		_, a := s.add(1)
+		s.Delivered(fresh("x", 14*sec, 15*sec), a, true)
+		s.Delivered(claimed("y", 3*sec, 10*sec, 16*sec), a, true)
+	}, []string{"G8"}},
 	{"G3: claimed with JUSTID after its XACK", StreamOptions{Group: grouped}, func(s *story) {
 		t, a := s.add(1)
 		s.Delivered(fresh("x", 0, sec), a, true)

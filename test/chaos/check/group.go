@@ -26,6 +26,19 @@ type Delivery struct {
 // run's clock, because the shard's clock counts whole milliseconds.
 const idleSlack = 5 * time.Millisecond
 
+// span is the time within which a call handed an entry out.
+type span struct {
+	began, ended time.Duration
+	minIdle      time.Duration // of a claim
+	claim        bool
+}
+
+// mayFollow reports whether c is a claim that can have found the entry idle for long enough after prev.
+// At best, prev ran as it began, and c as it ended.
+func (c span) mayFollow(prev span) bool {
+	return c.claim && c.ended-prev.began+idleSlack >= c.minIdle
+}
+
 // Delivered checks that a call may hand entry it of s to a consumer, and records it. clocks
 // is true when no node's clock was disturbed, so that idle times can be checked by the
 // run's clock. For ClaimedID, an item with an ID alone is enough.
@@ -57,14 +70,14 @@ func (s *Stream) Delivered(d Delivery, it Item, clocks bool) {
 	case Claimed, ClaimedID:
 	}
 	e.counted(d)
-	// The previous call handed the entry out at or after its begin, and this call before
-	// its end. The entry cannot have been idle for longer than the time between the two.
-	if d.How != Fresh && e.handed && !e.nacked && clocks && d.Ended-e.handedAt+idleSlack < d.MinIdle {
-		s.book.Add("G8", "%s %v (%s) was claimed by %s with min-idle %v, at most %v after it was handed out",
-			s.Name, it.ID, it.Payload, d.Consumer, d.MinIdle, d.Ended-e.handedAt)
+	// Replies may overtake each other, so a claim that is already recorded may have run after d.
+	this, last := span{d.Began, d.Ended, d.MinIdle, d.How != Fresh}, e.last
+	if this.claim && e.handed && !e.nacked && clocks && !this.mayFollow(last) && !last.mayFollow(this) {
+		s.book.Add("G8", "%s %v (%s) was claimed by %s with min-idle %v between %v and %v, and handed out between %v and %v",
+			s.Name, it.ID, it.Payload, d.Consumer, d.MinIdle, d.Began, d.Ended, last.began, last.ended)
 	}
-	if !e.handed || e.handedAt < d.Began {
-		e.handedAt = d.Began
+	if !e.handed || last.began < this.began {
+		e.last = this
 	}
 	e.handed = true
 }
