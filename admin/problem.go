@@ -160,6 +160,8 @@ var (
 		"millrace dlq peek shows them with the reasons; mend the consumer, and run millrace dlq replay")
 	ScriptsOverBudget = kind("scripts-over-budget", Warning, "A script needed more work than one call may do, and was undone. A job queue that repeats this script stalls.",
 		"millrace config set script-budget 16 lets a backlog drain; see docs/reference/scripts.md")
+	PopsDropped = kind("pops-dropped", Warning, "A popped element was not confirmed, and could not return to its key. Unless its client had received it, a job is lost.",
+		"find what wrote another type to the key of a queue, or which mirror took it over; see docs/design/pops.md")
 )
 
 // Problems collects problems.

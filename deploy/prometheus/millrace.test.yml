@@ -29,6 +29,7 @@ tests:
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '2x60'}
       - {series: 'millrace_dead_letters_total', values: '0+1x60'}
       - {series: 'millrace_scripts_over_budget_total', values: '0+1x60'}
+      - {series: 'millrace_pops_dropped_total', values: '0+1x60'}
       - {series: 'millrace_problems{code="tier-unreachable"}', values: '1x60'}
       - {series: 'millrace_problems{code="tier-lost"}', values: '1x60'}
       - {series: 'millrace_tier_reachable', values: '1x60'}
@@ -75,6 +76,7 @@ tests:
           - {labels: '{alertname="MillraceTierUploadsFailing"}', value: 1}
           - {labels: '{alertname="MillraceDeadLetters"}', value: 1}
           - {labels: '{alertname="MillraceScriptsOverBudget"}', value: 1}
+          - {labels: '{alertname="MillracePopsDropped"}', value: 1}
   - name: no alert fires
     interval: 1m
     input_series:
@@ -106,6 +108,7 @@ tests:
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '0x60'}
       - {series: 'millrace_dead_letters_total', values: '3x60'}
       - {series: 'millrace_scripts_over_budget_total', values: '3x60'}
+      - {series: 'millrace_pops_dropped_total', values: '3x60'}
       - {series: 'millrace_tier_reachable', values: '1x60'}
       - {series: 'millrace_tier_uploads_total', values: '0+9x60'}
       - {series: 'millrace_tier_upload_failures_total', values: '0+1x60'}

@@ -219,3 +219,10 @@ groups:
         annotations:
           summary: "Scripts were undone, because they had spent their budget."
           runbook_url: docs/reference/problems.md#scripts-over-budget
+      - alert: MillracePopsDropped
+        expr: max by (job) (increase(millrace_pops_dropped_total[10m])) > 0
+        for: 0s
+        labels: {severity: warning, code: pops-dropped}
+        annotations:
+          summary: "Popped elements were dropped, because they could not return to their keys."
+          runbook_url: docs/reference/problems.md#pops-dropped
