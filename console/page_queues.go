@@ -18,7 +18,7 @@ const nothingScheduled = "No entry is scheduled. XADD with DELAY and XSCHED SET 
 func queuesPage(v *view) error {
 	v.Title = "Queues"
 	match := v.match()
-	v.add(&section{ID: "search", Form: v.search("Search", matchInput), Links: []link{{Text: "Queues of job frameworks are under Lists", Href: href("lists")}}})
+	v.add(&section{ID: "search", Form: v.search("Search", matchInput), Links: []link{{Text: "Job queues are under Lists", Href: href("lists")}}})
 	return cmp.Or(v.deadGroups(match), v.schedulingStreams(match))
 }
 
