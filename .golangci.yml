@@ -49,6 +49,8 @@ linters:
           msg: it loses configurations and hangs on long logs
         - pattern: \.VerifyLeader
           msg: it is no read barrier; use the shard's read index
+        - pattern: \.LeadershipTransferToServer
+          msg: it can block for ever; use Shard.Transfer
         - pattern: ^fmt\.Print
           msg: servers log, tools write to their command's output
     staticcheck:

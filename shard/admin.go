@@ -43,6 +43,7 @@ var (
 type admin struct {
 	*shared
 	writes *proposer
+	news   *announcer
 	report *reporter
 
 	turn    chan struct{} // capacity 1: its holder may change something
@@ -52,8 +53,8 @@ type admin struct {
 	cancel  context.CancelFunc
 }
 
-func newAdmin(sh *shared, p *proposer, r *reporter) *admin {
-	a := &admin{shared: sh, writes: p, report: r, turn: make(chan struct{}, 1), pool: newPool(1)}
+func newAdmin(sh *shared, p *proposer, news *announcer, r *reporter) *admin {
+	a := &admin{shared: sh, writes: p, news: news, report: r, turn: make(chan struct{}, 1), pool: newPool(1)}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	return a
 }
@@ -375,8 +376,8 @@ func (a *admin) transfer(ctx context.Context, term uint64, id string) error {
 }
 
 // level waits until the replica on node id has the whole log. Writes are held back
-// meanwhile, so it gives up after Timing.Hold. If Raft's own transfer began earlier, it
-// could leave a leader that refuses every write.
+// meanwhile, so it gives up after Timing.Hold. A replica with a shorter log could lose the
+// election, and leave the shard without a leader until the next one.
 func (a *admin) level(ctx context.Context, term uint64, id string) (*instance, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Timing.Hold)
 	defer cancel()
@@ -386,7 +387,7 @@ func (a *admin) level(ctx context.Context, term uint64, id string) (*instance, e
 	}
 	// The target's log is complete a moment after the last record was applied here.
 	for {
-		_, err := a.caughtUp(ctx, id, 0)
+		err := a.hasLog(ctx, term, id, inst.raft.LastIndex())
 		if err == nil {
 			return inst, nil
 		}
@@ -396,19 +397,45 @@ func (a *admin) level(ctx context.Context, term uint64, id string) (*instance, e
 	}
 }
 
-// elect has Raft tell the replica on node id to start an election, and waits until this
-// term ends. If the message cannot be sent, or the term does not end in time, writes go on
-// here.
-func (a *admin) elect(ctx context.Context, term uint64, inst *instance, id string) error {
-	unsent := inst.trans.unsent.Load()
-	inst.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
-	// Raft gives up after its election timeout, and takes writes again after that.
-	ctx, cancel := context.WithTimeout(ctx, 2*a.cfg.Timing.Heartbeat)
-	defer cancel()
-	if _, err := a.wait(ctx, term, func() bool { return inst.trans.unsent.Load() != unsent }); a.leads() == term {
-		return errors.Join(fmt.Errorf("%w to %s", ErrTransfer, id), err)
+// hasLog returns ErrNotCaughtUp unless the replica on node id has acknowledged or applied
+// record last. The length of its log proves nothing, because the log of a former leader
+// may end with records that nobody else has.
+func (a *admin) hasLog(ctx context.Context, term uint64, id string, last uint64) error {
+	p, err := a.caughtUp(ctx, id, 0)
+	if err != nil {
+		return err
+	}
+	if match := max(a.news.positions(term)[id], p.Applied); match < last {
+		return fmt.Errorf("%w: %s has acknowledged %d of %d", ErrNotCaughtUp, id, match, last)
 	}
 	return nil
+}
+
+// elect tells the replica on node id to start an election, and waits until this term ends.
+// If the message fails, or the term does not end in time, writes go on here.
+//
+// It avoids Raft's LeadershipTransfer, which can block for ever when the target's answers
+// are late. Raft then refuses every write, and its goroutines outlive its shutdown.
+func (a *admin) elect(ctx context.Context, term uint64, inst *instance, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*a.cfg.Timing.Heartbeat)
+	defer cancel()
+	failed := make(chan error, 1)
+	inst.transfers.run(func() {
+		if ctx.Err() != nil || a.leads() != term {
+			return // TimeoutNow carries no term, so a late one would unseat any leader
+		}
+		if err := inst.trans.callElection(raft.ServerID(id), a.cfg.NodeID); err != nil {
+			failed <- err
+		}
+	})
+	_, err := a.wait(ctx, term, func() bool { return len(failed) > 0 })
+	if a.leads() != term {
+		return nil
+	}
+	if err == nil {
+		err = <-failed
+	}
+	return fmt.Errorf("%w to %s: %w", ErrTransfer, id, err)
 }
 
 // nextTick returns a condition for wait that is false the first time and true the second.

@@ -122,20 +122,6 @@ func (f *inflight) markAppended(data []byte) {
 	}
 }
 
-// dropOpening forgets the opening record of a term if it has not reached our log, and
-// reports whether it did. Raft may still take the record, which has no effect.
-func (f *inflight) dropOpening() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for seq, p := range f.bySeq {
-		if p.opening && !p.appended.Load() {
-			delete(f.bySeq, seq)
-			return true
-		}
-	}
-	return false
-}
-
 // abandon answers everything in flight, at the end of a term: with refusal if the record
 // never reached a log, and with call.ErrInDoubt otherwise. Raft must have left the
 // leader's state before. From then on no record of that term is written, here or anywhere

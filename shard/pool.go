@@ -5,7 +5,8 @@ import "sync"
 // pool runs jobs on a bounded number of goroutines. They end when there is nothing to do,
 // so an idle shard has none. The queue of jobs has no bound of its own, because the
 // callers have one: a job runs reads that QueueReads bounds, looks at waiters that
-// Waiters bounds, or makes one Admin call of at most AdminCalls.
+// Waiters bounds, makes one Admin call of at most AdminCalls, or sends the message of a
+// leadership transfer, of which one runs at a time.
 type pool struct {
 	limit int
 

@@ -51,7 +51,6 @@ type proposer struct {
 	idle    bool       // the goroutine waits on wake
 	fresh   int        // calls queued since wakesLocked; zero while mu is free
 	scanNS  int64      // when the whole queue was last searched for calls that waited too long
-	openNS  int64      // when the term's first record was first due
 	pace    pace       // decides whether the next record waits to become fuller
 
 	wake wake.Signal
@@ -87,7 +86,6 @@ func (p *proposer) open(term uint64, r raftApply) {
 	defer p.mu.Unlock()
 	p.term, p.raft, p.opened, p.ready, p.paused = term, r, false, false, false
 	p.settled, p.serve = true, false
-	p.openNS = p.watch.now()
 	p.pace = pace{}
 	p.idle = false
 	p.wake.Send()
@@ -146,9 +144,9 @@ func (p *proposer) pause(term uint64) bool {
 	return true
 }
 
-// resume lets writes go on after a transfer that failed. Raft may refuse records for a
-// moment longer, and no record may be taken that follows a refused one. So writes wait
-// until a record without calls was applied, as at the beginning of a term.
+// resume lets writes go on after a transfer that failed. The target may have started its
+// election all the same, which would leave new records in doubt. So writes wait until a
+// record without calls was applied, as at the beginning of a term.
 func (p *proposer) resume(term uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -156,23 +154,8 @@ func (p *proposer) resume(term uint64) {
 		return
 	}
 	p.paused, p.opened, p.ready = false, false, false
-	p.openNS = p.watch.now()
 	p.idle = false
 	p.wake.Send()
-}
-
-// reopen proposes the term's first record once more if Raft has not taken it, and returns
-// for how long it has been due. It returns 0 when there is nothing to wait for.
-func (p *proposer) reopen() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.term == 0 || !p.opened || p.ready || p.paused || !p.inflight.dropOpening() {
-		return 0
-	}
-	p.opened, p.settled = false, true
-	p.idle = false
-	p.wake.Send()
-	return time.Duration(p.watch.now() - p.openNS)
 }
 
 // run proposes until end is called.

@@ -223,7 +223,7 @@ func TestTransferRefused(t *testing.T) {
 		t.Fatalf("reply %q", got)
 	}
 	// The target answers probes and is caught up, but cannot be told to stand for
-	// election. Raft gives up, and takes writes again.
+	// election. The leader gives up, and takes writes again.
 	c.net.isolate(other, c.ids, false, true)
 	c.converge()
 	c.net.setCut(n.id, other, true)

@@ -69,7 +69,7 @@ func assemble(cfg *Config) *Shard {
 	applier := newApplier(sh, digests, parts)
 	snapshots := newSnapshots(sh, applier)
 	report := newReporter(sh, parts, snapshots)
-	admin := newAdmin(sh, parts.writes, report)
+	admin := newAdmin(sh, parts.writes, parts.news, report)
 	lead := newLeadership(sh, parts, admin)
 	return &Shard{
 		shared: sh, leaderParts: parts,

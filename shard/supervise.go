@@ -21,10 +21,6 @@ const (
 	// shutdownPatience is how long the end of a Raft instance may take. After that, calls
 	// in flight are answered as in doubt, although their fate would be known at its end.
 	shutdownPatience = time.Second
-	// stuckTerms is the number of heartbeat timeouts after which a leader is replaced
-	// that cannot write the first record of its term. A leadership transfer has poisoned
-	// such a leader.
-	stuckTerms = 4
 	// loopInstalls is the number of snapshots installed in a row, without a record in
 	// between, that raises an alarm.
 	loopInstalls = 2
@@ -48,6 +44,8 @@ type instance struct {
 	snapping atomic.Bool
 	failed   atomic.Bool    // the last snapshot failed
 	bg       sync.WaitGroup // the goroutines that take a snapshot and call the first election
+
+	transfers *pool // sends TimeoutNow, which may hang for longer than its transfer waits
 }
 
 // cause is the reason why an instance ends.
@@ -57,14 +55,13 @@ const (
 	causeStop     cause = iota // the shard is closed
 	causeHalt                  // a record cannot be applied
 	causeConflict              // the log was reset, and Raft remembers the old one
-	causeTransfer              // a leadership transfer has poisoned the leader
 	causeStall                 // the log's disk does not answer
 	causeLoop                  // snapshots come again and again
 	causeAsked                 // Shard.Restart asked for it
 )
 
 func (c cause) String() string {
-	return [...]string{"stop", "halt", "log conflict", "stuck transfer", "log stall", "snapshot loop", "asked to"}[c]
+	return [...]string{"stop", "halt", "log conflict", "log stall", "snapshot loop", "asked to"}[c]
 }
 
 // supervisor owns the *raft.Raft of the shard. It starts the instance, watches it, and
@@ -104,8 +101,9 @@ func (s *supervisor) overfull() { s.orders.logFull.Send() }
 // start starts a Raft instance on the data on disk.
 func (s *supervisor) start() (*instance, error) {
 	inst := &instance{
-		events: make(chan raft.Observation, observerBuffer),
-		stop:   make(chan struct{}),
+		events:    make(chan raft.Observation, observerBuffer),
+		stop:      make(chan struct{}),
+		transfers: newPool(s.cfg.Limits.AdminCalls),
 	}
 	needs := newRetention(s.watch, recentTerms*s.cfg.Timing.Heartbeat)
 	inst.log = newWatchedLog(s.shared, needs, s)
@@ -292,14 +290,11 @@ func (s *supervisor) watchOver(inst *instance) cause {
 // examine looks for conditions that do not mend themselves, and returns the cause to end
 // inst when it finds one. It also takes a snapshot when the log is over its bound, or quiet.
 func (s *supervisor) examine(inst *instance) (cause, bool) {
-	stalled := inst.log.stalled()
 	switch {
-	case s.lead.term != 0 && stalled > s.cfg.Timing.LogStall:
+	case s.lead.term != 0 && inst.log.stalled() > s.cfg.Timing.LogStall:
 		// Raft goes on sending heartbeats while its main loop waits for the disk, so
 		// nobody else can lead. Closing the transport ends that.
 		return causeStall, true
-	case stalled == 0 && s.parts.writes.reopen() > stuckTerms*s.cfg.Timing.Heartbeat:
-		return causeTransfer, true
 	case s.loop.Load() >= loopInstalls:
 		s.loop.Store(0)
 		s.counters.snapshotLoops.Add(1)
@@ -367,6 +362,7 @@ func (s *supervisor) shutdown(inst *instance, why cause) {
 		_ = future.Error()
 		inst.fsm.applyHeld()
 		inst.bg.Wait()
+		inst.transfers.wait()
 		s.parts.news.end()
 	}()
 	patience := time.NewTimer(shutdownPatience)

@@ -54,7 +54,6 @@ type endpoint struct {
 	rest func(m *raft.AppendEntriesRequest, took time.Duration)
 	// askAgain may wait, and reports whether a voter that has refused a pre-vote may grant it now.
 	askAgain func(node string, m *raft.RequestPreVoteRequest) bool
-	unsent   atomic.Uint64 // requests to start an election that did not arrive
 	closed   atomic.Bool
 	once     sync.Once
 	err      error
@@ -189,9 +188,8 @@ func (e *endpoint) append(id raft.ServerID, target raft.ServerAddress, args *raf
 // announce tells a node that the log up to at is committed, and reports whether the node
 // has taken it. The message leads in at.term, and waits for no node.
 func (e *endpoint) announce(id raft.ServerID, self string, at format.Position) bool {
-	me := e.EncodePeer(raft.ServerID(self), raft.ServerAddress(self))
 	args := &raft.AppendEntriesRequest{
-		RPCHeader:    raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: me},
+		RPCHeader:    e.header(self),
 		Term:         at.Term,
 		PrevLogEntry: at.Index, PrevLogTerm: at.Term, LeaderCommitIndex: at.Index,
 	}
@@ -279,16 +277,18 @@ func (e *endpoint) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, 
 	return err
 }
 
-// TimeoutNow implements raft.Transport.
-func (e *endpoint) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+// callElection sends TimeoutNow, which makes a node start an election without pre-votes.
+func (e *endpoint) callElection(id raft.ServerID, self string) error {
 	if e.closed.Load() {
 		return errEnded
 	}
-	err := e.Transport.TimeoutNow(id, target, args, resp)
-	if err != nil {
-		e.unsent.Add(1)
-	}
-	return err
+	return e.TimeoutNow(id, raft.ServerAddress(id), &raft.TimeoutNowRequest{RPCHeader: e.header(self)}, &raft.TimeoutNowResponse{})
+}
+
+// header returns the header that Raft puts on the messages of node self.
+func (e *endpoint) header(self string) raft.RPCHeader {
+	addr := e.EncodePeer(raft.ServerID(self), raft.ServerAddress(self))
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: addr}
 }
 
 // Close implements raft.WithClose. It may be called again.
