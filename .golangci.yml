@@ -49,7 +49,7 @@ linters:
           msg: it loses configurations and hangs on long logs
         - pattern: \.VerifyLeader
           msg: it is no read barrier; use the shard's read index
-        - pattern: \.LeadershipTransferToServer
+        - pattern: \.LeadershipTransfer
           msg: it can block for ever; use Shard.Transfer
         - pattern: ^fmt\.Print
           msg: servers log, tools write to their command's output
@@ -67,6 +67,10 @@ linters:
       - path: shard/poll.go
         linters: [forbidigo]
         text: VerifyLeader
+      # A vote request has a field of that name.
+      - path: node/peer/raftcodec.go
+        linters: [forbidigo]
+        text: LeadershipTransfer
       # This is the place that switches it off.
       - path: shard/supervise.go
         linters: [forbidigo]

@@ -30,7 +30,8 @@ var (
 	// ErrMember says that the replica is not a member, or is one already, contrary to the
 	// change.
 	ErrMember = errors.New("shard: no such change of membership")
-	// ErrTransfer says that the leadership was not taken over.
+	// ErrTransfer says that the leadership was not taken over in time. A target that gets
+	// the request late may still start an election.
 	ErrTransfer = errors.New("shard: leadership was not transferred")
 	// ErrDraining says that a node takes no leadership, because it hands over its own or its disk hangs.
 	ErrDraining = errors.New("shard: the node takes no leadership now")

@@ -6,7 +6,7 @@ import "sync"
 // so an idle shard has none. The queue of jobs has no bound of its own, because the
 // callers have one: a job runs reads that QueueReads bounds, looks at waiters that
 // Waiters bounds, makes one Admin call of at most AdminCalls, or sends the message of a
-// leadership transfer, of which one runs at a time.
+// leadership transfer. Transfers begin one at a time, and the transport times their messages out.
 type pool struct {
 	limit int
 

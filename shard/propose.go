@@ -145,8 +145,8 @@ func (p *proposer) pause(term uint64) bool {
 }
 
 // resume lets writes go on after a transfer that failed. The target may have started its
-// election all the same, which would leave new records in doubt. So writes wait until a
-// record without calls was applied, as at the beginning of a term.
+// election all the same, which would leave new records in doubt. To make that rarer, writes
+// wait until a record without calls was applied, as at the beginning of a term.
 func (p *proposer) resume(term uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
