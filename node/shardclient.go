@@ -100,6 +100,16 @@ func (sc *shardClient) Transfer(ctx context.Context, id uint32, node string) err
 	return err
 }
 
+// awaitLeader waits until node leads a shard and takes writes, for leaderCallTimeout at most.
+func (sc *shardClient) awaitLeader(ctx context.Context, id uint32, node string) {
+	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
+	defer cancel()
+	await(ctx, func() bool {
+		st, err := sc.shardStatus(ctx, id)
+		return err == nil && st.Ready && st.Node == node
+	})
+}
+
 // shardStatus asks the leader of a shard for its status.
 func (sc *shardClient) shardStatus(ctx context.Context, id uint32) (shard.Status, error) {
 	return sc.askStatus(ctx, id, "STATUS")
