@@ -116,8 +116,7 @@ func (o *operator) shardTransfer(ctx context.Context, argv []string) resp.Value 
 				return fmt.Errorf("%w: it is tried again until node %.8s leads", err, to)
 			}
 		}
-		o.shards.awaitLeader(ctx, s.ID, to) // otherwise the reply would show a shard without leader and replicas
-		return nil
+		return o.shards.awaitLeader(ctx, s.ID, to)
 	})
 }
 

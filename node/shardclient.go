@@ -100,14 +100,19 @@ func (sc *shardClient) Transfer(ctx context.Context, id uint32, node string) err
 	return err
 }
 
-// awaitLeader waits until node leads a shard and takes writes, for leaderCallTimeout at most.
-func (sc *shardClient) awaitLeader(ctx context.Context, id uint32, node string) {
+// awaitLeader waits until node leads a shard and takes writes. After leaderCallTimeout it returns
+// call.ErrInDoubt, because the node may still take over.
+func (sc *shardClient) awaitLeader(ctx context.Context, id uint32, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 	defer cancel()
-	await(ctx, func() bool {
+	leads := await(ctx, func() bool {
 		st, err := sc.shardStatus(ctx, id)
 		return err == nil && st.Ready && st.Node == node
 	})
+	if !leads {
+		return fmt.Errorf("%w: node %.8s does not lead shard %d yet; millrace shard list shows the leader", call.ErrInDoubt, node, id)
+	}
+	return nil
 }
 
 // shardStatus asks the leader of a shard for its status.
