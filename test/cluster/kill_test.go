@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -304,9 +305,34 @@ func drain(t *testing.T, c *Cluster, streams []string) {
 	}
 }
 
+// waitApplied waits until the replicas of node n have applied all that is committed now. A READONLY
+// read cannot tell that, because the leader answers it while a restarted replica replays its log.
+func waitApplied(t *testing.T, n *Node) {
+	t.Helper()
+	cl := client(n.Addr.Client)
+	defer cl.Close()
+	commits := map[uint32]uint64{} // by shard: the first commit index that its leader reported
+	eventually(t, "the node has applied all committed records", func() bool {
+		shards, err := shardAction(cl, "LIST")
+		for _, s := range shards {
+			if s.Leader == "" {
+				return false
+			}
+			commits[s.ID] = cmp.Or(commits[s.ID], s.Commit)
+			for _, r := range s.Replicas {
+				if r.Node == n.ID() && r.Applied < commits[s.ID] {
+					return false
+				}
+			}
+		}
+		return err == nil
+	})
+}
+
 // checkReplica reads every stream from node n's own replica and checks it against l.
 func checkReplica(t *testing.T, l *Ledger, where string, n *Node, streams []string) {
 	t.Helper()
+	waitApplied(t, n)
 	ctx := context.Background()
 	cl := client(n.Addr.Client)
 	defer cl.Close()
