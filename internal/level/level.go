@@ -20,8 +20,8 @@ import (
 )
 
 // newest is the newest level of this version. Tests of upgrades raise it with the linker
-// (-X millrace/internal/level.newest=4), which makes a build of the next release.
-var newest = "3"
+// (-X millrace/internal/level.newest=5), which makes a build of the next release.
+var newest = "4"
 
 // Operations is the level from which nodes know the settings of a cluster that can change, and the
 // state that a command of the controller is based on.
@@ -31,11 +31,14 @@ const Operations = 2
 // does so only in a record of this level, so that replicas of both versions compute the same state.
 const Three = 3
 
+// Four is the level after release 0.2. Until it is active, nodes send and keep only bytes that 0.2 can read.
+const Four = 4
+
 // first is the lowest level that a node can serve. Directories of level 1 are carried over by an import.
 const first = 2
 
-// Served are the levels that this version serves: the newest one, and the one before so that
-// it works beside nodes of the release before.
+// Served are the levels that this version serves: all from the first to the newest. So it opens the
+// directories and backups of every release since 0.1, and works beside the nodes of each.
 var Served = served(newest)
 
 func served(newest string) Range {
@@ -43,11 +46,11 @@ func served(newest string) Range {
 	if err != nil || n < first {
 		panic(fmt.Sprintf("level: the linker set the newest level to %q", newest))
 	}
-	return Range{Min: max(uint8(n)-1, first), Max: uint8(n)}
+	return Range{Min: first, Max: uint8(n)}
 }
 
 // releases holds the first release with each level.
-var releases = map[uint8]string{first: "0.1", Three: "0.2"}
+var releases = map[uint8]string{first: "0.1", Three: "0.2", Four: "0.3"}
 
 // Release names the first release with a level, to be read after "install".
 func Release(level uint8) string {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestServed(t *testing.T) {
-	for newest, want := range map[string]Range{"2": {2, 2}, "3": {2, 3}, "5": {4, 5}} {
+	for newest, want := range map[string]Range{"2": {2, 2}, "3": {2, 3}, "5": {2, 5}} {
 		if got := served(newest); got != want || !got.Valid() {
 			t.Errorf("with %s the newest: %v, want %v", newest, got, want)
 		}
