@@ -55,6 +55,7 @@ type disks struct {
 	cache *pebble.Cache
 	files *pebble.FileCache
 	fatal func(disk.Class, error) // see openDisks
+	lost  error                   // says what the start found missing from the end of the log; nil if nothing
 
 	stalls atomic.Int64 // times that Pebble began to hold writes up
 	awake  awake

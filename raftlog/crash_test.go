@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"millrace/internal/logpos"
 	"millrace/raftlog/disk/crashfs"
 )
 
@@ -291,11 +292,12 @@ type powerCut struct {
 	mu       sync.Mutex
 	rng      *rand.Rand    // guarded by mu, as are all below
 	models   []*crashModel // by shard
-	armed    bool          // the writers run
-	points   int           // number of cuts
-	left     int           // cuts still to come
-	switchAt int           // value of left from which the writers call UseSegments
-	failure  error         // the first
+	db       *DB
+	armed    bool  // the writers run
+	points   int   // number of cuts
+	left     int   // cuts still to come
+	switchAt int   // value of left from which the writers call UseSegments
+	failure  error // the first
 }
 
 // TestPowerCut lets several shards write one database, and cuts the power before and
@@ -338,7 +340,7 @@ func testPowerCut(t *testing.T, points int, share float64) {
 		p.models = append(p.models, m)
 	}
 	p.mu.Lock()
-	p.armed = true
+	p.db, p.armed = db, true
 	p.mu.Unlock()
 	var wg sync.WaitGroup
 	for _, w := range writers {
@@ -350,7 +352,7 @@ func testPowerCut(t *testing.T, points int, share float64) {
 		t.Fatal(p.failure)
 	}
 	// After Close, unsynced bytes must not matter either.
-	if err := checkClone(p.fs.CrashClone(vfs.CrashCloneCfg{}), p.opts, p.models); err != nil {
+	if err := checkClone(p.fs.CrashClone(vfs.CrashCloneCfg{}), p.opts, p.models, db.Position()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -365,8 +367,9 @@ func (p *powerCut) cut(path string) {
 	}
 	p.left--
 	percent := []int{0, 100, p.rng.IntN(101)}[p.rng.IntN(3)]
+	reached := p.db.Position()
 	clone := p.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: p.rng})
-	if err := checkClone(clone, p.opts, p.models); err != nil {
+	if err := checkClone(clone, p.opts, p.models, reached); err != nil {
 		p.failure = fmt.Errorf("cut %d, at a sync of %s with %d %% of the unsynced bytes kept: %w", p.points-p.left, path, percent, err)
 	}
 }
@@ -392,8 +395,8 @@ func (p *powerCut) write(w *crashWriter) {
 	}
 }
 
-// checkClone opens the database in fs and compares each shard with its model.
-func checkClone(fs vfs.FS, o Options, models []*crashModel) (err error) {
+// checkClone opens the database in fs and compares each shard with its model, and the whole with a position that it had reached.
+func checkClone(fs vfs.FS, o Options, models []*crashModel, reached logpos.Position) (err error) {
 	o.FS = fs
 	db, err := Open("log", o)
 	if err != nil {
@@ -404,6 +407,9 @@ func checkClone(fs vfs.FS, o Options, models []*crashModel) (err error) {
 			err = cerr
 		}
 	}()
+	if !db.Found().Covers(reached) {
+		return fmt.Errorf("found position %v, but %v was reached", db.Found(), reached)
+	}
 	for i, m := range models {
 		if err := m.check(db.Store(uint32(i))); err != nil {
 			return fmt.Errorf("shard %d: %w", i, err)

@@ -131,14 +131,14 @@ type catalog struct {
 	db      *disk.DB
 	mu      sync.Mutex
 	serial  uint64        // of the newest commit; guarded by mu
-	durable atomic.Uint64 // of a commit that is on disk, the newest but for a race
+	durable atomic.Uint64 // of the newest commit that is known to be on disk
 }
 
 // commit commits b with a sync.
 func (c *catalog) commit(b *pebble.Batch) {
 	serial, wait := c.begin(b)
 	wait()
-	if old := c.durable.Load(); old < serial {
+	for old := c.durable.Load(); old < serial; old = c.durable.Load() {
 		c.durable.CompareAndSwap(old, serial)
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"millrace/internal/logpos"
 )
 
 // Log is the segments of a directory. Its methods may be called from any goroutine.
@@ -18,6 +20,9 @@ type Log struct {
 	catalog      catalog
 	index        *index
 	segmentBytes int64
+
+	found   logpos.Position // by Open
+	records atomic.Uint64   // the Records of the position; the active writer raises it
 
 	// moving is read-locked by a deletion, and locked while records are copied forward. A copy that
 	// is written after a deletion has taken its position would outlive it.
@@ -68,7 +73,7 @@ func (l *Log) rotateLocked() error {
 	_, _ = rand.Read(salt[:]) // never fails
 	w := &writer{
 		number: l.catalog.nextNumber(), salt: binary.BigEndian.Uint64(salt[:]),
-		limit: l.segmentBytes, serial: &l.catalog.durable, fail: l.catalog.db.Fail, background: &l.background,
+		limit: l.segmentBytes, serial: &l.catalog.durable, records: &l.records, fail: l.catalog.db.Fail, background: &l.background,
 	}
 	file, size, err := l.files.create(w.number)
 	if err != nil {

@@ -38,7 +38,8 @@ func Open(o Options) (*Log, error) {
 	if err := r.read(); err != nil {
 		return nil, err
 	}
-	l.index = newIndex(r.places)
+	l.index, l.found = newIndex(r.places), r.position()
+	l.records.Store(l.found.Records)
 	if o.ReadOnly {
 		return l, nil
 	}

@@ -40,6 +40,7 @@ type writer struct {
 	file         vfs.File
 	limit        int64           // no zeros are written beyond it
 	serial       *atomic.Uint64  // for receipts
+	records      *atomic.Uint64  // of the position, raised after each sync
 	fail         func(error)     // does not return
 	background   *sync.WaitGroup // owns the goroutines that flush and call back
 
@@ -154,6 +155,7 @@ func (w *writer) flush() (then []func()) {
 		buffers.Put(g.frames)
 	}
 	w.synced.Store(g.end)
+	w.records.Store(recordsAt(w.number, g.end))
 
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,0 +1,11 @@
+package raftlog
+
+import "millrace/internal/logpos"
+
+// Position returns how much the DB has synced: every record, vote, term and marker whose sync has been
+// reported. It takes no lock, and never falls. Without segments it is zero.
+func (db *DB) Position() logpos.Position { return db.segments.Position() }
+
+// Found returns the position of the directory when it was opened, before Open wrote anything. It covers
+// every Position of earlier openings, unless the disk has lost something that it had synced.
+func (db *DB) Found() logpos.Position { return db.segments.Found() }
