@@ -334,7 +334,7 @@ func (n *Node) startRouter() (err error) {
 	rc := router.Config{
 		NodeID: n.members.id, Listener: n.listeners.clients, TLSListener: n.listeners.tlsClients, Backend: n.shards.delivery, Topology: n.members.topology, Leaders: routerLeaders{n.shards.leaders},
 		Users: clusterUsers{n.members.maps, n.shards.caller}, RequirePass: n.cfg.RequirePass, SecondPass: n.cfg.SecondPass, Version: Version, Info: info.fields, ResetStats: info.resetStats,
-		Progress: n.shards.progress, CatchUp: n.shards.applyAcknowledged, Shutdown: n.shutdown(), DiskUsed: n.space.fullest.Load,
+		Progress: n.shards.progress, CatchUp: n.shards.applyAcknowledged, Probe: n.shards.delivery.Probe, Shutdown: n.shutdown(), DiskUsed: n.space.fullest.Load,
 		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, DefaultDB: n.cfg.DefaultDB, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.limits.account, LargeRate: &n.limits.largeRate, Level: n.members.level,
 		Tiered: n.tier != nil,
 		Operate: func(ctx context.Context, argv [][]byte) resp.Value {

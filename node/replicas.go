@@ -25,6 +25,11 @@ type replicas struct {
 	byID atomic.Pointer[map[uint32]*shard.Shard] // replaced as a whole, never changed
 	mu   sync.Mutex                              // held while byID is replaced
 
+	// A shard may leave this node and come back. Its new replica refuses stale reads until it is as far as the old one was.
+	floors    atomic.Pointer[map[uint32]uint64] // the last applied index of each replica that was removed; replaced like byID
+	removed   *shard.Shard                      // the last one, which is not in floors yet; guarded by mu
+	removedID uint32                            // its shard; guarded by mu
+
 	members *members
 	space   *space
 	counts  counters
@@ -48,6 +53,7 @@ type counters struct {
 func newReplicas(ms *members, s *space) *replicas {
 	r := &replicas{members: ms, space: s, counts: counters{stages: newStageMetrics()}, parts: make(chan waitingPart, partQueue), unattended: wake.NewSignal()}
 	r.byID.Store(&map[uint32]*shard.Shard{})
+	r.floors.Store(&map[uint32]uint64{})
 	return r
 }
 
@@ -57,10 +63,14 @@ func (r *replicas) get(id uint32) *shard.Shard { return (*r.byID.Load())[id] }
 // all returns every replica by its shard's ID. The map must not be changed.
 func (r *replicas) all() map[uint32]*shard.Shard { return *r.byID.Load() }
 
-// put adds a replica, or removes the shard's replica if s is nil.
+// put adds a replica, or removes the shard's replica if s is nil. The replica of a data shard that was
+// removed must be closed before the next put for a data shard.
 func (r *replicas) put(id uint32, s *shard.Shard) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if id != placement.MetaShard {
+		r.noteRemoved(id, s == nil)
+	}
 	m := maps.Clone(r.all())
 	if s == nil {
 		delete(m, id)
@@ -68,6 +78,19 @@ func (r *replicas) put(id uint32, s *shard.Shard) {
 		m[id] = s
 	}
 	r.byID.Store(&m)
+}
+
+// noteRemoved moves the replica that was removed last to floors, because it applies nothing any more. If removes
+// is set, the replica of shard id takes its place. r.mu is held.
+func (r *replicas) noteRemoved(id uint32, removes bool) {
+	if r.removed != nil {
+		floors := maps.Clone(*r.floors.Load())
+		floors[r.removedID] = max(floors[r.removedID], r.removed.Applied())
+		r.floors.Store(&floors)
+	}
+	if r.removed = nil; removes {
+		r.removed, r.removedID = r.get(id), id
+	}
 }
 
 // Submit implements call.Backend: it hands the calls to this node's replica of their shard.
@@ -102,7 +125,7 @@ func (r *replicas) Submit(calls ...*call.Call) {
 // refuses reports whether s, which is nil if there is no replica, must not get c, and returns
 // the answer.
 func (r *replicas) refuses(s *shard.Shard, c *call.Call) (res call.Result, refused bool) {
-	if s == nil {
+	if s == nil || c.Kind == call.ReadStale && s.Applied() < (*r.floors.Load())[c.Shard] {
 		return call.Result{Err: call.ErrNoShard}, true
 	}
 	if asksDigests(c) {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -38,5 +39,34 @@ func TestUnknownCommandsStayOutOfTheLog(t *testing.T) {
 		if tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
 			t.Errorf("%q: %q, want %q", tc.commands, got, tc.want)
 		}
+	}
+}
+
+// TestReturnedReplicaIsNotRead gives a node a replica that is behind the one that it had before. Stale reads wait for it.
+func TestReturnedReplicaIsNotRead(t *testing.T) {
+	n := runNode(t, testConfig(t.TempDir()))
+	defer n.end(t)
+	w := dial(t, n.members.addrs.Client)
+	incr := func(times int) {
+		for range times {
+			w.send("INCR k")
+			w.line()
+		}
+	}
+	incr(20)
+	other := runNode(t, testConfig(t.TempDir())) // its replica stands for the new one
+	defer other.end(t)
+	r := newReplicas(n.members, n.space)
+	r.put(1, n.replicas.get(1))
+	r.put(1, nil)
+	r.put(1, other.replicas.get(1))
+	read := newCall(1, 0, call.ReadStale, words([]string{"GET", "k"}))
+	if res, _ := r.refuses(r.get(1), read); !errors.Is(res.Err, call.ErrNoShard) {
+		t.Errorf("behind the old replica: %+v", res)
+	}
+	w = dial(t, other.members.addrs.Client)
+	incr(40)
+	if res, refused := r.refuses(r.get(1), read); refused {
+		t.Errorf("ahead of the old replica: %+v", res)
 	}
 }

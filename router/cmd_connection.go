@@ -90,6 +90,7 @@ func runReset(c *conn, q *request, _ [][]byte) {
 	c.r.monitors.remove(c.pipe)
 	c.dropSubscriptions()
 	c.session.reset()
+	c.pipe.expectStale(false)
 	c.scope.asCluster = false
 	c.use(c.firstDatabase())
 	c.pipe.account(func(m *memUsage) { m.noEvict = false })
@@ -100,12 +101,14 @@ func runReset(c *conn, q *request, _ [][]byte) {
 // READONLY: reads may be stale from now on, if this node has a replica.
 func runReadOnly(c *conn, q *request, _ [][]byte) {
 	c.session.readOnly, c.scope.asCluster = true, true
+	c.pipe.expectStale(true)
 	c.answer(q, resp.OK)
 }
 
 // READWRITE ends READONLY.
 func runReadWrite(c *conn, q *request, _ [][]byte) {
 	c.session.readOnly = false
+	c.pipe.expectStale(false)
 	c.answer(q, resp.OK)
 }
 

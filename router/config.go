@@ -75,6 +75,9 @@ type Config struct {
 	// CatchUp returns when this node has applied the writes to a shard that were acknowledged before, or when ctx ends.
 	// Default: INFO does not wait for them.
 	CatchUp func(ctx context.Context, shard uint32)
+	// Probe asks a node, which may be this one, how far its replica of a shard is. It keeps a READONLY connection from
+	// a replica that is behind an earlier reply. Default: the replica of this node counts as up to date.
+	Probe func(ctx context.Context, node string, shard uint32) (call.Probe, error)
 	// Shutdown stops the node in order, and returns at once. If it is nil, SHUTDOWN is
 	// refused.
 	Shutdown func()

@@ -289,6 +289,13 @@ func (p *pipeline) written() []uint32 {
 	return p.calls.Written()
 }
 
+// expectStale says whether the connection is READONLY; see dispatch.Pipeline.ExpectStale.
+func (p *pipeline) expectStale(yes bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.calls.ExpectStale(yes)
+}
+
 // sweep closes the connection if it has been idle for more than idle nanoseconds (zero: no limit),
 // or behind with its replies for too long. Otherwise it gives up on overdue calls.
 func (p *pipeline) sweep(now, idle int64) {

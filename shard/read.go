@@ -145,12 +145,13 @@ func (r *reads) admit() bool {
 
 // acceptStale runs a ReadStale on the state as it is here, or returns why it is refused. A new replica
 // gets its vote once it has caught up; until then its state is empty, or years old. A replica that has
-// restarted may have lost records that it had applied; see noteLogEnd.
+// restarted may have lost records that it had applied; see noteLogEnd. A halted one may hold records that the others have lost.
 func (r *reads) acceptStale(c *call.Call) error {
 	if !runnable(c) {
 		return errEmptyCall
 	}
-	if !r.configs.last().votes(r.cfg.NodeID) || r.gate.index.Load() < r.cfg.StaleFrom || r.replayTo.Load() != nil {
+	behind := r.gate.index.Load() < r.cfg.StaleFrom || r.replayTo.Load() != nil
+	if behind || !r.configs.last().votes(r.cfg.NodeID) || r.haltErr.Load() != nil {
 		return call.ErrNoShard
 	}
 	if !r.admit() {

@@ -29,6 +29,9 @@ type Config struct {
 	ColdKeys func(cmds [][][]byte) [][]byte
 	// WantsRequestID reports whether the outcome of a write in doubt is to be asked for; see inquiry.go. It may be nil.
 	WantsRequestID func(cmds [][][]byte) bool
+	// Probe asks a node, which may be this one, how far its replica of a shard is; see stale.go. If it is nil, the
+	// replica of this node counts as up to date.
+	Probe func(ctx context.Context, node string, shard uint32) (call.Probe, error)
 	// Now is the clock of all times in this package, in nanoseconds. It never goes back.
 	Now func() int64
 	// RetryTimeout is how long a job that was not done is sent again.
@@ -49,11 +52,14 @@ type Dispatcher struct {
 	outages outages
 	start   func(*resolver) // runs a resolver; a scripted test steps it by hand instead
 	running sync.WaitGroup
+	ctx     context.Context // ends with Close
+	cancel  context.CancelFunc
 
 	requests *idSource
 
 	mu        sync.Mutex
 	resolvers map[uint32]*resolver // guarded by mu
+	checkers  map[uint32]*checker  // guarded by mu
 	closed    bool                 // guarded by mu
 }
 
@@ -63,12 +69,14 @@ func New(cfg Config) *Dispatcher {
 		cfg.WasSplit = func(uint32) bool { return false }
 	}
 	d := &Dispatcher{cfg: cfg, resolvers: make(map[uint32]*resolver), requests: newIDSource(cfg.Now())}
+	d.checkers = make(map[uint32]*checker)
+	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.start = func(r *resolver) { d.running.Go(r.run) }
 	return d
 }
 
-// Close ends all searches for leaders and waits for the resolvers. From then on, a job that
-// would have to wait for a leader ends with call.ErrStopping.
+// Close ends all searches for leaders and waits for the resolvers and checkers. From then on,
+// a job that would have to wait for a leader ends with call.ErrStopping.
 func (d *Dispatcher) Close() {
 	d.mu.Lock()
 	d.closed = true
@@ -76,6 +84,7 @@ func (d *Dispatcher) Close() {
 		r.woken.Send()
 	}
 	d.mu.Unlock()
+	d.cancel()
 	d.running.Wait()
 }
 

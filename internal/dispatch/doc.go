@@ -8,6 +8,7 @@
 //     request ID, the next leader is first asked for its outcome (inquiry.go).
 //   - The jobs that were added to one [Pipeline] take effect on each shard in the order in
 //     which they were added, across changes of leader and splits of shards.
+//   - A stale read never shows a Pipeline an older state than an earlier answer did (stale.go).
 //
 // A [Job] is one call with its retries. It waits in a lane (lane.go), which holds the only
 // retry loop. Ordered jobs share the lane to their shard; any other job, such as a blocking
@@ -17,6 +18,6 @@
 //
 // The package sees its caller through [Owner] (completion and back-pressure) and the cluster
 // and the clock through [Config]. It does not read commands or replies. Its only goroutines
-// are the resolvers, which run while a leader is missing; calls are submitted on the
-// goroutine that calls [Pipeline.Flush].
+// are the resolvers, which run while a leader is missing, and the checkers of stale reads; calls
+// are submitted on the goroutine that calls [Pipeline.Flush].
 package dispatch

@@ -24,7 +24,8 @@ type Job struct {
 	Kind  call.Kind // any but ReadStale
 	Multi bool
 	Proto uint8
-	// Stale sends a read to the replica of this node. If that one refuses, the read goes to the leader.
+	// Stale sends a read to the replica of this node. If that one refuses, or may be behind an earlier
+	// answer to the pipeline, the read goes to the leader.
 	Stale bool
 	// SizeBytes is the memory of the job, which bounds how many reads share a call.
 	SizeBytes int32

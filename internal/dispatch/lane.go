@@ -72,6 +72,7 @@ const (
 	laneOpen      laneState = iota // jobs may be sent
 	laneDraining                   // a job was refused; waits for the answers of all sent jobs
 	laneSearching                  // waits for a leader, or for an overload to pass
+	laneHolding                    // waits for the replica of this node; see stale.go
 )
 
 const (
@@ -178,6 +179,9 @@ func (l *lane) fillBatch() (node string) {
 	}
 	if l.writes+l.reads == 0 {
 		l.refresh()
+	}
+	if l.queue[0].Stale && !l.guardStale() {
+		return ""
 	}
 	stale := l.queue[0].Stale
 	if l.term == 0 && !stale {
@@ -288,6 +292,9 @@ func (l *lane) answered(j *Job, res call.Result) {
 		}
 		if out == done {
 			l.hops = 0
+			if !j.Stale {
+				l.raiseFloor(j)
+			}
 			if errors.Is(j.err, call.ErrCold) { // the jobs behind it have waited for its blocks
 				l.extend()
 			}
@@ -301,7 +308,7 @@ func (l *lane) answered(j *Job, res call.Result) {
 		l.refuse(j, nil)
 	case out == rejected, l.p.closed:
 		j.Owner.Complete(res)
-	case j.Stale: // the replica of this node is gone: ask the leader
+	case j.Stale: // the replica of this node is gone or not ready: ask the leader
 		j.Stale = false
 		l.refuse(j, nil)
 	case mutant.BlockedForgotten && j.blocks():

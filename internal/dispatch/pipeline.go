@@ -28,6 +28,9 @@ type Pipeline struct {
 	paused  bool                // a lane waits for Resume
 	closed  bool
 
+	floors       map[uint32]*floor // see stale.go; nil until another node has answered
+	expectsStale bool
+
 	coldKeys map[string]bool // see cold.go; nil until a write has needed cold entries
 }
 

@@ -1,13 +1,16 @@
 package dispatch
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -32,13 +35,19 @@ import (
 //	tick MS                          advances the clock; 150 ms outlast any backoff
 //	pause, resume                    the owners have no room for replies, or have it again
 //	split                            the map gets shards 2 and 3 in the place of shard 1
+//	replica APPLIED LAST             sets how far this node is, and where the log of the leader ends; the first one turns checks on
+//	readonly                         Pipeline.ExpectStale
 //	close                            Dispatcher.Close
 //
 // A RESULT is ok, first (only the first of several reads was run), a key of failures, or (NODE,TERM)
 // for the refusal of a replica that knows the leader. The inquiry about k1 is ask-k1, and its RESULT may be a key of verdicts.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		datadriven.RunTest(t, path, newScript().run)
+		synctest.Test(t, func(t *testing.T) { // for the checkers, which are the only goroutines
+			s := newScript()
+			defer s.d.Close()
+			datadriven.RunTest(t, path, s.run)
+		})
 	})
 }
 
@@ -68,6 +77,8 @@ type script struct {
 	calls         map[string]*call.Call // without an answer
 	requests      map[call.RequestID]string
 	out           strings.Builder
+
+	applied, last atomic.Uint64 // see the command replica
 }
 
 func newScript() *script {
@@ -133,6 +144,14 @@ func (s *script) Submit(node string, calls ...*call.Call) {
 	s.out.WriteString("\n")
 }
 
+func (s *script) probe(_ context.Context, node string, shard uint32) (call.Probe, error) {
+	leader, term := s.Get(shard)
+	if node == s.d.cfg.Self {
+		return call.Probe{Hosted: true, Leader: leader, Term: term, Applied: s.applied.Load(), LastIndex: s.applied.Load()}, nil
+	}
+	return call.Probe{Hosted: true, Leader: leader, Term: term, LastIndex: s.last.Load()}, nil
+}
+
 func (s *script) Cancel(node string, c *call.Call) {
 	fmt.Fprintf(&s.out, "cancel %s at %s\n", c.Cmds[0][0], node)
 }
@@ -181,6 +200,15 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		delete(s.hints, uint32(shard))
 	case "tick":
 		s.nowNS += int64(number(t, args[0].Key)) * 1e6
+		time.Sleep(time.Duration(number(t, args[0].Key)) * time.Millisecond)
+	case "replica":
+		s.d.cfg.Probe = s.probe
+		s.applied.Store(number(t, args[0].Key))
+		s.last.Store(number(t, args[1].Key))
+	case "readonly":
+		s.mu.Lock()
+		s.p.ExpectStale(true)
+		s.mu.Unlock()
 	case "split":
 		s.split = true
 	case "close":
@@ -231,6 +259,7 @@ func (s *script) give(t *testing.T, cmd string, j *Job, limits Limits) {
 // settle steps the resolvers and flushes, until nothing more happens. Like a real caller, it flushes
 // only after its own commands and when it was woken, so a lost wake-up shows as a call that is not sent.
 func (s *script) settle(flush bool) {
+	synctest.Wait()
 	for again := true; again; again = s.woken {
 		if flush || s.woken {
 			flush, s.woken = false, false
@@ -243,6 +272,7 @@ func (s *script) settle(flush bool) {
 				r.step()
 			}
 		}
+		synctest.Wait()
 	}
 }
 

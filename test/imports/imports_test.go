@@ -124,7 +124,7 @@ var rules = []rule{
 	{
 		pkg:    "millrace/internal/dispatch",
 		forbid: []string{"millrace/…", "net"},
-		allow:  []string{"millrace/call", "millrace/internal/mutant", "millrace/internal/sizes", "millrace/internal/wake"},
+		allow:  []string{"millrace/call", "millrace/internal/mutant", "millrace/internal/sizes", "millrace/internal/tick", "millrace/internal/wake"},
 		why:    "it takes calls to leaders for the router and for the node, and knows neither commands nor connections",
 	},
 	{
