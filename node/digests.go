@@ -25,9 +25,13 @@ const (
 	productionDigestEvery = 1 << 14
 	// productionDigestBytes is the size of these parts.
 	productionDigestBytes = 256 << 20
-	// digestInterval is the time between two comparisons with other replicas.
+	// digestInterval is the time between two comparisons with other replicas, unless there is a new sample.
 	digestInterval = 30 * time.Second
-	// digestsRequest is an Admin call that any replica answers, with its digests as JSON.
+	// sampleInterval is the time between two looks whether a shard is idle or has a new sample.
+	sampleInterval = 5 * time.Second
+	// sampleLooks is the number of looks at which a new sample is compared, because other replicas may finish theirs later.
+	sampleLooks = 3
+	// digestsRequest is an Admin call that any replica answers, with its digests and samples as JSON.
 	digestsRequest = "DIGESTS"
 )
 
@@ -46,7 +50,7 @@ func asksDigests(c *call.Call) bool {
 }
 
 func digestsOf(s *shard.Shard) resp.Value {
-	b, err := json.Marshal(s.Digests())
+	b, err := json.Marshal(append(s.Digests(), s.Samples()...))
 	if err != nil {
 		return resp.Err("ERR " + err.Error())
 	}
@@ -70,30 +74,61 @@ func firstDifference(a, b []shard.Digest) uint64 {
 
 // watch compares the replicas of the shards that this node leads with its own, until ctx ends.
 func (d *digests) watch(ctx context.Context) error {
-	for tick.Sleep(ctx, tick.Until(digestInterval)) {
+	var schedules map[uint32]comparisons
+	for tick.Sleep(ctx, tick.Until(sampleInterval)) {
+		next := make(map[uint32]comparisons)
 		for id, s := range d.replicas.all() {
-			found := d.differences(ctx, id, s)
-			for node, index := range found {
-				if s.Differing()[node] == 0 {
-					d.log.Error("a replica has other data than the leader", "shard", id, "replica", node, "index", index)
-				}
+			s.SampleIfIdle()
+			c := schedules[id]
+			if c.due(s.Samples()) {
+				d.compare(ctx, id, s)
 			}
-			s.NoteDiffering(found)
+			next[id] = c
 		}
+		schedules = next
 	}
 	return nil
+}
+
+// comparisons tells at which looks a shard is compared.
+type comparisons struct {
+	newest uint64 // the index of the newest sample
+	looks  int    // since that sample was first seen
+}
+
+// due counts a look at which the replica has samples, and reports whether to compare it.
+func (c *comparisons) due(samples []shard.Digest) bool {
+	if n := len(samples); n > 0 && samples[n-1].Index != c.newest {
+		*c = comparisons{newest: samples[n-1].Index}
+	}
+	c.looks++
+	return c.looks <= sampleLooks || c.looks%int(digestInterval/sampleInterval) == 0
+}
+
+// compare notes the replicas that differ from s, and logs those that did not before.
+func (d *digests) compare(ctx context.Context, id uint32, s *shard.Shard) {
+	found := d.differences(ctx, id, s)
+	for node, index := range found {
+		if s.Differing()[node] == 0 {
+			d.log.Error("a replica has other data than the leader", "shard", id, "replica", node, "index", index)
+		}
+	}
+	s.NoteDiffering(found)
 }
 
 // differences asks the other replicas of a shard, if this node leads it. It maps the nodes of those
 // that differ to the index of the last record that both had applied.
 func (d *digests) differences(ctx context.Context, id uint32, s *shard.Shard) map[string]uint64 {
-	own, st := s.Digests(), s.Status()
-	if id == placement.MetaShard || st.Leader != d.members.id || len(own) == 0 {
+	own := s.Samples()
+	if id != placement.MetaShard {
+		own = append(s.Digests(), own...)
+	}
+	if s.Probe().Leader != d.members.id || len(own) == 0 {
 		return nil
 	}
-	found := make(map[string]uint64)
+	st, found := s.Status(), make(map[string]uint64)
 	for _, other := range append(st.Voters, st.Nonvoters...) {
-		if other == d.members.id {
+		if other == d.members.id || !d.members.alive(other) { // a node that is down would hold up the other shards
 			continue
 		}
 		actx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -58,3 +58,15 @@ func TestDigestsAreAnswered(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestComparisons compares a shard at the first looks after a new sample, and then once in a digestInterval.
+func TestComparisons(t *testing.T) {
+	var c comparisons
+	got := ""
+	for look := range 16 {
+		got += map[bool]string{true: "x", false: "."}[c.due([]shard.Digest{{Index: uint64(1 + look/13)}})]
+	}
+	if want := "xxx..x.....x.xxx"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}

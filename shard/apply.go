@@ -50,6 +50,7 @@ type applyObserver interface {
 type applier struct {
 	*shared
 	digests  *digester
+	samples  *sampler
 	observer applyObserver
 	tiered   Tiered // nil: the machine has no cold entries
 
@@ -101,7 +102,7 @@ func (ans *answer) noteMiss(i int, m *cold.Miss) {
 }
 
 func newApplier(sh *shared, d *digester, o applyObserver) *applier {
-	a := &applier{shared: sh, digests: d, observer: o}
+	a := &applier{shared: sh, digests: d, samples: d.samples, observer: o}
 	a.tiered, _ = sh.cfg.Machine.(Tiered)
 	return a
 }
@@ -121,6 +122,9 @@ func (a *applier) load() error {
 		at = format.Position{Index: end.Index, Term: end.Term}
 	}
 	at.Shard = a.cfg.ID
+	if at.Index != a.now.Index {
+		a.samples.forget()
+	}
 	a.now = at
 	a.replies.missTerm(at.Term)
 	a.clock.observe(at.ClockMS)
@@ -219,13 +223,14 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	a.observer.applied(at, keys, all)
 	if a.over.Load() == nil {
 		a.digests.applied(at.Index)
+		a.samples.applied()
 	}
 	a.meter.worked(a.watch.now() - start)
 	return n + records, nil
 }
 
 // fill runs records from the front of logs on b, until b holds Limits.ApplyBytes or a
-// digest is due. It returns their number and the position after the last. opened is the
+// digest or a sample is due. It returns their number and the position after the last. opened is the
 // term that one of them has opened for this replica, or 0.
 func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at format.Position, opened uint64, err error) {
 	at = a.now
@@ -233,6 +238,7 @@ func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at format.Posi
 	for n < len(logs) && (n == 0 || b.Len() < a.cfg.Limits.ApplyBytes) {
 		l := logs[n]
 		n++
+		before := at
 		at.Index, at.Term = l.Index, l.Term
 		a.running = l.Index
 		switch l.Type {
@@ -247,7 +253,8 @@ func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at format.Posi
 		case raft.LogConfiguration:
 			a.noteConfig(l)
 		}
-		if a.digests.noteMark() || a.digests.due(at.Index) || a.over.Load() != nil {
+		marked, sampled := a.digests.noteMark(), a.samples.note(before, at)
+		if marked || sampled || a.digests.due(at.Index) || a.over.Load() != nil {
 			break
 		}
 	}

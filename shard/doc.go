@@ -32,6 +32,7 @@
 //	snapshot.go   snapshots are markers, plus files that are made when one is sent (export,
 //	              receive); recover.go brings disk and log into line at a start
 //	flushed.go    markers wait for a flush of the state, and stale reads for the replay after a crash
+//	sample.go     bounded digests after elections, every few minutes, and of an idle shard
 //	lead.go       the leadership opens and closes the terms of this replica
 //	due.go        the leader proposes the changes that are due by time alone
 //	cold.go       calls that need cold entries wait for the bucket: reads pin blocks (cold_pins), the leader

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash"
 	"slices"
 	"sync"
 	"time"
@@ -34,7 +35,7 @@ const maxParts = 1024
 
 // Digest is a digest of all keys and values of a replica's state when it had applied the
 // record at Index, or of one of several equal parts of its slots. All replicas have the same digest of the
-// same part at the same index.
+// same part at the same index. In a sample, Parts is 0 and Part is the slot at which it begins.
 type Digest struct {
 	Index       uint64
 	Part, Parts uint64 // parts are counted from 0
@@ -74,6 +75,8 @@ type digester struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
+	samples *sampler
+
 	markToken, markRate uint64 // of the last record; owned by the goroutine that applies
 
 	mu      sync.Mutex
@@ -91,6 +94,7 @@ type digester struct {
 func newDigester(sh *shared) *digester {
 	d := &digester{shared: sh, stride: sh.cfg.DigestEvery}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
+	d.samples = &sampler{shared: sh, limit: sampleBytes, ctx: d.ctx}
 	return d
 }
 
@@ -211,11 +215,24 @@ func (d *digester) part(index uint64) (p Digest, lo, hi []byte) {
 	return p, lo, hi
 }
 
+// pairHash digests keys and values.
+type pairHash struct {
+	hash.Hash
+	lengths [8]byte
+}
+
+func (h *pairHash) add(key, value []byte) {
+	binary.BigEndian.PutUint32(h.lengths[:], uint32(len(key)))
+	binary.BigEndian.PutUint32(h.lengths[4:], uint32(len(value)))
+	h.Write(h.lengths[:])
+	h.Write(key)
+	h.Write(value)
+}
+
 // read digests the keys and values that it shows, and closes it. If slowly is set, it reads digestRate.
 func (d *digester) read(ctx context.Context, it *pebble.Iterator, slowly bool) (got Digest, err error) {
 	defer func() { err = errors.Join(err, it.Close()) }()
-	h := sha256.New()
-	var length [8]byte
+	h := pairHash{Hash: sha256.New()}
 	n, unpaid := 0, 0 // unpaid bytes were read without a pause
 	for ok := it.First(); ok; ok = it.Next() {
 		if n++; n%1024 == 0 && ctx.Err() != nil {
@@ -225,11 +242,7 @@ func (d *digester) read(ctx context.Context, it *pebble.Iterator, slowly bool) (
 		if err != nil {
 			return got, err
 		}
-		binary.BigEndian.PutUint32(length[:], uint32(len(it.Key())))
-		binary.BigEndian.PutUint32(length[4:], uint32(len(v)))
-		h.Write(length[:])
-		h.Write(it.Key())
-		h.Write(v)
+		h.add(it.Key(), v)
 		if unpaid += len(it.Key()) + len(v); slowly && unpaid > 1<<20 {
 			tick.Sleep(ctx, time.Duration(unpaid)*time.Second/digestRate)
 			unpaid = 0
@@ -255,5 +268,6 @@ func (d *digester) end() {
 	d.stopped = true
 	d.mu.Unlock()
 	d.cancel()
+	d.samples.end()
 	d.wg.Wait()
 }

@@ -67,3 +67,15 @@ func TestDifferingFollower(t *testing.T) {
 		}
 	}
 }
+
+// TestDifferingAfterElection lets one replica miss a write in a shard with a few records. An election brings that to light.
+func TestDifferingAfterElection(t *testing.T) {
+	c, wrong := wrongFollower(t, "fault:skip")
+	for _, n := range others(c, wrong) {
+		if n != c.Leader(n, 1) {
+			mustExec(t, 0, "shard", "transfer", "1", n.ID(), "--addr", n.Addr.Client)
+			break
+		}
+	}
+	allReport(t, c, admin.ReplicaDiffers.Code)
+}
