@@ -230,6 +230,15 @@ abuse: ## Clients that do their worst to three nodes with little memory (ABUSE=l
 cluster-test: build ## Kill nodes for two minutes under load and check every invariant (DURATION=2m)
 	$(GO) test ./test/cluster -run TestKillNodes -count=1 -v -timeout 20m -kill-duration=$(or $(DURATION),2m)
 
+# isolate.sh gives a test its own network, mounts and processes.
+ISOLATED = $(GO) test ./test/cluster -exec $(CURDIR)/test/cluster/isolate.sh -count=1 -vet=off -v
+
+powercut: export TEST_SERVER = $(CURDIR)/bin/powercut/millrace
+powercut: ## Cut the power of ext4 and XFS under one node and three; needs root, and installs xfsprogs (CUTS=20 for each, SEED, MUTANT=b)
+	@test/cluster/mkfs.sh
+	$(GO) build -buildvcs=false$(if $(MUTANT), -tags mutants) -o $(TEST_SERVER) ./cmd/millrace
+	$(ISOLATED) -run TestPowerCuts -timeout 24h -power-cuts=$(or $(CUTS),20) -power-seed=$(or $(SEED),0) $(ARGS)
+
 rehearse: ## Decommission, restart and lose nodes, and split shards, under load; prints the times (MIB=1024, SILENCE=90s)
 	$(GO) test ./placement -run 'TestPlanConverges|TestBusyLeaders' -count=1 -rapid.checks=10000 -busy-for=24h
 	$(GO) test ./test/cluster -run 'TestRehearse|TestReplicas$$|TestWaitersOverSplit' $(REHEARSE)
@@ -271,6 +280,10 @@ backup-faults: ## Kill each node and the tool at each step of a backup; break, s
 backup-moments: ## Restore 100 moments of an archive, and print its lag at the default pace
 	$(GO) test ./test/cluster -run 'TestArchive$$' -count=1 -v -timeout 30m -archive-moments=100
 	$(GO) test ./test/cluster -run 'TestArchive$$' -count=1 -v -timeout 30m -archive-every=10s
+
+ceph: export TEST_SERVER = $(CURDIR)/bin/millrace
+ceph: build ## Backups and tiered storage against Ceph's S3 on loopback; unpacks Debian's packages below ~/.cache/millrace
+	root=$$(test/cluster/ceph.sh) && $(ISOLATED) -run TestCeph -timeout 30m -ceph="$$root" $(ARGS)
 
 mirror-lag: ## Print the lag of a mirror whose source takes 10,000 XADDs a second
 	$(GO) test ./test/cluster -run TestMirrorLag -count=1 -v -mirror-lag=90s
