@@ -349,7 +349,7 @@ func (m *metaGroup) autoFinalize(ctx context.Context, cur *placement.Map) {
 		m.log.Warn("the upgrade is not finalized yet", "error", err) // the next step tries again
 		return
 	}
-	m.log.Info("the upgrade is finalized", "level", cur.Level+1)
+	m.log.Info("the upgrade is finalized", "level", m.machine.Map().Level)
 }
 
 // checkLevel returns an error if this version does not serve the feature level of the cluster. cur is

@@ -73,8 +73,8 @@ func (up *upgrades) finalizeNow(ctx context.Context, _ []string) resp.Value {
 	return operated(up.status())
 }
 
-// finalize makes the next feature level active. It asks all nodes first, because one that is down
-// may come back with an old version.
+// finalize makes the highest feature level active that all nodes serve. It asks all nodes first, because one that is down
+// may come back with an old version. The level rises in steps of one, so a repetition goes on after a step that has failed.
 func (up *upgrades) finalize(ctx context.Context) error {
 	m := up.machine.Map()
 	if m == nil {
@@ -83,15 +83,38 @@ func (up *upgrades) finalize(ctx context.Context) error {
 	if err := m.LevelBlocker(); err != nil {
 		return err
 	}
-	if err := up.askVersions(ctx, m); err != nil {
+	to := commonLevel(m)
+	if to <= m.Level { // this node has just gone back to an older version, and the map does not know that yet
+		return fmt.Errorf("node %.8s runs %s, which serves level %v: upgrade it first", up.members.id, release(), level.Served)
+	}
+	if err := up.askVersions(ctx, m, to); err != nil {
 		return err
 	}
-	if m.Level+1 == level.Three {
+	if m.Level < level.Three {
 		if err := up.checkPrefixes(ctx); err != nil {
 			return err
 		}
 	}
-	return up.shards.changeMap(ctx, "LEVEL.SET", fmt.Sprint(m.Level+1), release())
+	for active := m.Level; active < to; active++ {
+		if err := up.shards.changeMap(ctx, "LEVEL.SET", fmt.Sprint(active+1), release()); err != nil {
+			if active > m.Level {
+				return fmt.Errorf("the level has risen to %d, but the step to %d failed: %w", active, active+1, err)
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// commonLevel returns the highest level that this version and all nodes of m serve.
+func commonLevel(m *placement.Map) uint8 {
+	common := level.Served.Max
+	for i := range m.Nodes {
+		if node := &m.Nodes[i]; node.State != placement.Removed {
+			common = min(common, node.Levels.Max)
+		}
+	}
+	return common
 }
 
 // checkPrefixes returns an error if a key has the prefix of a numbered database. At level 3 it would leave database 0.
@@ -118,8 +141,8 @@ func (up *upgrades) checkPrefixes(ctx context.Context) error {
 	return nil
 }
 
-// askVersions returns an error unless each node answers and serves the level after that of m.
-func (up *upgrades) askVersions(ctx context.Context, m *placement.Map) error {
+// askVersions returns an error unless each node of m answers and serves the level to.
+func (up *upgrades) askVersions(ctx context.Context, m *placement.Map, to uint8) error {
 	errs := make([]error, len(m.Nodes))
 	var wg sync.WaitGroup
 	for i := range m.Nodes {
@@ -132,7 +155,7 @@ func (up *upgrades) askVersions(ctx context.Context, m *placement.Map) error {
 			switch info, err := up.members.hello(ctx, addr); {
 			case err != nil:
 				errs[i] = fmt.Errorf("node %.8s does not answer: start it, or let it leave the cluster: %w", node.ID, err)
-			case info.NodeID != node.ID || info.Levels.Max <= m.Level:
+			case info.NodeID != node.ID || info.Levels.Max < to:
 				errs[i] = fmt.Errorf("node %.8s runs %s, which serves level %v: upgrade it first", node.ID, info.Version, info.Levels)
 			}
 		})

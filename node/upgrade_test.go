@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/internal/level"
+	"millrace/placement"
 	"millrace/resp"
 )
 
@@ -68,4 +69,22 @@ func TestFinalizeKeepsPrefixedKeys(t *testing.T) {
 	want("RENAME {millrace-db-12}k k{millrace-db-12}", "+OK")
 	want("DBSIZE", ":1")
 	want("MILLRACE UPGRADE FINALIZE", "$")
+	if got := n.members.level(); got != served.Max {
+		t.Errorf("one FINALIZE leads from level 2 to %d, want %d", got, served.Max)
+	}
+}
+
+// Beside a node of the release between, an upgrade ends at the level of that release.
+func TestCommonLevel(t *testing.T) {
+	m := &placement.Map{Nodes: []placement.Node{
+		{State: placement.Removed, Levels: level.Range{Min: 2, Max: 2}},
+		{State: placement.Active, Levels: level.Range{Min: 2, Max: level.Served.Max + 1}},
+	}}
+	if got := commonLevel(m); got != level.Served.Max {
+		t.Errorf("beside a later version: level %d, want %d", got, level.Served.Max)
+	}
+	m.Nodes = append(m.Nodes, placement.Node{State: placement.Leaving, Levels: level.Range{Min: 2, Max: level.Three}})
+	if got := commonLevel(m); got != level.Three {
+		t.Errorf("beside release 0.2: level %d, want 3", got)
+	}
 }
