@@ -35,7 +35,7 @@ var releasedReads = [][2]string{
 }
 
 // TestReleasedDirectories starts this version on the directory of each release in testdata. The node was killed,
-// so its last writes are in logs only. A release drops the directories of the levels that it does not serve.
+// so its last writes are in logs only.
 func TestReleasedDirectories(t *testing.T) {
 	t.Parallel()
 	if *keepDirectory != "" {

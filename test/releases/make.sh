@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes the fixtures in testdata anew, with binaries that are built from the commits of the releases.
+# make.sh COMMIT writes the fixtures of a release to testdata, with a binary that is built from its commit.
 set -euo pipefail
 cd "$(git rev-parse --show-toplevel)"
 work=$(mktemp -d)
@@ -13,5 +13,9 @@ fixtures() {
 	go test ./test/releases -count=1 -run "^$2\$" -release "$work/$1/millrace"
 }
 
-fixtures 76bd75b TestMakeLevel1
-fixtures 438e5a5 TestMakeLevel2
+case ${1:-} in
+76bd75b) fixtures "$1" TestMakeLevel1 ;;
+438e5a5) fixtures "$1" TestMakeLevel2 ;;
+358a160) fixtures "$1" TestMakeLevel3 ;;
+*) echo "usage: make.sh COMMIT, with the commit of a release" >&2; exit 2 ;;
+esac

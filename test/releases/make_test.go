@@ -17,23 +17,25 @@ import (
 	"millrace/test/cluster"
 )
 
-var release = flag.String("release", "", "the binary of a release, with which TestMakeLevel1 or TestMakeLevel2 writes fixtures; see make.sh")
+var release = flag.String("release", "", "the binary of a release, with which a TestMakeLevel writes fixtures; see make.sh")
 
 // startRelease starts a cluster of the release.
-func startRelease(t *testing.T, nodes int) *cluster.Cluster {
+func startRelease(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
 	if *release == "" {
 		t.Skip("make.sh runs it")
 	}
-	return cluster.Start(t, cluster.Options{Binary: *release, Nodes: nodes, Shards: 3, Args: []string{"--ballast", "0", "--enable-debug"}})
+	o.Binary, o.Shards, o.Args = *release, 3, slices.Concat(o.Args, []string{"--ballast", "0", "--enable-debug"})
+	return cluster.Start(t, o)
 }
 
-// play runs the commands of a script in testdata. LARGE stands for 64 KiB. A line that begins with "other" runs on a second connection.
-func play(t *testing.T, n *cluster.Node, script string) {
+// play runs the commands of a script in testdata on the first node. LARGE stands for 64 KiB. A line that begins with "other"
+// runs on a second connection, and DEBUG runs on each node.
+func play(t *testing.T, nodes *cluster.Cluster, script string) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("testdata", script))
 	must(t, err)
-	first, second := connect(t, n), connect(t, n)
+	first, second := connect(t, nodes.Nodes[0]), connect(t, nodes.Nodes[0])
 	for line := range strings.Lines(strings.ReplaceAll(string(b), "LARGE", strings.Repeat("x", 64<<10))) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
@@ -48,6 +50,11 @@ func play(t *testing.T, n *cluster.Node, script string) {
 			words[i] = string(word)
 		}
 		do(t, c, words...)
+		for _, n := range nodes.Nodes[1:] {
+			if words[0] == "DEBUG" && n.Running() {
+				do(t, connect(t, n), words...)
+			}
+		}
 	}
 }
 
@@ -71,6 +78,21 @@ func record(t *testing.T, n *cluster.Node, file string, more ...string) {
 	}
 	last := lines
 	lines = nil
+	askKeys(t, c, ask)
+	if _, err := c.Do("SELECT", "1"); err == nil { // the release has numbered databases
+		for _, db := range []string{"1", "15"} {
+			ask("SELECT", db)
+			askKeys(t, c, ask)
+		}
+		ask("SELECT", "0")
+	}
+	lines = append(lines, last...)
+	must(t, os.WriteFile(file, slices.Concat([]byte("[\n"), bytes.Join(lines, []byte(",\n")), []byte("\n]\n")), 0o644))
+}
+
+// askKeys asks for the contents of all keys in the database of c.
+func askKeys(t *testing.T, c *admin.Conn, ask func(words ...string)) {
+	t.Helper()
 	keys, err := c.Strings("KEYS", "*")
 	must(t, err)
 	for do(t, c, "DBSIZE").Int > int64(len(keys)) { // it counts an expired key until that is removed
@@ -87,6 +109,10 @@ func record(t *testing.T, n *cluster.Node, file string, more ...string) {
 			ask("HGETALL", key)
 		case kind == "zset":
 			ask("ZRANGE", key, "0", "-1", "WITHSCORES")
+		case kind == "list":
+			ask("LRANGE", key, "0", "-1")
+		case kind == "set":
+			ask("SMEMBERS", key)
 		case key == "large": // an import does not keep the times of its consumers
 			ask("XRANGE", key, "-", "+")
 			ask("XINFO", "GROUPS", key)
@@ -95,8 +121,6 @@ func record(t *testing.T, n *cluster.Node, file string, more ...string) {
 			ask("XINFO", "STREAM", key, "FULL", "COUNT", "0")
 		}
 	}
-	lines = append(lines, last...)
-	must(t, os.WriteFile(file, slices.Concat([]byte("[\n"), bytes.Join(lines, []byte(",\n")), []byte("\n]\n")), 0o644))
 }
 
 // run runs the binary of c, which must end with one of some exit codes.
@@ -128,43 +152,38 @@ func killAndPack(t *testing.T, c *cluster.Cluster, file string) {
 	pack(t, dir, file)
 }
 
-// restart stops all nodes in order, which syncs their states, and starts them again.
-func restart(c *cluster.Cluster) {
-	for _, n := range c.Nodes {
-		c.Terminate(n)
-	}
-	for _, n := range c.Nodes {
-		c.Restart(n)
-	}
-	c.WaitHealthy()
-}
-
 // TestMakeLevel1 leaves three directories. Node 3 has missed tail.txt, and the others have it only in their logs.
 func TestMakeLevel1(t *testing.T) {
-	c := startRelease(t, 3)
-	play(t, c.Nodes[0], "before.txt")
+	c := startRelease(t, cluster.Options{Nodes: 3})
+	play(t, c, "before.txt")
 	restart(c)
 	c.Terminate(c.Nodes[2])
-	play(t, c.Nodes[0], "tail.txt")
+	play(t, c, "tail.txt")
 	repeats := []string{"XADD once IDMP p in-state * n 1", "XADD once IDMP p in-log * n 1", "XADD once IDMPAUTO p * from state", "XADD once IDMPAUTO p * from log"}
 	record(t, c.Nodes[0], "testdata/level1/dirs.json", repeats...)
 	killAndPack(t, c, "testdata/level1/dirs.tar.zst")
 
-	foreign, err := os.ReadFile(filepath.Join(startRelease(t, 1).Nodes[0].Dir, "node.json"))
+	foreign, err := os.ReadFile(filepath.Join(startRelease(t, cluster.Options{Nodes: 1}).Nodes[0].Dir, "node.json"))
 	must(t, err)
 	must(t, os.WriteFile("testdata/level1/foreign/node.json", foreign, 0o644))
 }
 
-// TestMakeLevel2 leaves a backup, an export, and the directory of a node that has the tails only in its log.
-func TestMakeLevel2(t *testing.T) {
-	c := startRelease(t, 1)
-	n := c.Nodes[0]
+// level2Reads returns the commands that show the state of level2/before.txt beyond the contents of its keys.
+func level2Reads() []string {
 	more := []string{"XSCHED LIST due:jobs", "ACL GETUSER reader", "CONFIG GET stream-policies", "XINFO GROUPS {q}jobs POLICY"}
 	for _, key := range []string{"log:app", "retained", "aging", "ending", "fenced", "compacted", "due:jobs"} {
 		more = append(more, "XINFO STREAM "+key+" POLICY")
 	}
-	play(t, n, "before.txt")
-	play(t, n, "level2/before.txt")
+	return more
+}
+
+// TestMakeLevel2 leaves a backup, an export, and the directory of a node that has the tails only in its log.
+func TestMakeLevel2(t *testing.T) {
+	c := startRelease(t, cluster.Options{Nodes: 1})
+	n := c.Nodes[0]
+	more := level2Reads()
+	play(t, c, "before.txt")
+	play(t, c, "level2/before.txt")
 
 	repository, export := t.TempDir(), t.TempDir()
 	run(t, c, []int{0}, "backup", "init", repository)
@@ -176,13 +195,13 @@ func TestMakeLevel2(t *testing.T) {
 	file := filepath.Join(export, "export.rdb")
 	run(t, c, []int{0, 10}, "export", file, "--addr", n.Addr.Client)
 	pack(t, export, "testdata/level2/export.tar.zst")
-	other := startRelease(t, 1).Nodes[0]
+	other := startRelease(t, cluster.Options{Nodes: 1}).Nodes[0]
 	run(t, c, []int{0}, "import", "--from", "rdb:"+file, "--addr", other.Addr.Client)
 	record(t, other, "testdata/level2/export.json")
 
 	restart(c)
-	play(t, n, "level2/tail.txt")
-	play(t, n, "tail.txt")
+	play(t, c, "level2/tail.txt")
+	play(t, c, "tail.txt")
 	record(t, n, "testdata/level2/dirs.json", more...)
 	killAndPack(t, c, "testdata/level2/dirs.tar.zst")
 }
