@@ -18,8 +18,9 @@ builds:
     ldflags: ["-s -w -X millrace/internal/version.release={{ .Version }}"]
     mod_timestamp: "{{ .CommitTimestamp }}"
 
+# tools/release.sh takes SNAPSHOT_OF from internal/version/VERSION.
 snapshot:
-  version_template: "{{ incpatch .Version }}-snapshot.g{{ .ShortCommit }}"
+  version_template: "{{ .Env.SNAPSHOT_OF }}-snapshot.g{{ .ShortCommit }}"
 
 archives:
   - formats: [tar.gz]

@@ -7,8 +7,8 @@ FUZZTIME ?= 30s
 PACKAGES ?= 4
 BASE     ?= main
 
-# The newest release. Programs for it must go on compiling.
-RELEASE ?= 438e5a5
+# Programs for these releases must go on compiling.
+RELEASE ?= 438e5a5 358a160
 
 # Versions of the tools that `go run` fetches. tools/go.mod has the others.
 GOLANGCI_LINT = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
@@ -155,8 +155,8 @@ cross: cross-darwin ## make cross-darwin, and compile for linux/arm64
 cross-darwin: ## Compile with the tests for darwin/arm64: another system and another processor in one build
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 
-apidiff: ## Compare the exported Go names with those of the newest release (RELEASE); needs the history of git
-	./tools/apidiff.sh $(APIDIFF) $(RELEASE)
+apidiff: ## Compare the exported Go names with those of each release in RELEASE; needs the history of git
+	for release in $(RELEASE); do ./tools/apidiff.sh $(APIDIFF) $$release || exit; done
 
 licenses-check: ## Compare the licences of all dependencies with THIRD_PARTY_LICENSES.md
 	./tools/licenses.sh | diff -u THIRD_PARTY_LICENSES.md - || { echo "run make licenses, and look at the diff"; exit 1; }
@@ -332,7 +332,7 @@ dump-demo: build ## Write a few entries and print the data directory
 
 ##@ Images, packages and releases
 
-IMAGE = $(GO) run -C deploy/image . -license $(CURDIR)/LICENSE -license $(CURDIR)/THIRD_PARTY_LICENSES.md
+IMAGE = $(GO) run -C deploy/image . -version $(shell cat internal/version/VERSION) -license $(CURDIR)/LICENSE -license $(CURDIR)/THIRD_PARTY_LICENSES.md
 
 image: ## Build the image millrace:dev for this processor, and load it into Docker; pulls no other image
 	GOOS=linux $(GO) build -buildvcs=$(VCS) -o bin/image/millrace ./cmd/millrace
@@ -376,7 +376,7 @@ packages: ## Write archives, .deb, .rpm and the image of this tree to bin/dist, 
 packages-test: ## Install, run, upgrade and purge the packages in bin/dist, in a container with systemd; needs root
 	$(GO) test ./test/packages -count=1 -v -timeout 30m -run 'TestUnit|TestDist' -systemd -dist $(CURDIR)/bin/dist $(ARGS)
 
-release-notes: ## Print the notes of the release; fails without a clean tree, a tag and its section in CHANGELOG.md
+release-notes: ## Print the notes of the release; fails without a clean tree, the tag of its version and its section in CHANGELOG.md
 	@./tools/release-notes.sh
 
 release: release-notes test ## Test the tag of this commit, and write its files to bin/dist; uploads nothing

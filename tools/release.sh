@@ -5,6 +5,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 dist=$PWD/bin/dist
 mkdir -p bin/tools
+SNAPSHOT_OF=$(cut -d- -f1 internal/version/VERSION)
+export SNAPSHOT_OF
 
 if [ "${1:-}" = --snapshot ]; then
   mode=(--snapshot)

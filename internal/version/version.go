@@ -1,10 +1,12 @@
-// Package version tells which build of Millrace this is. It reads the facts that the go
-// command wrote into the binary and keeps no number of its own, so that a release is
-// named in one place: the git tag.
+// Package version tells which build of Millrace this is. The version comes from the file VERSION,
+// because a tag does not travel with a branch or an archive of the source. The commit comes from the facts
+// that the go command wrote into the binary.
 package version
 
 import (
 	"cmp"
+	_ "embed"
+	"fmt"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -15,17 +17,20 @@ import (
 // -buildvcs=false.
 const Unknown = "unknown"
 
-// release replaces the version that the go command found. Builds of packages set it with the linker
-// (-X millrace/internal/version.release=0.1.0), so that package and binary have the same version, also
-// where the source comes without git.
+// file is the version of this source, such as "0.2.0" for a release, and "0.3.0-dev" on the way to the next one.
+//
+//go:embed VERSION
+var file string
+
+// release replaces the version from the file. Builds of packages set it with the linker
+// (-X millrace/internal/version.release=0.1.0), so that a snapshot and its binary have the same version.
 var release string
 
 // Info describes a build.
 type Info struct {
-	// Version is the release, such as "0.1.0" for a build of the tag v0.1.0. A commit
-	// after the tag has a version with its time and hash, such as
-	// "0.1.1-0.20261201025700-02a7af5910fe", and "+dirty" at the end when files differed
-	// from the commit. A build that knows no commit has "(devel)".
+	// Version is the release, such as "0.2.0". Between releases it ends with the commit, if that is known, as in
+	// "0.3.0-dev+02a7af5910fe", so that an upgrade can tell two such builds apart. ".dirty" follows if files
+	// differed from the commit.
 	Version string `json:"version"`
 	// Commit is the full hash of the git commit, or Unknown.
 	Commit string `json:"commit"`
@@ -41,25 +46,22 @@ type Info struct {
 
 // Get returns the description of the running binary.
 var Get = sync.OnceValue(func() Info {
-	i := from(debug.ReadBuildInfo())
+	b, _ := debug.ReadBuildInfo()
+	i := from(strings.TrimSpace(file), b)
 	i.Version = cmp.Or(release, i.Version)
 	return i
 })
 
-// from describes the build that b was written into. Without build information, ok is
-// false and b may be nil.
-func from(b *debug.BuildInfo, ok bool) Info {
+// from describes the build of a version that b was written into. Without build information, b is nil.
+func from(version string, b *debug.BuildInfo) Info {
 	i := Info{
-		Version:  "(devel)",
+		Version:  version,
 		Commit:   Unknown,
 		Go:       runtime.Version(),
 		Platform: runtime.GOOS + "/" + runtime.GOARCH,
 	}
-	if !ok {
+	if b == nil {
 		return i
-	}
-	if v := b.Main.Version; v != "" {
-		i.Version = strings.TrimPrefix(v, "v")
 	}
 	for _, s := range b.Settings {
 		switch s.Key {
@@ -69,6 +71,12 @@ func from(b *debug.BuildInfo, ok bool) Info {
 			i.Dirty = s.Value == "true"
 		case "vcs.time":
 			i.CommitTime = s.Value
+		}
+	}
+	if unreleased := strings.Contains(version, "-"); unreleased && i.Commit != Unknown {
+		i.Version += fmt.Sprintf("+%.12s", i.Commit)
+		if i.Dirty {
+			i.Version += ".dirty"
 		}
 	}
 	return i

@@ -7,31 +7,32 @@ import (
 )
 
 func TestFrom(t *testing.T) {
-	stamped := func(version, modified string) *debug.BuildInfo {
+	const commit = "02a7af5910fe4c1d"
+	stamped := func(modified string) *debug.BuildInfo {
 		return &debug.BuildInfo{
-			Main: debug.Module{Version: version},
+			Main: debug.Module{Version: "v0.0.0-20261201025700-02a7af5910fe"},
 			Settings: []debug.BuildSetting{
 				{Key: "-trimpath", Value: "true"},
-				{Key: "vcs.revision", Value: "02a7af"},
+				{Key: "vcs.revision", Value: commit},
 				{Key: "vcs.time", Value: "2026-12-01T02:57:00Z"},
 				{Key: "vcs.modified", Value: modified},
 			},
 		}
 	}
 	for _, tc := range []struct {
-		name                       string
+		name, file                 string
 		build                      *debug.BuildInfo
 		version, revision, gitTime string
 		dirty                      bool
 	}{
-		{"no build information", nil, "(devel)", "unknown", "", false},
-		{"no version, as in a test", &debug.BuildInfo{}, "(devel)", "unknown", "", false},
-		{"outside git", &debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}, "(devel)", "unknown", "", false},
-		{"a tag", stamped("v0.1.0", "false"), "0.1.0", "02a7af", "2026-12-01T02:57:00Z", false},
-		{"a changed tree", stamped("v0.1.0+dirty", "true"), "0.1.0+dirty", "02a7af-dirty", "2026-12-01T02:57:00Z", true},
+		{"no build information", "0.3.0-dev", nil, "0.3.0-dev", "unknown", "", false},
+		{"outside git", "0.2.0", &debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}, "0.2.0", "unknown", "", false},
+		{"a release without its tag", "0.2.0", stamped("false"), "0.2.0", commit, "2026-12-01T02:57:00Z", false},
+		{"between releases", "0.3.0-dev", stamped("false"), "0.3.0-dev+02a7af5910fe", commit, "2026-12-01T02:57:00Z", false},
+		{"a changed tree", "0.3.0-dev", stamped("true"), "0.3.0-dev+02a7af5910fe.dirty", commit + "-dirty", "2026-12-01T02:57:00Z", true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got := from(tc.build, tc.build != nil)
+			got := from(tc.file, tc.build)
 			if got.Version != tc.version || got.Revision() != tc.revision || got.CommitTime != tc.gitTime || got.Dirty != tc.dirty {
 				t.Errorf("%+v with revision %q", got, got.Revision())
 			}

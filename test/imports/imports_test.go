@@ -173,7 +173,7 @@ var rules = []rule{
 	{
 		pkg:    "millrace/internal/version",
 		forbid: []string{"millrace/…"},
-		why:    "it only reads the facts that the go command wrote into the binary",
+		why:    "it only reads its file, and the facts that the go command wrote into the binary",
 	},
 	{
 		pkg:    "millrace/internal/legacy",

@@ -1,13 +1,18 @@
 package packages
 
 import (
+	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
+
+	"millrace/internal/version"
 )
 
-// TestReleaseNotes shows that a release needs a clean tree, a tag, and a dated section in the changelog.
+// TestReleaseNotes shows that a release needs a clean tree, the tag of its version, and a dated section in the changelog.
 func TestReleaseNotes(t *testing.T) {
 	for _, program := range []string{"git", "bash"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -21,11 +26,31 @@ func TestReleaseNotes(t *testing.T) {
 	sh := shell{t: t, dir: t.TempDir(), env: []string{"NOTES=" + script, "GIT_CONFIG_GLOBAL=/dev/null"}}
 	sh.run(`git init -q; git config user.name Test; git config user.email test@example.com
 		printf '## 0.3.0, unreleased\n\n- third\n\n## 0.2.0, 2027-02-01\n\n- second\n\n## 0.1.0, 2027-01-01\n\n- first\n' >CHANGELOG.md
+		mkdir -p internal/version; echo 0.3.0 >internal/version/VERSION
 		git add .; git commit -qm changelog`)
 	sh.fails(`"$NOTES"`, "has no tag")
+	sh.fails(`git tag v0.2.0; "$NOTES"`, "has no tag v0.3.0")
 	sh.fails(`git tag v0.3.0; "$NOTES"`, `no section "## 0.3.0, YYYY-MM-DD"`)
-	sh.prints(`git tag -d v0.3.0 >/dev/null; git tag v0.2.0; "$NOTES"`, "- second")
+	sh.prints(`echo 0.2.0 >internal/version/VERSION; git commit -qam version; git tag -f v0.2.0 >/dev/null; "$NOTES"`, "- second")
 	sh.fails(`touch forgotten.go; "$NOTES"`, "forgotten.go")
+}
+
+// TestVersionFile shows that the binary and the Helm chart have the version of the file.
+func TestVersionFile(t *testing.T) {
+	read := func(path string) string {
+		b, err := os.ReadFile(filepath.Join(root, path))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(b)
+	}
+	want := strings.TrimSpace(read("internal/version/VERSION"))
+	if got, _, _ := strings.Cut(version.Get().Version, "+"); got != want {
+		t.Errorf("the binary has the version %s, want %s", got, want)
+	}
+	if lines := fmt.Sprintf("\nversion: %s\nappVersion: %[1]q\n", want); !strings.Contains(read("deploy/helm/millrace/Chart.yaml"), lines) {
+		t.Errorf("Chart.yaml lacks the lines%s", lines)
+	}
 }
 
 // distShell returns a shell in the directory of the release. $VERSION is its version, and $FILE the name
@@ -35,11 +60,11 @@ func distShell(t *testing.T) shell {
 		t.Skip("only with -dist: make packages-test")
 	}
 	sh := shell{t: t, dir: *dist}
-	version, err := sh.try(`sed 's/.*"version":"\([^"]*\)".*/\1/' metadata.json`)
+	built, err := sh.try(`sed 's/.*"version":"\([^"]*\)".*/\1/' metadata.json`)
 	if err != nil {
 		t.Fatalf("%s holds no release: run make packages", *dist)
 	}
-	sh.env = []string{"VERSION=" + version, "FILE=millrace_" + version + "_linux_" + runtime.GOARCH, "DIR=" + t.TempDir()}
+	sh.env = []string{"VERSION=" + built, "FILE=millrace_" + built + "_linux_" + runtime.GOARCH, "DIR=" + t.TempDir()}
 	return sh
 }
 
