@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"millrace/internal/datadir"
 	"millrace/internal/level"
 	"millrace/internal/tick"
-	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
@@ -117,22 +115,6 @@ func (d *disks) raise(to uint8) error {
 		return datadir.Classify(err)
 	}
 	return d.log.UseSegments()
-}
-
-// checkComplete returns an error if a node that was in a cluster has lost its logs. Such a
-// node would have forgotten its votes, and could vote a second time in the same term.
-func (d *disks) checkComplete(dir string, id datadir.Identity) error {
-	if id.ClusterID == "" {
-		return nil // a first start may have ended before it created the databases
-	}
-	shards, err := d.log.Shards()
-	if err != nil {
-		return datadir.Classify(err)
-	}
-	if !slices.Contains(shards, placement.MetaShard) {
-		return datadir.Corrupt(fmt.Errorf("%s belongs to a node of cluster %.8s, but its databases are gone: restore them, or start with an empty directory", dir, id.ClusterID))
-	}
-	return nil
 }
 
 func (d *disks) close() error {

@@ -211,7 +211,7 @@ func checkFree(addr string) error {
 	return p.Close()
 }
 
-// openStorage opens the databases, and checks that they are complete.
+// openStorage checks the databases without changing them, and then opens them.
 func (n *Node) openStorage() (err error) {
 	dir := n.cfg.DataDir
 	if !n.cfg.Embedded {
@@ -223,15 +223,19 @@ func (n *Node) openStorage() (err error) {
 	if _, err := n.space.check(time.Now()); err != nil { // before replicas take anything
 		return err
 	}
-	if n.disks, err = openDisks(n.space.fs, dir, diskBudget{n.cfg.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.diskFull); err != nil {
+	id := n.dir.Identity()
+	checked, err := checkDirectory(n.space.fs, dir, id, n.fatal)
+	if err == nil {
+		n.disks, err = openDisks(n.space.fs, dir, diskBudget{n.cfg.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.diskFull)
+	}
+	if err != nil {
 		if ExitCode(err) == disk.Full.ExitCode() {
 			err = fmt.Errorf("%w; %s", err, n.space.hint())
 		}
 		return err
 	}
 	n.space.layBallast(n.cfg.BallastBytes)
-	id := n.dir.Identity()
-	if err := n.disks.checkComplete(dir, id); err != nil || id.ClusterID == "" {
+	if err := checked.handOver(n.disks); err != nil || id.ClusterID == "" {
 		return err
 	}
 	return n.disks.raise(id.Format) // a crash may have come between the identity file and the databases

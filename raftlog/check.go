@@ -37,7 +37,7 @@ func (p *Part) End() (term, index uint64) {
 
 // Verify reads every block of every table and every frame of every segment, and compares it
 // with its checksum, including those of truncated records, which Check does not read. It
-// returns the first damage.
+// returns the first damage. A lost end (see Lost) counts as damage.
 func (db *DB) Verify() error {
 	if err := db.enter(); err != nil {
 		return err

@@ -407,6 +407,9 @@ func checkClone(fs vfs.FS, o Options, models []*crashModel, reached logpos.Posit
 			err = cerr
 		}
 	}()
+	if err := db.Lost(); err != nil {
+		return fmt.Errorf("a false alarm: %w", err)
+	}
 	if !db.Found().Covers(reached) {
 		return fmt.Errorf("found position %v, but %v was reached", db.Found(), reached)
 	}

@@ -65,6 +65,8 @@ type Options struct {
 	RenderCommand func(data []byte) string
 	// Segments makes Open call UseSegments. A segment has about MemTableBytes, at most 64 MiB.
 	Segments bool
+	// VerifyBytes makes OpenReadOnly check the newest tables, and the records of the newest segments, up to so many bytes of each.
+	VerifyBytes int64
 }
 
 // DB is the database with the Raft logs of a node. Its methods may be called from any
@@ -146,6 +148,7 @@ func open(dir string, o Options, readOnly bool) (*DB, error) {
 		FileCache:     o.FileCache,
 		MemTableBytes: o.MemTableBytes,
 		Synced:        true,
+		VerifyBytes:   o.VerifyBytes,
 		SlowAfter:     o.SlowAfter,
 		Events:        o.Events,
 		Tune: func(p *pebble.Options) {
@@ -169,6 +172,9 @@ func open(dir string, o Options, readOnly bool) (*DB, error) {
 	}
 	if err = db.checkFormat(readOnly); err == nil {
 		err = db.openSegments(dir, readOnly)
+	}
+	if err == nil && readOnly {
+		err = db.segments.VerifyNewest(o.VerifyBytes)
 	}
 	if err == nil && o.Segments && !readOnly {
 		err = db.UseSegments()

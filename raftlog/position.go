@@ -9,3 +9,9 @@ func (db *DB) Position() logpos.Position { return db.segments.Position() }
 // Found returns the position of the directory when it was opened, before Open wrote anything. It covers
 // every Position of earlier openings, unless the disk has lost something that it had synced.
 func (db *DB) Found() logpos.Position { return db.segments.Found() }
+
+// Lost returns an error that says what Open found missing from the end of the log although it was synced, or
+// nil. The DB works without those records and votes, so the caller must not let its replicas vouch for them.
+// Each Open reports a loss again until a record was stored after it.
+// Without segments, no loss is found.
+func (db *DB) Lost() error { return db.segments.Lost() }

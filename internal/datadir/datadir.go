@@ -32,6 +32,8 @@ const (
 	TrialDir = "trial"
 	// TierCacheDir holds blocks that were read from the bucket of tiered storage. Each start empties it.
 	TierCacheDir = "tier-cache"
+	// AcceptLossFile is made by the operator. It lets the next start go on although data is lost that no other node has.
+	AcceptLossFile = "accept-loss"
 )
 
 // Marks of work that takes several steps. A mark is written before the first step and removed after the last.

@@ -1,12 +1,18 @@
 package disk
 
 import (
+	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
+	"os"
 
+	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"millrace/internal/wire"
 )
 
 // Pebble reads its manifest up to the first damaged record, and ignores the rest as the
@@ -36,26 +42,91 @@ const (
 // manifest at 128 MiB.
 const maxManifest = 1 << 30
 
-// checkManifest returns ErrCorrupt when a record follows one that is damaged.
-func checkManifest(fs vfs.FS, path string) error {
-	f, err := fs.Open(path)
-	if err != nil {
-		return err
+// readManifest returns the intact chunks of a manifest. It returns ErrCorrupt when the file is missing, or
+// when a record follows one that is damaged.
+func readManifest(fs vfs.FS, path string) ([]byte, error) {
+	b, err := readFile(fs, path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("%w: the manifest is missing: %w", ErrCorrupt, err)
 	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxManifest))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	bad := firstBadChunk(b)
 	for at := bad + 1; at+chunkHead <= len(b); at++ {
 		// Middle and last chunks prove nothing, because later chunks of the torn record
 		// itself may have reached the disk.
 		if kind, n := chunkAt(b, at); n > 0 && (kind == chunkFull || kind == chunkFirst) {
-			return fmt.Errorf("%w: manifest %s: damaged at byte %d, and a record follows at byte %d", ErrCorrupt, path, bad, at)
+			return nil, fmt.Errorf("%w: manifest %s: damaged at byte %d, and a record follows at byte %d", ErrCorrupt, path, bad, at)
 		}
 	}
-	return nil
+	return b[:bad], nil
+}
+
+// A record begins with some of these fields, each a uvarint tag and a uvarint. A comparer's name follows its length,
+// and the size of a new backing file follows its number.
+const (
+	tagComparer   = 1
+	tagFirstWAL   = 2
+	tagNextFile   = 3
+	tagLastSeq    = 4
+	tagNewBacking = 105
+	tagOldBacking = 106
+
+	firstSeq = 10 // the sequence number of a database's first write
+)
+
+// flush is what a manifest says about the last flush.
+type flush struct {
+	firstWAL uint64 // the writes of WALs with lower numbers are in tables
+	nextSeq  uint64 // the first write of the other WALs has at most this sequence number
+}
+
+// lastFlush returns the last flush in the intact chunks of a manifest. It returns an error if the manifest is too
+// short for a crash: Pebble syncs the first record before it uses the manifest, and also the second unless the database is new.
+func lastFlush(b []byte) (flush, error) {
+	last, records, counted := flush{nextSeq: firstSeq}, 0, true
+	for r := record.NewReader(bytes.NewReader(b), 0); ; records++ {
+		next, err := r.Next()
+		var edit []byte
+		if err == nil {
+			edit, err = io.ReadAll(next)
+		}
+		if err != nil { // the end, or a torn record
+			break
+		}
+		firstWAL, lastSeq := editHead(edit)
+		if firstWAL != 0 {
+			last.firstWAL, counted = firstWAL, false
+		}
+		if lastSeq != 0 && !counted { // the first record has none
+			last.nextSeq, counted = max(firstSeq, lastSeq+1), true
+		}
+	}
+	if records == 0 || !counted {
+		return flush{}, fmt.Errorf("it has lost its end, and only %d bytes are intact", len(b))
+	}
+	return last, nil
+}
+
+// editHead returns two of the leading fields of a record, each 0 if it is absent.
+func editHead(edit []byte) (firstWAL, lastSeq uint64) {
+	for r := (wire.Reader{Rest: edit}); ; {
+		switch tag, v := r.Uvarint(), r.Uvarint(); {
+		case r.Bad:
+			return firstWAL, 0
+		case tag == tagComparer:
+			r.Rest = r.Rest[min(v, uint64(len(r.Rest))):]
+		case tag == tagFirstWAL:
+			firstWAL = v
+		case tag == tagLastSeq:
+			return firstWAL, v
+		case tag == tagNewBacking:
+			r.Uvarint()
+		case tag != tagNextFile && tag != tagOldBacking:
+			return firstWAL, 0
+		}
+	}
 }
 
 // firstBadChunk returns the position of the first damaged chunk in b, or len(b) when all

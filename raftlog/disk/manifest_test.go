@@ -85,16 +85,16 @@ func TestManifest(t *testing.T) {
 		damaged := append([]byte(nil), content...)
 		damaged[at] ^= 0x10
 		overwrite(t, fsys, path, damaged)
-		if err := checkManifest(fsys, path); errors.Is(err, ErrCorrupt) != (at < last) {
+		if _, err := readManifest(fsys, path); errors.Is(err, ErrCorrupt) != (at < last) {
 			t.Errorf("byte %d of %d flipped, the last record is at %d: %v", at, len(content), last, err)
 		}
 		overwrite(t, fsys, path, content[:at])
-		if err := checkManifest(fsys, path); err != nil {
+		if _, err := readManifest(fsys, path); err != nil {
 			t.Errorf("cut at %d: %v", at, err)
 		}
 	}
 	overwrite(t, fsys, path, append(append([]byte(nil), content...), make([]byte, 100)...))
-	if err := checkManifest(fsys, path); err != nil {
+	if _, err := readManifest(fsys, path); err != nil {
 		t.Errorf("zeros at its end: %v", err)
 	}
 }

@@ -90,7 +90,10 @@ func open(dir string, o Options) (_ *DB, err error) {
 	if err := db.openPebble(o, format); err != nil {
 		return nil, err
 	}
-	if err := db.checkBlobFiles(); err != nil {
+	if err = db.checkBlobFiles(); err == nil && o.ReadOnly {
+		err = db.verifyNewest(o.VerifyBytes)
+	}
+	if err != nil {
 		return nil, errors.Join(err, db.DB.Close())
 	}
 	db.armed.Store(true)
@@ -100,32 +103,10 @@ func open(dir string, o Options) (_ *DB, err error) {
 	return db, nil
 }
 
-// inspect checks the database in dir before Pebble opens it, and returns its format, 0
-// for a directory without a database. Pebble alone would raise an older format at once,
-// refuse only a format that it does not know at all, and trust a damaged manifest.
-func inspect(dir string, o Options) (pebble.FormatMajorVersion, error) {
-	desc, err := pebble.Peek(dir, o.FS)
-	if err != nil {
-		return 0, openError(err)
-	}
-	if desc.FormatMajorVersion > BlobFormat {
-		return 0, fmt.Errorf("%w: Pebble format %v, this version writes %v", ErrNewerFormat, desc.FormatMajorVersion, BlobFormat)
-	}
-	if o.ReadOnly && !desc.Exists {
-		return 0, ErrMissing
-	}
-	if desc.Exists {
-		if err := checkManifest(o.FS, desc.ManifestFilename); err != nil {
-			return 0, err
-		}
-	}
-	return desc.FormatMajorVersion, nil
-}
-
 // watch wraps o.FS, so that failures of the WAL go to db.Fail, and slow operations to
 // o.Events.Slow.
 func (db *DB) watch(o Options) vfs.FS {
-	var fs vfs.FS = &walFS{FS: tableFS{o.FS}, armed: &db.armed, fail: db.Fail, fill: o.Synced}
+	var fs vfs.FS = &walFS{FS: tableFS{markerFS{o.FS}}, armed: &db.armed, fail: db.Fail, fill: o.Synced}
 	if slow := o.Events.Slow; slow != nil {
 		fs, db.slow = vfs.WithDiskHealthChecks(fs, o.SlowAfter, nil, func(i vfs.DiskSlowInfo) {
 			slow(fmt.Sprintf("%s %s", i.OpType, o.FS.PathBase(i.Path)), i.Duration)
@@ -149,7 +130,7 @@ func (db *DB) openPebble(o Options, format pebble.FormatMajorVersion) (err error
 		opts.EventListener.FlushBegin = func(pebble.FlushInfo) { db.Flusher.began() }
 	}
 	if db.DB, err = pebble.Open(db.dir, opts); err != nil {
-		return openError(err)
+		return openError(err, o.ReadOnly)
 	}
 	if format >= Format || o.ReadOnly {
 		return nil
@@ -161,7 +142,7 @@ func (db *DB) openPebble(o Options, format pebble.FormatMajorVersion) (err error
 		return err
 	}
 	if db.DB, err = pebble.Open(db.dir, opts); err != nil {
-		return openError(err)
+		return openError(err, o.ReadOnly)
 	}
 	return nil
 }
@@ -249,14 +230,25 @@ func lockError(err error) error {
 // unknown format in ErrNewerFormat, and a table that is missing or has another length
 // than in the manifest in ErrCorrupt. Pebble does not mark the latter as corruption, so
 // only the texts show these cases.
-func openError(err error) error {
+//
+// Pebble has many more such texts, as for a marker file with a damaged name. If it only reads and the system
+// has reported no error, it can only have refused the content of the files.
+func openError(err error, readOnly bool) error {
 	switch text := err.Error(); {
 	case strings.Contains(text, "unknown format major version"):
 		return fmt.Errorf("%w (%w)", ErrNewerFormat, err)
-	case strings.Contains(text, "object size mismatch"), strings.Contains(text, "unknown to the objstorage provider"):
+	case strings.Contains(text, "object size mismatch"), strings.Contains(text, "unknown to the objstorage provider"),
+		readOnly && !isSystemError(err):
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return err
+}
+
+// isSystemError reports whether err comes from the operating system.
+func isSystemError(err error) bool {
+	_, errno := errors.AsType[syscall.Errno](err)
+	_, path := errors.AsType[*os.PathError](err)
+	return errno || path
 }
 
 // mkdirSynced creates dir and its missing parents. It syncs each directory that got a new
@@ -281,11 +273,7 @@ func mkdirSynced(fs vfs.FS, dir string) error {
 		if p == "" {
 			p = "."
 		}
-		f, err := fs.OpenDir(p)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		if err := syncDir(fs, p); err != nil {
 			return err
 		}
 	}

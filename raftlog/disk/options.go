@@ -67,6 +67,8 @@ type Options struct {
 	FS vfs.FS
 	// ReadOnly opens the database without changing any file except the lock file.
 	ReadOnly bool
+	// VerifyBytes makes a read-only Open check the newest tables and blob files, up to so many bytes.
+	VerifyBytes int64
 	// Logger gets Pebble's errors and, at debug level, its activity. Nil discards both.
 	Logger *slog.Logger
 	// Fatal ends the process with class.ExitCode(). Any goroutine may call it, including
@@ -89,7 +91,8 @@ type Options struct {
 	// memtables exist while flushes lag. Zero means DefaultMemTableBytes.
 	MemTableBytes uint64
 	// Synced says that most commits ask for a sync. The WAL's files then grow ahead of its
-	// records, which makes these syncs faster.
+	// records, which makes these syncs faster. Such a database must not ingest or excise, because
+	// Open checks that its WALs have every write since the last flush.
 	Synced bool
 	// NoWAL turns the WAL off: a commit is on disk once it is flushed, and a commit with a sync
 	// is an error. Open still replays a WAL that it finds. See DB.Flusher.

@@ -1,9 +1,13 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -16,27 +20,52 @@ import (
 // Reading all keys would not be enough, because an iterator skips the blocks of deleted
 // keys, which a later compaction reads. It returns the first damage.
 func (db *DB) VerifyTables() error {
+	if err := db.verifyNewest(math.MaxInt64); err != nil {
+		return fmt.Errorf("%s database: %w", db.name, err)
+	}
+	return nil
+}
+
+// verifyNewest verifies tables and blob files, the newest first, and skips those that would bring their sum above bytes.
+func (db *DB) verifyNewest(bytes int64) error {
+	if bytes == 0 {
+		return nil
+	}
 	return db.withLayout(func(l *layout) error {
-		verified := make(map[string]bool)
-		for _, level := range l.levels {
-			for i := range level {
-				name := level[i].name
-				if verified[name] { // virtual tables may share one file
-					continue
-				}
-				verified[name] = true
-				if err := db.readTable(name, (*sstable.Reader).ValidateBlockChecksums); err != nil {
-					return fmt.Errorf("%s database: %w", db.name, err)
-				}
+		for _, name := range l.newestFirst() {
+			info, err := db.files.Stat(db.files.PathJoin(db.dir, name))
+			if err != nil {
+				return err
 			}
-		}
-		for _, b := range l.blobs {
-			if err := db.verifyBlobFile(b.name); err != nil {
-				return fmt.Errorf("%s database: %w", db.name, err)
+			if info.Size() > bytes {
+				continue
+			}
+			if bytes -= info.Size(); strings.HasSuffix(name, blobSuffix) {
+				err = db.verifyBlobFile(name)
+			} else {
+				err = db.readTable(name, (*sstable.Reader).ValidateBlockChecksums)
+			}
+			if err != nil {
+				return openError(err, true)
 			}
 		}
 		return nil
 	})
+}
+
+// newestFirst returns the names of the tables and blob files by falling number.
+func (l *layout) newestFirst() (names []string) {
+	for _, level := range l.levels {
+		for i := range level {
+			names = append(names, level[i].name)
+		}
+	}
+	for _, b := range l.blobs {
+		names = append(names, b.name)
+	}
+	digits := func(name string) int { return strings.IndexByte(name, '.') }
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(digits(b)-digits(a), strings.Compare(b, a)) })
+	return slices.Compact(names) // virtual tables may share one file
 }
 
 // readTable calls read with a reader of the table file with this name, which does not use the caches.

@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// TestDamagedBlobFile flips a bit in a blob file of a new cluster. doctor and dump name the file, and a read of the entries
-// ends the node with exit code 12 instead of answering.
+// TestDamagedBlobFile flips a bit in a blob file of a new cluster. doctor, dump and a start name the file. If the operator
+// lets the node start anyway, a read of the entries ends the node with exit code 12 instead of answering.
 func TestDamagedBlobFile(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -32,6 +32,10 @@ func TestDamagedBlobFile(t *testing.T) {
 	}
 	if code, out := Exec(t, "dump", "--data", n.Dir); code != 12 || !strings.Contains(out, filepath.Base(path)) || strings.Contains(out, "goroutine") {
 		t.Errorf("dump exits with %d:\n%s", code, out)
+	}
+	refused(t, 12, freshArgs(n.Dir), filepath.Base(path))
+	if err := writeFile(n.Dir, "accept-loss", ""); err != nil {
+		t.Fatal(err)
 	}
 	c.Restart(n)
 	c.WaitHealthy()

@@ -193,22 +193,21 @@ var damages = []struct {
 	spoil func(t *testing.T, dir string) error
 	code  int
 	texts []string
-	keeps bool // the refusal must not change a single byte
 }{
 	{"newer layout", func(t *testing.T, dir string) error {
 		return writeFile(dir, "node.json", `{"format":99,"node_id":"`+someID+`"}`)
-	}, 13, []string{"node.json", "is at level 99", "install a later release"}, true},
+	}, 13, []string{"node.json", "is at level 99", "install a later release"}},
 	{"newer Pebble", func(t *testing.T, dir string) error {
 		markers, _ := filepath.Glob(filepath.Join(dir, "raftlog", "marker.format-version.*"))
 		if len(markers) != 1 {
 			return fmt.Errorf("markers: %v", markers)
 		}
 		return os.Rename(markers[0], filepath.Join(dir, "raftlog", "marker.format-version.000099.099"))
-	}, 13, []string{"raftlog", "newer version"}, true},
-	{"identity damaged", func(t *testing.T, dir string) error { return writeFile(dir, "node.json", "{") }, 12, []string{"node.json", "does not say whose"}, true},
-	{"identity empty", func(t *testing.T, dir string) error { return writeFile(dir, "node.json", "") }, 12, []string{"node.json"}, true},
-	{"node ID missing", func(t *testing.T, dir string) error { return writeFile(dir, "node.json", `{"format":1}`) }, 12, []string{"node_id"}, true},
-	{"identity gone", func(t *testing.T, dir string) error { return os.Remove(filepath.Join(dir, "node.json")) }, 12, []string{"raftlog", "no node.json"}, true},
+	}, 13, []string{"raftlog", "newer version"}},
+	{"identity damaged", func(t *testing.T, dir string) error { return writeFile(dir, "node.json", "{") }, 12, []string{"node.json", "does not say whose"}},
+	{"identity empty", func(t *testing.T, dir string) error { return writeFile(dir, "node.json", "") }, 12, []string{"node.json"}},
+	{"node ID missing", func(t *testing.T, dir string) error { return writeFile(dir, "node.json", `{"format":1}`) }, 12, []string{"node_id"}},
+	{"identity gone", func(t *testing.T, dir string) error { return os.Remove(filepath.Join(dir, "node.json")) }, 12, []string{"raftlog", "no node.json"}},
 	{"databases gone", func(t *testing.T, dir string) error {
 		for _, name := range []string{"raftlog", "state"} {
 			if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
@@ -216,32 +215,32 @@ var damages = []struct {
 			}
 		}
 		return nil
-	}, 12, []string{"databases are gone"}, false},
-	{"log gone", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Join(dir, "raftlog")) }, 12, nil, false},
+	}, 12, []string{"databases are gone"}},
+	{"log gone", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Join(dir, "raftlog")) }, 12, nil},
 	{"log's WAL damaged", func(t *testing.T, dir string) error {
 		flip(t, filepath.Join(dir, "raftlog", "*.log"))
 		return nil
-	}, 12, []string{"corruption"}, false},
+	}, 12, []string{"corruption"}},
 	{"log's segment damaged", func(t *testing.T, dir string) error {
 		flip(t, filepath.Join(dir, "raftlog", "*.seg"))
 		return nil
-	}, 12, []string{"corruption", ".seg"}, false},
+	}, 12, []string{"corruption", ".seg"}},
 	{"log's segment gone", func(t *testing.T, dir string) error {
 		paths, _ := filepath.Glob(filepath.Join(dir, "raftlog", "*.seg"))
 		return os.Remove(slices.Max(paths))
-	}, 12, []string{"corruption", ".seg"}, false},
+	}, 12, []string{"corruption", ".seg"}},
 	{"log's table damaged", func(t *testing.T, dir string) error {
 		flip(t, filepath.Join(dir, "raftlog", "*.sst"))
 		return nil
-	}, 12, nil, false},
+	}, 12, nil},
 	{"state's manifest damaged", func(t *testing.T, dir string) error {
 		flip(t, filepath.Join(dir, "state", "MANIFEST-*"))
 		return nil
-	}, 12, []string{"corruption"}, false},
+	}, 12, []string{"corruption"}},
 }
 
 // TestRefusesDirectory starts servers on damaged directories. Each ends with an exit code and
-// a message that name the kind of damage. If the identity or a format is at fault, the server
+// a message that name the kind of damage, and
 // does not change a single byte.
 func TestRefusesDirectory(t *testing.T) {
 	skipIfShort(t)
@@ -256,12 +255,9 @@ func TestRefusesDirectory(t *testing.T) {
 			if err := tc.spoil(t, dir); err != nil {
 				t.Fatal(err)
 			}
-			before := ""
-			if tc.keeps {
-				before = tree(t, dir)
-			}
+			before := tree(t, dir)
 			refused(t, tc.code, freshArgs(dir), tc.texts...)
-			if tc.keeps && tree(t, dir) != before {
+			if tree(t, dir) != before {
 				t.Error("the directory was changed")
 			}
 		})

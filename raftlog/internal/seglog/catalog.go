@@ -129,6 +129,7 @@ func decodeCuts(b []byte) (cs cuts) {
 // catalog numbers the synced commits of the database.
 type catalog struct {
 	db      *disk.DB
+	witness *witness
 	mu      sync.Mutex
 	serial  uint64        // of the newest commit; guarded by mu
 	durable atomic.Uint64 // of the newest commit that is known to be on disk
@@ -141,6 +142,7 @@ func (c *catalog) commit(b *pebble.Batch) {
 	for old := c.durable.Load(); old < serial; old = c.durable.Load() {
 		c.durable.CompareAndSwap(old, serial)
 	}
+	c.witness.sawCommit(serial)
 }
 
 func (c *catalog) begin(b *pebble.Batch) (serial uint64, wait func()) {

@@ -72,8 +72,8 @@ func TestDamagedFiles(t *testing.T) {
 	for end, from := range map[string]*vfs.MemFS{"killed": running, "closed": mem} {
 		for name, damage := range damages {
 			for _, s := range segments {
-				if name == "cut" && end == "killed" && !s.sealed {
-					continue // as after a power cut
+				if name == "cut" && !s.sealed {
+					continue // see TestLostEnd
 				}
 				fs := killed(from)
 				damage(fs, l.files.path(s.number))

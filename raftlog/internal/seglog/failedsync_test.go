@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -15,6 +16,9 @@ type cachedFS struct {
 
 func (c *cachedFS) OpenReadWrite(name string, cat vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	f, err := c.FS.OpenReadWrite(name, cat, opts...)
+	if !strings.HasSuffix(name, suffix) {
+		return f, err
+	}
 	return cachedFile{f, c.device}, err
 }
 

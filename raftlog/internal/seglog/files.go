@@ -178,9 +178,13 @@ func (f *files) readRecord(shard uint32, p place) ([]byte, error) {
 	}
 	fr, ok := getFrame(b, s.salt, p.offset)
 	if !ok || fr.shard != shard || fr.index != p.index || fr.size() != len(b) {
-		return nil, segmentError(p.segment, fmt.Errorf("%w: the frame at byte %d is damaged", disk.ErrCorrupt, p.offset))
+		return nil, damagedFrame(p)
 	}
 	return fr.body, nil
+}
+
+func damagedFrame(p place) error {
+	return segmentError(p.segment, fmt.Errorf("%w: the frame at byte %d is damaged", disk.ErrCorrupt, p.offset))
 }
 
 // size returns the size of a file.

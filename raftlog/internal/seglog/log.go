@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/logpos"
+	"millrace/raftlog/disk"
 )
 
 // Log is the segments of a directory. Its methods may be called from any goroutine.
@@ -21,6 +23,8 @@ type Log struct {
 	index        *index
 	segmentBytes int64
 
+	witness *witness
+	lost    error           // see Lost
 	found   logpos.Position // by Open
 	records atomic.Uint64   // the Records of the position; the active writer raises it
 
@@ -44,6 +48,9 @@ type Log struct {
 func (l *Log) Append(shard uint32, index uint64, n int, put func(record []byte)) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
+	if err := l.witness.release(); err != nil {
+		l.catalog.db.Fail(err)
+	}
 	l.appendLocked(shard, index, n, put)
 }
 
@@ -73,7 +80,8 @@ func (l *Log) rotateLocked() error {
 	_, _ = rand.Read(salt[:]) // never fails
 	w := &writer{
 		number: l.catalog.nextNumber(), salt: binary.BigEndian.Uint64(salt[:]),
-		limit: l.segmentBytes, serial: &l.catalog.durable, records: &l.records, fail: l.catalog.db.Fail, background: &l.background,
+		limit: l.segmentBytes, serial: &l.catalog.durable, records: &l.records, witness: l.witness,
+		fail: l.catalog.db.Fail, background: &l.background,
 	}
 	file, size, err := l.files.create(w.number)
 	if err != nil {
@@ -183,7 +191,7 @@ func (l *Log) DiskBytes() int64 {
 	return n
 }
 
-// Verify reads every segment, deleted records included, and returns the first damage.
+// Verify reads every segment, deleted records included, and returns the first damage. A lost end counts as damage.
 func (l *Log) Verify() error {
 	l.tidier.mu.Lock() // no file goes meanwhile
 	defer l.tidier.mu.Unlock()
@@ -193,6 +201,39 @@ func (l *Log) Verify() error {
 	for _, s := range l.files.list() {
 		if _, err := l.files.scan(s); err != nil {
 			return err
+		}
+	}
+	if l.lost != nil {
+		return fmt.Errorf("%w: the log has lost its end: %w", disk.ErrCorrupt, l.lost)
+	}
+	return nil
+}
+
+// VerifyNewest checks the live records of the newest segments, up to a number of bytes of files, and returns the first damage.
+// The Log must be read-only.
+func (l *Log) VerifyNewest(bytes int64) error {
+	live, picked := l.index.liveBytes(), make(map[uint64]*segment)
+	for _, s := range slices.Backward(l.files.list()) {
+		if live[s.number] > 0 && int64(s.end) <= bytes {
+			picked[s.number], bytes = s, bytes-int64(s.end)
+		}
+	}
+	places := make(map[uint64][]place) // by segment
+	for _, shard := range l.index.shardList() {
+		for _, p := range l.index.within(shard, picked) {
+			places[p.segment] = append(places[p.segment], p)
+		}
+	}
+	var b []byte
+	for number, s := range picked {
+		b = slices.Grow(b[:0], int(s.end))[:s.end]
+		if err := l.files.read(number, b, 0); err != nil {
+			return segmentError(number, err)
+		}
+		for _, p := range places[number] {
+			if _, ok := getFrame(b[p.offset:], s.salt, p.offset); !ok {
+				return damagedFrame(p)
+			}
 		}
 	}
 	return nil
@@ -213,7 +254,7 @@ func (l *Log) Close() error {
 		err = errors.Join(w.vouch(), w.file.Close())
 	}
 	l.background.Wait()
-	return errors.Join(err, l.files.removeSpares(func(spare) bool { return true }))
+	return errors.Join(err, l.witness.close(), l.files.removeSpares(func(spare) bool { return true }))
 }
 
 // syncAndClose syncs a file or a directory that was just opened.

@@ -1,9 +1,11 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -28,83 +30,121 @@ type Options struct {
 // Open opens the segments in a directory. Where there are none, it writes nothing. It reads the catalog
 // and the newest segment; damage to the records of older ones is found when they are read.
 func Open(o Options) (*Log, error) {
+	w := &witness{fs: o.FS, path: o.FS.PathJoin(o.Dir, witnessFile)}
 	l := &Log{
+		witness:      w,
 		files:        &files{fs: o.FS, dir: o.Dir, readers: make(chan struct{}, maxReaders), segments: make(map[uint64]*segment)},
-		catalog:      catalog{db: o.DB},
+		catalog:      catalog{db: o.DB, witness: w},
 		segmentBytes: min(o.SegmentBytes, MaxSegmentBytes),
 		cuts:         make(map[uint32]cuts),
 	}
-	r := recovery{files: l.files, catalog: &l.catalog, cuts: l.cuts, places: make(map[uint32][]place)}
+	r := recovery{files: l.files, catalog: &l.catalog, witness: w, cuts: l.cuts, places: make(map[uint32][]place)}
 	if err := r.read(); err != nil {
 		return nil, err
 	}
-	l.index, l.found = newIndex(r.places), r.position()
+	l.index, l.found, l.lost = newIndex(r.places), r.position(), r.lost
 	l.records.Store(l.found.Records)
 	if o.ReadOnly {
 		return l, nil
 	}
 	if err := r.repair(); err != nil {
-		return nil, err
+		return nil, errors.Join(err, w.close())
 	}
 	l.tidier.start(l)
 	return l, nil
 }
 
+// Lost returns an error that says what Open found missing from the end of the log, or nil. The Log
+// works without those records. Every Open reports a loss until the first Append after it.
+func (l *Log) Lost() error { return l.lost }
+
 // recovery is what a start finds.
 type recovery struct {
 	files   *files
 	catalog *catalog
+	witness *witness
 	cuts    map[uint32]cuts
 
-	places   map[uint32][]place // of the records that no cut covers, in the order of their writing
-	newest   *segment
-	unsealed *contents // of the newest segment, if a crash has left it unsealed
-	unlisted []uint64  // spares, and files whose creation or removal a crash has interrupted
+	places    map[uint32][]place // of the records that no cut covers, in the order of their writing
+	newest    *segment
+	unsealed  *contents // of the newest segment, if a crash has left it unsealed or it has lost its end
+	unlisted  []uint64  // spares, and files whose creation or removal a crash has interrupted
+	testimony testimony
+	lost      error // says what is missing from the end of the log
+}
+
+// listed is a segment as the catalog lists it.
+type listed struct {
+	segment
+	listing []byte
 }
 
 // read reads and checks, and changes no file.
 func (r *recovery) read() error {
-	if err := r.catalog.load(r.cuts, r.addSegment); err != nil {
+	var last *listed
+	err := r.catalog.load(r.cuts, func(number, salt uint64, sealed bool, listing []byte) error {
+		before := last
+		last = &listed{segment{number: number, salt: salt, sealed: sealed}, slices.Clone(listing)}
+		switch {
+		case before == nil:
+			return nil
+		case !before.sealed:
+			return segmentError(before.number, fmt.Errorf("%w: it is not sealed, but is not the newest", disk.ErrCorrupt))
+		}
+		return r.addSegment(before)
+	})
+	if err == nil && last != nil {
+		err = r.addNewest(last)
+	}
+	if err != nil {
 		return err
 	}
-	if r.newest != nil {
-		found, err := r.files.scan(r.newest)
-		if err == nil {
-			err = r.checkSerial(r.newest.number, found.serial)
-		}
-		if err == nil && !r.newest.sealed {
-			r.unsealed = &found
-			s := r.newest
-			r.newest = nil
-			err = r.addSegment(s.number, s.salt, true, found.records.bytes)
-		}
-		if err != nil {
-			return err
-		}
+	if r.testimony, err = readWitness(r.files.fs, r.witness.path); err != nil {
+		return err
 	}
+	r.lost = cmp.Or(r.lost, r.testimony.contradicts(r.files, r.catalog.durable.Load()))
 	return r.findUnlisted()
 }
 
-func (r *recovery) addSegment(number, salt uint64, sealed bool, listing []byte) error {
-	if r.newest != nil && !r.newest.sealed {
-		return segmentError(r.newest.number, fmt.Errorf("%w: it is not sealed, but is not the newest", disk.ErrCorrupt))
+// addNewest adds the newest segment with the records that its file has.
+func (r *recovery) addNewest(s *listed) error {
+	found, err := r.files.scan(&s.segment)
+	if err != nil {
+		return err
 	}
-	end, err := readListing(listing, number, func(shard uint32, p place) {
+	if err := r.checkSerial(s.number, found.serial); err != nil {
+		return err
+	}
+	end, err := readListing(s.listing, s.number, func(uint32, place) {})
+	if err != nil {
+		return segmentError(s.number, err)
+	}
+	if found.records.end < end {
+		r.lost = cutShort(s.number, found.records.end, end)
+	}
+	if !s.sealed || r.lost != nil {
+		r.unsealed, s.listing = &found, found.records.bytes
+	}
+	return r.addSegment(s)
+}
+
+func (r *recovery) addSegment(s *listed) error {
+	end, err := readListing(s.listing, s.number, func(shard uint32, p place) {
 		if !r.cuts[shard].cover(p) {
 			r.places[shard] = append(r.places[shard], p)
 		}
 	})
 	if err != nil {
-		return segmentError(number, err)
+		return segmentError(s.number, err)
 	}
-	size, err := r.files.size(number)
+	size, err := r.files.size(s.number)
 	if err != nil {
 		return err
 	}
 	if size < int64(end) {
-		return segmentError(number, fmt.Errorf("%w: %d bytes, but its records end at %d", disk.ErrCorrupt, size, end))
+		return segmentError(s.number, fmt.Errorf("%w: %d bytes, but its records end at %d", disk.ErrCorrupt, size, end))
 	}
-	r.newest = &segment{number: number, salt: salt, sealed: sealed, end: end, size: size}
+	r.newest = &segment{number: s.number, salt: s.salt, sealed: true, end: end, size: size}
 	r.files.add(r.newest)
 	return nil
 }
@@ -144,6 +184,11 @@ func (r *recovery) findUnlisted() error {
 // repair removes the unlisted files and seals the newest segment. No segment grows after
 // a start, because frames of a torn write may lie behind its end.
 func (r *recovery) repair() error {
+	if r.lost != nil {
+		if err := r.witness.hold(r.testimony); err != nil {
+			return err
+		}
+	}
 	for _, number := range r.unlisted {
 		if err := r.files.fs.Remove(r.files.path(number)); err != nil {
 			return err

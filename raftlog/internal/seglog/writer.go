@@ -38,9 +38,10 @@ type group struct {
 type writer struct {
 	number, salt uint64
 	file         vfs.File
-	limit        int64           // no zeros are written beyond it
-	serial       *atomic.Uint64  // for receipts
-	records      *atomic.Uint64  // of the position, raised after each sync
+	limit        int64          // no zeros are written beyond it
+	serial       *atomic.Uint64 // for receipts
+	records      *atomic.Uint64 // of the position, raised after each sync
+	witness      *witness
 	fail         func(error)     // does not return
 	background   *sync.WaitGroup // owns the goroutines that flush and call back
 
@@ -154,6 +155,7 @@ func (w *writer) flush() (then []func()) {
 	if *g.frames = (*g.frames)[:0]; cap(*g.frames) <= maxBuffer {
 		buffers.Put(g.frames)
 	}
+	w.witness.sawRecords(w.number, w.salt, g.end)
 	w.synced.Store(g.end)
 	w.records.Store(recordsAt(w.number, g.end))
 

@@ -1,0 +1,32 @@
+package shard
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"millrace/raftlog"
+)
+
+// ResumeAtState lets the only voter of a shard go on from its state, after its log has lost records that the state has
+// applied, or all records. It writes a marker for the state, so that the next Open drops the log. The replica must not
+// run. Of cfg it uses ID, NodeID, FirstSlot, Log and State.
+func ResumeAtState(cfg Config) error {
+	at, err := readApplied(cfg.State, cfg.FirstSlot)
+	if err != nil {
+		return fmt.Errorf("shard %d: read the applied index: %w", cfg.ID, err)
+	}
+	index, term, key := max(at.Index, 1), max(at.Term, 1), []byte("CurrentTerm")
+	current, err := cfg.Log.GetUint64(key)
+	if err != nil && !errors.Is(err, raftlog.ErrNotFound) {
+		return err
+	}
+	if err := cfg.Log.SetUint64(key, max(current, term)); err != nil {
+		return err
+	}
+	cfg.Founders = []string{cfg.NodeID}
+	return cfg.Log.PutMarker(raftlog.Marker{
+		Index: index, Term: term, Applied: at.Index, ConfigurationIndex: index, Configuration: cfg.founders(), Version: int(raft.SnapshotVersionMax),
+	})
+}
