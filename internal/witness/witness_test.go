@@ -1,0 +1,134 @@
+package witness
+
+import (
+	"log/slog"
+	"testing"
+
+	"millrace/internal/logpos"
+)
+
+// disk is all that a node keeps. A copy of it is a copy of the node's directory.
+type disk struct {
+	stored  []byte
+	synced  uint64
+	cluster string
+}
+
+func (d *disk) start(t *testing.T) *Witness {
+	t.Helper()
+	at := func() logpos.Position { return logpos.Position{Records: d.synced} }
+	w, err := Start(Config{
+		Stored: d.stored, Save: func(b []byte) error { d.stored = b; return nil }, Cluster: func() string { return d.cluster },
+		Found: at(), Synced: at, Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+// meet exchanges the messages of a new connection between the nodes a and b.
+func meet(t *testing.T, a, b *Witness) {
+	t.Helper()
+	for _, first := range []bool{true, false} {
+		toB, toA := a.Tell("b"), b.Tell("a")
+		if first {
+			toA.Own, toB.Own = Mark{}, Mark{}
+		}
+		sent, err := DecodeMessage(toB.Append(nil))
+		if err != nil || sent != toB {
+			t.Fatalf("%v became %v, %v", toB, sent, err)
+		}
+		b.Hear("a", sent)
+		a.Hear("b", toA)
+	}
+}
+
+func TestFindings(t *testing.T) {
+	// Node b has been stopped at 10, which is copied, and has then run up to 20 beside node a.
+	for name, tc := range map[string]struct {
+		then func(t *testing.T, w *Witness, d *disk, copied disk)
+		want Level
+	}{
+		"a crash":                        {func(*testing.T, *Witness, *disk, disk) {}, Crashed},
+		"an orderly stop":                {func(_ *testing.T, w *Witness, _ *disk, _ disk) { w.Stop() }, Stopped},
+		"a stop before the confirmation": {func(t *testing.T, _ *Witness, d *disk, _ disk) { d.start(t).Stop() }, Crashed},
+		"a longer log":                   {func(_ *testing.T, _ *Witness, d *disk, _ disk) { d.synced++ }, Crashed},
+		"a cut log":                      {func(_ *testing.T, _ *Witness, d *disk, _ disk) { d.synced-- }, Forgot},
+		"a cut log that has grown again": {func(t *testing.T, _ *Witness, d *disk, _ disk) { d.synced--; d.start(t); d.synced = 99 }, Forgot},
+		"an earlier copy":                {func(_ *testing.T, _ *Witness, d *disk, copied disk) { *d = copied }, Forgot},
+		"a copy that has started often": {func(t *testing.T, _ *Witness, d *disk, copied disk) {
+			*d = copied
+			for range 5 {
+				d.start(t).Stop()
+				d.synced += 10
+			}
+		}, Forgot},
+		"a damaged file": {func(_ *testing.T, w *Witness, d *disk, _ disk) { w.Stop(); d.stored[len(d.stored)/2] ^= 1 }, Forgot},
+	} {
+		t.Run(name, func(t *testing.T) {
+			da, db := &disk{cluster: "c"}, &disk{synced: 10}
+			db.start(t).Stop()
+			db.cluster = "c"
+			copied := *db
+			a, b := da.start(t), db.start(t)
+			db.synced = 20
+			meet(t, a, b)
+			a.Flush(false, func(string) bool { return false })
+			a = da.start(t) // after a crash
+
+			tc.then(t, b, db, copied)
+			b = db.start(t)
+			meet(t, a, b)
+			if got := b.Doubt().Level; got != tc.want || a.Doubt().Level == Forgot {
+				t.Fatalf("b is at level %d, want %d; a says %+v", got, tc.want, a.Report())
+			}
+			if tc.want != Forgot {
+				return
+			}
+			b.Stop()
+			if b = db.start(t); b.Doubt().Level != Forgot || b.Report().Forgot == "" || b.Report().MaybeLost != "" {
+				t.Fatalf("after a restart: %+v", b.Report())
+			}
+			b.Confirm(b.Doubt())
+			if meet(t, a, b); b.Doubt() != nil || db.start(t).Doubt().Level != Crashed {
+				t.Errorf("after the confirmation: %+v", b.Report())
+			}
+		})
+	}
+}
+
+// A witness that comes after leaders have confirmed the logs matters only if the node has voted before that.
+func TestLateWitness(t *testing.T) {
+	for _, voted := range []bool{false, true} {
+		da, db := &disk{cluster: "c"}, &disk{cluster: "c", synced: 20}
+		a := da.start(t)
+		meet(t, a, db.start(t))
+		db.synced = 10
+		b := db.start(t)
+		if voted {
+			b.NoteVote()
+		}
+		first := b.Doubt()
+		b.Confirm(first)
+		meet(t, a, b)
+		b.Confirm(first)
+		if r := b.Report(); r.MaybeLost != "" != voted || r.Forgot != "" != voted {
+			t.Errorf("voted %v: %+v", voted, r)
+		}
+		if r := db.start(t).Report(); r.MaybeLost != "" != voted {
+			t.Errorf("voted %v, after a crash: %+v", voted, r)
+		}
+		if db.start(t).Stop(); db.start(t).Report().MaybeLost != "" {
+			t.Error("the report outlives an orderly stop")
+		}
+	}
+}
+
+func TestRecoveryEndsTheDoubt(t *testing.T) {
+	d := &disk{cluster: "old"}
+	d.start(t).NoteForgot("a cut")
+	if d.cluster = "new"; d.start(t).Doubt().Level != Stopped {
+		t.Error("a recovered node waits for the voters of its old cluster")
+	}
+}
