@@ -125,6 +125,7 @@ func (c *testCluster) open(id string) (*Shard, error) {
 		StagingDir: "staging", FS: n.fs,
 		Transport: func() raft.Transport { return c.net.endpoint(id) },
 		Prober:    prober{c.net, id},
+		AskLog:    prober{c.net, id}.askLog,
 		Clock:     c.clock.Load,
 		Timing:    Timing{Heartbeat: testHeartbeat, CommitTimeout: 20 * time.Millisecond, Probe: time.Second, Watch: 50 * time.Millisecond, FlushWait: time.Nanosecond},
 		Logger:    testLogger(id),

@@ -15,6 +15,7 @@ import (
 	"millrace/call"
 	"millrace/internal/account"
 	"millrace/internal/sizes"
+	"millrace/internal/witness"
 	"millrace/kv"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -214,6 +215,13 @@ type Config struct {
 	// would go back in time.
 	Transport func() raft.Transport
 	Prober    Prober
+	// AskLog returns Shard.LogView of another node's replica, made after the call. If it is nil, the replica
+	// sees a conflict with its leader only in Raft's messages.
+	AskLog func(ctx context.Context, node string, shard uint32) (witness.View, error)
+	// Witness says whether this node may have lost the end of its log; see doubt.go. If it is nil, the log is
+	// trusted. Started is the moment from which Timing.Absent counts.
+	Witness *witness.Witness
+	Started time.Time
 	// Clock is the node's clock in ms since the Unix epoch.
 	Clock func() int64
 	// ClockOf returns the clock of another node in the same form, and false if it is unknown. This node's clock
@@ -348,6 +356,8 @@ type Timing struct {
 	Cold time.Duration // 5 s
 	// LeaseGrace is how long a new leader waits for confirmations before it ends leases; see Leaser.
 	LeaseGrace time.Duration // 5 s
+	// Absent is how long after a crash the replica waits for all voters before it votes.
+	Absent time.Duration // 10 s
 }
 
 // maxAppendEntries is Raft's bound on the records of one append to a follower, and of one
@@ -402,6 +412,7 @@ func (t Timing) withDefaults() Timing {
 	orInt(&t.Linger, 4*time.Millisecond)
 	orInt(&t.FlushWait, 2*time.Second)
 	orInt(&t.Cold, 5*time.Second)
+	orInt(&t.Absent, 10*time.Second)
 	return t
 }
 
@@ -419,6 +430,9 @@ func (c Config) check() (Config, error) {
 	}
 	if c.Level == nil {
 		c.Level = func() uint8 { return 1 }
+	}
+	if c.AskLog == nil {
+		c.AskLog = func(context.Context, string, uint32) (witness.View, error) { return witness.View{Old: true}, nil }
 	}
 	if c.LargeReads == nil {
 		c.LargeReads = NewLargeReads(account.New(4*maxLargeReply), account.New(maxLargeReply), new(atomic.Int64))

@@ -16,6 +16,8 @@
 //   - The state after a crash is the result of some prefix of the log, and the log that
 //     is left starts at or before the end of that prefix. A ReadStale never sees an
 //     earlier state than this replica had before the crash.
+//   - A replica never gives up a record that it knows to be committed, and does not vouch for
+//     a log that may have lost its end.
 //
 // The parts are built on each other by assemble, and each has its file or files:
 //
@@ -38,6 +40,8 @@
 //	cold.go       calls that need cold entries wait for the bucket: reads pin blocks (cold_pins), the leader
 //	              loads those of writes (cold_load), and blocked calls do either (cold_wait)
 //	admin.go      membership changes and leadership transfers
+//	inbox.go      checks requests before Raft sees them: for a leader that lacks committed records (conflict, epochs),
+//	              and for votes that a replica must not give after a crash (doubt)
 //	supervise.go  the supervisor owns the *raft.Raft, and can replace it while everything
 //	              else lives on; logstore, transport and retain wrap its surroundings
 //

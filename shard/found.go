@@ -40,6 +40,11 @@ func (s *supervisor) elect(inst *instance) {
 			return
 		}
 	}
+	s.hurry(inst)
+}
+
+// hurry makes an instance with slackened time-outs stand for election now, unless it has heard of a leader.
+func (s *supervisor) hurry(inst *instance) {
 	rc := inst.raft.ReloadableConfig()
 	rc.HeartbeatTimeout, rc.ElectionTimeout = s.cfg.Timing.Heartbeat, s.cfg.Timing.Heartbeat
 	if err := inst.raft.ReloadConfig(rc); err != nil {
@@ -59,7 +64,7 @@ func (s *supervisor) opened(ctx context.Context, id string) bool {
 	}
 }
 
-// slacken lengthens the time-outs that elect shortens.
+// slacken lengthens the time-outs that hurry shortens.
 func slacken(c *raft.Config) {
 	c.HeartbeatTimeout += foundingSlack
 	c.ElectionTimeout += foundingSlack

@@ -138,6 +138,9 @@ func (s *supervisor) restore(name string, log *watchedLog) error {
 		s.cfg.Logger.Error("a snapshot was not installed", "shard", s.cfg.ID, "error", err)
 		return err
 	}
+	if err := s.epochs.load(log, m); err != nil {
+		return err
+	}
 	s.loop.Add(1)
 	if s.over.Load() != nil { // the others have only told this replica that the log has ended
 		s.parts.ended()

@@ -166,6 +166,9 @@ func Force(config Config, change func(*pebble.Batch) error) (err error) {
 	}); err != nil {
 		return fail(err)
 	}
+	if err := cfg.Log.Set(conflictKey, nil); err != nil { // the operator has chosen this side
+		return fail(err)
+	}
 	// Other replicas must not be served a log that lacks records which the state has.
 	return cfg.Log.ResetLog()
 }

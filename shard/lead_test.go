@@ -21,7 +21,7 @@ type leaderRaft struct {
 	leader string
 }
 
-func (l leaderRaft) Apply([]byte, time.Duration) raft.ApplyFuture { return nil }
+func (l leaderRaft) ApplyLog(raft.Log, time.Duration) raft.ApplyFuture { return nil }
 func (l leaderRaft) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 	return raft.ServerAddress(l.leader), raft.ServerID(l.leader)
 }

@@ -41,6 +41,7 @@ type watchedLog struct {
 	limits   *Limits
 	watch    stopwatch
 	inflight *inflight
+	epochs   *epochs
 	needs    *retention
 	scarce   func() bool // Config.Scarce
 	observer logObserver
@@ -66,7 +67,7 @@ type watchedLog struct {
 func newWatchedLog(sh *shared, needs *retention, o logObserver) *watchedLog {
 	return &watchedLog{
 		LogStore: sh.cfg.Log, limits: &sh.cfg.Limits, watch: sh.watch, inflight: sh.inflight,
-		needs: needs, scarce: sh.cfg.Scarce, observer: o,
+		epochs: sh.epochs, needs: needs, scarce: sh.cfg.Scarce, observer: o,
 		leads: func() bool { r := sh.roles(); return r != nil && r.State() == raft.Leader },
 	}
 }
@@ -101,6 +102,7 @@ func (w *watchedLog) StoreLogs(logs []*raft.Log) error {
 	if err := w.write(logs, commands && w.leads()); err != nil {
 		return err
 	}
+	w.epochs.add(logs...)
 	w.appends.Add(1)
 	w.observer.appended()
 	if w.account(logs) {

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/epoch"
+	"millrace/internal/witness"
 )
 
 var errCut = errors.New("test network: cut")
@@ -23,6 +25,7 @@ type testNet struct {
 	cut       map[[2]string]bool // raft messages from, to
 	cutProbe  map[[2]string]bool
 	draining  map[string]bool // nodes that take no leadership
+	old       map[string]bool // nodes that answer like a version before level 4
 	installs  int
 	// onInstall, if set, may change or refuse a snapshot on its way.
 	onInstall func(to string, req *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error)
@@ -100,6 +103,21 @@ func (p prober) Probe(ctx context.Context, node string, shard uint32) (call.Prob
 	out := s.Probe()
 	out.Draining = draining
 	return out, nil
+}
+
+// askLog implements Config.AskLog. It takes the way of Raft's messages.
+func (p prober) askLog(_ context.Context, node string, _ uint32) (witness.View, error) {
+	p.net.mu.Lock()
+	s, old := p.net.shards[node], p.net.old[node]
+	p.net.mu.Unlock()
+	if s == nil || p.net.isCut(node, p.self) {
+		return witness.View{}, errCut
+	}
+	v := s.LogView()
+	if old {
+		v = witness.View{Old: true, Hosted: v.Hosted, Halted: v.Halted, Term: v.Term, Applied: v.Applied, End: epoch.Position{Index: v.End.Index}}
+	}
+	return v, nil
 }
 
 type testEndpoint struct {
@@ -203,7 +221,7 @@ func (e *testEndpoint) InstallSnapshot(_ raft.ServerID, t raft.ServerAddress, a 
 	if e.net.isCut(e.id, to) {
 		return errCut
 	}
-	if s != nil && !noStale && a.LastLogIndex <= s.Applied() && s.Probe().Term == a.Term {
+	if s != nil && !noStale && a.LastLogIndex <= min(s.Applied(), s.Probe().LastIndex) && s.Probe().Term == a.Term {
 		*r = raft.InstallSnapshotResponse{Term: a.Term, Success: true}
 		return nil
 	}

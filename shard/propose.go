@@ -1,12 +1,14 @@
 package shard
 
 import (
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/level"
 	"millrace/internal/wake"
 	"millrace/shard/internal/format"
 )
@@ -21,7 +23,7 @@ const mostUnderWay = 1 << 20
 
 // raftApply is the part of *raft.Raft that proposes.
 type raftApply interface {
-	Apply(cmd []byte, timeout time.Duration) raft.ApplyFuture
+	ApplyLog(l raft.Log, timeout time.Duration) raft.ApplyFuture
 }
 
 // proposer turns waiting writes into records, in order. One goroutine takes all calls
@@ -167,11 +169,11 @@ func (p *proposer) run() {
 		prop, r, wait := p.next()
 		if prop != nil {
 			start := p.watch.now()
-			data := p.encode(prop)
+			record := p.encode(prop)
 			p.meter.worked(p.watch.now() - start)
 			// The error is known already or becomes known in other ways. See the type's
 			// comment.
-			_ = r.Apply(data, 0)
+			_ = r.ApplyLog(record, 0)
 			continue
 		}
 		var tick <-chan time.Time
@@ -297,8 +299,8 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 	return prop
 }
 
-// encode returns the bytes of prop. Raft keeps them, so they are never reused.
-func (p *proposer) encode(prop *proposal) []byte {
+// encode returns the record of prop. Raft keeps its bytes, so they are never reused.
+func (p *proposer) encode(prop *proposal) raft.Log {
 	if m, ok := p.cfg.Machine.(Causal); ok {
 		for i := range prop.calls {
 			if ms := m.Cause(prop.calls[i].call.Cmds[0]); ms > 0 {
@@ -306,8 +308,9 @@ func (p *proposer) encode(prop *proposal) []byte {
 			}
 		}
 	}
-	data := format.AppendHeader(make([]byte, 0, prop.bytes), format.Record{
-		Level: p.cfg.Level(), Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term, NowMS: p.clock.now(),
+	active := p.cfg.Level()
+	data := format.AppendHeader(make([]byte, 0, prop.bytes+format.MaxExtensionLen), format.Record{
+		Level: active, Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term, NowMS: p.clock.now(),
 	}, len(prop.calls))
 	for i := range prop.calls {
 		c := prop.calls[i].call
@@ -317,7 +320,10 @@ func (p *proposer) encode(prop *proposal) []byte {
 	p.meter.bytes.Add(uint64(len(data)))
 	p.counters.proposals.Add(1)
 	p.counters.proposedBytes.Add(uint64(len(data)))
-	return data
+	if active < level.Four {
+		return raft.Log{Data: data}
+	}
+	return raft.Log{Data: slices.Clip(data), Extensions: format.AppendExtension(data[len(data):], p.gate.index.Load())}
 }
 
 // lengths returns the size of the queue.

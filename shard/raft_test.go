@@ -471,6 +471,7 @@ func TestLogStall(t *testing.T) {
 // leader.
 func TestCommitIsNotBeyondWhatWasShown(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
+	c.tune = func(_ string, cfg *Config) { cfg.AskLog = nil } // the message below has no way back
 	c.startAll()
 	c.leader().mustDo(t, call.Write, "APPEND", "k", "1")
 	old, last, alone := c.writeAlone("alone")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -100,6 +101,37 @@ func (s *snapshots) checkLog(log LogStore, m raftlog.Marker) error {
 		return fmt.Errorf("shard %d: %w", s.cfg.ID, err)
 	}
 	return nil
+}
+
+// excuseShortLog returns err, unless that is ErrLogBehind and the shard has another voter. A leader then
+// fills the log again, and the replica skips the records that its state has.
+func (sh *shared) excuseShortLog(err error) error {
+	if !errors.Is(err, ErrLogBehind) || sh.cfg.Witness == nil {
+		return err
+	}
+	conf, readErr := lastConfiguration(sh.cfg.Log)
+	other := func(s raft.Server) bool { return s.Suffrage == raft.Voter && string(s.ID) != sh.cfg.NodeID }
+	if readErr != nil || !slices.ContainsFunc(conf.Servers, other) {
+		return errors.Join(err, readErr)
+	}
+	sh.cfg.Witness.NoteForgot(fmt.Sprintf("the state of shard %d has applied records that its log lacks", sh.cfg.ID))
+	return nil
+}
+
+// lastConfiguration returns the newest configuration in a log.
+func lastConfiguration(log LogStore) (raft.Configuration, error) {
+	m, _, err := log.Marker()
+	if err != nil {
+		return raft.Configuration{}, err
+	}
+	index, err := log.LastIndex()
+	for ; err == nil && index > m.Index; index-- {
+		var l raft.Log
+		if err = log.GetLog(index, &l); err == nil && l.Type == raft.LogConfiguration {
+			return raft.DecodeConfiguration(l.Data), nil
+		}
+	}
+	return m.Configuration, err
 }
 
 // checkEnds compares the ends of a log, which are both 0 when it is empty, with the

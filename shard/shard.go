@@ -28,6 +28,7 @@ type Shard struct {
 	report     *reporter
 	admin      *admin
 	lead       *leadership
+	guard      *guard
 	supervisor *supervisor
 
 	ownFlusher bool // Config.Flusher was nil
@@ -48,6 +49,12 @@ func Open(config Config) (*Shard, error) {
 	}
 	if s.ownFlusher = cfg.Flusher == nil; s.ownFlusher {
 		cfg.Flusher = disk.NewFlusher(cfg.State)
+	}
+	switch c, err := storedConflict(cfg.Log); {
+	case err != nil:
+		return nil, fmt.Errorf("shard %d: %w", cfg.ID, err)
+	case c != "":
+		s.keepOut(c)
 	}
 	inst, err := s.supervisor.start()
 	if err != nil {
@@ -71,11 +78,12 @@ func assemble(cfg *Config) *Shard {
 	report := newReporter(sh, parts, snapshots)
 	admin := newAdmin(sh, parts.writes, parts.news, report)
 	lead := newLeadership(sh, parts, admin)
+	guard := newGuard(sh)
 	return &Shard{
 		shared: sh, leaderParts: parts,
 		applier: applier, snapshots: snapshots, digests: digests,
-		report: report, admin: admin, lead: lead,
-		supervisor: newSupervisor(sh, applier, snapshots, parts, lead),
+		report: report, admin: admin, lead: lead, guard: guard,
+		supervisor: newSupervisor(sh, applier, snapshots, parts, lead, guard),
 	}
 }
 

@@ -30,6 +30,7 @@ type shared struct {
 	replies  *replyCache
 	gate     *gate
 	configs  *configs
+	epochs   *epochs
 	counters *counters
 	meter    *meter
 	messages *messages
@@ -64,6 +65,7 @@ func newShared(cfg *Config) *shared {
 		replies:    new(replyCache),
 		gate:       new(gate),
 		configs:    new(configs),
+		epochs:     new(epochs),
 		counters:   new(counters),
 		meter:      newMeter(cfg),
 		messages:   newMessages(watch),

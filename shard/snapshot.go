@@ -99,6 +99,9 @@ func (s *snapshotStore) mark(m raftlog.Marker) error {
 	if ok && (old.Staged != "" || old.Index > m.Index) {
 		return fmt.Errorf("%w: at %d, ours at %d", errMarker, old.Index, m.Index)
 	}
+	if err := s.cfg.Log.Set(epochsKey, s.epochs.all().Encode(m.Index)); err != nil {
+		return err
+	}
 	if err := s.cfg.Log.PutMarker(m); err != nil {
 		return err
 	}
@@ -238,8 +241,10 @@ func (s *sink) ID() string {
 func (s *sink) Write(p []byte) (int, error) {
 	if s.recv == nil {
 		// Raft would set its applied index, and its configuration, back to the
-		// snapshot's.
-		if at := s.store.gate.index.Load(); s.index <= at && !mutant.StaleSnapshots {
+		// snapshot's. But a log that has lost its end may need the snapshot to begin anew.
+		_, short := s.store.epochs.end()
+		needed := short && s.store.epochs.all().Last < s.index
+		if at := s.store.gate.index.Load(); s.index <= at && !needed && !mutant.StaleSnapshots {
 			return 0, fmt.Errorf("%w: snapshot at %d, applied %d", ErrStaleSnapshot, s.index, at)
 		}
 		recv, err := newReceiver(s.store.cfg, s.store.cfg.FS.PathJoin(s.store.dir, s.name))

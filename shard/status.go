@@ -171,7 +171,7 @@ func (s *Shard) Halted() error {
 }
 
 // Probe returns the replica's position now. Term is 0 while no Raft runs, or before Raft
-// has heard of a term. Then the replica can promise nothing.
+// has heard of a term, or while the replica may have forgotten a later one. Then the replica can promise nothing.
 func (s *Shard) Probe() call.Probe {
 	p := call.Probe{Hosted: true, Halted: s.Halted() != nil, Applied: s.gate.index.Load()}
 	if inst := s.current.Load(); inst != nil {
@@ -179,7 +179,9 @@ func (s *Shard) Probe() call.Probe {
 		p.Leader, p.LastIndex = now.leader, inst.raft.LastIndex()
 		// The term is read last, because the answer is worth the more the later that
 		// happens.
-		p.Term = inst.raft.CurrentTerm()
+		if s.guard.counts() {
+			p.Term = inst.raft.CurrentTerm()
+		}
 	}
 	return p
 }

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -39,11 +40,12 @@ type instance struct {
 	trans  *endpoint
 	events chan raft.Observation
 	obs    *raft.Observer
-	stop   chan struct{} // closed when its end begins
+	stop   <-chan struct{}    // closed when its end begins
+	cancel context.CancelFunc // closes stop
 
 	snapping atomic.Bool
 	failed   atomic.Bool    // the last snapshot failed
-	bg       sync.WaitGroup // the goroutines that take a snapshot and call the first election
+	bg       sync.WaitGroup // the goroutines that run the inbox, take a snapshot and call the first election
 
 	transfers *pool // sends TimeoutNow, which may hang for longer than its transfer waits
 }
@@ -73,6 +75,7 @@ type supervisor struct {
 	snapshots *snapshots
 	parts     *leaderParts
 	lead      *leadership
+	guard     *guard
 	due       *due // of parts
 
 	loop atomic.Int32 // snapshots installed since a record was written to the log
@@ -81,9 +84,9 @@ type supervisor struct {
 	done chan struct{}
 }
 
-func newSupervisor(sh *shared, a *applier, s *snapshots, p *leaderParts, l *leadership) *supervisor {
+func newSupervisor(sh *shared, a *applier, s *snapshots, p *leaderParts, l *leadership, g *guard) *supervisor {
 	return &supervisor{
-		shared: sh, applier: a, snapshots: s, parts: p, lead: l, due: p.due,
+		shared: sh, applier: a, snapshots: s, parts: p, lead: l, guard: g, due: p.due,
 		quit: make(chan struct{}), done: make(chan struct{}),
 	}
 }
@@ -100,18 +103,14 @@ func (s *supervisor) overfull() { s.orders.logFull.Send() }
 
 // start starts a Raft instance on the data on disk.
 func (s *supervisor) start() (*instance, error) {
-	inst := &instance{
-		events:    make(chan raft.Observation, observerBuffer),
-		stop:      make(chan struct{}),
-		transfers: newPool(s.cfg.Limits.AdminCalls),
-	}
+	inst := &instance{events: make(chan raft.Observation, observerBuffer), transfers: newPool(s.cfg.Limits.AdminCalls)}
 	needs := newRetention(s.watch, recentTerms*s.cfg.Timing.Heartbeat)
 	inst.log = newWatchedLog(s.shared, needs, s)
 	begotten, err := s.beget(inst.log)
 	if err != nil {
 		return nil, fmt.Errorf("shard %d: begin the log: %w", s.cfg.ID, err)
 	}
-	if err := s.snapshots.recover(inst.log); err != nil {
+	if err := s.excuseShortLog(s.snapshots.recover(inst.log)); err != nil {
 		return nil, err
 	}
 	if s.over.Load() != nil {
@@ -125,10 +124,14 @@ func (s *supervisor) start() (*instance, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.epochs.start(inst.log, m, s.applier.now); err != nil {
+		return nil, fmt.Errorf("shard %d: %w", s.cfg.ID, err)
+	}
 	// Raft applies the records since the last snapshot once more, which takes a while. What the state
 	// already has is committed, and its configuration is needed from the start.
 	applied := s.applier.now.Index
 	inst.log.replayed(m.Index+1, func(l *raft.Log) {
+		s.epochs.add(l)
 		if l.Index <= applied {
 			s.applier.noteConfig(l)
 		}
@@ -137,15 +140,23 @@ func (s *supervisor) start() (*instance, error) {
 		return nil, err
 	}
 	inst.trans.onDisk, inst.trans.rest, inst.trans.askAgain = inst.log.unsynced.bound, s.rest, s.askAgain
+	return inst, s.launch(inst, needs, (founded || begotten) && s.cfg.callsElection())
+}
+
+// launch starts Raft and the goroutines of inst. calls says that this replica calls the shard's first election.
+func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	inst.stop, inst.cancel, inst.trans.stand = ctx.Done(), cancel, &candidacy{s.guard, ctx}
 	inst.fsm = newFSM(s, inst.log)
 	store := &snapshotStore{snapshots: s.snapshots, log: inst.log, needs: needs, stop: inst.stop}
-	conf, calls := raftConfig(s.cfg), (founded || begotten) && s.cfg.callsElection()
-	if calls {
+	conf, doubts := raftConfig(s.cfg), binds(s.guard.doubt())
+	if calls || doubts {
 		slacken(conf)
 	}
 	inst.raft, err = raft.NewRaft(conf, inst.fsm, inst.log, inst.log, store, inst.trans)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("shard %d: start raft: %w", s.cfg.ID, err), inst.trans.Close())
+		cancel()
+		return errors.Join(fmt.Errorf("shard %d: start raft: %w", s.cfg.ID, err), inst.trans.Close())
 	}
 	inst.obs = raft.NewObserver(inst.events, false, func(o *raft.Observation) bool {
 		switch o.Data.(type) {
@@ -156,10 +167,15 @@ func (s *supervisor) start() (*instance, error) {
 	})
 	inst.raft.RegisterObserver(inst.obs)
 	s.current.Store(inst)
-	if calls {
+	in := &inbox{guard: s.guard, raft: inst.raft, ctx: ctx}
+	inst.bg.Go(func() { in.run(inst.trans.Transport.Consumer(), inst.trans.checked) })
+	switch {
+	case calls:
 		inst.bg.Go(func() { s.elect(inst) })
+	case doubts: // it waits for the other voters anyway, so it need not wait for a time-out too
+		s.hurry(inst)
 	}
-	return inst, nil
+	return nil
 }
 
 // replicates reports whether this replica leads in term and the shard has a replica on
@@ -257,7 +273,9 @@ func (s *supervisor) watchOver(inst *instance) cause {
 	due := time.NewTimer(time.Hour) // for a command that is due before the next tick
 	defer due.Stop()
 	for {
-		s.lead.update(inst.raft)
+		if s.lead.update(inst.raft); s.lead.term != 0 {
+			s.guard.led(inst.raft)
+		}
 		select {
 		case <-inst.events:
 		case <-s.orders.look:
@@ -346,7 +364,7 @@ func (s *supervisor) shutdown(inst *instance, why cause) {
 		refusal = call.ErrStopping
 	}
 	s.current.Store(nil)
-	close(inst.stop)
+	inst.cancel()
 	inst.raft.DeregisterObserver(inst.obs)
 	future := inst.raft.Shutdown()
 	if err := inst.trans.Close(); err != nil {

@@ -19,7 +19,7 @@ import (
 var errEnded = errors.New("shard: the raft instance has ended")
 
 // endpoint is the transport of one Raft instance. It adds these rules to the transport
-// that it wraps, and those of rest.go and prevote.go.
+// that it wraps, and those of rest.go, prevote.go and inbox.go.
 //
 // Heartbeats go through Raft's main loop. On a fast path beside the loop, a heartbeat
 // could raise the term just between the loop's check that it leads and its stamping of
@@ -54,6 +54,8 @@ type endpoint struct {
 	rest func(m *raft.AppendEntriesRequest, took time.Duration)
 	// askAgain may wait, and reports whether a voter that has refused a pre-vote may grant it now.
 	askAgain func(node string, m *raft.RequestPreVoteRequest) bool
+	stand    *candidacy    // nil: the replica always may stand
+	checked  chan raft.RPC // the requests that the inbox has passed
 	closed   atomic.Bool
 	once     sync.Once
 	err      error
@@ -99,7 +101,7 @@ func newEndpoint(t raft.Transport, needs *retention, news *announcer, wanted fun
 	}
 	r, _ := t.(reacher)
 	return &endpoint{
-		Transport: t, preVote: p, reach: r, needs: needs, news: news, wanted: wanted,
+		Transport: t, preVote: p, reach: r, needs: needs, news: news, wanted: wanted, checked: make(chan raft.RPC),
 		onDisk:   func() uint64 { return math.MaxUint64 },
 		rest:     func(*raft.AppendEntriesRequest, time.Duration) {},
 		askAgain: func(string, *raft.RequestPreVoteRequest) bool { return false },
@@ -130,6 +132,9 @@ func (e *endpoint) patiently(id raft.ServerID, term uint64, send func() error) e
 func (e *endpoint) patient(id raft.ServerID, term uint64) bool {
 	return e.reach != nil && !e.closed.Load() && e.wanted(string(id), term)
 }
+
+// Consumer implements raft.Transport.
+func (e *endpoint) Consumer() <-chan raft.RPC { return e.checked }
 
 // SetHeartbeatHandler implements raft.Transport: there is no fast path.
 func (e *endpoint) SetHeartbeatHandler(f func(raft.RPC)) {
@@ -222,13 +227,20 @@ func (e *endpoint) RequestVote(id raft.ServerID, target raft.ServerAddress, args
 	if e.closed.Load() {
 		return errEnded
 	}
-	return e.Transport.RequestVote(id, target, args, resp)
+	send := func() error { return e.Transport.RequestVote(id, target, args, resp) }
+	if e.stand == nil {
+		return send()
+	}
+	return e.stand.vote(args, resp, send)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (e *endpoint) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if e.closed.Load() {
 		return errEnded
+	}
+	if e.stand != nil && binds(e.stand.doubt()) {
+		return e.stand.preVote(args, resp, func() error { return e.preVote.RequestPreVote(id, target, args, resp) })
 	}
 	err := e.preVote.RequestPreVote(id, target, args, resp)
 	if err == nil && !resp.Granted && e.askAgain(string(id), args) && !e.closed.Load() {

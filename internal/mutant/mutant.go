@@ -94,4 +94,10 @@ const (
 	DroppedBeforeCommit = false
 	// LiveSegmentCollected (E): the object of an upload becomes garbage although its commit counts.
 	LiveSegmentCollected = false
+	// CommittedGivenUp (F): a replica follows a leader that lacks its committed records.
+	CommittedGivenUp = false
+	// VouchesAfterCrash (G): after a crash, a replica votes without comparing the logs of all voters.
+	VouchesAfterCrash = false
+	// ForgettingIgnored (H): a node that knows that it has forgotten something votes as after any crash.
+	ForgettingIgnored = false
 )

@@ -49,4 +49,7 @@ var (
 	PartRepeated           = active == "C"
 	DroppedBeforeCommit    = active == "D"
 	LiveSegmentCollected   = active == "E"
+	CommittedGivenUp       = active == "F"
+	VouchesAfterCrash      = active == "G"
+	ForgettingIgnored      = active == "H"
 )

@@ -73,6 +73,9 @@ var catchers = []catcher{
 	{"C", "a part of a transaction runs again", "test/chaos", "^TestTransactionsOverCrashes$", 2 * time.Minute},
 	{"D", "entries leave the disk before their upload is committed", "test/chaos", "^TestTieredStreams$", 2 * time.Minute},
 	{"E", "a live segment is collected as garbage", "test/chaos", "^TestTieredStreams$", 2 * time.Minute},
+	{"F", "a replica gives up committed records", "shard", "^TestConflictHalts$/^in_the_log$", time.Minute},
+	{"G", "a replica vouches for its log after a crash", "shard", "^TestCrashedVoterWaitsForAll$/^3_voters$", time.Minute},
+	{"H", "a node that has forgotten votes as usual", "shard", "^TestForgetfulVoterWaits$/^3_voters$", time.Minute},
 }
 
 func main() {

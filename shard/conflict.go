@@ -1,0 +1,108 @@
+package shard
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"millrace/call"
+	"millrace/internal/epoch"
+	"millrace/internal/witness"
+	"millrace/raftlog"
+)
+
+// A replica never gives up a record that it knows to be committed. Raft assumes that every leader has such records, and
+// deletes whatever differs from the leader's log. But voters whose disks have forgotten can elect a leader without them:
+//
+//	replica A   … 22 | 23 … 106 of term 2, acknowledged by A and B
+//	B and C     … 22 | 23 … of term 3, written after B had lost its end
+//
+// A would lose the only copy, and keep a state that no other replica has. So it compares its log with that of each
+// new leader before Raft hears from that leader (inbox.go). If they conflict, it halts for good and keeps its files.
+
+// conflictKey holds, in the stable store, the text of the conflict that has halted the replica. It is empty after Force.
+var conflictKey = []byte("Conflict")
+
+// conflict is the error of a replica whose leader lacks committed records. It names them.
+type conflict string
+
+func (c conflict) Error() string { return string(c) }
+
+// newConflict describes the records first to last. first is 0 if it is unknown.
+func newConflict(leader string, term, first, last uint64) conflict {
+	records := fmt.Sprintf("records %d to %d", first, last)
+	if first == 0 {
+		records = fmt.Sprintf("records up to %d", last)
+	}
+	return conflict(fmt.Sprintf("it has the %s, which node %.8s lacked when it led in term %d", records, leader, term))
+}
+
+// ownLog is what a replica knows of its log at one moment.
+type ownLog struct {
+	list      epoch.List
+	committed epoch.Position
+	term      uint64 // Raft's current one
+}
+
+// against returns the conflict between this log and that of a leader, or nil.
+func (o ownLog) against(leader string, v witness.View) error {
+	fork, sameTerm := o.list.Fork(*v.Log)
+	lacks := o.committed.Index > 0 && v.Log.Lacks(o.committed)
+	if v.Term < o.term {
+		// A deposed leader may lack anything. But if both sides have committed behind a fork, the side
+		// with the leader has the majority, and this replica's higher term must not unseat it.
+		if fork == 0 || fork > v.Applied || !lacks && !sameTerm {
+			return nil
+		}
+	} else if !lacks && !sameTerm {
+		// Only the leader of a term has written its records, so it has them all.
+		if end := o.list.End(); end.Term != v.Term || end.Index <= v.Log.Last {
+			return nil
+		}
+	}
+	last := max(o.list.Last, o.committed.Index)
+	if last > v.Log.Last {
+		fork = cmp.Or(fork, v.Log.Last+1)
+	}
+	return newConflict(leader, v.Term, fork, last)
+}
+
+// againstMessage returns the conflict that one message shows, or nil. It serves for a leader of an older version, which does
+// not describe its log. While such a leader searches for the fork, it shows its records one after the other.
+func (o ownLog) againstMessage(leader string, m *raft.AppendEntriesRequest) error {
+	excluded := m.PrevLogEntry > 0 && o.committed.Excludes(epoch.Position{Index: m.PrevLogEntry, Term: m.PrevLogTerm})
+	for _, l := range m.Entries {
+		excluded = excluded || o.committed.Excludes(epoch.Position{Index: l.Index, Term: l.Term})
+	}
+	if !excluded || o.committed.Index == 0 || m.Term < o.term {
+		return nil
+	}
+	return newConflict(leader, m.Term, 0, max(o.list.Last, o.committed.Index))
+}
+
+// keepOut halts the replica because of a conflict, also for later starts. It serves no read from then on.
+func (sh *shared) keepOut(c error) {
+	sh.gate.shut(call.ErrStopping)
+	if err := sh.cfg.Log.Set(conflictKey, []byte(c.Error())); err != nil {
+		sh.fatal(fmt.Errorf("shard %d: store the conflict: %w", sh.cfg.ID, err))
+	}
+	sh.haltShard(c)
+}
+
+// storedConflict returns the conflict that has halted a replica before, or "".
+func storedConflict(log LogStore) (conflict, error) {
+	text, err := log.Get(conflictKey)
+	if errors.Is(err, raftlog.ErrNotFound) {
+		return "", nil
+	}
+	return conflict(text), err
+}
+
+// Conflict names the committed records that the replica has kept against a leader, and because of which it has
+// halted. It returns "" if there are none.
+func (s *Shard) Conflict() string {
+	c, _ := errors.AsType[conflict](s.Halted())
+	return string(c)
+}

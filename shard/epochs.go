@@ -1,0 +1,95 @@
+package shard
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"millrace/internal/epoch"
+	"millrace/raftlog"
+	"millrace/raftlog/disk"
+	"millrace/shard/internal/format"
+)
+
+// epochsKey holds, in the stable store, the epochs up to the snapshot marker. Those after it are read from the log at each start.
+var epochsKey = []byte("Epochs")
+
+// epochs knows where the terms of this replica's log begin, also in the part that was truncated, and how far the
+// log itself proves to be committed.
+type epochs struct {
+	mu        sync.Mutex
+	list      epoch.List     // guarded by mu, as all below
+	committed uint64         // the greatest index in the extension of a record
+	applied   epoch.Position // of the state when the Raft instance started; beyond the list if the log has lost its end
+}
+
+// load begins the list with the snapshot marker m, unless the list has the marker's record already.
+func (e *epochs) load(log LogStore, m raftlog.Marker) error {
+	end := epoch.Position{Index: m.Index, Term: m.Term}
+	stored, err := log.Get(epochsKey)
+	if err != nil && !errors.Is(err, raftlog.ErrNotFound) {
+		return err
+	}
+	list, err := epoch.Decode(stored, end)
+	if err != nil {
+		return fmt.Errorf("%w: %w", disk.ErrCorrupt, err)
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if at, _ := e.list.At(m.Index); at != end {
+		e.list = list
+	}
+	return nil
+}
+
+// start is load for a new Raft instance, which then reads the rest of the log.
+func (e *epochs) start(log LogStore, m raftlog.Marker, applied format.Position) error {
+	e.mu.Lock()
+	e.list, e.applied = epoch.List{}, epoch.Position{Index: applied.Index, Term: applied.Term}
+	e.mu.Unlock()
+	return e.load(log, m)
+}
+
+// add notes records that the log has taken.
+func (e *epochs) add(logs ...*raft.Log) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, l := range logs {
+		author := uint64(0)
+		if l.Type == raft.LogCommand {
+			author = format.OriginOf(l.Data)
+		}
+		e.list.Append(epoch.Position{Index: l.Index, Term: l.Term}, author)
+		e.committed = max(e.committed, format.Committed(l.Extensions))
+	}
+}
+
+// all returns a copy of the list.
+func (e *epochs) all() epoch.List {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.list.Clone()
+}
+
+// end returns the last record of the log. short reports that the state has applied a later one, which is then returned instead.
+func (e *epochs) end() (p epoch.Position, short bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.applied.Index > e.list.Last {
+		return e.applied, true
+	}
+	return e.list.End(), false
+}
+
+// lastCommitted returns the last record that is known to be committed, given that the one at index is.
+func (e *epochs) lastCommitted(index uint64) epoch.Position {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	p, _ := e.list.At(min(max(index, e.committed), e.list.Last))
+	if p.Index <= e.applied.Index {
+		return e.applied
+	}
+	return p
+}

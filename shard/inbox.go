@@ -1,0 +1,205 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"millrace/internal/epoch"
+	"millrace/internal/mutant"
+	"millrace/internal/tick"
+	"millrace/internal/witness"
+)
+
+var (
+	errNoLeaderLog = errors.New("shard: the replica cannot compare its log with that of the sender yet")
+	errInDoubt     = errors.New("shard: the replica does not vouch for its log yet")
+)
+
+// inbox stands between the transport and one Raft instance. It checks each new leader for a conflict (conflict.go), and
+// keeps requests from Raft while the replica is in doubt (doubt.go). One goroutine runs it, so requests keep their order.
+type inbox struct {
+	*guard
+	raft *raft.Raft
+	ctx  context.Context // ends with the instance
+
+	// The leader whose messages pass unchecked, and the replica's doubt when it was checked.
+	leader  string
+	term    uint64
+	checked *witness.Doubt
+	old     bool // that leader does not describe its log
+}
+
+// run hands the requests that may pass from one channel to the other, until the instance ends.
+func (in *inbox) run(from <-chan raft.RPC, to chan<- raft.RPC) {
+	for {
+		select {
+		case rpc := <-from:
+			if !in.passes(rpc) {
+				continue
+			}
+			select {
+			case to <- rpc:
+			case <-in.ctx.Done():
+				return
+			}
+		case <-in.ctx.Done():
+			return
+		}
+	}
+}
+
+// passes reports whether Raft may have a request. If not, it has answered the request.
+func (in *inbox) passes(rpc raft.RPC) bool {
+	var err error
+	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
+	switch m := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		err = in.checkAppend(m)
+	case *raft.InstallSnapshotRequest:
+		err = in.checkSnapshot(m)
+	case *raft.RequestPreVoteRequest:
+		if ok, _ := in.supports(in.ctx, preBallot(m)); !ok {
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: header, Term: in.raft.CurrentTerm()}, nil)
+			return false
+		}
+	case *raft.RequestVoteRequest:
+		if ok, _ := in.supports(in.ctx, ballotOf(m)); !ok {
+			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: header, Term: in.raft.CurrentTerm()}, nil)
+			return false
+		}
+	case *raft.TimeoutNowRequest:
+		if binds(in.doubt()) {
+			err = errInDoubt
+		}
+	}
+	if err != nil {
+		rpc.Respond(nil, err)
+	}
+	return err == nil
+}
+
+func preBallot(m *raft.RequestPreVoteRequest) ballot {
+	return ballot{string(m.ID), m.Term, epoch.Position{Index: m.LastLogIndex, Term: m.LastLogTerm}, true}
+}
+
+func ballotOf(m *raft.RequestVoteRequest) ballot {
+	return ballot{string(m.ID), m.Term, epoch.Position{Index: m.LastLogIndex, Term: m.LastLogTerm}, false}
+}
+
+func (in *inbox) checkAppend(m *raft.AppendEntriesRequest) error {
+	if err := in.haltErr.Load(); err != nil {
+		return *err
+	}
+	d := in.doubt()
+	if known := m.Term == in.term && string(m.ID) == in.leader && (d == nil || d == in.checked); !known {
+		if _, err := in.checkLeader(string(m.ID), m.Term); err != nil {
+			return err
+		}
+	}
+	if !in.old || m.Term != in.term || isHeartbeat(m) {
+		return nil
+	}
+	return in.refuse(in.ownLog().againstMessage(in.leader, m))
+}
+
+// checkSnapshot also stores the epochs of the leader, because the snapshot takes the place of their records.
+func (in *inbox) checkSnapshot(m *raft.InstallSnapshotRequest) error {
+	if err := in.haltErr.Load(); err != nil {
+		return *err
+	}
+	v, err := in.checkLeader(string(m.ID), m.Term)
+	if err != nil || v.Log == nil || m.Term != in.term || m.LastLogIndex <= in.gate.index.Load() {
+		return err
+	}
+	return in.cfg.Log.Set(epochsKey, v.Log.Encode(m.LastLogIndex))
+}
+
+// checkLeader asks the sender of a message for its log, and returns an error if Raft must not hear from it.
+func (in *inbox) checkLeader(leader string, term uint64) (witness.View, error) {
+	own, d := in.ownLog(), in.doubt() // before the answer, which then covers all of this
+	v := in.ask(in.ctx, leader, in.cfg.Timing.Probe)
+	if v.Log != nil && v.Term == term {
+		if err := in.refuse(own.against(leader, v)); err != nil {
+			return v, err
+		}
+	}
+	switch {
+	case term < own.term:
+		return v, nil // Raft refuses the message, and so deposes its sender
+	case !v.Old && (v.Log == nil || v.Term != term):
+		return v, errNoLeaderLog
+	}
+	if v.Term = term; d != nil && !in.follows(in.ctx, d, v) {
+		return v, errInDoubt
+	}
+	in.leader, in.term, in.checked, in.old = leader, term, d, v.Old
+	return v, nil
+}
+
+func (in *inbox) ownLog() ownLog {
+	committed := in.epochs.lastCommitted(max(in.raft.CommitIndex(), in.gate.index.Load()))
+	return ownLog{list: in.epochs.all(), committed: committed, term: in.raft.CurrentTerm()}
+}
+
+// refuse halts the replica if c is a conflict, and returns c.
+func (in *inbox) refuse(c error) error {
+	if c == nil || mutant.CommittedGivenUp {
+		return nil
+	}
+	in.keepOut(c)
+	return c
+}
+
+// candidacy lets a replica that is in doubt stand for election only if it would vote for itself.
+type candidacy struct {
+	*guard
+	ctx context.Context // ends with the instance
+}
+
+// standPolls is the number of times in a heartbeat timeout that a candidate in doubt tries again.
+const standPolls = 10
+
+// preVote sends the pre-vote m with send, once the replica may stand. A voter that is in doubt refuses until it reaches all
+// the others, so the request is repeated. After a crash of all nodes, the election then follows the start of the last one at once.
+func (c candidacy) preVote(m *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse, send func() error) error {
+	heartbeat := c.cfg.Timing.Heartbeat
+	ctx, cancel := context.WithTimeout(c.ctx, 2*heartbeat) // Raft has begun its next attempt by then
+	defer cancel()
+	for waited := false; ; {
+		ok, ahead := c.supports(ctx, preBallot(m))
+		pause := heartbeat / standPolls
+		if ok && ahead > 0 && !waited { // candidates that stood at the same moment would split the votes
+			pause, waited = time.Duration(ahead)*heartbeat/4, true
+		} else if ok {
+			if err := send(); !binds(c.doubt()) || err == nil && (resp.Granted || resp.Term > m.Term) {
+				return err
+			}
+		}
+		if !tick.Sleep(ctx, pause) || !c.stands(m.Term) {
+			*resp = raft.RequestPreVoteResponse{}
+			return nil
+		}
+	}
+}
+
+// stands reports whether Raft still seeks pre-votes for term.
+func (c candidacy) stands(term uint64) bool {
+	r := c.roles()
+	return r != nil && r.State() == raft.Candidate && r.CurrentTerm() < term
+}
+
+// vote sends the request for a vote m with send, if the replica may stand. Otherwise the vote counts as refused.
+func (c candidacy) vote(m *raft.RequestVoteRequest, resp *raft.RequestVoteResponse, send func() error) error {
+	d := c.doubt()
+	if ok, _ := c.supports(c.ctx, ballotOf(m)); !ok {
+		return nil
+	}
+	err := send()
+	if now := c.doubt(); now != d && now != nil { // the voter was a witness
+		resp.Granted = false
+	}
+	return err
+}
