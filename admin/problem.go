@@ -67,6 +67,10 @@ var (
 		"wait, and read the node's log if it stays so")
 	ShardHalted = kind("shard-halted", Critical, "A replica has met a record that it cannot apply, and does nothing any more.",
 		"docs/how-to/recovery.md says what to do")
+	ReplicaConflict = kind("replica-conflict", Critical, "A replica has committed records that its leader lacks, because the disks of other nodes have forgotten them. It has halted, and keeps its files.",
+		"keep the directory of that node, because it has the only copy of acknowledged writes; docs/how-to/recovery.md says how to get them out and go on")
+	WritesMaybeLost = kind("writes-maybe-lost", Critical, "A leader was elected by nodes that had lost the ends of their logs, so that the newest acknowledged writes may be gone.",
+		"docs/how-to/recovery.md says what to check; an orderly restart of the node ends this report")
 	NoLeader = kind("no-leader", Critical, "A shard has no leader, so that its commands are refused.",
 		"start the nodes that are down; a majority of each shard's replicas is enough, and everything goes on by itself. Only if their disks are lost: docs/how-to/recovery.md")
 	DiskFull = kind("disk-full", Critical, "A disk is nearly full. Its node leads nothing, and refuses commands that need room.",
@@ -79,6 +83,8 @@ var (
 		"millrace tier verify --deep names all such segments; put back the object or the identity, or pass the entries with XTRIM or XGROUP SETID")
 	ReplicaDiffers = kind("replica-differs", Warning, "A replica has other data than its leader. millrace verify names the slots.",
 		"it is a bug or a broken disk: docs/how-to/recovery.md says what to do")
+	LogLost = kind("log-lost", Warning, "The disk of a node has forgotten synced writes, or its directory is an earlier copy. Its replicas vote only while all voters answer, until leaders have brought them up to date.",
+		"start all nodes that are down, and stop no other one; then find out why the disk forgot")
 	TierIdentityMissing = kind("tier-identity-missing", Warning, "A node lacks the identity with which another node has encrypted segments. If it leads their shard, reads of these entries answer TIERLOST.",
 		"add that identity to the --tier-identity-file of each node and restart them; keep all identities that were in use")
 	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",

@@ -34,6 +34,7 @@ type health struct {
 	space    *space
 	leaders  *placement.Leaders
 	shards   *shardClient
+	logs     *logWitness
 	certs    *certificates
 	mirrors  *mirrors
 	backups  *backups

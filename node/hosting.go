@@ -414,7 +414,7 @@ func (r retirement) path(dir string) string {
 func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
 	r := h.replicas.get(s.ID)
 	term, err := h.lastTerm(s.ID)
-	if err != nil || r.Probe().Term < term { // a replica that does not run shows the term 0
+	if err != nil || r.Status().Term < term { // a replica that does not run shows the term 0
 		return err
 	}
 	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.id, term, st) {

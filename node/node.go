@@ -43,6 +43,7 @@ type Node struct {
 	dir   *datadir.Dir
 	space *space
 	disks *disks
+	logs  *logWitness
 
 	certs     certificates
 	listeners listeners
@@ -83,6 +84,7 @@ func Open(cfg Config) (*Node, error) {
 		func() error { return n.members.checkOriginal(cfg.DataDir) },
 		func() (err error) { n.tier, err = openTiering(&n.cfg, n.shards, n.log); return err },
 		n.openStorage,
+		func() error { return n.logs.start(cfg.DataDir, n.disks, n.log) },
 		n.startGossip,
 		n.startReplicas,
 		n.startRouter,
@@ -108,6 +110,7 @@ func newNode(cfg Config, dir *datadir.Dir) *Node {
 	n.members.lowest.Store(id)
 	n.members.secretsMark.Store(markOf(cfg.Secret, cfg.SecondSecret))
 	n.replicas = newReplicas(n.members, n.space)
+	n.logs = &logWitness{members: n.members, replicas: n.replicas}
 	n.shards = &shardClient{log: n.log, members: n.members, replicas: n.replicas, leaders: placement.NewLeaders()}
 	return n
 }
@@ -144,7 +147,7 @@ func (n *Node) listen() (err error) {
 		TLS:    between,
 		NodeID: n.members.id, ClusterID: n.dir.ClusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
 		Resolve: n.members.resolve, Handler: peerHandler{n.replicas, n.cfg.BootstrapExpect, stalled}, Stalled: stalled, Logger: n.log,
-		Account: n.limits.queued, Clock: n.clock.nowMS,
+		Account: n.limits.queued, Clock: n.clock.nowMS, Witness: n.logs,
 		Limits: peer.Limits{Handshakes: n.limits.files.handshakes},
 	})
 	if err != nil {
@@ -297,6 +300,7 @@ func (n *Node) shardConfig() shard.Config {
 			LogRecords: uint64(n.cfg.LogRecords), TrailingRecords: uint64(n.cfg.LogRecords / 4),
 			QueueBytes: int(min(max(n.cfg.MemoryBytes/writeQueueShare, minWriteQueue), maxWriteQueue)),
 		},
+		Witness: n.logs.Witness, AskLog: n.peers.LogView, Started: time.Now(),
 		Scarce: n.space.low.Load, OnDue: func(names int64) { counts.expired.Add(names) },
 		Logger: n.log, Metrics: counts.stages, DigestEvery: productionDigestEvery, DigestBytes: productionDigestBytes,
 	}
@@ -400,7 +404,10 @@ func (n *Node) close() error {
 		n.peers.Close()
 	}
 	if n.disks != nil {
-		errs = append(errs, n.disks.close())
+		err := n.disks.close()
+		if errs = append(errs, err); err == nil && n.logs.Witness != nil {
+			n.logs.Stop()
+		}
 	}
 	n.tracer.Close()
 	n.dir.Close()

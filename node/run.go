@@ -35,6 +35,7 @@ func (n *Node) tasks() []func(context.Context) error {
 		n.members.checkAdvertised, // warns of an address that leads elsewhere
 		n.members.watchSpace,      // refuses commands that need room while there is little
 		n.disks.watchStalls,       // ends the process if the log's disk hangs
+		n.logs.run,                // ends the doubt about the log; saves the marks of peers
 		n.leaderships.watch,       // hands leaderships over while this node should have none
 		n.leaderships.findLeaders, // this node is not ready before it knows them
 		s.health.awaitCatchUp,     // after that, other nodes do not matter for its readiness

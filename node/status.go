@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"millrace/admin"
@@ -18,7 +19,11 @@ import (
 func (h *health) status(ctx context.Context) admin.Status {
 	t := h.members.maps.Table()
 	st := admin.Status{NodeID: h.members.id, ClusterID: t.ClusterID(), Version: Version}
+	var logs logReports
+	var asking sync.WaitGroup
+	asking.Go(func() { logs = h.logs.reports(ctx, t) })
 	st.Shards = h.shards.shardStatuses(ctx, t)
+	asking.Wait()
 	st.Nodes = h.nodeStatuses(t, st.Shards)
 	problems := admin.Problems{}
 	unled := unled(&st)
@@ -26,10 +31,11 @@ func (h *health) status(ctx context.Context) admin.Status {
 		problems.Add(admin.NoLeader, admin.OfCluster, "%s", unled)
 	}
 	h.ownProblems(unled != "", &problems)
+	logs.problems(&problems)
 	for i := range st.Shards {
 		s := &st.Shards[i]
 		wanted := slices.DeleteFunc(slices.Clone(t.Replicas(s.ID)), func(id string) bool { return t.Node(id).State == placement.Dead })
-		shardProblems(s, wanted, h.members.id, &problems)
+		shardProblems(s, wanted, h.members.id, logs, &problems)
 		copyProblems(s, len(wanted), t.Map(), &problems)
 		if s.Cut > 0 {
 			problems.Add(admin.ShardWaits, admin.OfShard(s.ID), "shard %d is to be split at slot %d", s.ID, s.Cut)
@@ -127,8 +133,12 @@ func (h *health) ownProblems(unled bool, to *admin.Problems) {
 	if id, ok := h.unledShard(); ok && !unled && h.catchUp.knewLeaders.Load() {
 		to.Add(admin.NoLeader, admin.OfShard(id), "this node knows no leader of shard %d", id)
 	}
+	logs := h.logs.own()
+	logs.problems(to)
 	for _, s := range h.replicas.halted() {
-		to.Add(admin.ShardHalted, admin.OfShard(s.shard), "this node: shard %d has halted: %v", s.shard, s.reason)
+		if !logs.inConflict(h.members.id, s.shard) {
+			to.Add(admin.ShardHalted, admin.OfShard(s.shard), "this node: shard %d has halted: %v", s.shard, s.reason)
+		}
 	}
 	if h.space.low.Load() {
 		to.Add(admin.DiskFull, admin.OfNode(h.members.id), "this node: its disk is nearly full, %d bytes are free", h.space.free.Load())
@@ -203,13 +213,14 @@ func nodeProblems(ns *admin.NodeStatus, to *admin.Problems) {
 
 // shardProblems adds how a shard differs from a healthy one. wanted are the nodes that the map gives a
 // replica, and self is this node.
-func shardProblems(s *admin.ShardStatus, wanted []string, self string, to *admin.Problems) {
+func shardProblems(s *admin.ShardStatus, wanted []string, self string, logs logReports, to *admin.Problems) {
 	if s.Leader == "" {
 		return // nobody knows which replicas there are; see unled
 	}
 	for _, r := range s.Replicas {
 		switch {
 		case r.Halted && r.Node == self: // ownProblems has it, with the reason
+		case r.Halted && logs.inConflict(r.Node, s.ID): // the report of its node has it
 		case r.Halted:
 			to.Add(admin.ShardHalted, admin.OfShard(s.ID), "shard %d has halted on node %.8s; the status of that node says why", s.ID, r.Node)
 		case !r.Reached:

@@ -27,6 +27,8 @@ const (
 	RaftlogDir   = "raftlog"   // the database of the Raft logs
 	StateDir     = "state"     // the database of the keys
 	StagingDir   = "staging"   // snapshots that are being sent or received
+	// WitnessFile counts the starts of the node, and says how far its peers had come; see package witness.
+	WitnessFile = "starts.json"
 	// TrialDir holds a copy of the state on which records are tried. It is below the data directory,
 	// because a container may have no other place to write to.
 	TrialDir = "trial"

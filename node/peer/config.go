@@ -73,6 +73,8 @@ type Config struct {
 	TLS *secure.Nodes
 	// Clock is this node's clock in ms since the Unix epoch, which the other nodes learn. nil stands for the system's.
 	Clock func() int64
+	// Witness may be nil. Then the node hears no witnesses, and describes no logs.
+	Witness Witness
 	// Account counts the calls and replies that wait to be sent. nil: nobody counts them.
 	Account *account.Account
 	Limits  Limits

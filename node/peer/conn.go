@@ -51,6 +51,7 @@ type conn struct {
 	hasLeft     bool // left is closed
 	otherLeaves bool // the other node has sent a leave frame: it gets no further calls
 
+	heard     bool   // a witness.Message has come
 	pings     uint64 // sent so far; also the number of the last one
 	pingOpen  uint64 // the ping whose round trip is being measured; 0 for none
 	pingSent  time.Time
@@ -106,7 +107,7 @@ func (p *Peers) run(nc net.Conn, who identity, attached func()) {
 	var writer sync.WaitGroup
 	writer.Go(c.write) // empties the send queues
 	c.mu.Lock()
-	c.ping() // the first frame, so that the node's clock is known before a Raft of this node leads with its vote
+	c.ping() // first of all, so that the node's clock is known before a Raft of this node leads with its vote
 	c.mu.Unlock()
 	c.l.attach(c)
 	attached()
@@ -239,8 +240,13 @@ func (c *conn) act(f frame) error {
 	case typePart: // the reader keeps it until the frame is complete
 	case typeAppend, typeAnnounce, typeVote, typePreVote, typeTimeoutNow:
 		return c.onRPC(f)
-	case typeAppend | answer, typeAnnounce | answer, typeVote | answer, typePreVote | answer, typeTimeoutNow | answer:
+	case typeAppend | answer, typeAnnounce | answer, typeVote | answer, typePreVote | answer, typeTimeoutNow | answer,
+		typeLogView | answer, typeReport | answer:
 		c.onRPCAnswer(f)
+	case typeLogView, typeReport:
+		return c.onQuestion(f)
+	case typeWitness:
+		return c.onWitness(f)
 	case typeProbe:
 		return c.onProbe(f)
 	case typeProbe | answer:
@@ -301,8 +307,9 @@ func (c *conn) lookAfter(cluster string) {
 	}
 }
 
-// ping sends a ping. c.mu is held.
+// ping sends a ping, behind a message of the witness. c.mu is held.
 func (c *conn) ping() {
+	c.tell()
 	c.pings++
 	if c.pingOpen == 0 {
 		c.pingOpen, c.pingSent = c.pings, time.Now()

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"millrace/internal/sizes"
+	"millrace/internal/witness"
 )
 
 // A frame. Integers are big-endian; length counts the bytes after itself.
@@ -56,6 +57,9 @@ const (
 	typeLeave       frameType = 0x14 // the sender takes no further calls; empty, like its answer
 	typeAnnounce    frameType = 0x15 // an AppendEntries without records that is written at once, like its answer
 	typePart        frameType = 0x16 // the next part of a large frame
+	typeWitness     frameType = 0x17 // a witness.Message; no answer. This and the next two only between nodes that serve level 4
+	typeLogView     frameType = 0x18 // empty; its answer is a witness.View
+	typeReport      frameType = 0x19 // empty; its answer is a witness.Report
 )
 
 // The largest payloads. They guard against a faulty peer, not against load: above
@@ -77,7 +81,9 @@ func maxPayload(t frameType) (int, bool) {
 	switch t {
 	case typePing | answer:
 		return 8, true
-	case typePing, typeCancel, typeLeave, typeLeave | answer, typeInstallGo, typeInstallWork:
+	case typeWitness:
+		return witness.MessageLen, true
+	case typePing, typeLogView, typeReport, typeCancel, typeLeave, typeLeave | answer, typeInstallGo, typeInstallWork:
 		return 0, true
 	case typeAppend:
 		return maxAppendPayload, true
@@ -85,7 +91,7 @@ func maxPayload(t frameType) (int, bool) {
 		return maxCallPayload, true
 	case typeCall | answer:
 		return maxReplyPayload, true
-	case typeProbe, typeProbe | answer:
+	case typeProbe, typeProbe | answer, typeLogView | answer, typeReport | answer:
 		return maxProbePayload, true
 	case typeInstall:
 		return maxInstall, true

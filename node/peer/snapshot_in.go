@@ -96,9 +96,8 @@ type snapshotReceiver struct {
 //
 //	answer has a newer term      → no success, with that term
 //	success                      → success: log and state hold all of the snapshot
-//	log ends before the snapshot → Raft installs it. This cannot happen in a shard that
-//	                               opened, because its state never exceeds its log; its
-//	                               sink would discard the data.
+//	log ends before the snapshot → Raft installs it. The log has lost its end, and begins
+//	                               anew at the snapshot; the state stays as it is.
 //	otherwise                    → ErrStaleSnapshot: the log was truncated beyond the
 //	                               snapshot, or conflicts with the leader's log
 //	                               (TransportOptions.StaleSnapshot)
