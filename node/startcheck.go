@@ -28,7 +28,7 @@ import (
 // A start verifies the checksums of the newest files, up to these sizes. Reading more would make the start of a large
 // node slow; damage in the other files ends the node when it is read.
 const (
-	verifyLogBytes   = 128 << 20 // Raft reads most of these records at its start anyway
+	verifyLogBytes   = 64 << 20 // Raft reads most of these records at its start anyway
 	verifyStateBytes = 32 << 20
 )
 
