@@ -67,7 +67,8 @@ func (x *exporter) nodeMetrics(s scrape) {
 	x.health.ownProblems(false, &problems)
 	x.health.mapProblems(x.members.maps.Table(), x.health.nodeStatuses(x.members.maps.Table(), nil), &problems)
 	// A code that has an alert of its own has a series also while all is well.
-	counts := map[string]float64{admin.NotReady.Code: 0, admin.NoLeader.Code: 0, admin.TierUnreachable.Code: 0, admin.TierLost.Code: 0}
+	counts := map[string]float64{admin.NotReady.Code: 0, admin.NoLeader.Code: 0, admin.TierUnreachable.Code: 0, admin.TierLost.Code: 0,
+		admin.LogLost.Code: 0, admin.WritesMaybeLost.Code: 0}
 	for _, p := range problems {
 		counts[p.Code]++
 	}
@@ -75,7 +76,7 @@ func (x *exporter) nodeMetrics(s scrape) {
 		s.with("code", code).gauge("problems", count, "Problems that this node knows without asking the leaders of shards; problems.md explains the codes.")
 	}
 	s.gauge("replicas_differing", float64(x.replicas.differing()), "Replicas with other data than this node, of the shards that it leads.")
-	s.gauge("shards_halted", float64(len(x.replicas.halted())), "Shards whose replica on this node cannot apply a record, and does nothing any more.")
+	s.gauge("shards_halted", float64(len(x.replicas.halted())), "Shards whose replica on this node cannot apply a record or conflicts with its leader, and does nothing any more.")
 	s.gauge("other_secrets_nodes", float64(len(x.members.otherSecrets())), "Nodes that have read other cluster secrets than this one.")
 	s.counter("spans_dropped_total", float64(x.tracer.Dropped()), "Spans of traces that were beyond a bound, or that the collector did not take.")
 	for listener, c := range x.certs.of {

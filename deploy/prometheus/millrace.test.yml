@@ -9,6 +9,8 @@ tests:
       - {series: 'millrace_problems{code="no-leader"}', values: '1x60'}
       - {series: 'millrace_shard_leader{shard="1"}', values: '0x60'}
       - {series: 'millrace_shards_halted', values: '1x60'}
+      - {series: 'millrace_problems{code="writes-maybe-lost"}', values: '1x60'}
+      - {series: 'millrace_problems{code="log-lost"}', values: '1x60'}
       - {series: 'millrace_shard_oldest_intent_seconds{shard="1"}', values: '0+60x60'}
       - {series: 'millrace_shard_wanted_replicas{shard="1"}', values: '3x60'}
       - {series: 'millrace_shard_replica_lag{shard="1"}', values: '5000x60'}
@@ -50,6 +52,8 @@ tests:
           - {labels: '{alertname="MillraceShardLeaderless"}', value: 1}
           - {labels: '{alertname="MillraceNodeKnowsNoLeader"}', value: 1}
           - {labels: '{alertname="MillraceShardHalted"}', value: 1}
+          - {labels: '{alertname="MillraceWritesMaybeLost"}', value: 1}
+          - {labels: '{alertname="MillraceLogLost"}', value: 1}
           - {labels: '{alertname="MillraceUnderReplicated"}', value: 1}
           - {labels: '{alertname="MillraceReplicaBehind"}', value: 1}
           - {labels: '{alertname="MillraceReplicaDiffers"}', value: 1}

@@ -1,0 +1,192 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"millrace/admin"
+	"millrace/internal/datadir"
+	"millrace/internal/witness"
+)
+
+// forgotten is the number of acknowledged entries that a disk forgets in these tests.
+const forgotten = 50
+
+// addEach has n entries acknowledged by a node, one after the other.
+func addEach(t *testing.T, node *Node, value string, n int) {
+	t.Helper()
+	cl := client(node.Addr.Client)
+	defer cl.Close()
+	for range n {
+		eventually(t, "an XADD", func() bool {
+			return cl.XAdd(context.Background(), &redis.XAddArgs{Stream: "s", Values: []string{"v", value}}).Err() == nil
+		})
+	}
+}
+
+// countOf returns how many entries with a value a node serves.
+func countOf(t *testing.T, node *Node, value string) int {
+	t.Helper()
+	cl := client(node.Addr.Client)
+	defer cl.Close()
+	var entries []redis.XMessage
+	eventually(t, "an XRANGE", func() bool {
+		var err error
+		entries, err = cl.XRange(context.Background(), "s", "-", "+").Result()
+		return err == nil
+	})
+	return len(slices.DeleteFunc(entries, func(e redis.XMessage) bool { return e.Values["v"] != value }))
+}
+
+// keepCopy stops a node and copies its directory. It returns a function that puts the copy back.
+func keepCopy(t *testing.T, c *Cluster, n *Node) (rollBack func()) {
+	t.Helper()
+	c.Terminate(n)
+	kept := filepath.Join(t.TempDir(), "copy")
+	copyDir(t, n.Dir, kept)
+	return func() {
+		removeDirs(t, n)
+		copyDir(t, kept, n.Dir)
+	}
+}
+
+// awaitProblem waits until a node reports a problem of a kind whose text has all the words.
+func awaitProblem(t *testing.T, c *Cluster, n *Node, k admin.Kind, words ...string) {
+	t.Helper()
+	eventually(t, "the problem "+k.Code, func() bool {
+		st, _ := c.Status(n)
+		return slices.ContainsFunc(st.Problems, func(p admin.Problem) bool {
+			return p.Code == k.Code && !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(p.Text, w) })
+		})
+	})
+}
+
+// Node b forgets writes that only a has too, and knows it. It then elects nobody until a is back.
+func TestForgetfulNodeWaits(t *testing.T) {
+	skipIfShort(t)
+	for _, how := range []string{"a peer remembers a later start", "the log is cut"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			cl := Start(t, Options{Shards: 1})
+			a, b, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
+			forget := keepCopy(t, cl, b)
+			cl.Restart(b)
+			cl.WaitHealthy()
+			cl.Terminate(c)
+			addEach(t, a, "acked", forgotten)
+			cl.Kill(b)
+			cl.Kill(a)
+			if how == "the log is cut" {
+				forget = func() { cutNewestSegment(t, b, "acked") }
+			}
+			forget()
+			cl.Restart(b)
+			cl.Restart(c)
+			awaitProblem(t, cl, c, admin.LogLost, b.ID()[:8])
+			if err := addAfter(c); err == nil || !notDone(err) {
+				t.Fatalf("a write without the intact node: %v", err)
+			}
+			cl.Restart(a)
+			cl.WaitHealthy()
+			if n := countOf(t, b, "acked"); n < forgotten {
+				t.Errorf("%d of %d entries are left", n, forgotten)
+			}
+			mustExec(t, 0, "verify", "--addr", a.Addr.Client)
+			cl.Kill(a) // b votes as usual again
+			addEach(t, c, "new", 1)
+		})
+	}
+}
+
+// cutNewestSegment cuts the log of a node at the first record with a text.
+func cutNewestSegment(t *testing.T, n *Node, text string) {
+	t.Helper()
+	paths, _ := filepath.Glob(filepath.Join(n.Dir, "raftlog", "*.seg"))
+	b, err := os.ReadFile(slices.Max(paths))
+	if err == nil {
+		err = os.Truncate(slices.Max(paths), int64(strings.Index(string(b), text)))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startsOf reads the file in which a node keeps its starts and the marks of its peers.
+func startsOf(t *testing.T, n *Node) (file struct {
+	Starts []witness.Mark
+	Peers  map[string]witness.Mark
+}) {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(n.Dir, datadir.WitnessFile))
+	if err := errors.Join(err, json.Unmarshal(b, &file)); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// Node b is rolled back while a, the only witness and the only intact copy, is away. The test follows docs/how-to/recovery.md.
+func TestConflictIsKeptAndReported(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	cl := Start(t, Options{Shards: 1})
+	a, b, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
+	cl.Terminate(c)
+	rollBack := keepCopy(t, cl, b)
+	cl.Restart(b)
+	addEach(t, a, "acked", forgotten)
+	mustExec(t, 0, "cluster", "set", "moves", "off", "--addr", a.Addr.Client) // the cluster map forks too
+	mustExec(t, 0, "cluster", "set", "moves", "on", "--addr", a.Addr.Client)
+	eventually(t, "a has saved the start of b", func() bool {
+		own := startsOf(t, b).Starts
+		return startsOf(t, a).Peers[b.ID()].Run == own[len(own)-1].Run
+	})
+	cl.Kill(b)
+	cl.Kill(a) // it has flushed little or nothing of the entries
+	rollBack()
+	cl.Restart(b)
+	cl.Restart(c)
+	addEach(t, c, "new", 2*forgotten)
+	mustExec(t, 0, "cluster", "set", "moves", "on", "--addr", c.Addr.Client)
+
+	cl.Restart(a)
+	for _, n := range cl.Nodes {
+		awaitProblem(t, cl, n, admin.ReplicaConflict, "shard 1", a.ID()[:8], "records ")
+		awaitProblem(t, cl, n, admin.ReplicaConflict, "the cluster map", a.ID()[:8])
+		awaitProblem(t, cl, n, admin.WritesMaybeLost, b.ID()[:8])
+	}
+	if n := countOf(t, a, "new"); n < 2*forgotten || countOf(t, a, "acked") > 0 {
+		t.Errorf("the halted node serves its own history: %d new entries", n)
+	}
+
+	// The cluster goes on from the majority.
+	eventually(t, "b is confirmed", func() bool { return !hasProblem(cl, b, admin.LogLost.Code) })
+	cl.Terminate(a)
+	old, kept := a.ID(), &Node{Dir: filepath.Join(t.TempDir(), "kept")}
+	copyDir(t, a.Dir, kept.Dir)
+	if err := cl.Empty(a); err != nil {
+		t.Fatal(err)
+	}
+	cl.Move(a)
+	eventually(t, "the replacement", func() bool {
+		code, _ := Exec(t, "node", "replace", old, a.ID(), "--wait", "--addr", c.Addr.Client)
+		return code == 0
+	})
+	cl.Terminate(b)
+	cl.Restart(b)
+	cl.WaitHealthy()
+
+	// The kept directory has the missing entries.
+	recoverFrom(t, kept)
+	if n := countOf(t, StartOn(t, kept.Dir).Nodes[0], "acked"); n < forgotten {
+		t.Errorf("the kept directory has %d of %d entries", n, forgotten)
+	}
+	cl.WaitHealthy()
+}
