@@ -114,6 +114,7 @@ nav:
           - design/limits.md
           - design/cluster.md
           - design/recovery.md
+          - design/forgetting.md
           - design/security.md
           - design/moving-data.md
           - design/observability.md

@@ -107,6 +107,12 @@ var rules = []rule{
 		why:    "it reads fields, and knows no format",
 	},
 	{
+		pkg:    "millrace/internal/witness",
+		forbid: []string{"millrace/…", "github.com/…", "os", "net"},
+		allow:  []string{"millrace/internal/epoch", "millrace/internal/logpos", "millrace/internal/wire"},
+		why:    "replicas, connections and the node share it, so it knows none of them",
+	},
+	{
 		pkg:    "millrace/internal/sizes",
 		forbid: []string{"millrace/…"},
 		why:    "it is a table of constants, for packages that do not know each other",

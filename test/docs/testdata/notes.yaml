@@ -227,6 +227,14 @@ log:
     "From `millrace import`: `kind` names a thing that Millrace cannot take, and `example` its key. Further ones of this kind are only counted."
   "the link to the source is broken, and is tried again":
     "From `millrace import`: Redis does not answer. The import goes on while Redis still has the missed commands."
+  "this node has lost the end of its log":
+    "Its disk has forgotten synced writes, or its directory is an earlier copy. See [log-lost](problems.md#log-lost)."
+  "acknowledged writes may be lost":
+    "See [writes-maybe-lost](problems.md#writes-maybe-lost)."
+  "a replica votes after a crash without waiting any longer for a voter":
+    "A node has stayed away for ten seconds, or cannot win with its newer log. That is safe unless [a disk has forgotten writes](../explanation/failures.md#a-disk-forgets)."
+  "the marks of this node and its peers were not saved":
+    "`starts.json` cannot be written, mostly because the disk is full. The node tries again every five seconds."
   "the log conflicts with the snapshot":
     "The replica drops records that were never committed, and goes on from its leader's snapshot. This needs no action."
   "the segments of the old cluster are never deleted unless you adopt it":
