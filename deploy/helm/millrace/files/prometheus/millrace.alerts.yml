@@ -37,6 +37,20 @@ groups:
         annotations:
           summary: "A replica on {{ $labels.instance }} has halted."
           runbook_url: docs/reference/problems.md#shard-halted
+      - alert: MillraceWritesMaybeLost
+        expr: millrace_problems{code="writes-maybe-lost"} > 0
+        for: 0s
+        labels: {severity: critical, code: writes-maybe-lost}
+        annotations:
+          summary: "{{ $labels.instance }} has voted with a log that had lost its end."
+          runbook_url: docs/reference/problems.md#writes-maybe-lost
+      - alert: MillraceLogLost
+        expr: millrace_problems{code="log-lost"} > 0
+        for: 0s
+        labels: {severity: warning, code: log-lost}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has forgotten synced writes."
+          runbook_url: docs/reference/problems.md#log-lost
       - alert: MillraceUnderReplicated
         expr: count by (job, shard) (millrace_shard_applied_index > 0) < max by (job, shard) (millrace_shard_wanted_replicas)
         for: 10m
