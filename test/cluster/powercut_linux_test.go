@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -23,8 +24,8 @@ var (
 	powerSeed = flag.Uint64("power-seed", 0, "seed of TestPowerCuts; 0: a new one")
 )
 
-// lostLogAlarm is logged by a node that believes that its disk has forgotten synced records. A power cut takes none of those.
-const lostLogAlarm = "lost the end of its log"
+// lossAlarm matches the log lines of a node that believes that a disk has forgotten synced records. A power cut takes none of those.
+var lossAlarm = regexp.MustCompile(`(lost the end of its log|acknowledged writes may be lost|the shard has halted).*`)
 
 // powerRound is one way to lose the power. run begins with a healthy cluster under load, and leaves some nodes down.
 type powerRound struct {
@@ -274,14 +275,11 @@ func (r *powerRig) checkRunning() {
 	}
 }
 
-// checkLogs fails the test if a node has ever claimed that its disk has forgotten something.
+// checkLogs fails the test if a node has ever claimed that a disk has forgotten something.
 func (r *powerRig) checkLogs() {
 	for _, n := range r.c.Nodes {
-		for line := range strings.Lines(r.c.LogTail(n, math.MaxInt)) {
-			if strings.Contains(line, lostLogAlarm) {
-				r.t.Errorf("node %d gives a false alarm: %s", n.Index+1, line)
-				break
-			}
+		if alarm := lossAlarm.FindString(r.c.LogTail(n, math.MaxInt)); alarm != "" {
+			r.t.Errorf("node %d gives a false alarm: %s", n.Index+1, alarm)
 		}
 	}
 }
