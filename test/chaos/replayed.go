@@ -43,7 +43,11 @@ func (c *chaos) replayEras(ctx context.Context) (err error) {
 				return err
 			}
 		}
-		if err := c.replayEra(ctx, c.replay/eras); err != nil {
+		err := c.replayEra(ctx, c.replay/eras)
+		for errors.Is(err, fault.ErrWritesLost) { // the new cluster gets the era again; overtime bounds that
+			err = c.replayEra(ctx, c.replay/eras)
+		}
+		if err != nil {
 			return fmt.Errorf("era %d, which is replayed: %w", c.eras, err)
 		}
 	}
@@ -124,7 +128,7 @@ func (c *chaos) keepWhole() error {
 
 // unreplayed lists the faults that are left out of the replayed era, because they remove
 // logs, wait for snapshots, or would fill the disks with logs.
-var unreplayed = []string{"split", "replace", "replicas", "wiped", "rotten file", "divergent snapshot", "late snapshot", "overload"}
+var unreplayed = []string{"split", "replace", "replicas", "wiped", "rotten file", "divergent snapshot", "late snapshot", "overload", "intact copy away"}
 
 // replayKinds returns the kinds of faults that are dealt in the replayed era.
 func (c *chaos) replayKinds() []string {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,9 @@ import (
 // overtime bounds how much longer than its duration a run may take. At the bound the run
 // writes its report as far as it is known, and the process ends.
 const overtime = 15 * time.Minute
+
+// shortestRest is the unit in which the time of an era that ended early is made up for.
+const shortestRest = 10 * time.Second
 
 // chaos is one run.
 type chaos struct {
@@ -165,7 +169,10 @@ func (c *chaos) allEras(ctx context.Context) error {
 		}
 		left -= took
 		c.world.HourJumps.Store(left == 0 && c.eras > 0)
-		if _, err := c.runEra(ctx, took, c.load); err != nil {
+		began := time.Now()
+		if _, err := c.runEra(ctx, took, c.load); errors.Is(err, fault.ErrWritesLost) {
+			left += max(0, took-time.Since(began)).Truncate(shortestRest)
+		} else if err != nil {
 			return fmt.Errorf("era %d: %w", c.eras, err)
 		}
 	}
@@ -177,6 +184,7 @@ func (c *chaos) allEras(ctx context.Context) error {
 
 // runEra runs one era under a load and returns it. The steps are: clients start, faults
 // are injected for the time took, clients stop, all replicas become level and are compared.
+// If it returns fault.ErrWritesLost, the era has ended early, and the cluster is a new one.
 func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Load) (*workload.Era, error) {
 	c.eras++
 	if err := c.locate(); err != nil {
@@ -196,6 +204,10 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 	pause(faults, time.Second) // so that the first fault meets the full load
 	err = c.nemesis.Run(faults)
 	e.Stop()
+	if errors.Is(err, fault.ErrWritesLost) {
+		c.logf("era %d ends, and a new cluster begins: %v", c.eras, err)
+		return nil, cmp.Or(c.renew(e), err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -220,6 +232,19 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 	c.shardWrit.Rest()
 	c.logf("era %d: read and compared all replicas in %v", c.eras, time.Since(quiet).Round(time.Millisecond))
 	return e, nil
+}
+
+// renew gives up an era in which a loss was accepted, and starts a new cluster.
+func (c *chaos) renew(e *workload.Era) error {
+	e.Abandon()
+	if err := c.world.Renew(); err != nil {
+		return err
+	}
+	if excused, n := c.problems.Trust(); n > 0 {
+		c.logf("the loss explains %d findings, such as this one of %s: %s", n, excused[0].Invariant, excused[0].Text)
+	}
+	c.shardWrit.Rest()
+	return c.launch()
 }
 
 func pause(ctx context.Context, d time.Duration) {

@@ -26,6 +26,7 @@ func (c *chaos) start() error {
 	c.world = &fault.World{
 		Problems: c.problems, Shards: c.shardWrit, Disturbed: fault.NewDisturbed(c.problems.Now),
 		SmallDisk: -1, FaultyDisks: true, LogRecords: c.logRecords, Logf: c.logf, Lag: c.lag.take, NextVersion: c.nextBin(),
+		CopyDir: filepath.Join(c.scratch, "copy"),
 	}
 	c.world.Acked = func() int { return c.timeline.Total().Acked }
 	c.world.Prepare()
@@ -55,6 +56,15 @@ func (c *chaos) start() error {
 	if c.nemesis, err = fault.New(c.world, c.seed, c.only); err != nil {
 		return err
 	}
+	c.describe(password)
+	if err := c.launch(); err != nil {
+		return err
+	}
+	return c.measureBase()
+}
+
+// launch starts the empty nodes, and waits until they are a healthy cluster that has the settings of the run.
+func (c *chaos) launch() error {
 	for _, n := range c.cluster.Nodes {
 		if err := c.cluster.Launch(n); err != nil {
 			return err
@@ -63,14 +73,12 @@ func (c *chaos) start() error {
 	if err := c.cluster.AwaitHealthy(startWithin); err != nil {
 		return err
 	}
-	c.describe(password)
-	if c.tier {
-		c.env.Tier = c.bucket.URL()
-		if err := c.world.Operate("MILLRACE", "CLUSTER", "SET", "tier-grace", tierGrace.String()); err != nil {
-			return err
-		}
+	c.env.Addrs = c.cluster.Addrs()
+	if !c.tier {
+		return nil
 	}
-	return c.measureBase()
+	c.env.Tier = c.bucket.URL()
+	return c.world.Operate("MILLRACE", "CLUSTER", "SET", "tier-grace", tierGrace.String())
 }
 
 // openLab opens the network lab, and completes the options of a cluster that runs in it:
@@ -99,7 +107,7 @@ func (c *chaos) openLab(o *cluster.Options, password string) (err error) {
 func (c *chaos) describe(password string) {
 	c.env = &workload.Env{
 		Book: check.NewBook(c.problems), Timeline: c.timeline, Shards: c.shardWrit, Faults: c.world.Disturbed,
-		Addrs: c.cluster.Addrs(), Password: password, Seed: c.seed,
+		Password: password, Seed: c.seed,
 	}
 }
 

@@ -25,9 +25,10 @@ type Problems struct {
 	// Add.
 	Notify func(Problem)
 
-	mu    sync.Mutex // guards kept and count
-	kept  []Problem
-	count int
+	mu      sync.Mutex // guards the fields below
+	kept    []Problem
+	count   int
+	doubted *Problems // the violations that are held back since Doubt; nil without a doubt
 }
 
 // NewProblems returns an empty collection for a run that begins now.
@@ -38,12 +39,19 @@ func (p *Problems) Now() time.Duration { return time.Since(p.began) }
 
 // Add adds a violation of an invariant.
 func (p *Problems) Add(invariant, format string, args ...any) {
+	p.add(Problem{p.Now(), invariant, fmt.Sprintf(format, args...)})
+}
+
+func (p *Problems) add(added Problem) {
 	p.mu.Lock()
+	if p.doubted != nil && explainedByLoss(added.Invariant) {
+		p.doubted.add(added)
+		p.mu.Unlock()
+		return
+	}
 	p.count++
 	var notify func(Problem)
-	var added Problem
 	if len(p.kept) < MaxProblems {
-		added = Problem{p.Now(), invariant, fmt.Sprintf(format, args...)}
 		p.kept = append(p.kept, added)
 		notify = p.Notify
 	}

@@ -12,6 +12,9 @@ import (
 // inject injects a fault with random details. The result tells how to heal it.
 type inject func(w *World, rng *rand.Rand) (*injury, error)
 
+// plan prepares a fault in a healthy cluster, before any fault of its round begins.
+type plan func(w *World, rng *rand.Rand) (inject, error)
+
 // injury is a fault that was injected and is not yet healed.
 type injury struct {
 	what  string        // a description for the report
@@ -23,8 +26,9 @@ type injury struct {
 // card is a kind of fault.
 type card struct {
 	name   string
-	copies int // number of cards in a deck
+	copies int // number of cards in a deck; 0: one, if the run asks for the fault by its name
 	inject inject
+	plan   plan // returns the inject of a card that has none
 	// single marks a fault that takes away a minority of the nodes. If that is one node,
 	// and the fault is the only one of its round, the promises of availability are measured.
 	single bool
@@ -35,7 +39,7 @@ type card struct {
 	alone bool
 	// faulty marks a fault that needs servers built with the tag faults.
 	faulty bool
-	// member marks a fault that takes a node's data away. A round has at most one such
+	// member marks a fault that takes a node's data away, or a part of it. A round has at most one such
 	// fault, because a shard does not survive two empty disks among three replicas.
 	member bool
 	// bucket marks a fault that needs a bucket. A round has at most one such fault, because healing one heals all.
@@ -54,13 +58,13 @@ var cards = []card{
 	{name: "pause leader", copies: 9, inject: paused(oneLeader, 100*time.Millisecond, 6*time.Second), single: true},
 	{name: "pause leader long", copies: 1, inject: paused(oneLeader, 5*time.Second, 30*time.Second), single: true},
 	{name: "pause follower", copies: 3, inject: paused(oneFollower, 100*time.Millisecond, 6*time.Second), single: true},
-	{name: "pause majority", copies: 4, inject: paused(majority, 100*time.Millisecond, 5*time.Second)},
-	{name: "pause all", copies: 2, inject: paused(everyone, 100*time.Millisecond, 3*time.Second)},
-	{name: "halves", copies: 9, inject: partition("halves", halves), single: true, network: true},
-	{name: "alone", copies: 6, inject: partition("one node", alone), single: true, network: true},
-	{name: "bridge", copies: 9, inject: partition("bridge", bridge), network: true},
-	{name: "one way", copies: 9, inject: partition("one way", oneWay), single: true, network: true},
-	{name: "clients from leader", copies: 9, inject: clientCut, network: true},
+	{name: "pause majority", copies: 5, inject: paused(majority, 100*time.Millisecond, 5*time.Second)},
+	{name: "pause all", copies: 3, inject: paused(everyone, 100*time.Millisecond, 3*time.Second)},
+	{name: "halves", copies: 10, inject: partition("halves", halves), single: true, network: true},
+	{name: "alone", copies: 7, inject: partition("one node", alone), single: true, network: true},
+	{name: "bridge", copies: 10, inject: partition("bridge", bridge), network: true},
+	{name: "one way", copies: 10, inject: partition("one way", oneWay), single: true, network: true},
+	{name: "clients from leader", copies: 10, inject: clientCut, network: true},
 	{name: "ring", copies: 3, inject: partition("ring", ring), network: true, nodes: 4},
 	{name: "link", copies: 1, inject: partition("one link", oneLink), network: true},
 	{name: "vanished", copies: 1, inject: vanished, single: true, network: true},
@@ -98,6 +102,10 @@ var cards = []card{
 	{name: "late snapshot", copies: 2, inject: late, network: true},
 	{name: "without one", copies: 1, inject: withoutOne, alone: true},
 	{name: "rotten file", copies: 1, inject: rotten, member: true, alone: true, nodes: 4},
+	{name: "lost tail", copies: 2, plan: lostTail(false), member: true},
+	{name: "lost tail and kill all", copies: 3, plan: lostTail(true), member: true},
+	{name: "earlier copy", copies: 4, plan: earlierCopy, member: true},
+	{name: "intact copy away", plan: intactAway, member: true, alone: true}, // it ends the cluster, and the checks of its era
 }
 
 // deck deals cards in a random order. An empty deck is filled and shuffled anew.
@@ -120,7 +128,11 @@ func newDeck(rng *rand.Rand, w *World, only []string) *deck {
 		if len(only) > 0 && !slices.Contains(only, c.name) {
 			continue
 		}
-		for range c.copies {
+		copies := c.copies
+		if len(only) > 0 {
+			copies = max(copies, 1)
+		}
+		for range copies {
 			d.all = append(d.all, c)
 		}
 	}

@@ -51,6 +51,7 @@ func (d *digests) take(w *World, shard, index int64, hash string, node int) bool
 // digestEvery until stop is closed. Replicas report a hash at certain indexes, their marks.
 func (w *World) WatchDigests(stop <-chan struct{}) {
 	seen := map[int64]*digests{}
+	renewals := w.renewals.Load()
 	tick := time.NewTicker(digestEvery)
 	defer tick.Stop()
 	for {
@@ -66,6 +67,11 @@ func (w *World) WatchDigests(stop <-chan struct{}) {
 			v, err := w.debug(node, "SHARDHASH")
 			if err != nil {
 				continue // the node is paused or cut off
+			}
+			if now := w.renewals.Load(); now != renewals { // another cluster has other states, and v may be of either
+				renewals = now
+				clear(seen)
+				continue
 			}
 			for _, s := range v.Elems {
 				shard := field(s, "shard").Int

@@ -1,7 +1,9 @@
 package fault
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -144,8 +146,9 @@ func (n *Nemesis) Events() []Event {
 }
 
 // Run plays one round after another until ctx ends. When it returns nil, all faults are
-// healed and the cluster is healthy.
+// healed and the cluster is healthy. After ErrWritesLost they are healed too.
 func (n *Nemesis) Run(ctx context.Context) error {
+	n.w.copied = nil // an older copy would need a snapshot, which leaves a gap in a log that is to be replayed
 	for ctx.Err() == nil {
 		if err := n.play(); err != nil {
 			return err
@@ -189,6 +192,9 @@ func (n *Nemesis) play() error {
 	w := n.w
 	cs := n.hand()
 	n.round++
+	if err := n.prepare(cs); err != nil {
+		return err
+	}
 	measured := len(cs) == 1 && cs[0].single
 	led := w.led()
 	w.Lag()
@@ -201,17 +207,15 @@ func (n *Nemesis) play() error {
 		wg.Go(func() { events[i], errs[i] = n.fault(c, rng, measured, led) })
 	}
 	wg.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
 	healed := w.Problems.Now()
-	if err := w.Cluster.AwaitHealthy(healthyWithin); err != nil {
-		w.Problems.Add("L3", "round %d: the cluster is not healthy %v after %s: %v", n.round, healthyWithin, texts(events), err)
-		if err := w.Cluster.AwaitHealthy(hopelessAfter); err != nil {
-			return fmt.Errorf("after %s: %w", texts(events), err)
-		}
+	what := fmt.Sprintf("round %d: %s", n.round, texts(events))
+	// A fault may have failed because of a loss, so the verdict on that comes first.
+	err := cmp.Or(w.mend(what), errors.Join(errs...))
+	if err == nil {
+		err = w.awaitHealthy(healed+healthyWithin, what)
+	}
+	if err != nil && !errors.Is(err, ErrWritesLost) {
+		return err
 	}
 	healthy := w.Problems.Now()
 	for i := range events {
@@ -220,7 +224,36 @@ func (n *Nemesis) play() error {
 	n.mu.Lock()
 	n.events = append(n.events, events...)
 	n.mu.Unlock()
-	w.Logf("round %d: %s; healthy after %v", n.round, texts(events), (healthy - healed).Round(time.Millisecond))
+	if err == nil {
+		w.Logf("%s; healthy after %v", what, (healthy - healed).Round(time.Millisecond))
+	}
+	return err
+}
+
+// prepare replaces each card of a hand that has a plan by one with the planned fault.
+func (n *Nemesis) prepare(cs []*card) (err error) {
+	for i, c := range cs {
+		if c.plan == nil {
+			continue
+		}
+		planned := *c
+		if planned.inject, err = c.plan(n.w, rand.New(rand.NewPCG(n.rng.Uint64(), uint64(i)))); err != nil {
+			return fmt.Errorf("%s: %w", c.name, err)
+		}
+		cs[i] = &planned
+	}
+	return nil
+}
+
+// awaitHealthy waits until the cluster is healthy after what. That must happen by the time due of the run (L3).
+// It returns an error hopelessAfter later.
+func (w *World) awaitHealthy(due time.Duration, what string) error {
+	if err := w.Cluster.AwaitHealthy(due - w.Problems.Now()); err != nil {
+		w.Problems.Add("L3", "the cluster is not healthy %v after %s: %v", healthyWithin, what, err)
+		if err := w.Cluster.AwaitHealthy(hopelessAfter); err != nil {
+			return fmt.Errorf("after %s: %w", what, err)
+		}
+	}
 	return nil
 }
 

@@ -182,21 +182,28 @@ func liveManifest(path string) (int64, error) {
 // ones, which no start reads. A segment begins with a receipt, and each sync ends with one; both have the segment's salt
 // (raftlog/internal/seglog/frame.go).
 func liveSegment(path string) (int64, error) {
-	const saltAt, serialAt, receiptLen = 20, 28, 36
-	number := func(path string) uint64 {
-		n, _ := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path), ".seg"), 10, 64)
-		return n
-	}
 	all, err := filepath.Glob(filepath.Join(filepath.Dir(path), "*.seg"))
-	if err != nil || slices.ContainsFunc(all, func(other string) bool { return number(other) > number(path) }) {
+	if err != nil || slices.ContainsFunc(all, func(other string) bool { return segmentNumber(other) > segmentNumber(path) }) {
 		return 0, err
 	}
 	b, err := os.ReadFile(path)
-	// A recycled file that was not written yet has a serial below its number.
-	if err != nil || len(b) < receiptLen || binary.BigEndian.Uint64(b[serialAt:]) < number(path) {
+	if err != nil || !written(path, b) {
 		return 0, err
 	}
 	return int64(bytes.LastIndex(b, b[saltAt:serialAt])-saltAt) / 2, nil
+}
+
+// The layout of a receipt.
+const saltAt, serialAt, receiptLen = 20, 28, 36
+
+func segmentNumber(path string) uint64 {
+	n, _ := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path), ".seg"), 10, 64)
+	return n
+}
+
+// written reports whether the bytes b of a segment are its own. A recycled file that was not written yet has a serial below its number.
+func written(path string, b []byte) bool {
+	return len(b) >= receiptLen && binary.BigEndian.Uint64(b[serialAt:]) >= segmentNumber(path)
 }
 
 // A WAL of Pebble consists of blocks, and each block of chunks with this header. Pebble

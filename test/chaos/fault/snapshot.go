@@ -165,24 +165,33 @@ func metricOf(page io.Reader, name string, shard uint32) (uint64, error) {
 
 // watchInstalls returns a function that reports whether a node has installed a snapshot of
 // the shard since watchInstalls was called, by the node's log.
-func (w *World) watchInstalls(node int, shard uint32) (func() (bool, error), error) {
-	path := w.Cluster.Nodes[node].Dir + ".log"
-	st, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
+func (w *World) watchInstalls(node int, shard uint32) func() (bool, error) {
+	logged := w.watchLog(node)
 	return func() (bool, error) {
+		text, err := logged()
+		return installed(text, shard), err
+	}
+}
+
+// watchLog returns a function that returns what a node has logged since watchLog was called.
+func (w *World) watchLog(node int) func() (string, error) {
+	path := w.Cluster.Nodes[node].Dir + ".log"
+	st, statErr := os.Stat(path)
+	return func() (string, error) {
+		if statErr != nil {
+			return "", statErr
+		}
 		f, err := os.Open(path)
 		if err != nil {
-			return false, err
+			return "", err
 		}
 		defer f.Close()
 		if _, err := f.Seek(st.Size(), io.SeekStart); err != nil {
-			return false, err
+			return "", err
 		}
 		b, err := io.ReadAll(f)
-		return installed(string(b), shard), err
-	}, nil
+		return string(b), err
+	}
 }
 
 // installed reports whether a node's log has a line about an installed snapshot of a shard.
@@ -220,10 +229,7 @@ func divergent(w *World, rng *rand.Rand) (*injury, error) {
 		return noNode("divergent snapshot"), nil
 	}
 	n := s.leader
-	done, err := w.watchInstalls(n, s.id)
-	if err != nil {
-		return nil, err
-	}
+	done := w.watchInstalls(n, s.id)
 	w.isolate(n)
 	for range 3 {
 		_ = w.push(rng, n, s.key()) // no reply comes, because the records cannot be committed
@@ -280,10 +286,7 @@ func late(w *World, rng *rand.Rand) (*injury, error) {
 	f := s.followers[rng.IntN(len(s.followers))]
 	w.isolate(f)
 	outran := w.outrun(rng, s, f)
-	done, err := w.watchInstalls(f, s.id)
-	if err != nil {
-		return nil, err
-	}
+	done := w.watchInstalls(f, s.id)
 	for i := range w.nodes() {
 		if i != f {
 			w.Lab.SetBoth(host(i), host(f), netlab.Link{Rate: slowRate})

@@ -43,6 +43,8 @@ type World struct {
 	// SmallDisk is the node whose data directory is on a file system that can be filled;
 	// negative: none.
 	SmallDisk int
+	// CopyDir is the place for a copy of one data directory.
+	CopyDir string
 	// Bucket has the nodes' cold entries; nil: they have no bucket.
 	Bucket *s3test.Server
 	// LogRecords is the number of records that a shard's log keeps.
@@ -54,8 +56,15 @@ type World struct {
 	// Logf logs a line.
 	Logf func(format string, args ...any)
 
+	// The goroutine of the nemesis owns these two, and lends them to a fault for its round.
+	copied *dirCopy   // nil: CopyDir has no copy of this era
+	forgot *forgetful // nil: no node forgets in this round
+
+	renewals atomic.Int64 // calls of Renew
+
 	mu      sync.Mutex                 // guards the fields below
 	down    map[int]bool               // nodes that were killed and not yet started again
+	crashes int                        // nodes that were killed so far, other than held ones
 	paused  map[int]int                // number of faults that pause a node now
 	held    map[int]bool               // nodes that one fault holds: see hold
 	expect  map[int][]int              // exit codes with which a node may end by itself
@@ -86,6 +95,15 @@ func (w *World) Counts() map[string]int {
 }
 
 func (w *World) nodes() int { return len(w.Cluster.Nodes) }
+
+// indexes returns all nodes.
+func (w *World) indexes() []int {
+	all := make([]int, w.nodes())
+	for i := range all {
+		all[i] = i
+	}
+	return all
+}
 
 // leadership has the indexes of the node that leads a shard and of the node that should; -1 for none.
 type leadership struct{ leader, preferred int }
@@ -186,6 +204,7 @@ func (w *World) fell(nodes []int, end func(i int)) []int {
 	for _, i := range nodes {
 		w.down[i] = true
 	}
+	w.crashes += len(nodes)
 	w.mu.Unlock()
 	w.Disturbed.begin(nodes...)
 	var wg sync.WaitGroup

@@ -118,6 +118,14 @@ func (l *Lab) SetBoth(a, b int, link Link) {
 	l.Set(b, a, link)
 }
 
+// Link returns the link from one host to another.
+func (l *Lab) Link(from, to int) Link {
+	if link := l.paths[from][to].link.Load(); link != nil {
+		return *link
+	}
+	return Link{}
+}
+
 // Heal makes all links perfect.
 func (l *Lab) Heal() {
 	for i := range l.paths {

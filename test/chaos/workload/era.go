@@ -266,6 +266,14 @@ func (e *Era) Stop() {
 	e.readers.Wait()
 }
 
+// Abandon ends a stopped era without the checks of Finish. It waits for the checks that still run.
+func (e *Era) Abandon() {
+	e.checks.Wait()
+	for _, st := range e.all() {
+		e.env.Book.Forget(st)
+	}
+}
+
 // createGroup creates a stream with a group. It returns false when ctx ended first.
 func (e *Era) createGroup(ctx context.Context, name string) bool {
 	s := e.env.session(0, e.number)
