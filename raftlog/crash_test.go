@@ -398,6 +398,9 @@ func (p *powerCut) write(w *crashWriter) {
 // checkClone opens the database in fs and compares each shard with its model, and the whole with a position that it had reached.
 func checkClone(fs vfs.FS, o Options, models []*crashModel, reached logpos.Position) (err error) {
 	o.FS = fs
+	if err := diagnose(o); err != nil {
+		return fmt.Errorf("doctor: %w", err)
+	}
 	db, err := Open("log", o)
 	if err != nil {
 		return err

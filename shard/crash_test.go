@@ -42,6 +42,8 @@ type crasher struct {
 	// observe is called before the clone is taken, and returns a check of the state that
 	// the clone must have.
 	observe func() (check func(*clone) error)
+	// retiring says that a node would have marked the replica for removal, so that doctor leaves it out.
+	retiring bool
 
 	mu  sync.Mutex
 	rng *rand.Rand // guarded by mu
@@ -67,6 +69,11 @@ func (c *crasher) cut(path string) {
 	c.sem <- struct{}{}
 	c.wg.Go(func() {
 		defer func() { <-c.sem }()
+		if !c.retiring {
+			if err := diagnose(fs); err != nil {
+				c.t.Errorf("power cut at a sync of %s, %d %% of what was not synced kept: %v", path, percent, err)
+			}
+		}
 		cl, err := openClone(fs)
 		if err == nil {
 			err = errors.Join(check(cl), cl.close())
@@ -284,6 +291,9 @@ func TestCrashInstall(t *testing.T) {
 // installed checks a follower: it opens, has applied at least up to index must, and has a
 // state that the leader had.
 func (cl *clone) installed(must uint64) error {
+	if err := cl.replayCopy(must); err != nil {
+		return fmt.Errorf("replay on a copy: %w", err)
+	}
 	if err := cl.snapshots.recover(cl.store); err != nil {
 		return err
 	}
@@ -465,6 +475,7 @@ func TestCrashDestroy(t *testing.T) {
 	c.tune = smallLogs(20)
 	c.startAll()
 	c.fill(60, 100)
+	cr.retiring = true
 	cr.active.Store(true)
 	n := c.nodes["a"]
 	c.net.register("a", nil)

@@ -127,7 +127,7 @@ func TestCrashAll(t *testing.T) {
 		for _, id := range c.ids {
 			snapshots += c.nodes[id].shard.Status().SnapshotsTaken
 			c.stop(id)
-			c.nodes[id].fs = after[id]
+			c.nodes[id].fs = c.diagnosed(after[id])
 		}
 		w.wg.Wait()
 		for _, id := range c.ids {

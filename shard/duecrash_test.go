@@ -65,6 +65,11 @@ func TestDuePowerCut(t *testing.T) {
 		t.Fatalf("only %d syncs", len(clones))
 	}
 	for i, fs := range clones {
-		t.Run(fmt.Sprint(i), func(t *testing.T) { finish(t, start(t, fs)) })
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			if err := diagnose(fs); err != nil {
+				t.Error(err)
+			}
+			finish(t, start(t, fs))
+		})
 	}
 }

@@ -464,7 +464,7 @@ func splitPowerCut(t *testing.T, rng *rand.Rand) {
 	}
 	for _, id := range c.ids {
 		c.stop(id)
-		c.nodes[id].fs = after[id]
+		c.nodes[id].fs = c.diagnosed(after[id])
 	}
 	w.wg.Wait()
 	asking.Wait()

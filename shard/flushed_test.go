@@ -86,7 +86,7 @@ func (c *testCluster) crash(id string) {
 	n := c.nodes[id]
 	left := n.fs.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{})
 	c.stop(id)
-	n.fs = left
+	n.fs = c.diagnosed(left)
 	c.start(id)
 }
 

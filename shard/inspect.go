@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
+	"millrace/call"
 	"millrace/internal/cold"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -68,7 +69,7 @@ func (nobody) applied(format.Position, [][]byte, bool) {}
 func (nobody) takeBack(*answer) *proposal              { return nil }
 
 // Replay brings a copy of a replica's state up to the end of its log, committed or not.
-// It changes nothing but config.State, which must be the copy.
+// It changes nothing but config.State and config.StagingDir, which must be copies.
 func Replay(config Config) error {
 	cfg := config.offline()
 	s := newStillReplica(&cfg)
@@ -79,11 +80,43 @@ func Replay(config Config) error {
 	if err != nil {
 		return err
 	}
+	if m.Staged != "" { // a crash came before the snapshot was installed
+		if s.applier.now.Index < m.Applied {
+			if err := s.ingest(m); err != nil {
+				return fmt.Errorf("shard %d: %w: %w (%v)", cfg.ID, ErrStaged, err, m)
+			}
+		}
+		var l raft.Log
+		if err := cfg.Log.GetLog(m.Index, &l); err == nil && l.Term != m.Term {
+			return nil // the log will go; see reconcile
+		}
+	}
 	if at := s.applier.now.Index; ok && at < m.Applied {
 		return fmt.Errorf("shard %d: %w: applied %d, %v", cfg.ID, ErrStateBehind, at, m)
 	}
 	_, _, err = s.replay(cfg.Log)
 	return err
+}
+
+// ingest replaces the state with the staged snapshot that m names.
+func (s *stillReplica) ingest(m raftlog.Marker) error {
+	dir := s.cfg.FS.PathJoin(s.snapshots.dir, m.Staged)
+	h, err := checkStaged(s.cfg, dir, true)
+	if err != nil {
+		return err
+	}
+	return s.applier.replace(dir, len(h.Files))
+}
+
+// EndOf returns the end of the log of a replica that does not run, or nil if the replica has not reached one. Unlike
+// HasEnded, it also finds an end that a crash has left only in the state. It changes nothing.
+func EndOf(config Config) (*End, error) {
+	cfg := config.offline()
+	at, err := readApplied(cfg.State, cfg.FirstSlot)
+	if err != nil {
+		return nil, err
+	}
+	return newStillReplica(&cfg).applier.loadEnd(at)
 }
 
 // Inspect returns why a replica that does not run would not open, or nil: it looks for
@@ -93,6 +126,13 @@ func Inspect(cfg Config, part *raftlog.Part) error {
 	applied, err := AppliedOf(cfg.State, cfg.FirstSlot)
 	if err != nil {
 		return err
+	}
+	end, err := EndOf(cfg)
+	if err != nil {
+		return err
+	}
+	if end != nil { // the position in the state is that of an heir
+		applied = end.Index
 	}
 	var m raftlog.Marker
 	if part.Marker != nil {
@@ -159,9 +199,12 @@ func Force(config Config, change func(*pebble.Batch) error) (err error) {
 	if err := cfg.flush(); err != nil {
 		return fail(err)
 	}
-	id := raft.ServerID(cfg.NodeID)
+	id, applied := raft.ServerID(cfg.NodeID), s.applier.now.Index
+	if end := s.over.Load(); end != nil { // a start begins there, whatever records have followed
+		applied = end.Index
+	}
 	if err := cfg.Log.PutMarker(raftlog.Marker{
-		Index: last, Term: term, Applied: s.applier.now.Index, ConfigurationIndex: last, Version: int(raft.SnapshotVersionMax),
+		Index: last, Term: term, Applied: applied, ConfigurationIndex: last, Version: int(raft.SnapshotVersionMax),
 		Configuration: raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}},
 	}); err != nil {
 		return fail(err)
@@ -171,6 +214,44 @@ func Force(config Config, change func(*pebble.Batch) error) (err error) {
 	}
 	// Other replicas must not be served a log that lacks records which the state has.
 	return cfg.Log.ResetLog()
+}
+
+// ForceEnd takes a replica that does not run to the end of its log, for a shard that was split before slot at into heir
+// and heir + 1. If the log lacks its last record, ForceEnd adds one, and the heirs lack whatever else it lacks. Afterwards
+// the states of the heirs are on disk. It may be repeated.
+func ForceEnd(config Config, at uint16, heir uint32) error {
+	cfg := config.offline()
+	s := newStillReplica(&cfg)
+	if err := s.snapshots.recover(cfg.Log); err != nil {
+		return err
+	}
+	term, last, err := s.replay(cfg.Log)
+	if err == nil && s.over.Load() == nil {
+		err = s.appendEnd(term, last, endCommand(at, heir))
+	}
+	if err == nil && s.over.Load() == nil {
+		err = fmt.Errorf("it cannot be split at slot %d", at)
+	}
+	if err != nil {
+		return fmt.Errorf("shard %d: end the log: %w", cfg.ID, err)
+	}
+	return cfg.flush()
+}
+
+// appendEnd adds the last record to a log that ends at term and last, or is empty, and applies it.
+func (s *stillReplica) appendEnd(term, last uint64, cmds [][][]byte) error {
+	m, _, err := s.cfg.Log.Marker()
+	if err != nil {
+		return err
+	}
+	l := &raft.Log{Type: raft.LogCommand, Term: max(term, m.Term), Index: max(last, m.Index, s.applier.now.Index) + 1}
+	header := format.AppendHeader(nil, format.Record{Term: l.Term, Level: s.cfg.Level()}, 1)
+	l.Data = format.AppendCall(header, format.CallOf(&call.Call{Kind: call.Admin, Cmds: cmds}))
+	if err := s.cfg.Log.StoreLog(l); err != nil {
+		return err
+	}
+	_, _, err = s.replay(s.cfg.Log)
+	return err
 }
 
 // replay applies the whole log. It returns the term and index of the last record, or

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 
 	"millrace/internal/datadir"
+	"millrace/kv"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -74,6 +76,8 @@ type doctor struct {
 	m      *placement.Map // nil if there is none, or it cannot be read
 	noLogs bool           // the logs cannot be read
 	noMap  bool           // the map cannot be read
+
+	recovering bool // a recovery was cut short, so logs, states and map need not agree
 }
 
 // Diagnose checks the data directory of a node that is not running: formats, checksums, gaps
@@ -104,7 +108,8 @@ func Diagnose(dir string, progress func(check string, keys int)) (Checkup, error
 	if err := d.open("state", o.openState, d.state); err != nil {
 		return d.out, errors.Join(err, o.lock.Close())
 	}
-	if d.o.log != nil && d.o.state != nil && !d.broken && !d.noLogs { // without logs, these would report the same fault again
+	readable := d.o.log != nil && d.o.state != nil && !d.broken && !d.noLogs
+	if readable && !d.recovering { // otherwise these would report the same fault again
 		d.check("replicas", d.replicas)
 		d.check("placement", d.placement)
 	}
@@ -169,10 +174,13 @@ func (d *doctor) identity(c *CheckResult) error {
 	names, err := datadir.Marks(d.o.dir)
 	for _, name := range names {
 		if name == datadir.RecoveryFile {
+			d.recovering = true
 			c.problem("a recovery was cut short: run millrace recover apply again")
 			continue
 		}
-		c.Detail += fmt.Sprintf("; %s: the next start will finish the removal of a replica", name)
+		if filepath.Ext(name) == "" { // not the temporary file of a mark
+			c.Detail += fmt.Sprintf("; %s: the next start will finish the removal of a replica", name)
+		}
 	}
 	return err
 }
@@ -195,14 +203,20 @@ func (d *doctor) logs(c *CheckResult) error {
 
 // state reads the cluster map, and then checks all keys of the state.
 func (d *doctor) state(c *CheckResult) error {
-	if d.o.log != nil && !d.noLogs {
+	if d.o.log != nil && !d.noLogs && !d.recovering {
 		var err error
 		if d.m, err = d.o.readMap(); err != nil {
 			c.problem("the cluster map: %v", err)
 			d.noMap = true
 		}
 	}
-	slots := d.hostedSlots()
+	var slots map[uint16]bool // nil if the logs or the map cannot be read
+	if d.m != nil {
+		var err error
+		if slots, err = d.o.usedSlots(d.m, d.parts); err != nil {
+			c.problem("%v", err)
+		}
+	}
 	if err := d.o.state.VerifyTables(); err != nil {
 		c.problem("%v", err) // go on, because the rest may be readable
 	}
@@ -231,33 +245,15 @@ func (d *doctor) state(c *CheckResult) error {
 	return it.Error()
 }
 
-// hostedSlots returns the slots of the shards in the logs. It returns nil if they are not
-// known, because the logs or the map cannot be read.
-func (d *doctor) hostedSlots() map[uint16]bool {
-	if d.noLogs || d.m == nil {
-		return nil
-	}
-	slots := make(map[uint16]bool)
-	for i := range d.parts {
-		switch id := d.parts[i].Shard; {
-		case id == placement.MetaShard:
-			slots[placement.MetaSlot] = true
-		case d.m.Shard(id) != nil:
-			for slot := int(d.m.Shard(id).First); slot <= int(d.m.Shard(id).Last); slot++ {
-				slots[uint16(slot)] = true
-			}
-		}
-	}
-	return slots
-}
-
 // checkPair returns an error if a key of the state or its value is wrong. The key must be
 // of one of the slots, unless slots is nil.
 func checkPair(key, value []byte, slots map[uint16]bool) error {
 	if len(key) < 2 {
 		return fmt.Errorf("a key has %d bytes, too few for a slot", len(key))
 	}
-	if slot := uint16(key[0])<<8 | uint16(key[1]); slots != nil && !slots[slot] {
+	slot := uint16(key[0])<<8 | uint16(key[1])
+	// A replica that learns of a split by a snapshot keeps that one key, also if no heir follows on this node.
+	if slots != nil && !slots[slot] && !bytes.Equal(key, kv.SystemKey(slot, kv.SystemEnd)) {
 		return fmt.Errorf("a key is of slot %d, of which this node has no replica: %s", slot, stream.PrintKey(key))
 	}
 	if bytes.Equal(key, placement.MapKey()) {
@@ -277,8 +273,8 @@ func checkPair(key, value []byte, slots map[uint16]bool) error {
 func (d *doctor) replicas(c *CheckResult) error {
 	for i := range d.parts {
 		p := &d.parts[i]
-		if ended, err := shard.HasEnded(d.o.log.Store(p.Shard)); ended || err != nil {
-			continue // it was split, and its heirs are listed
+		if isGone(d.m, p.Shard) || d.o.retiring(p.Shard) {
+			continue // the next start removes it
 		}
 		if d.noMap && p.Shard != placement.MetaShard {
 			continue // its slots are not known
@@ -290,6 +286,9 @@ func (d *doctor) replicas(c *CheckResult) error {
 		}
 		if err := shard.Inspect(cfg, p); err != nil {
 			c.problem("shard %d: %v", p.Shard, err)
+		}
+		if end, _ := shard.EndOf(cfg); end != nil { // Inspect has reported an error
+			continue // it was split, and its state is that of its heirs
 		}
 		r := ReplicaCheck{
 			Shard: p.Shard, FirstSlot: cfg.FirstSlot, LastSlot: cfg.LastSlot,
@@ -323,12 +322,15 @@ func (d *doctor) placement(c *CheckResult) error {
 		return nil
 	case d.m.ClusterID != d.out.ClusterID:
 		return fmt.Errorf("%s says cluster %.8s, but the map says %.8s", datadir.IdentityFile, d.out.ClusterID, d.m.ClusterID)
+	case d.m.Node(d.out.NodeID) == nil && len(d.parts) == 1:
+		c.Detail = "an early map: the node stopped while it joined"
+		return nil
 	case d.m.Node(d.out.NodeID) == nil:
 		return fmt.Errorf("node %.8s is not in the map", d.out.NodeID)
 	}
 	c.Detail = fmt.Sprintf("map version %d: %d nodes, %d shards", d.m.Version, len(d.m.Nodes), len(d.m.Shards))
 	for i := range d.parts {
-		if id := d.parts[i].Shard; id != placement.MetaShard && d.m.Shard(id) == nil && d.m.EndedShard(id) == nil {
+		if id := d.parts[i].Shard; id >= d.m.NextID() {
 			c.problem("shard %d is not in the map", id)
 		}
 	}

@@ -2,6 +2,7 @@ package offline
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -40,7 +41,7 @@ var errDumpLimit = errors.New("limit reached")
 func Dump(dir string, w io.Writer, o DumpOptions) error {
 	b, err := os.ReadFile(filepath.Join(dir, datadir.IdentityFile))
 	if err != nil {
-		return fmt.Errorf("data directory: %w", err)
+		return cmp.Or(refuseRestoring(dir), fmt.Errorf("data directory: %w", err))
 	}
 	if err := datadir.RefuseLevelOne(dir); err != nil {
 		return err
@@ -74,6 +75,10 @@ func Dump(dir string, w io.Writer, o DumpOptions) error {
 	}
 	if errors.Is(err, errDumpLimit) {
 		fmt.Fprintln(out, "# … and more")
+		err = nil
+	}
+	if id, idErr := datadir.ReadIdentity(dir); errors.Is(err, disk.ErrMissing) && idErr == nil && id.ClusterID == "" {
+		fmt.Fprintln(out, "# none, because the node has never been in a cluster")
 		err = nil
 	}
 	return errors.Join(err, out.Flush())

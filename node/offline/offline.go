@@ -5,10 +5,12 @@
 package offline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -38,13 +40,21 @@ type stoppedNode struct {
 func openStopped(dir string) (*stoppedNode, error) {
 	id, err := datadir.ReadIdentity(dir)
 	if err != nil {
-		return nil, datadir.Classify(err)
+		return nil, cmp.Or(refuseRestoring(dir), datadir.Classify(err))
 	}
 	lock, err := datadir.Lock(dir)
 	if err != nil {
 		return nil, err
 	}
 	return &stoppedNode{dir: dir, id: id, lock: lock}, nil
+}
+
+// refuseRestoring returns an error if dir, which has no identity, holds a restore that was cut short.
+func refuseRestoring(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, datadir.RestoreFile)); err == nil {
+		return fmt.Errorf("%s: a restore has not ended: run millrace backup restore again", dir)
+	}
+	return nil
 }
 
 // openLog opens the Raft logs. fatal is called if a later read or write fails, and must not
@@ -66,9 +76,11 @@ func (o *stoppedNode) openState(readOnly bool, logger *slog.Logger, fatal func(d
 
 // readMap returns the cluster map at the end of the meta group's log, or nil if there is no
 // map. After a crash the state may be behind the log. So readMap copies the state of the
-// meta group to memory and replays the log on the copy; the directory stays unchanged.
+// meta group to memory and replays the log on the copy; the directory stays unchanged. It also copies
+// a snapshot that was received, and may not be installed yet.
 func (o *stoppedNode) readMap() (_ *placement.Map, err error) {
-	scratch, err := disk.Open("scratch", disk.Options{Name: "scratch", FS: vfs.NewMem()})
+	mem := vfs.NewMem()
+	scratch, err := disk.Open("scratch", disk.Options{Name: "scratch", FS: mem})
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +93,11 @@ func (o *stoppedNode) readMap() (_ *placement.Map, err error) {
 		return nil, err
 	}
 	source := pebblekv.Reader{R: scratch.DB}
-	cfg.State = scratch.DB
+	staged := fmt.Sprint(placement.MetaShard)
+	if _, err := vfs.Clone(cfg.FS, mem, filepath.Join(cfg.StagingDir, staged), mem.PathJoin(datadir.StagingDir, staged)); err != nil {
+		return nil, err
+	}
+	cfg.State, cfg.FS, cfg.StagingDir = scratch.DB, mem, datadir.StagingDir
 	cfg.Machine = placement.NewMachine(func(read func(kv.Reader) error) error { return read(source) })
 	if err := shard.Replay(cfg); err != nil {
 		return nil, err
@@ -118,12 +134,12 @@ func (o *stoppedNode) replica(m *placement.Map, id uint32, logger *slog.Logger) 
 		cfg.Machine = placement.NewMachine(func(read func(kv.Reader) error) error { return read(pebblekv.Reader{R: o.state.DB}) })
 		return cfg, nil
 	}
-	if m == nil || m.Shard(id) == nil {
+	first, last, ok := slotsOf(m, id)
+	if !ok {
 		return cfg, fmt.Errorf("shard %d is not in this node's copy of the cluster map", id)
 	}
-	s := m.Shard(id)
-	cfg.FirstSlot, cfg.LastSlot = s.First, s.Last
-	cfg.Machine = stream.NewState(s.First, s.Last)
+	cfg.FirstSlot, cfg.LastSlot, cfg.Machine = first, last, stream.NewState(first, last)
+	cfg.Level = func() uint8 { return m.Level }
 	return cfg, nil
 }
 

@@ -59,7 +59,7 @@ func ApplyRecovery(dir string, plan RecoveryPlan, logger *slog.Logger) (err erro
 		return err
 	}
 	if !again {
-		if err := plan.fits(o.id.NodeID, parts); err != nil {
+		if err := o.checkFit(&plan, parts); err != nil {
 			return err
 		}
 		if err := datadir.WriteFile(filepath.Join(dir, datadir.RecoveryFile), mark); err != nil {
@@ -122,19 +122,32 @@ func removeMark(dir string) error {
 	return err
 }
 
+// checkFit surveys the replicas again, and compares them with the plan.
+func (o *stoppedNode) checkFit(plan *RecoveryPlan, parts []raftlog.Part) error {
+	m, err := o.readMap()
+	if err != nil {
+		return err
+	}
+	replicas, err := o.surveyReplicas(m, parts)
+	if err != nil {
+		return err
+	}
+	return plan.fits(o.id.NodeID, replicas)
+}
+
 // fits returns an error if a replica of node has changed since the survey. Nodes may have
 // run since then, and have acknowledged records or voted. Where they did, the replica that the plan
 // keeps may lack records that one to be removed has.
-func (p *RecoveryPlan) fits(node string, parts []raftlog.Part) error {
+func (p *RecoveryPlan) fits(node string, replicas []SurveyedReplica) error {
 	for _, k := range slices.Concat(p.Keep, p.Drop) {
 		if k.Node != node {
 			continue
 		}
-		i := slices.IndexFunc(parts, func(part raftlog.Part) bool { return part.Shard == k.Shard })
+		i := slices.IndexFunc(replicas, func(r SurveyedReplica) bool { return r.Shard == k.Shard })
 		if i < 0 {
 			return fmt.Errorf("%w: shard %d is not in this directory; survey again", ErrPlan, k.Shard)
 		}
-		if term, index := parts[i].End(); term != k.LastTerm || index != k.LastIndex {
+		if term, index := replicas[i].LastTerm, replicas[i].LastIndex; term != k.LastTerm || index != k.LastIndex {
 			return fmt.Errorf("%w: shard %d ends at term %d, index %d, but was surveyed at term %d, index %d; survey again",
 				ErrPlan, k.Shard, term, index, k.LastTerm, k.LastIndex)
 		}
@@ -151,6 +164,11 @@ func (o *stoppedNode) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool
 	}
 	if m == nil && !again {
 		return fmt.Errorf("%w: the directory has no copy of the cluster map; start an empty node in its place", ErrPlan)
+	}
+	if m != nil {
+		if parts, err = o.finishSplits(m, parts, logger); err != nil {
+			return err
+		}
 	}
 	for i := range parts {
 		id := parts[i].Shard
@@ -173,7 +191,7 @@ func (o *stoppedNode) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool
 			err = shard.Destroy(cfg)
 		case o.id.NodeID:
 			logger.Info("a shard goes on from this replica", "shard", id)
-			err = shard.Force(cfg, func(*pebble.Batch) error { return o.takeOver(m.Shard(id), m.Level) })
+			err = shard.Force(cfg, func(*pebble.Batch) error { return o.takeOverReplica(cfg, m.Level) })
 		default:
 			logger.Info("a replica is removed: another survivor has as much of the shard, or more", "shard", id, "kept", plan.keeper(id))
 			err = shard.Forget(cfg)
@@ -186,6 +204,57 @@ func (o *stoppedNode) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool
 		logger.Warn("the segments of the old cluster are never deleted unless you adopt it", "command", "millrace tier adopt "+plan.OldCluster)
 	}
 	return o.applyMeta(plan, logger)
+}
+
+// takeOverReplica is takeOver for the shard of a replica, or for its heirs if its log has ended without the map knowing.
+func (o *stoppedNode) takeOverReplica(cfg shard.Config, active uint8) error {
+	end, err := shard.EndOf(cfg)
+	if err != nil {
+		return err
+	}
+	s := &placement.Shard{ID: cfg.ID, First: cfg.FirstSlot, Last: cfg.LastSlot}
+	if end != nil {
+		if err := o.takeOver(&placement.Shard{ID: end.Heir + 1, First: end.At, Last: s.Last}, active); err != nil {
+			return err
+		}
+		s.Last = end.At - 1
+	}
+	return o.takeOver(s, active)
+}
+
+// finishSplits takes the replicas of the shards that m has split to their ends, and gives each heir a log. It returns the
+// shards that are in the logs then.
+func (o *stoppedNode) finishSplits(m *placement.Map, parts []raftlog.Part, logger *slog.Logger) ([]raftlog.Part, error) {
+	for i := range parts {
+		e := m.EndedShard(parts[i].Shard)
+		if _, index := parts[i].End(); e == nil || index == 0 || o.retiring(e.ID) {
+			continue
+		}
+		cfg, err := o.replica(m, e.ID, logger)
+		if err == nil {
+			err = shard.ForceEnd(cfg, m.Shard(e.Heir+1).First, e.Heir)
+		}
+		if err == nil {
+			err = cfg.Log.Remove()
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	heirs, err := o.unbegun(m, parts)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range heirs {
+		cfg, err := o.replica(m, s.ID, logger)
+		if err == nil {
+			err = shard.Adopt(cfg)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return o.log.Check(func(uint32, string) {}, nil)
 }
 
 // applyMeta does the same with the replica of the meta group. Where it is kept, it also gets

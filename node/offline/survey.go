@@ -3,6 +3,7 @@ package offline
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"millrace/internal/datadir"
 	"millrace/placement"
@@ -87,11 +88,42 @@ func (o *stoppedNode) survey() (Survey, error) {
 		}
 	}
 	parts, err := o.log.Check(func(uint32, string) {}, nil)
-	for i := range parts {
-		r, e := o.surveyReplica(m, &parts[i])
-		s.Replicas, err = append(s.Replicas, r), errors.Join(err, e)
+	if err != nil {
+		return s, err
 	}
+	s.Replicas, err = o.surveyReplicas(m, parts)
 	return s, err
+}
+
+// surveyReplicas surveys the replicas in the Raft logs, and the heirs that a recovery would make of a split that was cut short.
+func (o *stoppedNode) surveyReplicas(m *placement.Map, parts []raftlog.Part) ([]SurveyedReplica, error) {
+	all := []SurveyedReplica{}
+	addHeir := func(s *placement.Shard, term, index uint64) {
+		all = slices.DeleteFunc(all, func(r SurveyedReplica) bool { return r.Shard == s.ID })
+		all = append(all, SurveyedReplica{Shard: s.ID, LastTerm: term, LastIndex: index, Voters: s.Founders})
+	}
+	for i := range parts {
+		r, err := o.surveyReplica(m, &parts[i])
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, r)
+	}
+	if m == nil {
+		return all, nil
+	}
+	// Term 0 lets these lose against any heir that has begun, and the index lets the longest log of a parent win.
+	for _, r := range slices.Clone(all) {
+		if e := m.EndedShard(r.Shard); e != nil && r.Problem == "" {
+			addHeir(m.Shard(e.Heir), 0, r.LastIndex)
+			addHeir(m.Shard(e.Heir+1), 0, r.LastIndex)
+		}
+	}
+	heirs, err := o.unbegun(m, parts)
+	for _, s := range heirs {
+		addHeir(s, 1, 1)
+	}
+	return all, err
 }
 
 // surveyReplica surveys the replica that has p in the Raft logs.
@@ -103,9 +135,25 @@ func (o *stoppedNode) surveyReplica(m *placement.Map, p *raftlog.Part) (r Survey
 		r.Problem = err.Error()
 		return r, nil
 	}
-	if r.LastIndex == 0 {
-		r.Problem = "its log is empty"
+	if o.retiring(p.Shard) {
+		r.Problem = "it is being removed"
+		return r, nil
 	}
-	r.Applied, err = shard.AppliedOf(o.state.DB, cfg.FirstSlot)
-	return r, err
+	end, err := shard.EndOf(cfg)
+	if err != nil {
+		return r, err
+	}
+	if r.Applied, err = shard.AppliedOf(o.state.DB, cfg.FirstSlot); err != nil {
+		return r, err
+	}
+	switch {
+	case r.LastIndex == 0:
+		r.Problem = "its log is empty"
+	case end == nil:
+	case m.Shard(p.Shard) == nil || r.Applied == 0:
+		r.Problem = "it was split, and has no state any more"
+	default: // the map does not know of the split yet, and learns of it after the recovery
+		r.Applied = end.Index
+	}
+	return r, nil
 }

@@ -67,6 +67,7 @@ type Node struct {
 	host    Host
 	bin     string // the server binary of its next process; empty: the cluster's
 	emptied bool   // Empty was called, so it joins through every other node
+	remains remains
 
 	mu   sync.Mutex
 	id   string        // its present node ID

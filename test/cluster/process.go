@@ -103,9 +103,10 @@ func (c *Cluster) seeds(n *Node) (out []string) {
 	return out
 }
 
-// Restart starts a node that was killed or stopped.
+// Restart starts a node that was killed or stopped. After a kill, it first checks the directory as millrace doctor does.
 func (c *Cluster) Restart(n *Node) {
 	c.tb.Helper()
+	c.diagnose(n)
 	if err := c.Launch(n); err != nil {
 		c.tb.Fatal(err)
 	}
@@ -134,6 +135,7 @@ func (c *Cluster) Empty(n *Node) error {
 // Kill kills n with SIGKILL and waits for its end.
 func (c *Cluster) Kill(n *Node) {
 	n.end(syscall.SIGKILL)
+	c.noteEnd(n, true)
 }
 
 // end sends sig and waits for the end of the process, which is killed after StopTimeout.
@@ -164,6 +166,7 @@ func (c *Cluster) Terminate(n *Node) int {
 		return 0
 	}
 	n.end(syscall.SIGTERM)
+	c.noteEnd(n, false)
 	return proc.ProcessState.ExitCode()
 }
 
