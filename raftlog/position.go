@@ -15,3 +15,6 @@ func (db *DB) Found() logpos.Position { return db.segments.Found() }
 // Each Open reports a loss again until a record was stored after it.
 // Without segments, no loss is found.
 func (db *DB) Lost() error { return db.segments.Lost() }
+
+// AcceptLoss makes later calls of Open report nothing of what Lost reports now.
+func (db *DB) AcceptLoss() error { return db.segments.AcceptLoss() }

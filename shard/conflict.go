@@ -100,6 +100,12 @@ func storedConflict(log LogStore) (conflict, error) {
 	return conflict(text), err
 }
 
+// InConflict reports whether a replica that does not run has halted because of a conflict.
+func InConflict(log LogStore) (bool, error) {
+	c, err := storedConflict(log)
+	return c != "", err
+}
+
 // Conflict names the committed records that the replica has kept against a leader, and because of which it has
 // halted. It returns "" if there are none.
 func (s *Shard) Conflict() string {

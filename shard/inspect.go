@@ -157,6 +157,18 @@ func Inspect(cfg Config, part *raftlog.Part) error {
 	return checkEnds(part.First, part.Last, applied, m)
 }
 
+// recover brings the files of the replica into line, and goes on from its state if the log has lost its end.
+func (s *stillReplica) recover() error {
+	cfg := s.snapshots.cfg
+	if err := s.snapshots.recover(cfg.Log); !errors.Is(err, ErrLogBehind) {
+		return err
+	}
+	if err := ResumeAtState(*cfg); err != nil {
+		return err
+	}
+	return s.snapshots.recover(cfg.Log)
+}
+
 // Force makes this node the only voter of a shard whose majority is lost for good.
 // Everything in its log becomes committed, acknowledged or not. The replica must not run.
 // Afterwards the shard begins with a snapshot, and the effects of the whole log are in
@@ -168,7 +180,7 @@ func Force(config Config, change func(*pebble.Batch) error) (err error) {
 	cfg := config.offline()
 	fail := func(err error) error { return fmt.Errorf("shard %d: force: %w", cfg.ID, err) }
 	s := newStillReplica(&cfg)
-	if err := s.snapshots.recover(cfg.Log); err != nil {
+	if err := s.recover(); err != nil {
 		return err
 	}
 	term, last, err := s.replay(cfg.Log)
@@ -222,7 +234,7 @@ func Force(config Config, change func(*pebble.Batch) error) (err error) {
 func ForceEnd(config Config, at uint16, heir uint32) error {
 	cfg := config.offline()
 	s := newStillReplica(&cfg)
-	if err := s.snapshots.recover(cfg.Log); err != nil {
+	if err := s.recover(); err != nil {
 		return err
 	}
 	term, last, err := s.replay(cfg.Log)

@@ -111,7 +111,8 @@ func (sh *shared) excuseShortLog(err error) error {
 	}
 	conf, readErr := lastConfiguration(sh.cfg.Log)
 	other := func(s raft.Server) bool { return s.Suffrage == raft.Voter && string(s.ID) != sh.cfg.NodeID }
-	if readErr != nil || !slices.ContainsFunc(conf.Servers, other) {
+	// A log without a configuration cannot elect itself, and waits for a leader too.
+	if readErr != nil || len(conf.Servers) > 0 && !slices.ContainsFunc(conf.Servers, other) {
 		return errors.Join(err, readErr)
 	}
 	sh.cfg.Witness.NoteForgot(fmt.Sprintf("the state of shard %d has applied records that its log lacks", sh.cfg.ID))

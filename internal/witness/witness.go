@@ -69,6 +69,17 @@ func (s state) encode() []byte {
 	return append(b, '\n')
 }
 
+// decode returns the stored state, or an empty one if the bytes are missing or damaged.
+func decode(stored []byte) (s state) {
+	if json.Unmarshal(stored, &s) != nil || !slices.Equal(s.encode(), stored) {
+		return state{Peers: map[string]Mark{}}
+	}
+	return s
+}
+
+// HasForgotten reports whether the node with these stored bytes would start at the level Forgot.
+func HasForgotten(stored []byte) bool { return decode(stored).Forgot != "" }
+
 // Witness keeps the past of one node and the marks of its peers. Any goroutine may use it.
 type Witness struct {
 	cfg   Config
@@ -85,11 +96,8 @@ type Witness struct {
 
 // Start counts a start of the node, and saves that. Stored bytes that are missing or damaged count as a crash.
 func Start(cfg Config) (*Witness, error) {
-	w := &Witness{cfg: cfg}
+	w := &Witness{cfg: cfg, state: decode(cfg.Stored)}
 	s, cluster := &w.state, cfg.Cluster()
-	if json.Unmarshal(cfg.Stored, s) != nil || !slices.Equal(s.encode(), cfg.Stored) {
-		*s = state{Peers: map[string]Mark{}}
-	}
 	if cluster == "" || s.Cluster != "" && s.Cluster != cluster { // an operator has recovered the node, and chosen its logs
 		s.Stopped, s.Forgot, s.MaybeLost = true, "", ""
 	}

@@ -77,6 +77,7 @@ type doctor struct {
 	noLogs bool           // the logs cannot be read
 	noMap  bool           // the map cannot be read
 
+	lossIsFine bool // a log that has only lost its end is no problem
 	recovering bool // a recovery was cut short, so logs, states and map need not agree
 }
 
@@ -86,10 +87,14 @@ type doctor struct {
 // of the check and the number of items read so far. Problems of the data are in the Checkup; an
 // error means that the data could not be checked.
 func Diagnose(dir string, progress func(check string, keys int)) (Checkup, error) {
+	return diagnose(dir, progress, false)
+}
+
+func diagnose(dir string, progress func(check string, keys int), lossIsFine bool) (Checkup, error) {
 	if progress == nil {
 		progress = func(string, int) {}
 	}
-	d := &doctor{out: Checkup{Dir: dir}, failed: make(chan error, 1), report: progress}
+	d := &doctor{out: Checkup{Dir: dir}, failed: make(chan error, 1), report: progress, lossIsFine: lossIsFine}
 	o, err := openStopped(dir)
 	var failure *datadir.DiskError
 	switch {
@@ -187,8 +192,12 @@ func (d *doctor) identity(c *CheckResult) error {
 
 // logs checks the Raft logs, and keeps what it has read of each shard in d.parts.
 func (d *doctor) logs(c *CheckResult) error {
-	if err := d.o.log.Verify(); err != nil {
+	switch err := d.o.log.Verify(); {
+	case err == nil:
+	case !errors.Is(err, d.o.log.Lost()):
 		c.problem("%v", err) // go on, because the rest may be readable
+	case !d.lossIsFine:
+		c.problem("%v; if its shards have other voters, start the node, and they mend it", err)
 	}
 	parts, err := d.o.log.Check(func(id uint32, text string) { c.problem("shard %d: %s", id, text) },
 		func(n int) { d.report("raft logs", n) })
@@ -284,7 +293,7 @@ func (d *doctor) replicas(c *CheckResult) error {
 			c.problem("%v", err)
 			continue
 		}
-		if err := shard.Inspect(cfg, p); err != nil {
+		if err := shard.Inspect(cfg, p); err != nil && !(d.lossIsFine && errors.Is(err, shard.ErrLogBehind)) {
 			c.problem("shard %d: %v", p.Shard, err)
 		}
 		if end, _ := shard.EndOf(cfg); end != nil { // Inspect has reported an error

@@ -99,7 +99,7 @@ func PlanRecovery(surveys []Survey, acceptLoss bool) (RecoveryPlan, error) {
 		}
 		kept[node]++
 		p.keep(node, surveys, id)
-		needed = needed || !p.hasMajority(best.Voters)
+		needed = needed || !hasMajority(surveys, id, best.Voters)
 	}
 	if !needed {
 		return RecoveryPlan{}, ErrNoNeed
@@ -168,11 +168,12 @@ func bestReplica(surveys []Survey, id uint32, kept map[string]int) (best *Survey
 	return best, node
 }
 
-// hasMajority reports whether more than half of the voters are survivors.
-func (p *RecoveryPlan) hasMajority(voters []string) bool {
+// hasMajority reports whether more than half of a shard's voters are survivors that would vote.
+func hasMajority(surveys []Survey, id uint32, voters []string) bool {
 	alive := 0
-	for _, v := range voters {
-		if slices.Contains(p.Survivors, v) {
+	for _, s := range surveys {
+		abstains := slices.ContainsFunc(s.Replicas, func(r SurveyedReplica) bool { return r.Shard == id && r.NoVote })
+		if slices.Contains(voters, s.NodeID) && !abstains {
 			alive++
 		}
 	}

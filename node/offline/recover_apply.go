@@ -69,6 +69,9 @@ func ApplyRecovery(dir string, plan RecoveryPlan, logger *slog.Logger) (err erro
 	if err := o.apply(&plan, parts, again, logger); err != nil {
 		return err
 	}
+	if err := o.log.AcceptLoss(); err != nil { // the plan has compared this log with those of the other survivors
+		return err
+	}
 	id := o.id
 	id.ClusterID = plan.NewCluster
 	if err := id.Save(dir); err != nil {

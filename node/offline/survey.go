@@ -3,9 +3,12 @@ package offline
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"millrace/internal/datadir"
+	"millrace/internal/witness"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/shard"
@@ -29,6 +32,9 @@ type SurveyedReplica struct {
 	LastIndex uint64   `json:"last_index"`
 	Applied   uint64   `json:"applied"` // of the state on disk, which may be behind; a plan goes by the log
 	Voters    []string `json:"voters"`
+	// NoVote says that the replica does not help to elect a leader without the lost nodes, because it has
+	// halted on a conflict, or its node has lost the end of its log.
+	NoVote bool `json:"no_vote,omitempty"`
 	// Problem is the reason why the replica cannot be used; empty if it can.
 	Problem string `json:"problem,omitempty"`
 }
@@ -41,9 +47,9 @@ type SurveyedNode struct {
 }
 
 // MakeSurvey checks the data directory of a node that is not running, and surveys it. It
-// changes nothing. It returns an error if the directory is damaged.
+// changes nothing. It returns an error if the directory is damaged, but not if its log has only lost its end.
 func MakeSurvey(dir string) (s Survey, err error) {
-	up, err := Diagnose(dir, nil)
+	up, err := diagnose(dir, nil, true)
 	if err != nil {
 		return s, err
 	}
@@ -91,8 +97,16 @@ func (o *stoppedNode) survey() (Survey, error) {
 	if err != nil {
 		return s, err
 	}
-	s.Replicas, err = o.surveyReplicas(m, parts)
-	return s, err
+	if s.Replicas, err = o.surveyReplicas(m, parts); err != nil {
+		return s, err
+	}
+	starts, _ := os.ReadFile(filepath.Join(o.dir, datadir.WitnessFile)) // a file that is missing says nothing
+	ahead := func(r SurveyedReplica) bool { return r.Problem == "" && r.Applied > r.LastIndex }
+	forgot := o.log.Lost() != nil || witness.HasForgotten(starts) || slices.ContainsFunc(s.Replicas, ahead)
+	for i := range s.Replicas {
+		s.Replicas[i].NoVote = s.Replicas[i].NoVote || forgot
+	}
+	return s, nil
 }
 
 // surveyReplicas surveys the replicas in the Raft logs, and the heirs that a recovery would make of a split that was cut short.
@@ -138,6 +152,9 @@ func (o *stoppedNode) surveyReplica(m *placement.Map, p *raftlog.Part) (r Survey
 	if o.retiring(p.Shard) {
 		r.Problem = "it is being removed"
 		return r, nil
+	}
+	if r.NoVote, err = shard.InConflict(cfg.Log); err != nil {
+		return r, err
 	}
 	end, err := shard.EndOf(cfg)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -102,6 +103,34 @@ func TestForgetfulNodeWaits(t *testing.T) {
 			mustExec(t, 0, "verify", "--addr", a.Addr.Client)
 			cl.Kill(a) // b votes as usual again
 			addEach(t, c, "new", 1)
+		})
+	}
+}
+
+// Node b has lost a part of the writes that only a has too, and a is lost for good. The recovery keeps the rest.
+func TestRecoverWithForgetfulNode(t *testing.T) {
+	skipIfShort(t)
+	for _, flushed := range []bool{false, true} {
+		t.Run(fmt.Sprint("state flushed: ", flushed), func(t *testing.T) {
+			t.Parallel()
+			cl := Start(t, Options{Shards: 1})
+			a, b, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
+			cl.Terminate(c)
+			addEach(t, a, "kept", forgotten)
+			addEach(t, a, "acked", forgotten)
+			if cl.Kill(a); flushed {
+				cl.Terminate(b)
+			}
+			cl.Kill(b)
+			cutNewestSegment(t, b, "acked")
+			recoverFrom(t, b, c)
+			cl.Restart(b)
+			cl.Restart(c)
+			if n := countOf(t, c, "kept"); n < forgotten || flushed && countOf(t, c, "acked") < forgotten/2 {
+				t.Errorf("%d of %d entries are left, and %d that only the state had", n, forgotten, countOf(t, c, "acked"))
+			}
+			eventually(t, "b is confirmed", func() bool { return !hasProblem(cl, b, admin.LogLost.Code) })
+			addEach(t, b, "new", 1)
 		})
 	}
 }

@@ -58,6 +58,9 @@ func Open(o Options) (*Log, error) {
 // works without those records. Every Open reports a loss until the first Append after it.
 func (l *Log) Lost() error { return l.lost }
 
+// AcceptLoss makes later calls of Open report nothing of what Lost reports now.
+func (l *Log) AcceptLoss() error { return l.witness.release() }
+
 // recovery is what a start finds.
 type recovery struct {
 	files   *files
