@@ -20,6 +20,9 @@ import (
 // maxProblems is the most problems that one check lists. Further problems are counted.
 const maxProblems = 20
 
+// lostEnd begins the problem of a log that is intact, but lacks records that it had synced.
+const lostEnd = "the log has lost its end, which a start gets back only if the shards have other voters: "
+
 // Checkup is the result of Diagnose.
 type Checkup struct {
 	Dir       string         `json:"dir"`
@@ -183,9 +186,14 @@ func (d *doctor) identity(c *CheckResult) error {
 			c.problem("a recovery was cut short: run millrace recover apply again")
 			continue
 		}
-		if filepath.Ext(name) == "" { // not the temporary file of a mark
-			c.Detail += fmt.Sprintf("; %s: the next start will finish the removal of a replica", name)
+		if filepath.Ext(name) != "" { // a crash came before the mark was set
+			continue
 		}
+		if err := d.o.checkMark(name); err != nil {
+			c.problem("%v", err)
+			continue
+		}
+		c.Detail += fmt.Sprintf("; %s: the next start will finish the removal of a replica", name)
 	}
 	return err
 }
@@ -198,6 +206,9 @@ func (d *doctor) logs(c *CheckResult) error {
 		c.problem("%v", err) // go on, because the rest may be readable
 	case !d.lossIsFine:
 		c.problem("%v; if its shards have other voters, start the node, and they mend it", err)
+	}
+	if err := d.o.log.Lost(); err != nil {
+		c.problem("%s%v", lostEnd, err)
 	}
 	parts, err := d.o.log.Check(func(id uint32, text string) { c.problem("shard %d: %s", id, text) },
 		func(n int) { d.report("raft logs", n) })
@@ -280,6 +291,7 @@ func checkPair(key, value []byte, slots map[uint16]bool) error {
 
 // replicas compares the log, the marker and the state of each replica.
 func (d *doctor) replicas(c *CheckResult) error {
+	c.Detail = fmt.Sprintf("%d replicas: log, marker and state", len(d.parts))
 	for i := range d.parts {
 		p := &d.parts[i]
 		if isGone(d.m, p.Shard) || d.o.retiring(p.Shard) {
@@ -296,7 +308,13 @@ func (d *doctor) replicas(c *CheckResult) error {
 		if err := shard.Inspect(cfg, p); err != nil && !(d.lossIsFine && errors.Is(err, shard.ErrLogBehind)) {
 			c.problem("shard %d: %v", p.Shard, err)
 		}
-		if end, _ := shard.EndOf(cfg); end != nil { // Inspect has reported an error
+		// A conflict is no damage, for which the operator would replace the only copy of those records.
+		if text, err := shard.ConflictOf(cfg.Log); err != nil {
+			c.problem("shard %d: %v", p.Shard, err)
+		} else if text != "" {
+			c.Detail += fmt.Sprintf("; shard %d has halted, so keep this directory: %s", p.Shard, text)
+		}
+		if end, _ := shard.EndOf(cfg); end != nil { // an error is that of Inspect above
 			continue // it was split, and its state is that of its heirs
 		}
 		r := ReplicaCheck{
@@ -311,7 +329,6 @@ func (d *doctor) replicas(c *CheckResult) error {
 		}
 		d.out.Replicas = append(d.out.Replicas, r)
 	}
-	c.Detail = fmt.Sprintf("%d replicas: log, marker and state", len(d.parts))
 	return nil
 }
 

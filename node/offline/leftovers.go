@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -44,6 +45,21 @@ func isGone(m *placement.Map, id uint32) bool {
 func (o *stoppedNode) retiring(id uint32) bool {
 	_, err := os.Stat(filepath.Join(o.dir, fmt.Sprint(datadir.RetirePrefix, id)))
 	return err == nil
+}
+
+// checkMark returns an error unless the mark of a removal names the shard that is in its own name.
+func (o *stoppedNode) checkMark(name string) error {
+	b, err := os.ReadFile(filepath.Join(o.dir, name))
+	if err != nil {
+		return err
+	}
+	var mark struct {
+		Shard uint32 `json:"shard"`
+	}
+	if json.Unmarshal(b, &mark) != nil || mark.Shard == placement.MetaShard || name != fmt.Sprint(datadir.RetirePrefix, mark.Shard) {
+		return fmt.Errorf("%s does not name the replica to remove", name)
+	}
+	return nil
 }
 
 // unbegun returns the heirs that have the state which their parent has left, and neither a record nor a marker.

@@ -196,3 +196,30 @@ func TestCutBeginning(t *testing.T) {
 		}
 	}
 }
+
+// TestConflictIsShown checks that doctor names a conflict without calling it damage.
+func TestConflictIsShown(t *testing.T) {
+	const text = "it has the records 23 to 106"
+	dir := edited(t, stopped(t), func(cfg shard.Config) error { return cfg.Log.Set([]byte("Conflict"), []byte(text)) })
+	if up, err := offline.Diagnose(dir, nil); err != nil || !up.Healthy || !strings.Contains(fmt.Sprint(up.Checks), text) {
+		t.Errorf("%+v, %v", up.Checks, err)
+	}
+}
+
+// TestCutLog cuts the log's segment in half. Doctor reports that as a start does.
+func TestCutLog(t *testing.T) {
+	dir := stopped(t)
+	paths, _ := filepath.Glob(filepath.Join(dir, datadir.RaftlogDir, "*.seg"))
+	for _, path := range paths {
+		b, err := os.ReadFile(path)
+		if err == nil {
+			err = os.Truncate(path, int64(len(bytes.TrimRight(b, "\x00"))/2))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if up, err := offline.Diagnose(dir, nil); err != nil || up.Healthy || !strings.Contains(fmt.Sprint(up.Checks), "lost its end") {
+		t.Errorf("%+v, %v", up.Checks, err)
+	}
+}

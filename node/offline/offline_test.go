@@ -152,6 +152,7 @@ func TestDiagnoseDamage(t *testing.T) {
 		"other cluster": {alterIdentity(func(id *datadir.Identity) { id.ClusterID = other }), "placement"},
 		"other node":    {alterIdentity(func(id *datadir.Identity) { id.NodeID = other }), "placement"},
 		"cut recovery":  {func(dir string) error { return os.WriteFile(filepath.Join(dir, datadir.RecoveryFile), nil, 0o600) }, "identity"},
+		"empty mark":    {func(dir string) error { return os.WriteFile(filepath.Join(dir, datadir.RetirePrefix+"1"), nil, 0o600) }, "identity"},
 		"no raft logs":  {func(dir string) error { return os.RemoveAll(filepath.Join(dir, datadir.RaftlogDir)) }, "raft logs"},
 		"older logs":    {func(dir string) error { return swapLogs(t, dir) }, "replicas"},
 		"flipped bit":   {flipTable, "state"},
