@@ -417,8 +417,8 @@ func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
 	if err != nil || r.Status().Term < term { // a replica that does not run shows the term 0
 		return err
 	}
-	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.id, term, st) {
-		return nil // still a member, or no leader answers: the replica stays
+	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.id, term, st) || !r.Dispensable(ctx, st.Node) {
+		return nil // still a member, no leader answers, or the leader lacks records: the replica stays
 	}
 	if flushed, err := h.flushMap(); err != nil {
 		return err

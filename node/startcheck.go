@@ -208,7 +208,7 @@ func (c *startCheck) checkReplica(id uint32) error {
 		return err
 	}
 	applied, err := shard.AppliedOf(c.state.DB, slot)
-	if end := max(last, marker.Index); applied > end {
+	if end := max(last, marker.Index); applied > max(end, 1) { // an heir has index 1 before its log begins
 		c.ahead[id] = true
 		c.lost = cmp.Or(c.lost, fmt.Errorf("shard %d has applied record %d, but its log ends at %d", id, applied, end))
 	}

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 
@@ -9,6 +10,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/epoch"
+	"millrace/internal/mutant"
 	"millrace/internal/witness"
 	"millrace/raftlog"
 )
@@ -46,6 +48,11 @@ type ownLog struct {
 	term      uint64 // Raft's current one
 }
 
+func (sh *shared) ownLog(r raftRead) ownLog {
+	committed := sh.epochs.lastCommitted(r.CommitIndex())
+	return ownLog{list: sh.epochs.all(), committed: committed, term: r.CurrentTerm()}
+}
+
 // against returns the conflict between this log and that of a leader, or nil.
 func (o ownLog) against(leader string, v witness.View) error {
 	fork, sameTerm := o.list.Fork(*v.Log)
@@ -80,6 +87,27 @@ func (o ownLog) againstMessage(leader string, m *raft.AppendEntriesRequest) erro
 		return nil
 	}
 	return newConflict(leader, m.Term, 0, max(o.list.Last, o.committed.Index))
+}
+
+// refuse halts the replica if c is a conflict, and returns c.
+func (sh *shared) refuse(c error) error {
+	if c == nil || mutant.CommittedGivenUp {
+		return nil
+	}
+	sh.keepOut(c)
+	return c
+}
+
+// Dispensable reports whether the leader on a node has all that this replica knows to be committed. No leader speaks
+// to a replica that was removed from its shard, so its node asks this before it deletes the files. A conflict halts the replica.
+func (s *Shard) Dispensable(ctx context.Context, leader string) bool {
+	inst := s.current.Load()
+	if inst == nil || s.Halted() != nil {
+		return false
+	}
+	own := s.ownLog(inst.raft)
+	v := s.guard.ask(ctx, leader, s.cfg.Timing.Probe)
+	return v.Old || v.Log != nil && v.Term >= own.term && s.refuse(own.against(leader, v)) == nil
 }
 
 // keepOut halts the replica because of a conflict, also for later starts. It serves no read from then on.

@@ -76,12 +76,12 @@ func (g *guard) doubt() *witness.Doubt {
 
 // binds reports whether d restricts the votes of a replica.
 func binds(d *witness.Doubt) bool {
-	return d != nil && (d.Level == witness.Forgot || d.Level == witness.Crashed && !mutant.VouchesAfterCrash)
+	return d != nil && (d.Cause == witness.Forgot || d.Cause == witness.Crashed && !mutant.VouchesAfterCrash)
 }
 
 // forgot reports whether d says that the node has lost something.
 func forgot(d *witness.Doubt) bool {
-	return d != nil && d.Level == witness.Forgot && !mutant.ForgettingIgnored
+	return d != nil && d.Cause == witness.Forgot && !mutant.ForgettingIgnored
 }
 
 // counts reports whether other replicas may rely on the term of this one.
@@ -95,11 +95,25 @@ func (g *guard) counts() bool {
 	return g.following.doubt == d
 }
 
-// led notes that this replica leads. Its election has confirmed its log.
-func (g *guard) led(r raftRead) {
+// rolledBack reports whether Raft must not go on leading, because the process was rolled back with its memory since its election.
+func (g *guard) rolledBack(r raftRead) bool {
+	d := g.doubt()
+	if d == nil || !d.Running || len(votersOf(r)) == 1 {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.floorOf != d || r.CurrentTerm() <= g.floor
+}
+
+// led notes that this replica leads, so that its election has confirmed its log. It reports false if the replica must step down.
+func (g *guard) led(r raftRead) bool {
 	d := g.doubt()
 	if d == nil {
-		return
+		return true
+	}
+	if g.rolledBack(r) {
+		return false
 	}
 	if forgot(d) && len(votersOf(r)) == 1 {
 		g.cfg.Witness.NoteMaybeLost(fmt.Sprintf("it has lost the end of its log, and is the only voter of shard %d", g.cfg.ID))
@@ -108,6 +122,7 @@ func (g *guard) led(r raftRead) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.confirmed, g.following = d, admission{d, end, g.gate.index.Load()}
+	return true
 }
 
 // Confirmed reports whether the node's doubt d has ended for this replica: a leader has confirmed its log, and it has applied
@@ -140,7 +155,7 @@ func (g *guard) view() witness.View {
 	now := readRole(inst.raft)
 	v := witness.View{Hosted: true, Forgot: forgot(g.doubt()), Term: now.term, Applied: g.gate.index.Load(), Voters: votersOf(inst.raft)}
 	v.End, _ = g.epochs.end()
-	if list := g.epochs.all(); now.leads && leads(inst.raft, now.term) {
+	if list := g.epochs.all(); now.leads && leads(inst.raft, now.term) && !g.rolledBack(inst.raft) {
 		v.Log = &list
 	}
 	return v
@@ -252,6 +267,20 @@ func (g *guard) supports(ctx context.Context, b ballot) (ok bool, ahead int) {
 		g.cfg.Witness.NoteVote()
 	}
 	return true, ahead
+}
+
+// resumes reports whether this replica should begin its log anew at its state, so that it can stand. That is so if the state
+// is ahead of the logs of all voters. Their voters must agree, because the state does not tell who the members are.
+func (g *guard) resumes(ctx context.Context) bool {
+	own, short := g.epochs.end()
+	if !short {
+		return false
+	}
+	s := g.survey(ctx, g.view().Voters)
+	objects := func(v witness.View) bool {
+		return !v.Halted && (v.End.Compare(own) > 0 || v.Log != nil || !slices.Equal(v.Voters, s.voters))
+	}
+	return s.complete() && s.count(objects) == 0
 }
 
 // judge is supports for a replica whose votes are restricted.

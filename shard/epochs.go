@@ -22,7 +22,7 @@ type epochs struct {
 	mu        sync.Mutex
 	list      epoch.List     // guarded by mu, as all below
 	committed uint64         // the greatest index in the extension of a record
-	applied   epoch.Position // of the state when the Raft instance started; beyond the list if the log has lost its end
+	applied   epoch.Position // of the state; beyond the list if the log has lost its end
 }
 
 // load begins the list with the snapshot marker m, unless the list has the marker's record already.
@@ -45,9 +45,9 @@ func (e *epochs) load(log LogStore, m raftlog.Marker) error {
 }
 
 // start is load for a new Raft instance, which then reads the rest of the log.
-func (e *epochs) start(log LogStore, m raftlog.Marker, applied format.Position) error {
+func (e *epochs) start(log LogStore, m raftlog.Marker) error {
 	e.mu.Lock()
-	e.list, e.applied = epoch.List{}, epoch.Position{Index: applied.Index, Term: applied.Term}
+	e.list = epoch.List{}
 	e.mu.Unlock()
 	return e.load(log, m)
 }
@@ -64,6 +64,13 @@ func (e *epochs) add(logs ...*raft.Log) {
 		e.list.Append(epoch.Position{Index: l.Index, Term: l.Term}, author)
 		e.committed = max(e.committed, format.Committed(l.Extensions))
 	}
+}
+
+// reached notes the position of the state.
+func (e *epochs) reached(at format.Position) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.applied = epoch.Position{Index: at.Index, Term: at.Term}
 }
 
 // all returns a copy of the list.
@@ -83,11 +90,11 @@ func (e *epochs) end() (p epoch.Position, short bool) {
 	return e.list.End(), false
 }
 
-// lastCommitted returns the last record that is known to be committed, given that the one at index is.
+// lastCommitted returns the last record that is known to be committed, given Raft's commit index.
 func (e *epochs) lastCommitted(index uint64) epoch.Position {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	p, _ := e.list.At(min(max(index, e.committed), e.list.Last))
+	p, _ := e.list.At(max(index, e.committed))
 	if p.Index <= e.applied.Index {
 		return e.applied
 	}

@@ -142,6 +142,7 @@ func (sh *shared) noteLogEnd() error {
 // reached lets stale reads in once the state is at that end, or has left its slots to heirs. The last records
 // may never be committed. Then a record of a later term takes their place, and it follows all that were.
 func (sh *shared) reached(at format.Position) {
+	sh.epochs.reached(at)
 	if end := sh.replayTo.Load(); end != nil && (at.Index >= end.Index || at.Term > end.Term || sh.over.Load() != nil) {
 		sh.replayTo.Store(nil)
 	}

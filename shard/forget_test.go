@@ -10,17 +10,19 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
 
 	"millrace/call"
 	"millrace/internal/level"
 	"millrace/internal/logpos"
 	"millrace/internal/witness"
+	"millrace/shard/internal/format"
 )
 
 // forgetful is a cluster whose disks can be copied and rolled back.
 type forgetful struct {
 	*testCluster
-	next      witness.Level // of the nodes that start
+	next      witness.Cause // of the nodes that start
 	absent    time.Duration // Timing.Absent
 	witnesses map[string]*witness.Witness
 }
@@ -56,7 +58,7 @@ func newForgetful(t *testing.T, ids ...string) *forgetful {
 	return f
 }
 
-func (f *forgetful) startAs(l witness.Level, ids ...string) {
+func (f *forgetful) startAs(l witness.Cause, ids ...string) {
 	f.t.Helper()
 	f.next = l
 	for _, id := range ids {
@@ -247,6 +249,76 @@ func TestConflictHalts(t *testing.T) {
 	}
 }
 
+// leadOnly starts two nodes of which only the first one stands, and waits until it leads.
+func (f *forgetful) leadOnly(leader, voter string) uint64 {
+	f.startAs(witness.Stopped, leader)
+	tune := f.tune
+	f.tune = func(id string, cfg *Config) { tune(id, cfg); cfg.Timing.Heartbeat = time.Hour }
+	f.startAs(witness.Stopped, voter)
+	f.tune = tune
+	return f.leader(leader).shard.leads()
+}
+
+// Node a keeps running while its leader is rolled back, and wins the same term once more.
+func TestConflictWithTheSameLeader(t *testing.T) {
+	f := newForgetful(t, "a", "b", "c")
+	rollBack := f.save("b")
+	f.leadOnly("b", "a")
+	f.write("acked", acked, "b")
+	f.converge("a", "b")
+	f.net.isolate("a", f.ids, true, true)
+	f.stop("b")
+	rollBack()
+	f.leadOnly("b", "c")
+	f.write("new", 2*acked, "b")
+	f.net.isolate("a", f.ids, false, true)
+	a := f.nodes["a"].shard
+	f.eventually("a halt, or new records", func() bool { return a.Halted() != nil || a.Applied() >= f.nodes["b"].shard.Applied() })
+	if a.Conflict() == "" {
+		t.Fatal("a follows a leader that lacks its records")
+	}
+}
+
+// No leader speaks to a replica that was removed while it was away. It finds the conflict before its node deletes it.
+func TestRemovedReplicaIsKept(t *testing.T) {
+	for _, forgets := range []bool{false, true} {
+		t.Run(fmt.Sprint("b forgets: ", forgets), func(t *testing.T) {
+			f, ctx := newForgetful(t, "a", "b", "c"), background(t)
+			if forgets {
+				f.forget("a", "b")
+			}
+			f.elect(2, "b", "c")
+			f.startAs(witness.Stopped, "b", "c")
+			f.eventually("a removal", func() bool { return f.leader().shard.Remove(ctx, "a", 0) == nil })
+			f.net.setCut("a", "b", true)
+			f.net.setCut("a", "c", true)
+			f.startAs(witness.Stopped, "a")
+			a := f.nodes["a"].shard
+			f.eventually("a verdict", func() bool { return a.Dispensable(ctx, f.leader("b", "c").id) || a.Halted() != nil })
+			if a.Conflict() != "" != forgets {
+				t.Errorf("conflict: %q", a.Conflict())
+			}
+		})
+	}
+}
+
+// A leader that was rolled back with its memory steps down, and its followers do not take it for a conflict.
+func TestRolledBackLeaderStepsDown(t *testing.T) {
+	f := newForgetful(t, "a", "b", "c")
+	f.startAs(witness.Stopped, f.ids...)
+	f.write("acked", acked)
+	n := f.leader()
+	term, w := n.shard.leads(), f.witnesses[n.id]
+	later := w.Tell("").Own
+	later.Synced.Records++
+	w.Hear("peer", witness.Message{Yours: later})
+	if v := n.shard.LogView(); v.Log != nil && v.Term == term {
+		t.Error("the replica still shows its log as the leader's")
+	}
+	f.eventually("a later term", func() bool { return f.leader().shard.leads() > term })
+	f.whole(f.ids...)
+}
+
 // A replica that was sent a snapshot knows where the terms before it began, so that it can show them when it leads.
 func TestSnapshotBringsEpochs(t *testing.T) {
 	f := newForgetful(t, "a", "b", "c")
@@ -359,8 +431,8 @@ func TestMajorityForgot(t *testing.T) {
 
 // Node b forgets that d has taken the place of c, which is gone for good.
 func TestForgottenChangeOfMembers(t *testing.T) {
-	for _, l := range []witness.Level{witness.Crashed, witness.Forgot} {
-		t.Run(fmt.Sprint("level ", l), func(t *testing.T) {
+	for _, l := range []witness.Cause{witness.Crashed, witness.Forgot} {
+		t.Run(fmt.Sprint("cause ", l), func(t *testing.T) {
 			f := newForgetful(t, "a", "b", "c")
 			f.ids = append(f.ids, "d")
 			rollBack := f.save("b")
@@ -407,6 +479,22 @@ func TestShortLogIsMended(t *testing.T) {
 			f.converge()
 		})
 	}
+	t.Run("ahead of all logs", func(t *testing.T) {
+		f := newForgetful(t, "a", "b", "c")
+		cuts := []func(){f.save("a", "raftlog"), f.save("b"), f.save("c")}
+		f.startAs(witness.Stopped, f.ids...)
+		f.write("acked", acked)
+		f.converge()
+		f.closeAll()
+		for _, cut := range cuts {
+			cut()
+		}
+		f.startAs(witness.Forgot, f.ids...)
+		if n := f.count("acked"); n < acked {
+			t.Errorf("%d of %d acknowledged writes are left", n, acked)
+		}
+		f.converge()
+	})
 	t.Run("only voter", func(t *testing.T) {
 		f := newForgetful(t, "a")
 		cut := f.save("a", "raftlog")
@@ -416,4 +504,16 @@ func TestShortLogIsMended(t *testing.T) {
 			t.Fatalf("got %v", err)
 		}
 	})
+}
+
+// While a snapshot is installed, the state is ahead of a log whose end was never committed.
+func TestUncommittedEndBehindTheState(t *testing.T) {
+	var e epochs
+	e.add(&raft.Log{Index: 1, Term: 1}, &raft.Log{Index: 2, Term: 2}, &raft.Log{Index: 3, Term: 2})
+	for _, at := range []format.Position{{Index: 2, Term: 3}, {Index: 9, Term: 3}} {
+		e.reached(at)
+		if got := e.lastCommitted(1); got.Index != at.Index || got.Term != at.Term {
+			t.Errorf("with the state at %v, %v counts as committed", at, got)
+		}
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/epoch"
-	"millrace/internal/mutant"
 	"millrace/internal/tick"
 	"millrace/internal/witness"
 )
@@ -24,12 +23,16 @@ type inbox struct {
 	*guard
 	raft *raft.Raft
 	ctx  context.Context // ends with the instance
+	// connections is endpoint.connections.
+	connections func(node string) uint64
 
-	// The leader whose messages pass unchecked, and the replica's doubt when it was checked.
-	leader  string
-	term    uint64
-	checked *witness.Doubt
-	old     bool // that leader does not describe its log
+	// The leader whose messages pass unchecked, and the replica's doubt when it was checked. A node that
+	// was rolled back may lead a term for the second time, so the check holds for one connection.
+	leader     string
+	term       uint64
+	connection uint64
+	checked    *witness.Doubt
+	old        bool // that leader does not describe its log
 }
 
 // run hands the requests that may pass from one channel to the other, until the instance ends.
@@ -94,7 +97,8 @@ func (in *inbox) checkAppend(m *raft.AppendEntriesRequest) error {
 		return *err
 	}
 	d := in.doubt()
-	if known := m.Term == in.term && string(m.ID) == in.leader && (d == nil || d == in.checked); !known {
+	known := m.Term == in.term && string(m.ID) == in.leader && in.connections(in.leader) == in.connection
+	if !known || d != nil && d != in.checked {
 		if _, err := in.checkLeader(string(m.ID), m.Term); err != nil {
 			return err
 		}
@@ -102,7 +106,7 @@ func (in *inbox) checkAppend(m *raft.AppendEntriesRequest) error {
 	if !in.old || m.Term != in.term || isHeartbeat(m) {
 		return nil
 	}
-	return in.refuse(in.ownLog().againstMessage(in.leader, m))
+	return in.refuse(in.ownLog(in.raft).againstMessage(in.leader, m))
 }
 
 // checkSnapshot also stores the epochs of the leader, because the snapshot takes the place of their records.
@@ -119,7 +123,7 @@ func (in *inbox) checkSnapshot(m *raft.InstallSnapshotRequest) error {
 
 // checkLeader asks the sender of a message for its log, and returns an error if Raft must not hear from it.
 func (in *inbox) checkLeader(leader string, term uint64) (witness.View, error) {
-	own, d := in.ownLog(), in.doubt() // before the answer, which then covers all of this
+	own, d, connection := in.ownLog(in.raft), in.doubt(), in.connections(leader) // before the answer, which then covers all of this
 	v := in.ask(in.ctx, leader, in.cfg.Timing.Probe)
 	if v.Log != nil && v.Term == term {
 		if err := in.refuse(own.against(leader, v)); err != nil {
@@ -135,22 +139,8 @@ func (in *inbox) checkLeader(leader string, term uint64) (witness.View, error) {
 	if v.Term = term; d != nil && !in.follows(in.ctx, d, v) {
 		return v, errInDoubt
 	}
-	in.leader, in.term, in.checked, in.old = leader, term, d, v.Old
+	in.leader, in.term, in.connection, in.checked, in.old = leader, term, connection, d, v.Old
 	return v, nil
-}
-
-func (in *inbox) ownLog() ownLog {
-	committed := in.epochs.lastCommitted(max(in.raft.CommitIndex(), in.gate.index.Load()))
-	return ownLog{list: in.epochs.all(), committed: committed, term: in.raft.CurrentTerm()}
-}
-
-// refuse halts the replica if c is a conflict, and returns c.
-func (in *inbox) refuse(c error) error {
-	if c == nil || mutant.CommittedGivenUp {
-		return nil
-	}
-	in.keepOut(c)
-	return c
 }
 
 // candidacy lets a replica that is in doubt stand for election only if it would vote for itself.
@@ -169,6 +159,9 @@ func (c candidacy) preVote(m *raft.RequestPreVoteRequest, resp *raft.RequestPreV
 	ctx, cancel := context.WithTimeout(c.ctx, 2*heartbeat) // Raft has begun its next attempt by then
 	defer cancel()
 	for waited := false; ; {
+		if c.resumes(ctx) {
+			c.orders.replaceSoon(causeResume)
+		}
 		ok, ahead := c.supports(ctx, preBallot(m))
 		pause := heartbeat / standPolls
 		if ok && ahead > 0 && !waited { // candidates that stood at the same moment would split the votes

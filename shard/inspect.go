@@ -160,6 +160,9 @@ func Inspect(cfg Config, part *raftlog.Part) error {
 	if m.Staged != "" && part.Last < m.Index {
 		return nil // the log will go when the snapshot is installed
 	}
+	if applied == 1 && part.Last == 0 && m.Index == 0 {
+		return nil // the log of an heir has yet to begin; see beget
+	}
 	return checkEnds(part.First, part.Last, applied, m)
 }
 

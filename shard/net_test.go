@@ -24,8 +24,9 @@ type testNet struct {
 	shards    map[string]*Shard
 	cut       map[[2]string]bool // raft messages from, to
 	cutProbe  map[[2]string]bool
-	draining  map[string]bool // nodes that take no leadership
-	old       map[string]bool // nodes that answer like a version before level 4
+	draining  map[string]bool   // nodes that take no leadership
+	old       map[string]bool   // nodes that answer like a version before level 4
+	starts    map[string]uint64 // how often each node was started or stopped
 	installs  int
 	// onInstall, if set, may change or refuse a snapshot on its way.
 	onInstall func(to string, req *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error)
@@ -36,7 +37,7 @@ type testNet struct {
 func newTestNet() *testNet {
 	return &testNet{
 		endpoints: map[string]*testEndpoint{}, shards: map[string]*Shard{},
-		cut: map[[2]string]bool{}, cutProbe: map[[2]string]bool{}, draining: map[string]bool{}, timeout: 2 * time.Second,
+		cut: map[[2]string]bool{}, cutProbe: map[[2]string]bool{}, draining: map[string]bool{}, starts: map[string]uint64{}, timeout: 2 * time.Second,
 	}
 }
 
@@ -74,6 +75,7 @@ func (n *testNet) register(id string, s *Shard) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.shards[id] = s
+	n.starts[id]++
 }
 
 func (n *testNet) isCut(from, to string) bool {
@@ -139,6 +141,12 @@ func (e *testEndpoint) DecodePeer(b []byte) raft.ServerAddress                  
 func (e *testEndpoint) SetHeartbeatHandler(func(raft.RPC))                      { panic("the fast path is on") }
 func (e *testEndpoint) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
+func (e *testEndpoint) Connections(id raft.ServerID) uint64 {
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	return e.net.starts[string(id)]
 }
 
 func (e *testEndpoint) rpc(target raft.ServerAddress, args any, r io.Reader, timeout time.Duration) (any, error) {

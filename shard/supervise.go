@@ -54,16 +54,18 @@ type instance struct {
 type cause int
 
 const (
-	causeStop     cause = iota // the shard is closed
-	causeHalt                  // a record cannot be applied
-	causeConflict              // the log was reset, and Raft remembers the old one
-	causeStall                 // the log's disk does not answer
-	causeLoop                  // snapshots come again and again
-	causeAsked                 // Shard.Restart asked for it
+	causeStop       cause = iota // the shard is closed
+	causeHalt                    // a record cannot be applied
+	causeConflict                // the log was reset, and Raft remembers the old one
+	causeStall                   // the log's disk does not answer
+	causeLoop                    // snapshots come again and again
+	causeResume                  // the log begins anew at the state; see guard.resumes
+	causeRolledBack              // the process was rolled back while it led
+	causeAsked                   // Shard.Restart asked for it
 )
 
 func (c cause) String() string {
-	return [...]string{"stop", "halt", "log conflict", "log stall", "snapshot loop", "asked to"}[c]
+	return [...]string{"stop", "halt", "log conflict", "log stall", "snapshot loop", "short log", "rollback", "asked to"}[c]
 }
 
 // supervisor owns the *raft.Raft of the shard. It starts the instance, watches it, and
@@ -124,7 +126,7 @@ func (s *supervisor) start() (*instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.epochs.start(inst.log, m, s.applier.now); err != nil {
+	if err := s.epochs.start(inst.log, m); err != nil {
 		return nil, fmt.Errorf("shard %d: %w", s.cfg.ID, err)
 	}
 	// Raft applies the records since the last snapshot once more, which takes a while. What the state
@@ -167,7 +169,7 @@ func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err e
 	})
 	inst.raft.RegisterObserver(inst.obs)
 	s.current.Store(inst)
-	in := &inbox{guard: s.guard, raft: inst.raft, ctx: ctx}
+	in := &inbox{guard: s.guard, raft: inst.raft, ctx: ctx, connections: inst.trans.connections}
 	inst.bg.Go(func() { in.run(inst.trans.Transport.Consumer(), inst.trans.checked) })
 	switch {
 	case calls:
@@ -253,7 +255,13 @@ func (s *supervisor) run(inst *instance) {
 		if s.haltErr.Load() == nil {
 			s.counters.restarts.Add(1)
 			var err error
-			if inst, err = s.start(); err == nil {
+			if why == causeResume {
+				err = s.resume()
+			}
+			if err == nil {
+				inst, err = s.start()
+			}
+			if err == nil {
 				continue
 			}
 			s.haltErr.CompareAndSwap(nil, &err)
@@ -273,8 +281,8 @@ func (s *supervisor) watchOver(inst *instance) cause {
 	due := time.NewTimer(time.Hour) // for a command that is due before the next tick
 	defer due.Stop()
 	for {
-		if s.lead.update(inst.raft); s.lead.term != 0 {
-			s.guard.led(inst.raft)
+		if s.lead.update(inst.raft); s.lead.term != 0 && !s.guard.led(inst.raft) {
+			return causeRolledBack
 		}
 		select {
 		case <-inst.events:

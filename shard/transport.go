@@ -71,6 +71,20 @@ type reacher interface {
 	Absent(err error) bool
 }
 
+// connector is a transport that counts its connections.
+type connector interface {
+	// Connections returns how often a node has been connected.
+	Connections(id raft.ServerID) uint64
+}
+
+// connections returns a number that changes whenever the messages of a node may come from another process.
+func (e *endpoint) connections(node string) uint64 {
+	if c, ok := e.Transport.(connector); ok {
+		return c.Connections(raft.ServerID(node))
+	}
+	return 0
+}
+
 // prompt is a transport that may hold AppendEntries without records back for a while, and
 // sends them at once on request.
 type prompt interface {

@@ -18,21 +18,25 @@ import (
 // maxPast bounds the earlier starts that a node keeps. They add up only while no leader confirms its replicas.
 const maxPast = 64
 
-// Level says how far a node can vouch for the end of its log.
-type Level int
+// Cause says how far a node can vouch for the end of its log.
+type Cause int
 
 const (
-	// Stopped is the level of a new node, and of one that was stopped in order.
-	Stopped Level = iota
-	// Crashed is the level after any other end. A log that has lost its end looks like any log after a crash.
+	// Stopped stands for a new node, and for one that was stopped in order.
+	Stopped Cause = iota
+	// Crashed stands for any other end. A log that has lost its end looks like any log after a crash.
 	Crashed
-	// Forgot is the level of a node that knows that it has lost something.
+	// Forgot stands for a node that knows that it has lost something.
 	Forgot
 )
 
 // Doubt is a reason why a leader must confirm each replica of a node. Each start makes one, and so does each
 // finding that the node has forgotten something. Doubts are compared by their addresses.
-type Doubt struct{ Level Level }
+type Doubt struct {
+	Cause Cause
+	// Running says that the process was rolled back with its memory, so that it may believe that it leads.
+	Running bool
+}
 
 // Config describes a node at its start.
 type Config struct {
@@ -58,7 +62,9 @@ type state struct {
 	Forgot    string          `json:"forgot,omitempty"`
 	MaybeLost string          `json:"maybe_lost,omitempty"`
 	Peers     map[string]Mark `json:"peers"`
-	Sum       uint32          `json:"crc32"` // of the JSON in which it is zero
+	// Unheard are the peers that have not spoken since before a vote; see NoteVote.
+	Unheard []string `json:"unheard,omitempty"`
+	Sum     uint32   `json:"crc32"` // of the JSON in which it is zero
 }
 
 func (s state) encode() []byte {
@@ -77,7 +83,7 @@ func decode(stored []byte) (s state) {
 	return s
 }
 
-// HasForgotten reports whether the node with these stored bytes would start at the level Forgot.
+// HasForgotten reports whether the node with these stored bytes knows that it has lost something.
 func HasForgotten(stored []byte) bool { return decode(stored).Forgot != "" }
 
 // Witness keeps the past of one node and the marks of its peers. Any goroutine may use it.
@@ -88,26 +94,26 @@ type Witness struct {
 	saving sync.Mutex // held while the state is saved, and taken before mu
 
 	mu    sync.Mutex
-	state state // guarded by mu, as all below
-	voted bool  // see NoteVote
-	moved bool  // the mark of a peer has changed since the last save
-	fresh bool  // something has changed since the last save that should not wait
+	state state           // guarded by mu, as all below
+	heard map[string]bool // the peers that have spoken since this start
+	moved bool            // the mark of a peer has changed since the last save
+	fresh bool            // something has changed since the last save that should not wait
 }
 
 // Start counts a start of the node, and saves that. Stored bytes that are missing or damaged count as a crash.
 func Start(cfg Config) (*Witness, error) {
-	w := &Witness{cfg: cfg, state: decode(cfg.Stored)}
+	w := &Witness{cfg: cfg, state: decode(cfg.Stored), heard: map[string]bool{}}
 	s, cluster := &w.state, cfg.Cluster()
 	if cluster == "" || s.Cluster != "" && s.Cluster != cluster { // an operator has recovered the node, and chosen its logs
-		s.Stopped, s.Forgot, s.MaybeLost = true, "", ""
+		s.Stopped, s.Forgot, s.MaybeLost, s.Unheard = true, "", "", nil
 	}
 	switch {
 	case s.Forgot != "":
-		w.doubt.Store(&Doubt{Forgot})
+		w.doubt.Store(&Doubt{Cause: Forgot})
 	case !s.Stopped:
-		w.doubt.Store(&Doubt{Crashed})
+		w.doubt.Store(&Doubt{Cause: Crashed})
 	default:
-		w.doubt.Store(&Doubt{Stopped})
+		w.doubt.Store(&Doubt{Cause: Stopped})
 	}
 	var run [8]byte
 	_, _ = rand.Read(run[:]) // never fails
@@ -142,69 +148,74 @@ func (w *Witness) Tell(peer string) Message {
 
 // Hear takes the message of a peer. It waits for the disk only if the message shows that this node has forgotten something.
 func (w *Witness) Hear(peer string, m Message) {
+	synced := w.cfg.Synced()
 	w.mu.Lock()
 	s := &w.state
 	if old := s.Peers[peer]; m.Own.Start != 0 && m.Own != old {
 		s.Peers[peer], w.moved, w.fresh = m.Own, true, w.fresh || m.Own.Run != old.Run
 	}
-	why := s.admit(m.Yours)
+	late := slices.Contains(s.Unheard, peer)
+	s.Unheard, w.heard[peer] = slices.DeleteFunc(s.Unheard, func(p string) bool { return p == peer }), true
+	why, running := s.admit(m.Yours, synced)
 	if why == "" {
 		w.mu.Unlock()
 		return
 	}
-	w.noteForgotAndUnlock(fmt.Sprintf("node %.8s remembers %s", peer, why))
+	w.noteForgotAndUnlock(fmt.Sprintf("node %.8s remembers %s", peer, why), running)
+	if late {
+		w.NoteMaybeLost("it voted before it learned that it had lost the end of its log")
+	}
 }
 
 // admit returns why a mark is not in the past of this node, or "" if it is. It then adds the mark to the past, so
-// that the peer's next message is no new finding.
-func (s *state) admit(m Mark) (why string) {
+// that the peer's next message is no new finding. running reports that the mark is of the present start.
+func (s *state) admit(m Mark, synced logpos.Position) (why string, running bool) {
 	now := &s.Past[len(s.Past)-1]
-	if m.Start < s.Past[0].Start || m.Run == now.Run {
-		return ""
-	}
 	i := slices.IndexFunc(s.Past, func(p Mark) bool { return p.Run == m.Run })
 	switch {
+	case m.Start < s.Past[0].Start:
 	case i < 0:
 		now.Start = max(now.Start, m.Start+1) // so that the lost starts are older than this one, for all peers
 		s.Past = slices.Insert(s.Past, len(s.Past)-1, m)
-		return "a start of which this directory knows nothing"
-	case !s.Past[i].Synced.Covers(m.Synced):
+		return "a start of which this directory knows nothing", false
+	case !s.Past[i].Synced.Covers(m.Synced) && (m.Run != now.Run || !synced.Covers(m.Synced)):
 		s.Past[i].Synced = m.Synced
-		return "a longer log than this directory has"
+		return "a longer log than this directory has", m.Run == now.Run
 	}
-	return ""
+	return "", false
 }
 
 // NoteForgot records that the node has lost something, and how it knows.
 func (w *Witness) NoteForgot(why string) {
 	w.mu.Lock()
-	w.noteForgotAndUnlock(why)
+	w.noteForgotAndUnlock(why, false)
 }
 
 // noteForgotAndUnlock raises the doubt before it releases mu, so that nobody finds a mark admitted without it.
-func (w *Witness) noteForgotAndUnlock(why string) {
-	known, voted := w.state.Forgot != "", w.voted
-	if !known {
-		w.state.Forgot, w.voted = why, false
-		w.doubt.Store(&Doubt{Forgot})
+func (w *Witness) noteForgotAndUnlock(why string, running bool) {
+	news := w.state.Forgot == "" || running
+	if news {
+		w.state.Forgot = why
+		w.doubt.Store(&Doubt{Forgot, running})
 	}
 	w.mu.Unlock()
-	if known {
-		return
+	if news {
+		w.cfg.Logger.Warn("this node has lost the end of its log", "evidence", why)
+		w.saveOrLog()
 	}
-	w.cfg.Logger.Warn("this node has lost the end of its log", "evidence", why)
-	if voted {
-		w.NoteMaybeLost("it voted before it learned that it had lost the end of its log")
-	}
-	w.saveOrLog()
 }
 
 // NoteVote records that a replica has taken part in an election, although no leader had confirmed its log and
-// it had not compared the logs of all voters. If the node turns out to have forgotten, that election may have lost writes.
+// it had not compared the logs of all voters. If a peer that has yet to speak shows that the node has
+// forgotten something, that election may have lost writes.
 func (w *Witness) NoteVote() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.voted = true
+	for peer := range w.state.Peers {
+		if !w.heard[peer] && !slices.Contains(w.state.Unheard, peer) {
+			w.state.Unheard, w.fresh = append(w.state.Unheard, peer), true
+		}
+	}
 }
 
 // NoteMaybeLost records why acknowledged writes may be gone. Only the first reason is kept.
@@ -227,12 +238,12 @@ func (w *Witness) Confirm(d *Doubt) {
 	ended := w.doubt.CompareAndSwap(d, nil)
 	if ended {
 		w.state.Forgot = ""
-		if !w.voted { // whatever earlier starts have lost, the logs are whole again, and no harm was done
+		if len(w.state.Unheard) == 0 { // whatever earlier starts have lost, the logs are whole again, and no harm was done
 			w.state.Past = w.state.Past[len(w.state.Past)-1:]
 		}
 	}
 	w.mu.Unlock()
-	if ended && d.Level == Forgot {
+	if ended && d.Cause == Forgot {
 		w.cfg.Logger.Info("leaders have brought all replicas of this node up to date")
 		w.saveOrLog()
 	}
@@ -243,6 +254,7 @@ func (w *Witness) Confirm(d *Doubt) {
 func (w *Witness) Flush(all bool, gone func(peer string) bool) {
 	w.mu.Lock()
 	maps.DeleteFunc(w.state.Peers, func(peer string, _ Mark) bool { return gone(peer) })
+	w.state.Unheard = slices.DeleteFunc(w.state.Unheard, gone)
 	due := w.fresh || all && w.moved
 	w.mu.Unlock()
 	if due {
@@ -254,7 +266,7 @@ func (w *Witness) Flush(all bool, gone func(peer string) bool) {
 func (w *Witness) Stop() {
 	d := w.Doubt()
 	w.mu.Lock()
-	w.state.Stopped, w.state.MaybeLost = d == nil || d.Level == Stopped, ""
+	w.state.Stopped, w.state.MaybeLost = d == nil || d.Cause == Stopped, ""
 	w.mu.Unlock()
 	w.saveOrLog()
 }

@@ -48,7 +48,7 @@ func TestFindings(t *testing.T) {
 	// Node b has been stopped at 10, which is copied, and has then run up to 20 beside node a.
 	for name, tc := range map[string]struct {
 		then func(t *testing.T, w *Witness, d *disk, copied disk)
-		want Level
+		want Cause
 	}{
 		"a crash":                        {func(*testing.T, *Witness, *disk, disk) {}, Crashed},
 		"an orderly stop":                {func(_ *testing.T, w *Witness, _ *disk, _ disk) { w.Stop() }, Stopped},
@@ -80,18 +80,18 @@ func TestFindings(t *testing.T) {
 			tc.then(t, b, db, copied)
 			b = db.start(t)
 			meet(t, a, b)
-			if got := b.Doubt().Level; got != tc.want || a.Doubt().Level == Forgot {
-				t.Fatalf("b is at level %d, want %d; a says %+v", got, tc.want, a.Report())
+			if got := b.Doubt().Cause; got != tc.want || a.Doubt().Cause == Forgot {
+				t.Fatalf("b has the cause %d, want %d; a says %+v", got, tc.want, a.Report())
 			}
 			if tc.want != Forgot {
 				return
 			}
 			b.Stop()
-			if b = db.start(t); b.Doubt().Level != Forgot || b.Report().Forgot == "" || b.Report().MaybeLost != "" {
+			if b = db.start(t); b.Doubt().Cause != Forgot || b.Report().Forgot == "" || b.Report().MaybeLost != "" {
 				t.Fatalf("after a restart: %+v", b.Report())
 			}
 			b.Confirm(b.Doubt())
-			if meet(t, a, b); b.Doubt() != nil || db.start(t).Doubt().Level != Crashed {
+			if meet(t, a, b); b.Doubt() != nil || db.start(t).Doubt().Cause != Crashed {
 				t.Errorf("after the confirmation: %+v", b.Report())
 			}
 		})
@@ -100,24 +100,29 @@ func TestFindings(t *testing.T) {
 
 // A witness that comes after leaders have confirmed the logs matters only if the node has voted before that.
 func TestLateWitness(t *testing.T) {
-	for _, voted := range []bool{false, true} {
+	for _, tc := range []struct{ voted, restarted bool }{{false, false}, {true, false}, {true, true}} {
 		da, db := &disk{cluster: "c"}, &disk{cluster: "c", synced: 20}
-		a := da.start(t)
-		meet(t, a, db.start(t))
+		a, b := da.start(t), db.start(t)
+		meet(t, a, b)
+		b.Stop()
 		db.synced = 10
-		b := db.start(t)
-		if voted {
+		if b = db.start(t); tc.voted {
 			b.NoteVote()
+		}
+		if tc.restarted {
+			b.Confirm(b.Doubt())
+			b.Stop()
+			b = db.start(t)
 		}
 		first := b.Doubt()
 		b.Confirm(first)
 		meet(t, a, b)
 		b.Confirm(first)
-		if r := b.Report(); r.MaybeLost != "" != voted || r.Forgot != "" != voted {
-			t.Errorf("voted %v: %+v", voted, r)
+		if r := b.Report(); r.MaybeLost != "" != tc.voted || r.Forgot != "" != tc.voted {
+			t.Errorf("%+v: %+v", tc, r)
 		}
-		if r := db.start(t).Report(); r.MaybeLost != "" != voted {
-			t.Errorf("voted %v, after a crash: %+v", voted, r)
+		if r := db.start(t).Report(); r.MaybeLost != "" != tc.voted {
+			t.Errorf("%+v, after a crash: %+v", tc, r)
 		}
 		if db.start(t).Stop(); db.start(t).Report().MaybeLost != "" {
 			t.Error("the report outlives an orderly stop")
@@ -125,10 +130,27 @@ func TestLateWitness(t *testing.T) {
 	}
 }
 
+// A virtual machine may be rolled back together with its memory.
+func TestRunningNodeGoesBack(t *testing.T) {
+	da, db := &disk{}, &disk{synced: 20}
+	a, b := da.start(t), db.start(t)
+	b.Confirm(b.Doubt())
+	meet(t, a, b)
+	if meet(t, a, b); b.Doubt() != nil {
+		t.Fatalf("without a rollback: %+v", b.Report())
+	}
+	db.synced = 10
+	b.Hear("a", a.Tell("b"))
+	d := b.Doubt()
+	if b.Hear("a", a.Tell("b")); d == nil || *d != (Doubt{Forgot, true}) || b.Doubt() != d {
+		t.Fatalf("%+v, and then %+v", d, b.Doubt())
+	}
+}
+
 func TestRecoveryEndsTheDoubt(t *testing.T) {
 	d := &disk{cluster: "old"}
 	d.start(t).NoteForgot("a cut")
-	if d.cluster = "new"; d.start(t).Doubt().Level != Stopped {
+	if d.cluster = "new"; d.start(t).Doubt().Cause != Stopped {
 		t.Error("a recovered node waits for the voters of its old cluster")
 	}
 }

@@ -108,6 +108,27 @@ func recoverAlone(t *testing.T, dir string) error {
 	return offline.ApplyRecovery(dir, plan, slog.New(slog.DiscardHandler))
 }
 
+// The log of an heir begins with two writes. A kill between them is no loss, neither for doctor nor for a start.
+func TestCutBeginningOfHeir(t *testing.T) {
+	t.Parallel()
+	whole := filepath.Join(t.TempDir(), "data")
+	withNode(t, whole, func(c *redis.Client) { do(t, c, "SET", "b", "left") })
+	dir := edited(t, whole, func(cfg shard.Config) error { return errors.Join(shard.ForceEnd(cfg, cutAt, 2), splitInMap(cfg, 2)) })
+	log, err := raftlog.Open(filepath.Join(dir, datadir.RaftlogDir), raftlog.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(log.Store(2).SetUint64([]byte("CurrentTerm"), 1), log.Close()); err != nil {
+		t.Fatal(err)
+	}
+	wantSound(t, dir)
+	withNode(t, dir, func(c *redis.Client) {
+		if got := do(t, c, "GET", "b"); got != "left" {
+			t.Errorf("after the start: %s", got)
+		}
+	})
+}
+
 // TestCutSplit stops a split at each step of the map and of the replica. The directory is sound, and a recovery keeps its data.
 func TestCutSplit(t *testing.T) {
 	whole := filepath.Join(t.TempDir(), "data")

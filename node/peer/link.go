@@ -37,6 +37,8 @@ type link struct {
 	clock  atomic.Pointer[clockReading] // nil until a ping was answered
 	leftAt atomic.Pointer[time.Time]    // when the node announced its stop; nil if it has connected since
 	probes prober
+	// connects counts the connections. It rises before a frame of a new one is read.
+	connects atomic.Uint64
 
 	mu      sync.Mutex
 	seeking bool          // seek is running
@@ -118,7 +120,7 @@ func (l *link) attach(c *conn) {
 	if c.peer.address != "" {
 		l.hint = c.peer.address
 	}
-	l.stats.Connects++
+	l.connects.Add(1)
 	l.stats.LastError = ""
 	l.kick.Send()
 	close(l.up)
@@ -287,7 +289,7 @@ func (p *Peers) Stats() []LinkStats {
 		s := l.stats
 		c := l.conn.Load()
 		l.mu.Unlock()
-		s.ProbeFrames = l.probes.frames.Load()
+		s.ProbeFrames, s.Connects = l.probes.frames.Load(), l.connects.Load()
 		if c != nil {
 			s.Connected, s.LastError = true, ""
 			s.Since = c.since

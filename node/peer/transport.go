@@ -199,6 +199,9 @@ func (t *Transport) Reach(id raft.ServerID, d time.Duration) bool {
 	return l.await(ctx) || t.ctx.Err() != nil
 }
 
+// Connections returns how often a node has been connected.
+func (t *Transport) Connections(id raft.ServerID) uint64 { return t.p.link(string(id)).connects.Load() }
+
 // Absent reports whether an RPC failed because the other node answered that it has no
 // replica of the shard, or is closing or opening it at the moment.
 func (t *Transport) Absent(err error) bool { return errors.Is(err, ErrNoReplica) }
