@@ -3,7 +3,6 @@ package fault
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,7 +20,7 @@ const forgotLine = "this node has lost the end of its log"
 
 const (
 	awayPoll = 50 * time.Millisecond
-	// mendedAfter is how long a cluster has to stay healthy until a node counts as mended. One status is
+	// mendedAfter is the time after which a cluster has to be healthy again until a node counts as mended. Once is
 	// not enough, because the node may not have learned of its loss yet.
 	mendedAfter = 1500 * time.Millisecond
 )
@@ -149,30 +148,40 @@ func (w *World) mend(what string) error {
 	return w.revive([]int{f.node})
 }
 
-// awaitMended waits until the cluster has been healthy for mendedAfter, has reported a conflict, or has had no other
-// problem than a possible loss for that time. It returns the texts of these reports by their codes, at the latest after healthyWithin.
+// awaitMended waits twice, mendedAfter apart, until each node reports no other problem than a possible loss. A conflict
+// ends the wait, and so does healthyWithin. It returns the texts of the reported losses and conflicts by their codes.
 func (w *World) awaitMended() map[string]string {
 	reports := map[string]string{}
-	began := time.Now()
-	for calm := began; ; time.Sleep(memberPoll) {
+	deadline := time.Now().Add(healthyWithin)
+	for _, rest := range []time.Duration{0, mendedAfter} {
+		time.Sleep(rest)
 		for _, n := range w.Cluster.Nodes {
-			st, _ := w.Cluster.Status(n) // without an answer it has no shards
-			others := slices.DeleteFunc(st.Problems, func(p admin.Problem) bool {
-				reported := p.Code == admin.ReplicaConflict.Code || p.Code == admin.WritesMaybeLost.Code
-				if reported {
-					reports[p.Code] = p.Text
+			for {
+				st, _ := w.Cluster.Status(n) // without an answer it has no shards
+				if noteReports(st, reports) {
+					break
 				}
-				return reported
-			})
-			if len(st.Shards) == 0 || !admin.Problems(others).Healthy() {
-				calm = time.Now()
+				if reports[admin.ReplicaConflict.Code] != "" || time.Now().After(deadline) {
+					return reports
+				}
+				time.Sleep(memberPoll)
 			}
 		}
-		mended, late := time.Since(calm) >= mendedAfter, time.Since(began) > healthyWithin
-		if mended || late || reports[admin.ReplicaConflict.Code] != "" {
-			return reports
+	}
+	return reports
+}
+
+// noteReports adds the losses and conflicts of a status to reports. It reports whether the cluster is healthy otherwise.
+func noteReports(st admin.Status, reports map[string]string) bool {
+	var others admin.Problems
+	for _, p := range st.Problems {
+		if p.Code == admin.ReplicaConflict.Code || p.Code == admin.WritesMaybeLost.Code {
+			reports[p.Code] = p.Text
+		} else {
+			others = append(others, p)
 		}
 	}
+	return len(st.Shards) > 0 && others.Healthy()
 }
 
 // Renew replaces the cluster by an empty one on the same hosts, whose nodes do not run yet.
