@@ -20,9 +20,6 @@ import (
 // maxProblems is the most problems that one check lists. Further problems are counted.
 const maxProblems = 20
 
-// lostEnd begins the problem of a log that is intact, but lacks records that it had synced.
-const lostEnd = "the log has lost its end, which a start gets back only if the shards have other voters: "
-
 // Checkup is the result of Diagnose.
 type Checkup struct {
 	Dir       string         `json:"dir"`
@@ -207,9 +204,6 @@ func (d *doctor) logs(c *CheckResult) error {
 	case !d.lossIsFine:
 		c.problem("%v; if its shards have other voters, start the node, and they mend it", err)
 	}
-	if err := d.o.log.Lost(); err != nil {
-		c.problem("%s%v", lostEnd, err)
-	}
 	parts, err := d.o.log.Check(func(id uint32, text string) { c.problem("shard %d: %s", id, text) },
 		func(n int) { d.report("raft logs", n) })
 	var records uint64
@@ -292,8 +286,15 @@ func checkPair(key, value []byte, slots map[uint16]bool) error {
 // replicas compares the log, the marker and the state of each replica.
 func (d *doctor) replicas(c *CheckResult) error {
 	c.Detail = fmt.Sprintf("%d replicas: log, marker and state", len(d.parts))
+	var heirs []*placement.Shard
+	if d.m != nil {
+		heirs, _ = d.o.unbegun(d.m, d.parts) // the check of the state has reported an error
+	}
 	for i := range d.parts {
 		p := &d.parts[i]
+		if slices.ContainsFunc(heirs, func(s *placement.Shard) bool { return s.ID == p.Shard }) {
+			continue // it has only its term; the next start writes its marker
+		}
 		if isGone(d.m, p.Shard) || d.o.retiring(p.Shard) {
 			continue // the next start removes it
 		}

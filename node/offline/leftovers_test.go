@@ -32,7 +32,7 @@ import (
 const cutAt = 8192
 
 // edited returns a copy of the directory from, in which edit has changed shard 1 or the map.
-func edited(t *testing.T, from string, edit func(cfg shard.Config) error) string {
+func edited(t *testing.T, from string, edit func(cfg shard.Config, log *raftlog.DB) error) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := os.CopyFS(dir, os.DirFS(from)); err != nil {
@@ -48,7 +48,7 @@ func edited(t *testing.T, from string, edit func(cfg shard.Config) error) string
 	err = edit(shard.Config{
 		ID: 1, NodeID: id.NodeID, LastSlot: last, Machine: stream.NewState(0, last), Log: log.Store(1), State: state.DB,
 		StagingDir: filepath.Join(dir, datadir.StagingDir), FS: vfs.Default, Level: func() uint8 { return id.Format },
-	})
+	}, log)
 	if err := errors.Join(err, state.Flush(), state.Close(), log.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestCutBeginningOfHeir(t *testing.T) {
 	t.Parallel()
 	whole := filepath.Join(t.TempDir(), "data")
 	withNode(t, whole, func(c *redis.Client) { do(t, c, "SET", "b", "left") })
-	dir := edited(t, whole, func(cfg shard.Config) error { return errors.Join(shard.ForceEnd(cfg, cutAt, 2), splitInMap(cfg, 2)) })
+	dir := edited(t, whole, func(cfg shard.Config, _ *raftlog.DB) error { return errors.Join(shard.ForceEnd(cfg, cutAt, 2), splitInMap(cfg, 2)) })
 	log, err := raftlog.Open(filepath.Join(dir, datadir.RaftlogDir), raftlog.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -150,18 +150,25 @@ func TestCutSplit(t *testing.T) {
 	for name, tc := range map[string]struct {
 		steps   int
 		replica func(shard.Config) error
+		termed  bool // heir 2 has written its term, but not its marker
 		lost    bool
 	}{
-		"only the replica has ended":       {1, followed, false},
-		"only the map has the end":         {2, running, false},
-		"the heirs have no logs":           {2, ended, false},
-		"the parent is gone from the map":  {3, ended, false},
-		"the parent is gone from the disk": {3, discarded, false},
-		"the parent had left this node":    {3, running, true},
+		"only the replica has ended":       {steps: 1, replica: followed},
+		"only the map has the end":         {steps: 2, replica: running},
+		"the heirs have no logs":           {steps: 2, replica: ended},
+		"an heir has only its term":        {steps: 2, replica: ended, termed: true},
+		"the parent is gone from the map":  {steps: 3, replica: ended},
+		"the parent is gone from the disk": {steps: 3, replica: discarded},
+		"the parent had left this node":    {steps: 3, replica: running, lost: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir := edited(t, whole, func(cfg shard.Config) error { return errors.Join(tc.replica(cfg), splitInMap(cfg, tc.steps)) })
+			dir := edited(t, whole, func(cfg shard.Config, log *raftlog.DB) (err error) {
+				if tc.termed {
+					err = log.Store(2).SetUint64([]byte("CurrentTerm"), 1)
+				}
+				return errors.Join(err, tc.replica(cfg), splitInMap(cfg, tc.steps))
+			})
 			wantSound(t, dir)
 			err := recoverAlone(t, dir)
 			if tc.lost && errors.Is(err, offline.ErrPlan) {
@@ -182,7 +189,7 @@ func TestCutSplit(t *testing.T) {
 
 // TestCutRemoval stops the removal of a replica after its state is gone. That is sound only with the mark, and no recovery goes on from it.
 func TestCutRemoval(t *testing.T) {
-	dir := edited(t, stopped(t), func(cfg shard.Config) error {
+	dir := edited(t, stopped(t), func(cfg shard.Config, _ *raftlog.DB) error {
 		lo, hi := kv.SlotBounds(cfg.FirstSlot, cfg.LastSlot)
 		return errors.Join(shard.Force(cfg, nil), cfg.State.Excise(context.Background(), pebble.KeyRange{Start: lo, End: hi}))
 	})
@@ -221,7 +228,7 @@ func TestCutBeginning(t *testing.T) {
 // TestConflictIsShown checks that doctor names a conflict without calling it damage.
 func TestConflictIsShown(t *testing.T) {
 	const text = "it has the records 23 to 106"
-	dir := edited(t, stopped(t), func(cfg shard.Config) error { return cfg.Log.Set([]byte("Conflict"), []byte(text)) })
+	dir := edited(t, stopped(t), func(cfg shard.Config, _ *raftlog.DB) error { return cfg.Log.Set([]byte("Conflict"), []byte(text)) })
 	if up, err := offline.Diagnose(dir, nil); err != nil || !up.Healthy || !strings.Contains(fmt.Sprint(up.Checks), text) {
 		t.Errorf("%+v, %v", up.Checks, err)
 	}
@@ -240,7 +247,7 @@ func TestCutLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if up, err := offline.Diagnose(dir, nil); err != nil || up.Healthy || !strings.Contains(fmt.Sprint(up.Checks), "lost its end") {
+	if up, err := offline.Diagnose(dir, nil); err != nil || up.Healthy || !strings.Contains(fmt.Sprint(up.Checks), "they mend it") {
 		t.Errorf("%+v, %v", up.Checks, err)
 	}
 }

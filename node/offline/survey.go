@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"millrace/internal/datadir"
 	"millrace/internal/witness"
@@ -58,10 +57,9 @@ func MakeSurvey(dir string) (s Survey, err error) {
 		return s, fmt.Errorf("%w: %s belongs to a node that was in no cluster", ErrPlan, dir)
 	}
 	for _, c := range up.Checks {
-		// A log that has lost its end may still be the best that is left.
-		if i := slices.IndexFunc(c.Problems, func(p string) bool { return !strings.HasPrefix(p, lostEnd) }); i >= 0 {
+		if len(c.Problems) > 0 {
 			// It is not always known which replica is damaged, so no replica is offered.
-			return s, datadir.Corrupt(fmt.Errorf("%s: %s: see millrace doctor", dir, c.Problems[i]))
+			return s, datadir.Corrupt(fmt.Errorf("%s: %s: see millrace doctor", dir, c.Problems[0]))
 		}
 	}
 	o, err := openStopped(dir)

@@ -338,16 +338,14 @@ func checkReplica(t *testing.T, l *Ledger, where string, n *Node, streams []stri
 	defer cl.Close()
 	conn := cl.Conn()
 	defer conn.Close()
+	if err := conn.ReadOnly(ctx).Err(); err != nil {
+		t.Fatal(err)
+	}
 	for _, s := range streams {
-		// Read a linearizable length first, and wait until the local replica has reached it.
-		if err := conn.Do(ctx, "READWRITE").Err(); err != nil {
-			t.Fatal(err)
-		}
-		want, err := conn.XLen(ctx, s).Result()
+		// Read a linearizable length first, and wait until the local replica has reached it. That takes another
+		// connection, because conn would go on with the leader.
+		want, err := cl.XLen(ctx, s).Result()
 		if err != nil {
-			t.Fatal(err)
-		}
-		if err := conn.ReadOnly(ctx).Err(); err != nil {
 			t.Fatal(err)
 		}
 		for deadline := time.Now().Add(drainTimeout); ; time.Sleep(poll) {
