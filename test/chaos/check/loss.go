@@ -17,6 +17,9 @@ type Forgetting struct {
 	// Witnessed says that the node was told of its loss before that time was over, or that a node
 	// which could tell it was up.
 	Witnessed bool
+	// LeaderIntact says that the intact copy is on a leader that has not crashed. It knows that its
+	// records are committed, so it has to keep them, and only a conflict is a report.
+	LeaderIntact bool
 	// Conflict and MaybeLost say that a status had the problem of that name.
 	Conflict, MaybeLost bool
 }
@@ -47,7 +50,8 @@ func explainedByLoss(invariant string) bool {
 // Judge reports whether the cluster has reported a loss within the limit in the round what. Then the doubt
 // goes on until Trust. Otherwise the violations that were held back count, and so does a conflict.
 func (p *Problems) Judge(f Forgetting, what string) (accepted bool) {
-	if f.WithinLimit() && (f.Conflict || f.MaybeLost) {
+	reported := f.Conflict || f.MaybeLost && !f.LeaderIntact
+	if f.WithinLimit() && reported {
 		return true
 	}
 	held, n := p.Trust()

@@ -17,6 +17,7 @@ func TestLoss(t *testing.T) {
 	}{
 		{"a conflict within the limit", Forgetting{Away: long, Conflict: true}, true, []string{"L4"}},
 		{"a warning within the limit", Forgetting{Away: long, MaybeLost: true}, true, []string{"L4"}},
+		{"an intact leader gives its records up", Forgetting{Away: long, LeaderIntact: true, MaybeLost: true}, false, []string{"L4", "S1"}},
 		{"silent within the limit", Forgetting{Away: long}, false, []string{"L4", "S1"}},
 		{"all nodes up", Forgetting{Conflict: true}, false, []string{"F10", "L4", "S1"}},
 		{"back within the wait", Forgetting{Away: short, Conflict: true}, false, []string{"F10", "L4", "S1"}},

@@ -136,7 +136,7 @@ func intactAway(w *World, rng *rand.Rand) (inject, error) {
 			return nil, err
 		}
 		f.what = fmt.Sprintf("node %d loses what only it and node %d have of shard %d, and that node is paused", i+1, s.leader+1, s.id)
-		f.mayRefuse = true
+		f.mayRefuse, f.verdict.LeaderIntact = true, true
 		hurt := w.startForgetful(f, others, rng)
 		start := hurt.heal
 		hurt.heal = func() error {

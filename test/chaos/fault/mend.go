@@ -141,8 +141,8 @@ func (w *World) mend(what string) error {
 		return nil
 	}
 	// The checks of the clients go on, and show whether something is lost. A restart ends the report.
-	w.Logf("outside the limit, the cluster reports: %s", said)
-	w.Count("reports of a possible loss outside the limit", 1)
+	w.Logf("the checks go on, although the cluster reports: %s", said)
+	w.Count("reports of a possible loss that excused nothing", 1)
 	w.Disturbed.begin(f.node)
 	w.stopInOrder(f.node)
 	return w.revive([]int{f.node})
