@@ -119,19 +119,13 @@ func (sh *shared) keepOut(c error) {
 	sh.haltShard(c)
 }
 
-// storedConflict returns the conflict that has halted a replica before, or "".
-func storedConflict(log LogStore) (conflict, error) {
+// ConflictOf is Shard.Conflict for a replica that does not run.
+func ConflictOf(log LogStore) (string, error) {
 	text, err := log.Get(conflictKey)
 	if errors.Is(err, raftlog.ErrNotFound) {
 		return "", nil
 	}
-	return conflict(text), err
-}
-
-// InConflict reports whether a replica that does not run has halted because of a conflict.
-func InConflict(log LogStore) (bool, error) {
-	c, err := storedConflict(log)
-	return c != "", err
+	return string(text), err
 }
 
 // Conflict names the committed records that the replica has kept against a leader, and because of which it has

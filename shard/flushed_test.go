@@ -138,7 +138,7 @@ func TestStaleReadsAfterCrash(t *testing.T) {
 // TestReached ends the wait of stale reads at the end of the old log, or at a record that has replaced it.
 func TestReached(t *testing.T) {
 	for at, want := range map[format.Position]bool{{Index: 99, Term: 3}: false, {Index: 100, Term: 3}: true, {Index: 92, Term: 4}: true} {
-		sh := new(shared)
+		sh := &shared{epochs: new(epochs)}
 		sh.replayTo.Store(&format.Position{Index: 100, Term: 3})
 		if sh.reached(at); (sh.replayTo.Load() == nil) != want {
 			t.Errorf("%+v: want %v", at, want)

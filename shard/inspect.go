@@ -119,12 +119,6 @@ func EndOf(config Config) (*End, error) {
 	return newStillReplica(&cfg).applier.loadEnd(at)
 }
 
-// ConflictOf is Shard.Conflict for a replica that does not run.
-func ConflictOf(log LogStore) (string, error) {
-	c, err := storedConflict(log)
-	return string(c), err
-}
-
 // Inspect returns why a replica that does not run would not open, or nil: it looks for
 // gaps between the state, the marker, the staged files and the log. It changes nothing.
 // Of cfg it uses the fields that Destroy uses.

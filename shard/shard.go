@@ -50,11 +50,11 @@ func Open(config Config) (*Shard, error) {
 	if s.ownFlusher = cfg.Flusher == nil; s.ownFlusher {
 		cfg.Flusher = disk.NewFlusher(cfg.State)
 	}
-	switch c, err := storedConflict(cfg.Log); {
+	switch c, err := ConflictOf(cfg.Log); {
 	case err != nil:
 		return nil, fmt.Errorf("shard %d: %w", cfg.ID, err)
 	case c != "":
-		s.keepOut(c)
+		s.keepOut(conflict(c))
 	}
 	inst, err := s.supervisor.start()
 	if err != nil {

@@ -153,9 +153,11 @@ func (o *stoppedNode) surveyReplica(m *placement.Map, p *raftlog.Part) (r Survey
 		r.Problem = "it is being removed"
 		return r, nil
 	}
-	if r.NoVote, err = shard.InConflict(cfg.Log); err != nil {
+	conflict, err := shard.ConflictOf(cfg.Log)
+	if err != nil {
 		return r, err
 	}
+	r.NoVote = conflict != ""
 	end, err := shard.EndOf(cfg)
 	if err != nil {
 		return r, err
