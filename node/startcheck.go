@@ -181,7 +181,9 @@ func (c *startCheck) checkReplica(id uint32) error {
 	slot, known := firstSlot(c.m, id)
 	if !known {
 		// The map reaches the disk no later than the state of a shard that it has added.
-		if added := c.m == nil || id >= c.m.NextID(); added && flushed {
+		// But a recovery may have kept the map of another survivor. This node then gets it by a snapshot.
+		metaFirst, _ := c.log.Store(placement.MetaShard).FirstIndex()
+		if added := c.m == nil && metaFirst == 1 || c.m != nil && id >= c.m.NextID(); added && flushed {
 			return fmt.Errorf("%w: its cluster map does not have the shard yet, %v", shard.ErrStateBehind, marker)
 		}
 		return nil

@@ -202,7 +202,7 @@ func (d *doctor) logs(c *CheckResult) error {
 	case !errors.Is(err, d.o.log.Lost()):
 		c.problem("%v", err) // go on, because the rest may be readable
 	case !d.lossIsFine:
-		c.problem("%v; if its shards have other voters, start the node, and they mend it", err)
+		c.problem("%v; start the node: other voters mend it, and an only voter says how to go on", err)
 	}
 	parts, err := d.o.log.Check(func(id uint32, text string) { c.problem("shard %d: %s", id, text) },
 		func(n int) { d.report("raft logs", n) })
@@ -298,7 +298,7 @@ func (d *doctor) replicas(c *CheckResult) error {
 		if isGone(d.m, p.Shard) || d.o.retiring(p.Shard) {
 			continue // the next start removes it
 		}
-		if d.noMap && p.Shard != placement.MetaShard {
+		if (d.noMap || d.awaitsMap()) && p.Shard != placement.MetaShard {
 			continue // its slots are not known
 		}
 		cfg, err := d.o.replica(d.m, p.Shard, nil)
@@ -331,6 +331,11 @@ func (d *doctor) replicas(c *CheckResult) error {
 		d.out.Replicas = append(d.out.Replicas, r)
 	}
 	return nil
+}
+
+// awaitsMap reports whether the node has yet to get the cluster map by a snapshot, as after a recovery that kept the map of another survivor.
+func (d *doctor) awaitsMap() bool {
+	return d.m == nil && slices.ContainsFunc(d.parts, func(p raftlog.Part) bool { return p.Shard == placement.MetaShard && p.First != 1 })
 }
 
 // placement compares the directory with this node's copy of the cluster map.

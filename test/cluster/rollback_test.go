@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/datadir"
 	"millrace/internal/witness"
+	"millrace/node/offline"
 )
 
 // forgotten is the number of acknowledged entries that a disk forgets in these tests.
@@ -100,6 +102,7 @@ func TestForgetfulNodeWaits(t *testing.T) {
 			if n := countOf(t, b, "acked"); n < forgotten {
 				t.Errorf("%d of %d entries are left", n, forgotten)
 			}
+			awaitProblem(t, cl, c, admin.LogMended, b.ID()[:8])
 			mustExec(t, 0, "verify", "--addr", a.Addr.Client)
 			cl.Kill(a) // b votes as usual again
 			addEach(t, c, "new", 1)
@@ -124,6 +127,7 @@ func TestRecoverWithForgetfulNode(t *testing.T) {
 			cl.Kill(b)
 			cutNewestSegment(t, b, "acked")
 			recoverFrom(t, b, c)
+			checkup(t, b)
 			cl.Restart(b)
 			cl.Restart(c)
 			if n := countOf(t, c, "kept"); n < forgotten || flushed && countOf(t, c, "acked") < forgotten/2 {
@@ -132,6 +136,39 @@ func TestRecoverWithForgetfulNode(t *testing.T) {
 			eventually(t, "b is confirmed", func() bool { return !hasProblem(cl, b, admin.LogLost.Code) })
 			addEach(t, b, "new", 1)
 		})
+	}
+}
+
+// A recovery keeps the cluster map of one survivor, and the data of another one, which starts without a map.
+func TestRecoverMapAndDataApart(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	cl := Start(t, Options{Shards: 1})
+	b, c := cl.Nodes[1], cl.Nodes[2]
+	addEach(t, b, "kept", forgotten)
+	for _, n := range cl.Nodes {
+		cl.Terminate(n)
+	}
+	var surveys []offline.Survey
+	for shard, n := range []*Node{c, b} {
+		s, err := offline.MakeSurvey(n.Dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Replicas = s.Replicas[shard : shard+1]
+		s.Replicas[0].NoVote = true
+		surveys = append(surveys, s)
+	}
+	plan, err := offline.PlanRecovery(surveys, false)
+	for _, n := range []*Node{b, c} {
+		if err := errors.Join(err, offline.ApplyRecovery(n.Dir, plan, slog.New(slog.DiscardHandler))); err != nil {
+			t.Fatal(err)
+		}
+		checkup(t, n)
+		cl.Restart(n)
+	}
+	if n := countOf(t, c, "kept"); n < forgotten {
+		t.Errorf("%d of %d entries are left", n, forgotten)
 	}
 }
 
