@@ -70,7 +70,7 @@ var (
 	ReplicaConflict = kind("replica-conflict", Critical, "A replica has committed records that its leader lacks, because the disks of other nodes have forgotten them. It has halted, and keeps its files.",
 		"keep the directory of that node, because it has the only copy of acknowledged writes; docs/how-to/recovery.md says how to get them out and go on")
 	WritesMaybeLost = kind("writes-maybe-lost", Critical, "A leader was elected by nodes that had lost the ends of their logs, so that the newest acknowledged writes may be gone.",
-		"docs/how-to/recovery.md says what to check; an orderly restart of the node ends this report")
+		"docs/how-to/recovery.md says what to check; restarting the node with SIGTERM ends this report")
 	NoLeader = kind("no-leader", Critical, "A shard has no leader, so that its commands are refused.",
 		"start the nodes that are down; a majority of each shard's replicas is enough, and everything goes on by itself. Only if their disks are lost: docs/how-to/recovery.md")
 	DiskFull = kind("disk-full", Critical, "A disk is nearly full. Its node leads nothing, and refuses commands that need room.",
@@ -84,7 +84,7 @@ var (
 	ReplicaDiffers = kind("replica-differs", Warning, "A replica has other data than its leader. millrace verify names the slots.",
 		"it is a bug or a broken disk: docs/how-to/recovery.md says what to do")
 	LogLost = kind("log-lost", Warning, "The disk of a node has forgotten synced writes, or its directory is an earlier copy. Its replicas vote only while all voters answer, until leaders have brought them up to date.",
-		"start all nodes that are down, and stop no other one; then find out why the disk forgot")
+		"start all nodes that are down, and stop or remove no other one: they may have the only copy of a write")
 	TierIdentityMissing = kind("tier-identity-missing", Warning, "A node lacks the identity with which another node has encrypted segments. If it leads their shard, reads of these entries answer TIERLOST.",
 		"add that identity to the --tier-identity-file of each node and restart them; keep all identities that were in use")
 	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",
@@ -99,6 +99,8 @@ var (
 		"it is finished by itself when all its shards have leaders; otherwise look for clocks that are more than four seconds apart")
 	MirrorStalled = kind("mirror-stalled", Warning, "A mirror has not caught up for half a minute, because its source is silent or a stream cannot be copied.",
 		"millrace mirror list names the cause. If the source is lost, run millrace mirror promote")
+	LogMended = kind("log-mended", Notice, "The disk of a node had forgotten synced writes, or its directory was an earlier copy. The node votes as usual again.",
+		"find out why the disk forgot; restarting the node with SIGTERM ends this report")
 	MirrorBehind = kind("mirror-behind", Notice, "A mirror is more than a minute behind its source, so that a promotion would lose the writes since.",
 		"resume it if it is paused; otherwise millrace mirror list shows whether it catches up")
 	MirrorOmits = kind("mirror-omits", Notice, "A stream belongs to those of a mirror, as their dead letters or by its {tag}, and is not copied.",

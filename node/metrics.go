@@ -68,7 +68,7 @@ func (x *exporter) nodeMetrics(s scrape) {
 	x.health.mapProblems(x.members.maps.Table(), x.health.nodeStatuses(x.members.maps.Table(), nil), &problems)
 	// A code that has an alert of its own has a series also while all is well.
 	counts := map[string]float64{admin.NotReady.Code: 0, admin.NoLeader.Code: 0, admin.TierUnreachable.Code: 0, admin.TierLost.Code: 0,
-		admin.LogLost.Code: 0, admin.WritesMaybeLost.Code: 0}
+		admin.LogLost.Code: 0, admin.LogMended.Code: 0, admin.WritesMaybeLost.Code: 0}
 	for _, p := range problems {
 		counts[p.Code]++
 	}

@@ -55,6 +55,7 @@ func TestRetireThinksAgain(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+	n.hosting.common.AskLog = nil // the leader exists only in the answers below
 	s := &placement.Shard{ID: 1, Last: placement.Slots - 1, Founders: []string{n.members.id}}
 	if err := n.hosting.open(s); err != nil {
 		t.Fatal(err)

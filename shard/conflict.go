@@ -116,7 +116,9 @@ func (sh *shared) keepOut(c error) {
 	if err := sh.cfg.Log.Set(conflictKey, []byte(c.Error())); err != nil {
 		sh.fatal(fmt.Errorf("shard %d: store the conflict: %w", sh.cfg.ID, err))
 	}
-	sh.haltShard(c)
+	sh.cfg.Logger.Error("the shard has halted on this node with writes that the others have forgotten; keep its directory", "shard", sh.cfg.ID, "error", c)
+	sh.haltErr.CompareAndSwap(nil, &c)
+	sh.orders.replaceSoon(causeHalt)
 }
 
 // ConflictOf is Shard.Conflict for a replica that does not run.

@@ -45,7 +45,7 @@ groups:
           summary: "{{ $labels.instance }} has voted with a log that had lost its end."
           runbook_url: docs/reference/problems.md#writes-maybe-lost
       - alert: MillraceLogLost
-        expr: millrace_problems{code="log-lost"} > 0
+        expr: millrace_problems{code=~"log-lost|log-mended"} > 0
         for: 0s
         labels: {severity: warning, code: log-lost}
         annotations:

@@ -25,6 +25,8 @@ type View struct {
 type Report struct {
 	// Forgot says how the node knows that it has forgotten something. It is empty once leaders have confirmed all its replicas.
 	Forgot string `json:"forgot,omitempty"`
+	// Mended takes the text of Forgot from then on. It is empty after an orderly stop.
+	Mended string `json:"mended,omitempty"`
 	// MaybeLost says why acknowledged writes may be gone. It is empty after an orderly stop.
 	MaybeLost string `json:"maybe_lost,omitempty"`
 	// Conflicts are the replicas that have halted because a leader lacks their committed records.

@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/json"
@@ -60,6 +61,7 @@ type state struct {
 	Past      []Mark          `json:"starts"`
 	Stopped   bool            `json:"stopped"` // in order, and without a doubt about the log
 	Forgot    string          `json:"forgot,omitempty"`
+	Mended    string          `json:"mended,omitempty"`
 	MaybeLost string          `json:"maybe_lost,omitempty"`
 	Peers     map[string]Mark `json:"peers"`
 	// Unheard are the peers that have not spoken since before a vote; see NoteVote.
@@ -132,7 +134,7 @@ func (w *Witness) Doubt() *Doubt { return w.doubt.Load() }
 func (w *Witness) Report() Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return Report{Forgot: w.state.Forgot, MaybeLost: w.state.MaybeLost}
+	return Report{Forgot: w.state.Forgot, Mended: w.state.Mended, MaybeLost: w.state.MaybeLost}
 }
 
 // Tell returns the message for a peer. Its first message on a connection must go without Own. Otherwise the peer
@@ -237,14 +239,14 @@ func (w *Witness) Confirm(d *Doubt) {
 	w.mu.Lock()
 	ended := w.doubt.CompareAndSwap(d, nil)
 	if ended {
-		w.state.Forgot = ""
+		w.state.Forgot, w.state.Mended = "", cmp.Or(w.state.Forgot, w.state.Mended)
 		if len(w.state.Unheard) == 0 { // whatever earlier starts have lost, the logs are whole again, and no harm was done
 			w.state.Past = w.state.Past[len(w.state.Past)-1:]
 		}
 	}
 	w.mu.Unlock()
 	if ended && d.Cause == Forgot {
-		w.cfg.Logger.Info("leaders have brought all replicas of this node up to date")
+		w.cfg.Logger.Info("the replicas of this node vote as usual again")
 		w.saveOrLog()
 	}
 }
@@ -266,7 +268,7 @@ func (w *Witness) Flush(all bool, gone func(peer string) bool) {
 func (w *Witness) Stop() {
 	d := w.Doubt()
 	w.mu.Lock()
-	w.state.Stopped, w.state.MaybeLost = d == nil || d.Cause == Stopped, ""
+	w.state.Stopped, w.state.Mended, w.state.MaybeLost = d == nil || d.Cause == Stopped, "", ""
 	w.mu.Unlock()
 	w.saveOrLog()
 }

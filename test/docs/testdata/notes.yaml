@@ -227,6 +227,8 @@ log:
     "From `millrace import`: `kind` names a thing that Millrace cannot take, and `example` its key. Further ones of this kind are only counted."
   "the link to the source is broken, and is tried again":
     "From `millrace import`: Redis does not answer. The import goes on while Redis still has the missed commands."
+  "the shard has halted on this node with writes that the others have forgotten; keep its directory":
+    "See [A replica conflicts with its leader](../how-to/recovery.md#a-replica-conflicts-with-its-leader)."
   "this node has lost the end of its log":
     "Its disk has forgotten synced writes, or its directory is an earlier copy. See [log-lost](problems.md#log-lost)."
   "acknowledged writes may be lost":
