@@ -147,7 +147,7 @@ func openCramped(t *testing.T, s *placement.Shard) (*Node, *crampedFS) {
 	if n.disks, err = openDisks(fs, c.DataDir, diskBudget{c.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.diskFull); err != nil {
 		t.Fatal(err)
 	}
-	n.hosting.disks = n.disks
+	n.hosting.disks, n.hosting.common.AskLog = n.disks, nil // the leader exists only in the answers below
 	t.Cleanup(func() {
 		fs.full.Store(false)
 		if err := n.close(); err != nil {
