@@ -113,7 +113,9 @@ func TestCutBeginningOfHeir(t *testing.T) {
 	t.Parallel()
 	whole := filepath.Join(t.TempDir(), "data")
 	withNode(t, whole, func(c *redis.Client) { do(t, c, "SET", "b", "left") })
-	dir := edited(t, whole, func(cfg shard.Config, _ *raftlog.DB) error { return errors.Join(shard.ForceEnd(cfg, cutAt, 2), splitInMap(cfg, 2)) })
+	dir := edited(t, whole, func(cfg shard.Config, _ *raftlog.DB) error {
+		return errors.Join(shard.ForceEnd(cfg, cutAt, 2), splitInMap(cfg, 2))
+	})
 	log, err := raftlog.Open(filepath.Join(dir, datadir.RaftlogDir), raftlog.Options{})
 	if err != nil {
 		t.Fatal(err)
