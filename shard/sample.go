@@ -98,9 +98,11 @@ func (s *sampler) applied() {
 	}
 }
 
-// beginLocked begins a sample of the state as it is now.
+// beginLocked begins a sample of the state as it is now. An only replica takes none: there is nothing to compare it
+// with, and damage that the sample met would end the node while its operator saves the rest.
 func (s *sampler) beginLocked() {
-	if s.cfg.DigestEvery == 0 || s.ctx.Err() != nil || s.over.Load() != nil {
+	alone := len(s.configs.last().Servers) < 2
+	if alone || s.cfg.DigestEvery == 0 || s.ctx.Err() != nil || s.over.Load() != nil {
 		return
 	}
 	it, err := s.cfg.State.NewIter(&pebble.IterOptions{LowerBound: s.lo, UpperBound: s.hi})

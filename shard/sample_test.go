@@ -87,6 +87,13 @@ func TestSamplesAreFew(t *testing.T) {
 	c.fsOf = func(string) vfs.FS { return vfs.NewCrashableMem() }
 	c.tune = func(_ string, cfg *Config) { cfg.DigestEvery = 1 << 14 }
 	c.startAll()
+	c.leader().mustDo(t, call.Write, "APPEND", "k", "v")
+	if c.leader().shard.digests.samples.wg.Wait(); len(c.leader().shard.Samples()) > 0 {
+		t.Error("an only replica has taken a sample")
+	}
+	if err := c.leader().shard.AddNonvoter(background(t), "b", 0); err != nil {
+		t.Fatal(err)
+	}
 	for range 20 {
 		c.leader().mustDo(t, call.Write, "APPEND", "k", "v")
 		c.clock.Add(sampleWindowMS)

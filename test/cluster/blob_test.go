@@ -38,14 +38,12 @@ func TestDamagedBlobFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Restart(n)
+	c.WaitHealthy()
 	cl = client(n.Addr.Client)
 	defer cl.Close()
-	eventually(t, "the node has read the damage, for the client or for a digest", func() bool {
-		if entries, err := cl.XRange(t.Context(), "s", "-", "+").Result(); err == nil {
-			t.Fatalf("%d entries were read", len(entries))
-		}
-		return !n.running()
-	})
+	if entries, err := cl.XRange(t.Context(), "s", "-", "+").Result(); err == nil {
+		t.Errorf("%d entries were read", len(entries))
+	}
 	if code := c.Ended(n); code != 12 || !strings.Contains(c.LogTail(n, 10), filepath.Base(path)) {
 		t.Errorf("exit code %d\n%s", code, c.LogTail(n, 10))
 	}
