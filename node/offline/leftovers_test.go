@@ -249,7 +249,7 @@ func TestCutLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if up, err := offline.Diagnose(dir, nil); err != nil || up.Healthy || !strings.Contains(fmt.Sprint(up.Checks), "they mend it") {
+	if up, err := offline.Diagnose(dir, nil); err != nil || up.Healthy || !strings.Contains(fmt.Sprint(up.Checks), "other voters mend it") {
 		t.Errorf("%+v, %v", up.Checks, err)
 	}
 }
