@@ -72,7 +72,7 @@ type script struct {
 	nowNS         int64
 	hints         map[uint32]call.NotLeader
 	split, paused bool
-	woken         bool // the pipeline has asked for a Flush
+	woken         atomic.Bool // the pipeline has asked for a Flush
 	jobs          map[string]*Job
 	calls         map[string]*call.Call // without an answer
 	requests      map[call.RequestID]string
@@ -98,7 +98,7 @@ func newScript() *script {
 		RetryTimeout:   5 * time.Second, OutageTimeout: 100 * time.Millisecond, ReadsPerCall: 3,
 	})
 	s.d.start = func(*resolver) {}
-	s.p = s.d.NewPipeline(&s.mu, func() { s.woken = true })
+	s.p = s.d.NewPipeline(&s.mu, func() { s.woken.Store(true) })
 	return s
 }
 
@@ -202,7 +202,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.nowNS += int64(number(t, args[0].Key)) * 1e6
 		time.Sleep(time.Duration(number(t, args[0].Key)) * time.Millisecond)
 	case "replica":
-		s.d.cfg.Probe = s.probe
+		if s.d.cfg.Probe == nil { // a checker may be reading it later on
+			s.d.cfg.Probe = s.probe
+		}
 		s.applied.Store(number(t, args[0].Key))
 		s.last.Store(number(t, args[1].Key))
 	case "readonly":
@@ -260,9 +262,9 @@ func (s *script) give(t *testing.T, cmd string, j *Job, limits Limits) {
 // only after its own commands and when it was woken, so a lost wake-up shows as a call that is not sent.
 func (s *script) settle(flush bool) {
 	synctest.Wait()
-	for again := true; again; again = s.woken {
-		if flush || s.woken {
-			flush, s.woken = false, false
+	for again := true; again; again = s.woken.Load() {
+		if woken := s.woken.Swap(false); flush || woken {
+			flush = false
 			s.mu.Lock()
 			s.p.Flush()
 			s.mu.Unlock()
