@@ -15,10 +15,10 @@ builds:
     goos: [linux]
     goarch: [amd64, arm64]
     flags: [-trimpath, -buildvcs=true]
-    ldflags: ["-s -w -X millrace/internal/version.release={{ .Version }}"]
+    ldflags: ["-s -w -X millrace/internal/base/version.release={{ .Version }}"]
     mod_timestamp: "{{ .CommitTimestamp }}"
 
-# tools/release.sh takes SNAPSHOT_OF from internal/version/VERSION.
+# tools/release.sh takes SNAPSHOT_OF from internal/base/version/VERSION.
 snapshot:
   version_template: "{{ .Env.SNAPSHOT_OF }}-snapshot.g{{ .ShortCommit }}"
 

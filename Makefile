@@ -92,7 +92,7 @@ lint: ## Formatting, go.mod, vet and the linters of .golangci.yml
 	$(GO) mod tidy -diff
 	$(GO) vet ./...
 	$(GO) vet -tags faults ./node/... ./cmd/...
-	$(GO) vet -tags mutants ./internal/mutant
+	$(GO) vet -tags mutants ./internal/base/mutant
 	$(GO) run $(GOLANGCI_LINT) run --allow-serial-runners ./...
 
 gate: ## All that a change must pass (.ci/run); installs Debian packages when run as root
@@ -136,7 +136,7 @@ cover: build ## Run all tests with coverage, and print the functions that they d
 fuzz: ## Every fuzz target for FUZZTIME (30s)
 	./test/fuzz.sh $(FUZZTIME)
 
-mutants: ## Run tests against the wrong implementations of internal/mutant; each must fail (ARGS="a b": only those)
+mutants: ## Run tests against the wrong implementations of internal/base/mutant; each must fail (ARGS="a b": only those)
 	$(GO) run ./test/mutants $(ARGS)
 
 golden: ## Rewrite the expected replies of the command scripts; look at the diff
@@ -332,7 +332,7 @@ dump-demo: build ## Write a few entries and print the data directory
 
 ##@ Images, packages and releases
 
-IMAGE = $(GO) run -C deploy/image . -version $(shell cat internal/version/VERSION) -license $(CURDIR)/LICENSE -license $(CURDIR)/THIRD_PARTY_LICENSES.md
+IMAGE = $(GO) run -C deploy/image . -version $(shell cat internal/base/version/VERSION) -license $(CURDIR)/LICENSE -license $(CURDIR)/THIRD_PARTY_LICENSES.md
 
 image: ## Build the image millrace:dev for this processor, and load it into Docker; pulls no other image
 	GOOS=linux $(GO) build -buildvcs=$(VCS) -o bin/image/millrace ./cmd/millrace

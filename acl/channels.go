@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/glob"
+	"millrace/internal/lang/glob"
 )
 
 // checkChannels is check for the channels of a command. As in Redis, anybody may unsubscribe, and PUBSUB shows all channels.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/glob"
+	"millrace/internal/lang/glob"
 )
 
 // Reason is the kind of permission that a user lacks. A greater one means that the command got further.

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"millrace/command"
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 )
 
 // Quota bounds the clients of a user on one node, and the commands and bytes of all of them together in a

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/resp"
 )
 

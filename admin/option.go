@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 )
 
 // Fact is a line of a description for people, such as "max age" and "30d". Both texts are safe to show.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 )
 
 // Place returns the ID after which a reader goes on. s is an ID, "start", a time such as 2026-05-01T12:00:00Z, or

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 	"millrace/resp"
 )
 

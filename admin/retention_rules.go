@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/glob"
+	"millrace/internal/lang/glob"
 )
 
 // rulesParameter holds all rules as one text: "log:* TRIM-MAXAGE 30d; job:* TRIM-MAXLEN 0 TRIM-REFS ACKED".

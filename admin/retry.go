@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/hashtag"
-	"millrace/internal/input"
+	"millrace/internal/base/input"
+	"millrace/internal/format/hashtag"
 	"millrace/resp"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/cron"
-	"millrace/internal/input"
+	"millrace/internal/base/input"
+	"millrace/internal/lang/cron"
 )
 
 // When says when an entry is added, as a person types it. Exactly one of In, At, Every and Cron is set.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"millrace/internal/objstore"
+	"millrace/internal/service/objstore"
 )
 
 // bucket is a Store in S3.

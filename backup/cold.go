@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"golang.org/x/sync/errgroup"
 
-	"millrace/internal/cold"
-	"millrace/internal/tier"
+	"millrace/internal/format/cold"
+	"millrace/internal/service/tier"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/placement"

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/tier"
+	"millrace/internal/service/tier"
 	"millrace/placement"
 	"millrace/resp"
 )

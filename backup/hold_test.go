@@ -14,8 +14,8 @@ import (
 	"filippo.io/age"
 
 	"millrace/admin"
-	"millrace/internal/cold"
-	"millrace/internal/tier"
+	"millrace/internal/format/cold"
+	"millrace/internal/service/tier"
 )
 
 // tieredNode returns a node with a directory as its bucket.

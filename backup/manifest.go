@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 )
 
 // Manifest is one backup.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/raftlog/disk"
 )
 

@@ -16,7 +16,7 @@ import (
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 
-	"millrace/internal/tier"
+	"millrace/internal/service/tier"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/placement"
 	"millrace/raftlog/disk"

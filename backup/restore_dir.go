@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/tier"
+	"millrace/internal/service/tier"
 	"millrace/node/offline"
 )
 

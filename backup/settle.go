@@ -10,9 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/call"
-	"millrace/internal/cold"
-	"millrace/internal/courier"
-	"millrace/internal/fanout"
+	"millrace/internal/format/cold"
+	"millrace/internal/service/courier"
+	"millrace/internal/service/fanout"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/resp"

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/durable"
-	"millrace/internal/objstore"
+	"millrace/internal/base/durable"
+	"millrace/internal/service/objstore"
 )
 
 // Store keeps files. Names have slashes. Its methods are safe for concurrent use.

@@ -30,7 +30,7 @@ const (
 	// leadership transfer, status. Cmds[0] holds the request and its arguments.
 	Admin
 	// Follow asks for the messages that were published after an index of the log, and waits
-	// for some for at most BlockMS. It names no term. Package internal/pubsub/feed has the format of its
+	// for some for at most BlockMS. It names no term. Package internal/format/feed has the format of its
 	// words and of its reply. Only at feature level 3.
 	Follow
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/durable"
-	"millrace/internal/tick"
+	"millrace/internal/base/durable"
+	"millrace/internal/base/tick"
 )
 
 // quietFor is how long a source without a pause must have had no write.

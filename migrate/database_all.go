@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"millrace/admin"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/stream/rdb"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"millrace/backup"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/stream"
 	"millrace/stream/rdb"

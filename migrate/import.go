@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/internal/database"
-	"millrace/internal/glob"
+	"millrace/internal/format/database"
+	"millrace/internal/lang/glob"
 )
 
 // Pattern chooses keys, as MATCH of SCAN does. It sees the keys of a numbered database without their prefix, unless it begins with one.

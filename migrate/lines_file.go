@@ -11,7 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"millrace/admin"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/stream/rdb"
 )
 

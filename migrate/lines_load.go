@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/resp"
 	"millrace/stream"
 	"millrace/stream/rdb"

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"millrace/admin"
-	"millrace/internal/textfile"
+	"millrace/internal/base/textfile"
 	"millrace/stream/rdb"
 )
 

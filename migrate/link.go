@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 )
 
 // silence is the time without a byte after which a link is broken. Redis pings its replicas every ten seconds.

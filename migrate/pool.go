@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/internal/database"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
+	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"millrace/internal/durable"
+	"millrace/internal/base/durable"
 )
 
 // The files of a spool.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/stream"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"millrace/admin"
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 	"millrace/stream"
 )

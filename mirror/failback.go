@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/kv"
 	"millrace/stream"
 )

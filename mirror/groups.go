@@ -8,7 +8,7 @@ import (
 	"math"
 	"slices"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/stream"
 )
 

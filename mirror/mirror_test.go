@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/stream"
 )
 

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 	"millrace/stream"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/level"
-	"millrace/internal/tick"
+	"millrace/internal/base/level"
+	"millrace/internal/base/tick"
 	"millrace/resp"
 	"millrace/stream"
 )

@@ -17,7 +17,7 @@ import (
 
 	"millrace/admin"
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"

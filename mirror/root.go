@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"millrace/admin"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/stream"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"millrace/internal/partition"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/stream"
 )

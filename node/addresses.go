@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/datadir"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
+	"millrace/internal/tool/datadir"
 	"millrace/node/peer"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 )
 
 func TestAdvertised(t *testing.T) {

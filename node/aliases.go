@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/admin"
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/node/offline"
 	"millrace/placement"
 	"millrace/raftlog/disk"

@@ -12,7 +12,7 @@ import (
 	"millrace/admin"
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/shard"

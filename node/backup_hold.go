@@ -9,8 +9,8 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/cold"
-	"millrace/internal/tier"
+	"millrace/internal/format/cold"
+	"millrace/internal/service/tier"
 	"millrace/resp"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/internal/witness"
+	"millrace/internal/service/witness"
 	"millrace/placement"
 )
 

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/database"
-	"millrace/internal/tier"
-	"millrace/internal/version"
+	"millrace/internal/base/version"
+	"millrace/internal/format/database"
+	"millrace/internal/service/tier"
 	"millrace/node/census"
 	"millrace/node/tracing"
 	"millrace/placement"

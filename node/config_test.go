@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 )
 
 // goodConfig returns a configuration that Validate accepts.

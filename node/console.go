@@ -9,7 +9,7 @@ import (
 	"net/netip"
 
 	"millrace/console"
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 	"millrace/node/internal/httpserver"
 	"millrace/router"
 )

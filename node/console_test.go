@@ -19,7 +19,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 )
 
 // browser sends requests to the handler of a node, from any address, and keeps its cookie.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/courier"
-	"millrace/internal/dispatch"
-	"millrace/internal/fanout"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
+	"millrace/internal/service/courier"
+	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 )
 
 const (

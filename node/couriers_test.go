@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/courier"
-	"millrace/internal/dispatch"
-	"millrace/internal/intent"
+	"millrace/internal/format/intent"
+	"millrace/internal/service/courier"
+	"millrace/internal/service/dispatch"
 	"millrace/kv"
 	"millrace/shard"
 )

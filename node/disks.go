@@ -13,9 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/datadir"
-	"millrace/internal/level"
-	"millrace/internal/tick"
+	"millrace/internal/base/level"
+	"millrace/internal/base/tick"
+	"millrace/internal/tool/datadir"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"

@@ -3,8 +3,8 @@ package node
 import (
 	"errors"
 
-	"millrace/internal/datadir"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/tool/datadir"
 	"millrace/raftlog/disk"
 )
 

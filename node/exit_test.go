@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"millrace/internal/datadir"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/tool/datadir"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 )

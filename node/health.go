@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/placement"
 	"millrace/resp"
 )

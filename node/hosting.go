@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/datadir"
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
+	"millrace/internal/tool/datadir"
 	"millrace/node/internal/machine"
 	"millrace/node/peer"
 	"millrace/placement"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/version"
+	"millrace/internal/base/version"
 	"millrace/router"
 	"millrace/stream"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/dispatch"
+	"millrace/internal/service/dispatch"
 	"millrace/resp"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/placement"
 	"millrace/shard"
 )

@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"millrace/call"
-	"millrace/internal/account"
+	"millrace/internal/base/account"
 	"millrace/resp"
 	"millrace/shard"
 )

@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/datadir"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/tool/datadir"
 	"millrace/node/gossip"
 	"millrace/node/peer"
 	"millrace/placement"

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/datadir"
-	"millrace/internal/level"
-	"millrace/internal/wake"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wake"
+	"millrace/internal/tool/datadir"
 	"millrace/node/gossip"
 	"millrace/node/peer"
 	"millrace/placement"

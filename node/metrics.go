@@ -11,9 +11,9 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
-	"millrace/internal/datadir"
-	"millrace/internal/latency"
-	"millrace/internal/version"
+	"millrace/internal/base/latency"
+	"millrace/internal/base/version"
+	"millrace/internal/tool/datadir"
 	"millrace/node/census"
 	"millrace/node/peer"
 	"millrace/node/tracing"

@@ -17,8 +17,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/latency"
-	"millrace/internal/secure"
+	"millrace/internal/base/latency"
+	"millrace/internal/base/secure"
 	"millrace/node/census"
 )
 

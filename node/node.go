@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/datadir"
-	"millrace/internal/repeat"
-	"millrace/internal/wake"
+	"millrace/internal/base/repeat"
+	"millrace/internal/base/wake"
+	"millrace/internal/tool/datadir"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/node/gossip"

@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"millrace/call"
-	"millrace/internal/datadir"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/tool/datadir"
 	"millrace/placement"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 	"millrace/placement"
 	"millrace/resp"
 )

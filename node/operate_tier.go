@@ -12,8 +12,8 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
-	"millrace/internal/cold"
-	"millrace/internal/tier"
+	"millrace/internal/format/cold"
+	"millrace/internal/service/tier"
 	"millrace/node/census"
 	"millrace/resp"
 	"millrace/router"

@@ -14,9 +14,9 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
-	"millrace/internal/cold"
-	"millrace/internal/objstore"
-	"millrace/internal/tier"
+	"millrace/internal/format/cold"
+	"millrace/internal/service/objstore"
+	"millrace/internal/service/tier"
 	"millrace/resp"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
-	"millrace/internal/datadir"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
+	"millrace/internal/tool/datadir"
 	"millrace/resp"
 	"millrace/stream"
 )

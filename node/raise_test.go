@@ -3,8 +3,8 @@ package node
 import (
 	"testing"
 
-	"millrace/internal/datadir"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/tool/datadir"
 	"millrace/placement"
 	"millrace/raftlog/disk"
 )

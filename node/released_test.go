@@ -11,8 +11,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/datadir"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/tool/datadir"
 	"millrace/test/released"
 )
 

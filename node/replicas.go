@@ -10,7 +10,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
 	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/resp"

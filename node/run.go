@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"millrace/internal/version"
+	"millrace/internal/base/version"
 	"millrace/raftlog/disk"
 )
 

@@ -14,7 +14,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 
-	"millrace/internal/latency"
+	"millrace/internal/base/latency"
 )
 
 const metricPrefix = "millrace_"

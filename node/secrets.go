@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/datadir"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
+	"millrace/internal/tool/datadir"
 	"millrace/node/peer"
 	"millrace/placement"
 	"millrace/resp"

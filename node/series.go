@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/input"
-	"millrace/internal/tick"
+	"millrace/internal/base/input"
+	"millrace/internal/base/tick"
 	"millrace/node/census"
 	"millrace/node/history"
 	"millrace/placement"

@@ -16,10 +16,10 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/datadir"
-	"millrace/internal/intent"
-	"millrace/internal/partition"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/partition"
+	"millrace/internal/tool/datadir"
 	"millrace/placement"
 	"millrace/stream"
 )

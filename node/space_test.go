@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/call"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/placement"
 	"millrace/stream"
 )

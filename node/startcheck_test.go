@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/raftlog"
 )
 

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 
 	"millrace/call"
-	"millrace/internal/datadir"
-	"millrace/internal/level"
-	"millrace/internal/tier"
-	"millrace/internal/tier/keeper"
+	"millrace/internal/base/level"
+	"millrace/internal/service/tier"
+	"millrace/internal/service/tier/keeper"
+	"millrace/internal/tool/datadir"
 	"millrace/resp"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 )
 
 // TLS configures the TLS of one listener.

@@ -21,7 +21,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 	"millrace/node/internal/httpserver"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"sync"
 
-	"millrace/internal/database"
-	"millrace/internal/input"
-	"millrace/internal/level"
+	"millrace/internal/base/input"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/stream"

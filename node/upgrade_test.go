@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/placement"
 	"millrace/resp"
 )

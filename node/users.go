@@ -11,7 +11,7 @@ import (
 
 	"millrace/acl"
 	"millrace/call"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/placement"
 	"millrace/router"
 )

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/datadir"
-	"millrace/internal/tick"
-	"millrace/internal/witness"
+	"millrace/internal/base/tick"
+	"millrace/internal/service/witness"
+	"millrace/internal/tool/datadir"
 	"millrace/placement"
 )
 

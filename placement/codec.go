@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"millrace/internal/level"
-	"millrace/internal/wire"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wire"
 )
 
 // The encoding of a map, which is the value of the map's key. Numbers are unsigned

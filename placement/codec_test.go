@@ -15,7 +15,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // nodeOf makes an active node from its ID and its peer, client, gossip and HTTP addresses. The

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"millrace/internal/tick"
-	"millrace/internal/wake"
+	"millrace/internal/base/tick"
+	"millrace/internal/base/wake"
 )
 
 const (

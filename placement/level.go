@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // ErrNoNewLevel is returned by LevelBlocker if no node serves the next level.

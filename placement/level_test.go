@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // serves makes this process a version that serves other levels, for the time of a test.

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // commandScript is a sequence of commands and replies. Each command sees the map that the

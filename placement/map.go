@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // Limits of a cluster. A command that would exceed one is refused.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // planMeta plans at most one step for the meta group: it creates the shards once enough

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/internal/input"
-	"millrace/internal/level"
+	"millrace/internal/base/input"
+	"millrace/internal/base/level"
 )
 
 // Settings are given when the cluster is created. An operator can change all but Shards and Expect afterwards.

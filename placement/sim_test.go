@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"millrace/call"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/kv"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/input"
-	"millrace/internal/level"
-	"millrace/internal/wire"
+	"millrace/internal/base/input"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wire"
 )
 
 // Bounds of tiered storage. A command that would exceed one is refused.

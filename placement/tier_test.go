@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 func TestTierCommands(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/logpos"
+	"millrace/internal/format/logpos"
 	"millrace/raftlog/disk/crashfs"
 )
 

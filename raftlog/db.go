@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/latency"
-	"millrace/internal/mutant"
+	"millrace/internal/base/latency"
+	"millrace/internal/base/mutant"
 	"millrace/raftlog/disk"
 	"millrace/raftlog/internal/seglog"
 )

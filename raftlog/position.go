@@ -1,6 +1,6 @@
 package raftlog
 
-import "millrace/internal/logpos"
+import "millrace/internal/format/logpos"
 
 // Position returns how much the DB has synced: every record, vote, term and marker whose sync has been
 // reported. It takes no lock, and never falls. Without segments it is zero.

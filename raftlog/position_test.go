@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/logpos"
+	"millrace/internal/format/logpos"
 )
 
 // foundIn returns the position that a start finds in fs.

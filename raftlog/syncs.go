@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/internal/latency"
+	"millrace/internal/base/latency"
 )
 
 // syncs is the list of synced commits under way, oldest first, and the durations of those

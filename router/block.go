@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/dispatch"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/dispatch"
 	"millrace/resp"
 )
 

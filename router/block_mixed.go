@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/dispatch"
-	"millrace/internal/fanout"
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
+	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 )
 
 // A mixedWait is the part of a blockedRead that names partitioned streams. It reads without blocking, and waits with

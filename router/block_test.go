@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/sizes"
+	"millrace/internal/base/sizes"
 	"millrace/resp"
 )
 

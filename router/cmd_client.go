@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"millrace/command"
-	"millrace/internal/pubsub"
+	"millrace/internal/service/pubsub"
 	"millrace/resp"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/database"
-	"millrace/internal/level"
-	"millrace/internal/lua"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
+	"millrace/internal/lang/lua"
 	"millrace/stream"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"millrace/command"
-	"millrace/internal/latency"
+	"millrace/internal/base/latency"
 	"millrace/resp"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 )
 
 // millraceLines is MILLRACE, with which an administrator operates the cluster. The node runs

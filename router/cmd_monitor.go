@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/resp"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"

@@ -5,9 +5,9 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/database"
-	"millrace/internal/level"
-	"millrace/internal/pubsub"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
+	"millrace/internal/service/pubsub"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/pubsub"
+	"millrace/internal/base/level"
+	"millrace/internal/service/pubsub"
 	"millrace/resp"
 )
 

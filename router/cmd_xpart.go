@@ -4,9 +4,9 @@ import (
 	"strconv"
 
 	"millrace/command"
-	"millrace/internal/database"
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
+	"millrace/internal/format/partition"
 	"millrace/router/internal/merged"
 )
 

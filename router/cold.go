@@ -2,7 +2,7 @@ package router
 
 import (
 	"millrace/command"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/stream"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/account"
-	"millrace/internal/database"
+	"millrace/internal/base/account"
+	"millrace/internal/format/database"
 	"millrace/resp"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/dispatch"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
+	"millrace/internal/service/dispatch"
 	"millrace/stream"
 )
 

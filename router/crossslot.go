@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/hashtag"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/format/hashtag"
 	"millrace/router/internal/merged"
 	"millrace/stream"
 )

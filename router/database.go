@@ -10,8 +10,8 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/database"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
 	"millrace/resp"
 	"millrace/stream"
 )

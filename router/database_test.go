@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 )
 
 // dialDatabase returns a client that has selected a database.

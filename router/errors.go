@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"millrace/call"
-	"millrace/internal/dispatch"
+	"millrace/internal/service/dispatch"
 	"millrace/resp"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
-	"millrace/internal/lobby"
+	"millrace/internal/base/lobby"
 )
 
 // Guest is a client inside this process: the console, on behalf of a browser. Rules, limits, the slow log and the audit

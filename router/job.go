@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/database"
-	"millrace/internal/dispatch"
-	"millrace/internal/intent"
-	"millrace/internal/partition"
+	"millrace/internal/format/database"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/dispatch"
 	"millrace/kv"
 	"millrace/stream"
 )

@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"millrace/internal/input"
-	"millrace/internal/sizes"
+	"millrace/internal/base/input"
+	"millrace/internal/base/sizes"
 )
 
 // With a large-rate, the large commands and replies of all connections share so many bytes per second, and

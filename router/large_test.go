@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/account"
+	"millrace/internal/base/account"
 )
 
 // throttled returns a router whose large-rate is used up for days.

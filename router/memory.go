@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/account"
-	"millrace/internal/throttle"
-	"millrace/internal/wake"
+	"millrace/internal/base/account"
+	"millrace/internal/base/throttle"
+	"millrace/internal/base/wake"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/account"
+	"millrace/internal/base/account"
 )
 
 // small gives a router an account of 4 MiB.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"millrace/call"
-	"millrace/internal/intent"
-	"millrace/internal/partition"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/router/internal/merged"
 	"millrace/stream"

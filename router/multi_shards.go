@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"millrace/call"
-	"millrace/internal/courier"
-	"millrace/internal/dispatch"
-	"millrace/internal/fanout"
-	"millrace/internal/intent"
-	"millrace/internal/partition"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/courier"
+	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/resp"
 )

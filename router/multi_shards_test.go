@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/intent"
+	"millrace/internal/format/intent"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"

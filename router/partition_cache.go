@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/fanout"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 

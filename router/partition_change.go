@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"millrace/call"
-	"millrace/internal/courier"
-	"millrace/internal/fanout"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/courier"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 

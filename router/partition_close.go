@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"millrace/call"
-	"millrace/internal/fanout"
+	"millrace/internal/service/fanout"
 	"millrace/router/internal/merged"
 	"millrace/stream"
 )

@@ -5,9 +5,9 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/fanout"
-	"millrace/internal/partition"
-	"millrace/internal/sizes"
+	"millrace/internal/base/sizes"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"millrace/call"
-	"millrace/internal/database"
-	"millrace/internal/partition"
+	"millrace/internal/format/database"
+	"millrace/internal/format/partition"
 	"millrace/stream"
 )
 

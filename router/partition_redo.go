@@ -4,7 +4,7 @@ import (
 	"errors"
 	"sync"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 )
 
 // A rerouter keeps the commands of one connection in order while layouts change. It follows two rules:

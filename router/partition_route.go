@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"millrace/call"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 	"millrace/router/internal/merged"
 )

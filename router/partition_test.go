@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

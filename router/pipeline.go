@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/dispatch"
-	"millrace/internal/sizes"
+	"millrace/internal/base/sizes"
+	"millrace/internal/service/dispatch"
 )
 
 // A pipeline is the list of a connection's requests, in the order of their commands. The reader

@@ -11,7 +11,7 @@ import (
 
 	"millrace/acl"
 	"millrace/call"
-	"millrace/internal/pubsub/feed"
+	"millrace/internal/format/feed"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -2,7 +2,7 @@ package router
 
 import (
 	"millrace/acl"
-	"millrace/internal/pubsub"
+	"millrace/internal/service/pubsub"
 )
 
 // Published messages join a connection's pipeline as requests that are done, so they keep their order with its replies. The frames

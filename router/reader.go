@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"millrace/internal/sizes"
+	"millrace/internal/base/sizes"
 	"millrace/resp"
 )
 

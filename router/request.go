@@ -4,7 +4,7 @@ import (
 	"millrace/acl"
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/stream"
 )
 

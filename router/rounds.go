@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/dispatch"
-	"millrace/internal/fanout"
+	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 )
 
 // rounds is the fanout.Cluster of a serial request. It may be used only in the writer.

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"millrace/call"
-	"millrace/internal/database"
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/database"
 	"millrace/resp"
 	"millrace/stream"
 )

@@ -9,8 +9,8 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
-	"millrace/internal/database"
-	"millrace/internal/pubsub"
+	"millrace/internal/format/database"
+	"millrace/internal/service/pubsub"
 )
 
 // sessionHost is what a session needs from its connection.

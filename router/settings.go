@@ -13,8 +13,8 @@ import (
 	"millrace/acl"
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/database"
-	"millrace/internal/input"
+	"millrace/internal/base/input"
+	"millrace/internal/format/database"
 )
 
 // settings are the parameters that CONFIG SET changes on this node. They begin with a value

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/lobby"
+	"millrace/internal/base/lobby"
 )
 
 // TLSConn is a connection that Config.TLSListener accepts. Its first Read makes the handshake,

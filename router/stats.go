@@ -11,9 +11,9 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/dispatch"
-	"millrace/internal/latency"
-	"millrace/internal/pubsub"
+	"millrace/internal/base/latency"
+	"millrace/internal/service/dispatch"
+	"millrace/internal/service/pubsub"
 )
 
 // stats holds the counters of the router since its start, or since CONFIG RESETSTAT.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/internal/sizes"
+	"millrace/internal/base/sizes"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/dispatch"
-	"millrace/internal/fanout"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 

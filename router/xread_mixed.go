@@ -7,8 +7,8 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/dispatch"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/dispatch"
 	"millrace/resp"
 	"millrace/router/internal/merged"
 	"millrace/stream"

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/courier"
-	"millrace/internal/fanout"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/courier"
+	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 )
 
 // groupReaders is what the connections of a router share when they read partitioned streams in groups. Its zero value is ready.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/shard/internal/format"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/cold"
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"

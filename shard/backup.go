@@ -15,8 +15,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"millrace/call"
-	"millrace/internal/mutant"
-	"millrace/internal/wire"
+	"millrace/internal/base/mutant"
+	"millrace/internal/base/wire"
 	"millrace/kv"
 	"millrace/shard/internal/format"
 )

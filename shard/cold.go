@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/resp"
 )
 

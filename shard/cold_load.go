@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/call"
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 )

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/cold"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/format/cold"
 	"millrace/resp"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/account"
-	"millrace/internal/sizes"
-	"millrace/internal/witness"
+	"millrace/internal/base/account"
+	"millrace/internal/base/sizes"
+	"millrace/internal/service/witness"
 	"millrace/kv"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"

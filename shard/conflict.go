@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/epoch"
-	"millrace/internal/mutant"
-	"millrace/internal/witness"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/epoch"
+	"millrace/internal/service/witness"
 	"millrace/raftlog"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/epoch"
-	"millrace/internal/mutant"
-	"millrace/internal/witness"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/epoch"
+	"millrace/internal/service/witness"
 )
 
 // A replica whose disk may have lost the end of its log must not vouch for that log. Say A and B have acknowledged

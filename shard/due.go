@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/raftlog"

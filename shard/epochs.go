@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/epoch"
+	"millrace/internal/format/epoch"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"

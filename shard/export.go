@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/kv"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"

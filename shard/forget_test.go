@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/level"
-	"millrace/internal/logpos"
-	"millrace/internal/witness"
+	"millrace/internal/base/level"
+	"millrace/internal/format/logpos"
+	"millrace/internal/service/witness"
 	"millrace/shard/internal/format"
 )
 

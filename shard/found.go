@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 )
 
 // fsm is the state machine as one Raft instance sees it: the applier, and the way by

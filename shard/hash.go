@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/kv"
 	"millrace/shard/internal/format"
 )

@@ -7,9 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/epoch"
-	"millrace/internal/tick"
-	"millrace/internal/witness"
+	"millrace/internal/base/tick"
+	"millrace/internal/format/epoch"
+	"millrace/internal/service/witness"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/raftlog"

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/account"
-	"millrace/internal/cold"
-	"millrace/internal/throttle"
+	"millrace/internal/base/account"
+	"millrace/internal/base/throttle"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/resp"
 )

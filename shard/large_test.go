@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"millrace/call"
-	"millrace/internal/account"
+	"millrace/internal/base/account"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/pubsub/feed"
+	"millrace/internal/format/feed"
 )
 
 // Publisher is implemented by a Machine whose commands publish messages.

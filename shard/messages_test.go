@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"millrace/call"
-	"millrace/internal/pubsub/feed"
+	"millrace/internal/format/feed"
 )
 
 // publishing is a Machine whose records all publish the same bytes.

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/epoch"
-	"millrace/internal/witness"
+	"millrace/internal/format/epoch"
+	"millrace/internal/service/witness"
 )
 
 var errCut = errors.New("test network: cut")

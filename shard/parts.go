@@ -4,7 +4,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/shard/internal/format"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 )
 
 // poll reports whether a majority of the voters, this one included, is in no later term

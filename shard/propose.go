@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/level"
-	"millrace/internal/wake"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wake"
 	"millrace/shard/internal/format"
 )
 

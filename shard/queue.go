@@ -3,8 +3,8 @@ package shard
 import (
 	"slices"
 
-	"millrace/internal/mutant"
-	"millrace/internal/sizes"
+	"millrace/internal/base/mutant"
+	"millrace/internal/base/sizes"
 	"millrace/shard/internal/format"
 )
 

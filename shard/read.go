@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/sizes"
-	"millrace/internal/wake"
+	"millrace/internal/base/sizes"
+	"millrace/internal/base/wake"
 	"millrace/kv"
 	"millrace/resp"
 )

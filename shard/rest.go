@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/sizes"
+	"millrace/internal/base/sizes"
 )
 
 // A record is committed as soon as a majority has it. A follower that answers after that has helped no client, but it has paid

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/sizes"
+	"millrace/internal/base/sizes"
 )
 
 // madeUpLog is a log whose ends a test moves.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/kv"
 	"millrace/shard/internal/format"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"millrace/call"
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/resp"
 	"millrace/shard/internal/format"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/stream"
 )
 

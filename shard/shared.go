@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/call"
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
 	"millrace/kv"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/raftlog"
 )
 

@@ -4,7 +4,7 @@ import (
 	"math"
 	"sync"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 )
 
 // unsynced is the end of a leader's log that is not on its disk yet. A leader sends records to

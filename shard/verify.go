@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/zeebo/xxh3"
 
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 )
 
 // Marker is implemented by a Machine with a command that asks all replicas for a Verification.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
 )
 
 // maxBlockMS is "for ever" for timers: longer than any process lives.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/sizes"
+	"millrace/internal/base/sizes"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -4,8 +4,8 @@ import (
 	"math/bits"
 
 	"millrace/command"
-	"millrace/internal/cold"
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/cold"
 	"millrace/resp"
 )
 

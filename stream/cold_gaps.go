@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 )
 
 // gaps tells which entries of a cold block are deleted, beside those before Head.First. Its key has kindGaps and the block's last ID.

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/internal/cold"
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 )
 

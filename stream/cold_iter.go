@@ -3,7 +3,7 @@ package stream
 import (
 	"slices"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 )
 
 // coldIter walks the live cold entries of a stream for an entryIter. It needs a block only if that has a live entry

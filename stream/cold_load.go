@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/cold"
-	"millrace/internal/level"
-	"millrace/internal/wire"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/resp"
 )
 

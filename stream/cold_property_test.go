@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/resp"
 )
 

@@ -3,7 +3,7 @@ package stream
 import (
 	"fmt"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/resp"
 )
 

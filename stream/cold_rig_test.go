@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 )
 

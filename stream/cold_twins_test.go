@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"

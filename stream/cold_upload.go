@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"millrace/command"
-	"millrace/internal/cold"
-	"millrace/internal/level"
-	"millrace/internal/mutant"
+	"millrace/internal/base/level"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/resp"
 )

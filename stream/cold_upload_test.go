@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/stream"

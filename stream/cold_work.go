@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 
 	"millrace/command"
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/resp"
 )

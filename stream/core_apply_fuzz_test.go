@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"

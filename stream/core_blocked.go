@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"millrace/command"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/resp"
 )

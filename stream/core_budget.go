@@ -6,12 +6,12 @@ import (
 	"math"
 
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/mutant"
-	"millrace/internal/partition"
+	"millrace/internal/base/cfloat"
+	"millrace/internal/base/level"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream/internal/cfloat"
 )
 
 // A call in a record has a budget, because every replica runs it while the whole shard

@@ -3,7 +3,7 @@ package stream
 import (
 	"fmt"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // recordReader reads the fields of a stored record. Callers read all fields and then call err once.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/database"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
 )
 
 // A new leader with an old map writes level 2. Its records follow the rules of level 3 if the shard has had one of that level,

@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"millrace/command"
-	"millrace/internal/input"
-	"millrace/internal/level"
+	"millrace/internal/base/input"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 
 	"millrace/command"
-	"millrace/internal/cold"
-	"millrace/internal/level"
-	"millrace/internal/mutant"
+	"millrace/internal/base/level"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/resp"
 )

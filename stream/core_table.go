@@ -2,7 +2,7 @@ package stream
 
 import (
 	"millrace/command"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"millrace/internal/cold"
-	"millrace/internal/database"
+	"millrace/internal/format/cold"
+	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 	"millrace/resp"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"millrace/command"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
 	"millrace/stream"

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 	"millrace/stream/rdb"
 )

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/cold"
-	"millrace/internal/fanout/fanouttest"
+	"millrace/internal/format/cold"
+	"millrace/internal/service/fanout/fanouttest"
 	"millrace/kv"
 	"millrace/stream"
 	"millrace/stream/rdb"

@@ -3,7 +3,7 @@ package stream
 import (
 	"bytes"
 
-	"millrace/internal/filter"
+	"millrace/internal/lang/filter"
 	"millrace/stream/rdb"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"millrace/command"
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 	"millrace/resp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/kv"
 )
 

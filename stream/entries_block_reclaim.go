@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // Deleted entries can stay stored: in a block that has live ones (entries_block_holes.go), or before Head.First (retention_trim_deferred.go). From

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/kv"
 )
 

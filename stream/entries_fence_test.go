@@ -5,7 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/stream"

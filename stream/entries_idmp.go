@@ -9,7 +9,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // A producer repeats an XADD when it saw no answer. So that the stream does not add the

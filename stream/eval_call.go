@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 )
 
 // Room says how much room the disks have for the writes of a script.

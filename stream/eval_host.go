@@ -6,8 +6,8 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
-	"millrace/internal/filter"
-	"millrace/internal/lua"
+	"millrace/internal/lang/filter"
+	"millrace/internal/lang/lua"
 	"millrace/kv"
 	"millrace/resp"
 )

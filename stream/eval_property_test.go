@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/lua"
+	"millrace/internal/base/level"
+	"millrace/internal/lang/lua"
 	"millrace/resp"
 )
 

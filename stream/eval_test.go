@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"

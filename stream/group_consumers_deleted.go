@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/filter"
+	"millrace/internal/lang/filter"
 	"millrace/resp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 	"millrace/kv"
 )
 

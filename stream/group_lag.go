@@ -1,7 +1,7 @@
 package stream
 
 import (
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

@@ -2,7 +2,7 @@ package stream
 
 import (
 	"millrace/command"
-	"millrace/internal/filter"
+	"millrace/internal/lang/filter"
 	"millrace/resp"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/filter"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/lang/filter"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"millrace/command"
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/kv"
 	"millrace/resp"
 )

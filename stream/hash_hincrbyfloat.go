@@ -4,8 +4,8 @@ import (
 	"math/big"
 
 	"millrace/command"
+	"millrace/internal/base/cfloat"
 	"millrace/resp"
-	"millrace/stream/internal/cfloat"
 )
 
 // HINCRBYFLOAT key field n: adds n to the decimal number in a field of the hash at key, 0 if there

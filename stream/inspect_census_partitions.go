@@ -5,7 +5,7 @@ import (
 	"hash/fnv"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"millrace/internal/database"
-	"millrace/internal/partition"
+	"millrace/internal/format/database"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 )
 

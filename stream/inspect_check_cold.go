@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/internal/cold"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 )
 

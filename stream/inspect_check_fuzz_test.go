@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/stream"
 )

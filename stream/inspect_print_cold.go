@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"millrace/internal/cold"
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/cold"
 	"millrace/kv"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"millrace/command"
-	"millrace/internal/intent"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/format/intent"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -6,9 +6,9 @@ import (
 	"strconv"
 
 	"millrace/command"
-	"millrace/internal/intent"
-	"millrace/internal/mutant"
-	"millrace/internal/partition"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/internal/intent"
+	"millrace/internal/format/intent"
 	"millrace/kv"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"millrace/command"
-	"millrace/internal/intent"
+	"millrace/internal/format/intent"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"millrace/internal/intent"
+	"millrace/internal/format/intent"
 	"millrace/kv"
 	"millrace/stream"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"millrace/command"
-	"millrace/internal/database"
+	"millrace/internal/format/database"
 	"millrace/resp"
 )
 

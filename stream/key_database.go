@@ -3,8 +3,8 @@ package stream
 import (
 	"fmt"
 
-	"millrace/internal/database"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -3,7 +3,7 @@ package stream
 import (
 	"errors"
 
-	"millrace/internal/glob"
+	"millrace/internal/lang/glob"
 	"millrace/resp"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // A list has one record for each element. The rest of its key is a position, whose sign bit is flipped so that

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

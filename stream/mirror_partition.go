@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream/rdb"

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // The records of an ordered group have the kind 'O'. After the number of the group comes an epoch, and then a part:

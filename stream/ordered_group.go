@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

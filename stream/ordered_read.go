@@ -1,6 +1,6 @@
 package stream
 
-import "millrace/internal/filter"
+import "millrace/internal/lang/filter"
 
 const (
 	// maxExamined bounds the entries that one XREADGROUP delivers from ordered groups, parks or finds deleted. An entry counts once

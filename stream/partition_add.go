@@ -2,8 +2,8 @@ package stream
 
 import (
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

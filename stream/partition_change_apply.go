@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"millrace/internal/intent"
-	"millrace/internal/partition"
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -3,8 +3,8 @@ package stream
 import (
 	"encoding/binary"
 
-	"millrace/internal/partition"
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/partition"
 )
 
 // streamTemplate is what a new partition gets from its root.

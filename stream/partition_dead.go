@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

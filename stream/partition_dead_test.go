@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 )
 
 const lettersOfG = "XGROUP CFGSET s g MAX-DELIVERIES 1 ACK-TIMEOUT 1s DEAD-LETTER {s}:dead"

@@ -3,7 +3,7 @@ package stream
 import (
 	"math"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 )
 

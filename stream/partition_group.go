@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

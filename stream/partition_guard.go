@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/database"
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"

@@ -3,8 +3,8 @@ package stream
 import (
 	"fmt"
 
-	"millrace/internal/partition"
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/partition"
 )
 
 // A partitioned stream is a root under the name that clients use, and its partitions under names such as {p7.41}orders. All are

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 )
 
 // print describes the part of a head, or nothing if p is nil.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/courier"
+	"millrace/internal/service/courier"
 	"millrace/resp"
 	"millrace/stream"
 )

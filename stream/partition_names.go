@@ -2,8 +2,8 @@ package stream
 
 import (
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 )
 
 // hidden reports whether a name is that of a partition. The commands that list or count keys leave those out, so

@@ -2,9 +2,9 @@ package stream
 
 import (
 	"millrace/command"
-	"millrace/internal/filter"
-	"millrace/internal/level"
-	"millrace/internal/partition"
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
+	"millrace/internal/lang/filter"
 	"millrace/resp"
 )
 

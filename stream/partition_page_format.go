@@ -3,7 +3,7 @@ package stream
 import (
 	"encoding/binary"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 	"millrace/resp"
 )
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/internal/intent"
-	"millrace/internal/mutant"
-	"millrace/internal/partition"
-	"millrace/internal/wire"
+	"millrace/internal/base/mutant"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

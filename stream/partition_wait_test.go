@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/courier"
-	"millrace/internal/fanout"
-	"millrace/internal/fanout/fanouttest"
+	"millrace/internal/service/courier"
+	"millrace/internal/service/fanout"
+	"millrace/internal/service/fanout/fanouttest"
 	"millrace/kv"
 )
 

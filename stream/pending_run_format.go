@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/kv"
 )
 

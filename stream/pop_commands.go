@@ -4,9 +4,9 @@ import (
 	"math"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/cfloat"
+	"millrace/internal/base/level"
 	"millrace/resp"
-	"millrace/stream/internal/cfloat"
 )
 
 // The blocking pops. Run answers at once and takes no lease, as these commands do in a transaction or a script. A client

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/database"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/resp"
 )

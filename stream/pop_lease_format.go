@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
-	"millrace/internal/database"
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/resp"
 )

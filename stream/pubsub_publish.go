@@ -6,8 +6,8 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/pubsub/feed"
+	"millrace/internal/base/level"
+	"millrace/internal/format/feed"
 	"millrace/resp"
 )
 

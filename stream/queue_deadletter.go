@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/internal/database"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
 )
 
 // An entry is spent when its last delivery has failed, or when XNACK FATAL has rejected it. It stays pending, but no reader gets it. If

@@ -1,6 +1,6 @@
 package stream
 
-import "millrace/internal/level"
+import "millrace/internal/base/level"
 
 // A pending entry can be asked for by XCLAIM, by XAUTOCLAIM, by a read of its owner's history, and by ">" after XGROUP SETID has
 // moved the group back. In a group with a retry policy, one rule answers all of them:

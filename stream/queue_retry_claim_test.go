@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // doAll runs commands that are separated by semicolons. "+500" lets so many milliseconds pass, with the work that is due.

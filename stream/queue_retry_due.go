@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // The duty of retry policies has three parts:

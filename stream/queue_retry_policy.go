@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // A group can have a retry policy: XGROUP CFGSET s g ACK-TIMEOUT 30s BACKOFF 1s,5s. Then an ordinary XREADGROUP delivers

@@ -3,7 +3,7 @@ package stream
 import (
 	"fmt"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

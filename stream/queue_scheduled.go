@@ -8,9 +8,9 @@ import (
 	"strconv"
 
 	"millrace/command"
-	"millrace/internal/cron"
-	"millrace/internal/level"
-	"millrace/internal/wire"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wire"
+	"millrace/internal/lang/cron"
 	"millrace/resp"
 )
 

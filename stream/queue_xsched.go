@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/cron"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/lang/cron"
 	"millrace/resp"
 )
 

@@ -2,8 +2,8 @@ package stream
 
 import (
 	"millrace/command"
-	"millrace/internal/cron"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/lang/cron"
 	"millrace/resp"
 )
 

@@ -5,8 +5,8 @@ import (
 	"crypto/sha256"
 
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/wire"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wire"
 	"millrace/resp"
 )
 

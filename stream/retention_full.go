@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"millrace/command"
-	"millrace/internal/level"
-	"millrace/internal/wire"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wire"
 	"millrace/resp"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

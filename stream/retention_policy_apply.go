@@ -1,6 +1,6 @@
 package stream
 
-import "millrace/internal/mutant"
+import "millrace/internal/base/mutant"
 
 // A policy deletes entries from the start of a stream, as XTRIM does. It works in two places:
 //

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/internal/glob"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
+	"millrace/internal/lang/glob"
 	"millrace/kv"
 	"millrace/resp"
 )

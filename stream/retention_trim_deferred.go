@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // A trim with "~" takes whole chunks of entries from the start of a stream. It leaves these entries stored for a

@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

@@ -2,7 +2,7 @@ package stream
 
 import (
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

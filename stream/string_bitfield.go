@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"millrace/command"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 

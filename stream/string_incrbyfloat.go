@@ -4,8 +4,8 @@ import (
 	"math/big"
 
 	"millrace/command"
+	"millrace/internal/base/cfloat"
 	"millrace/resp"
-	"millrace/stream/internal/cfloat"
 )
 
 // INCRBYFLOAT key n: adds n to the decimal number that a string holds, 0 if there is none,

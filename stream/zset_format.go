@@ -10,8 +10,8 @@ import (
 	"strconv"
 
 	"millrace/command"
+	"millrace/internal/base/cfloat"
 	"millrace/resp"
-	"millrace/stream/internal/cfloat"
 )
 
 // A member of a sorted set has two keys. The one that names it (element_format.go) holds its score;

@@ -4,8 +4,8 @@ import (
 	"math"
 
 	"millrace/command"
+	"millrace/internal/base/cfloat"
 	"millrace/resp"
-	"millrace/stream/internal/cfloat"
 )
 
 // ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member …]: gives members of the

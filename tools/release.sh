@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 dist=$PWD/bin/dist
 mkdir -p bin/tools
-SNAPSHOT_OF=$(cut -d- -f1 internal/version/VERSION)
+SNAPSHOT_OF=$(cut -d- -f1 internal/base/version/VERSION)
 export SNAPSHOT_OF
 
 if [ "${1:-}" = --snapshot ]; then

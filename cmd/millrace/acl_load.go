@@ -10,7 +10,7 @@ import (
 	"millrace/acl"
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/configfile"
-	"millrace/internal/textfile"
+	"millrace/internal/base/textfile"
 	"millrace/node"
 )
 

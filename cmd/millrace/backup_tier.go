@@ -9,7 +9,7 @@ import (
 
 	"millrace/admin"
 	"millrace/backup"
-	"millrace/internal/tier"
+	"millrace/internal/service/tier"
 )
 
 // exportHoldSlack is how far the hold of an export reaches to each side of its start, because only the cluster knows the exact moment.

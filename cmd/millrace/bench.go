@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"millrace/internal/bench"
+	"millrace/internal/tool/bench"
 )
 
 func benchCommand() *cobra.Command {

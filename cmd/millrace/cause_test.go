@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 	"millrace/node"
 	"millrace/resp"
 )

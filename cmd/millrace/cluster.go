@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 	"millrace/node"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 	"millrace/node"
 )
 

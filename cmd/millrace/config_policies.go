@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"millrace/internal/textfile"
+	"millrace/internal/base/textfile"
 	"millrace/node"
 	"millrace/stream"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/cmd/millrace/internal/configfile"
-	"millrace/internal/secure"
-	"millrace/internal/textfile"
+	"millrace/internal/base/secure"
+	"millrace/internal/base/textfile"
 )
 
 // envPrefix is the prefix of settings in the environment.

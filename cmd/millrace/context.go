@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/internal/textfile"
+	"millrace/internal/base/textfile"
 )
 
 // toolEnvPrefix is the prefix of flags in the environment, for subcommands that connect to a node.

@@ -7,7 +7,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/dev"
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 	"millrace/node"
 )
 

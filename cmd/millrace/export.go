@@ -12,8 +12,8 @@ import (
 
 	"millrace/backup"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/internal/database"
-	"millrace/internal/durable"
+	"millrace/internal/base/durable"
+	"millrace/internal/format/database"
 	"millrace/migrate"
 )
 

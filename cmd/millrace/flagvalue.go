@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"millrace/internal/input"
-	"millrace/internal/textfile"
+	"millrace/internal/base/input"
+	"millrace/internal/base/textfile"
 )
 
 // readTypedBelow makes cmd and all its subcommands read flags and arguments as people type them.

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
-	"millrace/internal/address"
-	"millrace/internal/repeat"
+	"millrace/internal/base/address"
+	"millrace/internal/base/repeat"
 	"millrace/migrate"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/internal/legacy"
+	"millrace/internal/tool/legacy"
 	"millrace/migrate"
 	"millrace/stream/rdb"
 )

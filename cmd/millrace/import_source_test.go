@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 )
 
 func TestSourceServer(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 
 	"millrace/admin"
 	"millrace/backup"
-	"millrace/internal/version"
+	"millrace/internal/base/version"
 	"millrace/migrate"
 	"millrace/node"
 )

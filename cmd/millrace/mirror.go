@@ -12,7 +12,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/internal/address"
+	"millrace/internal/base/address"
 	"millrace/migrate"
 	"millrace/mirror"
 	"millrace/stream"

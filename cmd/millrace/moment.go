@@ -11,7 +11,7 @@ import (
 
 	"millrace/admin"
 	"millrace/backup"
-	"millrace/internal/input"
+	"millrace/internal/base/input"
 )
 
 // echoTime says on standard error how a time was read. A time without a zone is in UTC, which the person may not expect.

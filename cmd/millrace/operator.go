@@ -19,11 +19,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
-	"millrace/internal/address"
-	"millrace/internal/database"
-	"millrace/internal/input"
-	"millrace/internal/textfile"
-	"millrace/internal/tick"
+	"millrace/internal/base/address"
+	"millrace/internal/base/input"
+	"millrace/internal/base/textfile"
+	"millrace/internal/base/tick"
+	"millrace/internal/format/database"
 	"millrace/node"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/internal/textfile"
+	"millrace/internal/base/textfile"
 	"millrace/node/offline"
 )
 

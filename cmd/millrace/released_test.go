@@ -10,7 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/top"
-	"millrace/internal/bench"
+	"millrace/internal/tool/bench"
 	"millrace/migrate"
 	"millrace/node"
 	"millrace/node/offline"

@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/internal/secure"
-	"millrace/internal/textfile"
+	"millrace/internal/base/secure"
+	"millrace/internal/base/textfile"
 	"millrace/node"
 )
 

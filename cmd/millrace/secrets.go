@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"millrace/internal/secure"
-	"millrace/internal/textfile"
+	"millrace/internal/base/secure"
+	"millrace/internal/base/textfile"
 	"millrace/node"
 )
 

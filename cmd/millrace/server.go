@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"millrace/internal/repeat"
-	"millrace/internal/tick"
+	"millrace/internal/base/repeat"
+	"millrace/internal/base/tick"
 	"millrace/node"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/internal/textfile"
+	"millrace/internal/base/textfile"
 )
 
 func configCommand() *cobra.Command {

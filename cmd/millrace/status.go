@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
-	"millrace/internal/address"
-	"millrace/internal/tick"
+	"millrace/internal/base/address"
+	"millrace/internal/base/tick"
 	"millrace/node"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 )
 
 func streamCommand() *cobra.Command {

@@ -16,7 +16,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/rows"
-	"millrace/internal/textfile"
+	"millrace/internal/base/textfile"
 )
 
 const streamAddHelp = `Add an entry, or one for each row of a file or of standard input, and print the IDs.

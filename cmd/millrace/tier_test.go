@@ -14,8 +14,8 @@ import (
 	"filippo.io/age"
 
 	"millrace/admin"
-	"millrace/internal/tick"
-	"millrace/internal/tier"
+	"millrace/internal/base/tick"
+	"millrace/internal/service/tier"
 	"millrace/node"
 )
 

@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"millrace/internal/address"
-	"millrace/internal/input"
-	"millrace/internal/secure"
-	"millrace/internal/textfile"
+	"millrace/internal/base/address"
+	"millrace/internal/base/input"
+	"millrace/internal/base/secure"
+	"millrace/internal/base/textfile"
 	"millrace/node"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/top"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 )
 
 func topCommand() *cobra.Command {

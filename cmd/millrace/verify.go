@@ -12,7 +12,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 )
 
 // markPatience is how long a replica may take to apply a mark.

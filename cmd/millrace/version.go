@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/internal/level"
-	"millrace/internal/version"
+	"millrace/internal/base/level"
+	"millrace/internal/base/version"
 )
 
 // versionReport is the output of "version -o json".

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/level"
-	"millrace/internal/version"
+	"millrace/internal/base/level"
+	"millrace/internal/base/version"
 )
 
 func TestVersion(t *testing.T) {

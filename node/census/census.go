@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/resp"
 )
 

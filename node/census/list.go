@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/database"
-	"millrace/internal/glob"
+	"millrace/internal/format/database"
+	"millrace/internal/lang/glob"
 )
 
 // Kind says how rows of streams or of groups are listed.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

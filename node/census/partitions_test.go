@@ -10,10 +10,10 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
-	"millrace/internal/courier"
-	"millrace/internal/fanout"
-	"millrace/internal/fanout/fanouttest"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/courier"
+	"millrace/internal/service/fanout"
+	"millrace/internal/service/fanout/fanouttest"
 	"millrace/kv"
 	"millrace/resp"
 )

@@ -2,7 +2,7 @@ package census
 
 import (
 	"millrace/admin"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 

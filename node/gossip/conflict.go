@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
 )
 
 // ErrConflict means that another process runs under this node's ID and was started first.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
 )
 
 // Gossip is this node's part in the gossip of all nodes, from Start to Close. Its

@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // quick has intervals that are far shorter than the defaults.

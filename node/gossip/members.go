@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
 )
 
 // maxGone bounds the number of gone members that are remembered. Beyond it, the member

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // Meta describes a node to the others.

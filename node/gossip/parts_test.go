@@ -17,7 +17,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // TestMetaGolden fixes the bytes, because nodes of different versions exchange them.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/kv"
 	"millrace/placement"
 	"millrace/raftlog"

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/shard"

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/node/offline"

@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/placement"

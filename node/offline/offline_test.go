@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/node"
 	"millrace/node/offline"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/placement"
 )
 

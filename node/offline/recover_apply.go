@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/raftlog"

@@ -12,10 +12,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/datadir"
-	"millrace/internal/durable"
-	"millrace/internal/level"
-	"millrace/internal/version"
+	"millrace/internal/base/durable"
+	"millrace/internal/base/level"
+	"millrace/internal/base/version"
+	"millrace/internal/tool/datadir"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/shard"

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/node/internal/machine"
 	"millrace/placement"
 	"millrace/raftlog/disk"

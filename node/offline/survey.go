@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"millrace/internal/datadir"
-	"millrace/internal/witness"
+	"millrace/internal/service/witness"
+	"millrace/internal/tool/datadir"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/shard"

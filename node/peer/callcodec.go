@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"millrace/call"
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // The payloads of calls, replies and probes. A call's shard is in the head of its frame.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 )
 
 // ErrTLS is returned if the two nodes have no TLS session, for example because of a certificate.

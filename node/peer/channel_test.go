@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 )
 
 // certified returns the TLS of a node with a certificate of a.

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 var testHead = raft.RPCHeader{ProtocolVersion: 3, ID: []byte("ab"), Addr: []byte("cd")}

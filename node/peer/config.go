@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/account"
-	"millrace/internal/level"
-	"millrace/internal/mutant"
-	"millrace/internal/secure"
+	"millrace/internal/base/account"
+	"millrace/internal/base/level"
+	"millrace/internal/base/mutant"
+	"millrace/internal/base/secure"
 )
 
 // Handler answers the requests of other nodes. The goroutines that read connections

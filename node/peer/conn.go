@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/account"
+	"millrace/internal/base/account"
 )
 
 // conn is the connection between two nodes, from the end of its handshake on. Two

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"millrace/internal/sizes"
-	"millrace/internal/witness"
+	"millrace/internal/base/sizes"
+	"millrace/internal/service/witness"
 )
 
 // A frame. Integers are big-endian; length counts the bytes after itself.

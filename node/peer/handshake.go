@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // The handshake comes before any frame. D is the side that dialled, A the side that

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/level"
-	"millrace/internal/secure"
+	"millrace/internal/base/level"
+	"millrace/internal/base/secure"
 )
 
 // Each case runs a handshake between two nodes whose configurations differ in one field.

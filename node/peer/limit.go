@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 )
 
 // rateLimit spreads bytes over time. At 1,000 bytes a second, 100 bytes pass at once

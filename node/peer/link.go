@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
 )
 
 // ErrNotConnected means that a Raft RPC found no connection to the node, or that the

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/lobby"
-	"millrace/internal/secure"
-	"millrace/internal/tick"
+	"millrace/internal/base/lobby"
+	"millrace/internal/base/secure"
+	"millrace/internal/base/tick"
 )
 
 // Peers owns this node's connections to all other nodes. Its methods may be called from

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // The payloads of Raft's messages. b16 is a u16 length and that many bytes; b8 and b32

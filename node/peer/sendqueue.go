@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"slices"
 
-	"millrace/internal/sizes"
-	"millrace/internal/tick"
+	"millrace/internal/base/sizes"
+	"millrace/internal/base/tick"
 )
 
 // A connection has several send queues, so that a heartbeat never waits behind megabytes.

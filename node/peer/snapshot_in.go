@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 )
 
 // ErrStaleSnapshot means that the replica has already applied the snapshot's last record.

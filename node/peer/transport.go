@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 )
 
 // Transport is the raft.Transport of one shard, over the connections that the node

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // ErrMalformed means that the other node sent bytes that no correct node sends. The

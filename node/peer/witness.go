@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/internal/level"
-	"millrace/internal/witness"
+	"millrace/internal/base/level"
+	"millrace/internal/service/witness"
 )
 
 // Witness takes part in the exchange by which nodes notice that one of them has forgotten something. Nodes of level 4

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/epoch"
-	"millrace/internal/witness"
+	"millrace/internal/format/epoch"
+	"millrace/internal/service/witness"
 )
 
 // testWitness notes the messages that it hears, and describes each log by their number.

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 )
 
 // Pebble reads its manifest up to the first damaged record, and ignores the rest as the

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/wake"
+	"millrace/internal/base/wake"
 )
 
 // A reclaimer gives the disk space of deleted values back. Pebble compacts only when writes fill its levels, so that

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/objstore/s3test"
-	"millrace/internal/tier"
+	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/service/tier"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/objstore/s3test"
+	"millrace/internal/service/objstore/s3test"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/fault"
 	"millrace/test/chaos/measure"

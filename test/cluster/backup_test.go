@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 )
 
 // mustExec runs millrace, which must end with an exit code, and returns its output.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 // binary builds the server once for all tests of a process. faultyBinary does the same for
@@ -40,7 +40,7 @@ var built struct {
 }
 
 // NextVersion are the flags of Build for a server that claims to be the next release, with a feature level of its own.
-var NextVersion = []string{"-ldflags", fmt.Sprint("-X millrace/internal/level.newest=", level.Served.Max+1)}
+var NextVersion = []string{"-ldflags", fmt.Sprint("-X millrace/internal/base/level.newest=", level.Served.Max+1)}
 
 // serverEnv names the environment variable with the absolute path of a server that is built already.
 // make test sets it, so that all packages share one binary.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/datadir"
+	"millrace/internal/tool/datadir"
 	"millrace/node/offline"
 )
 

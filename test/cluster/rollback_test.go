@@ -15,8 +15,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"millrace/admin"
-	"millrace/internal/datadir"
-	"millrace/internal/witness"
+	"millrace/internal/service/witness"
+	"millrace/internal/tool/datadir"
 	"millrace/node/offline"
 )
 

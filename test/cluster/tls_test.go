@@ -15,7 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 )
 
 // TestTurnOnTLS changes a cluster that clients use without TLS into one whose clients and nodes

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 var oldBinary = flag.String("old", "", "the server of another version, for TestMixed, TestMixedPartitions and TestImportFileRate")

@@ -20,7 +20,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 )
 
 // patience limits each wait for pods.

@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"millrace/admin"
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the pages in docs/reference from the templates in testdata")

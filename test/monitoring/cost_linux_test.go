@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/resp"
 	"millrace/test/cluster"
 )

@@ -10,7 +10,7 @@ import (
 // letter that selects only its variable, and has a test that must catch it.
 func TestEveryMutantHasACatcher(t *testing.T) {
 	find := func(file, pattern string) [][]string {
-		source, err := os.ReadFile("../../internal/mutant/" + file)
+		source, err := os.ReadFile("../../internal/base/mutant/" + file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/version"
+	"millrace/internal/base/version"
 )
 
 // TestReleaseNotes shows that a release needs a clean tree, the tag of its version, and a dated section in the changelog.
@@ -26,12 +26,12 @@ func TestReleaseNotes(t *testing.T) {
 	sh := shell{t: t, dir: t.TempDir(), env: []string{"NOTES=" + script, "GIT_CONFIG_GLOBAL=/dev/null"}}
 	sh.run(`git init -q; git config user.name Test; git config user.email test@example.com
 		printf '## 0.3.0, unreleased\n\n- third\n\n## 0.2.0, 2027-02-01\n\n- second\n\n## 0.1.0, 2027-01-01\n\n- first\n' >CHANGELOG.md
-		mkdir -p internal/version; echo 0.3.0 >internal/version/VERSION
+		mkdir -p internal/base/version; echo 0.3.0 >internal/base/version/VERSION
 		git add .; git commit -qm changelog`)
 	sh.fails(`"$NOTES"`, "has no tag")
 	sh.fails(`git tag v0.2.0; "$NOTES"`, "has no tag v0.3.0")
 	sh.fails(`git tag v0.3.0; "$NOTES"`, `no section "## 0.3.0, YYYY-MM-DD"`)
-	sh.prints(`echo 0.2.0 >internal/version/VERSION; git commit -qam version; git tag -f v0.2.0 >/dev/null; "$NOTES"`, "- second")
+	sh.prints(`echo 0.2.0 >internal/base/version/VERSION; git commit -qam version; git tag -f v0.2.0 >/dev/null; "$NOTES"`, "- second")
 	sh.fails(`touch forgotten.go; "$NOTES"`, "forgotten.go")
 }
 
@@ -44,7 +44,7 @@ func TestVersionFile(t *testing.T) {
 		}
 		return string(b)
 	}
-	want := strings.TrimSpace(read("internal/version/VERSION"))
+	want := strings.TrimSpace(read("internal/base/version/VERSION"))
 	if got, _, _ := strings.Cut(version.Get().Version, "+"); got != want {
 		t.Errorf("the binary has the version %s, want %s", got, want)
 	}

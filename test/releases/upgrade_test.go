@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/level"
+	"millrace/internal/base/level"
 	"millrace/node"
 	"millrace/test/cluster"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"millrace/internal/lobby"
+	"millrace/internal/base/lobby"
 )
 
 // connLimit bounds the connections of an HTTP server, so that no number of them keeps a health

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 	"millrace/raftlog/disk"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/raftlog/disk"
 )
 

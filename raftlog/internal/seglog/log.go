@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/logpos"
+	"millrace/internal/format/logpos"
 	"millrace/raftlog/disk"
 )
 

@@ -1,6 +1,6 @@
 package seglog
 
-import "millrace/internal/logpos"
+import "millrace/internal/format/logpos"
 
 // recordsAt returns the Records of a position: the segment's number in the high bits, and the end of a
 // record in the low ones. Only the last record of a segment can end beyond MaxSegmentBytes, so the cap keeps the order.

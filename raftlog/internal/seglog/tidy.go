@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"millrace/internal/mutant"
-	"millrace/internal/wake"
+	"millrace/internal/base/mutant"
+	"millrace/internal/base/wake"
 )
 
 const (

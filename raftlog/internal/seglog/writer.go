@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 )
 
 const (

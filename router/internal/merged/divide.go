@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"millrace/command"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 	"millrace/stream"
 )

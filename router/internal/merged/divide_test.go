@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/stream"
 )
 

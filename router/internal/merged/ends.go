@@ -1,7 +1,7 @@
 package merged
 
 import (
-	"millrace/internal/mutant"
+	"millrace/internal/base/mutant"
 	"millrace/stream"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/fanout"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
 	"millrace/resp"
 	"millrace/stream"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/internal/fanout"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )

@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"millrace/call"
-	"millrace/internal/fanout"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"millrace/internal/fanout"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 

@@ -2,7 +2,7 @@ package merged
 
 import (
 	"millrace/call"
-	"millrace/internal/fanout"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"millrace/call"
-	"millrace/internal/fanout"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )

@@ -1,7 +1,7 @@
 package merged
 
 import (
-	"millrace/internal/fanout"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"millrace/command"
-	"millrace/internal/fanout"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )

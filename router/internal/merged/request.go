@@ -3,8 +3,8 @@
 package merged
 
 import (
-	"millrace/internal/fanout"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
 )
 
 // Request is one command of a client for a partitioned stream.

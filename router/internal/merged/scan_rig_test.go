@@ -8,10 +8,10 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/courier"
-	"millrace/internal/fanout"
-	"millrace/internal/fanout/fanouttest"
-	"millrace/internal/partition"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/courier"
+	"millrace/internal/service/fanout"
+	"millrace/internal/service/fanout/fanouttest"
 	"millrace/resp"
 	"millrace/stream"
 )

@@ -10,7 +10,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
-	"millrace/internal/fanout"
+	"millrace/internal/service/fanout"
 	"millrace/stream"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/level"
-	"millrace/internal/wire"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wire"
 )
 
 // A record is the data of one item of the Raft log: calls, and one clock for all of them.

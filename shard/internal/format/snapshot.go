@@ -8,8 +8,8 @@ import (
 	"hash/crc32"
 	"math"
 
-	"millrace/internal/level"
-	"millrace/internal/wire"
+	"millrace/internal/base/level"
+	"millrace/internal/base/wire"
 )
 
 // A snapshot travels from one replica to another as a header and then files. The files

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/internal/wire"
+	"millrace/internal/base/wire"
 	"millrace/kv"
 	"millrace/raftlog/disk"
 )

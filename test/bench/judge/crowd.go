@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/bench/wire"
+	"millrace/internal/tool/bench/wire"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"crypto/sha1" //nolint:gosec // the name of a script is its SHA-1
 	"fmt"
 
-	"millrace/internal/bench/wire"
+	"millrace/internal/tool/bench/wire"
 )
 
 // The loads of this file are those of job frameworks.

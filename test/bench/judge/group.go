@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/internal/bench/wire"
+	"millrace/internal/tool/bench/wire"
 	"millrace/resp"
 )
 

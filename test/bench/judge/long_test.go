@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/bench/wire"
+	"millrace/internal/tool/bench/wire"
 	"millrace/resp"
 )
 

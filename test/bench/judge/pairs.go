@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/internal/bench/wire"
+	"millrace/internal/tool/bench/wire"
 	"millrace/resp"
 )
 

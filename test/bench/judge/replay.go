@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"millrace/internal/bench/wire"
+	"millrace/internal/tool/bench/wire"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/internal/bench/wire"
+	"millrace/internal/tool/bench/wire"
 )
 
 // row is a kind of load with its aims.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/bench/wire"
+	"millrace/internal/tool/bench/wire"
 	"millrace/test/cluster"
 )
 

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 	"millrace/test/cluster"
 )
 

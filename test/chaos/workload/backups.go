@@ -12,7 +12,7 @@ import (
 
 	"millrace/admin"
 	"millrace/backup"
-	"millrace/internal/tier"
+	"millrace/internal/service/tier"
 	"millrace/kv"
 	"millrace/stream"
 	"millrace/test/chaos/replay"

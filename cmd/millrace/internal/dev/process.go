@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"millrace/internal/tick"
+	"millrace/internal/base/tick"
 	"millrace/node"
 	"millrace/raftlog/disk"
 )

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"millrace/internal/secure"
+	"millrace/internal/base/secure"
 )
 
 // certificates returns the files of the certificate that all nodes of dev share.

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/text/encoding/charmap"
 
-	"millrace/internal/textfile"
+	"millrace/internal/base/textfile"
 )
 
 const (

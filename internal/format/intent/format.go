@@ -1,0 +1,157 @@
+package intent
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"millrace/internal/base/wire"
+	"millrace/kv"
+)
+
+// ErrFormat says that bytes are not what this package has written.
+var ErrFormat = errors.New("intent: the bytes cannot be decoded")
+
+const format = 1
+
+// Append appends the encoding of in, which is the same on disk and in calls.
+//
+//	+--------+------------+------------+---------+------------+------------------------------------+
+//	| u8 = 1 | unattended | home, seq  | atMS    | tail, then | n uvarint, and n parts: slot u16,  |
+//	|        | u8         | u16, u64   | uvarint | commands   | m uvarint, and m commands          |
+//	+--------+------------+------------+---------+------------+------------------------------------+
+//
+// A command is the number of its words as a uvarint, and each word with its length.
+func (in *Intent) Append(b []byte) []byte {
+	b = in.ID.Append(wire.AppendBool(append(b, format), in.Unattended))
+	b = appendWords(appendWords(binary.AppendUvarint(b, uint64(in.AtMS)), in.Tail), in.Then)
+	b = binary.AppendUvarint(b, uint64(len(in.Parts)))
+	for _, p := range in.Parts {
+		b = appendCommands(binary.BigEndian.AppendUint16(b, p.Slot), p.Cmds)
+	}
+	return b
+}
+
+// Decode reads the result of [Intent.Append]. The words share memory with b.
+func Decode(b []byte) (*Intent, error) {
+	r := &wire.Reader{Rest: b}
+	r.Require(r.U8() == format)
+	in := &Intent{Unattended: r.Bool(), ID: readID(r), AtMS: int64(r.Uvarint()), Tail: readWords(r), Then: readWords(r)}
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		in.Parts = append(in.Parts, Part{Slot: readSlot(r), Cmds: readCommands(r)})
+	}
+	if !r.Done() {
+		return nil, ErrFormat
+	}
+	return in, nil
+}
+
+// IsUnattended reports whether an encoded intent is Unattended, without decoding it.
+func IsUnattended(b []byte) bool { return len(b) > 1 && b[1] == 1 }
+
+// Append appends the ten bytes of id. Their order is that of the homes, and then of the numbers.
+func (id ID) Append(b []byte) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(b, id.Home), id.Seq)
+}
+
+// AppendIDs appends a list of IDs.
+func AppendIDs(b []byte, ids []ID) []byte {
+	for _, id := range ids {
+		b = id.Append(b)
+	}
+	return b
+}
+
+// DecodeIDs reads the result of [AppendIDs].
+func DecodeIDs(b []byte) (ids []ID, err error) {
+	r := &wire.Reader{Rest: b}
+	for len(r.Rest) > 0 {
+		ids = append(ids, readID(r))
+	}
+	if r.Bad {
+		return nil, ErrFormat
+	}
+	return ids, nil
+}
+
+// DecodeID reads the result of [ID.Append].
+func DecodeID(b []byte) (ID, error) {
+	r := &wire.Reader{Rest: b}
+	if id := readID(r); r.Done() {
+		return id, nil
+	}
+	return ID{}, ErrFormat
+}
+
+// Delivery is one part on its way to its shard.
+type Delivery struct {
+	ID ID
+	// Path tells the parts of an intent apart. It is never empty; see [Below].
+	Path []byte
+	Cmds [][][]byte
+	Tail [][]byte
+}
+
+// Below returns the path of part i of an intent if path is nil. Otherwise it returns the path of the i-th
+// part that takes commands which the part at path has passed on.
+func Below(path []byte, i int) []byte {
+	return binary.AppendUvarint(slices.Clip(path), uint64(i))
+}
+
+// maxPathBytes bounds a path, because it is part of a key.
+const maxPathBytes = 128
+
+// Append appends the ID, the path with its length, the tail and the commands.
+func (d *Delivery) Append(b []byte) []byte {
+	return appendCommands(appendWords(wire.AppendBytes(d.ID.Append(b), d.Path), d.Tail), d.Cmds)
+}
+
+// DecodeDelivery reads the result of [Delivery.Append]. The words share memory with b.
+func DecodeDelivery(b []byte) (*Delivery, error) {
+	r := &wire.Reader{Rest: b}
+	d := &Delivery{ID: readID(r), Path: r.Bytes(), Tail: readWords(r), Cmds: readCommands(r)}
+	if !r.Done() || len(d.Path) == 0 || len(d.Path) > maxPathBytes {
+		return nil, ErrFormat
+	}
+	return d, nil
+}
+
+func readID(r *wire.Reader) ID { return ID{Home: readSlot(r), Seq: r.U64()} }
+
+func readSlot(r *wire.Reader) uint16 {
+	slot := r.U16()
+	r.Require(slot < kv.Slots)
+	return slot
+}
+
+func appendWords(b []byte, argv [][]byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(argv)))
+	for _, w := range argv {
+		b = wire.AppendBytes(b, w)
+	}
+	return b
+}
+
+func readWords(r *wire.Reader) (argv [][]byte) {
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		argv = append(argv, r.Bytes())
+	}
+	return argv
+}
+
+func appendCommands(b []byte, cmds [][][]byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(cmds)))
+	for _, argv := range cmds {
+		b = appendWords(b, argv)
+	}
+	return b
+}
+
+func readCommands(r *wire.Reader) (cmds [][][]byte) {
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		argv := readWords(r)
+		r.Require(len(argv) > 0)
+		cmds = append(cmds, argv)
+	}
+	return cmds
+}

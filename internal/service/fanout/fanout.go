@@ -1,0 +1,111 @@
+// Package fanout is the view of the cluster for code that works in rounds of calls to several shards: merged reads
+// of partitioned streams, and the delivery of intents. A router's connection and a node each provide a [Cluster].
+package fanout
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"millrace/call"
+	"millrace/internal/format/partition"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// Call is one call to the leader of a shard. See call.Call for the fields.
+type Call struct {
+	Shard uint32
+	Kind  call.Kind // Read or Write
+	Cmds  [][][]byte
+	// Multi makes the commands one unit, with an array as its reply. It must be set if there are several.
+	Multi bool
+	Proto uint8 // 2 or 3
+}
+
+// Cluster takes calls to shards. One goroutine uses it at a time.
+type Cluster interface {
+	// ShardOf returns the shard that has a slot now. A split may follow; a call then ends with call.ErrMoved if its
+	// keys are on both sides.
+	ShardOf(slot uint16) (shard uint32, ok bool)
+	// Do makes the calls at once, in no order, and returns a result for each. It repeats a call that was not done
+	// for some seconds, and never a write that is in doubt.
+	Do(calls []Call) []call.Result
+	// Sleep waits for d, and returns false if the caller should give up, because its client has left or the node stops.
+	Sleep(d time.Duration) bool
+}
+
+// Refusal is an error reply of a shard. Its command has changed nothing.
+type Refusal string
+
+// Error implements error.
+func (r Refusal) Error() string { return string(r) }
+
+// ErrNoShard says that no shard has a slot, because the node has no map yet.
+var ErrNoShard = errors.New("fanout: no shard has the slot")
+
+// Failure returns nil if res is a proper reply. Otherwise it returns an error of package call, a
+// *partition.Redirect or a Refusal.
+func Failure(res call.Result) error {
+	switch {
+	case res.Err != nil:
+		return res.Err
+	case len(res.Reply) < len("-\r\n"):
+		return ErrShape
+	case res.Reply[0] != '-':
+		return nil
+	}
+	if r := partition.RedirectIn(res.Reply); r != nil {
+		return r
+	}
+	return Refusal(res.Reply[1 : len(res.Reply)-2])
+}
+
+// ErrShape says that a reply does not look like those of its command.
+var ErrShape = errors.New("fanout: the reply of a shard has the wrong shape")
+
+// Decode returns the reply in res, or its [Failure].
+func Decode(res call.Result) (resp.Value, error) {
+	if err := Failure(res); err != nil {
+		return resp.Value{}, err
+	}
+	v, _, err := resp.ParseValue(res.Reply)
+	if err != nil {
+		return v, fmt.Errorf("%w: %w", ErrShape, err)
+	}
+	return v, nil
+}
+
+// Ask runs one command on the shard of a key, and decodes its reply in RESP3.
+func Ask(c Cluster, key []byte, kind call.Kind, argv [][]byte) (resp.Value, error) {
+	shard, ok := c.ShardOf(kv.Slot(key))
+	if !ok {
+		return resp.Value{}, ErrNoShard
+	}
+	return Decode(c.Do([]Call{{Shard: shard, Kind: kind, Cmds: [][][]byte{argv}, Proto: 3}})[0])
+}
+
+// Group is the partitions of a stream that one shard has.
+type Group struct {
+	Shard      uint32
+	Partitions []int // rising
+}
+
+// Groups divides the partitions of l by their shards, in the order of their first partitions.
+func Groups(c Cluster, l *partition.Layout) ([]Group, error) {
+	var groups []Group
+	at := make(map[uint32]int)
+	for p := range l.Len() {
+		shard, ok := c.ShardOf(kv.Slot(l.NameOf(p)))
+		if !ok {
+			return nil, ErrNoShard
+		}
+		i, known := at[shard]
+		if !known {
+			i, at[shard] = len(groups), len(groups)
+			groups = append(groups, Group{Shard: shard})
+		}
+		groups[i].Partitions = append(groups[i].Partitions, p)
+	}
+	return groups, nil
+}

@@ -1,0 +1,40 @@
+package witness
+
+import "millrace/internal/format/epoch"
+
+// View is a replica's answer to the question where its log ends. It travels as JSON. The zero View
+// says that the node runs no replica of the shard.
+type View struct {
+	Hosted bool `json:"hosted"`
+	// Halted says that the replica does nothing any more. Then the other fields are zero.
+	Halted bool `json:"halted,omitempty"`
+	// Forgot says that the node has forgotten something, and that no leader has confirmed this replica since.
+	Forgot bool `json:"forgot,omitempty"`
+	// Old says that the node's version does not know the question. Only Term, Applied and the index of End are set.
+	Old bool `json:"-"`
+
+	Term    uint64         `json:"term"`
+	End     epoch.Position `json:"end"`
+	Applied uint64         `json:"applied"`
+	Voters  []string       `json:"voters"` // of the newest configuration in the log
+	// Log is nil unless the replica leads in Term.
+	Log *epoch.List `json:"log,omitempty"`
+}
+
+// Report is what an operator must know about the logs of a node. It travels as JSON.
+type Report struct {
+	// Forgot says how the node knows that it has forgotten something. It is empty once leaders have confirmed all its replicas.
+	Forgot string `json:"forgot,omitempty"`
+	// Mended takes the text of Forgot from then on. It is empty after an orderly stop.
+	Mended string `json:"mended,omitempty"`
+	// MaybeLost says why acknowledged writes may be gone. It is empty after an orderly stop.
+	MaybeLost string `json:"maybe_lost,omitempty"`
+	// Conflicts are the replicas that have halted because a leader lacks their committed records.
+	Conflicts []Conflict `json:"conflicts,omitempty"`
+}
+
+// Conflict names the records that a replica has kept against its leader.
+type Conflict struct {
+	Shard uint32 `json:"shard"`
+	Text  string `json:"text"`
+}
