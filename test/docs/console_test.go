@@ -99,11 +99,12 @@ type desk struct {
 func newDesk(t *testing.T, binary string) *desk {
 	d := &desk{t: t, dir: t.TempDir(), ports: map[int]int{}, ids: entryIDs{}}
 	bin := filepath.Join(d.dir, "bin")
-	makefile, err := filepath.Abs(filepath.Join(root, "Makefile"))
-	d.must(err)
 	d.must(os.Mkdir(bin, 0o700))
 	d.must(os.Symlink(binary, filepath.Join(bin, "millrace")))
-	d.must(os.Symlink(makefile, filepath.Join(d.dir, "Makefile")))
+	d.must(os.Mkdir(filepath.Join(d.dir, filepath.Dir(drills)), 0o700))
+	for _, file := range []string{"Makefile", drills} {
+		d.must(os.WriteFile(filepath.Join(d.dir, file), []byte(read(t, file)), 0o600))
+	}
 	if cli, err := exec.LookPath("redis-cli"); err == nil {
 		// Without --no-raw, redis-cli prints replies in another form to a file than to a terminal.
 		script := fmt.Sprintf("#!/bin/sh\nexec %q --no-raw -p %s \"$@\"\n", cli, d.movePorts("6379"))

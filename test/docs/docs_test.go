@@ -30,6 +30,9 @@ var (
 	pagePattern     = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
 )
 
+// drills is the file that the Makefile includes.
+const drills = "test/drills.mk"
+
 // tree is the part of the repository that documents refer to. Paths are slash-separated
 // and relative to root.
 type tree struct {
@@ -78,7 +81,7 @@ func readTree(t *testing.T) *tree {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range targetPattern.FindAllStringSubmatch(read(t, "Makefile"), -1) {
+	for _, m := range targetPattern.FindAllStringSubmatch(read(t, "Makefile")+read(t, drills), -1) {
 		tr.targets[m[1]] = true
 	}
 	return tr
@@ -120,7 +123,7 @@ func TestDocuments(t *testing.T) {
 
 // TestPagesInSources fails when a comment or a message names a page that is not there.
 func TestPagesInSources(t *testing.T) {
-	for _, file := range append(readTree(t).sources, "Makefile", ".ci/run") {
+	for _, file := range append(readTree(t).sources, "Makefile", drills, ".ci/run") {
 		for _, page := range pagePattern.FindAllString(read(t, file), -1) {
 			if !exists(page) {
 				t.Errorf("%s: there is no page %s", file, page)

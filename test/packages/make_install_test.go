@@ -7,7 +7,8 @@ func TestMakeInstall(t *testing.T) {
 	need(t, "make", "make")
 	dir := t.TempDir()
 	sh := shell{t: t, dir: root, env: []string{"DIR=" + dir, "HOME=" + dir + "/my home", "MAKEFLAGS="}}
-	sh.run(`mkdir $DIR/tools $DIR/bin; cp Makefile $DIR; cp tools/install.sh $DIR/tools; printf '#!/bin/sh\necho runs\n' >$DIR/bin/millrace`)
+	sh.run(`mkdir $DIR/tools $DIR/test $DIR/bin; cp Makefile $DIR; cp test/drills.mk $DIR/test; cp tools/install.sh $DIR/tools`)
+	sh.run(`printf '#!/bin/sh\necho runs\n' >$DIR/bin/millrace`)
 	sh.dir = dir
 	sh.run(`make -o build install 'PREFIX=~/.local'`, "installed "+dir+"/my home/.local/bin/millrace", "not on your path")
 	sh.run(`"$HOME/.local/bin/millrace"`, "runs")
