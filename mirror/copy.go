@@ -10,6 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/level"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/resp"
 	"millrace/stream"
@@ -81,9 +82,9 @@ func (c *copier) runStream(ctx context.Context) (err error) {
 // guard returns the command that lets a call write to a stream, if that still has the last ID of its head. See _MIRRORED for origin.
 func guard(name string, h *stream.FeedHead, epoch, origin uint64) []string {
 	if h.IsPartition() {
-		return []string{"_MIRRORPART", name, fmt.Sprint(epoch), h.Last.String(), fmt.Sprint(origin), fmt.Sprint(h.Number)}
+		return op.MirrorPart(name, epoch, h.Last.Append(nil), origin, h.Number).Strings()
 	}
-	return []string{"_MIRRORED", name, fmt.Sprint(epoch), h.Last.String(), fmt.Sprint(origin)}
+	return op.Mirrored(name, epoch, h.Last.Append(nil), origin).Strings()
 }
 
 // guarded runs commands that begin with a guard.

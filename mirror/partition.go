@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"millrace/internal/base/level"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/stream"
 )
@@ -92,7 +93,7 @@ func (c *copier) raiseWatermark(ctx context.Context, id stream.ID) error {
 	if !c.here.Part.Closed.Less(id) || !c.here.Last.Less(id) {
 		return nil
 	}
-	return c.write(ctx, 0, []string{"_XCLOSE", id.String(), c.name})
+	return c.write(ctx, 0, append(op.XClose(id.Append(nil)).Strings(), c.name))
 }
 
 // lowerWatermark returns the command that lowers the watermark of a partition to an ID up to which it lacks no entry of the source.

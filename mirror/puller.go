@@ -12,6 +12,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/op"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -248,7 +249,7 @@ func (p *Puller) noteLags(ctx context.Context) {
 			ms = pr.since.UnixMilli()
 		}
 		if max(ms-pr.noted, pr.noted-ms) >= noteAfter.Milliseconds() {
-			_ = p.Note(ctx, pr.Shard, "_MIRROR", pr.Name, "BEHIND", fmt.Sprint(ms))
+			_ = p.Note(ctx, pr.Shard, op.MirrorBehind(pr.Name, ms).Strings()...)
 		}
 	}
 }

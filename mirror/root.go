@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"millrace/admin"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/stream"
 )
@@ -74,7 +75,7 @@ func saltWords(l *partition.Layout, n int) (words []string) {
 
 // change makes a change of a root here, and waits for its end. An origin above 0 becomes that of the root.
 func (t *Target) change(ctx context.Context, name string, root *stream.FeedHead, epoch, origin uint64, words ...string) error {
-	argv := append([]string{"_MIRRORCHANGE", name, fmt.Sprint(epoch), fmt.Sprint(root.Number), fmt.Sprint(origin)}, words...)
+	argv := op.MirrorChange(name, epoch, root.Number, origin, words).Strings()
 	replies, err := t.Write(ctx, name, [][]string{argv})
 	if err != nil {
 		return err

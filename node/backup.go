@@ -13,6 +13,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/op"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/shard"
@@ -103,7 +104,7 @@ func (b *backups) askLeader(ctx context.Context, shardID string, request ...stri
 	if err != nil {
 		return operated(nil, err)
 	}
-	if _, err = b.caller.do(ctx, s.ID, call.Write, words([]string{"_MARK", "0", "0"})...); err != nil {
+	if _, err = b.caller.do(ctx, s.ID, call.Write, op.Mark(0, 0)...); err != nil {
 		return resp.Err("TRYAGAIN " + err.Error())
 	}
 	leader, _ := b.leaders.Get(s.ID)

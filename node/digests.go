@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	"millrace/command"
 	"millrace/internal/base/input"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/op"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/shard"
@@ -162,7 +162,7 @@ func (d *digests) start(ctx context.Context, argv []string) resp.Value {
 		}
 	}
 	token := 1 + rand.Uint64N(1<<52) // clients may keep it in a double
-	_, err = d.caller.do(ctx, s.ID, call.Write, words([]string{"_MARK", fmt.Sprint(token), fmt.Sprint(rate)})...)
+	_, err = d.caller.do(ctx, s.ID, call.Write, op.Mark(token, rate)...)
 	return operated(token, err)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/internal/base/version"
+	"millrace/internal/format/op"
 	"millrace/router"
 	"millrace/stream"
 )
@@ -31,7 +32,7 @@ func (i *infoSource) ledKeys() *stream.KeyCounts {
 	var counts stream.KeyCounts
 	for _, id := range i.replicas.ledShards() {
 		ctx, cancel := context.WithTimeout(context.Background(), keyCountTimeout)
-		if v, err := i.shards.readReplica(ctx, id, "_KEYSPACE"); err == nil {
+		if v, err := i.shards.readReplica(ctx, id, op.Keyspace().Strings()...); err == nil {
 			counts.Add(v)
 		}
 		cancel()

@@ -19,6 +19,7 @@ import (
 	"millrace/internal/base/address"
 	"millrace/internal/base/level"
 	"millrace/internal/base/textfile"
+	"millrace/internal/format/op"
 	"millrace/internal/service/courier"
 	"millrace/kv"
 	"millrace/mirror"
@@ -135,7 +136,7 @@ func (mr *mirrors) setState(state string) runFunc {
 
 // changeMirror sends _MIRROR to all shards. One without a leader does not keep the others from a promotion.
 func (mr *mirrors) changeMirror(ctx context.Context, argv ...string) resp.Value {
-	if _, err := mr.shards.askShards(ctx, call.Write, append([]string{"_MIRROR"}, argv...)...); err != nil {
+	if _, err := mr.shards.askShards(ctx, call.Write, op.Mirror(argv[0], argv[1], argv[2:]...)); err != nil {
 		return operated(nil, err)
 	}
 	mr.log.Info("a mirror has changed", "mirror", argv[0], "state", argv[1])
@@ -144,7 +145,7 @@ func (mr *mirrors) changeMirror(ctx context.Context, argv ...string) resp.Value 
 
 // MILLRACE MIRROR LIST
 func (mr *mirrors) list(ctx context.Context, _ []string) resp.Value {
-	replies, err := mr.shards.askShards(ctx, call.Read, "_MIRRORS")
+	replies, err := mr.shards.askShards(ctx, call.Read, op.Mirrors())
 	byName := make(map[string][]stream.Mirror)
 	for _, v := range replies {
 		var all []stream.Mirror
@@ -256,7 +257,7 @@ func (mr *mirrors) mayMirror(ctx context.Context) bool {
 			continue
 		}
 		var all []stream.Mirror
-		if v, err := mr.shards.readReplica(ctx, s.ID, "_MIRRORS"); err == nil && json.Unmarshal(v.Str, &all) == nil {
+		if v, err := mr.shards.readReplica(ctx, s.ID, op.Mirrors().Strings()...); err == nil && json.Unmarshal(v.Str, &all) == nil {
 			return slices.ContainsFunc(all, func(m stream.Mirror) bool { return m.State != stream.MirrorPromoted })
 		}
 	}
@@ -276,7 +277,7 @@ func (mr *mirrors) collect(s scrape) {
 func (mr *mirrors) ownFeed(ctx context.Context, result any, argv ...string) (err error) {
 	var v resp.Value
 	if s := mr.members.maps.Table().Shard(kv.Slot([]byte(argv[1]))); s != nil && (argv[0] == "CUTS" || argv[0] == "COUNTS") {
-		v, err = mr.shards.readReplica(ctx, s.ID, append([]string{"_" + argv[0]}, argv[1:]...)...)
+		v, err = mr.shards.readReplica(ctx, s.ID, op.Feed(argv[0], argv[1:]).Strings()...)
 	} else {
 		v, err = mr.askFeed(ctx, argv[0], argv[1:])
 	}
@@ -294,7 +295,7 @@ func tryAgainIn(v resp.Value) error {
 func (mr *mirrors) ledParts(ctx context.Context) (parts []mirror.Part) {
 	for _, id := range mr.replicas.ledShards() {
 		var all []stream.Mirror
-		v, err := mr.shards.readReplica(ctx, id, "_MIRRORS")
+		v, err := mr.shards.readReplica(ctx, id, op.Mirrors().Strings()...)
 		if s := mr.members.maps.Table().ShardByID(id); s != nil && err == nil && json.Unmarshal(v.Str, &all) == nil {
 			for _, m := range all {
 				parts = append(parts, mirror.Part{Mirror: m, Shard: id, First: s.First, Last: s.Last})
@@ -328,7 +329,7 @@ func checkSource(from string) (string, error) {
 // isStored reports whether a mirror already has these addresses. An earlier release took a URL with
 // any database, and a failback creates such a mirror again.
 func (mr *mirrors) isStored(ctx context.Context, name, from string) bool {
-	replies, _ := mr.shards.askShards(ctx, call.Read, "_MIRRORS") // a shard that does not answer has no say
+	replies, _ := mr.shards.askShards(ctx, call.Read, op.Mirrors()) // a shard that does not answer has no say
 	return slices.ContainsFunc(replies, func(v resp.Value) bool {
 		var all []stream.Mirror
 		return json.Unmarshal(v.Str, &all) == nil && slices.ContainsFunc(all, func(m stream.Mirror) bool { return m.Name == name && m.From == from })

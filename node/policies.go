@@ -14,6 +14,7 @@ import (
 	"millrace/admin"
 	"millrace/call"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/op"
 	"millrace/internal/tool/datadir"
 	"millrace/resp"
 	"millrace/stream"
@@ -36,7 +37,7 @@ func CheckStreamPolicies(text string) error {
 
 // resolvePolicies returns text in the form in which shards keep it.
 func resolvePolicies(text string) (string, error) {
-	argv := words([]string{"_SETTING", policiesName, text})
+	argv := op.Setting(policiesName, []byte(text))
 	cmd, _ := stream.Lookup(argv)
 	if refusal := cmd.Check(argv); refusal != nil {
 		_, why, _ := bytes.Cut(refusal.Str, []byte("') - ")) // the words before it speak of CONFIG SET
@@ -56,7 +57,7 @@ type startPolicies struct {
 	given string // the setting
 	path  string // of policiesFile
 	// askShards runs a command in all shards. The first reply is from the shard that answers CONFIG GET.
-	askShards func(ctx context.Context, kind call.Kind, argv ...string) ([]resp.Value, error)
+	askShards func(ctx context.Context, kind call.Kind, cmd op.Command) ([]resp.Value, error)
 }
 
 // run tries until it has succeeded, or ctx ends. It fails only if the data directory does.
@@ -95,7 +96,7 @@ func (p startPolicies) run(ctx context.Context) error {
 func (p startPolicies) replace(ctx context.Context, last, given string) (inForce string, err error) {
 	changed := !samePolicies(last, given)
 	for {
-		replies, err := p.askShards(ctx, call.Read, "_SETTINGS")
+		replies, err := p.askShards(ctx, call.Read, op.Settings())
 		if err != nil {
 			return "", err
 		}
@@ -106,7 +107,7 @@ func (p startPolicies) replace(ctx context.Context, last, given string) (inForce
 		if !changed || !slices.ContainsFunc(replies, func(v resp.Value) bool { return policiesIn(v) != want }) {
 			return want, nil
 		}
-		if _, err := p.askShards(ctx, call.Write, "_SETTING", policiesName, want); err != nil {
+		if _, err := p.askShards(ctx, call.Write, op.Setting(policiesName, []byte(want))); err != nil {
 			return "", err
 		}
 		p.log.Info("the setting stream-policies has changed the rules of the cluster", "rules", want)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/resp"
 )
 
@@ -19,10 +20,10 @@ type policyShards struct {
 	fails bool // the next write reaches the first shard only
 }
 
-func (s *policyShards) ask(_ context.Context, kind call.Kind, argv ...string) (replies []resp.Value, err error) {
+func (s *policyShards) ask(_ context.Context, kind call.Kind, cmd op.Command) (replies []resp.Value, err error) {
 	for i := range s.rules {
 		if kind == call.Write {
-			if s.rules[i] = argv[2]; s.fails {
+			if s.rules[i] = string(cmd[2]); s.fails {
 				s.fails = false
 				return nil, errors.New("no leader")
 			}
@@ -73,7 +74,7 @@ func TestPoliciesAtStart(t *testing.T) {
 		n := runNode(t, c)
 		ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 		set := await(ctx, func() bool {
-			v, err := n.shards.askShards(ctx, call.Read, "_SETTINGS")
+			v, err := n.shards.askShards(ctx, call.Read, op.Settings())
 			kept, _ := os.ReadFile(filepath.Join(c.DataDir, policiesFile))
 			return err == nil && policiesIn(v[0]) == c.StreamPolicies && policiesIn(v[1]) == c.StreamPolicies && string(kept) == c.StreamPolicies
 		})

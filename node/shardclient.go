@@ -15,6 +15,7 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/kv"
 	"millrace/placement"
 	"millrace/resp"
@@ -310,7 +311,7 @@ func (sc *shardClient) callSlot(ctx context.Context, slot uint16, kind call.Kind
 }
 
 // askShards runs a command in all data shards at once.
-func (sc *shardClient) askShards(ctx context.Context, kind call.Kind, argv ...string) ([]resp.Value, error) {
+func (sc *shardClient) askShards(ctx context.Context, kind call.Kind, cmd op.Command) ([]resp.Value, error) {
 	shards := sc.members.maps.Table().Shards()
 	if len(shards) == 0 {
 		return nil, errNoCluster
@@ -319,7 +320,7 @@ func (sc *shardClient) askShards(ctx context.Context, kind call.Kind, argv ...st
 	replies := make([]resp.Value, len(shards))
 	for i, s := range shards {
 		g.Go(func() (err error) {
-			if replies[i], err = sc.caller.do(ctx, s.ID, kind, words(argv)...); replies[i].IsErr() {
+			if replies[i], err = sc.caller.do(ctx, s.ID, kind, cmd...); replies[i].IsErr() {
 				return admin.Refusal(replies[i].Str)
 			}
 			if err != nil && kind == call.Write {
@@ -337,7 +338,7 @@ func (sc *shardClient) readFeed(ctx context.Context, kind string, argv []string)
 		cursor, _ := strconv.ParseUint(argv[0], 10, 64) // the shard refuses other words
 		slot = stream.CursorSlot(cursor)
 	}
-	return sc.callSlot(ctx, slot, call.Read, argv[0], append([]string{"_" + kind}, argv...))
+	return sc.callSlot(ctx, slot, call.Read, argv[0], op.Feed(kind, argv).Strings())
 }
 
 // words returns argv as the words of a call.

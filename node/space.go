@@ -18,6 +18,7 @@ import (
 	"millrace/command"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/intent"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/tool/datadir"
 	"millrace/placement"
@@ -219,7 +220,7 @@ func grows(c *call.Call, scarce bool) bool {
 			continue
 		}
 		argv = partition.Inner(argv)
-		if len(argv) > 2 && command.IsWord(argv[0], "_XCHANGE") { // the client's command counts
+		if len(argv) > 2 && command.IsWord(argv[0], op.NameXChange) { // the client's command counts
 			argv = argv[2:]
 			if command.IsWord(argv[0], "SCALE") || scarce && command.IsWord(argv[0], "CREATE") {
 				return true

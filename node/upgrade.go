@@ -11,6 +11,7 @@ import (
 	"millrace/internal/base/input"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
+	"millrace/internal/format/op"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/stream"
@@ -125,7 +126,7 @@ func (up *upgrades) checkPrefixes(ctx context.Context) error {
 			return errNoCluster
 		}
 		for cursor := ""; cursor != "0"; {
-			v, err := up.shards.readLeader(ctx, shard, "_SLOTNAMES", fmt.Sprint(db.Slot()), cmp.Or(cursor, "0"), fmt.Sprint(stream.MaxSlotStep))
+			v, err := up.shards.readLeader(ctx, shard, op.SlotNames(db.Slot(), []byte(cmp.Or(cursor, "0")), stream.MaxSlotStep).Strings()...)
 			if err != nil {
 				return fmt.Errorf("look for keys with the prefix %s: %w", db.Key(nil), err)
 			}

@@ -7,6 +7,7 @@ import (
 	"millrace/acl"
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/format/op"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -83,7 +84,7 @@ func runConfigGet(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	first := c.r.topology().Shards()[0].ID
-	c.spread(q, call.Read, []subcall{{first, [][]byte{[]byte("_SETTINGS")}}}, func(q *request) []byte {
+	c.spread(q, call.Read, []subcall{{first, op.Settings()}}, func(q *request) []byte {
 		if reply := failure(call.Read, q.parts[0]); reply != nil {
 			return reply
 		}
@@ -168,7 +169,7 @@ func (r *Router) checkChanges(pairs [][]byte) (changes []change, cmds [][][]byte
 		value := pairs[2*i+1]
 		p := parameterNamed(name)
 		if p == nil {
-			argv := [][]byte{[]byte("_SETTING"), []byte(name), value}
+			argv := op.Setting(name, value)
 			cmd, _ := stream.Lookup(argv)
 			if e := cmd.Check(argv); e != nil {
 				return nil, nil, string(e.Str)

@@ -4,6 +4,7 @@ import (
 	"runtime/metrics"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/resp"
 )
 
@@ -53,7 +54,7 @@ func runMemoryMallocStats(c *conn, q *request, _ [][]byte) {
 
 // MEMORY STATS: the memory that this node uses, and the number of keys that the connection sees.
 func runMemoryStats(c *conn, q *request, _ [][]byte) {
-	calls, refusal := c.scope.seenShards("_DBSIZE")
+	calls, refusal := c.scope.seenShards(op.DBSize())
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return

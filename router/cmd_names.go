@@ -3,12 +3,12 @@ package router
 import (
 	"errors"
 	"math/rand/v2"
-	"strconv"
 	"strings"
 
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/format/database"
+	"millrace/internal/format/op"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
@@ -80,12 +80,12 @@ func runFlush(c *conn, q *request, argv [][]byte) {
 			"A node that is to allow it is started with --enable-flush, or with enable-flush in its configuration")
 		return
 	}
-	words := []string{"_FLUSH"}
+	argv = op.Flush()
 	inSteps := q.cmd.Name == "flushdb" && c.r.awaitLevel() && c.r.hasDatabases()
 	if inSteps {
-		words = []string{"_FLUSHDB", "0"}
+		argv = op.FlushDB(0)
 	}
-	switch calls, refusal := c.r.databaseShards(q.db, words...); {
+	switch calls, refusal := c.r.databaseShards(q.db, argv); {
 	case refusal != "":
 		c.refuse(q, refusal)
 	case inSteps:
@@ -142,13 +142,9 @@ func runScan(c *conn, q *request, argv [][]byte) {
 
 // everyShard returns a call of one command for each shard, or a refusal if no shards are
 // known.
-func (r *Router) everyShard(words ...string) (calls []subcall, refusal string) {
+func (r *Router) everyShard(argv [][]byte) (calls []subcall, refusal string) {
 	if !r.awaitShards() {
 		return nil, textNoSlot
-	}
-	argv := make([][]byte, len(words))
-	for i, w := range words {
-		argv[i] = []byte(w)
 	}
 	for _, s := range r.topology().Shards() {
 		calls = append(calls, subcall{s.ID, argv})
@@ -157,8 +153,8 @@ func (r *Router) everyShard(words ...string) (calls []subcall, refusal string) {
 }
 
 // databaseShards is everyShard for the shards that hold a database.
-func (r *Router) databaseShards(db database.Number, words ...string) (calls []subcall, refusal string) {
-	calls, refusal = r.everyShard(words...)
+func (r *Router) databaseShards(db database.Number, argv [][]byte) (calls []subcall, refusal string) {
+	calls, refusal = r.everyShard(argv)
 	if db == 0 || refusal != "" {
 		return calls, refusal
 	}
@@ -169,7 +165,7 @@ func (r *Router) databaseShards(db database.Number, words ...string) (calls []su
 // KEYS pattern: the matching names of all shards that the connection sees. Each shard answers for one moment, and
 // these moments differ.
 func runKeys(c *conn, q *request, argv [][]byte) {
-	calls, refusal := c.scope.seenShards("_KEYS", string(argv[1]), strconv.Itoa(c.r.lim.Keys))
+	calls, refusal := c.scope.seenShards(op.Keys(argv[1], c.r.lim.Keys))
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return
@@ -202,7 +198,7 @@ func buildList(q *request) []byte {
 // RANDOMKEY. A shard is drawn with a chance that grows with its number of names, then it
 // draws one of them.
 func runRandomKey(c *conn, q *request, _ [][]byte) {
-	calls, refusal := c.scope.seenShards("_DBSIZE")
+	calls, refusal := c.scope.seenShards(op.DBSize())
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return
@@ -236,8 +232,7 @@ func (c *conn) randomKey(q *request, calls []subcall) []byte {
 		for ; at >= sizes[i]; i++ {
 			at -= sizes[i]
 		}
-		argv := [][]byte{[]byte("_RANDOMKEY"), strconv.AppendUint(nil, rand.Uint64(), 10)}
-		j, reply := q.ask(calls[i].shard, call.Read, argv, forever)
+		j, reply := q.ask(calls[i].shard, call.Read, op.RandomKey(rand.Uint64()), forever)
 		if reply != nil {
 			return reply
 		}
@@ -267,7 +262,7 @@ func runClusterCountKeys(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, textBadSlot)
 	default:
 		n := int64(0)
-		c.overSlot(q, "_SLOTCOUNT", uint16(slot), forever, func(found []byte) (int64, error) {
+		c.overSlot(q, op.SlotCount, uint16(slot), forever, func(found []byte) (int64, error) {
 			v, _, err := resp.ParseValue(found)
 			n += v.Int
 			return v.Int, err
@@ -287,7 +282,7 @@ func runClusterGetKeys(c *conn, q *request, argv [][]byte) {
 	default:
 		var names []byte // encoded, because decoded ones take five times as much
 		n := 0
-		c.overSlot(q, "_SLOTNAMES", uint16(slot), count, func(found []byte) (int64, error) {
+		c.overSlot(q, op.SlotNames, uint16(slot), count, func(found []byte) (int64, error) {
 			some, _, err := elements(found)
 			for _, name := range some {
 				names = append(names, name...)
@@ -300,7 +295,7 @@ func runClusterGetKeys(c *conn, q *request, argv [][]byte) {
 
 // overSlot walks over up to limit names of a slot, in steps of bounded work. take gets the result of
 // each step, encoded, and returns the number of names in it; then reply makes the reply.
-func (c *conn) overSlot(q *request, command string, slot uint16, limit int64, take func(found []byte) (int64, error), reply func() []byte) {
+func (c *conn) overSlot(q *request, page func(uint16, []byte, int64) op.Command, slot uint16, limit int64, take func(found []byte) (int64, error), reply func() []byte) {
 	shard, refusal := c.r.locateSlot(slot)
 	if refusal != "" {
 		c.refuse(q, refusal)
@@ -310,9 +305,7 @@ func (c *conn) overSlot(q *request, command string, slot uint16, limit int64, ta
 		size := 0
 		for cursor := []byte("0"); ; {
 			step := min(limit, stream.MaxSlotStep)
-			j, refusal := q.ask(shard, call.Read, [][]byte{
-				[]byte(command), strconv.AppendUint(nil, uint64(slot), 10), cursor, strconv.AppendInt(nil, step, 10),
-			}, forever)
+			j, refusal := q.ask(shard, call.Read, page(slot, cursor, step), forever)
 			if refusal != nil {
 				return refusal
 			}

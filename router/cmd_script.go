@@ -5,6 +5,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/format/op"
 	"millrace/resp"
 )
 
@@ -159,7 +160,7 @@ func (c *conn) askScriptShards(q *request, argv [][]byte, build func(*request) [
 		calls = make([]subcall, 1)
 		calls[0].shard, refusal = c.r.locateSlot(q.db.Slot())
 	default:
-		calls, refusal = c.r.everyShard()
+		calls, refusal = c.r.everyShard(nil)
 	}
 	if refusal != "" {
 		c.refuse(q, refusal)
@@ -181,11 +182,11 @@ func (r *Router) storeCall(cmd *command.Command, argv [][]byte) (_ [][]byte, kin
 	}
 	switch cmd.Name {
 	case "script|load":
-		return [][]byte{[]byte("_SCRIPTLOAD"), argv[2]}, call.Write, r.syntax.check(argv[2])
+		return op.ScriptLoad(argv[2]), call.Write, r.syntax.check(argv[2])
 	case "script|flush":
-		return [][]byte{[]byte("_SCRIPTFLUSH")}, call.Write, ""
+		return op.ScriptFlush(), call.Write, ""
 	}
-	return append([][]byte{[]byte("_SCRIPTEXISTS")}, argv[2:]...), call.Read, ""
+	return op.ScriptExists(argv[2:]), call.Read, ""
 }
 
 // FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]

@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/op"
 	"millrace/internal/service/dispatch"
 	"millrace/stream"
 )
@@ -95,13 +96,9 @@ func (c *confirmer) take(shard uint32) []stream.Receipt {
 
 // send makes one attempt, and reports whether the shard has answered.
 func (c *confirmer) send(shard uint32, batch []stream.Receipt) bool {
-	argv := append(make([][]byte, 0, 1+len(batch)), []byte("_CONFIRM"))
-	for _, r := range batch {
-		argv = append(argv, r)
-	}
 	ctx, cancel := context.WithTimeout(c.ctx, confirmTimeout)
 	defer cancel()
-	return c.calls.Do(ctx, &dispatch.Job{Shard: shard, Kind: call.Write, Cmds: [][][]byte{argv}, Proto: 2}).Err == nil
+	return c.calls.Do(ctx, &dispatch.Job{Shard: shard, Kind: call.Write, Cmds: [][][]byte{op.Confirm(batch)}, Proto: 2}).Err == nil
 }
 
 // UnconfirmedPops returns the number of pops whose replies were sent, and whose leases have yet to be ended.

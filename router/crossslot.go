@@ -9,6 +9,7 @@ import (
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/hashtag"
+	"millrace/internal/format/op"
 	"millrace/router/internal/merged"
 	"millrace/stream"
 )
@@ -28,7 +29,7 @@ func explainSlots(refusal string, cmd *command.Command, argv [][]byte) string {
 }
 
 // refuseSlots returns the refusal of a transaction whose keys have several slots, or "" if it may be run.
-func (r *Router) refuseSlots(queue []queued, watched []watchedKey) string {
+func (r *Router) refuseSlots(queue []queued, watched []op.Watch) string {
 	for _, it := range queue {
 		if explained := explainSlots(textCrossSlot, it.cmd, it.argv); explained != textCrossSlot {
 			return explained
@@ -64,18 +65,19 @@ const conditionalAdd = "XADD with IFLAST or FENCE"
 
 // wordOf returns the name by which a refusal calls a command that confines a transaction.
 func wordOf(cmd *command.Command) string {
-	switch cmd.Name {
-	case "xadd":
+	word := strings.ToUpper(strings.ReplaceAll(cmd.Name, "|", " "))
+	switch word {
+	case "XADD":
 		return conditionalAdd
-	case "_watched":
+	case op.NameWatched:
 		return "WATCH"
 	}
-	return strings.ToUpper(strings.ReplaceAll(cmd.Name, "|", " "))
+	return word
 }
 
 // mayShareAPartition reports whether the keys of a transaction could all end in the slot of one partition: some
 // commands go to a partition if their stream has any, and all other keys have a tag like that of a partition.
-func mayShareAPartition(queue []queued, watched []watchedKey) (may bool) {
+func mayShareAPartition(queue []queued, watched []op.Watch) (may bool) {
 	untagged := func(key []byte) bool { return !bytes.Contains(key, []byte("{p")) }
 	for _, it := range queue {
 		if merged.Divides(it.cmd) && (it.cmd.Name != "xadd" || stream.MaySpanSlots(it.cmd, it.argv)) {
@@ -84,7 +86,7 @@ func mayShareAPartition(queue []queued, watched []watchedKey) (may bool) {
 			return false
 		}
 	}
-	return may && !slices.ContainsFunc(watched, func(w watchedKey) bool { return untagged(w.key) })
+	return may && !slices.ContainsFunc(watched, func(w op.Watch) bool { return untagged(w.Key) })
 }
 
 // textConfined refuses a transaction over several slots because of a command.

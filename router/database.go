@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
+	"millrace/internal/format/op"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -170,7 +170,7 @@ func (q *request) flushDatabase(calls []subcall) []byte {
 				continue
 			}
 			if begun = true; next.Int != 0 {
-				rest = append(rest, subcall{calls[i].shard, [][]byte{calls[i].argv[0], strconv.AppendInt(nil, next.Int, 10)}})
+				rest = append(rest, subcall{calls[i].shard, op.FlushDB(next.Int)})
 			}
 		}
 		if failed := firstFailure(jobs); failed != nil {
@@ -186,7 +186,7 @@ func (q *request) flushDatabase(calls []subcall) []byte {
 func (q *request) flushOnlyDatabase(calls []subcall) []byte {
 	asks, jobs := make([]*serialJob, len(calls)), make([]*serialJob, len(calls))
 	for i, sub := range calls {
-		asks[i] = q.serialJob(sub.shard, call.Read, [][]byte{[]byte("_KEYSPACE")})
+		asks[i] = q.serialJob(sub.shard, call.Read, op.Keyspace())
 		jobs[i] = q.serialJob(sub.shard, call.Write, sub.argv)
 	}
 	if failed := q.gather(asks, forever); failed != nil {
@@ -219,7 +219,7 @@ func KeyspaceInfo(counts *stream.KeyCounts) (fields []InfoField) {
 func (q *request) wholeKeyspace() infoFields {
 	var jobs []*serialJob
 	for _, s := range q.c.r.topology().Shards() {
-		jobs = append(jobs, q.serialJob(s.ID, call.Read, [][]byte{[]byte("_KEYSPACE")}))
+		jobs = append(jobs, q.serialJob(s.ID, call.Read, op.Keyspace()))
 	}
 	if !q.c.pipe.await(jobs, q.c.r.now()+int64(catchUpTime)) {
 		return nil

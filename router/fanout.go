@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/resp"
 )
 
@@ -114,7 +115,7 @@ func (r *Router) split(argv [][]byte, first int) (calls []subcall, of []int, ref
 
 // DBSIZE is the sum over all shards that the connection sees.
 func runDBSize(c *conn, q *request, _ [][]byte) {
-	calls, refusal := c.scope.seenShards("_DBSIZE")
+	calls, refusal := c.scope.seenShards(op.DBSize())
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return

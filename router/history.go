@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -72,7 +73,7 @@ func (x *xread) readHistory(p int, end int64) (*serialJob, []byte) {
 func (x *xread) readSealed(p int, end int64) (_ *serialJob, reply []byte, done bool) {
 	shard := x.parts[p].shard
 	look := *x
-	look.name = "_XHISTORY"
+	look.name = op.NameXHistory
 	for range reviewTries {
 		j, reply := x.q.ask(shard, call.Read, look.sub(p, false), end)
 		if reply != nil {
@@ -82,8 +83,7 @@ func (x *xread) readSealed(p int, end int64) (_ *serialJob, reply []byte, done b
 		if err != nil {
 			return j, errorReply(textInternal), true
 		}
-		argv := append([][]byte{[]byte("_XREVIEWED"), most, seal}, x.sub(p, false)[1:]...)
-		j, reply = x.q.ask(shard, call.Write, argv, end)
+		j, reply = x.q.ask(shard, call.Write, op.XReviewed(most, seal, x.sub(p, false)), end)
 		if reply != nil {
 			return j, reply, true
 		}

@@ -7,6 +7,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/format/database"
+	"millrace/internal/format/op"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
@@ -308,13 +309,13 @@ func (c *conn) runLocally(q *request, it queued) []byte {
 
 // slotOf returns the shard of the one slot with all keys of a transaction, also the
 // watched ones, or a refusal. Without keys the shard is that of a numbered database, or zero.
-func (r *Router) slotOf(db database.Number, queue []queued, watched []watchedKey) (shard uint32, refusal string) {
+func (r *Router) slotOf(db database.Number, queue []queued, watched []op.Watch) (shard uint32, refusal string) {
 	keys := make([][]byte, 0, 1+len(watched)+len(queue))
 	if db != 0 {
 		keys = append(keys, db.Key(nil))
 	}
 	for _, w := range watched {
-		keys = append(keys, w.key)
+		keys = append(keys, w.Key)
 	}
 	for _, it := range queue {
 		if key, many := onlyKey(it.cmd, it.argv); key > 0 && !many {

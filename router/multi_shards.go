@@ -6,6 +6,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/format/intent"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/courier"
 	"millrace/internal/service/dispatch"
@@ -205,7 +206,7 @@ func (s *shardChecks) askLayout(name []byte) {
 		i, s.layouts[shard] = len(s.calls), len(s.calls)
 		s.calls = append(s.calls, fanout.Call{Shard: shard, Kind: call.Read, Multi: true, Proto: 3})
 	}
-	s.calls[i].Cmds = append(s.calls[i].Cmds, [][]byte{[]byte("_XLAYOUT"), name})
+	s.calls[i].Cmds = append(s.calls[i].Cmds, op.XLayout(name))
 }
 
 func (s *shardChecks) askRoom(slot uint16) {

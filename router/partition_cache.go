@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
 	"millrace/resp"
@@ -106,7 +107,7 @@ func (q *request) relearn(name []byte, end int64) (l *partition.Layout, failed [
 
 // askLayout asks the root once for the layout of name, which is nil if name is no partitioned stream. The error may be a redirect.
 func askLayout(c fanout.Cluster, name []byte) (*partition.Layout, error) {
-	v, err := fanout.Ask(c, name, call.Read, [][]byte{[]byte("_XLAYOUT"), name})
+	v, err := fanout.Ask(c, name, call.Read, op.XLayout(name))
 	if err != nil {
 		return nil, err
 	}

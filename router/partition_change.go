@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/courier"
 	"millrace/internal/service/fanout"
@@ -15,7 +16,7 @@ import (
 // change gives the root name a change, and drives it to its end. It runs in the writer.
 func (q *request) change(name []byte, words [][]byte) (resp.Value, error) {
 	cluster := rounds{q, forever}
-	v, err := fanout.Ask(cluster, name, call.Write, slices.Concat([][]byte{[]byte("_XCHANGE"), name}, words))
+	v, err := fanout.Ask(cluster, name, call.Write, op.XChange(name, words))
 	if err != nil {
 		return v, err
 	}

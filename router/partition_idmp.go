@@ -6,6 +6,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/sizes"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
 	"millrace/kv"
@@ -146,7 +147,7 @@ func (b *belief) questions(cluster fanout.Cluster, adds [][][]byte) (calls []fan
 				calls, about = append(calls, fanout.Call{Shard: shard, Kind: call.Read, Multi: true, Proto: 3}), append(about, nil)
 			}
 			cmd := b.layout.For(ancestor, argv, 1)
-			cmd[partition.EnvelopeWords] = []byte("_XKNOWN")
+			cmd[partition.EnvelopeWords] = []byte(op.NameXKnown)
 			calls[c.index].Cmds = append(calls[c.index].Cmds, cmd)
 			about[c.index] = append(about[c.index], question{i, ancestor})
 			open[shard] = openCall{c.index, c.size + words(argv)}

@@ -2,8 +2,10 @@ package router
 
 import (
 	"bytes"
+	"slices"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -45,17 +47,15 @@ func (x *xread) pin(end int64) []byte {
 	var list []*serialJob
 	var at [][]int
 	for p := range x.parts {
-		argv := [][]byte{[]byte("_XLASTID")}
 		var which []int
 		for _, i := range x.parts[p].at {
 			if bytes.Equal(x.IDs[i], dollar) {
-				argv = append(argv, x.Keys[i])
 				which = append(which, i)
 			}
 		}
 		if len(which) > 0 {
 			at = append(at, which)
-			list = append(list, x.q.serialJob(x.parts[p].shard, call.Read, argv))
+			list = append(list, x.q.serialJob(x.parts[p].shard, call.Read, op.XLastID(x.keysOf(which))))
 		}
 	}
 	if len(list) == 0 {
@@ -86,11 +86,7 @@ var dollar = []byte("$")
 func (x *xread) checkGroups(end int64) []byte {
 	checks := make([]*serialJob, len(x.parts))
 	for p := range x.parts {
-		argv := [][]byte{[]byte("_XGROUPCHECK"), x.Group}
-		for _, i := range x.parts[p].at {
-			argv = append(argv, x.Keys[i])
-		}
-		checks[p] = x.q.serialJob(x.parts[p].shard, call.Read, argv)
+		checks[p] = x.q.serialJob(x.parts[p].shard, call.Read, op.XGroupCheck(x.Group, x.keysOf(x.parts[p].at)))
 	}
 	if reply := x.q.gather(checks, end); reply != nil {
 		return reply
@@ -132,14 +128,8 @@ func (x *xread) refuseID(at int, refusal *resp.Value) []byte {
 func (x *xread) checkTypes(last int, end int64) []byte {
 	var checks []*serialJob
 	for _, part := range x.parts {
-		argv := [][]byte{[]byte("_XLASTID")}
-		for _, i := range part.at {
-			if i <= last {
-				argv = append(argv, x.Keys[i])
-			}
-		}
-		if len(argv) > 1 {
-			checks = append(checks, x.q.serialJob(part.shard, call.Read, argv))
+		if n, _ := slices.BinarySearch(part.at, last+1); n > 0 {
+			checks = append(checks, x.q.serialJob(part.shard, call.Read, op.XLastID(x.keysOf(part.at[:n]))))
 		}
 	}
 	return x.q.gather(checks, end)
@@ -155,7 +145,7 @@ func (x *xread) readAll(end int64, waited bool) []byte {
 	}
 	if kind == call.Read && waited {
 		on := *x
-		on.name = "_xreadon" // an XREAD that has waited
+		on.name = op.NameXReadOn // an XREAD that has waited
 		x = &on
 	}
 	if x.Capped() {
@@ -243,4 +233,13 @@ func (x *xread) readInTurn(end int64, waited bool) []byte {
 		}
 	}
 	return x.merge(x.q.proto, parts)
+}
+
+// keysOf returns the keys at some positions.
+func (x *xread) keysOf(at []int) [][]byte {
+	keys := make([][]byte, len(at))
+	for k, i := range at {
+		keys[k] = x.Keys[i]
+	}
+	return keys
 }

@@ -37,7 +37,7 @@ var Scopes = []string{"cluster", "node"}
 // clusterSource is what a scope needs from the router.
 type clusterSource interface {
 	awaitShards() bool
-	databaseShards(db database.Number, words ...string) (calls []subcall, refusal string)
+	databaseShards(db database.Number, argv [][]byte) (calls []subcall, refusal string)
 	clusterView() clusterView
 	findLeaders(v clusterView)
 }
@@ -94,8 +94,8 @@ func asksTopology(run handler) handler {
 
 // seenShards returns a call of one command for each shard that the connection sees, or a
 // refusal.
-func (sc *scope) seenShards(words ...string) (calls []subcall, refusal string) {
-	calls, refusal = sc.cluster.databaseShards(sc.db, words...)
+func (sc *scope) seenShards(argv [][]byte) (calls []subcall, refusal string) {
+	calls, refusal = sc.cluster.databaseShards(sc.db, argv)
 	if refusal != "" || !sc.seesNode() {
 		return calls, refusal
 	}

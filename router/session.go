@@ -10,6 +10,7 @@ import (
 	"millrace/acl"
 	"millrace/command"
 	"millrace/internal/format/database"
+	"millrace/internal/format/op"
 	"millrace/internal/service/pubsub"
 )
 
@@ -42,7 +43,7 @@ type session struct {
 	readOnly bool // READONLY: reads may be stale
 	mute     muteMode
 	tx       *transaction // nil outside of MULTI
-	watched  []watchedKey
+	watched  []op.Watch
 	failures int        // of AUTH
 	seat     string     // the user among whose clients it counts; see seats
 	users    *acl.Users // the newest list at the last command
@@ -154,7 +155,7 @@ func (s *session) noteKept() {
 		n, size = len(s.tx.queue), s.tx.memory
 	}
 	for _, w := range s.watched {
-		size += wordBytes + len(w.key)
+		size += wordBytes + len(w.Key)
 	}
 	s.queued.Store(int64(n))
 	s.watching.Store(int64(len(s.watched)))

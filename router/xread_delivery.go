@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
@@ -303,7 +304,7 @@ func (d *delivery) look(firstAnswer bool) (ready fanout.Group, failed []byte) {
 	p, began, asked := d.q.c.pipe, d.r.now(), slices.Clone(d.shards)
 	jobs := make([]*serialJob, len(asked))
 	for i, g := range asked {
-		jobs[i] = d.q.serialJob(g.Shard, call.Read, partitionWords("_XREADY", d.args, d.layout, g.Partitions, newEntries))
+		jobs[i] = d.q.serialJob(g.Shard, call.Read, partitionWords(op.NameXReady, d.args, d.layout, g.Partitions, newEntries))
 	}
 	last := d.lastMoment()
 	p.startAll(jobs, last)

@@ -8,12 +8,12 @@ package census
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"sync/atomic"
 	"time"
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/op"
 	"millrace/resp"
 )
 
@@ -132,13 +132,13 @@ func (c *Census) walk(ctx context.Context, b *builder) error {
 		c.rest(ctx, time.Since(began), b.rows())
 		began = time.Now()
 	}
-	step := func(words ...string) (resp.Value, error) {
+	step := func(cmd op.Command) (resp.Value, error) {
 		rest()
-		v, err := c.cfg.Read(ctx, b.shard, words...)
+		v, err := c.cfg.Read(ctx, b.shard, cmd.Strings()...)
 		return v, cmp.Or(err, ctx.Err())
 	}
 	for cursor := int64(0); ; {
-		v, err := step("_CENSUS", fmt.Sprint(cursor))
+		v, err := step(op.Census(cursor))
 		if err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ func (c *Census) walk(ctx context.Context, b *builder) error {
 }
 
 // stepFunc runs a command on the shard that is being counted.
-type stepFunc func(words ...string) (resp.Value, error)
+type stepFunc func(op.Command) (resp.Value, error)
 
 // eachGroup calls f with all groups of s. It asks step for those that did not fit into the page.
 func eachGroup(s *countedStream, step stepFunc, f func(admin.Group)) error {
@@ -171,7 +171,7 @@ func eachGroup(s *countedStream, step stepFunc, f func(admin.Group)) error {
 		if left -= int64(len(groups)); left <= 0 {
 			break
 		}
-		v, err := step("_CENSUSGROUPS", string(s.Name), nameAfter(groups))
+		v, err := step(op.CensusGroups(string(s.Name), nameAfter(groups)))
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/resp"
 )
@@ -97,7 +98,7 @@ func (c *Census) askAll(ctx context.Context, open []*shardCursor) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, s := range open {
-		words := append([]string{"_CENSUSPARTS", s.from}, s.names[:min(len(s.names), maxAsked)]...)
+		words := op.CensusParts(s.from, s.names[:min(len(s.names), maxAsked)]).Strings()
 		wg.Go(func() { s.reply, s.err = c.cfg.Ask(ctx, s.shard, words...) })
 	}
 	wg.Wait()

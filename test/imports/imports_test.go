@@ -85,6 +85,11 @@ var rules = []rule{
 		why:    "it only matches bytes",
 	},
 	{
+		pkg:    "millrace/internal/format/op",
+		forbid: []string{"millrace/…"},
+		why:    "the state machine and all its callers share these names",
+	},
+	{
 		pkg:    "millrace/internal/format/hashtag",
 		forbid: []string{"millrace/…"},
 		allow:  []string{"millrace/kv"},

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
 	"millrace/kv"
@@ -23,19 +23,19 @@ func init() { Funcs["xautoclaim"] = xautoclaim }
 // then has their partitions change just these. See stream/partition_group_pending.go.
 type retaking struct {
 	pendingMerge
-	shared [][]byte // the words after the key that both steps have
-	looks  int      // pending entries that it may still walk over
-	rounds int      // of surveys that it may still make
+	claim  op.Claim
+	looks  int // pending entries that it may still walk over
+	rounds int // of surveys that it may still make
 }
 
 // maxSurveys bounds the rounds of surveys of an XAUTOCLAIM. Its cursor leads to the rest.
 const maxSurveys = 32
 
 func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []byte) *retaking {
-	t := &retaking{shared: [][]byte{group, consumer, []byte(purpose), minIdle}}
+	t := &retaking{claim: op.Claim{Group: group, Consumer: consumer, Purpose: []byte(purpose), MinIdleMS: minIdle}}
 	t.pendingMerge = pendingMerge{r: r,
 		words: func(from stream.ID, count int) [][]byte {
-			return append(t.command("_XSURVEY", nil), from.Append(nil), strconv.AppendInt(nil, int64(count), 10))
+			return t.claim.Survey(nil, from.Append(nil), count)
 		},
 		open: func(reply resp.Value, _ int) ([]resp.Value, resp.Value) {
 			if len(reply.Elems) != 2 {
@@ -45,10 +45,6 @@ func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []
 		},
 	}
 	return t
-}
-
-func (t *retaking) command(name string, key []byte) [][]byte {
-	return append([][]byte{[]byte(name), key}, t.shared...)
 }
 
 // choose returns the next IDs by partition: at most count, and none after the one with which their entries reach maxBytes.
@@ -90,7 +86,7 @@ func (t *retaking) take(chosen map[int][]stream.ID) (out retaken) {
 	l, partitions := t.r.Layout, slices.Sorted(maps.Keys(chosen))
 	calls := make([]fanout.Call, len(partitions))
 	for i, p := range partitions {
-		argv := t.command("_XRETAKE", l.NameOf(p))
+		argv := t.claim.Retake(l.NameOf(p))
 		for _, id := range chosen[p] {
 			argv = append(argv, id.Append(nil))
 		}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/resp"
 	"millrace/stream"
@@ -70,7 +71,7 @@ func xinfoGroups(r *Request) ([]byte, error) {
 		return nil, err
 	}
 	groups := make(map[string]*groupSum)
-	err = r.readAll([][]byte{[]byte("_XGROUPS"), nil}, 1, func(v resp.Value) error {
+	err = r.readAll(op.XGroups(nil), 1, func(v resp.Value) error {
 		for _, row := range v.Elems {
 			name := string(mapField(row, "name").Str)
 			if groups[name] == nil {

@@ -2,6 +2,7 @@ package merged
 
 import (
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
@@ -11,7 +12,7 @@ func init() { Funcs["xpart|info"] = xpartInfo }
 // xpartInfo answers XPART INFO.
 func xpartInfo(r *Request) ([]byte, error) {
 	l := r.Layout
-	root, err := fanout.Ask(r.Cluster, l.Name, call.Read, l.Stamp().Wrap([][]byte{[]byte("_XLAYOUT"), l.Name}))
+	root, err := fanout.Ask(r.Cluster, l.Name, call.Read, l.Stamp().Wrap(op.XLayout(l.Name)))
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +31,7 @@ func xpartInfo(r *Request) ([]byte, error) {
 		for _, p := range g.Partitions {
 			shards[p] = g.Shard
 		}
-		return r.callFor(g, call.Read, []byte("_XSTATUS"))
+		return r.callFor(g, call.Read, op.XStatus())
 	}, func(p int, v []resp.Value) error {
 		rows[p] = resp.Map(
 			resp.BulkString("number"), resp.Int(int64(p)),

@@ -2,9 +2,9 @@ package merged
 
 import (
 	"slices"
-	"strconv"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
@@ -133,7 +133,7 @@ func (r *Request) summaries(a stream.StreamInfoArgs) ([]resp.Value, error) {
 	all := make([]resp.Value, r.Layout.Len())
 	return all, r.gather(groups, 1, func(g fanout.Group) fanout.Call {
 		room := r.replyRoom(stream.MaxRangeBytes) / len(all) * len(g.Partitions)
-		return r.callFor(g, call.Read, []byte("_XSUMMARY"), strconv.AppendInt(nil, a.Count, 10), []byte(strconv.Itoa(room)))
+		return r.callFor(g, call.Read, op.XSummary(a.Count, room))
 	}, func(p int, v []resp.Value) error {
 		if all[p] = v[0]; len(v[0].Elems) == 0 {
 			return fanout.ErrShape

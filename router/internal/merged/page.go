@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
@@ -22,9 +23,9 @@ func (r *Request) shardsOf(want func(p int) bool) ([]fanout.Group, error) {
 	return slices.DeleteFunc(groups, func(g fanout.Group) bool { return len(g.Partitions) == 0 }), err
 }
 
-// callFor returns the call of one command in an envelope: the words, and then the names of the partitions of g.
-func (r *Request) callFor(g fanout.Group, kind call.Kind, words ...[]byte) fanout.Call {
-	argv := r.Layout.Stamp().Wrap(words)
+// callFor returns the call of cmd in an envelope, with the names of the partitions of g at its end.
+func (r *Request) callFor(g fanout.Group, kind call.Kind, cmd op.Command) fanout.Call {
+	argv := r.Layout.Stamp().Wrap(cmd)
 	for _, p := range g.Partitions {
 		argv = append(argv, r.Layout.NameOf(p))
 	}
@@ -65,7 +66,7 @@ func (r *Request) readPages(query stream.PageQuery, spans map[int]stream.PageSpa
 		for _, p := range g.Partitions {
 			query.Spans = append(query.Spans, spans[p])
 		}
-		return r.callFor(g, call.Read, []byte("_XPAGE"), query.Append(nil))
+		return r.callFor(g, call.Read, op.XPage(query.Append(nil)))
 	}, func(p int, v []resp.Value) error {
 		page, ok := stream.DecodePage(v[0].Str, v[1].Str)
 		if !ok {
@@ -96,7 +97,7 @@ func (r *Request) closePartitions(id stream.ID, want func(p int) bool) error {
 	}
 	calls := make([]fanout.Call, len(groups))
 	for i, g := range groups {
-		calls[i] = r.callFor(g, call.Write, []byte("_XCLOSE"), id.Append(nil))
+		calls[i] = r.callFor(g, call.Write, op.XClose(id.Append(nil)))
 	}
 	for try := 1; len(calls) > 0; try++ {
 		var again []fanout.Call
