@@ -16,6 +16,7 @@ import (
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
+	"millrace/stream/rdb"
 )
 
 // roundBytes bounds the commands that are sorted into slots together.
@@ -46,7 +47,7 @@ func (im *Import) apply(b []byte, at *place) (n int, err error) {
 		r.number = r.at.Offset
 		r.at.Offset += int64(size)
 		lastWrite := r.at.LastWrite
-		if err := r.take(plainHashCommand(words)); err != nil {
+		if err := r.take(words); err != nil {
 			return 0, cmp.Or(r.flush(), err)
 		}
 		if r.at.LastWrite != lastWrite && mayBeExpiry(words) {
@@ -96,10 +97,10 @@ func (r *round) take(words []string) error {
 	if into := r.at.destination(name, words); into != r.database || r.at.Database != r.database {
 		return r.takeElsewhere(name, words, into)
 	}
-	if name == "SMOVE" && len(words) == 4 { // Redis sends it only if the member was there
-		r.step(words[1], "SREM", words[1], words[3])
-		r.step(words[2], "SADD", words[2], words[3])
-		return nil
+	for _, t := range dataTypes {
+		if done, err := t.emulate(r, name, words); done {
+			return err
+		}
 	}
 	target, replaces := replacedKey(name, words)
 	switch keys := keyIndexes(words); {
@@ -118,15 +119,20 @@ func (r *round) take(words []string) error {
 
 // keyIndexes returns the indexes of the keys in a command, or none if Millrace does not have it.
 func keyIndexes(words []string) []int {
-	argv := make([][]byte, len(words))
-	for i, w := range words {
-		argv[i] = []byte(w)
-	}
+	argv := argvOf(words)
 	cmd, refusal := stream.Lookup(argv)
 	if cmd == nil || refusal != nil || cmd.Is(command.Internal) {
 		return nil
 	}
 	return cmd.KeyIndexes(argv)
+}
+
+func argvOf(args []string) [][]byte {
+	argv := make([][]byte, len(args))
+	for i, arg := range args {
+		argv[i] = []byte(arg)
+	}
+	return argv
 }
 
 // split makes a step for each slot of a command that Millrace has.
@@ -136,48 +142,25 @@ func (r *round) split(name string, words []string, keys []int) error {
 		for _, i := range keys {
 			r.step(words[i], "DEL", words[i])
 		}
-	case "MSET", "MSETNX", "MSETEX":
-		// Redis sends only commands that have had an effect, so NX was met.
-		options := words[min(keys[len(keys)-1]+2, len(words)):]
-		options = slices.DeleteFunc(options, func(w string) bool { return strings.EqualFold(w, "NX") })
-		for _, i := range keys {
-			pair := words[i:min(i+2, len(words))]
-			r.set(slices.Concat([]string{"SET"}, pair, options))
-		}
 	case "RENAME", "RENAMENX", "COPY":
 		return r.move(name, words)
-	case "LPUSH", "RPUSH", "LPUSHX", "RPUSHX":
-		r.push(words)
-	case "LMOVE", "RPOPLPUSH":
-		return r.moveElement(name, words)
-	case "XADD", "XTRIM":
-		plain, idmp := plainAppend(words)
-		r.step(first, plain...)
-		if idmp != nil {
-			r.step(first, idmp...)
-		}
 	case "RESTORE": // it is refused for a type that Millrace lacks, and then the old value must not stay
 		r.step(first, "DEL", first)
 		r.step(first, plainRestore(words)...)
-	case "SET", "SETEX", "PSETEX", "GETSET":
-		r.set(words)
 	default:
+		if typ := findType(func(t dataType) bool { return slices.Contains(t.translates, name) }); typ != nil {
+			return typ.translate(r, name, words, keys)
+		}
 		r.step(first, words...)
 	}
 	return nil
 }
 
-// set makes the steps for a command that replaces a string. If the new value is too large, the old one must not stay.
-func (r *round) set(words []string) {
-	key := words[1]
-	if bytesOf(words) > call.MaxBytes {
-		r.step(key, "DEL", key)
-	}
-	r.step(key, words...)
-}
-
 // step adds a step, if its key matches.
-func (r *round) step(key string, words ...string) {
+func (r *round) step(key string, words ...string) { r.addStep(key, words, false) }
+
+// addStep is step for a command that may have to run alone, outside a transaction.
+func (r *round) addStep(key string, words []string, alone bool) {
 	if !r.Match.has(key) {
 		return
 	}
@@ -188,18 +171,7 @@ func (r *round) step(key string, words ...string) {
 	r.number++
 	r.at.LastWrite = r.at.Offset
 	slot := kv.Slot([]byte(key))
-	r.steps[slot] = append(r.steps[slot], step{words: words, key: key, number: r.number, alone: runsAlone(words)})
-}
-
-// runsAlone reports whether a command of the source must run outside a transaction.
-func runsAlone(words []string) bool {
-	switch strings.ToUpper(words[0]) {
-	case "XSETID": // see sequence.rewind
-		return true
-	case "XTRIM": // with these options it works in steps, and a transaction would end it after the first
-		return optionIndex(words, "DELREF") >= 0 || optionIndex(words, "ACKED") >= 0
-	}
-	return false
+	r.steps[slot] = append(r.steps[slot], step{words: words, key: key, number: r.number, alone: alone})
 }
 
 // move makes the steps for RENAME or COPY.
@@ -270,4 +242,43 @@ func (r *round) count(s step, refusal error) error {
 	}
 	r.Add("commands", s.key)
 	return nil
+}
+
+// plainRestore returns a RESTORE with its value in a form that Millrace reads, if there is one. For example,
+// Millrace refuses each payload of Valkey 9 for its version.
+func plainRestore(words []string) []string {
+	const payload = 3
+	if len(words) <= payload || len(words[payload]) > call.MaxBytes {
+		return words
+	}
+	k, err := rdb.ReadPayload(nil, []byte(words[payload]))
+	if err != nil || k.Skipped != "" || k.TooLarge {
+		return words
+	}
+	return slices.Concat(words[:payload], []string{string(k.Payload())}, words[payload+1:])
+}
+
+// replacedKey returns the key whose whole value is replaced or removed by a command that Millrace lacks.
+func replacedKey(name string, words []string) (key string, ok bool) {
+	i := 0
+	switch name {
+	case "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE", "ZDIFFSTORE", "ZRANGESTORE", "GEOSEARCHSTORE":
+		i = 1
+	case "BITOP":
+		i = 2
+	case "SORT", "GEORADIUS", "GEORADIUSBYMEMBER":
+		// The same word could be a member or a pattern, and then another key would be deleted. So only the usual place counts.
+		if last := len(words) - 1; last > 2 && (strings.EqualFold(words[last-1], "STORE") || strings.EqualFold(words[last-1], "STOREDIST")) {
+			i = last
+		}
+	}
+	if i == 0 || i >= len(words) {
+		return "", false
+	}
+	return words[i], true
+}
+
+// hasOption reports whether an option is among the arguments after a command's first key.
+func hasOption(args []string, option string) bool {
+	return slices.ContainsFunc(args[2:], func(arg string) bool { return strings.EqualFold(arg, option) })
 }

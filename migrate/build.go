@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"crypto/rand"
 	"fmt"
-	"math"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
 	"millrace/kv"
-	"millrace/resp"
 	"millrace/stream/rdb"
 )
 
@@ -47,13 +44,9 @@ type builder struct {
 	dry       bool      // the steps are checked, and not sent
 }
 
-// build replaces a key of the target with a large value. After a refusal, no part of the new value is left.
-func (im *Import) build(k *rdb.Key) error {
-	return im.buildWith(k, settings{}, func(b *builder) { b.value(k) })
-}
-
-// buildWith is build for a value whose commands fill adds. A stream gets the settings s, which must be none for a key of a file.
-func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
+// build replaces a key of the target with a large value, whose commands fill adds. After a refusal, no part of the new
+// value is left. A stream gets the settings s, which must be none for a key of a file.
+func (im *Import) build(k *rdb.Key, s settings, fill func(*builder)) error {
 	if im.DryRun {
 		return rehearseBuild(k, fill)
 	}
@@ -75,7 +68,7 @@ func (im *Import) buildWith(k *rdb.Key, s settings, fill func(*builder)) error {
 	}
 	b.before, b.err = b.done()
 	b.add("DEL", b.key)
-	if k.Stream != nil && b.before <= b.number { // otherwise an earlier run has gone beyond this
+	if typeOf(k).hasSettings && b.before <= b.number { // otherwise an earlier run has gone beyond this
 		b.flush()
 		if b.wait(); b.err == nil {
 			b.err = im.holdPolicy(b.key)
@@ -103,7 +96,7 @@ func (b *builder) finish(k *rdb.Key, s settings) {
 		b.add("PERSIST", b.key)
 		b.add("RENAME", b.key, key)
 	}
-	if k.Stream != nil {
+	if typeOf(k).hasSettings {
 		b.add(s.limits(key)...)
 	}
 	if k.ExpireAtMS != 0 {
@@ -155,178 +148,5 @@ func (b *builder) send(steps []step) error {
 
 func (b *builder) wait() { b.err = cmp.Or(b.err, b.sending.Wait()) }
 
-func (b *builder) value(k *rdb.Key) {
-	for _, member := range k.Set {
-		b.add("SADD", b.key, string(member))
-	}
-	for _, f := range k.Hash {
-		b.add("HSET", b.key, string(f.Name), string(f.Value))
-	}
-	for _, m := range k.ZSet {
-		b.add("ZADD", b.key, string(resp.AppendDouble(nil, m.Score)), string(m.Name))
-	}
-	if k.Elements != nil {
-		b.list(k.Elements)
-	}
-	if k.Stream != nil {
-		b.stream(k)
-	}
-}
-
-// stream builds a stream. XCLAIM and XIDMPRECORD take only IDs that have an entry. So IDs whose entry was deleted
-// get a stand-in, which goes again at the end. The idle times of consumers begin anew.
-func (b *builder) stream(k *rdb.Key) {
-	s := k.Stream
-	for _, g := range s.Groups {
-		create := []string{"XGROUP", "CREATE", b.key, string(g.Name), "0", "MKSTREAM"}
-		if g.Order != nil { // rewindOrdered has taken its pending entries
-			create = append(create, "ORDERED", string(g.Order.Field))
-		}
-		b.add(create...)
-		for _, c := range g.Consumers {
-			b.add("XGROUP", "CREATECONSUMER", b.key, string(g.Name), string(c.Name))
-		}
-	}
-	standIns := b.entries(k)
-	if s.IDMP != nil {
-		b.producers(s.IDMP)
-	}
-	for _, id := range standIns {
-		if s.Length > 0 && id.Compare(s.First()) > 0 {
-			b.add("XDEL", b.key, id.String())
-		}
-	}
-	// XTRIM deletes the stand-ins before the first entry, and leaves the greatest deleted ID alone.
-	// In a transaction it could stop early.
-	if len(standIns) > 0 {
-		trim := []string{"XTRIM", b.key, "MAXLEN", fmt.Sprint(s.Length)}
-		if len(s.Ends) > 0 { // entries may have expired meanwhile
-			trim = []string{"XTRIM", b.key, "MINID", s.First().String()}
-		}
-		b.addStep(step{words: trim, alone: true})
-	}
-	b.addStep(step{
-		words: []string{"XSETID", b.key, s.Last.String(), "ENTRIESADDED", fmt.Sprint(s.Added), "MAXDELETEDID", s.MaxDeleted.String()},
-		alone: len(standIns) > 0 && standIns[len(standIns)-1].Compare(s.Last) > 0, // see sequence.rewind
-	})
-	for _, g := range s.Groups {
-		b.add("XGROUP", "SETID", b.key, string(g.Name), g.Delivered.String(), "ENTRIESREAD", fmt.Sprint(g.EntriesRead))
-	}
-}
-
-// entries adds the entries of a stream and its pending entries, and returns the stand-ins. XCLAIM reads
-// the entries that it names. So it follows them closely, while the nodes still have them in memory.
-func (b *builder) entries(k *rdb.Key) (standIns []rdb.ID) {
-	needed := neededIDs(k.Stream)
-	groups := slices.Clone(k.Stream.Groups) // claim shortens their lists
-	added := 0
-	standIn := func(id rdb.ID) {
-		b.add("XADD", b.key, id.String(), "", "")
-		standIns = append(standIns, id)
-	}
-	for c := range k.Chunks {
-		for _, e := range c.Entries {
-			for ; len(needed) > 0 && needed[0].Compare(e.ID) <= 0; needed = needed[1:] {
-				if needed[0] != e.ID {
-					standIn(needed[0])
-				}
-			}
-			b.entry(e)
-			if added++; added%maxClaimed == 0 {
-				b.claim(groups, e.ID)
-			}
-		}
-		if b.err != nil {
-			return nil
-		}
-	}
-	for _, id := range needed {
-		standIn(id)
-	}
-	b.claim(groups, rdb.ID{MS: math.MaxUint64, Seq: math.MaxUint64})
-	return standIns
-}
-
-func (b *builder) entry(e rdb.Entry) {
-	if b.number < b.before { // this saves the copy of its words
-		b.number++
-		return
-	}
-	words := make([]string, 0, 3+len(e.Words))
-	words = append(words, "XADD", b.key)
-	if e.EndMS != 0 {
-		words = append(words, "PXAT", fmt.Sprint(e.EndMS))
-	}
-	words = append(words, e.ID.String())
-	for _, w := range e.Words {
-		words = append(words, string(w))
-	}
-	b.add(words...)
-}
-
-// neededIDs returns the IDs that groups and producers refer to, in order.
-func neededIDs(s *rdb.Stream) (ids []rdb.ID) {
-	for _, g := range s.Groups {
-		for _, e := range g.Pending {
-			ids = append(ids, e.ID)
-		}
-	}
-	if s.IDMP != nil {
-		for _, producer := range s.IDMP.Producers {
-			for _, iid := range producer.IIDs {
-				ids = append(ids, iid.Entry)
-			}
-		}
-	}
-	slices.SortFunc(ids, rdb.ID.Compare)
-	return slices.Compact(ids)
-}
-
-// maxClaimed bounds the IDs of one XCLAIM.
-const maxClaimed = 100
-
-// claim adds the pending entries of groups up to an ID, and takes them from their lists.
-func (b *builder) claim(groups []rdb.Group, upTo rdb.ID) {
-	for i := range groups {
-		g, n := &groups[i], 0
-		for n < len(g.Pending) && g.Pending[n].ID.Compare(upTo) <= 0 {
-			n++
-		}
-		b.pending(g, g.Pending[:n])
-		g.Pending = g.Pending[n:]
-	}
-}
-
-// pending adds some pending entries of g.
-func (b *builder) pending(g *rdb.Group, rest []rdb.Pending) {
-	for len(rest) > 0 {
-		name := string(g.Name)
-		first := rest[0]
-		deliveries := fmt.Sprint(first.Deliveries)
-		if first.Owner == rdb.Nobody {
-			b.add("XNACK", b.key, name, "FAIL", "IDS", "1", first.ID.String(), "RETRYCOUNT", deliveries, "FORCE")
-			rest = rest[1:]
-			continue
-		}
-		// Entries that one XREADGROUP has delivered share one XCLAIM.
-		words := []string{"XCLAIM", b.key, name, string(g.Consumers[first.Owner].Name), "0"}
-		for n := 0; n < maxClaimed && len(rest) > 0 && sameDelivery(first, rest[0]); n++ {
-			words = append(words, rest[0].ID.String())
-			rest = rest[1:]
-		}
-		b.add(append(words, "TIME", fmt.Sprint(first.DeliveredMS), "RETRYCOUNT", deliveries, "FORCE", "JUSTID")...)
-	}
-}
-
-func sameDelivery(a, b rdb.Pending) bool {
-	return a.Owner == b.Owner && a.DeliveredMS == b.DeliveredMS && a.Deliveries == b.Deliveries
-}
-
-func (b *builder) producers(m *rdb.IDMP) {
-	b.add("XCFGSET", b.key, "IDMP-DURATION", fmt.Sprint(m.Seconds), "IDMP-MAXSIZE", fmt.Sprint(m.MaxSize))
-	for _, producer := range m.Producers {
-		for _, iid := range producer.IIDs {
-			b.add("XIDMPRECORD", b.key, string(producer.Name), string(iid.Text), iid.Entry.String())
-		}
-	}
-}
+// value adds the commands that make the value of k.
+func (b *builder) value(k *rdb.Key) { typeOf(k).build(b, &fileKey{Key: k, typ: typeOf(k)}) }

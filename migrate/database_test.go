@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"strings"
 	"testing"
 
 	"millrace/stream/rdb"
@@ -38,7 +37,7 @@ func TestStepsOfOneDatabase(t *testing.T) {
 }
 
 func TestCommandsOfValkey(t *testing.T) {
-	if got := plainHashCommand(strings.Fields("HSETEX h FIELDS 2 a 1 b 2")); strings.Join(got, " ") != "HSET h a 1 b 2" {
+	if got, _ := stepsOf(&Import{Options: Options{Match: "*"}}, "HSETEX h FIELDS 2 a 1 b 2"); got != "HSET h a 1 b 2" {
 		t.Errorf("%q", got)
 	}
 	const dump = "\x00\x03abcP\x00\x16\x86\xf9\xac\xdf \xc5\x16" // of the string abc, by Valkey 9.1

@@ -7,7 +7,16 @@
 //	                                └─ commands ── apply.go ───────────┘
 //
 // follow.go runs these parts, once for each master of the source (source.go). files.go and scan.go feed load.go from
-// other sources; fetch.go reads one key of a server for scan.go. verify.go compares the two sides, with retained.go for
-// streams that have a policy (settings.go), and cutover.go ends an import. export.go is the way back, and
-// the files lines_*.go write and load its JSON lines. dryrun.go takes the place of all writes in a dry run.
+// other sources. verify.go compares the two sides, and cutover.go ends an import. export.go is the way back, and
+// the files lines_*.go load its JSON lines. dryrun.go takes the place of all writes in a dry run.
+//
+// # Data types
+//
+// Generic code asks the table in types.go about a value, and never tests for a particular type. The functions of the types
+// are in string.go, list.go, collection.go (hashes, sets and sorted sets) and stream*.go. Streams also have settings.go,
+// ordered.go and partitioned.go.
+//
+// A new type is one entry in dataTypes, and one file with its handler. list.go is the model; a type whose elements have
+// unique names only fills in a collection. Package rdb must be able to read and encode the value. If its lines in an
+// export need a JSON field that no other type has, that field goes into record.
 package migrate

@@ -41,7 +41,7 @@ func (im *Import) foresee(t *Tally, keys ...string) error {
 	}
 	for i, reply := range replies {
 		key, kind := questions[i][1], admin.Plain(reply)
-		if im.Replace && kind == "stream" {
+		if typ := typeNamed(kind); im.Replace && typ != nil && typ.hasSettings {
 			if err := im.checkReplaceable(key); err != nil {
 				return keyError(key, err)
 			}
@@ -96,11 +96,7 @@ func refusalOf(words []string) error {
 	if bytesOf(words) > call.MaxBytes {
 		return errTooLarge
 	}
-	argv := make([][]byte, len(words))
-	for i, w := range words {
-		argv[i] = []byte(w)
-	}
-	if refusal := stream.Refuses(argv); refusal != nil {
+	if refusal := stream.Refuses(argvOf(words)); refusal != nil {
 		return admin.Refusal(refusal.Str)
 	}
 	return nil
@@ -141,7 +137,7 @@ func (im *Import) rehearseRestores(t *Tally, commands [][]string) error {
 	return nil
 }
 
-// rehearseBuild is buildWith for a dry run.
+// rehearseBuild is build for a dry run.
 func rehearseBuild(k *rdb.Key, fill func(*builder)) error {
 	b := &builder{key: string(k.Name), dry: true}
 	fill(b)

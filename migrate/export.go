@@ -4,21 +4,16 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"io"
-	"slices"
 
+	"millrace/admin"
 	"millrace/backup"
 	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/stream"
 	"millrace/stream/rdb"
 )
-
-// releasedTo is the consumer that gets released entries, because Redis before 8.8 has no pending entry without an owner.
-const releasedTo = "(released)"
-
-// defaultIDMP is the IDMP-DURATION and the IDMP-MAXSIZE of a stream that Redis loads from the file.
-const defaultIDMP = 100
 
 // keyWriter writes a file in one format.
 type keyWriter interface {
@@ -40,59 +35,60 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 	err := r.VisitSettled(ctx, p, func(state kv.Reader, first, last uint16) error {
 		return stream.ExportSome(state, first, last, p.Time.UnixMilli(), wanted, func(k *rdb.Key) error {
 			t.Add("keys", string(k.Name))
-			t.notePartitioned(k)
-			if k.Stream != nil && k.Stream.Tiered {
-				t.Add(withoutLocal, string(k.Name))
-			}
-			if k.Stream != nil && asRDB {
-				t.rewindParked(k)
-				adoptReleased(k.Stream)
-				defer t.losses(k) // deadlines of entries show only while these are written
-			}
-			written := *k
-			if db := database.Of(k.Name); asRDB {
-				written.Database, written.Name = uint64(db), db.Name(k.Name)
-			}
-			return cmp.Or(file.Write(&written), ctx.Err())
+			return typeOf(k).export(&t, k, asRDB, func() error {
+				written := *k
+				if db := database.Of(k.Name); asRDB {
+					written.Database, written.Name = uint64(db), db.Name(k.Name)
+				}
+				return cmp.Or(file.Write(&written), ctx.Err())
+			})
 		})
 	})
 	return t.Counts(), cmp.Or(err, ctx.Err(), file.Close())
 }
 
-// adoptReleased gives the pending entries without an owner to the consumer releasedTo.
-func adoptReleased(s *rdb.Stream) {
-	for i := range s.Groups {
-		g := &s.Groups[i]
-		owner := slices.IndexFunc(g.Consumers, func(c rdb.Consumer) bool { return string(c.Name) == releasedTo })
-		for j := range g.Pending {
-			if g.Pending[j].Owner != rdb.Nobody {
-				continue
-			}
-			if owner < 0 {
-				owner = len(g.Consumers)
-				g.Consumers = append(g.Consumers, rdb.Consumer{Name: []byte(releasedTo)})
-			}
-			g.Pending[j].Owner = owner
-		}
+// An export as JSON lines has a line for each part of a value, and the lines of a key follow each other.
+// docs/reference/export.md lists the types and their fields. State that Redis has too keeps the lines of the first
+// release with an export. Other state adds types and fields only where a key has it.
+
+// lineWriter writes such a file.
+type lineWriter struct {
+	enc    *json.Encoder
+	losses *Tally
+	key    admin.Text // of the value that is being written
+	err    error      // the first one
+}
+
+func newLineWriter(w io.Writer, losses *Tally) *lineWriter {
+	return &lineWriter{enc: json.NewEncoder(w), losses: losses}
+}
+
+type object map[string]any
+
+// with adds a number unless it is zero.
+func (o object) with(name string, n uint64) object {
+	if n != 0 {
+		o[name] = n
+	}
+	return o
+}
+
+func (j *lineWriter) line(kind string, o object) {
+	o["key"], o["type"] = j.key, kind
+	if j.err == nil {
+		j.err = j.enc.Encode(o)
 	}
 }
 
-// losses counts the properties of a stream that an RDB file cannot hold.
-func (t *Tally) losses(k *rdb.Key) {
-	s := k.Stream
-	for range s.Scheduled {
-		t.Add(LeftOut+"delayed or repeating entries", string(k.Name))
+// Write adds the lines of a key.
+func (j *lineWriter) Write(k *rdb.Key) error {
+	j.key = admin.Text(k.Name)
+	typeOf(k).writeLines(j, k)
+	if k.ExpireAtMS != 0 {
+		j.line("expiry", object{"at_ms": k.ExpireAtMS})
 	}
-	for kind, has := range map[string]bool{
-		"idempotent IDs":             s.IDMP != nil && len(s.IDMP.Producers) > 0,
-		"limits for idempotent IDs":  s.IDMP != nil && (s.IDMP.Seconds != defaultIDMP || s.IDMP.MaxSize != defaultIDMP),
-		"fence":                      s.Fence != 0,
-		"retention":                  s.Policy != nil || s.Ends != nil || len(s.Compact) > 0,
-		"retry policies and filters": slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil }),
-		"order of groups":            slices.ContainsFunc(s.Groups, isOrdered),
-	} {
-		if has {
-			t.Add(LeftOut+"a stream's "+kind, string(k.Name))
-		}
-	}
+	return j.err
 }
+
+// Close does nothing, because the format has no end mark.
+func (j *lineWriter) Close() error { return nil }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -32,19 +33,17 @@ func (f *exportFile) reader() *recordReader {
 
 // keys calls visit with each key. Before that, it calls look with each line of the key, and with the reader that is at that line.
 func (f *exportFile) keys(look func(*record, *recordReader) error, visit func(*fileKey) error) error {
-	var key *keyBuilder
+	var key *fileKey
 	for r := f.reader(); ; {
 		rec, err := r.next()
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
 		if key != nil && (rec == nil || !bytes.Equal(rec.Key, key.Name)) {
-			k, err := key.finish()
-			if err != nil {
+			if err := key.typ.finish(key); err != nil {
 				return err
 			}
-			f.attach(k)
-			if err := visit(k); err != nil {
+			if err := visit(key); err != nil {
 				return err
 			}
 			key = nil
@@ -53,7 +52,7 @@ func (f *exportFile) keys(look func(*record, *recordReader) error, visit func(*f
 		case rec == nil:
 			return nil
 		case key == nil:
-			key, err = newKey(rec, r.line)
+			key, err = f.newKey(rec, r.line)
 		default:
 			err = key.add(rec, r.line)
 		}
@@ -71,9 +70,8 @@ func (f *exportFile) check(progress func(offset int64) error) (last *fileKey, er
 	var names repeats
 	defer names.close()
 	err = f.keys(func(rec *record, r *recordReader) error {
-		if isElement(rec.Type) {
-			name, _ := elementOf(rec)
-			if err := names.add(xxh3.Hash128Seed(name, xxh3.Hash(rec.Key)|1), r.line); err != nil {
+		if rec.unique != nil {
+			if err := names.add(xxh3.Hash128Seed(rec.unique, xxh3.Hash(rec.Key)|1), r.line); err != nil {
 				return err
 			}
 		}
@@ -95,70 +93,83 @@ func (f *exportFile) check(progress func(offset int64) error) (last *fileKey, er
 	return last, err
 }
 
-// attach gives k the functions that yield its entries or elements.
-func (f *exportFile) attach(k *fileKey) {
-	switch k.kind {
-	case "element":
-		k.Elements = f.listElements(k)
-	case "stream":
-		k.Chunks = func(yield func(*rdb.Chunk) bool) {
-			if k.large {
-				f.chunks(k, yield)
-				return
-			}
-			for i := 0; i < len(k.Stream.Chunks) && yield(&k.Stream.Chunks[i]); i++ {
-			}
-		}
-	case "field", "member", setMember:
-		k.elements = func(yield func(name, value []byte) bool) {
-			for _, member := range k.Set {
-				if !yield(member, nil) {
-					return
-				}
-			}
-			for _, e := range k.Hash {
-				if !yield(e.Name, e.Value) {
-					return
-				}
-			}
-			for _, e := range k.ZSet {
-				if !yield(e.Name, e.Text) {
-					return
-				}
-			}
-			for rec := range f.again(k, k.kind, uint64(k.count)) {
-				if !yield(elementOf(rec)) {
-					return
-				}
-			}
-		}
+// fileKey is a key of an export, or any other key that is all in memory.
+type fileKey struct {
+	*rdb.Key
+	typ         *dataType
+	file        *exportFile // nil unless it is from an export
+	first, last int         // the numbers of its lines
+	// large marks a value that one RESTORE does not make. Its entries or elements are not in memory: again reads them
+	// from the file, and sets readErr if that fails.
+	large    bool
+	readErr  error
+	count    uint64           // of its elements
+	progress func(done int64) // gets the number of entries or elements that a build has read; nil unless it is being loaded
+	budget   rdb.Budget       // for its lines
+
+	// Only a stream has these.
+	lastEntry rdb.ID
+	groups    map[string]*groupBuilder
+	producers map[string]int // indexes in IDMP.Producers
+}
+
+// newKey begins a key with its first line.
+func (f *exportFile) newKey(r *record, line int) (*fileKey, error) {
+	typ := typeOfLine(r)
+	if typ == nil || r.Type != typ.lines[0] {
+		return nil, fmt.Errorf("the key %v begins with a line of the type %s: the lines of a key must follow each other, in the order of the export", admin.Text(r.Key), r.Type)
+	}
+	k := &fileKey{Key: &rdb.Key{Name: r.Key}, typ: typ, file: f, first: line, budget: rdb.Budget{Left: wholeBytes}}
+	return k, k.add(r, line)
+}
+
+// add takes a line of the key.
+func (k *fileKey) add(r *record, line int) error {
+	k.last = line
+	switch {
+	case r.Type == "expiry" && k.ExpireAtMS == 0:
+		k.ExpireAtMS = r.AtMS
+		return nil
+	case slices.Contains(k.typ.lines, r.Type):
+		return k.typ.readLine(k, r)
+	}
+	return k.misfit(r)
+}
+
+func (k *fileKey) misfit(r *record) error {
+	return fmt.Errorf("a line of the type %s does not fit the key %v, which begins as a %s in line %d", r.Type, admin.Text(k.Name), k.typ.lines[0], k.first)
+}
+
+// charge takes the result of a charge to the budget. When that is spent, the key is large, and its elements leave the memory.
+func (k *fileKey) charge(overspent error) {
+	if overspent != nil {
+		k.large, k.Value = true, rdb.Value{Stream: k.Stream}
 	}
 }
 
-// chunks yields the entries of a large stream in pages.
-func (f *exportFile) chunks(k *fileKey, yield func(*rdb.Chunk) bool) {
-	c := new(rdb.Chunk)
-	for rec := range f.again(k, "entry", k.Stream.Length) {
-		e, size := entryOf(rec)
-		if c.Entries, c.Bytes = append(c.Entries, e), c.Bytes+size; len(c.Entries) < pageRows && c.Bytes < pageBytes {
-			continue
+// elementsOf yields the elements of a key that has one line for each. kept are those in memory.
+func elementsOf[E any](k *fileKey, kept *[]E, parse func(*record) E) iter.Seq[E] {
+	return func(yield func(E) bool) {
+		for _, e := range *kept {
+			if !yield(e) {
+				return
+			}
 		}
-		if !yield(c) {
-			return
+		for r := range k.again(k.typ.lines[0], k.count) {
+			if !yield(parse(r)) {
+				return
+			}
 		}
-		c = new(rdb.Chunk)
-	}
-	if len(c.Entries) > 0 {
-		yield(c)
 	}
 }
 
 // again yields the count lines of one type that a large key has. It yields none for another key.
-func (f *exportFile) again(k *fileKey, kind string, count uint64) iter.Seq[*record] {
+func (k *fileKey) again(kind string, count uint64) iter.Seq[*record] {
 	return func(yield func(*record) bool) {
 		if !k.large {
 			return
 		}
+		f := k.file
 		if f.follower == nil || f.follower.line >= k.first {
 			f.follower = f.reader()
 		}

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -14,8 +11,6 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/database"
-	"millrace/resp"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -87,7 +82,11 @@ func (im *Import) eachExported(path, doing string, visit func(*fileKey) error) e
 	if err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", path, err)
 	}
-	im.warnOfEnd(last)
+	if last == nil {
+		im.Log.Warn("the file has no keys")
+	} else {
+		last.typ.warnOfEnd(im.Log, last)
+	}
 	look := func(_ *record, r *recordReader) error { return show(doing, r.offset, total) }
 	return f.keys(look, func(k *fileKey) error {
 		if !im.Match.has(string(k.Name)) {
@@ -95,18 +94,6 @@ func (im *Import) eachExported(path, doing string, visit func(*fileKey) error) e
 		}
 		return visit(k)
 	})
-}
-
-// warnOfEnd logs the signs of a file that was cut between two lines. They prove nothing, because XSETID or a trim can leave such a stream too.
-func (im *Import) warnOfEnd(last *fileKey) {
-	if last == nil {
-		im.Log.Warn("the file has no keys")
-		return
-	}
-	s := last.Stream
-	if s != nil && s.Groups == nil && s.Length > 0 && last.lastEntry != s.Last && s.MaxDeleted != s.Last {
-		im.Log.Warn("the file may be cut off: it ends with a stream that lacks its last entry", "key", admin.Text(last.Name), "line", last.last, "last_id", s.Last.String())
-	}
 }
 
 // linesLoader loads the keys of an export. Small ones share a pipeline, and others are loaded one at a time.
@@ -126,20 +113,14 @@ func (l *linesLoader) key(k *fileKey) error {
 	if k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli() {
 		return l.load(&l.Tally, k.Key) // which counts it as expired
 	}
-	l.notePartitioned(k.Key)
-	for i := 0; k.Stream != nil && i < len(k.Stream.Groups); i++ {
-		g := &k.Stream.Groups[i]
-		if to := stream.RetryOf(g).Options["dead-letter"]; to != "" {
-			l.deadLetters = append(l.deadLetters, []string{"XGROUP", "CFGSET", key, string(g.Name), "DEAD-LETTER", to})
-		}
-	}
+	k.typ.beforeLoad(l, k)
 	if k.large {
 		return l.loadLarge(k)
 	}
-	restore := []string{"RESTORE", key, fmt.Sprint(k.ExpireAtMS), string(k.payload()), "REPLACE", "ABSTTL"}
+	restore := []string{"RESTORE", key, fmt.Sprint(k.ExpireAtMS), string(k.typ.encode(k.Key)), "REPLACE", "ABSTTL"}
 	size := bytesOf(restore)
 	// RESTORE also bounds the records of a value, and the work for its filters. A tiny value reaches neither bound.
-	if size > chunkBytes && k.kind != "string" && refusalOf(restore) != nil {
+	if size > chunkBytes && !k.typ.oneRecord && refusalOf(restore) != nil {
 		k.large, k.Value = true, rdb.Value{Stream: k.Stream}
 		return l.loadLarge(k)
 	}
@@ -185,204 +166,16 @@ func (l *linesLoader) setDeadLetters() error {
 // loadLarge builds a value with ordinary commands while it reads its lines again.
 func (l *linesLoader) loadLarge(k *fileKey) error {
 	key := string(k.Name)
-	var rules settings
-	if k.Stream != nil {
-		if dropTickets(k.Stream) {
-			if err := l.leaveOut(&l.Tally, "the idempotent IDs of the delayed entries of a large stream", key); err != nil {
-				return err
-			}
-		}
-		if len(k.Stream.Scheduled) > 0 {
-			l.Add("large streams whose scheduled entries get new tickets", key)
-		}
-		if rewindOrdered(k.Stream) {
-			l.Add(rewound, key)
-		}
-		rules = settingsOf(k.Stream)
+	rules, err := k.typ.beforeBuild(l, k)
+	if err != nil {
+		return err
 	}
 	l.Progress("loading %v", admin.Text(key))
-	err := l.buildWith(k.Key, rules, func(b *builder) {
-		b.exported(k, func(done int64) {
-			l.Progress("loading %v: %s lines are done", admin.Text(key), admin.Number(done))
-		})
+	k.progress = func(done int64) { l.Progress("loading %v: %s lines are done", admin.Text(key), admin.Number(done)) }
+	err = l.build(k.Key, rules, func(b *builder) {
+		k.typ.build(b, k)
 		b.wait()
 		b.err = cmp.Or(b.err, k.readErr)
 	})
 	return keyError(key, l.settle(&l.Tally, key, err))
-}
-
-// dropTickets removes the idempotent IDs that stand for delayed entries, and reports whether there were any.
-func dropTickets(s *rdb.Stream) (dropped bool) {
-	for i := 0; s.IDMP != nil && i < len(s.IDMP.Producers); i++ {
-		p := &s.IDMP.Producers[i]
-		before := len(p.IIDs)
-		p.IIDs = slices.DeleteFunc(p.IIDs, func(iid rdb.IID) bool { return stream.IsTicket(s, iid.Entry) })
-		dropped = dropped || len(p.IIDs) < before
-	}
-	return dropped
-}
-
-// settingsOf returns the retention and the fence of s, as XINFO would answer them.
-func settingsOf(s *rdb.Stream) settings {
-	options := stream.RetentionOf(s)
-	var policy, own []resp.Value
-	for _, name := range slices.Sorted(maps.Keys(options)) {
-		own = append(own, resp.BulkString(name))
-		policy = append(policy, resp.BulkString(name), resp.BulkString(options[name]))
-	}
-	if s.Fence != 0 {
-		policy = append(policy, resp.BulkString("fence"), resp.Int(int64(s.Fence)))
-	}
-	return settings{policy: resp.Array(append(policy, resp.BulkString("own"), resp.Array(own...))...)}
-}
-
-// exported adds the commands for a large key of an export. It calls progress now and then with the number of entries or elements so far.
-func (b *builder) exported(k *fileKey, progress func(done int64)) {
-	var done int64
-	switch k.kind {
-	case "string":
-		for piece := range slices.Chunk(k.String, batchBytes/2) {
-			b.add("APPEND", b.key, string(piece))
-		}
-	case "element":
-		b.list(k.Elements)
-	case "stream":
-		shown := *k.Key
-		shown.Chunks = func(yield func(*rdb.Chunk) bool) {
-			k.Chunks(func(c *rdb.Chunk) bool {
-				done += int64(len(c.Entries))
-				progress(done)
-				return yield(c)
-			})
-		}
-		b.stream(&shown)
-		b.queue(k.Stream, uint64(time.Now().UnixMilli()))
-	default:
-		for name, value := range k.elements {
-			switch k.kind {
-			case "field":
-				b.add("HSET", b.key, string(name), string(value))
-			case setMember:
-				b.add("SADD", b.key, string(name))
-			default:
-				b.add("ZADD", b.key, string(value), string(name))
-			}
-			if done++; done%pageRows == 0 {
-				progress(done)
-			}
-			if b.err != nil {
-				return
-			}
-		}
-	}
-}
-
-// maxNackDelayMS is the longest DELAY that XNACK takes.
-const maxNackDelayMS = 7 * 86_400_000
-
-// queue adds the retry policies of a stream without DEAD-LETTER, and its scheduled entries. It releases the entries
-// without an owner once more, which gives them their order and the rest of their pause.
-func (b *builder) queue(s *rdb.Stream, nowMS uint64) {
-	for i := range s.Groups {
-		g := &s.Groups[i]
-		retry := stream.RetryOf(g)
-		o := retry.Options
-		if delete(o, "dead-letter"); len(o) > 0 {
-			b.add(append([]string{"XGROUP", "CFGSET", b.key, string(g.Name)}, o.Words()...)...)
-		}
-		for _, p := range releaseOrder(g) {
-			words := []string{"XNACK", b.key, string(g.Name), "FAIL", "IDS", "1", p.ID.String(), "RETRYCOUNT", fmt.Sprint(p.Deliveries)}
-			if o["ack-timeout"]+o["backoff"]+o["max-deliveries"] != "" {
-				words = append(words, "DELAY", fmt.Sprint(min(max(retry.Turns[p.ID].AtMS, nowMS)-nowMS, maxNackDelayMS)))
-			}
-			b.add(words...)
-		}
-	}
-	for _, e := range s.Scheduled {
-		one, _ := stream.ScheduleOf(e.Record) // keyBuilder has made the record
-		if one.RunsAfter(int64(nowMS)) {      // XSCHED SET refuses any other
-			b.add(one.Command(b.key, e.Ticket.MS)...)
-		}
-	}
-}
-
-// compareElements returns a mismatch unless the target has the hash, set or sorted set k.
-func (im *Import) compareElements(k *fileKey) error {
-	count, read := "HLEN", "HGET"
-	switch k.kind {
-	case "member":
-		count, read = "ZCARD", "ZSCORE"
-	case setMember:
-		count, read = "SCARD", "SISMEMBER"
-	}
-	n, err := im.target.do(count, string(k.Name))
-	if err != nil {
-		return err
-	}
-	same := n.Int == k.count
-	var questions [][]string
-	var values []string
-	ask := func() {
-		var replies []resp.Value
-		if same && err == nil && questions != nil {
-			replies, err = im.target.doAll(questions...)
-			same = slices.EqualFunc(replies, values, func(v resp.Value, want string) bool {
-				if k.kind == setMember {
-					return v.Int == 1
-				}
-				return !v.IsNull() && (string(v.Str) == want || k.kind == "member" && sameScore(string(v.Str), want))
-			})
-		}
-		questions, values = nil, nil
-	}
-	for name, value := range k.elements {
-		if questions, values = append(questions, []string{read, string(k.Name), string(name)}), append(values, string(value)); len(values) == taskKeys {
-			ask()
-		}
-	}
-	if ask(); err == nil && !same {
-		return mismatch("its value is")
-	}
-	return err
-}
-
-func sameScore(a, b string) bool {
-	x, errA := strconv.ParseFloat(a, 64)
-	y, errB := strconv.ParseFloat(b, 64)
-	return errA == nil && errB == nil && x == y
-}
-
-// compareOptions returns a mismatch unless the target's stream has the retention, the fence, the retry policies and as
-// many scheduled entries as k states. It may have more options.
-func (im *Import) compareOptions(k *fileKey) error {
-	s := k.Stream
-	retention := stream.RetentionOf(s)
-	if len(retention) == 0 && s.Fence == 0 && s.Scheduled == nil && !slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil || isOrdered(g) }) {
-		return nil
-	}
-	here, err := readSettings(im.target, string(k.Name))
-	if err != nil {
-		return err
-	}
-	if s.Partitions > 0 && here.partitioned() {
-		here = here.merged()
-	}
-	has := func(row resp.Value, o stream.Options) bool {
-		for name, value := range o {
-			if cmp.Or(field(row, name), "OFF") != value {
-				return false
-			}
-		}
-		return true
-	}
-	same := has(here.policy, retention) && uint64(here.number("fence")) == s.Fence &&
-		here.number("scheduled") == int64(len(s.Scheduled)) && len(here.groups) == len(s.Groups)
-	for i := 0; same && i < len(s.Groups); i++ {
-		g := &s.Groups[i]
-		same = has(here.groups[i], stream.RetryOf(g).Options) && (g.Order == nil || field(here.groups[i], "ordered") == string(g.Order.Field))
-	}
-	if !same {
-		return mismatch("its retention, fence, retry policies, ordered groups or scheduled entries are")
-	}
-	return nil
 }

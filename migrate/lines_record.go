@@ -78,77 +78,29 @@ type record struct {
 	Duplicates uint64 `json:"duplicates"`
 	Producer   text   `json:"producer"`
 	IID        text   `json:"iid"`
+
+	unique []byte // a name that no other line of the key may have, or nil; readLine sets it
 }
 
 // complete returns an error if r lacks a field that its type needs, or has a number that no counter and no time can be.
 func (r *record) complete() error {
-	need := func(names string, has bool) error {
-		if has {
-			return nil
-		}
-		return fmt.Errorf("a line of the type %s needs %s", r.Type, names)
-	}
 	var zero uint64
 	if max(*cmp.Or(r.Added, &zero), *cmp.Or(r.Deliveries, &zero), *cmp.Or(r.DeliveredMS, &zero), r.Fence, r.ExpiresMS, r.SeenMS, r.Duplicates) >= 1<<63 {
 		return errors.New("a number is above 9223372036854775807")
 	}
-	switch r.Type {
-	case "string", "element":
-		return need("a value", r.Value != nil)
-	case "field":
-		return need("a field and a value", r.Field != nil && r.Value != nil)
-	case "member":
-		return need("a member and a score", r.Member != nil && r.Score != nil)
-	case setMember:
-		return need("a member", r.Member != nil)
-	case "expiry":
-		return need("at_ms, above 0", r.AtMS > 0)
-	case "stream":
-		return need("last_id, max_deleted_id and added", r.LastID != nil && r.MaxDeletedID != nil && r.Added != nil)
-	case "entry":
-		return need("an id, and fields as pairs of a name and a value", r.ID != nil && r.hasPairs())
-	case "group":
-		return need("a group, a position, and entries_read from -1 on", r.Group != nil && r.Position != nil && r.EntriesRead != nil && *r.EntriesRead >= -1)
-	case "consumer":
-		return need("a group and a consumer, and no active_ms below -1", r.Group != nil && r.Consumer != nil && (r.ActiveMS == nil || *r.ActiveMS >= -1))
-	case "pending":
-		return need("a group, a consumer, an id, deliveries and delivered_ms",
-			r.Group != nil && r.Consumer != nil && r.ID != nil && r.Deliveries != nil && r.DeliveredMS != nil)
-	case "parked":
-		return need("a group and an id", r.Group != nil && r.ID != nil)
-	case "retry":
-		return need("a group and options", r.Group != nil && len(r.Options) > 0)
-	case "retention":
-		return need("options", len(r.Options) > 0)
-	case "scheduled":
-		return need("a ticket, and fields as pairs of a name and a value", r.Ticket != nil && r.hasPairs())
-	case "idempotency":
-		return need("seconds, max_size and added", r.Seconds > 0 && r.MaxSize > 0 && r.Added != nil)
-	case "idempotent":
-		return need("a producer, an iid and an id", len(r.Producer) > 0 && len(r.IID) > 0 && r.ID != nil)
+	needs, has := "at_ms, above 0", r.AtMS > 0
+	if typ := typeOfLine(r); typ != nil {
+		needs, has = typ.checkLine(r)
+	} else if r.Type != "expiry" {
+		return fmt.Errorf("%w %.40q: a later version of millrace may have written it", errUnknownType, r.Type)
 	}
-	return fmt.Errorf("%w %.40q: a later version of millrace may have written it", errUnknownType, r.Type)
+	if !has {
+		return fmt.Errorf("a line of the type %s needs %s", r.Type, needs)
+	}
+	return nil
 }
 
 var errUnknownType = errors.New("it has the unknown type")
-
-func (r *record) hasPairs() bool {
-	for _, pair := range r.Fields {
-		if len(pair) != 2 {
-			return false
-		}
-	}
-	return len(r.Fields) > 0
-}
-
-// words returns the fields and their values in turn, and their bytes.
-func (r *record) words() (words [][]byte, size int) {
-	words = make([][]byte, 0, 2*len(r.Fields))
-	for _, pair := range r.Fields {
-		words, size = append(words, pair[0], pair[1]), size+len(pair[0])+len(pair[1])
-	}
-	return words, size
-}
 
 // text reads what admin.Text writes. It refuses all else, and all that encoding/json would change without a word.
 type text []byte

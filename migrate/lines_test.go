@@ -102,7 +102,7 @@ func rewritten(text string) (string, error) {
 	w := newLineWriter(&out, new(Tally))
 	err := f.keys(noLook, func(k *fileKey) error {
 		if !k.large {
-			_, _ = rdb.Decode(k.payload(), rdb.Budget{Left: 1 << 30}) // it may refuse, but neither may panic
+			_, _ = rdb.Decode(k.typ.encode(k.Key), rdb.Budget{Left: 1 << 30}) // it may refuse, but neither may panic
 		}
 		return w.Write(k.Key)
 	})

@@ -21,6 +21,30 @@ const (
 	pushBytes    = 64 << 10
 )
 
+// listType handles lists.
+type listType struct{ noHooks }
+
+func (listType) holds(k *rdb.Key) bool              { return k.Elements != nil }
+func (listType) encode(k *rdb.Key) []byte           { return rdb.EncodeList(k.List) }
+func (listType) build(b *builder, k *fileKey)       { addPushes(b, k.Elements) }
+func (listType) checkLine(r *record) (string, bool) { return "a value", r.Value != nil }
+
+func (listType) readLine(k *fileKey, r *record) error {
+	if k.count++; k.count == 1 {
+		k.Elements = elementsOf(k, &k.List, func(r *record) []byte { return r.Value })
+	}
+	if k.charge(k.budget.ListElement(len(r.Value))); !k.large {
+		k.List = append(k.List, r.Value)
+	}
+	return nil
+}
+
+func (listType) writeLines(j *lineWriter, k *rdb.Key) {
+	for e := range k.Elements {
+		j.line("element", object{"value": admin.Text(e)})
+	}
+}
+
 // pushes groups elements into the arguments of pushes.
 func pushes[E ~string | ~[]byte](elements iter.Seq[E]) iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
@@ -41,8 +65,8 @@ func pushes[E ~string | ~[]byte](elements iter.Seq[E]) iter.Seq[[]string] {
 	}
 }
 
-// list adds the commands that append elements to a list.
-func (b *builder) list(elements iter.Seq[[]byte]) {
+// addPushes adds the commands that append elements to a list.
+func addPushes[E ~string | ~[]byte](b *builder, elements iter.Seq[E]) {
 	for group := range pushes(elements) {
 		if b.add(append([]string{"RPUSH", b.key}, group...)...); b.err != nil {
 			return
@@ -64,22 +88,17 @@ func (p *pool) walkList(key string, visit func(page []resp.Value) error) error {
 	}
 }
 
-// fetchList loads a list while it reads it in pages. If clients write meanwhile, the copy may differ from the source.
-func (im *Import) fetchList(t *Tally, k *rdb.Key) error {
-	return im.buildFromPages(t, "list", k, settings{}, func(b *builder) error {
-		return im.source.walkList(string(k.Name), func(page []resp.Value) error {
-			elements := make([][]byte, len(page))
-			for i := range page {
-				elements[i] = page[i].Str
-			}
-			b.list(slices.Values(elements))
+func (listType) fetch(c *comparer, t *Tally, kind string, k *rdb.Key) error {
+	return c.fetchDumpOrPages(t, kind, k, func(b *builder) error {
+		return c.source.walkList(string(k.Name), func(page []resp.Value) error {
+			addPushes(b, slices.Values(texts(page)))
 			return b.err
 		})
 	})
 }
 
-// list notes the elements of a list, in their order.
-func (f *facts) list(server *pool, key string) error {
+// readFacts notes the elements in their order.
+func (listType) readFacts(f *facts, server *pool, key string, _ depth) error {
 	return server.walkList(key, func(page []resp.Value) error {
 		for _, e := range page {
 			f.noteElement(e.Str)
@@ -90,24 +109,26 @@ func (f *facts) list(server *pool, key string) error {
 
 func (f *facts) noteElement(e []byte) { f.sum = xxh3.HashSeed(e, f.sum+1) }
 
-// compareList returns a mismatch unless the target has a list with the elements of k.
-func (im *Import) compareList(k *rdb.Key) error {
+func (l listType) compare(im *Import, k *fileKey) error {
 	var want, got facts
 	for e := range k.Elements {
 		want.noteElement(e)
 	}
-	err := got.list(im.target, string(k.Name))
+	err := l.readFacts(&got, im.target, string(k.Name), exact)
 	if err == nil && got.sum != want.sum {
-		return mismatch("its value is")
+		return errOtherValue
 	}
 	return err
 }
 
-// push makes the steps for a push of the source, which may be too large for one transaction.
-func (r *round) push(words []string) {
-	for group := range pushes(slices.Values(words[2:])) {
-		r.step(words[1], slices.Concat(words[:2], group)...)
+func (listType) translate(r *round, name string, args []string, _ []int) error {
+	if name == "LMOVE" || name == "RPOPLPUSH" {
+		return r.moveElement(name, args)
 	}
+	for group := range pushes(slices.Values(args[2:])) { // a push may be too large for one transaction
+		r.step(args[1], slices.Concat(args[:2], group)...)
+	}
+	return nil
 }
 
 // moveElement makes the steps for LMOVE or RPOPLPUSH. Redis sends the blocking moves in these forms too.
@@ -153,28 +174,4 @@ func (r *round) pushAcrossSlots(from, index, push, to string) error {
 		r.step(to, push, to)
 	}
 	return r.flush()
-}
-
-// listElement takes a line with an element of a list.
-func (k *keyBuilder) listElement(r *record) {
-	k.count++
-	if k.charge(k.budget.ListElement(len(r.Value))); !k.large {
-		k.List = append(k.List, r.Value)
-	}
-}
-
-// listElements yields the elements of a list of an export.
-func (f *exportFile) listElements(k *fileKey) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		for _, e := range k.List {
-			if !yield(e) {
-				return
-			}
-		}
-		for rec := range f.again(k, k.kind, uint64(k.count)) {
-			if !yield(rec.Value) {
-				return
-			}
-		}
-	}
 }

@@ -168,8 +168,8 @@ func (im *Import) load(t *Tally, keys ...*rdb.Key) error {
 			}
 		case k.TooLarge || len(k.String)+len(key) > call.MaxBytes:
 			err = im.settle(t, key, errTooLarge)
-		case k.String == nil && k.Memory > wholeBytes:
-			err = im.settle(t, key, im.build(k))
+		case k.Memory > wholeBytes && !typeOf(k).oneRecord:
+			err = im.settle(t, key, im.build(k, settings{}, func(b *builder) { b.value(k) }))
 		default:
 			restore := []string{"RESTORE", key, fmt.Sprint(k.ExpireAtMS), string(k.Payload()), "REPLACE", "ABSTTL"}
 			if bytesOf(restore) > call.MaxBytes {

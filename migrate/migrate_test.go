@@ -28,7 +28,7 @@ func stepsOf(im *Import, lines string) (string, error) {
 	im.Log = slog.New(slog.DiscardHandler)
 	r := &round{Import: im, steps: make(map[uint16][]step)}
 	for line := range strings.SplitSeq(lines, ";") {
-		if err := r.take(plainHashCommand(strings.Fields(line))); err != nil {
+		if err := r.take(strings.Fields(line)); err != nil {
 			return "", err
 		}
 	}

@@ -17,7 +17,7 @@ var errPartitionedTarget = errors.New("the cluster has a partitioned stream unde
 
 // notePartitioned counts k if it is a merged stream.
 func (t *Tally) notePartitioned(k *rdb.Key) {
-	if k.Stream == nil || k.Stream.Partitions == 0 {
+	if k.Stream.Partitions == 0 {
 		return
 	}
 	t.Add("partitioned streams that become ordinary ones, with the same IDs", string(k.Name))

@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"math"
 	"slices"
@@ -115,17 +116,22 @@ func (p *pool) scan(match Pattern, kind string, visit func(keys []string) error)
 	if p.scansOneNode() {
 		return p.scanSlots(match, visit)
 	}
-	options := []string{"MATCH", string(match)}
+	options := []string{"COUNT", "1000", "MATCH", string(match)}
 	if kind != "" {
 		options = append(options, "TYPE", kind)
 	}
+	return p.eachPage([]string{"SCAN"}, options, func(keys []resp.Value) error { return visit(texts(keys)) })
+}
+
+// eachPage calls visit with each page of SCAN, or of a command like it. The cursor stands between command and options.
+func (p *pool) eachPage(command, options []string, visit func(page []resp.Value) error) error {
 	for cursor := ""; cursor != "0"; {
-		v, err := p.do(append([]string{"SCAN", cmp.Or(cursor, "0"), "COUNT", "1000"}, options...)...)
+		v, err := p.do(slices.Concat(command, []string{cmp.Or(cursor, "0")}, options)...)
 		if err != nil {
 			return err
 		}
-		cursor = string(v.Elems[0].Str)
-		if err := visit(texts(v.Elems[1].Elems)); err != nil {
+		cursor = admin.Plain(v.Elems[0])
+		if err := visit(v.Elems[1].Elems); err != nil {
 			return err
 		}
 	}
@@ -202,4 +208,42 @@ func firstRefusal(replies []resp.Value) error {
 		}
 	}
 	return nil
+}
+
+const (
+	// A page has up to pageRows, and about pageBytes if its rows are as large as those of the page before.
+	pageRows  = 1000
+	pageBytes = 256 << 10
+)
+
+// replyBytes returns about the size of a reply, which is above zero.
+func replyBytes(v resp.Value) int {
+	n := 8 + len(v.Str)
+	for _, e := range v.Elems {
+		n += replyBytes(e)
+	}
+	return n
+}
+
+// field returns a value in a row of XINFO as text. It is empty if the server does not have it.
+func field(row resp.Value, name string) string { return admin.Plain(admin.Field(row, name)) }
+
+// errVanished stands for the refusals that vanished knows.
+var errVanished error = admin.Refusal("ERR no such key")
+
+// vanished reports whether a command was refused because its key has expired, or a client has deleted the key or its group.
+func vanished(err error) bool {
+	return admin.Refused(err, "ERR no such key", "ERR The XGROUP subcommand requires the key to exist", "WRONGTYPE", "NOGROUP")
+}
+
+// keyError puts the name of a key before err, unless err is nil or begins with that name.
+func keyError(key string, err error) error {
+	if err == nil {
+		return nil
+	}
+	prefix := fmt.Sprintf("key %v: ", admin.Text(key))
+	if strings.HasPrefix(err.Error(), prefix) {
+		return err
+	}
+	return fmt.Errorf("%s%w", prefix, err)
 }

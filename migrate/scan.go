@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"millrace/admin"
+	"millrace/stream/rdb"
 )
 
 var errSameCluster = errors.New("--from and --addr are the same cluster")
@@ -146,4 +148,95 @@ func (c *comparer) copyKey(key string) (copied bool, err error) {
 		}
 	}
 	return copied, nil
+}
+
+// dumpBytes is the MEMORY USAGE above which a value is read in pages. DUMP stops Redis while it runs, and its reply is in
+// memory on both sides.
+const dumpBytes = 4 << 20
+
+// errNoDump says that a value must be read with ordinary commands.
+var errNoDump = errors.New("DUMP cannot copy the value")
+
+// fetch reads a key of the source, loads it, and counts it in t. The target keeps its old value until the new one is whole.
+func (c *comparer) fetch(t *Tally, key string) error {
+	kind, expireAtMS, err := c.source.describe(key)
+	if err != nil || kind == "none" {
+		return err
+	}
+	if typ := typeNamed(kind); typ != nil {
+		return typ.fetch(c, t, kind, &rdb.Key{Name: []byte(key), ExpireAtMS: expireAtMS})
+	}
+	return c.load(t, &rdb.Key{Name: []byte(key), Skipped: kind})
+}
+
+// memoryUsage returns about the bytes of a key, or 0 if the server refuses to tell, as a managed one may.
+func (p *pool) memoryUsage(key []byte) int64 {
+	usage, _ := p.do("MEMORY", "USAGE", string(key), "SAMPLES", "100")
+	return usage.Int
+}
+
+// fetchDumpOrPages copies a small value with DUMP, and any other with read, which takes it from the source in pages.
+// If clients write meanwhile, the copy may differ from the source.
+func (c *comparer) fetchDumpOrPages(t *Tally, kind string, k *rdb.Key, read func(*builder) error) error {
+	if c.source.memoryUsage(k.Name) <= dumpBytes {
+		if err := c.fetchDump(t, k, settings{}); !errors.Is(err, errNoDump) {
+			return err
+		}
+	}
+	return c.buildFromPages(t, kind, k, settings{}, read)
+}
+
+// fetchDump copies a value with DUMP, and gives a stream the settings s. It returns errNoDump if the source refuses that,
+// or answers in a format that is not known here.
+func (c *comparer) fetchDump(t *Tally, k *rdb.Key, s settings) error {
+	payload, err := c.source.do("DUMP", string(k.Name))
+	switch {
+	case admin.Refused(err, "ERR"):
+		return errNoDump
+	case err != nil || payload.IsNull():
+		return err
+	}
+	return c.loadPayload(t, k, payload.Str, s)
+}
+
+// loadPayload is fetchDump for a payload that is at hand.
+func (c *comparer) loadPayload(t *Tally, k *rdb.Key, payload []byte, s settings) error {
+	if c.fromMillrace && s.known() {
+		return c.restoreAsItIs(t, k, payload, s)
+	}
+	read, err := rdb.ReadPayload(k.Name, payload)
+	if err != nil {
+		return errNoDump
+	}
+	read.ExpireAtMS = k.ExpireAtMS
+	if typeOf(read).hasSettings && (!s.same(settings{}) || s.local != nil) { // with RESTORE, stream-policies would act before the stream has its own rules
+		return c.settle(t, string(k.Name), c.build(read, s.of(read.Stream), func(b *builder) { b.value(read) }))
+	}
+	return c.load(t, read)
+}
+
+// buildFromPages is build and settle for a value that read takes from the source in pages. The target keeps its old
+// value if the reading fails, or if a client deletes the key meanwhile.
+func (im *Import) buildFromPages(t *Tally, kind string, k *rdb.Key, s settings, read func(*builder) error) error {
+	key := string(k.Name)
+	var readErr error
+	err := im.build(k, s, func(b *builder) {
+		if readErr = read(b); readErr == nil {
+			var now string
+			if now, _, readErr = im.source.describe(key); readErr == nil && now != kind {
+				readErr = errVanished
+			}
+		}
+		if b.wait(); b.err != nil {
+			readErr = nil // the load has failed first
+		}
+		b.err = cmp.Or(b.err, readErr)
+	})
+	switch {
+	case readErr == nil:
+		return im.settle(t, key, err)
+	case vanished(readErr): // the comparison finds the key missing if a client has replaced it
+		return nil
+	}
+	return readErr
 }

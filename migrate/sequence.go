@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"cmp"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -189,14 +188,8 @@ func parsePosition(value []byte) int64 {
 
 // repeatable reports whether a command of a replication stream has the same effect when it runs twice in a row.
 func repeatable(words []string) bool {
-	switch strings.ToUpper(words[0]) {
-	case "SET", "SETEX", "PSETEX", "SETNX", "GETSET", "SETRANGE", "HSET", "HMSET", "HSETNX", "HDEL", "SADD", "SREM", "ZREM", "RESTORE",
-		"XADD", "XACK", "XCLAIM", "XDEL", "XTRIM":
-		return true
-	case "ZADD":
-		return !slices.ContainsFunc(words[2:], func(w string) bool { return strings.EqualFold(w, "INCR") })
-	}
-	return false
+	name := strings.ToUpper(words[0])
+	return name == "RESTORE" || findType(func(t dataType) bool { return t.repeatable(name, words) }) != nil
 }
 
 // rewind runs an XSETID that goes back below a deleted entry, which only Redis before 7.0 allows. Without it, the stream

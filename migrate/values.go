@@ -4,15 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"math"
-	"slices"
-	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/resp"
 	"millrace/stream/rdb"
 )
 
@@ -55,25 +51,13 @@ func (im *Import) Load(source Values) error {
 	return cmp.Or(g.Wait(), err)
 }
 
-// readWhole returns a copy of k that has a payload. If k is a stream that one RESTORE cannot make, readWhole returns nil, and prepares k for build.
+// readWhole returns a copy of k that has a payload. If one RESTORE cannot make the value, readWhole returns nil, and prepares k for build.
 func readWhole(k *rdb.Key) *rdb.Key {
-	var payload []byte
-	if k.Stream == nil {
-		payload = rdb.EncodeString(k.String)
-	} else {
-		k.Memory = math.MaxInt
-		budget := rdb.Budget{Left: wholeBytes}
-		for c := range k.Chunks {
-			k.Stream.Chunks = append(k.Stream.Chunks, *c)
-			for _, e := range c.Entries {
-				if budget.Entry(len(e.Words), len(slices.Concat(e.Words...))) != nil {
-					return nil
-				}
-			}
-		}
-		payload = rdb.EncodeStream(k.Stream)
+	typ := typeOf(k)
+	if !typ.collect(k) {
+		return nil
 	}
-	whole, err := rdb.ReadPayload(bytes.Clone(k.Name), payload)
+	whole, err := rdb.ReadPayload(bytes.Clone(k.Name), typ.encode(k))
 	if err != nil { // commands can make streams that Redis would not load
 		return nil
 	}
@@ -84,7 +68,7 @@ func readWhole(k *rdb.Key) *rdb.Key {
 // VerifyValues is Verify for a source that does not change.
 func (im *Import) VerifyValues(source Values) error {
 	return im.verifyEach(func(visit func(*fileKey) error) error {
-		return source(func(k *rdb.Key) error { return visit(&fileKey{Key: k}) })
+		return source(func(k *rdb.Key) error { return visit(&fileKey{Key: k, typ: typeOf(k)}) })
 	})
 }
 
@@ -123,6 +107,8 @@ type mismatch string
 
 func (m mismatch) Error() string { return string(m) + " not the same" }
 
+var errOtherValue error = mismatch("its value is")
+
 // compareValue returns the verdict on a key.
 func (im *Import) compareValue(k *fileKey) (verdict, error) {
 	key := string(k.Name)
@@ -137,22 +123,8 @@ func (im *Import) compareValue(k *fileKey) (verdict, error) {
 		return verdict{missing, "only the source has it"}, nil
 	case max(deadline.Int, 0) != k.ExpireAtMS:
 		err = mismatch("its deadline is")
-	case k.Stream != nil:
-		if err = im.compareGroups(key, k.Stream); err != nil && rewindOrdered(k.Stream) { // as the import of a large stream does
-			err = im.compareGroups(key, k.Stream)
-		}
-		if err == nil {
-			err = cmp.Or(im.compareEntries(k.Key), im.compareOptions(k))
-		}
-	case k.Elements != nil:
-		err = im.compareList(k.Key)
-	case k.elements != nil:
-		err = im.compareElements(k)
 	default:
-		var v resp.Value
-		if v, err = im.target.do("GET", key); err == nil && !bytes.Equal(v.Str, k.String) {
-			err = mismatch("its value is")
-		}
+		err = k.typ.compare(im, k)
 	}
 	if k.readErr != nil {
 		return verdict{}, k.readErr
@@ -161,69 +133,4 @@ func (im *Import) compareValue(k *fileKey) (verdict, error) {
 		return verdict{different, err.Error()}, nil
 	}
 	return verdict{kind: equal}, err
-}
-
-// compareGroups returns a mismatch unless the target's stream has the counters, groups and pending entries of s.
-func (im *Import) compareGroups(key string, s *rdb.Stream) error {
-	merged, err := im.isMerged(key, s)
-	if err != nil {
-		return err
-	}
-	replies, err := im.target.doAll([]string{"XINFO", "STREAM", key}, []string{"XINFO", "GROUPS", key})
-	if err != nil {
-		return err
-	}
-	about, rows := replies[0], replies[1].Elems
-	same := uint64(admin.Field(about, "length").Int) == s.Length && uint64(admin.Field(about, "entries-added").Int) == s.Added &&
-		field(about, "last-generated-id") == s.Last.String() && len(rows) == len(s.Groups)
-	for i := 0; same && i < len(rows); i++ { // both are in the order of names
-		g, row := s.Groups[i], rows[i]
-		if merged && field(row, "name") == string(g.Name) {
-			if same, err = im.sameMergedPosition(key, row, g.Delivered); err != nil {
-				return err
-			}
-			continue
-		}
-		same = field(row, "name") == string(g.Name) && field(row, "last-delivered-id") == g.Delivered.String() &&
-			field(row, "consumers") == strconv.Itoa(len(g.Consumers)) && field(row, "pending") == strconv.Itoa(len(g.Pending))
-		if !same {
-			break
-		}
-		rest := g.Pending
-		err := im.target.walkPending(key, string(g.Name), func(row []resp.Value) {
-			if same = same && len(rest) > 0; !same {
-				return
-			}
-			var owner []byte
-			if rest[0].Owner != rdb.Nobody {
-				owner = g.Consumers[rest[0].Owner].Name
-			}
-			same = idOf(row[0]) == rest[0].ID && bytes.Equal(row[1].Str, owner) && uint64(row[3].Int) == rest[0].Deliveries
-			rest = rest[1:]
-		})
-		if err != nil {
-			return err
-		}
-	}
-	if !same {
-		return mismatch("its counters, groups or pending entries are")
-	}
-	return nil
-}
-
-// compareEntries returns a mismatch unless the target's stream has all entries of k.
-func (im *Import) compareEntries(k *rdb.Key) error {
-	for c := range k.Chunks {
-		first, last := c.Entries[0].ID, c.Entries[len(c.Entries)-1].ID
-		rows, err := im.target.do("XRANGE", string(k.Name), first.String(), last.String(), "COUNT", strconv.Itoa(len(c.Entries)))
-		if err != nil {
-			return err
-		}
-		if !slices.EqualFunc(chunkOf(rows.Elems...).Entries, c.Entries, func(a, b rdb.Entry) bool {
-			return a.ID == b.ID && slices.EqualFunc(a.Words, b.Words, bytes.Equal)
-		}) {
-			return mismatch("its entries are")
-		}
-	}
-	return nil
 }

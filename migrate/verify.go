@@ -1,14 +1,19 @@
 package migrate
 
 import (
+	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
+	"time"
 
+	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
+	"millrace/resp"
+	"millrace/stream/rdb"
 )
 
 // ErrDiffers says that the source and the target do not have the same data.
@@ -128,16 +133,16 @@ func (c *comparer) compareKey(key string) (verdict, error) {
 	}
 	v := verdict{kind: equal}
 	reason, leftOut := c.leftOut.Load(key)
-	switch {
+	switch typ := typeNamed(there.kind); {
 	case there.ending() && here.ending(): // it may have expired between any two questions
-	case here.kind == "stream" && there.kind == "stream":
-		if v, err = c.compareStream(key, there, here); vanished(err) {
+	case typ != nil && typ.hasSettings && here.kind == there.kind:
+		if v, err = c.compareWithSettings(key, there, here); vanished(err) {
 			v, err = verdict{different, "a client has deleted it meanwhile"}, nil
 		}
 	case here.agrees(there):
 	case here.kind != "none":
 		v = verdict{different, here.difference(there)}
-	case !hasType(there.kind):
+	case typ == nil:
 		v.kind = notCompared + there.kind
 	case leftOut && c.excuse:
 		v.kind = notCompared + "left out"
@@ -147,69 +152,6 @@ func (c *comparer) compareKey(key string) (verdict, error) {
 		v = verdict{missing, "only the source has it"}
 	}
 	return v, keyError(key, err)
-}
-
-// compareStream returns the verdict on a key that is a stream on both sides.
-func (c *comparer) compareStream(key string, there, here *facts) (verdict, error) {
-	if here.agrees(there) && !c.fromMillrace {
-		return verdict{kind: equal}, nil
-	}
-	s, err := readSettings(c.target, key)
-	if err != nil {
-		return verdict{}, err
-	}
-	v := verdict{kind: equal}
-	if cause := here.difference(there); cause != "" {
-		explained := false
-		if here.differenceBesideEntries(there) == "" {
-			explained, err = c.retains(key, s)
-		}
-		if rules := s.rules(); rules != "" {
-			cause += "; in the cluster it has " + rules
-		}
-		if s.number("scheduled") > 0 {
-			cause += "; each side adds its delayed and repeating entries by itself"
-		}
-		if s.number("expiring") > 0 {
-			cause += "; each side deletes its expired entries by itself"
-		}
-		if !explained {
-			return verdict{different, cause}, err
-		}
-		v.kind = retained
-	}
-	if !c.fromMillrace {
-		return v, nil
-	}
-	if other, err := c.compareSettings(key, s); err != nil || other.kind != equal {
-		return other, err
-	}
-	return v, nil
-}
-
-// compareSettings returns the verdict on the parts of a stream that only Millrace has.
-func (c *comparer) compareSettings(key string, here settings) (verdict, error) {
-	there, err := readSettings(c.source.pool, key)
-	if err != nil || !there.known() {
-		return verdict{kind: equal}, err
-	}
-	if !here.same(there) {
-		return verdict{different, "its retention, its fence or the retry policy of a group differs"}, nil
-	}
-	if !slices.EqualFunc(here.groups, there.groups, sameOrder) {
-		return verdict{different, "the order of a group differs"}, nil
-	}
-	if _, leftOut := c.leftOut.Load(key); !leftOut {
-		a, errThere := there.hashScheduled(c.source.pool, key)
-		b, errHere := here.hashScheduled(c.target, key)
-		if err := errors.Join(errThere, errHere); err != nil || a != b {
-			return verdict{different, "its delayed or repeating entries differ"}, err
-		}
-	}
-	if here.lacksRuleOf(there) {
-		return verdict{kind: lacksRule}, nil
-	}
-	return verdict{kind: equal}, nil
 }
 
 // mend calls compare. If keys differ, it copies them again, and calls compare once more.
@@ -244,4 +186,123 @@ func (c *comparer) mendKey(key string) error {
 		return keyError(key, err)
 	}
 	return c.drop(key)
+}
+
+// depth says how much of a stream is compared. Values of other types are always compared whole.
+type depth int
+
+const (
+	shallow depth = iota // length, counters, first and last entry; positions and numbers of pending entries of the groups
+	deep                 // also all entries, and the owners of all pending entries
+	exact                // also the counts of deliveries, of which Redis does not send all to its replicas
+)
+
+// ttlSlackMS is by how much two deadlines may differ, because the servers are asked one after the other.
+const ttlSlackMS = 1000
+
+// facts describe a key on one side.
+type facts struct {
+	kind       string // as TYPE names it
+	expireAtMS int64  // 0: never
+	tookMS     int64  // to ask for the deadline
+	added      string // number of entries ever added to a stream; empty before Redis 7.0
+	maxDeleted rdb.ID // greatest deleted ID of a stream; zero before Redis 7.0
+	length     int64  // of a stream
+	positions  uint64 // sum of the hashes of the last ID of a stream, and of the names and last IDs of its groups
+	sum        uint64 // of the hashes of all other parts, so that their order does not matter
+	sumDiffers string // describes a difference of sum; empty: a general text
+}
+
+// agrees reports whether the target's key, f, equals that of the source.
+func (f *facts) agrees(source *facts) bool { return f.difference(source) == "" }
+
+// difference says in which way the target's key, f, differs from that of the source. It is empty if they are equal.
+//
+// A source without a greatest deleted ID agrees with any. Its stream may have lost entries before an upgrade to Redis 7.0.
+// If one of these is pending, the load deletes a stand-in for it, and no command sets that ID back to zero.
+func (f *facts) difference(source *facts) string {
+	switch other := f.differenceBesideEntries(source); {
+	case f.kind == source.kind && f.length != source.length:
+		return fmt.Sprintf("it has %s, and %s at the source", admin.Counted(f.length, "entry"), admin.Number(source.length))
+	case other != "":
+		return other
+	case f.sum != source.sum:
+		return cmp.Or(f.sumDiffers, "its value differs")
+	case f.maxDeleted != source.maxDeleted && source.maxDeleted != rdb.ID{}:
+		return fmt.Sprintf("its greatest deleted ID is %v, and %v at the source", f.maxDeleted, source.maxDeleted)
+	}
+	return ""
+}
+
+// differenceBesideEntries is difference for the facts that no deletion of entries changes.
+func (f *facts) differenceBesideEntries(source *facts) string {
+	apartMS := max(f.expireAtMS-source.expireAtMS, source.expireAtMS-f.expireAtMS)
+	switch {
+	case f.kind != source.kind:
+		return fmt.Sprintf("its type is %s, and %s at the source", f.kind, source.kind)
+	case (f.expireAtMS == 0) != (source.expireAtMS == 0):
+		return "it has a time to live on one side only"
+	case apartMS > ttlSlackMS+f.tookMS+source.tookMS:
+		return fmt.Sprintf("its times to live are %s apart; if that stays so, compare the clocks of this machine and the cluster", admin.Age(apartMS))
+	case f.positions != source.positions:
+		return "its last ID, its groups or their positions differ"
+	case f.added != source.added && source.added != "":
+		return fmt.Sprintf("its entries-added is %s, and %s at the source", f.added, source.added)
+	}
+	return ""
+}
+
+// ending reports whether the key is gone, or will be before its deadline could be told from the present.
+func (f *facts) ending() bool {
+	return f.kind == "none" || f.expireAtMS != 0 && f.expireAtMS < time.Now().UnixMilli()+ttlSlackMS
+}
+
+// note adds a part, which consists of some replies.
+func (f *facts) note(replies ...resp.Value) { f.sum += hashReplies(0, replies) }
+
+// hashReplies chains the hashes of replies, so that "ab", "c" differs from "a", "bc".
+func hashReplies(hash uint64, replies []resp.Value) uint64 {
+	for _, v := range replies {
+		var head [16]byte
+		binary.LittleEndian.PutUint64(head[:], uint64(v.Int))
+		binary.LittleEndian.PutUint64(head[8:], uint64(len(v.Elems)))
+		hash = xxh3.HashSeed(v.Str, xxh3.HashSeed(head[:], hash))
+		hash = hashReplies(hash, v.Elems)
+	}
+	return hash
+}
+
+// describe returns the type of a key, and its deadline by the local clock, or 0.
+func (p *pool) describe(key string) (kind string, expireAtMS int64, err error) {
+	replies, err := p.doAll([]string{"TYPE", key}, []string{"PTTL", key})
+	if err != nil {
+		return "", 0, err
+	}
+	switch ttlMS := replies[1].Int; {
+	case ttlMS >= 0:
+		expireAtMS = time.Now().UnixMilli() + ttlMS
+	case ttlMS == -2: // it has expired since TYPE, and must not pass for a key without a deadline
+		return "none", 0, nil
+	}
+	return admin.Plain(replies[0]), expireAtMS, nil
+}
+
+// readDeadline returns the facts about the type and the deadline of a key.
+func readDeadline(server *pool, key string) (f *facts, err error) {
+	f = new(facts)
+	began := time.Now()
+	f.kind, f.expireAtMS, err = server.describe(key)
+	f.tookMS = time.Since(began).Milliseconds()
+	return f, err
+}
+
+func readFacts(server *pool, key string, d depth) (*facts, error) {
+	f, err := readDeadline(server, key)
+	if typ := typeNamed(f.kind); typ != nil {
+		err = typ.readFacts(f, server, key, d)
+	}
+	if vanished(err) {
+		return &facts{kind: "none"}, nil
+	}
+	return f, err
 }

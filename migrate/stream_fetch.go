@@ -5,115 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"millrace/admin"
 	"millrace/call"
 	"millrace/resp"
+	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
-// dumpBytes is the MEMORY USAGE above which a value is read in pages. DUMP stops Redis while it runs, and its reply is in
-// memory on both sides.
-const dumpBytes = 4 << 20
-
-// errNoDump says that a value must be read with ordinary commands.
-var errNoDump = errors.New("DUMP cannot copy the value")
-
-// fetch reads a key of the source, loads it, and counts it in t. The target keeps its old value until the new one is whole.
-func (c *comparer) fetch(t *Tally, key string) error {
-	kind, expireAtMS, err := c.source.describe(key)
-	k := &rdb.Key{Name: []byte(key), ExpireAtMS: expireAtMS}
-	switch {
-	case err != nil || kind == "none":
-		return err
-	case !hasType(kind):
-		return c.load(t, &rdb.Key{Name: k.Name, Skipped: kind})
-	case kind == "stream":
-		return c.fetchStream(t, k)
-	}
-	usage, _ := c.source.do("MEMORY", "USAGE", key, "SAMPLES", "100") // a managed server may refuse it
-	switch {
-	case kind == "string" && usage.Int > 4*call.MaxBytes: // Redis may have given a string twice the room that it needs
-		return c.settle(t, key, errTooLarge)
-	case kind == "string" || usage.Int <= dumpBytes:
-		if err := c.fetchDump(t, k, settings{}); !errors.Is(err, errNoDump) {
-			return err
-		}
-	}
-	if kind == "list" {
-		return c.fetchList(t, k)
-	}
-	if kind != "string" {
-		return c.fetchElements(t, kind, k)
-	}
-	text, err := c.source.do("GET", key)
-	if err != nil || text.IsNull() {
-		return err
-	}
-	return c.loadPayload(t, k, rdb.EncodeString(text.Str), settings{})
-}
-
-// fetchDump copies a value with DUMP, and gives a stream the settings s. It returns errNoDump if the source refuses that,
-// or answers in a format that is not known here.
-func (c *comparer) fetchDump(t *Tally, k *rdb.Key, s settings) error {
-	payload, err := c.source.do("DUMP", string(k.Name))
-	switch {
-	case admin.Refused(err, "ERR"):
-		return errNoDump
-	case err != nil || payload.IsNull():
-		return err
-	}
-	return c.loadPayload(t, k, payload.Str, s)
-}
-
-// loadPayload is fetchDump for a payload that is at hand.
-func (c *comparer) loadPayload(t *Tally, k *rdb.Key, payload []byte, s settings) error {
-	if c.fromMillrace && s.known() {
-		return c.restoreAsItIs(t, k, payload, s)
-	}
-	read, err := rdb.ReadPayload(k.Name, payload)
-	if err != nil {
-		return errNoDump
-	}
-	read.ExpireAtMS = k.ExpireAtMS
-	if read.Stream != nil && (!s.same(settings{}) || s.local != nil) { // with RESTORE, stream-policies would act before the stream has its own rules
-		return c.settle(t, string(k.Name), c.buildWith(read, s.of(read.Stream), func(b *builder) { b.value(read) }))
-	}
-	return c.load(t, read)
-}
-
-// restoreAsItIs hands the payload of a stream of Millrace to RESTORE, because it has parts that no other command can make.
-func (c *comparer) restoreAsItIs(t *Tally, k *rdb.Key, payload []byte, s settings) error {
-	key := string(k.Name)
-	restore := []string{"RESTORE", key, fmt.Sprint(k.ExpireAtMS), string(payload), "REPLACE", "ABSTTL"}
-	if bytesOf(restore) > call.MaxBytes {
-		return errNoDump
-	}
-	if c.DryRun {
-		return c.settle(t, key, nil)
-	}
-	_, err := c.target.do(restore...)
-	if admin.Refused(err, "ERR") { // it has too many entries
-		return errNoDump
-	}
-	for _, words := range s.others(key) {
-		if err == nil && words[0] == "XGROUP" { // RESTORE leaves out DEAD-LETTER
-			_, err = c.target.do(words...)
-		}
-	}
-	if err == nil && s.local != nil {
-		_, err = c.target.do(append([]string{"XCFGSET", key}, s.local...)...)
-	}
-	if vanished(err) {
-		return nil
-	}
-	return c.settle(t, key, err)
-}
-
-// fetchStream is fetch for a stream. The copy gets the settings of the source. If the source can have none, it keeps
-// those that the stream has been given in the target.
-func (c *comparer) fetchStream(t *Tally, k *rdb.Key) (err error) {
+// fetch gives the copy the settings of the source. If the source can have none, the copy keeps those that the stream has
+// been given in the target.
+func (streamType) fetch(c *comparer, t *Tally, _ string, k *rdb.Key) error {
 	key := string(k.Name)
 	s, err := readSettings(c.target, key)
 	local := s.localLimits()
@@ -197,34 +102,6 @@ func (c *comparer) fetchPages(t *Tally, k *rdb.Key, s settings) error {
 		b.value(k)
 		return walkErr
 	})
-}
-
-// buildFromPages is buildWith and settle for a value that read takes from the source in pages. The target keeps its old
-// value if the reading fails, or if a client deletes the key meanwhile.
-func (im *Import) buildFromPages(t *Tally, kind string, k *rdb.Key, s settings, read func(*builder) error) error {
-	key := string(k.Name)
-	var readErr error
-	err := im.buildWith(k, s, func(b *builder) {
-		if readErr = read(b); readErr == nil {
-			var now string
-			if now, _, readErr = im.source.describe(key); readErr == nil && now != kind {
-				readErr = errVanished
-			}
-		}
-		if b.wait(); b.err != nil {
-			readErr = nil // the load has failed first
-		}
-		b.err = cmp.Or(b.err, readErr)
-	})
-	switch {
-	case readErr == nil:
-		return im.settle(t, key, err)
-	case errors.Is(readErr, errExpiringFields):
-		return im.load(t, &rdb.Key{Name: k.Name, Skipped: rdb.ExpiringHash})
-	case vanished(readErr): // the comparison finds the key missing if a client has replaced it
-		return nil
-	}
-	return readErr
 }
 
 // streamOf converts the reply of XINFO STREAM.
@@ -342,4 +219,86 @@ func (im *Import) copyDetailsOf(key string, group resp.Value) error {
 		}
 	}
 	return nil
+}
+
+// The functions below read streams in pages, with commands that Redis 5 has too. So no range begins with "(".
+
+// walk calls visit with each page of a reply whose rows begin with rising IDs. ask returns the command for count rows from an ID on.
+func (p *pool) walk(ask func(from, count string) []string, visit func(rows []resp.Value) error) error {
+	for from, count := "-", admin.Page; ; {
+		page, err := p.do(ask(from, strconv.Itoa(count))...)
+		if admin.Refused(err, "ERR") && count > 1 { // the reply would be too large
+			count /= 2
+			continue
+		}
+		if err != nil || len(page.Elems) == 0 {
+			return err
+		}
+		if err := visit(page.Elems); err != nil {
+			return err
+		}
+		next, exists := idAfter(idOf(page.Elems[len(page.Elems)-1].Elems[0]))
+		if !exists || len(page.Elems) < count {
+			return nil
+		}
+		from = next.String()
+		count = min(count*pageBytes/replyBytes(page)+1, 4*count, pageRows)
+	}
+}
+
+// walkEntries visits the entries of a stream up to the ID last, as XRANGE returns them.
+func (p *pool) walkEntries(key, last string, visit func(rows []resp.Value) error) error {
+	return p.walk(func(from, count string) []string { return []string{"XRANGE", key, from, last, "COUNT", count} }, visit)
+}
+
+// walkPending visits the pending entries of a group. A row has the ID, the consumer, the idle time and the deliveries.
+func (p *pool) walkPending(key, group string, visit func(row []resp.Value)) error {
+	ask := func(from, count string) []string { return []string{"XPENDING", key, group, from, "+", count} }
+	return p.walk(ask, func(rows []resp.Value) error {
+		for _, row := range rows {
+			visit(row.Elems)
+		}
+		return nil
+	})
+}
+
+// idOf returns the ID in a reply, or 0-0 for null.
+func idOf(v resp.Value) (id rdb.ID) {
+	ms, seq, _ := strings.Cut(string(v.Str), "-")
+	id.MS, _ = strconv.ParseUint(ms, 10, 64)
+	id.Seq, _ = strconv.ParseUint(seq, 10, 64)
+	return id
+}
+
+func idAfter(id rdb.ID) (next rdb.ID, exists bool) {
+	succ, err := stream.ID(id).Succ()
+	return rdb.ID(succ), err == nil
+}
+
+// restoreAsItIs hands the payload of a stream of Millrace to RESTORE, because it has parts that no other command can make.
+func (c *comparer) restoreAsItIs(t *Tally, k *rdb.Key, payload []byte, s settings) error {
+	key := string(k.Name)
+	restore := []string{"RESTORE", key, fmt.Sprint(k.ExpireAtMS), string(payload), "REPLACE", "ABSTTL"}
+	if bytesOf(restore) > call.MaxBytes {
+		return errNoDump
+	}
+	if c.DryRun {
+		return c.settle(t, key, nil)
+	}
+	_, err := c.target.do(restore...)
+	if admin.Refused(err, "ERR") { // it has too many entries
+		return errNoDump
+	}
+	for _, words := range s.others(key) {
+		if err == nil && words[0] == "XGROUP" { // RESTORE leaves out DEAD-LETTER
+			_, err = c.target.do(words...)
+		}
+	}
+	if err == nil && s.local != nil {
+		_, err = c.target.do(append([]string{"XCFGSET", key}, s.local...)...)
+	}
+	if vanished(err) {
+		return nil
+	}
+	return c.settle(t, key, err)
 }
