@@ -7,9 +7,8 @@ import (
 	"time"
 
 	"millrace/call"
-	"millrace/internal/format/partition"
 	"millrace/internal/service/dispatch"
-	"millrace/resp"
+	"millrace/internal/service/fanout"
 )
 
 // A blockedRead is an XREAD or XREADGROUP with BLOCK, or a blocking pop. It waits as jobs in the connection's
@@ -27,12 +26,12 @@ type blockedRead struct {
 	end      int64            // of the BLOCK time; zero until that has begun
 	unblock  chan unblockMode // nil before the first step
 
-	jobs    []*serialJob
+	jobs    round
 	since   int64       // when the jobs were started; zero: not yet
 	until   int64       // when the wait for them ends
 	timer   *time.Timer // causes a step at until
 	stopped ending      // why the Block job was canceled
-	round   int         // of reading and waiting, over several shards
+	rounds  int         // of reading and waiting, over several shards
 
 	mixed *mixedWait // nil while all names are taken for ordinary streams
 	pop   [][]byte   // the words of _POP; nil unless it is a pop
@@ -83,9 +82,6 @@ func (b *blockedRead) deadline() int64 {
 	}
 	return graced(b.end)
 }
-
-// nobody is the reply to a client that has left, and to all when the router closes: none.
-var nobody = []byte{}
 
 // enterBlocked counts a blocked client, and reports whether there is room for it.
 func (r *Router) enterBlocked() bool {
@@ -164,17 +160,16 @@ func (b *blockedRead) blockEnd() int64 {
 	return forever
 }
 
-// step takes the read as far as it can go. It returns the reply, or nil if the read waits.
-func (b *blockedRead) step() (reply []byte) {
-	reply = nobody // so that a panic closes the read too
+// step takes the read as far as it can go. The error is errWaits if the read waits.
+func (b *blockedRead) step() (reply []byte, err error) {
 	defer func() {
-		if reply != nil {
+		if !errors.Is(err, errWaits) { // also after a panic
 			b.close()
 		}
 	}()
 	if b.unblock == nil {
 		if !b.admit() {
-			return errorReply(textOverloaded)
+			return nil, call.ErrOverloaded
 		}
 		b.unblock = make(chan unblockMode, 1)
 		b.q.c.pipe.unblock.Store(&b.unblock)
@@ -186,8 +181,8 @@ func (b *blockedRead) step() (reply []byte) {
 		return b.stepPop()
 	}
 	if b.mixed == nil {
-		if reply := b.placed(b.advance); partition.RedirectIn(reply) == nil {
-			return reply
+		if reply, err = b.placed(b.advance); redirectIn(err) == nil {
+			return reply, err
 		}
 		b.mix(b.xread.mixed())
 	}
@@ -195,22 +190,22 @@ func (b *blockedRead) step() (reply []byte) {
 }
 
 // advance is step for one placement of the keys on shards.
-func (b *blockedRead) advance() (reply []byte) {
+func (b *blockedRead) advance() (reply []byte, err error) {
 	if b.jobs == nil {
-		if failed := b.pin(b.end); failed != nil {
-			return failed
+		if err = b.pin(b.end); err != nil {
+			return nil, err
 		}
 	}
 	if len(b.parts) == 1 {
-		reply = b.onOneShard()
+		reply, err = b.onOneShard()
 	} else {
-		reply = b.onShards()
+		reply, err = b.onShards()
 	}
-	if reply != nil {
+	if !errors.Is(err, errWaits) {
 		b.dropJobs()
-		b.round = 0
+		b.rounds = 0
 	}
-	return reply
+	return reply, err
 }
 
 // close gives back all that the read holds, also if its connection has ended while it waited.
@@ -227,15 +222,15 @@ func (b *blockedRead) close() {
 }
 
 // newJobs returns a job for each part.
-func (b *blockedRead) newJobs(kind call.Kind) []*serialJob {
-	if b.pop != nil {
-		return []*serialJob{b.q.serialJob(b.parts[0].shard, kind, b.pop)}
+func (b *blockedRead) newJobs(kind call.Kind) round {
+	if len(b.parts) > 1 {
+		return b.q.newRound(b.calls(kind, true)...)
 	}
-	jobs := make([]*serialJob, len(b.parts))
-	for i := range jobs {
-		jobs[i] = b.q.serialJob(b.parts[i].shard, kind, b.sub(i, true))
+	argv := b.pop
+	if argv == nil {
+		argv = b.sub(0, true)
 	}
-	return jobs
+	return b.q.newRound(newCall(b.parts[0].shard, kind, argv))
 }
 
 // startJobs starts the jobs unless they run, and waits for them until a time. The pipeline's mutex is held.
@@ -243,13 +238,11 @@ func (b *blockedRead) startJobs(until int64) {
 	if b.since != 0 {
 		return
 	}
-	calls := b.q.c.pipe.calls
-	for _, j := range b.jobs {
-		calls.Start(&j.Job, dispatch.Limits{Deadline: b.deadline(), BlockUntil: b.end})
-	}
+	p := b.q.c.pipe
+	p.start(b.jobs, dispatch.Limits{Deadline: b.deadline(), BlockUntil: b.end})
 	b.since = b.r.now()
 	b.waitUntil(until)
-	calls.Flush()
+	p.calls.Flush()
 }
 
 func (b *blockedRead) dropJobs() {
@@ -291,59 +284,56 @@ func (b *blockedRead) interrupted() ending {
 }
 
 // endReply returns the reply of a read that has ended without entries.
-func (b *blockedRead) endReply(why ending) []byte {
+func (b *blockedRead) endReply(why ending) ([]byte, error) {
 	switch why {
 	case endGone:
-		return nobody
+		return nil, errGone
 	case endDrained:
-		return errorReply(textStopping)
+		return nil, errStopping
 	case endError:
-		return errorReply(textUnblocked)
+		return nil, fanout.Refusal(textUnblocked)
 	}
-	return encode(resp.NullArray(), b.q.proto)
+	return b.null(), nil
 }
 
 // onOneShard leaves the command to one shard, wherever its leader goes. If the read is interrupted, it
 // cancels the job and waits for the answer, so that entries that were just delivered are not thrown away.
-func (b *blockedRead) onOneShard() []byte {
+func (b *blockedRead) onOneShard() ([]byte, error) {
 	if b.jobs == nil {
 		b.jobs = b.newJobs(call.Block)
 	}
-	p, j := b.q.c.pipe, b.jobs[0]
+	p, j := b.q.c.pipe, &b.jobs[0]
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b.startJobs(b.deadline())
 	if !j.done && b.stopped == 0 {
 		switch b.stopped = b.interrupted(); b.stopped {
 		case 0:
-			return nil
+			return nil, errWaits
 		case endGone:
-			return nobody
+			return nil, errGone
 		}
 		j.canceled = true
 		b.waitUntil(b.r.now() + int64(settleTime))
 		p.calls.Cancel(&j.Job)
 		p.calls.Flush()
 	}
+	err, interrupted := j.err(), b.stopped != 0 && b.stopped != endTime
 	switch {
 	case !j.done && b.r.now() < b.until:
-		return nil
-	case j.done && j.res.Err == nil && j.res.Reply == nil:
-		return errorReply(textInternal)
-	case b.stopped != 0 && b.stopped != endTime && partition.RedirectIn(j.res.Reply) != nil:
+		return nil, errWaits
+	case interrupted && redirectIn(err) != nil:
 		return b.endReply(b.stopped)
-	case j.done && j.res.Err == nil:
-		return j.res.Reply
-	case errors.Is(j.res.Err, errOutput):
-		return errorReply(textUnheard)
+	case j.done && j.res.Err == nil, errors.Is(j.res.Err, errOutput): // the shard has answered
+		return j.res.Reply, err
 	case (b.Grouped || b.pop != nil) && j.MayHaveRun(): // entries may have been delivered
-		return errorReply(textInDoubt)
-	case b.stopped != 0 && b.stopped != endTime:
+		return nil, call.ErrInDoubt
+	case interrupted:
 		return b.endReply(b.stopped)
 	case !j.done:
-		return errorReply(textTimeout)
+		return nil, call.ErrTimeout
 	}
-	return errorReply(errorText(j.Kind, j.res.Err))
+	return nil, err
 }
 
 // eagerRounds is how many rounds of onShards follow each other without a pause.
@@ -351,53 +341,52 @@ const eagerRounds = 4
 
 // onShards reads from all shards, and waits on all if none has an entry. As in Redis, an XREAD
 // that has waited leaves out keys that hold another type by then.
-func (b *blockedRead) onShards() []byte {
-	for waitedNS := int64(0); ; b.round++ {
+func (b *blockedRead) onShards() ([]byte, error) {
+	for waitedNS := int64(0); ; b.rounds++ {
 		if b.jobs == nil {
 			began := b.r.now()
-			if reply := b.readAll(b.end, b.round > 0); !isNull(reply) || b.r.now() >= b.end {
-				return reply
+			if reply, err := b.readAll(b.end, b.rounds > 0); !isNull(reply) || b.r.now() >= b.end {
+				return reply, err
 			}
 			// If reading takes longer than waiting, a group is working through entries that it passes over.
-			if behind := b.Grouped && waitedNS < b.r.now()-began; b.round > eagerRounds && !behind {
+			if behind := b.Grouped && waitedNS < b.r.now()-began; b.rounds > eagerRounds && !behind {
 				// Other calls took the entries each time, or a shard reports entries that no read finds.
-				b.q.c.pipe.sleep(dispatch.Backoff(b.round-eagerRounds), nil)
+				b.q.c.pipe.sleep(dispatch.Backoff(b.rounds-eagerRounds), nil)
 			}
 			b.jobs = b.newJobs(call.Wait)
 		}
-		if reply, again := b.awaitEntry(); !again {
-			return reply
+		if reply, err := b.awaitEntry(); reply != nil || err != nil {
+			return reply, err
 		}
 		waitedNS = b.r.now() - b.since
 		b.dropJobs()
 	}
 }
 
-// awaitEntry checks the Wait jobs. It reports whether to read again; otherwise it returns the reply,
-// or nil if the jobs still wait.
-func (b *blockedRead) awaitEntry() (reply []byte, again bool) {
+// awaitEntry checks the Wait jobs. It returns neither a reply nor an error if it is time to read again.
+func (b *blockedRead) awaitEntry() ([]byte, error) {
 	p := b.q.c.pipe
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b.startJobs(b.end)
-	if !slices.ContainsFunc(b.jobs, func(j *serialJob) bool { return j.done }) {
-		if why := b.interrupted(); why != 0 {
-			return b.endReply(why), false
-		}
-		return nil, false
-	}
-	inTime, ready := b.r.now() < b.end, false
-	for _, j := range b.jobs {
-		switch {
+	inTime, ended, ready := b.r.now() < b.end, false, false
+	for _, j := range b.jobs.all {
+		switch ended = ended || j.done; {
 		case !j.done:
 		case j.res.Err == nil:
 			ready = ready || !isNull(j.res.Reply)
 		case inTime: // otherwise there was no leader until the end
-			return errorReply(errorText(j.Kind, j.res.Err)), false
+			return nil, j.err()
 		}
 	}
-	if !ready && !inTime {
-		return b.endReply(endTime), false
+	if !ended {
+		if why := b.interrupted(); why != 0 {
+			return b.endReply(why)
+		}
+		return nil, errWaits
 	}
-	return nil, true
+	if !ready && !inTime {
+		return b.endReply(endTime)
+	}
+	return nil, nil
 }

@@ -38,13 +38,13 @@ func (b *blockedRead) mix(m *mixedRead) {
 	b.mixed = &mixedWait{mixedRead: m, queued: queuedRead{wake: b.q.c.pipe.wake}}
 }
 
-// onPartitions takes a read of partitioned streams as far as it can go. It returns nil if the read waits.
-func (b *blockedRead) onPartitions() []byte {
+// onPartitions takes a read of partitioned streams as far as it can go. The error is errWaits if the read waits.
+func (b *blockedRead) onPartitions() ([]byte, error) {
 	w := b.mixed
 	for w.end = b.end; ; {
 		if w.waiting {
-			if reply, again := b.awaitPartitions(); !again {
-				return reply
+			if reply, err := b.awaitPartitions(); reply != nil || err != nil {
+				return reply, err
 			}
 		}
 		last := b.r.now() >= b.end
@@ -53,9 +53,9 @@ func (b *blockedRead) onPartitions() []byte {
 		}
 		// At the end of its time a consumer looks once more, because null must not hide a shard without a leader.
 		w.pass.mayWait, w.pass.lookFirst = !last, w.waited
-		if reply := b.readInQueue(); !isNull(reply) || last {
+		if reply, err := b.readInQueue(); !isNull(reply) || last {
 			b.r.groups.queues.leave(&w.queued, !isNull(reply))
-			return reply
+			return reply, err
 		}
 		w.waited, w.waiting, w.pass.ready = true, true, shardOfKey{}
 		eager := eagerRounds
@@ -70,7 +70,7 @@ func (b *blockedRead) onPartitions() []byte {
 }
 
 // readInQueue reads once. If that takes long, the consumer gives up its place, so that the next one watches the shards.
-func (b *blockedRead) readInQueue() []byte {
+func (b *blockedRead) readInQueue() ([]byte, error) {
 	w := b.mixed
 	if b.Grouped && w.waited {
 		slow := time.AfterFunc(tryTimeout, func() {
@@ -94,52 +94,56 @@ func (w *mixedWait) queueKey() string {
 	return string(key)
 }
 
-// awaitPartitions reports whether to read again. Otherwise it returns the reply, or nil if the read still waits.
-func (b *blockedRead) awaitPartitions() (reply []byte, again bool) {
+// awaitPartitions returns neither a reply nor an error if it is time to read again.
+func (b *blockedRead) awaitPartitions() (reply []byte, err error) {
 	w := b.mixed
 	first, called := b.r.groups.queues.state(&w.queued)
 	until := b.end
 	if first && b.jobs == nil && b.r.now() < b.end {
-		if failed := b.newWaits(); failed != nil {
-			return failed, false
+		if err := b.newWaits(); err != nil {
+			return nil, err
 		}
 		if slices.Contains(w.held, true) {
 			until = min(b.end, b.r.now()+int64(heldPoll))
 		}
 	}
-	if reply, again = b.checkWaits(until); !again && (reply != nil || !called) {
-		return reply, false
+	if reply, err = b.checkWaits(until); called && errors.Is(err, errWaits) {
+		err = nil
+	}
+	if reply != nil || err != nil {
+		return reply, err
 	}
 	if w.futile++; b.jobs == nil || b.r.now()-b.since > int64(shortWait) {
 		w.futile = 0
 	}
 	b.dropJobs()
 	w.waiting = false
-	return nil, true
+	return nil, nil
 }
 
 // newWaits makes the Wait jobs.
-func (b *blockedRead) newWaits() (failed []byte) {
+func (b *blockedRead) newWaits() error {
 	w := b.mixed
-	b.jobs, b.since, w.targets = []*serialJob{}, 0, nil
+	var calls []fanout.Call
+	w.targets = nil
 	add := func(t shardOfKey, argv [][]byte) {
-		b.jobs, w.targets = append(b.jobs, b.q.serialJob(t.shard, call.Wait, argv)), append(w.targets, t)
+		calls, w.targets = append(calls, newCall(t.shard, call.Wait, argv)), append(w.targets, t)
 	}
 	for _, s := range w.spans() {
 		l := w.layouts[s.first]
 		if l == nil {
-			x, failed := w.ordinary(s, w.Read)
-			if failed != nil {
-				return failed
+			x, err := w.ordinary(s, w.Read)
+			if err != nil {
+				return err
 			}
 			for p := range x.parts {
 				add(shardOfKey{shard: x.parts[p].shard}, x.sub(p, true))
 			}
 			continue
 		}
-		shards, err := fanout.Groups(rounds{b.q, b.end}, l)
+		shards, err := fanout.Groups(requestCluster{b.q, b.end}, l)
 		if err != nil {
-			return failedRound(call.Read, err)
+			return err
 		}
 		for _, g := range shards {
 			if !w.held[s.first] {
@@ -147,11 +151,12 @@ func (b *blockedRead) newWaits() (failed []byte) {
 			}
 		}
 	}
+	b.jobs, b.since = b.q.newRound(calls...), 0
 	return nil
 }
 
 // checkWaits starts the Wait jobs unless they run, and looks at them. Its results are those of awaitPartitions.
-func (b *blockedRead) checkWaits(until int64) (reply []byte, again bool) {
+func (b *blockedRead) checkWaits(until int64) (reply []byte, err error) {
 	p, w := b.q.c.pipe, b.mixed
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -159,20 +164,21 @@ func (b *blockedRead) checkWaits(until int64) (reply []byte, again bool) {
 	switch why := b.interrupted(); why {
 	case 0:
 	case endTime:
-		return nil, true
+		return nil, nil
 	default:
-		return b.endReply(why), false
+		return b.endReply(why)
 	}
-	for i, j := range b.jobs {
-		switch err := j.res.Err; {
+	err = errWaits
+	for i, j := range b.jobs.all {
+		switch {
 		case !j.done:
 			continue
-		case err != nil && !errors.Is(err, call.ErrMoved):
-			return errorReply(errorText(j.Kind, err)), false
-		case err == nil && bytes.HasPrefix(j.res.Reply, []byte("+")):
+		case j.res.Err != nil && !errors.Is(j.res.Err, call.ErrMoved):
+			return nil, j.err()
+		case bytes.HasPrefix(j.res.Reply, []byte("+")):
 			w.pass.ready = w.targets[i]
 		}
-		again = true
+		err = nil
 	}
-	return nil, again
+	return nil, err
 }

@@ -8,6 +8,7 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 
@@ -113,33 +114,25 @@ func runACLSetUser(c *conn, q *request, argv [][]byte) {
 // setUser answers q once all rules have been applied to the user with a name, which is made if
 // it does not exist.
 func (c *conn) setUser(q *request, name string, rules []string) {
-	c.serially(q, func() []byte {
-		refusal := c.r.changeUsers(func(users *acl.Users) (map[string]string, string) {
+	c.serially(q, func() ([]byte, error) {
+		err := c.r.changeUsers(func(users *acl.Users) (map[string]string, error) {
 			u := users.Get(name)
 			if u == nil {
 				u = acl.New(name)
 			}
 			next, err := u.Apply(c.r.table, rules)
 			if err != nil {
-				return nil, "ERR " + string(cut([]byte(err.Error()), maxRefusal))
+				return nil, fanout.Refusal("ERR " + string(cut([]byte(err.Error()), maxRefusal)))
 			}
-			return map[string]string{name: next.Rules()}, ""
+			return map[string]string{name: next.Rules()}, nil
 		})
-		return okOr(q, refusal)
+		return q.ok(err)
 	})
 }
 
 // maxRefusal is how long the refusal of a rule may be. It has Redis's text of 160 bytes, and
 // the rule.
 const maxRefusal = 1024
-
-// okOr returns the reply OK, or a refusal if there is one.
-func okOr(q *request, refusal string) []byte {
-	if refusal != "" {
-		return errorReply(refusal)
-	}
-	return encode(resp.OK, q.proto)
-}
 
 // ACL DELUSER username …
 func runACLDelUser(c *conn, q *request, argv [][]byte) {
@@ -157,21 +150,18 @@ func runACLDelUser(c *conn, q *request, argv [][]byte) {
 		q.last = true
 		c.session.update(func(s *session) { s.leaves = true })
 	}
-	c.serially(q, func() []byte {
+	c.serially(q, func() ([]byte, error) {
 		deleted := map[string]string{}
-		refusal := c.r.changeUsers(func(users *acl.Users) (map[string]string, string) {
+		err := c.r.changeUsers(func(users *acl.Users) (map[string]string, error) {
 			clear(deleted)
 			for _, name := range argv[2:] {
 				if users.Get(string(name)) != nil {
 					deleted[string(name)] = ""
 				}
 			}
-			return deleted, ""
+			return deleted, nil
 		})
-		if refusal != "" {
-			return errorReply(refusal)
-		}
-		return encode(resp.Int(int64(len(deleted))), q.proto)
+		return q.count(int64(len(deleted)), err)
 	})
 }
 

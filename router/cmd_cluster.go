@@ -155,9 +155,9 @@ func viewed(answer func(clusterView) resp.Value) handler {
 			c.answer(q, answer(v))
 			return
 		}
-		c.serially(q, func() []byte {
+		c.serially(q, func() ([]byte, error) {
 			c.r.findLeaders(v)
-			return encode(answer(c.scope.clusterView()), q.proto)
+			return encode(answer(c.scope.clusterView()), q.proto), nil
 		})
 	}
 }
@@ -460,11 +460,9 @@ func runClusterForget(c *conn, q *request, argv [][]byte) {
 	case q.inExec:
 		c.refuse(q, "ERR CLUSTER FORGET is not allowed in a transaction")
 	default:
-		c.serially(q, func() []byte {
-			if _, reply := q.ask(metaShard, call.Write, [][]byte{[]byte("NODE.LEAVE"), []byte(id), []byte("0")}, forever); reply != nil {
-				return reply
-			}
-			return encode(resp.OK, q.proto)
+		c.serially(q, func() ([]byte, error) {
+			_, err := q.ask(metaShard, call.Write, [][]byte{[]byte("NODE.LEAVE"), []byte(id), []byte("0")}, forever)
+			return q.ok(err)
 		})
 	}
 }

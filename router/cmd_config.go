@@ -84,21 +84,15 @@ func runConfigGet(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	first := c.r.topology().Shards()[0].ID
-	c.spread(q, call.Read, []subcall{{first, op.Settings()}}, func(q *request) []byte {
-		if reply := failure(call.Read, q.parts[0]); reply != nil {
-			return reply
-		}
-		v, _, err := resp.ParseValue(q.parts[0].reply)
-		if err != nil {
-			return errorReply(textInternal)
-		}
+	c.send(q, func(q *request, r round) ([]byte, error) {
+		v, err := r[0].value()
 		for i := 0; i+1 < len(v.Elems); i += 2 {
 			if as, ok := asked(string(v.Elems[i].Str)); ok {
 				out = append(out, as, v.Elems[i+1])
 			}
 		}
-		return encode(resp.Map(out...), q.proto)
-	})
+		return encode(resp.Map(out...), q.proto), err
+	}, newCall(first, call.Read, op.Settings()))
 }
 
 // valueOf returns the value of a parameter as the connection sees it. A numbered database looks like a standalone Redis.
@@ -208,23 +202,17 @@ func (r *Router) apply(changes []change) {
 // setEverywhere sends cmds to every shard as one record, then applies the changes on this
 // node.
 func (c *conn) setEverywhere(q *request, changes []change, cmds [][][]byte) {
-	shards := c.r.topology().Shards()
-	q.parts = make([]part, len(shards))
-	q.spread = make([]job, len(shards))
-	q.build = func(q *request) []byte {
-		for _, p := range q.parts {
-			if reply := failure(call.Write, p); reply != nil {
-				return reply
-			}
+	calls := c.r.everyShard(call.Write, nil)
+	for i := range calls {
+		calls[i].Cmds, calls[i].Multi = cmds, len(cmds) > 1
+	}
+	c.send(q, func(q *request, r round) ([]byte, error) {
+		if err := r.firstErr(); err != nil {
+			return nil, err
 		}
 		c.r.apply(changes)
-		return encode(resp.OK, q.proto)
-	}
-	q.waiting = len(shards)
-	for i, s := range shards {
-		q.spread[i] = newJob(i, s.ID, call.Write, cmds, len(cmds) > 1)
-	}
-	c.launch(q)
+		return q.ok(nil)
+	}, calls...)
 }
 
 // CONFIG RESETSTAT

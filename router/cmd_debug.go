@@ -17,5 +17,5 @@ func runDebug(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, textNoDebug)
 		return
 	}
-	c.serially(q, func() []byte { return encode(c.r.debug(c.r.ctx, argv[1:]), q.proto) })
+	c.serially(q, func() ([]byte, error) { return encode(c.r.debug(c.r.ctx, argv[1:]), q.proto), nil })
 }

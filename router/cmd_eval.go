@@ -56,10 +56,12 @@ func mayWrite(cmd *command.Command) bool {
 // EVAL, EVALSHA and their _RO forms. All of them are writes to the shard, which keeps the script.
 func runEval(c *conn, q *request, argv [][]byte) {
 	n, _ := stream.ScriptKeys(argv)
-	shard, refusal := c.scriptShard(q, argv[3:3+n])
-	if refusal == "" {
-		argv, refusal = c.scriptCall(q.cmd, argv)
+	shard, err := c.scriptShard(q, argv[3:3+n])
+	if err != nil {
+		c.fail(q, err)
+		return
 	}
+	argv, refusal := c.scriptCall(q.cmd, argv)
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return
@@ -76,8 +78,8 @@ func keylessSlotOf(db database.Number) uint16 {
 	return db.Slot()
 }
 
-// scriptShard returns the shard that runs a script with these keys, or a refusal.
-func (c *conn) scriptShard(q *request, keys [][]byte) (shard uint32, refusal string) {
+// scriptShard returns the shard that runs a script with these keys.
+func (c *conn) scriptShard(q *request, keys [][]byte) (uint32, error) {
 	if len(keys) == 0 {
 		return c.r.locateSlot(keylessSlotOf(q.db))
 	}

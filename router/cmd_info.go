@@ -119,11 +119,11 @@ func runInfo(c *conn, q *request, argv [][]byte) {
 		c.answer(q, reply())
 		return
 	}
-	c.serially(q, func() []byte {
+	c.serially(q, func() ([]byte, error) {
 		for _, fill := range late {
 			fill()
 		}
-		return encode(reply(), q.proto)
+		return encode(reply(), q.proto), nil
 	})
 }
 

@@ -3,7 +3,6 @@ package router
 import (
 	"runtime/metrics"
 
-	"millrace/call"
 	"millrace/internal/format/op"
 	"millrace/resp"
 )
@@ -54,16 +53,8 @@ func runMemoryMallocStats(c *conn, q *request, _ [][]byte) {
 
 // MEMORY STATS: the memory that this node uses, and the number of keys that the connection sees.
 func runMemoryStats(c *conn, q *request, _ [][]byte) {
-	calls, refusal := c.scope.seenShards(op.DBSize())
-	if refusal != "" {
-		c.refuse(q, refusal)
-		return
-	}
-	c.spread(q, call.Read, calls, func(q *request) []byte {
-		keys, reply := sumOf(q)
-		if reply != nil {
-			return reply
-		}
+	c.readSeen(q, op.DBSize(), func(q *request, r round) ([]byte, error) {
+		keys, err := r.sum()
 		sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
 		metrics.Read(sample)
 		n := func(v uint64) resp.Value { return resp.Int(int64(v)) }
@@ -72,6 +63,6 @@ func runMemoryStats(c *conn, q *request, _ [][]byte) {
 			resp.BulkString("total.mapped"), n(sample[1].Value.Uint64()),
 			resp.BulkString("heap.objects"), n(sample[0].Value.Uint64()),
 			resp.BulkString("keys.count"), resp.Int(keys),
-		), q.proto)
+		), q.proto), err
 	})
 }

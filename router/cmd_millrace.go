@@ -56,7 +56,7 @@ func runMillrace(c *conn, q *request, argv [][]byte) {
 	}
 	ctx := context.WithValue(c.r.ctx, userKey{}, c.session.user.Name)
 	ctx = context.WithValue(ctx, databaseKey{}, c.session.db)
-	c.serially(q, func() []byte { return encode(c.r.operate(ctx, argv[1:]), q.proto) })
+	c.serially(q, func() ([]byte, error) { return encode(c.r.operate(ctx, argv[1:]), q.proto), nil })
 }
 
 type (

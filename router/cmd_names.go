@@ -1,7 +1,7 @@
 package router
 
 import (
-	"errors"
+	"cmp"
 	"math/rand/v2"
 	"strings"
 
@@ -9,6 +9,7 @@ import (
 	"millrace/command"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
+	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
@@ -85,33 +86,16 @@ func runFlush(c *conn, q *request, argv [][]byte) {
 	if inSteps {
 		argv = op.FlushDB(0)
 	}
-	switch calls, refusal := c.r.databaseShards(q.db, argv); {
-	case refusal != "":
-		c.refuse(q, refusal)
+	switch calls, err := c.r.databaseShards(q.db, call.Write, argv); {
+	case err != nil:
+		c.fail(q, err)
 	case inSteps:
-		c.serially(q, func() []byte { return q.flushDatabase(calls) })
+		c.serially(q, func() ([]byte, error) { return q.flushDatabase(calls) })
 	case q.cmd.Name == "flushdb":
-		c.serially(q, func() []byte { return q.flushOnlyDatabase(calls) })
+		c.serially(q, func() ([]byte, error) { return q.flushOnlyDatabase(calls) })
 	default:
-		c.spread(q, call.Write, calls, buildOK)
+		c.send(q, joinOK, calls...)
 	}
-}
-
-// buildOK answers OK if no part failed. If only some did, the reply does not say that nothing was
-// done.
-func buildOK(q *request) []byte {
-	var failed []byte
-	begun := false
-	for _, p := range q.parts {
-		reply := failure(call.Write, p)
-		if begun = begun || reply == nil || errors.Is(p.err, call.ErrInDoubt); failed == nil {
-			failed = reply
-		}
-	}
-	if failed != nil {
-		return failedStep(failed, begun)
-	}
-	return encode(resp.OK, q.proto)
 }
 
 // runScan sends a SCAN to the shard that its cursor belongs to.
@@ -132,98 +116,58 @@ func runScan(c *conn, q *request, argv [][]byte) {
 	if q.db != 0 {
 		slot = q.db.Slot()
 	}
-	shard, refusal := c.r.locateSlot(slot)
-	if refusal != "" {
-		c.refuse(q, refusal)
+	shard, err := c.r.locateSlot(slot)
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
 	c.single(q, shard, call.Read, argv)
 }
 
-// everyShard returns a call of one command for each shard, or a refusal if no shards are
-// known.
-func (r *Router) everyShard(argv [][]byte) (calls []subcall, refusal string) {
-	if !r.awaitShards() {
-		return nil, textNoSlot
-	}
-	for _, s := range r.topology().Shards() {
-		calls = append(calls, subcall{s.ID, argv})
-	}
-	return calls, ""
+// everyShard returns a call of one command for each shard on the map.
+func (r *Router) everyShard(kind call.Kind, argv [][]byte) []fanout.Call {
+	shards := r.topology().Shards()
+	return newCalls(kind, len(shards), func(i int) (uint32, [][]byte) { return shards[i].ID, argv })
 }
 
-// databaseShards is everyShard for the shards that hold a database.
-func (r *Router) databaseShards(db database.Number, argv [][]byte) (calls []subcall, refusal string) {
-	calls, refusal = r.everyShard(argv)
-	if db == 0 || refusal != "" {
-		return calls, refusal
+// databaseShards is everyShard for the shards that hold a database. It waits for the first map.
+func (r *Router) databaseShards(db database.Number, kind call.Kind, argv [][]byte) ([]fanout.Call, error) {
+	shard, err := r.locateSlot(keylessSlotOf(db))
+	if db != 0 {
+		return []fanout.Call{newCall(shard, kind, argv)}, err
 	}
-	calls[0].shard, refusal = r.locateSlot(db.Slot())
-	return calls[:1], refusal
+	return r.everyShard(kind, argv), err
 }
 
 // KEYS pattern: the matching names of all shards that the connection sees. Each shard answers for one moment, and
 // these moments differ.
 func runKeys(c *conn, q *request, argv [][]byte) {
-	calls, refusal := c.scope.seenShards(op.Keys(argv[1], c.r.lim.Keys))
-	if refusal != "" {
-		c.refuse(q, refusal)
-		return
-	}
-	c.spread(q, call.Read, calls, buildList)
-}
-
-// buildList joins the parts' arrays into one.
-func buildList(q *request) []byte {
-	var all [][]byte
-	size := 16
-	for _, p := range q.parts {
-		if reply := failure(kindOf(q.cmd), p); reply != nil {
-			return reply
-		}
-		raw, _, err := elements(p.reply)
-		if err != nil {
-			return errorReply(textInternal)
-		}
-		all = append(all, raw...)
-		size += len(p.reply)
-	}
-	out := resp.AppendArrayLen(make([]byte, 0, size), len(all))
-	for _, raw := range all {
-		out = append(out, raw...)
-	}
-	return out
+	c.readSeen(q, op.Keys(argv[1], c.r.lim.Keys), joinLists)
 }
 
 // RANDOMKEY. A shard is drawn with a chance that grows with its number of names, then it
 // draws one of them.
 func runRandomKey(c *conn, q *request, _ [][]byte) {
-	calls, refusal := c.scope.seenShards(op.DBSize())
-	if refusal != "" {
-		c.refuse(q, refusal)
+	calls, err := c.scope.seenShards(op.DBSize())
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
-	c.serially(q, func() []byte { return c.randomKey(q, calls) })
+	c.serially(q, func() ([]byte, error) { return q.randomKey(calls) })
 }
 
 // randomKey runs a RANDOMKEY in the writer. calls ask each shard for its number of names.
-func (c *conn) randomKey(q *request, calls []subcall) []byte {
-	list := make([]*serialJob, len(calls))
-	for i, sub := range calls {
-		list[i] = q.serialJob(sub.shard, call.Read, sub.argv)
+func (q *request) randomKey(calls []fanout.Call) ([]byte, error) {
+	r, err := q.do(forever, calls...)
+	if err != nil {
+		return nil, err
 	}
-	if reply := q.gather(list, forever); reply != nil {
-		return reply
-	}
-	sizes := make([]int64, len(list))
-	left := int64(0)
-	for i, j := range list {
-		v, _, err := resp.ParseValue(j.res.Reply)
-		if err != nil || v.Kind != resp.KindInt {
-			return errorReply(textInternal)
+	sizes, left := make([]int64, len(r)), int64(0)
+	for i, j := range r.all {
+		if sizes[i], err = j.integer(); err != nil {
+			return nil, err
 		}
-		sizes[i] = v.Int
-		left += v.Int
+		left += sizes[i]
 	}
 	// The shard that was drawn may have no name any more, because all have expired or were
 	// removed. Then another one is drawn.
@@ -232,17 +176,13 @@ func (c *conn) randomKey(q *request, calls []subcall) []byte {
 		for ; at >= sizes[i]; i++ {
 			at -= sizes[i]
 		}
-		j, reply := q.ask(calls[i].shard, call.Read, op.RandomKey(rand.Uint64()), forever)
-		if reply != nil {
-			return reply
-		}
-		if !isNull(j.res.Reply) {
-			return j.res.Reply
+		if reply, err := q.ask(calls[i].Shard, call.Read, op.RandomKey(rand.Uint64()), forever); !isNull(reply) {
+			return reply, err
 		}
 		left -= sizes[i]
 		sizes[i] = 0
 	}
-	return encode(resp.Null(), q.proto)
+	return encode(resp.Null(), q.proto), nil
 }
 
 // Redis's refusals of CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT.
@@ -296,35 +236,35 @@ func runClusterGetKeys(c *conn, q *request, argv [][]byte) {
 // overSlot walks over up to limit names of a slot, in steps of bounded work. take gets the result of
 // each step, encoded, and returns the number of names in it; then reply makes the reply.
 func (c *conn) overSlot(q *request, page func(uint16, []byte, int64) op.Command, slot uint16, limit int64, take func(found []byte) (int64, error), reply func() []byte) {
-	shard, refusal := c.r.locateSlot(slot)
-	if refusal != "" {
-		c.refuse(q, refusal)
+	shard, err := c.r.locateSlot(slot)
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
-	c.serially(q, func() []byte {
-		size := 0
-		for cursor := []byte("0"); ; {
-			step := min(limit, stream.MaxSlotStep)
-			j, refusal := q.ask(shard, call.Read, page(slot, cursor, step), forever)
-			if refusal != nil {
-				return refusal
-			}
-			if size += len(j.res.Reply); size > c.r.outputHard() {
-				return errorReply(textOutput)
-			}
-			answer, _, err := elements(j.res.Reply)
-			if err != nil || len(answer) != 2 {
-				return errorReply(textInternal)
-			}
-			next, _, err := resp.ParseValue(answer[0])
-			n, err2 := take(answer[1])
-			if err != nil || err2 != nil {
-				return errorReply(textInternal)
-			}
-			limit -= n
-			if cursor = next.Str; string(cursor) == "0" || limit <= 0 {
-				return reply()
-			}
+	from := func(cursor []byte) fanout.Call {
+		return newCall(shard, call.Read, page(slot, cursor, min(limit, stream.MaxSlotStep)))
+	}
+	size := 0
+	step := func(r round) (next []fanout.Call, changed bool, err error) {
+		answer, err := r[0].elements()
+		switch size += len(r[0].res.Reply); {
+		case size > c.r.outputHard():
+			return nil, false, errOutput
+		case len(answer) != 2:
+			return nil, false, cmp.Or(err, fanout.ErrShape)
 		}
+		cursor, _, errCursor := resp.ParseValue(answer[0])
+		n, errFound := take(answer[1])
+		if errCursor != nil || errFound != nil {
+			return nil, false, fanout.ErrShape
+		}
+		if limit -= n; string(cursor.Str) != "0" && limit > 0 {
+			next = append(next, from(cursor.Str))
+		}
+		return next, false, nil
+	}
+	c.serially(q, func() ([]byte, error) {
+		err := q.inSteps(step, from([]byte("0")))
+		return reply(), err
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
+	"millrace/internal/service/fanout"
 	"millrace/internal/service/pubsub"
 	"millrace/kv"
 	"millrace/resp"
@@ -76,9 +77,9 @@ func runPublish(c *conn, q *request, argv [][]byte) {
 		c.answer(q, *e)
 		return
 	}
-	shard, refusal := c.r.locateSlot(channelSlot(q.db, argv[1]))
-	if refusal != "" {
-		c.refuse(q, refusal)
+	shard, err := c.r.locateSlot(channelSlot(q.db, argv[1]))
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
 	c.single(q, shard, call.Write, c.r.withReceivers(q.cmd, argv))
@@ -129,10 +130,10 @@ func subscribe(kind pubsub.Kind) handler {
 		err := c.r.hub.Subscribe(s, kind, argv[1:], func(reply []byte, ready <-chan struct{}) {
 			q.mute = false // a push, which CLIENT REPLY does not suppress
 			if isClosed(ready) {
-				c.answerBytes(q, reply)
+				c.finish(q, reply, nil)
 				return
 			}
-			c.serially(q, func() []byte { return c.awaitFollowing(q, reply, ready) })
+			c.serially(q, func() ([]byte, error) { return c.awaitFollowing(q, reply, ready) })
 		})
 		if err != nil {
 			c.refuse(q, err.Error())
@@ -145,8 +146,8 @@ func subscribe(kind pubsub.Kind) handler {
 
 // hasShards reports whether the map has shards, for which it may wait.
 func (r *Router) hasShards() bool {
-	_, refusal := r.locateSlot(0)
-	return refusal == ""
+	_, err := r.locateSlot(0)
+	return err == nil
 }
 
 func isClosed(ch <-chan struct{}) bool {
@@ -159,13 +160,13 @@ func isClosed(ch <-chan struct{}) bool {
 }
 
 // awaitFollowing returns the reply to a SUBSCRIBE once the node follows all shards. It runs in the writer.
-func (c *conn) awaitFollowing(q *request, reply []byte, ready <-chan struct{}) []byte {
+func (c *conn) awaitFollowing(q *request, reply []byte, ready <-chan struct{}) ([]byte, error) {
 	if c.pipe.sleep(c.r.lim.Patience, ready); isClosed(ready) {
-		return reply
+		return reply, nil
 	}
 	c.r.hub.Leave(c.session.subscriber.Load())
 	c.pipe.endAfter(q)
-	return errorReply(textNotFollowing)
+	return nil, fanout.Refusal(textNotFollowing)
 }
 
 // unsubscribe returns the handler of UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE.
@@ -176,7 +177,7 @@ func unsubscribe(kind pubsub.Kind) handler {
 			return
 		}
 		q.mute = false
-		c.r.hub.Unsubscribe(c.subscriber(), kind, argv[1:], func(reply []byte) { c.answerBytes(q, reply) })
+		c.r.hub.Unsubscribe(c.subscriber(), kind, argv[1:], func(reply []byte) { c.finish(q, reply, nil) })
 		c.noteSubscriptions()
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/service/fanout"
 	"millrace/internal/service/pubsub"
 	"millrace/resp"
 )
@@ -82,17 +83,17 @@ func (c *conn) gatherPubSub(q *request, argv [][]byte, merge func(parts []resp.V
 	for _, w := range argv[2:] {
 		words = append(words, string(w))
 	}
-	c.serially(q, func() []byte {
+	c.serially(q, func() ([]byte, error) {
 		if c.r.pubsubParts == nil || c.scope.seesNode() {
-			return encode(merge([]resp.Value{c.r.PubSubPart(words)}), q.proto)
+			return encode(merge([]resp.Value{c.r.PubSubPart(words)}), q.proto), nil
 		}
 		ctx, cancel := context.WithTimeout(c.r.ctx, c.r.lim.Patience)
 		defer cancel()
 		parts := c.r.pubsubParts(ctx, words)
 		if parts.IsErr() {
-			return encode(parts, q.proto)
+			return nil, fanout.Refusal(parts.Str)
 		}
-		return encode(merge(parts.Elems), q.proto)
+		return encode(merge(parts.Elems), q.proto), nil
 	})
 }
 

@@ -2,10 +2,12 @@ package router
 
 import (
 	"bytes"
+	"cmp"
 
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/format/op"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 
@@ -102,14 +104,8 @@ func runFunctionFlush(c *conn, q *request, argv [][]byte) {
 
 // SCRIPT LOAD script
 func runScriptLoad(c *conn, q *request, argv [][]byte) {
-	c.askScriptShards(q, argv, func(q *request) []byte {
-		for _, p := range q.parts { // the client may send it again, whatever the other shards have done
-			if reply := failure(call.Write, p); reply != nil {
-				return reply
-			}
-		}
-		return q.parts[0].reply
-	})
+	// After an error the client may send it again, whatever the other shards have done.
+	c.askScriptShards(q, argv, func(_ *request, r round) ([]byte, error) { return r[0].res.Reply, r.firstErr() })
 }
 
 // SCRIPT FLUSH [ASYNC|SYNC]
@@ -118,7 +114,7 @@ func runScriptFlush(c *conn, q *request, argv [][]byte) {
 		c.answer(q, resp.OK)
 		return
 	}
-	c.askScriptShards(q, argv, buildOK)
+	c.askScriptShards(q, argv, joinOK)
 }
 
 // SCRIPT EXISTS sha1 …
@@ -129,47 +125,37 @@ func runScriptExists(c *conn, q *request, argv [][]byte) {
 	case n*len(":0\r\n") > c.r.outputHard():
 		c.refuse(q, textOutput)
 	default:
-		c.askScriptShards(q, argv, buildExists)
+		c.askScriptShards(q, argv, joinExists)
 	}
 }
 
-// buildExists answers 1 for the scripts that all shards have. The answers differ only in digits, so it combines their bytes.
-func buildExists(q *request) []byte {
-	all := bytes.Clone(q.parts[0].reply)
-	for _, p := range q.parts {
-		if reply := failure(call.Read, p); reply != nil {
-			return reply
+// joinExists answers 1 for the scripts that all shards have. The answers differ only in digits, so it combines their bytes.
+func joinExists(_ *request, r round) ([]byte, error) {
+	all := bytes.Clone(r[0].res.Reply)
+	for _, j := range r.all {
+		if err := j.err(); err != nil || len(j.res.Reply) != len(all) {
+			return nil, cmp.Or(err, fanout.ErrShape)
 		}
-		if len(p.reply) != len(all) {
-			return errorReply(textInternal)
-		}
-		for i, b := range p.reply {
+		for i, b := range j.res.Reply {
 			all[i] = min(all[i], b)
 		}
 	}
-	return all
+	return all, nil
 }
 
 // askScriptShards sends a subcommand of SCRIPT to the shard of a numbered database, or from database 0 to all shards.
-func (c *conn) askScriptShards(q *request, argv [][]byte, build func(*request) []byte) {
+func (c *conn) askScriptShards(q *request, argv [][]byte, join joinFunc) {
 	argv, kind, refusal := c.r.storeCall(q.cmd, argv)
-	var calls []subcall
-	switch {
-	case refusal != "":
-	case q.db != 0:
-		calls = make([]subcall, 1)
-		calls[0].shard, refusal = c.r.locateSlot(q.db.Slot())
-	default:
-		calls, refusal = c.r.everyShard(nil)
-	}
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return
 	}
-	for i := range calls {
-		calls[i].argv = argv
+	calls, err := c.r.databaseShards(q.db, kind, argv)
+	if err != nil {
+		c.fail(q, err)
+		return
 	}
-	c.spread(q, kind, calls, build)
+	c.send(q, join, calls...)
 }
 
 // storeCall returns the command with which a shard does SCRIPT LOAD, EXISTS or FLUSH, or a refusal.

@@ -126,7 +126,7 @@ func runShutdown(c *conn, q *request, argv [][]byte) {
 	default:
 		c.r.log.Warn("a client asked this node to stop", "client", c.sock.addr)
 		q.last = true
-		c.answerBytes(q, nil)
+		c.finish(q, nil, nil)
 		c.r.shutdown()
 	}
 }

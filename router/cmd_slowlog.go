@@ -146,7 +146,7 @@ func (l *slowlog) reset() {
 // observe counts an answered request, ends its trace, and charges its reply to the user's quota. If the
 // request took long enough, it goes into the slow log and the latency events.
 func (r *Router) observe(q *request, reply []byte) {
-	r.stats.answered(q, reply)
+	r.stats.answered(q)
 	if q.span != nil {
 		q.span.End(reply, time.Duration(r.now()-q.end))
 	}

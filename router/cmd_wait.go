@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"millrace/call"
 	"millrace/command"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 
@@ -101,9 +103,9 @@ func (c *conn) waitFor(q *request, n, timeoutMS int64, reply func(others int) re
 		end = q.start + timeoutMS*1e6
 	}
 	q.blocks = true
-	c.serially(q, func() []byte {
+	c.serially(q, func() ([]byte, error) {
 		if !c.r.enterBlocked() {
-			return errorReply(textOverloaded)
+			return nil, call.ErrOverloaded
 		}
 		defer c.r.leaveBlocked()
 		unblock := make(chan unblockMode, 1)
@@ -136,7 +138,7 @@ const (
 // askReplicas asks the leaders until n replicas of every shard have the log on disk up to
 // the shard's goal, which is the commit index of the leader's first answer. All acknowledged writes of
 // this connection are at or below it.
-func (c *conn) askReplicas(q *request, shards []uint32, n, end int64, unblock <-chan unblockMode, reply func(int) resp.Value) []byte {
+func (c *conn) askReplicas(q *request, shards []uint32, n, end int64, unblock <-chan unblockMode, reply func(int) resp.Value) ([]byte, error) {
 	goals := make(map[uint32]uint64)
 	best := make(map[uint32]int) // the largest number yet, by shard: a replica loses no write
 	wait := progressMin
@@ -151,7 +153,7 @@ func (c *conn) askReplicas(q *request, shards []uint32, n, end int64, unblock <-
 			}
 		}
 		if int64(others) >= n || c.r.now() >= end {
-			return encode(reply(others), q.proto)
+			return encode(reply(others), q.proto), nil
 		}
 		pause := wait
 		if end != forever {
@@ -162,12 +164,12 @@ func (c *conn) askReplicas(q *request, shards []uint32, n, end int64, unblock <-
 		select {
 		case <-timer.C:
 		case <-c.pipe.gone:
-			return nobody
+			return nil, errGone
 		case mode := <-unblock:
 			if mode == unblockError {
-				return errorReply(textUnblocked)
+				return nil, fanout.Refusal(textUnblocked)
 			}
-			return encode(reply(others), q.proto)
+			return encode(reply(others), q.proto), nil
 		}
 	}
 }

@@ -1,12 +1,14 @@
 package router
 
 import (
+	"cmp"
 	"strconv"
 
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
 	"millrace/router/internal/merged"
 )
 
@@ -53,41 +55,41 @@ const (
 )
 
 // parsePartitions reads the number of partitions in XPART CREATE or SCALE, and checks the key.
-func (r *Router) parsePartitions(argv [][]byte) (n int, refusal string) {
+func (r *Router) parsePartitions(argv [][]byte) (int, error) {
 	n, err := strconv.Atoi(string(argv[3]))
 	if err != nil || n < 1 || n > partition.Max {
-		return 0, textPartitions
+		return 0, fanout.Refusal(textPartitions)
 	}
-	_, refusal = r.locate(argv[2])
-	return n, refusal
+	_, err = r.locate(argv[2])
+	return n, err
 }
 
 // XPART CREATE key partitions BY field
 func runXPartCreate(c *conn, q *request, argv [][]byte) {
-	n, refusal := c.r.parsePartitions(argv)
+	n, err := c.r.parsePartitions(argv)
 	if !command.IsWord(argv[4], "BY") {
-		refusal = textSyntax
+		err = fanout.Refusal(textSyntax)
 	}
 	if database.Of(argv[2]) != 0 {
-		refusal = textNoPartitions
+		err = fanout.Refusal(textNoPartitions)
 	}
-	if refusal != "" {
-		c.refuse(q, refusal)
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
-	c.serially(q, func() []byte {
+	c.serially(q, func() ([]byte, error) {
 		return q.runChange(argv[2], c.r.appendSalts([][]byte{[]byte("CREATE"), argv[5]}, argv[2], nil, n))
 	})
 }
 
 // XPART SCALE key partitions
 func runXPartScale(c *conn, q *request, argv [][]byte) {
-	n, refusal := c.r.parsePartitions(argv)
-	if refusal != "" {
-		c.refuse(q, refusal)
+	n, err := c.r.parsePartitions(argv)
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
-	c.withLayout(q, argv[2], func(l *partition.Layout) []byte {
+	c.withLayout(q, argv[2], func(l *partition.Layout) ([]byte, error) {
 		words := [][]byte{[]byte("SCALE"), strconv.AppendInt(nil, int64(n), 10), strconv.AppendUint(nil, l.Version, 10)}
 		return q.runChange(l.Name, c.r.appendSalts(words, l.Name, l.Salts, n))
 	})
@@ -95,22 +97,19 @@ func runXPartScale(c *conn, q *request, argv [][]byte) {
 
 // XPART INFO key
 func runXPartInfo(c *conn, q *request, argv [][]byte) {
-	if _, refusal := c.r.locate(argv[2]); refusal != "" {
-		c.refuse(q, refusal)
+	if _, err := c.r.locate(argv[2]); err != nil {
+		c.fail(q, err)
 		return
 	}
-	c.withLayout(q, argv[2], func(l *partition.Layout) []byte { return q.runMerged(merged.Funcs["xpart|info"], l, argv) })
+	c.withLayout(q, argv[2], func(l *partition.Layout) ([]byte, error) { return q.runMerged(merged.Funcs["xpart|info"], l, argv) })
 }
 
 // withLayout makes q a serial request that runs with the layout that the root of name has now.
-func (c *conn) withLayout(q *request, name []byte, run func(*partition.Layout) []byte) {
-	c.serially(q, func() []byte {
-		l, failed := q.relearn(name, forever)
-		switch {
-		case failed != nil:
-			return failed
-		case l == nil:
-			return errorReply(textNotPartitioned)
+func (c *conn) withLayout(q *request, name []byte, run func(*partition.Layout) ([]byte, error)) {
+	c.serially(q, func() ([]byte, error) {
+		l, err := q.relearn(name, forever)
+		if l == nil {
+			return nil, cmp.Or[error](err, fanout.Refusal(textNotPartitioned))
 		}
 		return run(l)
 	})

@@ -3,13 +3,12 @@ package router
 import (
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"runtime/debug"
 	"time"
 
-	"millrace/call"
 	"millrace/command"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 
@@ -148,17 +147,18 @@ func (c *conn) begin(cmd *command.Command, argv [][]byte) *request {
 }
 
 // answer replies to q with v. q is not in the list yet.
-func (c *conn) answer(q *request, v resp.Value) {
-	q.failed = v.IsErr()
-	c.answerBytes(q, encode(v, q.proto))
-}
+func (c *conn) answer(q *request, v resp.Value) { c.finish(q, encode(v, q.proto), nil) }
 
-func (c *conn) answerBytes(q *request, reply []byte) {
+// fail replies to q with an error. q is not in the list yet.
+func (c *conn) fail(q *request, err error) { c.finish(q, nil, err) }
+
+// finish replies to q with an encoded reply, or with err if that is not nil. q is not in the list yet.
+func (c *conn) finish(q *request, reply []byte, err error) {
 	if q.inExec {
-		q.reply = reply
+		q.reply = q.conclude(reply, err)
 		return
 	}
-	c.pipe.addDone(q, reply)
+	c.pipe.addDone(q, reply, err)
 }
 
 // answerEach adds to head, which begins an array or a map, what element makes for each of 0 to n-1, and
@@ -175,55 +175,17 @@ func (c *conn) answerEach(q *request, head []byte, n int, element func(i int) []
 			return
 		}
 	}
-	c.answerBytes(q, head)
+	c.finish(q, head, nil)
 }
 
-// refuse replies to q with an error.
-func (c *conn) refuse(q *request, text string) { c.answer(q, resp.Err(c.r.hintAtDatabases(text))) }
-
-// errorReply encodes an error; errors look the same in both protocol versions.
-func errorReply(text string) []byte { return encode(resp.Err(text), 2) }
+// refuse replies to q with the text of an error.
+func (c *conn) refuse(q *request, text string) { c.fail(q, fanout.Refusal(text)) }
 
 // serially queues q with fn, which the writer runs once everything before q is answered.
 // The reader dispatches nothing before fn has returned. A command of an EXEC cannot wait for its turn,
 // because the EXEC is at the head of the list: it gets no reply, and runLocally refuses it.
-func (c *conn) serially(q *request, fn func() []byte) {
+func (c *conn) serially(q *request, fn func() ([]byte, error)) {
 	if !q.inExec {
 		c.pipe.addSerial(q, fn)
 	}
-}
-
-// single sends argv to one shard; its answer is the reply.
-func (c *conn) single(q *request, shard uint32, kind call.Kind, argv [][]byte) {
-	q.job.set(-1, shard, kind, argv)
-	c.launch(q)
-}
-
-// launch puts q at the end of the list and queues its job, or its jobs when it is spread over
-// shards. The reader submits them: see reader.run.
-func (c *conn) launch(q *request) {
-	c.pipe.mu.Lock()
-	defer c.pipe.mu.Unlock()
-	c.pipe.link(q)
-	if q.spread == nil {
-		c.addJob(q, &q.job)
-	}
-	for i := range q.spread {
-		c.addJob(q, &q.spread[i])
-	}
-}
-
-// addJob queues a job of q behind the connection's other jobs on its shard. c.pipe.mu is held.
-func (c *conn) addJob(q *request, j *job) {
-	j.req, j.Owner, j.Proto, j.SizeBytes = q, j, q.proto, int32(min(q.memory, math.MaxInt32))
-	q.envelop(j.Shard, j.Kind, j.Cmds)
-	j.Stale = c.session.readOnly && j.Kind == call.Read && !j.Multi && c.r.hosts(j.Shard)
-	if q.span != nil {
-		j.Trace = &q.span.Trace
-	}
-	arrived := q.start
-	if q.retry != nil { // the replica of this node may lag behind the layout
-		j.Stale, arrived = false, c.r.now()
-	}
-	c.pipe.calls.Add(&j.Job, arrived)
 }

@@ -2,6 +2,7 @@ package router
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,29 +11,38 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/hashtag"
 	"millrace/internal/format/op"
+	"millrace/internal/service/fanout"
 	"millrace/router/internal/merged"
 	"millrace/stream"
 )
 
-// explainSlots adds a remedy to a CROSSSLOT refusal if the command is an XGROUP CFGSET whose DEAD-LETTER is in another slot.
-// Other refusals stay as they are, because Redis has the same.
-func explainSlots(refusal string, cmd *command.Command, argv [][]byte) string {
-	if refusal != textCrossSlot || cmd.Name != "xgroup|cfgset" {
-		return refusal
+// A slotsError is a CROSSSLOT refusal that a numbered database would not have. Its reply says so.
+type slotsError string
+
+// Error implements error.
+func (e slotsError) Error() string { return string(e) }
+
+const errCrossSlot = slotsError(textCrossSlot)
+
+// explainSlots adds a remedy to errCrossSlot if the command is an XGROUP CFGSET whose DEAD-LETTER is in another slot.
+// Other errors stay as they are, because Redis has the same.
+func explainSlots(err error, cmd *command.Command, argv [][]byte) error {
+	if !errors.Is(err, errCrossSlot) || cmd.Name != "xgroup|cfgset" {
+		return err
 	}
 	if keys := cmd.KeyIndexes(argv); len(keys) == 2 {
 		if advice := hashtag.DeadLetterAdvice(string(argv[keys[0]]), string(argv[keys[1]])); advice != "" {
-			return refusal + ". " + advice
+			return fanout.Refusal(textCrossSlot + ". " + advice)
 		}
 	}
-	return refusal
+	return err
 }
 
-// refuseSlots returns the refusal of a transaction whose keys have several slots, or "" if it may be run.
-func (r *Router) refuseSlots(queue []queued, watched []op.Watch) string {
+// refuseSlots returns the refusal of a transaction whose keys have several slots, or nil if it may be run.
+func (r *Router) refuseSlots(queue []queued, watched []op.Watch) error {
 	for _, it := range queue {
-		if explained := explainSlots(textCrossSlot, it.cmd, it.argv); explained != textCrossSlot {
-			return explained
+		if err := explainSlots(errCrossSlot, it.cmd, it.argv); !errors.Is(err, errCrossSlot) {
+			return err
 		}
 	}
 	word := confining(queue)
@@ -41,14 +51,14 @@ func (r *Router) refuseSlots(queue []queued, watched []op.Watch) string {
 	}
 	switch {
 	case !r.awaitLevel():
-		return textNoSlot
+		return fanout.ErrNoShard
 	case r.level != nil && r.level() < level.Three && word == "":
-		return fmt.Sprintf("%s. A transaction over several slots needs feature level %d, and the cluster is at %d: see millrace cluster upgrade",
-			textCrossSlot, level.Three, r.level())
+		return fanout.Refusal(fmt.Sprintf("%s. A transaction over several slots needs feature level %d, and the cluster is at %d: see millrace cluster upgrade",
+			textCrossSlot, level.Three, r.level()))
 	case r.level != nil && r.level() < level.Three, word != "" && !mayShareAPartition(queue, watched):
-		return textConfined(word)
+		return slotsError(textConfined(word))
 	}
-	return ""
+	return nil
 }
 
 // confining returns the first command that confines a transaction to one slot, or "".
@@ -91,10 +101,8 @@ func mayShareAPartition(queue []queued, watched []op.Watch) (may bool) {
 
 // textConfined refuses a transaction over several slots because of a command.
 func textConfined(word string) string {
-	return textCrossSlot + ". A transaction with " + word + " needs all its keys in one slot: " + adviceOneTag
+	return textCrossSlot + ". A transaction with " + word + " needs all its keys in one slot: give them the same {tag}, or do without MULTI"
 }
-
-const adviceOneTag = "give them the same {tag}, or do without MULTI"
 
 // textConfinedByPartitions is textConfined for a transaction with a partitioned stream, where a common tag does not help.
 func textConfinedByPartitions(word string) string {

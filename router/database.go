@@ -1,17 +1,16 @@
 package router
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -126,82 +125,42 @@ func (q *request) qualify(argv [][]byte) [][]byte {
 	return qualified
 }
 
-// envelop puts the commands of a job into the envelope of the request's database. It changes cmds.
-func (q *request) envelop(shard uint32, kind call.Kind, cmds [][][]byte) {
-	if q.db == 0 || kind == call.Admin || shard == metaShard {
-		return
+// hangsUp reports whether the connection is closed in place of an error that a standalone Redis never answers. Its clients
+// take these errors for fatal, but connect again after a close. They know that a command without a reply may have been done.
+func (q *request) hangsUp() bool {
+	switch q.code {
+	case "CLUSTERDOWN", "TRYAGAIN", "INDOUBT":
+		return q.db != 0 && !q.scriptReplied()
 	}
-	for i, argv := range cmds {
-		cmds[i] = q.db.Wrap(argv)
-	}
-}
-
-// hintAtDatabases adds to a CROSSSLOT refusal that a numbered database would not have it.
-func (r *Router) hintAtDatabases(refusal string) string {
-	if (refusal == textCrossSlot || strings.HasSuffix(refusal, adviceOneTag)) && r.hasDatabases() {
-		return refusal + textUseDatabase
-	}
-	return refusal
-}
-
-// clusterErrors begin the errors that a standalone Redis never answers.
-var clusterErrors = [][]byte{[]byte("-CLUSTERDOWN "), []byte("-TRYAGAIN "), []byte("-INDOUBT ")}
-
-// hangsUp reports whether the connection is closed in place of a reply. The clients of a standalone Redis take these
-// errors for fatal, but connect again after a close. They know that a command without a reply may have been done.
-func (q *request) hangsUp(reply []byte) bool {
-	return q.db != 0 && !q.scriptReplied() && slices.ContainsFunc(clusterErrors, func(word []byte) bool { return bytes.HasPrefix(reply, word) })
+	return false
 }
 
 // flushDatabase runs a FLUSHDB in the writer. calls has the first _FLUSHDB of each shard. The shards take their steps together.
-func (q *request) flushDatabase(calls []subcall) []byte {
-	for begun := false; len(calls) > 0; {
-		jobs := make([]*serialJob, len(calls))
-		for i, sub := range calls {
-			jobs[i] = q.serialJob(sub.shard, call.Write, sub.argv)
-		}
-		if !q.c.pipe.await(jobs, forever) {
-			return nobody
-		}
-		var rest []subcall
-		for i, j := range jobs {
-			next, _, err := resp.ParseValue(j.res.Reply)
-			if err != nil || next.Kind != resp.KindInt {
-				continue
-			}
-			if begun = true; next.Int != 0 {
-				rest = append(rest, subcall{calls[i].shard, op.FlushDB(next.Int)})
+func (q *request) flushDatabase(calls []fanout.Call) ([]byte, error) {
+	return q.ok(q.inSteps(func(r round) (next []fanout.Call, changed bool, err error) {
+		for _, j := range r.all {
+			if cursor, _ := j.integer(); cursor != 0 {
+				next = append(next, newCall(j.Shard, call.Write, op.FlushDB(cursor)))
 			}
 		}
-		if failed := firstFailure(jobs); failed != nil {
-			return failedStep(failed, begun)
-		}
-		calls = rest
-	}
-	return encode(resp.OK, q.proto)
+		return next, r.anyDone(), r.err()
+	}, calls...))
 }
 
 // flushOnlyDatabase runs a FLUSHDB in the writer of a node that knows of no numbered databases. calls has the _FLUSH of each shard,
 // which would remove those too. So it first asks whether they have keys: other nodes may have heard of the upgrade earlier.
-func (q *request) flushOnlyDatabase(calls []subcall) []byte {
-	asks, jobs := make([]*serialJob, len(calls)), make([]*serialJob, len(calls))
-	for i, sub := range calls {
-		asks[i] = q.serialJob(sub.shard, call.Read, op.Keyspace())
-		jobs[i] = q.serialJob(sub.shard, call.Write, sub.argv)
+func (q *request) flushOnlyDatabase(calls []fanout.Call) ([]byte, error) {
+	r, err := q.do(forever, q.c.r.everyShard(call.Read, op.Keyspace())...)
+	if err != nil {
+		return nil, err
 	}
-	if failed := q.gather(asks, forever); failed != nil {
-		return failed
+	if slices.ContainsFunc(countsIn(r)[1:], func(c stream.KeyCount) bool { return c.Keys > 0 }) {
+		return nil, fanout.Refusal(textLevelBehind)
 	}
-	if counts := countsIn(asks); slices.ContainsFunc(counts[1:], func(c stream.KeyCount) bool { return c.Keys > 0 }) {
-		return errorReply(textLevelBehind)
+	if r, err = q.do(forever, calls...); r == nil {
+		return nil, err
 	}
-	if !q.c.pipe.await(jobs, forever) {
-		return nobody
-	}
-	if failed := firstFailure(jobs); failed != nil {
-		return failedStep(failed, slices.ContainsFunc(jobs, func(j *serialJob) bool { return bytes.HasPrefix(j.res.Reply, []byte("+")) }))
-	}
-	return encode(resp.OK, q.proto)
+	return joinOK(q, r)
 }
 
 // KeyspaceInfo returns the fields of INFO keyspace: one for each database that has keys.
@@ -217,21 +176,18 @@ func KeyspaceInfo(counts *stream.KeyCounts) (fields []InfoField) {
 // wholeKeyspace returns the fields of INFO keyspace for the whole cluster, as a standalone Redis has them. It runs in the
 // writer. A shard that does not answer within catchUpTime is left out, because INFO must answer without leaders too.
 func (q *request) wholeKeyspace() infoFields {
-	var jobs []*serialJob
-	for _, s := range q.c.r.topology().Shards() {
-		jobs = append(jobs, q.serialJob(s.ID, call.Read, op.Keyspace()))
-	}
-	if !q.c.pipe.await(jobs, q.c.r.now()+int64(catchUpTime)) {
+	r := q.newRound(q.c.r.everyShard(call.Read, op.Keyspace())...)
+	if !q.c.pipe.await(r, q.c.r.now()+int64(catchUpTime)) {
 		return nil
 	}
-	return KeyspaceInfo(countsIn(jobs))
+	return KeyspaceInfo(countsIn(r))
 }
 
 // countsIn adds up the answers to _KEYSPACE.
-func countsIn(jobs []*serialJob) *stream.KeyCounts {
+func countsIn(r round) *stream.KeyCounts {
 	var counts stream.KeyCounts
-	for _, j := range jobs {
-		if v, _, err := resp.ParseValue(j.res.Reply); err == nil {
+	for _, j := range r.all {
+		if v, err := j.value(); err == nil {
 			counts.Add(v)
 		}
 	}

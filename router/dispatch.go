@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
@@ -31,7 +32,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	case cmd == nil && (command.IsWord(argv[0], "POST") || command.IsWord(argv[0], "HOST:")):
 		c.r.log.Warn("client closed: it sent an HTTP request, as a web page can make a browser do", "client", c.sock.addr)
 		q.last = true
-		c.answerBytes(q, nil)
+		c.finish(q, nil, nil)
 	case cmd == nil:
 		c.reject(q, []byte(refuseUnknown(argv)))
 	case !c.session.authed && !cmd.Is(command.NoAuth) && !c.r.Open():
@@ -44,7 +45,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		c.reject(q, []byte(textNotInMulti))
 	case c.session.current() == nil: // the user was deleted
 		q.last = true
-		c.answerBytes(q, nil)
+		c.finish(q, nil, nil)
 	case c.forbidden(q): // and refused
 	case c.session.onlyListens() && !allowedWhileListening[cmd.Name]:
 		c.reject(q, textOnlyListens(cmd))
@@ -141,25 +142,25 @@ func (c *conn) runKeyed(q *request, argv [][]byte) {
 		c.runKeyless(q, argv)
 		return
 	}
-	shard, refusal := c.r.locate(argv[key])
-	if refusal != "" {
-		c.refuse(q, refusal)
+	shard, err := c.r.locate(argv[key])
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
 	argv = cmd.Resolved(argv)
 	if c.runPartitioned(q, argv, key) {
 		return
 	}
-	if ids, ok := c.inSteps(cmd, argv); ok {
-		c.serially(q, func() []byte { return c.runIDsInSteps(q, shard, argv, ids) })
+	if ids, ok := c.manyIDs(cmd, argv); ok {
+		c.serially(q, func() ([]byte, error) { return q.idsInSteps(shard, argv, ids) })
 		return
 	}
 	if cmd.Step != nil && (c.r.level == nil || c.r.level() >= cmd.Step.Level) {
-		c.serially(q, func() []byte { return runSteps(q, shard, argv) })
+		c.serially(q, func() ([]byte, error) { return q.followSteps(shard, argv) })
 		return
 	}
 	if cmd.GoesOn != nil && cmd.GoesOn(argv, math.MaxInt64) {
-		c.serially(q, func() []byte { return c.runToEnd(q, shard, argv) })
+		c.serially(q, func() ([]byte, error) { return q.repeatToEnd(shard, argv) })
 		return
 	}
 	c.single(q, shard, kindOf(cmd), argv)
@@ -191,9 +192,9 @@ func (c *conn) runManyKeys(q *request, argv [][]byte) {
 	for i, k := range keys {
 		names[i] = argv[k]
 	}
-	shard, refusal := c.r.oneSlot(names)
-	if refusal != "" {
-		c.refuse(q, explainSlots(refusal, q.cmd, argv))
+	shard, err := c.r.oneSlot(names)
+	if err != nil {
+		c.fail(q, explainSlots(err, q.cmd, argv))
 		return
 	}
 	if e := refusalOf(q.cmd, argv); e != nil {
@@ -246,23 +247,23 @@ func kindOf(cmd *command.Command) call.Kind {
 }
 
 // locate returns the shard of a key, or the reason that it has none.
-func (r *Router) locate(key []byte) (shard uint32, refusal string) {
+func (r *Router) locate(key []byte) (shard uint32, err error) {
 	if len(key) > stream.MaxKeyLen {
-		return 0, textTooLong
+		return 0, errTooLong
 	}
 	return r.locateSlot(kv.Slot(key))
 }
 
 // locateSlot returns the shard of a slot, or the reason that it has none.
-func (r *Router) locateSlot(slot uint16) (shard uint32, refusal string) {
+func (r *Router) locateSlot(slot uint16) (shard uint32, err error) {
 	shard, ok := r.topology().ShardOf(slot)
 	if !ok && r.awaitShards() {
 		shard, ok = r.topology().ShardOf(slot)
 	}
 	if !ok {
-		return 0, textNoSlot
+		return 0, fanout.ErrNoShard
 	}
-	return shard, ""
+	return shard, nil
 }
 
 // mapTick is the time between two looks for the first map of shards.

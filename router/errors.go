@@ -6,7 +6,9 @@ import (
 
 	"millrace/call"
 	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
+	"millrace/router/internal/merged"
 )
 
 // The errors for a command that got no answer from its shard. Programs decide by the
@@ -36,6 +38,7 @@ const (
 	textUserSpace  = "NOSPACE The disks are fuller than this user may fill them. The command was not done."
 	textInDoubt    = "INDOUBT The shard did not answer. The command may have been done, or may be done yet."
 	textUnheard    = "INDOUBT The command was done, but its reply is larger than the output limit of a client"
+	textPartlyDone = "INDOUBT Some partitions have done their part of the command, and another has answered: "
 	textTooLong    = "ERR The key is longer than a key may be"
 	textOutput     = "ERR The reply is larger than the output limit of a client"
 	textCrossSlot  = "CROSSSLOT Keys in request don't hash to the same slot"
@@ -53,55 +56,121 @@ const (
 // textTooLarge refuses a call beyond call.MaxBytes.
 var textTooLarge = fmt.Sprintf("ERR The command, or the transaction, has more than %d MiB", call.MaxBytes>>20)
 
-// textWide refuses a command that names more than Limits.FanOut keys on several shards.
-func textWide(limit int) string {
-	return fmt.Sprintf("ERR The command names more than %d keys on several shards; send it in parts, or give the keys one hash tag", limit)
+// errWide refuses a command that names more than Limits.FanOut keys on several shards.
+func errWide(limit int) error {
+	return fanout.Refusal(fmt.Sprintf("ERR The command names more than %d keys on several shards; send it in parts, or give the keys one hash tag", limit))
 }
 
-// textManyKeys refuses an XREAD or XREADGROUP of more than Limits.FanOut keys.
-func textManyKeys(limit int) string {
-	return fmt.Sprintf("ERR The command names more than %d keys; send it in parts", limit)
+// errManyKeys refuses an XREAD or XREADGROUP of more than Limits.FanOut keys.
+func errManyKeys(limit int) error {
+	return fanout.Refusal(fmt.Sprintf("ERR The command names more than %d keys; send it in parts", limit))
 }
 
-// errOutput takes the place of a reply that is larger, with others of its request, than the output limit.
-var errOutput = errors.New("router: the replies are larger than the output limit")
+// A failure is a Go error until its request ends: an error of package call, a *partition.Redirect, a fanout.Refusal with
+// the text of its reply, or one of these. request.refusalFor turns it into the reply.
+var (
+	// errGone ends the request of a client that has left, and all requests when the router closes. It has no reply.
+	errGone = errors.New("router: the client has left")
+	// errWaits is no failure. It parks a serial request, which runs again after pipeline.unpark.
+	errWaits = errors.New("router: the request waits")
+	// errOutput takes the place of a reply that is larger, with others of its request, than the output limit.
+	errOutput = errors.New("router: the replies are larger than the output limit")
+	// errUnanswered is call.ErrInDoubt for a read, which has changed nothing.
+	errUnanswered = errors.New("router: a read got no answer")
+)
 
-// mayHaveRun reports whether a write that ended with err may have been done.
-func mayHaveRun(err error) bool { return errors.Is(err, call.ErrInDoubt) || errors.Is(err, errOutput) }
+const (
+	errTooLong  = fanout.Refusal(textTooLong)
+	errNoLeader = fanout.Refusal(textNoLeader)
+	errStopping = fanout.Refusal(textStopping)
+	errUnheard  = fanout.Refusal(textUnheard)
+)
 
-// errorText returns the error for the client of a call of a kind that ended with err.
-func errorText(kind call.Kind, err error) string {
+// errorOf returns what the error of a call means for a command of a kind. Only a write can be in doubt, and only a
+// read is certain to have changed nothing when its reply is too large.
+func errorOf(kind call.Kind, err error) error {
+	inDoubt, tooLarge := errors.Is(err, call.ErrInDoubt), errors.Is(err, errOutput)
 	switch {
-	case errors.Is(err, call.ErrInDoubt) && kind == call.Write:
-		return textInDoubt
-	case errors.Is(err, call.ErrOverloaded):
-		return textOverloaded
-	case errors.Is(err, call.ErrNoSpace):
-		return textNoSpace
-	case errors.Is(err, call.ErrTimeout):
-		return textTimeout
-	case errors.Is(err, call.ErrCold):
-		return textCold
-	case errors.Is(err, call.ErrTooLarge):
-		return textTooLarge
-	case errors.Is(err, call.ErrCanceled):
-		return textCanceled
-	case errors.Is(err, dispatch.ErrOvertaken):
-		return textOvertaken
-	case errors.Is(err, errOutput) && kind == call.Read:
-		return textOutput
-	case errors.Is(err, errOutput):
-		return textUnheard
-	case errors.Is(err, call.ErrMoved):
-		return textMoved
+	case errors.Is(err, errGone):
+		return errGone
+	case inDoubt && kind == call.Write:
+		return err
+	case tooLarge && kind == call.Read:
+		return errOutput
+	case tooLarge:
+		return errUnheard
+	case inDoubt:
+		return errUnanswered
 	}
-	return textNoLeader
+	return err
 }
 
-// appendError appends an error reply.
-func appendError(dst []byte, text string) []byte {
-	return resp.AppendValue(dst, resp.Err(text), 2)
+// afterChanges returns the error of a command that has failed with err. If it has changed something before, the error is
+// INDOUBT, because err may say that nothing was done.
+func afterChanges(changed bool, err error) error {
+	if changed && err != nil {
+		return call.ErrInDoubt
+	}
+	return err
 }
+
+// replyLost reports whether a shard may have run a call that ended with err.
+func replyLost(err error) bool {
+	return errors.Is(err, call.ErrInDoubt) || errors.Is(err, errOutput) || errors.Is(err, errUnanswered)
+}
+
+// errorTexts has the replies to errors that carry no text. The first match counts.
+var errorTexts = []struct {
+	err  error
+	text string
+}{
+	{call.ErrInDoubt, textInDoubt},
+	{call.ErrOverloaded, textOverloaded},
+	{call.ErrNoSpace, textNoSpace},
+	{call.ErrTimeout, textTimeout},
+	{call.ErrCold, textCold},
+	{call.ErrTooLarge, textTooLarge},
+	{call.ErrCanceled, textCanceled},
+	{call.ErrMoved, textMoved},
+	{dispatch.ErrOvertaken, textOvertaken},
+	{fanout.ErrNoShard, textNoSlot},
+	{fanout.ErrShape, textInternal},
+	{errOutput, textOutput},
+}
+
+// errorText returns the text for err from errorTexts. Any other error of a call means that no leader has answered.
+func errorText(err error) (text string, known bool) {
+	for _, e := range errorTexts {
+		if errors.Is(err, e.err) {
+			return e.text, true
+		}
+	}
+	return textNoLeader, false
+}
+
+// refusalFor returns the error that the client gets for err.
+func (q *request) refusalFor(err error) fanout.Refusal {
+	if refusal, ok := errors.AsType[fanout.Refusal](err); ok {
+		return refusal
+	}
+	if partial, ok := errors.AsType[*merged.PartialError](err); ok { // only the code, because the rest may say "not done"
+		return fanout.Refusal(textPartlyDone + q.refusalFor(partial.Cause).Code())
+	}
+	if slots, ok := errors.AsType[slotsError](err); ok {
+		if q.c.r.hasDatabases() {
+			slots += textUseDatabase
+		}
+		return fanout.Refusal(slots)
+	}
+	if redirect := redirectIn(err); redirect != nil {
+		return fanout.Refusal(redirect.Text())
+	}
+	text, _ := errorText(err)
+	return fanout.Refusal(text)
+}
+
+// errorReply encodes an error; errors look the same in both protocol versions.
+func errorReply(text string) []byte { return encode(resp.Err(text), 2) }
 
 // encode returns v as bytes.
 func encode(v resp.Value, proto uint8) []byte {

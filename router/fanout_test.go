@@ -318,8 +318,8 @@ func TestKeyBounds(t *testing.T) {
 	c.want("XREAD STREAMS "+long+" 0", "-"+textTooLong)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c.want(fmt.Sprintf("DEL %s %s %s %s", a, b, a, b), ":0")
-	c.want(fmt.Sprintf("MGET %s %s %s %s %s", a, b, a, b, a), "-"+textWide(4))
-	c.want(fmt.Sprintf("XREAD STREAMS %s %s %s %s %s 0 0 0 0 0", a, b, a, b, a), "-"+textManyKeys(4))
-	c.want(fmt.Sprintf("XREAD BLOCK 0 STREAMS %s %s %s %s %s $ $ $ $ $", a, a, a, a, a), "-"+textManyKeys(4))
+	c.want(fmt.Sprintf("MGET %s %s %s %s %s", a, b, a, b, a), "-"+errWide(4).Error())
+	c.want(fmt.Sprintf("XREAD STREAMS %s %s %s %s %s 0 0 0 0 0", a, b, a, b, a), "-"+errManyKeys(4).Error())
+	c.want(fmt.Sprintf("XREAD BLOCK 0 STREAMS %s %s %s %s %s $ $ $ $ $", a, a, a, a, a), "-"+errManyKeys(4).Error())
 	c.want(fmt.Sprintf("MGET %s %s %s %s %s", a, a, a, a, a), "[nil, nil, nil, nil, nil]") // the limit is for calls over several shards
 }

@@ -5,6 +5,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/format/op"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -25,22 +26,18 @@ func (x *xread) reviews() bool {
 func isNew(id []byte) bool { return stream.ReadIDRefusal(id, true) == nil && stream.ReadsNew(id) }
 
 // review runs an XREADGROUP that asks for the history of a consumer, in the writer, one stream after another.
-func (x *xread) review() []byte {
-	if len(x.parts) > 1 {
-		if reply := x.checkGroups(forever); reply != nil {
-			return reply
-		}
-		return x.readInTurn(forever, false)
+func (x *xread) review() ([]byte, error) {
+	if len(x.parts) == 1 {
+		return x.readPart(0, forever)
 	}
-	j, reply := x.readPart(0, forever)
-	if reply != nil {
-		return reply
+	if err := x.checkGroups(forever); err != nil {
+		return nil, err
 	}
-	return j.res.Reply
+	return x.readInTurn(forever, false)
 }
 
-// readPart reads part p of x. It returns a job with the answer, and a reply if the call ends here.
-func (x *xread) readPart(p int, end int64) (*serialJob, []byte) {
+// readPart reads part p of x.
+func (x *xread) readPart(p int, end int64) ([]byte, error) {
 	part := &x.parts[p]
 	if i := part.at[0]; x.Grouped && len(part.at) == 1 && !isNew(x.IDs[i]) {
 		return x.readHistory(p, end)
@@ -54,45 +51,43 @@ func (x *xread) readPart(p int, end int64) (*serialJob, []byte) {
 //
 // That record also takes those entries from the consumer that a retry policy withholds, but only some thousands. An empty
 // reply would tell the consumer that it has no others, so the history is read again then.
-func (x *xread) readHistory(p int, end int64) (*serialJob, []byte) {
+func (x *xread) readHistory(p int, end int64) ([]byte, error) {
 	for until := x.r.now() + int64(x.r.lim.Patience); ; {
-		if j, reply, done := x.readSealed(p, end); done {
-			return j, reply
+		if reply, err := x.readSealed(p, end); reply != nil || err != nil {
+			return reply, err
 		}
-		j, reply := x.q.ask(x.parts[p].shard, call.Write, x.sub(p, false), end)
-		if reply != nil || hasEntries(j.res.Reply) {
-			return j, reply
+		reply, err := x.q.ask(x.parts[p].shard, call.Write, x.sub(p, false), end)
+		if err != nil || hasEntries(reply) {
+			return reply, err
 		}
 		if x.r.now() >= until {
-			return j, errorReply(errorText(call.Read, call.ErrTimeout))
+			return nil, call.ErrTimeout
 		}
 	}
 }
 
-// readSealed reads a history on a view, and counts its deliveries by a record. done is false if that record has refused each try.
-func (x *xread) readSealed(p int, end int64) (_ *serialJob, reply []byte, done bool) {
+// readSealed reads a history on a view, and counts its deliveries by a record. It returns nil if that record has refused each try.
+func (x *xread) readSealed(p int, end int64) ([]byte, error) {
 	shard := x.parts[p].shard
 	look := *x
 	look.name = op.NameXHistory
 	for range reviewTries {
-		j, reply := x.q.ask(shard, call.Read, look.sub(p, false), end)
-		if reply != nil {
-			return j, reply, true
-		}
-		most, seal, history, err := openHistory(j.res.Reply)
+		reply, err := x.q.ask(shard, call.Read, look.sub(p, false), end)
 		if err != nil {
-			return j, errorReply(textInternal), true
+			return nil, err
 		}
-		j, reply = x.q.ask(shard, call.Write, op.XReviewed(most, seal, x.sub(p, false)), end)
-		if reply != nil {
-			return j, reply, true
+		most, seal, history, err := openHistory(reply)
+		if err != nil {
+			return nil, fanout.ErrShape
 		}
-		if !isNull(j.res.Reply) {
-			j.res.Reply = history
-			return j, nil, true
+		if reply, err = x.q.ask(shard, call.Write, op.XReviewed(most, seal, x.sub(p, false)), end); err != nil {
+			return nil, err
+		}
+		if !isNull(reply) {
+			return history, nil
 		}
 	}
-	return nil, nil, false
+	return nil, nil
 }
 
 // hasEntries reports whether an encoded reply of XREADGROUP has an entry.

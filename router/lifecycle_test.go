@@ -140,7 +140,9 @@ func TestPanicsStayWithTheirClient(t *testing.T) {
 		g.r.handlers[cmd] = run
 	}
 	fail("TIME", func(*conn, *request, [][]byte) { panic("in the reader") })
-	fail("RANDOMKEY", func(c *conn, q *request, _ [][]byte) { c.serially(q, func() []byte { panic("in the writer") }) })
+	fail("RANDOMKEY", func(c *conn, q *request, _ [][]byte) {
+		c.serially(q, func() ([]byte, error) { panic("in the writer") })
+	})
 	c := g.dial()
 	c.want("RANDOMKEY", "-"+textPanic)
 	c.want("PING", "+PONG")

@@ -2,12 +2,14 @@ package router
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
+	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream"
@@ -118,7 +120,7 @@ func (c *conn) enqueue(q *request, argv [][]byte) {
 	c.session.tx.memory += memoryOf(argv)
 	c.session.noteKept()
 	q.cmd = nil // counted when it is executed
-	c.answerBytes(q, replyQueued)
+	c.finish(q, replyQueued, nil)
 }
 
 // replyQueued is the reply to a queued command. All requests share it.
@@ -141,13 +143,13 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		return
 	}
 	c.r.sealMessages(q.db, tx.queue)
-	shard, refusal := c.r.slotOf(q.db, tx.queue, watched)
-	spans := refusal == textCrossSlot
+	shard, err := c.r.slotOf(q.db, tx.queue, watched)
+	spans := errors.Is(err, errCrossSlot)
 	if spans {
-		refusal = c.r.refuseSlots(tx.queue, watched)
+		err = c.r.refuseSlots(tx.queue, watched)
 	}
-	if refusal != "" {
-		c.refuse(q, refusal)
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
 	if len(watched) > 0 {
@@ -158,7 +160,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			}
 			c.sealScript(q, it)
 		}
-		c.serially(q, func() []byte { return c.execWatched(q, tx.queue, watched) })
+		c.serially(q, func() ([]byte, error) { return c.execWatched(q, tx.queue, watched) })
 		return
 	}
 	// local holds the replies made here; nil marks a reply that the shard makes.
@@ -168,7 +170,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	for i, it := range tx.queue {
 		if c.session.current() == nil { // the user was deleted
 			q.last = true
-			c.answerBytes(q, nil)
+			c.finish(q, nil, nil)
 			return
 		}
 		it.denied = c.session.deniedLater(q, it.cmd, it.sent)
@@ -191,14 +193,11 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	q.again = func(fresh *request) { c.execSerially(fresh, tx.queue, local) } // a root has refused it
 	switch {
 	case len(cmds) == 0:
-		c.answerBytes(q, splice(local, nil))
+		c.finish(q, splice(local, nil), nil)
 	case spans || c.hasPartitioned(tx.queue):
 		c.execSerially(q, tx.queue, local)
-	case len(cmds) == len(local) && (len(cmds) > 1 || kind == call.Write):
-		q.job = newJob(-1, shard, kind, cmds, true)
-		c.launch(q)
-	default:
-		c.execMixed(q, shard, kind, cmds, local)
+	default: // a single read is sent as it would be outside of a transaction
+		c.execPipelined(q, fanout.Call{Shard: shard, Kind: kind, Cmds: cmds, Multi: len(cmds) > 1 || kind == call.Write}, local)
 	}
 }
 
@@ -217,40 +216,32 @@ func (c *conn) execSerially(q *request, queue []queued, local [][]byte) {
 			cmds = append(cmds, it)
 		}
 	}
-	c.serially(q, func() []byte {
-		replies, failed := q.execOnShards(cmds)
-		if failed != nil {
-			return failed
+	c.serially(q, func() ([]byte, error) {
+		replies, err := q.execOnShards(cmds)
+		if err != nil {
+			return nil, err
 		}
-		return splice(local, replies)
+		return splice(local, replies), nil
 	})
 }
 
-// execMixed runs an EXEC of which some replies are made here, or of which the only command
-// is a read. That one is sent as it would be outside of a transaction.
-func (c *conn) execMixed(q *request, shard uint32, kind call.Kind, cmds [][][]byte, local [][]byte) {
-	multi := len(cmds) > 1 || kind == call.Write
-	q.parts = make([]part, 1)
-	q.build = func(q *request) []byte {
-		p := q.parts[0]
-		if p.err != nil {
-			return errorReply(errorText(kind, p.err))
-		}
-		if !multi {
-			return splice(local, [][]byte{p.reply})
-		}
-		if reply := failure(kind, p); reply != nil {
-			return reply
-		}
-		raw, _, err := elements(p.reply)
-		if err != nil || len(raw) != len(cmds) {
-			return errorReply(textInternal)
-		}
-		return splice(local, raw)
+// execPipelined runs an EXEC as one call, which has the commands that have no reply in local.
+func (c *conn) execPipelined(q *request, one fanout.Call, local [][]byte) {
+	if q.kind = one.Kind; one.Multi && len(one.Cmds) == len(local) {
+		c.send(q, nil, one)
+		return
 	}
-	q.waiting = 1
-	q.job = newJob(0, shard, kind, cmds, multi)
-	c.launch(q)
+	c.send(q, func(_ *request, r round) ([]byte, error) {
+		j := &r[0]
+		if !j.Multi && j.res.Err == nil { // an error reply is an element too
+			return splice(local, [][]byte{j.res.Reply}), nil
+		}
+		raw, err := j.elements()
+		if len(raw) != len(j.Cmds) {
+			return nil, cmp.Or(err, fanout.ErrShape)
+		}
+		return splice(local, raw), nil
+	}, one)
 }
 
 // splice makes the reply to an EXEC from the local replies, with the others in the gaps.
@@ -308,8 +299,8 @@ func (c *conn) runLocally(q *request, it queued) []byte {
 }
 
 // slotOf returns the shard of the one slot with all keys of a transaction, also the
-// watched ones, or a refusal. Without keys the shard is that of a numbered database, or zero.
-func (r *Router) slotOf(db database.Number, queue []queued, watched []op.Watch) (shard uint32, refusal string) {
+// watched ones. Without keys the shard is that of a numbered database, or zero.
+func (r *Router) slotOf(db database.Number, queue []queued, watched []op.Watch) (uint32, error) {
 	keys := make([][]byte, 0, 1+len(watched)+len(queue))
 	if db != 0 {
 		keys = append(keys, db.Key(nil))
@@ -327,7 +318,7 @@ func (r *Router) slotOf(db database.Number, queue []queued, watched []op.Watch) 
 		}
 	}
 	if slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > stream.MaxKeyLen }) {
-		return 0, textTooLong
+		return 0, errTooLong
 	}
 	if len(keys) == 0 {
 		if slot, ok := slotWithoutKeys(db, queue); ok {
@@ -348,18 +339,18 @@ func slotWithoutKeys(db database.Number, queue []queued) (slot uint16, ok bool) 
 	return 0, false
 }
 
-// oneSlot returns the shard of keys that must be in one slot, or a refusal.
-func (r *Router) oneSlot(keys [][]byte) (shard uint32, refusal string) {
+// oneSlot returns the shard of keys that must be in one slot.
+func (r *Router) oneSlot(keys [][]byte) (uint32, error) {
 	if len(keys) == 0 {
-		return 0, ""
+		return 0, nil
 	}
 	slot := kv.Slot(keys[0])
 	for _, key := range keys {
 		switch {
 		case kv.Slot(key) != slot:
-			return 0, textCrossSlot
+			return 0, errCrossSlot
 		case len(key) > stream.MaxKeyLen:
-			return 0, textTooLong
+			return 0, errTooLong
 		}
 	}
 	return r.locateSlot(slot)

@@ -7,6 +7,7 @@ import (
 	"millrace/call"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/router/internal/merged"
 	"millrace/stream"
@@ -27,8 +28,8 @@ var textPlanTooLarge = fmt.Sprintf("EXECABORT Transaction discarded because, div
 type execPlan struct {
 	cmds []plannedCommand
 	kind call.Kind
-	// refusal, unless it is empty, is the reply to the whole transaction.
-	refusal string
+	// refusal, unless it is nil, ends the whole transaction.
+	refusal error
 	// unchecked says that a refusal follows from a layout that no shard is going to check.
 	unchecked bool
 }
@@ -46,8 +47,8 @@ type plannedCommand struct {
 // A piece is a part of a command, on its way to a slot.
 type piece struct {
 	*merged.Part
-	slot  uint16
-	grows bool // it needs room on the disk
+	of   *plannedCommand
+	slot uint16
 }
 
 // planExec divides commands that have keys.
@@ -66,14 +67,14 @@ func planExec(cmds []queued, view *beliefs) *execPlan {
 		}
 		c := &p.cmds[i]
 		c.queued = it
-		if p.divide(c, view, meet); p.refusal != "" {
+		if p.divide(c, view, meet); p.refusal != nil {
 			return p
 		}
 		for _, part := range c.parts {
 			pieces, size, longest = pieces+1, size+words(part.Argv)+2*len(part.Argv), max(longest, len(part.Argv))
 		}
 		if len(slots) > 1 && (pieces > maxPieces || size > maxPlanBytes || longest > maxPieceWords) {
-			p.refusal = textPlanTooLarge
+			p.refusal = fanout.Refusal(textPlanTooLarge)
 			return p
 		}
 	}
@@ -83,9 +84,9 @@ func planExec(cmds []queued, view *beliefs) *execPlan {
 		}
 	}
 	if word := confining(cmds); word != "" && len(slots) > 1 {
-		p.refusal = textConfined(word)
+		p.refusal = slotsError(textConfined(word))
 		if slices.ContainsFunc(p.cmds, func(c plannedCommand) bool { return c.layout != nil }) {
-			p.refusal = textConfinedByPartitions(word)
+			p.refusal = fanout.Refusal(textConfinedByPartitions(word))
 		}
 	}
 	return p
@@ -110,7 +111,7 @@ func (p *execPlan) divide(c *plannedCommand, view *beliefs, meet func(slot uint1
 	}
 	for _, at := range keys {
 		if view.of(c.argv[at]) != nil && stream.RootRedirects(c.argv, at) {
-			p.refusal = textOnPartitions(wordOf(c.cmd))
+			p.refusal = fanout.Refusal(textOnPartitions(wordOf(c.cmd)))
 		}
 		meet(kv.Slot(c.argv[at]))
 	}
@@ -129,19 +130,23 @@ func (p *execPlan) pieces() (all []piece) {
 	for i := range p.cmds {
 		c := &p.cmds[i]
 		for k := range c.parts {
-			all = append(all, piece{&c.parts[k], c.slotOf(&c.parts[k]), c.cmd.NeedsRoom()})
+			all = append(all, piece{&c.parts[k], c, c.slotOf(&c.parts[k])})
 		}
 	}
 	return all
 }
 
 // replies returns the reply to each command, once all parts have theirs.
-func (p *execPlan) replies() [][]byte {
+func (p *execPlan) replies(q *request) [][]byte {
 	out := make([][]byte, len(p.cmds))
 	for i := range p.cmds {
 		c := &p.cmds[i]
+		var err error
 		if out[i] = c.reply; c.parts != nil {
-			out[i] = merged.Join(c.cmd, c.argv, c.parts)
+			out[i], err = merged.Join(c.cmd, c.argv, c.parts)
+		}
+		if err != nil {
+			out[i] = errorReply(string(q.refusalFor(err)))
 		}
 	}
 	return out
@@ -162,10 +167,9 @@ func intentOf(pieces []piece, shards []uint32) (in *intent.Intent, within [][]pi
 			k, index[at] = len(in.Parts), len(in.Parts)
 			in.Parts, within = append(in.Parts, intent.Part{Slot: pc.slot}), append(within, nil)
 		}
-		argv, stamp, enveloped := partition.Unwrap(pc.Argv)
-		if enveloped { // it must run although a SCALE comes between
-			stamp.Version = partition.AnyVersion
-			argv = stamp.Wrap(argv)
+		argv := pc.Argv
+		if l := pc.of.layout; l != nil { // it must run although a SCALE comes between
+			argv = partition.Stamp{Number: l.Number, Version: partition.AnyVersion}.Wrap(argv[partition.EnvelopeWords:])
 		}
 		in.Parts[k].Cmds, within[k] = append(in.Parts[k].Cmds, argv), append(within[k], pc)
 	}

@@ -1,7 +1,8 @@
 package router
 
 import (
-	"bytes"
+	"cmp"
+	"errors"
 	"slices"
 
 	"millrace/call"
@@ -22,71 +23,68 @@ import (
 //  2. The shard of the first command commits an intent. From now on all parts will run, and a failure is INDOUBT.
 //  3. The parts are delivered, and the client gets their replies. The intent is ended behind its back.
 
-// execOnShards runs the commands of a transaction that have keys, and returns their replies, or else the reply
-// to the whole transaction. It begins again while a layout or the map of shards turns out to be old.
-func (q *request) execOnShards(cmds []queued) (replies [][]byte, failed []byte) {
+// execOnShards runs the commands of a transaction that have keys, and returns their replies. An error is that of
+// the whole transaction. It begins again while a layout or the map of shards turns out to be old.
+func (q *request) execOnShards(cmds []queued) ([][]byte, error) {
 	r := q.c.r
 	until := r.now() + int64(r.lim.Patience)
 	for tries := 0; ; tries++ {
 		view := r.layouts.newest.Load()
 		p := planExec(cmds, view)
-		q.job.Kind = p.kind
-		if failed = q.runPlan(p, view); failed == nil {
-			return p.replies(), nil
-		}
-		redirect := partition.RedirectIn(failed)
-		if redirect != nil {
-			failed = errorReply(textChanging)
-		} else if !bytes.Equal(failed, errorReply(textMoved)) {
-			return nil, failed
+		q.kind = p.kind
+		err := q.runPlan(p, view)
+		redirect := redirectIn(err)
+		switch {
+		case err == nil:
+			return p.replies(q), nil
+		case redirect != nil:
+			err = errChanging
+		case !errors.Is(err, call.ErrMoved):
+			return nil, err
 		}
 		if r.now() >= until || !q.c.pipe.sleep(changePause(tries), nil) {
-			return nil, failed
+			return nil, err
 		}
 		if redirect != nil {
-			if _, failed = q.relearn(redirect.Layout.Name, forever); failed != nil {
-				return nil, failed
+			if _, err = q.relearn(redirect.Layout.Name, forever); err != nil {
+				return nil, err
 			}
 		}
 	}
 }
 
 // runPlan gives all parts of p their replies, or returns a failure.
-func (q *request) runPlan(p *execPlan, view *beliefs) (failed []byte) {
-	if p.refusal != "" {
-		if failed := q.checkShards(p, view, nil); failed != nil {
-			return failed
-		}
-		return errorReply(q.c.r.hintAtDatabases(p.refusal))
+func (q *request) runPlan(p *execPlan, view *beliefs) (err error) {
+	if p.refusal != nil {
+		return cmp.Or(q.checkShards(p, view, nil), p.refusal)
 	}
-	if failed := q.dropRepeats(p); failed != nil {
-		return failed
+	if err := q.dropRepeats(p); err != nil {
+		return err
 	}
 	pieces := p.pieces()
 	shards := make([]uint32, len(pieces))
 	for i, pc := range pieces {
-		var refusal string
-		if shards[i], refusal = q.c.r.locateSlot(pc.slot); refusal != "" {
-			return errorReply(refusal)
+		if shards[i], err = q.c.r.locateSlot(pc.slot); err != nil {
+			return err
 		}
 	}
 	if slices.ContainsFunc(shards, func(s uint32) bool { return s != shards[0] }) {
-		if failed := q.checkShards(p, view, pieces); failed != nil {
-			return failed
+		if err := q.checkShards(p, view, pieces); err != nil {
+			return err
 		}
 		return q.runIntent(intentOf(pieces, shards))
 	}
 	if p.unchecked {
-		failed = q.checkShards(p, view, nil)
+		err = q.checkShards(p, view, nil)
 	}
-	if failed != nil || len(pieces) == 0 {
-		return failed
+	if err != nil || len(pieces) == 0 {
+		return err
 	}
 	return q.runOnShard(shards[0], p.kind, pieces)
 }
 
 // dropRepeats answers the XADDs whose idempotent IDs an ancestor of their partition knows from before a SCALE.
-func (q *request) dropRepeats(p *execPlan) (failed []byte) {
+func (q *request) dropRepeats(p *execPlan) error {
 	byStream := make(map[*partition.Layout][]*plannedCommand)
 	for i := range p.cmds {
 		if c := &p.cmds[i]; c.cmd.Name == "xadd" && c.layout != nil && len(c.layout.Earlier) > 0 {
@@ -98,9 +96,9 @@ func (q *request) dropRepeats(p *execPlan) (failed []byte) {
 		for i, c := range adds {
 			argvs[i] = c.argv
 		}
-		known, failed := q.askAncestors(l, argvs)
-		if failed != nil {
-			return failed
+		known, err := q.askAncestors(l, argvs)
+		if err != nil {
+			return err
 		}
 		for i, c := range adds {
 			if known[i] != nil {
@@ -112,30 +110,29 @@ func (q *request) dropRepeats(p *execPlan) (failed []byte) {
 }
 
 // runOnShard runs pieces as one call.
-func (q *request) runOnShard(shard uint32, kind call.Kind, pieces []piece) (failed []byte) {
-	j := q.serialJob(shard, kind, nil)
-	j.Cmds, j.Multi = make([][][]byte, len(pieces)), true
+func (q *request) runOnShard(shard uint32, kind call.Kind, pieces []piece) error {
+	cmds := make([][][]byte, len(pieces))
 	for i, pc := range pieces {
-		j.Cmds[i] = pc.Argv
+		cmds[i] = pc.Argv
 	}
-	q.envelop(shard, kind, j.Cmds)
-	if failed := q.gather([]*serialJob{j}, forever); failed != nil {
-		return failed
+	r, err := q.do(forever, fanout.Call{Shard: shard, Kind: kind, Cmds: cmds, Multi: true})
+	if err != nil {
+		return err
 	}
-	raw, _, err := elements(j.res.Reply)
-	if err != nil || len(raw) != len(pieces) {
-		return errorReply(textInternal)
+	raw, err := r[0].elements()
+	if len(raw) != len(pieces) {
+		return cmp.Or(err, fanout.ErrShape)
 	}
 	for i, pc := range pieces {
-		pc.Reply = raw[i]
+		pc.Result.Reply = raw[i]
 	}
 	return nil
 }
 
 // checkShards takes the first round. It fails with a redirect if view is wrong about a key of p. The shards of pieces must
 // have leaders, and room if their pieces need it.
-func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) (failed []byte) {
-	checks := shardChecks{cluster: rounds{q, forever}, asked: make(map[string]bool), layouts: make(map[uint32]int), rooms: make(map[uint32]bool)}
+func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) error {
+	checks := shardChecks{cluster: requestCluster{q, forever}, asked: make(map[string]bool), layouts: make(map[uint32]int), rooms: make(map[uint32]bool)}
 	for i := range p.cmds {
 		if c := &p.cmds[i]; c.cmd != nil { // nil behind a refusal
 			for _, at := range c.cmd.KeyIndexes(c.argv) {
@@ -144,7 +141,7 @@ func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) (faile
 		}
 	}
 	for _, pc := range pieces {
-		if pc.grows {
+		if pc.of.cmd.NeedsRoom() {
 			checks.askRoom(pieces[0].slot) // for the intent
 			checks.askRoom(pc.slot)
 		}
@@ -156,7 +153,7 @@ func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) (faile
 	for i, res := range checks.cluster.Do(checks.calls) {
 		v, err := fanout.Decode(res)
 		if err != nil {
-			return failedRound(call.Read, err)
+			return errorOf(call.Read, err)
 		}
 		if asked := checks.calls[i]; asked.Multi {
 			if name := q.learnLayouts(asked.Cmds, v.Elems, view); name != nil {
@@ -216,28 +213,28 @@ func (s *shardChecks) askRoom(slot uint16) {
 	}
 }
 
-// askLeader makes sure that the shard of pc gets some read.
+// askLeader makes sure that the shard of pc gets some read. That of an ordinary key is asked for its layout already.
 func (s *shardChecks) askLeader(pc piece) {
 	shard, _ := s.cluster.ShardOf(pc.slot)
-	if _, asked := s.layouts[shard]; !asked && !s.rooms[shard] {
-		s.askLayout(partition.Inner(pc.Argv)[1])
+	if _, asked := s.layouts[shard]; !asked && !s.rooms[shard] && pc.of.layout != nil {
+		s.askLayout(pc.of.layout.NameOf(pc.Partition))
 	}
 }
 
 // runIntent takes the second and the third round. within has the pieces of each part.
-func (q *request) runIntent(in *intent.Intent, within [][]piece) (failed []byte) {
-	cluster := rounds{q, forever}
+func (q *request) runIntent(in *intent.Intent, within [][]piece) error {
+	cluster := requestCluster{q, forever}
 	if err := courier.Begin(cluster, in); err != nil {
-		return failedRound(call.Write, err)
+		return errorOf(call.Write, err)
 	}
 	replies, end, err := courier.Deliver(cluster, in)
 	if err != nil {
-		return errorReply(textUnfinished)
+		return fanout.Refusal(textUnfinished)
 	}
 	q.c.pipe.sendAndForget(end)
 	for i, part := range replies {
 		for k, v := range part {
-			within[i][k].Reply = encode(v, q.proto)
+			within[i][k].Result.Reply = encode(v, q.proto)
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 
@@ -204,10 +205,10 @@ func TestElements(t *testing.T) {
 		{"%1\r\n$1\r\nk\r\n*0\r\n", []string{"$1\r\nk\r\n*0\r\n"}, []string{"k"}, nil},
 		{"*1\r\n*2\r\n$1\r\nk\r\n*0\r\n", []string{"*2\r\n$1\r\nk\r\n*0\r\n"}, []string{"k"}, nil},
 		{"*1\r\n-ERR x\r\n", []string{"-ERR x\r\n"}, []string{"ERR x"}, nil},
-		{":1\r\n", nil, nil, errShape},
-		{"*2\r\n:1\r\n", nil, nil, errShape},
-		{"*1\r\n:1\r\n:2\r\n", nil, nil, errShape},
-		{"", nil, nil, errShape},
+		{":1\r\n", nil, nil, fanout.ErrShape},
+		{"*2\r\n:1\r\n", nil, nil, fanout.ErrShape},
+		{"*1\r\n:1\r\n:2\r\n", nil, nil, fanout.ErrShape},
+		{"", nil, nil, fanout.ErrShape},
 	} {
 		raw, keys, err := elements([]byte(tc.in))
 		if fmt.Sprintf("%q %q", raw, keys) != fmt.Sprintf("%q %q", tc.raw, tc.keys) || !errors.Is(err, tc.err) {

@@ -81,26 +81,29 @@ func (c *conn) layoutOf(name []byte) *partition.Layout {
 	return nil
 }
 
-const textChanging = "TRYAGAIN The partitioned stream is being changed. The command was not done."
+const (
+	textChanging = "TRYAGAIN The partitioned stream is being changed. The command was not done."
+	errChanging  = fanout.Refusal(textChanging)
+)
 
 // relearn asks the root for the layout of name, and caches the answer. The layout is nil if name is no partitioned stream.
 // While a change keeps the stream closed, relearn waits, but not beyond the retry timeout or end, which is the end of the
 // request's BLOCK time, or forever. It runs in the writer.
-func (q *request) relearn(name []byte, end int64) (l *partition.Layout, failed []byte) {
+func (q *request) relearn(name []byte, end int64) (*partition.Layout, error) {
 	r := q.c.r
 	until := min(r.now()+int64(r.lim.Patience), graced(end))
 	for try := 1; ; try++ {
-		l, err := askLayout(rounds{q, end}, name)
+		l, err := askLayout(requestCluster{q, end}, name)
 		switch {
 		case err == nil:
 			r.layouts.learn(name, l)
 			return l, nil
 		case redirectIn(err) == nil:
-			return nil, failedRound(call.Read, err)
+			return nil, errorOf(call.Read, err)
 		case r.now() >= until:
-			return nil, errorReply(textChanging)
+			return nil, errChanging
 		case !q.c.pipe.sleep(changePause(try), nil):
-			return nil, nobody
+			return nil, errGone
 		}
 	}
 }

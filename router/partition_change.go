@@ -7,7 +7,6 @@ import (
 
 	"millrace/call"
 	"millrace/internal/format/op"
-	"millrace/internal/format/partition"
 	"millrace/internal/service/courier"
 	"millrace/internal/service/fanout"
 	"millrace/resp"
@@ -15,7 +14,7 @@ import (
 
 // change gives the root name a change, and drives it to its end. It runs in the writer.
 func (q *request) change(name []byte, words [][]byte) (resp.Value, error) {
-	cluster := rounds{q, forever}
+	cluster := requestCluster{q, forever}
 	v, err := fanout.Ask(cluster, name, call.Write, op.XChange(name, words))
 	if err != nil {
 		return v, err
@@ -23,13 +22,10 @@ func (q *request) change(name []byte, words [][]byte) (resp.Value, error) {
 	return courier.Finish(cluster, v)
 }
 
-// runChange returns the reply to a change. While another one is under way that is a redirect, so the request is repeated.
-func (q *request) runChange(name []byte, words [][]byte) []byte {
+// runChange returns the reply to a change. While another one is under way the error is a redirect, so the request is repeated.
+func (q *request) runChange(name []byte, words [][]byte) ([]byte, error) {
 	v, err := q.change(name, words)
-	if err != nil {
-		return failedRound(call.Write, err)
-	}
-	return encode(v, q.proto)
+	return encode(v, q.proto), errorOf(call.Write, err)
 }
 
 // namesPartitioned reports whether one of the keys is believed to be a partitioned stream.
@@ -37,41 +33,33 @@ func (c *conn) namesPartitioned(keys [][]byte) bool {
 	return c.routes.view != nil && slices.ContainsFunc(keys, func(key []byte) bool { return c.layoutOf(key) != nil })
 }
 
-// deleteRest returns request.again for the DEL q, which is spread over shards as calls. It repeats only the calls that a root has refused.
-func deleteRest(q *request, calls []subcall) func(*request) {
+// deleteRest returns request.again for the DEL q, whose round has calls. It repeats only the calls that a root has refused.
+func deleteRest(q *request, calls []fanout.Call) func(*request) {
 	return func(fresh *request) {
-		var rest []subcall
-		answered := &request{cmd: q.cmd}
-		for i, p := range q.parts {
-			if partition.RedirectIn(p.reply) != nil {
-				rest = append(rest, calls[i])
-			} else {
-				answered.parts = append(answered.parts, p)
+		var rest []fanout.Call
+		for i, j := range q.round.all {
+			if redirectIn(j.err()) != nil {
+				rest, j.res.Reply = append(rest, calls[i]), encode(resp.Int(0), q.proto)
 			}
 		}
-		sum, failed := sumOf(answered)
-		if failed != nil {
-			q.c.answerBytes(fresh, failed)
+		sum, err := q.round.sum()
+		if err != nil {
+			q.c.fail(fresh, afterChanges(sum > 0, err))
 			return
 		}
-		q.c.serially(fresh, func() []byte { return q.c.sumInSteps(fresh, rest, sum) })
+		q.c.serially(fresh, func() ([]byte, error) { return fresh.sumInSteps(rest, sum) })
 	}
 }
 
 // deleteRefused does the work of those jobs of a DEL that a root has refused, and replaces their results.
-func (q *request) deleteRefused(jobs []*serialJob) {
-	for _, j := range jobs {
-		r := partition.RedirectIn(j.res.Reply)
-		if r == nil {
-			continue
-		}
-		switch n, err := q.deleteAmong(j.Cmds[0], r.Layout.Name); {
-		case err == nil:
-			j.res = call.Result{Reply: encode(resp.Int(n), q.proto)}
-		case n > 0 || errors.Is(err, call.ErrInDoubt):
-			j.res = call.Result{Err: call.ErrInDoubt}
-		default:
-			j.res = call.Result{Reply: failedRound(call.Write, err)}
+func (q *request) deleteRefused(r round) {
+	for _, j := range r.all {
+		if redirect := redirectIn(j.err()); redirect != nil {
+			n, err := q.deleteAmong(j.Cmds[0], redirect.Layout.Name)
+			j.res = call.Result{Err: afterChanges(n > 0 || errors.Is(err, call.ErrInDoubt), err)}
+			if err == nil {
+				j.res.Reply = encode(resp.Int(n), q.proto)
+			}
 		}
 	}
 }
@@ -94,9 +82,9 @@ func (q *request) deleteAmong(argv [][]byte, root []byte) (deleted int64, err er
 		case redirectIn(err) == nil:
 			return deleted, err
 		case r.now() >= until || !q.c.pipe.sleep(changePause(tries), nil):
-			return deleted, fanout.Refusal(textChanging)
+			return deleted, errChanging
 		}
-		v, err = fanout.Ask(rounds{q, forever}, argv[1], call.Write, argv)
+		v, err = fanout.Ask(requestCluster{q, forever}, argv[1], call.Write, argv)
 		redirect := redirectIn(err)
 		if redirect == nil {
 			return deleted + v.Int, err

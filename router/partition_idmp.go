@@ -58,7 +58,7 @@ func (r *rerouter) askForBatch(batch []*request) ([]*request, *partition.Redirec
 			continue
 		}
 		if b := r.view.of(q.argv[1]); b != q.retry.asked {
-			if q.retry.known, q.retry.asked = nil, nil; b != nil {
+			if q.retry.known, q.retry.asked = (call.Result{}), nil; b != nil {
 				byStream[b] = append(byStream[b], q)
 			}
 		}
@@ -68,16 +68,16 @@ func (r *rerouter) askForBatch(batch []*request) ([]*request, *partition.Redirec
 		for i, q := range adds {
 			argvs[i] = q.cmd.Resolved(q.argv)
 		}
-		known, failed := batch[0].askAncestors(b.layout, argvs)
-		if redirect := partition.RedirectIn(failed); redirect != nil {
+		known, err := batch[0].askAncestors(b.layout, argvs)
+		if redirect := redirectIn(err); redirect != nil {
 			return adds, redirect
 		}
 		for i, q := range adds {
 			q.retry.asked = b
-			if failed == nil {
-				q.retry.known = known[i]
+			if err == nil {
+				q.retry.known.Reply = known[i]
 			} else if p, idempotent := partitionOfAdd(b.layout, argvs[i]); idempotent && len(b.ancestors(p)) > 0 {
-				q.retry.known = failed
+				q.retry.known.Err = err
 			}
 		}
 	}
@@ -91,17 +91,17 @@ type question struct{ add, ancestor int }
 const maxQuestions = 256
 
 // askAncestors returns, for each XADD to the stream l, the reply that an ancestor of its partition has given to it
-// before the SCALE, or nil. failed may be a redirect. It runs in the writer.
-func (q *request) askAncestors(l *partition.Layout, adds [][][]byte) (known [][]byte, failed []byte) {
+// before the SCALE, or nil. The error may be a redirect. It runs in the writer.
+func (q *request) askAncestors(l *partition.Layout, adds [][][]byte) (known [][]byte, err error) {
 	known = make([][]byte, len(adds))
 	b := q.c.r.layouts.newest.Load().of(l.Name)
 	if b == nil || b.layout.Stamp() != l.Stamp() {
 		b = newBelief(l)
 	}
-	cluster := rounds{q, forever}
+	cluster := requestCluster{q, forever}
 	calls, questions, err := b.questions(cluster, adds)
 	if err != nil {
-		return nil, failedRound(call.Read, err)
+		return nil, errorOf(call.Read, err)
 	}
 	if len(calls) == 0 {
 		return known, nil
@@ -112,9 +112,9 @@ func (q *request) askAncestors(l *partition.Layout, adds [][][]byte) (known [][]
 		case errors.Is(err, call.ErrMoved):
 			return nil, rerouted(l.Name)
 		case err != nil:
-			return nil, failedRound(call.Read, err)
+			return nil, errorOf(call.Read, err)
 		case len(answers.Elems) != len(questions[i]):
-			return nil, errorReply(textInternal)
+			return nil, fanout.ErrShape
 		}
 		for k, v := range answers.Elems {
 			if about := questions[i][k]; v.Kind == resp.KindInt {

@@ -1,13 +1,11 @@
 package router
 
 import (
-	"bytes"
+	"errors"
 	"slices"
 
 	"millrace/call"
-	"millrace/internal/format/database"
 	"millrace/internal/format/partition"
-	"millrace/stream"
 )
 
 // A verdict says what becomes of a request after one in its pipeline was redirected.
@@ -67,21 +65,16 @@ type keyUse struct {
 
 // keyUses returns the keys of the jobs of q that have changed nothing, and of those that may have.
 func (q *request) keyUses() (unchanged, changed []keyUse) {
-	for _, j := range q.jobs() {
+	for _, j := range q.round.all {
 		uses := &unchanged
 		if j.wrote() {
 			uses = &changed
 		}
-		for _, words := range j.Cmds {
-			words, _ = database.Unwrap(words)
-			argv, _, wrapped := partition.Unwrap(words)
-			cmd, refusal := stream.Lookup(argv)
-			if cmd == nil || refusal != nil {
-				continue
-			}
-			for _, i := range cmd.KeyIndexes(argv) {
-				use := keyUse{name: argv[i]}
-				if wrapped {
+		for _, sent := range j.Cmds {
+			e := openEnvelopes(sent)
+			for _, i := range e.keys() {
+				use := keyUse{name: e.argv[i]}
+				if e.partitioned {
 					use.root, _, _ = partition.ParseName(use.name)
 				}
 				*uses = append(*uses, use)
@@ -92,22 +85,21 @@ func (q *request) keyUses() (unchanged, changed []keyUse) {
 }
 
 // wrote reports whether a job of q may have changed something. All have ended.
-func (q *request) wrote() bool { return slices.ContainsFunc(q.jobs(), (*job).wrote) }
+func (q *request) wrote() bool {
+	for _, j := range q.round.all {
+		if j.wrote() {
+			return true
+		}
+	}
+	return false
+}
 
 func (j *job) wrote() bool {
-	if j.req == nil || j.Kind != call.Write {
+	err := j.err()
+	if j.Kind != call.Write || redirectIn(err) != nil {
 		return false
 	}
-	answer := part{reply: j.req.reply}
-	if j.part >= 0 {
-		answer = j.req.parts[j.part]
-	} else if j.req.redirected() {
-		return false
-	} else if j.req.scriptReplied() && mayWrite(j.req.cmd) {
-		return true
-	}
-	failed := failure(call.Write, answer)
-	return failed == nil || bytes.HasPrefix(failed, []byte("-INDOUBT "))
+	return err == nil || errors.Is(err, call.ErrInDoubt) || j.req.scriptReplied() && mayWrite(j.req.cmd)
 }
 
 // writtenKeys is a set of keys. A partition stands for its stream too, but not for its siblings.

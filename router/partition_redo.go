@@ -4,7 +4,9 @@ import (
 	"errors"
 	"sync"
 
+	"millrace/call"
 	"millrace/internal/format/partition"
+	"millrace/internal/service/dispatch"
 )
 
 // A rerouter keeps the commands of one connection in order while layouts change. It follows two rules:
@@ -43,12 +45,12 @@ type retry struct {
 	redirect *partition.Redirect // its answer; it is never done
 	waits    bool                // it is in the list, and has yet to be launched
 
-	guarded *request // the serial request that it replaces, for which the reader waits
-	tries   int      // requests that it replaces
-	until   int64    // when it is given up; zero until it has been the first that is redirected
-	begun   bool     // a request that it replaces has done a part of the write
-	asked   *belief  // by which its ancestors were asked
-	known   []byte   // their reply to the XADD; nil: they do not know it
+	guarded *request    // the serial request that it replaces, for which the reader waits
+	tries   int         // requests that it replaces
+	until   int64       // when it is given up; zero until it has been the first that is redirected
+	begun   bool        // a request that it replaces has done a part of the write
+	asked   *belief     // by which its ancestors were asked
+	known   call.Result // their reply to the XADD, or why they have none; zero: they do not know it
 }
 
 // redirectIn returns the redirect that err is, or nil.
@@ -57,16 +59,14 @@ func redirectIn(err error) *partition.Redirect {
 	return r
 }
 
-// rerouted is the reply of a serial request that has done nothing, and wants to be routed again by the newest layout of name.
-func rerouted(name []byte) []byte {
-	return errorReply((&partition.Redirect{Layout: &partition.Layout{Name: name}}).Text())
-}
+// rerouted is the error of a serial request that has done nothing, and wants to be routed again by the newest layout of name.
+func rerouted(name []byte) error { return &partition.Redirect{Layout: &partition.Layout{Name: name}} }
 
-// noteRedirect reports whether reply, or a part of q, is a redirect, and keeps it. The pipeline's mutex is held.
-func (q *request) noteRedirect(reply []byte) bool {
-	r := partition.RedirectIn(reply)
-	for i := 0; r == nil && i < len(q.parts); i++ {
-		r = partition.RedirectIn(q.parts[i].reply)
+// noteRedirect reports whether err, or a reply to a job of q, is a redirect, and keeps it. The pipeline's mutex is held.
+func (q *request) noteRedirect(err error) bool {
+	r := redirectIn(err)
+	for i := 0; r == nil && i < len(q.round); i++ {
+		r = partition.RedirectIn(q.round[i].res.Reply)
 	}
 	if r == nil {
 		return false
@@ -76,18 +76,6 @@ func (q *request) noteRedirect(reply []byte) bool {
 	}
 	q.retry.redirect = r
 	return true
-}
-
-// audible returns an error in place of the reply nobody. A request that is done again may have others behind it, whose
-// replies the client would take for its own.
-func (q *request) audible(reply []byte) []byte {
-	switch {
-	case reply == nil || len(reply) > 0:
-		return reply
-	case q.writes():
-		return errorReply(textInDoubt)
-	}
-	return errorReply(textStopping)
 }
 
 // redirected reports whether q has got a redirect, and unlaunched whether it waits for its launch. The pipeline's mutex is held.
@@ -166,7 +154,7 @@ func (r *rerouter) replace(first *request) {
 		switch {
 		case plan[i] == keepAnswer:
 		case plan[i] == overtaken:
-			r.renew(link, errorReply(textOvertaken))
+			r.renew(link, dispatch.ErrOvertaken)
 		case q.redirected():
 			r.renew(link, failed[string(q.retry.redirect.Layout.Name)])
 		default:
@@ -178,31 +166,31 @@ func (r *rerouter) replace(first *request) {
 	}
 }
 
-// renew replaces the request to which link points. The fresh one waits for its launch, or ends with the error
-// failed if that is not nil. The pipeline's mutex is held.
-func (r *rerouter) renew(link **request, failed []byte) {
+// renew replaces the request to which link points. The fresh one waits for its launch, or ends with
+// err if that is not nil. The pipeline's mutex is held.
+func (r *rerouter) renew(link **request, err error) {
 	if *link == r.serial {
 		r.serial = nil
 	}
 	fresh := r.pipe.substitute(link)
-	if failed != nil {
-		r.pipe.finish(fresh, failedStep(failed, fresh.retry.begun))
+	if err != nil {
+		r.pipe.finish(fresh, nil, afterChanges(fresh.retry.begun, err))
 		return
 	}
 	fresh.retry.waits = true
 	r.waiting++
 }
 
-// relearnAll asks for the layouts of the streams that have redirected one of all. It returns the error replies for
+// relearnAll asks for the layouts of the streams that have redirected one of all. It returns the errors for
 // the names whose requests have to end.
-func (r *rerouter) relearnAll(first *request, all []*request) map[string][]byte {
-	p, failed := r.pipe, make(map[string][]byte)
+func (r *rerouter) relearnAll(first *request, all []*request) map[string]error {
+	p, failed := r.pipe, make(map[string]error)
 	now := p.now()
 	if first.retry.until == 0 {
 		first.retry.until = now + int64(p.lim.Patience)
 	}
 	if now >= first.retry.until || !p.sleep(changePause(first.retry.tries), nil) {
-		failed[string(first.retry.redirect.Layout.Name)] = errorReply(textChanging)
+		failed[string(first.retry.redirect.Layout.Name)] = errChanging
 	}
 	for _, q := range all {
 		if !q.redirected() {
@@ -227,17 +215,17 @@ func (r *rerouter) launch() {
 	}
 	for _, q := range batch {
 		r.waiting--
-		panicked := q.run(func() []byte {
+		_, panicked := q.run(func() ([]byte, error) {
 			if again := q.again; again != nil {
 				q.again = nil
 				again(q)
 			} else {
 				r.route(q, q.argv)
 			}
-			return nil
+			return nil, nil
 		})
 		if panicked != nil && q.retry.waits {
-			r.pipe.addDone(q, panicked)
+			r.pipe.addDone(q, nil, panicked)
 		}
 		if q.serial != nil {
 			r.serial = q
@@ -309,10 +297,7 @@ func (p *pipeline) substitute(link **request) *request {
 	if *link, q.next = fresh, nil; p.tail == q {
 		p.tail = fresh
 	}
-	p.mem.outBytes -= len(q.reply)
-	for i := range q.parts {
-		p.mem.outBytes -= len(q.parts[i].reply)
-	}
+	p.mem.outBytes -= q.outBytes()
 	p.mem.report()
 	return fresh
 }

@@ -1,12 +1,14 @@
 package router
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"strings"
 
 	"millrace/call"
 	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/router/internal/merged"
 )
@@ -31,9 +33,9 @@ func (c *conn) runPartitioned(q *request, argv [][]byte, key int) bool {
 	case merged.Divides(q.cmd):
 		(&division{argv: argv, key: key}).start(q)
 	case run != nil:
-		c.serially(q, func() []byte { return q.runMerged(run, l, argv) })
+		c.serially(q, func() ([]byte, error) { return q.runMerged(run, l, argv) })
 	case name == "xcfgset" || strings.HasPrefix(name, "xgroup|"):
-		c.serially(q, func() []byte { return q.runChange(l.Name, argv) })
+		c.serially(q, func() ([]byte, error) { return q.runChange(l.Name, argv) })
 	default:
 		return false
 	}
@@ -44,8 +46,8 @@ func (c *conn) runPartitioned(q *request, argv [][]byte, key int) bool {
 func (c *conn) addToPartition(q *request, b *belief, argv [][]byte) {
 	p, idempotent := partitionOfAdd(b.layout, argv)
 	switch {
-	case q.retry != nil && q.retry.known != nil:
-		c.answerBytes(q, q.retry.known)
+	case q.retry != nil && (q.retry.known.Reply != nil || q.retry.known.Err != nil):
+		c.finish(q, q.retry.known.Reply, q.retry.known.Err)
 	case q.retry == nil && idempotent && len(b.ancestors(p)) > 0:
 		c.routes.postpone(q)
 	default:
@@ -55,24 +57,21 @@ func (c *conn) addToPartition(q *request, b *belief, argv [][]byte) {
 
 // toPartition sends a write in an envelope as the only job of q. key is the index of the partition in the command.
 func (c *conn) toPartition(q *request, wrapped [][]byte, key int) {
-	shard, refusal := c.r.locate(wrapped[partition.EnvelopeWords+key])
-	if refusal != "" {
-		c.refuse(q, refusal)
+	shard, err := c.r.locate(wrapped[partition.EnvelopeWords+key])
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
 	c.single(q, shard, call.Write, wrapped)
 }
 
 // runMerged runs a command over several partitions in the writer.
-func (q *request) runMerged(run merged.Func, l *partition.Layout, argv [][]byte) []byte {
-	reply, err := run(&merged.Request{Cluster: rounds{q, forever}, Layout: l, Argv: argv, Proto: q.proto, MaxReplyBytes: q.c.r.outputHard()})
-	switch {
-	case err == nil:
-		return reply
-	case errors.Is(err, call.ErrMoved) && !errors.Is(err, call.ErrInDoubt):
-		return rerouted(l.Name)
+func (q *request) runMerged(run merged.Func, l *partition.Layout, argv [][]byte) ([]byte, error) {
+	reply, err := run(&merged.Request{Cluster: requestCluster{q, forever}, Layout: l, Argv: argv, Proto: q.proto, MaxReplyBytes: q.c.r.outputHard()})
+	if errors.Is(err, call.ErrMoved) && !errors.Is(err, call.ErrInDoubt) {
+		return nil, rerouted(l.Name)
 	}
-	return failedRound(kindOf(q.cmd), err)
+	return reply, errorOf(kindOf(q.cmd), err)
 }
 
 // A division is a write that goes to partitions by its IDs, or to all of them. It outlives its request: after
@@ -81,7 +80,7 @@ type division struct {
 	argv   [][]byte
 	key    int           // index of the stream's name
 	number uint64        // of the stream that has answered the parts in done
-	done   []merged.Part // with their replies
+	done   []merged.Part // with their results
 	count  int64         // the sum of the replies after which a part had to go on
 }
 
@@ -89,7 +88,7 @@ type division struct {
 func (d *division) start(q *request) {
 	c, name := q.c, d.argv[d.key]
 	l := c.layoutOf(name)
-	if (len(d.done) > 0 || d.count > 0) && (l == nil || l.Number != d.number) {
+	if d.begun() && (l == nil || l.Number != d.number) {
 		c.refuse(q, textReplaced)
 		return
 	}
@@ -101,28 +100,25 @@ func (d *division) start(q *request) {
 	parts, refusal := merged.DivideRest(l, q.cmd, d.argv, d.done, c.r.lim.StepIDs)
 	switch {
 	case refusal != nil:
-		c.serially(q, func() []byte { return q.refusePartitioned(name, *refusal) })
+		c.serially(q, func() ([]byte, error) { return q.refusePartitioned(name, *refusal) })
 	case len(oneStep(parts, c.r.lim.StepIDs)) < len(parts) || q.cmd.GoesOn != nil && q.cmd.GoesOn(d.argv, math.MaxInt64):
 		q.again = d.start
-		c.serially(q, func() []byte { return d.runInSteps(q, parts) })
+		c.serially(q, func() ([]byte, error) { return d.runInSteps(q, parts) })
 	case len(parts) == 1 && len(d.done) == 0:
 		c.toPartition(q, parts[0].Argv, d.key)
 	default:
-		d.spread(q, parts)
+		d.send(q, parts)
 	}
 }
 
 const textReplaced = "INDOUBT The stream was deleted after some of its partitions had done their part of the command."
 
 // refusePartitioned returns a refusal that holds only for partitioned streams, once the root has confirmed that name is one.
-func (q *request) refusePartitioned(name []byte, refusal resp.Value) []byte {
-	switch l, failed := q.relearn(name, forever); {
-	case failed != nil:
-		return failed
-	case l == nil:
-		return rerouted(name)
+func (q *request) refusePartitioned(name []byte, refusal resp.Value) ([]byte, error) {
+	if l, err := q.relearn(name, forever); l == nil {
+		return nil, cmp.Or(err, rerouted(name))
 	}
-	return encode(refusal, q.proto)
+	return nil, fanout.Refusal(refusal.Str)
 }
 
 // oneStep returns the first parts that have at most stepIDs IDs together.
@@ -135,114 +131,111 @@ func oneStep(parts []merged.Part, stepIDs int) []merged.Part {
 	return parts
 }
 
+// begun reports whether a part has been answered.
+func (d *division) begun() bool { return len(d.done) > 0 || d.count > 0 }
+
 // calls returns a call for each part.
-func (d *division) calls(r *Router, parts []merged.Part) (calls []subcall, refusal string) {
-	calls = make([]subcall, len(parts))
-	for i := range parts {
-		calls[i].argv = parts[i].Argv
-		if calls[i].shard, refusal = r.locate(parts[i].Argv[partition.EnvelopeWords+d.key]); refusal != "" {
-			return nil, refusal
-		}
-	}
-	return calls, ""
+func (d *division) calls(r *Router, parts []merged.Part) (calls []fanout.Call, err error) {
+	calls = newCalls(call.Write, len(parts), func(i int) (uint32, [][]byte) {
+		shard, failure := r.locate(parts[i].Argv[partition.EnvelopeWords+d.key])
+		err = cmp.Or(err, failure)
+		return shard, parts[i].Argv
+	})
+	return calls, afterChanges(d.begun(), err)
 }
 
-// spread sends the parts as pipelined jobs.
-func (d *division) spread(q *request, parts []merged.Part) {
-	calls, refusal := d.calls(q.c.r, parts)
-	if refusal != "" {
-		q.c.answerBytes(q, failedStep(errorReply(refusal), len(d.done) > 0))
+// send sends the parts as one pipelined round.
+func (d *division) send(q *request, parts []merged.Part) {
+	calls, err := d.calls(q.c.r, parts)
+	if err != nil {
+		q.c.fail(q, err)
 		return
 	}
 	collect := func() {
-		for i := range parts {
-			d.record(parts[i], q.parts[i])
+		for i, j := range q.round.all {
+			d.record(parts[i], j)
 		}
 	}
 	q.again = func(fresh *request) {
 		collect()
 		d.start(fresh)
 	}
-	q.c.spread(q, call.Write, calls, func(q *request) []byte {
+	q.c.send(q, func(q *request, _ round) ([]byte, error) {
 		collect()
 		return d.reply(q)
-	})
+	}, calls...)
 }
 
-// record notes the answer to a part, unless it is a redirect.
-func (d *division) record(p merged.Part, answer part) {
-	if partition.RedirectIn(answer.reply) != nil {
-		return
+// record notes the result of a part, unless it is a redirect.
+func (d *division) record(p merged.Part, j *job) {
+	if p.Result = (call.Result{Reply: j.res.Reply, Err: j.err()}); redirectIn(p.Result.Err) == nil {
+		d.done = append(d.done, p)
 	}
-	if p.Reply = failure(call.Write, answer); p.Reply == nil {
-		p.Reply = answer.reply
-	}
-	d.done = append(d.done, p)
 }
 
-// reply joins the replies of the parts.
-func (d *division) reply(q *request) []byte {
+// reply joins the results of the parts.
+func (d *division) reply(q *request) ([]byte, error) {
 	if d.count > 0 {
-		d.done = append(d.done, merged.Part{Reply: encode(resp.Int(d.count), q.proto)})
+		d.done = append(d.done, merged.Part{Result: call.Result{Reply: encode(resp.Int(d.count), q.proto)}})
 	}
-	if reply := merged.Join(q.cmd, d.argv, d.done); len(reply) <= q.c.r.outputHard() {
-		return reply
+	reply, err := merged.Join(q.cmd, d.argv, d.done)
+	if len(reply) > q.c.r.outputHard() {
+		return nil, q.tooLarge()
 	}
-	return errorReply(q.tooLarge())
+	return reply, err
 }
 
-// runInSteps runs the parts in the writer, with Limits.StepIDs IDs at a time, so that the commands of other clients run
-// in between. A part that has stopped at the bound of one step is sent again. The first failure ends the command.
-func (d *division) runInSteps(q *request, parts []merged.Part) []byte {
-	r, size := q.c.r, 0
-	for len(parts) > 0 {
-		step := oneStep(parts, r.lim.StepIDs)
+// runInSteps runs the parts with Limits.StepIDs IDs at a time. A part that has stopped at the bound of one step is sent
+// again. A failed part ends the steps, and merged.Join makes its error. After a redirect, the next request goes on.
+func (d *division) runInSteps(q *request, parts []merged.Part) ([]byte, error) {
+	var step []merged.Part
+	next := func() ([]fanout.Call, error) {
+		step = oneStep(parts, q.c.r.lim.StepIDs)
 		parts = parts[len(step):]
-		calls, refusal := d.calls(r, step)
-		if refusal != "" {
-			return failedStep(errorReply(refusal), len(d.done) > 0 || d.count > 0)
-		}
-		jobs := make([]*serialJob, len(calls))
-		for i, sub := range calls {
-			jobs[i] = q.serialJob(sub.shard, call.Write, sub.argv)
-		}
-		if !q.c.pipe.await(jobs, forever) {
-			return nobody
-		}
-		var redirect []byte
-		failed := false
-		for i, j := range jobs {
-			answer := part{j.res.Reply, j.res.Err}
-			size += len(answer.reply)
-			if n, goesOn := d.goesOn(q, answer.reply); goesOn {
+		return d.calls(q.c.r, step)
+	}
+	var redirect error
+	size, failed := 0, false
+	take := func(r round) (calls []fanout.Call, changed bool, err error) {
+		for i, j := range r.all {
+			size += len(j.res.Reply)
+			if n, goesOn := d.goesOn(q, j); goesOn {
 				d.count, parts = d.count+n, append(parts, step[i])
-			} else if partition.RedirectIn(answer.reply) != nil {
-				redirect = answer.reply
+			} else if err := j.err(); redirectIn(err) != nil {
+				redirect = err
 			} else {
-				d.record(step[i], answer)
-				failed = failed || failure(call.Write, answer) != nil
+				d.record(step[i], j)
+				failed = failed || err != nil
 			}
 		}
-		switch {
-		case size > r.outputHard():
-			return errorReply(textInDoubt)
-		case failed:
-			return d.reply(q)
-		case redirect != nil:
-			q.noteBegun(len(d.done) > 0 || d.count > 0)
-			return redirect
+		if size > q.c.r.outputHard() {
+			err = call.ErrInDoubt
+		} else if !failed && redirect == nil {
+			calls, err = next()
 		}
+		return calls, d.begun(), err
+	}
+	calls, err := next()
+	if err == nil {
+		err = q.inSteps(take, calls...)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case redirect != nil && !failed:
+		q.noteBegun(d.begun())
+		return nil, redirect
 	}
 	return d.reply(q)
 }
 
-// goesOn reports whether a part with this reply has to be sent again, and returns the number in the reply.
-func (d *division) goesOn(q *request, reply []byte) (n int64, again bool) {
+// goesOn reports whether the part of a job has to be sent again, and returns the number in its reply.
+func (d *division) goesOn(q *request, j *job) (n int64, again bool) {
 	if q.cmd.GoesOn == nil {
 		return 0, false
 	}
-	v, _, err := resp.ParseValue(reply)
-	return v.Int, err == nil && v.Kind == resp.KindInt && q.cmd.GoesOn(d.argv, v.Int)
+	n, err := j.integer()
+	return n, err == nil && q.cmd.GoesOn(d.argv, n)
 }
 
 // noteBegun notes whether a serial request that is about to answer with a redirect has done a part of its write.

@@ -333,20 +333,21 @@ func TestTicketsAndStaleLayouts(t *testing.T) {
 
 // If one partition redirects or fails, the others do not repeat their parts, and the reply does not say "not done".
 func TestPartlyDone(t *testing.T) {
+	redirect := errorReply((&partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}}).Text())
 	for _, stepIDs := range []int{0, 3} {
 		g := newPartRig(t, func(c *Config) { c.Limits.StepIDs, c.Limits.Patience = stepIDs, 200*time.Millisecond })
 		c := g.dial()
 		ids := c.ids(adds(0, 64, false))
 		last := "XDEL {p" + strconv.Itoa(partition.OfKey([]byte("c5"), 4))
-		g.tap.answerFor(last, 2, rerouted([]byte("orders")))
+		g.tap.answerFor(last, 2, redirect)
 		c.want("XDEL orders "+strings.Join(ids[:16], " "), ":16")
 		g.tap.answerFor(last, -1, errorReply(textNoSpace))
 		g.wantAll(c, "XDEL orders "+strings.Join(ids[16:32], " "), "-INDOUBT", "XDEL orders "+ids[21], "-NOSPACE")
-		g.tap.answerFor(last, -1, rerouted([]byte("orders")))
+		g.tap.answerFor(last, -1, redirect)
 		g.wantAll(c, "XDEL orders "+strings.Join(ids[32:48], " "), "-INDOUBT")
 		g.wantAll(c, "XDEL orders "+ids[37], "-"+textChanging)
 		left := c.do("XLEN orders")
-		g.tap.answerFor("XTRIM {p1", 1, rerouted([]byte("orders")))
+		g.tap.answerFor("XTRIM {p1", 1, redirect)
 		c.want("XTRIM orders MAXLEN 0 "+map[int]string{3: "DELREF"}[stepIDs], left)
 	}
 }

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -96,16 +97,16 @@ func (p *pipeline) link(q *request) {
 	p.mem.report()
 }
 
-// addDone appends q with its reply.
-func (p *pipeline) addDone(q *request, reply []byte) {
+// addDone appends q with its reply or its error.
+func (p *pipeline) addDone(q *request, reply []byte, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.link(q)
-	p.finish(q, reply)
+	p.finish(q, reply, err)
 }
 
 // addSerial appends q, whose reply the writer makes with fn once q is at the head.
-func (p *pipeline) addSerial(q *request, fn func() []byte) {
+func (p *pipeline) addSerial(q *request, fn func() ([]byte, error)) {
 	q.serial = fn
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -130,23 +131,25 @@ func (p *pipeline) push(reply []byte) {
 	default:
 		q := &request{pushed: true}
 		p.link(q)
-		p.finish(q, reply)
+		p.finish(q, reply, nil)
 	}
 }
 
-// finish ends q, which is in the list, with a reply, or with nil if build makes the
+// finish ends q, which is in the list, with a reply or an error, or with neither if join makes the
 // reply. A redirect leaves q to the rerouter. p.mu is held.
-func (p *pipeline) finish(q *request, reply []byte) {
-	if q.noteRedirect(reply) {
+func (p *pipeline) finish(q *request, reply []byte, err error) {
+	if q.noteRedirect(err) {
 		p.work.Signal()
 		return
 	}
-	if q.retry != nil && q.next != nil {
-		reply = q.audible(reply)
+	if q.retry != nil && q.next != nil && errors.Is(err, errGone) {
+		// It was done again, and has requests behind it. Without a reply, the client would take theirs for its own.
+		err = afterChanges(q.writes(), errStopping)
 	}
 	hard := p.outputHard()
-	if len(reply) > hard {
-		reply = appendError(nil, q.tooLarge())
+	if reply = q.conclude(reply, err); len(reply) > hard {
+		reply = q.conclude(nil, q.tooLarge())
+		q.one[0].res.Reply = reply // otherwise the job would keep the large one
 	}
 	q.reply = reply
 	q.done = true
@@ -316,10 +319,9 @@ func (p *pipeline) sweep(now, idle int64) {
 		if q.done || q.unlaunched() || q.serial != nil {
 			continue
 		}
-		for _, j := range q.jobs() {
+		for _, j := range q.round.all {
 			if j.InFlightSince() < now-int64(p.lim.Answer) {
-				p.stats.abandoned.Add(1)
-				p.calls.Abandon(&j.Job)
+				p.abandon(j)
 			}
 		}
 	}

@@ -14,15 +14,15 @@ func runPop(c *conn, q *request, argv [][]byte) {
 	for _, k := range q.cmd.KeyIndexes(argv) {
 		names = append(names, argv[k])
 	}
-	shard, refusal := c.r.oneSlot(names)
+	shard, err := c.r.oneSlot(names)
 	p, e := stream.ParsePop(argv)
 	switch {
-	case refusal != "":
-		c.refuse(q, explainSlots(refusal, q.cmd, argv))
+	case err != nil:
+		c.fail(q, explainSlots(err, q.cmd, argv))
 	case e != nil:
 		c.answer(q, *e)
 	case len(p.Sources) > c.r.lim.FanOut:
-		c.refuse(q, textManyKeys(c.r.lim.FanOut))
+		c.fail(q, errManyKeys(c.r.lim.FanOut))
 	case c.r.confirms.full():
 		c.refuse(q, textOverloaded)
 	default:
@@ -37,17 +37,18 @@ func runPop(c *conn, q *request, argv [][]byte) {
 
 // stepPop is step for a pop. It leaves the receipt of a lease in the request, for the writer. The job follows its keys
 // through a split by itself, because they are in one slot.
-func (b *blockedRead) stepPop() []byte {
-	reply, receipt := stream.UnwrapPop(b.onOneShard())
+func (b *blockedRead) stepPop() ([]byte, error) {
+	reply, err := b.onOneShard()
+	reply, receipt := stream.UnwrapPop(reply)
 	if len(receipt) == 0 {
-		return reply
+		return reply, err
 	}
 	// A write to a client that has just left would succeed. The check comes before the write, because a client may
 	// also leave right after it has read its reply.
 	if p := b.q.c.pipe; hungUp(p.sock.nc) {
 		p.kill()
-		return nobody
+		return nil, errGone
 	}
 	b.q.receipt = receipt
-	return reply
+	return reply, nil
 }

@@ -23,12 +23,12 @@ func (s messageSink) Push(frames [][]byte) {
 		return
 	}
 	q := p.tail
-	if q == nil || !q.pushed || q.parts == nil {
-		q = &request{pushed: true, done: true, memory: requestBytes, parts: make([]part, 0, len(frames))}
+	if q == nil || q.frames == nil {
+		q = &request{pushed: true, done: true, memory: requestBytes, frames: make([][]byte, 0, len(frames))}
 		p.link(q)
 	}
 	for _, frame := range frames {
-		q.parts = append(q.parts, part{reply: frame})
+		q.frames = append(q.frames, frame)
 		p.mem.outBytes += frameBytes + len(frame)
 	}
 	p.mem.report()
@@ -44,7 +44,7 @@ func (s messageSink) Close() { s.p.kill() }
 // pushBehindBlocked returns the first push that waits behind a blocked call, or nil. It need not wait, because a client
 // of RESP3 tells pushes from replies. p.mu is held.
 func (p *pipeline) pushBehindBlocked() *request {
-	if q := p.head; q != nil && q.blocks && !q.done && q.next != nil && q.next.pushed && q.next.parts != nil {
+	if q := p.head; q != nil && q.blocks && !q.done && q.next != nil && q.next.frames != nil {
 		return q.next
 	}
 	return nil

@@ -2,10 +2,13 @@ package router
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"slices"
 
 	"millrace/call"
 	"millrace/internal/format/op"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -16,62 +19,60 @@ import (
 // maxPlacings bounds how often a read is begun anew because its shards were split.
 const maxPlacings = 16
 
-var replyMoved = errorReply(textMoved)
-
 // placed returns the reply of run. If a shard was split into two that both have keys of x, the keys
 // are divided again, and run is repeated.
-func (x *xread) placed(run func() []byte) []byte {
+func (x *xread) placed(run func() ([]byte, error)) ([]byte, error) {
 	for {
-		reply := run()
-		if !bytes.Equal(reply, replyMoved) {
-			return reply
+		reply, err := run()
+		if !errors.Is(err, call.ErrMoved) {
+			return reply, err
 		}
 		if x.placings++; x.placings == maxPlacings {
-			return reply
+			return nil, err
 		}
 		x.parts = nil
-		if refusal := x.place(); refusal != "" {
-			return errorReply(refusal)
+		if err := x.place(); err != nil {
+			return nil, err
 		}
 	}
 }
 
 // pin replaces each ID "$" of an XREAD by the present last ID of its stream, so that the
 // call reads the entries added after this moment, also when it moves to another leader.
-// It returns a reply only if the call ends here. It leaves an XREADGROUP alone, which is
+// It leaves an XREADGROUP alone, which is
 // refused later because "$" is no ID there.
-func (x *xread) pin(end int64) []byte {
+func (x *xread) pin(end int64) error {
 	if x.Grouped {
 		return nil
 	}
-	var list []*serialJob
+	var calls []fanout.Call
 	var at [][]int
-	for p := range x.parts {
+	for _, part := range x.parts {
 		var which []int
-		for _, i := range x.parts[p].at {
+		for _, i := range part.at {
 			if bytes.Equal(x.IDs[i], dollar) {
 				which = append(which, i)
 			}
 		}
 		if len(which) > 0 {
-			at = append(at, which)
-			list = append(list, x.q.serialJob(x.parts[p].shard, call.Read, op.XLastID(x.keysOf(which))))
+			at, calls = append(at, which), append(calls, newCall(part.shard, call.Read, op.XLastID(x.keysOf(which))))
 		}
 	}
-	if len(list) == 0 {
+	if len(calls) == 0 {
 		return nil
 	}
-	if reply := x.q.gather(list, end); reply != nil {
-		return reply
+	r, err := x.q.do(end, calls...)
+	if err != nil {
+		return err
 	}
-	ids := append([][]byte(nil), x.IDs...)
-	for n, j := range list {
-		v, _, err := resp.ParseValue(j.res.Reply)
-		if err != nil || len(v.Elems) != len(at[n]) {
-			return errorReply(textInternal)
+	ids := slices.Clone(x.IDs)
+	for n, j := range r.all {
+		last, err := j.array(len(at[n]))
+		if err != nil {
+			return err
 		}
 		for k, i := range at[n] {
-			ids[i] = v.Elems[k].Str
+			ids[i] = last[k].Str
 		}
 	}
 	x.IDs = ids
@@ -82,65 +83,53 @@ var dollar = []byte("$")
 
 // checkGroups asks all shards of an XREADGROUP for key and group, and checks the IDs. As
 // in Redis, no entry of any key is delivered unless all arguments are right. It returns
-// the first refusal in the order of the arguments, nil if there is none.
-func (x *xread) checkGroups(end int64) []byte {
-	checks := make([]*serialJob, len(x.parts))
-	for p := range x.parts {
-		checks[p] = x.q.serialJob(x.parts[p].shard, call.Read, op.XGroupCheck(x.Group, x.keysOf(x.parts[p].at)))
-	}
-	if reply := x.q.gather(checks, end); reply != nil {
-		return reply
+// the first refusal in the order of the arguments, or nil.
+func (x *xread) checkGroups(end int64) error {
+	r, err := x.q.do(end, newCalls(call.Read, len(x.parts), func(p int) (uint32, [][]byte) {
+		return x.parts[p].shard, op.XGroupCheck(x.Group, x.keysOf(x.parts[p].at))
+	})...)
+	if err != nil {
+		return err
 	}
 	refusals := make([]*resp.Value, len(x.Keys))
-	for p, j := range checks {
-		v, _, err := resp.ParseValue(j.res.Reply)
-		if err != nil || len(v.Elems) != len(x.parts[p].at) {
-			return errorReply(textInternal)
+	for p, j := range r.all {
+		answers, err := j.array(len(x.parts[p].at))
+		if err != nil {
+			return err
 		}
 		for k, i := range x.parts[p].at {
-			if v.Elems[k].IsErr() {
-				refusals[i] = &v.Elems[k]
+			if answers[k].IsErr() {
+				refusals[i] = &answers[k]
 			}
 		}
 	}
 	for i, refusal := range refusals {
-		if refusal == nil {
-			refusal = stream.ReadIDRefusal(x.IDs[i], true)
-		}
-		if refusal != nil {
-			return encode(*refusal, x.q.proto)
+		if refusal = cmp.Or(refusal, stream.ReadIDRefusal(x.IDs[i], true)); refusal != nil {
+			return fanout.Refusal(refusal.Str)
 		}
 	}
 	return nil
 }
 
-// refuseID answers an XREAD over several shards whose ID at position at is no ID. As in
-// Redis, a key up to that position that is no stream is reported first.
-func (x *xread) refuseID(at int, refusal *resp.Value) []byte {
-	if reply := x.checkTypes(at, forever); reply != nil {
-		return reply
-	}
-	return encode(*refusal, x.q.proto)
-}
-
 // checkTypes asks the shards whether each key up to position last is a stream or does not
 // exist. It returns the refusal if a key holds another type, otherwise nil.
-func (x *xread) checkTypes(last int, end int64) []byte {
-	var checks []*serialJob
+func (x *xread) checkTypes(last int, end int64) error {
+	var calls []fanout.Call
 	for _, part := range x.parts {
 		if n, _ := slices.BinarySearch(part.at, last+1); n > 0 {
-			checks = append(checks, x.q.serialJob(part.shard, call.Read, op.XLastID(x.keysOf(part.at[:n]))))
+			calls = append(calls, newCall(part.shard, call.Read, op.XLastID(x.keysOf(part.at[:n]))))
 		}
 	}
-	return x.q.gather(checks, end)
+	_, err := x.q.do(end, calls...)
+	return err
 }
 
 // readAll reads once from all shards of x without blocking, in the writer.
-func (x *xread) readAll(end int64, waited bool) []byte {
+func (x *xread) readAll(end int64, waited bool) ([]byte, error) {
 	kind := kindOf(x.cmd)
 	if kind == call.Write {
-		if reply := x.checkGroups(end); reply != nil {
-			return reply
+		if err := x.checkGroups(end); err != nil {
+			return nil, err
 		}
 	}
 	if kind == call.Read && waited {
@@ -151,42 +140,24 @@ func (x *xread) readAll(end int64, waited bool) []byte {
 	if x.Capped() {
 		return x.readInTurn(end, waited)
 	}
-	list := make([]*serialJob, len(x.parts))
-	for p := range x.parts {
-		list[p] = x.q.serialJob(x.parts[p].shard, kind, x.sub(p, false))
+	r, failure := x.q.do(end, x.calls(kind, false)...)
+	if r == nil || failure != nil && kind == call.Read {
+		return nil, failure
 	}
-	if reply := x.q.gather(list, end); reply != nil {
-		if got := x.delivered(x.q.proto, list); got != nil && len(reply) > 0 {
-			return got
+	// If some shards have not done an XREADGROUP, the reply has the entries that the others have delivered,
+	// because nobody would get them otherwise. A shard in doubt makes the whole command fail.
+	reply, err := x.merge(len(r), func(p int) ([]byte, error) {
+		if err := r[p].err(); replyLost(err) {
+			return nil, failure
+		} else if err != nil {
+			return x.null(), nil
 		}
-		return reply
+		return r[p].res.Reply, nil
+	})
+	if isNull(reply) && failure != nil {
+		return nil, failure
 	}
-	parts := make([]part, len(list))
-	for p, j := range list {
-		parts[p] = part{reply: j.res.Reply}
-	}
-	return x.merge(x.q.proto, parts)
-}
-
-// delivered returns the reply to an XREADGROUP that some shards have not done: the entries that
-// the other shards have delivered, which nobody would get otherwise. It returns nil if there are
-// none, and if a shard is in doubt.
-func (x *xread) delivered(proto uint8, list []*serialJob) []byte {
-	parts := make([]part, len(list))
-	for p, j := range list {
-		switch {
-		case j.Kind != call.Write, mayHaveRun(j.res.Err):
-			return nil
-		case failure(j.Kind, part{j.res.Reply, j.res.Err}) != nil:
-			parts[p].reply = encode(resp.NullArray(), proto)
-		default:
-			parts[p].reply = j.res.Reply
-		}
-	}
-	if got := x.merge(proto, parts); !isNull(got) {
-		return got
-	}
-	return nil
+	return reply, err
 }
 
 // maxInTurn bounds the answers that readInTurn keeps, as a shard bounds those of one call.
@@ -197,15 +168,15 @@ const maxInTurn = 16 << 20
 // that the reply has no room for. For example, with MAXCOUNT 10 and 7 entries from the
 // first part, the second part is asked for 3. Reading also ends once the answers have maxInTurn
 // bytes; the client reads the other keys with its next call.
-func (x *xread) readInTurn(end int64, waited bool) []byte {
+func (x *xread) readInTurn(end int64, waited bool) ([]byte, error) {
 	kind := kindOf(x.cmd)
 	if kind == call.Read && !waited {
 		// As on one shard, a key that is no stream is refused even if the reply ends before it.
-		if reply := x.checkTypes(len(x.Keys)-1, end); reply != nil {
-			return reply
+		if err := x.checkTypes(len(x.Keys)-1, end); err != nil {
+			return nil, err
 		}
 	}
-	var parts []part
+	var replies [][]byte
 	entries, size, kept := int64(0), int64(0), 0
 	for p := range x.parts {
 		left, ok := x.After(entries, size)
@@ -214,25 +185,25 @@ func (x *xread) readInTurn(end int64, waited bool) []byte {
 		}
 		rest := *x
 		rest.Read = left
-		j, reply := rest.readPart(p, end)
-		if reply != nil {
-			if entries > 0 && len(reply) > 0 && !mayHaveRun(j.res.Err) {
+		reply, err := rest.readPart(p, end)
+		if err != nil {
+			if entries > 0 && !errors.Is(err, errGone) && !replyLost(err) {
 				break // what the parts before have delivered must reach the client
 			}
-			return reply
+			return nil, err
 		}
-		v, _, err := resp.ParseValue(j.res.Reply)
+		v, _, err := resp.ParseValue(reply)
 		if err != nil {
-			return errorReply(textInternal)
+			return nil, fanout.ErrShape
 		}
 		n, b := stream.ReadTaken(v)
 		entries, size = entries+n, size+b
-		parts = append(parts, part{reply: j.res.Reply})
-		if kept += len(j.res.Reply); kept > maxInTurn {
+		replies = append(replies, reply)
+		if kept += len(reply); kept > maxInTurn {
 			break
 		}
 	}
-	return x.merge(x.q.proto, parts)
+	return x.merge(len(replies), func(p int) ([]byte, error) { return replies[p], nil })
 }
 
 // keysOf returns the keys at some positions.

@@ -1,10 +1,14 @@
 package router
 
 import (
+	"errors"
+
 	"millrace/acl"
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/format/database"
+	"millrace/internal/service/fanout"
+	"millrace/resp"
 	"millrace/stream"
 )
 
@@ -22,7 +26,7 @@ type request struct {
 	// inExec: the command is part of an EXEC; its reply is kept in reply, and it is
 	// never in the list.
 	inExec bool
-	// pushed: the reply is a line of MONITOR, or the parts are published messages. It belongs to no command.
+	// pushed: the reply is a line of MONITOR, or there are frames. It belongs to no command.
 	pushed bool
 	// blocks: it waits on purpose, so its duration is not counted, and Drain does not wait for it.
 	blocks bool
@@ -33,81 +37,102 @@ type request struct {
 
 	done  bool   // guarded by c.pipe.mu; nothing below changes once it is set
 	end   int64  // r.now() when it was done
-	reply []byte // encoded; nil if build makes it
-	// build makes the reply from parts. It runs in the writer, so that a merge takes the
+	reply []byte // encoded; nil if join makes it
+	// join makes the reply from the results of round. It runs in the writer, so that a merge takes the
 	// time of the client's own goroutine and not of a shard's.
-	build func(*request) []byte
+	join joinFunc
 	// serial runs in the writer once the request is at the head of the list, and returns
-	// the reply. The reader dispatches nothing before it is done. If it returns nil, the request is
-	// parked, and serial runs again after pipeline.unpark.
-	serial  func() []byte
+	// the reply or an error; see errWaits. The reader dispatches nothing before it is done.
+	serial  func() ([]byte, error)
 	receipt stream.Receipt // of the lease of a pop, to confirm once the reply is sent; only the writer uses it
-	parked  bool           // guarded by c.pipe.mu
+	code    string         // the first word of the reply, if failed is set
 	failed  bool           // the reply is an error
+	parked  bool           // guarded by c.pipe.mu
 	last    bool           // close the connection once the reply is sent
-	// fromShard: its one job has ended with a reply, and not with an error of the call. Guarded as done.
-	fromShard bool
+	kind    call.Kind      // of its only call, or of its transaction; otherwise zero
 
 	// again takes the place of the command's handler if the request has to be done again; see rerouter.
 	again func(fresh *request)
 	retry *retry // nil for most requests; guarded by c.pipe.mu
 
-	parts   []part // of a request that spans shards, in the order they were made
-	waiting int    // parts without an answer; guarded by c.pipe.mu
-	spread  []job  // the jobs whose answers are parts
-
-	job job // of a request that goes to one shard
+	frames  [][]byte // the published messages of a push
+	round   round    // the jobs of a pipelined request
+	waiting int      // jobs of round without a result; guarded by c.pipe.mu
+	one     [1]job   // the array under a round of one job
 }
 
-// run returns the reply that reply makes in the writer. If it panics, the reply is an error, so that
-// one command does not end the node with all its clients.
-func (q *request) run(reply func() []byte) (out []byte) {
+// run calls f in the writer. If f panics, the command fails, so that it does not end the node with all its clients.
+func (q *request) run(f func() ([]byte, error)) (reply []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			q.c.logPanic(p)
-			if out = errorReply(textPanic); q.writes() {
-				out = errorReply(textInDoubt)
-			}
+			err = afterChanges(q.writes(), fanout.Refusal(textPanic))
 		}
 	}()
-	return reply()
+	return f()
+}
+
+// conclude returns the bytes for the client: reply, or the error reply for err. It notes whether they are an error.
+func (q *request) conclude(reply []byte, err error) []byte {
+	if errors.Is(err, errGone) {
+		return nil
+	}
+	if err != nil {
+		reply = errorReply(string(q.refusalFor(err)))
+	}
+	head, failed := fanout.RefusalIn(cut(reply, len("-\r\n")+maxCode)) // the error of a script may be long
+	q.code, q.failed = head.Code(), failed
+	return reply
+}
+
+// maxCode is how many bytes of an error's first word count as its code.
+const maxCode = 63
+
+// joined returns the reply that join makes, and lets go of the results. It runs in the writer.
+func (q *request) joined() []byte {
+	reply, err := q.run(func() ([]byte, error) { return q.join(q, q.round) })
+	for _, j := range q.round.all {
+		j.res = call.Result{}
+	}
+	return q.conclude(reply, err)
+}
+
+// outBytes returns the bytes that q counts as output: its reply, or the results for join.
+func (q *request) outBytes() int {
+	n := len(q.reply)
+	if q.join != nil {
+		for _, j := range q.round.all {
+			n += len(j.res.Reply)
+		}
+	}
+	return n
 }
 
 // writes reports whether the command, or a command of the EXEC, writes.
 func (q *request) writes() bool {
-	return q.job.Kind == call.Write || q.cmd != nil && kindOf(q.cmd) == call.Write
+	return q.kind == call.Write || q.cmd != nil && kindOf(q.cmd) == call.Write
 }
 
 // scriptReplied reports whether the reply may be a script's own. Then an error does not say that nothing was done:
 // the script chooses its words, and keeps the writes that it made before.
-func (q *request) scriptReplied() bool { return q.fromShard && q.cmd != nil && runsScript(q.cmd) }
+func (q *request) scriptReplied() bool {
+	return q.one[0].res.Reply != nil && q.cmd != nil && runsScript(q.cmd)
+}
 
 // tooLarge returns the error that takes the place of a reply beyond the output limit. ERR would
 // say of a write that nothing was done.
-func (q *request) tooLarge() string {
+func (q *request) tooLarge() error {
 	if q.writes() {
-		return textUnheard
+		return errUnheard
 	}
-	return textOutput
+	return errOutput
 }
 
-// jobs returns the jobs of the request: one, or one for each part of a spread request.
-func (q *request) jobs() []*job {
-	if q.spread == nil {
-		return []*job{&q.job}
-	}
-	out := make([]*job, len(q.spread))
-	for i := range q.spread {
-		out[i] = &q.spread[i]
-	}
-	return out
-}
+// ok returns the reply OK, unless there is an error.
+func (q *request) ok(err error) ([]byte, error) { return encode(resp.OK, q.proto), err }
 
-// part is the answer of one shard to its part of a request.
-type part struct {
-	reply []byte // encoded, in the protocol of the job
-	err   error  // instead of a reply; an error of package call
-}
+// count returns the reply n, unless there is an error.
+func (q *request) count(n int64, err error) ([]byte, error) { return encode(resp.Int(n), q.proto), err }
 
 // words returns how many bytes the words of a command have.
 func words(argv [][]byte) int {

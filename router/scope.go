@@ -10,6 +10,7 @@ import (
 	"millrace/call"
 	"millrace/internal/base/mutant"
 	"millrace/internal/format/database"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -37,7 +38,7 @@ var Scopes = []string{"cluster", "node"}
 // clusterSource is what a scope needs from the router.
 type clusterSource interface {
 	awaitShards() bool
-	databaseShards(db database.Number, argv [][]byte) (calls []subcall, refusal string)
+	databaseShards(db database.Number, kind call.Kind, argv [][]byte) ([]fanout.Call, error)
 	clusterView() clusterView
 	findLeaders(v clusterView)
 }
@@ -92,28 +93,24 @@ func asksTopology(run handler) handler {
 	}
 }
 
-// seenShards returns a call of one command for each shard that the connection sees, or a
-// refusal.
-func (sc *scope) seenShards(argv [][]byte) (calls []subcall, refusal string) {
-	calls, refusal = sc.cluster.databaseShards(sc.db, argv)
-	if refusal != "" || !sc.seesNode() {
-		return calls, refusal
+// seenShards returns the call of a read for each shard that the connection sees.
+func (sc *scope) seenShards(argv [][]byte) ([]fanout.Call, error) {
+	calls, err := sc.cluster.databaseShards(sc.db, call.Read, argv)
+	if err != nil || !sc.seesNode() {
+		return calls, err
 	}
-	led, refusal := sc.ledHere()
-	if refusal != "" {
-		return nil, refusal
-	}
-	return slices.DeleteFunc(calls, func(s subcall) bool {
-		return !slices.ContainsFunc(led, func(l ShardInfo) bool { return l.ID == s.shard })
-	}), ""
+	led, err := sc.ledHere()
+	return slices.DeleteFunc(calls, func(c fanout.Call) bool {
+		return !slices.ContainsFunc(led, func(l ShardInfo) bool { return l.ID == c.Shard })
+	}), err
 }
 
 // ledHere returns the shards that this node leads, in the order of their slots. It looks for
 // leaders that are not known, at most for findTime, because a shard without a leader would
 // be on no node. It refuses if one stays unknown.
-func (sc *scope) ledHere() (led []ShardInfo, refusal string) {
+func (sc *scope) ledHere() (led []ShardInfo, err error) {
 	if !sc.cluster.awaitShards() {
-		return nil, textNoSlot
+		return nil, fanout.ErrNoShard
 	}
 	v := sc.cluster.clusterView()
 	if slices.Contains(v.leader, "") {
@@ -123,20 +120,20 @@ func (sc *scope) ledHere() (led []ShardInfo, refusal string) {
 	for i, s := range v.shards {
 		switch {
 		case v.leader[i] == "":
-			return nil, textNoLeader
+			return nil, errNoLeader
 		case v.leader[i] == v.self, mutant.ShareHasReplicas && slices.Contains(s.Replicas, v.self):
 			led = append(led, s)
 		}
 	}
-	return led, ""
+	return led, nil
 }
 
 // scanShare runs a SCAN over the shards that this node leads. A shard that the scan has begun
 // is scanned to its end, even if another node leads it by then.
 func (c *conn) scanShare(q *request, argv [][]byte) {
-	led, refusal := c.scope.ledHere()
-	if refusal != "" {
-		c.refuse(q, refusal)
+	led, err := c.scope.ledHere()
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
 	shards := c.r.topology().Shards()
@@ -146,29 +143,26 @@ func (c *conn) scanShare(q *request, argv [][]byte) {
 		c.answer(q, resp.Array(resp.BulkString("0"), resp.Array()))
 		return
 	}
-	shard, refusal := c.r.locateSlot(slot)
-	if refusal != "" {
-		c.refuse(q, refusal)
+	shard, err := c.r.locateSlot(slot)
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
 	argv = slices.Clone(argv)
 	argv[1] = cursor
-	c.spread(q, call.Read, []subcall{{shard, argv}}, func(q *request) []byte {
-		if reply := failure(call.Read, q.parts[0]); reply != nil {
-			return reply
+	c.send(q, func(q *request, r round) ([]byte, error) {
+		page, err := r[0].array(2)
+		if err != nil {
+			return nil, err
 		}
-		v, _, err := resp.ParseValue(q.parts[0].reply)
-		if err != nil || len(v.Elems) != 2 {
-			return errorReply(textInternal)
-		}
-		next := v.Elems[0].Str
+		next := page[0].Str
 		if string(next) != "0" {
 			if next = skipShards(next, shards, led); next == nil {
 				next = []byte("0")
 			}
 		}
-		return encode(resp.Array(resp.Bulk(next), v.Elems[1]), q.proto)
-	})
+		return encode(resp.Array(resp.Bulk(next), page[1]), q.proto), nil
+	}, newCall(shard, call.Read, argv))
 }
 
 // skipShards moves a cursor at the begin of a shard to the begin of the next shard in led,

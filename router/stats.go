@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -128,10 +127,10 @@ func newStats(table command.Table) *stats {
 }
 
 // answered counts a request whose reply goes out.
-func (s *stats) answered(q *request, reply []byte) {
+func (s *stats) answered(q *request) {
 	s.commands.Add(1)
 	if q.failed {
-		s.errorReply(reply)
+		s.errorReply(q.code)
 	}
 	if q.cmd == nil {
 		return
@@ -152,17 +151,15 @@ func (s *stats) executed(cmd *command.Command) { s.byCommand[cmd].calls.Add(1) }
 // rejectedCall counts a command that was refused before it ran.
 func (s *stats) rejectedCall(cmd *command.Command) { s.byCommand[cmd].rejected.Add(1) }
 
-// errorReply counts an encoded error by its first word.
-func (s *stats) errorReply(reply []byte) {
+// errorReply counts an error reply by its code.
+func (s *stats) errorReply(code string) {
 	s.errorReplies.Add(1)
-	text := string(reply[min(1, len(reply)):min(len(reply), 64)])
-	word, _, _ := strings.Cut(strings.TrimRight(text, "\r\n"), " ")
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.errors[word]; !ok && len(s.errors) >= maxErrorKinds {
+	if _, ok := s.errors[code]; !ok && len(s.errors) >= maxErrorKinds {
 		return
 	}
-	s.errors[word]++
+	s.errors[code]++
 }
 
 // callFailed counts a call that ended without a reply.

@@ -1,16 +1,38 @@
 package router
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"strconv"
 
 	"millrace/command"
-	"millrace/resp"
+	"millrace/internal/service/fanout"
 )
 
-// inSteps reports whether a command names so many entry IDs that it is done in steps, and where
+// A stepFunc takes the results of one step, and returns the calls of the next one, or none at the end. It reports
+// whether the step has changed something, also if a part of it has failed.
+type stepFunc func(r round) (next []fanout.Call, changed bool, err error)
+
+// inSteps does the work of a serial request in rounds of bounded cost, so that the commands of other clients run in
+// between. calls are the first step. The first error ends the work; after a change, it becomes INDOUBT.
+func (q *request) inSteps(step stepFunc, calls ...fanout.Call) error {
+	for begun := false; len(calls) > 0; {
+		r, err := q.do(forever, calls...)
+		changed := false
+		if r != nil {
+			calls, changed, err = step(r)
+		}
+		if begun = begun || changed; err != nil {
+			return afterChanges(begun, err)
+		}
+	}
+	return nil
+}
+
+// manyIDs reports whether a command names so many entry IDs that it is done in steps, and where
 // they are. A malformed command is sent as a whole, because it is refused as a whole.
-func (c *conn) inSteps(cmd *command.Command, argv [][]byte) (ids command.IDs, ok bool) {
+func (c *conn) manyIDs(cmd *command.Command, argv [][]byte) (ids command.IDs, ok bool) {
 	if cmd.IDs == nil || len(argv) <= c.r.lim.StepIDs {
 		return ids, false
 	}
@@ -18,110 +40,106 @@ func (c *conn) inSteps(cmd *command.Command, argv [][]byte) (ids command.IDs, ok
 	return ids, ids.To-ids.From > c.r.lim.StepIDs
 }
 
-// runIDsInSteps runs a command with many entry IDs in the writer. The shard gets Limits.StepIDs of
-// them at a time, so that the commands of other clients run in between. For example, an XACK of
-// 10,000 IDs is 50 records, none of which holds the shard for more than a few milliseconds. If a
-// step fails after others were done, the reply is INDOUBT. It is the same once all steps are done if
-// the replies of the steps are larger together than a client may get.
-func (c *conn) runIDsInSteps(q *request, shard uint32, argv [][]byte, ids command.IDs) []byte {
-	var sum int64
-	var arrays [][]byte // the elements of all steps, encoded
-	size, counts := 0, false
-	for from := ids.From; from < ids.To; from += c.r.lim.StepIDs {
-		to := min(from+c.r.lim.StepIDs, ids.To)
-		step := append([][]byte(nil), argv[:ids.From]...)
+// idsInSteps runs a command with many entry IDs, Limits.StepIDs of them at a time. For example, an XACK of
+// 10,000 IDs is 50 records, none of which holds the shard for more than a few milliseconds. If the
+// replies of the steps are larger together than a client may get, all steps are done, and the reply is INDOUBT.
+func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]byte, error) {
+	rest, hard := argv[ids.From:ids.To], q.c.r.outputHard()
+	next := func() []fanout.Call {
+		some := rest[:min(len(rest), q.c.r.lim.StepIDs)]
+		if rest = rest[len(some):]; len(some) == 0 {
+			return nil
+		}
+		step := slices.Concat(argv[:ids.From], some, argv[ids.To:])
 		if ids.Count > 0 {
-			step[ids.Count] = strconv.AppendInt(nil, int64(to-from), 10)
+			step[ids.Count] = strconv.AppendInt(nil, int64(len(some)), 10)
 		}
-		step = append(append(step, argv[from:to]...), argv[ids.To:]...)
-		j, reply := q.ask(shard, kindOf(q.cmd), step, forever)
-		switch {
+		return []fanout.Call{newCall(shard, kindOf(q.cmd), step)}
+	}
+	var elems [][]byte // of the steps that answer arrays
+	sum, size, counts := int64(0), 0, false
+	err := q.inSteps(func(r round) (_ []fanout.Call, _ bool, err error) {
+		switch j := &r[0]; {
 		case errors.Is(j.res.Err, errOutput):
-			size, arrays = c.r.outputHard()+1, nil // the remaining steps are done all the same
-			continue
-		case reply != nil:
-			return failedStep(reply, from > ids.From)
+			size = hard + 1
+		case j.err() != nil:
+			return nil, false, j.err()
+		case j.res.Reply[0] == ':':
+			var n int64
+			n, err = j.integer()
+			sum, counts = sum+n, true
+		default:
+			var some [][]byte
+			some, err = j.elements()
+			size, elems = size+len(j.res.Reply), append(elems, some...)
 		}
-		reply = j.res.Reply
-		if reply[0] == ':' {
-			v, _, err := resp.ParseValue(reply)
-			if err != nil {
-				return errorReply(textInternal)
+		if size > hard {
+			elems = nil
+		}
+		return next(), err == nil, err
+	}, next()...)
+	switch {
+	case err == nil && size > hard:
+		return nil, q.tooLarge()
+	case counts:
+		return q.count(sum, err)
+	}
+	return arrayOf(elems), err
+}
+
+// sumInSteps runs a command like DEL with many keys. Each shard gets Limits.StepKeys of the keys in its call at a time.
+// For example, a DEL of 300,000 keys of one slot is 300 records. The count begins at sum.
+func (q *request) sumInSteps(calls []fanout.Call, sum int64) ([]byte, error) {
+	from, most := 1, q.c.r.lim.StepKeys
+	next := func() (step []fanout.Call) {
+		for _, c := range calls {
+			if argv := c.Cmds[0]; from < len(argv) {
+				step = append(step, newCall(c.Shard, c.Kind, append(argv[:1:1], argv[from:min(from+most, len(argv))]...)))
 			}
-			sum, counts = sum+v.Int, true
-			continue
 		}
-		some, _, err := elements(reply)
-		if err != nil {
-			return errorReply(textInternal)
-		}
-		if size += len(reply); size > c.r.outputHard() {
-			arrays = nil
-			continue
-		}
-		arrays = append(arrays, some...)
+		from += most
+		return step
 	}
-	if size > c.r.outputHard() {
-		return errorReply(q.tooLarge())
-	}
-	if counts {
-		return encode(resp.Int(sum), q.proto)
-	}
-	out := resp.AppendArrayLen(make([]byte, 0, size), len(arrays))
-	for _, e := range arrays {
-		out = append(out, e...)
-	}
-	return out
+	err := q.inSteps(func(r round) ([]fanout.Call, bool, error) {
+		q.deleteRefused(r)
+		n, err := r.sum()
+		sum += n
+		return next(), q.writes() && sum > 0, err
+	}, next()...)
+	return q.count(sum, err)
 }
 
-// failedStep returns the reply to a command of which one step has failed. The step's own error may
-// say that nothing was done, which is wrong if earlier steps were.
-func failedStep(reply []byte, begun bool) []byte {
-	if begun {
-		return errorReply(textInDoubt)
-	}
-	return reply
-}
-
-// runToEnd runs a command in the writer, again and again while it stops at the bound of one step. For
+// repeatToEnd runs a command again and again while it stops at the bound of one step. For
 // example, an XTRIM with DELREF of 10,000 entries that are pending in three groups takes four steps.
-func (c *conn) runToEnd(q *request, shard uint32, argv [][]byte) []byte {
-	sum := int64(0)
-	for {
-		j, reply := q.ask(shard, kindOf(q.cmd), argv, forever)
-		if reply != nil {
-			return failedStep(reply, sum > 0)
+func (q *request) repeatToEnd(shard uint32, argv [][]byte) ([]byte, error) {
+	sum, calls := int64(0), []fanout.Call{newCall(shard, kindOf(q.cmd), argv)}
+	err := q.inSteps(func(r round) ([]fanout.Call, bool, error) {
+		n, err := r[0].integer()
+		if sum += n; !q.cmd.GoesOn(argv, n) {
+			calls = nil
 		}
-		v, _, err := resp.ParseValue(j.res.Reply)
-		if err != nil || v.Kind != resp.KindInt {
-			return errorReply(textInternal)
-		}
-		if sum += v.Int; !q.cmd.GoesOn(argv, v.Int) {
-			return encode(resp.Int(sum), q.proto)
-		}
-	}
+		return calls, n > 0, err
+	}, calls...)
+	return q.count(sum, err)
 }
 
-// runSteps runs a command in the writer, as the steps that command.Command.Step describes. For example, a
+// followSteps runs a command as the steps that command.Command.Step describes. For example, a
 // ZREMRANGEBYSCORE of 50,000 members takes five.
-func runSteps(q *request, shard uint32, argv [][]byte) []byte {
-	name, key := []byte(q.cmd.Step.Name), argv[1]
-	step, sum := append([][]byte{name}, argv[1:]...), int64(0)
-	for {
-		j, reply := q.ask(shard, kindOf(q.cmd), step, forever)
-		if reply != nil {
-			return failedStep(reply, sum > 0)
+func (q *request) followSteps(shard uint32, argv [][]byte) ([]byte, error) {
+	sum, name, kind := int64(0), []byte(q.cmd.Step.Name), kindOf(q.cmd)
+	err := q.inSteps(func(r round) (next []fanout.Call, changed bool, err error) {
+		v, err := r[0].value()
+		if len(v.Elems) == 0 {
+			return nil, false, cmp.Or(err, fanout.ErrShape)
 		}
-		v, _, err := resp.ParseValue(j.res.Reply)
-		if err != nil || len(v.Elems) == 0 {
-			return errorReply(textInternal)
+		if sum += v.Elems[0].Int; len(v.Elems) > 1 {
+			step := [][]byte{name, argv[1]}
+			for _, arg := range v.Elems[1:] {
+				step = append(step, arg.Str)
+			}
+			next = append(next, newCall(shard, kind, step))
 		}
-		if sum += v.Elems[0].Int; len(v.Elems) == 1 {
-			return encode(resp.Int(sum), q.proto)
-		}
-		step = [][]byte{name, key}
-		for _, word := range v.Elems[1:] {
-			step = append(step, word.Str)
-		}
-	}
+		return next, sum > 0, nil
+	}, newCall(shard, kind, append([][]byte{name}, argv[1:]...)))
+	return q.count(sum, err)
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"millrace/acl"
-	"millrace/call"
 	"millrace/command"
 )
 
@@ -230,25 +229,25 @@ func (s *seats) leave(seat *string) {
 func (r *Router) Open() bool { return r.access.open() }
 
 // changeUsers lets change make new rules from the users, and stores them. It begins again if
-// somebody else has changed the users meanwhile. It returns the text of a refusal, or "".
-func (r *Router) changeUsers(change func(*acl.Users) (rules map[string]string, refusal string)) (refusal string) {
+// somebody else has changed the users meanwhile.
+func (r *Router) changeUsers(change func(*acl.Users) (rules map[string]string, err error)) error {
 	ctx, stop := context.WithTimeout(r.ctx, r.lim.Patience)
 	defer stop()
 	for {
 		version := r.access.source.Version()
-		rules, refusal := change(r.access.users())
-		if refusal != "" || len(rules) == 0 {
-			return refusal
+		rules, err := change(r.access.users())
+		if err != nil || len(rules) == 0 {
+			return err
 		}
-		err := r.access.source.Change(ctx, version, rules)
+		err = r.access.source.Change(ctx, version, rules)
 		switch {
 		case err == nil:
 			r.review()
-			return ""
+			return nil
 		case errors.Is(err, ErrStaleUsers) && ctx.Err() == nil:
 			continue
 		}
-		return errorText(call.Write, err)
+		return err
 	}
 }
 

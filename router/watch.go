@@ -6,6 +6,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/format/op"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -23,18 +24,18 @@ func runWatch(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, "ERR WATCH inside MULTI is not allowed")
 		return
 	}
-	shard, refusal := c.r.oneSlot(argv[1:])
-	if refusal != "" {
-		c.refuse(q, refusal)
+	shard, err := c.r.oneSlot(argv[1:])
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
 	// It runs alone, so that every command before it is done, and none after it.
-	c.serially(q, func() []byte { return c.watch(q, shard, argv[1:]) })
+	c.serially(q, func() ([]byte, error) { return c.watch(q, shard, argv[1:]) })
 }
 
 // watch reads the modification numbers of keys, in the writer. A key that is watched
 // already keeps its older number, so that a change in between still counts.
-func (c *conn) watch(q *request, shard uint32, keys [][]byte) []byte {
+func (c *conn) watch(q *request, shard uint32, keys [][]byte) ([]byte, error) {
 	var added [][]byte
 	size := 0
 	for _, w := range c.session.watched {
@@ -48,24 +49,24 @@ func (c *conn) watch(q *request, shard uint32, keys [][]byte) []byte {
 	}
 	switch {
 	case len(added) == 0:
-		return encode(resp.OK, q.proto)
+		return q.ok(nil)
 	case len(c.session.watched)+len(added) > c.r.lim.Watched || size > min(maxWatchedBytes, c.r.lim.MultiBytes):
-		return errorReply(textWatched)
+		return nil, fanout.Refusal(textWatched)
 	}
-	j, reply := q.ask(shard, call.Read, op.Modified(added), forever)
-	if reply != nil {
-		return reply
+	r, err := q.do(forever, newCall(shard, call.Read, op.Modified(added)))
+	if err != nil {
+		return nil, err
 	}
-	v, _, err := resp.ParseValue(j.res.Reply)
-	if err != nil || len(v.Elems) != len(added) {
-		return errorReply(textInternal)
+	numbers, err := r[0].array(len(added))
+	if err != nil {
+		return nil, err
 	}
 	for i, key := range added {
 		// The words of a command share their memory, and one of them would keep all.
-		c.session.watched = append(c.session.watched, op.Watch{Key: bytes.Clone(key), Number: v.Elems[i].Int})
+		c.session.watched = append(c.session.watched, op.Watch{Key: bytes.Clone(key), Number: numbers[i].Int})
 	}
 	c.session.noteKept()
-	return encode(resp.OK, q.proto)
+	return q.ok(nil)
 }
 
 // UNWATCH
@@ -80,7 +81,7 @@ func runUnwatch(c *conn, q *request, _ [][]byte) {
 // execWatched runs an EXEC that depends on watched keys, in the writer. The commands that
 // need no shard run only after the shard has found no key changed. If all commands read,
 // so does the guard: it compares the numbers on the view that the commands read.
-func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) []byte {
+func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) ([]byte, error) {
 	guard := op.Watched(watched)
 	guardCmd, _ := stream.Lookup(guard)
 	cmds := append(make([]queued, 0, 1+len(queue)), queued{cmd: &guardCmd.Command, argv: guard})
@@ -90,12 +91,12 @@ func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) []byt
 			cmds = append(cmds, it)
 		}
 	}
-	raw, failed := q.execOnShards(cmds)
+	raw, err := q.execOnShards(cmds)
 	switch {
-	case failed != nil:
-		return failed
+	case err != nil:
+		return nil, err
 	case isNull(raw[0]):
-		return encode(resp.NullArray(), q.proto)
+		return encode(resp.NullArray(), q.proto), nil
 	}
 	local := make([][]byte, len(queue))
 	size := 0
@@ -106,8 +107,8 @@ func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) []byt
 		}
 		local[i] = c.runLocally(q, it)
 		if size += len(local[i]); size > c.r.outputHard() {
-			return errorReply(q.tooLarge())
+			return nil, q.tooLarge()
 		}
 	}
-	return splice(local, raw[1:])
+	return splice(local, raw[1:]), nil
 }

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -53,11 +54,11 @@ func (w *writer) run() {
 		} else if q != nil && !q.done && q.serial != nil && !q.parked {
 			q.parked = true // before it runs, so that no event is lost
 			p.mu.Unlock()
-			reply := q.run(q.serial)
+			reply, err := q.run(q.serial)
 			p.mu.Lock()
-			if reply != nil {
+			if !errors.Is(err, errWaits) {
 				p.mem.gathered = 0
-				p.finish(q, reply)
+				p.finish(q, reply, err)
 			}
 		}
 		done = p.takeDone(done[:0])
@@ -80,27 +81,20 @@ func (w *writer) flush(done []*request) bool {
 	freed, last := 0, false
 	var leased *request // at most one, because a pop is serial
 	for _, q := range done {
-		if q.pushed {
-			for _, frame := range q.parts {
-				if freed += frameBytes + len(frame.reply); !w.collect(&buf, frame.reply) {
-					return false
-				}
+		for _, frame := range q.frames {
+			if freed += frameBytes + len(frame); !w.collect(&buf, frame) {
+				return false
 			}
 		}
-		freed += len(q.reply)
+		freed += q.outBytes()
 		reply := q.reply
-		if q.build != nil {
-			for i := range q.parts {
-				freed += len(q.parts[i].reply)
-			}
-			reply = q.run(func() []byte { return q.build(q) })
-			q.parts = nil
+		if q.join != nil {
+			reply = q.joined()
 		}
-		q.failed = q.failed || len(reply) > 0 && reply[0] == '-'
 		if !q.pushed {
 			w.observe(q, reply)
 		}
-		if q.failed && q.hangsUp(reply) {
+		if q.failed && q.hangsUp() {
 			last = true
 			break
 		}

@@ -2,10 +2,11 @@ package router
 
 import (
 	"bytes"
-	"strconv"
+	"cmp"
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -37,9 +38,9 @@ type xpart struct {
 // runXRead runs XREAD and XREADGROUP over any keys.
 func runXRead(c *conn, q *request, argv [][]byte) {
 	cmd := q.cmd
-	x, e := c.r.parseXRead(q, argv)
-	if e != nil {
-		c.answer(q, *e)
+	x, err := c.r.parseXRead(q, argv)
+	if err != nil {
+		c.fail(q, err)
 		return
 	}
 	bad, noID := x.badID()
@@ -49,8 +50,8 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 		c.serially(q, m.read)
 	case m != nil:
 		x.block(m)
-	case noID != nil && len(x.parts) > 1:
-		c.serially(q, func() []byte { return x.refuseID(bad, noID) })
+	case noID != nil && len(x.parts) > 1: // as in Redis, a key up to that ID that is no stream is reported first
+		c.serially(q, func() ([]byte, error) { return nil, cmp.Or(x.checkTypes(bad, forever), noID) })
 	case x.reviews():
 		c.serially(q, x.review)
 	case x.Blocks:
@@ -61,55 +62,49 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 		// Every shard has to find key and group before any of them delivers, and no later
 		// command of this connection may run in between. In a capped call, a part depends
 		// on the size of the parts before it.
-		c.serially(q, func() []byte { return x.placed(func() []byte { return x.readAll(forever, false) }) })
+		c.serially(q, func() ([]byte, error) { return x.placed(func() ([]byte, error) { return x.readAll(forever, false) }) })
 	default:
-		calls := make([]subcall, len(x.parts))
-		for i := range x.parts {
-			calls[i] = subcall{x.parts[i].shard, x.sub(i, false)}
-		}
-		c.spread(q, call.Read, calls, func(q *request) []byte { return x.merge(q.proto, q.parts) })
+		c.send(q, func(_ *request, r round) ([]byte, error) {
+			return x.merge(len(r), func(p int) ([]byte, error) { return r[p].res.Reply, r[p].err() })
+		}, x.calls(call.Read, false)...)
 	}
 }
 
 // parseXRead reads the words of a call and splits its keys over shards. This is the only
 // place where the router reads these words.
-func (r *Router) parseXRead(q *request, argv [][]byte) (*xread, *resp.Value) {
+func (r *Router) parseXRead(q *request, argv [][]byte) (*xread, error) {
 	cmd := q.cmd
 	args, e := command.ParseRead(argv, cmd.Is(command.Write))
 	if e != nil {
-		return nil, e
+		return nil, fanout.Refusal(e.Str)
 	}
 	x := &xread{Read: args, r: r, q: q, cmd: cmd, name: cmd.Name}
-	if refusal := x.place(); refusal != "" {
-		e := resp.Err(refusal)
-		return nil, &e
-	}
-	return x, nil
+	return x, x.place()
 }
 
 // badID returns the position and the refusal of the first ID of an XREAD that is no ID;
 // nil if there is none. checkGroups checks the IDs of an XREADGROUP.
-func (x *xread) badID() (at int, refusal *resp.Value) {
+func (x *xread) badID() (at int, refusal error) {
 	if x.cmd.Is(command.Write) {
 		return 0, nil
 	}
 	for i, id := range x.IDs {
 		if refusal := stream.ReadIDRefusal(id, false); refusal != nil {
-			return i, refusal
+			return i, fanout.Refusal(refusal.Str)
 		}
 	}
 	return 0, nil
 }
 
 // place splits the keys over shards.
-func (x *xread) place() (refusal string) {
+func (x *xread) place() error {
 	part := make(map[uint32]int, 1) // the last part of a shard
 	seen := make(map[string]int)    // the part a key was put in last, and one
 	noClaim, reviews := false, x.reviews()
 	for i, key := range x.Keys {
-		shard, refusal := x.r.locate(key)
-		if refusal != "" {
-			return refusal
+		shard, err := x.r.locate(key)
+		if err != nil {
+			return err
 		}
 		p, ok := part[shard]
 		if !ok || reviews || seen[string(key)] == p+1 || x.parts[p].noClaim != noClaim || x.Capped() && p != len(x.parts)-1 {
@@ -132,9 +127,9 @@ func (x *xread) place() (refusal string) {
 		}
 	}
 	if len(x.Keys) > x.r.lim.FanOut { // a blocked call looks at all of them when one gets an entry
-		return textManyKeys(x.r.lim.FanOut)
+		return errManyKeys(x.r.lim.FanOut)
 	}
-	return ""
+	return nil
 }
 
 // sub returns the words of the call for part p: the options, then the part's keys and
@@ -146,19 +141,24 @@ func (x *xread) sub(p int, block bool) [][]byte {
 	return r.Words(x.name, x.parts[p].at)
 }
 
-// merge makes the reply from the answers of the first len(parts) parts: the entries of
+// calls returns the call for each part; see sub.
+func (x *xread) calls(kind call.Kind, block bool) []fanout.Call {
+	return newCalls(kind, len(x.parts), func(p int) (uint32, [][]byte) { return x.parts[p].shard, x.sub(p, block) })
+}
+
+// merge makes the reply from the answers of the first parts: the entries of
 // each key, in the order of the arguments, or the null array if there are none.
-func (x *xread) merge(proto uint8, parts []part) []byte {
-	kind := kindOf(x.cmd)
+func (x *xread) merge(parts int, answer func(p int) ([]byte, error)) ([]byte, error) {
 	found := make([][]byte, len(x.Keys))
 	n, size := 0, 0
-	for p, answer := range parts {
-		if reply := failure(kind, answer); reply != nil {
-			return reply
-		}
-		raw, keys, err := elements(answer.reply)
+	for p := range parts {
+		reply, err := answer(p)
 		if err != nil {
-			return errorReply(textInternal)
+			return nil, err
+		}
+		raw, keys, err := elements(reply)
+		if err != nil {
+			return nil, err
 		}
 		at := x.parts[p].at
 		for i, key := range keys {
@@ -166,7 +166,7 @@ func (x *xread) merge(proto uint8, parts []part) []byte {
 				at = at[1:]
 			}
 			if len(at) == 0 {
-				return errorReply(textInternal)
+				return nil, fanout.ErrShape
 			}
 			found[at[0]] = raw[i]
 			at = at[1:]
@@ -175,21 +175,17 @@ func (x *xread) merge(proto uint8, parts []part) []byte {
 		}
 	}
 	if n == 0 {
-		return encode(resp.NullArray(), proto)
+		return x.null(), nil
 	}
-	head := byte('*')
-	if proto == 3 {
-		head = '%'
-	}
-	out := make([]byte, 0, size+16)
-	out = append(out, head)
-	out = strconv.AppendInt(out, int64(n), 10)
-	out = append(out, '\r', '\n')
+	out := appendStreams(make([]byte, 0, size+16), n, x.q.proto)
 	for _, raw := range found {
 		out = append(out, raw...)
 	}
-	return out
+	return out, nil
 }
+
+// null returns the reply to a read that has found nothing.
+func (x *xread) null() []byte { return encode(resp.NullArray(), x.q.proto) }
 
 // isNull reports whether an encoded reply is one of the nulls.
 func isNull(b []byte) bool {

@@ -29,8 +29,8 @@ type delivery struct {
 	args   command.Read   // for the call to a shard, without its keys
 	shards []fanout.Group // those that have not failed
 	turn   int            // the partition that is read first
-	ahead  *serialJob     // the try, if sendAhead has made it
-	missed []byte         // the error of a shard that may have entries, but did not answer
+	ahead  round          // the try, if sendAhead has made it
+	missed error          // the error of a shard that may have entries, but did not answer
 }
 
 const (
@@ -40,11 +40,11 @@ const (
 	readyTimeout = time.Second
 )
 
-func (m *mixedRead) newDelivery(key int, a command.Read) (d *delivery, failed []byte) {
+func (m *mixedRead) newDelivery(key int, a command.Read) (*delivery, error) {
 	l := m.layouts[key]
-	shards, err := fanout.Groups(rounds{m.q, m.end}, l)
+	shards, err := fanout.Groups(requestCluster{m.q, m.end}, l)
 	if err != nil {
-		return nil, failedRound(call.Read, err)
+		return nil, err
 	}
 	if a.Blocks = false; a.Count > 0 {
 		a.MaxCount = a.Count // COUNT alone would hold for each partition
@@ -66,15 +66,15 @@ func partitionWords(name string, a command.Read, l *partition.Layout, partitions
 
 var newEntries = []byte(">")
 
-// run returns the reply for the stream: entries, null, or an error.
-func (d *delivery) run() []byte {
+// run returns the reply for the stream: entries or null.
+func (d *delivery) run() ([]byte, error) {
 	try, timeout := d.ahead, tryTimeout
 	if try == nil {
 		try, timeout = d.first()
 	}
 	if try != nil {
-		if reply := d.take(try, timeout); reply != nil {
-			return reply
+		if reply, err := d.take(try, timeout); reply != nil || err != nil {
+			return reply, err
 		}
 	}
 	// A read may find nothing although a partition is ready, because the one before it has used up the work of the call
@@ -83,30 +83,30 @@ func (d *delivery) run() []byte {
 	if d.pass.mayWait {
 		rounds = 1 // the wait ends at once if more is ready
 	}
-	for round := range rounds {
-		if round > 0 && d.r.now() >= until {
+	for n := range rounds {
+		if n > 0 && d.r.now() >= until {
 			break
 		}
-		g, failed := d.look(false)
-		if failed != nil {
-			return failed
+		g, err := d.look(false)
+		if err != nil {
+			return nil, err
 		}
 		if g.Partitions == nil {
 			break
 		}
-		d.turn = g.Partitions[(turn+round)%len(g.Partitions)]
-		if reply := d.take(d.readOf(g), readyTimeout); reply != nil {
-			return reply
+		d.turn = g.Partitions[(turn+n)%len(g.Partitions)]
+		if reply, err := d.take(d.readOf(g), readyTimeout); reply != nil || err != nil {
+			return reply, err
 		}
 	}
 	if d.missed != nil && !d.pass.mayWait {
-		return d.missed
+		return nil, d.missed
 	}
-	return encode(resp.NullArray(), d.q.proto)
+	return d.null(), nil
 }
 
 // first returns the read to try before any look, or nil, and how long to wait for its leader.
-func (d *delivery) first() (*serialJob, time.Duration) {
+func (d *delivery) first() (round, time.Duration) {
 	d.turn = d.r.groups.turns.next(d.layout, d.Group, d.Consumer)
 	if ready := d.pass.ready; ready.partitions != nil && ready.key == d.key {
 		return d.readOf(fanout.Group{Shard: ready.shard, Partitions: ready.partitions}), readyTimeout
@@ -124,11 +124,11 @@ func (d *delivery) first() (*serialJob, time.Duration) {
 	return nil, 0
 }
 
-// readOf returns the job that reads from the partitions g.
-func (d *delivery) readOf(g fanout.Group) *serialJob {
+// readOf returns the round of one job that reads from the partitions g.
+func (d *delivery) readOf(g fanout.Group) round {
 	at, _ := slices.BinarySearch(g.Partitions, d.turn)
 	order := slices.Concat(g.Partitions[at:], g.Partitions[:at])
-	return d.q.serialJob(g.Shard, call.Write, partitionWords(d.name, d.args, d.layout, order, newEntries))
+	return d.q.newRound(newCall(g.Shard, call.Write, partitionWords(d.name, d.args, d.layout, order, newEntries)))
 }
 
 // sendAhead lets the try of an XREADGROUP of one stream travel with the XACKs before it, as blockedRead.sendAhead does. So a worker
@@ -138,19 +138,19 @@ func (m *mixedRead) sendAhead(admit func() bool) {
 	if !m.Grouped || len(m.Keys) != 1 || !m.readsNewOnly() || !p.onlyAcks() || !admit() {
 		return
 	}
-	d, failed := m.newDelivery(0, m.Read)
-	if failed != nil {
+	d, err := m.newDelivery(0, m.Read)
+	if err != nil {
 		return
 	}
-	j, timeout := d.besideAcks(), tryTimeout
-	if j == nil {
-		j, timeout = d.first()
+	try, timeout := d.besideAcks(), tryTimeout
+	if try == nil {
+		try, timeout = d.first()
 		m.q.c.stay = stay{turn: d.turn, left: stayReads, until: m.r.now() + int64(stayTime)}
 	}
-	if j == nil {
+	if try == nil {
 		return
 	}
-	limits := dispatch.Limits{Deadline: m.r.now() + int64(timeout)}
+	j, limits := &try[0], dispatch.Limits{Deadline: m.r.now() + int64(timeout)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if same, known := p.acksOn(j.Shard, m.r.wasSplit); known && same {
@@ -158,7 +158,7 @@ func (m *mixedRead) sendAhead(admit func() bool) {
 	} else if known {
 		p.calls.Start(&j.Job, limits)
 	}
-	d.ahead, m.ahead = j, d
+	d.ahead, m.ahead = try, d
 }
 
 // A stay lets a fast worker read one partition several times in a row. Then its XACKs and its next read go to
@@ -175,7 +175,7 @@ const (
 )
 
 // besideAcks returns the next read of the connection's stay, or nil if that has ended or the XACKs are for other shards.
-func (d *delivery) besideAcks() *serialJob {
+func (d *delivery) besideAcks() round {
 	s, p := &d.q.c.stay, d.q.c.pipe
 	at := slices.IndexFunc(d.shards, func(g fanout.Group) bool { return slices.Contains(g.Partitions, s.turn) })
 	if at < 0 || s.left == 0 || d.r.now() >= s.until {
@@ -198,8 +198,11 @@ func (p *pipeline) acksOn(shard uint32, wasSplit func(uint32) bool) (same, known
 		if q.done {
 			continue
 		}
-		for _, j := range q.jobs() {
-			if q.retry != nil || wasSplit(j.Shard) {
+		if q.retry != nil {
+			return false, false
+		}
+		for _, j := range q.round.all {
+			if wasSplit(j.Shard) {
 				return false, false
 			}
 			same = same || j.Shard == shard
@@ -208,29 +211,37 @@ func (p *pipeline) acksOn(shard uint32, wasSplit func(uint32) bool) (same, known
 	return same, true
 }
 
-// take runs a read from partitions of one shard. It returns nil if the delivery goes on.
-func (d *delivery) take(j *serialJob, timeout time.Duration) []byte {
-	p, jobs := d.q.c.pipe, []*serialJob{j}
-	p.startAll(jobs, min(d.r.now()+int64(timeout), graced(d.end)))
-	switch at, present := p.awaitAny(jobs, d.lastMoment()); {
-	case !present:
-		return nobody
+// take runs a read from partitions of one shard. It returns neither a reply nor an error if the delivery goes on.
+func (d *delivery) take(try round, timeout time.Duration) ([]byte, error) {
+	p, j := d.q.c.pipe, &try[0]
+	p.begin(try, min(d.r.now()+int64(timeout), graced(d.end)))
+	switch at, err := p.awaitAny(try, d.lastMoment()); {
+	case err != nil:
+		return nil, err
 	case at < 0:
-		p.abandon(j)
+		p.locked(func() { p.abandon(j) })
 	}
-	switch err := d.heard(j); {
+	switch answered, err := d.heard(j), j.err(); {
 	case err == nil && isNull(j.res.Reply):
-		return nil
 	case err == nil:
 		return d.spliced(j.res.Reply)
-	case mayHaveRun(err), errors.Is(err, call.ErrMoved):
-		return errorReply(errorText(call.Write, err))
+	case answered, replyLost(err), errors.Is(err, call.ErrMoved):
+		return nil, err
 	case timeout == readyTimeout: // a look would only find it ready again
-		d.missed = errorReply(errorText(call.Write, err))
+		d.missed = err
 		d.shards = slices.DeleteFunc(d.shards, func(o fanout.Group) bool { return o.Shard == j.Shard })
 		d.pass.mayWait = d.pass.mayWait && !dispatch.Busy(err) && !errors.Is(err, call.ErrCold)
 	}
-	return nil
+	return nil, nil
+}
+
+// spliced returns the answer of a shard as a reply about the root. The entries are copied, but not decoded.
+func (d *delivery) spliced(reply []byte) ([]byte, error) {
+	n, pieces, err := entriesOfStreams(reply)
+	if err != nil {
+		return nil, err
+	}
+	return oneStream(d.layout.Name, n, d.q.proto, pieces...), nil
 }
 
 // lastMoment returns how long a call that begins now may be waited for.
@@ -238,27 +249,15 @@ func (d *delivery) lastMoment() int64 {
 	return min(d.r.now()+int64(d.r.lim.Patience+d.r.lim.Answer), graced(d.end))
 }
 
-// heard notes whether the shard of a job that has ended has a leader, and returns the job's error.
-func (d *delivery) heard(j *serialJob) error {
-	switch err := j.res.Err; {
-	case err == nil:
+// heard notes whether the shard of a job that has ended has a leader. It reports whether the job has a reply, which may be an error.
+func (d *delivery) heard(j *job) bool {
+	err := j.res.Err
+	if err == nil {
 		d.r.groups.silent.forget(j.Shard)
-	case errors.Is(err, call.ErrInDoubt), errorText(call.Read, err) == textNoLeader:
+	} else if _, known := errorText(err); !known || errors.Is(err, call.ErrInDoubt) {
 		d.r.groups.silent.note(j.Shard, d.r.now())
 	}
-	return j.res.Err
-}
-
-// spliced returns the answer of a shard as a reply about the root. The entries are copied, but not decoded.
-func (d *delivery) spliced(reply []byte) []byte {
-	if len(reply) > 0 && reply[0] == '-' {
-		return reply
-	}
-	n, pieces, err := entriesOfStreams(reply)
-	if err != nil {
-		return errorReply(textInternal)
-	}
-	return oneStream(d.layout.Name, n, d.q.proto, pieces...)
+	return err == nil
 }
 
 // entriesOfStreams returns the number of all entries in a reply of XREADGROUP, and the encoded entries of each stream.
@@ -285,61 +284,49 @@ func skipValues(b []byte, n int) ([]byte, error) {
 		var f resp.Framer
 		used, done, err := f.Next(b)
 		if err != nil || !done {
-			return nil, errors.Join(errShape, err)
+			return nil, errors.Join(fanout.ErrShape, err)
 		}
 		b = b[used:]
 	}
 	return b, nil
 }
 
-// checkGroup returns the refusal of a missing group. One shard's answer is enough.
-func (d *delivery) checkGroup() (failed []byte) {
-	_, failed = d.look(true)
-	return failed
-}
-
 // look asks all shards at once, and returns the ready partitions of the first that has some. With firstAnswer, it
 // ends at the first answer.
-func (d *delivery) look(firstAnswer bool) (ready fanout.Group, failed []byte) {
-	p, began, asked := d.q.c.pipe, d.r.now(), slices.Clone(d.shards)
-	jobs := make([]*serialJob, len(asked))
-	for i, g := range asked {
-		jobs[i] = d.q.serialJob(g.Shard, call.Read, partitionWords(op.NameXReady, d.args, d.layout, g.Partitions, newEntries))
-	}
+func (d *delivery) look(firstAnswer bool) (ready fanout.Group, err error) {
+	p, began := d.q.c.pipe, d.r.now()
+	r := d.q.newRound(newCalls(call.Read, len(d.shards), func(i int) (uint32, [][]byte) {
+		return d.shards[i].Shard, partitionWords(op.NameXReady, d.args, d.layout, d.shards[i].Partitions, newEntries)
+	})...)
 	last := d.lastMoment()
-	p.startAll(jobs, last)
-	defer func() { p.dropAll(jobs) }()
-	for len(jobs) > 0 {
-		until := min(d.lookEnd(jobs, began), last)
-		at, present := p.awaitAny(jobs, until)
-		if !present {
-			return ready, nobody
+	p.begin(r, last)
+	defer p.locked(func() { p.drop(r) })
+	for range r {
+		until := min(d.lookEnd(r, began), last)
+		at, err := p.awaitAny(r, until)
+		if err != nil {
+			return ready, err
 		}
 		if at < 0 {
-			d.unanswered(jobs, until == last)
+			d.unanswered(r, until == last)
 			break
 		}
-		j, g := jobs[at], asked[at]
-		jobs, asked = slices.Delete(jobs, at, at+1), slices.Delete(asked, at, at+1)
-		if err := d.heard(j); errors.Is(err, call.ErrMoved) {
-			return ready, replyMoved
-		} else if err != nil {
-			d.missed = errorReply(errorText(call.Read, err))
-			continue
-		}
-		if ready, failed = d.readyOf(g, j.res.Reply); failed != nil || ready.Partitions != nil || firstAnswer {
-			return ready, failed
+		j := &r[at]
+		if !d.heard(j) && !errors.Is(j.res.Err, call.ErrMoved) {
+			d.missed = j.err()
+		} else if ready, err = readyOf(d.shards[at], j); err != nil || ready.Partitions != nil || firstAnswer {
+			return ready, err
 		}
 	}
 	return ready, nil
 }
 
 // lookEnd returns until when a look that began at a time waits for the jobs that have no answer yet.
-func (d *delivery) lookEnd(jobs []*serialJob, began int64) (until int64) {
-	for _, j := range jobs {
+func (d *delivery) lookEnd(r round, began int64) (until int64) {
+	for _, j := range r.all {
 		since, silent := d.r.groups.silent.since(j.Shard, began)
 		switch {
-		case d.pass.mayWait && silent:
+		case j.seen, d.pass.mayWait && silent:
 		case d.pass.mayWait:
 			until = began + int64(tryTimeout)
 		case silent:
@@ -352,81 +339,23 @@ func (d *delivery) lookEnd(jobs []*serialJob, began int64) (until int64) {
 }
 
 // unanswered notes the shards that a look has given up on. overdue says that they have had all the time of a call.
-func (d *delivery) unanswered(jobs []*serialJob, overdue bool) {
-	d.missed = errorReply(textNoLeader)
-	for _, j := range jobs {
-		if overdue {
+func (d *delivery) unanswered(r round, overdue bool) {
+	d.missed = errNoLeader
+	for _, j := range r.all {
+		if overdue && !j.seen {
 			d.r.groups.silent.note(j.Shard, d.r.now())
 		}
 	}
 }
 
 // readyOf reads the answer to _XREADY for the partitions g.
-func (d *delivery) readyOf(g fanout.Group, reply []byte) (ready fanout.Group, failed []byte) {
-	v, _, err := resp.ParseValue(reply)
-	switch {
-	case err == nil && v.IsErr():
-		return ready, reply
-	case err != nil || len(v.Elems) != len(g.Partitions):
-		return ready, errorReply(textInternal)
-	}
+func readyOf(g fanout.Group, j *job) (ready fanout.Group, err error) {
+	answers, err := j.array(len(g.Partitions))
 	ready.Shard = g.Shard
-	for i, p := range g.Partitions {
-		if v.Elems[i].Int != 0 {
-			ready.Partitions = append(ready.Partitions, p)
+	for i, v := range answers {
+		if v.Int != 0 {
+			ready.Partitions = append(ready.Partitions, g.Partitions[i])
 		}
 	}
-	return ready, nil
-}
-
-// startAll starts jobs that do not block. One that was not done is sent again until deadline.
-func (p *pipeline) startAll(jobs []*serialJob, deadline int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.mem.gathered = 0
-	for _, j := range jobs {
-		p.calls.Start(&j.Job, dispatch.Limits{Deadline: deadline})
-	}
-	p.calls.Flush()
-}
-
-// awaitAny waits until one of the jobs has ended, and returns its index, or -1 from the time until on. present is
-// false if the client has left. A drain does not end the wait, because a job may deliver entries.
-func (p *pipeline) awaitAny(jobs []*serialJob, until int64) (at int, present bool) {
-	timer := time.AfterFunc(time.Duration(until-p.now()), p.wake)
-	defer timer.Stop()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for {
-		switch at := slices.IndexFunc(jobs, func(j *serialJob) bool { return j.done }); {
-		case p.calls.Pending():
-			p.calls.Flush()
-		case at >= 0:
-			return at, true
-		case p.dead, p.readerDone && !p.draining:
-			p.drop(jobs)
-			return -1, false
-		case p.now() >= until:
-			return -1, true
-		default:
-			p.work.Wait()
-		}
-	}
-}
-
-// abandon ends a job without waiting for its answer any longer.
-func (p *pipeline) abandon(j *serialJob) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !j.done {
-		p.stats.abandoned.Add(1)
-		p.calls.Abandon(&j.Job)
-	}
-}
-
-// dropAll is drop for a caller that does not hold p.mu.
-func (p *pipeline) dropAll(jobs []*serialJob) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.drop(jobs)
+	return ready, err
 }

@@ -9,6 +9,7 @@ import (
 	"millrace/command"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/router/internal/merged"
 	"millrace/stream"
@@ -68,47 +69,44 @@ func (x *xread) mixed() *mixedRead {
 }
 
 // read reads once from all streams. If a layout or the map of shards has changed, it begins again.
-func (m *mixedRead) read() []byte {
+func (m *mixedRead) read() ([]byte, error) {
 	until := min(m.r.now()+int64(m.r.lim.Patience), graced(m.end))
 	for tries := 0; ; tries++ {
-		reply := m.readSpans()
-		redirect := partition.RedirectIn(reply)
+		reply, err := m.readSpans()
+		redirect := redirectIn(err)
 		switch {
-		case redirect == nil && !bytes.Equal(reply, replyMoved):
-			return m.orDrained(reply)
+		case redirect == nil && !errors.Is(err, call.ErrMoved):
+			return reply, m.orDrained(err)
 		case m.r.now() >= until:
-			return errorReply(textTimeout)
+			return nil, call.ErrTimeout
 		case tries > 0 && !m.q.c.pipe.sleep(dispatch.Backoff(tries), nil):
-			return m.orDrained(nobody)
+			return nil, m.orDrained(errGone)
 		}
 		if redirect != nil {
-			if failed := m.relearn(redirect.Layout.Name); failed != nil {
-				return m.orDrained(failed)
+			if err := m.relearn(redirect.Layout.Name); err != nil {
+				return nil, m.orDrained(err)
 			}
 		}
 		m.pass.ready = shardOfKey{}
 	}
 }
 
-// orDrained returns reply, or an error if a drain has cut short the calls of a client that is still there.
-func (m *mixedRead) orDrained(reply []byte) []byte {
-	switch {
-	case len(reply) > 0 || !m.q.c.pipe.isDraining():
-		return reply
-	case m.Grouped:
-		return errorReply(textInDoubt)
+// orDrained returns err, or an error with a reply if a drain has cut short the calls of a client that is still there.
+func (m *mixedRead) orDrained(err error) error {
+	if errors.Is(err, errGone) && m.q.c.pipe.isDraining() {
+		return afterChanges(m.Grouped, errStopping)
 	}
-	return errorReply(textStopping)
+	return err
 }
 
-func (m *mixedRead) relearn(name []byte) (failed []byte) {
-	l, failed := m.q.relearn(name, m.end)
+func (m *mixedRead) relearn(name []byte) error {
+	l, err := m.q.relearn(name, m.end)
 	for i, key := range m.Keys {
-		if failed == nil && bytes.Equal(key, name) {
+		if err == nil && bytes.Equal(key, name) {
 			m.layouts[i] = l
 		}
 	}
-	return failed
+	return err
 }
 
 func (m *mixedRead) spans() (spans []span) {
@@ -123,17 +121,14 @@ func (m *mixedRead) spans() (spans []span) {
 }
 
 // ordinary returns the read of a span of ordinary streams, with the options of a.
-func (m *mixedRead) ordinary(s span, a command.Read) (x *xread, failed []byte) {
+func (m *mixedRead) ordinary(s span, a command.Read) (*xread, error) {
 	a.Keys, a.IDs = m.Keys[s.first:s.end], m.IDs[s.first:s.end]
-	x = &xread{Read: a, r: m.r, q: m.q, cmd: m.cmd, name: m.name}
-	if refusal := x.place(); refusal != "" {
-		return nil, errorReply(refusal)
-	}
-	return x, nil
+	x := &xread{Read: a, r: m.r, q: m.q, cmd: m.cmd, name: m.name}
+	return x, x.place()
 }
 
 // check refuses wrong IDs. As in Redis, it also finds each missing group before any entry is delivered.
-func (m *mixedRead) check(spans []span) (failed []byte) {
+func (m *mixedRead) check(spans []span) error {
 	streams := 0
 	for _, l := range m.layouts {
 		if streams++; l != nil {
@@ -141,58 +136,56 @@ func (m *mixedRead) check(spans []span) (failed []byte) {
 		}
 	}
 	if streams > command.MaxReadKeys {
-		return errorReply(textManyKeys(command.MaxReadKeys))
+		return errManyKeys(command.MaxReadKeys)
 	}
 	if !m.Grouped {
-		if _, refusal := m.badID(); refusal != nil {
-			return encode(*refusal, m.q.proto)
-		}
-		return nil
+		_, err := m.badID()
+		return err
 	}
 	for _, s := range spans {
-		if failed := m.checkGroup(s, len(spans) == 1); failed != nil {
-			return failed
+		if err := m.checkGroup(s, len(spans) == 1); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // checkGroup is check for one span of an XREADGROUP. A span that is alone finds a missing group when it is read.
-func (m *mixedRead) checkGroup(s span, alone bool) (failed []byte) {
+func (m *mixedRead) checkGroup(s span, alone bool) error {
 	if m.layouts[s.first] == nil {
-		x, failed := m.ordinary(s, m.Read)
-		if failed != nil || alone {
-			return failed
+		x, err := m.ordinary(s, m.Read)
+		if err != nil || alone {
+			return err
 		}
 		return x.checkGroups(m.end)
 	}
 	refusal := stream.ReadIDRefusal(m.IDs[s.first], true)
 	if !alone || refusal != nil {
-		d, failed := m.newDelivery(s.first, m.Read)
-		if failed == nil {
-			failed = d.checkGroup()
+		d, err := m.newDelivery(s.first, m.Read)
+		if err == nil {
+			_, err = d.look(true) // one shard's answer is enough
 		}
-		if failed != nil || refusal == nil {
-			return failed
+		if err != nil || refusal == nil {
+			return err
 		}
-		return encode(*refusal, m.q.proto)
+		return fanout.Refusal(refusal.Str)
 	}
 	return nil
 }
 
-// readSpans reads the spans in their order, each with the rest of the caps. The reply may be a redirect.
-func (m *mixedRead) readSpans() []byte {
+// readSpans reads the spans in their order, each with the rest of the caps. The error may be a redirect.
+func (m *mixedRead) readSpans() ([]byte, error) {
 	spans := m.spans()
 	if !m.waited {
-		if failed := m.check(spans); failed != nil {
-			return failed
+		if err := m.check(spans); err != nil {
+			return nil, err
 		}
 	}
 	if len(spans) == 1 {
 		return m.readSpan(spans[0], m.Read)
 	}
 	var found readSum
-	var failed []byte
+	var first error
 	claims, reviews := m.Claims, m.reviews()
 	for _, s := range spans {
 		a, ok := m.After(found.entries, found.size)
@@ -201,26 +194,24 @@ func (m *mixedRead) readSpans() []byte {
 		}
 		a.Claims = claims
 		claims = claims && !slices.ContainsFunc(m.IDs[s.first:s.end], func(id []byte) bool { return !isNew(id) })
-		switch reply := m.readSpan(s, a); {
-		case len(reply) == 0, bytes.HasPrefix(reply, []byte("-INDOUBT")):
-			return reply
-		case reply[0] != '-':
-			if err := found.add(reply, m.Capped() || reviews); err != nil {
-				return errorReply(textInternal)
+		switch reply, err := m.readSpan(s, a); {
+		case err == nil:
+			if found.add(reply, m.Capped() || reviews) != nil {
+				return nil, fanout.ErrShape
 			}
-		case !m.Grouped, reviews && found.entries == 0:
-			return reply
-		case failed == nil: // entries of the other streams must reach the client all the same
-			failed = reply
+		case errors.Is(err, errGone), errors.Is(err, call.ErrInDoubt), !m.Grouped, reviews && found.entries == 0:
+			return nil, err
+		case first == nil: // entries of the other streams must reach the client all the same
+			first = err
 		}
 	}
 	switch {
 	case found.streams > 0:
-		return append(appendStreams(make([]byte, 0, len(found.pairs)+16), found.streams, m.q.proto), found.pairs...)
-	case failed != nil:
-		return failed
+		return append(appendStreams(make([]byte, 0, len(found.pairs)+16), found.streams, m.q.proto), found.pairs...), nil
+	case first != nil:
+		return nil, first
 	}
-	return encode(resp.NullArray(), m.q.proto)
+	return m.null(), nil
 }
 
 // readSum collects the replies of spans.
@@ -246,7 +237,7 @@ func (s *readSum) add(reply []byte, count bool) error {
 }
 
 // readSpan returns the reply to a read of one span with the options of a.
-func (m *mixedRead) readSpan(s span, a command.Read) []byte {
+func (m *mixedRead) readSpan(s span, a command.Read) ([]byte, error) {
 	i := s.first
 	switch {
 	case m.layouts[i] == nil:
@@ -255,40 +246,40 @@ func (m *mixedRead) readSpan(s span, a command.Read) []byte {
 		found, err := merged.Read(m.request(i), &a, m.IDs[i])
 		switch m.held[i] = found.Held; {
 		case err != nil:
-			return m.failed(err)
+			return nil, m.errorOf(err)
 		case found.N > 0:
-			return oneStream(m.Keys[i], found.N, m.q.proto, found.Entries)
+			return oneStream(m.Keys[i], found.N, m.q.proto, found.Entries), nil
 		}
 		m.IDs[i] = found.After.Append(nil)
-		return encode(resp.NullArray(), m.q.proto)
+		return m.null(), nil
 	case !isNew(m.IDs[i]):
 		n, entries, err := merged.History(m.request(i), &a, m.IDs[i])
 		if err != nil {
-			return m.failed(err)
+			return nil, m.errorOf(err)
 		}
-		return oneStream(m.Keys[i], n, m.q.proto, entries)
+		return oneStream(m.Keys[i], n, m.q.proto, entries), nil
 	}
 	if d := m.ahead; d != nil {
 		m.ahead = nil
 		return d.run()
 	}
-	d, failed := m.newDelivery(i, a)
-	if failed != nil {
-		return failed
+	d, err := m.newDelivery(i, a)
+	if err != nil {
+		return nil, err
 	}
 	return d.run()
 }
 
-func (m *mixedRead) readOrdinary(s span, a command.Read) []byte {
-	x, failed := m.ordinary(s, a)
+func (m *mixedRead) readOrdinary(s span, a command.Read) ([]byte, error) {
+	x, err := m.ordinary(s, a)
 	switch {
-	case failed != nil:
-		return failed
+	case err != nil:
+		return nil, err
 	case x.reviews():
 		return x.review()
 	case x.Blocks:
-		if failed := x.pin(m.end); failed != nil {
-			return failed
+		if err := x.pin(m.end); err != nil {
+			return nil, err
 		}
 		copy(m.IDs[s.first:], x.IDs)
 	}
@@ -296,15 +287,15 @@ func (m *mixedRead) readOrdinary(s span, a command.Read) []byte {
 }
 
 func (m *mixedRead) request(key int) *merged.Request {
-	return &merged.Request{Cluster: rounds{m.q, m.end}, Layout: m.layouts[key], Proto: m.q.proto, MaxReplyBytes: m.r.outputHard()}
+	return &merged.Request{Cluster: requestCluster{m.q, m.end}, Layout: m.layouts[key], Proto: m.q.proto, MaxReplyBytes: m.r.outputHard()}
 }
 
-// failed returns the reply for an error of package merged.
-func (m *mixedRead) failed(err error) []byte {
+// errorOf returns what an error of package merged means for the read.
+func (m *mixedRead) errorOf(err error) error {
 	if m.Grouped && errors.Is(err, call.ErrInDoubt) {
-		return failedRound(call.Write, err)
+		return errorOf(call.Write, err)
 	}
-	return failedRound(call.Read, err)
+	return errorOf(call.Read, err)
 }
 
 // appendStreams begins the reply to a read that has found n streams.

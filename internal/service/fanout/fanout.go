@@ -5,6 +5,7 @@ package fanout
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"millrace/call"
@@ -35,11 +36,28 @@ type Cluster interface {
 	Sleep(d time.Duration) bool
 }
 
-// Refusal is an error reply of a shard. Its command has changed nothing.
+// Refusal is an error with the text of an error reply. If a shard has answered it, the command has changed nothing.
 type Refusal string
 
 // Error implements error.
 func (r Refusal) Error() string { return string(r) }
+
+// Code returns the first word, such as WRONGTYPE, by which programs tell errors apart.
+func (r Refusal) Code() string {
+	code, _, _ := strings.Cut(string(r), " ")
+	return code
+}
+
+// Is makes a Refusal with the code INDOUBT match call.ErrInDoubt.
+func (r Refusal) Is(target error) bool { return target == call.ErrInDoubt && r.Code() == "INDOUBT" }
+
+// RefusalIn returns the error in an encoded reply. ok is false if the reply is no error.
+func RefusalIn(reply []byte) (r Refusal, ok bool) {
+	if len(reply) < len("-\r\n") || reply[0] != '-' {
+		return "", false
+	}
+	return Refusal(reply[1 : len(reply)-2]), true
+}
 
 // ErrNoShard says that no shard has a slot, because the node has no map yet.
 var ErrNoShard = errors.New("fanout: no shard has the slot")
@@ -52,13 +70,14 @@ func Failure(res call.Result) error {
 		return res.Err
 	case len(res.Reply) < len("-\r\n"):
 		return ErrShape
-	case res.Reply[0] != '-':
-		return nil
 	}
 	if r := partition.RedirectIn(res.Reply); r != nil {
 		return r
 	}
-	return Refusal(res.Reply[1 : len(res.Reply)-2])
+	if r, ok := RefusalIn(res.Reply); ok {
+		return r
+	}
+	return nil
 }
 
 // ErrShape says that a reply does not look like those of its command.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"millrace/call"
 	"millrace/command"
 	"millrace/internal/format/partition"
 	"millrace/resp"
@@ -16,9 +17,9 @@ import (
 // Part is the share of one partition in a command.
 type Part struct {
 	Partition int
-	Argv      [][]byte // in an envelope
-	Reply     []byte   // encoded; the caller sets it before Join
-	at        []int    // where its IDs are among the words of the command; nil: it has the whole command
+	Argv      [][]byte    // in an envelope
+	Result    call.Result // the caller sets it before Join
+	at        []int       // where its IDs are among the words of the command; nil: it has the whole command
 }
 
 // IDs returns the number of IDs that Divide has given to p.

@@ -2,66 +2,73 @@ package merged
 
 import (
 	"bytes"
+	"errors"
 	"strconv"
 
+	"millrace/call"
 	"millrace/command"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )
 
-const (
-	textPartlyDone = "INDOUBT Some partitions have done their part of the command, and another has answered: "
-	textJoinShape  = "INDOUBT The answer of a partition has the wrong shape. The command may have been done."
-)
+const errJoinShape = fanout.Refusal("INDOUBT The answer of a partition has the wrong shape. The command may have been done.")
 
-// Join returns the encoded reply to a command from the replies of all its parts. Numbers are added up, and the
+// A PartialError says that some partitions have done their parts of a command, and that another has failed.
+type PartialError struct {
+	Cause error // not wrapped, because it may say "not done"
+}
+
+// Error implements error.
+func (e *PartialError) Error() string { return "merged: partly done: " + e.Cause.Error() }
+
+// Unwrap returns call.ErrInDoubt.
+func (e *PartialError) Unwrap() error { return call.ErrInDoubt }
+
+// Join returns the encoded reply to a command from the results of all its parts. Numbers are added up, and the
 // elements of arrays take the order of their IDs in argv. If some parts have failed and others have
-// changed something, the reply is INDOUBT.
-func Join(cmd *command.Command, argv [][]byte, parts []Part) []byte {
-	if len(parts) == 1 {
-		return parts[0].Reply
+// changed something, the error is a *PartialError.
+func Join(cmd *command.Command, argv [][]byte, parts []Part) (reply []byte, err error) {
+	if err = failureOf(parts); err != nil {
+		return nil, err
 	}
-	if failed := failureOf(parts); failed != nil {
-		return failed
-	}
-	var reply []byte
-	if parts[0].Reply[0] == ':' {
+	switch first := parts[0].Result.Reply; {
+	case len(parts) == 1:
+		reply = first
+	case first[0] == ':':
 		reply = joinNumbers(parts)
-	} else {
+	default:
 		reply = joinArrays(argv, parts, cmd.Name == "xclaim")
 	}
 	if reply == nil {
-		return resp.Encode(resp.Err(textJoinShape), 2)
+		return nil, errJoinShape
 	}
-	return reply
+	return reply, nil
 }
 
-// failureOf returns the error reply to a command of which a part has failed, or nil.
-func failureOf(parts []Part) (failed []byte) {
+// failureOf returns the error of a command of which a part has failed, or nil.
+func failureOf(parts []Part) (first error) {
 	changed := false
 	for i := range parts {
-		switch reply := parts[i].Reply; {
-		case len(reply) == 0:
-			return resp.Encode(resp.Err(textJoinShape), 2)
-		case bytes.HasPrefix(reply, []byte("-INDOUBT ")):
-			return reply
-		case reply[0] != '-':
-			changed = changed || string(reply) != ":0\r\n"
-		case failed == nil:
-			failed = reply
+		switch err := fanout.Failure(parts[i].Result); {
+		case errors.Is(err, call.ErrInDoubt):
+			return err
+		case err == nil:
+			changed = changed || string(parts[i].Result.Reply) != ":0\r\n"
+		case first == nil:
+			first = err
 		}
 	}
-	if failed != nil && changed {
-		word, _, _ := bytes.Cut(bytes.TrimSpace(failed[1:]), []byte(" ")) // the rest may say "not done"
-		return resp.Encode(resp.Err(textPartlyDone+string(word)), 2)
+	if first != nil && changed {
+		return &PartialError{first}
 	}
-	return failed
+	return first
 }
 
 func joinNumbers(parts []Part) []byte {
 	sum := int64(0)
 	for i := range parts {
-		v, _, err := resp.ParseValue(parts[i].Reply)
+		v, _, err := resp.ParseValue(parts[i].Result.Reply)
 		if err != nil || v.Kind != resp.KindInt {
 			return nil
 		}
@@ -76,7 +83,7 @@ func joinArrays(argv [][]byte, parts []Part, sparse bool) []byte {
 	found := make([][]byte, len(argv))
 	n, size := 0, 0
 	for i := range parts {
-		head, rest, _ := bytes.Cut(parts[i].Reply, []byte("\r\n"))
+		head, rest, _ := bytes.Cut(parts[i].Result.Reply, []byte("\r\n"))
 		count, err := strconv.Atoi(string(bytes.TrimPrefix(head, []byte("*"))))
 		if err != nil {
 			return nil
