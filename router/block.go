@@ -223,14 +223,10 @@ func (b *blockedRead) close() {
 
 // newJobs returns a job for each part.
 func (b *blockedRead) newJobs(kind call.Kind) round {
-	if len(b.parts) > 1 {
-		return b.q.newRound(b.calls(kind, true)...)
+	if b.pop != nil {
+		return b.q.newRound(newCall(b.parts[0].shard, kind, b.pop))
 	}
-	argv := b.pop
-	if argv == nil {
-		argv = b.sub(0, true)
-	}
-	return b.q.newRound(newCall(b.parts[0].shard, kind, argv))
+	return b.q.newRound(b.calls(kind, true)...)
 }
 
 // startJobs starts the jobs unless they run, and waits for them until a time. The pipeline's mutex is held.

@@ -201,12 +201,10 @@ func runClusterCountKeys(c *conn, q *request, argv [][]byte) {
 	case slot < 0 || slot >= kv.Slots:
 		c.refuse(q, textBadSlot)
 	default:
-		n := int64(0)
-		c.overSlot(q, op.SlotCount, uint16(slot), forever, func(found []byte) (int64, error) {
-			v, _, err := resp.ParseValue(found)
-			n += v.Int
-			return v.Int, err
-		}, func() []byte { return encode(resp.Int(n), q.proto) })
+		c.serially(q, func() ([]byte, error) {
+			n, _, err := q.overSlot(op.SlotCount, uint16(slot), forever)
+			return q.count(n, err)
+		})
 	}
 }
 
@@ -220,51 +218,41 @@ func runClusterGetKeys(c *conn, q *request, argv [][]byte) {
 	case slot < 0 || slot >= kv.Slots || count < 0:
 		c.refuse(q, textBadSlotCount)
 	default:
-		var names []byte // encoded, because decoded ones take five times as much
-		n := 0
-		c.overSlot(q, op.SlotNames, uint16(slot), count, func(found []byte) (int64, error) {
-			some, _, err := elements(found)
-			for _, name := range some {
-				names = append(names, name...)
-			}
-			n += len(some)
-			return int64(len(some)), err
-		}, func() []byte { return append(resp.AppendArrayLen(nil, n), names...) })
+		c.serially(q, func() ([]byte, error) {
+			n, names, err := q.overSlot(op.SlotNames, uint16(slot), count)
+			return append(resp.AppendArrayLen(nil, int(n)), names...), err
+		})
 	}
 }
 
-// overSlot walks over up to limit names of a slot, in steps of bounded work. take gets the result of
-// each step, encoded, and returns the number of names in it; then reply makes the reply.
-func (c *conn) overSlot(q *request, page func(uint16, []byte, int64) op.Command, slot uint16, limit int64, take func(found []byte) (int64, error), reply func() []byte) {
-	shard, err := c.r.locateSlot(slot)
+// overSlot walks in steps over up to limit keys of a slot, and returns their number. If page lists the keys, it also
+// returns their encodings, because decoded keys take five times the memory.
+func (q *request) overSlot(page func(uint16, []byte, int64) op.Command, slot uint16, limit int64) (n int64, keys []byte, err error) {
+	shard, err := q.c.r.locateSlot(slot)
 	if err != nil {
-		c.fail(q, err)
-		return
+		return 0, nil, err
 	}
-	from := func(cursor []byte) fanout.Call {
-		return newCall(shard, call.Read, page(slot, cursor, min(limit, stream.MaxSlotStep)))
+	from := func(cursor []byte) []fanout.Call {
+		return []fanout.Call{newCall(shard, call.Read, page(slot, cursor, min(limit-n, stream.MaxSlotStep)))}
 	}
 	size := 0
-	step := func(r round) (next []fanout.Call, changed bool, err error) {
+	err = q.inSteps(func(r round) (next []fanout.Call, changed bool, err error) {
 		answer, err := r[0].elements()
 		switch size += len(r[0].res.Reply); {
-		case size > c.r.outputHard():
+		case size > q.c.r.outputHard():
 			return nil, false, errOutput
 		case len(answer) != 2:
 			return nil, false, cmp.Or(err, fanout.ErrShape)
 		}
-		cursor, _, errCursor := resp.ParseValue(answer[0])
-		n, errFound := take(answer[1])
-		if errCursor != nil || errFound != nil {
-			return nil, false, fanout.ErrShape
+		if found, list, err := openArray(answer[1]); err == nil {
+			n, keys = n+int64(found), append(keys, list...)
+		} else {
+			n += decoded(answer[1]).Int
 		}
-		if limit -= n; string(cursor.Str) != "0" && limit > 0 {
-			next = append(next, from(cursor.Str))
+		if cursor := decoded(answer[0]).Str; string(cursor) != "0" && n < limit {
+			next = from(cursor)
 		}
 		return next, false, nil
-	}
-	c.serially(q, func() ([]byte, error) {
-		err := q.inSteps(step, from([]byte("0")))
-		return reply(), err
-	})
+	}, from([]byte("0"))...)
+	return n, keys, err
 }

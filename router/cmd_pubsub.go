@@ -122,7 +122,7 @@ func subscribe(kind pubsub.Kind) handler {
 		case q.inExec: // it has a reply for each name
 			c.refuse(q, textNotInMulti)
 			return
-		case !c.r.hasShards():
+		case !c.r.awaitShards():
 			c.refuse(q, textNoSlot)
 			return
 		}
@@ -142,12 +142,6 @@ func subscribe(kind pubsub.Kind) handler {
 		c.noteSubscriptions()
 		c.endIfRevoked(c.session.current()) // Router.review may have come between the check and the subscription
 	}
-}
-
-// hasShards reports whether the map has shards, for which it may wait.
-func (r *Router) hasShards() bool {
-	_, err := r.locateSlot(0)
-	return err == nil
 }
 
 func isClosed(ch <-chan struct{}) bool {

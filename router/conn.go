@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"millrace/command"
-	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 
@@ -179,7 +178,7 @@ func (c *conn) answerEach(q *request, head []byte, n int, element func(i int) []
 }
 
 // refuse replies to q with the text of an error.
-func (c *conn) refuse(q *request, text string) { c.fail(q, fanout.Refusal(text)) }
+func (c *conn) refuse(q *request, text string) { c.answer(q, resp.Err(text)) }
 
 // serially queues q with fn, which the writer runs once everything before q is answered.
 // The reader dispatches nothing before fn has returned. A command of an EXEC cannot wait for its turn,

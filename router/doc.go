@@ -21,9 +21,13 @@
 //   - A client that does not read its replies costs at most [Limits.OutputHardBytes]
 //     and delays nobody else.
 //
-// A serial request runs alone on its connection, while the reader only checks that the client
-// is still there. The writer runs its rounds of calls. A blocking read (block.go) is a serial
-// request that is parked while its jobs wait.
+// The calls that a request makes at once are a round (round.go). Most requests have one round, which
+// waits in the pipeline. A serial request runs alone on its connection, while the reader only checks that
+// the client is still there. The writer runs its rounds one after another, and divides long work into steps
+// (steps.go). A blocking read (block.go) is a serial request that is parked while its jobs wait.
+//
+// Replies stay encoded, but a failure is a Go error, also if a shard has sent it as an error reply.
+// It becomes the client's reply when its request ends (errors.go).
 //
 // A command on a partitioned stream is routed by a cached layout (partition_route.go), and is routed
 // again, in order, if a shard finds that layout old (partition_redo.go). Package merged answers the

@@ -76,10 +76,11 @@ func (x *xread) readSealed(p int, end int64) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		most, seal, history, err := openHistory(reply)
-		if err != nil {
+		answer, _ := elements(reply)
+		if len(answer) != 3 {
 			return nil, fanout.ErrShape
 		}
+		most, seal, history := decoded(answer[0]).Str, decoded(answer[1]).Str, answer[2]
 		if reply, err = x.q.ask(shard, call.Write, op.XReviewed(most, seal, x.sub(p, false)), end); err != nil {
 			return nil, err
 		}
@@ -95,21 +96,4 @@ func hasEntries(reply []byte) bool {
 	v, _, err := resp.ParseValue(reply)
 	entries, _ := stream.ReadTaken(v)
 	return err != nil || entries > 0
-}
-
-// openHistory returns the three elements of an answer to _XHISTORY. It does not copy the last one, which may be large.
-func openHistory(b []byte) (most, seal, history []byte, err error) {
-	_, rest, err := openArray(b)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	var first [2]resp.Value
-	for i := range first {
-		v, n, err := resp.ParseValue(rest)
-		if err != nil {
-			return nil, nil, nil, err
-		}
-		first[i], rest = v, rest[n:]
-	}
-	return first[0].Str, first[1].Str, rest, nil
 }

@@ -10,7 +10,6 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/courier"
-	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/resp"
@@ -231,7 +230,10 @@ func (q *request) runIntent(in *intent.Intent, within [][]piece) error {
 	if err != nil {
 		return fanout.Refusal(textUnfinished)
 	}
-	q.c.pipe.sendAndForget(end)
+	r := q.newRound(end)
+	r[0].done = true // nobody waits for it; if it fails, the shard's leader does its work a second later
+	q.c.pipe.begin(r, forever)
+	q.c.pipe.submit()
 	for i, part := range replies {
 		for k, v := range part {
 			within[i][k].Result.Reply = encode(v, q.proto)
@@ -241,18 +243,3 @@ func (q *request) runIntent(in *intent.Intent, within [][]piece) error {
 }
 
 const textUnfinished = "INDOUBT The transaction is committed, but a shard did not answer. All its commands will be done; do not repeat it."
-
-// sendAndForget starts a call whose result does not matter. If it fails, the shard's leader does its work a second later.
-func (p *pipeline) sendAndForget(c fanout.Call) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	j := &dispatch.Job{Owner: noOwner{}, Shard: c.Shard, Kind: c.Kind, Cmds: c.Cmds, Proto: c.Proto}
-	p.calls.Start(j, dispatch.Limits{Deadline: forever})
-	p.calls.Flush()
-}
-
-// noOwner is the dispatch.Owner of a job that nobody waits for.
-type noOwner struct{}
-
-func (noOwner) Paused() bool         { return false }
-func (noOwner) Complete(call.Result) {}

@@ -193,26 +193,25 @@ func TestMultiBounds(t *testing.T) {
 // elements splits an encoded array into its elements, byte for byte.
 func TestElements(t *testing.T) {
 	for _, tc := range []struct {
-		in   string
-		raw  []string
-		keys []string
-		err  error
+		in  string
+		raw []string
+		err error
 	}{
-		{"*0\r\n", nil, nil, nil},
-		{"*-1\r\n", nil, nil, nil},
-		{"_\r\n", nil, nil, nil},
-		{"*2\r\n:1\r\n$1\r\na\r\n", []string{":1\r\n", "$1\r\na\r\n"}, []string{"", "a"}, nil},
-		{"%1\r\n$1\r\nk\r\n*0\r\n", []string{"$1\r\nk\r\n*0\r\n"}, []string{"k"}, nil},
-		{"*1\r\n*2\r\n$1\r\nk\r\n*0\r\n", []string{"*2\r\n$1\r\nk\r\n*0\r\n"}, []string{"k"}, nil},
-		{"*1\r\n-ERR x\r\n", []string{"-ERR x\r\n"}, []string{"ERR x"}, nil},
-		{":1\r\n", nil, nil, fanout.ErrShape},
-		{"*2\r\n:1\r\n", nil, nil, fanout.ErrShape},
-		{"*1\r\n:1\r\n:2\r\n", nil, nil, fanout.ErrShape},
-		{"", nil, nil, fanout.ErrShape},
+		{"*0\r\n", nil, nil},
+		{"*-1\r\n", nil, nil},
+		{"_\r\n", nil, nil},
+		{"*2\r\n:1\r\n$1\r\na\r\n", []string{":1\r\n", "$1\r\na\r\n"}, nil},
+		{"%1\r\n$1\r\nk\r\n*0\r\n", []string{"$1\r\nk\r\n*0\r\n"}, nil},
+		{"*1\r\n*2\r\n$1\r\nk\r\n*0\r\n", []string{"*2\r\n$1\r\nk\r\n*0\r\n"}, nil},
+		{"*1\r\n-ERR x\r\n", []string{"-ERR x\r\n"}, nil},
+		{":1\r\n", nil, fanout.ErrShape},
+		{"*2\r\n:1\r\n", nil, fanout.ErrShape},
+		{"*1\r\n:1\r\n:2\r\n", nil, fanout.ErrShape},
+		{"", nil, fanout.ErrShape},
 	} {
-		raw, keys, err := elements([]byte(tc.in))
-		if fmt.Sprintf("%q %q", raw, keys) != fmt.Sprintf("%q %q", tc.raw, tc.keys) || !errors.Is(err, tc.err) {
-			t.Errorf("%q: %q, %q, %v", tc.in, raw, keys, err)
+		raw, err := elements([]byte(tc.in))
+		if fmt.Sprintf("%q", raw) != fmt.Sprintf("%q", tc.raw) || !errors.Is(err, tc.err) {
+			t.Errorf("%q: %q, %v", tc.in, raw, err)
 		}
 	}
 }
@@ -223,16 +222,14 @@ func FuzzElements(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		raw, keys, err := elements(b)
+		raw, err := elements(b)
 		if err != nil {
 			return
-		}
-		if len(raw) != len(keys) {
-			t.Fatalf("%d elements and %d keys", len(raw), len(keys))
 		}
 		n := 0
 		for _, e := range raw {
 			n += len(e)
+			streamOf(e)
 		}
 		if _, rest, _ := openArray(b); len(raw) > 0 && n != len(rest) {
 			t.Fatalf("%d of %d bytes found", n, len(rest))

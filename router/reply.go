@@ -3,54 +3,52 @@ package router
 import (
 	"bytes"
 	"errors"
-	"fmt"
+	"slices"
 	"strconv"
 
 	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 
-// elements returns the encoded elements of an encoded array, or the encoded pairs of an
-// encoded map; nil for a null. keys holds the first value of each pair, in a map as well
-// as in an array of pairs. For example, the reply to an XREAD has the streams as pairs of
-// a name and entries, so keys are the names. The values are not decoded, because a decoded
-// reply of many small values takes ten times the memory.
-func elements(b []byte) (raw [][]byte, keys [][]byte, err error) {
+// elements returns the encoded elements of an encoded array, or the encoded pairs of an encoded map; nil for a
+// null. The values are not decoded, because a decoded reply of many small values takes ten times the memory.
+func elements(b []byte) (raw [][]byte, err error) {
 	if isNull(b) {
-		return nil, nil, nil
+		return nil, nil
 	}
 	n, rest, err := openArray(b)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	step := 1
+	width := 1
 	if b[0] == '%' {
-		step = 2
+		width = 2
 	}
-	if room := min(n, len(rest)/len("_\r\n")); room > 0 { // no element is shorter
-		raw, keys = make([][]byte, 0, room), make([][]byte, 0, room)
-	}
+	raw = slices.Grow(raw, min(n, len(rest)/len("_\r\n"))) // no element is shorter
 	for range n {
-		size := 0
-		for range step {
-			var f resp.Framer
-			used, done, err := f.Next(rest[size:])
-			if err != nil || !done {
-				return nil, nil, errors.Join(fanout.ErrShape, err)
-			}
-			size += used
-		}
-		key, err := firstOf(rest[:size])
+		after, err := skipValues(rest, width)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		raw, keys = append(raw, rest[:size]), append(keys, key)
-		rest = rest[size:]
+		raw, rest = append(raw, rest[:len(rest)-len(after)]), after
 	}
 	if len(rest) > 0 {
-		return nil, nil, fmt.Errorf("%w: %d bytes follow it", fanout.ErrShape, len(rest))
+		return nil, fanout.ErrShape
 	}
-	return raw, keys, nil
+	return raw, nil
+}
+
+// skipValues returns the bytes after the first n encoded values of b.
+func skipValues(b []byte, n int) ([]byte, error) {
+	for range n {
+		var f resp.Framer
+		used, done, err := f.Next(b)
+		if err != nil || !done {
+			return nil, errors.Join(fanout.ErrShape, err)
+		}
+		b = b[used:]
+	}
+	return b, nil
 }
 
 // openArray returns the number of elements of the array, or of pairs of the map, at the start of
@@ -66,24 +64,20 @@ func openArray(b []byte) (n int, rest []byte, err error) {
 	return n, rest, nil
 }
 
-// firstOf returns the bytes of the string at the start of b, or of the first element if b starts
-// with an array. It returns nil for other values.
-func firstOf(b []byte) ([]byte, error) {
-	if b[0] == '*' {
-		n, rest, err := openArray(b)
-		if err != nil || n == 0 {
-			return nil, nil //nolint:nilerr // a null array has no first element
-		}
-		b = rest
-	}
-	if b[0] == '*' || b[0] == '%' || b[0] == '~' {
-		return nil, nil
-	}
-	v, _, err := resp.ParseValue(b)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", fanout.ErrShape, err)
-	}
-	return v.Str, nil
+// decoded returns the first value in b, which elements has checked.
+func decoded(b []byte) resp.Value {
+	v, _, _ := resp.ParseValue(b)
+	return v
+}
+
+// streamOf returns the name in an element of a reply to XREAD, which is a pair of a name and entries.
+func streamOf(pair []byte) []byte {
+	return decoded(bytes.TrimPrefix(pair, []byte("*2\r\n"))).Str // RESP2 has an array for each pair
+}
+
+// isNull reports whether an encoded reply is one of the nulls.
+func isNull(b []byte) bool {
+	return bytes.Equal(b, []byte("*-1\r\n")) || bytes.Equal(b, []byte("_\r\n")) || bytes.Equal(b, []byte("$-1\r\n"))
 }
 
 // arrayOf returns the array of encoded elements.

@@ -35,7 +35,6 @@ type request struct {
 	quota  *acl.Quota // that the reply is taken from; nil: none
 	span   *call.Span // nil: not traced
 
-	done  bool   // guarded by c.pipe.mu; nothing below changes once it is set
 	end   int64  // r.now() when it was done
 	reply []byte // encoded; nil if join makes it
 	// join makes the reply from the results of round. It runs in the writer, so that a merge takes the
@@ -46,6 +45,7 @@ type request struct {
 	serial  func() ([]byte, error)
 	receipt stream.Receipt // of the lease of a pop, to confirm once the reply is sent; only the writer uses it
 	code    string         // the first word of the reply, if failed is set
+	done    bool           // guarded by c.pipe.mu; the request does not change once it is set, except in the writer
 	failed  bool           // the reply is an error
 	parked  bool           // guarded by c.pipe.mu
 	last    bool           // close the connection once the reply is sent

@@ -156,22 +156,21 @@ func (x *xread) merge(parts int, answer func(p int) ([]byte, error)) ([]byte, er
 		if err != nil {
 			return nil, err
 		}
-		raw, keys, err := elements(reply)
+		raw, err := elements(reply)
 		if err != nil {
 			return nil, err
 		}
 		at := x.parts[p].at
-		for i, key := range keys {
+		for _, pair := range raw {
+			key := streamOf(pair)
 			for len(at) > 0 && !bytes.Equal(x.q.db.Name(x.Keys[at[0]]), key) {
 				at = at[1:]
 			}
 			if len(at) == 0 {
 				return nil, fanout.ErrShape
 			}
-			found[at[0]] = raw[i]
-			at = at[1:]
-			n++
-			size += len(raw[i])
+			found[at[0]], at = pair, at[1:]
+			n, size = n+1, size+len(pair)
 		}
 	}
 	if n == 0 {
@@ -186,8 +185,3 @@ func (x *xread) merge(parts int, answer func(p int) ([]byte, error)) ([]byte, er
 
 // null returns the reply to a read that has found nothing.
 func (x *xread) null() []byte { return encode(resp.NullArray(), x.q.proto) }
-
-// isNull reports whether an encoded reply is one of the nulls.
-func isNull(b []byte) bool {
-	return bytes.Equal(b, []byte("*-1\r\n")) || bytes.Equal(b, []byte("_\r\n")) || bytes.Equal(b, []byte("$-1\r\n"))
-}

@@ -12,7 +12,6 @@ import (
 	"millrace/internal/format/partition"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
-	"millrace/resp"
 )
 
 // A delivery gets new entries of a partitioned stream for a consumer:
@@ -276,19 +275,6 @@ func entriesOfStreams(reply []byte) (total int, pieces [][]byte, err error) {
 		total, pieces = total+n, append(pieces, entries[:len(entries)-len(rest)])
 	}
 	return total, pieces, err
-}
-
-// skipValues returns the bytes after the first n encoded values of b.
-func skipValues(b []byte, n int) ([]byte, error) {
-	for range n {
-		var f resp.Framer
-		used, done, err := f.Next(b)
-		if err != nil || !done {
-			return nil, errors.Join(fanout.ErrShape, err)
-		}
-		b = b[used:]
-	}
-	return b, nil
 }
 
 // look asks all shards at once, and returns the ready partitions of the first that has some. With firstAnswer, it
