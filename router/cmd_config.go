@@ -8,6 +8,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/format/op"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -207,8 +208,14 @@ func (c *conn) setEverywhere(q *request, changes []change, cmds [][][]byte) {
 		calls[i].Cmds, calls[i].Multi = cmds, len(cmds) > 1
 	}
 	c.send(q, func(q *request, r round) ([]byte, error) {
-		if err := r.firstErr(); err != nil {
-			return nil, err
+		for _, j := range r.all {
+			v, err := j.value()
+			if at := slices.IndexFunc(v.Elems, resp.Value.IsErr); at >= 0 { // the shard has refused one of several settings
+				err = fanout.Refusal(v.Elems[at].Str)
+			}
+			if err != nil {
+				return nil, err
+			}
 		}
 		c.r.apply(changes)
 		return q.ok(nil)

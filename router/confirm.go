@@ -10,6 +10,7 @@ import (
 	"millrace/internal/base/tick"
 	"millrace/internal/format/op"
 	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 	"millrace/stream"
 )
 
@@ -94,11 +95,11 @@ func (c *confirmer) take(shard uint32) []stream.Receipt {
 	return list[:n:n]
 }
 
-// send makes one attempt, and reports whether the shard has answered.
+// send makes one attempt, and reports whether the shard has done it. An error reply has ended no lease.
 func (c *confirmer) send(shard uint32, batch []stream.Receipt) bool {
 	ctx, cancel := context.WithTimeout(c.ctx, confirmTimeout)
 	defer cancel()
-	return c.calls.Do(ctx, &dispatch.Job{Shard: shard, Kind: call.Write, Cmds: [][][]byte{op.Confirm(batch)}, Proto: 2}).Err == nil
+	return fanout.Failure(c.calls.Do(ctx, &dispatch.Job{Shard: shard, Kind: call.Write, Cmds: [][][]byte{op.Confirm(batch)}, Proto: 2})) == nil
 }
 
 // UnconfirmedPops returns the number of pops whose replies were sent, and whose leases have yet to be ended.

@@ -129,6 +129,24 @@ func TestPopOfClientThatLeaves(t *testing.T) {
 	c.want("LRANGE l 0 -1", `["a"]`)
 }
 
+// An error reply to _CONFIRM confirms nothing. Otherwise the element would return, and be delivered twice.
+func TestRefusedConfirmationIsRepeated(t *testing.T) {
+	g := newRig(t, 1, nil)
+	var refused atomic.Bool
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		if isConfirm(c) && !refused.Swap(true) {
+			return fault{reply: errorReply("TRYAGAIN The shard has yet to hear of the upgrade.")}
+		}
+		return fault{}
+	})
+	c := g.dial()
+	c.want("RPUSH l a", ":1")
+	c.want("BLPOP l 0", `["l", "a"]`)
+	eventually(t, "the confirmation is refused", refused.Load)
+	g.settle(1)
+	c.want("LLEN l", ":0")
+}
+
 // Confirmations outlast failures and a split, and a router that stops in order waits for them.
 func TestConfirmationsAreRepeated(t *testing.T) {
 	g := newRig(t, 1, nil)

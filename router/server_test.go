@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/call"
 	"millrace/resp"
 )
 
@@ -590,4 +591,18 @@ func TestRate(t *testing.T) {
 	if c, _, _ := s.rate.perSecond(); c != 0 {
 		t.Errorf("%d commands after a reset", c)
 	}
+}
+
+// A shard answers several settings with an array, in which one may be refused, as pop-lease is below level 3.
+func TestConfigSetReportsARefusedSetting(t *testing.T) {
+	g := newRig(t, 2, nil)
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		if c.Multi && c.Shard == g.cl.shards[1].id {
+			return fault{reply: []byte("*2\r\n+OK\r\n-ERR it needs feature level 3\r\n")}
+		}
+		return fault{}
+	})
+	c := g.dial()
+	c.want("CONFIG SET timeout 9 stream-idmp-maxsize 7 pop-lease 5", "-ERR it needs feature level 3")
+	c.want("CONFIG GET timeout", `["timeout", "0"]`)
 }
