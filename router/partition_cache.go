@@ -1,6 +1,8 @@
 package router
 
 import (
+	"cmp"
+	"hash/maphash"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -13,7 +15,7 @@ import (
 	"millrace/resp"
 )
 
-// maxLayouts bounds the layouts that a node caches. Beyond it, a new one replaces another at random, and
+// maxLayouts bounds the layouts that a node caches. Beyond it, a new one replaces another of its bucket, and
 // the next command on that stream takes two more round trips.
 const maxLayouts = 4096
 
@@ -26,15 +28,26 @@ type belief struct {
 
 func newBelief(l *partition.Layout) *belief { return &belief{l, make([]atomic.Bool, l.Len())} }
 
-// beliefs is one version of a layoutCache. It is never changed.
-type beliefs struct{ byName map[string]*belief }
+// beliefs is one version of a layoutCache. It is never changed, because a connection routes all its unanswered
+// commands by one version. The next version shares all buckets but one, so a miss copies about 64 layouts of a full cache.
+type beliefs struct {
+	buckets [64]map[string]*belief
+	count   int
+}
+
+var bucketSeed = maphash.MakeSeed()
+
+// bucket returns the place of the map for a name.
+func (b *beliefs) bucket(name []byte) *map[string]*belief {
+	return &b.buckets[maphash.Bytes(bucketSeed, name)%uint64(len(b.buckets))]
+}
 
 // of returns the belief about a name, or nil. b may be nil.
 func (b *beliefs) of(name []byte) *belief {
 	if b == nil {
 		return nil
 	}
-	return b.byName[string(name)]
+	return (*b.bucket(name))[string(name)]
 }
 
 // A layoutCache holds the layouts that the clients of a node have needed. Any goroutine may use it.
@@ -52,25 +65,26 @@ func (lc *layoutCache) learn(name []byte, l *partition.Layout) {
 	if known == nil && l == nil || known != nil && l != nil && known.layout.Stamp() == l.Stamp() {
 		return
 	}
-	byName := map[string]*belief{}
-	if old != nil {
-		byName = maps.Clone(old.byName)
-	}
+	next := *cmp.Or(old, &beliefs{})
+	bucket := next.bucket(name)
+	byName := make(map[string]*belief, len(*bucket)+1)
+	maps.Copy(byName, *bucket)
 	delete(byName, string(name))
-	if l != nil {
+	if known == nil && next.count >= maxLayouts {
 		for victim := range byName {
-			if len(byName) < maxLayouts {
-				break
-			}
 			delete(byName, victim)
+			break
 		}
+	}
+	if l != nil {
 		byName[string(name)] = newBelief(l)
 	}
-	if len(byName) == 0 {
+	next.count, *bucket = next.count+len(byName)-len(*bucket), byName
+	if next.count == 0 {
 		lc.newest.Store(nil)
 		return
 	}
-	lc.newest.Store(&beliefs{byName})
+	lc.newest.Store(&next)
 }
 
 // layoutOf returns the layout by which a handler routes a command on name, or nil for an ordinary key.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -473,16 +474,56 @@ func TestRedirectIsInvisible(t *testing.T) {
 	})
 }
 
-func TestLayoutCacheIsBounded(t *testing.T) {
+// fullCache returns a cache with the streams 0 to maxLayouts-1.
+func fullCache() *layoutCache {
 	var cache layoutCache
-	full := make(map[string]*belief)
 	for i := range maxLayouts {
-		full[strconv.Itoa(i)] = newBelief(&partition.Layout{})
+		cache.learn([]byte(strconv.Itoa(i)), &partition.Layout{})
 	}
-	cache.newest.Store(&beliefs{full})
-	cache.learn([]byte("orders"), &partition.Layout{Version: 1})
-	if now := cache.newest.Load(); len(now.byName) != maxLayouts || now.of([]byte("orders")) == nil || full["orders"] != nil {
-		t.Errorf("the cache has %d layouts", len(now.byName))
+	return &cache
+}
+
+// A new layout replaces another one, and the views that connections hold do not change.
+func TestLayoutCacheIsBounded(t *testing.T) {
+	cache, orders := fullCache(), []byte("orders")
+	known := func(view *beliefs) (n int) {
+		for i := range maxLayouts {
+			if view.of([]byte(strconv.Itoa(i))) != nil {
+				n++
+			}
+		}
+		return n
+	}
+	before := cache.newest.Load()
+	cache.learn(orders, &partition.Layout{Version: 1})
+	after := cache.newest.Load()
+	cache.learn(orders, &partition.Layout{Version: 2})
+	if known(before) != maxLayouts || before.of(orders) != nil || after.of(orders).layout.Version != 1 {
+		t.Error("an old view has changed")
+	}
+	if n := known(cache.newest.Load()); n != maxLayouts-1 {
+		t.Errorf("the cache has %d other layouts", n)
+	}
+	for i := range maxLayouts {
+		cache.learn([]byte(strconv.Itoa(i)), nil)
+	}
+	if cache.learn(orders, nil); cache.newest.Load() != nil {
+		t.Error("an empty cache has a view")
+	}
+}
+
+// A miss in a full cache must not copy all layouts, which would take about 200 KiB.
+func TestLayoutMissIsCheap(t *testing.T) {
+	const misses = 1000
+	cache := fullCache()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for i := range misses {
+		cache.learn([]byte("new"+strconv.Itoa(i)), &partition.Layout{})
+	}
+	runtime.ReadMemStats(&after)
+	if each := (after.TotalAlloc - before.TotalAlloc) / misses; each > 32<<10 {
+		t.Errorf("a miss allocates %d bytes", each)
 	}
 }
 
