@@ -98,7 +98,7 @@ func runFlush(c *conn, q *request, argv [][]byte) {
 	}
 }
 
-// runScan sends a SCAN to the shard that its cursor belongs to.
+// runScan runs a SCAN over the shards that the connection sees.
 func runScan(c *conn, q *request, argv [][]byte) {
 	if e := q.cmd.Check(argv); e != nil {
 		c.answer(q, *e)
@@ -108,6 +108,11 @@ func runScan(c *conn, q *request, argv [][]byte) {
 		c.scanShare(q, argv)
 		return
 	}
+	c.sendScan(q, argv, nil)
+}
+
+// sendScan sends a SCAN to the shard of its cursor, unless that is beyond all keys. join may be nil, as for conn.send.
+func (c *conn) sendScan(q *request, argv [][]byte, join joinFunc) {
 	slot, ok := stream.ScanSlot(argv[1])
 	if !ok {
 		c.answer(q, resp.Array(resp.BulkString("0"), resp.Array()))
@@ -121,7 +126,7 @@ func runScan(c *conn, q *request, argv [][]byte) {
 		c.fail(q, err)
 		return
 	}
-	c.single(q, shard, call.Read, argv)
+	c.send(q, join, q.onlyCall(shard, call.Read, argv))
 }
 
 // everyShard returns a call of one command for each shard on the map.

@@ -105,15 +105,6 @@ func errorOf(kind call.Kind, err error) error {
 	return err
 }
 
-// afterChanges returns the error of a command that has failed with err. If it has changed something before, the error is
-// INDOUBT, because err may say that nothing was done.
-func afterChanges(changed bool, err error) error {
-	if changed && err != nil {
-		return call.ErrInDoubt
-	}
-	return err
-}
-
 // replyLost reports whether a shard may have run a call that ended with err.
 func replyLost(err error) bool {
 	return errors.Is(err, call.ErrInDoubt) || errors.Is(err, errOutput) || errors.Is(err, errUnanswered)

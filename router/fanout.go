@@ -82,11 +82,13 @@ func (c *conn) readSeen(q *request, cmd op.Command, join joinFunc) {
 // joinSum answers the sum of the numbers.
 func joinSum(q *request, r round) ([]byte, error) {
 	sum, err := r.sum()
-	return q.count(sum, afterChanges(q.writes() && sum > 0, err))
+	return q.count(sum, fanout.AfterChanges(q.writes() && sum > 0, err))
 }
 
 // joinOK answers OK to a write that all shards have done.
-func joinOK(q *request, r round) ([]byte, error) { return q.ok(afterChanges(r.anyDone(), r.err())) }
+func joinOK(q *request, r round) ([]byte, error) {
+	return q.ok(fanout.AfterChanges(r.anyDone(), r.err()))
+}
 
 // joinLists makes one array of the arrays.
 func joinLists(_ *request, r round) ([]byte, error) {

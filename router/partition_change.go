@@ -44,7 +44,7 @@ func deleteRest(q *request, calls []fanout.Call) func(*request) {
 		}
 		sum, err := q.round.sum()
 		if err != nil {
-			q.c.fail(fresh, afterChanges(sum > 0, err))
+			q.c.fail(fresh, fanout.AfterChanges(sum > 0, err))
 			return
 		}
 		q.c.serially(fresh, func() ([]byte, error) { return fresh.sumInSteps(rest, sum) })
@@ -56,7 +56,7 @@ func (q *request) deleteRefused(r round) {
 	for _, j := range r.all {
 		if redirect := redirectIn(j.err()); redirect != nil {
 			n, err := q.deleteAmong(j.Cmds[0], redirect.Layout.Name)
-			j.res = call.Result{Err: afterChanges(n > 0 || errors.Is(err, call.ErrInDoubt), err)}
+			j.res = call.Result{Err: fanout.AfterChanges(n > 0 || errors.Is(err, call.ErrInDoubt), err)}
 			if err == nil {
 				j.res.Reply = encode(resp.Int(n), q.proto)
 			}

@@ -7,6 +7,7 @@ import (
 	"millrace/call"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 )
 
 // A rerouter keeps the commands of one connection in order while layouts change. It follows two rules:
@@ -174,7 +175,7 @@ func (r *rerouter) renew(link **request, err error) {
 	}
 	fresh := r.pipe.substitute(link)
 	if err != nil {
-		r.pipe.finish(fresh, nil, afterChanges(fresh.retry.begun, err))
+		r.pipe.finish(fresh, nil, fanout.AfterChanges(fresh.retry.begun, err))
 		return
 	}
 	fresh.retry.waits = true

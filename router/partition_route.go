@@ -141,7 +141,7 @@ func (d *division) calls(r *Router, parts []merged.Part) (calls []fanout.Call, e
 		err = cmp.Or(err, failure)
 		return shard, parts[i].Argv
 	})
-	return calls, afterChanges(d.begun(), err)
+	return calls, fanout.AfterChanges(d.begun(), err)
 }
 
 // send sends the parts as one pipelined round.

@@ -8,6 +8,7 @@ import (
 
 	"millrace/internal/base/sizes"
 	"millrace/internal/service/dispatch"
+	"millrace/internal/service/fanout"
 )
 
 // A pipeline is the list of a connection's requests, in the order of their commands. The reader
@@ -144,7 +145,7 @@ func (p *pipeline) finish(q *request, reply []byte, err error) {
 	}
 	if q.retry != nil && q.next != nil && errors.Is(err, errGone) {
 		// It was done again, and has requests behind it. Without a reply, the client would take theirs for its own.
-		err = afterChanges(q.writes(), errStopping)
+		err = fanout.AfterChanges(q.writes(), errStopping)
 	}
 	hard := p.outputHard()
 	if reply = q.conclude(reply, err); len(reply) > hard {

@@ -5,10 +5,10 @@ import (
 	"millrace/internal/service/pubsub"
 )
 
-// Published messages join a connection's pipeline as requests that are done, so they keep their order with its replies. The frames
-// of such a request are its parts. Other subscribers share their bytes, but they count as the memory of each.
+// Published messages join a connection's pipeline as requests that are done, so they keep their order with its replies. Such a
+// request has a frame for each message. Other subscribers share their bytes, but they count as the memory of each.
 
-// frameBytes is about the memory of a part without its bytes.
+// frameBytes is about the memory of a frame without its bytes.
 const frameBytes = 64
 
 // messageSink is the pubsub.Sink of a connection.

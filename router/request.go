@@ -66,7 +66,7 @@ func (q *request) run(f func() ([]byte, error)) (reply []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			q.c.logPanic(p)
-			err = afterChanges(q.writes(), fanout.Refusal(textPanic))
+			err = fanout.AfterChanges(q.writes(), fanout.Refusal(textPanic))
 		}
 	}()
 	return f()

@@ -104,11 +104,17 @@ func (c *conn) send(q *request, join joinFunc, calls ...fanout.Call) {
 	}
 }
 
-// single sends argv to one shard, without an allocation. Its answer is the reply.
+// single sends argv to one shard. Its answer is the reply.
 func (c *conn) single(q *request, shard uint32, kind call.Kind, argv [][]byte) {
+	q.kind = kind
+	c.send(q, nil, q.onlyCall(shard, kind, argv))
+}
+
+// onlyCall is newCall for the only call of a pipelined request. It allocates nothing.
+func (q *request) onlyCall(shard uint32, kind call.Kind, argv [][]byte) fanout.Call {
 	j := &q.one[0]
-	q.kind, j.one[0] = kind, argv
-	c.send(q, nil, fanout.Call{Shard: shard, Kind: kind, Cmds: j.one[:]})
+	j.one[0] = argv
+	return fanout.Call{Shard: shard, Kind: kind, Cmds: j.one[:]}
 }
 
 // addJob queues a job of q behind the connection's other jobs on its shard. The reader submits it: see reader.run. c.pipe.mu is held.

@@ -137,20 +137,9 @@ func (c *conn) scanShare(q *request, argv [][]byte) {
 		return
 	}
 	shards := c.r.topology().Shards()
-	cursor := skipShards(argv[1], shards, led)
-	slot, ok := stream.ScanSlot(cursor)
-	if !ok {
-		c.answer(q, resp.Array(resp.BulkString("0"), resp.Array()))
-		return
-	}
-	shard, err := c.r.locateSlot(slot)
-	if err != nil {
-		c.fail(q, err)
-		return
-	}
 	argv = slices.Clone(argv)
-	argv[1] = cursor
-	c.send(q, func(q *request, r round) ([]byte, error) {
+	argv[1] = skipShards(argv[1], shards, led)
+	c.sendScan(q, argv, func(q *request, r round) ([]byte, error) {
 		page, err := r[0].array(2)
 		if err != nil {
 			return nil, err
@@ -162,7 +151,7 @@ func (c *conn) scanShare(q *request, argv [][]byte) {
 			}
 		}
 		return encode(resp.Array(resp.Bulk(next), page[1]), q.proto), nil
-	}, newCall(shard, call.Read, argv))
+	})
 }
 
 // skipShards moves a cursor at the begin of a shard to the begin of the next shard in led,

@@ -24,7 +24,7 @@ func (q *request) inSteps(step stepFunc, calls ...fanout.Call) error {
 			calls, changed, err = step(r)
 		}
 		if begun = begun || changed; err != nil {
-			return afterChanges(begun, err)
+			return fanout.AfterChanges(begun, err)
 		}
 	}
 	return nil

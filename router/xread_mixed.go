@@ -94,7 +94,7 @@ func (m *mixedRead) read() ([]byte, error) {
 // orDrained returns err, or an error with a reply if a drain has cut short the calls of a client that is still there.
 func (m *mixedRead) orDrained(err error) error {
 	if errors.Is(err, errGone) && m.q.c.pipe.isDraining() {
-		return afterChanges(m.Grouped, errStopping)
+		return fanout.AfterChanges(m.Grouped, errStopping)
 	}
 	return err
 }

@@ -80,6 +80,15 @@ func Failure(res call.Result) error {
 	return nil
 }
 
+// AfterChanges returns the error of a command that has failed with err, which may be nil. If an earlier step or another
+// shard has changed something, the result is call.ErrInDoubt, because err may say that nothing was done.
+func AfterChanges(changed bool, err error) error {
+	if changed && err != nil {
+		return call.ErrInDoubt
+	}
+	return err
+}
+
 // ErrShape says that a reply does not look like those of its command.
 var ErrShape = errors.New("fanout: the reply of a shard has the wrong shape")
 

@@ -30,3 +30,21 @@ func TestGroups(t *testing.T) {
 		t.Errorf("got %v, %v", groups, err)
 	}
 }
+
+func TestInDoubt(t *testing.T) {
+	refused := fanout.Refusal("NOSPACE The command was not done.")
+	for _, tc := range []struct {
+		err     error
+		inDoubt bool
+	}{
+		{refused, false},
+		{fanout.Refusal("INDOUBT Its reply is gone"), true},
+		{fanout.AfterChanges(false, refused), false},
+		{fanout.AfterChanges(true, refused), true},
+		{fanout.AfterChanges(true, nil), false},
+	} {
+		if errors.Is(tc.err, call.ErrInDoubt) != tc.inDoubt {
+			t.Errorf("%v: want in doubt: %v", tc.err, tc.inDoubt)
+		}
+	}
+}

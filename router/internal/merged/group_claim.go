@@ -3,7 +3,6 @@ package merged
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -132,14 +131,6 @@ func graver(first, second error) error {
 	return first
 }
 
-// partlyDone returns the error of a command that has failed with err after some partitions had done their parts.
-func partlyDone(err error) error {
-	if errors.Is(err, call.ErrInDoubt) {
-		return err
-	}
-	return fmt.Errorf("%w: a part has failed: %s", call.ErrInDoubt, err.Error()) // not wrapped, because it says "not done"
-}
-
 // idOfEntry returns the ID of an entry in a reply, which may be just an ID.
 func idOfEntry(v resp.Value) stream.ID {
 	if len(v.Elems) > 0 {
@@ -214,7 +205,7 @@ func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, 
 		}
 		for _, v := range got.entries {
 			if got.err != nil && got.missed.Less(idOfEntry(v)) {
-				return 0, nil, partlyDone(got.err) // the client would go on after a gap
+				return 0, nil, call.ErrInDoubt // the client would go on after a gap
 			}
 			entries, n = resp.AppendValue(entries, stream.Project(v, a.Fields), int(r.Proto)), n+1
 		}

@@ -12,11 +12,7 @@ import (
 // readEach runs a reading command on each partition for which want is nil or true, with one call for each shard. words
 // returns the command in its envelope. The first refusal ends it.
 func (r *Request) readEach(want func(p int) bool, words func(p int) [][]byte, take func(p int, v resp.Value) error) error {
-	groups, err := r.shardsOf(want)
-	if err != nil {
-		return err
-	}
-	return r.gather(groups, 1, func(g fanout.Group) fanout.Call {
+	return r.askPartitions(want, 1, func(g fanout.Group) fanout.Call {
 		c := fanout.Call{Shard: g.Shard, Kind: call.Read, Multi: true, Proto: 3}
 		for _, p := range g.Partitions {
 			c.Cmds = append(c.Cmds, words(p))

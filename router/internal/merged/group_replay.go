@@ -76,11 +76,8 @@ func (r *Request) joinReplays(results []call.Result, answers []resp.Value, place
 			answers[at], changed = v.Elems[j], changed || v.Elems[j].Int > 0
 		}
 	}
-	switch {
-	case failed != nil && changed:
-		return nil, partlyDone(failed)
-	case failed != nil:
-		return nil, failed
+	if failed != nil {
+		return nil, fanout.AfterChanges(changed, failed)
 	}
 	return resp.Encode(resp.Array(answers...), int(r.Proto)), nil
 }

@@ -22,12 +22,8 @@ func xpartInfo(r *Request) ([]byte, error) {
 	} else if root.Elems[1].Int != 0 {
 		state = "changing"
 	}
-	groups, err := r.shardsOf(nil)
-	if err != nil {
-		return nil, err
-	}
 	rows, shards := make([]resp.Value, l.Len()), make([]uint32, l.Len())
-	err = r.gather(groups, 2, func(g fanout.Group) fanout.Call {
+	err = r.askPartitions(nil, 2, func(g fanout.Group) fanout.Call {
 		for _, p := range g.Partitions {
 			shards[p] = g.Shard
 		}

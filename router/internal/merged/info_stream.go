@@ -123,15 +123,11 @@ func (r *Request) streamInfo(a stream.StreamInfoArgs) (resp.Value, error) {
 
 // summaries returns the reply of each partition to _XSUMMARY. Its last field is "groups".
 func (r *Request) summaries(a stream.StreamInfoArgs) ([]resp.Value, error) {
-	groups, err := r.shardsOf(nil)
-	if err != nil {
-		return nil, err
-	}
 	if !a.Full {
 		a.Count = -1
 	}
 	all := make([]resp.Value, r.Layout.Len())
-	return all, r.gather(groups, 1, func(g fanout.Group) fanout.Call {
+	return all, r.askPartitions(nil, 1, func(g fanout.Group) fanout.Call {
 		room := r.replyRoom(stream.MaxRangeBytes) / len(all) * len(g.Partitions)
 		return r.callFor(g, call.Read, op.XSummary(a.Count, room))
 	}, func(p int, v []resp.Value) error {

@@ -32,8 +32,13 @@ func (r *Request) callFor(g fanout.Group, kind call.Kind, cmd op.Command) fanout
 	return fanout.Call{Shard: g.Shard, Kind: kind, Cmds: [][][]byte{argv}, Proto: 3}
 }
 
-// gather makes a call for each group, whose reply has width elements for each partition. It passes them to take.
-func (r *Request) gather(groups []fanout.Group, width int, callOf func(fanout.Group) fanout.Call, take func(p int, v []resp.Value) error) error {
+// askPartitions makes one round for the partitions for which want is nil or true, with a call for each shard. Its reply
+// has width elements for each partition, which take gets.
+func (r *Request) askPartitions(want func(p int) bool, width int, callOf func(fanout.Group) fanout.Call, take func(p int, v []resp.Value) error) error {
+	groups, err := r.shardsOf(want)
+	if err != nil {
+		return err
+	}
 	calls := make([]fanout.Call, len(groups))
 	for i, g := range groups {
 		calls[i] = callOf(g)
@@ -57,11 +62,7 @@ func (r *Request) gather(groups []fanout.Group, width int, callOf func(fanout.Gr
 
 // readPages reads a page from each partition that has a span, with one call for each shard.
 func (r *Request) readPages(query stream.PageQuery, spans map[int]stream.PageSpan, take func(p int, page *stream.Page)) error {
-	groups, err := r.shardsOf(func(p int) bool { _, ok := spans[p]; return ok })
-	if err != nil {
-		return err
-	}
-	return r.gather(groups, 2, func(g fanout.Group) fanout.Call {
+	return r.askPartitions(func(p int) bool { _, ok := spans[p]; return ok }, 2, func(g fanout.Group) fanout.Call {
 		query.Spans = query.Spans[:0]
 		for _, p := range g.Partitions {
 			query.Spans = append(query.Spans, spans[p])
