@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/node"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // flaky is a store that refuses the fifth, the tenth and the fifteenth file of the archive.
@@ -125,11 +125,11 @@ func entriesAt(t *testing.T, r *Repository, at time.Time) (n int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	err = r.Visit(t.Context(), p, func(state kv.Reader, first, last uint16) error {
+	err = r.Visit(t.Context(), p, func(view kv.Reader, first, last uint16) error {
 		if first > 0 {
 			return nil
 		}
-		replies, _, err := stream.NewState(first, last).Read(state, at.UnixMilli(), [][][]byte{{[]byte("XLEN"), []byte("b")}})
+		replies, _, err := state.New(first, last).Read(view, at.UnixMilli(), [][][]byte{{[]byte("XLEN"), []byte("b")}})
 		if err == nil {
 			n = replies[0].Int
 		}

@@ -13,10 +13,10 @@ import (
 
 	"millrace/internal/format/cold"
 	"millrace/internal/service/tier"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
-	"millrace/stream"
 )
 
 // ErrNoTier is wrapped by the error of work that needs cold entries, in a repository without Tier.
@@ -109,10 +109,10 @@ func (r *Repository) IsHeld(ctx context.Context, p *Point) (bool, error) {
 }
 
 // eachSegment calls visit with the segments of a rebuilt shard. It leaves out uploads that were under way.
-func eachSegment(state kv.Reader, first, last uint16, nowMS int64, visit func(*cold.Segment) error) error {
-	s := stream.NewState(first, last)
+func eachSegment(view kv.Reader, first, last uint16, nowMS int64, visit func(*cold.Segment) error) error {
+	s := state.New(first, last)
 	for cursor := []byte(nil); ; {
-		replies, refusal, err := s.Read(state, nowMS, [][][]byte{cold.SegmentsCommand(cursor)})
+		replies, refusal, err := s.Read(view, nowMS, [][][]byte{cold.SegmentsCommand(cursor)})
 		if err != nil {
 			return err
 		}

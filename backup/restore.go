@@ -12,11 +12,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/format/cold"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/placement"
 	"millrace/raftlog/disk"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // present returns an error that names the pieces which are in none of some directories, or cannot be read because of their storage class.
@@ -80,7 +80,7 @@ func (r *Repository) Rebuild(ctx context.Context, p *Point, db *pebble.DB) error
 		})
 	}
 	for _, s := range m.Shards {
-		b := shard.NewRebuilder(shard.Config{ID: s.ID, FirstSlot: s.First, LastSlot: s.Last, Machine: stream.NewState(s.First, s.Last), State: db})
+		b := shard.NewRebuilder(shard.Config{ID: s.ID, FirstSlot: s.First, LastSlot: s.Last, Machine: state.New(s.First, s.Last), State: db})
 		if err := each(p.Backup.State[s.ID], b.State); err != nil {
 			return err
 		}
@@ -185,13 +185,13 @@ func (r *Repository) abandon(dir string) func(disk.Class, error) {
 
 // VerifyDeep rebuilds p, and checks that the counts and indexes of all values agree. With Tier, it also reads all cold blocks.
 func (r *Repository) VerifyDeep(ctx context.Context, p *Point) error {
-	return r.Visit(ctx, p, func(state kv.Reader, first, last uint16) error {
-		if err := stream.Check(state, first, last); err != nil {
+	return r.Visit(ctx, p, func(view kv.Reader, first, last uint16) error {
+		if err := state.Check(view, first, last); err != nil {
 			return damaged(manifestFile(p.Backup.ID), err)
 		}
 		if r.Tier == nil {
 			return nil
 		}
-		return r.verifyCold(ctx, state, first, last, p.Time.UnixMilli())
+		return r.verifyCold(ctx, view, first, last, p.Time.UnixMilli())
 	})
 }

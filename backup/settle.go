@@ -13,10 +13,10 @@ import (
 	"millrace/internal/format/cold"
 	"millrace/internal/service/courier"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 const (
@@ -34,7 +34,7 @@ type scratchCluster struct {
 	view   coldView                       // of db
 	stored func(cold.Ref) ([]byte, error) // fetches a block that a write needs
 	shards []placement.Shard
-	states []*stream.State
+	states []*state.State
 	nowMS  int64
 	err    error // the first failure of a state; no call runs after it
 }
@@ -43,7 +43,7 @@ func newScratchCluster(db *pebble.DB, m *placement.Map, nowMS int64) *scratchClu
 	c := &scratchCluster{db: db, view: coldView{Reader: pebblekv.Reader{R: db}}, shards: m.Shards, nowMS: nowMS}
 	c.stored = func(cold.Ref) ([]byte, error) { return nil, ErrNoTier }
 	for _, s := range m.Shards {
-		c.states = append(c.states, stream.NewState(s.First, s.Last))
+		c.states = append(c.states, state.New(s.First, s.Last))
 	}
 	return c
 }
@@ -122,7 +122,7 @@ func (c *scratchCluster) run(one fanout.Call) ([]byte, error) {
 }
 
 // apply runs a write. If it returns a miss, the write was undone.
-func (c *scratchCluster) apply(s *stream.State, one fanout.Call) ([]byte, *cold.Miss, error) {
+func (c *scratchCluster) apply(s *state.State, one fanout.Call) ([]byte, *cold.Miss, error) {
 	b := c.db.NewIndexedBatch()
 	defer b.Close()
 	batch := pebblekv.NewBatch(b)

@@ -30,7 +30,7 @@ const (
 	// NoMulti commands are refused between MULTI and EXEC.
 	NoMulti
 	// Large commands write, and may answer more than one step is allowed to; see
-	// stream/core_budget.go.
+	// internal/state/keyspace/budget.go.
 	Large
 	// Idle commands write, but have changed nothing if they answer zero. The router of release
 	// 438e5a5 may send them among reads. The shard leaves them out, and that router then sends

@@ -13,9 +13,9 @@ import (
 	"millrace/admin"
 	"millrace/call"
 	"millrace/command"
+	machine "millrace/internal/state"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -120,7 +120,7 @@ func (r *round) take(words []string) error {
 // keyIndexes returns the indexes of the keys in a command, or none if Millrace does not have it.
 func keyIndexes(words []string) []int {
 	argv := argvOf(words)
-	cmd, refusal := stream.Lookup(argv)
+	cmd, refusal := machine.Lookup(argv)
 	if cmd == nil || refusal != nil || cmd.Is(command.Internal) {
 		return nil
 	}

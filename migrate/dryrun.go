@@ -8,7 +8,7 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
-	"millrace/stream"
+	machine "millrace/internal/state"
 	"millrace/stream/rdb"
 )
 
@@ -96,7 +96,7 @@ func refusalOf(words []string) error {
 	if bytesOf(words) > call.MaxBytes {
 		return errTooLarge
 	}
-	if refusal := stream.Refuses(argvOf(words)); refusal != nil {
+	if refusal := machine.Refuses(argvOf(words)); refusal != nil {
 		return admin.Refusal(refusal.Str)
 	}
 	return nil

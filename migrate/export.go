@@ -10,8 +10,8 @@ import (
 	"millrace/admin"
 	"millrace/backup"
 	"millrace/internal/format/database"
+	machine "millrace/internal/state"
 	"millrace/kv"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -33,7 +33,7 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(database.Of(name).Name(name), []byte(positionPrefix))
 	}
 	err := r.VisitSettled(ctx, p, func(state kv.Reader, first, last uint16) error {
-		return stream.ExportSome(state, first, last, p.Time.UnixMilli(), wanted, func(k *rdb.Key) error {
+		return machine.Export(state, first, last, p.Time.UnixMilli(), wanted, func(k *rdb.Key) error {
 			t.Add("keys", string(k.Name))
 			return typeOf(k).export(&t, k, asRDB, func() error {
 				written := *k

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"millrace/admin"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -46,8 +46,8 @@ func rewind(g *rdb.Group) bool {
 	if len(oldest) == 0 {
 		return false
 	}
-	before, _ := stream.ID(slices.MinFunc(oldest, rdb.ID.Compare)).Pred() // no entry has the ID 0-0
-	before.Seq = min(before.Seq, math.MaxInt64)                           // few clients can parse more
+	before, _ := streams.ID(slices.MinFunc(oldest, rdb.ID.Compare)).Pred() // no entry has the ID 0-0
+	before.Seq = min(before.Seq, math.MaxInt64)                            // few clients can parse more
 	if rdb.ID(before).Compare(g.Delivered) < 0 {
 		g.Delivered, g.EntriesRead = rdb.ID(before), -1
 	}

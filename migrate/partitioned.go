@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"millrace/admin"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -52,13 +52,13 @@ func (im *Import) isMerged(key string, s *rdb.Stream) (bool, error) {
 // oldest entry that is pending, parked or unread. row is the group's row of XINFO GROUPS. Two positions without an
 // entry between them are the same.
 func (im *Import) sameMergedPosition(key string, row resp.Value, exported rdb.ID) (bool, error) {
-	position := stream.ID(idOf(admin.Field(row, "last-delivered-id"))) // it is below all parked and unread entries
+	position := streams.ID(idOf(admin.Field(row, "last-delivered-id"))) // it is below all parked and unread entries
 	oldest, err := im.target.do("XPENDING", key, field(row, "name"), "-", "+", "1")
 	if err != nil {
 		return false, err
 	}
 	if len(oldest.Elems) > 0 {
-		if before, _ := stream.ID(idOf(oldest.Elems[0].Elems[0])).Pred(); before.Less(position) { // no entry has the ID 0-0
+		if before, _ := streams.ID(idOf(oldest.Elems[0].Elems[0])).Pred(); before.Less(position) { // no entry has the ID 0-0
 			position = before
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -159,7 +159,7 @@ func (streamType) warnOfEnd(log *slog.Logger, k *fileKey) {
 func (streamType) beforeLoad(l *linesLoader, k *fileKey) {
 	l.notePartitioned(k.Key)
 	for i, g := range k.Stream.Groups {
-		if to := stream.RetryOf(&k.Stream.Groups[i]).Options["dead-letter"]; to != "" {
+		if to := streams.RetryOf(&k.Stream.Groups[i]).Options["dead-letter"]; to != "" {
 			l.deadLetters = append(l.deadLetters, []string{"XGROUP", "CFGSET", string(k.Name), string(g.Name), "DEAD-LETTER", to})
 		}
 	}
@@ -186,7 +186,7 @@ func dropTickets(s *rdb.Stream) (dropped bool) {
 	for i := 0; s.IDMP != nil && i < len(s.IDMP.Producers); i++ {
 		p := &s.IDMP.Producers[i]
 		before := len(p.IIDs)
-		p.IIDs = slices.DeleteFunc(p.IIDs, func(iid rdb.IID) bool { return stream.IsTicket(s, iid.Entry) })
+		p.IIDs = slices.DeleteFunc(p.IIDs, func(iid rdb.IID) bool { return streams.IsTicket(s, iid.Entry) })
 		dropped = dropped || len(p.IIDs) < before
 	}
 	return dropped
@@ -194,7 +194,7 @@ func dropTickets(s *rdb.Stream) (dropped bool) {
 
 // settingsOf returns the retention and the fence of s, as XINFO would answer them.
 func settingsOf(s *rdb.Stream) settings {
-	options := stream.RetentionOf(s)
+	options := streams.RetentionOf(s)
 	var policy, own []resp.Value
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		own = append(own, resp.BulkString(name))
@@ -375,7 +375,7 @@ const maxNackDelayMS = 7 * 86_400_000
 func (b *builder) queue(s *rdb.Stream, nowMS uint64) {
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		retry := stream.RetryOf(g)
+		retry := streams.RetryOf(g)
 		o := retry.Options
 		if delete(o, "dead-letter"); len(o) > 0 {
 			b.add(append([]string{"XGROUP", "CFGSET", b.key, string(g.Name)}, o.Words()...)...)
@@ -389,8 +389,8 @@ func (b *builder) queue(s *rdb.Stream, nowMS uint64) {
 		}
 	}
 	for _, e := range s.Scheduled {
-		one, _ := stream.ScheduleOf(e.Record) // readLine has made the record
-		if one.RunsAfter(int64(nowMS)) {      // XSCHED SET refuses any other
+		one, _ := streams.ScheduleOf(e.Record) // readLine has made the record
+		if one.RunsAfter(int64(nowMS)) {       // XSCHED SET refuses any other
 			b.add(one.Command(b.key, e.Ticket.MS)...)
 		}
 	}

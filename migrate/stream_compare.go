@@ -10,8 +10,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"millrace/admin"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -209,7 +209,7 @@ func (im *Import) compareEntries(k *rdb.Key) error {
 // many scheduled entries as k states. It may have more options.
 func (im *Import) compareOptions(k *fileKey) error {
 	s := k.Stream
-	retention := stream.RetentionOf(s)
+	retention := streams.RetentionOf(s)
 	if len(retention) == 0 && s.Fence == 0 && s.Scheduled == nil && !slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil || isOrdered(g) }) {
 		return nil
 	}
@@ -220,7 +220,7 @@ func (im *Import) compareOptions(k *fileKey) error {
 	if s.Partitions > 0 && here.partitioned() {
 		here = here.merged()
 	}
-	has := func(row resp.Value, o stream.Options) bool {
+	has := func(row resp.Value, o streams.Options) bool {
 		for name, value := range o {
 			if cmp.Or(field(row, name), "OFF") != value {
 				return false
@@ -232,7 +232,7 @@ func (im *Import) compareOptions(k *fileKey) error {
 		here.number("scheduled") == int64(len(s.Scheduled)) && len(here.groups) == len(s.Groups)
 	for i := 0; same && i < len(s.Groups); i++ {
 		g := &s.Groups[i]
-		same = has(here.groups[i], stream.RetryOf(g).Options) && (g.Order == nil || field(here.groups[i], "ordered") == string(g.Order.Field))
+		same = has(here.groups[i], streams.RetryOf(g).Options) && (g.Order == nil || field(here.groups[i], "ordered") == string(g.Order.Field))
 	}
 	if !same {
 		return mismatch("its retention, fence, retry policies, ordered groups or scheduled entries are")

@@ -11,8 +11,8 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -271,7 +271,7 @@ func idOf(v resp.Value) (id rdb.ID) {
 }
 
 func idAfter(id rdb.ID) (next rdb.ID, exists bool) {
-	succ, err := stream.ID(id).Succ()
+	succ, err := streams.ID(id).Succ()
 	return rdb.ID(succ), err == nil
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
-	"millrace/stream"
+	"millrace/internal/state/streams"
 	"millrace/stream/rdb"
 )
 
@@ -22,7 +22,7 @@ const wholeStreamBytes = call.MaxBytes - 128<<10
 type groupBuilder struct {
 	index     int            // in Stream.Groups
 	consumers map[string]int // indexes in Group.Consumers; rdb.Nobody for releasedTo, unless that is a real consumer
-	retry     stream.Retry
+	retry     streams.Retry
 	retryLine int
 }
 
@@ -83,7 +83,7 @@ func (streamType) readLine(k *fileKey, r *record) error {
 	case r.Type == "consumer", r.Type == "pending", r.Type == "parked", r.Type == "retry":
 		return k.addToGroup(r)
 	case r.Type == "retention" && k.Stream.Policy == nil && k.Stream.Compact == nil:
-		return stream.SetRetention(k.Stream, optionsOf(r))
+		return streams.SetRetention(k.Stream, optionsOf(r))
 	case r.Type == "scheduled":
 		return k.scheduled(r)
 	case r.Type == "idempotency" && k.Stream.IDMP == nil:
@@ -104,8 +104,8 @@ func (k *fileKey) chargeStream(overspent error) {
 	k.charge(overspent)
 }
 
-func optionsOf(r *record) stream.Options {
-	o := make(stream.Options, len(r.Options))
+func optionsOf(r *record) streams.Options {
+	o := make(streams.Options, len(r.Options))
 	for name, value := range r.Options {
 		o[strings.ToLower(name)] = string(value)
 	}
@@ -156,7 +156,7 @@ func (k *fileKey) group(r *record) error {
 	if k.groups[string(r.Group)] != nil {
 		return fmt.Errorf("the group %v comes twice", admin.Text(r.Group))
 	}
-	k.groups[string(r.Group)] = &groupBuilder{index: len(k.Stream.Groups), consumers: make(map[string]int), retry: stream.Retry{Turns: make(map[rdb.ID]stream.Turn)}}
+	k.groups[string(r.Group)] = &groupBuilder{index: len(k.Stream.Groups), consumers: make(map[string]int), retry: streams.Retry{Turns: make(map[rdb.ID]streams.Turn)}}
 	order, err := orderOf(r)
 	k.Stream.Groups = append(k.Stream.Groups, rdb.Group{Name: r.Group, Delivered: rdb.ID(*r.Position), EntriesRead: *r.EntriesRead, Order: order})
 	k.chargeStream(k.budget.Group(r.Group))
@@ -215,7 +215,7 @@ func (b *groupBuilder) pending(g *rdb.Group, r *record) error {
 		if !known || r.LastConsumer == nil {
 			owner = rdb.Nobody
 		}
-		b.retry.Turns[p.ID] = stream.Turn{State: r.Turn, AtMS: r.TurnMS, LastOwner: owner}
+		b.retry.Turns[p.ID] = streams.Turn{State: r.Turn, AtMS: r.TurnMS, LastOwner: owner}
 	}
 	g.Pending = append(g.Pending, p)
 	return addKeyHash(g, r.KeyHash)
@@ -223,7 +223,7 @@ func (b *groupBuilder) pending(g *rdb.Group, r *record) error {
 
 func (k *fileKey) scheduled(r *record) error {
 	words, size := r.words()
-	s := stream.Schedule{Words: words, TTLMS: r.TTLMS, EndMS: r.ExpiresMS, Name: r.Name, EveryMS: r.EveryMS, Times: r.Times, UntilMS: r.UntilMS}
+	s := streams.Schedule{Words: words, TTLMS: r.TTLMS, EndMS: r.ExpiresMS, Name: r.Name, EveryMS: r.EveryMS, Times: r.Times, UntilMS: r.UntilMS}
 	record, err := s.Record()
 	if err == nil && (r.Ticket.Seq == 0 || r.Ticket.Seq > k.Stream.Tickets) {
 		err = fmt.Errorf("the number of its ticket is not from 1 to the %d tickets of line %d", k.Stream.Tickets, k.first)
@@ -252,7 +252,7 @@ func (streamType) finish(k *fileKey) error {
 			s.IDMP = &rdb.IDMP{Seconds: defaultIDMP, MaxSize: defaultIDMP}
 		}
 		if b := k.groups[string(g.Name)]; b.retryLine != 0 {
-			if err := stream.SetRetry(k.Name, g, b.retry); err != nil {
+			if err := streams.SetRetry(k.Name, g, b.retry); err != nil {
 				return fmt.Errorf("line %d: %w", b.retryLine, err)
 			}
 		}
@@ -294,7 +294,7 @@ func (streamType) writeLines(j *lineWriter, k *rdb.Key) {
 	for i := range s.Groups {
 		j.group(&s.Groups[i])
 	}
-	retention := stream.RetentionOf(s)
+	retention := streams.RetentionOf(s)
 	if retention["compact"] != "" && retention["trim-refs"] == "ACKED" { // no stream can have both as its own
 		delete(retention, "compact")
 		j.losses.Add(LeftOut+"a stream's compaction, which a rule of stream-policies suspends", string(k.Name))
@@ -315,7 +315,7 @@ func pairsOf(words [][]byte) (pairs [][2]admin.Text) {
 	return pairs
 }
 
-func textOptions(o stream.Options) map[string]admin.Text {
+func textOptions(o streams.Options) map[string]admin.Text {
 	out := make(map[string]admin.Text, len(o))
 	for name, value := range o {
 		out[name] = admin.Text(value)
@@ -325,7 +325,7 @@ func textOptions(o stream.Options) map[string]admin.Text {
 
 // group writes the pending entries without an owner as those of the consumer releasedTo, as an RDB file has them.
 func (j *lineWriter) group(g *rdb.Group) {
-	group, retry, released := admin.Text(g.Name), stream.RetryOf(g), releaseOrder(g)
+	group, retry, released := admin.Text(g.Name), streams.RetryOf(g), releaseOrder(g)
 	j.groupHead(g)
 	for _, c := range g.Consumers {
 		o := object{"group": group, "consumer": admin.Text(c.Name), "seen_ms": c.SeenMS}
@@ -389,7 +389,7 @@ func releaseOrder(g *rdb.Group) (released []rdb.Pending) {
 }
 
 func (j *lineWriter) scheduled(e rdb.Scheduled) {
-	s, err := stream.ScheduleOf(e.Record)
+	s, err := streams.ScheduleOf(e.Record)
 	j.err = cmp.Or(j.err, err)
 	o := object{"ticket": e.Ticket.String(), "fields": pairsOf(s.Words)}
 	if len(s.Name) > 0 {

@@ -12,8 +12,8 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // pagesInTurn bounds the pages of one stream in a round, so that a large stream does not hold the others up.
@@ -80,7 +80,7 @@ func (c *copier) runStream(ctx context.Context) (err error) {
 }
 
 // guard returns the command that lets a call write to a stream, if that still has the last ID of its head. See _MIRRORED for origin.
-func guard(name string, h *stream.FeedHead, epoch, origin uint64) []string {
+func guard(name string, h *streams.FeedHead, epoch, origin uint64) []string {
 	if h.IsPartition() {
 		return op.MirrorPart(name, epoch, h.Last.Append(nil), origin, h.Number).Strings()
 	}
@@ -118,7 +118,7 @@ func refusalIn(replies []resp.Value) error {
 	return nil
 }
 
-func appends(name string, entries []stream.FeedEntry) (commands [][]string) {
+func appends(name string, entries []streams.FeedEntry) (commands [][]string) {
 	for _, e := range entries {
 		words := []string{"XADD", name, e.ID.String()}
 		for _, w := range e.Words {
@@ -180,7 +180,7 @@ func (c *copier) copyTail(ctx context.Context) error {
 	return nil
 }
 
-func minID(a, b stream.ID) stream.ID { return slices.MinFunc([]stream.ID{a, b}, stream.ID.Compare) }
+func minID(a, b streams.ID) streams.ID { return slices.MinFunc([]streams.ID{a, b}, streams.ID.Compare) }
 
 // trim deletes the entries before the first one of the source.
 func (c *copier) trim(ctx context.Context) error {

@@ -9,8 +9,8 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
+	"millrace/internal/state/streams"
 	"millrace/kv"
-	"millrace/stream"
 )
 
 // FailBack moves the writes from a promoted cluster back to its former source:
@@ -38,15 +38,15 @@ func (f *FailBack) Run(ctx context.Context) error {
 	}
 	here.State, there.State = here.Ordered(), there.Ordered()
 	switch {
-	case there.State == stream.MirrorPromoted:
+	case there.State == streams.MirrorPromoted:
 		return f.follow(ctx, there)
-	case there.State == stream.MirrorFollowing && here.State == stream.MirrorPromoted:
+	case there.State == streams.MirrorFollowing && here.State == streams.MirrorPromoted:
 		return nil
-	case there.State == stream.MirrorFollowing || here.State == "":
+	case there.State == streams.MirrorFollowing || here.State == "":
 		return errors.New("the mirror of the other cluster is not promoted, so there is nothing to move back")
-	case here.State == stream.MirrorFollowing:
+	case here.State == streams.MirrorFollowing:
 		return f.drain(ctx, there)
-	case here.State == stream.MirrorPaused:
+	case here.State == streams.MirrorPaused:
 		return errors.New("the mirror of this cluster is paused: resume it first")
 	}
 	return f.takeOver()
@@ -86,7 +86,7 @@ func (f *FailBack) create(c *admin.Conn, from string, like admin.Mirror, words .
 
 // follow does step 1 and the rest.
 func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
-	if err := f.confirm(ctx, stream.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}); err != nil {
+	if err := f.confirm(ctx, streams.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}); err != nil {
 		return err
 	}
 	if err := f.create(f.Here, f.From, there); err != nil {
@@ -118,10 +118,10 @@ func (f *FailBack) takeOver() error {
 }
 
 // confirm counts the scheduled entries of the other side, and asks the operator.
-func (f *FailBack) confirm(ctx context.Context, m stream.Mirror) error {
+func (f *FailBack) confirm(ctx context.Context, m streams.Mirror) error {
 	cluster, scheduled := "", uint64(0)
 	err := f.There.Operate(&cluster, "FEED", "ID")
-	for page := (stream.FeedHeads{}); err == nil && page.Next < stream.SlotCursor(kv.Slots); {
+	for page := (streams.FeedHeads{}); err == nil && page.Next < streams.SlotCursor(kv.Slots); {
 		page, err = Over(f.There, cluster).heads(ctx, m, page.Next)
 		for _, h := range page.Heads {
 			scheduled += h.Scheduled
@@ -140,7 +140,7 @@ func (f *FailBack) catchUp(ctx context.Context) error {
 		m, err := f.Here.Mirror(f.Name)
 		switch {
 		case admin.Refused(err, "TRYAGAIN", "OVERLOADED"):
-		case err != nil || m.Ordered() != stream.MirrorFollowing:
+		case err != nil || m.Ordered() != streams.MirrorFollowing:
 			return cmp.Or(err, errChanged)
 		case m.LagMS >= 0 && m.LagMS < waited.Milliseconds():
 			return nil

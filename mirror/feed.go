@@ -9,6 +9,7 @@ import (
 	"iter"
 	"slices"
 
+	"millrace/internal/state/streams"
 	"millrace/stream"
 )
 
@@ -20,10 +21,10 @@ var errChanged = errors.New("the stream or the mirror has changed meanwhile")
 
 // pages returns the entries of a stream between two IDs, in reverse order if from is the greater one. No page is empty, and a side
 // that lacks the stream has none.
-func (f Feed) pages(ctx context.Context, h *stream.FeedHead, from, to stream.ID) iter.Seq2[[]stream.FeedEntry, error] {
-	return func(yield func([]stream.FeedEntry, error) bool) {
+func (f Feed) pages(ctx context.Context, h *streams.FeedHead, from, to streams.ID) iter.Seq2[[]streams.FeedEntry, error] {
+	return func(yield func([]streams.FeedEntry, error) bool) {
 		for h.Number != 0 {
-			var page stream.FeedEntries
+			var page streams.FeedEntries
 			err := f(ctx, &page, "ENTRIES", string(h.Name), from.String(), to.String())
 			if err != nil || page.Number != h.Number || h.IsPartition() && page.Cuts != len(h.Part.Cuts) {
 				yield(nil, cmp.Or(err, errChanged))
@@ -43,7 +44,7 @@ func (f Feed) pages(ctx context.Context, h *stream.FeedHead, from, to stream.ID)
 
 // pair is a stream on both sides. A side that lacks it has the Number 0.
 type pair struct {
-	here, there stream.FeedHead
+	here, there streams.FeedHead
 	version     int // of the source's feed
 	// forgotten says that the source has not yet given out the number of the original: its disks were set back to an earlier day.
 	forgotten bool
@@ -63,26 +64,26 @@ type listing struct {
 }
 
 // heads returns the streams of a mirror from a cursor on.
-func (f Feed) heads(ctx context.Context, m stream.Mirror, cursor uint64) (page stream.FeedHeads, err error) {
+func (f Feed) heads(ctx context.Context, m streams.Mirror, cursor uint64) (page streams.FeedHeads, err error) {
 	err = f(ctx, &page, "HEADS", fmt.Sprint(cursor), m.Prefix)
 	if page.Unfold(); err == nil && m.Tagged && (page.Tagged != nil || page.Version == 0) {
-		var more stream.FeedHeads
-		err = f(ctx, &more, "HEADS", fmt.Sprint(cursor), stream.TagPrefix(m.Prefix))
+		var more streams.FeedHeads
+		err = f(ctx, &more, "HEADS", fmt.Sprint(cursor), streams.TagPrefix(m.Prefix))
 		more.Unfold()
 		page.Next, page.Tagged = min(page.Next, more.Next), nil
-		page.Heads = slices.DeleteFunc(append(page.Heads, more.Heads...), func(h stream.FeedHead) bool { return h.Cursor >= page.Next })
+		page.Heads = slices.DeleteFunc(append(page.Heads, more.Heads...), func(h streams.FeedHead) bool { return h.Cursor >= page.Next })
 	}
 	return page, err
 }
 
 // head returns one stream. Only a cluster at feature level 3 answers.
-func (f Feed) head(ctx context.Context, name []byte) (h stream.FeedHead, err error) {
+func (f Feed) head(ctx context.Context, name []byte) (h streams.FeedHead, err error) {
 	err = f(ctx, &h, "HEAD", string(name))
 	return h, err
 }
 
 // list returns the streams from a cursor on. It reads the target first, so that a stream that only the target has is really gone at the source.
-func list(ctx context.Context, target, source Feed, m stream.Mirror, cursor uint64) (listing, error) {
+func list(ctx context.Context, target, source Feed, m streams.Mirror, cursor uint64) (listing, error) {
 	here, err := target.heads(ctx, m, cursor)
 	if err != nil {
 		return listing{}, err
@@ -111,7 +112,7 @@ func list(ctx context.Context, target, source Feed, m stream.Mirror, cursor uint
 }
 
 // counts returns the numbers of entries between IDs; see _COUNTS.
-func (f Feed) counts(ctx context.Context, name string, after stream.ID, ends ...stream.ID) (counts stream.FeedCounts, err error) {
+func (f Feed) counts(ctx context.Context, name string, after streams.ID, ends ...stream.ID) (counts streams.FeedCounts, err error) {
 	words := []string{"COUNTS", name, after.String()}
 	for _, id := range ends {
 		words = append(words, id.String())
@@ -121,8 +122,8 @@ func (f Feed) counts(ctx context.Context, name string, after stream.ID, ends ...
 }
 
 // lacks returns the entries of a page for which a stream has no equal one.
-func (f Feed) lacks(ctx context.Context, h *stream.FeedHead, page []stream.FeedEntry) ([]stream.FeedEntry, error) {
-	open := make(map[stream.ID][][]byte)
+func (f Feed) lacks(ctx context.Context, h *streams.FeedHead, page []streams.FeedEntry) ([]streams.FeedEntry, error) {
+	open := make(map[streams.ID][][]byte)
 	for _, e := range page {
 		open[e.ID] = e.Words
 	}
@@ -136,34 +137,34 @@ func (f Feed) lacks(ctx context.Context, h *stream.FeedHead, page []stream.FeedE
 			}
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(page), func(e stream.FeedEntry) bool { return open[e.ID] == nil }), nil
+	return slices.DeleteFunc(slices.Clone(page), func(e streams.FeedEntry) bool { return open[e.ID] == nil }), nil
 }
 
 // side is a stream in one cluster.
 type side struct {
 	Feed
-	head *stream.FeedHead
+	head *streams.FeedHead
 }
 
 // firstLacking returns the first entry of a, up to an ID, for which b has no equal one, or 0-0.
-func firstLacking(ctx context.Context, a, b side, to stream.ID) (stream.ID, error) {
+func firstLacking(ctx context.Context, a, b side, to streams.ID) (streams.ID, error) {
 	a.Feed, b.Feed = a.patient(), b.patient()
-	for page, err := range a.pages(ctx, a.head, stream.ID{}, to) {
+	for page, err := range a.pages(ctx, a.head, streams.ID{}, to) {
 		if err == nil {
 			page, err = b.lacks(ctx, b.head, page)
 		}
 		if err != nil {
-			return stream.ID{}, err
+			return streams.ID{}, err
 		}
 		if len(page) > 0 {
 			return page[0].ID, nil
 		}
 	}
-	return stream.ID{}, nil
+	return streams.ID{}, nil
 }
 
 // has reports whether the stream has an entry with an ID.
-func (s side) has(ctx context.Context, id stream.ID) (bool, error) {
+func (s side) has(ctx context.Context, id streams.ID) (bool, error) {
 	for _, err := range s.patient().pages(ctx, s.head, id, id) {
 		return err == nil, err
 	}

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"millrace/internal/base/level"
-	"millrace/stream"
+	"millrace/internal/state/streams"
 )
 
 const (
@@ -24,11 +24,11 @@ var errOrdered = errors.New("its ordered groups are not copied, because they nee
 
 // position is the place of a group, as XINFO GROUPS shows it.
 type position struct {
-	id   stream.ID
+	id   streams.ID
 	read int64
 }
 
-func positionOf(g stream.FeedGroup) position {
+func positionOf(g streams.FeedGroup) position {
 	if g.Read == nil {
 		return position{g.Delivered, unknownRead}
 	}
@@ -42,7 +42,7 @@ func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 	}
 	var commands [][]string
 	var lacking error
-	here := make(map[string]stream.FeedGroup)
+	here := make(map[string]streams.FeedGroup)
 	for _, g := range c.here.Groups {
 		here[string(g.Name)] = g
 	}
@@ -80,7 +80,7 @@ func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 }
 
 // groupCommands returns the commands that move the group have to the position of g. Unless keeps is set they create it, with the options that it had.
-func (c *copier) groupCommands(ctx context.Context, g, have stream.FeedGroup, keeps, whole bool) ([][]string, error) {
+func (c *copier) groupCommands(ctx context.Context, g, have streams.FeedGroup, keeps, whole bool) ([][]string, error) {
 	name, verb, from := string(g.Name), "SETID", positionOf(have)
 	if !keeps {
 		verb, from = "CREATE", position{read: unknownRead}
@@ -101,12 +101,12 @@ func (c *copier) groupCommands(ctx context.Context, g, have stream.FeedGroup, ke
 }
 
 // sameGroup reports whether two groups agree in all that only XGROUP CREATE sets.
-func sameGroup(a, b stream.FeedGroup) bool {
+func sameGroup(a, b streams.FeedGroup) bool {
 	return bytes.Equal(a.Name, b.Name) && bytes.Equal(a.Ordered, b.Ordered) && (a.Ordered == nil) == (b.Ordered == nil)
 }
 
 // orderedWords returns the option of XGROUP CREATE that orders a group like g.
-func orderedWords(g stream.FeedGroup) []string {
+func orderedWords(g streams.FeedGroup) []string {
 	if g.Ordered == nil {
 		return nil
 	}
@@ -115,7 +115,7 @@ func orderedWords(g stream.FeedGroup) []string {
 
 // place returns the position for the copy of g. It is never beyond the entries that are here. For example, g has read 40 entries,
 // and the oldest pending one is the 31st. The copy then stands at the 30th, and has read 30.
-func (c *copier) place(ctx context.Context, g stream.FeedGroup, have position, whole bool) (position, error) {
+func (c *copier) place(ctx context.Context, g streams.FeedGroup, have position, whole bool) (position, error) {
 	want := position{minID(g.Done, c.here.Last), unknownRead}
 	from, added := positionOf(g), int64(min(c.here.Added, math.MaxInt64))
 	from.read = min(from.read, added)

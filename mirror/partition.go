@@ -9,7 +9,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/stream"
+	"millrace/internal/state/streams"
 )
 
 var (
@@ -27,7 +27,7 @@ func (c *copier) runPartitioned(ctx context.Context) error {
 	case c.Level() < level.Three:
 		return errPartitionedLevel
 	case c.here.Number != 0 && c.here.Part == nil: // an ordinary stream that clients have written is in the way
-		if c.there = (stream.FeedHead{}); c.here.Scheduled > 0 {
+		if c.there = (streams.FeedHead{}); c.here.Scheduled > 0 {
 			return errDelayed
 		}
 		return cmp.Or(c.rewind(ctx, true), errBehind)
@@ -81,15 +81,15 @@ func (c *copier) runPartition(ctx context.Context) error {
 }
 
 // nextCut returns the cut of the first SCALE that the source of a partition has made and its copy has not.
-func (p *pair) nextCut() (cut stream.ID, ok bool) {
+func (p *pair) nextCut() (cut streams.ID, ok bool) {
 	if !p.here.IsPartition() || !p.there.IsPartition() || len(p.there.Part.Cuts) <= len(p.here.Part.Cuts) {
-		return stream.MaxID, false
+		return streams.MaxID, false
 	}
 	return p.there.Part.Cuts[len(p.here.Part.Cuts)], true
 }
 
 // raiseWatermark tells the readers of a partition that all its entries up to id are here.
-func (c *copier) raiseWatermark(ctx context.Context, id stream.ID) error {
+func (c *copier) raiseWatermark(ctx context.Context, id streams.ID) error {
 	if !c.here.Part.Closed.Less(id) || !c.here.Last.Less(id) {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (c *copier) raiseWatermark(ctx context.Context, id stream.ID) error {
 
 // lowerWatermark returns the command that lowers the watermark of a partition to an ID up to which it lacks no entry of the source.
 // common is its last entry that the source has too.
-func (c *copier) lowerWatermark(ctx context.Context, common stream.ID) ([]string, error) {
+func (c *copier) lowerWatermark(ctx context.Context, common streams.ID) ([]string, error) {
 	cut, _ := c.nextCut()
 	watermark := minID(minID(c.here.Part.Closed, c.there.Part.Closed), cut)
 	if from, _ := common.Succ(); common.Less(watermark) {

@@ -17,10 +17,11 @@ import (
 	"millrace/internal/service/courier"
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
+	"millrace/internal/state"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
 	"millrace/router"
-	"millrace/stream"
 )
 
 // cluster is a site with any number of shards, which can have partitioned streams.
@@ -57,12 +58,12 @@ func (c *cluster) feed(_ context.Context, result any, words ...string) error {
 	switch words[0] {
 	case "HEADS":
 		cursor, _ := strconv.ParseUint(words[1], 10, 64)
-		slot = stream.CursorSlot(cursor)
+		slot = streams.CursorSlot(cursor)
 	case "CLOSE":
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		end, err := router.CloseStream(c, []byte(words[1]))
-		*result.(*stream.FeedEnd) = end
+		*result.(*streams.FeedEnd) = end
 		return err
 	}
 	v := c.send(slot, call.Read, append([]string{"_" + words[0]}, words[1:]...))
@@ -118,12 +119,12 @@ func (c *cluster) grow(name string, n int) {
 }
 
 // add appends an entry for each of the keys from 0 to n-1, and returns their IDs.
-func (c *cluster) add(name string, n int) (ids []stream.ID) {
+func (c *cluster) add(name string, n int) (ids []streams.ID) {
 	c.t.Helper()
 	l := c.layout(name)
 	for key := range n {
 		v := c.ok(c.RunWords(l.For(l.OfKey(fmt.Append(nil, key)), fanouttest.Words(fmt.Sprint("XADD _ * k ", key)), 1)))
-		id, _ := stream.ParseReadID(v.Str)
+		id, _ := streams.ParseReadID(v.Str)
 		ids = append(ids, id)
 		c.Sleep(0)
 	}
@@ -154,9 +155,9 @@ func (c *cluster) settle() {
 }
 
 // consume reads and acknowledges all that a group delivers, and returns the IDs for each key.
-func (c *cluster) consume(name, group string) map[string][]stream.ID {
+func (c *cluster) consume(name, group string) map[string][]streams.ID {
 	c.t.Helper()
-	got, l := make(map[string][]stream.ID), c.layout(name)
+	got, l := make(map[string][]streams.ID), c.layout(name)
 	for more := true; more; {
 		more = false
 		c.settle()
@@ -164,7 +165,7 @@ func (c *cluster) consume(name, group string) map[string][]stream.ID {
 			v := c.ok(c.Run(fmt.Sprintf("XREADGROUP GROUP %s c COUNT 3 STREAMS %s >", group, l.NameOf(p))))
 			for i := 0; !v.IsNull() && i < len(v.Elems[1].Elems); i++ {
 				e := v.Elems[1].Elems[i].Elems
-				id, _ := stream.ParseReadID(e[0].Str)
+				id, _ := streams.ParseReadID(e[0].Str)
 				got[string(e[1].Elems[1].Str)], more = append(got[string(e[1].Elems[1].Str)], id), true
 				c.Run(fmt.Sprintf("XACK %s %s %v", l.NameOf(p), group, id))
 			}
@@ -195,7 +196,7 @@ func (c *cluster) describe(name string) string {
 	return text + fmt.Sprint(c.readable(name))
 }
 
-func (c *cluster) readable(name string) stream.ID {
+func (c *cluster) readable(name string) streams.ID {
 	end, _ := router.CloseStream(c, []byte(name))
 	return end.Readable
 }
@@ -204,7 +205,7 @@ func (c *cluster) readable(name string) stream.ID {
 func (c *cluster) check() {
 	c.t.Helper()
 	for _, s := range c.Shards {
-		c.View(func(r kv.Reader) error { return stream.Check(r, s.First, s.Last) })
+		c.View(func(r kv.Reader) error { return state.Check(r, s.First, s.Last) })
 	}
 }
 
@@ -247,7 +248,7 @@ func (f *follower) target() *Target {
 // round runs a round in one shard.
 func (f *follower) round(shard int) *round {
 	s := f.to.Shards[shard]
-	var all []stream.Mirror
+	var all []streams.Mirror
 	if err := json.Unmarshal(f.to.send(s.First, call.Read, []string{"_MIRRORS"}).Str, &all); err != nil {
 		f.to.t.Fatal(err)
 	}

@@ -10,8 +10,9 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/internal/state/generic"
+	"millrace/internal/state/streams"
 	"millrace/kv"
-	"millrace/stream"
 )
 
 // scaledSource returns a cluster whose stream s has grown from 2 to 4 to 8 partitions, with 20 keys and 3 entries for each.
@@ -30,10 +31,10 @@ func scaledSource(t *testing.T) *cluster {
 	return a
 }
 
-func wantKeyOrder(t *testing.T, got map[string][]stream.ID, entries int) {
+func wantKeyOrder(t *testing.T, got map[string][]streams.ID, entries int) {
 	t.Helper()
 	for key, ids := range got {
-		if entries -= len(ids); !slices.IsSortedFunc(ids, stream.ID.Compare) {
+		if entries -= len(ids); !slices.IsSortedFunc(ids, streams.ID.Compare) {
 			t.Errorf("key %s is delivered as %v", key, ids)
 		}
 	}
@@ -55,7 +56,7 @@ func TestPartitionedStreamIsCopiedAndPromoted(t *testing.T) {
 	newest := b.readable("s")
 	b.settle()
 	b.everywhere("_MIRROR m promoted")
-	if ids := b.add("s", 20); !newest.Less(slices.MinFunc(ids, stream.ID.Compare)) {
+	if ids := b.add("s", 20); !newest.Less(slices.MinFunc(ids, streams.ID.Compare)) {
 		t.Errorf("new IDs %v are not above %v", ids, newest)
 	}
 	wantKeyOrder(t, b.consume("s", "g"), 80)
@@ -105,7 +106,7 @@ func TestPartitionedStreamIsFollowed(t *testing.T) {
 		}
 	}
 	for _, s := range b.Shards {
-		if names := b.send(s.First, call.Read, []string{"_HEADS", fmt.Sprint(stream.SlotCursor(s.First)), ""}); strings.Contains(string(names.Str), "Name") {
+		if names := b.send(s.First, call.Read, []string{"_HEADS", fmt.Sprint(streams.SlotCursor(s.First)), ""}); strings.Contains(string(names.Str), "Name") {
 			t.Errorf("the copy keeps %s", names.Str)
 		}
 	}
@@ -179,7 +180,7 @@ func TestFailBackOfPartitionedStream(t *testing.T) {
 			}
 			aside := 0
 			for _, s := range a.Shards {
-				for _, key := range a.send(s.First, call.Read, []string{"SCAN", string(stream.ScanStart(s.First)), "COUNT", "1000", "MATCH", stream.Unmirrored + "*}s"}).Elems[1].Elems {
+				for _, key := range a.send(s.First, call.Read, []string{"SCAN", string(generic.ScanStart(s.First)), "COUNT", "1000", "MATCH", streams.Unmirrored + "*}s"}).Elems[1].Elems {
 					aside += int(a.Run("XLEN " + string(key.Str)).Int)
 				}
 			}
@@ -259,15 +260,15 @@ func TestEarlierReleaseIsToldNothingFalse(t *testing.T) {
 		Next  uint64
 		Heads []struct {
 			Name       []byte
-			Last       stream.ID
+			Last       streams.ID
 			MoreGroups bool
 		}
 	}
-	if err := a.feed(t.Context(), &page, "HEADS", "0", ""); err != nil || len(page.Heads) != 2 || page.Next != stream.SlotCursor(kv.Slots) {
+	if err := a.feed(t.Context(), &page, "HEADS", "0", ""); err != nil || len(page.Heads) != 2 || page.Next != streams.SlotCursor(kv.Slots) {
 		t.Fatalf("got %+v, %v", page, err)
 	}
 	for _, h := range page.Heads {
-		err := a.feed(t.Context(), new(stream.FeedEntries), "ENTRIES", string(h.Name), "0-1", h.Last.String())
+		err := a.feed(t.Context(), new(streams.FeedEntries), "ENTRIES", string(h.Name), "0-1", h.Last.String())
 		if partitioned := string(h.Name) == "s2"; h.MoreGroups == partitioned || partitioned && (h.Last.IsZero() || err == nil) {
 			t.Errorf("%s looks copyable: %+v, %v", h.Name, h, err)
 		}

@@ -13,6 +13,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/op"
+	"millrace/internal/state/streams"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -78,7 +79,7 @@ type Progress struct {
 
 // Stalled reports whether the part should copy, and has not been able to catch up for a while.
 func (p Progress) Stalled() bool {
-	return p.State == stream.MirrorFollowing && p.Problem != "" && p.Lag >= stallAfter
+	return p.State == streams.MirrorFollowing && p.Problem != "" && p.Lag >= stallAfter
 }
 
 // Puller runs the mirrors of a node. Its methods are safe for concurrent use.
@@ -108,7 +109,7 @@ func (p *Puller) Run(ctx context.Context, log *slog.Logger) error {
 	p.log = log
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	running := make(map[stream.Mirror]context.CancelFunc)
+	running := make(map[streams.Mirror]context.CancelFunc)
 	for tick.Sleep(ctx, tick.Until(time.Second)) {
 		wanted := p.take(p.Parts(ctx))
 		for m, stop := range running {
@@ -130,16 +131,16 @@ func (p *Puller) Run(ctx context.Context, log *slog.Logger) error {
 }
 
 // whole returns the mirror without its epoch, which differs between shards.
-func (p Part) whole() stream.Mirror {
+func (p Part) whole() streams.Mirror {
 	p.Epoch = 0
 	return p.Mirror
 }
 
 // take replaces the parts, and returns the mirrors that follow.
-func (p *Puller) take(parts []Part) map[stream.Mirror]bool {
+func (p *Puller) take(parts []Part) map[streams.Mirror]bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next, following := make(map[Part]Progress), make(map[stream.Mirror]bool)
+	next, following := make(map[Part]Progress), make(map[streams.Mirror]bool)
 	for _, part := range parts {
 		noted := part.BehindMS
 		part.BehindMS = 0
@@ -147,10 +148,10 @@ func (p *Puller) take(parts []Part) map[stream.Mirror]bool {
 		if !known {
 			pr = p.firstProgress(part, noted)
 		}
-		if pr.noted = noted; part.State != stream.MirrorPromoted {
+		if pr.noted = noted; part.State != streams.MirrorPromoted {
 			next[part] = pr
 		}
-		if part.State == stream.MirrorFollowing {
+		if part.State == streams.MirrorFollowing {
 			following[part.whole()] = true
 		}
 	}
@@ -170,7 +171,7 @@ func (p *Puller) firstProgress(part Part, behindMS int64) Progress {
 			return pr
 		}
 	}
-	if part.State == stream.MirrorFollowing {
+	if part.State == streams.MirrorFollowing {
 		pr.Problem = unanswered
 	}
 	return pr
@@ -180,7 +181,7 @@ func (p *Puller) firstProgress(part Part, behindMS int64) Progress {
 const unanswered = "the source has not answered the new leader yet"
 
 // follow runs one round after another for each part of m, until ctx ends.
-func (p *Puller) follow(ctx context.Context, m stream.Mirror) {
+func (p *Puller) follow(ctx context.Context, m streams.Mirror) {
 	source := newSource(ctx, m, p.Dial)
 	var memories map[Part]*memory
 	for pause := time.Duration(0); tick.Sleep(ctx, pause); {

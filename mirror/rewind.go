@@ -9,8 +9,9 @@ import (
 	"slices"
 
 	"millrace/admin"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // rewind makes the stream the beginning of the source's. With 1 2 3 here and 1 2 4 there, entry 3 goes, and the next
@@ -29,7 +30,7 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 	// The last ID cannot go back among cold entries. Then the stream is emptied and copied again. That loses nothing,
 	// because the source has each remaining entry, or has deleted it.
 	if err = c.lowerLast(ctx, common); admin.Refused(err, "ERR XSETID is not supported with cold entries") {
-		err = c.lowerLast(ctx, stream.ID{}, []string{"XTRIM", c.name, "MAXLEN", "0"})
+		err = c.lowerLast(ctx, streams.ID{}, []string{"XTRIM", c.name, "MAXLEN", "0"})
 	}
 	if err != nil {
 		return err
@@ -39,7 +40,7 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 }
 
 // lowerLast runs commands, and sets the last ID in the same write.
-func (c *copier) lowerLast(ctx context.Context, last stream.ID, commands ...[]string) error {
+func (c *copier) lowerLast(ctx context.Context, last streams.ID, commands ...[]string) error {
 	if c.here.IsPartition() {
 		lower, err := c.lowerWatermark(ctx, last)
 		if err != nil {
@@ -55,18 +56,18 @@ func (c *copier) lowerLast(ctx context.Context, last stream.ID, commands ...[]st
 }
 
 // lastCommon returns the last entry that both sides have, and before which this side lacks none. It returns 0-0 if there is none.
-func (c *copier) lastCommon(ctx context.Context) (stream.ID, error) {
+func (c *copier) lastCommon(ctx context.Context) (streams.ID, error) {
 	gap, err := firstLacking(ctx, side{c.source, &c.there}, side{c.Feed, &c.here}, c.here.Last)
 	if err != nil {
-		return stream.ID{}, err
+		return streams.ID{}, err
 	}
-	for page, err := range c.Feed.pages(ctx, &c.here, cmp.Or(gap, c.here.Last), stream.ID{}) {
-		var own []stream.FeedEntry
+	for page, err := range c.Feed.pages(ctx, &c.here, cmp.Or(gap, c.here.Last), streams.ID{}) {
+		var own []streams.FeedEntry
 		if err == nil {
 			own, err = c.source.lacks(ctx, &c.there, page)
 		}
 		if err != nil {
-			return stream.ID{}, err
+			return streams.ID{}, err
 		}
 		for i, e := range page {
 			if i == len(own) || own[i].ID != e.ID {
@@ -74,11 +75,11 @@ func (c *copier) lastCommon(ctx context.Context) (stream.ID, error) {
 			}
 		}
 	}
-	return stream.ID{}, nil
+	return streams.ID{}, nil
 }
 
 // cut deletes the entries after an ID.
-func (c *copier) cut(ctx context.Context, after stream.ID, keep bool) error {
+func (c *copier) cut(ctx context.Context, after streams.ID, keep bool) error {
 	from, _ := after.Succ() // the last ID is greater
 	for page, err := range c.Feed.pages(ctx, &c.here, from, c.here.Last) {
 		if err == nil && keep {
@@ -98,7 +99,7 @@ func (c *copier) cut(ctx context.Context, after stream.ID, keep bool) error {
 const refsAtOnce = 4000
 
 // takeBack deletes entries from the pending lists too, because other entries of the source may get their IDs.
-func (c *copier) takeBack(ctx context.Context, entries []stream.FeedEntry) error {
+func (c *copier) takeBack(ctx context.Context, entries []streams.FeedEntry) error {
 	for some := range slices.Chunk(entries, max(refsAtOnce/(len(c.here.Groups)+1), 1)) {
 		words := []string{"XDELEX", c.name, "DELREF", "IDS", fmt.Sprint(len(some))}
 		for _, e := range some {
@@ -111,7 +112,7 @@ func (c *copier) takeBack(ctx context.Context, entries []stream.FeedEntry) error
 	return nil
 }
 
-func deletes(name string, entries []stream.FeedEntry) []string {
+func deletes(name string, entries []streams.FeedEntry) []string {
 	words := []string{"XDEL", name}
 	for _, e := range entries {
 		words = append(words, e.ID.String())
@@ -120,7 +121,7 @@ func deletes(name string, entries []stream.FeedEntry) []string {
 }
 
 // setAside adds the entries that the source lacks to another stream. It may be repeated, because they keep their IDs.
-func (c *copier) setAside(ctx context.Context, page []stream.FeedEntry) error {
+func (c *copier) setAside(ctx context.Context, page []streams.FeedEntry) error {
 	own, err := c.source.lacks(ctx, &c.there, page)
 	if err != nil || len(own) == 0 {
 		return err
@@ -128,8 +129,8 @@ func (c *copier) setAside(ctx context.Context, page []stream.FeedEntry) error {
 	if err := c.write(ctx, 0); err != nil { // after a promotion, they are the entries of clients
 		return err
 	}
-	aside := fmt.Sprintf("%s%d:%s", stream.Unmirrored, c.epoch, c.name)
-	if len(aside) > stream.MaxKeyLen {
+	aside := fmt.Sprintf("%s%d:%s", streams.Unmirrored, c.epoch, c.name)
+	if len(aside) > keyspace.MaxKeyLen {
 		aside = fmt.Sprintf("%.200s:%x", aside, sha256.Sum256([]byte(c.name)))
 	}
 	replies, err := c.Write(ctx, aside, appends(aside, own))

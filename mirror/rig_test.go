@@ -18,10 +18,12 @@ import (
 	"millrace/admin"
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/state"
+	"millrace/internal/state/generic"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // site is a cluster of two shards in memory.
@@ -29,7 +31,7 @@ type site struct {
 	t      *testing.T
 	mu     sync.Mutex
 	db     *pebble.DB
-	shards [2]*stream.State
+	shards [2]*state.State
 	level  uint8
 	nowMS  int64
 	read   int // entries that the feed has returned
@@ -47,9 +49,9 @@ func newSite(t *testing.T, active uint8) *site {
 	}
 	t.Cleanup(func() { db.Close() })
 	s := &site{t: t, db: db, level: active, nowMS: 1_781_870_400_000}
-	s.shards = [2]*stream.State{stream.NewState(0, half-1), stream.NewState(half, kv.Slots-1)}
-	for _, state := range s.shards {
-		state.SetLevel(active)
+	s.shards = [2]*state.State{state.New(0, half-1), state.New(half, kv.Slots-1)}
+	for _, machine := range s.shards {
+		machine.SetLevel(active)
 	}
 	return s
 }
@@ -68,17 +70,17 @@ func (s *site) call(slot uint16, commands ...[]string) []resp.Value {
 			cmds[i] = append(cmds[i], []byte(w))
 		}
 	}
-	state, b := s.shards[slot/half], s.db.NewIndexedBatch()
+	machine, b := s.shards[slot/half], s.db.NewIndexedBatch()
 	defer b.Close()
 	var replies []resp.Value
 	var refusal *resp.Value
 	var err error
-	if c, _ := stream.Lookup(cmds[0]); c.Is(command.Write) {
-		replies, refusal, err = state.Apply(pebblekv.NewBatch(b), s.nowMS, cmds)
-		err = errors.Join(err, state.Flush(pebblekv.NewBatch(b)), b.Commit(pebble.NoSync))
-		state.Committed()
+	if c, _ := state.Lookup(cmds[0]); c.Is(command.Write) {
+		replies, refusal, err = machine.Apply(pebblekv.NewBatch(b), s.nowMS, cmds)
+		err = errors.Join(err, machine.Flush(pebblekv.NewBatch(b)), b.Commit(pebble.NoSync))
+		machine.Committed()
 	} else {
-		replies, refusal, err = state.Read(pebblekv.Reader{R: s.db}, s.nowMS, cmds)
+		replies, refusal, err = machine.Read(pebblekv.Reader{R: s.db}, s.nowMS, cmds)
 	}
 	if err != nil || refusal != nil {
 		panic(fmt.Sprint(commands[0], refusal, err))
@@ -96,7 +98,7 @@ func (s *site) try(words ...string) (v resp.Value) {
 	for i, w := range words {
 		argv[i] = []byte(w)
 	}
-	c, _ := stream.Lookup(argv)
+	c, _ := state.Lookup(argv)
 	if keys := c.KeyIndexes(argv); len(keys) > 0 {
 		return s.call(kv.Slot(argv[keys[0]]), words)[0]
 	}
@@ -138,15 +140,15 @@ func (s *site) feed(_ context.Context, result any, words ...string) error {
 	slot := kv.Slot([]byte(words[1]))
 	if words[0] == "HEADS" {
 		cursor, _ := strconv.ParseUint(words[1], 10, 64)
-		slot = stream.CursorSlot(cursor)
+		slot = streams.CursorSlot(cursor)
 	}
 	err := json.Unmarshal(s.call(slot, append([]string{"_" + words[0]}, words[1:]...))[0].Str, result)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch page := result.(type) {
-	case *stream.FeedEntries:
+	case *streams.FeedEntries:
 		s.read += len(page.Entries)
-	case *stream.FeedHeads:
+	case *streams.FeedHeads:
 		if s.release01 {
 			asRelease01(page)
 		}
@@ -155,23 +157,23 @@ func (s *site) feed(_ context.Context, result any, words ...string) error {
 }
 
 // asRelease01 takes from a page all that release 0.1 does not tell. In these tests, the IDs of entries with a group are 1-0, 2-0 and so on.
-func asRelease01(page *stream.FeedHeads) {
+func asRelease01(page *streams.FeedHeads) {
 	page.Version, page.Modified, page.Tagged = 0, 0, nil
 	for i := range page.Heads {
 		h := &page.Heads[i]
-		h.MaxDeleted, h.Fence = stream.ID{}, 0
+		h.MaxDeleted, h.Fence = streams.ID{}, 0
 		for j, g := range h.Groups {
 			if g.Done != g.Delivered {
-				g.Done, _ = stream.ID{MS: g.Done.MS + 1}.Pred()
+				g.Done, _ = streams.ID{MS: g.Done.MS + 1}.Pred()
 			}
-			h.Groups[j] = stream.FeedGroup{Name: g.Name, Delivered: g.Delivered, Done: g.Done}
+			h.Groups[j] = streams.FeedGroup{Name: g.Name, Delivered: g.Delivered, Done: g.Done}
 		}
 	}
 }
 
 // mirror returns the only mirror of a shard.
-func (s *site) mirror(shard uint16) stream.Mirror {
-	var all []stream.Mirror
+func (s *site) mirror(shard uint16) streams.Mirror {
+	var all []streams.Mirror
 	if err := json.Unmarshal(s.call(shard*half, []string{"_MIRRORS"})[0].Str, &all); err != nil {
 		s.t.Fatal(err)
 	}
@@ -186,7 +188,7 @@ func (s *site) note(_ context.Context, shard uint32, words ...string) error {
 func (s *site) streams(prefix string) map[string]string {
 	all := make(map[string]string)
 	for _, slot := range []uint16{0, half} {
-		for _, name := range s.call(slot, []string{"SCAN", string(stream.ScanStart(slot)), "COUNT", "10000", "TYPE", "stream"})[0].Elems[1].Elems {
+		for _, name := range s.call(slot, []string{"SCAN", string(generic.ScanStart(slot)), "COUNT", "10000", "TYPE", "stream"})[0].Elems[1].Elems {
 			if strings.HasPrefix(string(name.Str), prefix) {
 				all[string(name.Str)] = admin.Plain(s.try("XRANGE", string(name.Str), "-", "+"))
 			}
@@ -259,12 +261,12 @@ func (l *link) wantEqual() {
 	l.t.Helper()
 	want, got := l.from.streams(""), l.to.streams("")
 	for name := range got {
-		if _, ok := want[name]; !ok && !strings.HasPrefix(name, stream.Unmirrored) {
+		if _, ok := want[name]; !ok && !strings.HasPrefix(name, streams.Unmirrored) {
 			l.t.Errorf("only the mirror has %q", name)
 		}
 	}
 	for name := range want {
-		if text, ok := got[name]; (!ok || text != want[name]) && !strings.HasPrefix(name, stream.Unmirrored) {
+		if text, ok := got[name]; (!ok || text != want[name]) && !strings.HasPrefix(name, streams.Unmirrored) {
 			l.t.Errorf("%q is %.80q in the mirror, and %.80q at the source", name, text, want[name])
 		}
 	}

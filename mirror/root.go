@@ -12,7 +12,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/stream"
+	"millrace/internal/state/streams"
 )
 
 // The root and the partitions of a stream have the same names on both sides, so each is copied by the leader of its own slot. The
@@ -74,7 +74,7 @@ func saltWords(l *partition.Layout, n int) (words []string) {
 }
 
 // change makes a change of a root here, and waits for its end. An origin above 0 becomes that of the root.
-func (t *Target) change(ctx context.Context, name string, root *stream.FeedHead, epoch, origin uint64, words ...string) error {
+func (t *Target) change(ctx context.Context, name string, root *streams.FeedHead, epoch, origin uint64, words ...string) error {
 	argv := op.MirrorChange(name, epoch, root.Number, origin, words).Strings()
 	replies, err := t.Write(ctx, name, [][]string{argv})
 	if err != nil {
@@ -124,7 +124,7 @@ func (c *copier) drop(ctx context.Context) error {
 }
 
 // unlink takes DEAD-LETTER back in the groups of a root here that name the stream dead, or any stream if dead is nil. The roots share a slot.
-func (c *copier) unlink(ctx context.Context, root *stream.FeedHead, dead []byte) error {
+func (c *copier) unlink(ctx context.Context, root *streams.FeedHead, dead []byte) error {
 	for _, g := range root.Groups {
 		if len(g.DeadLetter) == 0 || dead != nil && !bytes.Equal(g.DeadLetter, dead) {
 			continue
@@ -182,7 +182,7 @@ func (c *copier) adopt(ctx context.Context) error {
 // renewGroup destroys a group. If the source has it, it is created again at once, because the source may be lost before the next round.
 func (c *copier) renewGroup(ctx context.Context, name []byte) error {
 	err := c.alter(ctx, "XGROUP", "DESTROY", c.name, string(name))
-	i := slices.IndexFunc(c.there.Groups, func(g stream.FeedGroup) bool { return bytes.Equal(g.Name, name) })
+	i := slices.IndexFunc(c.there.Groups, func(g streams.FeedGroup) bool { return bytes.Equal(g.Name, name) })
 	if err != nil || i < 0 {
 		return err
 	}
@@ -203,7 +203,7 @@ func (c *copier) discard(ctx context.Context) error {
 	if err == nil {
 		err = c.eachPartition(ctx, func(p pair) error {
 			part := copier{pair: pair{here: p.here}, Target: c.Target, source: c.source, name: string(p.here.Name), epoch: p.here.Part.Epoch}
-			return part.cut(ctx, stream.ID{}, true)
+			return part.cut(ctx, streams.ID{}, true)
 		})
 	}
 	if err != nil {
@@ -245,9 +245,9 @@ func (c *copier) define(ctx context.Context) error {
 			return err
 		}
 	}
-	kept := make(map[string]stream.FeedGroup)
+	kept := make(map[string]streams.FeedGroup)
 	for _, g := range c.here.Groups {
-		if slices.ContainsFunc(c.there.Groups, func(o stream.FeedGroup) bool { return sameGroup(g, o) }) {
+		if slices.ContainsFunc(c.there.Groups, func(o streams.FeedGroup) bool { return sameGroup(g, o) }) {
 			kept[string(g.Name)] = g
 		} else if err := c.alter(ctx, "XGROUP", "DESTROY", c.name, string(g.Name)); err != nil {
 			return err
@@ -267,7 +267,7 @@ func (c *copier) define(ctx context.Context) error {
 }
 
 // defineGroup creates the copy of g unless it exists, and gives it the options of g.
-func (c *copier) defineGroup(ctx context.Context, g stream.FeedGroup, have stream.FeedOptions, exists bool) error {
+func (c *copier) defineGroup(ctx context.Context, g streams.FeedGroup, have streams.FeedOptions, exists bool) error {
 	if !exists {
 		if err := c.alter(ctx, append([]string{"XGROUP", "CREATE", c.name, string(g.Name), "0"}, orderedWords(g)...)...); err != nil {
 			return err
@@ -308,8 +308,8 @@ func (c *copier) mayLink(ctx context.Context, dead []byte) error {
 }
 
 // optionChanges returns the names and values that turn the options have into want. reset is the value that takes most options back.
-func optionChanges(have, want stream.FeedOptions, reset string) []string {
-	changes := stream.Options{}
+func optionChanges(have, want streams.FeedOptions, reset string) []string {
+	changes := streams.Options{}
 	for name := range have {
 		changes[name] = cmp.Or(map[string]string{"compact": "OFF", "paused": "NO"}[name], reset)
 	}
@@ -324,7 +324,7 @@ func optionChanges(have, want stream.FeedOptions, reset string) []string {
 // closeSource closes the partitions of the source, so that those here can raise their watermarks to its newest entry. The lag counts
 // until readers see that entry here. The sweep of a root remembers it, because a root has no entries to sweep.
 func (c *copier) closeSource(ctx context.Context) error {
-	var here, there stream.FeedEnd
+	var here, there streams.FeedEnd
 	err := c.source(ctx, &there, "CLOSE", c.name)
 	if err == nil {
 		err = c.Feed(ctx, &here, "CLOSE", c.name) // it closes nothing in a copy
@@ -340,7 +340,7 @@ func (c *copier) closeSource(ctx context.Context) error {
 	case s.after.IsZero():
 		s.after = there.Readable
 	case !here.Readable.Less(s.after):
-		s.since, s.after = s.began, stream.ID{}
+		s.since, s.after = s.began, streams.ID{}
 	}
 	return nil
 }

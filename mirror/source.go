@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/state/streams"
 	"millrace/stream"
 )
 
@@ -34,7 +35,7 @@ type source struct {
 	turn atomic.Int64 // chooses the address, and moves on when that fails
 }
 
-func newSource(ctx context.Context, m stream.Mirror, dial func(context.Context, string) (*admin.Conn, error)) *source {
+func newSource(ctx context.Context, m streams.Mirror, dial func(context.Context, string) (*admin.Conn, error)) *source {
 	return &source{Mirror: m, ctx: ctx, dial: dial, idle: make(chan *admin.Conn, workers+1)}
 }
 

@@ -8,8 +8,8 @@ import (
 
 	"millrace/internal/base/tick"
 	"millrace/internal/format/partition"
+	"millrace/internal/state/streams"
 	"millrace/kv"
-	"millrace/stream"
 )
 
 // The verdicts of Verify about a stream.
@@ -41,7 +41,7 @@ type verifier struct {
 }
 
 // judge reports the verdict about a stream. Those about a root and its partitions wait for the end, and become one.
-func (v *verifier) judge(verdict string, h *stream.FeedHead) {
+func (v *verifier) judge(verdict string, h *streams.FeedHead) {
 	name := h.Name
 	if h.IsPartition() {
 		name, _, _ = partition.ParseName(name)
@@ -69,14 +69,14 @@ func (p *pair) compareRoots() string {
 
 // suspect is an entry that only the copy has. It is a difference unless the mirror deletes it soon.
 type suspect struct {
-	head stream.FeedHead
-	id   stream.ID
+	head streams.FeedHead
+	id   streams.ID
 }
 
 func (v *verifier) run(ctx context.Context, prefix string) error {
 	v.partitioned = make(map[string]string)
-	for cursor := uint64(0); cursor < stream.SlotCursor(kv.Slots); {
-		l, err := list(ctx, v.target, v.source, stream.Mirror{Prefix: prefix}, cursor)
+	for cursor := uint64(0); cursor < streams.SlotCursor(kv.Slots); {
+		l, err := list(ctx, v.target, v.source, streams.Mirror{Prefix: prefix}, cursor)
 		if err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ func (v *verifier) run(ctx context.Context, prefix string) error {
 			case surplus.IsZero():
 				v.judge(verdict, &p.here)
 			default:
-				v.suspects = append(v.suspects, suspect{stream.FeedHead{Name: p.here.Name, Number: p.here.Number, Part: p.here.Part}, surplus})
+				v.suspects = append(v.suspects, suspect{streams.FeedHead{Name: p.here.Name, Number: p.here.Number, Part: p.here.Part}, surplus})
 			}
 		}
 		if len(v.suspects) >= maxSuspects {
@@ -110,7 +110,7 @@ func (v *verifier) run(ctx context.Context, prefix string) error {
 }
 
 // compare returns the verdict about one stream, or else an entry that only the copy has.
-func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplus stream.ID, err error) {
+func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplus streams.ID, err error) {
 	if p.here.IsRoot() || p.there.IsRoot() {
 		return p.compareRoots(), p.here.First, nil
 	}
@@ -120,14 +120,14 @@ func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplu
 	here, there := side{v.target, &p.here}, side{v.source, &p.there}
 	lacking, err := firstLacking(ctx, there, here, p.here.Last)
 	if err != nil {
-		return Behind, stream.ID{}, err
+		return Behind, streams.ID{}, err
 	}
 	if !lacking.IsZero() {
 		// Both sides may have trimmed the entry since the source was read. It is missing only if the source still has it.
 		if still, err := there.has(ctx, lacking); !still {
-			return Behind, stream.ID{}, err
+			return Behind, streams.ID{}, err
 		}
-		return Different, stream.ID{}, nil
+		return Different, streams.ID{}, nil
 	}
 	surplus, err = firstLacking(ctx, here, there, p.here.Last)
 	if err != nil || p.here.Number == 0 || p.here.Last != p.there.Last {

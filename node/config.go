@@ -15,11 +15,11 @@ import (
 	"millrace/internal/base/version"
 	"millrace/internal/format/database"
 	"millrace/internal/service/tier"
+	"millrace/internal/state/streams"
 	"millrace/node/census"
 	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/router"
-	"millrace/stream"
 )
 
 // Version is the version of this build.
@@ -227,7 +227,7 @@ func (c Config) Validate() error {
 	if err := CheckStreamPolicies(c.StreamPolicies); err != nil {
 		return badSetting(policiesName, "%v", err)
 	}
-	if c.Tier == "" && stream.PoliciesNeedTier(c.StreamPolicies) {
+	if c.Tier == "" && streams.PoliciesNeedTier(c.StreamPolicies) {
 		return badSetting(policiesName, "tiered storage is not configured: LOCAL-MAXBYTES and LOCAL-MAXAGE need the setting tier")
 	}
 	if err := c.checkMonitoring(); err != nil {

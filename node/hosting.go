@@ -15,13 +15,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/wake"
+	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/node/internal/machine"
 	"millrace/node/peer"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // hostingRetry is the time between two rounds of hosting while the map stays the same. A
@@ -163,7 +163,7 @@ func (h *hosting) onDisk(id uint32) (bool, error) {
 
 // open starts this node's replica of a data shard.
 func (h *hosting) open(s *placement.Shard) error {
-	state := stream.NewState(s.First, s.Last)
+	state := state.New(s.First, s.Last)
 	state.CountLookups(&h.replicas.counts.lookups)
 	state.CountChanges(&h.replicas.counts.changes)
 	state.CountEvents(&h.replicas.counts.events)

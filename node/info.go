@@ -10,8 +10,8 @@ import (
 
 	"millrace/internal/base/version"
 	"millrace/internal/format/op"
+	"millrace/internal/state/keyspace"
 	"millrace/router"
-	"millrace/stream"
 )
 
 // keyCountTimeout limits the count of one replica's keys. Counting is quick, because the
@@ -28,8 +28,8 @@ type infoSource struct {
 
 // ledKeys counts the keys in the shards that this node leads. The sum over all nodes is then the number of all keys,
 // as in Redis Cluster.
-func (i *infoSource) ledKeys() *stream.KeyCounts {
-	var counts stream.KeyCounts
+func (i *infoSource) ledKeys() *keyspace.KeyCounts {
+	var counts keyspace.KeyCounts
 	for _, id := range i.replicas.ledShards() {
 		ctx, cancel := context.WithTimeout(context.Background(), keyCountTimeout)
 		if v, err := i.shards.readReplica(ctx, id, op.Keyspace().Strings()...); err == nil {

@@ -13,6 +13,8 @@ import (
 	"millrace/call"
 	"millrace/internal/base/latency"
 	"millrace/internal/base/version"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/streams"
 	"millrace/internal/tool/datadir"
 	"millrace/node/census"
 	"millrace/node/peer"
@@ -20,7 +22,6 @@ import (
 	"millrace/raftlog/disk"
 	"millrace/router"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // exporter turns the state of other parts into metrics. A scrape reads memory, and asks no other node.
@@ -193,19 +194,19 @@ func (x *exporter) peerMetrics(s scrape) {
 
 // queueMetrics counts the things that streams do by themselves. Each replica counts them.
 func (x *exporter) queueMetrics(s scrape) {
-	s.counter("due_units_total", float64(x.replicas.counts.events[stream.DueWork].Load()), "Units of work that streams did by themselves on this node's replicas.")
-	s.counter("trimmed_entries_total", float64(x.replicas.counts.events[stream.Trimmed].Load()), "Entries that policies deleted on this node's replicas.")
-	s.counter("trimmed_pending_total", float64(x.replicas.counts.events[stream.TrimmedPending].Load()), "Pending entries that policies deleted on this node's replicas.")
-	s.counter("redeliveries_total", float64(x.replicas.counts.events[stream.Redelivered].Load()), "Entries that retry policies delivered again on this node's replicas.")
-	s.counter("group_pauses_total", float64(x.replicas.counts.events[stream.GroupPaused].Load()), "Times that DEAD-PAUSE paused a group on this node's replicas.")
-	s.counter("promoted_entries_total", float64(x.replicas.counts.events[stream.Promoted].Load()), "Delayed and repeating entries that were added on this node's replicas.")
-	s.counter("compacted_entries_total", float64(x.replicas.counts.events[stream.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
-	s.counter("filter_errors_total", float64(x.replicas.counts.events[stream.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
-	s.counter("scripts_over_budget_total", float64(x.replicas.counts.jobs.Load(stream.OverBudget)), "Calls with a script that were undone on this node's replicas, because they had spent their budget.")
-	s.counter("pops_repeated_total", float64(x.replicas.counts.jobs.Load(stream.PopRepeated)), "Blocking pops that were repeated after a doubt and got their element again, on this node's replicas.")
-	s.counter("pops_returned_total", float64(x.replicas.counts.jobs.Load(stream.PopReturned)), "Popped elements that were put back on this node's replicas, because their replies were not confirmed.")
-	s.counter("pops_dropped_total", float64(x.replicas.counts.jobs.Load(stream.PopDropped)), "Such elements that were lost, because their keys held another type or were mirrored by then.")
-	for reason, e := range map[string]stream.Event{"timeout": stream.DeadTimedOut, "failed": stream.DeadFailed, "rejected": stream.DeadRejected} {
+	s.counter("due_units_total", float64(x.replicas.counts.events[streams.DueWork].Load()), "Units of work that streams did by themselves on this node's replicas.")
+	s.counter("trimmed_entries_total", float64(x.replicas.counts.events[streams.Trimmed].Load()), "Entries that policies deleted on this node's replicas.")
+	s.counter("trimmed_pending_total", float64(x.replicas.counts.events[streams.TrimmedPending].Load()), "Pending entries that policies deleted on this node's replicas.")
+	s.counter("redeliveries_total", float64(x.replicas.counts.events[streams.Redelivered].Load()), "Entries that retry policies delivered again on this node's replicas.")
+	s.counter("group_pauses_total", float64(x.replicas.counts.events[streams.GroupPaused].Load()), "Times that DEAD-PAUSE paused a group on this node's replicas.")
+	s.counter("promoted_entries_total", float64(x.replicas.counts.events[streams.Promoted].Load()), "Delayed and repeating entries that were added on this node's replicas.")
+	s.counter("compacted_entries_total", float64(x.replicas.counts.events[streams.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
+	s.counter("filter_errors_total", float64(x.replicas.counts.events[streams.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
+	s.counter("scripts_over_budget_total", float64(x.replicas.counts.jobs.Load(keyspace.OverBudget)), "Calls with a script that were undone on this node's replicas, because they had spent their budget.")
+	s.counter("pops_repeated_total", float64(x.replicas.counts.jobs.Load(keyspace.PopRepeated)), "Blocking pops that were repeated after a doubt and got their element again, on this node's replicas.")
+	s.counter("pops_returned_total", float64(x.replicas.counts.jobs.Load(keyspace.PopReturned)), "Popped elements that were put back on this node's replicas, because their replies were not confirmed.")
+	s.counter("pops_dropped_total", float64(x.replicas.counts.jobs.Load(keyspace.PopDropped)), "Such elements that were lost, because their keys held another type or were mirrored by then.")
+	for reason, e := range map[string]streams.Event{"timeout": streams.DeadTimedOut, "failed": streams.DeadFailed, "rejected": streams.DeadRejected} {
 		s.with("reason", reason).counter("dead_letters_total", float64(x.replicas.counts.events[e].Load()), "Entries that became dead letters on this node's replicas.")
 	}
 }

@@ -21,12 +21,13 @@ import (
 	"millrace/internal/base/textfile"
 	"millrace/internal/format/op"
 	"millrace/internal/service/courier"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/mirror"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/router"
-	"millrace/stream"
 )
 
 // mirrors runs MILLRACE MIRROR and FEED, and copies streams for the shards that this node leads.
@@ -74,7 +75,7 @@ func (mr *mirrors) askFeed(ctx context.Context, kind string, argv []string) (res
 	if kind != "CLOSE" {
 		return mr.shards.readFeed(ctx, kind, argv)
 	}
-	if len(argv[0]) > stream.MaxKeyLen {
+	if len(argv[0]) > keyspace.MaxKeyLen {
 		return resp.Value{}, errors.New("the name is too long")
 	}
 	end, err := router.CloseStream(mr.cluster(ctx), []byte(argv[0]))
@@ -83,7 +84,7 @@ func (mr *mirrors) askFeed(ctx context.Context, kind string, argv []string) (res
 
 // MILLRACE MIRROR CREATE name from prefix [PAUSED] [EXACT]
 func (mr *mirrors) create(ctx context.Context, argv []string) resp.Value {
-	has, ok := switches(argv[3:], stream.MirrorPaused, "exact")
+	has, ok := switches(argv[3:], streams.MirrorPaused, "exact")
 	if !ok {
 		return errSyntax
 	}
@@ -95,14 +96,14 @@ func (mr *mirrors) create(ctx context.Context, argv []string) resp.Value {
 	if err == nil {
 		cluster, err = mr.sourceID(ctx, strings.Split(from, ","))
 	}
-	state := stream.MirrorFollowing
+	state := streams.MirrorFollowing
 	switch {
 	case err != nil:
 		return operated(nil, fmt.Errorf("the source: %w", sourceHint(err)))
 	case cluster == mr.members.dir.ClusterID():
 		return resp.Err("ERR the source is this cluster")
-	case has[stream.MirrorPaused]:
-		state = stream.MirrorPaused
+	case has[streams.MirrorPaused]:
+		state = streams.MirrorPaused
 	}
 	change := []string{argv[0], state, argv[2], from, cluster}
 	if !has["exact"] && mr.members.level() >= level.Three {
@@ -146,9 +147,9 @@ func (mr *mirrors) changeMirror(ctx context.Context, argv ...string) resp.Value 
 // MILLRACE MIRROR LIST
 func (mr *mirrors) list(ctx context.Context, _ []string) resp.Value {
 	replies, err := mr.shards.askShards(ctx, call.Read, op.Mirrors())
-	byName := make(map[string][]stream.Mirror)
+	byName := make(map[string][]streams.Mirror)
 	for _, v := range replies {
-		var all []stream.Mirror
+		var all []streams.Mirror
 		if err = cmp.Or(err, json.Unmarshal(v.Str, &all)); err != nil {
 			return resp.Err("TRYAGAIN " + err.Error())
 		}
@@ -171,10 +172,10 @@ func (mr *mirrors) progressPart(_ context.Context, _ []string) resp.Value {
 }
 
 // mirrorRow describes a mirror by its definitions in the shards, and the progress that their leaders report.
-func mirrorRow(stored []stream.Mirror, shards []placement.Shard, progress []mirror.Progress) admin.Mirror {
+func mirrorRow(stored []streams.Mirror, shards []placement.Shard, progress []mirror.Progress) admin.Mirror {
 	m := stored[0]
 	row := admin.Mirror{Name: m.Name, Prefix: m.Prefix, From: m.From, Cluster: m.Cluster, State: m.State, Tagged: m.Tagged}
-	if len(stored) < len(shards) || slices.ContainsFunc(stored, func(o stream.Mirror) bool { o.Epoch = m.Epoch; return o != m }) {
+	if len(stored) < len(shards) || slices.ContainsFunc(stored, func(o streams.Mirror) bool { o.Epoch = m.Epoch; return o != m }) {
 		row.State, row.Problem = "mixed", "repeat the last command for this mirror"
 	}
 	synced := make(map[uint32]bool)
@@ -185,7 +186,7 @@ func mirrorRow(stored []stream.Mirror, shards []placement.Shard, progress []mirr
 			row.LagMS = max(row.LagMS, p.Lag.Milliseconds()+1)
 			row.LagEntries += p.LagEntries
 			row.Omitted = cmp.Or(row.Omitted, p.Omitted)
-			if p.Stalled() && row.State == stream.MirrorFollowing {
+			if p.Stalled() && row.State == streams.MirrorFollowing {
 				row.State = admin.Stalled
 			}
 		}
@@ -256,9 +257,9 @@ func (mr *mirrors) mayMirror(ctx context.Context) bool {
 		if mr.replicas.get(s.ID) == nil {
 			continue
 		}
-		var all []stream.Mirror
+		var all []streams.Mirror
 		if v, err := mr.shards.readReplica(ctx, s.ID, op.Mirrors().Strings()...); err == nil && json.Unmarshal(v.Str, &all) == nil {
-			return slices.ContainsFunc(all, func(m stream.Mirror) bool { return m.State != stream.MirrorPromoted })
+			return slices.ContainsFunc(all, func(m streams.Mirror) bool { return m.State != streams.MirrorPromoted })
 		}
 	}
 	return len(mr.members.maps.Table().Shards()) > 0
@@ -294,7 +295,7 @@ func tryAgainIn(v resp.Value) error {
 
 func (mr *mirrors) ledParts(ctx context.Context) (parts []mirror.Part) {
 	for _, id := range mr.replicas.ledShards() {
-		var all []stream.Mirror
+		var all []streams.Mirror
 		v, err := mr.shards.readReplica(ctx, id, op.Mirrors().Strings()...)
 		if s := mr.members.maps.Table().ShardByID(id); s != nil && err == nil && json.Unmarshal(v.Str, &all) == nil {
 			for _, m := range all {
@@ -331,8 +332,8 @@ func checkSource(from string) (string, error) {
 func (mr *mirrors) isStored(ctx context.Context, name, from string) bool {
 	replies, _ := mr.shards.askShards(ctx, call.Read, op.Mirrors()) // a shard that does not answer has no say
 	return slices.ContainsFunc(replies, func(v resp.Value) bool {
-		var all []stream.Mirror
-		return json.Unmarshal(v.Str, &all) == nil && slices.ContainsFunc(all, func(m stream.Mirror) bool { return m.Name == name && m.From == from })
+		var all []streams.Mirror
+		return json.Unmarshal(v.Str, &all) == nil && slices.ContainsFunc(all, func(m streams.Mirror) bool { return m.Name == name && m.From == from })
 	})
 }
 

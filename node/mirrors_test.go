@@ -14,7 +14,7 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
-	"millrace/stream"
+	"millrace/internal/state/streams"
 )
 
 // The last leader has left a mirror that is a minute behind, and the source hangs up.
@@ -45,7 +45,7 @@ func TestStalledMirrorIsNotHealthy(t *testing.T) {
 	if st := r.Status(t.Context()); st.Healthy || !slices.ContainsFunc(st.Problems, stalled) {
 		t.Errorf("the status has %v", st.Problems)
 	}
-	r.services.mirrors.changeMirror(t.Context(), "m", stream.MirrorPromoted)
+	r.services.mirrors.changeMirror(t.Context(), "m", streams.MirrorPromoted)
 	if st := r.Status(t.Context()); slices.ContainsFunc(st.Problems, stalled) {
 		t.Errorf("after the promotion, the status has %v", st.Problems)
 	}
@@ -56,7 +56,7 @@ func TestStalledMirrorIsNotHealthy(t *testing.T) {
 
 func TestRestoreRaisesFences(t *testing.T) {
 	lost := runNode(t, testConfig(t.TempDir()))
-	m, dir, floor := lost.members.maps.Table().Map(), t.TempDir(), stream.FenceFloor(time.Now().UnixMilli())
+	m, dir, floor := lost.members.maps.Table().Map(), t.TempDir(), streams.FenceFloor(time.Now().UnixMilli())
 	if err := lost.end(t); err != nil {
 		t.Fatal(err)
 	}

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"millrace/call"
+	"millrace/internal/state/streams"
 	"millrace/node/census"
 	"millrace/resp"
 	"millrace/router"
-	"millrace/stream"
 )
 
 // operations returns the subcommands of MILLRACE, with which an administrator operates the cluster. Any
@@ -49,10 +49,10 @@ func (s *services) operations() subcommands {
 
 		"mirror create":  {usage: "MIRROR CREATE name from prefix [PAUSED] [EXACT]", summary: "Copy the streams with a prefix from another cluster. EXACT leaves out those that have it in a leading {tag}.", min: 3, max: 5, run: s.mirrors.create},
 		"mirror list":    {usage: "MIRROR LIST", summary: "Show the mirrors with their lags.", run: s.mirrors.list},
-		"mirror pause":   {usage: "MIRROR PAUSE name", summary: "Stop copying for a while.", min: 1, max: 1, run: s.mirrors.setState(stream.MirrorPaused)},
-		"mirror resume":  {usage: "MIRROR RESUME name", summary: "Go on copying.", min: 1, max: 1, run: s.mirrors.setState(stream.MirrorFollowing)},
-		"mirror promote": {usage: "MIRROR PROMOTE name", summary: "Stop copying for good, and let clients write.", min: 1, max: 1, run: s.mirrors.setState(stream.MirrorPromoted)},
-		"mirror drop":    {usage: "MIRROR DROP name", summary: "The same, and forget the mirror.", min: 1, max: 1, run: s.mirrors.setState(stream.MirrorDropped)},
+		"mirror pause":   {usage: "MIRROR PAUSE name", summary: "Stop copying for a while.", min: 1, max: 1, run: s.mirrors.setState(streams.MirrorPaused)},
+		"mirror resume":  {usage: "MIRROR RESUME name", summary: "Go on copying.", min: 1, max: 1, run: s.mirrors.setState(streams.MirrorFollowing)},
+		"mirror promote": {usage: "MIRROR PROMOTE name", summary: "Stop copying for good, and let clients write.", min: 1, max: 1, run: s.mirrors.setState(streams.MirrorPromoted)},
+		"mirror drop":    {usage: "MIRROR DROP name", summary: "The same, and forget the mirror.", min: 1, max: 1, run: s.mirrors.setState(streams.MirrorDropped)},
 
 		"feed id":      {usage: "FEED ID", summary: "For the mirrors of other clusters: the ID of this one.", run: s.mirrors.feedID},
 		"feed heads":   {usage: "FEED HEADS cluster cursor prefix", summary: "Some streams with their last IDs and groups.", min: 3, max: 3, run: s.mirrors.feed("HEADS")},

@@ -15,9 +15,9 @@ import (
 	"millrace/call"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/op"
+	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 const (
@@ -38,7 +38,7 @@ func CheckStreamPolicies(text string) error {
 // resolvePolicies returns text in the form in which shards keep it.
 func resolvePolicies(text string) (string, error) {
 	argv := op.Setting(policiesName, []byte(text))
-	cmd, _ := stream.Lookup(argv)
+	cmd, _ := state.Lookup(argv)
 	if refusal := cmd.Check(argv); refusal != nil {
 		_, why, _ := bytes.Cut(refusal.Str, []byte("') - ")) // the words before it speak of CONFIG SET
 		return "", errors.New(string(why))

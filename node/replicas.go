@@ -11,11 +11,13 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/wake"
+	"millrace/internal/state"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/streams"
 	"millrace/node/tracing"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // replicas is the set of this node's running replicas. Every command looks its replica up
@@ -42,9 +44,9 @@ type replicas struct {
 
 // counters count the work of all replicas of a node, for INFO and the metrics.
 type counters struct {
-	lookups stream.Lookups
-	events  stream.Events
-	jobs    stream.JobEvents
+	lookups keyspace.Lookups
+	events  streams.Events
+	jobs    keyspace.JobEvents
 	changes atomic.Uint64 // commands that changed something
 	expired atomic.Int64  // expired keys that were removed
 	stages  *stageMetrics
@@ -154,7 +156,7 @@ func unknownIn(c *call.Call, level uint8) *resp.Value {
 			if refusal, ok := placement.Check(argv, level); !ok {
 				return &refusal
 			}
-		case !stream.Knows(argv):
+		case !state.Knows(argv):
 			refusal := resp.Err("ERR unknown command '" + command.Printable(argv[0], 128) + "'")
 			return &refusal
 		}

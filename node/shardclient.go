@@ -16,12 +16,13 @@ import (
 	"millrace/admin"
 	"millrace/call"
 	"millrace/internal/format/op"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/router"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // shardClient makes the node's own requests to shards: for their status, for a change of the map or of their
@@ -300,7 +301,7 @@ func (sc *shardClient) callSlot(ctx context.Context, slot uint16, kind call.Kind
 	switch {
 	case s == nil:
 		return resp.Value{}, errNoCluster
-	case len(key) > stream.MaxKeyLen:
+	case len(key) > keyspace.MaxKeyLen:
 		return resp.Value{}, errors.New("the name is too long")
 	}
 	var cmds [][][]byte
@@ -336,7 +337,7 @@ func (sc *shardClient) readFeed(ctx context.Context, kind string, argv []string)
 	slot := kv.Slot([]byte(argv[0]))
 	if kind == "HEADS" {
 		cursor, _ := strconv.ParseUint(argv[0], 10, 64) // the shard refuses other words
-		slot = stream.CursorSlot(cursor)
+		slot = streams.CursorSlot(cursor)
 	}
 	return sc.callSlot(ctx, slot, call.Read, argv[0], op.Feed(kind, argv).Strings())
 }

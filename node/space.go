@@ -20,9 +20,10 @@ import (
 	"millrace/internal/format/intent"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
+	"millrace/internal/state"
+	"millrace/internal/state/script"
 	"millrace/internal/tool/datadir"
 	"millrace/placement"
-	"millrace/stream"
 )
 
 const (
@@ -191,15 +192,15 @@ func (s *space) refuses(c *call.Call) bool {
 
 // markScripts returns a copy of c in which scripts know that the disks are nearly full. It returns nil if they are not, or if c has no script.
 func (s *space) markScripts(c *call.Call) *call.Call {
-	if c.Kind != call.Write || !s.lacking(c.Shard) || !slices.ContainsFunc(c.Cmds, stream.RunsScript) {
+	if c.Kind != call.Write || !s.lacking(c.Shard) || !slices.ContainsFunc(c.Cmds, script.RunsScript) {
 		return nil
 	}
-	room := stream.RoomLow
+	room := script.RoomLow
 	if s.scarce.Load() || s.fullShard(c.Shard) == diskScarce {
-		room = stream.RoomScarce
+		room = script.RoomScarce
 	}
 	marked := *c
-	marked.Cmds = stream.WithRoom(c.Cmds, room)
+	marked.Cmds = script.WithRoom(c.Cmds, room)
 	return &marked
 }
 
@@ -226,7 +227,7 @@ func grows(c *call.Call, scarce bool) bool {
 				return true
 			}
 		}
-		switch cmd, _ := stream.Lookup(argv); {
+		switch cmd, _ := state.Lookup(argv); {
 		case cmd == nil:
 		case command.Delivers[cmd.Name] || cmd.Declares(argv):
 			if scarce {

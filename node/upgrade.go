@@ -12,9 +12,9 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
+	"millrace/internal/state/generic"
 	"millrace/placement"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // Upgrade is the answer to MILLRACE UPGRADE: how far the nodes are with a new version.
@@ -126,7 +126,7 @@ func (up *upgrades) checkPrefixes(ctx context.Context) error {
 			return errNoCluster
 		}
 		for cursor := ""; cursor != "0"; {
-			v, err := up.shards.readLeader(ctx, shard, op.SlotNames(db.Slot(), []byte(cmp.Or(cursor, "0")), stream.MaxSlotStep).Strings()...)
+			v, err := up.shards.readLeader(ctx, shard, op.SlotNames(db.Slot(), []byte(cmp.Or(cursor, "0")), generic.MaxSlotStep).Strings()...)
 			if err != nil {
 				return fmt.Errorf("look for keys with the prefix %s: %w", db.Key(nil), err)
 			}

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/state"
 	"millrace/kv"
-	"millrace/stream"
 )
 
 // withStreams makes replicas run the state machine of streams.
 func withStreams(_ string, cfg *Config) {
-	cfg.Machine = streamMachine{stream.NewState(cfg.FirstSlot, cfg.LastSlot)}
+	cfg.Machine = streamMachine{state.New(cfg.FirstSlot, cfg.LastSlot)}
 }
 
 // streamNames returns n names in the slots of the test shard.

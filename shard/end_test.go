@@ -14,11 +14,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/call"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
 	"millrace/shard/internal/format"
-	"millrace/stream"
 )
 
 const testCut = 8192 // the slot at which these tests split a shard
@@ -48,7 +48,7 @@ func (f *family) newHeir(id uint32, first, last uint16) *testCluster {
 	h.tune = func(node string, cfg *Config) {
 		f.parent.tune(node, cfg)
 		cfg.ID, cfg.FirstSlot, cfg.LastSlot, cfg.Born = id, first, last, true
-		cfg.Machine = streamMachine{stream.NewState(first, last)}
+		cfg.Machine = streamMachine{state.New(first, last)}
 		cfg.Log = f.parent.nodes[node].log.Store(id)
 	}
 	f.t.Cleanup(func() { // before the parent's, which closes the disks
@@ -111,7 +111,7 @@ func (f *family) check() {
 		h.converge()
 		for _, n := range h.nodes {
 			cfg := n.shard.cfg
-			if err := stream.Check(pebblekv.Reader{R: n.state.DB}, cfg.FirstSlot, cfg.LastSlot); err != nil {
+			if err := state.Check(pebblekv.Reader{R: n.state.DB}, cfg.FirstSlot, cfg.LastSlot); err != nil {
 				f.t.Errorf("shard %d on %s: %v", cfg.ID, n.id, err)
 			}
 		}

@@ -11,11 +11,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/call"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/raftlog/disk/faultfs"
 	"millrace/shard/internal/format"
-	"millrace/stream"
 )
 
 // A marker waits for a flush that somebody else makes. It forces one only when the log has grown by its bound again.
@@ -177,7 +177,7 @@ func TestCrashSplit(t *testing.T) {
 
 // splitWhole checks a replica whose shard may have been split: the counter n is at least must.
 func (cl *clone) splitWhole(must int64) error {
-	m := streamMachine{stream.NewState(0, kv.Slots-1)}
+	m := streamMachine{state.New(0, kv.Slots-1)}
 	cl.applier.cfg.Machine = m
 	if err := errors.Join(cl.snapshots.recover(cl.store), cl.replay()); err != nil {
 		return err

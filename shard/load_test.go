@@ -9,14 +9,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/call"
+	"millrace/internal/state"
 	"millrace/kv"
-	"millrace/stream"
 )
 
 const second = int64(1e9)
 
 func testMeter(first, last uint16) *meter {
-	return newMeter(&Config{FirstSlot: first, LastSlot: last, Machine: streamMachine{stream.NewState(first, last)}})
+	return newMeter(&Config{FirstSlot: first, LastSlot: last, Machine: streamMachine{state.New(first, last)}})
 }
 
 // xadd returns an XADD to a stream.

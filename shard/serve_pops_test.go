@@ -8,7 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/stream"
+	"millrace/internal/state/pop"
 )
 
 // popper sends blocking pops to a leader, as a router does.
@@ -28,7 +28,7 @@ func newPopper(t *testing.T) *popper {
 
 func (p *popper) pop(line string) <-chan call.Result {
 	p.tickets++
-	ticket := stream.Ticket{p.tickets}
+	ticket := pop.Ticket{p.tickets}
 	_, done := p.n.block(0, append([]string{"_POP", string(ticket[:])}, strings.Fields(line)...)...)
 	return done
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/internal/state"
 	"millrace/kv"
-	"millrace/stream"
 )
 
 // newStreamCluster returns replicas with the machine of real shards. Each has a clock
@@ -16,7 +16,7 @@ func newStreamCluster(t *testing.T, ids ...string) *testCluster {
 	c.tune = func(id string, cfg *Config) {
 		smallLogs(60)(id, cfg)
 		cfg.FirstSlot, cfg.LastSlot = 0, kv.Slots-1
-		cfg.Machine = streamMachine{stream.NewState(cfg.FirstSlot, cfg.LastSlot)}
+		cfg.Machine = streamMachine{state.New(cfg.FirstSlot, cfg.LastSlot)}
 		skew := int64(id[0]) * 7_200_000
 		cfg.Clock = func() int64 { return c.clock.Load() + skew }
 	}
@@ -86,6 +86,6 @@ func TestGroupsOnAllReplicas(t *testing.T) {
 }
 
 // streamMachine is the state machine of Redis Streams, as package node hands it in.
-type streamMachine struct{ *stream.State }
+type streamMachine struct{ *state.State }
 
 func (m streamMachine) Block(argv [][]byte) Blocked { return m.State.Block(argv) }

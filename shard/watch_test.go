@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/internal/state"
 	"millrace/kv"
-	"millrace/stream"
 )
 
 // TestWatchContended lets several clients count up one value. Each step is a read and an
@@ -20,7 +20,7 @@ import (
 // same.
 func TestWatchContended(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.tune = func(_ string, cfg *Config) { cfg.Machine = streamMachine{stream.NewState(cfg.FirstSlot, cfg.LastSlot)} }
+	c.tune = func(_ string, cfg *Config) { cfg.Machine = streamMachine{state.New(cfg.FirstSlot, cfg.LastSlot)} }
 	c.startAll()
 	key := keyBelow(99)
 	c.leader()
@@ -108,7 +108,7 @@ func (s *watchedSteps) step(c *testCluster, key string) error {
 // TestFlushWakes removes all names of a shard while a call is blocked on one of them.
 func TestFlushWakes(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.tune = func(_ string, cfg *Config) { cfg.Machine = streamMachine{stream.NewState(cfg.FirstSlot, cfg.LastSlot)} }
+	c.tune = func(_ string, cfg *Config) { cfg.Machine = streamMachine{state.New(cfg.FirstSlot, cfg.LastSlot)} }
 	c.startAll()
 	n := c.leader()
 	key := keyBelow(99)

@@ -2,7 +2,7 @@
 # bench-compare.sh VERSION BASE runs the Go benchmarks of the commit BASE and of the working
 # tree, and compares them with that version of benchstat. Both take turns, so that a busy
 # minute of the machine does not count against one of them.
-#   PKG="./stream ./resp"   packages to run; by default all that have benchmarks
+#   PKG="./router ./resp"   packages to run; by default all that have benchmarks
 #   BENCH=Pending           benchmarks to run, a regular expression; by default all
 #   COUNT=8                 rounds; benchstat needs six to speak of a difference
 set -euo pipefail

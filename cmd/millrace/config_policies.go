@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/internal/base/textfile"
+	"millrace/internal/state/streams"
 	"millrace/node"
-	"millrace/stream"
 )
 
 // maxPoliciesFileBytes limits a file of rules for stream-policies, with its comments.
@@ -59,7 +59,7 @@ func readPolicies(path string) (string, error) {
 
 // checkPolicies returns the first fault in the rules of a setting or a file.
 func checkPolicies(text string) error {
-	return cmp.Or(stream.CheckWrittenPolicies(text), node.CheckStreamPolicies(text))
+	return cmp.Or(streams.CheckWrittenPolicies(text), node.CheckStreamPolicies(text))
 }
 
 func isComment(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "#") }

@@ -13,9 +13,9 @@ import (
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/base/address"
+	"millrace/internal/state/streams"
 	"millrace/migrate"
 	"millrace/mirror"
-	"millrace/stream"
 )
 
 // groupsGoBack is the effect of each change of sides on the groups.
@@ -58,7 +58,7 @@ func (o *operator) printMirrors(in *invocation) error {
 }
 
 func mirrorPrefixes(m admin.Mirror) []string {
-	return stream.Mirror{Prefix: m.Prefix, Tagged: m.Tagged}.Prefixes()
+	return streams.Mirror{Prefix: m.Prefix, Tagged: m.Tagged}.Prefixes()
 }
 
 // omission returns a sentence about a stream that the mirror leaves out, or "".
@@ -78,7 +78,7 @@ func mirrorCreateCommand() *cobra.Command {
 			return admin.Plan{}, usageError("--from is required, and --prefix is no pattern")
 		}
 		plan := admin.Plan{Words: []string{"MILLRACE", "MIRROR", "CREATE", in.args[0], from, prefix}, Effect: mirrorEffect(prefix)}
-		if tag := stream.TagPrefix(prefix); exact {
+		if tag := streams.TagPrefix(prefix); exact {
 			plan.Words = append(plan.Words, "EXACT")
 		} else if tag != "" {
 			plan.Effect += fmt.Sprintf(" From feature level 3 on, a new mirror has %v too.", admin.Text(tag+"*"))
@@ -92,7 +92,7 @@ func mirrorCreateCommand() *cobra.Command {
 }
 
 func mirrorEffect(prefix string) string {
-	return fmt.Sprintf("Clients cannot write to %v here. Entries there that the source lacks move to %s*.", admin.Text(prefix+"*"), stream.Unmirrored)
+	return fmt.Sprintf("Clients cannot write to %v here. Entries there that the source lacks move to %s*.", admin.Text(prefix+"*"), streams.Unmirrored)
 }
 
 // withOther calls use with a connection to another cluster, as the same user and with the same certificates.
@@ -162,7 +162,7 @@ func mirrorFailBackCommand() *cobra.Command {
 				return err
 			}
 			newProgress().end()
-			in.cmd.PrintErrf("Point your clients to %s. The other cluster is its mirror again. millrace stream list '%s*' shows entries that were set aside. %s\n", o.addr, stream.Unmirrored, groupsGoBack)
+			in.cmd.PrintErrf("Point your clients to %s. The other cluster is its mirror again. millrace stream list '%s*' shows entries that were set aside. %s\n", o.addr, streams.Unmirrored, groupsGoBack)
 			return nil
 		})
 	}))

@@ -6,7 +6,7 @@ import (
 	"millrace/resp"
 )
 
-// This file reads the replies of _CENSUS and its relatives, which stream/inspect_census.go draws.
+// This file reads the replies of _CENSUS and its relatives, which internal/state/streams/inspect_census.go draws.
 
 // page is the reply to one _CENSUS.
 type page struct {

@@ -8,13 +8,13 @@ import (
 	"path/filepath"
 	"slices"
 
+	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/kv"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // maxProblems is the most problems that one check lists. Further problems are counted.
@@ -268,7 +268,7 @@ func checkPair(key, value []byte, slots map[uint16]bool) error {
 	slot := uint16(key[0])<<8 | uint16(key[1])
 	// A replica that learns of a split by a snapshot keeps that one key, also if no heir follows on this node.
 	if slots != nil && !slots[slot] && !bytes.Equal(key, kv.SystemKey(slot, kv.SystemEnd)) {
-		return fmt.Errorf("a key is of slot %d, of which this node has no replica: %s", slot, stream.PrintKey(key))
+		return fmt.Errorf("a key is of slot %d, of which this node has no replica: %s", slot, state.PrintKey(key))
 	}
 	if bytes.Equal(key, placement.MapKey()) {
 		_, err := placement.DecodeMap(value)
@@ -277,8 +277,8 @@ func checkPair(key, value []byte, slots map[uint16]bool) error {
 	if err, ok := shard.CheckSystem(key, value); ok {
 		return err
 	}
-	if err := stream.CheckRecord(key, value); err != nil {
-		return fmt.Errorf("%s: %w", stream.PrintKey(key), err)
+	if err := state.CheckRecord(key, value); err != nil {
+		return fmt.Errorf("%s: %w", state.PrintKey(key), err)
 	}
 	return nil
 }

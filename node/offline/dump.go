@@ -12,12 +12,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // DumpOptions selects the parts of a data directory that Dump prints.
@@ -151,5 +151,5 @@ func printState(key, value []byte) string {
 	if text, ok := shard.PrintSystem(key, value); ok {
 		return text
 	}
-	return stream.PrintRecord(key, value)
+	return state.PrintRecord(key, value)
 }

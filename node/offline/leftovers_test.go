@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/redis/go-redis/v9"
 
+	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -25,7 +26,6 @@ import (
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // cutAt is the slot at which shard 1 is split into 2 and 3. The key b is below it, and the key a is not.
@@ -40,16 +40,16 @@ func edited(t *testing.T, from string, edit func(cfg shard.Config, log *raftlog.
 	}
 	id, idErr := datadir.ReadIdentity(dir)
 	log, logErr := raftlog.Open(filepath.Join(dir, datadir.RaftlogDir), raftlog.Options{})
-	state, err := disk.Open(filepath.Join(dir, datadir.StateDir), disk.Options{Name: "state", NoWAL: true})
+	db, err := disk.Open(filepath.Join(dir, datadir.StateDir), disk.Options{Name: "state", NoWAL: true})
 	if err := errors.Join(idErr, logErr, err); err != nil {
 		t.Fatal(err)
 	}
 	const last = placement.Slots - 1
 	err = edit(shard.Config{
-		ID: 1, NodeID: id.NodeID, LastSlot: last, Machine: stream.NewState(0, last), Log: log.Store(1), State: state.DB,
+		ID: 1, NodeID: id.NodeID, LastSlot: last, Machine: state.New(0, last), Log: log.Store(1), State: db.DB,
 		StagingDir: filepath.Join(dir, datadir.StagingDir), FS: vfs.Default, Level: func() uint8 { return id.Format },
 	}, log)
-	if err := errors.Join(err, state.Flush(), state.Close(), log.Close()); err != nil {
+	if err := errors.Join(err, db.Flush(), db.Close(), log.Close()); err != nil {
 		t.Fatal(err)
 	}
 	return dir

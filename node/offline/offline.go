@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -24,7 +25,6 @@ import (
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // stoppedNode is the data directory of a node that is not running.
@@ -138,7 +138,7 @@ func (o *stoppedNode) replica(m *placement.Map, id uint32, logger *slog.Logger) 
 	if !ok {
 		return cfg, fmt.Errorf("shard %d is not in this node's copy of the cluster map", id)
 	}
-	cfg.FirstSlot, cfg.LastSlot, cfg.Machine = first, last, stream.NewState(first, last)
+	cfg.FirstSlot, cfg.LastSlot, cfg.Machine = first, last, state.New(first, last)
 	cfg.Level = func() uint8 { return m.Level }
 	return cfg, nil
 }

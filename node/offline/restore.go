@@ -15,11 +15,11 @@ import (
 	"millrace/internal/base/durable"
 	"millrace/internal/base/level"
 	"millrace/internal/base/version"
+	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // Restore makes dir the data directory of the first node of a new cluster. old is the map of the cluster that was backed up, which
@@ -113,7 +113,7 @@ func (o *stoppedNode) restore(old *placement.Map, logger *slog.Logger, fill func
 func (o *stoppedNode) takeOver(s *placement.Shard, active uint8) error {
 	b := o.state.NewIndexedBatch()
 	defer b.Close()
-	if err := stream.TakeOver(pebblekv.NewBatch(b), s.First, s.Last, time.Now().UnixMilli(), active); err != nil {
+	if err := state.TakeOver(pebblekv.NewBatch(b), s.First, s.Last, time.Now().UnixMilli(), active); err != nil {
 		return fmt.Errorf("raise the fences of shard %d: %w", s.ID, err)
 	}
 	return b.Commit(pebble.NoSync)

@@ -13,12 +13,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/node/internal/machine"
 	"millrace/placement"
 	"millrace/raftlog/disk"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // RecordFailure names a record that cannot be applied. Its Index is 0 if there is no such record.
@@ -136,7 +136,7 @@ func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slo
 	if err != nil {
 		return RecordFailure{}, err
 	}
-	if state, ok := cfg.Machine.(*stream.State); ok { // the machine of a running replica
+	if state, ok := cfg.Machine.(*state.State); ok { // the machine of a running replica
 		cfg.Machine = machine.New(state, func() bool { return false })
 	}
 	defer begin(0)

@@ -233,8 +233,8 @@ func TestImportWithoutPSYNC(t *testing.T) {
 	}
 	do(t, source, "XGROUP", "CREATE", "large", "late", "$")
 	r.run(1, "--scan works", from)
-	r.run(0, `keys +7 `, from, "--scan")
-	if strings.Contains(source.Info(t.Context(), "commandstats").Val(), "cmdstat_dump:calls=7,") {
+	r.run(0, `keys +8 `, from, "--scan")
+	if strings.Contains(source.Info(t.Context(), "commandstats").Val(), "cmdstat_dump:calls=8,") {
 		t.Error("the large stream was read with DUMP")
 	}
 	sameGroups := func() {
@@ -246,8 +246,8 @@ func TestImportWithoutPSYNC(t *testing.T) {
 	}
 	sameGroups()
 	do(t, source, "XREADGROUP", "GROUP", "g", "bob", "STREAMS", "large", "0") // changes only a count of deliveries
-	r.run(0, `keys +1 +large\s+keys that were equal +6 `, from, "--scan", "--replace")
-	r.run(0, `equal +7 `, "verify", from)
+	r.run(0, `keys +1 +large\s+keys that were equal +7 `, from, "--scan", "--replace")
+	r.run(0, `equal +8 `, "verify", from)
 	sameGroups()
 }
 

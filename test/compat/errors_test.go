@@ -9,7 +9,7 @@ import (
 )
 
 // errorTexts are the error texts of Redis's stream commands; %s stands for an argument.
-// Each is the whole reply to some command of a script in stream/testdata, and the tests
+// Each is the whole reply to some command of a script in internal/state/streams/testdata, and the tests
 // that play the scripts compare it byte for byte.
 var errorTexts = []string{
 	// many commands
@@ -125,7 +125,7 @@ var errorTexts = []string{
 
 // elsewhere has the texts that no script can provoke, with a test that does.
 var elsewhere = map[string]shown{
-	"ERR Elements are too large to be stored":                     {"stream/core_large_replies_test.go", "TestAddTooLarge", "-ERR Elements are too large to be stored"},
+	"ERR Elements are too large to be stored":                     {"internal/state/streams/core_large_replies_test.go", "TestAddTooLarge", "-ERR Elements are too large to be stored"},
 	"UNBLOCKED client unblocked via CLIENT UNBLOCK":               {"router/block_test.go", "TestUnblock", "textUnblocked"},
 	"EXECABORT Transaction discarded because of previous errors.": {"router/multi_test.go", "multiCases", "-EXECABORT Transaction discarded because of previous errors."},
 }
@@ -142,7 +142,7 @@ var impossible = map[string]string{
 
 // TestErrorTexts checks that every text is the reply to a command of some script.
 func TestErrorTexts(t *testing.T) {
-	files, err := os.ReadDir(filepath.Join(root, "stream/testdata"))
+	files, err := os.ReadDir(filepath.Join(root, "internal/state/streams/testdata"))
 	if err != nil {
 		t.Fatal(err)
 	}

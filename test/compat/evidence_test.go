@@ -13,7 +13,7 @@ import (
 //
 //	where                       item                         text
 //	a script, "xadd":           a command                    a part of its reply
-//	stream/testdata/xadd
+//	internal/state/streams/testdata/xadd
 //	a session of the            a command, or "A<", which    a part of the reply
 //	transcripts, "p1"           reads a later reply on A
 //	a Go file, its path         a test or table in it        a part of that
@@ -93,7 +93,7 @@ func transcriptLines(session string) ([]line, error) {
 
 // scriptLines returns the commands of a script of package stream, with their replies.
 func scriptLines(name string) ([]line, error) {
-	b, err := os.ReadFile(filepath.Join(root, "stream/testdata", name))
+	b, err := os.ReadFile(filepath.Join(root, "internal/state/streams/testdata", name))
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"millrace/stream"
+	"millrace/internal/state/streams"
 	"millrace/stream/rdb"
 )
 
@@ -42,7 +42,7 @@ func renewAutoIIDs(k *rdb.Key) {
 		for _, e := range c.Entries {
 			for _, iid := range candidates[e.ID] {
 				if bytes.Equal(iid.Text, autoIID(e.Words)) {
-					iid.Text = stream.AutoIID(e.Words)
+					iid.Text = streams.AutoIID(e.Words)
 				}
 			}
 		}

@@ -9,11 +9,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/state"
+	"millrace/internal/state/keyspace"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
 	"millrace/shard"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -23,7 +24,7 @@ const replayLevel = 2
 // replayer runs records of level 1 on today's state machine.
 type replayer struct {
 	shard   *shardData
-	machine *stream.State
+	machine *state.State
 	scratch scratch
 	nowMS   int64
 
@@ -37,7 +38,7 @@ type replayer struct {
 func (s *shardData) replay(ctx context.Context, db *pebble.DB) error {
 	s.settings, s.replayed = s.state.settings, make(map[string]bool)
 	r := &replayer{
-		shard: s, machine: stream.NewState(s.state.firstSlot, s.state.lastSlot), scratch: scratch{pebblekv.Reader{R: db}, db},
+		shard: s, machine: state.New(s.state.firstSlot, s.state.lastSlot), scratch: scratch{pebblekv.Reader{R: db}, db},
 		nowMS: s.state.clockMS, numbers: map[uint64]uint64{0: 0},
 	}
 	r.machine.SetLevel(replayLevel)
@@ -70,7 +71,7 @@ func keysOf(argv [][]byte) (keys [][]byte) {
 	if nameOf(argv) == attend {
 		return argv[min(attendKeys, len(argv)):]
 	}
-	if c, refusal := stream.Lookup(argv); c != nil && refusal == nil {
+	if c, refusal := state.Lookup(argv); c != nil && refusal == nil {
 		for _, i := range c.KeyIndexes(argv) {
 			keys = append(keys, argv[i])
 		}
@@ -83,7 +84,7 @@ func (r *replayer) load(name []byte) error {
 	if r.shard.replayed[string(name)] {
 		return nil
 	}
-	if len(name) > stream.MaxKeyLen {
+	if len(name) > keyspace.MaxKeyLen {
 		return inexact("a command on a key of that length")
 	}
 	r.shard.replayed[string(name)] = true

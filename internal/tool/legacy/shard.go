@@ -9,11 +9,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/raftlog"
 	"millrace/shard"
-	"millrace/stream"
 	"millrace/stream/rdb"
 )
 
@@ -23,7 +23,7 @@ const wayOut = "start the cluster with the old version, wait until it is healthy
 // shardData is one shard: a state, and the records that follow it.
 type shardData struct {
 	id    uint32
-	state *state
+	state *oldState
 	tail  logRange
 
 	// replay sets the fields below.
@@ -36,7 +36,7 @@ type shardData struct {
 type replica struct {
 	raftlog.Part
 	dir   *directory
-	state *state
+	state *oldState
 	// applied is the index up to which state is complete. A marker may be above the state's own index, because Raft counts records without commands.
 	applied uint64
 }
@@ -153,7 +153,7 @@ func (s *shardData) eachKey(scratch kv.Reader, visit func(*rdb.Key) error) error
 			return err
 		}
 	}
-	return stream.Export(scratch, s.state.firstSlot, s.state.lastSlot, 0, finish)
+	return state.Export(scratch, s.state.firstSlot, s.state.lastSlot, 0, func([]byte) bool { return true }, finish)
 }
 
 // logRange is the records of a log from first to last.

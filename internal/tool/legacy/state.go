@@ -59,7 +59,7 @@ var (
 )
 
 // state reads one replica's state of a shard.
-type state struct {
+type oldState struct {
 	kv                  kv.Reader
 	path                string // of its directory
 	firstSlot, lastSlot uint16
@@ -71,8 +71,8 @@ type state struct {
 	settings settings
 }
 
-func openState(r kv.Reader, firstSlot, lastSlot uint16) (*state, error) {
-	s := &state{kv: r, firstSlot: firstSlot, lastSlot: lastSlot, settings: defaultSettings}
+func openState(r kv.Reader, firstSlot, lastSlot uint16) (*oldState, error) {
+	s := &oldState{kv: r, firstSlot: firstSlot, lastSlot: lastSlot, settings: defaultSettings}
 	own := append(binary.BigEndian.AppendUint16(nil, firstSlot), 0xFF, 0xFF)
 	position, ok, err := r.Get(with(own, 'a'))
 	if err != nil || !ok {
@@ -110,12 +110,12 @@ func after(prefix []byte) []byte {
 }
 
 // scan visits the records with the keys prefix+rest in order. visit may keep rest and value.
-func (s *state) scan(prefix []byte, visit func(rest, value *decoder) error) error {
+func (s *oldState) scan(prefix []byte, visit func(rest, value *decoder) error) error {
 	return s.scanRange(len(prefix), prefix, after(prefix), visit)
 }
 
 // scanRange is scan for the keys in [lo, hi), whose prefix has skip bytes.
-func (s *state) scanRange(skip int, lo, hi []byte, visit func(rest, value *decoder) error) error {
+func (s *oldState) scanRange(skip int, lo, hi []byte, visit func(rest, value *decoder) error) error {
 	it, err := s.kv.Iter(lo, hi)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func decodeNode(first rdb.ID, d *decoder) node {
 }
 
 // head returns the head of a name, or nil if there is none.
-func (s *state) head(name []byte) (*head, error) {
+func (s *oldState) head(name []byte) (*head, error) {
 	prefix := binary.BigEndian.AppendUint16(nil, kv.Slot(name))
 	prefix = append(binary.BigEndian.AppendUint16(prefix, uint16(len(name))), name...)
 	b, ok, err := s.kv.Get(with(prefix, 'a'))
@@ -182,7 +182,7 @@ func (s *state) head(name []byte) (*head, error) {
 }
 
 // eachHead visits the heads of all names, and compares their number with the shard's count.
-func (s *state) eachHead(visit func(*head) error) (err error) {
+func (s *oldState) eachHead(visit func(*head) error) (err error) {
 	it, err := s.kv.Iter(kv.SlotBounds(s.firstSlot, s.lastSlot))
 	if err != nil {
 		return err

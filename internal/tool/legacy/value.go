@@ -19,7 +19,7 @@ const maxChunkBytes = 16 << 20
 var errEnough = errors.New("enough")
 
 // withValue calls use with the key of a head. Its chunks can be read until use returns.
-func (s *state) withValue(h *head, use func(*rdb.Key) error) (err error) {
+func (s *oldState) withValue(h *head, use func(*rdb.Key) error) (err error) {
 	k := &rdb.Key{Name: h.name, ExpireAtMS: h.expireAtMS}
 	var walkErr error
 	if h.kind == typeString {
@@ -46,7 +46,7 @@ func (s *state) withValue(h *head, use func(*rdb.Key) error) (err error) {
 }
 
 // chunks yields the entries of a stream, node by node.
-func (s *state) chunks(h *head, yield func(*rdb.Chunk) bool) error {
+func (s *oldState) chunks(h *head, yield func(*rdb.Chunk) bool) error {
 	entries, count := with(h.prefix, 'e'), uint64(0)
 	// read yields the entries of a node, which end before the key hi.
 	read := func(n node, hi []byte) error {
@@ -102,7 +102,7 @@ func addEntry(c *rdb.Chunk, id rdb.ID, value *decoder) {
 }
 
 // groups reads the groups of a stream into out.
-func (s *state) groups(h *head, out *rdb.Stream) error {
+func (s *oldState) groups(h *head, out *rdb.Stream) error {
 	err := s.scan(with(h.prefix, 'g'), func(name, value *decoder) error {
 		value.version()
 		gid := value.Uvarint()
@@ -116,7 +116,7 @@ func (s *state) groups(h *head, out *rdb.Stream) error {
 }
 
 // members reads the consumers and the pending entries of a group into g.
-func (s *state) members(h *head, gid uint64, g *rdb.Group) error {
+func (s *oldState) members(h *head, gid uint64, g *rdb.Group) error {
 	owners := map[uint64]int{0: rdb.Nobody} // indexes of consumers, by cid
 	err := s.scan(binary.BigEndian.AppendUint64(with(h.prefix, 'c'), gid), func(_, value *decoder) error {
 		value.version()
@@ -148,7 +148,7 @@ func (s *state) members(h *head, gid uint64, g *rdb.Group) error {
 }
 
 // producers reads the idempotent IDs of a stream into out, except those that were past their time when the state was written.
-func (s *state) producers(h *head, out *rdb.Stream) error {
+func (s *oldState) producers(h *head, out *rdb.Stream) error {
 	m := h.idmp
 	out.IDMP = &m
 	err := s.scan(with(h.prefix, 'f'), func(key, iid *decoder) error {

@@ -3,21 +3,21 @@
 package machine
 
 import (
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/shard"
-	"millrace/stream"
 )
 
 // New returns the machine over state. The leader calls noSpace to learn whether the shard refuses commands
 // that need room. In a build with the tag faults, the machine cannot apply some records.
-func New(state *stream.State, noSpace func() bool) shard.Machine {
+func New(state *state.State, noSpace func() bool) shard.Machine {
 	return withFaults(streamMachine{state, noSpace})
 }
 
 // streamMachine hands the state machine of Redis Streams to a shard. Package stream does
 // not know the shard's interfaces, so its blocked commands are passed on here.
 type streamMachine struct {
-	*stream.State
+	*state.State
 	noSpace func() bool // whether the shard refuses commands that need room
 }
 
@@ -27,7 +27,7 @@ var (
 	_ shard.Coordinator = streamMachine{}
 	_ shard.Coalescer   = streamMachine{}
 	_ shard.Leaser      = streamMachine{}
-	_ shard.Popper      = (*stream.Blocked)(nil)
+	_ shard.Popper      = (*state.Blocked)(nil)
 	_ shard.Leveled     = streamMachine{}
 	_ shard.Marker      = streamMachine{}
 	_ shard.Keyed       = streamMachine{}
@@ -39,7 +39,7 @@ var (
 // Due is that of the state, but streams add no entries by themselves while clients may not either.
 func (m streamMachine) Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
 	if argv, againMS, err = m.State.Due(v, nowMS); m.noSpace() {
-		argv = stream.WithoutSpace(argv)
+		argv = state.WithoutSpace(argv)
 	}
 	return argv, againMS, err
 }

@@ -13,8 +13,8 @@ import (
 	"millrace/admin"
 	"millrace/backup"
 	"millrace/internal/service/tier"
+	"millrace/internal/state"
 	"millrace/kv"
-	"millrace/stream"
 	"millrace/test/chaos/replay"
 )
 
@@ -166,8 +166,8 @@ func (b *backups) points(ctx context.Context) ([]*backup.Point, error) {
 }
 
 // noteBackup reads r from the restored state of its shard, which must be consistent in itself.
-func (r *RecordedStream) noteBackup(state kv.Reader, first, last uint16, b replay.Backup) error {
-	if err := stream.Check(state, first, last); err != nil {
+func (r *RecordedStream) noteBackup(view kv.Reader, first, last uint16, b replay.Backup) error {
+	if err := state.Check(view, first, last); err != nil {
 		return fmt.Errorf("backup %s: %w", b.Name, err)
 	}
 	for _, words := range replay.Dump(r.Name) {
@@ -175,7 +175,7 @@ func (r *RecordedStream) noteBackup(state kv.Reader, first, last uint16, b repla
 		for i, w := range words {
 			argv[i] = []byte(w)
 		}
-		replies, refusal, err := stream.NewState(first, last).Read(state, b.TimeMS, [][][]byte{argv})
+		replies, refusal, err := state.New(first, last).Read(view, b.TimeMS, [][][]byte{argv})
 		if err != nil || refusal != nil {
 			return fmt.Errorf("backup %s: %q: %v, %w", b.Name, words, refusal, err)
 		}

@@ -14,14 +14,14 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"millrace/internal/state"
 	"millrace/resp"
-	"millrace/stream"
 	"millrace/test/cluster"
 )
 
 // scriptDir holds the scripts of the state machine. Package stream replays them on the
 // state alone, and describes their format.
-const scriptDir = "../../../stream/testdata"
+const scriptDir = "../../../internal/state/streams/testdata"
 
 // scriptTag is put before the keys of a script whose commands take several keys, so that
 // the keys lie in one slot.
@@ -209,7 +209,7 @@ func tagKeys(words []string) {
 	for i, w := range words {
 		argv[i] = []byte(w)
 	}
-	cmd, refusal := stream.Lookup(argv)
+	cmd, refusal := state.Lookup(argv)
 	if cmd == nil || refusal != nil {
 		return
 	}

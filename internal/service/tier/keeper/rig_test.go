@@ -22,10 +22,10 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/cold"
 	"millrace/internal/service/tier"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 const grace = time.Hour
@@ -41,7 +41,7 @@ type rig struct {
 
 	mu      sync.Mutex // guards the rest
 	db      *pebble.DB
-	state   *stream.State
+	state   *state.State
 	nowMS   int64
 	cluster Cluster
 }
@@ -50,7 +50,7 @@ func newRig(t *testing.T) *rig {
 	db, err := pebble.Open("", &pebble.Options{FS: vfs.NewMem()})
 	must(t, err)
 	t.Cleanup(func() { db.Close() })
-	r := &rig{t: t, dir: filepath.Join(t.TempDir(), "bucket"), db: db, state: stream.NewState(0, 16383), nowMS: 1e12}
+	r := &rig{t: t, dir: filepath.Join(t.TempDir(), "bucket"), db: db, state: state.New(0, 16383), nowMS: 1e12}
 	r.state.SetLevel(level.Three)
 	r.cluster = Cluster{ID: ownID, Grace: grace, Owns: func(id string) bool { return id == ownID }}
 	r.bucket, err = tier.Open(r.dir, "")

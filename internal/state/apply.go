@@ -1,0 +1,191 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/base/mutant"
+	"millrace/internal/format/partition"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/streams"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// ErrUnknownCommand is the error of Apply for a command that is not in the table. A newer
+// version proposed it. This replica must stop, because skipping the command would make its
+// state differ from the state of replicas that know it.
+var ErrUnknownCommand = errors.New("stream: unknown command in a record")
+
+// errBudget refuses a call that spends more than keyspace.MaxCallCost. Clients know EXECABORT as
+// the error of an EXEC of which nothing was done.
+var (
+	errBudget = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d steps or %d MiB of replies and new values; "+
+		"send it in parts, or read without MULTI", keyspace.MaxCallCost, keyspace.MaxCallReplyBytes>>20))
+	errLargeReply = resp.Err(fmt.Sprintf("ERR the reply would take more than %d MiB of memory; name fewer IDs at a time", keyspace.MaxLargeCost*keyspace.ReplyUnit>>20))
+	errReadBudget = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because its replies need more than %d MiB; "+
+		"send it in parts", keyspace.MaxReadCost*keyspace.ReplyUnit>>20))
+)
+
+// Apply runs the commands of one call at nowMS: a single command, or all of an EXEC. It returns one reply for each command, or the
+// refusal of the whole call, which then has changed nothing. Such a refusal may be a redirect; see streams/partition_guard.go. After a
+// Guard command that answers null, the other commands of the call are not run, and their replies are null. The slice of replies is
+// valid until the next call. An error means that this replica cannot go on.
+func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
+	tx, err := s.writing(b, nowMS)
+	if err != nil {
+		return nil, nil, err
+	}
+	if tx.Level < level.Three && slices.ContainsFunc(cmds, needsLevelThree) {
+		return nil, &errEarly, nil
+	}
+	var point keyspace.Savepoint
+	undoable, err := tx.setBudget(cmds)
+	if err == nil && undoable {
+		err = s.streams.FlushKeys(b)
+		point = s.store.Save(b)
+	}
+	if err == nil && len(cmds) > 1 {
+		refusal, err = tx.firstRedirect(cmds)
+	}
+	if refusal != nil || err != nil {
+		return nil, refusal, err
+	}
+	if replies, err = tx.runAll(cmds); tx.redirected && len(cmds) == 1 {
+		return nil, &replies[0], nil
+	}
+	if err == nil && tx.Spent <= tx.Budget && tx.Miss() == nil {
+		if err = tx.EndCall(); errors.Is(err, keyspace.ErrOverspent) {
+			tx.Spent, err = tx.Budget+1, nil
+		}
+	}
+	if tx.IsMiss(err) {
+		if !undoable {
+			return nil, nil, errors.New("stream: a call that cannot be undone has missed: " + tx.Miss().Error())
+		}
+		return s.undoMiss(b, point, cmds)
+	}
+	err = keyspace.FirstError(err, tx.Close())
+	if err == nil && (tx.Spent > tx.Budget || s.scripts.Aborted()) {
+		return nil, tx.refusalOfUndone(len(cmds)), s.undo(b, point)
+	}
+	s.noteLevel(tx.Level)
+	if err == nil {
+		err = s.streams.EndCall(b)
+	}
+	return replies, nil, err
+}
+
+// Spent returns the units that the last call of Apply has spent, with those for the blocks that it has read; see keyspace/budget.go.
+func (s *State) Spent() int { return s.tx.Spent + s.tx.BlockUnits() }
+
+// IgnoreBudget lets calls spend as much as they like. Package shard needs it for one of its mutants.
+func (s *State) IgnoreBudget(yes bool) { s.spendthrift = yes }
+
+// setBudget sets the units that a write may spend, and reports whether it may have to be undone: it is an EXEC, it
+// has a large reply, or it may need a cold block.
+func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {
+	if len(cmds) > 1 {
+		tx.Budget, undoable = keyspace.MaxCallCost, true
+	} else if c, _ := Lookup(partition.Inner(cmds[0])); c != nil && c.Is(command.Large) {
+		tx.Budget, undoable = keyspace.MaxLargeCost, true
+	}
+	if mutant.BudgetOnLeaderOnly && tx.state.spendthrift {
+		tx.Budget, undoable = math.MaxInt, false
+	}
+	if undoable || !tx.Store.Sys.Tiered {
+		return undoable, nil
+	}
+	in := invoke(cmds[0])
+	return tx.MayMiss(&in)
+}
+
+// firstRedirect returns the first redirect that one of the commands would get now, as a refusal, or nil.
+func (tx *call) firstRedirect(cmds [][][]byte) (*resp.Value, error) {
+	for _, argv := range cmds {
+		switch redirect, err := tx.Redirect(argv); {
+		case err != nil:
+			return nil, err
+		case redirect != nil:
+			return new(resp.Err(redirect.Text())), nil
+		}
+	}
+	return nil, nil
+}
+
+// runAll runs the commands of a write, as far as its budget allows.
+func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
+	replies := tx.reply[:]
+	if len(cmds) != 1 {
+		replies = make([]resp.Value, len(cmds))
+	}
+	for i, argv := range cmds {
+		in := invoke(argv)
+		tx.DB = in.DB
+		v, ran, err := tx.run(&in)
+		switch {
+		case tx.IsMiss(err):
+			return nil, tx.CompleteMiss(in.Cmd, in.Args)
+		case errors.Is(err, keyspace.ErrOverspent):
+			tx.Spent = tx.Budget + 1
+			return nil, nil
+		case err != nil:
+			return nil, err
+		case ran && !tx.SpendOn(in.Args, &v):
+			return nil, nil
+		}
+		replies[i] = v
+		if guardFails(in.Cmd, v) {
+			setNull(replies[i+1:])
+			break
+		}
+	}
+	return replies, nil
+}
+
+// guardFails reports whether c is a Guard that has answered null.
+func guardFails(c *keyspace.Command, reply resp.Value) bool {
+	return c != nil && c.Is(command.Guard) && reply.IsNull()
+}
+
+// setNull makes null the replies of the commands that a Guard has kept from running.
+func setNull(replies []resp.Value) {
+	for i := range replies {
+		replies[i] = resp.Null()
+	}
+}
+
+// refusalOfUndone returns the refusal of a call with so many commands that has spent its budget, or that a script has aborted.
+func (tx *call) refusalOfUndone(cmds int) *resp.Value {
+	switch refusal := tx.state.scripts.Refusal(tx.base()); {
+	case refusal != nil:
+		return refusal
+	case cmds == 1:
+		return &errLargeReply
+	}
+	return &errBudget
+}
+
+// undoMiss undoes a call that needs cold blocks, and returns its refusal. The part of an intent must not be refused for good, so it
+// runs again without the command that needs too many.
+func (s *State) undoMiss(b kv.Batch, p keyspace.Savepoint, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
+	if refusal, err = s.tx.RefuseMiss(); err == nil {
+		err = s.undo(b, p)
+	}
+	if refusal == &streams.ErrTooCold && err == nil && s.intents.MayRepeat() {
+		s.intents.Repeat(refusal, func() { replies, refusal, err = s.Apply(b, s.tx.NowMS, cmds) })
+	}
+	return replies, refusal, err
+}
+
+// undo takes b back to p. The caches hold what the call has changed, so they are dropped.
+func (s *State) undo(b kv.Batch, p keyspace.Savepoint) error {
+	if !mutant.UndoKeepsCache {
+		s.Reset()
+	}
+	return s.store.Undo(b, p)
+}

@@ -1,0 +1,147 @@
+package state
+
+import (
+	"fmt"
+	"math"
+
+	"millrace/command"
+	"millrace/internal/format/partition"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/script"
+	"millrace/internal/state/streams"
+	"millrace/internal/state/txn"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// call is the transaction of one call. It is also the machine through which a command runs others.
+type call struct {
+	streams.Tx
+
+	state      *State        // nil in a read
+	redirected bool          // whether the check of the keys of the last command has answered a redirect
+	reply      [1]resp.Value // of a call with one command
+}
+
+var (
+	_ keyspace.Machine = (*call)(nil)
+	_ script.Machine   = (*call)(nil)
+	_ txn.Machine      = (*call)(nil)
+)
+
+// base returns the part of tx that all commands see.
+func (tx *call) base() *keyspace.Tx { return &tx.Tx.Tx }
+
+// callOf returns the call that embeds tx.
+func callOf(tx *keyspace.Tx) *call { return tx.Machine.(*call) }
+
+// begin completes a call whose transaction was just reset. It has no budget yet.
+func (tx *call) begin(s *State, r kv.Reader, nowMS int64) {
+	tx.NowMS, tx.Level, tx.FirstSlot, tx.LastSlot = nowMS, s.recordLevel(), s.firstSlot, s.lastSlot
+	tx.KV, tx.Types, tx.Machine, tx.Budget = r, types, tx, math.MaxInt
+	tx.redirected = false
+}
+
+// writing begins a call that writes into b. The result is valid until the next one.
+func (s *State) writing(b kv.Batch, nowMS int64) (*call, error) {
+	if s.store.Sys == nil {
+		if err := s.streams.Load(b); err != nil {
+			return nil, err
+		}
+	}
+	s.streams.BeginCall()
+	s.scripts.BeginCall()
+	s.intents.BeginCall()
+	tx := &s.tx
+	tx.Reset(&s.streams, nil)
+	tx.begin(s, b, nowMS)
+	tx.state, tx.Batch, tx.Level = s, b, max(tx.Level, s.store.Sys.Level)
+	return tx, nil
+}
+
+// Lookup implements keyspace.Machine.
+func (*call) Lookup(argv [][]byte) (*keyspace.Command, *resp.Value) { return Lookup(argv) }
+
+// Scripts implements script.Machine.
+func (tx *call) Scripts() *script.State { return &tx.state.scripts }
+
+// Intents implements txn.Machine.
+func (tx *call) Intents() *txn.State { return &tx.state.intents }
+
+// Run implements keyspace.Machine.
+func (tx *call) Run(argv [][]byte) (resp.Value, error) {
+	in := invoke(argv)
+	v, _, err := tx.run(&in)
+	return v, err
+}
+
+// RunForScript implements script.Machine.
+func (tx *call) RunForScript(c *keyspace.Command, argv [][]byte) (v resp.Value, redirected bool, err error) {
+	v, _, err = tx.run(&keyspace.Invocation{Cmd: c, Args: argv, DB: tx.DB})
+	if tx.IsMiss(err) {
+		return v, false, keyspace.FirstError(tx.CompleteMiss(c, argv), tx.Miss())
+	}
+	redirected, tx.redirected = tx.redirected, false
+	return v, redirected, err
+}
+
+// Redirect implements txn.Machine.
+func (tx *call) Redirect(argv [][]byte) (*partition.Redirect, error) {
+	if _, _, enveloped := partition.Unwrap(argv); !enveloped && !tx.Store.Sys.Partitioned {
+		return nil, nil
+	}
+	in := invoke(argv)
+	o, err := tx.CheckKeys(&in)
+	return o.Redirect, err
+}
+
+// run runs one command of a write. ran is false if its arguments or its keys have kept it from running.
+func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error) {
+	s, c := tx.state, in.Cmd
+	switch {
+	case in.Malformed != nil:
+		return *in.Malformed, false, nil
+	case c == nil || c.Run == nil:
+		return v, false, fmt.Errorf("%w: %q", ErrUnknownCommand, command.Printable(in.Args[0], 64))
+	}
+	if in.Enveloped || s.store.Sys.Partitioned {
+		switch o, err := tx.CheckKeys(in); {
+		case err != nil:
+			return v, false, fmt.Errorf("stream: %s: %w", c.Name, err)
+		case o.Stands():
+			tx.redirected = o.Redirect != nil
+			return o.Reply(), false, nil
+		}
+	}
+	if s.streams.HasMirrors() {
+		if refusal := tx.RefuseMirrored(c, in.Args); refusal != nil {
+			v = streams.NameRoots(in, *refusal)
+			tx.WithoutPrefix(&v)
+			return v, false, nil
+		}
+	}
+	tx.Changed = false
+	if v, err = keyspace.RefuseHeavyPattern(c.Run(tx.base(), in.Args)); err == nil {
+		err = tx.EndCommand()
+	}
+	tx.redirected = false // a command that this one has run may have set it
+	if err != nil {
+		return v, true, fmt.Errorf("stream: %s: %w", c.Name, err)
+	}
+	if tx.Changed && s.changes != nil {
+		s.changes.Add(1)
+	}
+	if in.Enveloped {
+		v = streams.NameRoots(in, v)
+	}
+	if tx.WithoutPrefix(&v); v.IsErr() && c.Group == keyspace.ScriptGroup {
+		v = script.AsClientError(v)
+	}
+	return v, true, nil
+}
+
+// LastCall returns the transaction of the last call of Apply. Through it, the tests of the packages below look at their caches.
+func LastCall(s *State) *streams.Tx {
+	s.tx.UseCaches(&s.streams)
+	return &s.tx.Tx
+}

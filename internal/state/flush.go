@@ -1,0 +1,123 @@
+package state
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/pop"
+	"millrace/internal/state/txn"
+	"millrace/resp"
+)
+
+// _FLUSH: removes every name of the shard. For FLUSHALL the router sends it to every shard.
+// Settings, intents, receipts and the records of objects in the bucket stay. The counter of modifications also stays, so that a name that is created
+// again gets a new number. The work is a few range tombstones however large the shard is;
+// compactions free the space later.
+var flushCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_flush", Arity: 1, Flags: command.Write | command.Internal, Group: "server",
+		Summary: "Removes all keys of one shard.",
+	},
+	Work: keyspace.Work{Fixed: 20 + 2*keyspace.MaxSections},
+	Run:  runFlush,
+}
+
+func runFlush(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
+	if tx.Store.Sys.Keys == 0 && tx.Store.Sys.Cleanups == 0 && tx.Store.Sys.Leases.Count == 0 {
+		return resp.OK, nil
+	}
+	used, err := txn.Used(tx)
+	if err := keyspace.FirstError(tx.Step(flushCost), err, callOf(tx).RemovingAll(), tx.RemoveAll(used || tx.Store.Sys.Tiered)); err != nil {
+		return resp.Value{}, fmt.Errorf("remove all names: %w", err)
+	}
+	return resp.OK, nil
+}
+
+// flushCost is the number of units that _FLUSH costs. Its range tombstones slow down each look-up
+// that follows in the same batch, so a record must not hold many.
+const flushCost = 4096
+
+// _FLUSHDB cursor: removes some of the names that the command's database has in this shard, and answers the cursor
+// for the next call, or 0 at the end. The first cursor is 0. If all names of the shard are in database 0, one call
+// removes them as _FLUSH does.
+var flushDBCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_flushdb", Arity: 2, Flags: command.Write | command.Internal, Group: "server", Level: level.Three,
+		Summary: "Removes some keys of one database.",
+	},
+	Work: keyspace.Work{Fixed: keyspace.KeysWork.Most(2*flushMaxNames, 0) + 4*flushMaxNames + keyspace.MaxScanCount + flushCmd.Work.Fixed},
+	Run:  runFlushDB,
+}
+
+// flushMaxNames bounds the names, and the leases, that one _FLUSHDB removes. It passes at most keyspace.MaxScanCount names of other databases.
+const flushMaxNames = 1000
+
+func runFlushDB(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	cursor, ok := keyspace.ParseUnsigned(argv[1])
+	if !ok || keyspace.Place(cursor) >= keyspace.EndPlace {
+		return keyspace.ErrCursor, nil
+	}
+	if tx.DB == 0 {
+		counts, err := tx.KeyCounts()
+		leased, errLeases := pop.HasNumberedLeases(tx)
+		refusal := callOf(tx).RefuseFlush(nil, true)
+		switch err = keyspace.FirstError(err, errLeases); {
+		case err != nil:
+			return resp.Value{}, err
+		case refusal != nil:
+			return *refusal, nil
+		case !leased && !slices.ContainsFunc(counts[1:], func(c keyspace.KeyCount) bool { return c.Keys > 0 }):
+			_, err = runFlush(tx, nil)
+			return resp.Int(0), err
+		}
+	}
+	names, next, err := namesToFlush(tx, keyspace.Place(cursor))
+	if err != nil {
+		return resp.Value{}, err
+	}
+	if refusal := callOf(tx).RefuseFlush(names, false); refusal != nil {
+		return *refusal, nil
+	}
+	n, err := pop.DropLeases(tx, tx.DB, flushMaxNames)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	if n == flushMaxNames && next == 0 { // another step is needed, if only for leases
+		next = max(keyspace.Place(cursor), 1)
+	}
+	for _, name := range names {
+		h, err := tx.LoadKey(name)
+		if err == nil && h == nil {
+			err = fmt.Errorf("stream: the index names %q, which does not exist", name)
+		}
+		if err == nil {
+			err = tx.Remove(h)
+		}
+		if err != nil {
+			return resp.Value{}, err
+		}
+	}
+	return resp.Int(int64(next)), nil
+}
+
+// namesToFlush returns the names for one step of _FLUSHDB, and the place of the next step, or 0 if there is none.
+func namesToFlush(tx *keyspace.Tx, from keyspace.Place) (names [][]byte, next keyspace.Place, err error) {
+	var last keyspace.Place
+	looked, size := 0, 0
+	err = tx.EachKeyOfDatabase(from, func(p keyspace.Place, name []byte, own bool) (bool, error) {
+		if (len(names) >= flushMaxNames || looked >= keyspace.MaxScanCount || size >= keyspace.MaxScanWork) && p != last {
+			next = p
+			return false, nil
+		}
+		last, looked, size = p, looked+1, size+len(name)
+		if own {
+			names = append(names, bytes.Clone(name))
+		}
+		return true, nil
+	})
+	return names, next, err
+}

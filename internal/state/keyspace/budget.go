@@ -1,0 +1,142 @@
+package keyspace
+
+import (
+	"errors"
+	"math"
+
+	"millrace/internal/base/cfloat"
+	"millrace/internal/base/level"
+	"millrace/resp"
+)
+
+// A call in a record has a budget, because every replica runs it while the whole shard
+// waits, and again after a restart. All replicas count alike: only what follows from the
+// record and the state counts, never time, caches or memory in use.
+//
+// One unit is a step of a microsecond or two: a command, four of its words, an entry or
+// element that it walks over, 4 KiB of a value that it reads, or 128 bytes of memory of a reply or
+// of a value that it writes. For example, an EXEC of an XADD with five words and an XRANGE of 1,000
+// small entries spends (1+2) + (1+1+1,350) units, and an APPEND to a string of 1 MiB 1 + 256 + 8,192.
+//
+// A call that spends more is undone as a whole and refused. A command that alone could spend
+// more ends its reply early, or refuses, by its own bound.
+const (
+	MaxCallCost       = 1 << 16 // of a call in a record: at most 8 MiB of replies
+	MaxLargeCost      = 1 << 18 // of a Large command in a record that is no EXEC: at most 32 MiB of replies
+	MaxReadCost       = 1 << 19 // of an EXEC that only reads, on one view: at most 64 MiB of replies
+	ReplyUnit         = 128     // bytes of memory of replies
+	WriteUnit         = 128     // bytes written; the batch of a record holds them until it is committed
+	ReadUnit          = 4096    // bytes read
+	wordsUnit         = 4
+	matchUnit         = 256                     // bytes that a pattern is compared with
+	MaxCallReplyBytes = MaxCallCost * ReplyUnit // of all replies of a call in a record
+)
+
+// ErrOverspent is the error of a command that would spend more than the budget of its call.
+var ErrOverspent = errors.New("stream: the budget of the call is spent")
+
+// Spend takes n units, and reports whether the budget allows them.
+func (tx *Tx) Spend(n int) bool {
+	tx.Spent += n
+	return tx.Spent <= tx.Budget
+}
+
+// Step takes n units for a part of a walk. It returns ErrOverspent if the budget does not
+// allow them, so that no command goes on with a walk that was cut short: it might find fewer
+// records than a count says, and take the state for damaged.
+func (tx *Tx) Step(n int) error {
+	if !tx.Spend(n) {
+		return ErrOverspent
+	}
+	return nil
+}
+
+// StepRead takes the units for a value of n bytes that the command has read.
+func (tx *Tx) StepRead(n int) error { return tx.Step(n / ReadUnit) }
+
+// StepWrite takes the units for a value of n bytes that the command is about to write. The value may
+// be far larger than the words of the command: SETRANGE k 4194303 x writes 4 MiB.
+func (tx *Tx) StepWrite(n int) error { return tx.Step(n / WriteUnit) }
+
+// StepUnanswered takes n units for work that neither a reply nor a write pays for, as that before a refusal. Otherwise a
+// transaction or a script could repeat it for nothing. Below feature level 3 it is free.
+func (tx *Tx) StepUnanswered(n int) error {
+	if tx.Level < level.Three {
+		return nil
+	}
+	return tx.Step(n)
+}
+
+// SpendOn takes the units of a command that has answered reply.
+func (tx *Tx) SpendOn(argv [][]byte, reply *resp.Value) bool {
+	n := ReplyMemory(reply)
+	if tx.Taken < math.MaxInt {
+		tx.Taken += n
+	}
+	return tx.Spend(1 + len(argv)/wordsUnit + n/ReplyUnit)
+}
+
+// Room returns the bytes of memory that the reply of the command that runs may take: most,
+// or less if the budget of the call has less left.
+func (tx *Tx) Room(most int) int {
+	if tx.Within > 0 {
+		most = min(most, max(tx.Within-tx.Taken, 0))
+	}
+	return min(most/ReplyUnit, max(tx.Budget-tx.Spent, 0)) * ReplyUnit
+}
+
+// TooLarge refuses a reply that takes more than tx.Room. Within a budget the whole call is
+// refused.
+func (tx *Tx) TooLarge(refusal *resp.Value) (*resp.Value, error) {
+	if tx.Within > 0 {
+		tx.Taken = math.MaxInt
+		return refusal, nil
+	}
+	if tx.Budget < math.MaxInt {
+		return nil, ErrOverspent
+	}
+	return refusal, nil
+}
+
+// ReplyMemory returns about how many bytes of memory a reply takes. All replicas get the
+// same number.
+func ReplyMemory(v *resp.Value) int {
+	n := len(v.Str)
+	for i := range v.Elems {
+		n += ValueBytes + ReplyMemory(&v.Elems[i])
+	}
+	return n
+}
+
+// longDoubleUnit is how many digits of a long double, or powers of ten, cost a unit.
+const longDoubleUnit = 16
+
+// StepLongDoubles takes the units for reading and adding two long doubles.
+func (tx *Tx) StepLongDoubles(a, b []byte) error {
+	return tx.Step((cfloat.LongDoubleWork(a) + cfloat.LongDoubleWork(b)) / longDoubleUnit)
+}
+
+// A read with room for less than smallRead runs beside a few others in the shard, which wait for it. So it ends
+// after maxSmallWalk elements, as if its reply were too large. Its caller then runs it again where large reads do.
+const (
+	smallRead    = 1 << 20
+	maxSmallWalk = 100_000
+)
+
+// Walk counts an element that a command walks over beyond those that its words name, and
+// reports whether it may go on.
+func (tx *Tx) Walk() bool {
+	if tx.InScript { // only its budget bounds it
+		return tx.Spend(1)
+	}
+	tx.Walked++
+	tx.Spend(1)
+	switch {
+	case tx.Store != nil:
+		return tx.Walked <= MaxElements
+	case 0 < tx.Within && tx.Within < smallRead && tx.Walked > maxSmallWalk:
+		tx.Taken = math.MaxInt
+		return false
+	}
+	return true
+}

@@ -1,0 +1,58 @@
+package keyspace
+
+import "sync/atomic"
+
+// Lookups counts the names that reading commands looked up on this node, for all shards
+// whose States share it. The counts are not part of the state, and differ between replicas.
+// Writing commands, such as XREADGROUP, are not counted, because every replica runs them.
+type Lookups struct {
+	hits, misses atomic.Uint64
+}
+
+// Hits returns the number of names that existed.
+func (l *Lookups) Hits() uint64 { return l.hits.Load() }
+
+// Misses returns the number of names that did not exist.
+func (l *Lookups) Misses() uint64 { return l.misses.Load() }
+
+// Reset starts both counts from zero.
+func (l *Lookups) Reset() {
+	l.hits.Store(0)
+	l.misses.Store(0)
+}
+
+// add counts one name; a nil l counts nothing.
+func (l *Lookups) add(found bool) {
+	switch {
+	case l == nil:
+	case found:
+		l.hits.Add(1)
+	default:
+		l.misses.Add(1)
+	}
+}
+
+// JobEvent is an Event of scripts and blocking pops. It is a type of its own because the length of Events is part of the API.
+type JobEvent int
+
+// The job events.
+const (
+	OverBudget  JobEvent = iota // a call with a script was undone, because it had spent its budget
+	PopRepeated                 // a pop in doubt was repeated, and has found its lease
+	PopReturned                 // the element of an unconfirmed pop was put back
+	PopDropped                  // its key has refused it
+	numJobEvents
+)
+
+// JobEvents has the count of each JobEvent, for all States that share it.
+type JobEvents struct{ counts [numJobEvents]atomic.Uint64 }
+
+// Load returns the count of one event.
+func (j *JobEvents) Load(e JobEvent) uint64 { return j.counts[e].Load() }
+
+// CountJob counts an event once. A read counts nothing.
+func (tx *Tx) CountJob(e JobEvent) {
+	if tx.Store != nil && tx.Store.JobEvents != nil {
+		tx.Store.JobEvents.counts[e].Add(1)
+	}
+}

@@ -1,0 +1,124 @@
+package keyspace
+
+import (
+	"bytes"
+	"errors"
+
+	"millrace/resp"
+)
+
+var (
+	ErrNoSuchKey = resp.Err("ERR no such key")
+)
+
+func SettingRefusal(name, fault string) *resp.Value {
+	return new(resp.Err("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + fault))
+}
+
+// ErrWrongType is the refusal of a command on a name that holds another type.
+var ErrWrongType = resp.Err("WRONGTYPE Operation against a key holding the wrong kind of value")
+
+var (
+	ErrReplyTooLarge = resp.Err("ERR the reply would take more than 128 MiB of memory; ask for fewer elements")
+)
+
+// ArrayReply collects the elements that a command answers.
+type ArrayReply struct {
+	Out  []resp.Value
+	Size int // bytes of memory
+	Most int // bound of size
+	Tx   *Tx
+}
+
+// Add appends values, and reports whether the reply may grow further.
+func (r *ArrayReply) Add(values ...resp.Value) bool {
+	for _, v := range values {
+		r.Out = append(r.Out, v)
+		r.Size += ValueBytes + len(v.Str)
+	}
+	return r.Fits()
+}
+
+// Fits reports whether the reply is within its bound.
+func (r *ArrayReply) Fits() bool { return r.Size <= r.Most }
+
+// NewArrayReply returns an empty reply.
+func (tx *Tx) NewArrayReply() ArrayReply {
+	return ArrayReply{Out: []resp.Value{}, Most: tx.Room(MaxReplyMemory), Tx: tx}
+}
+
+// FirstError returns the first error that is not nil.
+func FirstError(errs ...error) error {
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Refused returns err, or else the refusal as a reply. One of them must not be nil.
+func Refused(refusal *resp.Value, err error) (resp.Value, error) {
+	if err != nil {
+		return resp.Value{}, err
+	}
+	return *refusal, nil
+}
+
+// MaxReplyMemory bounds the memory of a reply of XRANGE, XREVRANGE or XINFO STREAM FULL. A
+// larger reply is refused. XREAD instead ends its reply early, because its caller continues
+// after the last entry; the caller of XRANGE takes the reply for complete.
+const MaxReplyMemory = 128 << 20
+
+// ErrReplySize ends a reply that takes more than MaxReplyMemory. Its command turns it into a refusal.
+var ErrReplySize = errors.New("stream: the reply is too large")
+
+// ValueBytes is the approximate size of a resp.Value without its bytes.
+const ValueBytes = 72
+
+// InText returns a client's word for an error text. It ends at the first zero byte,
+// because Redis prints C strings; CR and LF become blanks; and it has at most maxInText
+// bytes.
+func InText(word []byte) string {
+	if i := bytes.IndexByte(word, 0); i >= 0 {
+		word = word[:i]
+	}
+	word = append([]byte(nil), word[:min(len(word), maxInText)]...)
+	for i, b := range word {
+		if b == '\r' || b == '\n' {
+			word[i] = ' '
+		}
+	}
+	return string(word)
+}
+
+// maxInText bounds a client's word in an error text, in bytes.
+const maxInText = 1024
+
+// HelpText returns the reply of a HELP subcommand, with an element for each line.
+func HelpText(lines ...string) resp.Value {
+	elems := make([]resp.Value, len(lines))
+	for i, l := range lines {
+		elems[i] = resp.Simple(l)
+	}
+	return resp.Array(elems...)
+}
+
+var (
+	ErrNotFloat = resp.Err("ERR value is not a valid float")
+	ErrSumFloat = resp.Err("ERR increment would produce NaN or Infinity")
+)
+
+var (
+	ErrSameObject = resp.Err("ERR source and destination objects are the same")
+)
+
+// ErrCrossSlot is the router's refusal too.
+var ErrCrossSlot = resp.Err("CROSSSLOT Keys in request don't hash to the same slot")
+
+// ErrStringTooLong is Redis's refusal of a value that is too long.
+var ErrStringTooLong = resp.Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+
+var (
+	ErrIncrOverflow = resp.Err("ERR increment or decrement would overflow")
+)

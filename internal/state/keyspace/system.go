@@ -1,0 +1,198 @@
+package keyspace
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"millrace/kv"
+)
+
+// System is the shard's own record, under kv.SystemKey(firstSlot, kv.SystemState).
+//
+//	 0         1      9          17
+//	+---------+------+----------+-------------------------+----------------------------+
+//	| version | keys | modified | chunkMaxEntries uvarint | chunkMaxBytes uvarint      |
+//	| u8 = 3  | u64  | u64      | idmpSeconds uvarint     | idmpMaxSize uvarint        |
+//	|         |      |          | expires uvarint         | dueMS uvarint              |
+//	|         |      |          | cleanups uvarint        |                            |
+//	| u8 = 4  | the same, and then: agenda (timeindex.go): count uvarint, firstMS |
+//	|         | uvarint | walk uvarint                                                 |
+//	| u8 = 5  | the same as 4, and then: level u8                                      |
+//	| + 64    | any of these, and then: partitions uvarint                             |
+//	| + 32    | any of these, and nothing more: the shard has had tiering              |
+//	| + 16    | any of these, and then: leases (pop/lease.go): count uvarint, firstMS  |
+//	|         | uvarint | popLeaseSeconds uvarint                                      |
+//	+---------+------------------------------------------------------------------------+
+type System struct {
+	Keys      uint64 // number of names
+	Modified  uint64 // number of modifications ever; see Tx.Modify
+	Deadlines TimeIndex
+	Agenda    TimeIndex
+	Leases    TimeIndex
+	Walk      uint64 // the place from which on _DUE looks for streams with other rules of stream-policies, plus 1; zero: nowhere
+	Cleanups  uint64 // number of groups that _CLEANUP has to look at
+	Settings  Settings
+	Level     uint8 // the highest feature level of the records so far; zero below level.Three
+	// partitioned says that the shard has had a root or a partition. Until then no write needs a check of its keys.
+	Partitioned bool
+	Partitions  uint64 // number of the names that are partitions, which clients do not see
+	Tiered      bool   // whether a stream has ever asked for an upload; until then no call can need a cold block
+	Dirty       bool   // whether Flush has to write it
+}
+
+// Settings holds Redis's stream-* parameters, and pop-lease. They are part of the state, because they
+// influence how commands change it.
+type Settings struct {
+	ChunkMaxEntries uint64 // stream-node-max-entries; zero: no limit
+	ChunkMaxBytes   uint64 // stream-node-max-bytes; zero: no limit
+	IdmpSeconds     uint64 // stream-idmp-duration, for new streams
+	IdmpMaxSize     uint64 // stream-idmp-maxsize, for new streams
+	PopLeaseSeconds uint64 // pop-lease; zero: pops take no lease
+}
+
+// defaultSettings holds Redis's defaults.
+var defaultSettings = Settings{
+	ChunkMaxEntries: DefaultChunkMaxEntries,
+	ChunkMaxBytes:   DefaultChunkMaxBytes,
+	IdmpSeconds:     100,
+	IdmpMaxSize:     100,
+	PopLeaseSeconds: defaultPopLeaseSec,
+}
+
+// The versions of the record. It has the second one only while a stream is on the agenda, or a walk is under way,
+// and the third one from feature level 3 on.
+const (
+	systemVersion       = 3
+	systemVersionAgenda = 4
+	systemVersionLevel  = 5
+	// systemPartitioned is added to the version once the shard has had a root or a partition.
+	systemPartitioned = 64
+	systemTiered      = 32
+	// systemLeases is added while the shard has leases, or pop-lease is not the default.
+	systemLeases = 16
+)
+
+func (s *System) Encode() []byte {
+	version := byte(systemVersion)
+	switch {
+	case s.Level > 0:
+		version = systemVersionLevel
+	case s.Agenda.Count > 0 || s.Walk > 0:
+		version = systemVersionAgenda
+	}
+	b := binary.BigEndian.AppendUint64([]byte{version}, s.Keys)
+	b = binary.BigEndian.AppendUint64(b, s.Modified)
+	for _, v := range [...]uint64{s.Settings.ChunkMaxEntries, s.Settings.ChunkMaxBytes, s.Settings.IdmpSeconds, s.Settings.IdmpMaxSize} {
+		b = binary.AppendUvarint(b, v)
+	}
+	b = binary.AppendUvarint(s.Deadlines.append(b), s.Cleanups)
+	if version >= systemVersionAgenda {
+		b = binary.AppendUvarint(s.Agenda.append(b), s.Walk)
+	}
+	if version >= systemVersionLevel {
+		b = append(b, s.Level)
+	}
+	if s.Tiered {
+		b[0] |= systemTiered
+	}
+	if s.Partitioned {
+		b[0] |= systemPartitioned
+		b = binary.AppendUvarint(b, s.Partitions)
+	}
+	if s.Leases.Count > 0 || s.Settings.PopLeaseSeconds != defaultPopLeaseSec {
+		b[0] |= systemLeases
+		b = binary.AppendUvarint(s.Leases.append(b), s.Settings.PopLeaseSeconds)
+	}
+	return b
+}
+
+func decodeSystem(b []byte) (*System, error) {
+	r := NewReader(b)
+	v := r.U8()
+	v, leases := v&^systemLeases, v&systemLeases != 0
+	v, partitioned, tiered := v&^(systemPartitioned|systemTiered), v&systemPartitioned != 0, v&systemTiered != 0
+	if v < systemVersion || v > systemVersionLevel {
+		return nil, fmt.Errorf("stream: system record has version %d: not known here", v)
+	}
+	s := &System{Keys: r.U64(), Modified: r.U64(), Tiered: tiered}
+	for _, v := range [...]*uint64{&s.Settings.ChunkMaxEntries, &s.Settings.ChunkMaxBytes, &s.Settings.IdmpSeconds, &s.Settings.IdmpMaxSize} {
+		*v = r.Uvarint()
+	}
+	s.Deadlines, s.Cleanups = readTimeIndex(&r), r.Uvarint()
+	if v >= systemVersionAgenda {
+		s.Agenda, s.Walk = readTimeIndex(&r), r.Uvarint()
+	}
+	if v >= systemVersionLevel {
+		s.Level = r.U8()
+	}
+	if partitioned {
+		s.Partitioned, s.Partitions = true, r.Uvarint()
+	}
+	if s.Settings.PopLeaseSeconds = defaultPopLeaseSec; leases {
+		s.Leases, s.Settings.PopLeaseSeconds = readTimeIndex(&r), r.Uvarint()
+	}
+	return s, r.Err("system record", nil)
+}
+
+func LoadSystem(r kv.Reader, firstSlot uint16) (*System, error) {
+	v, ok, err := r.Get(kv.SystemKey(firstSlot, kv.SystemState))
+	if err != nil {
+		return nil, fmt.Errorf("stream: read system record: %w", err)
+	}
+	if !ok {
+		return &System{Settings: defaultSettings}, nil
+	}
+	return decodeSystem(v)
+}
+
+// Settings returns the parameters in force. Only a write may call it.
+func (tx *Tx) Settings() *Settings { return &tx.Store.Sys.Settings }
+
+// System returns the shard's own record. A write may change it.
+func (tx *Tx) System() (*System, error) {
+	if tx.Store != nil {
+		return tx.Store.Sys, nil
+	}
+	return LoadSystem(tx.KV, tx.FirstSlot)
+}
+
+// printWalk describes a walk that is under way.
+func (s *System) printWalk() string {
+	if s.Walk == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" walk=%d", s.Walk)
+}
+
+// Count sets the counts of s to the sums over the sections of the slots first to last.
+func (s *System) Count(r kv.Reader, first, last uint16) error {
+	s.clearCounts()
+	for slot := int(first); slot <= int(last); slot = kv.NextSection(slot) {
+		sec, err := loadSection(r, uint16(slot))
+		if err != nil {
+			return err
+		}
+		s.Keys += sec.Keys
+		s.Partitions += sec.Partitions
+		s.Deadlines.Merge(&sec.Deadlines)
+		s.Agenda.Merge(&sec.Agenda)
+		s.Leases.Merge(&sec.Leases)
+		s.Cleanups += sec.Cleanups
+	}
+	return nil
+}
+
+const (
+	DefaultChunkMaxEntries = 100
+	DefaultChunkMaxBytes   = 4096
+)
+
+const (
+	defaultPopLeaseSec = 30
+)
+
+// clearCounts makes s the record of a shard without keys.
+func (s *System) clearCounts() {
+	s.Keys, s.Partitions, s.Cleanups = 0, 0, 0
+	s.Deadlines, s.Agenda, s.Leases = TimeIndex{}, TimeIndex{}, TimeIndex{}
+}

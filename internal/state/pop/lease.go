@@ -1,0 +1,215 @@
+package pop
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
+	"millrace/internal/state/keyspace"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// A popped element whose reply is lost would be a lost job. So _POP keeps the element in a lease, which no other command sees:
+//
+//  1. _POP takes the element, and stores it under the call's ticket.
+//  2. The router writes the reply to its client, and then sends _CONFIRM, which deletes the lease.
+//  3. If that does not happen within pop-lease, the leader proposes _RETURN, which puts the element back.
+//
+// The lease of a move only lets a repeated call find its reply. Its element stays in the destination.
+// docs/design/pops.md has the reasons.
+
+const (
+	LeaseSetting    = "pop-lease"
+	MaxLeaseSeconds = 24 * 60 * 60
+
+	// MaxReceipts is the greatest number of receipts in one _CONFIRM.
+	MaxReceipts = 1024
+
+	// One _RETURN ends after so many leases, or so many bytes of their elements and keys.
+	returnMaxLeases = 256
+	returnMaxBytes  = 1 << 20
+)
+
+var ErrLeaseLevel = *keyspace.SettingRefusal(LeaseSetting, "it needs feature level 3: see millrace cluster upgrade")
+
+// loadLease returns the lease of a ticket, for a pop whose first source is key. If there is none, the result has only its id.
+func loadLease(tx *keyspace.Tx, key []byte, t Ticket) (l lease, found bool, err error) {
+	id := append([]byte{byte(database.Of(key))}, t[:]...)
+	sec, err := tx.SectionOf(key)
+	if err != nil || sec.Leases.Count == 0 {
+		return lease{id: id}, false, err
+	}
+	return readLease(tx, sec.Slot, id)
+}
+
+func readLease(tx *keyspace.Tx, home uint16, id []byte) (l lease, found bool, err error) {
+	key := leaseKey(home, id)
+	value, found, err := tx.KV.Get(key)
+	if err != nil || !found {
+		return lease{id: id}, false, err
+	}
+	l, err = decodeLease(key, bytes.Clone(value))
+	return l, true, err
+}
+
+// grant stores l, which has its id and its element.
+func grant(tx *keyspace.Tx, l *lease) error {
+	sec, err := tx.SectionOf(l.key)
+	if err != nil {
+		return err
+	}
+	sys := tx.Store.Sys
+	sys.Modified++
+	l.serial, l.atMS = sys.Modified, tx.NowMS+1000*int64(sys.Settings.PopLeaseSeconds)
+	sys.Leases.Add(l.atMS)
+	sec.Leases.Add(l.atMS)
+	tx.ChangeSection(sec)
+	value := l.encode()
+	return keyspace.FirstError(
+		tx.StepWrite(len(value)),
+		tx.Batch.Set(leaseKey(sec.Slot, l.id), value),
+		tx.Batch.Set(keyspace.TimeKey(sec.Slot, kv.SystemLeaseTime, l.atMS, l.name()), nil))
+}
+
+// endLease deletes the lease that has this time and this name in the timetable of sec.
+func endLease(tx *keyspace.Tx, sec *keyspace.Section, atMS int64, name []byte) error {
+	tx.Store.Sys.Leases.Drop()
+	sec.Leases.Drop()
+	tx.ChangeSection(sec)
+	return keyspace.FirstError(
+		tx.Step(2),
+		tx.Batch.Delete(leaseKey(sec.Slot, leaseIDOf(name))),
+		tx.Batch.Delete(keyspace.TimeKey(sec.Slot, kv.SystemLeaseTime, atMS, name)))
+}
+
+// _CONFIRM receipt [receipt …]: deletes leases whose replies have been sent, and answers how many there were.
+// It may be repeated.
+var confirmCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_confirm", Arity: -2, Flags: command.Write | command.Internal, Group: "list", Level: level.Three,
+		Summary: "Ends the leases of pops whose replies have been sent.",
+	},
+	Work: keyspace.Work{Fixed: 10, Word: 4},
+	Run:  runConfirm,
+}
+
+func runConfirm(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	foreign := func(r []byte) bool {
+		return len(r) != receiptBytes || Receipt(r).Slot() < tx.FirstSlot || Receipt(r).Slot() > tx.LastSlot
+	}
+	if len(argv)-1 > MaxReceipts || slices.ContainsFunc(argv[1:], foreign) {
+		return command.ErrSyntax, nil
+	}
+	n := int64(0)
+	for _, r := range argv[1:] {
+		sec, err := tx.Section(kv.SectionSlot(tx.FirstSlot, Receipt(r).Slot()))
+		if err != nil {
+			return resp.Value{}, err
+		}
+		atMS, name := Receipt(r).place()
+		_, found, err := tx.KV.Get(keyspace.TimeKey(sec.Slot, kv.SystemLeaseTime, atMS, name))
+		if err == nil && found {
+			n++
+			err = endLease(tx, sec, atMS, name)
+		}
+		if err != nil {
+			return resp.Value{}, err
+		}
+	}
+	return resp.Int(n), nil
+}
+
+// _RETURN: puts back the elements of leases that were not confirmed in time.
+var returnCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_return", Arity: 1, Flags: command.Write | command.Internal, Group: "list", Level: level.Three,
+		Summary: "Puts back popped elements whose replies were not confirmed.",
+	},
+	Work: keyspace.Work{Fixed: keyspace.KeysWork.Fixed + 4*keyspace.MaxSections + 40*returnMaxLeases},
+	Run:  runReturn,
+}
+
+func runReturn(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
+	if !tx.Store.Sys.Leases.Due(tx.NowMS) {
+		return resp.OK, nil
+	}
+	var ended []lease
+	size := 0
+	full := func() bool { return len(ended) == returnMaxLeases || size >= returnMaxBytes }
+	err := tx.EachDueIn(kv.SystemLeaseTime, full, func(sec *keyspace.Section, name []byte, atMS int64) error {
+		l, found, err := readLease(tx, sec.Slot, leaseIDOf(name))
+		if err == nil && (!found || l.atMS != atMS) {
+			err = fmt.Errorf("stream: the end %d of the lease %x is of no lease", atMS, name)
+		}
+		if err != nil {
+			return err
+		}
+		ended, size = append(ended, l), size+len(l.key)+len(l.element)
+		return endLease(tx, sec, atMS, name)
+	})
+	// The last pop is undone first, so that the elements of a list get their old order.
+	for i := len(ended) - 1; i >= 0 && err == nil; i-- {
+		err = putBack(tx, &ended[i].popped)
+	}
+	return resp.OK, err
+}
+
+// putBack returns an element to its key. A member that was added again meanwhile keeps its new score. If the key
+// refuses the element, for example because it holds another type, the element is dropped.
+func putBack(tx *keyspace.Tx, e *popped) error {
+	var argv [][]byte
+	switch e.origin {
+	case fromMove:
+		return nil
+	case fromLeft:
+		argv = [][]byte{[]byte("LPUSH"), e.key, e.element}
+	case fromRight:
+		argv = [][]byte{[]byte("RPUSH"), e.key, e.element}
+	case fromZSet:
+		argv = [][]byte{[]byte("ZADD"), e.key, []byte("NX"), resp.AppendDouble(nil, e.score), e.element}
+	}
+	reply, err := tx.Machine.Run(argv)
+	if reply.IsErr() {
+		tx.CountJob(keyspace.PopDropped)
+	} else {
+		tx.CountJob(keyspace.PopReturned)
+	}
+	return err
+}
+
+// DropLeases deletes at most so many leases of a database, and returns how many it has deleted.
+func DropLeases(tx *keyspace.Tx, db database.Number, most int) (n int, err error) {
+	if tx.Store.Sys.Leases.Count == 0 {
+		return 0, nil
+	}
+	err = tx.EachSection(func(sec *keyspace.Section) (bool, error) {
+		if sec.Leases.Count == 0 {
+			return true, nil
+		}
+		err := tx.Scan(leaseKey(sec.Slot, []byte{byte(db)}), leaseKey(sec.Slot, []byte{byte(db) + 1}), func(key, value []byte) (bool, error) {
+			l, err := decodeLease(key, value)
+			if err != nil {
+				return false, err
+			}
+			n++
+			return n < most, endLease(tx, sec, l.atMS, l.name())
+		})
+		return n < most, err
+	})
+	return n, err
+}
+
+// HasNumberedLeases reports whether the shard has a lease of a numbered database, which may have no name meanwhile.
+func HasNumberedLeases(tx *keyspace.Tx) (found bool, err error) {
+	err = tx.EachSection(func(sec *keyspace.Section) (more bool, err error) {
+		if sec.Leases.Count > 0 {
+			found, err = tx.HasKeys(leaseKey(sec.Slot, []byte{1}), leaseKey(sec.Slot, []byte{database.Count}))
+		}
+		return !found, err
+	})
+	return found, err
+}

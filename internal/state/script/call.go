@@ -1,0 +1,85 @@
+package script
+
+import (
+	"bytes"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/format/partition"
+)
+
+// Room says how much room the disks have for the writes of a script.
+type Room uint8
+
+// The degrees of Room.
+const (
+	RoomEnough Room = iota
+	// RoomLow refuses a script whose first write needs room. So a worker that begins with a pop can drain its queue.
+	RoomLow
+	// RoomScarce refuses a script if any of its writes needs room.
+	RoomScarce
+)
+
+// ScriptContext has the facts about a call of a script that replicas could not agree on by themselves. It travels as the
+// last word of _EVAL and _EVALSHA:
+//
+//	flags [ "\n" permissions "\n" user ]
+//
+// The flags are letters: r for ReadOnly, l for RoomLow, s for RoomScarce. So the word is empty for most calls.
+type ScriptContext struct {
+	ReadOnly bool // the client has sent EVAL_RO or EVALSHA_RO
+	Room     Room
+	// Permissions are those of a restricted user, from acl.User.Permissions. Empty means that all is allowed.
+	Permissions string
+	User        string // the name of that user, for error texts
+}
+
+var roomFlags = [...]string{RoomLow: "l", RoomScarce: "s"}
+
+// Call returns the command for a shard. argv is a client's EVAL or, with bySHA, EVALSHA. The keys keep their places.
+func (c ScriptContext) Call(argv [][]byte, bySHA bool) [][]byte {
+	word := []byte(roomFlags[c.Room])
+	if c.ReadOnly {
+		word = append(word, 'r')
+	}
+	if c.Permissions != "" {
+		word = append(word, "\n"+c.Permissions+"\n"+c.User...)
+	}
+	name := evalWord
+	if bySHA {
+		name = evalSHAWord
+	}
+	return slices.Concat([][]byte{name}, argv[1:], [][]byte{word})
+}
+
+var evalWord, evalSHAWord = []byte("_EVAL"), []byte("_EVALSHA")
+
+func parseScriptContext(word []byte) (c ScriptContext) {
+	flags, rest, _ := bytes.Cut(word, []byte("\n"))
+	permissions, user, _ := bytes.Cut(rest, []byte("\n"))
+	c = ScriptContext{ReadOnly: bytes.ContainsRune(flags, 'r'), Permissions: string(permissions), User: string(user)}
+	for room := RoomLow; room <= RoomScarce; room++ {
+		if bytes.Contains(flags, []byte(roomFlags[room])) {
+			c.Room = room
+		}
+	}
+	return c
+}
+
+// RunsScript reports whether a command, with or without an envelope, comes from [ScriptContext.Call].
+func RunsScript(words [][]byte) bool {
+	argv := partition.Inner(words)
+	return len(argv) > 3 && (command.IsWord(argv[0], "_EVAL") || command.IsWord(argv[0], "_EVALSHA"))
+}
+
+// WithRoom returns a copy of the commands of a call, in which scripts have at most so much room. The leader
+// cannot simply refuse a script when the disks fill up, because only its run shows what it writes.
+func WithRoom(cmds [][][]byte, room Room) [][][]byte {
+	cmds = slices.Clone(cmds)
+	for i, words := range cmds {
+		if last := len(words) - 1; RunsScript(words) {
+			cmds[i] = append(words[:last:last], append([]byte(roomFlags[room]), words[last]...))
+		}
+	}
+	return cmds
+}

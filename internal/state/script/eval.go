@@ -1,0 +1,121 @@
+package script
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/lang/lua"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// _EVAL script numkeys [key …] [arg …] context: stores a script and runs it. _EVALSHA runs a stored one. The router
+// sends them for EVAL, EVALSHA and their _RO forms; see [ScriptContext].
+//
+// Every replica runs the script. It is one command, so it sees one time, and it is undone with its call.
+var (
+	evalCmd    = evalCommand("_eval", "Stores a script and runs it.", storedFromSource)
+	evalSHACmd = evalCommand("_evalsha", "Runs a stored script.", storedBySHA)
+)
+
+// finder returns the script that an argument names, or a refusal.
+type finder func(tx *keyspace.Tx, arg []byte) (*lua.Script, *resp.Value, error)
+
+func evalCommand(name, summary string, find finder) keyspace.Command {
+	return keyspace.Command{
+		Command: command.Command{
+			Name: name, Arity: -4, Flags: command.Write | command.Internal | command.Large, Group: keyspace.ScriptGroup,
+			Keys:    command.Keys{Count: 2, Every: 1, Access: "RW access update"},
+			Summary: summary, Level: level.Three,
+		},
+		Work: keyspace.Work{Fixed: 12 * (keyspace.MaxCallCost + maxScriptFactor*keyspace.MaxLargeCost)},
+		Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return eval(tx, argv, find) },
+	}
+}
+
+var (
+	errManyKeys     = resp.Err("ERR Number of keys can't be greater than number of args")
+	errNegativeKeys = resp.Err("ERR Number of keys can't be negative")
+	errWriteFlag    = resp.Err("ERR Can not execute a script with write flag using *_ro command.")
+	errScriptRoom   = resp.Err("NOSPACE The disks are nearly full, and the script needs room. The command was not done.")
+	errOverBudget   = resp.Err(fmt.Sprintf("OVERBUDGET The script needs more work than one call may do, and was undone. "+
+		"Let it do less at a time, or raise the parameter script-budget (1 to %d).", maxScriptFactor))
+)
+
+// ScriptKeys returns the number of keys of a client's EVAL or EVALSHA, or the refusal of that number.
+func ScriptKeys(argv [][]byte) (int, *resp.Value) {
+	n, ok := command.ParseInt(argv[2])
+	switch {
+	case !ok:
+		return 0, &command.ErrNotInteger
+	case n > int64(len(argv)-3):
+		return 0, &errManyKeys
+	case n < 0:
+		return 0, &errNegativeKeys
+	}
+	return int(n), nil
+}
+
+// eval runs the script that find returns for argv[1].
+func eval(tx *keyspace.Tx, argv [][]byte, find finder) (resp.Value, error) {
+	argv, context := argv[:len(argv)-1], parseScriptContext(argv[len(argv)-1])
+	n, refusal := ScriptKeys(argv)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	if err := allowScripts(tx); err != nil {
+		return resp.Value{}, err
+	}
+	script, refusal, err := find(tx, argv[1])
+	if script == nil {
+		return keyspace.Refused(refusal, err)
+	}
+	if context.ReadOnly && script.Flags.Declared && !script.Flags.NoWrites {
+		return errWriteFlag, nil
+	}
+	keys := argv[3 : 3+n]
+	host, refusal := newScriptHost(tx, context, script.Flags, keys)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	in := lua.Input{Keys: make([][]byte, n), Args: argv[3+n:], Host: host, Seed: uint64(tx.NowMS)<<20 ^ tx.Store.Sys.Modified}
+	for i, key := range keys {
+		in.Keys[i] = tx.DB.Name(key)
+	}
+	meter := scriptBatch(tx)
+	tx.InScript, tx.KV, tx.Batch = true, meter, meter
+	v, err := host.run(script, in)
+	tx.InScript, tx.KV, tx.Batch = false, meter.Batch, meter.Batch
+	tx.Changed = false // its commands were counted one by one
+	switch {
+	case errors.Is(err, lua.ErrBudget):
+		return v, keyspace.ErrOverspent
+	case errors.Is(err, errNoRoom):
+		stateOf(tx).abort = &errScriptRoom
+		return errScriptRoom, nil
+	}
+	return v, err
+}
+
+// AsClientError puts ERR before an error of a script that begins with "_". Nodes take such errors for messages to themselves:
+// after a redirect, the router would repeat a call that was done.
+func AsClientError(v resp.Value) resp.Value {
+	if bytes.HasPrefix(v.Str, []byte("_")) {
+		v.Str = append([]byte("ERR "), v.Str...)
+	}
+	return v
+}
+
+// allowScripts raises the budget of the call to that of scripts. All scripts of an EXEC share it.
+func allowScripts(tx *keyspace.Tx) error {
+	if stateOf(tx).hasScript {
+		return nil
+	}
+	stateOf(tx).lastScript = scriptSHA{}
+	factor, err := BudgetFactor(tx)
+	stateOf(tx).hasScript, tx.Budget = true, max(tx.Budget, factor*keyspace.MaxLargeCost)
+	return err
+}

@@ -1,0 +1,203 @@
+package script
+
+import (
+	"errors"
+	"fmt"
+
+	"millrace/acl"
+	"millrace/command"
+	"millrace/internal/lang/filter"
+	"millrace/internal/lang/lua"
+	"millrace/internal/state/generic"
+	"millrace/internal/state/keyspace"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// scriptHost runs the commands of one run of a script. It makes the checks that the router makes for a client's commands.
+type scriptHost struct {
+	tx      *keyspace.Tx
+	context ScriptContext
+	flags   lua.Flags
+	user    *acl.User // nil: all is allowed
+	slot    int       // of all keys that the script may use; withoutKeys: it may use none
+	wrote   bool      // whether it has run a command that writes keys
+}
+
+const withoutKeys = -1
+
+const (
+	// scriptCallCost is what a command costs in a script beyond its own units. Those leave out the look-ups that every
+	// command makes, because the size of an EXEC bounds them. Only the budget bounds them in a loop.
+	scriptCallCost = 3
+	// maxScriptCommandBytes bounds the words of a command in a script, as call.MaxBytes bounds those of a client.
+	maxScriptCommandBytes = 4 << 20
+)
+
+// errNoRoom ends a script that needs more room than the disks have.
+var errNoRoom = errors.New("stream: no room for the script")
+
+var (
+	errScriptUnknown     = resp.Err("ERR Unknown Redis command called from script")
+	errScriptArity       = resp.Err("ERR Wrong number of args calling Redis command from script")
+	errScriptNotAllowed  = resp.Err("ERR This Redis command is not allowed from script")
+	errScriptReadOnly    = resp.Err("ERR Write commands are not allowed from read-only scripts.")
+	errScriptRules       = resp.Err("ERR ACL failure in script: the rules of the user cannot be read")
+	errScriptLongKey     = resp.Err("ERR The key is longer than a key may be")
+	errScriptLarge       = resp.Err(fmt.Sprintf("ERR The command has more than %d MiB", maxScriptCommandBytes>>20))
+	errScriptPartitioned = resp.Err("ERR A script cannot use a partitioned stream, because its partitions are in other slots")
+	errScriptSlot        = resp.Err("ERR Script attempted to access keys that do not hash to the same slot. " +
+		"Give its keys the same {tag} and pass one of them in KEYS, or use one of the databases 1 to 15")
+)
+
+// newScriptHost returns the host of a script that has declared some keys.
+func newScriptHost(tx *keyspace.Tx, context ScriptContext, flags lua.Flags, keys [][]byte) (*scriptHost, *resp.Value) {
+	h := &scriptHost{tx: tx, context: context, flags: flags, slot: withoutKeys}
+	switch {
+	case tx.DB != 0:
+		h.slot = int(tx.DB.Slot())
+	case len(keys) > 0:
+		h.slot = int(kv.Slot(keys[0]))
+	}
+	if context.Permissions != "" {
+		var err error
+		if h.user, err = acl.ParsePermissions(context.Permissions); err != nil {
+			return nil, &errScriptRules
+		}
+		tx.Spend(len(context.Permissions) / keyspace.WriteUnit)
+	}
+	return h, nil
+}
+
+// run runs the script. As in Redis, one with a line of flags needs room from the start, unless these say otherwise.
+func (h *scriptHost) run(script *lua.Script, in lua.Input) (resp.Value, error) {
+	if f := h.flags; h.context.Room != RoomEnough && f.Declared && !f.NoWrites && !f.AllowOOM {
+		return resp.Value{}, errNoRoom
+	}
+	return script.Run(in)
+}
+
+// Spend implements lua.Host.
+func (h *scriptHost) Spend(units int) bool { return h.tx.Spend(units) }
+
+// Call implements lua.Host.
+func (h *scriptHost) Call(argv [][]byte) (resp.Value, error) {
+	tx := h.tx
+	if err := tx.Step(scriptCallCost); err != nil {
+		return resp.Value{}, err
+	}
+	c, refusal := scriptCommand(tx, argv)
+	if refusal == nil {
+		refusal = h.permit(c, argv)
+	}
+	if refusal == nil {
+		argv, refusal = h.prepare(c, argv)
+	}
+	if refusal != nil {
+		return *refusal, nil
+	}
+	if c.Is(command.Write) {
+		if h.lacksRoom(c, argv) {
+			return resp.Value{}, errNoRoom
+		}
+		h.wrote = h.wrote || !generic.Publishes(&c.Command)
+	}
+	v, redirected, err := tx.Machine.(Machine).RunForScript(c, argv)
+	if err != nil {
+		return v, err
+	}
+	if redirected {
+		v = errScriptPartitioned
+	}
+	if !tx.SpendOn(argv, &v) {
+		return v, keyspace.ErrOverspent
+	}
+	return v, nil
+}
+
+// permit returns the refusal of a command that the user, or a script of this kind, may not run. argv has the client's names.
+func (h *scriptHost) permit(c *keyspace.Command, argv [][]byte) *resp.Value {
+	if h.user != nil {
+		h.tx.Spend(len(h.context.Permissions) * namedBytes(c, argv) / keyspace.ReadUnit) // each pattern may meet each name
+		if h.tx.Spent > h.tx.Budget {
+			return &errOverBudget // the script ends at its next step
+		}
+		switch d := h.user.Check(&c.Command, argv); d.Reason {
+		case acl.Allowed:
+		case acl.NoCommand:
+			return new(resp.Err("ERR ACL failure in script: User " + h.context.User + " has no permissions to run the '" + d.Object + "' command"))
+		default:
+			return new(resp.Err("ERR ACL failure in script: No permissions to access a " + d.Reason.String()))
+		}
+	}
+	if c.Is(command.Write) && (h.context.ReadOnly || h.flags.NoWrites) {
+		return &errScriptReadOnly
+	}
+	return nil
+}
+
+// namedBytes returns the bytes of the keys or the channel of a command, and one more for each.
+func namedBytes(c *keyspace.Command, argv [][]byte) (n int) {
+	if generic.Publishes(&c.Command) {
+		return 1 + len(argv[1])
+	}
+	for _, i := range c.KeyIndexes(argv) {
+		n += 1 + len(argv[i])
+	}
+	return n
+}
+
+// prepare returns the words that the router would send to the shard, or its refusal.
+func (h *scriptHost) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Value) {
+	size := 0
+	for _, word := range argv {
+		size += len(word)
+	}
+	if size > maxScriptCommandBytes {
+		return nil, &errScriptLarge
+	}
+	argv = h.tx.DB.Qualify(&c.Command, argv)
+	for _, i := range c.KeyIndexes(argv) {
+		switch slot := kv.Slot(argv[i]); {
+		case len(argv[i]) > keyspace.MaxKeyLen:
+			return nil, &errScriptLongKey
+		case int(slot) != h.slot || slot < h.tx.FirstSlot || slot > h.tx.LastSlot:
+			return nil, &errScriptSlot
+		}
+	}
+	if c.Check != nil {
+		if !h.tx.Spend(checkCost(c, argv)) {
+			return nil, &errOverBudget
+		}
+		if e := c.Check(argv); e != nil && e.IsErr() {
+			return nil, e
+		}
+	}
+	return c.Resolved(argv), nil
+}
+
+// checkCost returns the units for the filter that the Check of a command compiles.
+func checkCost(c *keyspace.Command, argv [][]byte) (units int) {
+	if c.Name != "xread" && c.Name != "xgroup|cfgset" {
+		return 0
+	}
+	for i, word := range argv[:len(argv)-1] {
+		if command.IsWord(word, "FILTER") {
+			units = max(units, filter.CompileCost(string(argv[i+1])))
+		}
+	}
+	return units
+}
+
+// lacksRoom reports whether a writing command ends the script, because the disks are too full for it.
+func (h *scriptHost) lacksRoom(c *keyspace.Command, argv [][]byte) bool {
+	switch {
+	case h.context.Room == RoomEnough:
+		return false
+	case command.Delivers[c.Name] || c.Declares(argv):
+		return h.context.Room == RoomScarce
+	case !c.NeedsRoom():
+		return false
+	}
+	return h.context.Room == RoomScarce || !h.wrote && !h.flags.AllowOOM
+}

@@ -1,0 +1,46 @@
+package script
+
+import (
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// Commands lists the commands of this package.
+var Commands = []*keyspace.Command{&evalCmd, &evalSHACmd, &scriptExistsCmd, &scriptFlushCmd, &scriptLoadCmd}
+
+// Machine is what scripts need of the state machine, beyond keyspace.Machine.
+type Machine interface {
+	// Scripts returns the State of the shard. Only a write may call it.
+	Scripts() *State
+	// RunForScript runs a command that a script calls. redirected says that its reply is a redirect. A command that needs
+	// a cold block returns an error, which ends the script.
+	RunForScript(c *keyspace.Command, argv [][]byte) (reply resp.Value, redirected bool, err error)
+}
+
+// State is the memory of the scripts of one shard. The goroutine that applies records owns it.
+type State struct {
+	compiled compiledScripts
+
+	// The other fields belong to the call that is being applied.
+	hasScript  bool            // whether it has the budget of scripts; see allowScripts
+	lastScript scriptSHA       // see stepScript
+	meter      *tombstoneMeter // nil before its first script
+	abort      *resp.Value     // the refusal with which a script has the whole call undone; nil: none
+}
+
+func stateOf(tx *keyspace.Tx) *State { return tx.Machine.(Machine).Scripts() }
+
+// BeginCall forgets the last call.
+func (s *State) BeginCall() { s.hasScript, s.meter, s.abort = false, nil, nil }
+
+// Aborted reports whether a script wants its call to be undone.
+func (s *State) Aborted() bool { return s.abort != nil }
+
+// Refusal returns the reply to a call that is undone, because it was aborted or has spent its budget. It is nil if the call has run no script.
+func (s *State) Refusal(tx *keyspace.Tx) *resp.Value {
+	if s.abort != nil || !s.hasScript {
+		return s.abort
+	}
+	tx.CountJob(keyspace.OverBudget)
+	return &errOverBudget
+}

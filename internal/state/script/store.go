@@ -1,0 +1,222 @@
+package script
+
+import (
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/lang/lua"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// _SCRIPTLOAD script: stores a script until _SCRIPTFLUSH, and answers its SHA-1.
+var scriptLoadCmd = keyspace.Command{
+	Command: scriptStoreCommand("_scriptload", 2, command.Write|command.Large, "Stores a script in one shard."),
+	Work:    keyspace.Work{Fixed: 10 + maxStoredScripts},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		if err := allowScripts(tx); err != nil {
+			return resp.Value{}, err
+		}
+		script, refusal, err := storeScript(tx, argv[1], true)
+		if refusal != nil || err != nil {
+			return keyspace.Refused(refusal, err)
+		}
+		return resp.BulkString(script.SHA), nil
+	},
+}
+
+// _SCRIPTEXISTS sha1 …: answers 1 for each script that is stored, and 0 for the others.
+var scriptExistsCmd = keyspace.Command{
+	Command: scriptStoreCommand("_scriptexists", -2, command.ReadOnly, "Says which scripts one shard has."),
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		d, err := loadDirectory(tx.KV, tx.FirstSlot)
+		if err = keyspace.FirstError(err, tx.Step(len(d)/8)); err != nil {
+			return resp.Value{}, err
+		}
+		stored := make(map[scriptSHA]int64, len(d))
+		for _, s := range d {
+			stored[s.sha] = 1
+		}
+		out := resp.Value{Kind: resp.KindEncoded, Int: int64(len(argv) - 1)} // a Value for each word would take too much memory
+		for _, word := range argv[1:] {
+			sha, _ := parseSHA(word)
+			out.Str = resp.AppendValue(out.Str, resp.Int(stored[sha]), 2)
+		}
+		return out, nil
+	},
+}
+
+// _SCRIPTFLUSH: removes all scripts of the shard.
+var scriptFlushCmd = keyspace.Command{
+	Command: scriptStoreCommand("_scriptflush", 1, command.Write, "Removes the scripts of one shard."),
+	Work:    keyspace.Work{Fixed: 10 + maxStoredScripts},
+	Run: func(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
+		d, err := loadDirectory(tx.KV, tx.FirstSlot)
+		if err != nil || len(d) == 0 {
+			return resp.OK, err
+		}
+		stateOf(tx).compiled = compiledScripts{}
+		return resp.OK, keyspace.FirstError(dropScripts(tx, d), tx.Batch.Delete(directoryKey(tx.FirstSlot)))
+	},
+}
+
+func scriptStoreCommand(name string, arity int, flags command.Flags, summary string) command.Command {
+	return command.Command{Name: name, Arity: arity, Flags: flags | command.Internal, Group: keyspace.ScriptGroup, Summary: summary, Level: level.Three}
+}
+
+var (
+	// ErrNoScript is the refusal of an EVALSHA whose script is not stored.
+	ErrNoScript = resp.Err("NOSCRIPT No matching script. Please use EVAL.")
+
+	errScriptsFull = resp.Err(fmt.Sprintf("FULL A shard keeps %d loaded scripts, of %d MiB together; SCRIPT FLUSH removes them. The command was not done.",
+		maxStoredScripts, maxStoredBytes>>20))
+)
+
+// parseSHA reads a SHA-1 in hexadecimal digits of either case. For another word it returns zeros.
+func parseSHA(word []byte) (sha scriptSHA, ok bool) {
+	if len(word) != hex.EncodedLen(len(sha)) {
+		return sha, false
+	}
+	if _, err := hex.Decode(sha[:], word); err != nil {
+		return scriptSHA{}, false
+	}
+	return sha, true
+}
+
+// storedBySHA returns the script of an EVALSHA, or a refusal.
+func storedBySHA(tx *keyspace.Tx, word []byte) (*lua.Script, *resp.Value, error) {
+	sha, ok := parseSHA(word)
+	if !ok {
+		return nil, &ErrNoScript, nil
+	}
+	source, ok, err := tx.KV.Get(sourceKey(tx.FirstSlot, sha))
+	if err = keyspace.FirstError(err, stepScript(tx, sha, source)); err != nil || !ok {
+		return nil, &ErrNoScript, err
+	}
+	script, refusal := stateOf(tx).compiled.get(source)
+	return script, refusal, nil
+}
+
+// sourceUnit is how many bytes of a script cost a unit in each call. A replica may have to compile the script again. The price is far
+// below that of a compilation, but it bounds how many of them one record can cause.
+const sourceUnit = 64
+
+// stepScript takes the units for fetching a script. A call that repeats one script pays less, because it is compiled by then.
+func stepScript(tx *keyspace.Tx, sha scriptSHA, source []byte) error {
+	if last := &stateOf(tx).lastScript; *last != sha {
+		*last = sha
+		return tx.Step(len(source) / sourceUnit)
+	}
+	return tx.StepRead(len(source))
+}
+
+// storedFromSource returns the script of an EVAL, or a refusal. It stores the script if there is room.
+func storedFromSource(tx *keyspace.Tx, source []byte) (*lua.Script, *resp.Value, error) {
+	script, refusal, err := storeScript(tx, source, false)
+	if script != nil {
+		return script, nil, err
+	}
+	return nil, refusal, err
+}
+
+// storeScript compiles a script and stores it. With load, it is never evicted. If it does not fit, the
+// result is both the script and a refusal. Only a script that was not stored pays for its compilation.
+func storeScript(tx *keyspace.Tx, source []byte, load bool) (*lua.Script, *resp.Value, error) {
+	sha := shaOf(source)
+	old, known, err := tx.KV.Get(sourceKey(tx.FirstSlot, sha))
+	cost := 4 * len(source) / keyspace.ReadUnit  // for the SHA-1
+	if !known || string(old) != string(source) { // two scripts can have one SHA-1; the older one keeps it
+		cost += lua.CompileCost(min(len(source), lua.MaxScriptBytes))
+	}
+	if err = keyspace.FirstError(err, tx.Step(cost), stepScript(tx, sha, source)); err != nil {
+		return nil, nil, err
+	}
+	script, refusal := stateOf(tx).compiled.get(source)
+	if refusal != nil || known && !load {
+		return script, refusal, nil
+	}
+	fits, err := listScript(tx, storedScript{sha, len(source), load})
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case !fits:
+		return script, &errScriptsFull, nil
+	case known:
+		return script, nil, nil
+	}
+	if err := keyspace.FirstError(tx.StepWrite(len(source)), tx.Batch.Set(sourceKey(tx.FirstSlot, sha), source)); err != nil {
+		return nil, nil, err
+	}
+	return script, nil, nil
+}
+
+// listScript puts a script into the directory, and evicts others for it. It reports whether the script fits.
+func listScript(tx *keyspace.Tx, s storedScript) (fits bool, err error) {
+	d, err := loadDirectory(tx.KV, tx.FirstSlot)
+	if err = keyspace.FirstError(err, tx.Step(len(d)/4)); err != nil {
+		return false, err
+	}
+	var evicted scriptDirectory
+	switch i := slices.IndexFunc(d, func(old storedScript) bool { return old.sha == s.sha }); {
+	case i >= 0 && d[i].loaded:
+		return true, nil
+	case i >= 0:
+		d[i].loaded = s.loaded
+	default:
+		if d, evicted, fits = d.makeRoom(s.size); !fits {
+			return false, nil
+		}
+		d = append(d, s)
+	}
+	return true, keyspace.FirstError(dropScripts(tx, evicted), tx.Batch.Set(directoryKey(tx.FirstSlot), d.encode()))
+}
+
+// dropScripts removes the sources of scripts.
+func dropScripts(tx *keyspace.Tx, d scriptDirectory) error {
+	for _, s := range d {
+		if err := keyspace.FirstError(tx.Step(1), tx.Batch.Delete(sourceKey(tx.FirstSlot, s.sha))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compiledScripts saves a replica from compiling a script for each run. Its key is the whole source, and no cost depends on it.
+// So it cannot change a result, and it outlives State.Reset.
+type compiledScripts struct {
+	bySource map[string]*lua.Script
+	bytes    int // of the sources, with compiledOverhead for each
+}
+
+const (
+	compiledOverhead = 512
+	// maxCompiledBytes bounds the sources in the cache. A compiled script takes up to 75 times as much memory.
+	maxCompiledBytes = 1 << 20
+)
+
+// get returns the compiled script, or the refusal of its source.
+func (c *compiledScripts) get(source []byte) (*lua.Script, *resp.Value) {
+	if script := c.bySource[string(source)]; script != nil {
+		return script, nil
+	}
+	script, err := lua.Compile(source)
+	if err != nil {
+		return nil, new(resp.Err(err.Error()))
+	}
+	if c.bySource == nil {
+		c.bySource = make(map[string]*lua.Script)
+	}
+	c.bytes += len(source) + compiledOverhead
+	for old := range c.bySource { // in any order
+		if c.bytes <= maxCompiledBytes {
+			break
+		}
+		delete(c.bySource, old)
+		c.bytes -= len(old) + compiledOverhead
+	}
+	c.bySource[string(source)] = script
+	return script, nil
+}

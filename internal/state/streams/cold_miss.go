@@ -1,0 +1,175 @@
+package streams
+
+import (
+	"errors"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/format/cold"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// Apply never waits for the bucket. A write sees only the loaded blocks (cold_load.go), which are the same on all
+// replicas. If it needs another, it is undone and refused, the leader loads the block, and the caller repeats the
+// command. A read also sees the blocks of its view, and returns a *cold.Miss.
+
+// ErrCold is the refusal of a call that needs blocks which are not loaded.
+// [State.Missed] names the blocks.
+var ErrCold = resp.Err("TRYAGAIN the command needs cold entries, which are being loaded")
+
+// ErrTooCold is the refusal of a call that needs more blocks than a shard keeps loaded.
+var ErrTooCold = resp.Err("ERR the command needs too many cold entries")
+
+const (
+	// maxCallColdBytes and maxCallColdBlocks bound the blocks of a call that misses. They are half of what a shard keeps
+	// loaded, so that the last load does not drop the first.
+	maxCallColdBytes  = maxLoadedBytes / 2
+	maxCallColdBlocks = maxLoadedBlocks / 2
+	// wishBytes is how far the leader loads ahead of a group, in plain bytes.
+	wishBytes = 2 << 20
+	// maxWishes bounds the wishes of a State. Further ones are dropped, and their commands miss.
+	maxWishes = 256
+)
+
+// Missed returns the blocks that the last call of Apply needs if its refusal was ErrCold, and otherwise nil.
+func (s *State) Missed() *cold.Miss { return s.missed }
+
+// Wishes returns and forgets the blocks that commands will need soon. Only the goroutine that applies may call it.
+func (s *State) Wishes() []cold.Ref {
+	wishes := s.wishes
+	s.wishes = nil
+	return wishes
+}
+
+// coldBlock returns a block, or nil if it is not at hand.
+func (tx *Tx) coldBlock(ref cold.Ref) (b *cold.Block, err error) {
+	if tx.state != nil {
+		b, err = tx.loadedBlock(ref)
+	} else {
+		b, err = tx.viewedBlock(ref)
+	}
+	if b != nil && !tx.coldUsed[ref] {
+		if tx.coldUsed == nil {
+			tx.coldUsed = make(map[cold.Ref]bool)
+		}
+		tx.coldUsed[ref] = true
+		tx.coldBytes += int(ref.Plain)
+		tx.blockBytes += int(ref.Plain)
+	}
+	return b, err
+}
+
+// forgive reports whether err is a miss, and if so lets the call go on. In a write the leader will load the blocks.
+// The caller must not have left a change half done.
+func (tx *Tx) forgive(err error) bool {
+	m, ok := errors.AsType[*cold.Miss](err)
+	if !ok {
+		return false
+	}
+	tx.miss = nil
+	for _, ref := range m.Need {
+		tx.wish(ref)
+	}
+	return true
+}
+
+func (tx *Tx) wish(ref cold.Ref) {
+	if s := tx.state; s != nil && len(s.wishes) < maxWishes && !slices.Contains(s.wishes, ref) {
+		s.wishes = append(s.wishes, ref)
+	}
+}
+
+// wishAhead asks the leader to load the first blocks of h with entries from id on. It does nothing in a read.
+func (tx *Tx) wishAhead(h *Head, id ID) error {
+	if tx.state == nil || !h.isCold(id) {
+		return nil
+	}
+	loaded, err := tx.loaded()
+	c := tx.coldIter(h, id, MaxID)
+	if err != nil || !c.blockFrom(id) {
+		return keyspace.FirstError(err, c.err)
+	}
+	for _, ref := range append([]cold.Ref{*c.ref()}, c.further(+1, wishBytes)...) {
+		if !loaded.has[ref] {
+			tx.wish(ref)
+		}
+	}
+	return c.err
+}
+
+// MayMiss reports whether the only command of a call needs a savepoint, because it may need a cold block. A savepoint
+// ends the open blocks, so XADD must do without one: its trims take whole cold blocks.
+func (tx *Tx) MayMiss(in *keyspace.Invocation) (bool, error) {
+	switch c := in.Cmd; {
+	case c == nil || in.Malformed != nil || c.Name == "xadd":
+		return false, nil
+	case c.Is(command.Internal) || c.Name == "xreplay":
+		return c.Name != "_tierload", nil
+	}
+	for _, i := range in.Cmd.KeyIndexes(in.Args) {
+		if h, err := tx.loadHead(in.Args[i]); err != nil || h != nil && h.hasCold() {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// Miss returns the blocks without which the call must not succeed, or nil.
+func (tx *Tx) Miss() *cold.Miss { return tx.miss }
+
+// CompleteMiss adds the blocks of the IDs among the arguments of a command to its miss, if the command needs each of these
+// entries. So one repetition is enough.
+func (tx *Tx) CompleteMiss(c *keyspace.Command, argv [][]byte) error {
+	if c == nil || !slices.Contains([]string{"xdel", "xdelex", "xackdel", "xclaim", "xnack", "_xretake"}, c.Name) {
+		return nil
+	}
+	return tx.missNamed(argv)
+}
+
+func (tx *Tx) missNamed(argv [][]byte) error {
+	h, m := tx.missHead, tx.miss
+	var ids []ID
+	for _, word := range argv[2:] {
+		if id, ok := parseID(word, 0); ok && slices.Contains(word, '-') && h.isCold(id) && !id.Less(h.First) {
+			ids = append(ids, id)
+		}
+	}
+	loaded, err := tx.loaded()
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	slices.SortFunc(ids, ID.Compare)
+	c := tx.coldIter(h, ID{}, MaxID)
+	for _, id := range ids {
+		if len(m.Need) > maxCallColdBlocks || !c.rowFrom(id) {
+			break
+		}
+		if ref := *c.ref(); !c.gaps.has(id) && !loaded.has[ref] && ref != m.Need[0] && ref != m.Need[len(m.Need)-1] {
+			m.Need = append(m.Need, ref)
+		}
+	}
+	return c.err
+}
+
+// RefuseMiss returns the refusal of a call that has missed: State.ColdRefusal, or the address of ErrTooCold. The caller undoes the call.
+func (tx *Tx) RefuseMiss() (*resp.Value, error) {
+	blocks, bytes := len(tx.coldUsed)+len(tx.miss.Need), tx.coldBytes
+	for _, ref := range tx.miss.Need {
+		bytes += int(ref.Plain)
+	}
+	if blocks > maxCallColdBlocks || bytes > maxCallColdBytes {
+		return &ErrTooCold, tx.closeSearches()
+	}
+	tx.state.missed = tx.miss
+	return tx.state.ColdRefusal, tx.closeSearches()
+}
+
+// IsMiss reports whether a command that has returned err has missed, and nothing worse.
+func (tx *Tx) IsMiss(err error) bool {
+	if tx.miss == nil {
+		return false
+	}
+	_, ok := errors.AsType[*cold.Miss](err)
+	return ok || err == nil || errors.Is(err, keyspace.ErrOverspent)
+}

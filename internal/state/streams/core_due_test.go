@@ -1,0 +1,37 @@
+package streams_test
+
+import (
+	"fmt"
+	"testing"
+)
+
+// A short _DUE does a quarter of the work, and short ones alone finish it.
+func TestShortDue(t *testing.T) {
+	steps := func(short bool) (n int) {
+		r := newRig(t)
+		for i := range 2000 {
+			r.do(fmt.Sprintf("XADD s DELAY 1000 * n %d", i))
+		}
+		for r.nowMS += 1000; ; n++ {
+			argv, _, err := r.state.Due(r.reader(), r.nowMS)
+			if err != nil || n > 2000 {
+				t.Fatalf("after %d steps: %v", n, err)
+			}
+			if argv == nil {
+				break
+			}
+			if short {
+				argv = r.state.Shorten(argv)
+			}
+			r.apply(argv)
+		}
+		if got := r.do("XLEN s").Int; got != 2000 {
+			t.Errorf("%d entries were added", got)
+		}
+		r.check(t)
+		return n
+	}
+	if whole, short := steps(false), steps(true); short < 3*whole || short > 5*whole {
+		t.Errorf("%d whole steps, %d short ones", whole, short)
+	}
+}

@@ -1,0 +1,96 @@
+package streams
+
+import (
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+	"millrace/stream/rdb"
+)
+
+// Type is the data type of streams.
+var Type = keyspace.DataType{
+	Number:   keyspace.TypeStream,
+	Name:     "stream",
+	Commands: commands,
+	Kinds: string([]byte{
+		kindEntry, kindHoles, kindGaps, kindChunk, kindEnd, kindNewest, kindLayout, kindScheduled, kindRepeating,
+		kindGroup, kindName, kindConsumer, kindPending, kindOwned, kindDue, kindOrder, kindRetry,
+		kindIID, kindIIDOrder, kindIIDAge, kindProducer,
+	}),
+	Knows:       knownHead,
+	Decode:      decodeHead,
+	PrintKey:    printValueKey,
+	PrintRecord: printValueRecord,
+	Restorer: &keyspace.Restorer{
+		Holds: func(v *rdb.Value) bool { return v.Stream != nil },
+		Check: func(v *rdb.Value) *resp.Value { return checkRestoredStream(v.Stream) },
+		Admit: func(tx *keyspace.Tx, name []byte, v *rdb.Value, checked *resp.Value) (*resp.Value, error) {
+			return txOf(tx).admitRestored(name, v.Stream, checked)
+		},
+		Create: func(tx *keyspace.Tx, name []byte, v *rdb.Value, expireAtMS int64) error {
+			return txOf(tx).restoreStream(name, v.Stream, expireAtMS)
+		},
+	},
+}
+
+var commands = []*keyspace.Command{
+	// entries and retention
+	&xadd, &xcfgset, &xdel, &xdelex, &xfence, &xidmprecord, &xinfo, &xlen, &xrange, &xread, &xreadOn, &xrevrange, &xsetid, &xtrim,
+	&dueCmd, &lastID,
+	// groups and queues
+	&xack, &xackadd, &xackdel, &xautoclaim, &xclaim, &xgroup, &xgroupCheck, &xhistory, &xnack, &xpending, &xreadgroup, &xreplay,
+	&xreviewed, &xsched, &cleanupCmd,
+	// partitions
+	&xapply, &xchange, &xclose, &xgroups, &xknown, &xlayout, &xpage, &xready, &xretake, &xstatus, &xstep, &xsummary, &xsurvey,
+	// cold entries
+	&tierBegin, &tierCommit, &tierForget, &tierGarbage, &tierLoad, &tierRead, &tierSegments, &tierSweep, &tierWork,
+	// mirrors
+	&mirrorCmd, &mirrorsCmd, &mirrored, &mirrorPart, &mirrorChange, &headCmd, &headsCmd, &entriesCmd, &cutsCmd, &countsCmd,
+	// census
+	&census, &censusGroups, &censusParts,
+}
+
+// The methods below make Head a keyspace.Value, with AppendMeta and PrintMeta.
+
+// RecordCount takes all runs of pending entries for full ones.
+func (h *Head) RecordCount() uint64 {
+	return 1 + h.Length + h.ends.count + h.sched.count + h.sched.repeating + h.compaction.keys + h.trimmed.count + 3*(h.Pending/maxRun) + 2*h.IDMP.IIDs
+}
+
+func (h *Head) EachRecord(tx *keyspace.Tx, f func(key, value []byte) (bool, error)) error {
+	return txOf(tx).eachRecord(h, f)
+}
+
+func (h *Head) FewRecords(tx *keyspace.Tx) ([][]byte, error) { return txOf(tx).fewRecords(h) }
+
+func (h *Head) Size(tx *keyspace.Tx, samples int64) (uint64, error) {
+	if samples > 0 {
+		return txOf(tx).sampleRecords(h, samples)
+	}
+	return txOf(tx).measureRecords(h)
+}
+
+func (*Head) Encoding(*keyspace.Tx) (string, error) { return "stream", nil }
+
+func (h *Head) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
+	if h.hasCold() {
+		return nil, notWithCold("DUMP"), nil
+	}
+	s, err := txOf(tx).dumpStream(h)
+	if err != nil {
+		return nil, nil, err
+	}
+	return rdb.EncodeStream(s), nil, nil
+}
+
+func (h *Head) Export(tx *keyspace.Tx, out *rdb.Key, walkErr *error) error {
+	s, holders, err := txOf(tx).exportStream(h)
+	out.Stream = s
+	out.Chunks = func(yield func(*rdb.Chunk) bool) {
+		if *walkErr == nil {
+			*walkErr = exportChunks(h.Name, holders, s, yield)
+		}
+	}
+	return err
+}
+
+func (h *Head) NewChecker() keyspace.Checker { return newValueCheck(h) }

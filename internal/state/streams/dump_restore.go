@@ -1,0 +1,238 @@
+package streams
+
+import (
+	"fmt"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+	"millrace/stream/rdb"
+)
+
+// restorable reports whether the policies and the idempotent IDs of s keep the bounds that commands keep.
+func restorable(s *rdb.Stream) bool {
+	if own, ok := parseRules(s.Policy); !ok || own.hasLocal() || !restorableQueue(s) {
+		return false
+	}
+	m := s.IDMP
+	if m == nil {
+		return true
+	}
+	if m.Seconds < MinIDMPSeconds || m.Seconds > MaxIDMPSeconds || m.MaxSize < MinIDMPSize || m.MaxSize > MaxIDMPSize {
+		return false
+	}
+	for _, p := range m.Producers {
+		if len(p.Name) == 0 || uint64(len(p.IIDs)) > m.MaxSize {
+			return false
+		}
+		for _, iid := range p.IIDs {
+			if len(iid.Text) == 0 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// restoreStream creates the stream s at name, which must be missing. A zero expireAtMS means
+// no deadline.
+func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error {
+	h, err := tx.createStream(name)
+	if err != nil {
+		return err
+	}
+	tx.TouchKey(&h.Key)
+	h.Length, h.Added, h.Fence = s.Length, s.Added, s.Fence
+	h.Last, h.MaxDeleted, h.First = ID(s.Last), ID(s.MaxDeleted), ID(s.First())
+	h.Chunks = uint64(len(s.Chunks))
+	ends := make(map[ID]int64, len(s.Ends))
+	for _, e := range s.Ends {
+		ends[ID(e.ID)] = e.AtMS
+	}
+	for i := range s.Chunks {
+		if err := tx.restoreChunk(h, &s.Chunks[i], i == len(s.Chunks)-1, ends); err != nil {
+			return err
+		}
+	}
+	if own, _ := parseRules(s.Policy); own != (ruleSet{}) || h.policy != nil {
+		p := h.policy // of stream-policies
+		if p == nil {
+			p = &policy{}
+		}
+		p.own, p.sizes, p.ages, p.local.ages = own, sizesHead{}, agesHead{}, agesHead{}
+		if err := tx.setPolicy(h, p); err != nil {
+			return err
+		}
+	}
+	if s.Policy != nil {
+		tx.noteGaps(h)
+	}
+	for i := range s.Groups {
+		if err := tx.restoreGroup(h, &s.Groups[i]); err != nil {
+			return err
+		}
+	}
+	return keyspace.FirstError(tx.restoreQueue(h, s), tx.restoreIDMP(h, s.IDMP), tx.SetDeadline(&h.Key, expireAtMS))
+}
+
+// restoreChunk adds a chunk and its entries to the end of h. The last chunk becomes the tail
+// in the head; the others have records. ends are the deadlines of entries.
+func (tx *Tx) restoreChunk(h *Head, from *rdb.Chunk, last bool, ends map[ID]int64) error {
+	fields := make([][]byte, 2*len(from.Fields))
+	for i, f := range from.Fields {
+		fields[2*i] = f
+	}
+	live := uint64(len(from.Entries))
+	n := chunk{
+		First: ID(from.ID), Last: ID(from.Last), Total: live + from.Deleted, Live: live,
+		Bytes: uint64(from.Bytes), Fields: hashFields(fields),
+	}
+	for _, e := range from.Entries {
+		if _, err := tx.storeEntry(h, ID(e.ID), e.Words, ends[ID(e.ID)]); err != nil {
+			return err
+		}
+		h.LastEntry = ID(e.ID)
+	}
+	if last {
+		h.Tail = n
+		return nil
+	}
+	return tx.putChunk(h, &n)
+}
+
+// restoreGroup adds a group to h, with its consumers and its pending entries. A payload may
+// come from a clock that is ahead: no time in the group is later than that of the record.
+func (tx *Tx) restoreGroup(h *Head, from *rdb.Group) error {
+	g := tx.createGroup(h, from.Name, ID(from.Delivered), from.EntriesRead)
+	policy, turns, _ := restoredPolicy(from) // restorable has checked it
+	policy.deadLetter = ""                   // see dropDeadLetter
+	if err := tx.setRetry(h, g, policy); err != nil {
+		return err
+	}
+	members := make([]*consumer, len(from.Consumers))
+	for i, c := range from.Consumers {
+		m, err := tx.createConsumer(h, g, c.Name)
+		if err != nil {
+			return err
+		}
+		m.seenMS, m.activeMS = min(c.SeenMS, tx.NowMS), min(c.ActiveMS, tx.NowMS)
+		members[i] = m
+	}
+	for _, e := range from.Pending {
+		p := pendingEntry{time: uint64(min(e.DeliveredMS, tx.NowMS)), deliveries: e.Deliveries}
+		var owner *consumer
+		if e.Owner == rdb.Nobody {
+			p.time, p.turn = e.Place, turns[ID(e.ID)]
+			p.turn = g.retry.renew(p)
+			g.released = max(g.released, e.Place+1)
+		} else {
+			owner = members[e.Owner]
+		}
+		if err := tx.addPending(h, g, ID(e.ID), owner, p); err != nil {
+			return err
+		}
+	}
+	return tx.restoreOrder(h, g, from)
+}
+
+// restoreIDMP adds idempotent IDs to h. A payload does not say when each was recorded.
+// Therefore the time in the ID of its entry is taken, which came from the clock, as in Redis.
+func (tx *Tx) restoreIDMP(h *Head, from *rdb.IDMP) error {
+	if from == nil {
+		return nil
+	}
+	m := &h.IDMP
+	m.Seconds, m.MaxSize, m.Duplicates = from.Seconds, from.MaxSize, from.Duplicates
+	type known struct {
+		pid, iid []byte
+		id       ID
+	}
+	var all []known
+	for _, p := range from.Producers {
+		for _, iid := range p.IIDs {
+			all = append(all, known{p.Name, iid.Text, ID(iid.Entry)})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b known) int { return a.id.Compare(b.id) })
+	for _, k := range all {
+		recordedMS := int64(min(k.id.MS, uint64(max(tx.NowMS, 0))))
+		if _, err := tx.addIID(h, k.pid, k.iid, k.id, recordedMS); err != nil {
+			return err
+		}
+	}
+	m.Added = from.Added
+	return nil
+}
+
+var (
+	errRestoreRecords = resp.Err(fmt.Sprintf("ERR the stream has more than %d entries and pending entries, too many for one RESTORE", keyspace.MaxRestoreRecords))
+)
+
+// restoredRecords returns the number of records that s becomes.
+func restoredRecords(s *rdb.Stream) int {
+	n := len(s.Chunks) + 2*len(s.Scheduled)
+	for i := range s.Chunks {
+		n += len(s.Chunks[i].Entries)
+	}
+	for i := range s.Groups {
+		n += 1 + 2*len(s.Groups[i].Consumers) + 3*len(s.Groups[i].Pending)
+		if o := s.Groups[i].Order; o != nil {
+			n += 2*len(s.Groups[i].Pending) + 3*len(o.Parked)
+		}
+	}
+	if s.IDMP != nil {
+		for i := range s.IDMP.Producers {
+			n += 1 + 3*len(s.IDMP.Producers[i].IIDs)
+		}
+	}
+	return n
+}
+
+// admitRestored serves as keyspace.Restorer.Admit.
+func (tx *Tx) admitRestored(name []byte, s *rdb.Stream, checked *resp.Value) (refusal *resp.Value, err error) {
+	if refusal = checked; refusal == nil {
+		if tx.Level < level.Three && hasOrdered(s) {
+			return &errOrderedLevel, nil
+		}
+		own, _ := parseRules(s.Policy) // restorable has checked it
+		refusal, err = tx.refuseCompacted(name, string(s.Compact), &policy{own: own})
+	}
+	if err == nil && !tx.mirroring { // a mirror must be able to copy all that its source has taken
+		err = tx.StepUnanswered(filtersCost(s))
+	}
+	return refusal, err
+}
+
+// checkRestoredStream refuses a stream that commands could not have made, or that is too many records for one step.
+func checkRestoredStream(s *rdb.Stream) *resp.Value {
+	if !restorable(s) {
+		return &keyspace.ErrRestoreFormat
+	}
+	if restoredRecords(s) > keyspace.MaxRestoreRecords {
+		return &errRestoreRecords
+	}
+	if len(s.Groups) > maxGroups {
+		return &errManyGroups
+	}
+	for i := range s.Chunks {
+		for _, e := range s.Chunks[i].Entries {
+			if len(ownWords(e.Words)) > 2*maxEntryFields {
+				return &errEntryFields
+			}
+		}
+	}
+	for i := range s.Groups {
+		refusal := command.CheckGroupNames(s.Groups[i].Name)
+		for _, c := range s.Groups[i].Consumers {
+			if refusal == nil {
+				refusal = command.CheckGroupNames(c.Name)
+			}
+		}
+		if refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}

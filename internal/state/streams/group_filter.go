@@ -1,0 +1,141 @@
+package streams
+
+import (
+	"bytes"
+	"iter"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/lang/filter"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// A filter keeps entries from a reader. That of XREAD is for one call. That of a group is set with XGROUP CFGSET, because consumers
+// with different filters would lose each other's entries. The group passes over an entry that does not match: it is neither
+// delivered nor pending.
+//
+// A call has readLimit.skips units for its filters, which are enough for about 10,000 small entries. Then it ends, also if nothing has
+// matched. The position of a group has moved by then, and XREAD answers [id, null] to say where the reader is to go on.
+
+// compileFilter returns the filter of an expression, or its refusal.
+func compileFilter(text string) (*filter.Filter, *resp.Value) {
+	f, err := filter.Compile(text)
+	if err != nil {
+		return nil, new(resp.Err("ERR " + command.Printable([]byte(err.Error()), 256)))
+	}
+	return f, nil
+}
+
+// entryFields yields the fields and values in the record of an entry.
+func entryFields(raw []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(field, value []byte) bool) {
+		r := keyspace.NewReader(raw)
+		for n := r.Uvarint(); n > 0 && !r.Bad && yield(r.Bytes(), r.Bytes()); n-- {
+		}
+	}
+}
+
+// groupFilter returns the filter of g, or nil. It takes the units of a compilation although most come from a cache, because
+// replicas must count alike.
+func (tx *Tx) groupFilter(g *group, limit *readLimit) (*filter.Filter, error) {
+	if !g.filters() {
+		return nil, nil
+	}
+	cost := filter.CompileCost(g.retry.filter)
+	limit.skips -= cost
+	f, err := filter.Compile(g.retry.filter)
+	return f, keyspace.FirstError(err, tx.Step(cost))
+}
+
+func (g *group) filters() bool { return g.retry != nil && g.retry.filter != "" }
+
+// matches reports whether the entry id with the record raw matches f, and takes the units from limit. All entries match a nil f.
+func (tx *Tx) matches(f *filter.Filter, id ID, raw []byte, limit *readLimit) (bool, error) {
+	if f == nil {
+		return true, nil
+	}
+	ok, cost, err := f.Match(int64(min(id.MS, maxInt64)), entryFields(raw))
+	if err != nil {
+		tx.count(FilterFailed, 1)
+	}
+	cost += len(raw) >> 8
+	limit.skips -= cost
+	return ok, tx.Step(cost)
+}
+
+// project takes all fields out of the reply for an entry that are not among names. Without names, all stay.
+func project(entry resp.Value, names [][]byte) resp.Value {
+	if len(names) == 0 {
+		return entry
+	}
+	all := entry.Elems[1].Elems
+	kept := all[:0]
+	for i := 0; i < len(all); i += 2 {
+		if slices.ContainsFunc(names, func(name []byte) bool { return bytes.Equal(name, all[i].Str) }) {
+			kept = append(kept, all[i], all[i+1])
+		}
+	}
+	entry.Elems[1].Elems = kept
+	return entry
+}
+
+// xreadSelected is xread with FILTER or FIELDS. It also returns the streams, unless the reply is a refusal.
+func (tx *Tx) xreadSelected(a *command.Read) (v resp.Value, reads []streamRead, err error) {
+	var f *filter.Filter
+	var refusal *resp.Value
+	if a.Filter != nil {
+		f, refusal = compileFilter(string(a.Filter))
+		err = tx.Step(filter.CompileCost(string(a.Filter)))
+	}
+	if err == nil && refusal == nil {
+		reads, refusal, err = tx.streamReads(a)
+	}
+	if err != nil || refusal != nil {
+		v, err = keyspace.Refused(refusal, err)
+		return v, nil, err
+	}
+	v, err = tx.selectEntries(a, f, reads)
+	return v, reads, err
+}
+
+// selectEntries returns the reply with the entries of reads that match f.
+func (tx *Tx) selectEntries(a *command.Read, f *filter.Filter, reads []streamRead) (resp.Value, error) {
+	limit := readLimit{skips: maxClaimSkips, maxCount: a.MaxCount, maxSize: a.MaxSize, memory: tx.Room(maxReadBytes)}
+	memory := limit.memory
+	var reply []resp.Value
+	for i := range reads {
+		r := &reads[i]
+		if !r.ready() || limit.full() || limit.skips <= 0 {
+			continue
+		}
+		take := newReadTake(a.Keys[i], a, &limit)
+		err := tx.eachEntry(r.h, r.from, MaxID, false, func(id ID, raw []byte) (bool, error) {
+			ok, err := tx.matches(f, id, raw, &limit)
+			switch {
+			case err != nil:
+			case ok:
+				var v resp.Value
+				if v, err = entryValue(id, raw); err == nil {
+					take.add(v)
+				}
+			case limit.skips <= 0:
+				take.add(resp.Array(idValue(id), resp.NullArray()))
+			}
+			return !take.full() && limit.skips > 0, err
+		})
+		if err != nil {
+			return resp.Value{}, err
+		}
+		if len(take.entries) > 0 {
+			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(take.entries...))
+		}
+	}
+	return tx.readReply(a, reply, memory-limit.memory)
+}
+
+// misses says that no entry up to an ID has matched, in the stream with this Head.Number.
+type misses struct {
+	number uint64
+	upTo   []byte
+}

@@ -1,0 +1,223 @@
+package streams
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"millrace/internal/base/wire"
+	"millrace/internal/state/keyspace"
+	"millrace/kv"
+)
+
+// group is a consumer group. Its name is in the key.
+//
+//	+---------+-----------------------------------------------------------------------+
+//	| version | gid uvarint | delivered 16 | entriesRead varint | pending uvarint        |
+//	| u8 = 3  | consumers uvarint | nextCID uvarint | released uvarint                   |
+//	|         | minPending 16 | maxPending 16 | minDue uvarint | minDueID 16             |
+//	|         | loose uvarint | claimFrom: due uvarint, and ID 16 if due is not 0        |
+//	|         | leftovers: number uvarint, and of each cid uvarint, count uvarint,       |
+//	|         | from 16                                                               |
+//	| u8 = 4  | the same, and then: retry: length uvarint, bytes (queue_retry_policy.go) |
+//	| + 16    | the same, and then: ordering (ordered_format.go)                      |
+//	+---------+-----------------------------------------------------------------------+
+//
+// 32 is added to the version if a groupWait (partition_wait.go) follows at the end.
+type group struct {
+	name        []byte
+	gid         uint64
+	delivered   ID     // last-delivered-id
+	entriesRead int64  // -1: not known
+	pending     uint64 // number of pending entries
+	consumers   uint64 // number of consumers
+	nextCID     uint64 // number of the next new consumer
+	released    uint64 // entries ever released by XNACK
+
+	// minPending is a lower bound of the runs by their starts, and minDue with minDueID is
+	// one by order of claims. It needs the ID, because entries that were delivered in the same
+	// millisecond have the same due. Scans start there, because before the bounds lie only
+	// tombstones of acknowledged entries. maxPending is an upper bound: no greater ID is
+	// pending. loose counts the deletions since the lower bounds were last exact; see
+	// keyspace.MaxLoose.
+	minPending ID
+	maxPending ID
+	minDue     uint64
+	minDueID   ID
+	loose      uint64
+
+	claimFrom claimPlace // no entry before it can be claimed by XREADGROUP; see pending_claimable.go
+
+	leftovers []leftover // of deleted consumers, by number; see group_consumers_deleted.go
+
+	retry *retryPolicy // nil: as in Redis, only claims deliver entries again; see queue_retry_policy.go
+	order *ordering    // nil: entries with the same key do not wait for each other; see ordered_group.go
+
+	wait groupWait // zero unless the stream is a partition that has seen a SCALE; see partition_wait.go
+
+	runs        []*run      // the runs in memory, by start; see pending_run_cache.go
+	changedRuns []*run      // runs that flush has to write
+	search      kv.Iterator // over the stored runs; nil: not open
+
+	members map[string]*consumer // the decoded consumers, by name; not always all
+	byCID   map[uint64]*consumer // the same, by number
+	changed []*consumer          // consumers that flush has to write
+	dirty   bool                 // whether flush has to write the group itself
+	gone    bool                 // destroyed: flush must not write it again
+}
+
+// consumer is a member of a group.
+//
+//	+---------+-------------------------------------------------------------------+
+//	| version | cid uvarint | seenMS varint | activeMS varint | pending uvarint     |
+//	| u8 = 1  | minOwned 16 | loose uvarint | name: length uvarint, bytes            |
+//	+---------+-------------------------------------------------------------------+
+type consumer struct {
+	name     []byte
+	cid      uint64
+	seenMS   int64  // its last attempt to read or claim
+	activeMS int64  // its last successful read or claim; -1: never
+	pending  uint64 // number of pending entries that it owns
+	minOwned ID     // lower bound of their runs
+	loose    uint64 // deletions of such runs since minOwned was last exact; see keyspace.MaxLoose
+	dirty    bool   // whether flush has to write it
+	gone     bool   // deleted: flush must not write it again
+}
+
+// pendingEntry describes an entry that was delivered and is not yet acknowledged. Entries with
+// the same description can share a run; see pending_run_format.go.
+type pendingEntry struct {
+	cid        uint64 // number of the owner; zero: XNACK released it, and it has none
+	time       uint64 // last delivery, in ms; of a released entry: its number among the released
+	deliveries uint64
+	turn       // zero unless the group has a retry policy
+}
+
+// The versions of the records. Groups with a retry policy, and their runs, have greater ones.
+const (
+	groupVersion, groupVersionMore = 3, 4
+	consumerVersion                = 1
+	runVersion, runVersionMore     = 2, 3
+)
+
+// more reports whether g has something that only groupVersionMore can store.
+func (g *group) more() bool { return g.retry != nil }
+
+func (g *group) encode() []byte {
+	b := make([]byte, 0, 128)
+	if g.more() {
+		b = append(b, groupVersionMore)
+	} else {
+		b = append(b, groupVersion)
+	}
+	b = binary.AppendUvarint(b, g.gid)
+	b = g.delivered.appendBytes(b)
+	b = binary.AppendVarint(b, g.entriesRead)
+	b = binary.AppendUvarint(b, g.pending)
+	b = binary.AppendUvarint(b, g.consumers)
+	b = binary.AppendUvarint(b, g.nextCID)
+	b = binary.AppendUvarint(b, g.released)
+	b = g.minPending.appendBytes(b)
+	b = g.maxPending.appendBytes(b)
+	b = g.minDueID.appendBytes(binary.AppendUvarint(b, g.minDue))
+	b = binary.AppendUvarint(b, g.loose)
+	b = binary.AppendUvarint(b, g.claimFrom.due)
+	if g.claimFrom.due > 0 {
+		b = g.claimFrom.id.appendBytes(b)
+	}
+	b = binary.AppendUvarint(b, uint64(len(g.leftovers)))
+	for _, l := range g.leftovers {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, l.cid), l.count)
+		b = l.from.appendBytes(b)
+	}
+	if g.more() {
+		b = wire.AppendBytes(b, g.retry.append(nil))
+	}
+	if g.ordered() {
+		b[0] |= groupOrdered
+		b = g.order.append(b)
+	}
+	if g.wait != (groupWait{}) {
+		b[0] |= groupWaits
+		b = g.wait.append(b)
+	}
+	return b
+}
+
+func decodeGroup(name, b []byte) (*group, error) {
+	r := keyspace.NewReader(b)
+	v := r.U8()
+	v, ordered := v&^groupOrdered, v&groupOrdered != 0
+	v, waits := v&^groupWaits, v&groupWaits != 0
+	if v != groupVersion && v != groupVersionMore {
+		return nil, fmt.Errorf("stream: group %q has version %d: not known here", name, v)
+	}
+	g := &group{name: append([]byte(nil), name...), gid: r.Uvarint(), delivered: readID(&r), entriesRead: r.Varint()}
+	g.pending, g.consumers, g.nextCID, g.released = r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()
+	g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose = readID(&r), readID(&r), r.Uvarint(), readID(&r), r.Uvarint()
+	if g.claimFrom.due = r.Uvarint(); g.claimFrom.due > 0 {
+		g.claimFrom.id = readID(&r)
+	}
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		g.leftovers = append(g.leftovers, leftover{cid: r.Uvarint(), count: r.Uvarint(), from: readID(&r)})
+	}
+	var err error
+	if v == groupVersionMore {
+		g.retry, err = readRetryPolicy(r.Bytes())
+	}
+	if ordered {
+		g.order = readOrdering(&r)
+	}
+	if waits {
+		g.wait = readWait(&r)
+	}
+	return g, keyspace.FirstError(err, r.Err("group", name))
+}
+
+func (c *consumer) encode() []byte {
+	b := make([]byte, 0, 64+len(c.name))
+	b = append(b, consumerVersion)
+	b = binary.AppendUvarint(b, c.cid)
+	b = binary.AppendVarint(b, c.seenMS)
+	b = binary.AppendVarint(b, c.activeMS)
+	b = binary.AppendUvarint(b, c.pending)
+	b = c.minOwned.appendBytes(b)
+	b = binary.AppendUvarint(b, c.loose)
+	return wire.AppendBytes(b, c.name)
+}
+
+func decodeConsumer(b []byte) (*consumer, error) {
+	r := keyspace.NewReader(b)
+	if v := r.U8(); v != consumerVersion {
+		return nil, fmt.Errorf("stream: consumer record has version %d: not known here", v)
+	}
+	c := &consumer{cid: r.Uvarint(), seenMS: r.Varint(), activeMS: r.Varint(), pending: r.Uvarint(), minOwned: readID(&r), loose: r.Uvarint()}
+	c.name = append([]byte(nil), r.Bytes()...)
+	return c, r.Err("consumer", c.name)
+}
+
+// flush writes the changed runs and consumers of g, and g itself when it was changed, into b.
+func (g *group) flush(b kv.Batch, prefix []byte) error {
+	if !g.gone {
+		if err := keyspace.FirstError(g.flushRuns(b, prefix), g.flushTable(b, prefix)); err != nil {
+			return err
+		}
+	}
+	var key []byte
+	for _, c := range g.changed {
+		c.dirty = false
+		if c.gone || g.gone {
+			continue
+		}
+		key = appendConsumerKey(key[:0], prefix, g.gid, c.cid)
+		if err := b.Set(key, c.encode()); err != nil {
+			return err
+		}
+	}
+	clear(g.changed)
+	g.changed = g.changed[:0]
+	if !g.dirty || g.gone {
+		return nil
+	}
+	g.dirty = false
+	return b.Set(appendGroupKey(key[:0], prefix, g.name), g.encode())
+}

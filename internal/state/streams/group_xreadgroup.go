@@ -1,0 +1,417 @@
+package streams
+
+import (
+	"cmp"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// XREADGROUP GROUP group consumer [COUNT n] [MAXCOUNT n] [MAXSIZE bytes] [BLOCK ms]
+// [CLAIM min-idle-ms] [NOACK] [FIELDS n field …] STREAMS key [key …] id [id …]: answers entries for a consumer
+// of a group. The ID decides which:
+//
+//	>         entries that the group has not delivered to any consumer; with CLAIM, first
+//	          the entries that have been pending for min-idle-ms; and in a group with a retry
+//	          policy, those that are due again (see queue_retry_policy.go)
+//	other ID  the history: entries after the ID that are pending for this consumer
+//
+// The command itself answers at once, with a null array when there is no entry; the shard
+// waits when there is a BLOCK (see Blocked).
+var xreadgroup = keyspace.Command{
+	Command: command.Command{
+		Name: "xreadgroup", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys,
+		Usage: "GROUP group_consumer:(group consumer) [COUNT count:int] [MAXCOUNT maxcount:int] [MAXSIZE maxsize:int] [BLOCK milliseconds:int] [CLAIM min-idle-time:int] [NOACK] [FIELDS fields:(numfields:int field...)] STREAMS streams:(key... id...)",
+		History: []string{
+			"8.4.0 `CLAIM` is new.",
+			"8.10.0 `MAXCOUNT` and `MAXSIZE` are new.",
+		},
+		Keys: command.Keys{
+			Access:  "RO access",
+			Find:    func(argv [][]byte) []int { return command.ReadKeys(argv, true) },
+			Keyword: "STREAMS", KeywordFrom: 4,
+		},
+		Categories: []string{"write", "stream", "slow", "blocking"}, Since: "5.0.0", Group: "stream",
+		Summary: "Reads entries for one consumer of a group: new ones, those of others that have been pending for too long, " +
+			"or its own history. With BLOCK it can wait for the first one.",
+		Complexity: "O(K+N) for K streams and N entries in the answer.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, refusal := command.ParseRead(argv, true)
+			return refusal
+		},
+	},
+	Work: keyspace.Work{Fixed: 12*maxReadGroupEntries + 6*maxClaimSkips, Word: 20},
+	Run:  withTx(runXReadGroup),
+}
+
+// The bounds of one XREADGROUP. The reply ends there as if MAXCOUNT and MAXSIZE had asked for it,
+// and the next call gets the rest.
+const (
+	maxReadGroupEntries = 10_000
+	maxReadGroupBytes   = 1 << 20  // in a record, because nothing else runs in the shard meanwhile
+	maxHistoryBytes     = 16 << 20 // on a view; see group_xhistory.go
+
+	// smallMemory is how many bytes of memory a reply may take beyond that. 10,000 small entries take 5 MiB more
+	// than their bytes. But an empty word takes 12 times its bytes.
+	smallMemory = 8 << 20
+)
+
+var (
+	errDollarID = meaninglessID("$")
+	errPlusID   = meaninglessID("+")
+)
+
+func meaninglessID(id string) resp.Value {
+	return resp.Err("ERR The " + id + " ID is meaningless in the context of XREADGROUP: you want to read the history " +
+		"of this consumer by specifying a proper ID, or use the > ID to get new messages. The " + id +
+		" ID would just return an empty result set.")
+}
+
+// noGroupToRead returns XREADGROUP's refusal of a missing stream or group.
+func noGroupToRead(key, group []byte) *resp.Value {
+	e := resp.Err("NOGROUP No such key '" + keyspace.InText(key) + "' or consumer group '" + keyspace.InText(group) +
+		"' in XREADGROUP with GROUP option")
+	return &e
+}
+
+// groupRead is one stream of an XREADGROUP.
+type groupRead struct {
+	h     *Head
+	g     *group
+	fresh bool // whether the ID is ">", which asks for new entries
+	after ID   // otherwise the history is read after this ID
+	cut   bool // whether the read has ended at an absent cold block; see group_cold.go
+
+	retried map[ID]bool // the retries in the reply that are after the position of the group
+}
+
+// groupReads checks all streams of an XREADGROUP before any is read. It returns the first
+// refusal, in Redis's order.
+func (tx *Tx) groupReads(a *command.Read) ([]groupRead, *resp.Value, error) {
+	reads := make([]groupRead, len(a.Keys))
+	for i, key := range a.Keys {
+		h, g, refusal, err := tx.streamGroup(key, a.Group)
+		if refusal != nil || err != nil {
+			return nil, refusal, err
+		}
+		if g == nil {
+			return nil, noGroupToRead(key, a.Group), nil
+		}
+		if a.NoAck && g.ordered() {
+			return nil, &errOrderedNoAck, nil
+		}
+		reads[i] = groupRead{h: h, g: g}
+		if refusal := ReadIDRefusal(a.IDs[i], true); refusal != nil {
+			return nil, refusal, nil
+		}
+		reads[i].after, reads[i].fresh = groupReadID(a.IDs[i])
+	}
+	return reads, nil, nil
+}
+
+// groupReadID reads an ID of XREADGROUP that ReadIDRefusal accepts. The greatest ID means the
+// same as ">", because Redis keeps ">" as that ID.
+func groupReadID(word []byte) (after ID, fresh bool) {
+	id, ok := parseID(word, 0)
+	return id, !ok || id == MaxID
+}
+
+// ReadsNew reports whether an ID of XREADGROUP asks for entries that the group has not
+// delivered yet. ReadIDRefusal must accept the ID.
+func ReadsNew(word []byte) bool {
+	_, fresh := groupReadID(word)
+	return fresh
+}
+
+// hasNew reports whether the stream has entries after the position of the group, and the position may move.
+func (r *groupRead) hasNew() bool {
+	return r.h.Length > 0 && r.g.delivered.Less(r.h.LastEntry) && !r.g.order.stopped()
+}
+
+func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
+	a, refusal := command.ParseRead(argv, true)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	reads, refusal, err := tx.groupReads(&a)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	limit := groupLimit(&a, tx.Room(maxReadGroupBytes))
+	memory := limit.memory
+	var reply []resp.Value
+	ends := dueOfStream // units for entries that are due, in all streams
+	for i := range reads {
+		if limit.full() {
+			break
+		}
+		r := &reads[i]
+		if tx.Level >= level.Three {
+			limit.skips = max(limit.skips, 0) // a filter may have overdrawn them, and a claim ends at zero
+		}
+		if ends > 0 {
+			n, _, err := endEntries(tx, r.h, ends)
+			if err != nil {
+				return resp.Value{}, err
+			}
+			ends -= n
+		}
+		var entries []resp.Value
+		if r.fresh {
+			if entries, err = tx.deliver(r, &a, &limit); err == nil {
+				err = tx.wishUnread(r.h, r.g)
+			}
+		} else {
+			// In Redis, an ID other than ">" switches CLAIM off for all later streams.
+			a.Claims = false
+			entries, err = tx.history(r, &a, &limit)
+		}
+		if err != nil {
+			return resp.Value{}, err
+		}
+		if len(entries) > 0 || !r.fresh && !r.cut { // an empty list would say that the history has ended
+			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(entries...))
+		}
+	}
+	return tx.readReply(&a, reply, memory-limit.memory)
+}
+
+// readReply returns the reply with the keys and entries of streams. With FIELDS, the reply does not show all memory that its entries
+// take, so that the units for these bytes are taken here.
+func (tx *Tx) readReply(a *command.Read, streams []resp.Value, bytes int) (resp.Value, error) {
+	switch {
+	case streams == nil:
+		return resp.NullArray(), nil
+	case a.Fields != nil:
+		return resp.Pairs(streams...), tx.Step(bytes / keyspace.ReplyUnit)
+	}
+	return resp.Pairs(streams...), nil
+}
+
+// groupLimit returns the limits of an XREADGROUP whose reply may take so many bytes.
+func groupLimit(a *command.Read, bytes int) readLimit {
+	l := readLimit{skips: maxClaimSkips, maxCount: maxReadGroupEntries, maxSize: int64(bytes), memory: bytes + smallMemory}
+	if a.MaxCount > 0 {
+		l.maxCount = min(l.maxCount, a.MaxCount)
+	}
+	if a.MaxSize > 0 {
+		l.maxSize = min(l.maxSize, a.MaxSize)
+	}
+	return l
+}
+
+// readTake collects the entries of one stream, within the limits of the call.
+type readTake struct {
+	key     []byte
+	entries []resp.Value
+	left    int64      // number of entries that COUNT still allows
+	limit   *readLimit // of the whole call
+	fields  [][]byte   // of the option FIELDS
+	spare   []byte     // unused memory, into which addNew encodes the next entries
+}
+
+func newReadTake(key []byte, a *command.Read, limit *readLimit) readTake {
+	return readTake{key: key, left: cmp.Or(a.Count, maxReadGroupEntries), limit: limit, fields: a.Fields}
+}
+
+func (t *readTake) full() bool { return t.left <= 0 || t.limit.full() }
+
+func (t *readTake) add(v resp.Value) {
+	if t.entries == nil {
+		t.limit.stream(t.key)
+	}
+	t.limit.memory -= keyspace.ReplyMemory(&v) // with all fields, because they share their memory
+	v = project(v, t.fields)
+	t.entries = append(t.entries, v)
+	t.left--
+	t.limit.entry(v)
+}
+
+// addNew takes an entry that was never delivered, with extra zeros behind its fields. A plain entry is encoded at once, which takes
+// less time and memory than its Values would.
+func (t *readTake) addNew(id ID, raw []byte, extra int) error {
+	if extra > 0 || t.fields != nil {
+		v, err := entryValueWith(id, raw, extra)
+		if err != nil {
+			return err
+		}
+		for i := range extra {
+			v.Elems[2+i] = resp.Int(0)
+		}
+		t.add(v)
+		return nil
+	}
+	if need := 64 + len(raw); cap(t.spare) < need {
+		t.spare = make([]byte, 0, max(need, min(need*len(t.entries), 8<<10))) // so that little is left over
+	}
+	b, err := appendEntryReply(t.spare, id, raw)
+	if err != nil {
+		return err
+	}
+	t.spare = b[len(b):]
+	t.add(resp.Encoded(2, slices.Clip(b)))
+	return nil
+}
+
+// deliver returns new entries and makes them pending for the consumer. If the call claims, entries that
+// have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
+func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.Value, error) {
+	c, err := tx.attend(r.h, r.g, a.Consumer)
+	if err != nil || r.g.withholds() {
+		return nil, err
+	}
+	take := newReadTake(r.h.Name, a, limit)
+	extra := 0
+	if a.Claims {
+		extra = 2
+	}
+	switch {
+	case r.g.retry.on() && !a.NoAck:
+		err = tx.deliverRetries(r, c, extra, &take)
+	case a.Claims && !r.g.retry.on():
+		err = tx.deliverClaimed(r, c, a.MinIdleMS, &take)
+	}
+	if err != nil || r.cut {
+		return take.entries, err
+	}
+	if r.g.ordered() {
+		err = tx.deliverOrdered(r, c, extra, &take)
+		return take.entries, err
+	}
+	if !r.hasNew() || take.full() || r.g.filters() && limit.skips <= 0 {
+		return take.entries, nil
+	}
+	from, err := r.g.delivered.Succ()
+	if err != nil {
+		return take.entries, nil
+	}
+	only, err := tx.groupFilter(r.g, limit)
+	if err != nil {
+		return nil, err
+	}
+	err = tx.eachNew(r.h, from, func(id ID, raw []byte) (bool, error) {
+		ok, err := tx.matches(only, id, raw, limit)
+		passes := !ok || r.h.ends.over(raw, tx.NowMS) // if its time is over, endEntries has left it to _DUE
+		if err == nil && !passes {
+			passes, err = tx.passesPending(r, id)
+		}
+		if err != nil || passes {
+			r.g.advance(r.h, id)
+			tx.changedGroup(r.h, r.g)
+			limit.skips--
+			return limit.skips > 0, err
+		}
+		if err := take.addNew(id, raw, extra); err != nil {
+			return false, err
+		}
+		r.g.advance(r.h, id)
+		tx.changedGroup(r.h, r.g)
+		if !a.NoAck {
+			if err := tx.deliverNew(r, c, id); err != nil {
+				return false, err
+			}
+		}
+		return !take.full() && (only == nil || limit.skips > 0), nil
+	})
+	return take.entries, tx.cutAt(r, limit, err)
+}
+
+// deliverNew makes id pending for c, delivered once. The entry may be pending already, if
+// XGROUP SETID moved the group back. Under a retry policy its earlier deliveries still count then.
+func (tx *Tx) deliverNew(r *groupRead, c *consumer, id ID) error {
+	c.activeMS = tx.NowMS
+	p := pendingEntry{time: uint64(tx.NowMS), deliveries: 1}
+	old, ok, err := tx.getPending(r.h, r.g, id)
+	if err != nil {
+		return err
+	}
+	if ok {
+		if tx.Level >= level.Three && r.g.retry.on() {
+			p.deliveries += old.deliveries
+		}
+		return tx.movePending(r.h, r.g, id, c, p)
+	}
+	return tx.addPending(r.h, r.g, id, c, p)
+}
+
+// deliverClaimed gives c the entries of the group that have been pending for minIdleMS, those
+// pending for the longest time first. Entries that were deleted from the stream are skipped, or leave an ordered group.
+func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *readTake) error {
+	gone := maxGoneRetries
+	next, err := tx.eachClaimable(r, claimableBelow(tx.NowMS, minIdleMS), &take.limit.skips, func(id ID, raw []byte, p pendingEntry) (bool, error) {
+		if take.full() || gone == 0 {
+			return false, nil
+		}
+		if raw == nil {
+			gone--
+			return true, tx.dropPending(r.h, r.g, id)
+		}
+		v, err := entryValueWith(id, raw, 2)
+		if err != nil {
+			return false, err
+		}
+		v.Elems[2], v.Elems[3] = resp.Int(p.idleMS(tx.NowMS)), resp.Int(int64(p.deliveries))
+		take.add(v)
+		p.time = uint64(tx.NowMS)
+		p.delivered()
+		c.activeMS = tx.NowMS
+		return true, tx.movePending(r.h, r.g, id, c, p)
+	})
+	if err = tx.cutAt(r, take.limit, err); err == nil {
+		tx.skippedTo(r.h, r.g, next)
+	}
+	return err
+}
+
+// readyXReadGroup reports whether a blocked XREADGROUP would answer entries or an error.
+func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
+	reads, refusal, err := tx.groupReads(a)
+	if refusal != nil || err != nil {
+		return true, err
+	}
+	for i := range reads {
+		r := &reads[i]
+		switch {
+		case !r.fresh:
+			return true, nil
+		case r.g.withholds():
+			continue
+		case r.hasNew(), r.g.readyParked(r.h) > 0:
+			return true, nil
+		case r.g.retry.on():
+			if a.NoAck {
+				continue
+			}
+			if n, err := tx.countReady(r.h, r.g); n > 0 || err != nil {
+				return n > 0, err
+			}
+			continue
+		case !a.Claims:
+			continue
+		}
+		ok, err := tx.canClaim(r, claimableBelow(tx.NowMS, a.MinIdleMS))
+		if ok || err != nil {
+			return ok, err
+		}
+	}
+	return false, nil
+}
+
+// canClaim reports whether a pending entry that still exists in the stream lies below a place in the order of
+// claims. The answer is also true after many entries that do not exist: then the call itself has to run,
+// because it notes that they can be skipped. In an ordered group one is enough, because the call frees its key. It is true at an absent
+// cold block too, because the call has the block loaded.
+func (tx *Tx) canClaim(r *groupRead, below uint64) (ok bool, err error) {
+	skips := maxClaimSkips
+	_, err = tx.eachClaimable(r, below, &skips, func(ID, []byte, pendingEntry) (bool, error) {
+		ok = true
+		return false, nil
+	})
+	if tx.forgive(err) {
+		return true, nil
+	}
+	return ok || skips == 0, err
+}

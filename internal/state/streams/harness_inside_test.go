@@ -1,0 +1,41 @@
+package streams_test
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"millrace/internal/state"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/streams"
+	"millrace/kv"
+)
+
+// inCall returns the transaction of a call at nowMS, without a budget.
+func inCall(s *state.State, b kv.Batch, nowMS int64) *streams.Tx {
+	if _, _, err := s.Apply(b, nowMS, [][][]byte{{[]byte("_dbsize")}}); err != nil {
+		panic(err)
+	}
+	return state.LastCall(s)
+}
+
+// indexKeyAt returns the index key that a name would have with another hash.
+func indexKeyAt(name []byte, hash uint64) []byte {
+	key := keyspace.IndexKey(name)
+	key[4] = byte(hash >> 32)
+	binary.BigEndian.PutUint32(key[5:], uint32(hash))
+	return key
+}
+
+// maxCursor is the greatest cursor that SCAN answers.
+const maxCursor = uint64(keyspace.EndPlace - 1)
+
+// keysOf returns the key of the metadata of name, and the prefix of the records of its value.
+func keysOf(r kv.Reader, name []byte) (meta, records []byte, err error) {
+	value, found, err := r.Get(keyspace.MetaKey(name))
+	if err != nil || !found {
+		return nil, nil, fmt.Errorf("no metadata of %q: %w", name, err)
+	}
+	fields := keyspace.NewReader(value[2:])
+	_, _, number := fields.Varint(), fields.Uvarint(), fields.Uvarint()
+	return keyspace.MetaKey(name), keyspace.ValuePrefix(kv.Slot(name), number), nil
+}

@@ -1,0 +1,238 @@
+package streams
+
+import (
+	"math"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// The census asks a shard for its streams and groups in steps; see package node/census. The rows are arrays:
+//
+//	stream: name, entries, bytes, added, time of the last ID, number of groups, [group …], scheduled entries,
+//	        and of a root its layout, or with cold entries null and their bytes
+//	group:  name, last delivered ID, consumers, lag or -1, pending, idle ms of the first pending entry, dead letters ever made,
+//	        the name of their stream or "", entries in that stream, and if the group is ordered or in a partition:
+//	        its ORDERED field or "", parked entries, 1 if it waits for its parent, hashes of its consumers
+//
+// Heads and groups are decoded past the caches, which belong to the streams that clients use.
+
+const (
+	// censusStep is the number of records after which a step ends. The last group may add lagRecords and censusReleased.
+	// With twice as many, a step would be a large read, which waits behind those of clients.
+	censusStep = 250
+	// censusReleased bounds the pending entries without an owner that are passed in search of one with a time of delivery.
+	censusReleased = 1000
+)
+
+// _CENSUS cursor: the next cursor or 0, the number of names that were looked at, the streams among them, and the
+// entries and the pending entries of the partitions that were passed. If any of both have cold entries, their number,
+// bytes and segments follow. A stream may lack some of its groups. A partition has no row, and is not counted as a name.
+var census = keyspace.Command{
+	Command: command.Command{
+		Name: "_census", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Summary: "Describes some streams of one shard.",
+	},
+	Run: withTx(runCensus),
+}
+
+// _CENSUSGROUPS key from: some groups of a stream whose names are not below from.
+var censusGroups = keyspace.Command{
+	Command: command.Command{
+		Name: "_censusgroups", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Summary: "Describes some groups of a stream.",
+	},
+	Run: withTx(func(tx *Tx, argv [][]byte) (resp.Value, error) {
+		c := censusWalk{tx: tx}
+		h, err := c.stream(argv[1])
+		if err != nil || h == nil {
+			return resp.Array(), err
+		}
+		return c.groups(h, argv[2])
+	}),
+}
+
+// censusWalk is one step of a census.
+type censusWalk struct {
+	tx   *Tx
+	work int // records that were read; a long name counts as several
+}
+
+func (c *censusWalk) read(name []byte) { c.work += 1 + len(name)/256 }
+
+func runCensus(tx *Tx, argv [][]byte) (resp.Value, error) {
+	from, ok := keyspace.ParseUnsigned(argv[1])
+	if !ok {
+		return keyspace.ErrCursor, nil
+	}
+	var (
+		c          = censusWalk{tx: tx}
+		rows       []resp.Value
+		names      int64
+		next, last keyspace.Place
+		entries    uint64 // of partitions, as pending
+		pending    uint64
+		inBucket   tierHead // only its counts
+	)
+	err := tx.EachKey(keyspace.Place(from), func(p keyspace.Place, name []byte) (bool, error) {
+		if c.work >= censusStep && p != last {
+			next = p
+			return false, nil
+		}
+		last = p
+		h, err := c.stream(name)
+		if h != nil && h.hasCold() {
+			inBucket.entries += h.tier.entries
+			inBucket.bytes += h.tier.bytes
+			inBucket.segments += h.tier.segments
+		}
+		if err == nil && h.isPartition() {
+			n, err := c.pendingIn(h)
+			entries, pending = entries+h.Length, pending+n
+			return true, err
+		}
+		if names++; err != nil || h == nil {
+			return true, err
+		}
+		groups, err := c.groups(h, nil)
+		row := censusRow(h, groups)
+		if err == nil && h.isRoot() {
+			l, err := tx.layout(h)
+			if err != nil {
+				return false, err
+			}
+			row.Elems = append(row.Elems, resp.Bulk(l.Append(nil)))
+		}
+		rows = append(rows, row)
+		return true, err
+	})
+	reply := resp.Array(resp.Int(int64(next)), resp.Int(names), resp.Array(rows...), countValue(entries), countValue(pending))
+	if inBucket.segments > 0 {
+		reply.Elems = append(reply.Elems, countValue(inBucket.entries), countValue(inBucket.bytes), countValue(inBucket.segments))
+	}
+	return reply, err
+}
+
+func censusRow(h *Head, groups resp.Value) resp.Value {
+	bytes := h.Tail.Bytes / max(h.Tail.Total, 1) * h.Length
+	if h.hasCold() && h.measured() { // the newest entries say little about years of them
+		bytes = h.policy.sizes.bytes
+	}
+	row := resp.Array(resp.BulkString(string(h.Name)), countValue(h.Length), countValue(bytes),
+		countValue(h.Added), countValue(h.Last.MS), countValue(h.GroupCount), groups, countValue(h.sched.count))
+	if h.hasCold() {
+		row.Elems = append(row.Elems, resp.Null(), countValue(h.tier.bytes))
+	}
+	return row
+}
+
+func countValue(n uint64) resp.Value { return resp.Int(int64(min(n, math.MaxInt64))) }
+
+// stream returns the head at name, or nil if that is not a living stream.
+func (c *censusWalk) stream(name []byte) (*Head, error) {
+	c.read(name)
+	if c.tx.state != nil { // in a record, the stream may only be in memory
+		h, _, err := c.tx.stream(name)
+		if err != nil || h == nil {
+			return nil, err
+		}
+		return h, c.tx.WriteOut(&h.Key)
+	}
+	k, err := c.tx.ReadKey(name)
+	if k == nil || k.Type != keyspace.TypeStream || k.Expired(c.tx.NowMS) {
+		return nil, err
+	}
+	return headOf(k), nil
+}
+
+// groups returns the rows of the groups of h from a name on: at least one, and more until the step ends.
+func (c *censusWalk) groups(h *Head, from []byte) (resp.Value, error) {
+	var rows []resp.Value
+	err := c.eachGroup(h, from, func(g *group) (bool, error) {
+		row, err := c.group(h, g)
+		rows = append(rows, row)
+		return c.work < censusStep, err
+	})
+	return resp.Array(rows...), err
+}
+
+// eachGroup calls f with the groups of h from a name on, until it returns false or an error.
+func (c *censusWalk) eachGroup(h *Head, from []byte, f func(*group) (bool, error)) error {
+	if h.GroupCount == 0 {
+		return nil
+	}
+	prefix := append(slices.Clip(h.Prefix), kindGroup)
+	return c.tx.scanHot(slices.Concat(prefix, from), keyspace.After(prefix), func(key, value []byte) (bool, error) {
+		g, err := decodeGroup(key[len(prefix):], value)
+		if err != nil {
+			return false, err
+		}
+		c.read(g.name)
+		return f(g)
+	})
+}
+
+func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
+	lag, err := c.lag(h, g)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	idleMS := int64(0)
+	err = c.tx.eachPending(h, g, ID{}, MaxID, func(_ ID, p pendingEntry) (bool, error) {
+		c.work++
+		if p.cid != 0 { // a released entry has no time of delivery
+			idleMS = max(c.tx.NowMS-p.deliveredMS(), 1)
+		}
+		return idleMS == 0 && c.work < censusStep+censusReleased, nil
+	})
+	if err != nil {
+		return resp.Value{}, err
+	}
+	letters, dead := uint64(0), ""
+	if g.retry != nil {
+		letters, dead = g.retry.deadLetters, g.retry.deadLetter
+	}
+	depth, err := c.depth(h, dead)
+	row := resp.Array(resp.Bulk(g.name), idValue(g.delivered), countValue(g.consumers), resp.Int(lag), countValue(g.pending), resp.Int(idleMS),
+		countValue(letters), resp.BulkString(dead), countValue(depth))
+	if err != nil || !g.ordered() && !h.isPartition() {
+		return row, err
+	}
+	waits := int64(0)
+	if g.waits() {
+		waits = 1
+	}
+	hashes, err := c.consumerHashes(h, g)
+	row.Elems = append(row.Elems, resp.BulkString(string(g.orderedBy())), countValue(g.parked()), resp.Int(waits), resp.Bulk(hashes))
+	return row, err
+}
+
+// depth returns the length of a group's stream of dead letters, which is in the group's own slot. dead is empty if there is none.
+func (c *censusWalk) depth(of *Head, dead string) (uint64, error) {
+	if dead == "" {
+		return 0, nil
+	}
+	h, err := c.stream(of.beside(dead))
+	if err != nil || h == nil {
+		return 0, err
+	}
+	return h.Length, nil
+}
+
+// lag returns the number of entries after the position of g. Where XINFO GROUPS has no lag, the entries are counted. If they are
+// too many, the result is -1.
+func (c *censusWalk) lag(h *Head, g *group) (int64, error) {
+	inside := !g.delivered.Less(h.First) && g.delivered.Less(h.LastEntry)
+	if n, known := g.lag(h); inside && known && n > 0 && n <= int64(h.Length) { // XSETID and ENTRIESREAD can make it any number
+		return n, nil
+	}
+	counter := lagCounter{tx: c.tx, h: h, left: lagRecords}
+	n, exact, err := counter.count(g)
+	if c.work += lagRecords - counter.left; !exact && !h.countsLags() {
+		return -1, err
+	}
+	return n, err
+}

@@ -1,0 +1,326 @@
+package streams
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// Mirror says that the streams whose names begin with Prefix are copies from another cluster. Each shard stores
+// all mirrors as JSON in a system key. Package mirror does the copying.
+type Mirror struct {
+	Name    string `json:"name"`
+	Prefix  string `json:"prefix"`
+	From    string `json:"from"`    // addresses of the source, with commas
+	Cluster string `json:"cluster"` // its ID
+	State   string `json:"state"`
+	Epoch   uint64 `json:"epoch"` // the shard's time when the mirror was created
+	// Tagged says that the names which begin with "{" and Prefix are copies too: {q:jobs}:dead belongs to q:jobs.
+	Tagged bool `json:"tagged,omitempty"`
+	// BehindMS is the time since which the shard has not caught up, so that its next leader knows the lag. It is
+	// zero while the lag is small.
+	BehindMS int64 `json:"behind_ms,omitempty"`
+}
+
+// Prefixes returns the beginnings of the names of m.
+func (m Mirror) Prefixes() []string {
+	if m.Tagged {
+		return []string{m.Prefix, TagPrefix(m.Prefix)}
+	}
+	return []string{m.Prefix}
+}
+
+// TagPrefix returns the beginning of the names that have the slot of a name with a prefix, because it is their hash tag.
+// It is empty if the prefix needs no such names: it has a tag of its own, or it covers all names.
+func TagPrefix(prefix string) string {
+	if prefix == "" || strings.Contains(prefix, "{") {
+		return ""
+	}
+	return "{" + prefix
+}
+
+// Covers reports whether a name belongs to m.
+func (m Mirror) Covers(name []byte) bool {
+	return mirrorsName(m.Prefix, name) || m.Tagged && len(name) > 0 && name[0] == '{' && bytes.HasPrefix(name[1:], []byte(m.Prefix))
+}
+
+// The states of a mirror.
+const (
+	MirrorFollowing = "following" // only the mirror writes
+	MirrorPaused    = "paused"    // nobody writes
+	MirrorPromoted  = "promoted"  // only clients write, for good
+	MirrorDropped   = "dropped"   // the same, and it is not stored
+)
+
+// Unmirrored begins the names of streams with entries that a mirror has set aside. No mirror has these names.
+const Unmirrored = "unmirrored:"
+
+const maxMirrors, maxMirrorWord = 16, 1024
+
+// Origin tells of which stream another one is the copy. It is zero for a stream that no mirror has written, and again once
+// its fence is above those of the original; see nextFence.
+type Origin struct {
+	Epoch  uint64 // of the mirror
+	Number uint64 // Head.Number at the source
+}
+
+// _MIRROR name state [prefix from cluster [TAGGED]]: changes the state of a mirror. With the further words it creates the mirror, or gives it
+// other addresses. It may be repeated.
+//
+// _MIRROR name BEHIND ms: sets Mirror.BehindMS.
+var mirrorCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
+		Summary: "Creates or changes a mirror in one shard.",
+	},
+	Work: keyspace.Work{Fixed: keyspace.ValueWork.Fixed + 4*maxWokenAtPromotion},
+	Run:  withTx(runMirror),
+}
+
+func runMirror(tx *Tx, argv [][]byte) (resp.Value, error) {
+	m := Mirror{Name: string(argv[1]), State: string(argv[2]), Epoch: uint64(max(tx.NowMS, 1))}
+	if tx.Level >= level.Three {
+		if len(argv) == 4 && command.IsWord(argv[2], "BEHIND") {
+			return tx.noteBehind(m.Name, argv[3])
+		}
+		if len(argv) == 7 && command.IsWord(argv[6], "TAGGED") {
+			argv, m.Tagged = argv[:6], TagPrefix(string(argv[3])) != ""
+		}
+	}
+	if len(argv) != 3 && len(argv) != 6 || !slices.Contains([]string{MirrorFollowing, MirrorPaused, MirrorPromoted, MirrorDropped}, m.State) ||
+		slices.ContainsFunc(argv, func(w []byte) bool { return len(w) > maxMirrorWord || !utf8.Valid(w) }) {
+		return command.ErrSyntax, nil
+	}
+	if len(argv) == 6 {
+		m.Prefix, m.From, m.Cluster = string(argv[3]), string(argv[4]), string(argv[5])
+	}
+	all, err := withMirror(slices.Clone(tx.state.mirrors), m)
+	if err != nil {
+		return resp.Err("ERR " + err.Error()), nil
+	}
+	if i := tx.holdingMirror(m.Name); i >= 0 && !m.holds() && tx.Level >= level.Three {
+		err = raiseFloors(tx.Batch, tx.FirstSlot, tx.NowMS, tx.state.mirrors[i].Prefixes()...)
+		err = keyspace.FirstError(err, tx.wakeParents())
+	}
+	return resp.OK, keyspace.FirstError(err, tx.setMirrors(all))
+}
+
+func (tx *Tx) setMirrors(all []Mirror) error {
+	tx.state.mirrors = all
+	b, err := json.Marshal(all)
+	return keyspace.FirstError(err, tx.Batch.Set(kv.SystemKey(tx.FirstSlot, kv.SystemMirrors), b))
+}
+
+// holdingMirror returns the index of the mirror with a name, or -1 if there is none or it was promoted.
+func (tx *Tx) holdingMirror(name string) int {
+	return slices.IndexFunc(tx.state.mirrors, func(m Mirror) bool { return m.Name == name && m.holds() })
+}
+
+func (tx *Tx) noteBehind(name string, word []byte) (resp.Value, error) {
+	ms, ok := command.ParseInt(word)
+	i := tx.holdingMirror(name)
+	if !ok || ms < 0 || i < 0 {
+		return resp.Null(), nil
+	}
+	all := slices.Clone(tx.state.mirrors)
+	all[i].BehindMS = ms
+	return resp.OK, tx.setMirrors(all)
+}
+
+// withMirror returns all mirrors after a change. Without From, m only names a mirror and its new state.
+func withMirror(all []Mirror, m Mirror) ([]Mirror, error) {
+	var old Mirror
+	if i := slices.IndexFunc(all, func(o Mirror) bool { return o.Name == m.Name }); i >= 0 {
+		old = all[i]
+		all = slices.Delete(all, i, i+1)
+	}
+	switch {
+	case m.State == MirrorDropped:
+		return all, nil
+	case m.From == "" && !old.holds() && old.State != m.State:
+		return nil, fmt.Errorf("there is no mirror %q, or it was promoted", m.Name)
+	case m.From == "":
+		old.State = m.State
+		return append(all, old), nil
+	case len(all) == maxMirrors:
+		return nil, fmt.Errorf("a cluster has at most %d mirrors", maxMirrors)
+	case !old.holds():
+		m.Epoch = max(m.Epoch, old.Epoch+1)
+	case old.Prefix != m.Prefix || old.Cluster != m.Cluster:
+		return nil, fmt.Errorf("mirror %q has another prefix or another source", m.Name)
+	default:
+		m.Epoch, m.Tagged, m.BehindMS = old.Epoch, old.Tagged, old.BehindMS
+	}
+	for i, o := range all {
+		if !o.holds() {
+			continue
+		}
+		if overlap(o.Prefix, m.Prefix) {
+			return nil, fmt.Errorf("mirror %q has some of these names", o.Name)
+		}
+		// A prefix that an operator has given comes before one that is implied.
+		m.Tagged = m.Tagged && !overlap(TagPrefix(m.Prefix), o.Prefix)
+		all[i].Tagged = o.Tagged && !overlap(TagPrefix(o.Prefix), m.Prefix)
+	}
+	return append(all, m), nil
+}
+
+func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
+
+// holds reports whether m keeps clients from writing.
+func (m Mirror) holds() bool { return m.State == MirrorFollowing || m.State == MirrorPaused }
+
+func mirrorsName(prefix string, name []byte) bool {
+	return bytes.HasPrefix(name, []byte(prefix)) && !bytes.HasPrefix(name, []byte(Unmirrored))
+}
+
+// _MIRRORS: the mirrors of the shard, as JSON.
+var mirrorsCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_mirrors", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Summary: "Returns the mirrors of one shard.",
+	},
+	Run: withTx(func(tx *Tx, _ [][]byte) (resp.Value, error) { return jsonValue(loadMirrors(tx.KV, tx.FirstSlot)) }),
+}
+
+func loadMirrors(r kv.Reader, firstSlot uint16) (all []Mirror, err error) {
+	b, ok, err := r.Get(kv.SystemKey(firstSlot, kv.SystemMirrors))
+	if ok {
+		err = json.Unmarshal(b, &all)
+	}
+	return all, err
+}
+
+// _MIRRORED key epoch last number: lets the other commands of its call write to a mirrored stream, which it creates if needed. It answers null, and they
+// are not run, unless the mirror follows and the stream has this last ID. A number above 0 becomes the stream's origin.
+var mirrored = keyspace.Command{
+	Command: command.Command{
+		Name: "_mirrored", Arity: 5, Flags: command.Write | command.Internal | command.Guard, Group: "server",
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Summary: "Decides whether a write of a mirror is run.",
+	},
+	Work: keyspace.ValueWork,
+	Run:  withTx(runMirrored),
+}
+
+func runMirrored(tx *Tx, argv [][]byte) (resp.Value, error) {
+	if tx.state.Sys.Partitioned {
+		if h, err := tx.loadHead(argv[1]); err != nil || h != nil && h.part != nil {
+			return resp.Null(), err
+		}
+	}
+	return tx.admitMirror(argv)
+}
+
+// admitMirror is _MIRRORED for any stream.
+func (tx *Tx) admitMirror(argv [][]byte) (resp.Value, error) {
+	epoch, _ := keyspace.ParseUnsigned(argv[2])
+	last, _ := parseID(argv[3], 0)
+	number, _ := keyspace.ParseUnsigned(argv[4])
+	if m := tx.mirrorOf(argv[1]); m == nil || m.State != MirrorFollowing || m.Epoch != epoch {
+		return resp.Null(), nil
+	}
+	h, refusal, err := tx.stream(argv[1])
+	if h == nil && refusal == nil && err == nil && last.IsZero() {
+		h, err = tx.createStream(argv[1])
+	}
+	switch {
+	case err != nil || refusal != nil:
+		return keyspace.Refused(refusal, err)
+	case h == nil || h.Last != last:
+		return resp.Null(), nil
+	case number != 0:
+		h.Origin = Origin{epoch, number}
+		tx.dirty(h)
+	}
+	tx.mirroring = true
+	if tx.Level >= level.Three {
+		err = tx.putOff(h)
+	}
+	return resp.OK, err
+}
+
+// putOff prepares h for entries of a mirror, to which the rules of h apply only after the promotion.
+func (tx *Tx) putOff(h *Head) error {
+	if p := h.policy; p != nil && len(p.ages.marks) > 2*ageParts { // no trim drops them meanwhile
+		ageMS, _ := p.maxAgeMS.get()
+		p.ages.keep(tx.NowMS - int64(ageMS))
+		tx.dirty(h)
+	}
+	if h.compaction.field == "" {
+		return nil
+	}
+	return tx.wake(h, tx.NowMS+mirroredPauseMS) // to compact the new entries then
+}
+
+// copying reports whether the call brings entries that a mirror must keep as they are, whatever rules their stream has here.
+func (tx *Tx) copying() bool { return tx.mirroring && tx.Level >= level.Three }
+
+// addedMS returns the time from which the age of a new entry counts. A copy is as old as its ID says, if that may be a time.
+func (tx *Tx) addedMS(id ID) int64 {
+	if tx.copying() && firstTimeMS <= id.MS && id.MS < uint64(tx.NowMS) {
+		return int64(id.MS)
+	}
+	return tx.NowMS
+}
+
+// mirrorOf returns the mirror that keeps clients from writing to a name, or nil. Only a write may call it.
+func (tx *Tx) mirrorOf(name []byte) *Mirror {
+	if len(tx.state.mirrors) > 0 {
+		name = tx.matchedName(name)
+	}
+	for i := range tx.state.mirrors {
+		if m := &tx.state.mirrors[i]; m.holds() && m.Covers(name) {
+			return m
+		}
+	}
+	return nil
+}
+
+// RefuseMirrored returns the refusal of a command that would write to a name of a mirror, or nil.
+func (tx *Tx) RefuseMirrored(c *keyspace.Command, argv [][]byte) *resp.Value {
+	if tx.mirroring || !c.Is(command.Write) || c.Is(command.Guard) {
+		return nil
+	}
+	if c.Name == "_xstep" || c.Name == "_xapply" { // a change that has begun must end
+		return nil
+	}
+	if c.Group == keyspace.ScriptGroup { // the commands of a script come here one by one
+		return nil
+	}
+	if c.Name == "_flush" && slices.ContainsFunc(tx.state.mirrors, Mirror.holds) {
+		return &errFlushMirrored
+	}
+	for _, i := range c.KeyIndexes(argv) {
+		m := tx.mirrorOfKey(c, argv[i])
+		if m != nil && c.Name == "del" { // a value of another type is in the mirror's way
+			if h, _ := tx.loadHead(argv[i]); h == nil || h.Type != keyspace.TypeStream { // DEL meets the same error
+				continue
+			}
+		}
+		if m != nil {
+			return new(resp.Err(fmt.Sprintf("MIRRORED %.128q is written by mirror %q; promote it first", argv[i], m.Name)))
+		}
+	}
+	return nil
+}
+
+var errFlushMirrored = resp.Err("MIRRORED some keys are written by a mirror; promote it first")
+
+// RefuseFlush returns the refusal of a FLUSHDB that would remove some keys, or nil. With all, it removes every key.
+func (tx *Tx) RefuseFlush(names [][]byte, all bool) *resp.Value {
+	mirrored := func(name []byte) bool { return tx.mirrorOf(name) != nil }
+	if all && slices.ContainsFunc(tx.state.mirrors, Mirror.holds) || slices.ContainsFunc(names, mirrored) {
+		return &errFlushMirrored
+	}
+	return nil
+}

@@ -1,0 +1,166 @@
+package streams
+
+import (
+	"slices"
+
+	"millrace/internal/state/keyspace"
+)
+
+// parkUnits are the units for parking an entry, or for taking it out again.
+const parkUnits = 2
+
+// mayBeParked reports whether id is within the bounds of g's parked entries.
+func (g *group) mayBeParked(id ID) bool {
+	return g.parked() > 0 && !id.Less(g.order.first) && !g.order.last.Less(id)
+}
+
+func (b busyKeys) parkedKey(id ID) []byte { return id.appendBytes(b.key(b.epoch, orderParked)) }
+
+func (b busyKeys) queueKey(hash keyHash, id ID) []byte {
+	return id.appendBytes(append(b.key(b.epoch, orderQueue), hash[:]...))
+}
+
+// idAfter returns the ID in the next key that differs from key only in the ID at its end. There must be one.
+func (b busyKeys) idAfter(key []byte) (ID, error) {
+	next, err := b.tx.firstKey(append(slices.Clone(key), 0), keyspace.After(key[:len(key)-idBytes]))
+	if err != nil {
+		return ID{}, err
+	}
+	return idOfKey(next), nil
+}
+
+// ofParked returns the key of the entry id if that is parked or ready, and otherwise nil.
+func (b busyKeys) ofParked(id ID) (*busyKey, error) {
+	if !b.g.mayBeParked(id) {
+		return nil, nil
+	}
+	v, ok, err := b.tx.KV.Get(b.parkedKey(id))
+	if err != nil || !ok {
+		return nil, err
+	}
+	return b.named(v)
+}
+
+// park puts id, which is neither pending nor parked, into the queue of k.
+func (b busyKeys) park(k *busyKey, id ID) (err error) {
+	if k.queued++; k.queued == 1 {
+		k.next = id
+	} else {
+		err = b.tx.Batch.Set(b.queueKey(k.hash, maxID(id, k.next)), nil)
+		k.next = minID(id, k.next)
+	}
+	return keyspace.FirstError(err, b.save(k), b.list(k.hash, id))
+}
+
+// list adds id to the parked entries of the group.
+func (b busyKeys) list(hash keyHash, id ID) error {
+	if b.parked++; b.parked == 1 || id.Less(b.first) {
+		b.first = id
+	}
+	b.last = maxID(b.last, id)
+	return keyspace.FirstError(b.tx.Batch.Set(b.parkedKey(id), hash[:]), b.tx.Step(parkUnits))
+}
+
+// unlist is the reverse of list.
+func (b busyKeys) unlist(id ID) (err error) {
+	if b.parked--; b.parked == 0 {
+		b.first, b.last = ID{}, ID{}
+	} else if id == b.first {
+		b.first, err = b.idAfter(b.parkedKey(id))
+	}
+	return keyspace.FirstError(err, b.tx.Batch.Delete(b.parkedKey(id)), b.tx.Step(parkUnits))
+}
+
+// dequeue takes id out of the queue of k. The caller stores k.
+func (b busyKeys) dequeue(k *busyKey, id ID) (err error) {
+	if k.queued--; k.queued == 0 {
+		k.next = ID{}
+		return nil
+	}
+	if id == k.next {
+		k.next, err = b.idAfter(b.queueKey(k.hash, id))
+		id = k.next
+	}
+	return keyspace.FirstError(err, b.tx.Batch.Delete(b.queueKey(k.hash, id)))
+}
+
+// promote makes the first entry in the queue of k ready, under this rank.
+func (b busyKeys) promote(k *busyKey, rank uint64) error {
+	id := k.next
+	if err := b.dequeue(k, id); err != nil {
+		return err
+	}
+	return b.change(k, id, rank)
+}
+
+// drawRank lines a key up behind those with a ready entry, and wakes the blocked readers.
+func (b busyKeys) drawRank() uint64 {
+	b.nextRank++
+	b.ready++
+	b.tx.TouchKey(&b.h.Key)
+	return b.nextRank - 1
+}
+
+// returnRank counts one key less in that line. The caller changes or frees the key.
+func (b busyKeys) returnRank() {
+	if b.ready--; b.ready == 0 {
+		b.firstRank = b.nextRank
+	}
+}
+
+// finish notes that id is no longer pending. The next entry of its key becomes ready.
+func (b busyKeys) finish(id ID) error {
+	k, err := b.ofPending(id)
+	switch {
+	case err != nil:
+		return err
+	case k.queued == 0:
+		return b.free(k)
+	}
+	return keyspace.FirstError(b.promote(k, b.drawRank()), b.tx.Step(parkUnits))
+}
+
+// begin notes that the ready entry of k becomes pending.
+func (b busyKeys) begin(k *busyKey) error {
+	b.returnRank()
+	return keyspace.FirstError(b.change(k, k.id, 0), b.unlist(k.id))
+}
+
+// drop forgets the parked or ready entry id of k, because the stream no longer has it. If it was ready, the next entry of k takes its
+// place.
+func (b busyKeys) drop(k *busyKey, id ID) (err error) {
+	if b.stopped() {
+		b.tx.TouchKey(&b.h.Key)
+	}
+	switch {
+	case id != k.id:
+		err = keyspace.FirstError(b.dequeue(k, id), b.save(k))
+	case k.queued > 0:
+		err = b.promote(k, k.rank)
+	default:
+		b.returnRank()
+		err = b.free(k)
+	}
+	return keyspace.FirstError(err, b.unlist(id))
+}
+
+// dropAll forgets all parked and ready entries, in a number of steps that does not depend on theirs.
+func (b busyKeys) dropAll() (err error) {
+	for _, p := range b.table.pages {
+		for k := range p.all {
+			if k.isReady() {
+				err = keyspace.FirstError(err, b.free(k))
+			} else if k.queued > 0 {
+				k.queued, k.next = 0, ID{}
+				err = keyspace.FirstError(err, b.save(k))
+			}
+		}
+	}
+	lo := appendEpochKey(nil, b.h.Prefix, b.g.gid, b.epoch)
+	b.tx.state.Removed = append(b.tx.state.Removed, keyspace.KeyRange{Lo: lo, Hi: keyspace.After(lo)})
+	b.h.held.letGo(b.first, b.last)
+	b.epoch++
+	b.parked, b.first, b.last = 0, ID{}, ID{}
+	b.ready, b.spiltReady, b.firstRank = 0, 0, b.nextRank
+	return err
+}

@@ -1,0 +1,139 @@
+package streams
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"millrace/internal/base/wire"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/partition"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/txn"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// changeStep names a step of a change. The words are stored in intents.
+type changeStep string
+
+const (
+	stepCreate  changeStep = "CREATE"  // create the partitions
+	stepDrop    changeStep = "DROP"    // remove them
+	stepCommand changeStep = "COMMAND" // run an XGROUP or an XCFGSET
+	// The steps of SCALE; see partition_scale.go.
+	stepPrepare changeStep = "PREPARE"
+	stepCancel  changeStep = "CANCEL"
+	stepCut     changeStep = "CUT"
+	stepStart   changeStep = "START"
+	// stepRelease is begun by a partition, and is no part of a change; see partition_wait.go.
+	stepRelease changeStep = "RELEASE"
+)
+
+// change is the plan of a change: all that its steps need to know. It travels in the intents as one word.
+//
+//	+--------+---------+--------------------------------+-----------------------+------------------+
+//	| u8 = 1 | number  | n, and then for each member:   | n, and then n words,  | reply in RESP2,  |
+//	|        | uvarint | layout with length, template   | each with its length  | with its length  |
+//	+--------+---------+--------------------------------+-----------------------+------------------+
+type change struct {
+	number uint64 // rises with each change of a stream
+	// members are the streams that change. Only a SCALE has more than one. All have the same salts, so that their
+	// partitions with the same number share a slot.
+	members []changeMember
+	words   [][]byte   // of the client's XGROUP or XCFGSET
+	reply   resp.Value // that the client gets, as far as it is known
+}
+
+type changeMember struct {
+	layout   *partition.Layout // as it will be after the change
+	template streamTemplate    // empty unless the next step needs it
+}
+
+const changeFormat = 1
+
+// layout returns the layout of the stream at whose root the steps run.
+func (c *change) layout() *partition.Layout { return c.members[0].layout }
+
+// enlist makes the root h a member of c, so that it takes no other change.
+func (c *change) enlist(tx *Tx, h *Head, l *partition.Layout, phase partPhase) {
+	c.number = max(c.number, h.part.change+1)
+	c.members = append(c.members, changeMember{layout: l})
+	h.part.change = c.number
+	tx.setPhase(h, phase)
+}
+
+func (c *change) encode() []byte {
+	b := keyspace.AppendUvarints([]byte{changeFormat}, c.number, uint64(len(c.members)))
+	for _, m := range c.members {
+		b = m.template.append(wire.AppendBytes(b, m.layout.Append(nil)))
+	}
+	b = binary.AppendUvarint(b, uint64(len(c.words)))
+	for _, word := range c.words {
+		b = wire.AppendBytes(b, word)
+	}
+	return wire.AppendBytes(b, resp.Encode(c.reply, 2))
+}
+
+// decodeChange reads a plan, and reports whether a root could have made it.
+func decodeChange(b []byte) (*change, bool) {
+	r := keyspace.NewReader(bytes.Clone(b))
+	r.Require(r.U8() == changeFormat)
+	c := &change{number: r.Uvarint()}
+	n := r.Uvarint()
+	r.Require(n >= 1 && n <= maxFamily && c.number > 0)
+	for ; n > 0 && !r.Bad; n-- {
+		l, err := partition.DecodeLayout(r.Bytes())
+		if err != nil || !c.takes(l) {
+			return nil, false
+		}
+		c.members = append(c.members, changeMember{l, readTemplate(&r)})
+	}
+	for n = r.Uvarint(); n > 0 && !r.Bad; n-- {
+		c.words = append(c.words, r.Bytes())
+	}
+	reply, _, err := resp.ParseValue(r.Bytes())
+	c.reply = reply
+	return c, err == nil && r.Done()
+}
+
+// takes reports whether l can be the next member of c.
+func (c *change) takes(l *partition.Layout) bool {
+	if l.Len() == 0 || len(l.Name) > partition.MaxNameBytes || len(l.Earlier) > maxCuts {
+		return false
+	}
+	for _, m := range c.members {
+		if !sameSpread(m.layout, l) || bytes.Equal(m.layout.Name, l.Name) || kv.Slot(m.layout.Name) != kv.Slot(l.Name) {
+			return false
+		}
+	}
+	return true
+}
+
+// beginStep begins a step of c. own returns the word that only partition p gets, and whether p takes part; if own is nil, all do.
+func (tx *Tx) beginStep(c *change, step changeStep, own func(p int) ([]byte, bool)) (resp.Value, error) {
+	l, plan := c.layout(), c.encode()
+	for i := range c.members {
+		c.members[i].template = streamTemplate{} // the root has no use for it
+	}
+	in := intent.Intent{
+		Parts: stepParts(l, step, own),
+		Tail:  [][]byte{plan},
+		Then:  [][]byte{[]byte("_XSTEP"), l.Name, []byte(step), c.encode()},
+	}
+	return txn.Begin(&tx.Tx, l.Name, in)
+}
+
+// stepParts returns the parts of a step. Each has one command, so that it can make its part wait.
+func stepParts(l *partition.Layout, step changeStep, own func(p int) ([]byte, bool)) (parts []intent.Part) {
+	for p := range l.Len() {
+		word, ok := []byte{}, true
+		if own != nil {
+			word, ok = own(p)
+		}
+		if ok {
+			name := l.NameOf(p)
+			parts = append(parts, intent.Part{Slot: kv.Slot(name), Cmds: [][][]byte{{[]byte("_XAPPLY"), name, []byte(step), word}}})
+		}
+	}
+	return parts
+}

@@ -1,0 +1,123 @@
+package streams
+
+import (
+	"fmt"
+
+	"millrace/internal/base/wire"
+	"millrace/internal/format/partition"
+	"millrace/internal/state/keyspace"
+)
+
+// A partitioned stream is a root under the name that clients use, and its partitions under names such as {p7.41}orders. All are
+// streams. The root has no entries: it holds the groups and policies that each partition must have.
+
+// partPhase is the step that a root or a partition has reached in a change.
+type partPhase uint8
+
+// The phases. Their numbers are stored.
+const (
+	// phaseReady: no change is under way.
+	phaseReady partPhase = iota
+	// phaseChanging: a change is under way that lets commands go on. Only a root has it.
+	phaseChanging
+	// phaseClosed: commands must wait. A root has it during CREATE, DEL and the last steps of SCALE; a new partition until it starts.
+	phaseClosed
+	// phaseScaling: a partition has agreed to a SCALE, and refuses new delayed entries.
+	phaseScaling
+)
+
+// partHead is the part of a head that a root or a partition has. The whole layout is in a record of its own, because
+// the head is written with each batch.
+//
+//	+------+-------+-----------------------------------------------+-------------+---------------------+
+//	| root | phase | number, version, count, index, change, owes,  | field, with | watermark: short ID |
+//	| u8   | u8    | scaledMS: uvarints                            | its length  | family: familyHead  |
+//	+------+-------+-----------------------------------------------+-------------+---------------------+
+type partHead struct {
+	root  bool
+	phase partPhase
+	stamp partition.Stamp
+	count int    // of partitions
+	index int    // of this partition
+	field []byte // that holds the key of an entry
+	// change is the number of the newest change that has reached this root or partition.
+	change uint64
+	// owes is the number of groups of this partition for which a child partition waits.
+	owes uint64
+	// watermark is below all future IDs of this partition. It may be an ID of another partition.
+	watermark ID
+	family    familyHead
+	// scaledMS is the time at which this partition took the version of the last SCALE; zero: it is younger than that.
+	scaledMS int64
+}
+
+func (p *partHead) append(b []byte) []byte {
+	b = append(wire.AppendBool(b, p.root), byte(p.phase))
+	b = keyspace.AppendUvarints(b, p.stamp.Number, p.stamp.Version, uint64(p.count), uint64(p.index), p.change, p.owes, uint64(p.scaledMS))
+	return p.family.append(p.watermark.appendShort(wire.AppendBytes(b, p.field)))
+}
+
+func readPart(r *keyspace.Reader) *partHead {
+	p := &partHead{root: r.Bool(), phase: partPhase(r.U8()), stamp: partition.Stamp{Number: r.Uvarint(), Version: r.Uvarint()}}
+	count, index := r.Uvarint(), r.Uvarint()
+	r.Require(index < count && count <= partition.Max && p.phase <= phaseScaling)
+	p.count, p.index, p.change, p.owes = int(count), int(index), r.Uvarint(), r.Uvarint()
+	p.scaledMS = int64(r.Uvarint())
+	p.field, p.watermark = append([]byte(nil), r.Bytes()...), readShortID(r)
+	p.family = readFamily(r)
+	return p
+}
+
+// isRoot reports whether h, which may be nil, is the root of a partitioned stream.
+func (h *Head) isRoot() bool { return h != nil && h.part != nil && h.part.root }
+
+// isPartition reports whether h, which may be nil, is a partition.
+func (h *Head) isPartition() bool { return h != nil && h.part != nil && !h.part.root }
+
+// closedUpTo returns the ID up to which the partition h gets no more entries.
+func (h *Head) closedUpTo() ID { return maxID(h.Last, h.part.watermark) }
+
+// createRoot creates the root of l, whose name must be missing, and sets l.Number.
+func (tx *Tx) createRoot(l *partition.Layout) (*Head, error) {
+	h := newStreamHead(append([]byte(nil), l.Name...), tx.Settings())
+	h.setPart(&partHead{root: true, phase: phaseClosed, field: l.Field})
+	if err := tx.Register(&h.Key); err != nil {
+		return nil, err
+	}
+	l.Number = h.Number
+	return h, tx.setLayout(h, l)
+}
+
+// createPartition creates partition p of l, whose name must be missing.
+func (tx *Tx) createPartition(l *partition.Layout, p int, phase partPhase) (*Head, error) {
+	h := newStreamHead(l.NameOf(p), tx.Settings())
+	h.setPart(&partHead{phase: phase, index: p, field: l.Field})
+	if err := tx.Register(&h.Key); err != nil {
+		return nil, err
+	}
+	return h, tx.setLayout(h, l)
+}
+
+// setLayout gives the root or partition h a layout, and wakes the calls that wait on it.
+func (tx *Tx) setLayout(h *Head, l *partition.Layout) error {
+	if old := h.part.stamp.Version; old != 0 && old != l.Version {
+		h.part.scaledMS = tx.NowMS
+	}
+	h.part.stamp, h.part.count, h.part.field = l.Stamp(), l.Len(), append([]byte(nil), l.Field...)
+	tx.dirty(h)
+	tx.TouchKey(&h.Key)
+	return tx.Batch.Set(h.namedKey(kindLayout, nil), l.Append(nil))
+}
+
+// layout returns the layout of the root or partition h.
+func (tx *Tx) layout(h *Head) (*partition.Layout, error) {
+	b, _, err := tx.KV.Get(h.namedKey(kindLayout, nil))
+	if err != nil {
+		return nil, err
+	}
+	l, err := partition.DecodeLayout(b)
+	if err != nil {
+		return nil, fmt.Errorf("stream %q: %w", h.Name, err)
+	}
+	return l, nil
+}

@@ -1,0 +1,317 @@
+package streams
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"millrace/internal/base/mutant"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/partition"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/txn"
+	"millrace/resp"
+)
+
+// After a SCALE, the older entries of a key that has moved are in the parent, and the newer ones in the child. So a group of the
+// child waits until the same group of the parent has passed the cut: it has delivered all entries up to it, and if it is
+// ordered, none of them is pending or parked. Until then the parent owes the child a release.
+//
+//	partition 0   5-0  6-0 | 9-0       the cut is 6-0
+//	partition 2            | 7-2  8-2  waits until the group has passed 6-0 in partition 0
+//
+// A call that changes a group with a debt checks whether it has passed. If so, the duty releaseChildren begins an intent.
+// Nothing polls, so a group that nobody reads costs nothing.
+//
+// XGROUP CREATE and SETID renew all waits, and their parts race with releases. So a release has the number of the change that
+// has last added to the debt. A child ignores a release from before its wait, and puts off one from a change that it has not seen.
+
+// maxCuts is the greatest number of SCALEs of a stream, because each at least doubles the partitions.
+const maxCuts = 8
+
+// familyHead is the part of a head that links a root or a partition with others.
+//
+//	+----------------------------+-----------------+-------------------------+
+//	| n uvarint, and n short IDs | removed uvarint | source, with its length |
+//	+----------------------------+-----------------+-------------------------+
+type familyHead struct {
+	cuts []ID // of a partition: one for each SCALE since it exists, the oldest first
+	// removed is the number of entries that had left the partition when Tx.watchCuts last looked.
+	removed uint64
+	// source is the root that has last named this root as DEAD-LETTER, and empty if there is none; see Tx.letterSource.
+	source string
+}
+
+func (f *familyHead) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(f.cuts)))
+	for _, cut := range f.cuts {
+		b = cut.appendShort(b)
+	}
+	return wire.AppendBytes(binary.AppendUvarint(b, f.removed), f.source)
+}
+
+func readFamily(r *keyspace.Reader) (f familyHead) {
+	n := r.Uvarint()
+	r.Require(n <= maxCuts)
+	for ; n > 0 && !r.Bad; n-- {
+		f.cuts = append(f.cuts, readShortID(r))
+	}
+	f.removed, f.source = r.Uvarint(), string(r.Bytes())
+	return f
+}
+
+func (f *familyHead) print() (text string) {
+	if len(f.cuts) > 0 {
+		text = fmt.Sprintf(" cuts=%v removed=%d", f.cuts, f.removed)
+	}
+	if f.source != "" {
+		text += fmt.Sprintf(" source=%q", f.source)
+	}
+	return text
+}
+
+// checkWaits verifies the waits and debts of the groups against the head.
+func (c *valueCheck) checkWaits(err *keyspace.Findings) {
+	p, owes := c.head.part, uint64(0)
+	for _, found := range c.groups {
+		g := found.group
+		if g == nil || g.wait == (groupWait{}) {
+			continue
+		}
+		fits := c.head.isPartition() && g.wait.owed <= uint64(len(p.family.cuts)) && max(g.wait.since, g.wait.owedSince) <= p.change
+		err.That(fits, "group %q has%s, which does not fit its head", g.name, g.wait.print())
+		owes += min(g.wait.owed, 1)
+	}
+	if p != nil {
+		err.Count("groups for which children wait", p.owes, owes)
+	}
+}
+
+// groupWaits is added to the version of a group whose record ends with a groupWait.
+const groupWaits = 32
+
+// groupWait is the part of a partition's group that orders it after its parent and before its children. It is stored as three uvarints.
+type groupWait struct {
+	since     uint64 // the number of the change that has begun its own wait; zero: it does not wait
+	owed      uint64 // it has yet to release the children of so many of the newest cuts
+	owedSince uint64 // the number of the change that has last added to these; zero if it owes nothing
+}
+
+func (w groupWait) append(b []byte) []byte {
+	return keyspace.AppendUvarints(b, w.since, w.owed, w.owedSince)
+}
+
+func readWait(r *keyspace.Reader) groupWait { return groupWait{r.Uvarint(), r.Uvarint(), r.Uvarint()} }
+
+func (w groupWait) print() string {
+	if w == (groupWait{}) {
+		return ""
+	}
+	return fmt.Sprintf(" waitsSince=%d owed=%d owedSince=%d", w.since, w.owed, w.owedSince)
+}
+
+// waits reports whether g is a group of a child that its parent has not released yet.
+func (g *group) waits() bool { return g.wait.since != 0 && !mutant.ChildEarly }
+
+// withholds reports whether XREADGROUP is to find no entries for now.
+func (g *group) withholds() bool { return g.paused() || g.waits() }
+
+// setOwed sets the number of cuts whose children wait for g.
+func (tx *Tx) setOwed(h *Head, g *group, owed uint64) {
+	switch was := g.wait.owed; {
+	case was == 0 && owed > 0:
+		h.part.owes++
+	case was > 0 && owed == 0:
+		h.part.owes--
+	}
+	if g.wait.owed = owed; owed == 0 {
+		g.wait.owedSince = 0
+	}
+	tx.changedGroup(h, g)
+}
+
+// renewWait makes a group of h wait for its parent, and its children for it, because c has set its position.
+func (tx *Tx) renewWait(h *Head, name []byte, c *change) error {
+	g, err := tx.group(h, name)
+	if g == nil {
+		return err
+	}
+	if _, child := c.layout().Parent(h.part.index); child {
+		g.wait.since = c.number
+	}
+	g.wait.owedSince = c.number
+	tx.setOwed(h, g, uint64(len(h.part.family.cuts)))
+	return nil
+}
+
+// debtor is a partition with children that wait, which a call has changed. g is the changed group, or nil.
+type debtor struct {
+	h *Head
+	g *group
+}
+
+// debtors are those of a call, each once, in the order of their first changes.
+type debtors struct {
+	list []debtor
+	seen map[debtor]bool
+}
+
+func (tx *Tx) noteDebtor(h *Head, g *group) {
+	if tx.debtors == nil {
+		tx.debtors = &debtors{seen: make(map[debtor]bool)}
+	}
+	if all, d := tx.debtors, (debtor{h, g}); !all.seen[d] {
+		all.list, all.seen[d] = append(all.list, d), true
+	}
+}
+
+// removalPauseMS is the time after a removal of entries at which all groups with a debt are checked.
+const removalPauseMS = 1000
+
+// watchCuts puts the partitions on the agenda that the call may have brought past a cut.
+func (tx *Tx) watchCuts() (err error) {
+	if tx.debtors == nil {
+		return nil
+	}
+	defer tx.forgetRuled() // their policies were applied before
+	for _, d := range tx.debtors.list {
+		h, f, passed := d.h, &d.h.part.family, 0
+		switch {
+		case h.Gone:
+		case d.g != nil:
+			if passed, err = tx.cutsPassed(h, d.g); passed > 0 {
+				err = tx.wake(h, tx.NowMS)
+			}
+		case f.removed != h.Added-h.Length:
+			f.removed = h.Added - h.Length
+			err = tx.wake(h, tx.NowMS+removalPauseMS)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// owedCuts returns the cuts of h whose children wait for g.
+func (g *group) owedCuts(h *Head) []ID {
+	cuts := h.part.family.cuts
+	return cuts[len(cuts)-int(min(g.wait.owed, uint64(len(cuts)))):]
+}
+
+// cutsPassed returns how many of the cuts that g owes it has passed.
+func (tx *Tx) cutsPassed(h *Head, g *group) (int, error) {
+	cuts := g.owedCuts(h)
+	if len(cuts) == 0 || g.gone || g.waits() {
+		return 0, nil
+	}
+	if g.ordered() && len(g.leftovers) > 0 { // firstUnacked would walk over them in each call; the last _CLEANUP asks again
+		return 0, nil
+	}
+	before := func(id ID) { // keeps the cuts before an entry that the group is not done with
+		n, _ := slices.BinarySearchFunc(cuts, id, ID.Compare)
+		cuts = cuts[:n]
+	}
+	if from, err := g.delivered.Succ(); err == nil {
+		// Inside an absent cold block, a cut may count as passed only when the group has read the entry after it.
+		id, ok, err := tx.firstBetween(h, from, cuts[len(cuts)-1])
+		if err != nil {
+			return 0, err
+		}
+		if ok {
+			before(id)
+		}
+	}
+	if len(cuts) > 0 && g.ordered() {
+		id, ok, err := tx.firstUnacked(h, g)
+		if err != nil {
+			return 0, err
+		}
+		if ok {
+			before(id)
+		}
+	}
+	return len(cuts), nil
+}
+
+// releaseChildren is the duty of a parent. It begins at most one intent for each cut.
+func releaseChildren(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error) {
+	if !h.isPartition() || h.part.owes == 0 {
+		return 0, 0, nil
+	}
+	groups, err := tx.listGroups(h)
+	if err != nil {
+		return 0, 0, err
+	}
+	f := &h.part.family
+	f.removed = h.Added - h.Length
+	releases := make([][][]byte, len(f.cuts)) // for each cut, the words of its release
+	for _, g := range groups {
+		passed, err := tx.cutsPassed(h, g)
+		if err != nil {
+			return 0, 0, err
+		}
+		if passed == 0 {
+			continue
+		}
+		first := len(f.cuts) - len(g.owedCuts(h))
+		for i := first; i < first+passed; i++ {
+			releases[i] = append(releases[i], g.name, binary.AppendUvarint(nil, g.wait.owedSince))
+		}
+		tx.setOwed(h, g, g.wait.owed-uint64(passed))
+	}
+	for i, words := range releases {
+		if words != nil {
+			err = keyspace.FirstError(err, tx.beginRelease(h, len(f.cuts)-i, words))
+		}
+	}
+	return tendUnits * len(groups), 0, err
+}
+
+// beginRelease releases groups of the children that h has got so many SCALEs ago; 1 is the last one. words has the name of
+// each group, and then the number of its change as a uvarint.
+func (tx *Tx) beginRelease(h *Head, ago int, words [][]byte) error {
+	l, err := tx.layout(h)
+	if err != nil || ago > len(l.Earlier) {
+		return err
+	}
+	sizes := append(slices.Clone(l.Earlier), l.Len())
+	from, to := sizes[len(sizes)-ago-1], sizes[len(sizes)-ago]
+	parts := stepParts(l, stepRelease, func(p int) ([]byte, bool) { return nil, from <= p && p < to && p%from == h.part.index })
+	if len(parts) == 0 {
+		return nil
+	}
+	c := change{number: h.part.change, members: []changeMember{{layout: l}}, words: words, reply: resp.OK}
+	_, err = txn.Begin(&tx.Tx, h.Name, intent.Intent{Parts: parts, Tail: [][]byte{c.encode()}, Unattended: true})
+	return err
+}
+
+// applyRelease ends the waits of some groups of partition p, and wakes their readers.
+func (tx *Tx) applyRelease(c *change, p int) (resp.Value, error) {
+	h, err := tx.partitionAt(c.layout(), p)
+	if h == nil {
+		return resp.OK, err
+	}
+	numberAt := func(i int) uint64 {
+		n, _ := binary.Uvarint(c.words[i])
+		return n
+	}
+	for i := 1; i < len(c.words); i += 2 {
+		if numberAt(i) > h.part.change {
+			return changeRedirect(&partition.Layout{Name: c.layout().Name}, true), nil
+		}
+	}
+	for i := 1; i < len(c.words); i += 2 {
+		g, err := tx.group(h, c.words[i-1])
+		if err != nil {
+			return resp.Value{}, err
+		}
+		if g != nil && g.wait.since != 0 && g.wait.since <= numberAt(i) {
+			g.wait.since = 0
+			tx.changedGroup(h, g)
+			tx.TouchKey(&h.Key)
+		}
+	}
+	return resp.OK, nil
+}

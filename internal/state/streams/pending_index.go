@@ -1,0 +1,383 @@
+package streams
+
+import (
+	"fmt"
+	"math"
+
+	"millrace/internal/state/keyspace"
+)
+
+// Commands see single pending entries. They are stored in runs (pending_run_format.go), and a run has three
+// keys: one by the ID of its start, which holds the record, one under its owner, and one in
+// the order of claims. Released entries have no owner and no key of the second sort.
+
+const (
+	// claimOwned is the highest bit of an owned entry's place in the order of claims. It
+	// puts all released entries first.
+	claimOwned = 1 << 63
+
+	// maxDeliveries is the delivery count that XNACK FATAL sets. It never rises further.
+	maxDeliveries = math.MaxInt64
+)
+
+// due returns the place of p in the order of claims: first the released entries in the
+// order of their release, then the owned ones by the time of their last delivery. For
+// example, the third released entry is before an entry delivered at 1000 ms.
+func (p pendingEntry) due() uint64 {
+	if p.state != turnNone {
+		return p.turn.due()
+	}
+	if p.cid == 0 {
+		return p.time
+	}
+	return claimOwned | p.time
+}
+
+// deliveredMS returns the time of p's last delivery, or zero when p was released.
+func (p pendingEntry) deliveredMS() int64 {
+	if p.cid == 0 {
+		return 0
+	}
+	return int64(p.time)
+}
+
+// idleMS returns the time since p's last delivery, or -1 when p was released.
+func (p pendingEntry) idleMS(nowMS int64) int64 {
+	if p.cid == 0 {
+		return -1
+	}
+	return max(nowMS-int64(p.time), 0)
+}
+
+// claimable reports whether p has been idle for minIdleMS, or has no owner.
+func (p pendingEntry) claimable(nowMS, minIdleMS int64) bool {
+	return p.cid == 0 || minIdleMS <= 0 || nowMS-int64(p.time) >= minIdleMS
+}
+
+// delivered counts one more delivery of p.
+func (p *pendingEntry) delivered() {
+	if p.deliveries < maxDeliveries {
+		p.deliveries++
+	}
+}
+
+// claimableBelow returns the place in the order of claims below which all entries are
+// claimable: released, or idle for minIdleMS at nowMS.
+func claimableBelow(nowMS, minIdleMS int64) uint64 {
+	if minIdleMS > nowMS {
+		return claimOwned
+	}
+	return claimOwned | uint64(nowMS-max(minIdleMS, 0)+1)
+}
+
+// mayHold reports whether id is within the bounds of g's pending entries.
+func (g *group) mayHold(id ID) bool {
+	return g.pending+uint64(len(g.leftovers)) > 0 && !id.Less(g.minPending) && !g.maxPending.Less(id)
+}
+
+// getPending returns the pending entry id of g, and whether there is one. It is for writes.
+func (tx *Tx) getPending(h *Head, g *group, id ID) (pendingEntry, bool, error) {
+	p, ok, err := tx.readPending(h, g, id)
+	if err != nil || !ok || g.hides(p) {
+		return pendingEntry{}, false, err
+	}
+	return p, true, nil
+}
+
+// readPending is getPending, but it returns leftovers too.
+func (tx *Tx) readPending(h *Head, g *group, id ID) (pendingEntry, bool, error) {
+	if !g.mayHold(id) {
+		return pendingEntry{}, false, nil
+	}
+	if err := tx.boundRuns(); err != nil {
+		return pendingEntry{}, false, err
+	}
+	i, err := tx.runAt(h, g, id)
+	if err != nil {
+		return pendingEntry{}, false, err
+	}
+	r := g.runs[i]
+	_, ok := r.find(id)
+	return r.pendingEntry, ok, nil
+}
+
+// runOf returns the place of the pending entry id: its index in the run with index i.
+func (tx *Tx) runOf(h *Head, g *group, id ID) (i, at int, err error) {
+	if err := tx.boundRuns(); err != nil {
+		return 0, 0, err
+	}
+	if i, err = tx.runAt(h, g, id); err != nil {
+		return 0, 0, err
+	}
+	at, ok := g.runs[i].find(id)
+	if !ok {
+		return 0, 0, fmt.Errorf("stream: %v is not pending in group %q of %q", id, g.name, h.Name)
+	}
+	return i, at, nil
+}
+
+// addPending adds p, whose ID is not pending in g, as owned by c, or as released when c is
+// nil. It sets p.cid, and p.turn if c is not nil.
+func (tx *Tx) addPending(h *Head, g *group, id ID, c *consumer, p pendingEntry) error {
+	p.cid = 0
+	if c != nil {
+		p.cid = c.cid
+		p.turn = g.retry.taken(p)
+	}
+	if err := keyspace.FirstError(tx.boundRuns(), tx.dropHidden(h, g, id), tx.awaitTurn(h, p.turn)); err != nil {
+		return err
+	}
+	if err := tx.putRun(h, g, id, p); err != nil {
+		return err
+	}
+	g.pending++
+	h.Pending++
+	if id.Less(g.minPending) {
+		g.minPending = id
+	}
+	if g.maxPending.Less(id) {
+		g.maxPending = id
+	}
+	tx.own(h, g, c, id)
+	return nil
+}
+
+// movePending replaces the pending entry id by p, as owned by c, or as released when c is
+// nil. It sets p.cid, and p.turn if c is not nil.
+func (tx *Tx) movePending(h *Head, g *group, id ID, c *consumer, p pendingEntry) error {
+	p.cid = 0
+	if c != nil {
+		p.cid = c.cid
+		p.turn = g.retry.taken(p)
+	}
+	i, at, err := tx.runOf(h, g, id)
+	if err = keyspace.FirstError(err, tx.awaitTurn(h, p.turn)); err != nil {
+		return err
+	}
+	old := g.runs[i].pendingEntry
+	if old == p {
+		return nil
+	}
+	if err := tx.moveRun(h, g, i, at, p); err != nil {
+		return err
+	}
+	if old.cid == p.cid {
+		return nil
+	}
+	if i, err = tx.runAt(h, g, id); err != nil {
+		return err
+	}
+	tx.own(h, g, c, g.runs[i].start)
+	return tx.disown(h, g, old.cid)
+}
+
+// dropPending removes the pending entry id from g.
+func (tx *Tx) dropPending(h *Head, g *group, id ID) error {
+	i, at, err := tx.runOf(h, g, id)
+	if err != nil {
+		return err
+	}
+	cid := g.runs[i].cid
+	if err := tx.cutRun(h, g, i, at); err != nil {
+		return err
+	}
+	g.pending--
+	h.Pending--
+	h.held.letGo(id, id)
+	g.checkEmpty()
+	tx.changedGroup(h, g)
+	if g.ordered() {
+		return keyspace.FirstError(tx.disown(h, g, cid), tx.freeKeys(h, g, id))
+	}
+	return tx.disown(h, g, cid)
+}
+
+// own counts one more entry for its new owner c. The entry is in a run that starts at start.
+// For a nil c it does nothing.
+func (tx *Tx) own(h *Head, g *group, c *consumer, start ID) {
+	if c == nil {
+		return
+	}
+	c.pending++
+	if start.Less(c.minOwned) {
+		c.minOwned = start
+	}
+	tx.changedConsumer(h, g, c)
+}
+
+// disown counts one entry less for the owner with this number. For zero it does nothing.
+func (tx *Tx) disown(h *Head, g *group, cid uint64) error {
+	if cid == 0 {
+		return nil
+	}
+	c, err := tx.consumerByCID(h, g, cid)
+	if err != nil {
+		return err
+	}
+	if c.pending--; c.pending == 0 {
+		c.noPending()
+	}
+	tx.changedConsumer(h, g, c)
+	return nil
+}
+
+// pendingBounds returns the range [lo, hi) of the keys of g's runs.
+func pendingBounds(h *Head, g *group) (lo, hi []byte) {
+	lo = appendPendingKey(make([]byte, 0, len(h.Prefix)+32), h.Prefix, g.gid, g.minPending)
+	hi = appendPendingKey(make([]byte, 0, len(h.Prefix)+32), h.Prefix, g.gid, g.maxPending)
+	return lo, append(hi, 0)
+}
+
+// ownedBounds returns the range [lo, hi) of the index keys of the runs that c owns.
+func ownedBounds(h *Head, g *group, c *consumer) (lo, hi []byte) {
+	return ownedSpan(h, g, c.cid, c.minOwned, g.maxPending)
+}
+
+// ownedSpan returns the range [lo, hi) of the index keys of the runs of consumer cid that
+// start from from to to, both included.
+func ownedSpan(h *Head, g *group, cid uint64, from, to ID) (lo, hi []byte) {
+	lo = appendOwnedKey(make([]byte, 0, len(h.Prefix)+40), h.Prefix, g.gid, cid, from)
+	hi = appendOwnedKey(make([]byte, 0, len(h.Prefix)+40), h.Prefix, g.gid, cid, to)
+	return lo, append(hi, 0)
+}
+
+// dueBounds returns the range [lo, hi) of the keys below a place in g's order of claims.
+func dueBounds(h *Head, g *group, below uint64) (lo, hi []byte) {
+	lo = appendDueKey(make([]byte, 0, len(h.Prefix)+40), h.Prefix, g.gid, g.minDue, g.minDueID)
+	hi = appendDueKey(make([]byte, 0, len(h.Prefix)+40), h.Prefix, g.gid, below, ID{})
+	if below <= g.minDue {
+		hi = lo
+	}
+	return lo, hi
+}
+
+// runVisit is a walk over pending entries with IDs from from to to, both included. visit
+// returns false to end it.
+type runVisit struct {
+	tx       *Tx
+	g        *group
+	from, to ID
+	visit    func(id ID, p pendingEntry) (bool, error)
+
+	leftovers bool // whether to visit leftovers too
+	run       run  // the latest
+}
+
+// take visits the entries of the run with this start and record, unless it hides them.
+func (v *runVisit) take(start ID, record []byte) (bool, error) {
+	r := &v.run
+	if err := r.decode(start, record); err != nil {
+		return false, err
+	}
+	at, _ := r.find(v.from)
+	if !v.leftovers && v.g.hides(r.pendingEntry) || at == len(r.ids) {
+		return true, v.tx.Step(1)
+	}
+	for _, id := range r.ids[at:] {
+		if v.to.Less(id) {
+			break
+		}
+		if err := v.tx.Step(1); err != nil {
+			return false, err
+		}
+		if more, err := v.visit(id, r.pendingEntry); err != nil || !more {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// eachPending calls f on the pending entries of g from from to to, both included, in the
+// order of their IDs, until f returns false or an error. It does not see changes that f makes.
+func (tx *Tx) eachPending(h *Head, g *group, from, to ID, f func(id ID, p pendingEntry) (bool, error)) error {
+	return tx.visitRuns(h, &runVisit{tx: tx, g: g, from: from, to: to, visit: f})
+}
+
+// eachStored is eachPending, but f gets leftovers too.
+func (tx *Tx) eachStored(h *Head, g *group, from, to ID, f func(id ID, p pendingEntry) (bool, error)) error {
+	return tx.visitRuns(h, &runVisit{tx: tx, g: g, from: from, to: to, leftovers: true, visit: f})
+}
+
+func (tx *Tx) visitRuns(h *Head, v *runVisit) error {
+	g := v.g
+	if g.pending == 0 || v.to.Less(v.from) || v.to.Less(g.minPending) || g.maxPending.Less(v.from) {
+		return nil
+	}
+	if err := tx.tightenGroup(h, g); err != nil {
+		return err
+	}
+	lo, hi := pendingBounds(h, g)
+	if v.to.Less(g.maxPending) {
+		hi = append(appendPendingKey(hi[:0], h.Prefix, g.gid, v.to), 0)
+	}
+	first := appendPendingKey(nil, h.Prefix, g.gid, v.from)
+	return tx.scanRuns(h, g, lo, hi, first, func(key, value []byte) (bool, error) { return v.take(idOfKey(key), value) })
+}
+
+// eachOwned is eachPending for the entries that c owns.
+func (tx *Tx) eachOwned(h *Head, g *group, c *consumer, from, to ID, f func(id ID, p pendingEntry) (bool, error)) error {
+	if c.pending == 0 || to.Less(from) || to.Less(c.minOwned) || g.maxPending.Less(from) {
+		return nil
+	}
+	if err := tx.tightenConsumer(h, g, c); err != nil {
+		return err
+	}
+	if g.maxPending.Less(to) {
+		to = g.maxPending
+	}
+	lo, hi := ownedSpan(h, g, c.cid, c.minOwned, to)
+	first := appendOwnedKey(nil, h.Prefix, g.gid, c.cid, from)
+	v := runVisit{tx: tx, g: g, from: from, to: to, visit: f}
+	runs := tx.runCursor(h, g)
+	err := tx.scanRuns(h, g, lo, hi, first, func(key, _ []byte) (bool, error) {
+		start := idOfKey(key)
+		record, err := runs.indexed(start)
+		if err != nil {
+			return false, err
+		}
+		return v.take(start, record)
+	})
+	return keyspace.FirstError(err, runs.close())
+}
+
+// scanRuns is Tx.Scan for the keys of g's runs in [lo, hi). It starts at the last key up to
+// first, if there is one, because that run may have entries after its start.
+func (tx *Tx) scanRuns(h *Head, g *group, lo, hi, first []byte, f func(key, value []byte) (bool, error)) error {
+	if err := tx.writeRuns(h, g); err != nil {
+		return err
+	}
+	return tx.ScanFrom(lo, hi, first, f)
+}
+
+// pendingEnds returns the least and the greatest ID of g's pending entries, of which there
+// must be one.
+func (tx *Tx) pendingEnds(h *Head, g *group) (first, last ID, err error) {
+	if err := tx.writeRuns(h, g); err != nil {
+		return ID{}, ID{}, err
+	}
+	lo, hi := pendingBounds(h, g)
+	it, err := tx.KV.Iter(lo, hi)
+	if err != nil {
+		return ID{}, ID{}, err
+	}
+	defer func() { err = keyspace.FirstError(err, it.Close()) }()
+	var r run
+	find := func(start, move func() bool) error {
+		for ok := start(); ok; ok = move() {
+			err := r.decode(idOfKey(it.Key()), it.Value())
+			if err = keyspace.FirstError(err, tx.Step(1)); err != nil || !g.hides(r.pendingEntry) {
+				return err
+			}
+		}
+		return keyspace.FirstError(it.Error(), fmt.Errorf("stream: there is no key from %s on, but a count is not zero", printKey(lo)))
+	}
+	if err := find(it.First, it.Next); err != nil {
+		return ID{}, ID{}, err
+	}
+	first = r.ids[0]
+	err = find(it.Last, it.Prev)
+	if err == nil {
+		last = r.ids[len(r.ids)-1]
+	}
+	return first, last, err
+}

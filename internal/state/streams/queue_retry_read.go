@@ -1,0 +1,157 @@
+package streams
+
+import (
+	"fmt"
+
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// maxGoneRetries bounds the pending entries that an XREADGROUP drops because the stream has them no more, or gives up.
+const maxGoneRetries = 1000
+
+// deliverRetries gives c pending entries whose next turn has come, those that are due for the longest time first. While new
+// entries wait too, at most half of the reply is retries. Entries that were deleted from the stream leave the group.
+func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTake) error {
+	most := take.left
+	if r.hasNew() || r.g.readyParked(r.h) > 0 {
+		most = (most + 1) / 2
+	}
+	gone, entries := maxGoneRetries, tx.entryCursor(r.h)
+	next, err := tx.eachReady(r.h, r.g, func(id ID, p pendingEntry) (bool, error) {
+		if most == 0 || gone == 0 || take.full() || entries.exhausted() {
+			return false, nil
+		}
+		raw, exists, err := entries.get(id)
+		switch {
+		case err != nil:
+			return false, tx.cutAt(r, take.limit, err)
+		case !exists || r.h.ends.over(raw, tx.NowMS):
+			gone--
+			return true, tx.dropPending(r.h, r.g, id)
+		case tx.Level >= level.Three && r.g.retry.usedUp(p): // MAX-DELIVERIES was lowered just now
+			gone--
+			return true, tx.giveUp(r.h, r.g, id, p)
+		}
+		v, err := entryValueWith(id, raw, extra)
+		if err != nil {
+			return false, err
+		}
+		if extra > 0 {
+			v.Elems[2], v.Elems[3] = resp.Int(p.idleMS(tx.NowMS)), resp.Int(int64(p.deliveries))
+		}
+		take.add(v)
+		most--
+		if r.g.delivered.Less(id) {
+			if r.retried == nil {
+				r.retried = map[ID]bool{}
+			}
+			r.retried[id] = true
+		}
+		p.time = uint64(tx.NowMS)
+		p.delivered()
+		c.activeMS = tx.NowMS
+		r.g.retry.redeliveries++
+		tx.count(Redelivered, 1)
+		return true, tx.movePending(r.h, r.g, id, c, p)
+	})
+	if err = keyspace.FirstError(err, entries.close()); err != nil {
+		return fmt.Errorf("retries of group %q of %q: %w", r.g.name, r.h.Name, err)
+	}
+	tx.readyFrom(r.h, r.g, next)
+	return nil
+}
+
+// eachReady is eachTurn for the entries that are to be delivered again now.
+func (tx *Tx) eachReady(h *Head, g *group, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
+	return tx.eachTurn(h, g, g.retry.from, claimPlace{due: readyBelow(tx.NowMS)}, f)
+}
+
+// eachTurn calls f on the pending entries of g between two places, in the order of their turns, until f
+// returns false or an error. It returns a place before which there is no such entry, as long as f leaves only entries of which it
+// returned false.
+func (tx *Tx) eachTurn(h *Head, g *group, from, below claimPlace, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
+	if !from.less(below) {
+		return from, nil
+	}
+	next = below
+	lo := appendDueKey(nil, h.Prefix, g.gid, from.due, from.id)
+	hi := appendDueKey(nil, h.Prefix, g.gid, below.due, ID{})
+	runs, r := tx.runCursor(h, g), run{}
+	err = tx.scanRuns(h, g, lo, hi, nil, func(key, _ []byte) (bool, error) {
+		start := idOfKey(key)
+		record, err := runs.indexed(start)
+		if err = keyspace.FirstError(err, r.decode(start, record)); err != nil || g.hides(r.pendingEntry) {
+			return err == nil, err
+		}
+		for _, id := range r.ids {
+			if err := tx.Step(1); err != nil {
+				return false, err
+			}
+			if more, err := f(id, r.pendingEntry); err != nil || !more {
+				next = claimPlace{r.due(), start}
+				return false, err
+			}
+		}
+		return true, nil
+	})
+	return next, keyspace.FirstError(err, runs.close())
+}
+
+// readyFrom notes that no entry before next is to be delivered again.
+func (tx *Tx) readyFrom(h *Head, g *group, next claimPlace) {
+	if g.retry.from.less(next) && g.pending > 0 {
+		g.retry.from = next
+		tx.changedGroup(h, g)
+	}
+}
+
+// countReady returns how many pending entries are to be delivered again now, or about maxRun if there are more.
+func (tx *Tx) countReady(h *Head, g *group) (n int, err error) {
+	if !g.retry.on() || g.pending == 0 {
+		return 0, nil
+	}
+	_, err = tx.eachReady(h, g, func(ID, pendingEntry) (bool, error) {
+		n++
+		return n < maxRun, nil
+	})
+	return n, err
+}
+
+// giveBack releases pending entries of c, run by run, until their number has reached most. They are to be delivered again now,
+// unless they are spent.
+func (tx *Tx) giveBack(h *Head, g *group, c *consumer, most int) error {
+	if c.pending == 0 {
+		return nil
+	}
+	place, n := g.released, 0
+	g.released++
+	tx.TouchKey(&h.Key)
+	lo, hi := ownedBounds(h, g, c)
+	return tx.scanRuns(h, g, lo, hi, nil, func(key, _ []byte) (bool, error) {
+		if n >= most {
+			return false, nil
+		}
+		if err := tx.boundRuns(); err != nil {
+			return false, err
+		}
+		i, err := tx.runAt(h, g, idOfKey(key))
+		if err != nil {
+			return false, err
+		}
+		r := g.runs[i]
+		if err := tx.loosenRun(h, g, r); err != nil {
+			return false, err
+		}
+		n += len(r.ids)
+		if c.pending -= uint64(len(r.ids)); c.pending == 0 {
+			c.noPending()
+		}
+		r.cid, r.time, r.turn = 0, place, g.retry.abandoned(r.pendingEntry, tx.NowMS)
+		g.newPlace(r.due(), r.start, r.start)
+		tx.changedRun(h, g, r)
+		tx.changedConsumer(h, g, c)
+		return true, tx.awaitTurn(h, r.turn)
+	})
+}

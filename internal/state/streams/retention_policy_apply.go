@@ -1,0 +1,278 @@
+package streams
+
+import (
+	"millrace/internal/base/mutant"
+	"millrace/internal/state/keyspace"
+)
+
+// A policy deletes entries from the start of a stream, as XTRIM does. It works in two places:
+//
+//   - After each call that has changed the stream, whole chunks go that the policy does not keep, if no group can hold
+//     entries. They cost little, because one range tombstone deletes many entries; see retention_trim_deferred.go.
+//   - The rest is left to _DUE. It deletes entries to the exact target at most once a second, and also when nobody writes.
+//
+// For example, 1,050 entries are added to a stream with TRIM-MAXLEN 1000. A second later it has 1,000.
+//
+// Whole chunks go only as far as no group holds an entry. From there on each entry is looked up in the groups, because
+// with DELREF it leaves them too, and with ACKED it stays.
+
+const (
+	// retainPauseMS is the shortest time between two exact trims of a stream.
+	retainPauseMS = 1000
+	// retainChunks is the number of chunks that may go after a call.
+	retainChunks = 16
+	// retainWork is how many operations of a trim count as a unit of a duty.
+	retainWork = 8
+)
+
+// applyPolicies deletes chunks of streams that the call has changed, and puts the streams on the agenda.
+func (tx *Tx) applyPolicies() error {
+	if len(tx.ruled) == 0 {
+		return nil
+	}
+	for i := 0; i < len(tx.ruled); i++ { // it may grow
+		h := tx.ruled[i]
+		if h.Gone {
+			continue
+		}
+		if err := tx.catchUp(h); err != nil {
+			return err
+		}
+		if h.policy == nil {
+			continue
+		}
+		r := retention{tx: tx, h: h, left: retainChunks}
+		if tx.mirrorOf(h.Name) != nil {
+			r.nextMS = tx.NowMS + mirroredPauseMS
+		} else if err := r.run(); err != nil {
+			return err
+		}
+		if err := keyspace.FirstError(tx.resume(h, r.nextMS), tx.noteTiered(h)); err != nil {
+			return err
+		}
+	}
+	tx.forgetRuled()
+	return tx.EndCommand()
+}
+
+// forgetRuled empties the list of streams with a policy that the call has changed.
+func (tx *Tx) forgetRuled() {
+	for _, h := range tx.ruled {
+		if h.policy != nil {
+			h.policy.noted = false
+		}
+	}
+	clear(tx.ruled)
+	tx.ruled = tx.ruled[:0]
+}
+
+// retain is the duty of policies.
+func retain(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
+	if h.policy == nil {
+		return 0, 0, nil
+	}
+	r := retention{tx: tx, h: h, exact: true, left: most * retainWork}
+	if p := h.policy; p.sized(h) && !p.sizes.complete() {
+		n, err := tx.measure(h, most)
+		if err != nil || !p.sizes.complete() {
+			return n, tx.NowMS, err
+		}
+		r.left -= n * retainWork
+	}
+	err = r.run()
+	return most - max(r.left, 0)/retainWork, r.nextMS, err
+}
+
+// retention is one look at the policy of a stream.
+type retention struct {
+	tx    *Tx
+	h     *Head
+	exact bool // whether single entries may go
+	left  int  // operations that it may still make
+
+	free   ID    // no group holds an entry before it; 0-0 until it is needed
+	nextMS int64 // when to look again; zero: after the next change
+}
+
+// at makes sure that the next look is at atMS or before.
+func (r *retention) at(atMS int64) {
+	if r.nextMS == 0 || atMS < r.nextMS {
+		r.nextMS = atMS
+	}
+}
+
+// run deletes the entries that the policy does not keep.
+func (r *retention) run() error {
+	h, p := r.h, r.h.policy
+	if p.sized(h) && !p.sizes.complete() {
+		r.at(r.tx.NowMS) // to add them up
+	}
+	if h.Length == 0 {
+		p.ages.marks = nil
+		return nil
+	}
+	length, pending := h.Length, h.Pending
+	if n, ok := p.maxLen.get(); ok && h.Length > n {
+		if err := r.trim(trimArgs{by: trimMaxLen, maxLen: n}); err != nil {
+			return err
+		}
+	}
+	if n, ok := p.maxBytes.get(); ok && p.sizes.complete() {
+		if err := r.trimBytes(n); err != nil {
+			return err
+		}
+	}
+	if n, ok := p.maxAgeMS.get(); ok && h.Length > 0 {
+		if err := r.trimAge(int64(n)); err != nil {
+			return err
+		}
+	}
+	p.trimmed += length - h.Length
+	p.trimmedPending += pending - h.Pending
+	r.tx.count(Trimmed, length-h.Length)
+	r.tx.count(TrimmedPending, pending-h.Pending)
+	return nil
+}
+
+// trimAge deletes the entries that are older than maxAgeMS, and notes when the next one will be.
+func (r *retention) trimAge(maxAgeMS int64) error {
+	tx, h, ages := r.tx, r.h, &r.h.policy.ages
+	from := ages.keep(tx.NowMS - maxAgeMS)
+	if h.First.Less(from) {
+		if err := r.trim(trimArgs{by: trimMinID, minID: from}); err != nil || h.Length == 0 {
+			return err
+		}
+	}
+	if err := tx.settle(h); err != nil {
+		return err
+	}
+	first := h.First
+	if r.exact && first.Less(from) && h.isCold(from) { // the next block goes with its last entry
+		c, ok, err := tx.chunkFrom(h, from)
+		if err != nil || !ok {
+			return err
+		}
+		if from = following(h.tier.last); h.isCold(c.First) {
+			r.at(max(ages.endsMS(c.Last, maxAgeMS), tx.NowMS+retainPauseMS))
+			return nil
+		}
+	}
+	if r.exact && first.Less(from) && r.left > 0 { // a group holds it
+		err := tx.walkEntries(h, from, MaxID, false, func(id ID, _ []byte) (bool, error) {
+			first = id
+			return false, nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if !first.Less(from) {
+		r.at(max(ages.endsMS(first, maxAgeMS), tx.NowMS+retainPauseMS))
+	}
+	return nil
+}
+
+// trimBytes deletes entries until the stream has at most so many bytes.
+func (r *retention) trimBytes(most uint64) error {
+	h, sizes := r.h, &r.h.policy.sizes
+	for h.Length > 0 && sizes.bytes > most {
+		front, err := r.tx.frontChunk(h)
+		if err != nil {
+			return err
+		}
+		size, n := front.size(), front.Live
+		if over := sizes.bytes - most; over < size {
+			n = (over*front.Live + size - 1) / size
+		}
+		if n == front.Live && r.exact && h.isCold(front.First) && h.policy.keepsUnacked() {
+			more, err := r.tx.coldEntriesOver(h, sizes.bytes-most)
+			if n = max(n, more); err != nil {
+				return err
+			}
+		}
+		before := h.Length
+		if err := r.trim(trimArgs{by: trimMaxLen, maxLen: h.Length - n}); err != nil {
+			return err
+		}
+		if h.Length == before || !sizes.complete() {
+			break
+		}
+	}
+	return nil
+}
+
+// trim deletes entries as t says: first whole chunks that no group holds, and then, in an exact look, single ones.
+func (r *retention) trim(t trimArgs) error {
+	tx, h, refs := r.tx, r.h, r.h.policy.refs.policy()
+	switch {
+	case r.left <= 0:
+		r.at(tx.NowMS)
+		return nil
+	case refs == keepRef || refs == delRef && h.Pending == 0:
+		r.free = MaxID
+	case !r.exact: // not even the groups are listed after each call
+		r.at(tx.NowMS + retainPauseMS)
+		return nil
+	case r.free.IsZero():
+		var err error
+		if r.free, err = tx.freeBefore(h, refs); err != nil {
+			return err
+		}
+	}
+	if h.First.Less(r.free) {
+		chunks := t
+		chunks.approx, chunks.limitGiven, chunks.until, chunks.work = true, true, r.free, r.left
+		if _, err := tx.trim(h, &chunks); err != nil {
+			return err
+		}
+		r.left -= chunks.worked
+	}
+	switch {
+	case t.idle(h):
+		return nil
+	case r.left <= 0:
+		r.at(tx.NowMS)
+		return nil
+	case !r.exact:
+		r.at(tx.NowMS + retainPauseMS)
+		return nil
+	case refs == ackedRef && h.GroupCount == 0:
+		return nil // the entries wait for the first group
+	}
+	t.refs, t.work = refs, r.left
+	if refs == delRef && h.LastEntry.Less(r.free) || mutant.TrimIgnoresGroups {
+		t.refs = keepRef // no group holds any
+	}
+	if _, err := tx.trim(h, &t); err != nil {
+		return err
+	}
+	r.left -= max(t.worked, 1)
+	if r.left <= 0 {
+		r.at(tx.NowMS)
+	}
+	return nil
+}
+
+// freeBefore returns an ID before which entries can go without a look at the groups.
+func (tx *Tx) freeBefore(h *Head, refs refPolicy) (ID, error) {
+	if h.GroupCount == 0 {
+		return ID{}, nil
+	}
+	groups, err := tx.listGroups(h)
+	if err = keyspace.FirstError(err, tx.Step(len(groups)/groupsUnit)); err != nil {
+		return ID{}, err
+	}
+	free := MaxID
+	for _, g := range groups {
+		if g.pending > 0 || len(g.leftovers) > 0 {
+			free = minID(free, g.minPending)
+		}
+		if refs == ackedRef && g.parked() > 0 {
+			free = minID(free, g.order.first)
+		}
+		if refs == ackedRef && g.delivered.Less(free) {
+			free, _ = g.delivered.Succ() // no error, because an ID is greater
+		}
+	}
+	return free, nil
+}

@@ -1,0 +1,222 @@
+package streams
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+
+	"millrace/internal/base/level"
+	"millrace/internal/lang/glob"
+	"millrace/internal/state/keyspace"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// The parameter stream-policies gives a policy to all streams whose names fit a pattern:
+//
+//	CONFIG SET stream-policies "log:* TRIM-MAXAGE 30d; job:* TRIM-MAXLEN 0 TRIM-REFS ACKED"
+//
+// The first rule that fits a name counts. An option that XCFGSET has set for the stream itself comes before it.
+// A partition has the rule that fits the name of its root.
+//
+// Each shard keeps the text in a system key. The head of a stream has a copy of its rule, so that no command has to look
+// at patterns. The copy is made when the name is created. After a change of the parameter, _DUE looks at all names, some at a time.
+// Until it has finished, each write looks at the patterns for its own stream.
+
+// policyRule is a rule of stream-policies.
+type policyRule struct {
+	pattern []byte
+	rules   ruleSet
+	// namesLocal says that the text has a local limit, if only with DEFAULT. Release 0.1 refuses such a rule.
+	namesLocal bool
+}
+
+// The bounds of stream-policies. A pattern that takes more work than maxRuleWork on a name does not fit it.
+const (
+	maxPoliciesText = 8192
+	maxPolicyRules  = 64
+	maxRuleWork     = 1 << 11
+	policyWalkNames = 200
+)
+
+// Faults of a rule.
+var (
+	errRuleForm   = errors.New("it must be a pattern, and then options with a value each")
+	errRuleOption = errors.New("syntax error")
+)
+
+// parsePolicies reads the text of stream-policies as a record has it; see PlainPolicies. fault says which rule is wrong, and why.
+func parsePolicies(text []byte) (rules []policyRule, fault string) {
+	if len(text) > maxPoliciesText {
+		return nil, fmt.Sprintf("argument must have at most %d bytes", maxPoliciesText)
+	}
+	for part := range bytes.SplitSeq(text, []byte(";")) {
+		words := bytes.Fields(part)
+		if len(words) == 0 {
+			continue
+		}
+		wrong := func(why string) (_ []policyRule, fault string) {
+			return nil, fmt.Sprintf("rule %d: %s", len(rules)+1, why)
+		}
+		if len(rules) == maxPolicyRules {
+			return wrong(fmt.Sprintf("there may be at most %d rules", maxPolicyRules))
+		}
+		if len(words) == 1 || len(words)%2 == 0 {
+			return wrong(errRuleForm.Error())
+		}
+		var change policyChange
+		for i := 1; i < len(words); i += 2 {
+			if !isPolicyOption(words[i]) {
+				return wrong(errRuleOption.Error())
+			}
+			if refusal := change.set(words[i], words[i+1]); refusal != nil {
+				return wrong(string(bytes.TrimPrefix(refusal.Str, []byte("ERR "))))
+			}
+		}
+		rule := policyRule{pattern: words[0], namesLocal: change.hasLocal()}
+		change.apply(&rule.rules)
+		rules = append(rules, rule)
+	}
+	return rules, ""
+}
+
+// policies returns the rules of stream-policies. Only a write may call it.
+func (tx *Tx) policies() ([]policyRule, error) {
+	s := tx.state
+	if !s.rulesLoaded {
+		text, err := tx.PoliciesText()
+		if err != nil {
+			return nil, err
+		}
+		rules, fault := parsePolicies(text)
+		if fault != "" {
+			return nil, fmt.Errorf("stream: stored policies: %s", fault)
+		}
+		s.rules, s.rulesLoaded = rules, true
+	}
+	return s.rules, nil
+}
+
+func (tx *Tx) PoliciesText() ([]byte, error) {
+	text, _, err := tx.KV.Get(kv.SystemKey(tx.FirstSlot, kv.SystemPolicies))
+	if err != nil {
+		return nil, fmt.Errorf("stream: read stream-policies: %w", err)
+	}
+	return text, nil
+}
+
+// setPolicies changes stream-policies. The text must be correct.
+func (tx *Tx) setPolicies(text []byte) error {
+	rules, _ := parsePolicies(text)
+	tx.state.rules, tx.state.rulesLoaded = rules, true
+	tx.state.Sys.Walk, tx.state.Sys.Dirty = 1, true
+	key := kv.SystemKey(tx.FirstSlot, kv.SystemPolicies)
+	if len(rules) == 0 {
+		return tx.Batch.Delete(key)
+	}
+	return tx.Batch.Set(key, text)
+}
+
+// ruleFor returns the first of rules that fits a name, or an empty one.
+func ruleFor(rules []policyRule, name []byte) ruleSet {
+	for i := range rules {
+		if ok, work := glob.MatchWithin(rules[i].pattern, name, maxRuleWork); ok && work <= maxRuleWork {
+			return rules[i].rules
+		}
+	}
+	return ruleSet{}
+}
+
+// catchUp lets the stream h inherit its rule ahead of the walk, so that a change of stream-policies holds at once, as XCFGSET does.
+func (tx *Tx) catchUp(h *Head) error {
+	if tx.Batch == nil || tx.state.Sys.Walk == 0 || tx.Level < level.Three {
+		return nil
+	}
+	return tx.inherit(h)
+}
+
+// shownPolicy returns the policy that the next write to h finds, or an empty one.
+func (tx *Tx) shownPolicy(h *Head) (*policy, error) {
+	p := cmp.Or(h.policy, &policy{})
+	sys, err := tx.System()
+	if err != nil || sys.Walk == 0 || tx.Level < level.Three {
+		return p, err
+	}
+	text, err := tx.PoliciesText()
+	rules, _ := parsePolicies(text)
+	return p.with(ruleFor(rules, h.rootName())), err
+}
+
+// inherit gives the stream h the first rule that fits its name.
+func (tx *Tx) inherit(h *Head) error {
+	rules, err := tx.policies()
+	if err != nil {
+		return err
+	}
+	given := ruleFor(rules, h.rootName())
+	p := h.policy
+	if p == nil {
+		p = &policy{}
+	}
+	if p.given == given {
+		return nil
+	}
+	p.given = given
+	return tx.setPolicy(h, p)
+}
+
+// walkPolicies lets some streams inherit their rules anew, from the place of system.Walk on.
+func (tx *Tx) walkPolicies() error {
+	sys := tx.state.Sys
+	var names [][]byte
+	next, last := keyspace.Place(0), keyspace.EndPlace
+	err := tx.EachKey(keyspace.Place(sys.Walk-1), func(p keyspace.Place, name []byte) (bool, error) {
+		if len(names) >= policyWalkNames && p != last {
+			next = p
+			return false, nil
+		}
+		last = p
+		names = append(names, bytes.Clone(name))
+		return true, nil
+	})
+	if err != nil {
+		return err
+	}
+	sys.Walk, sys.Dirty = 0, true
+	if next != 0 {
+		sys.Walk = uint64(next) + 1
+	}
+	for _, name := range names {
+		h, err := tx.loadHead(name)
+		if err == nil && h != nil && h.Type == keyspace.TypeStream {
+			err = tx.inherit(h)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// PoliciesSetting is the name of the parameter.
+const PoliciesSetting = "stream-policies"
+
+// CheckPolicies refuses a wrong text for CONFIG SET.
+func CheckPolicies(text []byte) *resp.Value {
+	if _, fault := parsePolicies(text); fault != "" {
+		return keyspace.SettingRefusal(PoliciesSetting, fault)
+	}
+	return nil
+}
+
+// SetPolicies runs _SETTING stream-policies.
+func (tx *Tx) SetPolicies(text []byte) (resp.Value, error) {
+	if refusal := CheckPolicies(text); refusal != nil {
+		return *refusal, nil
+	}
+	if tx.Level < level.Three && anyRule(text, func(r policyRule) bool { return r.namesLocal }) {
+		return errLocalLevel, nil
+	}
+	return resp.OK, tx.setPolicies(text)
+}

@@ -1,0 +1,236 @@
+package txn
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/format/intent"
+	"millrace/internal/state/keyspace"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// The coordinator of an intent stores it, and deletes it when a courier says that all parts have run.
+
+// Clients cannot begin more work while a shard has so many open intents, or so many bytes of them.
+const (
+	maxOpenIntents = 4096
+	maxIntentBytes = 64 << 20
+)
+
+var (
+	errIntents     = resp.Err("OVERLOADED Too many transactions of this shard wait for other shards. The command was not done.")
+	errIntentWords = resp.Err("ERR the words of a command about intents are malformed, or meant for another shard")
+)
+
+// intentCommand describes a command of the protocol in package intent.
+func intentCommand(name string, flags command.Flags, summary string) command.Command {
+	return command.Command{
+		Name: name, Arity: -intent.HeadWords, Flags: flags | command.Internal, Group: "transactions", Level: level.Three, Summary: summary,
+	}
+}
+
+// intentStep is the body of such a command. home is that of the section with the command's slot.
+type intentStep func(tx *keyspace.Tx, home uint16, payload []byte, words [][]byte) (resp.Value, error)
+
+// run checks the address of a command, and calls step if its time has come.
+func (step intentStep) run(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	slot, causeMS, ok := intent.Address(argv)
+	switch {
+	case !ok || !tx.HasSlot(slot):
+		return errIntentWords, nil
+	case tx.NowMS < causeMS, tx.Batch != nil && tx.Level < level.Three: // this leader has yet to hear of the upgrade
+		return answer(tx, intent.NotYet, nil), nil
+	}
+	return step(tx, kv.SectionSlot(tx.FirstSlot, slot), argv[intent.HeadWords-1], argv[intent.HeadWords:])
+}
+
+func answer(tx *keyspace.Tx, s intent.Status, payload []byte) resp.Value {
+	return intent.Answer{Status: s, NowMS: tx.NowMS, Payload: payload}.Value()
+}
+
+// _BEGIN: see intent.CmdBegin. The router has asked for room if the transaction adds entries. Others may drain a full disk.
+var beginCmd = keyspace.Command{
+	Command: intentCommand("_begin", command.Write, "Commits a transaction over several shards."),
+	Work:    keyspace.Work{Fixed: 10},
+	Run:     intentStep(runBegin).run,
+}
+
+func runBegin(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Value, error) {
+	in, err := intent.Decode(payload)
+	if err != nil {
+		return errIntentWords, nil
+	}
+	if refusal, err := RefuseIfFull(tx); err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	_, err = storeIntent(tx, home, in)
+	return answer(tx, intent.Done, in.ID.Append(nil)), err
+}
+
+// RefuseIfFull returns a refusal if the shard has too many open intents. A command asks it before it changes anything for
+// a client. Intents that continue earlier work are never refused.
+func RefuseIfFull(tx *keyspace.Tx) (*resp.Value, error) {
+	load, _, err := sumLedgers(tx)
+	if err == nil && (load.open >= maxOpenIntents || load.bytes >= maxIntentBytes) {
+		return &errIntents, nil
+	}
+	return nil, err
+}
+
+// Begin stores an intent in the section of name, and returns the reply that courier.Finish takes.
+func Begin(tx *keyspace.Tx, name []byte, in intent.Intent) (resp.Value, error) {
+	encoded, err := storeIntent(tx, tx.Home(name), &in)
+	return intent.Begun(encoded), err
+}
+
+// storeIntent gives in its ID and its time, stores it, and returns its encoding.
+func storeIntent(tx *keyspace.Tx, home uint16, in *intent.Intent) ([]byte, error) {
+	l, err := loadLedger(tx, home)
+	if err != nil {
+		return nil, err
+	}
+	in.ID, in.AtMS = intent.ID{Home: home, Seq: max(l.next, intent.FirstSeq(tx.NowMS))}, tx.NowMS
+	if l.next = in.ID.Seq + 1; l.open == 0 {
+		l.low = in.ID.Seq
+	}
+	encoded := in.Append(nil)
+	tx.Spend(1 + len(encoded)/keyspace.ReadUnit)
+	if in.Unattended {
+		stateOf(tx).unattended = true
+	}
+	return encoded, keyspace.FirstError(tx.Batch.Set(intentKey(in.ID), encoded), book(tx, home, &l, 1, len(encoded)))
+}
+
+// sumLedgers returns the sum of the shard's ledgers. used is false if it has never had an intent or a receipt.
+func sumLedgers(tx *keyspace.Tx) (load intentLoad, used bool, err error) {
+	used, err = loadCounts(tx.KV, kv.SystemKey(tx.FirstSlot, kv.SystemIntents), load.fields())
+	return load, used, err
+}
+
+func loadLedger(tx *keyspace.Tx, home uint16) (l ledger, err error) {
+	_, err = loadCounts(tx.KV, kv.SystemKey(home, kv.SystemLedger), l.fields())
+	return l, err
+}
+
+// book adds intents and their bytes to l and to the shard's sum, or takes them away, and writes both.
+func book(tx *keyspace.Tx, home uint16, l *ledger, intents, bytes int) error {
+	load, _, err := sumLedgers(tx)
+	if err != nil {
+		return err
+	}
+	for _, to := range []*intentLoad{&load, &l.intentLoad} {
+		to.open += uint64(intents)
+		to.bytes += uint64(bytes)
+	}
+	return keyspace.FirstError(load.store(tx.Batch, tx.FirstSlot), tx.Batch.Set(kv.SystemKey(home, kv.SystemLedger), encodeCounts(l.fields())))
+}
+
+func (l *intentLoad) store(b kv.Batch, firstSlot uint16) error {
+	return b.Set(kv.SystemKey(firstSlot, kv.SystemIntents), encodeCounts(l.fields()))
+}
+
+// _END: see intent.CmdEnd. The router and the leader may both end an intent, so the reply of Then stays as a receipt.
+var endCmd = keyspace.Command{
+	Command: intentCommand("_end", command.Write, "Deletes an intent whose parts have run, and takes the step that follows it."),
+	Work:    nestedWork,
+	Run:     intentStep(runEnd).run,
+}
+
+func runEnd(tx *keyspace.Tx, home uint16, payload []byte, replies [][]byte) (resp.Value, error) {
+	id, err := intent.DecodeID(payload)
+	if err != nil || id.Home != home {
+		return errIntentWords, nil
+	}
+	encoded, open, err := tx.KV.Get(intentKey(id))
+	if err != nil {
+		return resp.Value{}, err
+	}
+	if !open {
+		c, found, err := loadReceipt(tx, home, id, nil)
+		if !found {
+			return answer(tx, intent.Forgotten, nil), err
+		}
+		return answer(tx, intent.Done, c.replies), err
+	}
+	in, err := intent.Decode(encoded)
+	switch {
+	case err != nil:
+		return resp.Value{}, fmt.Errorf("intent %v: %w", id, err)
+	case in.Then == nil:
+		return answer(tx, intent.Done, nil), dropIntent(tx, id, len(encoded))
+	case len(replies) != len(in.Parts):
+		return errIntentWords, nil
+	}
+	if err := dropIntent(tx, id, len(encoded)); err != nil {
+		return resp.Value{}, err
+	}
+	v, err := runNested(tx, append(in.Then, replies...))
+	if err != nil {
+		return resp.Value{}, err
+	}
+	c := receipt{ran: 1, replies: resp.Encode(v, 3)}
+	return answer(tx, intent.Done, c.replies), storeReceipt(tx, home, id, nil, &c)
+}
+
+// dropIntent deletes an open intent of so many bytes.
+func dropIntent(tx *keyspace.Tx, id intent.ID, bytes int) error {
+	l, err := loadLedger(tx, id.Home)
+	if err != nil {
+		return err
+	}
+	switch {
+	case l.open == 1:
+		l.low = l.next
+	case l.low == id.Seq:
+		lo, hi := intentKey(intent.ID{Home: id.Home, Seq: id.Seq + 1}), kv.SystemKey(id.Home, kv.SystemIntent+1)
+		err = tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
+			l.low = binary.BigEndian.Uint64(key[keyspace.SystemPrefixLen:])
+			return false, nil
+		})
+	}
+	return keyspace.FirstError(err, tx.Batch.Delete(intentKey(id)), book(tx, id.Home, &l, -1, -bytes))
+}
+
+// Split gives the two shards that follow a split before slot at their sums of ledgers.
+func Split(b kv.Batch, first, at, last uint16) error {
+	for _, half := range []*keyspace.Tx{{KV: b, FirstSlot: first, LastSlot: at - 1}, {KV: b, FirstSlot: at, LastSlot: last}} {
+		if half.FirstSlot == first {
+			if _, used, err := sumLedgers(half); err != nil || !used {
+				return err
+			}
+		}
+		var sum intentLoad
+		err := eachLedger(half, func(_ uint16, l *ledger) (bool, error) {
+			sum.open, sum.bytes = sum.open+l.open, sum.bytes+l.bytes
+			return true, nil
+		})
+		if err := keyspace.FirstError(err, sum.store(b, half.FirstSlot)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachLedger calls f on the ledgers of the sections that have had an intent, in order, until f returns false or an error.
+func eachLedger(tx *keyspace.Tx, f func(home uint16, l *ledger) (bool, error)) error {
+	for slot := int(tx.FirstSlot); slot <= int(tx.LastSlot); slot = kv.NextSection(slot) {
+		l, err := loadLedger(tx, uint16(slot))
+		more := true
+		if err == nil && l.next > 0 {
+			more, err = f(uint16(slot), &l)
+		}
+		if err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}
+
+// Used reports whether the shard has ever had an intent or a receipt.
+func Used(tx *keyspace.Tx) (bool, error) {
+	_, used, err := sumLedgers(tx)
+	return used, err
+}

@@ -1,0 +1,144 @@
+package txn
+
+import (
+	"encoding/binary"
+
+	"millrace/command"
+	"millrace/internal/format/intent"
+	"millrace/internal/state/keyspace"
+	"millrace/kv"
+	"millrace/resp"
+)
+
+// The reads with which couriers find their work.
+
+const (
+	// abandonedMS is the age from which the leader drives an intent, because its router may be gone.
+	abandonedMS = 1000
+	// keepReceiptsMS is the age up to which an intent keeps its receipts, so that a slow router still gets its replies.
+	keepReceiptsMS = 30_000
+	// maxAbandoned bounds the IDs in an answer of _ABANDONED.
+	maxAbandoned = 64
+)
+
+// _ROOM: see intent.CmdRoom. The node looks at the disks.
+var roomCmd = keyspace.Command{
+	Command: intentCommand("_room", command.ReadOnly|command.DenyOOM, "Answers if the shard has a leader with room."),
+	Run: intentStep(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
+		return answer(tx, intent.Done, nil), nil
+	}).run,
+}
+
+// _ABANDONED: see intent.CmdAbandoned.
+var abandonedCmd = keyspace.Command{
+	Command: intentCommand("_abandoned", command.ReadOnly, "Lists the intents that no router drives."),
+	Run:     intentStep(runAbandoned).run,
+}
+
+func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, _ [][]byte) (resp.Value, error) {
+	after, err := intent.DecodeID(payload)
+	if err != nil && len(payload) > 0 {
+		return errIntentWords, nil
+	}
+	if load, _, err := sumLedgers(tx); err != nil || load.open == 0 {
+		return answer(tx, intent.Done, nil), err
+	}
+	var ids []intent.ID
+	err = eachLedger(tx, func(home uint16, l *ledger) (bool, error) {
+		if l.open == 0 || home < after.Home {
+			return true, nil
+		}
+		from := intent.ID{Home: home, Seq: l.low}
+		if home == after.Home {
+			from.Seq = max(from.Seq, after.Seq+1)
+		}
+		err := tx.Scan(intentKey(from), kv.SystemKey(home, kv.SystemIntent+1), func(key, value []byte) (bool, error) {
+			seq := binary.BigEndian.Uint64(key[keyspace.SystemPrefixLen:])
+			if intent.IsUnattended(value) || intent.TimeOf(seq)+abandonedMS <= tx.NowMS {
+				ids = append(ids, intent.ID{Home: home, Seq: seq})
+			}
+			return len(ids) < maxAbandoned, nil
+		})
+		return len(ids) < maxAbandoned, err
+	})
+	if len(ids) == maxAbandoned {
+		return answer(tx, intent.More, intent.AppendIDs(nil, ids)), err
+	}
+	return answer(tx, intent.Done, intent.AppendIDs(nil, ids)), err
+}
+
+// _LOADINTENT: see intent.CmdLoad.
+var loadIntentCmd = keyspace.Command{
+	Command: intentCommand("_loadintent", command.ReadOnly, "Answers an open intent."),
+	Run: intentStep(func(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Value, error) {
+		id, err := intent.DecodeID(payload)
+		if err != nil || id.Home != home {
+			return errIntentWords, nil
+		}
+		encoded, open, err := tx.KV.Get(intentKey(id))
+		if !open {
+			return answer(tx, intent.Forgotten, nil), err
+		}
+		return answer(tx, intent.Done, encoded), err
+	}).run,
+}
+
+// _FLOORS: see intent.CmdFloors. The time only lowers a floor. Otherwise a next leader with a slower clock could
+// give an intent a number below it.
+var floorsCmd = keyspace.Command{
+	Command: intentCommand("_floors", command.ReadOnly, "Answers below which numbers all intents have ended."),
+	Run: intentStep(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
+		var floors []byte
+		err := eachLedger(tx, func(home uint16, l *ledger) (bool, error) {
+			floors = intent.ID{Home: home, Seq: min(l.low, intent.FirstSeq(tx.NowMS-keepReceiptsMS))}.Append(floors)
+			return true, nil
+		})
+		return answer(tx, intent.Done, floors), err
+	}).run,
+}
+
+// _RECEIPTS: see intent.CmdReceipts. It looks at one account for each pair of sections at most.
+var receiptsCmd = keyspace.Command{
+	Command: intentCommand("_receipts", command.ReadOnly, "Lists the sections that keep receipts, and for whom."),
+	Run: intentStep(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
+		pairs, err := accountsWithReceipts(tx)
+		return answer(tx, intent.Done, intent.AppendIDs(nil, pairs)), err
+	}).run,
+}
+
+func accountsWithReceipts(tx *keyspace.Tx) (pairs []intent.ID, err error) {
+	_, used, err := sumLedgers(tx)
+	for slot := int(tx.FirstSlot); used && err == nil && slot <= int(tx.LastSlot); slot = kv.NextSection(slot) {
+		home := uint16(slot)
+		err = tx.Scan(kv.SystemKey(home, kv.SystemAccount), kv.SystemKey(home, kv.SystemAccount+1), func(key, value []byte) (bool, error) {
+			var a account
+			err := decodeCounts(key, value, a.fields())
+			if a.floor < a.next {
+				pairs = append(pairs, intent.ID{Home: home}, intent.ID{Home: binary.BigEndian.Uint16(key[keyspace.SystemPrefixLen:]), Seq: a.floor})
+			}
+			return true, err
+		})
+	}
+	return pairs, err
+}
+
+// Open returns the number of open intents, and the time of the oldest.
+func Open(tx *keyspace.Tx) (open int, oldestMS int64, err error) {
+	load, _, err := sumLedgers(tx)
+	if err != nil || load.open == 0 {
+		return 0, 0, err
+	}
+	err = eachLedger(tx, func(_ uint16, l *ledger) (bool, error) {
+		if l.open > 0 {
+			oldestMS = keyspace.Earliest(oldestMS, intent.TimeOf(l.low))
+		}
+		return true, nil
+	})
+	return int(load.open), oldestMS, err
+}
+
+// HasReceipts reports whether the shard keeps any receipts.
+func HasReceipts(tx *keyspace.Tx) (bool, error) {
+	pairs, err := accountsWithReceipts(tx)
+	return len(pairs) > 0, err
+}
