@@ -11,16 +11,6 @@ import (
 	"millrace/stream/rdb"
 )
 
-var (
-	errRestoreElements = resp.Err(fmt.Sprintf("ERR the value has more than %d elements, too many for one RESTORE", maxRestoreElements))
-)
-
-// The bounds of the work of one RESTORE, whose payload may be far smaller than the records that it
-// becomes. A member of a sorted set has two records, and a pending entry three.
-const (
-	maxRestoreElements = keyspace.MaxRestoreRecords / 2
-)
-
 func (h *meta) Dump(tx *keyspace.Tx) (payload []byte, refusal *resp.Value, err error) {
 	budget := tx.DumpBudget(h.Name)
 	var fields []rdb.Field
@@ -48,6 +38,59 @@ func (h *meta) Dump(tx *keyspace.Tx) (payload []byte, refusal *resp.Value, err e
 	}
 	return rdb.EncodeZSet(members, !h.Elements.Large), nil, nil
 }
+
+// dumpSet returns the payload of the set h. The error is rdb.ErrTooLarge if it exceeds the budget.
+func dumpSet(tx *keyspace.Tx, h *meta, budget rdb.Budget) (payload []byte, refusal *resp.Value, err error) {
+	var members [][]byte
+	refusal, err = inOrder(tx, h, func(member, _ []byte) (bool, error) {
+		members = append(members, bytes.Clone(member))
+		return true, budget.Element(member, 0)
+	})
+	if err != nil || refusal != nil {
+		return nil, refusal, err
+	}
+	return rdb.EncodeSet(members, h.isIntset()), nil, nil
+}
+
+// Export reads a hash or a sorted set with the command that has no bound on its size.
+func (h *meta) Export(tx *keyspace.Tx, k *rdb.Key, _ *error) error {
+	argv := [][]byte{nil, h.Name, []byte("0"), []byte("COUNT"), []byte("100")}
+	if h.Type == keyspace.TypeSet {
+		_, err := inOrder(tx, h, func(member, _ []byte) (bool, error) { // only a record can be refused
+			k.Set = append(k.Set, bytes.Clone(member))
+			return true, nil
+		})
+		return err
+	}
+	for {
+		v, err := scanElements(tx, argv, h.Type)
+		if err != nil || v.IsErr() {
+			return keyspace.FirstError(err, fmt.Errorf("export %q: %s", h.Name, v.Str))
+		}
+		v, _, _ = resp.ParseValue(resp.Encode(v, 2)) // plain strings, in memory of their own
+		for pair := range slices.Chunk(v.Elems[1].Elems, 2) {
+			if h.Type == keyspace.TypeHash {
+				k.Hash = append(k.Hash, rdb.Field{Name: pair[0].Str, Value: pair[1].Str})
+				continue
+			}
+			score, _ := strconv.ParseFloat(string(pair[1].Str), 64) // the command has printed it
+			k.ZSet = append(k.ZSet, rdb.Member{Name: pair[0].Str, Score: score, Text: pair[1].Str})
+		}
+		if argv[2] = v.Elems[0].Str; string(argv[2]) == "0" {
+			return nil
+		}
+	}
+}
+
+var (
+	errRestoreElements = resp.Err(fmt.Sprintf("ERR the value has more than %d elements, too many for one RESTORE", maxRestoreElements))
+)
+
+// The bounds of the work of one RESTORE, whose payload may be far smaller than the records that it
+// becomes. A member of a sorted set has two records, and a pending entry three.
+const (
+	maxRestoreElements = keyspace.MaxRestoreRecords / 2
+)
 
 // checkRestored refuses hashes, sets and sorted sets that commands could not have made, or that
 // are too many records for one step.
@@ -109,32 +152,16 @@ func restoreZSet(tx *keyspace.Tx, name []byte, v *rdb.Value, expireAtMS int64) e
 	return tx.SetDeadline(&h.Key, expireAtMS)
 }
 
-// Export reads a hash or a sorted set with the command that has no bound on its size.
-func (h *meta) Export(tx *keyspace.Tx, k *rdb.Key, _ *error) error {
-	argv := [][]byte{nil, h.Name, []byte("0"), []byte("COUNT"), []byte("100")}
-	if h.Type == keyspace.TypeSet {
-		_, err := inOrder(tx, h, func(member, _ []byte) (bool, error) { // only a record can be refused
-			k.Set = append(k.Set, bytes.Clone(member))
-			return true, nil
-		})
+// restoreSet is restoreHash for a set.
+func restoreSet(tx *keyspace.Tx, name []byte, v *rdb.Value, expireAtMS int64) error {
+	h, err := create(tx, name, keyspace.TypeSet)
+	if err != nil {
 		return err
 	}
-	for {
-		v, err := scanElements(tx, argv, h.Type)
-		if err != nil || v.IsErr() {
-			return keyspace.FirstError(err, fmt.Errorf("export %q: %s", h.Name, v.Str))
-		}
-		v, _, _ = resp.ParseValue(resp.Encode(v, 2)) // plain strings, in memory of their own
-		for pair := range slices.Chunk(v.Elems[1].Elems, 2) {
-			if h.Type == keyspace.TypeHash {
-				k.Hash = append(k.Hash, rdb.Field{Name: pair[0].Str, Value: pair[1].Str})
-				continue
-			}
-			score, _ := strconv.ParseFloat(string(pair[1].Str), 64) // the command has printed it
-			k.ZSet = append(k.ZSet, rdb.Member{Name: pair[0].Str, Score: score, Text: pair[1].Str})
-		}
-		if argv[2] = v.Elems[0].Str; string(argv[2]) == "0" {
-			return nil
+	for _, member := range v.Set { // no two are equal
+		if err := addToSet(tx, h, member); err != nil {
+			return err
 		}
 	}
+	return tx.SetDeadline(&h.Key, expireAtMS)
 }

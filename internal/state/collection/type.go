@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -127,3 +128,39 @@ func (h *meta) FewRecords(tx *keyspace.Tx) ([][]byte, error) {
 }
 
 func (h *meta) NewChecker() keyspace.Checker { return &elementCheck{h: h} }
+
+func (h *meta) Encoding(*keyspace.Tx) (string, error) {
+	switch {
+	case h.isIntset():
+		return "intset", nil
+	case !h.Elements.Large:
+		return "listpack", nil
+	case h.Type == keyspace.TypeZSet:
+		return "skiplist", nil
+	}
+	return "hashtable", nil
+}
+
+// elementRecords calls span for the keys of all elements of h.
+func (h *meta) elementRecords(span func(lo, hi []byte) error) error {
+	lo := append(slices.Clip(h.Prefix), h.elementKind())
+	if err := span(lo, keyspace.After(lo)); err != nil || h.Type != keyspace.TypeZSet {
+		return err
+	}
+	return span(h.scoreBounds(nil, nil))
+}
+
+func (h *meta) Size(tx *keyspace.Tx, n int64) (size uint64, err error) {
+	if n == 0 {
+		return tx.Measure(h)
+	}
+	err = h.elementRecords(func(lo, hi []byte) error {
+		part, err := tx.Sample(lo, hi, h.Length, n)
+		size += part
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("sample %q: %w", h.Name, err)
+	}
+	return size, nil
+}

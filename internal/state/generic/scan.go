@@ -1,6 +1,8 @@
 package generic
 
 import (
+	"bytes"
+	"fmt"
 	"strconv"
 
 	"millrace/command"
@@ -109,4 +111,289 @@ func wanted(tx *keyspace.Tx, name []byte, a *keyspace.ScanArgs) (ok bool, cost i
 		}
 	}
 	return true, cost + len(name), nil
+}
+
+// The commands of this file ask a shard about all of its names, or about those of one slot.
+// Only the router sends them, to answer KEYS, RANDOMKEY and subcommands of CLUSTER.
+
+// _KEYS pattern max: answers the names that match pattern. It answers an error when the shard
+// has more than max names, because every name would have to be looked at.
+var keysCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_keys", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "generic",
+		Summary: "Answers the key names of one shard that match a pattern.",
+	},
+	Run: RunKeys,
+}
+
+// maxKeysWork bounds the work of one KEYS in a shard: the bytes of the names in the answer,
+// plus the work of matching.
+const maxKeysWork = 64 << 20
+
+// passedNameWork is the work of passing a name of another database. So KEYS passes a million at most.
+const passedNameWork = 64
+
+var errKeysWork = resp.Err("ERR KEYS with this pattern is more work than one command may be. Use SCAN")
+
+func RunKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	if len(argv[1]) > keyspace.MaxPattern {
+		return keyspace.ErrPattern, nil
+	}
+	limit, _ := command.ParseInt(argv[2])
+	sys, err := tx.System()
+	if err != nil {
+		return resp.Value{}, err
+	}
+	n := sys.Keys - sys.Partitions
+	if n > uint64(max(limit, 0)) { // only those of the command's database count
+		if n, err = tx.KeyCount(); err != nil {
+			return resp.Value{}, err
+		}
+	}
+	if n > uint64(max(limit, 0)) {
+		return resp.Err(fmt.Sprintf("ERR KEYS looks at every name, and a shard has %d of them, more than %d. Use SCAN", n, limit)), nil
+	}
+	if n == 0 { // saves the walk over the names of other databases
+		return resp.Array(), nil
+	}
+	a := keyspace.ScanArgs{Pattern: argv[1]}
+	if string(a.Pattern) == "*" {
+		a.Pattern = nil
+	}
+	if a.Alive, err = tx.NoneExpired(); err != nil {
+		return resp.Value{}, err
+	}
+	names, work := []resp.Value{}, 0
+	size, most := 0, tx.Room(maxKeysWork)
+	err = tx.EachKeyOfDatabase(0, func(_ keyspace.Place, name []byte, own bool) (bool, error) {
+		if !own {
+			work += passedNameWork
+			return work < maxKeysWork, nil
+		}
+		found, cost, err := wanted(tx, name, &a)
+		if found {
+			names = append(names, resp.BulkString(string(tx.DB.Name(name))))
+			size += keyspace.ValueBytes + len(name)
+		}
+		work += cost
+		return work < maxKeysWork && size <= most, err
+	})
+	switch {
+	case err != nil:
+		return resp.Value{}, err
+	case work >= maxKeysWork:
+		return errKeysWork, nil
+	case size > most:
+		return keyspace.Refused(tx.TooLarge(&errKeysWork))
+	}
+	return resp.Array(names...), nil
+}
+
+// _RANDOMKEY random: answers the name of the shard that random chooses, or null when the
+// shard has none. random is 64 random bits in decimal. They come from the router, because
+// the state machine sees no randomness.
+var randomKey = keyspace.Command{
+	Command: command.Command{
+		Name: "_randomkey", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "generic",
+		Summary: "Answers a key name of one shard, chosen by a number.",
+	},
+	Run: runRandomKey,
+}
+
+const (
+	// randomWindow is the number of names, next to each other in the index, among which
+	// one is chosen. A window of one would prefer a name after a wide gap in the index,
+	// because most random places fall into wide gaps. Larger windows even that out, and
+	// give all names of a small shard the same chance.
+	randomWindow = 16
+	// maxRandomLook bounds the names that are looked at. Expired names count for it, but
+	// not for the window.
+	maxRandomLook = 1024
+	// maxRandomHidden bounds the partitions that are passed meanwhile. There may be 256 of them for each name.
+	maxRandomHidden = 16_384
+)
+
+func runRandomKey(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	random, err := strconv.ParseUint(string(argv[1]), 10, 64)
+	if err != nil {
+		return command.ErrNotInteger, nil
+	}
+	// The low part of the number chooses the slot, the middle part the name in the window,
+	// and the high part the hash at which the window starts.
+	firstSlot, lastSlot := tx.DatabaseSlots()
+	slots := uint64(lastSlot-firstSlot) + 1
+	first, err := firstName(tx, keyspace.Place(firstSlot+uint16(random%slots))<<keyspace.HashBits)
+	if err != nil || first == keyspace.EndPlace {
+		return resp.Null(), err
+	}
+	start := keyspace.Place(first.Slot())<<keyspace.HashBits | keyspace.Place(random>>(64-keyspace.HashBits))
+	var w nameWindow
+	err = w.fill(tx, start, keyspace.EndPlace)
+	if err == nil { // continue at the first name of the shard, as on a ring
+		err = w.fill(tx, 0, start)
+	}
+	if err != nil || len(w.names) == 0 {
+		return resp.Null(), err
+	}
+	return resp.Bulk(tx.DB.Name(w.names[random/slots%uint64(len(w.names))])), nil
+}
+
+// nameWindow collects the names among which _RANDOMKEY chooses.
+type nameWindow struct {
+	names          [][]byte
+	looked, hidden int
+}
+
+func (w *nameWindow) full() bool {
+	return len(w.names) >= randomWindow || w.looked >= maxRandomLook || w.hidden >= maxRandomHidden || w.hidden >= maxRandomLook && len(w.names) > 0
+}
+
+// fill adds the names from one place up to another. It leaves a slot after maxRandomLook names of another database.
+func (w *nameWindow) fill(tx *keyspace.Tx, from, to keyspace.Place) (err error) {
+	for err == nil && from < to && !w.full() {
+		start, passed := from, 0
+		from = to
+		err = tx.EachKeyOfDatabase(start, func(p keyspace.Place, name []byte, own bool) (bool, error) {
+			switch {
+			case p >= to:
+				return false, nil
+			case own:
+				err := w.add(tx, name)
+				return !w.full(), err
+			case passed == maxRandomLook:
+				from = keyspace.AfterSlot(p.Slot())
+				return false, nil
+			}
+			passed++
+			return true, nil
+		})
+	}
+	return err
+}
+
+func (w *nameWindow) add(tx *keyspace.Tx, name []byte) error {
+	if hidden, err := tx.Hidden(name); err != nil || hidden {
+		w.hidden++
+		return err
+	}
+	w.looked++
+	_, alive, err := tx.Life(name)
+	if alive {
+		w.names = append(w.names, bytes.Clone(name))
+	}
+	return err
+}
+
+// firstName returns the place of the first name at from or after it. When there is none, it
+// returns the place of the shard's first name, or keyspace.EndPlace when the shard has no name.
+func firstName(tx *keyspace.Tx, from keyspace.Place) (keyspace.Place, error) {
+	at := keyspace.EndPlace
+	note := func(p keyspace.Place, _ []byte) (bool, error) {
+		at = p
+		return false, nil
+	}
+	err := tx.EachKey(from, note)
+	if err == nil && at == keyspace.EndPlace {
+		err = tx.EachKey(0, note)
+	}
+	return at, err
+}
+
+// _SLOTNAMES slot cursor max: answers the next cursor and about max names of a slot, from
+// cursor on, expired names included and partitions left out. The cursor is 0 in the first call, and 0 is answered at
+// the end.
+var slotNames = keyspace.Command{
+	Command: command.Command{
+		Name: "_slotnames", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "cluster",
+		Summary: "Answers key names of one slot.",
+	},
+	Run: runSlotNames,
+}
+
+// _SLOTCOUNT slot cursor max: answers the next cursor and the number of names that
+// _SLOTNAMES would answer.
+var slotCount = keyspace.Command{
+	Command: command.Command{
+		Name: "_slotcount", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "cluster",
+		Summary: "Counts key names of one slot.",
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		n := int64(0)
+		next, err := slotStep(tx, argv, func([]byte) { n++ })
+		return resp.Array(next, resp.Int(n)), err
+	},
+}
+
+// MaxSlotStep bounds the max of _SLOTNAMES and _SLOTCOUNT.
+const MaxSlotStep = 10_000
+
+// runSlotNames runs _SLOTNAMES.
+func runSlotNames(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	names := []resp.Value{}
+	next, err := slotStep(tx, argv, func(name []byte) { names = append(names, resp.BulkString(string(name))) })
+	return resp.Array(next, resp.Array(names...)), err
+}
+
+// slotStep calls f on the names of one step of _SLOTNAMES and returns the next cursor. Names
+// that share a place are in one step, because no cursor lies between them.
+func slotStep(tx *keyspace.Tx, argv [][]byte, f func(name []byte)) (next resp.Value, err error) {
+	slot, _ := command.ParseInt(argv[1])
+	cursor, _ := command.ParseInt(argv[2])
+	limit, _ := command.ParseInt(argv[3])
+	from := max(keyspace.Place(slot)<<keyspace.HashBits, keyspace.Place(cursor))
+	left, work := min(limit, MaxSlotStep), 0
+	var end, last keyspace.Place
+	err = tx.EachKey(from, func(p keyspace.Place, name []byte) (bool, error) {
+		switch {
+		case p.Slot() != uint16(slot):
+			return false, nil
+		case (left <= 0 || work >= keyspace.MaxScanWork) && p != last:
+			end = p
+			return false, nil
+		}
+		last = p
+		left--
+		work += len(name)
+		hidden, err := tx.Hidden(name)
+		if err == nil && !hidden {
+			f(name)
+		}
+		return true, err
+	})
+	return resp.BulkString(strconv.FormatUint(uint64(end), 10)), err
+}
+
+// This file has commands that the router sends to a shard. Their names start with "_". To
+// a client they are unknown commands.
+
+// _DBSIZE: the number of names that the command's database has in the shard.
+var DBSize = keyspace.Command{
+	Command: command.Command{
+		Name: "_dbsize", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",
+		Summary: "Returns the number of keys of one shard.",
+	},
+	Run: func(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
+		n, err := tx.KeyCount()
+		return resp.Int(int64(n)), err
+	},
+}
+
+// _KEYSPACE: the number of names of the shard in database 0, and the number of those with a deadline. The same two
+// numbers follow for the other databases, up to the last one that has names here. [KeyCounts.Add] reads the answer.
+var keyspaceCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_keyspace", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",
+		Summary: "Returns the numbers of keys and of keys with an expiration time of one shard.",
+	},
+	Run: func(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
+		counts, err := tx.KeyCounts()
+		var out []resp.Value
+		end := 2
+		for _, c := range counts {
+			if out = append(out, resp.Int(int64(c.Keys)), resp.Int(int64(c.Expires))); c.Keys > 0 {
+				end = len(out)
+			}
+		}
+		return resp.Array(out[:end]...), err
+	},
 }

@@ -24,6 +24,10 @@ import (
 //	position   0          1    2    3
 //	gaps       0 2 "a"              2 0 "d"
 
+const (
+	kindListElement = 'E'
+)
+
 // End is an end of a list, or the direction towards that end.
 type End uint8
 
@@ -142,7 +146,3 @@ func printListElement(record []byte) (string, error) {
 	e, err := decodeListElement(0, record)
 	return fmt.Sprintf("gaps=%v %q", e.gaps, e.value), err
 }
-
-const (
-	kindListElement = 'E'
-)

@@ -60,6 +60,15 @@ func lookup(tx *keyspace.Tx, name []byte) (*meta, *resp.Value, error) {
 	return k.Value.(*meta), nil, nil
 }
 
+// createList creates a list at name, which must be missing. The caller pushes its first elements.
+func createList(tx *keyspace.Tx, name []byte) (*meta, error) {
+	h := newMeta()
+	h.Name, h.Type = bytes.Clone(name), keyspace.TypeList
+	err := tx.Register(&h.Key)
+	tx.TouchKey(&h.Key) // pops wait only while there is no list
+	return h, err
+}
+
 func (h *meta) AppendMeta(b []byte) ([]byte, byte) { return h.list.append(b), keyspace.MetaVersion }
 func (h *meta) PrintMeta() string                  { return " " + h.list.print() }
 func (h *meta) RecordCount() uint64                { return 1 + h.Length }

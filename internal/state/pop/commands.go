@@ -12,6 +12,9 @@ import (
 	"millrace/resp"
 )
 
+// Commands lists the commands of this package.
+var Commands = []*keyspace.Command{&blmove, &blpop, &brpop, &brpoplpush, &bzpopmax, &bzpopmin, &confirmCmd, &popCmd, &returnCmd}
+
 // The blocking pops. Run answers at once and takes no lease, as these commands do in a transaction or a script. A client
 // that sends one by itself gets _POP; see wait.go.
 
@@ -221,6 +224,3 @@ func takeFrom(tx *keyspace.Tx, h *keyspace.Key, p *Pop) (e popped, refusal *resp
 	e.origin, e.element, e.score = fromZSet, v.Elems[0].Str, v.Elems[1].Float
 	return e, nil, nil
 }
-
-// Commands lists the commands of this package.
-var Commands = []*keyspace.Command{&blmove, &blpop, &brpop, &brpoplpush, &bzpopmax, &bzpopmin, &confirmCmd, &popCmd, &returnCmd}

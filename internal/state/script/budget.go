@@ -1,6 +1,7 @@
 package script
 
 import (
+	"encoding/binary"
 	"fmt"
 
 	"millrace/command"
@@ -47,4 +48,95 @@ func SetBudgetFactor(tx *keyspace.Tx, word []byte) (resp.Value, error) {
 		return *keyspace.SettingRefusal(BudgetSetting, "it needs feature level 3: see millrace cluster upgrade"), nil
 	}
 	return resp.OK, tx.Batch.Set(kv.SystemKey(tx.FirstSlot, kv.SystemScriptBudget), []byte{scriptsVersion, factor})
+}
+
+// allowScripts raises the budget of the call to that of scripts. All scripts of an EXEC share it.
+func allowScripts(tx *keyspace.Tx) error {
+	if stateOf(tx).hasScript {
+		return nil
+	}
+	stateOf(tx).lastScript = scriptSHA{}
+	factor, err := BudgetFactor(tx)
+	stateOf(tx).hasScript, tx.Budget = true, max(tx.Budget, factor*keyspace.MaxLargeCost)
+	return err
+}
+
+// tombstonesUnit is how many tombstones a read may pass for one unit.
+const tombstonesUnit = 32
+
+// tombstoneMeter is the batch of a running script. A read steps over the tombstones in its way, so a loop of HDEL and HGETALL
+// takes quadratic time for a linear number of commands. The storage cannot say how many steps a read has taken, because that
+// differs between replicas. So a read pays for all tombstones that may be in its way, if the scripts of this call have left them.
+// An iterator also steps over the old versions of a key that was written again, so these count as tombstones.
+//
+// It counts only keys for which no cache decides whether they are read: elements and the index. A head that the call has deleted
+// is not read again; see State.dropped. Streams and lists keep their tombstones out of the way by themselves.
+type tombstoneMeter struct {
+	kv.Batch
+	tx      *keyspace.Tx
+	byKey   map[string]int // for Get, which passes the older versions of a deleted key
+	byRange map[string]int // for Iter; see rangeOf
+	sets    map[string]int // of each key of a range, since its last Delete
+	metered [256]bool      // by kind; see keyspace.DataType.MeteredKinds
+}
+
+// scriptBatch returns the batch for a script. All scripts of a call share one.
+func scriptBatch(tx *keyspace.Tx) *tombstoneMeter {
+	s := stateOf(tx)
+	if s.meter == nil {
+		s.meter = &tombstoneMeter{Batch: tx.Batch, tx: tx, byKey: map[string]int{}, byRange: map[string]int{}, sets: map[string]int{}}
+		for _, t := range tx.Types {
+			for _, kind := range []byte(t.MeteredKinds) {
+				s.meter.metered[kind] = true
+			}
+		}
+	}
+	return s.meter
+}
+
+// Set implements kv.Batch.
+func (m *tombstoneMeter) Set(key, value []byte) error {
+	if walk := m.rangeOf(key); walk != nil {
+		if m.sets[string(key)]++; m.sets[string(key)] > 1 {
+			m.byRange[string(walk)]++
+		}
+	}
+	return m.Batch.Set(key, value)
+}
+
+// Delete implements kv.Batch.
+func (m *tombstoneMeter) Delete(key []byte) error {
+	if walk := m.rangeOf(key); walk != nil {
+		m.byKey[string(key)] += max(m.sets[string(key)], 1)
+		delete(m.sets, string(key))
+		m.byRange[string(walk)]++
+	}
+	return m.Batch.Delete(key)
+}
+
+// Get implements kv.Reader.
+func (m *tombstoneMeter) Get(key []byte) ([]byte, bool, error) {
+	m.tx.Spend(m.byKey[string(key)] / tombstonesUnit)
+	return m.Batch.Get(key)
+}
+
+// Iter implements kv.Reader.
+func (m *tombstoneMeter) Iter(lo, hi []byte) (kv.Iterator, error) {
+	m.tx.Spend(m.byRange[string(m.rangeOf(lo))] / tombstonesUnit)
+	return m.Batch.Iter(lo, hi)
+}
+
+// rangeOf returns the prefix that a key shares with the others of a walk: the elements of one kind of one value, or the
+// index of a slot. It returns nil for other keys.
+func (m *tombstoneMeter) rangeOf(key []byte) []byte {
+	if len(key) < 4 {
+		return nil
+	}
+	switch n := binary.BigEndian.Uint16(key[2:]); {
+	case n == keyspace.IndexLen:
+		return key[:4]
+	case n == keyspace.ValueLen && len(key) > keyspace.ValuePrefixLen && m.metered[key[keyspace.ValuePrefixLen]]:
+		return key[:keyspace.ValuePrefixLen+1]
+	}
+	return nil
 }

@@ -108,14 +108,3 @@ func AsClientError(v resp.Value) resp.Value {
 	}
 	return v
 }
-
-// allowScripts raises the budget of the call to that of scripts. All scripts of an EXEC share it.
-func allowScripts(tx *keyspace.Tx) error {
-	if stateOf(tx).hasScript {
-		return nil
-	}
-	stateOf(tx).lastScript = scriptSHA{}
-	factor, err := BudgetFactor(tx)
-	stateOf(tx).hasScript, tx.Budget = true, max(tx.Budget, factor*keyspace.MaxLargeCost)
-	return err
-}

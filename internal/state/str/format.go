@@ -10,6 +10,9 @@ import (
 // A string has a head and a key with its value. The value is not in the head, because a
 // State keeps thousands of heads in memory and a value may be large.
 
+// kindValue is the kind of the only record of a string. Its key ends with the kind.
+const kindValue = 'v'
+
 // valueKey returns the key of the value of the string h. It is valid until the next key is
 // built.
 func valueKey(tx *keyspace.Tx, h *keyspace.Key) []byte {

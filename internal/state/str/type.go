@@ -38,9 +38,6 @@ var Type = keyspace.DataType{
 	},
 }
 
-// kindValue is the kind of the only record of a string. Its key ends with the kind.
-const kindValue = 'v'
-
 // meta is the metadata of a string, which has only the common fields. It implements keyspace.Value.
 type meta struct{ keyspace.Key }
 

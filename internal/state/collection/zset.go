@@ -1,7 +1,11 @@
 package collection
 
 import (
+	"bytes"
+	"cmp"
+	"fmt"
 	"math"
+	"slices"
 
 	"millrace/command"
 	"millrace/internal/base/cfloat"
@@ -220,5 +224,209 @@ func (r *zaddRun) change() error {
 	if r.added+r.changed == 1 {
 		r.tx.Modify(&r.h.Key)
 	}
+	return nil
+}
+
+// ZCARD key: the number of members of the sorted set at key, 0 if there is none.
+var zcard = keyspace.Command{
+	Command: command.Command{
+		Name: "zcard", Arity: 2, Flags: command.ReadOnly | command.Fast,
+		Usage:      "key",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Categories: []string{"read", "sortedset", "fast"},
+		Since:      "1.2.0", Group: "sorted-set",
+		Summary:    "Counts the members of a sorted set.",
+		Complexity: "O(1)",
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		return elementCount(tx, argv[1], keyspace.TypeZSet)
+	},
+}
+
+// ZSCORE key member: the score of a member of the sorted set at key, null if there is none.
+var zscore = keyspace.Command{
+	Command: command.Command{
+		Name: "zscore", Arity: 3, Flags: command.ReadOnly | command.Fast,
+		Usage:      "key member",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "fast"},
+		Since:      "1.2.0", Group: "sorted-set",
+		Summary:    "Answers one member's score, or null.",
+		Complexity: "O(1)",
+	},
+	Run: runZScore,
+}
+
+// ZMSCORE key member [member …]: the scores of members of the sorted set at key, null for those that
+// are not there.
+var zmscore = keyspace.Command{
+	Command: command.Command{
+		Name: "zmscore", Arity: -3, Flags: command.ReadOnly | command.Fast,
+		Usage:      "key member...",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "fast"},
+		Since:      "6.2.0", Group: "sorted-set",
+		Summary:    "Answers the scores of several members of a sorted set.",
+		Complexity: "O(N) for N members.",
+		Check:      checkNames,
+	},
+	Run: runZMScore,
+}
+
+func runZScore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	score, ok, err := memberScore(tx, h, argv[2])
+	if err != nil || !ok {
+		return resp.Null(), err
+	}
+	return resp.Double(score), nil
+}
+
+func runZMScore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	if refusal := checkNames(argv); refusal != nil {
+		return *refusal, nil
+	}
+	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	if refusal, err := lookAhead(tx, h, argv[2:], 1); err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	defer h.endLookahead()
+	out := make([]resp.Value, len(argv)-2)
+	for i, member := range argv[2:] {
+		score, ok, err := memberScore(tx, h, member)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		if ok {
+			out[i] = resp.Double(score)
+		}
+	}
+	return resp.Array(out...), nil
+}
+
+// sortMembers puts the members of a sorted set in order.
+func sortMembers(all []element) error {
+	var err error
+	slices.SortFunc(all, func(a, b element) int {
+		x, e := decodeScore(a.record)
+		y, f := decodeScore(b.record)
+		err = keyspace.FirstError(err, e, f)
+		if x != y {
+			return cmp.Compare(x, y)
+		}
+		return bytes.Compare(a.name, b.name)
+	})
+	return err
+}
+
+// memberScore returns the score of a member of h, and whether it is there. h may be nil.
+func memberScore(tx *keyspace.Tx, h *meta, member []byte) (score float64, ok bool, err error) {
+	if h == nil || h.Length == 0 || len(member) > maxElementBytes {
+		return 0, false, nil
+	}
+	record, ok, err := elementRecord(tx, h, member)
+	if err == nil && ok {
+		score, err = decodeScore(record)
+	}
+	if err != nil {
+		return 0, false, fmt.Errorf("read the member %q of %q: %w", member, h.Name, err)
+	}
+	return score, ok, nil
+}
+
+// putMember gives a member of h a score. was is its score so far if it is there.
+func putMember(tx *keyspace.Tx, h *meta, member []byte, score float64, was float64, there bool) error {
+	if there {
+		if err := tx.Batch.Delete(scoreKey(tx, h, was, member)); err != nil {
+			return fmt.Errorf("delete the score of %q of %q: %w", member, h.Name, err)
+		}
+		h.Elements.Loose++
+	} else {
+		h.added++
+		h.Length++
+	}
+	h.grew(len(member))
+	h.widen(score, member)
+	tx.MarkDirty(&h.Key)
+	tx.ValueBuf = appendScore(tx.ValueBuf[:0], score)
+	if err := putElement(tx, h, member, tx.ValueBuf); err != nil {
+		return fmt.Errorf("put the member %q of %q: %w", member, h.Name, err)
+	}
+	if err := tx.Batch.Set(scoreKey(tx, h, score, member), nil); err != nil {
+		return fmt.Errorf("put the score of %q of %q: %w", member, h.Name, err)
+	}
+	return nil
+}
+
+// dropMember removes a member of h.
+func dropMember(tx *keyspace.Tx, h *meta, member []byte, score float64) error {
+	h.Length--
+	h.Elements.Loose++
+	tx.MarkDirty(&h.Key)
+	if err := keyspace.FirstError(deleteElement(tx, h, member), tx.Batch.Delete(scoreKey(tx, h, score, member))); err != nil {
+		return fmt.Errorf("delete the member %q of %q: %w", member, h.Name, err)
+	}
+	return nil
+}
+
+// widen makes the bounds of h include a member that was just added.
+func (h *meta) widen(score float64, member []byte) {
+	e := &h.Elements
+	bound := appendScored(nil, score, member[:min(len(member), boundBytes)])
+	if h.Length == 1 {
+		e.Least, e.Greatest, e.Loose = bound, bound, 0
+		return
+	}
+	if bytes.Compare(bound, e.Least) < 0 {
+		e.Least = bound
+	}
+	if bytes.Compare(bound, e.Greatest) > 0 {
+		e.Greatest = bound
+	}
+}
+
+// removed ends a command that has removed members of h: it counts the modification, removes
+// h if nothing is left, and makes its bounds exact after so many removals that a walk would
+// have to skip many tombstones.
+func removed(tx *keyspace.Tx, h *meta) error {
+	tx.Modify(&h.Key)
+	if h.Length == 0 {
+		return tx.Remove(&h.Key)
+	}
+	return tighten(tx, h)
+}
+
+func tighten(tx *keyspace.Tx, h *meta) error {
+	if h.Elements.Loose < keyspace.MaxLoose {
+		return nil
+	}
+	lo, hi := h.scoreBounds(nil, nil)
+	it, err := tx.KV.Iter(lo, hi)
+	if err != nil {
+		return err
+	}
+	n := len(h.Prefix) + 1
+	bound := func(ok bool) []byte {
+		if !ok {
+			return nil
+		}
+		rest := it.Key()[n:]
+		return bytes.Clone(rest[:min(len(rest), scoreBytes+boundBytes)])
+	}
+	least := bound(it.First())
+	greatest := bound(it.Last())
+	if err := keyspace.FirstError(it.Error(), it.Close()); err != nil {
+		return fmt.Errorf("bounds of %q: %w", h.Name, err)
+	}
+	if least == nil || greatest == nil {
+		return fmt.Errorf("stream: %q counts %d members, and there are none", h.Name, h.Length)
+	}
+	h.Elements.Least, h.Elements.Greatest, h.Elements.Loose = least, greatest, 0
 	return nil
 }

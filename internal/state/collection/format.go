@@ -1,0 +1,282 @@
+package collection
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"math"
+
+	"millrace/internal/base/wire"
+	"millrace/internal/state/keyspace"
+)
+
+// Hashes, sets and sorted sets consist of elements: fields with values, members, or members with scores.
+// An element has a key that names it; a member of a sorted set has a second one in the order of scores
+// (zset_format.go). The rest of the first key is
+//
+//	 0      5      5+n
+//	+------+------+
+//	| hash | name |
+//	| u40  | n B  |
+//	+------+------+
+//
+// The hash comes first so that HSCAN, SSCAN and ZSCAN can walk in its order: a cursor is a hash,
+// which stays valid while elements come and go. The head counts the elements. It also
+// knows whether Redis would keep the collection as a listpack, because a client can see
+// the difference: OBJECT ENCODING, the order of HGETALL, a HSCAN that answers all at once.
+
+const (
+	kindField  = 'h'
+	kindMember = 'm'
+	kindScore  = 's'
+)
+
+const (
+	// maxElementBytes bounds a field and a member, in bytes: they are parts of keys.
+	maxElementBytes = 1<<16 - 1
+	// maxStepBytes bounds the keys that one command deletes, because a member may have 64 KiB.
+	maxStepBytes = 16 << 20
+
+	elementHashLen = 5
+
+	// Redis keeps a collection as a listpack up to so many elements, each of so many bytes.
+	// The bounds are Redis's defaults.
+	compactFields  = 512
+	compactMembers = 128
+	compactBytes   = 64
+)
+
+// elementsHead is the part of a head that hashes, sets and sorted sets have beside Length, the
+// number of elements, and Added, the number of those ever added.
+//
+//	+----------+--------------------------------------------------------+
+//	| large u8 | of a sorted set: loose uvarint, least and greatest,    |
+//	|          | each a length uvarint and its bytes                    |
+//	|          | of a set: integers uvarint                             |
+//	+----------+--------------------------------------------------------+
+type elementsHead struct {
+	// Large says that Redis would not keep the collection as a listpack. Like there, it
+	// remains so when the collection shrinks.
+	Large bool
+	// Least and Greatest bound the keys in the order of scores: no member comes before
+	// Least, nor after all keys that start with Greatest. Both are starts of such keys
+	// (zset_format.go). Walks begin there, and so skip the tombstones of popped members.
+	Least, Greatest []byte
+	// Loose counts removals since both were exact; see keyspace.MaxLoose.
+	Loose uint64
+	// Integers counts the members that were added to a set while it was an intset (set_format.go).
+	Integers uint64
+}
+
+func (e *elementsHead) append(b []byte, t keyspace.Type) []byte {
+	large := byte(0)
+	if e.Large {
+		large = 1
+	}
+	b = append(b, large)
+	if t == keyspace.TypeSet {
+		b = binary.AppendUvarint(b, e.Integers)
+	}
+	if t == keyspace.TypeZSet {
+		b = wire.AppendBytes(wire.AppendBytes(binary.AppendUvarint(b, e.Loose), e.Least), e.Greatest)
+	}
+	return b
+}
+
+func readElements(r *keyspace.Reader, t keyspace.Type) elementsHead {
+	e := elementsHead{Large: r.U8() == 1}
+	if t == keyspace.TypeSet {
+		e.Integers = r.Uvarint()
+	}
+	if t == keyspace.TypeZSet {
+		e.Loose, e.Least, e.Greatest = r.Uvarint(), bytes.Clone(r.Bytes()), bytes.Clone(r.Bytes())
+	}
+	return e
+}
+
+// print shows the part of a head that t has.
+func (e *elementsHead) print(t keyspace.Type) string {
+	switch t {
+	case keyspace.TypeHash:
+		return fmt.Sprintf("large=%v", e.Large)
+	case keyspace.TypeSet:
+		return fmt.Sprintf("large=%v integers=%d", e.Large, e.Integers)
+	}
+	return fmt.Sprintf("large=%v loose=%d least=%s greatest=%s", e.Large, e.Loose, printBound(e.Least), printBound(e.Greatest))
+}
+
+func printBound(b []byte) string {
+	if len(b) < scoreBytes {
+		return fmt.Sprintf("?%x", b)
+	}
+	return fmt.Sprintf("%v/%q", scoreOf(binary.BigEndian.Uint64(b)), b[scoreBytes:])
+}
+
+// elementKind returns the kind of the keys that name the elements of h.
+func (h *meta) elementKind() byte {
+	if h.Type == keyspace.TypeZSet {
+		return kindMember
+	}
+	return kindField
+}
+
+// elementHash returns the hash of an element's name. Elements that share one are answered
+// by one step of a scan, so nobody must be able to construct many of those.
+func elementHash(name []byte) uint64 {
+	sum := sha256.Sum256(name)
+	return binary.BigEndian.Uint64(sum[:]) >> (64 - keyspace.HashBits)
+}
+
+func appendElementHash(dst []byte, hash uint64) []byte {
+	return binary.BigEndian.AppendUint32(append(dst, byte(hash>>32)), uint32(hash))
+}
+
+// elementKey returns the key that names an element of h. It is valid until the next key is
+// built.
+func elementKey(tx *keyspace.Tx, h *meta, name []byte) []byte {
+	b := append(append(tx.KeyBuf[:0], h.Prefix...), h.elementKind())
+	tx.KeyBuf = append(appendElementHash(b, elementHash(name)), name...)
+	return tx.KeyBuf
+}
+
+// parseElementKey returns the hash and the name in the rest of a key that names an element.
+func parseElementKey(rest []byte) (hash uint64, name []byte, ok bool) {
+	if len(rest) < elementHashLen {
+		return 0, nil, false
+	}
+	return uint64(rest[0])<<32 | uint64(binary.BigEndian.Uint32(rest[1:])), rest[elementHashLen:], true
+}
+
+// The record of a field. seq rises with each field that is added to the hash, so that a
+// small hash can be answered in the order in which its fields came to be, as in Redis. A
+// field that is set again keeps its number.
+//
+//	+---------+-------------+-------+
+//	| version | seq uvarint | value |
+//	| u8 = 1  |             |       |
+//	+---------+-------------+-------+
+const fieldVersion = 1
+
+func appendField(dst []byte, seq uint64, value []byte) []byte {
+	return append(binary.AppendUvarint(append(dst, fieldVersion), seq), value...)
+}
+
+// decodeField returns the number and the value in the record of a field. value shares
+// memory with it.
+func decodeField(record []byte) (seq uint64, value []byte, err error) {
+	r := keyspace.NewReader(record)
+	version := r.U8()
+	seq = r.Uvarint()
+	if r.Bad || version != fieldVersion {
+		return 0, nil, fmt.Errorf("stream: the record of a field cannot be decoded: %x", record[:min(len(record), 16)])
+	}
+	return seq, r.Rest, nil
+}
+
+// A member of a sorted set has two keys. The one that names it (element_format.go) holds its score;
+// the other one has no value, and stands in the order of scores. After the kind it has
+//
+//	 0       8       8+n
+//	+-------+--------+
+//	| score | member |
+//	| u64   | n B    |
+//	+-------+--------+
+//
+// score is the bits of the double, changed so that their order is that of numbers: for
+// example, -1 is 400fffffffffffff, 0 is 8000000000000000 and 1 is bff0000000000000. So the
+// keys are in Redis's order: by score, then by the bytes of the member. The first key's
+// record is
+//
+//	+---------+-------+
+//	| version | score |
+//	| u8 = 1  | u64   |
+//	+---------+-------+
+//
+// with the same score. Only putMember and dropMember write these keys, so that they agree.
+const (
+	memberVersion = 1
+	scoreBytes    = 8
+
+	// boundBytes is how much of a member stands in Least and Greatest of elementsHead: the
+	// head would be too large otherwise.
+	boundBytes = 64
+)
+
+// sortable returns the number of score in the order of scores.
+func sortable(score float64) uint64 {
+	b := math.Float64bits(score)
+	if b>>63 == 1 {
+		return ^b
+	}
+	return b | 1<<63
+}
+
+// scoreOf is the reverse of sortable.
+func scoreOf(n uint64) float64 {
+	if n>>63 == 1 {
+		return math.Float64frombits(n &^ (1 << 63))
+	}
+	return math.Float64frombits(^n)
+}
+
+func appendScored(dst []byte, score float64, member []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(dst, sortable(score)), member...)
+}
+
+// appendScore appends the record of a member.
+func appendScore(dst []byte, score float64) []byte {
+	return binary.BigEndian.AppendUint64(append(dst, memberVersion), sortable(score))
+}
+
+func decodeScore(record []byte) (float64, error) {
+	r := keyspace.NewReader(record)
+	version, n := r.U8(), r.U64()
+	score := scoreOf(n)
+	if !r.Done() || version != memberVersion || math.IsNaN(score) {
+		return 0, fmt.Errorf("stream: the record of a member cannot be decoded: %x", record)
+	}
+	return score, nil
+}
+
+// scoreKey returns the key of a member of h in the order of scores. It is valid until the
+// next key is built.
+func scoreKey(tx *keyspace.Tx, h *meta, score float64, member []byte) []byte {
+	tx.KeyBuf = appendScored(append(append(tx.KeyBuf[:0], h.Prefix...), kindScore), score, member)
+	return tx.KeyBuf
+}
+
+// printElementKey shows the rest of a key of an element; at is the start of the text. ok is
+// false if the key is none.
+func printElementKey(kind byte, at string, rest []byte) (text string, ok bool) {
+	switch kind {
+	case kindField, kindMember:
+		hash, name, ok := parseElementKey(rest)
+		if !ok {
+			return "", false
+		}
+		return fmt.Sprintf("%s %s hash=%010x %q", map[byte]string{kindField: "field", kindMember: "member"}[kind], at, hash, name), true
+	case kindScore:
+		if len(rest) < scoreBytes {
+			return "", false
+		}
+		return fmt.Sprintf("score %s %v %q", at, scoreOf(binary.BigEndian.Uint64(rest)), rest[scoreBytes:]), true
+	}
+	return "", false
+}
+
+// printElement shows the record of an element.
+func printElement(kind byte, _, value []byte) (string, error) {
+	switch kind {
+	case kindField:
+		seq, v, err := decodeField(value)
+		return fmt.Sprintf("seq=%d %q", seq, v), err
+	case kindMember:
+		score, err := decodeScore(value)
+		return fmt.Sprint(score), err
+	}
+	if len(value) != 0 {
+		return "", fmt.Errorf("stream: the key of a score has a value")
+	}
+	return "-", nil
+}

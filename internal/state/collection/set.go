@@ -1,0 +1,330 @@
+package collection
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// A set is stored as a hash whose fields have no values (hash_format.go).
+//
+// Clients can see in which of three forms Redis keeps a set, so the head tracks that too. An intset has
+// only integers, in rising order. The first other member turns it into a listpack, which appends all further
+// members. A larger set is a hash table, without an order. So SADD s 2 1 x 0 gives 1 2 x 0.
+// The rules are those of setTypeAddAux in redis src/t_set.c.
+
+// SADD key member [member …]: adds members to the set at key, which is created if there is none. It answers
+// how many are new.
+var sadd = keyspace.Command{
+	Command: command.Command{
+		Name: "sadd", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Three,
+		Usage:      "key member...",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+		Categories: []string{"write", "set", "fast"},
+		Since:      "1.0.0", Group: "set",
+		Summary:    "Adds members to a set, and answers how many are new.",
+		Complexity: "O(N) for N members.",
+		History:    []string{"2.4.0 Takes any number of members."},
+		Check:      checkSetMembers,
+	},
+	Work: keyspace.ElementsWork,
+	Run:  runSAdd,
+}
+
+func runSAdd(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	h, refusal, err := lookUpMembers(tx, argv)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	defer h.endLookahead()
+	members, created := argv[2:], h == nil
+	if created {
+		h, err = create(tx, argv[1], keyspace.TypeSet)
+		if err != nil {
+			return resp.Value{}, err
+		}
+	}
+	most := h.mostCompact()
+	if _, isInteger := command.ParseInt(members[0]); created && !isInteger {
+		most = compactMembers
+	}
+	if uint64(len(members)) > most && !h.Elements.Large { // Redis decides so before it knows which of them are new
+		h.Elements.Large = true
+		tx.MarkDirty(&h.Key)
+	}
+	before := h.Length
+	for _, member := range members {
+		there, err := inSet(tx, h, member)
+		if err == nil && !there {
+			err = addToSet(tx, h, member)
+		}
+		if err != nil {
+			return resp.Value{}, err
+		}
+	}
+	if h.Length > before && !created {
+		tx.Modify(&h.Key)
+	}
+	return resp.Int(int64(h.Length - before)), nil
+}
+
+// SREM key member [member …]: removes members from the set at key, and answers how many there were. An
+// empty set is removed.
+var srem = keyspace.Command{
+	Command: command.Command{
+		Name: "srem", Arity: -3, Flags: command.Write | command.Fast, Level: level.Three,
+		Usage:      "key member...",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+		Categories: []string{"write", "set", "fast"},
+		Since:      "1.0.0", Group: "set",
+		Summary:    "Removes members from a set, and answers how many were there.",
+		Complexity: "O(N) for N members.",
+		History:    []string{"2.4.0 Takes any number of members."},
+		Check:      checkSetMembers,
+	},
+	Work: keyspace.ElementsWork,
+	Run:  runSRem,
+}
+
+func runSRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	h, refusal, err := lookUpMembers(tx, argv)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	defer h.endLookahead()
+	removed := int64(0)
+	for _, member := range argv[2:] {
+		there, err := inSet(tx, h, member)
+		if err == nil && there {
+			removed++
+			err = dropFromSet(tx, h, member)
+		}
+		if err != nil {
+			return resp.Value{}, err
+		}
+	}
+	if removed > 0 {
+		err = shrunk(tx, h)
+	}
+	return resp.Int(removed), err
+}
+
+// SCARD key: the number of members of the set at key, 0 if there is none.
+var scard = keyspace.Command{
+	Command: command.Command{
+		Name: "scard", Arity: 2, Flags: command.ReadOnly | command.Fast, Level: level.Three,
+		Usage:      "key",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Categories: []string{"read", "set", "fast"},
+		Since:      "1.0.0", Group: "set",
+		Summary:    "Counts the members of a set.",
+		Complexity: "O(1)",
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		return elementCount(tx, argv[1], keyspace.TypeSet)
+	},
+}
+
+// SISMEMBER key member: whether the set at key has a member.
+var sismember = keyspace.Command{
+	Command: command.Command{
+		Name: "sismember", Arity: 3, Flags: command.ReadOnly | command.Fast, Level: level.Three,
+		Usage:      "key member",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Categories: []string{"read", "set", "fast"},
+		Since:      "1.0.0", Group: "set",
+		Summary:    "Tells whether a set has a member.",
+		Complexity: "O(1)",
+	},
+	Run: runSIsMember,
+}
+
+func runSIsMember(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	h, refusal, err := lookup(tx, argv[1], keyspace.TypeSet)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	return membership(tx, h, argv[2])
+}
+
+// membership answers 1 if the set h has a member, and otherwise 0. h may be nil.
+func membership(tx *keyspace.Tx, h *meta, member []byte) (resp.Value, error) {
+	there, err := inSet(tx, h, member)
+	if err != nil || !there {
+		return resp.Int(0), err
+	}
+	return resp.Int(1), nil
+}
+
+// SMISMEMBER key member [member …]: the reply of SISMEMBER for each member.
+var smismember = keyspace.Command{
+	Command: command.Command{
+		Name: "smismember", Arity: -3, Flags: command.ReadOnly | command.Fast, Level: level.Three,
+		Usage:      "key member...",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "set", "fast"},
+		Since:      "6.2.0", Group: "set",
+		Summary:    "Tells for each of several members whether a set has it.",
+		Complexity: "O(N) for N members.",
+		Check:      checkSetMembers,
+	},
+	Run: runSMIsMember,
+}
+
+func runSMIsMember(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	h, refusal, err := lookUpMembers(tx, argv)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	defer h.endLookahead()
+	r := tx.NewArrayReply()
+	for _, member := range argv[2:] {
+		v, err := membership(tx, h, member)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		if !r.Add(v) {
+			return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
+		}
+	}
+	return resp.Array(r.Out...), nil
+}
+
+// SMEMBERS key: all members of the set at key. A small set has them in Redis's order; see set_format.go.
+var smembers = keyspace.Command{
+	Command: command.Command{
+		Name: "smembers", Arity: 2, Flags: command.ReadOnly, Level: level.Three,
+		Usage:      "key",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "set", "slow"},
+		Since:      "1.0.0", Group: "set",
+		Summary:    "Answers all members of a set.",
+		Complexity: "O(N) for N members.",
+		Tips:       []string{"nondeterministic_output_order"},
+	},
+	Run: runSMembers,
+}
+
+func runSMembers(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	h, refusal, err := lookup(tx, argv[1], keyspace.TypeSet)
+	r := tx.NewArrayReply()
+	if h != nil {
+		refusal, err = inOrder(tx, h, func(member, _ []byte) (bool, error) { return r.Add(resp.Bulk(bytes.Clone(member))), nil })
+	}
+	switch {
+	case err != nil || refusal != nil:
+		return keyspace.Refused(refusal, err)
+	case !r.Fits():
+		return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
+	}
+	return resp.Set(r.Out...), nil
+}
+
+// compactIntegers is the greatest size of an intset. It is Redis's default.
+const compactIntegers = 512
+
+var errSetMemberTooLong = resp.Err(fmt.Sprintf("ERR a member of a set has at most %d bytes", maxElementBytes))
+
+// isIntset reports whether Redis would keep the value of h as an intset.
+func (h *meta) isIntset() bool {
+	return h.Type == keyspace.TypeSet && !h.Elements.Large && h.Elements.Integers == h.added
+}
+
+// mostCompact returns the greatest size of the set h in its present form.
+func (h *meta) mostCompact() uint64 {
+	if h.isIntset() {
+		return compactIntegers
+	}
+	return compactMembers
+}
+
+// checkSetMembers is checkNames for a command on a set.
+func checkSetMembers(argv [][]byte) *resp.Value {
+	refusal := checkNames(argv)
+	if refusal == &errElementTooLong {
+		return &errSetMemberTooLong
+	}
+	return refusal
+}
+
+// inSet reports whether the set h has a member. h may be nil.
+func inSet(tx *keyspace.Tx, h *meta, member []byte) (bool, error) {
+	if h == nil || h.Length == 0 {
+		return false, nil
+	}
+	_, ok, err := fieldValue(tx, h, member)
+	return ok, err
+}
+
+// addToSet adds a member that the set h lacks.
+func addToSet(tx *keyspace.Tx, h *meta, member []byte) error {
+	if _, isInteger := command.ParseInt(member); isInteger && h.isIntset() {
+		h.Elements.Integers++
+	}
+	h.added++
+	h.Length++
+	if len(member) > compactBytes || h.Length > h.mostCompact() {
+		h.Elements.Large = true
+	}
+	tx.ValueBuf = appendField(tx.ValueBuf[:0], h.added, nil)
+	if err := putElement(tx, h, member, tx.ValueBuf); err != nil {
+		return fmt.Errorf("put the member %q of %q: %w", member, h.Name, err)
+	}
+	return nil
+}
+
+// dropFromSet removes a member that the set h has. The command ends with shrunk.
+func dropFromSet(tx *keyspace.Tx, h *meta, member []byte) error {
+	h.Length--
+	if err := deleteElement(tx, h, member); err != nil {
+		return fmt.Errorf("delete the member %q of %q: %w", member, h.Name, err)
+	}
+	return nil
+}
+
+// shrunk counts a modification of the set h, and removes the set if it is empty.
+func shrunk(tx *keyspace.Tx, h *meta) error {
+	tx.Modify(&h.Key)
+	if h.Length == 0 {
+		return tx.Remove(&h.Key)
+	}
+	return nil
+}
+
+// sortSet puts all members of the small set h into Redis's order.
+func sortSet(h *meta, all []element) error {
+	if err := sortFields(all); err != nil {
+		return err
+	}
+	n := 0
+	for ; n < len(all); n++ {
+		if seq, _, _ := decodeField(all[n].record); seq > h.Elements.Integers { // sortFields has checked the record
+			break
+		}
+	}
+	slices.SortFunc(all[:n], func(a, b element) int {
+		x, _ := command.ParseInt(a.name)
+		y, _ := command.ParseInt(b.name)
+		return cmp.Compare(x, y)
+	})
+	return nil
+}
+
+// lookUpMembers returns the set at argv[1], or nil if there is none, and reads the members in argv[2:] ahead.
+// Unless it refuses or fails, the caller must call endLookahead.
+func lookUpMembers(tx *keyspace.Tx, argv [][]byte) (h *meta, refusal *resp.Value, err error) {
+	if refusal = checkSetMembers(argv); refusal != nil {
+		return nil, refusal, nil
+	}
+	h, refusal, err = lookup(tx, argv[1], keyspace.TypeSet)
+	if err == nil && refusal == nil {
+		refusal, err = lookAhead(tx, h, argv[2:], 1)
+	}
+	return h, refusal, err
+}

@@ -1,0 +1,727 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"millrace/command"
+	"millrace/internal/base/cfloat"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// ZRANGE key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]: members of the sorted
+// set at key, by their ranks, their scores, or their names if all scores are the same.
+var zrange = keyspace.Command{
+	Command: command.Command{
+		Name: "zrange", Arity: -4, Flags: command.ReadOnly,
+		Usage:      "key start stop sortby:[BYSCORE|BYLEX] [REV] [LIMIT offset_count:(offset:int count:int)] [WITHSCORES]",
+		History:    []string{"6.2.0 The options `BYSCORE`, `BYLEX`, `REV` and `LIMIT` came."},
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "slow"},
+		Since:      "1.2.0", Group: "sorted-set",
+		Summary:    "Answers a range of members of a sorted set.",
+		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, refusal := parseZRange(argv, zrangeForm{})
+			return refusal
+		},
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rangeMembers(tx, argv, zrangeForm{}) },
+}
+
+// ZREVRANGE key start stop [WITHSCORES]: ZRANGE with REV.
+var zrevrange = keyspace.Command{
+	Command: command.Command{
+		Name: "zrevrange", Arity: -4, Flags: command.ReadOnly,
+		Usage:      "key start:int stop:int [WITHSCORES]",
+		Deprecated: "6.2.0 `ZRANGE` with the `REV` argument",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "slow"},
+		Since:      "1.2.0", Group: "sorted-set",
+		Summary:    "Answers a range of members of a sorted set, the greatest score first.",
+		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, refusal := parseZRange(argv, zrangeForm{by: byRank, rev: true})
+			return refusal
+		},
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		return rangeMembers(tx, argv, zrangeForm{by: byRank, rev: true})
+	},
+}
+
+// ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset count]: ZRANGE with BYSCORE.
+var zrangebyscore = keyspace.Command{
+	Command: command.Command{
+		Name: "zrangebyscore", Arity: -4, Flags: command.ReadOnly,
+		Usage:      "key min:double max:double [WITHSCORES] [LIMIT offset_count:(offset:int count:int)]",
+		History:    []string{"2.0.0 `WITHSCORES` came."},
+		Deprecated: "6.2.0 `ZRANGE` with the `BYSCORE` argument",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "slow"},
+		Since:      "1.0.5", Group: "sorted-set",
+		Summary:    "Answers the members of a sorted set in a range of scores.",
+		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, refusal := parseZRange(argv, zrangeForm{by: byScore, forward: true})
+			return refusal
+		},
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		return rangeMembers(tx, argv, zrangeForm{by: byScore, forward: true})
+	},
+}
+
+// ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]: ZRANGE with BYSCORE and REV.
+var zrevrangebyscore = keyspace.Command{
+	Command: command.Command{
+		Name: "zrevrangebyscore", Arity: -4, Flags: command.ReadOnly,
+		Usage:      "key max:double min:double [WITHSCORES] [LIMIT offset_count:(offset:int count:int)]",
+		History:    []string{"2.1.6 A `(` before an end leaves that score out."},
+		Deprecated: "6.2.0 `ZRANGE` with the `REV` and `BYSCORE` arguments",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "slow"},
+		Since:      "2.2.0", Group: "sorted-set",
+		Summary:    "Answers the members of a sorted set in a range of scores, the greatest first.",
+		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, refusal := parseZRange(argv, zrangeForm{by: byScore, rev: true})
+			return refusal
+		},
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		return rangeMembers(tx, argv, zrangeForm{by: byScore, rev: true})
+	},
+}
+
+// ZRANGEBYLEX key min max [LIMIT offset count]: ZRANGE with BYLEX.
+var zrangebylex = keyspace.Command{
+	Command: command.Command{
+		Name: "zrangebylex", Arity: -4, Flags: command.ReadOnly,
+		Usage:      "key min max [LIMIT offset_count:(offset:int count:int)]",
+		Deprecated: "6.2.0 `ZRANGE` with the `BYLEX` argument",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "slow"},
+		Since:      "2.8.9", Group: "sorted-set",
+		Summary:    "Answers the members of a sorted set in a range of names, if all scores are the same.",
+		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, refusal := parseZRange(argv, zrangeForm{by: byLex, forward: true})
+			return refusal
+		},
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		return rangeMembers(tx, argv, zrangeForm{by: byLex, forward: true})
+	},
+}
+
+// ZREVRANGEBYLEX key max min [LIMIT offset count]: ZRANGE with BYLEX and REV.
+var zrevrangebylex = keyspace.Command{
+	Command: command.Command{
+		Name: "zrevrangebylex", Arity: -4, Flags: command.ReadOnly,
+		Usage:      "key max min [LIMIT offset_count:(offset:int count:int)]",
+		Deprecated: "6.2.0 `ZRANGE` with the `REV` and `BYLEX` arguments",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "slow"},
+		Since:      "2.8.9", Group: "sorted-set",
+		Summary:    "Answers the members of a sorted set in a range of names, the greatest first, if all scores are the same.",
+		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, refusal := parseZRange(argv, zrangeForm{by: byLex, rev: true})
+			return refusal
+		},
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		return rangeMembers(tx, argv, zrangeForm{by: byLex, rev: true})
+	},
+}
+
+var (
+	errLimitRank = resp.Err("ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
+	errScoresLex = resp.Err("ERR syntax error, WITHSCORES not supported in combination with BYLEX")
+)
+
+// zrangeBy is the order in which a range is given.
+type zrangeBy uint8
+
+const (
+	byAny zrangeBy = iota // an option may say it; otherwise by rank
+	byRank
+	byScore
+	byLex
+)
+
+// zrangeForm holds the options that the name of a command implies.
+type zrangeForm struct {
+	by           zrangeBy
+	rev, forward bool // the order; with neither, REV may say it
+}
+
+// zrangeArgs are the words of a command of the family.
+type zrangeArgs struct {
+	by            zrangeBy
+	rev           bool
+	scores        bool
+	offset, limit int64 // limit below zero: none
+
+	start, stop int64      // by rank
+	r           scoreRange // by score
+	lex         lexRange   // by name
+}
+
+// parseZRange reads a command of the family. It refuses in the order of zrangeGenericCommand
+// in redis src/t_zset.c.
+func parseZRange(argv [][]byte, form zrangeForm) (a zrangeArgs, refusal *resp.Value) {
+	a.by, a.rev, a.limit = form.by, form.rev, -1
+	if refusal := a.options(argv[4:], form); refusal != nil {
+		return a, refusal
+	}
+	first, last := argv[2], argv[3]
+	switch a.by {
+	case byScore, byLex:
+		if a.rev {
+			first, last = last, first
+		}
+		if a.by == byScore {
+			a.r, refusal = parseScoreRange(first, last)
+			return a, refusal
+		}
+		if a.scores {
+			return a, &errScoresLex
+		}
+		a.lex, refusal = parseLexRange(first, last)
+		return a, refusal
+	}
+	if a.limit != -1 {
+		return a, &errLimitRank
+	}
+	a.start, a.stop, refusal = parseRanks(first, last)
+	return a, refusal
+}
+
+// options reads the words after the range.
+func (a *zrangeArgs) options(words [][]byte, form zrangeForm) *resp.Value {
+	for i := 0; i < len(words); i++ {
+		w := words[i]
+		switch {
+		case command.IsWord(w, "WITHSCORES"):
+			a.scores = true
+		case command.IsWord(w, "LIMIT") && i+2 < len(words):
+			offset, ok := command.ParseInt(words[i+1])
+			limit, ok2 := command.ParseInt(words[i+2])
+			if !ok || !ok2 {
+				return &command.ErrNotInteger
+			}
+			a.offset, a.limit = offset, limit
+			i += 2
+		case command.IsWord(w, "REV") && !a.rev && !form.forward && !form.rev:
+			a.rev = true
+		case command.IsWord(w, "BYSCORE") && a.by == byAny:
+			a.by = byScore
+		case command.IsWord(w, "BYLEX") && a.by == byAny:
+			a.by = byLex
+		default:
+			return &command.ErrSyntax
+		}
+	}
+	return nil
+}
+
+func rangeMembers(tx *keyspace.Tx, argv [][]byte, form zrangeForm) (resp.Value, error) {
+	a, refusal := parseZRange(argv, form)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	switch {
+	case err != nil || refusal != nil:
+		return keyspace.Refused(refusal, err)
+	case h == nil:
+		return resp.Array(), nil
+	}
+	r := memberReply{scores: a.scores, ArrayReply: tx.NewArrayReply()}
+	switch a.by {
+	case byScore:
+		refusal, err = rangeByScore(tx, h, a.r, &a, &r)
+	case byLex:
+		refusal, err = rangeByLex(tx, h, &a, &r)
+	default:
+		refusal, err = rangeByRank(tx, h, &a, &r)
+	}
+	switch {
+	case err != nil || refusal != nil:
+		return keyspace.Refused(refusal, err)
+	case !r.Fits():
+		return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
+	}
+	return r.value(), nil
+}
+
+// memberReply is a reply of members, with or without their scores.
+type memberReply struct {
+	keyspace.ArrayReply
+	scores bool
+}
+
+func (r *memberReply) member(score float64, member []byte) bool {
+	if r.scores {
+		return r.Add(resp.Bulk(bytes.Clone(member)), resp.Double(score))
+	}
+	return r.Add(resp.Bulk(bytes.Clone(member)))
+}
+
+// reverse turns the members around.
+func (r *memberReply) reverse() {
+	slices.Reverse(r.Out)
+	if r.scores {
+		for i := 0; i < len(r.Out); i += 2 {
+			r.Out[i], r.Out[i+1] = r.Out[i+1], r.Out[i]
+		}
+	}
+}
+
+func (r *memberReply) value() resp.Value {
+	if r.scores {
+		return resp.Tuples(r.Out...)
+	}
+	return resp.Array(r.Out...)
+}
+
+func rangeByRank(tx *keyspace.Tx, h *meta, a *zrangeArgs, r *memberReply) (*resp.Value, error) {
+	from, to, ok := rankRange(a.start, a.stop, h.Length)
+	if !ok {
+		return nil, nil
+	}
+	if a.rev {
+		n := int64(h.Length)
+		from, to = n-1-to, n-1-from
+	}
+	backward, refusal, err := eachRank(tx, h, from, to, func(score float64, member []byte) (bool, error) {
+		return r.member(score, member), nil
+	})
+	if backward != a.rev {
+		r.reverse()
+	}
+	return refusal, err
+}
+
+// rangeByScore answers the members in a range of keys, as far as LIMIT says.
+func rangeByScore(tx *keyspace.Tx, h *meta, in scoreRange, a *zrangeArgs, r *memberReply) (*resp.Value, error) {
+	if a.offset < 0 || a.offset >= int64(h.Length) || a.limit == 0 {
+		return nil, nil
+	}
+	skip, left := a.offset, a.limit
+	return eachMember(tx, h, in, a.rev, func(score float64, member []byte) (bool, error) {
+		if skip > 0 {
+			skip--
+			return true, nil
+		}
+		left--
+		return r.member(score, member) && left != 0, nil
+	})
+}
+
+// A range of names is of use if all members have one score: then they are in the order of
+// their names. With other scores Redis answers something, which depends on how it keeps the
+// sorted set; here it is as in a listpack.
+
+// lexRange is a range of names.
+type lexRange struct{ min, max lexEnd }
+
+// lexEnd is an end of a range of names.
+type lexEnd struct {
+	name             []byte
+	excluded         bool
+	lowest, greatest bool // "-" and "+": before and after all names
+}
+
+// parseLexRange reads the two ends of a range of names: "[a", "(a", "-" or "+".
+func parseLexRange(minWord, maxWord []byte) (r lexRange, refusal *resp.Value) {
+	var ok, ok2 bool
+	r.min, ok = parseLexEnd(minWord)
+	r.max, ok2 = parseLexEnd(maxWord)
+	if !ok || !ok2 {
+		return r, &errMinMaxLex
+	}
+	return r, nil
+}
+
+func parseLexEnd(word []byte) (e lexEnd, ok bool) {
+	switch {
+	case string(word) == "-":
+		return lexEnd{lowest: true}, true
+	case string(word) == "+":
+		return lexEnd{greatest: true}, true
+	case len(word) > 0 && (word[0] == '[' || word[0] == '('):
+		return lexEnd{name: word[1:], excluded: word[0] == '('}, true
+	}
+	return e, false
+}
+
+// from reports whether a name is not before the least one of the range.
+func (r *lexRange) from(name []byte) bool {
+	switch e := &r.min; {
+	case e.lowest || e.greatest:
+		return e.lowest
+	default:
+		c := bytes.Compare(name, e.name)
+		return c > 0 || c == 0 && !e.excluded
+	}
+}
+
+// upTo reports whether a name is not after the greatest one of the range.
+func (r *lexRange) upTo(name []byte) bool {
+	switch e := &r.max; {
+	case e.lowest || e.greatest:
+		return e.greatest
+	default:
+		c := bytes.Compare(name, e.name)
+		return c < 0 || c == 0 && !e.excluded
+	}
+}
+
+// rangeByLex answers the members in a range of names, as far as LIMIT says.
+func rangeByLex(tx *keyspace.Tx, h *meta, a *zrangeArgs, r *memberReply) (*resp.Value, error) {
+	first, refusal, err := endMember(tx, h, false)
+	if err != nil || refusal != nil {
+		return refusal, err
+	}
+	last, refusal, err := endMember(tx, h, true)
+	if err != nil || refusal != nil {
+		return refusal, err
+	}
+	lex := &a.lex
+	if lex.min.greatest || lex.max.lowest || a.offset < 0 || a.limit == 0 || !lex.from(last.name) || !lex.upTo(first.name) {
+		return nil, nil
+	}
+	in := scoreRange{}
+	if first.score == last.score { // the names are in order
+		if !lex.min.lowest {
+			in.lo = appendScored(nil, first.score, lex.min.name)
+		}
+		if !lex.max.greatest {
+			in.hi = append(appendScored(nil, first.score, lex.max.name), 0)
+		}
+	}
+	skip, left, begun := a.offset, a.limit, false
+	outside := lex.from
+	inside := lex.upTo
+	if a.rev {
+		outside, inside = lex.upTo, lex.from
+	}
+	return eachMember(tx, h, in, a.rev, func(score float64, member []byte) (bool, error) {
+		if !begun && !outside(member) {
+			return true, nil
+		}
+		// Redis does not compare the members that it skips, apart from the first one.
+		if (!begun || skip == 0) && !inside(member) {
+			return false, nil
+		}
+		begun = true
+		if skip > 0 {
+			skip--
+			return true, nil
+		}
+		left--
+		return r.member(score, member) && left != 0, nil
+	})
+}
+
+// endMember returns the first member of h, or its last.
+func endMember(tx *keyspace.Tx, h *meta, last bool) (m takenMember, refusal *resp.Value, err error) {
+	refusal, err = eachMember(tx, h, scoreRange{}, last, func(score float64, member []byte) (bool, error) {
+		m = takenMember{bytes.Clone(member), score}
+		return false, nil
+	})
+	return m, refusal, err
+}
+
+// ZCOUNT key min max: the number of members of the sorted set at key with scores from min to max.
+var zcount = keyspace.Command{
+	Command: command.Command{
+		Name: "zcount", Arity: 4, Flags: command.ReadOnly | command.Fast,
+		Usage:      "key min:double max:double",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "fast"},
+		Since:      "2.0.0", Group: "sorted-set",
+		Summary:    "Counts the members of a sorted set in a range of scores.",
+		Complexity: "O(M) for M members in the range; O(1) for all.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, refusal := parseScoreRange(argv[2], argv[3])
+			return refusal
+		},
+	},
+	Run: runZCount,
+}
+
+func runZCount(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	r, refusal := parseScoreRange(argv[2], argv[3])
+	if refusal != nil {
+		return *refusal, nil
+	}
+	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	switch {
+	case err != nil || refusal != nil:
+		return keyspace.Refused(refusal, err)
+	case h == nil:
+		return resp.Int(0), nil
+	case r.all(h):
+		return resp.Int(int64(h.Length)), nil
+	}
+	n := int64(0)
+	refusal, err = eachMember(tx, h, r, false, func(float64, []byte) (bool, error) {
+		n++
+		return true, nil
+	})
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	return resp.Int(n), nil
+}
+
+// ZRANK key member [WITHSCORE]: how many members of the sorted set at key come before a member, null
+// if it is not there. WITHSCORE adds its score.
+var zrank = keyspace.Command{
+	Command: command.Command{
+		Name: "zrank", Arity: -3, Flags: command.ReadOnly | command.Fast,
+		Usage:      "key member [WITHSCORE]",
+		History:    []string{"7.2.0 The option `WITHSCORE` came."},
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "fast"},
+		Since:      "2.0.0", Group: "sorted-set",
+		Summary:    "Answers the rank of a member of a sorted set.",
+		Complexity: "O(R) for R members between it and the nearer end.",
+		Check:      func(argv [][]byte) *resp.Value { return checkRank(argv) },
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, false) },
+}
+
+// ZREVRANK key member [WITHSCORE]: as ZRANK, and counts the members that come after it.
+var zrevrank = keyspace.Command{
+	Command: command.Command{
+		Name: "zrevrank", Arity: -3, Flags: command.ReadOnly | command.Fast,
+		Usage:      "key member [WITHSCORE]",
+		History:    []string{"7.2.0 The option `WITHSCORE` came."},
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "sortedset", "fast"},
+		Since:      "2.0.0", Group: "sorted-set",
+		Summary:    "Answers the rank of a member of a sorted set from the end.",
+		Complexity: "O(R) for R members between it and the nearer end.",
+		Check:      func(argv [][]byte) *resp.Value { return checkRank(argv) },
+	},
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, true) },
+}
+
+func checkRank(argv [][]byte) *resp.Value {
+	switch {
+	case len(argv) > 4:
+		return command.WrongArity(strings.ToLower(string(argv[0])))
+	case len(argv) == 4 && !command.IsWord(argv[3], "WITHSCORE"):
+		return &command.ErrSyntax
+	}
+	return nil
+}
+
+func rankOf(tx *keyspace.Tx, argv [][]byte, reverse bool) (resp.Value, error) {
+	if refusal := checkRank(argv); refusal != nil {
+		return *refusal, nil
+	}
+	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	score, ok, err := memberScore(tx, h, argv[2])
+	if err != nil || !ok {
+		if len(argv) == 4 {
+			return resp.NullArray(), err
+		}
+		return resp.Null(), err
+	}
+	rank, refusal, err := rank(tx, h, score, argv[2])
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	if reverse {
+		rank = int64(h.Length) - 1 - rank
+	}
+	if len(argv) == 4 {
+		return resp.Array(resp.Int(rank), resp.Double(score)), nil
+	}
+	return resp.Int(rank), nil
+}
+
+// rank returns how many members of h come before one that is there. Which end is nearer is
+// not known, so it walks to both in turn, in stretches that double.
+func rank(tx *keyspace.Tx, h *meta, score float64, member []byte) (rank int64, refusal *resp.Value, err error) {
+	before := scoreRange{hi: appendScored(nil, score, member)}
+	behind := scoreRange{lo: append(appendScored(nil, score, member), 0)}
+	for stretch := int64(1024); ; stretch *= 2 {
+		n, done, refusal, err := countUpTo(tx, h, before, stretch)
+		if done || refusal != nil || err != nil {
+			return n, refusal, err
+		}
+		n, done, refusal, err = countUpTo(tx, h, behind, stretch)
+		if done || refusal != nil || err != nil {
+			return int64(h.Length) - 1 - n, refusal, err
+		}
+	}
+}
+
+// countUpTo counts the members of h in a range; done is false if they are more than most.
+func countUpTo(tx *keyspace.Tx, h *meta, r scoreRange, most int64) (n int64, done bool, refusal *resp.Value, err error) {
+	done = true
+	refusal, err = eachMember(tx, h, r, false, func(float64, []byte) (bool, error) {
+		n++
+		done = n <= most
+		return done, nil
+	})
+	return n, done, refusal, err
+}
+
+// scoreBounds returns the keys in the order of scores from lo to hi, hi excluded, as far as
+// there can be members. nil is the least and the greatest.
+func (h *meta) scoreBounds(lo, hi []byte) (from, to []byte) {
+	e := &h.Elements
+	prefix := append(slices.Clip(h.Prefix), kindScore)
+	n := len(prefix)
+	if bytes.Compare(lo, e.Least) < 0 {
+		lo = e.Least
+	}
+	from = append(prefix[:n:n], lo...)
+	to = keyspace.After(append(prefix[:n:n], e.Greatest...))
+	if hi != nil {
+		if h := append(prefix[:n:n], hi...); bytes.Compare(h, to) < 0 {
+			to = h
+		}
+	}
+	return from, to
+}
+
+// scoreRange is a range of members by the rest of their keys in the order of scores: from lo
+// to hi, hi excluded. nil is the least and the greatest.
+type scoreRange struct{ lo, hi []byte }
+
+// all reports whether the range is known to hold all members of h.
+func (r *scoreRange) all(h *meta) bool {
+	return bytes.Compare(r.lo, h.Elements.Least) <= 0 && bytes.Compare(r.hi, h.Elements.Greatest) > 0
+}
+
+// parseScoreRange reads the two ends of a range of scores. "(" excludes the score.
+func parseScoreRange(minWord, maxWord []byte) (r scoreRange, refusal *resp.Value) {
+	least, excluded, ok := scoreEnd(minWord)
+	if !ok {
+		return r, &errMinMaxFloat
+	}
+	from := sortable(least)
+	if excluded {
+		from++
+	}
+	greatest, excluded, ok := scoreEnd(maxWord)
+	if !ok {
+		return r, &errMinMaxFloat
+	}
+	to := sortable(greatest)
+	if !excluded {
+		to++
+	}
+	return scoreRange{binary.BigEndian.AppendUint64(nil, from), binary.BigEndian.AppendUint64(nil, to)}, nil
+}
+
+func scoreEnd(word []byte) (score float64, excluded, ok bool) {
+	if len(word) > 0 && word[0] == '(' {
+		word, excluded = word[1:], true
+	}
+	score, ok = cfloat.ParseScoreBound(word)
+	return score, excluded, ok
+}
+
+var (
+	errMinMaxFloat = resp.Err("ERR min or max is not a float")
+	errMinMaxLex   = resp.Err("ERR min or max not valid string range item")
+)
+
+// eachMember calls f for the members of h in a range, in order or in reverse, until f
+// returns false or an error. member is valid during the call only. There is a refusal if a
+// record would walk over too many.
+func eachMember(tx *keyspace.Tx, h *meta, r scoreRange, reverse bool, f func(score float64, member []byte) (bool, error)) (refusal *resp.Value, err error) {
+	lo, hi := h.scoreBounds(r.lo, r.hi)
+	if bytes.Compare(lo, hi) >= 0 {
+		return nil, nil
+	}
+	it, err := tx.KV.Iter(lo, hi)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err = keyspace.FirstError(err, it.Error(), it.Close()); err != nil {
+			err = fmt.Errorf("members of %q: %w", h.Name, err)
+		}
+	}()
+	first, next := it.First, it.Next
+	if reverse {
+		first, next = it.Last, it.Prev
+	}
+	n := len(h.Prefix) + 1
+	for ok := first(); ok; ok = next() {
+		if !tx.Walk() {
+			return &errWalkInRecord, nil
+		}
+		rest := it.Key()[n:]
+		if len(rest) < scoreBytes {
+			return nil, fmt.Errorf("stream: %s is no key of a score", keyspace.PrintKey(it.Key(), printElementKey))
+		}
+		more, err := f(scoreOf(binary.BigEndian.Uint64(rest)), rest[scoreBytes:])
+		if err != nil || !more {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// rankRange turns the ranks of ZRANGE and ZREMRANGEBYRANK, of which negative ones count from
+// the end, into a range of a sorted set of length members. ok is false if it is empty.
+func rankRange(start, stop int64, length uint64) (from, to int64, ok bool) {
+	n := int64(length)
+	if start < 0 {
+		start = max(start+n, 0)
+	}
+	if stop < 0 {
+		stop += n
+	}
+	stop = min(stop, n-1)
+	return start, stop, start <= stop
+}
+
+// parseRanks reads two ranks.
+func parseRanks(startWord, stopWord []byte) (start, stop int64, refusal *resp.Value) {
+	start, ok := command.ParseInt(startWord)
+	stop, ok2 := command.ParseInt(stopWord)
+	if !ok || !ok2 {
+		return 0, 0, &command.ErrNotInteger
+	}
+	return start, stop, nil
+}
+
+// eachRank calls f for the members of h from one rank to another, both included. It walks
+// from the nearer end, so f may be called in reverse: backward says so.
+func eachRank(tx *keyspace.Tx, h *meta, from, to int64, f func(score float64, member []byte) (bool, error)) (backward bool, refusal *resp.Value, err error) {
+	skip := from
+	if behind := int64(h.Length) - 1 - to; behind < from {
+		skip, backward = behind, true
+	}
+	left := to - from + 1
+	refusal, err = eachMember(tx, h, scoreRange{}, backward, func(score float64, member []byte) (bool, error) {
+		if skip > 0 {
+			skip--
+			return true, nil
+		}
+		left--
+		more, err := f(score, member)
+		return more && left > 0, err
+	})
+	return backward, refusal, err
+}

@@ -1,0 +1,352 @@
+package list
+
+import (
+	"bytes"
+	"math"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// LSET key index element: replaces the element with an index.
+var lset = keyspace.Command{
+	Command: command.Command{
+		Name: "lset", Arity: 4, Flags: command.Write | command.DenyOOM, Level: level.Three,
+		Usage:      "key index:int element",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Categories: []string{"write", "list", "slow"},
+		Since:      "1.0.0", Group: "list",
+		Summary:    "Replaces the element of a list that has an index.",
+		Complexity: "O(1), or O(N) if LREM has left gaps on both sides of the element.",
+	},
+	Work: listSearchWork,
+	Run:  runLSet,
+}
+
+var errListIndex = resp.Err("ERR index out of range")
+
+func runLSet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	return changeList(tx, argv[1], keyspace.ErrNoSuchKey, func(l listAccess) (resp.Value, error) {
+		index, ok := command.ParseInt(argv[2]) // Redis looks at the key first
+		if !ok {
+			return command.ErrNotInteger, nil
+		}
+		if refusal := checkNewElements(argv[3:]); refusal != nil {
+			return *refusal, nil
+		}
+		e, ok, err := l.at(index)
+		if !ok {
+			return errListIndex, err
+		}
+		e.value = argv[3]
+		if err := l.payWrite(len(e.value)); err != nil {
+			return resp.Value{}, err
+		}
+		return resp.OK, keyspace.FirstError(l.put(&e), l.changed())
+	})
+}
+
+// LINSERT key BEFORE|AFTER pivot element: inserts element beside the first one that equals pivot. It answers
+// the new length, or -1 if there is no pivot.
+var linsert = keyspace.Command{
+	Command: command.Command{
+		Name: "linsert", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Three,
+		Usage:      "key where:(BEFORE|AFTER) pivot element",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+		Categories: []string{"write", "list", "slow"},
+		Since:      "2.2.0", Group: "list",
+		Summary:    "Inserts an element into a list, before or after another.",
+		Complexity: "O(N) for N elements up to the pivot.",
+		Check:      checkLInsert,
+	},
+	Work: listSearchWork,
+	Run:  runLInsert,
+}
+
+func runLInsert(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	if refusal := checkLInsert(argv); refusal != nil {
+		return *refusal, nil
+	}
+	return changeList(tx, argv[1], resp.Int(0), func(l listAccess) (resp.Value, error) {
+		s, found, err := l.findShift(argv[3], command.IsWord(argv[2], "AFTER"))
+		if err != nil || !found {
+			return resp.Int(-1), err
+		}
+		err = l.insert(s, argv[4])
+		return resp.Int(int64(l.h.Length)), err
+	})
+}
+
+func checkLInsert(argv [][]byte) *resp.Value {
+	if !command.IsWord(argv[2], "BEFORE") && !command.IsWord(argv[2], "AFTER") {
+		return &command.ErrSyntax
+	}
+	return checkNewElements(argv[4:])
+}
+
+// listShift says which elements move by one position to make room for a new one.
+type listShift struct {
+	toward End
+	count  int64 // may be zero
+	edge   int64 // the position of the last element before the gap or the end that the shift grows into
+}
+
+// findShift searches for the pivot, and returns the shorter one of the shifts to the left and to the right.
+func (l listAccess) findShift(pivot []byte, after bool) (s listShift, found bool, err error) {
+	h := &l.h.list
+	left := listShift{toward: Left, edge: h.ends[Left]}
+	right := listShift{toward: Right, edge: h.ends[Right]}
+	cut := int64(0) // the first position that a shift to the right moves
+	err = l.walk(h.ends[Left], Right, func(e *listElement) (bool, error) {
+		if e.gaps[Left] > 0 {
+			left.edge = e.position
+		}
+		if !found && bytes.Equal(e.value, pivot) {
+			if found, cut = true, e.position; after {
+				cut++
+			}
+			left.count = cut - left.edge
+		}
+		if found && e.gaps[Right] > 0 {
+			right.edge = e.position
+			return false, nil
+		}
+		return !found || h.hasGaps() && e.position < min(cut+left.count, h.gapped[Right]), nil
+	})
+	if right.count = right.edge - cut + 1; right.count < left.count {
+		return right, found, err
+	}
+	return left, found, err
+}
+
+// insert shifts elements, and puts value in the position that this frees.
+func (l listAccess) insert(s listShift, value []byte) error {
+	edge, err := l.get(s.edge)
+	if err != nil {
+		return err
+	}
+	// The values from the edge inwards, and then the new one. The first goes to the position beyond the edge.
+	var values [][]byte
+	if s.count > 0 {
+		err = l.take(s.edge, s.toward.opposite(), s.count, func(e *listElement) error {
+			values = append(values, bytes.Clone(e.value))
+			return l.payWrite(len(e.value))
+		})
+	}
+	values = append(values, value)
+	var changed []listElement // neighbours that note another gap now
+	outermost := listElement{position: s.toward.from(s.edge, 1)}
+	atEnd := s.edge == l.h.list.ends[s.toward]
+	if err == nil && !atEnd {
+		var beyond listElement
+		beyond, err = l.get(edge.neighbour(s.toward))
+		beyond.gaps[s.toward.opposite()]--
+		outermost.gaps[s.toward], changed = edge.gaps[s.toward]-1, append(changed, beyond)
+	}
+	if s.count == 0 && edge.gaps[s.toward] > 0 {
+		edge.gaps[s.toward] = 0
+		changed = append(changed, edge)
+	}
+	err = keyspace.FirstError(err, l.payWrite(len(value)))
+	for i := range changed {
+		err = keyspace.FirstError(err, l.payWrite(len(changed[i].value)))
+	}
+	if err != nil {
+		return err
+	}
+	outermost.value = values[0]
+	changed = append(changed, outermost)
+	for i, v := range values[1:] {
+		changed = append(changed, listElement{position: s.toward.opposite().from(s.edge, int64(i)), value: v})
+	}
+	for i := range changed {
+		if err := l.put(&changed[i]); err != nil {
+			return err
+		}
+	}
+	if atEnd {
+		l.endAt(s.toward, &outermost)
+	}
+	l.h.Length++
+	return l.changed()
+}
+
+// LREM key count element: removes the first count elements that equal element, and answers their number.
+// A negative count searches from the right end, and 0 removes all.
+var lrem = keyspace.Command{
+	Command: command.Command{
+		Name: "lrem", Arity: 4, Flags: command.Write, Level: level.Three,
+		Usage:      "key count:int element",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+		Categories: []string{"write", "list", "slow"},
+		Since:      "1.0.0", Group: "list",
+		Summary:    "Removes the elements of a list that equal a value.",
+		Complexity: "O(N) for N elements that are searched.",
+		Check: func(argv [][]byte) *resp.Value {
+			_, _, refusal := parseSignedCount(argv[2])
+			return refusal
+		},
+	},
+	Work: listSearchWork,
+	Run:  runLRem,
+}
+
+func runLRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	count, start, refusal := parseSignedCount(argv[2])
+	if refusal != nil {
+		return *refusal, nil
+	}
+	if count == 0 {
+		count = math.MaxInt64
+	}
+	return changeList(tx, argv[1], resp.Int(0), func(l listAccess) (resp.Value, error) {
+		r, err := l.planRemoval(start, count, argv[3])
+		if err != nil || len(r.positions) == 0 {
+			return resp.Int(0), err
+		}
+		return resp.Int(int64(len(r.positions))), l.remove(&r)
+	})
+}
+
+var errSignedCount = resp.Err("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807")
+
+// parseSignedCount reads a count whose sign names the end at which a search starts: the right one if it is negative.
+func parseSignedCount(word []byte) (count int64, start End, refusal *resp.Value) {
+	switch n, ok := command.ParseInt(word); {
+	case !ok:
+		return 0, Left, &command.ErrNotInteger
+	case n == math.MinInt64:
+		return 0, Left, &errSignedCount
+	case n < 0:
+		return -n, Right, nil
+	default:
+		return n, Left, nil
+	}
+}
+
+// listRemoval holds the changes of an LREM.
+type listRemoval struct {
+	positions []int64         // of the removed elements
+	gaps      [][2]int64      // the positions of the two neighbours of each new gap
+	ends      [2]*listElement // the new ends; nil: it stays, or no element does
+}
+
+// planRemoval finds up to count elements with a value, from an end on, and pays for their removal.
+func (l listAccess) planRemoval(start End, count int64, value []byte) (r listRemoval, err error) {
+	var kept listElement // the last one so far that stays
+	anyKept, inGap := false, false
+	err = l.walk(l.h.list.ends[start], start.opposite(), func(e *listElement) (_ bool, err error) {
+		if count > 0 && bytes.Equal(e.value, value) {
+			r.positions, count, inGap = append(r.positions, e.position), count-1, true
+			return true, l.payWrite(0)
+		}
+		switch {
+		case inGap && anyKept:
+			r.gaps = append(r.gaps, [2]int64{min(kept.position, e.position), max(kept.position, e.position)})
+			err = keyspace.FirstError(l.payWrite(len(kept.value)), l.payWrite(len(e.value)))
+		case inGap:
+			r.ends[start] = new(*e)
+		}
+		kept, anyKept, inGap = *e, true, false
+		return count > 0, err
+	})
+	if inGap && anyKept {
+		r.ends[start.opposite()] = &kept
+	}
+	return r, err
+}
+
+// remove makes the changes that planRemoval has found.
+func (l listAccess) remove(r *listRemoval) error {
+	for _, gap := range r.gaps {
+		left, right := gap[Left], gap[Right]
+		if err := keyspace.FirstError(l.setGap(left, Right, right-left-1), l.setGap(right, Left, right-left-1)); err != nil {
+			return err
+		}
+		l.h.list.noteGap(left, right)
+	}
+	for end, e := range r.ends {
+		if e != nil {
+			l.endAt(End(end), e)
+		}
+	}
+	return keyspace.FirstError(l.drop(r.positions...), l.changed())
+}
+
+// LTRIM key start stop: removes all elements but those from one index to another.
+var ltrim = keyspace.Command{
+	Command: command.Command{
+		Name: "ltrim", Arity: 4, Flags: command.Write, Level: level.Three,
+		Usage:      "key start:int stop:int",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+		Categories: []string{"write", "list", "slow"},
+		Since:      "1.0.0", Group: "list",
+		Summary:    "Keeps only the elements of a list from one index to another.",
+		Complexity: "O(N) for N removed elements up to 10,000, and O(1) for more, after both indexes are found as by LINDEX.",
+		Check:      checkIndexRange,
+	},
+	Work: listSearchWork,
+	Run:  runLTrim,
+}
+
+func runLTrim(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	indexes, refusal := parseIndexRange(argv)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	return changeList(tx, argv[1], resp.OK, func(l listAccess) (resp.Value, error) {
+		length := int64(l.h.Length)
+		first, count := indexes.within(length)
+		if count == 0 {
+			return resp.OK, tx.Remove(&l.h.Key)
+		}
+		left, err := l.planTrim(Left, first, first)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		right, err := l.planTrim(Right, length-first-count, first+count-1)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		return resp.OK, keyspace.FirstError(l.trim(Left, &left), l.trim(Right, &right), l.changed())
+	})
+}
+
+// listTrim is the part of an LTRIM at one end.
+type listTrim struct {
+	count     int64       // of the removed elements
+	positions []int64     // theirs; nil if they are more than keyspace.MaxElements
+	kept      listElement // the new end
+}
+
+// planTrim finds the count elements at an end, and pays for their removal. index is that of the element next to them.
+func (l listAccess) planTrim(end End, count, index int64) (t listTrim, err error) {
+	if count == 0 {
+		return t, nil
+	}
+	t.count = count
+	if t.kept, _, err = l.at(index); err == nil && count <= keyspace.MaxElements {
+		t.positions, err = l.outermost(end, count)
+	}
+	if err != nil {
+		return t, err
+	}
+	return t, l.pay(listWriteCost * int(min(count, keyspace.MaxElements)))
+}
+
+// trim removes the elements at an end that planTrim has found.
+func (l listAccess) trim(end End, t *listTrim) error {
+	if t.count == 0 {
+		return nil
+	}
+	outermost, innermost := l.h.list.ends[end], t.kept.neighbour(end)
+	l.endAt(end, &t.kept)
+	if t.positions != nil {
+		return l.drop(t.positions...)
+	}
+	// This range tombstone cannot wait for State.Flush, because a push in the same batch may use its positions again.
+	l.h.Length -= uint64(t.count)
+	return l.tx.Batch.DeleteRange(l.h.appendListKey(nil, min(outermost, innermost)), l.h.appendListKey(nil, max(outermost, innermost)+1))
+}
