@@ -60,7 +60,7 @@ func leaveOpen(db *pebble.DB, m *placement.Map) error {
 func exportOf(t *testing.T, db *pebble.DB) map[string]*rdb.Stream {
 	t.Helper()
 	streams := make(map[string]*rdb.Stream)
-	if err := state.Export(pebblekv.Reader{R: db}, 0, kv.Slots-1, time.Now().UnixMilli(), func(k *rdb.Key) error {
+	if err := state.Export(pebblekv.Reader{R: db}, 0, kv.Slots-1, time.Now().UnixMilli(), func([]byte) bool { return true }, func(k *rdb.Key) error {
 		for c := range k.Chunks {
 			k.Stream.Chunks = append(k.Stream.Chunks, *c)
 		}

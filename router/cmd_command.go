@@ -8,8 +8,9 @@ import (
 
 	"millrace/command"
 	"millrace/command/usage"
+	"millrace/internal/state/generic"
+	"millrace/internal/state/keyspace"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // commandLines are COMMAND and its subcommands. Clients ask them which commands there
@@ -119,7 +120,7 @@ func commandInfo(cmd *command.Command) resp.Value {
 		flags = append(flags, resp.Simple("pubsub"))
 	}
 	for _, f := range flagNames {
-		if cmd.Is(f.flag) && (f.flag != command.Write || !stream.Publishes(cmd)) { // it changes no key
+		if cmd.Is(f.flag) && (f.flag != command.Write || !generic.Publishes(cmd)) { // it changes no key
 			flags = append(flags, resp.Simple(f.name))
 		}
 	}
@@ -424,5 +425,5 @@ func isCondition(w []byte) bool {
 // matches reports whether a name in lower case matches a client's pattern. None matches a pattern of
 // more than 1 KiB.
 func matches(pattern []byte, name string) bool {
-	return len(pattern) <= 1<<10 && stream.Match(bytes.ToLower(pattern), []byte(name))
+	return len(pattern) <= 1<<10 && keyspace.Match(bytes.ToLower(pattern), []byte(name))
 }

@@ -9,8 +9,9 @@ import (
 	"millrace/command"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // configLines are CONFIG and its subcommands.
@@ -74,7 +75,7 @@ func runConfigGet(c *conn, q *request, argv [][]byte) {
 		return ok
 	}
 	switch {
-	case !slices.ContainsFunc(stream.SettingNames(), isAsked):
+	case !slices.ContainsFunc(state.SettingNames(), isAsked):
 		c.answer(q, resp.Map(out...))
 		return
 	case q.inExec:
@@ -151,7 +152,7 @@ func (r *Router) checkChanges(pairs [][]byte) (changes []change, cmds [][][]byte
 		name := strings.ToLower(string(cut(pairs[i], maxEcho)))
 		p := parameterNamed(name)
 		switch {
-		case p == nil && !slices.Contains(stream.SettingNames(), name):
+		case p == nil && !slices.Contains(state.SettingNames(), name):
 			return nil, nil, "ERR Unknown option or number of arguments for CONFIG SET - '" + string(cut(pairs[i], maxEcho)) + "'"
 		case p != nil && p.immutable:
 			return nil, nil, failed(name, "can't set immutable config")
@@ -165,11 +166,11 @@ func (r *Router) checkChanges(pairs [][]byte) (changes []change, cmds [][][]byte
 		p := parameterNamed(name)
 		if p == nil {
 			argv := op.Setting(name, value)
-			cmd, _ := stream.Lookup(argv)
+			cmd, _ := state.Lookup(argv)
 			if e := cmd.Check(argv); e != nil {
 				return nil, nil, string(e.Str)
 			}
-			if name == "stream-policies" && !r.tiered && stream.PoliciesNeedTier(string(value)) {
+			if name == "stream-policies" && !r.tiered && streams.PoliciesNeedTier(string(value)) {
 				return nil, nil, textNoTier
 			}
 			cmds = append(cmds, cmd.Resolved(argv))

@@ -11,7 +11,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/lang/lua"
-	"millrace/stream"
+	"millrace/internal/state/script"
 )
 
 // evalLines are the commands that run a script.
@@ -55,7 +55,7 @@ func mayWrite(cmd *command.Command) bool {
 
 // EVAL, EVALSHA and their _RO forms. All of them are writes to the shard, which keeps the script.
 func runEval(c *conn, q *request, argv [][]byte) {
-	n, _ := stream.ScriptKeys(argv)
+	n, _ := script.ScriptKeys(argv)
 	shard, err := c.scriptShard(q, argv[3:3+n])
 	if err != nil {
 		c.fail(q, err)
@@ -90,10 +90,10 @@ func (c *conn) scriptShard(q *request, keys [][]byte) (uint32, error) {
 func (c *conn) scriptCall(cmd *command.Command, argv [][]byte) (_ [][]byte, refusal string) {
 	bySHA := strings.HasPrefix(cmd.Name, "evalsha")
 	if bySHA && (len(argv[1]) != shaDigits || c.r.beforeScripts()) {
-		return nil, string(stream.ErrNoScript.Str)
+		return nil, string(script.ErrNoScript.Str)
 	}
 	refusal = c.r.refuseScripts(cmd)
-	if _, e := stream.ScriptKeys(argv); refusal == "" && e != nil {
+	if _, e := script.ScriptKeys(argv); refusal == "" && e != nil {
 		refusal = string(e.Str)
 	}
 	if refusal == "" && !bySHA {
@@ -102,7 +102,7 @@ func (c *conn) scriptCall(cmd *command.Command, argv [][]byte) (_ [][]byte, refu
 	if refusal != "" {
 		return nil, refusal
 	}
-	context := stream.ScriptContext{ReadOnly: cmd.Is(command.ReadOnly)}
+	context := script.ScriptContext{ReadOnly: cmd.Is(command.ReadOnly)}
 	u := c.session.user
 	if !u.Unlimited() {
 		context.Permissions, context.User = u.Permissions(), u.Name
@@ -110,9 +110,9 @@ func (c *conn) scriptCall(cmd *command.Command, argv [][]byte) (_ [][]byte, refu
 	if used := c.r.access.diskUsed; u.Quota != nil && used != nil {
 		switch percent := used(); {
 		case u.Quota.Scarce(percent):
-			context.Room = stream.RoomScarce
+			context.Room = script.RoomScarce
 		case u.Quota.Low(percent):
-			context.Room = stream.RoomLow
+			context.Room = script.RoomLow
 		}
 	}
 	return context.Call(argv, bySHA), ""

@@ -10,9 +10,9 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/generic"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // nameLines are the commands about names that no single shard can answer. SCAN is not
@@ -113,7 +113,7 @@ func runScan(c *conn, q *request, argv [][]byte) {
 
 // sendScan sends a SCAN to the shard of its cursor, unless that is beyond all keys. join may be nil, as for conn.send.
 func (c *conn) sendScan(q *request, argv [][]byte, join joinFunc) {
-	slot, ok := stream.ScanSlot(argv[1])
+	slot, ok := generic.ScanSlot(argv[1])
 	if !ok {
 		c.answer(q, resp.Array(resp.BulkString("0"), resp.Array()))
 		return
@@ -238,7 +238,7 @@ func (q *request) overSlot(page func(uint16, []byte, int64) op.Command, slot uin
 		return 0, nil, err
 	}
 	from := func(cursor []byte) []fanout.Call {
-		return []fanout.Call{newCall(shard, call.Read, page(slot, cursor, min(limit-n, stream.MaxSlotStep)))}
+		return []fanout.Call{newCall(shard, call.Read, page(slot, cursor, min(limit-n, generic.MaxSlotStep)))}
 	}
 	size := 0
 	err = q.inSteps(func(r round) (next []fanout.Call, changed bool, err error) {

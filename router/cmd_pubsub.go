@@ -9,9 +9,9 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/pubsub"
+	"millrace/internal/state/generic"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // pubsubLines are the commands that subscribe and unsubscribe, and PUBSUB. PUBLISH is a command of the state machine.
@@ -95,7 +95,7 @@ func channelSlot(db database.Number, channel []byte) uint16 {
 
 // withReceivers returns the words that a shard gets for a PUBLISH or SPUBLISH.
 func (r *Router) withReceivers(cmd *command.Command, argv [][]byte) [][]byte {
-	return stream.WithReceivers(cmd, argv, r.hub.Receivers(argv[1], cmd.Name == "spublish"))
+	return generic.WithReceivers(cmd, argv, r.hub.Receivers(argv[1], cmd.Name == "spublish"))
 }
 
 // sealMessages gives each queued PUBLISH of an EXEC the words for its shard.
@@ -103,7 +103,7 @@ func (r *Router) sealMessages(db database.Number, queue []queued) {
 	var slot uint16
 	known := false
 	for i := range queue {
-		if it := &queue[i]; stream.Publishes(it.cmd) {
+		if it := &queue[i]; generic.Publishes(it.cmd) {
 			if !known {
 				slot, known = slotWithoutKeys(db, queue)
 			}

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/internal/state"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // connectionReplies are commands about the connection with their replies, in RESP2.
@@ -322,7 +322,7 @@ func TestCommandTable(t *testing.T) {
 	// Every command can be run: it has a handler, or the state machine runs it.
 	for _, cmd := range g.r.sorted() {
 		for _, one := range append(cmd.Subcommands, cmd) {
-			if len(one.Subcommands) == 0 && !stream.Runs(one) && g.r.handlers[one] == nil {
+			if len(one.Subcommands) == 0 && !state.Runs(one) && g.r.handlers[one] == nil {
 				t.Errorf("nothing runs %s", one.Name)
 			}
 			if one.Summary == "" || one.Since == "" || one.Group == "" && !strings.Contains(one.Name, "|") {

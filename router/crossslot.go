@@ -12,8 +12,9 @@ import (
 	"millrace/internal/format/hashtag"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
+	"millrace/internal/state/generic"
 	"millrace/router/internal/merged"
-	"millrace/stream"
 )
 
 // A slotsError is a CROSSSLOT refusal that a numbered database would not have. Its reply says so.
@@ -64,7 +65,7 @@ func (r *Router) refuseSlots(queue []queued, watched []op.Watch) error {
 // confining returns the first command that confines a transaction to one slot, or "".
 func confining(queue []queued) string {
 	for _, it := range queue {
-		if runsScript(it.cmd) || managesScripts(it.cmd) || stream.Publishes(it.cmd) || !stream.MaySpanSlots(it.cmd, it.argv) && len(it.cmd.KeyIndexes(it.argv)) > 0 {
+		if runsScript(it.cmd) || managesScripts(it.cmd) || generic.Publishes(it.cmd) || !state.MaySpanSlots(it.cmd, it.argv) && len(it.cmd.KeyIndexes(it.argv)) > 0 {
 			return wordOf(it.cmd)
 		}
 	}
@@ -90,7 +91,7 @@ func wordOf(cmd *command.Command) string {
 func mayShareAPartition(queue []queued, watched []op.Watch) (may bool) {
 	untagged := func(key []byte) bool { return !bytes.Contains(key, []byte("{p")) }
 	for _, it := range queue {
-		if merged.Divides(it.cmd) && (it.cmd.Name != "xadd" || stream.MaySpanSlots(it.cmd, it.argv)) {
+		if merged.Divides(it.cmd) && (it.cmd.Name != "xadd" || state.MaySpanSlots(it.cmd, it.argv)) {
 			may = true
 		} else if slices.ContainsFunc(it.cmd.KeyIndexes(it.argv), func(i int) bool { return untagged(it.argv[i]) }) {
 			return false

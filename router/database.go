@@ -11,6 +11,7 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/keyspace"
 	"millrace/resp"
 	"millrace/stream"
 )
@@ -154,7 +155,7 @@ func (q *request) flushOnlyDatabase(calls []fanout.Call) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(countsIn(r)[1:], func(c stream.KeyCount) bool { return c.Keys > 0 }) {
+	if slices.ContainsFunc(countsIn(r)[1:], func(c keyspace.KeyCount) bool { return c.Keys > 0 }) {
 		return nil, fanout.Refusal(textLevelBehind)
 	}
 	if r, err = q.do(forever, calls...); r == nil {
@@ -184,8 +185,8 @@ func (q *request) wholeKeyspace() infoFields {
 }
 
 // countsIn adds up the answers to _KEYSPACE.
-func countsIn(r round) *stream.KeyCounts {
-	var counts stream.KeyCounts
+func countsIn(r round) *keyspace.KeyCounts {
+	var counts keyspace.KeyCounts
 	for _, j := range r.all {
 		if v, err := j.value(); err == nil {
 			counts.Add(v)

@@ -9,9 +9,11 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
+	"millrace/internal/state/keyspace"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 const textNoTier = "ERR tiered storage is not configured"
@@ -50,7 +52,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	case c.session.onlyListens() && !allowedWhileListening[cmd.Name]:
 		c.reject(q, textOnlyListens(cmd))
 	case q.db != 0 && c.refusedInDatabase(q):
-	case cmd.Name == "xcfgset" && !c.r.tiered && stream.OptionsNeedTier(argv[2:]):
+	case cmd.Name == "xcfgset" && !c.r.tiered && streams.OptionsNeedTier(argv[2:]):
 		c.reject(q, []byte(textNoTier))
 	case c.session.tx != nil && selectsAnother(cmd, argv, q.db): // the commands behind it must not run here
 		c.reject(q, []byte(textSelectInMulti))
@@ -214,7 +216,7 @@ func (c *conn) runManyKeys(q *request, argv [][]byte) {
 // runKeyless runs a command of the state machine that names no key, such as XINFO HELP.
 // It needs no state, so it runs here.
 func (c *conn) runKeyless(q *request, argv [][]byte) {
-	v, ok := stream.RunKeyless(q.cmd, argv)
+	v, ok := state.RunKeyless(q.cmd, argv)
 	if !ok {
 		v = resp.Err(textInternal)
 	}
@@ -248,7 +250,7 @@ func kindOf(cmd *command.Command) call.Kind {
 
 // locate returns the shard of a key, or the reason that it has none.
 func (r *Router) locate(key []byte) (shard uint32, err error) {
-	if len(key) > stream.MaxKeyLen {
+	if len(key) > keyspace.MaxKeyLen {
 		return 0, errTooLong
 	}
 	return r.locateSlot(kv.Slot(key))

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/stream"
+	"millrace/internal/state"
 )
 
 // parameterNotes explains each parameter of CONFIG GET.
@@ -61,7 +61,7 @@ func TestParametersPage(t *testing.T) {
 			reach[p.name] = "one node"
 		}
 	}
-	for _, name := range append(stream.SettingNames(), passwordSetting) {
+	for _, name := range append(state.SettingNames(), passwordSetting) {
 		reach[name] = "the cluster"
 	}
 	names := slices.Sorted(maps.Keys(reach))

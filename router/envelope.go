@@ -4,7 +4,8 @@ import (
 	"millrace/command"
 	"millrace/internal/format/database"
 	"millrace/internal/format/partition"
-	"millrace/stream"
+	"millrace/internal/state"
+	"millrace/internal/state/keyspace"
 )
 
 // A command reaches its shard in up to two envelopes: that of a numbered database, and that of a layout.
@@ -18,7 +19,7 @@ import (
 // An opened command is what its envelopes hold and say.
 type opened struct {
 	argv        [][]byte
-	cmd         *stream.Command // nil if the state machine would not run argv
+	cmd         *keyspace.Command // nil if the state machine would not run argv
 	db          database.Number
 	partitioned bool // its keys are partitions
 }
@@ -26,7 +27,7 @@ type opened struct {
 func openEnvelopes(sent [][]byte) (e opened) {
 	e.argv, e.db = database.Unwrap(sent)
 	e.argv, _, e.partitioned = partition.Unwrap(e.argv)
-	if cmd, refusal := stream.Lookup(e.argv); refusal == nil {
+	if cmd, refusal := state.Lookup(e.argv); refusal == nil {
 		e.cmd = cmd
 	}
 	return e

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"millrace/command"
-	"millrace/stream"
+	"millrace/internal/state/script"
 )
 
 // The scripts of these tests have no blanks.
@@ -126,7 +126,7 @@ func TestScriptsBelowTheirLevel(t *testing.T) {
 	c.wantStart("EVALSHA "+shaOf("x")+" 0", "-NOSCRIPT")
 	c.want("SCRIPT EXISTS a", "[:0]")
 	c.want("SCRIPT FLUSH", "+OK")
-	c.wantExec("[+OK, -"+string(stream.ErrNoScript.Str)+"]", "SCRIPT FLUSH", "EVALSHA "+shaOf("x")+" 0")
+	c.wantExec("[+OK, -"+string(script.ErrNoScript.Str)+"]", "SCRIPT FLUSH", "EVALSHA "+shaOf("x")+" 0")
 	if got := g.cl.applied(0); len(got) > 0 {
 		t.Errorf("the shard has applied %q", got)
 	}

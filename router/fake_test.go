@@ -14,10 +14,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/call"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // cluster is a Backend for tests, and has the cluster map. Its shards apply commands to the real state
@@ -75,7 +75,7 @@ type fakeShard struct {
 	leader  string // empty while there is none
 	term    uint64
 	db      *pebble.DB
-	state   *stream.State
+	state   *state.State
 	nowMS   int64
 	blocked []*fakeWait
 	records [][][][]byte // every Write that was applied, in order
@@ -84,7 +84,7 @@ type fakeShard struct {
 }
 
 type fakeWait struct {
-	blocked *stream.Blocked
+	blocked *state.Blocked
 	call    *call.Call
 	timer   *time.Timer
 }
@@ -118,7 +118,7 @@ func newCluster(t testing.TB, n int) *cluster {
 		first, last := i*kv.Slots/n, (i+1)*kv.Slots/n-1
 		cl.shards = append(cl.shards, &fakeShard{
 			id: uint32(i + 1), slots: SlotRange{uint16(first), uint16(last)}, leader: cl.nodes[0], term: 1,
-			db: db, state: stream.NewState(uint16(first), uint16(last)), nowMS: 1_000_000,
+			db: db, state: state.New(uint16(first), uint16(last)), nowMS: 1_000_000,
 		})
 	}
 	cl.newest.Store(&fakeMap{cl.shards, cl.nodes})
@@ -151,7 +151,7 @@ func (cl *cluster) split(id uint32, at uint16, heir uint32) (publish func()) {
 	for i, slots := range []SlotRange{{s.slots.First, at - 1}, {at, s.slots.Last}} {
 		h := &fakeShard{
 			id: heir + uint32(i), slots: slots, leader: cl.nodes[1+i], term: 1,
-			db: s.db, state: stream.NewState(slots.First, slots.Last), nowMS: s.nowMS,
+			db: s.db, state: state.New(slots.First, slots.Last), nowMS: s.nowMS,
 		}
 		cl.heirs.Store(h.id, h)
 		heirs = append(heirs, h)
@@ -423,7 +423,7 @@ func (s *fakeShard) write(c *call.Call) []byte {
 }
 
 // try serves a blocking call if an entry or an error is ready for it. s.mu is held.
-func (s *fakeShard) try(c *call.Call, b *stream.Blocked) (call.Result, bool) {
+func (s *fakeShard) try(c *call.Call, b *state.Blocked) (call.Result, bool) {
 	ready, err := b.Ready(pebblekv.Reader{R: s.db}, s.nowMS)
 	switch {
 	case err != nil:

@@ -6,8 +6,8 @@ import (
 	"millrace/call"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // reviewTries is how often a history is read before it is left to one record.
@@ -19,11 +19,11 @@ func (x *xread) reviews() bool {
 	if !x.Grouped || !slices.ContainsFunc(x.IDs, func(id []byte) bool { return !isNew(id) }) {
 		return false
 	}
-	return !slices.ContainsFunc(x.IDs, func(id []byte) bool { return stream.ReadIDRefusal(id, true) != nil })
+	return !slices.ContainsFunc(x.IDs, func(id []byte) bool { return streams.ReadIDRefusal(id, true) != nil })
 }
 
 // isNew reports whether an ID of XREADGROUP asks for new entries.
-func isNew(id []byte) bool { return stream.ReadIDRefusal(id, true) == nil && stream.ReadsNew(id) }
+func isNew(id []byte) bool { return streams.ReadIDRefusal(id, true) == nil && streams.ReadsNew(id) }
 
 // review runs an XREADGROUP that asks for the history of a consumer, in the writer, one stream after another.
 func (x *xread) review() ([]byte, error) {
@@ -94,6 +94,6 @@ func (x *xread) readSealed(p int, end int64) ([]byte, error) {
 // hasEntries reports whether an encoded reply of XREADGROUP has an entry.
 func hasEntries(reply []byte) bool {
 	v, _, err := resp.ParseValue(reply)
-	entries, _ := stream.ReadTaken(v)
+	entries, _ := streams.ReadTaken(v)
 	return err != nil || entries > 0
 }

@@ -9,9 +9,10 @@ import (
 	"millrace/internal/format/intent"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/generic"
+	"millrace/internal/state/script"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // forever is a deadline that never comes.
@@ -188,11 +189,11 @@ func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 		if cmd == nil {
 			return 0, false
 		}
-		if channel == nil && stream.Publishes(&cmd.Command) {
+		if channel == nil && generic.Publishes(&cmd.Command) {
 			channel = append([]byte{}, argv[1]...)
 		}
 		if cmd.Name == "scan" { // it has no key, but its cursor has a slot
-			if slot, ok := stream.ScanSlot(argv[1]); ok {
+			if slot, ok := generic.ScanSlot(argv[1]); ok {
 				return t.ShardOf(slot)
 			}
 		}
@@ -204,7 +205,7 @@ func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 			shard, ok = s, true
 		}
 	}
-	if !ok && slices.ContainsFunc(cmds, stream.RunsScript) {
+	if !ok && slices.ContainsFunc(cmds, script.RunsScript) {
 		return t.ShardOf(keylessSlotOf(0))
 	}
 	if !ok && channel != nil {

@@ -14,22 +14,22 @@ import (
 	"millrace/resp"
 )
 
-// script is a client's connection without a network. The client sends what in has, and then ends
+// scriptedConn is a client's connection without a network. The client sends what in has, and then ends
 // its side.
-type script struct {
+type scriptedConn struct {
 	net.Conn
 	in  io.Reader
 	out bytes.Buffer // of the writer, until serve returns
 }
 
-func (s *script) Read(b []byte) (int, error)     { return s.in.Read(b) }
-func (s *script) Write(b []byte) (int, error)    { return s.out.Write(b) }
-func (*script) Close() error                     { return nil }
-func (*script) RemoteAddr() net.Addr             { return &net.UnixAddr{Name: "script"} }
-func (*script) LocalAddr() net.Addr              { return &net.UnixAddr{Name: "script"} }
-func (*script) SetReadDeadline(time.Time) error  { return nil }
-func (*script) SetWriteDeadline(time.Time) error { return nil }
-func (*script) SetDeadline(time.Time) error      { return os.ErrNoDeadline }
+func (s *scriptedConn) Read(b []byte) (int, error)     { return s.in.Read(b) }
+func (s *scriptedConn) Write(b []byte) (int, error)    { return s.out.Write(b) }
+func (*scriptedConn) Close() error                     { return nil }
+func (*scriptedConn) RemoteAddr() net.Addr             { return &net.UnixAddr{Name: "script"} }
+func (*scriptedConn) LocalAddr() net.Addr              { return &net.UnixAddr{Name: "script"} }
+func (*scriptedConn) SetReadDeadline(time.Time) error  { return nil }
+func (*scriptedConn) SetWriteDeadline(time.Time) error { return nil }
+func (*scriptedConn) SetDeadline(time.Time) error      { return os.ErrNoDeadline }
 
 // FuzzBeforeLogin sends arbitrary bytes from a client that does not know the password. Whatever they
 // are, no command reaches a shard, the client is not logged in, and each reply is an error, or the OK
@@ -61,7 +61,7 @@ func FuzzBeforeLogin(f *testing.F) {
 	r.stop() // so that no log-in waits
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		serve := func(in io.Reader) []byte {
-			s := &script{in: in}
+			s := &scriptedConn{in: in}
 			c := newConn(r, s, 1, false)
 			c.serve()
 			if c.session.authed {

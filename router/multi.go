@@ -10,9 +10,11 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
+	"millrace/internal/state/generic"
+	"millrace/internal/state/keyspace"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // transaction holds the commands that a connection queued since MULTI. It belongs to the
@@ -274,7 +276,7 @@ func (it *queued) refusal() *resp.Value {
 // forShard reports whether the shard runs a queued command, if it is not refused.
 func (it *queued) forShard() bool {
 	key, many := onlyKey(it.cmd, it.argv)
-	return it.sealed != 0 || stream.Runs(it.cmd) && (key > 0 || many && len(it.cmd.KeyIndexes(it.argv)) > 0)
+	return it.sealed != 0 || state.Runs(it.cmd) && (key > 0 || many && len(it.cmd.KeyIndexes(it.argv)) > 0)
 }
 
 // runLocally returns the reply of a queued command that needs no shard or is refused here;
@@ -317,7 +319,7 @@ func (r *Router) slotOf(db database.Number, queue []queued, watched []op.Watch) 
 			keys = append(keys, it.argv[i])
 		}
 	}
-	if slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > stream.MaxKeyLen }) {
+	if slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > keyspace.MaxKeyLen }) {
 		return 0, errTooLong
 	}
 	if len(keys) == 0 {
@@ -333,7 +335,7 @@ func slotWithoutKeys(db database.Number, queue []queued) (slot uint16, ok bool) 
 	if slices.ContainsFunc(queue, func(it queued) bool { return runsScript(it.cmd) || managesScripts(it.cmd) }) {
 		return keylessSlotOf(db), true
 	}
-	if i := slices.IndexFunc(queue, func(it queued) bool { return stream.Publishes(it.cmd) }); i >= 0 {
+	if i := slices.IndexFunc(queue, func(it queued) bool { return generic.Publishes(it.cmd) }); i >= 0 {
 		return channelSlot(db, queue[i].argv[1]), true
 	}
 	return 0, false
@@ -349,7 +351,7 @@ func (r *Router) oneSlot(keys [][]byte) (uint32, error) {
 		switch {
 		case kv.Slot(key) != slot:
 			return 0, errCrossSlot
-		case len(key) > stream.MaxKeyLen:
+		case len(key) > keyspace.MaxKeyLen:
 			return 0, errTooLong
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/router/internal/merged"
-	"millrace/stream"
 )
 
 // The bounds of a transaction after its commands are divided over partitions. An intent must fit into a call, and
@@ -110,7 +110,7 @@ func (p *execPlan) divide(c *plannedCommand, view *beliefs, meet func(slot uint1
 		return
 	}
 	for _, at := range keys {
-		if view.of(c.argv[at]) != nil && stream.RootRedirects(c.argv, at) {
+		if view.of(c.argv[at]) != nil && state.RootRedirects(c.argv, at) {
 			p.refusal = fanout.Refusal(textOnPartitions(wordOf(c.cmd)))
 		}
 		meet(kv.Slot(c.argv[at]))

@@ -5,6 +5,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/router/internal/merged"
 	"millrace/stream"
 )
@@ -12,14 +13,14 @@ import (
 // CloseStream closes all partitions of a stream up to its greatest ID, as a merged read does. A mirror needs that,
 // because the readers of its copy stop at the lowest watermark. The result is zero if name is no root, or if a change has come between.
 func CloseStream(c fanout.Cluster, name []byte) (stream.FeedEnd, error) {
-	var end stream.FeedEnd
+	var end streams.FeedEnd
 	l, err := askLayout(c, name)
 	if l != nil {
 		end.Root = l.Number
 		end.Readable, err = merged.Greatest(&merged.Request{Cluster: c, Layout: l})
 	}
 	if redirectIn(err) != nil || errors.Is(err, call.ErrMoved) {
-		return stream.FeedEnd{}, nil
+		return streams.FeedEnd{}, nil
 	}
 	return end, err
 }

@@ -9,9 +9,9 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // A SCALE moves keys to new partitions, but their idempotent IDs stay behind. So an XADD with IDMP goes to a
@@ -25,7 +25,7 @@ func isXAdd(argv [][]byte) bool { return command.IsWord(argv[0], "XADD") }
 
 // partitionOfAdd returns the partition of an XADD, and whether it has an idempotent ID.
 func partitionOfAdd(l *partition.Layout, argv [][]byte) (p int, idempotent bool) {
-	entry, idempotent := stream.EntryOf(argv)
+	entry, idempotent := streams.EntryOf(argv)
 	return l.OfKey(partition.Key(entry, l.Field)), idempotent
 }
 

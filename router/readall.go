@@ -9,8 +9,8 @@ import (
 	"millrace/call"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // An XREAD or XREADGROUP that needs more than one round of calls is a serial request. The methods
@@ -104,7 +104,7 @@ func (x *xread) checkGroups(end int64) error {
 		}
 	}
 	for i, refusal := range refusals {
-		if refusal = cmp.Or(refusal, stream.ReadIDRefusal(x.IDs[i], true)); refusal != nil {
+		if refusal = cmp.Or(refusal, streams.ReadIDRefusal(x.IDs[i], true)); refusal != nil {
 			return fanout.Refusal(refusal.Str)
 		}
 	}
@@ -196,7 +196,7 @@ func (x *xread) readInTurn(end int64, waited bool) ([]byte, error) {
 		if err != nil {
 			return nil, fanout.ErrShape
 		}
-		n, b := stream.ReadTaken(v)
+		n, b := streams.ReadTaken(v)
 		entries, size = entries+n, size+b
 		replies = append(replies, reply)
 		if kept += len(reply); kept > maxInTurn {

@@ -26,8 +26,8 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/pubsub"
+	"millrace/internal/state/pop"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // RedisVersion is the version of Redis whose commands, replies and error texts Millrace
@@ -140,7 +140,7 @@ func New(cfg Config) (*Router, error) {
 	r.calls = r.newDispatcher(&cfg)
 	r.hub, r.pubsubParts = r.newHub(&cfg), cfg.PubSubParts
 	r.ctx, r.stop = context.WithCancel(context.Background())
-	r.confirms = &confirmer{ctx: r.ctx, calls: r.calls, topology: r.topology, waiting: make(map[uint32][]stream.Receipt)}
+	r.confirms = &confirmer{ctx: r.ctx, calls: r.calls, topology: r.topology, waiting: make(map[uint32][]pop.Receipt)}
 	return r, nil
 }
 

@@ -11,8 +11,8 @@ import (
 	"millrace/internal/base/mutant"
 	"millrace/internal/format/database"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/generic"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // A connection sees the cluster in one of two ways.
@@ -157,18 +157,18 @@ func (c *conn) scanShare(q *request, argv [][]byte) {
 // skipShards moves a cursor at the begin of a shard to the begin of the next shard in led,
 // that shard included. It returns nil if none follows. A cursor within a shard stays.
 func skipShards(cursor []byte, shards, led []ShardInfo) []byte {
-	slot, ok := stream.ScanSlot(cursor)
+	slot, ok := generic.ScanSlot(cursor)
 	if !ok {
 		return nil
 	}
 	n, err := strconv.ParseUint(string(cursor), 10, 64) // "00" is the cursor 0
-	if err != nil || strconv.FormatUint(n, 10) != string(stream.ScanStart(slot)) ||
+	if err != nil || strconv.FormatUint(n, 10) != string(generic.ScanStart(slot)) ||
 		!slices.ContainsFunc(shards, func(s ShardInfo) bool { return s.Slots[0].First == slot }) {
 		return cursor
 	}
 	for _, s := range led {
 		if s.Slots[0].First >= slot {
-			return stream.ScanStart(s.Slots[0].First)
+			return generic.ScanStart(s.Slots[0].First)
 		}
 	}
 	return nil

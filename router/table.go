@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/state"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // A handler takes a command that has passed the table's checks and is not queued by a
@@ -135,7 +135,7 @@ func Commands() command.Table {
 func buildTable() (command.Table, map[*command.Command]handler) {
 	table := make(command.Table)
 	handlers := make(map[*command.Command]handler)
-	for _, known := range stream.Commands() {
+	for _, known := range state.Commands() {
 		cmd := &known.Command
 		if cmd.Is(command.Internal) {
 			continue // sent by the router only

@@ -27,7 +27,7 @@ func TestNoForeignCode(t *testing.T) {
 
 // deaf is the connection of a client that sends one command after another and reads no reply.
 type deaf struct {
-	script
+	scriptedConn
 	commands int // that were read
 	closed   chan struct{}
 }

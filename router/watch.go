@@ -7,8 +7,8 @@ import (
 	"millrace/call"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // maxWatchedBytes bounds the names of watched keys. They share a call with the commands of the transaction.
@@ -83,7 +83,7 @@ func runUnwatch(c *conn, q *request, _ [][]byte) {
 // so does the guard: it compares the numbers on the view that the commands read.
 func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) ([]byte, error) {
 	guard := op.Watched(watched)
-	guardCmd, _ := stream.Lookup(guard)
+	guardCmd, _ := state.Lookup(guard)
 	cmds := append(make([]queued, 0, 1+len(queue)), queued{cmd: &guardCmd.Command, argv: guard})
 	sent := make([]bool, len(queue))
 	for i, it := range queue {

@@ -7,8 +7,8 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // xread is one XREAD or XREADGROUP of a client, split over shards.
@@ -89,7 +89,7 @@ func (x *xread) badID() (at int, refusal error) {
 		return 0, nil
 	}
 	for i, id := range x.IDs {
-		if refusal := stream.ReadIDRefusal(id, false); refusal != nil {
+		if refusal := streams.ReadIDRefusal(id, false); refusal != nil {
 			return i, fanout.Refusal(refusal.Str)
 		}
 	}
@@ -116,7 +116,7 @@ func (x *xread) place() error {
 		x.parts[p].at = append(x.parts[p].at, i)
 		// In Redis an explicit ID switches CLAIM off for the streams that follow. They may be
 		// on any shard.
-		noClaim = noClaim || x.Claims && !stream.ReadsNew(x.IDs[i])
+		noClaim = noClaim || x.Claims && !streams.ReadsNew(x.IDs[i])
 	}
 	if len(part) == 1 && !reviews {
 		// One shard runs the whole call, with repeated keys.

@@ -10,9 +10,9 @@ import (
 	"millrace/internal/format/partition"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
 	"millrace/router/internal/merged"
-	"millrace/stream"
 )
 
 // A mixedRead is an XREAD or XREADGROUP of which some names may be partitioned streams. It runs in the writer, and
@@ -159,7 +159,7 @@ func (m *mixedRead) checkGroup(s span, alone bool) error {
 		}
 		return x.checkGroups(m.end)
 	}
-	refusal := stream.ReadIDRefusal(m.IDs[s.first], true)
+	refusal := streams.ReadIDRefusal(m.IDs[s.first], true)
 	if !alone || refusal != nil {
 		d, err := m.newDelivery(s.first, m.Read)
 		if err == nil {
@@ -231,7 +231,7 @@ func (s *readSum) add(reply []byte, count bool) error {
 		return err
 	}
 	v, _, err := resp.ParseValue(reply)
-	entries, size := stream.ReadTaken(v)
+	entries, size := streams.ReadTaken(v)
 	s.entries, s.size = s.entries+entries, s.size+size
 	return err
 }

@@ -15,9 +15,9 @@ import (
 	"millrace/internal/service/courier"
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // rig is a cluster of three shards. The keys b, c and a are on the first, the second and the third.
@@ -78,7 +78,7 @@ func (r rig) settle() {
 			if has, err := s.State.HasReceipts(v); has || err != nil || r.open(i) > 0 {
 				return fmt.Errorf("shard %d has %d intents; receipts: %v, %v", i, r.open(i), has, err)
 			}
-			return stream.Check(v, s.First, s.Last)
+			return state.Check(v, s.First, s.Last)
 		})
 	}
 }

@@ -9,9 +9,10 @@ import (
 	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // part is the delivery of a part of an intent.
@@ -144,14 +145,14 @@ func readdress(argv [][]byte, l *partition.Layout) [][]byte {
 		argv[1] = l.Name
 		return argv
 	}
-	entry, _ := stream.EntryOf(argv)
+	entry, _ := streams.EntryOf(argv)
 	argv[1] = l.NameOf(l.OfKey(partition.Key(entry, l.Field)))
 	return partition.Stamp{Number: l.Number, Version: partition.AnyVersion}.Wrap(argv)
 }
 
 // onMissingStream returns the reply of a client's command whose stream is gone. Other commands keep their redirect.
 func onMissingStream(argv [][]byte, redirect resp.Value) resp.Value {
-	c, refusal := stream.Lookup(argv)
+	c, refusal := state.Lookup(argv)
 	if c == nil || refusal != nil {
 		return redirect
 	}

@@ -7,8 +7,8 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/format/partition"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // Some writes need no rounds: their words say what each partition has to do. [Divide] makes their parts, and
@@ -42,7 +42,7 @@ var idLists = map[string]idList{
 	"xackdel":       {key: 1, from: 3, counted: true},
 	"xdelex":        {key: 1, from: 2, counted: true},
 	"xnack":         {key: 1, from: 4, counted: true},
-	"xsched|cancel": {key: 2, from: 3, tickets: true, most: stream.MaxTickets},
+	"xsched|cancel": {key: 2, from: 3, tickets: true, most: streams.MaxTickets},
 }
 
 // Divides reports whether [Divide] knows cmd.
@@ -83,7 +83,7 @@ func Divide(l *partition.Layout, cmd *command.Command, argv [][]byte) ([]Part, *
 func DivideRest(l *partition.Layout, cmd *command.Command, argv [][]byte, done []Part, stepIDs int) ([]Part, *resp.Value) {
 	switch cmd.Name {
 	case "xadd":
-		entry, _ := stream.EntryOf(argv)
+		entry, _ := streams.EntryOf(argv)
 		p := l.OfKey(partition.Key(entry, l.Field))
 		return []Part{{Partition: p, Argv: l.For(p, argv, 1)}}, nil
 	case "xtrim":
@@ -131,7 +131,7 @@ func (list idList) find(argv [][]byte) (from, to int) {
 	switch {
 	case list.options:
 		for to = from; to < len(argv); to++ {
-			if _, ok := stream.ParseEntryID(argv[to]); !ok {
+			if _, ok := streams.ParseEntryID(argv[to]); !ok {
 				break
 			}
 		}
@@ -189,10 +189,10 @@ func (list idList) assign(l *partition.Layout, argv [][]byte, from int, done []P
 // with names, so any partition can say that a name is missing.
 func (list idList) partitionOf(word []byte) (p int, ok bool) {
 	if list.tickets {
-		ticket, _ := stream.ParseTicket(word)
+		ticket, _ := streams.ParseTicket(word)
 		return partition.OfSeq(ticket.Seq), true
 	}
-	id, ok := stream.ParseEntryID(word)
+	id, ok := streams.ParseEntryID(word)
 	return partition.OfSeq(id.Seq), ok
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"millrace/internal/format/partition"
-	"millrace/stream"
+	"millrace/internal/state"
 )
 
 // Whatever the words are, each ID of a command goes to exactly one part, and each part is a command that a shard knows.
@@ -24,7 +24,7 @@ func FuzzDivide(f *testing.F) {
 		if len(argv) == 0 {
 			return
 		}
-		cmd, refusal := stream.Lookup(argv)
+		cmd, refusal := state.Lookup(argv)
 		if cmd == nil || refusal != nil || !Divides(&cmd.Command) {
 			return
 		}
@@ -35,7 +35,7 @@ func FuzzDivide(f *testing.F) {
 		var at []int
 		for _, p := range parts {
 			inner := partition.Inner(p.Argv)
-			if same, refusal := stream.Lookup(inner); same != cmd || refusal != nil || !bytes.Equal(inner[cmd.Keys.First], l.NameOf(p.Partition)) {
+			if same, refusal := state.Lookup(inner); same != cmd || refusal != nil || !bytes.Equal(inner[cmd.Keys.First], l.NameOf(p.Partition)) {
 				t.Fatalf("partition %d gets %q", p.Partition, inner)
 			}
 			at = append(at, p.at...)

@@ -2,18 +2,18 @@ package merged
 
 import (
 	"millrace/internal/base/mutant"
-	"millrace/stream"
+	"millrace/internal/state/streams"
 )
 
 // ends sums up the first page of each partition.
 type ends struct {
 	pages    int
-	greatest stream.ID // of the last IDs; no write that was acknowledged before the request is above it
-	lowest   stream.ID // of the IDs up to which the partitions are closed
-	copy     bool      // whether a mirror writes a partition
+	greatest streams.ID // of the last IDs; no write that was acknowledged before the request is above it
+	lowest   streams.ID // of the IDs up to which the partitions are closed
+	copy     bool       // whether a mirror writes a partition
 }
 
-func (e *ends) add(page *stream.Page) {
+func (e *ends) add(page *streams.Page) {
 	if e.pages++; e.pages == 1 || page.Closed.Less(e.lowest) {
 		e.lowest = page.Closed
 	}
@@ -27,7 +27,7 @@ func (e *ends) add(page *stream.Page) {
 func (e *ends) held() bool { return e.copy && e.lowest.Less(e.greatest) }
 
 // readable returns the greatest ID that the request may show.
-func (e *ends) readable() stream.ID {
+func (e *ends) readable() streams.ID {
 	if e.held() {
 		return e.lowest
 	}
@@ -35,16 +35,16 @@ func (e *ends) readable() stream.ID {
 }
 
 // closedUpTo returns the ID up to which the partition of a page gets no more entries.
-func closedUpTo(page *stream.Page) stream.ID {
+func closedUpTo(page *streams.Page) streams.ID {
 	if mutant.WatermarkSkipped {
-		return stream.MaxID
+		return streams.MaxID
 	}
 	return page.Closed
 }
 
 // Greatest returns the greatest ID that the stream has assigned, and closes the partitions that could still assign a lower one.
 // On a mirror's copy it returns the greatest ID up to which the copy is complete.
-func Greatest(r *Request) (stream.ID, error) {
+func Greatest(r *Request) (streams.ID, error) {
 	e, err := r.closeEnds()
 	return e.readable(), err
 }

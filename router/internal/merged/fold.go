@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // A fold makes one value of those that the partitions have for a field. It gets at least one.
@@ -82,7 +82,7 @@ func foldID(least bool) fold {
 }
 
 // idInBulk returns the ID in a reply of a shard, or 0-0.
-func idInBulk(v resp.Value) stream.ID {
-	id, _ := stream.ParseReadID(v.Str)
+func idInBulk(v resp.Value) streams.ID {
+	id, _ := streams.ParseReadID(v.Str)
 	return id
 }

@@ -11,9 +11,9 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 func init() { Funcs["xautoclaim"] = xautoclaim }
@@ -33,7 +33,7 @@ const maxSurveys = 32
 func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []byte) *retaking {
 	t := &retaking{claim: op.Claim{Group: group, Consumer: consumer, Purpose: []byte(purpose), MinIdleMS: minIdle}}
 	t.pendingMerge = pendingMerge{r: r,
-		words: func(from stream.ID, count int) [][]byte {
+		words: func(from streams.ID, count int) [][]byte {
 			return t.claim.Survey(nil, from.Append(nil), count)
 		},
 		open: func(reply resp.Value, _ int) ([]resp.Value, resp.Value) {
@@ -47,9 +47,9 @@ func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []
 }
 
 // choose returns the next IDs by partition: at most count, and none after the one with which their entries reach maxBytes.
-func (t *retaking) choose(count, maxBytes int) (map[int][]stream.ID, error) {
-	chosen := make(map[int][]stream.ID)
-	for maxBytes = min(maxBytes, stream.RetakeBytes); count > 0 && maxBytes > 0 && t.looks > 0 && t.rounds > 0 && !t.ended(); {
+func (t *retaking) choose(count, maxBytes int) (map[int][]streams.ID, error) {
+	chosen := make(map[int][]streams.ID)
+	for maxBytes = min(maxBytes, streams.RetakeBytes); count > 0 && maxBytes > 0 && t.looks > 0 && t.rounds > 0 && !t.ended(); {
 		row, ok, err := t.step()
 		if err != nil {
 			return nil, err
@@ -59,9 +59,9 @@ func (t *retaking) choose(count, maxBytes int) (map[int][]stream.ID, error) {
 			continue
 		}
 		t.looks--
-		if size := row.Elems[1].Int; size != stream.SurveyPassed {
+		if size := row.Elems[1].Int; size != streams.SurveyPassed {
 			count, maxBytes = count-1, maxBytes-int(size)
-			if chosen[row.partition] = append(chosen[row.partition], row.id); len(chosen[row.partition]) == stream.RetakeIDs {
+			if chosen[row.partition] = append(chosen[row.partition], row.id); len(chosen[row.partition]) == streams.RetakeIDs {
 				break
 			}
 		}
@@ -73,12 +73,12 @@ func (t *retaking) choose(count, maxBytes int) (map[int][]stream.ID, error) {
 type retaken struct {
 	entries, dropped []resp.Value // in the order of their IDs
 	err              error        // of a partition that has not done its part, or call.ErrInDoubt
-	missed           stream.ID    // with err: the least ID of such a part
+	missed           streams.ID   // with err: the least ID of such a part
 }
 
 // take has the partitions change the chosen entries. If there are none, one partition notes that the consumer was there.
 // A pending entry never leaves its partition, so a SCALE since the survey does not matter.
-func (t *retaking) take(chosen map[int][]stream.ID) (out retaken) {
+func (t *retaking) take(chosen map[int][]streams.ID) (out retaken) {
 	if len(chosen) == 0 {
 		chosen[0] = nil
 	}
@@ -93,7 +93,7 @@ func (t *retaking) take(chosen map[int][]stream.ID) (out retaken) {
 			return out
 		}
 	}
-	out.missed = stream.MaxID
+	out.missed = streams.MaxID
 	for i, res := range t.r.Cluster.Do(calls) {
 		v, err := fanout.Decode(res)
 		if err == nil && len(v.Elems) != 2 {
@@ -132,7 +132,7 @@ func graver(first, second error) error {
 }
 
 // idOfEntry returns the ID of an entry in a reply, which may be just an ID.
-func idOfEntry(v resp.Value) stream.ID {
+func idOfEntry(v resp.Value) streams.ID {
 	if len(v.Elems) > 0 {
 		v = v.Elems[0]
 	}
@@ -140,20 +140,20 @@ func idOfEntry(v resp.Value) stream.ID {
 }
 
 func xautoclaim(r *Request) ([]byte, error) {
-	a, refusal := stream.ParseAutoClaim(r.Argv)
+	a, refusal := streams.ParseAutoClaim(r.Argv)
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
-	purpose := stream.SurveyClaim
+	purpose := streams.SurveyClaim
 	if a.JustID {
-		purpose = stream.SurveyJustID
+		purpose = streams.SurveyJustID
 	}
 	t := r.newRetaking(r.Argv[2], r.Argv[3], purpose, r.Argv[4])
 	t.looks, t.rounds = a.Looks, maxSurveys
 	if err := t.begin(a.Start, a.Count); err != nil {
 		return nil, err
 	}
-	chosen, err := t.choose(a.Count, stream.RetakeBytes)
+	chosen, err := t.choose(a.Count, streams.RetakeBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ const (
 // History returns the n encoded entries after an ID that are pending for the consumer of a, and counts one more delivery of each.
 // It leaves out none below the last one. It honours the options of a as for the first stream of a reply.
 func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, err error) {
-	id, _ := stream.ParseReadID(after)
+	id, _ := streams.ParseReadID(after)
 	from, err := id.Succ()
 	if err != nil {
 		return 0, nil, nil //nolint:nilerr // nothing follows the greatest ID
@@ -189,8 +189,8 @@ func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, 
 		around := len(resp.Encode(resp.Array(resp.Bulk(r.Layout.Name), resp.Array()), 2))
 		room = int(max(min(int64(room), a.MaxSize-int64(around)), 1))
 	}
-	t := r.newRetaking(a.Group, a.Consumer, stream.SurveyHistory, []byte("0"))
-	t.looks, t.rounds = maxHistorySteps*stream.RetakeIDs, maxHistorySteps
+	t := r.newRetaking(a.Group, a.Consumer, streams.SurveyHistory, []byte("0"))
+	t.looks, t.rounds = maxHistorySteps*streams.RetakeIDs, maxHistorySteps
 	if err := t.begin(from, count); err != nil {
 		return 0, nil, err
 	}
@@ -207,7 +207,7 @@ func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, 
 			if got.err != nil && got.missed.Less(idOfEntry(v)) {
 				return 0, nil, call.ErrInDoubt // the client would go on after a gap
 			}
-			entries, n = resp.AppendValue(entries, stream.Project(v, a.Fields), int(r.Proto)), n+1
+			entries, n = resp.AppendValue(entries, streams.Project(v, a.Fields), int(r.Proto)), n+1
 		}
 		if got.err != nil && (n == 0 || errors.Is(got.err, call.ErrInDoubt)) {
 			return 0, nil, got.err

@@ -6,8 +6,8 @@ import (
 
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 func init() {
@@ -75,7 +75,7 @@ func xinfoGroups(r *Request) ([]byte, error) {
 		for _, row := range v.Elems {
 			name := string(mapField(row, "name").Str)
 			if groups[name] == nil {
-				groups[name] = &groupSum{consumers: make(map[string]struct{}), complete: stream.MaxID}
+				groups[name] = &groupSum{consumers: make(map[string]struct{}), complete: streams.MaxID}
 			}
 			groups[name].add(row, closed)
 		}
@@ -98,14 +98,14 @@ type groupSum struct {
 	partitions         int
 	consumers          map[string]struct{}
 	pending, read, lag int64
-	counted            bool      // a partition knows its entries-read
-	unknown            bool      // a partition does not know its lag
-	furthest           stream.ID // the greatest position
-	complete           stream.ID // no partition has an undelivered entry up to here, or will get one
+	counted            bool       // a partition knows its entries-read
+	unknown            bool       // a partition does not know its lag
+	furthest           streams.ID // the greatest position
+	complete           streams.ID // no partition has an undelivered entry up to here, or will get one
 }
 
 // add takes a map of _XGROUPS. No partition assigns an ID up to closed any more.
-func (g *groupSum) add(row resp.Value, closed stream.ID) {
+func (g *groupSum) add(row resp.Value, closed streams.ID) {
 	g.partitions++
 	for _, name := range mapField(row, "names").Elems {
 		g.consumers[string(name.Str)] = struct{}{}
@@ -126,7 +126,7 @@ func (g *groupSum) add(row resp.Value, closed stream.ID) {
 }
 
 // idBefore returns the greatest ID below id that a partitioned stream could have. So its numbers still fit a double.
-func idBefore(id stream.ID) stream.ID {
+func idBefore(id streams.ID) streams.ID {
 	before, _ := id.Pred()
 	before.Seq = min(before.Seq, partition.MaxSeq-1)
 	return before

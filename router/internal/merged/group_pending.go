@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 func init() { Funcs["xpending"] = xpending }
@@ -18,7 +18,7 @@ const errReplyTooLarge = fanout.Refusal("ERR The reply is larger than the output
 const maxListBytes = 128 << 20
 
 func xpending(r *Request) ([]byte, error) {
-	q, refusal := stream.ParsePending(r.Argv)
+	q, refusal := streams.ParsePending(r.Argv)
 	switch {
 	case refusal != nil:
 		return nil, fanout.Refusal(refusal.Str)
@@ -53,7 +53,7 @@ func xpending(r *Request) ([]byte, error) {
 
 // pendingSummary answers XPENDING without a range.
 func (r *Request) pendingSummary() ([]byte, error) {
-	total, first, last := int64(0), stream.MaxID, stream.ID{}
+	total, first, last := int64(0), streams.MaxID, streams.ID{}
 	owned := make(map[string]int64)
 	err := r.readAll(r.Argv, 1, func(v resp.Value) error {
 		if len(v.Elems) != 4 {
@@ -87,14 +87,14 @@ func (r *Request) pendingSummary() ([]byte, error) {
 	return resp.Encode(reply, int(r.Proto)), nil
 }
 
-func lesserID(a, b stream.ID) stream.ID {
+func lesserID(a, b streams.ID) streams.ID {
 	if b.Less(a) {
 		return b
 	}
 	return a
 }
 
-func greaterID(a, b stream.ID) stream.ID {
+func greaterID(a, b streams.ID) streams.ID {
 	if a.Less(b) {
 		return b
 	}

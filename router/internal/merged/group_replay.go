@@ -8,8 +8,8 @@ import (
 	"millrace/call"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 func init() { Funcs["xreplay"] = xreplay }
@@ -20,7 +20,7 @@ var noLetter = resp.Int(-1)
 // xreplay answers XREPLAY. The layout is that of its second key. The letters of partition p are in partition p of the
 // dead-letter stream, which has the same hash tag. So each letter goes back in one step.
 func xreplay(r *Request) ([]byte, error) {
-	ids, readd, refusal := stream.ParseReplay(r.Argv)
+	ids, readd, refusal := streams.ParseReplay(r.Argv)
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}

@@ -14,9 +14,10 @@ import (
 	"millrace/internal/service/courier"
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
+	"millrace/internal/state"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // groupRig has the partitioned stream s and the ordinary stream twin, which get the same entries and have the group g.
@@ -25,7 +26,7 @@ type groupRig struct {
 	t      *testing.T
 	layout *partition.Layout
 	proto  uint8
-	ids    []stream.ID // that the group has yet to deliver, rising
+	ids    []streams.ID // that the group has yet to deliver, rising
 }
 
 func newGroupRig(t *testing.T, partitions int, groupOptions string) *groupRig {
@@ -39,7 +40,7 @@ func newGroupRig(t *testing.T, partitions int, groupOptions string) *groupRig {
 	}
 	t.Cleanup(func() {
 		for _, s := range r.Shards {
-			r.View(func(v kv.Reader) error { return stream.Check(v, s.First, s.Last) })
+			r.View(func(v kv.Reader) error { return state.Check(v, s.First, s.Last) })
 		}
 	})
 	return r
@@ -58,7 +59,7 @@ func (r *groupRig) both(p int, line string) resp.Value {
 	return r.Run(strings.ReplaceAll(line, "@", string(r.layout.NameOf(p))))
 }
 
-func (r *groupRig) add(key any, value string) stream.ID {
+func (r *groupRig) add(key any, value string) streams.ID {
 	r.Sleep(0)
 	k := fmt.Sprint(key)
 	id := idInBulk(r.Run(fmt.Sprintf("XADD %s * k %s v %s", r.layout.NameOf(r.layout.OfKey([]byte(k))), k, value)))
@@ -68,7 +69,7 @@ func (r *groupRig) add(key any, value string) stream.ID {
 }
 
 // deliver gives the next entry to a consumer.
-func (r *groupRig) deliver(consumer string) (id stream.ID) {
+func (r *groupRig) deliver(consumer string) (id streams.ID) {
 	id, r.ids = r.ids[0], r.ids[1:]
 	r.both(partition.OfSeq(id.Seq), "XREADGROUP GROUP g "+consumer+" COUNT 1 STREAMS @ >")
 	return id
@@ -78,7 +79,7 @@ func (r *groupRig) deliver(consumer string) (id stream.ID) {
 func (r *groupRig) run(line string) ([]byte, error) {
 	argv := fanouttest.Words(strings.ReplaceAll(line, "@", "s"))
 	req := &Request{Cluster: r, Layout: r.layout, Argv: argv, Proto: r.proto}
-	if cmd, _ := stream.Lookup(argv); cmd.Name != "xreadgroup" {
+	if cmd, _ := state.Lookup(argv); cmd.Name != "xreadgroup" {
 		return Funcs[cmd.Name](req)
 	}
 	a, _ := command.ParseRead(argv, true)
@@ -119,7 +120,7 @@ func TestGroupsAnswerLikeAnOrdinaryStream(t *testing.T) {
 			r.proto = uint8(2 + seed%2)
 			r.same(line)
 		}
-		var all []stream.ID
+		var all []streams.ID
 		for range 150 {
 			r.add(rnd.IntN(1+rnd.IntN(30)), "x")
 			all = append(all, r.deliver(fmt.Sprint("c", rnd.IntN(3))))
@@ -158,7 +159,7 @@ func TestLastDeliveredIDHoldsLater(t *testing.T) {
 	for _, options := range []string{"", "ORDERED k"} {
 		rnd, r := rand.New(rand.NewPCG(1, 2)), newGroupRig(t, 5, options)
 		r.Shards[1].NowMS += 2000
-		waiting, promised := map[stream.ID]bool{}, stream.ID{}
+		waiting, promised := map[streams.ID]bool{}, streams.ID{}
 		read := func(p int) int {
 			v := r.Run(fmt.Sprintf("XREADGROUP GROUP g c COUNT 2 STREAMS %s >", r.layout.NameOf(p)))
 			if v.IsNull() {
@@ -195,7 +196,7 @@ func TestLastDeliveredIDHoldsLater(t *testing.T) {
 			for read(p) > 0 {
 			}
 		}
-		if check(); promised != slices.MaxFunc(r.ids, stream.ID.Compare) {
+		if check(); promised != slices.MaxFunc(r.ids, streams.ID.Compare) {
 			t.Errorf("%q: all is delivered, but last-delivered-id is %v", options, promised)
 		}
 	}

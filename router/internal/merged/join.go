@@ -8,8 +8,8 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 const errJoinShape = fanout.Refusal("INDOUBT The answer of a partition has the wrong shape. The command may have been done.")
@@ -118,7 +118,7 @@ func beginsWithID(b, word []byte) bool {
 		return false
 	}
 	v, _, err := resp.ParseValue(b)
-	got, ok := stream.ParseEntryID(v.Str)
-	want, _ := stream.ParseEntryID(word)
+	got, ok := streams.ParseEntryID(v.Str)
+	want, _ := streams.ParseEntryID(word)
 	return err == nil && ok && got == want
 }

@@ -7,8 +7,8 @@ import (
 	"millrace/call"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // shardsOf divides the partitions for which want is true by their shards. A nil want takes all.
@@ -61,7 +61,7 @@ func (r *Request) askPartitions(want func(p int) bool, width int, callOf func(fa
 }
 
 // readPages reads a page from each partition that has a span, with one call for each shard.
-func (r *Request) readPages(query stream.PageQuery, spans map[int]stream.PageSpan, take func(p int, page *stream.Page)) error {
+func (r *Request) readPages(query streams.PageQuery, spans map[int]streams.PageSpan, take func(p int, page *streams.Page)) error {
 	return r.askPartitions(func(p int) bool { _, ok := spans[p]; return ok }, 2, func(g fanout.Group) fanout.Call {
 		query.Spans = query.Spans[:0]
 		for _, p := range g.Partitions {
@@ -69,7 +69,7 @@ func (r *Request) readPages(query stream.PageQuery, spans map[int]stream.PageSpa
 		}
 		return r.callFor(g, call.Read, op.XPage(query.Append(nil)))
 	}, func(p int, v []resp.Value) error {
-		page, ok := stream.DecodePage(v[0].Str, v[1].Str)
+		page, ok := streams.DecodePage(v[0].Str, v[1].Str)
 		if !ok {
 			return fanout.ErrShape
 		}
@@ -79,19 +79,19 @@ func (r *Request) readPages(query stream.PageQuery, spans map[int]stream.PageSpa
 }
 
 // emptyPages returns a page without rows for each partition.
-func (r *Request) emptyPages() ([]stream.Page, error) {
-	pages, spans := make([]stream.Page, r.Layout.Len()), make(map[int]stream.PageSpan)
+func (r *Request) emptyPages() ([]streams.Page, error) {
+	pages, spans := make([]streams.Page, r.Layout.Len()), make(map[int]streams.PageSpan)
 	for p := range pages {
-		spans[p] = stream.PageSpan{From: stream.MaxID}
+		spans[p] = streams.PageSpan{From: streams.MaxID}
 	}
-	return pages, r.readPages(stream.PageQuery{}, spans, func(p int, page *stream.Page) { pages[p] = *page })
+	return pages, r.readPages(streams.PageQuery{}, spans, func(p int, page *streams.Page) { pages[p] = *page })
 }
 
 // closeTries bounds the rounds of _XCLOSE whose outcome is in doubt. A repetition does no harm.
 const closeTries = 3
 
 // closePartitions raises the watermarks of the partitions for which want is true to id.
-func (r *Request) closePartitions(id stream.ID, want func(p int) bool) error {
+func (r *Request) closePartitions(id streams.ID, want func(p int) bool) error {
 	groups, err := r.shardsOf(want)
 	if err != nil {
 		return err

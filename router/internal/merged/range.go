@@ -2,8 +2,8 @@ package merged
 
 import (
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 func init() {
@@ -14,7 +14,7 @@ func init() {
 
 // xrange answers XRANGE, or XREVRANGE.
 func xrange(r *Request, reverse bool) ([]byte, error) {
-	start, end, count, refusal := stream.ParseRange(r.Argv, reverse)
+	start, end, count, refusal := streams.ParseRange(r.Argv, reverse)
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
@@ -22,21 +22,21 @@ func xrange(r *Request, reverse bool) ([]byte, error) {
 		_, err := r.emptyPages() // because the layout may be out of date
 		return resp.Encode(resp.NullArray(), int(r.Proto)), err
 	}
-	s := scan{r: r, query: stream.PageQuery{Reverse: reverse}, from: start, to: end, count: max(count, 0)}
+	s := scan{r: r, query: streams.PageQuery{Reverse: reverse}, from: start, to: end, count: max(count, 0)}
 	list, err := s.list()
 	return resp.Encode(list, int(r.Proto)), err
 }
 
 // xschedList answers XSCHED LIST. A ticket is no cursor, because a later XADD may name an earlier time, so nothing is closed.
 func xschedList(r *Request) ([]byte, error) {
-	a, refusal := stream.ParseSchedList(r.Argv)
+	a, refusal := streams.ParseSchedList(r.Argv)
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
-	s := scan{r: r, query: stream.PageQuery{Scheduled: true, Full: a.Full, Proto: r.Proto}, to: stream.MaxID, count: a.Count}
+	s := scan{r: r, query: streams.PageQuery{Scheduled: true, Full: a.Full, Proto: r.Proto}, to: streams.MaxID, count: a.Count}
 	var err error
 	if s.from, err = a.After.Succ(); err != nil {
-		s.from, s.to = stream.MaxID, stream.ID{}
+		s.from, s.to = streams.MaxID, streams.ID{}
 	} else if a.Only { // a partitioned stream has no named entries
 		if s.to = a.Ticket; s.from.Less(a.Ticket) {
 			s.from = a.Ticket
@@ -50,15 +50,15 @@ func xschedList(r *Request) ([]byte, error) {
 // a shorter one for complete.
 func (s *scan) list() (resp.Value, error) {
 	var rows []byte
-	n, room, fits := 0, s.r.replyRoom(stream.MaxRangeBytes), true
-	err := s.run(func(_ stream.PageRow, data []byte) bool {
+	n, room, fits := 0, s.r.replyRoom(streams.MaxRangeBytes), true
+	err := s.run(func(_ streams.PageRow, data []byte) bool {
 		if fits = len(rows)+len(data) <= room; fits {
 			rows, n = append(rows, data...), n+1
 		}
 		return fits && int64(n) != s.count
 	})
 	if err == nil && !fits {
-		err = fanout.Refusal(stream.ErrMergedTooLarge.Str)
+		err = fanout.Refusal(streams.ErrMergedTooLarge.Str)
 	}
 	if err != nil {
 		return resp.Value{}, err

@@ -5,7 +5,7 @@ import (
 	"container/heap"
 	"slices"
 
-	"millrace/stream"
+	"millrace/internal/state/streams"
 )
 
 // The sizes of a scan's pages.
@@ -28,33 +28,33 @@ const (
 // A reverse scan closes before it visits anything, if its first row needs that.
 type scan struct {
 	r        *Request
-	query    stream.PageQuery
-	from, to stream.ID // both included
-	count    int64     // of rows that the visitor takes at most, without those that miss the filter; zero: unknown
-	bytes    int       // that wait to be merged, if that is less than scanBytes; zero: no such limit
+	query    streams.PageQuery
+	from, to streams.ID // both included
+	count    int64      // of rows that the visitor takes at most, without those that miss the filter; zero: unknown
+	bytes    int        // that wait to be merged, if that is less than scanBytes; zero: no such limit
 
 	ends    ends
 	cursors []*cursor // by partition
-	share   stream.PageSpan
+	share   streams.PageSpan
 	taken   int64 // rows of count
 }
 
 // cursor is the position of a scan in one partition.
 type cursor struct {
 	partition int
-	rows      []stream.PageRow // read and not yet visited
-	data      []byte           // of rows
-	closed    stream.ID        // the partition gets no more entries up to here
-	growth    int              // the size of its next page, in shares
+	rows      []streams.PageRow // read and not yet visited
+	data      []byte            // of rows
+	closed    streams.ID        // the partition gets no more entries up to here
+	growth    int               // the size of its next page, in shares
 
-	more      bool      // whether there may be unread rows in the range
-	next      stream.ID // no unread row comes before it
-	nextBytes int       // of the row next; zero: unknown
-	reread    bool      // whether the partition was closed after its last page, which may lack rows therefore
+	more      bool       // whether there may be unread rows in the range
+	next      streams.ID // no unread row comes before it
+	nextBytes int        // of the row next; zero: unknown
+	reread    bool       // whether the partition was closed after its last page, which may lack rows therefore
 }
 
 // head returns the ID of the cursor's next row, which may be unread.
-func (c *cursor) head() stream.ID {
+func (c *cursor) head() streams.ID {
 	if len(c.rows) > 0 {
 		return c.rows[0].ID
 	}
@@ -62,7 +62,7 @@ func (c *cursor) head() stream.ID {
 }
 
 // A visitor takes a row and its bytes, which are valid during the call. It returns false to end the scan.
-type visitor func(row stream.PageRow, data []byte) bool
+type visitor func(row streams.PageRow, data []byte) bool
 
 func (s *scan) run(visit visitor) error {
 	if err := s.begin(); err != nil {
@@ -87,7 +87,7 @@ func (s *scan) run(visit visitor) error {
 // begin reads the first pages, and fixes the end of the range.
 func (s *scan) begin() error {
 	n := s.r.Layout.Len()
-	s.share = stream.PageSpan{Count: scanRows / n, Units: stream.FilterUnits / n}
+	s.share = streams.PageSpan{Count: scanRows / n, Units: streams.FilterUnits / n}
 	if s.count > 0 && s.count < scanRows {
 		mean := int(s.count) / n
 		s.share.Count = min(mean+mean/2+2, s.share.Count)
@@ -113,7 +113,7 @@ func (s *scan) begin() error {
 
 // closeTop makes the greatest row the end of a reverse scan. It closes the partitions that are behind it, and forgets their pages.
 func (s *scan) closeTop() error {
-	var top stream.ID
+	var top streams.ID
 	for _, c := range s.cursors {
 		if (len(c.rows) > 0 || c.more) && top.Less(c.head()) {
 			top = c.head()
@@ -137,7 +137,7 @@ func (s *scan) closeTop() error {
 
 // merge visits rows until the scan is done or needs a round. open says that it needs to close partitions.
 func (s *scan) merge(visit visitor) (done, open bool) {
-	q, safe := cursorHeap{compare: s.compare}, stream.MaxID
+	q, safe := cursorHeap{compare: s.compare}, streams.MaxID
 	exhausted := func(c *cursor) bool {
 		if len(c.rows) > 0 || c.more {
 			return false
@@ -185,7 +185,7 @@ func (s *scan) close() error {
 		}
 		if !c.more {
 			after, _ := c.closed.Succ() // it is below s.to
-			c.more, c.reread, c.next, c.nextBytes = true, true, slices.MaxFunc([]stream.ID{after, s.from}, stream.ID.Compare), 0
+			c.more, c.reread, c.next, c.nextBytes = true, true, slices.MaxFunc([]streams.ID{after, s.from}, streams.ID.Compare), 0
 		}
 		c.closed = s.ends.greatest
 	}
@@ -213,8 +213,8 @@ func (s *scan) low(c *cursor) bool {
 }
 
 // horizon returns an ID beyond which the scan needs no rows, judging by those that it has read.
-func (s *scan) horizon() stream.ID {
-	var ids []stream.ID
+func (s *scan) horizon() streams.ID {
+	var ids []streams.ID
 	if s.count > 0 {
 		for _, c := range s.cursors {
 			for _, row := range c.rows {
@@ -237,25 +237,25 @@ func (s *scan) horizon() stream.ID {
 // left returns the number of rows that a further page should have at most.
 func (s *scan) left() int {
 	if s.count == 0 {
-		return stream.MaxPageRows
+		return streams.MaxPageRows
 	}
-	return int(min(max(s.count-s.taken, 1), stream.MaxPageRows))
+	return int(min(max(s.count-s.taken, 1), streams.MaxPageRows))
 }
 
 // read reads the next page of some cursors. They share the free memory, and the first has room for its next row in any case.
 func (s *scan) read(cursors []*cursor) error {
-	free := min(s.r.replyRoom(stream.MaxRangeBytes)/4, cmp.Or(s.bytes, scanBytes), scanBytes)
+	free := min(s.r.replyRoom(streams.MaxRangeBytes)/4, cmp.Or(s.bytes, scanBytes), scanBytes)
 	for _, c := range s.cursors {
 		free -= len(c.data)
 	}
-	spans := make(map[int]stream.PageSpan, len(cursors))
+	spans := make(map[int]streams.PageSpan, len(cursors))
 	for i, c := range cursors {
-		span := stream.PageSpan{From: c.next, To: s.to, Count: s.share.Count, Units: s.share.Units, Bytes: max(free, 0) / (len(cursors) - i)}
+		span := streams.PageSpan{From: c.next, To: s.to, Count: s.share.Count, Units: s.share.Units, Bytes: max(free, 0) / (len(cursors) - i)}
 		if s.query.Reverse {
 			span.From, span.To = s.from, c.next
 		}
 		if len(c.rows) == 0 {
-			span.Count, span.Units = span.Count*c.growth, min(span.Units*c.growth, stream.FilterUnits)
+			span.Count, span.Units = span.Count*c.growth, min(span.Units*c.growth, streams.FilterUnits)
 		}
 		if i == 0 || c.nextBytes <= free {
 			span.Bytes = max(span.Bytes, c.nextBytes)
@@ -268,7 +268,7 @@ func (s *scan) read(cursors []*cursor) error {
 }
 
 // add appends a page to the rows of its partition. It copies the bytes, so that a cursor does not keep a shard's whole reply.
-func (s *scan) add(p int, page *stream.Page) {
+func (s *scan) add(p int, page *streams.Page) {
 	if s.ends.pages < len(s.cursors) {
 		s.ends.add(page)
 	}
@@ -281,7 +281,7 @@ func (s *scan) add(p int, page *stream.Page) {
 }
 
 // compare orders IDs in the direction of the scan.
-func (s *scan) compare(a, b stream.ID) int {
+func (s *scan) compare(a, b streams.ID) int {
 	if s.query.Reverse {
 		return b.Compare(a)
 	}
@@ -294,7 +294,7 @@ func (r *Request) replyRoom(most int) int { return min(cmp.Or(r.MaxReplyBytes, m
 // cursorHeap has the cursor with the first head on top. It implements heap.Interface, and never grows.
 type cursorHeap struct {
 	cursors []*cursor
-	compare func(a, b stream.ID) int
+	compare func(a, b streams.ID) int
 }
 
 func (h *cursorHeap) Len() int { return len(h.cursors) }

@@ -12,16 +12,16 @@ import (
 	"millrace/call"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // Shard is one shard of a Cluster. Its number is its index.
 type Shard struct {
 	partition.Slots
-	State *stream.State
+	State *state.State
 	NowMS int64 // a test may move it forward
 }
 
@@ -45,7 +45,7 @@ func New(t testing.TB, n int, nowMS int64) *Cluster {
 	t.Cleanup(func() { c.check(db.Close()) })
 	for i := range n {
 		first, last := uint16(i*kv.Slots/n), uint16((i+1)*kv.Slots/n-1)
-		c.Shards = append(c.Shards, &Shard{partition.Slots{First: first, Last: last}, stream.NewState(first, last), nowMS})
+		c.Shards = append(c.Shards, &Shard{partition.Slots{First: first, Last: last}, state.New(first, last), nowMS})
 	}
 	return c
 }
@@ -152,8 +152,8 @@ func (c *Cluster) Split(shard int, at uint16) {
 	defer b.Close()
 	c.check(s.State.Split(pebblekv.NewBatch(b), at))
 	c.check(b.Commit(pebble.NoSync))
-	c.Shards = append(c.Shards, &Shard{partition.Slots{First: at, Last: s.Last}, stream.NewState(at, s.Last), s.NowMS})
-	s.Last, s.State = at-1, stream.NewState(s.First, at-1)
+	c.Shards = append(c.Shards, &Shard{partition.Slots{First: at, Last: s.Last}, state.New(at, s.Last), s.NowMS})
+	s.Last, s.State = at-1, state.New(s.First, at-1)
 }
 
 // View calls f with the stored state of all shards, and fails the test if f fails.
