@@ -37,18 +37,18 @@ const SystemLen = 0xFFFF
 const (
 	SystemApplied  = 'a' // package shard: the applied index and the shard's time
 	SystemEnd      = 'e' // package shard: the end of the log of the shard that had the slots before
-	SystemState    = 's' // package stream: counts and settings; see system.go there
-	SystemSection  = 'n' // package stream: counts of a section; see section.go there
-	SystemCleanup  = 'c' // package stream: groups with leftovers; see leftovers.go there
-	SystemPolicies = 'p' // package stream: the parameter stream-policies; see policyrules.go there
-	SystemMirrors  = 'm' // package stream: the mirrors; see mirror.go there
-	SystemFloors   = 'f' // package stream: the floors of fences; see fencefloor.go there
-	SystemAgenda   = 't' // package stream: the times at which streams have work to do; see agenda.go there
-	SystemExpiry   = 'x' // package stream: the deadlines of names, in order; see expiry.go there
-	SystemIntents  = 'i' // package stream: the open intents of the shard; see intent_format.go there
+	SystemState    = 's' // package keyspace: counts and settings
+	SystemSection  = 'n' // package keyspace: counts of a section
+	SystemCleanup  = 'c' // package streams: groups with leftovers
+	SystemPolicies = 'p' // package streams: the parameter stream-policies
+	SystemMirrors  = 'm' // package streams: the mirrors
+	SystemFloors   = 'f' // package streams: the floors of fences
+	SystemAgenda   = 't' // package keyspace: the times at which streams have work to do
+	SystemExpiry   = 'x' // package keyspace: the deadlines of keys, in order
+	SystemIntents  = 'i' // package txn: the open intents of the shard
 )
 
-// The tags of the intents and receipts of a section, which package stream draws in intent_format.go. They are adjacent,
+// The tags of the intents and receipts of a section, which package txn draws. They are adjacent,
 // so that one range holds them all.
 const (
 	SystemLedger  = 'I'
@@ -57,7 +57,7 @@ const (
 	SystemReceipt = 'L'
 )
 
-// The tags of tiered storage, which package stream draws in its files cold_*.go. The first four are those of a section. The
+// The tags of tiered storage, which package streams draws in its files cold_*.go. The first four are those of a section. The
 // first three follow those of intents, because FLUSHALL spares both.
 const (
 	SystemSegment  = 'M'
@@ -68,13 +68,13 @@ const (
 	SystemBlock    = 'B'
 )
 
-// The tags of a shard's scripts, which package stream draws in eval_format.go.
+// The tags of a shard's scripts, which package script draws.
 const (
 	SystemScripts      = 'S'
 	SystemScriptBudget = 'T'
 )
 
-// The tags of the leases of a section, which package stream draws in pop_lease_format.go. They are adjacent too.
+// The tags of the leases of a section, which package pop draws. They are adjacent too.
 const (
 	SystemLease     = 'Q'
 	SystemLeaseTime = 'R'

@@ -8,8 +8,7 @@ import (
 	"millrace/stream/rdb"
 )
 
-// Blocked is a blocking command that waits until it finds something. Its words were read
-// when it arrived, and are not read again when the stream changes. Its methods change
+// Blocked is a blocking command that waits until it finds something. Its methods change
 // no state and may run beside each other.
 type Blocked = state.Blocked
 
@@ -34,9 +33,7 @@ type ID = streams.ID
 // Writing commands, such as XREADGROUP, are not counted, because every replica runs them.
 type Lookups = keyspace.Lookups
 
-// State is the state machine of one shard: the names of a run of slots. It keeps changed
-// heads in memory until Flush. Therefore many commands on one stream in a batch write its
-// head only once.
+// State is the state machine of one shard: the keys of a run of slots. It keeps changed metadata in memory until Flush.
 //
 // The goroutine that applies records owns a State: only it may call BeginRecord, Apply, EndRecord, Flush,
 // Committed, Reset and Touched. The other methods use no field that changes, and may run at the same
@@ -66,12 +63,13 @@ type FeedEnd = streams.FeedEnd
 type Mirror = streams.Mirror
 
 // Origin tells of which stream another one is the copy. It is zero for a stream that no mirror has written, and again once
-// its fence is above those of the original; see nextFence.
+// its fence is above those of the original.
 type Origin = streams.Origin
 
 // Unmirrored begins the names of streams with entries that a mirror has set aside. No mirror has these names.
 const Unmirrored = streams.Unmirrored
 
+// The events, the greatest length of a key in bytes, and the states of a mirror.
 const (
 	DueWork         = streams.DueWork
 	Trimmed         = streams.Trimmed
@@ -151,5 +149,5 @@ func PrintRecord(key, value []byte) string { return state.PrintRecord(key, value
 // CheckRecord returns an error when it cannot read a key of the state or its value.
 func CheckRecord(key, value []byte) error { return state.CheckRecord(key, value) }
 
-// Match reports whether s matches a pattern of KEYS or SCAN; see [glob.Match].
+// Match reports whether s matches a pattern of KEYS or SCAN.
 func Match(pattern, s []byte) bool { return keyspace.Match(pattern, s) }

@@ -20,7 +20,7 @@ import (
 // names and groups have left no keys.
 //
 // Check is for tests and for inspecting data directories. It keeps the records of one value
-// and the heads of one slot in memory, and the manifests of the shard. It does not read cold entries.
+// and the metadata of one slot in memory, and the manifests of the shard. It does not read cold entries.
 func Check(r kv.Reader, first, last uint16) error {
 	sys, err := keyspace.LoadSystem(r, first)
 	if err != nil {
@@ -61,7 +61,7 @@ type shardCheck struct {
 	streams   *streams.Check
 	scripts   script.Check
 	leases    pop.Check
-	highest   uint64 // greatest number of a modification in any head
+	highest   uint64 // greatest number of a modification of any key
 	first     uint16 // slot of the shard
 	// sections are the records of the sections, and counted is what these should say; both by the slot of
 	// their system keys.
@@ -104,7 +104,7 @@ func (c *shardCheck) add(key, value []byte) error {
 	case len(key) != 4+n || string(key) != string(keyspace.MetaKey(key[4:])):
 		return fmt.Errorf("stream: key %x is not of a head", key)
 	}
-	return c.addHead(key[4:], value)
+	return c.addKey(key[4:], value)
 }
 
 // addSystem takes a system key that is none of the key space's own.
@@ -126,30 +126,30 @@ func (c *shardCheck) addSystem(key, value []byte) (err error) {
 	return CheckRecord(key, value)
 }
 
-// addHead takes the metadata of a key. Its value has no records so far: those of a slot come after the metadata of all its keys.
-func (c *shardCheck) addHead(name, value []byte) error {
-	h, err := types.DecodeKey(name, value)
+// addKey takes the metadata of a key. Its value has no records so far: those of a slot come after the metadata of all its keys.
+func (c *shardCheck) addKey(name, value []byte) error {
+	k, err := types.DecodeKey(name, value)
 	switch {
 	case err != nil:
 		return err
-	case c.keys[h.Number] != nil:
-		return fmt.Errorf("stream: %q and %q have the same value", name, c.keys[h.Number].key.Name)
-	case h.ExpireAtMS != 0:
-		c.deadlines.heads[string(h.Name)] = h.ExpireAtMS
+	case c.keys[k.Number] != nil:
+		return fmt.Errorf("stream: %q and %q have the same value", name, c.keys[k.Number].key.Name)
+	case k.ExpireAtMS != 0:
+		c.deadlines.heads[string(k.Name)] = k.ExpireAtMS
 	}
-	if atMS := streams.AgendaMS(h); atMS != 0 {
-		c.agenda.heads[string(h.Name)] = atMS
+	if atMS := streams.AgendaMS(k); atMS != 0 {
+		c.agenda.heads[string(k.Name)] = atMS
 	}
 	c.count(kv.SectionSlot(c.first, kv.Slot(name))).Keys++
 	if database.Of(name) != 0 {
 		c.count(kv.SectionSlot(c.first, kv.Slot(name))).Database.Keys++
 	}
-	if h.Hidden {
+	if k.Hidden {
 		c.count(kv.SectionSlot(c.first, kv.Slot(name))).Partitions++
 	}
-	c.partitioned = c.partitioned || h.Partitioned
-	c.highest = max(c.highest, h.Number, h.Modified)
-	c.keys[h.Number] = &valueCheck{h, h.Value.NewChecker()}
+	c.partitioned = c.partitioned || k.Partitioned
+	c.highest = max(c.highest, k.Number, k.Modified)
+	c.keys[k.Number] = &valueCheck{k, k.Value.NewChecker()}
 	c.index.names[string(name)] = true
 	c.names++
 	return nil
@@ -287,7 +287,7 @@ func (c *indexCheck) finish() error {
 	return nil
 }
 
-// timesCheck collects the times of names in a timetable, from its keys and from the heads.
+// timesCheck collects the times of names in a time index, from its keys and from the metadata.
 type timesCheck struct {
 	what        string // a time of a name
 	keys, heads map[string]int64
@@ -315,7 +315,7 @@ func (d *timesCheck) add(key []byte) error {
 	return nil
 }
 
-// finish compares the keys with the heads and with the record of the shard.
+// finish compares the keys with the metadata and with the record of the shard.
 func (d *timesCheck) finish(t *keyspace.TimeIndex) error {
 	err := keyspace.Findings{}
 	for name, atMS := range d.heads {
@@ -327,7 +327,7 @@ func (d *timesCheck) finish(t *keyspace.TimeIndex) error {
 	return err.First
 }
 
-// checkPartitionCounts compares the counts of partitions in the record of the shard with the heads.
+// checkPartitionCounts compares the counts of partitions in the record of the shard with the metadata.
 func (c *shardCheck) checkPartitionCounts(sys *keyspace.System) error {
 	err, all := keyspace.Findings{}, uint64(0)
 	for _, s := range c.counted {

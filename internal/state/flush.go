@@ -13,10 +13,9 @@ import (
 	"millrace/resp"
 )
 
-// _FLUSH: removes every name of the shard. For FLUSHALL the router sends it to every shard.
-// Settings, intents, receipts and the records of objects in the bucket stay. The counter of modifications also stays, so that a name that is created
-// again gets a new number. The work is a few range tombstones however large the shard is;
-// compactions free the space later.
+// _FLUSH: removes every key of the shard. For FLUSHALL the router sends it to every shard.
+// Settings, intents, receipts and the records of objects in the bucket stay. The counter of modifications also stays, so that a key
+// that is created again gets a new number. The work is a few range tombstones however large the shard is; compactions free the space later.
 var flushCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_flush", Arity: 1, Flags: command.Write | command.Internal, Group: "server",
@@ -41,8 +40,8 @@ func runFlush(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 // that follows in the same batch, so a record must not hold many.
 const flushCost = 4096
 
-// _FLUSHDB cursor: removes some of the names that the command's database has in this shard, and answers the cursor
-// for the next call, or 0 at the end. The first cursor is 0. If all names of the shard are in database 0, one call
+// _FLUSHDB cursor: removes some of the keys that the command's database has in this shard, and answers the cursor
+// for the next call, or 0 at the end. The first cursor is 0. If all keys of the shard are in database 0, one call
 // removes them as _FLUSH does.
 var flushDBCmd = keyspace.Command{
 	Command: command.Command{
@@ -53,7 +52,7 @@ var flushDBCmd = keyspace.Command{
 	Run:  runFlushDB,
 }
 
-// flushMaxNames bounds the names, and the leases, that one _FLUSHDB removes. It passes at most keyspace.MaxScanCount names of other databases.
+// flushMaxNames bounds the keys, and the leases, that one _FLUSHDB removes. It passes at most keyspace.MaxScanCount keys of other databases.
 const flushMaxNames = 1000
 
 func runFlushDB(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -90,12 +89,12 @@ func runFlushDB(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		next = max(keyspace.Place(cursor), 1)
 	}
 	for _, name := range names {
-		h, err := tx.LoadKey(name)
-		if err == nil && h == nil {
+		k, err := tx.LoadKey(name)
+		if err == nil && k == nil {
 			err = fmt.Errorf("stream: the index names %q, which does not exist", name)
 		}
 		if err == nil {
-			err = tx.Remove(h)
+			err = tx.Remove(k)
 		}
 		if err != nil {
 			return resp.Value{}, err

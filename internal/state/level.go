@@ -14,7 +14,7 @@ func (s *State) SetLevel(l uint8) { s.level.Store(uint32(l)) }
 func (s *State) recordLevel() uint8 { return uint8(s.level.Load()) }
 
 // noteLevel keeps the level of a call that was applied in the system record. Release 0.1 cannot read that note, so levels
-// below 3 leave none. Neither does a shard that has never had a name, because it has no state that rules could disagree about.
+// below 3 leave none. Neither does a shard that has never had a key, because it has no state that rules could disagree about.
 func (s *State) noteLevel(l uint8) {
 	if l >= level.Three && l > s.store.Sys.Level && s.store.Sys.Modified > 0 {
 		s.store.Sys.Level, s.store.Sys.Dirty = l, true
@@ -26,8 +26,8 @@ var errEarly = resp.Err("TRYAGAIN The shard has yet to hear of the upgrade. The 
 
 // needsLevelThree reports whether a command gets errEarly in a record below level 3. The internal commands of partitions,
 // intents and mirrors do not: their senders expect answers of their own.
-func needsLevelThree(words [][]byte) bool {
-	in := invoke(words)
+func needsLevelThree(argv [][]byte) bool {
+	in := invoke(argv)
 	c := in.Cmd
 	if c == nil || c.Level < level.Three || in.DB != 0 {
 		return in.DB != 0

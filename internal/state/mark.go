@@ -29,7 +29,7 @@ var mark = keyspace.Command{
 	},
 }
 
-// Marked returns the words of the last _MARK since the last call, or zeros.
+// Marked returns the arguments of the last _MARK since the last call, or zeros.
 func (s *State) Marked() (token, bytesPerSecond uint64) {
 	token, s.markToken = s.markToken, 0
 	return token, s.markRate

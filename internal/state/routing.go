@@ -12,7 +12,7 @@ import (
 	"millrace/resp"
 )
 
-// The router asks these questions about the commands of a transaction.
+// The router, the shard and the import ask these questions about commands. None of them looks at a state.
 
 // MaySpanSlots reports whether a command may be in a transaction over several slots. It must be a write that
 // depends on no read, because nothing can be undone once another shard has run its part.

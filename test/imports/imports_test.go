@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -24,17 +25,64 @@ type rule struct {
 	why    string
 }
 
-var rules = []rule{
+var rules = slices.Concat(layerRules(), stateRules(), packageRules)
+
+// layers are the directories of internal/, from the bottom up; see internal/doc.go.
+var layers = []string{"base", "lang", "format", "state", "service", "tool"}
+
+func layerRules() (list []rule) {
+	upper := []string{"millrace/shard/…", "millrace/raftlog/…", "millrace/placement", "millrace/router/…", "millrace/node/…", "millrace/stream"}
+	for i, layer := range layers[:len(layers)-1] {
+		r := rule{pkg: "millrace/internal/" + layer, forbid: slices.Clone(upper), why: "the layers of internal/ import only downwards"}
+		for _, above := range layers[i+1:] {
+			r.forbid = append(r.forbid, "millrace/internal/"+above+"/…")
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+// stateRules keeps the packages of the state machine apart. A new directory there may import only keyspace.
+func stateRules() (list []rule) {
+	const state = "millrace/internal/state"
+	allowed := map[string][]string{
+		"pop":     {state + "/list", state + "/collection"},
+		"script":  {state + "/generic"},
+		"streams": {state + "/txn"},
+	}
+	dirs, _ := os.ReadDir("../../internal/state") // without them, the rule for the whole directory fails
+	for _, d := range dirs {
+		if name := d.Name(); d.IsDir() && name != "statetest" && name != "testdata" {
+			list = append(list, rule{
+				pkg: state + "/" + name, forbid: []string{state + "/…"}, allow: append(allowed[name], state+"/keyspace"),
+				why: "the key space knows no data type, and a type knows no other",
+			})
+		}
+	}
+	return list
+}
+
+var packageRules = []rule{
 	{
 		pkg:    "millrace/stream",
-		except: []string{"millrace/kv/pebblekv"},
+		except: []string{"millrace/stream/rdb"},
+		forbid: []string{"millrace/…"},
+		allow: []string{
+			"millrace/command", "millrace/kv", "millrace/resp", "millrace/internal/state", "millrace/internal/state/generic", "millrace/internal/state/keyspace",
+			"millrace/internal/state/pop", "millrace/internal/state/script", "millrace/internal/state/streams",
+		},
+		why: "it only forwards released names",
+	},
+	{
+		pkg:    "millrace/internal/state",
+		except: []string{"millrace/internal/state/statetest"},
 		forbid: []string{"time", "math/rand", "math/rand/v2", "crypto/rand", "net/…", "net", "os/…", "os", "context", "sync", "github.com/…", "millrace/shard", "millrace/router", "millrace/node/…"},
 		allow:  []string{"github.com/zeebo/xxh3"}, // a hash, which is the same on every replica
 		why:    "a command that can see a clock, chance or another goroutine can diverge between replicas",
 	},
 	{
 		pkg:    "millrace/stream/rdb",
-		forbid: []string{"millrace/…"},
+		forbid: []string{"millrace/…", "time", "math/rand/v2", "os", "net"},
 		why:    "a format is bytes and values; it knows neither commands nor state",
 	},
 	{
@@ -45,7 +93,7 @@ var rules = []rule{
 	},
 	{
 		pkg:    "millrace/internal/service/pubsub",
-		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "millrace/stream/…", "net"},
+		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "net"},
 		why:    "it knows a shard only by its pages, and a connection only as a Sink",
 	},
 	{
@@ -55,7 +103,7 @@ var rules = []rule{
 	},
 	{
 		pkg:    "millrace/internal/service/tier/keeper",
-		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "millrace/stream/…", "millrace/placement"},
+		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "millrace/placement"},
 		why:    "it knows a shard only by the commands of package cold",
 	},
 	{
@@ -124,7 +172,7 @@ var rules = []rule{
 	},
 	{
 		pkg:    "millrace/acl",
-		forbid: []string{"millrace/stream/…", "millrace/shard", "millrace/router", "millrace/node/…"},
+		forbid: []string{"millrace/stream/…", "millrace/internal/state/…", "millrace/shard", "millrace/router", "millrace/node/…"},
 		why:    "a user's rules need only the description of a command",
 	},
 	{
@@ -204,17 +252,17 @@ var rules = []rule{
 	},
 	{
 		pkg:    "millrace/raftlog",
-		forbid: []string{"millrace/shard", "millrace/stream/…", "millrace/kv/…", "millrace/router", "millrace/node/…", "millrace/placement"},
+		forbid: []string{"millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "millrace/kv/…", "millrace/router", "millrace/node/…", "millrace/placement"},
 		why:    "the log keeps records and does not read them",
 	},
 	{
 		pkg:    "millrace/kv",
-		forbid: []string{"millrace/stream/…", "millrace/shard", "millrace/router", "millrace/node/…", "millrace/placement", "millrace/resp"},
+		forbid: []string{"millrace/stream/…", "millrace/internal/state/…", "millrace/shard", "millrace/router", "millrace/node/…", "millrace/placement", "millrace/resp"},
 		why:    "the key space does not know the meaning of its keys",
 	},
 	{
 		pkg:    "millrace/command",
-		forbid: []string{"millrace/stream/…", "millrace/shard", "millrace/router", "millrace/node/…", "millrace/placement", "millrace/kv/…"},
+		forbid: []string{"millrace/stream/…", "millrace/internal/state/…", "millrace/shard", "millrace/router", "millrace/node/…", "millrace/placement", "millrace/kv/…"},
 		why:    "a command's description and its words are the same wherever it runs",
 	},
 	{
@@ -224,7 +272,7 @@ var rules = []rule{
 	},
 	{
 		pkg:    "millrace/shard",
-		forbid: []string{"millrace/stream/…", "millrace/router", "millrace/node/…", "millrace/placement", "millrace/cmd/…"},
+		forbid: []string{"millrace/stream/…", "millrace/internal/state/…", "millrace/router", "millrace/node/…", "millrace/placement", "millrace/cmd/…"},
 		why:    "a shard is one Raft group and does not know of other shards or of clients",
 	},
 	{
@@ -234,7 +282,7 @@ var rules = []rule{
 	},
 	{
 		pkg:    "millrace/placement",
-		forbid: []string{"millrace/shard", "millrace/stream/…", "millrace/router", "millrace/node/…", "github.com/hashicorp/…", "github.com/cockroachdb/…", "net"},
+		forbid: []string{"millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "millrace/router", "millrace/node/…", "github.com/hashicorp/…", "github.com/cockroachdb/…", "net"},
 		why:    "the map and its controller are decided from values; the node acts on them",
 	},
 	{
@@ -244,7 +292,7 @@ var rules = []rule{
 	},
 	{
 		pkg:    "millrace/node/peer",
-		forbid: []string{"millrace/shard", "millrace/router", "millrace/placement", "millrace/stream/…", "github.com/cockroachdb/…"},
+		forbid: []string{"millrace/shard", "millrace/router", "millrace/placement", "millrace/stream/…", "millrace/internal/state/…", "github.com/cockroachdb/…"},
 		why:    "the transport carries calls and Raft's messages and reads neither",
 	},
 	{
@@ -259,7 +307,7 @@ var rules = []rule{
 	},
 	{
 		pkg:    "millrace/internal/tool/datadir",
-		forbid: []string{"millrace/node/…", "millrace/router", "millrace/shard", "millrace/stream/…", "net/…"},
+		forbid: []string{"millrace/node/…", "millrace/router", "millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "net/…"},
 		why:    "it knows the names in a data directory, and not the content of the databases",
 	},
 	{

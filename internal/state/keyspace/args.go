@@ -43,7 +43,7 @@ func ParseUnsigned(b []byte) (uint64, bool) {
 	return v, true
 }
 
-// DeadlineArg is a time to live among the words of SET, GETEX, SETEX and PSETEX.
+// DeadlineArg is a time to live among the arguments of SET, GETEX, SETEX and PSETEX.
 type DeadlineArg struct {
 	Command  string // for the error text
 	Text     []byte // nil: none was given
@@ -53,7 +53,7 @@ type DeadlineArg struct {
 
 // At returns the deadline in milliseconds since the Unix epoch, or zero when none was
 // given. The rule is Redis's: getExpireMillisecondsOrReply in redis src/t_string.c. A
-// command's Check, which has no clock, passes zero for nowMS: then at refuses only times
+// command's Check, which has no clock, passes zero for nowMS: then At refuses only times
 // that are wrong at any time.
 func (a *DeadlineArg) At(nowMS int64) (int64, *resp.Value) {
 	if a.Text == nil {
@@ -78,6 +78,7 @@ func (a *DeadlineArg) At(nowMS int64) (int64, *resp.Value) {
 	return n, nil
 }
 
+// BadExpireTime returns the refusal of a deadline that is out of range.
 func BadExpireTime(command string) *resp.Value {
 	e := resp.Err("ERR invalid expire time in '" + command + "' command")
 	return &e
@@ -86,7 +87,7 @@ func BadExpireTime(command string) *resp.Value {
 // The bounds of the work of one SCAN, whatever COUNT says.
 const (
 	defaultScanCount = 10
-	// MaxScanCount bounds the number of names that are looked at.
+	// MaxScanCount bounds the number of keys that are looked at.
 	MaxScanCount = 10_000
 	// MaxScanWork bounds the bytes of names answered and the work of matching, so that
 	// neither long names nor odd patterns make a step long.
@@ -105,9 +106,10 @@ type ScanArgs struct {
 	Count   int64
 	Pattern []byte // nil: every name
 	Typ     []byte // nil: every type
-	Alive   bool   // no name has expired; see Tx.NoneExpired
+	Alive   bool   // no key has expired; see Tx.NoneExpired
 }
 
+// ParseScan reads the arguments of SCAN.
 func ParseScan(argv [][]byte) (a ScanArgs, refusal *resp.Value) {
 	a.Count = defaultScanCount
 	cursor, ok := ParseUnsigned(argv[1])
@@ -146,6 +148,7 @@ func ParseScan(argv [][]byte) (a ScanArgs, refusal *resp.Value) {
 	return a, nil
 }
 
+// ParseIncrement reads argv[2] as an integer.
 func ParseIncrement(argv [][]byte) (int64, *resp.Value) {
 	n, ok := command.ParseInt(argv[2])
 	if !ok {
@@ -164,7 +167,7 @@ var DeadlineOptions = []struct {
 
 var errPopCount = resp.Err("ERR value is out of range, must be positive")
 
-// ParsePopCount returns how many members are popped; -1: one, as no count is given.
+// ParsePopCount returns the optional count of LPOP, ZPOPMIN and their like, or -1 if there is none.
 func ParsePopCount(argv [][]byte) (count int64, refusal *resp.Value) {
 	switch {
 	case len(argv) == 2:

@@ -13,9 +13,9 @@ import (
 // waits, and again after a restart. All replicas count alike: only what follows from the
 // record and the state counts, never time, caches or memory in use.
 //
-// One unit is a step of a microsecond or two: a command, four of its words, an entry or
+// One unit is a step of a microsecond or two: a command, four of its arguments, an entry or
 // element that it walks over, 4 KiB of a value that it reads, or 128 bytes of memory of a reply or
-// of a value that it writes. For example, an EXEC of an XADD with five words and an XRANGE of 1,000
+// of a value that it writes. For example, an EXEC of an XADD with five arguments and an XRANGE of 1,000
 // small entries spends (1+2) + (1+1+1,350) units, and an APPEND to a string of 1 MiB 1 + 256 + 8,192.
 //
 // A call that spends more is undone as a whole and refused. A command that alone could spend
@@ -55,7 +55,7 @@ func (tx *Tx) Step(n int) error {
 func (tx *Tx) StepRead(n int) error { return tx.Step(n / ReadUnit) }
 
 // StepWrite takes the units for a value of n bytes that the command is about to write. The value may
-// be far larger than the words of the command: SETRANGE k 4194303 x writes 4 MiB.
+// be far larger than the arguments of the command: SETRANGE k 4194303 x writes 4 MiB.
 func (tx *Tx) StepWrite(n int) error { return tx.Step(n / WriteUnit) }
 
 // StepUnanswered takes n units for work that neither a reply nor a write pays for, as that before a refusal. Otherwise a
@@ -123,7 +123,7 @@ const (
 	maxSmallWalk = 100_000
 )
 
-// Walk counts an element that a command walks over beyond those that its words name, and
+// Walk counts an element that a command walks over beyond those that its arguments name, and
 // reports whether it may go on.
 func (tx *Tx) Walk() bool {
 	if tx.InScript { // only its budget bounds it

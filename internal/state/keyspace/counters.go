@@ -2,17 +2,17 @@ package keyspace
 
 import "sync/atomic"
 
-// Lookups counts the names that reading commands looked up on this node, for all shards
+// Lookups counts the keys that reading commands looked up on this node, for all shards
 // whose States share it. The counts are not part of the state, and differ between replicas.
 // Writing commands, such as XREADGROUP, are not counted, because every replica runs them.
 type Lookups struct {
 	hits, misses atomic.Uint64
 }
 
-// Hits returns the number of names that existed.
+// Hits returns the number of keys that existed.
 func (l *Lookups) Hits() uint64 { return l.hits.Load() }
 
-// Misses returns the number of names that did not exist.
+// Misses returns the number of keys that did not exist.
 func (l *Lookups) Misses() uint64 { return l.misses.Load() }
 
 // Reset starts both counts from zero.
@@ -21,7 +21,7 @@ func (l *Lookups) Reset() {
 	l.misses.Store(0)
 }
 
-// add counts one name; a nil l counts nothing.
+// add counts one key; a nil l counts nothing.
 func (l *Lookups) add(found bool) {
 	switch {
 	case l == nil:

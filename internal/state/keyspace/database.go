@@ -12,7 +12,7 @@ import (
 // The names of a numbered database are ordinary names with a prefix; see package database. Most commands need not know.
 // A command that answers a name takes the prefix off with tx.DB.Name, and one that lists names sees only those of tx.DB.
 //
-// The section with the slot of a database counts its names. Below feature level 3 nothing is counted, and a name with
+// The section with the slot of a database counts its keys. Below feature level 3 nothing is counted, and a name with
 // such a prefix is a name of database 0. A cluster does not reach level 3 while it has one.
 
 // KeyCount is the size of a database, or of its part in one shard.
@@ -87,7 +87,7 @@ func (tx *Tx) KeyCounts() (counts KeyCounts, err error) {
 	return counts, nil
 }
 
-// KeyCount returns the number of names that the database of the command has in this shard.
+// KeyCount returns the number of keys that the database of the command has in this shard.
 func (tx *Tx) KeyCount() (uint64, error) {
 	if tx.DB != 0 {
 		count, err := tx.numberedCount(tx.DB)
@@ -97,7 +97,7 @@ func (tx *Tx) KeyCount() (uint64, error) {
 	return counts[0].Keys, err
 }
 
-// DatabaseSlots returns the first and the last slot in which the database of the command has names in this shard.
+// DatabaseSlots returns the first and the last slot in which the database of the command has keys in this shard.
 func (tx *Tx) DatabaseSlots() (first, last uint16) {
 	if tx.DB != 0 {
 		return tx.DB.Slot(), tx.DB.Slot()
@@ -105,7 +105,7 @@ func (tx *Tx) DatabaseSlots() (first, last uint16) {
 	return tx.FirstSlot, tx.LastSlot
 }
 
-// EachKeyOfDatabase is eachName for the slots of the command's database. These slots may have names of another
+// EachKeyOfDatabase is EachKey for the slots of the command's database. These slots may have names of another
 // database too, for which own is false. The caller counts them, because its walk needs a bound.
 func (tx *Tx) EachKeyOfDatabase(from Place, f func(p Place, name []byte, own bool) (bool, error)) error {
 	first, last := tx.DatabaseSlots()
@@ -122,7 +122,7 @@ func (tx *Tx) EachKeyOfDatabase(from Place, f func(p Place, name []byte, own boo
 			}
 			inUse = n
 		}
-		if tx.InScript && n != tx.DB && !tx.Spend(1) { // the script has paid only for its own names
+		if tx.InScript && n != tx.DB && !tx.Spend(1) { // the script has paid only for its own keys
 			return false, ErrOverspent
 		}
 		return f(p, name, n == tx.DB)

@@ -30,6 +30,7 @@ import (
 type Place uint64
 
 const (
+	// HashBits is the width of the hash in a cursor, and HashMask has these bits set.
 	HashBits = 39
 	HashMask = 1<<HashBits - 1
 
@@ -37,7 +38,10 @@ const (
 	indexHashLen   = (HashBits + 7) / 8
 )
 
+// Slot returns the slot of p.
 func (p Place) Slot() uint16 { return uint16(p >> HashBits) }
+
+// Hash returns the position of p in its slot.
 func (p Place) Hash() uint64 { return uint64(p) & HashMask }
 
 // placeOf returns the place of a name. One step of a walk returns all names of a place, so
@@ -56,6 +60,7 @@ func (p Place) appendKey(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(p.Hash()))
 }
 
+// IndexKey returns the key of the index record of name.
 func IndexKey(name []byte) []byte {
 	return append(placeOf(name).appendKey(make([]byte, 0, indexPrefixLen+indexHashLen+len(name))), name...)
 }
@@ -82,7 +87,7 @@ func (tx *Tx) EachKey(from Place, f func(p Place, name []byte) (bool, error)) er
 	return tx.eachKeyUpTo(from, tx.LastSlot, f)
 }
 
-// eachKeyUpTo is eachName, but ends with the slot last.
+// eachKeyUpTo is EachKey, but ends with the slot last.
 func (tx *Tx) eachKeyUpTo(from Place, last uint16, f func(p Place, name []byte) (bool, error)) (err error) {
 	lo := from.appendKey(nil)
 	first, hi := kv.SlotBounds(tx.FirstSlot, min(last, tx.LastSlot))
@@ -130,8 +135,8 @@ func (tx *Tx) eachKeyUpTo(from Place, last uint16, f func(p Place, name []byte) 
 	return nil
 }
 
-// NoneExpired reports whether the deadlines of all names are still to come. Then a look at the index is enough
-// to know that a name exists, and its head need not be read.
+// NoneExpired reports whether the deadlines of all keys are still to come. Then a look at the index is enough
+// to know that a name exists, and its metadata need not be read.
 func (tx *Tx) NoneExpired() (bool, error) {
 	sys, err := tx.System()
 	if err != nil {
@@ -140,10 +145,10 @@ func (tx *Tx) NoneExpired() (bool, error) {
 	return sys.Deadlines.FirstMS == 0 || sys.Deadlines.FirstMS > tx.NowMS, nil
 }
 
-// Life returns the type of an indexed name, and whether the name is alive, that is, not
+// Life returns the type of an indexed key, and whether the key is alive, that is, not
 // past its deadline.
 func (tx *Tx) Life(name []byte) (t Type, alive bool, err error) {
-	if tx.Store != nil { // the head may only be in memory
+	if tx.Store != nil { // the metadata may only be in memory
 		h, err := tx.Key(name)
 		if err != nil || h == nil {
 			return 0, false, err

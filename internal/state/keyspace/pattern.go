@@ -18,7 +18,7 @@ const MaxPattern = 4096
 const maxMatchWork = 1 << 20
 
 var (
-	// errMatchWork ends a command whose pattern takes more work than maxMatchWork; see matched.
+	// errMatchWork ends a command whose pattern takes more work than maxMatchWork; see RefuseHeavyPattern.
 	errMatchWork    = errors.New("stream: the pattern takes too much work")
 	errHeavyPattern = resp.Err("ERR the pattern takes too much work on a long name; use a shorter one")
 )

@@ -7,9 +7,10 @@ import (
 	"millrace/internal/base/wire"
 )
 
-// Reader reads the fields of a stored record. Callers read all fields and then call err once.
+// Reader reads the fields of a stored record. Callers read all fields and then call Err once.
 type Reader struct{ wire.Reader }
 
+// NewReader returns a Reader of b.
 func NewReader(b []byte) Reader { return Reader{wire.Reader{Rest: b}} }
 
 // Err returns an error when a field could not be read or bytes are left over. The error
@@ -36,7 +37,7 @@ func (tx *Tx) Scan(lo, hi []byte, f func(key, value []byte) (bool, error)) (err 
 	return tx.ScanFrom(lo, hi, nil, f)
 }
 
-// ScanFrom is scan, but it starts at the last key in [lo, hi) up to first, if there is one.
+// ScanFrom is Scan, but it starts at the last key in [lo, hi) up to first, if there is one.
 func (tx *Tx) ScanFrom(lo, hi, first []byte, f func(key, value []byte) (bool, error)) (err error) {
 	it, err := tx.KV.Iter(lo, hi)
 	if err != nil {
@@ -57,6 +58,7 @@ func (tx *Tx) ScanFrom(lo, hi, first []byte, f func(key, value []byte) (bool, er
 	return it.Error()
 }
 
+// AppendUvarints appends each number as a uvarint.
 func AppendUvarints(b []byte, numbers ...uint64) []byte {
 	for _, n := range numbers {
 		b = binary.AppendUvarint(b, n)

@@ -7,26 +7,32 @@ import (
 	"millrace/resp"
 )
 
+// Redis's refusals that the commands of several packages share.
 var (
-	ErrNoSuchKey = resp.Err("ERR no such key")
+	ErrWrongType     = resp.Err("WRONGTYPE Operation against a key holding the wrong kind of value")
+	ErrNoSuchKey     = resp.Err("ERR no such key")
+	ErrSameObject    = resp.Err("ERR source and destination objects are the same")
+	ErrCrossSlot     = resp.Err("CROSSSLOT Keys in request don't hash to the same slot")
+	ErrStringTooLong = resp.Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+	ErrIncrOverflow  = resp.Err("ERR increment or decrement would overflow")
+	ErrNotFloat      = resp.Err("ERR value is not a valid float")
+	ErrSumFloat      = resp.Err("ERR increment would produce NaN or Infinity")
+	ErrRestoreFormat = resp.Err("ERR Bad data format")
 )
 
+// SettingRefusal returns the refusal of CONFIG SET for a fault in the value of a parameter.
 func SettingRefusal(name, fault string) *resp.Value {
 	return new(resp.Err("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + fault))
 }
 
-// ErrWrongType is the refusal of a command on a name that holds another type.
-var ErrWrongType = resp.Err("WRONGTYPE Operation against a key holding the wrong kind of value")
-
-var (
-	ErrReplyTooLarge = resp.Err("ERR the reply would take more than 128 MiB of memory; ask for fewer elements")
-)
+// ErrReplyTooLarge refuses an ArrayReply that does not fit.
+var ErrReplyTooLarge = resp.Err("ERR the reply would take more than 128 MiB of memory; ask for fewer elements")
 
 // ArrayReply collects the elements that a command answers.
 type ArrayReply struct {
 	Out  []resp.Value
 	Size int // bytes of memory
-	Most int // bound of size
+	Most int // bound of Size
 	Tx   *Tx
 }
 
@@ -65,7 +71,7 @@ func Refused(refusal *resp.Value, err error) (resp.Value, error) {
 	return *refusal, nil
 }
 
-// MaxReplyMemory bounds the memory of a reply of XRANGE, XREVRANGE or XINFO STREAM FULL. A
+// MaxReplyMemory bounds the memory of a reply such as that of XRANGE or LRANGE. A
 // larger reply is refused. XREAD instead ends its reply early, because its caller continues
 // after the last entry; the caller of XRANGE takes the reply for complete.
 const MaxReplyMemory = 128 << 20
@@ -76,7 +82,7 @@ var ErrReplySize = errors.New("stream: the reply is too large")
 // ValueBytes is the approximate size of a resp.Value without its bytes.
 const ValueBytes = 72
 
-// InText returns a client's word for an error text. It ends at the first zero byte,
+// InText returns a client's argument for an error text. It ends at the first zero byte,
 // because Redis prints C strings; CR and LF become blanks; and it has at most maxInText
 // bytes.
 func InText(word []byte) string {
@@ -92,7 +98,7 @@ func InText(word []byte) string {
 	return string(word)
 }
 
-// maxInText bounds a client's word in an error text, in bytes.
+// maxInText bounds a client's argument in an error text, in bytes.
 const maxInText = 1024
 
 // HelpText returns the reply of a HELP subcommand, with an element for each line.
@@ -103,22 +109,3 @@ func HelpText(lines ...string) resp.Value {
 	}
 	return resp.Array(elems...)
 }
-
-var (
-	ErrNotFloat = resp.Err("ERR value is not a valid float")
-	ErrSumFloat = resp.Err("ERR increment would produce NaN or Infinity")
-)
-
-var (
-	ErrSameObject = resp.Err("ERR source and destination objects are the same")
-)
-
-// ErrCrossSlot is the router's refusal too.
-var ErrCrossSlot = resp.Err("CROSSSLOT Keys in request don't hash to the same slot")
-
-// ErrStringTooLong is Redis's refusal of a value that is too long.
-var ErrStringTooLong = resp.Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
-
-var (
-	ErrIncrOverflow = resp.Err("ERR increment or decrement would overflow")
-)

@@ -8,30 +8,30 @@ import (
 	"millrace/kv"
 )
 
-// A Section is a run of kv.SectionSlots slots. It counts its own names and keeps their timetables, under
+// A Section is a run of kv.SectionSlots slots. It counts its own keys and keeps their time indexes, under
 // the first of its slots that belongs to the shard. So a shard is split between two sections by a few
-// additions, however many names it has; see state/split.go. The record is the value of the system key with the
+// additions, however many keys it has; see state/split.go. The record is the value of the system key with the
 // tag kv.SystemSection:
 //
 //	+---------+---------------+-----------------+---------------+----------------------+
 //	| version | names uvarint | expires uvarint | dueMS uvarint | cleanups uvarint     |
 //	| u8 = 1  |               |                 |               |                      |
 //	+---------+---------------+-----------------+---------------+----------------------+
-//	| u8 = 2  | the same, and then: agenda (timeindex.go): count uvarint, firstMS |
+//	| u8 = 2  | the same, and then: agenda: count uvarint, firstMS                     |
 //	+---------+------------------------------------------------------------------------+
 //	| + 64    | any of these, and then: partitions uvarint                             |
 //	+---------+------------------------------------------------------------------------+
 //	| + 32    | any of these, and then, of its numbered database: names, expires       |
 //	+---------+------------------------------------------------------------------------+
-//	| + 16    | any of these, and then: leases (pop/lease.go): count uvarint, firstMS  |
+//	| + 16    | any of these, and then: leases: count uvarint, firstMS                 |
 //	+---------+------------------------------------------------------------------------+
 //
 // An empty section has no record.
 type Section struct {
 	Slot       uint16 // under which its system keys stand
 	Keys       uint64
-	Partitions uint64   // of these names
-	Database   KeyCount // those of these names that are in a numbered database
+	Partitions uint64   // of these keys
+	Database   KeyCount // those of these keys that are in a numbered database
 	Deadlines  TimeIndex
 	Agenda     TimeIndex
 	Leases     TimeIndex
@@ -45,7 +45,7 @@ const (
 	sectionVersionAgenda = 2
 	// sectionPartitions is added to the version while the section has partitions.
 	sectionPartitions = 64
-	// sectionDatabase is added while the section has names of a numbered database.
+	// sectionDatabase is added while the section has keys of a numbered database.
 	sectionDatabase = 32
 	// sectionLeases is added while it has leases.
 	sectionLeases = 16
@@ -117,7 +117,7 @@ func loadSection(r kv.Reader, slot uint16) (*Section, error) {
 // Home returns the slot under which the system keys of a name stand.
 func (tx *Tx) Home(name []byte) uint16 { return kv.SectionSlot(tx.FirstSlot, kv.Slot(name)) }
 
-// SectionOf returns the section of a name. Only a write may call it. After a change it calls change.
+// SectionOf returns the section of a name. Only a write may call it. After a change it calls ChangeSection.
 func (tx *Tx) SectionOf(name []byte) (*Section, error) { return tx.Section(tx.Home(name)) }
 
 // Section returns the section whose system keys stand under slot.

@@ -5,6 +5,7 @@ type Tally struct {
 	Records, Bytes uint64
 }
 
+// Add counts a record.
 func (t *Tally) Add(key, value []byte) {
 	t.Records++
 	t.Bytes += uint64(len(key) + len(value))
@@ -20,7 +21,7 @@ func (t *Tally) Of(count uint64) uint64 {
 }
 
 // Sample estimates the size of the count records in [lo, hi) from the first n. It takes no step
-// after the last record, because that may have many old versions; see scanHot.
+// after the last record, because that may have many old versions.
 func (tx *Tx) Sample(lo, hi []byte, count uint64, n int64) (uint64, error) {
 	if count == 0 {
 		return 0, nil

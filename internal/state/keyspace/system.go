@@ -15,16 +15,16 @@ import (
 //	| u8 = 3  | u64  | u64      | idmpSeconds uvarint     | idmpMaxSize uvarint        |
 //	|         |      |          | expires uvarint         | dueMS uvarint              |
 //	|         |      |          | cleanups uvarint        |                            |
-//	| u8 = 4  | the same, and then: agenda (timeindex.go): count uvarint, firstMS |
+//	| u8 = 4  | the same, and then: agenda: count uvarint, firstMS                     |
 //	|         | uvarint | walk uvarint                                                 |
 //	| u8 = 5  | the same as 4, and then: level u8                                      |
 //	| + 64    | any of these, and then: partitions uvarint                             |
 //	| + 32    | any of these, and nothing more: the shard has had tiering              |
-//	| + 16    | any of these, and then: leases (pop/lease.go): count uvarint, firstMS  |
+//	| + 16    | any of these, and then: leases: count uvarint, firstMS                 |
 //	|         | uvarint | popLeaseSeconds uvarint                                      |
 //	+---------+------------------------------------------------------------------------+
 type System struct {
-	Keys      uint64 // number of names
+	Keys      uint64 // number of keys
 	Modified  uint64 // number of modifications ever; see Tx.Modify
 	Deadlines TimeIndex
 	Agenda    TimeIndex
@@ -33,9 +33,9 @@ type System struct {
 	Cleanups  uint64 // number of groups that _CLEANUP has to look at
 	Settings  Settings
 	Level     uint8 // the highest feature level of the records so far; zero below level.Three
-	// partitioned says that the shard has had a root or a partition. Until then no write needs a check of its keys.
+	// Partitioned says that the shard has had a root or a partition. Until then no write needs a check of its keys.
 	Partitioned bool
-	Partitions  uint64 // number of the names that are partitions, which clients do not see
+	Partitions  uint64 // number of the keys that are partitions, which clients do not see
 	Tiered      bool   // whether a stream has ever asked for an upload; until then no call can need a cold block
 	Dirty       bool   // whether Flush has to write it
 }
@@ -72,6 +72,7 @@ const (
 	systemLeases = 16
 )
 
+// Encode returns the stored form of s.
 func (s *System) Encode() []byte {
 	version := byte(systemVersion)
 	switch {
@@ -134,6 +135,7 @@ func decodeSystem(b []byte) (*System, error) {
 	return s, r.Err("system record", nil)
 }
 
+// LoadSystem reads the record of a shard. It returns that of a new shard if there is none.
 func LoadSystem(r kv.Reader, firstSlot uint16) (*System, error) {
 	v, ok, err := r.Get(kv.SystemKey(firstSlot, kv.SystemState))
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"millrace/kv"
 )
 
-// A TimeIndex lists names in the order of a time. A shard has three: the deadlines of names (deadline.go), the
-// agenda, which says when streams have work to do (streams/core_due.go), and the ends of leases (pop/lease.go). Each name stands in a timetable at most once.
+// A TimeIndex lists names in the order of a time. A shard has three: the deadlines of keys (below), the
+// agenda, which says when streams have work to do (streams/core_due.go), and the ends of leases (package pop). Each name stands in a time index at most once.
 //
 // A key for each name is in the section of the name; layout.go draws it. The records of the section and of the
 // shard hold the number of these keys and a time that none of them is before. That time moves to an earlier
@@ -19,7 +19,7 @@ import (
 type TimeIndex struct {
 	Count   uint64
 	FirstMS int64 // lower bound of the times; zero: there are no names
-	// first is a lower bound of the keys at firstMS and later. Only sections have it, in memory only. It is nil if unknown.
+	// first is a lower bound of the keys at FirstMS and later. Only sections have it, in memory only. It is nil if unknown.
 	first []byte
 }
 
@@ -70,7 +70,7 @@ func (t *TimeIndex) Drop() {
 // Due reports whether a name may be due.
 func (t *TimeIndex) Due(nowMS int64) bool { return t.FirstMS != 0 && t.FirstMS <= nowMS }
 
-// Times returns the timetable with this tag.
+// Times returns the time index with this tag.
 func (s *Section) Times(tag byte) *TimeIndex {
 	switch tag {
 	case kv.SystemAgenda:
@@ -81,7 +81,7 @@ func (s *Section) Times(tag byte) *TimeIndex {
 	return &s.Deadlines
 }
 
-// times returns the sums over the timetables with this tag.
+// times returns the sums over the time indexes with this tag.
 func (s *System) times(tag byte) *TimeIndex {
 	switch tag {
 	case kv.SystemAgenda:
@@ -92,7 +92,7 @@ func (s *System) times(tag byte) *TimeIndex {
 	return &s.Deadlines
 }
 
-// AddTime adds name to a timetable at atMS. It must not be there.
+// AddTime adds name to a time index at atMS. It must not be there.
 func (tx *Tx) AddTime(tag byte, name []byte, atMS int64) error {
 	sec, err := tx.SectionOf(name)
 	if err != nil {
@@ -110,7 +110,7 @@ func (tx *Tx) AddTime(tag byte, name []byte, atMS int64) error {
 	return nil
 }
 
-// DropTime removes name, which is at atMS, from a timetable.
+// DropTime removes name, which is at atMS, from a time index.
 func (tx *Tx) DropTime(tag byte, name []byte, atMS int64) error {
 	sec, err := tx.SectionOf(name)
 	if err != nil {
@@ -128,14 +128,14 @@ func (tx *Tx) DropTime(tag byte, name []byte, atMS int64) error {
 	return nil
 }
 
-// EachDue calls f on names whose time in a timetable has come, until full returns true. The section with the earliest
-// name comes first, so that no section waits for ever behind busy ones. f removes the name from the timetable. It may enter
-// it again at any time; this eachDue does not call it for the name twice.
+// EachDue calls f on names whose time in a time index has come, until full returns true. The section with the earliest
+// name comes first, so that no section waits for ever behind busy ones. f removes the name from the time index. It may enter
+// it again at any time; this EachDue does not call it for the name twice.
 func (tx *Tx) EachDue(tag byte, full func() bool, f func(name []byte, atMS int64) error) error {
 	return tx.EachDueIn(tag, full, func(_ *Section, name []byte, atMS int64) error { return f(name, atMS) })
 }
 
-// EachDueIn is eachDue for an f that needs the section.
+// EachDueIn is EachDue for an f that needs the section.
 func (tx *Tx) EachDueIn(tag byte, full func() bool, f func(sec *Section, name []byte, atMS int64) error) error {
 	var due []*Section
 	err := tx.EachSection(func(sec *Section) (bool, error) {
@@ -166,7 +166,7 @@ func (tx *Tx) EachDueIn(tag byte, full func() bool, f func(sec *Section, name []
 	})
 }
 
-// dueOf is eachDue for one section.
+// dueOf is EachDue for one section.
 func (tx *Tx) dueOf(sec *Section, tag byte, full func() bool, f func(sec *Section, name []byte, atMS int64) error) error {
 	t := sec.Times(tag)
 	// The scan starts where the last one ended, because it would have to skip the tombstones before it.
@@ -196,21 +196,21 @@ func (tx *Tx) dueOf(sec *Section, tag byte, full func() bool, f func(sec *Sectio
 	return err
 }
 
-// TimeKey returns the key of name at atMS in a timetable. slot is that of the name's section.
+// TimeKey returns the key of name at atMS in a time index. slot is that of the name's section.
 func TimeKey(slot uint16, tag byte, atMS int64, name []byte) []byte {
 	k := append(make([]byte, 0, TimePrefixLen+len(name)), kv.SystemKey(slot, tag)...)
 	return append(binary.BigEndian.AppendUint64(k, uint64(atMS)), name...)
 }
 
-// TimePrefixLen is the number of bytes before the name in a key of a timetable.
+// TimePrefixLen is the number of bytes before the name in a key of a time index.
 const TimePrefixLen = 13
 
-// TimeBounds returns the range [lo, hi) of the keys of a section's timetable from fromMS on.
+// TimeBounds returns the range [lo, hi) of the keys of a section's time index from fromMS on.
 func TimeBounds(slot uint16, tag byte, fromMS int64) (lo, hi []byte) {
 	return TimeKey(slot, tag, fromMS, nil), kv.SystemKey(slot, tag+1)
 }
 
-// TimeOfKey returns the time and the name in a key of a timetable. name shares memory with key.
+// TimeOfKey returns the time and the name in a key of a time index. name shares memory with key.
 func TimeOfKey(key []byte) (atMS int64, name []byte) {
 	return int64(binary.BigEndian.Uint64(key[TimePrefixLen-8:])), key[TimePrefixLen:]
 }
@@ -225,14 +225,43 @@ func Earliest(aMS, bMS int64) int64 {
 
 const (
 	// leaseHorizonMS is how far ahead _RETURN looks for the next lease. Nearly all leases are confirmed, so
-	// the timetable up to the next one may hold the tombstones of all pops of 30 seconds.
+	// the time index up to the next one may hold the tombstones of all pops of 30 seconds.
 	leaseHorizonMS = 1000
 )
 
-// printLeases describes a timetable of leases; it is empty if there are none.
+// printLeases describes a time index of leases; it is empty if there are none.
 func printLeases(t *TimeIndex) string {
 	if t.Count == 0 {
 		return ""
 	}
 	return fmt.Sprintf(" leases=%d returnMS=%d", t.Count, t.FirstMS)
+}
+
+// A key may have a deadline. The deadline is in its metadata, and in the time index of its section. From the deadline on, every
+// command treats the key as missing: a write that meets it removes it, and a read ignores it. _EXPIRE removes the keys that no
+// command touches. The shard's leader proposes it, because a replica must not remove anything by its own clock.
+
+// SetDeadline sets the deadline of k to atMS, which is in the future, or removes the
+// deadline when atMS is zero.
+func (tx *Tx) SetDeadline(k *Key, atMS int64) error {
+	if atMS == k.ExpireAtMS {
+		return nil
+	}
+	if err := tx.dropDeadline(k); err != nil || atMS == 0 {
+		return err
+	}
+	k.ExpireAtMS = atMS
+	tx.MarkDirty(k)
+	return tx.AddTime(kv.SystemExpiry, k.Name, atMS)
+}
+
+// dropDeadline removes the deadline of k, if it has one.
+func (tx *Tx) dropDeadline(k *Key) error {
+	if k.ExpireAtMS == 0 {
+		return nil
+	}
+	atMS := k.ExpireAtMS
+	k.ExpireAtMS = 0
+	tx.MarkDirty(k)
+	return tx.DropTime(kv.SystemExpiry, k.Name, atMS)
 }

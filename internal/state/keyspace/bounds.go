@@ -1,0 +1,72 @@
+package keyspace
+
+import (
+	"millrace/resp"
+	"millrace/stream/rdb"
+)
+
+// Work bounds the operations of one call of a writing command on the key space. Each command
+// states its bound, because nothing else runs in the shard while the call does. An operation is a
+// look-up, a step of an iterator or a write, and takes a microsecond or two.
+//
+// A call with w arguments on a stream with g groups makes at most Fixed + Word*w + WordGroup*w*g
+// operations, however much its keys hold. For example, an XACK of 100 IDs with {Fixed: 100, Word: 10}
+// makes 1,130 at most.
+type Work struct {
+	Fixed     int
+	Word      int
+	WordGroup int
+}
+
+// Bounds that several commands share. Any of them may meet one old value, or one that has expired,
+// and removes it: at most PointDeleteMax records are read and deleted one by one.
+var (
+	// ValueWork is the bound of a command on one value that does not depend on its arguments.
+	ValueWork = Work{Fixed: 50 + 2*PointDeleteMax}
+	// ElementsWork is the bound of a command that changes the elements that its arguments name.
+	ElementsWork = Work{Fixed: 50 + 2*PointDeleteMax, Word: 5}
+	// RangeWork is the bound of a command that removes a range of members.
+	RangeWork = Work{Fixed: 50 + 2*PointDeleteMax + 6*MaxElements}
+	// KeysWork is the bound of a command that removes or replaces the values of many keys.
+	KeysWork = Work{Fixed: 50 + 2*(PointDeletesOfCall+PointDeleteMax), Word: 10}
+)
+
+// Most returns the greatest number of operations of a call with this many arguments on a stream with
+// this many groups.
+func (w Work) Most(words, groups int) int {
+	return w.Fixed + w.Word*words + w.WordGroup*words*groups
+}
+
+// MaxElements bounds the elements that one command names, and those that all commands
+// of a record walk over beyond that: both hold up the shard while they are applied. A
+// read on a view has no such bound, but one of the bytes that it answers.
+const MaxElements = 10_000
+
+// MaxLoose bounds the tombstones that a scan may have to skip before its first entry. A
+// command that reaches this number of deletions from an index makes the bound exact.
+const MaxLoose = 128
+
+// MaxStringBytes bounds the value of a string. It equals the default bound of one call.
+const MaxStringBytes = 4 << 20
+
+// maxDumpBytes bounds the memory of a value that is dumped or restored, as rdb.Budget
+// counts it. Nothing else runs in a shard while it restores a value.
+const maxDumpBytes = 64 << 20
+
+// ErrDumpTooLarge refuses a larger one.
+var ErrDumpTooLarge = resp.Err("ERR the value takes more than 64 MiB of memory, too much for DUMP and RESTORE")
+
+// DumpBudget returns the budget of a value at name.
+func DumpBudget(name []byte) rdb.Budget {
+	return rdb.Budget{Left: maxDumpBytes, Record: len(name) + 48}
+}
+
+// DumpBudget is the function DumpBudget within the room of the call.
+func (tx *Tx) DumpBudget(name []byte) rdb.Budget {
+	b := DumpBudget(name)
+	b.Left = tx.Room(b.Left)
+	return b
+}
+
+// MaxRestoreRecords bounds the records that one RESTORE writes. Its payload may be far smaller than they are.
+const MaxRestoreRecords = 100_000
