@@ -1,5 +1,5 @@
 // Package command holds the metadata of commands: their names, number of words, flags,
-// key positions and documentation. Two tables are made of it. Package stream's lists the
+// key positions and documentation. Two tables are made of it. Package state's lists the
 // commands that run on the state of a shard; package router's adds the commands that the
 // router answers itself.
 //

@@ -14,7 +14,7 @@ const Slots = 16384
 //	+------+--------+-----+------+
 //
 // slot is the first slot of the shard, or that of the section for a key that belongs to one, so that the key
-// lies in the shard's range. Only keys of sections may have a rest: package stream draws it.
+// lies in the shard's range. Only keys of sections may have a rest: internal/state draws it.
 //
 // A section is a run of SectionSlots slots: 0 to 63, 64 to 127 and so on. A shard may begin within a
 // section. Then the keys of that section stand under the shard's first slot, so that each shard has its own.

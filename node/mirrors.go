@@ -382,7 +382,7 @@ func (mr *mirrors) dialSource(ctx context.Context, from string) (*admin.Conn, er
 	return c, nil
 }
 
-// MILLRACE FEED lets a mirror of another cluster read this one; package stream has the replies.
+// MILLRACE FEED lets a mirror of another cluster read this one; package streams has the replies.
 
 func (mr *mirrors) feedID(_ context.Context, _ []string) resp.Value {
 	if mr.members.dir.ClusterID() == "" {

@@ -13,7 +13,7 @@ import (
 )
 
 // listMachine is a small state machine: lists of values, whose lengths it keeps in
-// memory until Flush, as package stream keeps heads.
+// memory until Flush, as package keyspace keeps metadata.
 //
 //	APPEND key value   the new length          INCR key        a counter
 //	LEN key            the length              RANGE key       all values

@@ -16,7 +16,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the results and costs in testdata")
 
-// testBudget is the budget of a script in package stream.
+// testBudget is the budget of a script in package script.
 const testBudget = 1 << 18
 
 // testHost knows ECHO, PING and the GET of a missing key, unless call replaces them.

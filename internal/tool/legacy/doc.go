@@ -9,7 +9,7 @@
 //
 //  1. shard.go chooses the newest log and the state that has applied the most.
 //  2. replay.go copies the keys that the rest of the log names to a scratch database, and runs
-//     these records there on package stream, with their own clocks. commands.go bridges the differences between the levels.
+//     these records there on package state, with their own clocks. commands.go bridges the differences between the levels.
 //  3. state.go reads all other keys straight from the directory.
 //
 // The Raft logs have the same format at levels 1 and 2, so packages raftlog and shard decode them.

@@ -14,7 +14,7 @@ func New(state *state.State, noSpace func() bool) shard.Machine {
 	return withFaults(streamMachine{state, noSpace})
 }
 
-// streamMachine hands the state machine of Redis Streams to a shard. Package stream does
+// streamMachine hands the state machine of Redis Streams to a shard. Package state does
 // not know the shard's interfaces, so its blocked commands are passed on here.
 type streamMachine struct {
 	*state.State
