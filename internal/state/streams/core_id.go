@@ -38,6 +38,20 @@ func (a ID) Compare(b ID) int {
 	return 1
 }
 
+func minID(a, b ID) ID {
+	if b.Less(a) {
+		return b
+	}
+	return a
+}
+
+func maxID(a, b ID) ID {
+	if a.Less(b) {
+		return b
+	}
+	return a
+}
+
 // IsZero reports whether a is 0-0.
 func (a ID) IsZero() bool { return a == ID{} }
 
@@ -104,3 +118,19 @@ func readID(r *keyspace.Reader) ID { return ID{MS: r.U64(), Seq: r.U64()} }
 
 // readShortID returns an ID that ID.appendShort wrote.
 func readShortID(r *keyspace.Reader) ID { return ID{MS: r.Uvarint(), Seq: r.Uvarint()} }
+
+// storedID reads a record that is an ID.
+func storedID(b []byte) (ID, error) {
+	r := keyspace.NewReader(b)
+	id := readID(&r)
+	return id, r.Err("stored ID", nil)
+}
+
+// getID returns the ID that is stored under key, and whether there is one.
+func (tx *Tx) getID(key []byte) (id ID, ok bool, err error) {
+	v, ok, err := tx.KV.Get(key)
+	if err == nil && ok {
+		id, err = storedID(v)
+	}
+	return id, ok && err == nil, err
+}

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"millrace/internal/state/keyspace"
 )
@@ -60,6 +61,18 @@ func appendOwnedKey(dst, prefix []byte, gid, cid uint64, id ID) []byte {
 
 func appendDueKey(dst, prefix []byte, gid, due uint64, id ID) []byte {
 	return id.appendBytes(binary.BigEndian.AppendUint64(appendGIDKey(dst, prefix, kindDue, gid), due))
+}
+
+// namedKey returns the key of h's record of a kind whose rest is name.
+func (h *Head) namedKey(kind byte, name []byte) []byte {
+	return append(append(slices.Clip(h.Prefix), kind), name...)
+}
+
+// idSpan returns the range [lo, hi) of the keys of a kind from one ID to another, both
+// included.
+func (h *Head) idSpan(kind byte, from, to ID) (lo, hi []byte) {
+	prefix := append(slices.Clip(h.Prefix), kind)
+	return from.appendBytes(prefix), append(to.appendBytes(slices.Clip(prefix)), 0)
 }
 
 // idOfKey returns the ID at the end of an entry, chunk, pending, owned or due key. In the last three

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"slices"
 
 	"millrace/internal/state/keyspace"
 )
@@ -58,6 +57,58 @@ func (tx *Tx) eachRecord(h *Head, f func(key, value []byte) (bool, error)) error
 	return nil
 }
 
+// fewRecords returns the keys of all records of h except the head, or keyspace.ErrManyRecords. It reads
+// at most keyspace.PointDeleteMax records, and passes no tombstones of entries and elements that went
+// before; see eachRecord.
+func (tx *Tx) fewRecords(h *Head) ([][]byte, error) {
+	switch {
+	case h.wasCold:
+		return nil, keyspace.ErrManyRecords
+	case h.garbage.from != h.garbage.to && h.Added > keyspace.FewAdded: // holes may lie among many tombstones
+		return nil, keyspace.ErrManyRecords
+	case tx.TooManyToDelete(&h.Key) || h.compaction.keys > 0 && h.Added > keyspace.FewAdded || h.sched.last > keyspace.FewAdded:
+		return nil, keyspace.ErrManyRecords
+	}
+	groups, err := tx.listGroups(h)
+	if err != nil {
+		return nil, err
+	}
+	members := uint64(0)
+	for _, g := range groups {
+		if g.order.scattered() {
+			return nil, keyspace.ErrManyRecords
+		}
+		members += g.consumers
+	}
+	if members > keyspace.PointDeleteMax {
+		return nil, keyspace.ErrManyRecords
+	}
+	var c keyspace.Collector
+	for _, s := range h.deadSpans() {
+		if err := tx.Scan(s.Lo, s.Hi, c.Add); err != nil {
+			return nil, err
+		}
+	}
+	err = tx.eachRecord(h, c.Add)
+	return c.Keys, err
+}
+
+// deadSpans returns the ranges of the records that eachRecord leaves out: trimmed entries, and the holes of trimmed blocks.
+func (h *Head) deadSpans() (spans []keyspace.KeyRange) {
+	if h.trimmed.count > 0 {
+		lo, hi := h.entriesBetween(h.trimmed.from, h.First)
+		spans = append(spans, keyspace.KeyRange{Lo: lo, Hi: hi})
+	}
+	if g := &h.garbage; !g.to.IsZero() && (h.Length == 0 || g.from.Less(h.First)) {
+		lo, hi := h.idSpan(kindHoles, g.from, g.to)
+		if h.Length > 0 && !g.to.Less(h.First) {
+			hi = h.First.appendBytes(h.namedKey(kindHoles, nil))
+		}
+		spans = append(spans, keyspace.KeyRange{Lo: lo, Hi: hi})
+	}
+	return spans
+}
+
 // entrySpans seals the open block of h, and calls span on the ranges of its blocks, their holes, and the gaps of its cold blocks.
 func (tx *Tx) entrySpans(h *Head, span func(lo, hi []byte) error) error {
 	if err := tx.seal(h); err != nil || h.Length == 0 {
@@ -97,34 +148,6 @@ func (h *Head) ownSpans() (spans []countedSpan) {
 	add(kindRepeating, h.sched.repeating, h.namedKey(kindRepeating, nil))
 	add(kindNewest, h.compaction.keys, h.namedKey(kindNewest, nil))
 	return spans
-}
-
-// namedKey returns the key of h's record of a kind whose rest is name.
-func (h *Head) namedKey(kind byte, name []byte) []byte {
-	return append(append(slices.Clip(h.Prefix), kind), name...)
-}
-
-// storedID reads a record that is an ID.
-func storedID(b []byte) (ID, error) {
-	r := keyspace.NewReader(b)
-	id := readID(&r)
-	return id, r.Err("stored ID", nil)
-}
-
-// getID returns the ID that is stored under key, and whether there is one.
-func (tx *Tx) getID(key []byte) (id ID, ok bool, err error) {
-	v, ok, err := tx.KV.Get(key)
-	if err == nil && ok {
-		id, err = storedID(v)
-	}
-	return id, ok && err == nil, err
-}
-
-// idSpan returns the range [lo, hi) of the keys of a kind from one ID to another, both
-// included.
-func (h *Head) idSpan(kind byte, from, to ID) (lo, hi []byte) {
-	prefix := append(slices.Clip(h.Prefix), kind)
-	return from.appendBytes(prefix), append(to.appendBytes(slices.Clip(prefix)), 0)
 }
 
 // groupSpans calls one on single keys of g's records, and span on ranges of them.
@@ -189,56 +212,4 @@ func (tx *Tx) iidRecords(h *Head, one func(key []byte) error, more func() bool) 
 		}
 		return more(), nil
 	})
-}
-
-// fewRecords returns the keys of all records of h except the head, or keyspace.ErrManyRecords. It reads
-// at most keyspace.PointDeleteMax records, and passes no tombstones of entries and elements that went
-// before; see eachRecord.
-func (tx *Tx) fewRecords(h *Head) ([][]byte, error) {
-	switch {
-	case h.wasCold:
-		return nil, keyspace.ErrManyRecords
-	case h.garbage.from != h.garbage.to && h.Added > keyspace.FewAdded: // holes may lie among many tombstones
-		return nil, keyspace.ErrManyRecords
-	case tx.TooManyToDelete(&h.Key) || h.compaction.keys > 0 && h.Added > keyspace.FewAdded || h.sched.last > keyspace.FewAdded:
-		return nil, keyspace.ErrManyRecords
-	}
-	groups, err := tx.listGroups(h)
-	if err != nil {
-		return nil, err
-	}
-	members := uint64(0)
-	for _, g := range groups {
-		if g.order.scattered() {
-			return nil, keyspace.ErrManyRecords
-		}
-		members += g.consumers
-	}
-	if members > keyspace.PointDeleteMax {
-		return nil, keyspace.ErrManyRecords
-	}
-	var c keyspace.Collector
-	for _, s := range h.deadSpans() {
-		if err := tx.Scan(s.Lo, s.Hi, c.Add); err != nil {
-			return nil, err
-		}
-	}
-	err = tx.eachRecord(h, c.Add)
-	return c.Keys, err
-}
-
-// deadSpans returns the ranges of the records that eachRecord leaves out: trimmed entries, and the holes of trimmed blocks.
-func (h *Head) deadSpans() (spans []keyspace.KeyRange) {
-	if h.trimmed.count > 0 {
-		lo, hi := h.entriesBetween(h.trimmed.from, h.First)
-		spans = append(spans, keyspace.KeyRange{Lo: lo, Hi: hi})
-	}
-	if g := &h.garbage; !g.to.IsZero() && (h.Length == 0 || g.from.Less(h.First)) {
-		lo, hi := h.idSpan(kindHoles, g.from, g.to)
-		if h.Length > 0 && !g.to.Less(h.First) {
-			hi = h.First.appendBytes(h.namedKey(kindHoles, nil))
-		}
-		spans = append(spans, keyspace.KeyRange{Lo: lo, Hi: hi})
-	}
-	return spans
 }

@@ -26,6 +26,3 @@ func (tx *Tx) Load(k *rdb.Key) error {
 	}
 	return nil
 }
-
-// AutoIID returns the idempotent ID that IDMPAUTO gives an entry with these fields and values.
-func AutoIID(words [][]byte) []byte { return autoIID(words) }

@@ -11,6 +11,60 @@ import (
 	"millrace/stream/rdb"
 )
 
+var errRestoreRecords = resp.Err(fmt.Sprintf("ERR the stream has more than %d entries and pending entries, too many for one RESTORE", keyspace.MaxRestoreRecords))
+
+// checkRestoredStream refuses a stream that commands could not have made, or that is too many records for one step.
+func checkRestoredStream(s *rdb.Stream) *resp.Value {
+	if !restorable(s) {
+		return &keyspace.ErrRestoreFormat
+	}
+	if restoredRecords(s) > keyspace.MaxRestoreRecords {
+		return &errRestoreRecords
+	}
+	if len(s.Groups) > maxGroups {
+		return &errManyGroups
+	}
+	for i := range s.Chunks {
+		for _, e := range s.Chunks[i].Entries {
+			if len(ownWords(e.Words)) > 2*maxEntryFields {
+				return &errEntryFields
+			}
+		}
+	}
+	for i := range s.Groups {
+		refusal := command.CheckGroupNames(s.Groups[i].Name)
+		for _, c := range s.Groups[i].Consumers {
+			if refusal == nil {
+				refusal = command.CheckGroupNames(c.Name)
+			}
+		}
+		if refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
+// restoredRecords returns the number of records that s becomes.
+func restoredRecords(s *rdb.Stream) int {
+	n := len(s.Chunks) + 2*len(s.Scheduled)
+	for i := range s.Chunks {
+		n += len(s.Chunks[i].Entries)
+	}
+	for i := range s.Groups {
+		n += 1 + 2*len(s.Groups[i].Consumers) + 3*len(s.Groups[i].Pending)
+		if o := s.Groups[i].Order; o != nil {
+			n += 2*len(s.Groups[i].Pending) + 3*len(o.Parked)
+		}
+	}
+	if s.IDMP != nil {
+		for i := range s.IDMP.Producers {
+			n += 1 + 3*len(s.IDMP.Producers[i].IIDs)
+		}
+	}
+	return n
+}
+
 // restorable reports whether the policies and the idempotent IDs of s keep the bounds that commands keep.
 func restorable(s *rdb.Stream) bool {
 	if own, ok := parseRules(s.Policy); !ok || own.hasLocal() || !restorableQueue(s) {
@@ -34,6 +88,21 @@ func restorable(s *rdb.Stream) bool {
 		}
 	}
 	return true
+}
+
+// admitRestored serves as keyspace.Restorer.Admit.
+func (tx *Tx) admitRestored(name []byte, s *rdb.Stream, checked *resp.Value) (refusal *resp.Value, err error) {
+	if refusal = checked; refusal == nil {
+		if tx.Level < level.Three && hasOrdered(s) {
+			return &errOrderedLevel, nil
+		}
+		own, _ := parseRules(s.Policy) // restorable has checked it
+		refusal, err = tx.refuseCompacted(name, string(s.Compact), &policy{own: own})
+	}
+	if err == nil && !tx.mirroring { // a mirror must be able to copy all that its source has taken
+		err = tx.StepUnanswered(filtersCost(s))
+	}
+	return refusal, err
 }
 
 // restoreStream creates the stream s at name, which must be missing. A zero expireAtMS means
@@ -163,76 +232,5 @@ func (tx *Tx) restoreIDMP(h *Head, from *rdb.IDMP) error {
 		}
 	}
 	m.Added = from.Added
-	return nil
-}
-
-var (
-	errRestoreRecords = resp.Err(fmt.Sprintf("ERR the stream has more than %d entries and pending entries, too many for one RESTORE", keyspace.MaxRestoreRecords))
-)
-
-// restoredRecords returns the number of records that s becomes.
-func restoredRecords(s *rdb.Stream) int {
-	n := len(s.Chunks) + 2*len(s.Scheduled)
-	for i := range s.Chunks {
-		n += len(s.Chunks[i].Entries)
-	}
-	for i := range s.Groups {
-		n += 1 + 2*len(s.Groups[i].Consumers) + 3*len(s.Groups[i].Pending)
-		if o := s.Groups[i].Order; o != nil {
-			n += 2*len(s.Groups[i].Pending) + 3*len(o.Parked)
-		}
-	}
-	if s.IDMP != nil {
-		for i := range s.IDMP.Producers {
-			n += 1 + 3*len(s.IDMP.Producers[i].IIDs)
-		}
-	}
-	return n
-}
-
-// admitRestored serves as keyspace.Restorer.Admit.
-func (tx *Tx) admitRestored(name []byte, s *rdb.Stream, checked *resp.Value) (refusal *resp.Value, err error) {
-	if refusal = checked; refusal == nil {
-		if tx.Level < level.Three && hasOrdered(s) {
-			return &errOrderedLevel, nil
-		}
-		own, _ := parseRules(s.Policy) // restorable has checked it
-		refusal, err = tx.refuseCompacted(name, string(s.Compact), &policy{own: own})
-	}
-	if err == nil && !tx.mirroring { // a mirror must be able to copy all that its source has taken
-		err = tx.StepUnanswered(filtersCost(s))
-	}
-	return refusal, err
-}
-
-// checkRestoredStream refuses a stream that commands could not have made, or that is too many records for one step.
-func checkRestoredStream(s *rdb.Stream) *resp.Value {
-	if !restorable(s) {
-		return &keyspace.ErrRestoreFormat
-	}
-	if restoredRecords(s) > keyspace.MaxRestoreRecords {
-		return &errRestoreRecords
-	}
-	if len(s.Groups) > maxGroups {
-		return &errManyGroups
-	}
-	for i := range s.Chunks {
-		for _, e := range s.Chunks[i].Entries {
-			if len(ownWords(e.Words)) > 2*maxEntryFields {
-				return &errEntryFields
-			}
-		}
-	}
-	for i := range s.Groups {
-		refusal := command.CheckGroupNames(s.Groups[i].Name)
-		for _, c := range s.Groups[i].Consumers {
-			if refusal == nil {
-				refusal = command.CheckGroupNames(c.Name)
-			}
-		}
-		if refusal != nil {
-			return refusal
-		}
-	}
 	return nil
 }

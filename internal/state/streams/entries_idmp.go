@@ -245,6 +245,9 @@ func (tx *Tx) addIID(h *Head, pid, iid []byte, id ID, recordedMS int64) (count u
 		tx.putProducer(h, pidKey, p))
 }
 
+// AutoIID returns the idempotent ID that IDMPAUTO gives an entry with these fields and values.
+func AutoIID(words [][]byte) []byte { return autoIID(words) }
+
 // autoIID returns the idempotent ID that IDMPAUTO gives an entry: a hash of its fields and
 // values that does not depend on the order of the fields. It is the same as in Redis, so that
 // it is still known after DUMP and RESTORE. The rule is that of createIdempotencyHash in redis

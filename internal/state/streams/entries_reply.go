@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -71,3 +72,31 @@ func appendEntryReply(b []byte, id ID, raw []byte) ([]byte, error) {
 	}
 	return b, nil
 }
+
+// replySize counts the memory of a reply that has a row for each group, consumer or pending entry.
+type replySize struct{ left int }
+
+func (tx *Tx) replySize() *replySize { return &replySize{left: tx.Room(keyspace.MaxReplyMemory)} }
+
+// add counts a row. It returns keyspace.ErrReplySize if the reply is too large with it.
+func (s *replySize) add(row *resp.Value) error {
+	return s.take(keyspace.ValueBytes + keyspace.ReplyMemory(row))
+}
+
+// take is add for n bytes.
+func (s *replySize) take(n int) error {
+	if s.left -= n; s.left < 0 {
+		return keyspace.ErrReplySize
+	}
+	return nil
+}
+
+// sized returns the reply v, or a refusal if err is keyspace.ErrReplySize.
+func (tx *Tx) sized(v resp.Value, err error) (resp.Value, error) {
+	if errors.Is(err, keyspace.ErrReplySize) {
+		return keyspace.Refused(tx.TooLarge(&errRangeTooLarge))
+	}
+	return v, err
+}
+
+var errRangeTooLarge = resp.Err("ERR the reply would take more than 128 MiB of memory; ask for fewer entries with COUNT, if the command has it")

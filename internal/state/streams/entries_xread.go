@@ -33,6 +33,47 @@ var xread = keyspace.Command{
 	Run: withTx(runXRead),
 }
 
+// _XREADON: runs XREAD for a call that has waited. The router sends it to each shard of a call
+// over several shards, once there is something to read. Unlike XREAD it skips keys that hold
+// another type by now.
+var xreadOn = keyspace.Command{
+	Command: command.Command{
+		Name: "_xreadon", Arity: -4, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
+		Keys:    xread.Keys,
+		Summary: "Does the same as XREAD, without the keys that are no streams.", Group: "stream",
+	},
+	Run: withTx(func(tx *Tx, argv [][]byte) (resp.Value, error) {
+		tx.waited = true
+		return runXRead(tx, argv)
+	}),
+}
+
+// _XLASTID key [key …]: the greatest ID that each stream ever had, 0-0 for a missing
+// stream. The router replaces the ID "$" of a blocking XREAD by it, so that the meaning of
+// "$" does not change while the call waits.
+var lastID = keyspace.Command{
+	Command: command.Command{
+		Name: "_xlastid", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
+		Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
+		Summary: "Returns the last-generated-id of streams.",
+	},
+	Run: withTx(func(tx *Tx, argv [][]byte) (resp.Value, error) {
+		out := make([]resp.Value, len(argv)-1)
+		for i, name := range argv[1:] {
+			h, refusal, err := tx.stream(name)
+			if err != nil || refusal != nil {
+				return keyspace.Refused(refusal, err)
+			}
+			var last ID
+			if h != nil {
+				last = h.Last
+			}
+			out[i] = idValue(last)
+		}
+		return resp.Array(out...), nil
+	}),
+}
+
 var errReadGreater = resp.Err("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
 
 // maxReadBytes bounds the memory of a reply of XREAD. The reply ends at the entry that
@@ -47,21 +88,6 @@ type streamRead struct {
 	h    *Head
 	from ID   // the first ID to read
 	none bool // whether the given ID is the greatest, so that no entry can follow
-}
-
-// _XREADON: runs XREAD for a call that has waited. The router sends it to each shard of a call
-// over several shards, once there is something to read. Unlike XREAD it skips keys that hold
-// another type by now.
-var xreadOn = keyspace.Command{
-	Command: command.Command{
-		Name: "_xreadon", Arity: -4, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
-		Keys:    xread.Keys,
-		Summary: "Does the same as XREAD, without the keys that are no streams.", Group: "stream",
-	},
-	Run: withTx(func(tx *Tx, argv [][]byte) (resp.Value, error) {
-		tx.waited = true
-		return runXRead(tx, argv)
-	}),
 }
 
 // streamReads checks all streams of an XREAD before any is read. It returns the first
@@ -172,30 +198,4 @@ func readyXRead(tx *Tx, a *command.Read) (bool, error) {
 		}
 	}
 	return false, nil
-}
-
-// _XLASTID key [key …]: the greatest ID that each stream ever had, 0-0 for a missing
-// stream. The router replaces the ID "$" of a blocking XREAD by it, so that the meaning of
-// "$" does not change while the call waits.
-var lastID = keyspace.Command{
-	Command: command.Command{
-		Name: "_xlastid", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
-		Summary: "Returns the last-generated-id of streams.",
-	},
-	Run: withTx(func(tx *Tx, argv [][]byte) (resp.Value, error) {
-		out := make([]resp.Value, len(argv)-1)
-		for i, name := range argv[1:] {
-			h, refusal, err := tx.stream(name)
-			if err != nil || refusal != nil {
-				return keyspace.Refused(refusal, err)
-			}
-			var last ID
-			if h != nil {
-				last = h.Last
-			}
-			out[i] = idValue(last)
-		}
-		return resp.Array(out...), nil
-	}),
 }

@@ -22,6 +22,12 @@ type Blocked struct {
 	looked  atomic.Pointer[[]misses] // with FILTER: one for each stream
 }
 
+// misses says that no entry up to an ID has matched, in the stream with this Head.Number.
+type misses struct {
+	number uint64
+	upTo   []byte
+}
+
 // Blocks reports whether c is a command that can wait for entries.
 func Blocks(c *keyspace.Command) bool { return c == &xread || c == &xreadgroup }
 
@@ -92,24 +98,6 @@ func (b *Blocked) Read(tx *Tx) (resp.Value, error) {
 	return out, nil
 }
 
-// The first byte of a group's name in Stock says which entries count.
-const (
-	stockAll = "*"
-	stockNew = ">" // only those that were never delivered, because the calls have the option NOACK
-	// stockStamp and the two uvarints of a stamp come before that byte if the calls are in an envelope.
-	stockStamp = "@"
-)
-
-// checkStock takes the stamp off a group's name in Stock. ok is false if the calls that wait would be refused for the stream h.
-func checkStock(h *Head, group string) (rest string, ok bool) {
-	if group[:1] != stockStamp {
-		return group, h == nil || h.part == nil || h.isPartition() && h.part.phase != phaseClosed
-	}
-	r := keyspace.NewReader([]byte(group[1:]))
-	stamp := partition.Stamp{Number: r.Uvarint(), Version: r.Uvarint()}
-	return group[len(group)-len(r.Rest):], h.isPartition() && h.part.fits(stamp) && h.part.phase != phaseClosed
-}
-
 // readyFiltered reports whether a blocked XREAD with FILTER would answer something. If not, it notes that no entry so far
 // matches, so that the next look begins behind them.
 func (b *Blocked) readyFiltered(tx *Tx) (bool, error) {
@@ -154,6 +142,14 @@ func (b *Blocked) rest(tx *Tx) (command.Read, error) {
 	return a, nil
 }
 
+// The first byte of a group's name in Stock says which entries count.
+const (
+	stockAll = "*"
+	stockNew = ">" // only those that were never delivered, because the calls have the option NOACK
+	// stockStamp and the two uvarints of a stamp come before that byte if the calls are in an envelope.
+	stockStamp = "@"
+)
+
 // Stock returns how many entries of the stream at key wait for a group. If the number is not known, it
 // returns the length of the stream. Without the stream or the group, or with a stale stamp, each waiting call is to be
 // answered with an error, so Stock returns the greatest number.
@@ -187,4 +183,14 @@ func (tx *Tx) Stock(key []byte, group string) (int, error) {
 		n = int64(h.Length)
 	}
 	return int(max(n, 1)) + ready, nil
+}
+
+// checkStock takes the stamp off a group's name in Stock. ok is false if the calls that wait would be refused for the stream h.
+func checkStock(h *Head, group string) (rest string, ok bool) {
+	if group[:1] != stockStamp {
+		return group, h == nil || h.part == nil || h.isPartition() && h.part.phase != phaseClosed
+	}
+	r := keyspace.NewReader([]byte(group[1:]))
+	stamp := partition.Stamp{Number: r.Uvarint(), Version: r.Uvarint()}
+	return group[len(group)-len(r.Rest):], h.isPartition() && h.part.fits(stamp) && h.part.phase != phaseClosed
 }

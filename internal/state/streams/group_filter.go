@@ -133,9 +133,3 @@ func (tx *Tx) selectEntries(a *command.Read, f *filter.Filter, reads []streamRea
 	}
 	return tx.readReply(a, reply, memory-limit.memory)
 }
-
-// misses says that no entry up to an ID has matched, in the stream with this Head.Number.
-type misses struct {
-	number uint64
-	upTo   []byte
-}

@@ -286,6 +286,8 @@ func (tx *Tx) mirrorOf(name []byte) *Mirror {
 	return nil
 }
 
+var errFlushMirrored = resp.Err("MIRRORED some keys are written by a mirror; promote it first")
+
 // RefuseMirrored returns the refusal of a command that would write to a name of a mirror, or nil.
 func (tx *Tx) RefuseMirrored(c *keyspace.Command, argv [][]byte) *resp.Value {
 	if tx.mirroring || !c.Is(command.Write) || c.Is(command.Guard) {
@@ -313,8 +315,6 @@ func (tx *Tx) RefuseMirrored(c *keyspace.Command, argv [][]byte) *resp.Value {
 	}
 	return nil
 }
-
-var errFlushMirrored = resp.Err("MIRRORED some keys are written by a mirror; promote it first")
 
 // RefuseFlush returns the refusal of a FLUSHDB that would remove some keys, or nil. With all, it removes every key.
 func (tx *Tx) RefuseFlush(names [][]byte, all bool) *resp.Value {

@@ -1,9 +1,6 @@
 package streams
 
 import (
-	"slices"
-	"strconv"
-
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
@@ -107,54 +104,3 @@ func (tx *Tx) firstUndelivered(h *Head, g *group) (first resp.Value, err error) 
 	}
 	return first, err
 }
-
-// PendingQuery is an XPENDING whose list can be read in pages.
-type PendingQuery struct {
-	Summary bool
-	From    ID
-	Count   int64
-
-	argv  [][]byte
-	start int // index of the first ID among the words
-}
-
-// ParsePending reads the words of XPENDING.
-func ParsePending(argv [][]byte) (PendingQuery, *resp.Value) {
-	a, refusal := parseXPending(argv)
-	q := PendingQuery{Summary: a.summary, From: a.from, Count: a.count, argv: argv, start: 3}
-	if len(argv) > q.start && command.IsWord(argv[q.start], "IDLE") {
-		q.start += 2
-	}
-	if a.retry {
-		q.start++
-	}
-	return q, refusal
-}
-
-// Page returns the words that ask for count entries from an ID on. The query must not be a summary.
-func (q *PendingQuery) Page(from ID, count int) [][]byte {
-	argv := slices.Clone(q.argv)
-	argv[q.start], argv[q.start+2] = from.Append(nil), strconv.AppendInt(nil, int64(count), 10)
-	return argv
-}
-
-// AutoClaim is the arguments of an XAUTOCLAIM, within the bounds of one call.
-type AutoClaim struct {
-	Start  ID
-	Count  int // of entries that it may claim or drop
-	Looks  int // of pending entries that it may look at
-	JustID bool
-}
-
-// ParseAutoClaim reads the words of XAUTOCLAIM.
-func ParseAutoClaim(argv [][]byte) (AutoClaim, *resp.Value) {
-	a, refusal := parseAutoClaim(argv)
-	if refusal == nil && a.count >= autoClaimMemory {
-		refusal = &errAutoMemory
-	}
-	count := int(min(a.count, maxAutoClaim))
-	return AutoClaim{a.start, count, count * autoClaimLooks, a.justID}, refusal
-}
-
-// ParseReplay returns the IDs of an XREPLAY, and whether it has the option READD.
-func ParseReplay(argv [][]byte) (ids []ID, readd bool, refusal *resp.Value) { return parseReplay(argv) }

@@ -203,6 +203,3 @@ func (tx *Tx) retake(s *survey, c *consumer, entries *entryCursor, id ID) (v res
 	}
 	return v, claimTaken, tx.deliverAgain(&s.groupRead, c, id, p)
 }
-
-// Project returns an entry of a reply with only the fields that the option FIELDS names. Without names, all stay.
-func Project(entry resp.Value, names [][]byte) resp.Value { return project(entry, names) }

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -64,6 +63,27 @@ func (tx *Tx) CheckKeys(in *keyspace.Invocation) (o Objection, err error) {
 		}
 	}
 	return o, err
+}
+
+// ReadChecked returns the reply of run, which reads for a command, unless there is an objection to the command's keys. The keys of
+// a plain command are checked afterwards, and only if it has met a root or a partition, so that other reads pay nothing for the check.
+func (tx *Tx) ReadChecked(in *keyspace.Invocation, run func() (resp.Value, error)) (out resp.Value, redirected bool, err error) {
+	if !in.Enveloped {
+		tx.MetPartitioned = false
+		if out, err = run(); err != nil || !tx.MetPartitioned {
+			return out, false, err
+		}
+	}
+	switch o, err := tx.CheckKeys(in); {
+	case err != nil:
+		return out, false, err
+	case o.Stands():
+		return o.Reply(), o.Redirect != nil, nil
+	case !in.Enveloped:
+		return out, false, nil
+	}
+	out, err = run()
+	return NameRoots(in, out), false, err
 }
 
 // checkKey checks the key at an index of the command's words.
@@ -154,6 +174,12 @@ func NameRoots(in *keyspace.Invocation, reply resp.Value) resp.Value {
 	return reply
 }
 
+// RootRedirects reports whether the root of a partitioned stream, at an index of the arguments, answers a command with a redirect.
+func RootRedirects(in *keyspace.Invocation, at int) bool {
+	return in.Cmd != nil && in.Malformed == nil && needsPartitions(in.Cmd) &&
+		refusePartitioned(in, at, &Head{part: &partHead{root: true}}) == nil
+}
+
 // needsPartitions reports whether a command is about the entries, groups or policies of a stream, so that a root cannot answer it.
 func needsPartitions(c *keyspace.Command) bool {
 	switch c.Name {
@@ -205,61 +231,4 @@ func refusePartitioned(in *keyspace.Invocation, at int, h *Head) *resp.Value {
 		}
 		return nil
 	}
-}
-
-// _XLAYOUT name: the layout of a partitioned stream, and 1 if a change is under way, otherwise 0. It answers null if
-// name is no root, and a busy redirect while commands must wait.
-var xlayout = keyspace.Command{
-	Command: command.Command{
-		Name: "_xlayout", Arity: 2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Returns the layout of a partitioned stream.", Level: level.Three,
-	},
-	Run: withTx(runXLayout),
-}
-
-func runXLayout(tx *Tx, argv [][]byte) (resp.Value, error) {
-	h, err := tx.loadHead(argv[1])
-	if err != nil || !h.isRoot() {
-		return resp.Null(), err
-	}
-	o, err := tx.redirectTo(h, true)
-	if err != nil {
-		return resp.Value{}, err
-	}
-	changing := int64(1)
-	switch h.part.phase {
-	case phaseClosed:
-		return o.Reply(), nil
-	case phaseReady:
-		changing = 0
-	}
-	return resp.Array(resp.Bulk(o.Redirect.Layout.Append(nil)), resp.Int(changing)), nil
-}
-
-// ReadChecked returns the reply of run, which reads for a command, unless there is an objection to the command's keys. The keys of
-// a plain command are checked afterwards, and only if it has met a root or a partition, so that other reads pay nothing for the check.
-func (tx *Tx) ReadChecked(in *keyspace.Invocation, run func() (resp.Value, error)) (out resp.Value, redirected bool, err error) {
-	if !in.Enveloped {
-		tx.MetPartitioned = false
-		if out, err = run(); err != nil || !tx.MetPartitioned {
-			return out, false, err
-		}
-	}
-	switch o, err := tx.CheckKeys(in); {
-	case err != nil:
-		return out, false, err
-	case o.Stands():
-		return o.Reply(), o.Redirect != nil, nil
-	case !in.Enveloped:
-		return out, false, nil
-	}
-	out, err = run()
-	return NameRoots(in, out), false, err
-}
-
-// RootRedirects reports whether the root of a partitioned stream, at an index of the arguments, answers a command with a redirect.
-func RootRedirects(in *keyspace.Invocation, at int) bool {
-	return in.Cmd != nil && in.Malformed == nil && needsPartitions(in.Cmd) &&
-		refusePartitioned(in, at, &Head{part: &partHead{root: true}}) == nil
 }

@@ -3,9 +3,12 @@ package streams
 import (
 	"fmt"
 
+	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
+	"millrace/resp"
 )
 
 // A partitioned stream is a root under the name that clients use, and its partitions under names such as {p7.41}orders. All are
@@ -120,4 +123,34 @@ func (tx *Tx) layout(h *Head) (*partition.Layout, error) {
 		return nil, fmt.Errorf("stream %q: %w", h.Name, err)
 	}
 	return l, nil
+}
+
+// _XLAYOUT name: the layout of a partitioned stream, and 1 if a change is under way, otherwise 0. It answers null if
+// name is no root, and a busy redirect while commands must wait.
+var xlayout = keyspace.Command{
+	Command: command.Command{
+		Name: "_xlayout", Arity: 2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Summary: "Returns the layout of a partitioned stream.", Level: level.Three,
+	},
+	Run: withTx(runXLayout),
+}
+
+func runXLayout(tx *Tx, argv [][]byte) (resp.Value, error) {
+	h, err := tx.loadHead(argv[1])
+	if err != nil || !h.isRoot() {
+		return resp.Null(), err
+	}
+	o, err := tx.redirectTo(h, true)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	changing := int64(1)
+	switch h.part.phase {
+	case phaseClosed:
+		return o.Reply(), nil
+	case phaseReady:
+		changing = 0
+	}
+	return resp.Array(resp.Bulk(o.Redirect.Layout.Append(nil)), resp.Int(changing)), nil
 }

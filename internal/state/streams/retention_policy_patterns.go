@@ -24,6 +24,9 @@ import (
 // at patterns. The copy is made when the name is created. After a change of the parameter, _DUE looks at all names, some at a time.
 // Until it has finished, each write looks at the patterns for its own stream.
 
+// PoliciesSetting is the name of the parameter.
+const PoliciesSetting = "stream-policies"
+
 // policyRule is a rule of stream-policies.
 type policyRule struct {
 	pattern []byte
@@ -104,6 +107,25 @@ func (tx *Tx) PoliciesText() ([]byte, error) {
 		return nil, fmt.Errorf("stream: read stream-policies: %w", err)
 	}
 	return text, nil
+}
+
+// CheckPolicies refuses a wrong text for CONFIG SET.
+func CheckPolicies(text []byte) *resp.Value {
+	if _, fault := parsePolicies(text); fault != "" {
+		return keyspace.SettingRefusal(PoliciesSetting, fault)
+	}
+	return nil
+}
+
+// SetPolicies runs _SETTING stream-policies.
+func (tx *Tx) SetPolicies(text []byte) (resp.Value, error) {
+	if refusal := CheckPolicies(text); refusal != nil {
+		return *refusal, nil
+	}
+	if tx.Level < level.Three && anyRule(text, func(r policyRule) bool { return r.namesLocal }) {
+		return errLocalLevel, nil
+	}
+	return resp.OK, tx.setPolicies(text)
 }
 
 // setPolicies changes stream-policies. The text must be correct.
@@ -197,26 +219,4 @@ func (tx *Tx) walkPolicies() error {
 		}
 	}
 	return nil
-}
-
-// PoliciesSetting is the name of the parameter.
-const PoliciesSetting = "stream-policies"
-
-// CheckPolicies refuses a wrong text for CONFIG SET.
-func CheckPolicies(text []byte) *resp.Value {
-	if _, fault := parsePolicies(text); fault != "" {
-		return keyspace.SettingRefusal(PoliciesSetting, fault)
-	}
-	return nil
-}
-
-// SetPolicies runs _SETTING stream-policies.
-func (tx *Tx) SetPolicies(text []byte) (resp.Value, error) {
-	if refusal := CheckPolicies(text); refusal != nil {
-		return *refusal, nil
-	}
-	if tx.Level < level.Three && anyRule(text, func(r policyRule) bool { return r.namesLocal }) {
-		return errLocalLevel, nil
-	}
-	return resp.OK, tx.setPolicies(text)
 }

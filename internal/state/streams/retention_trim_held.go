@@ -123,17 +123,3 @@ func (k *heldHead) looked(id ID, liveN uint64, skipped bool) {
 		k.free[0].from = maxID(k.free[0].from, id)
 	}
 }
-
-func minID(a, b ID) ID {
-	if b.Less(a) {
-		return b
-	}
-	return a
-}
-
-func maxID(a, b ID) ID {
-	if a.Less(b) {
-		return b
-	}
-	return a
-}
