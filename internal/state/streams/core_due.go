@@ -2,6 +2,7 @@ package streams
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"millrace/command"
 	"millrace/internal/state/keyspace"
@@ -227,4 +228,33 @@ func (tx *Tx) setDue(h *Head, dutiesMS, reclaimMS int64) error {
 		return nil
 	}
 	return tx.AddTime(kv.SystemAgenda, h.Name, to)
+}
+
+// Event is something that streams and groups do by themselves.
+type Event int
+
+// The events that a State counts.
+const (
+	DueWork        Event = iota // a unit of work in a _DUE
+	Trimmed                     // a policy has deleted an entry
+	TrimmedPending              // such an entry has left a pending list
+	Redelivered                 // a retry policy has delivered an entry again
+	DeadTimedOut                // an entry has become a dead letter, for one of three reasons
+	DeadFailed
+	DeadRejected
+	GroupPaused  // DEAD-PAUSE has paused a group
+	Promoted     // a scheduled entry was added to its stream
+	Replaced     // compaction has deleted an entry
+	FilterFailed // the filter of a group could not be computed for an entry
+	numEvents
+)
+
+// Events has the count of each Event, for all States that share it. The counts are not part of the state.
+type Events [numEvents]atomic.Uint64
+
+// count counts an event n times. A read counts nothing.
+func (tx *Tx) count(e Event, n uint64) {
+	if tx.state != nil && tx.state.Events != nil && n > 0 {
+		tx.state.Events[e].Add(n)
+	}
 }

@@ -15,7 +15,7 @@ import (
 //	|          | last, maxDeleted, first, lastEntry: short IDs                      |
 //	|          | groups uvarint | nextGID uvarint | pending uvarint                 |
 //	|          | chunks uvarint | tail: first, a chunk record (entries_chunk.go)    |
-//	|          | idmp: 9 uvarints (entries_idmp.go) | held (retention_trim_held.go) |
+//	|          | idmp: 9 uvarints (entries_idmp.go) | held (retention_trim_refs.go) |
 //	|          | trimmed (retention_trim_deferred.go)                               |
 //	| 4        | the same, and then: fence uvarint | agendaMS uvarint               |
 //	|          | policy (retention_policy.go) | ends (retention_entry_ttl.go)       |
@@ -23,9 +23,9 @@ import (
 //	|          | sched (queue_scheduled.go) | compaction (retention_compaction.go)  |
 //	| 5        | the same, and then: origin: epoch, number: uvarints                |
 //	| + 128    | any of these, and then: span (entries_block.go)                    |
-//	|          | garbage (entries_block_reclaim.go)                                 |
-//	| + 64     | any of these, and then: part (partition_head.go)                   |
-//	| + 32     | any of these, and then: tier (cold_head.go)                        |
+//	|          | garbage (entries_block_holes.go)                                   |
+//	| + 64     | any of these, and then: part (partition.go)                        |
+//	| + 32     | any of these, and then: tier (cold.go)                             |
 //	+----------+--------------------------------------------------------------------+
 //
 // A short ID is two uvarints; see ID.appendShort.
@@ -49,7 +49,7 @@ type Head struct {
 
 	Fence uint64 // the least fence that lets a writer add entries; zero: none is needed; see entries_fence.go
 
-	Origin Origin // see mirror_state.go
+	Origin Origin // see mirror.go
 
 	// AgendaMS is the time at which the duties of the stream are due (core_due.go); zero: never. Only Tx.setDue changes it.
 	AgendaMS int64
@@ -64,16 +64,16 @@ type Head struct {
 
 	compaction compaction // see retention_compaction.go
 
-	held heldHead // entries that trims with ACKED need not look at; see retention_trim_held.go
+	held heldHead // entries that trims with ACKED need not look at; see retention_trim_refs.go
 
 	trimmed trimmedHead // entries before First that are still stored; see retention_trim_deferred.go
 
 	span    blockSpan   // of the blocks of entries; see entries_block.go
-	garbage garbageHead // deleted entries that are still stored; see entries_block_reclaim.go
+	garbage garbageHead // deleted entries that are still stored; see entries_block_holes.go
 
-	part *partHead // nil: it is neither a root nor a partition; see partition_head.go
+	part *partHead // nil: it is neither a root nor a partition; see partition.go
 
-	tier *tierHead // nil: it has neither cold entries nor an upload; see cold_head.go
+	tier *tierHead // nil: it has neither cold entries nor an upload; see cold.go
 
 	groups    map[string]*group // the decoded groups; not always all
 	allGroups []*group          // all groups in the order of their names; nil until needed

@@ -27,11 +27,11 @@ import (
 //	| uvarint             | uvarint | uvarint            |
 //	+---------------------+---------+--------------------+
 //
-// The entries have the format of entries_format.go, so that readers use them where they lie. Field names are repeated, because
+// The entries have the format of entries.go, so that readers use them where they lie. Field names are repeated, because
 // a shared list of them would make each reader build the entry again. Pebble's compression removes them where that pays.
 // The format has no version of its own: the version of the stream's head covers it.
 //
-// The other parts: entries_block_open.go appends, entries_iter.go reads, entries_block_holes.go deletes, and entries_block_reclaim.go frees the space.
+// The other parts: entries_block_open.go appends, entries_iter.go reads, and entries_block_holes.go deletes and frees the space.
 
 const (
 	blockSuffix = 'b'

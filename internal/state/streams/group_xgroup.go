@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -133,4 +134,241 @@ func (tx *Tx) xgroupTarget(argv [][]byte) (*Head, *group, *resp.Value, error) {
 		return nil, nil, noGroupForKey(argv[2], argv[3]), nil
 	}
 	return h, g, nil, nil
+}
+
+// XGROUP CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD n] [ORDERED field]: creates a group that reads the
+// entries after id. "$" is the greatest ID of the stream. For ORDERED, see ordered.go.
+var xgroupCreate = keyspace.Command{
+	Command: command.Command{
+		Name: "xgroup|create", Arity: -5, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW insert"},
+		Usage: "key groupname id:(id|new_id=$) [MKSTREAM] [ENTRIESREAD entries_read:int] [ORDERED field]",
+		History: []string{
+			"7.0.0 `ENTRIESREAD` is new.",
+		},
+		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+		Summary:    "Adds a group, which reads the entries after an ID.",
+		Complexity: "O(1)",
+		Check: func(argv [][]byte) *resp.Value {
+			if _, refusal := parseXGroupOptions(argv, true); refusal != nil {
+				return refusal
+			}
+			return command.CheckGroupNames(argv[3])
+		},
+	},
+	Work: keyspace.Work{Fixed: 50},
+	Run:  withTx(runXGroupCreate),
+}
+
+// xgroupCreateMax is the greatest number of words of XGROUP CREATE without ORDERED. Redis counts them after it
+// has looked at the stream, so Check does not.
+const xgroupCreateMax = 8
+
+func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
+	o, refusal := parseXGroupOptions(argv, true)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	most := xgroupCreateMax
+	if o.ordered != nil {
+		if tx.Level < level.Three {
+			return errOrderedLevel, nil
+		}
+		most += 2
+	}
+	h, g, refusal, err := tx.streamGroup(argv[2], argv[3])
+	switch {
+	case err != nil || refusal != nil:
+		return keyspace.Refused(refusal, err)
+	case h == nil && !o.mkStream:
+		return errXGroupNoKey, nil
+	case len(argv) > most:
+		return *badSubcommand(argv), nil
+	}
+	var delivered ID
+	if isLast := string(argv[4]) == "$"; isLast && h != nil {
+		delivered = h.Last
+	} else if !isLast {
+		id, ok := parseID(argv[4], 0)
+		if !ok {
+			return errInvalidID, nil
+		}
+		delivered = id
+	}
+	if h == nil {
+		if h, err = tx.createStream(argv[2]); err != nil {
+			return resp.Value{}, err
+		}
+	}
+	switch {
+	case g != nil:
+		return errBusyGroup, nil
+	case h.GroupCount >= maxGroups:
+		return errManyGroups, nil
+	}
+	g = tx.createGroup(h, argv[3], delivered, h.readAtMost(o.entriesRead))
+	if o.ordered != nil {
+		g.order = newOrdering(o.ordered)
+	}
+	return resp.OK, nil
+}
+
+// XGROUP SETID key group <id | $> [ENTRIESREAD n]: makes the group continue after id. As in
+// Redis it wakes no blocked call, even if there are entries after id; the next XADD does. In a group
+// with options of XGROUP CFGSET it wakes them, and so it does in an ordered group, which also forgets its parked entries.
+var xgroupSetID = keyspace.Command{
+	Command: command.Command{
+		Name: "xgroup|setid", Arity: -5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW update"},
+		Usage: "key groupname id:(id|new_id=$) [ENTRIESREAD entries_read:int]",
+		History: []string{
+			"7.0.0 `ENTRIESREAD` is new.",
+		},
+		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+		Summary:    "Lets a group go on reading after another ID.",
+		Complexity: "O(1)",
+		Check: func(argv [][]byte) *resp.Value {
+			_, refusal := parseXGroupOptions(argv, false)
+			return refusal
+		},
+	},
+	Work: keyspace.Work{Fixed: 50 + 2*tablePages},
+	Run:  withTx(runXGroupSetID),
+}
+
+// xgroupSetIDMax is the greatest number of words of XGROUP SETID. Redis counts them after it
+// has looked for the group, so Check does not.
+const xgroupSetIDMax = 7
+
+func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
+	o, refusal := parseXGroupOptions(argv, false)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	h, g, refusal, err := tx.xgroupTarget(argv)
+	switch {
+	case err != nil || refusal != nil:
+		return keyspace.Refused(refusal, err)
+	case len(argv) > xgroupSetIDMax:
+		return *badSubcommand(argv), nil
+	}
+	delivered := h.Last
+	if string(argv[4]) != "$" {
+		id, ok := parseRangeID(argv[4], 0)
+		if !ok {
+			return errInvalidID, nil
+		}
+		delivered = id
+	}
+	g.delivered = delivered
+	g.entriesRead = h.readAtMost(o.entriesRead)
+	tx.changedGroup(h, g)
+	if g.retry != nil || g.ordered() {
+		tx.TouchKey(&h.Key)
+	}
+	return resp.OK, tx.dropParked(h, g)
+}
+
+// XGROUP DESTROY key group: deletes the group with its consumers and its pending entries, and
+// answers 1, or 0 when there is no such group. Calls blocked on the group are answered
+// NOGROUP.
+var xgroupDestroy = keyspace.Command{
+	Command: command.Command{
+		Name: "xgroup|destroy", Arity: 4, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
+		Usage:      "key groupname",
+		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+		Summary:    "Deletes a group with its consumers and pending entries.",
+		Complexity: "O(1), however many entries are pending: many records go with one range tombstone.",
+	},
+	Work: keyspace.Work{Fixed: 8 * keyspace.FewAdded},
+	Run:  withTx(runXGroupDestroy),
+}
+
+func runXGroupDestroy(tx *Tx, argv [][]byte) (resp.Value, error) {
+	h, g, refusal, err := tx.streamGroup(argv[2], argv[3])
+	switch {
+	case err != nil || refusal != nil:
+		return keyspace.Refused(refusal, err)
+	case h == nil:
+		return errXGroupNoKey, nil
+	case g == nil:
+		return resp.Int(0), nil
+	}
+	if err := tx.destroyGroup(h, g); err != nil {
+		return resp.Value{}, err
+	}
+	tx.Touch(argv[2])
+	return resp.Int(1), nil
+}
+
+// XGROUP CREATECONSUMER key group consumer: creates a consumer and answers 1, or 0 when it
+// exists already.
+var xgroupCreateConsumer = keyspace.Command{
+	Command: command.Command{
+		Name: "xgroup|createconsumer", Arity: 5, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW insert"},
+		Usage:      "key groupname consumername",
+		Categories: []string{"write", "stream", "slow"}, Since: "6.2.0", Group: "stream",
+		Summary:    "Adds a consumer before its first read.",
+		Complexity: "O(1)",
+		Check:      func(argv [][]byte) *resp.Value { return command.CheckGroupNames(argv[3:]...) },
+	},
+	Work: keyspace.Work{Fixed: 50},
+	Run:  withTx(runXGroupCreateConsumer),
+}
+
+func runXGroupCreateConsumer(tx *Tx, argv [][]byte) (resp.Value, error) {
+	h, g, refusal, err := tx.xgroupTarget(argv)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	c, err := tx.consumer(h, g, argv[4])
+	if err != nil {
+		return resp.Value{}, err
+	}
+	if c != nil {
+		return resp.Int(0), nil
+	}
+	if _, err := tx.createConsumer(h, g, argv[4]); err != nil {
+		return resp.Value{}, err
+	}
+	return resp.Int(1), nil
+}
+
+// XGROUP DELCONSUMER key group consumer: deletes the consumer and drops its pending entries.
+// It answers their number. They are not delivered again, unless the group has a retry policy: then they are ready for the
+// next consumer.
+var xgroupDelConsumer = keyspace.Command{
+	Command: command.Command{
+		Name: "xgroup|delconsumer", Arity: 5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
+		Usage:      "key groupname consumername",
+		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+		Summary:    "Deletes a consumer; its pending entries are lost to the group.",
+		Complexity: "O(N) for a consumer with N pending entries, up to 4,096; more are removed later.",
+	},
+	Work: keyspace.Work{Fixed: 10 * makeRoomStep},
+	Run:  withTx(runXGroupDelConsumer),
+}
+
+func runXGroupDelConsumer(tx *Tx, argv [][]byte) (resp.Value, error) {
+	h, g, refusal, err := tx.xgroupTarget(argv)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	c, err := tx.consumer(h, g, argv[4])
+	if err != nil || c == nil {
+		return resp.Int(0), err
+	}
+	n := c.pending
+	switch {
+	case g.retry.on():
+		if err := tx.giveBack(h, g, c, makeRoomStep); err != nil || c.pending > 0 {
+			return errGivingBack, err
+		}
+	case n > keepLeftovers:
+		if ok, err := tx.makeRoom(h, g); err != nil || !ok {
+			return errLeftovers, err
+		}
+	}
+	if err := tx.deleteConsumer(h, g, c); err != nil {
+		return resp.Value{}, err
+	}
+	return resp.Int(int64(n)), nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // XGROUP CFGSET key group [ACK-TIMEOUT duration] [BACKOFF duration[,duration…]] [MAX-DELIVERIES n] [DEAD-LETTER key]
-// [DEAD-PAUSE n] [PAUSED YES | NO] [FILTER expression]: sets when XREADGROUP delivers the pending entries of a group again (queue_retry_policy.go), and when
+// [DEAD-PAUSE n] [PAUSED YES | NO] [FILTER expression]: sets when XREADGROUP delivers the pending entries of a group again (queue.go), and when
 // it gives them up (queue_deadletter.go), and which entries it passes over (group_filter.go). OFF takes an option back.
 var xgroupCfgSet = keyspace.Command{
 	Command: command.Command{

@@ -16,7 +16,7 @@ import (
 //
 //	>         entries that the group has not delivered to any consumer; with CLAIM, first
 //	          the entries that have been pending for min-idle-ms; and in a group with a retry
-//	          policy, those that are due again (see queue_retry_policy.go)
+//	          policy, those that are due again (see queue.go)
 //	other ID  the history: entries after the ID that are pending for this consumer
 //
 // The command itself answers at once, with a null array when there is no entry; the shard
@@ -83,7 +83,7 @@ type groupRead struct {
 	g     *group
 	fresh bool // whether the ID is ">", which asks for new entries
 	after ID   // otherwise the history is read after this ID
-	cut   bool // whether the read has ended at an absent cold block; see group_cold.go
+	cut   bool // whether the read has ended at an absent cold block; see cold_miss.go
 
 	retried map[ID]bool // the retries in the reply that are after the position of the group
 }
@@ -414,4 +414,36 @@ func (tx *Tx) canClaim(r *groupRead, below uint64) (ok bool, err error) {
 		return true, nil
 	}
 	return ok || skips == 0, err
+}
+
+// _XGROUPCHECK group key [key …]: answers OK for each key that is a stream with the group, and
+// XREADGROUP's error for each other key. For an XREADGROUP over several shards, the router
+// asks all of them before it reads from any, so that an error leaves nothing delivered.
+var xgroupCheck = keyspace.Command{
+	Command: command.Command{
+		Name: "_xgroupcheck", Arity: -3, Flags: command.ReadOnly | command.Internal,
+		Keys:       command.Keys{First: 2, Last: -1, Step: 1, Access: "RO"},
+		Categories: []string{"read", "stream", "slow"}, Group: "stream",
+		Summary:    "Checks that streams have a consumer group.",
+		Complexity: "O(K) for K keys.",
+	},
+	Run: withTx(runXGroupCheck),
+}
+
+func runXGroupCheck(tx *Tx, argv [][]byte) (resp.Value, error) {
+	out := make([]resp.Value, 0, len(argv)-2)
+	for _, key := range argv[2:] {
+		_, g, refusal, err := tx.streamGroup(key, argv[1])
+		switch {
+		case err != nil:
+			return resp.Value{}, err
+		case refusal != nil:
+			out = append(out, *refusal)
+		case g == nil:
+			out = append(out, *noGroupToRead(key, argv[1]))
+		default:
+			out = append(out, resp.OK)
+		}
+	}
+	return resp.Array(out...), nil
 }

@@ -104,3 +104,200 @@ func (tx *Tx) firstUndelivered(h *Head, g *group) (first resp.Value, err error) 
 	}
 	return first, err
 }
+
+// XAUTOCLAIM and the read of a history return the pending entries with the least IDs, and must change no others. No partition
+// knows alone which these are. So a router takes two steps:
+//
+//	_XSURVEY …   a read of each partition   lists pending entries with their sizes
+//	_XRETAKE …   a record                   does the work on the IDs that the router has chosen
+//
+// Both begin with the same words: key group consumer purpose min-idle-ms. The second step checks each entry again.
+
+// The purposes of a survey.
+const (
+	SurveyHistory = "HISTORY" // XREADGROUP with an ID
+	SurveyClaim   = "CLAIM"   // XAUTOCLAIM
+	SurveyJustID  = "JUSTID"  // XAUTOCLAIM with JUSTID
+)
+
+// The bounds of one _XRETAKE, and of the entries that one _XSURVEY reads. The entry that reaches RetakeBytes is the last.
+const (
+	RetakeIDs   = 1000
+	RetakeBytes = maxReadGroupBytes
+)
+
+// SurveyPassed is the size in a survey of an entry that a claim would leave as it is.
+const SurveyPassed = -1
+
+// _XSURVEY key group consumer purpose min-idle-ms from count: answers [next, [[id, size], …]] for at most count pending entries from an
+// ID on. size is the bytes of the entry in a reply. next is the ID at which to go on, or null at the end of the list.
+var xsurvey = keyspace.Command{
+	Command: command.Command{
+		Name: "_xsurvey", Arity: 8, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.Three,
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Summary:    "Lists the pending entries that a claim or a history would meet.",
+		Complexity: "O(N) for N entries.",
+	},
+	Run: withTx(runXSurvey),
+}
+
+// _XRETAKE key group consumer purpose min-idle-ms [id …]: claims pending entries, or delivers them to their owner again. The IDs
+// must rise. It answers [entries, IDs of dropped entries]. Without IDs it only notes that the consumer was there.
+var xretake = keyspace.Command{
+	Command: command.Command{
+		Name: "_xretake", Arity: -6, Flags: command.Write | command.Internal, Group: "stream", Level: level.Three,
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Summary:    "Claims the given pending entries, or reads them as a history.",
+		Complexity: "O(N) for N entries.",
+	},
+	Work: keyspace.Work{Fixed: 100, Word: 40},
+	Run:  withTx(runXRetake),
+}
+
+// survey is the first words of _XSURVEY and _XRETAKE.
+type survey struct {
+	groupRead
+	history bool
+	claim   claimArgs
+}
+
+func (tx *Tx) openSurvey(argv [][]byte) (s survey, refusal *resp.Value, err error) {
+	purpose := string(argv[4])
+	minIdleMS, ok := command.ParseInt(argv[5])
+	if !ok || tx.Level < level.Three || purpose != SurveyHistory && purpose != SurveyClaim && purpose != SurveyJustID {
+		return s, &command.ErrSyntax, nil
+	}
+	if refusal := command.CheckGroupNames(argv[2:4]...); refusal != nil {
+		return s, refusal, nil
+	}
+	s.history = purpose == SurveyHistory
+	s.claim = claimArgs{minIdleMS: minIdleMS, timeMS: tx.NowMS, retries: -1, justID: purpose == SurveyJustID}
+	s.h, s.g, refusal, err = tx.existingGroup(argv[1], argv[2])
+	if s.history && refusal != nil && refusal.Str[0] == 'N' {
+		refusal = noGroupToRead(argv[1], argv[2])
+	}
+	return s, refusal, err
+}
+
+func runXSurvey(tx *Tx, argv [][]byte) (resp.Value, error) {
+	from, isID := parseID(argv[6], 0)
+	count, isInt := command.ParseInt(argv[7])
+	if !isID || !isInt || count < 1 {
+		return command.ErrSyntax, nil
+	}
+	s, refusal, err := tx.openSurvey(argv)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	c, err := tx.consumer(s.h, s.g, argv[3])
+	if err != nil {
+		return resp.Value{}, err
+	}
+	var rows []resp.Value
+	next, entries, read, hidden := resp.Null(), tx.entryCursor(s.h), 0, maxAutoHidden
+	visit := func(id ID, p pendingEntry) (bool, error) {
+		if s.g.hides(p) && hidden > 0 {
+			hidden--
+			return true, nil
+		}
+		if int64(len(rows)) == min(count, maxAutoClaim) || hidden == 0 || read >= RetakeBytes || entries.exhausted() {
+			next = idValue(id)
+			return false, nil
+		}
+		raw, exists, err := entries.get(id)
+		if err != nil {
+			return false, err
+		}
+		read += len(raw)
+		size, err := tx.surveyed(&s, c, claimable{id: id, pending: p, raw: raw, exists: exists && !tx.ended(s.h, raw)})
+		rows = append(rows, resp.Array(idValue(id), resp.Int(int64(size))))
+		return true, err
+	}
+	switch {
+	case !s.history:
+		err = tx.eachStored(s.h, s.g, from, MaxID, visit)
+	case c != nil:
+		err = tx.eachOwned(s.h, s.g, c, from, MaxID, visit)
+	}
+	return resp.Array(next, resp.Array(rows...)), keyspace.FirstError(err, entries.close())
+}
+
+// surveyed returns the size of an entry in a survey for the consumer c, which may be nil.
+func (tx *Tx) surveyed(s *survey, c *consumer, e claimable) (int, error) {
+	if !e.exists {
+		return replyLen(goneEntry(e.id)), nil
+	}
+	if c == nil {
+		c = &consumer{cid: e.pending.cid + 1} // any but the owner
+	}
+	if !s.history {
+		ruling := tx.claimRuling(s.g, c, e.pending, &s.claim)
+		if !e.pending.claimable(tx.NowMS, s.claim.minIdleMS) || ruling != rulingDeliver && ruling != rulingUsedUp {
+			return SurveyPassed, nil
+		}
+	}
+	v, err := s.claim.reply(e.id, e.raw)
+	return replyLen(v), err
+}
+
+// goneEntry is the reply in a history for a pending entry that the stream has no more.
+func goneEntry(id ID) resp.Value { return resp.Array(idValue(id), resp.NullArray()) }
+
+func runXRetake(tx *Tx, argv [][]byte) (resp.Value, error) {
+	ids, refusal := parseIDs(argv[6:])
+	for i := range ids {
+		if i >= RetakeIDs || i > 0 && !ids[i-1].Less(ids[i]) {
+			refusal = &command.ErrSyntax
+		}
+	}
+	if refusal != nil {
+		return *refusal, nil
+	}
+	s, refusal, err := tx.openSurvey(argv)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	if s.history {
+		defer tx.uncounted(s.g)()
+	}
+	c, err := tx.attend(s.h, s.g, argv[3])
+	if err != nil {
+		return resp.Value{}, err
+	}
+	var taken, dropped []resp.Value
+	entries, size := tx.entryCursor(s.h), 0
+	for i := 0; i < len(ids) && size < RetakeBytes && err == nil; i++ {
+		var v resp.Value
+		var outcome claimOutcome
+		switch v, outcome, err = tx.retake(&s, c, entries, ids[i]); outcome {
+		case claimTaken:
+			taken, size = append(taken, v), size+replyLen(v)
+		case claimDeleted:
+			dropped = append(dropped, idValue(ids[i]))
+		}
+	}
+	return resp.Array(resp.Array(taken...), resp.Array(dropped...)), keyspace.FirstError(err, entries.close())
+}
+
+// retake does to one ID what XAUTOCLAIM or the read of a history does when it meets it.
+func (tx *Tx) retake(s *survey, c *consumer, entries *entryCursor, id ID) (v resp.Value, _ claimOutcome, _ error) {
+	p, pending, err := tx.getPending(s.h, s.g, id)
+	if err != nil || !pending || s.history && p.cid != c.cid {
+		return v, claimYoung, err
+	}
+	raw, exists, err := entries.get(id)
+	switch err = keyspace.FirstError(err, tx.StepRead(len(raw))); {
+	case err != nil:
+		return v, claimYoung, err
+	case !s.history:
+		return tx.claimPending(s.h, s.g, c, claimable{id: id, pending: p, raw: raw, exists: exists}, &s.claim)
+	case !exists || tx.ended(s.h, raw):
+		return goneEntry(id), claimTaken, nil
+	case tx.withholds(s.g, p):
+		return v, claimYoung, tx.withdraw(s.h, s.g, id, p)
+	}
+	if v, err = entryValue(id, raw); err != nil {
+		return v, claimYoung, err
+	}
+	return v, claimTaken, tx.deliverAgain(&s.groupRead, c, id, p)
+}

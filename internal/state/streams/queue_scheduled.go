@@ -59,7 +59,7 @@ func readSched(r *keyspace.Reader) schedHead {
 // scheduled is the record of a scheduled entry.
 //
 //	+--------+-------------------------------------------+------------------------------------+---------------------------+
-//	| u8 = 1 | ttlMS, endMS, everyMS, untilMS: uvarints  | name, times: length uvarint, bytes | entry (entries_format.go) |
+//	| u8 = 1 | ttlMS, endMS, everyMS, untilMS: uvarints  | name, times: length uvarint, bytes | entry (entries.go)        |
 //	+--------+-------------------------------------------+------------------------------------+---------------------------+
 type scheduled struct {
 	ttlMS uint64 // how long the entry lives after its promotion; zero: see endMS

@@ -13,7 +13,7 @@ import (
 )
 
 // policy is what XCFGSET has set for the entries of a stream, with what its rules need to know. It is in the head,
-// and only there while something is set, or for the sake of lags (Tx.noteGaps). retention_policy_apply.go applies it.
+// and only there while something is set, or for the sake of lags (Tx.noteGaps). retention.go applies it.
 //
 //	+----------------+------------------+-----------------+-------------------------+
 //	| own: a ruleSet | given: a ruleSet | trimmed uvarint | trimmedPending uvarint  |

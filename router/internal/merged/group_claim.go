@@ -19,7 +19,7 @@ import (
 func init() { Funcs["xautoclaim"] = xautoclaim }
 
 // A retaking is an XAUTOCLAIM or the read of a history. It surveys the pending lists, chooses the entries with the least IDs, and
-// then has their partitions change just these. See stream/partition_group_pending.go.
+// then has their partitions change just these. See internal/state/streams/partition_group.go.
 type retaking struct {
 	pendingMerge
 	claim  op.Claim

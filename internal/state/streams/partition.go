@@ -1,7 +1,9 @@
 package streams
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 
 	"millrace/command"
 	"millrace/internal/base/level"
@@ -69,6 +71,19 @@ func readPart(r *keyspace.Reader) *partHead {
 	p.field, p.watermark = append([]byte(nil), r.Bytes()...), readShortID(r)
 	p.family = readFamily(r)
 	return p
+}
+
+// print describes the part of a head, or nothing if p is nil.
+func (p *partHead) print() string {
+	if p == nil {
+		return ""
+	}
+	common := fmt.Sprintf("of=%d number=%d version=%d field=%q phase=%d change=%d", p.count, p.stamp.Number, p.stamp.Version, p.field, p.phase, p.change)
+	common += p.family.print()
+	if p.root {
+		return " root=[" + common + "]"
+	}
+	return fmt.Sprintf(" partition=[index=%d %s owes=%d scaledMS=%d watermark=%v]", p.index, common, p.owes, p.scaledMS, p.watermark)
 }
 
 // isRoot reports whether h, which may be nil, is the root of a partitioned stream.
@@ -153,4 +168,34 @@ func runXLayout(tx *Tx, argv [][]byte) (resp.Value, error) {
 		changing = 0
 	}
 	return resp.Array(resp.Bulk(o.Redirect.Layout.Append(nil)), resp.Int(changing)), nil
+}
+
+func printLayout(value []byte) (string, error) {
+	l, err := partition.DecodeLayout(value)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%q field=%q number=%d version=%d salts=%v earlier=%v", l.Name, l.Field, l.Number, l.Version, l.Salts, l.Earlier), nil
+}
+
+// checkPartitioned verifies a root or a partition against its layout, and that no other stream has one.
+func (c *valueCheck) checkPartitioned(err *keyspace.Findings) {
+	h, p, l := c.head, c.head.part, c.layout
+	err.That((p == nil) == (l == nil), "only one of its head and its records says that it is partitioned")
+	c.checkWaits(err)
+	if p == nil || l == nil {
+		return
+	}
+	same := p.stamp == l.Stamp() && p.count == l.Len() && bytes.Equal(p.field, l.Field)
+	err.That(same, "its head has%s, and its layout %+v", p.print(), *l)
+	err.That(h.ExpireAtMS == 0, "it is partitioned and has a deadline")
+	if p.root {
+		err.That(bytes.Equal(h.Name, l.Name) && h.Number == l.Number, "it is the root of %q with the number %d", l.Name, l.Number)
+		err.That(h.Length+h.sched.count+h.Pending == 0, "it is a root and has entries")
+		return
+	}
+	err.That(!same || bytes.Equal(h.Name, l.NameOf(p.index)), "its name is not that of partition %d of %q", p.index, l.Name)
+	foreign := func(id ID) bool { return partition.OfSeq(id.Seq) != p.index }
+	err.That(!slices.ContainsFunc(c.ids, func(id ID) bool { return foreign(id) || id.Seq >= partition.MaxSeq }), "an ID is not of partition %d", p.index)
+	err.That(!slices.ContainsFunc(c.sched.tickets, foreign), "a ticket is not of partition %d", p.index)
 }

@@ -20,7 +20,7 @@ import (
 //	31 s   c2 reads, and gets 5-1                         taken again; the next pause is 5 s
 //
 // Nothing is written at 30 s. The record of the pending entry says from its delivery on that its next turn is at 31 s,
-// and the order of claims (pending_index.go) has these times, so that the first ready entry is found with one search. An XACK of c1
+// and the order of claims (pending.go) has these times, so that the first ready entry is found with one search. An XACK of c1
 // at 30.5 s counts.
 //
 // A turn is stored, because BACKOFF has a pause for each number of deliveries. When the policy changes, _DUE walks over the

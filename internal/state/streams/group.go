@@ -18,7 +18,7 @@ import (
 //	|         | loose uvarint | claimFrom: due uvarint, and ID 16 if due is not 0        |
 //	|         | leftovers: number uvarint, and of each cid uvarint, count uvarint,       |
 //	|         | from 16                                                               |
-//	| u8 = 4  | the same, and then: retry: length uvarint, bytes (queue_retry_policy.go) |
+//	| u8 = 4  | the same, and then: retry: length uvarint, bytes (queue.go)           |
 //	| + 16    | the same, and then: ordering (ordered_format.go)                      |
 //	+---------+-----------------------------------------------------------------------+
 //
@@ -49,8 +49,8 @@ type group struct {
 
 	leftovers []leftover // of deleted consumers, by number; see group_consumers_deleted.go
 
-	retry *retryPolicy // nil: as in Redis, only claims deliver entries again; see queue_retry_policy.go
-	order *ordering    // nil: entries with the same key do not wait for each other; see ordered_group.go
+	retry *retryPolicy // nil: as in Redis, only claims deliver entries again; see queue.go
+	order *ordering    // nil: entries with the same key do not wait for each other; see ordered.go
 
 	wait groupWait // zero unless the stream is a partition that has seen a SCALE; see partition_wait.go
 
