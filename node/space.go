@@ -192,7 +192,7 @@ func (s *space) refuses(c *call.Call) bool {
 
 // markScripts returns a copy of c in which scripts know that the disks are nearly full. It returns nil if they are not, or if c has no script.
 func (s *space) markScripts(c *call.Call) *call.Call {
-	if c.Kind != call.Write || !s.lacking(c.Shard) || !slices.ContainsFunc(c.Cmds, script.RunsScript) {
+	if c.Kind != call.Write || !s.lacking(c.Shard) || !slices.ContainsFunc(c.Cmds, script.IsEval) {
 		return nil
 	}
 	room := script.RoomLow

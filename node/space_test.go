@@ -76,14 +76,14 @@ func TestReserveOfSmallDisks(t *testing.T) {
 func TestSpaceMarksScripts(t *testing.T) {
 	s := new(space)
 	eval := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
-	c := &call.Call{Shard: 1, Kind: call.Write, Cmds: [][][]byte{script.ScriptContext{}.Call(eval, false)}}
+	c := &call.Call{Shard: 1, Kind: call.Write, Cmds: [][][]byte{script.Context{}.Call(eval, false)}}
 	if s.markScripts(c) != nil {
 		t.Error("marked while there is room")
 	}
 	s.low.Store(true)
 	for _, room := range []script.Room{script.RoomLow, script.RoomScarce} {
 		s.scarce.Store(room == script.RoomScarce)
-		want := script.ScriptContext{Room: room}.Call(eval, false)
+		want := script.Context{Room: room}.Call(eval, false)
 		if marked := s.markScripts(c); s.refuses(c) || marked == nil || !slices.EqualFunc(marked.Cmds[0], want, bytes.Equal) {
 			t.Errorf("refused: %t; marked as %v, want %q", s.refuses(c), marked, want)
 		}

@@ -28,7 +28,7 @@ func newPopper(t *testing.T) *popper {
 
 func (p *popper) pop(line string) <-chan call.Result {
 	p.tickets++
-	ticket := pop.Ticket{p.tickets}
+	ticket := pop.LeaseID{p.tickets}
 	_, done := p.n.block(0, append([]string{"_POP", string(ticket[:])}, strings.Fields(line)...)...)
 	return done
 }

@@ -23,7 +23,7 @@ const (
 	MaxPageRows   = streams.MaxPageRows
 	MaxRangeBytes = streams.MaxRangeBytes
 	MaxReadBytes  = streams.MaxReadBytes
-	MaxReceipts   = pop.MaxReceipts
+	MaxReceipts   = pop.MaxConfirmations
 	MaxSlotStep   = generic.MaxSlotStep
 	MaxTickets    = streams.MaxTickets
 	RetakeBytes   = streams.RetakeBytes
@@ -60,15 +60,15 @@ type (
 	PageRow        = streams.PageRow
 	PageSpan       = streams.PageSpan
 	PendingQuery   = streams.PendingQuery
-	Pop            = pop.Pop
-	Receipt        = pop.Receipt
+	Pop            = pop.Args
+	Receipt        = pop.Confirmation
 	Retry          = streams.Retry
 	Room           = script.Room
 	SchedListArgs  = streams.SchedListArgs
 	Schedule       = streams.Schedule
-	ScriptContext  = script.ScriptContext
+	ScriptContext  = script.Context
 	StreamInfoArgs = streams.StreamInfoArgs
-	Ticket         = pop.Ticket
+	Ticket         = pop.LeaseID
 	Turn           = streams.Turn
 )
 
@@ -112,7 +112,7 @@ func ParseEntryID(word []byte) (ID, bool) { return streams.ParseEntryID(word) }
 func ParsePending(argv [][]byte) (PendingQuery, *resp.Value) { return streams.ParsePending(argv) }
 
 // Deprecated: it serves only the packages of Millrace.
-func ParsePop(argv [][]byte) (p Pop, refusal *resp.Value) { return pop.ParsePop(argv) }
+func ParsePop(argv [][]byte) (p Pop, refusal *resp.Value) { return pop.Parse(argv) }
 
 // Deprecated: it serves only the packages of Millrace.
 func ParseRange(argv [][]byte, reverse bool) (start, end ID, count int64, refusal *resp.Value) {
@@ -169,7 +169,7 @@ func RetryOf(g *rdb.Group) Retry { return streams.RetryOf(g) }
 func RootRedirects(argv [][]byte, at int) bool { return state.RootRedirects(argv, at) }
 
 // Deprecated: it serves only the packages of Millrace.
-func RunsScript(words [][]byte) bool { return script.RunsScript(words) }
+func RunsScript(words [][]byte) bool { return script.IsEval(words) }
 
 // Deprecated: it serves only the packages of Millrace.
 func ScanSlot(cursor []byte) (slot uint16, ok bool) { return generic.ScanSlot(cursor) }
@@ -181,7 +181,7 @@ func ScanStart(slot uint16) []byte { return generic.ScanStart(slot) }
 func ScheduleOf(record []byte) (Schedule, error) { return streams.ScheduleOf(record) }
 
 // Deprecated: it serves only the packages of Millrace.
-func ScriptKeys(argv [][]byte) (int, *resp.Value) { return script.ScriptKeys(argv) }
+func ScriptKeys(argv [][]byte) (int, *resp.Value) { return script.KeyCount(argv) }
 
 // Deprecated: it serves only the packages of Millrace.
 func SetRetention(s *rdb.Stream, o Options) error { return streams.SetRetention(s, o) }
@@ -204,7 +204,7 @@ func TakeOver(b kv.Batch, first, last uint16, nowMS int64, active uint8) error {
 }
 
 // Deprecated: it serves only the packages of Millrace.
-func UnwrapPop(encoded []byte) (reply []byte, receipt Receipt) { return pop.UnwrapPop(encoded) }
+func UnwrapPop(encoded []byte) (reply []byte, receipt Receipt) { return pop.Unwrap(encoded) }
 
 // Deprecated: it serves only the packages of Millrace.
 func WithReceivers(c *command.Command, argv [][]byte, receivers int) [][]byte {
@@ -218,7 +218,7 @@ func WithRoom(cmds [][][]byte, room Room) [][][]byte { return script.WithRoom(cm
 func WithoutSpace(due [][]byte) [][]byte { return state.WithoutSpace(due) }
 
 // Deprecated: it serves only the packages of Millrace.
-func WrapPop(t Ticket, argv [][]byte) [][]byte { return pop.WrapPop(t, argv) }
+func WrapPop(t Ticket, argv [][]byte) [][]byte { return pop.Wrap(t, argv) }
 
 // Type is the number of a data type.
 //

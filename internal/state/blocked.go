@@ -13,7 +13,7 @@ import (
 // Blocked is a blocking command that waits until it finds something. Its methods change no state and may run beside each other.
 type Blocked struct {
 	state *State
-	pop   *pop.Pop        // nil unless the command is _POP
+	pop   *pop.Args       // nil unless the command is _POP
 	read  streams.Blocked // empty unless it is XREAD or XREADGROUP
 }
 

@@ -87,8 +87,8 @@ func popOfKeys(name, group, since, summary string) keyspace.Command {
 	return keyspace.Command{Command: c, Work: keyspace.KeysWork, Run: runPopNow}
 }
 
-// Pop holds the arguments of a blocking pop.
-type Pop struct {
+// Args holds the arguments of a blocking pop.
+type Args struct {
 	Sources     [][]byte // in the order in which they are tried
 	Destination []byte   // of a move
 	TimeoutMS   int64    // zero: for ever
@@ -105,14 +105,14 @@ var (
 	errPopKeys         = resp.Err("ERR the command names more than 10000 keys; send it in parts")
 )
 
-// ParsePop reads the words of BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BZPOPMIN or BZPOPMAX. It refuses all other commands.
-func ParsePop(argv [][]byte) (p Pop, refusal *resp.Value) {
+// Parse reads the words of BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BZPOPMIN or BZPOPMAX. It refuses all other commands.
+func Parse(argv [][]byte) (p Args, refusal *resp.Value) {
 	n := len(argv)
 	if n < 3 {
 		return p, &command.ErrSyntax
 	}
 	is := func(name string) bool { return command.IsWord(argv[0], name) }
-	p = Pop{Sources: argv[1 : n-1], typ: keyspace.TypeList, from: list.Left, to: list.Left}
+	p = Args{Sources: argv[1 : n-1], typ: keyspace.TypeList, from: list.Left, to: list.Left}
 	ok := true
 	switch {
 	case is("BLPOP"):
@@ -161,12 +161,12 @@ func parseTimeout(word []byte) (ms int64, refusal *resp.Value) {
 }
 
 func checkPop(argv [][]byte) *resp.Value {
-	_, refusal := ParsePop(argv)
+	_, refusal := Parse(argv)
 	return refusal
 }
 
 func runPopNow(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	p, refusal := ParsePop(argv)
+	p, refusal := Parse(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}
@@ -189,7 +189,7 @@ func runPopNow(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // firstSource returns the first source of p that has an element, or nil. mistyped says that a source before it holds another type.
-func firstSource(tx *keyspace.Tx, p *Pop) (h *keyspace.Key, mistyped bool, err error) {
+func firstSource(tx *keyspace.Tx, p *Args) (h *keyspace.Key, mistyped bool, err error) {
 	for _, key := range p.Sources {
 		h, refusal, err := tx.KeyOf(key, p.typ)
 		if err = keyspace.FirstError(err, tx.Step(1)); err != nil || h != nil {
@@ -201,7 +201,7 @@ func firstSource(tx *keyspace.Tx, p *Pop) (h *keyspace.Key, mistyped bool, err e
 }
 
 // takeFrom pops or moves one element of h.
-func takeFrom(tx *keyspace.Tx, h *keyspace.Key, p *Pop) (e popped, refusal *resp.Value, err error) {
+func takeFrom(tx *keyspace.Tx, h *keyspace.Key, p *Args) (e popped, refusal *resp.Value, err error) {
 	e.key = h.Name
 	switch {
 	case p.moves:

@@ -32,7 +32,7 @@ import (
 // A receipt is the slot of the key as a u16, and then the second key from atMS on.
 const (
 	leaseVersion  = 1
-	leaseIDBytes  = 1 + len(Ticket{})
+	leaseIDBytes  = 1 + len(LeaseID{})
 	leaseNameLen  = 8 + leaseIDBytes // of the part of the second key after atMS
 	receiptBytes  = 2 + 8 + leaseNameLen
 	leaseKeyBytes = keyspace.SystemPrefixLen + leaseIDBytes
@@ -78,18 +78,18 @@ type lease struct {
 	serial uint64
 }
 
-// A Receipt names a lease for _CONFIRM.
-type Receipt []byte
+// A Confirmation names a lease for _CONFIRM.
+type Confirmation []byte
 
 // Slot returns the slot of the key whose element was leased.
-func (r Receipt) Slot() uint16 { return binary.BigEndian.Uint16(r) }
+func (r Confirmation) Slot() uint16 { return binary.BigEndian.Uint16(r) }
 
 // place returns the time and the name of the lease in the timetable.
-func (r Receipt) place() (atMS int64, name []byte) {
+func (r Confirmation) place() (atMS int64, name []byte) {
 	return int64(binary.BigEndian.Uint64(r[2:])), r[10:]
 }
 
-func (l *lease) receipt() Receipt {
+func (l *lease) receipt() Confirmation {
 	b := binary.BigEndian.AppendUint16(make([]byte, 0, receiptBytes), kv.Slot(l.key))
 	return append(binary.BigEndian.AppendUint64(b, uint64(l.atMS)), l.name()...)
 }

@@ -26,8 +26,8 @@ const (
 	LeaseSetting    = "pop-lease"
 	MaxLeaseSeconds = 24 * 60 * 60
 
-	// MaxReceipts is the greatest number of receipts in one _CONFIRM.
-	MaxReceipts = 1024
+	// MaxConfirmations is the greatest number of receipts in one _CONFIRM.
+	MaxConfirmations = 1024
 
 	// One _RETURN ends after so many leases, or so many bytes of their elements and keys.
 	returnMaxLeases = 256
@@ -36,8 +36,8 @@ const (
 
 var ErrLeaseLevel = *keyspace.SettingRefusal(LeaseSetting, "it needs feature level 3: see millrace cluster upgrade")
 
-// A Ticket names one blocking pop of one client. The router draws it at random, and keeps it when it repeats the call.
-type Ticket [16]byte
+// A LeaseID names one blocking pop of one client. The router draws it at random, and keeps it when it repeats the call.
+type LeaseID [16]byte
 
 // _POP ticket command: runs a blocking pop, such as BLPOP a b 0, under a lease (lease.go). If the ticket has a lease
 // already, _POP takes nothing and answers the element of that lease. The reply is one of these:
@@ -56,14 +56,14 @@ var popCmd = keyspace.Command{
 }
 
 func runPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	p, refusal := ParsePop(argv[popHead:])
+	p, refusal := Parse(argv[popHead:])
 	switch {
 	case refusal != nil:
 		return *refusal, nil
-	case len(argv[1]) != len(Ticket{}):
+	case len(argv[1]) != len(LeaseID{}):
 		return command.ErrSyntax, nil
 	}
-	l, found, err := loadLease(tx, p.Sources[0], Ticket(argv[1]))
+	l, found, err := loadLease(tx, p.Sources[0], LeaseID(argv[1]))
 	switch {
 	case err != nil:
 		return resp.Value{}, err
@@ -99,13 +99,13 @@ func withoutLease(reply resp.Value) resp.Value { return resp.Array(resp.BulkStri
 // popHead is the number of words of _POP before the client's command.
 const popHead = 2
 
-// WrapPop returns the _POP for a blocking pop of a client.
-func WrapPop(t Ticket, argv [][]byte) [][]byte {
+// Wrap returns the _POP for a blocking pop of a client.
+func Wrap(t LeaseID, argv [][]byte) [][]byte {
 	return slices.Concat([][]byte{[]byte("_POP"), t[:]}, argv)
 }
 
-// UnwrapPop takes an encoded reply of _POP apart. receipt is empty if there is nothing to confirm.
-func UnwrapPop(encoded []byte) (reply []byte, receipt Receipt) {
+// Unwrap takes an encoded reply of _POP apart. receipt is empty if there is nothing to confirm.
+func Unwrap(encoded []byte) (reply []byte, receipt Confirmation) {
 	pair, ok := bytes.CutPrefix(encoded, []byte("*2\r\n"))
 	if !ok {
 		return encoded, nil
@@ -118,7 +118,7 @@ func UnwrapPop(encoded []byte) (reply []byte, receipt Receipt) {
 }
 
 func findPopKeys(argv [][]byte) []int {
-	p, refusal := ParsePop(argv[popHead:])
+	p, refusal := Parse(argv[popHead:])
 	if refusal != nil {
 		return nil
 	}
@@ -133,7 +133,7 @@ func findPopKeys(argv [][]byte) []int {
 }
 
 // loadLease returns the lease of a ticket, for a pop whose first source is key. If there is none, the result has only its id.
-func loadLease(tx *keyspace.Tx, key []byte, t Ticket) (l lease, found bool, err error) {
+func loadLease(tx *keyspace.Tx, key []byte, t LeaseID) (l lease, found bool, err error) {
 	id := append([]byte{byte(database.Of(key))}, t[:]...)
 	sec, err := tx.SectionOf(key)
 	if err != nil || sec.Leases.Count == 0 {
@@ -195,18 +195,18 @@ var confirmCmd = keyspace.Command{
 
 func runConfirm(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	foreign := func(r []byte) bool {
-		return len(r) != receiptBytes || Receipt(r).Slot() < tx.FirstSlot || Receipt(r).Slot() > tx.LastSlot
+		return len(r) != receiptBytes || Confirmation(r).Slot() < tx.FirstSlot || Confirmation(r).Slot() > tx.LastSlot
 	}
-	if len(argv)-1 > MaxReceipts || slices.ContainsFunc(argv[1:], foreign) {
+	if len(argv)-1 > MaxConfirmations || slices.ContainsFunc(argv[1:], foreign) {
 		return command.ErrSyntax, nil
 	}
 	n := int64(0)
 	for _, r := range argv[1:] {
-		sec, err := tx.Section(kv.SectionSlot(tx.FirstSlot, Receipt(r).Slot()))
+		sec, err := tx.Section(kv.SectionSlot(tx.FirstSlot, Confirmation(r).Slot()))
 		if err != nil {
 			return resp.Value{}, err
 		}
-		atMS, name := Receipt(r).place()
+		atMS, name := Confirmation(r).place()
 		_, found, err := tx.KV.Get(keyspace.TimeKey(sec.Slot, kv.SystemLeaseTime, atMS, name))
 		if err == nil && found {
 			n++

@@ -14,16 +14,16 @@ const (
 )
 
 // Waiting returns the pop of a call that may wait, or nil if in is no _POP. Its first run answers a refusal of the arguments.
-func Waiting(in *keyspace.Invocation) *Pop {
+func Waiting(in *keyspace.Invocation) *Args {
 	if in.Cmd != &popCmd || in.Malformed != nil {
 		return nil
 	}
-	p, _ := ParsePop(in.Args[popHead:])
+	p, _ := Parse(in.Args[popHead:])
 	return &p
 }
 
 // Ready reports whether a source of p has an element.
-func Ready(tx *keyspace.Tx, p *Pop) (bool, error) {
+func Ready(tx *keyspace.Tx, p *Args) (bool, error) {
 	h, _, err := firstSource(tx, p)
 	return h != nil, err
 }
@@ -32,7 +32,7 @@ func Ready(tx *keyspace.Tx, p *Pop) (bool, error) {
 func IsGroup(group string) bool { return group == stockList || group == stockZSet }
 
 // GroupOf returns the group under which p waits.
-func GroupOf(p *Pop) string {
+func GroupOf(p *Args) string {
 	if p.typ == keyspace.TypeZSet {
 		return stockZSet
 	}

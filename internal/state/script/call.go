@@ -20,13 +20,13 @@ const (
 	RoomScarce
 )
 
-// ScriptContext has the facts about a call of a script that replicas could not agree on by themselves. It travels as the
+// Context has the facts about a call of a script that replicas could not agree on by themselves. It travels as the
 // last word of _EVAL and _EVALSHA:
 //
 //	flags [ "\n" permissions "\n" user ]
 //
 // The flags are letters: r for ReadOnly, l for RoomLow, s for RoomScarce. So the word is empty for most calls.
-type ScriptContext struct {
+type Context struct {
 	ReadOnly bool // the client has sent EVAL_RO or EVALSHA_RO
 	Room     Room
 	// Permissions are those of a restricted user, from acl.User.Permissions. Empty means that all is allowed.
@@ -37,7 +37,7 @@ type ScriptContext struct {
 var roomFlags = [...]string{RoomLow: "l", RoomScarce: "s"}
 
 // Call returns the command for a shard. argv is a client's EVAL or, with bySHA, EVALSHA. The keys keep their places.
-func (c ScriptContext) Call(argv [][]byte, bySHA bool) [][]byte {
+func (c Context) Call(argv [][]byte, bySHA bool) [][]byte {
 	word := []byte(roomFlags[c.Room])
 	if c.ReadOnly {
 		word = append(word, 'r')
@@ -54,10 +54,10 @@ func (c ScriptContext) Call(argv [][]byte, bySHA bool) [][]byte {
 
 var evalWord, evalSHAWord = []byte("_EVAL"), []byte("_EVALSHA")
 
-func parseScriptContext(word []byte) (c ScriptContext) {
+func parseScriptContext(word []byte) (c Context) {
 	flags, rest, _ := bytes.Cut(word, []byte("\n"))
 	permissions, user, _ := bytes.Cut(rest, []byte("\n"))
-	c = ScriptContext{ReadOnly: bytes.ContainsRune(flags, 'r'), Permissions: string(permissions), User: string(user)}
+	c = Context{ReadOnly: bytes.ContainsRune(flags, 'r'), Permissions: string(permissions), User: string(user)}
 	for room := RoomLow; room <= RoomScarce; room++ {
 		if bytes.Contains(flags, []byte(roomFlags[room])) {
 			c.Room = room
@@ -66,8 +66,8 @@ func parseScriptContext(word []byte) (c ScriptContext) {
 	return c
 }
 
-// RunsScript reports whether a command, with or without an envelope, comes from [ScriptContext.Call].
-func RunsScript(words [][]byte) bool {
+// IsEval reports whether a command, with or without an envelope, comes from [Context.Call].
+func IsEval(words [][]byte) bool {
 	argv := partition.Inner(words)
 	return len(argv) > 3 && (command.IsWord(argv[0], "_EVAL") || command.IsWord(argv[0], "_EVALSHA"))
 }
@@ -77,7 +77,7 @@ func RunsScript(words [][]byte) bool {
 func WithRoom(cmds [][][]byte, room Room) [][][]byte {
 	cmds = slices.Clone(cmds)
 	for i, words := range cmds {
-		if last := len(words) - 1; RunsScript(words) {
+		if last := len(words) - 1; IsEval(words) {
 			cmds[i] = append(words[:last:last], append([]byte(roomFlags[room]), words[last]...))
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // _EVAL script numkeys [key …] [arg …] context: stores a script and runs it. _EVALSHA runs a stored one. The router
-// sends them for EVAL, EVALSHA and their _RO forms; see [ScriptContext].
+// sends them for EVAL, EVALSHA and their _RO forms; see [Context].
 //
 // Every replica runs the script. It is one command, so it sees one time, and it is undone with its call.
 var (
@@ -45,8 +45,8 @@ var (
 		"Let it do less at a time, or raise the parameter script-budget (1 to %d).", maxScriptFactor))
 )
 
-// ScriptKeys returns the number of keys of a client's EVAL or EVALSHA, or the refusal of that number.
-func ScriptKeys(argv [][]byte) (int, *resp.Value) {
+// KeyCount returns the number of keys of a client's EVAL or EVALSHA, or the refusal of that number.
+func KeyCount(argv [][]byte) (int, *resp.Value) {
 	n, ok := command.ParseInt(argv[2])
 	switch {
 	case !ok:
@@ -62,7 +62,7 @@ func ScriptKeys(argv [][]byte) (int, *resp.Value) {
 // eval runs the script that find returns for argv[1].
 func eval(tx *keyspace.Tx, argv [][]byte, find finder) (resp.Value, error) {
 	argv, context := argv[:len(argv)-1], parseScriptContext(argv[len(argv)-1])
-	n, refusal := ScriptKeys(argv)
+	n, refusal := KeyCount(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}

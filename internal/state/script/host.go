@@ -17,7 +17,7 @@ import (
 // scriptHost runs the commands of one run of a script. It makes the checks that the router makes for a client's commands.
 type scriptHost struct {
 	tx      *keyspace.Tx
-	context ScriptContext
+	context Context
 	flags   lua.Flags
 	user    *acl.User // nil: all is allowed
 	slot    int       // of all keys that the script may use; withoutKeys: it may use none
@@ -51,7 +51,7 @@ var (
 )
 
 // newScriptHost returns the host of a script that has declared some keys.
-func newScriptHost(tx *keyspace.Tx, context ScriptContext, flags lua.Flags, keys [][]byte) (*scriptHost, *resp.Value) {
+func newScriptHost(tx *keyspace.Tx, context Context, flags lua.Flags, keys [][]byte) (*scriptHost, *resp.Value) {
 	h := &scriptHost{tx: tx, context: context, flags: flags, slot: withoutKeys}
 	switch {
 	case tx.DB != 0:

@@ -179,7 +179,7 @@ func TestWorkOfKeys(t *testing.T) {
 						argv[i] = r.do("_SCRIPTLOAD while(1)do(redis.call)('hset','h','m1',1)end").Str
 					}
 					if string(argv[i]) == "{context}" {
-						argv[i] = script.ScriptContext{}.Call(argv[:1], false)[1]
+						argv[i] = script.Context{}.Call(argv[:1], false)[1]
 					}
 					if string(argv[i]) == "{dump}" {
 						argv[i] = r.do("DUMP s").Str

@@ -19,7 +19,7 @@ import (
 type caller struct {
 	*rig
 	db      database.Number
-	context script.ScriptContext
+	context script.Context
 }
 
 // words returns the command for a script, or for a SHA-1. rest has the number of keys, the keys and the arguments.
@@ -292,7 +292,7 @@ func TestEvalWithoutRoom(t *testing.T) {
 	c.wantUndone("#!lua flags=allow-oom\n"+produce, "0", "NOSPACE")
 	c.want(pcallArgs, "0 DEL taken", "1")
 
-	c.context = script.ScriptContext{}
+	c.context = script.Context{}
 	call := [][][]byte{argvOf("DEL", "{millrace-db-1}due"), c.words(produce, "0")}
 	if v := c.apply(script.WithRoom(call, script.RoomLow)...)[0]; !strings.HasPrefix(string(v.Str), "NOSPACE") {
 		t.Errorf("a marked EXEC answers %v", v)

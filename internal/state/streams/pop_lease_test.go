@@ -27,13 +27,13 @@ func newLeaseRig(t *testing.T) *leaseRig {
 	return r
 }
 
-func ticket(n int) pop.Ticket { return pop.Ticket{byte(n), byte(n >> 8)} }
+func ticket(n int) pop.LeaseID { return pop.LeaseID{byte(n), byte(n >> 8)} }
 
 // pop runs a blocking pop with the ticket n, checks its reply unless want is empty, and returns its receipt.
-func (r *leaseRig) pop(n int, line, want string) pop.Receipt {
+func (r *leaseRig) pop(n int, line, want string) pop.Confirmation {
 	r.t.Helper()
-	v := r.call(true, pop.WrapPop(ticket(n), argvOf(strings.Fields(line)...)))
-	encoded, receipt := pop.UnwrapPop(resp.Encode(v, 2))
+	v := r.call(true, pop.Wrap(ticket(n), argvOf(strings.Fields(line)...)))
+	encoded, receipt := pop.Unwrap(resp.Encode(v, 2))
 	reply, _, err := resp.ParseValue(encoded)
 	if got := resp.Print(reply, 2); err != nil || want != "" && got != want {
 		r.t.Fatalf("%s: %s, %v; want %s", line, got, err, want)
@@ -239,7 +239,7 @@ func TestLeasesAcrossSnapshot(t *testing.T) {
 func TestLeasesAcrossSplit(t *testing.T) {
 	r := newLeaseRig(t)
 	const keys = 1200
-	var receipts []pop.Receipt
+	var receipts []pop.Confirmation
 	for i := range keys {
 		r.do(fmt.Sprintf("RPUSH k%d v", i))
 		receipts = append(receipts, r.pop(i, fmt.Sprintf("BLPOP k%d 0", i), ""))
@@ -249,7 +249,7 @@ func TestLeasesAcrossSplit(t *testing.T) {
 	for _, h := range []half{left, right} {
 		h.check()
 		heir := &leaseRig{rig: h.rig}
-		mine := slices.DeleteFunc(slices.Clone(receipts), func(r pop.Receipt) bool { return r.Slot() < h.first || r.Slot() > h.last })
+		mine := slices.DeleteFunc(slices.Clone(receipts), func(r pop.Confirmation) bool { return r.Slot() < h.first || r.Slot() > h.last })
 		if n := heir.confirm(mine[:100]...); n != 100 {
 			t.Errorf("%d leases were confirmed", n)
 		}
@@ -289,11 +289,11 @@ func FuzzParsePop(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, line string) {
 		argv := argvOf(strings.Split(line, " ")...)
-		p, refusal := pop.ParsePop(argv)
+		p, refusal := pop.Parse(argv)
 		if refusal != nil {
 			return
 		}
-		wrapped := pop.WrapPop(ticket(1), argv)
+		wrapped := pop.Wrap(ticket(1), argv)
 		c, _ := state.Lookup(argv)
 		outer, _ := state.Lookup(wrapped)
 		if got, want := len(outer.KeyIndexes(wrapped)), len(c.KeyIndexes(argv)); p.TimeoutMS < 0 || len(p.Sources) == 0 || got != want {
