@@ -10,15 +10,47 @@ import (
 	"millrace/kv"
 )
 
-// A stream with a local limit moves its oldest entries to a bucket; package cold has the terms and the formats. The
-// cold entries are those up to tierHead.last. They have no records of their own. Each cold block is one ordinary chunk,
-// so that counts and trims by whole chunks work without the bucket.
+// A stream with a local limit moves its oldest entries to a bucket. But commands must give the same result on all
+// replicas, and must never wait for the bucket. So this package never uses the bucket itself. It keeps the index, and the
+// shard's leader moves the bytes and reports back through internal commands. Package cold has the terms and the formats,
+// and docs/design/tiering.md the whole design.
 //
-//	cold_segment.go  the manifest            cold_iter.go    reading
-//	cold_gaps.go     deletions               cold_miss.go    commands that need an absent block
-//	cold_load.go     blocks for writes       cold_policy.go  what to upload
-//	cold_upload.go, cold_commit.go, cold_rewrite.go          the steps of an upload
-//	cold_garbage.go  objects to delete       cold_work.go    what the leader asks for
+// The cold entries are a prefix of the stream: those up to tierHead.last. They have no records of their own. The manifest
+// says where their blocks are, and each cold block is one ordinary chunk. So counts and trims by whole chunks work
+// without the bucket. For example, a stream has the entries 1-0 to 900-0, and has uploaded 600 of them in two blocks:
+//
+//	entries    1-0 … 300-0    301-0 … 600-0    601-0 … 900-0
+//	stored in  block 1        block 2          the shard
+//	           '------ one segment -------'
+//	chunks     300 live       300 live         as before
+//
+// Commands on this stream need a block only if they need its entries:
+//
+//  1. XLEN answers 900 from the head.
+//  2. XDEL s 450-0 must know whether that entry exists. Block 2 is not loaded, so the call misses. Every replica undoes
+//     it and refuses it with ErrCold.
+//  3. The leader fetches the block and proposes _TIERLOAD, which stores a copy in the replicated state.
+//  4. The XDEL is sent again. It notes a gap for block 2, whose chunk now counts 299. The segment does not change.
+//  5. XTRIM s MINID 601-0 drops both chunks without a block. The segment goes to the garbage list, and the leader
+//     deletes it later.
+//
+// The code relies on these invariants:
+//
+//   - An entry is either stored in the shard or cold, never both. _TIERCOMMIT adds the segment to the manifest and
+//     deletes the local entries in one step. Until then they are ordinary entries.
+//   - A cold block has a chunk exactly as long as it has a live entry.
+//   - A write sees only loaded blocks, never a node's cache, so all replicas miss at the same place.
+//   - A call that cannot be undone never fails with a miss. XADD needs no block, and _DUE tries again later (Tx.forgive).
+//   - Each object has one record: in an upload, in a manifest, or on the garbage list.
+//
+// The files follow the life of a segment:
+//
+//	cold_policy.go   when to upload              cold_iter.go     reading cold entries
+//	cold_work.go     what the leader asks for    cold_miss.go     calls that need an absent block
+//	cold_upload.go   _TIERBEGIN and _TIERREAD    cold_load.go     loaded blocks
+//	cold_commit.go   _TIERCOMMIT                 cold_gaps.go     deleted cold entries
+//	cold_segment.go  the manifest                cold_rewrite.go  segments without those entries
+//	                                             cold_garbage.go  objects to delete
 
 // tierHead is the part of a head about cold entries.
 //

@@ -10,7 +10,7 @@ import (
 	"millrace/resp"
 )
 
-// Apply never waits for the bucket. A write sees only the loaded blocks (cold_load.go), which are the same on all
+// A command never waits for the bucket. A write sees only the loaded blocks (cold_load.go), which are the same on all
 // replicas. If it needs another, it is undone and refused, the leader loads the block, and the caller repeats the
 // command. A read also sees the blocks of its view, and returns a *cold.Miss.
 
@@ -32,7 +32,7 @@ const (
 	maxWishes = 256
 )
 
-// Missed returns the blocks that the last call of Apply needs if its refusal was ErrCold, and otherwise nil.
+// Missed returns the blocks that the last write needs if its refusal was ErrCold, and otherwise nil.
 func (s *State) Missed() *cold.Miss { return s.missed }
 
 // Wishes returns and forgets the blocks that commands will need soon. Only the goroutine that applies may call it.

@@ -6,6 +6,44 @@ import (
 	"millrace/resp"
 )
 
+// Each XADD changes the length and the last ID of its stream, and each XREADGROUP changes a group and a consumer. If
+// every command decoded and wrote these records, that would cost more than its entries do. So commands change decoded
+// copies in memory, and each changed record is written once for a whole batch.
+//
+// The copies belong to a Head (core_head.go), which is the metadata of one stream. A command gets the Head from Tx.stream,
+// changes it in place, and marks it with Tx.dirty or Tx.Modify. Work that several changes can share waits for one of
+// four points. Package state calls them, from the inside out:
+//
+//	after each   method            work
+//	command      Tx.EndCommand     makes the bounds exact that deletions have left loose
+//	call         Tx.EndCall        applies retention policies, and checks whether child partitions may go on
+//	Raft record  State.EndRecord   writes the new entries of each stream as a block
+//	batch        State.FlushKeys   writes the changed heads, groups, consumers and pending entries
+//
+// A call is one command, or all commands of an EXEC. For example, a replica applies two Raft records in one batch:
+//
+//	step             in memory                       written to the batch
+//	XADD s 1-0 f a   Length 1, open block 1-0
+//	XADD s 2-0 f b   Length 2, open block 1-0 2-0
+//	EndRecord                                        the block 1-0 2-0
+//	XADD s 3-0 f c   Length 3, open block 3-0
+//	EndRecord                                        the entry 3-0
+//	FlushKeys                                        the head of s, with Length 3
+//
+// Another replica may apply the same two records in two batches, or restart between them with empty caches. It writes
+// the head twice, but ends with the same bytes. The whole package relies on these invariants:
+//
+//   - No stored byte and no reply depends on where a batch ends, or on the contents of a cache. FlushKeys only writes;
+//     all decisions are made at the three earlier points.
+//   - Work costs the same units (Tx.Step) whether or not a cache has served it, because the budget can refuse a call.
+//     A walk that only fills a cache is free.
+//   - A refusal is a reply, and all replicas compute the same one. A Go error from a write stops this replica.
+//     The exceptions are keyspace.ErrOverspent and a *cold.Miss, after which package state undoes the call.
+//   - A read has no batch, and changes no stored record. It usually has no State either, and runs on a view.
+//   - Nothing happens by a replica's own clock. Timed work runs in a command that the leader proposes; see core_due.go.
+//
+// core_keys.go draws the keys of a stream's records, and core_type.go lists the commands.
+
 // Tx adds the state of streams to the transaction of the key space. It is also that transaction's Observer (core_observer.go).
 type Tx struct {
 	keyspace.Tx

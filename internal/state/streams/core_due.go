@@ -14,7 +14,7 @@ import (
 // hour. The agenda is the timetable of all streams with such work. A stream stands there once, at the earliest time of
 // any of its work, and its head has the same time.
 //
-// When that time comes, the shard's leader proposes _DUE, an ordinary command in an ordinary record; see State.Due. It
+// When that time comes, the shard's leader proposes _DUE, an ordinary command in an ordinary record; see state.State.Due. It
 // takes the streams in the order of the agenda and calls each of the duties below. All replicas decide from the state and
 // the time of the record what is due. So a new leader has nothing to take over.
 //
@@ -112,7 +112,7 @@ func (tx *Tx) work(h *Head, most int) (units int, err error) {
 		h.policy.noted = true // so that applyPolicies leaves h alone
 		defer func() { h.policy.noted = false }()
 	}
-	// Both times are cleared before any work sets one, because eachDue needs h to leave the agenda.
+	// Both times are cleared before any work sets one, because EachDue needs h to leave the agenda.
 	n, reclaims := 0, h.garbage.dueMS != 0 && h.garbage.dueMS <= tx.NowMS
 	if reclaims {
 		err = tx.setReclaim(h, 0)

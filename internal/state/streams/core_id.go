@@ -104,7 +104,7 @@ func (a ID) appendBytes(dst []byte) []byte {
 	return binary.BigEndian.AppendUint64(dst, a.Seq)
 }
 
-// appendShort appends a as two uvarints, which take 7 bytes for an entry of today. shortID reads them.
+// appendShort appends a as two uvarints, which take 7 bytes for an entry of today. readShortID reads them.
 func (a ID) appendShort(dst []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, a.MS), a.Seq)
 }

@@ -7,6 +7,42 @@ import (
 	"millrace/internal/state/keyspace"
 )
 
+// All records of a stream but its head begin with the prefix of its value, which keyspace/layout.go explains. A byte for
+// the kind follows. Integers are big-endian, and an ID is ms u64, seq u64, so byte order is ID order.
+//
+//	 0      2        4        12     13
+//	+------+--------+--------+------+------+
+//	| slot | 0xFFFD | number | kind | rest |
+//	| u16  | u16    | u64    | u8   |      |
+//	+------+--------+--------+------+------+
+//
+//	kind  rest                       record                             see
+//	'e'   ID                         entry                              entries.go
+//	'e'   ID, 'b'                    block of entries up to this one    entries_block.go
+//	'x'   ID                         deleted entries of that block      entries_block_holes.go
+//	'G'   ID                         deleted entries of a cold block    cold_gaps.go
+//	'n'   ID                         chunk that begins there            entries_chunk.go
+//	'd'   n u16, producer, text      idempotent ID                      entries_idmp.go
+//	'f'   n u16, producer, u64       the same, by producer and age
+//	'w'   u64                        the same, by age
+//	'u'   producer                   producer
+//	'g'   group name                 group                              group.go
+//	'i'   gid u64, consumer name     consumer's number
+//	'c'   gid u64, cid u64           consumer
+//	'p'   gid u64, ID                run of pending entries             pending_run_format.go
+//	'q'   gid u64, cid u64, ID       the same, by owner
+//	't'   gid u64, due u64, ID       the same, in the order of claims
+//	'O'   gid u64, epoch u64, …      busy keys and parked entries       ordered_format.go
+//	'r'   group name                 group with a retry policy          queue_retry_due.go
+//	'a'   dueMS u64, number u64      scheduled entry                    queue_scheduled.go
+//	'y'   name                       ticket of a repeating entry
+//	'l'   atMS u64, ID               deadline of an entry               retention_entry_ttl.go
+//	'k'   hash 16 B                  newest entry with a value          retention_compaction.go
+//	'L'   –                          layout of a root or a partition    partition.go
+//
+// gid and cid are numbers that groups and consumers get when they are created. They are never used again, so that a key
+// left from a destroyed group cannot be taken for one of a new group. due is the place in the order of claims:
+// pendingEntry.due.
 const (
 	kindEntry     = 'e'
 	kindHoles     = 'x'

@@ -10,8 +10,8 @@ import (
 
 // eachRecord calls f on all records under h's name except the head, in no particular order,
 // until f returns false or an error. key and value are valid only during the call. The
-// caller calls writeOut before. If a group has too many consumers to list, it returns keyspace.ErrReplySize.
-// Without writeOut, the values of groups and consumers may be old, or nil for
+// caller calls WriteOut before. If a group has too many consumers to list, it returns keyspace.ErrReplySize.
+// Without WriteOut, the values of groups and consumers may be old, or nil for
 // those that are only in memory. But f gets the same keys, and each costs a unit, so that replicas
 // that write their groups at different times count alike.
 //
@@ -152,7 +152,7 @@ func (h *Head) ownSpans() (spans []countedSpan) {
 
 // groupSpans calls one on single keys of g's records, and span on ranges of them.
 func (tx *Tx) groupSpans(h *Head, g *group, one func(key []byte) error, span func(lo, hi []byte) error) error {
-	// A removal of the value does not call writeOut, and yet costs as much on every replica.
+	// A removal of the value does not call WriteOut, and yet costs as much on every replica.
 	if err := keyspace.FirstError(tx.writeRuns(h, g), one(appendGroupKey(nil, h.Prefix, g.name))); err != nil {
 		return err
 	}

@@ -51,17 +51,20 @@ var commands = []*keyspace.Command{
 
 // The methods below make Head a keyspace.Value, with AppendMeta and PrintMeta.
 
-// RecordCount takes all runs of pending entries for full ones.
+// RecordCount estimates the number of records. It takes all runs of pending entries for full ones.
 func (h *Head) RecordCount() uint64 {
 	return 1 + h.Length + h.ends.count + h.sched.count + h.sched.repeating + h.compaction.keys + h.trimmed.count + 3*(h.Pending/maxRun) + 2*h.IDMP.IIDs
 }
 
+// EachRecord calls f on all records but the head, and leaves out trimmed entries.
 func (h *Head) EachRecord(tx *keyspace.Tx, f func(key, value []byte) (bool, error)) error {
 	return txOf(tx).eachRecord(h, f)
 }
 
+// FewRecords returns the keys of all records but the head, or keyspace.ErrManyRecords.
 func (h *Head) FewRecords(tx *keyspace.Tx) ([][]byte, error) { return txOf(tx).fewRecords(h) }
 
+// Size returns the bytes of the records in the shard. With samples above zero it estimates them.
 func (h *Head) Size(tx *keyspace.Tx, samples int64) (uint64, error) {
 	if samples > 0 {
 		return txOf(tx).sampleRecords(h, samples)
@@ -69,8 +72,10 @@ func (h *Head) Size(tx *keyspace.Tx, samples int64) (uint64, error) {
 	return txOf(tx).measureRecords(h)
 }
 
+// Encoding returns the answer of OBJECT ENCODING.
 func (*Head) Encoding(*keyspace.Tx) (string, error) { return "stream", nil }
 
+// Dump returns the payload of DUMP. It refuses a stream with cold entries.
 func (h *Head) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
 	if h.hasCold() {
 		return nil, notWithCold("DUMP"), nil
@@ -82,6 +87,7 @@ func (h *Head) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
 	return rdb.EncodeStream(s), nil, nil
 }
 
+// Export fills in out. The entries are read only when the caller ranges over out.Chunks.
 func (h *Head) Export(tx *keyspace.Tx, out *rdb.Key, walkErr *error) error {
 	s, holders, err := txOf(tx).exportStream(h)
 	out.Stream = s
@@ -93,4 +99,5 @@ func (h *Head) Export(tx *keyspace.Tx, out *rdb.Key, walkErr *error) error {
 	return err
 }
 
+// NewChecker returns the consistency check of the stream.
 func (h *Head) NewChecker() keyspace.Checker { return newValueCheck(h) }

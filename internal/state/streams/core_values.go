@@ -81,6 +81,7 @@ func plainDurations(value string) (_ string, err error) {
 	return strings.Join(list, ","), err
 }
 
+// PlainSize returns the plain form of a size: "1.5 GiB" becomes "1536mb". A plain size comes back unchanged.
 func PlainSize(value string) (string, error) {
 	if _, ok := command.ParseMemory([]byte(value)); ok {
 		return value, nil

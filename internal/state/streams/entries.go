@@ -10,15 +10,43 @@ import (
 	"millrace/resp"
 )
 
-// The value of an entry holds its fields and their values in turn. The ID is in the key, or in the block (entries_block.go).
-// The format has no version of its own: the version of the stream's head covers it.
+// A stream has two kinds of users with different needs. Producers and readers want few, large records, because each
+// Pebble key has a fixed cost. Trims and XINFO must behave as in Redis, which divides a stream into nodes of about 100
+// entries. So the entries are divided twice, and the two divisions are independent:
 //
-//	+---------+----------+-------+----------+-------+----
-//	| pairs   | n        | field | n        | value | …
-//	| uvarint | uvarint  | n B   | uvarint  | n B   |
-//	+---------+----------+-------+----------+-------+----
+//   - A block stores the entries that one Raft record has added, under the ID of the last one (entries_block.go).
+//   - A chunk stores no entries. It counts those of one Redis node, under the ID of the first one (entries_chunk.go).
 //
-// If the entry has a deadline (retention_entry_ttl.go), that follows as a uvarint, in ms.
+// For example, three Raft records add three entries, one entry and two entries, and a node holds four:
+//
+//	entries   1-0   1-1   1-2   2-0   3-0   3-1
+//	blocks   [            1-2] [2-0] [      3-1]
+//	chunks   [1-0                  ] [3-0      ]   the last chunk is Head.Tail
+//
+// A deletion does not rewrite a block, because a queue will soon delete the rest of it too. Instead it sets a bit
+// beside the block, or moves Head.First. The example goes on:
+//
+//	step               Length   First   live in chunk 1-0   block 1-2
+//	XDEL s 1-1         5        1-0     3                   unchanged; a record of holes marks 1-1
+//	XTRIM s MAXLEN 4   4        1-2     2                   unchanged; 1-0 is now before First
+//	30 s later         4        1-2     2                   Tx.reclaim replaces it and its holes by the entry 1-2
+//
+// So a stored entry is live unless it is before Head.First or has a hole. An entryIter (entries_iter.go) applies that
+// rule. It also joins the three places where an entry can be: the bucket (cold.go), the stored blocks, and the open
+// block of the current Raft record. Other families read through Tx.eachEntry, Tx.getEntry or a cursor. They delete
+// single entries through a finder (entries_batchlookup.go), which keeps the chunks and the head in step.
+//
+// The code relies on these invariants:
+//
+//   - Blocks do not overlap, and neither do chunks. Each live entry lies in exactly one chunk.
+//   - Head.Length is the sum of the chunks' live counts, so XLEN reads no entry.
+//   - Between commands, Head.First and Head.LastEntry are the first and the last live entry. Scans stay between them,
+//     so that they do not cross the tombstones of trimmed entries. Within a command both may be bounds; see Tx.unsettle.
+//   - A new ID is above Head.Last. Only XSETID lowers that, and it first forgets all notes about the IDs that become
+//     free again; see Tx.mayReturn and Tx.clearAfter.
+//
+// entries_xadd.go shows the path of a write, with its conditions: idempotent IDs (entries_idmp.go) and fences
+// (entries_fence.go). docs/design/streams.md gives the measurements and the rejected designs.
 
 // rangeDeleteMin is the smallest number of adjacent records that one range tombstone
 // deletes. Fewer records are deleted one by one, because every later iterator pays for
@@ -33,6 +61,16 @@ const maxEntryFields = 1 << 16
 var errEntryFields = resp.Err(fmt.Sprintf("ERR an entry has at most %d fields", maxEntryFields))
 
 // appendEntry appends the value of an entry with these words: field, value, field, value …
+//
+// The ID is in the key, or in the block (entries_block.go).
+// The format has no version of its own: the version of the stream's head covers it.
+//
+//	+---------+----------+-------+----------+-------+----
+//	| pairs   | n        | field | n        | value | …
+//	| uvarint | uvarint  | n B   | uvarint  | n B   |
+//	+---------+----------+-------+----------+-------+----
+//
+// If the entry has a deadline (retention_entry_ttl.go), that follows as a uvarint, in ms.
 func appendEntry(dst []byte, words [][]byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(words)/2))
 	for _, w := range words {

@@ -81,7 +81,7 @@ func (f *finder) pendingIn(g *group, id ID) (pendingEntry, bool, error) {
 // deleteEntry deletes the entry id, and reports whether there was one. tombstone says
 // whether the deletion counts for max-deleted-entry-id: it does for XDEL, not for trims.
 // Afterwards First and LastEntry may be bounds only. A command that reads them again calls
-// settle before; otherwise Apply settles when the command ends.
+// settle before; otherwise Tx.EndCommand settles.
 func (f *finder) deleteEntry(id ID, tombstone bool) (bool, error) {
 	_, ok, err := f.entry(id)
 	if err != nil || !ok {

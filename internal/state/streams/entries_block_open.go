@@ -40,7 +40,7 @@ const (
 	maxSpareBlocks = 256
 )
 
-// BeginRecord says that the following calls of Apply, up to EndRecord, are those of one record. The entries that they add
+// BeginRecord says that the following calls, up to EndRecord, are those of one record. The entries that they add
 // to a stream share blocks. A call outside of a record is a record by itself.
 func (s *State) BeginRecord() { s.open.inRecord = true }
 

@@ -37,11 +37,8 @@ type chunk struct {
 
 const chunkVersion = 2
 
-// Redis's defaults of stream-node-max-entries and stream-node-max-bytes, and the size above
-// which it begins a new listpack whatever the settings.
-const (
-	listpackMaxBytes = 1 << 30
-)
+// listpackMaxBytes is the size above which Redis begins a new listpack, whatever the settings.
+const listpackMaxBytes = 1 << 30
 
 func (c *chunk) append(dst []byte) []byte {
 	dst = c.Last.appendShort(append(dst, chunkVersion))

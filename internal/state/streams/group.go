@@ -9,6 +9,40 @@ import (
 	"millrace/kv"
 )
 
+// A consumer group hands each entry of a stream to one of its consumers, and remembers the entry until a consumer
+// acknowledges it. A stream may have thousands of groups, so an XADD must not touch them, and a group must not copy entries.
+//
+// A group is therefore a position and a set of exceptions. The position, group.delivered, divides the stream: the entries
+// after it are new. The exceptions are the pending entries, which were delivered and not yet acknowledged (pending.go).
+// The group is done with all other entries, and stores nothing about them. For example, a stream has the entries 1-0 to
+// 4-0, and the group g has the consumers a and b:
+//
+//	command                           position   pending for a   pending for b   lag
+//	XGROUP CREATE s g 0               0-0                                        4
+//	XREADGROUP GROUP g a COUNT 2 … >  2-0        1-0 2-0                         2
+//	XREADGROUP GROUP g b COUNT 1 … >  3-0        1-0 2-0         3-0             1
+//	XACK s g 1-0                      3-0        2-0             3-0             1
+//	XCLAIM s g b 0 2-0                3-0                        2-0 3-0         1
+//
+// Tx.deliver (group_xreadgroup.go) is the centre of the family. It answers ">" from up to three sources, in this order:
+//
+//  1. Pending entries that are due again, by a retry policy (queue.go) or by the option CLAIM.
+//  2. In an ordered group, parked entries whose keys have become free (ordered.go).
+//  3. New entries. The position moves over each one, also if the group's filter rejects it (group_filter.go).
+//
+// No command waits. A blocked XREADGROUP is kept by the shard, which asks Blocked.Ready when a command has touched the
+// stream (group_blocked.go). So a change that may give a blocked consumer an entry calls Tx.TouchKey.
+//
+// The code relies on these invariants:
+//
+//   - The decoded groups and consumers in a Head may be newer than their records (group_cache.go). Code that changes one
+//     calls Tx.changedGroup or Tx.changedConsumer, or else the change is never written.
+//   - A pending entry is only an ID. XDEL or a trim may have deleted the entry itself, so each reader checks for that.
+//   - A pending ID may lie after the position, because XGROUP SETID can move a group back. A new delivery then replaces
+//     the pending entry.
+//   - group.pending leaves out the entries of deleted consumers that _CLEANUP has yet to remove, and Head.Pending includes
+//     them (group_consumers_deleted.go).
+
 // group is a consumer group. Its name is in the key.
 //
 //	+---------+-----------------------------------------------------------------------+

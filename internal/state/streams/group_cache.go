@@ -132,7 +132,7 @@ func (tx *Tx) scanHot(lo, hi []byte, f func(key, value []byte) (bool, error)) (e
 	return it.Error()
 }
 
-// changedGroup marks g as changed, so that Flush writes it.
+// changedGroup marks g as changed, so that FlushKeys writes it.
 func (tx *Tx) changedGroup(h *Head, g *group) {
 	tx.dirty(h)
 	if g.wait.owed > 0 {

@@ -69,7 +69,7 @@ func (tx *Tx) keepConsumer(h *Head, g *group, c *consumer) {
 	tx.countCached(h, len(c.name))
 }
 
-// changedConsumer marks c as changed, so that Flush writes it.
+// changedConsumer marks c as changed, so that FlushKeys writes it.
 func (tx *Tx) changedConsumer(h *Head, g *group, c *consumer) {
 	if !c.dirty {
 		c.dirty = true

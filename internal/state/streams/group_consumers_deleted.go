@@ -19,7 +19,7 @@ import (
 // the consumer's number in the group instead. From then on the pending entries of that
 // number are leftovers: no command sees them, and no count includes them, except
 // Head.Pending. _CLEANUP removes them later, in steps of cleanupStep. The shard's leader
-// proposes it while there are leftovers, as it proposes _EXPIRE; see State.Due.
+// proposes it while there are leftovers, as it proposes _EXPIRE; see state.State.Due.
 //
 // A system key for each group with leftovers tells _CLEANUP where to look. When the group
 // or the stream is deleted, the key stays until _CLEANUP finds nothing there.

@@ -283,7 +283,7 @@ func (tx *Tx) history(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 	return take.entries, err
 }
 
-// uncounted returns a function that takes back what the command has meanwhile noted for [State.CountChanges], unless g has
+// uncounted returns a function that takes back what the command has meanwhile noted for state.State.CountChanges, unless g has
 // got a new consumer. Redis counts a read of a history in the same way.
 func (tx *Tx) uncounted(g *group) func() {
 	changed, consumers := tx.Changed, g.consumers

@@ -10,6 +10,42 @@ import (
 	"millrace/kv"
 )
 
+// A stream stores many facts twice, so that commands need not scan: counts and bounds in its head, chunks beside its
+// entries, and two indexes beside its pending entries. A bug that lets them drift apart may show only much later, and all
+// replicas have it alike. The consistency check finds such a bug at once. Tests run it, and so does the deep verification of a backup.
+//
+// The check trusts no count, bound or cache. state.Check reads all records of a shard in the order of their keys, and
+// hands those of each stream to a valueCheck. That works in two phases, because the order of keys is not the order of
+// dependence: for example, consumers (kind 'c') come before their group (kind 'g').
+//
+//  1. Add decodes each record, and collects its facts.
+//  2. Finish computes the counts and bounds again, and returns the first one that differs from the stored one.
+//
+// For example, suppose that XACK had removed the run at 1-0, but had forgotten its key in the order of claims:
+//
+//	record                     Add collects
+//	group g, with pending=1    the group
+//	run 2-0, by ID             one run, with one entry
+//	run 2-0, by owner          its owner
+//	run 1-0, order of claims   a place for the run at 1-0
+//	run 2-0, order of claims   a place for the run at 2-0
+//
+// The count of pending entries is right. But Finish finds two places for one run, and reports that with the group's name.
+// Some records of streams are system keys, which lie apart from their stream: cleanups, manifests and garbage. A Check
+// collects those for the whole shard, and compares them with the streams at the end (inspect_check_cold.go).
+//
+// The family has three more parts, which also only read:
+//
+//   - inspect_print.go describes each key and record in words, for the dump tool, for tests and for errors.
+//   - inspect_size.go measures or estimates the bytes of a stream for MEMORY USAGE.
+//   - inspect_census.go lists streams and groups for metrics, in steps of about censusStep records.
+//
+// The code relies on these invariants:
+//
+//   - Each kind of record has a case in valueCheck.Add, in printValueKey and in printValueRecord.
+//   - The check and the printer use the decoders of the commands, so there is no second description of a format.
+//   - The check never reads the bucket. It compares cold entries only with their manifest and their chunks.
+
 // Check is the consistency check of the system keys that streams keep in a shard.
 type Check struct {
 	firstSlot uint16

@@ -8,7 +8,7 @@ import (
 )
 
 // sampleRecords estimates the size of all records of the stream h except the head, from n
-// records of each kind. The caller calls writeOut before.
+// records of each kind. The caller calls WriteOut before.
 func (tx *Tx) sampleRecords(h *Head, n int64) (size uint64, err error) {
 	add := func(bytes uint64, e error) {
 		size += bytes

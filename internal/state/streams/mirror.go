@@ -16,6 +16,39 @@ import (
 	"millrace/resp"
 )
 
+// A mirror copies the streams with some prefix from another cluster, with their IDs. Package mirror does the copying, and
+// this family is its two ends in the state machine. The source keeps nothing for a mirror. It only answers reads that
+// describe its streams (mirror_feed.go), and the mirror compares them with the same reads of the copy.
+//
+// The receiving end has two problems. Clients must not write to a copy, or it would differ from its source. And a write of
+// the mirror may arrive twice, or late: after a change of leader, or after the copy was promoted for clients to use.
+//
+// So each shard stores the definitions of all mirrors, and Tx.RefuseMirrored refuses writes to their keys. The mirror
+// sends ordinary commands, but begins each call with the guard _MIRRORED. The guard compares the mirror's epoch and the
+// stream's last ID with those that the sender expects. If both match, it sets Tx.mirroring for the rest of the call.
+// Otherwise the rest is not run. For example, a mirror with the epoch 77 has copied s up to 5-0:
+//
+//	call                                       result
+//	XADD s * f v, from a client                refused with MIRRORED
+//	_MIRRORED s 77 5-0 0, XADD s 6-0 f v       adds 6-0
+//	the same call again                        nothing, because the last ID is now 6-0
+//	_MIRROR m promoted                         the shard now takes writes of clients
+//	_MIRRORED s 77 6-0 0, XADD s 7-0 f v       nothing, because the mirror no longer follows
+//	XADD s * f v, from a client                adds an entry
+//
+// The code relies on these invariants:
+//
+//   - A stream never has both writers at once. The mirror's state is replicated with the shard, so one Raft record stops
+//     the mirror and admits the clients.
+//   - A copy takes all entries that its source has taken. With Tx.mirroring, XADD ignores the fence and FULL-BYTES.
+//   - A copy does not change its entries or groups by itself. Of the tasks of _DUE, only uploads to the bucket and
+//     Tx.reclaim run before the promotion; see Tx.allDuties.
+//   - Head.Origin names the value that a stream was copied from. So a stream that the source has deleted and created
+//     again is not taken for the old one.
+//   - After a promotion, XFENCE gives numbers above all that the source can have given (entries_fence.go).
+//
+// mirror_partition.go adds what a partitioned stream needs. docs/design/moving-data.md gives the reasons for the design.
+
 // Mirror says that the streams whose names begin with Prefix are copies from another cluster. Each shard stores
 // all mirrors as JSON in a system key. Package mirror does the copying.
 type Mirror struct {

@@ -193,7 +193,6 @@ var mirrorChange = keyspace.Command{
 	Run:  withTx(runMirrorChange),
 }
 
-// The function is set here, because it looks commands up in the table.
 func runMirrorChange(tx *Tx, argv [][]byte) (resp.Value, error) {
 	name, words := argv[1], argv[5:]
 	epoch, _ := keyspace.ParseUnsigned(argv[2])

@@ -9,22 +9,36 @@ import (
 	"millrace/resp"
 )
 
-// An ordered group has at most one pending entry for each key. The key of an entry is the first value of the field that XGROUP
-// CREATE … ORDERED names, or the empty string.
+// The consumers of a group work in parallel, so two entries about the same customer may be processed in the wrong order.
+// An ordered group prevents that: it has at most one pending entry for each key. The key of an entry is the first value of
+// the field that XGROUP CREATE … ORDERED names, or the empty string.
 //
-// When the position of the group reaches an entry whose key is busy, the group parks the ID in the queue of that key and goes on.
-// When the pending entry of a key leaves the group, the first ID in its queue becomes ready, and ">" serves ready IDs before new
-// ones. For example, the entries 1-0 to 4-0 have the keys a, a, b and a:
+// The group must not stop at an entry whose key is busy, because then one slow key would hold up all others. Instead it
+// parks the ID in the queue of that key, and its position moves on. When the pending entry of a key leaves the group, the
+// first ID in the queue becomes ready. ">" serves ready IDs before new ones, in the order in which they became ready.
+// For example, the entries 1-0 to 4-0 have the keys a, a, b and a:
 //
-//	command          reply      pending    ready   queue of a
-//	XREADGROUP >     1-0 3-0    1-0 3-0            2-0 4-0
-//	XACK 1-0                    3-0        2-0     4-0
-//	XREADGROUP >     2-0        2-0 3-0            4-0
+//	command          reply      pending    ready   queue of a   busy keys
+//	XREADGROUP >     1-0 3-0    1-0 3-0            2-0 4-0      a b
+//	XACK 1-0                    3-0        2-0     4-0          a b
+//	XACK 3-0                               2-0     4-0          a
+//	XREADGROUP >     2-0        2-0                4-0          a
 //
-// Retries and claims only move a pending entry, so its key stays busy. Towards the rest of the package, ready entries count as parked.
+// A key belongs to no consumer. Retries and claims only move a pending entry, so its key stays busy, and they need no
+// special case. The group stores hashes of keys and IDs of entries, but no fields.
 //
-// This file has the places where other commands meet an ordered group. ordered_read.go delivers, ordered_queue.go keeps the queues,
-// ordered_table.go the busy keys, and ordered_format.go draws the records.
+// The code relies on these invariants:
+//
+//   - A busy key has exactly one entry that is pending or ready. Only a busy key has a queue.
+//   - Each pending entry has a busy key of its own. So each removal of a pending entry calls Tx.freeKeys, and NOACK and
+//     FORCE are refused.
+//   - A parked ID is not pending, and not after the position. Outside this family, ready entries count as parked.
+//   - A parked entry is still to be delivered. It counts towards the lag, and a trim with ACKED keeps it.
+//   - A parked ID may outlive its entry, because XDEL and plain trims do not look at groups. A later read drops the ID.
+//   - The position stops at maxParked entries, so that a stuck key cannot grow the queues for ever.
+//
+// This file has the places where other commands meet an ordered group. ordered_read.go delivers, ordered_queue.go keeps
+// the queues, ordered_table.go keeps the busy keys, and ordered_format.go draws the records.
 
 const (
 	// maxParked is the number of parked entries at which the position of a group stops.

@@ -7,7 +7,7 @@ import (
 	"millrace/internal/state/keyspace"
 )
 
-// orderCheck collects the records that only an ordered group has; see [Check]. The zero value has none.
+// orderCheck collects the records that only an ordered group has; see valueCheck. The zero value has none.
 type orderCheck struct {
 	records []orderRecord
 }

@@ -12,7 +12,7 @@ import (
 
 // An ordered group asks for each new entry whether its key is busy, and for each acknowledged entry which key it frees. A record
 // for each key would take several look-ups and writes for each entry. So the first 4,096 busy keys are in a table, which a State
-// keeps decoded and Flush stores in pages. An XREADGROUP of 100 entries writes two or three pages and looks nothing up.
+// keeps decoded and FlushKeys stores in pages. An XREADGROUP of 100 entries writes two or three pages and looks nothing up.
 //
 // A key takes the lowest free slot, and keeps it while it is busy. If the table is full, the key is spilt: it gets records of its
 // own. Both depend only on the state, so all replicas store the same bytes.

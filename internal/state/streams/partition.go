@@ -13,8 +13,45 @@ import (
 	"millrace/resp"
 )
 
-// A partitioned stream is a root under the name that clients use, and its partitions under names such as {p7.41}orders. All are
-// streams. The root has no entries: it holds the groups and policies that each partition must have.
+// A stream lives in one shard, which limits its throughput. A partitioned stream spreads its entries over up to 256
+// partitions, by the hash of one field, and still has one name. The router does the spreading and the merging. This family
+// is the part in the shards; docs/design/partitions.md describes both.
+//
+// The name holds the root, and the partitions have names such as {p7.41}orders. All of them are streams whose Head has a
+// partHead, so the other families work on a partition as on any stream. The root has no entries. It holds the layout,
+// and the groups and policies that each partition must have. The shards share no state, which leaves three problems:
+//
+//  1. IDs must be unique, and a reader must not miss one. Partition p assigns only sequence numbers that are p modulo
+//     1000, and only IDs above its watermark (partition_add.go).
+//  2. A router may have an old layout. So it sends the layout's stamp with each command, and a partition redirects a
+//     command whose stamp does not fit (partition_guard.go).
+//  3. XGROUP, XCFGSET, DEL and SCALE must reach every partition. The root runs each as a change, whose steps are intents
+//     of package txn (partition_change.go, partition_scale.go).
+//
+// For example, a stream has two partitions, and the clock of partition 0 is behind:
+//
+//	step                       partition 0               partition 1
+//	XADD at 102 ms             adds 102-0
+//	two XADDs at 105 ms                                  adds 105-1 and 105-1001
+//	_XPAGE of a merged read    closed up to 102-0        closed up to 105-1001
+//	_XCLOSE 105-1001           watermark 105-1001
+//	XADD at 103 ms             adds 105-2000
+//
+// After the _XPAGE, the router must not return 105-1 yet, because partition 0 could still add 103-0 behind the reader's
+// cursor. After the _XCLOSE it can return all three entries.
+//
+// The code relies on these invariants:
+//
+//   - An ID tells its partition, so XACK and XDEL are routed without a look-up.
+//   - A partition never assigns an ID up to Head.closedUpTo.
+//   - The IDs of one key rise, also across a SCALE, because a child begins with its parent's cut as its watermark. A group
+//     of the child delivers nothing until the parent's group has passed that cut (partition_wait.go).
+//   - A root has at most one change under way.
+//   - A stamp includes the value number of the root. So the partitions of a deleted stream are never taken for those of a
+//     new stream with the same name.
+//
+// partition_page.go and partition_group.go have the reads from which the router merges its replies, and partition_args.go
+// lends it the parsers of the commands.
 
 // partPhase is the step that a root or a partition has reached in a change.
 type partPhase uint8

@@ -9,9 +9,38 @@ import (
 	"millrace/kv"
 )
 
-// Commands see single pending entries. They are stored in runs (pending_run_format.go), and a run has three
-// keys: one by the ID of its start, which holds the record, one under its owner, and one in
-// the order of claims. Released entries have no owner and no key of the second sort.
+// A group may have millions of pending entries, and commands search them in three ways. XACK looks for an ID. A read of
+// a consumer's history wants the entries of one owner. XREADGROUP with CLAIM wants those that have been idle longest.
+// Three keys for each entry would make a delivery cost far more than the XADD before it.
+//
+// But the entries of one XREADGROUP have the same owner, delivery time and delivery count. So up to maxRun of them are
+// stored as one run (pending_run_format.go), and only the run has three keys. For example, c1 reads 1-0 and 2-0 at
+// 1000 ms, c2 reads 3-0 and 4-0 at 1500 ms, and c2 claims 1-0 at 2000 ms. That leaves three runs, named by their starts:
+//
+//	by ID, with the record          by owner    in the order of claims
+//	1-0: c2, 2000 ms, [1-0]         c1, 2-0     1000 ms, 2-0
+//	2-0: c1, 1000 ms, [2-0]         c2, 1-0     1500 ms, 3-0
+//	3-0: c2, 1500 ms, [3-0 4-0]     c2, 3-0     2000 ms, 1-0
+//
+// XACK of 4-0 searches the first column for the last start up to 4-0, and rewrites that one record. The history of c2
+// scans two adjacent keys of the second column. CLAIM 1000 at 2200 ms scans the third column up to 1200 ms, and finds 2-0.
+//
+// The order of claims sorts by one number, pendingEntry.due. It has these ranges, from low to high:
+//
+//  1. Entries that XNACK has released, in the order of their release. They have no owner, and no key by owner.
+//  2. Entries with an owner, by the time of their last delivery.
+//  3. The entries of a group with a retry policy, by their state and the time at which it ends (queue.go).
+//
+// Commands see single entries. They use Tx.getPending, addPending, movePending and dropPending, which change decoded runs
+// in memory (pending_run_cache.go), or they scan with Tx.eachPending and Tx.eachOwned.
+//
+// The code relies on these invariants:
+//
+//   - The runs of a group do not overlap, and no stored run is empty.
+//   - Which entries share a run depends only on the commands, never on which runs are in memory.
+//   - A run in memory may be newer than its keys. So a scan first writes the group's changed runs; see Tx.scanRuns.
+//   - Each index has a lower bound, before which there are only the tombstones of removed runs. Scans start at the
+//     bound. Between commands it lags by fewer than keyspace.MaxLoose deletions (pending_scanbounds.go).
 
 const (
 	// claimOwned is the highest bit of an owned entry's place in the order of claims. It

@@ -9,7 +9,7 @@ import (
 	"millrace/kv"
 )
 
-// A State keeps the runs of busy groups decoded. Commands change them there, and Flush writes
+// A State keeps the runs of busy groups decoded. Commands change them there, and FlushKeys writes
 // each changed run once. A run that is created and emptied within a batch is never written.
 //
 // The runs in memory are not always all runs of the group. Each of them covers the range of

@@ -97,7 +97,7 @@ func (tx *Tx) loosenConsumer(h *Head, g *group, c *consumer) {
 	}
 }
 
-// tightenPending makes the bounds exact that the command has left loose. Apply calls it after
+// tightenPending makes the bounds exact that the command has left loose. Tx.EndCommand calls it after
 // each command, and not once for a batch, because replicas batch records differently and
 // the bounds are part of the state.
 func (tx *Tx) tightenPending() error {

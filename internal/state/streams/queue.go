@@ -12,19 +12,39 @@ import (
 	"millrace/internal/state/keyspace"
 )
 
-// A group can have a retry policy: XGROUP CFGSET s g ACK-TIMEOUT 30s BACKOFF 1s,5s. Then an ordinary XREADGROUP delivers
-// pending entries again, when their time has come. For example:
+// In Redis, an entry whose consumer has crashed stays pending until a client claims it. A job queue needs more: the entry
+// should come again by itself, after a growing pause, and be set aside if it keeps failing. A retry policy does that for
+// a plain XREADGROUP. A timer for each entry would be costly, and would be lost with the leader.
 //
-//	0 s    c1 reads 5-1, which is its first delivery      taken
-//	30 s   c1 has not acknowledged it                     waiting, for the first pause of BACKOFF
-//	31 s   c2 reads, and gets 5-1                         taken again; the next pause is 5 s
+// So each delivery computes at once what happens if no XACK comes, and stores that with the pending entry as its turn: a
+// state, and the time at which the state ends. The order of claims (pending.go) sorts by this time, so one seek finds the
+// first entry that is due. A timeout writes nothing, because readers compare the turn with the time of their call.
+// For example, no consumer acknowledges the entry 5-1:
 //
-// Nothing is written at 30 s. The record of the pending entry says from its delivery on that its next turn is at 31 s,
-// and the order of claims (pending.go) has these times, so that the first ready entry is found with one search. An XACK of c1
-// at 30.5 s counts.
+//	XGROUP CFGSET s g ACK-TIMEOUT 30s BACKOFF 1s,5s MAX-DELIVERIES 3 DEAD-LETTER {s}:dead
 //
-// A turn is stored, because BACKOFF has a pause for each number of deliveries. When the policy changes, _DUE walks over the
-// pending entries of the group and gives them new turns; see queue_retry_due.go.
+//	time   event                             stored turn
+//	0 s    c1 reads 5-1                      turnRetry at 31 s: the timeout and the first pause
+//	30 s   the timeout passes                the same; an XACK of c1 would still count
+//	31 s   c2 reads, and gets 5-1            turnRetry at 66 s: the timeout and the second pause
+//	66 s   c1 reads, and gets 5-1            turnLast at 96 s
+//	96 s   the entry is spent                the same, but no reader gets the entry any more
+//	then   _DUE adds it to {s}:dead          none: it is no longer pending
+//
+// XREADGROUP does the redeliveries (queue_retry_read.go). _DUE only wakes blocked consumers (queue_retry_due.go) and makes
+// dead letters (queue_deadletter.go). XREPLAY gives a dead letter back to its group (queue_xreplay.go).
+//
+// The code relies on these invariants:
+//
+//   - An entry's turn is the one that retryPolicy.renew computes for it. The exception is the time after a change of the
+//     policy, while _DUE walks over the pending entries (retryPolicy.walking). No dead letter is made meanwhile.
+//   - Code that stores a turn with a time calls Tx.awaitTurn, so that the stream is on the due queue by then.
+//   - Claims and reads of a history obey the policy too (retryPolicy.ruling). Otherwise they would bypass MAX-DELIVERIES.
+//   - A dead letter is added in the same command that drops its pending entry, so a crash neither loses nor doubles it.
+//     For that, both streams must have the same slot.
+//
+// The family has two more parts, which need no retry policy. A scheduled entry waits outside its stream until _DUE adds it
+// (queue_scheduled.go). XACKADD acknowledges entries and adds their results in one step (queue_xackadd.go).
 
 // turn is the part of a pending entry that only groups with a retry policy have. Otherwise it is zero.
 type turn struct {

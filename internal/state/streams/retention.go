@@ -5,16 +5,41 @@ import (
 	"millrace/internal/state/keyspace"
 )
 
-// A policy deletes entries from the start of a stream, as XTRIM does. It works in two places:
+// A trim deletes the oldest entries of a stream. XTRIM and XADD ask for one trim. A retention policy, which XCFGSET
+// sets, asks for trims whenever the stream is too long, too large or too old. Nothing else runs in a shard during a trim,
+// so even a trim of millions of entries must be a short step.
 //
-//   - After each call that has changed the stream, whole chunks go that the policy does not keep, if no group can hold
-//     entries. They cost little, because one range tombstone deletes many entries; see retention_trim_deferred.go.
-//   - The rest is left to _DUE. It deletes entries to the exact target at most once a second, and also when nobody writes.
+// There are two ways to trim. Tx.trim (retention_trim.go) deletes whole chunks by their counts and moves Head.First. The
+// entries themselves go later, many with one range tombstone (retention_trim_deferred.go). Tx.trimRefs
+// (retention_trim_refs.go) looks each entry up in the groups, because with DELREF the entry must leave them too, and with
+// ACKED it must stay while a group needs it. That is far more work, so it stops at a bound.
 //
-// For example, 1,050 entries are added to a stream with TRIM-MAXLEN 1000. A second later it has 1,000.
+// A policy turns each of its limits into a MAXLEN or a MINID, and uses the cheap way as far as it can:
 //
-// Whole chunks go only as far as no group holds an entry. From there on each entry is looked up in the groups, because
-// with DELREF it leaves them too, and with ACKED it stays.
+//  1. After each call that has changed the stream, Tx.applyPolicies drops up to retainChunks whole chunks, if it need
+//     not look at any group. If the stream is still above a limit, it goes on the due queue.
+//  2. Within a second, _DUE runs the task retain. That drops whole chunks up to the first entry that a group holds, and
+//     then single entries down to the exact limit. It also runs when nobody writes, because entries grow old.
+//
+// For example, a stream with TRIM-MAXLEN 1000 has 1,000 entries in chunks of 100, and one call adds 250. The table shows
+// its length. In the last two rows, a group has read all entries and acknowledged all but the first:
+//
+//	groups        TRIM-REFS   after the call   after _DUE
+//	none          DELREF      1,050            1,000
+//	one pending   DELREF      1,250            1,000; the first entry is gone, and no longer pending
+//	one pending   ACKED       1,250            1,000; the first entry stays, and the next 250 are gone
+//
+// The code relies on these invariants:
+//
+//   - A limit is a target, and a stream may exceed it for a while. Only FULL-BYTES refuses writes (retention_full.go).
+//   - Every change of a stream's entries or groups passes through Tx.noteChange, so no command applies the policy itself.
+//   - A policy finds its target without reading entries. Bytes come from the chunks (retention_sizes.go), and ages from
+//     the IDs (retention_ages.go).
+//   - The trims of a policy and of XADD never need a cold block (retention_trim_cold.go).
+//   - A policy deletes nothing from a stream that a mirror writes, because the copy must follow its source.
+//
+// Two more features delete entries anywhere in a stream, each through an index of its own: deadlines of entries
+// (retention_entry_ttl.go) and compaction (retention_compaction.go). retention_policy.go has the stored form of a policy.
 
 const (
 	// retainPauseMS is the shortest time between two exact trims of a stream.

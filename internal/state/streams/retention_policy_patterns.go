@@ -105,6 +105,7 @@ func (tx *Tx) policies() ([]policyRule, error) {
 	return s.rules, nil
 }
 
+// PoliciesText returns the stored text of stream-policies. It is empty if the shard has no rules.
 func (tx *Tx) PoliciesText() ([]byte, error) {
 	text, _, err := tx.KV.Get(kv.SystemKey(tx.FirstSlot, kv.SystemPolicies))
 	if err != nil {
@@ -192,7 +193,7 @@ func (tx *Tx) inherit(h *Head) error {
 	return tx.setPolicy(h, p)
 }
 
-// walkPolicies lets some streams inherit their rules anew, from the place of system.Walk on.
+// walkPolicies lets some streams inherit their rules anew, from the place of keyspace.System.Walk on.
 func (tx *Tx) walkPolicies() error {
 	sys := tx.state.Sys
 	var names [][]byte
