@@ -21,14 +21,14 @@ var lset = keyspace.Command{
 		Summary:    "Replaces the element of a list that has an index.",
 		Complexity: "O(1), or O(N) if LREM has left gaps on both sides of the element.",
 	},
-	Work: listSearchWork,
+	Work: searchWork,
 	Run:  runLSet,
 }
 
-var errListIndex = resp.Err("ERR index out of range")
+var errIndex = resp.Err("ERR index out of range")
 
 func runLSet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	return changeList(tx, argv[1], keyspace.ErrNoSuchKey, func(l listAccess) (resp.Value, error) {
+	return updateList(tx, argv[1], keyspace.ErrNoSuchKey, func(l access) (resp.Value, error) {
 		index, ok := command.ParseInt(argv[2]) // Redis looks at the key first
 		if !ok {
 			return command.ErrNotInteger, nil
@@ -38,7 +38,7 @@ func runLSet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		}
 		e, ok, err := l.at(index)
 		if !ok {
-			return errListIndex, err
+			return errIndex, err
 		}
 		e.value = argv[3]
 		if err := l.payWrite(len(e.value)); err != nil {
@@ -61,7 +61,7 @@ var linsert = keyspace.Command{
 		Complexity: "O(N) for N elements up to the pivot.",
 		Check:      checkLInsert,
 	},
-	Work: listSearchWork,
+	Work: searchWork,
 	Run:  runLInsert,
 }
 
@@ -69,13 +69,13 @@ func runLInsert(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal := checkLInsert(argv); refusal != nil {
 		return *refusal, nil
 	}
-	return changeList(tx, argv[1], resp.Int(0), func(l listAccess) (resp.Value, error) {
+	return updateList(tx, argv[1], resp.Int(0), func(l access) (resp.Value, error) {
 		s, found, err := l.findShift(argv[3], command.IsWord(argv[2], "AFTER"))
 		if err != nil || !found {
 			return resp.Int(-1), err
 		}
 		err = l.insert(s, argv[4])
-		return resp.Int(int64(l.h.Length)), err
+		return resp.Int(int64(l.Length)), err
 	})
 }
 
@@ -86,20 +86,19 @@ func checkLInsert(argv [][]byte) *resp.Value {
 	return checkNewElements(argv[4:])
 }
 
-// listShift says which elements move by one position to make room for a new one.
-type listShift struct {
+// shift says which elements move by one position to make room for a new one.
+type shift struct {
 	toward End
 	count  int64 // may be zero
 	edge   int64 // the position of the last element before the gap or the end that the shift grows into
 }
 
 // findShift searches for the pivot, and returns the shorter one of the shifts to the left and to the right.
-func (l listAccess) findShift(pivot []byte, after bool) (s listShift, found bool, err error) {
-	h := &l.h.list
-	left := listShift{toward: Left, edge: h.ends[Left]}
-	right := listShift{toward: Right, edge: h.ends[Right]}
+func (l access) findShift(pivot []byte, after bool) (s shift, found bool, err error) {
+	left := shift{toward: Left, edge: l.ends[Left]}
+	right := shift{toward: Right, edge: l.ends[Right]}
 	cut := int64(0) // the first position that a shift to the right moves
-	err = l.walk(h.ends[Left], Right, func(e *listElement) (bool, error) {
+	err = l.walk(l.ends[Left], Right, func(e *element) (bool, error) {
 		if e.gaps[Left] > 0 {
 			left.edge = e.position
 		}
@@ -113,7 +112,7 @@ func (l listAccess) findShift(pivot []byte, after bool) (s listShift, found bool
 			right.edge = e.position
 			return false, nil
 		}
-		return !found || h.hasGaps() && e.position < min(cut+left.count, h.gapped[Right]), nil
+		return !found || l.hasGaps() && e.position < min(cut+left.count, l.gapped[Right]), nil
 	})
 	if right.count = right.edge - cut + 1; right.count < left.count {
 		return right, found, err
@@ -122,7 +121,7 @@ func (l listAccess) findShift(pivot []byte, after bool) (s listShift, found bool
 }
 
 // insert shifts elements, and puts value in the position that this frees.
-func (l listAccess) insert(s listShift, value []byte) error {
+func (l access) insert(s shift, value []byte) error {
 	edge, err := l.get(s.edge)
 	if err != nil {
 		return err
@@ -130,17 +129,17 @@ func (l listAccess) insert(s listShift, value []byte) error {
 	// The values from the edge inwards, and then the new one. The first goes to the position beyond the edge.
 	var values [][]byte
 	if s.count > 0 {
-		err = l.take(s.edge, s.toward.opposite(), s.count, func(e *listElement) error {
+		err = l.take(s.edge, s.toward.opposite(), s.count, func(e *element) error {
 			values = append(values, bytes.Clone(e.value))
 			return l.payWrite(len(e.value))
 		})
 	}
 	values = append(values, value)
-	var changed []listElement // neighbours that note another gap now
-	outermost := listElement{position: s.toward.from(s.edge, 1)}
-	atEnd := s.edge == l.h.list.ends[s.toward]
+	var changed []element // neighbours that note another gap now
+	outermost := element{position: s.toward.from(s.edge, 1)}
+	atEnd := s.edge == l.ends[s.toward]
 	if err == nil && !atEnd {
-		var beyond listElement
+		var beyond element
 		beyond, err = l.get(edge.neighbour(s.toward))
 		beyond.gaps[s.toward.opposite()]--
 		outermost.gaps[s.toward], changed = edge.gaps[s.toward]-1, append(changed, beyond)
@@ -159,7 +158,7 @@ func (l listAccess) insert(s listShift, value []byte) error {
 	outermost.value = values[0]
 	changed = append(changed, outermost)
 	for i, v := range values[1:] {
-		changed = append(changed, listElement{position: s.toward.opposite().from(s.edge, int64(i)), value: v})
+		changed = append(changed, element{position: s.toward.opposite().from(s.edge, int64(i)), value: v})
 	}
 	for i := range changed {
 		if err := l.put(&changed[i]); err != nil {
@@ -169,7 +168,7 @@ func (l listAccess) insert(s listShift, value []byte) error {
 	if atEnd {
 		l.endAt(s.toward, &outermost)
 	}
-	l.h.Length++
+	l.Length++
 	return l.changed()
 }
 
@@ -189,7 +188,7 @@ var lrem = keyspace.Command{
 			return refusal
 		},
 	},
-	Work: listSearchWork,
+	Work: searchWork,
 	Run:  runLRem,
 }
 
@@ -201,7 +200,7 @@ func runLRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if count == 0 {
 		count = math.MaxInt64
 	}
-	return changeList(tx, argv[1], resp.Int(0), func(l listAccess) (resp.Value, error) {
+	return updateList(tx, argv[1], resp.Int(0), func(l access) (resp.Value, error) {
 		r, err := l.planRemoval(start, count, argv[3])
 		if err != nil || len(r.positions) == 0 {
 			return resp.Int(0), err
@@ -213,8 +212,8 @@ func runLRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 var errSignedCount = resp.Err("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807")
 
 // parseSignedCount reads a count whose sign names the end at which a search starts: the right one if it is negative.
-func parseSignedCount(word []byte) (count int64, start End, refusal *resp.Value) {
-	switch n, ok := command.ParseInt(word); {
+func parseSignedCount(arg []byte) (count int64, start End, refusal *resp.Value) {
+	switch n, ok := command.ParseInt(arg); {
 	case !ok:
 		return 0, Left, &command.ErrNotInteger
 	case n == math.MinInt64:
@@ -226,18 +225,18 @@ func parseSignedCount(word []byte) (count int64, start End, refusal *resp.Value)
 	}
 }
 
-// listRemoval holds the changes of an LREM.
-type listRemoval struct {
-	positions []int64         // of the removed elements
-	gaps      [][2]int64      // the positions of the two neighbours of each new gap
-	ends      [2]*listElement // the new ends; nil: it stays, or no element does
+// removal holds the changes of an LREM.
+type removal struct {
+	positions []int64     // of the removed elements
+	gaps      [][2]int64  // the positions of the two neighbours of each new gap
+	ends      [2]*element // the new ends; nil: it stays, or no element does
 }
 
 // planRemoval finds up to count elements with a value, from an end on, and pays for their removal.
-func (l listAccess) planRemoval(start End, count int64, value []byte) (r listRemoval, err error) {
-	var kept listElement // the last one so far that stays
+func (l access) planRemoval(start End, count int64, value []byte) (r removal, err error) {
+	var kept element // the last one so far that stays
 	anyKept, inGap := false, false
-	err = l.walk(l.h.list.ends[start], start.opposite(), func(e *listElement) (_ bool, err error) {
+	err = l.walk(l.ends[start], start.opposite(), func(e *element) (_ bool, err error) {
 		if count > 0 && bytes.Equal(e.value, value) {
 			r.positions, count, inGap = append(r.positions, e.position), count-1, true
 			return true, l.payWrite(0)
@@ -259,13 +258,13 @@ func (l listAccess) planRemoval(start End, count int64, value []byte) (r listRem
 }
 
 // remove makes the changes that planRemoval has found.
-func (l listAccess) remove(r *listRemoval) error {
+func (l access) remove(r *removal) error {
 	for _, gap := range r.gaps {
 		left, right := gap[Left], gap[Right]
 		if err := keyspace.FirstError(l.setGap(left, Right, right-left-1), l.setGap(right, Left, right-left-1)); err != nil {
 			return err
 		}
-		l.h.list.noteGap(left, right)
+		l.noteGap(left, right)
 	}
 	for end, e := range r.ends {
 		if e != nil {
@@ -287,7 +286,7 @@ var ltrim = keyspace.Command{
 		Complexity: "O(N) for N removed elements up to 10,000, and O(1) for more, after both indexes are found as by LINDEX.",
 		Check:      checkIndexRange,
 	},
-	Work: listSearchWork,
+	Work: searchWork,
 	Run:  runLTrim,
 }
 
@@ -296,11 +295,11 @@ func runLTrim(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	return changeList(tx, argv[1], resp.OK, func(l listAccess) (resp.Value, error) {
-		length := int64(l.h.Length)
+	return updateList(tx, argv[1], resp.OK, func(l access) (resp.Value, error) {
+		length := int64(l.Length)
 		first, count := indexes.within(length)
 		if count == 0 {
-			return resp.OK, tx.Remove(&l.h.Key)
+			return resp.OK, tx.Remove(&l.Key)
 		}
 		left, err := l.planTrim(Left, first, first)
 		if err != nil {
@@ -314,15 +313,15 @@ func runLTrim(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	})
 }
 
-// listTrim is the part of an LTRIM at one end.
-type listTrim struct {
-	count     int64       // of the removed elements
-	positions []int64     // theirs; nil if they are more than keyspace.MaxElements
-	kept      listElement // the new end
+// trimPlan is the part of an LTRIM at one end.
+type trimPlan struct {
+	count     int64   // of the removed elements
+	positions []int64 // theirs; nil if they are more than keyspace.MaxElements
+	kept      element // the new end
 }
 
 // planTrim finds the count elements at an end, and pays for their removal. index is that of the element next to them.
-func (l listAccess) planTrim(end End, count, index int64) (t listTrim, err error) {
+func (l access) planTrim(end End, count, index int64) (t trimPlan, err error) {
 	if count == 0 {
 		return t, nil
 	}
@@ -333,20 +332,20 @@ func (l listAccess) planTrim(end End, count, index int64) (t listTrim, err error
 	if err != nil {
 		return t, err
 	}
-	return t, l.pay(listWriteCost * int(min(count, keyspace.MaxElements)))
+	return t, l.pay(writeCost * int(min(count, keyspace.MaxElements)))
 }
 
 // trim removes the elements at an end that planTrim has found.
-func (l listAccess) trim(end End, t *listTrim) error {
+func (l access) trim(end End, t *trimPlan) error {
 	if t.count == 0 {
 		return nil
 	}
-	outermost, innermost := l.h.list.ends[end], t.kept.neighbour(end)
+	outermost, innermost := l.ends[end], t.kept.neighbour(end)
 	l.endAt(end, &t.kept)
 	if t.positions != nil {
 		return l.drop(t.positions...)
 	}
-	// This range tombstone cannot wait for State.Flush, because a push in the same batch may use its positions again.
-	l.h.Length -= uint64(t.count)
-	return l.tx.Batch.DeleteRange(l.h.appendListKey(nil, min(outermost, innermost)), l.h.appendListKey(nil, max(outermost, innermost)+1))
+	// This range tombstone cannot wait for keyspace.Store.FlushRemoved, because a push in the same batch may use its positions again.
+	l.Length -= uint64(t.count)
+	return l.tx.Batch.DeleteRange(l.appendKey(nil, min(outermost, innermost)), l.appendKey(nil, max(outermost, innermost)+1))
 }

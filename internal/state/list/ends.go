@@ -104,56 +104,49 @@ func runPush(tx *keyspace.Tx, argv [][]byte, end End) (resp.Value, error) {
 	if refusal := checkPush(argv); refusal != nil {
 		return *refusal, nil
 	}
-	length, refusal, err := listPush(tx, argv[1], end, argv[2:]...)
-	if err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	return resp.Int(int64(length)), nil
+	return pushTo(tx, argv[1], end, argv[2:]...)
 }
 
 func runPushX(tx *keyspace.Tx, argv [][]byte, end End) (resp.Value, error) {
-	return onList(tx, argv[1], resp.Int(0), func(listAccess) (resp.Value, error) { return runPush(tx, argv, end) })
+	return withList(tx, argv[1], resp.Int(0), func(access) (resp.Value, error) { return runPush(tx, argv, end) })
 }
 
-// listPush adds elements, one after another, at an end of the list at name, which it creates if necessary. It returns the
-// new length. A push to the end of a pop returns the element to its place. Only a name of another type is refused.
-func listPush(tx *keyspace.Tx, name []byte, end End, elements ...[]byte) (length uint64, refusal *resp.Value, err error) {
-	h, refusal, err := lookup(tx, name)
+// pushTo adds elements, one after another, at an end of the list at key, which it creates if necessary. It answers the
+// new length, or refuses a key of another type.
+func pushTo(tx *keyspace.Tx, key []byte, end End, elements ...[]byte) (resp.Value, error) {
+	m, refusal, err := lookup(tx, key)
+	if m == nil && refusal == nil && err == nil {
+		m, err = create(tx, key)
+	}
 	if err != nil || refusal != nil {
-		return 0, refusal, err
+		return keyspace.Refused(refusal, err)
 	}
-	if h == nil {
-		if h, err = createList(tx, name); err != nil {
-			return 0, nil, err
-		}
-	}
-	err = accessList(tx, h).push(end, elements...)
-	return h.Length, nil, err
+	err = newAccess(tx, m).push(end, elements...)
+	return resp.Int(int64(m.Length)), err
 }
 
 // push adds at least one element at an end, and wakes the calls that are blocked on the list.
-func (l listAccess) push(end End, elements ...[]byte) error {
-	h := &l.h.list
+func (l access) push(end End, elements ...[]byte) error {
 	for _, value := range elements {
 		if err := l.tx.Step(1 + len(value)/keyspace.WriteUnit); err != nil {
 			return err
 		}
-		e := listElement{value: value}
-		if l.h.Length == 0 {
-			*h = listHead{}
+		e := element{value: value}
+		if l.Length == 0 {
+			l.ends, l.outer, l.gapped = [2]int64{}, [2]int64{}, [2]int64{}
 		} else {
-			e.position, e.gaps[end.opposite()] = end.from(h.ends[end], 1+h.outer[end]), h.outer[end]
+			e.position, e.gaps[end.opposite()] = end.from(l.ends[end], 1+l.outer[end]), l.outer[end]
 		}
-		if h.outer[end] > 0 {
-			h.noteGap(h.ends[end], e.position)
+		if l.outer[end] > 0 {
+			l.noteGap(l.ends[end], e.position)
 		}
 		if err := l.put(&e); err != nil {
 			return err
 		}
 		l.endAt(end, &e)
-		l.h.Length++
+		l.Length++
 	}
-	l.tx.TouchKey(&l.h.Key)
+	l.tx.TouchKey(&l.Key)
 	return l.changed()
 }
 
@@ -168,10 +161,10 @@ var lpop = keyspace.Command{
 		Since:      "1.0.0", Group: "list",
 		Summary:    "Removes and answers elements at the left end of a list.",
 		Complexity: "O(N) for N elements that are removed.",
-		Check:      checkListPop,
+		Check:      checkPop,
 	},
-	Work: listSearchWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runListPop(tx, argv, Left) },
+	Work: searchWork,
+	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPop(tx, argv, Left) },
 }
 
 // RPOP key [count]: as LPOP, at the right end.
@@ -185,54 +178,54 @@ var rpop = keyspace.Command{
 		Since:      "1.0.0", Group: "list",
 		Summary:    "Removes and answers elements at the right end of a list.",
 		Complexity: "O(N) for N elements that are removed.",
-		Check:      checkListPop,
+		Check:      checkPop,
 	},
-	Work: listSearchWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runListPop(tx, argv, Right) },
+	Work: searchWork,
+	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPop(tx, argv, Right) },
 }
 
-func checkListPop(argv [][]byte) *resp.Value {
-	_, refusal := parseListPop(argv)
+func checkPop(argv [][]byte) *resp.Value {
+	_, refusal := parsePop(argv)
 	return refusal
 }
 
-// parseListPop is keyspace.ParsePopCount with the refusal that lists have for too many words.
-func parseListPop(argv [][]byte) (count int64, refusal *resp.Value) {
+// parsePop is keyspace.ParsePopCount with the refusal that lists have for too many arguments.
+func parsePop(argv [][]byte) (count int64, refusal *resp.Value) {
 	if len(argv) > 3 {
 		return 0, command.WrongArity(strings.ToLower(string(argv[0])))
 	}
 	return keyspace.ParsePopCount(argv)
 }
 
-func runListPop(tx *keyspace.Tx, argv [][]byte, end End) (resp.Value, error) {
-	count, refusal := parseListPop(argv)
+func runPop(tx *keyspace.Tx, argv [][]byte, end End) (resp.Value, error) {
+	count, refusal := parsePop(argv)
 	switch {
 	case refusal != nil:
 		return *refusal, nil
 	case count >= 0:
-		return changeList(tx, argv[1], resp.NullArray(), func(l listAccess) (resp.Value, error) { return l.popMany(end, count) })
+		return updateList(tx, argv[1], resp.NullArray(), func(l access) (resp.Value, error) { return l.popMany(end, count) })
 	}
-	return onList(tx, argv[1], resp.Null(), func(l listAccess) (resp.Value, error) {
-		element, err := Pop(tx, &l.h.Key, end)
-		return resp.Bulk(element), err
+	return withList(tx, argv[1], resp.Null(), func(l access) (resp.Value, error) {
+		value, err := Pop(tx, &l.Key, end)
+		return resp.Bulk(value), err
 	})
 }
 
 // popMany removes up to count elements at an end, and answers them.
-func (l listAccess) popMany(end End, count int64) (resp.Value, error) {
+func (l access) popMany(end End, count int64) (resp.Value, error) {
 	if count == 0 {
 		return resp.Array(), nil
 	}
 	r := l.tx.NewArrayReply()
 	r.Most = min(r.Most, keyspace.MaxLargeCost*keyspace.ReplyUnit)
 	var positions []int64
-	var last listElement
-	err := l.collect(&r, l.h.list.ends[end], end.opposite(), count, func(e *listElement) error {
+	var last element
+	err := l.collect(&r, l.ends[end], end.opposite(), count, func(e *element) error {
 		positions, last = append(positions, e.position), *e
 		return l.payWrite(0)
 	})
-	if errors.Is(err, errListReply) {
-		return keyspace.Refused(l.tx.TooLarge(&errListWork))
+	if errors.Is(err, errReplyFull) {
+		return keyspace.Refused(l.tx.TooLarge(&errTooMuchWork))
 	}
 	if err != nil {
 		return resp.Value{}, err
@@ -241,18 +234,18 @@ func (l listAccess) popMany(end End, count int64) (resp.Value, error) {
 	return resp.Array(r.Out...), keyspace.FirstError(l.drop(positions...), l.changed())
 }
 
-// Pop removes the element at an end of the list h, and returns it. It removes a list that becomes empty.
-func Pop(tx *keyspace.Tx, k *keyspace.Key, end End) (element []byte, err error) {
-	l := accessList(tx, k.Value.(*meta))
-	if element, err = l.pop(end); err != nil {
+// Pop removes the element at an end of the list k, and returns it. It removes a list that becomes empty.
+func Pop(tx *keyspace.Tx, k *keyspace.Key, end End) (value []byte, err error) {
+	l := newAccess(tx, k.Value.(*meta))
+	if value, err = l.pop(end); err != nil {
 		return nil, err
 	}
-	return element, l.changed()
+	return value, l.changed()
 }
 
-// pop is listPop, but the caller calls changed.
-func (l listAccess) pop(end End) ([]byte, error) {
-	e, err := l.get(l.h.list.ends[end])
+// pop removes the element at an end, and returns it. The caller must call changed afterwards.
+func (l access) pop(end End) ([]byte, error) {
+	e, err := l.get(l.ends[end])
 	if err != nil {
 		return nil, err
 	}
@@ -261,8 +254,8 @@ func (l listAccess) pop(end End) ([]byte, error) {
 }
 
 // cutAfter moves an end of the list inwards, past e.
-func (l listAccess) cutAfter(end End, e *listElement) {
-	l.h.list.ends[end], l.h.list.outer[end] = e.neighbour(end.opposite()), e.gaps[end.opposite()]
+func (l access) cutAfter(end End, e *element) {
+	l.ends[end], l.outer[end] = e.neighbour(end.opposite()), e.gaps[end.opposite()]
 }
 
 // LMOVE source destination LEFT|RIGHT LEFT|RIGHT: moves the element at an end of one list to an end of
@@ -303,7 +296,7 @@ var rpoplpush = keyspace.Command{
 	},
 }
 
-// moveWork is keyspace.ValueWork for two names.
+// moveWork is keyspace.ValueWork for two keys.
 var moveWork = keyspace.Work{Fixed: 2 * keyspace.ValueWork.Fixed}
 
 func parseMove(argv [][]byte) (from, to End, refusal *resp.Value) {
@@ -323,28 +316,28 @@ func runLMove(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	return Move(tx, argv[1], argv[2], from, to)
 }
 
-// ParseEnd reads LEFT or RIGHT.
-func ParseEnd(word []byte) (End, bool) {
-	if command.IsWord(word, "RIGHT") {
+// ParseEnd reads LEFT or RIGHT, and reports whether arg is one of them.
+func ParseEnd(arg []byte) (End, bool) {
+	if command.IsWord(arg, "RIGHT") {
 		return Right, true
 	}
-	return Left, command.IsWord(word, "LEFT")
+	return Left, command.IsWord(arg, "LEFT")
 }
 
 // Move moves the element at an end of one list to an end of another, or of the same. It answers the element, null if
 // there is no list at from, or the refusal of another type.
 func Move(tx *keyspace.Tx, from, to []byte, fromEnd, toEnd End) (resp.Value, error) {
-	return onList(tx, from, resp.Null(), func(source listAccess) (resp.Value, error) {
+	return withList(tx, from, resp.Null(), func(source access) (resp.Value, error) {
 		if _, refusal, err := lookup(tx, to); err != nil || refusal != nil {
 			return keyspace.Refused(refusal, err)
 		}
-		element, err := source.pop(fromEnd)
+		value, err := source.pop(fromEnd)
 		if err == nil {
-			_, _, err = listPush(tx, to, toEnd, element)
+			_, err = pushTo(tx, to, toEnd, value)
 		}
 		if err != nil {
 			return resp.Value{}, err
 		}
-		return resp.Bulk(element), source.changed() // only now, so that a list of one element keeps its deadline when it rotates
+		return resp.Bulk(value), source.changed() // only now, so that a list of one element keeps its deadline when it rotates
 	})
 }

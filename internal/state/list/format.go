@@ -24,13 +24,13 @@ import (
 //	position   0          1    2    3
 //	gaps       0 2 "a"              2 0 "d"
 
-const (
-	kindListElement = 'E'
-)
+// kindElement is the kind of all records of a list.
+const kindElement = 'E'
 
 // End is an end of a list, or the direction towards that end.
 type End uint8
 
+// The two ends of a list.
 const (
 	Left End = iota
 	Right
@@ -46,12 +46,13 @@ func (end End) from(position, n int64) int64 {
 	return position + n
 }
 
-// listHead is the part of a head that a list has beside Length. Each array is indexed by a End.
+// meta is the metadata of a list, and implements keyspace.Value. Key.Length counts the elements. Each array is indexed by an End.
 //
 //	+----------------------------------------------------+
 //	| ends, outer, gapped: left and right, each a varint |
 //	+----------------------------------------------------+
-type listHead struct {
+type meta struct {
+	keyspace.Key
 	// ends are the positions of the first and the last element.
 	ends [2]int64
 	// outer are the gaps that these two elements note on their outer sides, because a pop does not rewrite the
@@ -62,78 +63,85 @@ type listHead struct {
 	gapped [2]int64
 }
 
-func (l *listHead) append(b []byte) []byte {
-	for _, pair := range [...][2]int64{l.ends, l.outer, l.gapped} {
+func newMeta() *meta {
+	m := new(meta)
+	m.Value = m
+	return m
+}
+
+func (m *meta) AppendMeta(b []byte) ([]byte, byte) {
+	for _, pair := range [...][2]int64{m.ends, m.outer, m.gapped} {
 		b = binary.AppendVarint(binary.AppendVarint(b, pair[Left]), pair[Right])
 	}
-	return b
+	return b, keyspace.MetaVersion
 }
 
-func readListHead(r *keyspace.Reader) (l listHead) {
-	for _, pair := range [...]*[2]int64{&l.ends, &l.outer, &l.gapped} {
+func decodeMeta(_ byte, b []byte) (*keyspace.Key, bool) {
+	m, r := newMeta(), keyspace.NewReader(b)
+	for _, pair := range [...]*[2]int64{&m.ends, &m.outer, &m.gapped} {
 		pair[Left], pair[Right] = r.Varint(), r.Varint()
 	}
-	return l
+	return &m.Key, r.Done()
 }
 
-func (l *listHead) print() string {
-	return fmt.Sprintf("ends=%v outer=%v gapped=%v", l.ends, l.outer, l.gapped)
+func (m *meta) PrintMeta() string {
+	return fmt.Sprintf(" ends=%v outer=%v gapped=%v", m.ends, m.outer, m.gapped)
 }
 
-func (l *listHead) hasGaps() bool { return l.gapped[Left] != l.gapped[Right] }
+func (m *meta) hasGaps() bool { return m.gapped[Left] != m.gapped[Right] }
 
 // noteGap notes a gap between the elements at the positions a and b.
-func (l *listHead) noteGap(a, b int64) {
-	if !l.hasGaps() {
-		l.gapped = [2]int64{a, a}
+func (m *meta) noteGap(a, b int64) {
+	if !m.hasGaps() {
+		m.gapped = [2]int64{a, a}
 	}
-	l.gapped = [2]int64{min(l.gapped[Left], a, b), max(l.gapped[Right], a, b)}
+	m.gapped = [2]int64{min(m.gapped[Left], a, b), max(m.gapped[Right], a, b)}
 }
 
-// narrow fits gapped to the ends of a list of so many elements.
-func (l *listHead) narrow(length uint64) {
-	first, last := l.ends[Left], l.ends[Right]
-	if uint64(last-first+1) == length {
-		l.gapped = [2]int64{}
+// narrow fits gapped to the ends, after elements were removed.
+func (m *meta) narrow() {
+	first, last := m.ends[Left], m.ends[Right]
+	if uint64(last-first+1) == m.Length {
+		m.gapped = [2]int64{}
 		return
 	}
-	l.gapped = [2]int64{max(l.gapped[Left], first), min(l.gapped[Right], last)}
+	m.gapped = [2]int64{max(m.gapped[Left], first), min(m.gapped[Right], last)}
 }
 
-const listElementVersion = 1
+const elementVersion = 1
 
-// listElement is an element of a list as it is stored.
-type listElement struct {
+// element is an element of a list as it is stored.
+type element struct {
 	position int64
 	gaps     [2]int64 // the unused positions on each side, by End
 	value    []byte
 }
 
 // neighbour returns the position of the next element towards an end.
-func (e *listElement) neighbour(toward End) int64 {
+func (e *element) neighbour(toward End) int64 {
 	return toward.from(e.position, 1+e.gaps[toward])
 }
 
-func (e *listElement) append(b []byte) []byte {
-	b = binary.AppendUvarint(binary.AppendUvarint(append(b, listElementVersion), uint64(e.gaps[Left])), uint64(e.gaps[Right]))
+func (e *element) append(b []byte) []byte {
+	b = binary.AppendUvarint(binary.AppendUvarint(append(b, elementVersion), uint64(e.gaps[Left])), uint64(e.gaps[Right]))
 	return wire.AppendBytes(b, e.value)
 }
 
-// decodeListElement reads the record at a position. The value shares memory with it.
-func decodeListElement(position int64, record []byte) (listElement, error) {
+// decodeElement reads the record at a position. The value shares memory with it.
+func decodeElement(position int64, record []byte) (element, error) {
 	r := keyspace.NewReader(record)
 	version, left, right, value := r.U8(), r.Uvarint(), r.Uvarint(), r.Bytes()
-	if !r.Done() || version != listElementVersion || max(left, right) > math.MaxInt64 {
-		return listElement{}, fmt.Errorf("stream: the element of a list at %d cannot be decoded", position)
+	if !r.Done() || version != elementVersion || max(left, right) > math.MaxInt64 {
+		return element{}, fmt.Errorf("stream: the element of a list at %d cannot be decoded", position)
 	}
-	return listElement{position, [2]int64{int64(left), int64(right)}, value}, nil
+	return element{position, [2]int64{int64(left), int64(right)}, value}, nil
 }
 
 const positionBytes = 8
 
-// appendListKey appends the key of the element of h at a position.
-func (h *meta) appendListKey(dst []byte, position int64) []byte {
-	return binary.BigEndian.AppendUint64(append(append(dst, h.Prefix...), kindListElement), uint64(position)^1<<63)
+// appendKey appends the key of the element of m at a position.
+func (m *meta) appendKey(dst []byte, position int64) []byte {
+	return binary.BigEndian.AppendUint64(append(append(dst, m.Prefix...), kindElement), uint64(position)^1<<63)
 }
 
 // positionOfKey returns the position at the end of the key of an element.
@@ -141,8 +149,16 @@ func positionOfKey(key []byte) int64 {
 	return int64(binary.BigEndian.Uint64(key[len(key)-positionBytes:]) ^ 1<<63)
 }
 
-// printListElement shows the record of an element.
-func printListElement(record []byte) (string, error) {
-	e, err := decodeListElement(0, record)
+// printKey describes the key of an element for the dump tool.
+func printKey(_ byte, at string, rest []byte) (string, bool) {
+	if len(rest) != positionBytes {
+		return "", false
+	}
+	return fmt.Sprintf("element %s %d", at, positionOfKey(rest)), true
+}
+
+// printElement describes the record of an element for the dump tool.
+func printElement(_ byte, _, record []byte) (string, error) {
+	e, err := decodeElement(0, record)
 	return fmt.Sprintf("gaps=%v %q", e.gaps, e.value), err
 }

@@ -25,7 +25,7 @@ var llen = keyspace.Command{
 }
 
 func runLLen(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	return onList(tx, argv[1], resp.Int(0), func(l listAccess) (resp.Value, error) { return resp.Int(int64(l.h.Length)), nil })
+	return withList(tx, argv[1], resp.Int(0), func(l access) (resp.Value, error) { return resp.Int(int64(l.Length)), nil })
 }
 
 // LINDEX key index: the element with an index, or null. A negative index counts from the right end.
@@ -43,7 +43,7 @@ var lindex = keyspace.Command{
 }
 
 func runLIndex(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	return onList(tx, argv[1], resp.Null(), func(l listAccess) (resp.Value, error) {
+	return withList(tx, argv[1], resp.Null(), func(l access) (resp.Value, error) {
 		index, ok := command.ParseInt(argv[2]) // Redis looks at the key first
 		if !ok {
 			return command.ErrNotInteger, nil
@@ -76,17 +76,17 @@ func runLRange(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	return onList(tx, argv[1], resp.Array(), func(l listAccess) (resp.Value, error) {
-		first, count := indexes.within(int64(l.h.Length))
+	return withList(tx, argv[1], resp.Array(), func(l access) (resp.Value, error) {
+		first, count := indexes.within(int64(l.Length))
 		if count == 0 {
 			return resp.Array(), nil
 		}
 		r := tx.NewArrayReply()
 		position, err := l.locate(first)
 		if err == nil {
-			err = l.collect(&r, position, Right, count, func(*listElement) error { return nil })
+			err = l.collect(&r, position, Right, count, func(*element) error { return nil })
 		}
-		if errors.Is(err, errListReply) {
+		if errors.Is(err, errReplyFull) {
 			return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
 		}
 		return resp.Array(r.Out...), err
@@ -153,13 +153,13 @@ func runLPos(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if a.array {
 		none = resp.Array()
 	}
-	return onList(tx, argv[1], none, func(l listAccess) (resp.Value, error) {
+	return withList(tx, argv[1], none, func(l access) (resp.Value, error) {
 		r := tx.NewArrayReply()
 		compared, matches := int64(0), int64(0)
-		err := l.walk(l.h.list.ends[a.start], a.start.opposite(), func(e *listElement) (bool, error) {
+		err := l.walk(l.ends[a.start], a.start.opposite(), func(e *element) (bool, error) {
 			index := compared
 			if a.start == Right {
-				index = int64(l.h.Length) - 1 - compared
+				index = int64(l.Length) - 1 - compared
 			}
 			compared++
 			if !bytes.Equal(e.value, argv[2]) {

@@ -17,106 +17,86 @@ var Type = keyspace.DataType{
 	Commands: []*keyspace.Command{
 		&lindex, &linsert, &llen, &lmove, &lpop, &lpos, &lpush, &lpushx, &lrange, &lrem, &lset, &ltrim, &rpop, &rpoplpush, &rpush, &rpushx,
 	},
-	Kinds:  string(kindListElement),
-	Decode: decodeMeta,
-	PrintKey: func(_ byte, at string, rest []byte) (string, bool) {
-		if len(rest) != positionBytes {
-			return "", false
-		}
-		return fmt.Sprintf("element %s %d", at, positionOfKey(rest)), true
-	},
-	PrintRecord: func(_ byte, _, value []byte) (string, error) { return printListElement(value) },
+	Kinds:       string(kindElement),
+	Decode:      decodeMeta,
+	PrintKey:    printKey,
+	PrintRecord: printElement,
 	Restorer: &keyspace.Restorer{
 		Holds:  func(v *rdb.Value) bool { return v.List != nil },
 		Check:  func(v *rdb.Value) *resp.Value { return checkNewElements(v.List) },
-		Create: restoreList,
+		Create: restore,
 	},
 }
 
-// meta is the metadata of a list. It implements keyspace.Value.
-type meta struct {
-	keyspace.Key
-	list listHead
-}
-
-func newMeta() *meta {
-	h := new(meta)
-	h.Value = h
-	return h
-}
-
-func decodeMeta(_ byte, b []byte) (*keyspace.Key, bool) {
-	h, r := newMeta(), keyspace.NewReader(b)
-	h.list = readListHead(&r)
-	return &h.Key, r.Done()
-}
-
-// lookup returns the list at name, or nil if there is none. It returns a refusal if the key holds another type.
-func lookup(tx *keyspace.Tx, name []byte) (*meta, *resp.Value, error) {
-	k, refusal, err := tx.KeyOf(name, keyspace.TypeList)
+// lookup returns the list at key, or nil if there is none. It returns a refusal if the key holds another type.
+func lookup(tx *keyspace.Tx, key []byte) (*meta, *resp.Value, error) {
+	k, refusal, err := tx.KeyOf(key, keyspace.TypeList)
 	if k == nil {
 		return nil, refusal, err
 	}
 	return k.Value.(*meta), nil, nil
 }
 
-// createList creates a list at name, which must be missing. The caller pushes its first elements.
-func createList(tx *keyspace.Tx, name []byte) (*meta, error) {
-	h := newMeta()
-	h.Name, h.Type = bytes.Clone(name), keyspace.TypeList
-	err := tx.Register(&h.Key)
-	tx.TouchKey(&h.Key) // pops wait only while there is no list
-	return h, err
+// create creates a list at key, which must be missing. The caller pushes its first elements.
+func create(tx *keyspace.Tx, key []byte) (*meta, error) {
+	m := newMeta()
+	m.Name, m.Type = bytes.Clone(key), keyspace.TypeList
+	err := tx.Register(&m.Key)
+	tx.TouchKey(&m.Key) // pops wait only while there is no list
+	return m, err
 }
 
-func (h *meta) AppendMeta(b []byte) ([]byte, byte) { return h.list.append(b), keyspace.MetaVersion }
-func (h *meta) PrintMeta() string                  { return " " + h.list.print() }
-func (h *meta) RecordCount() uint64                { return 1 + h.Length }
-func (h *meta) NewChecker() keyspace.Checker       { return &listCheck{h: h} }
+// each calls f for the elements from left to right; see access.walk.
+func (m *meta) each(tx *keyspace.Tx, f func(e *element) (bool, error)) error {
+	return newAccess(tx, m).walk(m.ends[Left], Right, f)
+}
 
-func (h *meta) EachRecord(tx *keyspace.Tx, f func(key, value []byte) (bool, error)) error {
+func (m *meta) RecordCount() uint64          { return 1 + m.Length }
+func (m *meta) NewChecker() keyspace.Checker { return &checker{m: m} }
+
+func (m *meta) EachRecord(tx *keyspace.Tx, f func(key, value []byte) (bool, error)) error {
 	var key, record []byte
-	return accessList(tx, h).walk(h.list.ends[Left], Right, func(e *listElement) (bool, error) {
-		key, record = h.appendListKey(key[:0], e.position), e.append(record[:0])
+	return m.each(tx, func(e *element) (bool, error) {
+		key, record = m.appendKey(key[:0], e.position), e.append(record[:0])
 		return f(key, record)
 	})
 }
 
 // FewRecords must read a list with gaps, so a few MiB count as many records too.
-func (h *meta) FewRecords(tx *keyspace.Tx) (keys [][]byte, err error) {
+func (m *meta) FewRecords(tx *keyspace.Tx) (keys [][]byte, err error) {
 	switch {
-	case h.Length == 0:
+	case m.Length == 0:
 		return nil, nil
-	case tx.TooManyToDelete(&h.Key):
+	case tx.TooManyToDelete(&m.Key):
 		return nil, keyspace.ErrManyRecords
 	}
-	positions, err := listAccess{tx, h, tx.Spent + 4*keyspace.PointDeleteMax}.outermost(Left, int64(h.Length))
-	if errors.Is(err, errListLimit) {
+	positions, err := access{tx, m, tx.Spent + 4*keyspace.PointDeleteMax}.outermost(Left, int64(m.Length))
+	if errors.Is(err, errLimit) {
 		return nil, keyspace.ErrManyRecords
 	}
 	for _, position := range positions {
-		keys = append(keys, h.appendListKey(nil, position))
+		keys = append(keys, m.appendKey(nil, position))
 	}
 	return keys, keyspace.FirstError(err, tx.Step(len(keys)))
 }
 
-func (h *meta) Size(tx *keyspace.Tx, n int64) (uint64, error) {
+func (m *meta) Size(tx *keyspace.Tx, n int64) (uint64, error) {
 	if n == 0 {
-		return tx.Measure(h)
+		return tx.Measure(m)
 	}
 	var t keyspace.Tally
-	err := h.EachRecord(tx, func(key, value []byte) (bool, error) {
+	err := m.EachRecord(tx, func(key, value []byte) (bool, error) {
 		t.Add(key, value)
 		return t.Records < uint64(n), nil
 	})
-	return t.Of(h.Length), err
+	return t.Of(m.Length), err
 }
 
 // Encoding follows Redis, which keeps a list as a listpack up to 8 KiB by default.
-func (h *meta) Encoding(tx *keyspace.Tx) (string, error) {
+func (m *meta) Encoding(tx *keyspace.Tx) (string, error) {
 	const listpackBytes, header, perElement = 8192, 7, 2
-	size := header + perElement*h.Length
-	err := accessList(tx, h).walk(h.list.ends[Left], Right, func(e *listElement) (bool, error) {
+	size := header + perElement*m.Length
+	err := m.each(tx, func(e *element) (bool, error) {
 		size += uint64(len(e.value))
 		return size <= listpackBytes, nil
 	})
@@ -126,9 +106,9 @@ func (h *meta) Encoding(tx *keyspace.Tx) (string, error) {
 	return "listpack", err
 }
 
-func (h *meta) Export(tx *keyspace.Tx, out *rdb.Key, walkErr *error) error {
+func (m *meta) Export(tx *keyspace.Tx, out *rdb.Key, walkErr *error) error {
 	out.Elements = func(yield func([]byte) bool) {
-		err := accessList(tx, h).walk(h.list.ends[Left], Right, func(e *listElement) (bool, error) {
+		err := m.each(tx, func(e *element) (bool, error) {
 			return yield(bytes.Clone(e.value)), nil
 		})
 		*walkErr = keyspace.FirstError(*walkErr, err)
@@ -136,10 +116,10 @@ func (h *meta) Export(tx *keyspace.Tx, out *rdb.Key, walkErr *error) error {
 	return nil
 }
 
-func (h *meta) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
+func (m *meta) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
 	var elements [][]byte
-	budget := tx.DumpBudget(h.Name)
-	err := accessList(tx, h).walk(h.list.ends[Left], Right, func(e *listElement) (bool, error) {
+	budget := tx.DumpBudget(m.Name)
+	err := m.each(tx, func(e *element) (bool, error) {
 		elements = append(elements, bytes.Clone(e.value))
 		return true, budget.ListElement(len(e.value))
 	})
@@ -149,39 +129,39 @@ func (h *meta) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
 	return rdb.EncodeList(elements), nil, nil
 }
 
-func restoreList(tx *keyspace.Tx, name []byte, v *rdb.Value, expireAtMS int64) error {
-	elements := v.List
-	h, err := createList(tx, name)
+// restore creates a list from a payload of RESTORE.
+func restore(tx *keyspace.Tx, key []byte, v *rdb.Value, expireAtMS int64) error {
+	m, err := create(tx, key)
 	if err != nil {
 		return err
 	}
-	for i, value := range elements {
-		if err := accessList(tx, h).put(&listElement{position: int64(i), value: value}); err != nil {
+	for i, value := range v.List {
+		if err := newAccess(tx, m).put(&element{position: int64(i), value: value}); err != nil {
 			return err
 		}
 	}
-	h.Length, h.list.ends[Right] = uint64(len(elements)), int64(len(elements)-1)
-	tx.TouchKey(&h.Key)
-	return tx.SetDeadline(&h.Key, expireAtMS)
+	m.Length, m.ends[Right] = uint64(len(v.List)), int64(len(v.List)-1)
+	tx.TouchKey(&m.Key)
+	return tx.SetDeadline(&m.Key, expireAtMS)
 }
 
-// listCheck follows the elements of a list for Check, from left to right.
-type listCheck struct {
-	h           *meta
+// checker follows the elements of a list for the consistency check, from left to right.
+type checker struct {
+	m           *meta
 	count       uint64
-	first, last listElement // without their values
-	bounds      int         // elements at the positions of listHead.gapped
+	first, last element // without their values
+	bounds      int     // elements at the positions of meta.gapped
 	err         keyspace.Findings
 }
 
 // Add takes one record of an element: its key after the kind, and its value.
-func (c *listCheck) Add(_ byte, rest, value []byte) error {
+func (c *checker) Add(_ byte, rest, value []byte) error {
 	if len(rest) != positionBytes {
 		return fmt.Errorf("stream: an element of a list has %d bytes after the kind", len(rest))
 	}
-	e, err := decodeListElement(positionOfKey(rest), value)
+	e, err := decodeElement(positionOfKey(rest), value)
 	e.value = nil
-	gapped := c.h.list.gapped
+	gapped := c.m.gapped
 	if c.count == 0 {
 		c.first = e
 	} else {
@@ -197,13 +177,13 @@ func (c *listCheck) Add(_ byte, rest, value []byte) error {
 	return err
 }
 
-func (c *listCheck) Finish() error {
-	h, err := c.h, c.err
-	err.That(h.Length > 0, "there are no elements")
-	err.Count("elements", h.Length, c.count)
+func (c *checker) Finish() error {
+	m, err := c.m, c.err
+	err.That(m.Length > 0, "there are no elements")
+	err.Count("elements", m.Length, c.count)
 	ends, outer := [2]int64{c.first.position, c.last.position}, [2]int64{c.first.gaps[Left], c.last.gaps[Right]}
-	err.That(h.list.ends == ends, "its ends are %v, not %v", ends, h.list.ends)
-	err.That(h.list.outer == outer, "its outer gaps are %v, not %v", outer, h.list.outer)
-	err.That(!h.list.hasGaps() || c.bounds == 2, "the bounds of its gaps, %v, are not elements", h.list.gapped)
+	err.That(m.ends == ends, "its ends are %v, not %v", ends, m.ends)
+	err.That(m.outer == outer, "its outer gaps are %v, not %v", outer, m.outer)
+	err.That(!m.hasGaps() || c.bounds == 2, "the bounds of its gaps, %v, are not elements", m.gapped)
 	return err.First
 }

@@ -89,28 +89,28 @@ type bitOp struct {
 
 func parseBitfield(argv [][]byte, readOnly bool) (ops []bitOp, refusal *resp.Value) {
 	overflow, writes := overflowWrap, false
-	for words := argv[2:]; len(words) > 0; {
+	for args := argv[2:]; len(args) > 0; {
 		op, n := bitOp{overflow: overflow}, 4
 		switch {
-		case len(words) >= 2 && command.IsWord(words[0], "OVERFLOW"):
-			if overflow, refusal = parseOverflow(words[1]); refusal != nil {
+		case len(args) >= 2 && command.IsWord(args[0], "OVERFLOW"):
+			if overflow, refusal = parseOverflow(args[1]); refusal != nil {
 				return nil, refusal
 			}
-			words = words[2:]
+			args = args[2:]
 			continue
-		case len(words) >= 3 && command.IsWord(words[0], "GET"):
+		case len(args) >= 3 && command.IsWord(args[0], "GET"):
 			n = 3
-		case len(words) >= 4 && command.IsWord(words[0], "SET"):
+		case len(args) >= 4 && command.IsWord(args[0], "SET"):
 			op.verb, writes = bitSet, true
-		case len(words) >= 4 && command.IsWord(words[0], "INCRBY"):
+		case len(args) >= 4 && command.IsWord(args[0], "INCRBY"):
 			op.verb, writes = bitIncrBy, true
 		default:
 			return nil, &command.ErrSyntax
 		}
-		if refusal := op.parse(words[1:n]); refusal != nil {
+		if refusal := op.parse(args[1:n]); refusal != nil {
 			return nil, refusal
 		}
-		if ops, words = append(ops, op), words[n:]; len(ops) > keyspace.MaxElements {
+		if ops, args = append(ops, op), args[n:]; len(ops) > keyspace.MaxElements {
 			return nil, &errManyBitOps
 		}
 	}
@@ -120,21 +120,21 @@ func parseBitfield(argv [][]byte, readOnly bool) (ops []bitOp, refusal *resp.Val
 	return ops, nil
 }
 
-func parseOverflow(word []byte) (overflowRule, *resp.Value) {
+func parseOverflow(arg []byte) (overflowRule, *resp.Value) {
 	switch {
-	case command.IsWord(word, "WRAP"):
+	case command.IsWord(arg, "WRAP"):
 		return overflowWrap, nil
-	case command.IsWord(word, "SAT"):
+	case command.IsWord(arg, "SAT"):
 		return overflowSat, nil
-	case command.IsWord(word, "FAIL"):
+	case command.IsWord(arg, "FAIL"):
 		return overflowFail, nil
 	}
 	return 0, &errBitOverflow
 }
 
 // parse reads the type, the offset and, if there is one, the operand. The offset #2 stands for twice the width.
-func (op *bitOp) parse(words [][]byte) *resp.Value {
-	digits, signed := bytes.CutPrefix(words[0], []byte("i"))
+func (op *bitOp) parse(args [][]byte) *resp.Value {
+	digits, signed := bytes.CutPrefix(args[0], []byte("i"))
 	typed := signed
 	if !signed {
 		digits, typed = bytes.CutPrefix(digits, []byte("u"))
@@ -143,7 +143,7 @@ func (op *bitOp) parse(words [][]byte) *resp.Value {
 	if !typed || !ok || width < 1 || width > 64 || width == 64 && !signed {
 		return &errBitType
 	}
-	digits, inWidths := bytes.CutPrefix(words[1], []byte("#"))
+	digits, inWidths := bytes.CutPrefix(args[1], []byte("#"))
 	unit := int64(1)
 	if inWidths {
 		unit = width
@@ -153,8 +153,8 @@ func (op *bitOp) parse(words [][]byte) *resp.Value {
 		return &errBitOffset
 	}
 	op.signed, op.width, op.offset = signed, width, offset*unit
-	if len(words) > 2 {
-		if op.operand, ok = command.ParseInt(words[2]); !ok {
+	if len(args) > 2 {
+		if op.operand, ok = command.ParseInt(args[2]); !ok {
 			return &command.ErrNotInteger
 		}
 	}
@@ -166,7 +166,7 @@ func runBitOps(tx *keyspace.Tx, argv [][]byte, readOnly bool) (resp.Value, error
 	if refusal != nil {
 		return *refusal, nil
 	}
-	old, h, refusal, err := bulkAt(tx, argv[1])
+	old, k, refusal, err := lookup(tx, argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -188,11 +188,7 @@ func runBitOps(tx *keyspace.Tx, argv [][]byte, readOnly bool) (resp.Value, error
 	if bytes.Equal(value, old.Str) {
 		return resp.Array(out...), nil
 	}
-	atMS := int64(0)
-	if h != nil {
-		atMS = h.ExpireAtMS
-	}
-	return resp.Array(out...), Put(tx, argv[1], h, value, atMS)
+	return resp.Array(out...), overwrite(tx, argv[1], k, value)
 }
 
 // apply runs op on value, which has all bits that op writes. SET answers the old integer, and INCRBY the new one.

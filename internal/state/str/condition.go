@@ -32,14 +32,13 @@ var delex = keyspace.Command{
 }
 
 var (
-	errDelexArity = resp.Err("ERR wrong number of arguments for 'delex' command")
-	errDelexType  = resp.Err("ERR Key should be of string type if conditions are specified")
-	errDelexWord  = resp.Err("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")
+	errDelexType      = resp.Err("ERR Key should be of string type if conditions are specified")
+	errDelexCondition = resp.Err("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")
 )
 
 func checkDelex(argv [][]byte) *resp.Value {
 	if len(argv) != 2 && len(argv) != 4 {
-		return &errDelexArity
+		return command.WrongArity("delex")
 	}
 	return nil
 }
@@ -49,32 +48,32 @@ func runDelex(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal := checkDelex(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, err := tx.Key(argv[1])
-	if err != nil || h == nil {
+	k, err := tx.Key(argv[1])
+	if err != nil || k == nil {
 		return resp.Int(0), err
 	}
 	if len(argv) == 2 {
-		return resp.Int(1), tx.Remove(h)
+		return resp.Int(1), tx.Remove(k)
 	}
-	if h.Type != keyspace.TypeString {
+	if k.Type != keyspace.TypeString {
 		return errDelexType, nil
 	}
-	var m stringMatch
-	if !m.option(argv, 2) {
-		return errDelexWord, nil
+	var c condition
+	if !c.option(argv, 2) {
+		return errDelexCondition, nil
 	}
-	value, err := stringValue(tx, h)
+	value, err := readValue(tx, k)
 	if err != nil {
 		return resp.Value{}, err
 	}
-	ok, refusal := m.holds(value)
+	ok, refusal := c.holds(value)
 	switch {
 	case refusal != nil:
 		return *refusal, nil
 	case !ok:
 		return resp.Int(0), nil
 	}
-	return resp.Int(1), tx.Remove(h)
+	return resp.Int(1), tx.Remove(k)
 }
 
 // DIGEST key: answers the digest of a string, which SET and DELEX compare with IFDEQ and
@@ -90,24 +89,24 @@ var digest = keyspace.Command{
 		Complexity: "O(N) for a string of N bytes.",
 	},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		v, h, refusal, err := bulkAt(tx, argv[1])
+		v, k, refusal, err := lookup(tx, argv[1])
 		if err != nil || refusal != nil {
 			return keyspace.Refused(refusal, err)
 		}
-		if h == nil {
+		if k == nil {
 			return v, nil
 		}
 		return resp.BulkString(digestOf(v.Str)), nil
 	},
 }
 
-// stringMatch is a condition on the value of a string, which SET and DELEX can have.
-type stringMatch struct {
-	word string // IFEQ, IFNE, IFDEQ or IFDNE; empty when there is no condition
+// condition is a condition on the value of a string, which SET and DELEX can have.
+type condition struct {
+	name string // IFEQ, IFNE, IFDEQ or IFDNE; empty when there is no condition
 	arg  []byte // a value, or the digest of one
 }
 
-var matchWords = []string{"IFEQ", "IFNE", "IFDEQ", "IFDNE"}
+var conditionOptions = []string{"IFEQ", "IFNE", "IFDEQ", "IFDNE"}
 
 // digestLen is the length of a digest, which is 64 bits in hexadecimal.
 const digestLen = 16
@@ -119,27 +118,27 @@ var errDigest = resp.Err(fmt.Sprintf("ERR must be exactly %d hexadecimal charact
 
 // holds reports whether the condition holds for a value. A digest of the right length that
 // is not hexadecimal is not refused, as in Redis; no value has it.
-func (m *stringMatch) holds(value []byte) (ok bool, refusal *resp.Value) {
-	switch m.word {
+func (c *condition) holds(value []byte) (ok bool, refusal *resp.Value) {
+	switch c.name {
 	case "":
 		return true, nil
 	case "IFEQ", "IFNE":
-		return bytes.Equal(value, m.arg) == (m.word == "IFEQ"), nil
+		return bytes.Equal(value, c.arg) == (c.name == "IFEQ"), nil
 	}
-	if len(m.arg) != digestLen {
+	if len(c.arg) != digestLen {
 		return false, &errDigest
 	}
-	return strings.EqualFold(digestOf(value), string(m.arg)) == (m.word == "IFDEQ"), nil
+	return strings.EqualFold(digestOf(value), string(c.arg)) == (c.name == "IFDEQ"), nil
 }
 
-// missing reports whether the condition prevents SET from creating a missing name.
-func (m *stringMatch) missing() bool { return m.word == "IFEQ" || m.word == "IFDEQ" }
+// missing reports whether the condition prevents SET from creating a missing key.
+func (c *condition) missing() bool { return c.name == "IFEQ" || c.name == "IFDEQ" }
 
 // option reads the condition at argv[i] and reports whether it is one.
-func (m *stringMatch) option(argv [][]byte, i int) bool {
-	for _, w := range matchWords {
-		if command.IsWord(argv[i], w) && i+1 < len(argv) && (m.word == "" || m.word == w) {
-			*m = stringMatch{w, argv[i+1]} // the last one counts when the option is given twice
+func (c *condition) option(argv [][]byte, i int) bool {
+	for _, w := range conditionOptions {
+		if command.IsWord(argv[i], w) && i+1 < len(argv) && (c.name == "" || c.name == w) {
+			*c = condition{w, argv[i+1]} // the last one counts when the option is given twice
 			return true
 		}
 	}

@@ -28,7 +28,7 @@ var appendCmd = keyspace.Command{
 }
 
 func runAppend(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	old, h, refusal, err := bulkAt(tx, argv[1])
+	old, k, refusal, err := lookup(tx, argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -36,12 +36,8 @@ func runAppend(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if n > keyspace.MaxStringBytes {
 		return keyspace.ErrStringTooLong, nil
 	}
-	atMS := int64(0)
-	if h != nil {
-		atMS = h.ExpireAtMS
-	}
 	value := append(append(make([]byte, 0, n), old.Str...), argv[2]...)
-	return resp.Int(int64(n)), Put(tx, argv[1], h, value, atMS)
+	return resp.Int(int64(n)), overwrite(tx, argv[1], k, value)
 }
 
 // SETRANGE key offset value: writes value over the bytes of a string from offset on, and
@@ -82,7 +78,7 @@ func runSetRange(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	old, h, refusal, err := bulkAt(tx, argv[1])
+	old, k, refusal, err := lookup(tx, argv[1])
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
@@ -94,11 +90,7 @@ func runSetRange(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	value := make([]byte, max(int64(len(old.Str)), offset+int64(len(argv[3]))))
 	copy(value, old.Str)
 	copy(value[offset:], argv[3])
-	atMS := int64(0)
-	if h != nil {
-		atMS = h.ExpireAtMS
-	}
-	return resp.Int(int64(len(value))), Put(tx, argv[1], h, value, atMS)
+	return resp.Int(int64(len(value))), overwrite(tx, argv[1], k, value)
 }
 
 // INCR key: adds one to the number in the string at key and answers the sum. A missing string
@@ -132,10 +124,7 @@ var decrby = counting(command.Command{
 	return -n, refusal
 })
 
-// Refusals of the INCR family for numbers outside the range of int64.
-var (
-	errDecrOverflow = resp.Err("ERR decrement would overflow")
-)
+var errDecrOverflow = resp.Err("ERR decrement would overflow")
 
 // counting returns a command of the INCR family. c gives the parts of its description in
 // which the commands differ; step returns the number to add.
@@ -158,25 +147,24 @@ func counting(c command.Command, step func(argv [][]byte) (int64, *resp.Value)) 
 	return keyspace.Command{Command: c, Work: keyspace.ValueWork, Run: run}
 }
 
-// addTo adds n to the number in the string at name and answers the sum. The deadline stays.
-func addTo(tx *keyspace.Tx, name []byte, n int64) (resp.Value, error) {
-	old, h, refusal, err := bulkAt(tx, name)
+// addTo adds n to the number in the string at key and answers the sum. The deadline stays.
+func addTo(tx *keyspace.Tx, key []byte, n int64) (resp.Value, error) {
+	old, k, refusal, err := lookup(tx, key)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	was, atMS := int64(0), int64(0)
-	if h != nil {
+	was := int64(0)
+	if k != nil {
 		var ok bool
 		if was, ok = command.ParseInt(old.Str); !ok {
 			return command.ErrNotInteger, nil
 		}
-		atMS = h.ExpireAtMS
 	}
 	sum := was + n
 	if n > 0 && sum < was || n < 0 && sum > was {
 		return keyspace.ErrIncrOverflow, nil
 	}
-	return resp.Int(sum), Put(tx, name, h, strconv.AppendInt(nil, sum, 10), atMS)
+	return resp.Int(sum), overwrite(tx, key, k, strconv.AppendInt(nil, sum, 10))
 }
 
 // INCRBYFLOAT key n: adds n to the decimal number that a string holds, 0 if there is none,
@@ -197,20 +185,19 @@ var incrbyfloat = keyspace.Command{
 
 // runIncrByFloat looks at the string before it reads the increment, as Redis does.
 func runIncrByFloat(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	old, h, refusal, err := bulkAt(tx, argv[1])
+	old, k, refusal, err := lookup(tx, argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	was, atMS := new(big.Float), int64(0)
+	was := new(big.Float)
 	if err := tx.StepLongDoubles(old.Str, argv[2]); err != nil {
 		return resp.Value{}, err
 	}
-	if h != nil {
+	if k != nil {
 		ok := false
 		if was, ok = cfloat.ParseLongDouble(old.Str); !ok {
 			return keyspace.ErrNotFloat, nil
 		}
-		atMS = h.ExpireAtMS
 	}
 	n, ok := cfloat.ParseLongDouble(argv[2])
 	if !ok {
@@ -221,5 +208,5 @@ func runIncrByFloat(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.ErrSumFloat, nil
 	}
 	text := cfloat.AppendLongDouble(nil, sum)
-	return resp.Bulk(text), Put(tx, argv[1], h, text, atMS)
+	return resp.Bulk(text), overwrite(tx, argv[1], k, text)
 }

@@ -7,53 +7,52 @@ import (
 	"millrace/resp"
 )
 
-// A string has a head and a key with its value. The value is not in the head, because a
-// State keeps thousands of heads in memory and a value may be large.
+// A string has one record, which holds its bytes and nothing else. They are not part of the metadata, because a
+// keyspace.Store caches the metadata of thousands of keys, and a value may be large.
 
 // kindValue is the kind of the only record of a string. Its key ends with the kind.
 const kindValue = 'v'
 
-// valueKey returns the key of the value of the string h. It is valid until the next key is
+// valueKey returns the key of the value of the string k. It is valid until the next key is
 // built.
-func valueKey(tx *keyspace.Tx, h *keyspace.Key) []byte {
-	tx.KeyBuf = append(append(tx.KeyBuf[:0], h.Prefix...), kindValue)
+func valueKey(tx *keyspace.Tx, k *keyspace.Key) []byte {
+	tx.KeyBuf = append(append(tx.KeyBuf[:0], k.Prefix...), kindValue)
 	return tx.KeyBuf
 }
 
-// stringValue returns a copy of the value of the string h.
-func stringValue(tx *keyspace.Tx, h *keyspace.Key) ([]byte, error) {
-	v, ok, err := tx.KV.Get(valueKey(tx, h))
-	if err == nil && (!ok || uint64(len(v)) != h.Length) {
-		err = fmt.Errorf("its head says %d bytes, but the value has %d (found: %t)", h.Length, len(v), ok)
+// readValue returns a copy of the value of the string k.
+func readValue(tx *keyspace.Tx, k *keyspace.Key) ([]byte, error) {
+	v, ok, err := tx.KV.Get(valueKey(tx, k))
+	if err == nil && (!ok || uint64(len(v)) != k.Length) {
+		err = fmt.Errorf("its head says %d bytes, but the value has %d (found: %t)", k.Length, len(v), ok)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the value of %q: %w", h.Name, err)
+		return nil, fmt.Errorf("read the value of %q: %w", k.Name, err)
 	}
 	tx.Scratch += len(v)
 	return v, tx.StepRead(len(v))
 }
 
-// bulkAt returns the value of the string at name as a reply, or null when there is none,
-// and its head.
-func bulkAt(tx *keyspace.Tx, name []byte) (v resp.Value, h *keyspace.Key, refusal *resp.Value, err error) {
-	h, refusal, err = tx.KeyOf(name, keyspace.TypeString)
-	if err != nil || refusal != nil || h == nil {
+// lookup returns the value of the string at key as a reply, or null when there is none,
+// and its metadata.
+func lookup(tx *keyspace.Tx, key []byte) (v resp.Value, k *keyspace.Key, refusal *resp.Value, err error) {
+	k, refusal, err = tx.KeyOf(key, keyspace.TypeString)
+	if err != nil || refusal != nil || k == nil {
 		return resp.Null(), nil, refusal, err
 	}
-	b, err := stringValue(tx, h)
-	return resp.Bulk(b), h, nil, err
+	b, err := readValue(tx, k)
+	return resp.Bulk(b), k, nil, err
 }
 
-// Put makes name a string with this value and deadline, whatever it holds. h is the
-// current head of name, or nil. A zero expireAtMS means no deadline. When expireAtMS has
-// passed, the name is only removed.
-func Put(tx *keyspace.Tx, name []byte, h *keyspace.Key, value []byte, expireAtMS int64) error {
+// Put makes key a string with this value and deadline, whatever it holds. k is the current metadata of key, or nil.
+// A zero expireAtMS means no deadline. If expireAtMS has passed, Put only removes the key.
+func Put(tx *keyspace.Tx, key []byte, k *keyspace.Key, value []byte, expireAtMS int64) error {
 	expired := expireAtMS != 0 && expireAtMS <= tx.NowMS
-	if h != nil && (h.Type != keyspace.TypeString || expired) {
-		if err := tx.Remove(h); err != nil {
+	if k != nil && (k.Type != keyspace.TypeString || expired) {
+		if err := tx.Remove(k); err != nil {
 			return err
 		}
-		h = nil
+		k = nil
 	}
 	if expired {
 		return nil
@@ -61,18 +60,26 @@ func Put(tx *keyspace.Tx, name []byte, h *keyspace.Key, value []byte, expireAtMS
 	if err := tx.StepWrite(len(value)); err != nil {
 		return err
 	}
-	if h == nil {
-		h = newKey()
-		h.Name, h.Type = append([]byte(nil), name...), keyspace.TypeString
-		if err := tx.Register(h); err != nil {
+	if k == nil {
+		k = newKey()
+		k.Name, k.Type = append([]byte(nil), key...), keyspace.TypeString
+		if err := tx.Register(k); err != nil {
 			return err
 		}
 	} else {
-		tx.Modify(h)
+		tx.Modify(k)
 	}
-	h.Length = uint64(len(value))
-	if err := tx.Batch.Set(valueKey(tx, h), value); err != nil {
-		return fmt.Errorf("put the value of %q: %w", name, err)
+	k.Length = uint64(len(value))
+	if err := tx.Batch.Set(valueKey(tx, k), value); err != nil {
+		return fmt.Errorf("put the value of %q: %w", key, err)
 	}
-	return tx.SetDeadline(h, expireAtMS)
+	return tx.SetDeadline(k, expireAtMS)
+}
+
+// overwrite is Put, but keeps the deadline of k.
+func overwrite(tx *keyspace.Tx, key []byte, k *keyspace.Key, value []byte) error {
+	if k == nil {
+		return Put(tx, key, nil, value, 0)
+	}
+	return Put(tx, key, k, value, k.ExpireAtMS)
 }

@@ -23,7 +23,7 @@ var get = keyspace.Command{
 }
 
 func runGet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	v, _, refusal, err := bulkAt(tx, argv[1])
+	v, _, refusal, err := lookup(tx, argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -46,14 +46,14 @@ var getdel = keyspace.Command{
 }
 
 func runGetDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	v, h, refusal, err := bulkAt(tx, argv[1])
+	v, k, refusal, err := lookup(tx, argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	if h == nil {
+	if k == nil {
 		return v, nil
 	}
-	return v, tx.Remove(h)
+	return v, tx.Remove(k)
 }
 
 // GETEX key [EX s | PX ms | EXAT unix-s | PXAT unix-ms | PERSIST]: answers the string at key
@@ -79,7 +79,7 @@ var getex = keyspace.Command{
 func parseGetEx(argv [][]byte) (a setArgs, refusal *resp.Value) {
 	a.ttl.Command = "getex"
 	for i := 2; i < len(argv); i++ {
-		if command.IsWord(argv[i], "PERSIST") && a.ttlWord == "" {
+		if command.IsWord(argv[i], "PERSIST") && a.ttlName == "" {
 			a.persist = true
 			continue
 		}
@@ -98,27 +98,27 @@ func runGetEx(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	v, h, refusal, err := bulkAt(tx, argv[1])
+	v, k, refusal, err := lookup(tx, argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	if h == nil {
+	if k == nil {
 		return v, nil
 	}
 	atMS, refusal := a.ttl.At(tx.NowMS)
 	switch {
 	case refusal != nil:
 		return *refusal, nil
-	case a.persist && h.ExpireAtMS == 0, !a.persist && atMS == 0:
+	case a.persist && k.ExpireAtMS == 0, !a.persist && atMS == 0:
 		return v, nil
 	case !a.persist && atMS <= tx.NowMS:
-		return v, tx.Remove(h)
+		return v, tx.Remove(k)
 	}
-	tx.Modify(h)
-	return v, tx.SetDeadline(h, atMS)
+	tx.Modify(k)
+	return v, tx.SetDeadline(k, atMS)
 }
 
-// MGET key [key …]: answers the string at each name, or null for a name without a string.
+// MGET key [key …]: answers the string at each key, or null for a key without a string.
 var mget = keyspace.Command{
 	Command: command.Command{
 		Name: "mget", Arity: -2, Flags: command.ReadOnly | command.Fast,
@@ -140,19 +140,19 @@ var errMGetTooLarge = resp.Err("ERR the reply would take more than 64 MiB of mem
 func runMGet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	out := make([]resp.Value, len(argv)-1)
 	size := uint64(0)
-	for i, name := range argv[1:] {
+	for i, key := range argv[1:] {
 		out[i] = resp.Null()
-		h, refusal, err := tx.KeyOf(name, keyspace.TypeString)
+		k, refusal, err := tx.KeyOf(key, keyspace.TypeString)
 		if err != nil {
 			return resp.Value{}, err
 		}
-		if h == nil || refusal != nil {
+		if k == nil || refusal != nil {
 			continue
 		}
-		if size += h.Length; size > uint64(tx.Room(maxMGetBytes)) {
+		if size += k.Length; size > uint64(tx.Room(maxMGetBytes)) {
 			return keyspace.Refused(tx.TooLarge(&errMGetTooLarge))
 		}
-		v, err := stringValue(tx, h)
+		v, err := readValue(tx, k)
 		if err != nil {
 			return resp.Value{}, err
 		}
@@ -176,14 +176,14 @@ var strlen = keyspace.Command{
 }
 
 func runStrLen(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := tx.KeyOf(argv[1], keyspace.TypeString)
+	k, refusal, err := tx.KeyOf(argv[1], keyspace.TypeString)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
-	case h == nil:
+	case k == nil:
 		return resp.Int(0), nil
 	}
-	return resp.Int(int64(h.Length)), nil
+	return resp.Int(int64(k.Length)), nil
 }
 
 // GETRANGE key start end: answers the bytes of a string from start to end, both included. A
@@ -233,7 +233,7 @@ func runGetRange(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	from, _ := command.ParseInt(argv[2])
 	to, _ := command.ParseInt(argv[3])
-	v, _, refusal, err := bulkAt(tx, argv[1])
+	v, _, refusal, err := lookup(tx, argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}

@@ -73,7 +73,7 @@ func parseLCS(argv [][]byte) (a lcsArgs, refusal *resp.Value) {
 func runLCS(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	var texts [2][]byte
 	for i := range texts {
-		v, _, refusal, err := bulkAt(tx, argv[1+i])
+		v, _, refusal, err := lookup(tx, argv[1+i])
 		switch {
 		case err != nil:
 			return resp.Value{}, err

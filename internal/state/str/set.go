@@ -37,7 +37,7 @@ var set = keyspace.Command{
 	Work: keyspace.ValueWork,
 	Destroys: func(argv [][]byte, _ int) bool {
 		a, refusal := parseSet(argv, 3, "set")
-		return refusal == nil && !a.nx && !a.get && a.match.word == ""
+		return refusal == nil && !a.nx && !a.get && a.cond.name == ""
 	},
 	Run: runSet,
 }
@@ -47,7 +47,7 @@ func runSet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	old, done, refusal, err := setString(tx, argv[1], argv[2], &a)
+	old, done, refusal, err := setWith(tx, argv[1], argv[2], &a)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
@@ -59,9 +59,9 @@ func runSet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Null(), nil
 }
 
-// setString runs SET with the options a. done reports whether the value was set. old is the old
+// setWith runs SET with the options a. done reports whether the value was set. old is the old
 // string, or null, when a has GET or a condition on the old string.
-func setString(tx *keyspace.Tx, name, value []byte, a *setArgs) (old resp.Value, done bool, refusal *resp.Value, err error) {
+func setWith(tx *keyspace.Tx, key, value []byte, a *setArgs) (old resp.Value, done bool, refusal *resp.Value, err error) {
 	atMS, refusal := a.ttl.At(tx.NowMS)
 	if refusal != nil {
 		return old, false, refusal, nil
@@ -69,46 +69,46 @@ func setString(tx *keyspace.Tx, name, value []byte, a *setArgs) (old resp.Value,
 	if len(value) > keyspace.MaxStringBytes {
 		return old, false, &keyspace.ErrStringTooLong, nil
 	}
-	h, err := tx.Key(name)
+	k, err := tx.Key(key)
 	if err != nil {
 		return old, false, nil, err
 	}
 	old = resp.Null()
-	if h != nil && (a.get || a.match.word != "" && !a.nx) { // with NX, any value is one too many
-		if h.Type != keyspace.TypeString {
+	if k != nil && (a.get || a.cond.name != "" && !a.nx) { // with NX, any value is one too many
+		if k.Type != keyspace.TypeString {
 			return old, false, &keyspace.ErrWrongType, nil
 		}
-		v, err := stringValue(tx, h)
+		v, err := readValue(tx, k)
 		if err != nil {
 			return old, false, nil, err
 		}
 		old = resp.Bulk(v)
 	}
-	if h != nil && a.nx || h == nil && (a.xx || a.match.missing()) {
+	if k != nil && a.nx || k == nil && (a.xx || a.cond.missing()) {
 		return old, false, nil, nil
 	}
-	if h != nil {
-		if ok, refusal := a.match.holds(old.Str); !ok {
+	if k != nil {
+		if ok, refusal := a.cond.holds(old.Str); !ok {
 			return old, false, refusal, nil
 		}
 	}
-	if a.keepTTL && h != nil {
-		atMS = h.ExpireAtMS
+	if a.keepTTL && k != nil {
+		atMS = k.ExpireAtMS
 	}
-	return old, true, nil, Put(tx, name, h, value, atMS)
+	return old, true, nil, Put(tx, key, k, value, atMS)
 }
 
 // setArgs holds the options of SET, MSETEX and GETEX.
 type setArgs struct {
 	nx, xx, get bool
-	match       stringMatch
+	cond        condition
 	keepTTL     bool
 	persist     bool   // of GETEX only
-	ttlWord     string // the option that gave ttl, or empty
+	ttlName     string // the option that gave ttl, or empty
 	ttl         keyspace.DeadlineArg
 }
 
-// ttlOption reads an option of keyspace.DeadlineOptions at argv[i] and returns the index of its last word, or
+// ttlOption reads an option of keyspace.DeadlineOptions at argv[i] and returns the index of its last argument, or
 // i-1 when there is no such option or it contradicts an earlier one.
 func (a *setArgs) ttlOption(argv [][]byte, i int) int {
 	for _, w := range keyspace.DeadlineOptions {
@@ -116,10 +116,10 @@ func (a *setArgs) ttlOption(argv [][]byte, i int) int {
 			continue
 		}
 		// The same option may be given twice. Then the last one counts.
-		if a.keepTTL || a.persist || a.ttlWord != "" && a.ttlWord != w.Word || i+1 == len(argv) {
+		if a.keepTTL || a.persist || a.ttlName != "" && a.ttlName != w.Word || i+1 == len(argv) {
 			break
 		}
-		a.ttlWord = w.Word
+		a.ttlName = w.Word
 		a.ttl.Text, a.ttl.Seconds, a.ttl.Relative = argv[i+1], w.Seconds, w.Relative
 		return i + 1
 	}
@@ -142,9 +142,9 @@ func parseSet(argv [][]byte, from int, name string) (a setArgs, refusal *resp.Va
 			a.xx = true
 		case one && command.IsWord(w, "GET"):
 			a.get = true
-		case command.IsWord(w, "KEEPTTL") && a.ttlWord == "":
+		case command.IsWord(w, "KEEPTTL") && a.ttlName == "":
 			a.keepTTL = true
-		case one && !a.nx && !a.xx && a.match.option(argv, i):
+		case one && !a.nx && !a.xx && a.cond.option(argv, i):
 			i++
 		default:
 			if last := a.ttlOption(argv, i); last >= i {
@@ -175,7 +175,7 @@ var setnx = keyspace.Command{
 }
 
 func runSetNX(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	_, done, refusal, err := setString(tx, argv[1], argv[2], &setArgs{nx: true})
+	_, done, refusal, err := setWith(tx, argv[1], argv[2], &setArgs{nx: true})
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
@@ -202,7 +202,7 @@ var getset = keyspace.Command{
 }
 
 func runGetSet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	old, _, refusal, err := setString(tx, argv[1], argv[2], &setArgs{get: true})
+	old, _, refusal, err := setWith(tx, argv[1], argv[2], &setArgs{get: true})
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -236,7 +236,7 @@ func setExpiring(seconds bool, c command.Command) keyspace.Command {
 		return refusal
 	}
 	run := func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		_, _, refusal, err := setString(tx, argv[1], argv[3], args(argv))
+		_, _, refusal, err := setWith(tx, argv[1], argv[3], args(argv))
 		if err != nil || refusal != nil {
 			return keyspace.Refused(refusal, err)
 		}
@@ -261,11 +261,11 @@ var mset = keyspace.Command{
 	Work:     keyspace.KeysWork,
 	Destroys: keyspace.Always,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		refusal, err := setAll(tx, argv, "mset")
-		if err != nil || refusal != nil {
-			return keyspace.Refused(refusal, err)
+		if refusal := checkMSet(argv, "mset"); refusal != nil {
+			return *refusal, nil
 		}
-		return resp.OK, nil
+		_, err := setPairs(tx, argv[1:], &setArgs{})
+		return resp.OK, err
 	},
 }
 
@@ -287,17 +287,7 @@ var msetnx = keyspace.Command{
 		if refusal := checkMSet(argv, "msetnx"); refusal != nil {
 			return *refusal, nil
 		}
-		for i := 1; i < len(argv); i += 2 {
-			h, err := tx.Key(argv[i])
-			if err != nil || h != nil {
-				return resp.Int(0), err
-			}
-		}
-		refusal, err := setAll(tx, argv, "msetnx")
-		if err != nil || refusal != nil {
-			return keyspace.Refused(refusal, err)
-		}
-		return resp.Int(1), nil
+		return setPairs(tx, argv[1:], &setArgs{nx: true})
 	},
 }
 
@@ -309,33 +299,21 @@ var errManySets = resp.Err(fmt.Sprintf("ERR the command names more than %d keys;
 func checkMSet(argv [][]byte, name string) *resp.Value {
 	switch {
 	case len(argv)%2 == 0:
-		v := resp.Err("ERR wrong number of arguments for '" + name + "' command")
-		return &v
+		return command.WrongArity(name)
 	case len(argv)/2 > maxSetKeys:
 		return &errManySets
 	}
-	for i := 2; i < len(argv); i += 2 {
-		if len(argv[i]) > keyspace.MaxStringBytes {
+	return checkValues(argv[1:])
+}
+
+// checkValues refuses pairs of keys and values if a value is too long.
+func checkValues(pairs [][]byte) *resp.Value {
+	for i := 1; i < len(pairs); i += 2 {
+		if len(pairs[i]) > keyspace.MaxStringBytes {
 			return &keyspace.ErrStringTooLong
 		}
 	}
 	return nil
-}
-
-func setAll(tx *keyspace.Tx, argv [][]byte, name string) (*resp.Value, error) {
-	if refusal := checkMSet(argv, name); refusal != nil {
-		return refusal, nil
-	}
-	for i := 1; i < len(argv); i += 2 {
-		h, err := tx.Key(argv[i])
-		if err == nil {
-			err = Put(tx, argv[i], h, argv[i+1], 0)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return nil, nil
 }
 
 // MSETEX numkeys key value [key value …] [NX | XX] [EX s | PX ms | EXAT unix-s |
@@ -385,12 +363,7 @@ func parseMSetEx(argv [][]byte) (pairs [][]byte, a setArgs, refusal *resp.Value)
 		return nil, a, refusal
 	}
 	pairs = argv[2 : 2*n+2]
-	for i := 1; i < len(pairs); i += 2 {
-		if len(pairs[i]) > keyspace.MaxStringBytes {
-			return nil, a, &keyspace.ErrStringTooLong
-		}
-	}
-	return pairs, a, nil
+	return pairs, a, checkValues(pairs)
 }
 
 func runMSetEx(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -398,26 +371,31 @@ func runMSetEx(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
+	return setPairs(tx, pairs, &a)
+}
+
+// setPairs sets keys and values, which alternate in pairs, and answers 1. If NX or XX fails for any key, it sets none and answers 0.
+func setPairs(tx *keyspace.Tx, pairs [][]byte, a *setArgs) (resp.Value, error) {
 	atMS, refusal := a.ttl.At(tx.NowMS)
 	if refusal != nil {
 		return *refusal, nil
 	}
 	for i := 0; i < len(pairs) && (a.nx || a.xx); i += 2 {
-		h, err := tx.Key(pairs[i])
-		if err != nil || h != nil && a.nx || h == nil && a.xx {
+		k, err := tx.Key(pairs[i])
+		if err != nil || k != nil && a.nx || k == nil && a.xx {
 			return resp.Int(0), err
 		}
 	}
 	for i := 0; i < len(pairs); i += 2 {
-		h, err := tx.Key(pairs[i])
+		k, err := tx.Key(pairs[i])
 		if err != nil {
 			return resp.Value{}, err
 		}
 		at := atMS
-		if a.keepTTL && h != nil {
-			at = h.ExpireAtMS
+		if a.keepTTL && k != nil {
+			at = k.ExpireAtMS
 		}
-		if err := Put(tx, pairs[i], h, pairs[i+1], at); err != nil {
+		if err := Put(tx, pairs[i], k, pairs[i+1], at); err != nil {
 			return resp.Value{}, err
 		}
 	}

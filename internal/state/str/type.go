@@ -32,8 +32,8 @@ var Type = keyspace.DataType{
 			}
 			return nil
 		},
-		Create: func(tx *keyspace.Tx, name []byte, v *rdb.Value, expireAtMS int64) error {
-			return Put(tx, name, nil, v.String, expireAtMS)
+		Create: func(tx *keyspace.Tx, key []byte, v *rdb.Value, expireAtMS int64) error {
+			return Put(tx, key, nil, v.String, expireAtMS)
 		},
 	},
 }
@@ -74,7 +74,7 @@ const (
 // on the command that made a string: after APPEND it is "raw".
 func (m *meta) Encoding(tx *keyspace.Tx) (string, error) {
 	if m.Length <= intEncodedMax {
-		value, err := stringValue(tx, &m.Key)
+		value, err := readValue(tx, &m.Key)
 		if _, ok := command.ParseInt(value); err != nil || ok {
 			return "int", err
 		}
@@ -86,7 +86,7 @@ func (m *meta) Encoding(tx *keyspace.Tx) (string, error) {
 }
 
 func (m *meta) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
-	value, err := stringValue(tx, &m.Key)
+	value, err := readValue(tx, &m.Key)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -94,7 +94,7 @@ func (m *meta) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
 }
 
 func (m *meta) Export(tx *keyspace.Tx, out *rdb.Key, _ *error) (err error) {
-	out.String, err = stringValue(tx, &m.Key)
+	out.String, err = readValue(tx, &m.Key)
 	return err
 }
 
