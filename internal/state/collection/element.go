@@ -15,60 +15,143 @@ var (
 	errWalkInRecord   = resp.Err(fmt.Sprintf("ERR the step would go over more than %d elements of hashes and sorted sets, or %d MiB of their keys; take fewer at a time, and read large ones without MULTI", keyspace.MaxElements, maxStepBytes>>20))
 )
 
-// checkNames is checkElements for a command whose words after the key are all names.
+// checkNames is checkElements for a command whose arguments after the key are all names.
 func checkNames(argv [][]byte) *resp.Value { return checkElements(argv[2:], 0, 1) }
 
-// checkElements refuses words that name too many elements, or too long ones. words are
-// those of a command behind its options; every step-th of them, from first on, is a field
+// checkElements refuses arguments that name too many elements, or too long ones. args
+// follow the options of a command; every step-th of them, from first on, is a field
 // or a member.
-func checkElements(words [][]byte, first, step int) *resp.Value {
-	if len(words)/step > keyspace.MaxElements {
+func checkElements(args [][]byte, first, step int) *resp.Value {
+	if len(args)/step > keyspace.MaxElements {
 		return &errManyElements
 	}
-	for i := first; i < len(words); i += step {
-		if len(words[i]) > maxElementBytes {
+	for i := first; i < len(args); i += step {
+		if len(args[i]) > maxElementBytes {
 			return &errElementTooLong
 		}
 	}
 	return nil
 }
 
+// runFunc is the type of keyspace.Command.Run.
+type runFunc = func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error)
+
+// An answerFunc returns the reply about one element of m. m is nil if the key is missing.
+type answerFunc func(tx *keyspace.Tx, m *meta, name []byte) (resp.Value, error)
+
+// aboutOne returns the body of a read that names one element, such as HGET.
+func aboutOne(t keyspace.Type, answer answerFunc) runFunc {
+	return func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		m, refusal, err := lookup(tx, argv[1], t)
+		if err != nil || refusal != nil {
+			return keyspace.Refused(refusal, err)
+		}
+		return answer(tx, m, argv[2])
+	}
+}
+
+// aboutEach returns the body of a read that names several elements, such as HMGET.
+func aboutEach(t keyspace.Type, answer answerFunc) runFunc {
+	return func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		m, refusal, err := lookupNamed(tx, argv, t)
+		if err != nil || refusal != nil {
+			return keyspace.Refused(refusal, err)
+		}
+		defer m.endLookahead()
+		r := tx.NewArrayReply()
+		for _, name := range argv[2:] {
+			v, err := answer(tx, m, name)
+			if err != nil {
+				return resp.Value{}, err
+			}
+			if !r.Add(v) {
+				return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
+			}
+		}
+		return resp.Array(r.Out...), nil
+	}
+}
+
+// removeNamed runs HDEL, SREM and ZREM. drop removes one element from m, which may be nil, and reports whether it was there.
+func removeNamed(tx *keyspace.Tx, argv [][]byte, t keyspace.Type, drop func(m *meta, name []byte) (bool, error)) (resp.Value, error) {
+	m, refusal, err := lookupNamed(tx, argv, t)
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	defer m.endLookahead()
+	n := int64(0)
+	for _, name := range argv[2:] {
+		there, err := drop(m, name)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		if there {
+			n++
+		}
+	}
+	if n > 0 {
+		err = removed(tx, m)
+	}
+	return resp.Int(n), err
+}
+
+// removed ends a command that has removed elements of m. It counts the modification, and removes m if nothing is left.
+func removed(tx *keyspace.Tx, m *meta) error {
+	tx.Modify(&m.Key)
+	if m.Length == 0 {
+		return tx.Remove(&m.Key)
+	}
+	return tighten(tx, m)
+}
+
+// lookupNamed is lookupAhead for a command whose arguments after the key are all names of elements. It checks them first.
+func lookupNamed(tx *keyspace.Tx, argv [][]byte, t keyspace.Type) (*meta, *resp.Value, error) {
+	check := checkNames
+	if t == keyspace.TypeSet {
+		check = checkSetMembers
+	}
+	if refusal := check(argv); refusal != nil {
+		return nil, refusal, nil
+	}
+	return lookupAhead(tx, argv[1], t, argv[2:], 1)
+}
+
 // elementCount returns the reply of HLEN, SCARD and ZCARD.
-func elementCount(tx *keyspace.Tx, name []byte, t keyspace.Type) (resp.Value, error) {
-	h, refusal, err := lookup(tx, name, t)
+func elementCount(tx *keyspace.Tx, key []byte, t keyspace.Type) (resp.Value, error) {
+	m, refusal, err := lookup(tx, key, t)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
-	case h == nil:
+	case m == nil:
 		return resp.Int(0), nil
 	}
-	return resp.Int(int64(h.Length)), nil
+	return resp.Int(int64(m.Length)), nil
 }
 
-// grew notes that an element of size bytes was added to h or set in it.
-func (h *meta) grew(size int) {
+// grew notes that an element of size bytes was added to m or set in it.
+func (m *meta) grew(size int) {
 	most := uint64(compactFields)
-	if h.Type == keyspace.TypeZSet {
+	if m.Type == keyspace.TypeZSet {
 		most = compactMembers
 	}
-	if size > compactBytes || h.Length > most {
-		h.Elements.Large = true
+	if size > compactBytes || m.Length > most {
+		m.large = true
 	}
 }
 
-// eachElement calls f for the elements of h from a hash on, in the order of their hashes,
+// eachElement calls f for the elements of m from a hash on, in the order of their hashes,
 // until f returns false or an error. name and record are valid during the call only. It
 // does not count its elements as walked over.
-func eachElement(tx *keyspace.Tx, h *meta, from uint64, f func(hash uint64, name, record []byte) (bool, error)) error {
-	if h.Length == 0 || from > keyspace.HashMask {
+func eachElement(tx *keyspace.Tx, m *meta, from uint64, f func(hash uint64, name, record []byte) (bool, error)) error {
+	if m.Length == 0 || from > keyspace.HashMask {
 		return nil
 	}
-	prefix := append(slices.Clip(h.Prefix), h.elementKind())
+	prefix := append(slices.Clip(m.Prefix), m.elementKind())
 	n := len(prefix)
 	return tx.Scan(appendElementHash(prefix[:n:n], from), keyspace.After(prefix), func(key, value []byte) (bool, error) {
 		hash, name, ok := parseElementKey(key[n:])
 		if !ok {
-			return false, fmt.Errorf("stream: %s is no key of an element", keyspace.PrintKey(key, printElementKey))
+			return false, fmt.Errorf("stream: %s is no key of an element", keyspace.PrintKey(key, printKey))
 		}
 		if err := tx.StepRead(len(value)); err != nil {
 			return false, err
@@ -80,37 +163,30 @@ func eachElement(tx *keyspace.Tx, h *meta, from uint64, f func(hash uint64, name
 // element is an element as it is stored: its name, and the record under its first key.
 type element struct{ name, record []byte }
 
-// inOrder calls f for all elements of h until f returns false or an error: in the order in
+// inOrder calls f for all elements of m until f returns false or an error: in the order in
 // which Redis keeps a listpack, or in that of their hashes if Redis would keep none. That
 // order is of no significance in Redis either.
-func inOrder(tx *keyspace.Tx, h *meta, f func(name, record []byte) (bool, error)) (refusal *resp.Value, err error) {
-	if h.Elements.Large {
-		err = eachElement(tx, h, 0, func(_ uint64, name, record []byte) (bool, error) {
-			if !tx.Walk() {
-				refusal = &errWalkInRecord
-				return false, nil
-			}
-			return f(name, record)
-		})
-		return refusal, err
-	}
+func inOrder(tx *keyspace.Tx, m *meta, f func(name, record []byte) (bool, error)) (refusal *resp.Value, err error) {
 	var all []element
-	err = eachElement(tx, h, 0, func(_ uint64, name, record []byte) (bool, error) {
+	err = eachElement(tx, m, 0, func(_ uint64, name, record []byte) (bool, error) {
 		if !tx.Walk() {
 			refusal = &errWalkInRecord
 			return false, nil
 		}
+		if m.large {
+			return f(name, record)
+		}
 		all = append(all, element{bytes.Clone(name), bytes.Clone(record)})
 		return true, nil
 	})
-	if err != nil || refusal != nil {
+	if err != nil || refusal != nil || m.large {
 		return refusal, err
 	}
-	switch h.Type {
+	switch m.Type {
 	case keyspace.TypeZSet:
 		err = sortMembers(all)
 	case keyspace.TypeSet:
-		err = sortSet(h, all)
+		err = sortSet(m, all)
 	default:
 		err = sortFields(all)
 	}
@@ -136,30 +212,36 @@ type lookahead map[string][]byte
 const (
 	// lookaheadMin is the number of names from which on a lookahead pays.
 	lookaheadMin = 16
-	// maxLookBytes bounds the records that a command looks up: it names a field in a few
+	// maxLookaheadBytes bounds the records that a command looks up: it names a field in a few
 	// bytes, and the value may have megabytes.
-	maxLookBytes = 64 << 20
+	maxLookaheadBytes = 64 << 20
 )
 
-var errLookBytes = resp.Err("ERR the fields that the command names hold more than 64 MiB; name fewer at a time")
+var errLookaheadBytes = resp.Err("ERR the fields that the command names hold more than 64 MiB; name fewer at a time")
 
-// lookAhead reads the records of elements of h that a command is going to ask for: every
-// step-th of words, from the first on. The caller ends it with endLookahead.
-func lookAhead(tx *keyspace.Tx, h *meta, words [][]byte, step int) (*resp.Value, error) {
-	if h == nil || h.Length == 0 || len(words) < lookaheadMin*step {
-		return nil, nil
+// lookupAhead is lookup, and also reads the records that the command is going to ask for: those of every step-th of args,
+// from the first on. Unless it refuses or fails, the caller must call endLookahead.
+func lookupAhead(tx *keyspace.Tx, key []byte, t keyspace.Type, args [][]byte, step int) (*meta, *resp.Value, error) {
+	m, refusal, err := lookup(tx, key, t)
+	if m != nil && m.Length > 0 && len(args) >= lookaheadMin*step {
+		refusal, err = readAhead(tx, m, args, step)
 	}
-	keys := make([][]byte, 0, len(words)/step)
-	for i := 0; i < len(words); i += step {
-		keys = append(keys, bytes.Clone(elementKey(tx, h, words[i])))
+	return m, refusal, err
+}
+
+// readAhead fills m.ahead. It refuses records that take too much memory.
+func readAhead(tx *keyspace.Tx, m *meta, args [][]byte, step int) (*resp.Value, error) {
+	keys := make([][]byte, 0, len(args)/step)
+	for i := 0; i < len(args); i += step {
+		keys = append(keys, bytes.Clone(elementKey(tx, m, args[i])))
 	}
 	slices.SortFunc(keys, bytes.Compare)
-	lo := append(slices.Clip(h.Prefix), h.elementKind())
+	lo := append(slices.Clip(m.Prefix), m.elementKind())
 	it, err := tx.KV.Iter(lo, keyspace.After(lo))
 	if err != nil {
-		return nil, fmt.Errorf("look up elements of %q: %w", h.Name, err)
+		return nil, fmt.Errorf("look up elements of %q: %w", m.Name, err)
 	}
-	size, most := 0, maxLookBytes
+	size, most := 0, maxLookaheadBytes
 	if tx.Batch == nil {
 		most = tx.Room(most) // the reply would be too large as well
 	}
@@ -171,47 +253,57 @@ func lookAhead(tx *keyspace.Tx, h *meta, words [][]byte, step int) (*resp.Value,
 		}
 		if size += len(record); size > most {
 			if tx.Batch != nil {
-				return &errLookBytes, keyspace.FirstError(tx.StepUnanswered(size/keyspace.ReadUnit), it.Close())
+				return &errLookaheadBytes, keyspace.FirstError(tx.StepUnanswered(size/keyspace.ReadUnit), it.Close())
 			}
-			refusal, err := tx.TooLarge(&errLookBytes)
+			refusal, err := tx.TooLarge(&errLookaheadBytes)
 			return refusal, keyspace.FirstError(err, it.Close())
 		}
 		records[string(key[len(lo)+elementHashLen:])] = record
 	}
 	if err := keyspace.FirstError(it.Error(), it.Close()); err != nil {
-		return nil, fmt.Errorf("look up elements of %q: %w", h.Name, err)
+		return nil, fmt.Errorf("look up elements of %q: %w", m.Name, err)
 	}
-	h.ahead = records
+	m.ahead = records
 	return nil, nil
 }
 
-// endLookahead drops the records that lookAhead has read. h may be nil.
-func (h *meta) endLookahead() {
-	if h != nil {
-		h.ahead = nil
+// endLookahead drops the records that lookupAhead has read. m may be nil.
+func (m *meta) endLookahead() {
+	if m != nil {
+		m.ahead = nil
 	}
 }
 
-// elementRecord returns the record of an element of h, and whether it is there.
-func elementRecord(tx *keyspace.Tx, h *meta, name []byte) (record []byte, ok bool, err error) {
-	if record, known := h.ahead[string(name)]; known {
+// elementRecord returns the record of an element of m, and whether it is there.
+func elementRecord(tx *keyspace.Tx, m *meta, name []byte) (record []byte, ok bool, err error) {
+	if record, known := m.ahead[string(name)]; known {
 		return record, record != nil, nil
 	}
-	return tx.KV.Get(elementKey(tx, h, name))
+	return tx.KV.Get(elementKey(tx, m, name))
 }
 
-// putElement writes the record of an element of h.
-func putElement(tx *keyspace.Tx, h *meta, name, record []byte) error {
-	if h.ahead != nil {
-		h.ahead[string(name)] = bytes.Clone(record)
+// putElement writes the record of an element of m.
+func putElement(tx *keyspace.Tx, m *meta, name, record []byte) error {
+	if m.ahead != nil {
+		m.ahead[string(name)] = bytes.Clone(record)
 	}
-	return tx.Batch.Set(elementKey(tx, h, name), record)
+	return tx.Batch.Set(elementKey(tx, m, name), record)
 }
 
-// deleteElement deletes the record of an element of h.
-func deleteElement(tx *keyspace.Tx, h *meta, name []byte) error {
-	if h.ahead != nil {
-		h.ahead[string(name)] = nil
+// deleteElement deletes the record of an element of m.
+func deleteElement(tx *keyspace.Tx, m *meta, name []byte) error {
+	if m.ahead != nil {
+		m.ahead[string(name)] = nil
 	}
-	return tx.Batch.Delete(elementKey(tx, h, name))
+	return tx.Batch.Delete(elementKey(tx, m, name))
+}
+
+// dropElement removes a field from the hash m, or a member from the set m. noun says which, for an error text.
+// The element must exist, and the command must end with a call of removed.
+func dropElement(tx *keyspace.Tx, m *meta, noun string, name []byte) error {
+	m.Length--
+	if err := deleteElement(tx, m, name); err != nil {
+		return fmt.Errorf("delete the %s %q of %q: %w", noun, name, m.Name, err)
+	}
+	return nil
 }

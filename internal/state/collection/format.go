@@ -13,7 +13,7 @@ import (
 
 // Hashes, sets and sorted sets consist of elements: fields with values, members, or members with scores.
 // An element has a key that names it; a member of a sorted set has a second one in the order of scores
-// (zset_format.go). The rest of the first key is
+// (see below). The rest of the first key is
 //
 //	 0      5      5+n
 //	+------+------+
@@ -22,14 +22,15 @@ import (
 //	+------+------+
 //
 // The hash comes first so that HSCAN, SSCAN and ZSCAN can walk in its order: a cursor is a hash,
-// which stays valid while elements come and go. The head counts the elements. It also
+// which stays valid while elements come and go. The metadata counts the elements. It also
 // knows whether Redis would keep the collection as a listpack, because a client can see
 // the difference: OBJECT ENCODING, the order of HGETALL, a HSCAN that answers all at once.
 
+// The kinds of records.
 const (
-	kindField  = 'h'
-	kindMember = 'm'
-	kindScore  = 's'
+	kindField  = 'h' // a field of a hash, or a member of a set
+	kindMember = 'm' // a member of a sorted set, by name
+	kindScore  = 's' // the same member, by score
 )
 
 const (
@@ -47,63 +48,73 @@ const (
 	compactBytes   = 64
 )
 
-// elementsHead is the part of a head that hashes, sets and sorted sets have beside Length, the
-// number of elements, and Added, the number of those ever added.
+// meta is the metadata of a hash, a set or a sorted set, and implements keyspace.Value. Key.Length counts the elements.
 //
-//	+----------+--------------------------------------------------------+
-//	| large u8 | of a sorted set: loose uvarint, least and greatest,    |
-//	|          | each a length uvarint and its bytes                    |
-//	|          | of a set: integers uvarint                             |
-//	+----------+--------------------------------------------------------+
-type elementsHead struct {
-	// Large says that Redis would not keep the collection as a listpack. Like there, it
-	// remains so when the collection shrinks.
-	Large bool
-	// Least and Greatest bound the keys in the order of scores: no member comes before
-	// Least, nor after all keys that start with Greatest. Both are starts of such keys
-	// (zset_format.go). Walks begin there, and so skip the tombstones of popped members.
-	Least, Greatest []byte
-	// Loose counts removals since both were exact; see keyspace.MaxLoose.
-	Loose uint64
-	// Integers counts the members that were added to a set while it was an intset (set_format.go).
-	Integers uint64
+//	+---------------+----------+-----------------------------------------------------+
+//	| added uvarint | large u8 | of a set: integers uvarint                          |
+//	|               |          | of a sorted set: loose uvarint, least and greatest, |
+//	|               |          | each a length uvarint and its bytes                 |
+//	+---------------+----------+-----------------------------------------------------+
+type meta struct {
+	keyspace.Key
+	// added counts the elements that were ever added.
+	added uint64
+	// large says that Redis would not keep the collection as a listpack. As in Redis, it stays set when the collection shrinks.
+	large bool
+	// integers counts the members that were added to a set while it was an intset (set.go).
+	integers uint64
+	// least and greatest bound the keys in the order of scores: no member comes before least, nor after all keys that start
+	// with greatest. Both are prefixes of such keys. Walks begin there, and so skip the tombstones of popped members.
+	least, greatest []byte
+	// loose counts removals since both bounds were exact; see keyspace.MaxLoose.
+	loose uint64
+
+	// ahead belongs to the command that runs, and is not stored. It is nil if that command has read nothing ahead.
+	ahead lookahead
 }
 
-func (e *elementsHead) append(b []byte, t keyspace.Type) []byte {
+func newMeta() *meta {
+	m := new(meta)
+	m.Value = m
+	return m
+}
+
+func (m *meta) AppendMeta(b []byte) ([]byte, byte) {
 	large := byte(0)
-	if e.Large {
+	if m.large {
 		large = 1
 	}
-	b = append(b, large)
-	if t == keyspace.TypeSet {
-		b = binary.AppendUvarint(b, e.Integers)
-	}
-	if t == keyspace.TypeZSet {
-		b = wire.AppendBytes(wire.AppendBytes(binary.AppendUvarint(b, e.Loose), e.Least), e.Greatest)
-	}
-	return b
-}
-
-func readElements(r *keyspace.Reader, t keyspace.Type) elementsHead {
-	e := elementsHead{Large: r.U8() == 1}
-	if t == keyspace.TypeSet {
-		e.Integers = r.Uvarint()
-	}
-	if t == keyspace.TypeZSet {
-		e.Loose, e.Least, e.Greatest = r.Uvarint(), bytes.Clone(r.Bytes()), bytes.Clone(r.Bytes())
-	}
-	return e
-}
-
-// print shows the part of a head that t has.
-func (e *elementsHead) print(t keyspace.Type) string {
-	switch t {
-	case keyspace.TypeHash:
-		return fmt.Sprintf("large=%v", e.Large)
+	b = append(binary.AppendUvarint(b, m.added), large)
+	switch m.Type {
 	case keyspace.TypeSet:
-		return fmt.Sprintf("large=%v integers=%d", e.Large, e.Integers)
+		b = binary.AppendUvarint(b, m.integers)
+	case keyspace.TypeZSet:
+		b = wire.AppendBytes(wire.AppendBytes(binary.AppendUvarint(b, m.loose), m.least), m.greatest)
 	}
-	return fmt.Sprintf("large=%v loose=%d least=%s greatest=%s", e.Large, e.Loose, printBound(e.Least), printBound(e.Greatest))
+	return b, keyspace.MetaVersion
+}
+
+func decodeMeta(t keyspace.Type, b []byte) (*keyspace.Key, bool) {
+	m, r := newMeta(), keyspace.NewReader(b)
+	m.added, m.large = r.Uvarint(), r.U8() == 1
+	switch t {
+	case keyspace.TypeSet:
+		m.integers = r.Uvarint()
+	case keyspace.TypeZSet:
+		m.loose, m.least, m.greatest = r.Uvarint(), bytes.Clone(r.Bytes()), bytes.Clone(r.Bytes())
+	}
+	return &m.Key, r.Done()
+}
+
+func (m *meta) PrintMeta() string {
+	text := fmt.Sprintf(" added=%d large=%v", m.added, m.large)
+	switch m.Type {
+	case keyspace.TypeSet:
+		text += fmt.Sprintf(" integers=%d", m.integers)
+	case keyspace.TypeZSet:
+		text += fmt.Sprintf(" loose=%d least=%s greatest=%s", m.loose, printBound(m.least), printBound(m.greatest))
+	}
+	return text
 }
 
 func printBound(b []byte) string {
@@ -113,9 +124,9 @@ func printBound(b []byte) string {
 	return fmt.Sprintf("%v/%q", scoreOf(binary.BigEndian.Uint64(b)), b[scoreBytes:])
 }
 
-// elementKind returns the kind of the keys that name the elements of h.
-func (h *meta) elementKind() byte {
-	if h.Type == keyspace.TypeZSet {
+// elementKind returns the kind of the keys that name the elements of m.
+func (m *meta) elementKind() byte {
+	if m.Type == keyspace.TypeZSet {
 		return kindMember
 	}
 	return kindField
@@ -132,10 +143,10 @@ func appendElementHash(dst []byte, hash uint64) []byte {
 	return binary.BigEndian.AppendUint32(append(dst, byte(hash>>32)), uint32(hash))
 }
 
-// elementKey returns the key that names an element of h. It is valid until the next key is
+// elementKey returns the key that names an element of m. It is valid until the next key is
 // built.
-func elementKey(tx *keyspace.Tx, h *meta, name []byte) []byte {
-	b := append(append(tx.KeyBuf[:0], h.Prefix...), h.elementKind())
+func elementKey(tx *keyspace.Tx, m *meta, name []byte) []byte {
+	b := append(append(tx.KeyBuf[:0], m.Prefix...), m.elementKind())
 	tx.KeyBuf = append(appendElementHash(b, elementHash(name)), name...)
 	return tx.KeyBuf
 }
@@ -174,7 +185,7 @@ func decodeField(record []byte) (seq uint64, value []byte, err error) {
 	return seq, r.Rest, nil
 }
 
-// A member of a sorted set has two keys. The one that names it (element_format.go) holds its score;
+// A member of a sorted set has two keys. The one that names it (see above) holds its score;
 // the other one has no value, and stands in the order of scores. After the kind it has
 //
 //	 0       8       8+n
@@ -198,8 +209,8 @@ const (
 	memberVersion = 1
 	scoreBytes    = 8
 
-	// boundBytes is how much of a member stands in Least and Greatest of elementsHead: the
-	// head would be too large otherwise.
+	// boundBytes is how much of a member stands in meta.least and meta.greatest, so that
+	// the metadata stays small.
 	boundBytes = 64
 )
 
@@ -239,16 +250,16 @@ func decodeScore(record []byte) (float64, error) {
 	return score, nil
 }
 
-// scoreKey returns the key of a member of h in the order of scores. It is valid until the
+// scoreKey returns the key of a member of m in the order of scores. It is valid until the
 // next key is built.
-func scoreKey(tx *keyspace.Tx, h *meta, score float64, member []byte) []byte {
-	tx.KeyBuf = appendScored(append(append(tx.KeyBuf[:0], h.Prefix...), kindScore), score, member)
+func scoreKey(tx *keyspace.Tx, m *meta, score float64, member []byte) []byte {
+	tx.KeyBuf = appendScored(append(append(tx.KeyBuf[:0], m.Prefix...), kindScore), score, member)
 	return tx.KeyBuf
 }
 
-// printElementKey shows the rest of a key of an element; at is the start of the text. ok is
+// printKey shows the rest of a key of an element; at is the start of the text. ok is
 // false if the key is none.
-func printElementKey(kind byte, at string, rest []byte) (text string, ok bool) {
+func printKey(kind byte, at string, rest []byte) (text string, ok bool) {
 	switch kind {
 	case kindField, kindMember:
 		hash, name, ok := parseElementKey(rest)
@@ -265,8 +276,8 @@ func printElementKey(kind byte, at string, rest []byte) (text string, ok bool) {
 	return "", false
 }
 
-// printElement shows the record of an element.
-func printElement(kind byte, _, value []byte) (string, error) {
+// printRecord shows the record of an element.
+func printRecord(kind byte, _, value []byte) (string, error) {
 	switch kind {
 	case kindField:
 		seq, v, err := decodeField(value)

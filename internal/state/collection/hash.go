@@ -73,22 +73,19 @@ func setFields(tx *keyspace.Tx, argv [][]byte) (added int64, refusal *resp.Value
 	if refusal := checkHSet(argv); refusal != nil {
 		return 0, refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
-	if err == nil && refusal == nil {
-		refusal, err = lookAhead(tx, h, argv[2:], 2)
-	}
+	m, refusal, err := lookupAhead(tx, argv[1], keyspace.TypeHash, argv[2:], 2)
 	if err != nil || refusal != nil {
 		return 0, refusal, err
 	}
-	defer h.endLookahead()
-	if h, _, err = hashToChange(tx, argv[1]); err != nil {
+	defer m.endLookahead()
+	if m, err = hashToModify(tx, argv[1]); err != nil {
 		return 0, nil, err
 	}
 	if len(argv)-2 > 2*compactFields { // Redis decides so before it knows which of them are new
-		h.Elements.Large = true
+		m.large = true
 	}
 	for i := 2; i < len(argv); i += 2 {
-		isNew, err := putField(tx, h, argv[i], argv[i+1])
+		isNew, err := putField(tx, m, argv[i], argv[i+1])
 		if err != nil {
 			return 0, nil, err
 		}
@@ -99,18 +96,17 @@ func setFields(tx *keyspace.Tx, argv [][]byte) (added int64, refusal *resp.Value
 	return added, nil, nil
 }
 
-// hashToChange returns the hash at name, made if there is none, and counts a modification.
-func hashToChange(tx *keyspace.Tx, name []byte) (h *meta, refusal *resp.Value, err error) {
-	h, refusal, err = lookup(tx, name, keyspace.TypeHash)
+// hashToModify returns the hash at key, or creates it, and counts a modification. The caller has checked the type of the key.
+func hashToModify(tx *keyspace.Tx, key []byte) (*meta, error) {
+	m, _, err := lookup(tx, key, keyspace.TypeHash)
 	switch {
-	case err != nil || refusal != nil:
-		return nil, refusal, err
-	case h != nil:
-		tx.Modify(&h.Key)
-		return h, nil, nil
+	case err != nil:
+		return nil, err
+	case m == nil:
+		return create(tx, key, keyspace.TypeHash)
 	}
-	h, err = create(tx, name, keyspace.TypeHash)
-	return h, nil, err
+	tx.Modify(&m.Key)
+	return m, nil
 }
 
 // HSETNX key field value: sets a field of the hash at key if the field is not there, and answers
@@ -124,7 +120,7 @@ var hsetnx = keyspace.Command{
 		Since:      "2.0.0", Group: "hash",
 		Summary:    "Sets a field of a hash unless it is there.",
 		Complexity: "O(1)",
-		Check:      func(argv [][]byte) *resp.Value { return checkFields(argv) },
+		Check:      checkFields,
 	},
 	Work: keyspace.ValueWork,
 	Run:  runHSetNX,
@@ -134,17 +130,17 @@ func runHSetNX(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal := checkFields(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	if _, ok, err := fieldValue(tx, h, argv[2]); err != nil || ok {
+	if _, ok, err := fieldValue(tx, m, argv[2]); err != nil || ok {
 		return resp.Int(0), err
 	}
-	if h, _, err = hashToChange(tx, argv[1]); err != nil {
+	if m, err = hashToModify(tx, argv[1]); err != nil {
 		return resp.Value{}, err
 	}
-	_, err = putField(tx, h, argv[2], argv[3])
+	_, err = putField(tx, m, argv[2], argv[3])
 	return resp.Int(1), err
 }
 
@@ -182,11 +178,11 @@ func runHIncrBy(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	value, ok, err := fieldValue(tx, h, argv[2])
+	value, ok, err := fieldValue(tx, m, argv[2])
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -200,10 +196,10 @@ func runHIncrBy(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if n > 0 && sum < was || n < 0 && sum > was {
 		return keyspace.ErrIncrOverflow, nil
 	}
-	if h, _, err = hashToChange(tx, argv[1]); err != nil {
+	if m, err = hashToModify(tx, argv[1]); err != nil {
 		return resp.Value{}, err
 	}
-	_, err = putField(tx, h, argv[2], strconv.AppendInt(nil, sum, 10))
+	_, err = putField(tx, m, argv[2], strconv.AppendInt(nil, sum, 10))
 	return resp.Int(sum), err
 }
 
@@ -248,11 +244,11 @@ func runHIncrByFloat(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	value, ok, err := fieldValue(tx, h, argv[2])
+	value, ok, err := fieldValue(tx, m, argv[2])
 	if err = keyspace.FirstError(err, tx.StepLongDoubles(value, argv[3])); err != nil {
 		return resp.Value{}, err
 	}
@@ -266,16 +262,16 @@ func runHIncrByFloat(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if !ok {
 		return keyspace.ErrSumFloat, nil
 	}
-	if h, _, err = hashToChange(tx, argv[1]); err != nil {
+	if m, err = hashToModify(tx, argv[1]); err != nil {
 		return resp.Value{}, err
 	}
 	text := cfloat.AppendLongDouble(nil, sum)
-	_, err = putField(tx, h, argv[2], text)
+	_, err = putField(tx, m, argv[2], text)
 	return resp.Bulk(text), err
 }
 
-// HDEL key field [field …]: removes fields from the hash at key, and answers how many there were. A
-// hash without fields is no more.
+// HDEL key field [field …]: removes fields from the hash at key, and answers how many there were. An
+// empty hash is removed.
 var hdel = keyspace.Command{
 	Command: command.Command{
 		Name: "hdel", Arity: -3, Flags: command.Write | command.Fast,
@@ -293,42 +289,13 @@ var hdel = keyspace.Command{
 }
 
 func runHDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	if refusal := checkNames(argv); refusal != nil {
-		return *refusal, nil
-	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
-	switch {
-	case err != nil || refusal != nil:
-		return keyspace.Refused(refusal, err)
-	case h == nil:
-		return resp.Int(0), nil
-	}
-	if refusal, err := lookAhead(tx, h, argv[2:], 1); err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	defer h.endLookahead()
-	removed := int64(0)
-	for _, field := range argv[2:] {
-		_, ok, err := fieldValue(tx, h, field)
-		if err != nil {
-			return resp.Value{}, err
+	return removeNamed(tx, argv, keyspace.TypeHash, func(m *meta, field []byte) (bool, error) {
+		_, ok, err := fieldValue(tx, m, field)
+		if err != nil || !ok {
+			return false, err
 		}
-		if !ok {
-			continue
-		}
-		if err := deleteElement(tx, h, field); err != nil {
-			return resp.Value{}, fmt.Errorf("delete the field %q of %q: %w", field, h.Name, err)
-		}
-		removed++
-		h.Length--
-	}
-	if removed > 0 {
-		tx.Modify(&h.Key)
-	}
-	if h.Length == 0 {
-		err = tx.Remove(&h.Key)
-	}
-	return resp.Int(removed), err
+		return true, dropElement(tx, m, "field", field)
+	})
 }
 
 // HGET key field: the value of a field of the hash at key, null if there is none.
@@ -342,15 +309,11 @@ var hget = keyspace.Command{
 		Summary:    "Answers the value of one field of a hash.",
 		Complexity: "O(1)",
 	},
-	Run: runHGet,
+	Run: aboutOne(keyspace.TypeHash, answerValue),
 }
 
-func runHGet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
-	if err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	value, ok, err := fieldValue(tx, h, argv[2])
+func answerValue(tx *keyspace.Tx, m *meta, field []byte) (resp.Value, error) {
+	value, ok, err := fieldValue(tx, m, field)
 	if err != nil || !ok {
 		return resp.Null(), err
 	}
@@ -370,36 +333,7 @@ var hmget = keyspace.Command{
 		Complexity: "O(N) for N fields.",
 		Check:      checkNames,
 	},
-	Run: runHMGet,
-}
-
-func runHMGet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	if refusal := checkNames(argv); refusal != nil {
-		return *refusal, nil
-	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
-	if err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	if refusal, err := lookAhead(tx, h, argv[2:], 1); err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	defer h.endLookahead()
-	r := tx.NewArrayReply()
-	for _, field := range argv[2:] {
-		value, ok, err := fieldValue(tx, h, field)
-		if err != nil {
-			return resp.Value{}, err
-		}
-		v := resp.Null()
-		if ok {
-			v = resp.Bulk(value)
-		}
-		if !r.Add(v) {
-			return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
-		}
-	}
-	return resp.Array(r.Out...), nil
+	Run: aboutEach(keyspace.TypeHash, answerValue),
 }
 
 // HEXISTS key field: whether the hash at key has a field.
@@ -413,19 +347,7 @@ var hexists = keyspace.Command{
 		Summary:    "Tells whether a hash has a field.",
 		Complexity: "O(1)",
 	},
-	Run: runHExists,
-}
-
-func runHExists(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
-	if err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	_, ok, err := fieldValue(tx, h, argv[2])
-	if err != nil || !ok {
-		return resp.Int(0), err
-	}
-	return resp.Int(1), nil
+	Run: aboutOne(keyspace.TypeHash, answerContains),
 }
 
 // HSTRLEN key field: the bytes of a field's value, 0 if there is none.
@@ -439,15 +361,11 @@ var hstrlen = keyspace.Command{
 		Summary:    "Answers the length in bytes of a single hash field.",
 		Complexity: "O(1)",
 	},
-	Run: runHStrLen,
+	Run: aboutOne(keyspace.TypeHash, answerLength),
 }
 
-func runHStrLen(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
-	if err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	value, _, err := fieldValue(tx, h, argv[2])
+func answerLength(tx *keyspace.Tx, m *meta, field []byte) (resp.Value, error) {
+	value, _, err := fieldValue(tx, m, field)
 	return resp.Int(int64(len(value))), err
 }
 
@@ -514,15 +432,15 @@ var hvals = keyspace.Command{
 }
 
 // allFields returns the names or the values of all fields, or a map of both.
-func allFields(tx *keyspace.Tx, name []byte, names, values bool) (resp.Value, error) {
-	h, refusal, err := lookup(tx, name, keyspace.TypeHash)
+func allFields(tx *keyspace.Tx, key []byte, names, values bool) (resp.Value, error) {
+	m, refusal, err := lookup(tx, key, keyspace.TypeHash)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
 	r := tx.NewArrayReply()
 	fits := true
-	if h != nil {
-		refusal, err = inOrder(tx, h, func(field, record []byte) (bool, error) {
+	if m != nil {
+		refusal, err = inOrder(tx, m, func(field, record []byte) (bool, error) {
 			_, value, err := decodeField(record)
 			if names {
 				fits = r.Add(resp.Bulk(bytes.Clone(field)))
@@ -558,57 +476,57 @@ func sortFields(all []element) (err error) {
 	return err
 }
 
-// fieldValue returns the value of a field of h, and whether it is there. h may be nil.
-func fieldValue(tx *keyspace.Tx, h *meta, field []byte) (value []byte, ok bool, err error) {
-	_, value, ok, err = readField(tx, h, field)
+// fieldValue returns the value of a field of m, and whether it is there. m may be nil.
+func fieldValue(tx *keyspace.Tx, m *meta, field []byte) (value []byte, ok bool, err error) {
+	_, value, ok, err = readField(tx, m, field)
 	return value, ok, err
 }
 
-func readField(tx *keyspace.Tx, h *meta, field []byte) (seq uint64, value []byte, ok bool, err error) {
-	if h == nil || len(field) > maxElementBytes {
+func readField(tx *keyspace.Tx, m *meta, field []byte) (seq uint64, value []byte, ok bool, err error) {
+	if m == nil || len(field) > maxElementBytes {
 		return 0, nil, false, nil
 	}
-	record, ok, err := elementRecord(tx, h, field)
+	record, ok, err := elementRecord(tx, m, field)
 	err = keyspace.FirstError(err, tx.StepRead(len(record)))
 	if err == nil && ok {
 		seq, value, err = decodeField(record)
 	}
 	if err != nil {
-		return 0, nil, false, fmt.Errorf("read the field %q of %q: %w", field, h.Name, err)
+		return 0, nil, false, fmt.Errorf("read the field %q of %q: %w", field, m.Name, err)
 	}
 	return seq, value, ok, nil
 }
 
-// putField sets a field of h, and reports whether it was not there.
-func putField(tx *keyspace.Tx, h *meta, field, value []byte) (added bool, err error) {
+// putField sets a field of m, and reports whether it was not there.
+func putField(tx *keyspace.Tx, m *meta, field, value []byte) (added bool, err error) {
 	seq, ok := uint64(0), false
-	if h.Length > 0 {
-		if seq, _, ok, err = readField(tx, h, field); err != nil {
+	if m.Length > 0 {
+		if seq, _, ok, err = readField(tx, m, field); err != nil {
 			return false, err
 		}
 	}
 	if !ok {
-		h.added++
-		h.Length++
-		seq = h.added
+		m.added++
+		m.Length++
+		seq = m.added
 	}
-	h.grew(max(len(field), len(value)))
-	tx.MarkDirty(&h.Key)
+	m.grew(max(len(field), len(value)))
+	tx.MarkDirty(&m.Key)
 	tx.ValueBuf = appendField(tx.ValueBuf[:0], seq, value)
-	if err := putElement(tx, h, field, tx.ValueBuf); err != nil {
-		return false, fmt.Errorf("put the field %q of %q: %w", field, h.Name, err)
+	if err := putElement(tx, m, field, tx.ValueBuf); err != nil {
+		return false, fmt.Errorf("put the field %q of %q: %w", field, m.Name, err)
 	}
 	return !ok, nil
 }
 
 // checkFields refuses pairs of fields and values that are too many or too large.
 func checkFields(argv [][]byte) *resp.Value {
-	words := argv[2:]
-	if refusal := checkElements(words, 0, 2); refusal != nil {
+	args := argv[2:]
+	if refusal := checkElements(args, 0, 2); refusal != nil {
 		return refusal
 	}
-	for i := 1; i < len(words); i += 2 {
-		if len(words[i]) > keyspace.MaxStringBytes {
+	for i := 1; i < len(args); i += 2 {
+		if len(args[i]) > keyspace.MaxStringBytes {
 			return &keyspace.ErrStringTooLong
 		}
 	}

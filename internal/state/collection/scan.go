@@ -74,11 +74,11 @@ func scanElements(tx *keyspace.Tx, argv [][]byte, t keyspace.Type) (resp.Value, 
 	if refusal := checkCursor(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], t)
+	m, refusal, err := lookup(tx, argv[1], t)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	if h == nil {
+	if m == nil {
 		return resp.Array(resp.BulkString("0"), resp.Array()), nil
 	}
 	a, refusal := parseElementScan(argv, t)
@@ -87,10 +87,10 @@ func scanElements(tx *keyspace.Tx, argv [][]byte, t keyspace.Type) (resp.Value, 
 	}
 	r := tx.NewArrayReply()
 	next := uint64(0)
-	if h.Elements.Large {
-		next, refusal, err = scanStep(tx, h, &a, &r)
+	if m.large {
+		next, refusal, err = scanStep(tx, m, &a, &r)
 	} else {
-		refusal, err = inOrder(tx, h, func(name, record []byte) (bool, error) { return true, scanned(&r, &a, h, name, record) })
+		refusal, err = inOrder(tx, m, func(name, record []byte) (bool, error) { return true, scanned(&r, &a, m, name, record) })
 	}
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
@@ -100,9 +100,9 @@ func scanElements(tx *keyspace.Tx, argv [][]byte, t keyspace.Type) (resp.Value, 
 
 // scanStep answers the elements of one step of a scan, and returns the cursor of the next
 // step, 0 at the end.
-func scanStep(tx *keyspace.Tx, h *meta, a *elementScan, r *keyspace.ArrayReply) (next uint64, refusal *resp.Value, err error) {
+func scanStep(tx *keyspace.Tx, m *meta, a *elementScan, r *keyspace.ArrayReply) (next uint64, refusal *resp.Value, err error) {
 	looked, last := int64(0), uint64(0)
-	err = eachElement(tx, h, uint64(a.From), func(hash uint64, name, record []byte) (bool, error) {
+	err = eachElement(tx, m, uint64(a.From), func(hash uint64, name, record []byte) (bool, error) {
 		// The elements of one hash are answered together: a cursor cannot tell them apart.
 		if (looked >= a.Count || r.Size >= keyspace.MaxScanWork) && hash != last {
 			next = hash
@@ -113,13 +113,13 @@ func scanStep(tx *keyspace.Tx, h *meta, a *elementScan, r *keyspace.ArrayReply) 
 			return false, nil
 		}
 		looked, last = looked+1, hash
-		return true, scanned(r, a, h, name, record)
+		return true, scanned(r, a, m, name, record)
 	})
 	return next, refusal, err
 }
 
 // scanned adds an element to the reply of a scan, if it matches.
-func scanned(r *keyspace.ArrayReply, a *elementScan, h *meta, name, record []byte) error {
+func scanned(r *keyspace.ArrayReply, a *elementScan, m *meta, name, record []byte) error {
 	if a.Pattern != nil {
 		ok, cost, err := r.Tx.Match(a.Pattern, name)
 		r.Size += cost
@@ -128,9 +128,9 @@ func scanned(r *keyspace.ArrayReply, a *elementScan, h *meta, name, record []byt
 		}
 	}
 	field := resp.Bulk(bytes.Clone(name))
-	if h.Type != keyspace.TypeZSet {
+	if m.Type != keyspace.TypeZSet {
 		_, value, err := decodeField(record)
-		if a.noValues || h.Type == keyspace.TypeSet {
+		if a.noValues || m.Type == keyspace.TypeSet {
 			r.Add(field)
 		} else {
 			r.Add(field, resp.Bulk(bytes.Clone(value)))
@@ -138,7 +138,7 @@ func scanned(r *keyspace.ArrayReply, a *elementScan, h *meta, name, record []byt
 		return err
 	}
 	score, err := decodeScore(record)
-	r.Add(field, resp.Bulk(scanScore(h, score)))
+	r.Add(field, resp.Bulk(scanScore(m, score)))
 	return err
 }
 
@@ -148,12 +148,12 @@ type elementScan struct {
 	noValues bool
 }
 
-// parseElementScan reads the words of HSCAN, SSCAN and ZSCAN.
+// parseElementScan reads the arguments of HSCAN, SSCAN and ZSCAN.
 func parseElementScan(argv [][]byte, t keyspace.Type) (a elementScan, refusal *resp.Value) {
-	words := [][]byte{argv[0], argv[2]}
-	// The first fault counts, and words has the options before the one at hand.
+	args := [][]byte{argv[0], argv[2]}
+	// The first fault counts, and args has the options before the one at hand.
 	fault := func(here *resp.Value) (elementScan, *resp.Value) {
-		if _, earlier := keyspace.ParseScan(words); earlier != nil {
+		if _, earlier := keyspace.ParseScan(args); earlier != nil {
 			return a, earlier
 		}
 		return a, here
@@ -167,11 +167,11 @@ func parseElementScan(argv [][]byte, t keyspace.Type) (a elementScan, refusal *r
 		case command.IsWord(argv[i], "TYPE") || i+1 == len(argv):
 			return fault(&command.ErrSyntax)
 		default:
-			words = append(words, argv[i], argv[i+1])
+			args = append(args, argv[i], argv[i+1])
 			i++
 		}
 	}
-	a.ScanArgs, refusal = keyspace.ParseScan(words)
+	a.ScanArgs, refusal = keyspace.ParseScan(args)
 	return a, refusal
 }
 
@@ -186,8 +186,8 @@ func checkCursor(argv [][]byte) *resp.Value {
 
 // scanScore returns a score as ZSCAN answers it. Redis prints it with another function when
 // the sorted set is no listpack: with 17 digits, needed or not.
-func scanScore(h *meta, score float64) []byte {
-	if !h.Elements.Large || math.IsInf(score, 0) {
+func scanScore(m *meta, score float64) []byte {
+	if !m.large || math.IsInf(score, 0) {
 		return resp.AppendDouble(nil, score)
 	}
 	return appendG17(nil, score)

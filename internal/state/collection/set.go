@@ -12,9 +12,9 @@ import (
 	"millrace/resp"
 )
 
-// A set is stored as a hash whose fields have no values (hash_format.go).
+// A set is stored as a hash whose fields have no values (format.go).
 //
-// Clients can see in which of three forms Redis keeps a set, so the head tracks that too. An intset has
+// Clients can see in which of three forms Redis keeps a set, so the metadata tracks that too. An intset has
 // only integers, in rising order. The first other member turns it into a listpack, which appends all further
 // members. A larger set is a hash table, without an order. So SADD s 2 1 x 0 gives 1 2 x 0.
 // The rules are those of setTypeAddAux in redis src/t_set.c.
@@ -38,40 +38,40 @@ var sadd = keyspace.Command{
 }
 
 func runSAdd(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := lookUpMembers(tx, argv)
+	m, refusal, err := lookupNamed(tx, argv, keyspace.TypeSet)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	defer h.endLookahead()
-	members, created := argv[2:], h == nil
+	defer m.endLookahead()
+	members, created := argv[2:], m == nil
 	if created {
-		h, err = create(tx, argv[1], keyspace.TypeSet)
+		m, err = create(tx, argv[1], keyspace.TypeSet)
 		if err != nil {
 			return resp.Value{}, err
 		}
 	}
-	most := h.mostCompact()
+	most := m.mostCompact()
 	if _, isInteger := command.ParseInt(members[0]); created && !isInteger {
 		most = compactMembers
 	}
-	if uint64(len(members)) > most && !h.Elements.Large { // Redis decides so before it knows which of them are new
-		h.Elements.Large = true
-		tx.MarkDirty(&h.Key)
+	if uint64(len(members)) > most && !m.large { // Redis decides so before it knows which of them are new
+		m.large = true
+		tx.MarkDirty(&m.Key)
 	}
-	before := h.Length
+	before := m.Length
 	for _, member := range members {
-		there, err := inSet(tx, h, member)
+		there, err := contains(tx, m, member)
 		if err == nil && !there {
-			err = addToSet(tx, h, member)
+			err = addToSet(tx, m, member)
 		}
 		if err != nil {
 			return resp.Value{}, err
 		}
 	}
-	if h.Length > before && !created {
-		tx.Modify(&h.Key)
+	if m.Length > before && !created {
+		tx.Modify(&m.Key)
 	}
-	return resp.Int(int64(h.Length - before)), nil
+	return resp.Int(int64(m.Length - before)), nil
 }
 
 // SREM key member [member …]: removes members from the set at key, and answers how many there were. An
@@ -93,26 +93,13 @@ var srem = keyspace.Command{
 }
 
 func runSRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := lookUpMembers(tx, argv)
-	if err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	defer h.endLookahead()
-	removed := int64(0)
-	for _, member := range argv[2:] {
-		there, err := inSet(tx, h, member)
-		if err == nil && there {
-			removed++
-			err = dropFromSet(tx, h, member)
+	return removeNamed(tx, argv, keyspace.TypeSet, func(m *meta, member []byte) (bool, error) {
+		ok, err := contains(tx, m, member)
+		if err != nil || !ok {
+			return false, err
 		}
-		if err != nil {
-			return resp.Value{}, err
-		}
-	}
-	if removed > 0 {
-		err = shrunk(tx, h)
-	}
-	return resp.Int(removed), err
+		return true, dropElement(tx, m, "member", member)
+	})
 }
 
 // SCARD key: the number of members of the set at key, 0 if there is none.
@@ -142,20 +129,12 @@ var sismember = keyspace.Command{
 		Summary:    "Tells whether a set has a member.",
 		Complexity: "O(1)",
 	},
-	Run: runSIsMember,
+	Run: aboutOne(keyspace.TypeSet, answerContains),
 }
 
-func runSIsMember(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeSet)
-	if err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	return membership(tx, h, argv[2])
-}
-
-// membership answers 1 if the set h has a member, and otherwise 0. h may be nil.
-func membership(tx *keyspace.Tx, h *meta, member []byte) (resp.Value, error) {
-	there, err := inSet(tx, h, member)
+// answerContains answers 1 if the set or hash m has an element, and otherwise 0. m may be nil.
+func answerContains(tx *keyspace.Tx, m *meta, member []byte) (resp.Value, error) {
+	there, err := contains(tx, m, member)
 	if err != nil || !there {
 		return resp.Int(0), err
 	}
@@ -174,29 +153,10 @@ var smismember = keyspace.Command{
 		Complexity: "O(N) for N members.",
 		Check:      checkSetMembers,
 	},
-	Run: runSMIsMember,
+	Run: aboutEach(keyspace.TypeSet, answerContains),
 }
 
-func runSMIsMember(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := lookUpMembers(tx, argv)
-	if err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	defer h.endLookahead()
-	r := tx.NewArrayReply()
-	for _, member := range argv[2:] {
-		v, err := membership(tx, h, member)
-		if err != nil {
-			return resp.Value{}, err
-		}
-		if !r.Add(v) {
-			return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
-		}
-	}
-	return resp.Array(r.Out...), nil
-}
-
-// SMEMBERS key: all members of the set at key. A small set has them in Redis's order; see set_format.go.
+// SMEMBERS key: all members of the set at key. A small set has them in Redis's order; see sortSet.
 var smembers = keyspace.Command{
 	Command: command.Command{
 		Name: "smembers", Arity: 2, Flags: command.ReadOnly, Level: level.Three,
@@ -212,10 +172,10 @@ var smembers = keyspace.Command{
 }
 
 func runSMembers(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeSet)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeSet)
 	r := tx.NewArrayReply()
-	if h != nil {
-		refusal, err = inOrder(tx, h, func(member, _ []byte) (bool, error) { return r.Add(resp.Bulk(bytes.Clone(member))), nil })
+	if m != nil {
+		refusal, err = inOrder(tx, m, func(member, _ []byte) (bool, error) { return r.Add(resp.Bulk(bytes.Clone(member))), nil })
 	}
 	switch {
 	case err != nil || refusal != nil:
@@ -231,14 +191,14 @@ const compactIntegers = 512
 
 var errSetMemberTooLong = resp.Err(fmt.Sprintf("ERR a member of a set has at most %d bytes", maxElementBytes))
 
-// isIntset reports whether Redis would keep the value of h as an intset.
-func (h *meta) isIntset() bool {
-	return h.Type == keyspace.TypeSet && !h.Elements.Large && h.Elements.Integers == h.added
+// isIntset reports whether Redis would keep the value of m as an intset.
+func (m *meta) isIntset() bool {
+	return m.Type == keyspace.TypeSet && !m.large && m.integers == m.added
 }
 
-// mostCompact returns the greatest size of the set h in its present form.
-func (h *meta) mostCompact() uint64 {
-	if h.isIntset() {
+// mostCompact returns the greatest size of the set m in its present form.
+func (m *meta) mostCompact() uint64 {
+	if m.isIntset() {
 		return compactIntegers
 	}
 	return compactMembers
@@ -253,58 +213,40 @@ func checkSetMembers(argv [][]byte) *resp.Value {
 	return refusal
 }
 
-// inSet reports whether the set h has a member. h may be nil.
-func inSet(tx *keyspace.Tx, h *meta, member []byte) (bool, error) {
-	if h == nil || h.Length == 0 {
+// contains reports whether the set or hash m has an element. m may be nil.
+func contains(tx *keyspace.Tx, m *meta, member []byte) (bool, error) {
+	if m == nil || m.Length == 0 {
 		return false, nil
 	}
-	_, ok, err := fieldValue(tx, h, member)
+	_, ok, err := fieldValue(tx, m, member)
 	return ok, err
 }
 
-// addToSet adds a member that the set h lacks.
-func addToSet(tx *keyspace.Tx, h *meta, member []byte) error {
-	if _, isInteger := command.ParseInt(member); isInteger && h.isIntset() {
-		h.Elements.Integers++
+// addToSet adds a member that the set m lacks.
+func addToSet(tx *keyspace.Tx, m *meta, member []byte) error {
+	if _, isInteger := command.ParseInt(member); isInteger && m.isIntset() {
+		m.integers++
 	}
-	h.added++
-	h.Length++
-	if len(member) > compactBytes || h.Length > h.mostCompact() {
-		h.Elements.Large = true
+	m.added++
+	m.Length++
+	if len(member) > compactBytes || m.Length > m.mostCompact() {
+		m.large = true
 	}
-	tx.ValueBuf = appendField(tx.ValueBuf[:0], h.added, nil)
-	if err := putElement(tx, h, member, tx.ValueBuf); err != nil {
-		return fmt.Errorf("put the member %q of %q: %w", member, h.Name, err)
-	}
-	return nil
-}
-
-// dropFromSet removes a member that the set h has. The command ends with shrunk.
-func dropFromSet(tx *keyspace.Tx, h *meta, member []byte) error {
-	h.Length--
-	if err := deleteElement(tx, h, member); err != nil {
-		return fmt.Errorf("delete the member %q of %q: %w", member, h.Name, err)
+	tx.ValueBuf = appendField(tx.ValueBuf[:0], m.added, nil)
+	if err := putElement(tx, m, member, tx.ValueBuf); err != nil {
+		return fmt.Errorf("put the member %q of %q: %w", member, m.Name, err)
 	}
 	return nil
 }
 
-// shrunk counts a modification of the set h, and removes the set if it is empty.
-func shrunk(tx *keyspace.Tx, h *meta) error {
-	tx.Modify(&h.Key)
-	if h.Length == 0 {
-		return tx.Remove(&h.Key)
-	}
-	return nil
-}
-
-// sortSet puts all members of the small set h into Redis's order.
-func sortSet(h *meta, all []element) error {
+// sortSet puts all members of the small set m into Redis's order.
+func sortSet(m *meta, all []element) error {
 	if err := sortFields(all); err != nil {
 		return err
 	}
 	n := 0
 	for ; n < len(all); n++ {
-		if seq, _, _ := decodeField(all[n].record); seq > h.Elements.Integers { // sortFields has checked the record
+		if seq, _, _ := decodeField(all[n].record); seq > m.integers { // sortFields has checked the record
 			break
 		}
 	}
@@ -314,17 +256,4 @@ func sortSet(h *meta, all []element) error {
 		return cmp.Compare(x, y)
 	})
 	return nil
-}
-
-// lookUpMembers returns the set at argv[1], or nil if there is none, and reads the members in argv[2:] ahead.
-// Unless it refuses or fails, the caller must call endLookahead.
-func lookUpMembers(tx *keyspace.Tx, argv [][]byte) (h *meta, refusal *resp.Value, err error) {
-	if refusal = checkSetMembers(argv); refusal != nil {
-		return nil, refusal, nil
-	}
-	h, refusal, err = lookup(tx, argv[1], keyspace.TypeSet)
-	if err == nil && refusal == nil {
-		refusal, err = lookAhead(tx, h, argv[2:], 1)
-	}
-	return h, refusal, err
 }

@@ -24,10 +24,7 @@ var spop = keyspace.Command{
 		Complexity: "O(N) for N members that are removed.",
 		History:    []string{"3.2.0 `count` is new."},
 		Tips:       []string{"nondeterministic_output"},
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := keyspace.ParsePopCount(argv)
-			return refusal
-		},
+		Check:      checkPopCount,
 	},
 	Work: keyspace.RangeWork,
 	Run:  runSPop,
@@ -38,18 +35,18 @@ func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeSet)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeSet)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
-	case h == nil && count < 0:
+	case m == nil && count < 0:
 		return resp.Null(), nil
-	case h == nil || count == 0:
+	case m == nil || count == 0:
 		return resp.Set(), nil
 	}
 	var popped []resp.Value
 	size := 0
-	refusal, err = chooseMembers(tx, h, uint64(max(count, 1)), generatorFor(tx, h), func(member []byte) bool {
+	refusal, err = chooseMembers(tx, m, uint64(max(count, 1)), generatorFor(tx, m), func(member []byte) bool {
 		popped, size = append(popped, resp.Bulk(bytes.Clone(member))), size+len(member)
 		return size <= maxStepBytes
 	})
@@ -60,14 +57,14 @@ func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.Refused(refusal, err)
 	}
 	for _, member := range popped {
-		if err := dropFromSet(tx, h, member.Str); err != nil {
+		if err := dropElement(tx, m, "member", member.Str); err != nil {
 			return resp.Value{}, err
 		}
 	}
 	if count < 0 {
-		return popped[0], shrunk(tx, h)
+		return popped[0], removed(tx, m)
 	}
-	return resp.Set(popped...), shrunk(tx, h)
+	return resp.Set(popped...), removed(tx, m)
 }
 
 // SRANDMEMBER key [count]: a random member of the set at key, or up to count different ones. A negative count asks
@@ -116,18 +113,18 @@ func runSRandMember(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeSet)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeSet)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
-	case h == nil && len(argv) == 2:
+	case m == nil && len(argv) == 2:
 		return resp.Null(), nil
-	case h == nil || count == 0:
+	case m == nil || count == 0:
 		return resp.Array(), nil
 	case count < 0:
-		return drawMembers(tx, h, -count)
+		return drawMembers(tx, m, -count)
 	}
-	members, refusal, err := randomMembers(tx, h, uint64(count), generatorFor(tx, h))
+	members, refusal, err := randomMembers(tx, m, uint64(count), generatorFor(tx, m))
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
@@ -137,21 +134,21 @@ func runSRandMember(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Array(members...), nil
 }
 
-// drawMembers answers n members of the set h, which may repeat. It first decides which draws repeat an earlier one, so
+// drawMembers answers n members of the set m, which may repeat. It first decides which draws repeat an earlier one, so
 // that it reads only the members that it answers.
-func drawMembers(tx *keyspace.Tx, h *meta, n int64) (resp.Value, error) {
-	r, random := tx.NewArrayReply(), generatorFor(tx, h)
+func drawMembers(tx *keyspace.Tx, m *meta, n int64) (resp.Value, error) {
+	r, random := tx.NewArrayReply(), generatorFor(tx, m)
 	if n > int64(r.Most/keyspace.ValueBytes) {
 		return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
 	}
 	draws, different := make([]uint64, n), uint64(0)
 	for i := range draws {
-		if draws[i] = random.below(h.Length); draws[i] >= different {
+		if draws[i] = random.below(m.Length); draws[i] >= different {
 			draws[i] = different
 			different++
 		}
 	}
-	members, refusal, err := randomMembers(tx, h, different, random)
+	members, refusal, err := randomMembers(tx, m, different, random)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -194,10 +191,10 @@ func (s *splitMix) below(n uint64) uint64 {
 	return hi
 }
 
-// generatorFor returns a generator for one command on the set h. In a record, the seed follows from the record and the state.
+// generatorFor returns a generator for one command on the set m. In a record, the seed follows from the record and the state.
 // A read on a view also counts itself, because otherwise all reads of one millisecond would answer alike.
-func generatorFor(tx *keyspace.Tx, h *meta) *splitMix {
-	parts := [...]uint64{uint64(tx.NowMS), h.Modified, tx.Drawn, 0}
+func generatorFor(tx *keyspace.Tx, m *meta) *splitMix {
+	parts := [...]uint64{uint64(tx.NowMS), m.Modified, tx.Drawn, 0}
 	tx.Drawn++
 	if tx.Draws != nil {
 		parts[3] = tx.Draws.Add(1)
@@ -209,13 +206,13 @@ func generatorFor(tx *keyspace.Tx, h *meta) *splitMix {
 	return s
 }
 
-// chooseMembers calls f for n different members of the set h, until f returns false. n is at least 1. If h has
+// chooseMembers calls f for n different members of the set m, until f returns false. n is at least 1. If m has
 // no more than n, these are all, in the order of SMEMBERS. member is valid during the call only.
-func chooseMembers(tx *keyspace.Tx, h *meta, n uint64, random *splitMix, f func(member []byte) bool) (refusal *resp.Value, err error) {
-	if n >= h.Length {
-		return inOrder(tx, h, func(member, _ []byte) (bool, error) { return f(member), nil })
+func chooseMembers(tx *keyspace.Tx, m *meta, n uint64, random *splitMix, f func(member []byte) bool) (refusal *resp.Value, err error) {
+	if n >= m.Length {
+		return inOrder(tx, m, func(member, _ []byte) (bool, error) { return f(member), nil })
 	}
-	window := min(h.Length, max(minSetWindow, setWindowFactor*min(n, keyspace.MaxElements), n))
+	window := min(m.Length, max(minSetWindow, setWindowFactor*min(n, keyspace.MaxElements), n))
 	choose := func(_ uint64, member, _ []byte) (bool, error) {
 		units := len(member) / keyspace.ReadUnit
 		if window%passedUnit == 0 {
@@ -237,20 +234,20 @@ func chooseMembers(tx *keyspace.Tx, h *meta, n uint64, random *splitMix, f func(
 		}
 		return n > 0, nil
 	}
-	err = eachElement(tx, h, random.next()&keyspace.HashMask, choose)
+	err = eachElement(tx, m, random.next()&keyspace.HashMask, choose)
 	if err == nil && n > 0 { // the window goes on at the start
-		err = eachElement(tx, h, 0, choose)
+		err = eachElement(tx, m, 0, choose)
 	}
 	if err == nil && n > 0 {
-		err = fmt.Errorf("stream: %q counts %d members, and has fewer", h.Name, h.Length)
+		err = fmt.Errorf("stream: %q counts %d members, and has fewer", m.Name, m.Length)
 	}
 	return refusal, err
 }
 
 // randomMembers returns the members that chooseMembers finds, as replies. It refuses more than a reply may have.
-func randomMembers(tx *keyspace.Tx, h *meta, n uint64, random *splitMix) ([]resp.Value, *resp.Value, error) {
+func randomMembers(tx *keyspace.Tx, m *meta, n uint64, random *splitMix) ([]resp.Value, *resp.Value, error) {
 	r := tx.NewArrayReply()
-	refusal, err := chooseMembers(tx, h, n, random, func(member []byte) bool { return r.Add(resp.Bulk(bytes.Clone(member))) })
+	refusal, err := chooseMembers(tx, m, n, random, func(member []byte) bool { return r.Add(resp.Bulk(bytes.Clone(member))) })
 	if err == nil && refusal == nil && !r.Fits() {
 		refusal, err = tx.TooLarge(&keyspace.ErrReplyTooLarge)
 	}

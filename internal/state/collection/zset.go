@@ -36,13 +36,7 @@ var zadd = keyspace.Command{
 		},
 	},
 	Work: keyspace.ElementsWork,
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		a, refusal := parseZAdd(argv, false)
-		if refusal != nil {
-			return *refusal, nil
-		}
-		return addMembers(tx, argv[1], &a)
-	},
+	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZAdd(tx, argv, false) },
 }
 
 // ZINCRBY key increment member: adds to the score of a member of the sorted set at key, which is 0
@@ -62,13 +56,7 @@ var zincrby = keyspace.Command{
 		},
 	},
 	Work: keyspace.ValueWork,
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		a, refusal := parseZAdd(argv, true)
-		if refusal != nil {
-			return *refusal, nil
-		}
-		return addMembers(tx, argv[1], &a)
-	},
+	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZAdd(tx, argv, true) },
 }
 
 // Refusals of ZADD.
@@ -79,27 +67,27 @@ var (
 	errScoreNaN = resp.Err("ERR resulting score is not a number (NaN)")
 )
 
-// zaddArgs are the words of ZADD and ZINCRBY.
+// zaddArgs are the arguments of ZADD and ZINCRBY.
 type zaddArgs struct {
 	nx, xx, gt, lt, ch, incr bool
 	scores                   []float64
 	members                  [][]byte
 }
 
-// option notes the option that a word is, and reports whether it is one.
-func (a *zaddArgs) option(word []byte) bool {
+// option notes the option that arg is, and reports whether it is one.
+func (a *zaddArgs) option(arg []byte) bool {
 	switch {
-	case command.IsWord(word, "NX"):
+	case command.IsWord(arg, "NX"):
 		a.nx = true
-	case command.IsWord(word, "XX"):
+	case command.IsWord(arg, "XX"):
 		a.xx = true
-	case command.IsWord(word, "GT"):
+	case command.IsWord(arg, "GT"):
 		a.gt = true
-	case command.IsWord(word, "LT"):
+	case command.IsWord(arg, "LT"):
 		a.lt = true
-	case command.IsWord(word, "CH"):
+	case command.IsWord(arg, "CH"):
 		a.ch = true
-	case command.IsWord(word, "INCR"):
+	case command.IsWord(arg, "INCR"):
 		a.incr = true
 	default:
 		return false
@@ -111,48 +99,49 @@ func (a *zaddArgs) option(word []byte) bool {
 // order of zaddGenericCommand in redis src/t_zset.c.
 func parseZAdd(argv [][]byte, incr bool) (a zaddArgs, refusal *resp.Value) {
 	a.incr = incr
-	words := argv[2:]
-	for len(words) > 0 && a.option(words[0]) {
-		words = words[1:]
+	args := argv[2:]
+	for len(args) > 0 && a.option(args[0]) {
+		args = args[1:]
 	}
 	switch {
-	case len(words) == 0 || len(words)%2 != 0:
+	case len(args) == 0 || len(args)%2 != 0:
 		return a, &command.ErrSyntax
 	case a.nx && a.xx:
 		return a, &errZAddXXNX
 	case a.gt && a.nx || a.lt && a.nx || a.gt && a.lt:
 		return a, &errZAddGTLT
-	case a.incr && len(words) > 2:
+	case a.incr && len(args) > 2:
 		return a, &errZAddIncr
 	}
-	for i := 0; i < len(words); i += 2 {
-		score, ok := cfloat.ParseDouble(words[i])
+	for i := 0; i < len(args); i += 2 {
+		score, ok := cfloat.ParseDouble(args[i])
 		if !ok {
 			return a, &keyspace.ErrNotFloat
 		}
 		a.scores = append(a.scores, score)
-		a.members = append(a.members, words[i+1])
+		a.members = append(a.members, args[i+1])
 	}
-	return a, checkElements(words, 1, 2)
+	return a, checkElements(args, 1, 2)
 }
 
-func addMembers(tx *keyspace.Tx, name []byte, a *zaddArgs) (resp.Value, error) {
-	h, refusal, err := lookup(tx, name, keyspace.TypeZSet)
+func runZAdd(tx *keyspace.Tx, argv [][]byte, incr bool) (resp.Value, error) {
+	a, refusal := parseZAdd(argv, incr)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	m, refusal, err := lookupAhead(tx, argv[1], keyspace.TypeZSet, a.members, 1)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	if refusal, err := lookAhead(tx, h, a.members, 1); err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	defer h.endLookahead()
-	r := zaddRun{tx: tx, a: a, h: h, name: name}
+	defer m.endLookahead()
+	r := zaddRun{tx: tx, a: &a, m: m, key: argv[1]}
 	for i, member := range a.members {
 		if refusal, err = r.one(member, a.scores[i]); err != nil || refusal != nil {
 			return keyspace.Refused(refusal, err)
 		}
 	}
 	if r.added+r.changed > 0 {
-		if err := tighten(tx, r.h); err != nil {
+		if err := tighten(tx, r.m); err != nil {
 			return resp.Value{}, err
 		}
 	}
@@ -167,12 +156,12 @@ func addMembers(tx *keyspace.Tx, name []byte, a *zaddArgs) (resp.Value, error) {
 	return resp.Int(r.added), nil
 }
 
-// zaddRun is a ZADD on its way.
+// zaddRun is the state of a running ZADD.
 type zaddRun struct {
-	tx   *keyspace.Tx
-	a    *zaddArgs
-	h    *meta // nil: there is no sorted set yet
-	name []byte
+	tx  *keyspace.Tx
+	a   *zaddArgs
+	m   *meta // nil: there is no sorted set yet
+	key []byte
 
 	added, changed int64
 	done           bool    // the options have let the last member pass
@@ -181,7 +170,7 @@ type zaddRun struct {
 
 // one gives a member a score.
 func (r *zaddRun) one(member []byte, score float64) (refusal *resp.Value, err error) {
-	was, there, err := memberScore(r.tx, r.h, member)
+	was, there, err := memberScore(r.tx, r.m, member)
 	if err != nil {
 		return nil, err
 	}
@@ -210,19 +199,19 @@ func (r *zaddRun) one(member []byte, score float64) (refusal *resp.Value, err er
 	if err := r.change(); err != nil {
 		return nil, err
 	}
-	return nil, putMember(r.tx, r.h, member, score, was, there)
+	return nil, putMember(r.tx, r.m, member, score, was, there)
 }
 
 // change counts a modification, once, and makes the sorted set if there is none.
 func (r *zaddRun) change() error {
-	if r.h == nil {
+	if r.m == nil {
 		var err error
-		r.h, err = create(r.tx, r.name, keyspace.TypeZSet)
-		r.h.Elements.Large = len(r.a.members) > compactMembers // so Redis decides, without a look at them
+		r.m, err = create(r.tx, r.key, keyspace.TypeZSet)
+		r.m.large = len(r.a.members) > compactMembers // so Redis decides, without a look at them
 		return err
 	}
 	if r.added+r.changed == 1 {
-		r.tx.Modify(&r.h.Key)
+		r.tx.Modify(&r.m.Key)
 	}
 	return nil
 }
@@ -254,7 +243,7 @@ var zscore = keyspace.Command{
 		Summary:    "Answers one member's score, or null.",
 		Complexity: "O(1)",
 	},
-	Run: runZScore,
+	Run: aboutOne(keyspace.TypeZSet, answerScore),
 }
 
 // ZMSCORE key member [member …]: the scores of members of the sorted set at key, null for those that
@@ -273,12 +262,8 @@ var zmscore = keyspace.Command{
 	Run: runZMScore,
 }
 
-func runZScore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
-	if err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	score, ok, err := memberScore(tx, h, argv[2])
+func answerScore(tx *keyspace.Tx, m *meta, member []byte) (resp.Value, error) {
+	score, ok, err := memberScore(tx, m, member)
 	if err != nil || !ok {
 		return resp.Null(), err
 	}
@@ -286,20 +271,14 @@ func runZScore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 }
 
 func runZMScore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	if refusal := checkNames(argv); refusal != nil {
-		return *refusal, nil
-	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	m, refusal, err := lookupNamed(tx, argv, keyspace.TypeZSet)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	if refusal, err := lookAhead(tx, h, argv[2:], 1); err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	defer h.endLookahead()
+	defer m.endLookahead()
 	out := make([]resp.Value, len(argv)-2)
 	for i, member := range argv[2:] {
-		score, ok, err := memberScore(tx, h, member)
+		score, ok, err := memberScore(tx, m, member)
 		if err != nil {
 			return resp.Value{}, err
 		}
@@ -325,93 +304,82 @@ func sortMembers(all []element) error {
 	return err
 }
 
-// memberScore returns the score of a member of h, and whether it is there. h may be nil.
-func memberScore(tx *keyspace.Tx, h *meta, member []byte) (score float64, ok bool, err error) {
-	if h == nil || h.Length == 0 || len(member) > maxElementBytes {
+// memberScore returns the score of a member of m, and whether it is there. m may be nil.
+func memberScore(tx *keyspace.Tx, m *meta, member []byte) (score float64, ok bool, err error) {
+	if m == nil || m.Length == 0 || len(member) > maxElementBytes {
 		return 0, false, nil
 	}
-	record, ok, err := elementRecord(tx, h, member)
+	record, ok, err := elementRecord(tx, m, member)
 	if err == nil && ok {
 		score, err = decodeScore(record)
 	}
 	if err != nil {
-		return 0, false, fmt.Errorf("read the member %q of %q: %w", member, h.Name, err)
+		return 0, false, fmt.Errorf("read the member %q of %q: %w", member, m.Name, err)
 	}
 	return score, ok, nil
 }
 
-// putMember gives a member of h a score. was is its score so far if it is there.
-func putMember(tx *keyspace.Tx, h *meta, member []byte, score float64, was float64, there bool) error {
+// putMember gives a member of m a score. was is its score so far if it is there.
+func putMember(tx *keyspace.Tx, m *meta, member []byte, score float64, was float64, there bool) error {
 	if there {
-		if err := tx.Batch.Delete(scoreKey(tx, h, was, member)); err != nil {
-			return fmt.Errorf("delete the score of %q of %q: %w", member, h.Name, err)
+		if err := tx.Batch.Delete(scoreKey(tx, m, was, member)); err != nil {
+			return fmt.Errorf("delete the score of %q of %q: %w", member, m.Name, err)
 		}
-		h.Elements.Loose++
+		m.loose++
 	} else {
-		h.added++
-		h.Length++
+		m.added++
+		m.Length++
 	}
-	h.grew(len(member))
-	h.widen(score, member)
-	tx.MarkDirty(&h.Key)
+	m.grew(len(member))
+	m.widen(score, member)
+	tx.MarkDirty(&m.Key)
 	tx.ValueBuf = appendScore(tx.ValueBuf[:0], score)
-	if err := putElement(tx, h, member, tx.ValueBuf); err != nil {
-		return fmt.Errorf("put the member %q of %q: %w", member, h.Name, err)
+	if err := putElement(tx, m, member, tx.ValueBuf); err != nil {
+		return fmt.Errorf("put the member %q of %q: %w", member, m.Name, err)
 	}
-	if err := tx.Batch.Set(scoreKey(tx, h, score, member), nil); err != nil {
-		return fmt.Errorf("put the score of %q of %q: %w", member, h.Name, err)
-	}
-	return nil
-}
-
-// dropMember removes a member of h.
-func dropMember(tx *keyspace.Tx, h *meta, member []byte, score float64) error {
-	h.Length--
-	h.Elements.Loose++
-	tx.MarkDirty(&h.Key)
-	if err := keyspace.FirstError(deleteElement(tx, h, member), tx.Batch.Delete(scoreKey(tx, h, score, member))); err != nil {
-		return fmt.Errorf("delete the member %q of %q: %w", member, h.Name, err)
+	if err := tx.Batch.Set(scoreKey(tx, m, score, member), nil); err != nil {
+		return fmt.Errorf("put the score of %q of %q: %w", member, m.Name, err)
 	}
 	return nil
 }
 
-// widen makes the bounds of h include a member that was just added.
-func (h *meta) widen(score float64, member []byte) {
-	e := &h.Elements
+// dropMember removes a member of m.
+func dropMember(tx *keyspace.Tx, m *meta, member []byte, score float64) error {
+	m.Length--
+	m.loose++
+	tx.MarkDirty(&m.Key)
+	if err := keyspace.FirstError(deleteElement(tx, m, member), tx.Batch.Delete(scoreKey(tx, m, score, member))); err != nil {
+		return fmt.Errorf("delete the member %q of %q: %w", member, m.Name, err)
+	}
+	return nil
+}
+
+// widen makes the bounds of m include a member that was just added.
+func (m *meta) widen(score float64, member []byte) {
 	bound := appendScored(nil, score, member[:min(len(member), boundBytes)])
-	if h.Length == 1 {
-		e.Least, e.Greatest, e.Loose = bound, bound, 0
+	if m.Length == 1 {
+		m.least, m.greatest, m.loose = bound, bound, 0
 		return
 	}
-	if bytes.Compare(bound, e.Least) < 0 {
-		e.Least = bound
+	if bytes.Compare(bound, m.least) < 0 {
+		m.least = bound
 	}
-	if bytes.Compare(bound, e.Greatest) > 0 {
-		e.Greatest = bound
+	if bytes.Compare(bound, m.greatest) > 0 {
+		m.greatest = bound
 	}
 }
 
-// removed ends a command that has removed members of h: it counts the modification, removes
-// h if nothing is left, and makes its bounds exact after so many removals that a walk would
-// have to skip many tombstones.
-func removed(tx *keyspace.Tx, h *meta) error {
-	tx.Modify(&h.Key)
-	if h.Length == 0 {
-		return tx.Remove(&h.Key)
-	}
-	return tighten(tx, h)
-}
-
-func tighten(tx *keyspace.Tx, h *meta) error {
-	if h.Elements.Loose < keyspace.MaxLoose {
+// tighten makes the bounds of a sorted set exact after so many removals that a walk would have to skip many tombstones.
+func tighten(tx *keyspace.Tx, m *meta) error {
+	if m.loose < keyspace.MaxLoose {
 		return nil
 	}
-	lo, hi := h.scoreBounds(nil, nil)
+	lo, hi := m.scoreBounds(nil, nil)
 	it, err := tx.KV.Iter(lo, hi)
 	if err != nil {
 		return err
 	}
-	n := len(h.Prefix) + 1
+	n := len(m.Prefix) + 1
 	bound := func(ok bool) []byte {
 		if !ok {
 			return nil
@@ -422,11 +390,11 @@ func tighten(tx *keyspace.Tx, h *meta) error {
 	least := bound(it.First())
 	greatest := bound(it.Last())
 	if err := keyspace.FirstError(it.Error(), it.Close()); err != nil {
-		return fmt.Errorf("bounds of %q: %w", h.Name, err)
+		return fmt.Errorf("bounds of %q: %w", m.Name, err)
 	}
 	if least == nil || greatest == nil {
-		return fmt.Errorf("stream: %q counts %d members, and there are none", h.Name, h.Length)
+		return fmt.Errorf("stream: %q counts %d members, and there are none", m.Name, m.Length)
 	}
-	h.Elements.Least, h.Elements.Greatest, h.Elements.Loose = least, greatest, 0
+	m.least, m.greatest, m.loose = least, greatest, 0
 	return nil
 }

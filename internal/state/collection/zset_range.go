@@ -15,129 +15,87 @@ import (
 
 // ZRANGE key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]: members of the sorted
 // set at key, by their ranks, their scores, or their names if all scores are the same.
-var zrange = keyspace.Command{
-	Command: command.Command{
-		Name: "zrange", Arity: -4, Flags: command.ReadOnly,
-		Usage:      "key start stop sortby:[BYSCORE|BYLEX] [REV] [LIMIT offset_count:(offset:int count:int)] [WITHSCORES]",
-		History:    []string{"6.2.0 The options `BYSCORE`, `BYLEX`, `REV` and `LIMIT` came."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "slow"},
-		Since:      "1.2.0", Group: "sorted-set",
-		Summary:    "Answers a range of members of a sorted set.",
-		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseZRange(argv, zrangeForm{})
-			return refusal
-		},
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rangeMembers(tx, argv, zrangeForm{}) },
-}
+var zrange = rangeCommand(zrangeForm{}, command.Command{
+	Name: "zrange", Arity: -4, Flags: command.ReadOnly,
+	Usage:      "key start stop sortby:[BYSCORE|BYLEX] [REV] [LIMIT offset_count:(offset:int count:int)] [WITHSCORES]",
+	History:    []string{"6.2.0 The options `BYSCORE`, `BYLEX`, `REV` and `LIMIT` came."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "slow"},
+	Since:      "1.2.0", Group: "sorted-set",
+	Summary:    "Answers a range of members of a sorted set.",
+	Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+})
 
 // ZREVRANGE key start stop [WITHSCORES]: ZRANGE with REV.
-var zrevrange = keyspace.Command{
-	Command: command.Command{
-		Name: "zrevrange", Arity: -4, Flags: command.ReadOnly,
-		Usage:      "key start:int stop:int [WITHSCORES]",
-		Deprecated: "6.2.0 `ZRANGE` with the `REV` argument",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "slow"},
-		Since:      "1.2.0", Group: "sorted-set",
-		Summary:    "Answers a range of members of a sorted set, the greatest score first.",
-		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseZRange(argv, zrangeForm{by: byRank, rev: true})
-			return refusal
-		},
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		return rangeMembers(tx, argv, zrangeForm{by: byRank, rev: true})
-	},
-}
+var zrevrange = rangeCommand(zrangeForm{by: byRank, rev: true}, command.Command{
+	Name: "zrevrange", Arity: -4, Flags: command.ReadOnly,
+	Usage:      "key start:int stop:int [WITHSCORES]",
+	Deprecated: "6.2.0 `ZRANGE` with the `REV` argument",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "slow"},
+	Since:      "1.2.0", Group: "sorted-set",
+	Summary:    "Answers a range of members of a sorted set, the greatest score first.",
+	Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+})
 
 // ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset count]: ZRANGE with BYSCORE.
-var zrangebyscore = keyspace.Command{
-	Command: command.Command{
-		Name: "zrangebyscore", Arity: -4, Flags: command.ReadOnly,
-		Usage:      "key min:double max:double [WITHSCORES] [LIMIT offset_count:(offset:int count:int)]",
-		History:    []string{"2.0.0 `WITHSCORES` came."},
-		Deprecated: "6.2.0 `ZRANGE` with the `BYSCORE` argument",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "slow"},
-		Since:      "1.0.5", Group: "sorted-set",
-		Summary:    "Answers the members of a sorted set in a range of scores.",
-		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseZRange(argv, zrangeForm{by: byScore, forward: true})
-			return refusal
-		},
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		return rangeMembers(tx, argv, zrangeForm{by: byScore, forward: true})
-	},
-}
+var zrangebyscore = rangeCommand(zrangeForm{by: byScore, forward: true}, command.Command{
+	Name: "zrangebyscore", Arity: -4, Flags: command.ReadOnly,
+	Usage:      "key min:double max:double [WITHSCORES] [LIMIT offset_count:(offset:int count:int)]",
+	History:    []string{"2.0.0 `WITHSCORES` came."},
+	Deprecated: "6.2.0 `ZRANGE` with the `BYSCORE` argument",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "slow"},
+	Since:      "1.0.5", Group: "sorted-set",
+	Summary:    "Answers the members of a sorted set in a range of scores.",
+	Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+})
 
 // ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]: ZRANGE with BYSCORE and REV.
-var zrevrangebyscore = keyspace.Command{
-	Command: command.Command{
-		Name: "zrevrangebyscore", Arity: -4, Flags: command.ReadOnly,
-		Usage:      "key max:double min:double [WITHSCORES] [LIMIT offset_count:(offset:int count:int)]",
-		History:    []string{"2.1.6 A `(` before an end leaves that score out."},
-		Deprecated: "6.2.0 `ZRANGE` with the `REV` and `BYSCORE` arguments",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "slow"},
-		Since:      "2.2.0", Group: "sorted-set",
-		Summary:    "Answers the members of a sorted set in a range of scores, the greatest first.",
-		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseZRange(argv, zrangeForm{by: byScore, rev: true})
-			return refusal
-		},
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		return rangeMembers(tx, argv, zrangeForm{by: byScore, rev: true})
-	},
-}
+var zrevrangebyscore = rangeCommand(zrangeForm{by: byScore, rev: true}, command.Command{
+	Name: "zrevrangebyscore", Arity: -4, Flags: command.ReadOnly,
+	Usage:      "key max:double min:double [WITHSCORES] [LIMIT offset_count:(offset:int count:int)]",
+	History:    []string{"2.1.6 A `(` before an end leaves that score out."},
+	Deprecated: "6.2.0 `ZRANGE` with the `REV` and `BYSCORE` arguments",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "slow"},
+	Since:      "2.2.0", Group: "sorted-set",
+	Summary:    "Answers the members of a sorted set in a range of scores, the greatest first.",
+	Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+})
 
 // ZRANGEBYLEX key min max [LIMIT offset count]: ZRANGE with BYLEX.
-var zrangebylex = keyspace.Command{
-	Command: command.Command{
-		Name: "zrangebylex", Arity: -4, Flags: command.ReadOnly,
-		Usage:      "key min max [LIMIT offset_count:(offset:int count:int)]",
-		Deprecated: "6.2.0 `ZRANGE` with the `BYLEX` argument",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "slow"},
-		Since:      "2.8.9", Group: "sorted-set",
-		Summary:    "Answers the members of a sorted set in a range of names, if all scores are the same.",
-		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseZRange(argv, zrangeForm{by: byLex, forward: true})
-			return refusal
-		},
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		return rangeMembers(tx, argv, zrangeForm{by: byLex, forward: true})
-	},
-}
+var zrangebylex = rangeCommand(zrangeForm{by: byLex, forward: true}, command.Command{
+	Name: "zrangebylex", Arity: -4, Flags: command.ReadOnly,
+	Usage:      "key min max [LIMIT offset_count:(offset:int count:int)]",
+	Deprecated: "6.2.0 `ZRANGE` with the `BYLEX` argument",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "slow"},
+	Since:      "2.8.9", Group: "sorted-set",
+	Summary:    "Answers the members of a sorted set in a range of names, if all scores are the same.",
+	Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+})
 
 // ZREVRANGEBYLEX key max min [LIMIT offset count]: ZRANGE with BYLEX and REV.
-var zrevrangebylex = keyspace.Command{
-	Command: command.Command{
-		Name: "zrevrangebylex", Arity: -4, Flags: command.ReadOnly,
-		Usage:      "key max min [LIMIT offset_count:(offset:int count:int)]",
-		Deprecated: "6.2.0 `ZRANGE` with the `REV` and `BYLEX` arguments",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "slow"},
-		Since:      "2.8.9", Group: "sorted-set",
-		Summary:    "Answers the members of a sorted set in a range of names, the greatest first, if all scores are the same.",
-		Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseZRange(argv, zrangeForm{by: byLex, rev: true})
-			return refusal
-		},
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		return rangeMembers(tx, argv, zrangeForm{by: byLex, rev: true})
-	},
+var zrevrangebylex = rangeCommand(zrangeForm{by: byLex, rev: true}, command.Command{
+	Name: "zrevrangebylex", Arity: -4, Flags: command.ReadOnly,
+	Usage:      "key max min [LIMIT offset_count:(offset:int count:int)]",
+	Deprecated: "6.2.0 `ZRANGE` with the `REV` and `BYLEX` arguments",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "slow"},
+	Since:      "2.8.9", Group: "sorted-set",
+	Summary:    "Answers the members of a sorted set in a range of names, the greatest first, if all scores are the same.",
+	Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+})
+
+// rangeCommand completes c, the description of a command of the ZRANGE family, whose name implies form.
+func rangeCommand(form zrangeForm, c command.Command) keyspace.Command {
+	c.Check = func(argv [][]byte) *resp.Value {
+		_, refusal := parseZRange(argv, form)
+		return refusal
+	}
+	run := func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rangeMembers(tx, argv, form) }
+	return keyspace.Command{Command: c, Run: run}
 }
 
 var (
@@ -161,7 +119,7 @@ type zrangeForm struct {
 	rev, forward bool // the order; with neither, REV may say it
 }
 
-// zrangeArgs are the words of a command of the family.
+// zrangeArgs are the arguments of a command of the family.
 type zrangeArgs struct {
 	by            zrangeBy
 	rev           bool
@@ -203,16 +161,16 @@ func parseZRange(argv [][]byte, form zrangeForm) (a zrangeArgs, refusal *resp.Va
 	return a, refusal
 }
 
-// options reads the words after the range.
-func (a *zrangeArgs) options(words [][]byte, form zrangeForm) *resp.Value {
-	for i := 0; i < len(words); i++ {
-		w := words[i]
+// options reads the arguments after the range.
+func (a *zrangeArgs) options(args [][]byte, form zrangeForm) *resp.Value {
+	for i := 0; i < len(args); i++ {
+		w := args[i]
 		switch {
 		case command.IsWord(w, "WITHSCORES"):
 			a.scores = true
-		case command.IsWord(w, "LIMIT") && i+2 < len(words):
-			offset, ok := command.ParseInt(words[i+1])
-			limit, ok2 := command.ParseInt(words[i+2])
+		case command.IsWord(w, "LIMIT") && i+2 < len(args):
+			offset, ok := command.ParseInt(args[i+1])
+			limit, ok2 := command.ParseInt(args[i+2])
 			if !ok || !ok2 {
 				return &command.ErrNotInteger
 			}
@@ -236,21 +194,21 @@ func rangeMembers(tx *keyspace.Tx, argv [][]byte, form zrangeForm) (resp.Value, 
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
-	case h == nil:
+	case m == nil:
 		return resp.Array(), nil
 	}
 	r := memberReply{scores: a.scores, ArrayReply: tx.NewArrayReply()}
 	switch a.by {
 	case byScore:
-		refusal, err = rangeByScore(tx, h, a.r, &a, &r)
+		refusal, err = rangeByScore(tx, m, a.r, &a, &r)
 	case byLex:
-		refusal, err = rangeByLex(tx, h, &a, &r)
+		refusal, err = rangeByLex(tx, m, &a, &r)
 	default:
-		refusal, err = rangeByRank(tx, h, &a, &r)
+		refusal, err = rangeByRank(tx, m, &a, &r)
 	}
 	switch {
 	case err != nil || refusal != nil:
@@ -291,16 +249,16 @@ func (r *memberReply) value() resp.Value {
 	return resp.Array(r.Out...)
 }
 
-func rangeByRank(tx *keyspace.Tx, h *meta, a *zrangeArgs, r *memberReply) (*resp.Value, error) {
-	from, to, ok := rankRange(a.start, a.stop, h.Length)
+func rangeByRank(tx *keyspace.Tx, m *meta, a *zrangeArgs, r *memberReply) (*resp.Value, error) {
+	from, to, ok := rankRange(a.start, a.stop, m.Length)
 	if !ok {
 		return nil, nil
 	}
 	if a.rev {
-		n := int64(h.Length)
+		n := int64(m.Length)
 		from, to = n-1-to, n-1-from
 	}
-	backward, refusal, err := eachRank(tx, h, from, to, func(score float64, member []byte) (bool, error) {
+	backward, refusal, err := eachRank(tx, m, from, to, func(score float64, member []byte) (bool, error) {
 		return r.member(score, member), nil
 	})
 	if backward != a.rev {
@@ -310,12 +268,12 @@ func rangeByRank(tx *keyspace.Tx, h *meta, a *zrangeArgs, r *memberReply) (*resp
 }
 
 // rangeByScore answers the members in a range of keys, as far as LIMIT says.
-func rangeByScore(tx *keyspace.Tx, h *meta, in scoreRange, a *zrangeArgs, r *memberReply) (*resp.Value, error) {
-	if a.offset < 0 || a.offset >= int64(h.Length) || a.limit == 0 {
+func rangeByScore(tx *keyspace.Tx, m *meta, in scoreRange, a *zrangeArgs, r *memberReply) (*resp.Value, error) {
+	if a.offset < 0 || a.offset >= int64(m.Length) || a.limit == 0 {
 		return nil, nil
 	}
 	skip, left := a.offset, a.limit
-	return eachMember(tx, h, in, a.rev, func(score float64, member []byte) (bool, error) {
+	return eachMember(tx, m, in, a.rev, func(score float64, member []byte) (bool, error) {
 		if skip > 0 {
 			skip--
 			return true, nil
@@ -340,24 +298,24 @@ type lexEnd struct {
 }
 
 // parseLexRange reads the two ends of a range of names: "[a", "(a", "-" or "+".
-func parseLexRange(minWord, maxWord []byte) (r lexRange, refusal *resp.Value) {
+func parseLexRange(minArg, maxArg []byte) (r lexRange, refusal *resp.Value) {
 	var ok, ok2 bool
-	r.min, ok = parseLexEnd(minWord)
-	r.max, ok2 = parseLexEnd(maxWord)
+	r.min, ok = parseLexEnd(minArg)
+	r.max, ok2 = parseLexEnd(maxArg)
 	if !ok || !ok2 {
 		return r, &errMinMaxLex
 	}
 	return r, nil
 }
 
-func parseLexEnd(word []byte) (e lexEnd, ok bool) {
+func parseLexEnd(arg []byte) (e lexEnd, ok bool) {
 	switch {
-	case string(word) == "-":
+	case string(arg) == "-":
 		return lexEnd{lowest: true}, true
-	case string(word) == "+":
+	case string(arg) == "+":
 		return lexEnd{greatest: true}, true
-	case len(word) > 0 && (word[0] == '[' || word[0] == '('):
-		return lexEnd{name: word[1:], excluded: word[0] == '('}, true
+	case len(arg) > 0 && (arg[0] == '[' || arg[0] == '('):
+		return lexEnd{name: arg[1:], excluded: arg[0] == '('}, true
 	}
 	return e, false
 }
@@ -385,12 +343,12 @@ func (r *lexRange) upTo(name []byte) bool {
 }
 
 // rangeByLex answers the members in a range of names, as far as LIMIT says.
-func rangeByLex(tx *keyspace.Tx, h *meta, a *zrangeArgs, r *memberReply) (*resp.Value, error) {
-	first, refusal, err := endMember(tx, h, false)
+func rangeByLex(tx *keyspace.Tx, m *meta, a *zrangeArgs, r *memberReply) (*resp.Value, error) {
+	first, refusal, err := endMember(tx, m, false)
 	if err != nil || refusal != nil {
 		return refusal, err
 	}
-	last, refusal, err := endMember(tx, h, true)
+	last, refusal, err := endMember(tx, m, true)
 	if err != nil || refusal != nil {
 		return refusal, err
 	}
@@ -413,7 +371,7 @@ func rangeByLex(tx *keyspace.Tx, h *meta, a *zrangeArgs, r *memberReply) (*resp.
 	if a.rev {
 		outside, inside = lex.upTo, lex.from
 	}
-	return eachMember(tx, h, in, a.rev, func(score float64, member []byte) (bool, error) {
+	return eachMember(tx, m, in, a.rev, func(score float64, member []byte) (bool, error) {
 		if !begun && !outside(member) {
 			return true, nil
 		}
@@ -431,13 +389,13 @@ func rangeByLex(tx *keyspace.Tx, h *meta, a *zrangeArgs, r *memberReply) (*resp.
 	})
 }
 
-// endMember returns the first member of h, or its last.
-func endMember(tx *keyspace.Tx, h *meta, last bool) (m takenMember, refusal *resp.Value, err error) {
-	refusal, err = eachMember(tx, h, scoreRange{}, last, func(score float64, member []byte) (bool, error) {
-		m = takenMember{bytes.Clone(member), score}
+// endMember returns the first member of m, or its last.
+func endMember(tx *keyspace.Tx, m *meta, last bool) (e takenMember, refusal *resp.Value, err error) {
+	refusal, err = eachMember(tx, m, scoreRange{}, last, func(score float64, member []byte) (bool, error) {
+		e = takenMember{bytes.Clone(member), score}
 		return false, nil
 	})
-	return m, refusal, err
+	return e, refusal, err
 }
 
 // ZCOUNT key min max: the number of members of the sorted set at key with scores from min to max.
@@ -463,17 +421,17 @@ func runZCount(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
-	case h == nil:
+	case m == nil:
 		return resp.Int(0), nil
-	case r.all(h):
-		return resp.Int(int64(h.Length)), nil
+	case r.all(m):
+		return resp.Int(int64(m.Length)), nil
 	}
 	n := int64(0)
-	refusal, err = eachMember(tx, h, r, false, func(float64, []byte) (bool, error) {
+	refusal, err = eachMember(tx, m, r, false, func(float64, []byte) (bool, error) {
 		n++
 		return true, nil
 	})
@@ -495,7 +453,7 @@ var zrank = keyspace.Command{
 		Since:      "2.0.0", Group: "sorted-set",
 		Summary:    "Answers the rank of a member of a sorted set.",
 		Complexity: "O(R) for R members between it and the nearer end.",
-		Check:      func(argv [][]byte) *resp.Value { return checkRank(argv) },
+		Check:      checkRank,
 	},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, false) },
 }
@@ -511,7 +469,7 @@ var zrevrank = keyspace.Command{
 		Since:      "2.0.0", Group: "sorted-set",
 		Summary:    "Answers the rank of a member of a sorted set from the end.",
 		Complexity: "O(R) for R members between it and the nearer end.",
-		Check:      func(argv [][]byte) *resp.Value { return checkRank(argv) },
+		Check:      checkRank,
 	},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, true) },
 }
@@ -530,23 +488,23 @@ func rankOf(tx *keyspace.Tx, argv [][]byte, reverse bool) (resp.Value, error) {
 	if refusal := checkRank(argv); refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	score, ok, err := memberScore(tx, h, argv[2])
+	score, ok, err := memberScore(tx, m, argv[2])
 	if err != nil || !ok {
 		if len(argv) == 4 {
 			return resp.NullArray(), err
 		}
 		return resp.Null(), err
 	}
-	rank, refusal, err := rank(tx, h, score, argv[2])
+	rank, refusal, err := rank(tx, m, score, argv[2])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
 	if reverse {
-		rank = int64(h.Length) - 1 - rank
+		rank = int64(m.Length) - 1 - rank
 	}
 	if len(argv) == 4 {
 		return resp.Array(resp.Int(rank), resp.Double(score)), nil
@@ -554,27 +512,27 @@ func rankOf(tx *keyspace.Tx, argv [][]byte, reverse bool) (resp.Value, error) {
 	return resp.Int(rank), nil
 }
 
-// rank returns how many members of h come before one that is there. Which end is nearer is
+// rank returns how many members of m come before one that is there. Which end is nearer is
 // not known, so it walks to both in turn, in stretches that double.
-func rank(tx *keyspace.Tx, h *meta, score float64, member []byte) (rank int64, refusal *resp.Value, err error) {
+func rank(tx *keyspace.Tx, m *meta, score float64, member []byte) (rank int64, refusal *resp.Value, err error) {
 	before := scoreRange{hi: appendScored(nil, score, member)}
 	behind := scoreRange{lo: append(appendScored(nil, score, member), 0)}
 	for stretch := int64(1024); ; stretch *= 2 {
-		n, done, refusal, err := countUpTo(tx, h, before, stretch)
+		n, done, refusal, err := countUpTo(tx, m, before, stretch)
 		if done || refusal != nil || err != nil {
 			return n, refusal, err
 		}
-		n, done, refusal, err = countUpTo(tx, h, behind, stretch)
+		n, done, refusal, err = countUpTo(tx, m, behind, stretch)
 		if done || refusal != nil || err != nil {
-			return int64(h.Length) - 1 - n, refusal, err
+			return int64(m.Length) - 1 - n, refusal, err
 		}
 	}
 }
 
-// countUpTo counts the members of h in a range; done is false if they are more than most.
-func countUpTo(tx *keyspace.Tx, h *meta, r scoreRange, most int64) (n int64, done bool, refusal *resp.Value, err error) {
+// countUpTo counts the members of m in a range; done is false if they are more than most.
+func countUpTo(tx *keyspace.Tx, m *meta, r scoreRange, most int64) (n int64, done bool, refusal *resp.Value, err error) {
 	done = true
-	refusal, err = eachMember(tx, h, r, false, func(float64, []byte) (bool, error) {
+	refusal, err = eachMember(tx, m, r, false, func(float64, []byte) (bool, error) {
 		n++
 		done = n <= most
 		return done, nil
@@ -584,18 +542,17 @@ func countUpTo(tx *keyspace.Tx, h *meta, r scoreRange, most int64) (n int64, don
 
 // scoreBounds returns the keys in the order of scores from lo to hi, hi excluded, as far as
 // there can be members. nil is the least and the greatest.
-func (h *meta) scoreBounds(lo, hi []byte) (from, to []byte) {
-	e := &h.Elements
-	prefix := append(slices.Clip(h.Prefix), kindScore)
+func (m *meta) scoreBounds(lo, hi []byte) (from, to []byte) {
+	prefix := append(slices.Clip(m.Prefix), kindScore)
 	n := len(prefix)
-	if bytes.Compare(lo, e.Least) < 0 {
-		lo = e.Least
+	if bytes.Compare(lo, m.least) < 0 {
+		lo = m.least
 	}
 	from = append(prefix[:n:n], lo...)
-	to = keyspace.After(append(prefix[:n:n], e.Greatest...))
+	to = keyspace.After(append(prefix[:n:n], m.greatest...))
 	if hi != nil {
-		if h := append(prefix[:n:n], hi...); bytes.Compare(h, to) < 0 {
-			to = h
+		if end := append(prefix[:n:n], hi...); bytes.Compare(end, to) < 0 {
+			to = end
 		}
 	}
 	return from, to
@@ -605,14 +562,14 @@ func (h *meta) scoreBounds(lo, hi []byte) (from, to []byte) {
 // to hi, hi excluded. nil is the least and the greatest.
 type scoreRange struct{ lo, hi []byte }
 
-// all reports whether the range is known to hold all members of h.
-func (r *scoreRange) all(h *meta) bool {
-	return bytes.Compare(r.lo, h.Elements.Least) <= 0 && bytes.Compare(r.hi, h.Elements.Greatest) > 0
+// all reports whether the range is known to hold all members of m.
+func (r *scoreRange) all(m *meta) bool {
+	return bytes.Compare(r.lo, m.least) <= 0 && bytes.Compare(r.hi, m.greatest) > 0
 }
 
 // parseScoreRange reads the two ends of a range of scores. "(" excludes the score.
-func parseScoreRange(minWord, maxWord []byte) (r scoreRange, refusal *resp.Value) {
-	least, excluded, ok := scoreEnd(minWord)
+func parseScoreRange(minArg, maxArg []byte) (r scoreRange, refusal *resp.Value) {
+	least, excluded, ok := scoreEnd(minArg)
 	if !ok {
 		return r, &errMinMaxFloat
 	}
@@ -620,7 +577,7 @@ func parseScoreRange(minWord, maxWord []byte) (r scoreRange, refusal *resp.Value
 	if excluded {
 		from++
 	}
-	greatest, excluded, ok := scoreEnd(maxWord)
+	greatest, excluded, ok := scoreEnd(maxArg)
 	if !ok {
 		return r, &errMinMaxFloat
 	}
@@ -631,11 +588,11 @@ func parseScoreRange(minWord, maxWord []byte) (r scoreRange, refusal *resp.Value
 	return scoreRange{binary.BigEndian.AppendUint64(nil, from), binary.BigEndian.AppendUint64(nil, to)}, nil
 }
 
-func scoreEnd(word []byte) (score float64, excluded, ok bool) {
-	if len(word) > 0 && word[0] == '(' {
-		word, excluded = word[1:], true
+func scoreEnd(arg []byte) (score float64, excluded, ok bool) {
+	if len(arg) > 0 && arg[0] == '(' {
+		arg, excluded = arg[1:], true
 	}
-	score, ok = cfloat.ParseScoreBound(word)
+	score, ok = cfloat.ParseScoreBound(arg)
 	return score, excluded, ok
 }
 
@@ -644,11 +601,11 @@ var (
 	errMinMaxLex   = resp.Err("ERR min or max not valid string range item")
 )
 
-// eachMember calls f for the members of h in a range, in order or in reverse, until f
+// eachMember calls f for the members of m in a range, in order or in reverse, until f
 // returns false or an error. member is valid during the call only. There is a refusal if a
 // record would walk over too many.
-func eachMember(tx *keyspace.Tx, h *meta, r scoreRange, reverse bool, f func(score float64, member []byte) (bool, error)) (refusal *resp.Value, err error) {
-	lo, hi := h.scoreBounds(r.lo, r.hi)
+func eachMember(tx *keyspace.Tx, m *meta, r scoreRange, reverse bool, f func(score float64, member []byte) (bool, error)) (refusal *resp.Value, err error) {
+	lo, hi := m.scoreBounds(r.lo, r.hi)
 	if bytes.Compare(lo, hi) >= 0 {
 		return nil, nil
 	}
@@ -658,21 +615,21 @@ func eachMember(tx *keyspace.Tx, h *meta, r scoreRange, reverse bool, f func(sco
 	}
 	defer func() {
 		if err = keyspace.FirstError(err, it.Error(), it.Close()); err != nil {
-			err = fmt.Errorf("members of %q: %w", h.Name, err)
+			err = fmt.Errorf("members of %q: %w", m.Name, err)
 		}
 	}()
 	first, next := it.First, it.Next
 	if reverse {
 		first, next = it.Last, it.Prev
 	}
-	n := len(h.Prefix) + 1
+	n := len(m.Prefix) + 1
 	for ok := first(); ok; ok = next() {
 		if !tx.Walk() {
 			return &errWalkInRecord, nil
 		}
 		rest := it.Key()[n:]
 		if len(rest) < scoreBytes {
-			return nil, fmt.Errorf("stream: %s is no key of a score", keyspace.PrintKey(it.Key(), printElementKey))
+			return nil, fmt.Errorf("stream: %s is no key of a score", keyspace.PrintKey(it.Key(), printKey))
 		}
 		more, err := f(scoreOf(binary.BigEndian.Uint64(rest)), rest[scoreBytes:])
 		if err != nil || !more {
@@ -697,24 +654,24 @@ func rankRange(start, stop int64, length uint64) (from, to int64, ok bool) {
 }
 
 // parseRanks reads two ranks.
-func parseRanks(startWord, stopWord []byte) (start, stop int64, refusal *resp.Value) {
-	start, ok := command.ParseInt(startWord)
-	stop, ok2 := command.ParseInt(stopWord)
+func parseRanks(startArg, stopArg []byte) (start, stop int64, refusal *resp.Value) {
+	start, ok := command.ParseInt(startArg)
+	stop, ok2 := command.ParseInt(stopArg)
 	if !ok || !ok2 {
 		return 0, 0, &command.ErrNotInteger
 	}
 	return start, stop, nil
 }
 
-// eachRank calls f for the members of h from one rank to another, both included. It walks
+// eachRank calls f for the members of m from one rank to another, both included. It walks
 // from the nearer end, so f may be called in reverse: backward says so.
-func eachRank(tx *keyspace.Tx, h *meta, from, to int64, f func(score float64, member []byte) (bool, error)) (backward bool, refusal *resp.Value, err error) {
+func eachRank(tx *keyspace.Tx, m *meta, from, to int64, f func(score float64, member []byte) (bool, error)) (backward bool, refusal *resp.Value, err error) {
 	skip := from
-	if behind := int64(h.Length) - 1 - to; behind < from {
+	if behind := int64(m.Length) - 1 - to; behind < from {
 		skip, backward = behind, true
 	}
 	left := to - from + 1
-	refusal, err = eachMember(tx, h, scoreRange{}, backward, func(score float64, member []byte) (bool, error) {
+	refusal, err = eachMember(tx, m, scoreRange{}, backward, func(score float64, member []byte) (bool, error) {
 		if skip > 0 {
 			skip--
 			return true, nil

@@ -11,7 +11,7 @@ import (
 )
 
 // ZREM key member [member …]: removes members from the sorted set at key, and answers how many
-// there were. A sorted set without members is no more.
+// there were. An empty sorted set is removed.
 var zrem = keyspace.Command{
 	Command: command.Command{
 		Name: "zrem", Arity: -3, Flags: command.Write | command.Fast,
@@ -29,35 +29,13 @@ var zrem = keyspace.Command{
 }
 
 func runZRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	if refusal := checkNames(argv); refusal != nil {
-		return *refusal, nil
-	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
-	switch {
-	case err != nil || refusal != nil:
-		return keyspace.Refused(refusal, err)
-	case h == nil:
-		return resp.Int(0), nil
-	}
-	if refusal, err := lookAhead(tx, h, argv[2:], 1); err != nil || refusal != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	defer h.endLookahead()
-	n := int64(0)
-	for _, member := range argv[2:] {
-		score, ok, err := memberScore(tx, h, member)
-		if err == nil && ok {
-			n++
-			err = dropMember(tx, h, member, score)
+	return removeNamed(tx, argv, keyspace.TypeZSet, func(m *meta, member []byte) (bool, error) {
+		score, ok, err := memberScore(tx, m, member)
+		if err != nil || !ok {
+			return false, err
 		}
-		if err != nil {
-			return resp.Value{}, err
-		}
-	}
-	if n > 0 {
-		err = removed(tx, h)
-	}
-	return resp.Int(n), err
+		return true, dropMember(tx, m, member, score)
+	})
 }
 
 // ZPOPMIN key [count]: removes the member with the least score from the sorted set at key, or so
@@ -71,10 +49,7 @@ var zpopmin = keyspace.Command{
 		Since:      "5.0.0", Group: "sorted-set",
 		Summary:    "Removes and answers the members of a sorted set with the least scores.",
 		Complexity: "O(M log N) for M members of N.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := keyspace.ParsePopCount(argv)
-			return refusal
-		},
+		Check:      checkPopCount,
 	},
 	Work: keyspace.RangeWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return PopMembers(tx, argv, false) },
@@ -90,38 +65,41 @@ var zpopmax = keyspace.Command{
 		Since:      "5.0.0", Group: "sorted-set",
 		Summary:    "Removes and answers the members of a sorted set with the greatest scores.",
 		Complexity: "O(M log N) for M members of N.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := keyspace.ParsePopCount(argv)
-			return refusal
-		},
+		Check:      checkPopCount,
 	},
 	Work: keyspace.RangeWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return PopMembers(tx, argv, true) },
 }
 
+func checkPopCount(argv [][]byte) *resp.Value {
+	_, refusal := keyspace.ParsePopCount(argv)
+	return refusal
+}
+
+// PopMembers runs ZPOPMIN or, with greatest, ZPOPMAX. It ignores argv[0].
 func PopMembers(tx *keyspace.Tx, argv [][]byte, greatest bool) (resp.Value, error) {
 	count, refusal := keyspace.ParsePopCount(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	m, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
-	case h == nil || count == 0:
+	case m == nil || count == 0:
 		return resp.Array(), nil
 	}
-	t := newTaken(tx, h, max(count, 1))
-	refusal, err = eachMember(tx, h, scoreRange{}, greatest, t.add)
+	t := newTaken(tx, m, max(count, 1))
+	refusal, err = eachMember(tx, m, scoreRange{}, greatest, t.add)
 	if err == nil && refusal == nil {
-		refusal, err = dropTaken(tx, h, &t)
+		refusal, err = dropTaken(tx, m, &t)
 	}
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
 	out := make([]resp.Value, 0, 2*len(t.members))
-	for _, m := range t.members {
-		out = append(out, resp.Bulk(m.name), resp.Double(m.score))
+	for _, e := range t.members {
+		out = append(out, resp.Bulk(e.name), resp.Double(e.score))
 	}
 	if count < 0 {
 		return resp.Array(out...), nil
@@ -139,10 +117,10 @@ type taken struct {
 	mostBytes       int // the bound of bytes
 }
 
-// newTaken returns room for so many members of h; -1 is any number. In a script, only the budget bounds their bytes:
+// newTaken returns room for so many members of m; -1 is any number. In a script, only the budget bounds their bytes:
 // Laravel removes all due jobs at once, and each job is a member.
-func newTaken(tx *keyspace.Tx, h *meta, left int64) taken {
-	t := taken{left: left, keyBytes: len(h.Prefix), mostBytes: maxStepBytes}
+func newTaken(tx *keyspace.Tx, m *meta, left int64) taken {
+	t := taken{left: left, keyBytes: len(m.Prefix), mostBytes: maxStepBytes}
 	if tx.InScript {
 		t.mostBytes = (tx.Budget - tx.Spent) * keyspace.WriteUnit
 	}
@@ -162,8 +140,8 @@ func (t *taken) add(score float64, member []byte) (bool, error) {
 	return t.left != 0 && t.bytes <= t.mostBytes, nil
 }
 
-// dropTaken removes the members that t has taken from h.
-func dropTaken(tx *keyspace.Tx, h *meta, t *taken) (*resp.Value, error) {
+// dropTaken removes the members that t has taken from m.
+func dropTaken(tx *keyspace.Tx, m *meta, t *taken) (*resp.Value, error) {
 	if tx.InScript {
 		if err := tx.Step(len(t.members) + t.bytes/keyspace.WriteUnit); err != nil {
 			return nil, err
@@ -175,17 +153,17 @@ func dropTaken(tx *keyspace.Tx, h *meta, t *taken) (*resp.Value, error) {
 	if len(t.members) == 0 {
 		return nil, nil
 	}
-	for _, m := range t.members {
-		if err := dropMember(tx, h, m.name, m.score); err != nil {
+	for _, e := range t.members {
+		if err := dropMember(tx, m, e.name, e.score); err != nil {
 			return nil, err
 		}
 	}
-	return nil, removed(tx, h)
+	return nil, removed(tx, m)
 }
 
 // ZREMRANGEBYSCORE key min max: removes the members of the sorted set at key with scores from min to
 // max, and answers how many there were. All of them go at once, however many they are; otherwise one
-// command removes at most keyspace.MaxElements. Outside MULTI, the router sends steps instead (zset_zremstep.go).
+// command removes at most keyspace.MaxElements. Outside MULTI, the router sends steps instead (see zremScores).
 var zremrangebyscore = keyspace.Command{
 	Command: command.Command{
 		Name: "zremrangebyscore", Arity: 4, Flags: command.Write,
@@ -240,11 +218,11 @@ func (r *rangeRemoval) byScore(argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	return r.remove(argv[1], func(h *meta) (bool, *resp.Value, error) {
-		if scores.all(h) {
+	return r.remove(argv[1], func(m *meta) (bool, *resp.Value, error) {
+		if scores.all(m) {
 			return true, nil, nil
 		}
-		refusal, err := eachMember(r.tx, h, scores, false, r.take)
+		refusal, err := eachMember(r.tx, m, scores, false, r.take)
 		return false, refusal, err
 	})
 }
@@ -254,15 +232,15 @@ func (r *rangeRemoval) byRank(argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	return r.remove(argv[1], func(h *meta) (bool, *resp.Value, error) {
-		from, to, ok := rankRange(start, stop, h.Length)
+	return r.remove(argv[1], func(m *meta) (bool, *resp.Value, error) {
+		from, to, ok := rankRange(start, stop, m.Length)
 		if !ok {
 			return false, nil, nil
 		}
-		if from == 0 && to == int64(h.Length)-1 {
+		if from == 0 && to == int64(m.Length)-1 {
 			return true, nil, nil
 		}
-		_, refusal, err := eachRank(r.tx, h, from, to, r.take)
+		_, refusal, err := eachRank(r.tx, m, from, to, r.take)
 		return false, refusal, err
 	})
 }
@@ -280,25 +258,25 @@ func (r *rangeRemoval) take(score float64, member []byte) (bool, error) {
 }
 
 // remove removes the members that find has taken, or all, and answers how many there were.
-func (r *rangeRemoval) remove(name []byte, find func(h *meta) (all bool, refusal *resp.Value, err error)) (resp.Value, error) {
+func (r *rangeRemoval) remove(key []byte, find func(m *meta) (all bool, refusal *resp.Value, err error)) (resp.Value, error) {
 	tx := r.tx
-	h, refusal, err := lookup(tx, name, keyspace.TypeZSet)
+	m, refusal, err := lookup(tx, key, keyspace.TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
-	case h == nil:
+	case m == nil:
 		return resp.Int(0), nil
 	}
-	r.length, r.taken = int64(h.Length), newTaken(tx, h, -1)
-	all, refusal, err := find(h)
+	r.length, r.taken = int64(m.Length), newTaken(tx, m, -1)
+	all, refusal, err := find(m)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
 	if all {
-		tx.Modify(&h.Key)
-		return resp.Int(r.length), tx.Remove(&h.Key)
+		tx.Modify(&m.Key)
+		return resp.Int(r.length), tx.Remove(&m.Key)
 	}
-	refusal, err = dropTaken(tx, h, &r.taken)
+	refusal, err = dropTaken(tx, m, &r.taken)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -317,7 +295,7 @@ var zremScores = zremStep("_zremscores", func(tx *keyspace.Tx, argv [][]byte) (r
 var zremRanks = zremStep("_zremranks", func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	r := rangeRemoval{tx: tx, partial: true}
 	v, err := r.byRank(argv)
-	start, stop, _ := parseRanks(argv[2], argv[3]) // byRank refuses other words
+	start, stop, _ := parseRanks(argv[2], argv[3]) // byRank refuses other arguments
 	if start < 0 {
 		start = max(start, -r.length) + v.Int
 	}
