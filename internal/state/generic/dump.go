@@ -12,7 +12,7 @@ import (
 	"millrace/stream/rdb"
 )
 
-// DUMP key: answers the value of a name as a payload, which RESTORE reads here and in Redis,
+// DUMP key: answers the value at key as a payload, which RESTORE reads here and in Redis,
 // or null when there is none. The payload has no deadline.
 var dump = keyspace.Command{
 	Command: command.Command{
@@ -29,31 +29,24 @@ var dump = keyspace.Command{
 }
 
 func runDump(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, err := tx.Key(argv[1])
-	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case h == nil:
-		return resp.Null(), nil
+	k, err := tx.Key(argv[1])
+	if err != nil || k == nil {
+		return resp.Null(), err
 	}
-	payload, refusal, err := h.Value.Dump(tx)
+	payload, refusal, err := k.Value.Dump(tx)
 	switch {
 	case errors.Is(err, rdb.ErrTooLarge):
 		return keyspace.Refused(tx.TooLarge(&keyspace.ErrDumpTooLarge))
 	case err != nil:
-		return resp.Value{}, fmt.Errorf("dump %q: %w", h.Name, err)
+		return resp.Value{}, fmt.Errorf("dump %q: %w", k.Name, err)
 	case refusal != nil:
 		return *refusal, nil
 	}
 	return resp.Bulk(payload), nil
 }
 
-var (
-	errFieldTTL = resp.Err("ERR a field of the hash has a time to live, which Millrace does not keep")
-)
-
 // RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]: creates a
-// name from a payload that DUMP wrote, here or in Redis. IDLETIME and FREQ are checked and
+// key from a payload that DUMP wrote, here or in Redis. IDLETIME and FREQ are checked and
 // ignored, because they serve Redis's eviction.
 var restore = keyspace.Command{
 	Command: command.Command{
@@ -86,6 +79,7 @@ var (
 	errRestoreFreq     = resp.Err("ERR Invalid FREQ value, must be >= 0 and <= 255")
 	errRestoreTTL      = resp.Err("ERR Invalid TTL value, must be >= 0")
 	errRestoreChecksum = resp.Err("ERR DUMP payload version or checksum are wrong")
+	errFieldTTL        = resp.Err("ERR a field of the hash has a time to live, which Millrace does not keep")
 )
 
 // restoreArgs holds the options of RESTORE.
@@ -126,9 +120,9 @@ func parseRestore(argv [][]byte) (a restoreArgs, refusal *resp.Value) {
 	return a, nil
 }
 
-// expireAt returns the deadline that word gives, or zero for none.
-func (a *restoreArgs) expireAt(word []byte, nowMS int64) (int64, *resp.Value) {
-	ttl, ok := command.ParseInt(word)
+// expireAt returns the deadline that arg gives, or zero for none.
+func (a *restoreArgs) expireAt(arg []byte, nowMS int64) (int64, *resp.Value) {
+	ttl, ok := command.ParseInt(arg)
 	switch {
 	case !ok:
 		return 0, &command.ErrNotInteger
@@ -145,8 +139,8 @@ func runRestore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	name := argv[1]
-	old, err := tx.Key(name)
+	key := argv[1]
+	old, err := tx.Key(key)
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -157,12 +151,12 @@ func runRestore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	v, restorer, refusal := decodePayload(tx.Types, name, argv[3])
+	v, restorer, refusal := decodePayload(tx.Types, key, argv[3])
 	if tx.Level < level.Three && (rdb.IsList(argv[3]) || rdb.IsSet(argv[3])) && refusal != &errRestoreChecksum {
 		return keyspace.ErrRestoreFormat, nil // as the releases without lists and sets answer
 	}
 	if restorer != nil && restorer.Admit != nil {
-		refusal, err = restorer.Admit(tx, name, &v, refusal)
+		refusal, err = restorer.Admit(tx, key, &v, refusal)
 	}
 	expired := expireAtMS != 0 && expireAtMS <= tx.NowMS
 	if err == nil && (refusal != nil || expired && v.String != nil) {
@@ -171,7 +165,7 @@ func runRestore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	if v.String == nil { // putString takes the units of a string
+	if v.String == nil { // str.Put takes the units of a string
 		if err := tx.StepWrite(v.Memory); err != nil {
 			return resp.Value{}, err
 		}
@@ -184,21 +178,21 @@ func runRestore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if expired { // so the key is not created
 		return resp.OK, nil
 	}
-	if err := restorer.Create(tx, name, &v, expireAtMS); err != nil {
-		return resp.Value{}, fmt.Errorf("restore %q: %w", name, err)
+	if err := restorer.Create(tx, key, &v, expireAtMS); err != nil {
+		return resp.Value{}, fmt.Errorf("restore %q: %w", key, err)
 	}
 	return resp.OK, nil
 }
 
 // RefusePayload returns the refusal that RESTORE has for a payload whatever the state is, or nil.
-func RefusePayload(types keyspace.Types, name, payload []byte) *resp.Value {
-	_, _, refusal := decodePayload(types, name, payload)
+func RefusePayload(types keyspace.Types, key, payload []byte) *resp.Value {
+	_, _, refusal := decodePayload(types, key, payload)
 	return refusal
 }
 
-// decodePayload reads a payload for name. r is nil if the payload is of no type; then there is a refusal.
-func decodePayload(types keyspace.Types, name, payload []byte) (v rdb.Value, r *keyspace.Restorer, refusal *resp.Value) {
-	v, err := rdb.Decode(payload, keyspace.DumpBudget(name))
+// decodePayload reads a payload for key. r is nil if the payload is of no type; then there is a refusal.
+func decodePayload(types keyspace.Types, key, payload []byte) (v rdb.Value, r *keyspace.Restorer, refusal *resp.Value) {
+	v, err := rdb.Decode(payload, keyspace.DumpBudget(key))
 	switch {
 	case errors.Is(err, rdb.ErrFooter):
 		return v, nil, &errRestoreChecksum

@@ -10,9 +10,9 @@ import (
 	"millrace/resp"
 )
 
-// EXPIRE key seconds [NX | XX | GT | LT]: sets the deadline of a name to that many seconds
-// from now, and answers 1. It answers 0 when there is no such name or the condition does not
-// hold. A deadline that has passed removes the name at once.
+// EXPIRE key seconds [NX | XX | GT | LT]: sets the deadline of a key to that many seconds
+// from now, and answers 1. It answers 0 when there is no such key or the condition does not
+// hold. A deadline that has passed removes the key at once.
 var expire = expiring(timeForm{seconds: true, relative: true}, command.Command{
 	Name: "expire", Usage: "key seconds:int condition:[NX|XX|GT|LT]", Since: "1.0.0",
 	Summary: "Lets a key live for so many more seconds.",
@@ -38,7 +38,7 @@ var pexpireat = expiring(timeForm{}, command.Command{
 	Summary: "Lets a key live until a time, in milliseconds since the Unix epoch.",
 })
 
-// timeForm says how a word gives a time.
+// timeForm says how an argument gives a time.
 type timeForm struct {
 	seconds  bool // otherwise milliseconds
 	relative bool // from now; otherwise from the Unix epoch
@@ -56,8 +56,8 @@ type expireArgs struct {
 	ms             int64 // from now, or since the Unix epoch; may be negative
 }
 
-// allows reports whether the condition lets the deadline of a name change from oldMS to atMS.
-// A zero oldMS means no deadline, which GT and LT treat as later than any time: on a name
+// allows reports whether the condition lets the deadline of a key change from oldMS to atMS.
+// A zero oldMS means no deadline, which GT and LT treat as later than any time: on a key
 // without a deadline, GT never changes anything and LT always does.
 func (a *expireArgs) allows(oldMS, atMS int64) bool {
 	switch {
@@ -134,22 +134,22 @@ func parseExpire(argv [][]byte, name string, seconds bool) (a expireArgs, refusa
 	return a, nil
 }
 
-// setExpiry sets the deadline of name to a.ms, if the condition of a allows it.
-func setExpiry(tx *keyspace.Tx, name []byte, a *expireArgs) (resp.Value, error) {
-	h, err := tx.Key(name)
+// setExpiry sets the deadline of key to a.ms, if the condition of a allows it.
+func setExpiry(tx *keyspace.Tx, key []byte, a *expireArgs) (resp.Value, error) {
+	k, err := tx.Key(key)
 	switch {
 	case err != nil:
 		return resp.Value{}, err
-	case h == nil || !a.allows(h.ExpireAtMS, a.ms):
+	case k == nil || !a.allows(k.ExpireAtMS, a.ms):
 		return resp.Int(0), nil
 	case a.ms <= tx.NowMS:
-		return resp.Int(1), tx.Remove(h)
+		return resp.Int(1), tx.Remove(k)
 	}
-	tx.Modify(h)
-	return resp.Int(1), tx.SetDeadline(h, a.ms)
+	tx.Modify(k)
+	return resp.Int(1), tx.SetDeadline(k, a.ms)
 }
 
-// PERSIST key: removes the deadline of a name. It answers 1 when there was a deadline,
+// PERSIST key: removes the deadline of a key. It answers 1 when there was a deadline,
 // otherwise 0.
 var persist = keyspace.Command{
 	Command: command.Command{
@@ -166,19 +166,16 @@ var persist = keyspace.Command{
 }
 
 func runPersist(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, err := tx.Key(argv[1])
-	if err != nil {
-		return resp.Value{}, err
+	k, err := tx.Key(argv[1])
+	if err != nil || k == nil || k.ExpireAtMS == 0 {
+		return resp.Int(0), err
 	}
-	if h == nil || h.ExpireAtMS == 0 {
-		return resp.Int(0), nil
-	}
-	tx.Modify(h)
-	return resp.Int(1), tx.SetDeadline(h, 0)
+	tx.Modify(k)
+	return resp.Int(1), tx.SetDeadline(k, 0)
 }
 
-// TTL key: answers the time until the deadline of a name, in seconds and rounded. It answers
-// -1 when the name has no deadline, and -2 when there is no such name.
+// TTL key: answers the time until the deadline of a key, in seconds and rounded. It answers
+// -1 when the key has no deadline, and -2 when there is no such key.
 var ttl = lifetime(command.Command{
 	Name: "ttl", Since: "1.0.0", Tips: ttlTips, History: ttlHistory,
 	Summary: "Answers the seconds that a key has left to live.",
@@ -213,42 +210,42 @@ var (
 func toSeconds(ms int64) int64 { return int64((uint64(ms) + 500) / 1000) }
 
 // lifetime returns a command of the TTL family. c gives the parts of its description in which
-// the commands differ; show returns the answer for a name with a deadline.
+// the commands differ; show returns the answer for a key with a deadline.
 func lifetime(c command.Command, show func(atMS, nowMS int64) int64) keyspace.Command {
 	c.Usage, c.Arity, c.Flags = "key", 2, command.ReadOnly|command.Fast
 	c.Keys = command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"}
 	c.Categories = []string{"keyspace", "read", "fast"}
 	c.Group, c.Complexity = "generic", "O(1)"
 	run := func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		h, err := tx.Key(argv[1])
+		k, err := tx.Key(argv[1])
 		switch {
 		case err != nil:
 			return resp.Value{}, err
-		case h == nil:
+		case k == nil:
 			return resp.Int(-2), nil
-		case h.ExpireAtMS == 0:
+		case k.ExpireAtMS == 0:
 			return resp.Int(-1), nil
 		}
-		return resp.Int(show(h.ExpireAtMS, tx.NowMS)), nil
+		return resp.Int(show(k.ExpireAtMS, tx.NowMS)), nil
 	}
 	return keyspace.Command{Command: c, Run: run}
 }
 
-// The bounds of one _EXPIRE: it ends after so many names, or once it has deleted about so
-// many keys. The next _EXPIRE continues.
+// The bounds of one _EXPIRE: it ends after so many keys, or once it has deleted about so
+// many records. The next _EXPIRE continues.
 const (
-	expireMaxNames = 200
-	expireMaxKeys  = 4096
+	expireMaxKeys    = 200
+	expireMaxRecords = 4096
 )
 
-// _EXPIRE: removes names whose deadlines have passed, section by section, the earliest of each first, and
+// _EXPIRE: removes keys whose deadlines have passed, section by section, the earliest of each first, and
 // answers their number.
 var expireCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_expire", Arity: 1, Flags: command.Write | command.Internal, Group: "generic",
 		Summary: "Removes names whose deadlines have passed.",
 	},
-	Work: keyspace.Work{Fixed: 2*(expireMaxKeys+keyspace.PointDeleteMax) + 10*expireMaxNames},
+	Work: keyspace.Work{Fixed: 2*(expireMaxRecords+keyspace.PointDeleteMax) + 10*expireMaxKeys},
 	Run:  runExpireDue,
 }
 
@@ -256,21 +253,21 @@ func runExpireDue(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 	if !tx.Store.Sys.Deadlines.Due(tx.NowMS) {
 		return resp.Int(0), nil
 	}
-	names, keys := 0, uint64(0) // about the number of deleted keys
-	full := func() bool { return names == expireMaxNames || keys >= expireMaxKeys }
-	err := tx.EachDue(kv.SystemExpiry, full, func(name []byte, atMS int64) error {
-		h, err := tx.LoadKey(name)
-		if err == nil && (h == nil || h.ExpireAtMS != atMS) {
-			err = fmt.Errorf("stream: the deadline %d of %q is of no name", atMS, name)
+	keys, records := 0, uint64(0) // records is an estimate
+	full := func() bool { return keys == expireMaxKeys || records >= expireMaxRecords }
+	err := tx.EachDue(kv.SystemExpiry, full, func(key []byte, atMS int64) error {
+		k, err := tx.LoadKey(key)
+		if err == nil && (k == nil || k.ExpireAtMS != atMS) {
+			err = fmt.Errorf("stream: the deadline %d of %q is of no name", atMS, key)
 		}
 		if err != nil {
 			return err
 		}
-		names++
-		if !h.Large() {
-			keys += h.Value.RecordCount()
+		keys++
+		if !k.Large() {
+			records += k.Value.RecordCount()
 		}
-		return tx.Remove(h)
+		return tx.Remove(k)
 	})
-	return resp.Int(int64(names)), err
+	return resp.Int(int64(keys)), err
 }

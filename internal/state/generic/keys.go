@@ -21,7 +21,7 @@ var Commands = []*keyspace.Command{
 	&DBSize, &expireCmd, &keysCmd, &keyspaceCmd, &modifiedCmd, &randomKey, &slotCount, &slotNames, &watched,
 }
 
-// DEL key [key …]: deletes names and answers the number of those that existed.
+// DEL key [key …]: deletes keys and answers the number of those that existed.
 var del = keyspace.Command{
 	Command: command.Command{
 		Name: "del", Arity: -2, Flags: command.Write,
@@ -53,15 +53,15 @@ var unlink = keyspace.Command{
 
 func runDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	n := int64(0)
-	for _, name := range argv[1:] {
-		h, err := tx.Key(name)
+	for _, key := range argv[1:] {
+		k, err := tx.Key(key)
 		if err = keyspace.FirstError(err, tx.Step(1)); err != nil {
 			return resp.Value{}, err
 		}
-		if h == nil {
+		if k == nil {
 			continue
 		}
-		if err := tx.Remove(h); err != nil {
+		if err := tx.Remove(k); err != nil {
 			return resp.Value{}, err
 		}
 		n++
@@ -69,7 +69,7 @@ func runDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Int(n), nil
 }
 
-// EXISTS key [key …]: answers the number of these names that exist. A name that is given
+// EXISTS key [key …]: answers the number of these keys that exist. A key that is given
 // twice counts twice.
 var exists = keyspace.Command{
 	Command: command.Command{
@@ -104,19 +104,19 @@ var touch = keyspace.Command{
 
 func countExisting(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	n := int64(0)
-	for _, name := range argv[1:] {
-		h, err := tx.Key(name)
+	for _, key := range argv[1:] {
+		k, err := tx.Key(key)
 		if err = keyspace.FirstError(err, tx.Step(1)); err != nil {
 			return resp.Value{}, err
 		}
-		if h != nil {
+		if k != nil {
 			n++
 		}
 	}
 	return resp.Int(n), nil
 }
 
-// TYPE key: answers the type of a name's value, or "none" when there is no such name.
+// TYPE key: answers the type of a key's value, or "none" when there is no such key.
 var typeCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "type", Arity: 2, Flags: command.ReadOnly | command.Fast,
@@ -131,17 +131,14 @@ var typeCmd = keyspace.Command{
 }
 
 func runType(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	h, err := tx.Key(argv[1])
-	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case h == nil:
-		return resp.Simple("none"), nil
+	k, err := tx.Key(argv[1])
+	if err != nil || k == nil {
+		return resp.Simple("none"), err
 	}
-	return resp.Simple(tx.Types.Of(h.Type).Name), nil
+	return resp.Simple(tx.Types.Of(k.Type).Name), nil
 }
 
-// RENAME key newkey: moves a value to another name, with its time to live, groups, pending
+// RENAME key newkey: moves a value to another key, with its time to live, groups, pending
 // entries and idempotent producers. A value that was at newkey is removed.
 var rename = keyspace.Command{
 	Command: command.Command{
@@ -196,14 +193,14 @@ var renamenx = keyspace.Command{
 // renameWork includes a look at each group.
 var renameWork = keyspace.Work{Fixed: keyspace.ValueWork.Fixed, WordGroup: 1}
 
-// renameKey moves the value of one name to another of the same slot, and reports whether it did.
-// With onlyNew, the other name must not exist. The router sends names of two slots nowhere.
+// renameKey moves the value of one key to another of the same slot, and reports whether it did.
+// With onlyNew, the other key must not exist. The router sends keys of two slots nowhere.
 func renameKey(tx *keyspace.Tx, from, to []byte, onlyNew bool) (refusal *resp.Value, done bool, err error) {
-	h, err := tx.Key(from)
+	k, err := tx.Key(from)
 	switch {
 	case err != nil:
 		return nil, false, err
-	case h == nil:
+	case k == nil:
 		return &keyspace.ErrNoSuchKey, false, nil
 	case bytes.Equal(from, to):
 		return nil, false, nil
@@ -214,7 +211,7 @@ func renameKey(tx *keyspace.Tx, from, to []byte, onlyNew bool) (refusal *resp.Va
 	if err != nil || old != nil && onlyNew {
 		return nil, false, err
 	}
-	if refusal, err = tx.Observer.RefuseRename(h, to); err != nil || refusal != nil {
+	if refusal, err = tx.Observer.RefuseRename(k, to); err != nil || refusal != nil {
 		return refusal, false, err
 	}
 	if old != nil {
@@ -222,10 +219,10 @@ func renameKey(tx *keyspace.Tx, from, to []byte, onlyNew bool) (refusal *resp.Va
 			return nil, false, err
 		}
 	}
-	return nil, true, tx.Rename(h, to)
+	return nil, true, tx.Rename(k, to)
 }
 
-// COPY source destination [DB index] [REPLACE]: copies a value to another name of the same database, with its time
+// COPY source destination [DB index] [REPLACE]: copies a value to another key of the same database, with its time
 // to live, groups, pending entries and idempotent producers.
 var copyCmd = keyspace.Command{
 	Command: command.Command{
@@ -293,41 +290,40 @@ func runCopy(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, err := tx.Key(argv[1])
-	if err != nil || h == nil {
+	k, err := tx.Key(argv[1])
+	if err != nil || k == nil {
 		return resp.Int(0), err
 	}
 	old, err := tx.Key(argv[2])
 	if err != nil || old != nil && !replace {
 		return resp.Int(0), err
 	}
-	refusal, err = copyTo(tx, h, argv[2], old)
+	refusal, err = copyTo(tx, k, argv[2], old)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
 	return resp.Int(1), nil
 }
 
-// copyTo copies the value of h to name. old is the current head of name, which is removed, or
-// nil. copyTo refuses a value that is too large before it
-// changes anything.
-func copyTo(tx *keyspace.Tx, h *keyspace.Key, name []byte, old *keyspace.Key) (refusal *resp.Value, err error) {
-	switch records, refusal := tx.Observer.CopySize(h); {
+// copyTo copies the value of k to key. old is the current metadata of key, or nil; it is removed.
+// copyTo refuses a value that is too large before it changes anything.
+func copyTo(tx *keyspace.Tx, k *keyspace.Key, key []byte, old *keyspace.Key) (refusal *resp.Value, err error) {
+	switch records, refusal := tx.Observer.CopySize(k); {
 	case refusal != nil:
 		return refusal, nil
 	case records > copyMaxRecords:
 		return &errCopyLarge, nil
 	}
-	if refusal, err := tx.Observer.RefuseCopy(h, name); err != nil || refusal != nil {
+	if refusal, err := tx.Observer.RefuseCopy(k, key); err != nil || refusal != nil {
 		return refusal, err
 	}
-	if err := tx.WriteOut(h); err != nil {
+	if err := tx.WriteOut(k); err != nil {
 		return nil, err
 	}
 	records, size := 0, 0
-	err = h.Value.EachRecord(tx, func(key, value []byte) (bool, error) {
+	err = k.Value.EachRecord(tx, func(recordKey, value []byte) (bool, error) {
 		records++
-		size += len(key) + len(value)
+		size += len(recordKey) + len(value)
 		return records <= copyMaxRecords && size <= copyMaxBytes, nil
 	})
 	switch {
@@ -346,7 +342,7 @@ func copyTo(tx *keyspace.Tx, h *keyspace.Key, name []byte, old *keyspace.Key) (r
 			return nil, err
 		}
 	}
-	made, err := tx.Types.DecodeKey(name, h.Append(nil))
+	made, err := tx.Types.DecodeKey(key, k.Append(nil))
 	if err != nil {
 		return nil, err
 	}
@@ -355,19 +351,19 @@ func copyTo(tx *keyspace.Tx, h *keyspace.Key, name []byte, old *keyspace.Key) (r
 	if err := tx.Register(made); err != nil {
 		return nil, err
 	}
-	if err := tx.SetDeadline(made, h.ExpireAtMS); err != nil {
+	if err := tx.SetDeadline(made, k.ExpireAtMS); err != nil {
 		return nil, err
 	}
 	var to []byte
-	err = h.Value.EachRecord(tx, func(key, value []byte) (bool, error) {
-		to = append(append(to[:0], made.Prefix...), key[len(h.Prefix):]...)
+	err = k.Value.EachRecord(tx, func(from, value []byte) (bool, error) {
+		to = append(append(to[:0], made.Prefix...), from[len(k.Prefix):]...)
 		return true, tx.Batch.Set(to, value)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("copy %q to %q: %w", h.Name, name, err)
+		return nil, fmt.Errorf("copy %q to %q: %w", k.Name, key, err)
 	}
 	tx.Touch(made.Name)
-	return nil, tx.Observer.KeyCopied(h, made)
+	return nil, tx.Observer.KeyCopied(k, made)
 }
 
 func hasReplace(options [][]byte) bool {

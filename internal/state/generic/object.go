@@ -42,11 +42,11 @@ func objectAbout(name, since, summary string, about func(*keyspace.Tx, *keyspace
 			Since:      since, Group: "generic", Summary: summary, Complexity: "O(1)",
 		},
 		Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-			h, err := tx.Key(argv[2])
-			if err != nil || h == nil {
+			k, err := tx.Key(argv[2])
+			if err != nil || k == nil {
 				return resp.Null(), err
 			}
-			return about(tx, h)
+			return about(tx, k)
 		},
 	}
 }
@@ -90,8 +90,8 @@ var memory = keyspace.Command{
 	Subs: []*keyspace.Command{&memoryUsage},
 }
 
-// MEMORY USAGE key [SAMPLES count]: answers the bytes of all keys and values that belong to
-// the name in one replica, before they are compressed. Of each kind of record that can be
+// MEMORY USAGE key [SAMPLES count]: answers the bytes of all records that belong to
+// the key in one replica, before they are compressed. Of each kind of record that can be
 // numerous, such as entries, it reads only count records and extrapolates from them. The
 // default count is 5; with 0 it reads all records.
 var memoryUsage = keyspace.Command{
@@ -143,25 +143,25 @@ func runMemoryUsage(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, err := tx.Key(argv[2])
-	if err != nil || h == nil {
+	k, err := tx.Key(argv[2])
+	if err != nil || k == nil {
 		return resp.Null(), err
 	}
-	if err := tx.WriteOut(h); err != nil {
+	if err := tx.WriteOut(k); err != nil {
 		return resp.Value{}, err
 	}
-	size := uint64(len(keyspace.MetaKey(h.Name)) + len(h.Append(nil)) + len(keyspace.IndexKey(h.Name)))
-	if h.ExpireAtMS != 0 {
-		size += uint64(len(keyspace.TimeKey(tx.FirstSlot, kv.SystemExpiry, h.ExpireAtMS, h.Name)))
+	size := uint64(len(keyspace.MetaKey(k.Name)) + len(k.Append(nil)) + len(keyspace.IndexKey(k.Name)))
+	if k.ExpireAtMS != 0 {
+		size += uint64(len(keyspace.TimeKey(tx.FirstSlot, kv.SystemExpiry, k.ExpireAtMS, k.Name)))
 	}
-	n, err := h.Value.Size(tx, samples)
+	n, err := k.Value.Size(tx, samples)
 	if errors.Is(err, keyspace.ErrManyRecords) || errors.Is(err, keyspace.ErrReplySize) {
 		return errMemoryRecords, nil
 	}
 	return resp.Int(int64(size + n)), err
 }
 
-func encoding(tx *keyspace.Tx, h *keyspace.Key) (resp.Value, error) {
-	name, err := h.Value.Encoding(tx)
+func encoding(tx *keyspace.Tx, k *keyspace.Key) (resp.Value, error) {
+	name, err := k.Value.Encoding(tx)
 	return resp.BulkString(name), err
 }

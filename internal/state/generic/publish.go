@@ -89,7 +89,7 @@ func runPublish(tx *keyspace.Tx, argv [][]byte, sharded bool) (resp.Value, error
 // Publishes reports whether c is PUBLISH or SPUBLISH, in either form. The channel is its first argument.
 func Publishes(c *command.Command) bool { return c.Group == command.PubSub && c.Is(command.Write) }
 
-// WithReceivers returns the words that make a shard run the PUBLISH or SPUBLISH argv, and answer receivers.
+// WithReceivers returns the arguments that make a shard run the PUBLISH or SPUBLISH argv, and answer receivers.
 func WithReceivers(c *command.Command, argv [][]byte, receivers int) [][]byte {
 	return [][]byte{[]byte("_" + c.Name), argv[1], argv[2], strconv.AppendInt(nil, int64(receivers), 10)}
 }

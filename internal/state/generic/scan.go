@@ -10,9 +10,9 @@ import (
 	"millrace/resp"
 )
 
-// SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]: answers some names, and the cursor
-// for the next call, or 0 at the end. A whole scan answers every name that exists during all
-// of it, and no name twice. One call looks at about COUNT names of one shard, the shard that
+// SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]: answers some keys, and the cursor
+// for the next call, or 0 at the end. A whole scan answers every key that exists during all
+// of it, and no key twice. One call looks at about COUNT keys of one shard, the shard that
 // the cursor belongs to. At the end of the shard the next cursor is the first place of the
 // following slot, which belongs to another shard. A numbered database ends with its slot.
 var scan = keyspace.Command{
@@ -50,6 +50,7 @@ func ScanStart(slot uint16) []byte {
 	return strconv.AppendUint(nil, uint64(slot)<<keyspace.HashBits, 10)
 }
 
+// RunScan runs SCAN.
 func RunScan(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	a, refusal := keyspace.ParseScan(argv)
 	if refusal != nil {
@@ -59,15 +60,15 @@ func RunScan(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if a.Alive, err = tx.NoneExpired(); err != nil {
 		return resp.Value{}, err
 	}
-	names := []resp.Value{}
+	keys := []resp.Value{}
 	next := keyspace.AfterSlot(tx.LastSlot)
 	if tx.DB != 0 {
 		next = keyspace.EndPlace
 	}
 	var last keyspace.Place
 	looked, passed, work := int64(0), 0, 0
-	err = tx.EachKeyOfDatabase(a.From, func(p keyspace.Place, name []byte, own bool) (bool, error) {
-		// Names that share a place are answered together, because no cursor lies between them.
+	err = tx.EachKeyOfDatabase(a.From, func(p keyspace.Place, key []byte, own bool) (bool, error) {
+		// Keys that share a place are answered together, because no cursor lies between them.
 		if (looked >= a.Count || passed >= keyspace.MaxScanCount || work >= keyspace.MaxScanWork) && p != last {
 			next = p
 			return false, nil
@@ -77,9 +78,9 @@ func RunScan(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 			return true, nil
 		}
 		looked++
-		found, cost, err := wanted(tx, name, &a)
+		found, cost, err := wanted(tx, key, &a)
 		if found {
-			names = append(names, resp.BulkString(string(tx.DB.Name(name))))
+			keys = append(keys, resp.BulkString(string(tx.DB.Name(key))))
 		}
 		work += cost
 		return true, err
@@ -90,34 +91,34 @@ func RunScan(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if next >= keyspace.EndPlace {
 		next = 0
 	}
-	return resp.Array(resp.BulkString(strconv.FormatUint(uint64(next), 10)), resp.Array(names...)), nil
+	return resp.Array(resp.BulkString(strconv.FormatUint(uint64(next), 10)), resp.Array(keys...)), nil
 }
 
-// wanted reports whether an indexed name matches the pattern of a, is no partition, has not expired, and holds a value
-// of the type of a. cost is the work of matching, plus the bytes of the name when it is wanted.
-func wanted(tx *keyspace.Tx, name []byte, a *keyspace.ScanArgs) (ok bool, cost int, err error) {
+// wanted reports whether an indexed key matches the pattern of a, is no partition, has not expired, and holds a value
+// of the type of a. cost is the work of matching, plus the bytes of the key when it is wanted.
+func wanted(tx *keyspace.Tx, key []byte, a *keyspace.ScanArgs) (ok bool, cost int, err error) {
 	if a.Pattern != nil {
-		if ok, cost, err = tx.Match(a.Pattern, tx.DB.Name(name)); err != nil || !ok {
+		if ok, cost, err = tx.Match(a.Pattern, tx.DB.Name(key)); err != nil || !ok {
 			return false, cost, err
 		}
 	}
-	if hidden, err := tx.Hidden(name); err != nil || hidden {
+	if hidden, err := tx.Hidden(key); err != nil || hidden {
 		return false, cost, err
 	}
 	if !a.Alive || a.Typ != nil {
-		t, alive, err := tx.Life(name)
+		t, alive, err := tx.Life(key)
 		if err != nil || !alive || a.Typ != nil && !command.IsWord(a.Typ, tx.Types.Of(t).Name) {
 			return false, cost, err
 		}
 	}
-	return true, cost + len(name), nil
+	return true, cost + len(key), nil
 }
 
-// The commands of this file ask a shard about all of its names, or about those of one slot.
-// Only the router sends them, to answer KEYS, RANDOMKEY and subcommands of CLUSTER.
+// The commands below ask a shard about all of its keys, or about those of one slot.
+// Only the router sends them, to answer KEYS, RANDOMKEY, DBSIZE, INFO and subcommands of CLUSTER.
 
-// _KEYS pattern max: answers the names that match pattern. It answers an error when the shard
-// has more than max names, because every name would have to be looked at.
+// _KEYS pattern max: answers the keys that match pattern. It answers an error when the shard
+// has more than max keys, because every key would have to be looked at.
 var keysCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_keys", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "generic",
@@ -126,15 +127,16 @@ var keysCmd = keyspace.Command{
 	Run: RunKeys,
 }
 
-// maxKeysWork bounds the work of one KEYS in a shard: the bytes of the names in the answer,
+// maxKeysWork bounds the work of one KEYS in a shard: the bytes of the keys in the answer,
 // plus the work of matching.
 const maxKeysWork = 64 << 20
 
-// passedNameWork is the work of passing a name of another database. So KEYS passes a million at most.
-const passedNameWork = 64
+// passedKeyWork is the work of passing a key of another database. So KEYS passes a million at most.
+const passedKeyWork = 64
 
 var errKeysWork = resp.Err("ERR KEYS with this pattern is more work than one command may be. Use SCAN")
 
+// RunKeys runs _KEYS.
 func RunKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if len(argv[1]) > keyspace.MaxPattern {
 		return keyspace.ErrPattern, nil
@@ -153,7 +155,7 @@ func RunKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if n > uint64(max(limit, 0)) {
 		return resp.Err(fmt.Sprintf("ERR KEYS looks at every name, and a shard has %d of them, more than %d. Use SCAN", n, limit)), nil
 	}
-	if n == 0 { // saves the walk over the names of other databases
+	if n == 0 { // saves the walk over the keys of other databases
 		return resp.Array(), nil
 	}
 	a := keyspace.ScanArgs{Pattern: argv[1]}
@@ -163,17 +165,17 @@ func RunKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if a.Alive, err = tx.NoneExpired(); err != nil {
 		return resp.Value{}, err
 	}
-	names, work := []resp.Value{}, 0
+	keys, work := []resp.Value{}, 0
 	size, most := 0, tx.Room(maxKeysWork)
-	err = tx.EachKeyOfDatabase(0, func(_ keyspace.Place, name []byte, own bool) (bool, error) {
+	err = tx.EachKeyOfDatabase(0, func(_ keyspace.Place, key []byte, own bool) (bool, error) {
 		if !own {
-			work += passedNameWork
+			work += passedKeyWork
 			return work < maxKeysWork, nil
 		}
-		found, cost, err := wanted(tx, name, &a)
+		found, cost, err := wanted(tx, key, &a)
 		if found {
-			names = append(names, resp.BulkString(string(tx.DB.Name(name))))
-			size += keyspace.ValueBytes + len(name)
+			keys = append(keys, resp.BulkString(string(tx.DB.Name(key))))
+			size += keyspace.ValueBytes + len(key)
 		}
 		work += cost
 		return work < maxKeysWork && size <= most, err
@@ -186,10 +188,10 @@ func RunKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	case size > most:
 		return keyspace.Refused(tx.TooLarge(&errKeysWork))
 	}
-	return resp.Array(names...), nil
+	return resp.Array(keys...), nil
 }
 
-// _RANDOMKEY random: answers the name of the shard that random chooses, or null when the
+// _RANDOMKEY random: answers the key of the shard that random chooses, or null when the
 // shard has none. random is 64 random bits in decimal. They come from the router, because
 // the state machine sees no randomness.
 var randomKey = keyspace.Command{
@@ -201,15 +203,15 @@ var randomKey = keyspace.Command{
 }
 
 const (
-	// randomWindow is the number of names, next to each other in the index, among which
-	// one is chosen. A window of one would prefer a name after a wide gap in the index,
+	// randomWindow is the number of keys, next to each other in the index, among which
+	// one is chosen. A window of one would prefer a key after a wide gap in the index,
 	// because most random places fall into wide gaps. Larger windows even that out, and
-	// give all names of a small shard the same chance.
+	// give all keys of a small shard the same chance.
 	randomWindow = 16
-	// maxRandomLook bounds the names that are looked at. Expired names count for it, but
+	// maxRandomVisits bounds the keys that are looked at. Expired keys count for it, but
 	// not for the window.
-	maxRandomLook = 1024
-	// maxRandomHidden bounds the partitions that are passed meanwhile. There may be 256 of them for each name.
+	maxRandomVisits = 1024
+	// maxRandomHidden bounds the partitions that are passed meanwhile. There may be 256 of them for each key.
 	maxRandomHidden = 16_384
 )
 
@@ -218,49 +220,49 @@ func runRandomKey(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return command.ErrNotInteger, nil
 	}
-	// The low part of the number chooses the slot, the middle part the name in the window,
+	// The low part of the number chooses the slot, the middle part the key in the window,
 	// and the high part the hash at which the window starts.
 	firstSlot, lastSlot := tx.DatabaseSlots()
 	slots := uint64(lastSlot-firstSlot) + 1
-	first, err := firstName(tx, keyspace.Place(firstSlot+uint16(random%slots))<<keyspace.HashBits)
+	first, err := firstKey(tx, keyspace.Place(firstSlot+uint16(random%slots))<<keyspace.HashBits)
 	if err != nil || first == keyspace.EndPlace {
 		return resp.Null(), err
 	}
 	start := keyspace.Place(first.Slot())<<keyspace.HashBits | keyspace.Place(random>>(64-keyspace.HashBits))
-	var w nameWindow
+	var w keyWindow
 	err = w.fill(tx, start, keyspace.EndPlace)
-	if err == nil { // continue at the first name of the shard, as on a ring
+	if err == nil { // continue at the first key of the shard, as on a ring
 		err = w.fill(tx, 0, start)
 	}
-	if err != nil || len(w.names) == 0 {
+	if err != nil || len(w.keys) == 0 {
 		return resp.Null(), err
 	}
-	return resp.Bulk(tx.DB.Name(w.names[random/slots%uint64(len(w.names))])), nil
+	return resp.Bulk(tx.DB.Name(w.keys[random/slots%uint64(len(w.keys))])), nil
 }
 
-// nameWindow collects the names among which _RANDOMKEY chooses.
-type nameWindow struct {
-	names          [][]byte
+// keyWindow collects the keys among which _RANDOMKEY chooses.
+type keyWindow struct {
+	keys           [][]byte
 	looked, hidden int
 }
 
-func (w *nameWindow) full() bool {
-	return len(w.names) >= randomWindow || w.looked >= maxRandomLook || w.hidden >= maxRandomHidden || w.hidden >= maxRandomLook && len(w.names) > 0
+func (w *keyWindow) full() bool {
+	return len(w.keys) >= randomWindow || w.looked >= maxRandomVisits || w.hidden >= maxRandomHidden || w.hidden >= maxRandomVisits && len(w.keys) > 0
 }
 
-// fill adds the names from one place up to another. It leaves a slot after maxRandomLook names of another database.
-func (w *nameWindow) fill(tx *keyspace.Tx, from, to keyspace.Place) (err error) {
+// fill adds the keys from one place up to another. It leaves a slot after maxRandomVisits keys of another database.
+func (w *keyWindow) fill(tx *keyspace.Tx, from, to keyspace.Place) (err error) {
 	for err == nil && from < to && !w.full() {
 		start, passed := from, 0
 		from = to
-		err = tx.EachKeyOfDatabase(start, func(p keyspace.Place, name []byte, own bool) (bool, error) {
+		err = tx.EachKeyOfDatabase(start, func(p keyspace.Place, key []byte, own bool) (bool, error) {
 			switch {
 			case p >= to:
 				return false, nil
 			case own:
-				err := w.add(tx, name)
+				err := w.add(tx, key)
 				return !w.full(), err
-			case passed == maxRandomLook:
+			case passed == maxRandomVisits:
 				from = keyspace.AfterSlot(p.Slot())
 				return false, nil
 			}
@@ -271,22 +273,22 @@ func (w *nameWindow) fill(tx *keyspace.Tx, from, to keyspace.Place) (err error) 
 	return err
 }
 
-func (w *nameWindow) add(tx *keyspace.Tx, name []byte) error {
-	if hidden, err := tx.Hidden(name); err != nil || hidden {
+func (w *keyWindow) add(tx *keyspace.Tx, key []byte) error {
+	if hidden, err := tx.Hidden(key); err != nil || hidden {
 		w.hidden++
 		return err
 	}
 	w.looked++
-	_, alive, err := tx.Life(name)
+	_, alive, err := tx.Life(key)
 	if alive {
-		w.names = append(w.names, bytes.Clone(name))
+		w.keys = append(w.keys, bytes.Clone(key))
 	}
 	return err
 }
 
-// firstName returns the place of the first name at from or after it. When there is none, it
-// returns the place of the shard's first name, or keyspace.EndPlace when the shard has no name.
-func firstName(tx *keyspace.Tx, from keyspace.Place) (keyspace.Place, error) {
+// firstKey returns the place of the first key at from or after it. When there is none, it
+// returns the place of the shard's first key, or keyspace.EndPlace when the shard has no key.
+func firstKey(tx *keyspace.Tx, from keyspace.Place) (keyspace.Place, error) {
 	at := keyspace.EndPlace
 	note := func(p keyspace.Place, _ []byte) (bool, error) {
 		at = p
@@ -299,8 +301,8 @@ func firstName(tx *keyspace.Tx, from keyspace.Place) (keyspace.Place, error) {
 	return at, err
 }
 
-// _SLOTNAMES slot cursor max: answers the next cursor and about max names of a slot, from
-// cursor on, expired names included and partitions left out. The cursor is 0 in the first call, and 0 is answered at
+// _SLOTNAMES slot cursor max: answers the next cursor and about max keys of a slot, from
+// cursor on, expired keys included and partitions left out. The cursor is 0 in the first call, and 0 is answered at
 // the end.
 var slotNames = keyspace.Command{
 	Command: command.Command{
@@ -310,7 +312,7 @@ var slotNames = keyspace.Command{
 	Run: runSlotNames,
 }
 
-// _SLOTCOUNT slot cursor max: answers the next cursor and the number of names that
+// _SLOTCOUNT slot cursor max: answers the next cursor and the number of keys that
 // _SLOTNAMES would answer.
 var slotCount = keyspace.Command{
 	Command: command.Command{
@@ -329,21 +331,21 @@ const MaxSlotStep = 10_000
 
 // runSlotNames runs _SLOTNAMES.
 func runSlotNames(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	names := []resp.Value{}
-	next, err := slotStep(tx, argv, func(name []byte) { names = append(names, resp.BulkString(string(name))) })
-	return resp.Array(next, resp.Array(names...)), err
+	keys := []resp.Value{}
+	next, err := slotStep(tx, argv, func(key []byte) { keys = append(keys, resp.BulkString(string(key))) })
+	return resp.Array(next, resp.Array(keys...)), err
 }
 
-// slotStep calls f on the names of one step of _SLOTNAMES and returns the next cursor. Names
+// slotStep calls f on the keys of one step of _SLOTNAMES and returns the next cursor. Keys
 // that share a place are in one step, because no cursor lies between them.
-func slotStep(tx *keyspace.Tx, argv [][]byte, f func(name []byte)) (next resp.Value, err error) {
+func slotStep(tx *keyspace.Tx, argv [][]byte, f func(key []byte)) (next resp.Value, err error) {
 	slot, _ := command.ParseInt(argv[1])
 	cursor, _ := command.ParseInt(argv[2])
 	limit, _ := command.ParseInt(argv[3])
 	from := max(keyspace.Place(slot)<<keyspace.HashBits, keyspace.Place(cursor))
 	left, work := min(limit, MaxSlotStep), 0
 	var end, last keyspace.Place
-	err = tx.EachKey(from, func(p keyspace.Place, name []byte) (bool, error) {
+	err = tx.EachKey(from, func(p keyspace.Place, key []byte) (bool, error) {
 		switch {
 		case p.Slot() != uint16(slot):
 			return false, nil
@@ -353,20 +355,17 @@ func slotStep(tx *keyspace.Tx, argv [][]byte, f func(name []byte)) (next resp.Va
 		}
 		last = p
 		left--
-		work += len(name)
-		hidden, err := tx.Hidden(name)
+		work += len(key)
+		hidden, err := tx.Hidden(key)
 		if err == nil && !hidden {
-			f(name)
+			f(key)
 		}
 		return true, err
 	})
 	return resp.BulkString(strconv.FormatUint(uint64(end), 10)), err
 }
 
-// This file has commands that the router sends to a shard. Their names start with "_". To
-// a client they are unknown commands.
-
-// _DBSIZE: the number of names that the command's database has in the shard.
+// DBSize is _DBSIZE, which answers the number of keys that the command's database has in the shard.
 var DBSize = keyspace.Command{
 	Command: command.Command{
 		Name: "_dbsize", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",
@@ -378,8 +377,8 @@ var DBSize = keyspace.Command{
 	},
 }
 
-// _KEYSPACE: the number of names of the shard in database 0, and the number of those with a deadline. The same two
-// numbers follow for the other databases, up to the last one that has names here. [KeyCounts.Add] reads the answer.
+// _KEYSPACE: the number of keys of the shard in database 0, and the number of those with a deadline. The same two
+// numbers follow for the other databases, up to the last one that has keys here. [keyspace.KeyCounts.Add] reads the answer.
 var keyspaceCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_keyspace", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",

@@ -15,9 +15,9 @@ import (
 //	EXEC        the router sends one record: _WATCHED a 17, and the queued commands
 //
 // When a was changed in between, its number is above 17 and _WATCHED answers null, so the
-// shard runs none of the other commands. Tx.Modify gives the numbers.
+// shard runs none of the other commands. keyspace.Tx.Modify gives the numbers.
 
-// _MODIFIED key [key …]: answers the modification number of each name, or zero for a name
+// _MODIFIED key [key …]: answers the modification number of each key, or zero for a key
 // that does not exist.
 var modifiedCmd = keyspace.Command{
 	Command: command.Command{
@@ -27,8 +27,8 @@ var modifiedCmd = keyspace.Command{
 	},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		out := make([]resp.Value, len(argv)-1)
-		for i, name := range argv[1:] {
-			n, err := modifiedNumber(tx, name)
+		for i, key := range argv[1:] {
+			n, err := modifiedNumber(tx, key)
 			if err != nil {
 				return resp.Value{}, err
 			}
@@ -38,8 +38,8 @@ var modifiedCmd = keyspace.Command{
 	},
 }
 
-// _WATCHED key number [key number …]: answers OK when every name still has its number.
-// Otherwise it answers null, and the rest of the EXEC is not run. The number of a name that
+// _WATCHED key number [key number …]: answers OK when every key still has its number.
+// Otherwise it answers null, and the rest of the EXEC is not run. The number of a key that
 // was deleted or has expired is zero.
 var watched = keyspace.Command{
 	Command: command.Command{
@@ -61,11 +61,11 @@ var watched = keyspace.Command{
 	},
 }
 
-// modifiedNumber returns the modification number of a name, or zero when it does not exist.
-func modifiedNumber(tx *keyspace.Tx, name []byte) (uint64, error) {
-	h, err := tx.Key(name)
-	if err != nil || h == nil {
+// modifiedNumber returns the modification number of a key, or zero when it does not exist.
+func modifiedNumber(tx *keyspace.Tx, key []byte) (uint64, error) {
+	k, err := tx.Key(key)
+	if err != nil || k == nil {
 		return 0, err
 	}
-	return h.Modified, nil
+	return k.Modified, nil
 }

@@ -16,20 +16,20 @@ import (
 var Commands = []*keyspace.Command{&blmove, &blpop, &brpop, &brpoplpush, &bzpopmax, &bzpopmin, &confirmCmd, &popCmd, &returnCmd}
 
 // The blocking pops. Run answers at once and takes no lease, as these commands do in a transaction or a script. A client
-// that sends one by itself gets _POP; see wait.go.
+// that sends one by itself gets _POP; see lease.go.
 
 // BLPOP key [key …] timeout: removes the first element of the first of the lists that has one, and answers the key and the element.
-var blpop = popOfKeys("blpop", "list", "2.0.0", "Removes and answers the first element of a list, and waits if there is none.")
+var blpop = ofKeys("blpop", "list", "2.0.0", "Removes and answers the first element of a list, and waits if there is none.")
 
 // BRPOP key [key …] timeout: as BLPOP, of the last element.
-var brpop = popOfKeys("brpop", "list", "2.0.0", "Removes and answers the last element of a list, and waits if there is none.")
+var brpop = ofKeys("brpop", "list", "2.0.0", "Removes and answers the last element of a list, and waits if there is none.")
 
 // BZPOPMIN key [key …] timeout: removes the member with the least score from the first of the sorted sets that has one, and
 // answers the key, the member and the score.
-var bzpopmin = popOfKeys("bzpopmin", "sorted-set", "5.0.0", "Removes and answers the member with the least score, and waits if there is none.")
+var bzpopmin = ofKeys("bzpopmin", "sorted-set", "5.0.0", "Removes and answers the member with the least score, and waits if there is none.")
 
 // BZPOPMAX key [key …] timeout: as BZPOPMIN, of the greatest score.
-var bzpopmax = popOfKeys("bzpopmax", "sorted-set", "5.0.0", "Removes and answers the member with the greatest score, and waits if there is none.")
+var bzpopmax = ofKeys("bzpopmax", "sorted-set", "5.0.0", "Removes and answers the member with the greatest score, and waits if there is none.")
 
 // BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout: LMOVE that waits for an element.
 var blmove = keyspace.Command{
@@ -41,10 +41,10 @@ var blmove = keyspace.Command{
 		Since:      "6.2.0", Group: "list",
 		Summary:    "Moves an element from an end of one list to an end of another, and waits if there is none.",
 		Complexity: "O(1)",
-		Check:      checkPop,
+		Check:      checkArgs,
 	},
 	Work: keyspace.KeysWork,
-	Run:  runPopNow,
+	Run:  runNow,
 }
 
 // BRPOPLPUSH source destination timeout: BLMOVE with RIGHT LEFT.
@@ -59,16 +59,16 @@ var brpoplpush = keyspace.Command{
 		History:    []string{historyTimeout},
 		Summary:    "Moves the last element of one list to the front of another, and waits if there is none.",
 		Complexity: "O(1)",
-		Check:      checkPop,
+		Check:      checkArgs,
 	},
 	Work: keyspace.KeysWork,
-	Run:  runPopNow,
+	Run:  runNow,
 }
 
 const historyTimeout = "6.0.0 The timeout may have a fraction."
 
-// popOfKeys returns a blocking pop that names any number of keys.
-func popOfKeys(name, group, since, summary string) keyspace.Command {
+// ofKeys returns a blocking pop that names any number of keys.
+func ofKeys(name, group, since, summary string) keyspace.Command {
 	c := command.Command{
 		Name: name, Arity: -3, Flags: command.Write | command.Blocking, Level: level.Three,
 		Usage:      "key... timeout:double",
@@ -77,14 +77,14 @@ func popOfKeys(name, group, since, summary string) keyspace.Command {
 		Since:      since, Group: group, Summary: summary,
 		History:    []string{historyTimeout},
 		Complexity: "O(K) for K keys.",
-		Check:      checkPop,
+		Check:      checkArgs,
 	}
 	if group != "list" {
 		c.Flags |= command.Fast
 		c.Categories = []string{"write", "sortedset", "fast", "blocking"}
 		c.Complexity = "O(K + log N) for K keys and N members."
 	}
-	return keyspace.Command{Command: c, Work: keyspace.KeysWork, Run: runPopNow}
+	return keyspace.Command{Command: c, Work: keyspace.KeysWork, Run: runNow}
 }
 
 // Args holds the arguments of a blocking pop.
@@ -102,10 +102,10 @@ var (
 	errTimeoutFloat    = resp.Err("ERR timeout is not a float or out of range")
 	errTimeoutNegative = resp.Err("ERR timeout is negative")
 	errTimeoutRange    = resp.Err("ERR timeout is out of range")
-	errPopKeys         = resp.Err("ERR the command names more than 10000 keys; send it in parts")
+	errManyKeys        = resp.Err("ERR the command names more than 10000 keys; send it in parts")
 )
 
-// Parse reads the words of BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BZPOPMIN or BZPOPMAX. It refuses all other commands.
+// Parse reads the arguments of BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BZPOPMIN or BZPOPMAX. It refuses all other commands.
 func Parse(argv [][]byte) (p Args, refusal *resp.Value) {
 	n := len(argv)
 	if n < 3 {
@@ -138,7 +138,7 @@ func Parse(argv [][]byte) (p Args, refusal *resp.Value) {
 	case p.moves:
 		p.Sources, p.Destination = argv[1:2], argv[2]
 	case len(p.Sources) > command.MaxReadKeys:
-		return p, &errPopKeys
+		return p, &errManyKeys
 	}
 	p.TimeoutMS, refusal = parseTimeout(argv[n-1])
 	return p, refusal
@@ -146,8 +146,8 @@ func Parse(argv [][]byte) (p Args, refusal *resp.Value) {
 
 // parseTimeout reads a number of seconds, and rounds it up to milliseconds. The rule is Redis's:
 // getTimeoutFromObjectOrReply in redis src/timeout.c.
-func parseTimeout(word []byte) (ms int64, refusal *resp.Value) {
-	seconds, ok := cfloat.ParseDouble(word)
+func parseTimeout(arg []byte) (ms int64, refusal *resp.Value) {
+	seconds, ok := cfloat.ParseDouble(arg)
 	switch ms := math.Ceil(seconds * 1000); {
 	case !ok:
 		return 0, &errTimeoutFloat
@@ -160,28 +160,28 @@ func parseTimeout(word []byte) (ms int64, refusal *resp.Value) {
 	}
 }
 
-func checkPop(argv [][]byte) *resp.Value {
+func checkArgs(argv [][]byte) *resp.Value {
 	_, refusal := Parse(argv)
 	return refusal
 }
 
-func runPopNow(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+func runNow(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	p, refusal := Parse(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, mistyped, err := firstSource(tx, &p)
+	k, mistyped, err := firstSource(tx, &p)
 	switch {
 	case err != nil:
 		return resp.Value{}, err
 	case mistyped:
 		return keyspace.ErrWrongType, nil
-	case h == nil && p.moves:
+	case k == nil && p.moves:
 		return resp.Null(), nil
-	case h == nil:
+	case k == nil:
 		return resp.NullArray(), nil
 	}
-	e, refusal, err := takeFrom(tx, h, &p)
+	e, refusal, err := takeFrom(tx, k, &p)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -189,23 +189,23 @@ func runPopNow(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // firstSource returns the first source of p that has an element, or nil. mistyped says that a source before it holds another type.
-func firstSource(tx *keyspace.Tx, p *Args) (h *keyspace.Key, mistyped bool, err error) {
+func firstSource(tx *keyspace.Tx, p *Args) (k *keyspace.Key, mistyped bool, err error) {
 	for _, key := range p.Sources {
-		h, refusal, err := tx.KeyOf(key, p.typ)
-		if err = keyspace.FirstError(err, tx.Step(1)); err != nil || h != nil {
-			return h, mistyped, err
+		k, refusal, err := tx.KeyOf(key, p.typ)
+		if err = keyspace.FirstError(err, tx.Step(1)); err != nil || k != nil {
+			return k, mistyped, err
 		}
 		mistyped = mistyped || refusal != nil
 	}
 	return nil, mistyped, nil
 }
 
-// takeFrom pops or moves one element of h.
-func takeFrom(tx *keyspace.Tx, h *keyspace.Key, p *Args) (e popped, refusal *resp.Value, err error) {
-	e.key = h.Name
+// takeFrom pops or moves one element of k.
+func takeFrom(tx *keyspace.Tx, k *keyspace.Key, p *Args) (e popped, refusal *resp.Value, err error) {
+	e.key = k.Name
 	switch {
 	case p.moves:
-		v, err := list.Move(tx, h.Name, p.Destination, p.from, p.to)
+		v, err := list.Move(tx, k.Name, p.Destination, p.from, p.to)
 		if v.IsErr() {
 			refusal = &v
 		}
@@ -214,10 +214,10 @@ func takeFrom(tx *keyspace.Tx, h *keyspace.Key, p *Args) (e popped, refusal *res
 		if e.origin = fromLeft; p.from == list.Right {
 			e.origin = fromRight
 		}
-		e.element, err = list.Pop(tx, h, p.from)
+		e.element, err = list.Pop(tx, k, p.from)
 		return e, nil, err
 	}
-	v, err := collection.PopMembers(tx, [][]byte{nil, h.Name}, p.from == list.Right)
+	v, err := collection.PopMembers(tx, [][]byte{nil, k.Name}, p.from == list.Right)
 	if err != nil || v.IsErr() {
 		return e, &v, err
 	}

@@ -13,13 +13,13 @@ import (
 )
 
 // A lease has two system keys in the section of its list or sorted set, so that a split copies nothing. The second one
-// is in a timetable (keyspace/timeindex.go), and has no value.
+// is in a time index (keyspace/timeindex.go), and has no value.
 //
 //	 0      2        4     5
 //	+------+--------+-----+-------+-------------+
-//	| home | 0xFFFF | 'Q' | db u8 | ticket 16 B |
+//	| home | 0xFFFF | 'Q' | db u8 | ID 16 B     |
 //	+------+--------+-----+-------+--+----------+-+-------+-------------+
-//	| home | 0xFFFF | 'R' | atMS u64 | serial u64 | db u8 | ticket 16 B |
+//	| home | 0xFFFF | 'R' | atMS u64 | serial u64 | db u8 | ID 16 B     |
 //	+------+--------+-----+----------+------------+-------+-------------+
 //
 // The value of the first key is
@@ -29,30 +29,30 @@ import (
 //	| u8 = 1  |          |            |           |           |                          |         |
 //	+---------+----------+------------+-----------+-----------+--------------------------+---------+
 //
-// A receipt is the slot of the key as a u16, and then the second key from atMS on.
+// A confirmation is the slot of the key as a u16, and then the second key from atMS on.
 const (
-	leaseVersion  = 1
-	leaseIDBytes  = 1 + len(LeaseID{})
-	leaseNameLen  = 8 + leaseIDBytes // of the part of the second key after atMS
-	receiptBytes  = 2 + 8 + leaseNameLen
-	leaseKeyBytes = keyspace.SystemPrefixLen + leaseIDBytes
+	leaseVersion      = 1
+	qualifiedIDBytes  = 1 + len(LeaseID{})
+	timeNameLen       = 8 + qualifiedIDBytes // of the part of the second key after atMS
+	confirmationBytes = 2 + 8 + timeNameLen
+	leaseKeyBytes     = keyspace.SystemPrefixLen + qualifiedIDBytes
 )
 
-// popOrigin says where a popped element came from. Its numbers are stored.
-type popOrigin byte
+// origin says where a popped element came from. Its numbers are stored.
+type origin byte
 
 const (
-	fromLeft popOrigin = iota + 1
+	fromLeft origin = iota + 1
 	fromRight
 	fromZSet
 	fromMove // the element is in the destination, and never returns
 )
 
-var popOrigins = map[popOrigin]string{fromLeft: "left", fromRight: "right", fromZSet: "zset", fromMove: "moved"}
+var originNames = map[origin]string{fromLeft: "left", fromRight: "right", fromZSet: "zset", fromMove: "moved"}
 
 // popped is an element that a blocking pop has taken.
 type popped struct {
-	origin       popOrigin
+	origin       origin
 	key, element []byte
 	score        float64
 }
@@ -71,10 +71,10 @@ func (e *popped) reply(db database.Number) resp.Value {
 // lease keeps a popped element until its client has the reply.
 type lease struct {
 	popped
-	id   []byte // the database and the ticket
+	id   []byte // the qualified ID: the number of the database, and then the LeaseID
 	atMS int64  // when the element returns
 	// serial is the number of a modification of the shard. It orders the leases of one millisecond, and keeps a
-	// repeated _CONFIRM from ending a later lease with the same ticket.
+	// repeated _CONFIRM from ending a later lease with the same ID.
 	serial uint64
 }
 
@@ -84,22 +84,22 @@ type Confirmation []byte
 // Slot returns the slot of the key whose element was leased.
 func (r Confirmation) Slot() uint16 { return binary.BigEndian.Uint16(r) }
 
-// place returns the time and the name of the lease in the timetable.
+// place returns the time and the name of the lease in the time index.
 func (r Confirmation) place() (atMS int64, name []byte) {
 	return int64(binary.BigEndian.Uint64(r[2:])), r[10:]
 }
 
-func (l *lease) receipt() Confirmation {
-	b := binary.BigEndian.AppendUint16(make([]byte, 0, receiptBytes), kv.Slot(l.key))
+func (l *lease) confirmation() Confirmation {
+	b := binary.BigEndian.AppendUint16(make([]byte, 0, confirmationBytes), kv.Slot(l.key))
 	return append(binary.BigEndian.AppendUint64(b, uint64(l.atMS)), l.name()...)
 }
 
-// name returns the name of l in the timetable.
+// name returns the name of l in the time index.
 func (l *lease) name() []byte {
-	return append(binary.BigEndian.AppendUint64(make([]byte, 0, leaseNameLen), l.serial), l.id...)
+	return append(binary.BigEndian.AppendUint64(make([]byte, 0, timeNameLen), l.serial), l.id...)
 }
 
-func leaseIDOf(name []byte) []byte { return name[8:] }
+func qualifiedIDOf(name []byte) []byte { return name[8:] }
 
 func leaseKey(home uint16, id []byte) []byte {
 	return append(kv.SystemKey(home, kv.SystemLease), id...)
@@ -117,62 +117,62 @@ func decodeLease(key, value []byte) (lease, error) {
 	r := keyspace.NewReader(value)
 	r.Require(r.U8() == leaseVersion && len(key) == leaseKeyBytes)
 	l := lease{id: key[keyspace.SystemPrefixLen:], atMS: int64(r.U64()), serial: r.U64()}
-	l.origin, l.score, l.key = popOrigin(r.U8()), math.Float64frombits(r.U64()), r.Bytes()
+	l.origin, l.score, l.key = origin(r.U8()), math.Float64frombits(r.U64()), r.Bytes()
 	l.element = r.Take(uint64(len(r.Rest)))
-	r.Require(popOrigins[l.origin] != "" && !math.IsNaN(l.score))
+	r.Require(originNames[l.origin] != "" && !math.IsNaN(l.score))
 	return l, r.Err("lease", key)
 }
 
 // Records describes the system keys of leases.
-var Records = keyspace.SystemRecords{Tags: []byte{kv.SystemLease, kv.SystemLeaseTime}, PrintKey: printLeaseKey, PrintValue: printLeaseValue}
+var Records = keyspace.SystemRecords{Tags: []byte{kv.SystemLease, kv.SystemLeaseTime}, PrintKey: printKey, PrintValue: printValue}
 
-// printLeaseKey describes a system key with one of these tags.
-func printLeaseKey(key []byte) string {
+// printKey describes a system key with one of these tags.
+func printKey(key []byte) string {
 	slot := binary.BigEndian.Uint16(key)
 	switch {
 	case key[4] == kv.SystemLease && len(key) == leaseKeyBytes:
 		return fmt.Sprintf("lease slot=%d db=%d ticket=%x", slot, key[keyspace.SystemPrefixLen], key[keyspace.SystemPrefixLen+1:])
-	case key[4] == kv.SystemLeaseTime && len(key) == keyspace.TimePrefixLen+leaseNameLen:
+	case key[4] == kv.SystemLeaseTime && len(key) == keyspace.TimePrefixLen+timeNameLen:
 		atMS, name := keyspace.TimeOfKey(key)
-		id := leaseIDOf(name)
+		id := qualifiedIDOf(name)
 		return fmt.Sprintf("lease-end slot=%d %d #%d db=%d ticket=%x", slot, atMS, binary.BigEndian.Uint64(name), id[0], id[1:])
 	}
 	return fmt.Sprintf("?%x", key)
 }
 
-// printLeaseValue describes the value of such a key, or returns an error if the key or the value is damaged.
-func printLeaseValue(key, value []byte) (string, error) {
+// printValue describes the value of such a key, or returns an error if the key or the value is damaged.
+func printValue(key, value []byte) (string, error) {
 	if key[4] == kv.SystemLeaseTime {
-		if len(key) != keyspace.TimePrefixLen+leaseNameLen || len(value) != 0 {
+		if len(key) != keyspace.TimePrefixLen+timeNameLen || len(value) != 0 {
 			return "", fmt.Errorf("stream: the end of a lease has %d bytes in the key and %d in the value", len(key), len(value))
 		}
 		return "-", nil
 	}
 	l, err := decodeLease(key, value)
-	return fmt.Sprintf("atMS=%d #%d %s key=%q element=%q score=%v", l.atMS, l.serial, popOrigins[l.origin], l.key, l.element, l.score), err
+	return fmt.Sprintf("atMS=%d #%d %s key=%q element=%q score=%v", l.atMS, l.serial, originNames[l.origin], l.key, l.element, l.score), err
 }
 
-// Check collects the leases of a shard. All leases of a section come before its timetable.
+// Check collects the leases of a shard for the consistency check. All leases of a section come before its time index.
 type Check struct {
-	ends map[string]bool // the keys of the timetable that have yet to come
+	ends map[string]bool // the keys of the time index that have yet to come
 	all  keyspace.TimeIndex
 }
 
 // Add takes a key with a tag of leases. counted holds the counts of its section.
 func (c *Check) Add(key, value []byte, first uint16, counted *keyspace.Section) error {
-	if _, err := printLeaseValue(key, value); err != nil {
+	if _, err := printValue(key, value); err != nil {
 		return err
 	}
 	if key[4] == kv.SystemLeaseTime {
 		if !c.ends[string(key)] {
-			return fmt.Errorf("%s: there is no such lease", printLeaseKey(key))
+			return fmt.Errorf("%s: there is no such lease", printKey(key))
 		}
 		delete(c.ends, string(key))
 		return nil
 	}
 	l, _ := decodeLease(key, value)
 	if home := kv.SectionSlot(first, kv.Slot(l.key)); home != counted.Slot {
-		return fmt.Errorf("%s: the key belongs to the section of slot %d", printLeaseKey(key), home)
+		return fmt.Errorf("%s: the key belongs to the section of slot %d", printKey(key), home)
 	}
 	if c.ends == nil {
 		c.ends = make(map[string]bool)
@@ -186,7 +186,7 @@ func (c *Check) Add(key, value []byte, first uint16, counted *keyspace.Section) 
 // Finish compares the leases with the record of the shard.
 func (c *Check) Finish(sys *keyspace.System) error {
 	for key := range c.ends {
-		return fmt.Errorf("stream: %s is missing", printLeaseKey([]byte(key)))
+		return fmt.Errorf("stream: %s is missing", printKey([]byte(key)))
 	}
 	err := keyspace.Findings{}
 	err.Leases("the shard", &sys.Leases, &c.all)

@@ -13,20 +13,13 @@ import (
 	"millrace/resp"
 )
 
-// A popped element whose reply is lost would be a lost job. So _POP keeps the element in a lease, which no other command sees:
-//
-//  1. _POP takes the element, and stores it under the call's ticket.
-//  2. The router writes the reply to its client, and then sends _CONFIRM, which deletes the lease.
-//  3. If that does not happen within pop-lease, the leader proposes _RETURN, which puts the element back.
-//
-// The lease of a move only lets a repeated call find its reply. Its element stays in the destination.
-// docs/design/pops.md has the reasons.
-
 const (
-	LeaseSetting    = "pop-lease"
+	// LeaseSetting is the parameter that says how many seconds a lease lasts. Zero turns leases off.
+	LeaseSetting = "pop-lease"
+	// MaxLeaseSeconds is the greatest value of that parameter.
 	MaxLeaseSeconds = 24 * 60 * 60
 
-	// MaxConfirmations is the greatest number of receipts in one _CONFIRM.
+	// MaxConfirmations is the greatest number of confirmations in one _CONFIRM.
 	MaxConfirmations = 1024
 
 	// One _RETURN ends after so many leases, or so many bytes of their elements and keys.
@@ -34,21 +27,22 @@ const (
 	returnMaxBytes  = 1 << 20
 )
 
+// ErrLeaseLevel is the refusal of a change of LeaseSetting below feature level 3.
 var ErrLeaseLevel = *keyspace.SettingRefusal(LeaseSetting, "it needs feature level 3: see millrace cluster upgrade")
 
 // A LeaseID names one blocking pop of one client. The router draws it at random, and keeps it when it repeats the call.
 type LeaseID [16]byte
 
-// _POP ticket command: runs a blocking pop, such as BLPOP a b 0, under a lease (lease.go). If the ticket has a lease
+// _POP lease-id command: runs a blocking pop, such as BLPOP a b 0, under a lease. If the ID has a lease
 // already, _POP takes nothing and answers the element of that lease. The reply is one of these:
 //
-//	[receipt, reply]  the client's reply, and the argument of _CONFIRM; the receipt is empty if there is no lease
-//	null              no source has an element, so the call may wait
-//	WRONGTYPE         the same, but a source holds another type; see Blocked.Ignores
+//	[confirmation, reply]  the argument of _CONFIRM, which is empty if there is no lease, and the client's reply
+//	null                   no source has an element, so the call may wait
+//	WRONGTYPE              the same, but a source holds another type; see state.Blocked.Ignores
 var popCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_pop", Arity: -5, Flags: command.Write | command.Blocking | command.Internal, Group: "list", Level: level.Three,
-		Keys:    command.Keys{Find: findPopKeys, Access: "RW access delete"},
+		Keys:    command.Keys{Find: findKeys, Access: "RW access delete"},
 		Summary: "Runs a blocking pop, and keeps its element until the reply is confirmed.",
 	},
 	Work: keyspace.KeysWork,
@@ -56,7 +50,7 @@ var popCmd = keyspace.Command{
 }
 
 func runPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	p, refusal := Parse(argv[popHead:])
+	p, refusal := Parse(argv[wrapperArgs:])
 	switch {
 	case refusal != nil:
 		return *refusal, nil
@@ -69,20 +63,20 @@ func runPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	case found:
 		tx.CountJob(keyspace.PopRepeated)
-		return resp.Array(resp.Bulk(l.receipt()), l.reply(tx.DB)), nil
+		return resp.Array(resp.Bulk(l.confirmation()), l.reply(tx.DB)), nil
 	}
-	h, mistyped, err := firstSource(tx, &p)
+	k, mistyped, err := firstSource(tx, &p)
 	switch {
 	case err != nil:
 		return resp.Value{}, err
-	case h == nil && mistyped:
+	case k == nil && mistyped:
 		return keyspace.ErrWrongType, nil
-	case h == nil:
+	case k == nil:
 		return resp.NullArray(), nil
 	case mistyped:
 		return withoutLease(keyspace.ErrWrongType), nil
 	}
-	switch l.popped, refusal, err = takeFrom(tx, h, &p); {
+	switch l.popped, refusal, err = takeFrom(tx, k, &p); {
 	case err != nil:
 		return resp.Value{}, err
 	case refusal != nil:
@@ -91,21 +85,21 @@ func runPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return withoutLease(l.reply(tx.DB)), nil
 	}
 	err = grant(tx, &l)
-	return resp.Array(resp.Bulk(l.receipt()), l.reply(tx.DB)), err
+	return resp.Array(resp.Bulk(l.confirmation()), l.reply(tx.DB)), err
 }
 
 func withoutLease(reply resp.Value) resp.Value { return resp.Array(resp.BulkString(""), reply) }
 
-// popHead is the number of words of _POP before the client's command.
-const popHead = 2
+// wrapperArgs is the number of arguments of _POP before the client's command.
+const wrapperArgs = 2
 
 // Wrap returns the _POP for a blocking pop of a client.
 func Wrap(t LeaseID, argv [][]byte) [][]byte {
 	return slices.Concat([][]byte{[]byte("_POP"), t[:]}, argv)
 }
 
-// Unwrap takes an encoded reply of _POP apart. receipt is empty if there is nothing to confirm.
-func Unwrap(encoded []byte) (reply []byte, receipt Confirmation) {
+// Unwrap takes an encoded reply of _POP apart. confirmation is empty if there is nothing to confirm.
+func Unwrap(encoded []byte) (reply []byte, confirmation Confirmation) {
 	pair, ok := bytes.CutPrefix(encoded, []byte("*2\r\n"))
 	if !ok {
 		return encoded, nil
@@ -114,11 +108,11 @@ func Unwrap(encoded []byte) (reply []byte, receipt Confirmation) {
 	if err != nil {
 		return encoded, nil
 	}
-	return pair[n:], bytes.Clone(v.Str) // a receipt must not keep a large reply in memory
+	return pair[n:], bytes.Clone(v.Str) // a confirmation must not keep a large reply in memory
 }
 
-func findPopKeys(argv [][]byte) []int {
-	p, refusal := Parse(argv[popHead:])
+func findKeys(argv [][]byte) []int {
+	p, refusal := Parse(argv[wrapperArgs:])
 	if refusal != nil {
 		return nil
 	}
@@ -127,12 +121,12 @@ func findPopKeys(argv [][]byte) []int {
 		keys = append(keys, 0)
 	}
 	for i := range keys {
-		keys[i] = popHead + 1 + i
+		keys[i] = wrapperArgs + 1 + i
 	}
 	return keys
 }
 
-// loadLease returns the lease of a ticket, for a pop whose first source is key. If there is none, the result has only its id.
+// loadLease returns the lease with an ID, for a pop whose first source is key. If there is none, the result has only its id.
 func loadLease(tx *keyspace.Tx, key []byte, t LeaseID) (l lease, found bool, err error) {
 	id := append([]byte{byte(database.Of(key))}, t[:]...)
 	sec, err := tx.SectionOf(key)
@@ -171,18 +165,18 @@ func grant(tx *keyspace.Tx, l *lease) error {
 		tx.Batch.Set(keyspace.TimeKey(sec.Slot, kv.SystemLeaseTime, l.atMS, l.name()), nil))
 }
 
-// endLease deletes the lease that has this time and this name in the timetable of sec.
+// endLease deletes the lease that has this time and this name in the time index of sec.
 func endLease(tx *keyspace.Tx, sec *keyspace.Section, atMS int64, name []byte) error {
 	tx.Store.Sys.Leases.Drop()
 	sec.Leases.Drop()
 	tx.ChangeSection(sec)
 	return keyspace.FirstError(
 		tx.Step(2),
-		tx.Batch.Delete(leaseKey(sec.Slot, leaseIDOf(name))),
+		tx.Batch.Delete(leaseKey(sec.Slot, qualifiedIDOf(name))),
 		tx.Batch.Delete(keyspace.TimeKey(sec.Slot, kv.SystemLeaseTime, atMS, name)))
 }
 
-// _CONFIRM receipt [receipt …]: deletes leases whose replies have been sent, and answers how many there were.
+// _CONFIRM confirmation [confirmation …]: deletes leases whose replies have been sent, and answers how many there were.
 // It may be repeated.
 var confirmCmd = keyspace.Command{
 	Command: command.Command{
@@ -195,7 +189,7 @@ var confirmCmd = keyspace.Command{
 
 func runConfirm(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	foreign := func(r []byte) bool {
-		return len(r) != receiptBytes || Confirmation(r).Slot() < tx.FirstSlot || Confirmation(r).Slot() > tx.LastSlot
+		return len(r) != confirmationBytes || Confirmation(r).Slot() < tx.FirstSlot || Confirmation(r).Slot() > tx.LastSlot
 	}
 	if len(argv)-1 > MaxConfirmations || slices.ContainsFunc(argv[1:], foreign) {
 		return command.ErrSyntax, nil
@@ -237,7 +231,7 @@ func runReturn(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 	size := 0
 	full := func() bool { return len(ended) == returnMaxLeases || size >= returnMaxBytes }
 	err := tx.EachDueIn(kv.SystemLeaseTime, full, func(sec *keyspace.Section, name []byte, atMS int64) error {
-		l, found, err := readLease(tx, sec.Slot, leaseIDOf(name))
+		l, found, err := readLease(tx, sec.Slot, qualifiedIDOf(name))
 		if err == nil && (!found || l.atMS != atMS) {
 			err = fmt.Errorf("stream: the end %d of the lease %x is of no lease", atMS, name)
 		}
@@ -299,7 +293,7 @@ func DropLeases(tx *keyspace.Tx, db database.Number, most int) (n int, err error
 	return n, err
 }
 
-// HasNumberedLeases reports whether the shard has a lease of a numbered database, which may have no name meanwhile.
+// HasNumberedLeases reports whether the shard has a lease of a numbered database, which may have no key meanwhile.
 func HasNumberedLeases(tx *keyspace.Tx) (found bool, err error) {
 	err = tx.EachSection(func(sec *keyspace.Section) (more bool, err error) {
 		if sec.Leases.Count > 0 {

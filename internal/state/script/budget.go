@@ -11,12 +11,11 @@ import (
 	"millrace/resp"
 )
 
-// The parameter script-budget multiplies keyspace.MaxLargeCost for calls with scripts. It is part of the state, because all replicas
-// must end a script at the same step.
-const (
-	BudgetSetting   = "script-budget"
-	maxScriptFactor = 16
-)
+// BudgetSetting is the parameter that multiplies keyspace.MaxLargeCost for calls with scripts. It is part of the state, because
+// all replicas must end a script at the same step.
+const BudgetSetting = "script-budget"
+
+const maxBudgetFactor = 16
 
 // BudgetFactor returns the value of script-budget.
 func BudgetFactor(tx *keyspace.Tx) (int, error) {
@@ -24,38 +23,39 @@ func BudgetFactor(tx *keyspace.Tx) (int, error) {
 	if err != nil || !ok {
 		return 1, err
 	}
-	return decodeScriptFactor(b)
+	return decodeBudgetFactor(b)
 }
 
-func ParseBudgetFactor(word []byte) (byte, *resp.Value) {
-	switch n, ok := command.ParseInt(word); {
+// ParseBudgetFactor reads a value of script-budget, or returns its refusal.
+func ParseBudgetFactor(arg []byte) (byte, *resp.Value) {
+	switch n, ok := command.ParseInt(arg); {
 	case !ok:
 		return 0, keyspace.SettingRefusal(BudgetSetting, "argument couldn't be parsed into an integer")
-	case n < 1 || n > maxScriptFactor:
-		return 0, keyspace.SettingRefusal(BudgetSetting, fmt.Sprintf("argument must be between 1 and %d inclusive", maxScriptFactor))
+	case n < 1 || n > maxBudgetFactor:
+		return 0, keyspace.SettingRefusal(BudgetSetting, fmt.Sprintf("argument must be between 1 and %d inclusive", maxBudgetFactor))
 	default:
 		return byte(n), nil
 	}
 }
 
 // SetBudgetFactor runs _SETTING script-budget.
-func SetBudgetFactor(tx *keyspace.Tx, word []byte) (resp.Value, error) {
-	factor, refusal := ParseBudgetFactor(word)
+func SetBudgetFactor(tx *keyspace.Tx, arg []byte) (resp.Value, error) {
+	factor, refusal := ParseBudgetFactor(arg)
 	switch {
 	case refusal != nil:
 		return *refusal, nil
 	case tx.Level < level.Three:
 		return *keyspace.SettingRefusal(BudgetSetting, "it needs feature level 3: see millrace cluster upgrade"), nil
 	}
-	return resp.OK, tx.Batch.Set(kv.SystemKey(tx.FirstSlot, kv.SystemScriptBudget), []byte{scriptsVersion, factor})
+	return resp.OK, tx.Batch.Set(kv.SystemKey(tx.FirstSlot, kv.SystemScriptBudget), []byte{formatVersion, factor})
 }
 
-// allowScripts raises the budget of the call to that of scripts. All scripts of an EXEC share it.
-func allowScripts(tx *keyspace.Tx) error {
+// raiseBudget raises the budget of the call to that of scripts. All scripts of an EXEC share it.
+func raiseBudget(tx *keyspace.Tx) error {
 	if stateOf(tx).hasScript {
 		return nil
 	}
-	stateOf(tx).lastScript = scriptSHA{}
+	stateOf(tx).lastScript = digest{}
 	factor, err := BudgetFactor(tx)
 	stateOf(tx).hasScript, tx.Budget = true, max(tx.Budget, factor*keyspace.MaxLargeCost)
 	return err
@@ -69,8 +69,9 @@ const tombstonesUnit = 32
 // differs between replicas. So a read pays for all tombstones that may be in its way, if the scripts of this call have left them.
 // An iterator also steps over the old versions of a key that was written again, so these count as tombstones.
 //
-// It counts only keys for which no cache decides whether they are read: elements and the index. A head that the call has deleted
-// is not read again; see State.dropped. Streams and lists keep their tombstones out of the way by themselves.
+// It counts only keys for which no cache decides whether they are read: elements and the index. The metadata of a deleted key
+// is not read again, because keyspace.Store remembers the deletion.
+// Streams and lists keep their tombstones out of the way by themselves.
 type tombstoneMeter struct {
 	kv.Batch
 	tx      *keyspace.Tx
@@ -80,8 +81,8 @@ type tombstoneMeter struct {
 	metered [256]bool      // by kind; see keyspace.DataType.MeteredKinds
 }
 
-// scriptBatch returns the batch for a script. All scripts of a call share one.
-func scriptBatch(tx *keyspace.Tx) *tombstoneMeter {
+// meteredBatch returns the batch for a script. All scripts of a call share one.
+func meteredBatch(tx *keyspace.Tx) *tombstoneMeter {
 	s := stateOf(tx)
 	if s.meter == nil {
 		s.meter = &tombstoneMeter{Batch: tx.Batch, tx: tx, byKey: map[string]int{}, byRange: map[string]int{}, sets: map[string]int{}}

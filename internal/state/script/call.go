@@ -13,6 +13,7 @@ type Room uint8
 
 // The degrees of Room.
 const (
+	// RoomEnough refuses no script.
 	RoomEnough Room = iota
 	// RoomLow refuses a script whose first write needs room. So a worker that begins with a pop can drain its queue.
 	RoomLow
@@ -21,11 +22,11 @@ const (
 )
 
 // Context has the facts about a call of a script that replicas could not agree on by themselves. It travels as the
-// last word of _EVAL and _EVALSHA:
+// last argument of _EVAL and _EVALSHA:
 //
 //	flags [ "\n" permissions "\n" user ]
 //
-// The flags are letters: r for ReadOnly, l for RoomLow, s for RoomScarce. So the word is empty for most calls.
+// The flags are letters: r for ReadOnly, l for RoomLow, s for RoomScarce. So the argument is empty for most calls.
 type Context struct {
 	ReadOnly bool // the client has sent EVAL_RO or EVALSHA_RO
 	Room     Room
@@ -38,24 +39,24 @@ var roomFlags = [...]string{RoomLow: "l", RoomScarce: "s"}
 
 // Call returns the command for a shard. argv is a client's EVAL or, with bySHA, EVALSHA. The keys keep their places.
 func (c Context) Call(argv [][]byte, bySHA bool) [][]byte {
-	word := []byte(roomFlags[c.Room])
+	arg := []byte(roomFlags[c.Room])
 	if c.ReadOnly {
-		word = append(word, 'r')
+		arg = append(arg, 'r')
 	}
 	if c.Permissions != "" {
-		word = append(word, "\n"+c.Permissions+"\n"+c.User...)
+		arg = append(arg, "\n"+c.Permissions+"\n"+c.User...)
 	}
-	name := evalWord
+	name := evalName
 	if bySHA {
-		name = evalSHAWord
+		name = evalSHAName
 	}
-	return slices.Concat([][]byte{name}, argv[1:], [][]byte{word})
+	return slices.Concat([][]byte{name}, argv[1:], [][]byte{arg})
 }
 
-var evalWord, evalSHAWord = []byte("_EVAL"), []byte("_EVALSHA")
+var evalName, evalSHAName = []byte("_EVAL"), []byte("_EVALSHA")
 
-func parseScriptContext(word []byte) (c Context) {
-	flags, rest, _ := bytes.Cut(word, []byte("\n"))
+func parseContext(arg []byte) (c Context) {
+	flags, rest, _ := bytes.Cut(arg, []byte("\n"))
 	permissions, user, _ := bytes.Cut(rest, []byte("\n"))
 	c = Context{ReadOnly: bytes.ContainsRune(flags, 'r'), Permissions: string(permissions), User: string(user)}
 	for room := RoomLow; room <= RoomScarce; room++ {
@@ -67,8 +68,8 @@ func parseScriptContext(word []byte) (c Context) {
 }
 
 // IsEval reports whether a command, with or without an envelope, comes from [Context.Call].
-func IsEval(words [][]byte) bool {
-	argv := partition.Inner(words)
+func IsEval(argv [][]byte) bool {
+	argv = partition.Inner(argv)
 	return len(argv) > 3 && (command.IsWord(argv[0], "_EVAL") || command.IsWord(argv[0], "_EVALSHA"))
 }
 
@@ -76,9 +77,9 @@ func IsEval(words [][]byte) bool {
 // cannot simply refuse a script when the disks fill up, because only its run shows what it writes.
 func WithRoom(cmds [][][]byte, room Room) [][][]byte {
 	cmds = slices.Clone(cmds)
-	for i, words := range cmds {
-		if last := len(words) - 1; IsEval(words) {
-			cmds[i] = append(words[:last:last], append([]byte(roomFlags[room]), words[last]...))
+	for i, argv := range cmds {
+		if last := len(argv) - 1; IsEval(argv) {
+			cmds[i] = append(argv[:last:last], append([]byte(roomFlags[room]), argv[last]...))
 		}
 	}
 	return cmds

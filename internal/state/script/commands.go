@@ -12,23 +12,23 @@ import (
 	"millrace/resp"
 )
 
-// scriptCommand returns the command that a script calls with argv, or the refusal.
-func scriptCommand(tx *keyspace.Tx, argv [][]byte) (*keyspace.Command, *resp.Value) {
-	c, malformed := scriptTable.Lookup(argv)
+// lookupCommand returns the command that a script calls with argv, or the refusal.
+func lookupCommand(tx *keyspace.Tx, argv [][]byte) (*keyspace.Command, *resp.Value) {
+	c, malformed := ownCommands.Lookup(argv)
 	if c == nil {
 		c, malformed = tx.Machine.Lookup(argv)
 	}
 	switch {
 	case c == nil && slices.ContainsFunc(notInScripts, func(name string) bool { return command.IsWord(argv[0], name) }):
-		return nil, &errScriptNotAllowed
+		return nil, &errNotAllowed
 	case c == nil, c.Is(command.Internal), c.Level > tx.Level, c.Run == nil && len(argv) > 1:
-		return nil, &errScriptUnknown
+		return nil, &errUnknown
 	case malformed != nil:
-		return nil, &errScriptArity
+		return nil, &errArity
 	case c.Is(command.NoScript) && !c.Is(command.Blocking):
-		return nil, &errScriptNotAllowed
+		return nil, &errNotAllowed
 	case c.Name == "xsched|set", c.Name == "xcfgset": // these need a node's time zones, or its bucket
-		return nil, &errScriptNotAllowed
+		return nil, &errNotAllowed
 	}
 	return c, nil
 }
@@ -39,22 +39,22 @@ var notInScripts = strings.Fields(`ACL AUTH CLIENT CLUSTER COMMAND CONFIG DEBUG 
 	READONLY READWRITE RESET ROLE SCRIPT SELECT SHUTDOWN SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SWAPDB UNSUBSCRIBE UNWATCH
 	WAIT WAITAOF WATCH XPART`)
 
-// scriptTable has the commands that a script runs in another way than a client. Their categories are those that clients see.
-var scriptTable = keyspace.NewTable([]*keyspace.Command{
-	forScripts("ping", -1, "fast connection", runScriptPing),
-	forScripts("echo", 2, "fast connection", func(_ *keyspace.Tx, argv [][]byte) (resp.Value, error) { return resp.Bulk(argv[1]), nil }),
-	forScripts("time", 1, "fast", runScriptTime),
-	forScripts("dbsize", 1, "keyspace read fast", overDatabase(generic.DBSize.Run)),
-	forScripts("keys", 2, "keyspace read slow dangerous", overDatabase(runScriptKeys)),
-	forScripts("scan", -2, "keyspace read slow", overDatabase(runScriptScan)),
+// ownCommands has the commands that a script runs in another way than a client. Their categories are those that clients see.
+var ownCommands = keyspace.NewTable([]*keyspace.Command{
+	ownCommand("ping", -1, "fast connection", runPing),
+	ownCommand("echo", 2, "fast connection", func(_ *keyspace.Tx, argv [][]byte) (resp.Value, error) { return resp.Bulk(argv[1]), nil }),
+	ownCommand("time", 1, "fast", runTime),
+	ownCommand("dbsize", 1, "keyspace read fast", overDatabase(generic.DBSize.Run)),
+	ownCommand("keys", 2, "keyspace read slow dangerous", overDatabase(runKeys)),
+	ownCommand("scan", -2, "keyspace read slow", overDatabase(runScan)),
 })
 
-func forScripts(name string, arity int, categories string, run func(*keyspace.Tx, [][]byte) (resp.Value, error)) *keyspace.Command {
+func ownCommand(name string, arity int, categories string, run func(*keyspace.Tx, [][]byte) (resp.Value, error)) *keyspace.Command {
 	return &keyspace.Command{Command: command.Command{Name: name, Arity: arity, Categories: strings.Fields(categories)}, Run: run}
 }
 
 // PING [message]
-func runScriptPing(_ *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+func runPing(_ *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	switch len(argv) {
 	case 1:
 		return resp.Simple("PONG"), nil
@@ -65,24 +65,24 @@ func runScriptPing(_ *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // TIME answers the clock of the record, in seconds and microseconds.
-func runScriptTime(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
+func runTime(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 	return resp.Array(resp.Bulk(strconv.AppendInt(nil, tx.NowMS/1000, 10)), resp.Bulk(strconv.AppendInt(nil, tx.NowMS%1000*1000, 10))), nil
 }
 
-var errScriptAllShards = resp.Err("ERR In database 0 this command asks all shards, which a script cannot. Use one of the databases 1 to 15")
+var errAllShards = resp.Err("ERR In database 0 this command asks all shards, which a script cannot. Use one of the databases 1 to 15")
 
-// overDatabase refuses a command about all names in database 0.
+// overDatabase refuses a command about all keys in database 0.
 func overDatabase(run func(*keyspace.Tx, [][]byte) (resp.Value, error)) func(*keyspace.Tx, [][]byte) (resp.Value, error) {
 	return func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		if tx.DB == 0 {
-			return errScriptAllShards, nil
+			return errAllShards, nil
 		}
 		return run(tx, argv)
 	}
 }
 
-// KEYS pattern costs a unit for each name of the database.
-func runScriptKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+// KEYS pattern costs a unit for each key of the database.
+func runKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	size, err := generic.DBSize.Run(tx, argv[:1])
 	if err = keyspace.FirstError(err, tx.Step(int(size.Int))); err != nil {
 		return resp.Value{}, err
@@ -90,8 +90,8 @@ func runScriptKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	return generic.RunKeys(tx, [][]byte{argv[0], argv[1], strconv.AppendInt(nil, math.MaxInt64, 10)})
 }
 
-// SCAN costs a unit for each name that it may look at.
-func runScriptScan(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+// SCAN costs a unit for each key that it may look at.
+func runScan(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	a, refusal := keyspace.ParseScan(argv)
 	if refusal != nil {
 		return *refusal, nil

@@ -31,7 +31,7 @@ func evalCommand(name, summary string, find finder) keyspace.Command {
 			Keys:    command.Keys{Count: 2, Every: 1, Access: "RW access update"},
 			Summary: summary, Level: level.Three,
 		},
-		Work: keyspace.Work{Fixed: 12 * (keyspace.MaxCallCost + maxScriptFactor*keyspace.MaxLargeCost)},
+		Work: keyspace.Work{Fixed: 12 * (keyspace.MaxCallCost + maxBudgetFactor*keyspace.MaxLargeCost)},
 		Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return eval(tx, argv, find) },
 	}
 }
@@ -40,9 +40,9 @@ var (
 	errManyKeys     = resp.Err("ERR Number of keys can't be greater than number of args")
 	errNegativeKeys = resp.Err("ERR Number of keys can't be negative")
 	errWriteFlag    = resp.Err("ERR Can not execute a script with write flag using *_ro command.")
-	errScriptRoom   = resp.Err("NOSPACE The disks are nearly full, and the script needs room. The command was not done.")
+	errDisksFull    = resp.Err("NOSPACE The disks are nearly full, and the script needs room. The command was not done.")
 	errOverBudget   = resp.Err(fmt.Sprintf("OVERBUDGET The script needs more work than one call may do, and was undone. "+
-		"Let it do less at a time, or raise the parameter script-budget (1 to %d).", maxScriptFactor))
+		"Let it do less at a time, or raise the parameter script-budget (1 to %d).", maxBudgetFactor))
 )
 
 // KeyCount returns the number of keys of a client's EVAL or EVALSHA, or the refusal of that number.
@@ -61,12 +61,12 @@ func KeyCount(argv [][]byte) (int, *resp.Value) {
 
 // eval runs the script that find returns for argv[1].
 func eval(tx *keyspace.Tx, argv [][]byte, find finder) (resp.Value, error) {
-	argv, context := argv[:len(argv)-1], parseScriptContext(argv[len(argv)-1])
+	argv, context := argv[:len(argv)-1], parseContext(argv[len(argv)-1])
 	n, refusal := KeyCount(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}
-	if err := allowScripts(tx); err != nil {
+	if err := raiseBudget(tx); err != nil {
 		return resp.Value{}, err
 	}
 	script, refusal, err := find(tx, argv[1])
@@ -77,25 +77,25 @@ func eval(tx *keyspace.Tx, argv [][]byte, find finder) (resp.Value, error) {
 		return errWriteFlag, nil
 	}
 	keys := argv[3 : 3+n]
-	host, refusal := newScriptHost(tx, context, script.Flags, keys)
+	h, refusal := newHost(tx, context, script.Flags, keys)
 	if refusal != nil {
 		return *refusal, nil
 	}
-	in := lua.Input{Keys: make([][]byte, n), Args: argv[3+n:], Host: host, Seed: uint64(tx.NowMS)<<20 ^ tx.Store.Sys.Modified}
+	in := lua.Input{Keys: make([][]byte, n), Args: argv[3+n:], Host: h, Seed: uint64(tx.NowMS)<<20 ^ tx.Store.Sys.Modified}
 	for i, key := range keys {
 		in.Keys[i] = tx.DB.Name(key)
 	}
-	meter := scriptBatch(tx)
+	meter := meteredBatch(tx)
 	tx.InScript, tx.KV, tx.Batch = true, meter, meter
-	v, err := host.run(script, in)
+	v, err := h.run(script, in)
 	tx.InScript, tx.KV, tx.Batch = false, meter.Batch, meter.Batch
 	tx.Changed = false // its commands were counted one by one
 	switch {
 	case errors.Is(err, lua.ErrBudget):
 		return v, keyspace.ErrOverspent
 	case errors.Is(err, errNoRoom):
-		stateOf(tx).abort = &errScriptRoom
-		return errScriptRoom, nil
+		stateOf(tx).abort = &errDisksFull
+		return errDisksFull, nil
 	}
 	return v, err
 }

@@ -22,34 +22,35 @@ import (
 //
 // A shard without scripts has no directory. A run of a stored script does not read it.
 const (
-	scriptsVersion = 1
+	formatVersion = 1
 
 	// maxStoredScripts and maxStoredBytes bound the scripts of a shard. BullMQ needs about 50, with 300 KB.
 	maxStoredScripts = 2048
 	maxStoredBytes   = 4 << 20
 )
 
-type scriptSHA = [sha1.Size]byte
+// digest is the SHA-1 of the source of a script.
+type digest = [sha1.Size]byte
 
-func shaOf(source []byte) scriptSHA { return sha1.Sum(source) } //nolint:gosec // see the import
+func shaOf(source []byte) digest { return sha1.Sum(source) } //nolint:gosec // see the import
 
 // storedScript is a line of the directory.
 type storedScript struct {
-	sha    scriptSHA
+	sha    digest
 	size   int
 	loaded bool // by SCRIPT LOAD, so it is never evicted
 }
 
-type scriptDirectory []storedScript
+type directory []storedScript
 
 func directoryKey(firstSlot uint16) []byte { return kv.SystemKey(firstSlot, kv.SystemScripts) }
 
-func sourceKey(firstSlot uint16, sha scriptSHA) []byte {
+func sourceKey(firstSlot uint16, sha digest) []byte {
 	return append(directoryKey(firstSlot), sha[:]...)
 }
 
-func (d scriptDirectory) encode() []byte {
-	b := append(make([]byte, 0, 1+len(d)*(sha1.Size+4)), scriptsVersion)
+func (d directory) encode() []byte {
+	b := append(make([]byte, 0, 1+len(d)*(sha1.Size+4)), formatVersion)
 	for _, s := range d {
 		b = append(binary.AppendUvarint(append(b, s.sha[:]...), uint64(s.size)), 0)
 		if s.loaded {
@@ -59,13 +60,13 @@ func (d scriptDirectory) encode() []byte {
 	return b
 }
 
-func decodeDirectory(b []byte) (d scriptDirectory, err error) {
+func decodeDirectory(b []byte) (d directory, err error) {
 	r := keyspace.NewReader(b)
-	if v := r.U8(); v != scriptsVersion {
+	if v := r.U8(); v != formatVersion {
 		return nil, fmt.Errorf("stream: directory of scripts has version %d: not known here", v)
 	}
 	for len(r.Rest) > sha1.Size && len(d) < maxStoredScripts {
-		s := storedScript{sha: scriptSHA(r.Rest)}
+		s := storedScript{sha: digest(r.Rest)}
 		r.Rest = r.Rest[sha1.Size:]
 		s.size, s.loaded = int(min(r.Uvarint(), maxStoredBytes)), r.U8() == 1
 		d = append(d, s)
@@ -73,7 +74,7 @@ func decodeDirectory(b []byte) (d scriptDirectory, err error) {
 	return d, r.Err("directory of scripts", nil)
 }
 
-func loadDirectory(r kv.Reader, firstSlot uint16) (scriptDirectory, error) {
+func loadDirectory(r kv.Reader, firstSlot uint16) (directory, error) {
 	b, ok, err := r.Get(directoryKey(firstSlot))
 	if err != nil || !ok {
 		return nil, err
@@ -83,7 +84,7 @@ func loadDirectory(r kv.Reader, firstSlot uint16) (scriptDirectory, error) {
 
 // makeRoom returns d without as many of its oldest scripts as a new one of some size needs, and these scripts. Loaded
 // ones stay. ok is false if that is not enough.
-func (d scriptDirectory) makeRoom(size int) (kept, evicted scriptDirectory, ok bool) {
+func (d directory) makeRoom(size int) (kept, evicted directory, ok bool) {
 	count := len(d) + 1
 	for _, s := range d {
 		size += s.size
@@ -99,8 +100,8 @@ func (d scriptDirectory) makeRoom(size int) (kept, evicted scriptDirectory, ok b
 	return kept, evicted, fits()
 }
 
-func decodeScriptFactor(b []byte) (int, error) {
-	if len(b) != 2 || b[0] != scriptsVersion || b[1] < 1 || b[1] > maxScriptFactor {
+func decodeBudgetFactor(b []byte) (int, error) {
+	if len(b) != 2 || b[0] != formatVersion || b[1] < 1 || b[1] > maxBudgetFactor {
 		return 0, fmt.Errorf("stream: script-budget is stored as %x: not known here", b)
 	}
 	return int(b[1]), nil
@@ -134,7 +135,7 @@ func printKey(key []byte) string {
 func printValue(key, value []byte) (string, error) {
 	switch {
 	case key[4] == kv.SystemScriptBudget:
-		factor, err := decodeScriptFactor(value)
+		factor, err := decodeBudgetFactor(value)
 		return fmt.Sprintf("script-budget=%d", factor), err
 	case len(key) > keyspace.SystemPrefixLen:
 		return fmt.Sprintf("%q", value), nil
@@ -149,15 +150,16 @@ func printValue(key, value []byte) (string, error) {
 
 // Check compares the scripts of a shard with their directory, which comes first.
 type Check struct {
-	unseen scriptDirectory
+	unseen directory
 }
 
+// Add takes a record with a tag of scripts, from the shard that begins at firstSlot.
 func (c *Check) Add(firstSlot uint16, key, value []byte) (err error) {
 	switch {
 	case binary.BigEndian.Uint16(key) != firstSlot:
 		return fmt.Errorf("%s: not in the first slot of the shard", printKey(key))
 	case key[4] == kv.SystemScriptBudget:
-		_, err = decodeScriptFactor(value)
+		_, err = decodeBudgetFactor(value)
 		return err
 	case len(key) == len(directoryKey(firstSlot)):
 		c.unseen, err = decodeDirectory(value)
@@ -172,6 +174,7 @@ func (c *Check) Add(firstSlot uint16, key, value []byte) (err error) {
 	return nil
 }
 
+// Finish returns an error if the directory lists a script that has no source.
 func (c *Check) Finish() error {
 	if len(c.unseen) > 0 {
 		return fmt.Errorf("stream: script %x is in the directory, but has no source", c.unseen[0].sha)

@@ -14,8 +14,8 @@ import (
 	"millrace/resp"
 )
 
-// scriptHost runs the commands of one run of a script. It makes the checks that the router makes for a client's commands.
-type scriptHost struct {
+// host runs the commands of one run of a script. It makes the checks that the router makes for a client's commands.
+type host struct {
 	tx      *keyspace.Tx
 	context Context
 	flags   lua.Flags
@@ -27,32 +27,32 @@ type scriptHost struct {
 const withoutKeys = -1
 
 const (
-	// scriptCallCost is what a command costs in a script beyond its own units. Those leave out the look-ups that every
+	// callCost is what a command costs in a script beyond its own units. Those leave out the look-ups that every
 	// command makes, because the size of an EXEC bounds them. Only the budget bounds them in a loop.
-	scriptCallCost = 3
-	// maxScriptCommandBytes bounds the words of a command in a script, as call.MaxBytes bounds those of a client.
-	maxScriptCommandBytes = 4 << 20
+	callCost = 3
+	// maxCommandBytes bounds the arguments of a command in a script, as call.MaxBytes bounds those of a client.
+	maxCommandBytes = 4 << 20
 )
 
 // errNoRoom ends a script that needs more room than the disks have.
 var errNoRoom = errors.New("stream: no room for the script")
 
 var (
-	errScriptUnknown     = resp.Err("ERR Unknown Redis command called from script")
-	errScriptArity       = resp.Err("ERR Wrong number of args calling Redis command from script")
-	errScriptNotAllowed  = resp.Err("ERR This Redis command is not allowed from script")
-	errScriptReadOnly    = resp.Err("ERR Write commands are not allowed from read-only scripts.")
-	errScriptRules       = resp.Err("ERR ACL failure in script: the rules of the user cannot be read")
-	errScriptLongKey     = resp.Err("ERR The key is longer than a key may be")
-	errScriptLarge       = resp.Err(fmt.Sprintf("ERR The command has more than %d MiB", maxScriptCommandBytes>>20))
-	errScriptPartitioned = resp.Err("ERR A script cannot use a partitioned stream, because its partitions are in other slots")
-	errScriptSlot        = resp.Err("ERR Script attempted to access keys that do not hash to the same slot. " +
+	errUnknown      = resp.Err("ERR Unknown Redis command called from script")
+	errArity        = resp.Err("ERR Wrong number of args calling Redis command from script")
+	errNotAllowed   = resp.Err("ERR This Redis command is not allowed from script")
+	errReadOnly     = resp.Err("ERR Write commands are not allowed from read-only scripts.")
+	errRules        = resp.Err("ERR ACL failure in script: the rules of the user cannot be read")
+	errLongKey      = resp.Err("ERR The key is longer than a key may be")
+	errLargeCommand = resp.Err(fmt.Sprintf("ERR The command has more than %d MiB", maxCommandBytes>>20))
+	errPartitioned  = resp.Err("ERR A script cannot use a partitioned stream, because its partitions are in other slots")
+	errOtherSlot    = resp.Err("ERR Script attempted to access keys that do not hash to the same slot. " +
 		"Give its keys the same {tag} and pass one of them in KEYS, or use one of the databases 1 to 15")
 )
 
-// newScriptHost returns the host of a script that has declared some keys.
-func newScriptHost(tx *keyspace.Tx, context Context, flags lua.Flags, keys [][]byte) (*scriptHost, *resp.Value) {
-	h := &scriptHost{tx: tx, context: context, flags: flags, slot: withoutKeys}
+// newHost returns the host of a script that has declared some keys.
+func newHost(tx *keyspace.Tx, context Context, flags lua.Flags, keys [][]byte) (*host, *resp.Value) {
+	h := &host{tx: tx, context: context, flags: flags, slot: withoutKeys}
 	switch {
 	case tx.DB != 0:
 		h.slot = int(tx.DB.Slot())
@@ -62,7 +62,7 @@ func newScriptHost(tx *keyspace.Tx, context Context, flags lua.Flags, keys [][]b
 	if context.Permissions != "" {
 		var err error
 		if h.user, err = acl.ParsePermissions(context.Permissions); err != nil {
-			return nil, &errScriptRules
+			return nil, &errRules
 		}
 		tx.Spend(len(context.Permissions) / keyspace.WriteUnit)
 	}
@@ -70,7 +70,7 @@ func newScriptHost(tx *keyspace.Tx, context Context, flags lua.Flags, keys [][]b
 }
 
 // run runs the script. As in Redis, one with a line of flags needs room from the start, unless these say otherwise.
-func (h *scriptHost) run(script *lua.Script, in lua.Input) (resp.Value, error) {
+func (h *host) run(script *lua.Script, in lua.Input) (resp.Value, error) {
 	if f := h.flags; h.context.Room != RoomEnough && f.Declared && !f.NoWrites && !f.AllowOOM {
 		return resp.Value{}, errNoRoom
 	}
@@ -78,15 +78,15 @@ func (h *scriptHost) run(script *lua.Script, in lua.Input) (resp.Value, error) {
 }
 
 // Spend implements lua.Host.
-func (h *scriptHost) Spend(units int) bool { return h.tx.Spend(units) }
+func (h *host) Spend(units int) bool { return h.tx.Spend(units) }
 
 // Call implements lua.Host.
-func (h *scriptHost) Call(argv [][]byte) (resp.Value, error) {
+func (h *host) Call(argv [][]byte) (resp.Value, error) {
 	tx := h.tx
-	if err := tx.Step(scriptCallCost); err != nil {
+	if err := tx.Step(callCost); err != nil {
 		return resp.Value{}, err
 	}
-	c, refusal := scriptCommand(tx, argv)
+	c, refusal := lookupCommand(tx, argv)
 	if refusal == nil {
 		refusal = h.permit(c, argv)
 	}
@@ -107,7 +107,7 @@ func (h *scriptHost) Call(argv [][]byte) (resp.Value, error) {
 		return v, err
 	}
 	if redirected {
-		v = errScriptPartitioned
+		v = errPartitioned
 	}
 	if !tx.SpendOn(argv, &v) {
 		return v, keyspace.ErrOverspent
@@ -115,10 +115,10 @@ func (h *scriptHost) Call(argv [][]byte) (resp.Value, error) {
 	return v, nil
 }
 
-// permit returns the refusal of a command that the user, or a script of this kind, may not run. argv has the client's names.
-func (h *scriptHost) permit(c *keyspace.Command, argv [][]byte) *resp.Value {
+// permit returns the refusal of a command that the user, or a script of this kind, may not run. argv has the client's keys.
+func (h *host) permit(c *keyspace.Command, argv [][]byte) *resp.Value {
 	if h.user != nil {
-		h.tx.Spend(len(h.context.Permissions) * namedBytes(c, argv) / keyspace.ReadUnit) // each pattern may meet each name
+		h.tx.Spend(len(h.context.Permissions) * namedBytes(c, argv) / keyspace.ReadUnit) // each pattern may meet each key
 		if h.tx.Spent > h.tx.Budget {
 			return &errOverBudget // the script ends at its next step
 		}
@@ -131,7 +131,7 @@ func (h *scriptHost) permit(c *keyspace.Command, argv [][]byte) *resp.Value {
 		}
 	}
 	if c.Is(command.Write) && (h.context.ReadOnly || h.flags.NoWrites) {
-		return &errScriptReadOnly
+		return &errReadOnly
 	}
 	return nil
 }
@@ -147,22 +147,22 @@ func namedBytes(c *keyspace.Command, argv [][]byte) (n int) {
 	return n
 }
 
-// prepare returns the words that the router would send to the shard, or its refusal.
-func (h *scriptHost) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Value) {
+// prepare returns the arguments that the router would send to the shard, or its refusal.
+func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Value) {
 	size := 0
-	for _, word := range argv {
-		size += len(word)
+	for _, arg := range argv {
+		size += len(arg)
 	}
-	if size > maxScriptCommandBytes {
-		return nil, &errScriptLarge
+	if size > maxCommandBytes {
+		return nil, &errLargeCommand
 	}
 	argv = h.tx.DB.Qualify(&c.Command, argv)
 	for _, i := range c.KeyIndexes(argv) {
 		switch slot := kv.Slot(argv[i]); {
 		case len(argv[i]) > keyspace.MaxKeyLen:
-			return nil, &errScriptLongKey
+			return nil, &errLongKey
 		case int(slot) != h.slot || slot < h.tx.FirstSlot || slot > h.tx.LastSlot:
-			return nil, &errScriptSlot
+			return nil, &errOtherSlot
 		}
 	}
 	if c.Check != nil {
@@ -181,8 +181,8 @@ func checkCost(c *keyspace.Command, argv [][]byte) (units int) {
 	if c.Name != "xread" && c.Name != "xgroup|cfgset" {
 		return 0
 	}
-	for i, word := range argv[:len(argv)-1] {
-		if command.IsWord(word, "FILTER") {
+	for i, arg := range argv[:len(argv)-1] {
+		if command.IsWord(arg, "FILTER") {
 			units = max(units, filter.CompileCost(string(argv[i+1])))
 		}
 	}
@@ -190,7 +190,7 @@ func checkCost(c *keyspace.Command, argv [][]byte) (units int) {
 }
 
 // lacksRoom reports whether a writing command ends the script, because the disks are too full for it.
-func (h *scriptHost) lacksRoom(c *keyspace.Command, argv [][]byte) bool {
+func (h *host) lacksRoom(c *keyspace.Command, argv [][]byte) bool {
 	switch {
 	case h.context.Room == RoomEnough:
 		return false

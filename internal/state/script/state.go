@@ -6,7 +6,7 @@ import (
 )
 
 // Commands lists the commands of this package.
-var Commands = []*keyspace.Command{&evalCmd, &evalSHACmd, &scriptExistsCmd, &scriptFlushCmd, &scriptLoadCmd}
+var Commands = []*keyspace.Command{&evalCmd, &evalSHACmd, &existsCmd, &flushCmd, &loadCmd}
 
 // Machine is what scripts need of the state machine, beyond keyspace.Machine.
 type Machine interface {
@@ -19,11 +19,11 @@ type Machine interface {
 
 // State is the memory of the scripts of one shard. The goroutine that applies records owns it.
 type State struct {
-	compiled compiledScripts
+	compiled compileCache
 
 	// The other fields belong to the call that is being applied.
-	hasScript  bool            // whether it has the budget of scripts; see allowScripts
-	lastScript scriptSHA       // see stepScript
+	hasScript  bool            // whether it has the budget of scripts; see raiseBudget
+	lastScript digest          // see stepScript
 	meter      *tombstoneMeter // nil before its first script
 	abort      *resp.Value     // the refusal with which a script has the whole call undone; nil: none
 }

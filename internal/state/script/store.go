@@ -13,11 +13,11 @@ import (
 )
 
 // _SCRIPTLOAD script: stores a script until _SCRIPTFLUSH, and answers its SHA-1.
-var scriptLoadCmd = keyspace.Command{
-	Command: scriptStoreCommand("_scriptload", 2, command.Write|command.Large, "Stores a script in one shard."),
+var loadCmd = keyspace.Command{
+	Command: storeCommand("_scriptload", 2, command.Write|command.Large, "Stores a script in one shard."),
 	Work:    keyspace.Work{Fixed: 10 + maxStoredScripts},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		if err := allowScripts(tx); err != nil {
+		if err := raiseBudget(tx); err != nil {
 			return resp.Value{}, err
 		}
 		script, refusal, err := storeScript(tx, argv[1], true)
@@ -29,20 +29,20 @@ var scriptLoadCmd = keyspace.Command{
 }
 
 // _SCRIPTEXISTS sha1 …: answers 1 for each script that is stored, and 0 for the others.
-var scriptExistsCmd = keyspace.Command{
-	Command: scriptStoreCommand("_scriptexists", -2, command.ReadOnly, "Says which scripts one shard has."),
+var existsCmd = keyspace.Command{
+	Command: storeCommand("_scriptexists", -2, command.ReadOnly, "Says which scripts one shard has."),
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		d, err := loadDirectory(tx.KV, tx.FirstSlot)
 		if err = keyspace.FirstError(err, tx.Step(len(d)/8)); err != nil {
 			return resp.Value{}, err
 		}
-		stored := make(map[scriptSHA]int64, len(d))
+		stored := make(map[digest]int64, len(d))
 		for _, s := range d {
 			stored[s.sha] = 1
 		}
-		out := resp.Value{Kind: resp.KindEncoded, Int: int64(len(argv) - 1)} // a Value for each word would take too much memory
-		for _, word := range argv[1:] {
-			sha, _ := parseSHA(word)
+		out := resp.Value{Kind: resp.KindEncoded, Int: int64(len(argv) - 1)} // a Value for each argument would take too much memory
+		for _, arg := range argv[1:] {
+			sha, _ := parseSHA(arg)
 			out.Str = resp.AppendValue(out.Str, resp.Int(stored[sha]), 2)
 		}
 		return out, nil
@@ -50,20 +50,20 @@ var scriptExistsCmd = keyspace.Command{
 }
 
 // _SCRIPTFLUSH: removes all scripts of the shard.
-var scriptFlushCmd = keyspace.Command{
-	Command: scriptStoreCommand("_scriptflush", 1, command.Write, "Removes the scripts of one shard."),
+var flushCmd = keyspace.Command{
+	Command: storeCommand("_scriptflush", 1, command.Write, "Removes the scripts of one shard."),
 	Work:    keyspace.Work{Fixed: 10 + maxStoredScripts},
 	Run: func(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 		d, err := loadDirectory(tx.KV, tx.FirstSlot)
 		if err != nil || len(d) == 0 {
 			return resp.OK, err
 		}
-		stateOf(tx).compiled = compiledScripts{}
+		stateOf(tx).compiled = compileCache{}
 		return resp.OK, keyspace.FirstError(dropScripts(tx, d), tx.Batch.Delete(directoryKey(tx.FirstSlot)))
 	},
 }
 
-func scriptStoreCommand(name string, arity int, flags command.Flags, summary string) command.Command {
+func storeCommand(name string, arity int, flags command.Flags, summary string) command.Command {
 	return command.Command{Name: name, Arity: arity, Flags: flags | command.Internal, Group: keyspace.ScriptGroup, Summary: summary, Level: level.Three}
 }
 
@@ -71,24 +71,24 @@ var (
 	// ErrNoScript is the refusal of an EVALSHA whose script is not stored.
 	ErrNoScript = resp.Err("NOSCRIPT No matching script. Please use EVAL.")
 
-	errScriptsFull = resp.Err(fmt.Sprintf("FULL A shard keeps %d loaded scripts, of %d MiB together; SCRIPT FLUSH removes them. The command was not done.",
+	errFull = resp.Err(fmt.Sprintf("FULL A shard keeps %d loaded scripts, of %d MiB together; SCRIPT FLUSH removes them. The command was not done.",
 		maxStoredScripts, maxStoredBytes>>20))
 )
 
-// parseSHA reads a SHA-1 in hexadecimal digits of either case. For another word it returns zeros.
-func parseSHA(word []byte) (sha scriptSHA, ok bool) {
-	if len(word) != hex.EncodedLen(len(sha)) {
+// parseSHA reads a SHA-1 in hexadecimal digits of either case. For another argument it returns zeros.
+func parseSHA(arg []byte) (sha digest, ok bool) {
+	if len(arg) != hex.EncodedLen(len(sha)) {
 		return sha, false
 	}
-	if _, err := hex.Decode(sha[:], word); err != nil {
-		return scriptSHA{}, false
+	if _, err := hex.Decode(sha[:], arg); err != nil {
+		return digest{}, false
 	}
 	return sha, true
 }
 
 // storedBySHA returns the script of an EVALSHA, or a refusal.
-func storedBySHA(tx *keyspace.Tx, word []byte) (*lua.Script, *resp.Value, error) {
-	sha, ok := parseSHA(word)
+func storedBySHA(tx *keyspace.Tx, arg []byte) (*lua.Script, *resp.Value, error) {
+	sha, ok := parseSHA(arg)
 	if !ok {
 		return nil, &ErrNoScript, nil
 	}
@@ -105,7 +105,7 @@ func storedBySHA(tx *keyspace.Tx, word []byte) (*lua.Script, *resp.Value, error)
 const sourceUnit = 64
 
 // stepScript takes the units for fetching a script. A call that repeats one script pays less, because it is compiled by then.
-func stepScript(tx *keyspace.Tx, sha scriptSHA, source []byte) error {
+func stepScript(tx *keyspace.Tx, sha digest, source []byte) error {
 	if last := &stateOf(tx).lastScript; *last != sha {
 		*last = sha
 		return tx.Step(len(source) / sourceUnit)
@@ -138,12 +138,12 @@ func storeScript(tx *keyspace.Tx, source []byte, load bool) (*lua.Script, *resp.
 	if refusal != nil || known && !load {
 		return script, refusal, nil
 	}
-	fits, err := listScript(tx, storedScript{sha, len(source), load})
+	fits, err := addToDirectory(tx, storedScript{sha, len(source), load})
 	switch {
 	case err != nil:
 		return nil, nil, err
 	case !fits:
-		return script, &errScriptsFull, nil
+		return script, &errFull, nil
 	case known:
 		return script, nil, nil
 	}
@@ -153,13 +153,13 @@ func storeScript(tx *keyspace.Tx, source []byte, load bool) (*lua.Script, *resp.
 	return script, nil, nil
 }
 
-// listScript puts a script into the directory, and evicts others for it. It reports whether the script fits.
-func listScript(tx *keyspace.Tx, s storedScript) (fits bool, err error) {
+// addToDirectory puts a script into the directory, and evicts others for it. It reports whether the script fits.
+func addToDirectory(tx *keyspace.Tx, s storedScript) (fits bool, err error) {
 	d, err := loadDirectory(tx.KV, tx.FirstSlot)
 	if err = keyspace.FirstError(err, tx.Step(len(d)/4)); err != nil {
 		return false, err
 	}
-	var evicted scriptDirectory
+	var evicted directory
 	switch i := slices.IndexFunc(d, func(old storedScript) bool { return old.sha == s.sha }); {
 	case i >= 0 && d[i].loaded:
 		return true, nil
@@ -175,7 +175,7 @@ func listScript(tx *keyspace.Tx, s storedScript) (fits bool, err error) {
 }
 
 // dropScripts removes the sources of scripts.
-func dropScripts(tx *keyspace.Tx, d scriptDirectory) error {
+func dropScripts(tx *keyspace.Tx, d directory) error {
 	for _, s := range d {
 		if err := keyspace.FirstError(tx.Step(1), tx.Batch.Delete(sourceKey(tx.FirstSlot, s.sha))); err != nil {
 			return err
@@ -184,9 +184,9 @@ func dropScripts(tx *keyspace.Tx, d scriptDirectory) error {
 	return nil
 }
 
-// compiledScripts saves a replica from compiling a script for each run. Its key is the whole source, and no cost depends on it.
-// So it cannot change a result, and it outlives State.Reset.
-type compiledScripts struct {
+// compileCache saves a replica from compiling a script for each run. Its key is the whole source, and no cost depends on it.
+// So it cannot change a result, and it outlives keyspace.Store.Reset.
+type compileCache struct {
 	bySource map[string]*lua.Script
 	bytes    int // of the sources, with compiledOverhead for each
 }
@@ -198,7 +198,7 @@ const (
 )
 
 // get returns the compiled script, or the refusal of its source.
-func (c *compiledScripts) get(source []byte) (*lua.Script, *resp.Value) {
+func (c *compileCache) get(source []byte) (*lua.Script, *resp.Value) {
 	if script := c.bySource[string(source)]; script != nil {
 		return script, nil
 	}

@@ -21,30 +21,30 @@ const (
 )
 
 var (
-	errIntents     = resp.Err("OVERLOADED Too many transactions of this shard wait for other shards. The command was not done.")
-	errIntentWords = resp.Err("ERR the words of a command about intents are malformed, or meant for another shard")
+	errOverloaded = resp.Err("OVERLOADED Too many transactions of this shard wait for other shards. The command was not done.")
+	errMalformed  = resp.Err("ERR the words of a command about intents are malformed, or meant for another shard")
 )
 
-// intentCommand describes a command of the protocol in package intent.
-func intentCommand(name string, flags command.Flags, summary string) command.Command {
+// describe returns the description of a command of the protocol in package intent.
+func describe(name string, flags command.Flags, summary string) command.Command {
 	return command.Command{
 		Name: name, Arity: -intent.HeadWords, Flags: flags | command.Internal, Group: "transactions", Level: level.Three, Summary: summary,
 	}
 }
 
-// intentStep is the body of such a command. home is that of the section with the command's slot.
-type intentStep func(tx *keyspace.Tx, home uint16, payload []byte, words [][]byte) (resp.Value, error)
+// handler is the body of such a command. home is that of the section with the command's slot.
+type handler func(tx *keyspace.Tx, home uint16, payload []byte, args [][]byte) (resp.Value, error)
 
-// run checks the address of a command, and calls step if its time has come.
-func (step intentStep) run(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+// run checks the address of a command, and calls h if its time has come.
+func (h handler) run(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	slot, causeMS, ok := intent.Address(argv)
 	switch {
 	case !ok || !tx.HasSlot(slot):
-		return errIntentWords, nil
+		return errMalformed, nil
 	case tx.NowMS < causeMS, tx.Batch != nil && tx.Level < level.Three: // this leader has yet to hear of the upgrade
 		return answer(tx, intent.NotYet, nil), nil
 	}
-	return step(tx, kv.SectionSlot(tx.FirstSlot, slot), argv[intent.HeadWords-1], argv[intent.HeadWords:])
+	return h(tx, kv.SectionSlot(tx.FirstSlot, slot), argv[intent.HeadWords-1], argv[intent.HeadWords:])
 }
 
 func answer(tx *keyspace.Tx, s intent.Status, payload []byte) resp.Value {
@@ -53,15 +53,15 @@ func answer(tx *keyspace.Tx, s intent.Status, payload []byte) resp.Value {
 
 // _BEGIN: see intent.CmdBegin. The router has asked for room if the transaction adds entries. Others may drain a full disk.
 var beginCmd = keyspace.Command{
-	Command: intentCommand("_begin", command.Write, "Commits a transaction over several shards."),
+	Command: describe("_begin", command.Write, "Commits a transaction over several shards."),
 	Work:    keyspace.Work{Fixed: 10},
-	Run:     intentStep(runBegin).run,
+	Run:     handler(runBegin).run,
 }
 
 func runBegin(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Value, error) {
 	in, err := intent.Decode(payload)
 	if err != nil {
-		return errIntentWords, nil
+		return errMalformed, nil
 	}
 	if refusal, err := RefuseIfFull(tx); err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
@@ -73,16 +73,16 @@ func runBegin(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Va
 // RefuseIfFull returns a refusal if the shard has too many open intents. A command asks it before it changes anything for
 // a client. Intents that continue earlier work are never refused.
 func RefuseIfFull(tx *keyspace.Tx) (*resp.Value, error) {
-	load, _, err := sumLedgers(tx)
-	if err == nil && (load.open >= maxOpenIntents || load.bytes >= maxIntentBytes) {
-		return &errIntents, nil
+	sum, _, err := sumLedgers(tx)
+	if err == nil && (sum.open >= maxOpenIntents || sum.bytes >= maxIntentBytes) {
+		return &errOverloaded, nil
 	}
 	return nil, err
 }
 
-// Begin stores an intent in the section of name, and returns the reply that courier.Finish takes.
-func Begin(tx *keyspace.Tx, name []byte, in intent.Intent) (resp.Value, error) {
-	encoded, err := storeIntent(tx, tx.Home(name), &in)
+// Begin stores an intent in the section of key, and returns the reply that courier.Finish takes.
+func Begin(tx *keyspace.Tx, key []byte, in intent.Intent) (resp.Value, error) {
+	encoded, err := storeIntent(tx, tx.Home(key), &in)
 	return intent.Begun(encoded), err
 }
 
@@ -105,9 +105,9 @@ func storeIntent(tx *keyspace.Tx, home uint16, in *intent.Intent) ([]byte, error
 }
 
 // sumLedgers returns the sum of the shard's ledgers. used is false if it has never had an intent or a receipt.
-func sumLedgers(tx *keyspace.Tx) (load intentLoad, used bool, err error) {
-	used, err = loadCounts(tx.KV, kv.SystemKey(tx.FirstSlot, kv.SystemIntents), load.fields())
-	return load, used, err
+func sumLedgers(tx *keyspace.Tx) (sum backlog, used bool, err error) {
+	used, err = loadCounts(tx.KV, kv.SystemKey(tx.FirstSlot, kv.SystemIntents), sum.fields())
+	return sum, used, err
 }
 
 func loadLedger(tx *keyspace.Tx, home uint16) (l ledger, err error) {
@@ -117,32 +117,32 @@ func loadLedger(tx *keyspace.Tx, home uint16) (l ledger, err error) {
 
 // book adds intents and their bytes to l and to the shard's sum, or takes them away, and writes both.
 func book(tx *keyspace.Tx, home uint16, l *ledger, intents, bytes int) error {
-	load, _, err := sumLedgers(tx)
+	sum, _, err := sumLedgers(tx)
 	if err != nil {
 		return err
 	}
-	for _, to := range []*intentLoad{&load, &l.intentLoad} {
+	for _, to := range []*backlog{&sum, &l.backlog} {
 		to.open += uint64(intents)
 		to.bytes += uint64(bytes)
 	}
-	return keyspace.FirstError(load.store(tx.Batch, tx.FirstSlot), tx.Batch.Set(kv.SystemKey(home, kv.SystemLedger), encodeCounts(l.fields())))
+	return keyspace.FirstError(sum.store(tx.Batch, tx.FirstSlot), tx.Batch.Set(kv.SystemKey(home, kv.SystemLedger), encodeCounts(l.fields())))
 }
 
-func (l *intentLoad) store(b kv.Batch, firstSlot uint16) error {
+func (l *backlog) store(b kv.Batch, firstSlot uint16) error {
 	return b.Set(kv.SystemKey(firstSlot, kv.SystemIntents), encodeCounts(l.fields()))
 }
 
 // _END: see intent.CmdEnd. The router and the leader may both end an intent, so the reply of Then stays as a receipt.
 var endCmd = keyspace.Command{
-	Command: intentCommand("_end", command.Write, "Deletes an intent whose parts have run, and takes the step that follows it."),
+	Command: describe("_end", command.Write, "Deletes an intent whose parts have run, and takes the step that follows it."),
 	Work:    nestedWork,
-	Run:     intentStep(runEnd).run,
+	Run:     handler(runEnd).run,
 }
 
 func runEnd(tx *keyspace.Tx, home uint16, payload []byte, replies [][]byte) (resp.Value, error) {
 	id, err := intent.DecodeID(payload)
 	if err != nil || id.Home != home {
-		return errIntentWords, nil
+		return errMalformed, nil
 	}
 	encoded, open, err := tx.KV.Get(intentKey(id))
 	if err != nil {
@@ -162,7 +162,7 @@ func runEnd(tx *keyspace.Tx, home uint16, payload []byte, replies [][]byte) (res
 	case in.Then == nil:
 		return answer(tx, intent.Done, nil), dropIntent(tx, id, len(encoded))
 	case len(replies) != len(in.Parts):
-		return errIntentWords, nil
+		return errMalformed, nil
 	}
 	if err := dropIntent(tx, id, len(encoded)); err != nil {
 		return resp.Value{}, err
@@ -202,7 +202,7 @@ func Split(b kv.Batch, first, at, last uint16) error {
 				return err
 			}
 		}
-		var sum intentLoad
+		var sum backlog
 		err := eachLedger(half, func(_ uint16, l *ledger) (bool, error) {
 			sum.open, sum.bytes = sum.open+l.open, sum.bytes+l.bytes
 			return true, nil

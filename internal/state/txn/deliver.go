@@ -21,9 +21,9 @@ import (
 // spends more than the budget of a call, it stops between two commands. Only a miss of a cold block undoes the call, with
 // the receipt, so that the next delivery runs these commands again.
 var deliverCmd = keyspace.Command{
-	Command: intentCommand("_deliver", command.Write, "Runs a part of an intent, unless it has run."),
+	Command: describe("_deliver", command.Write, "Runs a part of an intent, unless it has run."),
 	Work:    nestedWork,
-	Run:     intentStep(runDeliver).run,
+	Run:     handler(runDeliver).run,
 }
 
 // nestedWork is the bound of a command that runs others until the budget of a call is spent.
@@ -32,7 +32,7 @@ var nestedWork = keyspace.Work{Fixed: 12 * (keyspace.MaxCallCost + keyspace.MaxL
 func runDeliver(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Value, error) {
 	d, err := intent.DecodeDelivery(payload)
 	if err != nil {
-		return errIntentWords, nil
+		return errMalformed, nil
 	}
 	a, err := loadAccount(tx, home, d.ID.Home)
 	if err != nil || d.ID.Seq < a.floor {
@@ -60,9 +60,9 @@ func runDeliver(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.
 // runPart runs the commands of d that c does not have yet, and adds their replies to it.
 func runPart(tx *keyspace.Tx, d *intent.Delivery, c *receipt) (intent.Status, error) {
 	rest := d.Cmds[c.ran:]
-	words := func(argv [][]byte) [][]byte { return append(slices.Clip(argv), d.Tail...) }
+	withTail := func(argv [][]byte) [][]byte { return append(slices.Clip(argv), d.Tail...) }
 	for _, argv := range rest {
-		if busy, err := mustWait(tx, words(argv)); err != nil || busy {
+		if busy, err := mustWait(tx, withTail(argv)); err != nil || busy {
 			return intent.NotYet, err
 		}
 	}
@@ -71,7 +71,7 @@ func runPart(tx *keyspace.Tx, d *intent.Delivery, c *receipt) (intent.Status, er
 		if refused := stateOf(tx).refused; i > 0 && (tx.Spent > keyspace.MaxCallCost || 0 < refused && refused <= i+1) {
 			return intent.More, nil
 		}
-		v, err := runOfPart(tx, i+1, words(argv))
+		v, err := runOfPart(tx, i+1, withTail(argv))
 		if err != nil {
 			return 0, err
 		}
@@ -122,10 +122,10 @@ func refuseNested(tx *keyspace.Tx, argv [][]byte) *resp.Value {
 		return refusal
 	}
 	if _, _, nested := intent.Address(argv); nested || c == nil || c.Run == nil || c.Is(command.Guard) {
-		return &errIntentWords
+		return &errMalformed
 	}
 	if slices.ContainsFunc(c.KeyIndexes(argv), func(i int) bool { return !tx.HasSlot(kv.Slot(argv[i])) }) {
-		return &errIntentWords
+		return &errMalformed
 	}
 	return nil
 }
@@ -161,8 +161,8 @@ func storeReceipt(tx *keyspace.Tx, home uint16, id intent.ID, path []byte, c *re
 		return err
 	}
 	if a.next == 0 { // the first receipt of the account, and perhaps of the shard
-		load, _, err := sumLedgers(tx)
-		if err := keyspace.FirstError(err, load.store(tx.Batch, tx.FirstSlot)); err != nil {
+		sum, _, err := sumLedgers(tx)
+		if err := keyspace.FirstError(err, sum.store(tx.Batch, tx.FirstSlot)); err != nil {
 			return err
 		}
 	}
@@ -175,15 +175,15 @@ const maxForgotten = 1024
 
 // _FORGET: see intent.CmdForget.
 var forgetCmd = keyspace.Command{
-	Command: intentCommand("_forget", command.Write, "Deletes the receipts of intents that have ended."),
+	Command: describe("_forget", command.Write, "Deletes the receipts of intents that have ended."),
 	Work:    keyspace.Work{Fixed: 4*maxForgotten + 4*keyspace.MaxSections},
-	Run:     intentStep(runForget).run,
+	Run:     handler(runForget).run,
 }
 
 func runForget(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Value, error) {
 	floors, err := intent.DecodeIDs(payload)
 	if err != nil || len(floors) > keyspace.MaxSections {
-		return errIntentWords, nil
+		return errMalformed, nil
 	}
 	left := maxForgotten
 	for _, floor := range floors {

@@ -21,16 +21,16 @@ import (
 //	                  'L'   origin u16, seq u64, path        receipt of a part; without a path, the reply of Then
 //
 // The shard adds up its ledgers under kv.SystemIntents. That key exists from the first intent or receipt on. All
-// values except an intent begin with the byte intentVersion, and go on with the fields of their type as uvarints.
+// values except an intent begin with the byte formatVersion, and go on with the fields of their type as uvarints.
 // None is cached, so a shard without intents pays nothing.
-const intentVersion = 1
+const formatVersion = 1
 
-// intentLoad counts open intents.
-type intentLoad struct{ open, bytes uint64 }
+// backlog counts open intents and their bytes.
+type backlog struct{ open, bytes uint64 }
 
 // ledger is the state of the intents of one section.
 type ledger struct {
-	intentLoad
+	backlog
 	next uint64 // is above the Seq of all intents so far
 	low  uint64 // the lowest Seq of an open intent, or else next
 }
@@ -41,15 +41,15 @@ type account struct {
 	next  uint64 // is above the Seq of all receipts
 }
 
-// receipt is the state of a part: the number of its commands that have run, and then their replies in RESP2.
+// receipt is the stored result of a part: the number of its commands that have run, and then their replies in RESP2.
 type receipt struct {
 	ran     uint64
 	replies []byte
 }
 
-func (l *intentLoad) fields() []*uint64 { return []*uint64{&l.open, &l.bytes} }
-func (l *ledger) fields() []*uint64     { return []*uint64{&l.open, &l.bytes, &l.next, &l.low} }
-func (a *account) fields() []*uint64    { return []*uint64{&a.floor, &a.next} }
+func (l *backlog) fields() []*uint64 { return []*uint64{&l.open, &l.bytes} }
+func (l *ledger) fields() []*uint64  { return []*uint64{&l.open, &l.bytes, &l.next, &l.low} }
+func (a *account) fields() []*uint64 { return []*uint64{&a.floor, &a.next} }
 
 func intentKey(id intent.ID) []byte {
 	return binary.BigEndian.AppendUint64(kv.SystemKey(id.Home, kv.SystemIntent), id.Seq)
@@ -73,14 +73,14 @@ const (
 var Records = keyspace.SystemRecords{
 	Tags: []byte{kv.SystemIntents, kv.SystemLedger, kv.SystemIntent, kv.SystemAccount, kv.SystemReceipt},
 	PrintKey: func(key []byte) string {
-		text, _ := printIntentKey(key)
+		text, _ := printKey(key)
 		return text
 	},
-	PrintValue: printIntentValue,
+	PrintValue: printValue,
 }
 
 func encodeCounts(fields []*uint64) []byte {
-	b := []byte{intentVersion}
+	b := []byte{formatVersion}
 	for _, f := range fields {
 		b = binary.AppendUvarint(b, *f)
 	}
@@ -89,7 +89,7 @@ func encodeCounts(fields []*uint64) []byte {
 
 func decodeCounts(key, value []byte, fields []*uint64) error {
 	r := keyspace.NewReader(value)
-	r.Require(r.U8() == intentVersion)
+	r.Require(r.U8() == formatVersion)
 	for _, f := range fields {
 		*f = r.Uvarint()
 	}
@@ -106,19 +106,19 @@ func loadCounts(r kv.Reader, key []byte, fields []*uint64) (found bool, err erro
 }
 
 func (c *receipt) encode() []byte {
-	return append(binary.AppendUvarint([]byte{intentVersion}, c.ran), c.replies...)
+	return append(binary.AppendUvarint([]byte{formatVersion}, c.ran), c.replies...)
 }
 
 func decodeReceipt(key, value []byte) (receipt, error) {
 	r := keyspace.NewReader(value)
-	r.Require(r.U8() == intentVersion)
+	r.Require(r.U8() == formatVersion)
 	c := receipt{ran: r.Uvarint()}
 	c.replies = r.Take(uint64(len(r.Rest)))
 	return c, r.Err("receipt", key)
 }
 
-// printIntentKey describes a system key with one of these tags. ok is false if its length is wrong.
-func printIntentKey(key []byte) (text string, ok bool) {
+// printKey describes a system key with one of these tags. ok is false if its length is wrong.
+func printKey(key []byte) (text string, ok bool) {
 	slot, tag, rest := binary.BigEndian.Uint16(key), key[4], key[keyspace.SystemPrefixLen:]
 	switch {
 	case tag == kv.SystemIntents && len(rest) == 0:
@@ -136,15 +136,15 @@ func printIntentKey(key []byte) (text string, ok bool) {
 	return fmt.Sprintf("?%x", key), false
 }
 
-// printIntentValue describes the value of such a key, or returns an error if the key or the value is damaged.
-func printIntentValue(key, value []byte) (string, error) {
-	if _, ok := printIntentKey(key); !ok {
+// printValue describes the value of such a key, or returns an error if the key or the value is damaged.
+func printValue(key, value []byte) (string, error) {
+	if _, ok := printKey(key); !ok {
 		return "", fmt.Errorf("stream: key %x has the wrong length for its tag", key)
 	}
 	var l ledger
 	switch key[4] {
 	case kv.SystemIntents:
-		err := decodeCounts(key, value, l.intentLoad.fields())
+		err := decodeCounts(key, value, l.backlog.fields())
 		return fmt.Sprintf("open=%d bytes=%d", l.open, l.bytes), err
 	case kv.SystemLedger:
 		err := decodeCounts(key, value, l.fields())

@@ -23,24 +23,24 @@ const (
 
 // _ROOM: see intent.CmdRoom. The node looks at the disks.
 var roomCmd = keyspace.Command{
-	Command: intentCommand("_room", command.ReadOnly|command.DenyOOM, "Answers if the shard has a leader with room."),
-	Run: intentStep(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
+	Command: describe("_room", command.ReadOnly|command.DenyOOM, "Answers if the shard has a leader with room."),
+	Run: handler(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
 		return answer(tx, intent.Done, nil), nil
 	}).run,
 }
 
 // _ABANDONED: see intent.CmdAbandoned.
 var abandonedCmd = keyspace.Command{
-	Command: intentCommand("_abandoned", command.ReadOnly, "Lists the intents that no router drives."),
-	Run:     intentStep(runAbandoned).run,
+	Command: describe("_abandoned", command.ReadOnly, "Lists the intents that no router drives."),
+	Run:     handler(runAbandoned).run,
 }
 
 func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, _ [][]byte) (resp.Value, error) {
 	after, err := intent.DecodeID(payload)
 	if err != nil && len(payload) > 0 {
-		return errIntentWords, nil
+		return errMalformed, nil
 	}
-	if load, _, err := sumLedgers(tx); err != nil || load.open == 0 {
+	if sum, _, err := sumLedgers(tx); err != nil || sum.open == 0 {
 		return answer(tx, intent.Done, nil), err
 	}
 	var ids []intent.ID
@@ -69,11 +69,11 @@ func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, _ [][]byte) (resp.V
 
 // _LOADINTENT: see intent.CmdLoad.
 var loadIntentCmd = keyspace.Command{
-	Command: intentCommand("_loadintent", command.ReadOnly, "Answers an open intent."),
-	Run: intentStep(func(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Value, error) {
+	Command: describe("_loadintent", command.ReadOnly, "Answers an open intent."),
+	Run: handler(func(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Value, error) {
 		id, err := intent.DecodeID(payload)
 		if err != nil || id.Home != home {
-			return errIntentWords, nil
+			return errMalformed, nil
 		}
 		encoded, open, err := tx.KV.Get(intentKey(id))
 		if !open {
@@ -86,8 +86,8 @@ var loadIntentCmd = keyspace.Command{
 // _FLOORS: see intent.CmdFloors. The time only lowers a floor. Otherwise a next leader with a slower clock could
 // give an intent a number below it.
 var floorsCmd = keyspace.Command{
-	Command: intentCommand("_floors", command.ReadOnly, "Answers below which numbers all intents have ended."),
-	Run: intentStep(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
+	Command: describe("_floors", command.ReadOnly, "Answers below which numbers all intents have ended."),
+	Run: handler(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
 		var floors []byte
 		err := eachLedger(tx, func(home uint16, l *ledger) (bool, error) {
 			floors = intent.ID{Home: home, Seq: min(l.low, intent.FirstSeq(tx.NowMS-keepReceiptsMS))}.Append(floors)
@@ -99,8 +99,8 @@ var floorsCmd = keyspace.Command{
 
 // _RECEIPTS: see intent.CmdReceipts. It looks at one account for each pair of sections at most.
 var receiptsCmd = keyspace.Command{
-	Command: intentCommand("_receipts", command.ReadOnly, "Lists the sections that keep receipts, and for whom."),
-	Run: intentStep(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
+	Command: describe("_receipts", command.ReadOnly, "Lists the sections that keep receipts, and for whom."),
+	Run: handler(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
 		pairs, err := accountsWithReceipts(tx)
 		return answer(tx, intent.Done, intent.AppendIDs(nil, pairs)), err
 	}).run,
@@ -124,8 +124,8 @@ func accountsWithReceipts(tx *keyspace.Tx) (pairs []intent.ID, err error) {
 
 // Open returns the number of open intents, and the time of the oldest.
 func Open(tx *keyspace.Tx) (open int, oldestMS int64, err error) {
-	load, _, err := sumLedgers(tx)
-	if err != nil || load.open == 0 {
+	sum, _, err := sumLedgers(tx)
+	if err != nil || sum.open == 0 {
 		return 0, 0, err
 	}
 	err = eachLedger(tx, func(_ uint16, l *ledger) (bool, error) {
@@ -134,7 +134,7 @@ func Open(tx *keyspace.Tx) (open int, oldestMS int64, err error) {
 		}
 		return true, nil
 	})
-	return int(load.open), oldestMS, err
+	return int(sum.open), oldestMS, err
 }
 
 // HasReceipts reports whether the shard keeps any receipts.
