@@ -55,7 +55,7 @@ func mayWrite(cmd *command.Command) bool {
 
 // EVAL, EVALSHA and their _RO forms. All of them are writes to the shard, which keeps the script.
 func runEval(c *conn, q *request, argv [][]byte) {
-	n, _ := script.ScriptKeys(argv)
+	n, _ := script.KeyCount(argv)
 	shard, err := c.scriptShard(q, argv[3:3+n])
 	if err != nil {
 		c.fail(q, err)
@@ -93,7 +93,7 @@ func (c *conn) scriptCall(cmd *command.Command, argv [][]byte) (_ [][]byte, refu
 		return nil, string(script.ErrNoScript.Str)
 	}
 	refusal = c.r.refuseScripts(cmd)
-	if _, e := script.ScriptKeys(argv); refusal == "" && e != nil {
+	if _, e := script.KeyCount(argv); refusal == "" && e != nil {
 		refusal = string(e.Str)
 	}
 	if refusal == "" && !bySHA {
@@ -102,7 +102,7 @@ func (c *conn) scriptCall(cmd *command.Command, argv [][]byte) (_ [][]byte, refu
 	if refusal != "" {
 		return nil, refusal
 	}
-	context := script.ScriptContext{ReadOnly: cmd.Is(command.ReadOnly)}
+	context := script.Context{ReadOnly: cmd.Is(command.ReadOnly)}
 	u := c.session.user
 	if !u.Unlimited() {
 		context.Permissions, context.User = u.Permissions(), u.Name

@@ -39,13 +39,13 @@ type confirmer struct {
 	wg   sync.WaitGroup // the goroutines
 
 	mu      sync.Mutex
-	waiting map[uint32][]pop.Receipt // has a key for each shard with a goroutine
+	waiting map[uint32][]pop.Confirmation // has a key for each shard with a goroutine
 }
 
 func (c *confirmer) full() bool { return c.open.Load() >= maxUnconfirmed }
 
 // add takes the receipt of a reply that was written to its client.
-func (c *confirmer) add(r pop.Receipt) {
+func (c *confirmer) add(r pop.Confirmation) {
 	c.open.Add(1)
 	c.queue(r)
 }
@@ -78,18 +78,18 @@ func (c *confirmer) run(shard uint32) {
 			continue
 		}
 		c.open.Add(-int64(len(batch)))
-		if pause = confirmLinger; len(batch) == pop.MaxReceipts {
+		if pause = confirmLinger; len(batch) == pop.MaxConfirmations {
 			pause = 0
 		}
 	}
 }
 
 // take returns the next receipts of a shard. If there are none, its goroutine has to end.
-func (c *confirmer) take(shard uint32) []pop.Receipt {
+func (c *confirmer) take(shard uint32) []pop.Confirmation {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	list := c.waiting[shard]
-	n := min(len(list), pop.MaxReceipts)
+	n := min(len(list), pop.MaxConfirmations)
 	if c.waiting[shard] = list[n:]; n == 0 {
 		delete(c.waiting, shard)
 	}
@@ -97,7 +97,7 @@ func (c *confirmer) take(shard uint32) []pop.Receipt {
 }
 
 // send makes one attempt, and reports whether the shard has done it. An error reply has ended no lease.
-func (c *confirmer) send(shard uint32, batch []pop.Receipt) bool {
+func (c *confirmer) send(shard uint32, batch []pop.Confirmation) bool {
 	ctx, cancel := context.WithTimeout(c.ctx, confirmTimeout)
 	defer cancel()
 	return fanout.Failure(c.calls.Do(ctx, &dispatch.Job{Shard: shard, Kind: call.Write, Cmds: [][][]byte{op.Confirm(batch)}, Proto: 2})) == nil

@@ -205,7 +205,7 @@ func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 			shard, ok = s, true
 		}
 	}
-	if !ok && slices.ContainsFunc(cmds, script.RunsScript) {
+	if !ok && slices.ContainsFunc(cmds, script.IsEval) {
 		return t.ShardOf(keylessSlotOf(0))
 	}
 	if !ok && channel != nil {

@@ -15,7 +15,7 @@ func runPop(c *conn, q *request, argv [][]byte) {
 		names = append(names, argv[k])
 	}
 	shard, err := c.r.oneSlot(names)
-	p, e := pop.ParsePop(argv)
+	p, e := pop.Parse(argv)
 	switch {
 	case err != nil:
 		c.fail(q, explainSlots(err, q.cmd, argv))
@@ -26,10 +26,10 @@ func runPop(c *conn, q *request, argv [][]byte) {
 	case c.r.confirms.full():
 		c.refuse(q, textOverloaded)
 	default:
-		var ticket pop.Ticket
+		var ticket pop.LeaseID
 		rand.Read(ticket[:])
 		x := &xread{Read: command.Read{Keys: p.Sources, BlockMS: p.TimeoutMS}, r: c.r, q: q, parts: []xpart{{shard: shard}}}
-		b := &blockedRead{xread: x, pop: pop.WrapPop(ticket, argv)}
+		b := &blockedRead{xread: x, pop: pop.Wrap(ticket, argv)}
 		q.blocks, c.blocked = true, b
 		c.serially(q, b.step)
 	}
@@ -39,7 +39,7 @@ func runPop(c *conn, q *request, argv [][]byte) {
 // through a split by itself, because they are in one slot.
 func (b *blockedRead) stepPop() ([]byte, error) {
 	reply, err := b.onOneShard()
-	reply, receipt := pop.UnwrapPop(reply)
+	reply, receipt := pop.Unwrap(reply)
 	if len(receipt) == 0 {
 		return reply, err
 	}

@@ -43,13 +43,13 @@ type request struct {
 	// serial runs in the writer once the request is at the head of the list, and returns
 	// the reply or an error; see errWaits. The reader dispatches nothing before it is done.
 	serial  func() ([]byte, error)
-	receipt pop.Receipt // of the lease of a pop, to confirm once the reply is sent; only the writer uses it
-	code    string      // the first word of the reply, if failed is set
-	done    bool        // guarded by c.pipe.mu; the request does not change once it is set, except in the writer
-	failed  bool        // the reply is an error
-	parked  bool        // guarded by c.pipe.mu
-	last    bool        // close the connection once the reply is sent
-	kind    call.Kind   // of its only call, or of its transaction; otherwise zero
+	receipt pop.Confirmation // of the lease of a pop, to confirm once the reply is sent; only the writer uses it
+	code    string           // the first word of the reply, if failed is set
+	done    bool             // guarded by c.pipe.mu; the request does not change once it is set, except in the writer
+	failed  bool             // the reply is an error
+	parked  bool             // guarded by c.pipe.mu
+	last    bool             // close the connection once the reply is sent
+	kind    call.Kind        // of its only call, or of its transaction; otherwise zero
 
 	// again takes the place of the command's handler if the request has to be done again; see rerouter.
 	again func(fresh *request)

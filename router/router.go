@@ -140,7 +140,7 @@ func New(cfg Config) (*Router, error) {
 	r.calls = r.newDispatcher(&cfg)
 	r.hub, r.pubsubParts = r.newHub(&cfg), cfg.PubSubParts
 	r.ctx, r.stop = context.WithCancel(context.Background())
-	r.confirms = &confirmer{ctx: r.ctx, calls: r.calls, topology: r.topology, waiting: make(map[uint32][]pop.Receipt)}
+	r.confirms = &confirmer{ctx: r.ctx, calls: r.calls, topology: r.topology, waiting: make(map[uint32][]pop.Confirmation)}
 	return r, nil
 }
 
