@@ -67,7 +67,7 @@ WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|frameworks|
 # results, because the cache does not know that this binary changed. Most tests wait for clusters,
 # so four packages run at once, and four tests in each. The slowest packages start first.
 test cover test-long: export TEST_SERVER = $(CURDIR)/bin/millrace
-ALL_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 30m ./test/cluster ./internal/state/... ./test/compat/... ./shard ./...
+ALL_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 30m ./test/cluster ./internal/state/streams ./internal/state ./test/compat/... ./shard ./...
 
 # RAPID_CHECKS is the number of random cases of each property; make test-long takes rapid's 100.
 test: build ## The tests that need nothing but Go, without the long ones
@@ -141,7 +141,7 @@ mutants: ## Run tests against the wrong implementations of internal/base/mutant;
 	$(GO) run ./test/mutants $(ARGS)
 
 golden: ## Rewrite the expected replies of the command scripts; look at the diff
-	$(GO) test ./internal/state/streams -rewrite
+	$(GO) test $(dir $(wildcard ./internal/state/scripts_test.go ./internal/state/*/scripts_test.go)) -run '^TestScripts$$' -rewrite
 
 monitoring-test: build ## The console in Chromium, top in tmux, and the metrics in Prometheus; needs the packages of .ci/run
 	cd test/monitoring && $(GO) test -count=1 . $(ARGS)

@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -9,7 +8,7 @@ import (
 )
 
 // errorTexts are the error texts of Redis's stream commands; %s stands for an argument.
-// Each is the whole reply to some command of a script in internal/state/streams/testdata, and the tests
+// Each is the whole reply to some command of a script below internal/state, and the tests
 // that play the scripts compare it byte for byte.
 var errorTexts = []string{
 	// many commands
@@ -125,7 +124,7 @@ var errorTexts = []string{
 
 // elsewhere has the texts that no script can provoke, with a test that does.
 var elsewhere = map[string]shown{
-	"ERR Elements are too large to be stored":                     {"internal/state/streams/core_large_replies_test.go", "TestAddTooLarge", "-ERR Elements are too large to be stored"},
+	"ERR Elements are too large to be stored":                     {"internal/state/large_replies_test.go", "TestAddTooLarge", "-ERR Elements are too large to be stored"},
 	"UNBLOCKED client unblocked via CLIENT UNBLOCK":               {"router/block_test.go", "TestUnblock", "textUnblocked"},
 	"EXECABORT Transaction discarded because of previous errors.": {"router/multi_test.go", "multiCases", "-EXECABORT Transaction discarded because of previous errors."},
 }
@@ -142,16 +141,9 @@ var impossible = map[string]string{
 
 // TestErrorTexts checks that every text is the reply to a command of some script.
 func TestErrorTexts(t *testing.T) {
-	files, err := os.ReadDir(filepath.Join(root, "internal/state/streams/testdata"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	replies := map[string]bool{}
-	for _, f := range files {
-		if f.IsDir() {
-			continue
-		}
-		lines, err := scriptLines(f.Name())
+	for _, path := range scriptPaths("*") {
+		lines, err := scriptLines(filepath.Base(path))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,8 @@ import (
 //
 //	where                       item                         text
 //	a script, "xadd":           a command                    a part of its reply
-//	internal/state/streams/testdata/xadd
+//	its name in any testdata
+//	below internal/state
 //	a session of the            a command, or "A<", which    a part of the reply
 //	transcripts, "p1"           reads a later reply on A
 //	a Go file, its path         a test or table in it        a part of that
@@ -91,9 +92,26 @@ func transcriptLines(session string) ([]line, error) {
 	return out, nil
 }
 
-// scriptLines returns the commands of a script of package stream, with their replies.
+// scriptPaths returns the scripts of the state machine whose names match a pattern.
+func scriptPaths(pattern string) (paths []string) {
+	for _, dir := range []string{"internal/state/testdata", "internal/state/*/testdata"} {
+		found, _ := filepath.Glob(filepath.Join(root, dir, pattern)) // a bad pattern finds nothing
+		for _, path := range found {
+			if info, err := os.Stat(path); err == nil && !info.IsDir() {
+				paths = append(paths, path)
+			}
+		}
+	}
+	return paths
+}
+
+// scriptLines returns the commands of a script of the state machine, with their replies.
 func scriptLines(name string) ([]line, error) {
-	b, err := os.ReadFile(filepath.Join(root, "internal/state/streams/testdata", name))
+	paths := scriptPaths(name)
+	if len(paths) != 1 {
+		return nil, fmt.Errorf("%d scripts have the name %s", len(paths), name)
+	}
+	b, err := os.ReadFile(paths[0])
 	if err != nil {
 		return nil, err
 	}

@@ -279,16 +279,16 @@ var points = []point{
 	}},
 	{number: 41, name: "a read of pending entries",
 		here: []shown{
-			{"internal/state/streams/core_changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s 0", 0}`},
+			{"internal/state/changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s 0", 0}`},
 			{"xreadgroup", "XREADGROUP GROUP g a BLOCK 0 NOACK STREAMS s 1-1", `[["s", [["3-0", ["f", "3"]]]]]`},
 			{"xreadgroup", "XREADGROUP GROUP g new STREAMS s 0", `[["s", []]]`},
 			{"xreadgroup", "XREADGROUP GROUP g a STREAMS s 0", `[["s", [["1-0", *-1], ["3-0", ["f", "3"]]]]]`},
 			{"xreadgroup", "XPENDING s g - + 10", `[["1-0", "a", :0, :3], ["2-0", "b", :0, :1], ["3-0", "a", :0, :5]]`},
 			{"xreadgroup", "XREADGROUP GROUP g b CLAIM 50 COUNT 1 STREAMS s 2-0", `[["s", [["3-0", ["f", "3"]]]]]`},
-			{"internal/state/streams/key_watch_test.go", "watchCases", `{"XREADGROUP GROUP g c STREAMS s 0", false, ""}`},
+			{"internal/state/generic/watch_test.go", "watchCases", `{"XREADGROUP GROUP g c STREAMS s 0", false, ""}`},
 		}},
 	{number: 42, name: "XREADGROUP is one change", here: []shown{
-		{"internal/state/streams/core_changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s >", 1}`},
+		{"internal/state/changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s >", 1}`},
 	}},
 	{number: 43, name: "XACK", here: []shown{
 		{"xack", "XACK s g 1-0 2-0 2-0 9-9", ":2"},
@@ -353,10 +353,10 @@ var points = []point{
 
 	// Other
 	{number: 51, name: "changes that make a WATCH fail", here: []shown{
-		{"internal/state/streams/key_watch_test.go", "watchCases", `{"XACKDEL s g IDS 1 1-1", true, "8.2"}`},
-		{"internal/state/streams/key_watch_test.go", "watchCases", `{"XTRIM s MAXLEN 9", false, ""}`},
-		{"internal/state/streams/key_watch_test.go", "watchCases", `{"XAUTOCLAIM s g d 0 0", false, ""}`},
-		{"internal/state/streams/key_watch_test.go", "TestWatched", "XGROUP CREATE made g 0 MKSTREAM"},
+		{"internal/state/generic/watch_test.go", "watchCases", `{"XACKDEL s g IDS 1 1-1", true, "8.2"}`},
+		{"internal/state/generic/watch_test.go", "watchCases", `{"XTRIM s MAXLEN 9", false, ""}`},
+		{"internal/state/generic/watch_test.go", "watchCases", `{"XAUTOCLAIM s g d 0 0", false, ""}`},
+		{"internal/state/generic/watch_test.go", "TestWatched", "XGROUP CREATE made g 0 MKSTREAM"},
 		{"router/watch_test.go", "TestWatch", "what groups do is no modification"},
 		{"router/multi_test.go", "multiCases", `"bad arity"`},
 	}},
@@ -373,7 +373,7 @@ var points = []point{
 		{"xinfo_consumers", "XINFO CONSUMERS str g", "-WRONGTYPE"},
 	}},
 	{number: 55, name: "where the keys are", here: []shown{
-		{"internal/state/streams/core_table_test.go", "TestKeyIndexes", `{"XREADGROUP GROUP streams count COUNT 2 BLOCK 0 CLAIM 3 NOACK STREAMS block > ", []int{12}}`},
+		{"internal/state/table_test.go", "TestKeyIndexes", `{"XREADGROUP GROUP streams count COUNT 2 BLOCK 0 CLAIM 3 NOACK STREAMS block > ", []int{12}}`},
 		{"xread", "XREAD STREAMS streams 0", `[["streams", [["1-1", ["f", "1"]]]]]`},
 		{"xreadgroup", "XREADGROUP GROUP COUNT STREAMS STREAMS s >", `[["s", [["6-0", ["f", "6"]]]]]`},
 	}},

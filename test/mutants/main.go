@@ -45,7 +45,7 @@ var catchers = []catcher{
 	{"k", "a non-voter counts", "shard", "^TestReadsCountVotersOnly$", time.Minute},
 	{"l", "a stale snapshot is installed", "shard", "^TestStaleSnapshot$", time.Minute},
 	{"m", "pending entries of a deleted consumer are seen", "internal/state/streams", "^TestLeftoversAreHidden$", time.Minute},
-	{"n", "an EXEC that is undone stays in memory", "internal/state/streams", "^TestBudgetUndo$", time.Minute},
+	{"n", "an EXEC that is undone stays in memory", "internal/state", "^TestBudgetUndo$", time.Minute},
 	{"o", "an entry that a record has left wakes nobody", "shard", "^TestBlockNobodyIsForgotten$", time.Minute},
 	{"p", "nodes use no TLS among each other", "node/peer", "^TestAlteredBytes$", time.Minute},
 	{"q", "a small call passes a large one of its client", "shard", "^TestSmallWritesPass$", time.Minute},

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/state/statetest"
 	"millrace/resp"
 )
 
@@ -20,7 +21,7 @@ func withDeadBlocks(t *testing.T, dead int) (r *coldRig, next int) {
 	}
 	r.wantReply("XLEN s", ":8")
 	r.wantReply("XGROUP CREATE s late 0", "OK")
-	r.applyCold(argvOf("XRANGE", "s", "-", "+"))
+	r.applyCold(statetest.Argv("XRANGE", "s", "-", "+"))
 	return r, next
 }
 
@@ -39,11 +40,11 @@ func TestColdLookupsDoNotGrowWithDeadBlocks(t *testing.T) {
 		id := func(i int) string { return fmt.Sprint(next+i, "-0") }
 		ids := strings.NewReplacer("{a}", id(0), "{b}", id(1), "{c}", id(2), "{d}", id(3))
 		for _, c := range calls {
-			n, reply := r.countsOn(argvOf(strings.Fields(ids.Replace(c.line))...))
-			if got, want := resp.Print(opened(reply), 2), ids.Replace(c.want); !strings.Contains(got, want) {
+			n, reply := r.CountsOn(statetest.Argv(strings.Fields(ids.Replace(c.line))...))
+			if got, want := resp.Print(statetest.Opened(reply), 2), ids.Replace(c.want); !strings.Contains(got, want) {
 				t.Fatalf("%s with %d dead blocks: got %s, want %s in it", c.line, dead, got, want)
 			}
-			lookups = append(lookups, n.lookups)
+			lookups = append(lookups, n.Lookups)
 		}
 		return lookups
 	}
@@ -91,7 +92,7 @@ func TestColdReadsPassDeadBlocks(t *testing.T) {
 func TestColdTrimBehindAHeldBlockIsLinear(t *testing.T) {
 	r := allCold(t, 4000, 1)
 	r.wantReply("XGROUP SETID s g $", "OK")
-	ops, reply := r.worksOn(argvOf("XTRIM", "s", "MINID", "3997", "ACKED"))
+	ops, reply := r.WorksOn(statetest.Argv("XTRIM", "s", "MINID", "3997", "ACKED"))
 	if blocks := int(reply.Int / 4); blocks < 100 || ops > 32*blocks {
 		t.Fatalf("%d operations for %d blocks", ops, blocks)
 	}

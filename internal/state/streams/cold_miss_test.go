@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
@@ -20,31 +21,31 @@ func allCold(t *testing.T, n, pending int) *coldRig {
 		r.do(fmt.Sprint("XREADGROUP GROUP g c COUNT ", pending, " STREAMS s >"))
 	}
 	r.keep(0)
-	t.Cleanup(func() { r.check(t) })
+	t.Cleanup(func() { r.Check(t) })
 	return r
 }
 
 // once applies a command without a load or a repetition.
 func (r *coldRig) once(line string) resp.Value {
-	r.t.Helper()
-	return opened(r.write(argvOf(strings.Fields(line)...))[0])
+	r.T.Helper()
+	return statetest.Opened(r.write(statetest.Argv(strings.Fields(line)...))[0])
 }
 
 // wantMiss applies a command that must miss so many blocks, and loads them.
 func (r *coldRig) wantMiss(line string, blocks int) {
-	r.t.Helper()
+	r.T.Helper()
 	v := r.once(line)
-	if m := r.state.Missed(); m == nil || len(m.Need) != blocks || string(v.Str) != string(streams.ErrCold.Str) {
-		r.t.Fatalf("%s: %s and the miss %+v, want a miss of %d blocks", line, resp.Print(v, 2), m, blocks)
+	if m := r.State.Missed(); m == nil || len(m.Need) != blocks || string(v.Str) != string(streams.ErrCold.Str) {
+		r.T.Fatalf("%s: %s and the miss %+v, want a miss of %d blocks", line, resp.Print(v, 2), m, blocks)
 	}
-	r.load(r.state.Missed().Need)
+	r.load(r.State.Missed().Need)
 }
 
 // wantEntries checks the IDs of the entries in a reply.
 func (r *coldRig) wantEntries(entries []resp.Value, want string) {
-	r.t.Helper()
+	r.T.Helper()
 	if got := strings.Join(idsIn(resp.Array(entries...)), " "); got != want {
-		r.t.Fatalf("got the entries %q, want %q", got, want)
+		r.T.Fatalf("got the entries %q, want %q", got, want)
 	}
 }
 
@@ -58,10 +59,10 @@ func TestReadGroupEndsAtAnAbsentBlock(t *testing.T) {
 		{12, "COUNT 10 STREAMS s 0", "COUNT 2 STREAMS s 4-0"},
 	} {
 		r, read := allCold(t, 12, tc.pending), "XREADGROUP GROUP g c "
-		r.nowMS++
+		r.NowMS++
 		r.wantMiss(read+tc.first, 1)
 		r.wantEntries(entriesOf(r.once(read+tc.first)), "1-0 2-0 3-0 4-0")
-		r.load(r.state.Wishes())
+		r.load(r.State.Wishes())
 		r.wantEntries(entriesOf(r.once(read+tc.next)), "5-0 6-0")
 	}
 }
@@ -94,13 +95,13 @@ func TestDeadLettersWaitForTheirBlocks(t *testing.T) {
 	r.wantReply("XGROUP CFGSET s g ACK-TIMEOUT 1s MAX-DELIVERIES 1 DEAD-LETTER {s}dead", "OK")
 	r.do("XADD other 1-0 f v")
 	r.wantReply("XCFGSET other TRIM-MAXAGE 1s", "OK")
-	r.settle(5000)
+	settle(r.Rig, 5000)
 	r.wantReply("XLEN other", ":0") // the work of other streams goes on
 	r.wantReply("XLEN {s}dead", ":0")
 	r.wantReply("XPENDING s g", "[:8, ")
 
-	r.load(r.state.Wishes())
-	r.settle(250)
+	r.load(r.State.Wishes())
+	settle(r.Rig, 250)
 	r.wantReply("XLEN {s}dead", ":8")
 	r.wantReply("XREVRANGE {s}dead + - COUNT 1", `["f", "value-8.", "_dead-stream", "s", "_dead-id", "8-0"`)
 	r.wantReply("XPENDING s g", "[:0, ")
@@ -109,11 +110,11 @@ func TestDeadLettersWaitForTheirBlocks(t *testing.T) {
 // The stream has more blocks than one call may use.
 func TestWalksOverTooManyBlocks(t *testing.T) {
 	r := allCold(t, 2200, 2200)
-	del := argvOf("XDEL", "s")
+	del := statetest.Argv("XDEL", "s")
 	for i := 1; i <= 2200; i += 4 {
 		del = append(del, fmt.Append(nil, i, "-0"))
 	}
-	if v := r.applyCold(argvOf("XADD", "s", "3000-0", "f", "v"), del)[0]; string(v.Str) != "ERR the command needs too many cold entries" {
+	if v := r.applyCold(statetest.Argv("XADD", "s", "3000-0", "f", "v"), del)[0]; string(v.Str) != "ERR the command needs too many cold entries" {
 		t.Fatalf("EXEC: %s", resp.Print(v, 2))
 	}
 	r.wantReply("XLEN s", ":2200")
@@ -135,11 +136,11 @@ func TestAbsentManifestIsAnError(t *testing.T) {
 	r := agedRig(t, 8)
 	r.keep(0)
 	home := twinSlot - twinSlot%kv.SectionSlots
-	if err := r.db.DeleteRange(kv.SystemKey(home, kv.SystemSegment), kv.SystemKey(home, kv.SystemSegment+1), nil); err != nil {
+	if err := r.DB.DeleteRange(kv.SystemKey(home, kv.SystemSegment), kv.SystemKey(home, kv.SystemSegment+1), nil); err != nil {
 		t.Fatal(err)
 	}
-	for _, argv := range [][][]byte{argvOf("XRANGE", "s", "-", "+"), argvOf("XREVRANGE", "s", "6", "-")} {
-		if v, _, err := r.state.Read(r.reader(), r.nowMS, [][][]byte{argv}); err == nil || !strings.Contains(err.Error(), "has none") {
+	for _, argv := range [][][]byte{statetest.Argv("XRANGE", "s", "-", "+"), statetest.Argv("XREVRANGE", "s", "6", "-")} {
+		if v, _, err := r.State.Read(r.Reader(), r.NowMS, [][][]byte{argv}); err == nil || !strings.Contains(err.Error(), "has none") {
 			t.Errorf("%s: %v, %v", argv, v, err)
 		}
 	}

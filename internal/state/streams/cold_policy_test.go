@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/resp"
 )
@@ -19,9 +20,9 @@ type localRig struct {
 
 func newLocalRig(t *testing.T) *localRig {
 	t.Helper()
-	r := &localRig{coldRig: newColdRig(newRig(t))}
-	r.blockEntries, r.nowMS = 10, 1_700_000_000_000
-	t.Cleanup(func() { r.check(t) })
+	r := &localRig{coldRig: newColdRig(statetest.NewRig(t))}
+	r.blockEntries, r.NowMS = 10, 1_700_000_000_000
+	t.Cleanup(func() { r.Check(t) })
 	return r
 }
 
@@ -40,7 +41,7 @@ func withCold(t *testing.T) *localRig {
 
 // add adds n entries with values of so many bytes.
 func (r *localRig) add(n, size int) {
-	r.t.Helper()
+	r.T.Helper()
 	for range n {
 		r.last++
 		r.script(fmt.Sprintf(`XADD s %d-0 f %s => "%[1]d-0"`, r.last, strings.Repeat("v", size)))
@@ -49,26 +50,26 @@ func (r *localRig) add(n, size int) {
 
 // pass lets time pass, and does the work that is due.
 func (r *localRig) pass(ms int64) {
-	r.t.Helper()
-	r.settle(ms)
+	r.T.Helper()
+	settle(r.Rig, ms)
 	r.keep(0)
 }
 
 // script runs lines of the form "command => reply". None of them may need the bucket.
 func (r *localRig) script(lines string) {
-	r.t.Helper()
+	r.T.Helper()
 	for line := range strings.Lines(strings.TrimSpace(lines)) {
 		cmd, want, _ := strings.Cut(strings.TrimSpace(line), " => ")
 		fetches := r.fetches
 		if got := r.show(cmd); got != want || r.fetches != fetches {
-			r.t.Fatalf("%.100s: got %s after %d fetches, want %s", cmd, got, r.fetches-fetches, want)
+			r.T.Fatalf("%.100s: got %s after %d fetches, want %s", cmd, got, r.fetches-fetches, want)
 		}
 	}
 }
 
 // policy returns a number of XINFO STREAM s POLICY, or -1 for null.
 func (r *localRig) policy(name string) int64 {
-	r.t.Helper()
+	r.T.Helper()
 	fields := r.do("XINFO STREAM s POLICY").Elems
 	for i := 0; i < len(fields); i += 2 {
 		if string(fields[i].Str) != name {
@@ -79,14 +80,14 @@ func (r *localRig) policy(name string) int64 {
 		}
 		return fields[i+1].Int
 	}
-	r.t.Fatalf("XINFO STREAM POLICY has no field %s", name)
+	r.T.Fatalf("XINFO STREAM POLICY has no field %s", name)
 	return 0
 }
 
 func (r *localRig) wantField(name string, want int64) {
-	r.t.Helper()
+	r.T.Helper()
 	if got := r.policy(name); got != want {
-		r.t.Fatalf("%s is %d, want %d", name, got, want)
+		r.T.Fatalf("%s is %d, want %d", name, got, want)
 	}
 }
 
@@ -100,19 +101,19 @@ func TestLocalOptions(t *testing.T) {
 		XCFGSET s LOCAL-MAXAGE 999ms => -ERR LOCAL-MAXAGE must be OFF, DEFAULT or between 1 second and 10 years
 		XCFGSET s LOCAL-MAXAGE 1h local-maxage 2h => -ERR LOCAL-MAXAGE specified multiple times
 		XCFGSET s LOCAL-MAXBYTES 1.5MiB LOCAL-MAXAGE 1h30m => +OK`)
-	r.state.Reset()
+	r.State.Reset()
 	r.wantField("local-maxbytes", 3<<19)
 	r.wantField("local-maxage", 90*60_000)
 	r.wantField("local-bytes", r.policy("bytes"))
 
-	r.setPolicies("s LOCAL-MAXBYTES 2mb LOCAL-MAXAGE 1d")
+	setPolicies(r.Rig, "s LOCAL-MAXBYTES 2mb LOCAL-MAXAGE 1d")
 	r.script("XCFGSET s LOCAL-MAXBYTES DEFAULT LOCAL-MAXAGE OFF => +OK")
 	r.wantField("local-maxbytes", 2<<20)
 	r.wantField("local-maxage", -1)
 
-	r.setPolicies("")
+	setPolicies(r.Rig, "")
 	r.script("XCFGSET s LOCAL-MAXBYTES 1mb => +OK")
-	if v := r.run(argvOf("RESTORE", "s", "0", string(r.do("DUMP s").Str), "REPLACE")); v.IsErr() {
+	if v := r.run(statetest.Argv("RESTORE", "s", "0", string(r.do("DUMP s").Str), "REPLACE")); v.IsErr() {
 		t.Fatalf("RESTORE: %s", v.Str)
 	}
 	r.wantField("local-maxbytes", -1)
@@ -125,15 +126,15 @@ func TestLocalOptions(t *testing.T) {
 // A replica of the release before would refuse these commands, even with OFF.
 func TestLocalOptionsNeedLevel3(t *testing.T) {
 	r := newLocalRig(t)
-	r.state.SetLevel(2)
+	r.State.SetLevel(2)
 	r.add(1, 1)
-	before := r.storedRecords()
+	before := r.Records()
 	for _, argv := range [][][]byte{
-		argvOf("XCFGSET", "s", "TRIM-MAXLEN", "5", "LOCAL-MAXBYTES", "DEFAULT"),
-		argvOf("_SETTING", "stream-policies", "s TRIM-MAXLEN 5 LOCAL-MAXAGE OFF"),
-		argvOf("_SETTING", "stream-policies", "s TRIM-MAXLEN 5 LOCAL-MAXAGE DEFAULT"),
+		statetest.Argv("XCFGSET", "s", "TRIM-MAXLEN", "5", "LOCAL-MAXBYTES", "DEFAULT"),
+		statetest.Argv("_SETTING", "stream-policies", "s TRIM-MAXLEN 5 LOCAL-MAXAGE OFF"),
+		statetest.Argv("_SETTING", "stream-policies", "s TRIM-MAXLEN 5 LOCAL-MAXAGE DEFAULT"),
 	} {
-		if v := r.run(argv); !strings.Contains(string(v.Str), "need feature level 3") || r.storedRecords() != before {
+		if v := r.run(argv); !strings.Contains(string(v.Str), "need feature level 3") || r.Records() != before {
 			t.Errorf("%s: %s", argv, resp.Print(v, 2))
 		}
 	}
@@ -162,7 +163,7 @@ func TestRulesSkipCompactionAndExpiry(t *testing.T) {
 	r := newLocalRig(t)
 	r.script(`XADD s 1-0 f v => "1-0"
 		XCFGSET s COMPACT f => +OK`)
-	r.setPolicies("* LOCAL-MAXAGE 1s")
+	setPolicies(r.Rig, "* LOCAL-MAXAGE 1s")
 	r.pass(0)
 	r.pass(10_000)
 	r.wantField("local-maxage", -1)
@@ -204,7 +205,7 @@ func TestCopyDuringAnUpload(t *testing.T) {
 	r := newLocalRig(t)
 	r.add(20, 1)
 	r.script("XCFGSET s LOCAL-MAXAGE 1s => +OK")
-	r.settle(10_000)
+	settle(r.Rig, 10_000)
 	u := r.begin("s", 0)
 	r.script("COPY s {s}copy => :1")
 	if !r.put(u) || !r.commit(u) {
@@ -246,9 +247,9 @@ func TestUploadsByAge(t *testing.T) {
 	for _, ids := range []string{"times", "small", "large"} {
 		t.Run(ids, func(t *testing.T) {
 			r := newLocalRig(t)
-			r.setPolicies("s LOCAL-MAXAGE 80s")
+			setPolicies(r.Rig, "s LOCAL-MAXAGE 80s")
 			for i := range int64(200) {
-				r.do(fmt.Sprintf("XADD s %d-1 f v", map[string]int64{"times": r.nowMS, "small": i, "large": 1<<50 + i}[ids]))
+				r.do(fmt.Sprintf("XADD s %d-1 f v", map[string]int64{"times": r.NowMS, "small": i, "large": 1<<50 + i}[ids]))
 				r.pass(1000)
 				if hot := i + 1 - r.policy("cold-entries"); hot < min(i+1, 80) || hot > 101 {
 					t.Fatalf("after %d s, %d entries are hot", i+1, hot)
@@ -307,10 +308,10 @@ func TestPoliciesTakeWholeBlocks(t *testing.T) {
 // A block goes when its last entry is old enough, and nothing runs before.
 func TestAgeTrimsWholeBlocks(t *testing.T) {
 	r := newLocalRig(t)
-	start := r.nowMS
+	start := r.NowMS
 	for range 30 {
 		r.do("XADD s * f v")
-		r.nowMS += 10_000
+		r.NowMS += 10_000
 	}
 	r.script("XCFGSET s LOCAL-MAXAGE 1s => +OK")
 	r.pass(0)
@@ -318,7 +319,7 @@ func TestAgeTrimsWholeBlocks(t *testing.T) {
 	r.pass(0)
 	r.script("XLEN s => :20")
 	r.wantField("next-step-ms", start+190_000+175_001)
-	r.pass(r.policy("next-step-ms") - r.nowMS)
+	r.pass(r.policy("next-step-ms") - r.NowMS)
 	r.script("XLEN s => :10")
 }
 
@@ -430,7 +431,7 @@ func TestRandomTrimsOfColdEntries(t *testing.T) {
 				case 2, 3:
 					r.do("XREADGROUP GROUP g c COUNT 12 STREAMS s >")
 					for _, p := range r.do("XPENDING s g - + 100").Elems {
-						if id := string(opened(p).Elems[0].Str); rng.IntN(8) > 0 {
+						if id := string(statetest.Opened(p).Elems[0].Str); rng.IntN(8) > 0 {
 							finished[id] = r.do("XACK s g "+id).Int == 1
 						}
 					}
@@ -440,8 +441,8 @@ func TestRandomTrimsOfColdEntries(t *testing.T) {
 					finished[id] = true
 				case 5:
 					r.pass(int64(rng.IntN(4000)))
-					r.write(argvOf("_TIERSWEEP"))
-					r.check(t)
+					r.write(statetest.Argv("_TIERSWEEP"))
+					r.Check(t)
 				default:
 					r.last++
 					id := fmt.Sprintf("%d-0", r.last)
@@ -463,7 +464,7 @@ func TestMirroredStreamUploads(t *testing.T) {
 	r := newLocalRig(t)
 	r.add(150, 100)
 	r.script("_MIRROR m following s host:1 c => +OK")
-	r.setPolicies("s LOCAL-MAXAGE 1s TRIM-MAXLEN 5")
+	setPolicies(r.Rig, "s LOCAL-MAXAGE 1s TRIM-MAXLEN 5")
 	r.pass(5000)
 	r.wantField("cold-entries", 150)
 }
@@ -473,7 +474,7 @@ func TestLongTrimMeasuresColdBytesAgain(t *testing.T) {
 	r := newLocalRig(t)
 	r.blockEntries = 1
 	for range 34 {
-		r.apply(slices.Repeat([][][]byte{argvOf("XADD", "s", "*", "f", "v")}, 1000)...)
+		r.Apply(slices.Repeat([][][]byte{statetest.Argv("XADD", "s", "*", "f", "v")}, 1000)...)
 	}
 	r.script("XCFGSET s LOCAL-MAXAGE 1s => +OK")
 	for r.policy("cold-entries") < 34_000 {

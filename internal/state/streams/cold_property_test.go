@@ -113,7 +113,7 @@ func (p *coldPlayer) create() {
 	p.both("XGROUP CREATE {s}dead g 0 MKSTREAM")
 	for _, key := range []string{"s", "{s}dead"} {
 		if p.one("XCFGSET " + key + " LOCAL-MAXAGE 1s"); p.plain != nil {
-			p.plain.do("XCFGSET " + key + " LOCAL-MAXAGE OFF") // so that it counts lags too
+			p.plain.Do("XCFGSET " + key + " LOCAL-MAXAGE OFF") // so that it counts lags too
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (p *coldPlayer) info() {
 		p.both("XINFO STREAM s FULL COUNT %d", p.rnd.IntN(5))
 		return
 	}
-	got, want := p.one("XINFO GROUPS s"), p.plain.do("XINFO GROUPS s")
+	got, want := p.one("XINFO GROUPS s"), p.plain.Do("XINFO GROUPS s")
 	p.same("XINFO GROUPS s", got, want, "lag")
 	for i := range got.Elems {
 		if over := got.Elems[i].Elems[11].Int - want.Elems[i].Elems[11].Int; over < 0 || over > int64(p.tiered.blockEntries) {
@@ -281,7 +281,7 @@ func (p *coldPlayer) trim() {
 	if n := p.one(line); line[1] == 'T' && n.Int != before-p.tiered.do("XLEN s").Int {
 		p.Fatalf("%s answers %d, and has left %s of %d entries", line, n.Int, p.tiered.show("XLEN s"), before)
 	}
-	p.plain.do(ordinary)
+	p.plain.Do(ordinary)
 	if refs != "ACKED" {
 		p.one("XTRIM s " + exact)
 	}
@@ -291,7 +291,7 @@ func (p *coldPlayer) trim() {
 // align removes from both shards what a trim has removed from only one.
 func (p *coldPlayer) align(refs string) {
 	p.Helper()
-	tiered, plain := idsIn(p.tiered.do("XRANGE s - +")), idsIn(p.plain.do("XRANGE s - +"))
+	tiered, plain := idsIn(p.tiered.do("XRANGE s - +")), idsIn(p.plain.Do("XRANGE s - +"))
 	extra := lacking(tiered, plain)
 	if lost := lacking(plain, tiered); len(lost) > 0 || len(extra) > 0 && refs != "ACKED" {
 		p.Fatalf("the tiered stream lacks %v, and has %v too many", lost, extra)
@@ -304,11 +304,11 @@ func (p *coldPlayer) align(refs string) {
 	}
 	for _, i := range p.groups {
 		line := "XPENDING s " + twinGroups[i].name + " - + 10000"
-		for _, id := range lacking(idsIn(p.plain.do(line)), idsIn(p.tiered.do(line))) {
+		for _, id := range lacking(idsIn(p.plain.Do(line)), idsIn(p.tiered.do(line))) {
 			if refs != "DELREF" || slices.Contains(plain, id) {
 				p.Fatalf("%s is no longer pending in %s", id, twinGroups[i].name)
 			}
-			p.plain.do("XACK s " + twinGroups[i].name + " " + id) // its entry was deleted before
+			p.plain.Do("XACK s " + twinGroups[i].name + " " + id) // its entry was deleted before
 		}
 	}
 	if refs == "DELREF" {
@@ -371,10 +371,10 @@ func (p *coldPlayer) readGroup() {
 }
 
 func (p *coldPlayer) readInParts(format string, count int, from string) {
-	want := p.plain.do(fmt.Sprintf(format, count, from))
+	want := p.plain.Do(fmt.Sprintf(format, count, from))
 	var got []resp.Value
 	for more := true; more && len(got) < count; {
-		p.tiered.state.Wishes()
+		p.tiered.State.Wishes()
 		v := p.one(fmt.Sprintf(format, count-len(got), from))
 		if v.IsErr() || want.IsErr() {
 			p.same(format, v, want)
@@ -406,7 +406,7 @@ func (p *coldPlayer) autoClaim() {
 		}
 	}
 	if got := all(p.one); p.plain != nil {
-		p.same(format, got, all(p.plain.do))
+		p.same(format, got, all(p.plain.Do))
 	}
 }
 
@@ -421,9 +421,9 @@ func (p *coldPlayer) history() {
 		return
 	}
 	if counted := p.one(review(got)); p.plain != nil {
-		want := p.plain.do("_XHISTORY" + words)
+		want := p.plain.Do("_XHISTORY" + words)
 		if p.same(words, got.Elems[2], want.Elems[2]); !counted.IsNull() {
-			p.same(words, counted, p.plain.do(review(want)))
+			p.same(words, counted, p.plain.Do(review(want)))
 		}
 	}
 }
@@ -456,7 +456,7 @@ func (p *coldPlayer) replay() {
 	}
 	v := p.both("XREPLAY {s}dead s %s IDS 2 %s %s", readd, p.any(letters...), p.any(letters...))
 	if slices.ContainsFunc(v.Elems, func(n resp.Value) bool { return n.Int == 2 }) { // the new entries have IDs from the clock
-		p.last = max(p.last, int(p.tiered.nowMS))
+		p.last = max(p.last, int(p.tiered.NowMS))
 		p.both("XADD s %s", p.entry())
 	}
 }
@@ -478,7 +478,7 @@ func (p *coldPlayer) refusals() {
 	}
 	v := p.one(line)
 	if p.plain != nil && string(v.Str) != "ERR XSETID is not supported with cold entries" {
-		p.same(line, v, p.plain.do(line))
+		p.same(line, v, p.plain.Do(line))
 	}
 	if !v.IsErr() {
 		p.last = last
@@ -500,7 +500,7 @@ func (p *coldPlayer) replace() {
 		p.both("XADD {s}small %s", p.entry())
 		restore := [][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), p.tiered.do("DUMP {s}small").Str, []byte("REPLACE")}
 		if got := p.tiered.run(restore); p.plain != nil {
-			p.same("RESTORE", got, p.plain.run(restore))
+			p.same("RESTORE", got, p.plain.Run(restore))
 		}
 	case 4:
 		p.both("XADD {s}small %s", p.entry())
@@ -565,7 +565,7 @@ func (p *coldPlayer) compare() {
 	for _, key := range []string{"s", "{s}dead"} {
 		line := "XINFO STREAM " + key + " FULL COUNT 0"
 		if got := p.tiered.do(line); p.plain != nil {
-			p.same(line, got, p.plain.do(line), "lag")
+			p.same(line, got, p.plain.Do(line), "lag")
 		}
 	}
 }

@@ -8,13 +8,14 @@ import (
 	"millrace/command"
 	"millrace/internal/format/cold"
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/resp"
 )
 
 // coldRig is a rig with a bucket in memory. It does the work of a shard's leader when a test asks for it.
 type coldRig struct {
-	*rig
+	*statetest.Rig
 	objects map[string][]byte
 	named   int // objects so far
 	fetches int // blocks that were read from the bucket so far
@@ -24,14 +25,14 @@ type coldRig struct {
 	also func(cmds ...[][]byte)
 }
 
-func newColdRig(r *rig) *coldRig { return &coldRig{rig: r, objects: make(map[string][]byte)} }
+func newColdRig(r *statetest.Rig) *coldRig { return &coldRig{Rig: r, objects: make(map[string][]byte)} }
 
 // fetch returns the stored bytes of a block.
 func (r *coldRig) fetch(ref cold.Ref) []byte {
-	r.t.Helper()
+	r.T.Helper()
 	object, ok := r.objects[ref.Object]
 	if !ok {
-		r.t.Fatalf("the bucket has no object %s", ref.Object)
+		r.T.Fatalf("the bucket has no object %s", ref.Object)
 	}
 	r.fetches++
 	return object[ref.Offset : ref.Offset+ref.Size]
@@ -47,14 +48,14 @@ func (v coldView) ColdBlock(ref cold.Ref) *cold.Block { return v.blocks[ref] }
 
 // readCold runs a reading call, and fetches the blocks that it misses.
 func (r *coldRig) readCold(cmds ...[][]byte) []resp.Value {
-	r.t.Helper()
-	view := coldView{r.reader(), make(map[cold.Ref]*cold.Block)}
+	r.T.Helper()
+	view := coldView{r.Reader(), make(map[cold.Ref]*cold.Block)}
 	for {
-		replies, refusal, err := r.state.Read(view, r.nowMS, cmds)
+		replies, refusal, err := r.State.Read(view, r.NowMS, cmds)
 		miss, ok := errors.AsType[*cold.Miss](err)
 		switch {
 		case !ok && err != nil:
-			r.t.Fatalf("%s: %v", cmds, err)
+			r.T.Fatalf("%s: %v", cmds, err)
 		case refusal != nil:
 			return []resp.Value{*refusal}
 		case !ok:
@@ -62,10 +63,10 @@ func (r *coldRig) readCold(cmds ...[][]byte) []resp.Value {
 		}
 		for _, ref := range miss.Need {
 			if view.blocks[ref] != nil {
-				r.t.Fatalf("%s misses %v, which is at hand", cmds, ref)
+				r.T.Fatalf("%s misses %v, which is at hand", cmds, ref)
 			}
 			if view.blocks[ref], err = ref.Decode(r.fetch(ref)); err != nil {
-				r.t.Fatal(err)
+				r.T.Fatal(err)
 			}
 		}
 	}
@@ -73,41 +74,41 @@ func (r *coldRig) readCold(cmds ...[][]byte) []resp.Value {
 
 // write applies a call on all replicas.
 func (r *coldRig) write(cmds ...[][]byte) []resp.Value {
-	r.t.Helper()
+	r.T.Helper()
 	if r.also != nil {
 		r.also(cmds...)
 	}
-	return r.apply(cmds...)
+	return r.Apply(cmds...)
 }
 
 // load loads blocks.
 func (r *coldRig) load(refs []cold.Ref) {
-	r.t.Helper()
+	r.T.Helper()
 	for _, ref := range refs {
 		if v := r.write(cold.LoadCommand(ref, r.fetch(ref)))[0]; v.IsErr() {
-			r.t.Fatalf("load %v: %s", ref, v.Str)
+			r.T.Fatalf("load %v: %s", ref, v.Str)
 		}
 	}
 }
 
 // applyCold applies a call, and repeats it after it has loaded the blocks that it misses.
 func (r *coldRig) applyCold(cmds ...[][]byte) []resp.Value {
-	r.t.Helper()
+	r.T.Helper()
 	for range 1000 {
 		replies := r.write(cmds...)
-		miss := r.state.Missed()
+		miss := r.State.Missed()
 		if miss == nil {
 			return replies
 		}
 		r.load(miss.Need)
 	}
-	r.t.Fatalf("%s misses for ever", cmds)
+	r.T.Fatalf("%s misses for ever", cmds)
 	return nil
 }
 
 // run is rig.run with the blocks that the command needs.
 func (r *coldRig) run(argv [][]byte) resp.Value {
-	r.t.Helper()
+	r.T.Helper()
 	c, refusal := state.Lookup(argv)
 	if refusal == nil && c.Check != nil {
 		refusal = c.Check(argv)
@@ -116,18 +117,18 @@ func (r *coldRig) run(argv [][]byte) resp.Value {
 	case refusal != nil:
 		return *refusal
 	case c.Is(command.Write):
-		return opened(r.applyCold(c.Resolved(argv))[0])
+		return statetest.Opened(r.applyCold(c.Resolved(argv))[0])
 	}
-	return opened(r.readCold(argv)[0])
+	return statetest.Opened(r.readCold(argv)[0])
 }
 
 func (r *coldRig) do(line string) resp.Value {
-	r.t.Helper()
-	return r.run(argvOf(strings.Fields(line)...))
+	r.T.Helper()
+	return r.run(statetest.Argv(strings.Fields(line)...))
 }
 
 func (r *coldRig) show(line string) string {
-	r.t.Helper()
+	r.T.Helper()
 	return resp.Print(r.do(line), 2)
 }
 
@@ -141,12 +142,12 @@ type coldUpload struct {
 
 // begin begins an upload of a stream, or returns nil.
 func (r *coldRig) begin(name string, graceMS int64) *coldUpload {
-	r.t.Helper()
+	r.T.Helper()
 	r.named++
 	u := &coldUpload{name: []byte(name), object: fmt.Sprintf("c/%d", r.named)}
 	var err error
 	if u.Upload, err = cold.ParseBegin(r.write(cold.BeginCommand(u.name, u.object, graceMS))[0]); err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	if u.Upload == nil {
 		return nil
@@ -156,14 +157,14 @@ func (r *coldRig) begin(name string, graceMS int64) *coldUpload {
 
 // put reads the entries of u and writes its object. It reports whether the upload was still under way.
 func (r *coldRig) put(u *coldUpload) bool {
-	r.t.Helper()
+	r.T.Helper()
 	var object []byte
 	for from := u.From; from != (cold.ID{}); {
 		page, err := cold.ParsePage(r.readCold(cold.ReadCommand(u.name, u.object, from))[0])
 		if errors.Is(err, cold.ErrAbandoned) {
 			return false
 		} else if err != nil {
-			r.t.Fatal(err)
+			r.T.Fatal(err)
 		}
 		for _, plain := range r.divided(page.Blocks, u.Rewrite) {
 			if stored, row := r.seal(plain); len(u.rows) < cold.SegmentBlocks {
@@ -179,17 +180,17 @@ func (r *coldRig) put(u *coldUpload) bool {
 }
 
 func (r *coldRig) seal(plain []byte) ([]byte, cold.Row) {
-	r.t.Helper()
+	r.T.Helper()
 	stored, row, err := new(cold.Sealer).Seal(plain)
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	return stored, row
 }
 
 // divided returns the entries of blocks in blocks of blockEntries.
 func (r *coldRig) divided(blocks [][]byte, rewrite bool) (out [][]byte) {
-	r.t.Helper()
+	r.T.Helper()
 	if r.blockEntries == 0 || rewrite {
 		return blocks
 	}
@@ -198,7 +199,7 @@ func (r *coldRig) divided(blocks [][]byte, rewrite bool) (out [][]byte) {
 		stored, row := r.seal(plain)
 		b, err := cold.Ref{Row: row}.Decode(stored)
 		if err != nil {
-			r.t.Fatal(err)
+			r.T.Fatal(err)
 		}
 		for i, id := range b.IDs {
 			if part.Add(id, b.Values[i]); part.Len() == r.blockEntries || i == len(b.IDs)-1 {
@@ -211,21 +212,21 @@ func (r *coldRig) divided(blocks [][]byte, rewrite bool) (out [][]byte) {
 
 // commit commits u, and reports whether the manifest has got it.
 func (r *coldRig) commit(u *coldUpload) bool {
-	r.t.Helper()
+	r.T.Helper()
 	ok, err := cold.ParseCommit(r.write(cold.CommitCommand(u.name, u.object, u.rows))[0])
 	if err != nil {
-		r.t.Fatalf("commit %+v %v: %v", u.Upload, u.rows, err)
+		r.T.Fatalf("commit %+v %v: %v", u.Upload, u.rows, err)
 	}
 	return ok
 }
 
 // keep does all uploads, rewrites, sweeps and deletions that are due.
 func (r *coldRig) keep(graceMS int64) {
-	r.t.Helper()
+	r.T.Helper()
 	for range 10_000 {
 		w, err := cold.ParseWork(r.readCold(cold.WorkCommand(graceMS, nil))[0])
 		if err != nil {
-			r.t.Fatal(err)
+			r.T.Fatal(err)
 		}
 		for _, name := range w.Streams {
 			if u := r.begin(string(name), graceMS); u != nil && r.put(u) {
@@ -239,15 +240,15 @@ func (r *coldRig) keep(graceMS int64) {
 			return
 		}
 	}
-	r.t.Fatal("the work of the leader does not end")
+	r.T.Fatal("the work of the leader does not end")
 }
 
 // collect deletes a page of garbage, and reports whether there was any.
 func (r *coldRig) collect(graceMS int64) bool {
-	r.t.Helper()
+	r.T.Helper()
 	page, err := cold.ParseGarbage(r.readCold(cold.GarbageCommand(graceMS, nil))[0])
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	for _, g := range page.Objects {
 		delete(r.objects, g.Object)
@@ -258,11 +259,11 @@ func (r *coldRig) collect(graceMS int64) bool {
 
 // segments returns all records of the manifests.
 func (r *coldRig) segments() (all []cold.Segment) {
-	r.t.Helper()
+	r.T.Helper()
 	for cursor := []byte(nil); ; {
 		page, err := cold.ParseSegments(r.readCold(cold.SegmentsCommand(cursor))[0])
 		if err != nil {
-			r.t.Fatal(err)
+			r.T.Fatal(err)
 		}
 		if all, cursor = append(all, page.Segments...), page.Next; len(cursor) == 0 {
 			return all

@@ -11,6 +11,7 @@ import (
 
 	"millrace/internal/format/cold"
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
@@ -22,9 +23,9 @@ type coldTwins struct {
 	*testing.T
 	rnd *rand.Rand
 
-	plain   *rig // nil once the test has given up the comparison
+	plain   *statetest.Rig // nil once the test has given up the comparison
 	tiered  *coldRig
-	replica *rig
+	replica *statetest.Rig
 	log     []twinRecord // that the replica has yet to apply
 
 	firstSlot, lastSlot uint16 // of the tiered shard
@@ -46,9 +47,9 @@ var twinSlot = kv.Slot([]byte("s"))
 func newColdTwins(t *testing.T, seed uint64) *coldTwins {
 	t.Helper()
 	w := &coldTwins{T: t, rnd: rand.New(rand.NewPCG(seed, 1)), lastSlot: kv.Slots - 1, garbage: make(map[string]bool)}
-	w.plain, w.tiered, w.replica = newRig(t), newColdRig(newRig(t)), newRig(t)
+	w.plain, w.tiered, w.replica = statetest.NewRig(t), newColdRig(statetest.NewRig(t)), statetest.NewRig(t)
 	w.tiered.blockEntries = 1 + w.rnd.IntN(8)
-	w.tiered.also = func(cmds ...[][]byte) { w.log = append(w.log, twinRecord{w.tiered.nowMS, [][][][]byte{cmds}}) }
+	w.tiered.also = func(cmds ...[][]byte) { w.log = append(w.log, twinRecord{w.tiered.NowMS, [][][][]byte{cmds}}) }
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the last steps:\n%s", strings.Join(w.trace[max(0, len(w.trace)-*coldTrace):], "\n"))
@@ -58,13 +59,13 @@ func newColdTwins(t *testing.T, seed uint64) *coldTwins {
 }
 
 func (w *coldTwins) note(format string, args ...any) {
-	w.trace = append(w.trace, fmt.Sprintf("%d %.400s", w.tiered.nowMS, fmt.Sprintf(format, args...)))
+	w.trace = append(w.trace, fmt.Sprintf("%d %.400s", w.tiered.NowMS, fmt.Sprintf(format, args...)))
 }
 
 // pass lets time pass.
 func (w *coldTwins) pass(ms int64) {
-	if w.tiered.nowMS += ms; w.plain != nil {
-		w.plain.nowMS += ms
+	if w.tiered.NowMS += ms; w.plain != nil {
+		w.plain.NowMS += ms
 	}
 }
 
@@ -76,7 +77,7 @@ func (w *coldTwins) one(line string) resp.Value {
 	w.Helper()
 	w.note("%s", line)
 	words, fetches := strings.Fields(line), w.tiered.fetches
-	v := w.tiered.run(argvOf(words...))
+	v := w.tiered.run(statetest.Argv(words...))
 	w.trace[len(w.trace)-1] += fmt.Sprintf(" => %.300s (%d fetches)", resp.Print(v, 2), w.tiered.fetches-fetches)
 	if w.tiered.fetches != fetches && (slices.Contains(bucketless, words[0]) || slices.Contains(words, "~")) {
 		w.Fatalf("%s has needed the bucket", line)
@@ -90,7 +91,7 @@ func (w *coldTwins) both(format string, args ...any) resp.Value {
 	line := fmt.Sprintf(format, args...)
 	v := w.one(line)
 	if w.plain != nil {
-		w.same(line, v, w.plain.do(line))
+		w.same(line, v, w.plain.Do(line))
 	}
 	return v
 }
@@ -116,30 +117,30 @@ func blanked(v resp.Value, fields []string) resp.Value {
 }
 
 // applyRecords applies records in one batch. It returns the replies of each call as an array.
-func applyRecords(r *rig, records ...twinRecord) (replies []resp.Value) {
-	r.t.Helper()
+func applyRecords(r *statetest.Rig, records ...twinRecord) (replies []resp.Value) {
+	r.T.Helper()
 	must := func(err error) {
 		if err != nil {
-			r.t.Fatal(err)
+			r.T.Fatal(err)
 		}
 	}
-	b := r.db.NewIndexedBatch()
+	b := r.DB.NewIndexedBatch()
 	defer b.Close()
 	batch := pebblekv.NewBatch(b)
 	for _, record := range records {
-		r.state.BeginRecord()
+		r.State.BeginRecord()
 		for _, call := range record.calls {
-			some, refusal, err := r.state.Apply(batch, record.nowMS, call)
+			some, refusal, err := r.State.Apply(batch, record.nowMS, call)
 			if must(err); refusal != nil {
 				some = []resp.Value{*refusal}
 			}
-			replies = append(replies, opened(resp.Array(some...)))
+			replies = append(replies, statetest.Opened(resp.Array(some...)))
 		}
-		must(r.state.EndRecord(batch))
+		must(r.State.EndRecord(batch))
 	}
-	must(r.state.Flush(batch))
+	must(r.State.Flush(batch))
 	must(b.Commit(pebble.NoSync))
-	r.committed()
+	r.Committed()
 	return replies
 }
 
@@ -147,20 +148,20 @@ func applyRecords(r *rig, records ...twinRecord) (replies []resp.Value) {
 func (w *coldTwins) record(lines ...string) {
 	w.Helper()
 	w.note("record %q", lines)
-	record := twinRecord{nowMS: w.tiered.nowMS}
+	record := twinRecord{nowMS: w.tiered.NowMS}
 	for _, line := range lines {
 		var call [][][]byte
 		for cmd := range strings.SplitSeq(line, "; ") {
-			argv := argvOf(strings.Fields(cmd)...)
+			argv := statetest.Argv(strings.Fields(cmd)...)
 			c, _ := state.Lookup(argv)
 			call = append(call, c.Resolved(argv))
 		}
 		record.calls = append(record.calls, call)
 	}
 	w.log = append(w.log, record)
-	got := applyRecords(w.tiered.rig, record)
-	if last := len(lines) - 1; w.tiered.state.Missed() != nil {
-		got[last] = opened(resp.Array(w.tiered.applyCold(record.calls[last]...)...))
+	got := applyRecords(w.tiered.Rig, record)
+	if last := len(lines) - 1; w.tiered.State.Missed() != nil {
+		got[last] = statetest.Opened(resp.Array(w.tiered.applyCold(record.calls[last]...)...))
 	}
 	if w.plain != nil {
 		w.same(fmt.Sprint(lines), resp.Array(got...), resp.Array(applyRecords(w.plain, record)...), "lag")
@@ -172,24 +173,24 @@ func (w *coldTwins) catchUp() {
 	w.Helper()
 	for len(w.log) > 0 {
 		if w.rnd.IntN(2) == 0 {
-			w.replica.state = state.New(w.firstSlot, w.lastSlot)
+			w.replica.State = state.New(w.firstSlot, w.lastSlot)
 		}
 		n := 1 + w.rnd.IntN(min(len(w.log), 20))
 		applyRecords(w.replica, w.log[:n]...)
 		w.log = w.log[n:]
 	}
-	a, b := w.stored(w.tiered.rig), w.stored(w.replica)
+	a, b := w.stored(w.tiered.Rig), w.stored(w.replica)
 	for i := range max(len(a), len(b)) {
 		if x, y := a[min(i, len(a)-1)], b[min(i, len(b)-1)]; x != y {
 			w.Fatalf("the replicas differ:\n%s\n%s", state.PrintRecord([]byte(x[0]), []byte(x[1])), state.PrintRecord([]byte(y[0]), []byte(y[1])))
 		}
 	}
-	half{w.tiered.rig, w.firstSlot, w.lastSlot}.check()
+	statetest.Shard{Rig: w.tiered.Rig, First: w.firstSlot, Last: w.lastSlot}.Check()
 }
 
 // stored returns all keys of r with their values.
-func (w *coldTwins) stored(r *rig) (records [][2]string) {
-	it, err := r.reader().Iter(kv.SlotBounds(0, kv.Slots-1))
+func (w *coldTwins) stored(r *statetest.Rig) (records [][2]string) {
+	it, err := r.Reader().Iter(kv.SlotBounds(0, kv.Slots-1))
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -203,22 +204,22 @@ func (w *coldTwins) stored(r *rig) (records [][2]string) {
 // split splits the tiered shard, and goes on with the child that has the streams.
 func (w *coldTwins) split() {
 	at := w.firstSlot + uint16(w.rnd.IntN(int(w.lastSlot-w.firstSlot)+1))
-	if at -= at % kv.SectionSlots; !w.tiered.state.MaySplit(at) {
+	if at -= at % kv.SectionSlots; !w.tiered.State.MaySplit(at) {
 		return
 	}
 	w.note("split at %d", at)
 	w.catchUp()
-	var child half
-	for _, r := range []*rig{w.tiered.rig, w.replica} {
-		left, right := half{r, w.firstSlot, w.lastSlot}.split(at)
-		left.check()
-		right.check()
+	var child statetest.Shard
+	for _, r := range []*statetest.Rig{w.tiered.Rig, w.replica} {
+		left, right := statetest.Shard{Rig: r, First: w.firstSlot, Last: w.lastSlot}.Split(at)
+		left.Check()
+		right.Check()
 		if child = left; twinSlot >= at {
 			child = right
 		}
-		r.state = child.state
+		r.State = child.State
 	}
-	w.firstSlot, w.lastSlot = child.first, child.last
+	w.firstSlot, w.lastSlot = child.First, child.Last
 }
 
 // loadAll loads all blocks, after which the tiered shard must answer exactly like the other.
@@ -231,7 +232,7 @@ func (w *coldTwins) loadAll() {
 
 // loadWishes loads the blocks that commands have wished, and reports whether there were any.
 func (w *coldTwins) loadWishes() bool {
-	wishes := slices.DeleteFunc(w.tiered.state.Wishes(), func(ref cold.Ref) bool { return w.tiered.objects[ref.Object] == nil })
+	wishes := slices.DeleteFunc(w.tiered.State.Wishes(), func(ref cold.Ref) bool { return w.tiered.objects[ref.Object] == nil })
 	w.tiered.load(wishes)
 	return len(wishes) > 0
 }
@@ -247,10 +248,10 @@ func (w *coldTwins) evict() {
 func (w *coldTwins) due() {
 	w.Helper()
 	if w.plain != nil {
-		w.plain.settle(0)
+		settle(w.plain, 0)
 	}
 	for range 1000 {
-		argv, _, err := w.tiered.state.Due(w.tiered.reader(), w.tiered.nowMS)
+		argv, _, err := w.tiered.State.Due(w.tiered.Reader(), w.tiered.NowMS)
 		if err != nil {
 			w.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"millrace/internal/format/cold"
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 )
@@ -15,7 +16,7 @@ import (
 // agedRig returns a rig whose stream s has the entries 1-0 to n-0, all beyond its LOCAL-MAXAGE. Blocks will have four entries.
 func agedRig(t *testing.T, n int) *coldRig {
 	t.Helper()
-	r := newColdRig(newRig(t))
+	r := newColdRig(statetest.NewRig(t))
 	r.blockEntries = 4
 	r.age("s", 1, n)
 	return r
@@ -23,29 +24,29 @@ func agedRig(t *testing.T, n int) *coldRig {
 
 // age adds the entries first-0 to last-0 to a stream, and lets them pass its LOCAL-MAXAGE.
 func (r *coldRig) age(name string, first, last int) {
-	r.t.Helper()
+	r.T.Helper()
 	var adds [][][]byte
 	for i := first; i <= last; i++ {
-		adds = append(adds, argvOf("XADD", name, fmt.Sprint(i, "-0"), "f", fmt.Sprint("value-", i, ".")))
+		adds = append(adds, statetest.Argv("XADD", name, fmt.Sprint(i, "-0"), "f", fmt.Sprint("value-", i, ".")))
 	}
 	for some := range slices.Chunk(adds, 1000) {
-		r.apply(some...)
+		r.Apply(some...)
 	}
 	r.wantReply("XCFGSET "+name+" LOCAL-MAXAGE 10s", "OK")
-	r.settle(0)
-	r.settle(60_000)
+	settle(r.Rig, 0)
+	settle(r.Rig, 60_000)
 }
 
 func (r *coldRig) wantReply(line, want string) {
-	r.t.Helper()
+	r.T.Helper()
 	if got := r.show(line); !strings.Contains(got, want) {
-		r.t.Fatalf("%s: %s, want %s", line, got, want)
+		r.T.Fatalf("%s: %s, want %s", line, got, want)
 	}
 }
 
 // wantIDs checks the entries of s in both directions, by the first numbers of their IDs.
 func (r *coldRig) wantIDs(want string) {
-	r.t.Helper()
+	r.T.Helper()
 	for _, line := range []string{"XRANGE s - +", "XREVRANGE s + -"} {
 		var got []string
 		for _, e := range r.do(line).Elems {
@@ -55,25 +56,25 @@ func (r *coldRig) wantIDs(want string) {
 			slices.Reverse(got)
 		}
 		if strings.Join(got, " ") != want || r.do("XLEN s").Int != int64(len(got)) {
-			r.t.Fatalf("%s: %v, XLEN %s; want %s", line, got, r.show("XLEN s"), want)
+			r.T.Fatalf("%s: %v, XLEN %s; want %s", line, got, r.show("XLEN s"), want)
 		}
 	}
-	if err := state.Check(r.reader(), 0, kv.Slots-1); err != nil {
-		r.t.Fatal(err)
+	if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
+		r.T.Fatal(err)
 	}
 }
 
 // wantObjects checks that the bucket has n objects, and that the manifests have the same.
 func (r *coldRig) wantObjects(n int) {
-	r.t.Helper()
+	r.T.Helper()
 	segments := r.segments()
 	for _, s := range segments {
 		if r.objects[s.Object] == nil {
-			r.t.Fatalf("the bucket lacks %s", s.Object)
+			r.T.Fatalf("the bucket lacks %s", s.Object)
 		}
 	}
 	if len(r.objects) != n || len(segments) != n {
-		r.t.Fatalf("%d objects and %d segments, want %d", len(r.objects), len(segments), n)
+		r.T.Fatalf("%d objects and %d segments, want %d", len(r.objects), len(segments), n)
 	}
 }
 
@@ -127,7 +128,7 @@ func TestSetIDIntoAnUploadEndsIt(t *testing.T) {
 	r.commit(u)
 	r.wantReply("XADD s 9-0 f new", "9-0")
 	r.wantIDs("1 2 3 4 5 6 7 8 9")
-	r.settle(60_000)
+	settle(r.Rig, 60_000)
 	r.keep(0)
 	r.wantIDs("1 2 3 4 5 6 7 8 9")
 	r.wantObjects(1)
@@ -139,22 +140,22 @@ func TestCallWritesGapsOnce(t *testing.T) {
 	r.blockEntries = 0
 	r.keep(0)
 	r.load(r.segments()[0].Refs())
-	del, exec := argvOf("XDEL", "s"), [][][]byte{}
+	del, exec := statetest.Argv("XDEL", "s"), [][][]byte{}
 	for i := 2; i < cold.BlockEntries; i += 2 {
 		id := fmt.Sprint(i, "-0")
-		del, exec = append(del, []byte(id)), append(exec, argvOf("XDEL", "s", id))
+		del, exec = append(del, []byte(id)), append(exec, statetest.Argv("XDEL", "s", id))
 	}
 	for _, call := range [][][][]byte{{del}, exec} {
-		b := r.db.NewIndexedBatch()
-		_, refusal, err := state.New(0, kv.Slots-1).Apply(pebblekv.NewBatch(b), r.nowMS, call)
+		b := r.DB.NewIndexedBatch()
+		_, refusal, err := state.New(0, kv.Slots-1).Apply(pebblekv.NewBatch(b), r.NowMS, call)
 		if err != nil || refusal != nil || b.Len() > 100_000 {
 			t.Errorf("%d commands write %d bytes: %v, %v", len(call), b.Len(), refusal, err)
 		}
 		b.Close()
 	}
-	r.apply(del)
+	r.Apply(del)
 	r.wantReply("XRANGE s 4093 +", `[["4093-0", ["f", "value-4093."]], ["4095-0", `)
-	r.check(t)
+	r.Check(t)
 }
 
 func TestDeposedLeaderCannotCommit(t *testing.T) {
@@ -206,7 +207,7 @@ func TestRewriteRemovesDeletedValues(t *testing.T) {
 	if r.keep(graceMS); !stored("value-3.") {
 		t.Fatal("the segment was rewritten before the grace")
 	}
-	r.nowMS += graceMS
+	r.NowMS += graceMS
 	u := r.begin("s", graceMS)
 	r.put(u)
 	r.do("XDEL s 10-0")
@@ -216,7 +217,7 @@ func TestRewriteRemovesDeletedValues(t *testing.T) {
 	r.wantIDs("2 4 9 11")
 	for range 3 {
 		r.keep(graceMS)
-		r.nowMS += graceMS
+		r.NowMS += graceMS
 	}
 	if stored("value-10.") {
 		t.Fatal("the value that was deleted during the rewrite is still stored")
@@ -236,26 +237,26 @@ func TestGarbageWaitsForTheGrace(t *testing.T) {
 		r.wantObjects(20)
 		r.do(line)
 		r.keep(graceMS)
-		r.nowMS += graceMS - 1
+		r.NowMS += graceMS - 1
 		if r.keep(graceMS); len(r.objects) < 20 {
 			t.Fatalf("%s: %d objects are left before the grace has passed", line, len(r.objects))
 		}
 		r.do("DEL s")
-		r.nowMS += graceMS
+		r.NowMS += graceMS
 		r.keep(graceMS)
 		r.wantObjects(0)
-		r.check(t)
+		r.Check(t)
 	}
 }
 
 func TestLoadedBlocksAreBounded(t *testing.T) {
-	r := newColdRig(newRig(t))
+	r := newColdRig(statetest.NewRig(t))
 	r.blockEntries = 4
 	for i := range 5 {
 		r.age("s", 1000*i+1, 1000*i+1000)
 		r.keep(0)
 	}
-	all := argvOf("XDEL", "s")
+	all := statetest.Argv("XDEL", "s")
 	for i := 1; i <= 5000; i += 4 {
 		all = append(all, fmt.Append(nil, i, "-0"))
 	}
@@ -263,34 +264,34 @@ func TestLoadedBlocksAreBounded(t *testing.T) {
 		t.Fatalf("XDEL in 1,250 blocks: %s after %d fetches", v.Str, r.fetches)
 	}
 	for ids := range slices.Chunk(all[2:], 250) {
-		argv := append(argvOf("XDEL", "s"), ids...)
+		argv := append(statetest.Argv("XDEL", "s"), ids...)
 		r.write(argv)
-		r.load(r.state.Missed().Need)
+		r.load(r.State.Missed().Need)
 		if v := r.write(argv)[0]; v.Int != 250 {
 			t.Fatalf("the repeated XDEL: %v", v)
 		}
 	}
-	if r.write(argvOf("XDEL", "s", "2-0")); r.state.Missed() == nil {
+	if r.write(statetest.Argv("XDEL", "s", "2-0")); r.State.Missed() == nil {
 		t.Fatal("the oldest block is still loaded")
 	}
-	if r.write(argvOf("XDEL", "s", "4998-0")); r.state.Missed() != nil {
+	if r.write(statetest.Argv("XDEL", "s", "4998-0")); r.State.Missed() != nil {
 		t.Fatal("the newest block is not loaded")
 	}
-	r.nowMS += 60_000
+	r.NowMS += 60_000
 	r.keep(1 << 40)
-	if r.write(argvOf("XDEL", "s", "4999-0")); r.state.Missed() == nil {
+	if r.write(statetest.Argv("XDEL", "s", "4999-0")); r.State.Missed() == nil {
 		t.Fatal("a block stays loaded for more than a minute")
 	}
 }
 
 // TestWorkOfUploads is TestWorkOfKeys for the commands of tiering, on a stream with a chunk for each entry.
 func TestWorkOfUploads(t *testing.T) {
-	r := newColdRig(newRig(t))
+	r := newColdRig(statetest.NewRig(t))
 	r.do("_SETTING stream-node-max-entries 1")
 	r.age("s", 1, 40_000)
 	r.also = func(cmds ...[][]byte) {
 		c, _ := state.Lookup(cmds[0])
-		if ops, _ := r.worksOn(cmds[0]); ops > c.Work.Most(len(cmds[0]), 0) {
+		if ops, _ := r.WorksOn(cmds[0]); ops > c.Work.Most(len(cmds[0]), 0) {
 			t.Errorf("%s: %d operations, and the bound is %d", c.Name, ops, c.Work.Most(len(cmds[0]), 0))
 		}
 	}
@@ -298,7 +299,7 @@ func TestWorkOfUploads(t *testing.T) {
 	r.wantObjects(2)
 	r.do("XDEL s 5-0")
 	r.keep(0)
-	r.apply(argvOf("DEL", "s"))
+	r.Apply(statetest.Argv("DEL", "s"))
 	r.keep(0)
 	r.wantObjects(0)
 }

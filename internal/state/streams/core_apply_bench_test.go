@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
@@ -48,29 +49,29 @@ func (t tally) Iter(lo, hi []byte) (kv.Iterator, error) {
 }
 
 // record applies commands as one record, as a replica does, and adds its operations to c.
-func (r *rig) record(c *counts, cmds [][][]byte) []resp.Value {
-	b := r.db.NewIndexedBatch()
+func record(r *statetest.Rig, c *counts, cmds [][][]byte) []resp.Value {
+	b := r.DB.NewIndexedBatch()
 	defer b.Close()
 	kv := tally{pebblekv.NewBatch(b), c}
 	replies := make([]resp.Value, 0, len(cmds))
 	one := make([][][]byte, 1)
-	r.state.BeginRecord()
+	r.State.BeginRecord()
 	for _, argv := range cmds {
 		one[0] = argv
-		reply, refusal, err := r.state.Apply(kv, r.nowMS, one)
+		reply, refusal, err := r.State.Apply(kv, r.NowMS, one)
 		if err != nil || refusal != nil || reply[0].IsErr() {
-			r.t.Fatalf("%s: %v, %v, %v", argv, reply, refusal, err)
+			r.T.Fatalf("%s: %v, %v, %v", argv, reply, refusal, err)
 		}
 		replies = append(replies, reply[0])
 	}
-	if err := errors.Join(r.state.EndRecord(kv), r.state.Flush(kv)); err != nil {
-		r.t.Fatal(err)
+	if err := errors.Join(r.State.EndRecord(kv), r.State.Flush(kv)); err != nil {
+		r.T.Fatal(err)
 	}
-	r.state.Touched()
+	r.State.Touched()
 	if err := b.Commit(pebble.NoSync); err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
-	r.state.Committed()
+	r.State.Committed()
 	return replies
 }
 
@@ -105,7 +106,7 @@ var hotCommands = []struct {
 		before: func(s string, n int) []string {
 			return append(addTen(s, n), "XREADGROUP GROUP g c COUNT 10 STREAMS "+s+" >")
 		},
-		line: func(s string, n int) string { return "XACK " + s + " g" + idList(10*n, 10, 1) },
+		line: func(s string, n int) string { return "XACK " + s + " g" + statetest.IDList(10*n, 10, 1) },
 		most: counts{sets: 48, deletes: 48},
 	}, {
 		name: "XACK-nothing",
@@ -129,12 +130,12 @@ func addTen(stream string, n int) (lines []string) {
 }
 
 // hotRig returns a state with the streams of a hot command and their group g.
-func hotRig(t testing.TB) (*rig, []string) {
+func hotRig(t testing.TB) (*statetest.Rig, []string) {
 	r := nodeRig(t)
 	streams := make([]string, hotStreams)
 	for i := range streams {
 		streams[i] = fmt.Sprintf("stream:%d", i)
-		r.do("XGROUP CREATE " + streams[i] + " g 0 MKSTREAM")
+		r.Do("XGROUP CREATE " + streams[i] + " g 0 MKSTREAM")
 	}
 	return r, streams
 }
@@ -145,10 +146,10 @@ func hotRecord(i, n int, streams []string) (before, cmds [][][]byte) {
 	for _, s := range streams {
 		if h.before != nil {
 			for _, line := range h.before(s, n) {
-				before = append(before, argvOf(strings.Fields(line)...))
+				before = append(before, statetest.Argv(strings.Fields(line)...))
 			}
 		}
-		cmds = append(cmds, argvOf(strings.Fields(h.line(s, n))...))
+		cmds = append(cmds, statetest.Argv(strings.Fields(h.line(s, n))...))
 	}
 	return before, cmds
 }
@@ -166,11 +167,11 @@ func BenchmarkApply(b *testing.B) {
 				b.StopTimer()
 				before, cmds := hotRecord(i, n, streams)
 				if len(before) > 0 {
-					r.record(&ignored, before)
+					record(r, &ignored, before)
 				}
 				cmds = cmds[:min(hotStreams, b.N-(n-1)*hotStreams)]
 				b.StartTimer()
-				r.record(&c, cmds)
+				record(r, &c, cmds)
 			}
 			c.report(b)
 		})
@@ -191,23 +192,23 @@ func BenchmarkXRANGE(b *testing.B) {
 	for at := 0; at < entries; at += 10 {
 		var cmds [][][]byte
 		for _, line := range addTen("s", at/10+1) {
-			cmds = append(cmds, argvOf(strings.Fields(line)...))
+			cmds = append(cmds, statetest.Argv(strings.Fields(line)...))
 		}
-		r.record(&counts{}, cmds)
+		record(r, &counts{}, cmds)
 	}
 	var reads [][][]byte
 	for i := range 64 {
-		reads = append(reads, argvOf("XRANGE", "s", fmt.Sprintf("%d-0", 10+i*997%(entries-count)), "+", "COUNT", fmt.Sprint(count)))
+		reads = append(reads, statetest.Argv("XRANGE", "s", fmt.Sprintf("%d-0", 10+i*997%(entries-count)), "+", "COUNT", fmt.Sprint(count)))
 	}
 	var c counts
 	var reply []byte
-	view := r.db.NewIndexedBatch() // only for tally, which wraps batches
+	view := r.DB.NewIndexedBatch() // only for tally, which wraps batches
 	defer view.Close()
 	kv := tally{pebblekv.NewBatch(view), &c}
 	b.ReportAllocs()
 	i := 0
 	for b.Loop() {
-		v, refusal, err := r.state.Read(kv, r.nowMS, reads[i%len(reads):i%len(reads)+1])
+		v, refusal, err := r.State.Read(kv, r.NowMS, reads[i%len(reads):i%len(reads)+1])
 		if err != nil || refusal != nil || v[0].Int != count {
 			b.Fatal(v, refusal, err)
 		}
@@ -226,10 +227,10 @@ func TestHotCommands(t *testing.T) {
 		for n := range 3 { // the first records load the state into memory
 			before, cmds := hotRecord(i, n+1, streams)
 			if len(before) > 0 {
-				r.record(&ignored, before)
+				record(r, &ignored, before)
 			}
 			c = counts{}
-			r.record(&c, cmds)
+			record(r, &c, cmds)
 		}
 		got, most := []int{c.gets, c.sets, c.deletes, c.iters}, []int{h.most.gets, h.most.sets, h.most.deletes, h.most.iters}
 		if slices.ContainsFunc([]int{0, 1, 2, 3}, func(k int) bool { return got[k] > most[k] }) {

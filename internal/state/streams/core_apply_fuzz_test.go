@@ -9,6 +9,7 @@ import (
 
 	"millrace/internal/format/partition"
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
@@ -20,7 +21,7 @@ import (
 // records, which must agree with each other. When Check refuses words, Run must refuse them
 // alike.
 func FuzzApply(f *testing.F) {
-	for _, path := range scripts(f) {
+	for _, path := range statetest.AllScripts(f) {
 		script, err := os.ReadFile(path)
 		if err != nil {
 			f.Fatal(err)
@@ -33,7 +34,7 @@ func FuzzApply(f *testing.F) {
 		f.Add([]byte(script))
 	}
 	f.Fuzz(func(t *testing.T, script []byte) {
-		each, whole := newMemKV(), newMemKV()
+		each, whole := statetest.NewMemKV(), statetest.NewMemKV()
 		first, second := state.New(0, kv.Slots-1), state.New(0, kv.Slots-1)
 		nowMS := int64(1_000_000)
 		partitioned := bytes.HasPrefix(script, []byte(fuzzPartitioned))
@@ -74,7 +75,7 @@ func FuzzApply(f *testing.F) {
 					t.Fatalf("%q: Check answers %v, Run %s", argv, refusal, one)
 				}
 			}
-			if err := errors.Join(first.Flush(each), streams.Unwritten(state.LastCall(first), each)); err != nil {
+			if err := errors.Join(first.Flush(each), statetest.Unwritten(first, each)); err != nil {
 				t.Fatal(err)
 			}
 			if i%3 == 0 {
@@ -87,7 +88,7 @@ func FuzzApply(f *testing.F) {
 		if err := state.Check(each, 0, kv.Slots-1); err != nil {
 			t.Error(err)
 		}
-		if a, b := each.print(), whole.print(); a != b {
+		if a, b := each.Print(), whole.Print(); a != b {
 			t.Errorf("written each time:\n%s\nwritten once:\n%s", a, b)
 		}
 	})
@@ -119,7 +120,7 @@ func commandsOf(script string) []byte {
 }
 
 // applyOne applies one command and returns its reply as text.
-func applyOne(t testing.TB, s *state.State, kv *memKV, nowMS int64, argv [][]byte) string {
+func applyOne(t testing.TB, s *state.State, kv *statetest.MemKV, nowMS int64, argv [][]byte) string {
 	replies, refusal, err := s.Apply(kv, nowMS, [][][]byte{argv})
 	if err != nil {
 		t.Fatalf("%q: %v", argv, err)

@@ -5,30 +5,18 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv/pebblekv"
 )
 
 // ready reports whether a blocked call is ready.
-func (r *rig) ready(line string) bool {
-	r.t.Helper()
-	ok, err := r.state.Block(argvOf(strings.Fields(line)...)).Ready(pebblekv.Reader{R: r.db}, r.nowMS)
+func ready(r *statetest.Rig, line string) bool {
+	r.T.Helper()
+	ok, err := r.State.Block(statetest.Argv(strings.Fields(line)...)).Ready(pebblekv.Reader{R: r.DB}, r.NowMS)
 	if err != nil {
-		r.t.Fatalf("%s: %v", line, err)
+		r.T.Fatalf("%s: %v", line, err)
 	}
 	return ok
-}
-
-// touched returns the touched names in one line, with a star for all names.
-func (r *rig) touched() string {
-	var out []string
-	names, all := r.state.Touched()
-	if all {
-		out = append(out, "*")
-	}
-	for _, name := range names {
-		out = append(out, string(name))
-	}
-	return strings.Join(out, " ")
 }
 
 const (
@@ -96,32 +84,32 @@ func init() {
 func TestXReadGroupReady(t *testing.T) {
 	for _, test := range readyCases {
 		t.Run(test.name, func(t *testing.T) {
-			r := newRig(t)
-			r.do("XGROUP CREATE s g 0 MKSTREAM")
-			r.do("XGROUP CREATE t g 0 MKSTREAM")
-			r.do("XGROUP CREATECONSUMER s g c")
-			r.do("XGROUP CREATECONSUMER t g c")
-			if r.ready(test.call) != (test.name == "history" || test.name == "malformed" || test.name == "no such option") {
+			r := statetest.NewRig(t)
+			r.Do("XGROUP CREATE s g 0 MKSTREAM")
+			r.Do("XGROUP CREATE t g 0 MKSTREAM")
+			r.Do("XGROUP CREATECONSUMER s g c")
+			r.Do("XGROUP CREATECONSUMER t g c")
+			if ready(r, test.call) != (test.name == "history" || test.name == "malformed" || test.name == "no such option") {
 				t.Errorf("ready before anything was done")
 			}
 			for line := range strings.SplitSeq(test.before, ";") {
 				if line != "" {
-					r.do(line)
+					r.Do(line)
 				}
 			}
-			r.touched()
-			if v := r.do(test.last); v.IsErr() {
+			r.Touched()
+			if v := r.Do(test.last); v.IsErr() {
 				t.Fatalf("%s: %v", test.last, v)
 			}
-			if got := r.touched(); got != test.touched {
+			if got := r.Touched(); got != test.touched {
 				t.Errorf("%s touched %q, not %q", test.last, got, test.touched)
 			}
-			r.nowMS += test.waitMS
-			if got := r.ready(test.call); got != test.ready {
+			r.NowMS += test.waitMS
+			if got := ready(r, test.call); got != test.ready {
 				t.Errorf("ready is %t, not %t", got, test.ready)
 			}
 			// A call that is ready must answer something, and one that is not, nothing.
-			if v := r.do(test.call); v.IsNull() == test.ready {
+			if v := r.Do(test.call); v.IsNull() == test.ready {
 				t.Errorf("%s answers %v", test.call, v)
 			}
 		})
@@ -143,7 +131,7 @@ func TestReadKeys(t *testing.T) {
 		{"XINFO CONSUMERS k g", "k"},
 		{"XACKDEL k g IDS 1 1", "k"},
 	} {
-		argv := argvOf(strings.Fields(test.line)...)
+		argv := statetest.Argv(strings.Fields(test.line)...)
 		c, refusal := state.Lookup(argv)
 		if c == nil || refusal != nil {
 			t.Fatalf("%s: %v", test.line, refusal)
@@ -154,6 +142,36 @@ func TestReadKeys(t *testing.T) {
 		}
 		if got := strings.Join(keys, " "); got != test.want {
 			t.Errorf("%s has keys %q, not %q", test.line, got, test.want)
+		}
+	}
+}
+
+// TestExpireTouches checks that the name of an expired stream is touched, so that blocked
+// calls wake up, whichever command removes it.
+func TestExpireTouches(t *testing.T) {
+	const call = "XREADGROUP GROUP g c BLOCK 0 STREAMS s >"
+	for _, last := range []string{"_EXPIRE", "DEL s", "EXPIRE s 10", "SET s v", "XADD s NOMKSTREAM 1 f v", "PEXPIRE s -1"} {
+		r := statetest.NewRig(t)
+		r.Do("XGROUP CREATE s g 0 MKSTREAM")
+		r.Do("XGROUP CREATECONSUMER s g c")
+		r.Do("PEXPIRE s 100")
+		r.Touched()
+		r.NowMS += 99
+		if ready(r, call) {
+			t.Error("the call is ready while the stream is there")
+		}
+		if r.NowMS++; last == "PEXPIRE s -1" {
+			r.NowMS--
+		}
+		r.Do(last)
+		if got := r.Touched(); got != "s" {
+			t.Errorf("%s touched %q", last, got)
+		}
+		if !ready(r, call) {
+			t.Errorf("after %s the call is not ready", last)
+		}
+		if got := r.Show(call); !strings.HasPrefix(got, "-NOGROUP ") && !strings.HasPrefix(got, "-WRONGTYPE ") {
+			t.Errorf("after %s the call answers %s", last, got)
 		}
 	}
 }

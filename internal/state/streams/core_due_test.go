@@ -3,17 +3,19 @@ package streams_test
 import (
 	"fmt"
 	"testing"
+
+	"millrace/internal/state/statetest"
 )
 
 // A short _DUE does a quarter of the work, and short ones alone finish it.
 func TestShortDue(t *testing.T) {
 	steps := func(short bool) (n int) {
-		r := newRig(t)
+		r := statetest.NewRig(t)
 		for i := range 2000 {
-			r.do(fmt.Sprintf("XADD s DELAY 1000 * n %d", i))
+			r.Do(fmt.Sprintf("XADD s DELAY 1000 * n %d", i))
 		}
-		for r.nowMS += 1000; ; n++ {
-			argv, _, err := r.state.Due(r.reader(), r.nowMS)
+		for r.NowMS += 1000; ; n++ {
+			argv, _, err := r.State.Due(r.Reader(), r.NowMS)
 			if err != nil || n > 2000 {
 				t.Fatalf("after %d steps: %v", n, err)
 			}
@@ -21,14 +23,14 @@ func TestShortDue(t *testing.T) {
 				break
 			}
 			if short {
-				argv = r.state.Shorten(argv)
+				argv = r.State.Shorten(argv)
 			}
-			r.apply(argv)
+			r.Apply(argv)
 		}
-		if got := r.do("XLEN s").Int; got != 2000 {
+		if got := r.Do("XLEN s").Int; got != 2000 {
 			t.Errorf("%d entries were added", got)
 		}
-		r.check(t)
+		r.Check(t)
 		return n
 	}
 	if whole, short := steps(false), steps(true); short < 3*whole || short > 5*whole {

@@ -8,6 +8,7 @@ import (
 	"millrace/command"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/resp"
 )
@@ -15,26 +16,26 @@ import (
 // TestLongGroupNames checks that no command creates a group or a consumer whose name is too long. Pebble
 // keeps some of the keys with these names in memory for as long as they exist.
 func TestLongGroupNames(t *testing.T) {
-	r := newRig(t)
-	r.do("XADD s 1-0 f v")
-	r.do("XGROUP CREATE s g 0")
+	r := statetest.NewRig(t)
+	r.Do("XADD s 1-0 f v")
+	r.Do("XGROUP CREATE s g 0")
 	long := strings.Repeat("n", command.MaxGroupName)
 	for _, line := range []string{
 		"XGROUP CREATE s %s 0", "XGROUP CREATECONSUMER s g %s", "XREADGROUP GROUP g %s STREAMS s >",
 		"XCLAIM s g %s 0 1-0", "XAUTOCLAIM s g %s 0 0",
 	} {
-		if v := r.do(strings.Replace(line, "%s", long+"n", 1)); !v.IsErr() || !strings.Contains(string(v.Str), "4096 bytes") {
+		if v := r.Do(strings.Replace(line, "%s", long+"n", 1)); !v.IsErr() || !strings.Contains(string(v.Str), "4096 bytes") {
 			t.Errorf("%s with a name that is too long answers %s", line, resp.Print(v, 2))
 		}
-		if v := r.do(strings.Replace(line, "%s", long, 1)); v.IsErr() {
+		if v := r.Do(strings.Replace(line, "%s", long, 1)); v.IsErr() {
 			t.Errorf("%s with a long name answers %s", line, resp.Print(v, 2))
 		}
 	}
 	for _, line := range []string{"XGROUP CREATE s2 %s 0 MKSTREAM", "XGROUP CREATECONSUMER s g %s"} {
-		r.apply(argvOf(strings.Fields(strings.Replace(line, "%s", long+"n", 1))...)) // without the check
+		r.Apply(statetest.Argv(strings.Fields(strings.Replace(line, "%s", long+"n", 1))...)) // without the check
 	}
 	for _, name := range []string{"s", "s2"} {
-		if v := r.run(argvOf("RESTORE", "new", "0", string(r.do("DUMP "+name).Str))); !v.IsErr() {
+		if v := r.Run(statetest.Argv("RESTORE", "new", "0", string(r.Do("DUMP "+name).Str))); !v.IsErr() {
 			t.Errorf("a name that is too long was restored from %s", name)
 		}
 	}
@@ -43,23 +44,23 @@ func TestLongGroupNames(t *testing.T) {
 // TestLongNamesInMemory checks that a State bounds its decoded values by the bytes of their names.
 func TestLongNamesInMemory(t *testing.T) {
 	const most = 40 << 20
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	tail := strings.Repeat("k", keyspace.MaxKeyLen-10)
 	for i := range 700 {
-		r.apply(argvOf("XGROUP", "CREATE", strconv.Itoa(i)+tail, "g", "0", "MKSTREAM"), argvOf("XREADGROUP", "GROUP", "g", "c", "STREAMS", strconv.Itoa(i)+tail, ">"))
-		if got := streams.NamesCached(state.LastCall(r.state)); got > most {
+		r.Apply(statetest.Argv("XGROUP", "CREATE", strconv.Itoa(i)+tail, "g", "0", "MKSTREAM"), statetest.Argv("XREADGROUP", "GROUP", "g", "c", "STREAMS", strconv.Itoa(i)+tail, ">"))
+		if got := streams.NamesCached(state.LastCall(r.State)); got > most {
 			t.Fatalf("names of %d MiB are kept", got>>20)
 		}
 	}
 	tail = strings.Repeat("c", command.MaxGroupName-10)
 	for i := range 120 {
 		name := "s" + strconv.Itoa(i/30)
-		lines := [][][]byte{argvOf("XGROUP", "CREATE", name, "g", "0", "MKSTREAM")}
+		lines := [][][]byte{statetest.Argv("XGROUP", "CREATE", name, "g", "0", "MKSTREAM")}
 		for k := range 100 {
-			lines = append(lines, argvOf("XGROUP", "CREATECONSUMER", name, "g", strconv.Itoa(100*i+k)+tail))
+			lines = append(lines, statetest.Argv("XGROUP", "CREATECONSUMER", name, "g", strconv.Itoa(100*i+k)+tail))
 		}
-		r.apply(lines...)
-		if got := streams.NamesCached(state.LastCall(r.state)); got > most {
+		r.Apply(lines...)
+		if got := streams.NamesCached(state.LastCall(r.State)); got > most {
 			t.Fatalf("names of %d MiB are kept", got>>20)
 		}
 	}
@@ -67,10 +68,10 @@ func TestLongNamesInMemory(t *testing.T) {
 
 // TestManyKeysToRead checks that a call may not look at half a million groups while the shard waits.
 func TestManyKeysToRead(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	for _, name := range []string{"XREAD", "XREADGROUP GROUP g c"} {
 		line := name + " STREAMS" + strings.Repeat(" s", command.MaxReadKeys+1) + strings.Repeat(" 0", command.MaxReadKeys+1)
-		if v := r.do(line); !v.IsErr() || !strings.Contains(string(v.Str), "10000 keys") {
+		if v := r.Do(line); !v.IsErr() || !strings.Contains(string(v.Str), "10000 keys") {
 			t.Errorf("%s with many keys answers %s", name, resp.Print(v, 2))
 		}
 	}

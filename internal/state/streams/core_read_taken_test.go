@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/resp"
 )
@@ -11,14 +12,14 @@ import (
 // TestReadTaken checks that ReadTaken counts the entries and bytes of a reply as the command
 // itself did, in either protocol version.
 func TestReadTaken(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	for _, line := range []string{"XADD a 1-1 k v", "XADD a 1-2 k vvvvvvvvvvvvvvvvvvvvvvvvv", "XADD b 1-1 field value other value"} {
-		if v := r.do(line); v.IsErr() {
+		if v := r.Do(line); v.IsErr() {
 			t.Fatal(line, v)
 		}
 	}
 	taken := func(limit string, n int64, proto int) (entries, bytes int64) {
-		reply := r.do(fmt.Sprintf("XREAD %s %d STREAMS a b 0 0", limit, n))
+		reply := r.Do(fmt.Sprintf("XREAD %s %d STREAMS a b 0 0", limit, n))
 		v, _, err := resp.ParseValue(resp.AppendValue(nil, reply, proto))
 		if err != nil {
 			t.Fatal(err)

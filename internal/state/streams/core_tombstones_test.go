@@ -2,102 +2,46 @@ package streams_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/command"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 )
 
-// countedBatch is a batch that counts the records that its iterators pass, tombstones
-// included.
-type countedBatch struct {
-	pebblekv.Batch
-	passed *int
-}
-
-func (b countedBatch) Iter(lo, hi []byte) (kv.Iterator, error) {
-	it, err := b.R.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
-	return countedIter{it, b.passed}, err
-}
-
-type countedIter struct {
-	*pebble.Iterator
-	passed *int
-}
-
-func (it countedIter) Close() error {
-	stats := it.Stats()
-	*it.passed += stats.ForwardStepCount[pebble.InternalIterCall] + stats.ReverseStepCount[pebble.InternalIterCall] +
-		int(stats.InternalStats.PointsCoveredByRangeTombstones)
-	return it.Iterator.Close()
-}
-
-// passed runs a command and returns the number of records that its iterators passed.
-func (r *rig) passed(line string) int {
-	r.t.Helper()
-	b := r.db.NewIndexedBatch()
-	defer b.Close()
-	n := 0
-	kv := countedBatch{pebblekv.NewBatch(b), &n}
-	argv := argvOf(strings.Fields(line)...)
-	c, refusal := state.Lookup(argv)
-	if refusal != nil {
-		r.t.Fatal(*refusal)
-	}
-	if !c.Is(command.Write) {
-		v, refusal, err := r.state.Read(kv, r.nowMS, [][][]byte{argv})
-		if err != nil || refusal != nil || v[0].IsErr() {
-			r.t.Fatalf("%s: %v, %v, %v", line, v, refusal, err)
-		}
-		return n
-	}
-	v, _, err := r.state.Apply(kv, r.nowMS, [][][]byte{argv})
-	if err == nil {
-		err = r.state.Flush(kv)
-	}
-	if err == nil {
-		err = b.Commit(pebble.NoSync)
-	}
-	if err != nil || v[0].IsErr() {
-		r.t.Fatalf("%s: %v, %v", line, v, err)
-	}
-	r.state.Committed()
-	return n
-}
-
 // deadQueue makes a stream with queueLive entries after dead deleted ones. how is as in
 // queue, or "one trim" for a single XTRIM, "MINID" for XTRIMs of 100 entries, or "XACKDEL"
 // for a group that acknowledges and deletes them.
-func (r *rig) deadQueue(key string, dead int, how string) {
+func deadQueue(r *statetest.Rig, key string, dead int, how string) {
 	const step = 100
 	switch how {
 	case "one trim":
-		r.queue(key, dead+queueLive, "")
-		r.do(fmt.Sprintf("XTRIM %s MAXLEN %d", key, queueLive))
+		queue(r, key, dead+queueLive, "")
+		r.Do(fmt.Sprintf("XTRIM %s MAXLEN %d", key, queueLive))
 	case "MINID":
-		r.queue(key, dead+queueLive, "")
+		queue(r, key, dead+queueLive, "")
 		for n := step; n <= dead; n += step {
-			r.do(fmt.Sprintf("XTRIM %s MINID %d", key, n+1))
+			r.Do(fmt.Sprintf("XTRIM %s MINID %d", key, n+1))
 		}
 	case "XACKDEL":
-		r.queue(key, dead+queueLive, "")
-		r.do("XGROUP CREATE " + key + " old 0")
+		queue(r, key, dead+queueLive, "")
+		r.Do("XGROUP CREATE " + key + " old 0")
 		for n := 0; n < dead; n += step {
-			r.do(fmt.Sprintf("XREADGROUP GROUP old c COUNT %d STREAMS %s >", step, key))
+			r.Do(fmt.Sprintf("XREADGROUP GROUP old c COUNT %d STREAMS %s >", step, key))
 			line := fmt.Sprintf("XACKDEL %s old DELREF IDS %d", key, step)
 			for i := range step {
 				line += fmt.Sprintf(" %d-0", n+i+1)
 			}
-			r.do(line)
+			r.Do(line)
 		}
 	default:
-		r.queue(key, dead+queueLive, how)
+		queue(r, key, dead+queueLive, how)
 	}
 }
 
@@ -113,11 +57,11 @@ func TestDeadEntriesAreNotPassed(t *testing.T) {
 	const slack = 2 * queueLive
 	for _, how := range []string{"MAXLEN", "MAXLEN ~", "MINID", "XDEL", "one trim", "XACKDEL"} {
 		t.Run(how, func(t *testing.T) {
-			r := newRig(t)
-			r.deadQueue("dead", dead, how)
-			r.queue("fresh", queueLive, "")
+			r := statetest.NewRig(t)
+			deadQueue(r, "dead", dead, how)
+			queue(r, "fresh", queueLive, "")
 			if how == "XACKDEL" {
-				r.do("XGROUP CREATE fresh old 0")
+				r.Do("XGROUP CREATE fresh old 0")
 			}
 			last := fmt.Sprintf("%d-0", dead+queueLive)
 			for _, line := range []string{
@@ -129,7 +73,7 @@ func TestDeadEntriesAreNotPassed(t *testing.T) {
 				"COPY %s copy REPLACE", "XADD %s 1000000-0 f v", "XTRIM %s MAXLEN ~ 90", "XTRIM %s MAXLEN 80", "XDEL %s " + last,
 				"XGROUP DESTROY %s g", "RENAME %[1]s {%[1]s}other",
 			} {
-				fresh, got := r.passed(fmt.Sprintf(line, "fresh")), r.passed(fmt.Sprintf(line, "dead"))
+				fresh, got := r.Passed(fmt.Sprintf(line, "fresh")), r.Passed(fmt.Sprintf(line, "dead"))
 				if got > fresh+slack {
 					t.Errorf("%s passes %d records, %d of a fresh stream", line, got, fresh)
 				}
@@ -142,26 +86,26 @@ func TestDeadEntriesAreNotPassed(t *testing.T) {
 // of many idempotent IDs.
 func TestRemovalPassesNoDeadRecords(t *testing.T) {
 	const dead, few = 3000, 50
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	for i := range dead {
-		r.do(fmt.Sprintf("HSET jobs %d x", i))
-		r.do(fmt.Sprintf("ZADD queue %d %d", i, i))
-		r.do(fmt.Sprintf("XADD s IDMP p %d * f v", i))
+		r.Do(fmt.Sprintf("HSET jobs %d x", i))
+		r.Do(fmt.Sprintf("ZADD queue %d %d", i, i))
+		r.Do(fmt.Sprintf("XADD s IDMP p %d * f v", i))
 		if i > 3 {
-			r.do(fmt.Sprintf("HDEL jobs %d", i))
-			r.do(fmt.Sprintf("ZREM queue %d", i))
+			r.Do(fmt.Sprintf("HDEL jobs %d", i))
+			r.Do(fmt.Sprintf("ZREM queue %d", i))
 		}
 	}
-	r.nowMS += 1_000_000 // all idempotent IDs expire
+	r.NowMS += 1_000_000 // all idempotent IDs expire
 	for line, most := range map[string]int{"DEL jobs": few, "DEL queue": few, "XADD s IDMP p new * f v": 500} {
-		if n := r.passed(line); n > most {
+		if n := r.Passed(line); n > most {
 			t.Errorf("%s passes %d records", line, n)
 		}
 	}
-	if got := r.show("XINFO STREAM s"); !strings.Contains(got, `"iids-tracked", :1,`) {
+	if got := r.Show("XINFO STREAM s"); !strings.Contains(got, `"iids-tracked", :1,`) {
 		t.Error(got)
 	}
-	if err := state.Check(r.reader(), 0, kv.Slots-1); err != nil {
+	if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
 		t.Error(err)
 	}
 }
@@ -185,20 +129,20 @@ func TestNameComesAndGoes(t *testing.T) {
 		{"XADD {t}n * f v|RENAME {t}n {t}m", 4},
 		{"XADD {t}n * f v|COPY {t}n {t}m REPLACE|DEL {t}n", 12},
 	} {
-		r := newRig(t)
-		b := r.db.NewIndexedBatch()
+		r := statetest.NewRig(t)
+		b := r.DB.NewIndexedBatch()
 		n := 0
-		kv := countedBatch{pebblekv.NewBatch(b), &n}
+		kv := statetest.CountedBatch{Batch: pebblekv.NewBatch(b), Passed: &n}
 		for range rounds {
 			for line := range strings.SplitSeq(tc.round, "|") {
-				line = strings.ReplaceAll(line, "ID", fmt.Sprintf("%d-0", r.nowMS))
-				v, _, err := r.state.Apply(kv, r.nowMS, [][][]byte{argvOf(strings.Fields(line)...)})
+				line = strings.ReplaceAll(line, "ID", fmt.Sprintf("%d-0", r.NowMS))
+				v, _, err := r.State.Apply(kv, r.NowMS, [][][]byte{statetest.Argv(strings.Fields(line)...)})
 				if err != nil || v[0].IsErr() || v[0].IsNull() {
 					t.Fatalf("%s: %v, %v", line, v, err)
 				}
 			}
 		}
-		if err := r.state.Flush(kv); err != nil {
+		if err := r.State.Flush(kv); err != nil {
 			t.Fatal(err)
 		}
 		if n > rounds*tc.passed {
@@ -207,10 +151,10 @@ func TestNameComesAndGoes(t *testing.T) {
 		if err := b.Commit(pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
-		if err := state.Check(r.reader(), 0, 16383); err != nil {
+		if err := state.Check(r.Reader(), 0, 16383); err != nil {
 			t.Errorf("%s: %v", tc.round, err)
 		}
-		if got := r.show("EXISTS {t}n"); got != ":0" {
+		if got := r.Show("EXISTS {t}n"); got != ":0" {
 			t.Errorf("%s: EXISTS answers %s", tc.round, got)
 		}
 	}
@@ -218,9 +162,9 @@ func TestNameComesAndGoes(t *testing.T) {
 
 // TestShortLivedGroups checks that a group which leaves nothing pending goes without a range tombstone.
 func TestShortLivedGroups(t *testing.T) {
-	r := newRig(t)
-	r.queue("s", 3000, "")
-	b := r.db.NewIndexedBatch()
+	r := statetest.NewRig(t)
+	queue(r, "s", 3000, "")
+	b := r.DB.NewIndexedBatch()
 	defer b.Close()
 	kv := &lateBatch{Batch: pebblekv.NewBatch(b)}
 	for range 20 {
@@ -228,12 +172,12 @@ func TestShortLivedGroups(t *testing.T) {
 			"XGROUP CREATE s run 0", "XREADGROUP GROUP run a COUNT 2 STREAMS s >", "XREADGROUP GROUP run b COUNT 1 STREAMS s >",
 			"XACK s run 1-0 2-0 3-0", "XGROUP DESTROY s run",
 		} {
-			v, _, err := r.state.Apply(kv, r.nowMS, [][][]byte{argvOf(strings.Fields(line)...)})
+			v, _, err := r.State.Apply(kv, r.NowMS, [][][]byte{statetest.Argv(strings.Fields(line)...)})
 			if err != nil || v[0].IsErr() {
 				t.Fatalf("%s: %v, %v", line, v, err)
 			}
 		}
-		if err := r.state.Flush(kv); err != nil {
+		if err := r.State.Flush(kv); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -243,7 +187,7 @@ func TestShortLivedGroups(t *testing.T) {
 	if err := b.Commit(pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
-	if err := state.Check(r.reader(), 0, 16383); err != nil {
+	if err := state.Check(r.Reader(), 0, 16383); err != nil {
 		t.Error(err)
 	}
 }
@@ -273,21 +217,21 @@ func (b *lateBatch) Iter(lo, hi []byte) (kv.Iterator, error) {
 // is undone. Pebble sorts all range tombstones of a batch again for the first look-up after each, so
 // 10,000 removals would take half a minute if they wrote them at once.
 func TestRangeTombstonesComeLast(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	fields := []string{"HSET", "h"}
 	for i := range 600 {
 		fields = append(fields, fmt.Sprint(i), "v")
 	}
-	r.run(argvOf(fields...))
+	r.Run(statetest.Argv(fields...))
 	for i := range 20 {
-		r.do(fmt.Sprintf("COPY h h%d", i))
+		r.Do(fmt.Sprintf("COPY h h%d", i))
 	}
-	b := r.db.NewIndexedBatch()
+	b := r.DB.NewIndexedBatch()
 	defer b.Close()
 	batch := &lateBatch{Batch: pebblekv.NewBatch(b)}
 	apply := func(refused bool, lines ...string) {
 		t.Helper()
-		if _, refusal, err := r.state.Apply(batch, r.nowMS, execOf(lines...)); err != nil || (refusal != nil) != refused {
+		if _, refusal, err := r.State.Apply(batch, r.NowMS, statetest.Commands(lines...)); err != nil || (refusal != nil) != refused {
 			t.Fatalf("%v, %v", refusal, err)
 		}
 	}
@@ -296,14 +240,14 @@ func TestRangeTombstonesComeLast(t *testing.T) {
 		apply(false, fmt.Sprintf("HSET h%d a 1", i))
 	}
 	apply(false, "DEL h10 h11", "SET h12 v", "HGETALL h0")
-	apply(true, append(repeated("XADD s * f "+strings.Repeat("v", 1000), 1000), append(repeated("XRANGE s - +", 100), "DEL h13")...)...)
-	apply(true, append([]string{"DEL h13", "HSET h14 a 1"}, repeated("HGETALL h14", 70_000)...)...)
+	apply(true, append(slices.Repeat([]string{"XADD s * f " + strings.Repeat("v", 1000)}, 1000), append(slices.Repeat([]string{"XRANGE s - +"}, 100), "DEL h13")...)...)
+	apply(true, append([]string{"DEL h13", "HSET h14 a 1"}, slices.Repeat([]string{"HGETALL h14"}, 70_000)...)...)
 	apply(false, "EXISTS h13 h14")
-	apply(false, repeated("XADD s * f v", 3000)...)
+	apply(false, slices.Repeat([]string{"XADD s * f v"}, 3000)...)
 	for range 10 {
 		apply(false, "XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS s >", "XGROUP DESTROY s g", "HGET h0 a")
 	}
-	if err := r.state.Flush(batch); err != nil {
+	if err := r.State.Flush(batch); err != nil {
 		t.Fatal(err)
 	}
 	if batch.ranges != 13+30 || batch.late != 0 {
@@ -312,10 +256,10 @@ func TestRangeTombstonesComeLast(t *testing.T) {
 	if err := b.Commit(pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
-	if err := state.Check(r.reader(), 0, 16383); err != nil {
+	if err := state.Check(r.Reader(), 0, 16383); err != nil {
 		t.Error(err)
 	}
-	if got := r.show("HLEN h0") + r.show("HLEN h13"); got != ":1:600" {
+	if got := r.Show("HLEN h0") + r.Show("HLEN h13"); got != ":1:600" {
 		t.Errorf("h0 and h13 have %s fields", got)
 	}
 }
@@ -323,44 +267,44 @@ func TestRangeTombstonesComeLast(t *testing.T) {
 // TestProducersThatAlternate adds entries of two producers in turn, each of which keeps 10 idempotent IDs.
 // The next XADD must not pass the tombstones of all IDs before.
 func TestProducersThatAlternate(t *testing.T) {
-	r := newRig(t)
-	r.do("XADD s * f v")
-	r.do("XCFGSET s IDMP-MAXSIZE 10")
+	r := statetest.NewRig(t)
+	r.Do("XADD s * f v")
+	r.Do("XCFGSET s IDMP-MAXSIZE 10")
 	for i := range 2000 {
-		r.do(fmt.Sprintf("XADD s IDMP p%d i%d * f v", i%2, i))
+		r.Do(fmt.Sprintf("XADD s IDMP p%d i%d * f v", i%2, i))
 	}
-	if ops, v := r.worksOn(argvOf("XADD", "s", "IDMP", "p0", "new", "*", "f", "v")); v.IsErr() || ops > 200 {
+	if ops, v := r.WorksOn(statetest.Argv("XADD", "s", "IDMP", "p0", "new", "*", "f", "v")); v.IsErr() || ops > 200 {
 		t.Errorf("%d operations, reply %v", ops, v)
 	}
-	r.do("XADD s IDMP p0 new * f v")
-	if err := state.Check(r.reader(), 0, 16383); err != nil {
+	r.Do("XADD s IDMP p0 new * f v")
+	if err := state.Check(r.Reader(), 0, 16383); err != nil {
 		t.Error(err)
 	}
 }
 
 // Pebble would step over every version of the head of a removed name. So a write must not look it up.
 func TestRemovedNameIsNotLookedUp(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	lookups := func(name string) int {
-		b := r.db.NewIndexedBatch()
+		b := r.DB.NewIndexedBatch()
 		defer b.Close()
-		c := &opsBatch{Batch: pebblekv.NewBatch(b)}
-		if replies, _, err := r.state.Apply(c, r.nowMS, [][][]byte{argvOf("DEL", name)}); err != nil || replies[0].Int != 0 {
+		c := &statetest.OpsBatch{Batch: pebblekv.NewBatch(b)}
+		if replies, _, err := r.State.Apply(c, r.NowMS, [][][]byte{statetest.Argv("DEL", name)}); err != nil || replies[0].Int != 0 {
 			t.Fatalf("DEL %s: %v, %v", name, replies, err)
 		}
-		return c.lookups
+		return c.Lookups
 	}
-	r.doAll("RPUSH l a;LPOP l")
+	doAll(r, "RPUSH l a;LPOP l")
 	if removed, unknown := lookups("l"), lookups("other"); removed != 0 || unknown == 0 {
 		t.Errorf("%d look-ups for a removed name, and %d for an unknown one", removed, unknown)
 	}
-	r.doAll("RPUSH l b")
-	r.state.Reset()
-	r.expect("LPOP l", `"b"`)
+	doAll(r, "RPUSH l b")
+	r.State.Reset()
+	expect(r, "LPOP l", `"b"`)
 
 	long := strings.Repeat("n", keyspace.MaxKeyLen-4)
 	for i := range 16<<20/len(long) + 1 {
-		r.apply(argvOf("SET", fmt.Sprint(long, i), "v"), argvOf("DEL", fmt.Sprint(long, i)))
+		r.Apply(statetest.Argv("SET", fmt.Sprint(long, i), "v"), statetest.Argv("DEL", fmt.Sprint(long, i)))
 	}
 	if lookups("l") == 0 {
 		t.Error("the name is still remembered after 16 MiB of others")

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/resp"
 )
 
@@ -67,7 +68,7 @@ var policyTexts = map[string]string{ // a refusal begins with "-"
 
 func TestPlainPolicies(t *testing.T) {
 	for text, want := range policyTexts {
-		record, refusal := recordOf(argvOf("_SETTING", "stream-policies", text))
+		record, refusal := recordOf(statetest.Argv("_SETTING", "stream-policies", text))
 		cause, refused := strings.CutPrefix(want, "-")
 		if refused != (refusal != nil) || refused && !strings.Contains(string(refusal.Str), cause) || !refused && string(record[2]) != want {
 			t.Errorf("%q becomes %q, %v; want %q", text, record[2], refusal, want)
@@ -81,7 +82,7 @@ func FuzzPlainPolicies(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		record, refusal := recordOf(argvOf("_SETTING", "stream-policies", text))
+		record, refusal := recordOf(statetest.Argv("_SETTING", "stream-policies", text))
 		if refusal != nil {
 			if bytes.ContainsAny(refusal.Str, "\r\n") {
 				t.Fatalf("the refusal is %q", refusal.Str)
@@ -97,19 +98,19 @@ func FuzzPlainPolicies(f *testing.F) {
 // TestRecordsOfReleases applies records as the router of a release has made them. They keep their meaning at each level.
 func TestRecordsOfReleases(t *testing.T) {
 	for _, level := range []uint8{2, 3} {
-		r := newRig(t)
-		r.state.SetLevel(level)
-		r.apply(argvOf("_SETTING", "stream-policies", `"a" TRIM-MAXAGE 6M`))
-		r.state.Reset() // so that the stored text is read
+		r := statetest.NewRig(t)
+		r.State.SetLevel(level)
+		r.Apply(statetest.Argv("_SETTING", "stream-policies", `"a" TRIM-MAXAGE 6M`))
+		r.State.Reset() // so that the stored text is read
 		for _, key := range []string{"a", `"a"`, "own"} {
-			r.run(argvOf("XADD", key, "*", "f", "v"))
+			r.Run(statetest.Argv("XADD", key, "*", "f", "v"))
 		}
-		r.apply(argvOf("XCFGSET", "own", "TRIM-MAXAGE", "6M"))
-		if reply := r.apply(argvOf("XCFGSET", "own", "TRIM-MAXAGE", "1w"))[0]; !reply.IsErr() {
+		r.Apply(statetest.Argv("XCFGSET", "own", "TRIM-MAXAGE", "6M"))
+		if reply := r.Apply(statetest.Argv("XCFGSET", "own", "TRIM-MAXAGE", "1w"))[0]; !reply.IsErr() {
 			t.Errorf("level %d: a record with 1w answers %v", level, reply)
 		}
 		for key, want := range map[string]string{"a": "$-1", `"a"`: ":360000", "own": ":360000"} {
-			if got := resp.Print(r.run(argvOf("XINFO", "STREAM", key, "POLICY")), 2); !strings.Contains(got, `"trim-maxage", `+want) {
+			if got := resp.Print(r.Run(statetest.Argv("XINFO", "STREAM", key, "POLICY")), 2); !strings.Contains(got, `"trim-maxage", `+want) {
 				t.Errorf("level %d: %s has the policy %s", level, key, got)
 			}
 		}

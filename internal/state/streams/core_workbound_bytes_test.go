@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
@@ -40,18 +41,18 @@ func (i bytesIter) Value() []byte {
 }
 
 // readsOn runs a call on a state without caches, and returns the bytes that it reads and its units. It commits nothing.
-func (r *rig) readsOn(lines ...string) (bytes, units int) {
-	r.t.Helper()
+func readsOn(r *statetest.Rig, lines ...string) (bytes, units int) {
+	r.T.Helper()
 	var cmds [][][]byte
 	for _, line := range lines {
-		cmds = append(cmds, argvOf(strings.Fields(line)...))
+		cmds = append(cmds, statetest.Argv(strings.Fields(line)...))
 	}
-	b := r.db.NewIndexedBatch()
+	b := r.DB.NewIndexedBatch()
 	defer b.Close()
 	c, s := &bytesBatch{Batch: pebblekv.NewBatch(b)}, state.New(0, kv.Slots-1)
-	replies, refusal, err := s.Apply(c, r.nowMS, cmds)
+	replies, refusal, err := s.Apply(c, r.NowMS, cmds)
 	if err != nil || refusal != nil || replies[0].IsErr() {
-		r.t.Fatalf("%.60s: %v, %v, %v", lines[0], replies, refusal, err)
+		r.T.Fatalf("%.60s: %v, %v, %v", lines[0], replies, refusal, err)
 	}
 	return c.bytes, s.Spent()
 }
@@ -65,23 +66,23 @@ const (
 
 // scatteredRig returns a stream s of full blocks, and the ID of one entry in each. These entries are pending for consumer c in three groups:
 // g has no policy, they are due for a retry in again, and they are due for dead letters in spent.
-func scatteredRig(t *testing.T) (r *rig, ids string) {
-	r = newRig(t)
+func scatteredRig(t *testing.T) (r *statetest.Rig, ids string) {
+	r = statetest.NewRig(t)
 	pad := strings.Repeat("v", 310)
 	for b := range scatteredBlocks {
-		r.addBlock(b*perBlock+1, (b+1)*perBlock, pad)
+		addBlock(r, b*perBlock+1, (b+1)*perBlock, pad)
 	}
-	ids = idList(perBlock/2, scatteredBlocks, perBlock)
+	ids = statetest.IDList(perBlock/2, scatteredBlocks, perBlock)
 	for _, line := range []string{
 		"XGROUP CREATE s g $", "XGROUP CREATE s again $", "XGROUP CREATE s spent $",
 		"XGROUP CFGSET s again ACK-TIMEOUT 1s", "XGROUP CFGSET s spent ACK-TIMEOUT 1s MAX-DELIVERIES 1 DEAD-LETTER {s}dead",
 		"XCLAIM s g c 0 " + ids + " FORCE JUSTID", "XCLAIM s again c 0 " + ids + " FORCE JUSTID", "XCLAIM s spent c 0 " + ids + " FORCE JUSTID",
 	} {
-		if v := r.do(line); v.IsErr() {
+		if v := r.Do(line); v.IsErr() {
 			t.Fatalf("%.60s: %v", line, v)
 		}
 	}
-	r.nowMS += 60_000
+	r.NowMS += 60_000
 	return r, ids
 }
 
@@ -95,21 +96,21 @@ func TestBytesOfARecord(t *testing.T) {
 	}
 	const named = scatteredBlocks * blockBytes
 	for line, most := range map[string]int{
-		"XDEL s " + ids:                                    named,
-		"XDELEX s DELREF " + counted:                       named,
-		"XACKDEL s g " + counted:                           named,
-		"XCLAIM s g d 0 " + ids:                            named,
-		"XNACK s g FAIL " + counted + " FORCE":             named,
-		"XDEL s " + idList(perBlock+1, perBlock, 1):        2 * blockBytes,
-		"XDEL s" + between.String():                        2 * blockBytes,
-		"XAUTOCLAIM s g d 0 0 COUNT 10000 JUSTID":          walkBytes,
-		"XAUTOCLAIM s g d 999999999 0 COUNT 10000":         walkBytes,
-		"XREADGROUP GROUP g c STREAMS s 0":                 walkBytes,
-		"XREADGROUP GROUP g d CLAIM 0 STREAMS s >":         walkBytes,
-		"XREADGROUP GROUP again d COUNT 10000 STREAMS s >": walkBytes,
+		"XDEL s " + ids:                                       named,
+		"XDELEX s DELREF " + counted:                          named,
+		"XACKDEL s g " + counted:                              named,
+		"XCLAIM s g d 0 " + ids:                               named,
+		"XNACK s g FAIL " + counted + " FORCE":                named,
+		"XDEL s " + statetest.IDList(perBlock+1, perBlock, 1): 2 * blockBytes,
+		"XDEL s" + between.String():                           2 * blockBytes,
+		"XAUTOCLAIM s g d 0 0 COUNT 10000 JUSTID":             walkBytes,
+		"XAUTOCLAIM s g d 999999999 0 COUNT 10000":            walkBytes,
+		"XREADGROUP GROUP g c STREAMS s 0":                    walkBytes,
+		"XREADGROUP GROUP g d CLAIM 0 STREAMS s >":            walkBytes,
+		"XREADGROUP GROUP again d COUNT 10000 STREAMS s >":    walkBytes,
 		"_DUE": walkBytes,
 	} {
-		bytes, units := r.readsOn(line)
+		bytes, units := readsOn(r, line)
 		t.Logf("%9d bytes, %6d units: %.50s", bytes, units, line)
 		if bytes > most {
 			t.Errorf("%.50s reads %d bytes, and the bound is %d", line, bytes, most)
@@ -119,14 +120,14 @@ func TestBytesOfARecord(t *testing.T) {
 		}
 	}
 	const walk = "XAUTOCLAIM s g d 999999999 0 COUNT 10000"
-	if bytes, _ := r.readsOn(walk, walk, walk); bytes > walkBytes {
+	if bytes, _ := readsOn(r, walk, walk, walk); bytes > walkBytes {
 		t.Errorf("an EXEC of three walks reads %d bytes", bytes)
 	}
 	t.Run("the next call gets the rest", func(t *testing.T) { checkWalksGoOn(t, r) })
 }
 
 // checkWalksGoOn checks that two calls of each walk deliver all pending entries of a scatteredRig, each of them once.
-func checkWalksGoOn(t *testing.T, r *rig) {
+func checkWalksGoOn(t *testing.T, r *statetest.Rig) {
 	read := func(v resp.Value) []resp.Value { return v.Elems[1].Elems }
 	whole := func(what string, first, second []resp.Value) {
 		t.Helper()
@@ -140,17 +141,17 @@ func checkWalksGoOn(t *testing.T, r *rig) {
 			}
 		}
 	}
-	first := read(r.do("XREADGROUP GROUP g c STREAMS s 0"))
-	whole("history", first, read(r.do("XREADGROUP GROUP g c STREAMS s "+string(first[len(first)-1].Elems[0].Str))))
+	first := read(r.Do("XREADGROUP GROUP g c STREAMS s 0"))
+	whole("history", first, read(r.Do("XREADGROUP GROUP g c STREAMS s "+string(first[len(first)-1].Elems[0].Str))))
 
-	view := r.do("_XHISTORY GROUP g c STREAMS s 0")
-	if v := r.do(fmt.Sprintf("_XREVIEWED %s %s GROUP g c STREAMS s 0", view.Elems[0].Str, view.Elems[1].Str)); v.IsNull() {
+	view := r.Do("_XHISTORY GROUP g c STREAMS s 0")
+	if v := r.Do(fmt.Sprintf("_XREVIEWED %s %s GROUP g c STREAMS s 0", view.Elems[0].Str, view.Elems[1].Str)); v.IsNull() {
 		t.Error("the seal of a history that has ended early does not fit")
 	}
 	for _, line := range []string{"XREADGROUP GROUP g d CLAIM 500 STREAMS s >", "XREADGROUP GROUP again d STREAMS s >"} {
-		r.nowMS += 60_000
-		whole(line, read(r.do(line)), read(r.do(line)))
+		r.NowMS += 60_000
+		whole(line, read(r.Do(line)), read(r.Do(line)))
 	}
-	v := r.do("XAUTOCLAIM s g e 0 0 COUNT 10000")
-	whole("XAUTOCLAIM", read(v), read(r.do(fmt.Sprintf("XAUTOCLAIM s g e 0 %s COUNT 10000", v.Elems[0].Str))))
+	v := r.Do("XAUTOCLAIM s g e 0 0 COUNT 10000")
+	whole("XAUTOCLAIM", read(v), read(r.Do(fmt.Sprintf("XAUTOCLAIM s g e 0 %s COUNT 10000", v.Elems[0].Str))))
 }

@@ -9,24 +9,25 @@ import (
 	"millrace/internal/format/cold"
 	"millrace/internal/service/fanout/fanouttest"
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/stream/rdb"
 )
 
 // exportedIDs returns the IDs of the entries that an export finds in some slots. It has all blocks but those of the object lost.
 func (r *coldRig) exportedIDs(first, last uint16, lost string, segments []cold.Segment) (ids []string, err error) {
-	view := coldView{r.reader(), make(map[cold.Ref]*cold.Block)}
+	view := coldView{r.Reader(), make(map[cold.Ref]*cold.Block)}
 	for _, s := range segments {
 		for _, ref := range s.Refs() {
 			if s.Object == lost {
 				continue
 			}
 			if view.blocks[ref], err = ref.Decode(r.fetch(ref)); err != nil {
-				r.t.Fatal(err)
+				r.T.Fatal(err)
 			}
 		}
 	}
-	err = state.Export(view, first, last, r.nowMS, func([]byte) bool { return true }, func(k *rdb.Key) error {
+	err = state.Export(view, first, last, r.NowMS, func([]byte) bool { return true }, func(k *rdb.Key) error {
 		for c := range k.Chunks {
 			for _, e := range c.Entries {
 				ids = append(ids, e.ID.String())
@@ -46,13 +47,13 @@ func TestExportOfColdPartitions(t *testing.T) {
 		c.Sleep(1)
 		want = append(want, c.add(fmt.Sprint(i)))
 	}
-	r := newColdRig(&rig{t: t, db: c.DB()})
+	r := newColdRig(&statetest.Rig{T: t, DB: c.DB()})
 	r.blockEntries = 2
 	var segments []cold.Segment
 	for _, s := range c.Shards {
-		r.state, r.nowMS = s.State, s.NowMS
-		r.settle(0)
-		r.settle(60_000)
+		r.State, r.NowMS = s.State, s.NowMS
+		settle(r.Rig, 0)
+		settle(r.Rig, 60_000)
 		r.keep(0)
 		segments = append(segments, r.segments()...)
 	}
@@ -76,7 +77,7 @@ func TestExportWithoutManifest(t *testing.T) {
 	r := agedRig(t, 10)
 	r.keep(0)
 	home := kv.SectionSlot(0, kv.Slot([]byte("s")))
-	if err := r.db.DeleteRange(kv.SystemKey(home, kv.SystemSegment), kv.SystemKey(home, kv.SystemSegment+1), nil); err != nil {
+	if err := r.DB.DeleteRange(kv.SystemKey(home, kv.SystemSegment), kv.SystemKey(home, kv.SystemSegment+1), nil); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := r.exportedIDs(0, kv.Slots-1, "", nil); err == nil {

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
@@ -18,8 +19,8 @@ import (
 
 // differences returns the fields of XINFO STREAM FULL that this Redis does not have or, as
 // Redis 7.0 the lag, computes differently. idmp tells whether it knows idempotent producers.
-func differences(redis *liveRedis) (fields []string, idmp bool) {
-	if redis.line("COMMAND INFO XCFGSET").Elems[0].Kind == resp.KindArray {
+func differences(redis *statetest.LiveRedis) (fields []string, idmp bool) {
+	if redis.Line("COMMAND INFO XCFGSET").Elems[0].Kind == resp.KindArray {
 		return []string{"nacked-count"}, true // of Redis 8.8
 	}
 	return []string{
@@ -47,40 +48,35 @@ func without(v resp.Value, fields []string) resp.Value {
 func fullWithout(fields []string, do func(line string) resp.Value) string {
 	out := []string{resp.Print(without(do("XINFO STREAM s FULL COUNT 0"), fields), 2), resp.Print(do("XRANGE s - +"), 2)}
 	for _, g := range []string{"g", "12", "other"} {
-		out = append(out, forget(resp.Print(do("XPENDING s "+g+" - + 1000"), 2)))
+		out = append(out, statetest.WithoutTimes(resp.Print(do("XPENDING s "+g+" - + 1000"), 2)))
 	}
 	return strings.Join(out, "\n")
 }
 
-func (r *liveRedis) line(line string) resp.Value {
-	r.t.Helper()
-	return r.do(argvOf(strings.Fields(line)...))
-}
-
 // TestDumpToRedis dumps streams here and restores them in Redis.
 func TestDumpToRedis(t *testing.T) {
-	redis, rounds, dumps := newLiveRedis(t), 0, 0
+	redis, rounds, dumps := statetest.NewLiveRedis(t), 0, 0
 	fields, idmp := differences(redis)
 	fields = append(fields, "active-time") // Redis does not read the trailer that has it
 	rapid.Check(t, func(rt *rapid.T) {
 		rounds++
-		ours := openRig(rt)
-		defer ours.close()
-		ours.nowMS = time.Now().UnixMilli() // so that Redis forgets no idempotent IDs
+		ours := statetest.OpenRig(rt)
+		defer ours.Close()
+		ours.NowMS = time.Now().UnixMilli() // so that Redis forgets no idempotent IDs
 		m := &streamMaker{T: rt, idmp: idmp}
-		ours.do(fmt.Sprintf("_setting stream-node-max-entries %d", 1+m.intn("chunk", 6)))
+		ours.Do(fmt.Sprintf("_setting stream-node-max-entries %d", 1+m.intn("chunk", 6)))
 		for range 1 + m.intn("commands", 60) {
-			ours.do(m.command())
-			ours.nowMS += int64(m.intn("wait", 30))
+			ours.Do(m.command())
+			ours.NowMS += int64(m.intn("wait", 30))
 		}
-		payload := ours.do("DUMP s")
+		payload := ours.Do("DUMP s")
 		if payload.Kind != resp.KindBulk {
 			return
 		}
-		if got := redis.do([][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), payload.Str, []byte("REPLACE")}); got.Kind != resp.KindSimple {
+		if got := redis.Do([][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), payload.Str, []byte("REPLACE")}); got.Kind != resp.KindSimple {
 			rt.Fatalf("Redis answers %v to %x", got, payload.Str)
 		}
-		if a, b := fullWithout(fields, ours.do), fullWithout(fields, redis.line); a != b {
+		if a, b := fullWithout(fields, ours.Do), fullWithout(fields, redis.Line); a != b {
 			rt.Fatalf("here:\n%s\nin Redis:\n%s", a, b)
 		}
 		dumps++
@@ -93,45 +89,45 @@ func TestDumpToRedis(t *testing.T) {
 // TestDumpFromRedis dumps streams in Redis, compressed or not, restores them here, dumps
 // them again and restores them in Redis.
 func TestDumpFromRedis(t *testing.T) {
-	redis, rounds, dumps, same := newLiveRedis(t), 0, 0, 0
+	redis, rounds, dumps, same := statetest.NewLiveRedis(t), 0, 0, 0
 	fields, idmp := differences(redis)
 	kept := append(slices.Clone(fields), "active-time") // Redis does not read our trailer
 	rapid.Check(t, func(rt *rapid.T) {
 		rounds++
-		ours := openRig(rt)
-		defer ours.close()
+		ours := statetest.OpenRig(rt)
+		defer ours.Close()
 		m := &streamMaker{T: rt, idmp: idmp}
 		compress := m.pick("compression", "yes", "no")
 		for _, line := range []string{
 			"DEL s", "CONFIG SET rdbcompression " + compress,
 			fmt.Sprintf("CONFIG SET stream-node-max-entries %d", 1+m.intn("chunk", 6)),
 		} {
-			redis.line(line)
+			redis.Line(line)
 		}
 		for range 1 + m.intn("commands", 60) {
-			redis.line(m.command())
+			redis.Line(m.command())
 		}
-		payload := redis.line("DUMP s")
+		payload := redis.Line("DUMP s")
 		if payload.Kind != resp.KindBulk {
 			return
 		}
-		ours.nowMS = time.Now().UnixMilli() + 1000 // no earlier than any time of Redis's clock
-		if got := ours.restore(payload.Str); got != "+OK" {
+		ours.NowMS = time.Now().UnixMilli() + 1000 // no earlier than any time of Redis's clock
+		if got := ours.Restore(payload.Str); got != "+OK" {
 			rt.Fatalf("RESTORE answers %s to %x", got, payload.Str)
 		}
-		if err := state.Check(pebblekv.Reader{R: ours.db}, 0, kv.Slots-1); err != nil {
+		if err := state.Check(pebblekv.Reader{R: ours.DB}, 0, kv.Slots-1); err != nil {
 			rt.Fatal(err)
 		}
-		before := fullWithout(fields, redis.line)
-		if got := fullWithout(fields, ours.do); got != before {
+		before := fullWithout(fields, redis.Line)
+		if got := fullWithout(fields, ours.Do); got != before {
 			rt.Fatalf("here:\n%s\nin Redis:\n%s", got, before)
 		}
-		before = fullWithout(kept, redis.line)
-		back := ours.do("DUMP s").Str
-		if got := redis.do([][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), back, []byte("REPLACE")}); got.Kind != resp.KindSimple {
+		before = fullWithout(kept, redis.Line)
+		back := ours.Do("DUMP s").Str
+		if got := redis.Do([][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), back, []byte("REPLACE")}); got.Kind != resp.KindSimple {
 			rt.Fatalf("Redis answers %v to %x", got, back)
 		}
-		if after := fullWithout(kept, redis.line); after != before {
+		if after := fullWithout(kept, redis.Line); after != before {
 			rt.Fatalf("before:\n%s\nand back in Redis:\n%s", before, after)
 		}
 		dumps++
@@ -152,29 +148,29 @@ func TestDumpFromRedis(t *testing.T) {
 
 // TestDumpStringsLive dumps and restores strings both ways.
 func TestDumpStringsLive(t *testing.T) {
-	redis := newLiveRedis(t)
+	redis := statetest.NewLiveRedis(t)
 	rapid.Check(t, func(rt *rapid.T) {
-		ours := openRig(rt)
-		defer ours.close()
+		ours := statetest.OpenRig(rt)
+		defer ours.Close()
 		repeating := rapid.Map(rapid.SliceOfN(rapid.SampledFrom([]string{"a", "bc", "def"}), 0, 400), func(parts []string) string {
 			return strings.Join(parts, "")
 		})
 		value := []byte(rapid.OneOf(rapid.StringMatching(`-?[0-9]{1,12}`), rapid.StringN(0, 40, -1), repeating).Draw(rt, "value"))
-		redis.do([][]byte{[]byte("SET"), []byte("s"), value})
+		redis.Do([][]byte{[]byte("SET"), []byte("s"), value})
 		for _, compress := range []string{"yes", "no"} {
-			redis.line("CONFIG SET rdbcompression " + compress)
-			payload := redis.line("DUMP s").Str
-			if got := ours.restore(payload, "REPLACE"); got != "+OK" {
+			redis.Line("CONFIG SET rdbcompression " + compress)
+			payload := redis.Line("DUMP s").Str
+			if got := ours.Restore(payload, "REPLACE"); got != "+OK" {
 				rt.Fatalf("RESTORE answers %s to %x", got, payload)
 			}
-			if got := ours.do("GET s").Str; !bytes.Equal(got, value) {
+			if got := ours.Do("GET s").Str; !bytes.Equal(got, value) {
 				rt.Fatalf("%q is restored as %q from %x", value, got, payload)
 			}
-			back := ours.do("DUMP s").Str
-			if got := redis.do([][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), back, []byte("REPLACE")}); got.Kind != resp.KindSimple {
+			back := ours.Do("DUMP s").Str
+			if got := redis.Do([][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), back, []byte("REPLACE")}); got.Kind != resp.KindSimple {
 				rt.Fatalf("Redis answers %v to %x", got, back)
 			}
-			if got := redis.line("GET s").Str; !bytes.Equal(got, value) {
+			if got := redis.Line("GET s").Str; !bytes.Equal(got, value) {
 				rt.Fatalf("%q is restored in Redis as %q from %x", value, got, back)
 			}
 			// The bytes are the same except for the footer, which has the version.

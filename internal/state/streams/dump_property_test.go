@@ -3,13 +3,13 @@ package streams_test
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
@@ -104,40 +104,34 @@ func full(do func(line string) resp.Value) string {
 // be as before, all records must agree, and it must dump to the same bytes.
 func TestDumpRestore(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		from, to := openRig(rt), openRig(rt)
-		defer from.close()
-		defer to.close()
+		from, to := statetest.OpenRig(rt), statetest.OpenRig(rt)
+		defer from.Close()
+		defer to.Close()
 		m := &streamMaker{T: rt, idmp: true, nack: true}
-		from.do(fmt.Sprintf("_setting stream-node-max-entries %d", 1+m.intn("chunk", 6)))
+		from.Do(fmt.Sprintf("_setting stream-node-max-entries %d", 1+m.intn("chunk", 6)))
 		for range m.intn("commands", 60) {
-			from.do(m.command())
-			from.nowMS += int64(m.intn("wait", 30))
+			from.Do(m.command())
+			from.NowMS += int64(m.intn("wait", 30))
 		}
-		to.nowMS = from.nowMS
-		payload := from.do("DUMP s")
+		to.NowMS = from.NowMS
+		payload := from.Do("DUMP s")
 		if payload.Kind != resp.KindBulk {
-			if got := from.show("EXISTS s"); got != ":0" {
+			if got := from.Show("EXISTS s"); got != ":0" {
 				rt.Fatalf("DUMP answers %v, EXISTS %s", payload, got)
 			}
 			return
 		}
-		if got := to.restore(payload.Str); got != "+OK" {
+		if got := to.Restore(payload.Str); got != "+OK" {
 			rt.Fatalf("RESTORE answers %s to %x", got, payload.Str)
 		}
-		if err := state.Check(pebblekv.Reader{R: to.db}, 0, kv.Slots-1); err != nil {
+		if err := state.Check(pebblekv.Reader{R: to.DB}, 0, kv.Slots-1); err != nil {
 			rt.Fatal(err)
 		}
-		if a, b := full(from.do), full(to.do); a != b {
+		if a, b := full(from.Do), full(to.Do); a != b {
 			rt.Fatalf("dumped:\n%s\nrestored:\n%s", a, b)
 		}
-		if again := to.do("DUMP s"); !bytes.Equal(again.Str, payload.Str) {
+		if again := to.Do("DUMP s"); !bytes.Equal(again.Str, payload.Str) {
 			rt.Fatalf("dumps to\n%x and, once restored, to\n%x", payload.Str, again.Str)
 		}
 	})
-}
-
-// restore runs RESTORE on s and shows the reply.
-func (r *rig) restore(payload []byte, options ...string) string {
-	r.t.Helper()
-	return resp.Print(r.run(slices.Concat(argvOf("RESTORE", "s", "0"), [][]byte{payload}, argvOf(options...))), 2)
 }

@@ -16,6 +16,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
@@ -23,32 +24,32 @@ import (
 )
 
 // payloadOf runs commands that build the stream s, and returns the payload of DUMP.
-func payloadOf(t failer, r *rig, commands ...string) []byte {
+func payloadOf(t statetest.Failer, r *statetest.Rig, commands ...string) []byte {
 	t.Helper()
 	for _, line := range commands {
-		if v := r.do(line); v.Kind == resp.KindError {
+		if v := r.Do(line); v.Kind == resp.KindError {
 			t.Fatalf("%s: %v", line, v)
 		}
 	}
-	return r.do("DUMP s").Str
+	return r.Do("DUMP s").Str
 }
 
 // TestRestoreLongNames dumps and restores a group and a consumer whose names are as long as they may be.
 func TestRestoreLongNames(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	group, consumer := strings.Repeat("g", command.MaxGroupName), strings.Repeat("c", command.MaxGroupName)
 	payload := payloadOf(t, r, "XADD s 1-0 f v", "XGROUP CREATE s "+group+" 0", "XREADGROUP GROUP "+group+" "+consumer+" STREAMS s >")
-	if v := r.apply(argvOf("RESTORE", "copy", "0", string(payload)))[0]; v.IsErr() {
+	if v := r.Apply(statetest.Argv("RESTORE", "copy", "0", string(payload)))[0]; v.IsErr() {
 		t.Fatalf("RESTORE: %.100s", resp.Print(v, 2))
 	}
-	if got := r.do("DUMP copy").Str; !bytes.Equal(got, payload) {
+	if got := r.Do("DUMP copy").Str; !bytes.Equal(got, payload) {
 		t.Errorf("the restored stream is dumped as %d bytes, the original as %d", len(got), len(payload))
 	}
 	const pending = "[[\"1-0\", "
-	if got := r.show("XPENDING copy " + group + " - + 10 " + consumer); !strings.HasPrefix(got, pending) {
+	if got := r.Show("XPENDING copy " + group + " - + 10 " + consumer); !strings.HasPrefix(got, pending) {
 		t.Errorf("XPENDING: %.100s", got)
 	}
-	if err := state.Check(r.reader(), 0, kv.Slots-1); err != nil {
+	if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
 		t.Error(err)
 	}
 }
@@ -58,7 +59,7 @@ func TestRestoreLongNames(t *testing.T) {
 // entries.
 func TestRestoreBounds(t *testing.T) {
 	const tooLarge = "-ERR the value takes more than 64 MiB of memory, too much for DUMP and RESTORE"
-	mem, machine := newMemKV(), state.New(0, kv.Slots-1)
+	mem, machine := statetest.NewMemKV(), state.New(0, kv.Slots-1)
 	name := []byte(strings.Repeat("n", 60_000))
 	run := func(words ...[]byte) resp.Value {
 		t.Helper()
@@ -86,9 +87,9 @@ func TestRestoreBounds(t *testing.T) {
 		t.Errorf("DUMP answers %.100s", got)
 	}
 
-	small := newRig(t)
+	small := statetest.NewRig(t)
 	for i := range 1200 {
-		small.do(fmt.Sprintf("XADD s %d-1 f v", i+1))
+		small.Do(fmt.Sprintf("XADD s %d-1 f v", i+1))
 	}
 	payload := payloadOf(t, small)
 	if got := resp.Print(restore(name, payload), 2); got != tooLarge {
@@ -105,7 +106,7 @@ func TestRestoreBounds(t *testing.T) {
 // TestRestoreKeepsBounds restores streams with more than commands can make: fields of an entry, and
 // idempotent IDs of a producer.
 func TestRestoreKeepsBounds(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	payload := payloadOf(t, r, "XADD s IDMP p 1 * f v", "XADD s IDMP p 2 * f v")
 	v, err := rdb.Decode(payload, rdb.Budget{Left: 1 << 20})
 	if err != nil {
@@ -113,7 +114,7 @@ func TestRestoreKeepsBounds(t *testing.T) {
 	}
 	try := func(want string) {
 		t.Helper()
-		if got := r.restore(rdb.EncodeStream(v.Stream), "REPLACE"); got != want {
+		if got := r.Restore(rdb.EncodeStream(v.Stream), "REPLACE"); got != want {
 			t.Errorf("RESTORE answers %s, not %s", got, want)
 		}
 	}
@@ -131,14 +132,14 @@ func TestRestoreKeepsBounds(t *testing.T) {
 
 // TestRestoreWakes checks that RESTORE touches the name, so that blocked calls wake up.
 func TestRestoreWakes(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	payload := payloadOf(t, r, "XADD s 1-1 f v")
-	r.do("DEL s")
-	r.state.Touched()
-	if got := r.restore(payload); got != "+OK" {
+	r.Do("DEL s")
+	r.State.Touched()
+	if got := r.Restore(payload); got != "+OK" {
 		t.Fatalf("RESTORE answers %s", got)
 	}
-	if touched, all := r.state.Touched(); all || len(touched) == 0 || string(touched[len(touched)-1]) != "s" {
+	if touched, all := r.State.Touched(); all || len(touched) == 0 || string(touched[len(touched)-1]) != "s" {
 		t.Errorf("RESTORE has touched %q", touched)
 	}
 }
@@ -146,22 +147,22 @@ func TestRestoreWakes(t *testing.T) {
 // TestRestoreReplaces restores over a stream that was changed before in the same record.
 // Nothing of the old stream may be left.
 func TestRestoreReplaces(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	payload := payloadOf(t, r, "XADD s 5-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g a STREAMS s >")
 	restore := [][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), payload, []byte("REPLACE")}
 	var before [][][]byte
 	for i := range 1500 { // so many that a range tombstone deletes them
-		before = append(before, argvOf(strings.Fields(fmt.Sprintf("XADD s %d-1 f v", 10+i))...))
+		before = append(before, statetest.Argv(strings.Fields(fmt.Sprintf("XADD s %d-1 f v", 10+i))...))
 	}
-	before = append(before, argvOf(strings.Fields("XREADGROUP GROUP g b STREAMS s >")...), restore, argvOf("DUMP", "s"))
-	replies := r.apply(before...)
+	before = append(before, statetest.Argv(strings.Fields("XREADGROUP GROUP g b STREAMS s >")...), restore, statetest.Argv("DUMP", "s"))
+	replies := r.Apply(before...)
 	if got := replies[len(replies)-1].Str; !bytes.Equal(got, payload) {
 		t.Errorf("in the same record it dumps to\n%x, not\n%x", got, payload)
 	}
-	if got := r.do("DUMP s").Str; !bytes.Equal(got, payload) {
+	if got := r.Do("DUMP s").Str; !bytes.Equal(got, payload) {
 		t.Errorf("after it, it dumps to\n%x, not\n%x", got, payload)
 	}
-	if err := state.Check(pebblekv.Reader{R: r.db}, 0, kv.Slots-1); err != nil {
+	if err := state.Check(pebblekv.Reader{R: r.DB}, 0, kv.Slots-1); err != nil {
 		t.Error(err)
 	}
 }
@@ -176,33 +177,33 @@ func seal(value []byte) []byte {
 // TestRestoreFromTheFuture restores pending entries whose time of delivery is the greatest
 // possible one, and acknowledges all but one. The time becomes that of the RESTORE.
 func TestRestoreFromTheFuture(t *testing.T) {
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM")
 	acks := "XACK s g"
 	for i := 1; i <= 200; i++ {
-		r.do(fmt.Sprintf("XADD s %d-0 f v", i))
+		r.Do(fmt.Sprintf("XADD s %d-0 f v", i))
 		if i > 1 {
 			acks += fmt.Sprintf(" %d-0", i)
 		}
 	}
-	r.do("XREADGROUP GROUP g a STREAMS s >")
+	r.Do("XREADGROUP GROUP g a STREAMS s >")
 	for i := 1; i <= 200; i++ { // each has a run of its own
-		r.do(fmt.Sprintf("XCLAIM s g a 0 %d-0 TIME 123456 RETRYCOUNT %d", i, i))
+		r.Do(fmt.Sprintf("XCLAIM s g a 0 %d-0 TIME 123456 RETRYCOUNT %d", i, i))
 	}
-	payload := r.do("DUMP s").Str
+	payload := r.Do("DUMP s").Str
 	value := bytes.ReplaceAll(payload[:len(payload)-10], binary.LittleEndian.AppendUint64(nil, 123456),
 		binary.LittleEndian.AppendUint64(nil, math.MaxInt64))
-	r.do("DEL s")
-	if got := r.restore(seal(value)); got != "+OK" {
+	r.Do("DEL s")
+	if got := r.Restore(seal(value)); got != "+OK" {
 		t.Fatalf("RESTORE answers %s", got)
 	}
-	if got := r.show(acks); got != ":199" {
+	if got := r.Show(acks); got != ":199" {
 		t.Errorf("XACK answers %s", got)
 	}
-	if got := r.show("XAUTOCLAIM s g b 0 0 JUSTID"); got != `["0-0", ["1-0"], []]` {
+	if got := r.Show("XAUTOCLAIM s g b 0 0 JUSTID"); got != `["0-0", ["1-0"], []]` {
 		t.Errorf("XAUTOCLAIM answers %s", got)
 	}
-	if err := state.Check(r.reader(), 0, kv.Slots-1); err != nil {
+	if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
 		t.Error(err)
 	}
 }
@@ -218,15 +219,15 @@ func FuzzRestore(f *testing.F) {
 			"XNACK s g FATAL IDS 1 1000000-0"},
 		{"SET s 12345"},
 	} {
-		payload := payloadOf(f, newRig(f), commands...)
+		payload := payloadOf(f, statetest.NewRig(f), commands...)
 		f.Add(payload[:len(payload)-10])
 	}
-	script, err := os.ReadFile("testdata/restore")
+	script, err := os.ReadFile("../generic/testdata/restore")
 	if err != nil {
 		f.Fatal(err)
 	}
 	for _, digits := range regexp.MustCompile(`hex:[0-9a-f]+`).FindAllString(string(script), -1) {
-		payload := scriptWords(f, digits)[0]
+		payload := statetest.ScriptWords(f, digits)[0]
 		f.Add([]byte(payload[:max(len(payload)-10, 0)]))
 	}
 	f.Fuzz(func(t *testing.T, value []byte) { restoreHostile(t, value) })
@@ -236,15 +237,15 @@ func FuzzRestore(f *testing.F) {
 func TestRestoreBent(t *testing.T) {
 	taken := 0
 	rapid.Check(t, func(rt *rapid.T) {
-		r := openRig(rt)
-		defer r.close()
+		r := statetest.OpenRig(rt)
+		defer r.Close()
 		m := &streamMaker{T: rt, idmp: true, nack: true}
-		r.do(fmt.Sprintf("_setting stream-node-max-entries %d", 1+m.intn("chunk", 6)))
-		r.do("XGROUP CREATE s g 0 MKSTREAM")
+		r.Do(fmt.Sprintf("_setting stream-node-max-entries %d", 1+m.intn("chunk", 6)))
+		r.Do("XGROUP CREATE s g 0 MKSTREAM")
 		for range m.intn("commands", 40) {
-			r.do(m.command())
+			r.Do(m.command())
 		}
-		payload := r.do("DUMP s").Str
+		payload := r.Do("DUMP s").Str
 		value := payload[:len(payload)-10]
 		for range 1 + m.intn("bends", 2) {
 			at := m.intn("at", len(value))
@@ -272,8 +273,8 @@ func TestRestoreBent(t *testing.T) {
 // restoreHostile restores a value with a correct footer, and reports whether it was accepted.
 // An accepted stream must have records that agree with each other, also after every command
 // that follows, and must dump and restore to the same stream.
-func restoreHostile(t failer, value []byte) bool {
-	mem, machine := newMemKV(), state.New(0, kv.Slots-1)
+func restoreHostile(t statetest.Failer, value []byte) bool {
+	mem, machine := statetest.NewMemKV(), state.New(0, kv.Slots-1)
 	run := func(argv ...[]byte) resp.Value {
 		replies, _, err := machine.Apply(mem, 1_000_000, [][][]byte{argv})
 		if err == nil {
@@ -285,7 +286,7 @@ func restoreHostile(t failer, value []byte) bool {
 		machine.Reset()
 		return replies[0]
 	}
-	line := func(line string) resp.Value { return run(argvOf(strings.Fields(line)...)...) }
+	line := func(line string) resp.Value { return run(statetest.Argv(strings.Fields(line)...)...) }
 	restore := func(payload []byte) resp.Value {
 		return run([]byte("RESTORE"), []byte("s"), []byte("0"), payload, []byte("REPLACE"))
 	}
@@ -334,16 +335,16 @@ func TestRestoreHasABound(t *testing.T) {
 		t.Skip("it restores the largest stream that is allowed")
 	}
 	r := manyPending(t, 99_000, 0)
-	if got := r.run(argvOf("RESTORE", "t", "0", string(r.do("DUMP s").Str))); got.IsErr() {
+	if got := r.Run(statetest.Argv("RESTORE", "t", "0", string(r.Do("DUMP s").Str))); got.IsErr() {
 		t.Errorf("99,000 entries: %v", got)
 	}
-	r.do("XGROUP CREATE s g 0")
-	r.do("XREADGROUP GROUP g c COUNT 1000 STREAMS s >")
+	r.Do("XGROUP CREATE s g 0")
+	r.Do("XREADGROUP GROUP g c COUNT 1000 STREAMS s >")
 	const refusal = "-ERR the stream has more than 100000 entries and pending entries, too many for one RESTORE"
-	if got := resp.Print(r.run(argvOf("RESTORE", "t", "0", string(r.do("DUMP s").Str), "REPLACE")), 2); got != refusal {
+	if got := resp.Print(r.Run(statetest.Argv("RESTORE", "t", "0", string(r.Do("DUMP s").Str), "REPLACE")), 2); got != refusal {
 		t.Errorf("99,000 entries, of which 1,000 are pending: %s", got)
 	}
-	if got := r.show("XLEN t"); got != ":99000" {
+	if got := r.Show("XLEN t"); got != ":99000" {
 		t.Errorf("the stream that a refused RESTORE would replace has %s entries", got)
 	}
 }

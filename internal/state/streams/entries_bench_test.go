@@ -3,6 +3,8 @@ package streams_test
 import (
 	"fmt"
 	"testing"
+
+	"millrace/internal/state/statetest"
 )
 
 // BenchmarkEntries measures the storage of entries: XADD with some entries a record, all to one
@@ -15,22 +17,22 @@ func BenchmarkEntries(b *testing.B) {
 			r := nodeRig(b)
 			b.ReportAllocs()
 			b.ResetTimer()
-			r.addRecords(b.N, each, hotStreams)
+			addRecords(r, b.N, each, hotStreams)
 		})
 		b.Run(name("readgroup"), func(b *testing.B) {
 			r := nodeRig(b)
-			r.do("XGROUP CREATE s0 g 0 MKSTREAM")
+			r.Do("XGROUP CREATE s0 g 0 MKSTREAM")
 			b.ReportAllocs()
 			n := 0
 			b.ResetTimer()
 			for range b.N {
 				if n%1000 == 0 {
 					b.StopTimer()
-					r.addRecords(10_000, each, 1)
+					addRecords(r, 10_000, each, 1)
 					b.StartTimer()
 				}
 				n++
-				if v := r.do("XREADGROUP GROUP g c NOACK COUNT 10 STREAMS s0 >"); len(v.Elems) == 0 {
+				if v := r.Do("XREADGROUP GROUP g c NOACK COUNT 10 STREAMS s0 >"); len(v.Elems) == 0 {
 					b.Fatal(v)
 				}
 			}
@@ -39,9 +41,9 @@ func BenchmarkEntries(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/flushed=%v", name("range"), flushed), func(b *testing.B) {
 				const entries, count = 20_000, 100
 				r := nodeRig(b)
-				ids := r.addRecords(entries, each, 1)
+				ids := addRecords(r, entries, each, 1)
 				if flushed {
-					if err := r.db.Flush(); err != nil {
+					if err := r.DB.Flush(); err != nil {
 						b.Fatal(err)
 					}
 				}
@@ -49,7 +51,7 @@ func BenchmarkEntries(b *testing.B) {
 				i := 0
 				for b.Loop() {
 					i++
-					v := r.do(fmt.Sprintf("XRANGE s0 %s + COUNT %d", ids[i*997%(entries-count)], count))
+					v := r.Do(fmt.Sprintf("XRANGE s0 %s + COUNT %d", ids[i*997%(entries-count)], count))
 					if len(v.Elems) != count {
 						b.Fatal(v)
 					}
@@ -60,17 +62,17 @@ func BenchmarkEntries(b *testing.B) {
 }
 
 // addRecords adds n entries with each of them a record, to some streams in turn, and returns their IDs.
-func (r *rig) addRecords(n, each, streams int) []string {
+func addRecords(r *statetest.Rig, n, each, streams int) []string {
 	ids := make([]string, 0, n)
 	var c counts
 	for at := 0; len(ids) < n; at++ {
-		r.nowMS++
+		r.NowMS++
 		s := fmt.Sprintf("s%d", at%streams)
 		cmds := make([][][]byte, 0, each)
 		for range min(each, n-len(ids)) {
-			cmds = append(cmds, argvOf("XADD", s, "*", "data", hotValue))
+			cmds = append(cmds, statetest.Argv("XADD", s, "*", "data", hotValue))
 		}
-		for _, v := range r.record(&c, cmds) {
+		for _, v := range record(r, &c, cmds) {
 			ids = append(ids, string(v.Str))
 		}
 	}

@@ -6,45 +6,46 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 )
 
 // MEMORY USAGE counts each entry once against its bound, whether it is stored alone or in a block.
 func TestMemoryUsageCountsEntriesOnce(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	add := func(first, last int) {
 		for ; first < last; first += 10_000 {
-			r.addBlock(first, first+9_999, "")
+			addBlock(r, first, first+9_999, "")
 		}
 	}
-	r.state.SetLevel(2)
+	r.State.SetLevel(2)
 	add(1, 60_000)
-	r.state.SetLevel(3)
+	r.State.SetLevel(3)
 	add(60_001, 90_000)
-	if v := r.do("MEMORY USAGE s SAMPLES 0"); v.IsErr() {
+	if v := r.Do("MEMORY USAGE s SAMPLES 0"); v.IsErr() {
 		t.Errorf("90,000 entries: %s", v.Str)
 	}
 	add(90_001, 110_000)
-	if v := r.do("MEMORY USAGE s SAMPLES 0"); !v.IsErr() {
+	if v := r.Do("MEMORY USAGE s SAMPLES 0"); !v.IsErr() {
 		t.Errorf("110,000 entries: %v", v)
 	}
 }
 
 // watchedKV counts range tombstones, and the tombstones within the bounds of iterators.
 type watchedKV struct {
-	*memKV
+	*statetest.MemKV
 	deleted         []string
 	ranges, crossed int
 }
 
 func (w *watchedKV) Delete(key []byte) error {
 	w.deleted = append(w.deleted, string(key))
-	return w.memKV.Delete(key)
+	return w.MemKV.Delete(key)
 }
 
 func (w *watchedKV) DeleteRange(lo, hi []byte) error {
 	w.ranges++
-	return w.memKV.DeleteRange(lo, hi)
+	return w.MemKV.DeleteRange(lo, hi)
 }
 
 func (w *watchedKV) Iter(lo, hi []byte) (kv.Iterator, error) {
@@ -53,7 +54,7 @@ func (w *watchedKV) Iter(lo, hi []byte) (kv.Iterator, error) {
 			w.crossed++
 		}
 	}
-	return w.memKV.Iter(lo, hi)
+	return w.MemKV.Iter(lo, hi)
 }
 
 // apply applies each record as a batch of its own, on a state without caches. "; " separates the commands of a record.
@@ -61,7 +62,7 @@ func (w *watchedKV) apply(t *testing.T, records ...string) {
 	t.Helper()
 	for _, record := range records {
 		s := state.New(0, kv.Slots-1)
-		replies, refusal, err := s.Apply(w, 1_800_000_000_000, execOf(strings.Split(record, "; ")...))
+		replies, refusal, err := s.Apply(w, 1_800_000_000_000, statetest.Commands(strings.Split(record, "; ")...))
 		if err != nil || refusal != nil || replies[len(replies)-1].IsErr() {
 			t.Fatal(record, replies, refusal, err)
 		}
@@ -69,7 +70,7 @@ func (w *watchedKV) apply(t *testing.T, records ...string) {
 			t.Fatal(err)
 		}
 	}
-	if err := state.Check(w.memKV, 0, kv.Slots-1); err != nil {
+	if err := state.Check(w.MemKV, 0, kv.Slots-1); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -89,10 +90,10 @@ func TestSmallStreamWithHolesNeedsNoRangeTombstone(t *testing.T) {
 		{"XDEL s 2 5", "XDEL s 1 3 4 6 7 8 9"},
 		{"XDEL s 2", "XSETID s 9 ENTRIESADDED 1000000"},
 	} {
-		w := &watchedKV{memKV: newMemKV()}
+		w := &watchedKV{MemKV: statetest.NewMemKV()}
 		w.apply(t, addsOf("1 2 3"), addsOf("4 5 6"), addsOf("7 8 9"))
 		w.apply(t, append(records, "DEL s")...)
-		if left := w.print(); w.ranges > 0 || strings.Contains(left, "holes") || strings.Contains(left, "block") {
+		if left := w.Print(); w.ranges > 0 || strings.Contains(left, "holes") || strings.Contains(left, "block") {
 			t.Errorf("%q: %d range tombstones, and these records:\n%s", records, w.ranges, left)
 		}
 	}
@@ -116,7 +117,7 @@ func TestLookUpBesideWideBlocks(t *testing.T) {
 			id := fmt.Sprintf("%d-%d", ms+i/100, 2+i)
 			adds, deletes = append(adds, addsOf(id)), deletes+" "+id
 		}
-		w := &watchedKV{memKV: newMemKV()}
+		w := &watchedKV{MemKV: statetest.NewMemKV()}
 		w.apply(t, append(c.before, addsOf("1000000-1"))...)
 		w.apply(t, append(adds, addsOf("1000300"))...)
 		w.apply(t, append(c.after, deletes)...)
@@ -129,7 +130,7 @@ func TestLookUpBesideWideBlocks(t *testing.T) {
 
 // A slow stream gets blocks too, each of at most ten minutes.
 func TestBlocksOfASlowStream(t *testing.T) {
-	r := newRig(t)
-	r.apply(execOf(strings.Split(addsOf("5000 10000 605000 605001 700000 9000000-0 9000000-16384 9000000-16385"), "; ")...)...)
-	r.stores("block 605000-0, block 700000-0, block 9000000-16384, entry 9000000-16385")
+	r := statetest.NewRig(t)
+	r.Apply(statetest.Commands(strings.Split(addsOf("5000 10000 605000 605001 700000 9000000-0 9000000-16384 9000000-16385"), "; ")...)...)
+	stores(r, "block 605000-0, block 700000-0, block 9000000-16384, entry 9000000-16385")
 }

@@ -11,7 +11,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/state"
-	"millrace/internal/state/streams"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -21,11 +21,11 @@ var blockSeeds = flag.Int("block-seeds", 150, "runs of TestBlocksAgainstSingleEn
 // twin is a state on a key space in memory.
 type twin struct {
 	state *state.State
-	kv    *memKV
+	kv    *statetest.MemKV
 	spent int // units of all calls so far
 }
 
-func newTwin() *twin { return &twin{state: state.New(0, kv.Slots-1), kv: newMemKV()} }
+func newTwin() *twin { return &twin{state: state.New(0, kv.Slots-1), kv: statetest.NewMemKV()} }
 
 // call applies one command, or reads it as a client would inside MULTI, and prints its reply.
 func (w *twin) call(t *testing.T, nowMS int64, argv [][]byte) string {
@@ -67,12 +67,12 @@ func (w *twin) commit(t *testing.T) {
 	if err := w.state.Flush(w.kv); err != nil {
 		t.Fatal(err)
 	}
-	if err := streams.Unwritten(state.LastCall(w.state), w.kv); err != nil {
+	if err := statetest.Unwritten(w.state, w.kv); err != nil {
 		t.Fatal(err)
 	}
 	w.state.Committed()
 	if err := state.Check(w.kv, 0, kv.Slots-1); err != nil {
-		t.Fatalf("%v\n%s", err, w.kv.print())
+		t.Fatalf("%v\n%s", err, w.kv.Print())
 	}
 }
 
@@ -157,15 +157,15 @@ func (w *blockWalk) record() (cmds [][][]byte) {
 	if w.IntN(10) == 0 {
 		w.nowMS += 60_000
 		for range 8 {
-			cmds = append(cmds, argvOf("_DUE"))
+			cmds = append(cmds, statetest.Argv("_DUE"))
 		}
 	}
 	for range 1 + w.IntN(5) {
 		for _, line := range w.commands() {
-			cmds = append(cmds, argvOf(strings.Fields(line)...))
+			cmds = append(cmds, statetest.Argv(strings.Fields(line)...))
 		}
 	}
-	return append(cmds, argvOf("XLEN", "{s}a"))
+	return append(cmds, statetest.Argv("XLEN", "{s}a"))
 }
 
 // TestBlocksAgainstSingleEntries runs random records on three states. One takes each command as a record, so that it
@@ -176,16 +176,16 @@ func TestBlocksAgainstSingleEntries(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := &blockWalk{Rand: rand.New(rand.NewPCG(seed, 0)), nowMS: 1000, ids: []string{"1-1"}}
 			single, cold, warm := newTwin(), newTwin(), newTwin()
-			w.run(t, single, cold, warm, [][][]byte{argvOf("_setting", "stream-node-max-entries", w.pick("1", "3", "10", "100"))})
+			w.run(t, single, cold, warm, [][][]byte{statetest.Argv("_setting", "stream-node-max-entries", w.pick("1", "3", "10", "100"))})
 			for range 40 {
 				w.run(t, single, cold, warm, w.record())
 			}
 			for range 3 {
 				w.nowMS += 60_000
-				w.run(t, single, cold, warm, [][][]byte{argvOf("_DUE"), argvOf("_DUE"), argvOf("_DUE"), argvOf("_DUE")})
+				w.run(t, single, cold, warm, [][][]byte{statetest.Argv("_DUE"), statetest.Argv("_DUE"), statetest.Argv("_DUE"), statetest.Argv("_DUE")})
 			}
-			w.run(t, single, cold, warm, [][][]byte{argvOf("XRANGE", "{s}a", "-", "+"), argvOf("XREVRANGE", "{s}b", "+", "-")})
-			if records := cold.kv.print(); strings.Contains(records, "garbage=") || strings.Contains(records, "trimmed=[count") {
+			w.run(t, single, cold, warm, [][][]byte{statetest.Argv("XRANGE", "{s}a", "-", "+"), statetest.Argv("XREVRANGE", "{s}b", "+", "-")})
+			if records := cold.kv.Print(); strings.Contains(records, "garbage=") || strings.Contains(records, "trimmed=[count") {
 				t.Fatalf("deleted entries are still stored:\n%s", records)
 			}
 		})
@@ -215,7 +215,7 @@ func (w *blockWalk) run(t *testing.T, single, cold, warm *twin, cmds [][][]byte)
 	}
 	single.commit(t)
 	warm.commit(t)
-	if !maps.EqualFunc(cold.kv.values, warm.kv.values, bytes.Equal) {
-		t.Fatalf("replicas differ:\n%s\nand\n%s", cold.kv.print(), warm.kv.print())
+	if !maps.EqualFunc(cold.kv.Values, warm.kv.Values, bytes.Equal) {
+		t.Fatalf("replicas differ:\n%s\nand\n%s", cold.kv.Print(), warm.kv.Print())
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -20,20 +21,20 @@ func TestTakeOver(t *testing.T) {
 			given["later"] = 100
 		}
 		for _, nowMS := range []int64{2_000_000, 3_000_000} {
-			r := newRig(t)
-			r.state.SetLevel(active)
-			r.do("XFENCE small 5")
-			r.do("XFENCE chosen 2305843009213693952")
-			b := r.db.NewIndexedBatch()
+			r := statetest.NewRig(t)
+			r.State.SetLevel(active)
+			r.Do("XFENCE small 5")
+			r.Do("XFENCE chosen 2305843009213693952")
+			b := r.DB.NewIndexedBatch()
 			if err := state.TakeOver(pebblekv.NewBatch(b), 0, kv.Slots-1, nowMS, active); err != nil {
 				t.Fatal(err)
 			}
 			if err := b.Commit(pebble.NoSync); err != nil {
 				t.Fatal(err)
 			}
-			r.state.Reset()
+			r.State.Reset()
 			for name, lost := range given {
-				n := r.do("XFENCE " + name).Int
+				n := r.Do("XFENCE " + name).Int
 				if n <= lost {
 					t.Errorf("level %d: %s gets %d, and the lost cluster has given %d", active, name, n, lost)
 				}
@@ -44,20 +45,20 @@ func TestTakeOver(t *testing.T) {
 }
 
 func TestFloorsOutliveFlushAndSplit(t *testing.T) {
-	r := newRig(t)
-	r.do("_MIRROR m following a host:1 c")
-	r.do("_MIRROR m promoted")
-	r.do("SET k v")
-	r.do("_FLUSH")
-	b := r.db.NewIndexedBatch()
-	if err := r.state.Split(pebblekv.NewBatch(b), kv.Slots/2); err != nil {
+	r := statetest.NewRig(t)
+	r.Do("_MIRROR m following a host:1 c")
+	r.Do("_MIRROR m promoted")
+	r.Do("SET k v")
+	r.Do("_FLUSH")
+	b := r.DB.NewIndexedBatch()
+	if err := r.State.Split(pebblekv.NewBatch(b), kv.Slots/2); err != nil {
 		t.Fatal(err)
 	}
 	if err := b.Commit(pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
-	r.state = state.New(kv.Slots/2, kv.Slots-1) // it has the slot of "a"
-	if n := r.do("XFENCE a").Int; n != int64(streams.FenceFloor(r.nowMS))+1 {
+	r.State = state.New(kv.Slots/2, kv.Slots-1) // it has the slot of "a"
+	if n := r.Do("XFENCE a").Int; n != int64(streams.FenceFloor(r.NowMS))+1 {
 		t.Errorf("the heir gives the fence %d", n)
 	}
 }

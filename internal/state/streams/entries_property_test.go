@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -144,12 +145,12 @@ func printFields(words []string) string {
 // a model. After each command Check must find no disagreement.
 func TestEntriesAgainstModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := &modelWalk{entryWalk: entryWalk{T: rt}, m: &entryModel{}, r: openRig(rt)}
-		defer w.r.close()
+		w := &modelWalk{entryWalk: entryWalk{T: rt}, m: &entryModel{}, r: statetest.OpenRig(rt)}
+		defer w.r.Close()
 		w.expect("+OK", "_setting", "stream-node-max-entries", fmt.Sprint(rapid.IntRange(1, 5).Draw(rt, "chunk size")))
 		rt.Repeat(actionsOf(map[string]func(){
 			"":             w.check,
-			"forget":       w.r.state.Reset,
+			"forget":       w.r.State.Reset,
 			"add":          w.add,
 			"add and trim": w.addAndTrim,
 			"trim":         w.trim,
@@ -175,19 +176,19 @@ func actionsOf(actions map[string]func()) map[string]func(*rapid.T) {
 type modelWalk struct {
 	entryWalk
 	m *entryModel
-	r *rig
+	r *statetest.Rig
 }
 
 // expect runs a command, which must answer want.
 func (w *modelWalk) expect(want string, words ...string) {
 	w.Helper()
-	if got := resp.Print(w.r.run(argvOf(words...)), 2); got != want {
+	if got := resp.Print(w.r.Run(statetest.Argv(words...)), 2); got != want {
 		w.Fatalf("%q\n got %s\nwant %s", words, got, want)
 	}
 }
 
 func (w *modelWalk) check() {
-	if err := state.Check(pebblekv.Reader{R: w.r.db}, 0, kv.Slots-1); err != nil {
+	if err := state.Check(pebblekv.Reader{R: w.r.DB}, 0, kv.Slots-1); err != nil {
 		w.Fatal(err)
 	}
 }
@@ -250,7 +251,7 @@ func (w *modelWalk) read() {
 		want = `[["s", ` + all + `]]`
 	}
 	w.expect(want, "XREAD", "STREAMS", "s", after.String())
-	ready, err := w.r.state.Block(argvOf("XREAD", "BLOCK", "0", "STREAMS", "s", after.String())).Ready(pebblekv.Reader{R: w.r.db}, w.r.nowMS)
+	ready, err := w.r.State.Block(statetest.Argv("XREAD", "BLOCK", "0", "STREAMS", "s", after.String())).Ready(pebblekv.Reader{R: w.r.DB}, w.r.NowMS)
 	if err != nil || ready != (want != "*-1") {
 		w.Fatalf("ready after %v: %v, %v", after, ready, err)
 	}
@@ -261,7 +262,7 @@ func (w *modelWalk) info() {
 		w.expect("-ERR no such key", "XINFO", "STREAM", "s")
 		return
 	}
-	got := infoFields(w.r.run(argvOf("XINFO", "STREAM", "s")))
+	got := infoFields(w.r.Run(statetest.Argv("XINFO", "STREAM", "s")))
 	var first streams.ID
 	if len(w.m.ids) > 0 {
 		first = w.m.ids[0]
@@ -305,17 +306,17 @@ func (w *modelWalk) removeStream() {
 // TestEntriesAgainstRedis runs random commands, trims with "~" included, on one stream here
 // and on a live Redis 7.0 or newer. It also compares all that XINFO says of the stream.
 func TestEntriesAgainstRedis(t *testing.T) {
-	redis := newLiveRedis(t)
+	redis := statetest.NewLiveRedis(t)
 	rapid.Check(t, func(rt *rapid.T) {
-		redis.t = rt
-		w := &redisWalk{entryWalk: entryWalk{T: rt}, r: openRig(rt), redis: redis}
-		defer w.r.close()
-		redis.do(argvOf("FLUSHALL"))
+		redis.T = rt
+		w := &redisWalk{entryWalk: entryWalk{T: rt}, r: statetest.OpenRig(rt), redis: redis}
+		defer w.r.Close()
+		redis.Do(statetest.Argv("FLUSHALL"))
 		w.set("stream-node-max-entries", rapid.SampledFrom([]int{0, 1, 2, 3, 10, 100, 200}).Draw(rt, "chunk size"))
 		w.set("stream-node-max-bytes", rapid.SampledFrom([]int{0, 100, 400, 4096}).Draw(rt, "chunk bytes"))
 		rt.Repeat(actionsOf(map[string]func(){
 			"":                    w.compareInfo,
-			"forget":              w.r.state.Reset,
+			"forget":              w.r.State.Reset,
 			"add":                 w.addSome,
 			"add many":            w.addMany,
 			"add and trim":        w.addAndTrim,
@@ -332,14 +333,14 @@ func TestEntriesAgainstRedis(t *testing.T) {
 type redisWalk struct {
 	entryWalk
 	ids   []streams.ID // ever added
-	r     *rig
-	redis *liveRedis
+	r     *statetest.Rig
+	redis *statetest.LiveRedis
 }
 
 // both runs a command on both, which must answer alike, and returns the reply.
 func (w *redisWalk) both(words ...string) resp.Value {
 	w.Helper()
-	ours, theirs := w.r.run(argvOf(words...)), w.redis.do(argvOf(words...))
+	ours, theirs := w.r.Run(statetest.Argv(words...)), w.redis.Do(statetest.Argv(words...))
 	if a, b := resp.Print(ours, 2), resp.Print(theirs, 2); a != b {
 		w.Fatalf("%q\nhere  %s\nRedis %s", words, a, b)
 	}
@@ -348,14 +349,14 @@ func (w *redisWalk) both(words ...string) resp.Value {
 
 // set sets a stream-* parameter of both.
 func (w *redisWalk) set(name string, value int) {
-	w.r.run(argvOf("_setting", name, fmt.Sprint(value)))
-	w.redis.do(argvOf("CONFIG", "SET", name, fmt.Sprint(value)))
+	w.r.Run(statetest.Argv("_setting", name, fmt.Sprint(value)))
+	w.redis.Do(statetest.Argv("CONFIG", "SET", name, fmt.Sprint(value)))
 }
 
 // compareInfo compares the fields of XINFO STREAM that both have.
 func (w *redisWalk) compareInfo() {
 	w.both("XLEN", "s")
-	ours, theirs := w.r.run(argvOf("XINFO", "STREAM", "s")), w.redis.do(argvOf("XINFO", "STREAM", "s"))
+	ours, theirs := w.r.Run(statetest.Argv("XINFO", "STREAM", "s")), w.redis.Do(statetest.Argv("XINFO", "STREAM", "s"))
 	if ours.IsErr() && theirs.IsErr() {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"millrace/internal/state/statetest"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
 )
@@ -13,15 +14,15 @@ import (
 func BenchmarkReads(b *testing.B) {
 	const entries, each, reads = 400_000, 16, 1000
 	r := nodeRig(b)
-	ids := r.addRecords(entries, each, hotStreams)
+	ids := addRecords(r, entries, each, hotStreams)
 	for _, bench := range []struct {
 		name string
 		argv func(stream, id string) [][]byte
 	}{
-		{"XLEN", func(s, _ string) [][]byte { return argvOf("XLEN", s) }},
-		{"XRANGE-1", func(s, id string) [][]byte { return argvOf("XRANGE", s, id, id) }},
-		{"XREAD-1", func(s, id string) [][]byte { return argvOf("XREAD", "COUNT", "1", "STREAMS", s, id) }},
-		{"XREAD-10", func(s, id string) [][]byte { return argvOf("XREAD", "COUNT", "10", "STREAMS", s, id) }},
+		{"XLEN", func(s, _ string) [][]byte { return statetest.Argv("XLEN", s) }},
+		{"XRANGE-1", func(s, id string) [][]byte { return statetest.Argv("XRANGE", s, id, id) }},
+		{"XREAD-1", func(s, id string) [][]byte { return statetest.Argv("XREAD", "COUNT", "1", "STREAMS", s, id) }},
+		{"XREAD-10", func(s, id string) [][]byte { return statetest.Argv("XREAD", "COUNT", "10", "STREAMS", s, id) }},
 	} {
 		b.Run(bench.name, func(b *testing.B) {
 			var cmds [][][]byte
@@ -32,8 +33,8 @@ func BenchmarkReads(b *testing.B) {
 			var reply []byte
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				view := r.db.NewSnapshot()
-				v, refusal, err := r.state.Read(pebblekv.Reader{R: view}, r.nowMS, cmds[i%reads:i%reads+1])
+				view := r.DB.NewSnapshot()
+				v, refusal, err := r.State.Read(pebblekv.Reader{R: view}, r.NowMS, cmds[i%reads:i%reads+1])
 				if err != nil || refusal != nil || v[0].IsErr() {
 					b.Fatal(v, refusal, err)
 				}

@@ -6,19 +6,20 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/state/statetest"
 	"millrace/kv/pebblekv"
 	"millrace/resp"
 )
 
 // A reply of 100 entries takes less than an allocation for each. The race detector makes pools forget, which costs some.
 func TestRangeAllocations(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	for range 200 {
-		r.do("XADD s * field value")
+		r.Do("XADD s * field value")
 	}
-	cmds := execOf("XRANGE s - + COUNT 100")
+	cmds := statetest.Commands("XRANGE s - + COUNT 100")
 	n := testing.AllocsPerRun(20, func() {
-		if replies, _, err := r.state.Read(r.reader(), r.nowMS, cmds); err != nil || replies[0].Int != 100 {
+		if replies, _, err := r.State.Read(r.Reader(), r.NowMS, cmds); err != nil || replies[0].Int != 100 {
 			t.Fatal(replies, err)
 		}
 	})
@@ -29,15 +30,15 @@ func TestRangeAllocations(t *testing.T) {
 
 // The replies of an EXEC do not share memory, although the lists of later commands use that of earlier ones.
 func TestListsShareMemory(t *testing.T) {
-	r := newRig(t)
-	view := func() pebblekv.Reader { return pebblekv.Reader{R: r.db, Decoded: new(any)} }
+	r := statetest.NewRig(t)
+	view := func() pebblekv.Reader { return pebblekv.Reader{R: r.DB, Decoded: new(any)} }
 	for i := range 20 {
-		r.do(fmt.Sprintf("XADD a %d-1 f %d", i+1, i))
-		r.do(fmt.Sprintf("XADD b %d-1 f %d", i+101, i))
+		r.Do(fmt.Sprintf("XADD a %d-1 f %d", i+1, i))
+		r.Do(fmt.Sprintf("XADD b %d-1 f %d", i+101, i))
 	}
 	lines := []string{"XRANGE a - +", "XRANGE b - +", "XREAD STREAMS a b 3-0 104-0", "XREVRANGE a + - COUNT 3"}
 	encoded := func(view pebblekv.Reader, lines ...string) (out []string) {
-		replies, _, err := r.state.Read(view, r.nowMS, execOf(lines...))
+		replies, _, err := r.State.Read(view, r.NowMS, statetest.Commands(lines...))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,12 +61,12 @@ func TestListsShareMemory(t *testing.T) {
 
 // Reads on one view share their memory: another XLEN allocates little more than its reply.
 func TestReadAllocations(t *testing.T) {
-	r := newRig(t)
-	r.do("XADD s * field value")
-	view := pebblekv.Reader{R: r.db, Decoded: new(any)}
-	cmds := execOf("XLEN s")
+	r := statetest.NewRig(t)
+	r.Do("XADD s * field value")
+	view := pebblekv.Reader{R: r.DB, Decoded: new(any)}
+	cmds := statetest.Commands("XLEN s")
 	n := testing.AllocsPerRun(20, func() {
-		if replies, _, err := r.state.Read(view, r.nowMS, cmds); err != nil || replies[0].Int != 1 {
+		if replies, _, err := r.State.Read(view, r.NowMS, cmds); err != nil || replies[0].Int != 1 {
 			t.Fatal(replies, err)
 		}
 	})
@@ -76,12 +77,12 @@ func TestReadAllocations(t *testing.T) {
 
 // SCAN and KEYS read the heads of names only if one of the names may have expired, or for TYPE.
 func TestScanReadsNoHeads(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	for i := range 30 {
-		r.do(fmt.Sprintf("SET name%d v", i))
+		r.Do(fmt.Sprintf("SET name%d v", i))
 	}
-	r.do("SET later v PX 1000")
-	base := r.nowMS
+	r.Do("SET later v PX 1000")
+	base := r.NowMS
 	for _, c := range []struct {
 		line  string
 		after int64 // ms
@@ -94,9 +95,9 @@ func TestScanReadsNoHeads(t *testing.T) {
 		{"SCAN 0 COUNT 100", 1000, 30, true},
 		{"_KEYS * 100", 1000, 30, true},
 	} {
-		view := r.db.NewIndexedBatch() // only for tally, which wraps batches
+		view := r.DB.NewIndexedBatch() // only for tally, which wraps batches
 		var n counts
-		replies, _, err := r.state.Read(tally{pebblekv.NewBatch(view), &n}, base+c.after, execOf(c.line))
+		replies, _, err := r.State.Read(tally{pebblekv.NewBatch(view), &n}, base+c.after, statetest.Commands(c.line))
 		if err != nil {
 			t.Fatal(c.line, err)
 		}

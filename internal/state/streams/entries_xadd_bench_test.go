@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/raftlog/disk"
@@ -41,7 +42,7 @@ func BenchmarkXADD(b *testing.B) {
 
 func benchmarkXADD(b *testing.B, streams int, words []string, commit bool) {
 	const batchSize, valueSize = 64, 100
-	db, err := pebble.Open("", &pebble.Options{FS: vfs.NewMem(), Logger: quiet{}, MemTableSize: 64 << 20})
+	db, err := pebble.Open("", &pebble.Options{FS: vfs.NewMem(), Logger: statetest.Quiet{}, MemTableSize: 64 << 20})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -52,7 +53,7 @@ func benchmarkXADD(b *testing.B, streams int, words []string, commit bool) {
 	}
 	cmds := make([][][]byte, streams)
 	for i := range cmds {
-		cmds[i] = append(argvOf(append([]string{"XADD", fmt.Sprintf("stream:%d", i)}, words...)...), value)
+		cmds[i] = append(statetest.Argv(append([]string{"XADD", fmt.Sprintf("stream:%d", i)}, words...)...), value)
 	}
 	state := state.New(0, kv.Slots-1)
 	b.ReportAllocs()
@@ -97,11 +98,11 @@ func BenchmarkHeadOfQueue(b *testing.B) {
 	for _, how := range []string{"MAXLEN", "MAXLEN ~", "XDEL"} {
 		b.Run(how, func(b *testing.B) {
 			r := nodeRig(b)
-			r.queue("s", *deadEntries+queueLive, how)
-			r.queue("fresh", queueLive, "")
+			queue(r, "s", *deadEntries+queueLive, how)
+			queue(r, "fresh", queueLive, "")
 			b.Run("at once", func(b *testing.B) { benchmarkQueue(b, r) })
 			lo, hi := kv.SlotBounds(0, kv.Slots-1)
-			if err := r.db.Compact(b.Context(), lo, hi, false); err != nil {
+			if err := r.DB.Compact(b.Context(), lo, hi, false); err != nil {
 				b.Fatal(err)
 			}
 			b.Run("compacted", func(b *testing.B) { benchmarkQueue(b, r) })
@@ -109,10 +110,10 @@ func BenchmarkHeadOfQueue(b *testing.B) {
 	}
 }
 
-func benchmarkQueue(b *testing.B, r *rig) {
+func benchmarkQueue(b *testing.B, r *statetest.Rig) {
 	read := func(words ...string) func() []resp.Value {
-		argv := argvOf(words...)
-		return func() []resp.Value { return []resp.Value{r.run(argv)} }
+		argv := statetest.Argv(words...)
+		return func() []resp.Value { return []resp.Value{r.Run(argv)} }
 	}
 	for _, bench := range []struct {
 		name string
@@ -125,11 +126,11 @@ func benchmarkQueue(b *testing.B, r *rig) {
 		// The first read of a new group, with creating and destroying the group.
 		{"XREADGROUP", func(key string) func() []resp.Value {
 			cmds := [][][]byte{
-				argvOf("XGROUP", "CREATE", key, "g", "0"),
-				argvOf("XREADGROUP", "GROUP", "g", "c", "COUNT", "10", "STREAMS", key, ">"),
-				argvOf("XGROUP", "DESTROY", key, "g"),
+				statetest.Argv("XGROUP", "CREATE", key, "g", "0"),
+				statetest.Argv("XREADGROUP", "GROUP", "g", "c", "COUNT", "10", "STREAMS", key, ">"),
+				statetest.Argv("XGROUP", "DESTROY", key, "g"),
 			}
-			return func() []resp.Value { return r.apply(cmds...) }
+			return func() []resp.Value { return r.Apply(cmds...) }
 		}},
 	} {
 		b.Run(bench.name, func(b *testing.B) {
@@ -172,7 +173,7 @@ const queueLive = 100
 
 // queue adds n entries to key in records of 1000 commands. how is "MAXLEN", "MAXLEN ~" or
 // "XDEL", which deletes all but the last queueLive entries on the way, or "".
-func (r *rig) queue(key string, n int, how string) {
+func queue(r *statetest.Rig, key string, n int, how string) {
 	const batch = 1000
 	id := func(n int) string { return strconv.Itoa(n) + "-0" }
 	for next := 1; next <= n; {
@@ -183,21 +184,21 @@ func (r *rig) queue(key string, n int, how string) {
 			if trim := strings.Fields(how); len(trim) > 0 && trim[0] == "MAXLEN" {
 				words = append(append(words, trim...), strconv.Itoa(queueLive))
 			}
-			cmds = append(cmds, argvOf(append(words, id(next), "f", "v")...))
+			cmds = append(cmds, statetest.Argv(append(words, id(next), "f", "v")...))
 			if next > queueLive {
 				del = append(del, id(next-queueLive))
 			}
 		}
 		if how == "XDEL" && len(del) > 2 {
-			cmds = append(cmds, argvOf(del...))
+			cmds = append(cmds, statetest.Argv(del...))
 		}
-		r.apply(cmds...)
+		r.Apply(cmds...)
 	}
 }
 
 // nodeRig returns a rig on a database with the options of a node's state database, but in
 // memory.
-func nodeRig(t testing.TB) *rig {
+func nodeRig(t testing.TB) *statetest.Rig {
 	t.Helper()
 	cache := disk.NewCache(nodeCacheBytes, disk.DefaultMemTableBytes, 1)
 	defer cache.Unref()
@@ -213,7 +214,7 @@ func nodeRig(t testing.TB) *rig {
 			t.Fatal(err)
 		}
 	})
-	return &rig{t: t, db: db.DB, state: state.New(0, kv.Slots-1), nowMS: 1_000_000}
+	return &statetest.Rig{T: t, DB: db.DB, State: state.New(0, kv.Slots-1), NowMS: 1_000_000}
 }
 
 // nodeCacheBytes is the size of the block cache of a node with a memory budget of 512 MiB.

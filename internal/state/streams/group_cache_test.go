@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -13,42 +14,42 @@ import (
 // TestManyGroupsAndConsumers creates more groups and consumers than a State keeps decoded.
 // The State must drop some, and none may be lost.
 func TestManyGroupsAndConsumers(t *testing.T) {
-	r := newRig(t)
-	_, bound := streams.GroupsCached(state.LastCall(r.state), "s")
+	r := statetest.NewRig(t)
+	_, bound := streams.GroupsCached(state.LastCall(r.State), "s")
 	n := bound/2 + bound/4
-	r.do("XADD s 1-0 f v")
+	r.Do("XADD s 1-0 f v")
 	for i := range n {
-		r.apply(
-			argvOf("XGROUP", "CREATE", "s", fmt.Sprintf("g%d", i), "0"),
-			argvOf("XREADGROUP", "GROUP", "g0", fmt.Sprintf("c%d", i), "STREAMS", "s", ">"),
+		r.Apply(
+			statetest.Argv("XGROUP", "CREATE", "s", fmt.Sprintf("g%d", i), "0"),
+			statetest.Argv("XREADGROUP", "GROUP", "g0", fmt.Sprintf("c%d", i), "STREAMS", "s", ">"),
 		)
-		if cached, _ := streams.GroupsCached(state.LastCall(r.state), "s"); cached >= bound {
+		if cached, _ := streams.GroupsCached(state.LastCall(r.State), "s"); cached >= bound {
 			t.Fatalf("%d groups and consumers are kept", cached)
 		}
 	}
-	if cached, _ := streams.GroupsCached(state.LastCall(r.state), "s"); cached >= 2*n {
+	if cached, _ := streams.GroupsCached(state.LastCall(r.State), "s"); cached >= 2*n {
 		t.Fatalf("all %d are kept", cached)
 	}
-	if got := len(r.do("XINFO GROUPS s").Elems); got != n {
+	if got := len(r.Do("XINFO GROUPS s").Elems); got != n {
 		t.Errorf("there are %d groups, not %d", got, n)
 	}
-	if got := len(r.do("XINFO CONSUMERS s g0").Elems); got != n {
+	if got := len(r.Do("XINFO CONSUMERS s g0").Elems); got != n {
 		t.Errorf("there are %d consumers, not %d", got, n)
 	}
 	// One command uses all groups. The entry is pending only in the first.
-	if got := r.show("XDELEX s DELREF IDS 1 1-0"); got != "[:1]" {
+	if got := r.Show("XDELEX s DELREF IDS 1 1-0"); got != "[:1]" {
 		t.Errorf("XDELEX answers %s", got)
 	}
-	if got := r.show("XPENDING s g0"); got != "[:0, $-1, $-1, *-1]" {
+	if got := r.Show("XPENDING s g0"); got != "[:0, $-1, $-1, *-1]" {
 		t.Errorf("XPENDING answers %s", got)
 	}
-	if got := r.show(fmt.Sprintf("XGROUP DESTROY s g%d", n-1)); got != ":1" {
+	if got := r.Show(fmt.Sprintf("XGROUP DESTROY s g%d", n-1)); got != ":1" {
 		t.Errorf("XGROUP DESTROY answers %s", got)
 	}
-	if got := r.show("XGROUP DELCONSUMER s g0 c1"); got != ":0" {
+	if got := r.Show("XGROUP DELCONSUMER s g0 c1"); got != ":0" {
 		t.Errorf("XGROUP DELCONSUMER answers %s", got)
 	}
-	if err := state.Check(pebblekv.Reader{R: r.db}, 0, kv.Slots-1); err != nil {
+	if err := state.Check(pebblekv.Reader{R: r.DB}, 0, kv.Slots-1); err != nil {
 		t.Error(err)
 	}
 }
@@ -56,8 +57,8 @@ func TestManyGroupsAndConsumers(t *testing.T) {
 // TestConsumersOfManyStreams uses 4,000 consumers of each of many streams. None of the streams has too many
 // for itself, but a State must not keep all of them decoded.
 func TestConsumersOfManyStreams(t *testing.T) {
-	r := newRig(t)
-	_, bound := streams.Decoded(state.LastCall(r.state))
+	r := statetest.NewRig(t)
+	_, bound := streams.Decoded(state.LastCall(r.State))
 	const consumers = 4000
 	streamCount := bound/consumers + 2
 	for i := range streamCount {
@@ -65,15 +66,15 @@ func TestConsumersOfManyStreams(t *testing.T) {
 		for j := range consumers {
 			lines = append(lines, fmt.Sprintf("XGROUP CREATECONSUMER s%d g c%d", i, j))
 		}
-		r.apply(execOf(lines...)...)
-		if n, _ := streams.Decoded(state.LastCall(r.state)); n >= bound {
+		r.Apply(statetest.Commands(lines...)...)
+		if n, _ := streams.Decoded(state.LastCall(r.State)); n >= bound {
 			t.Fatalf("%d groups and consumers of %d streamCount are kept", n, i+1)
 		}
 	}
-	if got := r.show("XACK s0 g 1000000-0"); got != ":1" {
+	if got := r.Show("XACK s0 g 1000000-0"); got != ":1" {
 		t.Errorf("XACK answers %s", got)
 	}
-	if err := state.Check(r.reader(), 0, kv.Slots-1); err != nil {
+	if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
 		t.Error(err)
 	}
 }

@@ -8,27 +8,28 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/kv/pebblekv"
 )
 
 // leftoverRig returns a rig with 10,000 entries. Consumer d of group g0 owns the entries 2-0,
 // 100-0 and 10000-0, and c had all others until it was deleted. Most of them are leftovers.
-func leftoverRig(t *testing.T) *rig {
+func leftoverRig(t *testing.T) *statetest.Rig {
 	r := manyPending(t, 10_000, 1)
-	r.do("XCLAIM s g0 d 0 2-0 100-0 10000-0")
-	if got := r.show("XGROUP DELCONSUMER s g0 c"); got != ":9997" {
+	r.Do("XCLAIM s g0 d 0 2-0 100-0 10000-0")
+	if got := r.Show("XGROUP DELCONSUMER s g0 c"); got != ":9997" {
 		t.Fatalf("XGROUP DELCONSUMER answers %s", got)
 	}
 	return r
 }
 
-// due returns the command that the shard's leader would propose now, if there is one.
-func (r *rig) due() string {
-	r.t.Helper()
-	argv, _, err := r.state.Due(r.reader(), r.nowMS)
+// dueCommand returns the command that the shard's leader would propose now, if there is one.
+func dueCommand(r *statetest.Rig) string {
+	r.T.Helper()
+	argv, _, err := r.State.Due(r.Reader(), r.NowMS)
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	words := make([]string, len(argv))
 	for i, w := range argv {
@@ -79,29 +80,29 @@ func TestLeftoversAreHidden(t *testing.T) {
 		t.Run(line, func(t *testing.T) {
 			lazy, clean := leftoverRig(t), leftoverRig(t)
 			steps := 0
-			for ; clean.due() != ""; steps++ {
-				clean.do(clean.due())
+			for ; dueCommand(clean) != ""; steps++ {
+				clean.Do(dueCommand(clean))
 			}
-			if steps < 2 || clean.due() != "" {
+			if steps < 2 || dueCommand(clean) != "" {
 				t.Fatalf("cleaned up after %d steps", steps)
 			}
-			if lazy.due() != "_CLEANUP" {
-				t.Fatalf("due is %q", lazy.due())
+			if dueCommand(lazy) != "_CLEANUP" {
+				t.Fatalf("due is %q", dueCommand(lazy))
 			}
-			clean.check(t)
-			lazy.check(t)
-			if got, want := lazy.show(line), clean.show(line); got != want {
+			clean.Check(t)
+			lazy.Check(t)
+			if got, want := lazy.Show(line), clean.Show(line); got != want {
 				t.Errorf("the answer with leftovers is %.300s\nwithout %.300s", got, want)
 			}
-			if got, want := lazy.show("XPENDING s g0"), clean.show("XPENDING s g0"); got != want {
+			if got, want := lazy.Show("XPENDING s g0"), clean.Show("XPENDING s g0"); got != want {
 				t.Errorf("then XPENDING answers %s with leftovers, without %s", got, want)
 			}
-			lazy.check(t)
-			for lazy.due() != "" {
-				lazy.do(lazy.due())
-				lazy.check(t)
+			lazy.Check(t)
+			for dueCommand(lazy) != "" {
+				lazy.Do(dueCommand(lazy))
+				lazy.Check(t)
 			}
-			if got, want := lazy.show("XPENDING s g0 - + 20"), clean.show("XPENDING s g0 - + 20"); got != want {
+			if got, want := lazy.Show("XPENDING s g0 - + 20"), clean.Show("XPENDING s g0 - + 20"); got != want {
 				t.Errorf("after the cleanup XPENDING answers %s, without leftovers %s", got, want)
 			}
 		})
@@ -126,17 +127,17 @@ func TestLeftoversMove(t *testing.T) {
 		t.Run(strings.Join(lines, "; "), func(t *testing.T) {
 			r := leftoverRig(t)
 			for _, line := range lines {
-				if v := r.do(line); v.IsErr() {
+				if v := r.Do(line); v.IsErr() {
 					t.Fatalf("%s: %v", line, v)
 				}
-				r.check(t)
+				r.Check(t)
 			}
-			for n := 0; r.due() != ""; n++ {
+			for n := 0; dueCommand(r) != ""; n++ {
 				if n == 20 {
 					t.Fatal("the cleanup does not end")
 				}
-				r.do(r.due())
-				r.check(t)
+				r.Do(dueCommand(r))
+				r.Check(t)
 			}
 		})
 	}
@@ -148,30 +149,30 @@ func TestManyDeletedConsumers(t *testing.T) {
 	const others = 256
 	r := manyPending(t, 15_000, 1)
 	for i := range others {
-		r.do(fmt.Sprintf("XCLAIM s g0 other%d 0 %d-0 %d-0", i, 1+2*i, 2+2*i))
+		r.Do(fmt.Sprintf("XCLAIM s g0 other%d 0 %d-0 %d-0", i, 1+2*i, 2+2*i))
 	}
-	r.do("XCLAIM s g0 second 0" + idList(1000, 5000, 1))
-	b := r.db.NewIndexedBatch()
+	r.Do("XCLAIM s g0 second 0" + statetest.IDList(1000, 5000, 1))
+	b := r.DB.NewIndexedBatch()
 	for i := range others {
-		if err := streams.LeaveConsumer(inCall(r.state, pebblekv.NewBatch(b), 0), "s", "g0", fmt.Sprint("other", i)); err != nil {
+		if err := streams.LeaveConsumer(inCall(r.State, pebblekv.NewBatch(b), 0), "s", "g0", fmt.Sprint("other", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(r.state.Flush(pebblekv.NewBatch(b)), b.Commit(pebble.NoSync)); err != nil {
+	if err := errors.Join(r.State.Flush(pebblekv.NewBatch(b)), b.Commit(pebble.NoSync)); err != nil {
 		t.Fatal(err)
 	}
-	r.check(t)
+	r.Check(t)
 	for _, c := range []struct{ consumer, answer string }{{"second", ":5000"}, {"c", fmt.Sprint(":", 15_000-2*others-5000)}} {
-		if got := r.show("XGROUP DELCONSUMER s g0 " + c.consumer); got != c.answer {
+		if got := r.Show("XGROUP DELCONSUMER s g0 " + c.consumer); got != c.answer {
 			t.Errorf("XGROUP DELCONSUMER of %s answers %s", c.consumer, got)
 		}
-		r.check(t)
+		r.Check(t)
 	}
-	for n := 0; r.due() != ""; n++ {
+	for n := 0; dueCommand(r) != ""; n++ {
 		if n > 2*others {
 			t.Fatal("the cleanup does not end")
 		}
-		r.do(r.due())
+		r.Do(dueCommand(r))
 	}
-	r.check(t)
+	r.Check(t)
 }

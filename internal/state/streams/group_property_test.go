@@ -1,16 +1,15 @@
 package streams_test
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"strings"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
 	"pgregory.net/rapid"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -23,65 +22,26 @@ import (
 // does. In the end both must hold the same bytes.
 func TestGroupsAgainstModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		p := &player{T: rt, first: openRig(rt), second: &lazyRig{rig: openRig(rt)}, m: newModel()}
-		defer p.first.close()
-		defer p.second.close()
-		p.m.nowMS = p.first.nowMS
+		p := &player{T: rt, first: statetest.OpenRig(rt), second: &statetest.LazyRig{Rig: statetest.OpenRig(rt)}, m: newModel()}
+		defer p.first.Close()
+		defer p.second.Close()
+		p.m.nowMS = p.first.NowMS
 		p.send("XADD s 1-0 f v1-0", p.m.add(streams.ID{MS: 1}))
 		p.send("XGROUP CREATE s g 0", p.m.create("g", streams.ID{}))
 		for range 4 {
 			p.T.Repeat(actionsOf(p.actions()))
 		}
-		p.second.commit()
-		p.sameBytes()
+		p.second.Commit()
+		statetest.SameRecords(p.T, p.first, p.second.Rig)
 	})
 }
 
 // player is one run of the test.
 type player struct {
 	*rapid.T
-	first  *rig
-	second *lazyRig
+	first  *statetest.Rig
+	second *statetest.LazyRig
 	m      *model
-}
-
-// lazyRig is a rig that applies writes to one batch until commit is called.
-type lazyRig struct {
-	*rig
-	batch *pebble.Batch
-}
-
-func (r *lazyRig) close() {
-	if r.batch != nil {
-		r.batch.Close()
-	}
-	r.rig.close()
-}
-
-func (r *lazyRig) run(argv [][]byte) resp.Value {
-	if r.batch == nil {
-		r.batch = r.db.NewIndexedBatch()
-	}
-	v, _, err := r.state.Apply(pebblekv.NewBatch(r.batch), r.nowMS, [][][]byte{argv})
-	if err != nil {
-		r.t.Fatalf("%s: %v", argv, err)
-	}
-	return v[0]
-}
-
-func (r *lazyRig) commit() {
-	if r.batch == nil {
-		return
-	}
-	err := r.state.Flush(pebblekv.NewBatch(r.batch))
-	if err == nil {
-		err = r.batch.Commit(pebble.NoSync)
-	}
-	if err != nil {
-		r.t.Fatalf("commit: %v", err)
-	}
-	r.batch = nil
-	r.committed()
 }
 
 // send runs a command on both states, compares both replies with the model's reply want,
@@ -89,7 +49,7 @@ func (r *lazyRig) commit() {
 func (p *player) send(line, want string) {
 	p.Helper()
 	p.compare(line, want)
-	if err := state.Check(pebblekv.Reader{R: p.first.db}, 0, kv.Slots-1); err != nil {
+	if err := state.Check(pebblekv.Reader{R: p.first.DB}, 0, kv.Slots-1); err != nil {
 		p.Fatalf("%s\nleft %v", line, err)
 	}
 }
@@ -97,33 +57,13 @@ func (p *player) send(line, want string) {
 // compare is send without the check of the keys.
 func (p *player) compare(line, want string) {
 	p.Helper()
-	argv := argvOf(strings.Fields(line)...)
-	p.first.nowMS, p.second.nowMS = p.m.nowMS, p.m.nowMS
-	if got := resp.Print(p.first.run(argv), 2); got != want {
+	argv := statetest.Argv(strings.Fields(line)...)
+	p.first.NowMS, p.second.NowMS = p.m.nowMS, p.m.nowMS
+	if got := resp.Print(p.first.Run(argv), 2); got != want {
 		p.Fatalf("%s\n got %s\nwant %s", line, got, want)
 	}
-	if got := resp.Print(p.second.run(argv), 2); got != want {
+	if got := resp.Print(p.second.Run(argv), 2); got != want {
 		p.Fatalf("%s, in a batch\n got %s\nwant %s", line, got, want)
-	}
-}
-
-// sameBytes compares all keys and values of the two states.
-func (p *player) sameBytes() {
-	a, errA := p.first.db.NewIter(nil)
-	b, errB := p.second.db.NewIter(nil)
-	if errA != nil || errB != nil {
-		p.Fatal(errA, errB)
-	}
-	defer a.Close()
-	defer b.Close()
-	okA, okB := a.First(), b.First()
-	for ; okA && okB; okA, okB = a.Next(), b.Next() {
-		if !bytes.Equal(a.Key(), b.Key()) || !bytes.Equal(a.Value(), b.Value()) {
-			p.Fatalf("states differ:\n%s = %x\n%s = %x", state.PrintKey(a.Key()), a.Value(), state.PrintKey(b.Key()), b.Value())
-		}
-	}
-	if okA || okB {
-		p.Fatal("one state holds more keys than the other")
 	}
 }
 
@@ -166,9 +106,9 @@ func (p *player) chance(n int) bool { return p.intn("chance", n) == 0 }
 func (p *player) actions() map[string]func() {
 	out := map[string]func(){
 		"wait":    func() { p.m.nowMS += int64(p.intn("ms", 40)) },
-		"restart": func() { p.first.state.Reset() },
-		"forget":  func() { streams.ForgetRuns(state.LastCall(p.second.state)) },
-		"commit":  func() { p.second.commit() },
+		"restart": func() { p.first.State.Reset() },
+		"forget":  func() { streams.ForgetRuns(state.LastCall(p.second.State)) },
+		"commit":  func() { p.second.Commit() },
 	}
 	maps.Copy(out, p.entryActions())
 	maps.Copy(out, p.groupActions())
@@ -386,8 +326,8 @@ func (p *player) pendingRange() {
 // infoGroups compares XINFO GROUPS with the model. It compares the lag only when the reply
 // has one and it must be exact.
 func (p *player) infoGroups() {
-	p.second.commit()
-	for _, row := range p.first.run(argvOf("XINFO", "GROUPS", "s")).Elems {
+	p.second.Commit()
+	for _, row := range p.first.Run(statetest.Argv("XINFO", "GROUPS", "s")).Elems {
 		name := string(row.Elems[1].Str)
 		g := p.m.groups[name]
 		if g == nil {
@@ -419,18 +359,18 @@ func (p *player) infoGroups() {
 // many entries that the walks over both indexes take turns, and either may end first.
 func TestPendingIdle(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		r := openRig(rt)
-		defer r.close()
+		r := statetest.OpenRig(rt)
+		defer r.Close()
 		const n = 1500
 		var cmds [][][]byte
 		for i := 1; i <= n; i++ {
-			cmds = append(cmds, argvOf("XADD", "s", fmt.Sprintf("%d-0", i), "f", "v"))
+			cmds = append(cmds, statetest.Argv("XADD", "s", fmt.Sprintf("%d-0", i), "f", "v"))
 		}
-		r.apply(cmds...)
-		r.do("XGROUP CREATE s g 0")
-		r.do(fmt.Sprintf("XREADGROUP GROUP g a COUNT %d STREAMS s >", n/2))
-		r.do("XREADGROUP GROUP g b STREAMS s >")
-		r.nowMS += 1000
+		r.Apply(cmds...)
+		r.Do("XGROUP CREATE s g 0")
+		r.Do(fmt.Sprintf("XREADGROUP GROUP g a COUNT %d STREAMS s >", n/2))
+		r.Do("XREADGROUP GROUP g b STREAMS s >")
+		r.NowMS += 1000
 		// Some spans of entries get other idle times and owners, or are released.
 		for range rapid.IntRange(0, 4).Draw(rt, "spans") {
 			from := rapid.IntRange(1, n).Draw(rt, "from")
@@ -440,10 +380,10 @@ func TestPendingIdle(t *testing.T) {
 				ids = append(ids, streams.ID{MS: uint64(i)})
 			}
 			if rapid.IntRange(0, 4).Draw(rt, "release") == 0 {
-				r.do(fmt.Sprintf("XNACK s g FAIL IDS %d %s", len(ids), words(ids)))
+				r.Do(fmt.Sprintf("XNACK s g FAIL IDS %d %s", len(ids), words(ids)))
 			} else {
 				idle := rapid.IntRange(0, 3000).Draw(rt, "idle")
-				r.do(fmt.Sprintf("XCLAIM s g %s 0 %s IDLE %d JUSTID", rapid.SampledFrom([]string{"a", "b", "c"}).Draw(rt, "owner"), words(ids), idle))
+				r.Do(fmt.Sprintf("XCLAIM s g %s 0 %s IDLE %d JUSTID", rapid.SampledFrom([]string{"a", "b", "c"}).Draw(rt, "owner"), words(ids), idle))
 			}
 		}
 		from, to := rapid.IntRange(1, n).Draw(rt, "least"), rapid.IntRange(1, n).Draw(rt, "greatest")
@@ -451,13 +391,13 @@ func TestPendingIdle(t *testing.T) {
 		count := rapid.SampledFrom([]int{1, 10, 300, n + 1}).Draw(rt, "count")
 		owner := rapid.SampledFrom([]string{"", " a", " b", " c"}).Draw(rt, "by")
 		var want []resp.Value
-		for _, row := range r.do(fmt.Sprintf("XPENDING s g %d %d %d%s", from, to, n, owner)).Elems {
+		for _, row := range r.Do(fmt.Sprintf("XPENDING s g %d %d %d%s", from, to, n, owner)).Elems {
 			if idle := row.Elems[2].Int; (idle < 0 || idle >= int64(minIdle)) && len(want) < count {
 				want = append(want, row)
 			}
 		}
 		line := fmt.Sprintf("XPENDING s g IDLE %d %d %d %d%s", minIdle, from, to, count, owner)
-		if got := r.do(line); got.String() != resp.Array(want...).String() {
+		if got := r.Do(line); got.String() != resp.Array(want...).String() {
 			rt.Fatalf("%s\n got %v\nwant %v", line, got, want)
 		}
 	})
@@ -466,7 +406,7 @@ func TestPendingIdle(t *testing.T) {
 // TestPendingIdleByClaim sets up pending entries so that the walk in the order of claims
 // ends first: by ID, a thousand young entries come before the idle ones.
 func TestPendingIdleByClaim(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	span := func(from, to int) string {
 		var ids []streams.ID
 		for i := from; i <= to; i++ {
@@ -475,14 +415,14 @@ func TestPendingIdleByClaim(t *testing.T) {
 		return words(ids)
 	}
 	for i := 1; i <= 1500; i++ {
-		r.do(fmt.Sprintf("XADD s %d-0 f v", i))
+		r.Do(fmt.Sprintf("XADD s %d-0 f v", i))
 	}
-	r.do("XGROUP CREATE s g 0")
-	r.do("XREADGROUP GROUP g a STREAMS s >")
-	r.do("XCLAIM s g b 0 " + span(1400, 1430) + " IDLE 2000 JUSTID")
-	r.do("XCLAIM s g c 0 " + span(1300, 1330) + " IDLE 1500 JUSTID")
-	r.do("XNACK s g FAIL IDS 10 " + span(1450, 1459))
-	r.do("XCLAIM s g b 0 2-0 IDLE 2000 JUSTID")
+	r.Do("XGROUP CREATE s g 0")
+	r.Do("XREADGROUP GROUP g a STREAMS s >")
+	r.Do("XCLAIM s g b 0 " + span(1400, 1430) + " IDLE 2000 JUSTID")
+	r.Do("XCLAIM s g c 0 " + span(1300, 1330) + " IDLE 1500 JUSTID")
+	r.Do("XNACK s g FAIL IDS 10 " + span(1450, 1459))
+	r.Do("XCLAIM s g b 0 2-0 IDLE 2000 JUSTID")
 	for _, test := range []struct{ args, want string }{
 		{"- + 10", span(2, 2) + " " + span(1300, 1308)},
 		{"3 + 10", span(1300, 1309)},
@@ -496,7 +436,7 @@ func TestPendingIdleByClaim(t *testing.T) {
 		{"- + 1000 a", ""},
 	} {
 		var got []string
-		for _, row := range r.do("XPENDING s g IDLE 1200 " + test.args).Elems {
+		for _, row := range r.Do("XPENDING s g IDLE 1200 " + test.args).Elems {
 			got = append(got, string(row.Elems[0].Str))
 		}
 		if got := strings.Join(got, " "); got != test.want {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"millrace/internal/state/statetest"
 	"millrace/resp"
 )
 
@@ -12,12 +13,12 @@ import (
 // stream of which entries are deleted and trimmed.
 func TestReadAhead(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
-	hot, cold := newRig(t), newRig(t)
+	hot, cold := statetest.NewRig(t), statetest.NewRig(t)
 	both := func(format string, args ...any) resp.Value {
 		t.Helper()
 		line := fmt.Sprintf(format, args...)
-		cold.state.Reset()
-		got, want := hot.do(line), cold.do(line)
+		cold.State.Reset()
+		got, want := hot.Do(line), cold.Do(line)
 		if got.String() != want.String() {
 			t.Fatalf("%.80s: %.200s, not %.200s", line, got, want)
 		}
@@ -56,17 +57,17 @@ func TestReadAhead(t *testing.T) {
 
 // An entry may get the ID of a trimmed one that was read ahead.
 func TestReadAheadOfReturnedID(t *testing.T) {
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM")
 	for n := range 40 {
-		r.do(fmt.Sprintf("XADD s %d-0 f old", n+1))
+		r.Do(fmt.Sprintf("XADD s %d-0 f old", n+1))
 	}
 	for _, line := range []string{"XREADGROUP GROUP g c COUNT 2 STREAMS s >", "XTRIM s MAXLEN 0", "XSETID s 2-0", "XADD s 3-0 f new"} {
-		if v := r.do(line); v.IsErr() {
+		if v := r.Do(line); v.IsErr() {
 			t.Fatal(line, v)
 		}
 	}
-	if got := r.do("XREADGROUP GROUP g c COUNT 2 STREAMS s >").String(); got != `{"s": [["3-0", ["f", "new"]]]}` {
+	if got := r.Do("XREADGROUP GROUP g c COUNT 2 STREAMS s >").String(); got != `{"s": [["3-0", ["f", "new"]]]}` {
 		t.Error(got)
 	}
 }

@@ -7,17 +7,18 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 )
 
 // An XREADGROUP answers the same whether the entries are in memory or only stored.
 func TestRecentEntries(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	hot, cold := newRig(t), newRig(t)
+	hot, cold := statetest.NewRig(t), statetest.NewRig(t)
 	both := func(line string) {
 		t.Helper()
-		cold.state.Reset()
-		if got, want := hot.do(line).String(), cold.do(line).String(); got != want {
+		cold.State.Reset()
+		if got, want := hot.Do(line).String(), cold.Do(line).String(); got != want {
 			t.Fatalf("%.80s: %.200s, not %.200s", line, got, want)
 		}
 	}
@@ -49,12 +50,12 @@ func TestRecentEntries(t *testing.T) {
 
 // The memory for copies of entries is bounded, however many streams there are.
 func TestRecentIsBounded(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	most := 0
 	for i := range 2500 {
-		r.do(fmt.Sprintf("XGROUP CREATE s%d g 0 MKSTREAM", i))
-		r.do(fmt.Sprintf("XADD s%d 1-0 f v", i))
-		most = max(most, streams.WithRecent(state.LastCall(r.state)))
+		r.Do(fmt.Sprintf("XGROUP CREATE s%d g 0 MKSTREAM", i))
+		r.Do(fmt.Sprintf("XADD s%d 1-0 f v", i))
+		most = max(most, streams.WithRecent(state.LastCall(r.State)))
 	}
 	if most != 1000 {
 		t.Errorf("up to %d streams had copies, want 1000", most)

@@ -1,7 +1,6 @@
 package streams_test
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"millrace/internal/state"
@@ -17,17 +16,6 @@ func inCall(s *state.State, b kv.Batch, nowMS int64) *streams.Tx {
 	}
 	return state.LastCall(s)
 }
-
-// indexKeyAt returns the index key that a name would have with another hash.
-func indexKeyAt(name []byte, hash uint64) []byte {
-	key := keyspace.IndexKey(name)
-	key[4] = byte(hash >> 32)
-	binary.BigEndian.PutUint32(key[5:], uint32(hash))
-	return key
-}
-
-// maxCursor is the greatest cursor that SCAN answers.
-const maxCursor = uint64(keyspace.EndPlace - 1)
 
 // keysOf returns the key of the metadata of name, and the prefix of the records of its value.
 func keysOf(r kv.Reader, name []byte) (meta, records []byte, err error) {

@@ -11,21 +11,22 @@ import (
 
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
+	"millrace/internal/state/statetest"
 	"millrace/resp"
 )
 
 // kept returns the number of bytes of all records of a name. It looks at every record of the
 // state.
-func (r *rig) kept(name string) int64 {
-	r.t.Helper()
-	it, err := r.db.NewIter(nil)
+func kept(r *statetest.Rig, name string) int64 {
+	r.T.Helper()
+	it, err := r.DB.NewIter(nil)
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	defer it.Close()
-	head, records, err := keysOf(r.reader(), []byte(name))
+	head, records, err := keysOf(r.Reader(), []byte(name))
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	size := 0
 	for ok := it.First(); ok; ok = it.Next() {
@@ -42,22 +43,22 @@ func (r *rig) kept(name string) int64 {
 // commands.
 func TestMemoryUsageIsExact(t *testing.T) {
 	rapid.Check(t, func(p *rapid.T) {
-		r := openRig(p)
-		defer r.close()
+		r := statetest.OpenRig(p)
+		defer r.Close()
 		for range rapid.IntRange(1, 60).Draw(p, "steps") {
-			r.nowMS += 7
-			r.do(strings.ReplaceAll(streamLine(p), "NAME", "{t}s"))
+			r.NowMS += 7
+			r.Do(strings.ReplaceAll(streamLine(p), "NAME", "{t}s"))
 		}
-		v := r.do("MEMORY USAGE {t}s SAMPLES 0")
+		v := r.Do("MEMORY USAGE {t}s SAMPLES 0")
 		if v.IsNull() {
 			return
 		}
-		if want := r.kept("{t}s"); v.Int != want {
+		if want := kept(r, "{t}s"); v.Int != want {
 			p.Fatalf("MEMORY USAGE answers %d of %d bytes", v.Int, want)
 		}
 		// There are fewer records of each kind than samples. The result is still not exact,
 		// because the estimate counts an owner for every pending entry.
-		if sampled := r.do("MEMORY USAGE {t}s SAMPLES 1000"); sampled.Int < v.Int || sampled.Int > v.Int+64*60 {
+		if sampled := r.Do("MEMORY USAGE {t}s SAMPLES 1000"); sampled.Int < v.Int || sampled.Int > v.Int+64*60 {
 			p.Fatalf("sampled, it answers %d of %d bytes", sampled.Int, v.Int)
 		}
 	})
@@ -66,20 +67,20 @@ func TestMemoryUsageIsExact(t *testing.T) {
 // TestMemoryUsageSampled compares estimates with the exact size of a stream whose entries are
 // alike.
 func TestMemoryUsageSampled(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	for i := range 1000 {
-		r.run(argvOf("XADD", "s", fmt.Sprint(1000+i), "field", strings.Repeat("x", 100)))
-		r.run(argvOf("XADD", "s", "IDMP", "p", fmt.Sprint(1000+i), "*", "field", strings.Repeat("x", 100)))
+		r.Run(statetest.Argv("XADD", "s", fmt.Sprint(1000+i), "field", strings.Repeat("x", 100)))
+		r.Run(statetest.Argv("XADD", "s", "IDMP", "p", fmt.Sprint(1000+i), "*", "field", strings.Repeat("x", 100)))
 	}
 	for _, g := range []string{"g1", "g2", "g3"} {
-		r.do("XGROUP CREATE s " + g + " 0")
+		r.Do("XGROUP CREATE s " + g + " 0")
 		for i := range 20 {
-			r.do(fmt.Sprintf("XREADGROUP GROUP %s consumer%02d COUNT 10 STREAMS s >", g, i))
+			r.Do(fmt.Sprintf("XREADGROUP GROUP %s consumer%02d COUNT 10 STREAMS s >", g, i))
 		}
 	}
-	want := r.kept("s")
+	want := kept(r, "s")
 	for _, samples := range []string{"", " SAMPLES 1", " SAMPLES 5", " SAMPLES 100", " SAMPLES 1000000"} {
-		got := r.do("MEMORY USAGE s" + samples).Int
+		got := r.Do("MEMORY USAGE s" + samples).Int
 		if got < want*95/100 || got > want*105/100 {
 			t.Errorf("MEMORY USAGE s%s answers %d of %d bytes", samples, got, want)
 		}
@@ -91,28 +92,28 @@ func TestMemoryUsageSampled(t *testing.T) {
 // run of its own.
 func TestMemoryUsageIsBounded(t *testing.T) {
 	const entries = 40_000
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	var add [][][]byte
 	for i := range entries {
-		add = append(add, argvOf("XADD", "s", fmt.Sprint(i+1), "f", "v"))
+		add = append(add, statetest.Argv("XADD", "s", fmt.Sprint(i+1), "f", "v"))
 	}
 	for cmds := range slices.Chunk(add, 10_000) {
-		r.apply(cmds...)
+		r.Apply(cmds...)
 	}
 	for i := range 9 {
-		r.do(fmt.Sprintf("XGROUP CREATE s g%d 0", i))
+		r.Do(fmt.Sprintf("XGROUP CREATE s g%d 0", i))
 	}
-	if got := r.do("MEMORY USAGE s SAMPLES 0"); got.Int != r.kept("s") {
-		t.Errorf("SAMPLES 0 answers %s of %d bytes", resp.Print(got, 2), r.kept("s"))
+	if got := r.Do("MEMORY USAGE s SAMPLES 0"); got.Int != kept(r, "s") {
+		t.Errorf("SAMPLES 0 answers %s of %d bytes", resp.Print(got, 2), kept(r, "s"))
 	}
-	r.readAll("g8", "s")
-	if got := r.do(fmt.Sprintf("XNACK s g8 FAIL IDS %d", entries) + idList(1, entries, 1)); got.Int != entries {
+	r.ReadAll("g8", "s")
+	if got := r.Do(fmt.Sprintf("XNACK s g8 FAIL IDS %d", entries) + statetest.IDList(1, entries, 1)); got.Int != entries {
 		t.Errorf("XNACK answers %s", resp.Print(got, 2))
 	}
-	if got := r.show("MEMORY USAGE s SAMPLES 0"); got != "-ERR The value has more than 100000 records, too many to count them all. Use SAMPLES above 0" {
+	if got := r.Show("MEMORY USAGE s SAMPLES 0"); got != "-ERR The value has more than 100000 records, too many to count them all. Use SAMPLES above 0" {
 		t.Errorf("SAMPLES 0 answers %s", got)
 	}
-	if got, want := r.do("MEMORY USAGE s SAMPLES 10").Int, r.kept("s"); got < want*95/100 || got > want*105/100 {
+	if got, want := r.Do("MEMORY USAGE s SAMPLES 10").Int, kept(r, "s"); got < want*95/100 || got > want*105/100 {
 		t.Errorf("sampled, it answers %d of %d bytes", got, want)
 	}
 }

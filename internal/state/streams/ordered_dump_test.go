@@ -7,21 +7,22 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/stream/rdb"
 )
 
 // parkedRig returns a rig in which 1-0 and 2-0 are pending, and 3-0 and 4-0 are parked behind them.
-func parkedRig(t *testing.T) *rig {
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+func parkedRig(t *testing.T) *statetest.Rig {
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
 	fillOrdered(r, 1, 4, func(n int) string { return []string{"even", "odd"}[n%2] })
 	wantOrdered(r, 1, 2)
 	return r
 }
 
 func TestOrderedRestoreRefusals(t *testing.T) {
-	payload := parkedRig(t).do("DUMP s").Str
+	payload := parkedRig(t).Do("DUMP s").Str
 	for name, damage := range map[string]func(o *rdb.Order){
 		"no field":             func(o *rdb.Order) { o.Field = nil },
 		"a key is missing":     func(o *rdb.Order) { o.Keys = o.Keys[16:] },
@@ -35,13 +36,13 @@ func TestOrderedRestoreRefusals(t *testing.T) {
 			t.Fatal(err)
 		}
 		damage(v.Stream.Groups[0].Order)
-		if got := newRig(t).run(argvOf("RESTORE", "s", "0", string(rdb.EncodeStream(v.Stream)))); string(got.Str) != "ERR Bad data format" {
+		if got := statetest.NewRig(t).Run(statetest.Argv("RESTORE", "s", "0", string(rdb.EncodeStream(v.Stream)))); string(got.Str) != "ERR Bad data format" {
 			t.Errorf("%s: RESTORE answers %s", name, got.Str)
 		}
 	}
-	r := newRig(t)
-	r.state.SetLevel(2)
-	if got := r.run(argvOf("RESTORE", "s", "0", string(payload))); !strings.Contains(string(got.Str), "needs feature level 3") {
+	r := statetest.NewRig(t)
+	r.State.SetLevel(2)
+	if got := r.Run(statetest.Argv("RESTORE", "s", "0", string(payload))); !strings.Contains(string(got.Str), "needs feature level 3") {
 		t.Errorf("at level 2, RESTORE answers %s", got.Str)
 	}
 }
@@ -49,7 +50,7 @@ func TestOrderedRestoreRefusals(t *testing.T) {
 func TestOrderedExportLosesNothing(t *testing.T) {
 	r := parkedRig(t)
 	var parked []rdb.ID
-	err := state.Export(r.reader(), 0, kv.Slots-1, r.nowMS, func([]byte) bool { return true }, func(k *rdb.Key) error {
+	err := state.Export(r.Reader(), 0, kv.Slots-1, r.NowMS, func([]byte) bool { return true }, func(k *rdb.Key) error {
 		parked = k.Stream.Groups[0].Order.Parked
 		return nil
 	})

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -20,8 +21,8 @@ import (
 type orderedModel struct {
 	t    *testing.T
 	rnd  *rand.Rand
-	rig  *rig
-	cold *rig // gets the same commands, and restarts before each
+	rig  *statetest.Rig
+	cold *statetest.Rig // gets the same commands, and restarts before each
 
 	first, last int            // of the entries that the test works on
 	keys        map[int]string // of all entries ever
@@ -32,13 +33,13 @@ type orderedModel struct {
 func (m *orderedModel) do(format string, args ...any) resp.Value {
 	m.t.Helper()
 	line := fmt.Sprintf(format, args...)
-	return m.run(argvOf(strings.Fields(line)...))
+	return m.run(statetest.Argv(strings.Fields(line)...))
 }
 
 func (m *orderedModel) run(argv [][]byte) resp.Value {
 	m.t.Helper()
-	m.cold.state = state.New(0, kv.Slots-1)
-	v, cold := m.rig.run(argv), m.cold.run(argv)
+	m.cold.State = state.New(0, kv.Slots-1)
+	v, cold := m.rig.Run(argv), m.cold.Run(argv)
 	if v.IsErr() || resp.Print(v, 2) != resp.Print(cold, 2) {
 		m.t.Fatalf("%.80s: %s, and after a restart %s", argv, resp.Print(v, 2), resp.Print(cold, 2))
 	}
@@ -156,8 +157,8 @@ func (m *orderedModel) step() {
 func (m *orderedModel) verify() {
 	m.t.Helper()
 	var stored [2][]byte
-	for i, r := range []*rig{m.rig, m.cold} {
-		it, err := r.reader().Iter(kv.SlotBounds(0, kv.Slots-1))
+	for i, r := range []*statetest.Rig{m.rig, m.cold} {
+		it, err := r.Reader().Iter(kv.SlotBounds(0, kv.Slots-1))
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -176,7 +177,7 @@ func TestOrderedGroupAgainstModel(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			m := &orderedModel{
-				t: t, rnd: rand.New(rand.NewPCG(seed, 36)), rig: newRig(t), cold: newRig(t), first: 1,
+				t: t, rnd: rand.New(rand.NewPCG(seed, 36)), rig: statetest.NewRig(t), cold: statetest.NewRig(t), first: 1,
 				keys: map[int]string{}, live: map[int]bool{}, todo: map[int]bool{}, owners: map[int]string{},
 			}
 			m.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")

@@ -9,18 +9,19 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
 )
 
 // fillOrdered adds the entries first-0 to last-0 to the stream s, with a key in the field k.
-func fillOrdered(r *rig, first, last int, key func(n int) string) {
-	r.t.Helper()
+func fillOrdered(r *statetest.Rig, first, last int, key func(n int) string) {
+	r.T.Helper()
 	var cmds [][][]byte
 	for n := first; n <= last; n++ {
-		if cmds = append(cmds, argvOf("XADD", "s", strconv.Itoa(n)+"-0", "k", key(n))); len(cmds) == 1000 || n == last {
-			r.apply(cmds...)
+		if cmds = append(cmds, statetest.Argv("XADD", "s", strconv.Itoa(n)+"-0", "k", key(n))); len(cmds) == 1000 || n == last {
+			r.Apply(cmds...)
 			cmds = nil
 		}
 	}
@@ -38,31 +39,31 @@ func orderedNumbers(v resp.Value) (numbers []int) {
 	return numbers
 }
 
-func checkOrdered(r *rig) {
-	r.t.Helper()
-	if err := state.Check(r.reader(), 0, kv.Slots-1); err != nil {
-		r.t.Fatal(err)
+func checkOrdered(r *statetest.Rig) {
+	r.T.Helper()
+	if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
+		r.T.Fatal(err)
 	}
 }
 
 const orderedRead = "XREADGROUP GROUP g c STREAMS s >"
 
-func wantOrdered(r *rig, numbers ...int) {
-	r.t.Helper()
-	if got := orderedNumbers(r.do(orderedRead)); !slices.Equal(got, numbers) {
-		r.t.Fatalf("the read answers %v, not %v", got, numbers)
+func wantOrdered(r *statetest.Rig, numbers ...int) {
+	r.T.Helper()
+	if got := orderedNumbers(r.Do(orderedRead)); !slices.Equal(got, numbers) {
+		r.T.Fatalf("the read answers %v, not %v", got, numbers)
 	}
 }
 
 // wantAvailable checks what a blocked reader of the group g is told.
-func wantAvailable(r *rig, want int) {
-	r.t.Helper()
-	b := r.state.Block(argvOf(strings.Fields(orderedRead)...))
+func wantAvailable(r *statetest.Rig, want int) {
+	r.T.Helper()
+	b := r.State.Block(statetest.Argv(strings.Fields(orderedRead)...))
 	group, _, _ := b.Takes()
-	ready, err := b.Ready(r.reader(), r.nowMS)
-	n, err2 := r.state.Stock(r.reader(), r.nowMS, []byte("s"), group)
+	ready, err := b.Ready(r.Reader(), r.NowMS)
+	n, err2 := r.State.Stock(r.Reader(), r.NowMS, []byte("s"), group)
 	if err != nil || err2 != nil || n != want || ready != (want > 0) {
-		r.t.Fatalf("ready %v with %d entries, not %d; errors %v, %v", ready, n, want, err, err2)
+		r.T.Fatalf("ready %v with %d entries, not %d; errors %v, %v", ready, n, want, err, err2)
 	}
 }
 
@@ -70,8 +71,8 @@ func oneKey(int) string { return "stuck" }
 
 func TestOrderedStuckKey(t *testing.T) {
 	const n = 100_000
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
 	fillOrdered(r, 1, n, oneKey)
 	fillOrdered(r, n+1, n+2, strconv.Itoa)
 	wantOrdered(r, 1)
@@ -82,7 +83,7 @@ func TestOrderedStuckKey(t *testing.T) {
 	wantOrdered(r, n+1, n+2)
 	wantAvailable(r, 0)
 	for _, line := range []string{"XACK s g 1-0", "XGROUP SETID s g 0", "XGROUP DESTROY s g", "DEL s", "XINFO GROUPS s", "MEMORY USAGE s"} {
-		if ops, v := r.worksOn(argvOf(strings.Fields(line)...)); v.IsErr() || ops > 1000 {
+		if ops, v := r.WorksOn(statetest.Argv(strings.Fields(line)...)); v.IsErr() || ops > 1000 {
 			t.Errorf("%s takes %d operations and answers %v", line, ops, v)
 		}
 	}
@@ -91,12 +92,12 @@ func TestOrderedStuckKey(t *testing.T) {
 // With the longest queues, each acknowledged entry takes the most operations.
 func TestOrderedWork(t *testing.T) {
 	const keys = 5000
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
 	fillOrdered(r, 1, 3*keys, func(n int) string { return strconv.Itoa(n % keys) })
-	r.do("XREADGROUP GROUP g few COUNT 904 STREAMS s >")
-	r.do(orderedRead)
-	r.do(orderedRead)
+	r.Do("XREADGROUP GROUP g few COUNT 904 STREAMS s >")
+	r.Do(orderedRead)
+	r.Do(orderedRead)
 	list := func(first, n int) (ids string) {
 		for i := range n {
 			ids += " " + strconv.Itoa(first+i)
@@ -104,9 +105,9 @@ func TestOrderedWork(t *testing.T) {
 		return ids
 	}
 	within := func(line string) {
-		argv := argvOf(strings.Fields(line)...)
+		argv := statetest.Argv(strings.Fields(line)...)
 		c, _ := state.Lookup(argv)
-		if ops, v := r.worksOn(argv); v.IsErr() || ops > c.Work.Most(len(argv), 1) {
+		if ops, v := r.WorksOn(argv); v.IsErr() || ops > c.Work.Most(len(argv), 1) {
 			t.Errorf("%.40s takes %d operations of %d, and answers %.40s", line, ops, c.Work.Most(len(argv), 1), v.Str)
 		}
 	}
@@ -117,10 +118,10 @@ func TestOrderedWork(t *testing.T) {
 	} {
 		within(line)
 	}
-	r.do("XACK s g" + list(1, keys))
+	r.Do("XACK s g" + list(1, keys))
 	checkOrdered(r)
 	within(orderedRead)
-	r.do("XTRIM s MAXLEN 0")
+	r.Do("XTRIM s MAXLEN 0")
 	within(orderedRead)
 }
 
@@ -129,14 +130,14 @@ func TestOrderedWakesBlockedReaders(t *testing.T) {
 		"XACK s g 1-0", "XACKDEL s g IDS 1 1-0", "XDELEX s DELREF IDS 1 1-0", "XTRIM s MAXLEN 1 DELREF", "XGROUP DELCONSUMER s g c",
 		"XACKADD s g c IDS 1 1-0 ADD {s}out * FIELDS 1 f v",
 	} {
-		r := newRig(t)
-		r.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+		r := statetest.NewRig(t)
+		r.Do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
 		fillOrdered(r, 1, 2, oneKey)
 		wantOrdered(r, 1)
 		wantAvailable(r, 0)
-		r.state.Touched()
-		r.do(line)
-		if names, _ := r.state.Touched(); !slices.ContainsFunc(names, func(name []byte) bool { return string(name) == "s" }) {
+		r.State.Touched()
+		r.Do(line)
+		if names, _ := r.State.Touched(); !slices.ContainsFunc(names, func(name []byte) bool { return string(name) == "s" }) {
 			t.Errorf("%s touches only %q", line, names)
 		}
 		wantAvailable(r, 1)
@@ -145,20 +146,20 @@ func TestOrderedWakesBlockedReaders(t *testing.T) {
 }
 
 func TestOrderedPositionStops(t *testing.T) {
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
 	fillOrdered(r, 1, 2, oneKey)
 	wantOrdered(r, 1)
 	fillOrdered(r, 3, 4, oneKey)
 	fillOrdered(r, 5, 5, strconv.Itoa)
-	streams.PretendParked(state.LastCall(r.state), "s", "g", 1_000_000-2)
+	streams.PretendParked(state.LastCall(r.State), "s", "g", 1_000_000-2)
 	wantOrdered(r)
 	wantAvailable(r, 0)
-	r.do("XACK s g 1-0")
+	r.Do("XACK s g 1-0")
 	wantOrdered(r, 2) // and 4-0 is parked
-	r.state.Touched()
-	r.do("XTRIM s MINID 4")
-	if names, _ := r.state.Touched(); len(names) == 0 {
+	r.State.Touched()
+	r.Do("XTRIM s MINID 4")
+	if names, _ := r.State.Touched(); len(names) == 0 {
 		t.Error("the trim wakes no blocked reader")
 	}
 	wantAvailable(r, 1)
@@ -168,19 +169,19 @@ func TestOrderedPositionStops(t *testing.T) {
 // Otherwise the key of a worker that has crashed would stay busy for ever, once its entry is trimmed.
 func TestOrderedClaimFreesKeyOfDeletedEntry(t *testing.T) {
 	const claim = "XREADGROUP GROUP g other CLAIM 100 STREAMS s >"
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
 	fillOrdered(r, 1, 2, oneKey)
 	wantOrdered(r, 1)
-	r.do("XTRIM s MAXLEN 1")
+	r.Do("XTRIM s MAXLEN 1")
 	for _, want := range [][]int{nil, {2}} {
-		if ready, err := r.state.Block(argvOf(strings.Fields(claim)...)).Ready(r.reader(), r.nowMS); err != nil || ready != (want != nil) {
+		if ready, err := r.State.Block(statetest.Argv(strings.Fields(claim)...)).Ready(r.Reader(), r.NowMS); err != nil || ready != (want != nil) {
 			t.Errorf("ready %v, error %v; want the entries %v", ready, err, want)
 		}
-		if got := orderedNumbers(r.do(claim)); !slices.Equal(got, want) {
+		if got := orderedNumbers(r.Do(claim)); !slices.Equal(got, want) {
 			t.Errorf("the read answers %v, not %v", got, want)
 		}
-		r.nowMS += 100
+		r.NowMS += 100
 	}
 	checkOrdered(r)
 }
@@ -188,28 +189,28 @@ func TestOrderedClaimFreesKeyOfDeletedEntry(t *testing.T) {
 // The pending entries of a deleted consumer keep their keys busy until _CLEANUP has removed them.
 func TestOrderedLeftovers(t *testing.T) {
 	const keys = 4200
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
 	fillOrdered(r, 1, 2*keys, func(n int) string { return strconv.Itoa(n % keys) })
-	r.do("XREADGROUP GROUP g gone STREAMS s >")
-	r.do("XGROUP DELCONSUMER s g gone")
+	r.Do("XREADGROUP GROUP g gone STREAMS s >")
+	r.Do("XGROUP DELCONSUMER s g gone")
 	for range 5 {
 		checkOrdered(r)
-		r.do("_CLEANUP")
+		r.Do("_CLEANUP")
 	}
-	if got := orderedNumbers(r.do(orderedRead)); len(got) != keys || slices.Min(got) != keys+1 {
+	if got := orderedNumbers(r.Do(orderedRead)); len(got) != keys || slices.Min(got) != keys+1 {
 		t.Fatalf("the read answers %d entries", len(got))
 	}
-	r.do("COPY s {s}2")
-	r.run([][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), r.do("DUMP s").Str, []byte("REPLACE")})
+	r.Do("COPY s {s}2")
+	r.Run([][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), r.Do("DUMP s").Str, []byte("REPLACE")})
 	checkOrdered(r)
 }
 
 func TestOrderedReadsInOneExec(t *testing.T) {
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
 	fillOrdered(r, 1, 30_000, oneKey)
-	for _, v := range r.apply(slices.Repeat([][][]byte{argvOf(strings.Fields(orderedRead)...)}, 3)...) {
+	for _, v := range r.Apply(slices.Repeat([][][]byte{statetest.Argv(strings.Fields(orderedRead)...)}, 3)...) {
 		if v.IsErr() {
 			t.Fatalf("%s", v.Str)
 		}
@@ -222,21 +223,21 @@ func BenchmarkOrdered(b *testing.B) {
 	for _, workers := range []int{1, 8} {
 		for _, option := range []string{"", "ORDERED k"} {
 			b.Run(fmt.Sprintf("workers=%d/ordered=%v", workers, option != ""), func(b *testing.B) {
-				r, rnd := newRig(b), rand.New(rand.NewPCG(1, 2))
-				r.do("XGROUP CREATE s g 0 MKSTREAM " + option)
+				r, rnd := statetest.NewRig(b), rand.New(rand.NewPCG(1, 2))
+				r.Do("XGROUP CREATE s g 0 MKSTREAM " + option)
 				fillOrdered(r, 1, 100*b.N+10_000, func(int) string { return "customer" + strconv.Itoa(rnd.IntN(10_000)) })
-				read := argvOf(strings.Fields("XREADGROUP GROUP g c COUNT 100 STREAMS s >")...)
+				read := statetest.Argv(strings.Fields("XREADGROUP GROUP g c COUNT 100 STREAMS s >")...)
 				var acks [][][]byte
 				b.ResetTimer()
 				for range b.N {
-					r.nowMS++
-					ack := argvOf("XACK", "s", "g")
-					for _, e := range r.apply(read)[0].Elems[1].Elems {
+					r.NowMS++
+					ack := statetest.Argv("XACK", "s", "g")
+					for _, e := range r.Apply(read)[0].Elems[1].Elems {
 						id, _, _ := resp.ParseValue(e.Str)
 						ack = append(ack, id.Str)
 					}
 					if acks = append(acks, ack); len(acks) == workers {
-						if n := r.apply(acks[0])[0].Int; n != 100 {
+						if n := r.Apply(acks[0])[0].Int; n != 100 {
 							b.Fatalf("%d entries were acknowledged", n)
 						}
 						acks = acks[1:]

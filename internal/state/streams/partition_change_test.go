@@ -13,6 +13,7 @@ import (
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 )
@@ -258,13 +259,13 @@ func TestWorkOfChanges(t *testing.T) {
 	most := 0
 	r.Intercept = func(c fanout.Call, run func() call.Result) call.Result {
 		r.View(func(v kv.Reader) error {
-			shard, b := r.Shards[c.Shard], &opsBatch{Batch: v.(pebblekv.Batch)}
+			shard, b := r.Shards[c.Shard], &statetest.OpsBatch{Batch: v.(pebblekv.Batch)}
 			s := state.New(shard.First, shard.Last)
 			if _, _, err := s.Apply(b, shard.NowMS, c.Cmds); err != nil {
 				return err
 			}
 			err := s.Flush(b)
-			most = max(most, b.ops)
+			most = max(most, b.Ops)
 			return err
 		})
 		return run()

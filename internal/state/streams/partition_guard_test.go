@@ -7,47 +7,26 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"millrace/internal/format/partition"
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 	"millrace/kv"
-	"millrace/kv/pebblekv"
 	"millrace/resp"
 )
 
-// commit runs f on a batch of its own.
-func (r *rig) commit(f func(b kv.Batch) error) {
-	r.t.Helper()
-	b := r.db.NewIndexedBatch()
-	defer b.Close()
-	batch := pebblekv.NewBatch(b)
-	err := f(batch)
-	if err == nil {
-		err = r.state.Flush(batch)
-	}
-	if err == nil {
-		err = b.Commit(pebble.NoSync)
-	}
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.committed()
-}
-
 // partitioned creates a stream with n partitions by the field k, whose names are {p0.0}name and so on. Of 2 or 4
 // partitions, the key "d" belongs to partition 0, and "b" to partition 1; "e" belongs to 0 of 2, and to 2 of 4.
-func (r *rig) partitioned(name string, n int) *partition.Layout {
-	r.t.Helper()
+func partitioned(r *statetest.Rig, name string, n int) *partition.Layout {
+	r.T.Helper()
 	l := &partition.Layout{Name: []byte(name), Field: []byte("k"), Version: 1, Salts: make([]uint32, n)}
-	r.commit(func(b kv.Batch) error { return streams.CreatePartitioned(inCall(r.state, b, 0), l) })
+	r.Commit(func(b kv.Batch) error { return streams.CreatePartitioned(inCall(r.State, b, 0), l) })
 	return l
 }
 
-func (r *rig) setPart(name string, l *partition.Layout, phase streams.PartPhase) {
-	r.t.Helper()
-	r.commit(func(b kv.Batch) error { return streams.SetPart(inCall(r.state, b, r.nowMS), []byte(name), l, phase) })
+func setPart(r *statetest.Rig, name string, l *partition.Layout, phase streams.PartPhase) {
+	r.T.Helper()
+	r.Commit(func(b kv.Batch) error { return streams.SetPart(inCall(r.State, b, r.NowMS), []byte(name), l, phase) })
 }
 
 // doubled returns the layout after a SCALE of l to twice its partitions.
@@ -59,7 +38,7 @@ func doubled(l *partition.Layout) *partition.Layout {
 
 // stampedWords returns the words of a line. A first word such as @1.2 stands for an envelope with this number and version.
 func stampedWords(line string) [][]byte {
-	argv := argvOf(strings.Fields(line)...)
+	argv := statetest.Argv(strings.Fields(line)...)
 	var s partition.Stamp
 	if n, _ := fmt.Sscanf(string(argv[0]), "@%d.%d", &s.Number, &s.Version); n == 2 {
 		return s.Wrap(argv[1:])
@@ -77,37 +56,34 @@ func showRedirect(v resp.Value) string {
 }
 
 // expectLines runs lines of the form "command => the beginning of its reply", and then checks the state.
-func (r *rig) expectLines(script string) {
-	r.t.Helper()
+func expectLines(r *statetest.Rig, script string) {
+	r.T.Helper()
 	for line := range strings.Lines(strings.TrimSpace(script)) {
 		words, want, _ := strings.Cut(strings.TrimSpace(line), " => ")
-		if got := showRedirect(r.run(stampedWords(words))); !strings.HasPrefix(got, want) {
-			r.t.Fatalf("%s: got %s, want %s", words, got, want)
+		if got := showRedirect(r.Run(stampedWords(words))); !strings.HasPrefix(got, want) {
+			r.T.Fatalf("%s: got %s, want %s", words, got, want)
 		}
 	}
-	if err := state.Check(r.reader(), 0, kv.Slots-1); err != nil {
-		r.t.Fatal(err)
+	if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
+		r.T.Fatal(err)
 	}
 }
 
-// storedRecords prints all records of the state.
-func (r *rig) storedRecords() string { return (&session{rig: r}).records() }
-
 func TestRootAnswersOrRedirects(t *testing.T) {
-	r := newRig(t)
-	r.partitioned("s", 2)
-	r.do("XADD plain 1-1 f v")
-	r.do("XGROUP CREATE plain g 0")
-	r.do("SET {s}a v")
-	payload := r.do("DUMP plain").Str
-	before := r.storedRecords()
+	r := statetest.NewRig(t)
+	partitioned(r, "s", 2)
+	r.Do("XADD plain 1-1 f v")
+	r.Do("XGROUP CREATE plain g 0")
+	r.Do("SET {s}a v")
+	payload := r.Do("DUMP plain").Str
+	before := r.Records()
 	for _, line := range []string{
 		"XADD s * k d", "XLEN s", "XRANGE s - +", "XREAD STREAMS plain s 0 0", "XREADGROUP GROUP g c STREAMS plain s > >", "XACK s g 1-1", "XINFO STREAM s",
 		"XGROUP CREATE s g 0", "XCFGSET s TRIM-MAXLEN 1", "DEL plain s", "UNLINK s", "MEMORY USAGE s", "XSCHED LIST s", "XREPLAY plain s IDS 1 1-1", "_XLASTID s",
 	} {
-		r.expectLines(line + " => redirect s v1 n2")
+		expectLines(r, line+" => redirect s v1 n2")
 	}
-	r.expectLines(`
+	expectLines(r, `
 		TYPE s => +stream
 		EXISTS s plain => :2
 		TTL s => :-1
@@ -152,19 +128,19 @@ func TestRootAnswersOrRedirects(t *testing.T) {
 		@1.1 XADD {p0.0}s IFLAST 0-0 * k d => -ERR IFLAST is not supported
 		@1.1 XADD {p0.0}s FENCE 1 * k d => -ERR FENCE is not supported`)
 	for name, want := range map[string]string{"s": "-ERR RESTORE is not supported", "{p0.0}s": "-WRONGPART"} {
-		if got := resp.Print(r.run(argvOf("RESTORE", name, "0", string(payload), "REPLACE")), 2); !strings.HasPrefix(got, want) {
+		if got := resp.Print(r.Run(statetest.Argv("RESTORE", name, "0", string(payload), "REPLACE")), 2); !strings.HasPrefix(got, want) {
 			t.Errorf("RESTORE over %s: %s", name, got)
 		}
 	}
-	if after := r.storedRecords(); after != before {
+	if after := r.Records(); after != before {
 		t.Errorf("refusals have changed the state from\n%s\nto\n%s", before, after)
 	}
 }
 
 func TestEnvelopeChecksItsStamp(t *testing.T) {
-	r := newRig(t)
-	l := r.partitioned("s", 2)
-	r.expectLines(`
+	r := statetest.NewRig(t)
+	l := partitioned(r, "s", 2)
+	expectLines(r, `
 		XADD plain 1-1 f v => "1-1"
 		@1.1 XADD {p0.0}s IDMP p 1 * k e => "1000000-0"
 		@1.1 XLEN {p0.0}s => :1
@@ -180,10 +156,10 @@ func TestEnvelopeChecksItsStamp(t *testing.T) {
 		@1.1 _XLAYOUT s => [
 		_XLAYOUT {p0.0}s => $-1
 		_XLAYOUT plain => $-1`)
-	r.setPart("{p0.0}s", doubled(l), streams.PhaseReady)
-	r.setPart("{p1.0}s", l, streams.PhaseClosed)
-	r.setPart("s", l, streams.PhaseClosed)
-	r.expectLines(`
+	setPart(r, "{p0.0}s", doubled(l), streams.PhaseReady)
+	setPart(r, "{p1.0}s", l, streams.PhaseClosed)
+	setPart(r, "s", l, streams.PhaseClosed)
+	expectLines(r, `
 		@1.1 XADD {p0.0}s * k d => redirect s v2 n4
 		@1.0 XADD {p0.0}s * k d => "1000000-1000"
 		@1.0 XADD {p0.0}s * k e => redirect s v2 n4
@@ -195,38 +171,38 @@ func TestEnvelopeChecksItsStamp(t *testing.T) {
 		_XLAYOUT s => busy s v1 n2
 		TYPE s => +stream`)
 	for changing, phase := range []streams.PartPhase{streams.PhaseReady, streams.PhaseChanging} {
-		r.setPart("s", l, phase)
-		if v := r.do("_XLAYOUT s"); string(v.Elems[0].Str) != string(l.Append(nil)) || v.Elems[1].Int != int64(changing) {
+		setPart(r, "s", l, phase)
+		if v := r.Do("_XLAYOUT s"); string(v.Elems[0].Str) != string(l.Append(nil)) || v.Elems[1].Int != int64(changing) {
 			t.Errorf("_XLAYOUT in phase %d: %v", phase, v)
 		}
 	}
 }
 
 func TestRedirectRefusesTheWholeCall(t *testing.T) {
-	r := newRig(t)
-	r.partitioned("s", 2)
-	r.state.Reset() // the need for the check must be stored
-	before := r.storedRecords()
+	r := statetest.NewRig(t)
+	partitioned(r, "s", 2)
+	r.State.Reset() // the need for the check must be stored
+	before := r.Records()
 	for _, last := range []string{"XADD s * k d", "@1.2 XADD {p0.0}s * k d"} {
-		if got := r.apply(stampedWords("SET a 1"), stampedWords(last)); showRedirect(got[0]) != "redirect s v1 n2" || r.storedRecords() != before {
+		if got := r.Apply(stampedWords("SET a 1"), stampedWords(last)); showRedirect(got[0]) != "redirect s v1 n2" || r.Records() != before {
 			t.Errorf("%s: %v, or the state has changed", last, got)
 		}
 	}
-	_, refusal, err := r.state.Read(r.reader(), r.nowMS, [][][]byte{stampedWords("GET a"), stampedWords("XLEN s")})
+	_, refusal, err := r.State.Read(r.Reader(), r.NowMS, [][][]byte{stampedWords("GET a"), stampedWords("XLEN s")})
 	if err != nil || refusal == nil || showRedirect(*refusal) != "redirect s v1 n2" {
 		t.Errorf("a reading transaction: %v, %v", refusal, err)
 	}
-	got := r.apply(stampedWords("SET s 1"), stampedWords("@1.1 XADD {p1.0}s * k b"))
+	got := r.Apply(stampedWords("SET s 1"), stampedWords("@1.1 XADD {p1.0}s * k b"))
 	if !got[0].IsErr() || string(got[1].Str) != "1000000-1" {
 		t.Errorf("a refusal of one command: %v", got)
 	}
 }
 
 func TestBlockedCallsSeeRedirects(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	ready := func(b *state.Blocked) bool {
 		t.Helper()
-		ok, err := b.Ready(r.reader(), r.nowMS)
+		ok, err := b.Ready(r.Reader(), r.NowMS)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -235,7 +211,7 @@ func TestBlockedCallsSeeRedirects(t *testing.T) {
 	stock := func(b *state.Blocked) int {
 		t.Helper()
 		group, _, _ := b.Takes()
-		n, err := r.state.Stock(r.reader(), r.nowMS, b.Keys()[0], group)
+		n, err := r.State.Stock(r.Reader(), r.NowMS, b.Keys()[0], group)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -243,58 +219,58 @@ func TestBlockedCallsSeeRedirects(t *testing.T) {
 	}
 	wantRedirect := func(b *state.Blocked, want string) {
 		t.Helper()
-		names, _ := r.state.Touched()
+		names, _ := r.State.Touched()
 		touched := slices.ContainsFunc(names, func(name []byte) bool { return string(name) == string(b.Keys()[0]) })
-		if v, err := b.Read(r.reader(), r.nowMS); !touched || !ready(b) || err != nil || showRedirect(v) != want {
+		if v, err := b.Read(r.Reader(), r.NowMS); !touched || !ready(b) || err != nil || showRedirect(v) != want {
 			t.Errorf("touched %v, ready %v, reply %v, %v; want %s", touched, ready(b), v, err, want)
 		}
 	}
-	early := r.state.Block(stampedWords("XREAD BLOCK 0 STREAMS s 0"))
+	early := r.State.Block(stampedWords("XREAD BLOCK 0 STREAMS s 0"))
 	if ready(early) {
 		t.Error("ready on a missing name")
 	}
-	l := r.partitioned("s", 2)
+	l := partitioned(r, "s", 2)
 	wantRedirect(early, "redirect s v1 n2")
 
-	r.expectLines("@1.1 XGROUP CREATE {p0.0}s g 0 => +OK")
-	reader, taker := r.state.Block(stampedWords("@1.1 XREAD BLOCK 0 STREAMS {p0.0}s 0")), r.state.Block(stampedWords("@1.1 XREADGROUP GROUP g c BLOCK 0 STREAMS {p0.0}s >"))
+	expectLines(r, "@1.1 XGROUP CREATE {p0.0}s g 0 => +OK")
+	reader, taker := r.State.Block(stampedWords("@1.1 XREAD BLOCK 0 STREAMS {p0.0}s 0")), r.State.Block(stampedWords("@1.1 XREADGROUP GROUP g c BLOCK 0 STREAMS {p0.0}s >"))
 	if ready(reader) || ready(taker) || stock(taker) != 0 {
 		t.Error("ready on an empty partition")
 	}
-	r.state.Touched()
-	r.setPart("{p0.0}s", doubled(l), streams.PhaseReady)
+	r.State.Touched()
+	setPart(r, "{p0.0}s", doubled(l), streams.PhaseReady)
 	wantRedirect(reader, "redirect s v2 n4")
 	if !ready(taker) || stock(taker) != math.MaxInt32 {
 		t.Errorf("a taker with a stale stamp: ready %v, stock %d", ready(taker), stock(taker))
 	}
-	r.expectLines(`@1.2 XADD {p0.0}s * k d => "1000000-0"`)
-	if n := stock(r.state.Block(stampedWords("@1.2 XREADGROUP GROUP g c NOACK BLOCK 0 STREAMS {p0.0}s >"))); n != 1 {
+	expectLines(r, `@1.2 XADD {p0.0}s * k d => "1000000-0"`)
+	if n := stock(r.State.Block(stampedWords("@1.2 XREADGROUP GROUP g c NOACK BLOCK 0 STREAMS {p0.0}s >"))); n != 1 {
 		t.Errorf("the stock of a taker with the new stamp is %d", n)
 	}
 }
 
 func TestEnvelopesAreTransparent(t *testing.T) {
-	r := newRig(t)
-	r.partitioned("s", 2)
+	r := statetest.NewRig(t)
+	partitioned(r, "s", 2)
 	add := stampedWords("@1.1 XADD {p0.0}s * k d")
-	if s := r.state; string(s.Key(add)) != "{p0.0}s" || string(s.Adds(add)) != "{p0.0}s" || !s.IsAck(stampedWords("@1.1 XACK s g 1")) || !state.Knows(add) {
+	if s := r.State; string(s.Key(add)) != "{p0.0}s" || string(s.Adds(add)) != "{p0.0}s" || !s.IsAck(stampedWords("@1.1 XACK s g 1")) || !state.Knows(add) {
 		t.Error("the command in an envelope is not recognized")
 	}
-	for _, argv := range [][][]byte{stampedWords("@1.1 NOSUCH s"), argvOf("_PART", "\xff", "XLEN", "s"), (partition.Stamp{}).Wrap(add)} {
+	for _, argv := range [][][]byte{stampedWords("@1.1 NOSUCH s"), statetest.Argv("_PART", "\xff", "XLEN", "s"), (partition.Stamp{}).Wrap(add)} {
 		if state.Knows(argv) {
 			t.Errorf("a record may hold %q", argv)
 		}
 	}
-	r.commit(func(b kv.Batch) error {
-		r.state.BeginRecord()
+	r.Commit(func(b kv.Batch) error {
+		r.State.BeginRecord()
 		for range 3 {
-			if _, _, err := r.state.Apply(b, r.nowMS, [][][]byte{add}); err != nil {
+			if _, _, err := r.State.Apply(b, r.NowMS, [][][]byte{add}); err != nil {
 				return err
 			}
 		}
-		return r.state.EndRecord(b)
+		return r.State.EndRecord(b)
 	})
-	if got := r.storedRecords(); strings.Count(got, "\nblock ") != 1 || strings.Contains(got, "\nentry ") {
+	if got := r.Records(); strings.Count(got, "\nblock ") != 1 || strings.Contains(got, "\nentry ") {
 		t.Errorf("the entries of a record are not in one block:\n%s", got)
 	}
 }
@@ -302,7 +278,7 @@ func TestEnvelopesAreTransparent(t *testing.T) {
 // The key check must not cost the other streams of a shard any allocation.
 func TestKeyCheckIsFreeForOrdinaryStreams(t *testing.T) {
 	allocations := func(withPartitions bool) float64 {
-		s, b := state.New(0, kv.Slots-1), newMemKV()
+		s, b := state.New(0, kv.Slots-1), statetest.NewMemKV()
 		if withPartitions {
 			if err := streams.CreatePartitioned(inCall(s, b, 0), fuzzLayout()); err != nil {
 				t.Fatal(err)

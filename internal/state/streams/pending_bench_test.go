@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 )
@@ -53,9 +54,9 @@ func BenchmarkMillionPending(b *testing.B) {
 			var took []time.Duration
 			for b.Loop() {
 				line := bench.line()
-				r.nowMS++
+				r.NowMS++
 				start := time.Now()
-				if v := r.do(line); v.IsErr() {
+				if v := r.Do(line); v.IsErr() {
 					b.Fatalf("%s: %v", line, v)
 				}
 				took = append(took, time.Since(start))
@@ -66,37 +67,37 @@ func BenchmarkMillionPending(b *testing.B) {
 			b.ReportMetric(float64(took[len(took)-1].Microseconds()), "max-µs")
 		})
 	}
-	if err := state.Check(pebblekv.Reader{R: r.db}, 0, kv.Slots-1); err != nil {
+	if err := state.Check(pebblekv.Reader{R: r.DB}, 0, kv.Slots-1); err != nil {
 		b.Fatal(err)
 	}
 }
 
 // millionPending returns a stream of n entries, one for each millisecond. All are pending,
 // owned by ten consumers in turn, and were delivered a day after the time in their IDs.
-func millionPending(b *testing.B, n int) *rig {
+func millionPending(b *testing.B, n int) *statetest.Rig {
 	cache := pebble.NewCache(256 << 20)
 	defer cache.Unref()
 	db, err := pebble.Open("", &pebble.Options{
-		FS: vfs.NewMem(), Logger: quiet{}, Cache: cache, MemTableSize: 64 << 20, FormatMajorVersion: pebble.FormatNewest,
+		FS: vfs.NewMem(), Logger: statetest.Quiet{}, Cache: cache, MemTableSize: 64 << 20, FormatMajorVersion: pebble.FormatNewest,
 	})
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { db.Close() })
-	r := &rig{t: b, db: db, state: state.New(0, kv.Slots-1), nowMS: 1}
+	r := &statetest.Rig{T: b, DB: db, State: state.New(0, kv.Slots-1), NowMS: 1}
 	const step = 1000
 	for at := 1; at <= n; at += step {
-		r.nowMS = int64(at)
+		r.NowMS = int64(at)
 		cmds := make([][][]byte, step)
 		for i := range cmds {
-			cmds[i] = argvOf("XADD", "s", fmt.Sprintf("%d-0", at+i), "field", "some value of an entry")
+			cmds[i] = statetest.Argv("XADD", "s", fmt.Sprintf("%d-0", at+i), "field", "some value of an entry")
 		}
-		r.apply(cmds...)
+		r.Apply(cmds...)
 	}
-	r.do("XGROUP CREATE s g 0")
+	r.Do("XGROUP CREATE s g 0")
 	for at := 0; at < n; at += step {
-		r.nowMS = int64(86_400_000 + at)
-		r.do(fmt.Sprintf("XREADGROUP GROUP g c%d COUNT %d STREAMS s >", at/step%10, step))
+		r.NowMS = int64(86_400_000 + at)
+		r.Do(fmt.Sprintf("XREADGROUP GROUP g c%d COUNT %d STREAMS s >", at/step%10, step))
 	}
 	if err := db.Flush(); err != nil {
 		b.Fatal(err)
@@ -114,39 +115,39 @@ func BenchmarkReadAck(b *testing.B) {
 }
 
 func benchmarkReadAck(b *testing.B, count int, alone bool) {
-	r := openRig(b)
-	defer r.close()
-	r.do("XGROUP CREATE s g 0 MKSTREAM")
+	r := statetest.OpenRig(b)
+	defer r.Close()
+	r.Do("XGROUP CREATE s g 0 MKSTREAM")
 	const perBatch = 50
 	entries, next := perBatch*count, 0
-	read := argvOf("XREADGROUP", "GROUP", "g", "c", "COUNT", fmt.Sprint(count), "STREAMS", "s", ">")
+	read := statetest.Argv("XREADGROUP", "GROUP", "g", "c", "COUNT", fmt.Sprint(count), "STREAMS", "s", ">")
 	for b.Loop() {
 		b.StopTimer()
 		adds := make([][][]byte, entries)
 		acks := make([][][]byte, 0, perBatch)
-		ack := argvOf("XACK", "s", "g")
+		ack := statetest.Argv("XACK", "s", "g")
 		for i := range adds {
 			next++
 			id := fmt.Sprintf("%d-0", next)
-			adds[i] = argvOf("XADD", "s", id, "field", "some value of an entry")
+			adds[i] = statetest.Argv("XADD", "s", id, "field", "some value of an entry")
 			if ack = append(ack, []byte(id)); len(ack) == 3+count {
 				acks = append(acks, ack)
-				ack = argvOf("XACK", "s", "g")
+				ack = statetest.Argv("XACK", "s", "g")
 			}
 		}
-		r.apply(adds...)
+		r.Apply(adds...)
 		b.StartTimer()
 		var cmds [][][]byte
 		for _, ack := range acks {
 			cmds = append(cmds, read, ack)
 		}
-		r.nowMS++
+		r.NowMS++
 		if !alone {
-			r.apply(cmds...)
+			r.Apply(cmds...)
 			continue
 		}
 		for _, cmd := range cmds {
-			r.apply(cmd)
+			r.Apply(cmd)
 		}
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*entries), "ns/entry")

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 )
@@ -37,21 +38,21 @@ func TestRunsSplit(t *testing.T) {
 		{"claim what is not pending", "XACK s g 3-0|XCLAIM s g d 0 3-0 FORCE", "1×1@1-0[1-0 2-0] 2×2@3-0 1×1@4-0[4-0 5-0 6-0]"},
 	} {
 		for _, cold := range []bool{false, true} {
-			r := newRig(t)
+			r := statetest.NewRig(t)
 			cmds := "XGROUP CREATE s g 0 MKSTREAM|XADD s 1-0 f v|XADD s 2-0 f v|XADD s 3-0 f v|XADD s 4-0 f v|XADD s 5-0 f v|XADD s 6-0 f v" +
 				"|XREADGROUP GROUP g c STREAMS s >|" + tc.lines
 			for line := range strings.SplitSeq(strings.TrimSuffix(cmds, "|"), "|") {
 				if cold {
-					r.state.Reset()
+					r.State.Reset()
 				}
-				if v := r.do(line); v.IsErr() {
+				if v := r.Do(line); v.IsErr() {
 					t.Fatalf("%s: %s: %v", tc.name, line, v)
 				}
 			}
-			if got := r.runs("s"); got != tc.want {
+			if got := runs(r, "s"); got != tc.want {
 				t.Errorf("%s, cold=%v: the runs are\n%s, not\n%s", tc.name, cold, got, tc.want)
 			}
-			if err := state.Check(r.reader(), 0, kv.Slots-1); err != nil {
+			if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
 				t.Errorf("%s, cold=%v: %v", tc.name, cold, err)
 			}
 		}
@@ -59,15 +60,15 @@ func TestRunsSplit(t *testing.T) {
 }
 
 // runs shows the stored runs of the only group of a stream.
-func (r *rig) runs(name string) string {
-	r.t.Helper()
-	_, prefix, err := keysOf(r.reader(), []byte(name))
+func runs(r *statetest.Rig, name string) string {
+	r.T.Helper()
+	_, prefix, err := keysOf(r.Reader(), []byte(name))
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
-	it, err := r.db.NewIter(&pebble.IterOptions{LowerBound: append(slices.Clip(prefix), 'p'), UpperBound: append(slices.Clip(prefix), 'q')})
+	it, err := r.DB.NewIter(&pebble.IterOptions{LowerBound: append(slices.Clip(prefix), 'p'), UpperBound: append(slices.Clip(prefix), 'q')})
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	defer it.Close()
 	var out []string
@@ -76,7 +77,7 @@ func (r *rig) runs(name string) string {
 		start := key[strings.LastIndexByte(key, ' ')+1:]
 		var cid, at, deliveries int
 		if _, err := fmt.Sscanf(value, "cid=%d time=%d deliveries=%d", &cid, &at, &deliveries); err != nil {
-			r.t.Fatalf("%s: %v", value, err)
+			r.T.Fatalf("%s: %v", value, err)
 		}
 		_, ids, _ := strings.Cut(value, "ids=")
 		out = append(out, strings.TrimSuffix(fmt.Sprintf("%d×%d@%s%s", cid, deliveries, start, ids), "["+start+"]"))
@@ -88,16 +89,18 @@ func (r *rig) runs(name string) string {
 // a time, while the entries of another one are pending. Nothing is looked up, and the entries have three
 // keys together.
 func TestReadAckOperations(t *testing.T) {
-	r := newRig(t)
-	r.do("XGROUP CREATE s g 0 MKSTREAM")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM")
 	for n := range 100 {
-		r.do(fmt.Sprintf("XADD s %d-0 f v", n+1))
+		r.Do(fmt.Sprintf("XADD s %d-0 f v", n+1))
 	}
-	r.do("XREADGROUP GROUP g other COUNT 10 STREAMS s >")
-	r.do("XREADGROUP GROUP g c COUNT 10 STREAMS s >")
-	r.do("XACK s g" + idList(11, 10, 1))
-	read := argvOf("XREADGROUP", "GROUP", "g", "c", "COUNT", "10", "STREAMS", "s", ">")
-	ack := func(from int) [][]byte { return argvOf(strings.Fields("XACK s g" + idList(from, 10, 1))...) }
+	r.Do("XREADGROUP GROUP g other COUNT 10 STREAMS s >")
+	r.Do("XREADGROUP GROUP g c COUNT 10 STREAMS s >")
+	r.Do("XACK s g" + statetest.IDList(11, 10, 1))
+	read := statetest.Argv("XREADGROUP", "GROUP", "g", "c", "COUNT", "10", "STREAMS", "s", ">")
+	ack := func(from int) [][]byte {
+		return statetest.Argv(strings.Fields("XACK s g" + statetest.IDList(from, 10, 1))...)
+	}
 	for _, tc := range []struct {
 		name string
 		cmds [][][]byte
@@ -108,16 +111,16 @@ func TestReadAckOperations(t *testing.T) {
 		{"XACK", [][][]byte{ack(21)}, writeCount{sets: 3, deletes: 3}},
 		{"both in one record", [][][]byte{read, ack(31)}, writeCount{sets: 3}},
 	} {
-		r.nowMS++
-		b := r.db.NewIndexedBatch()
+		r.NowMS++
+		b := r.DB.NewIndexedBatch()
 		c := &writeCounter{Batch: pebblekv.NewBatch(b)}
 		for _, argv := range tc.cmds {
-			v, _, err := r.state.Apply(c, r.nowMS, [][][]byte{argv})
+			v, _, err := r.State.Apply(c, r.NowMS, [][][]byte{argv})
 			if err != nil || v[0].IsErr() || v[0].IsNull() {
 				t.Fatalf("%s: %v, %v", argv, v, err)
 			}
 		}
-		if err := r.state.Flush(c); err != nil {
+		if err := r.State.Flush(c); err != nil {
 			t.Fatal(err)
 		}
 		if err := b.Commit(pebble.NoSync); err != nil {

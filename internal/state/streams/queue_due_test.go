@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 )
 
 // queueLine returns a random command that uses the features of queues. ids are the IDs and tickets that XADD has answered.
@@ -37,73 +38,73 @@ func queueLine(rnd *rand.Rand, ids []string) string {
 func TestQueuesWriteTheSameBytes(t *testing.T) {
 	for seed := range uint64(10) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
-		steady, forgetful := newRig(t), newRig(t)
+		steady, forgetful := statetest.NewRig(t), statetest.NewRig(t)
 		ids := []string{"1-0"}
 		for step := range 600 {
 			line := queueLine(rnd, ids)
-			if last := steady.do("XREVRANGE {s}:dead + - COUNT 1").Elems; len(last) > 0 {
+			if last := steady.Do("XREVRANGE {s}:dead + - COUNT 1").Elems; len(last) > 0 {
 				line = strings.Replace(line, "$L", string(last[0].Elems[0].Str), 1)
 			}
-			argv := argvOf(strings.Fields(line)...)
+			argv := statetest.Argv(strings.Fields(line)...)
 			restores := strings.HasPrefix(line, "RESTORE")
 			if restores {
-				argv = append(argv, []byte("0"), steady.do("DUMP s").Str, []byte("REPLACE"))
+				argv = append(argv, []byte("0"), steady.Do("DUMP s").Str, []byte("REPLACE"))
 			}
-			a, b := steady.run(argv), forgetful.run(argv)
+			a, b := steady.Run(argv), forgetful.Run(argv)
 			if a.String() != b.String() || restores && len(argv[3]) > 0 && a.IsErr() {
 				t.Fatalf("seed %d, step %d: %s answers %v and %v", seed, step, line, a, b)
 			}
 			if strings.HasPrefix(line, "XADD") && !a.IsErr() {
 				ids = append(ids, string(a.Str))
 			}
-			if err := state.Check(steady.reader(), 0, 16383); err != nil {
+			if err := state.Check(steady.Reader(), 0, 16383); err != nil {
 				t.Fatalf("seed %d, step %d: %s: %v", seed, step, line, err)
 			}
-			steady.nowMS += rnd.Int64N(100)
-			forgetful.nowMS = steady.nowMS
-			forgetful.state.Reset()
+			steady.NowMS += rnd.Int64N(100)
+			forgetful.NowMS = steady.NowMS
+			forgetful.State.Reset()
 		}
-		if !slices.Equal(steady.dump(), forgetful.dump()) {
+		if !slices.Equal(dump(steady), dump(forgetful)) {
 			t.Fatalf("seed %d: the replicas differ", seed)
 		}
-		steady.settle(60_000) // it fails if something is due for ever
-		steady.check(t)
+		settle(steady, 60_000) // it fails if something is due for ever
+		steady.Check(t)
 	}
 }
 
 // TestDeadPause rejects all entries. The group stops after a hundred letters, and makes the others when it goes on.
 func TestDeadPause(t *testing.T) {
-	r := newRig(t)
-	r.fill("s", 1, 250)
-	r.do("XGROUP CREATE s g 0")
-	r.expect("XGROUP CFGSET s g DEAD-LETTER {s}:dead DEAD-PAUSE 100", "+OK")
-	r.readAll("g", "s")
-	r.expect("XNACK s g FATAL IDS 250"+idList(1, 250, 1), ":250")
+	r := statetest.NewRig(t)
+	fill(r, "s", 1, 250)
+	r.Do("XGROUP CREATE s g 0")
+	expect(r, "XGROUP CFGSET s g DEAD-LETTER {s}:dead DEAD-PAUSE 100", "+OK")
+	r.ReadAll("g", "s")
+	expect(r, "XNACK s g FATAL IDS 250"+statetest.IDList(1, 250, 1), ":250")
 	for _, want := range []string{":100", ":250"} {
-		r.settle(60_000)
-		r.expect("XLEN {s}:dead", want)
-		r.do("XGROUP CFGSET s g PAUSED NO")
+		settle(r, 60_000)
+		expect(r, "XLEN {s}:dead", want)
+		r.Do("XGROUP CFGSET s g PAUSED NO")
 	}
-	r.check(t)
+	r.Check(t)
 }
 
 // settleInBounds runs _DUE until nothing is due, and checks the work of each record.
-func (r *rig) settleInBounds(t *testing.T) {
+func settleInBounds(r *statetest.Rig, t *testing.T) {
 	t.Helper()
-	due, _ := state.Lookup(argvOf("_DUE"))
+	due, _ := state.Lookup(statetest.Argv("_DUE"))
 	for range 10_000 {
-		argv, _, err := r.state.Due(r.reader(), r.nowMS)
+		argv, _, err := r.State.Due(r.Reader(), r.NowMS)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if argv == nil {
-			r.check(t)
+			r.Check(t)
 			return
 		}
-		if ops, _ := r.worksOn(argv); ops > due.Work.Fixed {
+		if ops, _ := r.WorksOn(argv); ops > due.Work.Fixed {
 			t.Fatalf("%s makes %d operations, more than %d", argv, ops, due.Work.Fixed)
 		}
-		r.apply(argv)
+		r.Apply(argv)
 	}
 	t.Fatal("something is due again and again")
 }
@@ -111,17 +112,17 @@ func (r *rig) settleInBounds(t *testing.T) {
 // TestManyLettersAtOnce lets 3,000 deliveries time out in one millisecond, in one group and in many.
 func TestManyLettersAtOnce(t *testing.T) {
 	for _, groups := range []int{1, 600} {
-		r := newRig(t)
-		r.fill("s", 1, 3000/groups)
+		r := statetest.NewRig(t)
+		fill(r, "s", 1, 3000/groups)
 		for g := range groups {
-			r.do(fmt.Sprintf("XGROUP CREATE s g%d 0", g))
-			r.do(fmt.Sprintf("XGROUP CFGSET s g%d ACK-TIMEOUT 1s MAX-DELIVERIES 1 DEAD-LETTER {s}:dead", g))
-			r.readAll(fmt.Sprint("g", g), "s")
+			r.Do(fmt.Sprintf("XGROUP CREATE s g%d 0", g))
+			r.Do(fmt.Sprintf("XGROUP CFGSET s g%d ACK-TIMEOUT 1s MAX-DELIVERIES 1 DEAD-LETTER {s}:dead", g))
+			r.ReadAll(fmt.Sprint("g", g), "s")
 		}
-		r.nowMS += 1000
-		r.settleInBounds(t)
-		r.expect("XLEN {s}:dead", ":3000")
-		if n := r.settle(3_600_000); n > 10 {
+		r.NowMS += 1000
+		settleInBounds(r, t)
+		expect(r, "XLEN {s}:dead", ":3000")
+		if n := settle(r, 3_600_000); n > 10 {
 			t.Errorf("%d groups without pending entries lead to %d records in an hour", groups, n)
 		}
 	}
@@ -129,18 +130,18 @@ func TestManyLettersAtOnce(t *testing.T) {
 
 // TestManyPromotionsAtOnce lets thousands of entries fall due in one stream. That of another stream does not wait for them.
 func TestManyPromotionsAtOnce(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	for i := range 5000 {
-		r.do(fmt.Sprintf("XADD s AT 2000000 * n %d", i))
+		r.Do(fmt.Sprintf("XADD s AT 2000000 * n %d", i))
 	}
-	r.do("XADD t AT 2000001 * f v")
-	r.nowMS = 2_000_002
-	r.do("_DUE")
-	r.do("_DUE")
-	r.expect("XLEN t", ":1")
-	r.settleInBounds(t)
-	r.expect("XLEN s", ":5000")
-	for i, e := range r.do("XRANGE s - +").Elems {
+	r.Do("XADD t AT 2000001 * f v")
+	r.NowMS = 2_000_002
+	r.Do("_DUE")
+	r.Do("_DUE")
+	expect(r, "XLEN t", ":1")
+	settleInBounds(r, t)
+	expect(r, "XLEN s", ":5000")
+	for i, e := range r.Do("XRANGE s - +").Elems {
 		if got := string(e.Elems[1].Elems[1].Str); got != fmt.Sprint(i) {
 			t.Fatalf("entry %d was scheduled as number %s", i, got)
 		}
@@ -149,70 +150,70 @@ func TestManyPromotionsAtOnce(t *testing.T) {
 
 // TestCompactionBesideWrites sets COMPACT on a long stream and goes on writing. The newest entry of each value stays.
 func TestCompactionBesideWrites(t *testing.T) {
-	r, rnd, newest := newRig(t), rand.New(rand.NewPCG(1, 4)), map[string]string{}
+	r, rnd, newest := statetest.NewRig(t), rand.New(rand.NewPCG(1, 4)), map[string]string{}
 	for i := range 6000 {
 		value := fmt.Sprint(rnd.IntN(700))
-		newest[value] = string(r.do("XADD s * k " + value).Str)
+		newest[value] = string(r.Do("XADD s * k " + value).Str)
 		if i == 5000 {
-			r.do("XCFGSET s COMPACT k")
+			r.Do("XCFGSET s COMPACT k")
 		} else if i%300 == 0 {
-			r.do("_DUE")
+			r.Do("_DUE")
 		}
 	}
-	r.settleInBounds(t)
-	r.expect("XLEN s", fmt.Sprint(":", len(newest)))
-	for _, e := range r.do("XRANGE s - +").Elems {
+	settleInBounds(r, t)
+	expect(r, "XLEN s", fmt.Sprint(":", len(newest)))
+	for _, e := range r.Do("XRANGE s - +").Elems {
 		if want := newest[string(e.Elems[1].Elems[1].Str)]; want != string(e.Elems[0].Str) {
 			t.Fatalf("%v has stayed in place of %s", e, want)
 		}
 	}
-	r.do("XCFGSET s COMPACT OFF")
-	r.do("XTRIM s MAXLEN 0")
-	r.settleInBounds(t)
-	if n := len(r.dump()); n > 10 {
+	r.Do("XCFGSET s COMPACT OFF")
+	r.Do("XTRIM s MAXLEN 0")
+	settleInBounds(r, t)
+	if n := len(dump(r)); n > 10 {
 		t.Errorf("an empty stream has %d records", n)
 	}
 }
 
 // TestFilterOverManyMisses reads a long stream whose last entry alone matches. No call looks at all entries, and a loop finds it.
 func TestFilterOverManyMisses(t *testing.T) {
-	r := newRig(t)
-	r.fill("s", 1, 20_000)
-	r.do("XADD s 20001 f match")
+	r := statetest.NewRig(t)
+	fill(r, "s", 1, 20_000)
+	r.Do("XADD s 20001 f match")
 	calls := 0
 	for at := "0"; at != "20001-0" && calls < 100; calls++ {
-		at = string(r.do("XREAD FILTER f.f=='match' STREAMS s " + at).Elems[1].Elems[0].Elems[0].Str)
+		at = string(r.Do("XREAD FILTER f.f=='match' STREAMS s " + at).Elems[1].Elems[0].Elems[0].Str)
 	}
 	if calls < 2 || calls > 20 {
 		t.Errorf("XREAD takes %d calls", calls)
 	}
-	r.do("XGROUP CREATE s g 0")
-	r.do("XGROUP CFGSET s g FILTER f.f=='match'")
-	for calls = 1; r.do("XREADGROUP GROUP g c STREAMS s >").IsNull() && calls < 100; calls++ {
+	r.Do("XGROUP CREATE s g 0")
+	r.Do("XGROUP CFGSET s g FILTER f.f=='match'")
+	for calls = 1; r.Do("XREADGROUP GROUP g c STREAMS s >").IsNull() && calls < 100; calls++ {
 	}
 	if calls < 2 || calls > 20 {
 		t.Errorf("XREADGROUP takes %d calls", calls)
 	}
-	r.expect("XPENDING s g", `[:1, "20001-0", "20001-0", [["c", "1"]]]`)
+	expect(r, "XPENDING s g", `[:1, "20001-0", "20001-0", [["c", "1"]]]`)
 }
 
 // TestQueueTravels moves a stream that uses all features. It goes on like one that has stayed.
 func TestQueueTravels(t *testing.T) {
-	for name, travel := range map[string]func(r *rig){
-		"COPY and RENAME": func(r *rig) {
-			r.expect("COPY s {s}t", ":1")
-			r.expect("RENAME {s}t s", "+OK")
+	for name, travel := range map[string]func(r *statetest.Rig){
+		"COPY and RENAME": func(r *statetest.Rig) {
+			expect(r, "COPY s {s}t", ":1")
+			expect(r, "RENAME {s}t s", "+OK")
 		},
-		"DUMP and RESTORE": func(r *rig) {
-			if v := r.run(append(argvOf("RESTORE", "s", "0"), r.do("DUMP s").Str, []byte("REPLACE"))); v.IsErr() {
+		"DUMP and RESTORE": func(r *statetest.Rig) {
+			if v := r.Run(append(statetest.Argv("RESTORE", "s", "0"), r.Do("DUMP s").Str, []byte("REPLACE"))); v.IsErr() {
 				t.Fatal(v)
 			}
 		},
 	} {
-		stays, moves := newRig(t), newRig(t)
+		stays, moves := statetest.NewRig(t), statetest.NewRig(t)
 		both := func(lines ...string) {
 			for _, line := range lines {
-				if a, b := stays.show(line), moves.show(line); a != b || a[0] == '-' {
+				if a, b := stays.Show(line), moves.Show(line); a != b || a[0] == '-' {
 					t.Errorf("%s: %s answers %s, and %s if the stream stays", name, line, b, a)
 				}
 			}
@@ -221,41 +222,41 @@ func TestQueueTravels(t *testing.T) {
 			"XGROUP CFGSET s g ACK-TIMEOUT 1s BACKOFF 1s MAX-DELIVERIES 2 DEAD-LETTER {s}:dead FILTER f.k!='9'", "XSCHED SET s n EVERY 2s * k 9",
 			"XREADGROUP GROUP g c STREAMS s >", "XNACK s g FAIL IDS 1 2 DELAY 5000")
 		travel(moves)
-		if got := moves.show("XINFO GROUPS s POLICY"); strings.Contains(got, "{s}:dead") {
+		if got := moves.Show("XINFO GROUPS s POLICY"); strings.Contains(got, "{s}:dead") {
 			t.Errorf("%s: the user gets a way into another stream: %s", name, got)
 		}
 		both("XGROUP CFGSET s g DEAD-LETTER {s}:dead")
 		for range 8 {
-			stays.settle(1000)
-			moves.settle(1000)
+			settle(stays, 1000)
+			settle(moves, 1000)
 			both("XPENDING s g RETRY - + 9", "XREADGROUP GROUP g c STREAMS s >", "XRANGE s - +", "XRANGE {s}:dead - +", "XSCHED LIST s", "XINFO GROUPS s POLICY")
 		}
-		moves.check(t)
+		moves.Check(t)
 	}
 }
 
 // TestRemovalDuringTheWalk adds a short-lived entry before the walk has come to the one that it replaces.
 func TestRemovalDuringTheWalk(t *testing.T) {
-	r := newRig(t)
-	r.fill("s", 1, 3000)
-	r.do("XADD s * k removed")
-	r.do("XCFGSET s COMPACT k")
-	r.do("XADD s PX 1 * k removed")
-	r.nowMS += 5
-	r.settle(2000)
-	r.expect("XLEN s", ":3000")
+	r := statetest.NewRig(t)
+	fill(r, "s", 1, 3000)
+	r.Do("XADD s * k removed")
+	r.Do("XCFGSET s COMPACT k")
+	r.Do("XADD s PX 1 * k removed")
+	r.NowMS += 5
+	settle(r, 2000)
+	expect(r, "XLEN s", ":3000")
 }
 
 // TestBlockedFilterAfterDel lets a blocked XREAD pass over an entry. Then the stream is made again, with lower IDs.
 func TestBlockedFilterAfterDel(t *testing.T) {
-	r := newRig(t)
-	b := r.state.Block(argvOf(strings.Fields("XREAD BLOCK 0 FILTER f.k=='y' STREAMS s 0")...))
-	r.do("XADD s 9 k n")
+	r := statetest.NewRig(t)
+	b := r.State.Block(statetest.Argv(strings.Fields("XREAD BLOCK 0 FILTER f.k=='y' STREAMS s 0")...))
+	r.Do("XADD s 9 k n")
 	for _, want := range []bool{false, true} {
-		if ready, err := b.Ready(r.reader(), r.nowMS); ready != want || err != nil {
+		if ready, err := b.Ready(r.Reader(), r.NowMS); ready != want || err != nil {
 			t.Fatalf("ready: %t, %v", ready, err)
 		}
-		r.do("DEL s")
-		r.do("XADD s 1 k y")
+		r.Do("DEL s")
+		r.Do("XADD s 1 k y")
 	}
 }

@@ -6,19 +6,20 @@ import (
 	"testing"
 
 	"millrace/internal/base/level"
+	"millrace/internal/state/statetest"
 )
 
 // doAll runs commands that are separated by semicolons. "+500" lets so many milliseconds pass, with the work that is due.
-func (r *rig) doAll(lines string) {
-	r.t.Helper()
+func doAll(r *statetest.Rig, lines string) {
+	r.T.Helper()
 	for line := range strings.SplitSeq(lines, ";") {
 		var ms int64
 		if _, err := fmt.Sscanf(line, "+%d", &ms); err == nil {
-			r.settle(ms)
+			settle(r, ms)
 		} else if line == "" {
 			continue
-		} else if v := r.do(line); v.IsErr() {
-			r.t.Fatalf("%s: %v", line, v)
+		} else if v := r.Do(line); v.IsErr() {
+			r.T.Fatalf("%s: %v", line, v)
 		}
 	}
 }
@@ -37,11 +38,11 @@ var waysToDelivery = []string{
 }
 
 // gets runs commands, and returns how often the reply of the last one has the job.
-func (r *rig) gets(lines string) int {
-	r.t.Helper()
+func gets(r *statetest.Rig, lines string) int {
+	r.T.Helper()
 	at := strings.LastIndexByte(lines, ';') + 1
-	r.doAll(lines[:at])
-	return strings.Count(r.show(lines[at:]), `"job"`)
+	doAll(r, lines[:at])
+	return strings.Count(r.Show(lines[at:]), `"job"`)
 }
 
 // TestNoWayPassesThePolicy asks for an entry in every way, in each state in which the policy holds it back.
@@ -57,16 +58,16 @@ func TestNoWayPassesThePolicy(t *testing.T) {
 		"SILENT when spent":       "+2000;" + readNew + ";+1000;XNACK s g SILENT IDS 1 1",
 		"limit lowered just now":  "+2000;XGROUP CFGSET s g MAX-DELIVERIES 1",
 	} {
-		r := newRig(t)
+		r := statetest.NewRig(t)
 		for _, way := range waysToDelivery {
-			r.doAll("DEL s;" + oneJob + ";" + lines)
-			if r.gets(way)+r.gets(way) != 0 {
+			doAll(r, "DEL s;"+oneJob+";"+lines)
+			if gets(r, way)+gets(r, way) != 0 {
 				t.Errorf("%s: %s delivers the entry", state, way)
 			}
-			if r.do("XPENDING s g").Elems[0].Int != 1 {
+			if r.Do("XPENDING s g").Elems[0].Int != 1 {
 				t.Errorf("%s: %s loses the entry", state, way)
 			}
-			r.check(t)
+			r.Check(t)
 		}
 	}
 }
@@ -77,17 +78,17 @@ func TestEveryWayCounts(t *testing.T) {
 		if strings.Contains(way, "NOACK") {
 			continue
 		}
-		r := newRig(t)
-		r.doAll(oneJob + ";XGROUP CFGSET s g MAX-DELIVERIES 3 DEAD-LETTER {s}:dead")
+		r := statetest.NewRig(t)
+		doAll(r, oneJob+";XGROUP CFGSET s g MAX-DELIVERIES 3 DEAD-LETTER {s}:dead")
 		deliveries := 1
-		for i := 0; i < 30 && (r.show("XLEN {s}:dead") == ":0" || !strings.Contains(way, "SETID")); i++ {
-			deliveries += r.gets(way)
-			r.settle(300)
+		for i := 0; i < 30 && (r.Show("XLEN {s}:dead") == ":0" || !strings.Contains(way, "SETID")); i++ {
+			deliveries += gets(r, way)
+			settle(r, 300)
 		}
-		if letters := r.show("XLEN {s}:dead"); deliveries != 3 || letters != ":1" {
+		if letters := r.Show("XLEN {s}:dead"); deliveries != 3 || letters != ":1" {
 			t.Errorf("%s: %d deliveries and %s letters", way, deliveries, letters)
 		}
-		r.check(t)
+		r.Check(t)
 	}
 }
 
@@ -120,10 +121,10 @@ func TestClaimsUnderAPolicy(t *testing.T) {
 		{"no policy", "XGROUP CFGSET s g ACK-TIMEOUT OFF BACKOFF OFF MAX-DELIVERIES OFF;XNACK s g FATAL IDS 1 1", "XCLAIM s g d 0 1", `[["1-0", ["f", "job"]]]`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRig(t)
-			r.doAll(oneJob + ";" + c.before)
-			r.expect(c.line, c.want)
-			r.check(t)
+			r := statetest.NewRig(t)
+			doAll(r, oneJob+";"+c.before)
+			expect(r, c.line, c.want)
+			r.Check(t)
 		})
 	}
 }
@@ -131,14 +132,14 @@ func TestClaimsUnderAPolicy(t *testing.T) {
 // TestNoClaimAfterTheDeadline claims an entry whose time is over before _DUE has deleted it.
 func TestNoClaimAfterTheDeadline(t *testing.T) {
 	for _, way := range waysToDelivery {
-		r := newRig(t)
-		r.do("XGROUP CREATE s g 0 MKSTREAM")
+		r := statetest.NewRig(t)
+		r.Do("XGROUP CREATE s g 0 MKSTREAM")
 		for i := range 300 { // more than an XREADGROUP deletes
-			r.do(fmt.Sprintf("XADD s PX 400 0-%d f v", i+1))
+			r.Do(fmt.Sprintf("XADD s PX 400 0-%d f v", i+1))
 		}
-		r.doAll("XADD s PX 500 1 f job;" + readNew)
-		r.nowMS += 500
-		if r.gets(way) != 0 {
+		doAll(r, "XADD s PX 500 1 f job;"+readNew)
+		r.NowMS += 500
+		if gets(r, way) != 0 {
 			t.Errorf("%s delivers the entry", way)
 		}
 	}
@@ -150,25 +151,25 @@ func TestResume(t *testing.T) {
 		"time-outs": "", "history": "XREADGROUP GROUP g c STREAMS s 0", "claim": "XAUTOCLAIM s g d 0 0", "consumer deleted": "XGROUP DELCONSUMER s g c",
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
+			r := statetest.NewRig(t)
 			paused := func(want bool, letters string) {
 				t.Helper()
-				r.expect("XLEN {s}:dead", letters)
-				if got := r.show("XINFO GROUPS s POLICY"); strings.Contains(got, `"paused", "YES"`) != want {
+				expect(r, "XLEN {s}:dead", letters)
+				if got := r.Show("XINFO GROUPS s POLICY"); strings.Contains(got, `"paused", "YES"`) != want {
 					t.Fatalf("paused should be %t: %s", want, got)
 				}
-				r.check(t)
+				r.Check(t)
 			}
 			const read = "XREADGROUP GROUP g c COUNT 20 STREAMS s >"
-			r.fill("s", 1, 60)
-			r.doAll("XGROUP CREATE s g 0;XGROUP CFGSET s g ACK-TIMEOUT 1s MAX-DELIVERIES 1 DEAD-LETTER {s}:dead DEAD-PAUSE 5")
-			r.doAll(read + ";+800;" + read + ";+300")
+			fill(r, "s", 1, 60)
+			doAll(r, "XGROUP CREATE s g 0;XGROUP CFGSET s g ACK-TIMEOUT 1s MAX-DELIVERIES 1 DEAD-LETTER {s}:dead DEAD-PAUSE 5")
+			doAll(r, read+";+800;"+read+";+300")
 			paused(true, ":5")
-			r.do("XGROUP CFGSET s g PAUSED NO")
-			r.state.Reset()
-			r.doAll(after + ";+2000")
+			r.Do("XGROUP CFGSET s g PAUSED NO")
+			r.State.Reset()
+			doAll(r, after+";+2000")
 			paused(false, ":40")
-			r.doAll(read + ";+500;XGROUP CFGSET s g PAUSED NO;+500") // this one ends no pause
+			doAll(r, read+";+500;XGROUP CFGSET s g PAUSED NO;+500") // this one ends no pause
 			paused(true, ":45")
 		})
 	}
@@ -191,49 +192,49 @@ func TestTwinLetters(t *testing.T) {
 		{"in two streams", "{s}:h", "{s}:dead s READD IDS 1" + ofG, "[:2]", "{s}:h s READD IDS 1" + ofH},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRig(t)
-			r.doAll(twoLetters(c.deadOfH))
-			r.expect("XREPLAY "+c.first, c.answer)
-			r.expect("XREPLAY "+c.second, "[:-1]")
-			r.expect("XLEN "+c.deadOfH, ":1") // the letter of the other entry
-			if g, h := r.gets(readNew), r.gets("XREADGROUP GROUP h c STREAMS s >"); g != 1 || h != 1 {
+			r := statetest.NewRig(t)
+			doAll(r, twoLetters(c.deadOfH))
+			expect(r, "XREPLAY "+c.first, c.answer)
+			expect(r, "XREPLAY "+c.second, "[:-1]")
+			expect(r, "XLEN "+c.deadOfH, ":1") // the letter of the other entry
+			if g, h := gets(r, readNew), gets(r, "XREADGROUP GROUP h c STREAMS s >"); g != 1 || h != 1 {
 				t.Errorf("the groups get the job %d and %d times", g, h)
 			}
-			r.check(t)
+			r.Check(t)
 		})
 	}
 }
 
 // TestReplayOfAnEntryUnderWay replays a letter after XGROUP SETID has delivered its entry again. The worker keeps it.
 func TestReplayOfAnEntryUnderWay(t *testing.T) {
-	r := newRig(t)
-	r.doAll(oneJob + ";XGROUP CFGSET s g DEAD-LETTER {s}:dead;XNACK s g FATAL IDS 1 1;+1;XGROUP SETID s g 0;" + readNew)
-	r.expect("XREPLAY {s}:dead s IDS 1 1000000-0", "[:1]")
-	r.expect(readNew, "*-1")
+	r := statetest.NewRig(t)
+	doAll(r, oneJob+";XGROUP CFGSET s g DEAD-LETTER {s}:dead;XNACK s g FATAL IDS 1 1;+1;XGROUP SETID s g 0;"+readNew)
+	expect(r, "XREPLAY {s}:dead s IDS 1 1000000-0", "[:1]")
+	expect(r, readNew, "*-1")
 }
 
 // TestLetterOutlivesItsEntry gives up an entry with a deadline. Neither its letter nor the copy by READD has one.
 func TestLetterOutlivesItsEntry(t *testing.T) {
-	r := newRig(t)
-	r.doAll("XADD s EX 5 1 f job;XADD s EX 5 2 f late;XGROUP CREATE s g 0;XGROUP CFGSET s g ACK-TIMEOUT 9s MAX-DELIVERIES 1 DEAD-LETTER {s}:dead;" +
-		readNew + ";XNACK s g FATAL IDS 1 1;+60000")
-	r.expect("XLEN s", ":0")
-	r.expect("XLEN {s}:dead", ":1")
-	r.expect("XREPLAY {s}:dead s IDS 1 1000000-0", "[:0]")
-	r.expect("XREPLAY {s}:dead s READD IDS 1 1000000-0", "[:2]")
-	r.settle(60_000)
-	r.expect("XLEN s", ":1")
+	r := statetest.NewRig(t)
+	doAll(r, "XADD s EX 5 1 f job;XADD s EX 5 2 f late;XGROUP CREATE s g 0;XGROUP CFGSET s g ACK-TIMEOUT 9s MAX-DELIVERIES 1 DEAD-LETTER {s}:dead;"+
+		readNew+";XNACK s g FATAL IDS 1 1;+60000")
+	expect(r, "XLEN s", ":0")
+	expect(r, "XLEN {s}:dead", ":1")
+	expect(r, "XREPLAY {s}:dead s IDS 1 1000000-0", "[:0]")
+	expect(r, "XREPLAY {s}:dead s READD IDS 1 1000000-0", "[:2]")
+	settle(r, 60_000)
+	expect(r, "XLEN s", ":1")
 }
 
 // TestRepeatAfterCancel repeats a delayed XADD whose entry was canceled. The entry stays canceled.
 func TestRepeatAfterCancel(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	const add = "XADD s IDMP p 1 DELAY 1s * f job"
-	r.expect(add, `"@1001000-1"`)
-	r.expect("XSCHED CANCEL s @1001000-1", ":1")
-	r.expect(add, `"@1001000-1"`)
-	r.settle(2000)
-	r.expect("XLEN s", ":0")
+	expect(r, add, `"@1001000-1"`)
+	expect(r, "XSCHED CANCEL s @1001000-1", ":1")
+	expect(r, add, `"@1001000-1"`)
+	settle(r, 2000)
+	expect(r, "XLEN s", ":0")
 }
 
 // TestDeliveriesAtLevelTwo replays records of the release before level 3, which must lead to the state that they led to there.
@@ -247,10 +248,10 @@ func TestDeliveriesAtLevelTwo(t *testing.T) {
 		{"XADD s 1 f v;XADD s 2 f v;XADD s 3 f v;XGROUP CREATE s g 0;XGROUP CFGSET s g DEAD-LETTER {s}:dead DEAD-PAUSE 1;" + readNew,
 			"XNACK s g FATAL IDS 3 1 2 3;+9;XGROUP CFGSET s g PAUSED NO;+9;XLEN {s}:dead", ":2"},
 	} {
-		r := newRig(t)
-		r.state.SetLevel(level.Three - 1)
+		r := statetest.NewRig(t)
+		r.State.SetLevel(level.Three - 1)
 		at := strings.LastIndexByte(c.line, ';') + 1
-		r.doAll(c.before + ";" + c.line[:at])
-		r.expect(c.line[at:], c.want)
+		doAll(r, c.before+";"+c.line[:at])
+		expect(r, c.line[at:], c.want)
 	}
 }

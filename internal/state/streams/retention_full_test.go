@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"millrace/internal/state/statetest"
 )
 
 // valueOf returns a value of n bytes.
@@ -12,21 +14,21 @@ func valueOf(n int) string { return strings.Repeat("x", n) }
 
 // fullQueue returns a rig whose stream q has the entries 1-0 to 10-0 with the fields k and v, and is full. The group g has
 // read four of them. setup runs before the entries are added.
-func fullQueue(t *testing.T, setup ...string) *rig {
+func fullQueue(t *testing.T, setup ...string) *statetest.Rig {
 	t.Helper()
-	r := newRig(t)
-	r.do("XGROUP CREATE q g 0 MKSTREAM")
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE q g 0 MKSTREAM")
 	for _, line := range setup {
-		if v := r.do(line); v.IsErr() {
+		if v := r.Do(line); v.IsErr() {
 			t.Fatalf("%s: %v", line, v)
 		}
 	}
 	for i := range 10 {
-		r.do(fmt.Sprintf("XADD q %d-0 k %d v %s", i+1, i, valueOf(200)))
+		r.Do(fmt.Sprintf("XADD q %d-0 k %d v %s", i+1, i, valueOf(200)))
 	}
-	r.do("XREADGROUP GROUP g c COUNT 4 STREAMS q >")
-	r.expect("XCFGSET q FULL-BYTES 1kb", "+OK")
-	r.settle(0)
+	r.Do("XREADGROUP GROUP g c COUNT 4 STREAMS q >")
+	expect(r, "XCFGSET q FULL-BYTES 1kb", "+OK")
+	settle(r, 0)
 	return r
 }
 
@@ -73,71 +75,71 @@ func TestFullStreamTakesWritesThatMakeRoom(t *testing.T) {
 		{queue, queue, "+OK"},
 	} {
 		r := fullQueue(t, strings.FieldsFunc(test.setup, func(c rune) bool { return c == ';' })...)
-		before := r.show("XINFO STREAM q FULL")
-		got := r.show(test.line)
+		before := r.Show("XINFO STREAM q FULL")
+		got := r.Show(test.line)
 		if !strings.HasPrefix(got, test.want) {
 			t.Errorf("after %q, %.90s answers %s, not %s", test.setup, test.line, got, test.want)
 		}
-		if got[0] == '-' && r.show("XINFO STREAM q FULL") != before {
+		if got[0] == '-' && r.Show("XINFO STREAM q FULL") != before {
 			t.Errorf("after %q, %.90s is refused and changes the stream", test.setup, test.line)
 		}
-		r.check(t)
+		r.Check(t)
 	}
 }
 
 func TestFullStreamAtLevel2(t *testing.T) {
-	r := newRig(t)
-	r.state.SetLevel(2)
+	r := statetest.NewRig(t)
+	r.State.SetLevel(2)
 	for _, line := range []string{"XSCHED SET q beat EVERY 1h * a b", "XADD q 1-0 k 1 v " + valueOf(2000), "XCFGSET q COMPACT k FULL-BYTES 1kb"} {
-		r.do(line)
+		r.Do(line)
 	}
-	r.settle(0)
+	settle(r, 0)
 	for _, line := range []string{"XSCHED SET q beat EVERY 1h * a b", "XADD q MAXLEN 1 2-0 k 2", "XADD q 2-0 k 1"} {
-		if got := r.show(line); !strings.HasPrefix(got, "-FULL") {
+		if got := r.Show(line); !strings.HasPrefix(got, "-FULL") {
 			t.Errorf("%s answers %s", line, got)
 		}
 	}
 }
 
 func TestRepeatsPassFullAndFence(t *testing.T) {
-	r := newRig(t)
+	r := statetest.NewRig(t)
 	const beat = "XSCHED SET q beat EVERY 1h * a b"
 	add := "XADD q IDMP p 1 * v " + valueOf(2000)
-	first, id := r.show(beat), r.show(add)
-	r.expect("XCFGSET q FULL-BYTES 1kb", "+OK")
-	r.expect(add, id)
-	r.do("XFENCE q")
-	r.expect(beat, first)
-	if got := r.show("XSCHED SET q beat EVERY 2h * a b"); !strings.HasPrefix(got, "-FENCED") {
+	first, id := r.Show(beat), r.Show(add)
+	expect(r, "XCFGSET q FULL-BYTES 1kb", "+OK")
+	expect(r, add, id)
+	r.Do("XFENCE q")
+	expect(r, beat, first)
+	if got := r.Show("XSCHED SET q beat EVERY 2h * a b"); !strings.HasPrefix(got, "-FENCED") {
 		t.Errorf("another schedule for a stream with a fence: %s", got)
 	}
 }
 
 func TestScheduledEntryReplacesOneInFullStream(t *testing.T) {
 	r := fullQueue(t, "XCFGSET q COMPACT k", "XADD q DELAY 5100 * k 0", "XADD q DELAY 5200 * k new")
-	r.settle(5100)
-	r.expect("XRANGE q 11 +", `[["1005100-0", ["k", "0"]]]`)
-	if n := r.settle(10_000); n > 30 {
+	settle(r, 5100)
+	expect(r, "XRANGE q 11 +", `[["1005100-0", ["k", "0"]]]`)
+	if n := settle(r, 10_000); n > 30 {
 		t.Errorf("an entry without room leads to %d records in ten seconds", n)
 	}
-	r.expect("XLEN q", ":10")
-	r.check(t)
+	expect(r, "XLEN q", ":10")
+	r.Check(t)
 }
 
 func TestLettersAndFullStreams(t *testing.T) {
 	r := fullQueue(t, "XGROUP CFGSET q g MAX-DELIVERIES 1 DEAD-LETTER {q}dead")
-	r.do("XADD {q}dead 1-0 k 0 v " + valueOf(5000))
-	r.do("XCFGSET {q}dead COMPACT k FULL-BYTES 1kb")
-	r.settle(0)
-	r.do("XNACK q g FATAL IDS 2 1-0 2-0") // the first letter replaces the large entry
-	r.settle(0)
-	r.expect("XLEN {q}dead", ":2")
-	r.do("XDEL q 2-0")
-	if got := r.show("XREPLAY {q}dead q READD IDS 2 1000000-0 1000000-1"); !strings.HasPrefix(got, "-FULL") {
+	r.Do("XADD {q}dead 1-0 k 0 v " + valueOf(5000))
+	r.Do("XCFGSET {q}dead COMPACT k FULL-BYTES 1kb")
+	settle(r, 0)
+	r.Do("XNACK q g FATAL IDS 2 1-0 2-0") // the first letter replaces the large entry
+	settle(r, 0)
+	expect(r, "XLEN {q}dead", ":2")
+	r.Do("XDEL q 2-0")
+	if got := r.Show("XREPLAY {q}dead q READD IDS 2 1000000-0 1000000-1"); !strings.HasPrefix(got, "-FULL") {
 		t.Errorf("an XREPLAY that adds an entry answers %s", got)
 	}
-	r.expect("XREPLAY {q}dead q READD IDS 1 1000000-0", "[:1]")
-	r.check(t)
+	expect(r, "XREPLAY {q}dead q READD IDS 1 1000000-0", "[:1]")
+	r.Check(t)
 }
 
 // TestRoomFollowsTheTrim runs each XADD on a full stream and on a copy without a limit. All entries have one size, so the
@@ -145,32 +147,32 @@ func TestLettersAndFullStreams(t *testing.T) {
 func TestRoomFollowsTheTrim(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	pick := func(of ...string) string { return of[rnd.IntN(len(of))] }
-	r, passed := newRig(t), 0
-	r.do("_SETTING stream-node-max-entries 4")
+	r, passed := statetest.NewRig(t), 0
+	r.Do("_SETTING stream-node-max-entries 4")
 	const rounds = 300
 	for range rounds {
-		r.do("DEL q {q}free")
+		r.Do("DEL q {q}free")
 		n := 6 + rnd.IntN(12)
 		for id := 1; id <= n; id++ {
-			r.do(fmt.Sprintf("XADD q %d-0 v %s", id, valueOf(400)))
+			r.Do(fmt.Sprintf("XADD q %d-0 v %s", id, valueOf(400)))
 		}
 		if rnd.IntN(4) > 0 {
-			r.do("XGROUP CREATE q g 0")
-			r.do(fmt.Sprintf("XREADGROUP GROUP g c COUNT %d STREAMS q >", 1+rnd.IntN(n)))
-			r.do(fmt.Sprintf("XACK q g %d %d", 1+rnd.IntN(n), 1+rnd.IntN(n)))
+			r.Do("XGROUP CREATE q g 0")
+			r.Do(fmt.Sprintf("XREADGROUP GROUP g c COUNT %d STREAMS q >", 1+rnd.IntN(n)))
+			r.Do(fmt.Sprintf("XACK q g %d %d", 1+rnd.IntN(n), 1+rnd.IntN(n)))
 		}
-		r.do(fmt.Sprintf("XDEL q %d", 1+rnd.IntN(2*n)))
-		r.do("COPY q {q}free")
-		r.do("XCFGSET q FULL-BYTES 1kb")
-		r.settle(0)
+		r.Do(fmt.Sprintf("XDEL q %d", 1+rnd.IntN(2*n)))
+		r.Do("COPY q {q}free")
+		r.Do("XCFGSET q FULL-BYTES 1kb")
+		settle(r, 0)
 		threshold := fmt.Sprint(1 + rnd.IntN(n+1))
 		words := fmt.Sprintf("%s %s %s 99-0", pick("KEEPREF", "DELREF", "ACKED"), pick("MAXLEN", "MINID"),
 			pick(threshold, "~ "+threshold, "~ "+threshold+" LIMIT 3"))
-		length := r.do("XLEN q").Int
-		r.do("XADD {q}free " + words + " v " + valueOf(400))
-		want := r.do("XLEN {q}free").Int <= length
-		if got := r.do("XADD q " + words + " v " + valueOf(400)); got.IsErr() == want {
-			t.Fatalf("XADD %s on %d entries answers %v, and leaves %s without a limit", words, length, got, r.show("XLEN {q}free"))
+		length := r.Do("XLEN q").Int
+		r.Do("XADD {q}free " + words + " v " + valueOf(400))
+		want := r.Do("XLEN {q}free").Int <= length
+		if got := r.Do("XADD q " + words + " v " + valueOf(400)); got.IsErr() == want {
+			t.Fatalf("XADD %s on %d entries answers %v, and leaves %s without a limit", words, length, got, r.Show("XLEN {q}free"))
 		}
 		if want {
 			passed++

@@ -4,42 +4,45 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/state/statetest"
 	"millrace/resp"
 )
 
-func (r *rig) setPolicies(text string) { r.run(argvOf("_SETTING", "stream-policies", text)) }
+func setPolicies(r *statetest.Rig, text string) {
+	r.Run(statetest.Argv("_SETTING", "stream-policies", text))
+}
 
 // TestPoliciesHoldBeforeTheWalk changes stream-policies while a stream exists. No _DUE has looked at it yet.
 func TestPoliciesHoldBeforeTheWalk(t *testing.T) {
-	r := newRig(t)
-	r.setPolicies("s TRIM-MAXLEN 0 TRIM-REFS ACKED")
-	r.do("XADD s 1-0 f " + valueOf(2000))
-	r.settle(2000)
-	r.setPolicies("s FULL-BYTES 1kb")
-	if got := r.show("XINFO STREAM s POLICY"); !strings.Contains(got, `"trim-maxlen", $-1`) || !strings.Contains(got, `"full-bytes", :1024`) {
+	r := statetest.NewRig(t)
+	setPolicies(r, "s TRIM-MAXLEN 0 TRIM-REFS ACKED")
+	r.Do("XADD s 1-0 f " + valueOf(2000))
+	settle(r, 2000)
+	setPolicies(r, "s FULL-BYTES 1kb")
+	if got := r.Show("XINFO STREAM s POLICY"); !strings.Contains(got, `"trim-maxlen", $-1`) || !strings.Contains(got, `"full-bytes", :1024`) {
 		t.Errorf("the policy is %s", got)
 	}
-	if got := r.show("XADD s 2-0 f v"); !strings.HasPrefix(got, "-FULL") {
+	if got := r.Show("XADD s 2-0 f v"); !strings.HasPrefix(got, "-FULL") {
 		t.Errorf("XADD answers %s", got)
 	}
 
-	r.setPolicies("s TRIM-MAXLEN 1")
-	r.settle(2000)
-	r.setPolicies("")
-	r.fill("s", 2, 300)
-	r.expect("XLEN s", ":300")
-	r.check(t)
+	setPolicies(r, "s TRIM-MAXLEN 1")
+	settle(r, 2000)
+	setPolicies(r, "")
+	fill(r, "s", 2, 300)
+	expect(r, "XLEN s", ":300")
+	r.Check(t)
 }
 
 func TestRestoreChecksTheRuleOfTheName(t *testing.T) {
-	r := newRig(t)
-	r.setPolicies("job TRIM-REFS ACKED")
-	r.do("XADD job 1-0 k old")
-	r.do("XADD s 2-0 k new")
-	r.do("XCFGSET s COMPACT k")
-	got := resp.Print(r.run(argvOf("RESTORE", "job", "0", string(r.do("DUMP s").Str), "REPLACE")), 2)
+	r := statetest.NewRig(t)
+	setPolicies(r, "job TRIM-REFS ACKED")
+	r.Do("XADD job 1-0 k old")
+	r.Do("XADD s 2-0 k new")
+	r.Do("XCFGSET s COMPACT k")
+	got := resp.Print(r.Run(statetest.Argv("RESTORE", "job", "0", string(r.Do("DUMP s").Str), "REPLACE")), 2)
 	if got != "-ERR COMPACT cannot be combined with TRIM-REFS ACKED" {
 		t.Errorf("RESTORE answers %s", got)
 	}
-	r.expect("XRANGE job - +", `[["1-0", ["k", "old"]]]`)
+	expect(r, "XRANGE job - +", `[["1-0", ["k", "old"]]]`)
 }

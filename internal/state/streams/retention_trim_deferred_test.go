@@ -10,27 +10,28 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv/pebblekv"
 )
 
 // opsOf applies records of 50 XADDs each, and returns the number of their operations on the key space.
-func (r *rig) opsOf(adds int, words ...string) int {
-	r.t.Helper()
-	cmd := [][][]byte{argvOf(append(append([]string{"XADD"}, words...), "*", "data", strings.Repeat("x", 100))...)}
+func opsOf(r *statetest.Rig, adds int, words ...string) int {
+	r.T.Helper()
+	cmd := [][][]byte{statetest.Argv(append(append([]string{"XADD"}, words...), "*", "data", strings.Repeat("x", 100))...)}
 	total := 0
 	for range adds / 50 {
-		b := r.db.NewIndexedBatch()
-		c := &opsBatch{Batch: pebblekv.NewBatch(b)}
+		b := r.DB.NewIndexedBatch()
+		c := &statetest.OpsBatch{Batch: pebblekv.NewBatch(b)}
 		for range 50 {
-			if v, _, err := r.state.Apply(c, r.nowMS, cmd); err != nil || v[0].IsErr() {
-				r.t.Fatalf("%v, %v", v, err)
+			if v, _, err := r.State.Apply(c, r.NowMS, cmd); err != nil || v[0].IsErr() {
+				r.T.Fatalf("%v, %v", v, err)
 			}
 		}
-		if err := firstError(r.state.Flush(c), b.Commit(pebble.NoSync), b.Close()); err != nil {
-			r.t.Fatal(err)
+		if err := firstError(r.State.Flush(c), b.Commit(pebble.NoSync), b.Close()); err != nil {
+			r.T.Fatal(err)
 		}
-		r.state.Committed()
-		total += c.ops
+		r.State.Committed()
+		total += c.Ops
 	}
 	return total
 }
@@ -39,13 +40,13 @@ func (r *rig) opsOf(adds int, words ...string) int {
 // operations on the key space that the XADDs cost without them. If each trim searched for the entries that it takes and deleted them one by one, they
 // would cost twice as much as the XADDs.
 func TestTrimsOfChunksAreCheap(t *testing.T) {
-	r := newRig(t)
-	r.opsOf(2000, "s", "MAXLEN", "~", "1000")
-	plain, trimmed := r.opsOf(10_000, "plain"), r.opsOf(10_000, "s", "MAXLEN", "~", "1000")
+	r := statetest.NewRig(t)
+	opsOf(r, 2000, "s", "MAXLEN", "~", "1000")
+	plain, trimmed := opsOf(r, 10_000, "plain"), opsOf(r, 10_000, "s", "MAXLEN", "~", "1000")
 	if trimmed > plain+plain/10 {
 		t.Errorf("10,000 XADDs take %d operations with trims, and %d without", trimmed, plain)
 	}
-	if err := state.Check(r.reader(), 0, 16383); err != nil {
+	if err := state.Check(r.Reader(), 0, 16383); err != nil {
 		t.Error(err)
 	}
 }
@@ -53,18 +54,18 @@ func TestTrimsOfChunksAreCheap(t *testing.T) {
 // TestTrimmedEntriesDoNotReturn gives new entries the IDs of trimmed ones, all in one record. The range tombstone of
 // the trimmed entries must not delete the new ones.
 func TestTrimmedEntriesDoNotReturn(t *testing.T) {
-	r := newRig(t)
-	r.fill("s", 1, 2000)
-	for _, v := range r.apply(argvOf("XTRIM", "s", "MAXLEN", "~", "1000"), argvOf("XTRIM", "s", "MAXLEN", "0"),
-		argvOf("XSETID", "s", "0-0"), argvOf("XADD", "s", "5-0", "f", "new")) {
+	r := statetest.NewRig(t)
+	fill(r, "s", 1, 2000)
+	for _, v := range r.Apply(statetest.Argv("XTRIM", "s", "MAXLEN", "~", "1000"), statetest.Argv("XTRIM", "s", "MAXLEN", "0"),
+		statetest.Argv("XSETID", "s", "0-0"), statetest.Argv("XADD", "s", "5-0", "f", "new")) {
 		if v.IsErr() {
 			t.Fatal(v)
 		}
 	}
-	if got := r.show("XRANGE s - +"); got != `[["5-0", ["f", "new"]]]` {
+	if got := r.Show("XRANGE s - +"); got != `[["5-0", ["f", "new"]]]` {
 		t.Errorf("the stream has %s", got)
 	}
-	if err := state.Check(r.reader(), 0, 16383); err != nil {
+	if err := state.Check(r.Reader(), 0, 16383); err != nil {
 		t.Error(err)
 	}
 }
@@ -74,10 +75,10 @@ func TestTrimmedEntriesDoNotReturn(t *testing.T) {
 func TestTrimsWriteTheSameBytes(t *testing.T) {
 	for seed := range uint64(20) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		steady, forgetful := newRig(t), newRig(t)
+		steady, forgetful := statetest.NewRig(t), statetest.NewRig(t)
 		both := func(line string) {
 			t.Helper()
-			if a, b := steady.show(line), forgetful.show(line); a != b {
+			if a, b := steady.Show(line), forgetful.Show(line); a != b {
 				t.Fatalf("seed %d: %s answers %s and %s", seed, line, a, b)
 			}
 		}
@@ -85,8 +86,8 @@ func TestTrimsWriteTheSameBytes(t *testing.T) {
 		next := 1
 		for range 150 {
 			last := next + rnd.IntN(120)
-			steady.fill("s", next, last)
-			forgetful.fill("s", next, last)
+			fill(steady, "s", next, last)
+			fill(forgetful, "s", next, last)
 			next = last + 1
 			most := 1 + rnd.IntN(900)
 			both([]string{
@@ -95,13 +96,13 @@ func TestTrimsWriteTheSameBytes(t *testing.T) {
 				fmt.Sprintf("XDEL s %d %d %d", next-most, next-1, next-rnd.IntN(50)), "COPY s t REPLACE", "DEL s", "XTRIM s MAXLEN ~ 100",
 			}[rnd.IntN(9)])
 			if rnd.IntN(3) == 0 {
-				forgetful.state.Reset()
+				forgetful.State.Reset()
 			}
 		}
-		if a, b := steady.dump(), forgetful.dump(); !slices.Equal(a, b) {
+		if a, b := dump(steady), dump(forgetful); !slices.Equal(a, b) {
 			t.Fatalf("seed %d: the replicas have %d and %d records, which differ", seed, len(a), len(b))
 		}
-		if err := state.Check(steady.reader(), 0, 16383); err != nil {
+		if err := state.Check(steady.Reader(), 0, 16383); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
@@ -126,12 +127,12 @@ func TestChunksAfterReturn(t *testing.T) {
 			XSETID s 5-0; XADD s 6-0 f v; DUMP s; XDEL s 6-0`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
+			r := statetest.NewRig(t)
 			for line := range strings.SplitSeq(lines, ";") {
-				if v := r.apply(argvOf(strings.Fields(line)...))[0]; v.IsErr() {
+				if v := r.Apply(statetest.Argv(strings.Fields(line)...))[0]; v.IsErr() {
 					t.Fatalf("%s: %v", strings.TrimSpace(line), v)
 				}
-				if err := state.Check(r.reader(), 0, 16383); err != nil {
+				if err := state.Check(r.Reader(), 0, 16383); err != nil {
 					t.Fatalf("%s: %v", strings.TrimSpace(line), err)
 				}
 			}
@@ -141,20 +142,20 @@ func TestChunksAfterReturn(t *testing.T) {
 
 // TestTrimOfRestoredChunk trims a restored stream up to a chunk whose first entry was deleted before the DUMP.
 func TestTrimOfRestoredChunk(t *testing.T) {
-	r := newRig(t)
-	r.apply(argvOf("_setting", "stream-node-max-entries", "3"))
+	r := statetest.NewRig(t)
+	r.Apply(statetest.Argv("_setting", "stream-node-max-entries", "3"))
 	for id := range 9 {
-		r.apply(argvOf("XADD", "s", fmt.Sprint(id+1, "-0"), "f", "v"))
+		r.Apply(statetest.Argv("XADD", "s", fmt.Sprint(id+1, "-0"), "f", "v"))
 	}
-	r.apply(argvOf("XDEL", "s", "4-0"))
-	dump := r.apply(argvOf("DUMP", "s"))[0]
+	r.Apply(statetest.Argv("XDEL", "s", "4-0"))
+	dump := r.Apply(statetest.Argv("DUMP", "s"))[0]
 	for _, words := range [][]string{
 		{"RESTORE", "t", "0", string(dump.Str)}, {"XTRIM", "t", "MAXLEN", "~", "5"}, {"XTRIM", "t", "MAXLEN", "4"}, {"XTRIM", "t", "MAXLEN", "0"},
 	} {
-		if v := r.apply(argvOf(words...))[0]; v.IsErr() {
+		if v := r.Apply(statetest.Argv(words...))[0]; v.IsErr() {
 			t.Fatalf("%s: %v", words[0], v)
 		}
-		if err := state.Check(r.reader(), 0, 16383); err != nil {
+		if err := state.Check(r.Reader(), 0, 16383); err != nil {
 			t.Fatalf("%v: %v", words, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 )
 
@@ -15,11 +16,11 @@ import (
 func TestHeldEntriesAreRemembered(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 7))
-		r, forgetful := newRig(t), newRig(t)
+		r, forgetful := statetest.NewRig(t), statetest.NewRig(t)
 		both := func(line string) {
 			t.Helper()
-			streams.ForgetHeld(state.LastCall(forgetful.state), "s")
-			if got, want := r.show(line), forgetful.show(line); got != want {
+			streams.ForgetHeld(state.LastCall(forgetful.State), "s")
+			if got, want := r.Show(line), forgetful.Show(line); got != want {
 				t.Fatalf("seed %d, %s: answers %.200s, without memory %.200s", seed, line, got, want)
 			}
 		}
@@ -52,32 +53,5 @@ func TestHeldEntriesAreRemembered(t *testing.T) {
 			}
 			both("XRANGE s - +")
 		}
-	}
-}
-
-// TestHeldEntriesCostNothing checks that a trim with ACKED looks only at what has changed since the last one.
-func TestHeldEntriesCostNothing(t *testing.T) {
-	r := workRig(t, 5000)
-	cost := func(line string) int {
-		t.Helper()
-		ops, _ := r.worksOn(argvOf(strings.Fields(line)...))
-		if v := r.do(line); v.IsErr() {
-			t.Fatalf("%s: %v", line, v)
-		}
-		return ops + r.state.Spent() // an entry of a block takes no operation, but a unit
-	}
-	if n := cost("XADD held MAXLEN 0 ACKED * f v"); n < 5000 {
-		t.Errorf("the first trim makes %d operations: does it look at all entries?", n)
-	}
-	for _, line := range []string{
-		"XADD held MAXLEN 0 ACKED * f v", "XACK held last 7-0 8-0 9-0", "XADD held MAXLEN 0 ACKED * f v", "XTRIM held MINID 4000 ACKED",
-		"XACK held last 70-0 800-0 900-0 2001-0 4000-0", "XADD held MAXLEN 0 ACKED * f v",
-	} {
-		if n := cost(line); n > 500 {
-			t.Errorf("%s makes %d operations", line, n)
-		}
-	}
-	if got := r.show("XLEN held"); got != ":4996" {
-		t.Errorf("%s entries are left", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 )
@@ -46,17 +47,17 @@ func TestLongTrims(t *testing.T) {
 // testLongTrim runs one trim, which must delete want entries. With forget the state drops its
 // caches before each trim.
 func testLongTrim(t *testing.T, trim string, want int, forget bool) {
-	r := newRig(t)
-	r.fill("s", 1, longTrimEntries)
+	r := statetest.NewRig(t)
+	fill(r, "s", 1, longTrimEntries)
 	if forget {
-		r.state.Reset()
+		r.State.Reset()
 	}
-	if got := r.show("XTRIM s " + trim); got != fmt.Sprintf(":%d", want) {
+	if got := r.Show("XTRIM s " + trim); got != fmt.Sprintf(":%d", want) {
 		t.Fatalf("%s of %d entries were deleted", got, longTrimEntries)
 	}
 	check := func() {
 		t.Helper()
-		if err := state.Check(pebblekv.Reader{R: r.db}, 0, kv.Slots-1); err != nil {
+		if err := state.Check(pebblekv.Reader{R: r.DB}, 0, kv.Slots-1); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -65,70 +66,70 @@ func testLongTrim(t *testing.T, trim string, want int, forget bool) {
 	if want < longTrimEntries {
 		first = fmt.Sprintf(`[["%d-0", ["f", "v"]]]`, want+1)
 	}
-	if got := r.show("XRANGE s - + COUNT 1"); got != first {
+	if got := r.Show("XRANGE s - + COUNT 1"); got != first {
 		t.Errorf("the first entry is %s, not %s", got, first)
 	}
-	r.fill("s", longTrimEntries+1, longTrimEntries+50)
+	fill(r, "s", longTrimEntries+1, longTrimEntries+50)
 	if forget {
-		r.state.Reset()
+		r.State.Reset()
 	}
-	if got := r.show("XTRIM s MAXLEN 20"); got != fmt.Sprintf(":%d", longTrimEntries+50-want-20) {
+	if got := r.Show("XTRIM s MAXLEN 20"); got != fmt.Sprintf(":%d", longTrimEntries+50-want-20) {
 		t.Errorf("the second trim deleted %s", got)
 	}
 	check()
-	if got := r.show("DEL s"); got != ":1" {
+	if got := r.Show("DEL s"); got != ":1" {
 		t.Error(got)
 	}
 	check()
-	if got := r.dump(); len(got) != 1 || !strings.HasPrefix(got[0], "system") {
+	if got := dump(r); len(got) != 1 || !strings.HasPrefix(got[0], "system") {
 		t.Errorf("DEL leaves %q", got)
 	}
 }
 
 // fill adds the entries first-0 to last-0 as one record.
-func (r *rig) fill(key string, first, last int) {
+func fill(r *statetest.Rig, key string, first, last int) {
 	var cmds [][][]byte
 	for i := first; i <= last; i++ {
-		cmds = append(cmds, argvOf("XADD", key, fmt.Sprint(i), "f", "v"))
+		cmds = append(cmds, statetest.Argv("XADD", key, fmt.Sprint(i), "f", "v"))
 	}
-	for _, v := range r.apply(cmds...) {
+	for _, v := range r.Apply(cmds...) {
 		if v.IsErr() {
-			r.t.Fatalf("%v", v)
+			r.T.Fatalf("%v", v)
 		}
 	}
 }
 
 // TestDeletedLong deletes a stream with many pending entries, which also had many entries.
 func TestDeletedLong(t *testing.T) {
-	r := newRig(t)
-	r.fill("s", 1, 3000)
+	r := statetest.NewRig(t)
+	fill(r, "s", 1, 3000)
 	for _, line := range []string{
 		"XGROUP CREATE s g 0", "XGROUP CREATE s h 0", "XREADGROUP GROUP g c COUNT 2000 STREAMS s >", "XADD s IDMP p i * f v",
 		"XTRIM s MAXLEN 1",
 	} {
-		if v := r.do(line); v.IsErr() {
+		if v := r.Do(line); v.IsErr() {
 			t.Fatalf("%s: %v", line, v)
 		}
 	}
-	r.fill("t", 1, 100)
-	if got := r.show("UNLINK s nokey"); got != ":1" {
+	fill(r, "t", 1, 100)
+	if got := r.Show("UNLINK s nokey"); got != ":1" {
 		t.Error(got)
 	}
-	for _, rec := range r.dump() {
+	for _, rec := range dump(r) {
 		if strings.Contains(rec, `"s"`) && !strings.HasPrefix(rec, "system") {
 			t.Errorf("left behind: %s", rec)
 		}
 	}
-	if got := r.show("XLEN t"); got != ":100" {
+	if got := r.Show("XLEN t"); got != ":100" {
 		t.Error(got)
 	}
 }
 
 // dump returns all records as text.
-func (r *rig) dump() []string {
-	it, err := r.db.NewIter(nil)
+func dump(r *statetest.Rig) []string {
+	it, err := r.DB.NewIter(nil)
 	if err != nil {
-		r.t.Fatal(err)
+		r.T.Fatal(err)
 	}
 	defer it.Close()
 	var out []string
@@ -146,34 +147,34 @@ func TestTrimStepsAreBounded(t *testing.T) {
 	}
 	const entries = 100_000
 	for _, refs := range []string{"DELREF", "ACKED"} {
-		r := newRig(t)
+		r := statetest.NewRig(t)
 		for from := 0; from < entries; from += 1000 {
 			var add [][][]byte
 			for i := range 1000 {
-				add = append(add, argvOf("XADD", "s", fmt.Sprintf("%d-1", from+i+1), "f", "v"))
+				add = append(add, statetest.Argv("XADD", "s", fmt.Sprintf("%d-1", from+i+1), "f", "v"))
 			}
-			r.apply(add...)
+			r.Apply(add...)
 		}
-		r.do("XGROUP CREATE s g 0")
-		r.do("XREADGROUP GROUP g c COUNT 1000 STREAMS s >")
+		r.Do("XGROUP CREATE s g 0")
+		r.Do("XREADGROUP GROUP g c COUNT 1000 STREAMS s >")
 		if refs == "ACKED" {
-			r.do(fmt.Sprintf("XGROUP SETID s g %d-1", entries)) // the group has read all, and holds the first 1,000
+			r.Do(fmt.Sprintf("XGROUP SETID s g %d-1", entries)) // the group has read all, and holds the first 1,000
 		}
 		held, deleted, calls := 0, 0, 0
 		if refs == "ACKED" {
 			held = 1000
 		}
 		for n := -1; n != 0; calls++ {
-			n = int(r.do("XTRIM s MAXLEN 0 " + refs).Int)
+			n = int(r.Do("XTRIM s MAXLEN 0 " + refs).Int)
 			deleted += n
 		}
 		if deleted != entries-held || calls != 5 {
 			t.Errorf("%s: %d calls have deleted %d entries", refs, calls, deleted)
 		}
-		if got := r.show("XLEN s"); got != fmt.Sprintf(":%d", held) {
+		if got := r.Show("XLEN s"); got != fmt.Sprintf(":%d", held) {
 			t.Errorf("%s: %s entries are left", refs, got)
 		}
-		if err := state.Check(r.reader(), 0, kv.Slots-1); err != nil {
+		if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
 			t.Error(err)
 		}
 	}
@@ -185,10 +186,10 @@ func TestTrimOfManyChunks(t *testing.T) {
 		t.Skip("it fills a long stream")
 	}
 	const entries, most = 100_000, 1 << 15 // a chunk each
-	r := newRig(t)
-	r.do("_SETTING stream-node-max-entries 1")
+	r := statetest.NewRig(t)
+	r.Do("_SETTING stream-node-max-entries 1")
 	for from := 1; from < entries; from += 1000 {
-		r.fill("s", from, from+999)
+		fill(r, "s", from, from+999)
 	}
 	for _, c := range []struct {
 		trim string
@@ -196,13 +197,13 @@ func TestTrimOfManyChunks(t *testing.T) {
 	}{
 		{"MAXLEN 50000", most}, {"MAXLEN 50000", 50_000 - most}, {"MINID 90001", 40_000}, {"MAXLEN 5", 9995}, {"MAXLEN 0", 5},
 	} {
-		if got := r.show("XTRIM s " + c.trim); got != fmt.Sprintf(":%d", c.want) {
+		if got := r.Show("XTRIM s " + c.trim); got != fmt.Sprintf(":%d", c.want) {
 			t.Errorf("XTRIM s %s answers %s, want %d", c.trim, got, c.want)
 		}
-		r.check(t)
+		r.Check(t)
 	}
-	r.fill("s", entries+1, entries+1000)
-	r.check(t)
+	fill(r, "s", entries+1, entries+1000)
+	r.Check(t)
 }
 
 // TestGreatestID deletes a stream's entries in every way when one of them has the greatest ID, which
@@ -222,19 +223,19 @@ func TestGreatestID(t *testing.T) {
 			{"COPY s {s}t", "XTRIM {s}t MAXLEN 0", "DEL {s}t"},
 			{"RENAME s {s}t", "XTRIM {s}t MAXLEN 0", "DEL {s}t"},
 		} {
-			r := newRig(t)
+			r := statetest.NewRig(t)
 			if before > 0 {
-				r.fill("s", 1, before)
+				fill(r, "s", 1, before)
 			}
 			commands = append([]string{"XADD s " + greatest + " f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g a STREAMS s >"}, commands...)
 			for _, line := range append(commands, "DEL s") {
-				if got := r.show(line); strings.HasPrefix(got, "-") {
+				if got := r.Show(line); strings.HasPrefix(got, "-") {
 					t.Fatalf("%s: %s", line, got)
 				}
-				for due := r.due(); due != ""; due = r.due() {
-					r.do(due)
+				for due := dueCommand(r); due != ""; due = dueCommand(r) {
+					r.Do(due)
 				}
-				if err := state.Check(pebblekv.Reader{R: r.db}, 0, kv.Slots-1); err != nil {
+				if err := state.Check(pebblekv.Reader{R: r.DB}, 0, kv.Slots-1); err != nil {
 					t.Fatalf("%d other entries, %q: after %s: %v", before, commands, line, err)
 				}
 			}

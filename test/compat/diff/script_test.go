@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -15,13 +14,10 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"millrace/internal/state"
+	"millrace/internal/state/statetest"
 	"millrace/resp"
 	"millrace/test/cluster"
 )
-
-// scriptDir holds the scripts of the state machine. Package stream replays them on the
-// state alone, and describes their format.
-const scriptDir = "../../../internal/state/streams/testdata"
 
 // scriptTag is put before the keys of a script whose commands take several keys, so that
 // the keys lie in one slot.
@@ -50,25 +46,23 @@ func TestScripts(t *testing.T) {
 	if path, err := exec.LookPath("redis-server"); err == nil {
 		redis = startRedis(t, path)
 	}
-	files, err := os.ReadDir(scriptDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	paths := statetest.AllScripts(t)
 	played, compared := 0, 0
 	for _, proto := range []int{2, 3} {
-		for _, f := range files {
-			if f.IsDir() || unplayedScripts[f.Name()] != "" {
+		for _, path := range paths {
+			name := filepath.Base(path)
+			if unplayedScripts[name] != "" {
 				continue
 			}
-			t.Run(fmt.Sprintf("resp%d/%s", proto, f.Name()), func(t *testing.T) {
-				s := &scriptRun{t: t, name: f.Name(), proto: proto, ours: dial(t, c.Addrs()[0])}
+			t.Run(fmt.Sprintf("resp%d/%s", proto, name), func(t *testing.T) {
+				s := &scriptRun{t: t, name: name, proto: proto, ours: dial(t, c.Addrs()[0])}
 				if redis != "" {
 					s.theirs = dial(t, redis)
 					s.oracle = versionOf(t, s.theirs)
 					s.theirs.do("CONFIG", "SET", "rdbcompression", "no") // because Millrace's DUMP does not compress
 				}
 				s.reset()
-				datadriven.RunTest(t, filepath.Join(scriptDir, f.Name()), s.block)
+				datadriven.RunTest(t, path, s.block)
 				played += s.played
 				compared += s.compared
 			})
