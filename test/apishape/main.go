@@ -18,6 +18,10 @@ import (
 	"strings"
 )
 
+// layer matches the directory of a layer in the path of an internal package. No other module can spell such a path, so the move of a
+// package into a layer breaks no program.
+var layer = regexp.MustCompile(`millrace/internal/(base|lang|format|service|tool)/`)
+
 func main() {
 	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
 		file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
@@ -35,7 +39,7 @@ func main() {
 		}
 		if obj := pkg.Scope().Lookup(name); obj != nil {
 			for _, line := range shape(obj) {
-				fmt.Fprintln(os.Stdout, arg, localNames(pkg, line))
+				fmt.Fprintln(os.Stdout, arg, layer.ReplaceAllString(localNames(pkg, line), "millrace/internal/"))
 			}
 		}
 	}
