@@ -8,8 +8,8 @@ import (
 
 	"millrace/command"
 	"millrace/command/usage"
+	"millrace/internal/lang/glob"
 	"millrace/internal/state/generic"
-	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
 
@@ -425,5 +425,5 @@ func isCondition(w []byte) bool {
 // matches reports whether a name in lower case matches a client's pattern. None matches a pattern of
 // more than 1 KiB.
 func matches(pattern []byte, name string) bool {
-	return len(pattern) <= 1<<10 && keyspace.Match(bytes.ToLower(pattern), []byte(name))
+	return len(pattern) <= 1<<10 && glob.Match(bytes.ToLower(pattern), []byte(name))
 }

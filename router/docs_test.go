@@ -103,6 +103,11 @@ func commandsMarkdown(t *testing.T) string {
 		"compares them with live servers. *Since* is the version of Redis that introduced the command.\n\n" +
 		"A limit of 128 MiB for the memory of a reply is lower on a node with little memory: an eighth of `--memory`, which is\n" +
 		"64 MiB by default.\n")
+	for _, cmd := range r.sorted() {
+		if !slices.ContainsFunc(pageGroups, func(g struct{ group, title string }) bool { return g.group == cmd.Group }) {
+			t.Errorf("%s is missing from the page, because pageGroups has no row for its group %q", cmd.Name, cmd.Group)
+		}
+	}
 	seen := make(map[string]bool)
 	for _, g := range pageGroups {
 		fmt.Fprintf(&b, "\n## %s\n\n| Command | Since | Status | Notes |\n|---|---|---|---|\n", g.title)

@@ -19,7 +19,7 @@ const (
 	preAuthShare = 4 << 10
 	// requestBytes is the approximate memory of a request without its arguments, and wordBytes that
 	// of an argument without its bytes.
-	requestBytes = 512
+	requestBytes = 576
 	wordBytes    = 24
 )
 

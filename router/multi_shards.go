@@ -10,6 +10,7 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/courier"
+	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
 	"millrace/kv"
 	"millrace/resp"
@@ -232,7 +233,7 @@ func (q *request) runIntent(in *intent.Intent, within [][]piece) error {
 	}
 	r := q.newRound(end)
 	r[0].done = true // nobody waits for it; if it fails, the shard's leader does its work a second later
-	q.c.pipe.begin(r, forever)
+	q.c.pipe.locked(func() { q.c.pipe.start(r, dispatch.Limits{Deadline: forever}) }) // not begin, because the replies still count
 	q.c.pipe.submit()
 	for i, part := range replies {
 		for k, v := range part {

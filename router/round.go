@@ -259,13 +259,15 @@ func (p *pipeline) abandon(j *job) {
 	}
 }
 
-// drop cancels the jobs that are not done, and ignores their answers. p.mu is held.
+// drop cancels the jobs that are not done, and ignores their answers. It forgets the results of the others, because a call that is
+// still under way keeps the whole round in memory. p.mu is held.
 func (p *pipeline) drop(r round) {
 	for _, j := range r.all {
 		if !j.done {
 			j.done = true
 			p.calls.Cancel(&j.Job)
 		}
+		j.res = call.Result{}
 	}
 	p.calls.Flush()
 }
