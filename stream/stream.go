@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"millrace/internal/lang/glob"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/streams"
@@ -150,4 +151,4 @@ func PrintRecord(key, value []byte) string { return state.PrintRecord(key, value
 func CheckRecord(key, value []byte) error { return state.CheckRecord(key, value) }
 
 // Match reports whether s matches a pattern of KEYS or SCAN.
-func Match(pattern, s []byte) bool { return keyspace.Match(pattern, s) }
+func Match(pattern, s []byte) bool { return glob.Match(pattern, s) }

@@ -21,7 +21,6 @@
 //
 // A command goes into the package of its data type, and into the Commands of that package's DataType.
 //
-// A data type is a new package; list is the model. Outside of its directory it needs a number in keyspace/datatype.go, and a line
-// in types.go. DEL, EXPIRE, RENAME, COPY, SCAN, TYPE, MEMORY USAGE, the dump tool and the consistency check then work for it. DUMP,
-// RESTORE and exports also need its RDB format in package stream/rdb, and the import needs a line in migrate/types.go.
+// A data type is a new package. Outside of its directory it needs a number in keyspace/datatype.go, and a line in types.go.
+// docs/guide.md has all steps.
 package state

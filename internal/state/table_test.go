@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/acl"
 	"millrace/command"
 	"millrace/internal/state"
 	"millrace/internal/state/generic"
@@ -47,6 +48,11 @@ func TestTable(t *testing.T) {
 		}
 		if !c.Is(command.Internal) && (c.Since == "" || len(c.Categories) == 0) {
 			t.Errorf("%s has no Since or no Categories", c.Name)
+		}
+		for _, category := range c.Categories {
+			if !slices.Contains(acl.Categories, category) {
+				t.Errorf("%s has the category %q, which acl.Categories lacks", c.Name, category)
+			}
 		}
 	}
 }

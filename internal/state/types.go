@@ -1,7 +1,13 @@
 package state
 
 import (
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/format/database"
+	"millrace/internal/format/partition"
 	"millrace/internal/state/collection"
+	"millrace/internal/state/generic"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/list"
 	"millrace/internal/state/pop"
@@ -9,6 +15,7 @@ import (
 	"millrace/internal/state/str"
 	"millrace/internal/state/streams"
 	"millrace/internal/state/txn"
+	"millrace/resp"
 )
 
 // types lists every data type, one line each.
@@ -30,4 +37,61 @@ func TypeName(n keyspace.Type) string {
 		return t.Name
 	}
 	return "unknown"
+}
+
+// all lists every command that runs on the state of a shard.
+var all = allCommands()
+
+var table = keyspace.NewTable(all)
+
+func allCommands() (all []*keyspace.Command) {
+	for _, t := range types {
+		all = append(all, t.Commands...)
+	}
+	own := []*keyspace.Command{&flushCmd, &flushDBCmd, &mark, &setting, &settingsCmd}
+	return slices.Concat(all, pop.Commands, script.Commands, txn.Commands, generic.Commands, own)
+}
+
+// Commands returns every command. The caller must not change the slice.
+func Commands() []*keyspace.Command { return all }
+
+// Lookup is [keyspace.Table.Lookup] in the table of all commands.
+func Lookup(argv [][]byte) (*keyspace.Command, *resp.Value) { return table.Lookup(argv) }
+
+// invoke looks up a command, with or without an envelope.
+func invoke(argv [][]byte) (in keyspace.Invocation) {
+	argv, in.DB = database.Unwrap(argv)
+	in.Args, in.Stamp, in.Enveloped = partition.Unwrap(argv)
+	in.Cmd, in.Malformed = Lookup(in.Args)
+	return in
+}
+
+// Knows reports whether a record may hold a command: [State.Apply] runs it, or refuses it for its
+// number of words. Any other command would halt the shard. argv has at least one word, and may be an envelope.
+func Knows(argv [][]byte) bool {
+	c, _ := Lookup(partition.Inner(argv))
+	return c != nil && c.Run != nil
+}
+
+// Runs reports whether the state machine runs the command of a description, rather than the router. It is false for containers.
+func Runs(c *command.Command) bool {
+	known := table.Of(c)
+	return known != nil && known.Run != nil
+}
+
+// RunKeyless runs a command that looks at no state, such as XINFO HELP. c is a description
+// from [Commands]; ok is false when the state machine does not run it.
+func RunKeyless(c *command.Command, argv [][]byte) (v resp.Value, ok bool) {
+	if !Runs(c) {
+		return resp.Value{}, false
+	}
+	v, err := RunAlone(table.Of(c), argv)
+	return v, err == nil
+}
+
+// RunAlone runs such a command with a transaction that has no state.
+func RunAlone(c *keyspace.Command, argv [][]byte) (resp.Value, error) {
+	var tx call
+	tx.Reset(nil, nil)
+	return c.Run(tx.base(), argv)
 }

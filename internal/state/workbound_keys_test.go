@@ -168,7 +168,7 @@ func TestWorkOfKeys(t *testing.T) {
 				continue
 			}
 			if len(keyWorkLines[c.Name]) == 0 && !strings.HasPrefix(c.Name, "_tier") { // see TestWorkOfUploads
-				t.Errorf("%s: keyWorkLines has no call", c.Name)
+				t.Errorf("%s: add its hardest call to keyWorkLines, so that its Work is checked", c.Name)
 			}
 			for _, line := range keyWorkLines[c.Name] {
 				argv := statetest.Argv(strings.Fields(words.Replace(line))...)

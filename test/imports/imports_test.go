@@ -68,7 +68,7 @@ var packageRules = []rule{
 		except: []string{"millrace/stream/rdb"},
 		forbid: []string{"millrace/…"},
 		allow: []string{
-			"millrace/command", "millrace/kv", "millrace/resp", "millrace/internal/state", "millrace/internal/state/generic", "millrace/internal/state/keyspace",
+			"millrace/command", "millrace/kv", "millrace/resp", "millrace/internal/lang/glob", "millrace/internal/state", "millrace/internal/state/generic", "millrace/internal/state/keyspace",
 			"millrace/internal/state/pop", "millrace/internal/state/script", "millrace/internal/state/streams",
 		},
 		why: "it only forwards released names",

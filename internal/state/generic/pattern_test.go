@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"millrace/internal/state/keyspace"
+	"millrace/internal/lang/glob"
 	"millrace/internal/state/statetest"
 )
 
@@ -27,7 +27,7 @@ func TestMatchLive(t *testing.T) {
 		pattern := string(rapid.SliceOfN(globBytes, 0, 12).Draw(p, "pattern"))
 		var want, got []string
 		for name := range names {
-			if pattern == "*" || keyspace.Match([]byte(pattern), []byte(name)) {
+			if pattern == "*" || glob.Match([]byte(pattern), []byte(name)) {
 				want = append(want, name)
 			}
 		}

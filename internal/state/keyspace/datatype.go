@@ -30,9 +30,10 @@ type DataType struct {
 	Commands []*Command
 
 	// Kinds has a byte for each kind of record that a value may have (layout.go). The dump tool prints a record
-	// without knowing its key, so two types share a kind only if they store it alike.
+	// without knowing its key, so the kinds must differ from those of other types. Digits are free; a test of package state checks that.
 	Kinds string
 	// MeteredKinds are the kinds whose reads step over the tombstones of earlier deletions. A script pays for these steps.
+	// A type that scans a range in which it also deletes lists its kinds here, unless it keeps its tombstones out of the way.
 	MeteredKinds string
 
 	// Knows reports whether Decode reads a version of the metadata. If it is nil, the only version is [MetaVersion].
@@ -117,8 +118,10 @@ type Value interface {
 	Encoding(tx *Tx) (string, error)
 
 	// Dump returns the payload of DUMP, or a refusal. The error wraps rdb.ErrTooLarge if the value exceeds [Tx.DumpBudget].
+	// A type that the RDB format lacks returns a refusal.
 	Dump(tx *Tx) (payload []byte, refusal *resp.Value, err error)
 	// Export fills in the value of out, whatever its size. Parts that are read lazily note their first error in walkErr.
+	// A type that the RDB format lacks returns an error, so that no export is incomplete unnoticed.
 	Export(tx *Tx, out *rdb.Key, walkErr *error) error
 
 	// NewChecker returns the consistency check of the value.

@@ -41,7 +41,7 @@ type Key struct {
 	touched uint64 // value of Store.round when the key was last touched
 }
 
-// MetaVersion is the first version of the metadata of every type.
+// MetaVersion is the first version of the metadata of every type. Lower numbers belong to feature level 1, which only package legacy reads.
 const MetaVersion = 3
 
 // Expired reports whether the deadline of k has passed at nowMS.

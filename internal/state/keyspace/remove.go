@@ -48,7 +48,7 @@ func (tx *Tx) Remove(k *Key) error {
 	k.Gone = true
 	k.dirty = true // so that a later change does not queue it for Flush again
 	keys, err := k.Value.FewRecords(tx)
-	if errors.Is(err, ErrManyRecords) || errors.Is(err, ErrReplySize) { // or long names
+	if errors.Is(err, ErrManyRecords) || errors.Is(err, ErrReplySize) { // the parts of the value have names too long to list
 		tx.Store.Removed = append(tx.Store.Removed, KeyRange{k.Prefix, After(k.Prefix)})
 		err = nil
 	}

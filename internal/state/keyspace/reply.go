@@ -53,7 +53,8 @@ func (tx *Tx) NewArrayReply() ArrayReply {
 	return ArrayReply{Out: []resp.Value{}, Most: tx.Room(MaxReplyMemory), Tx: tx}
 }
 
-// FirstError returns the first error that is not nil.
+// FirstError returns the first error that is not nil. All its arguments are evaluated, so a step must be harmless after the
+// failure of an earlier one. That holds for writes, because the batch of a failed call is undone or never committed.
 func FirstError(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {

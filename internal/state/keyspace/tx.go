@@ -12,6 +12,15 @@ import (
 
 // Tx gives the commands of one call access to the key space. A read has a view. A write has a batch, which it also reads
 // through, and the Store with the keys that earlier commands of the batch have changed.
+//
+// Most commands need only a few of its parts:
+//
+//	to find or create a key      KeyOf, Register
+//	to read and write records    KV, Batch, Scan; KeyBuf and ValueBuf save allocations
+//	to pay for work              Step, StepRead, StepWrite; Walk for each element that no argument names
+//	after a change               Modify, or Remove; TouchKey if calls may wait for the key
+//
+// The machine sets all fields. A command changes only the buffers and the counts of its own work.
 type Tx struct {
 	// NowMS is the shard's time, in milliseconds since the Unix epoch. It never goes back.
 	NowMS int64

@@ -28,8 +28,8 @@ var (
 		"take fewer elements at a time, or work from the nearer end", keyspace.MaxLargeCost))
 )
 
-// access reads and writes the elements of one list for a command, and takes the units for that. A command pays
-// for all its writes before the first one, so that a refusal has changed nothing.
+// access reads and writes the elements of one list for a command, and takes the units for that. A command that searches
+// pays for all its writes before the first one, so that a refusal has changed nothing.
 type access struct {
 	tx *keyspace.Tx
 	*meta

@@ -62,7 +62,7 @@ func (m *meta) EachRecord(tx *keyspace.Tx, f func(key, value []byte) (bool, erro
 	})
 }
 
-// FewRecords must read a list with gaps, so a few MiB count as many records too.
+// FewRecords must read a list with gaps, so it limits the units for that. A few MiB then count as many records too.
 func (m *meta) FewRecords(tx *keyspace.Tx) (keys [][]byte, err error) {
 	switch {
 	case m.Length == 0:

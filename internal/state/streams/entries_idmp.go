@@ -247,14 +247,11 @@ func (tx *Tx) addIID(h *Head, pid, iid []byte, id ID, recordedMS int64) (count u
 		tx.putProducer(h, pidKey, p))
 }
 
-// AutoIID returns the idempotent ID that IDMPAUTO gives an entry with these fields and values.
-func AutoIID(words [][]byte) []byte { return autoIID(words) }
-
-// autoIID returns the idempotent ID that IDMPAUTO gives an entry: a hash of its fields and
+// AutoIID returns the idempotent ID that IDMPAUTO gives an entry: a hash of its fields and
 // values that does not depend on the order of the fields. It is the same as in Redis, so that
 // it is still known after DUMP and RESTORE. The rule is that of createIdempotencyHash in redis
 // src/t_stream.c.
-func autoIID(words [][]byte) []byte {
+func AutoIID(words [][]byte) []byte {
 	var sum, xor xxh3.Uint128 // of the pairs' hashes, each half by itself
 	var buf []byte
 	for i := 0; i+1 < len(words); i += 2 {

@@ -341,7 +341,7 @@ func (tx *Tx) add(h *Head, name []byte, a *addArgs, id ID) (*Head, error) {
 // idempotentID returns the idempotent ID. With IDMPAUTO it is computed from the words.
 func (a *addArgs) idempotentID() []byte {
 	if a.autoIID && a.iid == nil {
-		a.iid = autoIID(a.words)
+		a.iid = AutoIID(a.words)
 	}
 	return a.iid
 }

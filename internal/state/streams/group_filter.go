@@ -64,8 +64,8 @@ func (tx *Tx) matches(f *filter.Filter, id ID, raw []byte, limit *readLimit) (bo
 	return ok, tx.Step(cost)
 }
 
-// project takes all fields out of the reply for an entry that are not among names. Without names, all stay.
-func project(entry resp.Value, names [][]byte) resp.Value {
+// Project takes all fields out of the reply for an entry that are not among names. Without names, all stay.
+func Project(entry resp.Value, names [][]byte) resp.Value {
 	if len(names) == 0 {
 		return entry
 	}

@@ -224,7 +224,7 @@ func (t *readTake) add(v resp.Value) {
 		t.limit.stream(t.key)
 	}
 	t.limit.memory -= keyspace.ReplyMemory(&v) // with all fields, because they share their memory
-	v = project(v, t.fields)
+	v = Project(v, t.fields)
 	t.entries = append(t.entries, v)
 	t.left--
 	t.limit.entry(v)

@@ -53,7 +53,7 @@ type SchedListArgs struct {
 func ParseSchedList(argv [][]byte) (SchedListArgs, *resp.Value) {
 	a, refusal := (&Tx{Tx: keyspace.Tx{Level: level.Three}}).parseSchedList(argv[3:])
 	out := SchedListArgs{Count: a.count, After: a.after, Full: a.full, Only: a.only != nil}
-	if ticket, ok := parseTicket(a.only); ok {
+	if ticket, ok := ParseTicket(a.only); ok {
 		out.Ticket = ticket
 	}
 	return out, refusal
@@ -107,19 +107,10 @@ func ParseAutoClaim(argv [][]byte) (AutoClaim, *resp.Value) {
 	return AutoClaim{a.start, count, count * autoClaimLooks, a.justID}, refusal
 }
 
-// ParseReplay returns the IDs of an XREPLAY, and whether it has the option READD.
-func ParseReplay(argv [][]byte) (ids []ID, readd bool, refusal *resp.Value) { return parseReplay(argv) }
-
-// Project returns an entry of a reply with only the fields that the option FIELDS names. Without names, all stay.
-func Project(entry resp.Value, names [][]byte) resp.Value { return project(entry, names) }
-
 // The router reads these parts of a command to find its partitions.
 
 // ParseEntryID reads an entry's ID as XACK does, and reports whether word is one.
 func ParseEntryID(word []byte) (ID, bool) { return parseID(word, 0) }
-
-// ParseTicket reads the ticket of a delayed entry, and reports whether word is one.
-func ParseTicket(word []byte) (ID, bool) { return parseTicket(word) }
 
 // EntryOf returns the fields and values of an XADD, and whether it has IDMP or IDMPAUTO. The entry is nil if the
 // command is malformed.

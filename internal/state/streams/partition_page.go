@@ -123,7 +123,7 @@ func (w *pageWriter) addEntry(id ID, raw []byte) (more bool, err error) {
 		return true, nil
 	case w.query.Fields != nil:
 		v, err := entryValue(id, raw)
-		return err == nil && w.addValue(row, project(v, w.query.Fields)), err
+		return err == nil && w.addValue(row, Project(v, w.query.Fields)), err
 	}
 	if row.Size = entryReplyLen(id, raw); !w.admits(id, row.Size) {
 		return false, nil

@@ -137,8 +137,8 @@ func (s *scheduled) runs(dueMS, nowMS int64) (lastMS, nextMS int64, err error) {
 // ticketValue returns a ticket as a reply. No parser of IDs accepts it.
 func ticketValue(ticket ID) resp.Value { return resp.Bulk(ticket.Append([]byte{'@'})) }
 
-// parseTicket reads a ticket, and reports whether word is one.
-func parseTicket(word []byte) (ID, bool) {
+// ParseTicket reads a ticket, and reports whether word is one.
+func ParseTicket(word []byte) (ID, bool) {
 	text, marked := bytes.CutPrefix(word, []byte("@"))
 	ticket, ok := parseID(text, 0)
 	return ticket, marked && ok
@@ -277,7 +277,7 @@ func (tx *Tx) findScheduled(h *Head, word []byte) (ticket ID, s *scheduled, err 
 	if h == nil || h.sched.count == 0 {
 		return ID{}, nil, nil
 	}
-	ticket, ok := parseTicket(word)
+	ticket, ok := ParseTicket(word)
 	if !ok {
 		if ticket, ok, err = tx.getID(h.namedKey(kindRepeating, word)); !ok {
 			return ID{}, nil, err

@@ -25,7 +25,7 @@ var xreplay = keyspace.Command{
 		Summary:    "Gives dead letters back to their groups, which deliver the entries again.",
 		Complexity: "O(N) for letters of N bytes.",
 		Check: func(argv [][]byte) *resp.Value {
-			_, _, refusal := parseReplay(argv)
+			_, _, refusal := ParseReplay(argv)
 			return refusal
 		},
 	},
@@ -45,7 +45,8 @@ const maxReplayIDs = 1000
 
 var errReplayMany = resp.Err(fmt.Sprintf("ERR XREPLAY takes at most %d IDs", maxReplayIDs))
 
-func parseReplay(argv [][]byte) (ids []ID, readd bool, refusal *resp.Value) {
+// ParseReplay reads the IDs and the option of XREPLAY.
+func ParseReplay(argv [][]byte) (ids []ID, readd bool, refusal *resp.Value) {
 	words := argv[3:]
 	if readd = command.IsWord(words[0], "READD"); readd {
 		words = words[1:]
@@ -68,7 +69,7 @@ func parseReplay(argv [][]byte) (ids []ID, readd bool, refusal *resp.Value) {
 }
 
 func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
-	ids, readd, refusal := parseReplay(argv)
+	ids, readd, refusal := ParseReplay(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}

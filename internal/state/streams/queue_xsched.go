@@ -309,7 +309,7 @@ func (tx *Tx) parseSchedList(words [][]byte) (a schedListArgs, refusal *resp.Val
 				return a, &errSchedCount
 			}
 		case len(words) > 1 && command.IsWord(words[0], "AFTER"):
-			if a.after, ok = parseTicket(words[1]); !ok {
+			if a.after, ok = ParseTicket(words[1]); !ok {
 				return a, &errTicket
 			}
 		case len(words) > 1 && command.IsWord(words[0], "ONLY") && tx.Level >= level.Three:
