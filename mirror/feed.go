@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"millrace/internal/state/streams"
-	"millrace/stream"
 )
 
 // Feed reads a cluster. It runs a question of MILLRACE FEED, such as HEADS or ENTRIES, and stores the JSON in result.
@@ -112,7 +111,7 @@ func list(ctx context.Context, target, source Feed, m streams.Mirror, cursor uin
 }
 
 // counts returns the numbers of entries between IDs; see _COUNTS.
-func (f Feed) counts(ctx context.Context, name string, after streams.ID, ends ...stream.ID) (counts streams.FeedCounts, err error) {
+func (f Feed) counts(ctx context.Context, name string, after streams.ID, ends ...streams.ID) (counts streams.FeedCounts, err error) {
 	words := []string{"COUNTS", name, after.String()}
 	for _, id := range ends {
 		words = append(words, id.String())

@@ -12,30 +12,29 @@ import (
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state/pop"
-	"millrace/stream"
 )
 
 const (
-	// confirmLinger is how long receipts are collected for one _CONFIRM. So a shard spends at most 200 records a
-	// second on the receipts of one node.
+	// confirmLinger is how long confirmations are collected for one _CONFIRM. So a shard spends at most 200 records a
+	// second on the confirmations of one node.
 	confirmLinger = 5 * time.Millisecond
 	// confirmTimeout bounds one attempt. It is well below the time for which a new leader waits for confirmations.
 	confirmTimeout = 2 * time.Second
 	// confirmPause is the pause after an attempt that has failed.
 	confirmPause = 50 * time.Millisecond
-	// maxUnconfirmed is the number of waiting receipts from which on new pops are refused. No receipt is ever dropped,
+	// maxUnconfirmed is the number of waiting confirmations from which on new pops are refused. No confirmation is ever dropped,
 	// because its element would be delivered twice.
 	maxUnconfirmed = 100_000
 )
 
 // A confirmer ends the leases of pops whose replies have been sent. It repeats each _CONFIRM until it is done, even one in
-// doubt. Each shard with receipts has a goroutine, so that a shard without a leader delays no other.
+// doubt. Each shard with confirmations has a goroutine, so that a shard without a leader delays no other.
 type confirmer struct {
 	ctx      context.Context // ends when the router is closed
 	calls    *dispatch.Dispatcher
 	topology func() Topology
 
-	open atomic.Int64   // receipts that wait or are under way
+	open atomic.Int64   // confirmations that wait or are under way
 	wg   sync.WaitGroup // the goroutines
 
 	mu      sync.Mutex
@@ -44,18 +43,18 @@ type confirmer struct {
 
 func (c *confirmer) full() bool { return c.open.Load() >= maxUnconfirmed }
 
-// add takes the receipt of a reply that was written to its client.
+// add takes the confirmation of a reply that was written to its client.
 func (c *confirmer) add(r pop.Confirmation) {
 	c.open.Add(1)
 	c.queue(r)
 }
 
-// queue gives receipts to the shards that have their slots now.
-func (c *confirmer) queue(receipts ...stream.Receipt) {
+// queue gives confirmations to the shards that have their slots now.
+func (c *confirmer) queue(confirmations ...pop.Confirmation) {
 	t := c.topology()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, r := range receipts {
+	for _, r := range confirmations {
 		shard, _ := t.ShardOf(r.Slot()) // a slot that has answered a pop has a shard
 		list, runs := c.waiting[shard]
 		c.waiting[shard] = append(list, r)
@@ -65,7 +64,7 @@ func (c *confirmer) queue(receipts ...stream.Receipt) {
 	}
 }
 
-// run sends the receipts of a shard until there are none, or the router is closed.
+// run sends the confirmations of a shard until there are none, or the router is closed.
 func (c *confirmer) run(shard uint32) {
 	for pause := confirmLinger; tick.Sleep(c.ctx, pause); {
 		batch := c.take(shard)
@@ -84,7 +83,7 @@ func (c *confirmer) run(shard uint32) {
 	}
 }
 
-// take returns the next receipts of a shard. If there are none, its goroutine has to end.
+// take returns the next confirmations of a shard. If there are none, its goroutine has to end.
 func (c *confirmer) take(shard uint32) []pop.Confirmation {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -129,7 +129,7 @@ func (q *request) qualify(argv [][]byte) [][]byte {
 // hangsUp reports whether the connection is closed in place of an error that a standalone Redis never answers. Its clients
 // take these errors for fatal, but connect again after a close. They know that a command without a reply may have been done.
 func (q *request) hangsUp() bool {
-	switch q.code {
+	switch *q.code {
 	case "CLUSTERDOWN", "TRYAGAIN", "INDOUBT":
 		return q.db != 0 && !q.scriptReplied()
 	}

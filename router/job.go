@@ -31,8 +31,16 @@ type job struct {
 	// Guarded by the pipeline's mutex, until done is set.
 	done     bool
 	canceled bool // so a failure is not counted
-	res      call.Result
+	res      result
 }
+
+// result is the call.Result of one job, whose reply has no parts.
+type result struct {
+	Reply []byte
+	Err   error
+}
+
+func (r result) ofCall() call.Result { return call.Result{Reply: r.Reply, Err: r.Err} }
 
 // newCall returns the call of one command.
 func newCall(shard uint32, kind call.Kind, argv [][]byte) fanout.Call {
@@ -64,11 +72,11 @@ func (j *job) init(q *request, c fanout.Call) {
 }
 
 // err returns the failure of a job that has ended, or nil if it has a proper reply. An error reply is a failure.
-func (j *job) err() error { return errorOf(j.Kind, fanout.Failure(j.res)) }
+func (j *job) err() error { return errorOf(j.Kind, fanout.Failure(j.res.ofCall())) }
 
 // value returns the decoded reply of a job that has ended, or its failure.
 func (j *job) value() (resp.Value, error) {
-	v, err := fanout.Decode(j.res)
+	v, err := fanout.Decode(j.res.ofCall())
 	return v, errorOf(j.Kind, err)
 }
 
@@ -118,7 +126,7 @@ func (j *job) Complete(res call.Result) {
 	if res.Err != nil && !j.canceled {
 		p.stats.callFailed(j.Kind, res.Err)
 	}
-	j.done, j.res = true, res
+	j.done, j.res = true, result{res.Reply, res.Err}
 	switch {
 	case !j.pipelined:
 		p.mem.gathered += len(res.Reply)

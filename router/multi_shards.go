@@ -232,7 +232,7 @@ func (q *request) runIntent(in *intent.Intent, within [][]piece) error {
 		return fanout.Refusal(textUnfinished)
 	}
 	r := q.newRound(end)
-	r[0].done = true // nobody waits for it; if it fails, the shard's leader does its work a second later
+	r[0].done = true                                                                  // nobody waits for it; if it fails, the shard's leader does its work a second later
 	q.c.pipe.locked(func() { q.c.pipe.start(r, dispatch.Limits{Deadline: forever}) }) // not begin, because the replies still count
 	q.c.pipe.submit()
 	for i, part := range replies {

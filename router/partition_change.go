@@ -56,7 +56,7 @@ func (q *request) deleteRefused(r round) {
 	for _, j := range r.all {
 		if redirect := redirectIn(j.err()); redirect != nil {
 			n, err := q.deleteAmong(j.Cmds[0], redirect.Layout.Name)
-			j.res = call.Result{Err: fanout.AfterChanges(n > 0 || errors.Is(err, call.ErrInDoubt), err)}
+			j.res = result{Err: fanout.AfterChanges(n > 0 || errors.Is(err, call.ErrInDoubt), err)}
 			if err == nil {
 				j.res.Reply = encode(resp.Int(n), q.proto)
 			}

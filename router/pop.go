@@ -35,12 +35,12 @@ func runPop(c *conn, q *request, argv [][]byte) {
 	}
 }
 
-// stepPop is step for a pop. It leaves the receipt of a lease in the request, for the writer. The job follows its keys
+// stepPop is step for a pop. It leaves the confirmation of a lease in the request, for the writer. The job follows its keys
 // through a split by itself, because they are in one slot.
 func (b *blockedRead) stepPop() ([]byte, error) {
 	reply, err := b.onOneShard()
-	reply, receipt := pop.Unwrap(reply)
-	if len(receipt) == 0 {
+	reply, confirmation := pop.Unwrap(reply)
+	if len(confirmation) == 0 {
 		return reply, err
 	}
 	// A write to a client that has just left would succeed. The check comes before the write, because a client may
@@ -49,6 +49,6 @@ func (b *blockedRead) stepPop() ([]byte, error) {
 		p.kill()
 		return nil, errGone
 	}
-	b.q.receipt = receipt
+	b.q.confirmation = new(confirmation)
 	return reply, nil
 }

@@ -24,11 +24,11 @@ func (s messageSink) Push(frames [][]byte) {
 	}
 	q := p.tail
 	if q == nil || q.frames == nil {
-		q = &request{pushed: true, done: true, memory: requestBytes, frames: make([][]byte, 0, len(frames))}
+		q = &request{pushed: true, done: true, memory: requestBytes, frames: new(make([][]byte, 0, len(frames)))}
 		p.link(q)
 	}
 	for _, frame := range frames {
-		q.frames = append(q.frames, frame)
+		*q.frames = append(*q.frames, frame)
 		p.mem.outBytes += frameBytes + len(frame)
 	}
 	p.mem.report()

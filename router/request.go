@@ -15,6 +15,8 @@ import (
 // request is one command of a client on its way to a reply. Requests of a connection
 // form a list in the order of the commands; the writer takes finished ones off its
 // head. Fields without a guard are set before the request is in the list.
+//
+// Each command allocates one, and 568 bytes still fit the size class of requestBytes. So rare fields are pointers.
 type request struct {
 	c     *conn
 	next  *request // guarded by c.pipe.mu
@@ -42,23 +44,22 @@ type request struct {
 	join joinFunc
 	// serial runs in the writer once the request is at the head of the list, and returns
 	// the reply or an error; see errWaits. The reader dispatches nothing before it is done.
-	serial  func() ([]byte, error)
-	receipt pop.Confirmation // of the lease of a pop, to confirm once the reply is sent; only the writer uses it
-	code    string           // the first word of the reply, if failed is set
-	done    bool             // guarded by c.pipe.mu; the request does not change once it is set, except in the writer
-	failed  bool             // the reply is an error
-	parked  bool             // guarded by c.pipe.mu
-	last    bool             // close the connection once the reply is sent
-	kind    call.Kind        // of its only call, or of its transaction; otherwise zero
+	serial       func() ([]byte, error)
+	confirmation *pop.Confirmation // of the lease of a pop, to send once the reply is sent; only the writer uses it
+	code         *string           // the first word of the reply if that is an error, and otherwise nil
+	done         bool              // guarded by c.pipe.mu; the request does not change once it is set, except in the writer
+	parked       bool              // guarded by c.pipe.mu
+	last         bool              // close the connection once the reply is sent
+	kind         call.Kind         // of its only call, or of its transaction; otherwise zero
+	waiting      int32             // jobs of round without a result; guarded by c.pipe.mu
 
 	// again takes the place of the command's handler if the request has to be done again; see rerouter.
 	again func(fresh *request)
 	retry *retry // nil for most requests; guarded by c.pipe.mu
 
-	frames  [][]byte // the published messages of a push
-	round   round    // the jobs of a pipelined request
-	waiting int      // jobs of round without a result; guarded by c.pipe.mu
-	one     [1]job   // the array under a round of one job
+	frames *[][]byte // the published messages of a push
+	round  round     // the jobs of a pipelined request
+	one    [1]job    // the array under a round of one job
 }
 
 // run calls f in the writer. If f panics, the command fails, so that it does not end the node with all its clients.
@@ -80,8 +81,10 @@ func (q *request) conclude(reply []byte, err error) []byte {
 	if err != nil {
 		reply = errorReply(string(q.refusalFor(err)))
 	}
-	head, failed := fanout.RefusalIn(cut(reply, len("-\r\n")+maxCode)) // the error of a script may be long
-	q.code, q.failed = head.Code(), failed
+	q.code = nil
+	if head, failed := fanout.RefusalIn(cut(reply, len("-\r\n")+maxCode)); failed { // the error of a script may be long
+		q.code = new(head.Code())
+	}
 	return reply
 }
 
@@ -92,7 +95,7 @@ const maxCode = 63
 func (q *request) joined() []byte {
 	reply, err := q.run(func() ([]byte, error) { return q.join(q, q.round) })
 	for _, j := range q.round.all {
-		j.res = call.Result{}
+		j.res = result{}
 	}
 	return q.conclude(reply, err)
 }

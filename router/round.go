@@ -95,7 +95,7 @@ func (c *conn) send(q *request, join joinFunc, calls ...fanout.Call) {
 	default:
 		q.round = q.newRound(calls...)
 	}
-	q.join, q.waiting = join, len(calls)
+	q.join, q.waiting = join, int32(len(calls))
 	c.pipe.mu.Lock()
 	defer c.pipe.mu.Unlock()
 	c.pipe.link(q)
@@ -170,7 +170,7 @@ func (c requestCluster) Do(calls []fanout.Call) []call.Result {
 	}
 	results := make([]call.Result, len(r))
 	for i, j := range r.all {
-		if results[i] = j.res; j.Kind == call.Write && errors.Is(j.res.Err, errOutput) {
+		if results[i] = j.res.ofCall(); j.Kind == call.Write && errors.Is(j.res.Err, errOutput) {
 			results[i].Err = errors.Join(errOutput, call.ErrInDoubt)
 		}
 	}
@@ -267,7 +267,7 @@ func (p *pipeline) drop(r round) {
 			j.done = true
 			p.calls.Cancel(&j.Job)
 		}
-		j.res = call.Result{}
+		j.res = result{}
 	}
 	p.calls.Flush()
 }

@@ -129,8 +129,8 @@ func newStats(table command.Table) *stats {
 // answered counts a request whose reply goes out.
 func (s *stats) answered(q *request) {
 	s.commands.Add(1)
-	if q.failed {
-		s.errorReply(q.code)
+	if q.code != nil {
+		s.errorReply(*q.code)
 	}
 	if q.cmd == nil {
 		return
@@ -140,7 +140,7 @@ func (s *stats) answered(q *request) {
 	if !q.blocks {
 		c.took(q.end - q.start)
 	}
-	if q.failed {
+	if q.code != nil {
 		c.failed.Add(1)
 	}
 }

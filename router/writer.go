@@ -81,9 +81,11 @@ func (w *writer) flush(done []*request) bool {
 	freed, last := 0, false
 	var leased *request // at most one, because a pop is serial
 	for _, q := range done {
-		for _, frame := range q.frames {
-			if freed += frameBytes + len(frame); !w.collect(&buf, frame) {
-				return false
+		if q.frames != nil {
+			for _, frame := range *q.frames {
+				if freed += frameBytes + len(frame); !w.collect(&buf, frame) {
+					return false
+				}
 			}
 		}
 		freed += q.outBytes()
@@ -94,12 +96,12 @@ func (w *writer) flush(done []*request) bool {
 		if !q.pushed {
 			w.observe(q, reply)
 		}
-		if q.failed && q.hangsUp() {
+		if q.code != nil && q.hangsUp() {
 			last = true
 			break
 		}
 		last = last || q.last
-		if q.receipt != nil && !q.failed {
+		if q.confirmation != nil && q.code == nil {
 			leased = q
 		}
 		if !q.mute && !w.collect(&buf, reply) {
@@ -110,7 +112,7 @@ func (w *writer) flush(done []*request) bool {
 		return false
 	}
 	if leased != nil {
-		w.confirms.add(leased.receipt)
+		w.confirms.add(*leased.confirmation)
 	}
 	if last {
 		w.pipe.sock.sayGoodbye()

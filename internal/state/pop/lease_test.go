@@ -13,7 +13,6 @@ import (
 	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/resp"
-	"millrace/stream"
 )
 
 // leaseRig is a rig that runs pops as the router sends them.
@@ -42,7 +41,7 @@ func (r *leaseRig) pop(n int, line, want string) pop.Confirmation {
 	return receipt
 }
 
-func (r *leaseRig) confirm(receipts ...stream.Receipt) int64 {
+func (r *leaseRig) confirm(receipts ...pop.Confirmation) int64 {
 	argv := statetest.Argv("_CONFIRM")
 	for _, receipt := range receipts {
 		argv = append(argv, receipt)
