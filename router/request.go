@@ -75,10 +75,10 @@ func (q *request) run(f func() ([]byte, error)) (reply []byte, err error) {
 
 // conclude returns the bytes for the client: reply, or the error reply for err. It notes whether they are an error.
 func (q *request) conclude(reply []byte, err error) []byte {
-	if errors.Is(err, errGone) {
-		return nil
-	}
 	if err != nil {
+		if errors.Is(err, errGone) {
+			return nil
+		}
 		reply = errorReply(string(q.refusalFor(err)))
 	}
 	q.code = nil

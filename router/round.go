@@ -99,8 +99,8 @@ func (c *conn) send(q *request, join joinFunc, calls ...fanout.Call) {
 	c.pipe.mu.Lock()
 	defer c.pipe.mu.Unlock()
 	c.pipe.link(q)
-	for _, j := range q.round.all {
-		c.addJob(q, j)
+	for i := range q.round {
+		c.addJob(q, &q.round[i])
 	}
 }
 

@@ -105,7 +105,7 @@ func (s *State) reading(v kv.Reader, nowMS int64) *call {
 		tx.Reset(nil, nil)
 	}
 	tx.begin(s, v, nowMS)
-	tx.Draws, tx.reply = &s.draws, [1]resp.Value{}
+	tx.Draws = &s.draws
 	return tx
 }
 

@@ -87,16 +87,15 @@ type Notes struct {
 // The caller then sets the fields of the embedded transaction.
 func (tx *Tx) Reset(s *State, n *Notes) {
 	keyBuf, valueBuf, closedIter := tx.KeyBuf, tx.ValueBuf, tx.closedIter
-	unsettled, loosened, searches, ruled := tx.unsettled[:0], tx.loosened[:0], tx.searches[:0], tx.ruled[:0]
+	unsettled, loosened, searches, ruled := tx.unsettled, tx.loosened, tx.searches, tx.ruled
 	*tx = Tx{}
-	tx.KeyBuf, tx.ValueBuf, tx.closedIter = keyBuf, valueBuf, closedIter
-	tx.unsettled, tx.loosened, tx.searches, tx.ruled = unsettled, loosened, searches, ruled
-	tx.Observer, tx.state, tx.notes = tx, s, n
+	tx.KeyBuf, tx.ValueBuf, tx.closedIter, tx.Observer = keyBuf, valueBuf, closedIter, tx
 	if s != nil {
-		tx.Store = s.Store
+		tx.UseCaches(s)
+		tx.unsettled, tx.loosened, tx.searches, tx.ruled = unsettled[:0], loosened[:0], searches[:0], ruled[:0]
 	}
 	if n != nil {
-		tx.listBuf, n.listBuf = n.listBuf, nil
+		tx.notes, tx.listBuf, n.listBuf = n, n.listBuf, nil
 	}
 }
 
