@@ -95,18 +95,14 @@ func (tx *call) read(in *keyspace.Invocation) (out resp.Value, err error) {
 
 // reading begins a call that reads v. The result is valid until the next one on v.
 func (s *State) reading(v kv.Reader, nowMS int64) *call {
-	var tx *call
-	if n := notesOn(v); n != nil {
-		tx = &n.tx
-		tx.Reset(nil, &n.streams)
-		tx.Seen = n.seen
-	} else {
-		tx = new(call)
-		tx.Reset(nil, nil)
+	n := notesOn(v)
+	if n == nil {
+		n = new(notes) // for this call only
 	}
-	tx.begin(s, v, nowMS)
-	tx.Draws = &s.draws
-	return tx
+	n.tx.Reset(nil, &n.streams)
+	n.tx.begin(s, v, nowMS)
+	n.tx.Seen, n.tx.Draws = n.seen, &s.draws
+	return &n.tx
 }
 
 // notes are what the calls on a view share.
