@@ -295,8 +295,12 @@ func TestHarmfulRules(t *testing.T) {
 	}
 	for rule, want := range map[string]string{
 		on + expire: "deletes old files",
-		on + "<Prefix>pro</Prefix>" + move("STANDARD_IA") + move("GLACIER"):           "moves old files to GLACIER",
-		on + "<Filter><Prefix>prod/pieces/a</Prefix></Filter>" + move("DEEP_ARCHIVE"): "moves old files to DEEP_ARCHIVE",
+		on + "<Prefix>pro</Prefix>" + move("STANDARD_IA") + move("GLACIER"):                                    "moves old files to GLACIER",
+		on + "<Filter><Prefix>prod/pieces/a</Prefix></Filter>" + move("DEEP_ARCHIVE"):                          "moves old files to DEEP_ARCHIVE",
+		on + move("GLACIER") + move("STANDARD_IA"):                                                             "moves old files to GLACIER",
+		on + "<Expiration><Date>2112-01-01</Date></Expiration>":                                                "deletes old files",
+		on + "<AllVersionsExpiration><Days>9</Days></AllVersionsExpiration>":                                   "deletes old files",
+		on + "<NoncurrentVersionTransition><StorageClass>GLACIER</StorageClass></NoncurrentVersionTransition>": "",
 		on + move("GLACIER_IR"):                                                                     "",
 		"<Status>Disabled</Status>" + expire:                                                        "",
 		on + "<Filter><Prefix>prod2/</Prefix></Filter>" + expire:                                    "",

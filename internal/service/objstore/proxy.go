@@ -29,6 +29,7 @@ func (t s3Only) RoundTrip(r *http.Request) (*http.Response, error) {
 		reply.Body.Close()
 		return nil, fmt.Errorf("HTTP %d: %w", reply.StatusCode, err)
 	}
+	keepRules(r, reply)
 	return reply, nil
 }
 
