@@ -254,6 +254,36 @@ func TestBucketLocation(t *testing.T) {
 	}
 }
 
+// Open makes no request, so none of these addresses is contacted.
+func TestMistypedAddress(t *testing.T) {
+	const own = "http://127.0.0.1:1"
+	awsEnv(t, "AWS_ENDPOINT_URL="+own)
+	for address, want := range map[string]string{
+		"s3://bucket/day=1?endpoint=" + own + "/&region=&anonymous=false": "<nil>",
+		"./s3:/bucket":                                     "<nil>",
+		"s3:/bucket":                                       "must be a path",
+		"s3://127.0.0.1:1/bucket":                          "not a bucket",
+		"s3://bucket?endpiont=" + own:                      `"endpiont"`,
+		"s3://bucket?endpoint=":                            "must be a URL",
+		"s3://bucket?endpoint=htp://127.0.0.1:1":           "must be a URL",
+		"s3://bucket?endpoint=" + own + "/s3":              "must end after the host",
+		"s3://bucket?endpoint=" + own + "?region=r":        "must end after the host",
+		"s3://bucket?endpoint=" + own + "&endpoint=" + own: "twice",
+		"s3://bucket?anonymous=yes":                        "true or false",
+		"s3://bucket/p&endpoint=" + own:                    "follow one ?",
+		"s3://bucket/p#endpoint=" + own:                    "follow one ?",
+		"s3://bucket?region=r?endpoint=" + own:             "follow one ?",
+		"s3://bucket?region=r;endpoint=" + own:             "follow one ?",
+	} {
+		if _, _, err := Open(address, maxStall); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %s", address, err, want)
+		}
+	}
+	t.Setenv("AWS_ENDPOINT_URL_S3", own+"/s3")
+	_, _, err := Open("s3://bucket", maxStall)
+	wantError(t, err, "AWS_ENDPOINT_URL_S3 must end after the host")
+}
+
 // No request is sent unsigned, unless the address says so.
 func TestBucketCredentials(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "credentials")

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/s3utils"
@@ -25,13 +28,19 @@ type location struct {
 
 // locate reads s3://BUCKET/PREFIX?endpoint=URL&region=NAME, and completes it from the environment as the tools of AWS do.
 func locate(u *url.URL) (location, error) {
-	query := u.Query()
+	query, err := readOptions(u)
+	if err != nil {
+		return location{}, err
+	}
+	if u.Port() != "" {
+		return location{}, fmt.Errorf("%s is a server, not a bucket: write s3://BUCKET/PREFIX?endpoint=URL", u.Host)
+	}
 	if err := s3utils.CheckValidBucketName(u.Host); err != nil {
 		return location{}, fmt.Errorf("bucket %q: %w", u.Host, err)
 	}
-	endpoint, err := url.Parse(cmp.Or(query.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
-	if err != nil || endpoint.Host == "" {
-		return location{}, errors.New("the endpoint of a bucket, in its address or in AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, is a URL such as https://s3.example.com")
+	endpoint, err := findEndpoint(query)
+	if err != nil {
+		return location{}, err
 	}
 	named := cmp.Or(query.Get("region"), s3utils.GetRegionFromURL(*endpoint))
 	return location{
@@ -43,6 +52,53 @@ func locate(u *url.URL) (location, error) {
 		dualStack:   strings.Contains(endpoint.Host, ".dualstack.") || envIsTrue("AWS_USE_DUALSTACK_ENDPOINT"),
 		anonymous:   query.Get("anonymous") == "true",
 	}, nil
+}
+
+var (
+	// strayOption matches an option that has landed in the prefix or the region, because a ? or & is wrong.
+	strayOption = regexp.MustCompile(`(?i)endpoint=|&(region|anonymous)=|=https?:/`)
+
+	errStrayOption = errors.New("the options of an address follow one ?, have & between them, and contain no #: s3://BUCKET/PREFIX?endpoint=URL&region=NAME")
+)
+
+// readOptions returns the options of an address. It refuses those that would have no effect, because without its endpoint
+// a request goes to Amazon. Its errors leave out the endpoint, which may hold a secret.
+func readOptions(u *url.URL) (url.Values, error) {
+	options, err := url.ParseQuery(u.RawQuery)
+	if err != nil || u.Fragment != "" || strayOption.MatchString(u.Path) || strings.ContainsAny(options.Get("region"), "=?") {
+		return nil, errStrayOption
+	}
+	for _, name := range slices.Sorted(maps.Keys(options)) {
+		switch value := options.Get(name); {
+		case !slices.Contains([]string{"endpoint", "region", "anonymous"}, name):
+			return nil, fmt.Errorf("the address has the option %.20q, but only endpoint, region and anonymous exist", name)
+		case len(options[name]) > 1:
+			return nil, fmt.Errorf("the address has the option %s twice", name)
+		case name == "anonymous" && value != "true" && value != "false":
+			return nil, errors.New("the option anonymous is true or false")
+		}
+	}
+	return options, nil
+}
+
+// findEndpoint returns the endpoint of the options, or else that of the environment, or else Amazon's.
+func findEndpoint(options url.Values) (*url.URL, error) {
+	source, text := "the option endpoint", options.Get("endpoint")
+	if !options.Has("endpoint") {
+		source = "AWS_ENDPOINT_URL_S3"
+		if os.Getenv(source) == "" {
+			source = "AWS_ENDPOINT_URL"
+		}
+		text = cmp.Or(os.Getenv(source), "https://s3.amazonaws.com")
+	}
+	u, err := url.Parse(text)
+	switch {
+	case err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https":
+		return nil, fmt.Errorf("%s must be a URL such as https://s3.example.com", source)
+	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "": // the client would drop them
+		return nil, fmt.Errorf("%s must end after the host and the port: bucket and prefix follow s3://, and options have & between them", source)
+	}
+	return u, nil
 }
 
 func (l location) secure() bool { return l.endpoint.Scheme != "http" }

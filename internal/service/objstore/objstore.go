@@ -7,6 +7,7 @@ package objstore
 import (
 	"errors"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -18,6 +19,9 @@ var (
 	ErrArchived = errors.New("the file is archived")
 )
 
+// mistypedURL matches the start of a URL that lacks a slash or its colon, and so would pass for a relative path.
+var mistypedURL = regexp.MustCompile(`(?i)^(s3|file|https?)(:|//)`)
+
 // File describes a file in a list.
 type File struct {
 	Bytes    int64
@@ -26,12 +30,15 @@ type File struct {
 }
 
 // Open returns the directory at a path or at file:///PATH, or else the bucket at s3://BUCKET/PREFIX?endpoint=URL&region=NAME.
-// It makes no request. Endpoint and region default to the environment variables of AWS. Credentials come from the environment,
-// the shared files of AWS, or the role of the machine, unless the address has anonymous=true.
+// It makes no request, and refuses unknown options. Endpoint and region default to the environment variables of AWS.
+// Credentials come from the environment, the shared files of AWS, or the role of the machine, unless the address has anonymous=true.
 //
 // A request fails when its connection has moved no byte for stall. It is repeated for one and a half times as long.
 func Open(address string, stall time.Duration) (Dir, *Bucket, error) {
 	if !strings.Contains(address, "://") {
+		if mistypedURL.MatchString(address) {
+			return "", nil, ErrAddress
+		}
 		return Dir(address), nil, nil
 	}
 	u, err := url.Parse(address)

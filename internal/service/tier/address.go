@@ -4,16 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/url"
 	"path/filepath"
 	"regexp"
 	"strings"
 
 	"millrace/internal/service/objstore"
 )
-
-// mistypedURL matches the start of a URL that lacks a slash or its colon, and so would pass for a relative path.
-var mistypedURL = regexp.MustCompile(`(?i)^(s3|file|https?)(:|//)`)
 
 // mistakes are addresses that pass for relative paths, but mean something else.
 var mistakes = []struct {
@@ -36,8 +32,8 @@ func CheckAddress(address, dataDir string) error {
 	case err != nil:
 		return err
 	case s3 != nil:
-		return checkOptions(address)
-	case dir == "" || mistypedURL.MatchString(string(dir)):
+		return nil
+	case dir == "":
 		return objstore.ErrAddress
 	}
 	for _, m := range mistakes {
@@ -52,21 +48,6 @@ func CheckAddress(address, dataDir string) error {
 	}
 	if isWithin(bucket, data) || isWithin(data, bucket) {
 		return fmt.Errorf("%s and the data directory %s must not lie in each other: all nodes share the bucket, and it outlives each of them", bucket, data)
-	}
-	return nil
-}
-
-// checkOptions refuses an option of an S3 address that has no effect. With a mistyped endpoint, requests would go to Amazon.
-func checkOptions(address string) error {
-	_, query, _ := strings.Cut(address, "?")
-	options, err := url.ParseQuery(query)
-	if err != nil {
-		return fmt.Errorf("the options of the address: %w", err)
-	}
-	for name := range options {
-		if name != "endpoint" && name != "region" && name != "anonymous" {
-			return fmt.Errorf("the address has the option %q, but only endpoint, region and anonymous exist", name)
-		}
 	}
 	return nil
 }
