@@ -72,8 +72,7 @@ func (s *roughS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Method == http.MethodPut:
 		s.cold.Delete(key)
-	case cold && s.thawed.Load():
-		w.Header().Set("X-Amz-Restore", `ongoing-request="false", expiry-date="Fri, 23 Dec 2112 00:00:00 GMT"`)
+	case cold && s.thawed.Load(): // without X-Amz-Restore, like a pool of Ceph that is named GLACIER
 	case cold && r.Method == http.MethodGet:
 		http.Error(w, "<Error><Code>InvalidObjectState</Code></Error>", http.StatusForbidden)
 		return

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -25,11 +24,11 @@ func (b *bucket) checkThawed(ctx context.Context, cold []string) error {
 	for _, name := range cold {
 		asking.Go(func() error {
 			thawed, err := b.Thawed(ctx, name)
-			if ctx.Err() != nil || thawed {
+			if err != nil || thawed {
 				return err
 			}
 			why := fmt.Sprintf("it counts as missing, because it is in GLACIER or DEEP_ARCHIVE, with %d others: thaw them with restore-object, or take a new backup", len(cold)-1)
-			return errors.Join(damaged(name, why), err)
+			return damaged(name, why)
 		})
 	}
 	return asking.Wait()

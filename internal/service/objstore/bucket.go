@@ -41,7 +41,9 @@ func openBucket(at location, transport http.RoundTripper, retryFor time.Duration
 
 func (b *Bucket) useRegion(region string) error {
 	// The client's own retries end after some seconds, and do not cover the body of a reply.
-	c, err := minio.New(b.endpoint.Host, &minio.Options{Secure: b.secure(), Region: region, Transport: b.transport, Creds: b.creds, MaxRetries: 1})
+	c, err := minio.New(b.endpoint.Host, &minio.Options{
+		Secure: b.secure(), Region: region, BucketLookup: b.lookup, Transport: b.transport, Creds: b.creds, MaxRetries: 1,
+	})
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package objstore
 import (
 	"bytes"
 	"context"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -234,6 +235,8 @@ func TestBucketLocation(t *testing.T) {
 		{"region=a", "AWS_REGION=b AWS_ENDPOINT_URL=http://all.test", "all.test", "a"},
 		{"", "AWS_REGION=b AWS_ENDPOINT_URL=http://all.test AWS_ENDPOINT_URL_S3=http://s3.test:9000/", "s3.test:9000", "b"},
 		{"endpoint=http://own.test", "AWS_REGION=b AWS_ENDPOINT_URL_S3=http://s3.test", "own.test", "b"},
+		{"endpoint=https://own.test&addressing=virtual", "AWS_REGION=b", "bucket.own.test", "b"},
+		{"addressing=path", "AWS_REGION=eu-west-1", "s3.eu-west-1.amazonaws.com", "eu-west-1"},
 		{"", "AWS_REGION=us-east-2", "bucket.s3.eu-north-1.amazonaws.com", "eu-north-1"}, // the bucket corrects the environment
 	} {
 		awsEnv(t, strings.Fields(c.env)...)
@@ -269,6 +272,8 @@ func TestMistypedAddress(t *testing.T) {
 		"s3://bucket?endpoint=" + own + "/s3":              "must end after the host",
 		"s3://bucket?endpoint=" + own + "?region=r":        "must end after the host",
 		"s3://bucket?endpoint=" + own + "&endpoint=" + own: "twice",
+		"s3://bucket?addressing=host":                      "virtual or path",
+		"s3://bucket?addressing=virtual":                   "not an IP address",
 		"s3://bucket?anonymous=yes":                        "true or false",
 		"s3://bucket/p&endpoint=" + own:                    "follow one ?",
 		"s3://bucket/p#endpoint=" + own:                    "follow one ?",
@@ -288,6 +293,11 @@ func TestMistypedAddress(t *testing.T) {
 func TestBucketCredentials(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "credentials")
 	must(0, os.WriteFile(file, []byte("[good]\naws_access_key_id=filed\naws_secret_access_key=s\n[half]\naws_access_key_id=i\n"), 0o600))
+	config := func(text string) string {
+		path := filepath.Join(t.TempDir(), "config")
+		must(0, os.WriteFile(path, []byte(text), 0o600))
+		return " AWS_CONFIG_FILE=" + path
+	}
 	const role = "AWS_EC2_METADATA_DISABLED= AWS_EC2_METADATA_SERVICE_ENDPOINT=http://"
 	for _, c := range []struct{ query, env, want string }{
 		{"", "", "no credentials: AWS_ACCESS_KEY_ID is not set; shared files: "},
@@ -296,6 +306,11 @@ func TestBucketCredentials(t *testing.T) {
 		{"", "AWS_PROFILE=half " + role + "role.test", "partial"},
 		{"", "AWS_PROFILE=typo " + role + "role.test", `profile "typo"`},
 		{"", role + "role.test", "signed by lent/"},
+		{"", role + "role.test" + config("[default]\nregion=r\n[profile other]\nrole_arn=a"), "signed by lent/"},
+		{"", role + "role.test" + config("[default]\nrole_arn=a\nsource_profile=good"), `"default" has role_arn`},
+		{"", role + "role.test AWS_PROFILE=p" + config("[profile p]\nrole_arn=a\nsource_profile=good"), `"p" has role_arn`},
+		{"", "AWS_PROFILE=good" + config("[profile good]\nrole_arn=a\nsource_profile=good"), `"good" has role_arn`},
+		{"", role + "role.test" + config("[default]\nsso_session=s"), `profile "default": `},
 		{"", role + "refusing.test", "role: 403 Forbidden"},
 		{"", "AWS_WEB_IDENTITY_TOKEN_FILE=" + file + ".lost AWS_ENDPOINT_URL_STS=http://refusing.test", "credentials.lost: no such file"},
 		{"&anonymous=true", "", "signed by nobody"},
@@ -353,6 +368,39 @@ func TestHarmfulRules(t *testing.T) {
 		if strings.TrimPrefix(got, `the lifecycle rule "old" of s3://bucket/prod/ `) != want {
 			t.Errorf("%s: %q, want %q", rule, got, want)
 		}
+	}
+}
+
+func TestCABundle(t *testing.T) {
+	s3 := httptest.NewTLSServer(newS3())
+	defer s3.Close()
+	dir := t.TempDir()
+	must(0, os.WriteFile(dir+"/good", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s3.Certificate().Raw}), 0o600))
+	must(0, os.WriteFile(dir+"/empty", nil, 0o600))
+	for file, want := range map[string]string{"": "certificate", dir + "/good": "<nil>", dir + "/empty": "has no certificate", dir + "/lost": "AWS_CA_BUNDLE: open"} {
+		awsEnv(t, "AWS_CA_BUNDLE="+file)
+		_, b, err := Open("s3://bucket?region=r&endpoint="+s3.URL, maxStall)
+		if err == nil {
+			err = b.Put(t.Context(), "file", []byte("content"))
+		}
+		wantError(t, err, want)
+	}
+}
+
+// Ceph encodes the keys in a list of uploads without an EncodingType.
+func TestPurgeEncodedKeys(t *testing.T) {
+	awsEnv(t)
+	var aborted string
+	b := wire(func(r *http.Request) (*http.Response, error) {
+		if r.Method == http.MethodGet {
+			return reply(200, "<ListMultipartUploadsResult><Upload><Key>prod%2Fa</Key><UploadId>1</UploadId></Upload>"+
+				"<Upload><Key>prod%2Fab</Key><UploadId>2</UploadId></Upload><Upload><Key>prod/a</Key><UploadId>3</UploadId></Upload></ListMultipartUploadsResult>"), nil
+		}
+		aborted += r.URL.Query().Get("uploadId")
+		return reply(204, ""), nil
+	}).open(testAddress)
+	if err := b.Purge(t.Context(), "a"); err != nil || aborted != "13" {
+		t.Errorf("the uploads %q were aborted: %v", aborted, err)
 	}
 }
 

@@ -58,12 +58,20 @@ func (c *credentialChain) find(cc *credentials.CredContext) (credentials.Value, 
 	if v.AccessKeyID != "" || v.SecretAccessKey != "" {
 		return v, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set")
 	}
+	chosen := readProfile()
+	if chosen.has("role_arn") { // minio-go ignores it, and would take the keys that are meant only to assume the role
+		return v, fmt.Errorf("profile %q has role_arn, and Millrace assumes no role from a profile: "+
+			"use a profile with credential_process, or AWS_ROLE_ARN with AWS_WEB_IDENTITY_TOKEN_FILE", chosen.name)
+	}
 	v, fileErr := c.take(&credentials.FileAWSCredentials{}, cc)
 	if fileErr == nil {
 		return v, nil
 	}
 	if profile := os.Getenv("AWS_PROFILE"); profile != "" && !errors.Is(fileErr, errNoKeys) {
 		return v, fmt.Errorf("profile %q of AWS_PROFILE: %w", profile, fileErr)
+	}
+	if chosen.namesIdentity() {
+		return v, fmt.Errorf("profile %q: %w", chosen.name, fileErr)
 	}
 	role, err := roleSource()
 	if err == nil {

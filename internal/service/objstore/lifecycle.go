@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -25,14 +26,14 @@ const maxRulesBytes = 8 << 20
 // isArchive reports whether an object of a storage class must be thawed, which takes hours, before it can be read. GLACIER_IR need not be.
 func isArchive(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
 
-// Thawed reports whether an archived file has a copy that can be read now.
+// Thawed reports whether a file that is listed as archived can be read now. It reads a byte, because on Ceph and others
+// GLACIER may be just the name of a pool, whose objects need no restored copy.
 func (b *Bucket) Thawed(ctx context.Context, name string) (bool, error) {
-	var o minio.ObjectInfo
-	err := b.do(ctx, "head", name, func(c *minio.Client) (err error) {
-		o, err = c.StatObject(ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
-		return err
-	})
-	return err == nil && o.Restore != nil && !o.Restore.OngoingRestore, err
+	_, _, err := b.GetRange(ctx, name, 0, 1)
+	if errors.Is(err, ErrArchived) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // rule is a lifecycle rule. The type of minio-go keeps only the last of its transitions.

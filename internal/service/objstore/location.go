@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/url"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
@@ -24,7 +26,11 @@ type location struct {
 	regionNamed bool
 	dualStack   bool
 	anonymous   bool
+	lookup      minio.BucketLookupType // whether the name of the bucket is in the host or in the path
 }
+
+// addressings are the values of the option addressing. Without it, only Amazon, Google and Alibaba get the bucket in the host name.
+var addressings = map[string]minio.BucketLookupType{"virtual": minio.BucketLookupDNS, "path": minio.BucketLookupPath}
 
 // locate reads s3://BUCKET/PREFIX?endpoint=URL&region=NAME, and completes it from the environment as the tools of AWS do.
 func locate(u *url.URL) (location, error) {
@@ -42,6 +48,10 @@ func locate(u *url.URL) (location, error) {
 	if err != nil {
 		return location{}, err
 	}
+	lookup := addressings[query.Get("addressing")]
+	if lookup == minio.BucketLookupDNS && net.ParseIP(endpoint.Hostname()) != nil {
+		return location{}, errors.New("addressing=virtual needs an endpoint with a host name, not an IP address")
+	}
 	named := cmp.Or(query.Get("region"), s3utils.GetRegionFromURL(*endpoint))
 	return location{
 		endpoint:    endpoint,
@@ -51,12 +61,13 @@ func locate(u *url.URL) (location, error) {
 		regionNamed: named != "",
 		dualStack:   strings.Contains(endpoint.Host, ".dualstack.") || envIsTrue("AWS_USE_DUALSTACK_ENDPOINT"),
 		anonymous:   query.Get("anonymous") == "true",
+		lookup:      lookup,
 	}, nil
 }
 
 var (
 	// strayOption matches an option that has landed in the prefix or the region, because a ? or & is wrong.
-	strayOption = regexp.MustCompile(`(?i)endpoint=|&(region|anonymous)=|=https?:/`)
+	strayOption = regexp.MustCompile(`(?i)endpoint=|&(region|addressing|anonymous)=|=https?:/`)
 
 	errStrayOption = errors.New("the options of an address follow one ?, have & between them, and contain no #: s3://BUCKET/PREFIX?endpoint=URL&region=NAME")
 )
@@ -70,10 +81,12 @@ func readOptions(u *url.URL) (url.Values, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		switch value := options.Get(name); {
-		case !slices.Contains([]string{"endpoint", "region", "anonymous"}, name):
-			return nil, fmt.Errorf("the address has the option %.20q, but only endpoint, region and anonymous exist", name)
+		case !slices.Contains([]string{"endpoint", "region", "addressing", "anonymous"}, name):
+			return nil, fmt.Errorf("the address has the option %.20q, but only endpoint, region, addressing and anonymous exist", name)
 		case len(options[name]) > 1:
 			return nil, fmt.Errorf("the address has the option %s twice", name)
+		case name == "addressing" && addressings[value] == minio.BucketLookupAuto:
+			return nil, errors.New("the option addressing is virtual or path")
 		case name == "anonymous" && value != "true" && value != "false":
 			return nil, errors.New("the option anonymous is true or false")
 		}

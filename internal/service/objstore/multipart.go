@@ -6,6 +6,7 @@ import (
 	"crypto/md5"
 	"encoding/base64"
 	"io"
+	"net/url"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -118,7 +119,8 @@ func (b *Bucket) Purge(ctx context.Context, name string) error {
 		return err
 	})
 	for _, u := range list.Uploads {
-		if u.Key == b.prefix+name && err == nil {
+		decoded, _ := url.QueryUnescape(u.Key) // Ceph encodes the keys as asked, but does not say so, and the client leaves them
+		if (u.Key == b.prefix+name || decoded == b.prefix+name) && err == nil {
 			err = b.abort(ctx, name, u.UploadID)
 		}
 	}

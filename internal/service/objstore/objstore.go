@@ -26,7 +26,7 @@ var mistypedURL = regexp.MustCompile(`(?i)^(s3|file|https?)(:|//)`)
 type File struct {
 	Bytes    int64
 	Time     time.Time // when it was written, by the store's clock
-	Archived bool      // see ErrArchived
+	Archived bool      // by its storage class; [Bucket.Thawed] tells whether it can be read
 }
 
 // Open returns the directory at a path or at file:///PATH, or else the bucket at s3://BUCKET/PREFIX?endpoint=URL&region=NAME.

@@ -2,6 +2,7 @@ package objstore
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"time"
@@ -14,6 +15,11 @@ func watchedTransport(secure bool, stall time.Duration) (*http.Transport, error)
 	t, err := minio.DefaultTransport(secure)
 	if err != nil {
 		return nil, err
+	}
+	if secure {
+		if err := trustBundle(t.TLSClientConfig); err != nil {
+			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
+		}
 	}
 	dial := t.DialContext
 	t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
