@@ -162,6 +162,8 @@ func global(name string, line int) expr {
 		return func(m *machine) value { return m.argv }
 	case "_G":
 		return (*machine).globalTable
+	case jsonName:
+		return byLevel(tableValue(level3JSON), globals.field(name))
 	}
 	if v := globals.field(name); !v.isNil() {
 		return constant(v)
@@ -173,10 +175,24 @@ func global(name string, line int) expr {
 	}
 }
 
+// byLevel compiles a constant that differs at feature level 3. A compiled script outlives a change of the level.
+func byLevel(level3, later value) expr {
+	return func(m *machine) value {
+		if m.level3 {
+			return level3
+		}
+		return later
+	}
+}
+
 func (c *compiler) index(e *ast.AttrGetExpr) expr {
 	name, line := c.describe(e.Object), e.Line()
 	if key, ok := e.Key.(*ast.StringExpr); ok && name.kind == "global" {
-		if library := globals.field(name.name).asTable(); library != nil {
+		library := globals.field(name.name).asTable()
+		if name.name == jsonName {
+			return byLevel(level3JSON.field(key.Value), library.field(key.Value))
+		}
+		if library != nil {
 			return constant(library.field(key.Value)) // such as redis.call
 		}
 	}

@@ -10,9 +10,11 @@ const missingGlobal = "Script attempted to access nonexistent global variable '%
 
 // These tables are read-only, and shared by all runs.
 var (
-	globals          *table // without KEYS, ARGV and _G
-	globalsMetatable *table
-	stringMetatable  *table
+	globals            *table // without KEYS, ARGV and _G
+	globalsMetatable   *table
+	stringMetatable    *table
+	level3JSON         *table // takes the place of cjson at feature level 3
+	jsonArrayMetatable *table // marks a table that cjson encodes as an array, even if it is empty
 )
 
 // init builds the shared tables. Initialisers cannot, because the libraries refer to them.
@@ -23,11 +25,13 @@ func init() {
 	all["table"] = tableLibrary()
 	all["math"] = mathLibrary()
 	all["redis"] = redisLibrary()
-	all["cjson"] = jsonLibrary()
+	all[jsonName] = jsonLibrary().freeze()
 	all["cmsgpack"] = msgpackLibrary()
 	all["struct"] = structLibrary()
 	all["bit"] = bitLibrary()
 	globals = all.freeze().asTable()
+	level3JSON = level3JSONLibrary().freeze().asTable()
+	jsonArrayMetatable = library{jsonArrayMark: trueValue}.freeze().asTable()
 	stringMetatable = library{"__index": strings}.freeze().asTable()
 	globalsMetatable = library{"__index": nativeValue(indexGlobals)}.freeze().asTable()
 }
@@ -58,6 +62,9 @@ func (m *machine) globalTable() value {
 	if m.globals == nil {
 		t := m.newTable(0, len(globals.entries)+3)
 		for _, e := range globals.entries {
+			if m.level3 && e.key == stringValue(jsonName) {
+				e.val = tableValue(level3JSON)
+			}
 			t.set(m, e.key, e.val)
 		}
 		t.set(m, stringValue("KEYS"), m.keys)

@@ -5,6 +5,11 @@ import (
 	"math"
 )
 
+const (
+	jsonName      = "cjson"
+	jsonArrayMark = "__is_cjson_array" // the field of a metatable that makes a table an array
+)
+
 // jsonSettings are the settings of cjson. In Redis they outlive a script; here each run
 // starts with the defaults.
 type jsonSettings struct {
@@ -17,32 +22,65 @@ type jsonSettings struct {
 	sparseRatio, sparseSafe int
 
 	encodeInvalid bool // NaN and infinities are printed, not refused
+	invalidAsNull bool // with encodeInvalid: they are printed as null
+	decodeInvalid bool // numbers of C that JSON lacks are read
+	markArrays    bool // decoded arrays get jsonArrayMetatable
 	keepBuffer    bool // has no effect
 }
 
 var defaultJSONSettings = jsonSettings{
-	encodeDepth: 1000, decodeDepth: 1000, digits: textDigits, sparseRatio: 2, sparseSafe: 10, keepBuffer: true,
+	encodeDepth: 1000, decodeDepth: 1000, digits: textDigits, sparseRatio: 2, sparseSafe: 10, decodeInvalid: true, keepBuffer: true,
 }
 
-func jsonLibrary() value {
+// jsonLibrary follows deps/lua/src/lua_cjson.c in Redis.
+func jsonLibrary() library {
+	l := level3JSONLibrary()
+	l["decode_invalid_numbers"] = jsonSetter(1, func(m *machine, a args) { m.boolSetting(a, 0, &m.json.decodeInvalid) })
+	l["decode_array_with_array_mt"] = jsonSetter(1, func(m *machine, a args) { m.boolSetting(a, 0, &m.json.markArrays) })
+	return l
+}
+
+func level3JSONLibrary() library {
 	return library{
-		"_NAME":    stringValue("cjson"),
+		"_NAME":    stringValue(jsonName),
 		"_VERSION": stringValue("2.1.0"),
 		"null":     nullValue,
 		"encode":   nativeValue(jsonEncode),
 		"decode":   nativeValue(jsonDecode),
 
-		"encode_max_depth":        nativeValue(func(m *machine, a args) { m.intSetting(a, 0, &m.json.encodeDepth, 1, math.MaxInt32) }),
-		"decode_max_depth":        nativeValue(func(m *machine, a args) { m.intSetting(a, 0, &m.json.decodeDepth, 1, math.MaxInt32) }),
-		"encode_number_precision": nativeValue(func(m *machine, a args) { m.intSetting(a, 0, &m.json.digits, 1, textDigits) }),
-		"encode_invalid_numbers":  nativeValue(func(m *machine, a args) { m.boolSetting(a, 0, &m.json.encodeInvalid) }),
-		"encode_keep_buffer":      nativeValue(func(m *machine, a args) { m.boolSetting(a, 0, &m.json.keepBuffer) }),
-		"encode_sparse_array": nativeValue(func(m *machine, a args) {
+		"encode_max_depth":        jsonSetter(1, func(m *machine, a args) { m.intSetting(a, 0, &m.json.encodeDepth, 1, math.MaxInt32) }),
+		"decode_max_depth":        jsonSetter(1, func(m *machine, a args) { m.intSetting(a, 0, &m.json.decodeDepth, 1, math.MaxInt32) }),
+		"encode_number_precision": jsonSetter(1, func(m *machine, a args) { m.intSetting(a, 0, &m.json.digits, 1, textDigits) }),
+		"encode_invalid_numbers":  jsonSetter(1, jsonEncodeInvalidNumbers),
+		"encode_keep_buffer":      jsonSetter(1, func(m *machine, a args) { m.boolSetting(a, 0, &m.json.keepBuffer) }),
+		"encode_sparse_array": jsonSetter(3, func(m *machine, a args) {
 			m.boolSetting(a, 0, &m.json.sparseAsObject)
 			m.intSetting(a, 1, &m.json.sparseRatio, 0, math.MaxInt32)
 			m.intSetting(a, 2, &m.json.sparseSafe, 0, math.MaxInt32)
 		}),
-	}.freeze()
+	}
+}
+
+// jsonSetter returns the function of a setting that takes up to n arguments.
+func jsonSetter(n int, set native) value {
+	return nativeValue(func(m *machine, a args) {
+		if len(a) > n && !m.level3 {
+			m.failArg(n, "found too many arguments")
+		}
+		set(m, a)
+	})
+}
+
+// jsonEncodeInvalidNumbers is a boolean setting with the third value "null".
+func jsonEncodeInvalidNumbers(m *machine, a args) {
+	s, null := &m.json, stringValue("null")
+	if a.at(0) == null && !m.level3 || a.at(0).isNil() && s.invalidAsNull {
+		s.encodeInvalid, s.invalidAsNull = true, true
+		m.push(null)
+		return
+	}
+	m.boolSetting(a, 0, &s.encodeInvalid)
+	s.invalidAsNull = false
 }
 
 // intSetting changes a setting to argument i unless that is nil, and pushes the setting.
@@ -99,7 +137,9 @@ func (e *jsonEncoder) encode(v value, depth int) {
 		if depth++; depth > min(e.m.json.encodeDepth, maxDepth) {
 			e.m.failf("Cannot serialise, excessive nesting (%d)", depth)
 		}
-		if n := e.arrayLength(o); n > 0 {
+		if e.isMarkedArray(o) {
+			e.array(o, o.length(e.m), depth)
+		} else if n := e.arrayLength(o); n > 0 {
 			e.array(o, n, depth)
 		} else {
 			e.object(o, depth)
@@ -109,9 +149,18 @@ func (e *jsonEncoder) encode(v value, depth int) {
 	}
 }
 
+func (e *jsonEncoder) isMarkedArray(t *table) bool {
+	return !e.m.level3 && t.meta != nil && t.meta.get(e.m, stringValue(jsonArrayMark)).truthy()
+}
+
 func (e *jsonEncoder) number(v value) {
-	if !e.m.json.encodeInvalid && (math.IsNaN(v.num) || math.IsInf(v.num, 0)) {
+	invalid := math.IsNaN(v.num) || math.IsInf(v.num, 0)
+	if invalid && !e.m.json.encodeInvalid {
 		e.refuse(v, "must not be NaN or Inf")
+	}
+	if invalid && e.m.json.invalidAsNull {
+		e.addString("null")
+		return
 	}
 	e.m.step(4)
 	var buf [numberTextBytes]byte

@@ -109,6 +109,9 @@ func (d *jsonDecoder) object(depth int) value {
 
 func (d *jsonDecoder) array(depth int) value {
 	t := d.open(depth)
+	if d.m.json.markArrays {
+		t.meta = jsonArrayMetatable
+	}
 	for more := d.token != jsonArrayEnd; more; more = d.more(jsonArrayEnd, "comma or array end") {
 		t.append(d.m, d.decode(depth))
 	}
@@ -142,6 +145,11 @@ func (d *jsonDecoder) advance() {
 }
 
 func (d *jsonDecoder) number(rest string) jsonToken {
+	if !d.m.json.decodeInvalid {
+		if fault := strictNumberFault(rest); fault != "" {
+			return fault
+		}
+	}
 	text := rest[:numberLength(rest)]
 	d.m.step(parseSteps(text))
 	f, ok := parseNumber(text)
@@ -153,6 +161,18 @@ func (d *jsonDecoder) number(rest string) jsonToken {
 		return "invalid number"
 	}
 	return "invalid token"
+}
+
+// strictNumberFault refuses a plus, a leading zero, hexadecimal digits, NaN and infinity at the start of s.
+func strictNumberFault(s string) jsonToken {
+	if s[0] != '-' && !isDigit(s[0]) {
+		return "invalid token"
+	}
+	s = strings.TrimPrefix(s, "-")
+	if isLetter(byteAt(s, 0)) || hasHexPrefix(s) || byteAt(s, 0) == '0' && isDigit(byteAt(s, 1)) {
+		return "invalid number"
+	}
+	return ""
 }
 
 // numberLength returns the length of the longest prefix of s that has the form of a number of C.

@@ -77,6 +77,8 @@ func (m *machine) command(a args) resp.Value {
 		start := len(text)
 		if s, ok := v.asString(); ok {
 			text = append(text, s...)
+		} else if v.num == 0 && !m.level3 {
+			text = append(text, '0') // also for -0, which no command takes for an integer
 		} else {
 			text = resp.AppendDouble(text, v.num) // with all digits
 		}
@@ -159,14 +161,20 @@ func redisLog(m *machine, a args) {
 		m.refuse("ERR First argument must be a number (log level).")
 	}
 	if level := truncate(f); level < logDebug || level > logWarning {
-		m.refuse("ERR Invalid debug level.")
+		if m.level3 {
+			m.refuse("ERR Invalid debug level.")
+		}
+		m.refuse("ERR Invalid log level.")
 	}
 }
 
 // redisSetRepl checks its argument and changes nothing, because every replica runs the script.
 func redisSetRepl(m *machine, a args) {
 	if len(a) != 1 {
-		m.refuse("ERR redis.set_repl() requires two arguments.")
+		if m.level3 {
+			m.refuse("ERR redis.set_repl() requires two arguments.")
+		}
+		m.refuse("ERR redis.set_repl() requires one argument.")
 	}
 	if f, _ := m.toNumber(a[0]); truncate(f)&^replAll != 0 {
 		m.refuse("ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")

@@ -44,6 +44,7 @@ type machine struct {
 	random     randomState    // of math.random
 	json       jsonSettings
 	resp3      bool // set by redis.setresp(3)
+	level3     bool // see Input
 }
 
 // An activation is the state of the running function.

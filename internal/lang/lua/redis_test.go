@@ -75,7 +75,7 @@ func (r *redisServer) compare(src string) {
 
 func TestExamplesMatchRedis(t *testing.T) {
 	r := startRedis(t)
-	for _, path := range redisFiles(t) {
+	for _, path := range append(redisFiles(t), "testdata/settings.txt") {
 		for _, e := range readExamples(t, path) {
 			r.compare(e.src)
 		}

@@ -45,6 +45,8 @@ type Input struct {
 	Keys, Args [][]byte // KEYS and ARGV
 	Seed       uint64   // of math.random
 	Host       Host
+	// Level3 asks for the results of feature level 3, which has fewer settings of cjson and keeps the sign of a zero argument.
+	Level3 bool
 }
 
 // errInternal marks a run that a bug of the interpreter has ended.
@@ -122,7 +124,7 @@ func cutShebang(src []byte) (flags Flags, body []byte, err error) {
 // it may be the fault of one replica.
 func (s *Script) Run(in Input) (reply resp.Value, err error) {
 	m := machines.Get().(*machine)
-	m.host, m.json = in.Host, defaultJSONSettings
+	m.host, m.json, m.level3 = in.Host, defaultJSONSettings, in.Level3
 	m.random.seed(uint32(in.Seed ^ in.Seed>>32))
 	defer func() {
 		if m.inHost {

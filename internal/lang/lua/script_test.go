@@ -22,6 +22,7 @@ const testBudget = 1 << 18
 // testHost knows ECHO, PING and the GET of a missing key, unless call replaces them.
 type testHost struct {
 	budget, spent int
+	level3        bool
 	call          func(args [][]byte) (resp.Value, error)
 }
 
@@ -61,7 +62,7 @@ func run(src string, h *testHost) (resp.Value, error) {
 	if err != nil {
 		return resp.Err(err.Error()), nil
 	}
-	return s.Run(Input{Keys: testKeys, Args: testArgs, Seed: 1, Host: h})
+	return s.Run(Input{Keys: testKeys, Args: testArgs, Seed: 1, Host: h, Level3: h.level3})
 }
 
 var shaInError = regexp.MustCompile(`script: [0-9a-f]{40}`)
@@ -117,10 +118,16 @@ func redisFiles(t testing.TB) []string {
 // TestExamples pins results and costs. Both are part of the log format, so a rewrite that
 // changes either needs a new feature level.
 func TestExamples(t *testing.T) {
-	for _, path := range append(redisFiles(t), "testdata/differences.txt") {
+	both := append(redisFiles(t), "testdata/differences.txt")
+	checkExamples(t, true, append(both, "testdata/level3.txt"))
+	checkExamples(t, false, append(both, "testdata/settings.txt", "testdata/level4.txt"))
+}
+
+func checkExamples(t *testing.T, level3 bool, paths []string) {
+	for _, path := range paths {
 		var rewritten strings.Builder
 		for _, e := range readExamples(t, path) {
-			h := &testHost{budget: testBudget}
+			h := &testHost{budget: testBudget, level3: level3}
 			reply, err := run(e.src, h)
 			if err != nil {
 				t.Errorf("%s: %v", e.src, err)
@@ -128,7 +135,7 @@ func TestExamples(t *testing.T) {
 			got := fmt.Sprintf("%s [%d]", show(reply), h.spent)
 			fmt.Fprintf(&rewritten, "%s%s\n=> %s\n", e.comment, e.src, got)
 			if got != e.want && !*rewrite {
-				t.Errorf("%s: %s\n got %s\nwant %s", path, e.src, got, e.want)
+				t.Errorf("%s, level 3 is %t: %s\n got %s\nwant %s", path, level3, e.src, got, e.want)
 			}
 		}
 		if *rewrite {

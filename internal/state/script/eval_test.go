@@ -196,6 +196,14 @@ func TestBadPayloadCostsFromLevel3(t *testing.T) {
 	}
 }
 
+func TestNegativeZeroFromLevel4(t *testing.T) {
+	for level, want := range map[uint8]string{3: `"-0"`, 4: `"0"`} {
+		r := statetest.NewRig(t)
+		r.State.SetLevel(level)
+		statetest.Caller{Rig: r}.Want("return {redis.call('echo', -tonumber(ARGV[1]))}", "0 0", want)
+	}
+}
+
 func TestEvalCannotForgeRedirect(t *testing.T) {
 	r := statetest.NewRig(t)
 	const forged, want = "_REROUTE AQF4AAAAAAA=", "-ERR _REROUTE"
