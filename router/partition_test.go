@@ -576,3 +576,23 @@ func TestReaderEndsAfterKill(t *testing.T) {
 		t.Fatal("the reader waits for an answer on a closed connection")
 	}
 }
+
+// A group that is placed at an ID has a lag, although most partitions stay idle.
+func TestLagFromAnID(t *testing.T) {
+	g := newPartRig(t, nil)
+	c := g.dial()
+	c.want("XGROUP CREATE orders moved 0", "+OK")
+	c.ids(adds(0, 32, false))
+	at := g.nowMS.Add(1000)
+	g.nowMS.Add(1000)
+	c.want(fmt.Sprint("XGROUP SETID orders moved ", at), "+OK")
+	c.want(fmt.Sprint("XGROUP CREATE orders new ", at), "+OK")
+	for lag := range 3 {
+		for _, line := range []string{"XINFO GROUPS orders", "XINFO STREAM orders FULL"} {
+			if got := c.do(line); strings.Count(got, fmt.Sprintf(`"lag", :%d`, lag)) != 2 {
+				t.Errorf("%s: want two lags of %d in %s", line, lag, got)
+			}
+		}
+		c.do("XADD orders * k c0")
+	}
+}

@@ -124,12 +124,25 @@ func (c *lagCounter) progress(g *group) (read, lag resp.Value, err error) {
 	if n, ok := g.lag(c.h); ok {
 		return read, resp.Int(n), nil
 	}
-	if !c.h.countsLags() || c.tx.Batch != nil && c.tx.Level < level.Three { // in a record, the count takes units
+	if !c.applies() {
 		return read, lag, nil
 	}
 	before := c.left
-	n, _, err := c.count(g)
-	return read, resp.Int(n), keyspace.FirstError(err, c.tx.Step(before-c.left))
+	n, exact, err := c.count(g)
+	if exact || c.h.countsLags() {
+		lag = resp.Int(n)
+	}
+	return read, lag, keyspace.FirstError(err, c.tx.Step(before-c.left))
+}
+
+// applies reports whether an unknown lag is counted. In a partition it is, because a group that was placed at an ID learns its
+// entries-read only when it reads the last entry there, and one idle partition would hide the lag of the whole stream.
+func (c *lagCounter) applies() bool {
+	inRead := c.tx.Batch == nil // in a record, the count takes units
+	if c.h.countsLags() {
+		return inRead || c.tx.Level >= level.Three
+	}
+	return c.h.isPartition() && (inRead || c.tx.Level >= level.Four)
 }
 
 // count is countUnread with the parked entries.
