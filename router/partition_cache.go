@@ -24,9 +24,12 @@ type belief struct {
 	layout *partition.Layout
 	// forgotten is set for a partition once it has said that it has no idempotent IDs from before the last SCALE.
 	forgotten []atomic.Bool
+	trimmed   atomic.Pointer[spreadTrim] // the last one, or nil
 }
 
-func newBelief(l *partition.Layout) *belief { return &belief{l, make([]atomic.Bool, l.Len())} }
+func newBelief(l *partition.Layout) *belief {
+	return &belief{layout: l, forgotten: make([]atomic.Bool, l.Len())}
+}
 
 // beliefs is one version of a layoutCache. It is never changed, because a connection routes all its unanswered
 // commands by one version. The next version shares all buckets but one, so a miss copies about 64 layouts of a full cache.

@@ -39,6 +39,11 @@ func (b *belief) ancestors(p int) (all []int) {
 	return all
 }
 
+// answeredByAncestor reports whether q is an XADD that an ancestor knows, or about which one could not be asked.
+func (q *request) answeredByAncestor() bool {
+	return q.retry != nil && (q.retry.known.Reply != nil || q.retry.known.Err != nil)
+}
+
 // postpone appends the XADD q to the pipeline, and leaves its launch to the writer.
 func (r *rerouter) postpone(q *request) {
 	r.deferring = true

@@ -1,14 +1,17 @@
 package router
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"math"
 	"strings"
+	"time"
 
 	"millrace/call"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
 	"millrace/router/internal/merged"
 )
@@ -46,13 +49,42 @@ func (c *conn) runPartitioned(q *request, argv [][]byte, key int) bool {
 func (c *conn) addToPartition(q *request, b *belief, argv [][]byte) {
 	p, idempotent := partitionOfAdd(b.layout, argv)
 	switch {
-	case q.retry != nil && (q.retry.known.Reply != nil || q.retry.known.Err != nil):
+	case q.answeredByAncestor():
 		c.finish(q, q.retry.known.Reply, q.retry.known.Err)
 	case q.retry == nil && idempotent && len(b.ancestors(p)) > 0:
 		c.routes.postpone(q)
+	case b.spreadsTrim(argv, c.r):
+		(&division{argv: argv, key: 1}).start(q)
 	default:
 		c.toPartition(q, b.layout.For(p, argv, 1), 1)
 	}
+}
+
+// approxTrimSlack is how far the other partitions may fall behind XADD's MINID ~, in time and in the threshold.
+const approxTrimSlack = time.Second
+
+// A spreadTrim is a MINID ~ that a node has sent to all partitions of a stream.
+type spreadTrim struct {
+	at    int64 // by Router.now
+	minMS uint64
+}
+
+// spreadsTrim reports whether an XADD has a MINID that must go to all partitions now. Programs send MINID ~ with each entry,
+// and it may leave some old entries, so it goes to all of them only once in approxTrimSlack.
+func (b *belief) spreadsTrim(argv [][]byte, r *Router) bool {
+	trim := streams.MinIDTrimOf(argv)
+	if trim == nil || !bytes.Equal(argv[1], b.layout.Name) {
+		return false
+	}
+	if !trim.Approx {
+		return true
+	}
+	last, now, ms := b.trimmed.Load(), r.now(), trim.MinID.MS
+	if last != nil && now-last.at < int64(approxTrimSlack) && ms-min(ms, last.minMS) < uint64(approxTrimSlack.Milliseconds()) {
+		return false
+	}
+	b.trimmed.Store(&spreadTrim{now, ms})
+	return true
 }
 
 // toPartition sends a write in an envelope as the only job of q. key is the index of the partition in the command.
@@ -94,6 +126,10 @@ func (d *division) start(q *request) {
 	}
 	if l == nil {
 		c.runKeyed(q, q.argv)
+		return
+	}
+	if q.answeredByAncestor() {
+		c.finish(q, q.retry.known.Reply, fanout.AfterChanges(d.begun(), q.retry.known.Err))
 		return
 	}
 	d.number = l.Number

@@ -596,3 +596,59 @@ func TestLagFromAnID(t *testing.T) {
 		c.do("XADD orders * k c0")
 	}
 }
+
+func TestAddTrimsAllPartitions(t *testing.T) {
+	for _, test := range []struct{ lines, reply, length string }{
+		{"XADD orders MINID # * k a", `"`, ":1"},
+		{"XADD orders IDMP me 1 DELREF MINID = # * k a", `"`, ":1"},
+		{"XADD orders ACKED MINID # * k a", `"`, ":33"},
+		{"XADD orders MINID # 1-1 k a", "-ERR a partitioned", ":32"},
+		{"MULTI; XADD orders MINID # * k a; EXEC", `["`, ":1"},
+	} {
+		for _, scale := range []string{"4", "8"} { // with 8, the router's layout is out of date
+			g := newPartRig(t, nil)
+			c, got := g.dial(), ""
+			c.want("XGROUP CREATE orders g 0", "+OK")
+			c.ids(adds(0, 32, false))
+			g.admin.want("XPART SCALE orders "+scale, "+OK")
+			minID := fmt.Sprint(g.nowMS.Add(1000))
+			for line := range strings.SplitSeq(strings.ReplaceAll(test.lines, "#", minID), "; ") {
+				got = c.do(line)
+			}
+			if !strings.HasPrefix(got, test.reply) {
+				t.Errorf("%s: got %s", test.lines, got)
+			}
+			if got := c.do("XLEN orders"); got != test.length {
+				t.Errorf("%s: %s partitions have the length %s, want %s", test.lines, scale, got, test.length)
+			}
+		}
+	}
+}
+
+func TestApproximateTrimOfAddIsRare(t *testing.T) {
+	g := newPartRig(t, nil)
+	c := g.dial()
+	c.ids(adds(0, 32, false))
+	c.ids(slices.Repeat([]string{"XADD orders MINID ~ 1 * k a"}, 50))
+	if n := g.tap.count("XTRIM"); n == 0 || n > 30 {
+		t.Errorf("50 XADDs have sent %d trims", n)
+	}
+	minID := g.nowMS.Add(5000)
+	c.do(fmt.Sprint("XADD orders MINID ~ ", minID, " LIMIT 1000 * k b"))
+	if got := c.do(fmt.Sprint("XRANGE orders - ", minID)); strings.Count(got, `"n"`) > 16 {
+		t.Errorf("a much greater threshold leaves %s", got)
+	}
+}
+
+// The entry of an XADD is added once, whatever becomes of its trims.
+func TestAddOutlivesItsTrims(t *testing.T) {
+	redirect := &partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}}
+	for _, failure := range []string{redirect.Text(), "ERR no trim"} {
+		g := newPartRig(t, nil)
+		c := g.dial()
+		c.want("XLEN orders", ":0")
+		g.tap.answerFor("XTRIM", 1, errorReply(failure))
+		g.wantAll(c, "XADD orders MINID 1 * k a", `"`)
+		c.want("XLEN orders", ":1")
+	}
+}

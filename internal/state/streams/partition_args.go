@@ -122,6 +122,35 @@ func EntryOf(argv [][]byte) (entry [][]byte, idempotent bool) {
 	return a.words, a.pid != nil
 }
 
+// MinIDTrim is the option MINID of an XADD.
+type MinIDTrim struct {
+	MinID  ID
+	Approx bool
+	Argv   [][]byte // an XTRIM with the same effect
+}
+
+// MinIDTrimOf returns the trim of an XADD, or nil unless it has a MINID above 0-0 and suits a partitioned stream.
+func MinIDTrimOf(argv [][]byte) *MinIDTrim {
+	if string(argv[2]) == "*" {
+		return nil
+	}
+	a, refusal := parseAdd(argv)
+	t := &a.trim
+	if refusal != nil || t.by != trimMinID || t.minID.IsZero() || a.unfitForPartitions() != nil {
+		return nil
+	}
+	refs := [...]string{keepRef: "KEEPREF", delRef: "DELREF", ackedRef: "ACKED"}[t.refs]
+	words := [][]byte{[]byte("XTRIM"), argv[1], []byte(refs), []byte("MINID")}
+	if t.approx {
+		words = append(words, []byte("~"))
+	}
+	words = append(words, t.minID.Append(nil))
+	if t.limitGiven {
+		words = append(words, []byte("LIMIT"), strconv.AppendUint(nil, t.limit, 10))
+	}
+	return &MinIDTrim{t.minID, t.approx, words}
+}
+
 // MaxTickets is the greatest number of tickets and names in one XSCHED CANCEL.
 const MaxTickets = maxSchedCount
 

@@ -1,6 +1,7 @@
 package merged
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 
@@ -20,6 +21,7 @@ type Part struct {
 	Argv      [][]byte    // in an envelope
 	Result    call.Result // the caller sets it before Join
 	at        []int       // where its IDs are among the words of the command; nil: it has the whole command
+	trims     bool        // it is an XTRIM for the MINID of an XADD
 }
 
 // IDs returns the number of IDs that Divide has given to p.
@@ -83,9 +85,7 @@ func Divide(l *partition.Layout, cmd *command.Command, argv [][]byte) ([]Part, *
 func DivideRest(l *partition.Layout, cmd *command.Command, argv [][]byte, done []Part, stepIDs int) ([]Part, *resp.Value) {
 	switch cmd.Name {
 	case "xadd":
-		entry, _ := streams.EntryOf(argv)
-		p := l.OfKey(partition.Key(entry, l.Field))
-		return []Part{{Partition: p, Argv: l.For(p, argv, 1)}}, nil
+		return divideAdd(l, argv, done), nil
 	case "xtrim":
 		if tooLongToShare(argv, 0, 0) {
 			return nil, &errSharedWords
@@ -110,6 +110,28 @@ func DivideRest(l *partition.Layout, cmd *command.Command, argv [][]byte, done [
 	}
 	return parts, nil
 }
+
+// divideAdd gives an XADD to the partition of its key, and its MINID to the others, unless it names one partition.
+// MAXLEN stays with the entry: it bounds each partition, and only the one that grows can pass that bound.
+func divideAdd(l *partition.Layout, argv [][]byte, done []Part) (parts []Part) {
+	if !slices.ContainsFunc(done, adds) {
+		entry, _ := streams.EntryOf(argv)
+		p := l.OfKey(partition.Key(entry, l.Field))
+		parts = []Part{{Partition: p, Argv: l.For(p, argv, 1)}}
+	}
+	trim := streams.MinIDTrimOf(argv)
+	if trim == nil || !bytes.Equal(argv[1], l.Name) {
+		return parts
+	}
+	for _, p := range toAll(l, trim.Argv, slices.Concat(done, parts)) {
+		p.trims = true
+		parts = append(parts, p)
+	}
+	return parts
+}
+
+// adds reports whether a part of an XADD has its entry.
+func adds(p Part) bool { return !p.trims }
 
 // toAll gives the whole command to each partition that is not done.
 func toAll(l *partition.Layout, argv [][]byte, done []Part) (parts []Part) {

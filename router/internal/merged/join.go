@@ -3,6 +3,7 @@ package merged
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strconv"
 
 	"millrace/call"
@@ -28,7 +29,12 @@ func (e *PartialError) Unwrap() error { return call.ErrInDoubt }
 // Join returns the encoded reply to a command from the results of all its parts. Numbers are added up, and the
 // elements of arrays take the order of their IDs in argv. If some parts have failed and others have
 // changed something, the error is a *PartialError.
+//
+// An XADD answers what became of its entry, even if a trim has failed: an error would make the client add the entry again.
 func Join(cmd *command.Command, argv [][]byte, parts []Part) (reply []byte, err error) {
+	if i := slices.IndexFunc(parts, adds); cmd.Name == "xadd" && i >= 0 {
+		parts = parts[i : i+1]
+	}
 	if err = failureOf(parts); err != nil {
 		return nil, err
 	}
