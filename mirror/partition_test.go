@@ -93,6 +93,8 @@ func TestPartitionedStreamIsFollowed(t *testing.T) {
 			a.grow("s", 3)
 			a.add("s", 2)
 			a.grow("s", 6)
+			a.each("s", "XTRIM # MAXLEN 0")
+			a.add("s", 2)
 			a.change("s", "XCFGSET s COMPACT k")
 		},
 		func() { a.change("s", "DEL s"); a.Run("XADD s 1-1 a b") },

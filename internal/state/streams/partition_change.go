@@ -232,6 +232,11 @@ func (tx *Tx) changeByCommand(h *Head, l *partition.Layout, words [][]byte) (res
 	if keys := cfgSetKeys(words); cmd == &xgroupCfgSet && len(keys) > 1 {
 		return tx.changeDeadLetter(h, l, words, words[keys[1]])
 	}
+	if cmd == &xcfgset && tx.dependsOnEntries(words) {
+		c := &change{words: words, reply: resp.OK}
+		c.enlist(tx, h, l, phaseChanging)
+		return tx.beginStep(c, stepCheck, nil)
+	}
 	return tx.spreadCommand(h, l, cmd, words)
 }
 
@@ -319,6 +324,8 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 			err = keyspace.FirstError(err, tx.Remove(&h.Key))
 		}
 		return c.reply, keyspace.FirstError(err, tx.resumeSource(c))
+	case stepCheck:
+		return tx.afterCheck(c, roots[0], replies)
 	case stepCommand:
 		return tx.afterCommand(c, roots, replies)
 	case stepPrepare, stepCancel, stepCut, stepStart:

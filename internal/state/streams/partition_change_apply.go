@@ -34,6 +34,8 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.applyCreate(c, p)
 	case stepDrop:
 		return resp.OK, tx.eachSibling(c, p, func(h *Head, _ int) error { return tx.Remove(&h.Key) })
+	case stepCheck:
+		return tx.applyCheck(c, p)
 	case stepCommand:
 		return tx.applyCommand(c, p)
 	case stepPrepare, stepCancel, stepCut, stepStart:

@@ -20,6 +20,7 @@ const (
 	stepCreate  changeStep = "CREATE"  // create the partitions
 	stepDrop    changeStep = "DROP"    // remove them
 	stepCommand changeStep = "COMMAND" // run an XGROUP or an XCFGSET
+	stepCheck   changeStep = "CHECK"   // ask whether their entries allow an XCFGSET; see partition_change_check.go
 	// The steps of SCALE; see partition_scale.go.
 	stepPrepare changeStep = "PREPARE"
 	stepCancel  changeStep = "CANCEL"

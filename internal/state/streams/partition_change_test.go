@@ -275,3 +275,25 @@ func TestWorkOfChanges(t *testing.T) {
 		t.Errorf("the greatest step makes %d operations, and the bound is %d", most, step.Work.Fixed)
 	}
 }
+
+// The root has no entries, so the partitions must refuse the options that theirs forbid.
+func TestPartitionsRefuseOptions(t *testing.T) {
+	const mixed = " -> ERR tiering cannot be combined"
+	for _, option := range []string{"PX 5000", "PX 5000 DELAY 5000"} {
+		r := newChangeRig(t)
+		r.change("XPART CREATE s 2 BY k")
+		r.on("s", 1, "XADD @s "+option+" * k "+keyIn(1, 2))
+		r.change("XCFGSET s TRIM-MAXLEN 7 LOCAL-MAXBYTES 1048576"+mixed, "XCFGSET s LOCAL-MAXAGE 1000"+mixed, "XCFGSET s LOCAL-MAXAGE OFF")
+		r.expect(0, "XINFO STREAM @s POLICY", "trim-maxlen null")
+	}
+
+	r := newChangeRig(t)
+	r.change("XPART CREATE s 2 BY k")
+	old := r.add(keyIn(3, 4))
+	r.change("XPART SCALE s 4", "XCFGSET s COMPACT k -> ERR COMPACT is not possible while", "XCFGSET s COMPACT OFF")
+	r.expect(0, "XINFO STREAM @s POLICY", "compact null")
+	r.add(keyIn(1, 4))
+	r.expect(1, "XDEL @s "+old, "1")
+	r.change("XCFGSET s COMPACT k", "XCFGSET s COMPACT k")
+	r.expect(3, "XINFO STREAM @s POLICY", "compact k")
+}
