@@ -151,6 +151,10 @@ func (tx *Tx) changeCreate(h *Head, l *partition.Layout, words [][]byte) (resp.V
 	if refusal, err := txn.RefuseIfFull(&tx.Tx); refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}
+	salts, err := tx.alignSalts(l.Name, field, salts, 0)
+	if err != nil {
+		return resp.Value{}, err
+	}
 	c := &change{reply: resp.OK}
 	if _, err := tx.addRoot(c, l.Name, field, salts); err != nil {
 		return resp.Value{}, err

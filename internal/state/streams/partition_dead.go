@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
+	"millrace/kv"
 	"millrace/resp"
 )
 
@@ -23,6 +25,7 @@ const maxFamily = 32
 
 var (
 	errDeadUnrelated = resp.Err("BUSYKEY DEAD-LETTER must name a new key, or a partitioned stream with the same field and partitions")
+	errDeadApart     = resp.Err("BUSYKEY the partitions of this DEAD-LETTER stream are in other slots than those of its source; name a new key")
 	errDeadCircle    = resp.Err("ERR DEAD-LETTER must not lead back to a partitioned stream that it comes from")
 	errDeadMany      = resp.Err(fmt.Sprintf("ERR DEAD-LETTER links at most %d partitioned streams", maxFamily))
 )
@@ -51,6 +54,48 @@ func (h *Head) sendsLettersTo(to *Head) bool {
 // sameSpread reports whether each key has the same tag in both layouts.
 func sameSpread(a, b *partition.Layout) bool {
 	return bytes.Equal(a.Field, b.Field) && slices.Equal(a.Salts, b.Salts)
+}
+
+// maxNeighbours bounds the keys of a slot among which alignSalts looks.
+const maxNeighbours = 2000
+
+// alignSalts returns the salts for a CREATE or a SCALE of the stream name, which has the first kept of them already. The router has
+// chosen salts by today's shards. But DEAD-LETTER links only streams with the same salts, and a shard may have been split since the other
+// one was placed. So the salts of a stream in the same slot go first, above all of one that has taken the letters of this name.
+func (tx *Tx) alignSalts(name, field []byte, salts []uint32, kept int) ([]uint32, error) {
+	if tx.Level < level.Four || tx.mirroring {
+		return salts, nil
+	}
+	slot := kv.Slot(name)
+	var names [][]byte
+	err := tx.EachKey(keyspace.Place(slot)<<keyspace.HashBits, func(p keyspace.Place, other []byte) (bool, error) {
+		if p.Slot() == slot {
+			names = append(names, bytes.Clone(other))
+		}
+		return p.Slot() == slot && len(names) < maxNeighbours, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range names {
+		h, err := tx.loadHead(other)
+		if err != nil {
+			return nil, err
+		}
+		if !h.isRoot() || h.part.count < len(salts) || !bytes.Equal(h.part.field, field) {
+			continue
+		}
+		l, err := tx.layout(h)
+		if err != nil {
+			return nil, err
+		}
+		if slices.Equal(l.Salts[:kept], salts[:kept]) {
+			if salts = l.Salts[:len(salts)]; h.part.family.source == string(name) {
+				break
+			}
+		}
+	}
+	return salts, nil
 }
 
 // deadNames returns the names of the streams to which the groups of h send letters.
@@ -158,6 +203,8 @@ func (tx *Tx) refuseDeadLetter(h *Head, l *partition.Layout, dead *Head) (*resp.
 		return nil, err
 	case dead.part.phase != phaseReady:
 		return new(changeRedirect(l, true)), nil
+	case tx.Level >= level.Four && l.Len() == theirs.Len() && bytes.Equal(l.Field, theirs.Field) && !sameSpread(l, theirs):
+		return &errDeadApart, nil
 	case !sameSpread(l, theirs):
 		return &errDeadUnrelated, nil
 	case source != nil:

@@ -102,3 +102,22 @@ func TestFamilies(t *testing.T) {
 	}
 	r.change("DEL {t}a -> 1", "XPART SCALE {t}b 12")
 }
+
+// A split changes where new partitions go, but streams that DEAD-LETTER may link still get the same slots.
+func TestLettersAfterSplit(t *testing.T) {
+	const create, group = "XPART CREATE s 4 BY k", "XGROUP CREATE s g 0"
+	for name, test := range map[string]struct{ before, after []string }{
+		"source anew":   {[]string{create, group, lettersOfG}, []string{"DEL s -> 1", create, group}},
+		"scaled anew":   {[]string{create, group, lettersOfG, "XPART SCALE s 8"}, []string{"DEL s -> 1", create, "XPART SCALE s 8", group}},
+		"letters first": {[]string{"XPART CREATE {s}:dead 4 BY k"}, []string{create, group}},
+		"letters later": {[]string{create, group}, []string{"XPART CREATE {s}:dead 4 BY k"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newChangeRig(t)
+			r.change(test.before...)
+			r.Split(0, r.Shards[0].Last/2+1)
+			r.change(append(test.after, lettersOfG)...)
+			r.expect(3, "XRANGE @{s}:dead - +", "_dead-id "+r.spend(3))
+		})
+	}
+}

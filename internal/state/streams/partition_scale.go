@@ -63,6 +63,9 @@ func (tx *Tx) changeScale(h *Head, l *partition.Layout, words [][]byte) (resp.Va
 	if refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}
+	if salts, err = tx.alignSalts(l.Name, l.Field, salts, l.Len()); err != nil {
+		return resp.Value{}, err
+	}
 	c := &change{reply: resp.OK}
 	for _, root := range family {
 		next, err := tx.layout(root)
