@@ -206,7 +206,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 // hasPartitioned reports whether a key of a transaction is believed to be a partitioned stream.
 func (c *conn) hasPartitioned(queue []queued) bool {
 	return c.routes.view != nil && slices.ContainsFunc(queue, func(it queued) bool {
-		return slices.ContainsFunc(it.cmd.KeyIndexes(it.argv), func(i int) bool { return c.layoutOf(it.argv[i]) != nil })
+		return slices.ContainsFunc(it.cmd.KeyIndexes(it.argv), func(i int) bool { return c.routes.view.ofCommand(it.argv, i) != nil })
 	})
 }
 

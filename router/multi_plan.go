@@ -99,7 +99,7 @@ func (p *execPlan) divide(c *plannedCommand, view *beliefs, meet func(slot uint1
 		c.slot, c.keyless, c.parts = c.queued.slot, true, []merged.Part{{Argv: c.argv}}
 		return
 	}
-	if b := view.of(c.argv[keys[len(keys)-1]]); b != nil && merged.Divides(c.cmd) {
+	if b := view.ofCommand(c.argv, keys[len(keys)-1]); b != nil && merged.Divides(c.cmd) {
 		parts, refusal := merged.Divide(b.layout, c.cmd, c.argv)
 		if c.layout, c.parts = b.layout, parts; refusal != nil {
 			c.reply, p.unchecked = encode(*refusal, 2), true

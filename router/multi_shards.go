@@ -138,6 +138,9 @@ func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) error 
 			for _, at := range c.cmd.KeyIndexes(c.argv) {
 				checks.askLayout(c.argv[at])
 			}
+			if root := rootOfAdd(c.argv); root != nil {
+				checks.askLayout(root)
+			}
 		}
 	}
 	for _, pc := range pieces {

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"bytes"
 	"errors"
 
 	"millrace/call"
@@ -27,6 +28,40 @@ func isXAdd(argv [][]byte) bool { return command.IsWord(argv[0], "XADD") }
 func partitionOfAdd(l *partition.Layout, argv [][]byte) (p int, idempotent bool) {
 	entry, idempotent := streams.EntryOf(argv)
 	return l.OfKey(partition.Key(entry, l.Field)), idempotent
+}
+
+// rootOfAdd returns the name of the stream, if argv is an XADD with an idempotent ID whose key looks like a partition. Otherwise it returns nil.
+func rootOfAdd(argv [][]byte) []byte {
+	if !isXAdd(argv) {
+		return nil
+	}
+	if root, _, ok := partition.ParseName(argv[1]); ok {
+		if _, idempotent := streams.EntryOf(argv); idempotent {
+			return root
+		}
+	}
+	return nil
+}
+
+// ofCommand returns the belief by which a command with a key at an index is routed, or nil. An idempotent XADD that names the
+// partition of its entry is routed like one to the stream, if that partition has ancestors.
+func (b *beliefs) ofCommand(argv [][]byte, key int) *belief {
+	if named := b.of(argv[key]); named != nil || b == nil {
+		return named
+	}
+	root := rootOfAdd(argv)
+	if root == nil {
+		return nil
+	}
+	stream := b.of(root)
+	if stream == nil {
+		return nil
+	}
+	p, _ := partitionOfAdd(stream.layout, argv)
+	if _, isChild := stream.layout.Parent(p); !isChild || !bytes.Equal(argv[key], stream.layout.NameOf(p)) {
+		return nil
+	}
+	return stream
 }
 
 // ancestors returns the partitions that had the keys of p, and may still have idempotent IDs of them.
@@ -62,7 +97,7 @@ func (r *rerouter) askForBatch(batch []*request) ([]*request, *partition.Redirec
 		if q.cmd.Name != "xadd" {
 			continue
 		}
-		if b := r.view.of(q.argv[1]); b != q.retry.asked {
+		if b := r.view.ofCommand(q.cmd.Resolved(q.argv), 1); b != q.retry.asked {
 			if q.retry.known, q.retry.asked = (call.Result{}), nil; b != nil {
 				byStream[b] = append(byStream[b], q)
 			}

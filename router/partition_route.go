@@ -23,7 +23,7 @@ func (c *conn) runPartitioned(q *request, argv [][]byte, key int) bool {
 		c.routes.postpone(q)
 		return true
 	}
-	b := c.routes.view.of(argv[key])
+	b := c.routes.view.ofCommand(argv, key)
 	if b == nil {
 		return false
 	}

@@ -652,3 +652,36 @@ func TestAddOutlivesItsTrims(t *testing.T) {
 		c.want("XLEN orders", ":1")
 	}
 }
+
+// An XADD is repeated under the name of the partition that has its key, by a node that may not know the layout.
+func TestIdempotentIDsUnderPartitionNames(t *testing.T) {
+	for _, form := range []string{"#", "MULTI; #; EXEC", "MULTI; XADD a * f v; XADD b * f v; XADD c * f v; #; EXEC"} {
+		for _, option := range []string{"IDMP me 1", "IDMPAUTO me"} {
+			g := newPartRig(t, nil)
+			key := "c0"
+			for i := 1; partition.OfKey([]byte(key), 16) < 12; i++ { // it moves twice
+				key = fmt.Sprint("c", i)
+			}
+			id, c := g.admin.do("XADD orders "+option+" * k "+key), g.dial()
+			for _, n := range []int{4, 8, 16} {
+				g.admin.want(fmt.Sprint("XPART SCALE orders ", n), "+OK")
+				g.admin.send("XPART INFO orders")
+				info, _ := g.admin.read()
+				add := fmt.Sprintf("XADD %s %s * k %s", info.Elems[7].Elems[partition.OfKey([]byte(key), n)].Elems[3].Str, option, key)
+				got := ""
+				for line := range strings.SplitSeq(strings.ReplaceAll(form, "#", add), "; ") {
+					got = c.do(line)
+				}
+				if !strings.Contains(got, id) {
+					t.Errorf("%s with %s: got %s, want %s", form, add, got, id)
+				}
+				if n == 16 {
+					g.wantAll(c, strings.Replace(add, " me ", " other ", 1), `"`)
+				}
+			}
+			if got := c.do("XRANGE orders - +"); strings.Count(got, `"`+key+`"`) != 2 {
+				t.Errorf("%s with %s: the stream has %s", form, option, got)
+			}
+		}
+	}
+}

@@ -89,7 +89,8 @@ type partHead struct {
 	// watermark is below all future IDs of this partition. It may be an ID of another partition.
 	watermark ID
 	family    familyHead
-	// scaledMS is the time at which this partition took the version of the last SCALE; zero: it is younger than that.
+	// scaledMS is the time at which this partition took the version of the last SCALE; zero: there was none,
+	// or it has created this partition below level 4.
 	scaledMS int64
 }
 

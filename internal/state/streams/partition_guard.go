@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -113,8 +114,29 @@ func (tx *Tx) checkKey(in *keyspace.Invocation, at int) (Objection, error) {
 		return Objection{refusal: wrongPart(in.Cmd)}, nil
 	case h.part.phase == phaseClosed:
 		return Objection{refusal: &errPartitionClosed}, nil
+	case in.Cmd.Name == "xadd":
+		return tx.checkDirectAdd(h, in.Args)
 	}
 	return Objection{}, nil
+}
+
+// checkDirectAdd redirects a plain XADD to the partition h if an ancestor of h may know its idempotent ID. The router then learns
+// the layout, asks the ancestors, and sends the XADD in an envelope.
+func (tx *Tx) checkDirectAdd(h *Head, argv [][]byte) (Objection, error) {
+	if tx.Level < level.Four || h.part.scaledMS == 0 || h.IDMP.expired(h.part.scaledMS, tx.NowMS) {
+		return Objection{}, nil
+	}
+	if entry, idempotent := EntryOf(argv); !idempotent || !h.part.holds(entry) {
+		return Objection{}, nil
+	}
+	o, err := tx.redirectTo(h, false)
+	if err != nil {
+		return o, err
+	}
+	if _, isChild := o.Redirect.Layout.Parent(h.part.index); !isChild {
+		return Objection{}, nil
+	}
+	return o, nil
 }
 
 // checkEnveloped checks a key of a command in an envelope. h is its head, or nil.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/txn"
@@ -243,6 +244,9 @@ func (tx *Tx) startChildren(c *change, p int, word []byte) (resp.Value, error) {
 		}
 		t := &c.members[i].template
 		h.part.watermark, h.part.change = cuts[i], c.number
+		if tx.Level >= level.Four {
+			h.part.scaledMS = tx.NowMS
+		}
 		tx.setPhase(h, phaseReady)
 		err := tx.setOptions(h, t.options)
 		for j := range t.groups {
