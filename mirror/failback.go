@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/partition"
 	"millrace/internal/state/streams"
 	"millrace/kv"
 )
@@ -86,7 +88,7 @@ func (f *FailBack) create(c *admin.Conn, from string, like admin.Mirror, words .
 
 // follow does step 1 and the rest.
 func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
-	if err := f.confirm(ctx, streams.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}); err != nil {
+	if err := f.confirm(ctx, streams.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}, there.Cluster); err != nil {
 		return err
 	}
 	if err := f.create(f.Here, f.From, there); err != nil {
@@ -117,10 +119,42 @@ func (f *FailBack) takeOver() error {
 	return f.change(f.There, "RESUME")
 }
 
-// confirm counts the scheduled entries of the other side, and asks the operator.
-func (f *FailBack) confirm(ctx context.Context, m streams.Mirror) error {
+// refuseDelayed fails if a stream here has delayed entries, and other partitions than at the source. A mirror can neither
+// scale nor replace such a stream, so the failback would never end.
+func refuseDelayed(ctx context.Context, here, source Feed, m streams.Mirror) (err error) {
+	for page := (streams.FeedHeads{}); page.Next < streams.SlotCursor(kv.Slots); {
+		if page, err = here.heads(ctx, m, page.Next); err != nil {
+			return err
+		}
+		for _, h := range page.Heads {
+			if h.Scheduled == 0 {
+				continue
+			}
+			there, err := source.head(ctx, h.Name)
+			if err != nil && !unserved(err) { // a source below level 3 has no partitions
+				return err
+			}
+			name, fits := h.Name, there.Part == nil
+			if h.IsPartition() {
+				name, _, _ = partition.ParseName(h.Name)
+				fits = there.IsPartition() && slices.Equal(there.Part.Cuts, h.Part.Cuts)
+			}
+			if !fits {
+				return fmt.Errorf("%q has delayed entries here, and other partitions in the other cluster; nothing was changed. "+
+					"List them with XSCHED LIST, cancel them with XSCHED CANCEL, and fail back again", name)
+			}
+		}
+	}
+	return nil
+}
+
+// confirm checks the scheduled entries of this side, whose ID is self, counts those of the other, and asks the operator.
+func (f *FailBack) confirm(ctx context.Context, m streams.Mirror, self string) error {
 	cluster, scheduled := "", uint64(0)
 	err := f.There.Operate(&cluster, "FEED", "ID")
+	if err == nil {
+		err = refuseDelayed(ctx, Over(f.Here, self), Over(f.There, cluster), m)
+	}
 	for page := (streams.FeedHeads{}); err == nil && page.Next < streams.SlotCursor(kv.Slots); {
 		page, err = Over(f.There, cluster).heads(ctx, m, page.Next)
 		for _, h := range page.Heads {

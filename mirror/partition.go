@@ -12,13 +12,16 @@ import (
 	"millrace/internal/state/streams"
 )
 
+const cancelDelayed = "list them with XSCHED LIST, and cancel them with XSCHED CANCEL (below feature level 4, drop the mirror first)"
+
 var (
 	// errWaits says that a root waits for its partitions, or a partition for its root. Another leader may copy them.
 	errWaits = errors.New("it waits for other parts of its partitioned stream")
 
 	errPartitionedLevel = errors.New("it cannot be copied, because a partitioned stream needs feature level 3 in this cluster")
 	errDelayed          = errors.New("the source has another stream with this name, and this one has delayed entries; " +
-		"drop the mirror, and cancel them or delete the stream")
+		cancelDelayed)
+	errDelayedScale = errors.New("the source has scaled it, and it has delayed entries here; " + cancelDelayed)
 )
 
 // runPartitioned is run for a name that is a root or a partition on one side at least.

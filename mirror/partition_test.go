@@ -319,3 +319,30 @@ func TestFailBackKeepsGroupsAtAnyTime(t *testing.T) {
 		wantKeyOrder(t, a.consume("s", "g"), 8)
 	}
 }
+
+func TestDelayedEntryInTheWayOfAFailBack(t *testing.T) {
+	a, b := newCluster(t, 1, 1000), newCluster(t, 1, 1000)
+	a.grow("s", 1)
+	ticket := a.each("s", "XADD # DELAY 3600000 * k 1")[0].Str
+	follow(a, b).catchUp()
+	b.everywhere("_MIRROR m promoted")
+	if err := refuseDelayed(t.Context(), a.feed, b.feed, streams.Mirror{}); err != nil {
+		t.Errorf("before the SCALE: %v", err)
+	}
+	b.grow("s", 2)
+	b.add("s", 8)
+	if err := refuseDelayed(t.Context(), a.feed, b.feed, streams.Mirror{}); err == nil || !strings.HasPrefix(err.Error(), `"s" has delayed`) {
+		t.Errorf("after the SCALE: %v", err)
+	}
+	back, reported := follow(b, a), false
+	for range 6 {
+		reported = errors.Is(back.round(0).err, errDelayedScale) || reported
+	}
+	if !reported {
+		t.Error("the mirror does not say what is in its way")
+	}
+	if v := a.each("s", "XSCHED CANCEL # "+string(ticket))[0]; v.Int != 1 {
+		t.Fatalf("XSCHED CANCEL answers %v", v)
+	}
+	back.catchUp("s")
+}

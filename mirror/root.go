@@ -218,6 +218,9 @@ func (c *copier) scale(ctx context.Context) error {
 		return errWaits
 	}
 	err := c.eachPartition(ctx, func(p pair) error {
+		if p.here.Scheduled > 0 {
+			return errDelayedScale
+		}
 		if cut, ok := p.nextCut(); !ok || !p.here.IsCopy(p.there.Number) || p.here.Part.Closed.Less(cut) {
 			return errWaits
 		}

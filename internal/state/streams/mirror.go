@@ -349,6 +349,9 @@ func (tx *Tx) RefuseMirrored(c *keyspace.Command, argv [][]byte) *resp.Value {
 	if c.Name == "_xstep" || c.Name == "_xapply" { // a change that has begun must end
 		return nil
 	}
+	if c.Name == "xsched|cancel" && tx.Level >= level.Four { // no mirror copies delayed entries, and they may be in its way
+		return nil
+	}
 	if c.Group == keyspace.ScriptGroup { // the commands of a script come here one by one
 		return nil
 	}
