@@ -25,9 +25,11 @@ type keyWriter interface {
 // The keys of a numbered database are in that database of an RDB file, and have their stored names in JSON lines.
 func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, asRDB bool, w io.Writer) ([]Count, error) {
 	var t Tally
-	var file keyWriter = newLineWriter(w, &t)
+	var file keyWriter
 	if asRDB {
 		file = rdb.NewFileWriter(w)
+	} else {
+		file = beginLines(w, &t)
 	}
 	wanted := func(name []byte) bool {
 		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(database.Of(name).Name(name), []byte(positionPrefix))
@@ -44,7 +46,10 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 			})
 		})
 	})
-	return t.Counts(), cmp.Or(err, ctx.Err(), file.Close())
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return t.Counts(), err // without the end mark, so that nobody takes the file for a whole one
+	}
+	return t.Counts(), file.Close()
 }
 
 // An export as JSON lines has a line for each part of a value, and the lines of a key follow each other.
@@ -56,11 +61,20 @@ type lineWriter struct {
 	enc    *json.Encoder
 	losses *Tally
 	key    admin.Text // of the value that is being written
+	lines  uint64     // written since the first mark
 	err    error      // the first one
 }
 
 func newLineWriter(w io.Writer, losses *Tally) *lineWriter {
 	return &lineWriter{enc: json.NewEncoder(w), losses: losses}
+}
+
+// beginLines is newLineWriter, and writes the line that announces the end mark.
+func beginLines(w io.Writer, losses *Tally) *lineWriter {
+	j := newLineWriter(w, losses)
+	j.line(beginMark, object{})
+	j.lines = 0
+	return j
 }
 
 type object map[string]any
@@ -75,6 +89,7 @@ func (o object) with(name string, n uint64) object {
 
 func (j *lineWriter) line(kind string, o object) {
 	o["key"], o["type"] = j.key, kind
+	j.lines++
 	if j.err == nil {
 		j.err = j.enc.Encode(o)
 	}
@@ -90,5 +105,9 @@ func (j *lineWriter) Write(k *rdb.Key) error {
 	return j.err
 }
 
-// Close does nothing, because the format has no end mark.
-func (j *lineWriter) Close() error { return nil }
+// Close writes the end mark.
+func (j *lineWriter) Close() error {
+	j.key = ""
+	j.line(endMark, object{"lines": j.lines})
+	return j.err
+}

@@ -22,6 +22,7 @@ type exportFile struct {
 	data     io.ReaderAt
 	size     int64
 	follower *recordReader // nil until a key is large
+	marks    marks         // of the latest call of keys
 
 	match     Pattern
 	databases [database.Count]bool // those in which check has found a key that matches
@@ -34,12 +35,16 @@ func (f *exportFile) reader() *recordReader {
 // keys calls visit with each key. Before that, it calls look with each line of the key, and with the reader that is at that line.
 func (f *exportFile) keys(look func(*record, *recordReader) error, visit func(*fileKey) error) error {
 	var key *fileKey
+	f.marks = marks{}
 	for r := f.reader(); ; {
 		rec, err := r.next()
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		if key != nil && (rec == nil || !bytes.Equal(rec.Key, key.Name)) {
+		if err := f.marks.take(rec, r.line); err != nil {
+			return r.fault(r.line, err)
+		}
+		if key != nil && (rec == nil || rec.isMark() || !bytes.Equal(rec.Key, key.Name)) {
 			if err := key.typ.finish(key); err != nil {
 				return err
 			}
@@ -51,6 +56,7 @@ func (f *exportFile) keys(look func(*record, *recordReader) error, visit func(*f
 		switch {
 		case rec == nil:
 			return nil
+		case rec.isMark():
 		case key == nil:
 			key, err = f.newKey(rec, r.line)
 		default:

@@ -14,7 +14,7 @@ import (
 	"millrace/stream/rdb"
 )
 
-// Lines imports the JSON lines that Export has written. It changes nothing if a line is damaged. It is safe to repeat with Replace.
+// Lines imports the JSON lines that Export has written. It changes nothing if a line is damaged, or an announced end mark is missing. It is safe to repeat with Replace.
 func (im *Import) Lines(path string) error {
 	if err := cmp.Or(checkFirstLine(path), im.checkEmpty()); err != nil {
 		return err
@@ -82,9 +82,12 @@ func (im *Import) eachExported(path, doing string, visit func(*fileKey) error) e
 	if err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", path, err)
 	}
+	if f.marks.miscounted != 0 {
+		im.Log.Warn("the file has lost or gained lines since the export", "end_mark_line", f.marks.miscounted)
+	}
 	if last == nil {
 		im.Log.Warn("the file has no keys")
-	} else {
+	} else if !f.marks.last {
 		last.typ.warnOfEnd(im.Log, last)
 	}
 	look := func(_ *record, r *recordReader) error { return show(doing, r.offset, total) }

@@ -31,6 +31,8 @@ type record struct {
 	Type string `json:"type"`
 	Key  text   `json:"key"`
 
+	Lines uint64 `json:"lines"`
+
 	Value  text    `json:"value"`
 	Field  text    `json:"field"`
 	Member text    `json:"member"`
@@ -87,6 +89,9 @@ func (r *record) complete() error {
 	var zero uint64
 	if max(*cmp.Or(r.Added, &zero), *cmp.Or(r.Deliveries, &zero), *cmp.Or(r.DeliveredMS, &zero), r.Fence, r.ExpiresMS, r.SeenMS, r.Duplicates) >= 1<<63 {
 		return errors.New("a number is above 9223372036854775807")
+	}
+	if r.isMark() {
+		return nil
 	}
 	needs, has := "at_ms, above 0", r.AtMS > 0
 	if typ := typeOfLine(r); typ != nil {

@@ -136,6 +136,38 @@ func TestLinesAsTheyAreSaved(t *testing.T) {
 	}
 }
 
+func TestMarksOfLines(t *testing.T) {
+	var out strings.Builder
+	w := beginLines(&out, new(Tally))
+	if err := fileOf(releasedLines).keys(noLook, func(k *fileKey) error { return w.Write(k.Key) }); err != nil || w.Close() != nil {
+		t.Fatal(err)
+	}
+	whole := out.String()
+	first, rest, _ := strings.Cut(whole, "\n")
+	for n := 1; n < len(whole)-1; n++ {
+		if _, err := rewritten(whole[:n]); err == nil {
+			t.Errorf("the file loads if it is cut after %q", whole[max(0, n-30):n])
+		}
+	}
+	for name, c := range map[string]struct {
+		text, fault string
+		miscounted  int
+	}{
+		"whole":                   {text: whole},
+		"between old exports":     {text: listLines + whole + queueLines},
+		"after an empty export":   {text: first + "\n" + `{"key":"","lines":0,"type":"export_end"}` + "\n" + whole},
+		"a line is lost":          {text: strings.Replace(whole, `{"key":"","type":"string","value":""}`+"\n", "", 1), miscounted: 13},
+		"without its beginning":   {text: rest, fault: "line 13: it ends an export whose beginning is cut off"},
+		"cut before a new export": {text: first + "\n" + listLines + whole, fault: "line 6: the export that begins in line 1 is cut off"},
+	} {
+		f := fileOf(c.text)
+		_, err := f.check(func(int64) error { return nil })
+		if (err == nil) != (c.fault == "") || !strings.Contains(fmt.Sprint(err), c.fault) || f.marks.miscounted != c.miscounted {
+			t.Errorf("%s: %v, and line %d miscounts", name, err, f.marks.miscounted)
+		}
+	}
+}
+
 func TestFaultsOfLines(t *testing.T) {
 	changed := func(old, bad string) string { return strings.Replace(releasedLines+queueLines, old, bad, 1) }
 	const str = `{"key":"s","type":"string","value":"v"}` + "\n"

@@ -83,7 +83,7 @@ func TestImportOfLargeLines(t *testing.T) {
 		slices.Sort(lines)
 		return lines
 	}
-	got, want := sorted(string(again)), sorted(text)
+	got, want := sorted(regexp.MustCompile(`.*"type":"export_(begin|end)"}\n`).ReplaceAllString(string(again), "")), sorted(text)
 	for i := range min(len(got), len(want)) {
 		if got[i] != want[i] {
 			t.Fatalf("\n got %.300s\nwant %.300s", got[i], want[i])

@@ -104,7 +104,7 @@ func startArchive(t *testing.T, c *cluster.Cluster, repository string) (stop fun
 			b, err := os.ReadFile(file)
 			must(t, err)
 			must(t, os.Remove(file))
-			return len(b) > 0
+			return strings.Contains(string(b), "only-in-the-log")
 		})
 		must(t, archive.Process.Signal(os.Interrupt))
 		_ = archive.Wait() // its exit code only tells of the signal

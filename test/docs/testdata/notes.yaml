@@ -69,8 +69,9 @@ log:
   garbage stays in the bucket for now: "A deletion has failed, or a hold cannot be read, which stops all deletions. The leader tries again within a minute."
   a key of the source is inconsistent: "`millrace import` leaves the key out, or takes a stream by its entries, and goes on. The line has the key and the reason."
   the cluster has stream-policies, which apply to imported streams too: "They may delete imported entries. See [Import under a retention](../how-to/migration.md#import-under-a-retention)."
+  the file has lost or gained lines since the export: "The end mark counts other lines than the file has. Unless you have edited or filtered the file, copy or export it again."
   the file has no keys: "The JSON lines that `millrace import` was given are empty. Check the `--match` of the export."
-  "the file may be cut off: it ends with a stream that lacks its last entry": "The format has no end mark. Compare the size of the file with the original. XSETID or a trim can leave such a stream too."
+  "the file may be cut off: it ends with a stream that lacks its last entry": "An export of release 0.1 or 0.2 has no end mark. Compare the size of the file with the original. XSETID or a trim can leave such a stream too."
   the snapshot cannot be read to its end, so the import copies key by key, as with --scan: "The source has a type that is newer than the tool. Stop the writers of the source, because a scan cannot follow them."
   the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause: "Stop all Sentinels before the cut-over. Give the source's user `+pubsub\\|numsub`, so that the tool can check that."
   "the file of the cluster secret has a byte order mark or is UTF-16, and its bytes count as they are":

@@ -323,7 +323,7 @@ func exportedText(value json.RawMessage) (string, bool) {
 
 // exportMembers has, for each type of line with which a file of "millrace export" can begin, the members beside key and type.
 var exportMembers = map[string][]string{
-	"stream": {"added", "last_id", "max_deleted_id"}, "entry": {"fields", "id"},
+	"export_begin": {}, "stream": {"added", "last_id", "max_deleted_id"}, "entry": {"fields", "id"},
 	"string": {"value"}, "field": {"field", "value"}, "member": {"member", "score"}, "set_member": {"member"},
 }
 

@@ -89,6 +89,7 @@ var textCases = map[string]readCase{
 	"sorted export":       {in: `{"fields":[["a","1"]],"id":"2-0"}`, want: "2-0 a=1"},
 	"almost an export":    {in: `{"id":"2-0","fields":[["a",{"x":1}]]}`, want: `id=2-0 fields=[["a",{"x":1}]]`},
 	"export of all keys":  {in: `{"added":2,"key":"rt","last_id":"2-0","max_deleted_id":"0-0","type":"stream"}`, fails: "millrace import --from FILE"},
+	"export with marks":   {in: `{"key":"","type":"export_begin"}`, fails: "millrace import --from FILE"},
 	"export of a string":  {in: `{"key":"k","type":"string","value":"v"}`, opts: Options{KeepIDs: true}, fails: "millrace import --from FILE"},
 	"like a string":       {in: `{"key":"k","type":"string","value":"v"}{"key":"n","type":"int","value":1}`, want: "key=k type=string value=v / key=n type=int value=1", says: "millrace import --from FILE"},
 	"string, then hash":   {in: `{"key":"k","type":"string","value":"v"}` + "\n" + `{"field":"f","key":"h","type":"field","value":"v"}`, want: "key=k type=string value=v", fails: "line 2: this is a file of millrace export"},
