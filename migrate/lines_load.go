@@ -116,7 +116,9 @@ func (l *linesLoader) key(k *fileKey) error {
 	if k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli() {
 		return l.load(&l.Tally, k.Key) // which counts it as expired
 	}
-	k.typ.beforeLoad(l, k)
+	if err := k.typ.beforeLoad(l, k); err != nil {
+		return err
+	}
 	if k.large {
 		return l.loadLarge(k)
 	}

@@ -15,12 +15,11 @@ import (
 
 var errPartitionedTarget = errors.New("the cluster has a partitioned stream under this name, which an import does not replace: delete it first, or leave it out with --match")
 
-// notePartitioned counts k if it is a merged stream.
-func (t *Tally) notePartitioned(k *rdb.Key) {
-	if k.Stream.Partitions == 0 {
-		return
-	}
-	t.Add("partitioned streams that become ordinary ones, with the same IDs", string(k.Name))
+// lostPartitions follows LeftOut in the kind of the Count of merged streams.
+const lostPartitions = "the partitions of streams, which become ordinary ones with the same IDs"
+
+// noteMergedGroups counts the merged stream k if one of its groups has gone back.
+func (t *Tally) noteMergedGroups(k *rdb.Key) {
 	if slices.ContainsFunc(k.Stream.Groups, func(g rdb.Group) bool { return g.EntriesRead < 0 }) {
 		t.Add(rewound, string(k.Name))
 	}

@@ -99,7 +99,10 @@ func optionLength(words []string) int {
 }
 
 func (streamType) export(t *Tally, k *rdb.Key, asRDB bool, write func() error) error {
-	t.notePartitioned(k)
+	if k.Stream.Partitions > 0 {
+		t.Add(LeftOut+lostPartitions, string(k.Name))
+		t.noteMergedGroups(k)
+	}
 	if k.Stream.Tiered {
 		t.Add(withoutLocal, string(k.Name))
 	}
@@ -156,13 +159,19 @@ func (streamType) warnOfEnd(log *slog.Logger, k *fileKey) {
 	}
 }
 
-func (streamType) beforeLoad(l *linesLoader, k *fileKey) {
-	l.notePartitioned(k.Key)
+func (streamType) beforeLoad(l *linesLoader, k *fileKey) error {
+	if k.Stream.Partitions > 0 {
+		if err := l.leaveOut(&l.Tally, lostPartitions, string(k.Name)); err != nil {
+			return err
+		}
+		l.noteMergedGroups(k.Key)
+	}
 	for i, g := range k.Stream.Groups {
 		if to := streams.RetryOf(&k.Stream.Groups[i]).Options["dead-letter"]; to != "" {
 			l.deadLetters = append(l.deadLetters, []string{"XGROUP", "CFGSET", string(k.Name), string(g.Name), "DEAD-LETTER", to})
 		}
 	}
+	return nil
 }
 
 func (streamType) beforeBuild(l *linesLoader, k *fileKey) (settings, error) {

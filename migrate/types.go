@@ -65,7 +65,7 @@ type handler interface {
 	// warnOfEnd logs the signs that an export was cut off within k, its last key.
 	warnOfEnd(log *slog.Logger, k *fileKey)
 	// beforeLoad sees each key of an export that is about to be loaded.
-	beforeLoad(l *linesLoader, k *fileKey)
+	beforeLoad(l *linesLoader, k *fileKey) error
 	// beforeBuild prepares a large key of an export for build, and returns its settings.
 	beforeBuild(l *linesLoader, k *fileKey) (settings, error)
 }
@@ -80,7 +80,7 @@ func (noHooks) collect(*rdb.Key) bool                                         { 
 func (noHooks) export(_ *Tally, _ *rdb.Key, _ bool, write func() error) error { return write() }
 func (noHooks) finish(*fileKey) error                                         { return nil }
 func (noHooks) warnOfEnd(*slog.Logger, *fileKey)                              {}
-func (noHooks) beforeLoad(*linesLoader, *fileKey)                             {}
+func (noHooks) beforeLoad(*linesLoader, *fileKey) error                       { return nil }
 func (noHooks) beforeBuild(*linesLoader, *fileKey) (settings, error)          { return settings{}, nil }
 
 // findType returns the first type that matches, or nil.

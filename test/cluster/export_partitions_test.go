@@ -41,7 +41,7 @@ func TestExportOfPartitions(t *testing.T) {
 		XREADGROUP GROUP g ann STREAMS KEY >
 		XACK KEY g 1-0 => 1`)
 
-	mustExec(t, 0, "export", file, "--match=s*", addrFlag(cluster))
+	mustExec(t, 10, "export", file, "--match=s*", addrFlag(cluster))
 	if text, err := os.ReadFile(file); err != nil || strings.Contains(string(text), "{p") {
 		t.Errorf("the export names a partition, or %v", err)
 	}
@@ -51,7 +51,7 @@ func TestExportOfPartitions(t *testing.T) {
 	run("s", `XPART INFO KEY
 		XLEN KEY => 3
 		DEL KEY slarge => 2`)
-	mustExec(t, 0, "import", "--from", file, addrFlag(cluster))
+	mustExec(t, 10, "import", "--from", file, addrFlag(cluster))
 	mustExec(t, 0, "import", "verify", "--from", file, addrFlag(cluster))
 	run("s", `XRANGE KEY - + => `+entries+`
 		XREADGROUP GROUP behind ann STREAMS KEY > => KEY,[-\d]+,k,d,n,2,[-\d]+,k,a,n,3
@@ -153,7 +153,7 @@ func TestVerifyOfPartitions(t *testing.T) {
 			t.Fatal(err)
 		}
 		file := filepath.Join(dir, fmt.Sprint(i, ".jsonl"))
-		mustExec(t, 0, "export", file, addrFlag(cluster))
+		mustExec(t, 10, "export", file, addrFlag(cluster))
 		if code, said := Exec(t, "import", "verify", "--from", file, addrFlag(cluster)); code != 0 {
 			t.Errorf("step %d differs from its export: %s", i, said)
 		}

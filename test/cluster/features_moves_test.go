@@ -270,8 +270,8 @@ func byExport(t *testing.T, source *Cluster) (*Node, string) {
 
 func byLines(t *testing.T, source *Cluster) (*Node, string) {
 	file, target := filepath.Join(t.TempDir(), "all.jsonl"), featureCluster(t)
-	said := mustExec(t, 0, withTier(source, "export", file, addrFlag(source))...)
-	return target.Nodes[0], said + mustExec(t, 0, "import", "--from="+file, addrFlag(target))
+	said := mustExec(t, 10, withTier(source, "export", file, addrFlag(source))...)
+	return target.Nodes[0], said + mustExec(t, 10, "import", "--from="+file, addrFlag(target))
 }
 
 func byScan(t *testing.T, source *Cluster) (*Node, string) {

@@ -54,7 +54,8 @@ func TestLevel3Exports(t *testing.T) {
 	exports := unpack(t, "testdata/level3/export.tar.zst")
 	for _, kind := range exportKinds {
 		n := startEmpty(t)
-		millrace(t, 0, "", "import", "--from", filepath.Join(exports, "export."+kind), "--all-databases", "--addr", n.Addr.Client)
+		code := map[string]int{"rdb": 0, "jsonl": 10}[kind] // only JSON lines tell of the lost partitions
+		millrace(t, code, "", "import", "--from", filepath.Join(exports, "export."+kind), "--all-databases", "--addr", n.Addr.Client)
 		compare(t, n, "testdata/level3/export-"+kind+".json")
 	}
 }
