@@ -21,13 +21,37 @@ type keyWriter interface {
 	Close() error
 }
 
-// Export writes the keys of a point of a backup as an RDB file, or as JSON lines. It counts the keys, and the things that the file cannot hold.
-// The keys of a numbered database are in that database of an RDB file, and have their stored names in JSON lines.
+// Format is the kind of file that an export writes.
+type Format int
+
+// The formats. The two of RDB differ only for a few sizes of values; see [rdb.FileWriter].
+const (
+	FormatLines    Format = iota
+	FormatRDB             // for Redis from 7.0 on, and Valkey before 9.1
+	FormatShortRDB        // for Valkey from 9.1 on, and the newest Redis
+)
+
+// onlyOlder is the kind of the Count of streams for which FormatRDB and FormatShortRDB differ.
+const onlyOlder = "streams that Valkey 9.1 and the newest Redis load only with another --target"
+
+// Export is ExportAs with FormatRDB or FormatLines.
 func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, asRDB bool, w io.Writer) ([]Count, error) {
+	if asRDB {
+		return ExportAs(ctx, r, p, match, FormatRDB, w)
+	}
+	return ExportAs(ctx, r, p, match, FormatLines, w)
+}
+
+// ExportAs writes the keys of a point of a backup as an RDB file, or as JSON lines. It counts the keys, and the things that the file cannot hold.
+// The keys of a numbered database are in that database of an RDB file, and have their stored names in JSON lines.
+func ExportAs(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, format Format, w io.Writer) ([]Count, error) {
 	var t Tally
 	var file keyWriter
+	var snapshot *rdb.FileWriter
+	asRDB := format != FormatLines
 	if asRDB {
-		file = rdb.NewFileWriter(w)
+		snapshot = rdb.NewFileWriter(w)
+		snapshot.ShortForm, file = format == FormatShortRDB, snapshot
 	} else {
 		file = beginLines(w, &t)
 	}
@@ -42,7 +66,11 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 				if db := database.Of(k.Name); asRDB {
 					written.Database, written.Name = uint64(db), db.Name(k.Name)
 				}
-				return cmp.Or(file.Write(&written), ctx.Err())
+				err := file.Write(&written)
+				if format == FormatRDB && snapshot.FormMattered {
+					t.Add(onlyOlder, string(k.Name))
+				}
+				return cmp.Or(err, ctx.Err())
 			})
 		})
 	})

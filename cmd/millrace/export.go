@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,12 +20,13 @@ import (
 
 func exportCommand() *cobra.Command {
 	var o operator
-	var from, at, match string
+	var from, at, match, target string
 	cmd := rateFlag(tierFlags(identityFlag(o.endless(o.command("export FILE", "Write all keys at one moment to FILE.rdb, which Redis loads, or to FILE.jsonl", argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
-		ending := filepath.Ext(args[0])
+		format, err := exportFormat(args[0], target)
+		if err != nil {
+			return err
+		}
 		switch _, err := os.Lstat(args[0]); {
-		case ending != ".rdb" && ending != ".jsonl":
-			return usageError("%s must end with .rdb or .jsonl, which chooses the format", args[0])
 		case err == nil:
 			return usageError("%s exists already, and an export overwrites nothing", args[0])
 		case from == "" && at != "latest":
@@ -57,7 +59,7 @@ func exportCommand() *cobra.Command {
 		var counts []migrate.Count
 		if err := durable.Write(args[0], func(w io.Writer) (err error) {
 			ofDatabase := database.Number(o.database).Key([]byte(match))
-			counts, err = migrate.Export(ctx, r, p, migrate.Pattern(ofDatabase), ending == ".rdb", w)
+			counts, err = migrate.ExportAs(ctx, r, p, migrate.Pattern(ofDatabase), format, w)
 			return err
 		}); err != nil {
 			return err
@@ -69,7 +71,29 @@ func exportCommand() *cobra.Command {
 	atFlag(cmd, &at)
 	cmd.Flags().StringVar(&from, "from-backup", "", "`repository` to read instead of the cluster")
 	cmd.Flags().StringVar(&match, "match", "*", "`pattern` for the keys")
+	cmd.Flags().StringVar(&target, "target", "", "`server` that is to load FILE.rdb: "+exportTargets+"; without it, redis-7.0")
 	return cmd
+}
+
+const exportTargets = "redis-7.0, redis-latest, valkey-7.2 or valkey-9.1"
+
+// exportFormat returns the format for the name of a file and the value of --target.
+func exportFormat(file, target string) (migrate.Format, error) {
+	switch ending := filepath.Ext(file); {
+	case ending == ".jsonl" && target == "":
+		return migrate.FormatLines, nil
+	case ending == ".jsonl":
+		return 0, usageError("--target is for a file that ends with .rdb: only Millrace loads JSON lines")
+	case ending != ".rdb":
+		return 0, usageError("%s must end with .rdb or .jsonl, which chooses the format", file)
+	}
+	switch strings.ToLower(target) {
+	case "", "redis-7.0", "valkey-7.2":
+		return migrate.FormatRDB, nil
+	case "redis-latest", "valkey-9.1":
+		return migrate.FormatShortRDB, nil
+	}
+	return 0, usageError("--target: %.40q is not %s; take the newest that is not newer than the server", target, exportTargets)
 }
 
 // temporaryBackup backs the cluster up to a new directory, which the caller removes.

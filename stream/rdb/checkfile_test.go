@@ -36,3 +36,18 @@ func TestCheckFileGoesOn(t *testing.T) {
 		}
 	}
 }
+
+// A file that is cut between two keys, or anywhere else, does not pass.
+func TestCheckFileFindsEachCut(t *testing.T) {
+	var b bytes.Buffer
+	w := NewFileWriter(&b)
+	for name := range byte(3) {
+		w.Write(&Key{Name: []byte{name}, Database: uint64(name), ExpireAtMS: int64(name), Value: Value{String: []byte("v")}})
+	}
+	w.Close()
+	for n := range b.Len() + 1 {
+		if err := CheckFile(b.Bytes()[:n], Checked{}, nil); (err == nil) != (n == b.Len()) {
+			t.Errorf("%d of %d bytes: %v", n, b.Len(), err)
+		}
+	}
+}

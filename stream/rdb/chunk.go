@@ -57,6 +57,7 @@ func (r *reader) chunk(after ID) Chunk {
 		r.stop(err)
 		return c
 	}
+	l.longOnly = r.longOnly
 	live, dead := l.count(), l.count()
 	c.Fields = r.words(&l, l.count(), nil)
 	if l.integer() != 0 {
@@ -67,6 +68,7 @@ func (r *reader) chunk(after ID) Chunk {
 		r.entry(&l, &c)
 	}
 	r.stop(l.close(raw))
+	r.recode = r.recode || l.sawShort
 	if live != uint64(len(c.Entries)) || dead != c.Deleted || live+dead == 0 {
 		r.miscounted("chunk counts %d and %d deleted entries, and has %d and %d", live, dead, len(c.Entries), c.Deleted)
 	}
@@ -148,9 +150,14 @@ func (c *Chunk) end() ID { return c.Entries[len(c.Entries)-1].ID }
 
 // appendChunk appends a chunk without its deleted entries.
 func appendChunk(dst []byte, c *Chunk) []byte {
+	w := beginListpack(nil)
+	return w.appendChunk(dst, c)
+}
+
+// appendChunk is the function of that name with w, which must be empty, for the listpack.
+func (w *listpackWriter) appendChunk(dst []byte, c *Chunk) []byte {
 	var key [16]byte
 	dst = appendString(dst, appendRawID(key[:0], c.ID))
-	w := beginListpack(nil)
 	w.integer(int64(len(c.Entries)))
 	w.integer(0)
 	master := c.Entries[0].Words

@@ -162,6 +162,7 @@ func (r *reader) row(ziplist bool, width int, f func(e []element)) {
 	}
 	l, err := open(b)
 	r.stop(err)
+	l.longOnly = r.longOnly
 	e := make([]element, width)
 	for len(l.b) > 0 && r.err == nil {
 		for i := range e {
@@ -179,6 +180,7 @@ func (r *reader) row(ziplist bool, width int, f func(e []element)) {
 	if r.err == nil {
 		r.stop(l.countIs(b, ziplist))
 	}
+	r.recode = r.recode || l.sawShort
 }
 
 // A ziplist is the predecessor of the listpack.

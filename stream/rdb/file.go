@@ -9,6 +9,7 @@ import (
 	"io"
 	"iter"
 	"math"
+	"slices"
 	"strconv"
 )
 
@@ -70,7 +71,7 @@ type Key struct {
 
 	kind   byte
 	raw    []byte
-	recode bool // Decode would refuse raw
+	recode bool // RESTORE may refuse raw
 }
 
 // Payload returns the value of a key that was read, for RESTORE.
@@ -80,6 +81,12 @@ func (k *Key) Payload() []byte {
 		return seal(append([]byte{k.kind}, k.raw...), versionStream5)
 	case k.Hash != nil:
 		return EncodeHash(k.Hash, false)
+	case k.ZSet != nil:
+		return EncodeZSet(k.ZSet, false)
+	case k.Set != nil:
+		return EncodeSet(k.Set, false)
+	case k.Elements != nil:
+		return EncodeList(slices.Collect(k.Elements))
 	}
 	s := *k.Stream // without its deleted entries, its chunks are in order, and their counts are right
 	s.Chunks = nil
@@ -310,6 +317,12 @@ func ReadPayload(name, payload []byte) (*Key, error) {
 
 // FileWriter writes a file that Redis 7.0 and later load.
 type FileWriter struct {
+	// ShortForm writes for Valkey 9.1 and the newest Redis. They differ from older servers in the bytes that follow a
+	// field or a value of a stream that has exactly 16,378 or 2,097,146 bytes, and each kind refuses the form of the other.
+	ShortForm bool
+	// FormMattered says whether the last key had such a field or value.
+	FormMattered bool
+
 	w        io.Writer
 	sum      uint64 // as package crc64 keeps it; see checksum
 	database uint64 // of the last key
@@ -332,6 +345,7 @@ func (f *FileWriter) put(b []byte) {
 
 // Write adds a key. Each pending entry of a stream must have an owner. Its producers and properties are left out.
 func (f *FileWriter) Write(k *Key) error {
+	f.FormMattered = false
 	if k.Database != f.database {
 		f.database = k.Database
 		f.put(appendLength([]byte{opDatabase}, k.Database))
@@ -370,7 +384,10 @@ func (f *FileWriter) stream(k *Key) {
 	}
 	f.put(appendLength(appendString([]byte{typeStream2}, k.Name), chunks))
 	for c := range k.Chunks {
-		f.put(appendChunk(nil, c))
+		w := beginListpack(nil)
+		w.short = f.ShortForm
+		f.put(w.appendChunk(nil, c))
+		f.FormMattered = f.FormMattered || w.twoForms
 	}
 	f.put(appendAfterChunks(nil, typeStream2, k.Stream, first))
 }

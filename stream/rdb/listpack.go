@@ -56,6 +56,9 @@ type listpack struct {
 	b    []byte // the elements not yet read
 	read int    // number of elements read
 	err  error
+
+	longOnly bool // a short back length is an error; see appendBackLength
+	sawShort bool // an element had one
 }
 
 // openListpack returns a reader of the listpack b. It checks the size and the end of b, but
@@ -99,7 +102,10 @@ func (l *listpack) next() element {
 		return element{}
 	}
 	var back [5]byte
-	tail := appendBackLength(back[:0], n)
+	tail := appendBackLength(back[:0], n, false)
+	if hasTwoForms(n) && !l.longOnly && !bytes.HasPrefix(l.b[n:], tail) {
+		tail, l.sawShort = appendBackLength(back[:0], n, true), true
+	}
 	if !bytes.HasPrefix(l.b[n:], tail) {
 		l.fail("listpack element of %d bytes ends with another size", n)
 		return element{}
@@ -184,6 +190,9 @@ type listpackWriter struct {
 	b     []byte
 	start int // index in b at which the listpack starts
 	count int // number of elements
+
+	short    bool // see appendBackLength
+	twoForms bool // short has made a difference
 }
 
 func beginListpack(dst []byte) listpackWriter {
@@ -238,19 +247,28 @@ func (w *listpackWriter) string(s []byte) {
 
 // end appends the backward length of the element that starts at index n.
 func (w *listpackWriter) end(n int) {
-	w.b = appendBackLength(w.b, len(w.b)-n)
+	size := len(w.b) - n
+	w.b = appendBackLength(w.b, size, w.short)
+	w.twoForms = w.twoForms || hasTwoForms(size)
 	w.count++
 }
+
+// hasTwoForms reports whether servers differ in the back length of an element of n bytes.
+func hasTwoForms(n int) bool { return n == 1<<14-1 || n == 1<<21-1 || n == 1<<28-1 }
 
 // appendBackLength appends the size n of an element in the form that is read backward:
 // seven bits in each byte, the highest bits first, and the top bit set in all bytes except
 // the first. For example, 300 becomes 0x02 0xAC.
-func appendBackLength(dst []byte, n int) []byte {
+//
+// Three sizes have a long form with a leading zero, and a short one without: 16,383 is 0x00 0xFF 0xFF or 0x7F 0xFF.
+// A server reads only the form that it writes, and the version of a file does not tell which that is. See
+// lpEncodeBacklen in src/listpack.c, which is short since valkey-io/valkey#3601 (Valkey 9.1) and redis/redis#15151.
+func appendBackLength(dst []byte, n int, short bool) []byte {
 	shift := 0
-	for _, most := range [...]int{127, 16382, 2097150, 268435454} {
-		if n <= most {
-			break
-		}
+	for n>>shift > 0x7F {
+		shift += 7
+	}
+	if !short && hasTwoForms(n) {
 		shift += 7
 	}
 	dst = append(dst, byte(n>>shift))

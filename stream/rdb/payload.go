@@ -106,11 +106,21 @@ type Value struct {
 // Decode reads a payload. The value may share memory with it. The error is ErrFooter,
 // ErrTooLarge, ErrFieldTTL, or wraps ErrFormat.
 func Decode(payload []byte, budget Budget) (Value, error) {
+	return decodePayload(payload, budget, false)
+}
+
+// DecodeLongForm is Decode as RESTORE has it below feature level 4. It refuses the short back length that Valkey 9.1
+// gives to a listpack element of 16,383 or 2,097,151 bytes.
+func DecodeLongForm(payload []byte, budget Budget) (Value, error) {
+	return decodePayload(payload, budget, true)
+}
+
+func decodePayload(payload []byte, budget Budget, longOnly bool) (Value, error) {
 	b, err := open(payload)
 	if err != nil {
 		return Value{}, err
 	}
-	r := reader{b: b, budget: budget}
+	r := reader{b: b, budget: budget, longOnly: longOnly}
 	v := r.decode(r.u8())
 	if len(r.b) != 0 {
 		r.fail("%d bytes are left over", len(r.b))

@@ -45,6 +45,8 @@ type reader struct {
 	b      []byte // the bytes not yet read
 	err    error  // the first error
 	budget Budget
+	// longOnly refuses a listpack with a short back length; see appendBackLength.
+	longOnly bool
 
 	// inFile says that other keys follow the value, and that a stream may be larger than memory. Its entries count
 	// for more than its counts, as in Redis. The fields below are used only then.
@@ -53,7 +55,7 @@ type reader struct {
 	version   int                 // of the file
 	selected  uint64              // see SelectedDatabase
 	templates map[uint64][][]byte // the field names of hashes, by the number of their template
-	recode    bool                // the present value is readable, but Decode would refuse its bytes
+	recode    bool                // the present value is readable, but RESTORE may refuse its bytes
 }
 
 // fail sets err to an ErrFormat, unless it is set already, and ends the input.
