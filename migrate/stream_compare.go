@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/zeebo/xxh3"
 
@@ -247,7 +248,8 @@ func (im *Import) compareOptions(k *fileKey) error {
 //	TRIM-MAXLEN, -MAXBYTES, -MAXAGE   an entry before its first one; with TRIM-REFS ACKED, one that no group needs
 //	COMPACT                           an entry for whose value a later one exists
 //
-// The trimmed entries must not be more than the policy has counted. The policy may go on during the comparison.
+// The trimmed entries must not be more than the policy has counted, and the newest of them must be beyond a limit that
+// the stream has now: an earlier policy may have been a slip. The policy may go on during the comparison.
 //
 // A source that is Millrace may have TRIM-MAXAGE too, which goes on without writers. Then the target may still have
 // entries before the first one of the source.
@@ -263,12 +265,22 @@ type retention struct {
 	acked     bool   // whether the policy has TRIM-REFS ACKED
 	ageing    bool   // whether the source has TRIM-MAXAGE
 
-	read    rdb.ID            // all groups have read up to here
-	pending map[rdb.ID]bool   // the entries that are pending in a group of the source; only with acked
-	newest  map[uint64]rdb.ID // lacking entries, by the hash of their value of compactBy, that no later entry has replaced so far
+	read    rdb.ID          // all groups have read up to here
+	pending map[rdb.ID]bool // the entries that are pending in a group of the source; only with acked
+	newest  map[uint64]gap  // lacking entries, by the hash of their value of compactBy, that no later entry has replaced so far
 
-	trimmed     int64  // lacking entries that only a trim explains
-	lastTrimmed rdb.ID // the greatest of them
+	trimmed     int64 // lacking entries that only a trim explains
+	lastTrimmed gap   // the greatest of them
+
+	length  int64 // of the source, so far
+	largest int64 // the greatest sizeAtMost of its entries
+	lastGap gap   // the latest entry that the target lacks
+}
+
+// gap is an entry that the target lacks. Its numbers count all such entries up to and including this one.
+type gap struct {
+	id             rdb.ID
+	entries, bytes int64
 }
 
 // retains reports whether the stream of the target is that of the source, less the entries that its policy has deleted.
@@ -276,7 +288,7 @@ type retention struct {
 func (c *comparer) retains(key string, s settings) (bool, error) {
 	r := &retention{
 		comparer: c, key: key, compactBy: field(s.policy, "compact"), acked: field(s.policy, "trim-refs") == "ACKED",
-		pending: make(map[rdb.ID]bool), newest: make(map[uint64]rdb.ID),
+		pending: make(map[rdb.ID]bool), newest: make(map[uint64]gap),
 	}
 	if c.fromMillrace {
 		there, err := readSettings(c.source.pool, key)
@@ -303,8 +315,8 @@ func (r *retention) explain() error {
 	if err := r.entries(); err != nil {
 		return err
 	}
-	for _, id := range r.newest {
-		if err := r.noteTrimmed(id); err != nil {
+	for _, g := range r.newest {
+		if err := r.noteTrimmed(g); err != nil {
 			return err
 		}
 	}
@@ -315,11 +327,43 @@ func (r *retention) explain() error {
 	if err != nil {
 		return err
 	}
-	before, err := r.target.do("XRANGE", r.key, "-", r.lastTrimmed.String(), "COUNT", "1")
-	if err == nil && (r.trimmed > s.number("trimmed") || !r.acked && len(before.Elems) > 0) {
+	before, err := r.target.do("XRANGE", r.key, "-", r.lastTrimmed.id.String(), "COUNT", "1")
+	if err != nil {
+		return err
+	}
+	nowMS := time.Now().UnixMilli()
+	if clock, err := r.target.do("TIME"); err == nil && len(clock.Elems) > 0 { // a user who may not ask has only the local clock
+		seconds, _ := strconv.ParseInt(admin.Plain(clock.Elems[0]), 10, 64)
+		nowMS = (seconds + 1) * 1000
+	}
+	if r.trimmed > s.number("trimmed") || !r.acked && len(before.Elems) > 0 || !r.beyondLimit(s, nowMS) {
 		return errUnexplained
 	}
-	return err
+	return nil
+}
+
+// beyondLimit reports whether a limit of s would delete lastTrimmed from a stream that still had it. Later entries that
+// only COMPACT has deleted count too, because a trim may have come first.
+func (r *retention) beyondLimit(s settings, nowMS int64) bool {
+	has := func(option string) bool { return field(s.policy, option) != "" }
+	last := r.lastTrimmed
+	tooMany := r.length-last.entries >= s.number("trim-maxlen")
+	// A trim charges an entry the average of its chunk, which is not more than the largest entry.
+	tooLarge := s.number("bytes")+r.lastGap.bytes-last.bytes+r.largest > s.number("trim-maxbytes")
+	// An ID of the future is no time. Its entry ages from an arrival that nobody can ask for.
+	tooOld := last.id.MS > uint64(nowMS) || int64(last.id.MS) <= nowMS-s.number("trim-maxage")
+	return has("trim-maxlen") && tooMany || has("trim-maxbytes") && tooLarge || has("trim-maxage") && tooOld
+}
+
+// sizeAtMost returns an upper bound on the bytes that TRIM-MAXBYTES counts for a row of XRANGE. It includes the head of
+// a chunk, because an entry may be the only one there.
+func sizeAtMost(row resp.Value) int64 {
+	const entryBytes, wordBytes = 64, 10
+	size := entryBytes
+	for _, word := range row.Elems[1].Elems {
+		size += len(word.Str) + wordBytes
+	}
+	return int64(size)
 }
 
 // groups compares the pending entries of all groups.
@@ -426,15 +470,17 @@ func (r *retention) page(there, here []resp.Value) error {
 		if compacted {
 			delete(r.newest, value)
 		}
-		switch id := idOf(row.Elems[0]); {
-		case len(here) > 0 && hashReplies(0, here[:1]) == hashReplies(0, there[i:i+1]):
+		size := sizeAtMost(row)
+		r.length, r.largest = r.length+1, max(r.largest, size)
+		if len(here) > 0 && hashReplies(0, here[:1]) == hashReplies(0, there[i:i+1]) {
 			here = here[1:]
-		case compacted:
-			r.newest[value] = id
-		default:
-			if err := r.noteTrimmed(id); err != nil {
-				return err
-			}
+			continue
+		}
+		r.lastGap = gap{idOf(row.Elems[0]), r.lastGap.entries + 1, r.lastGap.bytes + size}
+		if compacted {
+			r.newest[value] = r.lastGap
+		} else if err := r.noteTrimmed(r.lastGap); err != nil {
+			return err
 		}
 	}
 	if len(here) > 0 { // the source lacks an entry, or has other fields in it
@@ -453,12 +499,12 @@ func (r *retention) valueOf(row resp.Value) (hash uint64, ok bool) {
 }
 
 // noteTrimmed notes an entry that the target lacks, and that no later one has replaced.
-func (r *retention) noteTrimmed(id rdb.ID) error {
-	if r.acked && (r.pending[id] || id.Compare(r.read) > 0) {
+func (r *retention) noteTrimmed(g gap) error {
+	if r.acked && (r.pending[g.id] || g.id.Compare(r.read) > 0) {
 		return errUnexplained
 	}
-	if r.trimmed++; id.Compare(r.lastTrimmed) > 0 {
-		r.lastTrimmed = id
+	if r.trimmed++; g.id.Compare(r.lastTrimmed.id) > 0 {
+		r.lastTrimmed = g
 	}
 	return nil
 }

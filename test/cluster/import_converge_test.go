@@ -164,6 +164,35 @@ func TestImportUnderPolicies(t *testing.T) {
 	r.wantReplies("XINFO GROUPS own POLICY => name,g,ack-timeout,,backoff,,max-deliveries,5" + strings.Repeat(",*", 18))
 }
 
+// TestCutOverAfterLimitsWereRaised wants the entries back that an earlier, tighter limit has deleted.
+func TestCutOverAfterLimitsWereRaised(t *testing.T) {
+	r := newImportRig(t)
+	source, from := startRedis(t, t.TempDir())
+	limits := map[string][2]string{ // the slip, and its correction
+		"emptied": {"TRIM-MAXLEN 0", "TRIM-MAXLEN 1000"},
+		"by-one":  {"TRIM-MAXLEN 9", "TRIM-MAXLEN 10"},
+		"bytes":   {"TRIM-MAXBYTES 2kb", "TRIM-MAXBYTES 4kb"},
+		"age":     {"TRIM-MAXAGE 1d", "TRIM-MAXAGE 30d"},
+		"other":   {"TRIM-MAXLEN 5", "TRIM-MAXLEN OFF FULL-BYTES 1gb"},
+	}
+	for key := range limits {
+		addEntries(t, source, key, daysAgoMS(2), 100, 100)
+	}
+	r.follow(from)
+	r.arrives(source, "mark")
+	for key, limit := range limits {
+		lines(t, r.target, "XCFGSET %s %s", key, limit[0])
+		eventually(t, key+" is trimmed", func() bool { return r.target.XLen(t.Context(), key).Val() < 30 })
+	}
+	r.run(0, `equal but for .* 5 `, "verify", from)
+	for key, limit := range limits {
+		lines(t, r.target, "XCFGSET %s %s", key, limit[1])
+	}
+	r.run(12, `different +5 `, "verify", from)
+	r.run(0, `has ended(?s:.*)keys +5 `, r.cutOver(from)...)
+	r.wantLengths(map[string]int64{"emptied": 100, "by-one": 10, "age": 100, "other": 100})
+}
+
 // TestCutOverWhileKeysExpire ends an import without a pause. The source sends a DEL for each key that expires.
 func TestCutOverWhileKeysExpire(t *testing.T) {
 	r := newImportRig(t)
