@@ -92,7 +92,8 @@ func ruleFor(rules []Rule, name string) *Rule {
 }
 
 // PlanRule plans to change the LimitOptions of the rule for a pattern. A new rule comes last, unless first is set.
-// The command has all rules, so it undoes a change that somebody else makes in between.
+// The command has all rules, so it undoes a change that somebody else makes in between, unless the caller adds
+// "if-stream-policies" and the text that CONFIG GET had before the plan.
 func (c *Conn) PlanRule(pattern string, v Values, first bool, now time.Time) (Plan, error) {
 	if words := strings.Fields(pattern); len(words) != 1 || words[0] != pattern || strings.ContainsAny(pattern, `;"'`) {
 		return Plan{}, fmt.Errorf("the pattern %.60q is empty, or has a blank, a quote or a semicolon: write ? for such a character", pattern)

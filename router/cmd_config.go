@@ -122,7 +122,12 @@ func runConfigSet(c *conn, q *request, argv [][]byte) {
 		c.setPassword(q, string(argv[3]))
 		return
 	}
-	changes, cmds, refusal := c.r.checkChanges(argv[2:])
+	pairs := argv[2:]
+	conditional := len(pairs) == 4 && command.IsWord(pairs[0], streams.PoliciesSetting) && command.IsWord(pairs[2], ifPolicies)
+	if conditional {
+		pairs = pairs[:2]
+	}
+	changes, cmds, refusal := c.r.checkChanges(pairs)
 	if refusal == "" { // the line is also an event for MILLRACE EVENTS
 		c.r.log.Info("a user changes settings", "user", c.session.user.Name, "change", strings.Join(shortened(withoutSecrets(argv))[2:], " "))
 	}
@@ -136,6 +141,8 @@ func runConfigSet(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, textConfigInExec)
 	case !c.r.awaitShards():
 		c.refuse(q, textNoSlot)
+	case conditional:
+		c.replacePolicies(q, argv[5], cmds[0][2])
 	default:
 		c.setEverywhere(q, changes, cmds)
 	}

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,7 +56,7 @@ func retentionChange(o *operator, use, short string, values func(*cobra.Command)
 func ruleCommand() *cobra.Command {
 	var o operator
 	first := false
-	set := optionFlags(o.change("set PATTERN", "Set the limits of all present and future streams whose names fit a pattern", true, func(in *invocation) (admin.Plan, error) {
+	set := optionFlags(ruleChange(&o, "set PATTERN", "Set the limits of all present and future streams whose names fit a pattern", func(in *invocation) (admin.Plan, error) {
 		v, err := optionValues(in.cmd, admin.LimitOptions)
 		if err != nil {
 			return admin.Plan{}, err
@@ -74,9 +76,59 @@ func ruleCommand() *cobra.Command {
 			}
 			return printRows(&o, in.out, rules, ruleColumns(rules))
 		}),
-		o.change("delete PATTERN", "Delete a rule", true, func(in *invocation) (admin.Plan, error) {
+		ruleChange(&o, "delete PATTERN", "Delete a rule", func(in *invocation) (admin.Plan, error) {
 			return in.PlanDeleteRule(admin.ParseText(in.args[0]), time.Now())
 		}))
+}
+
+var errRulesChanged = errors.New("others keep changing the rules, so nothing was done: try again")
+
+// maxRulePlans bounds the attempts of one change of rules. Each failure means that another change has succeeded.
+const maxRulePlans = 100
+
+// ruleChange returns a subcommand whose plan rewrites all rules. If somebody else changes them first, it plans and asks again.
+func ruleChange(o *operator, use, short string, plan func(*invocation) (admin.Plan, error)) *cobra.Command {
+	return o.dryRunFlag(o.verb(use, short, func(in *invocation) error {
+		for range maxRulePlans {
+			old, err := rulesText(in)
+			if err != nil {
+				return err
+			}
+			p, err := plan(in)
+			if err != nil {
+				return err
+			}
+			err = o.carryOut(in, p, true, func() (string, error) { return replaceRules(in, p, old) })
+			if !errors.Is(err, errRulesChanged) {
+				return err
+			}
+		}
+		return errRulesChanged
+	}))
+}
+
+func rulesText(in *invocation) (string, error) {
+	v, err := in.Do("CONFIG", "GET", "stream-policies")
+	return admin.Plain(admin.Field(v, "stream-policies")), err
+}
+
+// replaceRules carries out p, or returns errRulesChanged if the text of the rules is no longer old.
+func replaceRules(in *invocation, p admin.Plan, old string) (string, error) {
+	reply, err := in.Change(slices.Concat(p.Words, []string{"if-stream-policies", old})...)
+	switch {
+	case admin.Refused(err, "ERR") && strings.Contains(err.Error(), "have changed since they were read"):
+		return "", errRulesChanged
+	case !admin.Refused(err, "ERR") || !strings.Contains(err.Error(), "'if-stream-policies'"):
+		return admin.Plain(reply), err
+	}
+	// Below feature level 4 no node can compare and set at once. This still covers the time of the plan and of the question.
+	if now, err := rulesText(in); err != nil {
+		return "", err
+	} else if now != old {
+		return "", errRulesChanged
+	}
+	reply, err = in.Change(p.Words...)
+	return admin.Plain(reply), err
 }
 
 // ruleColumns returns the table of rules. It has the local limits only if a rule names one.

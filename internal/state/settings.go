@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -60,6 +61,29 @@ var setting = keyspace.Command{
 		*field = n
 		tx.Store.Sys.Dirty = true
 		return resp.OK, nil
+	},
+}
+
+// _SETPOLICIES old text: sets stream-policies to a plain text if this shard has stored exactly old. It answers 1 if so, and otherwise 0.
+var setPolicies = keyspace.Command{
+	Command: command.Command{
+		Name: "_setpolicies", Arity: 3, Flags: command.Write | command.Internal, Group: "server", Level: level.Four,
+		Summary: "Sets stream-policies of one shard unless they have changed.",
+	},
+	Work: keyspace.ValueWork,
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		if tx.Level < level.Four {
+			return errEarly, nil
+		}
+		stored, err := callOf(tx).PoliciesText()
+		if err != nil || !bytes.Equal(stored, argv[1]) {
+			return resp.Int(0), err
+		}
+		reply, err := callOf(tx).SetPolicies(argv[2])
+		if reply.IsErr() {
+			return reply, err
+		}
+		return resp.Int(1), err
 	},
 }
 

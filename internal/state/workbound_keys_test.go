@@ -104,6 +104,7 @@ var keyWorkLines = map[string][]string{
 	"_mirrored":        {"_MIRRORED s 1 0-0 1"},
 	"_mirrorpart":      {"_MIRRORPART s 1 0-0 1 1 5-0"},
 	"_mirrorchange":    {"_MIRRORCHANGE mirrored:s 1 0 1 CREATE k 1 2"},
+	"_setpolicies":     {"_SETPOLICIES old new"},
 	"_setting":         {"_SETTING stream-node-max-entries 7"},
 }
 

@@ -22,6 +22,7 @@ const (
 	NameScriptExists = "_SCRIPTEXISTS"
 	NameScriptFlush  = "_SCRIPTFLUSH"
 	NameScriptLoad   = "_SCRIPTLOAD"
+	NameSetPolicies  = "_SETPOLICIES"
 	NameSetting      = "_SETTING"
 	NameSettings     = "_SETTINGS"
 	NameSlotCount    = "_SLOTCOUNT"
@@ -97,6 +98,9 @@ func ScriptLoad(source []byte) Command { return Command{[]byte(NameScriptLoad), 
 func Setting(name string, value []byte) Command {
 	return Command{[]byte(NameSetting), []byte(name), value}
 }
+
+// SetPolicies is [Setting] for stream-policies, if their stored text is old. It needs feature level 4.
+func SetPolicies(old, text []byte) Command { return Command{[]byte(NameSetPolicies), old, text} }
 
 // Settings reads the names and values of a shard's settings.
 func Settings() Command { return Command{[]byte(NameSettings)} }

@@ -13,6 +13,7 @@ func TestArguments(t *testing.T) {
 		"_CONFIRM r1 r2":                Confirm([][]byte{b("r1"), b("r2")}),
 		"_KEYS a* 100":                  Keys(b("a*"), 100),
 		"_MARK 7 1000":                  Mark(7, 1000),
+		"_SETPOLICIES a b":              SetPolicies(b("a"), b("b")),
 		"_SETTING pop-lease 5":          Setting("pop-lease", b("5")),
 		"_SLOTNAMES 12 0 50":            SlotNames(12, b("0"), 50),
 		"_WATCHED a 1 b -2":             Watched([]Watch{{b("a"), 1}, {b("b"), -2}}),
