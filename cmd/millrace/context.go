@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -59,6 +61,31 @@ func loadContexts() (*contexts, error) {
 		c.Flags = map[string]map[string]string{}
 	}
 	return c, nil
+}
+
+// lockContexts waits up to ten seconds until no other process edits the contexts, because an edit rewrites the whole file.
+// Where a file system has no locks, it goes on without one.
+func lockContexts() (unlock func(), err error) {
+	home, err := os.UserConfigDir()
+	if err != nil {
+		return func() {}, nil // save says that there is no home
+	}
+	path := filepath.Join(home, "millrace")
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return nil, err
+	}
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	unlock = func() { _ = dir.Close() } // nothing was written to it
+	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if !errors.Is(syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+			return unlock, nil
+		}
+	}
+	unlock()
+	return nil, fmt.Errorf("another millrace is changing the contexts in %s, so nothing was done", path)
 }
 
 func (c *contexts) save() error {
@@ -123,6 +150,13 @@ func contextCommand() *cobra.Command {
 	var o operator
 	verb := func(use, short string, edit func(c *contexts, fs *pflag.FlagSet, name string) error) *cobra.Command {
 		cmd := &cobra.Command{Use: use, Short: short, Args: argsOfUse, RunE: func(cmd *cobra.Command, args []string) error {
+			if edit != nil {
+				unlock, err := lockContexts()
+				if err != nil {
+					return err
+				}
+				defer unlock()
+			}
 			c, err := loadContexts()
 			if err == nil && edit != nil {
 				if err = edit(c, cmd.Flags(), args[0]); err == nil {
