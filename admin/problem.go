@@ -87,6 +87,8 @@ var (
 		"start all nodes that are down, and stop or remove no other one: they may have the only copy of a write")
 	TierIdentityMissing = kind("tier-identity-missing", Warning, "A node lacks the identity with which another node has encrypted segments. If it leads their shard, reads of these entries answer TIERLOST.",
 		"add that identity to the --tier-identity-file of each node and restart them; keep all identities that were in use")
+	TierDeletionsFailing = kind("tier-deletions-failing", Warning, "A node can read the bucket of tiered storage, but fails to delete garbage there. Deleted entries stay in the bucket, and are billed.",
+		"check the node's right to delete and to list, and the locks of the objects; release a hold that cannot be read")
 	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",
 		"start its node, or take the node out with millrace node decommission")
 	ReplicaBehind = kind("replica-behind", Warning, "A voter is too far behind to stand in for another one.",

@@ -61,6 +61,8 @@ type TierNode struct {
 	Identities []Text `json:"identities,omitempty"`
 	// Unreachable says why the node cannot use the bucket. It is empty if it can, or if it has none and leads no cold entries.
 	Unreachable Text `json:"unreachable,omitempty"`
+	// Undeletable says why the node fails to delete garbage from a bucket that it can read.
+	Undeletable Text `json:"undeletable,omitempty"`
 	// Lost describes some segments that reads could not use lately.
 	Lost           []Text `json:"lost,omitempty"`
 	Cold                  // in the shards that the node leads
@@ -94,6 +96,9 @@ func (n *TierNode) State() string {
 func (n *TierNode) AddProblems(who string, to *Problems) {
 	if n.Unreachable != "" {
 		to.Add(TierUnreachable, OfNode(n.Node), "%s cannot use the bucket: %v", who, n.Unreachable)
+	}
+	if n.Undeletable != "" {
+		to.Add(TierDeletionsFailing, OfNode(n.Node), "%s cannot delete garbage from the bucket: %v", who, n.Undeletable)
 	}
 	if len(n.Lost) > 0 {
 		to.Add(TierLost, OfNode(n.Node), "%s: %v%s", who, n.Lost[0], textIf(len(n.Lost) > 1, "; other segments failed too"))

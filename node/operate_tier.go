@@ -76,6 +76,9 @@ func (o *tierOperator) own() admin.TierNode {
 	if kept.Unreachable != nil {
 		n.Unreachable = admin.Text(kept.Unreachable.Error())
 	}
+	if kept.Undeletable != nil {
+		n.Undeletable = admin.Text(kept.Undeletable.Error())
+	}
 	for _, name := range o.tier.bucket.Identities() {
 		n.Identities = append(n.Identities, admin.Text(name))
 	}

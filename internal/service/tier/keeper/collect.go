@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -29,7 +30,7 @@ const (
 
 // collect deletes the garbage of a shard until the leadership ends.
 func (k *Keeper) collect(t *term) {
-	defer k.stats.update(func(s *stats) { delete(s.spared, t) })
+	defer k.stats.update(func(s *stats) { delete(s.spared, t); delete(s.refusals, t) })
 	for {
 		select {
 		case <-t.ctx.Done():
@@ -40,11 +41,10 @@ func (k *Keeper) collect(t *term) {
 			continue
 		}
 		left, err := k.collectAll(t)
-		switch {
-		case err == nil:
-			k.stats.update(func(s *stats) { s.spared[t], s.collectErr = left, nil })
-		case t.ctx.Err() == nil:
-			k.stats.update(func(s *stats) { s.counts.DeleteFailures++; s.collectErr = err })
+		if t.ctx.Err() != nil {
+			return
+		}
+		if k.stats.noteCollection(t, left, err); err != nil {
 			k.cfg.Logger.Warn("garbage stays in the bucket for now", "shard", t.shard, "error", err)
 			k.recheck.Send()
 		}
@@ -62,10 +62,17 @@ func (k *Keeper) awaitCollection(ctx context.Context) {
 	}
 }
 
+// bucketError is a failure of the bucket during a collection, as opposed to one of the shard.
+type bucketError struct{ error }
+
+func (e bucketError) Unwrap() error { return e.error }
+
 // collection is one pass over the garbage list of a shard.
 type collection struct {
 	spared
 	holds []tier.Hold // as last listed; they may spare an object, but never permit its deletion
+	// refused is the first failure to delete an object. The pass goes on, because the next object may have no lock.
+	refused error
 }
 
 // collectAll goes once over the garbage that is past its grace, by the shard's time.
@@ -81,13 +88,14 @@ func (k *Keeper) collectAll(t *term) (spared, error) {
 		if err == nil {
 			err = k.collectPage(t, &c, c.owned(page.Objects, cluster))
 		}
-		if cursor = page.Next; err != nil || len(cursor) == 0 {
-			return c.spared, err
+		if cursor = page.Next; err != nil || len(cursor) == 0 || !k.stats.reachable() {
+			return c.spared, cmp.Or(err, c.refused)
 		}
 	}
 }
 
-// collectPage deletes the objects that no hold covers, and then takes them off the list.
+// collectPage deletes the objects that no hold covers, and then takes them off the list. An object that
+// cannot be deleted only sets c.refused.
 func (k *Keeper) collectPage(t *term, c *collection, objects []cold.Garbage) (err error) {
 	if objects = c.unheld(objects); len(objects) == 0 {
 		return nil
@@ -97,25 +105,29 @@ func (k *Keeper) collectPage(t *term, c *collection, objects []cold.Garbage) (er
 	// A backup writes its hold before it looks at the manifests. So the holds are listed after the garbage was read:
 	// a backup that has seen one of these objects in use has its hold in the bucket by now.
 	if c.holds, err = k.cfg.Bucket.Holds(ctx); err != nil {
-		return fmt.Errorf("read the holds: %w", err)
+		return bucketError{fmt.Errorf("read the holds: %w", err)}
 	}
 	deleted, err := k.deleteAll(ctx, c.unheld(objects))
+	if err != nil && c.refused == nil {
+		c.refused = bucketError{err}
+	}
 	if len(deleted) == 0 {
-		return err
+		return nil
 	}
 	keys, bytes := make([][]byte, len(deleted)), int64(0)
 	for i, g := range deleted {
 		keys[i], bytes = g.Key, bytes+g.Size
 	}
-	forgetErr := k.write(t, cold.ForgetCommand(keys...))
-	if forgetErr == nil {
+	if err = k.write(t, cold.ForgetCommand(keys...)); err == nil {
 		k.stats.update(func(s *stats) { s.counts.Deleted += uint64(len(keys)); s.counts.DeletedBytes += uint64(bytes) })
 	}
-	return cmp.Or(err, forgetErr)
+	return err
 }
 
 // deleteAll returns the objects that it has deleted, and the first error. An object that fails does not hold up the others.
 func (k *Keeper) deleteAll(ctx context.Context, objects []cold.Garbage) (deleted []cold.Garbage, err error) {
+	// In a fixed order, the same few objects that fail slowly would use up the time of their page in every collection.
+	rand.Shuffle(len(objects), func(i, j int) { objects[i], objects[j] = objects[j], objects[i] })
 	var g errgroup.Group
 	g.SetLimit(deleters)
 	errs := make([]error, len(objects))

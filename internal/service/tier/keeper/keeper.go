@@ -71,7 +71,7 @@ type Keeper struct {
 
 // New returns a keeper that does nothing before Run.
 func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, queue: newQueue(), stats: stats{spared: make(map[*term]spared)}, recheck: wake.NewSignal()}
+	return &Keeper{cfg: cfg, queue: newQueue(), stats: stats{spared: make(map[*term]spared), refusals: make(map[*term]refusal)}, recheck: wake.NewSignal()}
 }
 
 // term is one leadership of a shard.

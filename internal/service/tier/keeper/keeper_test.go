@@ -128,6 +128,36 @@ func TestGraceAndHolds(t *testing.T) {
 	}
 }
 
+// More than a page of objects cannot be deleted, and other garbage follows them.
+func TestUndeletableGarbage(t *testing.T) {
+	r := newRig(t)
+	k, shard := r.keeper(nil), newTerm(t.Context(), 1)
+	r.add(40)
+	for i := range cold.PageItems + 1 { // each upload makes the one before it garbage
+		object := fmt.Sprint(ownID, "/locked", i)
+		r.run(call.Write, cold.BeginCommand([]byte("s"), object, 0))
+		must(t, os.MkdirAll(filepath.Join(r.dir, object, "content"), 0o700))
+	}
+	_, err := r.work(k)
+	must(t, err)
+	r.pass(time.Second)
+	r.do(call.Write, "DEL s")
+	r.pass(grace)
+	for round := range 2 {
+		left, err := r.work(k)
+		k.stats.noteCollection(shard, left, err)
+		k.stats.noteCollection(newTerm(t.Context(), 2), spared{}, nil)
+		if s := k.Stats(); err == nil || len(r.objects()) > 0 || (s.Undeletable != nil) != (round == 1) {
+			t.Fatalf("round %d: %v, objects %v, %+v", round, err, r.objects(), s)
+		}
+	}
+	must(t, os.RemoveAll(filepath.Join(r.dir, ownID)))
+	left, err := r.work(k)
+	if k.stats.noteCollection(shard, left, err); err != nil || k.Stats().Undeletable != nil {
+		t.Errorf("without the locks: %v, %+v", err, k.Stats())
+	}
+}
+
 func TestHoldsAreListedAfterGarbage(t *testing.T) {
 	r, _ := garbageRig(t)
 	r.pass(grace)

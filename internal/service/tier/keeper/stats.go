@@ -2,6 +2,7 @@ package keeper
 
 import (
 	"cmp"
+	"errors"
 	"sync"
 	"time"
 )
@@ -19,7 +20,7 @@ type Stats struct {
 	UploadFailures uint64
 	Deleted        uint64 // objects from the garbage list
 	DeletedBytes   uint64
-	DeleteFailures uint64 // collections that ended early
+	DeleteFailures uint64 // collections that failed to delete some garbage
 
 	Waiting int // streams whose upload runs, or waits for its turn
 	// Held and Foreign count the garbage past its grace that the last collection has spared in the shards that this node
@@ -27,6 +28,14 @@ type Stats struct {
 	Held, Foreign int
 	// LastError is that of the last upload or collection that failed. A success of the same kind clears it.
 	LastError string
+	// Undeletable says why garbage stays, once a bucket that is reachable has failed two collections of a shard in a row.
+	Undeletable error
+}
+
+// refusal describes the last collections of a shard, which the bucket has failed.
+type refusal struct {
+	err   error // of the last one
+	inRow int
 }
 
 // spared counts the garbage that a collection has left in the bucket.
@@ -39,6 +48,22 @@ type stats struct {
 	markerRead            bool // whether the last read of the marker succeeded
 	uploadErr, collectErr error
 	spared                map[*term]spared
+	refusals              map[*term]refusal
+}
+
+// noteCollection records the result of a collection in the shard of t.
+func (s *stats) noteCollection(t *term, left spared, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.collectErr = err; err == nil {
+		s.spared[t] = left
+		delete(s.refusals, t)
+		return
+	}
+	s.counts.DeleteFailures++
+	if _, ofBucket := errors.AsType[bucketError](err); ofBucket && s.markerRead {
+		s.spared[t], s.refusals[t] = left, refusal{err, s.refusals[t].inRow + 1}
+	}
 }
 
 // Stats returns the present counts.
@@ -51,7 +76,12 @@ func (k *Keeper) Stats() Stats {
 	for _, n := range s.spared {
 		out.Held, out.Foreign = out.Held+n.held, out.Foreign+n.foreign
 	}
-	if err := cmp.Or(s.uploadErr, s.collectErr); err != nil {
+	for _, r := range s.refusals {
+		if r.inRow > 1 {
+			out.Undeletable = r.err
+		}
+	}
+	if err := cmp.Or(s.uploadErr, s.collectErr, out.Undeletable); err != nil {
 		out.LastError = err.Error()
 	}
 	return out
@@ -79,6 +109,7 @@ func (s *stats) setUnreachable(err error) (wasAway bool) {
 		s.counts.UnreachableSince = time.Time{}
 	} else if !wasAway {
 		s.counts.UnreachableSince = time.Now()
+		clear(s.refusals) // the outage explains them
 	}
 	return wasAway
 }
