@@ -81,8 +81,13 @@ func (b *Bucket) Get(ctx context.Context, name string) (content []byte, err erro
 
 // List returns all files below a directory, or all files if dir is empty. After a failure it goes on behind the last key, so that
 // a list of many pages ends even if every other page fails.
-func (b *Bucket) List(ctx context.Context, dir string) (files map[string]File, err error) {
-	files = make(map[string]File)
+func (b *Bucket) List(ctx context.Context, dir string) (map[string]File, error) {
+	files := make(map[string]File)
+	return files, b.Walk(ctx, dir, func(name string, f File) { files[name] = f })
+}
+
+// Walk calls visit with each file of List, and holds only one page of them in memory.
+func (b *Bucket) Walk(ctx context.Context, dir string, visit func(name string, f File)) (err error) {
 	if dir != "" {
 		dir += "/"
 	}
@@ -96,7 +101,7 @@ func (b *Bucket) List(ctx context.Context, dir string) (files map[string]File, e
 				case o.Err != nil:
 					return o.Err
 				default:
-					files[name] = File{Bytes: o.Size, Time: o.LastModified, Archived: isArchive(o.StorageClass)}
+					visit(name, File{Bytes: o.Size, Time: o.LastModified, Archived: isArchive(o.StorageClass)})
 				}
 				last = o.Key
 			}
@@ -104,7 +109,7 @@ func (b *Bucket) List(ctx context.Context, dir string) (files map[string]File, e
 			return ctx.Err() // a list that was cut short must not pass for all
 		})
 	}
-	return files, err
+	return err
 }
 
 // Delete deletes a file. A missing file is no error.

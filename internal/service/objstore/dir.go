@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 
@@ -76,23 +77,48 @@ func (d Dir) GetRange(_ context.Context, name string, offset, n int64) (content 
 }
 
 // List returns all files below a directory, or all files if dir is empty.
-func (d Dir) List(_ context.Context, dir string) (map[string]File, error) {
+func (d Dir) List(ctx context.Context, dir string) (map[string]File, error) {
 	files := make(map[string]File)
-	return files, fs.WalkDir(os.DirFS(string(d)), cmp.Or(dir, "."), func(name string, e fs.DirEntry, err error) error {
-		if err == nil && e.IsDir() && name == "lost+found" { // at the top of a file system, and only root may read it
-			return fs.SkipDir
-		}
-		if err == nil && !e.IsDir() {
-			var info fs.FileInfo
-			if info, err = e.Info(); err == nil {
-				files[name] = File{Bytes: info.Size(), Time: info.ModTime()}
+	return files, d.Walk(context.WithoutCancel(ctx), dir, func(name string, f File) { files[name] = f })
+}
+
+// Walk calls visit with each file of List, in no order. It reads a directory in batches, because that may have a million segments.
+func (d Dir) Walk(ctx context.Context, dir string, visit func(name string, f File)) error {
+	if dir == "lost+found" { // at the top of a file system, and only root may read it
+		return nil
+	}
+	f, err := os.Open(d.path(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer f.Close()
+	for ctx.Err() == nil {
+		entries, err := f.ReadDir(1024)
+		for _, e := range entries {
+			if err := d.walkEntry(ctx, path.Join(dir, e.Name()), e, visit); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
 			}
 		}
-		if errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) {
 			return nil
+		} else if err != nil {
+			return err
 		}
-		return err
-	})
+	}
+	return ctx.Err()
+}
+
+func (d Dir) walkEntry(ctx context.Context, name string, e fs.DirEntry, visit func(name string, f File)) error {
+	if e.IsDir() {
+		return d.Walk(ctx, name, visit)
+	}
+	info, err := e.Info()
+	if err == nil {
+		visit(name, File{Bytes: info.Size(), Time: info.ModTime()})
+	}
+	return err
 }
 
 // Purge deletes a file and the parts that unfinished calls of Write have left of it. A missing file is no error.

@@ -25,6 +25,7 @@ type store interface {
 	Write(ctx context.Context, name string, fill func(io.Writer) error) error
 	GetRange(ctx context.Context, name string, offset, n int64) (content []byte, size int64, err error)
 	List(ctx context.Context, dir string) (map[string]objstore.File, error)
+	Walk(ctx context.Context, dir string, visit func(name string, f objstore.File)) error
 	Purge(ctx context.Context, name string) error
 }
 
@@ -141,17 +142,22 @@ func (b *Bucket) Delete(ctx context.Context, object string) error {
 // List returns all objects but the holds and markers: the segments of all clusters and, in a directory, the files of unfinished
 // uploads, whose names end with ".part".
 func (b *Bucket) List(ctx context.Context) (map[string]Object, error) {
-	files, err := b.list(ctx, "")
-	if err != nil {
+	objects := make(map[string]Object)
+	if err := b.Walk(ctx, func(name string, o Object) { objects[name] = o }); err != nil {
 		return nil, err
 	}
-	objects := make(map[string]Object, len(files))
-	for name, f := range files {
-		if dir, _, _ := strings.Cut(name, "/"); dir != markersDir && dir != holdsDir {
-			objects[name] = Object{Bytes: f.Bytes, Time: f.Time}
-		}
-	}
 	return objects, nil
+}
+
+// Walk calls visit with each object of List, in no order, and keeps none in memory.
+func (b *Bucket) Walk(ctx context.Context, visit func(name string, o Object)) error {
+	return b.guarded(ctx, func() error {
+		return b.store.Walk(ctx, "", func(name string, f objstore.File) {
+			if dir, _, _ := strings.Cut(name, "/"); dir != markersDir && dir != holdsDir {
+				visit(name, Object{Bytes: f.Bytes, Time: f.Time})
+			}
+		})
+	})
 }
 
 func (b *Bucket) list(ctx context.Context, dir string) (files map[string]objstore.File, err error) {

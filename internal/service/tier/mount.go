@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"millrace/internal/service/objstore"
 )
@@ -34,6 +35,25 @@ func (m mount) GetRange(ctx context.Context, name string, offset, n int64) ([]by
 
 func (m mount) List(ctx context.Context, dir string) (map[string]objstore.File, error) {
 	return awaitRead(ctx, m, func() (map[string]objstore.File, error) { return m.Dir.List(ctx, dir) })
+}
+
+// Walk never calls visit after it has returned.
+func (m mount) Walk(ctx context.Context, dir string, visit func(string, objstore.File)) error {
+	var mu sync.Mutex // guards returned, and is held during visit
+	returned := false
+	_, err := awaitRead(ctx, m, func() (struct{}, error) {
+		return struct{}{}, m.Dir.Walk(ctx, dir, func(name string, f objstore.File) {
+			mu.Lock()
+			defer mu.Unlock()
+			if !returned {
+				visit(name, f)
+			}
+		})
+	})
+	mu.Lock()
+	defer mu.Unlock()
+	returned = true
+	return err
 }
 
 // awaitRead returns the result of read. If ctx ends first, it leaves read running, and nobody waits for that goroutine.
