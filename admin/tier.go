@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -206,6 +207,15 @@ type LostSegment struct {
 	FirstID string `json:"first_id"`
 	LastID  string `json:"last_id"`
 	Cause   Text   `json:"cause"`
+	// Stream names the stream, and Key the key that has the entries: the stream itself, or one of its partitions.
+	// Both are empty below feature level 4.
+	Stream    Text `json:"stream"`
+	Key       Text `json:"key"`
+	Partition *int `json:"partition,omitempty"`
+	// Entries is an upper bound of the unreadable entries: some of them may have been deleted.
+	Entries int64 `json:"entries"`
+	// MaybeSound says that the object is archived or fits no identity of the node, so that its bytes may be intact.
+	MaybeSound bool `json:"maybe_sound"`
 }
 
 // TierStep answers MILLRACE TIER CHECK: some segments of one shard were read.
@@ -245,27 +255,39 @@ type TierReport struct {
 // look for unknown objects. It calls progress after each step. After an error, the report has the findings so far.
 func (c *Conn) VerifyTier(deep bool, progress func(*TierReport)) (TierReport, error) {
 	r := TierReport{Lost: []LostSegment{}, TierObjects: TierObjects{Unknown: []Text{}, Others: map[string]int64{}, Borrowed: map[string]int64{}}}
+	err := c.checkTier(deep, func(step *TierStep) {
+		r.Segments, r.ReadBytes, r.LostCount = r.Segments+step.Segments, r.ReadBytes+step.ReadBytes, r.LostCount+int64(len(step.Lost))
+		r.Lost = append(r.Lost, step.Lost[:min(len(step.Lost), MaxNamedObjects-len(r.Lost))]...)
+		progress(&r)
+	})
+	if err == nil {
+		err = c.Operate(&r.TierObjects, "TIER", "OBJECTS")
+	}
+	return r, err
+}
+
+// checkTier runs TIER CHECK over all shards, and calls each with the result of each step.
+func (c *Conn) checkTier(deep bool, each func(*TierStep)) error {
 	done := map[uint32]bool{}
 	for { // a split makes a new shard, which may have segments that the old one had yet to show
 		var shards []ShardStatus
 		if err := c.Operate(&shards, "SHARD", "LIST"); err != nil {
-			return r, err
+			return err
 		}
 		if shards = slices.DeleteFunc(shards, func(s ShardStatus) bool { return s.ID == 0 || done[s.ID] }); len(shards) == 0 {
-			err := c.Operate(&r.TierObjects, "TIER", "OBJECTS")
-			return r, err
+			return nil
 		}
 		for _, s := range shards {
-			if err := c.verifyShardTier(&r, s.ID, deep, progress); err != nil {
-				return r, err
+			if err := c.verifyShardTier(s.ID, deep, each); err != nil {
+				return err
 			}
 			done[s.ID] = true
 		}
 	}
 }
 
-func (c *Conn) verifyShardTier(r *TierReport, shard uint32, deep bool, progress func(*TierReport)) error {
-	for cursor := ""; cursor != "0"; progress(r) {
+func (c *Conn) verifyShardTier(shard uint32, deep bool, each func(*TierStep)) error {
+	for cursor := ""; cursor != "0"; {
 		words := []string{"TIER", "CHECK", fmt.Sprint(shard), cmp.Or(cursor, "0")}
 		if deep {
 			words = append(words, "DEEP")
@@ -274,9 +296,49 @@ func (c *Conn) verifyShardTier(r *TierReport, shard uint32, deep bool, progress 
 		if err := c.Operate(&step, words...); err != nil {
 			return err
 		}
-		r.Segments, r.ReadBytes, r.LostCount = r.Segments+step.Segments, r.ReadBytes+step.ReadBytes, r.LostCount+int64(len(step.Lost))
-		r.Lost = append(r.Lost, step.Lost[:min(len(step.Lost), MaxNamedObjects-len(r.Lost))]...)
+		each(&step)
 		cursor = cmp.Or(step.Next, "0")
 	}
 	return nil
+}
+
+// PlanDropLost checks all segments as VerifyTier does, and plans one command for each lost segment of a stream or a
+// partition, up to MaxNamedObjects. It refuses a segment that may be sound, unless force is set.
+func (c *Conn) PlanDropLost(stream string, deep, force bool) (commands [][]string, effect string, err error) {
+	var lost []LostSegment
+	more, unnamed := int64(0), false
+	err = c.checkTier(deep, func(step *TierStep) {
+		for _, l := range step.Lost {
+			switch {
+			case l.Stream != Text(stream) && l.Key != Text(stream):
+				unnamed = unnamed || l.Key == ""
+			case len(lost) < MaxNamedObjects:
+				lost = append(lost, l)
+			default:
+				more++
+			}
+		}
+	})
+	switch {
+	case err != nil:
+		return nil, "", err
+	case len(lost) == 0 && unnamed:
+		return nil, "", errors.New("the entries of lost segments can be dropped only from feature level 4 on; see millrace cluster upgrade")
+	case len(lost) == 0:
+		return nil, "", fmt.Errorf("no lost segment of %v was found%s", Text(stream), textIf(!deep, "; --deep also finds damage within a segment"))
+	}
+	entries := int64(0)
+	for _, l := range lost {
+		if l.MaybeSound && !force {
+			return nil, "", fmt.Errorf("%v may be sound (%v): thaw it or add its identity, or give it up with --force", l.Object, l.Cause)
+		}
+		words := []string{"MILLRACE", "TIER", "DROP", string(l.Key), string(l.Object), l.LastID}
+		if l.MaybeSound {
+			words = append(words, "FORCE")
+		}
+		commands, entries = append(commands, words), entries+l.Entries
+	}
+	effect = fmt.Sprintf("Deletes up to %s of %v for good: those that cannot be read from %s%s. All other entries stay.",
+		Counted(entries, "entry"), Text(stream), Counted(int64(len(lost)), "lost segment"), textIf(len(lost) > 1, ", with one such command for each"))
+	return commands, effect + textIf(more > 0, " Run it again for "+Counted(more, "further segment")+"."), nil
 }

@@ -83,6 +83,7 @@ func (s *services) operations() subcommands {
 		"shard unsplit":  {usage: "SHARD UNSPLIT shard", summary: "Take back a SPLIT that still waits for replicas.", min: 1, max: 1, run: s.operator.shardUnsplit},
 
 		"tier check":   {usage: "TIER CHECK shard cursor [DEEP]", summary: "Read the last block of some segments from the bucket, or all their blocks. The first cursor is 0.", min: 2, max: 3, run: s.tier.check},
+		"tier drop":    {usage: "TIER DROP key object id [FORCE]", summary: "Delete the entries that a segment of a stream has lost. FORCE also gives up one that is archived or fits no identity.", min: 3, max: 4, run: s.tier.drop},
 		"tier objects": {usage: "TIER OBJECTS", summary: "Count the objects in the bucket, and name those that no shard knows.", run: s.tier.objects},
 		"tier release": {usage: "TIER RELEASE hold", summary: "Drop a hold, so that the garbage of its period can be deleted.", min: 1, max: 1, run: s.tier.release},
 		"tier adopt":   {usage: "TIER ADOPT cluster", summary: "Declare a cluster dead, so that this one may delete its objects.", min: 1, max: 1, run: s.tier.adopt},
@@ -112,6 +113,7 @@ func (s *services) parts() subcommands {
 		"report":   {min: 3, max: 1 + maxReportWords, run: s.catalog.reportPart},
 		"backups":  {run: s.catalog.part},
 		"tier":     {max: 1, run: s.tier.part},
+		"dropped":  {min: 1, max: 1, run: s.tier.droppedPart},
 		"pubsub":   {min: 1, max: 1 + router.MaxPubSubWords, run: pubsubPart(s.exporter.router)},
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,6 +25,7 @@ func tierCommand() *cobra.Command {
 	return group("tier", "Show and check the bucket of tiered storage",
 		o.watchFlag(o.verb("status", "Show cold data, garbage, holds and each node's use of the bucket; exit code 10 if there is a problem", o.printTier)),
 		tierVerifyCommand(),
+		tierDropCommand(),
 		o.change("release HOLD", "Drop the hold of a backup repository or a restore that is no longer needed", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanRelease(in.args[0])
 		}),
@@ -42,8 +44,12 @@ var (
 	holdColumns = columns.Of[admin.Hold]{Head: "HOLD,PERIOD,NOTE", Row: func(h admin.Hold) []any {
 		return []any{h.Name, h.Period(), unlessEmpty(h.Note)}
 	}}
-	lostColumns = columns.Of[admin.LostSegment]{Head: "LOST OBJECT,#SHARD,FIRST ID,LAST ID,CAUSE", Row: func(l admin.LostSegment) []any {
-		return []any{l.Object, l.Shard, l.FirstID, l.LastID, l.Cause}
+	lostColumns = columns.Of[admin.LostSegment]{Head: "LOST OBJECT,#SHARD,FIRST ID,LAST ID,STREAM,PARTITION,CAUSE", Row: func(l admin.LostSegment) []any {
+		var partition admin.Text
+		if l.Partition != nil {
+			partition = l.Key
+		}
+		return []any{l.Object, l.Shard, l.FirstID, l.LastID, unlessEmpty(l.Stream), unlessEmpty(partition), l.Cause}
 	}}
 	unknownColumns = columns.Of[admin.Text]{Head: "UNKNOWN OBJECT", Row: func(name admin.Text) []any { return []any{name} }}
 )
@@ -88,7 +94,7 @@ func tierVerifyCommand() *cobra.Command {
 		}
 		err = errors.Join(err, o.printFacts(in.out, r, tierReportFacts(&r, err == nil)), printBelow(&o, in.out, r.Lost, lostColumns), printBelow(&o, in.out, r.Unknown, unknownColumns))
 		if r.LostCount > 0 {
-			const remedy = "put back the objects or the identity, or pass their entries with XTRIM or XGROUP SETID"
+			const remedy = "put back the objects or the identity, or give their entries up with millrace tier drop STREAM"
 			return errors.Join(&codeError{exitDiffers, fmt.Errorf("%s cannot be read: %s", admin.Counted(r.LostCount, "segment"), remedy)}, err)
 		}
 		return err
@@ -98,6 +104,38 @@ func tierVerifyCommand() *cobra.Command {
 		"Then the node lists the bucket. Objects that no shard knows are named, and never deleted.\n" +
 		"Exit codes: 0 all segments can be read, 12 one is lost, 10 not all were checked."
 	cmd.Flags().BoolVar(&deep, "deep", false, "read all blocks, and compare their checksums")
+	return cmd
+}
+
+func tierDropCommand() *cobra.Command {
+	var o operator
+	deep, force := false, false
+	cmd := o.endless(o.dryRunFlag(o.verb("drop STREAM", "Delete the entries of a stream that lost segments had, so that readers can go on", func(in *invocation) error {
+		commands, effect, err := in.PlanDropLost(in.args[0], deep, force)
+		if err != nil {
+			return err
+		}
+		return o.carryOut(in, admin.Plan{Words: commands[0], Effect: effect}, true, func() (string, error) {
+			dropped := int64(0)
+			for i, words := range commands {
+				reply, err := in.Change(words...)
+				if err == nil {
+					var n int64
+					n, err = strconv.ParseInt(string(reply.Str), 10, 64)
+					dropped += n
+				}
+				if err != nil {
+					return "", fmt.Errorf("after %d of %d segments and %s: %w", i, len(commands), admin.Counted(dropped, "entry"), err)
+				}
+			}
+			return fmt.Sprint(dropped), nil
+		})
+	})))
+	cmd.Long = "Finds lost segments as tier verify does, and asks before it drops those of STREAM, in all its partitions. The node then\n" +
+		"reads each of them again, and deletes only the entries of blocks that it cannot read. The reply is their number.\n" +
+		"Putting the object back later does not return them. It needs feature level 4."
+	cmd.Flags().BoolVar(&deep, "deep", false, "read all blocks to find the lost segments")
+	cmd.Flags().BoolVar(&force, "force", false, "also give up segments that are archived or fit no identity, and so may be sound")
 	return cmd
 }
 

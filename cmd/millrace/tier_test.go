@@ -117,6 +117,57 @@ func TestTierVerify(t *testing.T) {
 	}
 }
 
+func TestTierDrop(t *testing.T) {
+	t.Parallel()
+	n := startTieredNode(t)
+	segment := n.segment()
+	object := filepath.Base(filepath.Dir(segment)) + "/" + filepath.Base(segment)
+	do := func(words ...string) error {
+		return (&operator{addr: n.addr, user: "default"}).with(t.Context(), func(c *admin.Conn) error {
+			_, err := c.Do(words...)
+			return err
+		})
+	}
+	refused := func(id, why string) {
+		t.Helper()
+		if err := do("MILLRACE", "TIER", "DROP", "s", object, id); !admin.Refused(err, "ERR") || !strings.Contains(err.Error(), why) {
+			t.Fatalf("got %v, want %q", err, why)
+		}
+	}
+	n.want("tier drop s --yes", exitError, `no lost segment of s`)
+	refused("1-0", "can be read")
+	refused("40-0", "has no entries")
+	refused("x", "Invalid stream ID")
+
+	content, err := os.ReadFile(segment)
+	must(t, err)
+	must(t, os.WriteFile(segment, append([]byte("age-encryption.org/v1\n"), content...), 0o600))
+	n.want("tier drop s --yes", exitError, `may be sound`)
+	refused("1-0", "may be sound")
+	n.want("tier drop s --force --dry-run", exitOK, `FORCE`)
+
+	content[1] ^= 0xff
+	must(t, os.WriteFile(segment, content, 0o600))
+	if err := do("XRANGE", "s", "-", "+"); !admin.Refused(err, "TIERLOST") {
+		t.Fatalf("a read of a damaged block: %v", err)
+	}
+	n.want("tier verify --deep", exitDiffers, ` 1-0 +[34]-0 +s +- `)
+	n.want("tier drop s --deep", exitUsage, `up to [34] entries of s`, `--yes`)
+	n.want("tier drop s --deep --yes", exitOK, `reply +[34]\n`)
+	must(t, do("XRANGE", "s", "-", "+"))
+	n.want("tier verify --deep", exitOK, `checked +1 segment`)
+	n.want("tier status", exitOK)
+
+	must(t, os.Rename(n.bucket, n.bucket+".away"))
+	n.want("tier drop s --yes", exitRefused, `is not mounted`)
+	must(t, os.Rename(n.bucket+".away", n.bucket))
+	must(t, os.Remove(segment))
+	n.want("tier drop other --yes", exitError, `no lost segment of other`)
+	n.want("tier drop s --yes", exitOK)
+	must(t, do("XRANGE", "s", "-", "+"))
+	n.want("tier verify --deep", exitOK, `checked +0 segments`)
+}
+
 func TestTierReleaseAndAdopt(t *testing.T) {
 	t.Parallel()
 	n := startTieredNode(t)

@@ -133,6 +133,13 @@ func (r *Reader) Lost() (all []*cold.Lost) {
 	return all
 }
 
+// ForgetLoss takes an object out of Lost, until a read fails on it again.
+func (r *Reader) ForgetLoss(object string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.lost, object)
+}
+
 // expireLosses needs r.mu.
 func (r *Reader) expireLosses() {
 	for object, l := range r.lost {

@@ -50,7 +50,7 @@ import (
 //	cold_upload.go   _TIERBEGIN and _TIERREAD    cold_load.go     loaded blocks
 //	cold_commit.go   _TIERCOMMIT                 cold_gaps.go     deleted cold entries
 //	cold_segment.go  the manifest                cold_rewrite.go  segments without those entries
-//	                                             cold_garbage.go  objects to delete
+//	cold_lost.go     checks, and lost blocks     cold_garbage.go  objects to delete
 
 // tierHead is the part of a head about cold entries.
 //

@@ -42,7 +42,7 @@ var commands = []*keyspace.Command{
 	// partitions
 	&xapply, &xchange, &xclose, &xgroups, &xknown, &xlayout, &xpage, &xready, &xretake, &xstatus, &xstep, &xsummary, &xsurvey,
 	// cold entries
-	&tierBegin, &tierCommit, &tierForget, &tierGarbage, &tierLoad, &tierRead, &tierSegments, &tierSweep, &tierWork,
+	&tierBegin, &tierCommit, &tierDrop, &tierForget, &tierGarbage, &tierLoad, &tierRead, &tierSegments, &tierSweep, &tierUsed, &tierWork,
 	// mirrors
 	&mirrorCmd, &mirrorsCmd, &mirrored, &mirrorPart, &mirrorChange, &headCmd, &headsCmd, &entriesCmd, &cutsCmd, &countsCmd,
 	// census
