@@ -89,6 +89,8 @@ var (
 		"add that identity to the --tier-identity-file of each node and restart them; keep all identities that were in use")
 	TierDeletionsFailing = kind("tier-deletions-failing", Warning, "A node can read the bucket of tiered storage, but fails to delete garbage there. Deleted entries stay in the bucket, and are billed.",
 		"check the node's right to delete and to list, and the locks of the objects; release a hold that cannot be read")
+	TierLifecycleRule = kind("tier-lifecycle-rule", Warning, "A lifecycle rule of the bucket deletes or archives objects of tiered storage. They are the only copy of cold entries, also for backups.",
+		"remove the rule, or limit it to another prefix; nodes read the rules again within a minute. Let retention delete old entries")
 	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",
 		"start its node, or take the node out with millrace node decommission")
 	ReplicaBehind = kind("replica-behind", Warning, "A voter is too far behind to stand in for another one.",

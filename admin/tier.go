@@ -64,6 +64,8 @@ type TierNode struct {
 	Unreachable Text `json:"unreachable,omitempty"`
 	// Undeletable says why the node fails to delete garbage from a bucket that it can read.
 	Undeletable Text `json:"undeletable,omitempty"`
+	// HarmfulRules describes some lifecycle rules of the bucket that delete or archive its objects.
+	HarmfulRules []Text `json:"harmful_rules,omitempty"`
 	// Lost describes some segments that reads could not use lately.
 	Lost           []Text `json:"lost,omitempty"`
 	Cold                  // in the shards that the node leads
@@ -97,6 +99,9 @@ func (n *TierNode) State() string {
 func (n *TierNode) AddProblems(who string, to *Problems) {
 	if n.Unreachable != "" {
 		to.Add(TierUnreachable, OfNode(n.Node), "%s cannot use the bucket: %v", who, n.Unreachable)
+	}
+	for _, rule := range n.HarmfulRules {
+		to.Add(TierLifecycleRule, OfNode(n.Node), "%s finds that cold entries are in danger: %v", who, rule)
 	}
 	if n.Undeletable != "" {
 		to.Add(TierDeletionsFailing, OfNode(n.Node), "%s cannot delete garbage from the bucket: %v", who, n.Undeletable)

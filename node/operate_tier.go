@@ -76,6 +76,9 @@ func (o *tierOperator) own() admin.TierNode {
 	if kept.Unreachable != nil {
 		n.Unreachable = admin.Text(kept.Unreachable.Error())
 	}
+	for _, rule := range kept.HarmfulRules[:min(len(kept.HarmfulRules), maxNamed)] {
+		n.HarmfulRules = append(n.HarmfulRules, admin.Text(rule))
+	}
 	if kept.Undeletable != nil {
 		n.Undeletable = admin.Text(kept.Undeletable.Error())
 	}

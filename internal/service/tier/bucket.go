@@ -79,6 +79,16 @@ func (b *Bucket) Address() string { return b.store.Address() }
 // Encrypted reports whether Put encrypts.
 func (b *Bucket) Encrypted() bool { return b.keys != nil }
 
+// HarmfulRules describes each lifecycle rule that deletes or archives the segments of a cluster, its marker or the holds.
+// It returns none for a directory, and none if the bucket does not tell.
+func (b *Bucket) HarmfulRules(ctx context.Context, cluster, marker string) []string {
+	s3, ok := b.store.(*objstore.Bucket)
+	if !ok {
+		return nil
+	}
+	return s3.HarmfulRules(ctx, markersDir+"/"+marker, cluster+"/", holdsDir+"/")
+}
+
 // Stats returns the counters.
 func (b *Bucket) Stats() BucketStats {
 	return BucketStats{

@@ -66,6 +66,7 @@ log:
   "the bucket of tiered storage cannot be used, so uploads and deletions wait": "The node cannot read its cluster's marker: the bucket is away or not mounted, or `--tier` names another one. Entries stay on the disks until it is back."
   "an upload to the bucket has failed, and will be repeated": "The entries stay on the disks. If it goes on, check that the node may write to the bucket, and that the bucket has room."
   the restore could not release its hold: "The restore has failed or needs no cold entries, and its hold is still in the bucket. Drop it with `millrace tier release`."
+  a lifecycle rule endangers the only copy of cold entries: "The rule deletes or archives objects of tiered storage. Remove it, or limit it to another prefix."
   garbage stays in the bucket for now: "A deletion has failed, or a hold cannot be read, which stops all deletions. The leader tries again within a minute."
   a key of the source is inconsistent: "`millrace import` leaves the key out, or takes a stream by its entries, and goes on. The line has the key and the reason."
   the cluster has stream-policies, which apply to imported streams too: "They may delete imported entries. See [Import under a retention](../how-to/migration.md#import-under-a-retention)."

@@ -7,6 +7,7 @@
 //
 //	keeper.go   follows the leaderships, and asks each shard for work
 //	marker.go   tells the right bucket from a wrong one
+//	rules.go    finds lifecycle rules that endanger segments
 //	queue.go    the streams that wait for an upload
 //	upload.go   the steps of an upload
 //	collect.go  garbage collection
@@ -88,6 +89,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { k.watchMarker(ctx) })
+	wg.Go(func() { k.watchRules(ctx) })
 	for range uploaders {
 		wg.Go(func() { k.uploadQueued(ctx) })
 	}

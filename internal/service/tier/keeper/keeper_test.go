@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
@@ -221,6 +224,22 @@ func TestRun(t *testing.T) {
 	await(func(s Stats) bool { return s.Uploads > 0 && s.Waiting == 0 })
 	r.do(call.Write, "DEL s")
 	await(func(s Stats) bool { return s.Deleted > 0 && len(r.objects()) == 0 })
+}
+
+func TestLifecycleRules(t *testing.T) {
+	for prefix, harmful := range map[string]bool{"": true, "prod/" + ownID: true, "prod/holds/": true, "prod/" + otherID: false, "logs/": false} {
+		s3 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, "<LifecycleConfiguration><Rule><ID>old</ID><Status>Enabled</Status><Filter><Prefix>%s</Prefix></Filter>"+
+				"<Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>", prefix)
+		}))
+		t.Cleanup(s3.Close)
+		bucket, err := tier.Open("s3://bucket/prod?region=r&anonymous=true&endpoint="+s3.URL, "")
+		must(t, err)
+		k := New(Config{Bucket: bucket, Logger: slog.New(slog.DiscardHandler), Cluster: func() Cluster { return Cluster{ID: ownID, Marker: "m"} }})
+		if k.checkRules(t.Context()); (len(k.Stats().HarmfulRules) == 1) != harmful {
+			t.Errorf("a rule for %q: %q", prefix, k.Stats().HarmfulRules)
+		}
+	}
 }
 
 func TestQueueBacksOff(t *testing.T) {

@@ -30,6 +30,8 @@ type Stats struct {
 	LastError string
 	// Undeletable says why garbage stays, once a bucket that is reachable has failed two collections of a shard in a row.
 	Undeletable error
+	// HarmfulRules describes the lifecycle rules that delete or archive segments, holds or the marker.
+	HarmfulRules []string
 }
 
 // refusal describes the last collections of a shard, which the bucket has failed.
