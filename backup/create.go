@@ -46,6 +46,8 @@ type run struct {
 	tookFile       *atomic.Pointer[time.Time] // when the store last took a file
 	silent         atomic.Bool                // the store has been silent for maxSilence
 	held           atomic.Bool                // the nodes have written the hold
+	unheld         func(error)                // Source.Unheld
+	holdErr        error                      // why the backup has begun without its hold
 	read           map[uint32]int64           // the index up to which each shard's log is read
 	archivedMS     atomic.Int64               // the end of the newest segment
 }
@@ -55,7 +57,7 @@ func (r *Repository) newRun(source Source) *run {
 	watched.store = store
 	store.took.Store(new(time.Now()))
 	return &run{
-		Repository: &watched, tookFile: &store.took, bytesPerSecond: source.BytesPerSecond, read: make(map[uint32]int64),
+		Repository: &watched, tookFile: &store.took, bytesPerSecond: source.BytesPerSecond, unheld: source.Unheld, read: make(map[uint32]int64),
 		cluster: &client{nodes: source.Nodes, token: rand.Text(), idle: make(chan *link, transfers+1)},
 	}
 }
@@ -139,7 +141,7 @@ func (b *run) begin(ctx context.Context) error {
 		return fmt.Errorf("the repository has backups of cluster %.8s, and this is %.8s: give each cluster its own", earlier[0].Cluster, cluster.ClusterID)
 	}
 	b.earlier = earlier
-	if err := b.hold(ctx, cluster.Map); err != nil { // before the views, so that no object of theirs is deleted meanwhile
+	if err := b.holdBefore(ctx, cluster.Map); err != nil { // before the views, so that no object of theirs is deleted meanwhile
 		return err
 	}
 	if b.m.Map, err = b.putPiece(ctx, piecesDir, cluster.encoded); err != nil {

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"millrace/admin"
 	"millrace/internal/service/tier"
 	"millrace/placement"
-	"millrace/resp"
 )
 
 // A backup has the manifests of cold entries, and none of their objects. So the nodes keep a hold for each repository in the bucket
@@ -22,6 +22,13 @@ const holdFile = "hold.json"
 
 // releaseTimeout bounds ReleaseHold. After it, the error names the hold for the operator.
 const releaseTimeout = 10 * time.Second
+
+// holdPatience is how long a backup with Source.Unheld tries to get its hold written. It leaves time for a second node
+// after one whose bucket hangs.
+const holdPatience = 6 * time.Second
+
+// errNotHeld is wrapped by the error of a hold that no node could write for now.
+var errNotHeld = errors.New("no node can protect the cold entries of the backups")
 
 // newHoldName returns a name that begins with kind, and that no other hold has.
 func newHoldName(kind string) string { return kind + "-" + strings.ToLower(rand.Text()[:12]) }
@@ -54,14 +61,32 @@ func (b *run) hold(ctx context.Context, cluster *placement.Map) error {
 	return err
 }
 
+// holdBefore is hold for a backup that begins. With Source.Unheld, a bucket that is away does not stop the backup, which reads only the disks.
+func (b *run) holdBefore(ctx context.Context, cluster *placement.Map) error {
+	err := b.hold(ctx, cluster)
+	if errors.Is(err, errNotHeld) && b.unheld != nil && ctx.Err() == nil {
+		b.holdErr = err
+		return nil
+	}
+	return err
+}
+
 // holdFrom makes the nodes write the hold with a start. Zero protects all objects.
 func (b *run) holdFrom(ctx context.Context, fromMS int64) error {
-	var written []resp.Value
 	name, err := b.holdName(ctx)
-	if err == nil {
-		written, err = b.cluster.ask(ctx, "HOLD", name, fromMS, fmt.Sprintf("%.500s", b.address()))
-	}
 	if err != nil {
+		return fmt.Errorf("protect the cold entries of the backups: %w", err)
+	}
+	if b.unheld != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, holdPatience)
+		defer cancel()
+	}
+	written, err := b.cluster.ask(ctx, "HOLD", name, fromMS, fmt.Sprintf("%.500s", b.address()))
+	switch {
+	case err != nil && (admin.Passing(err) || ctx.Err() != nil):
+		return fmt.Errorf("%w: %w", errNotHeld, err)
+	case err != nil:
 		return fmt.Errorf("protect the cold entries of the backups: %w", err)
 	}
 	b.held.Store(len(written) > 0) // a node without --tier writes none, and other nodes may begin to upload
@@ -104,5 +129,8 @@ func (b *run) holdAfterwards(ctx context.Context) {
 	defer cancel()
 	if cluster, err := b.cluster.overview(ctx); err == nil {
 		_ = b.hold(ctx, cluster.Map) // the backup is complete, and the next one writes the hold again
+	}
+	if b.holdErr != nil && !b.held.Load() {
+		b.unheld(b.holdErr)
 	}
 }

@@ -30,6 +30,9 @@ type Source struct {
 	Nodes []Dialer
 	// BytesPerSecond bounds how fast the state is read; 0: no bound.
 	BytesPerSecond int64
+	// Unheld lets a backup go on while the nodes cannot write its hold into the bucket of tiered storage. It is called with
+	// the reason, if the backup is complete and the hold is still not written. With nil, such a backup fails.
+	Unheld func(reason error)
 }
 
 // client sends the subcommands of MILLRACE BACKUP for one backup; node/backup.go draws their replies. All of them

@@ -166,6 +166,7 @@ func backupCreateCommand() *cobra.Command {
 			return err
 		}
 		warnOfLifecycle(in.ctx, in.cmd, r)
+		source.Unheld = warnOfNoHold(in.cmd)
 		m, err := r.Create(in.ctx, source)
 		if err != nil {
 			return err
@@ -187,7 +188,7 @@ func backupArchiveCommand() *cobra.Command {
 		}
 		warnOfLifecycle(in.ctx, in.cmd, r)
 		a.Log, _, _ = newLogger("info", "auto") // fails only for other words
-		r.Progress = nil
+		r.Progress, source.Unheld = nil, warnOfNoHold(in.cmd)
 		return r.Archive(in.ctx, source, a)
 	}))
 	cmd.Flags().DurationVar(&a.Every, "every", 10*time.Second, "`time` after which new writes are saved")

@@ -64,6 +64,14 @@ func holdForExport(ctx context.Context, cmd *cobra.Command) (release func(), err
 	}, nil
 }
 
+// warnOfNoHold returns a backup.Source.Unheld.
+func warnOfNoHold(cmd *cobra.Command) func(error) {
+	return func(reason error) {
+		cmd.PrintErrf("warning: %v\nThe backup has all local data. Its cold entries are protected only if an earlier backup has written the hold of this repository, "+
+			"so take another backup once the bucket is back.\n", reason)
+	}
+}
+
 // tierVerdict checks that the bucket protects the cold entries of p, and returns what backup verify says about them.
 func tierVerdict(ctx context.Context, r *backup.Repository, p *backup.Point, deep bool) (string, error) {
 	if r.Tier == nil {

@@ -137,7 +137,7 @@ func TestTierDrop(t *testing.T) {
 	n.want("tier drop s --yes", exitError, `no lost segment of s`)
 	refused("1-0", "can be read")
 	refused("40-0", "has no entries")
-	refused("x", "Invalid stream ID")
+	refused("x", "syntax")
 
 	content, err := os.ReadFile(segment)
 	must(t, err)
@@ -217,7 +217,20 @@ func TestCommandsWithoutBucket(t *testing.T) {
 	n.want("group reset s g --to end --dry-run", exitOK, `an unknown number of entries`)
 	n.want("group info s g", exitOK)
 	n.want("top --once", exitOK)
+	repo := filepath.Join(t.TempDir(), "repo")
+	local := func(want int, args ...string) {
+		t.Helper()
+		if code, _, stderr := execute(t, args...); code != want {
+			t.Fatalf("%s: exit code %d, want %d: %s", args, code, want, stderr)
+		}
+	}
+	local(exitOK, "backup", "init", repo)
+	n.want("backup create "+repo, exitOK, `warning: .* is not mounted`, `has all local data`)
+	local(exitOK, "backup", "verify", repo, "--deep")
 	must(t, os.Rename(n.bucket+".away", n.bucket))
+	local(exitUnhealthy, "backup", "verify", repo, "--tier", n.bucket) // no hold protects it yet
+	n.want("backup create "+repo, exitOK)
+	local(exitOK, "backup", "verify", repo, "--tier", n.bucket)
 	n.want("tier verify", exitOK)
 	n.want("tier status", exitOK)
 }
