@@ -10,6 +10,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/format/partition"
+	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state/streams"
 	"millrace/resp"
@@ -133,11 +134,11 @@ func (d *division) start(q *request) {
 		return
 	}
 	d.number = l.Number
-	parts, refusal := merged.DivideRest(l, q.cmd, d.argv, d.done, c.r.lim.StepIDs)
+	parts, refusal := merged.DivideRest(l, q.cmd, d.argv, d.done, c.r.stepIDs(q.cmd))
 	switch {
 	case refusal != nil:
 		c.serially(q, func() ([]byte, error) { return q.refusePartitioned(name, *refusal) })
-	case len(oneStep(parts, c.r.lim.StepIDs)) < len(parts) || q.cmd.GoesOn != nil && q.cmd.GoesOn(d.argv, math.MaxInt64):
+	case len(oneStep(parts, c.r.stepIDs(q.cmd))) < len(parts) || q.cmd.GoesOn != nil && q.cmd.GoesOn(d.argv, math.MaxInt64):
 		q.again = d.start
 		c.serially(q, func() ([]byte, error) { return d.runInSteps(q, parts) })
 	case len(parts) == 1 && len(d.done) == 0:
@@ -202,6 +203,15 @@ func (d *division) send(q *request, parts []merged.Part) {
 	}, calls...)
 }
 
+// isColdPart reports whether a job is one of several that a division has sent, and may need cold entries.
+func (r *Router) isColdPart(sent *dispatch.Job) bool {
+	if !r.tiered {
+		return false
+	}
+	j, ok := sent.Owner.(*job)
+	return ok && j.pipelined && len(j.req.round) > 1 && j.req.cmd != nil && j.req.cmd.Name != "xack" && merged.Divides(j.req.cmd)
+}
+
 // record notes the result of a part, unless it is a redirect.
 func (d *division) record(p merged.Part, j *job) {
 	if p.Result = (call.Result{Reply: j.res.Reply, Err: j.err()}); redirectIn(p.Result.Err) == nil {
@@ -226,7 +236,7 @@ func (d *division) reply(q *request) ([]byte, error) {
 func (d *division) runInSteps(q *request, parts []merged.Part) ([]byte, error) {
 	var step []merged.Part
 	next := func() ([]fanout.Call, error) {
-		step = oneStep(parts, q.c.r.lim.StepIDs)
+		step = oneStep(parts, q.c.r.stepIDs(q.cmd))
 		parts = parts[len(step):]
 		return d.calls(q.c.r, step)
 	}

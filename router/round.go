@@ -128,6 +128,10 @@ func (c *conn) addJob(q *request, j *job) {
 	if q.retry != nil { // the replica of this node may lag behind the layout
 		j.Stale, arrived = false, c.r.now()
 	}
+	if j != &q.round[0] && c.r.isColdPart(&j.Job) {
+		c.pipe.calls.AddBeside(&j.Job, arrived)
+		return
+	}
 	c.pipe.calls.Add(&j.Job, arrived)
 }
 

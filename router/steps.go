@@ -8,6 +8,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 )
 
 // A stepFunc takes the results of one step, and returns the calls of the next one, or none at the end. It reports
@@ -30,24 +31,38 @@ func (q *request) inSteps(step stepFunc, calls ...fanout.Call) error {
 	return nil
 }
 
+// coldStepIDs is so many IDs that one write may need a full cold block for each.
+const coldStepIDs = 120
+
+// stepIDs returns how many entry IDs one step of a command can have, even if they are cold.
+func (r *Router) stepIDs(cmd *command.Command) int {
+	if r.tiered && cmd.Name != "xack" {
+		return min(r.lim.StepIDs, coldStepIDs)
+	}
+	return r.lim.StepIDs
+}
+
 // manyIDs reports whether a command names so many entry IDs that it is done in steps, and where
 // they are. A malformed command is sent as a whole, because it is refused as a whole.
 func (c *conn) manyIDs(cmd *command.Command, argv [][]byte) (ids command.IDs, ok bool) {
-	if cmd.IDs == nil || len(argv) <= c.r.lim.StepIDs {
+	if cmd.IDs == nil || len(argv) <= c.r.stepIDs(cmd) {
 		return ids, false
 	}
 	ids = cmd.IDs(argv)
-	return ids, ids.To-ids.From > c.r.lim.StepIDs
+	return ids, ids.To-ids.From > c.r.stepIDs(cmd)
 }
 
 // idsInSteps runs a command with many entry IDs, Limits.StepIDs of them at a time. For example, an XACK of
 // 10,000 IDs is 50 records, none of which holds the shard for more than a few milliseconds. If the
 // replies of the steps are larger together than a client may get, all steps are done, and the reply is INDOUBT.
+// A step that needs too many cold blocks is halved.
 func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]byte, error) {
 	rest, hard := argv[ids.From:ids.To], q.c.r.outputHard()
+	var some [][]byte // the first IDs of rest, which the current step has
+	most := q.c.r.lim.StepIDs
 	next := func() []fanout.Call {
-		some := rest[:min(len(rest), q.c.r.lim.StepIDs)]
-		if rest = rest[len(some):]; len(some) == 0 {
+		rest = rest[len(some):]
+		if some = rest[:min(len(rest), most)]; len(some) == 0 {
 			return nil
 		}
 		step := slices.Concat(argv[:ids.From], some, argv[ids.To:])
@@ -62,6 +77,9 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 		switch j := &r[0]; {
 		case errors.Is(j.res.Err, errOutput):
 			size = hard + 1
+		case len(some) > 1 && errors.Is(j.err(), fanout.Refusal(streams.ErrTooCold.Str)):
+			most, some = len(some)/2, nil
+			return next(), false, nil
 		case j.err() != nil:
 			return nil, false, j.err()
 		case j.res.Reply[0] == ':':
@@ -69,9 +87,9 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 			n, err = j.integer()
 			sum, counts = sum+n, true
 		default:
-			var some [][]byte
-			some, err = j.elements()
-			size, elems = size+len(j.res.Reply), append(elems, some...)
+			var got [][]byte
+			got, err = j.elements()
+			size, elems = size+len(j.res.Reply), append(elems, got...)
 		}
 		if size > hard {
 			elems = nil

@@ -34,3 +34,25 @@ func (p *Pipeline) goesAlone(j *Job) bool {
 		return len(p.coldKeys) == maxColdKeys || p.coldKeys[string(key)]
 	})
 }
+
+// A write on a partitioned stream has a part for each partition. If one part were given up while the others are done, the
+// client could only be told that the outcome is unknown. So the parts share one place in the order, and cannot overtake
+// each other. They travel together, and later jobs wait for their answers.
+
+// AddBeside is Add for a further part of the write that was added last.
+func (p *Pipeline) AddBeside(j *Job, arrived int64) {
+	p.seq--
+	p.Add(j, arrived)
+}
+
+// notePart remembers whether j, which is being sent, is a part.
+func (l *lane) notePart(j *Job) {
+	if isPart := l.p.d.cfg.IsPart; isPart != nil && isPart(j) {
+		l.parts = j.seq
+	} else {
+		l.parts = 0
+	}
+}
+
+// waitsForParts reports whether the first queued job must wait for the answers to the parts of an earlier write.
+func (l *lane) waitsForParts() bool { return l.parts != 0 && l.writes > 0 && l.queue[0].seq != l.parts }

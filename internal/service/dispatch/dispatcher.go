@@ -27,6 +27,8 @@ type Config struct {
 	Locate func(cmds [][][]byte) (shard uint32, ok bool)
 	// ColdKeys returns the keys of which a write may need cold entries; see cold.go. If it is nil, no write goes alone.
 	ColdKeys func(cmds [][][]byte) [][]byte
+	// IsPart reports whether a job is one of several parts of a write that may need cold entries; see cold.go. It may be nil.
+	IsPart func(*Job) bool
 	// WantsRequestID reports whether the outcome of a write in doubt is to be asked for; see inquiry.go. It may be nil.
 	WantsRequestID func(cmds [][][]byte) bool
 	// Probe asks a node, which may be this one, how far its replica of a shard is; see stale.go. If it is nil, the

@@ -46,6 +46,7 @@ type lane struct {
 	reads    int          // in flight
 	writes   int          // in flight: all other kinds
 	alone    *Job         // in flight, and nothing may follow it; see cold.go
+	parts    uint64       // the seq of the last job that was sent, if it is a part; see cold.go
 	accepted uint64       // greatest seq of a write that was done or is in doubt
 	extended int64        // no retry timeout of a queued job ends before this time
 	lastErr  error        // of the last answer
@@ -111,7 +112,7 @@ func (l *lane) ready() bool {
 	if l.state != laneOpen || l.held > 0 && !mutant.HeirsOvertake || l.carrier != nil || l.alone != nil || len(l.queue) == 0 || l.paused() {
 		return false
 	}
-	return l.reads == 0 && (l.writes == 0 || l.queue[0].Kind == call.Write)
+	return l.reads == 0 && (l.writes == 0 || l.queue[0].Kind == call.Write) && !l.waitsForParts()
 }
 
 // paused reports whether the owner of the first queued job holds it back. The lane to a split
@@ -247,6 +248,7 @@ func (l *lane) take(a *attempt, now int64) *Job {
 	j.retryUntil = max(j.retryUntil, l.extended)
 	j.tries++
 	j.cur, j.sentAt = a, now
+	l.notePart(j)
 	if l.p.goesAlone(j) {
 		l.alone = j
 	}

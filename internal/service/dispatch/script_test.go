@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -29,6 +30,7 @@ import (
 //	leader NODE=TERM [shard=N]       gives a hint; the default shard is 1
 //	forget                           drops the hint
 //	add JOB… [shard=N]               Pipeline.Add
+//	beside JOB…                      Pipeline.AddBeside; the second letter of a part's name is p
 //	start JOB… [block=MS]            Pipeline.Start; the deadline is a second after the block time
 //	ahead JOB, cancel JOB, abandon JOB
 //	answer JOB=RESULT…               answers the call that begins with JOB; ask-a is the question to a
@@ -94,6 +96,7 @@ func newScript() *script {
 			return shard, ok
 		},
 		ColdKeys:       func(cmds [][][]byte) [][]byte { return [][]byte{cmds[0][0][len(cmds[0][0])-1:]} },
+		IsPart:         func(j *Job) bool { return bytes.HasPrefix(j.Cmds[0][0], []byte("wp")) },
 		WantsRequestID: func(cmds [][][]byte) bool { return cmds[0][0][0] == 'k' },
 		RetryTimeout:   5 * time.Second, OutageTimeout: 100 * time.Millisecond, ReadsPerCall: 3,
 	})
@@ -241,6 +244,8 @@ func (s *script) give(t *testing.T, cmd string, j *Job, limits Limits) {
 	switch cmd {
 	case "add":
 		s.p.Add(j, s.nowNS)
+	case "beside":
+		s.p.AddBeside(j, s.nowNS)
 	case "ahead": // the writes before it are added, but not flushed
 		if j.Kind == call.Write {
 			s.p.Add(j, s.nowNS)
