@@ -126,11 +126,16 @@ const (
 	RetakeBytes = maxReadGroupBytes
 )
 
+// coldPerByte is how many bytes of cold blocks count as one byte of a reply in a survey. So one _XRETAKE needs about 4 MiB of
+// blocks at most, however far apart its entries are.
+const coldPerByte = maxColdPassed / RetakeBytes
+
 // SurveyPassed is the size in a survey of an entry that a claim would leave as it is.
 const SurveyPassed = -1
 
 // _XSURVEY key group consumer purpose min-idle-ms from count: answers [next, [[id, size], …]] for at most count pending entries from an
-// ID on. size is the bytes of the entry in a reply. next is the ID at which to go on, or null at the end of the list.
+// ID on. size is the bytes of the entry in a reply, or more if it is the first to need a cold block.
+// next is the ID at which to go on, or null at the end of the list.
 var xsurvey = keyspace.Command{
 	Command: command.Command{
 		Name: "_xsurvey", Arity: 8, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.Three,
@@ -195,6 +200,7 @@ func runXSurvey(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	var rows []resp.Value
 	next, entries, read, hidden := resp.Null(), tx.entryCursor(s.h), 0, maxAutoHidden
+	block := 0 // the weight of the latest cold block, until a row has it
 	visit := func(id ID, p pendingEntry) (bool, error) {
 		if s.g.hides(p) && hidden > 0 {
 			hidden--
@@ -204,12 +210,17 @@ func runXSurvey(tx *Tx, argv [][]byte) (resp.Value, error) {
 			next = idValue(id)
 			return false, nil
 		}
+		before := tx.coldWeight()
 		raw, exists, err := entries.get(id)
 		if err != nil {
 			return false, err
 		}
-		read += len(raw)
+		added := (tx.coldWeight() - before) / coldPerByte
+		read, block = read+max(len(raw), added), max(block, added)
 		size, err := tx.surveyed(&s, c, claimable{id: id, pending: p, raw: raw, exists: exists && !tx.ended(s.h, raw)})
+		if size != SurveyPassed {
+			size, block = max(size, block), 0
+		}
 		rows = append(rows, resp.Array(idValue(id), resp.Int(int64(size))))
 		return true, err
 	}

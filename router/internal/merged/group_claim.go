@@ -25,6 +25,7 @@ type retaking struct {
 	claim  op.Claim
 	looks  int // pending entries that it may still walk over
 	rounds int // of surveys that it may still make
+	bytes  int // the sum of the chosen sizes, which include a share of their cold blocks
 }
 
 // maxSurveys bounds the rounds of surveys of an XAUTOCLAIM. Its cursor leads to the rest.
@@ -60,7 +61,7 @@ func (t *retaking) choose(count, maxBytes int) (map[int][]streams.ID, error) {
 		}
 		t.looks--
 		if size := row.Elems[1].Int; size != streams.SurveyPassed {
-			count, maxBytes = count-1, maxBytes-int(size)
+			count, maxBytes, t.bytes = count-1, maxBytes-int(size), t.bytes+int(size)
 			if chosen[row.partition] = append(chosen[row.partition], row.id); len(chosen[row.partition]) == streams.RetakeIDs {
 				break
 			}
@@ -211,7 +212,7 @@ func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, 
 		}
 		if got.err != nil && (n == 0 || errors.Is(got.err, call.ErrInDoubt)) {
 			return 0, nil, got.err
-		} else if got.err != nil {
+		} else if got.err != nil || n > 0 && t.bytes >= maxHistoryBytes {
 			break
 		}
 	}
