@@ -85,7 +85,34 @@ func (w *pageWriter) fill(h *Head, span PageSpan) error {
 	if w.query.Scheduled {
 		return w.tx.eachScheduled(h, span.From, w.addScheduled)
 	}
-	return w.tx.eachEntry(h, span.From, span.To, w.query.Reverse, w.addEntry)
+	err := w.tx.eachEntry(h, span.From, span.To, w.query.Reverse, w.addEntry)
+	if err != nil && w.tx.IsMiss(err) && w.endsBeforeCold(h, span) {
+		w.tx.forgive(err)
+		return nil
+	}
+	return err
+}
+
+// NextIsCold is the Page.NextBytes of a page that has ended before an absent cold block. No row is so small.
+const NextIsCold = 1
+
+// endsBeforeCold ends a page that has missed its first cold entry, and reports whether it did. The other partitions may have
+// all the rows that the reader wants. If not, it asks again from that entry on, and then the page waits for the block.
+func (w *pageWriter) endsBeforeCold(h *Head, span PageSpan) bool {
+	if n := len(w.Rows); n > 0 && h.isCold(w.Rows[n-1].ID) {
+		return false
+	}
+	c := w.tx.coldIter(h, span.From, span.To)
+	switch {
+	case w.query.Reverse && c.blockUpTo(span.To) && c.gaps.live.to.Less(span.To):
+		w.Next = c.gaps.live.to
+	case !w.query.Reverse && c.blockFrom(span.From) && span.From.Less(maxID(c.gaps.live.from, h.First)):
+		w.Next = maxID(c.gaps.live.from, h.First)
+	default:
+		return false
+	}
+	w.More, w.NextBytes = true, NextIsCold
+	return true
 }
 
 // admits reports whether the page takes the row id with so many bytes. If not, the page ends before it.

@@ -200,7 +200,16 @@ func (s *scan) needed() []*cursor {
 		return !c.more || !c.reread && (s.compare(horizon, c.next) < 0 || !s.low(c))
 	})
 	slices.SortFunc(needed, func(a, b *cursor) int { return s.compare(a.next, b.next) })
+	if len(needed) > 0 && (needed[0].nextBytes != streams.NextIsCold || s.hasRowBefore(needed[0].next)) {
+		// The scan may end before it comes to cold entries, and then it needs no bucket.
+		return slices.DeleteFunc(needed, func(c *cursor) bool { return c.nextBytes == streams.NextIsCold })
+	}
 	return needed
+}
+
+// hasRowBefore reports whether a row that was read comes before id.
+func (s *scan) hasRowBefore(id streams.ID) bool {
+	return slices.ContainsFunc(s.cursors, func(c *cursor) bool { return len(c.rows) > 0 && s.compare(c.head(), id) < 0 })
 }
 
 // low reports whether the rows of c are no more than a first page.
