@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
@@ -20,6 +21,7 @@ import (
 // it is one call. Otherwise it takes three rounds:
 //
 //  1. A read asks each shard for its leader, for room, and for the layouts of the keys. A failure means "not done".
+//     So does a failure to load the cold entries that the commands need.
 //  2. The shard of the first command commits an intent. From now on all parts will run, and a failure is INDOUBT.
 //  3. The parts are delivered, and the client gets their replies. The intent is ended behind its back.
 
@@ -72,7 +74,11 @@ func (q *request) runPlan(p *execPlan, view *beliefs) (err error) {
 		if err := q.checkShards(p, view, pieces); err != nil {
 			return err
 		}
-		return q.runIntent(intentOf(pieces, shards))
+		in, within := intentOf(pieces, shards)
+		if err := q.rehearse(in); err != nil {
+			return err
+		}
+		return q.runIntent(in, within)
 	}
 	if p.unchecked {
 		err = q.checkShards(p, view, nil)
@@ -222,6 +228,14 @@ func (s *shardChecks) askLeader(pc piece) {
 	if _, asked := s.layouts[shard]; !asked && !s.rooms[shard] && pc.of.layout != nil {
 		s.askLayout(pc.of.layout.NameOf(pc.Partition))
 	}
+}
+
+// rehearse has the cold blocks of a transaction loaded before its commit. A failure means "not done".
+func (q *request) rehearse(in *intent.Intent) error {
+	if r := q.c.r; !r.tiered || r.level != nil && r.level() < level.Four {
+		return nil
+	}
+	return errorOf(call.Read, courier.Rehearse(requestCluster{q, forever}, in))
 }
 
 // runIntent takes the second and the third round. within has the pieces of each part.

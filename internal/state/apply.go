@@ -70,6 +70,9 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		return s.undoMiss(b, point, cmds)
 	}
 	err = keyspace.FirstError(err, tx.Close())
+	if reply := s.intents.Rehearsed(); reply != nil && err == nil {
+		return []resp.Value{*reply}, nil, s.undo(b, point)
+	}
 	if err == nil && (tx.Spent > tx.Budget || s.scripts.Aborted()) {
 		return nil, tx.refusalOfUndone(len(cmds)), s.undo(b, point)
 	}
@@ -171,13 +174,20 @@ func (tx *call) refusalOfUndone(cmds int) *resp.Value {
 }
 
 // undoMiss undoes a call that needs cold blocks, and returns its refusal. The part of an intent must not be refused for good, so it
-// runs again without the command that needs too many.
+// runs again without the command that needs too many, or one that is lost.
 func (s *State) undoMiss(b kv.Batch, p keyspace.Savepoint, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
+	final := s.intents.RefusalOfLost(s.tx.Miss())
 	if refusal, err = s.tx.RefuseMiss(); err == nil {
 		err = s.undo(b, p)
 	}
-	if refusal == &streams.ErrTooCold && err == nil && s.intents.MayRepeat() {
-		s.intents.Repeat(refusal, func() { replies, refusal, err = s.Apply(b, s.tx.NowMS, cmds) })
+	if refusal == &streams.ErrTooCold {
+		if reply := s.intents.Rehearsed(); reply != nil { // the delivery will go in several steps
+			return []resp.Value{*reply}, nil, err
+		}
+		final = refusal
+	}
+	if final != nil && err == nil && s.intents.MayRepeat() {
+		s.intents.Repeat(final, func() { replies, refusal, err = s.Apply(b, s.tx.NowMS, cmds) })
 	}
 	return replies, refusal, err
 }

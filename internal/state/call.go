@@ -95,6 +95,12 @@ func (tx *call) Redirect(argv [][]byte) (*partition.Redirect, error) {
 	return o.Redirect, err
 }
 
+// MayNeedCold implements txn.Machine.
+func (tx *call) MayNeedCold(argv [][]byte) (bool, error) {
+	in := invoke(argv)
+	return tx.MayMiss(&in)
+}
+
 // run runs one command of a write. ran is false if its arguments or its keys have kept it from running.
 func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error) {
 	s, c := tx.state, in.Cmd

@@ -1,9 +1,22 @@
 package cold
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
 
 // AheadBytes bounds the plain bytes of [Miss.Ahead].
 const AheadBytes = 8 << 20
+
+// The replies to a command that cannot get its blocks.
+const (
+	// TextAway is the reply if the bucket does not answer.
+	TextAway = "TRYAGAIN The bucket did not give the cold entries in time. The command was not done."
+	// WordLost comes before the text of a [Lost].
+	WordLost = "TIERLOST "
+)
 
 // Source has the blocks that a read may use. The view of a read implements it.
 type Source interface {
@@ -18,10 +31,20 @@ type Miss struct {
 	Ahead []Ref // the blocks that follow in the direction of a range; empty for look-ups of single entries
 	// Behind is the number of blocks that the range has read before. It tells a long range from many short ones.
 	Behind int
+	// Passed says that an XREADGROUP has passed over the entries, and found no others. It would answer a local entry that comes later.
+	Passed bool
 }
 
 func (m *Miss) Error() string {
 	return fmt.Sprintf("the cold entries from %v to %v are not at hand", m.Need[0].First, m.Need[0].Last)
+}
+
+// LostIn reports whether an error reply says that one of the needed blocks is lost.
+func (m *Miss) LostIn(reply string) bool {
+	return slices.ContainsFunc(m.Need, func(ref Ref) bool {
+		anyCause := Lost{Ref: ref, Cause: errors.New("")}
+		return strings.HasPrefix(reply, WordLost+anyCause.Error())
+	})
 }
 
 // Lost is the error for a block that the bucket cannot give although it answers: the object is missing or damaged,

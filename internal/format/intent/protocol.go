@@ -18,13 +18,20 @@ const (
 	// CmdBegin commits the Intent in the payload. It answers the ID, and the intent's time is that of the answer.
 	CmdBegin = "_BEGIN"
 	// CmdDeliver runs the Delivery in the payload, unless it has run. It answers the replies, one after another, in RESP2.
+	// From level 4 on, further words are the TIERLOST replies to earlier tries. A command that needs such a block gets that reply.
 	CmdDeliver = "_DELIVER"
 	// CmdEnd deletes the intent with the ID in the payload, and runs its Then with the further words. It answers
 	// Then's reply in RESP3.
 	CmdEnd = "_END"
 	// CmdForget deletes the receipts in the section of the slot that lie below the floors in the payload.
 	CmdForget = "_FORGET"
+	// CmdRehearse runs the commands of the Delivery in the payload and undoes them, so that the leader loads their cold
+	// blocks. It needs level 4.
+	CmdRehearse = "_REHEARSE"
 
+	// CmdMayMiss reads whether the commands of the Delivery in the payload may need cold blocks. If so, the answer
+	// has a payload. It needs level 4.
+	CmdMayMiss = "_MAYMISS"
 	// CmdRoom reads whether the shard would take a part now. A leader without disk room refuses it like a write.
 	CmdRoom = "_ROOM"
 	// CmdAbandoned reads the IDs of the intents that the leader should drive, after the ID in the payload, if there is one.
@@ -53,7 +60,7 @@ func Address(argv [][]byte) (slot uint16, causeMS int64, ok bool) {
 		return 0, 0, false
 	}
 	switch string(argv[0]) {
-	case CmdBegin, CmdDeliver, CmdEnd, CmdForget, CmdRoom, CmdAbandoned, CmdLoad, CmdFloors, CmdReceipts:
+	case CmdBegin, CmdDeliver, CmdEnd, CmdForget, CmdRoom, CmdAbandoned, CmdLoad, CmdFloors, CmdReceipts, CmdRehearse, CmdMayMiss:
 	default:
 		return 0, 0, false
 	}

@@ -178,6 +178,8 @@ func (d *driver) round(steps []step) []outcome {
 			o.Answer, o.err = answerIn(res)
 		case errors.Is(res.Err, call.ErrTooLarge):
 			o.err = res.Err
+		case errors.Is(res.Err, call.ErrCold) && d.patience == sweepPatience: // the shard serves the other intents
+			o.err = res.Err
 		case errors.Is(res.Err, call.ErrMoved), errors.Is(res.Err, call.ErrOverloaded):
 			o.Status = intent.NotYet
 		default:

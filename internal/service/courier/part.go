@@ -26,6 +26,7 @@ type part struct {
 	depth   int   // how often its commands were forwarded
 	of      []int // the indexes of its commands in the part that has forwarded them
 	causeMS int64
+	lost    []string // the TIERLOST replies to its deliveries; see noteLost
 
 	answered, gone, failed bool
 	replies                []resp.Value

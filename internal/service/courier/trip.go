@@ -56,7 +56,11 @@ func (s stop) step() step {
 	if p.depth == 0 { // forwarded commands have the tail already
 		d.Tail = in.Tail
 	}
-	return step{call.Write, p.Slot, intent.Command(intent.CmdDeliver, p.Slot, p.causeMS, d.Append(nil))}
+	argv := intent.Command(intent.CmdDeliver, p.Slot, p.causeMS, d.Append(nil))
+	for _, text := range p.lost { // a shard below level 4 ignores further words
+		argv = append(argv, []byte(text))
+	}
+	return step{call.Write, p.Slot, argv}
 }
 
 func (t *trip) end() step {
@@ -73,6 +77,8 @@ func (t *trip) end() step {
 func (s stop) take(o outcome) {
 	t, err := s.trip, o.err
 	switch {
+	case err != nil && s.part != nil && s.part.noteLost(err):
+		return
 	case err != nil || o.Status == intent.NotYet || o.Status == intent.More:
 	case s.part == nil:
 		err = t.takeEnd(o.Answer)

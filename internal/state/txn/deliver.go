@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/base/mutant"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
@@ -29,7 +30,7 @@ var deliverCmd = keyspace.Command{
 // nestedWork is the bound of a command that runs others until the budget of a call is spent.
 var nestedWork = keyspace.Work{Fixed: 12 * (keyspace.MaxCallCost + keyspace.MaxLargeCost)}
 
-func runDeliver(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Value, error) {
+func runDeliver(tx *keyspace.Tx, home uint16, payload []byte, args [][]byte) (resp.Value, error) {
 	d, err := intent.DecodeDelivery(payload)
 	if err != nil {
 		return errMalformed, nil
@@ -44,6 +45,9 @@ func runDeliver(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.
 	}
 	if err != nil || c.ran >= uint64(len(d.Cmds)) {
 		return answer(tx, intent.Done, c.replies), err
+	}
+	if tx.Level >= level.Four {
+		stateOf(tx).lost = args
 	}
 	status, err := runPart(tx, d, &c)
 	if err != nil || status == intent.NotYet {
