@@ -33,6 +33,8 @@ type blockedRead struct {
 	stopped ending      // why the Block job was canceled
 	rounds  int         // of reading and waiting, over several shards
 
+	coldUntil int64 // see outwaitsCold; zero until it has lacked cold entries
+
 	mixed *mixedWait // nil while all names are taken for ordinary streams
 	pop   [][]byte   // the words of _POP; nil unless it is a pop
 }
@@ -341,11 +343,12 @@ func (b *blockedRead) onShards() ([]byte, error) {
 	for waitedNS := int64(0); ; b.rounds++ {
 		if b.jobs == nil {
 			began := b.r.now()
-			if reply, err := b.readAll(b.end, b.rounds > 0); !isNull(reply) || b.r.now() >= b.end {
+			reply, err := b.readAll(b.end, b.rounds > 0)
+			if goesOn := isNull(reply) && b.r.now() < b.end || b.outwaitsCold(err); !goesOn {
 				return reply, err
 			}
 			// If reading takes longer than waiting, a group is working through entries that it passes over.
-			if behind := b.Grouped && waitedNS < b.r.now()-began; b.rounds > eagerRounds && !behind {
+			if behind := b.Grouped && waitedNS < b.r.now()-began; b.rounds > eagerRounds && !behind && err == nil {
 				// Other calls took the entries each time, or a shard reports entries that no read finds.
 				b.q.c.pipe.sleep(dispatch.Backoff(b.rounds-eagerRounds), nil)
 			}

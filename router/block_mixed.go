@@ -53,7 +53,8 @@ func (b *blockedRead) onPartitions() ([]byte, error) {
 		}
 		// At the end of its time a consumer looks once more, because null must not hide a shard without a leader.
 		w.pass.mayWait, w.pass.lookFirst = !last, w.waited
-		if reply, err := b.readInQueue(); !isNull(reply) || last {
+		reply, err := b.readInQueue()
+		if goesOn := isNull(reply) && !last || b.outwaitsCold(err); !goesOn {
 			b.r.groups.queues.leave(&w.queued, !isNull(reply))
 			return reply, err
 		}

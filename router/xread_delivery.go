@@ -30,6 +30,7 @@ type delivery struct {
 	turn   int            // the partition that is read first
 	ahead  round          // the try, if sendAhead has made it
 	missed error          // the error of a shard that may have entries, but did not answer
+	cold   error          // the error of a shard whose only entries for the call are cold, and out of reach
 }
 
 const (
@@ -82,7 +83,7 @@ func (d *delivery) run() ([]byte, error) {
 	if d.pass.mayWait {
 		rounds = 1 // the wait ends at once if more is ready
 	}
-	for n := range rounds {
+	for n := 0; n < rounds; n++ {
 		if n > 0 && d.r.now() >= until {
 			break
 		}
@@ -94,9 +95,14 @@ func (d *delivery) run() ([]byte, error) {
 			break
 		}
 		d.turn = g.Partitions[(turn+n)%len(g.Partitions)]
+		shards := len(d.shards)
 		if reply, err := d.take(d.readOf(g), readyTimeout); reply != nil || err != nil {
 			return reply, err
 		}
+		rounds += shards - len(d.shards) // a shard that has failed must not use up the round of the others
+	}
+	if d.cold != nil {
+		return nil, d.cold
 	}
 	if d.missed != nil && !d.pass.mayWait {
 		return nil, d.missed
@@ -224,6 +230,9 @@ func (d *delivery) take(try round, timeout time.Duration) ([]byte, error) {
 	case err == nil && isNull(j.res.Reply):
 	case err == nil:
 		return d.spliced(j.res.Reply)
+	case lacksBlocks(err): // other shards may have local entries
+		d.cold = err
+		d.shards = slices.DeleteFunc(d.shards, func(o fanout.Group) bool { return o.Shard == j.Shard })
 	case answered, replyLost(err), errors.Is(err, call.ErrMoved):
 		return nil, err
 	case timeout == readyTimeout: // a look would only find it ready again

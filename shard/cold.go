@@ -57,7 +57,7 @@ func missIn(err error) *cold.Miss {
 // coldReply returns the error reply of a call that could not get its blocks. It leaves out why a bucket is away,
 // because that may name hosts and paths. The node's status has the cause.
 func coldReply(err error) []byte {
-	reply := resp.Err("TRYAGAIN The bucket did not give the cold entries in time. The command was not done.")
+	reply := resp.Err(cold.TextAway)
 	if lost, ok := errors.AsType[*cold.Lost](err); ok {
 		reply = resp.Err("TIERLOST " + lost.Error())
 	} else if errors.Is(err, errNoBucket) || errors.Is(err, errTooCold) {

@@ -20,6 +20,8 @@ const (
 	maxWishedLoads = 64
 	// parallelLoads bounds the blocks that are being fetched or proposed, and with them their memory.
 	parallelLoads = 8
+	// reloadPause is the time between the loads of a block that the bucket does not give, for a blocked call.
+	reloadPause = 500 * time.Millisecond
 	// loadLane is the lane of the loads. In lane zero a large one would hold up the calls that belong to no lane.
 	loadLane = math.MaxUint32
 )
@@ -76,11 +78,16 @@ func (l *loader) wish(refs []cold.Ref) {
 func (l *loader) hold(q *queued, m *cold.Miss) {
 	untilNS, answer := q.deadlineNS, q.call.Done
 	if wt := q.waiter; wt != nil {
+		var retake chan struct{}
 		var waits bool
-		if untilNS, waits = l.waits.missed(wt); !waits {
+		if untilNS, retake, waits = l.waits.missed(wt, m.Passed); !waits {
 			return
 		}
-		answer = func(res call.Result) { l.waits.loaded(wt, res) }
+		answer = func(res call.Result) { l.waits.loaded(wt, retake, res) }
+		if retake != nil { // the limit of the waiters bounds these goroutines
+			l.running.Go(func() { answer(l.insist(wt, m.Need, untilNS, retake)) })
+			return
+		}
 	}
 	if !l.count(+1) {
 		l.counters.overloaded.Add(1)
@@ -89,10 +96,35 @@ func (l *loader) hold(q *queued, m *cold.Miss) {
 	}
 	loads := l.start(q.call.Term, m.Need, maxLoads)
 	l.running.Go(func() {
-		res := l.await(loads, untilNS)
+		res := l.await(loads, untilNS, nil)
 		l.count(-1)
 		answer(res)
 	})
+}
+
+// insist is await for a blocked call that other entries may serve meanwhile. It tries failed loads again until its time is over,
+// because a client that got the error at once would call again at once.
+func (l *loader) insist(wt *waiter, refs []cold.Ref, untilNS int64, stop <-chan struct{}) call.Result {
+	lastNS := untilNS
+	if wt.call.BlockMS > 0 { // the grace is only for a load that is under way
+		lastNS = min(lastNS, wt.deadlineNS)
+	}
+	for {
+		res := l.await(l.start(wt.call.Term, refs, maxLoads), untilNS, stop)
+		if res.Err != nil {
+			return res
+		}
+		select {
+		case <-time.After(min(reloadPause, time.Duration(lastNS-l.watch.now()))):
+		case <-stop:
+			return res
+		case <-l.ctx.Done():
+			return l.failure(l.ctx.Err())
+		}
+		if l.watch.now() >= lastNS {
+			return res
+		}
+	}
 }
 
 // count changes the number of held writes, unless that would be above maxHeldWrites.
@@ -107,8 +139,8 @@ func (l *loader) count(n int) bool {
 }
 
 // await returns the result for a write that needs loads. If its time ends first, the loads go on, and its sender
-// decides whether to repeat it.
-func (l *loader) await(loads []*blockLoad, untilNS int64) call.Result {
+// decides whether to repeat it. Closing stop ends its time.
+func (l *loader) await(loads []*blockLoad, untilNS int64, stop <-chan struct{}) call.Result {
 	if len(loads) == 0 {
 		return call.Result{Err: call.ErrOverloaded}
 	}
@@ -117,6 +149,8 @@ func (l *loader) await(loads []*blockLoad, untilNS int64) call.Result {
 	for _, load := range loads {
 		select {
 		case <-load.done:
+		case <-stop:
+			return call.Result{Err: call.ErrCold}
 		case <-timer.C:
 			return call.Result{Err: call.ErrCold}
 		}

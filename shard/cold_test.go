@@ -359,3 +359,32 @@ func TestColdPinBudget(t *testing.T) {
 	s.wantOf(second, entry(2))
 	s.awaitReleased()
 }
+
+// A blocked call whose first stream is out of reach waits for the entries of the second, and proposes nothing meanwhile.
+func TestColdTakerGetsLocalEntries(t *testing.T) {
+	for _, stalls := range []bool{true, false} {
+		t.Run(fmt.Sprint("stalls=", stalls), func(t *testing.T) {
+			s := newColdShard(t, func(cfg *Config) {
+				cfg.Timing.Cold, cfg.Level = testPatience, func() uint8 { return level.Four }
+			}, "a")
+			if clear(s.bucket.blocks); stalls {
+				s.bucket.stall()
+			}
+			s.want(call.Write, "XGROUP CREATE {s}t g 0 MKSTREAM", "+OK")
+			const read = "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS s {s}t > >"
+			first, second := s.start(call.Block, read), s.start(call.Block, read)
+			waitFor(t, "two blocked calls", func() bool { return s.shard.loads.waits.count.Load() == 2 })
+			time.Sleep(100 * time.Millisecond)
+			s.bucket.with(func() {
+				if s.bucket.requests > 8 {
+					t.Errorf("%d requests to the bucket", s.bucket.requests)
+				}
+			})
+			s.send(call.Write, 0, words("XADD", "{s}t", "1", "f", "v"))
+			s.send(call.Write, 0, words("XADD", "{s}t", "2", "f", "v"))
+			s.wantOf(first, entry(1))
+			s.wantOf(second, entry(2))
+			s.wantOf(s.send(call.Block, 1, words(strings.Fields(read)...)), "-T") // TRYAGAIN or TIERLOST, but no null
+		})
+	}
+}

@@ -7,6 +7,10 @@ import (
 
 // A blocked call that misses keeps its place in its queues, in the state waiterCold. If it only reads, it pins the
 // blocks and is looked at again. If it takes entries, the leader loads the blocks and serves it again.
+//
+// A call that has passed over its cold entries would also take local ones. The count of a group's entries cannot tell when to serve
+// it, because that includes the cold ones. So each write to the key serves the first such call, and each call that finds something
+// serves the next. A call that misses is undone and touches no key, so nothing spins.
 
 // chillLocked makes a waiter wait for blocks, and returns until when it may. A null would say that there is no entry,
 // so the end of its BLOCK time does not answer it before it has run again.
@@ -73,8 +77,8 @@ func (w *waits) thaw(wt *waiter, v verdict) {
 }
 
 // missed is ran for a command that was refused for lack of blocks. It reports whether the waiter now waits for them, and
-// until when. The caller then owes it a call of loaded.
-func (w *waits) missed(wt *waiter) (untilNS int64, ok bool) {
+// until when. The caller then owes it a call of loaded. If passed is set, retake is closed when the waiter no longer waits for that.
+func (w *waits) missed(wt *waiter, passed bool) (untilNS int64, retake chan struct{}, ok bool) {
 	var out finished
 	w.mu.Lock()
 	switch {
@@ -87,23 +91,54 @@ func (w *waits) missed(wt *waiter) (untilNS int64, ok bool) {
 		w.finishLocked(&out, wt, nil, w.hint())
 	default:
 		untilNS, ok = w.chillLocked(wt), true
+		if passed {
+			retake = make(chan struct{})
+			wt.retake = retake
+			for _, q := range wt.queues {
+				q.chilled = true
+			}
+		}
 	}
 	w.mu.Unlock()
 	out.give()
-	return untilNS, ok
+	return untilNS, retake, ok
+}
+
+func (wt *waiter) endRetake() {
+	if wt.retake != nil {
+		close(wt.retake)
+		wt.retake = nil
+	}
+}
+
+// retakeLocked has the next record serve the first waiter of q that waits for blocks although other entries would do.
+func (w *waits) retakeLocked(q *keyQueue) {
+	if !q.chilled {
+		return
+	}
+	for e := q.waiters.Front(); e != nil; e = e.Next() {
+		if wt := e.Value.(*waiter); wt.retake != nil {
+			wt.endRetake()
+			wt.state = waiterIdle
+			w.readyLocked(wt)
+			return
+		}
+	}
+	q.chilled = false
 }
 
 // loaded serves a waiter again once its blocks are loaded, or ends it with the failure in res.
-func (w *waits) loaded(wt *waiter, res call.Result) {
+func (w *waits) loaded(wt *waiter, retake chan struct{}, res call.Result) {
 	var out finished
 	w.mu.Lock()
 	switch {
-	case wt.state != waiterCold:
+	case wt.state != waiterCold || wt.retake != retake:
 	case res.Err != call.ErrCold: //nolint:errorlint // the loader's own value
 		w.finishLocked(&out, wt, res.Reply, res.Err)
 	case w.watch.now() >= wt.coldUntilNS:
 		w.finishLocked(&out, wt, coldReply(res.Err), nil)
 	default:
+		wt.endRetake()
 		wt.state = waiterIdle
 		w.readyLocked(wt)
 	}

@@ -217,6 +217,9 @@ func (w *waits) ran(wt *waiter, v resp.Value, err error) {
 		if wt.aged { // there may be more for others: the pass has ended at maxAged
 			w.passAllLocked(wt.queues)
 		}
+		for _, q := range wt.queues {
+			w.retakeLocked(q)
+		}
 	case wt.canceled:
 		w.finishLocked(&out, wt, nil, call.ErrCanceled)
 	case wt.expired:
@@ -305,6 +308,7 @@ func (w *waits) touchedLocked(k *waitedKey) {
 	}
 	for _, q := range k.groups {
 		w.countLocked(q)
+		w.retakeLocked(q)
 		if q.aging > 0 {
 			w.passLocked(q)
 		}

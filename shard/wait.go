@@ -252,6 +252,7 @@ func (w *waits) giveUpLocked(out *finished, wt *waiter, reply []byte, err error)
 // finishLocked ends a waiter's life. Its answer is given with the others in out.
 func (w *waits) finishLocked(out *finished, wt *waiter, reply []byte, err error) {
 	wt.state = waiterDone
+	wt.endRetake()
 	w.registry.remove(wt)
 	w.count.Add(-1)
 	if wt.takes {

@@ -56,7 +56,9 @@ type waiter struct {
 	timer      int   // place in the timer heap; -1 when not there
 
 	coldUntilNS int64 // until when it may wait for cold blocks; zero if it has missed none since it last found nothing
-	touched     bool  // a pass has left it out while it waited for them
+	// retake is not nil while it waits for blocks although other entries would do. It is closed when that wait ends.
+	retake  chan struct{}
+	touched bool // a pass has left it out while it waited for them
 }
 
 // reads reports whether a read serves the waiter, and its reply has what was found.

@@ -43,6 +43,7 @@ type keyQueue struct {
 	// queue is in waits.stocked while it is not zero.
 	stock   int
 	recount bool // it is in waits.served
+	chilled bool // a waiter may have a retake channel
 
 	passing   bool // a pass over the waiters is under way
 	passAgain bool // another pass has to follow it

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/internal/format/cold"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -135,6 +136,9 @@ type readLimit struct {
 	memory   int   // bytes of memory that the reply may still take; only XREADGROUP counts them
 	skips    int   // units for entries that the call may still pass over, and for filters
 	examined int   // entries of ordered groups so far; see maxExamined
+
+	passed  *cold.Miss // of the first cold entry that an XREADGROUP has passed over; see cold_pass.go
+	dropped bool       // whether it has dropped maxGoneRetries pending entries
 }
 
 // full reports whether no further entry may follow. MAXSIZE never excludes the first entry.

@@ -6,6 +6,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/cold"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -85,6 +86,7 @@ type groupRead struct {
 	after ID   // otherwise the history is read after this ID
 	cut   bool // whether the read has ended at an absent cold block; see cold_miss.go
 
+	absent  []cold.Ref  // the blocks whose entries it passes over; see cold_pass.go
 	retried map[ID]bool // the retries in the reply that are after the position of the group
 }
 
@@ -163,6 +165,8 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if r.fresh {
 			if entries, err = tx.deliver(r, &a, &limit); err == nil {
 				err = tx.wishUnread(r.h, r.g)
+			} else if len(reads) > 1 && tx.passOver(r, &limit, err) {
+				err = nil
 			}
 		} else {
 			// In Redis, an ID other than ">" switches CLAIM off for all later streams.
@@ -175,6 +179,9 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if len(entries) > 0 || !r.fresh && !r.cut { // an empty list would say that the history has ended
 			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(entries...))
 		}
+	}
+	if err := tx.missUnanswered(reads, &limit); err != nil {
+		return resp.Value{}, err
 	}
 	return tx.readReply(&a, reply, memory-limit.memory)
 }
@@ -360,6 +367,9 @@ func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *r
 		c.activeMS = tx.NowMS
 		return true, tx.movePending(r.h, r.g, id, c, p)
 	})
+	if err != nil && tx.passOver(r, take.limit, err) {
+		err = nil
+	}
 	if err = tx.cutAt(r, take.limit, err); err == nil {
 		tx.skippedTo(r.h, r.g, next)
 	}

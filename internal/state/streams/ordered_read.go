@@ -34,10 +34,11 @@ func (o *ordering) hasTrimmed(h *Head) bool {
 // orderedRead is the part of an XREADGROUP that takes ready and new entries from one ordered group.
 type orderedRead struct {
 	busyKeys
-	r     *groupRead
-	c     *consumer
-	take  *readTake
-	extra int // see readTake.addNew
+	r      *groupRead
+	c      *consumer
+	take   *readTake
+	extra  int    // see readTake.addNew
+	passed uint64 // ready entries that it has passed over because they are cold
 }
 
 // deliverOrdered gives c the ready entries of an ordered group, and then new entries whose keys are free.
@@ -49,7 +50,7 @@ func (tx *Tx) deliverOrdered(r *groupRead, c *consumer, extra int, take *readTak
 	if err != nil {
 		return err
 	}
-	o := orderedRead{b, r, c, take, extra}
+	o := orderedRead{busyKeys: b, r: r, c: c, take: take, extra: extra}
 	if err := o.dropTrimmed(); err != nil {
 		return err
 	}
@@ -98,10 +99,13 @@ func (o *orderedRead) dropTrimmed() error {
 	return nil
 }
 
+// hasReady reports whether the call has further ready entries to look at.
+func (o *orderedRead) hasReady() bool { return o.ready > o.passed && o.passed < maxPassed }
+
 // takeReady delivers ready entries in the order of their ranks.
 func (o *orderedRead) takeReady() (err error) {
 	entries := o.tx.entryCursor(o.h)
-	for err == nil && o.ready > 0 && o.goesOn() && !entries.exhausted() {
+	for err == nil && o.hasReady() && o.goesOn() && !entries.exhausted() {
 		var k *busyKey
 		if k, err = o.ofRank(o.firstRank); err == nil && k != nil {
 			err = o.takeReadyOf(k, entries)
@@ -114,11 +118,17 @@ func (o *orderedRead) takeReady() (err error) {
 }
 
 // takeReadyOf delivers the ready entry of k, which has the first rank, or drops the entry if it was deleted.
+// If its block is absent, k goes to the end of the line.
 func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	id := k.id
-	raw, exists, err := entries.get(id)
+	raw, exists, passed, err := o.tx.getOrPass(o.r, o.take.limit, entries, id)
 	if err != nil {
 		return err
+	}
+	if passed {
+		o.passed, o.firstRank, o.nextRank = o.passed+1, o.firstRank+1, o.nextRank+1
+		o.tx.changedGroup(o.h, o.g)
+		return o.change(k, id, o.nextRank-1)
 	}
 	o.examine(raw)
 	if !exists || o.tx.ended(o.h, raw) || o.hashOf(raw) != k.hash { // after XSETID, another entry may have the ID
@@ -135,7 +145,7 @@ func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 func (o *orderedRead) takeNew() error {
 	limit := o.take.limit
 	goesOn := func() bool { return o.goesOn() && !o.stopped() && (limit.skips > 0 || !o.g.filters()) }
-	if !o.r.hasNew() || o.ready > 0 || !goesOn() {
+	if !o.r.hasNew() || o.hasReady() || !goesOn() {
 		return nil
 	}
 	only, err := o.tx.groupFilter(o.g, limit)

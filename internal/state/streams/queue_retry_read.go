@@ -19,12 +19,18 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 		most = (most + 1) / 2
 	}
 	gone, entries := maxGoneRetries, tx.entryCursor(r.h)
+	passes, firstPassed := 0, claimPlace{}
 	next, err := tx.eachReady(r.h, r.g, func(id ID, p pendingEntry) (bool, error) {
 		if most == 0 || gone == 0 || take.full() || entries.exhausted() {
 			return false, nil
 		}
-		raw, exists, err := entries.get(id)
+		raw, exists, passed, err := tx.getOrPass(r, take.limit, entries, id)
 		switch {
+		case passed:
+			if passes++; passes == 1 {
+				firstPassed = claimPlace{due: p.due()}
+			}
+			return passes < maxPassed, nil
 		case err != nil:
 			return false, tx.cutAt(r, take.limit, err)
 		case !exists || r.h.ends.over(raw, tx.NowMS):
@@ -59,6 +65,10 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 	if err = keyspace.FirstError(err, entries.close()); err != nil {
 		return fmt.Errorf("retries of group %q of %q: %w", r.g.name, r.h.Name, err)
 	}
+	if passes > 0 {
+		next = firstPassed
+	}
+	take.limit.dropped = take.limit.dropped || gone == 0
 	tx.readyFrom(r.h, r.g, next)
 	return nil
 }
