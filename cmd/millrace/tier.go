@@ -15,6 +15,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/format/database"
 )
 
 // clusterIDForm matches the prefixes in a bucket under which clusters keep segments.
@@ -111,7 +112,11 @@ func tierDropCommand() *cobra.Command {
 	var o operator
 	deep, force := false, false
 	cmd := o.endless(o.dryRunFlag(o.verb("drop STREAM", "Delete the entries of a stream that lost segments had, so that readers can go on", func(in *invocation) error {
-		commands, effect, err := in.PlanDropLost(in.args[0], deep, force)
+		key := []byte(in.args[0])
+		if database.Of(key) == 0 { // tier verify shows stored names, which include the database
+			key = database.Number(o.database).Key(key)
+		}
+		commands, effect, err := in.PlanDropLost(string(key), deep, force)
 		if err != nil {
 			return err
 		}

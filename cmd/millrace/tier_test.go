@@ -163,6 +163,7 @@ func TestTierDrop(t *testing.T) {
 	must(t, os.Rename(n.bucket+".away", n.bucket))
 	must(t, os.Remove(segment))
 	n.want("tier drop other --yes", exitError, `no lost segment of other`)
+	(&tieredNode{t: t, addr: "redis://" + n.addr + "/3"}).want("tier drop s --yes", exitError, `no lost segment of`)
 	n.want("tier drop s --yes", exitOK)
 	must(t, do("XRANGE", "s", "-", "+"))
 	n.want("tier verify --deep", exitOK, `checked +0 segments`)
