@@ -67,8 +67,8 @@ func (o *tierOperator) dropSegment(ctx context.Context, key []byte, object, id s
 	return v.Int, nil
 }
 
-// confirmLost returns the blocks that two reads in a row cannot get. The second read matters because a single failed
-// request can make an encrypted segment look damaged to a node without identities.
+// confirmLost returns the blocks that two reads in a row cannot get. The second read keeps one
+// garbled answer of the bucket from costing entries.
 func (o *tierOperator) confirmLost(ctx context.Context, refs []cold.Ref, force bool) ([]cold.Ref, error) {
 	for range 2 {
 		failures, err := lostBlocks(ctx, o.tier.bucket, refs)

@@ -42,7 +42,7 @@ func millraceLines() []line {
 		sub("cluster action:(SHOW | set:(SET setting:(replicas | balance | auto-split | snapshot-rate | moves | tier-grace) value [FEWER]))", "Shows the settings of the cluster, or changes one."),
 		sub("node action:(LIST | drain:(DRAIN node [seconds]) | canstop:(CANSTOP node) | undrain:(UNDRAIN node) | decommission:(DECOMMISSION node [FEWER] [FORCE]) | canleave:(CANLEAVE node [FEWER] [FORCE]) | replace:(REPLACE node heir [FORCE]) | forget:(FORGET node [LOST]) | close:(CLOSE number))", "Lists the nodes, or takes one away for a while or for good."),
 		sub("shard action:(LIST | transfer:(TRANSFER shard node) | move:(MOVE shard from to) | pin:(PIN shard) | unpin:(UNPIN shard) | split:(SPLIT shard [where:(slot:int | BYTES | LOAD)]) | unsplit:(UNSPLIT shard))", "Lists the shards, moves one, or splits one while clients use it."),
-		sub("tier action:(check:(CHECK shard cursor [DEEP]) | OBJECTS | release:(RELEASE hold) | adopt:(ADOPT cluster))", "Checks the bucket of tiered storage, or lets the nodes delete more of its objects."),
+		sub("tier action:(check:(CHECK shard cursor [DEEP]) | OBJECTS | release:(RELEASE hold) | adopt:(ADOPT cluster) | drop:(DROP key object id [FORCE]))", "Checks the bucket of tiered storage, lets the nodes delete more of its objects, or drops lost entries, regardless of the user's key patterns."),
 		sub("secret compare:(COMPARE mark...)", "Tells which nodes have read which cluster secrets."),
 		serverLine("help", 2, command.NoMulti, command.OwnSince, "Lists the subcommands, with a sentence on each.", runMillrace),
 	)}

@@ -47,6 +47,15 @@ func (m *Miss) LostIn(reply string) bool {
 	})
 }
 
+// ErrMissing is the cause of a [Lost] whose object is not in the bucket.
+var ErrMissing = errors.New("the object is missing")
+
+// LostForGood reports whether an error reply says that a block is missing or damaged. A block that is archived, or that no identity
+// decrypts, may be read again after a repair.
+func LostForGood(reply string) bool {
+	return strings.HasPrefix(reply, WordLost) && (strings.HasSuffix(reply, ErrMissing.Error()) || strings.Contains(reply, ErrDamaged.Error()))
+}
+
 // Lost is the error for a block that the bucket cannot give although it answers: the object is missing or damaged,
 // or no identity decrypts it.
 type Lost struct {

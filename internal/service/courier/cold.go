@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 
 	"millrace/call"
 	"millrace/internal/format/cold"
@@ -67,11 +66,11 @@ func askAll(c fanout.Cluster, steps []step) (answers []intent.Answer, first erro
 	return answers, first
 }
 
-// noteLost reports whether err is news of a lost block. The next delivery of p then tells the shard, so that the command which needs
+// noteLost reports whether err is news of a block that is lost for good. The next delivery of p then tells the shard, so that the command which needs
 // the block fails, and the others run. Otherwise the intent would stay open for ever.
 func (p *part) noteLost(err error) bool {
 	text, _ := errors.AsType[fanout.Refusal](err)
-	if !strings.HasPrefix(string(text), cold.WordLost) || slices.Contains(p.lost, string(text)) || len(p.lost) == maxLost {
+	if !cold.LostForGood(string(text)) || slices.Contains(p.lost, string(text)) || len(p.lost) == maxLost {
 		return false
 	}
 	p.lost = append(p.lost, string(text))

@@ -214,10 +214,13 @@ func (b *Bucket) getRun(ctx context.Context, run []cold.Ref) []fetched {
 		return out
 	}
 	var reason error
-	if failure == nil && b.keys == nil && b.isEncrypted(ctx, object) {
-		reason = errNoIdentity
+	if failure == nil && b.keys == nil {
+		reason = b.needsIdentity(ctx, object)
 	}
 	away := b.Check(ctx) // a wrong or unmounted bucket has lost nothing
+	if reason != nil && !isLoss(reason) && !errors.Is(reason, errNoIdentity) {
+		away = reason // the blocks may be sound and encrypted
+	}
 	for _, i := range lost {
 		out[i] = fetched{err: cmp.Or[error](away, &cold.Lost{Ref: run[i], Cause: cmp.Or(reason, out[i].err)})}
 	}
@@ -233,12 +236,10 @@ func readBlock(plain io.ReaderAt, ref cold.Ref) fetched {
 	return fetched{stored, ref.Verify(stored[:n])}
 }
 
-// errMissing stands in for fs.ErrNotExist, whose text would show clients the address of the bucket.
-var errMissing = errors.New("the object is missing")
-
+// cold.ErrMissing stands in for fs.ErrNotExist, whose text would show clients the address of the bucket.
 // isLoss reports whether err is about one object, and not about the way to the bucket.
 func isLoss(err error) bool {
-	return errors.Is(err, errMissing) || errors.Is(err, objstore.ErrArchived) || errors.Is(err, cold.ErrDamaged) || errors.Is(err, errWrongIdentity)
+	return errors.Is(err, cold.ErrMissing) || errors.Is(err, objstore.ErrArchived) || errors.Is(err, cold.ErrDamaged) || errors.Is(err, errWrongIdentity)
 }
 
 // openRange fetches the bytes of a segment from start to end, and returns a reader that has them at their offsets.
@@ -263,7 +264,7 @@ func (b *Bucket) getPiece(ctx context.Context, object string, start, end int64) 
 	content, size, err := b.store.GetRange(ctx, object, start, end-start)
 	switch err = b.count(&b.gets, err); {
 	case errors.Is(err, fs.ErrNotExist):
-		return piece{}, 0, errMissing
+		return piece{}, 0, cold.ErrMissing
 	case errors.Is(err, objstore.ErrArchived):
 		return piece{}, 0, objstore.ErrArchived
 	case err != nil:

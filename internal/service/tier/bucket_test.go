@@ -175,6 +175,34 @@ func TestDamage(t *testing.T) {
 	})
 }
 
+// failingProbe is a store that cannot give the first bytes of an object alone.
+type failingProbe struct{ store }
+
+func (s failingProbe) GetRange(ctx context.Context, name string, offset, n int64) ([]byte, int64, error) {
+	if offset == 0 && n == int64(len(ageIntro)) {
+		return nil, 0, errors.New("no answer")
+	}
+	return s.store.GetRange(ctx, name, offset, n)
+}
+
+// TestEncryptedIsNotDamaged reads a sound segment without its identity. Neither a courier nor TIER DROP may give it up.
+func TestEncryptedIsNotDamaged(t *testing.T) {
+	ctx, dir := t.Context(), t.TempDir()
+	s, reader := newSegment("c/one", 2, 1000), openMarked(t, dir, "")
+	must(0, s.put(ctx, openMarked(t, dir, identityFile(t, must(age.GenerateX25519Identity())))))
+	if _, err := reader.Get(ctx, s.refs[1]); !isLost(err) || cold.LostForGood(cold.WordLost+err.Error()) {
+		t.Errorf("without an identity: %v", err)
+	}
+	reader.store = failingProbe{reader.store}
+	if _, err := reader.Get(ctx, s.refs[1]); err == nil || isLost(err) {
+		t.Errorf("with a failed request: %v", err)
+	}
+	must(0, reader.store.Purge(ctx, "c/one"))
+	if _, err := reader.Get(ctx, s.refs[1]); err == nil || !cold.LostForGood(cold.WordLost+err.Error()) {
+		t.Errorf("without the object: %v", err)
+	}
+}
+
 func TestIdentities(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
 	old, next := must(age.GenerateX25519Identity()), must(age.GenerateHybridIdentity())

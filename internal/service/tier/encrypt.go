@@ -209,8 +209,11 @@ func (b *Bucket) openEncrypted(ctx context.Context, object string, e *envelope, 
 	return e.open(body)
 }
 
-// isEncrypted reports whether a segment is known to be encrypted.
-func (b *Bucket) isEncrypted(ctx context.Context, object string) bool {
+// needsIdentity returns errNoIdentity if a segment is encrypted, and nil if it is not. Any other error leaves that open.
+func (b *Bucket) needsIdentity(ctx context.Context, object string) error {
 	head, _, err := b.getPiece(ctx, object, 0, int64(len(ageIntro)))
-	return err == nil && string(head.content) == ageIntro
+	if err == nil && string(head.content) == ageIntro {
+		return errNoIdentity
+	}
+	return err
 }
