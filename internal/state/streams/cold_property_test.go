@@ -39,6 +39,7 @@ type coldPlayer struct {
 //
 //   - Trims take whole cold blocks; see trim.
 //   - XREADGROUP and XAUTOCLAIM may end at an absent block; see readGroup and autoClaim.
+//   - XREADGROUP may pass over an entry of an absent block, and so deliver in another order; see readGroup.
 //   - A lag counts all entries of an absent block; see info.
 //   - Dead letters wait for their blocks; see tick.
 //   - COPY, DUMP and XSETID are refused; see refusals.
@@ -352,19 +353,14 @@ func entriesOf(v resp.Value) []resp.Value {
 // readGroup reads for a group. The tiered shard may need several calls for the entries that the other answers at once.
 func (p *coldPlayer) readGroup() {
 	count, from := 1+p.rnd.IntN(12), p.any(">", ">", ">", ">", "0", p.id())
-	g := p.group()
-	format := fmt.Sprint("XREADGROUP GROUP ", g, " ", p.consumer(), " COUNT %d ", p.any("", "", "", "CLAIM 1000", "NOACK"), " STREAMS s %s")
-	if p.plain == nil || p.oneIn(12) {
+	g, option := p.group(), p.any("", "", "", "CLAIM 1000", "NOACK")
+	format := fmt.Sprint("XREADGROUP GROUP ", g, " ", p.consumer(), " COUNT %d ", option, " STREAMS s %s")
+	mayPass := from == ">" && (g != "plain" && g != "filtered" || option == "CLAIM 1000") // cold_pass_test.go has the order with absent blocks
+	if p.plain == nil || mayPass || p.oneIn(12) {
 		if p.plain != nil {
 			p.loadAll()
 		}
 		p.both(format, count, from)
-		return
-	}
-	if from == ">" && (g == "retried" || g == "all") { // each call mixes retries and new entries by its COUNT
-		for range count {
-			p.readInParts(format, 1, from)
-		}
 		return
 	}
 	p.readInParts(format, count, from)
