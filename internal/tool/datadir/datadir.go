@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"sync"
@@ -71,7 +72,7 @@ var (
 // Dir is the locked data directory of a running node. It is safe for concurrent use.
 type Dir struct {
 	path string
-	lock *os.File
+	lock io.Closer
 
 	mu sync.Mutex
 	id Identity // guarded by mu
@@ -186,9 +187,9 @@ func RefuseLevelOne(dir string) error {
 	return nil
 }
 
-// Lock locks dir against other processes until the returned file is closed. The system
+// Lock locks dir against other processes until the result is closed. The system
 // releases the lock when the process ends, so a killed process leaves no lock behind.
-func Lock(dir string) (*os.File, error) {
+func Lock(dir string) (io.Closer, error) {
 	f, err := os.OpenFile(filepath.Join(dir, LockFile), os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -200,7 +201,15 @@ func Lock(dir string) (*os.File, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", dir, err)
 	}
-	return f, nil
+	return lockedFile{f}, nil
+}
+
+type lockedFile struct{ file *os.File }
+
+// Close unlocks the file before it closes it. A child process shares all open files between
+// its fork and its exec, and would keep the lock of a file that is only closed.
+func (l lockedFile) Close() error {
+	return errors.Join(syscall.Flock(int(l.file.Fd()), syscall.LOCK_UN), l.file.Close())
 }
 
 // Marks returns the names of the files in dir that mark an interrupted removal of a replica

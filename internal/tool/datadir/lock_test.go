@@ -3,6 +3,7 @@ package datadir
 import (
 	"errors"
 	"path/filepath"
+	"syscall"
 	"testing"
 )
 
@@ -26,5 +27,27 @@ func TestLock(t *testing.T) {
 	again.Close()
 	if _, err := Lock(filepath.Join(dir, "nowhere")); err == nil || errors.Is(err, ErrInUse) {
 		t.Errorf("a missing directory: %v", err)
+	}
+}
+
+// The duplicate stands for the one that a child process has between its fork and its exec.
+func TestLockEndsWhileItsFileIsShared(t *testing.T) {
+	dir := t.TempDir()
+	lock, err := Lock(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shared, err := syscall.Dup(int(lock.(lockedFile).file.Fd()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := lock.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if lock, err = Lock(dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(lock.Close(), syscall.Close(shared)); err != nil {
+		t.Fatal(err)
 	}
 }
