@@ -89,6 +89,8 @@ var (
 		"add that identity to the --tier-identity-file of each node and restart them; keep all identities that were in use")
 	TierDeletionsFailing = kind("tier-deletions-failing", Warning, "A node can read the bucket of tiered storage, but fails to delete garbage there. Deleted entries stay in the bucket, and are billed.",
 		"check the node's right to delete and to list, and the locks of the objects; release a hold that cannot be read")
+	TierBacklog = kind("tier-backlog", Warning, "A disk is short of room, and streams are far beyond their local limits. Their writers are slowed to the rate of the uploads, or get NOSPACE if uploads have stalled. Other keys are served.",
+		"millrace tier status shows why uploads fail; otherwise add room, trim these streams, or give them more partitions, which upload side by side")
 	TierLifecycleRule = kind("tier-lifecycle-rule", Warning, "A lifecycle rule of the bucket deletes or archives objects of tiered storage. They are the only copy of cold entries, also for backups.",
 		"remove the rule, or limit it to another prefix; nodes read the rules again within a minute. Let retention delete old entries")
 	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",

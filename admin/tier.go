@@ -64,6 +64,8 @@ type TierNode struct {
 	Unreachable Text `json:"unreachable,omitempty"`
 	// Undeletable says why the node fails to delete garbage from a bucket that it can read.
 	Undeletable Text `json:"undeletable,omitempty"`
+	// Braked counts the streams that are far beyond their local limits while room is short, if their writers are slowed or refused.
+	Braked int64 `json:"braked,omitempty"`
 	// HarmfulRules describes some lifecycle rules of the bucket that delete or archive its objects.
 	HarmfulRules []Text `json:"harmful_rules,omitempty"`
 	// Lost describes some segments that reads could not use lately.
@@ -105,6 +107,9 @@ func (n *TierNode) AddProblems(who string, to *Problems) {
 	}
 	if n.Undeletable != "" {
 		to.Add(TierDeletionsFailing, OfNode(n.Node), "%s cannot delete garbage from the bucket: %v", who, n.Undeletable)
+	}
+	if n.Braked > 0 {
+		to.Add(TierBacklog, OfNode(n.Node), "%s slows or refuses writers, because room is short and uploads lag; streams far beyond their local limits: %d", who, n.Braked)
 	}
 	if len(n.Lost) > 0 {
 		to.Add(TierLost, OfNode(n.Node), "%s: %v%s", who, n.Lost[0], textIf(len(n.Lost) > 1, "; other segments failed too"))

@@ -82,7 +82,7 @@ func (ms *members) announce() {
 func (ms *members) gossipMeta() gossip.Meta {
 	id := ms.dir.ClusterID()
 	m := gossip.Meta{Levels: level.Served, InCluster: id != "", Draining: ms.leaving(), Secrets: ms.secretsMark.Load()}
-	m.Full, m.Scarce = ms.space.low.Load(), ms.space.scarce.Load()
+	m.Short, m.Full, m.Scarce = ms.space.short.Load(), ms.space.low.Load(), ms.space.scarce.Load()
 	if d := ms.space.disk(); d.Total > 0 {
 		m.DiskMiB, m.DiskUsed = uint32(min(d.Total>>20, math.MaxUint32)), uint8(100*(d.Used>>20)/max(d.Total>>20, 1))
 	}

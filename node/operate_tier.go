@@ -73,6 +73,7 @@ func (o *tierOperator) own() admin.TierNode {
 	n.Bucket, n.Encrypted, n.LastError = admin.Text(o.tier.bucket.Address()), o.tier.bucket.Encrypted(), admin.Text(kept.LastError)
 	n.Waiting, n.Uploads, n.UploadedBytes, n.UploadFailures = int64(kept.Waiting), int64(kept.Uploads), int64(kept.UploadedBytes), int64(kept.UploadFailures)
 	n.Deleted, n.Fetched, n.FetchedBytes, n.CacheBytes = int64(kept.Deleted), int64(read.Fetched), int64(read.FetchedBytes), read.CacheBytes
+	n.Braked = int64(kept.Braked)
 	if kept.Unreachable != nil {
 		n.Unreachable = admin.Text(kept.Unreachable.Error())
 	}

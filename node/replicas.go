@@ -103,8 +103,12 @@ func (r *replicas) Submit(calls ...*call.Call) {
 	from := 0
 	for i, c := range calls {
 		res, refused := r.refuses(s, c)
-		marked := r.space.markScripts(c)
-		if !refused && marked == nil && !asksPart(c) {
+		admitted := c
+		if !refused {
+			admitted, res = r.space.admit(c, r.members.level)
+			refused = admitted == nil
+		}
+		if !refused && admitted == c && !asksPart(c) {
 			continue
 		}
 		if from < i {
@@ -113,8 +117,8 @@ func (r *replicas) Submit(calls ...*call.Call) {
 		switch from = i + 1; {
 		case refused:
 			c.Done(res)
-		case marked != nil:
-			s.Submit(marked)
+		case admitted != c:
+			s.Submit(admitted)
 		default:
 			r.queuePart(c)
 		}
@@ -139,9 +143,6 @@ func (r *replicas) refuses(s *shard.Shard, c *call.Call) (res call.Result, refus
 		if refusal := unknownIn(c, r.members.level()); refusal != nil {
 			return call.Result{Reply: resp.AppendValue(nil, *refusal, int(c.Proto))}, true
 		}
-	}
-	if r.space.refuses(c) {
-		return call.Result{Err: call.ErrNoSpace}, true
 	}
 	return call.Result{}, false
 }

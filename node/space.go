@@ -14,14 +14,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/tick"
-	"millrace/internal/format/intent"
-	"millrace/internal/format/op"
-	"millrace/internal/format/partition"
-	"millrace/internal/state"
-	"millrace/internal/state/script"
+	"millrace/internal/service/tier/keeper"
 	"millrace/internal/tool/datadir"
 	"millrace/placement"
 )
@@ -35,6 +29,10 @@ const (
 	// disk after the last check that found room. A very small disk gives up only 1/minReserveShare of itself.
 	minReserve      = 128 << 20
 	minReserveShare = 5
+	// shortReserves sets the free space below which room is short: three times the reserve. Then the streams whose uploads lag may
+	// grow by 1/slackShare of the reserve on each leader, so that three leaders leave the reserve alone.
+	shortReserves = 3
+	slackShare    = 2
 	// spaceInterval is the time between two checks of the free space.
 	spaceInterval = time.Second
 	// fullFor is the time for which the disk counts as nearly full after a flush or a
@@ -61,7 +59,12 @@ type space struct {
 	fs  vfs.FS // of the databases and of staged snapshots
 	log *slog.Logger
 	dir string
+	// brake is keeper.Keeper.Brake, or nil on a node without a bucket. It is set before the node takes calls.
+	brake func(shard uint32, name []byte, slackBytes uint64) keeper.Brake
 
+	short   atomic.Bool                          // whether room is short; see shortReserves
+	shorts  atomic.Pointer[map[uint32]bool]      // the shards with a replica on another node whose room is short
+	wasted  waste                                // of refused calls since the last check
 	low     atomic.Bool                          // whether the disk is nearly full
 	scarce  atomic.Bool                          // whether half of the reserve is gone, too
 	full    atomic.Pointer[map[uint32]diskState] // see fullShards
@@ -79,7 +82,7 @@ func reserveOf(total uint64) uint64 {
 	return max(min(total/reserveShare, maxReserve), min(total/minReserveShare, minReserve))
 }
 
-// check reads the free space and sets low and scarce. It reports whether low has changed.
+// check reads the free space and sets short, low and scarce. It reports whether low has changed.
 func (s *space) check(now time.Time) (changed bool, err error) {
 	u, err := s.fs.GetDiskUsage(s.dir)
 	if err != nil {
@@ -90,6 +93,11 @@ func (s *space) check(now time.Time) (changed bool, err error) {
 	s.last.Store(min(u.TotalBytes/lastRoomShare, maxLastRoom))
 	s.taken.Store(0)
 	reserve := reserveOf(u.TotalBytes)
+	s.wasted.reset()
+	shortBelow := shortReserves * reserve
+	if s.short.Load() {
+		shortBelow += reserve / 8 // as below
+	}
 	was := s.low.Load()
 	if was {
 		reserve += reserve / 8 // so that low does not change to and fro
@@ -97,6 +105,7 @@ func (s *space) check(now time.Time) (changed bool, err error) {
 	full := now.Sub(time.Unix(0, s.fullAt.Load())) < fullFor
 	low := u.AvailBytes < reserve || full
 	s.scarce.Store(u.AvailBytes < reserve/2 || full)
+	s.short.Store(u.AvailBytes < shortBelow || low)
 	s.low.Store(low)
 	return low != was, nil
 }
@@ -184,60 +193,25 @@ func fullShards(m *placement.Map, state func(node string) diskState) map[uint32]
 	return out
 }
 
-// refuses reports whether c must be refused because the disk is nearly full, or those of most replicas.
-func (s *space) refuses(c *call.Call) bool {
-	return s.lacking(c.Shard) && (c.Kind == call.Write || c.Kind == call.Block || asksRoom(c)) &&
-		c.Shard != placement.MetaShard && grows(c, s.scarce.Load() || s.fullShard(c.Shard) == diskScarce)
-}
-
-// markScripts returns a copy of c in which scripts know that the disks are nearly full. It returns nil if they are not, or if c has no script.
-func (s *space) markScripts(c *call.Call) *call.Call {
-	if c.Kind != call.Write || !s.lacking(c.Shard) || !slices.ContainsFunc(c.Cmds, script.IsEval) {
-		return nil
-	}
-	room := script.RoomLow
-	if s.scarce.Load() || s.fullShard(c.Shard) == diskScarce {
-		room = script.RoomScarce
-	}
-	marked := *c
-	marked.Cmds = script.WithRoom(c.Cmds, room)
-	return &marked
-}
-
-// asksRoom reports whether c is the read with which a router asks for room before it commits a transaction.
-func asksRoom(c *call.Call) bool {
-	return len(c.Cmds) > 0 && len(c.Cmds[0]) > 0 && string(c.Cmds[0][0]) == intent.CmdRoom
-}
-
 // lacking reports whether the disk is nearly full, or those of most replicas of a shard.
 func (s *space) lacking(shard uint32) bool { return s.low.Load() || s.fullShard(shard) != diskRoom }
 
-// grows reports whether any command of c needs more room. Those commands have the flag by
-// which Redis refuses commands when its memory is full, or they deliver entries and room is scarce. Those who
-// read from a group also acknowledge and delete, so deliveries and the declarations of workers go on until half of the reserve is gone.
-func grows(c *call.Call, scarce bool) bool {
-	for _, argv := range c.Cmds {
-		if len(argv) == 0 {
-			continue
-		}
-		argv = partition.Inner(argv)
-		if len(argv) > 2 && command.IsWord(argv[0], op.NameXChange) { // the client's command counts
-			argv = argv[2:]
-			if command.IsWord(argv[0], "SCALE") || scarce && command.IsWord(argv[0], "CREATE") {
-				return true
-			}
-		}
-		switch cmd, _ := state.Lookup(argv); {
-		case cmd == nil:
-		case command.Delivers[cmd.Name] || cmd.Declares(argv):
-			if scarce {
-				return true
-			}
-		case cmd.NeedsRoom():
-			return true
+// shortFor reports whether the disk of any replica of a shard is short of room.
+func (s *space) shortFor(shard uint32) bool {
+	shorts := s.shorts.Load()
+	return s.short.Load() || shorts != nil && (*shorts)[shard]
+}
+
+// shortShards returns the shards of m with a replica on a node that is short of room. One is enough, because the
+// shard would otherwise lose that replica to streams that belong in the bucket.
+func shortShards(m *placement.Map, short func(node string) bool) map[uint32]bool {
+	out := make(map[uint32]bool)
+	for i := range m.Shards {
+		if slices.ContainsFunc(m.Shards[i].Replicas, short) {
+			out[m.Shards[i].ID] = true
 		}
 	}
-	return false
+	return out
 }
 
 // watchSpace checks the free space until ctx ends.
@@ -282,6 +256,10 @@ func (ms *members) watchSpace(ctx context.Context) error {
 				return diskRoom
 			})
 			ms.space.full.Store(&full)
+			ms.space.shorts.Store(new(shortShards(m, func(node string) bool {
+				member, ok := ms.gossip.Lookup(node)
+				return node != ms.id && ok && member.Alive && (member.Meta.Short || member.Meta.Full) // older releases tell only Full
+			})))
 		}
 		switch {
 		case !low:

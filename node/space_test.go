@@ -77,7 +77,7 @@ func TestSpaceMarksScripts(t *testing.T) {
 	s := new(space)
 	eval := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
 	c := &call.Call{Shard: 1, Kind: call.Write, Cmds: [][][]byte{script.Context{}.Call(eval, false)}}
-	if s.markScripts(c) != nil {
+	if s.markScripts(c) != c {
 		t.Error("marked while there is room")
 	}
 	s.low.Store(true)

@@ -35,9 +35,12 @@ func openTiering(cfg *Config, shards *shardClient, log *slog.Logger) (*tiering, 
 		return nil, fmt.Errorf("tier-cache: %w", err)
 	}
 	env := keeperEnv{shards}
-	return &tiering{bucket, reader, keeper.New(keeper.Config{
-		Bucket: bucket, Cluster: env.cluster, SetMarker: env.setMarker, Led: shards.replicas.ledShards, Do: env.do, Logger: log,
-	})}, nil
+	space := shards.replicas.space
+	k := keeper.New(keeper.Config{
+		Bucket: bucket, Cluster: env.cluster, SetMarker: env.setMarker, Led: shards.replicas.ledShards, Short: space.shortFor, Do: env.do, Logger: log,
+	})
+	space.brake = k.Brake
+	return &tiering{bucket, reader, k}, nil
 }
 
 // keeperEnv gives a keeper the cluster map and the shards.

@@ -22,6 +22,7 @@ type fillingFS struct {
 // The free bytes of a fillingFS for each state of a disk.
 const (
 	roomyBytes  = 20 << 30
+	shortBytes  = 2 << 30
 	lowBytes    = 3 << 28
 	scarceBytes = 1 << 28
 )
@@ -39,8 +40,11 @@ type tieredNode struct {
 	disk   *fillingFS
 }
 
-func startTieredNode(t *testing.T) *tieredNode {
+func startTieredNode(t *testing.T) *tieredNode { return startTieredShards(t, 1) }
+
+func startTieredShards(t *testing.T, shards int) *tieredNode {
 	c := testConfig(t.TempDir())
+	c.Shards = shards
 	c.Tier, c.BallastBytes = filepath.Join(t.TempDir(), "bucket"), 0
 	n, err := Open(c)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"millrace/internal/service/courier"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -138,7 +139,7 @@ func (q *request) runOnShard(shard uint32, kind call.Kind, pieces []piece) error
 // checkShards takes the first round. It fails with a redirect if view is wrong about a key of p. The shards of pieces must
 // have leaders, and room if their pieces need it.
 func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) error {
-	checks := shardChecks{cluster: requestCluster{q, forever}, asked: make(map[string]bool), layouts: make(map[uint32]int), rooms: make(map[uint32]bool)}
+	checks := shardChecks{cluster: requestCluster{q, forever}, asked: make(map[string]bool), layouts: make(map[uint32]int), rooms: make(map[uint32]int)}
 	for i := range p.cmds {
 		if c := &p.cmds[i]; c.cmd != nil { // nil behind a refusal
 			for _, at := range c.cmd.KeyIndexes(c.argv) {
@@ -152,7 +153,7 @@ func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) error 
 	for _, pc := range pieces {
 		if pc.of.cmd.NeedsRoom() {
 			checks.askRoom(pieces[0].slot) // for the intent
-			checks.askRoom(pc.slot)
+			checks.askRoom(pc.slot, state.Appends(pc.Argv)...)
 		}
 	}
 	for _, pc := range pieces {
@@ -198,7 +199,7 @@ type shardChecks struct {
 	calls   []fanout.Call
 	asked   map[string]bool // names
 	layouts map[uint32]int  // the index of each shard's call with _XLAYOUTs
-	rooms   map[uint32]bool // shards that are asked for room
+	rooms   map[uint32]int  // the index of each shard's call with _ROOM
 }
 
 func (s *shardChecks) askLayout(name []byte) {
@@ -215,17 +216,25 @@ func (s *shardChecks) askLayout(name []byte) {
 	s.calls[i].Cmds = append(s.calls[i].Cmds, op.XLayout(name))
 }
 
-func (s *shardChecks) askRoom(slot uint16) {
-	if shard, ok := s.cluster.ShardOf(slot); ok && !s.rooms[shard] {
-		s.rooms[shard] = true
+// askRoom asks the shard of a slot for room, also for new entries of some streams.
+func (s *shardChecks) askRoom(slot uint16, streams ...[]byte) {
+	shard, ok := s.cluster.ShardOf(slot)
+	if !ok {
+		return
+	}
+	i, known := s.rooms[shard]
+	if !known {
+		i, s.rooms[shard] = len(s.calls), len(s.calls)
 		s.calls = append(s.calls, fanout.Call{Shard: shard, Kind: call.Read, Cmds: [][][]byte{intent.Command(intent.CmdRoom, slot, 0, nil)}, Proto: 3})
 	}
+	s.calls[i].Cmds[0] = append(s.calls[i].Cmds[0], streams...)
 }
 
 // askLeader makes sure that the shard of pc gets some read. That of an ordinary key is asked for its layout already.
 func (s *shardChecks) askLeader(pc piece) {
 	shard, _ := s.cluster.ShardOf(pc.slot)
-	if _, asked := s.layouts[shard]; !asked && !s.rooms[shard] && pc.of.layout != nil {
+	_, askedRoom := s.rooms[shard]
+	if _, asked := s.layouts[shard]; !asked && !askedRoom && pc.of.layout != nil {
 		s.askLayout(pc.of.layout.NameOf(pc.Partition))
 	}
 }

@@ -76,6 +76,9 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	if err == nil && (tx.Spent > tx.Budget || s.scripts.Aborted()) {
 		return nil, tx.refusalOfUndone(len(cmds)), s.undo(b, point)
 	}
+	if refusal := tx.NoSpaceRefusal(); refusal != nil && err == nil && len(cmds) > 1 { // a single XADD has changed nothing
+		return nil, refusal, s.undo(b, point)
+	}
 	s.noteLevel(tx.Level)
 	if err == nil {
 		err = s.streams.EndCall(b)

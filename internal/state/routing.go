@@ -66,6 +66,27 @@ func (s *State) Adds(argv [][]byte) []byte {
 	return argv[1]
 }
 
+// Appends returns the keys of the streams to which a command may add entries. For a script, these are all that it declares.
+func Appends(argv [][]byte) (keys [][]byte) {
+	argv = partition.Inner(argv)
+	c, refusal := Lookup(argv)
+	if c == nil || refusal != nil {
+		return nil
+	}
+	var indexes []int
+	switch c.Name {
+	case "xadd", "_eval", "_evalsha":
+		indexes = c.KeyIndexes(argv)
+	case "xackadd", "xreplay": // they only take from their first stream
+		indexes = c.KeyIndexes(argv)
+		indexes = indexes[min(1, len(indexes)):]
+	}
+	for _, i := range indexes {
+		keys = append(keys, argv[i])
+	}
+	return keys
+}
+
 // Refuses returns the refusal that a command gets whatever the state is, or nil. It reads the payload of a RESTORE.
 func Refuses(argv [][]byte) *resp.Value {
 	c, refusal := Lookup(argv)

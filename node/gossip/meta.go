@@ -23,6 +23,8 @@ type Meta struct {
 	InCluster bool
 	// Draining means that the node is about to stop and takes no new work.
 	Draining bool
+	// Short means that the node's disk is short of room, so that streams whose uploads lag must not grow.
+	Short bool
 	// Full means that the node's disk is nearly full.
 	Full bool
 	// Scarce means that half of the room that is left on a nearly full disk is gone, too.
@@ -61,6 +63,7 @@ const (
 	flagDraining  = 1 << 1
 	flagFull      = 1 << 2
 	flagScarce    = 1 << 3
+	flagShort     = 1 << 4
 )
 
 func (a announcement) encode() []byte {
@@ -82,6 +85,9 @@ func (a announcement) encode() []byte {
 	}
 	if a.Full {
 		flags |= flagFull
+	}
+	if a.Short {
+		flags |= flagShort
 	}
 	if a.Scarce {
 		flags |= flagScarce
@@ -123,6 +129,7 @@ func decodeAnnouncement(b []byte) (announcement, error) {
 			InCluster:  b[33]&flagInCluster != 0,
 			Draining:   b[33]&flagDraining != 0,
 			Full:       b[33]&flagFull != 0,
+			Short:      b[33]&flagShort != 0,
 			Scarce:     b[33]&flagScarce != 0,
 			DiskMiB:    binary.BigEndian.Uint32(b[34:]),
 			DiskUsed:   b[38],

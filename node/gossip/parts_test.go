@@ -25,9 +25,9 @@ func TestMetaGolden(t *testing.T) {
 	a := announcement{
 		start: time.UnixMilli(0x0102030405),
 		host:  "node-1",
-		Meta:  Meta{Levels: level.Range{Min: 1, Max: 3}, PeerPort: 7947, ClientPort: 6379, HTTPPort: 9646, Cluster: 0x0102030405060708, Secrets: 0x1112131415161718, InCluster: true, Draining: true, Full: true, Scarce: true, DiskMiB: 0x21222324, DiskUsed: 85},
+		Meta:  Meta{Levels: level.Range{Min: 1, Max: 3}, PeerPort: 7947, ClientPort: 6379, HTTPPort: 9646, Cluster: 0x0102030405060708, Secrets: 0x1112131415161718, InCluster: true, Draining: true, Short: true, Full: true, Scarce: true, DiskMiB: 0x21222324, DiskUsed: 85},
 	}
-	want := "01" + "0000000102030405" + "0103" + "1f0b" + "18eb" + "25ae" + "0102030405060708" + "1112131415161718" + "0f" + "21222324" + "55" + "06" + hex.EncodeToString([]byte("node-1"))
+	want := "01" + "0000000102030405" + "0103" + "1f0b" + "18eb" + "25ae" + "0102030405060708" + "1112131415161718" + "1f" + "21222324" + "55" + "06" + hex.EncodeToString([]byte("node-1"))
 	if got := hex.EncodeToString(a.encode()); got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
@@ -104,7 +104,7 @@ func FuzzGossipMeta(f *testing.F) {
 		if err != nil || back != a {
 			t.Fatalf("%+v came back as %+v, %v", a, back, err)
 		}
-		if known := byte(flagInCluster | flagDraining | flagFull | flagScarce); b[0] == metaVersion && b[33]&^known == 0 && !bytes.Equal(again, b) {
+		if known := byte(flagInCluster | flagDraining | flagFull | flagScarce | flagShort); b[0] == metaVersion && b[33]&^known == 0 && !bytes.Equal(again, b) {
 			t.Fatalf("%x decodes, and encodes as %x", b, again)
 		}
 	})

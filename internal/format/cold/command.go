@@ -48,6 +48,18 @@ type Work struct {
 	Sweep   bool     // whether [SweepCommand] is due
 	Garbage bool     // whether the garbage list has objects, of any age
 	Next    []byte   // the cursor of the next page; empty after the last one
+	Lagging []Lag    // only for [LagCommand]
+}
+
+// Lag describes a stream that is far beyond a local limit.
+type Lag struct {
+	Name       []byte
+	LocalBytes uint64
+}
+
+// LagCommand is [WorkCommand] that also fills Lagging, for which it reads each stream of the page.
+func LagCommand(graceMS int64, cursor []byte) [][]byte {
+	return append(WorkCommand(graceMS, cursor), []byte("LAG"))
 }
 
 // WorkCommand returns the read of a page of [Work]. The first cursor is empty. Sweep and Garbage are complete only over all pages.
@@ -59,7 +71,10 @@ func WorkCommand(graceMS int64, cursor []byte) [][]byte {
 // Reply returns the reply that [ParseWork] reads.
 func (w *Work) Reply() resp.Value {
 	b := wire.AppendBool(wire.AppendBool(binary.AppendVarint(nil, w.NowMS), w.Sweep), w.Garbage)
-	b = wire.AppendBytes(b, w.Next)
+	b = binary.AppendUvarint(wire.AppendBytes(b, w.Next), uint64(len(w.Lagging)))
+	for _, l := range w.Lagging {
+		b = binary.AppendUvarint(wire.AppendBytes(b, l.Name), l.LocalBytes)
+	}
 	for _, name := range w.Streams {
 		b = wire.AppendBytes(b, name)
 	}
@@ -73,6 +88,9 @@ func ParseWork(v resp.Value) (Work, error) {
 		return Work{}, err
 	}
 	w := Work{NowMS: r.Varint(), Sweep: r.Bool(), Garbage: r.Bool(), Next: r.Bytes()}
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		w.Lagging = append(w.Lagging, Lag{r.Bytes(), r.Uvarint()})
+	}
 	for len(r.Rest) > 0 && !r.Bad {
 		w.Streams = append(w.Streams, r.Bytes())
 	}

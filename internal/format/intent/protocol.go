@@ -33,6 +33,7 @@ const (
 	// has a payload. It needs level 4.
 	CmdMayMiss = "_MAYMISS"
 	// CmdRoom reads whether the shard would take a part now. A leader without disk room refuses it like a write.
+	// Further words name the streams to which the part adds entries.
 	CmdRoom = "_ROOM"
 	// CmdAbandoned reads the IDs of the intents that the leader should drive, after the ID in the payload, if there is one.
 	CmdAbandoned = "_ABANDONED"

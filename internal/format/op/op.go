@@ -6,7 +6,10 @@
 // A name is written in upper case, as the Raft log has it. An entry ID is passed as its text, such as "17-0".
 package op
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+)
 
 // The commands about keys, settings and scripts.
 const (
@@ -128,4 +131,13 @@ func Watched(keys []Watch) Command {
 		c = append(c, w.Key, signed(w.Number))
 	}
 	return c
+}
+
+// NoSpaceMark is the word that [WithoutSpace] puts behind the key. No client can send it, because it is no ID.
+const NoSpaceMark = "_NOSPACE"
+
+// WithoutSpace returns a copy of an XADD that is refused, with its whole call, unless it frees as much room on the disks as it
+// takes. key is the index of its key, which is above 1 in an envelope. It needs level 4.
+func WithoutSpace(xadd [][]byte, key int) [][]byte {
+	return slices.Concat(xadd[:key+1], [][]byte{[]byte(NoSpaceMark)}, xadd[key+1:])
 }

@@ -55,6 +55,7 @@ type Tx struct {
 	PublishedBytes int // of the channels and messages of the call
 
 	InScript       bool // whether a script runs the command
+	OutOfSpace     bool // whether an XADD of the call was refused for lack of room; see op.WithoutSpace
 	Changed        bool // whether the command has changed a key
 	MetPartitioned bool // whether the command has loaded a key that is Partitioned
 

@@ -245,6 +245,19 @@ func TestEvalReadOnly(t *testing.T) {
 	c.Want(pcallArgs, "1 k EXISTS k", "0")
 }
 
+// An XADD that frees as much as it adds needs no room, and makes none for later writes.
+func TestCappedXAddWithoutRoom(t *testing.T) {
+	c := statetest.Caller{Rig: statetest.NewRig(t), DB: 1}
+	const capped = `redis.call('xadd', 's', 'MAXLEN', '~', 1, '*', 'f', 'v'); `
+	c.Want(capped+"return 7", "0", "7")
+	c.Context.Room = script.RoomLow
+	c.Want(capped+capped+"return redis.call('xlen', 's')", "0", "1")
+	wantUndone(c, capped+"return redis.pcall('xadd', 's', '*', 'f', 'v')", "0", "NOSPACE")
+	wantUndone(c, capped+"return redis.call('set', 'k', 'v')", "0", "NOSPACE")
+	c.Context.Room = script.RoomScarce
+	wantUndone(c, capped, "0", "NOSPACE")
+}
+
 func TestEvalWithoutRoom(t *testing.T) {
 	c := statetest.Caller{Rig: statetest.NewRig(t), DB: 1}
 	const (

@@ -6,6 +6,8 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/format/op"
 	"millrace/internal/lang/filter"
 	"millrace/internal/lang/lua"
 	"millrace/internal/state/generic"
@@ -96,15 +98,21 @@ func (h *host) Call(argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	if c.Is(command.Write) {
-		if h.lacksRoom(c, argv) {
-			return resp.Value{}, errNoRoom
-		}
+	switch {
+	case !c.Is(command.Write):
+	case !h.lacksRoom(c, argv):
 		h.wrote = h.wrote || !generic.Publishes(&c.Command)
+	case c.Name == "xadd" && h.context.Room == RoomLow && tx.Level >= level.Four:
+		argv = op.WithoutSpace(argv, 1) // it frees no more than it takes, so the next write still decides
+	default:
+		return resp.Value{}, errNoRoom
 	}
 	v, redirected, err := tx.Machine.(Machine).RunForScript(c, argv)
 	if err != nil {
 		return v, err
+	}
+	if tx.OutOfSpace {
+		return resp.Value{}, errNoRoom
 	}
 	if redirected {
 		v = errPartitioned

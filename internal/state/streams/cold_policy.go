@@ -2,6 +2,7 @@ package streams
 
 import (
 	"millrace/internal/base/level"
+	"millrace/internal/format/cold"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -61,6 +62,42 @@ func (h *Head) excessBytes(draining bool) uint64 {
 		return hot - most/2
 	}
 	return 0
+}
+
+// lagging returns those of the named streams that are far beyond a local limit.
+func (tx *Tx) lagging(names [][]byte) (all []cold.Lag, err error) {
+	for _, name := range names {
+		h, err := tx.loadHead(name)
+		if err != nil {
+			return nil, err
+		}
+		if h == nil || !h.mayUpload() {
+			continue
+		}
+		hot := h.policy.sizes.bytes - h.coldPart().bytes
+		switch lags, err := tx.lags(h, hot); {
+		case err != nil:
+			return nil, err
+		case lags:
+			all = append(all, cold.Lag{Name: name, LocalBytes: hot})
+		}
+	}
+	return all, nil
+}
+
+// lags reports whether the hot bytes of h exceed LOCAL-MAXBYTES by as much again or by a segment, or whether
+// its first hot entry is past the margin of LOCAL-MAXAGE.
+func (tx *Tx) lags(h *Head, hot uint64) (bool, error) {
+	rules := h.policy.localRules(h)
+	if most, ok := rules.localBytes.get(); ok && hot > most+min(most, cold.SegmentBytes) {
+		return true, nil
+	}
+	ageMS, ok := rules.localAgeMS.get()
+	if !ok {
+		return false, nil
+	}
+	dueMS, err := tx.agedMS(h, int64(ageMS))
+	return dueMS <= tx.NowMS, err
 }
 
 // withMargin returns the age at which an upload begins.

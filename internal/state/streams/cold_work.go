@@ -51,10 +51,10 @@ func (tx *Tx) eachBounds(cursor []byte, bounds func(home uint16) (lo, hi []byte)
 	return err
 }
 
-// _TIERWORK graceMS cursor: see cold.WorkCommand.
+// _TIERWORK graceMS cursor [LAG]: see cold.WorkCommand and cold.LagCommand.
 var tierWork = keyspace.Command{
 	Command: command.Command{
-		Name: "_tierwork", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Name: "_tierwork", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server",
 		Summary: "Lists the streams that have entries to move to the bucket.",
 	},
 	Run: withTx(runTierWork),
@@ -70,6 +70,9 @@ func runTierWork(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.TagBounds(home, kv.SystemGarbage, kv.SystemTierHint)
 	},
 		func(lo, hi []byte) (bool, error) { return page.addSection(tx, lo, hi) })
+	if err == nil && len(argv) > 3 {
+		page.Lagging, err = tx.lagging(page.Streams)
+	}
 	if err != nil {
 		return resp.Value{}, err
 	}

@@ -223,6 +223,7 @@ func (a *addArgs) nextID(last ID, nowMS int64) (ID, *resp.Value) {
 }
 
 func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
+	argv, noSpace := tx.unmark(argv)
 	a, refusal := parseAdd(argv)
 	if refusal != nil {
 		return *refusal, nil
@@ -249,7 +250,10 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 			}
 		}
 	}
-	if refusal, err := tx.refuseEntry(h, &a); err != nil || refusal != nil {
+	if refusal, err = tx.refuseEntry(h, &a); noSpace && err == nil && refusal == nil {
+		refusal, err = tx.refuseGrowth(h, &a)
+	}
+	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
 	if a.delay.dueMS(tx.NowMS) > tx.NowMS {

@@ -67,6 +67,7 @@ func (a *addArgs) unfitForPartitions() *resp.Value {
 
 // keyHasMoved reports whether an XADD would add an entry to the partition h that belongs to another one. It changes nothing.
 func (tx *Tx) keyHasMoved(h *Head, argv [][]byte) (bool, error) {
+	argv, _ = tx.unmark(argv)
 	a, refusal := parseAdd(argv)
 	if refusal != nil || a.unfitForPartitions() != nil || h.part.holds(a.words) {
 		return false, nil

@@ -126,6 +126,7 @@ func (tx *Tx) checkDirectAdd(h *Head, argv [][]byte) (Objection, error) {
 	if tx.Level < level.Four || h.part.scaledMS == 0 || h.IDMP.expired(h.part.scaledMS, tx.NowMS) {
 		return Objection{}, nil
 	}
+	argv, _ = tx.unmark(argv)
 	if entry, idempotent := EntryOf(argv); !idempotent || !h.part.holds(entry) {
 		return Objection{}, nil
 	}

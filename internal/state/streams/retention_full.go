@@ -21,9 +21,8 @@ const roomEntries = 4096
 // full returns the refusal of a write to h if the stream has as many bytes as FULL-BYTES allows, and nil otherwise. Entries
 // that may go are deleted before.
 func (tx *Tx) full(h *Head) (*resp.Value, error) {
-	if h.fullWith(h.sched.bytes) && h.AgendaMS != 0 && h.AgendaMS <= tx.NowMS+retainPauseMS {
-		// No duty that adds entries runs here, because the caller has read the last IDs of its streams.
-		if _, err := tx.doDuties(h, []duty{endEntries, retain}, dueOfStream); err != nil {
+	if h.fullWith(h.sched.bytes) {
+		if err := tx.retainNow(h); err != nil {
 			return nil, err
 		}
 	}
@@ -33,6 +32,16 @@ func (tx *Tx) full(h *Head) (*resp.Value, error) {
 	most, _ := h.policy.fullBytes.get()
 	e := resp.Err(fmt.Sprintf("FULL The stream holds %d of at most %d bytes. The command was not done.", h.policy.sizes.bytes+h.sched.bytes, most))
 	return &e, nil
+}
+
+// retainNow deletes the entries of h that its duties are about to delete. No duty that adds entries runs here, because the
+// caller has read the last IDs of its streams.
+func (tx *Tx) retainNow(h *Head) error {
+	if h.AgendaMS == 0 || h.AgendaMS > tx.NowMS+retainPauseMS {
+		return nil
+	}
+	_, err := tx.doDuties(h, []duty{endEntries, retain}, dueOfStream)
+	return err
 }
 
 // fullWith reports whether the entries of h, with so many more bytes, take all that FULL-BYTES allows.
@@ -82,6 +91,7 @@ type write struct {
 	trim    trimArgs   // runs after them
 	group   *group     // acknowledges acked; nil: none
 	acked   []ID
+	onDisk  bool // whether the disks are full instead of the stream: cold entries free nothing, and FULL-BYTES does not count
 }
 
 // makesRoom reports whether the full stream h takes w. It changes nothing.
@@ -89,7 +99,7 @@ func (tx *Tx) makesRoom(h *Head, w *write) (bool, error) {
 	if tx.Level < level.Three {
 		return false, nil
 	}
-	r := room{tx: tx, h: h, length: h.Length, gone: map[ID]bool{}}
+	r := room{tx: tx, h: h, length: h.Length, gone: map[ID]bool{}, onDisk: w.onDisk}
 	for _, words := range w.entries {
 		if err := r.add(words); err != nil {
 			return false, err
@@ -97,6 +107,9 @@ func (tx *Tx) makesRoom(h *Head, w *write) (bool, error) {
 	}
 	if err := keyspace.FirstError(r.acknowledge(w.group, w.acked), r.trim(&w.trim)); err != nil {
 		return false, err
+	}
+	if h.policy == nil {
+		return r.enough(), nil
 	}
 	// A stream that is longer than its target already has entries that the policy cannot delete, unless they are part of a cold block.
 	refs := h.policy.refs.policy()
@@ -115,10 +128,14 @@ type room struct {
 	length       uint64 // of the stream after the write
 	added, freed uint64 // bytes of the records of entries
 	gone         map[ID]bool
+	onDisk       bool // see write
 }
 
 // enough reports whether the write has made its room.
 func (r *room) enough() bool {
+	if r.onDisk {
+		return r.freed >= r.added
+	}
 	most, _ := r.h.policy.fullBytes.get()
 	return r.freed >= r.added || r.h.policy.sizes.bytes+r.h.sched.bytes < most+r.freed
 }

@@ -199,7 +199,7 @@ func (t *trimArgs) check() *resp.Value {
 // trims have no limit, because they delete long runs with one tombstone.
 func (t *trimArgs) effectiveLimit(chunkMaxEntries uint64) uint64 {
 	switch {
-	case !t.approx:
+	case !t.approx && !t.limitGiven: // only Tx.refuseGrowth makes an exact trim with a limit
 		return math.MaxUint64
 	case t.limitGiven && t.limit == 0:
 		return math.MaxUint64

@@ -225,7 +225,9 @@ func (r *room) trimCold(f *finder, t *trimArgs) (passed bool, err error) {
 		if !it.blockFrom(c.First) {
 			return false, keyspace.FirstError(it.err, fmt.Errorf("stream: the cold chunk %v of %q has no block", c.First, h.Name))
 		}
-		r.freed += share(uint64(it.ref().Plain), n, uint64(it.ref().Count))
+		if !r.onDisk {
+			r.freed += share(uint64(it.ref().Plain), n, uint64(it.ref().Count))
+		}
 		r.length -= n
 		return whole, nil
 	})

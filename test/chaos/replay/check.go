@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -85,6 +86,7 @@ type read struct {
 
 // Check compares a shard's history with its log, and calls add for each problem.
 func Check(s *Shard, add func(format string, args ...any)) Counts {
+	s = withoutTries(s)
 	c := &checker{s: s, add: add, model: NewModel(), writes: map[uint64][]*Op{}, refused: map[uint64][]*Op{}, found: map[*Op][]resp.Value{}}
 	calls := c.order()
 	c.bounds(calls)
@@ -110,6 +112,35 @@ func Check(s *Shard, add func(format string, args ...any)) Counts {
 	c.blocked()
 	c.finals()
 	return c.counts
+}
+
+// withoutTries returns s without the XADDs that a leader without room has tried in vain. It marks them with _NOSPACE, and the
+// model does not know their sizes. So a marked call counts, without its marks, if it is the last try of an operation with a reply.
+func withoutTries(s *Shard) *Shard {
+	out := *s
+	out.Log = slices.Clone(s.Log)
+	later := map[string]bool{}
+	for i := len(out.Log) - 1; i >= 0; i-- {
+		var kept []Call
+		for _, call := range slices.Backward(out.Log[i].Calls) {
+			marked := false
+			call.Commands = slices.Clone(call.Commands)
+			for k, words := range call.Commands {
+				if len(words) > 2 && words[2] == "_NOSPACE" {
+					call.Commands[k], marked = slices.Concat(words[:2], words[3:]), true
+				}
+			}
+			replied := func(o Op) bool { return o.Outcome == client.Replied && sameCommands(o.Commands, call.Commands) }
+			text := fmt.Sprint(call.Commands)
+			if !marked || !later[text] && slices.ContainsFunc(s.Ops, replied) {
+				kept = append(kept, call)
+			}
+			later[text] = true
+		}
+		slices.Reverse(kept)
+		out.Log[i].Calls = kept
+	}
+	return &out
 }
 
 // order returns the operation of each call of the log. The operations of one session must

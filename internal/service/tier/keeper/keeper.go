@@ -10,6 +10,7 @@
 //	rules.go    finds lifecycle rules that endanger segments
 //	queue.go    the streams that wait for an upload
 //	upload.go   the steps of an upload
+//	lag.go      slows the writers of streams whose uploads fall behind
 //	collect.go  garbage collection
 //	stats.go    counters for operators
 package keeper
@@ -56,6 +57,8 @@ type Config struct {
 	SetMarker func(ctx context.Context, id string) error
 	// Led returns the shards that this node leads.
 	Led func() []uint32
+	// Short reports whether a disk of a shard is short of room.
+	Short func(shard uint32) bool
 	// Do runs a command on the leader of a shard, or on this node's replica for call.ReadStale. It bounds the time,
 	// and never repeats a write that is in doubt.
 	Do     func(ctx context.Context, shard uint32, kind call.Kind, argv [][]byte) (resp.Value, error)
@@ -67,12 +70,13 @@ type Keeper struct {
 	cfg     Config
 	queue   *queue
 	stats   stats
+	lags    lags
 	recheck wake.Signal // makes watchMarker read the marker now
 }
 
 // New returns a keeper that does nothing before Run.
 func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, queue: newQueue(), stats: stats{spared: make(map[*term]spared), refusals: make(map[*term]refusal)}, recheck: wake.NewSignal()}
+	return &Keeper{cfg: cfg, queue: newQueue(), lags: lags{shards: make(map[uint32]shardLag)}, stats: stats{spared: make(map[*term]spared), refusals: make(map[*term]refusal)}, recheck: wake.NewSignal()}
 }
 
 // term is one leadership of a shard.
@@ -82,6 +86,7 @@ type term struct {
 	ctx     context.Context // ends with the leadership
 	end     context.CancelFunc
 	garbage wake.Signal // tells collect that the garbage list has objects
+	pass    shardLag    // of the pages so far; owned by poll
 }
 
 // Run works until ctx ends, and returns nil once all its goroutines are done. A failure is logged, and the work is repeated later.
@@ -125,6 +130,7 @@ func newTerm(ctx context.Context, shard uint32) *term {
 
 // poll asks a shard for work until the leadership ends. It never waits for the bucket, so sweeps go on during an outage.
 func (k *Keeper) poll(t *term) {
+	defer k.lags.set(t.shard, shardLag{})
 	var cursor []byte
 	for t.ctx.Err() == nil {
 		next, busy, err := k.pollPage(t, cursor)
@@ -143,13 +149,23 @@ func (k *Keeper) poll(t *term) {
 // pollPage hands out one page of work. It returns the cursor to go on with, and whether more work is known.
 // The local replica answers, because each write checks again whether it is due.
 func (k *Keeper) pollPage(t *term, cursor []byte) (next []byte, busy bool, err error) {
-	v, err := k.cfg.Do(t.ctx, t.shard, call.ReadStale, cold.WorkCommand(k.cfg.Cluster().Grace.Milliseconds(), cursor))
+	ask := cold.WorkCommand
+	if k.cfg.Short(t.shard) {
+		ask = cold.LagCommand
+	}
+	if len(cursor) == 0 {
+		t.pass = shardLag{}
+	}
+	v, err := k.cfg.Do(t.ctx, t.shard, call.ReadStale, ask(k.cfg.Cluster().Grace.Milliseconds(), cursor))
 	if err != nil {
 		return nil, false, err
 	}
 	work, err := cold.ParseWork(v)
 	if err != nil {
 		return nil, false, err
+	}
+	if k.lags.note(t.shard, &t.pass, work.Lagging, time.Now()); len(work.Next) == 0 {
+		k.lags.set(t.shard, t.pass)
 	}
 	if work.Garbage {
 		t.garbage.Send()

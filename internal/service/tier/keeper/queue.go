@@ -74,6 +74,13 @@ func (q *queue) finish(j job, failed bool, now time.Time) {
 	}
 }
 
+// keepsFailing reports whether the last two uploads of a stream have failed.
+func (q *queue) keepsFailing(name string) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.failing[name].delay > firstDelay
+}
+
 // pardon forgets all failures, because their cause has passed.
 func (q *queue) pardon() {
 	q.mu.Lock()

@@ -68,7 +68,7 @@ func must(t *testing.T, err error) {
 // keeper returns a keeper that has read the marker. If around is not nil, each command passes through it.
 func (r *rig) keeper(around func(name string, run func() resp.Value) (resp.Value, error)) *Keeper {
 	k := New(Config{
-		Bucket: r.bucket, Led: func() []uint32 { return []uint32{1} }, Logger: slog.New(slog.DiscardHandler),
+		Bucket: r.bucket, Led: func() []uint32 { return []uint32{1} }, Short: func(uint32) bool { return false }, Logger: slog.New(slog.DiscardHandler),
 		Cluster: func() Cluster {
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -23,6 +23,8 @@ type Stats struct {
 	DeleteFailures uint64 // collections that failed to delete some garbage
 
 	Waiting int // streams whose upload runs, or waits for its turn
+	// Braked counts the lagging streams, if a writer of one was slowed or refused within the last minute.
+	Braked int
 	// Held and Foreign count the garbage past its grace that the last collection has spared in the shards that this node
 	// leads: because of a hold, or because its cluster is not adopted.
 	Held, Foreign int
@@ -49,6 +51,7 @@ type stats struct {
 	counts                Stats
 	markerRead            bool // whether the last read of the marker succeeded
 	uploadErr, collectErr error
+	brakedAt              time.Time // when a write was last slowed or refused
 	spared                map[*term]spared
 	refusals              map[*term]refusal
 }
@@ -75,6 +78,9 @@ func (k *Keeper) Stats() Stats {
 	defer s.mu.Unlock()
 	out := s.counts
 	out.Waiting = k.queue.size()
+	if time.Since(s.brakedAt) < time.Minute {
+		out.Braked = k.lags.count()
+	}
 	for _, n := range s.spared {
 		out.Held, out.Foreign = out.Held+n.held, out.Foreign+n.foreign
 	}
@@ -99,6 +105,13 @@ func (s *stats) reachable() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.markerRead
+}
+
+// away reports whether the last read of the marker has failed. Before the first one, the bucket is neither away nor reachable.
+func (s *stats) away() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.counts.Unreachable != nil
 }
 
 // setUnreachable records the result of a read of the marker, and reports whether the read before had failed.

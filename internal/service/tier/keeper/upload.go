@@ -58,6 +58,7 @@ type upload struct {
 	*Config
 	job
 	cold.Upload
+	lags   *lags
 	object string
 
 	blocks [][]byte // read and not yet written: one page at most
@@ -70,7 +71,7 @@ type upload struct {
 // upload runs the next upload of a stream, if one is due, and reports whether it was committed.
 func (k *Keeper) upload(j job) (committed bool, err error) {
 	cluster := k.cfg.Cluster()
-	u := &upload{Config: &k.cfg, job: j, object: cluster.ID + "/" + randomName()}
+	u := &upload{Config: &k.cfg, job: j, lags: &k.lags, object: cluster.ID + "/" + randomName()}
 	if due, err := u.begin(cluster.Grace); !due {
 		return false, err
 	}
@@ -172,6 +173,7 @@ func (u *upload) fill(w io.Writer) error {
 		if _, err := w.Write(stored); err != nil {
 			return err
 		}
+		u.lags.wrote(time.Now())
 		u.blocks, u.rows, u.bytes = u.blocks[1:], append(u.rows, row), u.bytes+int64(len(stored))
 	}
 	return nil

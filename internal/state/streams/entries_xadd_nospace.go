@@ -1,0 +1,67 @@
+package streams
+
+import (
+	"slices"
+
+	"millrace/internal/base/level"
+	"millrace/internal/format/op"
+	"millrace/resp"
+)
+
+// While its disks lack room, a leader marks XADDs with op.WithoutSpace, because only their run shows what they delete. A marked XADD
+// must free at least as many bytes on the disks as it adds. Otherwise its whole call is refused.
+//
+// For example, a stream has ten entries of 100 bytes. XADD MAXLEN 10 passes with 100 bytes, and is refused with 101.
+
+var errNoSpace = resp.Err("NOSPACE The disks are nearly full, and the stream would grow. The command was not done.")
+
+// NoSpaceRefusal returns the refusal of a call in which a marked XADD would have grown its stream, or nil.
+func (tx *Tx) NoSpaceRefusal() *resp.Value {
+	if tx.OutOfSpace {
+		return &errNoSpace
+	}
+	return nil
+}
+
+// unmark returns the arguments of an XADD without the mark of op.WithoutSpace, and whether they had it.
+func (tx *Tx) unmark(argv [][]byte) (_ [][]byte, marked bool) {
+	if string(argv[2]) != op.NoSpaceMark || tx.Level < level.Four {
+		return argv, false
+	}
+	return slices.Concat(argv[:2], argv[3:]), true
+}
+
+// refuseGrowth returns the refusal of the marked XADD a by the stream h, which may be missing, or nil. It makes the trim
+// of a exact: with ~, most XADDs free nothing, and the stream would never get to the one that frees a chunk.
+func (tx *Tx) refuseGrowth(h *Head, a *addArgs) (*resp.Value, error) {
+	a.trim.approx = false
+	if ok, err := tx.keepsSize(h, a); ok || err != nil {
+		return nil, err
+	}
+	tx.OutOfSpace = true
+	return &errNoSpace, nil
+}
+
+// keepsSize reports whether the trim of a, compaction or the policy of h deletes as many local bytes as a adds.
+func (tx *Tx) keepsSize(h *Head, a *addArgs) (bool, error) {
+	if h == nil || tx.mirroring || a.delay.dueMS(tx.NowMS) > tx.NowMS {
+		return false, nil
+	}
+	if h.policy != nil {
+		if err := tx.retainNow(h); err != nil || h.atMaxBytes() {
+			return err == nil, err
+		}
+	}
+	return tx.makesRoom(h, &write{entries: [][][]byte{a.words}, trim: a.trim, onDisk: true})
+}
+
+// atMaxBytes reports whether TRIM-MAXBYTES leaves no room for another entry of average size, and so deletes local entries for each new
+// one. A stream above the limit has entries that the policy cannot delete.
+func (h *Head) atMaxBytes() bool {
+	most, ok := h.policy.maxBytes.get()
+	if !ok || !h.policy.sizes.complete() || h.Length == 0 || h.hasCold() {
+		return false
+	}
+	size := h.policy.sizes.bytes
+	return size <= most && size+size/h.Length > most
+}

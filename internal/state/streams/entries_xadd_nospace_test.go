@@ -1,0 +1,96 @@
+package streams_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"millrace/internal/base/level"
+	"millrace/internal/format/op"
+	"millrace/internal/state/statetest"
+	"millrace/resp"
+)
+
+// threeEntries returns a rig whose stream s has the entries 1-0 to 3-0, with values of two bytes. Then setup has run.
+func threeEntries(t *testing.T, setup string) *statetest.Rig {
+	t.Helper()
+	r := statetest.NewRig(t)
+	for i := range 3 {
+		r.Do(fmt.Sprintf("XADD s %d f vv", i+1))
+	}
+	if setup != "" && r.Do(setup).IsErr() {
+		t.Fatal(setup)
+	}
+	settle(r, 0)
+	return r
+}
+
+// withoutSpace applies XADDs as one call of a leader that lacks room, and shows the first reply.
+func withoutSpace(r *statetest.Rig, lines ...string) string {
+	cmds := statetest.Commands(lines...)
+	for i := range cmds {
+		cmds[i] = op.WithoutSpace(cmds[i], 1)
+	}
+	return resp.Print(r.Apply(cmds...)[0], 2)
+}
+
+func TestXAddWithoutSpace(t *testing.T) {
+	const passes, refused = `"4-0"`, "-NOSPACE"
+	for _, test := range []struct{ setup, line, want string }{
+		{"", "XADD s MAXLEN 3 4 f vv", passes},
+		{"", "XADD s MAXLEN ~ 3 4 f vv", passes},
+		{"", "XADD s MAXLEN ~ 3 LIMIT 100 4 f vv", passes},
+		{"", "XADD s MINID ~ 2 4 f vv", passes},
+		{"", "XADD s MAXLEN 2 4 f vvvv", passes},
+		{"", "XADD s 4 f vv", refused},
+		{"", "XADD s MAXLEN 4 4 f vv", refused},
+		{"", "XADD s MAXLEN 3 4 f vvv", refused},
+		{"", "XADD s MINID ~ 1 4 f vv", refused},
+		{"", "XADD s MAXLEN ~ 1 LIMIT 1 4 f vv", refused}, // the limit is below a chunk
+		{"", "XADD new MAXLEN 1 4 f vv", refused},
+		{"XGROUP CREATE s g 0", "XADD s ACKED MAXLEN 3 4 f vv", refused},
+		{"XGROUP CREATE s g 0", "XADD s DELREF MAXLEN ~ 3 4 f vv", passes},
+		{"XCFGSET s TRIM-MAXLEN 3", "XADD s 4 f vv", passes},
+		{"XCFGSET s TRIM-MAXLEN 3", "XADD s 4 f vvv", refused},
+		{"XCFGSET s TRIM-MAXLEN 3", "XADD s DELAY 10 * f vv", refused},
+		{"XCFGSET s TRIM-MAXLEN 4", "XADD s 4 f vv", refused},
+		{"XCFGSET s TRIM-MAXBYTES 1mb", "XADD s 4 f vv", refused},
+		{"XCFGSET s FULL-BYTES 1mb", "XADD s 4 f vv", refused},
+		{"XCFGSET s COMPACT f", "XADD s 4 f vv", passes},
+	} {
+		r := threeEntries(t, test.setup)
+		before := r.Records()
+		got := withoutSpace(r, test.line)
+		settle(r, 1000)
+		if !strings.HasPrefix(got, test.want) || test.want == refused && r.Records() != before || r.Do("XLEN s").Int > 3 {
+			t.Errorf("%s; %s: %s, and the length is %s", test.setup, test.line, got, r.Show("XLEN s"))
+		}
+		r.Check(t)
+	}
+}
+
+// A policy trims single entries only a moment after a write. The next write does not have to wait for that.
+func TestXAddsWithoutSpaceFollowEachOther(t *testing.T) {
+	r := threeEntries(t, "XCFGSET s TRIM-MAXLEN 3")
+	for range 5 {
+		if got := withoutSpace(r, "XADD s * f vv"); got[0] == '-' || r.Do("XLEN s").Int > 4 {
+			t.Fatalf("%s, and the length is %s", got, r.Show("XLEN s"))
+		}
+	}
+}
+
+func TestXAddWithoutSpaceRefusesItsCall(t *testing.T) {
+	r := threeEntries(t, "")
+	before := r.Records()
+	if got := withoutSpace(r, "XADD s MAXLEN 3 4 f vv", "XADD s 5 f vv"); !strings.HasPrefix(got, "-NOSPACE") || r.Records() != before {
+		t.Errorf("%s; the stream has %s", got, r.Show("XRANGE s - +"))
+	}
+}
+
+func TestNoSpaceMarkNeedsLevelFour(t *testing.T) {
+	r := statetest.NewRig(t)
+	r.State.SetLevel(level.Three)
+	if got := withoutSpace(r, "XADD s 1 f vv"); !strings.HasPrefix(got, "-ERR Invalid stream ID") {
+		t.Error(got)
+	}
+}

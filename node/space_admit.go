@@ -1,0 +1,217 @@
+package node
+
+import (
+	"bytes"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"millrace/call"
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/format/intent"
+	"millrace/internal/format/op"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/tier/keeper"
+	"millrace/internal/state"
+	"millrace/internal/state/script"
+	"millrace/kv"
+	"millrace/placement"
+	"millrace/resp"
+)
+
+// A leader decides what the disks mean for a call before it enters the log, so replicas need not agree about them:
+//
+//	room     the leader
+//	short    slows the writers of streams whose uploads lag, or keeps these streams from growing if uploads have stalled
+//	low      keeps everything from growing
+//	scarce   also refuses deliveries, and the XADDs that free as much as they add, because the log grows with them
+//
+// Only the run of an XADD or a script shows whether it grows anything. So these are marked, and the state machine refuses them.
+
+var errLagging = resp.Err("NOSPACE Uploads of the stream to the bucket have stalled, and the disks are short of room. The command was not done.")
+
+// admit returns the call that the shard gets for c: c itself, or a changed copy. If it returns nil, res is the answer.
+func (s *space) admit(c *call.Call, featureLevel func() uint8) (_ *call.Call, res call.Result) {
+	switch {
+	case s.refuses(c):
+		// If most replicas have room, one of them is about to lead, and takes the call as it is.
+		if s.fullShard(c.Shard) == diskLow && !s.scarceFor(c.Shard) && featureLevel() >= level.Four {
+			return s.withoutGrowth(c, func([][]byte) bool { return true }, call.Result{Err: call.ErrNoSpace})
+		}
+		return nil, call.Result{Err: call.ErrNoSpace}
+	case s.lacking(c.Shard):
+		return s.markScripts(c), res
+	case s.brake != nil && s.shortFor(c.Shard) && (c.Kind == call.Write || asksRoom(c)):
+		return s.brakeLagging(c, featureLevel())
+	}
+	return c, res
+}
+
+// brakeLagging is admit while room is short.
+func (s *space) brakeLagging(c *call.Call, featureLevel uint8) (_ *call.Call, res call.Result) {
+	b := s.brakeOf(c.Shard, c.Cmds...)
+	switch {
+	case b.Stalled:
+		refusal := call.Result{Reply: resp.Encode(errLagging, int(c.Proto))}
+		if featureLevel < level.Four && slices.ContainsFunc(c.Cmds, isXAdd) {
+			return nil, refusal
+		}
+		return s.withoutGrowth(c, func(argv [][]byte) bool { return s.brakeOf(c.Shard, argv).Stalled }, refusal)
+	case b.Overrun:
+		return nil, call.Result{Err: call.ErrOverloaded} // the sender repeats it
+	case b.Delay > 0:
+		// The reply waits and not the call, because later calls of its connection must not overtake it.
+		slowed := *c
+		slowed.Done = func(res call.Result) { time.AfterFunc(b.Delay, func() { c.Done(res) }) }
+		return &slowed, res
+	}
+	return c, res
+}
+
+// brakeOf returns the hardest brake of the streams to which commands add.
+func (s *space) brakeOf(shard uint32, cmds ...[][]byte) (all keeper.Brake) {
+	slackBytes := reserveOf(s.total.Load()) / slackShare
+	for _, argv := range cmds {
+		for _, key := range appendsTo(argv) {
+			b := s.brake(shard, key, slackBytes)
+			all = keeper.Brake{Delay: max(all.Delay, b.Delay), Overrun: all.Overrun || b.Overrun, Stalled: all.Stalled || b.Stalled}
+		}
+	}
+	return all
+}
+
+// appendsTo returns the streams to which a command adds, or for which a router asks for room.
+func appendsTo(argv [][]byte) [][]byte {
+	switch {
+	case len(argv) == 0:
+		return nil
+	case string(argv[0]) == intent.CmdRoom:
+		return argv[min(len(argv), intent.HeadWords):]
+	}
+	return state.Appends(argv)
+}
+
+func isXAdd(argv [][]byte) bool {
+	argv = partition.Inner(argv)
+	return len(argv) > 2 && command.IsWord(argv[0], "XADD")
+}
+
+// withoutGrowth is admit for a call in which the commands that barred selects must not need room. It marks the XADDs and scripts
+// among them. refusal is the answer if one of them turns out to need room, or if another command does.
+func (s *space) withoutGrowth(c *call.Call, barred func(argv [][]byte) bool, refusal call.Result) (*call.Call, call.Result) {
+	marked := *c
+	marked.Cmds = slices.Clone(c.Cmds)
+	var wasted *atomic.Int64 // of the first XADD
+	for i, argv := range c.Cmds {
+		switch {
+		case !barred(argv):
+		case isXAdd(argv):
+			key := len(argv) - len(partition.Inner(argv)) + 1
+			if marked.Cmds[i] = op.WithoutSpace(argv, key); wasted == nil {
+				wasted = s.wasted.of(argv[key])
+			}
+		case script.IsEval(argv):
+			marked.Cmds[i] = script.WithRoom(c.Cmds[i:i+1], script.RoomLow)[0]
+		case grows(&call.Call{Cmds: c.Cmds[i : i+1]}, false):
+			return nil, refusal
+		}
+	}
+	if wasted != nil && wasted.Load() >= maxWaste {
+		return nil, refusal
+	}
+	marked.Done = func(res call.Result) {
+		if res.Err == nil && bytes.HasPrefix(res.Reply, []byte("-NOSPACE The disks are nearly full")) {
+			if res = refusal; wasted != nil {
+				wasted.Add(logBytes(c))
+			}
+		}
+		c.Done(res)
+	}
+	return &marked, call.Result{}
+}
+
+// maxWaste is how many bytes the refused XADDs of one stream may put into the log between two checks of the disk. Then all its XADDs
+// are refused before the log. Otherwise writers that only get NOSPACE could use up the reserve.
+const maxWaste = 16 << 10
+
+// waste counts these bytes. Streams share a counter by their slots.
+type waste [1024]atomic.Int64
+
+func (w *waste) of(key []byte) *atomic.Int64 { return &w[int(kv.Slot(key))%len(w)] }
+
+func (w *waste) reset() {
+	for i := range w {
+		w[i].Store(0)
+	}
+}
+
+// logBytes returns about the bytes that c takes in the log, in a record of its own.
+func logBytes(c *call.Call) int64 {
+	const recordBytes = 128
+	n := recordBytes
+	for _, argv := range c.Cmds {
+		for _, arg := range argv {
+			n += len(arg)
+		}
+	}
+	return int64(n)
+}
+
+// scarceFor reports whether half of the reserve is gone on this disk, or on those of most replicas of a shard.
+func (s *space) scarceFor(shard uint32) bool {
+	return s.scarce.Load() || s.fullShard(shard) == diskScarce
+}
+
+// refuses reports whether c may need room although the disk is nearly full, or those of most replicas.
+func (s *space) refuses(c *call.Call) bool {
+	return s.lacking(c.Shard) && (c.Kind == call.Write || c.Kind == call.Block || asksRoom(c)) &&
+		c.Shard != placement.MetaShard && grows(c, s.scarceFor(c.Shard))
+}
+
+// markScripts returns a copy of c in which scripts know that the disks are nearly full. It returns c if they are not, or if c has no script.
+func (s *space) markScripts(c *call.Call) *call.Call {
+	if c.Kind != call.Write || !s.lacking(c.Shard) || !slices.ContainsFunc(c.Cmds, script.IsEval) {
+		return c
+	}
+	room := script.RoomLow
+	if s.scarceFor(c.Shard) {
+		room = script.RoomScarce
+	}
+	marked := *c
+	marked.Cmds = script.WithRoom(c.Cmds, room)
+	return &marked
+}
+
+// asksRoom reports whether c is the read with which a router asks for room before it commits a transaction.
+func asksRoom(c *call.Call) bool {
+	return len(c.Cmds) > 0 && len(c.Cmds[0]) > 0 && string(c.Cmds[0][0]) == intent.CmdRoom
+}
+
+// grows reports whether any command of c needs more room. Those commands have the flag by
+// which Redis refuses commands when its memory is full, or they deliver entries and room is scarce. Those who
+// read from a group also acknowledge and delete, so deliveries and the declarations of workers go on until half of the reserve is gone.
+func grows(c *call.Call, scarce bool) bool {
+	for _, argv := range c.Cmds {
+		if len(argv) == 0 {
+			continue
+		}
+		argv = partition.Inner(argv)
+		if len(argv) > 2 && command.IsWord(argv[0], op.NameXChange) { // the client's command counts
+			argv = argv[2:]
+			if command.IsWord(argv[0], "SCALE") || scarce && command.IsWord(argv[0], "CREATE") {
+				return true
+			}
+		}
+		switch cmd, _ := state.Lookup(argv); {
+		case cmd == nil:
+		case command.Delivers[cmd.Name] || cmd.Declares(argv):
+			if scarce {
+				return true
+			}
+		case cmd.NeedsRoom():
+			return true
+		}
+	}
+	return false
+}
