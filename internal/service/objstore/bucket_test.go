@@ -289,6 +289,31 @@ func TestMistypedAddress(t *testing.T) {
 	wantError(t, err, "AWS_ENDPOINT_URL_S3 must end after the host")
 }
 
+// locate makes no request, so none of these endpoints is contacted.
+func TestEndpointOfProfile(t *testing.T) {
+	const all, services = "endpoint_url = http://all.test\n", "[services own]\nsts =\n  endpoint_url = http://sts.test\n"
+	for _, c := range []struct{ config, env, want string }{
+		{"[default]\n" + all, "", "all.test"},
+		{"[default]\nnot a setting\n" + all, "", "all.test"},
+		{"[default]\n" + all + "[profile p]\nendpoint_url = http://p.test", "AWS_PROFILE=p", "p.test"},
+		{"[default]\n" + all, "AWS_ENDPOINT_URL=http://env.test", "env.test"},
+		{"[default]\ns3 =\n  endpoint_url = http://s3.test\n" + all, "", "s3.test"},
+		{"[default]\nservices = own\n" + all + services, "", "all.test"},
+		{"[default]\nservices = own\n" + all + services + "s3 =\n  endpoint_url = http://s3.test", "", "s3.test"},
+		{"[default]\nservices = typo\n" + services, "", "[services typo], which is missing"},
+		{"[default]\nendpoint_url = all.test", "", `endpoint_url of profile "default" must be a URL`},
+		{"[default]\n" + all, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true", "s3.amazonaws.com"},
+	} {
+		path := filepath.Join(t.TempDir(), "config")
+		must(0, os.WriteFile(path, []byte(c.config), 0o600))
+		awsEnv(t, append(strings.Fields(c.env), "AWS_CONFIG_FILE="+path)...)
+		l, err := locate(must(url.Parse("s3://bucket")))
+		if got := fmt.Sprint(l.endpoint, err); !strings.Contains(got, c.want) {
+			t.Errorf("%q with %q: %s, want %s", c.config, c.env, got, c.want)
+		}
+	}
+}
+
 // No request is sent unsigned, unless the address says so.
 func TestBucketCredentials(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "credentials")

@@ -94,15 +94,27 @@ func readOptions(u *url.URL) (url.Values, error) {
 	return options, nil
 }
 
-// findEndpoint returns the endpoint of the options, or else that of the environment, or else Amazon's.
-func findEndpoint(options url.Values) (*url.URL, error) {
-	source, text := "the option endpoint", options.Get("endpoint")
-	if !options.Has("endpoint") {
-		source = "AWS_ENDPOINT_URL_S3"
-		if os.Getenv(source) == "" {
-			source = "AWS_ENDPOINT_URL"
+// chooseEndpoint returns the endpoint of the options, or else that of the environment, that of the profile, or Amazon's.
+// source names it in errors.
+func chooseEndpoint(options url.Values) (source, text string, err error) {
+	if options.Has("endpoint") {
+		return "the option endpoint", options.Get("endpoint"), nil
+	}
+	for _, variable := range []string{"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"} {
+		if text = os.Getenv(variable); text != "" {
+			return variable, text, nil
 		}
-		text = cmp.Or(os.Getenv(source), "https://s3.amazonaws.com")
+	}
+	chosen := readProfile()
+	text, err = chosen.endpoint()
+	return fmt.Sprintf("endpoint_url of profile %q", chosen.name), cmp.Or(text, "https://s3.amazonaws.com"), err
+}
+
+// findEndpoint checks and returns the endpoint that chooseEndpoint names.
+func findEndpoint(options url.Values) (*url.URL, error) {
+	source, text, err := chooseEndpoint(options)
+	if err != nil {
+		return nil, err
 	}
 	u, err := url.Parse(text)
 	switch {
