@@ -218,7 +218,7 @@ type LostSegment struct {
 	LastID  string `json:"last_id"`
 	Cause   Text   `json:"cause"`
 	// Stream names the stream, and Key the key that has the entries: the stream itself, or one of its partitions.
-	// Both are empty below feature level 4.
+	// Both are empty below feature level 4, and for a user who may not read the stream.
 	Stream    Text `json:"stream"`
 	Key       Text `json:"key"`
 	Partition *int `json:"partition,omitempty"`
@@ -333,7 +333,7 @@ func (c *Conn) PlanDropLost(stream string, deep, force bool) (commands [][]strin
 	case err != nil:
 		return nil, "", err
 	case len(lost) == 0 && unnamed:
-		return nil, "", errors.New("the entries of lost segments can be dropped only from feature level 4 on; see millrace cluster upgrade")
+		return nil, "", errors.New("a lost segment has no name: dropping it needs feature level 4 (see millrace cluster upgrade), and a user who may read its stream")
 	case len(lost) == 0:
 		return nil, "", fmt.Errorf("no lost segment of %v was found%s", Text(stream), textIf(!deep, "; --deep also finds damage within a segment"))
 	}

@@ -39,6 +39,7 @@ type tierOperator struct {
 	shards   *shardClient
 	gatherer *gatherer
 	census   *census.Census
+	readable func(user string) func(key []byte) bool
 	checking chan struct{} // holds a value while TIER CHECK or OBJECTS runs; others wait for it
 }
 

@@ -20,6 +20,7 @@ import (
 	"millrace/internal/service/objstore"
 	"millrace/internal/service/tier"
 	"millrace/resp"
+	"millrace/router"
 )
 
 // `millrace tier verify` sends TIER CHECK for all shards, in steps, and then TIER OBJECTS. Neither changes anything.
@@ -142,10 +143,15 @@ func (o *tierOperator) checkPage(ctx context.Context, shard uint32, from checkCu
 	if err := g.Wait(); err != nil {
 		return step, err
 	}
+	reads := o.readable(router.UserOf(ctx))
 	for _, l := range lost {
-		if l != nil {
-			step.Lost = append(step.Lost, *l)
+		if l == nil {
+			continue
 		}
+		if !reads([]byte(l.Stream)) && !reads([]byte(l.Key)) {
+			l.Stream, l.Key, l.Partition = "", "", nil
+		}
+		step.Lost = append(step.Lost, *l)
 	}
 	step.Lost, err = o.stillUsed(ctx, shard, from, step.Lost)
 	return step, err

@@ -7,6 +7,7 @@ import (
 	"millrace/acl"
 	"millrace/command"
 	"millrace/internal/format/database"
+	"millrace/internal/format/partition"
 )
 
 // millraceLines is MILLRACE, with which an administrator operates the cluster. The node runs
@@ -42,7 +43,7 @@ func millraceLines() []line {
 		sub("cluster action:(SHOW | set:(SET setting:(replicas | balance | auto-split | snapshot-rate | moves | tier-grace) value [FEWER]))", "Shows the settings of the cluster, or changes one."),
 		sub("node action:(LIST | drain:(DRAIN node [seconds]) | canstop:(CANSTOP node) | undrain:(UNDRAIN node) | decommission:(DECOMMISSION node [FEWER] [FORCE]) | canleave:(CANLEAVE node [FEWER] [FORCE]) | replace:(REPLACE node heir [FORCE]) | forget:(FORGET node [LOST]) | close:(CLOSE number))", "Lists the nodes, or takes one away for a while or for good."),
 		sub("shard action:(LIST | transfer:(TRANSFER shard node) | move:(MOVE shard from to) | pin:(PIN shard) | unpin:(UNPIN shard) | split:(SPLIT shard [where:(slot:int | BYTES | LOAD)]) | unsplit:(UNSPLIT shard))", "Lists the shards, moves one, or splits one while clients use it."),
-		sub("tier action:(check:(CHECK shard cursor [DEEP]) | OBJECTS | release:(RELEASE hold) | adopt:(ADOPT cluster) | drop:(DROP key object id [FORCE]))", "Checks the bucket of tiered storage, lets the nodes delete more of its objects, or drops lost entries, regardless of the user's key patterns."),
+		sub("tier action:(check:(CHECK shard cursor [DEEP]) | OBJECTS | release:(RELEASE hold) | adopt:(ADOPT cluster) | drop:(DROP key object id [FORCE]))", "Checks the bucket of tiered storage, lets the nodes delete more of its objects, or drops the lost entries of a stream on which the user may run XDEL."),
 		sub("secret compare:(COMPARE mark...)", "Tells which nodes have read which cluster secrets."),
 		serverLine("help", 2, command.NoMulti, command.OwnSince, "Lists the subcommands, with a sentence on each.", runMillrace),
 	)}
@@ -54,9 +55,27 @@ func runMillrace(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, "ERR MILLRACE is not served here")
 		return
 	}
+	if q.cmd.Name == "millrace|tier" && len(argv) > 3 && command.IsWord(argv[2], "DROP") {
+		if d := c.checkDrop(q, argv[3]); d.Reason != acl.Allowed {
+			c.refuse(q, "NOPERM "+denial(c.session.user.Name, d, false))
+			return
+		}
+	}
 	ctx := context.WithValue(c.r.ctx, userKey{}, c.session.user.Name)
 	ctx = context.WithValue(ctx, databaseKey{}, c.session.db)
 	c.serially(q, func() ([]byte, error) { return encode(c.r.operate(ctx, argv[1:]), q.proto), nil })
+}
+
+// checkDrop asks whether the user may give up entries of a stored key: it must be allowed XDEL on the key, or on the stream whose
+// partition the key is. It counts and logs a refusal.
+func (c *conn) checkDrop(q *request, key []byte) acl.Denial {
+	xdel, argv := c.r.table["xdel"], [][]byte{[]byte("XDEL"), key, []byte("0-1")}
+	deletes := c.r.allows(c.session.user, xdel, argv)
+	if root, _, isPartition := partition.ParseName(key); deletes(key) || isPartition && deletes(root) {
+		return acl.Denial{}
+	}
+	argv[1] = key
+	return c.session.check(q, xdel, argv)
 }
 
 type (
@@ -79,17 +98,20 @@ func UserOf(ctx context.Context) string {
 // Readable returns a function that reports whether a user may read a stream with XRANGE: by its stored name, or after
 // a SELECT of its database. It is for one goroutine.
 func (r *Router) Readable(user string) func(key []byte) bool {
-	u, xrange := r.access.users().Get(user), r.table["xrange"]
-	argv := [][]byte{[]byte("XRANGE"), nil, []byte("-"), []byte("+")}
-	reads := func(name []byte) bool {
+	return r.allows(r.access.users().Get(user), r.table["xrange"], [][]byte{[]byte("XRANGE"), nil, []byte("-"), []byte("+")})
+}
+
+// allows is Readable for any command whose key is argv[1]. The function changes that argument. u may be nil.
+func (r *Router) allows(u *acl.User, cmd *command.Command, argv [][]byte) func(key []byte) bool {
+	runs := func(name []byte) bool {
 		argv[1] = name
-		return u.Unlimited() || u.Check(xrange, argv).Reason == acl.Allowed
+		return u.Unlimited() || u.Check(cmd, argv).Reason == acl.Allowed
 	}
 	selects := func(db database.Number) bool {
 		return u.Check(r.table["select"], [][]byte{[]byte("SELECT"), strconv.AppendInt(nil, int64(db), 10)}).Reason == acl.Allowed
 	}
 	return func(key []byte) bool {
 		db := database.Of(key)
-		return u != nil && (reads(key) || db != 0 && (db == r.defaultDB || selects(db)) && reads(db.Name(key)))
+		return u != nil && (runs(key) || db != 0 && (db == r.defaultDB || selects(db)) && runs(db.Name(key)))
 	}
 }

@@ -23,6 +23,13 @@ func TestMillrace(t *testing.T) {
 	c.want("MULTI", "+OK")
 	c.want("MILLRACE UPGRADE STATUS", "-ERR Command not allowed inside a transaction")
 	c.want("DISCARD", "+OK")
+	c.want("ACL SETUSER tenant on nopass +@all ~own* %R~seen", "+OK")
+	c.want("AUTH tenant x", "+OK")
+	c.want("MILLRACE TIER DROP own o 1-0", `"TIER,DROP,own,o,1-0"`)
+	c.want("MILLRACE TIER DROP {p1.7}own o 1-0", `"TIER,DROP,{p1.7}own,o,1-0"`)
+	for _, key := range []string{"other", "seen", "{p1.7}other"} {
+		c.want("MILLRACE TIER drop "+key+" o 1-0", "-NOPERM No permissions to access a key")
+	}
 	c.want("ACL SETUSER guest on nopass +@all -@admin", "+OK")
 	c.want("AUTH guest x", "+OK")
 	c.want("MILLRACE UPGRADE STATUS", "-NOPERM User guest has no permissions to run the 'millrace|upgrade' command")
