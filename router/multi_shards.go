@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"millrace/call"
-	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
@@ -237,14 +236,6 @@ func (s *shardChecks) askLeader(pc piece) {
 	if _, asked := s.layouts[shard]; !asked && !askedRoom && pc.of.layout != nil {
 		s.askLayout(pc.of.layout.NameOf(pc.Partition))
 	}
-}
-
-// rehearse has the cold blocks of a transaction loaded before its commit. A failure means "not done".
-func (q *request) rehearse(in *intent.Intent) error {
-	if r := q.c.r; !r.tiered || r.level != nil && r.level() < level.Four {
-		return nil
-	}
-	return errorOf(call.Read, courier.Rehearse(requestCluster{q, forever}, in))
 }
 
 // runIntent takes the second and the third round. within has the pieces of each part.

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state/streams"
+	"millrace/kv"
 	"millrace/resp"
 	"millrace/router/internal/merged"
 )
@@ -138,7 +140,8 @@ func (d *division) start(q *request) {
 	switch {
 	case refusal != nil:
 		c.serially(q, func() ([]byte, error) { return q.refusePartitioned(name, *refusal) })
-	case len(oneStep(parts, c.r.stepIDs(q.cmd))) < len(parts) || q.cmd.GoesOn != nil && q.cmd.GoesOn(d.argv, math.MaxInt64):
+	case len(parts) > 1 && c.r.rehearsesParts(q.cmd),
+		len(oneStep(parts, c.r.stepIDs(q.cmd))) < len(parts), q.cmd.GoesOn != nil && q.cmd.GoesOn(d.argv, math.MaxInt64):
 		q.again = d.start
 		c.serially(q, func() ([]byte, error) { return d.runInSteps(q, parts) })
 	case len(parts) == 1 && len(d.done) == 0:
@@ -179,6 +182,15 @@ func (d *division) calls(r *Router, parts []merged.Part) (calls []fanout.Call, e
 		return shard, parts[i].Argv
 	})
 	return calls, fanout.AfterChanges(d.begun(), err)
+}
+
+// writes returns the slot and the command of each part.
+func (d *division) writes(parts []merged.Part) (writes []intent.Part) {
+	for i := range parts {
+		argv := parts[i].Argv
+		writes = append(writes, intent.Part{Slot: kv.Slot(argv[partition.EnvelopeWords+d.key]), Cmds: [][][]byte{argv}})
+	}
+	return writes
 }
 
 // send sends the parts as one pipelined round.
@@ -234,6 +246,11 @@ func (d *division) reply(q *request) ([]byte, error) {
 // runInSteps runs the parts with Limits.StepIDs IDs at a time. A part that has stopped at the bound of one step is sent
 // again. A failed part ends the steps, and merged.Join makes its error. After a redirect, the next request goes on.
 func (d *division) runInSteps(q *request, parts []merged.Part) ([]byte, error) {
+	if len(parts) > 1 {
+		if err := q.rehearseParts(d.writes(parts)); err != nil {
+			return nil, fanout.AfterChanges(d.begun(), err)
+		}
+	}
 	var step []merged.Part
 	next := func() ([]fanout.Call, error) {
 		step = oneStep(parts, q.c.r.stepIDs(q.cmd))

@@ -52,11 +52,23 @@ func (c *conn) manyIDs(cmd *command.Command, argv [][]byte) (ids command.IDs, ok
 	return ids, ids.To-ids.From > c.r.stepIDs(cmd)
 }
 
+// withIDs returns argv with only some of its IDs.
+func withIDs(argv [][]byte, ids command.IDs, some [][]byte) [][]byte {
+	step := slices.Concat(argv[:ids.From], some, argv[ids.To:])
+	if ids.Count > 0 {
+		step[ids.Count] = strconv.AppendInt(nil, int64(len(some)), 10)
+	}
+	return step
+}
+
 // idsInSteps runs a command with many entry IDs, Limits.StepIDs of them at a time. For example, an XACK of
 // 10,000 IDs is 50 records, none of which holds the shard for more than a few milliseconds. If the
 // replies of the steps are larger together than a client may get, all steps are done, and the reply is INDOUBT.
 // A step that needs too many cold blocks is halved.
 func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]byte, error) {
+	if err := q.rehearseSteps(argv, ids); err != nil {
+		return nil, err
+	}
 	rest, hard := argv[ids.From:ids.To], q.c.r.outputHard()
 	var some [][]byte // the first IDs of rest, which the current step has
 	most := q.c.r.lim.StepIDs
@@ -65,11 +77,7 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 		if some = rest[:min(len(rest), most)]; len(some) == 0 {
 			return nil
 		}
-		step := slices.Concat(argv[:ids.From], some, argv[ids.To:])
-		if ids.Count > 0 {
-			step[ids.Count] = strconv.AppendInt(nil, int64(len(some)), 10)
-		}
-		return []fanout.Call{newCall(shard, kindOf(q.cmd), step)}
+		return []fanout.Call{newCall(shard, kindOf(q.cmd), withIDs(argv, ids, some))}
 	}
 	var elems [][]byte // of the steps that answer arrays
 	sum, size, counts := int64(0), 0, false

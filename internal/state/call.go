@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/script"
@@ -72,6 +73,9 @@ func (tx *call) Intents() *txn.State { return &tx.state.intents }
 func (tx *call) Run(argv [][]byte) (resp.Value, error) {
 	in := invoke(argv)
 	v, _, err := tx.run(&in)
+	if tx.Level >= level.Four && tx.IsMiss(err) { // otherwise each block of a command's IDs would cost a repetition
+		return v, keyspace.FirstError(tx.CompleteMiss(in.Cmd, in.Args), tx.Miss())
+	}
 	return v, err
 }
 
@@ -98,7 +102,7 @@ func (tx *call) Redirect(argv [][]byte) (*partition.Redirect, error) {
 // MayNeedCold implements txn.Machine.
 func (tx *call) MayNeedCold(argv [][]byte) (bool, error) {
 	in := invoke(argv)
-	return tx.MayMiss(&in)
+	return tx.NeedsRehearsal(&in)
 }
 
 // run runs one command of a write. ran is false if its arguments or its keys have kept it from running.

@@ -115,16 +115,37 @@ func (tx *Tx) MayMiss(in *keyspace.Invocation) (bool, error) {
 	return false, nil
 }
 
+// NeedsRehearsal is MayMiss, but false for a command that names only local entries. A rehearsal costs a record and the shard's caches.
+func (tx *Tx) NeedsRehearsal(in *keyspace.Invocation) (bool, error) {
+	if may, err := tx.MayMiss(in); !may || err != nil || !namesEntries(in.Cmd) || in.Cmd.Is(command.Internal) {
+		return may, err
+	}
+	h, err := tx.loadHead(in.Args[1])
+	if err != nil {
+		return false, err
+	}
+	ids := in.Cmd.IDs(in.Args)
+	return slices.ContainsFunc(in.Args[ids.From:ids.To], func(word []byte) bool {
+		id, ok := parseID(word, 0)
+		return ok && h.isCold(id)
+	}), nil
+}
+
 // Miss returns the blocks without which the call must not succeed, or nil.
 func (tx *Tx) Miss() *cold.Miss { return tx.miss }
 
 // CompleteMiss adds the blocks of the IDs among the arguments of a command to its miss, if the command needs each of these
 // entries. So one repetition is enough.
 func (tx *Tx) CompleteMiss(c *keyspace.Command, argv [][]byte) error {
-	if c == nil || !slices.Contains([]string{"xdel", "xdelex", "xackdel", "xclaim", "xnack", "_xretake"}, c.Name) {
+	if !namesEntries(c) {
 		return nil
 	}
 	return tx.missNamed(argv)
+}
+
+// namesEntries reports whether c needs exactly the entries whose IDs are among its arguments. c may be nil.
+func namesEntries(c *keyspace.Command) bool {
+	return c != nil && slices.Contains([]string{"xdel", "xdelex", "xackdel", "xclaim", "xnack", "_xretake"}, c.Name)
 }
 
 func (tx *Tx) missNamed(argv [][]byte) error {
