@@ -1,6 +1,8 @@
 package streams_test
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,6 +64,88 @@ func TestReadGroupPassesOverColdEntries(t *testing.T) {
 			r.Check(t)
 		})
 	}
+}
+
+// each applies the command of each number from 1 to last, many in one call.
+func (r *coldRig) each(last int, line func(i int) string) {
+	r.T.Helper()
+	var cmds [][][]byte
+	for i := 1; i <= last; i++ {
+		cmds = append(cmds, statetest.Argv(strings.Fields(line(i))...))
+	}
+	for some := range slices.Chunk(cmds, 500) {
+		if v := r.Apply(some...)[0]; v.IsErr() {
+			r.T.Fatalf("%s: %s", some[0], v.Str)
+		}
+	}
+}
+
+// behindCold returns a rig whose stream s has so many cold entries, and then a local one. prepare gets the number of all before the upload.
+func behindCold(t *testing.T, cold int, prepare func(r *coldRig, last int)) *coldRig {
+	r := newColdRig(statetest.NewRig(t))
+	r.age("s", 1, cold)
+	r.do(fmt.Sprintf("XADD s %d-0 f value-%[1]d.", cold+1))
+	prepare(r, cold+1)
+	r.keep(0)
+	return r
+}
+
+// takeSingly makes each entry of s pending in a run of its own.
+func takeSingly(r *coldRig, last int) {
+	r.do("XGROUP CREATE s g 0")
+	r.do("XGROUP CFGSET s g ACK-TIMEOUT 1s")
+	r.each(last, func(i int) string { return fmt.Sprint("XREADGROUP GROUP g c", i%2, " COUNT 1 STREAMS s >") })
+}
+
+// More cold entries are in line than one call looks at, and a local one is behind them.
+func TestLocalEntryBehindManyColdOnes(t *testing.T) {
+	const read = "XREADGROUP GROUP g c STREAMS s >"
+	for name, tc := range map[string]struct {
+		cold    int
+		prepare func(r *coldRig, last int)
+	}{
+		"retries": {20_100, takeSingly},
+		"ordered": {11_100, func(r *coldRig, last int) { // each entry is parked behind one with the same key
+			r.do("DEL s")
+			r.each(last, func(i int) string { return fmt.Sprintf("XADD s 0-%d f value-%[1]d.", i) })
+			r.age("s", 1, last-1)
+			r.do(fmt.Sprintf("XADD s %d-0 f value-%[1]d.", last))
+			r.do("XGROUP CREATE s g 0 ORDERED f")
+			for range 3 {
+				r.do(read)
+			}
+			r.each(last, func(i int) string { return fmt.Sprint("XACK s g 0-", i) })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := behindCold(t, tc.cold, tc.prepare)
+			r.NowMS += 2000
+			if v := r.once(read); !v.IsNull() {
+				t.Fatalf("the first call has no bound, or was undone: %.100s", v.Str)
+			}
+			r.wantEntries(entriesOf(r.once(read)), fmt.Sprint(tc.cold+1, "-0"))
+			if r.once(read); r.State.Missed() == nil {
+				t.Fatal("a null hides the cold entries")
+			}
+			if len(entriesOf(r.do(read))) == 0 {
+				t.Fatal("the cold entries are not delivered after their load")
+			}
+			r.Check(t)
+		})
+	}
+}
+
+func TestLocalLetterBehindColdOnes(t *testing.T) {
+	r := behindCold(t, 1100, takeSingly)
+	r.do("XGROUP CFGSET s g MAX-DELIVERIES 1 DEAD-LETTER {s}dead")
+	settle(r.Rig, 2000)
+	r.wantReply("XLEN {s}dead", "1")
+	r.Check(t)
+	r.load(r.State.Wishes())
+	settle(r.Rig, 1000)
+	r.wantReply("XLEN {s}dead", "1101")
+	r.Check(t)
 }
 
 func TestLevelThreePassesOverNothing(t *testing.T) {

@@ -56,7 +56,7 @@ import (
 //	| + 16    | the same, and then: ordering (ordered_format.go)                      |
 //	+---------+-----------------------------------------------------------------------+
 //
-// 32 is added to the version if a groupWait (partition_wait.go) follows at the end.
+// 32 is added to the version if a groupWait (partition_wait.go) follows, and 64 if localBounds (cold_pass.go) follow at the end.
 type group struct {
 	name        []byte
 	gid         uint64
@@ -86,7 +86,8 @@ type group struct {
 	retry *retryPolicy // nil: as in Redis, only claims deliver entries again; see queue.go
 	order *ordering    // nil: entries with the same key do not wait for each other; see ordered.go
 
-	wait groupWait // zero unless the stream is a partition that has seen a SCALE; see partition_wait.go
+	wait  groupWait   // zero unless the stream is a partition that has seen a SCALE; see partition_wait.go
+	local localBounds // see cold_pass.go
 
 	runs        []*run      // the runs in memory, by start; see pending_run_cache.go
 	changedRuns []*run      // runs that flush has to write
@@ -174,6 +175,10 @@ func (g *group) encode() []byte {
 		b[0] |= groupWaits
 		b = g.wait.append(b)
 	}
+	if g.local != (localBounds{}) {
+		b[0] |= groupLocal
+		b = g.local.append(b)
+	}
 	return b
 }
 
@@ -182,6 +187,7 @@ func decodeGroup(name, b []byte) (*group, error) {
 	v := r.U8()
 	v, ordered := v&^groupOrdered, v&groupOrdered != 0
 	v, waits := v&^groupWaits, v&groupWaits != 0
+	v, local := v&^groupLocal, v&groupLocal != 0
 	if v != groupVersion && v != groupVersionMore {
 		return nil, fmt.Errorf("stream: group %q has version %d: not known here", name, v)
 	}
@@ -203,6 +209,9 @@ func decodeGroup(name, b []byte) (*group, error) {
 	}
 	if waits {
 		g.wait = readWait(&r)
+	}
+	if local {
+		g.local = readLocalBounds(&r)
 	}
 	return g, keyspace.FirstError(err, r.Err("group", name))
 }

@@ -145,7 +145,7 @@ func printGroupValue(kind byte, rest, value []byte) (string, error) {
 			return "", err
 		}
 		return fmt.Sprintf("gid=%d delivered=%v entriesRead=%d pending=%d consumers=%d nextCID=%d released=%d minPending=%v maxPending=%v minDue=%#x,%v loose=%d%s",
-			g.gid, g.delivered, g.entriesRead, g.pending, g.consumers, g.nextCID, g.released, g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose, g.printClaimFrom()+g.printLeftovers()+g.wait.print()+g.retry.print()+g.order.print()), nil
+			g.gid, g.delivered, g.entriesRead, g.pending, g.consumers, g.nextCID, g.released, g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose, g.printClaimFrom()+g.printLeftovers()+g.wait.print()+g.retry.print()+g.order.print()+g.local.print()), nil
 	case kindName:
 		if len(value) != 8 {
 			return "", fmt.Errorf("stream: number of a consumer of %d bytes", len(value))

@@ -136,6 +136,7 @@ func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 	case id != k.id:
 		err = keyspace.FirstError(b.dequeue(k, id), b.save(k))
 	case k.queued > 0:
+		b.g.local.rank = min(b.g.local.rank, k.rank)
 		err = b.promote(k, k.rank)
 	default:
 		b.returnRank()

@@ -104,7 +104,7 @@ func (o *orderedRead) hasReady() bool { return o.ready > o.passed && o.passed < 
 
 // takeReady delivers ready entries in the order of their ranks.
 func (o *orderedRead) takeReady() (err error) {
-	entries := o.tx.entryCursor(o.h)
+	entries, end := o.tx.entryCursor(o.h), o.nextRank
 	for err == nil && o.hasReady() && o.goesOn() && !entries.exhausted() {
 		var k *busyKey
 		if k, err = o.ofRank(o.firstRank); err == nil && k != nil {
@@ -114,11 +114,17 @@ func (o *orderedRead) takeReady() (err error) {
 			o.firstRank++
 		}
 	}
+	if o.g.local.rank <= o.firstRank {
+		o.g.local.rank = 0
+	}
+	if err == nil && o.passed == maxPassed {
+		err = o.takeLocal(end, entries)
+	}
 	return keyspace.FirstError(err, entries.close())
 }
 
-// takeReadyOf delivers the ready entry of k, which has the first rank, or drops the entry if it was deleted.
-// If its block is absent, k goes to the end of the line.
+// takeReadyOf delivers the ready entry of k, or drops the entry if it was deleted.
+// If the entry is cold, k must have the first rank. If its block is absent, k goes to the end of the line.
 func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	id := k.id
 	raw, exists, passed, err := o.tx.getOrPass(o.r, o.take.limit, entries, id)
@@ -134,7 +140,9 @@ func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	if !exists || o.tx.ended(o.h, raw) || o.hashOf(raw) != k.hash { // after XSETID, another entry may have the ID
 		return o.drop(k, id)
 	}
-	o.firstRank++
+	if k.rank == o.firstRank {
+		o.firstRank++
+	}
 	if err := keyspace.FirstError(o.take.addNew(id, raw, o.extra), o.begin(k)); err != nil {
 		return err
 	}

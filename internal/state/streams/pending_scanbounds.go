@@ -25,7 +25,7 @@ type loosened struct {
 // noPending sets the bounds of a group without pending entries.
 func (g *group) noPending() {
 	g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose = MaxID, ID{}, math.MaxUint64, MaxID, 0
-	g.claimFrom = claimPlace{}
+	g.claimFrom, g.local = claimPlace{}, localBounds{rank: g.local.rank}
 	if g.retry != nil {
 		g.retry.from, g.retry.finalFrom = noTurns, noTurns
 	}
@@ -71,12 +71,16 @@ func (g *group) newPlace(due uint64, start, id ID) {
 	if g.retry == nil || due < turnPlaces || due >= keptPlaces {
 		return
 	}
-	bound := &g.retry.from
+	bound, local := &g.retry.from, &g.local.retry
 	if due >= finalPlaces {
-		bound = &g.retry.finalFrom
+		bound, local = &g.retry.finalFrom, &g.local.spent
 	}
-	if at := (claimPlace{due, start}); at.less(*bound) {
+	at := claimPlace{due, start}
+	if at.less(*bound) {
 		*bound = at
+	}
+	if at.less(*local) {
+		*local = at
 	}
 }
 

@@ -80,16 +80,23 @@ const (
 
 // eachSpent is eachTurn for the entries that are spent.
 func (tx *Tx) eachSpent(h *Head, g *group, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
-	return tx.eachTurn(h, g, g.retry.finalFrom, claimPlace{due: finalPlaces | uint64(tx.NowMS+1)}, f)
+	return tx.eachTurn(h, g, g.retry.finalFrom, spentBelow(tx.NowMS), f)
+}
+
+// spentBelow returns the place after the entries that are spent at nowMS.
+func spentBelow(nowMS int64) claimPlace { return claimPlace{due: finalPlaces | uint64(nowMS+1)} }
+
+// buries reports whether spent entries become dead letters at nowMS.
+func (p *retryPolicy) buries(nowMS int64) bool {
+	return p.deadLetter != "" && !p.paused && p.stuckUntilMS <= uint64(nowMS)
 }
 
 // burySpent turns spent entries of g into dead letters. It has the results of a duty.
 func (tx *Tx) burySpent(h *Head, g *group, most int) (units int, nextMS int64, err error) {
 	p, before := g.retry, tx.Spent
-	open := func() bool { return p.deadLetter != "" && !p.paused && p.stuckUntilMS <= uint64(tx.NowMS) }
 	buried, waits := 0, false
 	next, err := tx.eachSpent(h, g, func(id ID, e pendingEntry) (bool, error) {
-		if !open() || buried > 0 && tx.Spent-before >= most {
+		if !p.buries(tx.NowMS) || buried > 0 && tx.Spent-before >= most {
 			return false, nil
 		}
 		buried++
@@ -103,8 +110,15 @@ func (tx *Tx) burySpent(h *Head, g *group, most int) (units int, nextMS int64, e
 		return 0, 0, err
 	}
 	if p.finalFrom.less(next) {
-		p.finalFrom = next
+		if p.finalFrom = next; !next.less(g.local.spent) {
+			g.local.spent = claimPlace{}
+		}
 		tx.changedGroup(h, g)
+	}
+	if waits && tx.Level >= level.Four {
+		if more, err := tx.buryLocal(h, g, most-(tx.Spent-before)); more || err != nil {
+			return tx.Spent - before, tx.NowMS, err
+		}
 	}
 	if p.deadLetter != "" && !p.paused {
 		if nextMS, err = tx.firstTurn(h, g, p.finalFrom, keptPlaces); nextMS != 0 {

@@ -20,7 +20,7 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 	}
 	gone, entries := maxGoneRetries, tx.entryCursor(r.h)
 	passes, firstPassed := 0, claimPlace{}
-	next, err := tx.eachReady(r.h, r.g, func(id ID, p pendingEntry) (bool, error) {
+	deliver := func(id ID, p pendingEntry) (bool, error) {
 		if most == 0 || gone == 0 || take.full() || entries.exhausted() {
 			return false, nil
 		}
@@ -30,7 +30,7 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 			if passes++; passes == 1 {
 				firstPassed = claimPlace{due: p.due()}
 			}
-			return passes < maxPassed, nil
+			return passes != maxPassed, nil
 		case err != nil:
 			return false, tx.cutAt(r, take.limit, err)
 		case !exists || r.h.ends.over(raw, tx.NowMS):
@@ -61,7 +61,11 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 		r.g.retry.redeliveries++
 		tx.count(Redelivered, 1)
 		return true, tx.movePending(r.h, r.g, id, c, p)
-	})
+	}
+	next, err := tx.eachReady(r.h, r.g, deliver)
+	if err == nil && passes == maxPassed {
+		err = tx.eachLocalTurn(r.h, r.g, &r.g.local.retry, r.g.retry.from, claimPlace{due: readyBelow(tx.NowMS)}, &take.limit.skips, deliver)
+	}
 	if err = keyspace.FirstError(err, entries.close()); err != nil {
 		return fmt.Errorf("retries of group %q of %q: %w", r.g.name, r.h.Name, err)
 	}
@@ -82,6 +86,17 @@ func (tx *Tx) eachReady(h *Head, g *group, f func(id ID, p pendingEntry) (bool, 
 // returns false or an error. It returns a place before which there is no such entry, as long as f leaves only entries of which it
 // returned false.
 func (tx *Tx) eachTurn(h *Head, g *group, from, below claimPlace, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
+	return tx.eachTurnBut(h, g, from, below, skippedRuns{}, f)
+}
+
+// skippedRuns names the runs that a walk leaves out without reading them.
+type skippedRuns struct {
+	before ID   // they start before it
+	left   *int // how many more it may leave out; it ends at the next one
+}
+
+// eachTurnBut is eachTurn without some runs.
+func (tx *Tx) eachTurnBut(h *Head, g *group, from, below claimPlace, skip skippedRuns, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
 	if !from.less(below) {
 		return from, nil
 	}
@@ -91,6 +106,14 @@ func (tx *Tx) eachTurn(h *Head, g *group, from, below claimPlace, f func(id ID, 
 	runs, r := tx.runCursor(h, g), run{}
 	err = tx.scanRuns(h, g, lo, hi, nil, func(key, _ []byte) (bool, error) {
 		start := idOfKey(key)
+		if start.Less(skip.before) {
+			if *skip.left <= 0 {
+				next = claimPlace{dueOfKey(key), start}
+				return false, nil
+			}
+			*skip.left--
+			return true, tx.Step(1)
+		}
 		record, err := runs.indexed(start)
 		if err = keyspace.FirstError(err, r.decode(start, record)); err != nil || g.hides(r.pendingEntry) {
 			return err == nil, err
@@ -112,7 +135,9 @@ func (tx *Tx) eachTurn(h *Head, g *group, from, below claimPlace, f func(id ID, 
 // readyFrom notes that no entry before next is to be delivered again.
 func (tx *Tx) readyFrom(h *Head, g *group, next claimPlace) {
 	if g.retry.from.less(next) && g.pending > 0 {
-		g.retry.from = next
+		if g.retry.from = next; !next.less(g.local.retry) {
+			g.local.retry = claimPlace{}
+		}
 		tx.changedGroup(h, g)
 	}
 }
