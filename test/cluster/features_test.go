@@ -16,7 +16,7 @@ import (
 )
 
 // A feature is one kind of state that a stream can have. TestFeaturesAgainstMoves takes a stream with each of them through
-// each move of features_moves_test.go. A new feature adds a row to features.
+// each move of features_moves_test.go. A new feature adds a row to features, and one to outages.
 //
 // The scripts have one step in a line: a command, and behind "=>" a regular expression for its whole reply as admin.Plain
 // prints it. Without one, any reply but an error is right. A step that begins with "until" is repeated until it fits.
@@ -492,10 +492,6 @@ func TestFeaturesAgainstMoves(t *testing.T) {
 func TestColdFeaturesAgainstMoves(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	// Compaction and expiry refuse a local limit. A policy trims only whole cold blocks, so its replies differ.
-	rows := slices.DeleteFunc(slices.Clone(features), func(f feature) bool {
-		return f.cold || slices.Contains([]string{"compaction", "expiry", "policy", "pattern"}, f.name)
-	})
 	for _, m := range moves {
 		if m.refusesCold {
 			continue
@@ -507,19 +503,34 @@ func TestColdFeaturesAgainstMoves(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
 			source := m.startSource(t)
-			n, keys := source.Nodes[0], []string{"{a}invoices", "{b}parcels", "{letters}:dead", "{partitioned-queue}:dead"}
-			for _, f := range rows {
-				keys = append(keys, f.key())
-			}
-			for _, key := range keys {
-				wantReply(t, n, "XCFGSET "+key+" LOCAL-MAXAGE 1s", "OK")
-			}
-			for _, key := range keys {
-				mustPlay(t, n, key, `until XINFO STREAM KEY POLICY => .*,local-bytes,0,cold-bytes,[1-9].*`)
-			}
-			m.checkOn(t, source, rows)
+			m.checkOn(t, source, chillFeatures(t, source.Nodes[0]))
 		})
 	}
+}
+
+// staysLocal reports whether the feature cannot have all its entries in the bucket. Compaction and expiry refuse a local limit.
+// A policy trims only whole cold blocks, so its replies differ.
+func (f feature) staysLocal() bool {
+	return slices.Contains([]string{"compaction", "expiry", "policy", "pattern"}, f.name)
+}
+
+// sideKeys are the streams that features have beside their own.
+var sideKeys = []string{"{a}invoices", "{b}parcels", "{letters}:dead", "{partitioned-queue}:dead"}
+
+// chillFeatures moves all entries of the features that have none in the bucket there, and returns these features.
+func chillFeatures(t *testing.T, n *Node) []feature {
+	rows := slices.DeleteFunc(slices.Clone(features), func(f feature) bool { return f.cold || f.staysLocal() })
+	keys := slices.Clone(sideKeys)
+	for _, f := range rows {
+		keys = append(keys, f.key())
+	}
+	for _, key := range keys {
+		wantReply(t, n, "XCFGSET "+key+" LOCAL-MAXAGE 1s", "OK")
+	}
+	for _, key := range keys {
+		mustPlay(t, n, key, `until XINFO STREAM KEY POLICY => .*,local-bytes,0,cold-bytes,[1-9].*`)
+	}
+	return rows
 }
 
 // startSource starts a cluster that has the streams of all features, and a directory as its bucket.
