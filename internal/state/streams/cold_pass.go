@@ -95,21 +95,25 @@ func (l localBounds) print() string {
 }
 
 // eachLocalTurn is eachTurn without the runs that have only cold entries. It takes one from skips for each of these.
-// bound is one of g.local. The walk begins there if that is after from, and moves it on.
-func (tx *Tx) eachLocalTurn(h *Head, g *group, bound *claimPlace, from, below claimPlace, skips *int, f func(id ID, p pendingEntry) (bool, error)) error {
+// The caller keeps next in g.local.
+func (tx *Tx) eachLocalTurn(h *Head, g *group, from, below claimPlace, skips *int, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
 	if err := tx.writeRuns(h, g); err != nil {
-		return err
+		return from, err
 	}
 	i, err := tx.runAt(h, g, h.hotFrom())
 	if err != nil {
-		return err
+		return from, err
 	}
-	if from.less(*bound) {
-		from = *bound
-	}
-	*bound, err = tx.eachTurnBut(h, g, from, below, skippedRuns{before: g.runs[i].start, left: skips}, f)
+	next, err = tx.eachTurnBut(h, g, from, below, skippedRuns{before: g.runs[i].start, left: skips}, f)
 	tx.changedGroup(h, g)
-	return err
+	return next, err
+}
+
+func maxPlace(a, b claimPlace) claimPlace {
+	if a.less(b) {
+		return b
+	}
+	return a
 }
 
 // buryLocal makes letters of the local entries that are spent while a cold one waits for its block, within about so many units.
@@ -117,7 +121,7 @@ func (tx *Tx) eachLocalTurn(h *Head, g *group, bound *claimPlace, from, below cl
 func (tx *Tx) buryLocal(h *Head, g *group, most int) (more bool, err error) {
 	before, buried, skips := tx.Spent, 0, min(max(most, 1), maxPassed)
 	below := spentBelow(tx.NowMS)
-	err = tx.eachLocalTurn(h, g, &g.local.spent, g.retry.finalFrom, below, &skips, func(id ID, e pendingEntry) (bool, error) {
+	g.local.spent, err = tx.eachLocalTurn(h, g, maxPlace(g.local.spent, g.retry.finalFrom), below, &skips, func(id ID, e pendingEntry) (bool, error) {
 		switch {
 		case h.isCold(id):
 			return true, nil

@@ -64,7 +64,8 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 	}
 	next, err := tx.eachReady(r.h, r.g, deliver)
 	if err == nil && passes == maxPassed {
-		err = tx.eachLocalTurn(r.h, r.g, &r.g.local.retry, r.g.retry.from, claimPlace{due: readyBelow(tx.NowMS)}, &take.limit.skips, deliver)
+		from := maxPlace(r.g.local.retry, r.g.retry.from)
+		r.g.local.retry, err = tx.eachLocalTurn(r.h, r.g, from, claimPlace{due: readyBelow(tx.NowMS)}, &take.limit.skips, deliver)
 	}
 	if err = keyspace.FirstError(err, entries.close()); err != nil {
 		return fmt.Errorf("retries of group %q of %q: %w", r.g.name, r.h.Name, err)
