@@ -11,15 +11,10 @@ import (
 	"millrace/backup"
 	"millrace/internal/format/database"
 	machine "millrace/internal/state"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/stream/rdb"
 )
-
-// keyWriter writes a file in one format.
-type keyWriter interface {
-	Write(*rdb.Key) error
-	Close() error
-}
 
 // Format is the kind of file that an export writes.
 type Format int
@@ -46,38 +41,57 @@ func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pa
 // The keys of a numbered database are in that database of an RDB file, and have their stored names in JSON lines.
 func ExportAs(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, format Format, w io.Writer) ([]Count, error) {
 	var t Tally
-	var file keyWriter
-	var snapshot *rdb.FileWriter
-	asRDB := format != FormatLines
-	if asRDB {
-		snapshot = rdb.NewFileWriter(w)
-		snapshot.ShortForm, file = format == FormatShortRDB, snapshot
-	} else {
-		file = beginLines(w, &t)
-	}
+	var file io.Closer
+	var export func(state kv.Reader, first, last uint16) error
+	asRDB, nowMS := format != FormatLines, p.Time.UnixMilli()
 	wanted := func(name []byte) bool {
 		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(database.Of(name).Name(name), []byte(positionPrefix))
 	}
-	err := r.VisitSettled(ctx, p, func(state kv.Reader, first, last uint16) error {
-		return machine.Export(state, first, last, p.Time.UnixMilli(), wanted, func(k *rdb.Key) error {
-			t.Add("keys", string(k.Name))
-			return typeOf(k).export(&t, k, asRDB, func() error {
-				written := *k
-				if db := database.Of(k.Name); asRDB {
-					written.Database, written.Name = uint64(db), db.Name(k.Name)
-				}
-				err := file.Write(&written)
-				if format == FormatRDB && snapshot.FormMattered {
-					t.Add(onlyOlder, string(k.Name))
-				}
-				return cmp.Or(err, ctx.Err())
+	if asRDB {
+		snapshot := rdb.NewFileWriter(w)
+		snapshot.ShortForm, file = format == FormatShortRDB, snapshot
+		export = func(state kv.Reader, first, last uint16) error {
+			return machine.Export(state, first, last, nowMS, wanted, func(k *rdb.Key) error { return cmp.Or(t.exportRDB(snapshot, k), ctx.Err()) })
+		}
+	} else {
+		lines := beginLines(w, &t)
+		file = lines
+		export = func(state kv.Reader, first, last uint16) error {
+			return machine.ExportPartitions(state, first, last, nowMS, wanted, func(k *rdb.Key, parts *streams.Partitioning) error {
+				return cmp.Or(t.exportLines(lines, k, parts), ctx.Err())
 			})
-		})
-	})
-	if err = cmp.Or(err, ctx.Err()); err != nil {
+		}
+	}
+	if err := cmp.Or(r.VisitSettled(ctx, p, export), ctx.Err()); err != nil {
 		return t.Counts(), err // without the end mark, so that nobody takes the file for a whole one
 	}
 	return t.Counts(), file.Close()
+}
+
+// exportRDB writes a key to an RDB file, and counts it.
+func (t *Tally) exportRDB(file *rdb.FileWriter, k *rdb.Key) error {
+	t.Add("keys", string(k.Name))
+	return typeOf(k).export(t, k, true, func() error {
+		written, db := *k, database.Of(k.Name)
+		written.Database, written.Name = uint64(db), db.Name(k.Name)
+		err := file.Write(&written)
+		if !file.ShortForm && file.FormMattered {
+			t.Add(onlyOlder, string(k.Name))
+		}
+		return err
+	})
+}
+
+// exportLines writes a key as JSON lines, and counts it. parts is nil unless k is the root of a partitioned stream.
+func (t *Tally) exportLines(j *lineWriter, k *rdb.Key, parts *streams.Partitioning) error {
+	t.Add("keys", string(k.Name))
+	if parts == nil {
+		return typeOf(k).export(t, k, false, func() error { return j.Write(k) })
+	}
+	if k.Stream.Tiered {
+		t.Add(withoutLocal, string(k.Name))
+	}
+	return j.writePartitioned(k, parts)
 }
 
 // An export as JSON lines has a line for each part of a value, and the lines of a key follow each other.

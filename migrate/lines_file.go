@@ -13,6 +13,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/database"
+	"millrace/internal/state/streams"
 	"millrace/stream/rdb"
 )
 
@@ -26,6 +27,8 @@ type exportFile struct {
 
 	match     Pattern
 	databases [database.Count]bool // those in which check has found a key that matches
+	// partitioned is a partitioned stream that matches, or nil if check has found none.
+	partitioned []byte
 }
 
 func (f *exportFile) reader() *recordReader {
@@ -87,6 +90,9 @@ func (f *exportFile) check(progress func(offset int64) error) (last *fileKey, er
 		if db := database.Of(k.Name); db != 0 && f.match.has(string(k.Name)) {
 			f.databases[db] = true
 		}
+		if k.partitioning != nil && f.match.has(string(k.Name)) {
+			f.partitioned = k.Name
+		}
 		return names.add(xxh3.Hash128(k.Name), k.first)
 	})
 	if err != nil {
@@ -117,6 +123,10 @@ type fileKey struct {
 	lastEntry rdb.ID
 	groups    map[string]*groupBuilder
 	producers map[string]int // indexes in IDMP.Producers
+
+	// Only a partitioned stream has these; see partitioned_lines.go.
+	partitioning *streams.Partitioning
+	partitions   []*fileKey // with the name of the stream, as their lines have it
 }
 
 // newKey begins a key with its first line.

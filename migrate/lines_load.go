@@ -79,6 +79,9 @@ func (im *Import) eachExported(path, doing string, visit func(*fileKey) error) e
 			err = im.checkStoredNames(db, doing == loading)
 		}
 	}
+	if err == nil && f.partitioned != nil && doing == loading {
+		err = im.checkTakesPartitions(f.partitioned)
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", path, err)
 	}
@@ -115,6 +118,9 @@ func (l *linesLoader) key(k *fileKey) error {
 	key := string(k.Name)
 	if k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli() {
 		return l.load(&l.Tally, k.Key) // which counts it as expired
+	}
+	if k.partitioning != nil {
+		return keyError(key, l.loadPartitioned(k))
 	}
 	if err := k.typ.beforeLoad(l, k); err != nil {
 		return err

@@ -50,6 +50,14 @@ type record struct {
 	Fields       [][]text        `json:"fields"`
 	ExpiresMS    uint64          `json:"expires_ms"`
 
+	By        text     `json:"by"`
+	Salts     []uint32 `json:"salts"`
+	Earlier   []int    `json:"earlier"`
+	Watermark lineID   `json:"watermark"`
+	Number    int      `json:"number"`
+	Cuts      []lineID `json:"cuts"`
+	Waits     bool     `json:"waits"`
+
 	Group        text    `json:"group"`
 	Position     *lineID `json:"position"`
 	EntriesRead  *int64  `json:"entries_read"`

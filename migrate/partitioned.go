@@ -11,7 +11,8 @@ import (
 	"millrace/stream/rdb"
 )
 
-// A partitioned stream takes no IDs from outside. So an export merges it into an ordinary stream, and an import never writes to one.
+// An RDB file, and the JSON lines of release 0.2, have a partitioned stream merged into an ordinary one. An ordinary value never
+// replaces a partitioned stream. partitioned_lines.go and partitioned_load.go handle the files that keep the partitions.
 
 var errPartitionedTarget = errors.New("the cluster has a partitioned stream under this name, which an import does not replace: delete it first, or leave it out with --match")
 

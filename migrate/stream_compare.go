@@ -131,6 +131,9 @@ func (c *comparer) compareSettings(key string, here settings) (verdict, error) {
 }
 
 func (streamType) compare(im *Import, k *fileKey) error {
+	if k.partitioning != nil {
+		return im.comparePartitioned(k)
+	}
 	err := im.compareGroups(string(k.Name), k.Stream)
 	if err != nil && rewindOrdered(k.Stream) { // as the import of a large stream does
 		err = im.compareGroups(string(k.Name), k.Stream)

@@ -28,7 +28,7 @@ type groupBuilder struct {
 
 func (streamType) checkLine(r *record) (needs string, has bool) {
 	switch r.Type {
-	case "stream":
+	case "stream", "partition":
 		return "last_id, max_deleted_id and added", r.LastID != nil && r.MaxDeletedID != nil && r.Added != nil
 	case "entry":
 		return "an id, and fields as pairs of a name and a value", r.ID != nil && r.hasPairs()
@@ -68,6 +68,18 @@ func (r *record) words() (words [][]byte, size int) {
 }
 
 func (streamType) readLine(k *fileKey, r *record) error {
+	if k.partitioning != nil {
+		return k.readPartitioned(r)
+	}
+	err := k.readStream(r)
+	if err == nil && r.Type == "stream" && r.By != nil {
+		k.partitioning = partitioningOf(r)
+	}
+	return err
+}
+
+// readStream takes a line of a stream, or of a partition.
+func (k *fileKey) readStream(r *record) error {
 	switch {
 	case k.Stream == nil:
 		k.Stream = &rdb.Stream{Last: rdb.ID(*r.LastID), MaxDeleted: rdb.ID(*r.MaxDeletedID), Added: *r.Added, Fence: r.Fence, Tickets: r.Tickets, Partitions: int(r.Partitions)}
@@ -140,16 +152,20 @@ func (k *fileKey) entry(r *record) error {
 	if e.EndMS != 0 && (!k.large || s.Ends == nil) {
 		s.Ends = append(s.Ends, rdb.End{ID: e.ID, AtMS: e.EndMS})
 	}
-	n := len(s.Chunks)
-	if k.large && n > 0 {
-		return nil
+	if !k.large || len(s.Chunks) == 0 {
+		appendEntry(s, e, size)
 	}
+	return nil
+}
+
+// appendEntry adds an entry of some bytes to the last chunk of s, or to a new one.
+func appendEntry(s *rdb.Stream, e rdb.Entry, size int) {
+	n := len(s.Chunks)
 	if n == 0 || len(s.Chunks[n-1].Entries) == chunkEntries || s.Chunks[n-1].Bytes >= chunkBytes {
 		s.Chunks, n = append(s.Chunks, rdb.Chunk{ID: e.ID}), n+1
 	}
 	c := &s.Chunks[n-1]
 	c.Entries, c.Bytes = append(c.Entries, e), c.Bytes+size
-	return nil
 }
 
 func (k *fileKey) group(r *record) error {
@@ -258,6 +274,9 @@ func (streamType) finish(k *fileKey) error {
 		}
 	}
 	slices.SortFunc(s.Groups, func(a, b rdb.Group) int { return bytes.Compare(a.Name, b.Name) })
+	if k.partitioning != nil {
+		return k.finishPartitioned()
+	}
 	return nil
 }
 
@@ -283,15 +302,26 @@ func (k *fileKey) chunks(yield func(*rdb.Chunk) bool) {
 }
 
 func (streamType) writeLines(j *lineWriter, k *rdb.Key) {
-	s := k.Stream
+	j.line("stream", headOf(k.Stream))
+	j.streamParts(k, nil)
+}
+
+// headOf returns the fields of the first line of a stream or a partition.
+func headOf(s *rdb.Stream) object {
 	head := object{"last_id": s.Last.String(), "added": s.Added, "max_deleted_id": s.MaxDeleted.String()}
-	j.line("stream", head.with("fence", s.Fence).with("tickets", s.Tickets).with("partitions", uint64(s.Partitions)))
+	return head.with("fence", s.Fence).with("tickets", s.Tickets).with("partitions", uint64(s.Partitions))
+}
+
+// streamParts writes the other lines. waiting names the groups of a partition that wait for its parent.
+func (j *lineWriter) streamParts(k *rdb.Key, waiting []string) {
+	s := k.Stream
 	for c := range k.Chunks {
 		for _, e := range c.Entries {
 			j.line("entry", object{"id": e.ID.String(), "fields": pairsOf(e.Words)}.with("expires_ms", uint64(e.EndMS)))
 		}
 	}
 	for i := range s.Groups {
+		j.groupHead(&s.Groups[i], slices.Contains(waiting, string(s.Groups[i].Name)))
 		j.group(&s.Groups[i])
 	}
 	retention := streams.RetentionOf(s)
@@ -323,10 +353,9 @@ func textOptions(o streams.Options) map[string]admin.Text {
 	return out
 }
 
-// group writes the pending entries without an owner as those of the consumer releasedTo, as an RDB file has them.
+// group writes the lines that follow groupHead. It writes the pending entries without an owner as those of the consumer releasedTo, as an RDB file has them.
 func (j *lineWriter) group(g *rdb.Group) {
 	group, retry, released := admin.Text(g.Name), streams.RetryOf(g), releaseOrder(g)
-	j.groupHead(g)
 	for _, c := range g.Consumers {
 		o := object{"group": group, "consumer": admin.Text(c.Name), "seen_ms": c.SeenMS}
 		if c.ActiveMS != c.SeenMS {
@@ -365,8 +394,11 @@ func (j *lineWriter) group(g *rdb.Group) {
 }
 
 // groupHead writes the first line of a group, and its parked entries.
-func (j *lineWriter) groupHead(g *rdb.Group) {
+func (j *lineWriter) groupHead(g *rdb.Group, waits bool) {
 	o := object{"group": admin.Text(g.Name), "position": g.Delivered.String(), "entries_read": g.EntriesRead}
+	if waits {
+		o["waits"] = true
+	}
 	var parked []rdb.ID
 	if g.Order != nil {
 		o["ordered"], parked = admin.Text(g.Order.Field), g.Order.Parked

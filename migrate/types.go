@@ -10,7 +10,7 @@ import (
 // dataTypes has an entry for each type that Millrace has. Strings come last, because they take each key that no other type holds.
 var dataTypes = []dataType{
 	{name: "stream", handler: streamType{}, hasSettings: true, translates: []string{"XADD", "XTRIM", "XSETID"}, lines: []string{
-		"stream", "entry", "group", "consumer", "pending", "parked", "retry", "retention", "scheduled", "idempotency", "idempotent",
+		"stream", "partition", "entry", "group", "consumer", "pending", "parked", "retry", "retention", "scheduled", "idempotency", "idempotent",
 	}},
 	{name: "list", handler: listType{}, lines: []string{"element"}, translates: []string{"LPUSH", "RPUSH", "LPUSHX", "RPUSHX", "LMOVE", "RPOPLPUSH"}},
 	{name: "set", handler: sets, lines: []string{"set_member"}},

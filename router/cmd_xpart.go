@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"strconv"
 
+	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
 	"millrace/router/internal/merged"
@@ -25,12 +27,22 @@ func xpartLines() []line {
 			Summary: summary, Complexity: "O(P) for P partitions.",
 		}}
 	}
+	forImport := func(l line) line {
+		l.cmd.Level = level.Four
+		return l.inCategories("write", "stream", "slow", "dangerous")
+	}
 	return []line{container("xpart", "stream", command.OwnSince, "Creates, enlarges and describes partitioned streams.",
 		sub("create key partitions:int BY field", 6, command.Write|command.DenyOOM, "RW insert",
 			"Creates a stream whose entries are spread over partitions by the value of a field.", runXPartCreate),
 		helpLine(command.OwnSince, xpartHelp).inCategories("stream", "slow"),
 		sub("info key", 3, command.ReadOnly, "RO access",
 			"Describes a partitioned stream and each of its partitions.", runXPartInfo),
+		forImport(sub("load key piece:int serialized-value", 5, command.Write|command.DenyOOM, "RW update",
+			"Adds a piece to the draft of a partition, for millrace import.", runXPartLoad)).
+			costs("O(N) for a payload of N bytes."),
+		forImport(sub("restore key definition [REPLACE]", -4, command.Write|command.DenyOOM, "OW update",
+			"Creates a partitioned stream from the drafts of its partitions, for millrace import.", runXPartRestore)).
+			costs("O(P*G) for P partitions and G groups."),
 		sub("scale key partitions:int", 4, command.Write|command.DenyOOM, "RW update",
 			"Multiplies the partitions of a stream, and keeps the entries of each key in order.", runXPartScale).
 			costs("O(P*G) for P partitions and G groups."),
@@ -45,6 +57,10 @@ var xpartHelp = []string{
 	"    Raise the number of partitions to a multiple of the present one.",
 	"INFO <key>",
 	"    Show the field and the partitions, each with its shard and length.",
+	"LOAD <key> <piece> <serialized-value>",
+	"    Add a piece to the draft of a partition. millrace import sends it.",
+	"RESTORE <key> <definition> [REPLACE]",
+	"    Create a stream from the drafts of its partitions. millrace import sends it.",
 	"HELP",
 	"    List the subcommands.",
 }
@@ -93,6 +109,29 @@ func runXPartScale(c *conn, q *request, argv [][]byte) {
 		words := [][]byte{[]byte("SCALE"), strconv.AppendInt(nil, int64(n), 10), strconv.AppendUint(nil, l.Version, 10)}
 		return q.runChange(l.Name, c.r.appendSalts(words, l.Name, l.Salts, n))
 	})
+}
+
+// XPART LOAD key piece serialized-value
+func runXPartLoad(c *conn, q *request, argv [][]byte) {
+	shard, err := c.r.locate(argv[2])
+	if err != nil {
+		c.fail(q, err)
+		return
+	}
+	c.single(q, shard, call.Write, op.XLoad(argv[2], argv[3], argv[4]))
+}
+
+// XPART RESTORE key definition [REPLACE]
+func runXPartRestore(c *conn, q *request, argv [][]byte) {
+	_, err := c.r.locate(argv[2])
+	if database.Of(argv[2]) != 0 {
+		err = fanout.Refusal(textNoPartitions)
+	}
+	if err != nil {
+		c.fail(q, err)
+		return
+	}
+	c.serially(q, func() ([]byte, error) { return q.runChange(argv[2], append([][]byte{[]byte("RESTORE")}, argv[3:]...)) })
 }
 
 // XPART INFO key

@@ -5,6 +5,7 @@ import (
 
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/str"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/stream/rdb"
 )
@@ -17,7 +18,15 @@ import (
 //
 // A partitioned stream comes as one stream with the slot of its root. So r must have the keys of all shards, and no change may be under way.
 func Export(r kv.Reader, first, last uint16, nowMS int64, wanted func(name []byte) bool, visit func(*rdb.Key) error) error {
-	s := New(first, last)
+	return New(first, last).export(r, nowMS, wanted, false, func(k *rdb.Key, _ *streams.Partitioning) error { return visit(k) })
+}
+
+// ExportPartitions is Export, but a partitioned stream comes as its root and a Partitioning. That is nil for all other keys.
+func ExportPartitions(r kv.Reader, first, last uint16, nowMS int64, wanted func(name []byte) bool, visit func(*rdb.Key, *streams.Partitioning) error) error {
+	return New(first, last).export(r, nowMS, wanted, true, visit)
+}
+
+func (s *State) export(r kv.Reader, nowMS int64, wanted func([]byte) bool, byPartition bool, visit func(*rdb.Key, *streams.Partitioning) error) error {
 	return s.reading(r, nowMS).EachKey(0, func(_ keyspace.Place, name []byte) (bool, error) {
 		if !wanted(name) {
 			return true, nil
@@ -29,8 +38,15 @@ func Export(r kv.Reader, first, last uint16, nowMS int64, wanted func(name []byt
 		}
 		out := &rdb.Key{Name: name, ExpireAtMS: k.ExpireAtMS}
 		var walkErr error
-		if err = k.Value.Export(tx.base(), out, &walkErr); err == nil {
-			err = visit(out)
+		var parts *streams.Partitioning
+		if h, isStream := k.Value.(*streams.Head); isStream && byPartition {
+			parts, err = h.ExportPartitions(tx.base(), out, &walkErr)
+		}
+		if parts == nil && err == nil {
+			err = k.Value.Export(tx.base(), out, &walkErr)
+		}
+		if err == nil {
+			err = visit(out, parts)
 		}
 		return true, keyspace.FirstError(err, walkErr)
 	})

@@ -22,6 +22,7 @@ import (
 // workLines are the calls that make a writing command work hardest, by its name. The state is that
 // of workRig. "{ids}" stands for the IDs of 1,000 entries all over the stream, "{n}" for the
 // number of entries, "{letters}" for the IDs 1-0 to 1000-0, and "{outs}" for 100 outputs of an XACKADD.
+// "{payload}" is the DUMP of again.
 var workLines = map[string][]string{
 	"_xchange":              {"_XCHANGE parted CREATE k 1 2 3"},
 	"xack":                  {"XACK s g0 {ids}"},
@@ -59,6 +60,7 @@ var workLines = map[string][]string{
 		"XTRIM held MAXLEN 0 ACKED", "XTRIM held MINID 99999999 ACKED", "XTRIM gone MAXLEN 0",
 	},
 	"_xclose":  {"_XCLOSE 5-0 {p0.0}parts {p1.0}parts"},
+	"_xload":   {"_XLOAD millrace-import:draft:{p0.0}new 1 {payload}"},
 	"_cleanup": {"_CLEANUP"},
 	"_due":     {"_DUE"},
 }
@@ -130,6 +132,9 @@ func TestWorkOfARecord(t *testing.T) {
 				argv := statetest.Argv(strings.Fields(line)...)
 				if len(argv) > 2 && string(argv[2]) == "{seal}" {
 					argv[2] = r.Do("_XHISTORY GROUP g0 c STREAMS s 0").Elems[1].Str
+				}
+				if last := len(argv) - 1; string(argv[last]) == "{payload}" {
+					argv[last] = r.Do("DUMP again").Str
 				}
 				ops, reply := r.WorksOn(argv)
 				if reply.IsNull() && c.Is(command.Internal) {

@@ -10,7 +10,7 @@ import (
 	"millrace/admin"
 )
 
-// TestExportOfPartitions follows groups through an export, and lets an import meet a partitioned stream.
+// TestExportOfPartitions follows groups through both kinds of export, and lets an ordinary stream meet a partitioned one.
 func TestExportOfPartitions(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -41,18 +41,27 @@ func TestExportOfPartitions(t *testing.T) {
 		XREADGROUP GROUP g ann STREAMS KEY >
 		XACK KEY g 1-0 => 1`)
 
-	mustExec(t, 10, "export", file, "--match=s*", addrFlag(cluster))
+	merged := filepath.Join(t.TempDir(), "s.rdb")
+	mustExec(t, 10, "export", merged, "--match=s", addrFlag(cluster))
+	mustExec(t, 0, "export", file, "--match=s*", addrFlag(cluster))
 	if text, err := os.ReadFile(file); err != nil || strings.Contains(string(text), "{p") {
 		t.Errorf("the export names a partition, or %v", err)
 	}
-	if said := mustExec(t, 1, "import", "--from", file, "--replace", "--match=s", addrFlag(cluster)); !strings.Contains(said, "delete it first") {
+	if said := mustExec(t, 1, "import", "--from", merged, "--replace", "--match=s", addrFlag(cluster)); !strings.Contains(said, "delete it first") {
 		t.Errorf("the import says %s", said)
 	}
 	run("s", `XPART INFO KEY
 		XLEN KEY => 3
 		DEL KEY slarge => 2`)
-	mustExec(t, 10, "import", "--from", file, addrFlag(cluster))
+	mustExec(t, 0, "import", "--from", file, addrFlag(cluster))
 	mustExec(t, 0, "import", "verify", "--from", file, addrFlag(cluster))
+	run("s", `XPART INFO KEY => field,k,.*,number,3,.*
+		XRANGE KEY - + => `+entries+`
+		XREADGROUP GROUP behind ann STREAMS KEY > => ()
+		XREADGROUP GROUP behind ann STREAMS KEY 0 => KEY,[-\d]+,k,d,n,2
+		XREADGROUP GROUP done ann STREAMS KEY > => ()
+		DEL KEY => 1`)
+	mustExec(t, 0, "import", "--from", merged, "--match=s", addrFlag(cluster))
 	run("s", `XRANGE KEY - + => `+entries+`
 		XREADGROUP GROUP behind ann STREAMS KEY > => KEY,[-\d]+,k,d,n,2,[-\d]+,k,a,n,3
 		XREADGROUP GROUP done ann STREAMS KEY > => ()`)
@@ -153,7 +162,7 @@ func TestVerifyOfPartitions(t *testing.T) {
 			t.Fatal(err)
 		}
 		file := filepath.Join(dir, fmt.Sprint(i, ".jsonl"))
-		mustExec(t, 10, "export", file, addrFlag(cluster))
+		mustExec(t, 0, "export", file, addrFlag(cluster))
 		if code, said := Exec(t, "import", "verify", "--from", file, addrFlag(cluster)); code != 0 {
 			t.Errorf("step %d differs from its export: %s", i, said)
 		}

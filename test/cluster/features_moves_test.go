@@ -33,7 +33,7 @@ const (
 	mirrorsPage     = "how-to/mirrors.md"
 	migrationPage   = "how-to/migration.md"
 	exportPage      = "reference/export.md"
-	becomesOrdinary = "An export has a partitioned stream as one ordinary stream"
+	becomesOrdinary = "An RDB file has a partitioned stream as one ordinary stream"
 	notScanned      = "`import --scan` leaves out partitioned streams"
 	notMirrored     = "consumers, policies, deadlines, idempotent IDs, entries that are not due yet | are not copied"
 	notExported     = "Redis has no place for schedules, policies and fences, and the format has none for idempotent IDs"
@@ -96,9 +96,8 @@ var (
 	}
 	lostByLines = map[string]loss{
 		"script":          lostScripts,
-		"partitions":      {exportPage, becomesOrdinary, "become ordinary ones"},
 		"local-limit":     {migrationPage, notLocal, notLocal},
-		"cold-partitions": {exportPage, becomesOrdinary, "become ordinary ones"},
+		"cold-partitions": {migrationPage, notLocal, notLocal},
 	}
 	lostByScan = map[string]loss{
 		"script":            lostScripts,
@@ -270,8 +269,8 @@ func byExport(t *testing.T, source *Cluster) (*Node, string) {
 
 func byLines(t *testing.T, source *Cluster) (*Node, string) {
 	file, target := filepath.Join(t.TempDir(), "all.jsonl"), featureCluster(t)
-	said := mustExec(t, 10, withTier(source, "export", file, addrFlag(source))...)
-	return target.Nodes[0], said + mustExec(t, 10, "import", "--from="+file, addrFlag(target))
+	said := mustExec(t, 0, withTier(source, "export", file, addrFlag(source))...)
+	return target.Nodes[0], said + mustExec(t, 0, "import", "--from="+file, addrFlag(target))
 }
 
 func byScan(t *testing.T, source *Cluster) (*Node, string) {

@@ -388,10 +388,12 @@ var features = []feature{
 			XADD KEY * k a n 11 v BIG
 			until XINFO STREAM KEY POLICY => .*,cold-entries,8,cold-segments,3,partitions,4
 			XREVRANGE KEY + - COUNT 3 => .*,\d+-\d*3,k,a,n,9,v,BIG`,
-		// A failback loses only the pending entry, and the other moves lose the local limit too.
+		// A failback loses only the pending entry, JSON lines only the local limit, and the other moves both.
 		remains: `XRANGE KEY - + => ` + coldPartitionEntries + `
 			XINFO STREAM KEY POLICY => .*,local-maxbytes,(,.*,cold-entries,0|1048576,.*,cold-entries,6),.*
-			until XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,[-\d]+,k,a,n,2`,
+			until XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,[-\d]+,k,a,n,(2|3,v,BIG)
+			XPENDING KEY workers - + 1 => \d+-\d*1,.*
+			XRANGE KEY ID ID => [-\d]+,k,a,n,2`,
 	},
 	{
 		// The tags a and b are in different halves of the slots.

@@ -98,11 +98,11 @@ func TestTierExport(t *testing.T) {
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
 		}
-		if said := mustExec(t, 10, append(args, b.flag)...); !regexp.MustCompile(`local limits are not copied +3 `).MatchString(said) {
+		code := map[string]int{".rdb": 10, ".jsonl": 0}[filepath.Ext(file)] // only JSON lines keep the partitions
+		if said := mustExec(t, code, append(args, b.flag)...); !regexp.MustCompile(`local limits are not copied +3 `).MatchString(said) {
 			t.Errorf("%v says %s", args, said)
 		}
-		code := map[string]int{".rdb": 0, ".jsonl": 10}[filepath.Ext(file)] // only JSON lines tell of the lost partitions
-		mustExec(t, code, "import", "--from", file, addrFlag(target))
+		mustExec(t, 0, "import", "--from", file, addrFlag(target))
 		wantSameEntries(t, n, target.Nodes[0], keys...)
 		mustPlay(t, target.Nodes[0], "plain", `XINFO STREAM KEY POLICY => .*,local-maxbytes,,local-maxage,,.*
 			DEL plain partitioned two hot => 4`)

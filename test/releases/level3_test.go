@@ -30,8 +30,9 @@ func TestLevel3Directories(t *testing.T) {
 		millrace(t, 0, "", "doctor", "--data", host(i).Dir)
 	}
 	c := cluster.Start(t, cluster.Options{Hosts: host, Args: tierFlags(unpack(t, level3Tier))})
-	compareOverUpgrade(t, c, 3, "testdata/level3/dirs.json")
 	addr := "--addr=" + c.Nodes[0].Addr.Client
+	millrace(t, 1, "only a cluster at feature level 4 can import", "import", "--from=testdata/partitioned.jsonl", "--replace", addr)
+	compareOverUpgrade(t, c, 3, "testdata/level3/dirs.json")
 	millrace(t, 0, "", "verify", addr)
 	millrace(t, 0, "2 segments", "tier", "verify", "--deep", addr)
 }

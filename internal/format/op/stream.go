@@ -11,6 +11,7 @@ const (
 	NameXKnown      = "_XKNOWN"
 	NameXLastID     = "_XLASTID"
 	NameXLayout     = "_XLAYOUT"
+	NameXLoad       = "_XLOAD"
 	NameXPage       = "_XPAGE"
 	NameXReadOn     = "_XREADON"
 	NameXReady      = "_XREADY"
@@ -74,4 +75,9 @@ func (c *Claim) Survey(partition, from []byte, count int) Command {
 // Retake gives the consumer entries that Survey has listed. The caller appends their IDs.
 func (c *Claim) Retake(partition []byte) Command {
 	return Command{[]byte(NameXRetake), partition, c.Group, c.Consumer, c.Purpose, c.MinIdleMS}
+}
+
+// XLoad adds the piece with a number to the draft of a partition.
+func XLoad(draft, number, payload []byte) Command {
+	return Command{[]byte(NameXLoad), draft, number, payload}
 }

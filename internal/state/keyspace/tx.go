@@ -149,12 +149,16 @@ func (tx *Tx) Register(k *Key) error {
 
 // Rename gives k another name, which must be missing and in the same slot. The records of the value are under its number, so they
 // stay where they are, however many they are.
-func (tx *Tx) Rename(k *Key, name []byte) error {
+func (tx *Tx) Rename(k *Key, name []byte) error { return tx.RenameAs(k, name, func() {}) }
+
+// RenameAs is Rename, and calls change while k has no name. Only then may Key.Hidden and Key.Partitioned change, because names are counted by them.
+func (tx *Tx) RenameAs(k *Key, name []byte, change func()) error {
 	from, atMS := k.Name, k.ExpireAtMS
 	if err := tx.dropName(k); err != nil {
 		return err
 	}
 	k.Name = bytes.Clone(name)
+	change()
 	err := FirstError(tx.addName(k), tx.SetDeadline(k, atMS), tx.Observer.KeyRenamed(k, from))
 	tx.Touch(k.Name)
 	return err

@@ -133,6 +133,9 @@ func (tx *Tx) allDuties(h *Head, most int) (units int, err error) {
 	if err := tx.setAgenda(h, 0); err != nil {
 		return 0, err
 	}
+	if tx.isDraft(h) { // it stays on the agenda, so that its work is not forgotten under another name
+		return 0, tx.wake(h, tx.NowMS+mirroredPauseMS)
+	}
 	if tx.mirrorOf(h.Name) != nil { // only the source changes it
 		units, err = tx.doDuties(h, []duty{tendTier}, most)
 		return units, keyspace.FirstError(err, tx.wake(h, tx.NowMS+mirroredPauseMS))

@@ -33,7 +33,7 @@ import (
 //	way       start             size                              cold entries   partitioned stream
 //	DUMP      Tx.dumpStream     up to 64 MiB of memory            refused        refused
 //	RESTORE   Tx.restoreStream  the same, and 100,000 records
-//	export    Tx.exportStream   any; one chunk at a time          read           merged into one stream
+//	export    Tx.exportStream   any; one chunk at a time          read           merged, or by partition
 //	load      Tx.Load           any; one chunk at a time
 //
 // The code relies on these invariants:

@@ -13,9 +13,62 @@ import (
 	"millrace/stream/rdb"
 )
 
-// An export has a partitioned stream as one ordinary stream under the name of its root. One position cannot say what a group
+// JSON lines have a partitioned stream partition by partition (Head.ExportPartitions).
+//
+// An RDB file has it as one ordinary stream under the name of its root. One position cannot say what a group
 // has done in each partition. So the group stands before its oldest unacknowledged entry and has no pending entries: it
 // loses nothing, and gets later entries again that it has acknowledged.
+
+// ExportPartitions is Export for the root of a partitioned stream that has all its partitions. out gets the options and groups of
+// the root, the sums of the counters, and no entries. For any other stream it returns nil, and leaves out alone.
+func (h *Head) ExportPartitions(base *keyspace.Tx, out *rdb.Key, walkErr *error) (*Partitioning, error) {
+	if !h.isRoot() {
+		return nil, nil
+	}
+	tx := txOf(base)
+	l, err := tx.layout(h)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := tx.partitionsOf(h)
+	if err != nil || len(parts) < l.Len() {
+		return nil, err
+	}
+	s, err := tx.newDumper(h, rdb.Budget{Left: math.MaxInt}).rest()
+	if err != nil {
+		return nil, err
+	}
+	l.Number, l.Version = 0, 0
+	p := &Partitioning{Layout: *l}
+	for _, from := range parts {
+		part, err := from.exportPartition(walkErr)
+		if err != nil {
+			return nil, err
+		}
+		own := part.Stream
+		s.Added, s.Last, s.MaxDeleted = s.Added+own.Added, rdb.ID(maxID(ID(s.Last), from.h.Last)), rdb.ID(maxID(ID(s.MaxDeleted), from.h.MaxDeleted))
+		s.Policy, s.Tiered, own.Policy, own.Compact = own.Policy, own.Tiered, nil, nil // all have the same
+		p.Watermark, p.Partitions = rdb.ID(maxID(ID(p.Watermark), from.h.closedUpTo())), append(p.Partitions, part)
+	}
+	s.Partitions, out.Stream, out.Chunks = l.Len(), s, func(func(*rdb.Chunk) bool) {}
+	return p, nil
+}
+
+func (from holder) exportPartition(walkErr *error) (Partition, error) {
+	tx, h := from.tx, from.h
+	tx.Observer = tx // for txOf
+	part := Partition{Key: &rdb.Key{Name: h.Name}}
+	for _, cut := range h.part.family.cuts {
+		part.Cuts = append(part.Cuts, rdb.ID(cut))
+	}
+	groups, err := tx.listGroups(h)
+	for _, g := range groups {
+		if g.waits() {
+			part.Waiting = append(part.Waiting, string(g.name))
+		}
+	}
+	return part, keyspace.FirstError(err, h.Export(&tx.Tx, part.Key, walkErr))
+}
 
 // exportPartitioned returns all of the merged stream of root but its entries, and the partitions that have these.
 func (tx *Tx) exportPartitioned(root *Head) (*rdb.Stream, []holder, error) {

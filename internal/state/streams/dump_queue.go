@@ -196,7 +196,9 @@ func (tx *Tx) restoreOrder(h *Head, g *group, from *rdb.Group) error {
 	if from.Order == nil {
 		return nil
 	}
-	g.order = newOrdering(from.Order.Field)
+	if g.order == nil { // otherwise an earlier piece of a draft has set it
+		g.order = newOrdering(from.Order.Field)
+	}
 	b, err := tx.busyKeys(h, g)
 	for i := 0; i < len(from.Pending) && err == nil; i++ {
 		err = b.occupy(keyHash(from.Order.Keys[i*idBytes:]), ID(from.Pending[i].ID), 0)

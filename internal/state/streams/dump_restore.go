@@ -116,22 +116,14 @@ func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error 
 	h.Length, h.Added, h.Fence = s.Length, s.Added, s.Fence
 	h.Last, h.MaxDeleted, h.First = ID(s.Last), ID(s.MaxDeleted), ID(s.First())
 	h.Chunks = uint64(len(s.Chunks))
-	ends := make(map[ID]int64, len(s.Ends))
-	for _, e := range s.Ends {
-		ends[ID(e.ID)] = e.AtMS
-	}
+	ends := endsOf(s)
 	for i := range s.Chunks {
 		if err := tx.restoreChunk(h, &s.Chunks[i], i == len(s.Chunks)-1, ends); err != nil {
 			return err
 		}
 	}
 	if own, _ := parseRules(s.Policy); own != (ruleSet{}) || h.policy != nil {
-		p := h.policy // of stream-policies
-		if p == nil {
-			p = &policy{}
-		}
-		p.own, p.sizes, p.ages, p.local.ages = own, sizesHead{}, agesHead{}, agesHead{}
-		if err := tx.setPolicy(h, p); err != nil {
+		if err := tx.restorePolicy(h, own); err != nil {
 			return err
 		}
 	}
@@ -144,6 +136,25 @@ func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error 
 		}
 	}
 	return keyspace.FirstError(tx.restoreQueue(h, s), tx.restoreIDMP(h, s.IDMP), tx.SetDeadline(&h.Key, expireAtMS))
+}
+
+// endsOf returns the deadlines of the entries of s.
+func endsOf(s *rdb.Stream) map[ID]int64 {
+	ends := make(map[ID]int64, len(s.Ends))
+	for _, e := range s.Ends {
+		ends[ID(e.ID)] = e.AtMS
+	}
+	return ends
+}
+
+// restorePolicy gives h its own rules after restoreChunk, which notes no sizes and no ages.
+func (tx *Tx) restorePolicy(h *Head, own ruleSet) error {
+	p := h.policy // of stream-policies
+	if p == nil {
+		p = &policy{}
+	}
+	p.own, p.sizes, p.ages, p.local.ages = own, sizesHead{}, agesHead{}, agesHead{}
+	return tx.setPolicy(h, p)
 }
 
 // restoreChunk adds a chunk and its entries to the end of h. The last chunk becomes the tail
@@ -182,13 +193,26 @@ func (tx *Tx) restoreGroup(h *Head, from *rdb.Group) error {
 	}
 	members := make([]*consumer, len(from.Consumers))
 	for i, c := range from.Consumers {
-		m, err := tx.createConsumer(h, g, c.Name)
+		m, err := tx.restoreConsumer(h, g, c)
 		if err != nil {
 			return err
 		}
-		m.seenMS, m.activeMS = min(c.SeenMS, tx.NowMS), min(c.ActiveMS, tx.NowMS)
 		members[i] = m
 	}
+	return tx.restorePending(h, g, from, members, turns)
+}
+
+func (tx *Tx) restoreConsumer(h *Head, g *group, from rdb.Consumer) (*consumer, error) {
+	c, err := tx.createConsumer(h, g, from.Name)
+	if err != nil {
+		return nil, err
+	}
+	c.seenMS, c.activeMS = min(from.SeenMS, tx.NowMS), min(from.ActiveMS, tx.NowMS)
+	return c, nil
+}
+
+// restorePending adds the pending and parked entries of from to g. members are the consumers of from.
+func (tx *Tx) restorePending(h *Head, g *group, from *rdb.Group, members []*consumer, turns map[ID]turn) error {
 	for _, e := range from.Pending {
 		p := pendingEntry{time: uint64(min(e.DeliveredMS, tx.NowMS)), deliveries: e.Deliveries}
 		var owner *consumer
@@ -247,15 +271,20 @@ func (tx *Tx) Load(k *rdb.Key) error {
 		return err
 	}
 	for c := range k.Chunks {
-		if h.Chunks == 0 {
-			h.First = ID(c.Entries[0].ID)
-		} else if err := tx.putChunk(h, &h.Tail); err != nil {
-			return err
-		}
-		h.Chunks++
-		if err := tx.restoreChunk(h, c, true, nil); err != nil {
+		if err := tx.restoreTail(h, c, nil); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// restoreTail is restoreChunk for a stream that may get further chunks.
+func (tx *Tx) restoreTail(h *Head, c *rdb.Chunk, ends map[ID]int64) error {
+	if h.Chunks == 0 {
+		h.First = ID(c.Entries[0].ID)
+	} else if err := tx.putChunk(h, &h.Tail); err != nil {
+		return err
+	}
+	h.Chunks++
+	return tx.restoreChunk(h, c, true, ends)
 }

@@ -27,6 +27,7 @@ import (
 
 // _XCHANGE name CREATE field salt…
 // _XCHANGE name SCALE n version salt…
+// _XCHANGE name RESTORE definition [REPLACE]
 // _XCHANGE name DEL | UNLINK | XGROUP … | XCFGSET …
 //
 // It answers the client's reply, or an intent that ends with it.
@@ -102,6 +103,8 @@ func runXChange(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.changeCreate(h, l, words[1:])
 	case command.IsWord(words[0], "SCALE"):
 		return tx.changeScale(h, l, words[1:])
+	case command.IsWord(words[0], "RESTORE") && tx.Level >= level.Four:
+		return tx.changeRestore(h, l, words[1:])
 	case !h.isRoot():
 		return changeRedirect(l, false), nil
 	}
@@ -334,6 +337,8 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.afterCommand(c, roots, replies)
 	case stepPrepare, stepCancel, stepCut, stepStart:
 		return tx.afterScaleStep(c, step, roots, replies)
+	case stepAdopt, stepOpen:
+		return tx.afterRestoreStep(c, step, roots, replies)
 	}
 	return command.ErrSyntax, nil
 }

@@ -40,6 +40,8 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.applyCommand(c, p)
 	case stepPrepare, stepCancel, stepCut, stepStart:
 		return tx.applyScaleStep(c, step, p, argv[3])
+	case stepAdopt, stepOpen:
+		return tx.applyRestoreStep(c, step, p, argv[3])
 	case stepRelease:
 		return tx.applyRelease(c, p)
 	}
@@ -69,17 +71,22 @@ func (tx *Tx) eachSibling(c *change, p int, f func(h *Head, i int) error) error 
 	return nil
 }
 
-// claimPartition creates partition p of l. It replaces a partition of an earlier stream with the name, and refuses any other value.
-func (tx *Tx) claimPartition(l *partition.Layout, p int, phase partPhase) (*Head, *resp.Value, error) {
+// freePartitionName removes the partition of an earlier stream that has the name of partition p of l. It refuses any other value.
+func (tx *Tx) freePartitionName(l *partition.Layout, p int) (*resp.Value, error) {
 	old, err := tx.head(l.NameOf(p))
-	if old != nil {
-		if !old.isPartition() || old.part.stamp.Number >= l.Number {
-			return nil, new(resp.Err(fmt.Sprintf("BUSYKEY the name of partition %d is taken: '%s'", p, keyspace.InText(l.NameOf(p))))), nil
-		}
-		err = tx.Remove(&old.Key)
+	if old == nil {
+		return nil, err
 	}
-	if err != nil {
-		return nil, nil, err
+	if !old.isPartition() || old.part.stamp.Number >= l.Number {
+		return new(resp.Err(fmt.Sprintf("BUSYKEY the name of partition %d is taken: '%s'", p, keyspace.InText(l.NameOf(p))))), nil
+	}
+	return nil, tx.Remove(&old.Key)
+}
+
+// claimPartition creates partition p of l, unless freePartitionName refuses that.
+func (tx *Tx) claimPartition(l *partition.Layout, p int, phase partPhase) (*Head, *resp.Value, error) {
+	if refusal, err := tx.freePartitionName(l, p); refusal != nil || err != nil {
+		return nil, refusal, err
 	}
 	h, err := tx.createPartition(l, p, phase)
 	return h, nil, err

@@ -26,6 +26,9 @@ const (
 	stepCancel  changeStep = "CANCEL"
 	stepCut     changeStep = "CUT"
 	stepStart   changeStep = "START"
+	// The steps of RESTORE; see partition_restore.go.
+	stepAdopt changeStep = "ADOPT"
+	stepOpen  changeStep = "OPEN"
 	// stepRelease is begun by a partition, and is no part of a change; see partition_wait.go.
 	stepRelease changeStep = "RELEASE"
 )

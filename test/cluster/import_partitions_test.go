@@ -1,0 +1,160 @@
+package cluster
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"millrace/admin"
+)
+
+// exportedLines returns the JSON lines of a cluster, and their file.
+func exportedLines(t *testing.T, c *Cluster) (text, file string) {
+	t.Helper()
+	file = filepath.Join(t.TempDir(), "all.jsonl")
+	mustExec(t, 0, "export", file, addrFlag(c))
+	data, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data), file
+}
+
+func mustPipeline(t *testing.T, c *admin.Conn, count int, command func(i int) []string) {
+	t.Helper()
+	var commands [][]string
+	for i := range count {
+		commands = append(commands, command(i))
+	}
+	replies, err := c.Pipeline(commands...)
+	for _, v := range replies {
+		if v.IsErr() {
+			t.Fatalf("%.60q: %s", commands[0], v.Str)
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestImportOfLargePartitions loads partitions in which each kind of state takes several pieces, and wants the same export from the copy.
+func TestImportOfLargePartitions(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	source, target := featureCluster(t), Start(t, Options{Nodes: 1, Shards: 3, Args: []string{"--ballast=0"}})
+	n, c := source.Nodes[0], adminConn(t, source.Nodes[0])
+	mustPlay(t, n, "s", `XPART CREATE KEY 1 BY k
+		XCFGSET KEY TRIM-MAXLEN 100000 IDMP-DURATION 3600 IDMP-MAXSIZE 5000
+		XGROUP CREATE KEY ordered 0 ORDERED k
+		XGROUP CREATE KEY plain 0
+		XGROUP CFGSET KEY plain ACK-TIMEOUT 1h BACKOFF 1h MAX-DELIVERIES 5 DEAD-LETTER {s}:dead`)
+	add := func(count int, options ...string) {
+		mustPipeline(t, c, count, func(i int) []string {
+			return append(append([]string{"XADD", "s"}, options...), "*", "k", fmt.Sprint(i/2), "n", fmt.Sprint(i), "pad", strings.Repeat("x", 1500))
+		})
+	}
+	add(3000, "IDMPAUTO", "till")
+	mustPlay(t, n, "s", "XPART SCALE KEY 2")
+	add(20, "PX", "3600000")
+	mustPlay(t, n, "s", "XPART SCALE KEY 4")
+	add(20)
+	add(800, "DELAY", "1h")
+	mustPipeline(t, c, 1400, func(i int) []string {
+		return []string{"XREADGROUP", "GROUP", "ordered", fmt.Sprint("c", i), "COUNT", "1", "STREAMS", "s", ">"}
+	})
+	var ids []string
+	for i := range 5 {
+		ids = append(ids, entryID.FindAllString(mustDo(t, c, "XREADGROUP", "GROUP", "plain", fmt.Sprint("c", i), "COUNT", "500", "STREAMS", "s", ">"), -1)...)
+	}
+	mustPipeline(t, c, 1200, func(i int) []string { return []string{"XNACK", "s", "plain", "FAIL", "IDS", "1", ids[2000-i]} })
+	mustPlay(t, n, "s", fmt.Sprintf(`XACK KEY plain %s => 1
+		XDEL KEY %s => 1
+		XNACK KEY plain FATAL IDS 1 %s
+		until XLEN {s}:dead => 1`, ids[7], ids[8], ids[9]))
+
+	want, file := exportedLines(t, source)
+	for kind, least := range map[string]int{`"type":"parked"`: 1001, `"release_order"`: 1001, `"waits":true`: 6, `"cuts"`: 4} {
+		if got := strings.Count(want, kind); got < least {
+			t.Fatalf("the export has %s only %d times", kind, got)
+		}
+	}
+	to := adminConn(t, target.Nodes[0])
+	mustDo(t, to, "CONFIG", "SET", "stream-policies", "* TRIM-MAXLEN 1") // the stream's own limit comes first, also in a draft
+	mustExec(t, 0, "import", "--dry-run", "--from", file, addrFlag(target))
+	mustExec(t, 0, "import", "--from", file, addrFlag(target))
+	mustPlay(t, target.Nodes[0], "s", "XLEN KEY => 3039")
+	mustDo(t, to, "CONFIG", "SET", "stream-policies", "")
+	mustExec(t, 0, "import", "--from", file, "--replace", addrFlag(target))
+	mustExec(t, 0, "import", "verify", "--from", file, addrFlag(target))
+	got, _ := exportedLines(t, target)
+	gotLines := strings.Split(got, "\n")
+	for i, line := range strings.Split(want, "\n") {
+		if i >= len(gotLines) || line != gotLines[i] {
+			t.Fatalf("line %d is\n%.300s, want\n%.300s", i+1, gotLines[min(i, len(gotLines)-1)], line)
+		}
+	}
+	restored, _ := byBackup(t, target) // a restore checks the stored state
+	mustPlay(t, restored, "s", "DBSIZE => 2")
+}
+
+// TestImportReplacesPartitions brings a stream back over each kind of value, and lets an import fail in its last partition.
+func TestImportReplacesPartitions(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	cluster := Start(t, Options{Nodes: 1, Shards: 2, Args: []string{"--ballast=0"}})
+	n := cluster.Nodes[0]
+	mustPlay(t, n, "s", `XPART CREATE KEY 2 BY k
+		XGROUP CREATE KEY g 0
+		XGROUP CFGSET KEY g MAX-DELIVERIES 1 DEAD-LETTER {s}:dead
+		XADD KEY * k a n 1
+		XREADGROUP GROUP g ann STREAMS KEY >
+		XNACK KEY g FATAL IDS 1 ID
+		until XLEN {s}:dead => 1
+		XADD KEY DELAY 1h * k a n 2`)
+	text, _ := exportedLines(t, cluster)
+	write := func(text string) string {
+		file := filepath.Join(t.TempDir(), "all.jsonl")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	// The delayed entry is overdue, and the clock of the source was ahead.
+	text = regexp.MustCompile(`"ticket":"\d+`).ReplaceAllString(text, `"ticket":"5`)
+	text = regexp.MustCompile(`"watermark":"[-\d]+`).ReplaceAllString(text, `"watermark":"9000000000000-0`)
+	file := write(text)
+	for _, step := range []struct{ before, match string }{
+		{"XADD KEY * k d n 3", "*"},
+		{"DEL KEY", "s"},
+		{"DEL {s}:dead", "{s}:dead"}, // the stream s keeps sending letters there
+		{"DEL KEY\nDEL {s}:dead\nSET KEY v\nXPART CREATE {s}:dead 3 BY other", "*"},
+	} {
+		mustPlay(t, n, "s", step.before)
+		mustExec(t, 0, "import", "--from", file, "--replace", "--match", step.match, addrFlag(cluster))
+		mustPlay(t, n, "s", `until XRANGE KEY - + => \d+-1,k,a,n,1,9000000000000-1,k,a,n,2
+			XLEN {s}:dead => 1
+			XINFO GROUPS KEY POLICY => .*,dead-letter,\{s\}:dead,.*
+			XPART SCALE {s}:dead 4 => ERR this stream takes the dead letters.*
+			DBSIZE => 2`)
+	}
+
+	// Only the node notices that a ticket is of another partition.
+	damaged := write(strings.NewReplacer(`"ticket":"5-1"`, `"ticket":"5-2"`, `"tickets":1`, `"tickets":2`).Replace(text))
+	if said := mustExec(t, 1, "import", "--from", damaged, "--replace", "--match=s", addrFlag(cluster)); !strings.Contains(said, "key s: partition 1") {
+		t.Errorf("the import says %s", said)
+	}
+	lacking := write(regexp.MustCompile(`(?m)^.*"number":1,.*\n`).ReplaceAllString(text, ""))
+	if said := mustExec(t, 1, "import", "--from", lacking, "--replace", addrFlag(cluster)); !strings.Contains(said, "nothing was changed") {
+		t.Errorf("the import says %s", said)
+	}
+	mustPlay(t, n, "s", `XLEN KEY => 2
+		DBSIZE => 2
+		XPART SCALE KEY 4`)
+	if said := mustExec(t, 1, "import", "--from", file, "--replace", "--match={s}:dead", addrFlag(cluster)); !strings.Contains(said, "delete that stream first") {
+		t.Errorf("the import says %s", said)
+	}
+	mustPlay(t, n, "s", "XLEN {s}:dead => 1")
+}
