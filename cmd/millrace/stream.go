@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/cmd/millrace/internal/rows"
 	"millrace/internal/base/tick"
 )
 
@@ -189,18 +189,17 @@ func streamExportCommand() *cobra.Command {
 		}
 		out, p, done := bufio.NewWriter(in.out), newProgress(), uint64(0)
 		defer p.end()
-		for e, err := range in.Walk(in.args[0], "("+after, s.LastID, admin.Page, false) {
-			if err == nil {
-				err = json.NewEncoder(out).Encode(e)
+		err = rows.WriteExport(out, func(yield func(admin.Entry, error) bool) {
+			for e, err := range in.Walk(in.args[0], "("+after, s.LastID, admin.Page, false) {
+				if !yield(e, err) {
+					return
+				}
+				if done++; done%5000 == 0 && p.tty && !isScreen(in.out) {
+					p.line("%s %d entries", bar(done, max(uint64(s.Entries), done)), done)
+				}
 			}
-			if err != nil {
-				return errors.Join(err, out.Flush())
-			}
-			if done++; done%5000 == 0 && p.tty && !isScreen(in.out) {
-				p.line("%s %d entries", bar(done, max(uint64(s.Entries), done)), done)
-			}
-		}
-		return out.Flush()
+		})
+		return errors.Join(err, out.Flush())
 	}))
 	cmd.Flags().StringVar(&from, "from", "start", "begin after this `place`: start, an ID, a time, or an age such as 15m")
 	return cmd

@@ -179,7 +179,7 @@ func (a *streamAdd) addFile(ctx context.Context, name string) error {
 // checkRows reads all rows, prints the notes about them, and returns the first error.
 func (a *streamAdd) checkRows(r io.Reader) error {
 	o := a.read
-	o.Note = a.note
+	o.Note, o.Whole = a.note, true
 	for _, err := range rows.Read(r, o) {
 		if err != nil {
 			return err

@@ -3,6 +3,7 @@ package rows
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -25,6 +26,9 @@ type objects struct {
 
 	begun    bool // an object was read
 	noExport bool // one of them was no line of "millrace export"
+
+	exportFrom  int // the line that has begun a "millrace stream export" whose end is still to come, or 0; see marks.go
+	warnedOfCut bool
 }
 
 // place is a position between two objects.
@@ -44,7 +48,9 @@ func newObjects(src *bufio.Reader, o Options) *objects {
 }
 
 func (j *objects) next() (Row, error) {
-	if err := j.seek(); err != nil {
+	if err := j.seek(); errors.Is(err, errEnd) {
+		return Row{}, cmp.Or(j.missEndMark(), err)
+	} else if err != nil {
 		return Row{}, err
 	}
 	f := &j.frame
@@ -62,7 +68,7 @@ func (j *objects) next() (Row, error) {
 	}
 	j.begun = true
 	if id, fields := exportedEntry(members, words); fields != nil {
-		return Row{Line: f.first, ID: id, Words: fields}, nil
+		return Row{Line: f.first, ID: id, Words: fields}, j.followMarks()
 	}
 	return Row{Line: f.first, Words: words}, nil
 }

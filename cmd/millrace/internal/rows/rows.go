@@ -70,6 +70,7 @@ type Options struct {
 	HeaderLine int      // from 1
 	Columns    []string // names for the columns; unless HeaderLine is set too, the table has no header
 	KeepIDs    bool     // the input is meant to be from "millrace stream export"
+	Whole      bool     // nothing is added until all is read, so an export without its end can still be refused
 	// Note is told how the input was understood, and which lines were skipped. It is called a few times at most, and may be nil.
 	Note func(text string)
 }
