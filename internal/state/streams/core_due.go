@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
 	"millrace/resp"
@@ -187,6 +188,9 @@ func (tx *Tx) appendOwn(h *Head, name []byte, words [][]byte, endMS int64) error
 		a.into = h
 	}
 	id, _ := a.nextID(last, tx.NowMS) // no refusal, because the caller has looked at h.Last
+	if h.isPartition() && tx.Level >= level.Four && !h.part.holds(words) {
+		h.part.family.stray = id
+	}
 	_, err := tx.add(h, name, &a, id)
 	return keyspace.FirstError(err, tx.Step(2+len(words)/64+int(a.size()>>10)))
 }

@@ -14,7 +14,7 @@ import (
 // with the step CHECK, in which each partition may refuse it. Writes go on meanwhile. If one brings a conflict after the check,
 // that partition suspends its compaction or its uploads, as it does under a rule of stream-policies.
 
-var errCompactScaled = resp.Err("ERR COMPACT is not possible while the stream has entries from before its last SCALE; trim them first")
+var errCompactScaled = resp.Err("ERR COMPACT is not possible while the stream has entries from before its last SCALE, or their dead letters or replays; trim them first")
 
 // dependsOnEntries reports whether an XCFGSET needs the step CHECK. A mirror repeats what its source has accepted.
 func (tx *Tx) dependsOnEntries(words [][]byte) bool {
@@ -44,7 +44,7 @@ func (tx *Tx) applyCheck(c *change, p int) (resp.Value, error) {
 	if h == nil || refusal != nil {
 		return resp.OK, err
 	}
-	if options.compacts() && h.compaction.field == "" && h.hasEntriesBeforeCut() {
+	if options.compacts() && h.compaction.field == "" && h.mayHaveMovedKeys() {
 		return errCompactScaled, nil
 	}
 	if refusal, err = tx.refuseLocal(h, &options); refusal != nil || err != nil {
@@ -53,11 +53,10 @@ func (tx *Tx) applyCheck(c *change, p int) (resp.Value, error) {
 	return resp.OK, nil
 }
 
-// hasEntriesBeforeCut reports whether the partition h has entries from before its last SCALE. Their keys may
-// have moved, and then no newer entry would ever replace them.
-func (h *Head) hasEntriesBeforeCut() bool {
-	cuts := h.part.family.cuts
-	return len(cuts) > 0 && h.Length > 0 && !cuts[len(cuts)-1].Less(h.First)
+// mayHaveMovedKeys reports whether the partition h may have entries whose keys a SCALE has moved. No newer entry would ever replace them.
+func (h *Head) mayHaveMovedKeys() bool {
+	f := &h.part.family
+	return len(f.cuts) > 0 && h.Length > 0 && !maxID(f.cuts[len(f.cuts)-1], f.stray).Less(h.First)
 }
 
 // afterCheck ends an XCFGSET that a partition has refused, and otherwise runs it.

@@ -49,6 +49,26 @@ func TestLettersOfPartitions(t *testing.T) {
 	r.wantNames(17)
 }
 
+// A letter or a replay of an entry from before a SCALE stays in the old partition, where no newer entry of its key could replace it.
+func TestCompactRefusesLateEntriesOfMovedKeys(t *testing.T) {
+	const refused = " COMPACT k -> ERR COMPACT is not possible while"
+	r := newChangeRig(t)
+	r.change("XPART CREATE s 2 BY k", "XGROUP CREATE s g 0", lettersOfG)
+	old := r.add(keyIn(3, 4))
+	r.change("XPART SCALE s 4")
+	r.expect(1, readAsG, old)
+	r.settle(2 * time.Second)
+	r.change("XCFGSET {s}:dead" + refused)
+
+	letter := string(r.on("s", 1, "XRANGE @{s}:dead - +").Elems[0].Elems[0].Str)
+	r.expect(1, "XDEL @s "+old, "1")
+	r.expect(1, "XREPLAY @{s}:dead @s READD IDS 1 "+letter, "2")
+	r.change("XCFGSET s"+refused, "XCFGSET {s}:dead COMPACT k")
+	r.expect(1, "XTRIM @s MAXLEN 0", "1")
+	r.add(keyIn(1, 4))
+	r.change("XCFGSET s COMPACT k")
+}
+
 func TestLetterMakesNoOrdinaryStream(t *testing.T) {
 	r := newChangeRig(t)
 	r.change("XPART CREATE s 1 BY k", "XGROUP CREATE s g 0", lettersOfG, "XGROUP CFGSET s g DEAD-LETTER OFF")

@@ -32,32 +32,52 @@ const maxCuts = 8
 
 // familyHead is the part of a head that links a root or a partition with others.
 //
-//	+----------------------------+-----------------+-------------------------+
-//	| n uvarint, and n short IDs | removed uvarint | source, with its length |
-//	+----------------------------+-----------------+-------------------------+
+//	+----------------------------+-----------------+-------------------------+------------------------+
+//	| n uvarint, and n short IDs | removed uvarint | source, with its length | stray: a short ID      |
+//	+----------------------------+-----------------+-------------------------+------------------------+
+//
+// stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n.
 type familyHead struct {
 	cuts []ID // of a partition: one for each SCALE since it exists, the oldest first
 	// removed is the number of entries that had left the partition when Tx.watchCuts last looked.
 	removed uint64
 	// source is the root that has last named this root as DEAD-LETTER, and empty if there is none; see Tx.letterSource.
 	source string
+	// stray is the last entry that the partition has added although a SCALE had moved its key: the dead letter of an old
+	// entry, or such an entry again after XREPLAY with READD. 0-0: there was none.
+	stray ID
 }
 
+const familyHasStray = 16
+
 func (f *familyHead) append(b []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(len(f.cuts)))
+	n := uint64(len(f.cuts))
+	if !f.stray.IsZero() {
+		n += familyHasStray
+	}
+	b = binary.AppendUvarint(b, n)
 	for _, cut := range f.cuts {
 		b = cut.appendShort(b)
 	}
-	return wire.AppendBytes(binary.AppendUvarint(b, f.removed), f.source)
+	if b = wire.AppendBytes(binary.AppendUvarint(b, f.removed), f.source); f.stray.IsZero() {
+		return b
+	}
+	return f.stray.appendShort(b)
 }
 
 func readFamily(r *keyspace.Reader) (f familyHead) {
 	n := r.Uvarint()
+	hasStray := n&familyHasStray != 0
+	n &^= familyHasStray
 	r.Require(n <= maxCuts)
 	for ; n > 0 && !r.Bad; n-- {
 		f.cuts = append(f.cuts, readShortID(r))
 	}
 	f.removed, f.source = r.Uvarint(), string(r.Bytes())
+	if hasStray {
+		f.stray = readShortID(r)
+		r.Require(!f.stray.IsZero())
+	}
 	return f
 }
 
@@ -67,6 +87,9 @@ func (f *familyHead) print() (text string) {
 	}
 	if f.source != "" {
 		text += fmt.Sprintf(" source=%q", f.source)
+	}
+	if !f.stray.IsZero() {
+		text += fmt.Sprintf(" stray=%v", f.stray)
 	}
 	return text
 }
