@@ -43,7 +43,7 @@ func TestLettersOfPartitions(t *testing.T) {
 	r.expect(3, "XLEN @{s}:dead", "1")
 	r.expect(7, "XLEN @{s}:dead", "1")
 
-	r.change("XGROUP CFGSET s g DEAD-LETTER OFF", "XPART SCALE s 16", lettersOfG+" -> BUSYKEY")
+	r.change("XGROUP CFGSET s g DEAD-LETTER OFF", "XPART SCALE s 16", lettersOfG+" -> BUSYKEY this DEAD-LETTER stream has 8 partitions, and its source has 16")
 	r.wantNames(17 + 9)
 	r.change("DEL {s}:dead -> 1")
 	r.wantNames(17)
