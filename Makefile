@@ -61,7 +61,7 @@ test-quick: ## The tests that start no process, shortened; little more than a mi
 		$$($(GO) list ./... | grep -vE '^millrace/($(WITH_SERVERS))$$')
 
 # The packages whose tests start servers or other processes.
-WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|frameworks|packages|releases)|test/compat/(clients|diff|golden|suites)
+WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|frameworks|packages|releases)|test/compat/(clients|diff|golden|suites|twins)
 
 # All clusters of the tests run the one binary that TEST_SERVER names. -count=1 ignores cached
 # results, because the cache does not know that this binary changed. Most tests wait for clusters,

@@ -1,0 +1,155 @@
+package twins
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"millrace/admin"
+	"millrace/resp"
+)
+
+// This file has every exception that the steps make, beyond other IDs and a free order among different keys.
+// The steps also leave out what the manual lists as refused, and lengths other than 0, which apply to each partition.
+
+// differences has the manual's words for each function of this file.
+var differences = []struct{ function, page, words string }{
+	{"keepsOrder", "reference/partitions.md", "XGROUP SETID and XREPLAY deliver old entries again, and so are exempt from the order of delivery"},
+	{"keepsOrder", "reference/partitions.md", "That holds for all groups after a `READD`"},
+	{"deliversAlike", "reference/partitions.md", "An ordered group must have acknowledged it too"},
+	{"nextOrAwait", "reference/partitions.md", "a read without BLOCK may answer null in between"},
+	{"mayScale", "reference/partitions.md", "SCALE is refused while the stream, or its stream of dead letters, has COMPACT or delayed entries"},
+	{"scaleLetters", "reference/partitions.md", "If `orders` has scaled while no group named the stream, scale that one too"},
+	{"tryCompact", "reference/partitions.md", "COMPACT in turn is refused while the stream has entries from before its last SCALE"},
+	{"countLag", "reference/partitions.md", "Its `lag` is counted where Redis has none"},
+	{"lag", "how-to/retention.md", "If the position is inside a cold block, all entries of that block count"},
+	{"lag", "reference/queues.md", "Parked entries count in `lag`, deleted ones until their turn comes"},
+	{"finishTrim", "how-to/tiering.md", "XADD's own trims, XTRIM with `~` | delete whole blocks"},
+	{"trimRefs", "how-to/tiering.md", "With `DELREF`, the block's pending entries go with it, even if XDEL has deleted them before"},
+	{"dropSpared", "how-to/tiering.md", "With `ACKED`, a block stays whole while a group needs one of its entries"},
+}
+
+func TestDifferencesAreDocumented(t *testing.T) {
+	for _, d := range differences {
+		page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", d.page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), d.words) {
+			t.Errorf("%s: %s does not say %q", d.function, d.page, d.words)
+		}
+	}
+}
+
+// keepsOrder reports whether a group must deliver the entries of each key in their order.
+func (p *program) keepsOrder(g *group) bool { return (!g.moved || !p.scaled) && !p.strays }
+
+// deliversAlike reports whether a group gives the same entries in all twins to a reader that acknowledges nothing.
+func (p *program) deliversAlike(name string) bool {
+	g := p.groups[name]
+	return name != "ordered" || !g.behindScale && p.keepsOrder(g)
+}
+
+// nextOrAwait is twin.next, but waits for a new partition to open if another entry is expected.
+func (p *program) nextOrAwait(w *twin, group, consumer string, count int, expected bool, options ...string) []entry {
+	page := w.next(group, consumer, count, options...)
+	if len(page) == 0 && expected && w.partitioned && p.scaled {
+		page = w.next(group, consumer, count, append([]string{"BLOCK", "10000"}, options...)...)
+	}
+	return page
+}
+
+// mayScale reports whether SCALE is allowed, and checks the refusal if it is not.
+func (p *program) mayScale() bool {
+	if w := p.twins[1]; p.compacted && !strings.Contains(string(w.do("XPART", "SCALE", w.stream, "216").Str), "COMPACT") {
+		w.fatalf("SCALE is not refused for COMPACT")
+	}
+	return !p.compacted
+}
+
+// scaleLetters gives a stream of dead letters that no group names the partitions of its source.
+func (p *program) scaleLetters(w *twin) {
+	if w.partitioned && p.groups["retries"] == nil && w.must("EXISTS", w.letters()).Int == 1 {
+		w.must("XPART", "SCALE", w.letters(), strconv.Itoa(p.partitions))
+	}
+}
+
+// tryCompact gives COMPACT to the partitioned twin, and reports whether that is allowed.
+func (p *program) tryCompact() bool {
+	if p.tiered() {
+		return false
+	}
+	w := p.twins[1]
+	reply := w.do("XCFGSET", w.stream, "COMPACT", "k")
+	if reply.IsErr() && (!p.scaled || !strings.Contains(string(reply.Str), "SCALE") || len(w.all()) == 0) {
+		w.fatalf("COMPACT is refused without cause")
+	}
+	return !reply.IsErr()
+}
+
+// countLag gives an ordinary stream a policy without effect, so that it counts lags like the other twins.
+func (w *twin) countLag() {
+	if !w.partitioned {
+		w.must("XCFGSET", w.stream, "TRIM-MAXLEN", "1000000")
+	}
+}
+
+// lag returns the lag of a group from XINFO, in a stream with a length. The first twin stores it in exact.
+// A cold twin may count too many entries, but must have no lag if the others have none.
+func (p *program) lag(w *twin, group resp.Value, length int, exact map[string]int64) string {
+	name, lag := string(admin.Field(group, "name").Str), admin.Field(group, "lag")
+	if p.groups[name].parks {
+		return ""
+	}
+	want, known := exact[name]
+	if !known {
+		exact[name] = lag.Int
+	}
+	if w.cold && 0 < want && want < lag.Int && lag.Int <= int64(length) {
+		lag.Int = want
+	}
+	return "lag=" + admin.Plain(lag) + " "
+}
+
+// trimRefs returns refs, the option of the next trim. Before DELREF, it acknowledges the pending entries that are deleted.
+func (p *program) trimRefs(refs []string) []string {
+	if !p.tiered() || !slices.Contains(refs, "DELREF") {
+		return refs
+	}
+	for _, w := range p.twins {
+		live := w.all()
+		for group := range p.groups {
+			for _, row := range w.pending(group) {
+				if !slices.ContainsFunc(live, func(e entry) bool { return e.name == row[0] }) {
+					w.must("XACK", w.stream, group, w.idOf[row[0]])
+				}
+			}
+		}
+	}
+	return refs
+}
+
+// finishTrim deletes the rest of the cold block at which the trim of an XADD has stopped. xtrim is the same trim as a command.
+func (p *program) finishTrim(w *twin, xtrim []string) {
+	if w.cold {
+		w.must(xtrim...)
+		p.dropSpared(w, xtrim)
+	}
+}
+
+// dropSpared deletes the entries that an XTRIM with ACKED has left in cold blocks, and returns their number.
+func (p *program) dropSpared(w *twin, xtrim []string) (n int64) {
+	if !w.cold || !slices.Contains(xtrim, "ACKED") {
+		return 0
+	}
+	kept := p.twins[0].all()
+	for _, e := range w.all() {
+		if !slices.ContainsFunc(kept, func(k entry) bool { return k.name == e.name }) {
+			n += w.must("XDEL", w.stream, e.id).Int
+		}
+	}
+	return n
+}

@@ -1,0 +1,14 @@
+// Package twins checks that a partitioned stream behaves like an ordinary one, and a stream with cold entries like one on disk.
+//
+// A program is a seeded sequence of random steps. It runs on four streams of a real cluster, its twins: an ordinary and a
+// partitioned one, each with and without a bucket. Between the steps, entries move to the bucket, the partitioned streams
+// scale, and shards split. Each twin gives other IDs, so a step reduces its replies to a text that names entries by their
+// serial numbers. These texts must be equal.
+//
+// The steps allow only the differences of differences_test.go. Any other difference is a defect.
+//
+//	go test ./test/compat/twins -duration 1h -timeout 2h    # new seeds for an hour
+//	go test ./test/compat/twins -seed 1234                  # the programs of one cluster again
+//
+// A seed fixes the commands, but not the moments of uploads and splits.
+package twins
