@@ -6,6 +6,9 @@
 cluster-test: build ## Kill nodes for two minutes under load and check every invariant (DURATION=2m)
 	$(GO) test ./test/cluster -run TestKillNodes -count=1 -v -timeout 20m -kill-duration=$(or $(DURATION),2m)
 
+twins: ## The same random commands on ordinary, partitioned and cold streams, with new seeds for an hour (DURATION, SEED)
+	$(GO) test ./test/compat/twins -count=1 -v -timeout 0 -duration=$(or $(DURATION),1h) -seed=$(or $(SEED),$$(date +%s))
+
 # isolate.sh gives a test its own network, mounts and processes.
 ISOLATED = $(GO) test ./test/cluster -exec $(CURDIR)/test/cluster/isolate.sh -count=1 -vet=off -v
 

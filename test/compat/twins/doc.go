@@ -7,8 +7,8 @@
 //
 // The steps allow only the differences of differences_test.go. Any other difference is a defect.
 //
-//	go test ./test/compat/twins -duration 1h -timeout 2h    # new seeds for an hour
-//	go test ./test/compat/twins -seed 1234                  # the programs of one cluster again
+//	make twins                          # new seeds for an hour
+//	make twins SEED=1234 DURATION=0s    # the programs of one cluster again
 //
 // A seed fixes the commands, but not the moments of uploads and splits.
 package twins
