@@ -3,6 +3,7 @@ package admin
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -33,5 +34,6 @@ func Place(s string, now time.Time) (string, error) {
 	case t.UnixMilli() <= 0:
 		return "0-0", nil
 	}
-	return fmt.Sprint(t.UnixMilli()-1, "-", maxSequence), nil
+	// A group shows this ID as its position, and many clients read both halves as signed numbers.
+	return fmt.Sprint(t.UnixMilli()-1, "-", int64(math.MaxInt64)), nil
 }

@@ -3,7 +3,6 @@ package migrate
 import (
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"millrace/admin"
@@ -46,8 +45,7 @@ func rewind(g *rdb.Group) bool {
 	if len(oldest) == 0 {
 		return false
 	}
-	before, _ := streams.ID(slices.MinFunc(oldest, rdb.ID.Compare)).Pred() // no entry has the ID 0-0
-	before.Seq = min(before.Seq, math.MaxInt64)                            // few clients can parse more
+	before := streams.PositionBefore(streams.ID(slices.MinFunc(oldest, rdb.ID.Compare)))
 	if rdb.ID(before).Compare(g.Delivered) < 0 {
 		g.Delivered, g.EntriesRead = rdb.ID(before), -1
 	}

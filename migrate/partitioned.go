@@ -58,7 +58,7 @@ func (im *Import) sameMergedPosition(key string, row resp.Value, exported rdb.ID
 		return false, err
 	}
 	if len(oldest.Elems) > 0 {
-		if before, _ := streams.ID(idOf(oldest.Elems[0].Elems[0])).Pred(); before.Less(position) { // no entry has the ID 0-0
+		if before := streams.PositionBefore(streams.ID(idOf(oldest.Elems[0].Elems[0]))); before.Less(position) {
 			position = before
 		}
 	}

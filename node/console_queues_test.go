@@ -125,7 +125,7 @@ func TestConsoleReadsValues(t *testing.T) {
 	b, client := consoleNode(t, func(*Config) {})
 	asker(t, client)("XGROUP CREATE s g 0")
 	const retain, retry, newGroup = "do/retain?key=s", "do/retry?key=s&group=g", "do/new-group?key=s"
-	const now, moment = "1767229200000", "g2 1767225599999-18446744073709551615" // an hour after 2026 has begun, and just before it
+	const now, moment = "1767229200000", "g2 1767225599999-9223372036854775807" // an hour after 2026 has begun, and just before it
 	for _, c := range []struct {
 		page, name, typed string
 		status            int

@@ -63,6 +63,7 @@ func TestExportOfPartitions(t *testing.T) {
 		DEL KEY => 1`)
 	mustExec(t, 0, "import", "--from", merged, "--match=s", addrFlag(cluster))
 	run("s", `XRANGE KEY - + => `+entries+`
+		XINFO GROUPS KEY => name,behind,[^-]*-delivered-id,\d+-\d{1,19},.*
 		XREADGROUP GROUP behind ann STREAMS KEY > => KEY,[-\d]+,k,d,n,2,[-\d]+,k,a,n,3
 		XREADGROUP GROUP done ann STREAMS KEY > => ()`)
 	run("slarge", `XREADGROUP GROUP g ann STREAMS KEY > => KEY,2-0,[^-]*

@@ -77,6 +77,16 @@ func (a ID) Pred() (ID, error) {
 	return ID{}, ErrIDSpace
 }
 
+// PositionBefore returns the position of a group that delivers the entry id next. Many clients read both halves of an ID as
+// signed numbers, so the position before 7-0 is 6-9223372036854775807.
+func PositionBefore(id ID) ID {
+	before, _ := id.Pred() // no entry has the ID 0-0
+	if id.Seq == 0 {
+		before.Seq = min(before.Seq, math.MaxInt64)
+	}
+	return before
+}
+
 // Next returns the ID of an entry added at nowMS, in milliseconds since the Unix
 // epoch, to a stream whose greatest ID is a. The result is above a even when the
 // clock went back. Next returns ErrIDSpace when a is MaxID.

@@ -219,7 +219,7 @@ func mergeGroup(s *rdb.Stream, of *group, parts []holder) (rdb.Group, error) {
 		if err != nil {
 			return out, err
 		}
-		if before, _ := first.Pred(); unfinished && before.Less(ID(out.Delivered)) {
+		if before := PositionBefore(first); unfinished && before.Less(ID(out.Delivered)) {
 			out.Delivered, out.EntriesRead = rdb.ID(before), unknownRead
 		}
 		if p := g.retry; p != nil && policy != nil {

@@ -177,7 +177,7 @@ func (c *censusWalk) feedGroups(h *Head) (rows []FeedGroup, err error) {
 			before, _ := first.Pred() // no entry has the ID 0-0
 			// Without the cold block, the ID before serves as well. Otherwise one lost segment would stop the mirror of all streams.
 			if row.Done, err = c.tx.lastUpTo(h, before); c.tx.forgive(err) {
-				row.Done, err = before, nil
+				row.Done, err = PositionBefore(first), nil
 			}
 		}
 		rows = append(rows, row)
