@@ -161,10 +161,10 @@ func (q *request) refusePartitioned(name []byte, refusal resp.Value) ([]byte, er
 	return nil, fanout.Refusal(refusal.Str)
 }
 
-// oneStep returns the first parts that have at most stepIDs IDs together.
+// oneStep returns the first parts that may run together. They have at most stepIDs IDs.
 func oneStep(parts []merged.Part, stepIDs int) []merged.Part {
 	for i := range parts {
-		if stepIDs -= parts[i].IDs(); stepIDs < 0 {
+		if stepIDs -= parts[i].IDs(); stepIDs < 0 || i > 0 && parts[i].Follows(&parts[i-1]) {
 			return parts[:i]
 		}
 	}

@@ -625,6 +625,17 @@ func TestAddTrimsAllPartitions(t *testing.T) {
 	}
 }
 
+func TestRefusedAddTrimsNothing(t *testing.T) {
+	g := newPartRig(t, nil)
+	c := g.dial()
+	c.ids(adds(0, 32, false))
+	const full = "FULL The command was not done."
+	g.tap.answerFor("XADD", 1, errorReply(full))
+	c.want(fmt.Sprint("XADD orders MINID ", g.nowMS.Add(1000), " * k a"), "-"+full)
+	c.want("XTRIM orders MINID 99999999999999 _OFADD", "-ERR syntax error")
+	c.want("XLEN orders", ":32")
+}
+
 func TestApproximateTrimOfAddIsRare(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()

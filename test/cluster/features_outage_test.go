@@ -143,7 +143,11 @@ var outages = map[string]outage{
 	"cold-partitions": {
 		during: `XRANGE KEY - + => COLD
 			XREVRANGE KEY + - COUNT 1 => [-\d]+,k,d,n,8,v,BIG
-			XPENDING KEY workers - + 9 => \d+-\d*1,ann,\d+,1`,
+			XPENDING KEY workers - + 9 => \d+-\d*1,ann,\d+,1
+			MULTI
+			XADD KEY MINID ID * k d n 9
+			EXEC => [-\d]+
+			XDEL KEY ID => 1`,
 		dropped: `XRANGE KEY - + => [-\d]+,k,a,n,5,v,BIG,[-\d]+,k,d,n,8,v,BIG
 			until XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,[-\d]+,k,[ad],n,[58],v,BIG
 			until XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,[-\d]+,k,[ad],n,[58],v,BIG`,

@@ -20,7 +20,7 @@ import (
 //
 // The scripts have one step in a line: a command, and behind "=>" a regular expression for its whole reply as admin.Plain
 // prints it. Without one, any reply but an error is right. A step that begins with "until" is repeated until it fits.
-// KEY stands for the stream's name, and DEAD for the name of its dead letters. ID is the first ID in the reply before,
+// KEY stands for the stream's name, and DEAD for the name of its dead letters. ID is the first ID in the latest reply that has one,
 // or the first group of that step's expression if the group is named "id".
 // BIG is a value of 400 KiB: it fills a cold block, and three of them exceed the least LOCAL-MAXBYTES.
 type feature struct {
@@ -451,7 +451,7 @@ func (f feature) run(t *testing.T, c *admin.Conn, key, script string) error {
 		} else if !fits() {
 			return fmt.Errorf("%.60v answers %q, want %q", words, got, want)
 		}
-		if id = entryID.FindString(got); pattern.SubexpIndex("id") >= 0 {
+		if id = cmp.Or(entryID.FindString(got), id); pattern.SubexpIndex("id") >= 0 {
 			id = pattern.FindStringSubmatch(got)[pattern.SubexpIndex("id")]
 		}
 	}

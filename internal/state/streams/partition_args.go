@@ -148,7 +148,7 @@ func MinIDTrimOf(argv [][]byte) *MinIDTrim {
 	if t.limitGiven {
 		words = append(words, []byte("LIMIT"), strconv.AppendUint(nil, t.limit, 10))
 	}
-	return &MinIDTrim{t.minID, t.approx, words}
+	return &MinIDTrim{t.minID, t.approx, append(words, []byte(ofAddMark))}
 }
 
 // MaxTickets is the greatest number of tickets and names in one XSCHED CANCEL.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -64,11 +65,20 @@ func parseTrim(argv [][]byte) (t trimArgs, refusal *resp.Value) {
 	return t, t.check()
 }
 
+// ofAddMark ends the XTRIM that takes the MINID of an XADD to the other partitions. Like the trim of the XADD itself, it takes
+// whole cold blocks, and so needs no bucket. The mark needs level 4, and Command.Check refuses it from clients.
+const ofAddMark = "_OFADD"
+
 func runXTrim(tx *Tx, argv [][]byte) (resp.Value, error) {
+	byAdd := string(argv[len(argv)-1]) == ofAddMark && tx.Level >= level.Four
+	if byAdd {
+		argv = argv[:len(argv)-1]
+	}
 	t, refusal := parseTrim(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}
+	t.byAdd = byAdd
 	h, refusal, err := tx.stream(argv[1])
 	switch {
 	case err != nil || refusal != nil:

@@ -24,6 +24,9 @@ type Part struct {
 	trims     bool        // it is an XTRIM for the MINID of an XADD
 }
 
+// Follows reports whether p may run only after the part before it has succeeded. A refused XADD must not trim.
+func (p *Part) Follows(before *Part) bool { return p.trims && !before.trims }
+
 // IDs returns the number of IDs that Divide has given to p.
 func (p *Part) IDs() int { return len(p.at) }
 
