@@ -47,22 +47,32 @@ func (j *objects) followMarks() error {
 		}
 		j.exportFrom = j.frame.first
 	}
+	if ends && j.exportFrom == 0 && bytes.HasSuffix(body, []byte("]")) {
+		return j.reportCut(j.frame.first, "the export that ends here lacks its first line")
+	}
 	if ends {
 		j.exportFrom = 0
 	}
 	return nil
 }
 
-// missEndMark reports an export that has begun and not ended. A pipe gets only a note: its entries are added by now, and it may come from head or grep.
+// missEndMark reports an export that has begun and not ended.
 func (j *objects) missEndMark() error {
-	const cut = "the export that begins here lacks its last line, so it is cut off or filtered"
+	if j.exportFrom == 0 {
+		return nil
+	}
+	return j.reportCut(j.exportFrom, "the export that begins here lacks its last line")
+}
+
+// reportCut refuses a file with a cut export. A pipe gets only a note: its entries are added by now, and it may come from head or grep.
+func (j *objects) reportCut(line int, lack string) error {
 	switch {
-	case j.exportFrom == 0 || j.opts.saysJSON():
+	case j.opts.saysJSON():
 	case j.opts.Whole:
-		return errorAt(j.exportFrom, cut+"; export it again, or add --format jsonl to load it as it is")
+		return errorAt(line, "%s, so it is cut off or filtered; export it again, or add --format jsonl to load it as it is", lack)
 	case !j.warnedOfCut:
 		j.warnedOfCut = true
-		j.opts.note("warning: line %d: "+cut, j.exportFrom)
+		j.opts.note("warning: line %d: %s, so it is cut off or filtered", line, lack)
 	}
 	return nil
 }
