@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"hash/crc32"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -15,7 +16,6 @@ import (
 	"millrace/internal/service/tier/keeper"
 	"millrace/internal/state"
 	"millrace/internal/state/script"
-	"millrace/kv"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -102,21 +102,20 @@ func isXAdd(argv [][]byte) bool {
 func (s *space) withoutGrowth(c *call.Call, barred func(argv [][]byte) bool, refusal call.Result) (*call.Call, call.Result) {
 	marked := *c
 	marked.Cmds = slices.Clone(c.Cmds)
-	var wasted *atomic.Int64 // of the first XADD
+	var streams [][]byte // of the marked XADDs
 	for i, argv := range c.Cmds {
 		switch {
 		case !barred(argv):
 		case isXAdd(argv):
 			key := len(argv) - len(partition.Inner(argv)) + 1
-			if marked.Cmds[i] = op.WithoutSpace(argv, key); wasted == nil {
-				wasted = s.wasted.of(argv[key])
-			}
+			marked.Cmds[i], streams = op.WithoutSpace(argv, key), append(streams, argv[key])
 		case script.IsEval(argv):
 			marked.Cmds[i] = script.WithRoom(c.Cmds[i:i+1], script.RoomLow)[0]
 		case grows(&call.Call{Cmds: c.Cmds[i : i+1]}, false):
 			return nil, refusal
 		}
 	}
+	wasted := s.wasted.of(streams)
 	if wasted != nil && wasted.Load() >= maxWaste {
 		return nil, refusal
 	}
@@ -135,10 +134,21 @@ func (s *space) withoutGrowth(c *call.Call, barred func(argv [][]byte) bool, ref
 // are refused before the log. Otherwise writers that only get NOSPACE could use up the reserve.
 const maxWaste = 16 << 10
 
-// waste counts these bytes. Streams share a counter by their slots.
-type waste [1024]atomic.Int64
+// waste counts these bytes by the hash of a call's streams. So a refused MULTI does not count against each of its streams, and
+// neither does a stream with the same hash tag.
+type waste [4096]atomic.Int64
 
-func (w *waste) of(key []byte) *atomic.Int64 { return &w[int(kv.Slot(key))%len(w)] }
+// of returns the counter of a call that adds to some streams, or nil if there are none.
+func (w *waste) of(streams [][]byte) *atomic.Int64 {
+	if len(streams) == 0 {
+		return nil
+	}
+	var sum uint32
+	for _, name := range streams {
+		sum = crc32.Update(sum, crc32.IEEETable, name)
+	}
+	return &w[sum%uint32(len(w))]
+}
 
 func (w *waste) reset() {
 	for i := range w {

@@ -51,7 +51,9 @@ func TestLaggingStreamsAreRefusedFirst(t *testing.T) {
 	}
 	asker(t, db3)("XCFGSET s LOCAL-MAXBYTES 1mb")
 	n.fill("s")
-	n.ask("XADD aged * k 1")
+	n.fill("aged")
+	n.ask("XADD tiny * k 1")
+	n.ask("XCFGSET tiny LOCAL-MAXAGE 1s")
 	n.ask("XCFGSET aged LOCAL-MAXAGE 1s")
 	n.ask("XADD {s}small * k 1")
 	for _, key := range []string{"s", "parted", "{s}small"} {
@@ -86,7 +88,7 @@ func TestLaggingStreamsAreRefusedFirst(t *testing.T) {
 	if n.ask("XLEN s") != length || n.ask("EXISTS {s}k") != "0" {
 		t.Error("a refused write has changed something")
 	}
-	for _, line := range []string{"XADD {s}small * k 1", "RPUSH list v", "XREADGROUP GROUP g c COUNT 1 STREAMS s >", "XADD s MAXLEN " + length + " * k 1"} {
+	for _, line := range []string{"XADD {s}small * k 1", "XADD tiny * k 1", "RPUSH list v", "XREADGROUP GROUP g c COUNT 1 STREAMS s >", "XADD s MAXLEN " + length + " * k 1"} {
 		if err := do(n.client, line); err != nil {
 			t.Errorf("%s: %v", line, err)
 		}

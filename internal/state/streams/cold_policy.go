@@ -86,14 +86,14 @@ func (tx *Tx) lagging(names [][]byte) (all []cold.Lag, err error) {
 }
 
 // lags reports whether the hot bytes of h exceed LOCAL-MAXBYTES by as much again or by a segment, or whether
-// its first hot entry is past the margin of LOCAL-MAXAGE.
+// its first hot entry is past the margin of LOCAL-MAXAGE. A stream within the least LOCAL-MAXBYTES fills no disk, and never lags.
 func (tx *Tx) lags(h *Head, hot uint64) (bool, error) {
 	rules := h.policy.localRules(h)
 	if most, ok := rules.localBytes.get(); ok && hot > most+min(most, cold.SegmentBytes) {
 		return true, nil
 	}
 	ageMS, ok := rules.localAgeMS.get()
-	if !ok {
+	if !ok || hot <= minLocalBytes {
 		return false, nil
 	}
 	dueMS, err := tx.agedMS(h, int64(ageMS))

@@ -69,6 +69,27 @@ func TestXAddWithoutSpace(t *testing.T) {
 	}
 }
 
+func TestXAddWithoutSpaceBehindManyColdBlocks(t *testing.T) {
+	for line, want := range map[string]string{
+		"XADD s MAXLEN 2 * f vv": `"`, "XADD s MINID 202 * f vv": `"`,
+		"XADD s MAXLEN 3 * f vv": "-NOSPACE", "XADD s MINID 201 * f vv": "-NOSPACE",
+	} {
+		r := newColdRig(statetest.NewRig(t))
+		r.blockEntries = 1
+		for i := range 200 {
+			r.do(fmt.Sprintf("XADD s %d f vv", i+1))
+		}
+		r.do("XCFGSET s LOCAL-MAXAGE 1s")
+		settle(r.Rig, 5000)
+		r.keep(0)
+		r.do("XADD s 201 f vv")
+		r.do("XADD s 202 f vv")
+		if got := withoutSpace(r.Rig, line); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %s", line, got)
+		}
+	}
+}
+
 // A policy trims single entries only a moment after a write. The next write does not have to wait for that.
 func TestXAddsWithoutSpaceFollowEachOther(t *testing.T) {
 	r := threeEntries(t, "XCFGSET s TRIM-MAXLEN 3")

@@ -201,6 +201,12 @@ func (tx *Tx) coldEntriesOver(h *Head, overBytes uint64) (n uint64, err error) {
 // although they stay until their whole block goes. Otherwise a full stream would never get there. So FULL-BYTES can be exceeded by a block.
 func (r *room) trimCold(f *finder, t *trimArgs) (passed bool, err error) {
 	tx, h, blocks := r.tx, r.h, 0
+	coldEntries := h.coldPart().entries
+	takesAll := t.by == trimMaxLen && r.length >= t.maxLen+coldEntries || t.by == trimMinID && !t.minID.Less(h.hotFrom())
+	if r.onDisk && t.refs == keepRef && takesAll { // the blocks free nothing, so none needs a look, however many they are
+		r.length -= coldEntries
+		return true, nil
+	}
 	return tx.eachColdChunk(h, func(c chunk) (bool, error) {
 		if blocks++; blocks > maxHeldBlocks || r.enough() || t.by == trimMaxLen && r.length <= t.maxLen {
 			return false, nil
