@@ -79,7 +79,7 @@ var (
 		"replace the files; the node reads them again by itself")
 	TierUnreachable = kind("tier-unreachable", Critical, "A node cannot use the bucket of tiered storage. Reads of cold entries answer TRYAGAIN, and uploads pause, so that the disks fill. No entry is dropped.",
 		"millrace tier status shows the error of each node; check its --tier, its credentials, and the mount or the network")
-	TierLost = kind("tier-lost", Critical, "Within the last 15 minutes, a node has found a segment that is missing from the bucket, is damaged, or fits none of its identities. Reads of these entries answer TIERLOST.",
+	TierLost = kind("tier-lost", Critical, "A read or millrace tier verify has found a segment that is missing from the bucket, is damaged, or fits no identity of the node. Reads of these entries answer TIERLOST. The problem ends when the segment can be read again, or its entries are dropped or trimmed. A node forgets it at a restart.",
 		"millrace tier verify --deep names all such segments; put back the object or the identity, or give the entries up with millrace tier drop")
 	ReplicaDiffers = kind("replica-differs", Warning, "A replica has other data than its leader. millrace verify names the slots.",
 		"it is a bug or a broken disk: docs/how-to/recovery.md says what to do")

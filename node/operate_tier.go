@@ -41,6 +41,7 @@ type tierOperator struct {
 	census   *census.Census
 	readable func(user string) func(key []byte) bool
 	checking chan struct{} // holds a value while TIER CHECK or OBJECTS runs; others wait for it
+	losses   lossSet
 }
 
 // inUse reports whether this node or another one of the cluster has a bucket, or ever had one.
@@ -87,7 +88,7 @@ func (o *tierOperator) own() admin.TierNode {
 	for _, name := range o.tier.bucket.Identities() {
 		n.Identities = append(n.Identities, admin.Text(name))
 	}
-	lost := o.tier.reader.Lost()
+	lost := o.currentLosses()
 	for _, l := range lost[:min(len(lost), maxNamed)] {
 		n.Lost = append(n.Lost, admin.Text(l.Error()))
 	}

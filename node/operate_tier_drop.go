@@ -62,7 +62,7 @@ func (o *tierOperator) dropSegment(ctx context.Context, key []byte, object, id s
 		return 0, err
 	}
 	o.log.Info("the entries of a lost segment were dropped", "user", router.UserOf(ctx), "key", admin.Text(key), "object", object, "entries", v.Int)
-	// A node that misses this names the segment as a problem for some more minutes.
+	// A node that misses this names the segment as a problem until its next review of the losses.
 	gather(ctx, o.gatherer, []string{"dropped", object}, func(map[string]bool, []string) any { return nil })
 	return v.Int, nil
 }
@@ -92,7 +92,7 @@ func (o *tierOperator) confirmLost(ctx context.Context, refs []cold.Ref, force b
 // droppedPart makes this node stop reporting an object as lost.
 func (o *tierOperator) droppedPart(_ context.Context, argv []string) resp.Value {
 	if o.tier != nil {
-		o.tier.reader.ForgetLoss(argv[0])
+		o.endLoss(argv[0])
 	}
 	return operated(true, nil)
 }

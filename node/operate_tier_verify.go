@@ -23,7 +23,7 @@ import (
 	"millrace/router"
 )
 
-// `millrace tier verify` sends TIER CHECK for all shards, in steps, and then TIER OBJECTS. Neither changes anything.
+// `millrace tier verify` sends TIER CHECK for all shards, in steps, and then TIER OBJECTS. Neither changes any data.
 
 const (
 	// checkStep is the time after which TIER CHECK begins no further segment.
@@ -132,6 +132,9 @@ func (o *tierOperator) checkPage(ctx context.Context, shard uint32, from checkCu
 			failures, err := lostBlocks(reading, o.tier.bucket, refs)
 			if len(failures) > 0 {
 				lost[i] = describeLoss(shard, &todo[i], failures, deep)
+			}
+			if err == nil {
+				o.noteCheck(shard, from, refs, failures)
 			}
 			return err
 		})

@@ -54,7 +54,7 @@ func (n *Node) tasks() []func(context.Context) error {
 		tasks = append(tasks, startPolicies{n.log, c.StreamPolicies, filepath.Join(c.DataDir, policiesFile), n.shards.askShards}.run)
 	}
 	if n.tier != nil {
-		tasks = append(tasks, n.tier.keeper.Run)
+		tasks = append(tasks, n.tier.keeper.Run, n.services.tier.watchLosses)
 	}
 	if n.http != nil {
 		tasks = append(tasks, func(ctx context.Context) error { return n.http.Serve(ctx, n.listeners.http) })

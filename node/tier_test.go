@@ -207,6 +207,22 @@ func TestTierProblemsAndMetrics(t *testing.T) {
 		t.Error("the read is not counted")
 	}
 	n.want("tier", "", 200, "segments lost", "the object is missing")
+
+	review := func() {
+		t.Helper()
+		if err := n.n.services.tier.reviewLosses(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	review()
+	n.ask("RENAME s {s}renamed")
+	review()
+	if n.metric("problems", "tier-lost") == 0 {
+		t.Error("the problem has ended although a stream needs the segment")
+	}
+	n.ask("XTRIM {s}renamed MAXLEN 0")
+	review()
+	state(1, 0, 0)
 }
 
 // The pages of streams and groups need no bucket, except for the fields of cold entries.
