@@ -68,7 +68,7 @@ type TierNode struct {
 	Braked int64 `json:"braked,omitempty"`
 	// HarmfulRules describes some lifecycle rules of the bucket that delete or archive its objects.
 	HarmfulRules []Text `json:"harmful_rules,omitempty"`
-	// Lost describes some segments that reads could not use lately.
+	// Lost describes some segments that reads or checks have found lost.
 	Lost           []Text `json:"lost,omitempty"`
 	Cold                  // in the shards that the node leads
 	Waiting        int64  `json:"waiting"` // streams that wait for an upload
@@ -312,6 +312,10 @@ func (c *Conn) verifyShardTier(shard uint32, deep bool, each func(*TierStep)) er
 	return nil
 }
 
+// lastCopies names the copies that a drop destroys although the bucket has lost the entries.
+const lastCopies = " A node may still serve these entries from its cache: save them first with millrace stream export, and restart no node before that." +
+	" A mirror of the stream deletes them too, and may have the last copy: export them there first."
+
 // PlanDropLost checks all segments as VerifyTier does, and plans one command for each lost segment of a stream or a
 // partition, up to MaxNamedObjects. It refuses a segment that may be sound, unless force is set.
 func (c *Conn) PlanDropLost(stream string, deep, force bool) (commands [][]string, effect string, err error) {
@@ -350,5 +354,5 @@ func (c *Conn) PlanDropLost(stream string, deep, force bool) (commands [][]strin
 	}
 	effect = fmt.Sprintf("Deletes up to %s of %v for good: those that cannot be read from %s%s. All other entries stay.",
 		Counted(entries, "entry"), Text(stream), Counted(int64(len(lost)), "lost segment"), textIf(len(lost) > 1, ", with one such command for each"))
-	return commands, effect + textIf(more > 0, " Run it again for "+Counted(more, "further segment")+"."), nil
+	return commands, effect + textIf(more > 0, " Run it again for "+Counted(more, "further segment")+".") + lastCopies, nil
 }
