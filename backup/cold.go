@@ -25,11 +25,12 @@ var ErrNoTier = errors.New("a backup does not contain cold entries: name the buc
 // coldView is a rebuilt state. Its reads fetch cold blocks, if there is a source.
 type coldView struct {
 	pebblekv.Reader
+	bucket *tier.Bucket
 	source *tier.Source
 }
 
 func (r *Repository) newColdView(ctx context.Context, db *pebble.DB) coldView {
-	v := coldView{Reader: pebblekv.Reader{R: db}}
+	v := coldView{Reader: pebblekv.Reader{R: db}, bucket: r.Tier}
 	if r.Tier != nil {
 		v.source = r.Tier.Source(ctx)
 	}
@@ -52,13 +53,18 @@ func (v coldView) explain(err error) error {
 	if v.source == nil {
 		return fmt.Errorf("%w: %w", err, ErrNoTier)
 	}
-	return asDamage(cmp.Or(v.source.Err(), err))
+	return asDamage(v.bucket, cmp.Or(v.source.Err(), err))
 }
 
+// bucketDamage is an ErrDamaged whose text blames the bucket of tiered storage, because the repository is sound.
+type bucketDamage struct{ error }
+
+func (d bucketDamage) Unwrap() []error { return []error{d.error, ErrDamaged} }
+
 // asDamage makes the error of a lost block an ErrDamaged, unless the tool only lacks the identity for it.
-func asDamage(err error) error {
+func asDamage(b *tier.Bucket, err error) error {
 	if _, lost := errors.AsType[*cold.Lost](err); lost && !tier.LacksIdentity(err) {
-		return fmt.Errorf("%w: TIERLOST %w", ErrDamaged, err)
+		return bucketDamage{fmt.Errorf("the bucket %s has lost a segment: TIERLOST %w", b.Address(), err)}
 	}
 	return err
 }
@@ -69,7 +75,7 @@ func (r *Repository) storedBlock(ctx context.Context, ref cold.Ref) ([]byte, err
 		return nil, ErrNoTier
 	}
 	stored, err := r.Tier.Get(ctx, ref)
-	return stored, asDamage(err)
+	return stored, asDamage(r.Tier, err)
 }
 
 // checkTier returns an error unless Tier is the bucket of the cluster with the map m. It does nothing without Tier.
@@ -137,6 +143,39 @@ type ColdObjects struct {
 	FirstMissing    string
 }
 
+// count adds a segment. have lists the bucket, and is nil without one.
+func (n *ColdObjects) count(s *cold.Segment, have map[string]tier.Object) {
+	n.Needed++
+	if _, ok := have[s.Object]; !ok && have != nil {
+		n.Missing, n.FirstMissing = n.Missing+1, cmp.Or(n.FirstMissing, s.Object)
+	}
+}
+
+// VerifyObjects checks that Tier has each object that p needs, and returns an ErrDamaged otherwise. It reads no object,
+// but rebuilds p as Visit does, because only the state names them.
+func (r *Repository) VerifyObjects(ctx context.Context, p *Point) error {
+	if r.Tier == nil {
+		return ErrNoTier
+	}
+	var n ColdObjects
+	var have map[string]tier.Object
+	err := r.Visit(ctx, p, func(view kv.Reader, first, last uint16) (err error) {
+		if have == nil { // only now, because Visit has checked that the bucket is the right one
+			if have, err = r.Tier.List(ctx); err != nil {
+				return err
+			}
+		}
+		return eachSegment(view, first, last, p.Time.UnixMilli(), func(s *cold.Segment) error {
+			n.count(s, have)
+			return ctx.Err()
+		})
+	})
+	if err == nil && n.Missing > 0 {
+		return bucketDamage{fmt.Errorf("the bucket %s lacks %d of %d objects that backup %s needs, such as %s", r.Tier.Address(), n.Missing, n.Needed, p.Backup.ID, n.FirstMissing)}
+	}
+	return err
+}
+
 // countCold counts the objects that the state of p in db needs. With Tier, it also counts those that the bucket lacks.
 // inherited has the other clusters that have uploaded some of them, each with the time at which its last such upload began.
 func (r *Repository) countCold(ctx context.Context, p *Point, m *placement.Map, db *pebble.DB) (n ColdObjects, inherited map[string]int64, err error) {
@@ -147,12 +186,9 @@ func (r *Repository) countCold(ctx context.Context, p *Point, m *placement.Map, 
 	}
 	for i := 0; err == nil && i < len(m.Shards); i++ {
 		err = eachSegment(pebblekv.Reader{R: db}, m.Shards[i].First, m.Shards[i].Last, p.Time.UnixMilli(), func(s *cold.Segment) error {
-			n.Needed++
+			n.count(s, have)
 			if uploader, _, _ := strings.Cut(s.Object, "/"); uploader != m.ClusterID {
 				inherited[uploader] = max(inherited[uploader], s.BornMS)
-			}
-			if _, ok := have[s.Object]; !ok && r.Tier != nil {
-				n.Missing, n.FirstMissing = n.Missing+1, cmp.Or(n.FirstMissing, s.Object)
 			}
 			return ctx.Err()
 		})

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/backup"
+	"millrace/internal/format/cold"
 	"millrace/internal/service/tier"
 )
 
@@ -72,7 +74,7 @@ func warnOfNoHold(cmd *cobra.Command) func(error) {
 	}
 }
 
-// tierVerdict checks that the bucket protects the cold entries of p, and returns what backup verify says about them.
+// tierVerdict checks that the bucket has and protects the cold entries of p, and returns what backup verify says about them.
 func tierVerdict(ctx context.Context, r *backup.Repository, p *backup.Point, deep bool) (string, error) {
 	if r.Tier == nil {
 		if !deep { // the map of an encrypted repository needs a key, which this check does not
@@ -83,11 +85,32 @@ func tierVerdict(ctx context.Context, r *backup.Repository, p *backup.Point, dee
 		}
 		return " Cold entries were not read: --tier checks them too.", nil
 	}
-	held, err := r.IsHeld(ctx, p)
-	if err == nil && !held {
-		err = incomplete("no hold in the bucket protects the cold entries of this moment: the next backup writes one")
+	if !deep && r.Readable() { // a deep check has read the objects
+		if err := r.VerifyObjects(ctx, p); err != nil {
+			return "", err
+		}
 	}
-	return " A hold protects its cold entries.", err
+	switch held, err := r.IsHeld(ctx, p); {
+	case err != nil:
+		return "", err
+	case !held:
+		return "", incomplete("no hold in the bucket protects the cold entries of this moment: the next backup writes one")
+	case !r.Readable():
+		return "", incomplete("the files and a hold are there, but the objects in the bucket were not checked: the repository is encrypted, so that needs --identity")
+	}
+	return " The bucket has its cold entries, and a hold protects them.", nil
+}
+
+// adviseOnLostSegment adds the way to get the other entries to the error of an export that has met a lost segment.
+func adviseOnLostSegment(cmd *cobra.Command, err error) error {
+	if _, lost := errors.AsType[*cold.Lost](err); !lost || !errors.Is(err, backup.ErrDamaged) {
+		return err
+	}
+	way := "run millrace tier drop STREAM, and export again"
+	if cmd.Flags().Changed("from-backup") {
+		way = "run millrace backup restore with --tier, start a node there, run millrace tier drop STREAM on it, and export from that node"
+	}
+	return fmt.Errorf("%w\nPut the object back if you can. To get the other entries without it, %s. See docs/how-to/tiering.md", err, way)
 }
 
 // errRestoreNeedsTier ends a restore that could not protect its cold entries.

@@ -62,7 +62,7 @@ func exportCommand() *cobra.Command {
 			counts, err = migrate.ExportAs(ctx, r, p, migrate.Pattern(ofDatabase), format, w)
 			return err
 		}); err != nil {
-			return err
+			return adviseOnLostSegment(cmd, err)
 		}
 		defer warnOfNoKeys(cmd, counts, migrate.Pattern(match))
 		return cmp.Or(o.printCounts(cmd.OutOrStdout(), counts), leftOut(counts))

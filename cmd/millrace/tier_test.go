@@ -117,6 +117,60 @@ func TestTierVerify(t *testing.T) {
 	}
 }
 
+// No client reads the segment, so only verify can raise the problem.
+func TestTierVerifyRaisesProblem(t *testing.T) {
+	t.Parallel()
+	n := startTieredNode(t)
+	segment, away := n.segment(), filepath.Join(t.TempDir(), "segment")
+	lose := func() {
+		t.Helper()
+		must(t, os.Rename(segment, away))
+		n.want("tier verify", exitDiffers)
+		n.want("status", exitUnhealthy, `tier-lost`)
+		n.want("tier status", exitUnhealthy, `tier-lost: .*`+filepath.Base(segment))
+	}
+	lose()
+	must(t, os.Rename(away, segment))
+	n.want("tier verify", exitOK)
+	n.want("tier status", exitOK)
+	lose()
+	must(t, os.Rename(away, segment))
+	n.want("status --wait", exitOK)
+}
+
+func TestBackupWithLostSegment(t *testing.T) {
+	t.Parallel()
+	n := startTieredNode(t)
+	identity, err := age.GenerateX25519Identity()
+	must(t, err)
+	repo, file := filepath.Join(t.TempDir(), "repo"), filepath.Join(t.TempDir(), "s.jsonl")
+	withTier, withKey := " --tier "+n.bucket, " --identity "+privateFile(t, identity.String())
+	local := func(line string, want int, pattern string) {
+		t.Helper()
+		code, _, stderr := execute(t, strings.Fields(line)...)
+		if code != want || !regexp.MustCompile(pattern).MatchString(stderr) || strings.Contains(stderr, "repository is damaged") {
+			t.Fatalf("%s: exit code %d, want %d and %q\n%s", line, code, want, pattern, stderr)
+		}
+	}
+	local("backup init "+repo+" --recipient "+identity.Recipient().String(), exitOK, ``)
+	n.want("backup create "+repo, exitOK)
+	local("backup verify "+repo+withTier+withKey, exitOK, `The bucket has its cold entries`)
+	local("backup verify "+repo+withTier, exitUnhealthy, `not checked: .* --identity`)
+
+	segment := n.segment()
+	must(t, os.Remove(segment))
+	names := `the bucket \S+/bucket .*` + filepath.Base(segment)
+	local("backup verify "+repo+withTier+withKey, exitDiffers, names)
+	local("backup verify --deep "+repo+withTier+withKey, exitDiffers, names)
+	local("export "+file+" --from-backup "+repo+withTier+withKey, exitDiffers, names+`.*\n.*backup restore .* tier drop`)
+	n.want("export "+file+withTier, exitDiffers, names, `without it, run millrace tier drop`)
+
+	n.want("tier drop s --yes", exitOK)
+	n.want("export "+file+withTier, exitOK)
+	n.want("backup create "+repo, exitOK)
+	local("backup verify "+repo+withTier+withKey, exitOK, ``)
+}
+
 func TestTierDrop(t *testing.T) {
 	t.Parallel()
 	n := startTieredNode(t)
@@ -152,7 +206,8 @@ func TestTierDrop(t *testing.T) {
 		t.Fatalf("a read of a damaged block: %v", err)
 	}
 	n.want("tier verify --deep", exitDiffers, ` 1-0 +[34]-0 +s +- `)
-	n.want("tier drop s --deep", exitUsage, `up to [34] entries of s`, `--yes`)
+	n.want("tier drop s --deep", exitUsage, `up to [34] entries of s`, `--yes`, `cache: .* stream export, and restart no node`, `A mirror`)
+	n.want("tier drop s --deep --dry-run", exitOK, `cache: .* stream export, and restart no node`, `A mirror`)
 	n.want("tier drop s --deep --yes", exitOK, `reply +[34]\n`)
 	must(t, do("XRANGE", "s", "-", "+"))
 	n.want("tier verify --deep", exitOK, `checked +1 segment`)
