@@ -28,7 +28,7 @@ var differences = []struct{ function, page, words string }{
 	{"lag", "how-to/retention.md", "If the position is inside a cold block, all entries of that block count"},
 	{"lag", "reference/queues.md", "Parked entries count in `lag`, deleted ones until their turn comes"},
 	{"finishTrim", "how-to/tiering.md", "XADD's own trims, XTRIM with `~` | delete whole blocks"},
-	{"trimRefs", "how-to/tiering.md", "With `DELREF`, the block's pending entries go with it, even if XDEL has deleted them before"},
+	{"trimRefs", "how-to/tiering.md", "With `DELREF`, the block's pending and parked entries go with it, even if XDEL has deleted them before"},
 	{"dropSpared", "how-to/tiering.md", "With `ACKED`, a block stays whole while a group needs one of its entries"},
 }
 
@@ -114,10 +114,14 @@ func (p *program) lag(w *twin, group resp.Value, length int, exact map[string]in
 	return "lag=" + admin.Plain(lag) + " "
 }
 
-// trimRefs returns refs, the option of the next trim. Before DELREF, it acknowledges the pending entries that are deleted.
+// trimRefs returns refs, the option of the next trim. Before DELREF, it rids the groups of the entries that are deleted.
 func (p *program) trimRefs(refs []string) []string {
 	if !p.tiered() || !slices.Contains(refs, "DELREF") {
 		return refs
+	}
+	if g := p.groups["ordered"]; g != nil && g.parks {
+		p.setPaused("ordered", false)
+		p.workInOrder()
 	}
 	for _, w := range p.twins {
 		live := w.all()
