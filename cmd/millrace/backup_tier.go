@@ -95,8 +95,8 @@ func tierVerdict(ctx context.Context, r *backup.Repository, p *backup.Point, dee
 		return "", err
 	case !held:
 		return "", incomplete("no hold in the bucket protects the cold entries of this moment: the next backup writes one")
-	case !r.Readable():
-		return "", incomplete("the files and a hold are there, but the objects in the bucket were not checked: the repository is encrypted, so that needs --identity")
+	case !r.Readable(): // no failure, because the machine that takes backups has no identity
+		return " A hold protects its cold entries. Their objects were not checked: the repository is encrypted, so that needs --identity.", nil
 	}
 	return " The bucket has its cold entries, and a hold protects them.", nil
 }

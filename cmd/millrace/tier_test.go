@@ -155,7 +155,7 @@ func TestBackupWithLostSegment(t *testing.T) {
 	local("backup init "+repo+" --recipient "+identity.Recipient().String(), exitOK, ``)
 	n.want("backup create "+repo, exitOK)
 	local("backup verify "+repo+withTier+withKey, exitOK, `The bucket has its cold entries`)
-	local("backup verify "+repo+withTier, exitUnhealthy, `not checked: .* --identity`)
+	local("backup verify "+repo+withTier, exitOK, `not checked: .* --identity`)
 
 	segment := n.segment()
 	must(t, os.Remove(segment))
