@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/internal/service/courier"
 	"millrace/internal/state/generic"
 	"millrace/internal/state/streams"
 	"millrace/kv"
@@ -71,6 +72,27 @@ func TestPartitionedStreamIsCopiedAndPromoted(t *testing.T) {
 		t.Errorf("%v is no dead letter: %s", id, letters)
 	}
 	b.check()
+}
+
+// The letters of entries from before a SCALE stay in the old partition, so the promoted copy must refuse COMPACT like its source.
+func TestCopyKnowsLateEntriesOfMovedKeys(t *testing.T) {
+	a, b := newCluster(t, 3, 9_000_000), newCluster(t, 2, 9_000_000)
+	a.grow("s", 1)
+	a.change("s", "XGROUP CREATE s g 0")
+	a.change("s", "XGROUP CFGSET s g MAX-DELIVERIES 1 ACK-TIMEOUT 60000 DEAD-LETTER {s}:dead")
+	a.add("s", 8)
+	a.grow("s", 2)
+	f := follow(a, b)
+	f.catchUp("s", "{s}:dead")
+	a.each("s", "XREADGROUP GROUP g c STREAMS # >")
+	a.Sleep(61e9)
+	a.settle()
+	f.catchUp("s", "{s}:dead")
+	b.everywhere("_MIRROR m promoted")
+	v, err := courier.Finish(b, b.Run("_XCHANGE {s}:dead XCFGSET {s}:dead COMPACT k"))
+	if !strings.HasPrefix(string(v.Str), "ERR COMPACT is not possible") {
+		t.Errorf("COMPACT answers %v, %v", v, err)
+	}
 }
 
 func TestPartitionedStreamIsFollowed(t *testing.T) {

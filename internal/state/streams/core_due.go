@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"millrace/command"
-	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
 	"millrace/resp"
@@ -134,7 +133,7 @@ func (tx *Tx) allDuties(h *Head, most int) (units int, err error) {
 	if err := tx.setAgenda(h, 0); err != nil {
 		return 0, err
 	}
-	if tx.isDraft(h) { // it stays on the agenda, so that its work is not forgotten under another name
+	if h.isDraft() { // it stays on the agenda, so that its work is not forgotten under another name
 		return 0, tx.wake(h, tx.NowMS+mirroredPauseMS)
 	}
 	if tx.mirrorOf(h.Name) != nil { // only the source changes it
@@ -188,9 +187,7 @@ func (tx *Tx) appendOwn(h *Head, name []byte, words [][]byte, endMS int64) error
 		a.into = h
 	}
 	id, _ := a.nextID(last, tx.NowMS) // no refusal, because the caller has looked at h.Last
-	if h.isPartition() && tx.Level >= level.Four && !h.part.holds(words) {
-		h.part.family.stray = id
-	}
+	tx.noteStray(h, id, words)
 	_, err := tx.add(h, name, &a, id)
 	return keyspace.FirstError(err, tx.Step(2+len(words)/64+int(a.size()>>10)))
 }

@@ -26,6 +26,7 @@ import (
 //	|          | garbage (entries_block_holes.go)                                   |
 //	| + 64     | any of these, and then: part (partition.go)                        |
 //	| + 32     | any of these, and then: tier (cold.go)                             |
+//	| + 16     | any of these, for a draft (partition_draft.go)                     |
 //	+----------+--------------------------------------------------------------------+
 //
 // A short ID is two uvarints; see ID.appendShort.
@@ -73,6 +74,8 @@ type Head struct {
 
 	part *partHead // nil: it is neither a root nor a partition; see partition.go
 
+	draft bool // _XLOAD has made it; see Head.isDraft
+
 	tier *tierHead // nil: it has neither cold entries nor an upload; see cold.go
 
 	groups    map[string]*group // the decoded groups; not always all
@@ -104,6 +107,8 @@ const (
 	headPart = 64
 	// headTier is added to the version of a stream with a tierHead.
 	headTier = 32
+	// headDraft is added to the version of a draft, which exists from level 4 on.
+	headDraft = 16
 )
 
 // more reports whether h has something that only version 4 can store.
@@ -126,7 +131,7 @@ func (h *Head) dropGroups() { h.groups, h.allGroups, h.groupsCached = nil, nil, 
 
 // knownHead reports whether a head can have a version.
 func knownHead(version byte) bool {
-	version &^= headBlocks | headPart | headTier
+	version &^= headBlocks | headPart | headTier | headDraft
 	return keyspace.MetaVersion <= version && version <= headVersionCopy
 }
 
@@ -169,14 +174,18 @@ func (h *Head) AppendMeta(b []byte) (_ []byte, version byte) {
 	if h.tier != nil {
 		b, version = h.tier.append(b), version|headTier
 	}
+	if h.draft {
+		version |= headDraft
+	}
 	return b, version
 }
 
 // decodeHead reads what AppendMeta has written.
 func decodeHead(v byte, b []byte) (*keyspace.Key, bool) {
+	v, draft := v&^headDraft, v&headDraft != 0
 	v, blocks, part, tier := v&^(headBlocks|headPart|headTier), v&headBlocks != 0, v&headPart != 0, v&headTier != 0
 	r := keyspace.NewReader(b)
-	h := &Head{Added: r.Uvarint()}
+	h := &Head{Added: r.Uvarint(), draft: draft}
 	h.Value = h
 	for _, id := range [...]*ID{&h.Last, &h.MaxDeleted, &h.First, &h.LastEntry} {
 		*id = readShortID(&r)

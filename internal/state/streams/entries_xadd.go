@@ -330,6 +330,9 @@ func (tx *Tx) add(h *Head, name []byte, a *addArgs, id ID) (*Head, error) {
 		}
 	}
 	h.Fence = max(h.Fence, a.cond.fence)
+	if tx.mirroring { // a client cannot add a stray
+		tx.noteStray(h, id, a.words)
+	}
 	tx.TouchKey(&h.Key)
 	err := tx.putEntry(h, id, a.words, a.size(), a.endMS)
 	switch c := &h.compaction; {

@@ -233,6 +233,9 @@ func (h *Head) PrintMeta() string {
 	if h.Fence != 0 {
 		rest += fmt.Sprintf(" fence=%d", h.Fence)
 	}
+	if h.draft {
+		rest += " draft"
+	}
 	if h.AgendaMS != 0 {
 		rest += fmt.Sprintf(" agendaMS=%d", h.AgendaMS)
 	}

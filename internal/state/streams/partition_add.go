@@ -35,6 +35,13 @@ func (p *partHead) holds(entry [][]byte) bool {
 	return partition.OfKey(partition.Key(entry, p.field), p.count) == p.index
 }
 
+// noteStray notes a new entry of h, which may be nil, if h is a partition that no longer has its key; see familyHead.stray.
+func (tx *Tx) noteStray(h *Head, id ID, entry [][]byte) {
+	if h.isPartition() && tx.Level >= level.Four && !h.part.holds(entry) {
+		h.part.family.stray = id
+	}
+}
+
 var (
 	errPartitionID  = resp.Err("ERR a partitioned stream takes only * as ID")
 	errForeignKey   = resp.Err("WRONGPART The key of the entry belongs to another partition")

@@ -104,7 +104,7 @@ func runXChange(tx *Tx, argv [][]byte) (resp.Value, error) {
 	case command.IsWord(words[0], "SCALE"):
 		return tx.changeScale(h, l, words[1:])
 	case command.IsWord(words[0], "RESTORE") && tx.Level >= level.Four:
-		return tx.changeRestore(h, l, words[1:])
+		return tx.changeRestore(h, name, words[1:])
 	case !h.isRoot():
 		return changeRedirect(l, false), nil
 	}
@@ -313,6 +313,9 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return command.ErrSyntax, nil
 	}
 	step, replies := changeStep(argv[2]), partReplies(argv[4:])
+	if step == stepInspect { // it has no root yet
+		return tx.afterInspect(c, replies)
+	}
 	roots, err := tx.rootsOf(c)
 	if err != nil {
 		return resp.Value{}, err
@@ -337,7 +340,7 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.afterCommand(c, roots, replies)
 	case stepPrepare, stepCancel, stepCut, stepStart:
 		return tx.afterScaleStep(c, step, roots, replies)
-	case stepAdopt, stepOpen:
+	case stepClear, stepAdopt, stepOpen:
 		return tx.afterRestoreStep(c, step, roots, replies)
 	}
 	return command.ErrSyntax, nil

@@ -40,7 +40,7 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.applyCommand(c, p)
 	case stepPrepare, stepCancel, stepCut, stepStart:
 		return tx.applyScaleStep(c, step, p, argv[3])
-	case stepAdopt, stepOpen:
+	case stepInspect, stepClear, stepAdopt, stepOpen:
 		return tx.applyRestoreStep(c, step, p, argv[3])
 	case stepRelease:
 		return tx.applyRelease(c, p)
@@ -78,9 +78,13 @@ func (tx *Tx) freePartitionName(l *partition.Layout, p int) (*resp.Value, error)
 		return nil, err
 	}
 	if !old.isPartition() || old.part.stamp.Number >= l.Number {
-		return new(resp.Err(fmt.Sprintf("BUSYKEY the name of partition %d is taken: '%s'", p, keyspace.InText(l.NameOf(p))))), nil
+		return partitionNameTaken(l, p), nil
 	}
 	return nil, tx.Remove(&old.Key)
+}
+
+func partitionNameTaken(l *partition.Layout, p int) *resp.Value {
+	return new(resp.Err(fmt.Sprintf("BUSYKEY the name of partition %d is taken: '%s'", p, keyspace.InText(l.NameOf(p)))))
 }
 
 // claimPartition creates partition p of l, unless freePartitionName refuses that.

@@ -27,8 +27,10 @@ const (
 	stepCut     changeStep = "CUT"
 	stepStart   changeStep = "START"
 	// The steps of RESTORE; see partition_restore.go.
-	stepAdopt changeStep = "ADOPT"
-	stepOpen  changeStep = "OPEN"
+	stepInspect changeStep = "INSPECT"
+	stepClear   changeStep = "CLEAR"
+	stepAdopt   changeStep = "ADOPT"
+	stepOpen    changeStep = "OPEN"
 	// stepRelease is begun by a partition, and is no part of a change; see partition_wait.go.
 	stepRelease changeStep = "RELEASE"
 )
@@ -44,7 +46,7 @@ type change struct {
 	// members are the streams that change. Only a SCALE has more than one. All have the same salts, so that their
 	// partitions with the same number share a slot.
 	members []changeMember
-	words   [][]byte   // of the client's XGROUP or XCFGSET
+	words   [][]byte   // of the client's XGROUP, XCFGSET or RESTORE
 	reply   resp.Value // that the client gets, as far as it is known
 }
 

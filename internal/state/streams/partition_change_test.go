@@ -221,7 +221,7 @@ func TestMirrorRefusesChanges(t *testing.T) {
 
 // No plan and no reply of a part may halt a shard.
 func FuzzChangePlan(f *testing.F) {
-	for i := range 8 {
+	for i := range 12 {
 		f.Add(uint8(i), uint16(i*5), []byte{byte(i)}, []byte("*1\r\n$2\r\n\x01\x01\r\n"))
 	}
 	f.Fuzz(func(t *testing.T, step uint8, at uint16, patch, reply []byte) {
@@ -234,7 +234,7 @@ func FuzzChangePlan(f *testing.F) {
 		}
 		plan := in.Tail[0]
 		copy(plan[int(at)%len(plan):], patch)
-		word := []byte([]string{"CREATE", "DROP", "COMMAND", "PREPARE", "CANCEL", "CUT", "START", "RELEASE"}[step%8])
+		word := []byte([]string{"CREATE", "DROP", "COMMAND", "PREPARE", "CANCEL", "CUT", "START", "RELEASE", "INSPECT", "CLEAR", "ADOPT", "OPEN"}[step%12])
 		for _, p := range in.Parts {
 			r.RunWords([][]byte{[]byte("_XAPPLY"), p.Cmds[0][1], word, reply, plan})
 		}

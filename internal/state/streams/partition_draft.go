@@ -46,9 +46,10 @@ func parseDraftName(name []byte) (p int, ok bool) {
 	return p, ok
 }
 
-// isDraft reports whether h, which may be nil or of another type, is a draft.
-func (tx *Tx) isDraft(h *Head) bool {
-	if h == nil || tx.Level < level.Four || h.Fence == 0 {
+// isDraft reports whether h, which may be nil or of another type, is a draft. A client can give a stream the name and the fence of one,
+// but only _XLOAD sets the mark in its head.
+func (h *Head) isDraft() bool {
+	if h == nil || !h.draft || h.Fence == 0 {
 		return false
 	}
 	_, named := parseDraftName(h.Name)
@@ -92,7 +93,7 @@ func runXLoad(tx *Tx, argv [][]byte) (resp.Value, error) {
 	switch {
 	case !ok || number > math.MaxInt32:
 		return command.ErrNotInteger, nil
-	case !named || h != nil && !tx.isDraft(h):
+	case !named || h != nil && !h.isDraft():
 		return errDraftName, nil
 	case number == loaded:
 		return resp.OK, nil
@@ -125,7 +126,7 @@ func runXLoad(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	h.Fence = number
+	h.Fence, h.draft = number, true
 	tx.Modify(&h.Key)
 	return resp.OK, keyspace.FirstError(tx.restorePolicy(h, allOff), tx.SetDeadline(&h.Key, tx.NowMS+DraftLifeMS))
 }

@@ -11,6 +11,7 @@ import (
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
+	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/txn"
@@ -20,12 +21,17 @@ import (
 
 // RESTORE is the change that makes a partitioned stream from the drafts of its partitions (partition_draft.go):
 //
-//  1. The root is created with the layout, options and groups of a definition, and stays closed.
-//  2. ADOPT: each draft takes the name of its partition, and stays closed. If one is not whole, DROP removes the stream.
-//  3. OPEN: the partitions open. Each group of a parent now owes a release for all cuts, and pays those that it has passed.
-//     This is a step of its own, because a child that does not exist yet would miss its release.
+//  1. INSPECT: each partition checks that its draft is whole and its name is free. A refusal up to here leaves all as it was.
+//  2. CLEAR, only if the old value is a stream with other partitions: its root closes, and they are removed.
+//  3. The root takes the place of the old value, with the layout, options and groups of a definition. It stays closed.
+//  4. ADOPT: each draft takes the name of its partition, and stays closed. That fails only if a client has deleted a draft or
+//     taken a name since INSPECT. Then DROP removes the stream, and the reply says that the old value is gone.
+//  5. OPEN: the partitions open.
 //
-// The definition does not say what a parent owes. So a child that waits is always released, whatever a file claims.
+// After a SCALE, a group in a new partition waits until the same group in the parent has delivered the older entries
+// (partition_wait.go). The definition says which groups wait. At OPEN, each parent checks anew for every earlier SCALE whether its
+// groups have come that far, and tells its children as soon as they have. So no child waits for ever, whatever a file claims.
+// OPEN is a step of its own, because a child that does not exist yet would miss the message.
 
 // Partitioning is the state of a partitioned stream that an rdb.Stream has no place for.
 type Partitioning struct {
@@ -41,6 +47,7 @@ type Partition struct {
 	*rdb.Key          // its stream, without the retention, which is that of the root
 	Cuts     []rdb.ID // one for each SCALE since it exists
 	Waiting  []string // the groups that wait for its parent
+	Stray    rdb.ID   // its last entry whose key belongs to another partition, or 0-0; an import finds it among the entries
 }
 
 // Definition returns the argument of XPART RESTORE. root has the options and groups, and pieces the number of pieces of each draft.
@@ -65,7 +72,7 @@ func (p *Partitioning) Definition(root *rdb.Stream, token string, pieces []uint6
 	}
 	b := t.append(wire.AppendBytes([]byte{definitionFormat}, p.Layout.Append(nil)))
 	for i, part := range p.Partitions {
-		a := adoption{token: token, pieces: pieces[i], watermark: watermark, waits: make([]byte, waitsBytes)}
+		a := adoption{token: token, pieces: pieces[i], watermark: watermark, family: familyHead{stray: ID(part.Stray)}, waits: make([]byte, waitsBytes)}
 		for _, cut := range part.Cuts {
 			a.family.cuts = append(a.family.cuts, ID(cut))
 		}
@@ -102,13 +109,15 @@ func (p *Partitioning) Check(root *rdb.Stream) error {
 
 const (
 	definitionFormat = 1
-	waitsBytes       = maxPartitionedGroups / 8
+	// maxDefinitionBytes leaves room for the rest of a plan in the command that carries the definition from step to step.
+	maxDefinitionBytes = 2 << 20
+	waitsBytes         = maxPartitionedGroups / 8
 )
 
 // decodeDefinition reads a definition, and reports whether it is valid. words has the encoded adoption of each partition.
 func decodeDefinition(b []byte) (l *partition.Layout, t streamTemplate, words [][]byte, ok bool) {
 	r := keyspace.NewReader(bytes.Clone(b))
-	r.Require(r.U8() == definitionFormat)
+	r.Require(r.U8() == definitionFormat && len(b) <= maxDefinitionBytes)
 	l, err := partition.DecodeLayout(r.Bytes())
 	if err != nil || l.Len() == 0 {
 		return nil, t, nil, false
@@ -131,7 +140,7 @@ func decodeDefinition(b []byte) (l *partition.Layout, t streamTemplate, words []
 	return l, t, words, r.Done()
 }
 
-// adoption is the word of one partition in the step ADOPT.
+// adoption is the word of one partition in the steps INSPECT and ADOPT.
 //
 //	+-------------+---------+-----------+------------+-------------+
 //	| token, with | pieces  | watermark | family:    | waits, with |
@@ -141,7 +150,7 @@ type adoption struct {
 	token     string // in the name of the draft
 	pieces    uint64 // of the whole draft
 	watermark ID
-	family    familyHead // only its cuts
+	family    familyHead // only cuts and stray
 	waits     []byte     // a bit for each group of the template
 }
 
@@ -153,7 +162,8 @@ func (a *adoption) append(b []byte) []byte {
 // decodeAdoption reads the word of partition p of l, and reports whether it is valid.
 func decodeAdoption(b []byte, l *partition.Layout, p int) (a adoption, ok bool) {
 	r := keyspace.NewReader(b)
-	a = adoption{token: string(r.Bytes()), pieces: r.Uvarint(), watermark: readShortID(&r), family: familyHead{cuts: readFamily(&r).cuts}, waits: r.Bytes()}
+	a = adoption{token: string(r.Bytes()), pieces: r.Uvarint(), watermark: readShortID(&r), family: readFamily(&r), waits: r.Bytes()}
+	a.family = familyHead{cuts: a.family.cuts, stray: a.family.stray}
 	cuts, scales := a.family.cuts, 0
 	for _, n := range l.Earlier {
 		if p < n {
@@ -167,38 +177,126 @@ func decodeAdoption(b []byte, l *partition.Layout, p int) (a adoption, ok bool) 
 
 var (
 	errDefinition   = resp.Err("ERR the definition is damaged, or is that of another stream")
-	errRestoreTaken = resp.Err("BUSYKEY the key exists; only REPLACE overwrites it, and a partitioned stream only if it has the same partitions")
+	errRestoreTaken = resp.Err("BUSYKEY the key exists; only REPLACE overwrites it")
+	errRestoreRaced = resp.Err("TRYAGAIN The partitioned stream was changed meanwhile. The command was not done.")
 	errDraftLacking = resp.Err("ERR the draft of a partition is missing or not whole, so the stream was not created")
 )
 
-// changeRestore begins XPART RESTORE. old is the value at the name, if there is one, and theirs its layout.
-func (tx *Tx) changeRestore(old *Head, theirs *partition.Layout, words [][]byte) (resp.Value, error) {
+// restoration is a parsed XPART RESTORE.
+type restoration struct {
+	layout    *partition.Layout
+	template  streamTemplate
+	adoptions [][]byte
+	replace   bool
+}
+
+// parseRestore reads the words that follow RESTORE in a change of the stream name.
+func parseRestore(name []byte, words [][]byte) (*restoration, *resp.Value) {
 	replace := len(words) == 2 && command.IsWord(words[1], "REPLACE")
 	if len(words) != 1 && !replace {
-		return command.ErrSyntax, nil
+		return nil, &command.ErrSyntax
 	}
 	l, t, adoptions, ok := decodeDefinition(words[0])
-	if !ok || !bytes.Equal(l.Name, theirs.Name) {
-		return errDefinition, nil
+	if !ok || !bytes.Equal(l.Name, name) {
+		return nil, &errDefinition
 	}
-	var source *Head
-	refusal, err := txn.RefuseIfFull(&tx.Tx)
-	if refusal == nil && err == nil && t.options.compacts {
-		refusal, err = tx.refuseCompacted(l.Name, string(l.Field), &policy{own: t.options.rules})
+	return &restoration{l, t, adoptions, replace}, nil
+}
+
+// adoptionOf returns the word of partition p, for Tx.beginStep.
+func (r *restoration) adoptionOf(p int) ([]byte, bool) { return r.adoptions[p], true }
+
+// bareTemplate returns the template without the rules of its groups, because each draft has its own.
+func (r *restoration) bareTemplate() streamTemplate {
+	t := streamTemplate{r.template.options, slices.Clone(r.template.groups)}
+	for i := range t.groups {
+		t.groups[i].rules = groupRules{}
 	}
-	if err == nil && old.isRoot() {
-		source, err = tx.letterSource(old)
+	return t
+}
+
+// rootNumber returns the value number of h if it is a root, and otherwise 0.
+func (h *Head) rootNumber() uint64 {
+	if !h.isRoot() {
+		return 0
 	}
-	// The partitions of an old stream are replaced by those with the same names. No step would reach any others.
-	switch otherSpread := old.isRoot() && !sameSpread(l, theirs); {
-	case refusal != nil || err != nil:
-		return keyspace.Refused(refusal, err)
-	case otherSpread && source != nil:
-		return resp.Err("ERR this stream takes the dead letters of '" + keyspace.InText(source.Name) + "', which has other partitions; delete that stream first"), nil
-	case old != nil && !replace || otherSpread || old.isPartition():
+	return h.Number
+}
+
+// changeRestore begins XPART RESTORE with the step INSPECT. old is the value at the name, if there is one.
+func (tx *Tx) changeRestore(old *Head, name []byte, words [][]byte) (resp.Value, error) {
+	r, refusal := parseRestore(name, words)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	if old != nil && !r.replace || old.isPartition() {
 		return errRestoreTaken, nil
 	}
-	h, err := tx.restoreRoot(l, &t)
+	if refusal, err := txn.RefuseIfFull(&tx.Tx); refusal != nil || err != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	r.layout.Number = old.rootNumber() // so that afterInspect notices another RESTORE, which may have used the drafts up
+	c := &change{number: 1, members: []changeMember{{r.layout, r.bareTemplate()}}, reply: resp.OK}
+	return tx.beginEarlyStep(c, stepInspect, words, r.adoptionOf)
+}
+
+// beginEarlyStep is beginStep before the new root exists. Only the root gets the client's words back, because they may be long.
+func (tx *Tx) beginEarlyStep(c *change, step changeStep, words [][]byte, own func(p int) ([]byte, bool)) (resp.Value, error) {
+	l, plan := c.layout(), c.encode()
+	c.members[0].template, c.words = streamTemplate{}, words
+	then := [][]byte{[]byte("_XSTEP"), l.Name, []byte(step), c.encode()}
+	return txn.Begin(&tx.Tx, l.Name, intent.Intent{Parts: stepParts(l, step, own), Tail: [][]byte{plan}, Then: then})
+}
+
+// afterInspect refuses a RESTORE, or begins to replace the old value. A missing draft is the last of its refusals, so that
+// millrace import can ask for all others before it loads anything.
+func (tx *Tx) afterInspect(c *change, replies []resp.Value) (resp.Value, error) {
+	name := c.layout().Name
+	r, refusal := parseRestore(name, c.words)
+	if refusal != nil || tx.Level < level.Four {
+		return command.ErrSyntax, nil
+	}
+	old, err := tx.head(name)
+	lacking := func(v resp.Value) bool { return bytes.Equal(v.Str, errDraftLacking.Str) }
+	refused := slices.IndexFunc(replies, func(v resp.Value) bool { return v.IsErr() && !lacking(v) })
+	switch {
+	case err != nil:
+		return resp.Value{}, err
+	case old.rootNumber() != c.layout().Number, old.isRoot() && old.part.phase != phaseReady, slices.ContainsFunc(replies, replyLost):
+		return errRestoreRaced, nil
+	case old != nil && !r.replace || old.isPartition():
+		return errRestoreTaken, nil
+	case refused >= 0:
+		return replies[refused], nil
+	}
+	var source *Head
+	theirs := r.layout
+	if old.isRoot() {
+		if theirs, err = tx.layout(old); err == nil {
+			source, err = tx.letterSource(old)
+		}
+	}
+	if err == nil && r.template.options.compacts {
+		refusal, err = tx.refuseCompacted(name, string(r.layout.Field), &policy{own: r.template.options.rules})
+	}
+	switch {
+	case refusal != nil || err != nil:
+		return keyspace.Refused(refusal, err)
+	case source != nil && !sameSpread(r.layout, theirs):
+		return resp.Err("ERR this stream takes the dead letters of '" + keyspace.InText(source.Name) + "', which has other partitions; delete that stream first"), nil
+	case slices.ContainsFunc(replies, lacking):
+		return errDraftLacking, nil
+	case sameSpread(r.layout, theirs): // ADOPT reaches all old partitions, and the letters of source find no gap
+		return tx.beginAdopt(r, old != nil, source)
+	}
+	clearing := &change{reply: resp.OK}
+	clearing.enlist(tx, old, theirs, phaseClosed)
+	return tx.beginEarlyStep(clearing, stepClear, c.words, nil)
+}
+
+// beginAdopt creates the root, and begins the step ADOPT. source, which may be nil, sends its letters to the old value.
+func (tx *Tx) beginAdopt(r *restoration, replaces bool, source *Head) (resp.Value, error) {
+	h, err := tx.restoreRoot(r.layout, &r.template)
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -206,12 +304,12 @@ func (tx *Tx) changeRestore(old *Head, theirs *partition.Layout, words [][]byte)
 		tx.setSource(h, source)
 	}
 	c := &change{reply: resp.OK}
-	c.enlist(tx, h, l, phaseClosed)
-	for i := range t.groups {
-		t.groups[i].rules = groupRules{} // each draft has its own
+	if replaces {
+		c.words = [][]byte{[]byte("REPLACE")}
 	}
-	c.members[0].template = t
-	return tx.beginStep(c, stepAdopt, func(p int) ([]byte, bool) { return adoptions[p], true })
+	c.enlist(tx, h, r.layout, phaseClosed)
+	c.members[0].template = r.bareTemplate()
+	return tx.beginStep(c, stepAdopt, r.adoptionOf)
 }
 
 // restoreRoot creates the root of l in place of any value with its name. It completes l and t.
@@ -240,15 +338,26 @@ func (tx *Tx) restoreRoot(l *partition.Layout, t *streamTemplate) (*Head, error)
 
 // afterRestoreStep begins the next step of a RESTORE, or ends it.
 func (tx *Tx) afterRestoreStep(c *change, step changeStep, roots []*Head, replies []resp.Value) (resp.Value, error) {
-	switch i := slices.IndexFunc(replies, resp.Value.IsErr); {
+	switch i := slices.IndexFunc(replies, func(v resp.Value) bool { return v.IsErr() && !replyLost(v) }); {
 	case tx.Level < level.Four:
 		return command.ErrSyntax, nil
+	case step == stepClear:
+		r, refusal := parseRestore(c.layout().Name, c.words)
+		if refusal != nil {
+			return *refusal, nil
+		}
+		return tx.beginAdopt(r, true, nil)
+	case i >= 0 && step == stepAdopt:
+		if c.reply = replies[i]; len(c.words) > 0 {
+			c.reply = resp.Err(string(c.reply.Str) + "; the old value was removed")
+		}
+		return tx.beginStep(c, stepDrop, nil)
+	case i >= 0: // the reply of an ADOPT was lost, and that ADOPT had failed
+		c.reply = resp.Err("ERR a partition is missing, so the stream was not created, and any old value was removed")
+		return tx.beginStep(c, stepDrop, nil)
 	case step == stepOpen:
 		tx.endChange(roots...)
 		return c.reply, nil
-	case i >= 0:
-		c.reply = replies[i]
-		return tx.beginStep(c, stepDrop, nil)
 	}
 	return tx.beginStep(c, stepOpen, nil)
 }
@@ -258,8 +367,15 @@ func (tx *Tx) applyRestoreStep(c *change, step changeStep, p int, word []byte) (
 	switch {
 	case tx.Level < level.Four:
 		return command.ErrSyntax, nil
+	case step == stepInspect:
+		return tx.inspectDraft(c, p, word)
+	case step == stepClear:
+		return resp.OK, tx.eachSibling(c, p, func(h *Head, _ int) error { return tx.Remove(&h.Key) })
 	case step == stepAdopt:
 		return tx.adoptDraft(c, p, word)
+	}
+	if h, err := tx.partitionAt(c.layout(), p); h == nil {
+		return errDraftLacking, err
 	}
 	return resp.OK, tx.eachSibling(c, p, func(h *Head, _ int) error {
 		groups, err := tx.listGroups(h)
@@ -272,6 +388,42 @@ func (tx *Tx) applyRestoreStep(c *change, step changeStep, p int, word []byte) (
 	})
 }
 
+// wholeDraft returns the draft of partition p with its groups in the order of the template, or nil if it is missing or not whole.
+func (tx *Tx) wholeDraft(c *change, p int, a *adoption) (*Head, []*group, error) {
+	l, t := c.layout(), &c.members[0].template
+	h, err := tx.head(DraftName(a.token, l.NameOf(p)))
+	if err != nil || !h.isDraft() || h.Fence != a.pieces || h.GroupCount != uint64(len(t.groups)) {
+		return nil, nil, err
+	}
+	groups := make([]*group, len(t.groups))
+	for i, want := range t.groups {
+		g, err := tx.group(h, want.name)
+		if g == nil || g.ordered() != want.ordered || g.ordered() && !bytes.Equal(g.orderedBy(), l.Field) {
+			return nil, nil, err
+		}
+		groups[i] = g
+	}
+	return h, groups, nil
+}
+
+// inspectDraft answers the refusal that adoptDraft would have. It prolongs the life of the draft, so that it lasts until then.
+func (tx *Tx) inspectDraft(c *change, p int, word []byte) (resp.Value, error) {
+	l := c.layout()
+	a, ok := decodeAdoption(word, l, p)
+	if !ok {
+		return command.ErrSyntax, nil
+	}
+	if old, err := tx.head(l.NameOf(p)); err != nil || old != nil && !old.isPartition() {
+		return keyspace.Refused(partitionNameTaken(l, p), err)
+	}
+	h, _, err := tx.wholeDraft(c, p, &a)
+	if h == nil {
+		return errDraftLacking, err
+	}
+	tx.Modify(&h.Key)
+	return resp.OK, tx.SetDeadline(&h.Key, tx.NowMS+DraftLifeMS)
+}
+
 // adoptDraft turns a draft into partition p. It first removes the partition of a replaced stream, because DROP would not.
 func (tx *Tx) adoptDraft(c *change, p int, word []byte) (resp.Value, error) {
 	l, t := c.layout(), &c.members[0].template
@@ -282,23 +434,15 @@ func (tx *Tx) adoptDraft(c *change, p int, word []byte) (resp.Value, error) {
 	if refusal, err := tx.freePartitionName(l, p); refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	h, err := tx.head(DraftName(a.token, l.NameOf(p)))
-	if err != nil || !tx.isDraft(h) || h.Fence != a.pieces || h.GroupCount != uint64(len(t.groups)) {
+	h, groups, err := tx.wholeDraft(c, p, &a)
+	if h == nil {
 		return errDraftLacking, err
-	}
-	groups := make([]*group, len(t.groups))
-	for i, want := range t.groups {
-		g, err := tx.group(h, want.name)
-		if g == nil || g.ordered() != want.ordered || g.ordered() && !bytes.Equal(g.orderedBy(), l.Field) {
-			return errDraftLacking, err
-		}
-		groups[i] = g
 	}
 	part := &partHead{phase: phaseClosed, index: p, change: c.number, watermark: a.watermark, family: a.family}
 	if len(l.Earlier) > 0 { // an ancestor may know an idempotent ID
 		part.scaledMS = tx.NowMS
 	}
-	h.Fence = 0
+	h.Fence, h.draft = 0, false
 	if err := tx.SetDeadline(&h.Key, 0); err != nil {
 		return resp.Value{}, err
 	}
