@@ -79,18 +79,6 @@ func (im *Import) foreseeDrop(key string) error {
 	return err
 }
 
-// errPartitionedLetters is the refusal of a DEAD-LETTER that leads from an ordinary stream to a partitioned one.
-var errPartitionedLetters error = admin.Refusal("BUSYKEY DEAD-LETTER names a partitioned stream that does not belong to this stream")
-
-// foreseeDeadLetter returns the error that DEAD-LETTER would get on the imported stream key, if letters is a partitioned stream.
-func (im *Import) foreseeDeadLetter(key, letters string) error {
-	s, err := readSettings(im.target, letters)
-	if s.partitioned() {
-		err = errPartitionedLetters
-	}
-	return keyError(key, err)
-}
-
 // refusalOf returns the refusal that a command would get from any cluster, or nil.
 func refusalOf(words []string) error {
 	if bytesOf(words) > call.MaxBytes {

@@ -61,6 +61,9 @@ type Import struct {
 	paused   bool     // a cut-over has paused its source
 	warned   sync.Map // the kinds of left-out things that are in the log
 
+	// onSent, unless nil, gets each key whose RESTORE was not refused. So the key has its new value, unless the reply was lost.
+	onSent func(key string)
+
 	building chan struct{} // has an element for each builder that is at work; all parts share it
 }
 

@@ -27,8 +27,7 @@ type exportFile struct {
 
 	match     Pattern
 	databases [database.Count]bool // those in which check has found a key that matches
-	// partitioned is a partitioned stream that matches, or nil if check has found none.
-	partitioned []byte
+	plan      loadPlan             // of the keys that match; check makes it
 }
 
 func (f *exportFile) reader() *recordReader {
@@ -90,8 +89,8 @@ func (f *exportFile) check(progress func(offset int64) error) (last *fileKey, er
 		if db := database.Of(k.Name); db != 0 && f.match.has(string(k.Name)) {
 			f.databases[db] = true
 		}
-		if k.partitioning != nil && f.match.has(string(k.Name)) {
-			f.partitioned = k.Name
+		if k.Stream != nil && f.match.has(string(k.Name)) {
+			f.plan.add(k)
 		}
 		return names.add(xxh3.Hash128(k.Name), k.first)
 	})

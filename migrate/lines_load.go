@@ -14,7 +14,8 @@ import (
 	"millrace/stream/rdb"
 )
 
-// Lines imports the JSON lines that Export has written. It changes nothing if a line is damaged, or an announced end mark is missing. It is safe to repeat with Replace.
+// Lines imports the JSON lines that Export has written. It changes nothing if a line is damaged, an announced end mark is missing,
+// or the target is known to refuse a partitioned stream or a DEAD-LETTER. It is safe to repeat with Replace.
 func (im *Import) Lines(path string) error {
 	if err := cmp.Or(checkFirstLine(path), im.checkEmpty()); err != nil {
 		return err
@@ -22,14 +23,14 @@ func (im *Import) Lines(path string) error {
 	im.warnOfPolicies()
 	l := &linesLoader{Import: im}
 	l.restoring.SetLimit(connections)
-	err := im.eachExported(path, loading, l.key)
+	im.onSent = l.noteSent
+	err := im.eachExported(path, l, l.key)
 	if err == nil {
 		err = l.flush()
 	}
-	if err = cmp.Or(l.restoring.Wait(), err); err != nil {
-		return err
-	}
-	return l.setDeadLetters()
+	err = cmp.Or(l.restoring.Wait(), err)
+	l.dropDrafts(err)
+	return errors.Join(err, l.setDeadLetters())
 }
 
 // checkFirstLine refuses a file of another format, so that its user is not told to add --replace first.
@@ -47,13 +48,15 @@ func checkFirstLine(path string) error {
 
 // VerifyLines is Verify for the JSON lines that Export has written.
 func (im *Import) VerifyLines(path string) error {
-	return im.verifyEach(func(visit func(*fileKey) error) error { return im.eachExported(path, "comparing", visit) })
+	return im.verifyEach(func(visit func(*fileKey) error) error { return im.eachExported(path, nil, visit) })
 }
 
-const loading = "loading"
-
-// eachExported checks a whole export, and then calls visit with each key that matches. doing names that work in the progress.
-func (im *Import) eachExported(path, doing string, visit func(*fileKey) error) error {
+// eachExported checks a whole export, and then calls visit with each key that matches. l is nil unless visit loads the keys.
+func (im *Import) eachExported(path string, l *linesLoader, visit func(*fileKey) error) error {
+	doing := "comparing"
+	if l != nil {
+		doing = "loading"
+	}
 	data, err := openRegular(path)
 	if err != nil {
 		return err
@@ -76,11 +79,12 @@ func (im *Import) eachExported(path, doing string, visit func(*fileKey) error) e
 	})
 	for db := database.Number(1); db < database.Count && err == nil; db++ {
 		if f.databases[db] {
-			err = im.checkStoredNames(db, doing == loading)
+			err = im.checkStoredNames(db, l != nil)
 		}
 	}
-	if err == nil && f.partitioned != nil && doing == loading {
-		err = im.checkTakesPartitions(f.partitioned)
+	if err == nil && l != nil {
+		l.plan = f.plan
+		err = l.checkPlan()
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", path, err)
@@ -109,9 +113,9 @@ type linesLoader struct {
 	bytes     int        // of batch
 	restoring errgroup.Group
 	failed    atomic.Bool // restoring has an error
-	// deadLetters are the commands that set DEAD-LETTER. They wait until all keys are loaded, because an entry may be
-	// spent by now, and the stream of letters from the file would replace the one that has its letter.
-	deadLetters [][]string
+	plan      loadPlan
+	held      []*drafts // of the partitioned streams that wait for others of their slot
+	renewedAt time.Time // when the life of held was prolonged
 }
 
 func (l *linesLoader) key(k *fileKey) error {
@@ -120,7 +124,10 @@ func (l *linesLoader) key(k *fileKey) error {
 		return l.load(&l.Tally, k.Key) // which counts it as expired
 	}
 	if k.partitioning != nil {
-		return keyError(key, l.loadPartitioned(k))
+		return l.loadPartitioned(k)
+	}
+	if err := l.renewDrafts(); err != nil {
+		return err
 	}
 	if err := k.typ.beforeLoad(l, k); err != nil {
 		return err
@@ -159,21 +166,6 @@ func (l *linesLoader) flush() error {
 	return nil
 }
 
-func (l *linesLoader) setDeadLetters() error {
-	for _, words := range l.deadLetters {
-		l.restoring.Go(func() error {
-			if l.DryRun {
-				return l.foreseeDeadLetter(words[2], words[5])
-			}
-			if _, err := l.target.do(words...); !vanished(err) { // otherwise the stream was left out, or has expired
-				return keyError(words[2], err)
-			}
-			return nil
-		})
-	}
-	return l.restoring.Wait()
-}
-
 // loadLarge builds a value with ordinary commands while it reads its lines again.
 func (l *linesLoader) loadLarge(k *fileKey) error {
 	key := string(k.Name)
@@ -188,5 +180,8 @@ func (l *linesLoader) loadLarge(k *fileKey) error {
 		b.wait()
 		b.err = cmp.Or(b.err, k.readErr)
 	})
+	if err == nil {
+		l.noteSent(key)
+	}
 	return keyError(key, l.settle(&l.Tally, key, err))
 }

@@ -196,6 +196,11 @@ func (im *Import) restore(t *Tally, commands [][]string) error {
 	var replies []resp.Value
 	err := im.target.with(func(c *admin.Conn) (err error) {
 		replies, err = c.Pipeline(commands...)
+		for i := 0; im.onSent != nil && i < len(commands); i++ {
+			if err != nil || !replies[i].IsErr() {
+				im.onSent(commands[i][1])
+			}
+		}
 		for _, v := range replies {
 			if refusal := admin.Refusal(v.Str); v.IsErr() && admin.Passing(refusal) {
 				return refusal

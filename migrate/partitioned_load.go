@@ -2,7 +2,9 @@ package migrate
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -10,11 +12,15 @@ import (
 	"millrace/call"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/streams"
+	"millrace/kv"
 	"millrace/stream/rdb"
 )
 
-// A partitioned stream is loaded into a draft for each partition, with XPART LOAD. Then XPART RESTORE gives all drafts their
-// names at once. Until then the cluster keeps the old value, and it deletes the drafts of an import that has died.
+// A partitioned stream is loaded into a draft for each partition, with XPART LOAD. Then XPART RESTORE checks all drafts, and only
+// then puts them in the place of the old value. The cluster deletes the drafts of an import that has died.
+//
+// A stream and its dead letters share a slot, and must have the same partitions. So no stream is restored before all partitioned
+// streams of its slot have their drafts, whatever their order in the file.
 
 // checkTakesPartitions returns an error unless the target can load the partitioned stream name. It changes nothing.
 func (im *Import) checkTakesPartitions(name []byte) error {
@@ -30,32 +36,83 @@ func (im *Import) checkTakesPartitions(name []byte) error {
 
 // drafts are those of one stream.
 type drafts struct {
-	*Import
-	names     []string
-	pieces    []uint64 // that each has got
-	renewedAt time.Time
+	*linesLoader
+	key        string
+	names      []string
+	pieces     []uint64 // that each has got
+	definition []byte   // nil until all are whole
 }
 
-// loadPartitioned replaces a key with the partitioned stream k, and counts it.
+// loadPartitioned builds the drafts of k. If k is the last partitioned stream of its slot, it restores all of them.
 func (l *linesLoader) loadPartitioned(k *fileKey) error {
-	key, d := string(k.Name), &drafts{Import: l.Import, renewedAt: time.Now()}
-	l.Progress("loading %v", admin.Text(key))
-	err := d.load(k)
+	d, slot := &drafts{linesLoader: l, key: string(k.Name)}, kv.Slot(k.Name)
+	l.Progress("loading %v", admin.Text(d.key))
 	if l.DryRun {
-		return cmp.Or(err, l.foreseePartitioned(key))
+		return keyError(d.key, cmp.Or(d.load(k), l.foreseePartitioned(d.key)))
 	}
-	if err == nil {
-		err = d.restore(k)
+	if l.plan.partitioned[d.key] == nil {
+		return keyError(d.key, errors.New("its lines have changed during the import"))
 	}
-	if err != nil {
-		if !admin.Passing(err) {
-			_ = l.drop(d.names...) // otherwise they expire
+	l.held = append(l.held, d)
+	if err := d.load(k); err != nil {
+		return keyError(d.key, err)
+	}
+	d.definition = k.partitioning.Definition(k.Stream, l.id, d.pieces)
+	if l.plan.unloaded[slot]--; l.plan.unloaded[slot] > 0 {
+		return nil
+	}
+	return l.restoreSlot(slot)
+}
+
+// restoreSlot restores the held streams of a slot, and counts them. An old value that sends letters goes before the one that takes
+// them, because only then can that one get other partitions.
+func (l *linesLoader) restoreSlot(slot uint16) error {
+	isHeld := func(key string) bool {
+		return slices.ContainsFunc(l.held, func(d *drafts) bool { return d.key == key })
+	}
+	inSlot := func(d *drafts) bool { return kv.Slot([]byte(d.key)) == slot }
+	for {
+		i := slices.IndexFunc(l.held, func(d *drafts) bool { return inSlot(d) && !isHeld(l.plan.partitioned[d.key].oldFrom) })
+		if i < 0 { // old ordinary streams may send letters in a circle
+			i = slices.IndexFunc(l.held, inSlot)
 		}
-		return err
+		if i < 0 {
+			return nil
+		}
+		d := l.held[i]
+		err := d.restore()
+		if err == nil || admin.Passing(err) || l.target.ctx.Err() != nil {
+			l.noteSent(d.key)
+		}
+		if err != nil {
+			return keyError(d.key, err)
+		}
+		l.Add(loaded, d.key)
+		l.held = slices.Delete(l.held, i, i+1)
 	}
-	l.Add(loaded, key)
-	l.deferDeadLetters(k)
-	return nil
+}
+
+// renewDrafts keeps the held drafts alive.
+func (l *linesLoader) renewDrafts() error {
+	if len(l.held) == 0 || time.Since(l.renewedAt) < draftRenewal {
+		return nil
+	}
+	var renewals [][]string
+	for _, d := range l.held {
+		for _, name := range d.names {
+			renewals = append(renewals, []string{"PEXPIRE", name, strconv.Itoa(streams.DraftLifeMS)})
+		}
+	}
+	l.renewedAt = time.Now()
+	_, err := l.target.doAll(renewals...)
+	return err
+}
+
+// dropDrafts deletes the held drafts of an import that has ended with err. If the target is away, they expire.
+func (l *linesLoader) dropDrafts(err error) {
+	for i := 0; i < len(l.held) && !admin.Passing(err); i++ {
+		err = l.drop(l.held[i].names...)
+	}
 }
 
 // load builds the draft of each partition of k.
@@ -65,11 +122,26 @@ func (d *drafts) load(k *fileKey) error {
 		part.progress = func(done int64) {
 			d.Progress("loading partition %d of %v: %s lines are done", i, admin.Text(k.Name), admin.Number(done))
 		}
-		if err := cmp.Or(eachPiece(part.Key, k.Stream.IDMP, d.send), part.readErr); err != nil {
+		send := func(piece *rdb.Stream) error {
+			noteStrays(k.partitioning, i, piece)
+			return d.send(piece)
+		}
+		if err := cmp.Or(eachPiece(part.Key, k.Stream.IDMP, send), part.readErr); err != nil {
 			return fmt.Errorf("partition %d: %w", i, err)
 		}
 	}
 	return nil
+}
+
+// noteStrays looks in a piece of partition i for entries whose keys a SCALE has moved, because the stream must refuse COMPACT over them.
+func noteStrays(p *streams.Partitioning, i int, piece *rdb.Stream) {
+	for _, c := range piece.Chunks {
+		for _, e := range c.Entries {
+			if p.Layout.OfKey(partition.Key(e.Words, p.Layout.Field)) != i {
+				p.Partitions[i].Stray = e.ID
+			}
+		}
+	}
 }
 
 // send adds a piece to the last draft, and keeps the others alive.
@@ -83,27 +155,21 @@ func (d *drafts) send(piece *rdb.Stream) error {
 	case d.DryRun:
 		return refusalOf([]string{"RESTORE", words[2], "0", words[4]})
 	}
-	if _, err := d.target.do(words...); err != nil || time.Since(d.renewedAt) < draftRenewal {
+	if _, err := d.target.do(words...); err != nil {
 		return err
 	}
-	var renewals [][]string
-	for _, name := range d.names {
-		renewals = append(renewals, []string{"PEXPIRE", name, strconv.Itoa(streams.DraftLifeMS)})
-	}
-	d.renewedAt = time.Now()
-	_, err := d.target.doAll(renewals...)
-	return err
+	return d.renewDrafts()
 }
 
-// restore turns the drafts into the stream k. XPART RESTORE uses them up, so it is repeated only if they are still there.
-func (d *drafts) restore(k *fileKey) error {
-	key, sent := string(k.Name), false
-	restore := []string{"XPART", "RESTORE", key, string(k.partitioning.Definition(k.Stream, d.id, d.pieces))}
+// restore turns the drafts into their stream. XPART RESTORE uses them up, so it is repeated only if they are still there.
+func (d *drafts) restore() error {
+	key, sent := d.key, false
+	restore := []string{"XPART", "RESTORE", key, string(d.definition)}
 	if d.Replace {
 		restore = append(restore, "REPLACE")
 	}
 	return d.target.with(func(c *admin.Conn) error {
-		// XPART INFO waits for a RESTORE that is under way.
+		// XPART INFO waits for a RESTORE that has begun to use the drafts.
 		_, errInfo := c.Do("XPART", "INFO", key)
 		if admin.Passing(errInfo) {
 			return errInfo
@@ -118,11 +184,6 @@ func (d *drafts) restore(k *fileKey) error {
 		}
 		sent = true
 		_, err := c.Do(restore...)
-		if d.Replace && errInfo == nil && admin.Refused(err, "BUSYKEY the key exists") { // it has other partitions
-			if _, err = c.Do("DEL", key); err == nil {
-				_, err = c.Do(restore...)
-			}
-		}
 		return err
 	})
 }

@@ -166,17 +166,7 @@ func (streamType) beforeLoad(l *linesLoader, k *fileKey) error {
 		}
 		l.noteMergedGroups(k.Key)
 	}
-	l.deferDeadLetters(k)
 	return nil
-}
-
-// deferDeadLetters notes the commands that give the groups of k their DEAD-LETTER.
-func (l *linesLoader) deferDeadLetters(k *fileKey) {
-	for i, g := range k.Stream.Groups {
-		if to := streams.RetryOf(&k.Stream.Groups[i]).Options["dead-letter"]; to != "" {
-			l.deadLetters = append(l.deadLetters, []string{"XGROUP", "CFGSET", string(k.Name), string(g.Name), "DEAD-LETTER", to})
-		}
-	}
 }
 
 func (streamType) beforeBuild(l *linesLoader, k *fileKey) (settings, error) {

@@ -117,7 +117,7 @@ func TestDryRunMeetsPartitions(t *testing.T) {
 	for _, name := range names {
 		mustDo(t, to, "XPART", "INFO", name)
 	}
-	if said := mustExec(t, 0, "import", "--dry-run", "--replace", "--match=jobs", "--from", "rdb:"+snapshot, addrFlag(target)); !strings.Contains(said, "would be replaced") {
+	if said := mustExec(t, 0, "import", "--dry-run", "--replace", "--match=jobs", "--from", "rdb:"+snapshot, addrFlag(target)); !strings.Contains(said, "would be copied") {
 		t.Errorf("of an ordinary stream the dry run says %s", said)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"millrace/admin"
+	"millrace/resp"
 )
 
 // exportedLines returns the JSON lines of a cluster, and their file.
@@ -21,6 +22,16 @@ func exportedLines(t *testing.T, c *Cluster) (text, file string) {
 		t.Fatal(err)
 	}
 	return string(data), file
+}
+
+// writeTemp returns a new file with a text.
+func writeTemp(t *testing.T, text string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "all.jsonl")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
 }
 
 func mustPipeline(t *testing.T, c *admin.Conn, count int, command func(i int) []string) {
@@ -115,17 +126,10 @@ func TestImportReplacesPartitions(t *testing.T) {
 		until XLEN {s}:dead => 1
 		XADD KEY DELAY 1h * k a n 2`)
 	text, _ := exportedLines(t, cluster)
-	write := func(text string) string {
-		file := filepath.Join(t.TempDir(), "all.jsonl")
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return file
-	}
 	// The delayed entry is overdue, and the clock of the source was ahead.
 	text = regexp.MustCompile(`"ticket":"\d+`).ReplaceAllString(text, `"ticket":"5`)
 	text = regexp.MustCompile(`"watermark":"[-\d]+`).ReplaceAllString(text, `"watermark":"9000000000000-0`)
-	file := write(text)
+	file := writeTemp(t, text)
 	for _, step := range []struct{ before, match string }{
 		{"XADD KEY * k d n 3", "*"},
 		{"DEL KEY", "s"},
@@ -142,11 +146,11 @@ func TestImportReplacesPartitions(t *testing.T) {
 	}
 
 	// Only the node notices that a ticket is of another partition.
-	damaged := write(strings.NewReplacer(`"ticket":"5-1"`, `"ticket":"5-2"`, `"tickets":1`, `"tickets":2`).Replace(text))
+	damaged := writeTemp(t, strings.NewReplacer(`"ticket":"5-1"`, `"ticket":"5-2"`, `"tickets":1`, `"tickets":2`).Replace(text))
 	if said := mustExec(t, 1, "import", "--from", damaged, "--replace", "--match=s", addrFlag(cluster)); !strings.Contains(said, "key s: partition 1") {
 		t.Errorf("the import says %s", said)
 	}
-	lacking := write(regexp.MustCompile(`(?m)^.*"number":1,.*\n`).ReplaceAllString(text, ""))
+	lacking := writeTemp(t, regexp.MustCompile(`(?m)^.*"number":1,.*\n`).ReplaceAllString(text, ""))
 	if said := mustExec(t, 1, "import", "--from", lacking, "--replace", addrFlag(cluster)); !strings.Contains(said, "nothing was changed") {
 		t.Errorf("the import says %s", said)
 	}
@@ -157,4 +161,102 @@ func TestImportReplacesPartitions(t *testing.T) {
 		t.Errorf("the import says %s", said)
 	}
 	mustPlay(t, n, "s", "XLEN {s}:dead => 1")
+}
+
+// TestImportKeepsDeadLetters lets imports fail in each way that could part a stream from its letters, and brings scaled streams back.
+func TestImportKeepsDeadLetters(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	cluster := Start(t, Options{Nodes: 1, Shards: 2, Args: []string{"--ballast=0"}})
+	n, c := cluster.Nodes[0], adminConn(t, cluster.Nodes[0])
+	mustPlay(t, n, "s", `XPART CREATE KEY 2 BY k
+		XGROUP CREATE KEY g 0
+		XGROUP CFGSET KEY g DEAD-LETTER {s}:dead
+		XGROUP CREATE jobs g 0 MKSTREAM
+		XGROUP CFGSET jobs g DEAD-LETTER {jobs}:dead
+		SET text v`)
+	text, all := exportedLines(t, cluster)
+	fileOf := func(keys ...string) string {
+		var lines []string
+		for _, key := range keys {
+			lines = append(lines, regexp.MustCompile(`(?m)^.*"key":"`+regexp.QuoteMeta(key)+`".*\n`).FindAllString(text, -1)...)
+		}
+		return writeTemp(t, strings.Join(lines, ""))
+	}
+	const linked = `XINFO GROUPS KEY POLICY => .*,dead-letter,\{s\}:dead,.*
+		XINFO GROUPS jobs POLICY => .*,dead-letter,\{jobs\}:dead,.*`
+	refuses := func(code int, want string, args ...string) {
+		t.Helper()
+		before, _ := exportedLines(t, cluster)
+		for _, mode := range []string{"--dry-run", "--dry-run=false"} {
+			said := mustExec(t, code, append([]string{"import", mode, "--replace", "--from", all, addrFlag(cluster)}, args...)...)
+			if !strings.Contains(said, want) || !strings.Contains(said, "nothing was changed") {
+				t.Errorf("%s %v says %s", mode, args, said)
+			}
+		}
+		if after, _ := exportedLines(t, cluster); after != before {
+			t.Fatalf("%v has changed\n%s\nto\n%s", args, before, after)
+		}
+	}
+
+	mustPlay(t, n, "s", "XADD jobs * k a")
+	mustDo(t, c, "ACL", "SETUSER", "ann", "on", ">secret", "+@all", "~s", "~jobs", "~millrace-import:*")
+	password := writeTemp(t, "secret")
+	for _, key := range []string{"s", "jobs"} {
+		refuses(4, "NOPERM", "--match", key, "--user=ann", "--password-file", password)
+	}
+
+	for _, file := range []string{fileOf("s", "{s}:dead"), fileOf("{s}:dead", "s")} {
+		mustPlay(t, n, "s", "XPART SCALE KEY 4\nXADD KEY * k a")
+		refuses(1, "no stream with the same partitions", "--match=s")
+		refuses(1, "delete that stream first", "--match={s}:dead")
+		mustExec(t, 0, "import", "--replace", "--dry-run", "--from", file, addrFlag(cluster))
+		mustExec(t, 0, "import", "--replace", "--from", file, addrFlag(cluster))
+		mustExec(t, 0, "import", "verify", "--replace", "--from", file, addrFlag(cluster))
+		mustPlay(t, n, "s", "XLEN KEY => 0\nDBSIZE => 4\n"+linked)
+	}
+
+	// The key text fails after s was replaced, and in one pipeline with jobs.
+	mustPlay(t, n, "s", "XADD KEY * k a\nDEL text\nXPART CREATE text 1 BY k")
+	mustExec(t, 1, "import", "--replace", "--from", fileOf("s", "text", "jobs"), addrFlag(cluster))
+	mustPlay(t, n, "s", "XLEN KEY => 0\nXLEN jobs => 0\n"+linked)
+
+	mustPlay(t, n, "s", `XGROUP CFGSET KEY g DEAD-LETTER OFF
+		XPART CREATE {s}:other 2 BY k
+		XGROUP CREATE {s}:other g 0
+		XGROUP CFGSET {s}:other g DEAD-LETTER {s}:dead`)
+	refuses(1, "takes those of another stream", "--match=s")
+
+	name := admin.Plain(admin.Field(admin.Field(mustValue(t, c, "XPART", "INFO", "s"), "partitions").Elems[1], "name"))
+	mustPlay(t, n, "s", "DEL KEY {s}:other\nXADD KEY * k a\nXGROUP CREATE "+name+" g 0 MKSTREAM")
+	refuses(1, "the name of partition 1 is taken", "--match=s")
+}
+
+// The letter of an entry from before a SCALE stays in the old partition, also in a copy. No later letter of its key could replace it.
+func TestImportKnowsLateEntriesOfMovedKeys(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	cluster := Start(t, Options{Nodes: 1, Shards: 2, Args: []string{"--ballast=0"}})
+	mustPlay(t, cluster.Nodes[0], "s", `XPART CREATE KEY 1 BY k
+		XGROUP CREATE KEY g 0
+		XGROUP CFGSET KEY g MAX-DELIVERIES 1 DEAD-LETTER {s}:dead
+		XADD KEY * k a n 1
+		XPART SCALE KEY 2
+		XREADGROUP GROUP g ann STREAMS KEY >
+		XNACK KEY g FATAL IDS 1 ID
+		until XLEN {s}:dead => 1`)
+	_, file := exportedLines(t, cluster)
+	mustExec(t, 0, "import", "--replace", "--from", file, addrFlag(cluster))
+	mustPlay(t, cluster.Nodes[0], "s", `XCFGSET {s}:dead COMPACT k => ERR COMPACT is not possible.*
+		XTRIM {s}:dead MAXLEN 0 => 1
+		XCFGSET {s}:dead COMPACT k => OK`)
+}
+
+func mustValue(t *testing.T, c *admin.Conn, words ...string) resp.Value {
+	t.Helper()
+	v, err := c.Do(words...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v
 }

@@ -72,6 +72,7 @@ log:
   the cluster has stream-policies, which apply to imported streams too: "They may delete imported entries. See [Import under a retention](../how-to/migration.md#import-under-a-retention)."
   the file has lost or gained lines since the export: "The end mark counts other lines than the file has. Unless you have edited or filtered the file, copy or export it again."
   the file has no keys: "The JSON lines that `millrace import` was given are empty. Check the `--match` of the export."
+  a group was loaded without its DEAD-LETTER: "The error of `millrace import` gives the cause. Set the option with XGROUP CFGSET, or repeat the import with `--replace`."
   "the file may be cut off: it ends with a stream that lacks its last entry": "An export of release 0.1 or 0.2 has no end mark. Compare the size of the file with the original. XSETID or a trim can leave such a stream too."
   the snapshot cannot be read to its end, so the import copies key by key, as with --scan: "The source has a type that is newer than the tool. Stop the writers of the source, because a scan cannot follow them."
   the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause: "Stop all Sentinels before the cut-over. Give the source's user `+pubsub\\|numsub`, so that the tool can check that."
