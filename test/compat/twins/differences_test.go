@@ -21,6 +21,7 @@ var differences = []struct{ function, page, words string }{
 	{"keepsOrder", "reference/partitions.md", "That holds for all groups after a `READD`"},
 	{"deliversAlike", "reference/partitions.md", "An ordered group must have acknowledged it too"},
 	{"nextOrAwait", "reference/partitions.md", "a read without BLOCK may answer null in between"},
+	{"deletable", "reference/partitions.md", "With `ACKED`, the answer for a missing entry depends on the groups' positions in its partition"},
 	{"mayScale", "reference/partitions.md", "SCALE is refused while the stream, or its stream of dead letters, has COMPACT or delayed entries"},
 	{"scaleLetters", "reference/partitions.md", "If `orders` has scaled while no group named the stream, scale that one too"},
 	{"tryCompact", "reference/partitions.md", "COMPACT in turn is refused while the stream has entries from before its last SCALE"},
@@ -56,10 +57,37 @@ func (p *program) deliversAlike(name string) bool {
 // nextOrAwait is twin.next, but waits for a new partition to open if another entry is expected.
 func (p *program) nextOrAwait(w *twin, group, consumer string, count int, expected bool, options ...string) []entry {
 	page := w.next(group, consumer, count, options...)
-	if len(page) == 0 && expected && w.partitioned && p.scaled {
+	switch {
+	case len(page) > 0 || !w.partitioned || !p.scaled || p.groups[group].paused:
+	case expected:
 		page = w.next(group, consumer, count, append([]string{"BLOCK", "10000"}, options...)...)
+	case group == "filter": // the new partition may have only entries to pass over
+		w.await("the filter passes over the rest", func() bool {
+			page = w.next(group, consumer, count, options...)
+			return len(page) > 0 || slices.ContainsFunc(w.must("XINFO", "GROUPS", w.stream).Elems, func(g resp.Value) bool {
+				return w.fields(g, "name", "lag") == "name=filter lag=0 "
+			})
+		})
 	}
 	return page
+}
+
+// deletable returns the names for a deletion with the option refs. With ACKED, it replaces those of missing entries.
+func (p *program) deletable(names, refs []string) []string {
+	if !slices.Contains(refs, "ACKED") {
+		return names
+	}
+	live := p.twins[0].all()
+	if len(live) == 0 {
+		p.add()
+		return p.deletable(names, refs)
+	}
+	for i, name := range names {
+		if !slices.ContainsFunc(live, func(e entry) bool { return e.name == name }) {
+			names[i] = live[i%len(live)].name
+		}
+	}
+	return names
 }
 
 // mayScale reports whether SCALE is allowed, and checks the refusal if it is not.

@@ -137,7 +137,7 @@ func (p *program) refs() []string { return p.option("", "KEEPREF", "DELREF", "AC
 
 // deletion draws a command that deletes some entries.
 func (p *program) deletion(refs ...string) func(*twin) []string {
-	names := p.someEntries()
+	names := p.deletable(p.someEntries(), refs)
 	if len(refs) == 0 {
 		return func(w *twin) []string { return append([]string{"XDEL", w.stream}, w.ids(names)...) }
 	}
@@ -171,7 +171,7 @@ func (p *program) trim() {
 func (p *program) transaction() {
 	changes := []func(*twin) []string{oneOf(p, p.deletion(), p.deletion(), p.trimming(p.trimRefs(p.option("", "", "DELREF"))...))}
 	if group, ok := p.someGroup(); ok {
-		changes = append(changes, p.acknowledgement(group))
+		changes = append(changes, p.acknowledgement(group, p.option("", "DELREF"))) // see deletable for ACKED
 	}
 	all := p.additions(4)
 	p.same("EXEC", func(w *twin) string {

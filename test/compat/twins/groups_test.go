@@ -208,8 +208,11 @@ func (p *program) readHistory() {
 }
 
 // acknowledgement draws an XACK or an XACKDEL.
-func (p *program) acknowledgement(group string) func(*twin) []string {
-	names, refs, deletes := p.somePending(group), p.refs(), p.rng.IntN(3) == 0
+func (p *program) acknowledgement(group string, refs []string) func(*twin) []string {
+	names, deletes := p.somePending(group), p.rng.IntN(3) == 0
+	if deletes {
+		names = p.deletable(names, refs)
+	}
 	return func(w *twin) []string {
 		if deletes {
 			return slices.Concat([]string{"XACKDEL", w.stream, group}, refs, counted(w.ids(names)))
@@ -219,7 +222,7 @@ func (p *program) acknowledgement(group string) func(*twin) []string {
 }
 
 func (p *program) acknowledge() {
-	p.withGroup(func(name string, _ *group) { p.sameReply(p.acknowledgement(name)) })
+	p.withGroup(func(name string, _ *group) { p.sameReply(p.acknowledgement(name, p.refs())) })
 }
 
 func (p *program) giveBack() {
