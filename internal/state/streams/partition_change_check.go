@@ -55,8 +55,11 @@ func (tx *Tx) applyCheck(c *change, p int) (resp.Value, error) {
 
 // mayHaveMovedKeys reports whether the partition h may have entries whose keys a SCALE has moved. No newer entry would ever replace them.
 func (h *Head) mayHaveMovedKeys() bool {
-	f := &h.part.family
-	return len(f.cuts) > 0 && h.Length > 0 && !maxID(f.cuts[len(f.cuts)-1], f.stray).Less(h.First)
+	last := h.part.family.stray // a stream of letters can have strays without a SCALE of its own
+	if cuts := h.part.family.cuts; len(cuts) > 0 {
+		last = maxID(last, cuts[len(cuts)-1])
+	}
+	return h.Length > 0 && !last.Less(h.First)
 }
 
 // afterCheck ends an XCFGSET that a partition has refused, and otherwise runs it.

@@ -53,9 +53,9 @@ func TestLettersOfPartitions(t *testing.T) {
 func TestCompactRefusesLateEntriesOfMovedKeys(t *testing.T) {
 	const refused = " COMPACT k -> ERR COMPACT is not possible while"
 	r := newChangeRig(t)
-	r.change("XPART CREATE s 2 BY k", "XGROUP CREATE s g 0", lettersOfG)
+	r.change("XPART CREATE s 2 BY k", "XGROUP CREATE s g 0")
 	old := r.add(keyIn(3, 4))
-	r.change("XPART SCALE s 4")
+	r.change("XPART SCALE s 4", lettersOfG)
 	r.expect(1, readAsG, old)
 	r.settle(2 * time.Second)
 	r.change("XCFGSET {s}:dead" + refused)

@@ -141,7 +141,9 @@ func (p *program) deletion(refs ...string) func(*twin) []string {
 	if len(refs) == 0 {
 		return func(w *twin) []string { return append([]string{"XDEL", w.stream}, w.ids(names)...) }
 	}
-	return func(w *twin) []string { return slices.Concat([]string{"XDELEX", w.stream}, refs, counted(w.ids(names))) }
+	return func(w *twin) []string {
+		return slices.Concat([]string{"XDELEX", w.stream}, refs, counted(w.ids(names)))
+	}
 }
 
 // trimming draws an exact XTRIM.
