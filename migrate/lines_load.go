@@ -89,6 +89,9 @@ func (im *Import) eachExported(path string, l *linesLoader, visit func(*fileKey)
 	if err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", path, err)
 	}
+	if f.marks.miscounted != 0 && im.Strict {
+		return fmt.Errorf("%s: line %d: the file has lost or gained lines since the export; nothing was changed", path, f.marks.miscounted)
+	}
 	if f.marks.miscounted != 0 {
 		im.Log.Warn("the file has lost or gained lines since the export", "end_mark_line", f.marks.miscounted)
 	}

@@ -117,31 +117,43 @@ func (l *linesLoader) dropDrafts(err error) {
 
 // load builds the draft of each partition of k.
 func (d *drafts) load(k *fileKey) error {
+	misplaced := 0
 	for i, part := range k.partitions {
 		d.names, d.pieces = append(d.names, string(streams.DraftName(d.id, k.partitioning.Layout.NameOf(i)))), append(d.pieces, 0)
 		part.progress = func(done int64) {
 			d.Progress("loading partition %d of %v: %s lines are done", i, admin.Text(k.Name), admin.Number(done))
 		}
 		send := func(piece *rdb.Stream) error {
-			noteStrays(k.partitioning, i, piece)
+			misplaced += noteStrays(k.partitioning, i, piece)
 			return d.send(piece)
 		}
 		if err := cmp.Or(eachPiece(part.Key, k.Stream.IDMP, send), part.readErr); err != nil {
 			return fmt.Errorf("partition %d: %w", i, err)
 		}
 	}
+	if misplaced > 0 {
+		d.Log.Warn("entries are not in the partitions of their keys", "key", admin.Text(k.Name), "entries", misplaced)
+	}
 	return nil
 }
 
 // noteStrays looks in a piece of partition i for entries whose keys a SCALE has moved, because the stream must refuse COMPACT over them.
-func noteStrays(p *streams.Partitioning, i int, piece *rdb.Stream) {
+// It returns the number of entries that no SCALE of this stream explains, and that are no dead letters, which follow their source.
+func noteStrays(p *streams.Partitioning, i int, piece *rdb.Stream) (misplaced int) {
 	for _, c := range piece.Chunks {
 		for _, e := range c.Entries {
-			if p.Layout.OfKey(partition.Key(e.Words, p.Layout.Field)) != i {
-				p.Partitions[i].Stray = e.ID
+			key := partition.Key(e.Words, p.Layout.Field)
+			if p.Layout.OfKey(key) == i {
+				continue
+			}
+			p.Partitions[i].Stray = e.ID
+			moved := slices.ContainsFunc(p.Layout.Earlier, func(n int) bool { return partition.OfKey(key, n) == i })
+			if isLetter := len(partition.Key(e.Words, []byte("_dead-id"))) > 0; !moved && !isLetter {
+				misplaced++
 			}
 		}
 	}
+	return misplaced
 }
 
 // send adds a piece to the last draft, and keeps the others alive.

@@ -70,6 +70,7 @@ log:
   garbage stays in the bucket for now: "A deletion has failed, or a hold cannot be read, which stops all deletions. The leader tries again within a minute."
   a key of the source is inconsistent: "`millrace import` leaves the key out, or takes a stream by its entries, and goes on. The line has the key and the reason."
   the cluster has stream-policies, which apply to imported streams too: "They may delete imported entries. See [Import under a retention](../how-to/migration.md#import-under-a-retention)."
+  entries are not in the partitions of their keys: "The partition field of these entries was probably edited in the file. They stay where they are, so an ordered group may deliver them beside other entries of their keys. To place them anew, add them to a new stream with XADD."
   the file has lost or gained lines since the export: "The end mark counts other lines than the file has. Unless you have edited or filtered the file, copy or export it again."
   the file has no keys: "The JSON lines that `millrace import` was given are empty. Check the `--match` of the export."
   a group was loaded without its DEAD-LETTER: "The error of `millrace import` gives the cause. Set the option with XGROUP CFGSET, or repeat the import with `--replace`."
