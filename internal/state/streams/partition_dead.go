@@ -62,6 +62,7 @@ const maxNeighbours = 2000
 // alignSalts returns the salts for a CREATE or a SCALE of the stream name, which has the first kept of them already. The router has
 // chosen salts by today's shards. But DEAD-LETTER links only streams with the same salts, and a shard may have been split since the other
 // one was placed. So the salts of a stream in the same slot go first, above all of one that has taken the letters of this name.
+// That one also counts if it has fewer partitions, because it can be scaled.
 func (tx *Tx) alignSalts(name, field []byte, salts []uint32, kept int) ([]uint32, error) {
 	if tx.Level < level.Four || tx.mirroring {
 		return salts, nil
@@ -82,7 +83,11 @@ func (tx *Tx) alignSalts(name, field []byte, salts []uint32, kept int) ([]uint32
 		if err != nil {
 			return nil, err
 		}
-		if !h.isRoot() || h.part.count < len(salts) || !bytes.Equal(h.part.field, field) {
+		if !h.isRoot() || h.part.count <= kept || !bytes.Equal(h.part.field, field) {
+			continue
+		}
+		tookLetters, n := h.part.family.source == string(name), min(h.part.count, len(salts))
+		if n < len(salts) && !tookLetters {
 			continue
 		}
 		l, err := tx.layout(h)
@@ -90,7 +95,7 @@ func (tx *Tx) alignSalts(name, field []byte, salts []uint32, kept int) ([]uint32
 			return nil, err
 		}
 		if slices.Equal(l.Salts[:kept], salts[:kept]) {
-			if salts = l.Salts[:len(salts)]; h.part.family.source == string(name) {
+			if salts = slices.Concat(l.Salts[:n], salts[n:]); tookLetters {
 				break
 			}
 		}

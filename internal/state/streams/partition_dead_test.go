@@ -129,6 +129,7 @@ func TestLettersAfterSplit(t *testing.T) {
 	for name, test := range map[string]struct{ before, after []string }{
 		"source anew":   {[]string{create, group, lettersOfG}, []string{"DEL s -> 1", create, group}},
 		"scaled anew":   {[]string{create, group, lettersOfG, "XPART SCALE s 8"}, []string{"DEL s -> 1", create, "XPART SCALE s 8", group}},
+		"larger anew":   {[]string{create, group, lettersOfG}, []string{"DEL s -> 1", "XPART CREATE s 8 BY k", "XPART SCALE {s}:dead 8", group}},
 		"letters first": {[]string{"XPART CREATE {s}:dead 4 BY k"}, []string{create, group}},
 		"letters later": {[]string{create, group}, []string{"XPART CREATE {s}:dead 4 BY k"}},
 	} {
