@@ -112,7 +112,7 @@ func (p *program) tryCompact() bool {
 	}
 	w := p.twins[1]
 	reply := w.do("XCFGSET", w.stream, "COMPACT", "k")
-	if reply.IsErr() && (!p.scaled || !strings.Contains(string(reply.Str), "SCALE") || len(w.all()) == 0) {
+	if reply.IsErr() && (!p.scaled && !p.strays || !strings.Contains(string(reply.Str), "SCALE") || len(w.all()) == 0) {
 		w.fatalf("COMPACT is refused without cause")
 	}
 	return !reply.IsErr()

@@ -299,12 +299,15 @@ func (p *program) listPending() {
 	})
 }
 
+// earlierStream stands for the name of an entry in the letters that a deleted stream has left.
+const earlierStream = "an earlier stream"
+
 // letterIDs returns the IDs of the dead letters, by a text that says what each letter is about.
 func (w *twin) letterIDs() map[string]string {
 	ids := map[string]string{}
 	for _, letter := range w.must("XRANGE", w.letters(), "-", "+").Elems {
 		fields := letter.Elems[1]
-		about := cmp.Or(w.nameOf[string(admin.Field(fields, "_dead-id").Str)], "an earlier stream") + ": " +
+		about := cmp.Or(w.nameOf[string(admin.Field(fields, "_dead-id").Str)], earlierStream) + ": " +
 			w.fields(fields, "n", "k", "_dead-stream", "_dead-group", "_dead-consumer", "_dead-deliveries", "_dead-reason")
 		for ids[about] != "" {
 			about += "again "
@@ -326,7 +329,7 @@ func (p *program) replay() {
 		if reply == "1" {
 			p.groups["retries"].moved = true
 		}
-		p.strays = p.strays || reply == "2" && p.scaled
+		p.strays = p.strays || reply == "2" && (p.scaled || strings.HasPrefix(letter, earlierStream))
 		return reply + w.byKey(w.all())
 	})
 }
