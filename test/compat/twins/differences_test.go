@@ -21,9 +21,11 @@ var differences = []struct{ function, page, words string }{
 	{"keepsOrder", "reference/partitions.md", "That holds for all groups after a `READD`"},
 	{"deliversAlike", "reference/partitions.md", "An ordered group must have acknowledged it too"},
 	{"nextOrAwait", "reference/partitions.md", "a read without BLOCK may answer null in between"},
+	{"nextOrAwait", "reference/partitions.md", "a read that finds nothing may not create its consumer"},
 	{"deletable", "reference/partitions.md", "With `ACKED`, the answer for a missing entry depends on the groups' positions in its partition"},
 	{"mayScale", "reference/partitions.md", "SCALE is refused while the stream, or its stream of dead letters, has COMPACT or delayed entries"},
 	{"scaleLetters", "reference/partitions.md", "If `orders` has scaled while no group named the stream, scale that one too"},
+	{"teachLayout", "reference/partitions.md", "Until a node has learnt of the SCALE, such an XADD gets `TRYAGAIN`"},
 	{"tryCompact", "reference/partitions.md", "COMPACT in turn is refused while the stream has entries from before its last SCALE"},
 	{"countLag", "reference/partitions.md", "Its `lag` is counted where Redis has none"},
 	{"lag", "how-to/retention.md", "If the position is inside a cold block, all entries of that block count"},
@@ -54,9 +56,12 @@ func (p *program) deliversAlike(name string) bool {
 	return name != "ordered" || !g.behindScale && p.keepsOrder(g)
 }
 
-// nextOrAwait is twin.next, but waits for a new partition to open if another entry is expected.
+// nextOrAwait is twin.next, but waits for a new partition to open if another entry is expected. It always creates the consumer.
 func (p *program) nextOrAwait(w *twin, group, consumer string, count int, expected bool, options ...string) []entry {
 	page := w.next(group, consumer, count, options...)
+	if len(page) == 0 {
+		w.must("XGROUP", "CREATECONSUMER", w.stream, group, consumer)
+	}
 	switch {
 	case len(page) > 0 || !w.partitioned || !p.scaled || p.groups[group].paused:
 	case expected:
@@ -102,6 +107,13 @@ func (p *program) mayScale() bool {
 func (p *program) scaleLetters(w *twin) {
 	if w.partitioned && p.groups["retries"] == nil && w.must("EXISTS", w.letters()).Int == 1 {
 		w.must("XPART", "SCALE", w.letters(), strconv.Itoa(p.partitions))
+	}
+}
+
+// teachLayout makes each node learn the layout, before a pipeline under the names of partitions.
+func (w *twin) teachLayout() {
+	for range w.conns {
+		w.must("XLEN", w.stream)
 	}
 }
 

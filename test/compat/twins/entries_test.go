@@ -86,6 +86,7 @@ func (p *program) addDirectly() {
 		names := []string{w.stream}
 		if w.partitioned {
 			names = w.partitionNames()
+			w.teachLayout()
 		}
 		return w.add(all, func(a addition) string { return names[crc32.ChecksumIEEE([]byte(a.key))%uint32(len(names))] })
 	})
