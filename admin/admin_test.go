@@ -34,11 +34,12 @@ func FuzzText(f *testing.F) {
 }
 
 func TestPlace(t *testing.T) {
+	const sequence = "9223372036854775807" // the greatest that fits a signed number
 	for s, want := range map[string]string{
-		"start": "0-0", "0": "0-0", "5-1": "5-1", "1s": "8999-" + maxSequence, "1h": "0-0", "1970-01-02": "", "2d": "0-0",
-		"1970-01-01T01:00:01+01:00": "999-" + maxSequence, "-1s": "", "$": "", "": "",
-		"1.5s": "8499-" + maxSequence, "1w": "0-0", "2s ago": "7999-" + maxSequence, "6M": "", "@5": "4999-" + maxSequence,
-		"1970-01-01 00:00:02 UTC": "1999-" + maxSequence, "1970-01-01T00:00:02.500Z": "2499-" + maxSequence, "1798315457": "1798315457-0",
+		"start": "0-0", "0": "0-0", "5-1": "5-1", "1s": "8999-" + sequence, "1h": "0-0", "1970-01-02": "", "2d": "0-0",
+		"1970-01-01T01:00:01+01:00": "999-" + sequence, "-1s": "", "$": "", "": "",
+		"1.5s": "8499-" + sequence, "1w": "0-0", "2s ago": "7999-" + sequence, "6M": "", "@5": "4999-" + sequence,
+		"1970-01-01 00:00:02 UTC": "1999-" + sequence, "1970-01-01T00:00:02.500Z": "2499-" + sequence, "1798315457": "1798315457-0",
 	} {
 		if got, err := Place(s, time.UnixMilli(10_000)); got != want || (err != nil) != (want == "") {
 			t.Errorf("%q: %q, %v", s, got, err)
