@@ -68,17 +68,8 @@ func acrossDatabases(usage string, arity int, since, summary string) line {
 // FLUSHALL, FLUSHDB [ASYNC | SYNC]. Every shard removes its names in a record of its own,
 // so if one shard fails, the names of the others are gone.
 func runFlush(c *conn, q *request, argv [][]byte) {
-	if len(argv) > 2 || len(argv) == 2 && !command.IsWord(argv[1], "ASYNC") && !command.IsWord(argv[1], "SYNC") {
-		c.refuse(q, "ERR syntax error")
-		return
-	}
-	if !c.r.flush {
-		whole := "cluster"
-		if q.db != 0 {
-			whole = "database"
-		}
-		c.refuse(q, "ERR "+strings.ToUpper(q.cmd.Name)+" is not allowed: it removes all data of the "+whole+". "+
-			"A node that is to allow it is started with --enable-flush, or with enable-flush in its configuration")
+	if refusal := c.r.refuseFlush(q.db, q.cmd, argv); refusal != "" {
+		c.refuse(q, refusal)
 		return
 	}
 	argv = op.Flush()
@@ -96,6 +87,22 @@ func runFlush(c *conn, q *request, argv [][]byte) {
 	default:
 		c.send(q, joinOK, calls...)
 	}
+}
+
+// refuseFlush returns the refusal of a FLUSHALL or FLUSHDB, or "".
+func (r *Router) refuseFlush(db database.Number, cmd *command.Command, argv [][]byte) string {
+	if len(argv) > 2 || len(argv) == 2 && !command.IsWord(argv[1], "ASYNC") && !command.IsWord(argv[1], "SYNC") {
+		return textSyntax
+	}
+	if r.flush {
+		return ""
+	}
+	whole := "cluster"
+	if db != 0 {
+		whole = "database"
+	}
+	return "ERR " + strings.ToUpper(cmd.Name) + " is not allowed: it removes all data of the " + whole + ". " +
+		"A node that is to allow it is started with --enable-flush, or with enable-flush in its configuration"
 }
 
 // runScan runs a SCAN over the shards that the connection sees.

@@ -90,6 +90,56 @@ func TestDatabaseTransactions(t *testing.T) {
 		"MULTI => +OK", "SELECT 2 => -"+textSelectInMulti, "INCR a => +QUEUED", "EXEC => ~-EXECABORT", "GET a => nil")
 }
 
+func TestAllKeysInTransaction(t *testing.T) {
+	g := newRig(t, 3, func(cfg *Config) { cfg.EnableFlush = true })
+	c, neighbour := g.dialDatabase("1"), g.dialDatabase("4") // they share a shard
+	neighbour.want("SET n 1", "+OK")
+	c.want("SET old 1", "+OK")
+	looks := []string{"KEYS *", "SCAN 0", "DBSIZE", "RANDOMKEY"}
+	c.wantExec(`[["old"], ["0", ["old"]], :1, "old"]`, looks...)
+	c.wantExec(`[["old"]]`, "KEYS o*")
+	c.wantExec(`[+OK, +OK, ["new"], ["0", ["new"]], :1, "new"]`, append([]string{"FLUSHDB", "SET new 1"}, looks...)...)
+	c.wantExec(`[["0", []], -ERR invalid cursor, -ERR syntax error]`, "SCAN 18446744073709551615", "SCAN x", "FLUSHDB NOW")
+	c.want("WATCH new", "+OK")
+	c.wantExec(`[+OK, +OK, [], ["0", []], :0, nil]`, append([]string{"SET brief 1", "FLUSHDB ASYNC"}, looks...)...)
+	neighbour.want("DBSIZE", ":1")
+	neighbour.wantExec("[+OK]", "FLUSHDB")
+	neighbour.want("DBSIZE", ":0")
+}
+
+func TestAllKeysInTransactionRefusals(t *testing.T) {
+	var active atomic.Uint32
+	active.Store(3)
+	g := newRig(t, 1, func(cfg *Config) { cfg.Level = func() uint8 { return uint8(active.Load()) } })
+	c := g.dialDatabase("1")
+	c.wantAll("MULTI => +OK", "SET k v => +QUEUED", "DBSIZE => +QUEUED", "EXEC => ~[+OK, -ERR DBSIZE in a transaction needs feature level 4")
+	active.Store(4)
+	c.wantAll("MULTI => +OK", "FLUSHDB => +QUEUED", "EXEC => ~--enable-flush", "DBSIZE => :1")
+	admin := g.dial()
+	admin.want("ACL SETUSER app on >secret ~* +@all", "+OK")
+	c.wantAll("AUTH app secret => +OK", "MULTI => +OK", "KEYS * => +QUEUED")
+	admin.want("ACL SETUSER app -keys", "+OK")
+	c.wantAll("EXEC => ~[-NOPERM")
+}
+
+func TestTransactionOverTooManyKeysChangesNothing(t *testing.T) {
+	g := newRig(t, 1, func(cfg *Config) { cfg.EnableFlush, cfg.Limits.Keys = true, 5 })
+	c := g.dialDatabase("1")
+	for i := range 10 {
+		line := []byte("MSET")
+		for k := range 1000 {
+			line = fmt.Appendf(line, " k%d v", 1000*i+k)
+		}
+		c.want(string(line), "+OK")
+	}
+	const refused = "EXEC => ~-EXECABORT Transaction discarded because its FLUSHDB may remove at most 10000 keys"
+	c.wantAll("MULTI => +OK", "SET more v => +QUEUED", "FLUSHDB => +QUEUED", refused, "DBSIZE => :10000",
+		"MULTI => +OK", "KEYS k1 => +QUEUED", "EXEC => ~Use SCAN")
+	c.wantExec(`[+OK, ["more"]]`, "SET more v", "KEYS m*")
+	c.wantAll("MULTI => +OK", "FLUSHDB => +QUEUED", refused, "DBSIZE => :10001")
+	c.wantExec("[:1, +OK, :0]", "DEL more", "FLUSHDB", "DBSIZE")
+}
+
 func TestDatabaseRefusals(t *testing.T) {
 	g := newRig(t, 1, nil)
 	g.dialDatabase("5").wantAll("SELECT 16 => -"+textDBIndex, "SELECT -1 => -"+textDBIndex, "SET k v => +OK",

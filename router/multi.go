@@ -47,7 +47,7 @@ var runsInMulti = map[string]bool{
 }
 
 // notInMulti are the commands that cannot be part of an EXEC, with the reason in place
-// of their reply.
+// of their reply. A numbered database allows some of them; see sealNames.
 var notInMulti = map[string]string{
 	"dbsize":    "ERR DBSIZE asks all shards and is not allowed in a transaction",
 	"flushall":  "ERR FLUSHALL goes to all shards and is not allowed in a transaction",
@@ -154,6 +154,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		c.fail(q, err)
 		return
 	}
+	keysLimit := c.r.keysLimit(tx.queue)
 	if len(watched) > 0 {
 		for i := range tx.queue {
 			it := &tx.queue[i]
@@ -161,6 +162,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 				it.denied = textWatchedLogin
 			}
 			c.sealScript(q, it)
+			c.sealNames(q, it, keysLimit)
 		}
 		c.serially(q, func() ([]byte, error) { return c.execWatched(q, tx.queue, watched) })
 		return
@@ -181,6 +183,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			c.r.monitors.show(q.db, c.sock.addr, it.sent)
 		}
 		c.sealScript(q, &it)
+		c.sealNames(q, &it, keysLimit)
 		if tx.queue[i], local[i] = it, c.runLocally(q, it); local[i] == nil {
 			cmds = append(cmds, it.argv)
 			if it.kind() == call.Write {
@@ -266,7 +269,7 @@ func (it *queued) refusal() *resp.Value {
 		e := resp.Err(it.denied)
 		return &e
 	}
-	if text, ok := notInMulti[it.cmd.Name]; ok {
+	if text, ok := notInMulti[it.cmd.Name]; ok && it.sealed == 0 {
 		e := resp.Err(text)
 		return &e
 	}

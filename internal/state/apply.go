@@ -165,8 +165,11 @@ func setNull(replies []resp.Value) {
 	}
 }
 
-// refusalOfUndone returns the refusal of a call with so many commands that has spent its budget, or that a script has aborted.
+// refusalOfUndone returns the refusal of a call with so many commands that has spent its budget, or that a command has aborted.
 func (tx *call) refusalOfUndone(cmds int) *resp.Value {
+	if tx.aborted != nil {
+		return tx.aborted
+	}
 	switch refusal := tx.state.scripts.Refusal(tx.base()); {
 	case refusal != nil:
 		return refusal

@@ -21,6 +21,7 @@ type call struct {
 
 	state      *State        // nil in a read
 	redirected bool          // whether the check of the keys of the last command has answered a redirect
+	aborted    *resp.Value   // the refusal that abort has got, or nil
 	reply      [1]resp.Value // of a call with one command
 }
 
@@ -40,7 +41,13 @@ func callOf(tx *keyspace.Tx) *call { return tx.Machine.(*call) }
 func (tx *call) begin(s *State, r kv.Reader, nowMS int64) {
 	tx.NowMS, tx.Level, tx.FirstSlot, tx.LastSlot = nowMS, s.recordLevel(), s.firstSlot, s.lastSlot
 	tx.KV, tx.Types, tx.Machine, tx.Budget = r, types, tx, math.MaxInt
-	tx.redirected = false
+	tx.redirected, tx.aborted = false, nil
+}
+
+// abort returns the error with which a command has its call undone and refused. The call must have a budget.
+func (tx *call) abort(refusal resp.Value) error {
+	tx.aborted = &refusal
+	return keyspace.ErrOverspent
 }
 
 // writing begins a call that writes into b. The result is valid until the next one.

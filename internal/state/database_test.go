@@ -129,6 +129,12 @@ func TestFlushDatabase(t *testing.T) {
 		}
 	}
 
+	fillDatabase(r, 2, 2500)
+	before := r.Records()
+	if v := doIn(r, 2, "_FLUSHATONCE"); !v.IsErr() || r.Records() != before {
+		t.Errorf("_FLUSHATONCE of a database with a mirror answers %q, or has changed it", v.Str)
+	}
+
 	r = statetest.NewRig(t)
 	if fillDatabase(r, 0, 2500); flushDatabase(r, 0) != 1 {
 		t.Error("a shard without a numbered database needs several steps")

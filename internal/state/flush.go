@@ -60,6 +60,11 @@ func runFlushDB(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if !ok || keyspace.Place(cursor) >= keyspace.EndPlace {
 		return keyspace.ErrCursor, nil
 	}
+	return flushStep(tx, keyspace.Place(cursor))
+}
+
+// flushStep is _FLUSHDB with a valid cursor.
+func flushStep(tx *keyspace.Tx, from keyspace.Place) (resp.Value, error) {
 	if tx.DB == 0 {
 		counts, err := tx.KeyCounts()
 		leased, errLeases := pop.HasNumberedLeases(tx)
@@ -74,7 +79,7 @@ func runFlushDB(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Int(0), err
 		}
 	}
-	names, next, err := namesToFlush(tx, keyspace.Place(cursor))
+	names, next, err := namesToFlush(tx, from)
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -86,7 +91,7 @@ func runFlushDB(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	if n == flushMaxNames && next == 0 { // another step is needed, if only for leases
-		next = max(keyspace.Place(cursor), 1)
+		next = max(from, 1)
 	}
 	for _, name := range names {
 		k, err := tx.LoadKey(name)
@@ -119,4 +124,44 @@ func namesToFlush(tx *keyspace.Tx, from keyspace.Place) (names [][]byte, next ke
 		return true, nil
 	})
 	return names, next, err
+}
+
+// _FLUSHATONCE: takes all steps of _FLUSHDB, for a FLUSHDB in a transaction. If they are too many, or one is refused, the whole
+// call is undone. The flag Large allows that also if the command is alone in its call.
+var flushAtOnceCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_flushatonce", Arity: 1, Flags: command.Write | command.Internal | command.Large, Group: "server", Level: level.Four,
+		Summary: "Removes all keys of one database.",
+	},
+	Work: keyspace.Work{Fixed: flushMaxSteps * flushDBCmd.Work.Fixed},
+	Run:  runFlushAtOnce,
+}
+
+// flushMaxSteps is enough for keyspace.MaxElements keys, unless their names are very long or the database has more leases than that.
+const flushMaxSteps = keyspace.MaxElements/flushMaxNames + 1
+
+var errFlushLarge = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because its FLUSHDB may remove at most %d keys, "+
+	"or fewer with very long names; send FLUSHDB without MULTI", keyspace.MaxElements))
+
+func runFlushAtOnce(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
+	switch keys, err := tx.KeyCount(); {
+	case err != nil:
+		return resp.Value{}, err
+	case keys > keyspace.MaxElements:
+		return resp.Value{}, callOf(tx).abort(errFlushLarge)
+	}
+	var from keyspace.Place
+	for range flushMaxSteps {
+		switch next, err := flushStep(tx, from); {
+		case err != nil:
+			return resp.Value{}, err
+		case next.IsErr():
+			return resp.Value{}, callOf(tx).abort(next)
+		case next.Int == 0:
+			return resp.OK, nil
+		default:
+			from = keyspace.Place(next.Int)
+		}
+	}
+	return resp.Value{}, callOf(tx).abort(errFlushLarge)
 }

@@ -94,6 +94,7 @@ var keyWorkLines = map[string][]string{
 	"_cleanup":         {"_CLEANUP"},
 	"_expire":          {"_EXPIRE"},
 	"_flushdb":         {"SET {millrace-db-1}k v", "_FLUSHDB 0"},
+	"_flushatonce":     {"SET {millrace-db-1}k v", "_FLUSHATONCE"},
 	"_flush":           {"_FLUSH"},
 	"_eval":            {"_EVAL while(1)do(redis.call)('hgetall','h')end 1 h {context}", "_EVAL while(1)do(redis.call)('zpopmin','z')end 1 z {context}"},
 	"_evalsha":         {"_EVALSHA {sha} 1 h {context}"},

@@ -16,6 +16,7 @@ const (
 	NameConfirm      = "_CONFIRM"
 	NameDBSize       = "_DBSIZE"
 	NameFlush        = "_FLUSH"
+	NameFlushAtOnce  = "_FLUSHATONCE"
 	NameFlushDB      = "_FLUSHDB"
 	NameKeys         = "_KEYS"
 	NameKeyspace     = "_KEYSPACE"
@@ -65,6 +66,9 @@ func DBSize() Command { return Command{[]byte(NameDBSize)} }
 
 // Flush removes all keys of a shard.
 func Flush() Command { return Command{[]byte(NameFlush)} }
+
+// FlushAtOnce removes all keys of the command's database, or has its whole call refused. It needs feature level 4.
+func FlushAtOnce() Command { return Command{[]byte(NameFlushAtOnce)} }
 
 // FlushDB removes some keys of the command's database, and answers the next cursor. The first and the last cursor are 0.
 func FlushDB(cursor int64) Command { return Command{[]byte(NameFlushDB), signed(cursor)} }
