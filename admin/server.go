@@ -31,6 +31,9 @@ func (c *Conn) Clients() ([]Client, error) {
 	out, f := []Client{}, map[string]string{}
 	number := func(name string) int64 { n, _ := strconv.ParseInt(f[name], 10, 64); return n }
 	for line := range strings.Lines(string(v.Str)) {
+		if strings.Contains(line, " node=") { // a numbered database also lists the clients of other nodes
+			continue
+		}
 		for pair := range strings.FieldsSeq(line) {
 			name, value, _ := strings.Cut(pair, "=")
 			f[name] = value

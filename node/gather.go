@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -110,6 +111,31 @@ func gather[T any](ctx context.Context, g *gatherer, request []string, merge fun
 		}
 	}
 	return operated(merge(got, missing), nil)
+}
+
+// arrays asks nodes for a part that is an array, and returns an array of these. It leaves out a node that does not answer within
+// partTimeout, or whose release lacks the part. ctx bounds only the wait for other gathers.
+func (g *gatherer) arrays(ctx context.Context, nodes []*placement.Node, name string, words []string) resp.Value {
+	select {
+	case g.slots <- struct{}{}:
+		defer func() { <-g.slots }()
+	case <-ctx.Done():
+		return errManyGathers
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), partTimeout)
+	defer cancel()
+	parts := make([]resp.Value, len(nodes))
+	request := append([]string{name}, words...)
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		if node.ID == g.members.id {
+			parts[i] = g.parts[name].run(ctx, words)
+			continue
+		}
+		wg.Go(func() { parts[i] = g.askPart(ctx, node.ID, request) })
+	}
+	wg.Wait()
+	return resp.Array(slices.DeleteFunc(parts, func(v resp.Value) bool { return v.Kind != resp.KindArray })...)
 }
 
 func (g *gatherer) askOne(ctx context.Context, node string, request ...string) resp.Value {

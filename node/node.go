@@ -351,6 +351,10 @@ func (n *Node) startRouter() (err error) {
 		PubSubParts: func(ctx context.Context, words []string) resp.Value {
 			return n.services.gatherer.pubsubParts(ctx, words)
 		},
+		ClientListParts: func(ctx context.Context, words []string) resp.Value {
+			return n.services.gatherer.clientListParts(ctx, words)
+		},
+		ClientIDBase: clientIDBase(),
 		Limits: router.Limits{
 			MaxConnections: n.limits.files.clients, Connections: n.limits.clientsAtOnce(),
 			OutputHardBytes: int(min(64<<20, n.limits.account.Limit())), Input: n.limits.inputLimits(),

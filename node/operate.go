@@ -114,6 +114,7 @@ func (s *services) parts() subcommands {
 		"backups":  {run: s.catalog.part},
 		"tier":     {max: 1, run: s.tier.part},
 		"dropped":  {min: 1, max: 1, run: s.tier.droppedPart},
+		"clients":  {max: router.MaxClientListWords, run: clientsPart(s.exporter.router)},
 		"pubsub":   {min: 1, max: 1 + router.MaxPubSubWords, run: pubsubPart(s.exporter.router)},
 	}
 }

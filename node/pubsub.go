@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"slices"
-	"sync"
 
 	"millrace/resp"
 	"millrace/router"
@@ -17,25 +15,5 @@ func pubsubPart(r *router.Router) runFunc {
 // pubsubParts implements router.Config.PubSubParts. It leaves out the nodes that do not answer, because their
 // subscribers get no messages either.
 func (g *gatherer) pubsubParts(ctx context.Context, words []string) resp.Value {
-	select {
-	case g.slots <- struct{}{}:
-		defer func() { <-g.slots }()
-	case <-ctx.Done():
-		return errManyGathers
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), partTimeout)
-	defer cancel()
-	nodes := g.members.maps.Table().Nodes()
-	parts := make([]resp.Value, len(nodes))
-	request := append([]string{"pubsub"}, words...)
-	var wg sync.WaitGroup
-	for i, node := range nodes {
-		if node.ID == g.members.id {
-			parts[i] = g.parts["pubsub"].run(ctx, words)
-			continue
-		}
-		wg.Go(func() { parts[i] = g.askPart(ctx, node.ID, request) })
-	}
-	wg.Wait()
-	return resp.Array(slices.DeleteFunc(parts, func(v resp.Value) bool { return v.Kind != resp.KindArray })...)
+	return g.arrays(ctx, g.members.maps.Table().Nodes(), "pubsub", words)
 }

@@ -1,10 +1,8 @@
 package router
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"millrace/command"
@@ -54,7 +52,7 @@ var clientHelp = []string{
 	"    Ends the connections that match every option:",
 	"    * ADDR <ip:port>, LADDR <ip:port>, ID <id>, TYPE <type>, USER <name>, MAXAGE <seconds>, SKIPME (YES|NO)",
 	"LIST [TYPE <type>] [ID <id> ...]",
-	"    Shows the connections to this node, one a line.",
+	"    Shows the connections to this node, or in a numbered database those to all nodes, one a line.",
 	"NO-EVICT (ON|OFF)",
 	"    Closes this connection after the others when clients hold too much memory.",
 	"NO-TOUCH (ON|OFF)",
@@ -188,13 +186,12 @@ func runClientReply(c *conn, q *request, argv [][]byte) {
 	c.answer(q, resp.OK)
 }
 
-// clientListLines are the subcommands of CLIENT that show or steer the connections of
-// this node.
+// clientListLines are the subcommands of CLIENT that show or steer other connections.
 func clientListLines() []line {
 	return []line{
 		clientLine("list [TYPE normal_master_replica_pubsub:(NORMAL|MASTER|REPLICA|PUBSUB)] [ID id:(client-id:int...)]", -2, command.Admin, "2.4.0",
-			"Shows the connections to this node, one a line.", runClientList).
-			costs("O(N log N) for N connections to this node.").tips("nondeterministic_output").history(
+			"Shows the connections, one a line.", runClientList).
+			costs("O(N log N) for N connections.").tips("nondeterministic_output").history(
 			"2.8.12 Each connection is shown with an `id`.",
 			"5.0.0 `TYPE` picks connections by kind.",
 			"6.0.0 The `user` is shown.",
@@ -226,44 +223,6 @@ func clientListLines() []line {
 // CLIENT INFO
 func runClientInfo(c *conn, q *request, _ [][]byte) {
 	c.answer(q, resp.Verbatim(c.describe()))
-}
-
-// CLIENT LIST [TYPE type] [ID id …]: the clients of this node.
-func runClientList(c *conn, q *request, argv [][]byte) {
-	pick := func(*conn) bool { return true }
-	switch {
-	case len(argv) == 2:
-	case len(argv) == 4 && command.IsWord(argv[2], "TYPE"):
-		ofType, ok := typeFilter(argv[3])
-		if !ok {
-			c.refuse(q, "ERR Unknown client type '"+string(cut(argv[3], maxEcho))+"'")
-			return
-		}
-		pick = ofType
-	case len(argv) > 3 && command.IsWord(argv[2], "ID"):
-		ids := make(map[uint64]bool, len(argv)-3)
-		for _, w := range argv[3:] {
-			id, ok := command.ParseInt(w)
-			if !ok {
-				c.refuse(q, "ERR Invalid client ID")
-				return
-			}
-			ids[uint64(id)] = true // no connection has a negative number
-		}
-		pick = func(o *conn) bool { return ids[o.session.id] }
-	default:
-		c.refuse(q, textSyntax)
-		return
-	}
-	all := c.r.clients()
-	slices.SortFunc(all, func(a, b *conn) int { return cmp.Compare(a.session.id, b.session.id) })
-	var b strings.Builder
-	for _, o := range all {
-		if pick(o) && !o.pipe.isDead() {
-			b.WriteString(o.describe())
-		}
-	}
-	c.answer(q, resp.Verbatim(b.String()))
 }
 
 // typeFilter returns the filter for a type of clients. A client here has the type "pubsub" while it has a subscription, and

@@ -69,6 +69,11 @@ type Config struct {
 	// PubSubParts returns an array with the result of Router.PubSubPart on each node that answers, or an error reply.
 	// Default: PUBSUB covers only this node.
 	PubSubParts func(ctx context.Context, words []string) resp.Value
+	// ClientListParts returns an array with the result of Router.ClientListPart on each other node that answers, or an error reply.
+	// Default: CLIENT LIST covers only this node.
+	ClientListParts func(ctx context.Context, words []string) resp.Value
+	// ClientIDBase is added to the IDs of clients, which otherwise count from 1. It keeps those of different nodes apart.
+	ClientIDBase uint64
 	// Progress returns how far the replicas of a shard are, as its leader knows. Default:
 	// WAIT answers 0.
 	Progress func(ctx context.Context, shard uint32) (Progress, error)

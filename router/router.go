@@ -93,6 +93,7 @@ type Router struct {
 
 	hub         *pubsub.Hub                                // the subscribers of this node
 	pubsubParts func(context.Context, []string) resp.Value // see Config; may be nil
+	clientParts func(context.Context, []string) resp.Value // Config.ClientListParts; may be nil
 
 	stop context.CancelFunc
 	wg   sync.WaitGroup // Serve, connections, sweeper
@@ -117,7 +118,7 @@ func New(cfg Config) (*Router, error) {
 		self:   cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, topology: cfg.Topology,
 		version: cmp.Or(cfg.Version, "dev"), info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush,
 		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
-		tiered: cfg.Tiered, defaultDB: database.Number(cfg.DefaultDB), conns: make(map[uint64]*conn),
+		tiered: cfg.Tiered, defaultDB: database.Number(cfg.DefaultDB), conns: make(map[uint64]*conn), nextID: cfg.ClientIDBase, clientParts: cfg.ClientListParts,
 	}
 	r.settings.logLevel = cmp.Or(cfg.LogLevel, new(slog.LevelVar))
 	r.settings.largeRate = cmp.Or(cfg.LargeRate, new(atomic.Int64))
