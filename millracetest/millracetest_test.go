@@ -27,6 +27,9 @@ func TestStart(t *testing.T) {
 		if id, err := connect(t, addr, "").Do(t.Context(), "XADD", "s", "1-1", "a", "b").Text(); id != "1-1" {
 			t.Errorf("%q, %v", id, err)
 		}
+		if info := connect(t, addr, "").Info(t.Context(), "memory").Val(); !strings.Contains(info, "maxmemory:0\r") || strings.Contains(info, "memory_budget:0\r") {
+			t.Errorf("INFO must show a budget, and no bound of the data: %s", info)
+		}
 		if n, err := connect(t, millracetest.Start(t), "").XLen(t.Context(), "s").Result(); n != 0 || err != nil {
 			t.Errorf("a second node has %d entries, %v", n, err)
 		}

@@ -58,7 +58,7 @@ func (i *infoSource) fields(section string) []router.InfoField {
 		heap, resident := memoryInUse()
 		return []router.InfoField{
 			field("used_memory", heap), field("used_memory_rss", resident),
-			field("maxmemory", i.memoryBytes),
+			field("memory_budget", i.memoryBytes),
 		}
 	case "persistence":
 		return []router.InfoField{field("rdb_changes_since_last_save", int64(i.replicas.counts.changes.Load()))}

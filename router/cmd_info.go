@@ -177,6 +177,7 @@ func (r *Router) infoFields(s *infoSection) infoFields {
 	}
 	if s.name == "memory" {
 		r.setPeak(fields)
+		setFragmentation(fields)
 	}
 	for i, f := range fields {
 		bytes, ok := strings.CutSuffix(f.Name, "_human")
@@ -225,10 +226,17 @@ func (r *Router) peakMemory(used uint64) uint64 {
 	}
 }
 
-// maxMemory returns the field maxmemory, which the node sets to its bound.
-func (r *Router) maxMemory() string {
+// setFragmentation fills in mem_fragmentation_ratio. As in Redis, it is used_memory_rss divided by used_memory.
+func setFragmentation(fields infoFields) {
+	used, _ := strconv.ParseFloat(fields.named("used_memory").Value, 64)
+	resident, _ := strconv.ParseFloat(fields.named("used_memory_rss").Value, 64)
+	fields.named("mem_fragmentation_ratio").Value = fmt.Sprintf("%.2f", resident/max(used, 1))
+}
+
+// memoryBudget returns the field memory_budget, which the node sets.
+func (r *Router) memoryBudget() string {
 	i := slices.IndexFunc(infoSections, func(s infoSection) bool { return s.name == "memory" })
-	return r.infoFields(&infoSections[i]).named("maxmemory").Value
+	return r.infoFields(&infoSections[i]).named("memory_budget").Value
 }
 
 // human shows a number of bytes as INFO does: 2013266 is 1.92M.
@@ -368,9 +376,10 @@ func infoMemory(r *Router, f *infoFields) {
 	f.zero("used_memory_lua", "used_memory_vm_eval", "used_memory_scripts_eval", "number_of_cached_scripts",
 		"number_of_functions", "number_of_libraries", "used_memory_vm_functions", "used_memory_vm_total",
 		"used_memory_functions", "used_memory_scripts")
-	f.add("maxmemory", 0)
+	f.add("maxmemory", 0) // memory does not bound the data, and some producers pause when used_memory comes near a bound
 	f.add("maxmemory_human", "0B")
 	f.add("maxmemory_policy", "noeviction")
+	f.zero("memory_budget", "memory_budget_human", "mem_fragmentation_ratio") // infoFields fills them in
 	f.zero("mem_not_counted_for_evict", "mem_replication_backlog", "mem_total_replication_buffers",
 		"mem_clients_slaves")
 	f.add("mem_clients_normal", r.clientSizes().bytes)

@@ -146,7 +146,7 @@ func TestInfo(t *testing.T) {
 			case "keyspace":
 				return []InfoField{{"db0", "keys=3"}}
 			case "memory":
-				return []InfoField{{"maxmemory", "77"}}
+				return []InfoField{{"memory_budget", "77"}, {"used_memory", "40"}, {"used_memory_rss", "50"}}
 			}
 			return nil
 		}
@@ -156,10 +156,11 @@ func TestInfo(t *testing.T) {
 	c.do("XLEN s")
 	c.do("FOO")
 	info := c.do("INFO everything")
+	c.want("CONFIG GET memory-budget", `["memory-budget", "77"]`)
 	for _, want := range []string{
-		`# Server\r\nredis_version:8.6.3\r\n`, `millrace_version:1.2.3\r\nredis_mode:cluster\r\n`, `maxmemory_human:77B\r\n`,
+		`# Server\r\nredis_version:8.6.3\r\n`, `millrace_version:1.2.3\r\nredis_mode:cluster\r\n`, `memory_budget_human:77B\r\n`,
 		`# CPU\r\nused_cpu_sys:`, `# Latencystats\r\nlatency_percentiles_usec_xlen:p50=`, `loading:0\r\n`, `role:master\r\n`,
-		`connected_clients:1\r\n`, `maxmemory:77\r\n`, `# Keyspace\r\ndb0:keys=3\r\n`, `errorstat_ERR:count=2\r\n`,
+		`connected_clients:1\r\n`, `maxmemory:0\r\n`, `mem_fragmentation_ratio:1.25\r\n`, `# Keyspace\r\ndb0:keys=3\r\n`, `errorstat_ERR:count=2\r\n`,
 		`cmdstat_xadd:calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0\r\n`, `cmdstat_xlen:calls=1,`,
 		`aof_rewrite_in_progress:0\r\n`, `rdb_changes_since_last_save:0\r\n`,
 	} {

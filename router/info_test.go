@@ -24,7 +24,7 @@ var redisInfo = map[string]string{
 		used_memory_peak_human used_memory_peak_perc used_memory_lua used_memory_vm_eval
 		used_memory_scripts_eval number_of_cached_scripts number_of_functions number_of_libraries
 		used_memory_vm_functions used_memory_vm_total used_memory_functions used_memory_scripts maxmemory
-		maxmemory_human maxmemory_policy mem_not_counted_for_evict mem_replication_backlog
+		maxmemory_human maxmemory_policy mem_fragmentation_ratio mem_not_counted_for_evict mem_replication_backlog
 		mem_total_replication_buffers mem_clients_slaves mem_clients_normal mem_cluster_links mem_aof_buffer
 		mem_allocator active_defrag_running lazyfree_pending_objects lazyfreed_objects`,
 	"persistence": `
@@ -63,7 +63,7 @@ var redisInfo = map[string]string{
 var unknownInfo = strings.Fields(`
 	gcc_version hz configured_hz lru_clock used_memory_overhead used_memory_startup used_memory_dataset
 	used_memory_dataset_perc allocator_allocated allocator_active allocator_resident total_system_memory
-	mem_fragmentation_ratio mem_fragmentation_bytes expired_keys expired_stale_perc keyspace_hits keyspace_misses`)
+	mem_fragmentation_bytes expired_keys expired_stale_perc keyspace_hits keyspace_misses`)
 
 // INFO has the fields that exporters and clients look for, in Redis's order, and none twice.
 func TestInfoFields(t *testing.T) {
