@@ -11,15 +11,15 @@ import (
 // foreignCommands are the commands without subcommands that Redis 6 to 8 or Valkey 8 and 9 have, and Millrace lacks.
 var foreignCommands = strings.Fields(`
 	arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
-	arscan arseek arset bitcount bitop bitpos blmpop bzmpop
+	arscan arseek arset bitcount bitop bitpos
 	clusterscan delifeq gcra geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
 	georadiusbymember_ro geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex host: hpersist
-	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx lmpop
+	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx
 	pfadd pfcount pfdebug pfmerge pfselftest post
-	restore-asking sdiff sdiffstore setbit sflush sinter sintercard sinterstore
+	restore-asking sdiffstore setbit sflush sintercard sinterstore
 	smove sort sort_ro stralgo
-	sunion sunionstore trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
-	vrange vrem vsetattr vsim zdiff zdiffstore zinter zintercard zinterstore zlexcount zmpop zrandmember zrangestore
+	sunionstore trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
+	vrange vrem vsetattr vsim zdiff zdiffstore zinter zintercard zinterstore zlexcount zrandmember zrangestore
 	zremrangebylex zunion zunionstore`)
 
 // foreignSubcommands are the subcommands that these servers have and Millrace lacks, by command.

@@ -7,7 +7,7 @@ import (
 
 func TestRulesAboutCommandsThatMillraceLacks(t *testing.T) {
 	const rules = "+@all -pfcount +geoadd -hotkeys +hotkeys|get -client|capa +pfadd|jobs -json.set +ft.config|get -@search -set"
-	u := user(t, "on nopass ~* alldbs "+rules+" (+blmpop ~a)")
+	u := user(t, "on nopass ~* alldbs "+rules+" (+smove ~a)")
 	users, err := Parse(table, map[string]Rules{"joe": {Text: u.Rules()}}, NewDefault(""))
 	if err != nil {
 		t.Fatal(err)

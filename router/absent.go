@@ -12,12 +12,10 @@ type absentCommands struct{ names, why string }
 
 // absentData are those of them that work on data types which Millrace has.
 var absentData = []absentCommands{
-	{"SUNION SINTER SDIFF SUNIONSTORE SINTERSTORE SDIFFSTORE SINTERCARD", "Millrace has no set algebra; read the sets with SSCAN or SMISMEMBER"},
+	{"SUNIONSTORE SINTERSTORE SDIFFSTORE SINTERCARD", "Millrace lacks it; use SUNION, SINTER or SDIFF"},
 	{"SMOVE", "Millrace lacks it; use SREM and SADD in a MULTI"},
-	{"ZUNION ZINTER ZDIFF ZUNIONSTORE ZINTERSTORE ZDIFFSTORE ZINTERCARD ZRANGESTORE", "Millrace has no set algebra; read the sorted sets with ZRANGE or ZMSCORE"},
+	{"ZUNION ZINTER ZDIFF ZUNIONSTORE ZINTERSTORE ZDIFFSTORE ZINTERCARD ZRANGESTORE", "Millrace does not combine sorted sets; read them with ZRANGE or ZMSCORE"},
 	{"SORT SORT_RO", "Millrace sorts only in sorted sets; use one, or sort in the client"},
-	{"LMPOP BLMPOP", "Millrace lacks it; use LPOP or RPOP with a count, or BLPOP or BRPOP with several keys"},
-	{"ZMPOP BZMPOP", "Millrace lacks it; use ZPOPMIN or ZPOPMAX with a count, or BZPOPMIN or BZPOPMAX with several keys"},
 	{
 		"HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HEXPIRETIME HPEXPIRETIME HTTL HPTTL HPERSIST HGETEX HSETEX",
 		"Millrace has no field expiry; use a key with EXPIRE for each field",

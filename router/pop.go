@@ -14,8 +14,12 @@ func runPop(c *conn, q *request, argv [][]byte) {
 	for _, k := range q.cmd.KeyIndexes(argv) {
 		names = append(names, argv[k])
 	}
-	shard, err := c.r.oneSlot(names)
 	p, e := pop.Parse(argv)
+	if len(names) == 0 { // numkeys is wrong, which Parse has refused
+		c.answer(q, *e)
+		return
+	}
+	shard, err := c.r.oneSlot(names)
 	switch {
 	case err != nil:
 		c.fail(q, explainSlots(err, q.cmd, argv))

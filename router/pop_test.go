@@ -209,3 +209,30 @@ func TestPopInNumberedDatabase(t *testing.T) {
 	}
 	c.want("BLPOP a 0", `["a", "2"]`)
 }
+
+func TestPopsWithCountsAndCombinedSets(t *testing.T) {
+	c := newRig(t, 3, nil).dial()
+	refused := func(code string) {
+		t.Helper()
+		for _, line := range []string{"LMPOP 2 a b LEFT", "ZMPOP 2 a b MIN", "BLMPOP 0 2 a b LEFT", "BZMPOP 0 2 a b MIN", "SUNION a b", "SINTER a b", "SDIFF a b"} {
+			if got := c.do(line); !strings.HasPrefix(got, code) {
+				t.Errorf("%s: %s, want %s", line, got, code)
+			}
+		}
+	}
+	refused("-CROSSSLOT")
+	c.want("BLMPOP 0 0 a LEFT", "-ERR numkeys should be greater than 0")
+	c.want("BLMPOP 0 9 a LEFT", "-ERR syntax error")
+	c.want("SELECT 2", "+OK")
+	c.want("RPUSH b 1 2 3 4 5", ":5")
+	c.want("BLMPOP 0 2 a b LEFT COUNT 2", `["b", ["1", "2"]]`)
+	c.want("LMPOP 2 a b RIGHT", `["b", ["5"]]`)
+	c.want("ZADD z 1.5 m 2 n", ":2")
+	c.want("BZMPOP 0 2 a z MIN", `["z", [["m", "1.5"]]]`)
+	c.want("SADD s x", ":1")
+	c.wantExec(`[["b", ["3"]], ["z", [["n", "2"]]], ["x"]]`, "BLMPOP 0 2 a b LEFT", "ZMPOP 2 a z MAX", "SUNION a s")
+	c.want("EVAL return{redis.call('blmpop',0,2,'a','b','left'),redis.call('sdiff','s','a')} 0", `[["b", ["4"]], ["x"]]`)
+	c.want("ACL SETUSER worker on nopass +@all ~a", "+OK")
+	c.want("AUTH worker any", "+OK")
+	refused("-NOPERM")
+}

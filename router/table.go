@@ -181,4 +181,5 @@ var fanOuts = map[string]handler{
 	"scan":  runScan,
 	"xread": runXRead, "xreadgroup": runXRead,
 	"blpop": runPop, "brpop": runPop, "blmove": runPop, "brpoplpush": runPop, "bzpopmin": runPop, "bzpopmax": runPop,
+	"blmpop": runPop, "bzmpop": runPop,
 }

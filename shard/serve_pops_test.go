@@ -21,7 +21,7 @@ type popper struct {
 func newPopper(t *testing.T) *popper {
 	c := newStreamCluster(t, "a")
 	tune := c.tune
-	c.tune = func(id string, cfg *Config) { tune(id, cfg); cfg.Level = func() uint8 { return level.Three } }
+	c.tune = func(id string, cfg *Config) { tune(id, cfg); cfg.Level = func() uint8 { return level.Four } }
 	c.startAll()
 	return &popper{t: t, n: c.leader()}
 }
@@ -69,6 +69,8 @@ func TestPopsAreWokenByAnyWrite(t *testing.T) {
 		{"BLPOP k 0", "LMOVE {k}2 k LEFT LEFT"},
 		{"BRPOPLPUSH k {k}3 0", "RPUSH k elem"},
 		{"BLPOP k 0", "BLMOVE {k}3 k LEFT LEFT 0"},
+		{"BLMPOP 0 2 {k}0 k LEFT COUNT 5", "RPUSH k other elem"},
+		{"BZMPOP 0 1 k MIN COUNT 5", "ZADD k 1 other 2 elem"},
 		{"BZPOPMIN k 0", "ZADD k 1 elem"},
 		{"BZPOPMAX k 0", "ZINCRBY k 1 elem"},
 	} {
@@ -88,6 +90,19 @@ func TestPopsAreWokenByAnyWrite(t *testing.T) {
 	p.submit("LPUSH k elem")
 	p.gets(first, "elem")
 	p.gets(last, "elem")
+}
+
+func TestPopsWithCountsInOrderOfArrival(t *testing.T) {
+	t.Parallel()
+	p := newPopper(t)
+	pops := []<-chan call.Result{p.wait("BLMPOP 0 1 k LEFT COUNT 2", 1), p.wait("BLPOP k 0", 2), p.wait("BLMPOP 0 1 k LEFT COUNT 2", 3)}
+	p.n.together(func() {
+		p.submit("RPUSH k a b c d e f")
+		pops = append(pops, p.pop("BLMPOP 0 1 k LEFT COUNT 9"))
+	})
+	for i, want := range []string{"\na\r\n$1\r\nb\r", "\nc\r", "\nd\r\n$1\r\ne\r", "\nf\r"} {
+		p.gets(pops[i], want)
+	}
 }
 
 // A pop that arrives with a push comes after those that wait, whether or not the leader foresees the push.

@@ -40,8 +40,10 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	if err != nil {
 		return nil, nil, err
 	}
-	if tx.Level < level.Three && slices.ContainsFunc(cmds, needsLevelThree) {
-		return nil, &errEarly, nil
+	early := tx.Level < level.Three && slices.ContainsFunc(cmds, needsLevelThree) ||
+		tx.Level < level.Four && slices.ContainsFunc(cmds, needsLevelFour)
+	if early {
+		return nil, &keyspace.ErrEarly, nil
 	}
 	var point keyspace.Savepoint
 	undoable, err := tx.setBudget(cmds)
@@ -221,10 +223,7 @@ func (s *State) noteLevel(l uint8) {
 	}
 }
 
-// errEarly refuses a call from a router that has heard of an upgrade before the leader has.
-var errEarly = resp.Err("TRYAGAIN The shard has yet to hear of the upgrade. The command was not done.")
-
-// needsLevelThree reports whether a command gets errEarly in a record below level 3. The internal commands of partitions,
+// needsLevelThree reports whether a command gets keyspace.ErrEarly in a record below level 3. The internal commands of partitions,
 // intents and mirrors do not: their senders expect answers of their own.
 func needsLevelThree(argv [][]byte) bool {
 	in := invoke(argv)
@@ -233,4 +232,10 @@ func needsLevelThree(argv [][]byte) bool {
 		return in.DB != 0
 	}
 	return !c.Is(command.Internal) || c.Group != "stream" && c.Group != "transactions" && !c.Is(command.Guard)
+}
+
+// needsLevelFour is needsLevelThree for level 4. Internal commands check this level themselves.
+func needsLevelFour(argv [][]byte) bool {
+	c := invoke(argv).Cmd
+	return c != nil && c.Level >= level.Four && !c.Is(command.Internal)
 }

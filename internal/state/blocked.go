@@ -42,6 +42,7 @@ func (b *Blocked) Ages() bool { return b.read.Args.Claims }
 
 // Takes returns the group for which the command takes entries or elements, in the form that Stock wants, and how many of one key at
 // most. ok is false for an XREAD, which leaves all entries to others. All pops of one type count as a group.
+// A pop with a count is said to take one element, so that the pops behind it are served too, and no new one overtakes them.
 func (b *Blocked) Takes() (group string, most int, ok bool) {
 	if b.Pops() {
 		return pop.GroupOf(b.pop), 1, true

@@ -23,6 +23,7 @@ var budgetLines = []string{
 	"XPENDING s g - + 20", "XPENDING s g IDLE 1 - + 20", "XINFO STREAM s FULL", "MEMORY USAGE s",
 	"HDEL h a b", "HSET h c 1", "HGETALL h", "ZREMRANGEBYRANK z 0 20", "ZPOPMIN z 20", "ZADD z 5 m1 6 m2",
 	"ZREMRANGEBYSCORE z 0 20", "ZRANGE z 0 20", "ZRANK z m20", "LCS k1 k2", "_KEYS * 10",
+	"SUNION m few", "SINTER m m", "SDIFF m few m", "ZMPOP 2 none z MIN COUNT 20",
 }
 
 // endsRig is wideRig with more types, and a string whose GET costs bigUnits and one unit.
@@ -32,7 +33,9 @@ func endsRig(t *testing.T) *statetest.Rig {
 	r.Do("XGROUP CREATE s g2 0")
 	for i := range 30 {
 		r.Do(fmt.Sprintf("ZADD z %d m%d", i, i))
+		r.Do(fmt.Sprintf("SADD m m%d", i))
 	}
+	r.Do("SADD few m1 m2")
 	r.Do("SET k1 " + strings.Repeat("ab", 50))
 	r.Do("SET k2 " + strings.Repeat("ba", 50))
 	r.Do("SET big " + strings.Repeat("x", bigBytes))

@@ -39,5 +39,9 @@ func TestEarlyCallsHaveNoEffect(t *testing.T) {
 			t.Errorf("%s: %s", call, v.Str)
 		}
 	}
+	r.State.SetLevel(level.Three)
+	if v := r.Apply(set, statetest.Argv("LMPOP", "1", "{k}l", "LEFT"))[0]; !strings.HasPrefix(string(v.Str), "TRYAGAIN") {
+		t.Errorf("LMPOP at level 3: %s", v.Str)
+	}
 	r.WantShown("_DBSIZE", ":0")
 }

@@ -73,7 +73,7 @@ var setPolicies = keyspace.Command{
 	Work: keyspace.ValueWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		if tx.Level < level.Four {
-			return errEarly, nil
+			return keyspace.ErrEarly, nil
 		}
 		stored, err := callOf(tx).PoliciesText()
 		if err != nil || !bytes.Equal(stored, argv[1]) {

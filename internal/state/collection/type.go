@@ -25,7 +25,7 @@ var Set = dataType(keyspace.DataType{
 	Number: keyspace.TypeSet,
 	Name:   "set",
 	Commands: []*keyspace.Command{
-		&sadd, &scard, &sismember, &smembers, &smismember, &spop, &srandmember, &srem, &sscan,
+		&sadd, &scard, &sdiff, &sinter, &sismember, &smembers, &smismember, &spop, &srandmember, &srem, &sscan, &sunion,
 	},
 	Kinds: string(kindField),
 }, func(v *rdb.Value) bool { return v.Set != nil })

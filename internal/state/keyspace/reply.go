@@ -20,6 +20,9 @@ var (
 	ErrRestoreFormat = resp.Err("ERR Bad data format")
 )
 
+// ErrEarly refuses a call from a router that has heard of an upgrade before the leader has.
+var ErrEarly = resp.Err("TRYAGAIN The shard has yet to hear of the upgrade. The command was not done.")
+
 // SettingRefusal returns the refusal of CONFIG SET for a fault in the value of a parameter.
 func SettingRefusal(name, fault string) *resp.Value {
 	return new(resp.Err("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + fault))

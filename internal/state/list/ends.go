@@ -203,12 +203,17 @@ func runPop(tx *keyspace.Tx, argv [][]byte, end End) (resp.Value, error) {
 	case refusal != nil:
 		return *refusal, nil
 	case count >= 0:
-		return updateList(tx, argv[1], resp.NullArray(), func(l access) (resp.Value, error) { return l.popMany(end, count) })
+		return PopMany(tx, argv[1], end, count)
 	}
 	return withList(tx, argv[1], resp.Null(), func(l access) (resp.Value, error) {
 		value, err := Pop(tx, &l.Key, end)
 		return resp.Bulk(value), err
 	})
+}
+
+// PopMany runs LPOP or RPOP with a count.
+func PopMany(tx *keyspace.Tx, key []byte, end End, count int64) (resp.Value, error) {
+	return updateList(tx, key, resp.NullArray(), func(l access) (resp.Value, error) { return l.popMany(end, count) })
 }
 
 // popMany removes up to count elements at an end, and answers them.

@@ -13,7 +13,9 @@ import (
 )
 
 // Commands lists the commands of this package.
-var Commands = []*keyspace.Command{&blmove, &blpop, &brpop, &brpoplpush, &bzpopmax, &bzpopmin, &confirmCmd, &popCmd, &returnCmd}
+var Commands = []*keyspace.Command{
+	&blmove, &blmpop, &blpop, &brpop, &brpoplpush, &bzmpop, &bzpopmax, &bzpopmin, &lmpop, &zmpop, &confirmCmd, &popCmd, &returnCmd,
+}
 
 // The blocking pops. Run answers at once and takes no lease, as these commands do in a transaction or a script. A client
 // that sends one by itself gets _POP; see lease.go.
@@ -87,15 +89,30 @@ func ofKeys(name, group, since, summary string) keyspace.Command {
 	return keyspace.Command{Command: c, Work: keyspace.KeysWork, Run: runNow}
 }
 
-// Args holds the arguments of a blocking pop.
+// Args holds the arguments of a pop.
 type Args struct {
 	Sources     [][]byte // in the order in which they are tried
 	Destination []byte   // of a move
 	TimeoutMS   int64    // zero: for ever
 
+	firstKey int   // the index of Sources[0] among the arguments
+	count    int64 // the most elements that LMPOP and its relatives take; zero for other pops
 	typ      keyspace.Type
 	moves    bool
 	from, to list.End // the least score of a sorted set is at its left end
+}
+
+// origin returns where the elements of p come from.
+func (p *Args) origin() origin {
+	switch {
+	case p.moves:
+		return fromMove
+	case p.typ == keyspace.TypeZSet:
+		return fromZSet
+	case p.from == list.Right:
+		return fromRight
+	}
+	return fromLeft
 }
 
 var (
@@ -105,14 +122,14 @@ var (
 	errManyKeys        = resp.Err("ERR the command names more than 10000 keys; send it in parts")
 )
 
-// Parse reads the arguments of BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BZPOPMIN or BZPOPMAX. It refuses all other commands.
+// Parse reads the arguments of a pop of this package, such as BLPOP or LMPOP. It refuses all other commands.
 func Parse(argv [][]byte) (p Args, refusal *resp.Value) {
 	n := len(argv)
 	if n < 3 {
 		return p, &command.ErrSyntax
 	}
 	is := func(name string) bool { return command.IsWord(argv[0], name) }
-	p = Args{Sources: argv[1 : n-1], typ: keyspace.TypeList, from: list.Left, to: list.Left}
+	p = Args{Sources: argv[1 : n-1], firstKey: 1, typ: keyspace.TypeList, from: list.Left, to: list.Left}
 	ok := true
 	switch {
 	case is("BLPOP"):
@@ -122,6 +139,14 @@ func Parse(argv [][]byte) (p Args, refusal *resp.Value) {
 		p.typ = keyspace.TypeZSet
 	case is("BZPOPMAX"):
 		p.typ, p.from = keyspace.TypeZSet, list.Right
+	case is("LMPOP"):
+		return parseMany(argv, 1, keyspace.TypeList)
+	case is("ZMPOP"):
+		return parseMany(argv, 1, keyspace.TypeZSet)
+	case is("BLMPOP"):
+		return parseBlockingMany(argv, keyspace.TypeList)
+	case is("BZMPOP"):
+		return parseBlockingMany(argv, keyspace.TypeZSet)
 	case is("BRPOPLPUSH") && n == 4:
 		p.moves, p.from = true, list.Right
 	case is("BLMOVE") && n == 6:
@@ -200,27 +225,28 @@ func firstSource(tx *keyspace.Tx, p *Args) (k *keyspace.Key, mistyped bool, err 
 	return nil, mistyped, nil
 }
 
-// takeFrom pops or moves one element of k.
+// takeFrom pops or moves the elements that p asks for from k.
 func takeFrom(tx *keyspace.Tx, k *keyspace.Key, p *Args) (e popped, refusal *resp.Value, err error) {
-	e.key = k.Name
+	e = popped{origin: p.origin(), key: k.Name}
 	switch {
+	case p.count > 0:
+		return takeMany(tx, k, p)
 	case p.moves:
 		v, err := list.Move(tx, k.Name, p.Destination, p.from, p.to)
 		if v.IsErr() {
 			refusal = &v
 		}
-		return popped{origin: fromMove, key: e.key, element: v.Str}, refusal, err
+		e.elements = []element{{value: v.Str}}
+		return e, refusal, err
 	case p.typ == keyspace.TypeList:
-		if e.origin = fromLeft; p.from == list.Right {
-			e.origin = fromRight
-		}
-		e.element, err = list.Pop(tx, k, p.from)
+		value, err := list.Pop(tx, k, p.from)
+		e.elements = []element{{value: value}}
 		return e, nil, err
 	}
 	v, err := collection.PopMembers(tx, [][]byte{nil, k.Name}, p.from == list.Right)
 	if err != nil || v.IsErr() {
 		return e, &v, err
 	}
-	e.origin, e.element, e.score = fromZSet, v.Elems[0].Str, v.Elems[1].Float
+	e.elements = []element{{v.Elems[0].Str, v.Elems[1].Float}}
 	return e, nil, nil
 }

@@ -1,4 +1,5 @@
-// Package pop implements the blocking pops of lists and sorted sets: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BZPOPMIN and BZPOPMAX.
+// Package pop implements the blocking pops of lists and sorted sets: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BZPOPMIN, BZPOPMAX,
+// BLMPOP and BZMPOP. It also has LMPOP and ZMPOP, which choose among several keys in the same way.
 //
 // A popped element whose reply is lost would be a lost job. So the router wraps a client's pop in _POP, which keeps the element in
 // a lease that no other command sees:

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"millrace/internal/base/wire"
 	"millrace/internal/format/database"
@@ -29,9 +30,17 @@ import (
 //	| u8 = 1  |          |            |           |           |                          |         |
 //	+---------+----------+------------+-----------+-----------+--------------------------+---------+
 //
+// From feature level 4 on, the lease of a BLMPOP or BZMPOP has another value. Its last two fields repeat for each element.
+//
+//	+---------+----------+------------+-----------+--------------------------+-----------+------------------------------+
+//	| version | atMS u64 | serial u64 | origin u8 | key: length uvarint, n B | score u64 | element: length uvarint, n B |
+//	| u8 = 2  |          |            |           |                          |           |                              |
+//	+---------+----------+------------+-----------+--------------------------+-----------+------------------------------+
+//
 // A confirmation is the slot of the key as a u16, and then the second key from atMS on.
 const (
 	leaseVersion      = 1
+	leaseVersionMany  = 2
 	qualifiedIDBytes  = 1 + len(LeaseID{})
 	timeNameLen       = 8 + qualifiedIDBytes // of the part of the second key after atMS
 	confirmationBytes = 2 + 8 + timeNameLen
@@ -50,25 +59,50 @@ const (
 
 var originNames = map[origin]string{fromLeft: "left", fromRight: "right", fromZSet: "zset", fromMove: "moved"}
 
-// popped is an element that a blocking pop has taken.
+// popped holds the elements that a pop has taken.
 type popped struct {
-	origin       origin
-	key, element []byte
-	score        float64
+	origin   origin
+	key      []byte
+	elements []element // in the order of the reply; exactly one unless many is set
+	many     bool      // whether the pop is LMPOP or a relative, whose reply has an array of elements
+}
+
+// element is an element of a list, or a member of a sorted set with its score.
+type element struct {
+	value []byte
+	score float64
+}
+
+// size returns the bytes of the key and the elements.
+func (e *popped) size() int {
+	n := len(e.key)
+	for _, one := range e.elements {
+		n += len(one.value)
+	}
+	return n
 }
 
 // reply returns the reply of the pop to a client of db.
 func (e *popped) reply(db database.Number) resp.Value {
-	switch e.origin {
-	case fromMove:
-		return resp.Bulk(e.element)
-	case fromZSet:
-		return resp.Array(resp.Bulk(db.Name(e.key)), resp.Bulk(e.element), resp.Double(e.score))
+	key, first := resp.Bulk(db.Name(e.key)), e.elements[0]
+	switch {
+	case e.many:
+		all := make([]resp.Value, len(e.elements))
+		for i, one := range e.elements {
+			if all[i] = resp.Bulk(one.value); e.origin == fromZSet {
+				all[i] = resp.Array(all[i], resp.Double(one.score))
+			}
+		}
+		return resp.Array(key, resp.Array(all...))
+	case e.origin == fromMove:
+		return resp.Bulk(first.value)
+	case e.origin == fromZSet:
+		return resp.Array(key, resp.Bulk(first.value), resp.Double(first.score))
 	}
-	return resp.Array(resp.Bulk(db.Name(e.key)), resp.Bulk(e.element))
+	return resp.Array(key, resp.Bulk(first.value))
 }
 
-// lease keeps a popped element until its client has the reply.
+// lease keeps the elements of a pop until its client has the reply.
 type lease struct {
 	popped
 	id   []byte // the qualified ID: the number of the database, and then the LeaseID
@@ -106,20 +140,43 @@ func leaseKey(home uint16, id []byte) []byte {
 }
 
 func (l *lease) encode() []byte {
-	b := append(make([]byte, 0, 32+len(l.key)+len(l.element)), leaseVersion)
+	version := byte(leaseVersion)
+	if l.many {
+		version = leaseVersionMany
+	}
+	b := append(make([]byte, 0, 32+l.size()), version)
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(l.atMS)), l.serial)
-	b = binary.BigEndian.AppendUint64(append(b, byte(l.origin)), math.Float64bits(l.score))
-	return append(wire.AppendBytes(b, l.key), l.element...)
+	b = append(b, byte(l.origin))
+	if !l.many {
+		b = binary.BigEndian.AppendUint64(b, math.Float64bits(l.elements[0].score))
+		return append(wire.AppendBytes(b, l.key), l.elements[0].value...)
+	}
+	b = wire.AppendBytes(b, l.key)
+	for _, one := range l.elements {
+		b = wire.AppendBytes(binary.BigEndian.AppendUint64(b, math.Float64bits(one.score)), one.value)
+	}
+	return b
 }
 
 // decodeLease reads a lease, which shares memory with key and value.
 func decodeLease(key, value []byte) (lease, error) {
 	r := keyspace.NewReader(value)
-	r.Require(r.U8() == leaseVersion && len(key) == leaseKeyBytes)
+	version := r.U8()
+	r.Require((version == leaseVersion || version == leaseVersionMany) && len(key) == leaseKeyBytes)
 	l := lease{id: key[keyspace.SystemPrefixLen:], atMS: int64(r.U64()), serial: r.U64()}
-	l.origin, l.score, l.key = origin(r.U8()), math.Float64frombits(r.U64()), r.Bytes()
-	l.element = r.Take(uint64(len(r.Rest)))
-	r.Require(originNames[l.origin] != "" && !math.IsNaN(l.score))
+	l.origin, l.many = origin(r.U8()), version == leaseVersionMany
+	if l.many {
+		l.key = r.Bytes()
+		for len(r.Rest) > 0 && !r.Bad {
+			l.elements = append(l.elements, element{score: math.Float64frombits(r.U64()), value: r.Bytes()})
+		}
+	} else {
+		score := math.Float64frombits(r.U64())
+		l.key = r.Bytes()
+		l.elements = []element{{r.Take(uint64(len(r.Rest))), score}}
+	}
+	noNumber := func(one element) bool { return math.IsNaN(one.score) }
+	r.Require(originNames[l.origin] != "" && len(l.elements) > 0 && !slices.ContainsFunc(l.elements, noNumber))
 	return l, r.Err("lease", key)
 }
 
@@ -149,7 +206,11 @@ func printValue(key, value []byte) (string, error) {
 		return "-", nil
 	}
 	l, err := decodeLease(key, value)
-	return fmt.Sprintf("atMS=%d #%d %s key=%q element=%q score=%v", l.atMS, l.serial, originNames[l.origin], l.key, l.element, l.score), err
+	text := fmt.Appendf(nil, "atMS=%d #%d %s key=%q", l.atMS, l.serial, originNames[l.origin], l.key)
+	for _, one := range l.elements {
+		text = fmt.Appendf(text, " element=%q score=%v", one.value, one.score)
+	}
+	return string(text), err
 }
 
 // Check collects the leases of a shard for the consistency check. All leases of a section come before its time index.

@@ -22,9 +22,10 @@ const (
 	// MaxConfirmations is the greatest number of confirmations in one _CONFIRM.
 	MaxConfirmations = 1024
 
-	// One _RETURN ends after so many leases, or so many bytes of their elements and keys.
-	returnMaxLeases = 256
-	returnMaxBytes  = 1 << 20
+	// One _RETURN ends after so many leases, so many elements, or so many bytes of elements and keys. A lease returns as a whole.
+	returnMaxLeases   = 256
+	returnMaxElements = 1024
+	returnMaxBytes    = 1 << 20
 )
 
 // ErrLeaseLevel is the refusal of a change of LeaseSetting below feature level 3.
@@ -34,7 +35,7 @@ var ErrLeaseLevel = *keyspace.SettingRefusal(LeaseSetting, "it needs feature lev
 type LeaseID [16]byte
 
 // _POP lease-id command: runs a blocking pop, such as BLPOP a b 0, under a lease. If the ID has a lease
-// already, _POP takes nothing and answers the element of that lease. The reply is one of these:
+// already, _POP takes nothing and answers the elements of that lease. The reply is one of these:
 //
 //	[confirmation, reply]  the argument of _CONFIRM, which is empty if there is no lease, and the client's reply
 //	null                   no source has an element, so the call may wait
@@ -45,7 +46,7 @@ var popCmd = keyspace.Command{
 		Keys:    command.Keys{Find: findKeys, Access: "RW access delete"},
 		Summary: "Runs a blocking pop, and keeps its element until the reply is confirmed.",
 	},
-	Work: keyspace.KeysWork,
+	Work: manyWork,
 	Run:  runPop,
 }
 
@@ -56,6 +57,8 @@ func runPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	case len(argv[1]) != len(LeaseID{}):
 		return command.ErrSyntax, nil
+	case p.count > 0 && tx.Level < level.Four: // an earlier level cannot store the lease
+		return keyspace.ErrEarly, nil
 	}
 	l, found, err := loadLease(tx, p.Sources[0], LeaseID(argv[1]))
 	switch {
@@ -121,7 +124,7 @@ func findKeys(argv [][]byte) []int {
 		keys = append(keys, 0)
 	}
 	for i := range keys {
-		keys[i] = wrapperArgs + 1 + i
+		keys[i] = wrapperArgs + p.firstKey + i
 	}
 	return keys
 }
@@ -146,7 +149,7 @@ func readLease(tx *keyspace.Tx, home uint16, id []byte) (l lease, found bool, er
 	return l, true, err
 }
 
-// grant stores l, which has its id and its element.
+// grant stores l, which has its id and its elements.
 func grant(tx *keyspace.Tx, l *lease) error {
 	sec, err := tx.SectionOf(l.key)
 	if err != nil {
@@ -219,7 +222,7 @@ var returnCmd = keyspace.Command{
 		Name: "_return", Arity: 1, Flags: command.Write | command.Internal, Group: "list", Level: level.Three,
 		Summary: "Puts back popped elements whose replies were not confirmed.",
 	},
-	Work: keyspace.Work{Fixed: keyspace.KeysWork.Fixed + 4*keyspace.MaxSections + 40*returnMaxLeases},
+	Work: keyspace.Work{Fixed: manyWork.Fixed + 4*keyspace.MaxSections + 40*returnMaxLeases + keyspace.ElementsWork.Word*returnMaxElements},
 	Run:  runReturn,
 }
 
@@ -228,8 +231,10 @@ func runReturn(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 		return resp.OK, nil
 	}
 	var ended []lease
-	size := 0
-	full := func() bool { return len(ended) == returnMaxLeases || size >= returnMaxBytes }
+	elements, size := 0, 0
+	full := func() bool {
+		return len(ended) == returnMaxLeases || elements >= returnMaxElements || size >= returnMaxBytes
+	}
 	err := tx.EachDueIn(kv.SystemLeaseTime, full, func(sec *keyspace.Section, name []byte, atMS int64) error {
 		l, found, err := readLease(tx, sec.Slot, qualifiedIDOf(name))
 		if err == nil && (!found || l.atMS != atMS) {
@@ -238,7 +243,7 @@ func runReturn(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 		if err != nil {
 			return err
 		}
-		ended, size = append(ended, l), size+len(l.key)+len(l.element)
+		ended, elements, size = append(ended, l), elements+len(l.elements), size+l.size()
 		return endLease(tx, sec, atMS, name)
 	})
 	// The last pop is undone first, so that the elements of a list get their old order.
@@ -248,27 +253,42 @@ func runReturn(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 	return resp.OK, err
 }
 
-// putBack returns an element to its key. A member that was added again meanwhile keeps its new score. If the key
-// refuses the element, for example because it holds another type, the element is dropped.
+// putBack returns the elements of a pop to their key, the last one first. A member that was added again meanwhile keeps its
+// new score. If the key refuses the elements, for example because it holds another type, they are dropped.
 func putBack(tx *keyspace.Tx, e *popped) error {
-	var argv [][]byte
+	var add [][]byte
 	switch e.origin {
 	case fromMove:
 		return nil
 	case fromLeft:
-		argv = [][]byte{[]byte("LPUSH"), e.key, e.element}
+		add = [][]byte{[]byte("LPUSH"), e.key}
 	case fromRight:
-		argv = [][]byte{[]byte("RPUSH"), e.key, e.element}
+		add = [][]byte{[]byte("RPUSH"), e.key}
 	case fromZSet:
-		argv = [][]byte{[]byte("ZADD"), e.key, []byte("NX"), resp.AppendDouble(nil, e.score), e.element}
+		add = [][]byte{[]byte("ZADD"), e.key, []byte("NX")}
 	}
-	reply, err := tx.Machine.Run(argv)
-	if reply.IsErr() {
-		tx.CountJob(keyspace.PopDropped)
-	} else {
-		tx.CountJob(keyspace.PopReturned)
+	slices.Reverse(e.elements)
+	for part := range slices.Chunk(e.elements, keyspace.MaxElements) { // no push refuses so many
+		argv := slices.Clone(add)
+		for _, one := range part {
+			if e.origin == fromZSet {
+				argv = append(argv, resp.AppendDouble(nil, one.score))
+			}
+			argv = append(argv, one.value)
+		}
+		reply, err := tx.Machine.Run(argv)
+		if err != nil {
+			return err
+		}
+		event := keyspace.PopReturned
+		if reply.IsErr() {
+			event = keyspace.PopDropped
+		}
+		for range part {
+			tx.CountJob(event)
+		}
 	}
-	return err
+	return nil
 }
 
 // DropLeases deletes at most so many leases of a database, and returns how many it has deleted.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
@@ -128,6 +129,54 @@ func TestUnconfirmedElementsReturn(t *testing.T) {
 		t.Errorf("%d elements were counted", n)
 	}
 	r.noLeases()
+}
+
+func TestLeasesOfSeveralElements(t *testing.T) {
+	r := newLeaseRig(t)
+	r.Do("RPUSH l a b c d e f g")
+	r.Do("ZADD z 0.1 x 2 y inf w")
+	for range 2 { // a repetition takes nothing
+		r.pop(1, "BLMPOP 0 2 none{l} l LEFT COUNT 2", `["l", ["a", "b"]]`)
+		r.pop(2, "BLMPOP 0 1 l RIGHT COUNT 2", `["l", ["g", "f"]]`)
+		r.pop(3, "BZMPOP 0 1 z MAX COUNT 9", `["z", [["w", "inf"], ["y", "2"], ["x", "0.1"]]]`)
+		r.pop(4, "BLMPOP 0 1 l LEFT", `["l", ["c"]]`)
+		r.State.Reset()
+	}
+	r.confirm(r.pop(5, "BLMPOP 0 1 l LEFT COUNT 9", `["l", ["d", "e"]]`))
+	r.Do("ZADD z 7 y")
+	r.sound()
+	r.pass(30_000)
+	r.want("LRANGE l 0 -1", `["a", "b", "c", "f", "g"]`)
+	r.want("ZRANGE z 0 -1 WITHSCORES", `["x", "0.1", "y", "7", "w", "inf"]`)
+	if n := r.events.Load(keyspace.PopReturned); n != 8 {
+		t.Errorf("%d elements were counted", n)
+	}
+	r.noLeases()
+}
+
+func TestLongLeaseReturnsInOrder(t *testing.T) {
+	r := newLeaseRig(t)
+	argv := statetest.Argv("RPUSH", "l")
+	for i := range 25_000 {
+		argv = append(argv, fmt.Append(nil, i))
+	}
+	r.Run(argv)
+	before := r.Show("LRANGE l 0 -1")
+	r.pop(1, "BLMPOP 0 1 l LEFT COUNT 24999", "")
+	r.want("LLEN l", ":1")
+	r.pass(30_000)
+	if r.Show("LRANGE l 0 -1") != before {
+		t.Error("the list has changed")
+	}
+	r.noLeases()
+}
+
+func TestLeaseOfSeveralElementsNeedsLevelFour(t *testing.T) {
+	r := newLeaseRig(t)
+	r.State.SetLevel(level.Three)
+	r.Do("RPUSH l a")
+	r.pop(1, "BLMPOP 0 1 l LEFT", resp.Print(keyspace.ErrEarly, 2))
+	r.want("LLEN l", ":1")
 }
 
 func TestRepeatedPopTakesNothing(t *testing.T) {

@@ -104,6 +104,11 @@ var explained = []difference{
 		reason:  "Random members have no order.",
 	},
 	{
+		command: regexp.MustCompile(`(?i)^(SUNION|SINTER|SDIFF) `),
+		alike:   unordered,
+		reason:  "The members of combined sets have no order.",
+	},
+	{
 		before:  v72,
 		command: regexp.MustCompile(`(?i)^Z`),
 		alike:   doubles,

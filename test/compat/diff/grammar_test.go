@@ -367,7 +367,8 @@ func (g *gen) spoil(words []string) []string {
 	switch words[0] {
 	case "XGROUP", "XINFO", "LCS", "LMOVE", "RPOPLPUSH":
 		from = 3
-	case "XIDMPRECORD", "XSETID", "DEL", "UNLINK", "EXISTS", "TOUCH", "MGET", "MSET", "MSETNX", "MSETEX", "KEYS", "RENAME", "RENAMENX", "COPY": // every word is a key, or no word may change
+	case "XIDMPRECORD", "XSETID", "DEL", "UNLINK", "EXISTS", "TOUCH", "MGET", "MSET", "MSETNX", "MSETEX", "KEYS", "RENAME", "RENAMENX", "COPY",
+		"SUNION", "SINTER", "SDIFF": // every word is a key, or no word may change
 		return words
 	case "XREAD", "XREADGROUP":
 		if g.tag != "" {

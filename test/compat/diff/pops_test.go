@@ -9,7 +9,7 @@ import (
 	"millrace/test/cluster"
 )
 
-// TestBlockingPops compares the blocking pops, alone and in transactions. Their words are never spoiled, because a timeout of 0 would wait for ever.
+// TestBlockingPops compares the blocking pops, LMPOP and ZMPOP, alone and in transactions. Their words are never spoiled, because a timeout of 0 would wait for ever.
 func TestBlockingPops(t *testing.T) {
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
@@ -43,11 +43,25 @@ func (g *gen) popOrPush(keys []string) []string {
 	zset := func() string { return g.common(90, keys[2], keys[0]) }
 	end := func() string { return g.common(95, g.word(g.one("LEFT", "RIGHT")), "UP") }
 	timeout := g.common(90, g.one("0.001", "1e-3"), "-1", "soon", "")
-	switch g.n(0, 8) {
+	many := func(name, where string, key func() string) []string {
+		words := []string{name, g.common(90, "2", "0", "-1", "x", "9"), key(), key(), where}
+		if g.odds(50) {
+			words = append([]string{"B" + name, timeout}, words[1:]...)
+		}
+		if g.odds(60) {
+			words = append(words, g.word("COUNT"), g.count())
+		}
+		return words
+	}
+	switch g.n(0, 12) {
+	case 8, 9:
+		return many("LMPOP", end(), list)
+	case 10, 11:
+		return many("ZMPOP", g.common(95, g.word(g.one("MIN", "MAX")), "LEFT"), zset)
 	case 0, 1:
 		return []string{"RPUSH", list(), g.element(), g.element()}
 	case 2:
-		return []string{"ZADD", zset(), g.one("1", "2.5", "-inf"), g.element()}
+		return []string{"ZADD", zset(), g.one("1", "2.5", "-inf"), g.element(), "2", g.element()}
 	case 3, 4:
 		return []string{g.one("BLPOP", "BRPOP"), list(), list(), timeout}
 	case 5:

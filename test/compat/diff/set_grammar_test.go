@@ -11,7 +11,7 @@ import (
 func (g *gen) sets() []string {
 	key := g.ofKind(setKey)
 	member := func() []string { return []string{g.common(60, strconv.Itoa(g.n(-2, 4)), "a", "b", "", "01", "70000")} }
-	switch g.n(0, 11) {
+	switch g.n(0, 13) {
 	case 0, 1, 2, 3:
 		return append([]string{"SADD", key}, g.several(member)...)
 	case 4, 5:
@@ -22,6 +22,9 @@ func (g *gen) sets() []string {
 		return []string{g.one("SPOP", "SRANDMEMBER"), key, g.count()}
 	case 8:
 		return []string{"SSCAN", key, g.common(90, "0", "7", "x"), g.word("MATCH"), g.one("*", "[0-9]*", "a")}
+	case 9, 10:
+		other := func() []string { return []string{g.common(60, key, beside(key, g.n(0, secondListKey)))} }
+		return append([]string{g.one("SUNION", "SINTER", "SDIFF"), key}, g.several(other)...)
 	}
 	return []string{g.one("SMEMBERS", "SMEMBERS", "SCARD", "TYPE"), key}
 }

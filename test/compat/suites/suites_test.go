@@ -29,7 +29,6 @@ var skipped = map[string][]string{
 	// There are no keyspace notifications, and the memory limit is fixed.
 	"unit/pubsub": {"/^Keyspace notifications", "/subscribe .* OOM"},
 	"unit/type/list": {
-		"/MPOP", // LMPOP and BLMPOP are not served, and each of their many tests would wait for a blocked client
 		"Blocking timeout following PAUSE should honor the timeout", // a paused client does not count as blocked, so the pause would never end
 	},
 }
