@@ -127,7 +127,7 @@ func (a *applier) load() error {
 	}
 	a.now = at
 	a.replies.missTerm(at.Term)
-	a.clock.observe(at.ClockMS)
+	a.clock.applied(at.ClockMS)
 	a.cfg.Machine.Reset()
 	a.reached(at)
 	a.messages.loaded(at.Index, end)
@@ -284,7 +284,7 @@ func (a *applier) commit(b *pebble.Batch, at format.Position) error {
 	a.cfg.Machine.Committed()
 	a.messages.committed(at.Index, end)
 	a.now = at
-	a.clock.observe(at.ClockMS)
+	a.clock.applied(at.ClockMS)
 	a.reached(at)
 	return nil
 }

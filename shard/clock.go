@@ -18,7 +18,7 @@ func (s stopwatch) now() int64 { return int64(time.Since(s.start)) }
 // shardClock gives the time, in ms, that records are stamped with and that reads see. It
 // is the node's clock, with two exceptions:
 //
-//   - It never goes back and is never behind the clock of an applied record. So a read cannot see a later time
+//   - It never goes back within a term, and is never behind the clock of an applied record. So a read cannot see a later time
 //     than a write that is proposed after it.
 //   - It is held within maxSkewMS of the median of the voters' clocks. For example, if the clock of one of three
 //     nodes is an hour ahead and that node leads, nothing expires more than two seconds early.
@@ -26,6 +26,7 @@ type shardClock struct {
 	node   func() int64
 	watch  stopwatch
 	last   atomic.Int64
+	floor  atomic.Int64            // the clock of the applied records; only the applier writes it
 	median atomic.Pointer[reading] // of the voters' clocks; nil: no other one is known
 }
 
@@ -51,6 +52,21 @@ func (c *shardClock) own() int64 {
 func (c *shardClock) follow(ms int64) {
 	if ms <= c.own()+2*maxSkewMS {
 		c.observe(ms)
+	}
+}
+
+// applied raises the clock to the time of a record that is applied.
+func (c *shardClock) applied(ms int64) {
+	c.floor.Store(max(c.floor.Load(), ms))
+	c.observe(ms)
+}
+
+// recall takes back a time that is far ahead and that no record has. A follower shows such a time if its node's clock is
+// wrong and it is read before the median is known. Otherwise it would stamp that time on its records once it leads.
+func (c *shardClock) recall() {
+	if c.last.Load() > c.own()+2*maxSkewMS {
+		c.last.Store(c.floor.Load())
+		c.observe(c.floor.Load()) // the applier may have raised it meanwhile
 	}
 }
 

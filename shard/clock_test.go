@@ -76,6 +76,9 @@ func TestLeaderWithAWrongClock(t *testing.T) {
 	c.startAll()
 	names := streamNames(2)
 	c.write(c.ids, "SET", names[0], "v", "PX", fmt.Sprint(hourMS/2))
+	if c.leader().id != "c" {
+		c.nodes["c"].shard.clock.observe(1_000_000 + hourMS) // as a read does before the first comparison of the clocks
+	}
 	last := int64(0)
 	for _, id := range []string{"a", "c", "b", "c"} {
 		if n := c.leader(); n.id != id {
@@ -102,6 +105,20 @@ func TestLeaderWithAWrongClock(t *testing.T) {
 		t.Errorf("the clock of c is ahead by %v", skew)
 	}
 	c.converge()
+}
+
+// A wrong clock that was read before the median was known must not reach the records of a later term.
+func TestClockRecallsAnEarlyReading(t *testing.T) {
+	for _, recordMS := range []int64{9_000, hourMS / 2} {
+		c := &shardClock{node: func() int64 { return hourMS }, watch: newStopwatch()}
+		c.applied(recordMS)
+		c.now()
+		c.median.Store(&reading{10_000, c.watch.now()})
+		c.recall()
+		if got, most := c.now(), max(recordMS, c.own()); got < recordMS || got > most {
+			t.Errorf("after a record at %d the clock shows %d, want at most %d", recordMS, got, most)
+		}
+	}
 }
 
 // The clock follows another shard's as far as two sound clocks can be apart. Following does not move that limit.

@@ -169,6 +169,7 @@ func (l *leadership) update(r raftLeader) {
 func (l *leadership) begin(term uint64, r raftLeader) {
 	l.term = term
 	l.compareClocks()
+	l.clock.recall()
 	l.refuseEarly(term, l.hint())
 	type refused struct {
 		call *call.Call
