@@ -205,3 +205,20 @@ func FuzzRules(f *testing.F) {
 		}
 	})
 }
+
+func TestRulesForClients(t *testing.T) {
+	for rules, want := range map[string]string{
+		"MODE:standalone errors:close":              "errors:close mode:standalone",
+		"errors:close mode:standalone errors:reply": "mode:standalone",
+		"errors:close mode:standalone mode:cluster": "errors:close",
+		"errors:close mode:standalone reset":        "",
+	} {
+		users, err := ParseFile(table, "user default "+rules)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(users[0].Flags()[2:], " "); got != want {
+			t.Errorf("%q is shown as %q, want %q", rules, got, want)
+		}
+	}
+}

@@ -10,10 +10,16 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 )
 
 // Default is the name of the user that a connection has until it logs in as another.
 const Default = "default"
+
+const (
+	closeRule      = "errors:close"
+	standaloneRule = "mode:standalone"
+)
 
 // User is one user. It never changes.
 type User struct {
@@ -24,6 +30,12 @@ type User struct {
 	// SkipSanitize is a flag of Redis for RESTORE. It is kept and shown, and has no effect:
 	// every payload is checked.
 	SkipSanitize bool
+	// CloseOnError is the rule errors:close. In place of an error that a later try may not get, such as CLUSTERDOWN or
+	// FULL, the connection is closed. It serves producers that take every reply for success.
+	CloseOnError bool
+	// Standalone is the rule mode:standalone. The user sees a standalone Redis in database 0 too. It serves clients that
+	// look at the server before they select a database.
+	Standalone bool
 	// Passwords are SHA-256 sums in lower-case hex, the oldest first.
 	Passwords []string
 	// Selectors grant permissions independently of each other. The first is the user's own
@@ -195,6 +207,14 @@ func (u *User) applyWord(word string) bool {
 		u.SkipSanitize = false
 	case "skip-sanitize-payload":
 		u.SkipSanitize = true
+	case closeRule:
+		u.CloseOnError = true
+	case "errors:reply":
+		u.CloseOnError = false
+	case standaloneRule:
+		u.Standalone = true
+	case "mode:cluster":
+		u.Standalone = false
 	case "clearselectors":
 		u.Selectors = u.Selectors[:1:1]
 	case "reset":
@@ -227,8 +247,8 @@ func validHash(s string) bool {
 	return len(s) == 2*sha256.Size && strings.Trim(s, "0123456789abcdef") == ""
 }
 
-// Flags returns the words that ACL GETUSER shows as the flags of u. Limits are among them, because
-// Redis has no other place for them.
+// Flags returns the words that ACL GETUSER shows as the flags of u. The rules that Redis lacks are
+// among them, because it has no other place for them.
 func (u *User) Flags() []string {
 	flags := []string{"off"}
 	if u.Enabled {
@@ -241,8 +261,30 @@ func (u *User) Flags() []string {
 	if u.SkipSanitize {
 		sanitize = "skip-sanitize-payload"
 	}
-	return append(append(flags, sanitize), u.Quota.rules()...)
+	flags = append(flags, sanitize)
+	if u.CloseOnError {
+		flags = append(flags, closeRule)
+	}
+	if u.Standalone {
+		flags = append(flags, standaloneRule)
+	}
+	return append(flags, u.Quota.rules()...)
 }
+
+// NewerRule returns a rule of u that a cluster at a feature level must not keep, and the level that the rule needs.
+// A node that cannot read a rule keeps its user from logging in. The rule is "" if there is none.
+func (u *User) NewerRule(active uint8) (rule string, needs uint8) {
+	for _, flag := range u.Flags() {
+		name, _, _ := strings.Cut(flag, "=")
+		if ruleLevels[name] > active {
+			return name, ruleLevels[name]
+		}
+	}
+	return "", 0
+}
+
+// ruleLevels has the feature levels of the rules that not every release reads. A rule with a value is named without it.
+var ruleLevels = map[string]uint8{closeRule: level.Four, standaloneRule: level.Four}
 
 // Rules returns the rules of u as ACL LIST shows them. A new user to which they are applied
 // is equal to u.

@@ -3,6 +3,7 @@ package router
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -124,10 +125,30 @@ func (c *conn) setUser(q *request, name string, rules []string) {
 			if err != nil {
 				return nil, fanout.Refusal("ERR " + string(cut([]byte(err.Error()), maxRefusal)))
 			}
+			if err := c.r.refuseNewerRule(next); err != nil {
+				return nil, err
+			}
 			return map[string]string{name: next.Rules()}, nil
 		})
 		return q.ok(err)
 	})
+}
+
+// refuseNewerRule returns a refusal if u has a rule that some nodes of the cluster may be unable to read.
+func (r *Router) refuseNewerRule(u *acl.User) error {
+	if r.level == nil {
+		return nil
+	}
+	rule, needs := u.NewerRule(r.level())
+	switch {
+	case rule == "":
+		return nil
+	case !r.awaitLevel():
+		return fanout.ErrNoShard
+	case r.level() >= needs:
+		return nil
+	}
+	return fanout.Refusal(fmt.Sprintf("ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", rule, needs, r.level()))
 }
 
 // maxRefusal is how long the refusal of a rule may be. It has Redis's text of 160 bytes, and

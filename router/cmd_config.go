@@ -97,9 +97,9 @@ func runConfigGet(c *conn, q *request, argv [][]byte) {
 	}, newCall(first, call.Read, op.Settings()))
 }
 
-// valueOf returns the value of a parameter as the connection sees it. A numbered database looks like a standalone Redis.
+// valueOf returns the value of a parameter as the connection sees it.
 func (c *conn) valueOf(p *parameter) string {
-	if p.name == "cluster-enabled" && c.session.db != 0 {
+	if p.name == "cluster-enabled" && c.scope.standalone() {
 		return "no"
 	}
 	return p.get(c.r)

@@ -35,7 +35,7 @@ func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c := &conn{r: r, sock: newSocket(nc, r.stats)}
 	c.session = newSession(r.access, c, c.sock, id, open)
 	c.session.early = r.topology().Version() == 0
-	c.scope = &scope{cluster: r, sock: c.sock, setting: &r.settings.scope}
+	c.scope = &scope{cluster: r, sock: c.sock, user: c.session.clientUser, setting: &r.settings.scope}
 	c.pipe = newPipeline(r.budget, c.sock, r.calls, open)
 	c.large = &largeLimiter{budget: r.budget, pipe: c.pipe}
 	c.in = newReader(c.pipe, c.large, open)
@@ -141,7 +141,7 @@ func (c *conn) begin(cmd *command.Command, argv [][]byte) *request {
 	s := c.session
 	return &request{
 		c: c, cmd: cmd, argv: argv, proto: s.proto, db: s.db, start: c.r.now(), memory: memoryOf(argv),
-		mute: s.mute == muteAll || s.mute == muteSkipping,
+		mute: s.mute == muteAll || s.mute == muteSkipping, closes: closesOnError(s.clientUser(), cmd),
 	}
 }
 

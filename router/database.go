@@ -20,7 +20,7 @@ import (
 //
 //   - Its keys get the prefix of the database, after the user's rights were checked. Handlers see only the prefixed keys.
 //   - Its commands go to the shard in the envelope of package database.
-//   - It sees a standalone Redis, which has no CLUSTER command, and which closes the connection when it cannot answer.
+//   - It sees a standalone Redis, which has no CLUSTER command, and which closes the connection when it cannot answer (close.go).
 
 const (
 	textDBIndex       = "ERR DB index is out of range"
@@ -90,9 +90,9 @@ func (r *Router) refuseDatabase(db database.Number) string {
 // hasDatabases reports whether the cluster is known to have numbered databases.
 func (r *Router) hasDatabases() bool { return r.level == nil || r.level() >= level.Three }
 
-// refusedInDatabase refuses a command that the numbered database of its connection rules out, and reports whether it did.
+// refusedAsStandalone refuses a command that a connection which sees a standalone Redis cannot run, and reports whether it did.
 // The database may be too new for the cluster if it is the default one. Then the commands that lead to an upgrade still run.
-func (c *conn) refusedInDatabase(q *request) bool {
+func (c *conn) refusedAsStandalone(q *request) bool {
 	refusal := ""
 	switch {
 	case q.cmd.Group == "cluster":
@@ -124,16 +124,6 @@ func (q *request) qualify(argv [][]byte) [][]byte {
 	qualified := q.db.Qualify(q.cmd, argv)
 	q.memory += words(qualified) - words(argv)
 	return qualified
-}
-
-// hangsUp reports whether the connection is closed in place of an error that a standalone Redis never answers. Its clients
-// take these errors for fatal, but connect again after a close. They know that a command without a reply may have been done.
-func (q *request) hangsUp() bool {
-	switch *q.code {
-	case "CLUSTERDOWN", "TRYAGAIN", "INDOUBT":
-		return q.db != 0 && !q.scriptReplied()
-	}
-	return false
 }
 
 // flushDatabase runs a FLUSHDB in the writer. calls has the first _FLUSHDB of each shard. The shards take their steps together.
@@ -197,7 +187,7 @@ func countsIn(r round) *keyspace.KeyCounts {
 
 // mode returns what HELLO and INFO call the server that the connection sees.
 func (sc *scope) mode() string {
-	if sc.db != 0 {
+	if sc.standalone() {
 		return "standalone"
 	}
 	return "cluster"
@@ -208,7 +198,7 @@ func (sc *scope) setMode(fields infoFields) {
 	if f := fields.named("redis_mode"); f != nil {
 		f.Value = sc.mode()
 	}
-	if f := fields.named("cluster_enabled"); f != nil && sc.db != 0 {
+	if f := fields.named("cluster_enabled"); f != nil && sc.standalone() {
 		f.Value = "0"
 	}
 }

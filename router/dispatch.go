@@ -16,7 +16,10 @@ import (
 	"millrace/resp"
 )
 
-const textNoTier = "ERR tiered storage is not configured"
+const (
+	textNoTier      = "ERR tiered storage is not configured"
+	textExecRefused = "EXECABORT Transaction discarded because of: " // and another error
+)
 
 // dispatch starts the command argv and returns its request, which is in the list.
 // The order of the checks is Redis's: known, number of words, password, MULTI.
@@ -51,7 +54,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	case c.forbidden(q): // and refused
 	case c.session.onlyListens() && !allowedWhileListening[cmd.Name]:
 		c.reject(q, textOnlyListens(cmd))
-	case q.db != 0 && c.refusedInDatabase(q):
+	case c.scope.standalone() && c.refusedAsStandalone(q):
 	case cmd.Name == "xcfgset" && !c.r.tiered && streams.OptionsNeedTier(argv[2:]):
 		c.reject(q, []byte(textNoTier))
 	case c.session.tx != nil && selectsAnother(cmd, argv, q.db): // the commands behind it must not run here
@@ -118,7 +121,7 @@ func (c *conn) reject(q *request, text []byte) {
 	if cmd != nil && cmd.Name == "exec" {
 		c.session.endTx()
 		c.r.monitors.show(c.session.db, c.sock.addr, q.argv)
-		c.refuse(q, "EXECABORT Transaction discarded because of: "+strings.TrimPrefix(string(text), "ERR "))
+		c.refuse(q, textExecRefused+strings.TrimPrefix(string(text), "ERR "))
 		return
 	}
 	if c.session.tx != nil {

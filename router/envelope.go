@@ -41,13 +41,6 @@ func (e *opened) keys() []int {
 	return e.cmd.KeyIndexes(e.argv)
 }
 
-// inNumberedDatabase reports whether a call comes from a numbered database, whose clients have no way to handle INDOUBT.
-// It is asked for each write, so it reads only the outer envelope.
-func inNumberedDatabase(cmds [][][]byte) bool {
-	_, db := database.Unwrap(cmds[0])
-	return db != 0
-}
-
 // coldKeys returns the keys of which the commands of a write may need cold entries. XADD and XACK never do, so
 // producers and consumers keep their pipelines full.
 func coldKeys(cmds [][][]byte) (keys [][]byte) {

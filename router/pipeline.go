@@ -154,6 +154,9 @@ func (p *pipeline) finish(q *request, reply []byte, err error) {
 	}
 	q.reply = reply
 	q.done = true
+	if q.code != nil && q.closesFor(*q.code) {
+		p.drainLocked() // the replies to further commands would never be sent
+	}
 	q.end = p.now()
 	p.mem.outBytes += len(reply)
 	p.mem.report()
@@ -344,6 +347,10 @@ func (p *pipeline) closeInput() {
 func (p *pipeline) drain() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.drainLocked()
+}
+
+func (p *pipeline) drainLocked() {
 	if !p.draining && !p.dead {
 		close(p.ending)
 	}

@@ -32,6 +32,7 @@ type request struct {
 	pushed bool
 	// blocks: it waits on purpose, so its duration is not counted, and Drain does not wait for it.
 	blocks bool
+	closes bool       // the rule errors:close holds for it; see close.go
 	start  int64      // r.now() when it was read
 	memory int        // bytes that it takes, with its words
 	quota  *acl.Quota // that the reply is taken from; nil: none

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"millrace/acl"
 	"millrace/call"
 	"millrace/internal/base/mutant"
 	"millrace/internal/format/database"
@@ -29,7 +30,8 @@ import (
 // Most cluster-aware clients ask for the topology on one connection and count on others. For
 // them, the keyspace scope "node" makes every connection see one node from the start.
 //
-// A connection in a numbered database sees one server, with only the keys of that database.
+// A connection in a numbered database sees one server, with only the keys of that database. A user with the
+// rule mode:standalone sees one server in database 0 too.
 
 // Scopes are the values of the parameter keyspace-scope: what a connection sees that has not
 // asked for the topology.
@@ -47,9 +49,10 @@ type clusterSource interface {
 type scope struct {
 	cluster   clusterSource
 	sock      *socket
-	setting   *atomic.Int64   // keyspace-scope: an index in Scopes
-	asCluster bool            // the client has asked for the topology
-	db        database.Number // of the session
+	user      func() *acl.User // see session.clientUser
+	setting   *atomic.Int64    // keyspace-scope: an index in Scopes
+	asCluster bool             // the client has asked for the topology
+	db        database.Number  // of the session
 }
 
 // clusterView returns the cluster with the ports that this client can use: those for TLS if it
@@ -83,7 +86,16 @@ func (sc *scope) clusterView() clusterView {
 }
 
 // seesNode reports whether the connection sees one node of a cluster.
-func (sc *scope) seesNode() bool { return sc.db == 0 && (sc.asCluster || sc.setting.Load() != 0) }
+func (sc *scope) seesNode() bool { return !sc.standalone() && (sc.asCluster || sc.setting.Load() != 0) }
+
+// standalone reports whether the connection sees a Redis that is in no cluster.
+func (sc *scope) standalone() bool {
+	if sc.db != 0 {
+		return true
+	}
+	u := sc.user()
+	return u != nil && u.Standalone
+}
 
 // asksTopology returns the handler of a command that asks for the topology.
 func asksTopology(run handler) handler {

@@ -178,6 +178,14 @@ func (s *session) current() *acl.User {
 	return s.user
 }
 
+// clientUser is current for the rules that adapt the server to a client's library. The console needs none, so it gets nil.
+func (s *session) clientUser() *acl.User {
+	if s.guest != nil {
+		return nil
+	}
+	return s.current()
+}
+
 // userIn returns the session's user in a list, or nil if it was deleted. Another user may have
 // its name by now. The caller is the owner, or holds s.mu.
 func (s *session) userIn(users *acl.Users) *acl.User {
@@ -192,6 +200,7 @@ func (s *session) userIn(users *acl.Users) *acl.User {
 func (s *session) login(q *request, user, pass []byte) (refusal string) {
 	if s.failures < maxAuthFailures { // an EXEC may have many more log-ins
 		if u := s.access.verify(s.sock.from, user, pass, s.host.hold); u != nil {
+			q.closes = closesOnError(u, q.cmd) // otherwise a client without a seat would go on as another user
 			return s.enter(u)
 		}
 		s.access.log.Warn("log-in refused: wrong user or password", "client", s.sock.addr)

@@ -29,6 +29,7 @@ type stats struct {
 	protocolErrors atomic.Int64
 	outputLimit    atomic.Int64 // clients closed for not reading
 	evicted        atomic.Int64 // clients closed because they held the most memory
+	closedOnError  atomic.Int64 // clients closed in place of an error reply
 	abandoned      atomic.Int64 // calls that got no answer
 	commands       atomic.Int64
 	errorReplies   atomic.Int64
@@ -234,9 +235,9 @@ func (r *Router) Counters() []Counter {
 	count("connections_total", "Connections of clients, refused ones included.", &s.connections)
 	count("connections_rejected_total", "Connections that were refused: too many clients, or protected mode.", &s.rejected)
 	kinds("clients_closed_total", "reason", "Clients that were closed: for bytes that are no command, for replies that they did not read, because they held the most memory, "+
-		"because they did not authenticate in time, or to make room for others that have yet to do so.",
+		"because they did not authenticate in time, to make room for others that have yet to do so, or in place of an error reply.",
 		kindCount{"protocol", s.protocolErrors.Load()}, kindCount{"output", s.outputLimit.Load()}, kindCount{"memory", s.evicted.Load()},
-		kindCount{"auth_timeout", s.authTimeouts.Load()}, kindCount{"auth_crowded", s.crowdedOut.Load()})
+		kindCount{"auth_timeout", s.authTimeouts.Load()}, kindCount{"auth_crowded", s.crowdedOut.Load()}, kindCount{"error", s.closedOnError.Load()})
 	count("auth_failures_total", "Wrong passwords.", &s.authFailures)
 	kinds("access_denied_total", "object", "Commands that the rules of a user refused, by what was not allowed: the command, a key or a channel.",
 		kindCount{"command", s.deniedCommands.Load()}, kindCount{"key", s.deniedKeys.Load()}, kindCount{"channel", s.deniedChannels.Load()})

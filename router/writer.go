@@ -78,7 +78,7 @@ func (w *writer) flush(done []*request) bool {
 	held := writeBuffers.Get().(*[]byte)
 	defer writeBuffers.Put(held)
 	buf := (*held)[:0]
-	freed, last := 0, false
+	freed, last, pause := 0, false, time.Duration(0)
 	var leased *request // at most one, because a pop is serial
 	for _, q := range done {
 		if q.frames != nil {
@@ -96,8 +96,9 @@ func (w *writer) flush(done []*request) bool {
 		if !q.pushed {
 			w.observe(q, reply)
 		}
-		if q.code != nil && q.hangsUp() {
-			last = true
+		if withheld := q.withheld(reply); withheld != nil {
+			w.pipe.halt(q, withheld)
+			last, pause = true, closePause
 			break
 		}
 		last = last || q.last
@@ -115,6 +116,7 @@ func (w *writer) flush(done []*request) bool {
 		w.confirms.add(*leased.confirmation)
 	}
 	if last {
+		time.Sleep(pause)
 		w.pipe.sock.sayGoodbye()
 		return false
 	}

@@ -30,7 +30,7 @@ type Config struct {
 	// IsPart reports whether a job is one of several parts of a write that may need cold entries; see cold.go. It may be nil.
 	IsPart func(*Job) bool
 	// WantsRequestID reports whether the outcome of a write in doubt is to be asked for; see inquiry.go. It may be nil.
-	WantsRequestID func(cmds [][][]byte) bool
+	WantsRequestID func(*Job) bool
 	// Probe asks a node, which may be this one, how far its replica of a shard is; see stale.go. If it is nil, the
 	// replica of this node counts as up to date.
 	Probe func(ctx context.Context, node string, shard uint32) (call.Probe, error)

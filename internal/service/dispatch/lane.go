@@ -227,7 +227,7 @@ func (l *lane) prepare() *call.Call {
 		Done:      func(res call.Result) { a.done(p, res) },
 	}
 	a.call.RequestID = j.asksFor
-	if j.Kind == call.Write && cfg.WantsRequestID != nil && cfg.WantsRequestID(cmds) {
+	if j.Kind == call.Write && cfg.WantsRequestID != nil && cfg.WantsRequestID(j) {
 		a.call.RequestID = p.d.requests.issue(l.term, now)
 	}
 	if j.Stale {

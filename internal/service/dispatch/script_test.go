@@ -97,7 +97,7 @@ func newScript() *script {
 		},
 		ColdKeys:       func(cmds [][][]byte) [][]byte { return [][]byte{cmds[0][0][len(cmds[0][0])-1:]} },
 		IsPart:         func(j *Job) bool { return bytes.HasPrefix(j.Cmds[0][0], []byte("wp")) },
-		WantsRequestID: func(cmds [][][]byte) bool { return cmds[0][0][0] == 'k' },
+		WantsRequestID: func(j *Job) bool { return j.Cmds[0][0][0] == 'k' },
 		RetryTimeout:   5 * time.Second, OutageTimeout: 100 * time.Millisecond, ReadsPerCall: 3,
 	})
 	s.d.start = func(*resolver) {}
