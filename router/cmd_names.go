@@ -7,6 +7,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
@@ -154,7 +155,21 @@ func (r *Router) databaseShards(db database.Number, kind call.Kind, argv [][]byt
 // KEYS pattern: the matching names of all shards that the connection sees. Each shard answers for one moment, and
 // these moments differ.
 func runKeys(c *conn, q *request, argv [][]byte) {
-	c.readSeen(q, op.Keys(argv[1], c.r.lim.Keys), joinLists)
+	c.readSeen(q, op.Keys(argv[1], c.r.maxKeys()), joinLists)
+}
+
+// The defaults of Limits.Keys.
+const (
+	defaultKeys       = 4_000_000
+	defaultKeysLevel3 = 100_000
+)
+
+// maxKeys returns the number of names that KEYS may look at in a shard.
+func (r *Router) maxKeys() int {
+	if r.lim.Keys == defaultKeys && r.level != nil && r.level() < level.Four {
+		return defaultKeysLevel3
+	}
+	return r.lim.Keys
 }
 
 // RANDOMKEY. A shard is drawn with a chance that grows with its number of names, then it

@@ -164,7 +164,8 @@ type Limits struct {
 	// StepIDs is how many entry IDs of an XACK, XDEL, XCLAIM or the like a shard gets in one call;
 	// more go one call after another. Default 200.
 	StepIDs int
-	// Keys is how many names a shard may have before it refuses KEYS. Default 100,000.
+	// Keys is how many names KEYS may look at in a shard: all, or those with the prefix of its pattern.
+	// Default 4,000,000, and 100,000 below feature level 4.
 	Keys int
 	// Input bounds the commands of an authenticated client, PreAuth those of the others.
 	// Defaults resp.DefaultLimits and resp.PreAuthLimits.
@@ -202,7 +203,7 @@ func (l Limits) withDefaults() Limits {
 	n(&l.FanOut, 10_000)
 	n(&l.StepKeys, 1_000)
 	n(&l.StepIDs, 200)
-	n(&l.Keys, 100_000)
+	n(&l.Keys, defaultKeys)
 	if l.Input == (resp.Limits{}) {
 		l.Input = resp.DefaultLimits
 	}

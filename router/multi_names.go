@@ -15,7 +15,7 @@ import (
 
 // A numbered database is in one shard. So its transactions may have the commands about all keys, which ask every shard in database 0.
 
-// keysLimit returns the size of a database beyond which KEYS answers an error in a transaction. One that writes has no such limit,
+// keysLimit returns the number of names beyond which KEYS answers an error in a transaction. One that writes has no such limit,
 // because the other commands would run without the answer. Its budget refuses it as a whole.
 func (r *Router) keysLimit(queue []queued) int {
 	if slices.ContainsFunc(queue, func(it queued) bool { return mayWrite(it.cmd) }) {

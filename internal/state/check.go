@@ -73,7 +73,7 @@ type shardCheck struct {
 
 // add takes the next key of the shard.
 func (c *shardCheck) add(key, value []byte) error {
-	if len(key) < 5 {
+	if keyspace.TooShort(key) {
 		return fmt.Errorf("stream: key %x is too short", key)
 	}
 	n := int(binary.BigEndian.Uint16(key[2:]))

@@ -92,7 +92,7 @@ func TestDatabaseListings(t *testing.T) {
 		wantIn(r, 0, fmt.Sprint("_RANDOMKEY ", random*0x9e3779b97f4a7c15, ` => "last"`))
 	}
 	wantIn(r, 0, "DEL last", "SET x{millrace-db-1} v")
-	wantIn(r, 1, `_KEYS k1199? 10 => -ERR KEYS looks at every name, and a shard has 12000 of them, more than 10. Use SCAN`, `_KEYS k11999 20000 => ["k11999"]`)
+	wantIn(r, 1, `_KEYS ?1199? 10 => -ERR KEYS looks at every name, and a shard has 12000 of them, more than 10. Use SCAN`, `_KEYS k11999 20000 => ["k11999"]`)
 	wantIn(r, 2, `SCAN 0 => ["0", []]`, "_RANDOMKEY 7 => $-1", "SET {millrace-db-2}k v", `_RANDOMKEY 7 => "{millrace-db-2}k"`)
 	for db, want := range map[database.Number]int{0: 1, 1: 12_000, 2: 1} {
 		seen, steps := make(map[string]bool), 0

@@ -61,6 +61,17 @@ func MatchWithin(pattern, s []byte, most int) (ok bool, work int) {
 	return p == len(pattern), work + 1
 }
 
+// Prefix returns the bytes before the first wildcard of pattern, without their escapes. Every match begins with them.
+func Prefix(pattern []byte) (prefix []byte) {
+	for p := 0; p < len(pattern) && pattern[p] != '*' && pattern[p] != '?' && pattern[p] != '['; p++ {
+		if pattern[p] == '\\' && p+1 < len(pattern) {
+			p++
+		}
+		prefix = append(prefix, pattern[p])
+	}
+	return prefix
+}
+
 // matchByte matches b against the element at pattern[p], which is not a star, and returns
 // the index of the next element.
 func matchByte(pattern []byte, p int, b byte) (next int, ok bool) {

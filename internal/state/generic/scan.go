@@ -2,10 +2,10 @@ package generic
 
 import (
 	"bytes"
-	"fmt"
 	"strconv"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -94,6 +94,9 @@ func RunScan(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Array(resp.BulkString(strconv.FormatUint(uint64(next), 10)), resp.Array(keys...)), nil
 }
 
+// lifeCost is the number of units for reading the type and the deadline of a key.
+const lifeCost = 4
+
 // wanted reports whether an indexed key matches the pattern of a, is no partition, has not expired, and holds a value
 // of the type of a. cost is the work of matching, plus the bytes of the key when it is wanted.
 func wanted(tx *keyspace.Tx, key []byte, a *keyspace.ScanArgs) (ok bool, cost int, err error) {
@@ -106,6 +109,9 @@ func wanted(tx *keyspace.Tx, key []byte, a *keyspace.ScanArgs) (ok bool, cost in
 		return false, cost, err
 	}
 	if !a.Alive || a.Typ != nil {
+		if tx.Level >= level.Four {
+			tx.Spend(lifeCost) // the walk checks the sum
+		}
 		t, alive, err := tx.Life(key)
 		if err != nil || !alive || a.Typ != nil && !command.IsWord(a.Typ, tx.Types.Of(t).Name) {
 			return false, cost, err
@@ -115,81 +121,7 @@ func wanted(tx *keyspace.Tx, key []byte, a *keyspace.ScanArgs) (ok bool, cost in
 }
 
 // The commands below ask a shard about all of its keys, or about those of one slot.
-// Only the router sends them, to answer KEYS, RANDOMKEY, DBSIZE, INFO and subcommands of CLUSTER.
-
-// _KEYS pattern max: answers the keys that match pattern. It answers an error when the shard
-// has more than max keys, because every key would have to be looked at.
-var keysCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_keys", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "generic",
-		Summary: "Answers the key names of one shard that match a pattern.",
-	},
-	Run: RunKeys,
-}
-
-// maxKeysWork bounds the work of one KEYS in a shard: the bytes of the keys in the answer,
-// plus the work of matching.
-const maxKeysWork = 64 << 20
-
-// passedKeyWork is the work of passing a key of another database. So KEYS passes a million at most.
-const passedKeyWork = 64
-
-var errKeysWork = resp.Err("ERR KEYS with this pattern is more work than one command may be. Use SCAN")
-
-// RunKeys runs _KEYS.
-func RunKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	if len(argv[1]) > keyspace.MaxPattern {
-		return keyspace.ErrPattern, nil
-	}
-	limit, _ := command.ParseInt(argv[2])
-	sys, err := tx.System()
-	if err != nil {
-		return resp.Value{}, err
-	}
-	n := sys.Keys - sys.Partitions
-	if n > uint64(max(limit, 0)) { // only those of the command's database count
-		if n, err = tx.KeyCount(); err != nil {
-			return resp.Value{}, err
-		}
-	}
-	if n > uint64(max(limit, 0)) {
-		return resp.Err(fmt.Sprintf("ERR KEYS looks at every name, and a shard has %d of them, more than %d. Use SCAN", n, limit)), nil
-	}
-	if n == 0 { // saves the walk over the keys of other databases
-		return resp.Array(), nil
-	}
-	a := keyspace.ScanArgs{Pattern: argv[1]}
-	if string(a.Pattern) == "*" {
-		a.Pattern = nil
-	}
-	if a.Alive, err = tx.NoneExpired(); err != nil {
-		return resp.Value{}, err
-	}
-	keys, work := []resp.Value{}, 0
-	size, most := 0, tx.Room(maxKeysWork)
-	err = tx.EachKeyOfDatabase(0, func(_ keyspace.Place, key []byte, own bool) (bool, error) {
-		if !own {
-			work += passedKeyWork
-			return work < maxKeysWork, nil
-		}
-		found, cost, err := wanted(tx, key, &a)
-		if found {
-			keys = append(keys, resp.BulkString(string(tx.DB.Name(key))))
-			size += keyspace.ValueBytes + len(key)
-		}
-		work += cost
-		return work < maxKeysWork && size <= most, err
-	})
-	switch {
-	case err != nil:
-		return resp.Value{}, err
-	case work >= maxKeysWork:
-		return errKeysWork, nil
-	case size > most:
-		return keyspace.Refused(tx.TooLarge(&errKeysWork))
-	}
-	return resp.Array(keys...), nil
-}
+// Only the router sends them, to answer RANDOMKEY, DBSIZE, INFO and subcommands of CLUSTER.
 
 // _RANDOMKEY random: answers the key of the shard that random chooses, or null when the
 // shard has none. random is 64 random bits in decimal. They come from the router, because

@@ -140,3 +140,16 @@ func (tx *Tx) Walk() bool {
 	}
 	return true
 }
+
+// WalkOnView is Walk for an element whose units the command takes itself. It reports false only to a small read.
+func (tx *Tx) WalkOnView() bool {
+	if tx.Store != nil {
+		return true
+	}
+	tx.Walked++
+	if 0 < tx.Within && tx.Within < smallRead && tx.Walked > maxSmallWalk {
+		tx.Taken = math.MaxInt
+		return false
+	}
+	return true
+}

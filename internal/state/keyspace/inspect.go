@@ -65,7 +65,7 @@ func PrintKey(key []byte, ofValue RecordPrinter) string {
 // PrintValue describes the value of a record, or returns an error if the key or the value is damaged. It shows the system keys of
 // other packages in hex.
 func (ts Types) PrintValue(key, value []byte) (string, error) {
-	if len(key) < 5 {
+	if TooShort(key) {
 		return "", fmt.Errorf("stream: key of %d bytes", len(key))
 	}
 	switch n := int(binary.BigEndian.Uint16(key[2:])); {

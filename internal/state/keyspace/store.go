@@ -39,6 +39,7 @@ type Store struct {
 	dropped     map[string]struct{}
 	cachedNames int    // bytes of the names that were decoded since all were dropped; see maxCachedNames
 	dirty       []*Key // keys that Flush has to write
+	added       []*Key // those of them whose names may be missing in the batch; see writeAdded
 	flushBuf    []byte // reused by Flush
 
 	sections        map[uint16]*Section // those loaded, by the slot of their system keys
@@ -81,6 +82,7 @@ func (s *Store) FlushKeys(b kv.Batch) (err error) {
 	}
 	clear(s.dirty)
 	s.dirty = s.dirty[:0]
+	s.forgetAdded()
 	if s.Sys != nil && s.Sys.Dirty {
 		if err := b.Set(kv.SystemKey(s.FirstSlot, kv.SystemState), s.Sys.Encode()); err != nil {
 			return err
@@ -127,6 +129,7 @@ func (s *Store) Reset() {
 	clear(s.dropped)
 	clear(s.dirty)
 	s.dirty, s.cachedNames = s.dirty[:0], 0
+	s.forgetAdded()
 	s.Sys, s.Removed = nil, nil
 	s.dropSections()
 	s.touched, s.touchedAll = nil, false

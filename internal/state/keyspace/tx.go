@@ -53,6 +53,7 @@ type Tx struct {
 	Scratch int // bytes of strings and tables that the commands of a read have used, whatever they answer
 
 	PublishedBytes int // of the channels and messages of the call
+	namesDropped   int // by the call; see [Tx.EachKeyWithPrefix]
 
 	InScript       bool // whether a script runs the command
 	OutOfSpace     bool // whether an XADD of the call was refused for lack of room; see op.WithoutSpace
@@ -173,6 +174,7 @@ func (tx *Tx) addName(k *Key) error {
 	sys := tx.Store.Sys
 	tx.cache(k)
 	delete(tx.Store.dropped, string(k.Name))
+	tx.Store.added = append(tx.Store.added, k)
 	sys.Keys++
 	sec.Keys++
 	tx.countKey(sec, k.Name, +1, 0)
@@ -200,6 +202,7 @@ func (tx *Tx) dropName(k *Key) error {
 	}
 	s := tx.Store
 	tx.Changed = true
+	tx.namesDropped++
 	delete(s.cached, string(k.Name))
 	s.dropped[string(k.Name)] = struct{}{}
 	s.Sys.Keys--

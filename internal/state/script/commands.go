@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/generic"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -81,11 +82,13 @@ func overDatabase(run func(*keyspace.Tx, [][]byte) (resp.Value, error)) func(*ke
 	}
 }
 
-// KEYS pattern costs a unit for each key of the database.
+// KEYS pattern pays for the keys that it looks at. Below feature level 4 it pays once more for each key of the database.
 func runKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	size, err := generic.DBSize.Run(tx, argv[:1])
-	if err = keyspace.FirstError(err, tx.Step(int(size.Int))); err != nil {
-		return resp.Value{}, err
+	if tx.Level < level.Four {
+		size, err := generic.DBSize.Run(tx, argv[:1])
+		if err = keyspace.FirstError(err, tx.Step(int(size.Int))); err != nil {
+			return resp.Value{}, err
+		}
 	}
 	return generic.RunKeys(tx, [][]byte{argv[0], argv[1], strconv.AppendInt(nil, math.MaxInt64, 10)})
 }

@@ -44,7 +44,21 @@ func NewRig(t testing.TB) *Rig {
 // OpenRig returns a rig that the caller closes.
 func OpenRig(t Failer) *Rig {
 	t.Helper()
-	db, err := pebble.Open("", &pebble.Options{FS: vfs.NewMem(), Logger: Quiet{}})
+	return openRig(t, &pebble.Options{})
+}
+
+// NewLargeRig is NewRig with the memtables and the cache of a server, for a test with millions of records.
+func NewLargeRig(t testing.TB) *Rig {
+	t.Helper()
+	r := openRig(t, &pebble.Options{MemTableSize: 32 << 20, CacheSize: 256 << 20})
+	t.Cleanup(r.Close)
+	return r
+}
+
+func openRig(t Failer, o *pebble.Options) *Rig {
+	t.Helper()
+	o.FS, o.Logger = vfs.NewMem(), Quiet{}
+	db, err := pebble.Open("", o)
 	if err != nil {
 		t.Fatal(err)
 	}
