@@ -53,11 +53,12 @@ type Call struct {
 	Multi bool
 	Proto uint8 // RESP version of the reply bytes: 2 or 3
 	// TimeoutMS, above zero, bounds how long the call may wait before it is proposed or
-	// read. After that it is answered ErrTimeout.
+	// read. After that it is answered ErrTimeout. Time in which the shard makes progress does not count.
 	TimeoutMS uint32
 	// Lane is the same for all calls whose order matters, such as the writes of one
 	// connection, and almost always another one for other calls. A shard may serve calls of
-	// different lanes in another order than they came.
+	// different lanes in another order than they came. After ErrOverloaded for a Write it may refuse
+	// all further ones of that lane, so the sender repeats them in a new lane.
 	Lane uint32
 	// BlockMS is how long Block and Wait may wait for data. Zero is for ever.
 	BlockMS uint64
@@ -195,6 +196,7 @@ type Probe struct {
 	Hosted    bool   // whether the node has a replica of the shard; else all is zero
 	Draining  bool   // whether the node takes no leadership: it hands over its own, or its disk hangs
 	Halted    bool   // whether the replica does nothing any more
+	Working   bool   // whether it runs a record or a large read just now; other nodes hear it from feature level 4 on
 	Term      uint64 // Raft's current term, read when the probe was answered
 	LastIndex uint64 // of the log
 	Applied   uint64 // of the state machine

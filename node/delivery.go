@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/node/peer"
 )
 
@@ -64,6 +65,7 @@ func (h peerHandler) Probe(id uint32) call.Probe {
 	p := h.replicas.Probe(id)
 	// While its disk hangs, this node sends nothing as a leader. A shard that was handed to it would wait for an election.
 	p.Draining = p.Hosted && (h.members.leadsNothing() || h.stalled())
+	p.Working = p.Working && h.members.level() >= level.Four
 	return p
 }
 

@@ -2,9 +2,9 @@ package shard
 
 import (
 	"slices"
-	"time"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/shard/internal/format"
 )
 
@@ -72,7 +72,10 @@ func (p *proposer) queueLocked(c *call.Call, wt *waiter, now int64) error {
 		return p.stopped
 	case c.Term == 0 || c.Term != p.term:
 		return p.hint()
-	case !p.queue.admits(size, &p.cfg.Limits):
+	case p.refused.has(c.Lane, now), wt == nil && !p.queue.admits(size, &p.cfg.Limits): // Limits.Waiters bounds blocked calls
+		if p.cfg.Level() >= level.Four { // an older sender would repeat the call in the same lane
+			p.refused.add(c.Lane, now)
+		}
 		p.counters.overloaded.Add(1)
 		return call.ErrOverloaded
 	case wt != nil:
@@ -80,7 +83,7 @@ func (p *proposer) queueLocked(c *call.Call, wt *waiter, now int64) error {
 			return err
 		}
 	}
-	p.queue.push(queued{call: c, waiter: wt, size: size, deadlineNS: now + int64(c.TimeoutMS)*int64(time.Millisecond)})
+	p.queue.push(queued{call: c, waiter: wt, size: size, deadlineNS: now + int64(timeoutOf(c))})
 	p.fresh++
 	return nil
 }

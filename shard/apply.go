@@ -300,6 +300,8 @@ func (a *applier) noteConfig(l *raft.Log) {
 // applyRecord runs the calls of one record. It reports whether the record is the first of
 // a term that this replica leads.
 func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (opens bool, err error) {
+	a.progress.begin()
+	defer a.progress.end()
 	defer a.memory.Release()
 	r, err := a.memory.Decode(l.Data)
 	if err != nil {

@@ -275,6 +275,15 @@ func (c *testCluster) writeAlone(values ...string) (old *testNode, base uint64, 
 	return nil, 0, nil
 }
 
+// appendRecords hands n records with an APPEND to k to Raft, without waiting for one to be applied as the proposer does.
+func (n *testNode) appendRecords(count int, value string) {
+	term, r := n.shard.lead.leads(), n.shard.current.Load().raft
+	for range count {
+		c, _ := newCall(call.Write, term, "APPEND", "k", value)
+		r.ApplyLog(n.shard.writes.encode(&proposal{term: term, calls: []queued{{call: c}}}), 0)
+	}
+}
+
 // steady gives the replicas a long heartbeat, for tests in which a leader that loses its term
 // on a busy machine would put calls in doubt.
 func (c *testCluster) steady() {

@@ -278,13 +278,12 @@ type Config struct {
 // Limits bound queues, buffers and waits. A zero field takes the default, which stands
 // behind it.
 type Limits struct {
-	// RecordBytes closes a record. A larger call goes alone into its record.
+	// RecordBytes is the size from which a record does not wait to become fuller.
 	RecordBytes int // 128 KiB
 	// MaxCallBytes bounds one call. A larger one is answered call.ErrTooLarge.
 	MaxCallBytes int // 4 MiB
-	// InFlight bounds the records that were proposed and are not applied yet. Beside one
-	// record under way, another is proposed only when it is full, because calls that come
-	// meanwhile cost less in one record than in several.
+	// InFlight times RecordBytes closes a record. A larger call goes alone into its record. One record
+	// with calls is in flight at a time.
 	InFlight int // 4
 	// QueueCalls and QueueBytes bound the writes that wait to be proposed. QueueReads
 	// bounds the reads that wait for a read index or a reader. Above them the answer is
@@ -358,12 +357,13 @@ type Timing struct {
 	LeaseGrace time.Duration // 5 s
 	// Absent is how long after a crash the replica waits for all voters before it votes.
 	Absent time.Duration // 10 s
+	// Hung is how long one record may run before the replica leaves the shard to the others, until the record ends.
+	// It is far above the time that the largest budget allows on a busy machine.
+	Hung time.Duration // 1 min
 }
 
 // maxAppendEntries is Raft's bound on the records of one append to a follower, and of one
-// group commit. Group commits stay below it because of InFlight. It counts when a
-// follower catches up: the largest append is then 64 × 128 KiB, unless single calls are
-// larger.
+// group commit. It counts only when a follower catches up.
 const maxAppendEntries = 64
 
 // ErrConfig is returned by Open for a Config that cannot be used.
@@ -374,6 +374,9 @@ func orInt[T int | int64 | uint64 | time.Duration](v *T, def T) {
 		*v = def
 	}
 }
+
+// fullRecord returns the size that closes a record.
+func (l *Limits) fullRecord() int { return l.InFlight * l.RecordBytes }
 
 // withDefaults fills zero fields.
 func (l Limits) withDefaults() Limits {
@@ -413,6 +416,7 @@ func (t Timing) withDefaults() Timing {
 	orInt(&t.FlushWait, 2*time.Second)
 	orInt(&t.Cold, 5*time.Second)
 	orInt(&t.Absent, 10*time.Second)
+	orInt(&t.Hung, time.Minute)
 	return t
 }
 

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,6 +51,34 @@ func TestRecordCost(t *testing.T) {
 		t.Errorf("the calls ran as %s, want %s", got, want)
 	}
 	c.converge()
+}
+
+// A pipeline that fills many records is done whole and in order, although each of them is cut short.
+func TestCutRecordsOfPipeline(t *testing.T) {
+	c := newTestCluster(t, "a")
+	c.tune = func(_ string, cfg *Config) { cfg.Limits.RecordBytes = 100 }
+	c.startAll()
+	n := c.leader()
+	var answers []<-chan call.Result
+	var want []string
+	n.together(func() {
+		for i := range 60 {
+			for _, argv := range [][]string{{"DEAR", "k"}, {"APPEND", "k", fmt.Sprint(i)}} {
+				cl, answer := newCall(call.Write, n.shard.lead.leads(), argv...)
+				cl.Lane, answers = 1, append(answers, answer)
+				n.shard.Submit(cl)
+			}
+			want = append(want, "x", fmt.Sprint(i))
+		}
+	})
+	for i, a := range answers {
+		if _, err := await(t, a); err != nil {
+			t.Fatalf("call %d: %v", i+1, err)
+		}
+	}
+	if got := values(n.mustDo(t, call.Read, "RANGE", "k")); !slices.Equal(got, want) {
+		t.Errorf("the calls ran as %v", got)
+	}
 }
 
 // The commands of blocked calls that are left over from a record keep their order, too.

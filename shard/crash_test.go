@@ -356,8 +356,6 @@ func TestCrashConflict(t *testing.T) {
 	}
 	c.tune = func(node string, cfg *Config) {
 		smallLogs(30)(node, cfg)
-		cfg.Limits.InFlight = 60
-		cfg.Limits.RecordBytes = 1
 		cfg.Timing.LogStall = testPatience
 	}
 	c.startAll()
@@ -435,11 +433,7 @@ func (c *testCluster) diverge(n *testNode) {
 	base := n.shard.Probe().LastIndex
 	rest := c.others(n.id)
 	c.net.isolate(n.id, c.ids, true, true)
-	term := n.shard.lead.leads()
-	for range 60 {
-		w, _ := newCall(call.Write, term, "APPEND", "k", "divergent")
-		n.shard.Submit(w)
-	}
+	n.appendRecords(60, "divergent")
 	c.leader(rest...)
 	for range 35 {
 		c.fillOne(rest...)

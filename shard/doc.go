@@ -24,6 +24,8 @@
 //	shared.go     configuration, clocks, positions: everything without dependencies
 //	propose.go    the proposer turns waiting writes into records
 //	queue.go      its queue decides which writes the next record takes
+//	refused.go    a lane stays refused after the queue was full, so that its writes keep their order
+//	progress.go   waiting calls count only the time in which no record runs
 //	read.go       reads wait for a read index, for which poll.go asks the voters
 //	wait.go       blocked calls wait in order of arrival (waiter, waitkeys, waitlook, timeout)
 //	messages.go   published messages stay in a ring, from which nodes with subscribers fetch them

@@ -46,6 +46,7 @@ type due struct {
 	term    uint64 // of the last question
 	graceNS int64  // when the leader of that term may begin to end leases, by the stopwatch
 	held    bool   // leases wait for that, so each tick asks again
+	heldNS  int64  // since when they wait
 }
 
 func newDue(sh *shared, v *viewer, p *proposer) *due {
@@ -154,7 +155,7 @@ func (d *due) next(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err 
 	if err != nil {
 		return nil, 0, err
 	}
-	if d.held = argv != nil && d.watch.now() < d.graceNS; argv != nil && !d.held {
+	if d.held = d.holdsLeases(argv != nil); argv != nil && !d.held {
 		return argv, 0, nil
 	}
 	argv, againMS, err = d.views.due(v, nowMS)
@@ -162,6 +163,17 @@ func (d *due) next(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err 
 		againMS = leaseMS
 	}
 	return argv, againMS, err
+}
+
+// holdsLeases reports whether overdue leases have to wait, because their confirmations may have waited for an election or
+// behind a long record. Long records that follow each other hold them for Timing.Hung at most.
+func (d *due) holdsLeases(overdue bool) bool {
+	now := d.watch.now()
+	if !d.held {
+		d.heldNS = now
+	}
+	heldUp := d.progress.heldUp(d.cfg.Timing.LeaseGrace) && now-d.heldNS < int64(d.cfg.Timing.Hung)
+	return overdue && (now < d.graceNS || heldUp)
 }
 
 // done takes the result of a command that was due.

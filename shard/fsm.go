@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +19,8 @@ type fsm struct {
 	*applier
 	supervisor *supervisor
 	log        *watchedLog // of the instance
+
+	applying atomic.Uint64 // the index of the last record of the batch that Raft waits for; zero: it waits for none
 
 	mu       sync.Mutex  // held while records are applied
 	held     []*raft.Log // guarded by mu, as all below; see holdsLocked
@@ -47,7 +50,10 @@ func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
 // ApplyBatch implements raft.BatchingFSM. It first waits until the records are on this disk.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
-	f.log.unsynced.await(logs[len(logs)-1].Index)
+	last := logs[len(logs)-1].Index
+	f.applying.Store(last)
+	defer f.applying.Store(0)
+	f.log.unsynced.await(last)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.holdsLocked(logs) {

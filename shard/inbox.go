@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -25,6 +26,8 @@ type inbox struct {
 	ctx  context.Context // ends with the instance
 	// connections is endpoint.connections.
 	connections func(node string) uint64
+	// applying is fsm.applying.
+	applying *atomic.Uint64
 
 	// The leader whose messages pass unchecked, and the replica's doubt when it was checked. A node that
 	// was rolled back may lead a term for the second time, so the check holds for one connection.
@@ -43,6 +46,9 @@ func (in *inbox) run(from <-chan raft.RPC, to chan<- raft.RPC) {
 			if !in.passes(rpc) {
 				continue
 			}
+			if m, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && !isHeartbeat(m) {
+				rpc.Command = in.throttle(m)
+			}
 			select {
 			case to <- rpc:
 			case <-in.ctx.Done():
@@ -52,6 +58,30 @@ func (in *inbox) run(from <-chan raft.RPC, to chan<- raft.RPC) {
 			return
 		}
 	}
+}
+
+// maxUnapplied is the number of committed records that may wait for a follower's applier. It is well below the 128 batches
+// at which Raft's main loop waits for the applier, and answers no heartbeat.
+const maxUnapplied = 64
+
+// throttle returns the message that Raft gets for m. A follower runs a long record after its leader, which has gone on by then.
+// If a majority answered no heartbeats meanwhile, the leader would step down. So while the applier is far behind, Raft stores
+// new records but does not learn that they are committed. Each message first waits a moment for the applier, which slows the
+// leader down if it needs this follower.
+func (in *inbox) throttle(m *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	for until := in.watch.now() + int64(in.cfg.Timing.Heartbeat/10); in.applierLags(); {
+		if in.watch.now() >= until || !tick.Sleep(in.ctx, time.Millisecond) {
+			uncommitted := *m
+			uncommitted.LeaderCommitIndex = min(m.LeaderCommitIndex, in.raft.CommitIndex())
+			return &uncommitted
+		}
+	}
+	return m
+}
+
+func (in *inbox) applierLags() bool {
+	applying := in.applying.Load()
+	return applying != 0 && in.raft.CommitIndex() >= applying+maxUnapplied
 }
 
 // passes reports whether Raft may have a request. If not, it has answered the request.

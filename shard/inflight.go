@@ -3,6 +3,7 @@ package shard
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"millrace/call"
 	"millrace/resp"
@@ -14,8 +15,16 @@ type queued struct {
 	call       *call.Call
 	waiter     *waiter // of a blocked call that takes entries; otherwise nil
 	size       int     // bytes that it adds to a record
-	deadlineNS int64   // on the stopwatch; after it the call is not proposed any more
+	deadlineNS int64   // on the stopwatch; see late
 }
+
+// late reports whether q has waited for its whole timeout, and the shard has been idle for as long.
+func (q *queued) late(nowNS int64, idle time.Duration) bool {
+	return q.deadlineNS <= nowNS && idle >= timeoutOf(q.call)
+}
+
+// timeoutOf returns how long c may wait without progress.
+func timeoutOf(c *call.Call) time.Duration { return time.Duration(c.TimeoutMS) * time.Millisecond }
 
 // refuse answers q with an error.
 func (q *queued) refuse(err error) {
@@ -62,16 +71,6 @@ func (f *inflight) len() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.bySeq)
-}
-
-// load returns the number of proposals, and their bytes.
-func (f *inflight) load() (n, bytes int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, p := range f.bySeq {
-		bytes += p.bytes
-	}
-	return len(f.bySeq), bytes
 }
 
 // get returns the proposal without taking it, or nil.

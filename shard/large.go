@@ -45,6 +45,7 @@ type LargeReads struct {
 	pool           *pool
 	throttle       *throttle.Throttle // of the memory of replies
 	pins           pinBudget
+	lastRan        atomic.Pointer[time.Time] // when the last read began or ended; nil before the first
 }
 
 // NewLargeReads returns the LargeReads of a node. clients counts the memory that the node holds
@@ -58,6 +59,18 @@ func NewLargeReads(clients, peers *account.Account, rate *atomic.Int64) *LargeRe
 
 // busy reports whether there is no room for another large reply, or whether it is too early for one.
 func (l *LargeReads) busy() bool { return l.clients.Busy() || l.peers.Busy() || l.early() }
+
+// advances reports whether a read has begun or ended within the last d, so that the others only wait for their turns.
+// A rate is the operator's limit, and waiting for it is no progress.
+func (l *LargeReads) advances(d time.Duration) bool {
+	last := l.lastRan.Load()
+	return last != nil && time.Since(*last) < d && !l.throttle.On()
+}
+
+func (l *LargeReads) noteProgress() { l.lastRan.Store(new(time.Now())) }
+
+// awaitTurns reports whether reads of this shard are among large reads that advance.
+func (r *reads) awaitTurns() bool { return r.large.Load() > 0 && r.cfg.LargeReads.advances(longRecord) }
 
 // early reports whether the replies so far have used up the rate.
 func (l *LargeReads) early() bool { return l.throttle.Add(0) > 0 }
@@ -85,7 +98,7 @@ func (r *reads) lateness(p *pendingRead) error {
 	switch {
 	case r.ctx.Err() != nil:
 		return call.ErrStopping
-	case p.deadlineNS < r.watch.now():
+	case p.deadlineNS < r.watch.now() && !r.cfg.LargeReads.advances(timeoutOf(p.call)):
 		return call.ErrTimeout
 	}
 	return nil
@@ -96,8 +109,10 @@ func (r *reads) lateness(p *pendingRead) error {
 func (r *reads) runLarge(p pendingRead) {
 	l := r.cfg.LargeReads
 	r.views.large.Add(1)
+	r.large.Add(1)
 	l.pool.run(func() {
 		defer r.views.large.Done()
+		defer r.large.Add(-1)
 		for l.busy() && r.lateness(&p) == nil {
 			l.pause()
 		}
@@ -108,6 +123,8 @@ func (r *reads) runLarge(p pendingRead) {
 			r.finish(&p, call.Result{Err: err})
 			return
 		}
+		l.noteProgress()
+		defer l.noteProgress()
 		r.views.view(func(v kv.Reader, nowMS int64) {
 			c := p.call
 			val, taken, err := r.views.read(p.pins.on(v), nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most)

@@ -26,6 +26,7 @@ type listMachine struct {
 	dirty   map[string]bool
 	touched [][]byte
 	spent   int
+	hold    chan struct{} // HOLD runs until it is closed
 }
 
 // Spent implements Metered: a DEAR, and a TAKE from the key dear, cost as much as half a
@@ -95,6 +96,9 @@ func (m *listMachine) apply(b kv.Batch, nowMS int64, argv [][]byte) (resp.Value,
 		panic("poison")
 	case "NOW":
 		return resp.Int(nowMS), nil
+	case "HOLD":
+		<-m.hold
+		return resp.OK, nil
 	case "DEAR":
 		m.spent += maxRecordCost / 2
 		return m.append(b, argv[1], []byte("x"))

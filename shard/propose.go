@@ -17,18 +17,14 @@ import (
 // while nothing else wakes the goroutine that keeps them.
 const expiryTick = 100 * time.Millisecond
 
-// mostUnderWay is the number of bytes in flight beside which no other record is proposed. Full records
-// stay far below it. Without it, a small call would wait for InFlight large ones.
-const mostUnderWay = 1 << 20
-
 // raftApply is the part of *raft.Raft that proposes.
 type raftApply interface {
 	ApplyLog(l raft.Log, timeout time.Duration) raft.ApplyFuture
 }
 
 // proposer turns waiting writes into records, in order. One goroutine takes all calls
-// that wait, up to a record's size, and hands the record to Raft. The number of records
-// under way is bounded.
+// that wait, up to a record's size, and hands the record to Raft. One record with calls is under way
+// at a time: it may be cut short (see takeBack), and the calls of a later one would overtake its rest.
 //
 // The proposer never asks Raft's futures how a record fared. Raft abandons futures when
 // it shuts down, so waiting for one could last for ever. Nor can they say more than is
@@ -47,13 +43,13 @@ type proposer struct {
 	paused  bool       // a leadership transfer is under way
 	stopped error      // why no more calls are taken; nil while they are
 	seq     uint64     // of the last record
-	single  bool       // one record is in flight at a time; see takeBack
 	settled bool       // since the last record was applied, it is known which blocked calls wait
 	serve   bool       // waiting calls may find something
 	idle    bool       // the goroutine waits on wake
 	fresh   int        // calls queued since wakesLocked; zero while mu is free
 	scanNS  int64      // when the whole queue was last searched for calls that waited too long
 	pace    pace       // decides whether the next record waits to become fuller
+	refused refusedLanes
 
 	wake wake.Signal
 	quit chan struct{} // closed by end
@@ -71,7 +67,6 @@ func (p *proposer) wakeUp(serve bool) {
 	p.serve = p.serve || serve
 	if p.inflight.len() == 0 {
 		p.settled = true
-		p.single = p.single && p.queue.len() > 0
 		p.pace.applied(p.queue.len(), p.watch.now(), p.cfg.Timing.Linger)
 	}
 	wake := p.idle
@@ -198,7 +193,7 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 	var expired []queued
 	if now-p.scanNS >= int64(expiryTick) {
 		p.scanNS = now
-		expired = p.queue.expire(now, expired)
+		expired = p.queue.expire(now, p.progress.idle())
 	}
 	var prop *proposal
 	hold := time.Duration(0)
@@ -209,7 +204,7 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 		prop = &proposal{opening: true, bytes: format.RecordHeaderLen}
 	case p.ready && !p.paused && p.roomLocked():
 		if hold = p.holdLocked(now); hold <= 0 {
-			prop, expired = p.recordLocked(now, expired)
+			prop = p.recordLocked()
 		}
 	}
 	r := p.raft
@@ -237,15 +232,8 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 	return prop, r, wait
 }
 
-// roomLocked reports whether a record may be proposed now. A record's cost is fsyncs and
-// messages, and a fuller one needs no more of them. So while one is under way, the next
-// waits until it is full. While blocked calls take entries, there is one at a time; see serve.go.
-func (p *proposer) roomLocked() bool {
-	n, bytes := p.inflight.load()
-	return n == 0 && p.settled ||
-		!p.single && n < p.cfg.Limits.InFlight && bytes < mostUnderWay &&
-			p.queue.bytes >= p.cfg.Limits.RecordBytes && p.waits.takers.Load() == 0
-}
+// roomLocked reports whether a record may be proposed now.
+func (p *proposer) roomLocked() bool { return p.settled && p.inflight.len() == 0 }
 
 // holdLocked returns for how long the queue is held back so that the record becomes
 // fuller. Zero or less means not at all.
@@ -259,10 +247,6 @@ func (p *proposer) holdLocked(now int64) time.Duration {
 // takeBack takes a proposal out of those in flight that was not run to its end, and queues
 // the calls that were not run again. The returned proposal has only those that were run. It
 // is nil if the end of the term has taken the proposal before.
-//
-// This works only if no later record is in flight, because that one may have later calls of
-// the same lanes. Then the calls are refused, and their senders keep the order. From a stop
-// until the queue is empty, one record is in flight at a time, so that it is rare.
 func (p *proposer) takeBack(ans *answer) *proposal {
 	p.mu.Lock()
 	// Both happen under the lock, so that no record is proposed in between.
@@ -273,7 +257,6 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 	}
 	rest := prop.calls[ans.ran:]
 	prop.calls = prop.calls[:ans.ran:ans.ran]
-	p.single = true
 	var refused []queued
 	var refusal error
 	var canceled finished
@@ -283,13 +266,8 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 	case p.term != prop.term:
 		refused, refusal = rest, p.hint()
 	default:
-		if p.inflight.len() > 0 {
-			refusal = call.ErrOverloaded
-			p.counters.overloaded.Add(uint64(len(rest)))
-			refused, rest = rest, nil
-		}
 		canceled = p.waits.unboard(rest)
-		p.queue.requeue(rest, ans.dear)
+		p.queue.requeue(rest, ans.ran, ans.dear)
 	}
 	p.mu.Unlock()
 	canceled.give()

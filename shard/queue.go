@@ -1,7 +1,9 @@
 package shard
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/sizes"
@@ -15,6 +17,7 @@ type writeQueue struct {
 	calls  []queued
 	bytes  int  // sum of their sizes
 	limit  int  // most calls that the next record takes, if not zero; see requeue
+	window int  // likewise, for all records until the queue is empty; it doubles with each
 	passed bool // the last record let small calls pass large ones
 }
 
@@ -26,14 +29,14 @@ func isLarge(size int, lim *Limits) bool { return size > min(sizes.Large, lim.Re
 
 func (q *writeQueue) len() int { return len(q.calls) }
 
-// admits reports whether there is room for a call of the given size. The last quarter of the bytes is
-// for small calls, so that large ones cannot have others refused. An empty queue takes any size.
+// admits reports whether there is room for a call of the given size. The last call may exceed the bound, so that
+// smaller calls cannot keep it out for ever. The last quarter of the bytes is for small calls.
 func (q *writeQueue) admits(size int, lim *Limits) bool {
 	most := lim.QueueBytes
 	if isLarge(size, lim) {
 		most -= most / 4
 	}
-	return q.len() < lim.QueueCalls && (q.bytes+size <= most || q.len() == 0)
+	return q.len() < lim.QueueCalls && q.bytes < most
 }
 
 func (q *writeQueue) push(c queued) {
@@ -56,8 +59,10 @@ func (q *writeQueue) pushFront(list []queued) {
 //	then    B1 C1 C2 A3 A4
 //
 // The commands of blocked calls come last in a record (see serve.go). So that they get to run,
-// the next record takes no calls that came meanwhile.
-func (q *writeQueue) requeue(list []queued, expensive []uint32) {
+// the next record takes no calls that came meanwhile. Nor does it take expensive calls while others wait, because
+// the replies of a record are given together. It takes at most twice the number of calls that ran, because each call
+// that does not run has been written to the log in vain.
+func (q *writeQueue) requeue(list []queued, ran int, expensive []uint32) {
 	slices.Sort(expensive)
 	isExpensive := func(c *queued) bool {
 		_, found := slices.BinarySearch(expensive, c.call.Lane)
@@ -65,7 +70,8 @@ func (q *writeQueue) requeue(list []queued, expensive []uint32) {
 	}
 	last, first := split(list, isExpensive)
 	later, soon := split(q.calls, isExpensive)
-	q.calls, q.bytes, q.limit = slices.Concat(first, soon, last, later), q.bytes+sizeOf(list), len(first)
+	q.calls, q.bytes = slices.Concat(first, soon, last, later), q.bytes+sizeOf(list)
+	q.limit, q.window = cmp.Or(len(first), len(soon)), 2*ran
 }
 
 // promoteSmall moves the small calls that the next record takes to the front, and returns their number. It returns
@@ -94,7 +100,7 @@ func (q *writeQueue) promoteSmall(lim *Limits) int {
 			stay = append(stay, c)
 			continue
 		}
-		if size += c.size; size > lim.RecordBytes {
+		if size += c.size; size > lim.fullRecord() {
 			break
 		}
 		q.calls[n] = c
@@ -108,44 +114,47 @@ func (q *writeQueue) promoteSmall(lim *Limits) int {
 	return n
 }
 
-// take moves the calls of the next record into a proposal. It returns nil when no call has
-// time left. Calls that waited too long are appended to expired.
-func (q *writeQueue) take(lim *Limits, now int64, expired []queued) (*proposal, []queued) {
+// take moves the calls of the next record into a proposal. It returns nil if the queue is empty.
+func (q *writeQueue) take(lim *Limits) *proposal {
 	most := q.len()
 	if q.limit > 0 {
 		most, q.limit = min(most, q.limit), 0
 	} else if small := q.promoteSmall(lim); small > 0 {
 		most = small
 	}
+	if q.window > 0 {
+		most, q.window = min(most, q.window), min(2*q.window, lim.QueueCalls)
+	}
 	size, n := format.RecordHeaderLen, 0
-	for ; n < most && (n == 0 || size+q.calls[n].size <= lim.RecordBytes); n++ {
-		if q.calls[n].deadlineNS <= now { // rare: the calls that have time left are tried again
-			return q.take(lim, now, q.expire(now, expired))
-		}
+	for ; n < most && (n == 0 || size+q.calls[n].size <= lim.fullRecord()); n++ {
 		size += q.calls[n].size
 	}
+	if n == q.len() {
+		q.window = 0
+	}
 	if n == 0 {
-		return nil, expired
+		return nil
 	}
 	prop := &proposal{bytes: size}
 	q.bytes -= size - format.RecordHeaderLen
 	if n == q.len() {
 		prop.calls, q.calls = q.calls, make([]queued, 0, n) // the next record is likely to be as full
-		return prop, expired
+		return prop
 	}
 	prop.calls = append(make([]queued, 0, n), q.calls[:n]...)
 	clear(q.calls[:n])
 	q.calls = q.calls[n:]
-	return prop, expired
+	return prop
 }
 
-// expire moves the calls that have waited too long to expired.
-func (q *writeQueue) expire(now int64, expired []queued) []queued {
+// expire takes the calls out that have waited too long, and returns them. The shard has made no progress for the time idle.
+func (q *writeQueue) expire(now int64, idle time.Duration) (expired []queued) {
 	q.calls = slices.DeleteFunc(q.calls, func(c queued) bool {
-		if c.deadlineNS <= now {
+		late := c.late(now, idle)
+		if late {
 			expired, q.bytes = append(expired, c), q.bytes-c.size
 		}
-		return c.deadlineNS <= now
+		return late
 	})
 	return expired
 }

@@ -4,18 +4,20 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 )
 
 // queueOf returns a proposer with a queue of calls. Each is named by its lane, and is large if its name is in
 // capitals.
 func queueOf(names string) (*proposer, map[*call.Call]string) {
-	p := newProposer(&shared{cfg: &Config{Limits: Limits{RecordBytes: 1000, QueueBytes: 4000, QueueCalls: 100, MaxCallBytes: 4000}}, counters: new(counters)})
-	p.term = 1
+	p := newProposer(&shared{cfg: &Config{Limits: Limits{InFlight: 1, RecordBytes: 1000, QueueBytes: 4000, QueueCalls: 100, MaxCallBytes: 4000}}, counters: new(counters)})
+	p.term, p.cfg.Level = 1, func() uint8 { return level.Four }
 	named := make(map[*call.Call]string)
 	for name := range strings.FieldsSeq(names) {
-		c := &call.Call{Term: 1, Lane: uint32(strings.ToLower(name)[0])}
+		c := &call.Call{Term: 1, Lane: uint32(strings.ToLower(name)[0]), TimeoutMS: 1000}
 		size := 100
 		if name != strings.ToLower(name) {
 			size = 900
@@ -30,7 +32,7 @@ func queueOf(names string) (*proposer, map[*call.Call]string) {
 func recordsOf(p *proposer, named map[*call.Call]string) string {
 	var records []string
 	for p.queue.len() > 0 {
-		prop, _ := p.queue.take(&p.cfg.Limits, 0, nil)
+		prop := p.queue.take(&p.cfg.Limits)
 		var list []string
 		for _, q := range prop.calls {
 			list = append(list, named[q.call])
@@ -60,49 +62,74 @@ func TestSmallWritesPass(t *testing.T) {
 
 // Large writes that fill their part of the queue have only large writes refused.
 func TestRoomForSmallWrites(t *testing.T) {
-	p, _ := queueOf("A1 A2 A3")
+	p, _ := queueOf("A1 A2 A3 A4")
 	write := func(size int) error {
 		return p.queueLocked(&call.Call{Term: 1, Cmds: [][][]byte{{make([]byte, size)}}}, nil, 0)
 	}
 	if err := write(900); err == nil {
-		t.Error("a fourth large write was taken")
+		t.Error("a fifth large write was taken")
 	}
 	if err := write(50); err != nil {
 		t.Errorf("a small write was refused: %v", err)
 	}
 }
 
-// Beside records of many bytes, no other record is proposed, so that a small write waits for few of them.
-func TestBytesUnderWay(t *testing.T) {
-	p, _ := queueOf("A1 A2 A3")
-	p.waits, p.inflight, p.cfg.Limits.InFlight = new(waits), newInflight(1), 4
-	for i, want := range []bool{true, true, false} {
-		p.inflight.add(&proposal{seq: uint64(i), bytes: mostUnderWay/2 - 1 + i})
-		if got := p.roomLocked(); got != want {
-			t.Errorf("with %d records under way, there is room for another: %v", i+1, got)
-		}
-	}
-}
-
 // After a record that was stopped, the lanes with expensive calls come last, and the next record takes only older calls.
 func TestExpensiveLanesComeLast(t *testing.T) {
 	p, named := queueOf("b1 a3 c1")
-	stopped, _ := p.queue.take(&p.cfg.Limits, 0, nil)
+	stopped := p.queue.take(&p.cfg.Limits)
 	meanwhile, more := queueOf("a4 c2")
 	maps.Copy(named, more)
 	p.queue = meanwhile.queue
-	p.queue.requeue(stopped.calls, []uint32{'a'})
+	p.queue.requeue(stopped.calls, 2, []uint32{'a'})
 	if got, want := recordsOf(p, named), "b1 c1 | c2 a3 a4"; got != want || p.queue.bytes != 0 {
 		t.Errorf("got the records %s, want %s; %d bytes are left", got, want, p.queue.bytes)
 	}
 }
 
-// Calls that have waited too long are in no record.
+// A lane with expensive calls shares no record with others that wait, and its records grow again from twice the calls that ran.
+func TestRecordsAfterCut(t *testing.T) {
+	p, named := queueOf("a2 a3 a4 a5 a6 a7")
+	stopped := p.queue.take(&p.cfg.Limits)
+	meanwhile, more := queueOf("a8 b1")
+	maps.Copy(named, more)
+	p.queue = meanwhile.queue
+	p.queue.requeue(stopped.calls, 1, []uint32{'a'})
+	if got, want := recordsOf(p, named), "b1 | a2 a3 a4 a5 | a6 a7 a8"; got != want {
+		t.Errorf("got the records %s, want %s", got, want)
+	}
+}
+
+// A call expires only if its time is over and the shard has made no progress for as long.
 func TestLateCallsExpire(t *testing.T) {
 	p, named := queueOf("a1 b1 c1")
 	p.queue.calls[1].deadlineNS = 0
-	prop, expired := p.queue.take(&p.cfg.Limits, 0, nil)
-	if len(prop.calls) != 2 || len(expired) != 1 || named[expired[0].call] != "b1" || p.queue.bytes != 0 {
-		t.Errorf("%d calls are proposed and %d have expired; %d bytes are left", len(prop.calls), len(expired), p.queue.bytes)
+	if expired := p.queue.expire(0, time.Second-1); len(expired) != 0 {
+		t.Errorf("%d calls have expired although the shard makes progress", len(expired))
+	}
+	expired := p.queue.expire(0, time.Second)
+	if left := recordsOf(p, named); left != "a1 c1" || len(expired) != 1 || p.queue.bytes != 0 {
+		t.Errorf("%s are proposed and %d calls have expired; %d bytes are left", left, len(expired), p.queue.bytes)
+	}
+}
+
+// After a full queue has refused a write, no later one of its lane overtakes it. Other lanes get in as soon as there is room.
+func TestRefusedLane(t *testing.T) {
+	p, named := queueOf("A1 A2 A3 A4 A5")
+	write := func(lane uint32, at time.Duration) error {
+		return p.queueLocked(&call.Call{Term: 1, Lane: lane, Cmds: [][][]byte{words("v")}}, nil, int64(at))
+	}
+	if write(1, 0) == nil {
+		t.Fatal("a full queue took a write")
+	}
+	recordsOf(p, named)
+	if write(1, time.Second) == nil {
+		t.Error("a write has overtaken a refused one")
+	}
+	if err := write(2, time.Second); err != nil {
+		t.Errorf("a write of another lane: %v", err)
+	}
+	if err := write(2, 2*refusedFor); err != nil || len(p.refused.untilNS) != 0 {
+		t.Errorf("%d lanes are still refused: %v", len(p.refused.untilNS), err)
 	}
 }

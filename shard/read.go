@@ -62,6 +62,7 @@ type reads struct {
 	views *viewer
 
 	waiting atomic.Int64 // reads that were accepted and not answered; QueueReads bounds it
+	large   atomic.Int64 // how many of them are among the large reads of the node
 
 	mu      sync.Mutex
 	queue   []pendingRead // guarded by mu, as all below
@@ -249,12 +250,12 @@ func (r *reads) run() {
 // next takes all reads that wait, once the term is ready. waiting reports whether some
 // are left that may wait too long.
 func (r *reads) next() (batch []pendingRead, term uint64, rf raftRead, waiting bool) {
-	now := r.watch.now()
+	now, works := r.watch.now(), r.progress.works() // a new leader may be running a long record of the term before
 	var expired []pendingRead
 	r.mu.Lock()
 	kept := r.queue[:0]
 	for _, p := range r.queue {
-		if p.deadlineNS > now {
+		if p.deadlineNS > now || works {
 			kept = append(kept, p)
 		} else {
 			expired = append(expired, p)
@@ -293,6 +294,9 @@ func (r *reads) confirm(batch []pendingRead, term uint64, rf raftRead) {
 			return
 		}
 		batch = lookNow(batch)
+		for i := range batch { // they have waited for records to run, which is progress
+			batch[i].deadlineNS = r.deadline(batch[i].call)
+		}
 		for len(batch) > 0 {
 			n := min(readChunk, len(batch))
 			chunk := batch[:n:n]

@@ -22,8 +22,8 @@ import (
 // arrived. Her command runs behind theirs and finds nothing, so from then on she waits too.
 //
 // Nothing is added between two servings of a record. So if a call finds nothing, then the later ones
-// find nothing either, and no call overtakes another. For the same reason a record has servings only if
-// no other record is under way: it must be known who waits, and how many entries there are.
+// find nothing either, and no call overtakes another. No other record is under way meanwhile,
+// so it is known who waits, and how many entries there are.
 //
 // A record can add entries for which no call was served, for example if it adds more of them than
 // expected. So after each record the machine says how many entries are left for the calls that wait on
@@ -58,14 +58,11 @@ func (p *proposer) serveSoon() {
 	p.wake.Send()
 }
 
-// recordLocked returns the next record with calls, or nil if there is nothing to propose. Calls that waited
-// too long are appended to expired.
-func (p *proposer) recordLocked(now int64, expired []queued) (*proposal, []queued) {
+// recordLocked returns the next record with calls, or nil if there is nothing to propose.
+func (p *proposer) recordLocked() *proposal {
 	for {
-		var prop *proposal
-		prop, expired = p.queue.take(&p.cfg.Limits, now, expired)
-		if prop = p.boardLocked(prop); prop != nil || p.queue.len() == 0 {
-			return prop, expired
+		if prop := p.boardLocked(p.queue.take(&p.cfg.Limits)); prop != nil || p.queue.len() == 0 {
+			return prop
 		}
 		// All calls at the head of the queue were canceled.
 	}

@@ -27,6 +27,7 @@ type shared struct {
 	watch    stopwatch
 	clock    *shardClock
 	inflight *inflight
+	progress *progressClock
 	replies  *replyCache
 	gate     *gate
 	configs  *configs
@@ -62,6 +63,7 @@ func newShared(cfg *Config) *shared {
 		watch:      watch,
 		clock:      &shardClock{node: cfg.Clock, watch: watch},
 		inflight:   newInflight(binary.BigEndian.Uint64(origin[:])),
+		progress:   &progressClock{watch: watch, hung: cfg.Timing.Hung},
 		replies:    new(replyCache),
 		gate:       new(gate),
 		configs:    new(configs),

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -235,14 +234,11 @@ func TestStaleSnapshot(t *testing.T) {
 // without its log, and nobody has to intervene.
 func TestDivergentSuffixThenSnapshot(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.tune = func(id string, cfg *Config) {
-		smallLogs(30)(id, cfg)
-		cfg.Limits.InFlight = 60
-		cfg.Limits.RecordBytes = 1 // one call, one record
-	}
+	c.tune = smallLogs(30)
 	c.startAll()
 	c.leader().mustDo(t, call.Write, "APPEND", "k", "first")
-	old, base, results := c.writeAlone(slices.Repeat([]string{"divergent"}, 60)...)
+	old, base, results := c.writeAlone("divergent")
+	old.appendRecords(59, "divergent")
 	for _, done := range results {
 		if _, err := await(t, done); err == nil {
 			t.Fatal("a write on a minority was acknowledged")

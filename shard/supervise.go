@@ -62,10 +62,11 @@ const (
 	causeResume                  // the log begins anew at the state; see guard.resumes
 	causeRolledBack              // the process was rolled back while it led
 	causeAsked                   // Shard.Restart asked for it
+	causeHung                    // a record does not end
 )
 
 func (c cause) String() string {
-	return [...]string{"stop", "halt", "log conflict", "log stall", "snapshot loop", "short log", "rollback", "asked to"}[c]
+	return [...]string{"stop", "halt", "log conflict", "log stall", "snapshot loop", "short log", "rollback", "asked to", "hung record"}[c]
 }
 
 // supervisor owns the *raft.Raft of the shard. It starts the instance, watches it, and
@@ -169,7 +170,7 @@ func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err e
 	})
 	inst.raft.RegisterObserver(inst.obs)
 	s.current.Store(inst)
-	in := &inbox{guard: s.guard, raft: inst.raft, ctx: ctx, connections: inst.trans.connections}
+	in := &inbox{guard: s.guard, raft: inst.raft, ctx: ctx, connections: inst.trans.connections, applying: &inst.fsm.applying}
 	inst.bg.Go(func() { in.run(inst.trans.Transport.Consumer(), inst.trans.checked) })
 	switch {
 	case calls:
@@ -321,6 +322,8 @@ func (s *supervisor) examine(inst *instance) (cause, bool) {
 		// Raft goes on sending heartbeats while its main loop waits for the disk, so
 		// nobody else can lead. Closing the transport ends that.
 		return causeStall, true
+	case s.progress.hangs():
+		return causeHung, true
 	case s.loop.Load() >= loopInstalls:
 		s.loop.Store(0)
 		s.counters.snapshotLoops.Add(1)

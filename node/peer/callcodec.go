@@ -19,7 +19,9 @@ import (
 //	           2… one of errorCodes: error text, for humans to read
 //	           255 replies to several commands: n u32 | n × end u32 | reply bytes
 //	probe  | n u16 | n × shard u32 |
-//	answer | n u16 | n × ( hosted u8 | draining u8 | halted u8 | Term u64 | LastIndex u64 | Applied u64 | Leader b8 ) |
+//	answer | n u16 | n × ( hosted u8 | draining u8 | activity u8 | Term u64 | LastIndex u64 | Applied u64 | Leader b8 ) |
+//
+// activity is 1 for Halted. From level 4 on, it is 2 for Working.
 //
 // Flag 1 is Multi. With flag 2, | TraceID 16 | SpanID 8 | stands before n.
 // With flag 4, from level 3 on, a request ID follows that: | Term u64 | Sender u64 | Serial u64 |.
@@ -343,13 +345,28 @@ func decodeProbe(payload []byte) ([]uint32, error) {
 // minProbeAnswer is the size of the answer for one shard, without the ID of its leader.
 const minProbeAnswer = 28
 
+const (
+	activityHalted  = 1
+	activityWorking = 2
+)
+
+func activityOf(p *call.Probe) byte {
+	switch {
+	case p.Halted:
+		return activityHalted
+	case p.Working:
+		return activityWorking
+	}
+	return 0
+}
+
 func appendProbes(b []byte, ps []call.Probe) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(len(ps)))
 	for i := range ps {
 		p := &ps[i]
 		b = wire.AppendBool(b, p.Hosted)
 		b = wire.AppendBool(b, p.Draining)
-		b = wire.AppendBool(b, p.Halted)
+		b = append(b, activityOf(p))
 		b = binary.BigEndian.AppendUint64(b, p.Term)
 		b = binary.BigEndian.AppendUint64(b, p.LastIndex)
 		b = binary.BigEndian.AppendUint64(b, p.Applied)
@@ -367,7 +384,12 @@ func decodeProbes(payload []byte) ([]call.Probe, error) {
 	}
 	ps := make([]call.Probe, n)
 	for i := range ps {
-		ps[i] = call.Probe{Hosted: r.Bool(), Draining: r.Bool(), Halted: r.Bool(), Term: r.U64(), LastIndex: r.U64(), Applied: r.U64(), Leader: r.str8()}
+		hosted, draining, activity := r.Bool(), r.Bool(), r.U8()
+		r.Require(activity <= activityWorking)
+		ps[i] = call.Probe{
+			Hosted: hosted, Draining: draining, Halted: activity == activityHalted, Working: activity == activityWorking,
+			Term: r.U64(), LastIndex: r.U64(), Applied: r.U64(), Leader: r.str8(),
+		}
 	}
 	return ps, r.done("a probe's answer")
 }

@@ -84,7 +84,8 @@ type Config struct {
 // default that its comment ends with.
 type Limits struct {
 	// Calls is the number of forwarded calls, except Block and Wait, that may be open on
-	// a connection in each direction. One more is answered call.ErrOverloaded. 16,384.
+	// a connection in each direction. One more is answered call.ErrOverloaded. So is a write to a shard
+	// that has as many writes open as there are places left. 16,384.
 	Calls int
 	// Blocked is the same bound for Block and Wait calls. 65,536.
 	Blocked int

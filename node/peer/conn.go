@@ -42,6 +42,7 @@ type conn struct {
 	// Requests of ours that the other node has yet to answer.
 	pending    requestTable
 	outCalls   int                   // how many of them are calls, those in outBlocked excepted
+	outWrites  map[uint32]int        // how many of those are writes, by shard
 	outBlocked map[*call.Call]uint64 // Block and Wait calls among them → request number
 	// Calls of the other node that we have yet to answer.
 	inCalls   int                   // without those in inBlocked
@@ -81,7 +82,7 @@ var (
 // never will.
 func (p *Peers) run(nc net.Conn, who identity, attached func()) {
 	c := &conn{p: p, l: p.link(who.node), nc: nc, peer: who, done: make(chan struct{}), left: make(chan struct{}),
-		outBlocked: map[*call.Call]uint64{}, inBlocked: map[uint64]*call.Call{}, since: time.Now()}
+		outWrites: map[uint32]int{}, outBlocked: map[*call.Call]uint64{}, inBlocked: map[uint64]*call.Call{}, since: time.Now()}
 	c.queues[raftQueue].wide = raftBurst
 	c.wake = sync.NewCond(&c.mu)
 	c.idle = time.AfterFunc(time.Hour, c.flushLazy)

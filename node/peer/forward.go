@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"errors"
 	"fmt"
 
 	"millrace/call"
@@ -10,7 +11,7 @@ import (
 func blocks(k call.Kind) bool { return k == call.Block || k == call.Wait || k == call.Follow }
 
 // submit queues calls, all before the writer can take one of them, so that they arrive
-// together. It answers those that cannot be queued.
+// together. It answers those that cannot be queued. No call overtakes one of its lane for which there was no room.
 func (c *conn) submit(calls []*call.Call) {
 	type refused struct {
 		call *call.Call
@@ -27,8 +28,16 @@ func (c *conn) submit(calls []*call.Call) {
 		}
 	}
 	c.mu.Lock()
+	var full uint32 // the lane for which there was no room; zero: none
 	for _, cl := range calls {
-		if err := c.queueCall(cl, large[cl]); err != nil {
+		err := call.ErrOverloaded
+		if full == 0 || cl.Lane != full {
+			err = c.queueCall(cl, large[cl])
+		}
+		if errors.Is(err, call.ErrOverloaded) {
+			full = cl.Lane
+		}
+		if err != nil {
 			out = append(out, refused{cl, err})
 		}
 	}
@@ -55,6 +64,10 @@ func (c *conn) queueCall(cl *call.Call, encoded []byte) error {
 		return call.ErrNotSent
 	case c.full(callQueue), blocks(cl.Kind) && len(c.outBlocked) >= lim.Blocked, !blocks(cl.Kind) && c.outCalls >= lim.Calls:
 		return call.ErrOverloaded
+	case cl.Kind == call.Write && c.outWrites[cl.Shard] >= lim.Calls-c.outCalls: // a slow shard leaves room for the others
+		return call.ErrOverloaded
+	case cl.Kind == call.Write:
+		c.outWrites[cl.Shard]++
 	}
 	f.request = c.pending.add(pendingRequest{call: cl, at: c.queues[callQueue].total})
 	if blocks(cl.Kind) {
@@ -95,6 +108,9 @@ func (c *conn) onReply(f frame) error {
 		delete(c.outBlocked, cl)
 	} else {
 		c.outCalls--
+	}
+	if cl.Kind == call.Write {
+		c.outWrites[cl.Shard]--
 	}
 	c.answerLeave()
 	c.mu.Unlock()
@@ -190,6 +206,19 @@ func (c *conn) onCall(f frame) error {
 // its place would be as large, and there is at most one for each call.
 const smallAnswer = 1 << 10
 
+// fits reports whether there is room for a reply of so many bytes. A read can be repeated when there is room again. Other
+// calls cannot, so their replies may fill the queue far beyond its bound, but not so far that the connection is closed.
+// The caller holds mu.
+func (c *conn) fits(kind call.Kind, size int) bool {
+	switch {
+	case size >= maxReplyPayload:
+		return false
+	case size <= smallAnswer, !c.full(callQueue):
+		return true
+	}
+	return kind != call.Read && kind != call.ReadStale && c.queues[callQueue].waiting()+size <= c.p.cfg.Limits.QueueBytes+maxReplyPayload
+}
+
 // answer sends the handler's answer to the other node.
 func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 	f := replyFrame(cl.Shard, request, res)
@@ -207,7 +236,7 @@ func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 	} else {
 		c.inCalls--
 	}
-	if res.Err == nil && (len(res.Reply) > smallAnswer && c.full(callQueue) || len(res.Reply) >= maxReplyPayload) {
+	if res.Err == nil && !c.fits(cl.Kind, len(res.Reply)) {
 		// The command ran; only its reply is lost. An error is sent in its place.
 		err := call.ErrOverloaded
 		switch {

@@ -338,8 +338,39 @@ func TestOverload(t *testing.T) {
 	}
 }
 
+// The writes that wait for a slow shard leave room for other shards. No call overtakes a refused write of its lane.
+func TestSlowShardLeavesRoom(t *testing.T) {
+	n := newNet(t, 2, func(_ int, c *Config) { c.Limits.Calls = 8 })
+	a, b := n.nodes[0], n.nodes[1]
+	b.handler.onSubmit(func(c *call.Call) {
+		if c.Shard == 2 {
+			c.Done(call.Result{Reply: []byte("x")})
+		}
+	})
+	connect(t, a, b)
+	var refused atomic.Int32
+	var calls []*call.Call
+	for range 8 {
+		c := writeCall(1, "X")
+		c.Lane, c.Done = 1, func(r call.Result) {
+			if errors.Is(r.Err, call.ErrOverloaded) {
+				refused.Add(1)
+			}
+		}
+		calls = append(calls, c)
+	}
+	calls[7].Kind = call.Block // there is room for it
+	a.Submit(b.id, calls...)
+	if got := refused.Load(); got != 4 {
+		t.Errorf("%d calls were refused, want 4", got)
+	}
+	if r := wait(t, "reply", send(a.Peers, b.id, writeCall(2, "X"))); r.Err != nil {
+		t.Errorf("a write to another shard: %v", r.Err)
+	}
+}
+
 // While a send queue is full, the sender refuses calls. The receiver sends an error in
-// place of a reply, and the error tells whether the command ran.
+// place of the reply to a read, which can be repeated. The replies to writes arrive.
 func TestQueueBound(t *testing.T) {
 	n := newNet(t, 2, func(_ int, c *Config) {
 		c.Limits.QueueBytes = 64 << 10
@@ -387,13 +418,9 @@ func TestQueueBound(t *testing.T) {
 	var lost int
 	for i, ch := range got {
 		r := wait(t, "reply", ch)
-		want := call.ErrInDoubt
-		if i%2 == 0 {
-			want = call.ErrOverloaded
-		}
 		switch {
 		case r.Err == nil && bytes.Equal(r.Reply, reply):
-		case errors.Is(r.Err, want):
+		case i%2 == 0 && errors.Is(r.Err, call.ErrOverloaded):
 			lost++
 		default:
 			t.Errorf("reply %d: %d bytes, %v", i, len(r.Reply), r.Err)

@@ -136,7 +136,7 @@ func TestHeartbeatPassesLargeFrames(t *testing.T) {
 
 // pipeConn returns a connection over nc that only writes.
 func pipeConn(a *testNode, nc net.Conn) *conn {
-	c := &conn{p: a.Peers, l: newLink(a.Peers, nodeID(1)), nc: nc, done: make(chan struct{}), outBlocked: map[*call.Call]uint64{}}
+	c := &conn{p: a.Peers, l: newLink(a.Peers, nodeID(1)), nc: nc, done: make(chan struct{}), outWrites: map[uint32]int{}, outBlocked: map[*call.Call]uint64{}}
 	c.wake = sync.NewCond(&c.mu)
 	c.idle = time.NewTimer(time.Hour)
 	return c

@@ -1,0 +1,110 @@
+package shard
+
+import (
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"millrace/call"
+)
+
+// holding returns a running cluster, and for each node the function that ends its HOLD commands.
+func holding(t *testing.T, tune func(*Config), ids ...string) (*testCluster, map[string]func()) {
+	c := newTestCluster(t, ids...)
+	release := make(map[string]func())
+	c.tune = func(id string, cfg *Config) {
+		hold := make(chan struct{})
+		cfg.Machine.(*listMachine).hold, release[id] = hold, sync.OnceFunc(func() { close(hold) })
+		t.Cleanup(release[id])
+		tune(cfg)
+	}
+	c.steady()
+	c.startAll()
+	return c, release
+}
+
+func (n *testNode) submit(kind call.Kind, timeoutMS uint32, argv ...string) <-chan call.Result {
+	c, done := newCall(kind, n.shard.lead.leads(), argv...)
+	c.TimeoutMS = timeoutMS
+	n.shard.Submit(c)
+	return done
+}
+
+// Calls wait behind a record that runs for longer than their timeouts.
+func TestCallsOutwaitLongRecord(t *testing.T) {
+	t.Parallel()
+	c, release := holding(t, func(*Config) {}, "a")
+	n := c.leader()
+	answers := []<-chan call.Result{n.submit(call.Write, 10_000, "HOLD")}
+	c.eventually("the record runs", func() bool { return n.shard.Probe().Working })
+	const timeoutMS = 500
+	answers = append(answers,
+		n.submit(call.Write, timeoutMS, "APPEND", "k", "v"), n.submit(call.Read, timeoutMS, "LEN", "k"), n.submit(call.Block, timeoutMS, "TAKE", "k"))
+	c.eventually("their time is over", func() bool { return n.shard.progress.running() > timeoutMS*time.Millisecond+3*expiryTick })
+	release["a"]()
+	for i, a := range answers {
+		if _, err := await(t, a); err != nil {
+			t.Errorf("call %d: %v", i+1, err)
+		}
+	}
+}
+
+// A follower that runs a long record goes on storing records, but hands too few of them to its applier to block Raft.
+func TestFollowerInLongRecord(t *testing.T) {
+	t.Parallel()
+	c, release := holding(t, func(*Config) {}, "a", "b", "c")
+	l := c.leader()
+	others := c.others(l.id)
+	release[l.id]()
+	release[others[0]]()
+	slow := c.nodes[others[1]].shard
+	l.mustDo(t, call.Write, "HOLD")
+	c.eventually("the follower runs the record", func() bool { return slow.Probe().Working })
+	for range 5 * maxUnapplied {
+		l.mustDo(t, call.Write, "INCR", "k")
+	}
+	c.eventually("the follower has the log", func() bool { return slow.Probe().LastIndex == l.shard.Probe().LastIndex })
+	if st := slow.Status(); st.Commit > st.Applied+maxUnapplied+2*maxAppendEntries {
+		t.Errorf("%d records wait for the applier", st.Commit-st.Applied)
+	}
+	release[others[1]]()
+	c.converge()
+}
+
+// A leader whose record does not end leaves the shard to the others, and comes back if it does end.
+func TestHungRecord(t *testing.T) {
+	t.Parallel()
+	c, release := holding(t, func(cfg *Config) { cfg.Timing.Hung = 500 * time.Millisecond }, "a", "b", "c")
+	l := c.leader()
+	others := c.others(l.id)
+	release[others[0]]()
+	release[others[1]]()
+	if _, err := await(t, l.submit(call.Write, 10_000, "HOLD")); !errors.Is(err, call.ErrInDoubt) {
+		t.Fatalf("the hung write: %v", err)
+	}
+	if p := l.shard.Probe(); p.Working || p.Term != 0 {
+		t.Errorf("the hung replica says %+v", p)
+	}
+	c.leader(others...).mustDo(t, call.Write, "INCR", "k")
+	release[l.id]()
+	c.converge()
+}
+
+// Overdue leases wait after a long record, because their confirmations have waited behind it. They do not wait for ever.
+func TestLeasesOutwaitLongRecord(t *testing.T) {
+	watch := stopwatch{start: time.Now().Add(-time.Hour)}
+	cfg := &Config{Timing: Timing{}.withDefaults()}
+	d := &due{shared: &shared{cfg: cfg, watch: watch, progress: &progressClock{watch: watch, hung: cfg.Timing.Hung}}}
+	if d.holdsLeases(true) {
+		t.Error("leases wait without a reason")
+	}
+	d.progress.beganNS.Store(watch.now() - int64(longRecord))
+	d.progress.end()
+	if d.held = d.holdsLeases(true); !d.held {
+		t.Error("leases end right after a long record")
+	}
+	if d.heldNS -= int64(cfg.Timing.Hung); d.holdsLeases(true) {
+		t.Error("long records hold leases for ever")
+	}
+}
