@@ -58,12 +58,15 @@ const (
 	endError                       // CLIENT UNBLOCK with ERROR
 )
 
-// A blocked read ends within its BLOCK time plus two seconds. A pop has longer; see deadline.
+// A blocked read ends within its BLOCK time plus two seconds. A pop has longer; see deadline. A call whose command has yet
+// to run behind other work of its shard waits for it, because null would be a guess and an error would refuse it.
 const (
 	// blockGrace is the time by which a leader's null may be late. Even with a short BLOCK time, a shard
 	// checks the streams once. So a null means that there were no entries, and not that the shard was busy
 	// or had no leader.
 	blockGrace = time.Second
+	// progressGrace is how long after the last progress of its shard such a call is given up. It covers a lost probe.
+	progressGrace = 1500 * time.Millisecond
 	// settleTime bounds the wait for the answer to a canceled call, which may carry delivered entries.
 	settleTime = 500 * time.Millisecond
 	// maxBlockMS is the BLOCK time from which on a call waits for ever: 146 years.
@@ -83,6 +86,14 @@ func (b *blockedRead) deadline() int64 {
 		return extended(b.end, max(blockGrace, b.r.lim.Patience))
 	}
 	return graced(b.end)
+}
+
+// grace returns how long the jobs outlast the last progress of their shard, even after the deadline.
+func (b *blockedRead) grace() time.Duration {
+	if b.pop != nil {
+		return max(progressGrace, b.r.lim.Patience)
+	}
+	return progressGrace
 }
 
 // enterBlocked counts a blocked client, and reports whether there is room for it.
@@ -305,6 +316,9 @@ func (b *blockedRead) onOneShard() ([]byte, error) {
 	defer p.mu.Unlock()
 	b.startJobs(b.deadline())
 	if !j.done && b.stopped == 0 {
+		if b.r.now() >= b.until {
+			b.waitUntil(j.postponed(b.until, b.grace()))
+		}
 		switch b.stopped = b.interrupted(); b.stopped {
 		case 0:
 			return nil, errWaits

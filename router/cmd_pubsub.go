@@ -7,6 +7,8 @@ import (
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
+	"millrace/internal/format/op"
+	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/pubsub"
 	"millrace/internal/state/generic"
@@ -155,12 +157,23 @@ func isClosed(ch <-chan struct{}) bool {
 
 // awaitFollowing returns the reply to a SUBSCRIBE once the node follows all shards. It runs in the writer.
 func (c *conn) awaitFollowing(q *request, reply []byte, ready <-chan struct{}) ([]byte, error) {
-	if c.pipe.sleep(c.r.lim.Patience, ready); isClosed(ready) {
+	until := c.r.now() + int64(c.r.lim.Patience)
+	if c.pipe.sleep(c.r.lim.Patience/5, ready); !isClosed(ready) && c.awaitShardsWork(until) {
+		c.pipe.sleep(c.r.lim.Patience, ready)
+	}
+	if isClosed(ready) {
 		return reply, nil
 	}
 	c.r.hub.Leave(c.session.subscriber.Load())
 	c.pipe.endAfter(q)
 	return nil, fanout.Refusal(textNotFollowing)
+}
+
+// awaitShardsWork waits until each shard has answered a read, and so has run the records that were under way. It reports false
+// if one has made no progress until a deadline. It runs in the writer.
+func (c *conn) awaitShardsWork(deadline int64) bool {
+	r := (&request{c: c, proto: 3}).newRound(c.r.everyShard(call.Read, op.Keyspace())...)
+	return c.pipe.await(r, dispatch.Limits{Deadline: deadline, Grace: progressGrace}) && r.err() == nil
 }
 
 // unsubscribe returns the handler of UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE.

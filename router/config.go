@@ -122,7 +122,7 @@ type Limits struct {
 	// it is closed. Zero, as in Redis: clients are never closed for this.
 	IdleTimeout time.Duration
 	// Patience is how long a command that was not done is tried again before its client
-	// gets the error. Default 5 s.
+	// gets the error. Time in which its shard makes progress does not count, as for Answer. Default 5 s.
 	Patience time.Duration
 	// Answer is how long a command that was sent may stay without an answer beyond
 	// Patience; then its outcome is unknown. Default 10 s.
@@ -134,12 +134,13 @@ type Limits struct {
 	// then nothing more is read from it. Default 16 MiB.
 	InFlightBytes int
 	// OutputSoftBytes is how many bytes of replies may wait for a client to read them;
-	// then nothing more is read from it, and of its commands only the next is run. Default 1 MiB.
+	// then nothing more is read from it, and of its commands only the next is run. Default 1 MiB,
+	// and half of the hard limit for a client that reads nothing because it is still sending.
 	OutputSoftBytes int
 	// OutputHardBytes is how many bytes of replies a client may make the router hold;
 	// beyond, it is closed. Default 64 MiB.
 	OutputHardBytes int
-	// WriteStall is how long a client may take no byte of a reply; then it is closed.
+	// WriteStall is how long a client may take no byte of a reply while none of its commands is read or run; then it is closed.
 	// Default 60 s.
 	WriteStall time.Duration
 	// Blocked is how many clients may be in a blocking call at once; more are answered
@@ -170,6 +171,8 @@ type Limits struct {
 	// Input bounds the commands of an authenticated client, PreAuth those of the others.
 	// Defaults resp.DefaultLimits and resp.PreAuthLimits.
 	Input, PreAuth resp.Limits
+
+	softByDefault bool // OutputSoftBytes was zero
 }
 
 // withDefaults fills in the fields that are zero.
@@ -192,6 +195,7 @@ func (l Limits) withDefaults() Limits {
 	d(&l.Answer, 10*time.Second)
 	n(&l.InFlight, 1_024)
 	n(&l.InFlightBytes, 16<<20)
+	l.softByDefault = l.softByDefault || l.OutputSoftBytes == 0
 	n(&l.OutputSoftBytes, 1<<20)
 	n(&l.OutputHardBytes, 64<<20)
 	d(&l.WriteStall, 60*time.Second)

@@ -121,6 +121,7 @@ func (c *conn) hold(d time.Duration) { c.pipe.sleep(d, c.r.ctx.Done()) }
 func (c *conn) sweep() {
 	now, p := c.r.now(), c.pipe
 	c.routes.sweep()
+	c.out.sweep()
 	switch {
 	case c.session.authOverdue(now):
 		c.r.stats.authTimeouts.Add(1)

@@ -10,6 +10,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
+	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -168,7 +169,7 @@ func KeyspaceInfo(counts *stream.KeyCounts) (fields []InfoField) {
 // writer. A shard that does not answer within catchUpTime is left out, because INFO must answer without leaders too.
 func (q *request) wholeKeyspace() infoFields {
 	r := q.newRound(q.c.r.everyShard(call.Read, op.Keyspace())...)
-	if !q.c.pipe.await(r, q.c.r.now()+int64(catchUpTime)) {
+	if !q.c.pipe.await(r, dispatch.Limits{Deadline: q.c.r.now() + int64(catchUpTime)}) {
 		return nil
 	}
 	return KeyspaceInfo(countsIn(r))

@@ -17,7 +17,8 @@
 //     sent, pipelined or not, across changes of leader. Commands on different shards
 //     run in parallel, and their replies still come in order.
 //   - An error says which of two things happened: not done, or INDOUBT (errors.go).
-//   - A blocked call ends within its BLOCK time plus two seconds.
+//   - A blocked call ends within its BLOCK time plus two seconds, unless its command has yet to run behind other work.
+//   - A command waits as long as its shard makes progress. A fast client is read more slowly, and not refused.
 //   - A client that does not read its replies costs at most [Limits.OutputHardBytes]
 //     and delays nobody else.
 //

@@ -17,3 +17,10 @@ func hungUp(nc net.Conn) bool {
 	})
 	return up
 }
+
+// hasInput reports whether the other side has sent something that waits to be read.
+func hasInput(nc net.Conn) bool {
+	n := 0
+	withDescriptor(nc, func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ) })
+	return n > 0
+}

@@ -35,6 +35,7 @@ type pipeline struct {
 	throttled  int                // how many of reader and writer wait for the large-rate
 	guarded    *request           // the serial request during which the reader watches the client; nil: none
 	settling   bool               // the rerouter waits for all jobs, so none is paused
+	sendsFirst bool               // the client sends its pipeline before it reads; see outbox.go
 	draining   bool               // no more commands are read
 	readerDone bool               // no more requests come
 	dead       bool               // nothing is sent any more
@@ -62,15 +63,8 @@ const (
 func (p *pipeline) waitRoom() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	inFlight, input, output := p.lim.InFlight, p.lim.InFlightBytes, p.outputPause()
-	if p.mem.preAuth {
-		inFlight, output = min(inFlight, preAuthInFlight), min(output, preAuthOutput)
-	}
-	if p.mem.budget.account.Busy() {
-		input, output = min(input, sizes.Large), min(output, sizes.Large)
-	}
 	for !p.dead && !p.draining {
-		if p.inFlight < inFlight && p.mem.inBytes < input && p.mem.outBytes < output {
+		if p.hasRoom() {
 			return true
 		}
 		if p.calls.Pending() || p.needsRerouter() {
@@ -79,6 +73,37 @@ func (p *pipeline) waitRoom() bool {
 		p.room.Wait()
 	}
 	return false
+}
+
+// hasRoom reports whether another command may be read. p.mu is held.
+func (p *pipeline) hasRoom() bool {
+	inFlight, input, output := p.lim.InFlight, p.lim.InFlightBytes, p.outputRoom()
+	if p.mem.preAuth {
+		inFlight, output = min(inFlight, preAuthInFlight), min(output, preAuthOutput)
+	}
+	if p.mem.budget.account.Busy() {
+		input, output = min(input, sizes.Large), min(output, sizes.Large)
+	}
+	return p.inFlight < inFlight && p.mem.inBytes < input && p.mem.outBytes < output
+}
+
+// outputRoom returns how many bytes of replies may wait for the client before its commands wait. Clients that send
+// first stop short of making the account busy, because that would hold up the large reads of all others. p.mu is held.
+func (p *pipeline) outputRoom() int {
+	if a := p.mem.budget.account; p.sendsFirst && p.lim.softByDefault && a.Used() < a.Limit()/8*3 {
+		return p.outputHard() / 2
+	}
+	return p.outputPause()
+}
+
+// setSendsFirst says whether the client goes on sending although it does not read, and lets all that wait for room look again.
+func (p *pipeline) setSendsFirst(yes bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sendsFirst = yes
+	p.calls.Resume()
+	p.room.Signal()
+	p.work.Signal()
 }
 
 // link puts q at the end of the list, unless it has its place and waits for its launch. p.mu is held.
@@ -324,7 +349,7 @@ func (p *pipeline) sweep(now, idle int64) {
 			continue
 		}
 		for _, j := range q.round.all {
-			if j.InFlightSince() < now-int64(p.lim.Answer) {
+			if j.StalledSince() < now-int64(p.lim.Answer) {
 				p.abandon(j)
 			}
 		}

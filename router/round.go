@@ -139,7 +139,7 @@ func (c *conn) addJob(q *request, j *job) {
 // request's BLOCK time, or forever. The error is that of round.err, or errGone with a nil round if the client has left.
 func (q *request) do(end int64, calls ...fanout.Call) (round, error) {
 	r := q.newRound(calls...)
-	if !q.c.pipe.await(r, graced(end)) {
+	if !q.c.pipe.await(r, dispatch.Limits{Deadline: graced(end), Grace: progressGrace}) {
 		return nil, errGone
 	}
 	return r, r.err()
@@ -192,21 +192,22 @@ func (p *pipeline) start(r round, limits dispatch.Limits) {
 }
 
 // begin starts a round that does not block.
-func (p *pipeline) begin(r round, deadline int64) {
+func (p *pipeline) begin(r round, limits dispatch.Limits) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mem.gathered = 0 // the request itself counts what it keeps of earlier answers
 	p.mem.report()
-	p.start(r, dispatch.Limits{Deadline: deadline})
+	p.start(r, limits)
 }
 
-// await starts a round and waits until it has ended, at deadline at the latest. It reports false
-// if the client has left before.
-func (p *pipeline) await(r round, deadline int64) bool {
-	until := min(p.now()+int64(p.lim.Patience+p.lim.Answer), deadline)
-	timer := time.AfterFunc(time.Duration(until-p.now()), p.wake)
+// await starts a round and waits until it has ended. It abandons a job at the deadline of limits, or if its
+// shard makes no progress. It reports false if the client has left before.
+func (p *pipeline) await(r round, limits dispatch.Limits) bool {
+	began, longest := p.now(), int64(p.lim.Patience+p.lim.Answer)
+	until := min(began+longest, limits.Deadline)
+	timer := time.AfterFunc(time.Duration(until-began), p.wake)
 	defer timer.Stop()
-	p.begin(r, deadline)
+	p.begin(r, limits)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for len(r) > 0 {
@@ -218,18 +219,25 @@ func (p *pipeline) await(r round, deadline int64) bool {
 		case p.dead || p.readerDone:
 			p.drop(r)
 			return false
-		case p.now() >= until:
-			p.abandon(&r[0])
-		default:
+		case p.now() < until:
 			p.work.Wait()
+		default:
+			later := min(r[0].LastProgress()+longest, r[0].postponed(limits.Deadline, limits.Grace))
+			if left := time.Duration(later - p.now()); left > 0 {
+				timer.Reset(left)
+				p.work.Wait()
+			} else {
+				p.abandon(&r[0])
+			}
 		}
 	}
 	return true
 }
 
-// awaitAny waits until another job of a round has ended, and returns its index, or -1 from the time until on. The error is
-// errGone if the client has left. A drain does not end the wait, because a job may deliver entries.
-func (p *pipeline) awaitAny(r round, until int64) (int, error) {
+// awaitAny waits until another job of a round has ended, and returns its index, or -1 from the time until on, which
+// grace postpones as in dispatch.Limits. The error is errGone if the client has left. A drain
+// does not end the wait, because a job may deliver entries.
+func (p *pipeline) awaitAny(r round, until int64, grace time.Duration) (int, error) {
 	timer := time.AfterFunc(time.Duration(until-p.now()), p.wake)
 	defer timer.Stop()
 	p.mu.Lock()
@@ -243,6 +251,9 @@ func (p *pipeline) awaitAny(r round, until int64) (int, error) {
 				j.seen = true
 				return i, nil
 			}
+			if !j.done {
+				until = j.postponed(until, grace)
+			}
 		}
 		switch {
 		case p.dead, p.readerDone && !p.draining:
@@ -251,6 +262,7 @@ func (p *pipeline) awaitAny(r round, until int64) (int, error) {
 		case p.now() >= until:
 			return -1, nil
 		}
+		timer.Reset(time.Duration(until - p.now()))
 		p.work.Wait()
 	}
 }

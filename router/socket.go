@@ -62,6 +62,9 @@ func (s *socket) write(b []byte, limit time.Duration) bool {
 	return err == nil
 }
 
+// extendWrite gives a write that is under way so much time from now on.
+func (s *socket) extendWrite(limit time.Duration) { s.nc.SetWriteDeadline(time.Now().Add(limit)) }
+
 // interrupt makes reads fail with os.ErrDeadlineExceeded until resume is called.
 func (s *socket) interrupt() { s.nc.SetReadDeadline(time.Unix(1, 0)) }
 

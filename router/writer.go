@@ -18,7 +18,7 @@ const (
 var writeBuffers = sync.Pool{New: func() any { b := make([]byte, 0, writeBuffer); return &b }}
 
 // A writer sends the replies of a connection in the order of its pipeline. It belongs to the
-// goroutine that runs it.
+// goroutine that runs it, unless the client reads nothing while it sends; see outbox.go.
 type writer struct {
 	pipe     *pipeline
 	large    *largeLimiter
@@ -26,25 +26,42 @@ type writer struct {
 	confirms *confirmer
 	// observe counts a command and its reply, before the reply is sent.
 	observe func(q *request, reply []byte)
+	box     outbox
 }
 
-// run sends replies, submits the jobs that became ready, and runs serial requests. It ends the
-// connection when a write fails, or when the reader has ended and every request is answered.
+// run sends replies until a write fails, or the reader has ended and every request is answered. Then it ends the connection.
 func (w *writer) run() {
+	relieved, goesOn := false, false
+	orderly := w.serve(func(o *output) bool {
+		w.box.state.Store(writerSends)
+		goesOn = w.send(o)
+		relieved = !w.box.state.CompareAndSwap(writerSends, writerBusy) && !w.box.state.CompareAndSwap(writerStalled, writerBusy)
+		return goesOn && !relieved
+	})
+	if relieved {
+		w.drain(goesOn)
+	} else if orderly {
+		w.pipe.sock.sayGoodbye()
+	}
+	w.pipe.kill() // not deferred, because a panic may hold the mutex
+	w.routes.reopen(true)
+}
+
+// serve submits the jobs that became ready, runs serial requests, and gives the replies to deliver, until that returns false or
+// the connection ends. It reports whether the reader has ended and every request is answered.
+func (w *writer) serve(deliver func(*output) bool) (orderly bool) {
 	p := w.pipe
 	var done []*request // of one round, reused
+	var out output      // likewise
 	for {
 		p.mu.Lock()
 		for !p.hasWork() {
 			p.work.Wait()
 		}
 		if p.dead || p.readerDone && p.head == nil {
-			orderly := !p.dead
+			orderly = !p.dead
 			p.mu.Unlock()
-			if orderly {
-				p.sock.sayGoodbye()
-			}
-			break
+			return orderly
 		}
 		p.calls.Flush()
 		if q := p.head; p.needsRerouter() {
@@ -64,31 +81,28 @@ func (w *writer) run() {
 		done = p.takeDone(done[:0])
 		w.routes.reopen(false)
 		p.mu.Unlock()
-		if len(done) > 0 && !w.flush(done) {
-			break
+		if len(done) == 0 {
+			continue
 		}
+		out = w.render(done, out.parts[:0])
 		clear(done)
+		if !deliver(&out) {
+			return false
+		}
+		clear(out.parts)
 	}
-	p.kill() // not deferred, because a panic may hold the mutex
-	w.routes.reopen(true)
 }
 
-// flush sends the replies of done, and reports whether the connection goes on.
-func (w *writer) flush(done []*request) bool {
-	held := writeBuffers.Get().(*[]byte)
-	defer writeBuffers.Put(held)
-	buf := (*held)[:0]
-	freed, last, pause := 0, false, time.Duration(0)
-	var leased *request // at most one, because a pop is serial
+// render returns the replies of done, which it appends to parts.
+func (w *writer) render(done []*request, parts [][]byte) output {
+	o := output{parts: parts}
 	for _, q := range done {
 		if q.frames != nil {
 			for _, frame := range *q.frames {
-				if freed += frameBytes + len(frame); !w.collect(&buf, frame) {
-					return false
-				}
+				o.parts, o.freed = append(o.parts, frame), o.freed+frameBytes+len(frame)
 			}
 		}
-		freed += q.outBytes()
+		o.freed += q.outBytes()
 		reply := q.reply
 		if q.join != nil {
 			reply = q.joined()
@@ -98,29 +112,42 @@ func (w *writer) flush(done []*request) bool {
 		}
 		if withheld := q.withheld(reply); withheld != nil {
 			w.pipe.halt(q, withheld)
-			last, pause = true, closePause
+			o.last, o.pause = true, closePause
 			break
 		}
-		last = last || q.last
+		o.last = o.last || q.last
 		if q.confirmation != nil && q.code == nil {
-			leased = q
+			o.leases = append(o.leases, *q.confirmation)
 		}
-		if !q.mute && !w.collect(&buf, reply) {
+		if !q.mute {
+			o.parts = append(o.parts, reply)
+		}
+	}
+	return o
+}
+
+// send writes o to the client, and reports whether the connection goes on.
+func (w *writer) send(o *output) bool {
+	held := writeBuffers.Get().(*[]byte)
+	defer writeBuffers.Put(held)
+	buf := (*held)[:0]
+	for _, part := range o.parts {
+		if !w.collect(&buf, part) {
 			return false
 		}
 	}
 	if !w.put(buf) {
 		return false
 	}
-	if leased != nil {
-		w.confirms.add(*leased.confirmation)
+	for _, lease := range o.leases {
+		w.confirms.add(lease)
 	}
-	if last {
-		time.Sleep(pause)
+	if o.last {
+		time.Sleep(o.pause)
 		w.pipe.sock.sayGoodbye()
 		return false
 	}
-	w.pipe.sent(freed)
+	w.pipe.sent(o.freed)
 	return true
 }
 

@@ -219,8 +219,12 @@ func (p *pipeline) acksOn(shard uint32, wasSplit func(uint32) bool) (same, known
 // take runs a read from partitions of one shard. It returns neither a reply nor an error if the delivery goes on.
 func (d *delivery) take(try round, timeout time.Duration) ([]byte, error) {
 	p, j := d.q.c.pipe, &try[0]
-	p.begin(try, min(d.r.now()+int64(timeout), graced(d.end)))
-	switch at, err := p.awaitAny(try, d.lastMoment()); {
+	limits := dispatch.Limits{Deadline: min(d.r.now()+int64(timeout), graced(d.end))}
+	if timeout == readyTimeout { // the shard has entries, so its queue is worth the wait
+		limits.Grace = progressGrace
+	}
+	p.begin(try, limits)
+	switch at, err := p.awaitAny(try, d.lastMoment(), progressGrace); {
 	case err != nil:
 		return nil, err
 	case at < 0:
@@ -294,11 +298,15 @@ func (d *delivery) look(firstAnswer bool) (ready fanout.Group, err error) {
 		return d.shards[i].Shard, partitionWords(op.NameXReady, d.args, d.layout, d.shards[i].Partitions, newEntries)
 	})...)
 	last := d.lastMoment()
-	p.begin(r, last)
+	p.begin(r, dispatch.Limits{Deadline: last})
 	defer p.locked(func() { p.drop(r) })
 	for range r {
 		until := min(d.lookEnd(r, began), last)
-		at, err := p.awaitAny(r, until)
+		var grace time.Duration
+		if until == last {
+			grace = progressGrace
+		}
+		at, err := p.awaitAny(r, until, grace)
 		if err != nil {
 			return ready, err
 		}

@@ -41,7 +41,7 @@ func (l *lane) addFollower() *lane {
 	if f == nil || len(l.queue)+l.reads > 0 || len(f.queue) == 0 || f.queue[0].tries > 0 {
 		return nil
 	}
-	f.node, f.term, f.pumping = l.node, l.term, true
+	f.node, f.term, f.monitor, f.pumping = l.node, l.term, l.monitor, true
 	c := f.prepare()
 	c.Lane = l.id // it stays behind the writes also if the shard postpones them
 	l.batch = append(l.batch, c)

@@ -31,12 +31,12 @@ type Config struct {
 	IsPart func(*Job) bool
 	// WantsRequestID reports whether the outcome of a write in doubt is to be asked for; see inquiry.go. It may be nil.
 	WantsRequestID func(*Job) bool
-	// Probe asks a node, which may be this one, how far its replica of a shard is; see stale.go. If it is nil, the
-	// replica of this node counts as up to date.
+	// Probe asks a node, which may be this one, how far its replica of a shard is; see stale.go and progress.go. If it
+	// is nil, the replica of this node counts as up to date, and only answers count as progress.
 	Probe func(ctx context.Context, node string, shard uint32) (call.Probe, error)
 	// Now is the clock of all times in this package, in nanoseconds. It never goes back.
 	Now func() int64
-	// RetryTimeout is how long a job that was not done is sent again.
+	// RetryTimeout is how long a job that was not done is sent again. Time in which its shard makes progress does not count.
 	RetryTimeout time.Duration
 	// OutageTimeout replaces RetryTimeout, if it is shorter, while a shard has an outage.
 	OutageTimeout time.Duration
@@ -62,6 +62,7 @@ type Dispatcher struct {
 	mu        sync.Mutex
 	resolvers map[uint32]*resolver // guarded by mu
 	checkers  map[uint32]*checker  // guarded by mu
+	monitors  map[uint32]*monitor  // guarded by mu
 	closed    bool                 // guarded by mu
 }
 
@@ -71,13 +72,13 @@ func New(cfg Config) *Dispatcher {
 		cfg.WasSplit = func(uint32) bool { return false }
 	}
 	d := &Dispatcher{cfg: cfg, resolvers: make(map[uint32]*resolver), requests: newIDSource(cfg.Now())}
-	d.checkers = make(map[uint32]*checker)
+	d.checkers, d.monitors = make(map[uint32]*checker), make(map[uint32]*monitor)
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.start = func(r *resolver) { d.running.Go(r.run) }
 	return d
 }
 
-// Close ends all searches for leaders and waits for the resolvers and checkers. From then on,
+// Close ends all searches for leaders and waits for the resolvers, checkers and monitors. From then on,
 // a job that would have to wait for a leader ends with call.ErrStopping.
 func (d *Dispatcher) Close() {
 	d.mu.Lock()

@@ -2,7 +2,7 @@
 // node's own calls all come this way, and get the same promise:
 //
 //   - A call that was not done is sent again, to the same leader after a pause or to a new
-//     one, until [Config.RetryTimeout] has passed.
+//     one, until [Config.RetryTimeout] has passed without progress of its shard (progress.go).
 //   - A write whose outcome is unknown is never sent again. It ends with call.ErrInDoubt,
 //     and every other error means that it was not done (outcome.go). If the write has a
 //     request ID, the next leader is first asked for its outcome (inquiry.go).
@@ -18,6 +18,6 @@
 //
 // The package sees its caller through [Owner] (completion and back-pressure) and the cluster
 // and the clock through [Config]. It does not read commands or replies. Its only goroutines
-// are the resolvers, which run while a leader is missing, and the checkers of stale reads; calls
+// are the resolvers, which run while a leader is missing, the checkers of stale reads, and the monitors of progress; calls
 // are submitted on the goroutine that calls [Pipeline.Flush].
 package dispatch

@@ -45,13 +45,26 @@ type Job struct {
 
 func (j *Job) blocks() bool { return j.Kind == call.Block || j.Kind == call.Wait }
 
-// InFlightSince returns when the job was last sent, if that attempt has no answer yet, and
-// otherwise Forever.
-func (j *Job) InFlightSince() int64 {
+// StalledSince returns since when the attempt of the job that is in flight has waited without progress of its
+// leader. It returns Forever if none is in flight.
+func (j *Job) StalledSince() int64 {
 	if j.cur == nil {
 		return Forever
 	}
-	return j.sentAt
+	return max(j.sentAt, j.LastProgress())
+}
+
+// LastProgress returns when the leader to which the job was last sent was last seen to work. It is far in the past
+// if that is unknown.
+func (j *Job) LastProgress() int64 {
+	l := j.lane
+	if l == nil {
+		return never
+	}
+	if j.cur == nil {
+		return l.progressFor(j)
+	}
+	return max(l.answerAt, l.monitor.last(l.term))
 }
 
 // MayHaveRun reports whether a leader may have run a job that was given to [Pipeline.Start]:

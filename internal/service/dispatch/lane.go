@@ -3,6 +3,8 @@ package dispatch
 import (
 	"cmp"
 	"errors"
+	"math"
+	"math/rand/v2"
 	"slices"
 
 	"millrace/call"
@@ -23,7 +25,8 @@ import (
 //   - Other refusals (overload, a broken connection) do not promise that. So a write is
 //     sent again only if no later job of the lane was accepted; otherwise it ends as not
 //     done. For example, of the writes 1, 2, 3 and 4 an overloaded shard refuses
-//     1, 3 and 4: then 3 and 4 are sent again, and 1 is not.
+//     1, 3 and 4: then 3 and 4 are sent again, and 1 is not. A full queue does not do that: it refuses
+//     all further writes with the lane's id, and the lane repeats them with a new one.
 //   - A write whose outcome is unknown counts as accepted, and is never sent again.
 //
 // The mutex of the Pipeline guards all fields.
@@ -39,6 +42,8 @@ type lane struct {
 	hops   int     // refusals in a row that were followed by another leader or a search
 	search *search // in state laneSearching
 
+	monitor *monitor // of the shard; nil until something is sent
+
 	queue    []*Job       // not sent yet, in order
 	spare    []*Job       // empty: the array in which queue grows after it was empty
 	refused  []*Job       // sent and refused, in order
@@ -49,6 +54,9 @@ type lane struct {
 	parts    uint64       // the seq of the last job that was sent, if it is a part; see cold.go
 	accepted uint64       // greatest seq of a write that was done or is in doubt
 	extended int64        // no retry timeout of a queued job ends before this time
+	answerAt int64        // when the leader last answered a job while others were waiting
+	bytes    int          // memory of the writes in flight
+	window   int          // no write is sent while bytes is as high
 	lastErr  error        // of the last answer
 	pumping  bool         // a goroutine is submitting jobs
 	flagged  bool         // in p.flagged
@@ -83,7 +91,15 @@ const (
 	// that the lane searches, which includes a pause, so that two replicas that name each
 	// other as the leader cannot make it spin.
 	maxHops = 4
+	// maxWindow bounds the memory of a lane's writes in flight, so that one caller does not fill the queue of a shard.
+	// After an overload the bound falls to minWindow, and grows by each write that is done. Otherwise
+	// all callers would send megabytes again and again only to have them refused.
+	maxWindow = 4 << 20
+	minWindow = sizes.Large
 )
+
+// newLaneID returns an id that almost certainly no other lane has.
+func newLaneID() uint32 { return 1 + rand.Uint32N(math.MaxUint32) }
 
 // push queues j at the end.
 func (l *lane) push(j *Job) {
@@ -112,7 +128,7 @@ func (l *lane) ready() bool {
 	if l.state != laneOpen || l.held > 0 && !mutant.HeirsOvertake || l.carrier != nil || l.alone != nil || len(l.queue) == 0 || l.paused() {
 		return false
 	}
-	return l.reads == 0 && (l.writes == 0 || l.queue[0].Kind == call.Write) && !l.waitsForParts()
+	return l.reads == 0 && (l.writes == 0 || l.queue[0].Kind == call.Write && l.bytes < l.window) && !l.waitsForParts()
 }
 
 // paused reports whether the owner of the first queued job holds it back. The lane to a split
@@ -189,6 +205,9 @@ func (l *lane) fillBatch() (node string) {
 		l.wait(nil)
 		return ""
 	}
+	if l.monitor == nil || l.monitor.shard != l.shard {
+		l.monitor = l.p.d.monitorOf(l.shard)
+	}
 	for l.ready() && l.queue[0].Stale == stale && len(l.batch) < maxBatch {
 		l.batch = append(l.batch, l.prepare())
 	}
@@ -256,6 +275,7 @@ func (l *lane) take(a *attempt, now int64) *Job {
 		l.reads++
 	} else {
 		l.writes++
+		l.bytes += int(j.SizeBytes)
 	}
 	return j
 }
@@ -281,6 +301,7 @@ func (l *lane) answered(j *Job, res call.Result) {
 		l.reads--
 	} else {
 		l.writes--
+		l.bytes -= int(j.SizeBytes)
 	}
 	if !j.Stale {
 		l.p.d.noteAnswer(l.shard, res.Err)
@@ -297,8 +318,9 @@ func (l *lane) answered(j *Job, res call.Result) {
 			if !j.Stale {
 				l.raiseFloor(j)
 			}
-			if errors.Is(j.err, call.ErrCold) { // the jobs behind it have waited for its blocks
-				l.extend()
+			l.window = min(l.window+int(j.SizeBytes), maxWindow)
+			if !l.empty() { // the other jobs have waited for this one
+				l.answerAt = l.p.d.cfg.Now()
 			}
 		}
 		j.Owner.Complete(res)
@@ -350,6 +372,7 @@ func insert(jobs []*Job, j *Job) []*Job {
 func (l *lane) drained() {
 	var why error
 	var again []*Job
+	overloaded := slices.ContainsFunc(l.refused, func(j *Job) bool { return errors.Is(j.err, call.ErrOverloaded) })
 	for _, j := range l.refused {
 		if j.Kind == call.Write && j.seq < l.accepted {
 			j.overtaken()
@@ -359,6 +382,9 @@ func (l *lane) drained() {
 			why = cmp.Or(why, j.err)
 		}
 		again = append(again, j)
+	}
+	if overloaded && !l.solo {
+		l.id, l.window = newLaneID(), minWindow
 	}
 	l.refused, l.queue, l.state = nil, append(again, l.queue...), laneOpen
 	l.expire()
@@ -443,11 +469,17 @@ func (l *lane) timeoutAt(j *Job, cut int64) int64 {
 	if j.blocks() && !Busy(j.err) {
 		return Forever
 	}
-	return max(j.retryUntil, l.extended) - cut
+	return max(j.retryUntil, l.extended, l.progressFor(j)+int64(l.p.d.cfg.RetryTimeout)) - cut
 }
 
 // giveUpAt returns the time from which j is not sent again.
-func (l *lane) giveUpAt(j *Job, cut int64) int64 { return min(l.timeoutAt(j, cut), l.limits.Deadline) }
+func (l *lane) giveUpAt(j *Job, cut int64) int64 {
+	deadline := l.limits.Deadline
+	if l.limits.Grace > 0 {
+		deadline = max(deadline, l.progressFor(j)+int64(l.limits.Grace))
+	}
+	return min(l.timeoutAt(j, cut), deadline)
+}
 
 // expire ends the queued jobs whose time is over. Their times rise along the queue.
 func (l *lane) expire() {

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
+	"time"
 
 	"millrace/call"
 )
@@ -67,20 +67,22 @@ func (p *Pipeline) admit(j *Job, arrived int64) {
 func (p *Pipeline) laneTo(shard uint32) *lane {
 	l := p.lanes[shard]
 	if l == nil {
-		l = &lane{p: p, shard: shard, id: rand.Uint32(), limits: Limits{Deadline: Forever}}
+		l = &lane{p: p, shard: shard, id: newLaneID(), window: maxWindow, answerAt: never, limits: Limits{Deadline: Forever}}
 		l.holdBehindParents()
 		p.lanes[shard] = l
 	}
 	return l
 }
 
-// Limits are the times of a job that is given to Start. Either may be Forever.
+// Limits are the times of a job that is given to Start. Deadline and BlockUntil may be Forever.
 type Limits struct {
 	// Deadline is when the job is not sent again, even if its retry timeout lasts longer.
 	// A blocking job is sent again until then, unless its leader stays busy for a retry timeout.
 	Deadline int64
 	// BlockUntil is when the leader answers a Block or Wait that it could not serve.
 	BlockUntil int64
+	// Grace, unless it is zero, moves Deadline to so long after the last progress of the shard.
+	Grace time.Duration
 }
 
 // Start queues a job that keeps no order with any other job, in a lane of its own. If
@@ -95,7 +97,7 @@ func (p *Pipeline) Start(j *Job, limits Limits) {
 
 func (p *Pipeline) newSoloLane(j *Job, limits Limits) *lane {
 	p.admit(j, p.d.cfg.Now())
-	l := &lane{p: p, shard: j.Shard, solo: true, limits: limits}
+	l := &lane{p: p, shard: j.Shard, solo: true, answerAt: never, limits: limits}
 	l.push(j)
 	return l
 }

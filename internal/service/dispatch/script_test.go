@@ -38,6 +38,8 @@ import (
 //	pause, resume                    the owners have no room for replies, or have it again
 //	split                            the map gets shards 2 and 3 in the place of shard 1
 //	replica APPLIED LAST             sets how far this node is, and where the log of the leader ends; the first one turns checks on
+//	working yes|no                   says whether probes find the leader running a record, and turns probes on
+//	stalled JOB                      prints Job.StalledSince
 //	readonly                         Pipeline.ExpectStale
 //	close                            Dispatcher.Close
 //
@@ -56,7 +58,7 @@ func TestScripts(t *testing.T) {
 var failures = map[string]error{
 	"overloaded": call.ErrOverloaded, "notsent": call.ErrNotSent, "indoubt": call.ErrInDoubt, "toolarge": call.ErrTooLarge,
 	"moved": call.ErrMoved, "canceled": call.ErrCanceled, "noshard": call.ErrNoShard, "noleader": &call.NotLeader{},
-	"cold": call.ErrCold,
+	"cold": call.ErrCold, "nospace": call.ErrNoSpace,
 }
 
 var kinds = map[byte]call.Kind{'w': call.Write, 'r': call.Read, 's': call.Read, 'b': call.Block, 'a': call.Admin, 'k': call.Write}
@@ -71,7 +73,8 @@ type script struct {
 	p  *Pipeline
 	mu sync.Mutex
 
-	nowNS         int64
+	nowNS         atomic.Int64
+	hintsMu       sync.Mutex // monitors read the hints too
 	hints         map[uint32]call.NotLeader
 	split, paused bool
 	woken         atomic.Bool // the pipeline has asked for a Flush
@@ -81,13 +84,15 @@ type script struct {
 	out           strings.Builder
 
 	applied, last atomic.Uint64 // see the command replica
+	working       atomic.Bool
+	lanes         map[string]uint32 // of the last attempt of each job
 }
 
 func newScript() *script {
 	s := &script{hints: make(map[uint32]call.NotLeader), jobs: make(map[string]*Job), calls: make(map[string]*call.Call)}
-	s.requests = make(map[call.RequestID]string)
+	s.requests, s.lanes = make(map[call.RequestID]string), make(map[string]uint32)
 	s.d = New(Config{
-		Self: "c", Backend: s, Leaders: s, Now: func() int64 { return s.nowNS },
+		Self: "c", Backend: s, Leaders: s, Now: s.nowNS.Load,
 		Informants: func(uint32) []string { return []string{"a", "b", "c"} },
 		WasSplit:   func(shard uint32) bool { return s.split && shard == 1 },
 		Locate: func(cmds [][][]byte) (uint32, bool) {
@@ -106,11 +111,15 @@ func newScript() *script {
 }
 
 func (s *script) Get(shard uint32) (string, uint64) {
+	s.hintsMu.Lock()
+	defer s.hintsMu.Unlock()
 	return s.hints[shard].Leader, s.hints[shard].Term
 }
 func (s *script) Watch(uint32) <-chan struct{} { return nil }
 
 func (s *script) Learn(shard uint32, node string, term uint64) {
+	s.hintsMu.Lock()
+	defer s.hintsMu.Unlock()
 	if term > s.hints[shard].Term {
 		s.hints[shard] = call.NotLeader{Leader: node, Term: term}
 	}
@@ -143,6 +152,10 @@ func (s *script) Submit(node string, calls ...*call.Call) {
 		case c.BlockMS > 0:
 			fmt.Fprintf(&s.out, "(blocks %d ms)", c.BlockMS)
 		}
+		if before, ok := s.lanes[names[0]]; ok && before != c.Lane && c.Kind == call.Write {
+			s.out.WriteString("(new lane)")
+		}
+		s.lanes[names[0]] = c.Lane
 	}
 	s.out.WriteString("\n")
 }
@@ -152,7 +165,7 @@ func (s *script) probe(_ context.Context, node string, shard uint32) (call.Probe
 	if node == s.d.cfg.Self {
 		return call.Probe{Hosted: true, Leader: leader, Term: term, Applied: s.applied.Load(), LastIndex: s.applied.Load()}, nil
 	}
-	return call.Probe{Hosted: true, Leader: leader, Term: term, LastIndex: s.last.Load()}, nil
+	return call.Probe{Hosted: true, Leader: leader, Term: term, LastIndex: s.last.Load(), Working: s.working.Load()}, nil
 }
 
 func (s *script) Cancel(node string, c *call.Call) {
@@ -191,7 +204,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	shard, blockMS, limits := 1, 0, Limits{Deadline: Forever, BlockUntil: Forever}
 	d.MaybeScanArgs(t, "shard", &shard)
 	if d.MaybeScanArgs(t, "block", &blockMS) {
-		limits.BlockUntil = s.nowNS + int64(blockMS)*1e6
+		limits.BlockUntil = s.nowNS.Load() + int64(blockMS)*1e6
 		limits.Deadline = limits.BlockUntil + 1e9
 	}
 	args := slices.DeleteFunc(slices.Clone(d.CmdArgs), func(a datadriven.CmdArg) bool { return a.Key == "shard" || a.Key == "block" })
@@ -202,7 +215,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	case "forget":
 		delete(s.hints, uint32(shard))
 	case "tick":
-		s.nowNS += int64(number(t, args[0].Key)) * 1e6
+		s.nowNS.Add(int64(number(t, args[0].Key)) * 1e6)
 		time.Sleep(time.Duration(number(t, args[0].Key)) * time.Millisecond)
 	case "replica":
 		if s.d.cfg.Probe == nil { // a checker may be reading it later on
@@ -210,6 +223,15 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		}
 		s.applied.Store(number(t, args[0].Key))
 		s.last.Store(number(t, args[1].Key))
+	case "working":
+		if s.d.cfg.Probe == nil {
+			s.d.cfg.Probe = s.probe
+		}
+		s.working.Store(args[0].Key == "yes")
+	case "stalled":
+		s.mu.Lock()
+		fmt.Fprintf(&s.out, "for %v\n", time.Duration(s.nowNS.Load()-s.jobs[args[0].Key].StalledSince()))
+		s.mu.Unlock()
 	case "readonly":
 		s.mu.Lock()
 		s.p.ExpectStale(true)
@@ -243,12 +265,12 @@ func (s *script) give(t *testing.T, cmd string, j *Job, limits Limits) {
 	defer s.mu.Unlock()
 	switch cmd {
 	case "add":
-		s.p.Add(j, s.nowNS)
+		s.p.Add(j, s.nowNS.Load())
 	case "beside":
-		s.p.AddBeside(j, s.nowNS)
+		s.p.AddBeside(j, s.nowNS.Load())
 	case "ahead": // the writes before it are added, but not flushed
 		if j.Kind == call.Write {
-			s.p.Add(j, s.nowNS)
+			s.p.Add(j, s.nowNS.Load())
 		} else if !s.p.SendAhead(j, limits) {
 			s.out.WriteString("it cannot go ahead\n")
 		}
