@@ -3,20 +3,23 @@ package acl
 import (
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"millrace/command"
 	"millrace/internal/base/input"
 )
 
 // Quota bounds the clients of a user on one node, and the commands and bytes of all of them together in a
-// second. A user without limits has none. An unused allowance is saved up for a second, so that short
+// second. It also holds the user's limits for disks and scripts. A user without limits has none. An unused allowance is saved up for a second, so that short
 // bursts pass.
 type Quota struct {
 	commands, bytes int64 // for a second; zero: no limit
 	clients         int64 // zero: no limit
 	disk            int64 // percent; zero: no limit
+	scriptMS        int64 // zero: no limit
 
 	mu sync.Mutex
 	// When the allowance of a whole second is there again, in nanoseconds. For example, after 500 of
@@ -30,8 +33,10 @@ const second = 1_000_000_000 // nanoseconds
 const maxRate = 1_000_000_000
 
 const (
-	limitRule = "limit:"
-	whyLimit  = "A limit is limit:clients=<number>, limit:disk=<percent>, or for a second limit:commands=<number> or limit:bytes=<number>, up to 1000000000; 0 removes it"
+	limitRule  = "limit:"
+	scriptRule = limitRule + "script"
+	whyScript  = "The limit of scripts is a time with a unit, up to a minute, such as limit:script=200ms; 0 removes it"
+	whyLimit   = "A limit is limit:clients=<number>, limit:disk=<percent>, limit:script=<time>, or for a second limit:commands=<number> or limit:bytes=<number>, up to 1000000000; 0 removes it"
 )
 
 // setLimit changes a limit by a rule in lower case without limitRule: "commands=1000" or "bytes=1mb".
@@ -39,14 +44,22 @@ func (u *User) setLimit(rule string) (why string) {
 	next := &Quota{}
 	if u.Quota != nil {
 		next.commands, next.bytes, next.clients, next.disk = u.Quota.commands, u.Quota.bytes, u.Quota.clients, u.Quota.disk
+		next.scriptMS = u.Quota.scriptMS
 	}
 	name, value, _ := strings.Cut(rule, "=")
 	read := input.Size
-	if name == "commands" || name == "bytes" {
+	switch name {
+	case "commands", "bytes":
 		read = input.Rate
+	case "script":
+		read = readScriptMS
 	}
 	n, err := read(value)
 	switch {
+	case name == "script" && err != nil:
+		return whyScript
+	case name == "script":
+		next.scriptMS = n
 	case err != nil || n > maxRate:
 		return whyLimit
 	case name == "commands":
@@ -61,10 +74,19 @@ func (u *User) setLimit(rule string) (why string) {
 		return whyLimit
 	}
 	u.Quota = next
-	if next.commands == 0 && next.bytes == 0 && next.clients == 0 && next.disk == 0 {
+	if next.rules() == nil {
 		u.Quota = nil
 	}
 	return ""
+}
+
+// readScriptMS reads the value of limit:script. It rounds up to milliseconds.
+func readScriptMS(value string) (int64, error) {
+	d, err := input.Duration(value)
+	if err == nil && d > time.Minute {
+		err = strconv.ErrRange
+	}
+	return (d + time.Millisecond - 1).Milliseconds(), err
 }
 
 // rules returns the rules that make q.
@@ -84,7 +106,18 @@ func (q *Quota) rules() (words []string) {
 	if q.disk > 0 {
 		words = append(words, fmt.Sprintf("%sdisk=%d", limitRule, q.disk))
 	}
+	if q.scriptMS > 0 {
+		words = append(words, fmt.Sprintf("%s=%dms", scriptRule, q.scriptMS))
+	}
 	return words
+}
+
+// ScriptMS returns for about how many milliseconds the scripts of one call may work, or zero without such a limit.
+func (q *Quota) ScriptMS() int {
+	if q == nil {
+		return 0
+	}
+	return int(q.scriptMS)
 }
 
 // Clients reports whether a user who has n clients on a node may have one more.

@@ -17,6 +17,9 @@ func TestLimitRules(t *testing.T) {
 		{"limit:clients=9 limit:bytes=7 limit:clients=0", "limit:bytes=7"},
 		{"limit:disk=70 limit:clients=9", "limit:clients=9 limit:disk=70"},
 		{"limit:disk=70 limit:disk=0", ""},
+		{"limit:script=1.5S limit:disk=70", "limit:disk=70 limit:script=1500ms"},
+		{"limit:script=100us", "limit:script=1ms"},
+		{"limit:script=1s limit:script=0", ""},
 		{"limit:commands=5 reset", ""},
 		{"limit:commands=1.5k limit:bytes=1.5MiB/s", "limit:commands=1500 limit:bytes=1572864"},
 		{"limit:bytes=4M", "limit:bytes=4000000"},
@@ -36,7 +39,7 @@ func TestLimitRules(t *testing.T) {
 			t.Errorf("%q becomes %q when it is read again", rules, again)
 		}
 	}
-	for _, rule := range []string{"limit:", "limit:commands", "limit:commands=", "limit:commands=-1", "limit:bytes=2gb", "limit:keys=1", "limit:clients=1.5", "limit:disk=100", "(limit:commands=1)"} {
+	for _, rule := range []string{"limit:", "limit:commands", "limit:commands=", "limit:commands=-1", "limit:bytes=2gb", "limit:keys=1", "limit:clients=1.5", "limit:disk=100", "limit:script=200", "limit:script=2h", "(limit:commands=1)"} {
 		if u, err := New("joe").Apply(table, []string{rule}); err == nil {
 			t.Errorf("%q is accepted as %s", rule, u.Rules())
 		}

@@ -104,6 +104,7 @@ func (c *conn) scriptCall(cmd *command.Command, argv [][]byte) (_ [][]byte, refu
 	}
 	context := script.Context{ReadOnly: cmd.Is(command.ReadOnly)}
 	u := c.session.user
+	context.LimitMS = u.Quota.ScriptMS()
 	if !u.Unlimited() {
 		context.Permissions, context.User = u.Permissions(), u.Name
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -11,6 +12,7 @@ import (
 	"millrace/internal/base/mutant"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
+	"millrace/internal/state/script"
 	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
@@ -21,14 +23,17 @@ import (
 // state differ from the state of replicas that know it.
 var ErrUnknownCommand = errors.New("stream: unknown command in a record")
 
-// errBudget refuses a call that spends more than keyspace.MaxCallCost. Clients know EXECABORT as
-// the error of an EXEC of which nothing was done.
+// The refusals of calls beyond their budgets. Clients know EXECABORT as the error of an EXEC of which nothing was done.
 var (
-	errBudget = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d steps or %d MiB of replies and new values; "+
+	errWork = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d steps, about %d seconds of work; "+
+		"send it in parts", keyspace.MaxWork, keyspace.MaxWorkSeconds))
+	errMemory = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d MiB of memory, or %d MiB of replies; "+
+		"send it in parts, or read without MULTI", keyspace.MaxMemory>>20, keyspace.MaxReplies>>20))
+	errLevel3Budget = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d steps or %d MiB of replies and new values; "+
 		"send it in parts, or read without MULTI", keyspace.MaxCallCost, keyspace.MaxCallReplyBytes>>20))
 	errLargeReply = resp.Err(fmt.Sprintf("ERR the reply would take more than %d MiB of memory; name fewer IDs at a time", keyspace.MaxLargeCost*keyspace.ReplyUnit>>20))
 	errReadBudget = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because its replies need more than %d MiB; "+
-		"send it in parts", keyspace.MaxReadCost*keyspace.ReplyUnit>>20))
+		"send it in parts", keyspace.MaxReplies>>20))
 )
 
 // Apply runs the commands of one call at nowMS: a single command, or all of an EXEC. It returns one reply for each command, or the
@@ -50,6 +55,10 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	if err == nil && undoable {
 		err = s.streams.FlushKeys(b)
 		point = s.store.Save(b)
+	}
+	if undoable && tx.needsMeter(cmds) {
+		tx.StartMeter(cmp.Or(s.maxWork, keyspace.MaxWork), cmp.Or(s.maxMemory, keyspace.MaxMemory))
+		defer tx.StopMeter()
 	}
 	if err == nil && len(cmds) > 1 {
 		refusal, err = tx.firstRedirect(cmds)
@@ -94,6 +103,9 @@ func (s *State) Spent() int { return s.tx.Spent + s.tx.BlockUnits() }
 // IgnoreBudget lets calls spend as much as they like. Package shard needs it for one of its mutants.
 func (s *State) IgnoreBudget(yes bool) { s.spendthrift = yes }
 
+// LowerBudgets replaces the budgets of an EXEC without scripts, so that tests reach them quickly. Zero keeps the default.
+func (s *State) LowerBudgets(units, bytes int) { s.maxWork, s.maxMemory = units, bytes }
+
 // setBudget sets the units that a write may spend, and reports whether it may have to be undone: it is an EXEC, it
 // has a large reply, or it may need a cold block.
 func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {
@@ -110,6 +122,11 @@ func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {
 	}
 	in := invoke(cmds[0])
 	return tx.MayMiss(&in)
+}
+
+// needsMeter reports whether a write has the budgets of level 4 for an EXEC or a script, in place of those from setBudget.
+func (tx *call) needsMeter(cmds [][][]byte) bool {
+	return tx.Level >= level.Four && tx.Budget < math.MaxInt && (len(cmds) > 1 || script.IsEval(cmds[0]))
 }
 
 // firstRedirect returns the first redirect that one of the commands would get now, as a refusal, or nil.
@@ -177,8 +194,12 @@ func (tx *call) refusalOfUndone(cmds int) *resp.Value {
 		return refusal
 	case cmds == 1:
 		return &errLargeReply
+	case tx.Level < level.Four:
+		return &errLevel3Budget
+	case tx.Memory.Exceeded:
+		return &errMemory
 	}
-	return &errBudget
+	return &errWork
 }
 
 // undoMiss undoes a call that needs cold blocks, and returns its refusal. The part of an intent must not be refused for good, so it

@@ -26,7 +26,7 @@ var budgetLines = []string{
 	"SUNION m few", "SINTER m m", "SDIFF m few m", "ZMPOP 2 none z MIN COUNT 20",
 }
 
-// endsRig is wideRig with more types, and a string whose GET costs bigUnits and one unit.
+// endsRig is wideRig with more types.
 func endsRig(t *testing.T) *statetest.Rig {
 	r := wideRig(t)
 	r.NowMS += 1000
@@ -38,22 +38,11 @@ func endsRig(t *testing.T) *statetest.Rig {
 	r.Do("SADD few m1 m2")
 	r.Do("SET k1 " + strings.Repeat("ab", 50))
 	r.Do("SET k2 " + strings.Repeat("ba", 50))
-	r.Do("SET big " + strings.Repeat("x", bigBytes))
 	return r
 }
 
-// A call may spend budgetUnits in a record.
-const (
-	budgetUnits = 1 << 16
-	bigBytes    = 1_024_000
-	bigUnits    = bigBytes/128 + bigBytes/4096
-)
-
-// leaving returns commands that leave units of the budget of an EXEC to those after them.
-func leaving(units int) []string {
-	n := budgetUnits - units
-	return append(repeated("GET big", n/(bigUnits+1)), repeated("XLEN s", n%(bigUnits+1))...)
-}
+// budgetUnits is the lowered budget of an EXEC in wideRig.
+const budgetUnits = 1 << 16
 
 // dryRun applies an EXEC to a state without committing it.
 func dryRun(r *statetest.Rig, s *state.State, lines ...string) (refused bool, err error) {
@@ -64,7 +53,7 @@ func dryRun(r *statetest.Rig, s *state.State, lines ...string) (refused bool, er
 	return refusal != nil, err
 }
 
-// TestBudgetEndsAnywhere lets the budget of an EXEC end at each step of a command. The EXEC is then
+// TestBudgetEndsAnywhere lets each budget of an EXEC end at each step of a command. The EXEC is then
 // refused. A failure would halt every replica, and halt it again at every start.
 func TestBudgetEndsAnywhere(t *testing.T) {
 	if testing.Short() {
@@ -74,14 +63,16 @@ func TestBudgetEndsAnywhere(t *testing.T) {
 	before := dumpState(t, r.DB)
 	for _, line := range budgetLines {
 		refusals := 0
-		for left := 0; left < 200; left += 1 + left/20 {
-			refused, err := dryRun(r, r.State, append(leaving(left), line)...)
-			if err != nil {
-				t.Errorf("%s with %d units left: %v", line, left, err)
-				break
-			}
-			if refused {
-				refusals++
+		for left := 1; left < 300; left += 1 + left/20 {
+			for _, budgets := range [][2]int{{left, 0}, {0, 20 * left}} {
+				r.State.LowerBudgets(budgets[0], budgets[1])
+				refused, err := dryRun(r, r.State, "_DBSIZE", line)
+				if err != nil {
+					t.Fatalf("%s with the budgets %v: %v", line, budgets, err)
+				}
+				if refused {
+					refusals++
+				}
 			}
 		}
 		if refusals == 0 {
@@ -108,10 +99,14 @@ func TestCachesCostNothing(t *testing.T) {
 	warm := endsRig(t)
 	for i := range 600 {
 		cmd := statetest.Commands(lines[rng.IntN(len(lines))])
+		for range rng.IntN(4) {
+			cmd = append(cmd, statetest.Commands(lines[rng.IntN(len(lines))])...)
+		}
 		if warm.Show("EXISTS s") == ":0" { // a command has removed or renamed it
 			warm = endsRig(t)
 		}
 		cold := state.New(0, 16383)
+		cold.LowerBudgets(budgetUnits, 0)
 		b := warm.DB.NewIndexedBatch()
 		if _, _, err := cold.Apply(pebblekv.NewBatch(b), warm.NowMS, cmd); err != nil {
 			t.Fatal(err)
@@ -119,7 +114,10 @@ func TestCachesCostNothing(t *testing.T) {
 		b.Close()
 		warm.Apply(cmd...)
 		if cold.Spent() != warm.State.Spent() {
-			t.Fatalf("command %d, %s: cold %d units, warm %d", i, cmd[0], cold.Spent(), warm.State.Spent())
+			t.Fatalf("command %d, %s: cold %d units, warm %d", i, cmd, cold.Spent(), warm.State.Spent())
+		}
+		if c, w := state.LastCall(cold).Memory, state.LastCall(warm.State).Memory; c != w {
+			t.Fatalf("command %d, %s: cold memory %+v, warm %+v", i, cmd, c, w)
 		}
 	}
 }

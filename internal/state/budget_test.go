@@ -16,7 +16,7 @@ import (
 )
 
 // wideRig is a rig with a stream s of 2,000 entries of 200 bytes and a group g with all of
-// them pending, a hash and a string.
+// them pending, a hash and a string. An EXEC may spend budgetUnits.
 func wideRig(t *testing.T) *statetest.Rig {
 	r := statetest.NewRig(t)
 	r.Do("XGROUP CREATE s g 0 MKSTREAM")
@@ -26,6 +26,7 @@ func wideRig(t *testing.T) *statetest.Rig {
 	r.Do("XREADGROUP GROUP g c COUNT 2000 STREAMS s >")
 	r.Do("HSET h a 1 b 2")
 	r.Do("SET k " + strings.Repeat("x", 1<<20))
+	r.State.LowerBudgets(budgetUnits, 0)
 	return r
 }
 

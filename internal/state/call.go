@@ -137,6 +137,14 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 			return v, false, nil
 		}
 	}
+	if tx.Metered() && c.Group != keyspace.ScriptGroup { // a script only declares its keys
+		for _, i := range c.KeyIndexes(in.Args) {
+			tx.SpendOnKey(in.Args[i])
+		}
+		if tx.Exhausted() {
+			return v, true, keyspace.ErrOverspent
+		}
+	}
 	tx.Changed = false
 	if v, err = keyspace.RefuseHeavyPattern(c.Run(tx.base(), in.Args)); err == nil {
 		err = tx.EndCommand()

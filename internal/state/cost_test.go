@@ -54,6 +54,7 @@ func TestValuesCost(t *testing.T) {
 func TestSmallWritesOfLargeValues(t *testing.T) {
 	r := statetest.NewRig(t)
 	r.Do("SET k " + strings.Repeat("x", 1<<20))
+	r.State.LowerBudgets(0, 8<<20)
 	for _, line := range []string{"SETRANGE new 4194303 x", "APPEND k x", "COPY k new REPLACE"} {
 		b := r.DB.NewIndexedBatch()
 		most := 0

@@ -80,6 +80,7 @@ func TestPendingRepliesAreBounded(t *testing.T) {
 		t.Skip("it fills a long stream")
 	}
 	r := manyPending(t, 150_000, 2)
+	r.State.LowerBudgets(0, 8<<20)
 	if v := r.Do("XINFO STREAM s FULL COUNT 0"); !v.IsErr() || !strings.Contains(string(v.Str), "more than 128 MiB") {
 		t.Errorf("XINFO: %.100s", v)
 	}

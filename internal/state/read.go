@@ -29,7 +29,7 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 	tx := s.reading(v, nowMS)
 	tx.Within, tx.Scratch = within, 0
 	if len(cmds) > 1 {
-		tx.Budget = keyspace.MaxReadCost
+		tx.Budget, tx.Memory.Budget = keyspace.MaxWork, keyspace.MaxMemory
 	}
 	if len(cmds) == 1 {
 		replies = tx.reply[:]
@@ -48,10 +48,12 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 		switch {
 		case tx.redirected:
 			return nil, new(v), 0, nil
-		case tx.Taken == math.MaxInt, within > 0 && tx.Taken >= within && i+1 < len(cmds):
+		case tx.Taken == math.MaxInt, i+1 < len(cmds) && (within > 0 && tx.Taken >= within || tx.OutgrewSmallRead()):
 			return nil, nil, math.MaxInt, nil
-		case !fits:
+		case tx.Memory.Exceeded:
 			return nil, &errReadBudget, 0, nil
+		case !fits:
+			return nil, &errWork, 0, nil
 		}
 		replies[i] = v
 		if guardFails(in.Cmd, v) {

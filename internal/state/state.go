@@ -34,6 +34,7 @@ type State struct {
 	changes *atomic.Uint64    // see CountChanges; nil: not counted
 
 	spendthrift         bool   // see IgnoreBudget
+	maxWork, maxMemory  int    // see LowerBudgets
 	markToken, markRate uint64 // see Marked
 }
 
@@ -50,10 +51,16 @@ func NewWith(firstSlot, lastSlot uint16, errCold *resp.Value) *State {
 
 // BeginRecord says that the following calls of Apply, up to EndRecord, are those of one record. The entries that they add
 // to a stream share blocks. A call outside of a record is a record by itself.
-func (s *State) BeginRecord() { s.streams.BeginRecord() }
+func (s *State) BeginRecord() {
+	s.streams.BeginRecord()
+	s.scripts.BeginRecord()
+}
 
 // EndRecord writes the entries of the record into b.
-func (s *State) EndRecord(b kv.Batch) error { return s.streams.EndRecord(b) }
+func (s *State) EndRecord(b kv.Batch) error {
+	s.scripts.EndRecord()
+	return s.streams.EndRecord(b)
+}
 
 // Flush writes all changes that Apply kept in memory into b. The owner calls it once for a batch, before it commits the batch.
 func (s *State) Flush(b kv.Batch) error {

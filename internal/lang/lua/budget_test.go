@@ -31,6 +31,7 @@ var endless = map[string]string{
 	"appending":         "local s='' while true do s=s..'x' end",
 	"number texts":      "while true do local s=1e-300 ..1/3 end",
 	"rep":               "return ('x'):rep(2^20):rep(2^40)",
+	"one rep":           "return #('x'):rep(2^25)",
 	"tables":            "local t while true do t={t} end",
 	"closures":          "local f while true do local g=f f=function() return g end end",
 	"array":             "local t={} for i=1,1e9 do t[i]=i end",
@@ -95,7 +96,7 @@ func TestBudgetEndsEveryScript(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
-	const maxAllocated = 4 * testBudget * ticksPerUnit
+	const maxAllocated = 4 * testMemory
 	for name, src := range endless {
 		t.Run(name, func(t *testing.T) {
 			n := allocated(func() {
@@ -245,7 +246,7 @@ func BenchmarkRun(b *testing.B) {
 			}}
 			b.ReportAllocs()
 			for b.Loop() {
-				h.spent = 0
+				h.spent, h.held = 0, 0
 				if reply, err := s.Run(Input{Keys: testKeys, Args: testArgs, Host: h}); err != nil || reply.IsErr() {
 					b.Fatal(reply, err)
 				}

@@ -91,6 +91,7 @@ func (m *machine) command(a args) resp.Value {
 	if err != nil {
 		m.abort(err)
 	}
+	m.free(len(a)*valueBytes + size)
 	if reply.Kind == resp.KindRaw {
 		return decode(&reply) // it may be an error
 	}

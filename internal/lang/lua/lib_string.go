@@ -83,7 +83,7 @@ func caseMapping(from, to byte) value {
 
 func stringRep(m *machine, a args) {
 	s, n := m.stringArg(a, 0), max(m.intArg(a, 1), 0)
-	m.pay(int64(len(s)) * int64(n))
+	m.alloc64(int64(len(s)) * int64(n))
 	m.push(m.newString(strings.Repeat(s, n)))
 }
 

@@ -33,10 +33,12 @@ type machine struct {
 	returned int       // where the values of a return statement start on the stack
 	tail     *function // the function that a return statement calls with those values
 
-	host    Host
-	owed    int64 // ticks not yet paid to the host
-	aborted error // set when the run ends in a way that pcall cannot catch
-	inHost  bool  // a panic now is the host's
+	host      Host
+	owed      int64 // ticks not yet paid to the host
+	unit      int64 // ticks of a unit
+	owedBytes int64 // likewise, bytes
+	aborted   error // set when the run ends in a way that pcall cannot catch
+	inHost    bool  // a panic now is the host's
 
 	keys, argv value
 	globals    *table         // _G, made on first use

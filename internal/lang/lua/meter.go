@@ -8,16 +8,19 @@ import (
 // ErrBudget is returned by [Script.Run] when the host has refused a payment.
 var ErrBudget = errors.New("lua: the budget of the script is spent")
 
-// The meter counts ticks, and pays the host in units. One unit buys 32 steps, 128 bytes of
-// memory, or 4 KiB that are compared or hashed. A step is a node of the syntax tree, or work
-// of that size in a library. Memory is never given back, so the budget bounds it too.
+// The meter counts ticks, and pays the host in units. One unit buys 64 steps, the filling of 512 bytes
+// of new memory, or 8 KiB that are compared or hashed. A step is a node of the syntax tree, or work
+// of that size in a library. The host also counts the bytes. It gets none back before the run ends, except for the
+// arguments of commands, because replicas could not agree on what is garbage.
 const (
-	ticksPerUnit = 128
-	ticksPerStep = 4
-	bytesPerScan = 32 // compared or hashed for one tick
+	ticksPerUnit       = 256
+	level3TicksPerUnit = 128
+	ticksPerStep       = 4
+	bytesPerScan       = 32 // compared or hashed for one tick
+	bytesPerFill       = 2  // allocated for one tick
 
 	// maxOwed is the number of ticks that a script may use before the host is asked.
-	maxOwed = 32 * ticksPerUnit
+	maxOwed = 4096
 )
 
 // The bytes that objects are charged with. They are constants rather than unsafe.Sizeof,
@@ -41,7 +44,23 @@ func CompileCost(srcBytes int) int { return 8 + srcBytes/4 }
 func (m *machine) step(n int) { m.pay(int64(n) * ticksPerStep) }
 
 // alloc pays for n bytes of memory.
-func (m *machine) alloc(n int) { m.pay(int64(n)) }
+func (m *machine) alloc(n int) { m.alloc64(int64(n)) }
+
+func (m *machine) alloc64(n int64) {
+	if m.level3 {
+		m.pay(n)
+		return
+	}
+	m.owedBytes += n
+	m.pay((n + bytesPerFill - 1) / bytesPerFill)
+}
+
+// free gives back n bytes that nothing refers to any more.
+func (m *machine) free(n int) {
+	if !m.level3 {
+		m.owedBytes -= int64(n)
+	}
+}
 
 // scan pays for comparing or hashing n bytes.
 func (m *machine) scan(n int) { m.pay(int64(n) / bytesPerScan) }
@@ -53,11 +72,11 @@ func (m *machine) pay(ticks int64) {
 	}
 }
 
-// settle pays the host all whole units, and ends the run if it refuses.
+// settle pays the host all bytes and whole units, and ends the run if it refuses.
 func (m *machine) settle() {
-	units := m.owed / ticksPerUnit
-	m.owed %= ticksPerUnit
-	if units > 0 && !m.host.Spend(int(units)) {
+	units, bytes := m.owed/m.unit, m.owedBytes
+	m.owed, m.owedBytes = m.owed%m.unit, 0
+	if bytes != 0 && !m.host.Hold(int(bytes)) || units > 0 && !m.host.Spend(int(units)) {
 		m.abort(ErrBudget)
 	}
 }

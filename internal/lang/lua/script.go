@@ -38,6 +38,8 @@ type Host interface {
 	Call(args [][]byte) (resp.Value, error)
 	// Spend takes units from the budget, and reports whether it allows them.
 	Spend(units int) bool
+	// Hold takes bytes from the budget of memory, and reports whether it allows them. A negative number gives bytes back.
+	Hold(bytes int) bool
 }
 
 // Input is what one run of a script is given.
@@ -45,7 +47,8 @@ type Input struct {
 	Keys, Args [][]byte // KEYS and ARGV
 	Seed       uint64   // of math.random
 	Host       Host
-	// Level3 asks for the results of feature level 3, which has fewer settings of cjson and keeps the sign of a zero argument.
+	// Level3 asks for the results and costs of feature level 3. It has fewer settings of cjson, keeps the sign of a zero argument,
+	// and pays for memory in units only.
 	Level3 bool
 }
 
@@ -125,6 +128,9 @@ func cutShebang(src []byte) (flags Flags, body []byte, err error) {
 func (s *Script) Run(in Input) (reply resp.Value, err error) {
 	m := machines.Get().(*machine)
 	m.host, m.json, m.level3 = in.Host, defaultJSONSettings, in.Level3
+	if m.unit = ticksPerUnit; in.Level3 {
+		m.unit = level3TicksPerUnit
+	}
 	m.random.seed(uint32(in.Seed ^ in.Seed>>32))
 	defer func() {
 		if m.inHost {
@@ -144,7 +150,7 @@ func (s *Script) Run(in Input) (reply resp.Value, err error) {
 	} else {
 		reply = m.toReply(m.popFirst(0), 0)
 	}
-	m.owed += ticksPerUnit - 1 // round up
+	m.owed += m.unit - 1 // round up
 	m.settle()
 	return reply, nil
 }

@@ -16,12 +16,16 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the results and costs in testdata")
 
-// testBudget is the budget of a script in package script.
-const testBudget = 1 << 18
+// The budgets of a script in tests: a sixteenth of the default units, and an eighth of the default bytes.
+const (
+	testBudget = 1 << 18
+	testMemory = 32 << 20
+)
 
 // testHost knows ECHO, PING and the GET of a missing key, unless call replaces them.
 type testHost struct {
 	budget, spent int
+	held          int
 	level3        bool
 	call          func(args [][]byte) (resp.Value, error)
 }
@@ -29,6 +33,11 @@ type testHost struct {
 func (h *testHost) Spend(units int) bool {
 	h.spent += units
 	return h.spent <= h.budget
+}
+
+func (h *testHost) Hold(bytes int) bool {
+	h.held += bytes
+	return h.held <= testMemory
 }
 
 func (h *testHost) Call(args [][]byte) (resp.Value, error) {
@@ -120,7 +129,23 @@ func redisFiles(t testing.TB) []string {
 func TestExamples(t *testing.T) {
 	both := append(redisFiles(t), "testdata/differences.txt")
 	checkExamples(t, true, append(both, "testdata/level3.txt"))
-	checkExamples(t, false, append(both, "testdata/settings.txt", "testdata/level4.txt"))
+	checkExamples(t, false, []string{"testdata/settings.txt", "testdata/level4.txt"})
+
+	// The files for both levels have the costs of level 3. Those of level 4 are pinned as sums.
+	var units, bytes int
+	for _, path := range both {
+		for _, e := range readExamples(t, path) {
+			h := &testHost{budget: testBudget}
+			reply, err := run(e.src, h)
+			if want := e.want[:strings.LastIndex(e.want, " [")]; err != nil || show(reply) != want {
+				t.Errorf("%s: %s\n got %s, %v\nwant %s", path, e.src, show(reply), err, want)
+			}
+			units, bytes = units+h.spent, bytes+h.held
+		}
+	}
+	if units != 5971 || bytes != 853547 {
+		t.Errorf("at level 4, the examples cost %d units and %d bytes", units, bytes)
+	}
 }
 
 func checkExamples(t *testing.T, level3 bool, paths []string) {

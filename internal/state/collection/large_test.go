@@ -105,10 +105,9 @@ func TestElementsBounds(t *testing.T) {
 			t.Errorf("%s in a record: %.100s", line, got)
 		}
 	}
-	// All commands of a record have one bound.
-	replies := r.Apply(statetest.Argv("ZRANGE", "z", "0", "5999"), statetest.Argv("ZRANGE", "z", "0", "5999"), statetest.Argv("ZCARD", "z"))
-	if len(replies[0].Elems) != 6000 || resp.Print(replies[1], 2) != tooMany || replies[2].Int != 12_000 {
-		t.Errorf("in one record: %d members, %.50s, %v", len(replies[0].Elems), resp.Print(replies[1], 2), replies[2])
+	// In an EXEC only the budget bounds them.
+	if replies := r.Apply(statetest.Commands("ZRANGE z 0 -1", "HKEYS h")...); len(replies[0].Elems) != 12_000 || len(replies[1].Elems) != 12_000 {
+		t.Errorf("in an EXEC: %.50s, %.50s", resp.Print(replies[0], 2), resp.Print(replies[1], 2))
 	}
 	for _, argv := range [][][]byte{members("ZADD", "z", 1, 10_001), members("HSET", "h", 1, 10_001)} {
 		if got := resp.Print(r.Run(argv), 2); got != "-ERR the command names more than 10000 elements; send it in parts" {
@@ -229,6 +228,17 @@ func TestZSetQueue(t *testing.T) {
 	r.Check(t)
 }
 
+// Below level 4, all commands of an EXEC share the bound of walked elements.
+func TestWalksOfAnExecAtLevel3(t *testing.T) {
+	r := statetest.NewRig(t)
+	r.State.SetLevel(3)
+	r.Run(members("ZADD", "z", 1, 6000))
+	replies := r.Apply(statetest.Commands("ZRANGE z 0 -1", "ZRANGE z 0 -1", "ZCARD z")...)
+	if len(replies[0].Elems) != 6000 || !replies[1].IsErr() || replies[2].Int != 6000 {
+		t.Errorf("%d members, %.50s, %v", len(replies[0].Elems), resp.Print(replies[1], 2), replies[2])
+	}
+}
+
 // TestRemoveLargeMembers removes more bytes than one step may. A step stops, and a script pays from its budget.
 func TestRemoveLargeMembers(t *testing.T) {
 	c := statetest.Caller{Rig: statetest.NewRig(t)}
@@ -237,6 +247,7 @@ func TestRemoveLargeMembers(t *testing.T) {
 	}
 	const remove = `return redis.call('zremrangebyrank', KEYS[1], 0, ARGV[1])`
 	c.WantShown("ZREMRANGEBYRANK z 0 299", "16 MiB")
+	c.WantShown("_SETTING script-budget 2", "OK")
 	c.Want(remove, "1 z 590", "OVERBUDGET")
 	c.Want(remove, "1 z 299", ":300")
 	c.WantShown("_ZREMRANKS z 0 289", `[:279, "0", "10"]`)

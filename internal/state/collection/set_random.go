@@ -60,6 +60,9 @@ func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		if err := dropElement(tx, m, "member", member.Str); err != nil {
 			return resp.Value{}, err
 		}
+		if tx.Exhausted() {
+			return resp.Value{}, keyspace.ErrOverspent
+		}
 	}
 	if count < 0 {
 		return popped[0], removed(tx, m)

@@ -117,12 +117,12 @@ type taken struct {
 	mostBytes       int // the bound of bytes
 }
 
-// newTaken returns room for so many members of m; -1 is any number. In a script, only the budget bounds their bytes:
+// newTaken returns room for so many members of m; -1 is any number. In a script or an EXEC, only the budget bounds their bytes:
 // Laravel removes all due jobs at once, and each job is a member.
 func newTaken(tx *keyspace.Tx, m *meta, left int64) taken {
 	t := taken{left: left, keyBytes: len(m.Prefix), mostBytes: maxStepBytes}
-	if tx.InScript {
-		t.mostBytes = (tx.Budget - tx.Spent) * keyspace.WriteUnit
+	if tx.BudgetOnly() {
+		t.mostBytes = min((tx.Budget-tx.Spent)*keyspace.WriteUnit, tx.MemoryLeft())
 	}
 	return t
 }
@@ -142,8 +142,8 @@ func (t *taken) add(score float64, member []byte) (bool, error) {
 
 // dropTaken removes the members that t has taken from m.
 func dropTaken(tx *keyspace.Tx, m *meta, t *taken) (*resp.Value, error) {
-	if tx.InScript {
-		if err := tx.Step(len(t.members) + t.bytes/keyspace.WriteUnit); err != nil {
+	if tx.BudgetOnly() {
+		if err := keyspace.FirstError(tx.Step(len(t.members)), tx.StepWrite(t.bytes)); err != nil {
 			return nil, err
 		}
 	}
@@ -156,6 +156,9 @@ func dropTaken(tx *keyspace.Tx, m *meta, t *taken) (*resp.Value, error) {
 	for _, e := range t.members {
 		if err := dropMember(tx, m, e.name, e.score); err != nil {
 			return nil, err
+		}
+		if tx.Exhausted() {
+			return nil, keyspace.ErrOverspent
 		}
 	}
 	return nil, removed(tx, m)

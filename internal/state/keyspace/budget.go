@@ -13,17 +13,19 @@ import (
 // waits, and again after a restart. All replicas count alike: only what follows from the
 // record and the state counts, never time, caches or memory in use.
 //
-// One unit is a step of a microsecond or two: a command, four of its arguments, an entry or
+// Work is counted in units of about a microsecond: a command, four of its arguments, an entry or
 // element that it walks over, 4 KiB of a value that it reads, or 128 bytes of memory of a reply or
-// of a value that it writes. For example, an EXEC of an XADD with five arguments and an XRANGE of 1,000
-// small entries spends (1+2) + (1+1+1,350) units, and an APPEND to a string of 1 MiB 1 + 256 + 8,192.
+// of a value that it writes. For example, an APPEND to a string of 1 MiB spends 1 + 256 + 8,192 units.
+// An EXEC and a script also pay for each record that they write (meter.go), and have a budget of memory (memory.go).
 //
 // A call that spends more is undone as a whole and refused. A command that alone could spend
 // more ends its reply early, or refuses, by its own bound.
 const (
-	MaxCallCost       = 1 << 16 // of a call in a record: at most 8 MiB of replies
+	MaxWork        = 5 << 20 // of an EXEC or a script
+	MaxWorkSeconds = 5       // about how long MaxWork takes
+
+	MaxCallCost       = 1 << 16 // of one step of an intent, and of an EXEC below feature level 4: at most 8 MiB of replies
 	MaxLargeCost      = 1 << 18 // of a Large command in a record that is no EXEC: at most 32 MiB of replies
-	MaxReadCost       = 1 << 19 // of an EXEC that only reads, on one view: at most 64 MiB of replies
 	ReplyUnit         = 128     // bytes of memory of replies
 	WriteUnit         = 128     // bytes written; the batch of a record holds them until it is committed
 	ReadUnit          = 4096    // bytes read
@@ -56,7 +58,12 @@ func (tx *Tx) StepRead(n int) error { return tx.Step(n / ReadUnit) }
 
 // StepWrite takes the units for a value of n bytes that the command is about to write. The value may
 // be far larger than the arguments of the command: SETRANGE k 4194303 x writes 4 MiB.
-func (tx *Tx) StepWrite(n int) error { return tx.Step(n / WriteUnit) }
+func (tx *Tx) StepWrite(n int) error {
+	if n > tx.Memory.left() {
+		tx.exceedMemory()
+	}
+	return tx.Step(n / WriteUnit)
+}
 
 // StepUnanswered takes n units for work that neither a reply nor a write pays for, as that before a refusal. Otherwise a
 // transaction or a script could repeat it for nothing. Below feature level 3 it is free.
@@ -67,11 +74,17 @@ func (tx *Tx) StepUnanswered(n int) error {
 	return tx.Step(n)
 }
 
-// SpendOn takes the units of a command that has answered reply.
+// SpendOn takes the units of a command that has answered reply. The command has ended, and no other one holds a Key.
 func (tx *Tx) SpendOn(argv [][]byte, reply *resp.Value) bool {
 	n := ReplyMemory(reply)
 	if tx.Taken < math.MaxInt {
 		tx.Taken += n
+	}
+	if tx.Metered() {
+		tx.Store.trim()
+	}
+	if !tx.InScript { // a script pays for its own copy
+		tx.holdReply(n)
 	}
 	return tx.Spend(1 + len(argv)/wordsUnit + n/ReplyUnit)
 }
@@ -82,7 +95,7 @@ func (tx *Tx) Room(most int) int {
 	if tx.Within > 0 {
 		most = min(most, max(tx.Within-tx.Taken, 0))
 	}
-	return min(most/ReplyUnit, max(tx.Budget-tx.Spent, 0)) * ReplyUnit
+	return min(min(most, tx.replyRoom())/ReplyUnit, max(tx.Budget-tx.Spent, 0)) * ReplyUnit
 }
 
 // TooLarge refuses a reply that takes more than tx.Room. Within a budget the whole call is
@@ -92,10 +105,13 @@ func (tx *Tx) TooLarge(refusal *resp.Value) (*resp.Value, error) {
 		tx.Taken = math.MaxInt
 		return refusal, nil
 	}
-	if tx.Budget < math.MaxInt {
-		return nil, ErrOverspent
+	if tx.Budget == math.MaxInt {
+		return refusal, nil
 	}
-	return refusal, nil
+	if min(tx.replyRoom(), MaxReplyMemory)/ReplyUnit < tx.Budget-tx.Spent && tx.Memory.Budget > 0 {
+		tx.exceedMemory()
+	}
+	return nil, ErrOverspent
 }
 
 // ReplyMemory returns about how many bytes of memory a reply takes. All replicas get the
@@ -117,16 +133,26 @@ func (tx *Tx) StepLongDoubles(a, b []byte) error {
 }
 
 // A read with room for less than smallRead runs beside a few others in the shard, which wait for it. So it ends
-// after maxSmallWalk elements, as if its reply were too large. Its caller then runs it again where large reads do.
+// after maxSmallWalk elements or maxSmallWork units, as if its reply were too large. Its caller then runs it again where
+// large reads do.
 const (
 	smallRead    = 1 << 20
 	maxSmallWalk = 100_000
+	maxSmallWork = 1 << 19
 )
+
+// OutgrewSmallRead reports whether a read with little room has worked too long to go on with another command.
+func (tx *Tx) OutgrewSmallRead() bool {
+	return 0 < tx.Within && tx.Within < smallRead && tx.Spent > maxSmallWork
+}
+
+// BudgetOnly reports whether the budget alone bounds what a command walks over or removes.
+func (tx *Tx) BudgetOnly() bool { return tx.InScript || tx.Metered() }
 
 // Walk counts an element that a command walks over beyond those that its arguments name, and
 // reports whether it may go on.
 func (tx *Tx) Walk() bool {
-	if tx.InScript { // only its budget bounds it
+	if tx.BudgetOnly() {
 		return tx.Spend(1)
 	}
 	tx.Walked++

@@ -19,6 +19,9 @@ const cachedPerSlot = 2
 // are dropped at the end of the batch in which the names since the last time have so many bytes.
 const maxCachedNames = 16 << 20
 
+// maxUntrimmed is the memory of the keys that are decoded between two trims, in bytes.
+const maxUntrimmed = 16 << 20
+
 // Store is the memory of the key space of one shard. It keeps changed keys until Flush, so that many commands on one key in a
 // batch write its metadata only once. The goroutine that applies records owns it.
 type Store struct {
@@ -34,13 +37,16 @@ type Store struct {
 	JobEvents *JobEvents
 
 	cached map[string]*Key // the decoded keys, by name
-	// dropped are names that were removed lately, and not added again. Pebble steps over all versions of a deleted record, and
+	// dropped are names that were removed or missed lately, and not added again. Pebble steps over all versions of a deleted record, and
 	// a lock or a list that is mostly empty leaves thousands of them. It has the bounds of cached.
 	dropped     map[string]struct{}
 	cachedNames int    // bytes of the names that were decoded since all were dropped; see maxCachedNames
 	dirty       []*Key // keys that Flush has to write
 	added       []*Key // those of them whose names may be missing in the batch; see writeAdded
 	flushBuf    []byte // reused by Flush
+	untrimmed   int    // bytes of the keys that were decoded since the last trim or Evict
+
+	meter meter // of the call that runs
 
 	sections        map[uint16]*Section // those loaded, by the slot of their system keys
 	changedSections []*Section          // those that Flush has to write
@@ -107,6 +113,7 @@ func (s *Store) FlushRemoved(b kv.Batch) error {
 // Evict drops decoded keys, in any order, until the cache is within its bounds. No key may be dirty. all reports that
 // it has dropped every key because of their long names, so that the caller must drop its own references too.
 func (s *Store) Evict() (all bool) {
+	s.untrimmed = 0
 	most := max(maxCached, cachedPerSlot*(int(s.LastSlot-s.FirstSlot)+1))
 	if all = s.cachedNames > maxCachedNames; all {
 		most, s.cachedNames = 0, 0
@@ -121,6 +128,25 @@ func (s *Store) Evict() (all bool) {
 		delete(s.cached, name)
 	}
 	return all
+}
+
+// noteMissing remembers that there is no key of this name, unless the name is long.
+func (s *Store) noteMissing(name []byte) {
+	if len(name) <= keyBytes {
+		s.dropped[string(name)] = struct{}{}
+		s.untrimmed += keyBytes
+	}
+}
+
+// trim drops unchanged keys between two commands, so that a call that reads a million keys does not keep them. The budget of memory
+// cannot count them, because replicas have different caches. Streams stay, because other caches refer to them.
+func (s *Store) trim() {
+	if s.untrimmed < maxUntrimmed {
+		return
+	}
+	s.untrimmed = 0
+	clear(s.dropped)
+	maps.DeleteFunc(s.cached, func(_ string, k *Key) bool { return !k.dirty && k.Type != TypeStream })
 }
 
 // Reset drops everything that was read from the storage or is to be written there.

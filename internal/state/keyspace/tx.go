@@ -52,6 +52,8 @@ type Tx struct {
 	Taken   int // bytes that they take; math.MaxInt if they would take more than Within
 	Scratch int // bytes of strings and tables that the commands of a read have used, whatever they answer
 
+	Memory Memory // of an EXEC or a script; see memory.go
+
 	PublishedBytes int // of the channels and messages of the call
 	namesDropped   int // by the call; see [Tx.EachKeyWithPrefix]
 
@@ -106,6 +108,9 @@ func (tx *Tx) LoadKey(name []byte) (k *Key, err error) {
 	}
 	if !known {
 		if k, err = tx.ReadKey(name); k == nil {
+			if err == nil && tx.Metered() { // scripts ask for the same missing keys again and again
+				tx.Store.noteMissing(name)
+			}
 			return nil, err
 		}
 		tx.cache(k)
@@ -132,6 +137,7 @@ func (tx *Tx) cache(k *Key) {
 	if s := tx.Store; s != nil {
 		s.cached[string(k.Name)] = k
 		s.cachedNames += len(k.Name)
+		s.untrimmed += keyBytes + len(k.Name)
 		return
 	}
 	if tx.Seen == nil {
@@ -242,6 +248,10 @@ func (tx *Tx) QueueFlush(k *Key) {
 	if !k.dirty {
 		k.dirty = true
 		tx.Store.dirty = append(tx.Store.dirty, k)
+		if tx.Metered() {
+			tx.Spend(writeCost)
+			tx.Hold(keyBytes + 2*len(k.Name))
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/state"
 	"millrace/internal/state/statetest"
 )
 
@@ -24,6 +25,12 @@ func BenchmarkEvalWholeBudget(b *testing.B) {
 		{"del-keys", `redis.call('set', i, 'v'); redis.call('del', i); redis.call('keys', '*')`},
 		{"del-scan", `redis.call('set', i, 'v'); redis.call('del', i); redis.call('scan', 0)`},
 		{"hdel-hgetall", `redis.call('hset', 'h', i, 1, 'stays', 1); redis.call('hdel', 'h', i); redis.call('hgetall', 'h')`},
+		{"zadd-zpopmin", `redis.call('zadd', 'z', i, i, 1e13, 'last'); redis.call('zpopmin', 'z')`},
+		{"hset", `redis.call('hset', 'h', i * 7919 % 1000003, i)`},
+		{"hget", `if i < 2e5 then redis.call('hset', 'h', i, i) else redis.call('hget', 'h', i * 7919 % 2e5) end`},
+		{"incr", `redis.call('incr', 'n')`},
+		{"spop", `redis.call('sadd', 's', i, -i); redis.call('spop', 's')`},
+		{"pcall", `redis.pcall('nosuch')`},
 		{"copy", `if i == 1 then for j = 1, 900 do redis.call('hset', 'h', j, j) end end; redis.call('copy', 'h', 'g', 'replace')`},
 	} {
 		b.Run(tc.name, func(b *testing.B) {
@@ -33,6 +40,7 @@ func BenchmarkEvalWholeBudget(b *testing.B) {
 					b.Fatal(got)
 				}
 			}
+			reportCall(b, c)
 		})
 	}
 }
@@ -46,5 +54,30 @@ func BenchmarkEvalSHA(b *testing.B) {
 	words := c.Words(sha(script), "1 lock mine")
 	for b.Loop() {
 		c.Apply(words)
+	}
+}
+
+// reportCall reports what the last call has taken of its budgets.
+func reportCall(b *testing.B, c statetest.Caller) {
+	b.ReportMetric(float64(c.State.Spent()), "units")
+	b.ReportMetric(float64(state.LastCall(c.State).Memory.Held>>20), "MiB")
+}
+
+// BenchmarkManyJobs measures the largest calls that frameworks are promised.
+func BenchmarkManyJobs(b *testing.B) {
+	for _, w := range jobWorks {
+		b.Run(w.name, func(b *testing.B) {
+			var c statetest.Caller
+			for range b.N {
+				b.StopTimer()
+				c = statetest.Caller{Rig: statetest.NewRig(b), DB: 1}
+				cmds := w.prepare(c, manyJobs)
+				b.StartTimer()
+				if reply := c.Apply(cmds...)[0]; reply.IsErr() {
+					b.Error(reply)
+				}
+			}
+			reportCall(b, c)
+		})
 	}
 }

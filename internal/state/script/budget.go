@@ -1,7 +1,6 @@
 package script
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"millrace/command"
@@ -11,19 +10,30 @@ import (
 	"millrace/resp"
 )
 
-// BudgetSetting is the parameter that multiplies keyspace.MaxLargeCost for calls with scripts. It is part of the state, because
+// BudgetSetting is the parameter that sets the budgets of the scripts of a call. It is part of the state, because
 // all replicas must end a script at the same step.
 const BudgetSetting = "script-budget"
 
-const maxBudgetFactor = 16
+// Each step of script-budget buys the work of somewhat more than half a second, and 32 MiB. At feature level 3 the default is 1,
+// and a step has fewer units, which take longer.
+const (
+	DefaultBudgetFactor = 8
+	maxBudgetFactor     = 16
+
+	factorUnits = keyspace.MaxWork / DefaultBudgetFactor
+	factorBytes = keyspace.MaxMemory / DefaultBudgetFactor
+)
 
 // BudgetFactor returns the value of script-budget.
 func BudgetFactor(tx *keyspace.Tx) (int, error) {
 	b, ok, err := tx.KV.Get(kv.SystemKey(tx.FirstSlot, kv.SystemScriptBudget))
-	if err != nil || !ok {
+	switch {
+	case err == nil && ok:
+		return decodeBudgetFactor(b)
+	case tx.Level < level.Four:
 		return 1, err
 	}
-	return decodeBudgetFactor(b)
+	return DefaultBudgetFactor, err
 }
 
 // ParseBudgetFactor reads a value of script-budget, or returns its refusal.
@@ -50,94 +60,62 @@ func SetBudgetFactor(tx *keyspace.Tx, arg []byte) (resp.Value, error) {
 	return resp.OK, tx.Batch.Set(kv.SystemKey(tx.FirstSlot, kv.SystemScriptBudget), []byte{formatVersion, factor})
 }
 
-// raiseBudget raises the budget of the call to that of scripts. All scripts of an EXEC share it.
+// allowance is what the scripts of a call may still take together. It may be less than the call has left.
+type allowance struct {
+	units, bytes int
+	factor       int // the value of script-budget
+	limitMS      int // the user's limit, if that has set units; otherwise zero
+}
+
+// raiseBudget gives the call the budget of scripts, unless it has it.
 func raiseBudget(tx *keyspace.Tx) error {
-	if stateOf(tx).hasScript {
+	s := stateOf(tx)
+	if s.hasScript {
 		return nil
 	}
-	stateOf(tx).lastScript = digest{}
 	factor, err := BudgetFactor(tx)
-	stateOf(tx).hasScript, tx.Budget = true, max(tx.Budget, factor*keyspace.MaxLargeCost)
+	s.hasScript, s.lastScript = true, digest{}
+	s.left = allowance{units: factor * factorUnits, bytes: factor * factorBytes, factor: factor}
+	if !tx.Metered() {
+		tx.Budget = max(tx.Budget, factor*keyspace.MaxLargeCost)
+		return err
+	}
+	tx.Budget, tx.Memory.Budget = max(tx.Budget, s.left.units), max(tx.Memory.Budget, s.left.bytes)
 	return err
 }
 
-// tombstonesUnit is how many tombstones a read may pass for one unit.
-const tombstonesUnit = 32
-
-// tombstoneMeter is the batch of a running script. A read steps over the tombstones in its way, so a loop of HDEL and HGETALL
-// takes quadratic time for a linear number of commands. The storage cannot say how many steps a read has taken, because that
-// differs between replicas. So a read pays for all tombstones that may be in its way, if the scripts of this call have left them.
-// An iterator also steps over the old versions of a key that was written again, so these count as tombstones.
-//
-// It counts only keys for which no cache decides whether they are read: elements and the index. The metadata of a deleted key
-// is not read again, because keyspace.Store remembers the deletion.
-// Streams and lists keep their tombstones out of the way by themselves.
-type tombstoneMeter struct {
-	kv.Batch
-	tx      *keyspace.Tx
-	byKey   map[string]int // for Get, which passes the older versions of a deleted key
-	byRange map[string]int // for Iter; see rangeOf
-	sets    map[string]int // of each key of a range, since its last Delete
-	metered [256]bool      // by kind; see keyspace.DataType.MeteredKinds
+// limit lowers the allowance to a user's limit; see Context.LimitMS.
+func (a *allowance) limit(ms int) {
+	if units := ms * keyspace.MaxWork / (keyspace.MaxWorkSeconds * 1000); ms > 0 && units < a.units {
+		a.units, a.limitMS = units, ms
+	}
 }
 
-// meteredBatch returns the batch for a script. All scripts of a call share one.
-func meteredBatch(tx *keyspace.Tx) *tombstoneMeter {
-	s := stateOf(tx)
-	if s.meter == nil {
-		s.meter = &tombstoneMeter{Batch: tx.Batch, tx: tx, byKey: map[string]int{}, byRange: map[string]int{}, sets: map[string]int{}}
-		for _, t := range tx.Types {
-			for _, kind := range []byte(t.MeteredKinds) {
-				s.meter.metered[kind] = true
-			}
+// run runs a script within the allowance. A script that has exceeded it leaves the call overspent.
+func (a *allowance) run(tx *keyspace.Tx, script func()) {
+	units, spent, bytes, held := tx.Budget, tx.Spent, tx.Memory.Budget, tx.Memory.Held
+	tx.Budget, tx.Memory.Budget = min(units, spent+a.units), min(bytes, held+max(a.bytes, 1))
+	script()
+	if tx.Spent <= tx.Budget {
+		tx.Budget, tx.Memory.Budget = units, bytes
+		a.units, a.bytes = a.units-(tx.Spent-spent), a.bytes-(tx.Memory.Held-held)
+	}
+}
+
+// refusal returns the reply to a call with scripts that has spent a budget. It names the limit and its setting.
+func (a *allowance) refusal(tx *keyspace.Tx) resp.Value {
+	const undone = "OVERBUDGET The script needs more than %s, and was undone. Let it do less at a time, or raise %s."
+	setting := fmt.Sprintf("the parameter %s (it is %d, of at most %d)", BudgetSetting, a.factor, maxBudgetFactor)
+	switch {
+	case tx.Memory.Exceeded:
+		memory := fmt.Sprintf("%d MiB of memory", a.factor*factorBytes>>20)
+		if replies := tx.Memory.ReplyBudget(); replies < a.factor*factorBytes {
+			memory += fmt.Sprintf(" or %d MiB of replies", replies>>20)
 		}
+		return resp.Err(fmt.Sprintf(undone, memory, setting))
+	case a.limitMS > 0:
+		return resp.Err(fmt.Sprintf(undone, fmt.Sprintf("the work of about %d ms", a.limitMS), "the user's limit:script"))
 	}
-	return s.meter
-}
-
-// Set implements kv.Batch.
-func (m *tombstoneMeter) Set(key, value []byte) error {
-	if walk := m.rangeOf(key); walk != nil {
-		if m.sets[string(key)]++; m.sets[string(key)] > 1 {
-			m.byRange[string(walk)]++
-		}
-	}
-	return m.Batch.Set(key, value)
-}
-
-// Delete implements kv.Batch.
-func (m *tombstoneMeter) Delete(key []byte) error {
-	if walk := m.rangeOf(key); walk != nil {
-		m.byKey[string(key)] += max(m.sets[string(key)], 1)
-		delete(m.sets, string(key))
-		m.byRange[string(walk)]++
-	}
-	return m.Batch.Delete(key)
-}
-
-// Get implements kv.Reader.
-func (m *tombstoneMeter) Get(key []byte) ([]byte, bool, error) {
-	m.tx.Spend(m.byKey[string(key)] / tombstonesUnit)
-	return m.Batch.Get(key)
-}
-
-// Iter implements kv.Reader.
-func (m *tombstoneMeter) Iter(lo, hi []byte) (kv.Iterator, error) {
-	m.tx.Spend(m.byRange[string(m.rangeOf(lo))] / tombstonesUnit)
-	return m.Batch.Iter(lo, hi)
-}
-
-// rangeOf returns the prefix that a key shares with the others of a walk: the elements of one kind of one value, or the
-// index of a slot. It returns nil for other keys.
-func (m *tombstoneMeter) rangeOf(key []byte) []byte {
-	if len(key) < 4 {
-		return nil
-	}
-	switch n := binary.BigEndian.Uint16(key[2:]); {
-	case n == keyspace.IndexLen:
-		return key[:4]
-	case n == keyspace.ValueLen && len(key) > keyspace.ValuePrefixLen && m.metered[key[keyspace.ValuePrefixLen]]:
-		return key[:keyspace.ValuePrefixLen+1]
-	}
-	return nil
+	seconds := float64(a.factor*keyspace.MaxWorkSeconds) / DefaultBudgetFactor
+	return resp.Err(fmt.Sprintf(undone, fmt.Sprintf("the work of about %.1f s", seconds), setting))
 }

@@ -3,6 +3,7 @@ package script
 import (
 	"bytes"
 	"slices"
+	"strconv"
 
 	"millrace/command"
 	"millrace/internal/format/partition"
@@ -26,10 +27,12 @@ const (
 //
 //	flags [ "\n" permissions "\n" user ]
 //
-// The flags are letters: r for ReadOnly, l for RoomLow, s for RoomScarce. So the argument is empty for most calls.
+// The flags are letters: r for ReadOnly, l for RoomLow, s for RoomScarce. From feature level 4 on, LimitMS may follow
+// them in decimal digits. So the argument is empty for most calls.
 type Context struct {
 	ReadOnly bool // the client has sent EVAL_RO or EVALSHA_RO
 	Room     Room
+	LimitMS  int // the user's limit of work, in milliseconds; zero: none
 	// Permissions are those of a restricted user, from acl.User.Permissions. Empty means that all is allowed.
 	Permissions string
 	User        string // the name of that user, for error texts
@@ -42,6 +45,9 @@ func (c Context) Call(argv [][]byte, bySHA bool) [][]byte {
 	arg := []byte(roomFlags[c.Room])
 	if c.ReadOnly {
 		arg = append(arg, 'r')
+	}
+	if c.LimitMS > 0 {
+		arg = strconv.AppendInt(arg, int64(c.LimitMS), 10)
 	}
 	if c.Permissions != "" {
 		arg = append(arg, "\n"+c.Permissions+"\n"+c.User...)
@@ -59,6 +65,10 @@ func parseContext(arg []byte) (c Context) {
 	flags, rest, _ := bytes.Cut(arg, []byte("\n"))
 	permissions, user, _ := bytes.Cut(rest, []byte("\n"))
 	c = Context{ReadOnly: bytes.ContainsRune(flags, 'r'), Permissions: string(permissions), User: string(user)}
+	if digits := bytes.TrimLeft(flags, "rls"); len(digits) > 0 {
+		ms, _ := strconv.ParseUint(string(digits), 10, 31) // the router has written them
+		c.LimitMS = int(ms)
+	}
 	for room := RoomLow; room <= RoomScarce; room++ {
 		if bytes.Contains(flags, []byte(roomFlags[room])) {
 			c.Room = room

@@ -3,7 +3,6 @@ package script
 import (
 	"bytes"
 	"errors"
-	"fmt"
 
 	"millrace/command"
 	"millrace/internal/base/level"
@@ -31,7 +30,7 @@ func evalCommand(name, summary string, find finder) keyspace.Command {
 			Keys:    command.Keys{Count: 2, Every: 1, Access: "RW access update"},
 			Summary: summary, Level: level.Three,
 		},
-		Work: keyspace.Work{Fixed: 12 * (keyspace.MaxCallCost + maxBudgetFactor*keyspace.MaxLargeCost)},
+		Work: keyspace.Work{Fixed: 12 * maxBudgetFactor * factorUnits},
 		Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return eval(tx, argv, find) },
 	}
 }
@@ -41,8 +40,8 @@ var (
 	errNegativeKeys = resp.Err("ERR Number of keys can't be negative")
 	errWriteFlag    = resp.Err("ERR Can not execute a script with write flag using *_ro command.")
 	errDisksFull    = resp.Err("NOSPACE The disks are nearly full, and the script needs room. The command was not done.")
-	errOverBudget   = resp.Err(fmt.Sprintf("OVERBUDGET The script needs more work than one call may do, and was undone. "+
-		"Let it do less at a time, or raise the parameter script-budget (1 to %d).", maxBudgetFactor))
+	// errSpent is the reply of a command that finds the budget spent. No client sees it, because the script ends at its next step.
+	errSpent = errLevel3Budget
 )
 
 // KeyCount returns the number of keys of a client's EVAL or EVALSHA, or the refusal of that number.
@@ -86,10 +85,18 @@ func eval(tx *keyspace.Tx, argv [][]byte, find finder) (resp.Value, error) {
 	for i, key := range keys {
 		in.Keys[i] = tx.DB.Name(key)
 	}
-	meter := meteredBatch(tx)
-	tx.InScript, tx.KV, tx.Batch = true, meter, meter
-	v, err := h.run(script, in)
-	tx.InScript, tx.KV, tx.Batch = false, meter.Batch, meter.Batch
+	var v resp.Value
+	tx.InScript = true
+	if tx.Metered() {
+		stateOf(tx).left.limit(context.LimitMS)
+		stateOf(tx).left.run(tx, func() { v, err = h.run(script, in) })
+	} else {
+		meter := meteredBatch(tx)
+		tx.KV, tx.Batch = meter, meter
+		v, err = h.run(script, in)
+		tx.KV, tx.Batch = meter.Batch, meter.Batch
+	}
+	tx.InScript = false
 	tx.Changed = false // its commands were counted one by one
 	switch {
 	case errors.Is(err, lua.ErrBudget):

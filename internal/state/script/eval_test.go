@@ -98,6 +98,7 @@ func TestEvalOverBudgetIsUndone(t *testing.T) {
 	c.State.CountJobEvents(&events)
 	c.Want(pcallArgs, "0 SET old 1", "OK")
 	const writes = `redis.call('del', 'old'); redis.call('xadd', 's', '*', 'f', 'v'); redis.call('zadd', 'z', 1, 'a') `
+	c.WantShown("_SETTING script-budget 1", "OK")
 	endless := []string{
 		`while true do end`,
 		`while true do pcall(function() while true do end end) end`,
@@ -123,40 +124,104 @@ func TestEvalOverBudgetIsUndone(t *testing.T) {
 func TestEvalBudgetSetting(t *testing.T) {
 	c := statetest.Caller{Rig: statetest.NewRig(t)}
 	const fill = `for i = 1, tonumber(ARGV[1]) do redis.call('zadd', KEYS[1], i, i) end return redis.call('zremrangebyrank', KEYS[1], 0, -1)`
+	c.WantShown("_SETTINGS", `"script-budget", "8"`)
+	c.WantShown("_SETTING script-budget 1", "OK")
 	c.Want(fill, "1 z 12000", "12000")
-	c.Want(fill, "1 z 60000", "OVERBUDGET")
+	c.Want(fill, "1 z 120000", "OVERBUDGET")
+	c.Want(`while true do end`, "0", "OVERBUDGET The script needs more than the work of about 0.6 s, and was undone. "+
+		"Let it do less at a time, or raise the parameter script-budget (it is 1, of at most 16).")
+	c.Want(`return #string.rep('x', 2^25)`, "0", "more than 32 MiB of memory")
 	for _, bad := range []string{"0", "17", "x"} {
 		c.WantShown("_SETTING script-budget "+bad, "CONFIG SET failed")
 	}
 	c.WantShown("_SETTING script-budget 4", "OK")
 	c.WantShown("_SETTINGS", `"script-budget", "4"`)
-	c.Want(fill, "1 z 60000", "60000")
+	c.Want(fill, "1 z 120000", "120000")
+	c.Want(`return #string.rep('x', 2^25)`, "0", ":33554432")
 
 	old := statetest.NewRig(t)
 	old.State.SetLevel(2)
 	old.WantShown("_SETTING script-budget 4", "feature level 3")
 }
 
-// Without a price for tombstones, these loops would take seconds.
-func TestEvalPaysForItsTombstones(t *testing.T) {
-	for _, body := range []string{
-		`redis.call('set', i, 'v'); redis.call('del', i); redis.call('scan', 0)`,
-		`redis.call('hset', 'h', i, 1, 'stays', 1); redis.call('hdel', 'h', i); redis.call('hgetall', 'h')`,
-	} {
-		c := statetest.Caller{Rig: statetest.NewRig(t), DB: 1}
-		c.Want("for i = 1, 1000 do "+body+" end return 'done'", "0", "done")
-		statetest.Caller{Rig: statetest.NewRig(t), DB: 1}.Want("for i = 1, 5000 do "+body+" end", "0", "OVERBUDGET")
+// A user's limit holds for all scripts of a call together, and not for its other commands.
+func TestEvalUserLimit(t *testing.T) {
+	c := statetest.Caller{Rig: statetest.NewRig(t), DB: 1, Context: script.Context{LimitMS: 10, ReadOnly: true}}
+	const loop = `for i = 1, ARGV[1] do redis.call('exists', 'k' .. i) end return 'done'`
+	const refusal = "the work of about 10 ms, and was undone. Let it do less at a time, or raise the user's limit:script"
+	c.Want(loop, "0 1000", "done")
+	c.Want(loop, "0 2000", refusal)
+	once := c.Words(loop, "0 1000")
+	if got := resp.Print(c.Apply(once, once)[0], 2); !strings.Contains(got, refusal) {
+		t.Errorf("twice in one EXEC: %s", got)
+	}
+	sets := slices.Repeat([][][]byte{statetest.Argv("SET", "{millrace-db-1}k", "v")}, 20_000)
+	if got := resp.Print(c.Apply(append([][][]byte{once}, sets...)...)[0], 2); got != `"done"` {
+		t.Errorf("before many commands: %s", got)
 	}
 }
 
-func TestEvalPaysForOldVersions(t *testing.T) {
-	const loop = `for i = 1, ARGV[1] do redis.call('hset', 'h', 'f', i); redis.call('hgetall', 'h') end return 'done'`
+// The objects of a script count until it ends, and its writes until the call ends. Arguments of commands do not count.
+func TestEvalMemory(t *testing.T) {
 	c := statetest.Caller{Rig: statetest.NewRig(t), DB: 1}
-	c.Want(loop, "0 1000", "done")
-	c.Want(loop, "0 5000", "OVERBUDGET")
-	five := slices.Repeat([][][]byte{c.Words(loop, "0 1000")}, 5)
-	if got := resp.Print(c.Apply(five...)[0], 2); !strings.Contains(got, "OVERBUDGET") {
-		t.Errorf("the same in five scripts of one EXEC: %s", got)
+	c.WantShown("_SETTING script-budget 1", "OK")
+	c.Want(`local s = ('x'):rep(2^20) for i = 1, 40 do redis.call('hexists', 'h', s:sub(1, 1)) redis.pcall('nosuch', s) end return 'done'`, "0", "done")
+	for script, want := range map[string]string{
+		`return #('x'):rep(2^24)`: ":16777216",
+		`for i = 1, 12 do redis.call('rpush', 'l', ('x'):rep(2^20)) end`: "more than 32 MiB of memory",
+	} {
+		thrice := slices.Repeat([][][]byte{c.Words(script, "0")}, 3)
+		if got := resp.Print(c.Apply(thrice...)[2], 2); !strings.Contains(got, want) {
+			t.Errorf("%s: %s, want %s", script, got, want)
+		}
+	}
+}
+
+// smallBudget returns a caller at a feature level, with script-budget 1.
+func smallBudget(t *testing.T, level uint8) statetest.Caller {
+	c := statetest.Caller{Rig: statetest.NewRig(t), DB: 1}
+	c.State.SetLevel(level)
+	c.WantShown("_SETTING script-budget 1", "OK")
+	return c
+}
+
+// Without a price for tombstones and old versions, these loops would take seconds.
+func TestEvalPaysForItsTombstones(t *testing.T) {
+	for _, level := range []uint8{3, 4} {
+		for _, body := range []string{
+			`redis.call('set', i, 'v'); redis.call('del', i); redis.call('scan', 0)`,
+			`redis.call('hset', 'h', i, 1, 'stays', 1); redis.call('hdel', 'h', i); redis.call('hgetall', 'h')`,
+			`redis.call('hset', 'h', 'f', i); redis.call('hgetall', 'h')`,
+		} {
+			loop := "for i = 1, ARGV[1] do " + body + " end return 'done'"
+			smallBudget(t, level).Want(loop, "0 1000", "done")
+			smallBudget(t, level).Want(loop, "0 5000", "OVERBUDGET")
+			c := smallBudget(t, level)
+			five := slices.Repeat([][][]byte{c.Words(loop, "0 1000")}, 5)
+			if got := resp.Print(c.Apply(five...)[0], 2); !strings.Contains(got, "OVERBUDGET") {
+				t.Errorf("level %d, %s in five scripts of one EXEC: %s", level, body, got)
+			}
+		}
+	}
+}
+
+// A record pays for the source of a script once, unless its scripts do not fit the cache of compiled ones together.
+func TestRecordPaysForSourcesOnce(t *testing.T) {
+	c := statetest.Caller{Rig: statetest.NewRig(t)}
+	var calls [][][]byte
+	for i := range 8 {
+		source := fmt.Sprint("return ", i, " --", strings.Repeat("-", 200_000))
+		c.Want(source, "0", fmt.Sprint(":", i))
+		calls = append(calls, c.Words(sha(source), "0"))
+	}
+	c.State.BeginRecord()
+	var spent []int
+	for _, call := range append(calls, calls...) {
+		c.Apply(call)
+		spent = append(spent, c.State.Spent()/1000)
+	}
+	if want := []int{3, 3, 3, 3, 3, 50, 50, 50, 0, 0, 0, 0, 0, 50, 50, 50}; !slices.Equal(spent, want) {
+		t.Errorf("thousands of units: %v, want %v", spent, want)
 	}
 }
 
@@ -368,5 +433,16 @@ func TestCheckFindsDamagedScripts(t *testing.T) {
 		if state.Check(c.Reader(), 0, kv.Slots-1) == nil {
 			t.Errorf("%s: not found", name)
 		}
+	}
+}
+
+// An EXEC that repeats a script does not fetch it again, but must see that it was removed.
+func TestFlushBetweenRunsOfOneScript(t *testing.T) {
+	c := statetest.Caller{Rig: statetest.NewRig(t)}
+	c.Want("return 7", "0", ":7")
+	run := c.Words(sha("return 7"), "0")
+	got := resp.Print(resp.Array(c.Apply(run, run, statetest.Argv("_SCRIPTFLUSH"), run)...), 2)
+	if !strings.HasPrefix(got, "[:7, :7, +OK, -NOSCRIPT") {
+		t.Error(got)
 	}
 }

@@ -24,13 +24,14 @@ type host struct {
 	user    *acl.User // nil: all is allowed
 	slot    int       // of all keys that the script may use; withoutKeys: it may use none
 	wrote   bool      // whether it has run a command that writes keys
+	held    int       // bytes of the script's objects
 }
 
 const withoutKeys = -1
 
 const (
-	// callCost is what a command costs in a script beyond its own units. Those leave out the look-ups that every
-	// command makes, because the size of an EXEC bounds them. Only the budget bounds them in a loop.
+	// callCost is what a command costs in a script at level 3 beyond its own units, for its look-ups. From level 4 on,
+	// the call pays for each of these.
 	callCost = 3
 	// maxCommandBytes bounds the arguments of a command in a script, as call.MaxBytes bounds those of a client.
 	maxCommandBytes = 4 << 20
@@ -76,16 +77,28 @@ func (h *host) run(script *lua.Script, in lua.Input) (resp.Value, error) {
 	if f := h.flags; h.context.Room != RoomEnough && f.Declared && !f.NoWrites && !f.AllowOOM {
 		return resp.Value{}, errNoRoom
 	}
-	return script.Run(in)
+	v, err := script.Run(in)
+	h.tx.Hold(-h.held)
+	return v, err
 }
 
 // Spend implements lua.Host.
 func (h *host) Spend(units int) bool { return h.tx.Spend(units) }
 
+// Hold implements lua.Host.
+func (h *host) Hold(bytes int) bool {
+	h.held += bytes
+	return h.tx.Hold(bytes)
+}
+
 // Call implements lua.Host.
 func (h *host) Call(argv [][]byte) (resp.Value, error) {
 	tx := h.tx
-	if err := tx.Step(callCost); err != nil {
+	units := 0
+	if !tx.Metered() {
+		units = callCost
+	}
+	if err := tx.Step(units); err != nil {
 		return resp.Value{}, err
 	}
 	c, refusal := lookupCommand(tx, argv)
@@ -128,7 +141,7 @@ func (h *host) permit(c *keyspace.Command, argv [][]byte) *resp.Value {
 	if h.user != nil {
 		h.tx.Spend(len(h.context.Permissions) * namedBytes(c, argv) / keyspace.ReadUnit) // each pattern may meet each key
 		if h.tx.Spent > h.tx.Budget {
-			return &errOverBudget // the script ends at its next step
+			return &errSpent
 		}
 		switch d := h.user.Check(&c.Command, argv); d.Reason {
 		case acl.Allowed:
@@ -175,7 +188,7 @@ func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Valu
 	}
 	if c.Check != nil {
 		if !h.tx.Spend(checkCost(c, argv)) {
-			return nil, &errOverBudget
+			return nil, &errSpent
 		}
 		if e := c.Check(argv); e != nil && e.IsErr() {
 			return nil, e

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"millrace/internal/lang/lua"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -20,18 +21,35 @@ type Machine interface {
 // State is the memory of the scripts of one shard. The goroutine that applies records owns it.
 type State struct {
 	compiled compileCache
+	inRecord bool // between BeginRecord and EndRecord
 
 	// The other fields belong to the call that is being applied.
 	hasScript  bool            // whether it has the budget of scripts; see raiseBudget
-	lastScript digest          // see stepScript
-	meter      *tombstoneMeter // nil before its first script
+	left       allowance       // valid with hasScript
+	lastScript digest          // the one that it has fetched last
+	fetched    *lua.Script     // that script, if the call may run it again without a look at the state; otherwise nil
+	meter      *tombstoneMeter // at level 3; nil before its first script
 	abort      *resp.Value     // the refusal with which a script has the whole call undone; nil: none
 }
 
 func stateOf(tx *keyspace.Tx) *State { return tx.Machine.(Machine).Scripts() }
 
 // BeginCall forgets the last call.
-func (s *State) BeginCall() { s.hasScript, s.meter, s.abort = false, nil, nil }
+func (s *State) BeginCall() {
+	s.hasScript, s.fetched, s.meter, s.abort = false, nil, nil, nil
+	if !s.inRecord {
+		s.compiled.unpin()
+	}
+}
+
+// BeginRecord says that the calls up to EndRecord are those of one record. A call outside of a record is a record by itself.
+func (s *State) BeginRecord() {
+	s.inRecord = true
+	s.compiled.unpin()
+}
+
+// EndRecord ends the record.
+func (s *State) EndRecord() { s.inRecord = false }
 
 // Aborted reports whether a script wants its call to be undone.
 func (s *State) Aborted() bool { return s.abort != nil }
@@ -42,5 +60,8 @@ func (s *State) Refusal(tx *keyspace.Tx) *resp.Value {
 		return s.abort
 	}
 	tx.CountJob(keyspace.OverBudget)
-	return &errOverBudget
+	if !tx.Metered() {
+		return &errLevel3Budget
+	}
+	return new(s.left.refusal(tx))
 }

@@ -92,25 +92,37 @@ func storedBySHA(tx *keyspace.Tx, arg []byte) (*lua.Script, *resp.Value, error) 
 	if !ok {
 		return nil, &ErrNoScript, nil
 	}
+	s := stateOf(tx)
+	if s.fetched != nil && s.lastScript == sha {
+		return s.fetched, nil, nil
+	}
 	source, ok, err := tx.KV.Get(sourceKey(tx.FirstSlot, sha))
 	if err = keyspace.FirstError(err, stepScript(tx, sha, source)); err != nil || !ok {
 		return nil, &ErrNoScript, err
 	}
-	script, refusal := stateOf(tx).compiled.get(source)
+	script, refusal := s.compiled.get(source)
+	if tx.Metered() {
+		s.lastScript, s.fetched = sha, script
+	}
 	return script, refusal, nil
 }
 
-// sourceUnit is how many bytes of a script cost a unit in each call. A replica may have to compile the script again. The price is far
-// below that of a compilation, but it bounds how many of them one record can cause.
+// sourceUnit is how many bytes of a script cost a unit when a record first runs it. A replica may have to compile the script again. The
+// price is far below that of a compilation, but it bounds how many of them one record can cause.
 const sourceUnit = 64
 
-// stepScript takes the units for fetching a script. A call that repeats one script pays less, because it is compiled by then.
+// stepScript takes the units for fetching a script. A record that repeats a script pays less, because it is compiled by then.
 func stepScript(tx *keyspace.Tx, sha digest, source []byte) error {
-	if last := &stateOf(tx).lastScript; *last != sha {
-		*last = sha
+	if tx.Level < level.Four {
+		return stepScriptLevel3(tx, sha, source)
+	}
+	switch cache := &stateOf(tx).compiled; {
+	case len(source) == 0 || cache.isPinned(source):
+		return tx.StepRead(len(source))
+	case cache.pin(source):
 		return tx.Step(len(source) / sourceUnit)
 	}
-	return tx.StepRead(len(source))
+	return tx.Step(lua.CompileCost(min(len(source), lua.MaxScriptBytes)))
 }
 
 // storedFromSource returns the script of an EVAL, or a refusal. It stores the script if there is room.
@@ -176,47 +188,11 @@ func addToDirectory(tx *keyspace.Tx, s storedScript) (fits bool, err error) {
 
 // dropScripts removes the sources of scripts.
 func dropScripts(tx *keyspace.Tx, d directory) error {
+	stateOf(tx).fetched = nil
 	for _, s := range d {
 		if err := keyspace.FirstError(tx.Step(1), tx.Batch.Delete(sourceKey(tx.FirstSlot, s.sha))); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// compileCache saves a replica from compiling a script for each run. Its key is the whole source, and no cost depends on it.
-// So it cannot change a result, and it outlives keyspace.Store.Reset.
-type compileCache struct {
-	bySource map[string]*lua.Script
-	bytes    int // of the sources, with compiledOverhead for each
-}
-
-const (
-	compiledOverhead = 512
-	// maxCompiledBytes bounds the sources in the cache. A compiled script takes up to 75 times as much memory.
-	maxCompiledBytes = 1 << 20
-)
-
-// get returns the compiled script, or the refusal of its source.
-func (c *compileCache) get(source []byte) (*lua.Script, *resp.Value) {
-	if script := c.bySource[string(source)]; script != nil {
-		return script, nil
-	}
-	script, err := lua.Compile(source)
-	if err != nil {
-		return nil, new(resp.Err(err.Error()))
-	}
-	if c.bySource == nil {
-		c.bySource = make(map[string]*lua.Script)
-	}
-	c.bytes += len(source) + compiledOverhead
-	for old := range c.bySource { // in any order
-		if c.bytes <= maxCompiledBytes {
-			break
-		}
-		delete(c.bySource, old)
-		c.bytes -= len(old) + compiledOverhead
-	}
-	c.bySource[string(source)] = script
-	return script, nil
 }

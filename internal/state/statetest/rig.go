@@ -44,7 +44,7 @@ func NewRig(t testing.TB) *Rig {
 // OpenRig returns a rig that the caller closes.
 func OpenRig(t Failer) *Rig {
 	t.Helper()
-	return openRig(t, &pebble.Options{})
+	return openRig(t, &pebble.Options{CacheSize: 64 << 20}) // the memtables would fill the default cache
 }
 
 // NewLargeRig is NewRig with the memtables and the cache of a server, for a test with millions of records.
