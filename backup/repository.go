@@ -24,7 +24,7 @@ const (
 	piecesDir, backupsDir, logsDir, locksDir = "pieces", "backups", "logs", "locks"
 
 	format = 1
-	// maxPieceBytes is far above any piece, and bounds the memory for a damaged one.
+	// maxPieceBytes is above any piece, also one that ends with a record of limit.CallBytes, and bounds the memory for a damaged one.
 	maxPieceBytes = 64 << 20
 	// encoders is the number of pieces that are compressed at once.
 	encoders = 4

@@ -124,8 +124,8 @@ func (e *NotLeader) Error() string {
 	return fmt.Sprintf("call: not the leader: %.8s leads in term %d", e.Leader, e.Term)
 }
 
-// MaxBytes is the number of bytes that the words of a call may have, 4 MiB. A larger call
-// would be a record that holds its shard for too long.
+// MaxBytes is the size of a call that every cluster takes, 4 MiB. It is the limit below feature level 4.
+// From that level on, a call may be larger; see docs/reference/limits.md.
 const MaxBytes = 4 << 20
 
 // The failures of a call. All but ErrInDoubt mean that the call was not done.
@@ -139,7 +139,7 @@ var (
 	ErrNotSent = errors.New("call: the other node is not connected")
 	// ErrNoSpace says that the leader's disk is nearly full.
 	ErrNoSpace = errors.New("call: the disk of the leader is nearly full")
-	// ErrTooLarge says that the call has more than MaxBytes. It is not retried.
+	// ErrTooLarge says that the call has more bytes than its shard takes. It is not retried.
 	ErrTooLarge = errors.New("call: the call is larger than a record may be")
 	// ErrCold says that a Write needs cold entries that its shard had not loaded. The leader has loaded them
 	// since, or is still at it, so the call may be sent again at once.

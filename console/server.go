@@ -51,7 +51,7 @@ const (
 	changeTimeout = 20 * time.Second
 	writeTimeout  = 10 * time.Second
 	maxFormBytes  = 1 << 20
-	maxReplyBytes = 8 << 20
+	maxReplyBytes = 21 << 20 // the largest entry, of 17 MiB, and a page of others
 	pageRows      = 50
 )
 

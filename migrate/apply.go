@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/command"
+	"millrace/internal/base/limit"
 	machine "millrace/internal/state"
 	"millrace/kv"
 	"millrace/resp"
@@ -248,7 +248,7 @@ func (r *round) count(s step, refusal error) error {
 // Millrace refuses each payload of Valkey 9 for its version.
 func plainRestore(words []string) []string {
 	const payload = 3
-	if len(words) <= payload || len(words[payload]) > call.MaxBytes {
+	if len(words) <= payload || len(words[payload]) > limit.CommandBytes {
 		return words
 	}
 	k, err := rdb.ReadPayload(nil, []byte(words[payload]))

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/call"
+	"millrace/internal/base/limit"
 	machine "millrace/internal/state"
 	"millrace/stream/rdb"
 )
@@ -81,7 +81,7 @@ func (im *Import) foreseeDrop(key string) error {
 
 // refusalOf returns the refusal that a command would get from any cluster, or nil.
 func refusalOf(words []string) error {
-	if bytesOf(words) > call.MaxBytes {
+	if bytesOf(words) > limit.CommandBytes {
 		return errTooLarge
 	}
 	if refusal := machine.Refuses(argvOf(words)); refusal != nil {
@@ -142,7 +142,7 @@ func (r *round) rehearse() error {
 		g.Go(func() error {
 			for _, s := range steps {
 				var err error
-				if bytesOf(s.words) > call.MaxBytes {
+				if bytesOf(s.words) > limit.CommandBytes {
 					err = r.count(s, errTooLarge)
 				} else {
 					r.Add(wouldApply, s.key)

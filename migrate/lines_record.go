@@ -12,13 +12,14 @@ import (
 	"strings"
 
 	"millrace/admin"
+	"millrace/internal/base/limit"
 	"millrace/internal/base/textfile"
 	"millrace/stream/rdb"
 )
 
 const (
-	// maxLineBytes bounds a line of an export. An entry has up to 4 MiB, and JSON writes a control character as six bytes.
-	maxLineBytes = 32 << 20
+	// maxLineBytes bounds a line of an export. An entry has up to 17 MiB, and JSON writes a control character as six bytes.
+	maxLineBytes = 6*limit.CommandBytes + 2<<20
 	// maxNesting is the depth of a binary value in an entry: the line, its fields, a pair, and {"base64": …}.
 	maxNesting = 4
 )

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/call"
+	"millrace/internal/base/limit"
 	"millrace/resp"
 	"millrace/stream/rdb"
 )
@@ -166,13 +166,13 @@ func (im *Import) load(t *Tally, keys ...*rdb.Key) error {
 			if err == nil {
 				err = im.dropReplaced(key)
 			}
-		case k.TooLarge || len(k.String)+len(key) > call.MaxBytes:
+		case k.TooLarge || len(k.String)+len(key) > limit.CommandBytes:
 			err = im.settle(t, key, errTooLarge)
 		case k.Memory > wholeBytes && !typeOf(k).oneRecord:
 			err = im.settle(t, key, im.build(k, settings{}, func(b *builder) { b.value(k) }))
 		default:
 			restore := []string{"RESTORE", key, fmt.Sprint(k.ExpireAtMS), string(k.Payload()), "REPLACE", "ABSTTL"}
-			if bytesOf(restore) > call.MaxBytes {
+			if bytesOf(restore) > limit.CommandBytes {
 				err = im.settle(t, key, errTooLarge)
 			} else {
 				restores = append(restores, restore)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/call"
+	"millrace/internal/base/limit"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/streams"
 	"millrace/kv"
@@ -162,7 +162,7 @@ func (d *drafts) send(piece *rdb.Stream) error {
 	d.pieces[last]++
 	words := []string{"XPART", "LOAD", d.names[last], strconv.FormatUint(d.pieces[last], 10), string(rdb.EncodeStream(piece))}
 	switch {
-	case bytesOf(words) > call.MaxBytes:
+	case bytesOf(words) > limit.CommandBytes:
 		return errTooLarge
 	case d.DryRun:
 		return refusalOf([]string{"RESTORE", words[2], "0", words[4]})

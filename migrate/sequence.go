@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"millrace/admin"
-	"millrace/call"
+	"millrace/internal/base/limit"
 	"millrace/kv"
 )
 
@@ -26,7 +26,7 @@ const (
 )
 
 // errTooLarge stands for the reply to a command that Millrace would not even read.
-var errTooLarge error = admin.Refusal("ERR a value or an entry has more than 4 MiB")
+var errTooLarge error = admin.Refusal("ERR a value or an entry has more than 16 MiB")
 
 // slotTags has a hash tag for each slot.
 var slotTags = sync.OnceValue(func() []string {
@@ -109,7 +109,7 @@ func batchLength(steps []step) int {
 func (q *sequence) applyBatch(steps []step) error {
 	first := steps[0]
 	switch {
-	case bytesOf(first.words) > call.MaxBytes:
+	case bytesOf(first.words) > limit.CommandBytes:
 		return q.report(first, errTooLarge)
 	case first.alone:
 		return q.applyAlone(first)

@@ -9,6 +9,7 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
+	"millrace/internal/base/limit"
 	"millrace/stream/rdb"
 )
 
@@ -32,13 +33,13 @@ func (stringType) writeLines(j *lineWriter, k *rdb.Key) {
 }
 
 func (stringType) build(b *builder, k *fileKey) {
-	for piece := range slices.Chunk(k.String, batchBytes/2) {
+	for piece := range slices.Chunk(k.String, call.MaxBytes/2) { // few pieces, because each APPEND writes the whole string
 		b.add("APPEND", b.key, string(piece))
 	}
 }
 
 func (stringType) fetch(c *comparer, t *Tally, _ string, k *rdb.Key) error {
-	if c.source.memoryUsage(k.Name) > 4*call.MaxBytes { // Redis may have given a string twice the room that it needs
+	if c.source.memoryUsage(k.Name) > 4*limit.CommandBytes { // Redis may have given a string twice the room that it needs
 		return c.settle(t, string(k.Name), errTooLarge)
 	}
 	if err := c.fetchDump(t, k, settings{}); !errors.Is(err, errNoDump) {
@@ -53,7 +54,7 @@ func (stringType) fetch(c *comparer, t *Tally, _ string, k *rdb.Key) error {
 
 // readFacts reads only the start of a string that is too large for Millrace, which is enough to show a difference.
 func (stringType) readFacts(f *facts, server *pool, key string, _ depth) error {
-	v, err := server.do("GETRANGE", key, "0", strconv.Itoa(call.MaxBytes))
+	v, err := server.do("GETRANGE", key, "0", strconv.Itoa(limit.CommandBytes))
 	if admin.Refused(err, "ERR unknown command") { // the first release of Millrace, which has no larger strings
 		v, err = server.do("GET", key)
 	}
@@ -88,9 +89,11 @@ func (stringType) translate(r *round, name string, args []string, keys []int) er
 }
 
 // set makes the steps for a command that replaces a string. If the new value is too large, the old one must not stay.
+// Whether it is may depend on the target's level and memory. Then the key is deleted first, unless the command needs it.
 func (r *round) set(words []string) {
 	key := words[1]
-	if bytesOf(words) > call.MaxBytes {
+	needsOld := slices.ContainsFunc(words[2:], func(w string) bool { return strings.EqualFold(w, "XX") || strings.EqualFold(w, "KEEPTTL") })
+	if size := bytesOf(words); size > limit.CommandBytes || size > call.MaxBytes && !needsOld {
 		r.step(key, "DEL", key)
 	}
 	r.step(key, words...)

@@ -15,7 +15,7 @@ import (
 const (
 	// askTimeout bounds a question to the source, with the connection for it.
 	askTimeout = 15 * time.Second
-	// MaxReplyBytes is enough for the JSON of the largest entry.
+	// MaxReplyBytes is enough for the JSON of the largest entry of a source below feature level 4.
 	MaxReplyBytes = 8 << 20
 )
 

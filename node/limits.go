@@ -5,9 +5,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"millrace/call"
 	"millrace/internal/base/account"
-	"millrace/resp"
 	"millrace/shard"
 )
 
@@ -37,13 +35,6 @@ const idleClientBytes = 32 << 10
 // memory budget. With 64 MiB they are 2,048.
 func (l *limits) clientsAtOnce() int {
 	return int(min(10_000, int64(l.files.clients), l.memoryBytes/idleClientBytes))
-}
-
-// inputLimits returns the limits of one command: the defaults, or less if a command would fill the
-// account for clients. With 128 MiB a word has at most 8 MiB, twice as much as a command may have.
-func (l *limits) inputLimits() resp.Limits {
-	word := int(min(int64(resp.DefaultLimits.MaxBulk), max(l.account.Limit()/4, call.MaxBytes)))
-	return resp.Limits{MaxBulk: word, MaxCommand: word + 2<<20}
 }
 
 // descriptors is how a process divides its file descriptors. Clients get what the rest

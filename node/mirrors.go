@@ -18,6 +18,7 @@ import (
 	"millrace/call"
 	"millrace/internal/base/address"
 	"millrace/internal/base/level"
+	"millrace/internal/base/limit"
 	"millrace/internal/base/textfile"
 	"millrace/internal/format/op"
 	"millrace/internal/service/courier"
@@ -363,7 +364,7 @@ func (mr *mirrors) dialSource(ctx context.Context, from string) (*admin.Conn, er
 		host, _, _ := net.SplitHostPort(source.HostPort) // Parse has joined it
 		nc = tls.Client(nc, mr.certs.of["client"].AsClient(host))
 	}
-	c := admin.NewConn(ctx, nc, mirror.MaxReplyBytes)
+	c := admin.NewConn(ctx, nc, max(mirror.MaxReplyBytes, 2*limit.CommandBytes)) // for the JSON of the largest entry
 	if mr.passwordFile == "" {
 		return c, nil
 	}

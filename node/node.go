@@ -357,7 +357,7 @@ func (n *Node) startRouter() (err error) {
 		ClientIDBase: clientIDBase(),
 		Limits: router.Limits{
 			MaxConnections: n.limits.files.clients, Connections: n.limits.clientsAtOnce(),
-			OutputHardBytes: int(min(64<<20, n.limits.account.Limit())), Input: n.limits.inputLimits(),
+			OutputHardBytes: int(min(64<<20, n.limits.account.Limit())),
 		},
 	}
 	if n.cfg.Audit != nil {

@@ -35,6 +35,11 @@ func (b *buffer) take(n int) []byte {
 	return bytes.Clone(taken)
 }
 
+// renew moves the unread bytes to a new array, and leaves the old one to those who have slices of it.
+func (b *buffer) renew() {
+	*b = buffer{src: b.src, data: append(make([]byte, 0, max(b.buffered(), firstBuffer)), b.unread()...)}
+}
+
 // fill reads once from src and returns the number of bytes that came. It returns an error
 // only if no byte came, so that no byte is lost when a deadline passes. want is the total
 // number of unread bytes that the caller needs to go on, or 0 if it does not know.

@@ -16,11 +16,12 @@ type Limits struct {
 	// Unauthenticated selects Redis's error texts for clients that have not
 	// authenticated, when MaxArgs or MaxBulk is exceeded.
 	Unauthenticated bool
+	// SkipLarge makes the Reader pass over a command that exceeds MaxArgs, MaxBulk or MaxCommand, without keeping it,
+	// and return ErrTooLarge. Otherwise such a command is a ProtocolError. A word of more than 512 MiB always is one.
+	SkipLarge bool
 }
 
-// DefaultLimits are for authenticated clients. Redis allows words of 512 MiB, but no command
-// of Millrace accepts more than 4 MiB. A command of up to MaxCommand is read all the same, so
-// that its client gets an error that says so, and keeps its connection.
+// DefaultLimits are for authenticated clients. Redis allows words of 512 MiB.
 var DefaultLimits = Limits{
 	MaxArgs:    1 << 20,
 	MaxBulk:    16 << 20,
@@ -58,6 +59,8 @@ const (
 	// steadyBuffer is the size to which a buffer grows when a client sends many commands
 	// at once. It grows further only for a single larger command or reply.
 	steadyBuffer = 64 << 10
+	// ownBuffer is the size of a command from which on the Reader gives up its buffer as soon as the command is read.
+	ownBuffer = 1 << 20
 	// steadyWords bounds the word positions for which a Reader keeps room between
 	// commands.
 	steadyWords = 1 << 10
@@ -76,6 +79,9 @@ const (
 
 // ErrBufferFull is returned by [Reader.Fill] when as many bytes as it may collect are buffered already.
 var ErrBufferFull = errors.New("resp: input buffer is full")
+
+// ErrTooLarge is returned by [Reader.ReadCommand] in place of a command that it has passed over; see Limits.SkipLarge.
+var ErrTooLarge = errors.New("resp: the command is too large")
 
 // ErrIncomplete is returned by ParseValue when the bytes end before the value does.
 var ErrIncomplete = errors.New("resp: incomplete value")

@@ -28,6 +28,7 @@ type Reader struct {
 	bytes    int      // their lengths, added up
 	inline   bool     // the command is a line of pos bytes
 	ready    bool     // the command is complete and ends at pos
+	skipping bool     // the command is too large, so its bytes are dropped as they are parsed
 	err      error    // a ProtocolError, returned by all later calls
 
 	noteSize func(bytes int) bool
@@ -44,15 +45,21 @@ func (r *Reader) NoteSize(f func(bytes int) bool) { r.noteSize = f }
 
 // fill is buffer.fill for the Reader, which asks noteSize first.
 func (r *Reader) fill(want int) (int, error) {
-	size := r.in.sizeFor(want) + (len(r.full)*chunkWords+cap(r.words))*spanBytes
-	if size != r.size && r.noteSize != nil {
-		r.size = size
-		if !r.noteSize(size) {
-			return 0, ErrNoMemory
-		}
+	if !r.note(r.in.sizeFor(want)) {
+		return 0, ErrNoMemory
 	}
 	r.in.makeRoom(want)
 	return r.in.read()
+}
+
+// note tells noteSize the memory of the Reader with a buffer of so many bytes, and reports whether it may have it.
+func (r *Reader) note(buffer int) bool {
+	size := buffer + (len(r.full)*chunkWords+cap(r.words))*spanBytes
+	if size == r.size || r.noteSize == nil {
+		return true
+	}
+	r.size = size
+	return r.noteSize(size)
 }
 
 // headless marks a length whose line has not arrived yet.
@@ -73,7 +80,9 @@ func NewReader(r io.Reader, lim Limits) *Reader {
 // including those whose bytes have arrived already.
 func (r *Reader) SetLimits(lim Limits) {
 	r.lim = lim.orDefaults()
-	r.restart()
+	if !r.skipping { // its first bytes are gone
+		r.restart()
+	}
 	r.err = nil
 }
 
@@ -107,6 +116,7 @@ func (r *Reader) Fill(limit int) (int, error) {
 //     within one,
 //   - a *ProtocolError, at this and all later calls, if the bytes are not a command or
 //     the command exceeds a limit,
+//   - ErrTooLarge instead, once, for a command that Limits.SkipLarge passes over,
 //   - any other error of the read unchanged. After a read deadline has passed, the next
 //     call continues the command.
 func (r *Reader) ReadCommand() ([][]byte, error) {
@@ -116,17 +126,17 @@ func (r *Reader) ReadCommand() ([][]byte, error) {
 			return nil, r.err
 		}
 		if r.ready {
+			if r.skipping {
+				r.next()
+				return nil, ErrTooLarge
+			}
 			if r.inline {
 				return r.takeInline()
 			}
 			return r.takeWords(), nil
 		}
-		want := 0
-		if r.bulk > 0 {
-			want = r.pos + r.bulk + 2
-		}
-		if _, err := r.fill(want); err != nil {
-			if errors.Is(err, io.EOF) && r.in.buffered() > 0 {
+		if _, err := r.fill(r.wanted()); err != nil {
+			if errors.Is(err, io.EOF) && (r.in.buffered() > 0 || r.skipping) {
 				err = io.ErrUnexpectedEOF
 			}
 			return nil, err
@@ -134,9 +144,24 @@ func (r *Reader) ReadCommand() ([][]byte, error) {
 	}
 }
 
-// takeWords copies the words of the complete command into one allocation.
+// wanted returns how many bytes the buffer should have room for, or 0 if that is unknown. That is the end of the present
+// word, but at least half as much again as is parsed, so that a command of many words is not copied again for each.
+func (r *Reader) wanted() int {
+	if r.left == headless || r.skipping {
+		return 0
+	}
+	return max(r.pos+r.bulk+2, r.pos+r.pos/2)
+}
+
+// takeWords returns the words of the complete command in one allocation. That is the buffer itself if they nearly fill
+// a large one, and otherwise a copy.
 func (r *Reader) takeWords() [][]byte {
-	data := make([]byte, 0, r.bytes)
+	large := r.pos >= ownBuffer && r.pos >= r.in.buffered()/2
+	inPlace := large && r.bytes >= cap(r.in.data)/4*3
+	var data []byte
+	if !inPlace {
+		data = make([]byte, 0, r.bytes)
+	}
 	argv := make([][]byte, 0, len(r.full)*chunkWords+len(r.words))
 	cmd := r.in.unread()
 	for i := range len(r.full) + 1 {
@@ -145,12 +170,19 @@ func (r *Reader) takeWords() [][]byte {
 			chunk = r.full[i]
 		}
 		for _, w := range chunk {
-			at := len(data)
-			data = append(data, cmd[w.at:w.at+w.n]...)
-			argv = append(argv, data[at:len(data):len(data)])
+			word := cmd[w.at : w.at+w.n]
+			if !inPlace {
+				data = append(data, word...)
+				word = data[len(data)-w.n:]
+			}
+			argv = append(argv, word[:w.n:w.n])
 		}
 	}
 	r.next()
+	if large {
+		r.in.renew()
+		r.note(cap(r.in.data)) // less memory needs no permission
+	}
 	return argv
 }
 
@@ -180,7 +212,7 @@ func (r *Reader) next() {
 // restart resets the parser to the first byte of the first unread command.
 func (r *Reader) restart() {
 	r.pos, r.searched, r.left, r.bulk, r.bytes = 0, 0, headless, headless, 0
-	r.inline, r.ready = false, false
+	r.inline, r.ready, r.skipping = false, false, false
 	if cap(r.words) > steadyWords {
 		r.words = nil
 	}
@@ -203,8 +235,14 @@ func (r *Reader) scan() {
 			more = r.scanLine(b)
 		case r.bulk == headless:
 			more = r.scanBulkLen(b)
+		case r.skipping:
+			more = r.skipBulk(b)
 		default:
 			more = r.scanBulk(b)
+		}
+		if r.skipping {
+			r.in.consume(r.pos)
+			r.pos, r.words, r.full = 0, nil, nil
 		}
 		if !more {
 			return
@@ -223,6 +261,8 @@ func (r *Reader) scanCount(b []byte) bool {
 		return false
 	case size < 0 || n > maxLen:
 		return r.fail(errMultibulkLen)
+	case n > int64(r.lim.MaxArgs) && r.lim.SkipLarge:
+		r.skipping = true
 	case n > int64(r.lim.MaxArgs) && r.lim.Unauthenticated:
 		return r.fail(errUnauthMultibulk)
 	case n > int64(r.lim.MaxArgs):
@@ -248,6 +288,8 @@ func (r *Reader) scanBulkLen(b []byte) bool {
 		return false
 	case size < 0 || n < 0:
 		return r.fail(errBulkLen)
+	case n <= redisMaxBulk && (r.skipping || r.lim.SkipLarge && (n > int64(r.lim.MaxBulk) || r.pos+size+int(n)+2 > r.lim.MaxCommand)):
+		r.skipping = true
 	case n > int64(r.lim.MaxBulk):
 		if r.lim.Unauthenticated && n <= redisMaxBulk {
 			return r.fail(errUnauthBulk)
@@ -279,6 +321,15 @@ func (r *Reader) scanBulk(b []byte) bool {
 	r.left--
 	r.ready = r.left == 0
 	return true
+}
+
+// skipBulk is scanBulk for a command that is passed over. It takes the bytes as they arrive.
+func (r *Reader) skipBulk(b []byte) bool {
+	if n := min(len(b), r.bulk); n > 0 {
+		r.pos, r.bulk = r.pos+n, r.bulk-n
+		return true
+	}
+	return r.scanBulk(b)
 }
 
 // nextChunk makes room for further words of a long command, without copying the ones before. It also lets other

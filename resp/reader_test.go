@@ -163,6 +163,40 @@ func TestLimits(t *testing.T) {
 
 // TestSetLimitsAppliesToBufferedCommands sends AUTH together with a command that is only
 // allowed after AUTH.
+func TestSkipLarge(t *testing.T) {
+	for _, large := range []string{
+		"*2\r\n$1\r\na\r\n$100000\r\n" + strings.Repeat("x", 100_000) + "\r\n",
+		"*4\r\n" + strings.Repeat("$0\r\n\r\n", 4),
+		"*3\r\n" + strings.Repeat("$9\r\n123456789\r\n", 3),
+	} {
+		in := large + "PING\r\n" + large[:len(large)-1]
+		for _, src := range []io.Reader{strings.NewReader(in), iotest.OneByteReader(strings.NewReader(in))} {
+			r := NewReader(src, Limits{MaxArgs: 3, MaxBulk: 10, MaxCommand: 40, SkipLarge: true})
+			r.NoteSize(func(bytes int) bool { return bytes <= steadyBuffer })
+			if _, err := r.ReadCommand(); !errors.Is(err, ErrTooLarge) {
+				t.Fatalf("%.20q: %v", large, err)
+			}
+			if got, err := readAll(r); got != "\"PING\"\n" || !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Errorf("after %.20q: %s, %v", large, got, err)
+			}
+		}
+	}
+}
+
+// The buffer grows by a factor also if each word asks for only a little more, and a command keeps its bytes when the next one is read.
+func TestManyLargeWords(t *testing.T) {
+	word := strings.Repeat("x", 8<<10)
+	in := "*512\r\n" + strings.Repeat("$8192\r\n"+word+"\r\n", 512)
+	r := NewReader(strings.NewReader(in+strings.ReplaceAll(in, "x", "y")), Limits{})
+	var first [][]byte
+	if took := allocated(func() { first, _ = r.ReadCommand() }); took > 8*uint64(len(in)) {
+		t.Errorf("a command of %d bytes took %d", len(in), took)
+	}
+	if _, err := r.ReadCommand(); err != nil || len(first) != 512 || string(first[0]) != word || string(first[511]) != word {
+		t.Errorf("the first command has changed: %v", err)
+	}
+}
+
 func TestSetLimitsAppliesToBufferedCommands(t *testing.T) {
 	in := "AUTH x\r\n*11\r\n" + strings.Repeat("$1\r\na\r\n", 11)
 	r := NewReader(strings.NewReader(in), PreAuthLimits)

@@ -147,11 +147,13 @@ type Limits struct {
 	// OVERLOADED. Default 10,000.
 	Blocked int
 	// MultiCommands is how many commands a MULTI may queue, and MultiBytes how many
-	// bytes; more are refused, and EXEC with them. Defaults 10,000 and 4 MiB.
+	// bytes; more are refused, and EXEC with them. Defaults 131,072 and 40 MiB, and below feature
+	// level 4, 10,000 and 4 MiB.
 	MultiCommands int
 	MultiBytes    int
 	// Watched is how many keys a connection may watch at once; a WATCH of more is
-	// refused. Their names have at most 1 MiB, or MultiBytes if that is less. Default 1,000.
+	// refused. Their names have at most 10 MiB, or MultiBytes if that is less. Default 131,072. Below
+	// feature level 4 these are 1 MiB and 1,000.
 	Watched int
 	// ReadAhead is how many reads that a client has sent together may share a call to a shard.
 	// Others wait for its answer. Default 256.
@@ -169,13 +171,13 @@ type Limits struct {
 	// Default 4,000,000, and 100,000 below feature level 4.
 	Keys int
 	// Input bounds the commands of an authenticated client, PreAuth those of the others.
-	// Defaults resp.DefaultLimits and resp.PreAuthLimits.
+	// By default, Input passes over a command that is too large to be run, and PreAuth is resp.PreAuthLimits.
 	Input, PreAuth resp.Limits
 
 	softByDefault bool // OutputSoftBytes was zero
 }
 
-// withDefaults fills in the fields that are zero.
+// withDefaults fills in the fields that are zero, except those that depend on the level or on memory; see sizeLimits.
 func (l Limits) withDefaults() Limits {
 	n := func(v *int, def int) {
 		if *v == 0 {
@@ -200,17 +202,11 @@ func (l Limits) withDefaults() Limits {
 	n(&l.OutputHardBytes, 64<<20)
 	d(&l.WriteStall, 60*time.Second)
 	n(&l.Blocked, 10_000)
-	n(&l.MultiCommands, 10_000)
-	n(&l.MultiBytes, call.MaxBytes)
-	n(&l.Watched, 1_000)
 	n(&l.ReadAhead, 256)
 	n(&l.FanOut, 10_000)
 	n(&l.StepKeys, 1_000)
 	n(&l.StepIDs, 200)
 	n(&l.Keys, defaultKeys)
-	if l.Input == (resp.Limits{}) {
-		l.Input = resp.DefaultLimits
-	}
 	if l.PreAuth == (resp.Limits{}) {
 		l.PreAuth = resp.PreAuthLimits
 	}

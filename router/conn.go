@@ -91,6 +91,25 @@ func (c *conn) handle(argv [][]byte) *request {
 		c.session.update(func(s *session) { s.unverified = false })
 	}
 	c.large.command(argv)
+	c.in.keeps(c.session.kept())
+	q := c.start(argv)
+	if c.in.admitted && !c.queues(q) {
+		c.in.complete(q)
+	}
+	return q
+}
+
+// queues reports whether a MULTI is open after q. While a serial request runs, none is, and the writer has the session.
+func (c *conn) queues(q *request) bool { return q.serial == nil && c.session.tx != nil }
+
+// start dispatches a command. argv is nil for one that was too large to be kept.
+func (c *conn) start(argv [][]byte) *request {
+	if argv == nil {
+		c.session.nextCommand()
+		q := c.begin(nil, nil)
+		c.reject(q, []byte(c.r.sizeLimits().textSkipped()))
+		return q
+	}
 	c.routes.enter(argv)
 	defer c.routes.gate.Unlock()
 	return c.dispatch(argv)

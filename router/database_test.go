@@ -207,7 +207,7 @@ func TestDatabaseHangsUp(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dialDatabase("1")
 	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrTooLarge} })
-	c.wantAll("SET k v => -"+textTooLarge, "PING => +PONG")
+	c.wantAll("SET k v => -"+textCallTooLarge, "PING => +PONG")
 }
 
 // A command without a key finds its database after a split.

@@ -53,8 +53,8 @@ const (
 	textInternal   = "ERR Internal error: the answer of a shard has the wrong shape"
 )
 
-// textTooLarge refuses a call beyond call.MaxBytes.
-var textTooLarge = fmt.Sprintf("ERR The command, or the transaction, has more than %d MiB", call.MaxBytes>>20)
+// textTooLarge refuses a call that is too large for its shard, where the limit is not at hand; see sizeLimits.textCall.
+const textTooLarge = "ERR The command, or the transaction, is too large"
 
 // errWide refuses a command that names more than Limits.FanOut keys on several shards.
 func errWide(limit int) error {
@@ -157,6 +157,9 @@ func (q *request) refusalFor(err error) fanout.Refusal {
 		return fanout.Refusal(redirect.Text())
 	}
 	text, _ := errorText(err)
+	if text == textTooLarge {
+		text = q.c.r.activeSizes().textCall()
+	}
 	return fanout.Refusal(text)
 }
 

@@ -23,7 +23,7 @@ func TestErrorClasses(t *testing.T) {
 		{"overloaded", call.ErrOverloaded, "XADD s * a b", "-" + textOverloaded, false},
 		{"no space", call.ErrNoSpace, "XADD s * a b", "-" + textNoSpace, false},
 		{"timeout", call.ErrTimeout, "XADD s * a b", "-" + textTimeout, false},
-		{"too large", call.ErrTooLarge, "XADD s * a b", "-" + textTooLarge, true},
+		{"too large", call.ErrTooLarge, "XADD s * a b", "-" + textCallTooLarge, true},
 		{"not sent", call.ErrNotSent, "XADD s * a b", "-" + textNoLeader, false},
 		{"no shard", call.ErrNoShard, "XLEN s", "-" + textNoLeader, false},
 		{"stopping", call.ErrStopping, "XADD s * a b", "-" + textNoLeader, false},

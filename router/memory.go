@@ -37,6 +37,7 @@ type budget struct {
 	*shared
 	account      *account.Account
 	large        *throttle.Throttle // see large.go
+	intake       *intake
 	clients      func() []*conn
 	preAuthBytes atomic.Int64 // held by the clients that have yet to log in
 	over         wake.Signal  // asks the sweeper to call evict

@@ -38,6 +38,9 @@ type queued struct {
 	slot uint16
 }
 
+// queuedBytes is the approximate memory of a queued command without its arguments, until its EXEC is answered.
+const queuedBytes = 128
+
 // kind returns how a shard handles a queued command.
 func (it *queued) kind() call.Kind { return cmp.Or(it.sealed, kindOf(it.cmd)) }
 
@@ -108,20 +111,27 @@ func runDiscard(c *conn, q *request, _ [][]byte) {
 // enqueue queues a command of a transaction. As in Redis, only its name and its number of
 // words are checked before.
 func (c *conn) enqueue(q *request, argv [][]byte) {
-	lim := &c.r.lim
+	tx, lim := c.session.tx, c.r.sizeLimits()
 	argv = q.cmd.Resolved(q.db.Qualify(q.cmd, argv))
 	size := words(argv)
-	if len(c.session.tx.queue) >= lim.MultiCommands || c.session.tx.bytes+size > lim.MultiBytes {
-		*c.session.tx = transaction{broken: true}
+	memory := queuedBytes + len(argv)*wordBytes + size
+	if &argv[0] != &q.argv[0] {
+		memory += len(q.argv) * wordBytes
+	}
+	if len(tx.queue) >= lim.MultiCommands || tx.bytes+size > lim.MultiBytes || tx.memory+memory > lim.multiMemory {
+		*tx = transaction{broken: true}
 		c.session.noteKept()
-		c.refuse(q, "ERR The transaction is larger than allowed")
+		c.refuse(q, lim.textMulti())
 		return
 	}
-	c.session.tx.queue = append(c.session.tx.queue, queued{cmd: q.cmd, argv: argv, sent: q.argv})
-	c.session.tx.bytes += size
-	c.session.tx.memory += memoryOf(argv)
-	c.session.noteKept()
-	q.cmd = nil // counted when it is executed
+	if !tx.broken { // otherwise it will never run
+		tx.queue = append(tx.queue, queued{cmd: q.cmd, argv: argv, sent: q.argv})
+		tx.bytes += size
+		tx.memory += memory
+		c.session.noteKept()
+	}
+	q.argv, q.memory = nil, requestBytes // the transaction accounts for the arguments
+	q.cmd = nil                          // counted when it is executed
 	c.finish(q, replyQueued, nil)
 }
 
@@ -133,11 +143,12 @@ var replyQueued = []byte("+QUEUED\r\n")
 // writes, the call becomes a record: of GET a, PING and INCR a the first and the third.
 // Otherwise it is a read on one view, which costs the log and the other replicas nothing.
 func runExec(c *conn, q *request, _ [][]byte) {
-	tx, watched := c.session.tx, c.session.watched
+	tx, watched := c.session.tx, c.session.watched.list
 	if tx == nil {
 		c.refuse(q, "ERR EXEC without MULTI")
 		return
 	}
+	q.memory += c.session.kept()
 	c.session.endTx()
 	defer c.r.monitors.show(q.db, c.sock.addr, q.argv)
 	if tx.broken {

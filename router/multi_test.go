@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
@@ -151,13 +152,13 @@ func TestMultiFaults(t *testing.T) {
 
 // Celery stores a message in a MULTI after it has popped it, so a refusal would lose the task.
 func TestLargeMulti(t *testing.T) {
-	c := newRig(t, 1, nil).dial()
+	c := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return level.Three } }).dial()
 	for _, tc := range []struct {
 		size         int
 		queued, want string
 	}{
 		{4<<20 - 100, "+QUEUED", "[:1, :1]"},
-		{4 << 20, "-ERR The transaction is larger than allowed", "-EXECABORT Transaction discarded because of previous errors."},
+		{4<<20 - 20, "-ERR The transaction is larger than allowed: at most 10000 commands with 4 MiB, in 96 MiB of memory", "-EXECABORT Transaction discarded because of previous errors."},
 	} {
 		c.want("MULTI", "+OK")
 		c.want("ZADD {q}index 1 tag", "+QUEUED")
@@ -169,7 +170,7 @@ func TestLargeMulti(t *testing.T) {
 func TestMultiBounds(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.MultiCommands, c.Limits.MultiBytes = 3, 1000 })
 	c := g.dial()
-	const tooMuch = "-ERR The transaction is larger than allowed"
+	tooMuch := "-" + g.r.sizes.textMulti()
 	const aborted = "-EXECABORT Transaction discarded because of previous errors."
 	for _, tc := range []struct {
 		name  string

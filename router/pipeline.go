@@ -32,8 +32,10 @@ type pipeline struct {
 	head, tail *request
 	inFlight   int // requests in the list
 	mem        memUsage
-	throttled  int                // how many of reader and writer wait for the large-rate
+	throttled  int                // how many of reader and writer wait for the large-rate or the intake
 	guarded    *request           // the serial request during which the reader watches the client; nil: none
+	turn       *turn              // at the intake; may be nil
+	turnOf     *request           // whose end releases turn; nil while its command or transaction is being read
 	settling   bool               // the rerouter waits for all jobs, so none is paused
 	sendsFirst bool               // the client sends its pipeline before it reads; see outbox.go
 	draining   bool               // no more commands are read
@@ -104,6 +106,52 @@ func (p *pipeline) setSendsFirst(yes bool) {
 	p.calls.Resume()
 	p.room.Signal()
 	p.work.Signal()
+}
+
+// admit waits until the input that is being read, a command or a transaction, may grow by so many bytes. The wait counts
+// neither as idle time nor against the retry timeout of commands. Only the reader calls it.
+func (p *pipeline) admit(more int) {
+	in := p.mem.budget.intake
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.dead || p.turnOf == nil && in.holds(p.turn) || in.hasRoom(more) {
+		return
+	}
+	p.calls.Flush() // the commands before it need not wait
+	p.work.Signal()
+	p.throttled++
+	p.mu.Unlock()
+	t := in.await(more, p.ending)
+	p.lastSeen.Store(p.now())
+	p.mu.Lock()
+	p.throttled--
+	p.calls.Extend()
+	if t != nil {
+		p.releaseTurn()
+		p.turn = t
+	}
+	if p.dead {
+		p.releaseTurn()
+	}
+}
+
+// endInput notes that q completes the input that was admitted. The turn then lasts until q is answered.
+func (p *pipeline) endInput(q *request) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.turn == nil || p.turnOf != nil:
+	case q.done:
+		p.releaseTurn()
+	default:
+		p.turnOf = q
+	}
+}
+
+// releaseTurn lets the next connection pass the intake. p.mu is held.
+func (p *pipeline) releaseTurn() {
+	p.mem.budget.intake.release(p.turn)
+	p.turn, p.turnOf = nil, nil
 }
 
 // link puts q at the end of the list, unless it has its place and waits for its launch. p.mu is held.
@@ -223,6 +271,9 @@ func (p *pipeline) takeDone(done []*request) []*request {
 		q.next = nil
 		p.inFlight--
 		p.mem.inBytes -= q.memory
+		if q == p.turnOf {
+			p.releaseTurn()
+		}
 		done = append(done, q)
 	}
 	done = p.takePushes(done)
@@ -418,6 +469,7 @@ func (p *pipeline) killLocked() bool {
 		close(p.ending)
 	}
 	p.dead, p.mem.released = true, true
+	p.releaseTurn()
 	p.calls.Close()
 	p.head, p.tail = nil, nil // otherwise the calls under way would keep all replies
 	p.mem.report()

@@ -161,7 +161,8 @@ func TestPublishInScript(t *testing.T) {
 	}
 	eval("return redis.call('publish', 'news', 'first')", ":0")
 	eval("redis.call('publish', 'news', 'undone') while true do end", "-OVERBUDGET")
-	eval("local m = string.rep('x', 2^20) for i = 1, 9 do redis.call('publish', 'other', m) end", "-ERR A script may publish at most")
+	c.want("CONFIG SET script-budget 16", "+OK")
+	eval("local m = string.rep('x', 2^20) for i = 1, 41 do redis.call('publish', 'other', m) end", "-ERR A script may publish at most")
 	eval("redis.call('publish', 'news', 'kept') error('other errors keep the writes')", "-ERR")
 	c.want("ACL SETUSER ann on nopass ~* +@all", "+OK")
 	c.want("AUTH ann x", "+OK")

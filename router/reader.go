@@ -16,6 +16,9 @@ type reader struct {
 	pipe  *pipeline
 	large *largeLimiter
 	rd    *resp.Reader
+
+	readBytes, keptBytes int  // the memory of rd, and of the session, when they were last admitted
+	admitted             bool // the input that is being read has been to the intake
 }
 
 func newReader(p *pipeline, large *largeLimiter, authed bool) *reader {
@@ -32,7 +35,8 @@ const maxHeld = 64
 
 // run passes commands to handle, which appends their requests to the pipeline, until the connection
 // is to end or a read fails. It returns the error of that read. Commands that have arrived together
-// are handled before their jobs are submitted, so that a shard gets them together.
+// are handled before their jobs are submitted, so that a shard gets them together. handle gets nil in place of a command
+// that was too large to be kept.
 //
 // The end of the reader ends all serial work. So run first waits for the answers to pipelined requests, which may be redirected.
 func (r *reader) run(handle func(argv [][]byte) *request) error {
@@ -40,7 +44,7 @@ func (r *reader) run(handle func(argv [][]byte) *request) error {
 	for r.pipe.waitRoom() {
 		argv, err := r.rd.ReadCommand()
 		switch {
-		case err == nil:
+		case err == nil, errors.Is(err, resp.ErrTooLarge):
 			q := handle(argv)
 			if held++; held == maxHeld || !r.rd.HasCommand() {
 				r.pipe.submit()
@@ -69,6 +73,7 @@ func (r *reader) reserve(bytes int) bool {
 	p, b := r.pipe, r.pipe.mem.budget
 	if p.guarded == nil { // bytes that guard reads ahead are paid for later
 		r.large.reading(bytes)
+		r.grow(bytes, r.keptBytes)
 	}
 	p.mu.Lock()
 	p.mem.readBytes = bytes
@@ -82,6 +87,27 @@ func (r *reader) reserve(bytes int) bool {
 		b.evict()
 	}
 	return alive
+}
+
+// grow waits until the connection may have so much memory for the command that is being read, and for its transaction.
+func (r *reader) grow(readBytes, keptBytes int) {
+	more := readBytes - r.readBytes + keptBytes - r.keptBytes
+	r.readBytes, r.keptBytes = readBytes, keptBytes
+	if more > 0 && readBytes+keptBytes >= sizes.Bulk {
+		r.admitted = true
+		r.pipe.admit(more)
+	}
+}
+
+// keeps is grow for the memory of the transaction and the watched keys.
+func (r *reader) keeps(bytes int) { r.grow(r.readBytes, bytes) }
+
+// complete notes that q ends a command or a transaction.
+func (r *reader) complete(q *request) {
+	if r.admitted {
+		r.admitted = false
+		r.pipe.endInput(q)
+	}
 }
 
 // hangUpPause is the pause between two checks whether a client with a full buffer has left.

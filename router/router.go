@@ -19,6 +19,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/account"
+	"millrace/internal/base/level"
 	"millrace/internal/base/lobby"
 	"millrace/internal/base/throttle"
 	"millrace/internal/base/tick"
@@ -78,6 +79,8 @@ type Router struct {
 	dir        string
 	defaultDB  database.Number
 
+	sizes, sizesBeforeFour sizeLimits // from feature level 4 on, and below it
+
 	calls    *dispatch.Dispatcher // takes calls to the leaders of shards
 	table    command.Table
 	handlers map[*command.Command]handler
@@ -120,6 +123,9 @@ func New(cfg Config) (*Router, error) {
 		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
 		tiered: cfg.Tiered, defaultDB: database.Number(cfg.DefaultDB), conns: make(map[uint64]*conn), nextID: cfg.ClientIDBase, clientParts: cfg.ClientListParts,
 	}
+	memory := cmp.Or(cfg.Account, account.New(defaultAccount))
+	r.sizes, r.sizesBeforeFour = newSizeLimits(level.Four, cfg.Limits, memory.Limit()), newSizeLimits(level.Three, cfg.Limits, memory.Limit())
+	r.lim.Input = cmp.Or(r.lim.Input, r.sizes.input())
 	r.settings.logLevel = cmp.Or(cfg.LogLevel, new(slog.LevelVar))
 	r.settings.largeRate = cmp.Or(cfg.LargeRate, new(atomic.Int64))
 	if r.info == nil {
@@ -135,8 +141,8 @@ func New(cfg Config) (*Router, error) {
 		r.access.source = &usersInMemory{}
 	}
 	r.budget = &budget{
-		shared: &r.shared, account: cmp.Or(cfg.Account, account.New(defaultAccount)), large: throttle.New(r.settings.largeRate),
-		clients: r.clients, over: wake.NewSignal(),
+		shared: &r.shared, account: memory, large: throttle.New(r.settings.largeRate),
+		clients: r.clients, over: wake.NewSignal(), intake: &intake{account: memory, stall: r.lim.WriteStall},
 	}
 	r.calls = r.newDispatcher(&cfg)
 	r.hub, r.pubsubParts = r.newHub(&cfg), cfg.PubSubParts

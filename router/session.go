@@ -10,7 +10,6 @@ import (
 	"millrace/acl"
 	"millrace/command"
 	"millrace/internal/format/database"
-	"millrace/internal/format/op"
 	"millrace/internal/service/pubsub"
 )
 
@@ -43,7 +42,7 @@ type session struct {
 	readOnly bool // READONLY: reads may be stale
 	mute     muteMode
 	tx       *transaction // nil outside of MULTI
-	watched  []op.Watch
+	watched  watchSet
 	failures int        // of AUTH
 	seat     string     // the user among whose clients it counts; see seats
 	users    *acl.Users // the newest list at the last command
@@ -144,22 +143,27 @@ func (s *session) authOverdue(now int64) bool {
 
 // endTx ends the transaction, if there is one, and forgets the watched keys.
 func (s *session) endTx() {
-	s.tx, s.watched = nil, nil
+	s.tx, s.watched = nil, watchSet{}
 	s.noteKept()
 }
 
 // noteKept is called after a change of tx or watched. It publishes their sizes.
 func (s *session) noteKept() {
-	n, size := -1, 0
+	n := -1
 	if s.tx != nil {
-		n, size = len(s.tx.queue), s.tx.memory
-	}
-	for _, w := range s.watched {
-		size += wordBytes + len(w.Key)
+		n = len(s.tx.queue)
 	}
 	s.queued.Store(int64(n))
-	s.watching.Store(int64(len(s.watched)))
-	s.host.keep(size)
+	s.watching.Store(int64(len(s.watched.list)))
+	s.host.keep(s.kept())
+}
+
+// kept returns the memory of the queued commands and the watched keys.
+func (s *session) kept() int {
+	if s.tx == nil {
+		return s.watched.memory()
+	}
+	return s.watched.memory() + s.tx.memory
 }
 
 // writes reports whether a command may change data; for EXEC, whether a queued one may.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"millrace/acl"
-	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/input"
 	"millrace/internal/format/database"
@@ -134,7 +133,7 @@ var parameters = []parameter{
 	{name: "memory-budget", get: func(r *Router) string { return r.memoryBudget() }},
 	fixed("notify-keyspace-events", ""),
 	immutable("port", func(r *Router) string { return portOf(r.plain) }),
-	fixed("proto-max-bulk-len", strconv.Itoa(call.MaxBytes)),
+	{name: "proto-max-bulk-len", get: func(r *Router) string { return strconv.Itoa(r.activeSizes().ValueBytes) }},
 	fixed("protected-mode", "yes"),
 	fixed("replica-read-only", "yes"),
 	{name: passwordSetting, get: func(r *Router) string {

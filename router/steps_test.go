@@ -76,7 +76,7 @@ func TestStepFails(t *testing.T) {
 	for _, tc := range []struct {
 		failing int32
 		want    string
-	}{{1, "-" + textTooLarge}, {2, "-" + textInDoubt}} {
+	}{{1, "-" + textCallTooLarge}, {2, "-" + textInDoubt}} {
 		g := newRig(t, 1, func(c *Config) { c.Limits.StepIDs = 2 })
 		c := g.dial()
 		c.want("XADD s 1-1 f v", `"1-1"`)

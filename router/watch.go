@@ -2,7 +2,6 @@ package router
 
 import (
 	"bytes"
-	"slices"
 
 	"millrace/call"
 	"millrace/internal/format/op"
@@ -11,11 +10,43 @@ import (
 	"millrace/resp"
 )
 
-// maxWatchedBytes bounds the names of watched keys. They share a call with the commands of the transaction.
-const maxWatchedBytes = 1 << 20
+// A watchSet holds the keys that a connection watches. The zero value is empty.
+type watchSet struct {
+	list  []op.Watch
+	names map[string]struct{} // of list
+	bytes int                 // of the names
+}
 
-// textWatched refuses a WATCH of more keys or bytes than Limits.Watched allows.
-const textWatched = "ERR More keys are watched than allowed"
+// watchBytes is the approximate memory of a watched key without its name, which is kept twice.
+const watchBytes = 64
+
+func (w *watchSet) memory() int { return len(w.list)*watchBytes + 2*w.bytes }
+
+// missing returns the keys that are not watched yet, each once. ok is false if the set would exceed lim with them.
+func (w *watchSet) missing(keys [][]byte, lim *sizeLimits) (added [][]byte, ok bool) {
+	seen, size := make(map[string]bool), w.bytes
+	for _, key := range keys {
+		if _, watched := w.names[string(key)]; watched || seen[string(key)] {
+			continue
+		}
+		seen[string(key)] = true
+		added, size = append(added, key), size+len(key)
+		if len(w.list)+len(added) > lim.WatchedKeys || size > lim.WatchedBytes {
+			return nil, false
+		}
+	}
+	return added, true
+}
+
+// add copies key, because the arguments of a command share their memory, and one of them would keep all.
+func (w *watchSet) add(key []byte, number int64) {
+	if w.names == nil {
+		w.names = make(map[string]struct{})
+	}
+	w.names[string(key)] = struct{}{}
+	w.list = append(w.list, op.Watch{Key: bytes.Clone(key), Number: number})
+	w.bytes += len(key)
+}
 
 // WATCH key [key …]. No node keeps a list of watchers: EXEC carries the keys and their modification numbers
 // into its record, where they are compared.
@@ -36,22 +67,13 @@ func runWatch(c *conn, q *request, argv [][]byte) {
 // watch reads the modification numbers of keys, in the writer. A key that is watched
 // already keeps its older number, so that a change in between still counts.
 func (c *conn) watch(q *request, shard uint32, keys [][]byte) ([]byte, error) {
-	var added [][]byte
-	size := 0
-	for _, w := range c.session.watched {
-		size += len(w.Key)
-	}
-	for _, key := range keys {
-		if !slices.ContainsFunc(c.session.watched, func(w op.Watch) bool { return bytes.Equal(w.Key, key) }) {
-			added = append(added, key)
-			size += len(key)
-		}
-	}
+	lim := c.r.sizeLimits()
+	added, ok := c.session.watched.missing(keys, lim)
 	switch {
+	case !ok:
+		return nil, fanout.Refusal(lim.textWatched())
 	case len(added) == 0:
 		return q.ok(nil)
-	case len(c.session.watched)+len(added) > c.r.lim.Watched || size > min(maxWatchedBytes, c.r.lim.MultiBytes):
-		return nil, fanout.Refusal(textWatched)
 	}
 	r, err := q.do(forever, newCall(shard, call.Read, op.Modified(added)))
 	if err != nil {
@@ -62,8 +84,7 @@ func (c *conn) watch(q *request, shard uint32, keys [][]byte) ([]byte, error) {
 		return nil, err
 	}
 	for i, key := range added {
-		// The words of a command share their memory, and one of them would keep all.
-		c.session.watched = append(c.session.watched, op.Watch{Key: bytes.Clone(key), Number: numbers[i].Int})
+		c.session.watched.add(key, numbers[i].Int)
 	}
 	c.session.noteKept()
 	return q.ok(nil)
@@ -72,7 +93,7 @@ func (c *conn) watch(q *request, shard uint32, keys [][]byte) ([]byte, error) {
 // UNWATCH
 func runUnwatch(c *conn, q *request, _ [][]byte) {
 	if !q.inExec {
-		c.session.watched = nil
+		c.session.watched = watchSet{}
 		c.session.noteKept()
 	}
 	c.answer(q, resp.OK)

@@ -101,10 +101,10 @@ func TestWatchBounds(t *testing.T) {
 	c := g.dial()
 	c.want("WATCH {k}1 {k}2", "+OK")
 	c.want("WATCH {k}1 {k}2 {k}3", "+OK")
-	c.want("WATCH {k}4", "-"+textWatched)
+	c.want("WATCH {k}4", "-"+g.r.sizes.textWatched())
 	c.want("UNWATCH", "+OK")
 	c.want("WATCH {k}"+strings.Repeat("x", 90), "+OK")
-	c.want("WATCH {k}"+strings.Repeat("y", 10), "-"+textWatched)
+	c.want("WATCH {k}"+strings.Repeat("y", 10), "-"+g.r.sizes.textWatched())
 }
 
 // An EXEC with WATCH whose answer is lost is in doubt, and is not tried again. After a change of

@@ -66,7 +66,7 @@ func (p *proposer) queueLocked(c *call.Call, wt *waiter, now int64) error {
 	switch {
 	case size < 0:
 		return errEmptyCall
-	case size > p.cfg.Limits.MaxCallBytes && !isLoad(c):
+	case size > p.cfg.maxCallBytes() && !isLoad(c):
 		return call.ErrTooLarge
 	case p.stopped != nil:
 		return p.stopped

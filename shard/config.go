@@ -14,6 +14,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/account"
+	"millrace/internal/base/limit"
 	"millrace/internal/base/sizes"
 	"millrace/internal/service/witness"
 	"millrace/kv"
@@ -281,7 +282,7 @@ type Limits struct {
 	// RecordBytes is the size from which a record does not wait to become fuller.
 	RecordBytes int // 128 KiB
 	// MaxCallBytes bounds one call. A larger one is answered call.ErrTooLarge.
-	MaxCallBytes int // 4 MiB
+	MaxCallBytes int // 56 MiB, and 4 MiB below feature level 4
 	// InFlight times RecordBytes closes a record. A larger call goes alone into its record. One record
 	// with calls is in flight at a time.
 	InFlight int // 4
@@ -378,10 +379,17 @@ func orInt[T int | int64 | uint64 | time.Duration](v *T, def T) {
 // fullRecord returns the size that closes a record.
 func (l *Limits) fullRecord() int { return l.InFlight * l.RecordBytes }
 
-// withDefaults fills zero fields.
+// maxCallBytes returns the bound of one call at the active feature level.
+func (c *Config) maxCallBytes() int {
+	if c.Limits.MaxCallBytes > 0 {
+		return c.Limits.MaxCallBytes
+	}
+	return limit.At(c.Level()).CallBytes
+}
+
+// withDefaults fills zero fields, except MaxCallBytes.
 func (l Limits) withDefaults() Limits {
 	orInt(&l.RecordBytes, sizes.Batch)
-	orInt(&l.MaxCallBytes, call.MaxBytes)
 	orInt(&l.InFlight, 4)
 	orInt(&l.QueueCalls, 65536)
 	orInt(&l.QueueBytes, 32<<20)

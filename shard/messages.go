@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/base/limit"
 	"millrace/internal/format/feed"
 )
 
@@ -20,6 +21,11 @@ const (
 	// ringBytes bounds the messages that a replica keeps, and ringAge their age. A node that needs older ones closes its subscribers.
 	ringBytes = 8 << 20
 	ringAge   = time.Minute
+	// Messages of several MiB have room of their own, but for a shorter time, because every replica of every shard keeps them.
+	ringLargeBytes = 3 * limit.CommandBytes
+	ringLargeAge   = 3 * time.Second
+	// ringTick is the time between two looks for old messages.
+	ringTick = time.Second
 	// maxFollowWait bounds the wait of a Follow call, and maxFollows the calls that wait. Each node has one.
 	maxFollowWait = 10 * time.Second
 	maxFollows    = 4096
@@ -46,7 +52,7 @@ type follow struct {
 }
 
 func newMessages(watch stopwatch) *messages {
-	return &messages{watch: watch, ring: feed.Ring{MaxBytes: ringBytes}}
+	return &messages{watch: watch, ring: feed.Ring{MaxBytes: ringBytes, LargeBytes: ringLargeBytes}}
 }
 
 // stage takes the messages of the record at index from a machine.
@@ -66,7 +72,7 @@ func (m *messages) committed(index uint64, end *End) {
 			m.ring.End(end.Heir)
 		}
 		if len(m.staged) > 0 && m.expiry == nil {
-			m.expiry = time.AfterFunc(ringAge, m.expire)
+			m.expiry = time.AfterFunc(ringTick, m.expire)
 		}
 	}, m.hasNews)
 	clear(m.staged)
@@ -115,8 +121,9 @@ func (m *messages) expire() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ring.Expire(m.watch.now() - int64(ringAge))
+	m.ring.ExpireLarge(m.watch.now() - int64(ringLargeAge))
 	if m.expiry = nil; m.ring.Bytes() > 0 {
-		m.expiry = time.AfterFunc(ringAge/4, m.expire)
+		m.expiry = time.AfterFunc(ringTick, m.expire)
 	}
 }
 

@@ -7,7 +7,7 @@ import "sync"
 const (
 	// bufferStep is the size of the smallest shared buffer. All others have a multiple of it.
 	bufferStep = 64 << 10
-	// maxSharedBuffer is the size of the largest one. It holds a full AppendEntries, or the largest call that a shard takes.
+	// maxSharedBuffer is the size of the largest one. It holds a full AppendEntries.
 	maxSharedBuffer = maxAppendBytes + bufferStep
 )
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 )
 
 // blocks reports whether a call of kind k may stay open for as long as its BLOCK time.
@@ -55,7 +56,7 @@ func callFrame(cl *call.Call) outFrame {
 // queueCall queues one call, or returns why it cannot be queued. encoded is its frame, or nil. The caller holds mu.
 func (c *conn) queueCall(cl *call.Call, encoded []byte) error {
 	f := callFrame(cl)
-	if f.size > maxCallPayload {
+	if f.size > maxCallPayload || f.size > oldCallPayload && c.peer.levels.Max < level.Four {
 		return fmt.Errorf("%w: %d bytes", call.ErrTooLarge, f.size)
 	}
 	lim := &c.p.cfg.Limits

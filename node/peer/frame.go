@@ -65,10 +65,11 @@ const (
 // The largest payloads. They guard against a faulty peer, not against load: above
 // maxAppendBytes, memory is allocated only as the bytes arrive.
 const (
-	// maxAppendPayload has room for one record far larger than any that a shard proposes.
+	// maxAppendPayload has room for the largest record, limit.CallBytes.
 	// Several records are cut at maxAppendBytes by their sender.
 	maxAppendPayload = 64 << 20
-	maxCallPayload   = 32 << 20
+	maxCallPayload   = 64 << 20
+	oldCallPayload   = 32 << 20 // of a node that does not serve level 4
 	maxReplyPayload  = 128 << 20
 	maxRPCPayload    = 4 << 10
 	maxProbePayload  = 128 << 10

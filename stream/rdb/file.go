@@ -222,7 +222,7 @@ func (r *reader) opcode(op byte, next *Key) bool {
 
 // maxStringBytes is the size of the largest string that Millrace stores. A larger one is not decompressed, because
 // 6 MiB of a file can hold a bitmap of 512 MiB.
-const maxStringBytes = 4 << 20
+const maxStringBytes = 16 << 20
 
 // value reads the value of k. It passes over a value that Millrace does not have, or that is inconsistent.
 func (r *reader) value(kind byte, k *Key) {

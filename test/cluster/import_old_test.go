@@ -112,11 +112,11 @@ func TestImportOldFile(t *testing.T) {
 	r := newRigWithoutRedis(t)
 	const moduleID = "\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03"
 	module := "\xf7" + moduleID + "\x02\x01\x05\x03aux\x00" + "\x07\x04json" + moduleID + "\x01\x07\x02\x40\x80\x03four\x04eight888\x05" + rdbLiterals("text") + "\x00"
-	file := rdbFile(oldValues(), module, "\x00\x06bitmap", rdbZeros(4<<20), oldStreams(), "\xfe\x01\x00\x05other\x01v")
+	file := rdbFile(oldValues(), module, "\x00\x06bitmap", rdbZeros(16<<20), oldStreams(), "\xfe\x01\x00\x05other\x01v")
 	from := "--from=rdb:" + writeDump(t, file) + "/dump.rdb"
 	r.run(10, `keys +17 .*\s+keys that have expired +1 +gone\s+left out: keys in other databases than 0 +1 +other\s+`+
 		`left out: keys of the type module +1 +json\s+`+
-		`left out: keys that were refused .*4 MiB\) +1 +bitmap`, from)
+		`left out: keys that were refused .*16 MiB\) +1 +bitmap`, from)
 	r.wantReplies(`
 		DBSIZE => 17
 		SMEMBERS intset => 1,2

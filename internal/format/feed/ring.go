@@ -25,9 +25,13 @@ func (r Record) memory() int { return recordBytes + cap(r.Messages) }
 type Ring struct {
 	// MaxBytes bounds the memory. The oldest records are dropped to stay within it, but never the newest.
 	MaxBytes int
+	// LargeBytes is further room for large records, which have more than half of MaxBytes. Otherwise the next small
+	// message would displace one before every node has fetched it.
+	LargeBytes int
 
 	records []Record // oldest first
 	bytes   int
+	large   int    // the part of bytes that is in large records
 	floor   uint64 // the ring has all messages after this index
 	through uint64 // the applied index
 	child   uint32 // see Page.Child
@@ -36,7 +40,7 @@ type Ring struct {
 // Resume notes that the replica goes on at an index. Unless the ring has come just so far, it lacks all messages up to there.
 func (r *Ring) Resume(index uint64) {
 	if index != r.through {
-		*r = Ring{MaxBytes: r.MaxBytes, floor: index, through: index}
+		*r = Ring{MaxBytes: r.MaxBytes, LargeBytes: r.LargeBytes, floor: index, through: index}
 	}
 }
 
@@ -46,8 +50,9 @@ func (r *Ring) Add(through uint64, records []Record) {
 	r.records = append(r.records, records...)
 	for _, rec := range records {
 		r.bytes += rec.memory()
+		r.large += r.largeMemory(rec)
 	}
-	for r.bytes > r.MaxBytes && len(r.records) > 1 {
+	for r.bytes > r.MaxBytes+min(r.large, r.LargeBytes) && len(r.records) > 1 {
 		r.dropOldest()
 	}
 }
@@ -65,7 +70,23 @@ func (r *Ring) Expire(beforeNS int64) {
 	}
 }
 
+// ExpireLarge is Expire that stops once no large record is left.
+func (r *Ring) ExpireLarge(beforeNS int64) {
+	for r.large > 0 && r.records[0].AddedNS < beforeNS {
+		r.dropOldest()
+	}
+}
+
+// largeMemory returns the memory of a large record, and zero for another.
+func (r *Ring) largeMemory(rec Record) int {
+	if rec.memory() > r.MaxBytes/2 {
+		return rec.memory()
+	}
+	return 0
+}
+
 func (r *Ring) dropOldest() {
+	r.large -= r.largeMemory(r.records[0])
 	r.floor, r.bytes = r.records[0].Index, r.bytes-r.records[0].memory()
 	r.records[0] = Record{}
 	if r.records = r.records[1:]; len(r.records) == 0 {

@@ -83,7 +83,7 @@ var errRestoreElements = resp.Err(fmt.Sprintf("ERR the value has more than %d el
 
 // checkRestored refuses hashes, sets and sorted sets that commands could not have made, or that
 // are too many records for one step.
-func checkRestored(v *rdb.Value) *resp.Value {
+func checkRestored(v *rdb.Value, maxString int) *resp.Value {
 	if len(v.Hash)+len(v.Set)+len(v.ZSet) > maxRestoreElements {
 		return &errRestoreElements
 	}
@@ -91,7 +91,7 @@ func checkRestored(v *rdb.Value) *resp.Value {
 		if len(f.Name) > maxElementBytes {
 			return &errElementTooLong
 		}
-		if len(f.Value) > keyspace.MaxStringBytes {
+		if len(f.Value) > maxString {
 			return &keyspace.ErrStringTooLong
 		}
 	}

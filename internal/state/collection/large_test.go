@@ -153,7 +153,7 @@ func TestElementSizes(t *testing.T) {
 			t.Errorf("%s: %.100s", words[0], got)
 		}
 	}
-	if got := resp.Print(r.Run(statetest.Argv("HSET", "h", "f", value+"v")), 2); got != "-ERR string exceeds maximum allowed size (proto-max-bulk-len)" {
+	if got := resp.Print(r.Run(statetest.Argv("HSET", "h", "f", strings.Repeat("v", 16<<20+1))), 2); got != "-ERR string exceeds maximum allowed size (proto-max-bulk-len)" {
 		t.Errorf("HSET: %.100s", got)
 	}
 	if got := r.Show("EXISTS h z"); got != ":0" {

@@ -19,20 +19,20 @@ func TestCopyIsBounded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it copies the largest values that are allowed")
 	}
-	const refusal = "-ERR The value is too large to be copied in one step: it has more than 50000 records or 16777216 bytes"
+	const refusal = "-ERR The value is too large to be copied in one step: it has more than 50000 records or 17825792 bytes"
 	r := statetest.NewRig(t)
 	value := strings.Repeat("x", 1<<20)
-	for i := range 15 {
+	for i := range 16 {
 		r.Run(statetest.Argv("XADD", "{t}bytes", fmt.Sprint(i+1), "f", value))
 	}
 	if got := r.Show("COPY {t}bytes {t}copy"); got != ":1" {
-		t.Errorf("COPY of 15 MiB answers %s", got)
-	}
-	r.Run(statetest.Argv("XADD", "{t}bytes", "16", "f", value))
-	if got := r.Show("COPY {t}bytes {t}copy REPLACE"); got != refusal {
 		t.Errorf("COPY of 16 MiB answers %s", got)
 	}
-	if got := r.Show("XLEN {t}copy"); got != ":15" {
+	r.Run(statetest.Argv("XADD", "{t}bytes", "17", "f", value))
+	if got := r.Show("COPY {t}bytes {t}copy REPLACE"); got != refusal {
+		t.Errorf("COPY of 17 MiB answers %s", got)
+	}
+	if got := r.Show("XLEN {t}copy"); got != ":16" {
 		t.Errorf("after a refused COPY its target has %s entries", got)
 	}
 	var add [][][]byte

@@ -7,6 +7,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/base/limit"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 	"millrace/stream/rdb"
@@ -207,7 +208,7 @@ func decodePayload(types keyspace.Types, featureLevel uint8, key, payload []byte
 	}
 	for _, t := range types {
 		if r := t.Restorer; err == nil && r != nil && r.Holds(&v) {
-			return v, r, r.Check(&v)
+			return v, r, r.Check(&v, limit.At(featureLevel).ValueBytes)
 		}
 	}
 	return v, nil, &keyspace.ErrRestoreFormat

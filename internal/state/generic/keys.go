@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/limit"
 	"millrace/internal/format/database"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
@@ -245,16 +246,18 @@ var copyCmd = keyspace.Command{
 
 // The bounds of one COPY. It writes every record of a value again, and nothing else runs in the
 // shard until it is finished.
-const (
-	copyMaxRecords = 50_000
-	copyMaxBytes   = 16 << 20
-)
+const copyMaxRecords = 50_000
+
+func copyMaxBytes(featureLevel uint8) int { return max(16<<20, limit.At(featureLevel).CommandBytes) }
+
+func errCopyLarge(featureLevel uint8) *resp.Value {
+	return new(resp.Err(fmt.Sprintf("ERR The value is too large to be copied in one step: it has more than %d records or %d bytes", copyMaxRecords, copyMaxBytes(featureLevel))))
+}
 
 // Refusals of COPY.
 var (
 	errDBIndex    = resp.Err("ERR DB index is out of range")
 	errCopyAcross = resp.Err("ERR Copying to another database is not supported: use DUMP and RESTORE")
-	errCopyLarge  = resp.Err(fmt.Sprintf("ERR The value is too large to be copied in one step: it has more than %d records or %d bytes", copyMaxRecords, copyMaxBytes))
 )
 
 // parseCopy reads the arguments of a COPY in the database own.
@@ -312,7 +315,7 @@ func copyTo(tx *keyspace.Tx, k *keyspace.Key, key []byte, old *keyspace.Key) (re
 	case refusal != nil:
 		return refusal, nil
 	case records > copyMaxRecords:
-		return &errCopyLarge, nil
+		return errCopyLarge(tx.Level), nil
 	}
 	if refusal, err := tx.Observer.RefuseCopy(k, key); err != nil || refusal != nil {
 		return refusal, err
@@ -324,15 +327,15 @@ func copyTo(tx *keyspace.Tx, k *keyspace.Key, key []byte, old *keyspace.Key) (re
 	err = k.Value.EachRecord(tx, func(recordKey, value []byte) (bool, error) {
 		records++
 		size += len(recordKey) + len(value)
-		return records <= copyMaxRecords && size <= copyMaxBytes, nil
+		return records <= copyMaxRecords && size <= copyMaxBytes(tx.Level), nil
 	})
 	switch {
 	case errors.Is(err, keyspace.ErrReplySize):
-		return &errCopyLarge, nil
+		return errCopyLarge(tx.Level), nil
 	case err != nil:
 		return nil, err
-	case records > copyMaxRecords || size > copyMaxBytes:
-		return &errCopyLarge, nil
+	case records > copyMaxRecords || size > copyMaxBytes(tx.Level):
+		return errCopyLarge(tx.Level), nil
 	}
 	if err := tx.StepWrite(size); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/base/limit"
 	"millrace/internal/format/feed"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -26,12 +27,11 @@ var (
 )
 
 // maxPublished bounds the bytes that one call may publish, because they travel in one reply. Only a script can reach it.
-const maxPublished = 2 * call.MaxBytes
+func maxPublished(featureLevel uint8) int {
+	return max(2*call.MaxBytes, limit.At(featureLevel).MultiBytes)
+}
 
-var (
-	errLongChannel = resp.Err(fmt.Sprintf("ERR The name of a channel has at most %d bytes", feed.MaxChannel))
-	errPublished   = resp.Err(fmt.Sprintf("ERR A script may publish at most %d MiB", maxPublished>>20))
-)
+var errLongChannel = resp.Err(fmt.Sprintf("ERR The name of a channel has at most %d bytes", feed.MaxChannel))
 
 func publishCommand(name, usage, since, complexity string, sharded bool) keyspace.Command {
 	summary := "Sends a message to the subscribers of a channel."
@@ -71,8 +71,8 @@ func runPublish(tx *keyspace.Tx, argv [][]byte, sharded bool) (resp.Value, error
 		return *refusal, nil
 	}
 	size := len(argv[1]) + len(argv[2])
-	if tx.PublishedBytes+size > maxPublished {
-		return errPublished, nil
+	if most := maxPublished(tx.Level); tx.PublishedBytes+size > most {
+		return resp.Err(fmt.Sprintf("ERR A script may publish at most %d MiB", most>>20)), nil
 	}
 	if err := tx.StepWrite(size); err != nil {
 		return resp.Value{}, err

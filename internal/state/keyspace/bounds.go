@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"millrace/internal/base/limit"
 	"millrace/resp"
 	"millrace/stream/rdb"
 )
@@ -46,8 +47,12 @@ const MaxElements = 10_000
 // command that reaches this number of deletions from an index makes the bound exact.
 const MaxLoose = 128
 
-// MaxStringBytes bounds the value of a string. It equals the default bound of one call.
-const MaxStringBytes = 4 << 20
+// MaxStringBytes bounds a string, an element of a list and a value of a hash. A check of arguments needs no lower bound
+// below feature level 4, because a whole command is smaller there.
+const MaxStringBytes = limit.ValueBytes
+
+// MaxStringBytes is the constant at the feature level of the call, for a value that may be longer than the arguments.
+func (tx *Tx) MaxStringBytes() int { return limit.At(tx.Level).ValueBytes }
 
 // maxDumpBytes bounds the memory of a value that is dumped or restored, as rdb.Budget
 // counts it. Nothing else runs in a shard while it restores a value.

@@ -63,7 +63,8 @@ type Restorer struct {
 	// Holds reports whether a decoded payload is of this type.
 	Holds func(v *rdb.Value) bool
 	// Check returns the refusal of a payload that commands could not have made, or that is too much work for one call.
-	Check func(v *rdb.Value) *resp.Value
+	// maxString is Tx.MaxStringBytes.
+	Check func(v *rdb.Value, maxString int) *resp.Value
 	// Admit may be nil. It pays for the work of Check, and returns the refusal of RESTORE: checked, which is the result of
 	// Check, or one that depends on the state.
 	Admit func(tx *Tx, name []byte, v *rdb.Value, checked *resp.Value) (*resp.Value, error)

@@ -1,8 +1,10 @@
 package list
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 
 	"millrace/command"
@@ -89,11 +91,15 @@ func checkPush(argv [][]byte) *resp.Value { return checkNewElements(argv[2:]) }
 
 // checkNewElements refuses too many elements for a list, or too long ones.
 func checkNewElements(elements [][]byte) *resp.Value {
+	return checkElements(elements, keyspace.MaxStringBytes)
+}
+
+func checkElements(elements [][]byte, maxString int) *resp.Value {
 	if len(elements) > maxNewElements {
 		return &errManyNewElements
 	}
 	for _, e := range elements {
-		if len(e) > keyspace.MaxStringBytes {
+		if len(e) > maxString {
 			return &keyspace.ErrStringTooLong
 		}
 	}
@@ -203,7 +209,7 @@ func runPop(tx *keyspace.Tx, argv [][]byte, end End) (resp.Value, error) {
 	case refusal != nil:
 		return *refusal, nil
 	case count >= 0:
-		return PopMany(tx, argv[1], end, count)
+		return PopMany(tx, argv[1], end, count, math.MaxInt)
 	}
 	return withList(tx, argv[1], resp.Null(), func(l access) (resp.Value, error) {
 		value, err := Pop(tx, &l.Key, end)
@@ -211,13 +217,13 @@ func runPop(tx *keyspace.Tx, argv [][]byte, end End) (resp.Value, error) {
 	})
 }
 
-// PopMany runs LPOP or RPOP with a count.
-func PopMany(tx *keyspace.Tx, key []byte, end End, count int64) (resp.Value, error) {
-	return updateList(tx, key, resp.NullArray(), func(l access) (resp.Value, error) { return l.popMany(end, count) })
+// PopMany runs LPOP or RPOP with a count. It leaves the element that would take the others beyond mostBytes, and all behind it.
+func PopMany(tx *keyspace.Tx, key []byte, end End, count int64, mostBytes int) (resp.Value, error) {
+	return updateList(tx, key, resp.NullArray(), func(l access) (resp.Value, error) { return l.popMany(end, count, mostBytes) })
 }
 
 // popMany removes up to count elements at an end, and answers them.
-func (l access) popMany(end End, count int64) (resp.Value, error) {
+func (l access) popMany(end End, count int64, mostBytes int) (resp.Value, error) {
 	if count == 0 {
 		return resp.Array(), nil
 	}
@@ -225,9 +231,15 @@ func (l access) popMany(end End, count int64) (resp.Value, error) {
 	r.Most = min(r.Most, keyspace.MaxLargeCost*keyspace.ReplyUnit)
 	var positions []int64
 	var last element
-	err := l.collect(&r, l.ends[end], end.opposite(), count, func(e *element) error {
+	err := l.walk(l.ends[end], end.opposite(), func(e *element) (more bool, err error) {
+		if mostBytes -= len(e.value); mostBytes < 0 && len(positions) > 0 {
+			return false, nil
+		}
+		if !r.Add(resp.Bulk(bytes.Clone(e.value))) {
+			return false, errReplyFull
+		}
 		positions, last = append(positions, e.position), *e
-		return l.payWrite(0)
+		return int64(len(positions)) < count, l.payWrite(0)
 	})
 	if errors.Is(err, errReplyFull) {
 		return keyspace.Refused(l.tx.TooLarge(&errTooMuchWork))

@@ -23,7 +23,7 @@ var Type = keyspace.DataType{
 	PrintRecord: printElement,
 	Restorer: &keyspace.Restorer{
 		Holds:  func(v *rdb.Value) bool { return v.List != nil },
-		Check:  func(v *rdb.Value) *resp.Value { return checkNewElements(v.List) },
+		Check:  func(v *rdb.Value, maxString int) *resp.Value { return checkElements(v.List, maxString) },
 		Create: restore,
 	},
 }

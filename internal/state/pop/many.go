@@ -6,6 +6,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/base/limit"
 	"millrace/internal/state/collection"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/list"
@@ -114,12 +115,15 @@ func parseWhere(arg []byte, typ keyspace.Type) (end list.End, ok bool) {
 	return list.Left, command.IsWord(arg, "MIN")
 }
 
+// maxManyBytes ends a pop with a count early, because its lease is one value in the state, which a piece of a backup must hold.
+const maxManyBytes = limit.CommandBytes
+
 // takeMany pops up to p.count elements of k, within the bounds of LPOP and ZPOPMIN.
 func takeMany(tx *keyspace.Tx, k *keyspace.Key, p *Args) (e popped, refusal *resp.Value, err error) {
 	e = popped{origin: p.origin(), key: k.Name, many: true}
 	var v resp.Value
 	if p.typ == keyspace.TypeList {
-		v, err = list.PopMany(tx, e.key, p.from, p.count)
+		v, err = list.PopMany(tx, e.key, p.from, p.count, maxManyBytes)
 	} else {
 		v, err = collection.PopMembers(tx, [][]byte{nil, e.key, strconv.AppendInt(nil, p.count, 10)}, p.from == list.Right)
 	}

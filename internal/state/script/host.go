@@ -7,6 +7,7 @@ import (
 	"millrace/acl"
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/base/limit"
 	"millrace/internal/format/op"
 	"millrace/internal/lang/filter"
 	"millrace/internal/lang/lua"
@@ -33,23 +34,20 @@ const (
 	// callCost is what a command costs in a script at level 3 beyond its own units, for its look-ups. From level 4 on,
 	// the call pays for each of these.
 	callCost = 3
-	// maxCommandBytes bounds the arguments of a command in a script, as call.MaxBytes bounds those of a client.
-	maxCommandBytes = 4 << 20
 )
 
 // errNoRoom ends a script that needs more room than the disks have.
 var errNoRoom = errors.New("stream: no room for the script")
 
 var (
-	errUnknown      = resp.Err("ERR Unknown Redis command called from script")
-	errArity        = resp.Err("ERR Wrong number of args calling Redis command from script")
-	errNotAllowed   = resp.Err("ERR This Redis command is not allowed from script")
-	errReadOnly     = resp.Err("ERR Write commands are not allowed from read-only scripts.")
-	errRules        = resp.Err("ERR ACL failure in script: the rules of the user cannot be read")
-	errLongKey      = resp.Err("ERR The key is longer than a key may be")
-	errLargeCommand = resp.Err(fmt.Sprintf("ERR The command has more than %d MiB", maxCommandBytes>>20))
-	errPartitioned  = resp.Err("ERR A script cannot use a partitioned stream, because its partitions are in other slots")
-	errOtherSlot    = resp.Err("ERR Script attempted to access keys that do not hash to the same slot. " +
+	errUnknown     = resp.Err("ERR Unknown Redis command called from script")
+	errArity       = resp.Err("ERR Wrong number of args calling Redis command from script")
+	errNotAllowed  = resp.Err("ERR This Redis command is not allowed from script")
+	errReadOnly    = resp.Err("ERR Write commands are not allowed from read-only scripts.")
+	errRules       = resp.Err("ERR ACL failure in script: the rules of the user cannot be read")
+	errLongKey     = resp.Err("ERR The key is longer than a key may be")
+	errPartitioned = resp.Err("ERR A script cannot use a partitioned stream, because its partitions are in other slots")
+	errOtherSlot   = resp.Err("ERR Script attempted to access keys that do not hash to the same slot. " +
 		"Give its keys the same {tag} and pass one of them in KEYS, or use one of the databases 1 to 15")
 )
 
@@ -174,8 +172,8 @@ func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Valu
 	for _, arg := range argv {
 		size += len(arg)
 	}
-	if size > maxCommandBytes {
-		return nil, &errLargeCommand
+	if most := limit.At(h.tx.Level).CommandBytes; size > most { // as for the command of a client
+		return nil, new(resp.Err(fmt.Sprintf("ERR The command has more than %d MiB", most>>20)))
 	}
 	argv = h.tx.DB.Qualify(&c.Command, argv)
 	for _, i := range c.KeyIndexes(argv) {

@@ -176,7 +176,7 @@ func runBitOps(tx *keyspace.Tx, argv [][]byte, readOnly bool) (resp.Value, error
 			size = max(size, (op.offset+op.width+7)/8)
 		}
 	}
-	if size > keyspace.MaxStringBytes {
+	if size > int64(tx.MaxStringBytes()) {
 		return keyspace.ErrStringTooLong, nil
 	}
 	value := make([]byte, size)

@@ -33,7 +33,7 @@ func runAppend(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.Refused(refusal, err)
 	}
 	n := len(old.Str) + len(argv[2])
-	if n > keyspace.MaxStringBytes {
+	if n > tx.MaxStringBytes() {
 		return keyspace.ErrStringTooLong, nil
 	}
 	value := append(append(make([]byte, 0, n), old.Str...), argv[2]...)
@@ -84,7 +84,7 @@ func runSetRange(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.Refused(refusal, err)
 	case len(argv[3]) == 0:
 		return resp.Int(int64(len(old.Str))), nil
-	case offset > keyspace.MaxStringBytes-int64(len(argv[3])):
+	case offset > int64(tx.MaxStringBytes()-len(argv[3])):
 		return keyspace.ErrStringTooLong, nil
 	}
 	value := make([]byte, max(int64(len(old.Str)), offset+int64(len(argv[3]))))

@@ -379,7 +379,7 @@ func (w *namesWalk) readAll() {
 // TestStringBounds stores a value of the greatest length, and checks that longer ones are
 // refused.
 func TestStringBounds(t *testing.T) {
-	const most = 4 << 20
+	const most = 16 << 20
 	const tooLong = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)"
 	r := statetest.NewRig(t)
 	long := strings.Repeat("x", most)

@@ -66,7 +66,7 @@ func setWith(tx *keyspace.Tx, key, value []byte, a *setArgs) (old resp.Value, do
 	if refusal != nil {
 		return old, false, refusal, nil
 	}
-	if len(value) > keyspace.MaxStringBytes {
+	if len(value) > tx.MaxStringBytes() {
 		return old, false, &keyspace.ErrStringTooLong, nil
 	}
 	k, err := tx.Key(key)

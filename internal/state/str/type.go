@@ -26,8 +26,8 @@ var Type = keyspace.DataType{
 		Holds: func(v *rdb.Value) bool {
 			return v.Stream == nil && v.List == nil && v.Hash == nil && v.Set == nil && v.ZSet == nil
 		},
-		Check: func(v *rdb.Value) *resp.Value {
-			if len(v.String) > keyspace.MaxStringBytes {
+		Check: func(v *rdb.Value, maxString int) *resp.Value {
+			if len(v.String) > maxString {
 				return &keyspace.ErrStringTooLong
 			}
 			return nil

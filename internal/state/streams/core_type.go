@@ -22,7 +22,7 @@ var Type = keyspace.DataType{
 	PrintRecord: printValueRecord,
 	Restorer: &keyspace.Restorer{
 		Holds: func(v *rdb.Value) bool { return v.Stream != nil },
-		Check: func(v *rdb.Value) *resp.Value { return checkRestoredStream(v.Stream) },
+		Check: func(v *rdb.Value, _ int) *resp.Value { return checkRestoredStream(v.Stream) },
 		Admit: func(tx *keyspace.Tx, name []byte, v *rdb.Value, checked *resp.Value) (*resp.Value, error) {
 			return txOf(tx).admitRestored(name, v.Stream, checked)
 		},

@@ -17,16 +17,16 @@ import (
 	"strings"
 
 	"millrace/admin"
-	"millrace/call"
+	"millrace/internal/base/limit"
 )
 
 // Limits of one row. A file may have any number of rows.
 const (
-	maxEntryBytes = call.MaxBytes // of all names and values
-	maxFields     = 1 << 16       // as for an entry of a stream
-	maxTableBytes = call.MaxBytes // of the text of a row in a table
-	maxJSONBytes  = 32 << 20      // of the text of an object; an escape takes six bytes for one
-	maxDepth      = 10_000        // of objects and arrays, as in encoding/json
+	maxEntryBytes = limit.CommandBytes           // of all names and values
+	maxFields     = 1 << 16                      // as for an entry of a stream
+	maxTableBytes = limit.CommandBytes           // of the text of a row in a table
+	maxJSONBytes  = 6*limit.CommandBytes + 2<<20 // of the text of an object; an escape takes six bytes for one
+	maxDepth      = 10_000                       // of objects and arrays, as in encoding/json
 )
 
 // Row is an entry that was read.

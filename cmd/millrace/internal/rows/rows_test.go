@@ -243,11 +243,11 @@ func TestFailedReadIsNoEnd(t *testing.T) {
 func TestLimits(t *testing.T) {
 	for _, c := range []struct{ head, unit, fails string }{
 		{`{"a":`, "[", "line 1: objects and arrays are nested more than 10,000 deep"},
-		{`{"a":"`, "x", "line 1: the object has more than 32 MiB"},
+		{`{"a":"`, "x", "line 1: the object has more than 104 MiB"},
 		{`{`, `"a":1,`, "line 1: the entry has more than 65,536 fields"},
-		{`{"a":"` + strings.Repeat("x", maxEntryBytes) + `"}`, " ", "line 1: the entry has 4,194,305 bytes"},
-		{"a,b\n1,\"", "some text\n", "line 2: the row has more than 4 MiB"},
-		{"", "x", "line 1: the row has more than 4 MiB"},
+		{`{"a":"` + strings.Repeat("x", maxEntryBytes) + `"}`, " ", "line 1: the entry has 17,825,793 bytes"},
+		{"a,b\n1,\"", "some text\n", "line 2: the row has more than 17 MiB"},
+		{"", "x", "line 1: the row has more than 17 MiB"},
 		{strings.Repeat("a,", maxFields+1) + "\n", "x\n", "more than 65,536 fields"},
 		{"", "\n", "white space"},
 	} {

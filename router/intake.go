@@ -1,0 +1,107 @@
+package router
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/internal/base/account"
+)
+
+// An intake slows the clients that send large commands or transactions at the same time, so that none has to be closed.
+// Their input may grow freely within a small part of the account. Beyond that part, only the connection that has the
+// turn is read from, and it keeps the turn until its command is answered. So one of them can always finish.
+//
+// For example, of twenty clients that each send 16 MiB, one or two are served, and the others wait with 256 KiB each.
+// Any goroutine may use an intake.
+type intake struct {
+	account *account.Account
+	stall   time.Duration // Limits.WriteStall
+
+	mu      sync.Mutex
+	holder  *turn     // guarded by mu, as all below; nil: nobody has the turn
+	since   time.Time // when the holder got it
+	waiting []*turn   // oldest first
+}
+
+// A turn is one command's place at the intake.
+type turn struct {
+	given chan struct{} // closed once it is the holder
+}
+
+const (
+	// freeShare is the part of the account, one in so many, within which input needs no turn. It is small, because
+	// each replica copies a write several times.
+	freeShare = 8
+	// intakeTick is the time between two looks for room.
+	intakeTick = 20 * time.Millisecond
+)
+
+// hasRoom reports whether the account can take so many more bytes without a turn.
+func (in *intake) hasRoom(more int) bool {
+	return in.account.Used()+int64(more) <= in.account.Limit()/freeShare
+}
+
+// holds reports whether t, which may be nil, has the turn.
+func (in *intake) holds(t *turn) bool {
+	if t == nil {
+		return false
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.holder == t
+}
+
+// await waits for the turn, for room for so many more bytes, or until ending is closed. The caller must release the result.
+func (in *intake) await(more int, ending <-chan struct{}) *turn {
+	t := &turn{given: make(chan struct{})}
+	in.mu.Lock()
+	in.waiting = append(in.waiting, t)
+	in.mu.Unlock()
+	tick := time.NewTicker(intakeTick)
+	defer tick.Stop()
+	for !in.hasRoom(more) {
+		in.pass(time.Now())
+		select {
+		case <-t.given:
+			return t
+		case <-tick.C:
+		case <-ending:
+			in.release(t)
+			return nil
+		}
+	}
+	in.release(t)
+	return nil
+}
+
+// release gives up the turn, or the place in the queue. t may be nil, or have lost the turn.
+func (in *intake) release(t *turn) {
+	if t == nil {
+		return
+	}
+	in.mu.Lock()
+	if in.holder == t {
+		in.holder = nil
+	}
+	in.waiting = slices.DeleteFunc(in.waiting, func(w *turn) bool { return w == t })
+	in.mu.Unlock()
+	in.pass(time.Now())
+}
+
+// pass gives the turn to the oldest that waits, if it is free or overdue. A client that stops within its command must not
+// hold up the others. But if the account is busy, the next one may push it over its limit, so the holder gets more time.
+func (in *intake) pass(now time.Time) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	most := in.stall / 30
+	if in.account.Busy() {
+		most = in.stall / 2
+	}
+	if len(in.waiting) == 0 || in.holder != nil && now.Sub(in.since) < most {
+		return
+	}
+	in.holder, in.since = in.waiting[0], now
+	in.waiting = slices.Delete(in.waiting, 0, 1)
+	close(in.holder.given)
+}

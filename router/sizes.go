@@ -1,0 +1,89 @@
+package router
+
+import (
+	"cmp"
+	"fmt"
+
+	"millrace/internal/base/level"
+	"millrace/internal/base/limit"
+	"millrace/resp"
+)
+
+// sizeLimits bounds the commands, transactions and watched keys of a client at one feature level.
+type sizeLimits struct {
+	limit.Sizes
+	// multiMemory bounds the memory of a MULTI's commands, because short arguments take far more than their bytes.
+	multiMemory int
+	// hint ends a refusal, and says what would raise a limit in bytes. It may be empty.
+	hint string
+}
+
+// newSizeLimits returns the limits at a level, for the configured ones and an account of so many bytes. With less than the
+// default account, the limits in bytes shrink in proportion, but not below those of the first level.
+func newSizeLimits(featureLevel uint8, set Limits, accountBytes int64) sizeLimits {
+	s, least := sizeLimits{Sizes: limit.At(featureLevel)}, limit.At(level.Three)
+	s.multiMemory = int(min(accountBytes, defaultAccount) * 3 / 4)
+	if featureLevel >= level.Four && accountBytes < defaultAccount {
+		shrink := func(n *int, least int) { *n = max(least, int(int64(*n)*accountBytes/defaultAccount)) }
+		shrink(&s.ValueBytes, least.ValueBytes)
+		shrink(&s.CommandBytes, least.CommandBytes)
+		shrink(&s.MultiBytes, least.MultiBytes)
+		shrink(&s.WatchedBytes, least.WatchedBytes)
+		s.hint = "; a node with more --memory takes more"
+	}
+	s.MultiCommands = cmp.Or(set.MultiCommands, s.MultiCommands)
+	s.MultiBytes = cmp.Or(set.MultiBytes, s.MultiBytes)
+	s.WatchedKeys = cmp.Or(set.Watched, s.WatchedKeys)
+	s.WatchedBytes = min(s.WatchedBytes, s.MultiBytes)
+	return s
+}
+
+// input returns the limits of a reader that keeps every command within s. The framing of a million arguments takes some MiB.
+func (s *sizeLimits) input() resp.Limits {
+	return resp.Limits{MaxBulk: s.CommandBytes, MaxCommand: s.CommandBytes + s.CommandBytes/2, SkipLarge: true}
+}
+
+// sizeLimits is activeSizes for a caller that can wait until the level is known.
+func (r *Router) sizeLimits() *sizeLimits {
+	r.awaitLevel()
+	return r.activeSizes()
+}
+
+// activeSizes returns the limits at the active feature level.
+func (r *Router) activeSizes() *sizeLimits {
+	if r.level != nil && r.level() < level.Four {
+		return &r.sizesBeforeFour
+	}
+	return &r.sizes
+}
+
+// tooLarge reports whether the arguments of a command have too many bytes.
+func (r *Router) tooLarge(argv [][]byte) bool {
+	size := words(argv)
+	return size > r.sizesBeforeFour.CommandBytes && size > r.sizeLimits().CommandBytes
+}
+
+func (s *sizeLimits) textCommand() string {
+	return fmt.Sprintf("ERR The command has more than %s%s", inMiB(s.CommandBytes), s.hint)
+}
+
+// textSkipped refuses a command that the reader has passed over.
+func (s *sizeLimits) textSkipped() string {
+	return fmt.Sprintf("ERR The command has more than %s or %d arguments%s", inMiB(s.CommandBytes), resp.DefaultLimits.MaxArgs, s.hint)
+}
+
+// textCall refuses a call that its shard has found too large.
+func (s *sizeLimits) textCall() string {
+	return "ERR The command, or the transaction, has more than " + inMiB(s.CallBytes)
+}
+
+func (s *sizeLimits) textMulti() string {
+	return fmt.Sprintf("ERR The transaction is larger than allowed: at most %d commands with %s, in %s of memory%s",
+		s.MultiCommands, inMiB(s.MultiBytes), inMiB(s.multiMemory), s.hint)
+}
+
+func (s *sizeLimits) textWatched() string {
+	return fmt.Sprintf("ERR More keys are watched than allowed: at most %d keys with %s%s", s.WatchedKeys, inMiB(s.WatchedBytes), s.hint)
+}
+
+func inMiB(bytes int) string { return fmt.Sprintf("%.4g MiB", float64(bytes)/(1<<20)) }

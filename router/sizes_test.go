@@ -1,0 +1,72 @@
+package router
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"millrace/internal/base/account"
+	"millrace/internal/base/level"
+)
+
+const textCallTooLarge = "ERR The command, or the transaction, has more than 56 MiB"
+
+func TestSizesFollowLevelAndMemory(t *testing.T) {
+	atThree := func(c *Config) { c.Level = func() uint8 { return level.Three } }
+	quarter := func(c *Config) { c.Account = account.New(defaultAccount / 4) }
+	for _, tc := range []struct {
+		name   string
+		change func(*Config)
+		bytes  int
+		want   string
+	}{
+		{"level 4", nil, 5 << 20, "+OK"},
+		{"level 3", atThree, 4 << 20, "-ERR The command has more than 4 MiB"},
+		{"little memory", quarter, 5 << 20, "-ERR The command has more than 4.25 MiB or 1048576 arguments; a node with more --memory takes more"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c, set := newRig(t, 1, tc.change).dial(), "SET k "+strings.Repeat("x", tc.bytes)
+			c.want(set, tc.want)
+			if tc.want != "+OK" {
+				c.want("MULTI", "+OK")
+				c.want(set, tc.want)
+				c.want("EXEC", "-EXECABORT Transaction discarded because of previous errors.")
+				c.want("EXISTS k", ":0")
+			}
+		})
+	}
+	var watch strings.Builder
+	for i := range 1001 {
+		fmt.Fprintf(&watch, " {k}%d", i)
+	}
+	newRig(t, 1, nil).dial().want("WATCH"+watch.String(), "+OK")
+	newRig(t, 1, atThree).dial().want("WATCH"+watch.String(), "-ERR More keys are watched than allowed: at most 1000 keys with 1 MiB")
+}
+
+// Together, the clients send twice what the account holds. One has stopped within its command, and loses its turn.
+func TestIntakeClosesNobody(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.Account, c.Limits.WriteStall = account.New(16<<20), 10*time.Second })
+	value := strings.Repeat("x", 1<<20)
+	g.dial().raw([]byte("*2\r\n$4\r\nECHO\r\n$4000000\r\n" + value + value))
+	var clients sync.WaitGroup
+	for i := range 16 {
+		c := g.dial()
+		clients.Go(func() {
+			if i%2 == 0 {
+				c.want("SET k "+value+value, "+OK")
+				return
+			}
+			c.want("MULTI", "+OK")
+			for range 16 {
+				c.want("SET k "+value[:128<<10], "+QUEUED")
+			}
+			c.want("EXEC", "["+strings.Repeat("+OK, ", 15)+"+OK]")
+		})
+	}
+	clients.Wait()
+	if n := g.r.stats.evicted.Load(); n > 0 {
+		t.Errorf("%d clients were closed", n)
+	}
+}
