@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"millrace/internal/base/wire"
 )
 
 // A record is the value of one item of the log. Its index is in its key.
@@ -40,7 +42,7 @@ func putRecord(dst []byte, l *raft.Log) {
 	dst[1] = byte(l.Type)
 	binary.BigEndian.PutUint64(dst[2:], l.Term)
 	binary.BigEndian.PutUint32(dst[10:], uint32(len(l.Data)))
-	n := copy(dst[recordHeaderLen:], l.Data)
+	n := wire.Copy(dst[recordHeaderLen:], l.Data)
 	copy(dst[recordHeaderLen+n:], l.Extensions)
 }
 

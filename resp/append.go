@@ -17,7 +17,7 @@ func Encode(v Value, proto int) []byte {
 
 // EncodedSize returns about how many bytes the encoding of v takes, rather more than fewer.
 func EncodedSize(v *Value) int {
-	const head = 12 // a type, a length and two line ends
+	const head = 13 // a type, a length and two line ends
 	n := head + len(v.Str)
 	for i := range v.Elems {
 		n += EncodedSize(&v.Elems[i])
@@ -154,7 +154,7 @@ func AppendMapLen(dst []byte, n, proto int) []byte {
 // AppendBulk appends b as a bulk string.
 func AppendBulk(dst, b []byte) []byte {
 	dst = appendLen(dst, '$', int64(len(b)))
-	dst = append(dst, b...)
+	dst = appendLarge(dst, b)
 	return append(dst, '\r', '\n')
 }
 

@@ -3,6 +3,7 @@ package resp
 import (
 	"bytes"
 	"io"
+	"runtime"
 )
 
 // buffer holds the bytes that were read from src and are not consumed yet, in
@@ -71,7 +72,7 @@ func (b *buffer) makeRoom(want int) {
 	switch {
 	case size != cap(b.data):
 		grown := make([]byte, n, size)
-		copy(grown, b.unread())
+		appendLarge(grown[:0], b.unread())
 		b.data, b.start = grown, 0
 	case b.start > 0 && (n == 0 || len(b.data) == size):
 		copy(b.data, b.unread())
@@ -88,11 +89,26 @@ func (b *buffer) sizeFor(want int) int {
 	case b.full && size < steadyBuffer:
 		return 2 * size
 	case n == size && want > n:
-		return min(2*size, roundUp(want, steadyBuffer))
+		// The halves of the final size end exactly there. Doubling could end just below it, and copy everything once more.
+		next := roundUp(want, steadyBuffer)
+		for next > 2*size {
+			next = (next + 1) / 2
+		}
+		return next
 	case n == size:
 		return 2 * size
 	}
 	return size
+}
+
+// appendLarge is append for bytes that may be many. The runtime cannot interrupt a copy, so it lets other goroutines run in between.
+func appendLarge(dst, b []byte) []byte {
+	const step = 512 << 10
+	for ; len(b) > step && cap(dst)-len(dst) >= len(b); b = b[step:] {
+		dst = append(dst, b[:step]...)
+		runtime.Gosched()
+	}
+	return append(dst, b...)
 }
 
 func roundUp(n, step int) int { return (n + step - 1) / step * step }

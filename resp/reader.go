@@ -172,7 +172,7 @@ func (r *Reader) takeWords() [][]byte {
 		for _, w := range chunk {
 			word := cmd[w.at : w.at+w.n]
 			if !inPlace {
-				data = append(data, word...)
+				data = appendLarge(data, word)
 				word = data[len(data)-w.n:]
 			}
 			argv = append(argv, word[:w.n:w.n])

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
+	"millrace/internal/base/wire"
 	"millrace/kv"
 )
 
@@ -57,7 +58,12 @@ type Batch struct {
 func NewBatch(b *pebble.Batch) Batch { return Batch{Reader{R: b}, b} }
 
 // Set implements kv.Batch.
-func (b Batch) Set(key, value []byte) error { return b.B.Set(key, value, nil) }
+func (b Batch) Set(key, value []byte) error {
+	op := b.B.SetDeferred(len(key), len(value))
+	copy(op.Key, key)
+	wire.Copy(op.Value, value)
+	return op.Finish()
+}
 
 // Delete implements kv.Batch.
 func (b Batch) Delete(key []byte) error { return b.B.Delete(key, nil) }

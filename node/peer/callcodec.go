@@ -227,14 +227,14 @@ func appendResult(b []byte, res *call.Result) []byte {
 	case res.Err != nil:
 	case res.Ends == nil:
 		b = append(b, codeReply)
-		return append(b, res.Reply...)
+		return wire.Append(b, res.Reply)
 	default:
 		b = append(b, codeReplies)
 		b = binary.BigEndian.AppendUint32(b, uint32(len(res.Ends)))
 		for _, end := range res.Ends {
 			b = binary.BigEndian.AppendUint32(b, uint32(end))
 		}
-		return append(b, res.Reply...)
+		return wire.Append(b, res.Reply)
 	}
 	if nl, ok := errors.AsType[*call.NotLeader](res.Err); ok {
 		b = append(b, codeNotLeader)

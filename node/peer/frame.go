@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"millrace/internal/base/sizes"
+	"millrace/internal/base/wire"
 	"millrace/internal/service/witness"
 )
 
@@ -252,8 +253,8 @@ func (fr *frameReader) fill(n int) error {
 }
 
 // part reads n bytes of the frame p, behind the head at fr.r. It returns p if it is complete. A payload of up to maxAppendBytes
-// gets its memory at once, so that it is never copied. A larger one takes at most twice the bytes that have arrived, or the size
-// of one part. In the end, its capacity is its length, because the Raft log keeps slices of it.
+// gets its memory at once, so that it is never copied. A larger one gets it once a sixteenth has arrived, and until
+// then at most twice its bytes, or the size of one part. In the end, its capacity is its length, because the Raft log keeps slices of it.
 func (fr *frameReader) part(p *partedFrame, n int) (frame, error) {
 	have := len(p.payload)
 	if n == 0 || n > p.whole-have {
@@ -262,11 +263,11 @@ func (fr *frameReader) part(p *partedFrame, n int) (frame, error) {
 	fr.r += frameSize
 	if have+n > cap(p.payload) {
 		room := p.whole
-		if room > maxAppendBytes {
-			room = min(room, max(2*have, have+n))
+		if room > maxAppendBytes && have < room/16 {
+			room = max(2*have, have+n)
 		}
 		grown := make([]byte, have, room)
-		copy(grown, p.payload)
+		wire.Copy(grown, p.payload)
 		p.payload = grown
 	}
 	p.payload = p.payload[:have+n]

@@ -47,5 +47,5 @@ func appendBytes16[T ~string | ~[]byte](b []byte, v T) []byte {
 
 func appendBytes32(b, v []byte) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(len(v)))
-	return append(b, v...)
+	return wire.Append(b, v)
 }

@@ -92,7 +92,7 @@ func (r *Reader) some(n uint64) []byte {
 
 // AppendBytes appends the length of b as a uvarint, and then b.
 func AppendBytes[T ~string | ~[]byte](dst []byte, b T) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
+	return Append(binary.AppendUvarint(dst, uint64(len(b))), b)
 }
 
 // AppendBool appends 1 for true and 0 for false.

@@ -404,10 +404,10 @@ func TestStringBounds(t *testing.T) {
 		t.Errorf("STRLEN: %s", got)
 	}
 	// An MGET returns no more than 64 MiB.
-	if n := len(r.Do("MGET" + strings.Repeat(" k", 16)).Elems); n != 16 {
+	if n := len(r.Do("MGET" + strings.Repeat(" k", 4)).Elems); n != 4 {
 		t.Errorf("MGET returns %d values", n)
 	}
-	if got := r.Show("MGET nokey" + strings.Repeat(" k", 17)); got != "-ERR the reply would take more than 64 MiB of memory; ask for fewer keys" {
+	if got := r.Show("MGET nokey" + strings.Repeat(" k", 5)); got != "-ERR the reply would take more than 64 MiB of memory; ask for fewer keys" {
 		t.Errorf("MGET: %.100s", got)
 	}
 }

@@ -2,13 +2,13 @@ package seglog
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/base/mutant"
+	"millrace/internal/base/wire"
 )
 
 const (
@@ -79,7 +79,7 @@ func (w *writer) growLocked(n int) []byte {
 		w.next = &group{frames: buffers.Get().(*[]byte), done: make(chan struct{})}
 	}
 	b := *w.next.frames
-	*w.next.frames = slices.Grow(b, n)[:len(b)+n]
+	*w.next.frames = wire.Grow(b, n)[:len(b)+n]
 	w.end += uint32(n)
 	return (*w.next.frames)[len(b):]
 }
