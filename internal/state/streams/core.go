@@ -87,6 +87,9 @@ type Notes struct {
 // The caller then sets the fields of the embedded transaction.
 func (tx *Tx) Reset(s *State, n *Notes) {
 	keyBuf, valueBuf, closedIter := tx.KeyBuf, tx.ValueBuf, tx.closedIter
+	if cap(valueBuf) > 1<<20 { // otherwise each shard would keep the room for its largest value
+		valueBuf = nil
+	}
 	unsettled, loosened, searches, ruled := tx.unsettled, tx.loosened, tx.searches, tx.ruled
 	*tx = Tx{}
 	tx.KeyBuf, tx.ValueBuf, tx.closedIter, tx.Observer = keyBuf, valueBuf, closedIter, tx
