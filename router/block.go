@@ -65,8 +65,8 @@ const (
 	// checks the streams once. So a null means that there were no entries, and not that the shard was busy
 	// or had no leader.
 	blockGrace = time.Second
-	// progressGrace is how long after the last progress of its shard such a call is given up. It covers a lost probe.
-	progressGrace = 1500 * time.Millisecond
+	// progressGrace is how long after the last progress of its shard such a call is given up. It covers a late probe.
+	progressGrace = 1250 * time.Millisecond
 	// settleTime bounds the wait for the answer to a canceled call, which may carry delivered entries.
 	settleTime = 500 * time.Millisecond
 	// maxBlockMS is the BLOCK time from which on a call waits for ever: 146 years.
@@ -137,7 +137,7 @@ func (b *blockedRead) sendAhead() {
 	end := b.blockEnd()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.calls.SendAhead(&b.jobs[0].Job, dispatch.Limits{Deadline: graced(end), BlockUntil: end}) {
+	if p.calls.SendAhead(&b.jobs[0].Job, dispatch.Limits{Deadline: graced(end), BlockUntil: end, Grace: progressGrace}) {
 		b.end = end
 	}
 }
@@ -248,7 +248,7 @@ func (b *blockedRead) startJobs(until int64) {
 		return
 	}
 	p := b.q.c.pipe
-	p.start(b.jobs, dispatch.Limits{Deadline: b.deadline(), BlockUntil: b.end})
+	p.start(b.jobs, dispatch.Limits{Deadline: b.deadline(), BlockUntil: b.end, Grace: b.grace()})
 	b.since = b.r.now()
 	b.waitUntil(until)
 	p.calls.Flush()

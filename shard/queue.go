@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -15,10 +14,10 @@ import (
 // with expensive ones (see requeue). The proposer owns the queue and guards it with its mutex.
 type writeQueue struct {
 	calls  []queued
-	bytes  int  // sum of their sizes
-	limit  int  // most calls that the next record takes, if not zero; see requeue
-	window int  // likewise, for all records until the queue is empty; it doubles with each
-	passed bool // the last record let small calls pass large ones
+	bytes  int   // sum of their sizes
+	groups []int // lengths of the runs of calls at the front that share no record with those behind; see requeue
+	window int   // most calls that the next record takes, if not zero; it doubles with each record
+	passed bool  // the last record let small calls pass large ones
 }
 
 // maxPassed bounds the calls that small ones pass for one record, because each of them has to be looked at.
@@ -56,7 +55,7 @@ func (q *writeQueue) pushFront(list []queued) {
 //
 //	record  A1 A2 | B1 A3 C1       stopped after A2
 //	queue   A4 C2                  came meanwhile
-//	then    B1 C1 C2 A3 A4
+//	then    B1 C1 | C2 | A3 A4
 //
 // The commands of blocked calls come last in a record (see serve.go). So that they get to run,
 // the next record takes no calls that came meanwhile. Nor does it take expensive calls while others wait, because
@@ -71,7 +70,7 @@ func (q *writeQueue) requeue(list []queued, ran int, expensive []uint32) {
 	last, first := split(list, isExpensive)
 	later, soon := split(q.calls, isExpensive)
 	q.calls, q.bytes = slices.Concat(first, soon, last, later), q.bytes+sizeOf(list)
-	q.limit, q.window = cmp.Or(len(first), len(soon)), 2*ran
+	q.groups, q.window = []int{len(first), len(soon)}, 2*ran
 }
 
 // promoteSmall moves the small calls that the next record takes to the front, and returns their number. It returns
@@ -117,8 +116,8 @@ func (q *writeQueue) promoteSmall(lim *Limits) int {
 // take moves the calls of the next record into a proposal. It returns nil if the queue is empty.
 func (q *writeQueue) take(lim *Limits) *proposal {
 	most := q.len()
-	if q.limit > 0 {
-		most, q.limit = min(most, q.limit), 0
+	if q.groups = slices.DeleteFunc(q.groups, func(n int) bool { return n == 0 }); len(q.groups) > 0 {
+		most = min(most, q.groups[0])
 	} else if small := q.promoteSmall(lim); small > 0 {
 		most = small
 	}
@@ -130,7 +129,9 @@ func (q *writeQueue) take(lim *Limits) *proposal {
 		size += q.calls[n].size
 	}
 	if n == q.len() {
-		q.window = 0
+		q.groups, q.window = nil, 0
+	} else if len(q.groups) > 0 {
+		q.groups[0] -= n
 	}
 	if n == 0 {
 		return nil

@@ -82,7 +82,7 @@ func TestExpensiveLanesComeLast(t *testing.T) {
 	maps.Copy(named, more)
 	p.queue = meanwhile.queue
 	p.queue.requeue(stopped.calls, 2, []uint32{'a'})
-	if got, want := recordsOf(p, named), "b1 c1 | c2 a3 a4"; got != want || p.queue.bytes != 0 {
+	if got, want := recordsOf(p, named), "b1 c1 | c2 | a3 a4"; got != want || p.queue.bytes != 0 {
 		t.Errorf("got the records %s, want %s; %d bytes are left", got, want, p.queue.bytes)
 	}
 }
@@ -91,11 +91,11 @@ func TestExpensiveLanesComeLast(t *testing.T) {
 func TestRecordsAfterCut(t *testing.T) {
 	p, named := queueOf("a2 a3 a4 a5 a6 a7")
 	stopped := p.queue.take(&p.cfg.Limits)
-	meanwhile, more := queueOf("a8 b1")
+	meanwhile, more := queueOf("a8 b1 c1 d1")
 	maps.Copy(named, more)
 	p.queue = meanwhile.queue
 	p.queue.requeue(stopped.calls, 1, []uint32{'a'})
-	if got, want := recordsOf(p, named), "b1 | a2 a3 a4 a5 | a6 a7 a8"; got != want {
+	if got, want := recordsOf(p, named), "b1 c1 | d1 | a2 a3 a4 a5 a6 a7 a8"; got != want {
 		t.Errorf("got the records %s, want %s", got, want)
 	}
 }
