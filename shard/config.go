@@ -360,7 +360,7 @@ type Timing struct {
 	Absent time.Duration // 10 s
 	// Hung is how long one record may run before the replica leaves the shard to the others, until the record ends.
 	// It is far above the time that the largest budget allows on a busy machine.
-	Hung time.Duration // 1 min
+	Hung time.Duration // 2 min
 }
 
 // maxAppendEntries is Raft's bound on the records of one append to a follower, and of one
@@ -424,7 +424,7 @@ func (t Timing) withDefaults() Timing {
 	orInt(&t.FlushWait, 2*time.Second)
 	orInt(&t.Cold, 5*time.Second)
 	orInt(&t.Absent, 10*time.Second)
-	orInt(&t.Hung, time.Minute)
+	orInt(&t.Hung, 2*time.Minute)
 	return t
 }
 
