@@ -3,6 +3,7 @@ package router
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"millrace/internal/base/account"
@@ -27,6 +28,7 @@ type intake struct {
 // A turn is one command's place at the intake.
 type turn struct {
 	given chan struct{} // closed once it is the holder
+	sent  atomic.Bool   // the command is complete, and waits for its shard, not for a client
 }
 
 const (
@@ -89,19 +91,23 @@ func (in *intake) release(t *turn) {
 	in.pass(time.Now())
 }
 
-// pass gives the turn to the oldest that waits, if it is free or overdue. A client that stops within its command must not
-// hold up the others. But if the account is busy, the next one may push it over its limit, so the holder gets more time.
+// pass gives the turn to the oldest that waits, if it is free or overdue.
 func (in *intake) pass(now time.Time) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	most := in.stall / 30
-	if in.account.Busy() {
-		most = in.stall / 2
-	}
-	if len(in.waiting) == 0 || in.holder != nil && now.Sub(in.since) < most {
+	if len(in.waiting) == 0 || in.holder != nil && !in.overdue(now) {
 		return
 	}
 	in.holder, in.since = in.waiting[0], now
 	in.waiting = slices.Delete(in.waiting, 0, 1)
 	close(in.holder.given)
+}
+
+// overdue reports whether the holder has had its time. A client that stops within its command must not hold up the others.
+// The holder gets more time if the next one would only wait for the shard too, or might push the account over its limit.
+func (in *intake) overdue(now time.Time) bool {
+	if in.holder.sent.Load() || in.account.Busy() {
+		return now.Sub(in.since) >= in.stall/2
+	}
+	return now.Sub(in.since) >= in.stall/30
 }

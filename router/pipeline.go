@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/command"
 	"millrace/internal/base/sizes"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
@@ -145,6 +146,7 @@ func (p *pipeline) endInput(q *request) {
 		p.releaseTurn()
 	default:
 		p.turnOf = q
+		p.turn.sent.Store(q.cmd != nil && !q.cmd.Is(command.Blocking))
 	}
 }
 
