@@ -59,10 +59,35 @@ func NewBatch(b *pebble.Batch) Batch { return Batch{Reader{R: b}, b} }
 
 // Set implements kv.Batch.
 func (b Batch) Set(key, value []byte) error {
+	if err := b.makeRoom(len(key) + len(value)); err != nil {
+		return err
+	}
 	op := b.B.SetDeferred(len(key), len(value))
 	copy(op.Key, key)
 	wire.Copy(op.Value, value)
 	return op.Finish()
+}
+
+// largeBatch is the size from which makeRoom grows a batch.
+const largeBatch = 4 << 20
+
+// makeRoom makes room for a write of n bytes in a large batch. Pebble would move the batch with one copy, which
+// stops the whole node for too long; see wire.Copy. The index has only offsets, so it stays valid.
+func (b Batch) makeRoom(n int) error {
+	need := b.B.Len() + n + 1 + 2*binary.MaxVarintLen32 // with the kind and the two lengths
+	if need < largeBatch {
+		return nil
+	}
+	old := b.B.Repr()
+	if need <= cap(old) {
+		return nil
+	}
+	grown := make([]byte, len(old), max(need+largeBatch/4, 2*len(old)))
+	wire.Copy(grown, old)
+	if err := b.B.SetRepr(grown); err != nil {
+		return fmt.Errorf("grow a batch: %w", err)
+	}
+	return nil
 }
 
 // Delete implements kv.Batch.

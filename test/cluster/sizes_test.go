@@ -212,7 +212,8 @@ func TestLargeTransactions(t *testing.T) {
 		wantCount(t, c, largeCount, "EXEC")
 		wantCount(t, c, largeCount, "DBSIZE")
 
-		if refusal := queueAll(t, c, largeCount, func(i int) []string { return []string{"WATCH", key(i)} }); refusal != "" {
+		four := func(i int) []string { return []string{"WATCH", key(4 * i), key(4*i + 1), key(4*i + 2), key(4*i + 3)} }
+		if refusal := queueAll(t, c, largeCount/4, four); refusal != "" {
 			t.Fatal(refusal)
 		}
 		mustValue(t, c, "DEL", key(largeCount-1))
