@@ -172,8 +172,8 @@ var (
 		"millrace group pending names its consumer; claim the entry, or give the group an ACK-TIMEOUT")
 	DeadLetters = kind("dead-letters", Warning, "A group has given entries up.",
 		"millrace dlq peek shows them with the reasons; mend the consumer, and run millrace dlq replay")
-	ScriptsOverBudget = kind("scripts-over-budget", Warning, "A script needed more work than one call may do, and was undone. A job queue that repeats this script stalls.",
-		"millrace config set script-budget 16 lets a backlog drain; see docs/reference/scripts.md")
+	ScriptsOverBudget = kind("scripts-over-budget", Warning, "A script needed more work or memory than one call may do, and was undone. A job queue that repeats this script stalls.",
+		"the error names the limit and its setting; mend the script, or raise that setting; see docs/reference/scripts.md")
 	PopsDropped = kind("pops-dropped", Warning, "A popped element was not confirmed, and could not return to its key. Unless its client had received it, a job is lost.",
 		"find what wrote another type to the key of a queue, or which mirror took it over; see docs/design/pops.md")
 )

@@ -38,6 +38,7 @@ type hosting struct {
 	replicas *replicas
 	disks    *disks
 	space    *space
+	limits   *limits
 	peers    *peer.Peers
 	common   shard.Config // the part that all replicas share
 	// status asks the leader of a shard for its status.
@@ -169,7 +170,8 @@ func (h *hosting) open(s *placement.Shard) error {
 	state.CountEvents(&h.replicas.counts.events)
 	state.CountJobEvents(&h.replicas.counts.jobs)
 	state.OnUnattended(h.replicas.unattended.Send)
-	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, func() bool { return h.space.lacking(s.ID) }))
+	state.ShareLargeCalls(&h.limits.largeCall)
+	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, h.limits.memoryBytes, func() bool { return h.space.lacking(s.ID) }))
 	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0
 	old, err := h.onDisk(s.ID)
 	if err != nil {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -17,6 +18,7 @@ type limits struct {
 	queued      *account.Account // of the memory of calls and replies for other nodes
 	largeRate   atomic.Int64     // Config.LargeRate, until CONFIG SET changes it
 	large       *shard.LargeReads
+	largeCall   sync.Mutex // see state.State.ShareLargeCalls
 }
 
 func newLimits(cfg *Config) *limits {

@@ -41,7 +41,7 @@ var parameterNotes = map[string]string{
 	"replica-read-only":          "`yes`.",
 	"requirepass":                "The password of the user `default`. CONFIG GET does not show it.",
 	"save":                       "Empty: there are no RDB snapshots.",
-	"script-budget":              "Multiplies the [budget of a script](scripts.md#budget), from 1 to 16.",
+	"script-budget":              "The [budget of a script](scripts.md#budget), from 1 to 16; 8 by default.",
 	"slave-read-only":            "`yes`.",
 	"slowlog-log-slower-than":    "Microseconds from which a command goes to the slow log; -1 logs none.",
 	"slowlog-max-len":            "Entries that the slow log keeps.",

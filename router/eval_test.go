@@ -176,6 +176,14 @@ func TestEvalObeysTheDiskLimitOfItsUser(t *testing.T) {
 	c.want("EVAL "+scriptPcall+" 1 k DEL k", ":1")
 }
 
+func TestEvalObeysTheScriptLimitOfItsUser(t *testing.T) {
+	c := newRig(t, 1, nil).dial()
+	const eval = "EVAL return(#('x'):rep(2^22)) 0"
+	c.want(eval, ":4194304")
+	c.want("ACL SETUSER default limit:script=5ms", "+OK")
+	c.wantStart(eval, "-OVERBUDGET The script needs more than the work of about 5 ms")
+}
+
 func TestMayWrite(t *testing.T) {
 	for line, want := range map[string]bool{"EVAL s 0": true, "EVALSHA s 0": true, "SCRIPT FLUSH": true, "EVAL_RO s 0": false, "SCRIPT EXISTS s": false} {
 		cmd, _ := Commands().Lookup(argvOf(line))

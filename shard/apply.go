@@ -403,6 +403,9 @@ func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follo
 	if m, ok := a.cfg.Machine.(interface{ IgnoreBudget(yes bool) }); ok && mutant.BudgetOnLeaderOnly {
 		m.IgnoreBudget(follows)
 	}
+	if m, ok := a.cfg.Machine.(memoryBounded); ok {
+		m.SetMemoryHalvings(c.Halvings)
+	}
 	replies, refusal, err := a.cfg.Machine.Apply(kv, at.ClockMS, c.Commands)
 	if err != nil {
 		return v, 0, err

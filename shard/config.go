@@ -55,6 +55,13 @@ type Leveled interface {
 	SetLevel(level uint8)
 }
 
+// A Machine may bound the memory of a call. If it implements smallLeader, it says how much less than usual this node can afford.
+// The leader writes that into each call, and every replica hands it to its memoryBounded machine.
+type (
+	smallLeader   interface{ OwnMemoryHalvings() uint8 }
+	memoryBounded interface{ SetMemoryHalvings(n uint8) }
+)
+
 // Causal is implemented by a Machine with commands that follow from records of other shards.
 type Causal interface {
 	// Cause returns the time of the record that a command follows from, or zero. The leader tries not to stamp the

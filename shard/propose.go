@@ -290,9 +290,15 @@ func (p *proposer) encode(prop *proposal) raft.Log {
 	data := format.AppendHeader(make([]byte, 0, prop.bytes+format.MaxExtensionLen), format.Record{
 		Level: active, Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term, NowMS: p.clock.now(),
 	}, len(prop.calls))
+	var halvings uint8
+	if m, ok := p.cfg.Machine.(smallLeader); ok && active >= level.Four {
+		halvings = m.OwnMemoryHalvings()
+	}
 	for i := range prop.calls {
 		c := prop.calls[i].call
-		data = format.AppendCall(data, format.CallOf(c))
+		stored := format.CallOf(c)
+		stored.Halvings = halvings
+		data = format.AppendCall(data, stored)
 		p.meter.call(c.Cmds[0])
 	}
 	p.meter.bytes.Add(uint64(len(data)))

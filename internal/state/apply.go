@@ -27,8 +27,6 @@ var ErrUnknownCommand = errors.New("stream: unknown command in a record")
 var (
 	errWork = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d steps, about %d seconds of work; "+
 		"send it in parts", keyspace.MaxWork, keyspace.MaxWorkSeconds))
-	errMemory = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d MiB of memory, or %d MiB of replies; "+
-		"send it in parts, or read without MULTI", keyspace.MaxMemory>>20, keyspace.MaxReplies>>20))
 	errLevel3Budget = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d steps or %d MiB of replies and new values; "+
 		"send it in parts, or read without MULTI", keyspace.MaxCallCost, keyspace.MaxCallReplyBytes>>20))
 	errLargeReply = resp.Err(fmt.Sprintf("ERR the reply would take more than %d MiB of memory; name fewer IDs at a time", keyspace.MaxLargeCost*keyspace.ReplyUnit>>20))
@@ -57,7 +55,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		point = s.store.Save(b)
 	}
 	if undoable && tx.needsMeter(cmds) {
-		tx.StartMeter(cmp.Or(s.maxWork, keyspace.MaxWork), cmp.Or(s.maxMemory, keyspace.MaxMemory))
+		tx.StartMeter(cmp.Or(s.maxWork, keyspace.MaxWork), keyspace.NewMemory(cmp.Or(s.maxMemory, keyspace.MaxMemory), s.halvings))
 		defer tx.StopMeter()
 	}
 	if err == nil && len(cmds) > 1 {
@@ -113,6 +111,8 @@ func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {
 		tx.Budget, undoable = keyspace.MaxCallCost, true
 	} else if c, _ := Lookup(partition.Inner(cmds[0])); c != nil && c.Is(command.Large) {
 		tx.Budget, undoable = keyspace.MaxLargeCost, true
+	} else if tx.Level >= level.Four && onlyInExec(c) {
+		tx.Budget, undoable = keyspace.MaxCallCost, true
 	}
 	if mutant.BudgetOnLeaderOnly && tx.state.spendthrift {
 		tx.Budget, undoable = math.MaxInt, false
@@ -126,8 +126,15 @@ func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {
 
 // needsMeter reports whether a write has the budgets of level 4 for an EXEC or a script, in place of those from setBudget.
 func (tx *call) needsMeter(cmds [][][]byte) bool {
-	return tx.Level >= level.Four && tx.Budget < math.MaxInt && (len(cmds) > 1 || script.IsEval(cmds[0]))
+	if tx.Level < level.Four || tx.Budget == math.MaxInt {
+		return false
+	}
+	return len(cmds) > 1 || script.IsEval(cmds[0]) || onlyInExec(invoke(cmds[0]).Cmd)
 }
+
+// onlyInExec reports whether a call with the one command c, which may be nil, must be an EXEC. That holds for the removal of a
+// range of members, because otherwise the router sends steps.
+func onlyInExec(c *keyspace.Command) bool { return c != nil && c.Step != nil && c.Group == "sorted-set" }
 
 // firstRedirect returns the first redirect that one of the commands would get now, as a refusal, or nil.
 func (tx *call) firstRedirect(cmds [][][]byte) (*resp.Value, error) {
@@ -192,12 +199,12 @@ func (tx *call) refusalOfUndone(cmds int) *resp.Value {
 	switch refusal := tx.state.scripts.Refusal(tx.base()); {
 	case refusal != nil:
 		return refusal
-	case cmds == 1:
+	case cmds == 1 && !tx.Metered():
 		return &errLargeReply
 	case tx.Level < level.Four:
 		return &errLevel3Budget
 	case tx.Memory.Exceeded:
-		return &errMemory
+		return memoryRefusal(&tx.Memory)
 	}
 	return &errWork
 }

@@ -29,7 +29,7 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 	tx := s.reading(v, nowMS)
 	tx.Within, tx.Scratch = within, 0
 	if len(cmds) > 1 {
-		tx.Budget, tx.Memory.Budget = keyspace.MaxWork, keyspace.MaxMemory
+		tx.Budget, tx.Memory = keyspace.MaxWork, keyspace.NewMemory(keyspace.MaxMemory, 0)
 	}
 	if len(cmds) == 1 {
 		replies = tx.reply[:]

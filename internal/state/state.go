@@ -33,6 +33,8 @@ type State struct {
 	lookups *keyspace.Lookups // of reads; nil: not counted
 	changes *atomic.Uint64    // see CountChanges; nil: not counted
 
+	halvings uint8 // see SetMemoryHalvings
+
 	spendthrift         bool   // see IgnoreBudget
 	maxWork, maxMemory  int    // see LowerBudgets
 	markToken, markRate uint64 // see Marked

@@ -45,6 +45,17 @@ var patterns = []*pattern{
 		e.send(1, "EXEC")
 		e.read()
 	}},
+	{name: "greedy-scripts", short: true, clients: 12, run: func(e *enemy) {
+		e.send(1, "EVAL", "local t = {} for i = 1, 1e9 do t[i] = {i} end", "1", e.name("stream"))
+		e.send(1, "EVAL", "local s = ('x'):rep(1e5) for i = 1, 1e9 do redis.call('set', '{' .. KEYS[1] .. '}' .. i, s) end", "1", e.name("stream"))
+		e.read()
+	}},
+	{name: "exec-of-writes", clients: 12, run: func(e *enemy) {
+		e.send(1, "MULTI")
+		e.send(200, "SETRANGE", "{"+e.name("stream")+"}string", "16000000", "x")
+		e.send(1, "EXEC")
+		e.read()
+	}},
 	{name: "exec-of-reads", clients: 12, run: func(e *enemy) {
 		e.send(1, "MULTI")
 		e.send(200, "XRANGE", e.name("stream"), "-", "+")

@@ -19,11 +19,10 @@ func connect(t *testing.T, s *nodes) *redis.Client {
 	return c
 }
 
-// Laravel moves all due jobs in one script. The default budget refuses that, and the setting lets all jobs run.
+// Laravel moves all due jobs in one script. That fits the default budget.
 func TestLaravelBacklog(t *testing.T) {
 	parallel(t)
 	s := startNodes(t, firstDatabase)
-	c := connect(t, s)
 	a := laravel
 	a.workers = 8
 	r := newRun(t, a, s.url(1))
@@ -33,21 +32,12 @@ func TestLaravelBacklog(t *testing.T) {
 	for number := range backlog {
 		r.acked = append(r.acked, number+1)
 	}
-	if err := r.command(t.Context(), "php", "artisan.php", "queue:work", "--once").Run(); err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(r.read("log"), "OVERBUDGET") {
-		t.Error("the worker has not logged the refusal")
-	}
-	if n, err := c.ZCard(t.Context(), "queues:default:delayed").Result(); n != backlog {
-		t.Fatalf("%d delayed jobs after the refusal: %v", n, err)
-	}
-	if err := c.ConfigSet(t.Context(), "script-budget", "16").Err(); err != nil {
-		t.Fatal(err)
-	}
 	began := time.Now()
 	r.startWorkers()
 	r.mustFinish()
+	if strings.Contains(r.read("log"), "OVERBUDGET") {
+		t.Error("a script was refused")
+	}
 	t.Logf("in %v", time.Since(began).Round(time.Second))
 }
 

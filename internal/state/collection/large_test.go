@@ -90,9 +90,7 @@ func TestElementsBounds(t *testing.T) {
 	r := largeElements(t, 12_000)
 	const tooMany = "-ERR the step would go over more than 10000 elements of hashes and sorted sets, or 16 MiB of their keys; " +
 		"take fewer at a time, and read large ones without MULTI"
-	for _, line := range []string{
-		"ZREMRANGEBYSCORE z 1 11000", "ZREMRANGEBYRANK z 0 10999", "ZREMRANGEBYRANK z 0 -2", "ZPOPMIN z 12000", "ZPOPMAX z 10001",
-	} {
+	for _, line := range []string{"ZPOPMIN z 12000", "ZPOPMAX z 10001"} {
 		if got := r.Show(line); got != tooMany {
 			t.Errorf("%s: %.100s", line, got)
 		}
@@ -228,8 +226,8 @@ func TestZSetQueue(t *testing.T) {
 	r.Check(t)
 }
 
-// Below level 4, all commands of an EXEC share the bound of walked elements.
-func TestWalksOfAnExecAtLevel3(t *testing.T) {
+// Below level 4, all commands of an EXEC share the bound of walked elements. From then on only its budget counts.
+func TestWalksOfAnExec(t *testing.T) {
 	r := statetest.NewRig(t)
 	r.State.SetLevel(3)
 	r.Run(members("ZADD", "z", 1, 6000))
@@ -237,6 +235,10 @@ func TestWalksOfAnExecAtLevel3(t *testing.T) {
 	if len(replies[0].Elems) != 6000 || !replies[1].IsErr() || replies[2].Int != 6000 {
 		t.Errorf("%d members, %.50s, %v", len(replies[0].Elems), resp.Print(replies[1], 2), replies[2])
 	}
+	r.Run(members("ZADD", "z", 6001, 12_000))
+	r.WantShown("ZREMRANGEBYRANK z 0 -2", "more than 10000 elements")
+	r.State.SetLevel(4)
+	r.WantShown("ZREMRANGEBYRANK z 0 -2", ":11999")
 }
 
 // TestRemoveLargeMembers removes more bytes than one step may. A step stops, and a script pays from its budget.
@@ -246,7 +248,7 @@ func TestRemoveLargeMembers(t *testing.T) {
 		c.Run(statetest.Argv("ZADD", "z", fmt.Sprint(i), fmt.Sprint(i, strings.Repeat("x", 60_000))))
 	}
 	const remove = `return redis.call('zremrangebyrank', KEYS[1], 0, ARGV[1])`
-	c.WantShown("ZREMRANGEBYRANK z 0 299", "16 MiB")
+	c.WantShown("ZPOPMIN z 300", "16 MiB")
 	c.WantShown("_SETTING script-budget 2", "OK")
 	c.Want(remove, "1 z 590", "OVERBUDGET")
 	c.Want(remove, "1 z 299", ":300")

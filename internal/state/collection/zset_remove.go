@@ -122,7 +122,7 @@ type taken struct {
 func newTaken(tx *keyspace.Tx, m *meta, left int64) taken {
 	t := taken{left: left, keyBytes: len(m.Prefix), mostBytes: maxStepBytes}
 	if tx.BudgetOnly() {
-		t.mostBytes = min((tx.Budget-tx.Spent)*keyspace.WriteUnit, tx.MemoryLeft())
+		t.mostBytes = min((tx.Budget-tx.Spent)*keyspace.WriteUnit, tx.Memory.Left())
 	}
 	return t
 }
@@ -165,8 +165,8 @@ func dropTaken(tx *keyspace.Tx, m *meta, t *taken) (*resp.Value, error) {
 }
 
 // ZREMRANGEBYSCORE key min max: removes the members of the sorted set at key with scores from min to
-// max, and answers how many there were. All of them go at once, however many they are; otherwise one
-// command removes at most keyspace.MaxElements. Outside MULTI, the router sends steps instead (see zremScores).
+// max, and answers how many there were. All of them go at once, however many they are; otherwise the
+// budget of the EXEC bounds them, or keyspace.MaxElements below level 4. Outside MULTI, the router sends steps instead (see zremScores).
 var zremrangebyscore = keyspace.Command{
 	Command: command.Command{
 		Name: "zremrangebyscore", Arity: 4, Flags: command.Write,

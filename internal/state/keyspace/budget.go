@@ -59,7 +59,7 @@ func (tx *Tx) StepRead(n int) error { return tx.Step(n / ReadUnit) }
 // StepWrite takes the units for a value of n bytes that the command is about to write. The value may
 // be far larger than the arguments of the command: SETRANGE k 4194303 x writes 4 MiB.
 func (tx *Tx) StepWrite(n int) error {
-	if n > tx.Memory.left() {
+	if n > tx.Memory.Left() {
 		tx.exceedMemory()
 	}
 	return tx.Step(n / WriteUnit)

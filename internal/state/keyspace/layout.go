@@ -61,7 +61,9 @@ func appendMetaKey(dst, name []byte) []byte {
 func MetaKey(name []byte) []byte { return appendMetaKey(make([]byte, 0, 4+len(name)), name) }
 
 // TooShort reports whether no record has so short a key. Only the metadata of the empty name has nothing after n.
-func TooShort(key []byte) bool { return len(key) <= metaPrefixLen && string(key) != string(MetaKey(nil)) }
+func TooShort(key []byte) bool {
+	return len(key) <= metaPrefixLen && string(key) != string(MetaKey(nil))
+}
 
 // ValuePrefix returns the prefix of all records of a value: slot, ValueLen and number. slot is
 // that of the value's name.

@@ -6,45 +6,69 @@ import "math"
 // what stays until the call ends: its writes, the keys that it has changed, its replies, and the objects of the running script.
 // The sizes are constants, so that all replicas count alike.
 const (
-	// MaxMemory is the budget in bytes.
+	// MaxMemory is the budget in bytes, unless the leader has little memory; see Memory.Halvings.
 	MaxMemory = 256 << 20
 	// MaxReplies is the part of it that replies may take. The leader also holds them in encoded form.
-	MaxReplies = 64 << 20
+	MaxReplies = MaxMemory / repliesShare
 
-	writeBytes = 56  // of a write in the index of a batch, beside its key and value
-	keyBytes   = 320 // of a changed Key with the write of its metadata, beside its name
+	repliesShare = 4
+	// largeMemory is the memory beyond which only one call of a node runs at a time; see Store.LargeCall.
+	largeMemory = 32 << 20
+
+	writeBytes  = 56   // of a write in the index of a batch, beside its key and value
+	keyBytes    = 320  // of a changed Key with the write of its metadata, beside its name
+	streamBytes = 2048 // more, if it is a stream
 )
 
-// Memory is the account of the memory of a call, in bytes.
+// Memory is the account of the memory of a call, in bytes. The zero value counts nothing.
 type Memory struct {
-	Budget   int  // zero: memory is not counted
+	Budget      int
+	ReplyBudget int // the part of Budget for replies to the client
+	// Halvings is how often the usual budget was halved, because the leader has less memory than the default.
+	Halvings uint8
+
 	Held     int  // includes replies
 	Exceeded bool // whether the call has ended for lack of memory, and not of units
 	replies  int
+	large    bool // whether the call has taken Store.LargeCall
 }
 
-func (m *Memory) left() int {
+// NewMemory returns an account with a budget of so many bytes before the halvings.
+func NewMemory(bytes int, halvings uint8) Memory {
+	m := Memory{Halvings: halvings}
+	m.Raise(bytes)
+	return m
+}
+
+// Raise raises the budget to so many bytes before the halvings, unless it is higher.
+func (m *Memory) Raise(bytes int) {
+	m.Budget = max(m.Budget, bytes>>m.Halvings)
+	m.ReplyBudget = m.Budget / repliesShare
+}
+
+// Left returns the bytes that the call may still take.
+func (m *Memory) Left() int {
 	if m.Budget == 0 {
 		return math.MaxInt
 	}
 	return max(m.Budget-m.Held, 0)
 }
 
-// ReplyBudget returns the bytes that all replies of the call may take. It grows with a budget above the default.
-func (m *Memory) ReplyBudget() int { return max(MaxReplies, m.Budget/(MaxMemory/MaxReplies)) }
-
 // Hold takes n bytes of memory, and reports whether the call may go on. A negative n gives bytes back.
 func (tx *Tx) Hold(n int) bool {
-	if m := &tx.Memory; m.Budget > 0 {
-		if m.Held += n; m.Held > m.Budget {
-			tx.exceedMemory()
-		}
+	m := &tx.Memory
+	if m.Budget > 0 {
+		m.Held += n
+	}
+	switch {
+	case m.Held > m.Budget:
+		tx.exceedMemory()
+	case m.Held > largeMemory && !m.large && tx.Metered() && tx.Store.LargeCall != nil:
+		tx.Store.LargeCall.Lock()
+		m.large = true
 	}
 	return tx.Spent <= tx.Budget
 }
-
-// MemoryLeft returns the bytes that the call may still take.
-func (tx *Tx) MemoryLeft() int { return tx.Memory.left() }
 
 // exceedMemory ends the call. It spends all units, so that each command stops at its next step.
 func (tx *Tx) exceedMemory() {
@@ -66,7 +90,17 @@ func (tx *Tx) holdReply(n int) {
 func (tx *Tx) replyRoom() int {
 	m := &tx.Memory
 	if m.Budget == 0 || tx.InScript {
-		return m.left()
+		return m.Left()
 	}
-	return min(m.left(), max(m.ReplyBudget()-m.replies, 0))
+	return min(m.Left(), max(m.ReplyBudget-m.replies, 0))
+}
+
+// holdChanged takes the price of a key that the call has changed.
+func (tx *Tx) holdChanged(k *Key) {
+	n := keyBytes + 2*len(k.Name)
+	if k.Type == TypeStream {
+		n += streamBytes
+	}
+	tx.Spend(writeCost + n/(4*WriteUnit))
+	tx.Hold(n)
 }

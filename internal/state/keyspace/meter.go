@@ -17,6 +17,8 @@ const (
 	lookupCost = 3
 	// versionsUnit is how many deleted or overwritten versions a read may pass for one unit.
 	versionsUnit = 12
+	// cachedSpots is about how many writes of a batch fit the processor's caches. In a larger one, reads and writes cost more.
+	cachedSpots = 50_000
 	// spotBytes is the memory of a spot in a meter.
 	spotBytes = 96
 )
@@ -55,7 +57,7 @@ func spotOf(key []byte) (p spot) {
 func (p spot) less(q spot) bool { return bytes.Compare(p.key[:], q.key[:]) < 0 }
 
 // StartMeter gives an EXEC or a script its budgets. The caller has flushed all changed keys.
-func (tx *Tx) StartMeter(units, bytes int) {
+func (tx *Tx) StartMeter(units int, memory Memory) {
 	m := &tx.Store.meter
 	if m.written == nil {
 		m.written = btree.NewG(16, spot.less)
@@ -67,7 +69,7 @@ func (tx *Tx) StartMeter(units, bytes int) {
 	}
 	m.Batch, m.tx, m.modified = tx.Batch, tx, tx.Store.Sys.Modified
 	tx.KV, tx.Batch = m, m
-	tx.Budget, tx.Memory = units, Memory{Budget: bytes}
+	tx.Budget, tx.Memory = units, memory
 	clear(m.named[:])
 }
 
@@ -76,6 +78,10 @@ func (tx *Tx) StopMeter() {
 	if m := &tx.Store.meter; m.Batch != nil {
 		tx.KV, tx.Batch, m.Batch = m.Batch, m.Batch, nil
 		m.written.Clear(true)
+	}
+	if tx.Memory.large {
+		tx.Memory.large = false
+		tx.Store.LargeCall.Unlock()
 	}
 }
 
@@ -133,13 +139,14 @@ func (m *meter) pay(key []byte, valueLen int, deleted bool) {
 		} else {
 			size += spotBytes
 		}
+		m.tx.Spend(m.written.Len() / (4 * cachedSpots))
 	}
 	m.tx.Spend(writeCost)
 	m.tx.Hold(size)
 }
 
-// Get implements kv.Reader. A record that the call has written is found at once, unless it is deleted: then the storage passes its
-// older versions.
+// Get implements kv.Reader. A record that the call has written is found in the batch. If it is deleted, the storage also passes
+// its older versions.
 func (m *meter) Get(key []byte) ([]byte, bool, error) {
 	if m.isMetered(key) {
 		switch p, written := m.written.Get(spotOf(key)); {
@@ -149,6 +156,8 @@ func (m *meter) Get(key []byte) ([]byte, bool, error) {
 			m.tx.Spend(lookupCost)
 		case p.deleted:
 			m.tx.Spend(lookupCost + int(p.writes)/versionsUnit)
+		default:
+			m.tx.Spend(1 + min(m.written.Len()/cachedSpots, lookupCost))
 		}
 	}
 	return m.Batch.Get(key)

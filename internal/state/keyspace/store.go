@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"sync"
 
 	"millrace/kv"
 )
@@ -35,6 +36,9 @@ type Store struct {
 	Published []byte
 	// JobEvents is nil if they are not counted.
 	JobEvents *JobEvents
+	// LargeCall is shared by the shards of a node, or nil. A call holds it while it takes much memory, so that several such calls
+	// do not add up. Waiting for it changes no result.
+	LargeCall sync.Locker
 
 	cached map[string]*Key // the decoded keys, by name
 	// dropped are names that were removed or missed lately, and not added again. Pebble steps over all versions of a deleted record, and

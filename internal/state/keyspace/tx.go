@@ -249,8 +249,7 @@ func (tx *Tx) QueueFlush(k *Key) {
 		k.dirty = true
 		tx.Store.dirty = append(tx.Store.dirty, k)
 		if tx.Metered() {
-			tx.Spend(writeCost)
-			tx.Hold(keyBytes + 2*len(k.Name))
+			tx.holdChanged(k)
 		}
 	}
 }

@@ -80,7 +80,8 @@ func raiseBudget(tx *keyspace.Tx) error {
 		tx.Budget = max(tx.Budget, factor*keyspace.MaxLargeCost)
 		return err
 	}
-	tx.Budget, tx.Memory.Budget = max(tx.Budget, s.left.units), max(tx.Memory.Budget, s.left.bytes)
+	tx.Budget = max(tx.Budget, s.left.units)
+	tx.Memory.Raise(s.left.bytes)
 	return err
 }
 
@@ -108,9 +109,13 @@ func (a *allowance) refusal(tx *keyspace.Tx) resp.Value {
 	setting := fmt.Sprintf("the parameter %s (it is %d, of at most %d)", BudgetSetting, a.factor, maxBudgetFactor)
 	switch {
 	case tx.Memory.Exceeded:
-		memory := fmt.Sprintf("%d MiB of memory", a.factor*factorBytes>>20)
-		if replies := tx.Memory.ReplyBudget(); replies < a.factor*factorBytes {
-			memory += fmt.Sprintf(" or %d MiB of replies", replies>>20)
+		m, bytes := &tx.Memory, a.factor*factorBytes
+		if whole := max(bytes, keyspace.MaxMemory) >> m.Halvings; whole < bytes {
+			bytes, setting = whole, "--memory of the nodes"
+		}
+		memory := fmt.Sprintf("%d MiB of memory", bytes>>20)
+		if m.ReplyBudget < bytes {
+			memory += fmt.Sprintf(" or %d MiB of replies", m.ReplyBudget>>20)
 		}
 		return resp.Err(fmt.Sprintf(undone, memory, setting))
 	case a.limitMS > 0:

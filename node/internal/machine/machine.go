@@ -8,17 +8,18 @@ import (
 	"millrace/shard"
 )
 
-// New returns the machine over state. The leader calls noSpace to learn whether the shard refuses commands
+// New returns the machine over state, on a node with so much memory. The leader calls noSpace to learn whether the shard refuses commands
 // that need room. In a build with the tag faults, the machine cannot apply some records.
-func New(state *state.State, noSpace func() bool) shard.Machine {
-	return withFaults(streamMachine{state, noSpace})
+func New(state *state.State, memoryBytes int64, noSpace func() bool) shard.Machine {
+	return withFaults(streamMachine{state, noSpace, memoryBytes})
 }
 
 // streamMachine hands the state machine of Redis Streams to a shard. Package state does
 // not know the shard's interfaces, so its blocked commands are passed on here.
 type streamMachine struct {
 	*state.State
-	noSpace func() bool // whether the shard refuses commands that need room
+	noSpace     func() bool // whether the shard refuses commands that need room
+	memoryBytes int64       // of the node
 }
 
 var (
@@ -43,6 +44,9 @@ func (m streamMachine) Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int
 	}
 	return argv, againMS, err
 }
+
+// OwnMemoryHalvings returns how often this node, as the leader, halves the budget of memory of a call.
+func (m streamMachine) OwnMemoryHalvings() uint8 { return state.MemoryHalvings(m.memoryBytes) }
 
 // Block implements shard.Blocker.
 func (m streamMachine) Block(argv [][]byte) shard.Blocked { return m.State.Block(argv) }

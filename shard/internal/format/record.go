@@ -29,9 +29,11 @@ import (
 //	| u8     | u64    | u64   | u64   | i64   | u32    |         |
 //	+--------+--------+-------+-------+-------+--------+---------+
 //
-//	a call:     flags u8 (1: multi, 2: end of the log, 4: request ID) | request ID | number of commands | commands
+//	a call:     flags u8 (1: multi, 2: end of the log, 4: request ID, 8 and 16: halvings) | request ID | number of commands | commands
 //	a request ID:  RESP version u8 | sender u64 | serial u64; only with its flag, from level 3 on
 //	a command:  number of arguments | arguments, each its length and its bytes
+//
+// The halvings are a number from 0 to 3, and 0 below level 4; see Call.Halvings.
 //
 // level is the feature level that was active when the record was made. It says how the rest is read.
 // origin and seq find the calls that wait for the replies, on the replica that proposed
@@ -47,6 +49,9 @@ const (
 
 	flagRequestID = 1 << 2
 	requestIDLen  = 17
+
+	halvingsShift = 3
+	halvingsMask  = 3 << halvingsShift
 )
 
 // ErrRecord is returned for bytes that are not a record this version knows.
@@ -66,6 +71,9 @@ type Call struct {
 	Multi    bool // its commands take effect together, as one transaction
 	Ends     bool // it splits the shard; see shard/end.go
 	Commands [][][]byte
+	// Halvings is how often the call's budget of memory is halved, because its author has little memory. It stands in the
+	// record because all replicas must refuse the same calls.
+	Halvings uint8
 
 	// Proto is the RESP version in which replicas keep the reply. It is zero in a call without a request ID.
 	Proto          uint8
@@ -99,7 +107,7 @@ func CallOf(c *call.Call) Call {
 
 // AppendCall appends a call to a record.
 func AppendCall(dst []byte, c Call) []byte {
-	var flags byte
+	flags := c.Halvings << halvingsShift & halvingsMask
 	if c.Multi {
 		flags |= flagMulti
 	}
@@ -207,7 +215,7 @@ func (d *Decoder) Decode(data []byte) (Record, error) {
 	calls, cmds, args := slices.Grow(d.calls[:0], int(ncalls)), slices.Grow(d.cmds[:0], ncmds), slices.Grow(d.args[:0], nargs)
 	for range ncalls {
 		flags, first := r.U8(), len(cmds)
-		c := Call{Multi: flags&flagMulti != 0, Ends: flags&flagEnd != 0}
+		c := Call{Multi: flags&flagMulti != 0, Ends: flags&flagEnd != 0, Halvings: flags & halvingsMask >> halvingsShift}
 		if flags&flagRequestID != 0 {
 			c.Proto, c.Sender, c.Serial = r.U8(), r.U64(), r.U64()
 		}
@@ -239,7 +247,7 @@ func measureCalls(r wire.Reader, ncalls uint32) (cmds, args int, err error) {
 			r.Take(requestIDLen - 1)
 		}
 		ncmds := r.Uvarint()
-		r.Require(flags&^(flagMulti|flagEnd|flagRequestID) == 0 && ncmds > 0)
+		r.Require(flags&^(flagMulti|flagEnd|flagRequestID|halvingsMask) == 0 && ncmds > 0)
 		for ; ncmds > 0 && !r.Bad; ncmds-- {
 			nargs := r.Uvarint()
 			r.Require(nargs > 0)
@@ -281,6 +289,9 @@ func PrintRecord(data []byte) string {
 		}
 		if c.Ends {
 			b.WriteString(" split")
+		}
+		if c.Halvings != 0 {
+			fmt.Fprintf(&b, " memory=1/%d", 1<<c.Halvings)
 		}
 		if c.Proto != 0 {
 			fmt.Fprintf(&b, " request=%016x/%d", c.Sender, c.Serial)
