@@ -20,6 +20,9 @@ import (
 //     anywhere in the reply of an EXEC or a script. Its clients take every reply for success.
 //
 // The client gets the replies to all earlier commands. Later commands that were sent to a shard already may be done.
+//
+// The exception is an AUTH that arrives together with the next command. rsyslog 8.2302 takes its reply for that to the next
+// command, and would lose a line with each reconnect. So for a user with the rule, these two are answered together or not at all.
 
 // closePause is the time between the last reply and such a close. It bounds how often a client connects that tries
 // again at once. It also lets the replies arrive, because the system drops them if it closes a socket with unread input.

@@ -209,3 +209,23 @@ func TestNewerRulesNeedTheirLevel(t *testing.T) {
 		}
 	}
 }
+
+// rsyslog would take a lone reply to AUTH for that to its line.
+func TestErrorsCloseAnswersAuthWithTheNextCommand(t *testing.T) {
+	g, _ := newFeedRig(t, 1, nil)
+	g.dialProducer("0", "&*")
+	c := g.dial()
+	c.send("AUTH pipe x", "AUTH pipe x", "RPUSH l a", "QUIT")
+	c.wantLast("+OK", "+OK", ":1", "+OK")
+
+	c = g.dial()
+	c.send("AUTH pipe x", "SUBSCRIBE news")
+	if first, second := c.recv(), c.recv(); first != "+OK" || !strings.Contains(second, "subscribe") {
+		t.Errorf("got %s and %s", first, second)
+	}
+
+	g.cl.setFault(func(string, *call.Call) fault { return fault{reply: errorReply("FULL The list is full.")} })
+	c = g.dial()
+	c.send("AUTH pipe x", "RPUSH l b")
+	c.wantLast()
+}

@@ -32,11 +32,13 @@ type request struct {
 	pushed bool
 	// blocks: it waits on purpose, so its duration is not counted, and Drain does not wait for it.
 	blocks bool
-	closes bool       // the rule errors:close holds for it; see close.go
-	start  int64      // r.now() when it was read
-	memory int        // bytes that it takes, with its words
-	quota  *acl.Quota // that the reply is taken from; nil: none
-	span   *call.Span // nil: not traced
+	closes bool // the rule errors:close holds for it; see close.go
+	// withNext: the reply to this AUTH is sent with that to the next command, or not at all; see close.go.
+	withNext bool
+	start    int64      // r.now() when it was read
+	memory   int        // bytes that it takes, with its words
+	quota    *acl.Quota // that the reply is taken from; nil: none
+	span     *call.Span // nil: not traced
 
 	end   int64  // r.now() when it was done
 	reply []byte // encoded; nil if join makes it

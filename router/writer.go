@@ -27,6 +27,7 @@ type writer struct {
 	// observe counts a command and its reply, before the reply is sent.
 	observe func(q *request, reply []byte)
 	box     outbox
+	early   []byte // a reply that waits for the next one; see request.withNext
 }
 
 // run sends replies until a write fails, or the reader has ended and every request is answered. Then it ends the connection.
@@ -97,11 +98,6 @@ func (w *writer) serve(deliver func(*output) bool) (orderly bool) {
 func (w *writer) render(done []*request, parts [][]byte) output {
 	o := output{parts: parts}
 	for _, q := range done {
-		if q.frames != nil {
-			for _, frame := range *q.frames {
-				o.parts, o.freed = append(o.parts, frame), o.freed+frameBytes+len(frame)
-			}
-		}
 		o.freed += q.outBytes()
 		reply := q.reply
 		if q.join != nil {
@@ -119,7 +115,19 @@ func (w *writer) render(done []*request, parts [][]byte) output {
 		if q.confirmation != nil && q.code == nil {
 			o.leases = append(o.leases, *q.confirmation)
 		}
-		if !q.mute {
+		if w.early != nil {
+			o.parts, w.early = append(o.parts, w.early), nil
+		}
+		if q.frames != nil {
+			for _, frame := range *q.frames {
+				o.parts, o.freed = append(o.parts, frame), o.freed+frameBytes+len(frame)
+			}
+		}
+		switch {
+		case q.mute:
+		case q.withNext:
+			w.early = reply
+		default:
 			o.parts = append(o.parts, reply)
 		}
 	}
