@@ -37,6 +37,7 @@ nav:
       - how-to/applications.md
       - how-to/clients.md
       - how-to/frameworks.md
+      - how-to/pipelines.md
       - how-to/go-tests.md
       - how-to/load.md
       - how-to/retention.md

@@ -9,4 +9,6 @@
 //     A failing job fails if it can create RUNS/17.failed, and the framework has to repeat it.
 //
 // So the count of the jobs that ran does not depend on the server under test.
+//
+// TestSyslog counts the lines that rsyslog and syslog-ng lose while leaders are killed.
 package frameworks

@@ -35,13 +35,14 @@ type nodes struct {
 	t      *testing.T
 	shard  uint32
 	leader *cluster.Node
+	login  []string // further arguments of the command line tool
 	// front leads the clients to the leader. If it is nil, they use the first node, which is never killed.
 	front *relay
 }
 
-// startNodes starts three nodes, whose leader is that of key.
-func startNodes(t *testing.T, key string) *nodes {
-	s := &nodes{Cluster: cluster.Start(t, cluster.Options{}), t: t}
+// startNodes starts three nodes with further arguments. Their leader is that of key.
+func startNodes(t *testing.T, key string, args ...string) *nodes {
+	s := &nodes{Cluster: cluster.Start(t, cluster.Options{Args: args}), t: t}
 	shards, slot := s.HealthyStatus(s.Nodes[0]).Shards, int(kv.Slot([]byte(key)))
 	s.shard = shards[slices.IndexFunc(shards, func(sh admin.ShardStatus) bool { return sh.FirstSlot <= slot && slot <= sh.LastSlot })].ID
 	s.operate("shard", "pin", fmt.Sprint(s.shard))
@@ -52,7 +53,7 @@ func startNodes(t *testing.T, key string) *nodes {
 func (s *nodes) operate(args ...string) {
 	s.t.Helper()
 	await(s.t, strings.Join(args, " "), func() bool {
-		code, out, err := s.Run(append(args, "--addr", s.Nodes[0].Addr.Client)...)
+		code, out, err := s.Run(slices.Concat(args, s.login, []string{"--addr", s.Nodes[0].Addr.Client})...)
 		if code != 0 || err != nil {
 			s.t.Logf("%v: %s %v", args, out, err)
 			time.Sleep(time.Second)

@@ -157,6 +157,8 @@ log:
     "The client has passed [the limit of its output](../how-to/sizing.md#memory-of-clients). Let it read while it sends."
   "subscribers closed: they would miss messages":
     "They have to subscribe again. If the shard had a leader all the time, this node cannot keep up with the publishers, or cannot reach that leader."
+  "client closed in place of an error reply":
+    "The client is in [a numbered database](databases.md), or its user has [the rule `errors:close`](../how-to/pipelines.md#close-the-connection-in-place-of-an-error). Look up [the error](errors.md)."
   "client closed: it does not read what MONITOR sends":
     "The client is slower than the commands that it watches."
   "client closed: it holds the most memory, and the clients of this node hold more than they may":
