@@ -140,8 +140,8 @@ func TestPublishInTransaction(t *testing.T) {
 		t.Errorf("a transaction over two shards: %v", v)
 	}
 	c.want("SETRANGE "+channel+" 4000000 x", ":4000001")
-	get := "GET " + channel
-	if v := c.transact("PUBLISH "+channel+" undone", get, get, get); !strings.HasPrefix(string(v.Str), "EXECABORT") {
+	gets := slices.Repeat([]string{"GET " + channel}, 17)
+	if v := c.transact(append([]string{"PUBLISH " + channel + " undone"}, gets...)...); !strings.HasPrefix(string(v.Str), "EXECABORT") {
 		t.Errorf("a transaction beyond its budget: %.100v", v)
 	}
 	c.wantExec("[-"+textNotInMulti+", -"+textNotInMulti+"]", "SUBSCRIBE a", "UNSUBSCRIBE")
