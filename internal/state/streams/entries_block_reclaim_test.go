@@ -179,6 +179,7 @@ func TestUndoKeepsEarlierEntries(t *testing.T) {
 	w.state.BeginRecord()
 	w.call(t, 1, statetest.Argv("XADD", "s", "1-0", "f", "v"))
 	w.call(t, 1, statetest.Argv("XADD", "s", "2-0", "f", "v"))
+	w.state.LowerBudgets(0, 8<<20)
 	huge := statetest.Argv("SETRANGE", "x", "4000000", "x")
 	if _, refusal, err := w.state.Apply(w.kv, 1, [][][]byte{statetest.Argv("XADD", "s", "3-0", "f", "v"), huge, huge, huge}); refusal == nil || err != nil {
 		t.Fatal(refusal, err)
