@@ -209,7 +209,7 @@ func TestImportLargeCommands(t *testing.T) {
 	r.arrives(source, "mark")
 	r.run(0, `equal +4 `, "verify", from)
 
-	do(t, source, "SET", "text", noise(5<<20))
+	do(t, source, "SET", "text", noise(17<<20))
 	do(t, source, "SADD", "set", "a")
 	do(t, source, "SUNIONSTORE", "t", "set")
 	do(t, source, "ZUNIONSTORE", "ranks", 1, "set")

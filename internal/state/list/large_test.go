@@ -112,13 +112,13 @@ func TestTrimOfManyElements(t *testing.T) {
 // TestLargeListElements checks the bounds that count bytes.
 func TestLargeListElements(t *testing.T) {
 	r := statetest.NewRig(t)
-	large := strings.Repeat("x", 4<<20)
+	large, tooLong := strings.Repeat("x", 4<<20), strings.Repeat("x", 16<<20+1)
 	for range 9 {
 		r.Do("RPUSH l " + large)
 		r.Do("RPUSH l small")
 	}
 	expectStarts(r,
-		"RPUSH l x"+large, "-ERR string exceeds", "LSET l 0 x"+large, "-ERR string exceeds", "LINSERT l AFTER small x"+large, "-ERR string exceeds",
+		"RPUSH l "+tooLong, "-ERR string exceeds", "LSET l 0 "+tooLong, "-ERR string exceeds", "LINSERT l AFTER small "+tooLong, "-ERR string exceeds",
 		"RPUSH l"+strings.Repeat(" x", 100_001), "-ERR the command adds more than 100000",
 		"LPOP l 18", "-ERR the command needs more", "LREM l 0 small", "-ERR the command needs more", "LLEN l", ":18",
 		"LREM l 2 small", ":2", "OBJECT ENCODING l", `"quicklist"`, "DEL l", ":1")
