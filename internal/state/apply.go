@@ -134,7 +134,9 @@ func (tx *call) needsMeter(cmds [][][]byte) bool {
 
 // onlyInExec reports whether a call with the one command c, which may be nil, must be an EXEC. That holds for the removal of a
 // range of members, because otherwise the router sends steps.
-func onlyInExec(c *keyspace.Command) bool { return c != nil && c.Step != nil && c.Group == "sorted-set" }
+func onlyInExec(c *keyspace.Command) bool {
+	return c != nil && c.Step != nil && c.Group == "sorted-set"
+}
 
 // firstRedirect returns the first redirect that one of the commands would get now, as a refusal, or nil.
 func (tx *call) firstRedirect(cmds [][][]byte) (*resp.Value, error) {
