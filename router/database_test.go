@@ -122,21 +122,13 @@ func TestAllKeysInTransactionRefusals(t *testing.T) {
 	c.wantAll("EXEC => ~[-NOPERM")
 }
 
-func TestTransactionOverTooManyKeysChangesNothing(t *testing.T) {
-	g := newRig(t, 1, func(cfg *Config) { cfg.EnableFlush, cfg.Limits.Keys = true, 5 })
+// A transaction that writes has no limit for KEYS but its budget.
+func TestTransactionOverManyKeys(t *testing.T) {
+	g := newRig(t, 1, func(cfg *Config) { cfg.EnableFlush, cfg.Limits.Keys = true, 2 })
 	c := g.dialDatabase("1")
-	for i := range 10 {
-		line := []byte("MSET")
-		for k := range 1000 {
-			line = fmt.Appendf(line, " k%d v", 1000*i+k)
-		}
-		c.want(string(line), "+OK")
-	}
-	const refused = "EXEC => ~-EXECABORT Transaction discarded because its FLUSHDB may remove at most 10000 keys"
-	c.wantAll("MULTI => +OK", "SET more v => +QUEUED", "FLUSHDB => +QUEUED", refused, "DBSIZE => :10000",
-		"MULTI => +OK", "KEYS k1 => +QUEUED", "EXEC => ~Use SCAN")
-	c.wantExec(`[+OK, ["more"]]`, "SET more v", "KEYS m*")
-	c.wantAll("MULTI => +OK", "FLUSHDB => +QUEUED", refused, "DBSIZE => :10001")
+	c.wantAll("MSET k1 v k2 v k3 v => +OK", "MULTI => +OK", "KEYS *1 => +QUEUED", "EXEC => ~Use SCAN")
+	c.wantExec(`[["k1"]]`, "KEYS k1*")
+	c.wantExec(`[+OK, ["more"]]`, "SET more v", "KEYS *e")
 	c.wantExec("[:1, +OK, :0]", "DEL more", "FLUSHDB", "DBSIZE")
 }
 

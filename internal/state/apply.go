@@ -54,9 +54,10 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		err = s.streams.FlushKeys(b)
 		point = s.store.Save(b)
 	}
+	tx.Memory.Halvings = s.halvings
+	defer tx.StopMeter()
 	if undoable && tx.needsMeter(cmds) {
 		tx.StartMeter(cmp.Or(s.maxWork, keyspace.MaxWork), keyspace.NewMemory(cmp.Or(s.maxMemory, keyspace.MaxMemory), s.halvings))
-		defer tx.StopMeter()
 	}
 	if err == nil && len(cmds) > 1 {
 		refusal, err = tx.firstRedirect(cmds)
@@ -133,9 +134,9 @@ func (tx *call) needsMeter(cmds [][][]byte) bool {
 }
 
 // onlyInExec reports whether a call with the one command c, which may be nil, must be an EXEC. That holds for the removal of a
-// range of members, because otherwise the router sends steps.
+// range of members or of a database, because otherwise the router sends steps.
 func onlyInExec(c *keyspace.Command) bool {
-	return c != nil && c.Step != nil && c.Group == "sorted-set"
+	return c == &flushAtOnceCmd || c != nil && c.Step != nil && c.Group == "sorted-set"
 }
 
 // firstRedirect returns the first redirect that one of the commands would get now, as a refusal, or nil.

@@ -159,3 +159,42 @@ func TestDatabaseDeadLetters(t *testing.T) {
 	}
 	wantIn(r, 4, "XREPLAY dead jobs IDS 1 "+string(letters.Elems[0].Elems[0].Str)+" => [:1]")
 }
+
+// A FLUSHDB in a transaction deletes the elements of small values one by one, however many the values are, because
+// thousands of range tombstones would slow every later read.
+func TestFlushAtOnce(t *testing.T) {
+	r := statetest.NewLargeRig(t)
+	fillDatabase(r, 1, 11_000)
+	var pushes [][][]byte
+	for i := range 3000 {
+		argv, _ := inDatabase(1, fmt.Sprint("RPUSH l", i, " a b c d"))
+		pushes = append(pushes, argv)
+	}
+	r.Apply(pushes...)
+	r.Commit(func(b kv.Batch) error {
+		flush, _ := inDatabase(1, "_FLUSHATONCE")
+		_, _, err := r.State.Apply(b, r.NowMS, [][][]byte{flush})
+		if ranges := state.LastCall(r.State).Store.Removed; len(ranges) > 0 {
+			t.Errorf("it leaves %d range tombstones", len(ranges))
+		}
+		return err
+	})
+	wantIn(r, 1, "_DBSIZE => :0")
+	r.Check(t)
+}
+
+func TestFlushAtOnceAtItsBound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it needs 250,000 keys")
+	}
+	const refused = "_FLUSHATONCE => -EXECABORT Transaction discarded because its FLUSHDB may remove at most 250000 keys, " +
+		"or fewer if they have long names or many elements; send FLUSHDB without MULTI"
+	r := statetest.NewLargeRig(t)
+	fillDatabase(r, 1, 250_000)
+	wantIn(r, 1, "SET more v", refused, "_DBSIZE => :250001", "DEL more", "_FLUSHATONCE => +OK", "_DBSIZE => :0")
+	for i := range 2500 { // their tombstones take more than the budget of memory
+		wantIn(r, 2, fmt.Sprint("SET ", i, strings.Repeat("k", 60_000), " v"))
+	}
+	wantIn(r, 2, refused, "_DBSIZE => :2500")
+	r.Check(t)
+}

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -133,26 +134,33 @@ var flushAtOnceCmd = keyspace.Command{
 		Name: "_flushatonce", Arity: 1, Flags: command.Write | command.Internal | command.Large, Group: "server", Level: level.Four,
 		Summary: "Removes all keys of one database.",
 	},
-	Work: keyspace.Work{Fixed: flushMaxSteps * flushDBCmd.Work.Fixed},
+	Work: keyspace.Work{Fixed: keyspace.MaxWork + flushDBCmd.Work.Fixed},
 	Run:  runFlushAtOnce,
 }
 
-// flushMaxSteps is enough for keyspace.MaxElements keys, unless their names are very long or the database has more leases than that.
-const flushMaxSteps = keyspace.MaxElements/flushMaxNames + 1
+const (
+	// flushMaxKeys is the number of small keys whose removal fits the budgets of a transaction. More are refused without a try.
+	flushMaxKeys = 250_000
+	// flushKeyCost is the number of units for the look-up of a key. The index has another order than the metadata, so each may read a block.
+	flushKeyCost = 8
+)
 
 var errFlushLarge = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because its FLUSHDB may remove at most %d keys, "+
-	"or fewer with very long names; send FLUSHDB without MULTI", keyspace.MaxElements))
+	"or fewer if they have long names or many elements; send FLUSHDB without MULTI", flushMaxKeys))
 
 func runFlushAtOnce(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
-	switch keys, err := tx.KeyCount(); {
-	case err != nil:
+	keys, err := tx.KeyCount()
+	if err != nil {
 		return resp.Value{}, err
-	case keys > keyspace.MaxElements:
+	}
+	if keys > flushMaxKeys || !tx.Spend(int(keys)*flushKeyCost) {
 		return resp.Value{}, callOf(tx).abort(errFlushLarge)
 	}
-	var from keyspace.Place
-	for range flushMaxSteps {
+	for from := keyspace.Place(0); ; {
+		tx.Deleted = 0 // as for a step in a call of its own; otherwise nearly every key would leave a range tombstone
 		switch next, err := flushStep(tx, from); {
+		case errors.Is(err, keyspace.ErrOverspent), err == nil && !tx.Spend(1):
+			return resp.Value{}, callOf(tx).abort(errFlushLarge)
 		case err != nil:
 			return resp.Value{}, err
 		case next.IsErr():
@@ -163,5 +171,4 @@ func runFlushAtOnce(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 			from = keyspace.Place(next.Int)
 		}
 	}
-	return resp.Value{}, callOf(tx).abort(errFlushLarge)
 }

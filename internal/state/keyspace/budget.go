@@ -155,16 +155,11 @@ func (tx *Tx) Walk() bool {
 	if tx.BudgetOnly() {
 		return tx.Spend(1)
 	}
-	tx.Walked++
-	tx.Spend(1)
-	switch {
-	case tx.Store != nil:
-		return tx.Walked <= MaxElements
-	case 0 < tx.Within && tx.Within < smallRead && tx.Walked > maxSmallWalk:
-		tx.Taken = math.MaxInt
-		return false
+	if tx.Spend(1); tx.Store == nil {
+		return tx.WalkOnView()
 	}
-	return true
+	tx.Walked++
+	return tx.Walked <= MaxElements
 }
 
 // WalkOnView is Walk for an element whose units the command takes itself. It reports false only to a small read.

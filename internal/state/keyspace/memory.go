@@ -30,6 +30,7 @@ type Memory struct {
 	Held     int  // includes replies
 	Exceeded bool // whether the call has ended for lack of memory, and not of units
 	replies  int
+	planned  int  // see [Tx.Plan]
 	large    bool // whether the call has taken Store.LargeCall
 }
 
@@ -63,11 +64,28 @@ func (tx *Tx) Hold(n int) bool {
 	switch {
 	case m.Held > m.Budget:
 		tx.exceedMemory()
-	case m.Held > largeMemory && !m.large && tx.Metered() && tx.Store.LargeCall != nil:
-		tx.Store.LargeCall.Lock()
-		m.large = true
+	case m.Held > largeMemory && tx.Metered():
+		tx.takeLargeCall()
 	}
 	return tx.Spent <= tx.Budget
+}
+
+// Plan is Hold for a write without a budget, which cannot be undone and therefore asks before it changes anything.
+// It reports whether all that the command has planned would fit the budget of an EXEC.
+func (tx *Tx) Plan(n int) bool {
+	m := &tx.Memory
+	if m.planned += n; m.planned > largeMemory {
+		tx.takeLargeCall()
+	}
+	return m.planned <= MaxMemory>>m.Halvings
+}
+
+// takeLargeCall waits for Store.LargeCall, unless the call has it. StopMeter gives it back.
+func (tx *Tx) takeLargeCall() {
+	if !tx.Memory.large && tx.Store.LargeCall != nil {
+		tx.Store.LargeCall.Lock()
+		tx.Memory.large = true
+	}
 }
 
 // exceedMemory ends the call. It spends all units, so that each command stops at its next step.

@@ -4,55 +4,25 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
 	"millrace/resp"
 )
 
-const (
-	// writeCost is the number of units for writing or deleting the record of an element, beside its bytes.
-	writeCost = 2
-	// carefulSteps is the number of elements at the start of a walk that avoid old versions; see access.mustSeek.
-	carefulSteps = 1024
-)
+// carefulSteps is the number of elements at the start of a walk that avoid old versions; see access.mustSeek.
+const carefulSteps = 1024
 
-// searchWork is the bound of a command that searches a list. Each of its operations costs a unit.
-var searchWork = keyspace.Work{Fixed: keyspace.ValueWork.Fixed + keyspace.MaxLargeCost}
-
-var (
-	// errLimit ends a command that has reached access.limit; see updateList.
-	errLimit       = errors.New("stream: the command takes too much work on a list")
-	errTooMuchWork = resp.Err(fmt.Sprintf("ERR the command needs more than %d steps on this list, and has changed nothing; "+
-		"take fewer elements at a time, or work from the nearer end", keyspace.MaxLargeCost))
-)
-
-// access reads and writes the elements of one list for a command, and takes the units for that. A command that searches
+// access reads and writes the elements of one list for a command, and takes the units for that (cost.go). A command that searches
 // pays for all its writes before the first one, so that a refusal has changed nothing.
 type access struct {
 	tx *keyspace.Tx
 	*meta
-	limit int // the value of tx.Spent above which pay returns errLimit
+	limit *limit // nil: only the budget of the call bounds the command
 }
 
-// newAccess returns an access to m that only the budget of the call bounds.
-func newAccess(tx *keyspace.Tx, m *meta) access { return access{tx, m, math.MaxInt} }
-
-// updateList runs the body of a write on the list at key, or answers missing if there is none. A call without a
-// budget gets keyspace.MaxLargeCost. The flag command.Large would do the same, but at the price of a savepoint for each call.
-func updateList(tx *keyspace.Tx, key []byte, missing resp.Value, body func(access) (resp.Value, error)) (resp.Value, error) {
-	return withList(tx, key, missing, func(l access) (resp.Value, error) {
-		if tx.Budget == math.MaxInt {
-			l.limit = tx.Spent + keyspace.MaxLargeCost
-		}
-		v, err := body(l)
-		if errors.Is(err, errLimit) {
-			return errTooMuchWork, nil
-		}
-		return v, err
-	})
-}
+func newAccess(tx *keyspace.Tx, m *meta) access { return access{tx: tx, meta: m} }
 
 // withList runs the body of a command on the list at key, or answers missing if there is none.
 func withList(tx *keyspace.Tx, key []byte, missing resp.Value, body func(access) (resp.Value, error)) (resp.Value, error) {
@@ -64,28 +34,6 @@ func withList(tx *keyspace.Tx, key []byte, missing resp.Value, body func(access)
 		return missing, nil
 	}
 	return body(newAccess(tx, m))
-}
-
-// pay takes units from the budget of the call. It returns errLimit if that exceeds l.limit.
-func (l access) pay(units int) error {
-	if err := l.tx.Step(units); err != nil || l.tx.Spent <= l.limit {
-		return err
-	}
-	return errLimit
-}
-
-// payWrite takes the units for writing an element of size bytes, or for deleting one if size is zero.
-func (l access) payWrite(size int) error { return l.pay(writeCost + size/keyspace.WriteUnit) }
-
-// payVisit takes the units for an element that has been read.
-func (l access) payVisit(e *element) error {
-	if l.tx.Store != nil {
-		return l.pay(1 + len(e.value)/keyspace.ReadUnit)
-	}
-	if !l.tx.Walk() { // a small read, which its caller runs again as a large one
-		return keyspace.ErrOverspent
-	}
-	return l.pay(len(e.value) / keyspace.ReadUnit)
 }
 
 // recordKey returns the key of the element at a position. It is valid until the next key is built.
@@ -117,6 +65,9 @@ func (l access) get(position int64) (element, error) {
 }
 
 func (l access) put(e *element) error {
+	if l.tx.Exhausted() {
+		return keyspace.ErrOverspent
+	}
 	l.tx.ValueBuf = e.append(l.tx.ValueBuf[:0])
 	return l.tx.Batch.Set(l.recordKey(e.position), l.tx.ValueBuf)
 }
@@ -134,6 +85,9 @@ func (l access) setGap(position int64, side End, width int64) error {
 // drop deletes the records at some positions, and counts them off.
 func (l access) drop(positions ...int64) error {
 	for _, position := range positions {
+		if l.tx.Exhausted() {
+			return keyspace.ErrOverspent
+		}
 		if err := l.tx.Batch.Delete(l.recordKey(position)); err != nil {
 			return err
 		}
@@ -159,7 +113,34 @@ func (l access) changed() error {
 
 // walk calls f for the elements from a position towards an end, until f returns false or an error. The value of
 // an element is valid during the call only.
-func (l access) walk(position int64, toward End, f func(e *element) (bool, error)) (err error) {
+func (l access) walk(position int64, toward End, f func(e *element) (bool, error)) error {
+	return l.iterate(position, toward, func(e *element, sought bool) (bool, error) {
+		if sought {
+			l.tx.Spend(1) // payVisit checks the sum
+		}
+		if err := l.payVisit(e); err != nil {
+			return false, err
+		}
+		return f(e)
+	})
+}
+
+// search is walk for a caller that only looks at most elements. From feature level 4 on, several of them share a unit.
+func (l access) search(position int64, toward End, f func(e *element) (bool, error)) error {
+	if l.tx.Level < level.Four {
+		return l.walk(position, toward, f)
+	}
+	unpaid := 0
+	return l.iterate(position, toward, func(e *element, sought bool) (bool, error) {
+		if err := l.paySearch(e, sought, &unpaid); err != nil {
+			return false, err
+		}
+		return f(e)
+	})
+}
+
+// iterate is walk, but takes no units. sought says that a seek has reached the element, and not a step.
+func (l access) iterate(position int64, toward End, f func(e *element, sought bool) (bool, error)) (err error) {
 	ends := l.ends
 	it, err := l.tx.KV.Iter(l.appendKey(nil, ends[Left]), l.appendKey(nil, ends[Right]+1))
 	if err != nil {
@@ -171,7 +152,7 @@ func (l access) walk(position int64, toward End, f func(e *element) (bool, error
 		if e, err = l.advance(it, position, toward, seek); err != nil {
 			return err
 		}
-		if more, err := f(&e); err != nil || !more || position == ends[toward] {
+		if more, err := f(&e, seek); err != nil || !more || position == ends[toward] {
 			return err
 		}
 		next := e.neighbour(toward)
@@ -187,12 +168,11 @@ func (l access) mustSeek(position int64) bool {
 		l.hasGaps() && l.gapped[Left] <= position && position <= l.gapped[Right]
 }
 
-// advance moves an iterator to the element at a position, by a seek or by one step. A seek costs a unit more.
+// advance moves an iterator to the element at a position, by a seek or by one step.
 func (l access) advance(it kv.Iterator, position int64, toward End, seek bool) (element, error) {
 	var ok bool
 	switch {
 	case seek:
-		l.tx.Spend(1) // payVisit checks the sum
 		ok = it.SeekGE(l.recordKey(position))
 	case toward == Right:
 		ok = it.Next()
@@ -202,11 +182,7 @@ func (l access) advance(it kv.Iterator, position int64, toward End, seek bool) (
 	if !ok || positionOfKey(it.Key()) != position {
 		return element{}, keyspace.FirstError(it.Error(), l.errMissing(position))
 	}
-	e, err := decodeElement(position, it.Value())
-	if err != nil {
-		return e, err
-	}
-	return e, l.payVisit(&e)
+	return decodeElement(position, it.Value())
 }
 
 // take is walk for at most n elements, where n is at least 1.
@@ -234,9 +210,10 @@ func (l access) locate(index int64) (position int64, err error) {
 	if inwards[nearer] <= 0 {
 		return nearer.from(l.gapped[nearer], -inwards[nearer]), nil
 	}
-	err = l.take(l.gapped[nearer], nearer.opposite(), inwards[nearer], func(e *element) error {
-		position = e.neighbour(nearer.opposite())
-		return nil
+	left := inwards[nearer]
+	err = l.search(l.gapped[nearer], nearer.opposite(), func(e *element) (bool, error) {
+		position, left = e.neighbour(nearer.opposite()), left-1
+		return left > 0, nil
 	})
 	return position, err
 }

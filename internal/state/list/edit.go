@@ -98,7 +98,7 @@ func (l access) findShift(pivot []byte, after bool) (s shift, found bool, err er
 	left := shift{toward: Left, edge: l.ends[Left]}
 	right := shift{toward: Right, edge: l.ends[Right]}
 	cut := int64(0) // the first position that a shift to the right moves
-	err = l.walk(l.ends[Left], Right, func(e *element) (bool, error) {
+	err = l.search(l.ends[Left], Right, func(e *element) (bool, error) {
 		if e.gaps[Left] > 0 {
 			left.edge = e.position
 		}
@@ -126,15 +126,9 @@ func (l access) insert(s shift, value []byte) error {
 	if err != nil {
 		return err
 	}
-	// The values from the edge inwards, and then the new one. The first goes to the position beyond the edge.
-	var values [][]byte
 	if s.count > 0 {
-		err = l.take(s.edge, s.toward.opposite(), s.count, func(e *element) error {
-			values = append(values, bytes.Clone(e.value))
-			return l.payWrite(len(e.value))
-		})
+		err = l.take(s.edge, s.toward.opposite(), s.count, func(e *element) error { return l.payWrite(len(e.value)) })
 	}
-	values = append(values, value)
 	var changed []element // neighbours that note another gap now
 	outermost := element{position: s.toward.from(s.edge, 1)}
 	atEnd := s.edge == l.ends[s.toward]
@@ -155,11 +149,12 @@ func (l access) insert(s shift, value []byte) error {
 	if err != nil {
 		return err
 	}
-	outermost.value = values[0]
-	changed = append(changed, outermost)
-	for i, v := range values[1:] {
-		changed = append(changed, element{position: s.toward.opposite().from(s.edge, int64(i)), value: v})
+	freed, err := l.move(s, outermost)
+	if err != nil {
+		return err
 	}
+	freed.value = value
+	changed = append(changed, freed)
 	for i := range changed {
 		if err := l.put(&changed[i]); err != nil {
 			return err
@@ -170,6 +165,21 @@ func (l access) insert(s shift, value []byte) error {
 	}
 	l.Length++
 	return l.changed()
+}
+
+// move writes the value at the edge of s into free, the place beyond the edge, and each further value into the place of the one before.
+// It returns the place that is free then. The caller has paid.
+func (l access) move(s shift, free element) (element, error) {
+	if s.count == 0 {
+		return free, nil
+	}
+	err := l.iterate(s.edge, s.toward.opposite(), func(e *element, _ bool) (bool, error) {
+		free.value = e.value
+		err := l.put(&free)
+		free, s.count = element{position: e.position}, s.count-1
+		return s.count > 0, err
+	})
+	return free, err
 }
 
 // LREM key count element: removes the first count elements that equal element, and answers their number.
@@ -236,7 +246,7 @@ type removal struct {
 func (l access) planRemoval(start End, count int64, value []byte) (r removal, err error) {
 	var kept element // the last one so far that stays
 	anyKept, inGap := false, false
-	err = l.walk(l.ends[start], start.opposite(), func(e *element) (_ bool, err error) {
+	err = l.search(l.ends[start], start.opposite(), func(e *element) (_ bool, err error) {
 		if count > 0 && bytes.Equal(e.value, value) {
 			r.positions, count, inGap = append(r.positions, e.position), count-1, true
 			return true, l.payWrite(0)
@@ -244,7 +254,7 @@ func (l access) planRemoval(start End, count int64, value []byte) (r removal, er
 		switch {
 		case inGap && anyKept:
 			r.gaps = append(r.gaps, [2]int64{min(kept.position, e.position), max(kept.position, e.position)})
-			err = keyspace.FirstError(l.payWrite(len(kept.value)), l.payWrite(len(e.value)))
+			err = keyspace.FirstError(l.payRewrite(len(kept.value)), l.payRewrite(len(e.value)))
 		case inGap:
 			r.ends[start] = new(*e)
 		}

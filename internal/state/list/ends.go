@@ -169,7 +169,7 @@ var lpop = keyspace.Command{
 		Complexity: "O(N) for N elements that are removed.",
 		Check:      checkPop,
 	},
-	Work: searchWork,
+	Work: popManyWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPop(tx, argv, Left) },
 }
 
@@ -186,7 +186,7 @@ var rpop = keyspace.Command{
 		Complexity: "O(N) for N elements that are removed.",
 		Check:      checkPop,
 	},
-	Work: searchWork,
+	Work: popManyWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPop(tx, argv, Right) },
 }
 
@@ -219,7 +219,7 @@ func runPop(tx *keyspace.Tx, argv [][]byte, end End) (resp.Value, error) {
 
 // PopMany runs LPOP or RPOP with a count. It leaves the element that would take the others beyond mostBytes, and all behind it.
 func PopMany(tx *keyspace.Tx, key []byte, end End, count int64, mostBytes int) (resp.Value, error) {
-	return updateList(tx, key, resp.NullArray(), func(l access) (resp.Value, error) { return l.popMany(end, count, mostBytes) })
+	return smallBound.withList(tx, key, resp.NullArray(), func(l access) (resp.Value, error) { return l.popMany(end, count, mostBytes) })
 }
 
 // popMany removes up to count elements at an end, and answers them.
@@ -242,7 +242,7 @@ func (l access) popMany(end End, count int64, mostBytes int) (resp.Value, error)
 		return int64(len(positions)) < count, l.payWrite(0)
 	})
 	if errors.Is(err, errReplyFull) {
-		return keyspace.Refused(l.tx.TooLarge(&errTooMuchWork))
+		return keyspace.Refused(l.tx.TooLarge(&smallBound.refusal))
 	}
 	if err != nil {
 		return resp.Value{}, err

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state"
+	"millrace/internal/state/keyspace"
 	"millrace/internal/state/statetest"
 	"millrace/kv"
 	"millrace/resp"
@@ -62,11 +64,13 @@ func TestListsDoNotAge(t *testing.T) {
 }
 
 // TestListOfAMillion checks that no write holds the shard for longer than its bound, and that a refusal changes nothing.
+// The searches are those of level 3; search_test.go has those of level 4.
 func TestListOfAMillion(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it needs a million elements")
 	}
 	r := statetest.NewRig(t)
+	r.State.SetLevel(level.Three)
 	pushNumbers(r, "l", 1_000_000)
 	expectStarts(r, "LREM l 1 5", ":1")
 	const refusal = "-ERR the command needs more than 262144 steps"
@@ -74,8 +78,6 @@ func TestListOfAMillion(t *testing.T) {
 		line, reply string
 		most        int // operations
 	}{
-		{"LREM l 0 7", refusal, 263_000},
-		{"LINSERT l BEFORE 100000 x", refusal, 263_000},
 		{"RPOP l 1000000", refusal, 263_000},
 		{"LREM l -1 999990", ":1", 50},
 		{"LINDEX l 500000", `"500001"`, 5},
@@ -94,7 +96,7 @@ func TestListOfAMillion(t *testing.T) {
 	if replies := r.Apply(statetest.Argv("LPOP", "l"), statetest.Argv("LREM", "l", "0", "7")); !strings.HasPrefix(string(replies[0].Str), "EXECABORT") {
 		t.Errorf("an EXEC answers %v", replies)
 	}
-	expectStarts(r, "LREM l 0 7", refusal, "LLEN l", ":999999", "LRANGE l 0 6", `["0", "1", "2", "3", "4", "6", "7"]`, "LPOS l 999999", ":999998")
+	expectStarts(r, "LREM l 0 7", refusal, "LINSERT l BEFORE 100000 x", refusal, "LLEN l", ":999999", "LRANGE l 0 6", `["0", "1", "2", "3", "4", "6", "7"]`, "LPOS l 999999", ":999998")
 }
 
 // TestTrimOfManyElements uses the positions of a range tombstone again, in the same batch.
@@ -109,16 +111,17 @@ func TestTrimOfManyElements(t *testing.T) {
 	}
 }
 
-// TestLargeListElements checks the bounds that count bytes.
+// TestLargeListElements checks the bounds that count bytes, at level 3, where they are low.
 func TestLargeListElements(t *testing.T) {
 	r := statetest.NewRig(t)
-	large, tooLong := strings.Repeat("x", 4<<20), strings.Repeat("x", 16<<20+1)
+	r.State.SetLevel(level.Three)
+	large, tooLarge := strings.Repeat("x", 4<<20), strings.Repeat("x", keyspace.MaxStringBytes+1)
 	for range 9 {
 		r.Do("RPUSH l " + large)
 		r.Do("RPUSH l small")
 	}
 	expectStarts(r,
-		"RPUSH l "+tooLong, "-ERR string exceeds", "LSET l 0 "+tooLong, "-ERR string exceeds", "LINSERT l AFTER small "+tooLong, "-ERR string exceeds",
+		"RPUSH l "+tooLarge, "-ERR string exceeds", "LSET l 0 "+tooLarge, "-ERR string exceeds", "LINSERT l AFTER small "+tooLarge, "-ERR string exceeds",
 		"RPUSH l"+strings.Repeat(" x", 100_001), "-ERR the command adds more than 100000",
 		"LPOP l 18", "-ERR the command needs more", "LREM l 0 small", "-ERR the command needs more", "LLEN l", ":18",
 		"LREM l 2 small", ":2", "OBJECT ENCODING l", `"quicklist"`, "DEL l", ":1")

@@ -43,7 +43,7 @@ var lindex = keyspace.Command{
 }
 
 func runLIndex(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	return withList(tx, argv[1], resp.Null(), func(l access) (resp.Value, error) {
+	return searchList(tx, argv[1], resp.Null(), func(l access) (resp.Value, error) {
 		index, ok := command.ParseInt(argv[2]) // Redis looks at the key first
 		if !ok {
 			return command.ErrNotInteger, nil
@@ -76,7 +76,7 @@ func runLRange(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	return withList(tx, argv[1], resp.Array(), func(l access) (resp.Value, error) {
+	return searchList(tx, argv[1], resp.Array(), func(l access) (resp.Value, error) {
 		first, count := indexes.within(int64(l.Length))
 		if count == 0 {
 			return resp.Array(), nil
@@ -153,10 +153,10 @@ func runLPos(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if a.array {
 		none = resp.Array()
 	}
-	return withList(tx, argv[1], none, func(l access) (resp.Value, error) {
+	return searchList(tx, argv[1], none, func(l access) (resp.Value, error) {
 		r := tx.NewArrayReply()
 		compared, matches := int64(0), int64(0)
-		err := l.walk(l.ends[a.start], a.start.opposite(), func(e *element) (bool, error) {
+		err := l.search(l.ends[a.start], a.start.opposite(), func(e *element) (bool, error) {
 			index := compared
 			if a.start == Right {
 				index = int64(l.Length) - 1 - compared

@@ -70,7 +70,7 @@ func (m *meta) FewRecords(tx *keyspace.Tx) (keys [][]byte, err error) {
 	case tx.TooManyToDelete(&m.Key):
 		return nil, keyspace.ErrManyRecords
 	}
-	positions, err := access{tx, m, tx.Spent + 4*keyspace.PointDeleteMax}.outermost(Left, int64(m.Length))
+	positions, err := access{tx, m, &limit{spent: tx.Spent + 4*keyspace.PointDeleteMax}}.outermost(Left, int64(m.Length))
 	if errors.Is(err, errLimit) {
 		return nil, keyspace.ErrManyRecords
 	}
