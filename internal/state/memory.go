@@ -2,7 +2,6 @@ package state
 
 import (
 	"fmt"
-	"sync"
 
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -24,7 +23,7 @@ func MemoryHalvings(nodeBytes int64) (n uint8) {
 func (s *State) SetMemoryHalvings(n uint8) { s.halvings = n }
 
 // ShareLargeCalls makes the calls that take much memory wait for those of all other states with the same lock.
-func (s *State) ShareLargeCalls(lock sync.Locker) { s.store.LargeCall = lock }
+func (s *State) ShareLargeCalls(lock keyspace.Locker) { s.store.LargeCall = lock }
 
 // memoryRefusal refuses an EXEC without scripts that has exceeded m.
 func memoryRefusal(m *keyspace.Memory) *resp.Value {

@@ -77,7 +77,7 @@ var packageRules = []rule{
 		pkg:    "millrace/internal/state",
 		except: []string{"millrace/internal/state/statetest"},
 		forbid: []string{"time", "math/rand", "math/rand/v2", "crypto/rand", "net/…", "net", "os/…", "os", "context", "sync", "github.com/…", "millrace/shard", "millrace/router", "millrace/node/…"},
-		allow:  []string{"github.com/zeebo/xxh3"}, // a hash, which is the same on every replica
+		allow:  []string{"github.com/zeebo/xxh3", "github.com/google/btree"}, // a hash and an ordered set, which are the same on every replica
 		why:    "a command that can see a clock, chance or another goroutine can diverge between replicas",
 	},
 	{

@@ -20,6 +20,12 @@ const (
 	streamBytes = 2048 // more, if it is a stream
 )
 
+// Locker is sync.Locker. The state machine imports no package of concurrency.
+type Locker interface {
+	Lock()
+	Unlock()
+}
+
 // Memory is the account of the memory of a call, in bytes. The zero value counts nothing.
 type Memory struct {
 	Budget      int

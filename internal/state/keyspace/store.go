@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"sync"
 
 	"millrace/kv"
 )
@@ -38,7 +37,7 @@ type Store struct {
 	JobEvents *JobEvents
 	// LargeCall is shared by the shards of a node, or nil. A call holds it while it takes much memory, so that several such calls
 	// do not add up. Waiting for it changes no result.
-	LargeCall sync.Locker
+	LargeCall Locker
 
 	cached map[string]*Key // the decoded keys, by name
 	// dropped are names that were removed or missed lately, and not added again. Pebble steps over all versions of a deleted record, and
