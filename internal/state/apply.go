@@ -199,7 +199,7 @@ func (tx *call) refusalOfUndone(cmds int) *resp.Value {
 	if tx.aborted != nil {
 		return tx.aborted
 	}
-	switch refusal := tx.state.scripts.Refusal(tx.base()); {
+	switch refusal := tx.state.scripts.Refusal(tx.base(), cmds > 1); {
 	case refusal != nil:
 		return refusal
 	case cmds == 1 && !tx.Metered():

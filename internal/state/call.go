@@ -146,8 +146,10 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 		}
 	}
 	tx.Changed = false
-	if v, err = keyspace.RefuseHeavyPattern(c.Run(tx.base(), in.Args)); err == nil {
-		err = tx.EndCommand()
+	if tx.Metered() && c.Group == "stream" {
+		tx.MeterStreamCommand(c, in.Args, c.Is(command.Write), func() { v, err = tx.runChecked(in) })
+	} else {
+		v, err = tx.runChecked(in)
 	}
 	tx.redirected = false // a command that this one has run may have set it
 	if err != nil {
@@ -163,6 +165,15 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 		v = script.AsClientError(v)
 	}
 	return v, true, nil
+}
+
+// runChecked is the part of run behind the checks.
+func (tx *call) runChecked(in *keyspace.Invocation) (resp.Value, error) {
+	v, err := keyspace.RefuseHeavyPattern(in.Cmd.Run(tx.base(), in.Args))
+	if err != nil {
+		return v, err
+	}
+	return v, tx.EndCommand()
 }
 
 // LastCall returns the transaction of the last call of Apply. Through it, the tests of the packages below look at their caches.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/state"
 	"millrace/internal/state/statetest"
 	"millrace/kv/pebblekv"
 )
@@ -18,14 +19,14 @@ type batchRig struct {
 	batch *pebble.Batch
 }
 
-// spend runs a command in the open batch, and returns the units that it has spent.
-func (r *batchRig) spend(line string) int {
+// spend runs a call in the open batch, and returns the units that it has spent.
+func (r *batchRig) spend(lines ...string) int {
 	r.T.Helper()
 	if r.batch == nil {
 		r.batch = r.DB.NewIndexedBatch()
 	}
-	if _, _, err := r.State.Apply(pebblekv.NewBatch(r.batch), r.NowMS, statetest.Commands(line)); err != nil {
-		r.T.Fatalf("%s: %v", line, err)
+	if _, _, err := r.State.Apply(pebblekv.NewBatch(r.batch), r.NowMS, statetest.Commands(lines...)); err != nil {
+		r.T.Fatalf("%s: %v", lines, err)
 	}
 	return r.State.Spent()
 }
@@ -64,7 +65,7 @@ func TestRemovalOfNewConsumers(t *testing.T) {
 	many.commit()
 }
 
-// TestBatchesCostNothing applies random commands to two replicas. One of them commits each command, and
+// TestBatchesCostNothing applies random commands and transactions to two replicas. One of them commits each command, and
 // the other many at once. Both must count the same units, because a record ends after a number of them.
 func TestBatchesCostNothing(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
@@ -77,13 +78,24 @@ func TestBatchesCostNothing(t *testing.T) {
 		"XTRIM s MAXLEN 100 DELREF", "XTRIM s MAXLEN 100 ACKED", "XINFO STREAM s FULL", "XINFO CONSUMERS s g{n}", "XINFO GROUPS s",
 		"MEMORY USAGE s", "MEMORY USAGE s SAMPLES 0", "DUMP s", "COPY s t REPLACE", "COPY t s REPLACE", "RENAME s {s}u", "RENAME {s}u s", "DEL t", "DEL s",
 		"HSET h f{m} v", "HDEL h f{m}", "HSCAN h 0 MATCH f1*", "ZADD z {m} m{m}", "ZPOPMIN z 3", "COPY h z REPLACE", "DEL h z",
+		"XSETID s 999999999-0", "XSETID s 1000000-0", "XDEL s 1000{m}-0", "XACK s g{n} 1000{m}-0", "EXPIRE s 1", "XADD s PX 50 * f v", "XADD s DELAY 20 * f v",
+		"RPUSH l a{n} b", "LPOP l", "LREM l 1 a{n}", "SET k{n} v PX 30", "SADD m {m}", "SPOP m", "_KEYS {s}* 100",
 	}
 	for i := range 4000 {
-		line := lines[min(rng.IntN(len(lines)), rng.IntN(2*len(lines)))]
-		line = strings.NewReplacer("{n}", fmt.Sprint(rng.IntN(4)), "{m}", fmt.Sprint(rng.IntN(200))).Replace(line)
-		one.Apply(statetest.Argv(strings.Fields(line)...))
-		if a, b := one.State.Spent(), many.spend(line); a != b {
+		line := make([]string, max(1, rng.IntN(12)-7))
+		for j := range line {
+			words := strings.NewReplacer("{n}", fmt.Sprint(rng.IntN(4)), "{m}", fmt.Sprint(rng.IntN(200)))
+			line[j] = words.Replace(lines[min(rng.IntN(len(lines)), rng.IntN(2*len(lines)))])
+		}
+		if rng.IntN(4) == 0 {
+			one.State.Reset() // as after a restart
+		}
+		one.Apply(statetest.Commands(line...)...)
+		if a, b := one.State.Spent(), many.spend(line...); a != b {
 			t.Fatalf("command %d, %s: %d units in a batch of its own, and %d with others", i, line, a, b)
+		}
+		if a, b := state.LastCall(one.State).Memory, state.LastCall(many.State).Memory; a != b {
+			t.Fatalf("command %d, %s: the memory is %+v in a batch of its own, and %+v with others", i, line, a, b)
 		}
 		one.NowMS, many.NowMS = one.NowMS+5, many.NowMS+5
 		if rng.IntN(100) == 0 {

@@ -8,6 +8,7 @@ import (
 	"millrace/internal/format/partition"
 	"millrace/internal/state/generic"
 	"millrace/internal/state/pop"
+	"millrace/internal/state/script"
 	"millrace/internal/state/streams"
 	"millrace/resp"
 )
@@ -103,6 +104,9 @@ func Refuses(argv [][]byte) *resp.Value {
 func (s *State) IsAck(argv [][]byte) bool {
 	return command.IsWord(partition.Inner(argv)[0], "XACK")
 }
+
+// IsScript reports whether argv runs a script. It may run beside the owner of s.
+func (*State) IsScript(argv [][]byte) bool { return script.IsEval(argv) }
 
 // Cause implements shard.Causal. It may run beside the owner of s.
 func (*State) Cause(argv [][]byte) (ms int64) {

@@ -71,6 +71,7 @@ func (s *State) Flush(b kv.Batch) error {
 
 // Committed keeps the caches within their bounds after a commit.
 func (s *State) Committed() {
+	s.store.ReleaseLargeCall()
 	s.intents.Committed()
 	s.streams.Committed()
 }

@@ -166,6 +166,9 @@ func runRestore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
+	if v.Stream != nil {
+		tx.HoldStreamCopy(key, v.Memory)
+	}
 	if v.String == nil { // str.Put takes the units of a string
 		if err := tx.StepWrite(v.Memory); err != nil {
 			return resp.Value{}, err

@@ -337,6 +337,9 @@ func copyTo(tx *keyspace.Tx, k *keyspace.Key, key []byte, old *keyspace.Key) (re
 	case records > copyMaxRecords || size > copyMaxBytes(tx.Level):
 		return errCopyLarge(tx.Level), nil
 	}
+	if k.Type == keyspace.TypeStream {
+		tx.HoldStreamCopy(key, size)
+	}
 	if err := tx.StepWrite(size); err != nil {
 		return nil, err
 	}

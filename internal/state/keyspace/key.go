@@ -38,6 +38,7 @@ type Key struct {
 	Gone bool
 
 	dirty   bool   // whether Flush has to write it
+	queued  bool   // whether it is in Store.dirty; it stays there after Tx.WriteOut
 	touched uint64 // value of Store.round when the key was last touched
 }
 

@@ -15,9 +15,8 @@ const (
 	// largeMemory is the memory beyond which only one call of a node runs at a time; see Store.LargeCall.
 	largeMemory = 32 << 20
 
-	writeBytes  = 56   // of a write in the index of a batch, beside its key and value
-	keyBytes    = 320  // of a changed Key with the write of its metadata, beside its name
-	streamBytes = 2048 // more, if it is a stream
+	writeBytes = 56  // of a write in the index of a batch, beside its key and value
+	keyBytes   = 320 // of a changed Key with the write of its metadata, beside its name
 )
 
 // Locker is sync.Locker. The state machine imports no package of concurrency.
@@ -36,8 +35,7 @@ type Memory struct {
 	Held     int  // includes replies
 	Exceeded bool // whether the call has ended for lack of memory, and not of units
 	replies  int
-	planned  int  // see [Tx.Plan]
-	large    bool // whether the call has taken Store.LargeCall
+	planned  int // see [Tx.Plan]
 }
 
 // NewMemory returns an account with a budget of so many bytes before the halvings.
@@ -86,11 +84,19 @@ func (tx *Tx) Plan(n int) bool {
 	return m.planned <= MaxMemory>>m.Halvings
 }
 
-// takeLargeCall waits for Store.LargeCall, unless the call has it. StopMeter gives it back.
+// takeLargeCall waits for Store.LargeCall, unless the batch has it.
 func (tx *Tx) takeLargeCall() {
-	if !tx.Memory.large && tx.Store.LargeCall != nil {
-		tx.Store.LargeCall.Lock()
-		tx.Memory.large = true
+	if s := tx.Store; !s.hasLargeCall && s.LargeCall != nil {
+		s.LargeCall.Lock()
+		s.hasLargeCall = true
+	}
+}
+
+// ReleaseLargeCall gives LargeCall back, if it was taken. The caller has committed or dropped the writes of the call.
+func (s *Store) ReleaseLargeCall() {
+	if s.hasLargeCall {
+		s.hasLargeCall = false
+		s.LargeCall.Unlock()
 	}
 }
 
@@ -119,12 +125,8 @@ func (tx *Tx) replyRoom() int {
 	return min(m.Left(), max(m.ReplyBudget-m.replies, 0))
 }
 
-// holdChanged takes the price of a key that the call has changed.
+// holdChanged takes the price of a key that the call has changed, other than a stream.
 func (tx *Tx) holdChanged(k *Key) {
-	n := keyBytes + 2*len(k.Name)
-	if k.Type == TypeStream {
-		n += streamBytes
-	}
-	tx.Spend(writeCost + n/(4*WriteUnit))
-	tx.Hold(n)
+	tx.Spend(writeCost)
+	tx.Hold(keyBytes + 2*len(k.Name))
 }

@@ -17,14 +17,18 @@ const (
 	lookupCost = 3
 	// versionsUnit is how many deleted or overwritten versions a read may pass for one unit.
 	versionsUnit = 12
+	// rangeCost is the number of units for a range tombstone, and rangesUnit how many earlier ones add another.
+	rangeCost  = 16
+	rangesUnit = 4
 	// cachedSpots is about how many writes of a batch fit the processor's caches. In a larger one, reads and writes cost more.
 	cachedSpots = 50_000
 	// spotBytes is the memory of a spot in a meter.
 	spotBytes = 96
 )
 
-// meter is the batch of an EXEC or a script from feature level 4 on. It takes units and memory for each write. The writes of
-// such a call are the same on all replicas, because all changed keys are flushed before it begins.
+// meter is the batch of an EXEC or a script from feature level 4 on. It takes units and memory for each write. These
+// are the same on all replicas, because all changed keys are flushed before the call begins. Streams are the exception: their caches
+// decide when a record is written. So the meter ignores their writes, and their commands pay by a formula; see meter_streams.go.
 //
 // A read steps over the tombstones and old versions in its way, so a loop of HDEL and HGETALL takes quadratic time. The storage's
 // own count of steps differs between replicas. So the meter notes where the call has written, and a read pays for those writes
@@ -33,11 +37,13 @@ const (
 // Only reads that no cache can save are metered; see isMetered. Streams and lists keep their tombstones out of the way by themselves.
 type meter struct {
 	kv.Batch
-	tx       *Tx
-	modified uint64 // System.Modified before the call
-	written  *btree.BTreeG[spot]
-	kinds    [256]bool  // see DataType.MeteredKinds
-	named    [64]uint64 // hashes of the keys that commands have named lately, each at the index of its last bits
+	tx              *Tx
+	modified        uint64 // System.Modified before the call
+	written         *btree.BTreeG[spot]
+	streams         streamMeter
+	ranges, removed int        // the range tombstones of the call so far, and the length of Store.Removed up to which they are counted
+	kinds           [256]bool  // see DataType.MeteredKinds
+	named           [64]uint64 // hashes of the keys that commands have named lately, each at the index of its last bits
 }
 
 // A spot stands for the keys that begin with the same bytes. Nearly always that is one key.
@@ -66,8 +72,10 @@ func (tx *Tx) StartMeter(units int, memory Memory) {
 				m.kinds[kind] = true
 			}
 		}
+		m.streams.init(tx.Types)
 	}
 	m.Batch, m.tx, m.modified = tx.Batch, tx, tx.Store.Sys.Modified
+	m.ranges, m.removed = 0, len(tx.Store.Removed)
 	tx.KV, tx.Batch = m, m
 	tx.Budget, tx.Memory = units, memory
 	clear(m.named[:])
@@ -78,10 +86,7 @@ func (tx *Tx) StopMeter() {
 	if m := &tx.Store.meter; m.Batch != nil {
 		tx.KV, tx.Batch, m.Batch = m.Batch, m.Batch, nil
 		m.written.Clear(true)
-	}
-	if tx.Memory.large {
-		tx.Memory.large = false
-		tx.Store.LargeCall.Unlock()
+		m.streams.reset()
 	}
 }
 
@@ -127,8 +132,37 @@ func (m *meter) Delete(key []byte) error {
 	return m.Batch.Delete(key)
 }
 
+// DeleteRange implements kv.Batch.
+func (m *meter) DeleteRange(lo, hi []byte) error {
+	m.payRanges(1)
+	return m.Batch.DeleteRange(lo, hi)
+}
+
+// payRanges takes the price of n range tombstones. After them, the next read sorts all of the batch again.
+func (m *meter) payRanges(n int) {
+	m.ranges += n
+	m.tx.Spend(rangeCost + m.ranges/rangesUnit)
+}
+
+// FlushRemoved is Store.FlushRemoved for a command. The call pays only for its own ranges, because replicas may have written the
+// earlier ones with another batch.
+func (tx *Tx) FlushRemoved() error {
+	s := tx.Store
+	if !tx.Metered() {
+		return s.FlushRemoved(tx.Batch)
+	}
+	if own := len(s.Removed) - s.meter.removed; own > 0 {
+		s.meter.payRanges(own)
+	}
+	s.meter.removed = 0
+	return s.FlushRemoved(s.meter.Batch)
+}
+
 // pay takes the price of a write. If that is too much, the command fails at its next step.
 func (m *meter) pay(key []byte, valueLen int, deleted bool) {
+	if m.streams.covers(key) {
+		return
+	}
 	size := writeBytes + len(key) + valueLen
 	if m.isMetered(key) {
 		p := spotOf(key)

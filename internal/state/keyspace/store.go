@@ -37,7 +37,8 @@ type Store struct {
 	JobEvents *JobEvents
 	// LargeCall is shared by the shards of a node, or nil. A call holds it while it takes much memory, so that several such calls
 	// do not add up. Waiting for it changes no result.
-	LargeCall Locker
+	LargeCall    Locker
+	hasLargeCall bool
 
 	cached map[string]*Key // the decoded keys, by name
 	// dropped are names that were removed or missed lately, and not added again. Pebble steps over all versions of a deleted record, and
@@ -85,6 +86,7 @@ func (s *Store) Sections() iter.Seq[*Section] { return maps.Values(s.sections) }
 // FlushKeys writes the changed keys, the shard's own record and those of its sections into b.
 func (s *Store) FlushKeys(b kv.Batch) (err error) {
 	for _, k := range s.dirty {
+		k.queued = false
 		if s.flushBuf, err = k.flush(b, s.flushBuf); err != nil {
 			return err
 		}
@@ -133,12 +135,11 @@ func (s *Store) Evict() (all bool) {
 	return all
 }
 
-// noteMissing remembers that there is no key of this name, unless the name is long.
+// noteMissing remembers that there is no key of this name.
 func (s *Store) noteMissing(name []byte) {
-	if len(name) <= keyBytes {
-		s.dropped[string(name)] = struct{}{}
-		s.untrimmed += keyBytes
-	}
+	s.dropped[string(name)] = struct{}{}
+	s.cachedNames += len(name)
+	s.untrimmed += keyBytes + len(name)
 }
 
 // trim drops unchanged keys between two commands, so that a call that reads a million keys does not keep them. The budget of memory
@@ -149,11 +150,12 @@ func (s *Store) trim() {
 	}
 	s.untrimmed = 0
 	clear(s.dropped)
-	maps.DeleteFunc(s.cached, func(_ string, k *Key) bool { return !k.dirty && k.Type != TypeStream })
+	maps.DeleteFunc(s.cached, func(_ string, k *Key) bool { return !k.queued && k.Type != TypeStream })
 }
 
 // Reset drops everything that was read from the storage or is to be written there.
 func (s *Store) Reset() {
+	s.ReleaseLargeCall()
 	clear(s.cached)
 	clear(s.dropped)
 	clear(s.dirty)

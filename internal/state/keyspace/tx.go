@@ -246,9 +246,9 @@ func (tx *Tx) MarkDirty(k *Key) {
 // QueueFlush is MarkDirty for a change that is neither counted nor observed.
 func (tx *Tx) QueueFlush(k *Key) {
 	if !k.dirty {
-		k.dirty = true
+		k.dirty, k.queued = true, true
 		tx.Store.dirty = append(tx.Store.dirty, k)
-		if tx.Metered() {
+		if tx.Metered() && k.Type != TypeStream {
 			tx.holdChanged(k)
 		}
 	}
@@ -257,6 +257,7 @@ func (tx *Tx) QueueFlush(k *Key) {
 // WriteOut writes k into the batch now, so that a scan of its records finds those that were only in memory. In a read it does nothing.
 func (tx *Tx) WriteOut(k *Key) (err error) {
 	if s := tx.Store; s != nil {
+		tx.namesDropped++ // it leaves an old version of the metadata, which is as much in the way as a tombstone
 		s.flushBuf, err = k.flush(tx.Batch, s.flushBuf)
 	}
 	return err

@@ -63,8 +63,9 @@ func SetBudgetFactor(tx *keyspace.Tx, arg []byte) (resp.Value, error) {
 // allowance is what the scripts of a call may still take together. It may be less than the call has left.
 type allowance struct {
 	units, bytes int
-	factor       int // the value of script-budget
-	limitMS      int // the user's limit, if that has set units; otherwise zero
+	factor       int  // the value of script-budget
+	exceeded     bool // whether the call has ended within a script
+	limitMS      int  // the user's limit, if that has set units; otherwise zero
 }
 
 // raiseBudget gives the call the budget of scripts, unless it has it.
@@ -97,7 +98,7 @@ func (a *allowance) run(tx *keyspace.Tx, script func()) {
 	units, spent, bytes, held := tx.Budget, tx.Spent, tx.Memory.Budget, tx.Memory.Held
 	tx.Budget, tx.Memory.Budget = min(units, spent+a.units), min(bytes, held+max(a.bytes, 1))
 	script()
-	if tx.Spent <= tx.Budget {
+	if a.exceeded = tx.Spent > tx.Budget; !a.exceeded {
 		tx.Budget, tx.Memory.Budget = units, bytes
 		a.units, a.bytes = a.units-(tx.Spent-spent), a.bytes-(tx.Memory.Held-held)
 	}
@@ -118,7 +119,7 @@ func (a *allowance) refusal(tx *keyspace.Tx) resp.Value {
 			memory += fmt.Sprintf(" or %d MiB of replies", m.ReplyBudget>>20)
 		}
 		return resp.Err(fmt.Sprintf(undone, memory, setting))
-	case a.limitMS > 0:
+	case a.limitMS > 0 && a.exceeded:
 		return resp.Err(fmt.Sprintf(undone, fmt.Sprintf("the work of about %d ms", a.limitMS), "the user's limit:script"))
 	}
 	seconds := float64(a.factor*keyspace.MaxWorkSeconds) / DefaultBudgetFactor

@@ -54,9 +54,10 @@ func (s *State) EndRecord() { s.inRecord = false }
 // Aborted reports whether a script wants its call to be undone.
 func (s *State) Aborted() bool { return s.abort != nil }
 
-// Refusal returns the reply to a call that is undone, because it was aborted or has spent its budget. It is nil if the call has run no script.
-func (s *State) Refusal(tx *keyspace.Tx) *resp.Value {
-	if s.abort != nil || !s.hasScript {
+// Refusal returns the reply to a call that is undone, because it was aborted or has spent its budget. It is nil if the call
+// has run no script, or is an EXEC whose other commands have spent the budget.
+func (s *State) Refusal(tx *keyspace.Tx, exec bool) *resp.Value {
+	if s.abort != nil || !s.hasScript || exec && tx.Metered() && !s.left.exceeded {
 		return s.abort
 	}
 	tx.CountJob(keyspace.OverBudget)

@@ -76,7 +76,6 @@ func (tx *Tx) storeEntry(h *Head, id ID, words [][]byte, endMS int64) ([]byte, e
 	start := len(o.slab)
 	o.slab = appendEntryEnd(appendEntry(o.slab, words), endMS)
 	value := o.slab[start:len(o.slab):len(o.slab)]
-	tx.Hold(len(value))
 	return value, o.add(tx.Batch, h, id, value)
 }
 

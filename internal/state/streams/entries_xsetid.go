@@ -147,7 +147,7 @@ func (tx *Tx) mayReturn(h *Head) error {
 	h.ends.again = h.ends.count > 0
 	h.NextGID++
 	h.next.reset()
-	if err := tx.state.FlushRemoved(tx.Batch); err != nil {
+	if err := tx.FlushRemoved(); err != nil {
 		return err
 	}
 	groups, err := tx.listGroups(h)
