@@ -83,6 +83,7 @@ type answer struct {
 	values   []resp.Value // of blocked calls; nil without any
 	ran      int          // the calls from here on were not run; see maxRecordCost
 	dear     []uint32     // the lanes of dear calls
+	long     bool         // the last call that ran has cost more than maxRecordCost by itself
 
 	misses map[int]*cold.Miss // by call: the blocks for lack of which it was refused
 }
@@ -369,6 +370,7 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 			ans.noteMiss(ran, a.tiered.Missed())
 		}
 		q := &ours.calls[ran]
+		ans.long = spent > maxRecordCost
 		if q.waiter != nil {
 			if ans.values == nil {
 				ans.values = make([]resp.Value, len(r.Calls))

@@ -268,6 +268,9 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 	default:
 		canceled = p.waits.unboard(rest)
 		p.queue.requeue(rest, ans.ran, ans.dear)
+		if ans.long && p.mayBeLong(prop.calls[ans.ran-1].call) { // so the long ones still get their turn
+			p.queue.promoteShort(p.mayBeLong)
+		}
 	}
 	p.mu.Unlock()
 	canceled.give()
@@ -275,6 +278,12 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 		refused[i].refuse(refusal)
 	}
 	return prop
+}
+
+// mayBeLong reports whether a call is a transaction or a script, which may run for seconds.
+func (p *proposer) mayBeLong(c *call.Call) bool {
+	m, ok := p.cfg.Machine.(interface{ IsScript(argv [][]byte) bool })
+	return c.Multi || ok && m.IsScript(c.Cmds[0])
 }
 
 // encode returns the record of prop. Raft keeps its bytes, so they are never reused.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/call"
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/sizes"
 	"millrace/shard/internal/format"
@@ -71,6 +72,23 @@ func (q *writeQueue) requeue(list []queued, ran int, expensive []uint32) {
 	later, soon := split(q.calls, isExpensive)
 	q.calls, q.bytes = slices.Concat(first, soon, last, later), q.bytes+sizeOf(list)
 	q.groups, q.window = []int{len(first), len(soon)}, 2*ran
+}
+
+// promoteShort follows requeue if one call has taken a whole record's budget. Others like it may wait, each for seconds. So of the
+// groups that requeue has formed, the lanes without such a call come first. mayBeLong reports whether a call is of that kind.
+func (q *writeQueue) promoteShort(mayBeLong func(*call.Call) bool) {
+	long := make(map[uint32]bool)
+	for i := range q.calls {
+		if c := q.calls[i].call; mayBeLong(c) {
+			long[c.Lane] = true
+		}
+	}
+	isLong := func(c *queued) bool { return long[c.call.Lane] && (c.waiter == nil || c.call.Lane != 0) }
+	first, soon := q.groups[0], q.groups[1]
+	longFirst, shortFirst := split(q.calls[:first], isLong)
+	longSoon, shortSoon := split(q.calls[first:first+soon], isLong)
+	copy(q.calls, slices.Concat(shortFirst, shortSoon, longFirst, longSoon))
+	q.groups = []int{len(shortFirst), len(shortSoon), len(longFirst), len(longSoon)}
 }
 
 // promoteSmall moves the small calls that the next record takes to the front, and returns their number. It returns

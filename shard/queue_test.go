@@ -100,6 +100,20 @@ func TestRecordsAfterCut(t *testing.T) {
 	}
 }
 
+// After a long call, plain commands pass the transactions of other lanes, but not those of their own.
+func TestShortCallsPassLongOnes(t *testing.T) {
+	p, named := queueOf("b1 b2 c1 a2")
+	stopped := p.queue.take(&p.cfg.Limits)
+	meanwhile, more := queueOf("d1 e1 b3")
+	maps.Copy(named, more)
+	p.queue = meanwhile.queue
+	p.queue.requeue(stopped.calls, 8, []uint32{'a'})
+	p.queue.promoteShort(func(c *call.Call) bool { return named[c] == "b1" || named[c] == "d1" })
+	if got, want := recordsOf(p, named), "c1 | e1 | b1 b2 | d1 b3 | a2"; got != want {
+		t.Errorf("got the records %s, want %s", got, want)
+	}
+}
+
 // A call expires only if its time is over and the shard has made no progress for as long.
 func TestLateCallsExpire(t *testing.T) {
 	p, named := queueOf("a1 b1 c1")

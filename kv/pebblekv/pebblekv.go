@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
@@ -82,7 +83,8 @@ func (b Batch) makeRoom(n int) error {
 	if need <= cap(old) {
 		return nil
 	}
-	grown := make([]byte, len(old), max(need+largeBatch/4, 2*len(old)))
+	// The budgets of memory are powers of two. So is the capacity, and a full batch is not moved just before its end.
+	grown := make([]byte, len(old), 1<<bits.Len(uint(need-1)))
 	wire.Copy(grown, old)
 	if err := b.B.SetRepr(grown); err != nil {
 		return fmt.Errorf("grow a batch: %w", err)

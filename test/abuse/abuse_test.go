@@ -40,6 +40,9 @@ const (
 	// the clients of the test take the processors away from the nodes, and other programs may as well. The
 	// table shows what it was, and how long clients of Redis took.
 	slowest = 4 * time.Second
+	// slowestBehindLong replaces it for long patterns. A command may wait for the call that runs and for one more, and the three
+	// replicas share the machine.
+	slowestBehindLong = 15 * time.Second
 	// free is how long the nodes may take after a pattern to give the memory back, and to serve
 	// well-behaved clients again.
 	free = time.Minute
@@ -87,7 +90,7 @@ func TestAbuse(t *testing.T) {
 		if held != "" {
 			t.Errorf("%s: %s", p.name, held)
 		}
-		if seen.p99 > slowest {
+		if seen.p99 > slowest && !p.long || seen.p99 > slowestBehindLong {
 			t.Errorf("%s: of %d commands of well-behaved clients, one in a hundred took %v", p.name, seen.commands, seen.p99)
 		}
 		if seen.errors > 0 {

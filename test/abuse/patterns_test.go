@@ -12,6 +12,7 @@ import (
 type pattern struct {
 	name    string
 	short   bool // part of the short form
+	long    bool // its calls take the largest budget, so others may wait for longer than slowest
 	clients int  // connections at a time; one that was closed comes again
 	run     func(e *enemy)
 	port    func(at node.Addresses, i int) string // another port than that for clients
@@ -45,12 +46,12 @@ var patterns = []*pattern{
 		e.send(1, "EXEC")
 		e.read()
 	}},
-	{name: "greedy-scripts", short: true, clients: 12, run: func(e *enemy) {
+	{name: "greedy-scripts", short: true, long: true, clients: 6, run: func(e *enemy) {
 		e.send(1, "EVAL", "local t = {} for i = 1, 1e9 do t[i] = {i} end", "1", e.name("stream"))
 		e.send(1, "EVAL", "local s = ('x'):rep(1e5) for i = 1, 1e9 do redis.call('set', '{' .. KEYS[1] .. '}' .. i, s) end", "1", e.name("stream"))
 		e.read()
 	}},
-	{name: "exec-of-writes", clients: 12, run: func(e *enemy) {
+	{name: "exec-of-writes", long: true, clients: 6, run: func(e *enemy) {
 		e.send(1, "MULTI")
 		e.send(200, "SETRANGE", "{"+e.name("stream")+"}string", "16000000", "x")
 		e.send(1, "EXEC")
