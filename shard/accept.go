@@ -72,6 +72,7 @@ func (p *proposer) queueLocked(c *call.Call, wt *waiter, now int64) error {
 		return p.stopped
 	case c.Term == 0 || c.Term != p.term:
 		return p.hint()
+	case isLoad(c): // parallelLoads bounds them, and they could not change their lane after a refusal
 	case p.refused.has(c.Lane, now), wt == nil && !p.queue.admits(size, &p.cfg.Limits): // Limits.Waiters bounds blocked calls
 		if p.cfg.Level() >= level.Four { // an older sender would repeat the call in the same lane
 			p.refused.add(c.Lane, now)
@@ -83,7 +84,7 @@ func (p *proposer) queueLocked(c *call.Call, wt *waiter, now int64) error {
 			return err
 		}
 	}
-	p.queue.push(queued{call: c, waiter: wt, size: size, deadlineNS: now + int64(timeoutOf(c))})
+	p.queue.push(queued{call: c, waiter: wt, size: size, large: isLarge(size, &p.cfg.Limits), deadlineNS: now + int64(timeoutOf(c))})
 	p.fresh++
 	return nil
 }

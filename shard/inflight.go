@@ -15,6 +15,7 @@ type queued struct {
 	call       *call.Call
 	waiter     *waiter // of a blocked call that takes entries; otherwise nil
 	size       int     // bytes that it adds to a record
+	large      bool    // it counts as a large call in the queue
 	deadlineNS int64   // on the stopwatch; see late
 }
 

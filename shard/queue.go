@@ -16,6 +16,7 @@ import (
 type writeQueue struct {
 	calls  []queued
 	bytes  int   // sum of their sizes
+	large  int   // the part of bytes that is in large calls
 	groups []int // lengths of the runs of calls at the front that share no record with those behind; see requeue
 	window int   // most calls that the next record takes, if not zero; it doubles with each record
 	passed bool  // the last record let small calls pass large ones
@@ -30,24 +31,36 @@ func isLarge(size int, lim *Limits) bool { return size > min(sizes.Large, lim.Re
 func (q *writeQueue) len() int { return len(q.calls) }
 
 // admits reports whether there is room for a call of the given size. The last call may exceed the bound, so that
-// smaller calls cannot keep it out for ever. The last quarter of the bytes is for small calls.
+// smaller calls cannot keep it out for ever. The last quarter of the bytes is for small calls, however far the last
+// large one reaches into it.
 func (q *writeQueue) admits(size int, lim *Limits) bool {
-	most := lim.QueueBytes
+	forLarge := lim.QueueBytes - lim.QueueBytes/4
 	if isLarge(size, lim) {
-		most -= most / 4
+		return q.len() < lim.QueueCalls && q.bytes < forLarge
 	}
-	return q.len() < lim.QueueCalls && q.bytes < most
+	return q.len() < lim.QueueCalls && q.bytes-max(q.large-forLarge, 0) < lim.QueueBytes
+}
+
+// count adds the bytes of calls that come, with the sign +1, or of calls that go, with -1.
+func (q *writeQueue) count(sign int, list ...queued) {
+	for i := range list {
+		q.bytes += sign * list[i].size
+		if list[i].large {
+			q.large += sign * list[i].size
+		}
+	}
 }
 
 func (q *writeQueue) push(c queued) {
 	q.calls = append(q.calls, c)
-	q.bytes += c.size
+	q.count(+1, c)
 }
 
 // pushFront puts calls that were taken back before all others.
 func (q *writeQueue) pushFront(list []queued) {
 	if len(list) > 0 {
-		q.calls, q.bytes = slices.Concat(list, q.calls), q.bytes+sizeOf(list)
+		q.calls = slices.Concat(list, q.calls)
+		q.count(+1, list...)
 	}
 }
 
@@ -70,7 +83,8 @@ func (q *writeQueue) requeue(list []queued, ran int, expensive []uint32) {
 	}
 	last, first := split(list, isExpensive)
 	later, soon := split(q.calls, isExpensive)
-	q.calls, q.bytes = slices.Concat(first, soon, last, later), q.bytes+sizeOf(list)
+	q.calls = slices.Concat(first, soon, last, later)
+	q.count(+1, list...)
 	q.groups, q.window = []int{len(first), len(soon)}, 2*ran
 }
 
@@ -155,7 +169,7 @@ func (q *writeQueue) take(lim *Limits) *proposal {
 		return nil
 	}
 	prop := &proposal{bytes: size}
-	q.bytes -= size - format.RecordHeaderLen
+	q.count(-1, q.calls[:n]...)
 	if n == q.len() {
 		prop.calls, q.calls = q.calls, make([]queued, 0, n) // the next record is likely to be as full
 		return prop
@@ -171,10 +185,11 @@ func (q *writeQueue) expire(now int64, idle time.Duration) (expired []queued) {
 	q.calls = slices.DeleteFunc(q.calls, func(c queued) bool {
 		late := c.late(now, idle)
 		if late {
-			expired, q.bytes = append(expired, c), q.bytes-c.size
+			expired = append(expired, c)
 		}
 		return late
 	})
+	q.count(-1, expired...)
 	return expired
 }
 

@@ -23,7 +23,7 @@ func queueOf(names string) (*proposer, map[*call.Call]string) {
 			size = 900
 		}
 		named[c] = name
-		p.queue.push(queued{call: c, size: size, deadlineNS: 1})
+		p.queue.push(queued{call: c, size: size, large: size > 100, deadlineNS: 1})
 	}
 	return p, named
 }
@@ -131,7 +131,7 @@ func TestLateCallsExpire(t *testing.T) {
 func TestRefusedLane(t *testing.T) {
 	p, named := queueOf("A1 A2 A3 A4 A5")
 	write := func(lane uint32, at time.Duration) error {
-		return p.queueLocked(&call.Call{Term: 1, Lane: lane, Cmds: [][][]byte{words("v")}}, nil, int64(at))
+		return p.queueLocked(&call.Call{Term: 1, Lane: lane, Cmds: [][][]byte{{make([]byte, 900)}}}, nil, int64(at))
 	}
 	if write(1, 0) == nil {
 		t.Fatal("a full queue took a write")
@@ -145,5 +145,36 @@ func TestRefusedLane(t *testing.T) {
 	}
 	if err := write(2, 2*refusedFor); err != nil || len(p.refused.untilNS) != 0 {
 		t.Errorf("%d lanes are still refused: %v", len(p.refused.untilNS), err)
+	}
+}
+
+// One call that is larger than the whole queue leaves small calls their quarter, and no more.
+func TestRoomBesideHugeWrite(t *testing.T) {
+	p, named := queueOf("")
+	p.cfg.Limits.MaxCallBytes = 10_000
+	write := func(size int) error {
+		return p.queueLocked(&call.Call{Term: 1, Cmds: [][][]byte{{make([]byte, size)}}}, nil, 0)
+	}
+	if err := write(9000); err != nil {
+		t.Fatal(err)
+	}
+	small := 0
+	for write(300) == nil {
+		small++
+	}
+	if small != 4 {
+		t.Errorf("%d small writes were taken, want 4", small)
+	}
+	if recordsOf(p, named); p.queue.large != 0 {
+		t.Errorf("an empty queue has %d bytes of large calls", p.queue.large)
+	}
+}
+
+// All loads share one lane, so a refusal of one would refuse the later ones too.
+func TestFullQueueTakesLoads(t *testing.T) {
+	p, _ := queueOf("A1 A2 A3 A4 A5")
+	p.refused.add(loadLane, 0) // a connection may have that lane too
+	if err := p.queueLocked(&call.Call{Term: 1, Lane: loadLane, Tag: &blockLoad{}, Cmds: [][][]byte{words("v")}}, nil, 0); err != nil {
+		t.Error(err)
 	}
 }
