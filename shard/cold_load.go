@@ -74,9 +74,10 @@ func (l *loader) wish(refs []cold.Ref) {
 	}
 }
 
-// hold answers a call that has missed, once its blocks are loaded or its time is over.
+// hold answers a call that has missed, once its blocks are loaded or its time is over. That time begins now,
+// because the call may have waited behind a long record.
 func (l *loader) hold(q *queued, m *cold.Miss) {
-	untilNS, answer := q.deadlineNS, q.call.Done
+	untilNS, answer := l.watch.now()+int64(timeoutOf(q.call)), q.call.Done
 	if wt := q.waiter; wt != nil {
 		var retake chan struct{}
 		var waits bool
@@ -227,7 +228,7 @@ func (l *loader) failure(err error) call.Result {
 }
 
 // isLoad reports whether a loader has made c. A block may be as large as the largest entry, so
-// its load is exempt from Limits.MaxCallBytes.
+// its load is exempt from Limits.MaxCallBytes. A full queue takes it too.
 func isLoad(c *call.Call) bool {
 	_, ok := c.Tag.(*blockLoad)
 	return ok

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -265,6 +267,22 @@ func TestColdWrites(t *testing.T) {
 	})
 	s.want(call.Write, "XREADGROUP GROUP g c COUNT 19 STREAMS s >", entry(20))
 	s.cluster.converge()
+}
+
+// A write that has used up its timeout in the queue, behind a long record, still waits for its block.
+func TestColdWriteAfterLongWait(t *testing.T) {
+	s := newColdShard(t, nil, "a")
+	ref := slices.Collect(maps.Keys(s.bucket.blocks))[0]
+	resume := s.bucket.stall()
+	c, done := newCall(call.Write, s.shard.lead.leads(), "XDEL")
+	c.TimeoutMS = uint32(testPatience.Milliseconds())
+	s.shard.loads.hold(&queued{call: c, deadlineNS: 1}, &cold.Miss{Need: []cold.Ref{ref}})
+	s.bucket.awaitWaiting(t, 1)
+	s.want(call.Write, "XADD s 201 f v", "201-0")
+	if len(done) > 0 {
+		t.Error("the write was answered before its block was loaded")
+	}
+	resume()
 }
 
 func TestColdStall(t *testing.T) {

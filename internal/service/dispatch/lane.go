@@ -353,6 +353,9 @@ func (l *lane) refuse(j *Job, err error) {
 	}
 	if errors.Is(err, call.ErrCold) {
 		l.p.noteCold(j)
+		if j.Kind == call.Write && !errors.Is(j.err, call.ErrCold) { // it keeps the progress so far, although further progress does not count for it
+			j.retryUntil = l.timeoutAt(j, 0)
+		}
 	}
 	j.err = err
 	l.state = laneDraining
