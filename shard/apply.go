@@ -235,7 +235,7 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 // term that one of them has opened for this replica, or 0.
 func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at format.Position, opened uint64, err error) {
 	at = a.now
-	kv := pebblekv.NewBatch(b)
+	var kv kv.Batch = watchedBatch{pebblekv.NewBatch(b), &a.progress.reads}
 	for n < len(logs) && (n == 0 || b.Len() < a.cfg.Limits.ApplyBytes) {
 		l := logs[n]
 		n++

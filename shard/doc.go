@@ -26,6 +26,7 @@
 //	queue.go      its queue decides which writes the next record takes
 //	refused.go    a lane stays refused after the queue was full, so that its writes keep their order
 //	progress.go   waiting calls count only the time in which no record runs
+//	readwatch.go  a record that waits for the disk does not count as running
 //	read.go       reads wait for a read index, for which poll.go asks the voters
 //	wait.go       blocked calls wait in order of arrival (waiter, waitkeys, waitlook, timeout)
 //	messages.go   published messages stay in a ring, from which nodes with subscribers fetch them

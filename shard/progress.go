@@ -13,6 +13,7 @@ const longRecord = time.Second
 // The applier writes it, and any goroutine may read it. Times are on the stopwatch.
 type progressClock struct {
 	watch stopwatch
+	reads readWatch
 	hung  time.Duration // Timing.Hung
 
 	beganNS atomic.Int64 // of the record that runs; zero: none does
@@ -45,16 +46,19 @@ func (p *progressClock) running() time.Duration {
 // hangs reports whether a record has run for longer than any budget allows.
 func (p *progressClock) hangs() bool { return p.running() > p.hung }
 
-// works reports whether a record runs that does not hang.
+// works reports whether a record runs that neither hangs nor waits for the disk.
 func (p *progressClock) works() bool {
 	d := p.running()
-	return d > 0 && d <= p.hung
+	return d > 0 && d <= p.hung && p.reads.stuck(p.watch.now()) == 0
 }
 
 // idle returns for how long the shard has made no progress.
 func (p *progressClock) idle() time.Duration {
 	if p.works() {
 		return 0
+	}
+	if d := p.reads.stuck(p.watch.now()); d > 0 {
+		return d
 	}
 	return time.Duration(p.watch.now() - p.endedNS.Load())
 }

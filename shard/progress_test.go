@@ -2,11 +2,15 @@ package shard
 
 import (
 	"errors"
+	"io"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"millrace/call"
+	"millrace/kv/pebblekv"
 )
 
 // holding returns a running cluster, and for each node the function that ends its HOLD commands.
@@ -106,5 +110,38 @@ func TestLeasesOutwaitLongRecord(t *testing.T) {
 	}
 	if d.heldNS -= int64(cfg.Timing.Hung); d.holdsLeases(true) {
 		t.Error("long records hold leases for ever")
+	}
+}
+
+// slowDisk calls during within each Get.
+type slowDisk struct {
+	pebble.Reader
+	during func()
+}
+
+func (d slowDisk) Get([]byte) ([]byte, io.Closer, error) {
+	d.during()
+	return nil, nil, pebble.ErrNotFound
+}
+
+// A long record is progress, except while one of its reads hangs.
+func TestHangingReadIsNoProgress(t *testing.T) {
+	p := &progressClock{watch: stopwatch{start: time.Now()}, hung: time.Hour}
+	worksAfter := func(d time.Duration) bool {
+		p.works()
+		p.watch.start = p.watch.start.Add(-d)
+		return p.works()
+	}
+	p.begin()
+	disk := slowDisk{during: func() {
+		if worksAfter(5*time.Second) || p.idle() < 5*time.Second {
+			t.Error("a read that hangs counts as progress")
+		}
+	}}
+	if _, _, err := (watchedBatch{pebblekv.Batch{Reader: pebblekv.Reader{R: disk}}, &p.reads}).Get(nil); err != nil {
+		t.Fatal(err)
+	}
+	if !worksAfter(time.Minute) || p.idle() != 0 {
+		t.Error("a record that reads nothing does not count as progress")
 	}
 }
