@@ -1,6 +1,9 @@
 package feed
 
-import "sort"
+import (
+	"slices"
+	"sort"
+)
 
 const (
 	// pageBytes closes a page. The messages of one record always share a page.
@@ -70,10 +73,17 @@ func (r *Ring) Expire(beforeNS int64) {
 	}
 }
 
-// ExpireLarge is Expire that stops once no large record is left.
+// ExpireLarge drops the large records that were added before a time. The records before them go too, because
+// a reader that needs those would miss the large one.
 func (r *Ring) ExpireLarge(beforeNS int64) {
-	for r.large > 0 && r.records[0].AddedNS < beforeNS {
-		r.dropOldest()
+	for r.large > 0 {
+		i := slices.IndexFunc(r.records, func(rec Record) bool { return r.largeMemory(rec) > 0 })
+		if r.records[i].AddedNS >= beforeNS {
+			return
+		}
+		for range i + 1 {
+			r.dropOldest()
+		}
 	}
 }
 

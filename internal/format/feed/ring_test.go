@@ -21,6 +21,8 @@ func TestRingKeepsLargeRecords(t *testing.T) {
 	add(4, 2000)
 	add(5, 10)
 	wantFloor(1)
+	r.ExpireLarge(4)
+	wantFloor(2) // record 3 stays as long as the large one behind it
 	r.ExpireLarge(100)
 	wantFloor(4)
 }
