@@ -214,6 +214,11 @@ func (q *sequence) applyAlone(s step) error {
 	if admin.Refused(err, "ERR The ID specified in XADD is equal or smaller", "BUSYKEY") {
 		err = nil // this is the second run
 	}
+	if admin.Refused(err, "ERR") && isLargeSet(s.words) { // the old value must not stay
+		if _, err := q.target.do("DEL", s.key); err != nil {
+			return err
+		}
+	}
 	if admin.Refused(err, "ERR", "WRONGTYPE", "NOGROUP", "FULL", "FENCED") {
 		return q.report(s, err)
 	}

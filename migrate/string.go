@@ -89,12 +89,18 @@ func (stringType) translate(r *round, name string, args []string, keys []int) er
 }
 
 // set makes the steps for a command that replaces a string. If the new value is too large, the old one must not stay.
-// Whether it is may depend on the target's level and memory. Then the key is deleted first, unless the command needs it.
+// Whether it is may depend on the target's level and memory. Then the key is deleted first. If the command needs the key,
+// it runs alone, and the key is deleted after a refusal.
 func (r *round) set(words []string) {
 	key := words[1]
 	needsOld := slices.ContainsFunc(words[2:], func(w string) bool { return strings.EqualFold(w, "XX") || strings.EqualFold(w, "KEEPTTL") })
 	if size := bytesOf(words); size > limit.CommandBytes || size > call.MaxBytes && !needsOld {
 		r.step(key, "DEL", key)
 	}
-	r.step(key, words...)
+	r.addStep(key, words, needsOld && isLargeSet(words))
+}
+
+// isLargeSet reports whether a command is a SET that some targets refuse for its size.
+func isLargeSet(words []string) bool {
+	return strings.EqualFold(words[0], "SET") && bytesOf(words) > call.MaxBytes
 }
