@@ -58,7 +58,7 @@ func (r *Router) newHub(cfg *Config) *pubsub.Hub {
 	memory := r.budget.account
 	return pubsub.New(pubsub.Config{
 		Backend: cfg.Backend, Leaders: cfg.Leaders, Informants: r.informants,
-		SubscriberBytes: int(memory.Limit() / 4), Patience: followPatience, Log: r.log,
+		SubscriberBytes: int(memory.Limit() / 4), Patience: followPatience, Idle: r.calls.Idle, Log: r.log,
 		Shards: func() (ids []uint32) {
 			for _, s := range r.topology().Shards() {
 				ids = append(ids, s.ID)

@@ -57,6 +57,11 @@ func (d *Dispatcher) monitorOf(shard uint32) *monitor {
 	return m
 }
 
+// Idle returns for how long the probes have found no progress of a shard. The first call starts them.
+func (d *Dispatcher) Idle(shard uint32) time.Duration {
+	return time.Duration(d.cfg.Now() - d.monitorOf(shard).last(math.MaxUint64))
+}
+
 func (m *monitor) run(d *Dispatcher) {
 	var before call.Probe
 	for tick.Sleep(d.ctx, tick.Until(probeInterval)) && !d.cfg.WasSplit(m.shard) {

@@ -54,6 +54,8 @@ func (s *source) next(ctx context.Context, after uint64) (feed.Page, []feed.Mess
 		switch {
 		case unhosted > 2*len(s.nodes):
 			return feed.Page{}, nil, errGone
+		case after == feed.Now && s.cfg.Idle(s.shard) < s.cfg.Patience:
+			// The first page needs a read barrier, which waits behind a long record.
 		case time.Since(start) > s.cfg.Patience:
 			return feed.Page{}, nil, fmt.Errorf("no answer for %v: %w", s.cfg.Patience, res.Err)
 		}

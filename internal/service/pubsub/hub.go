@@ -31,7 +31,9 @@ type Config struct {
 	SubscriberBytes int
 	// Patience is how long a shard may give no answer before the subscribers are closed.
 	Patience time.Duration
-	Log      *slog.Logger
+	// Idle returns for how long a shard has made no progress.
+	Idle func(shard uint32) time.Duration
+	Log  *slog.Logger
 }
 
 // Kind is one of the three namespaces of subscriptions.
