@@ -92,6 +92,10 @@ func (c *conn) handle(argv [][]byte) *request {
 	}
 	c.large.command(argv)
 	c.in.keeps(c.session.kept())
+	if argv != nil {
+		c.routes.enter(argv)
+		defer c.routes.gate.Unlock() // not before complete, because the rerouter may replace q
+	}
 	q := c.start(argv)
 	if c.in.admitted && !c.queues(q) {
 		c.in.complete(q)
@@ -110,8 +114,6 @@ func (c *conn) start(argv [][]byte) *request {
 		c.reject(q, []byte(c.r.sizeLimits().textSkipped()))
 		return q
 	}
-	c.routes.enter(argv)
-	defer c.routes.gate.Unlock()
 	return c.dispatch(argv)
 }
 

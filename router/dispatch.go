@@ -42,7 +42,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		c.reject(q, []byte(refuseUnknown(argv)))
 	case !c.session.authed && !cmd.Is(command.NoAuth) && !c.r.Open():
 		c.reject(q, []byte(textNoAuth))
-	case c.r.tooLarge(argv):
+	case c.session.tx != nil && c.r.tooLarge(argv): // otherwise see request.oversized
 		c.reject(q, []byte(c.r.sizeLimits().textCommand()))
 	case cmd.Level != 0 && !c.r.awaitLevel():
 		c.reject(q, []byte(textNoSlot))

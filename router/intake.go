@@ -3,7 +3,6 @@ package router
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"millrace/internal/base/account"
@@ -12,6 +11,7 @@ import (
 // An intake slows the clients that send large commands or transactions at the same time, so that none has to be closed.
 // Their input may grow freely within a small part of the account. Beyond that part, only the connection that has the
 // turn is read from, and it keeps the turn until its command is answered. So one of them can always finish.
+// If its shard is slow to answer, the turn goes on to the next, as long as the account has room for the commands that wait.
 //
 // For example, of twenty clients that each send 16 MiB, one or two are served, and the others wait with 256 KiB each.
 // Any goroutine may use an intake.
@@ -28,13 +28,16 @@ type intake struct {
 // A turn is one command's place at the intake.
 type turn struct {
 	given chan struct{} // closed once it is the holder
-	sent  atomic.Bool   // the command is complete, and waits for its shard, not for a client
+	// slowAt is when its shard counts as slow. It is zero until the command waits for a shard, not for a client.
+	slowAt time.Time // guarded by the intake's mutex
 }
 
 const (
 	// freeShare is the part of the account, one in so many, within which input needs no turn. It is small, because
 	// each replica copies a write several times.
 	freeShare = 8
+	// slowShardRate is the bytes a second below which a shard counts as slow to answer.
+	slowShardRate = 16 << 20
 	// intakeTick is the time between two looks for room.
 	intakeTick = 20 * time.Millisecond
 )
@@ -77,6 +80,13 @@ func (in *intake) await(more int, ending <-chan struct{}) *turn {
 	return nil
 }
 
+// sent notes that the command of t is complete with so many bytes, and waits for its shard.
+func (in *intake) sent(t *turn, bytes int) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	t.slowAt = time.Now().Add(time.Duration(bytes) * time.Second / slowShardRate)
+}
+
 // release gives up the turn, or the place in the queue. t may be nil, or have lost the turn.
 func (in *intake) release(t *turn) {
 	if t == nil {
@@ -103,10 +113,14 @@ func (in *intake) pass(now time.Time) {
 	close(in.holder.given)
 }
 
-// overdue reports whether the holder has had its time. A client that stops within its command must not hold up the others.
-// The holder gets more time if the next one would only wait for the shard too, or might push the account over its limit.
+// overdue reports whether the holder has had its time. Neither a client that stops within its command nor a slow shard
+// must hold up the others. The holder gets more time if the next one might push the account over its limit.
 func (in *intake) overdue(now time.Time) bool {
-	if in.holder.sent.Load() || in.account.Busy() {
+	sent := !in.holder.slowAt.IsZero()
+	if sent && in.account.Used() < in.account.Limit()/8*3 { // short of busy, which would hold up large reads
+		return now.After(in.holder.slowAt)
+	}
+	if sent || in.account.Busy() {
 		return now.Sub(in.since) >= in.stall/2
 	}
 	return now.Sub(in.since) >= in.stall/30

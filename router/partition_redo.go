@@ -298,6 +298,9 @@ func (p *pipeline) substitute(link **request) *request {
 	if *link, q.next = fresh, nil; p.tail == q {
 		p.tail = fresh
 	}
+	if p.turnOf == q {
+		p.turnOf = fresh
+	}
 	p.mem.outBytes -= q.outBytes()
 	p.mem.report()
 	return fresh

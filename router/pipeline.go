@@ -146,7 +146,9 @@ func (p *pipeline) endInput(q *request) {
 		p.releaseTurn()
 	default:
 		p.turnOf = q
-		p.turn.sent.Store(q.cmd != nil && !q.cmd.Is(command.Blocking))
+		if q.cmd != nil && !q.cmd.Is(command.Blocking) {
+			p.mem.budget.intake.sent(p.turn, p.mem.inBytes+p.mem.keptBytes)
+		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"millrace/call"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
+	"millrace/resp"
 )
 
 // A round is the jobs for some calls that are made at once, in the order of the calls. All calls of a request to shards are rounds:
@@ -84,6 +85,10 @@ func (r round) sum() (sum int64, err error) {
 // send makes calls as the round of q, behind the connection's earlier calls to the same shards. Once all have
 // ended, join makes the reply. join may be nil if there is one call, whose reply is the client's.
 func (c *conn) send(q *request, join joinFunc, calls ...fanout.Call) {
+	if err := q.oversized(calls); err != nil {
+		c.fail(q, err)
+		return
+	}
 	switch len(calls) {
 	case 0:
 		reply, err := join(q, nil)
@@ -139,6 +144,12 @@ func (c *conn) addJob(q *request, j *job) {
 // request's BLOCK time, or forever. The error is that of round.err, or errGone with a nil round if the client has left.
 func (q *request) do(end int64, calls ...fanout.Call) (round, error) {
 	r := q.newRound(calls...)
+	if err := q.oversized(calls); err != nil {
+		for _, j := range r.all {
+			j.done, j.res.Reply = true, resp.Encode(resp.Err(err.Error()), int(j.Proto))
+		}
+		return r, err
+	}
 	if !q.c.pipe.await(r, dispatch.Limits{Deadline: graced(end), Grace: progressGrace}) {
 		return nil, errGone
 	}

@@ -3,9 +3,12 @@ package router
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
+	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/base/limit"
+	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
 
@@ -39,8 +42,12 @@ func newSizeLimits(featureLevel uint8, set Limits, accountBytes int64) sizeLimit
 }
 
 // input returns the limits of a reader that keeps every command within s. The framing of a million arguments takes some MiB.
+// They are never below the default ones, because a read, or a command that runs in steps, may be larger than a write.
 func (s *sizeLimits) input() resp.Limits {
-	return resp.Limits{MaxBulk: s.CommandBytes, MaxCommand: s.CommandBytes + s.CommandBytes/2, SkipLarge: true}
+	least := resp.DefaultLimits
+	return resp.Limits{
+		MaxBulk: max(s.CommandBytes, least.MaxBulk), MaxCommand: max(s.CommandBytes+s.CommandBytes/2, least.MaxCommand), SkipLarge: true,
+	}
 }
 
 // sizeLimits is activeSizes for a caller that can wait until the level is known.
@@ -61,6 +68,17 @@ func (r *Router) activeSizes() *sizeLimits {
 func (r *Router) tooLarge(argv [][]byte) bool {
 	size := words(argv)
 	return size > r.sizesBeforeFour.CommandBytes && size > r.sizeLimits().CommandBytes
+}
+
+// oversized returns the refusal of q if one of calls would write its too large command in one piece. Otherwise it returns nil.
+func (q *request) oversized(calls []fanout.Call) error {
+	r := q.c.r
+	for _, c := range calls {
+		if c.Kind == call.Write && slices.ContainsFunc(c.Cmds, r.tooLarge) && r.tooLarge(q.argv) {
+			return fanout.Refusal(r.sizeLimits().textCommand())
+		}
+	}
+	return nil
 }
 
 func (s *sizeLimits) textCommand() string {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/call"
 	"millrace/internal/base/account"
 	"millrace/internal/base/level"
 )
@@ -24,7 +25,7 @@ func TestSizesFollowLevelAndMemory(t *testing.T) {
 	}{
 		{"level 4", nil, 5 << 20, "+OK"},
 		{"level 3", atThree, 4 << 20, "-ERR The command has more than 4 MiB"},
-		{"little memory", quarter, 5 << 20, "-ERR The command has more than 4.25 MiB or 1048576 arguments; a node with more --memory takes more"},
+		{"little memory", quarter, 5 << 20, "-ERR The command has more than 4.25 MiB; a node with more --memory takes more"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c, set := newRig(t, 1, tc.change).dial(), "SET k "+strings.Repeat("x", tc.bytes)
@@ -34,6 +35,9 @@ func TestSizesFollowLevelAndMemory(t *testing.T) {
 				c.want(set, tc.want)
 				c.want("EXEC", "-EXECABORT Transaction discarded because of previous errors.")
 				c.want("EXISTS k", ":0")
+				keys := strings.Repeat(" "+strings.Repeat("k", 500), 10_000)
+				c.want("EXISTS"+keys, ":0") // a read
+				c.want("DEL"+keys, ":0")    // in steps
 			}
 		})
 	}
@@ -68,5 +72,47 @@ func TestIntakeClosesNobody(t *testing.T) {
 	clients.Wait()
 	if n := g.r.stats.evicted.Load(); n > 0 {
 		t.Errorf("%d clients were closed", n)
+	}
+}
+
+func TestRedirectedCommandReturnsItsTurn(t *testing.T) {
+	g := newPartRig(t, func(c *Config) { c.Account = account.New(8 << 20) })
+	if reply := g.dial().do("XADD orders * k a v " + strings.Repeat("x", 2<<20)); strings.HasPrefix(reply, "-") {
+		t.Fatal(reply)
+	}
+	in := g.r.budget.intake
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.holder != nil {
+		t.Error("the command is answered, and still has the turn")
+	}
+}
+
+// heldShard is a cluster that hands the writes for its first shard to the test.
+type heldShard struct {
+	*cluster
+	held chan func()
+}
+
+func (s heldShard) Submit(node string, calls ...*call.Call) {
+	for _, c := range calls {
+		if c.Kind == call.Write && c.Shard == s.shards[0].id {
+			s.held <- func() { s.cluster.Submit(node, c) }
+		} else {
+			s.cluster.Submit(node, c)
+		}
+	}
+}
+
+func TestSlowShardPassesTheTurnOn(t *testing.T) {
+	cl := heldShard{newRig(t, 3, nil).cl, make(chan func(), 1)}
+	g := startRig(t, cl.cluster, 0, func(c *Config) { c.Backend, c.Account, c.Limits.WriteStall = cl, account.New(16<<20), time.Hour })
+	slow, value := g.dial(), strings.Repeat("x", 2<<20)
+	slow.send("SET " + cl.key(0, 0) + " " + value)
+	release := <-cl.held
+	g.dial().want("SET "+cl.key(1, 0)+" "+value, "+OK")
+	release()
+	if reply := slow.recv(); reply != "+OK" {
+		t.Error(reply)
 	}
 }
