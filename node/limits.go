@@ -2,9 +2,11 @@ package node
 
 import (
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"millrace/internal/base/account"
 	"millrace/shard"
@@ -18,7 +20,7 @@ type limits struct {
 	queued      *account.Account // of the memory of calls and replies for other nodes
 	largeRate   atomic.Int64     // Config.LargeRate, until CONFIG SET changes it
 	large       *shard.LargeReads
-	largeCall   sync.Mutex // see state.State.ShareLargeCalls
+	largeCall   largeCallLock
 }
 
 func newLimits(cfg *Config) *limits {
@@ -26,6 +28,26 @@ func newLimits(cfg *Config) *limits {
 	l.largeRate.Store(cfg.LargeRate)
 	l.large = shard.NewLargeReads(l.account, l.queued, &l.largeRate)
 	return l
+}
+
+// largeCallLock lets one call at a time take much memory; see state.State.ShareLargeCalls.
+type largeCallLock struct {
+	mu       sync.Mutex
+	released time.Time // guarded by mu
+}
+
+// Lock waits for the call before. If that has just ended, it collects its garbage, because otherwise both would be in the heap.
+func (l *largeCallLock) Lock() {
+	l.mu.Lock()
+	if time.Since(l.released) < time.Second {
+		runtime.GC()
+	}
+}
+
+// Unlock lets the next call go on.
+func (l *largeCallLock) Unlock() {
+	l.released = time.Now()
+	l.mu.Unlock()
 }
 
 // idleClientBytes is about the memory of a client that does nothing, with its sockets in the

@@ -27,10 +27,12 @@ func (s *State) ShareLargeCalls(lock keyspace.Locker) { s.store.LargeCall = lock
 
 // memoryRefusal refuses an EXEC without scripts that has exceeded m.
 func memoryRefusal(m *keyspace.Memory) *resp.Value {
-	remedy := "send it in parts, or read without MULTI"
+	need, remedy := fmt.Sprintf("%d MiB of memory", m.Budget>>20), "send it in parts"
+	if m.OfReplies {
+		need, remedy = fmt.Sprintf("%d MiB of replies", m.ReplyBudget>>20), "send it in parts, or read without MULTI"
+	}
 	if m.Halvings > 0 {
 		remedy = "send it in parts, or give the nodes more --memory"
 	}
-	return new(resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d MiB of memory, or %d MiB of replies; %s",
-		m.Budget>>20, m.ReplyBudget>>20, remedy)))
+	return new(resp.Err("EXECABORT Transaction discarded because it needs more than " + need + "; " + remedy))
 }

@@ -19,10 +19,11 @@ func TestSmallNodesGiveCallsLessMemory(t *testing.T) {
 	writes := statetest.Commands(repeated("SETRANGE k 4000000 x", 10)...)
 	const script = `return #('x'):rep(4e7)`
 	c.State.SetMemoryHalvings(3)
-	if got := resp.Print(c.Apply(writes...)[0], 2); !strings.Contains(got, "more than 32 MiB of memory, or 8 MiB of replies; send it in parts, or give the nodes more --memory") {
+	if got := resp.Print(c.Apply(writes...)[0], 2); !strings.Contains(got, "more than 32 MiB of memory; send it in parts, or give the nodes more --memory") {
 		t.Error(got)
 	}
-	c.Want(script, "0", "more than 32 MiB of memory or 8 MiB of replies, and was undone. Let it do less at a time, or raise --memory of the nodes")
+	c.Want(script, "0", "more than 32 MiB of memory, and was undone. Let it do less at a time, or raise --memory of the nodes")
+	c.Want(`return ('x'):rep(9e6)`, "0", "more than 8 MiB of replies")
 	c.WantShown("EXISTS k", ":0")
 	c.State.SetMemoryHalvings(2)
 	if got := resp.Print(c.Apply(writes...)[0], 2); got != ":4000001" {

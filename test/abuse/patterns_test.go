@@ -39,7 +39,7 @@ func unread(n int, words func(e *enemy) []string) func(e *enemy) {
 }
 
 var patterns = []*pattern{
-	{name: "exec-of-ranges", short: true, clients: 12, run: func(e *enemy) {
+	{name: "exec-of-ranges", short: true, long: true, clients: 12, run: func(e *enemy) {
 		e.send(1, "MULTI")
 		e.send(200, "XRANGE", e.name("stream"), "-", "+")
 		e.send(1, "XADD", e.name("stream"), "*", "f", "v")

@@ -5,13 +5,17 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
 
+const textManyElements = "ERR the command names more than %d elements; send it in parts"
+
 var (
 	errElementTooLong = resp.Err(fmt.Sprintf("ERR a field of a hash or a member of a sorted set has at most %d bytes", maxElementBytes))
-	errManyElements   = resp.Err(fmt.Sprintf("ERR the command names more than %d elements; send it in parts", keyspace.MaxElements))
+	errManyElements   = resp.Err(fmt.Sprintf(textManyElements, keyspace.MaxNamed))
+	errManyAtLevel3   = resp.Err(fmt.Sprintf(textManyElements, keyspace.MaxElements))
 	errWalkInRecord   = resp.Err(fmt.Sprintf("ERR the step would go over more than %d elements of hashes and sorted sets, or %d MiB of their keys; take fewer at a time, and read large ones without MULTI", keyspace.MaxElements, maxStepBytes>>20))
 )
 
@@ -22,7 +26,7 @@ func checkNames(argv [][]byte) *resp.Value { return checkElements(argv[2:], 0, 1
 // follow the options of a command; every step-th of them, from first on, is a field
 // or a member.
 func checkElements(args [][]byte, first, step int) *resp.Value {
-	if len(args)/step > keyspace.MaxElements {
+	if len(args)/step > keyspace.MaxNamed {
 		return &errManyElements
 	}
 	for i := first; i < len(args); i += step {
@@ -222,6 +226,9 @@ var errLookaheadBytes = resp.Err("ERR the fields that the command names hold mor
 // lookupAhead is lookup, and also reads the records that the command is going to ask for: those of every step-th of args,
 // from the first on. Unless it refuses or fails, the caller must call endLookahead.
 func lookupAhead(tx *keyspace.Tx, key []byte, t keyspace.Type, args [][]byte, step int) (*meta, *resp.Value, error) {
+	if tx.Level < level.Four && len(args)/step > keyspace.MaxElements {
+		return nil, &errManyAtLevel3, nil
+	}
 	m, refusal, err := lookup(tx, key, t)
 	if m != nil && m.Length > 0 && len(args) >= lookaheadMin*step {
 		refusal, err = readAhead(tx, m, args, step)

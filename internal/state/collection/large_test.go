@@ -107,8 +107,8 @@ func TestElementsBounds(t *testing.T) {
 	if replies := r.Apply(statetest.Commands("ZRANGE z 0 -1", "HKEYS h")...); len(replies[0].Elems) != 12_000 || len(replies[1].Elems) != 12_000 {
 		t.Errorf("in an EXEC: %.50s, %.50s", resp.Print(replies[0], 2), resp.Print(replies[1], 2))
 	}
-	for _, argv := range [][][]byte{members("ZADD", "z", 1, 10_001), members("HSET", "h", 1, 10_001)} {
-		if got := resp.Print(r.Run(argv), 2); got != "-ERR the command names more than 10000 elements; send it in parts" {
+	for _, argv := range [][][]byte{members("ZADD", "z", 1, 100_001), members("HSET", "h", 1, 100_001)} {
+		if got := resp.Print(r.Run(argv), 2); got != "-ERR the command names more than 100000 elements; send it in parts" {
 			t.Errorf("%.100s", got)
 		}
 	}
@@ -236,9 +236,15 @@ func TestWalksOfAnExec(t *testing.T) {
 		t.Errorf("%d members, %.50s, %v", len(replies[0].Elems), resp.Print(replies[1], 2), replies[2])
 	}
 	r.Run(members("ZADD", "z", 6001, 12_000))
+	if got := resp.Print(r.Run(members("ZADD", "z", 1, 10_001)), 2); !strings.Contains(got, "names more than 10000 elements") {
+		t.Error(got)
+	}
 	r.WantShown("ZREMRANGEBYRANK z 0 -2", "more than 10000 elements")
 	r.State.SetLevel(4)
 	r.WantShown("ZREMRANGEBYRANK z 0 -2", ":11999")
+	if got := r.Run(members("ZADD", "many", 1, 100_000)); got.Int != 100_000 {
+		t.Error(got)
+	}
 }
 
 // TestRemoveLargeMembers removes more bytes than one step may. A step stops, and a script pays from its budget.

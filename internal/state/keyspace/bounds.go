@@ -38,9 +38,11 @@ func (w Work) Most(words, groups int) int {
 	return w.Fixed + w.Word*words + w.WordGroup*words*groups
 }
 
-// MaxElements bounds the elements that one command names, and those that all commands
-// of a record walk over beyond that: both hold up the shard while they are applied. A
-// read on a view has no such bound, but one of the bytes that it answers.
+// MaxNamed bounds the fields or members that one command names. Sidekiq schedules a whole batch of jobs with one ZADD.
+const MaxNamed = 100_000
+
+// MaxElements bounds the elements that a single write walks over beyond those, because it holds up the shard meanwhile. A
+// read on a view has no such bound, but one of the bytes that it answers. Below feature level 4, it also replaces MaxNamed.
 const MaxElements = 10_000
 
 // MaxLoose bounds the tombstones that a scan may have to skip before its first entry. A

@@ -109,7 +109,7 @@ func (tx *Tx) TooLarge(refusal *resp.Value) (*resp.Value, error) {
 		return refusal, nil
 	}
 	if min(tx.replyRoom(), MaxReplyMemory)/ReplyUnit < tx.Budget-tx.Spent && tx.Memory.Budget > 0 {
-		tx.exceedMemory()
+		tx.exceedReplyRoom()
 	}
 	return nil, ErrOverspent
 }

@@ -12,7 +12,7 @@ const (
 	MaxReplies = MaxMemory / repliesShare
 
 	repliesShare = 4
-	// largeMemory is the memory beyond which only one call of a node runs at a time; see Store.LargeCall.
+	// largeMemory is the memory beyond which only one call of a node runs at a time; see Store.LargeCall. It is halved with the budget.
 	largeMemory = 32 << 20
 
 	writeBytes = 56  // of a write in the index of a batch, beside its key and value
@@ -32,10 +32,11 @@ type Memory struct {
 	// Halvings is how often the usual budget was halved, because the leader has less memory than the default.
 	Halvings uint8
 
-	Held     int  // includes replies
-	Exceeded bool // whether the call has ended for lack of memory, and not of units
-	replies  int
-	planned  int // see [Tx.Plan]
+	Held      int  // includes replies
+	Exceeded  bool // whether the call has ended for lack of memory, and not of units
+	OfReplies bool // with Exceeded: it was ReplyBudget that did not suffice
+	replies   int
+	planned   int // see [Tx.Plan]
 }
 
 // NewMemory returns an account with a budget of so many bytes before the halvings.
@@ -68,7 +69,7 @@ func (tx *Tx) Hold(n int) bool {
 	switch {
 	case m.Held > m.Budget:
 		tx.exceedMemory()
-	case m.Held > largeMemory && tx.Metered():
+	case m.Held > largeMemory>>m.Halvings && tx.Metered():
 		tx.takeLargeCall()
 	}
 	return tx.Spent <= tx.Budget
@@ -78,7 +79,7 @@ func (tx *Tx) Hold(n int) bool {
 // It reports whether all that the command has planned would fit the budget of an EXEC.
 func (tx *Tx) Plan(n int) bool {
 	m := &tx.Memory
-	if m.planned += n; m.planned > largeMemory {
+	if m.planned += n; m.planned > largeMemory>>m.Halvings {
 		tx.takeLargeCall()
 	}
 	return m.planned <= MaxMemory>>m.Halvings
@@ -107,10 +108,18 @@ func (tx *Tx) exceedMemory() {
 	}
 }
 
+// exceedReplyRoom is exceedMemory for a reply that is larger than replyRoom.
+func (tx *Tx) exceedReplyRoom() {
+	if m := &tx.Memory; tx.Spent <= tx.Budget {
+		m.OfReplies = tx.replyRoom() < m.Left()
+	}
+	tx.exceedMemory()
+}
+
 // holdReply is Hold for a reply to the client.
 func (tx *Tx) holdReply(n int) {
 	if n > tx.replyRoom() {
-		tx.exceedMemory()
+		tx.exceedReplyRoom()
 	}
 	tx.Memory.replies += n
 	tx.Hold(n)

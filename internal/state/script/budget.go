@@ -108,6 +108,9 @@ func (a *allowance) run(tx *keyspace.Tx, script func()) {
 func (a *allowance) refusal(tx *keyspace.Tx) resp.Value {
 	const undone = "OVERBUDGET The script needs more than %s, and was undone. Let it do less at a time, or raise %s."
 	setting := fmt.Sprintf("the parameter %s (it is %d, of at most %d)", BudgetSetting, a.factor, maxBudgetFactor)
+	if a.factor >= DefaultBudgetFactor {
+		setting += ", together with --memory"
+	}
 	switch {
 	case tx.Memory.Exceeded:
 		m, bytes := &tx.Memory, a.factor*factorBytes
@@ -115,8 +118,8 @@ func (a *allowance) refusal(tx *keyspace.Tx) resp.Value {
 			bytes, setting = whole, "--memory of the nodes"
 		}
 		memory := fmt.Sprintf("%d MiB of memory", bytes>>20)
-		if m.ReplyBudget < bytes {
-			memory += fmt.Sprintf(" or %d MiB of replies", m.ReplyBudget>>20)
+		if m.OfReplies {
+			memory = fmt.Sprintf("%d MiB of replies", m.ReplyBudget>>20)
 		}
 		return resp.Err(fmt.Sprintf(undone, memory, setting))
 	case a.limitMS > 0 && a.exceeded:
