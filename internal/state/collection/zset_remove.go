@@ -164,6 +164,9 @@ func dropTaken(tx *keyspace.Tx, m *meta, t *taken) (*resp.Value, error) {
 	return nil, removed(tx, m)
 }
 
+// execRangeWork is the bound of a removal that only the budget of its EXEC ends. It takes at most two operations for a unit.
+var execRangeWork = keyspace.Work{Fixed: keyspace.ValueWork.Fixed + 2*keyspace.MaxWork}
+
 // ZREMRANGEBYSCORE key min max: removes the members of the sorted set at key with scores from min to
 // max, and answers how many there were. All of them go at once, however many they are; otherwise the
 // budget of the EXEC bounds them, or keyspace.MaxElements below level 4. Outside MULTI, the router sends steps instead (see zremScores).
@@ -182,7 +185,7 @@ var zremrangebyscore = keyspace.Command{
 			return refusal
 		},
 	},
-	Work: keyspace.RangeWork,
+	Work: execRangeWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return (&rangeRemoval{tx: tx}).byScore(argv) },
 }
 
@@ -202,7 +205,7 @@ var zremrangebyrank = keyspace.Command{
 			return refusal
 		},
 	},
-	Work: keyspace.RangeWork,
+	Work: execRangeWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return (&rangeRemoval{tx: tx}).byRank(argv) },
 }
 
