@@ -2,6 +2,7 @@ package resp
 
 import (
 	"errors"
+	"fmt"
 	"math"
 )
 
@@ -21,9 +22,11 @@ type Limits struct {
 	SkipLarge bool
 }
 
+const defaultMaxArgs = 1 << 20
+
 // DefaultLimits are for authenticated clients. Redis allows words of 512 MiB.
 var DefaultLimits = Limits{
-	MaxArgs:    1 << 20,
+	MaxArgs:    defaultMaxArgs,
 	MaxBulk:    16 << 20,
 	MaxInline:  64 << 10,
 	MaxCommand: 18 << 20,
@@ -82,6 +85,9 @@ var ErrBufferFull = errors.New("resp: input buffer is full")
 
 // ErrTooLarge is returned by [Reader.ReadCommand] in place of a command that it has passed over; see Limits.SkipLarge.
 var ErrTooLarge = errors.New("resp: the command is too large")
+
+// ErrTooManyArgs is the ErrTooLarge of a command that exceeds Limits.MaxArgs.
+var ErrTooManyArgs = fmt.Errorf("%w: it has too many arguments", ErrTooLarge)
 
 // ErrIncomplete is returned by ParseValue when the bytes end before the value does.
 var ErrIncomplete = errors.New("resp: incomplete value")

@@ -29,6 +29,7 @@ type Reader struct {
 	inline   bool     // the command is a line of pos bytes
 	ready    bool     // the command is complete and ends at pos
 	skipping bool     // the command is too large, so its bytes are dropped as they are parsed
+	tooMany  bool     // it is skipped for the number of its words
 	err      error    // a ProtocolError, returned by all later calls
 
 	noteSize func(bytes int) bool
@@ -127,8 +128,12 @@ func (r *Reader) ReadCommand() ([][]byte, error) {
 		}
 		if r.ready {
 			if r.skipping {
+				err := ErrTooLarge
+				if r.tooMany {
+					err = ErrTooManyArgs
+				}
 				r.next()
-				return nil, ErrTooLarge
+				return nil, err
 			}
 			if r.inline {
 				return r.takeInline()
@@ -212,7 +217,7 @@ func (r *Reader) next() {
 // restart resets the parser to the first byte of the first unread command.
 func (r *Reader) restart() {
 	r.pos, r.searched, r.left, r.bulk, r.bytes = 0, 0, headless, headless, 0
-	r.inline, r.ready, r.skipping = false, false, false
+	r.inline, r.ready, r.skipping, r.tooMany = false, false, false, false
 	if cap(r.words) > steadyWords {
 		r.words = nil
 	}
@@ -262,7 +267,7 @@ func (r *Reader) scanCount(b []byte) bool {
 	case size < 0 || n > maxLen:
 		return r.fail(errMultibulkLen)
 	case n > int64(r.lim.MaxArgs) && r.lim.SkipLarge:
-		r.skipping = true
+		r.skipping, r.tooMany = true, true
 	case n > int64(r.lim.MaxArgs) && r.lim.Unauthenticated:
 		return r.fail(errUnauthMultibulk)
 	case n > int64(r.lim.MaxArgs):

@@ -173,7 +173,7 @@ func TestSkipLarge(t *testing.T) {
 		for _, src := range []io.Reader{strings.NewReader(in), iotest.OneByteReader(strings.NewReader(in))} {
 			r := NewReader(src, Limits{MaxArgs: 3, MaxBulk: 10, MaxCommand: 40, SkipLarge: true})
 			r.NoteSize(func(bytes int) bool { return bytes <= steadyBuffer })
-			if _, err := r.ReadCommand(); !errors.Is(err, ErrTooLarge) {
+			if _, err := r.ReadCommand(); !errors.Is(err, ErrTooLarge) || errors.Is(err, ErrTooManyArgs) != strings.HasPrefix(large, "*4") {
 				t.Fatalf("%.20q: %v", large, err)
 			}
 			if got, err := readAll(r); got != "\"PING\"\n" || !errors.Is(err, io.ErrUnexpectedEOF) {

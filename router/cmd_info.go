@@ -541,7 +541,7 @@ type clientSizes struct {
 func (r *Router) clientSizes() (s clientSizes) {
 	for _, c := range r.clients() {
 		m, _ := c.pipe.usage()
-		s.in, s.out = max(s.in, m.readBytes+m.inBytes), max(s.out, m.outBytes)
+		s.in, s.out = max(s.in, m.readBytes+m.spooledBytes+m.inBytes), max(s.out, m.outBytes)
 		s.bytes += m.held()
 		c.session.mu.Lock()
 		if c.session.tracking.on {

@@ -141,7 +141,7 @@ type Limits struct {
 	// beyond, it is closed. Default 64 MiB.
 	OutputHardBytes int
 	// WriteStall is how long a client may take no byte of a reply while none of its commands is read or run; then it is closed.
-	// Default 60 s.
+	// It has a tenth of that while the memory of clients is scarce. Default 60 s.
 	WriteStall time.Duration
 	// Blocked is how many clients may be in a blocking call at once; more are answered
 	// OVERLOADED. Default 10,000.

@@ -38,9 +38,10 @@ func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c.scope = &scope{cluster: r, sock: c.sock, user: c.session.clientUser, setting: &r.settings.scope}
 	c.pipe = newPipeline(r.budget, c.sock, r.calls, open)
 	c.large = &largeLimiter{budget: r.budget, pipe: c.pipe}
-	c.in = newReader(c.pipe, c.large, open)
+	input := newSpool(c.pipe)
+	c.in = newReader(c.pipe, input, c.large, open)
 	c.routes = &rerouter{pipe: c.pipe, cache: &r.layouts, route: c.route}
-	c.out = &writer{pipe: c.pipe, large: c.large, routes: c.routes, confirms: r.confirms, observe: r.observe}
+	c.out = &writer{pipe: c.pipe, spool: input, large: c.large, routes: c.routes, confirms: r.confirms, observe: r.observe}
 	c.use(r.defaultDB)
 	return c
 }
@@ -111,7 +112,7 @@ func (c *conn) start(argv [][]byte) *request {
 	if argv == nil {
 		c.session.nextCommand()
 		q := c.begin(nil, nil)
-		c.reject(q, []byte(c.r.sizeLimits().textSkipped()))
+		c.reject(q, []byte(c.r.sizeLimits().textSkipped(c.in.tooManyArgs)))
 		return q
 	}
 	return c.dispatch(argv)

@@ -19,8 +19,8 @@
 //   - An error says which of two things happened: not done, or INDOUBT (errors.go).
 //   - A blocked call ends within its BLOCK time plus two seconds, unless its command has yet to run behind other work.
 //   - A command waits as long as its shard makes progress. A fast client is read more slowly, and not refused.
-//   - A client that does not read its replies costs at most [Limits.OutputHardBytes]
-//     and delays nobody else.
+//   - A client that does not read its replies costs at most [Limits.OutputHardBytes] and its spool (outbox.go),
+//     and delays no small command of others.
 //
 // The calls that a request makes at once are a round (round.go). Most requests have one round, which
 // waits in the pipeline. A serial request runs alone on its connection, while the reader only checks that

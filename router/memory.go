@@ -89,6 +89,7 @@ type memUsage struct {
 	gathered  int // of replies that a serial request has so far
 
 	subscribedBytes int // of the subscriptions
+	spooledBytes    int // of input that waits in the spool
 
 	preAuth     bool  // the client has yet to log in
 	noEvict     bool  // CLIENT NO-EVICT ON
@@ -104,7 +105,7 @@ func (m *memUsage) held() int {
 	if m.released {
 		return 0
 	}
-	return m.readBytes + m.inBytes + m.outBytes + m.keptBytes + m.gathered + m.subscribedBytes
+	return m.readBytes + m.inBytes + m.outBytes + m.keptBytes + m.gathered + m.subscribedBytes + m.spooledBytes
 }
 
 // report tells the budget what the connection holds by now.

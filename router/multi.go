@@ -118,10 +118,10 @@ func (c *conn) enqueue(q *request, argv [][]byte) {
 	if &argv[0] != &q.argv[0] {
 		memory += len(q.argv) * wordBytes
 	}
-	if len(tx.queue) >= lim.MultiCommands || tx.bytes+size > lim.MultiBytes || tx.memory+memory > lim.multiMemory {
+	if refusal := lim.multiRefusal(len(tx.queue)+1, tx.bytes+size, tx.memory+memory); refusal != "" {
 		*tx = transaction{broken: true}
 		c.session.noteKept()
-		c.refuse(q, lim.textMulti())
+		c.refuse(q, refusal)
 		return
 	}
 	if !tx.broken { // otherwise it will never run

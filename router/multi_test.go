@@ -158,7 +158,7 @@ func TestLargeMulti(t *testing.T) {
 		queued, want string
 	}{
 		{4<<20 - 100, "+QUEUED", "[:1, :1]"},
-		{4<<20 - 20, "-ERR The transaction is larger than allowed: at most 10000 commands with 4 MiB, in 96 MiB of memory", "-EXECABORT Transaction discarded because of previous errors."},
+		{4<<20 - 20, "-ERR The transaction is larger than allowed: its commands have more than 4 MiB", "-EXECABORT Transaction discarded because of previous errors."},
 	} {
 		c.want("MULTI", "+OK")
 		c.want("ZADD {q}index 1 tag", "+QUEUED")
@@ -168,26 +168,29 @@ func TestLargeMulti(t *testing.T) {
 }
 
 func TestMultiBounds(t *testing.T) {
-	g := newRig(t, 1, func(c *Config) { c.Limits.MultiCommands, c.Limits.MultiBytes = 3, 1000 })
+	g := newRig(t, 1, func(c *Config) { c.Limits.MultiCommands, c.Limits.MultiBytes = 3, 1<<20 })
 	c := g.dial()
-	tooMuch := "-" + g.r.sizes.textMulti()
+	const tooMuch = "-ERR The transaction is larger than allowed: "
 	const aborted = "-EXECABORT Transaction discarded because of previous errors."
 	for _, tc := range []struct {
 		name  string
 		lines []string
 	}{
-		{"commands", []string{"PING", "PING", "PING", "PING"}},
-		{"bytes", []string{"ECHO " + strings.Repeat("x", 900), "ECHO " + strings.Repeat("x", 100)}},
+		{"it has more than 3 commands", []string{"PING", "PING", "PING", "PING"}},
+		{"its commands have more than 1 MiB", []string{"ECHO " + strings.Repeat("x", 1<<20-100), "ECHO " + strings.Repeat("x", 100)}},
 	} {
 		c.want("MULTI", "+OK")
 		for i, l := range tc.lines {
 			want := "+QUEUED"
 			if i == len(tc.lines)-1 {
-				want = tooMuch
+				want = tooMuch + tc.name
 			}
 			c.want(l, want)
 		}
 		c.want("EXEC", aborted)
+	}
+	if got := "-" + g.r.sizes.multiRefusal(1, 1, maxMultiMemory+1); got != tooMuch+"its commands take more than 96 MiB of memory" {
+		t.Error(got)
 	}
 }
 

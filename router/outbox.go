@@ -1,9 +1,11 @@
 package router
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/base/account"
 	"millrace/internal/base/wake"
 	"millrace/internal/state/pop"
 )
@@ -14,8 +16,12 @@ import (
 //  1. It finds the writer in the same send twice, while commands wait to be read.
 //  2. It starts a second writer, which puts its replies into the outbox. The first one only sends from then on.
 //  3. While the client goes on sending, its replies may take half of the hard output limit; see pipeline.outputRoom.
+//     That is enough for large commands with small replies.
+//  4. Beyond that, a spooler reads the client's input into memory without running it; see spool.go. That is enough for
+//     small commands with large replies.
+//  5. If the spool is full too, the client has a tenth of Limits.WriteStall to read. Then it is closed.
 //
-// All other connections do without the third goroutine and the copy.
+// All other connections do without the two further goroutines and the copies.
 
 // output is replies on their way to the socket.
 type output struct {
@@ -55,12 +61,18 @@ type outbox struct {
 	state  atomic.Int32
 	filled wake.Signal   // there is more in pending; made with the second writer, like ended
 	ended  chan struct{} // closed when the second writer has ended
+	stuck  wake.Signal   // asks the spooler to read; made with the second writer, like stop
+	stop   chan struct{} // the spooler ends when it receives from it
+	// spoolFull says that the spooler has found no room the last time that it looked.
+	spoolFull atomic.Bool
 
 	// Guarded by the pipeline's mutex.
 	pending output
 	unsent  int // bytes of pending, and of the output that is being sent
 
 	lastSeen int64 // pipeline.lastSeen at the last sweep; owned by the sweeper
+	// lastSent is socket.bytesOut at the last sweep.
+	lastSent atomic.Int64
 }
 
 // sweep starts the second writer if the client does not read because it is still sending. Only the sweeper calls it.
@@ -74,8 +86,10 @@ func (w *writer) sweep() {
 			return
 		}
 		b.filled, b.ended = wake.NewSignal(), make(chan struct{})
+		b.stuck, b.stop = wake.NewSignal(), make(chan struct{})
 		if b.state.CompareAndSwap(writerStalled, writerRelieved) {
-			go w.relieve() // the first writer waits for it in drain
+			go w.relieve() // the first writer waits for both in drain
+			go w.runSpooler()
 		}
 	case writerRelieved:
 		seen := p.lastSeen.Load()
@@ -83,7 +97,77 @@ func (w *writer) sweep() {
 		if b.lastSeen = seen; advanced {
 			p.sock.extendWrite(w.stall())
 		}
-		p.setSendsFirst(advanced || hasInput(p.sock.nc))
+		sends := hasInput(p.sock.nc)
+		p.setSendsFirst(advanced || sends)
+		if sent := p.sock.bytesOut.Load(); b.lastSent.Swap(sent) == sent && sends {
+			b.stuck.Send()
+		}
+	}
+}
+
+// spoolStep is how many bytes of spooled input count as progress, like a command. So a client that sends
+// a byte now and then does not keep its memory.
+const spoolStep = 1 << 20
+
+// runSpooler fills the spool whenever the client is stuck, until drain stops it.
+func (w *writer) runSpooler() {
+	p, b := w.pipe, &w.box
+	for step := 0; ; {
+		select {
+		case <-b.stuck:
+		case <-b.stop:
+			return
+		}
+		var buf []byte
+		for w.isStuck() {
+			if !w.spool.hasRoom() {
+				if !b.spoolFull.Swap(true) {
+					p.sock.extendWrite(p.lim.WriteStall / 10)
+				}
+				break
+			}
+			b.spoolFull.Store(false)
+			if buf == nil {
+				buf = make([]byte, account.Step)
+			}
+			n := w.spool.fill(buf)
+			if n == 0 {
+				break
+			}
+			if step += n; step >= spoolStep {
+				step = 0
+				p.lastSeen.Store(p.now())
+			}
+		}
+	}
+}
+
+// isStuck reports whether as many replies wait for the client as may, and it has taken none since the last sweep.
+func (w *writer) isStuck() bool {
+	p := w.pipe
+	if !p.sock.writing.Load() || p.sock.bytesOut.Load() != w.box.lastSent.Load() {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.dead && !p.mem.preAuth && p.outputFull()
+}
+
+// closeStalled closes a client that has taken no reply in time.
+func (w *writer) closeStalled() {
+	p := w.pipe
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch a := p.mem.budget.account; {
+	case p.dead:
+	case w.box.spoolFull.Load() && hasInput(p.sock.nc):
+		p.log.Warn("client closed: it reads no replies, and the rest of its pipeline does not fit into memory", "client", p.sock.addr,
+			"reply_bytes", p.mem.outBytes, "command_bytes", p.mem.spooledBytes, "limit", spoolLimit(a),
+			"all_clients_bytes", a.Used(), "maxmemory_clients", a.Limit(), "setting", "--memory")
+		p.stats.outputLimit.Add(1)
+		p.killLocked()
+	default:
+		p.closeSlow(fmt.Sprintf("%v without reading, or %v while memory is scarce", p.lim.WriteStall, p.lim.WriteStall/10))
 	}
 }
 
@@ -130,5 +214,6 @@ func (w *writer) drain(goesOn bool) {
 		})
 	}
 	p.kill()
+	b.stop <- struct{}{}
 	<-b.ended
 }

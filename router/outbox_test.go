@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/internal/base/account"
 	"millrace/resp"
 )
 
@@ -42,10 +43,39 @@ func TestClientSendsFirst(t *testing.T) {
 	}
 }
 
-// A client that never reads is still closed once its replies have reached their bound.
+// The pipeline may go on far beyond the replies that may wait.
+func TestClientSendsFirstBeyondItsReplies(t *testing.T) {
+	t.Parallel()
+	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.OutputHardBytes = 4 << 20 })
+	c := g.dial()
+	const n = 6000
+	c.nc.SetWriteDeadline(time.Now().Add(patience))
+	c.raw(echoes(n))
+	for i := range n {
+		if v, err := c.read(); err != nil || strings.TrimSpace(string(v.Str)) != fmt.Sprint(i) {
+			t.Fatalf("reply %d: %.20q, %v", i, v.Str, err)
+		}
+	}
+	c.want("PING", "+PONG")
+	if m, _ := g.r.clients()[0].pipe.usage(); m.spooledBytes != 0 {
+		t.Errorf("%d bytes of the spool still count", m.spooledBytes)
+	}
+}
+
+// A client that has sent all its commands, and reads nothing, is closed and counted.
+func TestClientNeverReads(t *testing.T) {
+	t.Parallel()
+	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.WriteStall = 100 * time.Millisecond })
+	g.dial().want("SET k "+strings.Repeat("x", 100<<10), "+OK")
+	g.dial().raw([]byte(strings.Repeat("GET k\r\n", 500)))
+	eventually(t, "the client is counted", func() bool { return g.r.stats.outputLimit.Load() == 1 })
+}
+
+// A client that never reads is closed and counted once its replies and its spool have reached their bounds.
 func TestClientOnlySends(t *testing.T) {
 	t.Parallel()
-	c := newRig(t, 1, func(cfg *Config) { cfg.Limits.OutputHardBytes, cfg.Limits.WriteStall = 4<<20, time.Second }).dial()
+	g := newRig(t, 1, func(cfg *Config) { cfg.Account, cfg.Limits.WriteStall = account.New(16<<20), 20*time.Second })
+	c := g.dial()
 	c.nc.SetWriteDeadline(time.Now().Add(patience))
 	var err error
 	for commands, sent := echoes(128), 0; err == nil && sent < 256; sent++ {
@@ -53,5 +83,8 @@ func TestClientOnlySends(t *testing.T) {
 	}
 	if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the client was not closed: %v", err)
+	}
+	if n := g.r.stats.outputLimit.Load(); n != 1 {
+		t.Errorf("%d clients were closed for their output", n)
 	}
 }

@@ -80,14 +80,26 @@ func (p *pipeline) waitRoom() bool {
 
 // hasRoom reports whether another command may be read. p.mu is held.
 func (p *pipeline) hasRoom() bool {
-	inFlight, input, output := p.lim.InFlight, p.lim.InFlightBytes, p.outputRoom()
+	inFlight, input := p.lim.InFlight, p.lim.InFlightBytes
 	if p.mem.preAuth {
-		inFlight, output = min(inFlight, preAuthInFlight), min(output, preAuthOutput)
+		inFlight = min(inFlight, preAuthInFlight)
 	}
 	if p.mem.budget.account.Busy() {
-		input, output = min(input, sizes.Large), min(output, sizes.Large)
+		input = min(input, sizes.Large)
 	}
-	return p.inFlight < inFlight && p.mem.inBytes < input && p.mem.outBytes < output
+	return p.inFlight < inFlight && p.mem.inBytes < input && !p.outputFull()
+}
+
+// outputFull reports whether so many replies wait for the client that no further command may be read. p.mu is held.
+func (p *pipeline) outputFull() bool {
+	output := p.outputRoom()
+	if p.mem.preAuth {
+		output = min(output, preAuthOutput)
+	}
+	if p.mem.budget.account.Busy() {
+		output = min(output, sizes.Large)
+	}
+	return p.mem.outBytes >= output
 }
 
 // outputRoom returns how many bytes of replies may wait for the client before its commands wait. Clients that send
@@ -238,7 +250,7 @@ func (p *pipeline) finish(q *request, reply []byte, err error) {
 	p.mem.outBytes += len(reply)
 	p.mem.report()
 	if p.mem.outBytes > hard && !p.dead {
-		p.closeSlow()
+		p.closeSlow("the hard limit of client-output-buffer-limit, " + inMiB(hard))
 	}
 	if p.head == q || p.settling {
 		p.work.Signal()
@@ -393,7 +405,7 @@ func (p *pipeline) sweep(now, idle int64) {
 		p.killLocked()
 		return
 	case p.mem.noteBehind(now):
-		p.closeSlow()
+		p.closeSlow("the soft limit of client-output-buffer-limit")
 		return
 	}
 	for q := p.head; q != nil; q = q.next {
@@ -451,9 +463,9 @@ func (p *pipeline) isDead() bool {
 	return p.dead
 }
 
-// closeSlow closes a client beyond an output limit. p.mu is held.
-func (p *pipeline) closeSlow() {
-	p.log.Warn("client closed: it does not read its replies", "client", p.sock.addr, "bytes", p.mem.outBytes)
+// closeSlow closes a client beyond an output limit, which the log names. p.mu is held.
+func (p *pipeline) closeSlow(limit string) {
+	p.log.Warn("client closed: it does not read its replies", "client", p.sock.addr, "bytes", p.mem.outBytes, "limit", limit)
 	p.stats.outputLimit.Add(1)
 	p.killLocked()
 }

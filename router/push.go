@@ -33,7 +33,7 @@ func (s messageSink) Push(frames [][]byte) {
 	}
 	p.mem.report()
 	if p.mem.outBytes > p.outputHardOf(pubsubClients) {
-		p.closeSlow()
+		p.closeSlow("the hard limit of client-output-buffer-limit pubsub")
 	}
 	p.work.Signal()
 }

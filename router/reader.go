@@ -19,10 +19,11 @@ type reader struct {
 
 	readBytes, keptBytes int  // the memory of rd, and of the session, when they were last admitted
 	admitted             bool // the input that is being read has been to the intake
+	tooManyArgs          bool // the last command was passed over for the number of its arguments
 }
 
-func newReader(p *pipeline, large *largeLimiter, authed bool) *reader {
-	r := &reader{pipe: p, large: large, rd: resp.NewReader(p.sock, p.inputLimits(authed))}
+func newReader(p *pipeline, in *spool, large *largeLimiter, authed bool) *reader {
+	r := &reader{pipe: p, large: large, rd: resp.NewReader(in, p.inputLimits(authed))}
 	r.rd.NoteSize(r.reserve)
 	return r
 }
@@ -45,6 +46,7 @@ func (r *reader) run(handle func(argv [][]byte) *request) error {
 		argv, err := r.rd.ReadCommand()
 		switch {
 		case err == nil, errors.Is(err, resp.ErrTooLarge):
+			r.tooManyArgs = errors.Is(err, resp.ErrTooManyArgs)
 			q := handle(argv)
 			if held++; held == maxHeld || !r.rd.HasCommand() {
 				r.pipe.submit()

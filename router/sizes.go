@@ -21,11 +21,14 @@ type sizeLimits struct {
 	hint string
 }
 
+// maxMultiMemory is sizeLimits.multiMemory with the default account, or a larger one.
+const maxMultiMemory = defaultAccount * 3 / 4
+
 // newSizeLimits returns the limits at a level, for the configured ones and an account of so many bytes. With less than the
 // default account, the limits in bytes shrink in proportion, but not below those of the first level.
 func newSizeLimits(featureLevel uint8, set Limits, accountBytes int64) sizeLimits {
 	s, least := sizeLimits{Sizes: limit.At(featureLevel)}, limit.At(level.Three)
-	s.multiMemory = int(min(accountBytes, defaultAccount) * 3 / 4)
+	s.multiMemory = int(min(accountBytes*3/4, maxMultiMemory))
 	if featureLevel >= level.Four && accountBytes < defaultAccount {
 		shrink := func(n *int, least int) { *n = max(least, int(int64(*n)*accountBytes/defaultAccount)) }
 		shrink(&s.ValueBytes, least.ValueBytes)
@@ -86,8 +89,11 @@ func (s *sizeLimits) textCommand() string {
 }
 
 // textSkipped refuses a command that the reader has passed over.
-func (s *sizeLimits) textSkipped() string {
-	return fmt.Sprintf("ERR The command has more than %s or %d arguments%s", inMiB(s.CommandBytes), resp.DefaultLimits.MaxArgs, s.hint)
+func (s *sizeLimits) textSkipped(tooManyArgs bool) string {
+	if tooManyArgs {
+		return fmt.Sprintf("ERR The command has more than %d arguments", resp.DefaultLimits.MaxArgs)
+	}
+	return s.textCommand()
 }
 
 // textCall refuses a call that its shard has found too large.
@@ -95,9 +101,18 @@ func (s *sizeLimits) textCall() string {
 	return "ERR The command, or the transaction, has more than " + inMiB(s.CallBytes)
 }
 
-func (s *sizeLimits) textMulti() string {
-	return fmt.Sprintf("ERR The transaction is larger than allowed: at most %d commands with %s, in %s of memory%s",
-		s.MultiCommands, inMiB(s.MultiBytes), inMiB(s.multiMemory), s.hint)
+// multiRefusal returns the refusal of a MULTI with so many commands, bytes of arguments and bytes of memory, or "" if it is allowed.
+func (s *sizeLimits) multiRefusal(commands, bytes, memory int) string {
+	const text = "ERR The transaction is larger than allowed: "
+	switch {
+	case commands > s.MultiCommands:
+		return fmt.Sprintf(text+"it has more than %d commands", s.MultiCommands)
+	case bytes > s.MultiBytes:
+		return fmt.Sprintf(text+"its commands have more than %s%s", inMiB(s.MultiBytes), s.hint)
+	case memory > s.multiMemory:
+		return fmt.Sprintf(text+"its commands take more than %s of memory%s", inMiB(s.multiMemory), s.hint)
+	}
+	return ""
 }
 
 func (s *sizeLimits) textWatched() string {

@@ -33,6 +33,7 @@ type socket struct {
 
 	stats             *stats
 	bytesIn, bytesOut atomic.Int64
+	writing           atomic.Bool // a write is under way
 }
 
 func newSocket(nc net.Conn, st *stats) *socket {
@@ -50,16 +51,18 @@ func (s *socket) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// write reports whether the client took all of b within the time limit.
-func (s *socket) write(b []byte, limit time.Duration) bool {
+// write sends b. It returns os.ErrDeadlineExceeded unless the client takes all of b within the time limit.
+func (s *socket) write(b []byte, limit time.Duration) error {
 	if err := s.nc.SetWriteDeadline(time.Now().Add(limit)); err != nil {
-		return false
+		return err
 	}
+	s.writing.Store(true)
 	n, err := s.nc.Write(b)
+	s.writing.Store(false)
 	s.stats.writes.Add(1)
 	s.stats.bytesOut.Add(int64(n))
 	s.bytesOut.Add(int64(n))
-	return err == nil
+	return err
 }
 
 // extendWrite gives a write that is under way so much time from now on.

@@ -2,6 +2,7 @@ package router
 
 import (
 	"errors"
+	"os"
 	"sync"
 	"time"
 
@@ -21,6 +22,7 @@ var writeBuffers = sync.Pool{New: func() any { b := make([]byte, 0, writeBuffer)
 // goroutine that runs it, unless the client reads nothing while it sends; see outbox.go.
 type writer struct {
 	pipe     *pipeline
+	spool    *spool
 	large    *largeLimiter
 	routes   *rerouter
 	confirms *confirmer
@@ -182,7 +184,10 @@ func (w *writer) put(b []byte) bool {
 		if large && w.large.on() {
 			w.large.wait(len(chunk))
 		}
-		if !w.pipe.sock.write(chunk, w.stall()) {
+		if err := w.pipe.sock.write(chunk, w.stall()); err != nil {
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				w.closeStalled()
+			}
 			return false
 		}
 		b = b[len(chunk):]

@@ -153,8 +153,10 @@ log:
     "The node finds the others through `--join`, and writes the list again."
   "cannot write the list of peers":
     "After a restart, the node may need `--join` to find the others. Look at the disk."
+  "client closed: it reads no replies, and the rest of its pipeline does not fit into memory":
+    "Send the pipeline in parts, let the client read while it sends, or raise [`--memory`](../how-to/sizing.md#memory-of-clients)."
   "client closed: it does not read its replies":
-    "The client has passed [the limit of its output](../how-to/sizing.md#memory-of-clients). Let it read while it sends."
+    "The client has passed [the limit of its output](../how-to/sizing.md#memory-of-clients) that `limit` names. Let it read while it sends."
   "subscribers closed: they would miss messages":
     "They have to subscribe again. If the shard had a leader all the time, this node cannot keep up with the publishers, or cannot reach that leader."
   "client closed in place of an error reply":
