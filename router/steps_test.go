@@ -130,10 +130,8 @@ func TestRemoveRangeInSteps(t *testing.T) {
 	fillSorted(c, 11_000)
 	c.want("MULTI", "+OK")
 	c.want("ZREMRANGEBYSCORE z 1 +inf", "+QUEUED")
-	if got := c.do("EXEC"); !strings.Contains(got, "more than 10000 elements") {
-		t.Errorf("EXEC answers %s", got)
-	}
-	c.want("ZCARD z", ":11000")
+	c.want("EXEC", "[:10999]") // at once, within its budget
+	c.want("ZCARD z", ":1")
 }
 
 // A replica of release 0.1 would halt at a step.
