@@ -98,7 +98,7 @@ func TestImportOfLargeLines(t *testing.T) {
 func TestDryRunOfRedis(t *testing.T) {
 	r := newImportRig(t)
 	source, from := startRedis(t, t.TempDir())
-	if err := runLines(source, "XADD s 1-0 f v; SET old new; SETRANGE huge 5000000 x"); err != nil {
+	if err := runLines(source, "XADD s 1-0 f v; SET old new; SETRANGE huge 20000000 x"); err != nil {
 		t.Fatal(err)
 	}
 	do(t, r.target, "SET", "old", "old")

@@ -178,7 +178,7 @@ func TestImportSources(t *testing.T) {
 	mustExec(t, 0, "import", "verify", from, addr)
 	mustExec(t, 1, "import", from, addr) // the keys are there
 	mustExec(t, 1, "import", from, addr, "--replace", "--strict")
-	runLines(source, "SETRANGE huge 5000000 x")
+	runLines(source, "SETRANGE huge 20000000 x")
 	if out := mustExec(t, 10, "import", from, addr, "--match=huge"); !strings.Contains(out, "refused") {
 		t.Error(out)
 	}

@@ -62,7 +62,7 @@ func TestGopherHidesWorkInInstructions(t *testing.T) {
 			run(script(n, ""), without)
 			return with.spent - without.spent
 		}
-		const short, long = 1, 1 << 16
+		const short, long = 1, 1 << 17
 		if cost(long) < cost(short)+10 {
 			t.Errorf("%s costs %d units for short operands and %d for long ones", operation, cost(short), cost(long))
 		}
