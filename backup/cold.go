@@ -17,6 +17,7 @@ import (
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
+	"millrace/resp"
 )
 
 // ErrNoTier is wrapped by the error of work that needs cold entries, in a repository without Tier.
@@ -114,27 +115,47 @@ func (r *Repository) IsHeld(ctx context.Context, p *Point) (bool, error) {
 	return slices.ContainsFunc(holds, func(h tier.Hold) bool { return h.Covers(atMS, atMS) }), err
 }
 
-// eachSegment calls visit with the segments of a rebuilt shard. It leaves out uploads that were under way.
-func eachSegment(view kv.Reader, first, last uint16, nowMS int64, visit func(*cold.Segment) error) error {
+// eachPage reads a list of a rebuilt shard, page by page. take returns the cursor of the next page, which is empty after the last.
+func eachPage(view kv.Reader, first, last uint16, nowMS int64, command func(cursor []byte) [][]byte, take func(resp.Value) ([]byte, error)) error {
 	s := state.New(first, last)
 	for cursor := []byte(nil); ; {
-		replies, refusal, err := s.Read(view, nowMS, [][][]byte{cold.SegmentsCommand(cursor)})
+		replies, refusal, err := s.Read(view, nowMS, [][][]byte{command(cursor)})
 		if err != nil {
 			return err
 		}
 		if refusal != nil {
 			return fmt.Errorf("list the segments: %s", refusal.Str)
 		}
-		page, err := cold.ParseSegments(replies[0])
-		for i := 0; err == nil && i < len(page.Segments); i++ {
-			if len(page.Segments[i].Rows) > 0 {
-				err = visit(&page.Segments[i])
-			}
-		}
-		if cursor = page.Next; err != nil || len(cursor) == 0 {
+		if cursor, err = take(replies[0]); err != nil || len(cursor) == 0 {
 			return err
 		}
 	}
+}
+
+// eachSegment calls visit with the segments of a rebuilt shard, also those that wait to be deleted. It leaves out uploads that were under way.
+func eachSegment(view kv.Reader, first, last uint16, nowMS int64, visit func(*cold.Segment)) error {
+	return eachPage(view, first, last, nowMS, cold.SegmentsCommand, func(v resp.Value) ([]byte, error) {
+		page, err := cold.ParseSegments(v)
+		for i := range page.Segments {
+			if len(page.Segments[i].Rows) > 0 {
+				visit(&page.Segments[i])
+			}
+		}
+		return page.Next, err
+	})
+}
+
+// eachUsedSegment is eachSegment for those with live entries. The others may be lost without harm, as after a tier drop.
+func eachUsedSegment(view kv.Reader, first, last uint16, nowMS int64, visit func(*cold.UsedSegment) error) error {
+	return eachPage(view, first, last, nowMS, cold.UsedCommand, func(v resp.Value) ([]byte, error) {
+		page, err := cold.ParseUsed(v)
+		for i := 0; err == nil && i < len(page.Segments); i++ {
+			if len(page.Segments[i].LiveRefs()) > 0 {
+				err = visit(&page.Segments[i])
+			}
+		}
+		return page.Next, err
+	})
 }
 
 // ColdObjects counts the objects with cold entries that a state needs.
@@ -144,7 +165,7 @@ type ColdObjects struct {
 }
 
 // count adds a segment. have lists the bucket, and is nil without one.
-func (n *ColdObjects) count(s *cold.Segment, have map[string]tier.Object) {
+func (n *ColdObjects) count(s *cold.UsedSegment, have map[string]tier.Object) {
 	n.Needed++
 	if _, ok := have[s.Object]; !ok && have != nil {
 		n.Missing, n.FirstMissing = n.Missing+1, cmp.Or(n.FirstMissing, s.Object)
@@ -165,7 +186,7 @@ func (r *Repository) VerifyObjects(ctx context.Context, p *Point) error {
 				return err
 			}
 		}
-		return eachSegment(view, first, last, p.Time.UnixMilli(), func(s *cold.Segment) error {
+		return eachUsedSegment(view, first, last, p.Time.UnixMilli(), func(s *cold.UsedSegment) error {
 			n.count(s, have)
 			return ctx.Err()
 		})
@@ -185,24 +206,29 @@ func (r *Repository) countCold(ctx context.Context, p *Point, m *placement.Map, 
 		have, err = r.Tier.List(ctx)
 	}
 	for i := 0; err == nil && i < len(m.Shards); i++ {
-		err = eachSegment(pebblekv.Reader{R: db}, m.Shards[i].First, m.Shards[i].Last, p.Time.UnixMilli(), func(s *cold.Segment) error {
-			n.count(s, have)
+		view, first, last := pebblekv.Reader{R: db}, m.Shards[i].First, m.Shards[i].Last
+		err = eachSegment(view, first, last, p.Time.UnixMilli(), func(s *cold.Segment) {
 			if uploader, _, _ := strings.Cut(s.Object, "/"); uploader != m.ClusterID {
 				inherited[uploader] = max(inherited[uploader], s.BornMS)
 			}
-			return ctx.Err()
 		})
+		if err == nil {
+			err = eachUsedSegment(view, first, last, p.Time.UnixMilli(), func(s *cold.UsedSegment) error {
+				n.count(s, have)
+				return ctx.Err()
+			})
+		}
 	}
 	return n, inherited, err
 }
 
-// verifyCold reads each cold block of a rebuilt shard from Tier, and checks its sum.
+// verifyCold reads each live cold block of a rebuilt shard from Tier, and checks its sum.
 func (r *Repository) verifyCold(ctx context.Context, state kv.Reader, first, last uint16, nowMS int64) error {
 	read := int64(0)
-	return eachSegment(state, first, last, nowMS, func(s *cold.Segment) error {
+	return eachUsedSegment(state, first, last, nowMS, func(s *cold.UsedSegment) error {
 		reading, ctx := errgroup.WithContext(ctx)
 		reading.SetLimit(transfers)
-		for _, ref := range s.Refs() {
+		for _, ref := range s.LiveRefs() {
 			reading.Go(func() error {
 				_, err := r.storedBlock(ctx, ref)
 				return err
