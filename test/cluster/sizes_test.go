@@ -198,7 +198,7 @@ func TestLargeTransactions(t *testing.T) {
 	}
 	g.eachRoute(t, func(t *testing.T, c *admin.Conn) {
 		mustValue(t, c, "MULTI")
-		if refusal := queueAll(t, c, 10*largeCount, set); !strings.Contains(refusal, "at most 131072 commands with 40 MiB") {
+		if refusal := queueAll(t, c, 10*largeCount, set); !strings.Contains(refusal, "its commands have more than 40 MiB") {
 			t.Errorf("ten times the commands: %q", refusal)
 		}
 		wantRefusal(t, c, "EXECABORT", "EXEC")
