@@ -16,7 +16,7 @@ func TestSmallNodesGiveCallsLessMemory(t *testing.T) {
 		}
 	}
 	c := statetest.Caller{Rig: statetest.NewRig(t)}
-	writes := statetest.Commands(repeated("SETRANGE k 4000000 x", 10)...)
+	writes := statetest.Commands(repeated("SETRANGE k 4000000 x", 6)...)
 	const script = `return #('x'):rep(4e7)`
 	c.State.SetMemoryHalvings(3)
 	if got := resp.Print(c.Apply(writes...)[0], 2); !strings.Contains(got, "more than 32 MiB of memory; send it in parts, or give the nodes more --memory") {

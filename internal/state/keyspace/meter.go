@@ -22,6 +22,8 @@ const (
 	rangesUnit = 4
 	// cachedSpots is about how many writes of a batch fit the processor's caches. In a larger one, reads and writes cost more.
 	cachedSpots = 50_000
+	// largeValue is the size from which a value counts twice. Its command leaves copies behind faster than the collector frees them.
+	largeValue = 1 << 20
 	// spotBytes is the memory of a spot in a meter.
 	spotBytes = 96
 )
@@ -164,6 +166,9 @@ func (m *meter) pay(key []byte, valueLen int, deleted bool) {
 		return
 	}
 	size := writeBytes + len(key) + valueLen
+	if valueLen >= largeValue {
+		size += valueLen
+	}
 	if m.isMetered(key) {
 		p := spotOf(key)
 		p.writes, p.deleted = 1, deleted
