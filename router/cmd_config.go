@@ -7,6 +7,7 @@ import (
 	"millrace/acl"
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state"
@@ -85,7 +86,10 @@ func runConfigGet(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, textNoSlot)
 		return
 	}
-	first := c.r.topology().Shards()[0].ID
+	first, read := c.r.topology().Shards()[0].ID, op.Settings()
+	if c.r.level != nil && c.r.level() >= level.Four {
+		read = append(read, []byte("UPGRADED"))
+	}
 	c.send(q, func(q *request, r round) ([]byte, error) {
 		v, err := r[0].value()
 		for i := 0; i+1 < len(v.Elems); i += 2 {
@@ -94,7 +98,7 @@ func runConfigGet(c *conn, q *request, argv [][]byte) {
 			}
 		}
 		return encode(resp.Map(out...), q.proto), err
-	}, newCall(first, call.Read, op.Settings()))
+	}, newCall(first, call.Read, read))
 }
 
 // valueOf returns the value of a parameter as the connection sees it.

@@ -87,13 +87,17 @@ var setPolicies = keyspace.Command{
 	},
 }
 
-// _SETTINGS: the stream-* parameters of this shard, as a map.
+// _SETTINGS [UPGRADED]: the stream-* parameters of this shard, as a map. UPGRADED asks for the defaults of feature level 4, because
+// a shard without writes has no record of that level yet.
 var settingsCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_settings", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Name: "_settings", Arity: -1, Flags: command.ReadOnly | command.Internal, Group: "server",
 		Summary: "Returns the stream-* parameters of one shard.",
 	},
-	Run: func(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
+	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+		if len(argv) > 1 && tx.Batch == nil {
+			tx.Level = max(tx.Level, level.Four)
+		}
 		sys, err := tx.System()
 		if err != nil {
 			return resp.Value{}, err

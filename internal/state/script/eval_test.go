@@ -142,6 +142,8 @@ func TestEvalBudgetSetting(t *testing.T) {
 	old := statetest.NewRig(t)
 	old.State.SetLevel(2)
 	old.WantShown("_SETTING script-budget 4", "feature level 3")
+	old.WantShown("_SETTINGS", `"script-budget", "1"`)
+	old.WantShown("_SETTINGS UPGRADED", `"script-budget", "8"`)
 }
 
 // A user's limit holds for all scripts of a call together, and not for its other commands.
