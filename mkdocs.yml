@@ -96,6 +96,7 @@ nav:
           - design/README.md
           - design/replication.md
           - design/raft.md
+          - design/failover.md
           - design/batching.md
           - design/reads.md
           - design/pops.md

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -83,6 +84,9 @@ type Config struct {
 	// Embedded says that the process belongs to another program, such as a test. The node then
 	// does not make MemoryBytes the memory limit of the Go runtime.
 	Embedded bool
+
+	// LeaderTimeout is about how long a leader may be silent before it is replaced. Zero: one second, which is the least.
+	LeaderTimeout time.Duration
 
 	// LargeRate is the bytes per second that large commands and replies share; 0: no limit.
 	LargeRate int64
@@ -184,12 +188,22 @@ func DefaultConfig() Config {
 		BallastBytes:    128 << 20,
 		TierCacheBytes:  1 << 30,
 		KeyspaceScope:   router.Scopes[0],
+		LeaderTimeout:   minLeaderTimeout,
 		DeadAfter:       15 * time.Minute,
 		Console:         "on",
 		MetricsTop:      50,
 		Tracing:         tracing.Config{Ratio: 0.001},
 	}
 }
+
+// The bounds of LeaderTimeout. Heartbeats wait for a follower's disk, so less would cause needless elections. Clients are
+// refused after five seconds without a leader, so more is of no use.
+const (
+	minLeaderTimeout = time.Second
+	maxLeaderTimeout = 5 * time.Second
+)
+
+func (c *Config) leaderTimeout() time.Duration { return cmp.Or(c.LeaderTimeout, minLeaderTimeout) }
 
 // minDeadAfter is the least DeadAfter.
 const minDeadAfter = time.Minute
@@ -305,6 +319,9 @@ func (c Config) checkNumbers() error {
 	}
 	if c.LargeRate != 0 && c.LargeRate < router.LeastLargeRate {
 		return badSetting("large-rate", "%d bytes is below the minimum, %d; 0 means no limit", c.LargeRate, router.LeastLargeRate)
+	}
+	if d := c.leaderTimeout(); d < minLeaderTimeout || d > maxLeaderTimeout {
+		return badSetting("leader-timeout", "%v is not between %v and %v", d, minLeaderTimeout, maxLeaderTimeout)
 	}
 	if c.MemoryBytes < MinMemoryBytes {
 		return badSetting("memory", "%d bytes is below the minimum, %d", c.MemoryBytes, int64(MinMemoryBytes))

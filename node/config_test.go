@@ -51,6 +51,7 @@ var validateCases = []struct {
 	{"clients by a URL", func(c *Config) { c.AdvertiseClient = "redis://host:1" }, "advertise-client:"},
 	{"advertise too long", func(c *Config) { c.Advertise = strings.Repeat("a", 254) }, "advertise:"},
 	{"keys of a shard", func(c *Config) { c.KeyspaceScope = "shard" }, "keyspace-scope:"},
+	{"a hasty election", func(c *Config) { c.LeaderTimeout = 300 * time.Millisecond }, "leader-timeout:"},
 	{"a trickle of large commands", func(c *Config) { c.LargeRate = 1000 }, "large-rate:"},
 	{"a relative bucket", func(c *Config) { c.Tier = "data-cold/" }, ""},
 	{"a bucket in the data", func(c *Config) { c.Tier = "./data/cold" }, "tier:"},

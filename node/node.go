@@ -148,7 +148,12 @@ func (n *Node) listen() (err error) {
 		NodeID: n.members.id, ClusterID: n.dir.ClusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
 		Resolve: n.members.resolve, Handler: peerHandler{n.replicas, n.cfg.BootstrapExpect, stalled}, Stalled: stalled, Logger: n.log,
 		Account: n.limits.queued, Clock: n.clock.nowMS, Witness: n.logs,
-		Limits: peer.Limits{Handshakes: n.limits.files.handshakes},
+		Watcher: failover{n.shards},
+		Limits: peer.Limits{
+			Handshakes: n.limits.files.handshakes,
+			// A follower must find its leader lost before Raft's timer makes it a candidate.
+			Silence: n.cfg.leaderTimeout() * 9 / 10, PingMisses: int(3 + n.cfg.leaderTimeout()/time.Second),
+		},
 	})
 	if err != nil {
 		return fmt.Errorf("peer-addr: %w", err)
@@ -301,6 +306,7 @@ func (n *Node) shardConfig() shard.Config {
 			QueueBytes: int(min(max(n.cfg.MemoryBytes/writeQueueShare, minWriteQueue), maxWriteQueue)),
 		},
 		Witness: n.logs.Witness, AskLog: n.peers.LogView, Started: time.Now(),
+		Timing: shard.Timing{Heartbeat: n.cfg.leaderTimeout()}, Lost: n.peers.Lost,
 		Scarce: n.space.low.Load, OnDue: func(names int64) { counts.expired.Add(names) },
 		Logger: n.log, Metrics: counts.stages, DigestEvery: productionDigestEvery, DigestBytes: productionDigestBytes,
 	}

@@ -268,6 +268,9 @@ type Config struct {
 	// is under way is given up, so that it holds neither files nor a place that a voter may need. It must not block.
 	MovesPaused func() bool
 
+	// Lost, if set, reports whether there is evidence that a node has died; see Shard.Suspect. It must not block.
+	Lost func(node string) bool
+
 	// OnLeader, if set, hears of each new leader that this replica learns of, itself
 	// included. nodeID is empty when the shard has no leader. It must not block.
 	OnLeader func(nodeID string, term uint64)

@@ -28,6 +28,7 @@ type inbox struct {
 	connections func(node string) uint64
 	// applying is fsm.applying.
 	applying *atomic.Uint64
+	takeover *takeover
 
 	// The leader whose messages pass unchecked, and the replica's doubt when it was checked. A node that
 	// was rolled back may lead a term for the second time, so the check holds for one connection.
@@ -41,19 +42,26 @@ type inbox struct {
 // run hands the requests that may pass from one channel to the other, until the instance ends.
 func (in *inbox) run(from <-chan raft.RPC, to chan<- raft.RPC) {
 	for {
+		var rpc raft.RPC
 		select {
-		case rpc := <-from:
-			if !in.passes(rpc) {
+		case rpc = <-from:
+		case was := <-in.takeover.stand:
+			if readRole(in.raft) != was {
 				continue
 			}
-			if m, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && !isHeartbeat(m) {
-				rpc.Command = in.throttle(m)
-			}
-			select {
-			case to <- rpc:
-			case <-in.ctx.Done():
-				return
-			}
+			header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
+			rpc = raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}, RespChan: make(chan raft.RPCResponse, 1)}
+		case <-in.ctx.Done():
+			return
+		}
+		if !in.passes(&rpc) {
+			continue
+		}
+		if m, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && !isHeartbeat(m) {
+			rpc.Command = in.throttle(m)
+		}
+		select {
+		case to <- rpc:
 		case <-in.ctx.Done():
 			return
 		}
@@ -84,8 +92,8 @@ func (in *inbox) applierLags() bool {
 	return applying != 0 && in.raft.CommitIndex() >= applying+maxUnapplied
 }
 
-// passes reports whether Raft may have a request. If not, it has answered the request.
-func (in *inbox) passes(rpc raft.RPC) bool {
+// passes reports whether Raft may have a request, which it may have changed. If not, it has answered the request.
+func (in *inbox) passes(rpc *raft.RPC) bool {
 	var err error
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 	switch m := rpc.Command.(type) {
@@ -98,7 +106,16 @@ func (in *inbox) passes(rpc raft.RPC) bool {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: header, Term: in.raft.CurrentTerm()}, nil)
 			return false
 		}
+		if in.favours(preBallot(m)) {
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: header, Term: m.Term, Granted: true}, nil)
+			return false
+		}
 	case *raft.RequestVoteRequest:
+		if in.takeover.leaderIsGone(in.raft.CurrentTerm()) {
+			disloyal := *m
+			disloyal.LeadershipTransfer = true // otherwise Raft refuses while it names a leader
+			rpc.Command = &disloyal
+		}
 		if ok, _ := in.supports(in.ctx, ballotOf(m)); !ok {
 			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: header, Term: in.raft.CurrentTerm()}, nil)
 			return false
@@ -112,6 +129,13 @@ func (in *inbox) passes(rpc raft.RPC) bool {
 		rpc.Respond(nil, err)
 	}
 	return err == nil
+}
+
+// favours reports whether to grant a pre-vote that Raft would refuse only for the sake of a leader that is gone. The candidate's
+// own timer has run out before the evidence came, and a candidate ignores TimeoutNow.
+func (in *inbox) favours(b ballot) bool {
+	term := in.raft.CurrentTerm()
+	return in.takeover.leaderIsGone(term) && b.term > term && b.end.Term == term && b.end.Index >= in.raft.LastIndex()
 }
 
 func preBallot(m *raft.RequestPreVoteRequest) ballot {

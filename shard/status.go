@@ -178,6 +178,9 @@ func (s *Shard) Probe() call.Probe {
 	if inst := s.current.Load(); inst != nil {
 		now := readRole(inst.raft)
 		p.Leader, p.LastIndex = now.leader, inst.raft.LastIndex()
+		if inst.takeover.leaderIsGone(now.term) {
+			p.Leader = ""
+		}
 		// The term is read last, because the answer is worth the more the later that
 		// happens.
 		if s.guard.counts() {

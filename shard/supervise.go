@@ -45,8 +45,9 @@ type instance struct {
 
 	snapping atomic.Bool
 	failed   atomic.Bool    // the last snapshot failed
-	bg       sync.WaitGroup // the goroutines that run the inbox, take a snapshot and call the first election
+	bg       sync.WaitGroup // the goroutines that run the inbox and the takeover, take a snapshot and call the first election
 
+	takeover  *takeover
 	transfers *pool // sends TimeoutNow, which may hang for longer than its transfer waits
 }
 
@@ -169,8 +170,10 @@ func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err e
 		return false
 	})
 	inst.raft.RegisterObserver(inst.obs)
+	inst.takeover = newTakeover(s.shared, inst)
 	s.current.Store(inst)
-	in := &inbox{guard: s.guard, raft: inst.raft, ctx: ctx, connections: inst.trans.connections, applying: &inst.fsm.applying}
+	inst.bg.Go(func() { inst.takeover.run(ctx) })
+	in := &inbox{takeover: inst.takeover, guard: s.guard, raft: inst.raft, ctx: ctx, connections: inst.trans.connections, applying: &inst.fsm.applying}
 	inst.bg.Go(func() { in.run(inst.trans.Transport.Consumer(), inst.trans.checked) })
 	switch {
 	case calls:

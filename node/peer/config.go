@@ -75,6 +75,8 @@ type Config struct {
 	Clock func() int64
 	// Witness may be nil. Then the node hears no witnesses, and describes no logs.
 	Witness Witness
+	// Watcher may be nil. Then no node is lost for its silence.
+	Watcher Watcher
 	// Account counts the calls and replies that wait to be sent. nil: nobody counts them.
 	Account *account.Account
 	Limits  Limits
@@ -113,6 +115,8 @@ type Limits struct {
 	// PingMisses is the number of PingEvery in a row without a byte received, while a
 	// ping is open, after which a connection counts as dead. 4.
 	PingMisses int
+	// Silence is the time without a byte after which a node is lost; see Peers.Lost. 900 ms.
+	Silence time.Duration
 	// SnapshotProgress is the longest time in which not one byte of a snapshot moves. 30 s.
 	SnapshotProgress time.Duration
 	// SnapshotWait is the longest time that a snapshot waits for its turn, on each side. 1 min.
@@ -136,7 +140,7 @@ func (l *Limits) fill() error {
 		v   *time.Duration
 		def time.Duration
 	}{{&l.RPC, 10 * time.Second}, {&l.HandshakeTimeout, 5 * time.Second}, {&l.PingEvery, time.Second}, {&l.LazyFor, 250 * time.Millisecond},
-		{&l.SnapshotProgress, 30 * time.Second}, {&l.SnapshotWait, time.Minute}} {
+		{&l.SnapshotProgress, 30 * time.Second}, {&l.SnapshotWait, time.Minute}, {&l.Silence, 900 * time.Millisecond}} {
 		if *f.v == 0 {
 			*f.v = f.def
 		}

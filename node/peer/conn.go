@@ -61,6 +61,7 @@ type conn struct {
 
 	since       time.Time
 	lastContact atomic.Int64 // when the last byte came, in nanoseconds since the Unix epoch
+	lastByte    atomic.Int64 // the same moment, in nanoseconds after since
 	rtt         atomic.Int64 // round trip of the last ping, in nanoseconds
 	bytesIn     atomic.Uint64
 	bytesOut    atomic.Uint64
@@ -107,6 +108,9 @@ func (p *Peers) run(nc net.Conn, who identity, attached func()) {
 
 	var writer sync.WaitGroup
 	writer.Go(c.write) // empties the send queues
+	if w := p.cfg.Watcher; w != nil {
+		p.goFunc(func() { c.watchSilence(w) })
+	}
 	c.mu.Lock()
 	c.ping() // first of all, so that the node's clock is known before a Raft of this node leads with its vote
 	c.mu.Unlock()
@@ -200,7 +204,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.nc.Read(b)
 	if n > 0 {
 		c.bytesIn.Add(uint64(n))
-		c.lastContact.Store(time.Now().UnixNano())
+		c.heardFrom()
 	}
 	return n, err
 }

@@ -36,6 +36,7 @@ type link struct {
 	conn   atomic.Pointer[conn]         // nil while there is none
 	clock  atomic.Pointer[clockReading] // nil until a ping was answered
 	leftAt atomic.Pointer[time.Time]    // when the node announced its stop; nil if it has connected since
+	lost   atomic.Bool                  // see lost.go
 	probes prober
 	// connects counts the connections. It rises before a frame of a new one is read.
 	connects atomic.Uint64
@@ -117,6 +118,7 @@ func (l *link) attach(c *conn) {
 	l.mu.Lock()
 	old := l.conn.Swap(c)
 	l.leftAt.Store(nil)
+	l.lost.Store(false)
 	if c.peer.address != "" {
 		l.hint = c.peer.address
 	}
@@ -151,6 +153,7 @@ func (l *link) detach(c *conn, why error) {
 	l.mu.Unlock()
 	if mine && !errors.Is(why, ErrClosed) {
 		l.want()
+		l.suspect()
 	}
 }
 
@@ -182,8 +185,12 @@ func (l *link) dialMe(who identity) {
 func (l *link) seek() {
 	var lastErr string
 	backoff := minBackoff
+	if l.connects.Load() > 0 {
+		backoff /= 8 // a dying process may close its listener last
+	}
 	for attempt := 0; ; attempt++ {
 		err := l.try(attempt)
+		l.noteAttempt(err)
 		l.mu.Lock()
 		if err != nil {
 			l.stats.LastError = err.Error()
@@ -225,7 +232,7 @@ func (l *link) try(attempt int) error {
 	ctx, cancel := context.WithTimeout(l.p.ctx, l.p.cfg.Limits.HandshakeTimeout)
 	defer cancel()
 	weDial := l.p.cfg.NodeID < l.node
-	if !weDial && attempt == 0 {
+	if !weDial && attempt == 0 && l.connects.Load() == 0 { // after a break, the answer shows whether the node lives
 		return nil // most likely the node needs us too, and is about to dial
 	}
 	addr, err := l.p.addressOf(l.node)

@@ -76,6 +76,7 @@ var catchers = []catcher{
 	{"F", "a replica gives up committed records", "shard", "^TestConflictHalts$/^in_the_log$", time.Minute},
 	{"G", "a replica vouches for its log after a crash", "shard", "^TestCrashedVoterWaitsForAll$/^3_voters$", time.Minute},
 	{"H", "a node that has forgotten votes as usual", "shard", "^TestForgetfulVoterWaits$/^3_voters$", time.Minute},
+	{"I", "a replica that has lost its leader stands without a majority", "shard", "^TestOneVoterUnseatsNobody$", time.Minute},
 }
 
 func main() {

@@ -100,4 +100,6 @@ const (
 	VouchesAfterCrash = false
 	// ForgettingIgnored (H): a node that knows that it has forgotten something votes as after any crash.
 	ForgettingIgnored = false
+	// ElectionWithoutMajority (I): a replica that has lost its leader calls an election, whatever the other voters say.
+	ElectionWithoutMajority = false
 )

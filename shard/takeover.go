@@ -1,0 +1,179 @@
+package shard
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/zeebo/xxh3"
+
+	"millrace/call"
+	"millrace/internal/base/mutant"
+	"millrace/internal/base/tick"
+	"millrace/internal/base/wake"
+)
+
+// Raft's followers miss a leader only after one or two heartbeat timeouts, and refuse to vote until then. But often there is
+// evidence much earlier. Then the followers elect a successor at once:
+//
+//  1. The node suspects the leader, and the replica finds it gone: it is lost (Config.Lost), or says itself that it does not lead.
+//  2. From then on the replica names no leader in its probes, and probes the other voters.
+//  3. If a majority names none and would vote for it, it has Raft start an election, as if the leader had sent TimeoutNow.
+//
+// TimeoutNow skips Raft's pre-vote. The probes replace it, so one node that is cut off unseats nobody. An election is safe at
+// any time, and reads use no lease. If this one fails, Raft's timers decide.
+
+const (
+	// takeoverPoll is the time between two rounds of probes.
+	takeoverPoll = 5 * time.Millisecond
+	// takeoverTurns is how many voters may stand within one heartbeat timeout, one after the other.
+	takeoverTurns = 20
+)
+
+// Suspect tells the replica that a node may have died. It does not block.
+func (s *Shard) Suspect(node string) {
+	if inst := s.current.Load(); inst != nil && node != s.cfg.NodeID && readRole(inst.raft).leader == node {
+		inst.takeover.suspects.Send()
+	}
+}
+
+// takeover replaces a dead leader of one Raft instance.
+type takeover struct {
+	*shared
+	inst *instance
+
+	suspects wake.Signal   // the leader may have died
+	gone     atomic.Uint64 // the term whose leader is gone; zero: none
+	stand    chan role     // asks the inbox to start an election, if the role is still this one
+}
+
+func newTakeover(sh *shared, inst *instance) *takeover {
+	return &takeover{shared: sh, inst: inst, suspects: wake.NewSignal(), stand: make(chan role)}
+}
+
+// leaderIsGone reports whether the leader of term was found gone.
+func (t *takeover) leaderIsGone(term uint64) bool { return term != 0 && t.gone.Load() == term }
+
+// run follows up each suspicion until ctx ends.
+func (t *takeover) run(ctx context.Context) {
+	for {
+		select {
+		case <-t.suspects:
+			t.replace(ctx, readRole(t.inst.raft))
+			t.gone.Store(0)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// replace returns when the leader of was turns out to be alive, or when the role has changed. Raft's timer sees to that in the end.
+func (t *takeover) replace(ctx context.Context, was role) {
+	if was.leader == "" || was.leads {
+		return
+	}
+	var majoritySince time.Time
+	for ; ctx.Err() == nil && readRole(t.inst.raft) == was; tick.Sleep(ctx, takeoverPoll) {
+		gone, alive := t.examine(ctx, was)
+		if alive {
+			return
+		}
+		if !gone {
+			t.gone.Store(0)
+			continue
+		}
+		t.gone.Store(was.term)
+		turn, wins := t.canvass(ctx, was).outlook(t.cfg.NodeID, was.term, t.cfg.ID)
+		switch {
+		case !wins:
+			majoritySince = time.Time{}
+			continue
+		case majoritySince.IsZero():
+			majoritySince = time.Now()
+		}
+		if time.Since(majoritySince) < time.Duration(turn)*t.cfg.Timing.Heartbeat/takeoverTurns {
+			continue
+		}
+		t.cfg.Logger.Info("the leader is gone, calling an election", "shard", t.cfg.ID, "leader", was.leader, "term", was.term)
+		select {
+		case t.stand <- was:
+			tick.Sleep(ctx, t.cfg.Timing.Heartbeat/takeoverTurns) // for Raft to act on it
+		case <-ctx.Done():
+		}
+	}
+}
+
+// examine looks for evidence about the leader of was. There may be none either way.
+func (t *takeover) examine(ctx context.Context, was role) (gone, alive bool) {
+	if t.cfg.Lost != nil && t.cfg.Lost(was.leader) {
+		return true, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timing.Heartbeat/takeoverTurns)
+	defer cancel()
+	p, err := t.cfg.Prober.Probe(ctx, was.leader, t.cfg.ID)
+	if err != nil {
+		return false, false
+	}
+	return p.Leader != was.leader, p.Leader == was.leader // a node that was started again has forgotten that it led
+}
+
+// canvass probes all voters but the leader, at once.
+func (t *takeover) canvass(ctx context.Context, was role) (c canvass) {
+	f := t.inst.raft.GetConfiguration()
+	if f.Error() != nil {
+		return c
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timing.Heartbeat/4)
+	defer cancel()
+	for _, s := range f.Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			c = append(c, voterState{node: string(s.ID)})
+		}
+	}
+	var wg sync.WaitGroup
+	for i := range c {
+		if v := &c[i]; v.node != was.leader && (t.cfg.Lost == nil || !t.cfg.Lost(v.node)) {
+			wg.Go(func() { v.Probe, _ = t.cfg.Prober.Probe(ctx, v.node, t.cfg.ID) }) // without an answer, it does not count
+		}
+	}
+	wg.Wait()
+	return c
+}
+
+// A canvass has the state of each voter.
+type canvass []voterState
+
+// voterState is the answer of a voter to a probe. It is zero if there was none.
+type voterState struct {
+	node string
+	call.Probe
+}
+
+// outlook reports whether a majority has given up the leader of term and would vote for self. turn is the number of voters that
+// should stand first: those with a longer log, and of equal ones those that a hash of the shard puts first. They may be unable to.
+func (c canvass) outlook(self string, term uint64, shard uint32) (turn int, wins bool) {
+	i := slices.IndexFunc(c, func(v voterState) bool { return v.node == self })
+	if i < 0 || c[i].Term != term {
+		return 0, false
+	}
+	rank := func(node string) uint64 { return xxh3.HashString(strconv.FormatUint(uint64(shard), 10) + node) }
+	own, votes := c[i].LastIndex, 0
+	for _, v := range c {
+		switch {
+		case v.Term > term:
+			return 0, false // an election has begun
+		case v.Term == 0: // silent, or it does not vouch for its log
+			continue
+		case v.LastIndex > own, v.LastIndex == own && rank(v.node) < rank(self):
+			turn++
+		}
+		if v.Leader == "" && v.LastIndex <= own {
+			votes++
+		}
+	}
+	return turn, votes > len(c)/2 || mutant.ElectionWithoutMajority
+}

@@ -1,0 +1,181 @@
+package shard
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"millrace/call"
+)
+
+// evidence stands for the connections of all nodes.
+type evidence struct {
+	*testCluster
+	lost sync.Map // holds "a b" if a has lost b
+}
+
+// newEvidence starts a shard whose Raft timers are longer than the patience of a test, so that only evidence can cause an election.
+func newEvidence(t *testing.T, ids ...string) (*evidence, *testNode) {
+	e := &evidence{testCluster: newTestCluster(t, ids...)}
+	e.tune = func(id string, cfg *Config) {
+		cfg.Timing.Heartbeat = testPatience + time.Second
+		cfg.Lost = func(node string) bool {
+			_, lost := e.lost.Load(id + " " + node)
+			return lost
+		}
+	}
+	e.startAll()
+	leader := e.leader()
+	leader.mustDo(t, call.Write, "APPEND", "k", "v")
+	e.converge()
+	return e, leader
+}
+
+// lose makes some nodes lose another one.
+func (e *evidence) lose(node string, by ...string) {
+	for _, id := range by {
+		e.lost.Store(id+" "+node, true)
+		e.nodes[id].shard.Suspect(node)
+	}
+}
+
+func (e *evidence) others(node string) []string {
+	return slices.DeleteFunc(slices.Clone(e.ids), func(id string) bool { return id == node })
+}
+
+// wantNextTerm waits for a leader among some nodes, which one election must have chosen.
+func (e *evidence) wantNextTerm(term uint64, among ...string) *testNode {
+	e.t.Helper()
+	next := e.leader(among...)
+	if got := next.shard.lead.leads(); got != term+1 {
+		e.t.Errorf("%s leads in term %d, after term %d", next.id, got, term)
+	}
+	return next
+}
+
+func TestLostLeaderIsReplaced(t *testing.T) {
+	for _, ids := range [][]string{{"a", "b", "c"}, {"a", "b", "c", "d", "e"}} {
+		t.Run(fmt.Sprint(len(ids), " voters"), func(t *testing.T) {
+			t.Parallel()
+			e, old := newEvidence(t, ids...)
+			term, rest := old.shard.lead.leads(), e.others(old.id)
+			e.net.isolate(old.id, ids, true, true)
+			e.lose(old.id, rest[:len(ids)/2+1]...) // a bare majority
+			e.wantNextTerm(term, rest...).mustDo(t, call.Write, "APPEND", "k", "w")
+		})
+	}
+}
+
+func TestLongestLogSucceeds(t *testing.T) {
+	for behind := range 2 {
+		e, old := newEvidence(t, "a", "b", "c")
+		term, rest := old.shard.lead.leads(), e.others(old.id)
+		e.net.setCut(old.id, rest[behind], true)
+		old.mustDo(t, call.Write, "APPEND", "k", "w")
+		e.net.isolate(old.id, e.ids, true, true)
+		e.lose(old.id, rest...)
+		if next := e.wantNextTerm(term, rest...); next.id == rest[behind] {
+			t.Errorf("%s leads with the shorter log", next.id)
+		}
+	}
+}
+
+// A leader that is started again before the others dial it is not lost. But it says that it does not lead.
+func TestRestartedLeaderIsReplaced(t *testing.T) {
+	e, old := newEvidence(t, "a", "b", "c")
+	term, rest := old.shard.lead.leads(), e.others(old.id)
+	e.stop(old.id)
+	e.start(old.id)
+	for _, id := range rest {
+		e.nodes[id].shard.Suspect(old.id)
+	}
+	e.wantNextTerm(term, e.ids...)
+}
+
+// Neither a voter that has lost the leader alone, nor broken connections to a leader that lives, cause an election.
+func TestOneVoterUnseatsNobody(t *testing.T) {
+	e, leader := newEvidence(t, "a", "b", "c")
+	term, rest := leader.shard.lead.leads(), e.others(leader.id)
+	for _, lonely := range rest { // a hash decides which of them would stand first
+		e.lose(leader.id, lonely)
+		e.eventually("the voter names no leader", func() bool { p := e.nodes[lonely].shard.Probe(); return p.Leader == "" || p.Term > term })
+		for range 20 {
+			for _, id := range rest {
+				e.nodes[id].shard.Suspect(leader.id)
+			}
+			time.Sleep(takeoverPoll)
+		}
+		e.lost.Clear()
+		e.eventually("the voter names a leader", func() bool { return e.nodes[lonely].shard.Probe().Leader != "" })
+	}
+	for _, id := range e.ids {
+		if p := e.nodes[id].shard.Probe(); p.Term != term {
+			t.Errorf("%s is in term %d, not %d", id, p.Term, term)
+		}
+	}
+}
+
+// A voter whose own timer has run out ignores TimeoutNow. Another that has lost the leader grants its pre-vote and its vote.
+func TestVoterDropsLoyalty(t *testing.T) {
+	e, old := newEvidence(t, "a", "b", "c")
+	term, rest := old.shard.lead.leads(), e.others(old.id)
+	candidate, voter := raft.ServerID(rest[0]), raft.ServerAddress(rest[1])
+	sender, end := e.nodes[rest[0]].shard.current.Load().trans, old.shard.Probe().LastIndex
+	header := sender.header(string(candidate))
+	preVote := func(index uint64) bool {
+		var resp raft.RequestPreVoteResponse
+		m := &raft.RequestPreVoteRequest{RPCHeader: header, Term: term + 1, LastLogIndex: index, LastLogTerm: term}
+		return sender.preVote.RequestPreVote(raft.ServerID(voter), voter, m, &resp) == nil && resp.Granted
+	}
+	if preVote(end) {
+		t.Error("a voter with a leader has granted a pre-vote")
+	}
+	e.lose(old.id, string(voter))
+	e.eventually("the pre-vote is granted", func() bool { return preVote(end) })
+	if preVote(end - 1) {
+		t.Error("a pre-vote was granted to a shorter log")
+	}
+	var resp raft.RequestVoteResponse
+	m := &raft.RequestVoteRequest{RPCHeader: header, Term: term + 1, LastLogIndex: end, LastLogTerm: term}
+	if err := sender.RequestVote(raft.ServerID(voter), voter, m, &resp); err != nil || !resp.Granted {
+		t.Errorf("the vote is not granted: %v", err)
+	}
+}
+
+func TestOutlook(t *testing.T) {
+	// Each voter has a name, a term, the end of its log, and the leader that it names. a asks, and l has led term 5.
+	for voters, want := range map[string]string{
+		"a 5 9 -, b 5 8 -, l 0 0 -":                   "stands in turn 0",
+		"a 5 9 -, b 5 8 l, l 0 0 -":                   "waits",
+		"a 5 8 -, b 5 9 -, l 0 0 -":                   "waits", // b would not vote for it
+		"a 5 9 -, b 0 8 -, l 0 0 -":                   "waits", // b does not vouch for its log
+		"a 0 9 -, b 5 8 -, l 0 0 -":                   "waits", // neither does a
+		"a 5 9 -, b 6 8 -, l 0 0 -":                   "waits",
+		"b 5 8 -, c 5 8 -, l 0 0 -":                   "waits", // a has no vote
+		"a 5 9 -, l 0 0 -":                            "waits",
+		"a 5 9 -, b 5 8 -, c 5 8 l, d 0 0 -, l 0 0 -": "waits",
+		"a 5 8 -, b 5 7 -, c 4 7 -, d 5 9 l, l 0 0 -": "stands in turn 1",
+	} {
+		var c canvass
+		for line := range strings.SplitSeq(voters, ", ") {
+			var v voterState
+			if _, err := fmt.Sscan(line, &v.node, &v.Term, &v.LastIndex, &v.Leader); err != nil {
+				t.Fatal(err)
+			}
+			v.Leader = strings.Trim(v.Leader, "-")
+			c = append(c, v)
+		}
+		got := "waits"
+		if turn, wins := c.outlook("a", 5, testShard); wins {
+			got = fmt.Sprint("stands in turn ", turn)
+		}
+		if got != want {
+			t.Errorf("%s: a %s, want that it %s", voters, got, want)
+		}
+	}
+}
