@@ -64,7 +64,13 @@ func usageError(format string, args ...any) error {
 	return &codeError{exitUsage, fmt.Errorf(format, args...)}
 }
 
+// monitorErr says why the server could not relax the monitor thread. That happens before there is a logger.
+var monitorErr error
+
 func main() {
+	if slices.Contains(os.Args[1:], "server") {
+		monitorErr = relaxMonitor()
+	}
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		signals = append(signals, syscall.SIGHUP)

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"bufio"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
@@ -11,35 +14,61 @@ import (
 	"time"
 )
 
+// relaxVar makes the test binary a process that relaxes its monitor, prints its threads, and then keeps the monitor busy.
+const relaxVar = "MILLRACE_TEST_RELAX"
+
+func init() {
+	if os.Getenv(relaxVar) == "" {
+		return
+	}
+	if _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_GETPID, 0, 0, 0); errno != 0 {
+		fmt.Println("cgo")
+		os.Exit(0)
+	}
+	err := relaxMonitor()
+	all, _ := threads()
+	fmt.Println(err, strings.Trim(fmt.Sprint(all), "[]"))
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
+	}
+	os.Exit(0)
+}
+
 // relaxMonitor changes the thread that sleeps between its looks, and no other.
 func TestRelaxMonitor(t *testing.T) {
-	if err := relaxMonitor(); errors.Is(err, fs.ErrPermission) {
-		t.Skip("this needs CAP_SYS_NICE")
-	} else if err != nil {
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env = append(os.Environ(), relaxVar+"=1")
+	out, err := cmd.StdoutPipe()
+	if err = errors.Join(err, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
-	thread, err := monitorThread()
-	if err != nil {
-		t.Fatal(err)
+	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test kills it
+	line, _ := bufio.NewReader(out).ReadString('\n')
+	if line == "cgo\n" {
+		t.Skip("a build with cgo needs CAP_SYS_NICE")
+	}
+	list, ok := strings.CutPrefix(line, "<nil> ")
+	if !ok {
+		t.Fatal(line)
 	}
 	read := func(thread, file string) string {
 		b, err := os.ReadFile("/proc/" + thread + "/" + file)
-		if err != nil {
+		if errors.Is(err, fs.ErrPermission) {
+			t.Skip("only CAP_SYS_NICE shows the slack of another thread")
+		} else if err != nil {
 			t.Fatal(err)
 		}
 		return strings.TrimSpace(string(b))
 	}
-	if got := read(thread, "timerslack_ns"); got != "2000000" {
-		t.Errorf("the slack is %s ns", got)
+	all := strings.Fields(list)
+	for i, thread := range all {
+		if got := read(thread, "timerslack_ns"); (got == "2000000") != (i == monitorIndex) {
+			t.Errorf("thread %d of %d has a slack of %s ns", i, len(all), got)
+		}
 	}
-	if got := read("self", "timerslack_ns"); got == "2000000" {
-		t.Error("the main thread has the slack too")
-	}
-	// This goroutine keeps the process busy, so that the monitor sleeps for short times.
 	sleep := strconv.Itoa(syscall.SYS_NANOSLEEP) + " "
-	for began := time.Now(); !strings.HasPrefix(read(thread, "syscall"), sleep); {
+	for began := time.Now(); !strings.HasPrefix(read(all[monitorIndex], "syscall"), sleep); {
 		if time.Since(began) > 10*time.Second {
-			t.Fatalf("thread %s does not sleep like the monitor: %s", thread, read(thread, "syscall"))
+			t.Fatalf("the thread does not sleep like the monitor: %s", read(all[monitorIndex], "syscall"))
 		}
 	}
 }

@@ -53,8 +53,8 @@ Exit codes: 0 stopped, 1 error, 2 wrong usage, 10 disk full, 11 disk failing,
 			return err
 		}
 		preferHugePages(s.node.MemoryBytes / 2)
-		if err := relaxMonitor(); err != nil {
-			s.node.Logger.Debug("the runtime's monitor thread wakes up often", "error", err)
+		if monitorErr != nil {
+			s.node.Logger.Debug("the runtime's monitor thread wakes up often", "error", monitorErr)
 		}
 		n, err := node.Open(s.node)
 		if err != nil {

@@ -22,7 +22,7 @@ type Machine struct {
 	FileSystem string  `json:"file_system"` // below the data of all servers
 	FsyncMS    float64 `json:"fsync_ms"`    // median of an append of 4 KiB with fsync, before the run
 	Load       string  `json:"load"`        // the load averages before the run
-	// SysNice is set if this process has CAP_SYS_NICE, which saves the nodes processor time. Containers lack it by default.
+	// SysNice is set if this process has CAP_SYS_NICE. Containers lack it by default.
 	SysNice bool `json:"cap_sys_nice"`
 }
 
