@@ -36,7 +36,8 @@ type inbox struct {
 	term       uint64
 	connection uint64
 	checked    *witness.Doubt
-	old        bool // that leader does not describe its log
+	voted      uint64 // the highest term of a request for a vote that Raft has got
+	old        bool   // that leader does not describe its log
 }
 
 // run hands the requests that may pass from one channel to the other, until the instance ends.
@@ -46,9 +47,10 @@ func (in *inbox) run(from <-chan raft.RPC, to chan<- raft.RPC) {
 		select {
 		case rpc = <-from:
 		case was := <-in.takeover.stand:
-			if readRole(in.raft) != was {
+			if readRole(in.raft) != was || in.voted > was.term { // Raft may have yet to act on that request
 				continue
 			}
+			in.takeover.stood.Store(was.term)
 			header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 			rpc = raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}, RespChan: make(chan raft.RPCResponse, 1)}
 		case <-in.ctx.Done():
@@ -107,6 +109,7 @@ func (in *inbox) passes(rpc *raft.RPC) bool {
 			return false
 		}
 		if in.favours(preBallot(m)) {
+			in.takeover.yield()
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: header, Term: m.Term, Granted: true}, nil)
 			return false
 		}
@@ -119,6 +122,9 @@ func (in *inbox) passes(rpc *raft.RPC) bool {
 		if ok, _ := in.supports(in.ctx, ballotOf(m)); !ok {
 			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: header, Term: in.raft.CurrentTerm()}, nil)
 			return false
+		}
+		if in.takeover.leaderIsGone(in.raft.CurrentTerm()) {
+			in.voted = max(in.voted, m.Term)
 		}
 	case *raft.TimeoutNowRequest:
 		if binds(in.doubt()) {

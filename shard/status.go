@@ -184,7 +184,7 @@ func (s *Shard) Probe() call.Probe {
 		// The term is read last, because the answer is worth the more the later that
 		// happens.
 		if s.guard.counts() {
-			p.Term = inst.raft.CurrentTerm()
+			p.Term = inst.takeover.termFor(inst.raft.CurrentTerm())
 		}
 	}
 	return p

@@ -48,6 +48,8 @@ type takeover struct {
 
 	suspects wake.Signal   // the leader may have died
 	gone     atomic.Uint64 // the term whose leader is gone; zero: none
+	stood    atomic.Uint64 // the term in which the inbox last had Raft stand
+	yieldNS  atomic.Int64  // on the stopwatch: until then the replica leaves the election to a candidate that it has favoured
 	stand    chan role     // asks the inbox to start an election, if the role is still this one
 }
 
@@ -57,6 +59,18 @@ func newTakeover(sh *shared, inst *instance) *takeover {
 
 // leaderIsGone reports whether the leader of term was found gone.
 func (t *takeover) leaderIsGone(term uint64) bool { return term != 0 && t.gone.Load() == term }
+
+// termFor returns the term that a probe reports. Raft shows the term of its election only once that is on disk. Meanwhile the
+// next voter would stand too, and split the votes. A term that is too high only keeps a leader from counting this replica.
+func (t *takeover) termFor(current uint64) uint64 {
+	if current != 0 && t.stood.Load() == current && t.inst.raft.State() == raft.Candidate {
+		return current + 1
+	}
+	return current
+}
+
+// yield keeps the replica from standing for a while.
+func (t *takeover) yield() { t.yieldNS.Store(t.watch.now() + int64(t.cfg.Timing.Heartbeat/4)) }
 
 // run follows up each suspicion until ctx ends.
 func (t *takeover) run(ctx context.Context) {
@@ -71,15 +85,17 @@ func (t *takeover) run(ctx context.Context) {
 	}
 }
 
-// replace returns when the leader of was turns out to be alive, or when the role has changed. Raft's timer sees to that in the end.
+// replace returns when the leader of was turns out to be alive, or when the role has changed.
+// One of both happens in the end, because either heartbeats arrive or Raft's timer runs out.
 func (t *takeover) replace(ctx context.Context, was role) {
 	if was.leader == "" || was.leads {
 		return
 	}
 	var majoritySince time.Time
+	settled := time.Now().Add(t.cfg.Timing.Heartbeat / 4) // messages of a dead leader may still arrive before
 	for ; ctx.Err() == nil && readRole(t.inst.raft) == was; tick.Sleep(ctx, takeoverPoll) {
 		gone, alive := t.examine(ctx, was)
-		if alive {
+		if alive || !gone && t.inst.raft.LastContact().After(settled) {
 			return
 		}
 		if !gone {
@@ -89,7 +105,7 @@ func (t *takeover) replace(ctx context.Context, was role) {
 		t.gone.Store(was.term)
 		turn, wins := t.canvass(ctx, was).outlook(t.cfg.NodeID, was.term, t.cfg.ID)
 		switch {
-		case !wins:
+		case !wins || t.watch.now() < t.yieldNS.Load():
 			majoritySince = time.Time{}
 			continue
 		case majoritySince.IsZero():
@@ -112,7 +128,7 @@ func (t *takeover) examine(ctx context.Context, was role) (gone, alive bool) {
 	if t.cfg.Lost != nil && t.cfg.Lost(was.leader) {
 		return true, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timing.Heartbeat/takeoverTurns)
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timing.Heartbeat/4)
 	defer cancel()
 	p, err := t.cfg.Prober.Probe(ctx, was.leader, t.cfg.ID)
 	if err != nil {
@@ -166,7 +182,7 @@ func (c canvass) outlook(self string, term uint64, shard uint32) (turn int, wins
 		switch {
 		case v.Term > term:
 			return 0, false // an election has begun
-		case v.Term == 0: // silent, or it does not vouch for its log
+		case v.Term == 0: // silent, or it may have forgotten a later term
 			continue
 		case v.LastIndex > own, v.LastIndex == own && rank(v.node) < rank(self):
 			turn++

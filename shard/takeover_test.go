@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,12 +17,20 @@ import (
 // evidence stands for the connections of all nodes.
 type evidence struct {
 	*testCluster
-	lost sync.Map // holds "a b" if a has lost b
+	lost sync.Map                             // holds "a b" if a has lost b
+	wrap func(id string, l LogStore) LogStore // see testCluster.wrapLog
 }
 
 // newEvidence starts a shard whose Raft timers are longer than the patience of a test, so that only evidence can cause an election.
 func newEvidence(t *testing.T, ids ...string) (*evidence, *testNode) {
-	e := &evidence{testCluster: newTestCluster(t, ids...)}
+	e := new(evidence)
+	return e, e.begin(t, ids...)
+}
+
+// begin is newEvidence for e, and returns the leader.
+func (e *evidence) begin(t *testing.T, ids ...string) *testNode {
+	e.testCluster = newTestCluster(t, ids...)
+	e.wrapLog = e.wrap
 	e.tune = func(id string, cfg *Config) {
 		cfg.Timing.Heartbeat = testPatience + time.Second
 		cfg.Lost = func(node string) bool {
@@ -33,7 +42,7 @@ func newEvidence(t *testing.T, ids ...string) (*evidence, *testNode) {
 	leader := e.leader()
 	leader.mustDo(t, call.Write, "APPEND", "k", "v")
 	e.converge()
-	return e, leader
+	return leader
 }
 
 // lose makes some nodes lose another one.
@@ -147,14 +156,52 @@ func TestVoterDropsLoyalty(t *testing.T) {
 	}
 }
 
+// A candidate reports the term of its election while that is still being written, so that the next voter does not stand too.
+func TestStandingShowsAtOnce(t *testing.T) {
+	e := &evidence{}
+	var slow atomic.Bool
+	stalled, release := make(chan string, 3), make(chan struct{})
+	e.wrap = func(id string, l LogStore) LogStore {
+		return &slowTerms{l, func() {
+			if slow.Load() {
+				stalled <- id
+				<-release
+			}
+		}}
+	}
+	old := e.begin(t, "a", "b", "c")
+	term, rest := old.shard.lead.leads(), e.others(old.id)
+	e.net.isolate(old.id, e.ids, true, true)
+	slow.Store(true)
+	e.lose(old.id, rest...)
+	candidate := <-stalled
+	if got := e.nodes[candidate].shard.Probe().Term; got != term+1 {
+		t.Errorf("the candidate reports term %d, after %d", got, term)
+	}
+	slow.Store(false)
+	close(release)
+	e.wantNextTerm(term, rest...)
+}
+
+// slowTerms is a log that calls a function before it stores a number, such as the term.
+type slowTerms struct {
+	LogStore
+	before func()
+}
+
+func (s *slowTerms) SetUint64(key []byte, n uint64) error {
+	s.before()
+	return s.LogStore.SetUint64(key, n)
+}
+
 func TestOutlook(t *testing.T) {
 	// Each voter has a name, a term, the end of its log, and the leader that it names. a asks, and l has led term 5.
 	for voters, want := range map[string]string{
 		"a 5 9 -, b 5 8 -, l 0 0 -":                   "stands in turn 0",
 		"a 5 9 -, b 5 8 l, l 0 0 -":                   "waits",
 		"a 5 8 -, b 5 9 -, l 0 0 -":                   "waits", // b would not vote for it
-		"a 5 9 -, b 0 8 -, l 0 0 -":                   "waits", // b does not vouch for its log
-		"a 0 9 -, b 5 8 -, l 0 0 -":                   "waits", // neither does a
+		"a 5 9 -, b 0 8 -, l 0 0 -":                   "waits", // b may have forgotten a later term
+		"a 0 9 -, b 5 8 -, l 0 0 -":                   "waits", // so may a
 		"a 5 9 -, b 6 8 -, l 0 0 -":                   "waits",
 		"b 5 8 -, c 5 8 -, l 0 0 -":                   "waits", // a has no vote
 		"a 5 9 -, l 0 0 -":                            "waits",
