@@ -116,7 +116,8 @@ func (in *inbox) passes(rpc *raft.RPC) bool {
 	case *raft.RequestVoteRequest:
 		if in.takeover.leaderIsGone(in.raft.CurrentTerm()) {
 			disloyal := *m
-			disloyal.LeadershipTransfer = true // otherwise Raft refuses while it names a leader
+			// Without this flag Raft refuses its vote while it names a leader.
+			disloyal.LeadershipTransfer = true //nolint:forbidigo // a field of the request, not the call that can block
 			rpc.Command = &disloyal
 		}
 		if ok, _ := in.supports(in.ctx, ballotOf(m)); !ok {
