@@ -29,7 +29,7 @@ func (b *bench) close() {
 
 // start starts Millrace and its peers, one after another.
 func (b *bench) start(ctx context.Context) error {
-	if err := b.startCluster(millrace, "Millrace, three copies", b.server); err != nil {
+	if err := b.startCluster(millrace, "Millrace, three copies", b.server, false); err != nil {
 		return err
 	}
 	for i, bin := range list(b.before) {
@@ -38,7 +38,11 @@ func (b *bench) start(ctx context.Context) error {
 			key += strconv.Itoa(i + 1)
 		}
 		b.say("%s is %s", key, bin)
-		if err := b.startCluster(key, "Millrace "+key, bin); err != nil {
+		name := "Millrace " + key
+		if b.beforeCaps {
+			name += ", capabilities kept"
+		}
+		if err := b.startCluster(key, name, bin, b.beforeCaps); err != nil {
 			return err
 		}
 	}
@@ -82,7 +86,7 @@ func (b *bench) serverArgs() []string {
 
 // startCluster starts three nodes of Millrace as the system with the given key. Their binary is built
 // if bin is empty.
-func (b *bench) startCluster(key, name, bin string) error {
+func (b *bench) startCluster(key, name, bin string, privileged bool) error {
 	dir := filepath.Join(b.dir, key)
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
@@ -96,7 +100,7 @@ func (b *bench) startCluster(key, name, bin string) error {
 			return err
 		}
 	}
-	s, err := startMillrace(filepath.Join(dir, "nodes"), 3, b.serverArgs()...)
+	s, err := startMillrace(filepath.Join(dir, "nodes"), 3, privileged, b.serverArgs()...)
 	if err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func (b *bench) startLike(ctx context.Context, like *system, dir string, single 
 	if single {
 		nodes = 1
 	}
-	s, err := startMillrace(filepath.Join(dir, "nodes"), nodes, b.serverArgs()...)
+	s, err := startMillrace(filepath.Join(dir, "nodes"), nodes, like.privileged, b.serverArgs()...)
 	if err != nil {
 		return nil, err
 	}

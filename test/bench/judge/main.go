@@ -34,6 +34,8 @@ type options struct {
 	scale    bool   // print how costs grow instead of comparing
 	scaleBy  int    // multiplies the last size of each growth
 	anyNode  bool   // connections go to the nodes in turn instead of to the leaders
+
+	beforeCaps bool // the binaries of before keep the capabilities of this process
 }
 
 func main() {
@@ -49,6 +51,7 @@ func main() {
 	flag.StringVar(&o.peers, "peers", strings.Join(systemKeys, ","), "systems to compare with Millrace")
 	flag.StringVar(&o.server, "server", "", "`binary` of Millrace (default built from this tree)")
 	flag.StringVar(&o.before, "before", "", "another `binary` of Millrace, such as one without a change, which takes part as a system of its own; several are separated by commas")
+	flag.BoolVar(&o.beforeCaps, "before-caps", false, "the binaries of -before keep the capabilities of this process; otherwise no node of Millrace has any")
 	flag.BoolVar(&o.quick, "quick", false, "a rough run within three minutes: one round of short turns")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default the system's for temporary files)")
 	flag.StringVar(&o.out, "out", "bin/bench", "path of the results, which get the suffixes .json and .svg")

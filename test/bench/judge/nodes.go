@@ -63,7 +63,7 @@ func nodesTurn(depth int) func(context.Context, *bench, *system) (sample, error)
 func (b *bench) measureCluster(ctx context.Context, like *system, nodes, depth int) (f clusterFigures, err error) {
 	dir := filepath.Join(b.dir, like.key, "sized") // beside the binary of the other rows
 	defer func() { _ = os.RemoveAll(dir) }()
-	s, err := startMillrace(dir, nodes, append(b.serverArgs(), "--shards", strconv.Itoa(nodes), "--memory", memoryBudget)...)
+	s, err := startMillrace(dir, nodes, like.privileged, append(b.serverArgs(), "--shards", strconv.Itoa(nodes), "--memory", memoryBudget)...)
 	if err != nil {
 		return f, err
 	}

@@ -201,7 +201,7 @@ func (b *bench) startGrown(g *growth, size int) (*grown, error) {
 		args = g.args(size)
 	}
 	dir := filepath.Join(b.dir, "scale-"+g.key+strconv.Itoa(size))
-	s, err := startMillrace(dir, 1, args...)
+	s, err := startMillrace(dir, 1, false, args...)
 	if err != nil {
 		return nil, err
 	}

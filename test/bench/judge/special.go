@@ -86,7 +86,7 @@ const (
 // is the largest resident memory of the process, in MiB.
 func memoryTurn(ctx context.Context, b *bench, like *system) (sample, error) {
 	dir := filepath.Join(b.dir, like.key, "memory") // beside the binary of the other rows
-	s, err := startMillrace(dir, 1, "--memory", memoryBudget)
+	s, err := startMillrace(dir, 1, like.privileged, "--memory", memoryBudget)
 	if err != nil {
 		return sample{}, err
 	}

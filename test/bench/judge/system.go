@@ -37,6 +37,8 @@ type system struct {
 	httpAddrs []string         // of the nodes of Millrace
 	cluster   *cluster.Cluster // of Millrace
 
+	privileged bool // the nodes of Millrace keep the capabilities of this process
+
 	// confirm follows a batch of writes, and confirmed holds the replies that say that
 	// enough copies have them. Both are empty for systems that confirm each write.
 	confirm   []byte
@@ -93,8 +95,8 @@ func (s *system) refresh(ctx context.Context) error {
 // serverName is the name of the binary of Millrace, in the parent of the directory of a cluster.
 const serverName = "millrace-server"
 
-// startMillrace starts a cluster of Millrace nodes with its files below dir.
-func startMillrace(dir string, nodes int, args ...string) (*system, error) {
+// startMillrace starts a cluster of Millrace nodes with its files below dir. Unless they are privileged, they have no capabilities.
+func startMillrace(dir string, nodes int, privileged bool, args ...string) (*system, error) {
 	bin := filepath.Join(filepath.Dir(dir), serverName)
 	if _, err := os.Stat(bin); err != nil {
 		if err := cluster.Build(bin); err != nil {
@@ -108,12 +110,12 @@ func startMillrace(dir string, nodes int, args ...string) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	hosts, err := id.hosts(nodes)
+	hosts, err := id.hosts(nodes, privileged)
 	if err != nil {
 		return nil, err
 	}
 	c := cluster.New(bin, dir, cluster.Options{Nodes: nodes, Args: args, Hosts: hosts})
-	s := &system{key: millrace, name: "Millrace, three copies", bin: bin, cluster: c, stops: []func(){c.Close}}
+	s := &system{key: millrace, name: "Millrace, three copies", bin: bin, cluster: c, privileged: privileged, stops: []func(){c.Close}}
 	for _, n := range c.Nodes {
 		if err := c.Launch(n); err != nil {
 			s.close()

@@ -40,7 +40,7 @@ func (b *bench) onOwnCluster(ctx context.Context, like *system, nodes int, bucke
 		bucket = filepath.Join(dir, "bucket")
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	s, err := startMillrace(dir, nodes, slices.Concat(b.serverArgs(), []string{"--tier", bucket}, args)...)
+	s, err := startMillrace(dir, nodes, like.privileged, slices.Concat(b.serverArgs(), []string{"--tier", bucket}, args)...)
 	if err != nil {
 		return err
 	}

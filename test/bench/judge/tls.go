@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"os/exec"
 	"path/filepath"
 	"time"
 
@@ -34,7 +35,7 @@ func newIdentity(dir string) (*identity, error) {
 }
 
 // hosts returns the nodes of a cluster of Millrace that also serve clients with TLS.
-func (id *identity) hosts(nodes int) (func(int) cluster.Host, error) {
+func (id *identity) hosts(nodes int, privileged bool) (func(int) cluster.Host, error) {
 	var ports []string
 	for range nodes {
 		addr, err := freeAddr()
@@ -44,8 +45,12 @@ func (id *identity) hosts(nodes int) (func(int) cluster.Host, error) {
 		_, port, _ := net.SplitHostPort(addr)
 		ports = append(ports, port)
 	}
+	start := startUnprivileged
+	if privileged {
+		start = (*exec.Cmd).Start
+	}
 	return func(i int) cluster.Host {
-		return cluster.Host{Args: []string{
+		return cluster.Host{Start: start, Args: []string{
 			"--tls-port", ports[i], "--tls-cert-file", id.files.Cert, "--tls-key-file", id.files.Key, "--tls-auth-clients", "no",
 		}}
 	}, nil

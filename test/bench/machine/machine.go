@@ -22,13 +22,11 @@ type Machine struct {
 	FileSystem string  `json:"file_system"` // below the data of all servers
 	FsyncMS    float64 `json:"fsync_ms"`    // median of an append of 4 KiB with fsync, before the run
 	Load       string  `json:"load"`        // the load averages before the run
-	// SysNice is set if this process has CAP_SYS_NICE. Containers lack it by default.
-	SysNice bool `json:"cap_sys_nice"`
 }
 
 // Describe returns this computer, with the disk that holds dir. Facts that the system does not tell stay general or empty.
 func Describe(dir string) Machine {
-	m := Machine{CPU: runtime.GOARCH, Cores: runtime.NumCPU(), Kernel: runtime.GOOS, FileSystem: fileSystem(dir), SysNice: sysNice()}
+	m := Machine{CPU: runtime.GOARCH, Cores: runtime.NumCPU(), Kernel: runtime.GOOS, FileSystem: fileSystem(dir)}
 	if b, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		for line := range strings.Lines(string(b)) {
 			if name, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
@@ -47,16 +45,6 @@ func Describe(dir string) Machine {
 		m.FsyncMS = f.P50.Seconds() * 1000
 	}
 	return m
-}
-
-// sysNice reports whether this process has CAP_SYS_NICE.
-func sysNice() bool {
-	const capSysNice = 23
-	status, _ := os.ReadFile("/proc/self/status") // only Linux has it
-	_, rest, _ := strings.Cut(string(status), "CapEff:")
-	var effective uint64
-	_, err := fmt.Sscanf(rest, "%x", &effective)
-	return err == nil && effective&(1<<capSysNice) != 0
 }
 
 // fileSystem returns the type of the file system that holds dir: that of the longest mount
@@ -82,9 +70,5 @@ func fileSystem(dir string) string {
 }
 
 func (m Machine) String() string {
-	nice := "without"
-	if m.SysNice {
-		nice = "with"
-	}
-	return fmt.Sprintf("%s, %d cores, %s, %s, fsync %.2f ms, %s CAP_SYS_NICE, load before the run %s", m.CPU, m.Cores, m.Kernel, m.FileSystem, m.FsyncMS, nice, m.Load)
+	return fmt.Sprintf("%s, %d cores, %s, %s, fsync %.2f ms, load before the run %s", m.CPU, m.Cores, m.Kernel, m.FileSystem, m.FsyncMS, m.Load)
 }
