@@ -252,9 +252,9 @@ func blockedTurn(ctx context.Context, b *bench, s *system) (sample, error) {
 		return sample{}, err
 	}
 	defer producer.Close()
-	began, before := time.Now(), used(s.pids)
+	began, before := time.Now(), usedWithKernel(s.pids)
 	arrived, err := c.flood(producer, stream, b.duration/2)
-	elapsed, use := time.Since(began), used(s.pids).since(before)
+	elapsed, use := time.Since(began), usedWithKernel(s.pids).since(before)
 	if err == nil {
 		err = c.drain(ctx, 20*time.Second)
 	}
@@ -265,7 +265,7 @@ func blockedTurn(ctx context.Context, b *bench, s *system) (sample, error) {
 	if err := errors.Join(c.disperse(), err); err != nil {
 		return sample{}, err
 	}
-	got := sample{Value: float64(arrived) / elapsed.Seconds(), CPUUS: us(use.cpu) / float64(max(1, arrived))}
+	got := sample{Value: float64(arrived) / elapsed.Seconds(), CPUUS: us(use.cpu) / float64(max(1, arrived)), KernelUS: us(use.kernel) / float64(max(1, arrived))}
 	got.quantiles(c.took)
 	return got, nil
 }

@@ -24,7 +24,9 @@ type sample struct {
 	Value float64 `json:"value"`            // in the unit of the row
 	P50MS float64 `json:"p50_ms,omitempty"` // of a batch, or as the row says
 	P99MS float64 `json:"p99_ms,omitempty"`
-	CPUUS float64 `json:"cpu_us,omitempty"` // processor time of all server processes for each operation
+	CPUUS float64 `json:"cpu_us,omitempty"` // processor time of all server processes for each operation, with KernelUS
+	// KernelUS is the part of CPUUS that the kernel's threads have used.
+	KernelUS float64 `json:"kernel_us,omitempty"`
 	// Fsyncs is the p50 in bare fsyncs of the same turn. Only row alone has it.
 	Fsyncs float64 `json:"fsyncs,omitempty"`
 	// WrittenB is the number of bytes that all servers wrote to disk for each operation.
@@ -89,9 +91,9 @@ func drive(ctx context.Context, pids []int, lanes []lane, d time.Duration) (samp
 	}
 	// A load that ends during the warm-up leaves nothing measured.
 	_ = pause(ctx, time.Until(begin))
-	before := used(pids)
+	before := usedWithKernel(pids)
 	wg.Wait()
-	elapsed, use := time.Since(begin), used(pids).since(before)
+	elapsed, use := time.Since(begin), usedWithKernel(pids).since(before)
 	if err := context.Cause(ctx); err != nil {
 		return sample{}, err
 	}
@@ -106,6 +108,7 @@ func drive(ctx context.Context, pids []int, lanes []lane, d time.Duration) (samp
 		return sample{}, errors.New("no batch was measured; use a longer -duration")
 	}
 	s := sample{Value: float64(total) / elapsed.Seconds(), CPUUS: us(use.cpu) / float64(total), WrittenB: float64(use.written) / float64(total)}
+	s.KernelUS = us(use.kernel) / float64(total)
 	s.quantiles(took)
 	return s, nil
 }

@@ -102,6 +102,7 @@ func run(ctx context.Context, o *options) error {
 		return err
 	}
 	res := result{Machine: machine.Describe(dir), Rounds: o.rounds, DurationMS: o.duration.Milliseconds(), WrittenBy: writtenBy(dir)}
+	res.Kernel = len(kernelTimes()) > 0
 	for _, s := range b.systems {
 		res.Systems = append(res.Systems, label{s.key, s.name})
 	}

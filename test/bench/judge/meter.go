@@ -39,7 +39,7 @@ const readEvery = 200 * time.Millisecond
 // but also those of other programs. The counters of processes are the second choice: they count a
 // whole folio of the page cache whenever it gets dirty, although only a part may be written.
 func (m *meter) counters() reading {
-	k := reading{at: time.Now(), entries: m.added.Load(), use: used(m.pids)}
+	k := reading{at: time.Now(), entries: m.added.Load(), use: usedWithKernel(m.pids)}
 	var ok bool
 	if k.written, ok = deviceWritten(m.dir); !ok {
 		k.written = k.use.written
@@ -109,7 +109,7 @@ func (m *meter) sample(settled reading) sample {
 		Whole:   m.price(start, settled), First: m.price(start, m.readings[first]), Last: m.price(m.readings[last], end),
 	}
 	use, entries := settled.use.since(start.use), float64(end.entries)
-	s := sample{Value: f.Whole.MiBps, CPUUS: us(use.cpu) / entries, WrittenB: float64(use.written) / entries, Long: f}
+	s := sample{Value: f.Whole.MiBps, CPUUS: us(use.cpu) / entries, KernelUS: us(use.kernel) / entries, WrittenB: float64(use.written) / entries, Long: f}
 	s.quantiles(m.took)
 	return s
 }

@@ -32,7 +32,7 @@ const (
 type clusterFigures struct {
 	Nodes           int     `json:"nodes"`
 	Rate            float64 `json:"rate"`   // entries a second
-	CPUUS           float64 `json:"cpu_us"` // of all nodes together
+	CPUUS           float64 `json:"cpu_us"` // of all nodes and the kernel's threads together
 	BusiestCPUUS    float64 `json:"busiest_cpu_us"`
 	BusiestDiskB    float64 `json:"busiest_disk_b"`    // written
 	BusiestNetworkB float64 `json:"busiest_network_b"` // sent and received, to clients and to other nodes
@@ -108,6 +108,7 @@ func (b *bench) measureCluster(ctx context.Context, like *system, nodes, depth i
 	}
 	f = clusterCosts(before, after, slices.Collect(maps.Values(byShard)))
 	f.Rate = got.Value
+	f.CPUUS += got.KernelUS // no single node can be charged with it
 	return f, nil
 }
 

@@ -50,9 +50,15 @@ func freeAddr() (string, error) {
 type usage struct {
 	cpu     time.Duration
 	written int64
+	threads threadTimes   // of the kernel; only usedWithKernel sets it
+	kernel  time.Duration // the part of cpu that those threads have used; only since sets it
 }
 
-func (u usage) since(old usage) usage { return usage{u.cpu - old.cpu, u.written - old.written} }
+// since returns the usage after the reading old, which must come from the same function as u.
+func (u usage) since(old usage) usage {
+	kernel := u.threads.since(old.threads)
+	return usage{cpu: u.cpu - old.cpu + kernel, written: u.written - old.written, kernel: kernel}
+}
 
 // clockTick is the unit of times in Linux's /proc/PID/stat.
 const clockTick = 10 * time.Millisecond
@@ -74,6 +80,14 @@ func used(pids []int) usage {
 		}
 		u.written += procField(pid, "io", "write_bytes:")
 	}
+	return u
+}
+
+// usedWithKernel is used with the threads of the kernel. They serve the whole machine, so
+// their time belongs to the processes only while no others are busy, as in a turn with a load.
+func usedWithKernel(pids []int) usage {
+	u := used(pids)
+	u.threads = kernelTimes()
 	return u
 }
 

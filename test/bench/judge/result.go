@@ -17,8 +17,9 @@ import (
 type result struct {
 	Machine    machine.Machine `json:"machine"`
 	Rounds     int             `json:"rounds"`
-	DurationMS int64           `json:"duration_ms"` // of a turn
-	WrittenBy  string          `json:"written_by"`  // the counter behind price.Written
+	DurationMS int64           `json:"duration_ms"`    // of a turn
+	WrittenBy  string          `json:"written_by"`     // the counter behind price.Written
+	Kernel     bool            `json:"kernel_threads"` // processor time includes the kernel's threads
 	Systems    []label         `json:"systems"`
 	Rows       []measured      `json:"rows"`
 	Goals      []verdict       `json:"goals"` // set by write
@@ -44,6 +45,7 @@ func median(turns []sample) sample {
 		Value: of(value), P50MS: of(p50), Fsyncs: of(fsyncs),
 		P99MS:    of(func(s sample) float64 { return s.P99MS }),
 		CPUUS:    of(func(s sample) float64 { return s.CPUUS }),
+		KernelUS: of(func(s sample) float64 { return s.KernelUS }),
 		WrittenB: of(func(s sample) float64 { return s.WrittenB }),
 		Long:     turns[0].Long, // a long row has one turn
 		Plain:    of(func(s sample) float64 { return s.Plain }),
@@ -139,6 +141,9 @@ func (r *row) show(s sample) string {
 	if s.CPUUS > 0 {
 		text += fmt.Sprintf(", %s µs of processor each", number(s.CPUUS))
 	}
+	if s.KernelUS > 0 {
+		text += fmt.Sprintf(" (%s in the kernel's threads)", number(s.KernelUS))
+	}
 	if s.Plain > 0 {
 		text += fmt.Sprintf(", %s of the plain load's %s%s", number(s.ByPlain), number(s.Plain), r.unit)
 	}
@@ -151,6 +156,9 @@ func (r *row) show(s sample) string {
 // write prints the tables and writes the JSON file and the picture.
 func (r *result) write(w io.Writer, out string) error {
 	fmt.Fprintf(w, "# Millrace beside its peers\n\n%s.\nRounds: %d, of %g s for each system. The figures are medians; the systems took turns within each row.\n", r.Machine, r.Rounds, float64(r.DurationMS)/1000)
+	if !r.Kernel {
+		fmt.Fprintln(w, "Processor time lacks the kernel's threads, because they cannot be seen here.")
+	}
 	fmt.Fprintf(w, "\n## Figures\n\n%s", r.figures())
 	fmt.Fprint(w, r.longTable(), r.pairTable(), r.clusterTable())
 	fmt.Fprintf(w, "\n## Latency in ms, p50 / p99\n\n%s", r.latencies())

@@ -132,5 +132,6 @@ func xrangeTurn(ctx context.Context, b *bench, s *system) (sample, error) {
 	})(ctx, b, s)
 	got.Value *= count
 	got.CPUUS /= count
+	got.KernelUS /= count
 	return got, err
 }
