@@ -29,7 +29,11 @@ func (b *bench) close() {
 
 // start starts Millrace and its peers, one after another.
 func (b *bench) start(ctx context.Context) error {
-	if err := b.startCluster(millrace, "Millrace, three copies", b.server, false); err != nil {
+	name := "Millrace, three copies"
+	if b.single {
+		name = "Millrace, one copy"
+	}
+	if err := b.startCluster(millrace, name, b.server, false); err != nil {
 		return err
 	}
 	for i, bin := range list(b.before) {
@@ -84,7 +88,7 @@ func (b *bench) serverArgs() []string {
 	return []string{"--enable-flush"}
 }
 
-// startCluster starts three nodes of Millrace as the system with the given key. Their binary is built
+// startCluster starts the nodes of Millrace as the system with the given key. Their binary is built
 // if bin is empty.
 func (b *bench) startCluster(key, name, bin string, privileged bool) error {
 	dir := filepath.Join(b.dir, key)
@@ -100,7 +104,11 @@ func (b *bench) startCluster(key, name, bin string, privileged bool) error {
 			return err
 		}
 	}
-	s, err := startMillrace(filepath.Join(dir, "nodes"), 3, privileged, b.serverArgs()...)
+	nodes := clusterNodes
+	if b.single {
+		nodes = 1
+	}
+	s, err := startMillrace(filepath.Join(dir, "nodes"), nodes, privileged, b.serverArgs()...)
 	if err != nil {
 		return err
 	}

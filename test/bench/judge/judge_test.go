@@ -125,14 +125,20 @@ func TestNATSMessages(t *testing.T) {
 }
 
 func TestChosenRows(t *testing.T) {
-	if rows, err := chosenRows("xlen,alone", true); err != nil || len(rows) != 2 || rows[0].key != "alone" {
+	if rows, err := chosenRows("xlen,alone", true, false); err != nil || len(rows) != 2 || rows[0].key != "alone" {
 		t.Errorf("%v, %v", rows, err)
 	}
-	if _, err := chosenRows("xlem", false); err == nil {
+	if _, err := chosenRows("xlem", false, false); err == nil {
 		t.Error("an unknown row is accepted")
 	}
-	if rows, _ := chosenRows("", true); slices.ContainsFunc(rows, func(r *row) bool { return r.slow }) {
+	if rows, _ := chosenRows("", true, false); slices.ContainsFunc(rows, func(r *row) bool { return r.slow }) {
 		t.Error("a quick run has slow rows")
+	}
+	if rows, _ := chosenRows("", false, true); len(rows) == 0 || slices.ContainsFunc(rows, func(r *row) bool { return r.several }) {
+		t.Errorf("one node gets the rows %v", rows)
+	}
+	if _, err := chosenRows("alone,nodes", false, true); err == nil {
+		t.Error("a row of several nodes is accepted for one")
 	}
 }
 

@@ -50,7 +50,7 @@ func TestMeterSample(t *testing.T) {
 		t.Errorf("got %+v, want %+v", *got.Long, want)
 	}
 
-	long, _ := chosenRows("1k", false)
+	long, _ := chosenRows("1k", false, false)
 	peer := sample{Value: 400, Long: &longFigures{Whole: price{400, 6, 1}}}
 	r := result{Systems: []label{{millrace, "M"}, {redis, "R"}}, Rows: []measured{{Key: "1k", Medians: map[string]sample{millrace: got, redis: peer}, row: long[0]}}}
 	goals := r.verdicts()

@@ -35,6 +35,7 @@ type options struct {
 	scaleBy  int    // multiplies the last size of each growth
 	anyNode  bool   // connections go to the nodes in turn instead of to the leaders
 
+	single     bool // each system of Millrace has one node
 	beforeCaps bool // the binaries of before keep the capabilities of this process
 }
 
@@ -52,6 +53,7 @@ func main() {
 	flag.StringVar(&o.server, "server", "", "`binary` of Millrace (default built from this tree)")
 	flag.StringVar(&o.before, "before", "", "another `binary` of Millrace, such as one without a change, which takes part as a system of its own; several are separated by commas")
 	flag.BoolVar(&o.beforeCaps, "before-caps", false, "the binaries of -before keep the capabilities of this process; otherwise no node of Millrace has any")
+	flag.BoolVar(&o.single, "single", false, "Millrace has one node instead of three, also with -before; rows that need several nodes are left out")
 	flag.BoolVar(&o.quick, "quick", false, "a rough run within three minutes: one round of short turns")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default the system's for temporary files)")
 	flag.StringVar(&o.out, "out", "bin/bench", "path of the results, which get the suffixes .json and .svg")
@@ -77,7 +79,7 @@ func run(ctx context.Context, o *options) error {
 	if o.scale {
 		return runScale(ctx, o)
 	}
-	rows, err := chosenRows(o.only, o.quick)
+	rows, err := chosenRows(o.only, o.quick, o.single)
 	if err != nil {
 		return err
 	}

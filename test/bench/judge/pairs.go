@@ -213,8 +213,8 @@ func partitionedReads(plain bool) turnFunc {
 		}
 		inTurn := *s
 		inTurn.leaders = nil
-		return b.driveLanes(ctx, s, partitionCount*len(s.addrs), func(i int) (lane, error) {
-			return inTurn.consumer(ctx, streams[i/len(s.addrs)%len(streams)])
+		return b.driveLanes(ctx, s, partitionCount*clusterNodes, func(i int) (lane, error) {
+			return inTurn.consumer(ctx, streams[i/clusterNodes%len(streams)])
 		})
 	}
 }
@@ -239,11 +239,11 @@ func orderedReads(options ...string) turnFunc {
 func batches(multi bool) turnFunc {
 	return func(ctx context.Context, b *bench, s *system) (sample, error) {
 		sc := addScript(1, 1000, valueBytes, names("multi", 10), false)
-		open := sc.onAllNodes(ctx, s, len(s.addrs))
+		open := sc.onAllNodes(ctx, s, clusterNodes)
 		if multi {
-			open = func(i int) (lane, error) { return sc.transactions(ctx, s, s.addrs[i]) }
+			open = func(i int) (lane, error) { return sc.transactions(ctx, s, s.addrs[i%len(s.addrs)]) }
 		}
-		return b.driveLanes(ctx, s, len(s.addrs), open)
+		return b.driveLanes(ctx, s, clusterNodes, open)
 	}
 }
 

@@ -16,6 +16,7 @@ type row struct {
 	once             bool // one turn is enough, because it is long
 	slow             bool // left out by -quick, unless -only names the row
 	long             bool // has servers of its own, as the rows of longRow
+	several          bool // needs several nodes, so -single leaves it out
 	load             func(s *system) load
 	goals            []goal
 }
@@ -234,13 +235,13 @@ var rows = []row{
 		key: "multi", title: "1,000 XADDs over 10 streams in MULTI and EXEC, 3 clients; plain: a pipeline", unit: "/s",
 		load: on(load{turn: paired(batches(true), batches(false))}, millrace),
 	}, {
-		key: "nodes", title: "XADD to one partitioned stream: processor time for an entry with 6 nodes, by that with 3", unit: "", less: true, once: true, slow: true, long: true,
+		key: "nodes", title: "XADD to one partitioned stream: processor time for an entry with 6 nodes, by that with 3", unit: "", less: true, once: true, slow: true, long: true, several: true,
 		load: on(load{turn: nodesTurn(keyedDepth)}, millrace),
 		goals: []goal{atMost("6 nodes by 3", value, 1.3, 0),
 			atMost("6 nodes: entries of a shard, % from the mean", entrySpread, 10, 0),
 			atMost("6 nodes: processor time of a node, % from the mean", cpuSpread, 25, 0)},
 	}, {
-		key: "nodes-deep", title: "the same with 250 instead of 16 in flight for each client", unit: "", less: true, once: true, slow: true, long: true,
+		key: "nodes-deep", title: "the same with 250 instead of 16 in flight for each client", unit: "", less: true, once: true, slow: true, long: true, several: true,
 		load: on(load{turn: nodesTurn(deepBatch)}, millrace),
 	}, {
 		key: "tier-xadd", title: "XADD of 1 KiB with tiering to a directory, 16 clients, 32 in flight each; plain: no local limit", unit: "/s", once: true, slow: true, long: true,
@@ -255,7 +256,7 @@ var rows = []row{
 		load:  on(load{turn: stallTurn}, millrace),
 		goals: []goal{atMost("times the p99 with a working bucket", byPlain, 2, 0)},
 	}, {
-		key: "tier-size", title: "ten times the cold data: the greatest growth of a node's memory, its start and the move of a replica", unit: "", less: true, once: true, slow: true, long: true,
+		key: "tier-size", title: "ten times the cold data: the greatest growth of a node's memory, its start and the move of a replica", unit: "", less: true, once: true, slow: true, long: true, several: true,
 		load: on(load{turn: coldSizeTurn}, millrace),
 		goals: []goal{atMost("growth of memory", memoryGrowth, 1.2, 0), atMost("growth of the start", startGrowth, 1.2, 0),
 			atMost("growth of a move", moveGrowth, 1.2, 0)},
@@ -289,12 +290,18 @@ func rowKeys() []string {
 }
 
 // chosenRows returns the rows with the given keys, separated by commas, or all.
-func chosenRows(only string, quick bool) ([]*row, error) {
+func chosenRows(only string, quick, single bool) ([]*row, error) {
 	var chosen []*row
 	keys := list(only)
 	for i := range rows {
-		if slices.Contains(keys, rows[i].key) || len(keys) == 0 && !(quick && rows[i].slow) {
-			chosen = append(chosen, &rows[i])
+		r := &rows[i]
+		named, impossible := slices.Contains(keys, r.key), single && r.several
+		if named && impossible {
+			return nil, fmt.Errorf("row %s needs several nodes, so it cannot run with -single", r.key)
+		}
+		byDefault := len(keys) == 0 && !impossible && !(quick && r.slow)
+		if named || byDefault {
+			chosen = append(chosen, r)
 		}
 	}
 	for _, k := range keys {

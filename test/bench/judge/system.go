@@ -18,12 +18,15 @@ import (
 
 // The keys of all systems.
 const (
-	millrace = "millrace" // three nodes
-	before   = "before"   // three nodes of another binary, and "before2" of the next; see options.before
+	millrace = "millrace" // three nodes, or one with options.single
+	before   = "before"   // the same of another binary, and "before2" of the next; see options.before
 	redis    = "redis"    // one copy
 	redis3   = "redis3"   // three copies, and a write waits for two
 	nats     = "nats"     // JetStream, three copies
 )
+
+// clusterNodes is the usual number of nodes of Millrace. A load has as many clients with options.single.
+const clusterNodes = 3
 
 var systemKeys = []string{redis, redis3, nats}
 

@@ -79,7 +79,7 @@ func (s *system) tierBytes(ctx context.Context, streams ...string) (local, cold 
 // tieredAdds returns a turn of XADDs of 1 KiB on a new cluster, to streams with or without a local limit.
 func tieredAdds(limited bool) turnFunc {
 	return func(ctx context.Context, b *bench, like *system) (got sample, err error) {
-		err = b.onOwnCluster(ctx, like, 3, "", func(s *system) error {
+		err = b.onOwnCluster(ctx, like, len(like.pids), "", func(s *system) error {
 			const key, streams = "tier-xadd", 16
 			profile := key + "-plain"
 			if limited {
@@ -164,7 +164,7 @@ func (s *system) scan(ctx context.Context, stream string) (float64, error) {
 func coldScanTurn(ctx context.Context, b *bench, like *system) (got sample, err error) {
 	bucket := s3test.Start()
 	defer bucket.Close()
-	err = b.onOwnCluster(ctx, like, 3, bucket.URL(), func(s *system) (err error) {
+	err = b.onOwnCluster(ctx, like, len(like.pids), bucket.URL(), func(s *system) (err error) {
 		const cold, local = "{bench-scan}cold", "{bench-scan}local"
 		bytes := max(b.replay/4, 16*mib) // the bucket is in this process's memory
 		if err := errors.Join(s.fillCold(ctx, cold, bytes), s.fillBytes(ctx, local, bytes)); err != nil {
@@ -190,7 +190,7 @@ func coldScanTurn(ctx context.Context, b *bench, like *system) (got sample, err 
 func stallTurn(ctx context.Context, b *bench, like *system) (got sample, err error) {
 	bucket := s3test.Start()
 	defer bucket.Close()
-	err = b.onOwnCluster(ctx, like, 3, bucket.URL(), func(s *system) error {
+	err = b.onOwnCluster(ctx, like, len(like.pids), bucket.URL(), func(s *system) error {
 		const key, streams, unread = "tier-stall", 4, "bench-unread"
 		err := errors.Join(s.fillCold(ctx, unread, 2*leastLocal), s.limitLocal(ctx, tierLocal, names(key, streams)...))
 		for _, name := range names(key, streams) { // so that uploads are due from the start
