@@ -192,7 +192,14 @@ func (c *Cluster) Ended(n *Node) int {
 // In a test, it waits until the process has stopped: on a busy machine, threads run on for a moment after the signal.
 func (c *Cluster) Pause(n *Node) {
 	n.signal(syscall.SIGSTOP)
-	for deadline := time.Now().Add(StopTimeout); c.tb != nil && mayRun(n.PID()) && time.Now().Before(deadline); {
+	if c.tb != nil {
+		AwaitStopped(n.PID())
+	}
+}
+
+// AwaitStopped waits until no thread of a process runs after a SIGSTOP, at most for StopTimeout. Without /proc it returns at once.
+func AwaitStopped(pid int) {
+	for deadline := time.Now().Add(StopTimeout); mayRun(pid) && time.Now().Before(deadline); {
 		time.Sleep(time.Millisecond)
 	}
 }

@@ -116,17 +116,27 @@ func (js *jetStream) ask(ctx context.Context, subject string, request, reply any
 	return json.Unmarshal(m.body, reply)
 }
 
+// streamInfo is the part of JetStream's description of a stream that names its leader.
+type streamInfo struct {
+	Cluster struct {
+		Leader string `json:"leader"`
+	} `json:"cluster"`
+}
+
+// leader asks for the address of the present leader of a stream. It is empty if there is none.
+func (js *jetStream) leader(ctx context.Context, stream string) (string, error) {
+	var info streamInfo
+	err := js.ask(ctx, "STREAM.INFO."+stream, nil, &info)
+	return js.servers[info.Cluster.Leader], err
+}
+
 // home returns the address of the leader of a stream, which it creates first if need be.
 // The stream has its name as its only subject.
 func (js *jetStream) home(ctx context.Context, stream string) (string, error) {
 	if addr, ok := js.homes[stream]; ok {
 		return addr, nil
 	}
-	var info struct {
-		Cluster struct {
-			Leader string `json:"leader"`
-		} `json:"cluster"`
-	}
+	var info streamInfo
 	err := js.ask(ctx, "STREAM.CREATE."+stream, map[string]any{
 		"name": stream, "subjects": []string{stream}, "storage": "file", "num_replicas": natsNodes, "retention": "limits",
 	}, &info)

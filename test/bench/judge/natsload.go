@@ -15,6 +15,11 @@ func natsWriter(ctx context.Context, s *system, stream string, depth, size int) 
 	if err != nil {
 		return lane{}, err
 	}
+	return natsWriterAt(ctx, addr, stream, depth, size)
+}
+
+// natsWriterAt is natsWriter for a connection to addr. The stream must exist.
+func natsWriterAt(ctx context.Context, addr, stream string, depth, size int) (lane, error) {
 	c, err := dialNATS(ctx, addr)
 	if err != nil {
 		return lane{}, err

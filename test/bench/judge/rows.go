@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 
 	"millrace/internal/tool/bench/wire"
 )
@@ -269,6 +270,8 @@ var rows = []row{
 		load:  on(load{turn: memoryTurn}, millrace),
 		goals: []goal{atMost("MiB", value, 384, 0)},
 	},
+	failoverRow("failover-kill", "kill -9 of the leader", syscall.SIGKILL, 300, 50),
+	failoverRow("failover-stop", "SIGSTOP of the leader", syscall.SIGSTOP, 1300, 950),
 	longRow("1k", "XADD of 1 KiB, 16 clients, 32 in flight each", longLoad{size: 1 << 10, depth: 32, streams: 16},
 		of(redis, 0.5, 0.75),
 		atMost("bytes written for a byte, one copy", copyWritten, 2.6, 2.1),

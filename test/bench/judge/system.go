@@ -50,9 +50,10 @@ type system struct {
 	// routed is set for a cluster whose clients ask for the leaders of slots.
 	routed  bool
 	leaders wire.Leaders // refreshed before each turn; nil if !routed
-	next    int          // the node for the next stream without a leader
+	next    int          // the node for the next stream without a leader, or the next sentinel
 
-	js *jetStream // of nats
+	js        *jetStream // of nats
+	sentinels []string   // addresses; only redis3 has them, in the failover rows
 
 	tls     *tls.Config // nil without TLS
 	secured *system     // the same servers at their addresses for TLS; nil if they have none
