@@ -142,7 +142,8 @@ func (in *inbox) passes(rpc *raft.RPC) bool {
 // own timer has run out before the evidence came, and a candidate ignores TimeoutNow.
 func (in *inbox) favours(b ballot) bool {
 	term := in.raft.CurrentTerm()
-	return in.takeover.leaderIsGone(term) && b.term > term && b.end.Term == term && b.end.Index >= in.raft.LastIndex()
+	own, _ := in.epochs.end()
+	return in.takeover.leaderIsGone(term) && b.term > term && b.end.Compare(own) >= 0
 }
 
 func preBallot(m *raft.RequestPreVoteRequest) ballot {

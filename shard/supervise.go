@@ -170,7 +170,7 @@ func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err e
 		return false
 	})
 	inst.raft.RegisterObserver(inst.obs)
-	inst.takeover = newTakeover(s.shared, inst)
+	inst.takeover = newTakeover(s.guard, inst)
 	s.current.Store(inst)
 	inst.bg.Go(func() { inst.takeover.run(ctx) })
 	in := &inbox{takeover: inst.takeover, guard: s.guard, raft: inst.raft, ctx: ctx, connections: inst.trans.connections, applying: &inst.fsm.applying}

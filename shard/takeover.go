@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -15,6 +16,7 @@ import (
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/tick"
 	"millrace/internal/base/wake"
+	"millrace/internal/service/witness"
 )
 
 // Raft's followers miss a leader only after one or two heartbeat timeouts, and refuse to vote until then. But often there is
@@ -43,7 +45,7 @@ func (s *Shard) Suspect(node string) {
 
 // takeover replaces a dead leader of one Raft instance.
 type takeover struct {
-	*shared
+	*guard
 	inst *instance
 
 	suspects wake.Signal   // the leader may have died
@@ -53,8 +55,8 @@ type takeover struct {
 	stand    chan role     // asks the inbox to start an election, if the role is still this one
 }
 
-func newTakeover(sh *shared, inst *instance) *takeover {
-	return &takeover{shared: sh, inst: inst, suspects: wake.NewSignal(), stand: make(chan role)}
+func newTakeover(g *guard, inst *instance) *takeover {
+	return &takeover{guard: g, inst: inst, suspects: wake.NewSignal(), stand: make(chan role)}
 }
 
 // leaderIsGone reports whether the leader of term was found gone.
@@ -137,7 +139,7 @@ func (t *takeover) examine(ctx context.Context, was role) (gone, alive bool) {
 	return p.Leader != was.leader, p.Leader == was.leader // a node that was started again has forgotten that it led
 }
 
-// canvass probes all voters but the leader, at once.
+// canvass asks all voters but the leader, at once. A probe lacks the term of the last record, so it also asks for their logs.
 func (t *takeover) canvass(ctx context.Context, was role) (c canvass) {
 	f := t.inst.raft.GetConfiguration()
 	if f.Error() != nil {
@@ -154,6 +156,7 @@ func (t *takeover) canvass(ctx context.Context, was role) (c canvass) {
 	for i := range c {
 		if v := &c[i]; v.node != was.leader && (t.cfg.Lost == nil || !t.cfg.Lost(v.node)) {
 			wg.Go(func() { v.Probe, _ = t.cfg.Prober.Probe(ctx, v.node, t.cfg.ID) }) // without an answer, it does not count
+			wg.Go(func() { v.log = t.ask(ctx, v.node, t.cfg.Timing.Heartbeat/4) })
 		}
 	}
 	wg.Wait()
@@ -163,31 +166,47 @@ func (t *takeover) canvass(ctx context.Context, was role) (c canvass) {
 // A canvass has the state of each voter.
 type canvass []voterState
 
-// voterState is the answer of a voter to a probe. It is zero if there was none.
+// voterState has the answers of a voter. Each is zero if it did not come.
 type voterState struct {
 	node string
 	call.Probe
+	log witness.View
+}
+
+// counts reports whether the voter can be expected to vote and to stand. Without a term, it is silent or may have forgotten a later one.
+func (v voterState) counts() bool {
+	return v.Term != 0 && (v.log.Hosted || v.log.Old) && !v.log.Halted
+}
+
+// compareLog is positive if the log of v is newer than that of w, by Raft's rule. An older version does not tell the term of its
+// last record, so its log is compared by length.
+func (v voterState) compareLog(w voterState) int {
+	if v.log.Old || w.log.Old {
+		return cmp.Compare(v.LastIndex, w.LastIndex)
+	}
+	return v.log.End.Compare(w.log.End)
 }
 
 // outlook reports whether a majority has given up the leader of term and would vote for self. turn is the number of voters that
-// should stand first: those with a longer log, and of equal ones those that a hash of the shard puts first. They may be unable to.
+// should stand first: those with a newer log, and of equal ones those that a hash of the shard puts first. They may be unable to.
 func (c canvass) outlook(self string, term uint64, shard uint32) (turn int, wins bool) {
 	i := slices.IndexFunc(c, func(v voterState) bool { return v.node == self })
-	if i < 0 || c[i].Term != term {
+	if i < 0 || c[i].Term != term || !c[i].counts() {
 		return 0, false
 	}
 	rank := func(node string) uint64 { return xxh3.HashString(strconv.FormatUint(uint64(shard), 10) + node) }
-	own, votes := c[i].LastIndex, 0
+	votes := 0
 	for _, v := range c {
+		order := v.compareLog(c[i])
 		switch {
 		case v.Term > term:
 			return 0, false // an election has begun
-		case v.Term == 0: // silent, or it may have forgotten a later term
+		case !v.counts():
 			continue
-		case v.LastIndex > own, v.LastIndex == own && rank(v.node) < rank(self):
+		case order > 0, order == 0 && rank(v.node) < rank(self):
 			turn++
 		}
-		if v.Leader == "" && v.LastIndex <= own {
+		if v.Leader == "" && order <= 0 {
 			votes++
 		}
 	}

@@ -94,6 +94,31 @@ func TestLongestLogSucceeds(t *testing.T) {
 	}
 }
 
+// A former leader has the longest log, but its last records were never committed. The voter with the newer log must stand.
+func TestNewerLogBeatsLongerLog(t *testing.T) {
+	e, first := newEvidence(t, "a", "b", "c")
+	term, rest := first.shard.lead.leads(), e.others(first.id)
+	e.net.isolate(first.id, e.ids, true, true)
+	end := first.shard.Probe().LastIndex + 20
+	first.appendRecords(20, "uncommitted")
+	e.eventually("the uncommitted records", func() bool { return first.shard.Probe().LastIndex >= end })
+	e.lose(first.id, rest...)
+	second := e.wantNextTerm(term, rest...)
+	second.mustDo(t, call.Write, "APPEND", "k", "w")
+	third := slices.DeleteFunc(rest, func(id string) bool { return id == second.id })[0]
+
+	// The first leader returns only when the second one is gone, so it keeps its records.
+	e.stop(first.id)
+	e.lost.Clear()
+	e.net.isolate(first.id, e.ids, false, true)
+	e.net.isolate(second.id, e.ids, true, true)
+	e.start(first.id)
+	e.lose(second.id, third)
+	if next := e.wantNextTerm(term+1, first.id, third); next.id != third {
+		t.Errorf("%s leads with the older log", next.id)
+	}
+}
+
 // A leader that is started again before the others dial it is not lost. But it says that it does not lead.
 func TestRestartedLeaderIsReplaced(t *testing.T) {
 	e, old := newEvidence(t, "a", "b", "c")
@@ -195,27 +220,29 @@ func (s *slowTerms) SetUint64(key []byte, n uint64) error {
 }
 
 func TestOutlook(t *testing.T) {
-	// Each voter has a name, a term, the end of its log, and the leader that it names. a asks, and l has led term 5.
+	// Each voter has a name, a term, the term and index of its last record, the leader that it names, and perhaps a condition.
+	// a asks, and l has led term 5.
 	for voters, want := range map[string]string{
-		"a 5 9 -, b 5 8 -, l 0 0 -":                   "stands in turn 0",
-		"a 5 9 -, b 5 8 l, l 0 0 -":                   "waits",
-		"a 5 8 -, b 5 9 -, l 0 0 -":                   "waits", // b would not vote for it
-		"a 5 9 -, b 0 8 -, l 0 0 -":                   "waits", // b may have forgotten a later term
-		"a 0 9 -, b 5 8 -, l 0 0 -":                   "waits", // so may a
-		"a 5 9 -, b 6 8 -, l 0 0 -":                   "waits",
-		"b 5 8 -, c 5 8 -, l 0 0 -":                   "waits", // a has no vote
-		"a 5 9 -, l 0 0 -":                            "waits",
-		"a 5 9 -, b 5 8 -, c 5 8 l, d 0 0 -, l 0 0 -": "waits",
-		"a 5 8 -, b 5 7 -, c 4 7 -, d 5 9 l, l 0 0 -": "stands in turn 1",
+		"a 5 5:9 -, b 5 5:8 -, l":                       "stands in turn 0",
+		"a 5 5:9 -, b 5 5:8 l, l":                       "waits",
+		"a 5 5:8 -, b 5 5:9 -, l":                       "waits", // b would not vote for it
+		"a 5 4:9 -, b 5 5:8 -, l":                       "waits", // nor here, although the log of a is longer
+		"a 5 5:8 -, b 5 4:9 -, l":                       "stands in turn 0",
+		"a 5 5:9 -, b 5 0:8 - old, l":                   "stands in turn 0",
+		"a 5 5:8 -, b 5 0:9 - old, l":                   "waits",
+		"a 5 5:9 -, b 5 0:0 - halted, l":                "waits",
+		"a 5 5:9 -, b 5 0:0 - probed, l":                "waits", // b has not described its log
+		"a 5 5:9 -, b 0 5:8 -, l":                       "waits", // b may have forgotten a later term
+		"a 0 5:9 -, b 5 5:8 -, l":                       "waits", // so may a
+		"a 5 5:9 -, b 6 5:8 -, l":                       "waits",
+		"b 5 5:8 -, c 5 5:8 -, l":                       "waits", // a has no vote
+		"a 5 5:9 -, l":                                  "waits",
+		"a 5 5:9 -, b 5 5:8 -, c 5 5:8 l, d, l":         "waits",
+		"a 5 5:8 -, b 5 5:7 -, c 4 4:7 -, d 5 5:9 l, l": "stands in turn 1",
 	} {
 		var c canvass
 		for line := range strings.SplitSeq(voters, ", ") {
-			var v voterState
-			if _, err := fmt.Sscan(line, &v.node, &v.Term, &v.LastIndex, &v.Leader); err != nil {
-				t.Fatal(err)
-			}
-			v.Leader = strings.Trim(v.Leader, "-")
-			c = append(c, v)
+			c = append(c, parseVoter(t, line))
 		}
 		got := "waits"
 		if turn, wins := c.outlook("a", 5, testShard); wins {
@@ -225,4 +252,18 @@ func TestOutlook(t *testing.T) {
 			t.Errorf("%s: a %s, want that it %s", voters, got, want)
 		}
 	}
+}
+
+// parseVoter reads a voter of TestOutlook. One that has only a name is silent.
+func parseVoter(t *testing.T, line string) (v voterState) {
+	if !strings.Contains(line, " ") {
+		return voterState{node: line}
+	}
+	if _, err := fmt.Sscanf(line, "%s %d %d:%d %s", &v.node, &v.Term, &v.log.End.Term, &v.log.End.Index, &v.Leader); err != nil {
+		t.Fatal(err)
+	}
+	is := func(condition string) bool { return strings.HasSuffix(line, condition) }
+	v.Leader, v.LastIndex = strings.Trim(v.Leader, "-"), v.log.End.Index
+	v.log.Hosted, v.log.Old, v.log.Halted = !is("probed"), is("old"), is("halted")
+	return v
 }
