@@ -152,8 +152,8 @@ func (g *guard) view() witness.View {
 	if inst == nil {
 		return witness.View{}
 	}
-	now := readRole(inst.raft)
-	v := witness.View{Hosted: true, Forgot: forgot(g.doubt()), Term: now.term, Applied: g.gate.index.Load(), Voters: votersOf(inst.raft)}
+	now, d := readRole(inst.raft), g.doubt()
+	v := witness.View{Hosted: true, Forgot: forgot(d), Doubts: binds(d), Term: now.term, Applied: g.gate.index.Load(), Voters: votersOf(inst.raft)}
 	v.End, _ = g.epochs.end()
 	if list := g.epochs.all(); now.leads && leads(inst.raft, now.term) && !g.rolledBack(inst.raft) {
 		v.Log = &list

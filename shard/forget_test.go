@@ -32,20 +32,7 @@ func newForgetful(t *testing.T, ids ...string) *forgetful {
 	t.Parallel()
 	f := &forgetful{testCluster: newTestCluster(t, ids...), absent: time.Hour, witnesses: map[string]*witness.Witness{}}
 	f.tune = func(id string, cfg *Config) {
-		cluster := "c"
-		if f.next == witness.Stopped {
-			cluster = "" // like a new node
-		}
-		w, err := witness.Start(witness.Config{
-			Save: func([]byte) error { return nil }, Cluster: func() string { return cluster },
-			Synced: func() logpos.Position { return logpos.Position{} }, Logger: discardLogger,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if f.next == witness.Forgot {
-			w.NoteForgot("the test says so")
-		}
+		w := startWitness(t, f.next)
 		f.witnesses[id] = w
 		cfg.Witness, cfg.Started, cfg.Timing.Absent = w, time.Now(), f.absent
 		cfg.Level = func() uint8 { return level.Four }
@@ -56,6 +43,25 @@ func newForgetful(t *testing.T, ids ...string) *forgetful {
 	f.converge()
 	f.closeAll()
 	return f
+}
+
+// startWitness returns the witness of a node that starts with a doubt.
+func startWitness(t *testing.T, cause witness.Cause) *witness.Witness {
+	cluster := "c"
+	if cause == witness.Stopped {
+		cluster = "" // like a new node
+	}
+	w, err := witness.Start(witness.Config{
+		Save: func([]byte) error { return nil }, Cluster: func() string { return cluster },
+		Synced: func() logpos.Position { return logpos.Position{} }, Logger: discardLogger,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if cause == witness.Forgot {
+		w.NoteForgot("the test says so")
+	}
+	return w
 }
 
 func (f *forgetful) startAs(l witness.Cause, ids ...string) {

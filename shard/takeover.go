@@ -174,8 +174,9 @@ type voterState struct {
 }
 
 // counts reports whether the voter can be expected to vote and to stand. Without a term, it is silent or may have forgotten a later one.
+// One that is in doubt (doubt.go) never stands on evidence, and waits for the answer of the lost leader before it votes.
 func (v voterState) counts() bool {
-	return v.Term != 0 && (v.log.Hosted || v.log.Old) && !v.log.Halted
+	return v.Term != 0 && (v.log.Hosted || v.log.Old) && !v.log.Halted && !v.log.Doubts
 }
 
 // compareLog is positive if the log of v is newer than that of w, by Raft's rule. An older version does not tell the term of its

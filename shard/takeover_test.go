@@ -12,13 +12,15 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/service/witness"
 )
 
 // evidence stands for the connections of all nodes.
 type evidence struct {
 	*testCluster
-	lost sync.Map                             // holds "a b" if a has lost b
-	wrap func(id string, l LogStore) LogStore // see testCluster.wrapLog
+	lost   sync.Map                             // holds "a b" if a has lost b
+	wrap   func(id string, l LogStore) LogStore // see testCluster.wrapLog
+	voters []string                             // the first of the nodes; nil: all
 }
 
 // newEvidence starts a shard whose Raft timers are longer than the patience of a test, so that only evidence can cause an election.
@@ -31,6 +33,9 @@ func newEvidence(t *testing.T, ids ...string) (*evidence, *testNode) {
 func (e *evidence) begin(t *testing.T, ids ...string) *testNode {
 	e.testCluster = newTestCluster(t, ids...)
 	e.wrapLog = e.wrap
+	if e.voters != nil {
+		e.founders = e.voters
+	}
 	e.tune = func(id string, cfg *Config) {
 		cfg.Timing.Heartbeat = testPatience + time.Second
 		cfg.Lost = func(node string) bool {
@@ -40,6 +45,11 @@ func (e *evidence) begin(t *testing.T, ids ...string) *testNode {
 	}
 	e.startAll()
 	leader := e.leader()
+	for _, id := range ids[len(e.founders):] {
+		if err := leader.shard.AddNonvoter(background(t), id, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
 	leader.mustDo(t, call.Write, "APPEND", "k", "v")
 	e.converge()
 	return leader
@@ -65,6 +75,22 @@ func (e *evidence) wantNextTerm(term uint64, among ...string) *testNode {
 		e.t.Errorf("%s leads in term %d, after term %d", next.id, got, term)
 	}
 	return next
+}
+
+// wantNoElection waits until some nodes have given up the leader of term. It fails if a node leaves that term in the time that
+// all voters would need to take their turns.
+func (e *evidence) wantNoElection(term uint64, leaderless ...string) {
+	e.t.Helper()
+	for _, id := range leaderless {
+		e.eventually(id+" names no leader", func() bool { p := e.nodes[id].shard.Probe(); return p.Leader == "" || p.Term > term })
+	}
+	turn := e.nodes[e.ids[0]].shard.cfg.Timing.Heartbeat / takeoverTurns
+	time.Sleep(time.Duration(len(e.founders)-2)*turn + 40*takeoverPoll)
+	for _, id := range e.ids {
+		if got := e.nodes[id].shard.Probe().Term; got > term {
+			e.t.Fatalf("%s is in term %d, not %d", id, got, term)
+		}
+	}
 }
 
 func TestLostLeaderIsReplaced(t *testing.T) {
@@ -154,6 +180,56 @@ func TestOneVoterUnseatsNobody(t *testing.T) {
 	}
 }
 
+func TestCutOffVoterUnseatsNobody(t *testing.T) {
+	for name, cut := range map[string]struct{ in, out bool }{"deaf": {in: true}, "mute": {out: true}, "both": {true, true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e, leader := newEvidence(t, "a", "b", "c")
+			term, lonely := leader.shard.lead.leads(), e.others(leader.id)[0]
+			for _, id := range e.others(lonely) {
+				e.net.setCut(id, lonely, cut.in)
+				e.net.setCut(lonely, id, cut.out)
+				e.lose(lonely, id)
+			}
+			e.lose(leader.id, lonely)
+			e.wantNoElection(term, lonely)
+			leader.mustDo(t, call.Write, "APPEND", "k", "w")
+		})
+	}
+}
+
+// Non-voters neither stand nor complete a majority, and the voters do not wait for them.
+func TestNonvotersTakeNoPart(t *testing.T) {
+	t.Parallel()
+	e := &evidence{voters: []string{"a", "b", "c"}}
+	old := e.begin(t, "a", "b", "c", "x", "y")
+	term, rest := old.shard.lead.leads(), e.others(old.id)
+	e.lose(old.id, rest[1:]...)
+	e.wantNoElection(term, rest[1:]...)
+	for _, id := range []string{old.id, "x", "y"} {
+		e.net.isolate(id, e.ids, true, true)
+	}
+	e.lose(old.id, rest[0])
+	e.wantNextTerm(term, rest[:2]...)
+}
+
+// A voter that has just crashed names no leader, but refuses its vote while the leader does not answer.
+func TestCrashedVoterCompletesNoMajority(t *testing.T) {
+	t.Parallel()
+	e, old := newEvidence(t, "a", "b", "c")
+	term, rest := old.shard.lead.leads(), e.others(old.id)
+	e.stop(rest[0])
+	e.net.isolate(old.id, e.ids, true, true)
+	tune := e.tune
+	e.tune = func(id string, cfg *Config) {
+		tune(id, cfg)
+		cfg.Witness, cfg.Started, cfg.Timing.Absent = startWitness(t, witness.Crashed), time.Now(), time.Hour
+	}
+	e.start(rest[0])
+	e.lose(old.id, rest[1])
+	e.wantNoElection(term, rest...)
+}
+
 // A voter whose own timer has run out ignores TimeoutNow. Another that has lost the leader grants its pre-vote and its vote.
 func TestVoterDropsLoyalty(t *testing.T) {
 	e, old := newEvidence(t, "a", "b", "c")
@@ -223,22 +299,25 @@ func TestOutlook(t *testing.T) {
 	// Each voter has a name, a term, the term and index of its last record, the leader that it names, and perhaps a condition.
 	// a asks, and l has led term 5.
 	for voters, want := range map[string]string{
-		"a 5 5:9 -, b 5 5:8 -, l":                       "stands in turn 0",
-		"a 5 5:9 -, b 5 5:8 l, l":                       "waits",
-		"a 5 5:8 -, b 5 5:9 -, l":                       "waits", // b would not vote for it
-		"a 5 4:9 -, b 5 5:8 -, l":                       "waits", // nor here, although the log of a is longer
-		"a 5 5:8 -, b 5 4:9 -, l":                       "stands in turn 0",
-		"a 5 5:9 -, b 5 0:8 - old, l":                   "stands in turn 0",
-		"a 5 5:8 -, b 5 0:9 - old, l":                   "waits",
-		"a 5 5:9 -, b 5 0:0 - halted, l":                "waits",
-		"a 5 5:9 -, b 5 0:0 - probed, l":                "waits", // b has not described its log
-		"a 5 5:9 -, b 0 5:8 -, l":                       "waits", // b may have forgotten a later term
-		"a 0 5:9 -, b 5 5:8 -, l":                       "waits", // so may a
-		"a 5 5:9 -, b 6 5:8 -, l":                       "waits",
-		"b 5 5:8 -, c 5 5:8 -, l":                       "waits", // a has no vote
-		"a 5 5:9 -, l":                                  "waits",
-		"a 5 5:9 -, b 5 5:8 -, c 5 5:8 l, d, l":         "waits",
-		"a 5 5:8 -, b 5 5:7 -, c 4 4:7 -, d 5 5:9 l, l": "stands in turn 1",
+		"a 5 5:9 -, b 5 5:8 -, l":                               "stands in turn 0",
+		"a 5 5:9 -, b 5 5:8 l, l":                               "waits",
+		"a 5 5:8 -, b 5 5:9 -, l":                               "waits", // b would not vote for it
+		"a 5 4:9 -, b 5 5:8 -, l":                               "waits", // nor here, although the log of a is longer
+		"a 5 5:8 -, b 5 4:9 -, l":                               "stands in turn 0",
+		"a 5 5:9 -, b 5 0:8 - old, l":                           "stands in turn 0",
+		"a 5 5:8 -, b 5 0:9 - old, l":                           "waits",
+		"a 5 5:9 -, b 5 5:8 - crashed, l":                       "waits",
+		"a 5 5:9 - crashed, b 5 5:8 -, l":                       "waits",
+		"a 5 5:8 -, b 5 5:7 -, c 5 5:7 -, d 5 5:9 - crashed, l": "stands in turn 0",
+		"a 5 5:9 -, b 5 0:0 - halted, l":                        "waits",
+		"a 5 5:9 -, b 5 0:0 - probed, l":                        "waits", // b has not described its log
+		"a 5 5:9 -, b 0 5:8 -, l":                               "waits", // b may have forgotten a later term
+		"a 0 5:9 -, b 5 5:8 -, l":                               "waits", // so may a
+		"a 5 5:9 -, b 6 5:8 -, l":                               "waits",
+		"b 5 5:8 -, c 5 5:8 -, l":                               "waits", // a has no vote
+		"a 5 5:9 -, l":                                          "waits",
+		"a 5 5:9 -, b 5 5:8 -, c 5 5:8 l, d, l":                 "waits",
+		"a 5 5:8 -, b 5 5:7 -, c 4 4:7 -, d 5 5:9 l, l":         "stands in turn 1",
 	} {
 		var c canvass
 		for line := range strings.SplitSeq(voters, ", ") {
@@ -264,6 +343,6 @@ func parseVoter(t *testing.T, line string) (v voterState) {
 	}
 	is := func(condition string) bool { return strings.HasSuffix(line, condition) }
 	v.Leader, v.LastIndex = strings.Trim(v.Leader, "-"), v.log.End.Index
-	v.log.Hosted, v.log.Old, v.log.Halted = !is("probed"), is("old"), is("halted")
+	v.log.Hosted, v.log.Old, v.log.Halted, v.log.Doubts = !is("probed"), is("old"), is("halted"), is("crashed")
 	return v
 }

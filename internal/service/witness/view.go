@@ -10,6 +10,8 @@ type View struct {
 	Halted bool `json:"halted,omitempty"`
 	// Forgot says that the node has forgotten something, and that no leader has confirmed this replica since.
 	Forgot bool `json:"forgot,omitempty"`
+	// Doubts says that the replica does not vouch for its log, after a crash or because it has forgotten. It may refuse its vote.
+	Doubts bool `json:"doubts,omitempty"`
 	// Old says that the node's version does not know the question. Only Term, Applied and the index of End are set.
 	Old bool `json:"-"`
 
