@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"errors"
+	"os/exec"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -87,5 +88,25 @@ func TestSilentNodeIsLost(t *testing.T) {
 			t.Errorf("without a successor, the call ends with %v", r.Err)
 		}
 		eventually(t, "the node is not lost", func() bool { return !a.Lost(b.id) })
+	}
+}
+
+// The whole process is suspended while a ping waits for its answer, as when the host of a cluster sleeps.
+func TestSuspensionLosesNobody(t *testing.T) {
+	n, w := watched(t, 0, 3*time.Second)
+	a, b := n.nodes[0], n.nodes[1]
+	p := newProxy(t, b.Addr().String())
+	n.setAddr(b.id, p.addr())
+	connect(t, a, b)
+	c := a.link(b.id).conn.Load()
+	p.freeze(true)
+	eventually(t, "a ping is on its way", func() bool { return c.silentFor() > 2100*time.Millisecond })
+	if err := exec.CommandContext(t.Context(), "sh", "-c", "kill -STOP $PPID; sleep 1.5; kill -CONT $PPID; sleep 0.1").Run(); err != nil {
+		t.Fatal(err)
+	}
+	p.freeze(false)
+	eventually(t, "the answer", func() bool { return c.silentFor() < time.Second })
+	if w.suspected.Load() > 0 {
+		t.Error("the time of the suspension has counted as silence")
 	}
 }
