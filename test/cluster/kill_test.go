@@ -39,9 +39,9 @@ const (
 	killConsumers = 6
 	killGroup     = "workers"
 	claimAfter    = 2 * time.Second // min-idle of XAUTOCLAIM, which takes over entries whose delivery was lost with a node
-	// resumeWithin is the promised time from the kill of one node until writes to every
-	// shard succeed again.
-	resumeWithin = 4 * time.Second
+	// resumeWithin bounds the time from the kill of one node until writes to every shard succeed again.
+	// It is twice the p99 that the chaos run demands, because it applies to each kill.
+	resumeWithin = 1800 * time.Millisecond
 	drainTimeout = 60 * time.Second
 )
 

@@ -17,10 +17,11 @@ type plan func(w *World, rng *rand.Rand) (inject, error)
 
 // injury is a fault that was injected and is not yet healed.
 type injury struct {
-	what  string        // a description for the report
-	nodes []int         // the nodes whose shards must get other leaders
-	hold  time.Duration // how long to wait before healing
-	heal  func() error
+	what   string        // a description for the report
+	nodes  []int         // the nodes whose shards must get other leaders
+	killed bool          // their processes have ended, so that the others need not wait out a silence
+	hold   time.Duration // how long to wait before healing
+	heal   func() error
 }
 
 // card is a kind of fault.

@@ -150,14 +150,16 @@ func TestPromises(t *testing.T) {
 		{"none", nil, true},
 		{"few, once a little late", append(repeat(5, time.Second), 7*time.Second), true},
 		{"few, once far too late", append(repeat(5, time.Second), 9*time.Second), false},
+		{"few, all a little late", repeat(9, 5*time.Second), true},
+		{"some, most a little late", append(repeat(4, time.Second), repeat(6, 5*time.Second)...), false},
 		{"many, one in a hundred late", append(repeat(99, time.Second), 60*time.Second), true},
 		{"many, two in a hundred late", append(repeat(98, time.Second), 5*time.Second, 5*time.Second), false},
 	} {
 		w := newWorld(3)
 		for _, d := range tc.samples {
-			w.sample(sampleResume, d)
+			w.sample(sampleTimers, d)
 		}
-		if p := w.Promises()[0]; p.Kept != tc.kept || p.Samples != len(tc.samples) {
+		if p := w.Promises()[2]; p.Kept != tc.kept || p.Samples != len(tc.samples) {
 			t.Errorf("%s: %+v", tc.name, p)
 		}
 	}

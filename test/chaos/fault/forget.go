@@ -141,7 +141,7 @@ func intactAway(w *World, rng *rand.Rand) (inject, error) {
 		start := hurt.heal
 		hurt.heal = func() error {
 			err := start()
-			time.Sleep(check.VoteWait + 2*ResumeWithin)
+			time.Sleep(check.VoteWait + 2*TimersWithin)
 			w.proceed(intact)
 			return err
 		}

@@ -16,7 +16,12 @@ import (
 
 // The promises of availability (L1), the bound of healing (L3), and the pace of rounds.
 const (
-	ResumeWithin  = 4 * time.Second        // until writes to the shards of a lost node go on
+	// Writes to the shards of a lost node go on within these times. An idle machine needs 50 and 950 ms for the first two,
+	// and the rest is for five nodes on two busy cores. Raft's timers alone take at least a second, and about two in the median.
+	KilledWithin = 900 * time.Millisecond  // if its process has ended
+	SilentWithin = 1700 * time.Millisecond // if it is paused or cut off
+	TimersWithin = 4 * time.Second         // if Raft's timers decide
+
 	StallWithin   = 500 * time.Millisecond // for which writes to other shards may stall
 	PlannedWithin = 300 * time.Millisecond // for which writes may stall when a node is asked to stop
 	healthyWithin = 60 * time.Second
@@ -35,7 +40,9 @@ const (
 
 // Kinds of samples, one for each promise.
 const (
-	sampleResume  = "resume"
+	sampleKilled  = "killed"
+	sampleSilent  = "silent"
+	sampleTimers  = "timers"
 	sampleStall   = "stall"
 	samplePlanned = "planned"
 	sampleGiant   = "giant"
@@ -85,22 +92,29 @@ type Promise struct {
 	Kept    bool          `json:"kept"`
 }
 
-// enoughSamples is the number of samples from which on a promise is judged by the 99th
-// percentile alone. With fewer samples, it is also kept if none takes longer than twice
-// the promised time.
-const enoughSamples = 50
+const (
+	// enoughSamples is the number of samples from which on a promise is judged by the 99th
+	// percentile alone. With fewer samples, it is also kept if none takes longer than twice
+	// the promised time.
+	enoughSamples = 50
+	// enoughForMedian is the number from which on the median must be within the promised time.
+	// Fewer samples may all come from one unlucky moment, because a fault yields one for each shard.
+	enoughForMedian = 10
+)
 
 // Promises returns the promises of availability and whether they were kept.
 func (w *World) Promises() []Promise {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := []Promise{
-		{Name: "time until writes to the shards of a lost node go on", Within: ResumeWithin},
+		{Name: "time until writes to the shards of a killed node go on", Within: KilledWithin},
+		{Name: "time until writes to the shards of a silent node go on", Within: SilentWithin},
+		{Name: "stall of writes to a shard whose leadership was on its way to a lost node", Within: TimersWithin},
 		{Name: "stall of writes to other shards", Within: StallWithin},
 		{Name: "stall of writes when a node is asked to stop or a leadership is handed over", Within: PlannedWithin},
 		{Name: "stall of writes beside giant commands", Within: StallWithin},
 	}
-	for i, kind := range []string{sampleResume, sampleStall, samplePlanned, sampleGiant} {
+	for i, kind := range []string{sampleKilled, sampleSilent, sampleTimers, sampleStall, samplePlanned, sampleGiant} {
 		p, all := &out[i], slices.Clone(w.samples[kind])
 		slices.Sort(all)
 		p.Samples, p.Kept = len(all), true
@@ -108,7 +122,8 @@ func (w *World) Promises() []Promise {
 			continue
 		}
 		p.P50, p.P99, p.Max = all[len(all)/2], all[(len(all)*99+99)/100-1], all[len(all)-1]
-		p.Kept = p.P99 <= p.Within || len(all) < enoughSamples && p.Max <= 2*p.Within
+		usuallyLate := len(all) >= enoughForMedian && p.P50 > p.Within
+		p.Kept = p.P99 <= p.Within || len(all) < enoughSamples && p.Max <= 2*p.Within && !usuallyLate
 	}
 	return out
 }
@@ -295,8 +310,12 @@ func (n *Nemesis) measure(ev *Event, hurt *injury, led map[uint32]leadership, ac
 	time.Sleep(hurt.hold)
 	hit := func(id uint32) bool { return slices.Contains(hurt.nodes, led[id].leader) }
 	ids := w.measured(led)
-	// A fault of less than a second ends before another leader would be elected.
-	for deadline := time.Now().Add(2*ResumeWithin - hurt.hold); hurt.hold > time.Second && time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+	kind, within := sampleSilent, SilentWithin
+	if hurt.killed {
+		kind, within = sampleKilled, KilledWithin
+	}
+	// A fault of less than a second stays that short, so that nodes also return in the middle of an election.
+	for deadline := time.Now().Add(2*TimersWithin - hurt.hold); hurt.hold > time.Second && time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 		if !slices.ContainsFunc(ids, func(id uint32) bool { return !w.Shards.Served(id).Resumed }) {
 			break
 		}
@@ -314,12 +333,13 @@ func (n *Nemesis) measure(ev *Event, hurt *injury, led map[uint32]leadership, ac
 	for id, s := range served {
 		switch {
 		case hit(id):
-			if s.Resumed || hurt.hold > ResumeWithin {
-				w.sample(sampleResume, s.After)
-				ev.Resumed = max(ev.Resumed, s.After)
+			// After includes the time in which the harness chose the node, and Stall may be of a later moment.
+			if gap := min(s.After, s.Stall); s.Resumed || gap > within {
+				w.sample(kind, gap)
+				ev.Resumed = max(ev.Resumed, gap)
 			}
 		case led[id].unclear(hurt.nodes) && s.Stall > StallWithin: // it may have lost its leader
-			w.sample(sampleResume, s.Stall)
+			w.sample(sampleTimers, s.Stall)
 		default:
 			w.sample(sampleStall, s.Stall)
 			ev.Stalled = max(ev.Stalled, s.Stall)

@@ -16,7 +16,7 @@ func powerCut(choose func(w *World, rng *rand.Rand) []int) inject {
 			w.Count("power cuts of the whole cluster", 1)
 		}
 		return &injury{
-			what: "power cut: " + names(nodes), nodes: nodes, hold: between(rng, 50*time.Millisecond, 3*time.Second),
+			what: "power cut: " + names(nodes), nodes: nodes, killed: true, hold: between(rng, 50*time.Millisecond, 3*time.Second),
 			heal: func() error { return w.revive(nodes) },
 		}, nil
 	}

@@ -20,7 +20,7 @@ func killed(choose func(w *World, rng *rand.Rand) []int) inject {
 	return func(w *World, rng *rand.Rand) (*injury, error) {
 		nodes := w.kill(choose(w, rng))
 		return &injury{
-			what: "kill -9 " + names(nodes), nodes: nodes, hold: between(rng, 50*time.Millisecond, 3*time.Second),
+			what: "kill -9 " + names(nodes), nodes: nodes, killed: true, hold: between(rng, 50*time.Millisecond, 3*time.Second),
 			heal: func() error { return w.revive(nodes) },
 		}, nil
 	}
