@@ -6,6 +6,9 @@
 cluster-test: build ## Kill nodes for two minutes under load and check every invariant (DURATION=2m)
 	$(GO) test ./test/cluster -run TestKillNodes -count=1 -v -timeout 20m -kill-duration=$(or $(DURATION),2m)
 
+busy-drill: ## Write to three nodes beside busy processors and a busy disk; fails at a needless election (DURATION=10m)
+	$(GO) test ./test/cluster -run TestBusyMachineKeepsLeaders -count=1 -v -timeout 0 -busy-for=$(or $(DURATION),10m)
+
 twins: ## The same random commands on ordinary, partitioned and cold streams, with new seeds for an hour (DURATION, SEED)
 	$(GO) test ./test/compat/twins -count=1 -v -timeout 0 -duration=$(or $(DURATION),1h) -seed=$(or $(SEED),$$(date +%s))
 
