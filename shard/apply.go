@@ -7,16 +7,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
 	"millrace/internal/base/mutant"
 	"millrace/internal/format/cold"
 	"millrace/kv"
-	"millrace/kv/pebblekv"
 	"millrace/resp"
 	"millrace/shard/internal/format"
+	"millrace/shard/internal/writeback"
 )
 
 // errHalted is the error of a shard that met a record it cannot apply, and does nothing
@@ -186,19 +185,13 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	if a.over.Load() != nil && !mutant.BeyondTheEnd {
 		return len(logs), a.skipEnded(logs[n:])
 	}
-	b := a.cfg.State.NewIndexedBatch()
-	defer b.Close()
 	a.answers = a.answers[:0]
-	records, at, opened, err := a.fill(b, logs[n:])
+	records, at, opened, err := a.runBatch(logs[n:])
+	if err == nil {
+		err = a.committed(at)
+	}
 	if err != nil {
 		return 0, err
-	}
-	work := time.Duration(a.watch.now() - start) // without the commit, which may wait for a flush
-	if err := a.commit(b, at); err != nil {
-		return 0, err
-	}
-	if f := a.cfg.Flusher; f != nil {
-		f.Worked(work)
 	}
 	a.counters.applied.Add(uint64(records))
 	if m := a.cfg.Metrics; m != nil {
@@ -230,12 +223,35 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	return n + records, nil
 }
 
+// runBatch fills a batch, and commits it together with the position that the state has reached by it. Its results are those of fill.
+func (a *applier) runBatch(logs []*raft.Log) (n int, at format.Position, opened uint64, err error) {
+	b, err := a.cache.Begin(a.defers(logs))
+	if err != nil {
+		return 0, at, 0, fmt.Errorf("%w: %w", errHalted, err)
+	}
+	defer b.Close()
+	start := a.watch.now() // the work leaves out commits, which may wait for a flush
+	if n, at, opened, err = a.fill(b, logs); err != nil {
+		return 0, at, 0, err
+	}
+	if a.over.Load() == nil { // otherwise the slots belong to the heirs
+		err = b.Set(a.appliedKey, at.Encode())
+	}
+	if err == nil {
+		err = b.Commit(time.Duration(a.watch.now() - start))
+	}
+	if err != nil {
+		return 0, at, 0, fmt.Errorf("%w: commit at index %d: %w", errHalted, at.Index, err)
+	}
+	return n, at, opened, nil
+}
+
 // fill runs records from the front of logs on b, until b holds Limits.ApplyBytes or a
 // digest or a sample is due. It returns their number and the position after the last. opened is the
 // term that one of them has opened for this replica, or 0.
-func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at format.Position, opened uint64, err error) {
+func (a *applier) fill(b *writeback.Batch, logs []*raft.Log) (n int, at format.Position, opened uint64, err error) {
 	at = a.now
-	var kv kv.Batch = watchedBatch{pebblekv.NewBatch(b), &a.progress.reads}
+	var kv kv.Batch = watchedBatch{b, &a.progress.reads}
 	for n < len(logs) && (n == 0 || b.Len() < a.cfg.Limits.ApplyBytes) {
 		l := logs[n]
 		n++
@@ -265,17 +281,13 @@ func (a *applier) fill(b *pebble.Batch, logs []*raft.Log) (n int, at format.Posi
 	return n, at, opened, nil
 }
 
-// commit commits b together with the position that the state has reached by it.
-func (a *applier) commit(b *pebble.Batch, at format.Position) error {
+// committed notes that the state has reached at.
+func (a *applier) committed(at format.Position) error {
 	end := a.over.Load()
-	if end == nil { // otherwise the slots belong to the heirs
-		if err := b.Set(a.appliedKey, at.Encode(), nil); err != nil {
+	if end != nil || a.digests.readsAt(at.Index) {
+		if err := a.cache.Release(); err != nil {
 			return fmt.Errorf("%w: %w", errHalted, err)
 		}
-	}
-	// Not synced: the log is, and it is kept until the state is flushed.
-	if err := b.Commit(pebble.NoSync); err != nil {
-		return fmt.Errorf("%w: commit at index %d: %w", errHalted, at.Index, err)
 	}
 	if end != nil {
 		if err := a.seal(end); err != nil {

@@ -308,6 +308,9 @@ func (n *testNode) mustDo(t testing.TB, kind call.Kind, argv ...string) string {
 // dump returns all keys and values of a node's shard.
 func (n *testNode) dump(t testing.TB) []byte {
 	t.Helper()
+	if err := n.shard.cache.WriteBack(); err != nil {
+		t.Fatal(err)
+	}
 	return dumpRange(t, n.state.DB, n.shard.applier.lo, n.shard.applier.hi)
 }
 

@@ -135,10 +135,10 @@ func (cl *clone) replay() error {
 		}
 		cl.applier.ApplyBatch([]*raft.Log{l})
 		if cl.applier.halted.Load() {
-			return fmt.Errorf("halted at record %d", i)
+			return errors.Join(fmt.Errorf("halted at record %d", i), cl.applier.cache.Release())
 		}
 	}
-	return nil
+	return cl.applier.cache.Release()
 }
 
 // list returns the values at key.

@@ -94,6 +94,9 @@ var errExportStopped = errors.New("the shard's Raft instance ends")
 // writeTables writes the shard's keys to tables. One iterator sees them all at one moment,
 // the applied index among them; it keeps its view even when the range is replaced.
 func (e *export) writeTables(sh *shared, stop <-chan struct{}) (err error) {
+	if err := sh.cache.WriteBack(); err != nil {
+		return err
+	}
 	it, err := sh.cfg.State.NewIter(&pebble.IterOptions{LowerBound: sh.lo, UpperBound: sh.hi})
 	if err != nil {
 		return err

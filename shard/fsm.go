@@ -99,11 +99,21 @@ func (f *fsm) applyLocked(logs []*raft.Log) {
 	}
 }
 
-// applyHeld applies the records that were held back. It is also the last call of an instance.
+// applyHeld applies the records that were held back.
 func (f *fsm) applyHeld() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.applyLocked(nil)
+}
+
+// end is the last call of an instance. It leaves all committed records in Pebble.
+func (f *fsm) end() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.applyLocked(nil)
+	if err := f.cache.Release(); err != nil {
+		f.fatal(fmt.Errorf("shard %d: %w", f.cfg.ID, err))
+	}
 }
 
 // Snapshot implements raft.FSM. Raft takes the records that were held back for applied, so the snapshot has to
@@ -127,6 +137,9 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.applyLocked(nil)
+	if err := f.cache.Release(); err != nil {
+		return err
+	}
 	return f.supervisor.restore(name.String(), f.log)
 }
 

@@ -45,7 +45,11 @@ type Digest struct {
 // Hash returns the digest of the state as it is now. It reads the whole state, unless
 // nothing was applied since the last digest.
 func (s *Shard) Hash(ctx context.Context) (index uint64, sum [sha256.Size]byte, err error) {
-	d, err := s.digests.now(ctx, s.Applied())
+	var d Digest
+	index = s.Applied()
+	if err = s.cache.WriteBack(); err == nil {
+		d, err = s.digests.now(ctx, index)
+	}
 	if err != nil {
 		return 0, sum, fmt.Errorf("shard %d: hash: %w", s.cfg.ID, err)
 	}
@@ -101,6 +105,11 @@ func newDigester(sh *shared) *digester {
 // due reports whether a batch of the state has to end with the record at index.
 func (d *digester) due(index uint64) bool {
 	return d.cfg.DigestEvery != 0 && index%d.cfg.DigestEvery == 0
+}
+
+// readsAt reports whether a digest, a sample or a verification begins at index, which the state has just reached.
+func (d *digester) readsAt(index uint64) bool {
+	return d.markToken != 0 || d.samples.due || d.due(index)
 }
 
 // applied begins a digest if one is due at index, which the state has just reached. The

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"encoding/binary"
 	"time"
 
 	"millrace/kv"
@@ -13,6 +14,16 @@ type Coordinator interface {
 	OpenIntents(v kv.Reader) (open int, oldestMS int64, err error)
 	// HasReceipts reports whether the shard remembers work that it has done for others.
 	HasReceipts(v kv.Reader) (bool, error)
+}
+
+// isOfIntents reports whether key holds intents or receipts. Writes of such keys are not deferred, so that the functions below
+// can read Pebble as it is. A write-back may wait for the disk, and the status must not.
+func isOfIntents(key []byte) bool {
+	if len(key) < 5 || binary.BigEndian.Uint16(key[2:]) != kv.SystemLen {
+		return false
+	}
+	tag := key[4]
+	return tag == kv.SystemIntents || kv.SystemLedger <= tag && tag <= kv.SystemReceipt
 }
 
 // OpenIntents returns the number of open intents in this replica, and the age of the oldest.

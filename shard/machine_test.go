@@ -33,6 +33,8 @@ type listMachine struct {
 // record may.
 func (m *listMachine) Spent() int { return m.spent }
 
+func (*listMachine) AllowDeferredWrites() {}
+
 type listHead struct{ first, next uint64 } // values [first, next)
 
 func newListMachine(slot uint16) *listMachine {

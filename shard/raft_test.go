@@ -34,6 +34,11 @@ func TestBatchesDoNotMatter(t *testing.T) {
 		}
 		logs = append(logs, &raft.Log{Index: i, Term: term, Type: raft.LogCommand, Data: b})
 	}
+	release := func(a *applier) {
+		if err := a.cache.Release(); err != nil {
+			t.Fatal(err)
+		}
+	}
 	run := func(sizes func(i int) int, applyBytes, reload int) []byte {
 		db, err := disk.Open("state", disk.Options{Name: "state", NoWAL: true, FS: vfs.NewMem()})
 		if err != nil {
@@ -51,9 +56,11 @@ func TestBatchesDoNotMatter(t *testing.T) {
 			s.ApplyBatch(rest[:n])
 			rest = rest[n:]
 			if reload > 0 && i%reload == 0 {
+				release(s)
 				s = loadedApplier(cfg)
 			}
 		}
+		release(s)
 		if s.halted.Load() || s.now.Index != 199 {
 			t.Fatalf("halted %v at %d", s.halted.Load(), s.now.Index)
 		}

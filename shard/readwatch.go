@@ -5,10 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"millrace/kv"
-	"millrace/kv/pebblekv"
 )
 
 // stuckRead is the time from which a read counts as a wait for the disk.
@@ -42,7 +39,7 @@ func (w *readWatch) stuck(nowNS int64) time.Duration {
 
 // watchedBatch shows its reads to a readWatch.
 type watchedBatch struct {
-	pebblekv.Batch
+	kv.Batch
 	watch *readWatch
 }
 
@@ -53,7 +50,7 @@ func (b watchedBatch) Get(key []byte) ([]byte, bool, error) {
 }
 
 func (b watchedBatch) Iter(lo, hi []byte) (kv.Iterator, error) {
-	it, err := b.R.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
+	it, err := b.Batch.Iter(lo, hi)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +59,7 @@ func (b watchedBatch) Iter(lo, hi []byte) (kv.Iterator, error) {
 
 // watchedIter is an iterator of a watchedBatch.
 type watchedIter struct {
-	*pebble.Iterator
+	kv.Iterator
 	watch *readWatch
 }
 

@@ -75,9 +75,16 @@ func (s *sampler) ifIdle() {
 	index := s.gate.index.Load()
 	idle := index == s.looked && s.replayTo.Load() == nil
 	s.looked = index
-	if idle && index != s.begun && s.watch.now() >= s.restUntil {
+	if idle && index != s.begun && s.watch.now() >= s.restUntil && s.isStored(index) {
 		s.beginLocked()
 	}
+}
+
+// isStored reports whether Pebble has the record at index, which it gets within deferFor. The caller of SampleIfIdle
+// serves all shards, so it must not wait for a write-back.
+func (s *sampler) isStored(index uint64) bool {
+	at, err := readApplied(s.cfg.State, s.cfg.FirstSlot)
+	return err != nil || at.Index >= index // the sample meets the error again, and reports it
 }
 
 // note reports whether a sample is due after the record that has led from before to at, so that the batch has to end with it.

@@ -14,6 +14,7 @@ import (
 	"millrace/kv"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"
+	"millrace/shard/internal/writeback"
 )
 
 // shared is the ground on which the parts of one replica stand: configuration, clocks,
@@ -35,6 +36,7 @@ type shared struct {
 	counters *counters
 	meter    *meter
 	messages *messages
+	cache    *writeback.Cache // of the state; see deferred.go
 	*standing
 	orders *orders
 
@@ -74,6 +76,7 @@ func newShared(cfg *Config) *shared {
 		standing:   new(standing),
 		orders:     newOrders(),
 	}
+	sh.cache = newCache(cfg, &sh.progress.reads)
 	sh.lo, sh.hi = kv.SlotBounds(cfg.FirstSlot, cfg.LastSlot)
 	return sh
 }

@@ -60,6 +60,9 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if a.over.Load() != nil { // the state belongs to the heirs
 		return nil, raft.ErrNothingNewToSnapshot
 	}
+	if err := a.cache.WriteBack(); err != nil { // the flush that Persist waits for has to cover the position
+		return nil, err
+	}
 	return fsmSnapshot{applied: a.now.Index}, nil
 }
 

@@ -88,4 +88,6 @@ func TestGroupsOnAllReplicas(t *testing.T) {
 // streamMachine is the state machine of Redis Streams, as package node hands it in.
 type streamMachine struct{ *state.State }
 
+func (streamMachine) AllowDeferredWrites() {}
+
 func (m streamMachine) Block(argv [][]byte) Blocked { return m.State.Block(argv) }

@@ -392,7 +392,7 @@ func (s *supervisor) shutdown(inst *instance, why cause) {
 	go func() {
 		defer close(ended)
 		_ = future.Error()
-		inst.fsm.applyHeld()
+		inst.fsm.end()
 		inst.bg.Wait()
 		inst.transfers.wait()
 		s.parts.news.end()

@@ -63,13 +63,24 @@ func (vw *viewer) view(f func(v kv.Reader, nowMS int64)) {
 	vw.fence.RLock()
 	defer vw.fence.RUnlock()
 	start := vw.watch.now()
-	snap := vw.cfg.State.NewSnapshot()
+	snap, err := vw.newView()
+	if err != nil {
+		vw.fatal(fmt.Errorf("shard %d: %w", vw.cfg.ID, err))
+		f(failedView{err}, vw.clock.now())
+		return
+	}
 	defer snap.Close()
 	n := vw.notesOn(snap)
 	f(&pebblekv.Reader{R: snap, Decoded: &n.decoded}, vw.clock.now())
 	vw.last.Store(n)
 	vw.meter.worked(vw.watch.now() - start)
 }
+
+// failedView stands for a view that could not be taken.
+type failedView struct{ err error }
+
+func (v failedView) Get([]byte) ([]byte, bool, error)      { return nil, false, v.err }
+func (v failedView) Iter(_, _ []byte) (kv.Iterator, error) { return nil, v.err }
 
 // notesOn returns the notes of an earlier view if no record was applied between the two, or else
 // empty ones. The position in the state tells, because each record changes it.
@@ -158,7 +169,12 @@ func (vw *viewer) ready(v kv.Reader, nowMS int64, b Blocked) (ready bool, err er
 func (vw *viewer) stock(key, group string) (n int) {
 	var err error
 	defer vw.survive(&err, func() { n = 0 })
-	n, err = vw.blocker.Stock(pebblekv.Reader{R: vw.cfg.State}, vw.clock.now(), []byte(key), group)
+	b, err := vw.cache.Begin(true) // unlike a view, it leaves the deferred writes in memory
+	if err != nil {
+		return 0
+	}
+	defer b.Close()
+	n, err = vw.blocker.Stock(b, vw.clock.now(), []byte(key), group)
 	if missIn(err) != nil { // the command of a call will miss too, and have the block loaded
 		return max(n, 1)
 	}

@@ -77,6 +77,7 @@ var catchers = []catcher{
 	{"G", "a replica vouches for its log after a crash", "shard", "^TestCrashedVoterWaitsForAll$/^3_voters$", time.Minute},
 	{"H", "a node that has forgotten votes as usual", "shard", "^TestForgetfulVoterWaits$/^3_voters$", time.Minute},
 	{"I", "a replica that has lost its leader stands without a majority", "shard", "^TestOneVoterUnseatsNobody$", time.Minute},
+	{"J", "a view skips the deferred writes of the state", "shard", "^TestDeferredWritesAreSeen$", time.Minute},
 }
 
 func main() {

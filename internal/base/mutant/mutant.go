@@ -102,4 +102,6 @@ const (
 	ForgettingIgnored = false
 	// ElectionWithoutMajority (I): a replica that has lost its leader calls an election, whatever the other voters say.
 	ElectionWithoutMajority = false
+	// DeferredSkipped (J): a view lacks the writes that the applier still keeps in memory.
+	DeferredSkipped = false
 )

@@ -53,4 +53,5 @@ var (
 	VouchesAfterCrash       = active == "G"
 	ForgettingIgnored       = active == "H"
 	ElectionWithoutMajority = active == "I"
+	DeferredSkipped         = active == "J"
 )

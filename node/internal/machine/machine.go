@@ -48,5 +48,8 @@ func (m streamMachine) Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int
 // OwnMemoryHalvings returns how often this node, as the leader, halves the budget of memory of a call.
 func (m streamMachine) OwnMemoryHalvings() uint8 { return state.MemoryHalvings(m.memoryBytes) }
 
+// AllowDeferredWrites tells the shard that the state is read only through the shard's batches and views.
+func (streamMachine) AllowDeferredWrites() {}
+
 // Block implements shard.Blocker.
 func (m streamMachine) Block(argv [][]byte) shard.Blocked { return m.State.Block(argv) }

@@ -1,0 +1,50 @@
+package shard
+
+import (
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/hashicorp/raft"
+
+	"millrace/internal/base/mutant"
+	"millrace/shard/internal/writeback"
+)
+
+// deferFor is the longest time for which an applied record may be missing in Pebble.
+const deferFor = 500 * time.Millisecond
+
+// deferrable is implemented by a Machine that reads the state only through the batches and views that the shard hands it.
+// The shard may keep the writes of such a machine in memory for a while; see package writeback.
+type deferrable interface{ AllowDeferredWrites() }
+
+func newCache(cfg *Config, reads *readWatch) *writeback.Cache {
+	return writeback.New(writeback.Config{
+		DB: cfg.State, Delay: deferFor, Urgent: isOfIntents, Waiting: reads.edge,
+		Written: func(work time.Duration) {
+			if cfg.Flusher != nil {
+				cfg.Flusher.Worked(work)
+			}
+		},
+	})
+}
+
+// defers reports whether the writes of these records are worth keeping in memory. Those of the first batch are not,
+// because its applied index tells other shards who owns the slots.
+func (a *applier) defers(logs []*raft.Log) bool {
+	_, allowed := a.cfg.Machine.(deferrable)
+	bytes := 0
+	for _, l := range logs {
+		bytes += len(l.Data)
+	}
+	return allowed && !a.still && a.now.Index > 0 && bytes <= writeback.SmallBytes/2
+}
+
+// newView returns a view of the state with all records that were applied.
+func (sh *shared) newView() (*pebble.Snapshot, error) {
+	if !mutant.DeferredSkipped {
+		if err := sh.cache.WriteBack(); err != nil {
+			return nil, err
+		}
+	}
+	return sh.cfg.State.NewSnapshot(), nil
+}

@@ -1,0 +1,81 @@
+package shard
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"millrace/call"
+	"millrace/kv"
+)
+
+// Each way of looking at the state shows a write at once, although the applier keeps it in memory.
+func TestDeferredWritesAreSeen(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, "a")
+	c.startAll()
+	n := c.leader()
+	looks := map[string]func(length int){
+		"read": func(length int) {
+			if got, want := n.mustDo(t, call.Read, "LEN", "k"), fmt.Sprintf(":%d\r\n", length); got != want {
+				t.Errorf("a read answers %q, want %q", got, want)
+			}
+		},
+		"stale read": func(length int) {
+			if got, want := n.mustDo(t, call.ReadStale, "LEN", "k"), fmt.Sprintf(":%d\r\n", length); got != want {
+				t.Errorf("a stale read answers %q, want %q", got, want)
+			}
+		},
+		"hash": func(int) {
+			if index, _, err := n.shard.Hash(context.Background()); err != nil || index != n.shard.Applied() {
+				t.Errorf("the hash is of index %d, want %d: %v", index, n.shard.Applied(), err)
+			}
+		},
+		"export": func(int) {
+			e, err := newExport(n.shard.shared, "export", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer e.Close()
+			if index := e.header.Applied.Index; index != n.shard.Applied() {
+				t.Errorf("the export is of index %d, want %d", index, n.shard.Applied())
+			}
+		},
+		"snapshot": func(int) {
+			if err := n.shard.current.Load().raft.Snapshot().Error(); err != nil {
+				t.Fatal(err)
+			}
+			if index, err := n.shard.flushedIndex(); err != nil || index != n.shard.Applied() {
+				t.Errorf("a crash would leave index %d, want %d: %v", index, n.shard.Applied(), err)
+			}
+		},
+	}
+	length, deferred := 0, 0
+	for _, look := range looks {
+		n.mustDo(t, call.Write, "APPEND", "k", "v")
+		length++
+		last := n.shard.current.Load().raft.LastIndex()
+		c.eventually("the index rises after the reply", func() bool { return n.shard.Applied() == last })
+		if stored, err := AppliedOf(n.state.DB, 0); err == nil && stored < last {
+			deferred++
+		}
+		look(length)
+	}
+	if deferred == 0 {
+		t.Error("no write was deferred")
+	}
+}
+
+func TestIntentsAreNotDeferred(t *testing.T) {
+	for tag, want := range map[byte]bool{
+		kv.SystemIntents: true, kv.SystemLedger: true, kv.SystemIntent: true, kv.SystemAccount: true, kv.SystemReceipt: true,
+		kv.SystemApplied: false, kv.SystemState: false, kv.SystemSection: false, kv.SystemLease: false,
+	} {
+		if got := isOfIntents(kv.SystemKey(64, tag)); got != want {
+			t.Errorf("tag %c: %v", tag, got)
+		}
+	}
+	if isOfIntents([]byte("\x00\x40\x00\x01I")) {
+		t.Error("the key of the name I counts as an intent")
+	}
+}

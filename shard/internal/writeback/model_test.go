@@ -1,0 +1,377 @@
+package writeback
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"pgregory.net/rapid"
+
+	"millrace/kv"
+	"millrace/kv/pebblekv"
+)
+
+// fataler is the part of testing.T and rapid.T that the helpers need.
+type fataler interface {
+	Helper()
+	Fatalf(format string, args ...any)
+}
+
+func must(t fataler, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatalf("%v", err)
+	}
+}
+
+type quiet struct{ pebble.Logger }
+
+func (quiet) Infof(string, ...any) {}
+
+func openDB(t fataler, readOnly bool) *pebble.DB {
+	fs := vfs.NewMem()
+	db, err := pebble.Open("", &pebble.Options{FS: fs, DisableWAL: true, Logger: quiet{pebble.DefaultLogger}})
+	must(t, err)
+	if readOnly {
+		must(t, db.Close())
+		db, err = pebble.Open("", &pebble.Options{FS: fs, ReadOnly: true, Logger: quiet{pebble.DefaultLogger}})
+		must(t, err)
+	}
+	return db
+}
+
+// newCache returns a cache for which the keys that begin with ! are urgent.
+func newCache(db *pebble.DB, delay time.Duration, written func(time.Duration)) *Cache {
+	return New(Config{DB: db, Delay: delay, Urgent: func(key []byte) bool { return key[0] == '!' }, Written: written, Waiting: func() {}})
+}
+
+func dump(t fataler, db *pebble.DB) string {
+	it, err := db.NewIter(nil)
+	must(t, err)
+	var out strings.Builder
+	for ok := it.First(); ok; ok = it.Next() {
+		fmt.Fprintf(&out, "%s=%.8s(%d) ", it.Key(), it.Value(), len(it.Value()))
+	}
+	must(t, it.Close())
+	return out.String()
+}
+
+// twins runs the same steps on a batch of a Cache and on a plain batch of another database.
+type twins struct {
+	db, plainDB *pebble.DB
+	cache       *Cache
+	batch       *Batch
+	plain       pebblekv.Batch
+	marks       []kv.Mark
+	iters       [][2]kv.Iterator
+	states      []string // of plainDB after each commit, from the one that db was last seen with
+	serial      int
+}
+
+var (
+	keys = rapid.Map(rapid.StringMatching(`[a-d]\x00?[a-b]?`), func(s string) []byte { return []byte(s) })
+	// rarely keeps most batches small.
+	rarely = rapid.Map(rapid.IntRange(0, 7), func(n int) bool { return n == 5 })
+)
+
+func bounds(t *rapid.T) (lo, hi []byte) {
+	if lo, hi = keys.Draw(t, "lo"), keys.Draw(t, "hi"); bytes.Compare(lo, hi) > 0 {
+		lo, hi = hi, lo
+	}
+	return lo, append(hi, 0)
+}
+
+func (w *twins) begin(t *rapid.T) {
+	var err error
+	w.batch, err = w.cache.Begin(!rarely.Draw(t, "large"))
+	must(t, err)
+	w.plain, w.marks = pebblekv.NewBatch(w.plainDB.NewIndexedBatch()), nil
+}
+
+func (w *twins) closeIters(t *rapid.T) {
+	for _, pair := range w.iters {
+		must(t, pair[0].Close(), pair[1].Close())
+	}
+	w.iters = nil
+}
+
+func (w *twins) end(t *rapid.T, commit bool) {
+	w.closeIters(t)
+	if commit {
+		must(t, w.batch.Commit(0), w.plain.B.Commit(pebble.NoSync))
+		w.states = append(w.states, dump(t, w.plainDB))
+	}
+	w.batch.Close()
+	must(t, w.plain.B.Close())
+}
+
+func (w *twins) set(t *rapid.T) {
+	w.serial++
+	key, value := keys.Draw(t, "key"), fmt.Append(nil, w.serial)
+	switch rapid.IntRange(0, 30).Draw(t, "size") {
+	case 7:
+		value = nil
+	case 9:
+		value = append(value, make([]byte, SmallBytes/2)...)
+	}
+	must(t, w.batch.Set(key, value), w.plain.Set(key, value))
+	clear(key)
+	clear(value)
+}
+
+func (w *twins) get(t *rapid.T) {
+	key := keys.Draw(t, "key")
+	got, found, err := w.batch.Get(key)
+	want, exists, err2 := w.plain.Get(key)
+	must(t, err, err2)
+	if found != exists || !bytes.Equal(got, want) || (got == nil) != (want == nil) {
+		t.Fatalf("Get(%q) = %.8q, %v; want %.8q, %v", key, got, found, want, exists)
+	}
+	clear(got)
+}
+
+// move moves an iterator, which later writes must not have changed.
+func (w *twins) move(t *rapid.T) {
+	if len(w.iters) == 0 || rapid.Bool().Draw(t, "new") {
+		lo, hi := bounds(t)
+		got, err := w.batch.Iter(lo, hi)
+		want, err2 := w.plain.Iter(lo, hi)
+		must(t, err, err2)
+		clear(lo)
+		clear(hi)
+		w.iters = append(w.iters, [2]kv.Iterator{got, want})
+	}
+	pair := rapid.SampledFrom(w.iters).Draw(t, "iterator")
+	for _, name := range rapid.SliceOfN(rapid.SampledFrom([]string{"Next", "Prev", "First", "Last", "SeekGE", "SeekLT"}), 1, 12).Draw(t, "moves") {
+		key := keys.Draw(t, "key")
+		var shown [2]string
+		for i, it := range pair {
+			ok := map[string]func() bool{
+				"First": it.First, "Last": it.Last, "Next": it.Next, "Prev": it.Prev,
+				"SeekGE": func() bool { return it.SeekGE(key) }, "SeekLT": func() bool { return it.SeekLT(key) },
+			}[name]()
+			if shown[i] = fmt.Sprint(ok, it.Valid(), it.Error()); ok {
+				shown[i] += fmt.Sprintf(" %q=%.8q", it.Key(), it.Value())
+			}
+		}
+		if shown[0] != shown[1] {
+			t.Fatalf("%s %q: %s, want %s", name, key, shown[0], shown[1])
+		}
+	}
+}
+
+func (w *twins) undo(t *rapid.T) {
+	if len(w.marks) == 0 || !rarely.Draw(t, "undo") {
+		return
+	}
+	w.closeIters(t)
+	i := rapid.IntRange(0, len(w.marks)-1).Draw(t, "mark")
+	must(t, w.batch.Undo(w.marks[i]), w.plain.Undo(w.marks[i]))
+	w.marks = w.marks[:i+1]
+}
+
+// check fails unless Pebble has the state after some commit, and no older one than before.
+func (w *twins) check(t *rapid.T) {
+	got := dump(t, w.db)
+	i := slices.Index(w.states, got)
+	if i < 0 {
+		t.Fatalf("Pebble has %q, which is none of %q", got, w.states)
+	}
+	w.states = w.states[i:]
+	if got, want := w.batch.Mark(), w.plain.Mark(); got != want {
+		t.Fatalf("the mark is %v, want %v", got, want)
+	}
+}
+
+func (w *twins) writeBack(t *rapid.T) {
+	must(t, w.cache.WriteBack())
+	w.states = w.states[len(w.states)-1:]
+}
+
+func TestLikePlainBatch(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := &twins{db: openDB(t, false), plainDB: openDB(t, false), states: []string{""}}
+		w.cache = newCache(w.db, time.Hour, func(time.Duration) {})
+		w.begin(t)
+		steps := map[string]func(*rapid.T){
+			"": w.check, "set": w.set, "set again": w.set, "get": w.get, "move": w.move, "undo": w.undo,
+			"mark":   func(*rapid.T) { w.marks = append(w.marks, w.batch.Mark()) },
+			"commit": func(t *rapid.T) { w.end(t, !rarely.Draw(t, "drop")); w.begin(t) },
+			"delete": func(t *rapid.T) {
+				key := keys.Draw(t, "key")
+				must(t, w.batch.Delete(key), w.plain.Delete(key))
+			},
+			"delete a range": func(t *rapid.T) {
+				if lo, hi := bounds(t); rarely.Draw(t, "really") {
+					must(t, w.batch.DeleteRange(lo, hi), w.plain.DeleteRange(lo, hi))
+				}
+			},
+			"write back": func(t *rapid.T) {
+				if rapid.Bool().Draw(t, "really") {
+					w.writeBack(t)
+				}
+			},
+		}
+		for range 5 {
+			t.Repeat(steps)
+		}
+		w.writeBack(t)
+		w.check(t)
+		w.end(t, false)
+		must(t, w.cache.Release(), w.db.Close(), w.plainDB.Close())
+	})
+}
+
+// commit runs f on a small batch, and commits it with a millisecond of work.
+func commit(t fataler, c *Cache, f func(b *Batch) error) {
+	t.Helper()
+	b, err := c.Begin(true)
+	must(t, err)
+	defer b.Close()
+	must(t, f(b), b.Commit(time.Millisecond))
+}
+
+func set(key, value string) func(*Batch) error {
+	return func(b *Batch) error { return b.Set([]byte(key), []byte(value)) }
+}
+
+func TestWritesThatReachPebble(t *testing.T) {
+	lease := []byte("lease")
+	get := func(b *Batch) error { _, _, err := b.Get(lease); return err }
+	del := func(b *Batch) error { return b.Delete(lease) }
+	var many []func(*Batch) error
+	for i := range maxDirty {
+		many = append(many, set(fmt.Sprint(i), "v"))
+	}
+	for _, c := range []struct {
+		name          string
+		batches       []func(*Batch) error
+		before, after pebble.SeqNum // writes in Pebble, before and after a write-back
+	}{
+		{"rewritten", []func(*Batch) error{set("k", "1"), set("k", "2"), set("k", "3")}, 0, 1},
+		{"known to be new, and deleted", []func(*Batch) error{get, set("lease", "1"), del}, 0, 0},
+		{"perhaps old, and deleted", []func(*Batch) error{set("lease", "1"), del}, 0, 1},
+		{"urgent", []func(*Batch) error{set("k", "1"), set("!", "1"), set("k", "2")}, 2, 3},
+		{"large", []func(*Batch) error{set("k", "1"), set("l", strings.Repeat("v", SmallBytes))}, 2, 2},
+		{"many", many, maxDirty, maxDirty},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			db := openDB(t, false)
+			seq := func() pebble.SeqNum {
+				b := db.NewBatch()
+				defer b.Close()
+				must(t, b.Set([]byte("probe"), nil, nil), b.Commit(pebble.NoSync))
+				return b.SeqNum()
+			}
+			var work time.Duration
+			cache, start := newCache(db, time.Hour, func(d time.Duration) { work += d }), seq()
+			for _, f := range c.batches {
+				commit(t, cache, f)
+			}
+			before := seq() - start - 1
+			must(t, cache.Release())
+			if after := seq() - start - 2; before != c.before || after != c.after {
+				t.Errorf("%d writes, then %d; want %d, then %d", before, after, c.before, c.after)
+			}
+			if want := time.Duration(len(c.batches)) * time.Millisecond; work != want {
+				t.Errorf("work of %v was reported, want %v", work, want)
+			}
+			must(t, db.Close())
+		})
+	}
+}
+
+// The timer writes back beside a batch that stays open, and frees the memory once none is.
+func TestDelay(t *testing.T) {
+	db, written := openDB(t, false), make(chan struct{}, 1)
+	c := newCache(db, time.Millisecond, func(time.Duration) { written <- struct{}{} })
+	commit(t, c, set("k", "1"))
+	b, err := c.Begin(true)
+	must(t, err, set("k", "2")(b))
+	<-written
+	if got := dump(t, db); got != "k=1(1) " {
+		t.Errorf("Pebble has %q", got)
+	}
+	must(t, b.Commit(0))
+	b.Close()
+	<-written
+	for empty := false; !empty; time.Sleep(time.Millisecond) {
+		c.mu.Lock()
+		empty = c.entries == nil && c.timer == nil
+		c.mu.Unlock()
+	}
+	must(t, db.Close())
+}
+
+func TestMemoryIsBounded(t *testing.T) {
+	db := openDB(t, false)
+	c := newCache(db, time.Hour, func(time.Duration) {})
+	for i := range 20 {
+		commit(t, c, func(b *Batch) (err error) {
+			for j := 0; j < 1000 && err == nil; j++ {
+				_, _, err = b.Get(fmt.Append(nil, i, j))
+			}
+			return errors.Join(err, b.Set(fmt.Append(nil, i), make([]byte, SmallBytes/2)))
+		})
+		if n := len(c.entries); n > maxBytes/entryBytes {
+			t.Fatalf("%d entries", n)
+		}
+	}
+	must(t, c.Release(), db.Close())
+}
+
+// Two keys are equal after every batch, so they must be equal in every view. Each batch also counts on from what it reads.
+func TestWriteBackBesideBatches(t *testing.T) {
+	db := openDB(t, false)
+	c := newCache(db, 50*time.Microsecond, func(time.Duration) {})
+	const batches = 3000
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for i := range batches {
+			commit(t, c, func(b *Batch) error {
+				it, err := b.Iter([]byte("a"), []byte("b"))
+				if err != nil {
+					return err
+				}
+				if i > 0 && (!it.First() || string(it.Value()) != fmt.Sprint(i-1)) {
+					t.Errorf("batch %d does not see the one before", i)
+				}
+				return errors.Join(it.Close(), set("a", fmt.Sprint(i))(b), set("b", fmt.Sprint(i))(b))
+			})
+		}
+	})
+	for a := ""; a != fmt.Sprint(batches-1) && !t.Failed(); {
+		must(t, c.WriteBack())
+		snap := db.NewSnapshot()
+		x, _, err := pebblekv.Reader{R: snap}.Get([]byte("a"))
+		y, _, err2 := pebblekv.Reader{R: snap}.Get([]byte("b"))
+		must(t, err, err2, snap.Close())
+		if a = string(x); a != string(y) {
+			t.Errorf("a view shows %q and %q", x, y)
+		}
+	}
+	writer.Wait()
+	must(t, c.Release(), db.Close())
+}
+
+// After a failed write-back Pebble lacks a batch, so nothing may be read or written any more.
+func TestFailureStays(t *testing.T) {
+	db := openDB(t, true)
+	c := newCache(db, time.Hour, func(time.Duration) { t.Error("a write was reported") })
+	commit(t, c, set("k", "1"))
+	first, second := c.WriteBack(), c.WriteBack()
+	_, third := c.Begin(true)
+	for i, err := range []error{first, second, third, c.Release()} {
+		if !errors.Is(err, pebble.ErrReadOnly) {
+			t.Errorf("step %d: %v", i, err)
+		}
+	}
+	must(t, db.Close())
+}
