@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/base/directfs"
 	"millrace/raftlog/disk/faultfs"
 	"millrace/resp"
 )
@@ -22,7 +23,7 @@ const faultsFile = "faults"
 
 // openFS returns a file system that fails by the rules in faultsFile and of DEBUG FAULT.
 func openFS(dir string) (vfs.FS, error) {
-	fs := faultfs.New(vfs.Default)
+	fs := faultfs.New(directfs.Default)
 	b, err := os.ReadFile(filepath.Join(dir, faultsFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return fs, nil

@@ -67,6 +67,9 @@ func TestWriteFailureIsFatal(t *testing.T) {
 				t.Run(kindName+"/"+callName+"/"+errno.Error(), func(t *testing.T) {
 					var on atomic.Bool
 					fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+						if op.Kind == errorfs.OpFileWriteAt && strings.HasSuffix(op.Path, ".seg") {
+							op.Kind = errorfs.OpFileWrite // a WAL uses WriteAt only for zeros, a segment for everything
+						}
 						if on.Load() && op.Kind == kind && isWAL(op) {
 							return &wrappedErrno{errno}
 						}

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"millrace/internal/base/directfs"
 	"millrace/raftlog/disk"
 	"millrace/raftlog/internal/seglog"
 )
@@ -43,7 +44,7 @@ func (db *DB) UseSegments() error {
 func (db *DB) openSegments(dir string, readOnly bool) (err error) {
 	fs := db.opts.FS
 	if fs == nil {
-		fs = vfs.Default
+		fs = directfs.Default
 	}
 	if slow := db.opts.Events.Slow; slow != nil && !readOnly {
 		base, after := fs.PathBase, db.opts.SlowAfter

@@ -96,18 +96,28 @@ func TestDamagedFiles(t *testing.T) {
 // TestFullDisk checks that the log goes on where only the zeros have no room, and that it fails, with the
 // cause, where a segment cannot begin.
 func TestFullDisk(t *testing.T) {
-	refused := errorfs.OpFileWriteAt
+	full, writes := false, 0
 	l := mustOpen(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if strings.HasSuffix(op.Path, suffix) && op.Kind == refused {
+		if !strings.HasSuffix(op.Path, suffix) {
+			return nil
+		}
+		if op.Kind == errorfs.OpFileWriteAt {
+			writes++
+		}
+		isFill := op.Kind == errorfs.OpFileWriteAt && writes == 2 // it follows the first frames
+		if isFill || full && op.Kind == errorfs.OpCreate {
 			return syscall.ENOSPC
 		}
 		return nil
 	})))
 	l.add(0, 1, record(0, 1, 0, 100))
 	l.Sync()
+	if size := l.DiskBytes(); size >= pageBytes {
+		t.Errorf("the segment has %d bytes without its zeros", size)
+	}
 	l.add(0, 2, record(0, 2, 0, testSegmentBytes))
 	l.Sync()
-	refused = errorfs.OpCreate
+	full = true
 	defer func() {
 		if f, ok := recover().(failure); !ok || disk.Classify(f.error) != disk.Full {
 			t.Errorf("the failure is %v", f.error)

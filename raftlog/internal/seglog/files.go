@@ -15,6 +15,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/base/directfs"
+	"millrace/internal/base/mutant"
 	"millrace/raftlog/disk"
 )
 
@@ -96,11 +98,15 @@ func (f *files) bytes() (n int64) {
 
 // create returns the file for a new segment, recycled if possible, and its size. Its name is on disk.
 func (f *files) create(number uint64) (file vfs.File, size int64, err error) {
+	category := directfs.Category
+	if mutant.LogNoSync { // a direct write would be on disk without a sync
+		category = vfs.WriteCategoryUnspecified
+	}
 	if s, ok := f.takeSpare(func(spare) bool { return true }); ok {
 		size = s.size
-		file, err = f.fs.ReuseForWrite(f.path(s.number), f.path(number), vfs.WriteCategoryUnspecified)
+		file, err = f.fs.ReuseForWrite(f.path(s.number), f.path(number), category)
 	} else {
-		file, err = f.fs.Create(f.path(number), vfs.WriteCategoryUnspecified)
+		file, err = f.fs.Create(f.path(number), category)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -196,14 +202,17 @@ func (f *files) size(number uint64) (int64, error) {
 	return info.Size(), nil
 }
 
-// scan reads a whole segment, and returns what the function scan finds in it.
-func (f *files) scan(s *segment) (c contents, err error) {
+// scan reads a whole segment, and returns what the function scan finds in it. A draft that t confirms counts as a receipt.
+func (f *files) scan(s *segment, t testimony) (c contents, err error) {
 	size, err := f.size(s.number)
 	if err != nil {
 		return contents{}, err
 	}
 	b := make([]byte, size)
 	if err = f.read(s.number, b, 0); err == nil {
+		if t.segment == s.number && t.salt == s.salt {
+			confirmDraft(b, s.salt, t.end)
+		}
 		c, err = scan(b, s.salt)
 	}
 	if err == nil && c.records.end < s.end {

@@ -35,6 +35,11 @@ import (
 //
 //	receipt | record record | receipt | record | receipt | record re·····ord
 //	         `--- synced --'           `synced'           `- torn: ends here
+//
+// A small group is on disk after one write, and a second write for its receipt would double the cost. So
+// the group ends with a draft: a receipt with an inverted checksum. The next write replaces the draft with
+// the receipt. A draft is a bad frame and proves nothing, because it may reach the disk before the records.
+// But once the witness says that the segment was synced up to the draft, a start counts it as the receipt.
 const (
 	headerLen  = 20
 	receiptLen = headerLen + 16
@@ -68,6 +73,21 @@ func putReceipt(b []byte, salt uint64, offset uint32, serial uint64) {
 	binary.BigEndian.PutUint64(b[headerLen:], salt)
 	binary.BigEndian.PutUint64(b[headerLen+8:], serial)
 	putHeader(b, salt, offset, 0, 0)
+}
+
+// invertChecksum turns the receipt at the start of b into its draft, or a draft into its receipt.
+func invertChecksum(b []byte) { binary.BigEndian.PutUint32(b, ^binary.BigEndian.Uint32(b)) }
+
+// confirmDraft turns the draft at offset synced of a segment's bytes into its receipt. It does nothing if no draft is there.
+func confirmDraft(b []byte, salt uint64, synced uint32) {
+	if int64(synced)+receiptLen > int64(len(b)) {
+		return
+	}
+	receipt := [receiptLen]byte(b[synced:])
+	invertChecksum(receipt[:])
+	if f, ok := getFrame(receipt[:], salt, synced); ok && f.index == 0 {
+		copy(b[synced:], receipt[:])
+	}
 }
 
 // getFrame decodes the frame at the start of b, which was read at offset. Its body points into b.

@@ -105,6 +105,7 @@ func (l *Log) rotateLocked() error {
 // sealLocked syncs the active segment, and adds its listing to b.
 func (l *Log) sealLocked(w *writer, b *pebble.Batch) {
 	w.sync()
+	w.replaceDraftIfIdle()
 	l.catalog.must(b.Set(segmentKey(w.number), segmentValue(w.salt, true, l.listing), nil))
 }
 
@@ -197,9 +198,12 @@ func (l *Log) Verify() error {
 	defer l.tidier.mu.Unlock()
 	l.appending.Lock() // and none is written
 	defer l.appending.Unlock()
-	l.Sync()
+	if w := l.active.Load(); w != nil {
+		w.sync()
+		w.replaceDraftIfIdle()
+	}
 	for _, s := range l.files.list() {
-		if _, err := l.files.scan(s); err != nil {
+		if _, err := l.files.scan(s, testimony{}); err != nil {
 			return err
 		}
 	}

@@ -83,9 +83,12 @@ type listed struct {
 }
 
 // read reads and checks, and changes no file.
-func (r *recovery) read() error {
+func (r *recovery) read() (err error) {
+	if r.testimony, err = readWitness(r.files.fs, r.witness.path); err != nil {
+		return err
+	}
 	var last *listed
-	err := r.catalog.load(r.cuts, func(number, salt uint64, sealed bool, listing []byte) error {
+	err = r.catalog.load(r.cuts, func(number, salt uint64, sealed bool, listing []byte) error {
 		before := last
 		last = &listed{segment{number: number, salt: salt, sealed: sealed}, slices.Clone(listing)}
 		switch {
@@ -102,16 +105,13 @@ func (r *recovery) read() error {
 	if err != nil {
 		return err
 	}
-	if r.testimony, err = readWitness(r.files.fs, r.witness.path); err != nil {
-		return err
-	}
 	r.lost = cmp.Or(r.lost, r.testimony.contradicts(r.files, r.catalog.durable.Load()))
 	return r.findUnlisted()
 }
 
 // addNewest adds the newest segment with the records that its file has.
 func (r *recovery) addNewest(s *listed) error {
-	found, err := r.files.scan(&s.segment)
+	found, err := r.files.scan(&s.segment, r.testimony)
 	if err != nil {
 		return err
 	}

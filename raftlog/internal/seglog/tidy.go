@@ -74,12 +74,22 @@ func (t *tidier) stopping() bool {
 }
 
 // Tidy drops the segments without live records, empties and drops sparse ones, and removes spares that
-// nobody has needed. A Log calls it by itself.
+// nobody has needed. It also gives an idle log its last receipt. A Log calls it by itself.
 func (l *Log) Tidy(now time.Time) {
 	l.tidier.mu.Lock()
 	defer l.tidier.mu.Unlock()
+	l.replaceDraft()
 	if err := l.tidyLocked(now); err != nil {
 		l.catalog.db.Fail(fmt.Errorf("free the space of deleted records: %w", err))
+	}
+}
+
+// replaceDraft writes the receipt of the last group, so that finding damage to that group no longer depends on the witness.
+func (l *Log) replaceDraft() {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if w := l.active.Load(); w != nil {
+		w.replaceDraftIfIdle()
 	}
 }
 

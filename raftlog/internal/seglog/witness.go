@@ -99,12 +99,12 @@ type witness struct {
 	buf  [witnessLen]byte
 }
 
-// sawRecords notes that a segment is on disk up to end.
-func (w *witness) sawRecords(segment, salt uint64, end uint32) {
+// sawRecords notes that a segment is on disk up to end, and reports whether the file now says so.
+func (w *witness) sawRecords(segment, salt uint64, end uint32) (written bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.says.segment, w.says.salt, w.says.end = segment, salt, end
-	w.updateLocked()
+	return w.updateLocked()
 }
 
 // sawCommit notes that a commit of the catalog is on disk.
@@ -115,10 +115,9 @@ func (w *witness) sawCommit(serial uint64) {
 	w.updateLocked()
 }
 
-func (w *witness) updateLocked() {
-	if !w.held.Load() {
-		_ = w.writeLocked(w.says) // the log does not need the witness, and one that is behind does no harm
-	}
+// updateLocked drops the error of its write: the log does not need the witness, and one that is behind does no harm.
+func (w *witness) updateLocked() (written bool) {
+	return !w.held.Load() && w.writeLocked(w.says) == nil
 }
 
 func (w *witness) writeLocked(t testimony) error {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/base/directfs"
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/wire"
 )
@@ -14,10 +15,11 @@ import (
 const (
 	// fillBytes is the greatest number of zeros that a fill writes. It ends at a multiple of it.
 	fillBytes = 256 << 10
-	// smallGroup is the mean size of groups up to which a file is filled.
+	// smallGroup is the mean size of groups up to which a file is filled, and written in whole pages.
 	smallGroup = 16 << 10
 	// maxBuffer is the capacity above which the buffer of a group is not used again.
 	maxBuffer = 8 << 20
+	pageBytes = directfs.PageBytes
 )
 
 var (
@@ -54,8 +56,11 @@ type writer struct {
 	busy     *group // is being flushed, or nil
 	flushing bool   // a goroutine flushes, or is about to
 
-	// The goroutine that flushes owns these.
-	meanGroup int // bytes, a moving average
+	// The goroutine that flushes owns these. While no group waits, the holder of Log.appending does.
+	meanGroup int    // bytes, a moving average
+	tail      []byte // the segment from the start of a page to the end of the last receipt, which begins in that page
+	draftAt   int64  // offset at which the file has a draft in place of that receipt, or 0
+	pages     []byte // buffer of writePages
 	receipt   [receiptLen]byte
 }
 
@@ -149,13 +154,13 @@ func (w *writer) flush() (then []func()) {
 	w.end += receiptLen
 	w.mu.Unlock()
 
-	if err := w.write(*g.frames, g.end); err != nil {
-		w.fail(fmt.Errorf("write segment %s: %w", fileName(w.number), err))
-	}
+	w.must(w.write(*g.frames, g.end))
 	if *g.frames = (*g.frames)[:0]; cap(*g.frames) <= maxBuffer {
 		buffers.Put(g.frames)
 	}
-	w.witness.sawRecords(w.number, w.salt, g.end)
+	if written := w.witness.sawRecords(w.number, w.salt, g.end); !written {
+		w.must(w.replaceDraft()) // nothing would confirm the draft
+	}
 	w.synced.Store(g.end)
 	w.records.Store(recordsAt(w.number, g.end))
 
@@ -169,24 +174,96 @@ func (w *writer) flush() (then []func()) {
 	return g.then
 }
 
-// write writes frames, which reach to end, syncs them, and writes their receipt.
+// must ends the process if a write or a sync has failed.
+func (w *writer) must(err error) {
+	if err != nil {
+		w.fail(fmt.Errorf("write segment %s: %w", fileName(w.number), err))
+	}
+}
+
+// write writes and syncs frames, which reach to end. Their receipt or its draft follows them.
 func (w *writer) write(frames []byte, end uint32) error {
-	if _, err := w.file.Write(frames); err != nil {
+	w.meanGroup += (len(frames) - w.meanGroup) / 16
+	from := int64(end) - int64(len(frames)+len(w.tail))
+	to := (int64(end) + receiptLen + pageBytes - 1) / pageBytes * pageBytes
+	small := len(frames) > 0 && w.meanGroup <= smallGroup && to-from <= directfs.MaxWriteBytes
+	if small && to <= w.size.Load() {
+		return w.writePages(frames, end, from, to)
+	}
+	return w.writeBytes(frames, end)
+}
+
+// writePages overwrites the whole pages between the offsets from and to, which directfs does in one request to the disk.
+//
+//	from                                  end          to
+//	| older frames | last receipt | frames | draft | zeros |
+//	 `---------- tail -----------'
+func (w *writer) writePages(frames []byte, end uint32, from, to int64) error {
+	putReceipt(w.receipt[:], w.salt, end, w.serial.Load())
+	invertChecksum(w.receipt[:])
+	b := append(w.pages[:0], w.tail...)
+	b = append(b, frames...)
+	b = append(b, w.receipt[:]...)
+	w.pages = append(b, zeros[:int(to-from)-len(b)]...)
+	if _, err := w.file.WriteAt(w.pages, from); err != nil {
 		return err
 	}
-	w.meanGroup += (len(frames) - w.meanGroup) / 16
+	w.draftAt = int64(end)
+	return w.syncGroup(frames, end)
+}
+
+// writeBytes writes only the new bytes, and the receipt at once. The file grows if necessary.
+func (w *writer) writeBytes(frames []byte, end uint32) error {
+	if err := w.replaceDraft(); err != nil {
+		return err
+	}
+	if _, err := w.file.WriteAt(frames, int64(end)-int64(len(frames))); err != nil {
+		return err
+	}
 	if need := int64(end) + receiptLen; need > w.size.Load() {
 		w.size.Store(need)
 		w.fill(int64(end), need)
 	}
+	if err := w.syncGroup(frames, end); err != nil {
+		return err
+	}
+	_, err := w.file.WriteAt(w.receipt[:], int64(end))
+	return err
+}
+
+// syncGroup syncs the frames that were just written, makes their receipt, and moves the tail up to it.
+func (w *writer) syncGroup(frames []byte, end uint32) error {
 	if !mutant.LogNoSync {
 		if err := w.file.SyncData(); err != nil {
 			return fmt.Errorf("sync: %w", err)
 		}
 	}
 	putReceipt(w.receipt[:], w.salt, end, w.serial.Load())
-	_, err := w.file.Write(w.receipt[:])
+	inPage := int(end % pageBytes)
+	b := append(w.tail, frames[max(0, len(frames)-inPage):]...)
+	w.tail = append(append(b[:0], b[len(b)-inPage:]...), w.receipt[:]...)
+	return nil
+}
+
+// replaceDraft writes the last receipt if the file has only its draft.
+func (w *writer) replaceDraft() error {
+	if w.draftAt == 0 {
+		return nil
+	}
+	_, err := w.file.WriteAt(w.receipt[:], w.draftAt)
+	w.draftAt = 0
 	return err
+}
+
+// replaceDraftIfIdle calls replaceDraft unless a group waits, whose write does the same. The caller
+// holds Log.appending, so that no group begins meanwhile.
+func (w *writer) replaceDraftIfIdle() {
+	w.mu.Lock()
+	idle := w.newestLocked() == nil
+	w.mu.Unlock()
+	if idle {
+		w.must(w.replaceDraft())
+	}
 }
 
 // vouch ends the file with a receipt of the newest serial, and syncs it. All groups must be flushed.

@@ -1,0 +1,121 @@
+package directfs
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// createDirect returns a synced file of zeros on the real disk. It skips the test if the system has no device for it.
+func createDirect(t *testing.T, size int) (*file, *aio) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	created, err := Default.Create(path, Category)
+	check(t, err)
+	t.Cleanup(func() { check(t, created.Close()) })
+	f, ok := created.(*file)
+	if !ok {
+		_, err := openDevice(created, path)
+		t.Skipf("no AIO or no O_DIRECT here: %v", err)
+	}
+	_, err = f.Write(make([]byte, size))
+	check(t, errors.Join(err, f.SyncData()))
+	return f, f.device.(*aio)
+}
+
+// TestReadersSeeDirectWrites mixes direct and cached writes, while another goroutine keeps pulling the pages into the cache.
+func TestReadersSeeDirectWrites(t *testing.T) {
+	want := make([]byte, 8*PageBytes)
+	f, a := createDirect(t, len(want))
+	stop := make(chan struct{})
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	defer close(stop)
+	reader.Go(func() {
+		for {
+			select {
+			case <-stop:
+				return
+			default:
+				_, _ = os.ReadFile(a.path)
+			}
+		}
+	})
+	rng := rand.New(rand.NewPCG(1, 2))
+	for step := range 200 {
+		at, n, direct := rng.IntN(6)*PageBytes, (1+rng.IntN(2))*PageBytes, step%5 != 0
+		if !direct {
+			at, n = at+7, 100
+		}
+		copy(want[at:], bytes.Repeat([]byte{byte(step + 1)}, n))
+		_, err := f.WriteAt(want[at:at+n], int64(at))
+		if check(t, err); f.dirty == direct {
+			t.Fatalf("step %d: dirty is %v after a write of %d bytes", step, f.dirty, n)
+		}
+		check(t, f.SyncData())
+		if got, err := os.ReadFile(a.path); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("step %d: a reader does not see the write: %v", step, err)
+		}
+	}
+}
+
+// TestKernelRefuses provokes real refusals. The pages must reach the file all the same.
+func TestKernelRefuses(t *testing.T) {
+	for name, spoil := range map[string]func(*aio) (undo func()){
+		"no context": func(a *aio) func() {
+			context := a.context
+			a.context = 1
+			return func() { a.context = context }
+		},
+		"misaligned": func(a *aio) func() { // gives the error of a disk with larger sectors
+			a.pages = a.pages[1:]
+			return func() {}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, a := createDirect(t, PageBytes)
+			defer spoil(a)()
+			page := bytes.Repeat([]byte{1}, PageBytes)
+			_, err := f.WriteAt(page, 0)
+			check(t, errors.Join(err, f.SyncData()))
+			if got, err := os.ReadFile(a.path); err != nil || !bytes.Equal(got, page) || !f.noWrites {
+				t.Errorf("written: %v, refused: %v, %v", bytes.Equal(got, page), f.noWrites, err)
+			}
+		})
+	}
+}
+
+// TestFailedCompletion checks that the error number in a completion reaches the caller.
+func TestFailedCompletion(t *testing.T) {
+	f, a := createDirect(t, PageBytes)
+	full, err := unix.Open("/dev/full", unix.O_WRONLY|unix.O_CLOEXEC, 0)
+	check(t, err)
+	check(t, errors.Join(unix.Dup3(full, a.direct, unix.O_CLOEXEC), unix.Close(full)))
+	_, err = f.WriteAt(make([]byte, PageBytes), 0)
+	if f.noWrites {
+		t.Skip("this kernel has no AIO for /dev/full")
+	}
+	if !errors.Is(err, unix.ENOSPC) {
+		t.Errorf("got %v, want ENOSPC", err)
+	}
+}
+
+// TestContextIsReused checks that files that follow each other do not use up fs.aio-max-nr.
+func TestContextIsReused(t *testing.T) {
+	seen := make(map[uintptr]bool)
+	for range 3 {
+		t.Run("file", func(t *testing.T) {
+			_, a := createDirect(t, PageBytes)
+			seen[a.context] = true
+		})
+	}
+	if len(seen) > 1 {
+		t.Errorf("three files have used %d contexts", len(seen))
+	}
+}
