@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -141,6 +142,46 @@ func TestHangingSegment(t *testing.T) {
 		t.Errorf("the term is on disk before the records: %v", err)
 	case <-time.After(20 * time.Second):
 		t.Error("the sync is not reported")
+	}
+}
+
+// TestHangingPageWrite checks that a hanging write of whole pages is reported. On Linux, that write is also the sync.
+func TestHangingPageWrite(t *testing.T) {
+	t.Parallel()
+	release, slow := make(chan struct{}), make(chan struct{})
+	var once sync.Once
+	var hang atomic.Bool
+	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if hang.Load() && op.Kind == errorfs.OpFileWriteAt && op.Offset == 0 && strings.HasSuffix(op.Path, ".seg") {
+			<-release
+		}
+		return nil
+	}))
+	db := mustOpen(t, fs, Options{
+		Segments: true, SlowAfter: 100 * time.Millisecond,
+		Events: disk.Events{Slow: func(op string, _ time.Duration) {
+			if strings.HasPrefix(op, "write ") && strings.HasSuffix(op, ".seg") {
+				once.Do(func() { close(slow) })
+			}
+		}},
+	})
+	defer closeDB(t, db)
+	defer close(release)
+	storeLogs(t, db.Store(1), commands(1, 1, 1)) // fills the segment with zeros
+	hang.Store(true)
+	synced := make(chan struct{})
+	if err := db.Store(1).StoreLogsSoon(commands(2, 2, 1), func() { close(synced) }); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-slow:
+		if db.SyncPending() == 0 {
+			t.Error("no sync is pending")
+		}
+	case <-synced:
+		t.Error("the record is synced without a write of its page")
+	case <-time.After(20 * time.Second):
+		t.Error("the write is not reported")
 	}
 }
 

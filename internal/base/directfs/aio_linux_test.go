@@ -91,18 +91,12 @@ func TestKernelRefuses(t *testing.T) {
 	}
 }
 
-// TestFailedCompletion checks that the error number in a completion reaches the caller.
+// TestFailedCompletion writes from an address without memory. The kernel accepts that request, and reports the error at its end.
 func TestFailedCompletion(t *testing.T) {
-	f, a := createDirect(t, PageBytes)
-	full, err := unix.Open("/dev/full", unix.O_WRONLY|unix.O_CLOEXEC, 0)
-	check(t, err)
-	check(t, errors.Join(unix.Dup3(full, a.direct, unix.O_CLOEXEC), unix.Close(full)))
-	_, err = f.WriteAt(make([]byte, PageBytes), 0)
-	if f.noWrites {
-		t.Skip("this kernel has no AIO for /dev/full")
-	}
-	if !errors.Is(err, unix.ENOSPC) {
-		t.Errorf("got %v, want ENOSPC", err)
+	_, a := createDirect(t, PageBytes)
+	_, err := a.do(iocb{opcode: cmdPwrite, fd: uint32(a.direct), buf: PageBytes, length: PageBytes})
+	if !errors.Is(err, unix.EFAULT) || errors.Is(err, errRefused) {
+		t.Errorf("got %v, want EFAULT from the completion", err)
 	}
 }
 
