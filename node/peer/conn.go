@@ -25,6 +25,8 @@ type conn struct {
 	done chan struct{} // closed by fail
 	left chan struct{} // closed when the other node has answered our leave frame
 
+	socket *socket // below nc; if it is nil, only the writer writes
+
 	// Used by the reading goroutine alone.
 	bytes   byteArena
 	words   wordArena
@@ -39,6 +41,9 @@ type conn struct {
 	idling bool        // idle is running
 	queues [queueCount]sendQueue
 	share  account.Share // of the bytes in the queue of calls
+	// While the writer is idle, the sender of a small Raft frame writes it: see sendRaft.
+	sending    bool // a sender writes, and the writer must wait
+	unfinished bool // the writer must drain the socket, because a sender's write was incomplete
 	// Requests of ours that the other node has yet to answer.
 	pending    requestTable
 	outCalls   int                   // how many of them are calls, those in outBlocked excepted
@@ -84,6 +89,7 @@ var (
 func (p *Peers) run(nc net.Conn, who identity, attached func()) {
 	c := &conn{p: p, l: p.link(who.node), nc: nc, peer: who, done: make(chan struct{}), left: make(chan struct{}),
 		outWrites: map[uint32]int{}, outBlocked: map[*call.Call]uint64{}, inBlocked: map[uint64]*call.Call{}, since: time.Now()}
+	c.socket = socketOf(nc)
 	c.queues[raftQueue].wide = raftBurst
 	c.wake = sync.NewCond(&c.mu)
 	c.idle = time.AfterFunc(time.Hour, c.flushLazy)

@@ -213,6 +213,7 @@ func (p *Peers) accepted(nc net.Conn) {
 		defer p.mu.Unlock()
 		p.unproved.Leave(socket)
 	}
+	nc = newSocket(nc)
 	if p.cfg.TLS != nil {
 		nc = secure.Server(nc, p.cfg.TLS.Server())
 	}
@@ -298,6 +299,7 @@ func (p *Peers) dial(ctx context.Context, addr string, kind purpose, target stri
 	if err != nil {
 		return nil, identity{}, err
 	}
+	nc = newSocket(nc)
 	if p.cfg.TLS != nil {
 		nc = secure.Client(nc, p.cfg.TLS.Client())
 	}

@@ -26,6 +26,9 @@ const burst = frameSize + partSize
 // waits behind them, so it gets the greater share of each write.
 const raftBurst = 4 * partSize
 
+// maxSenderWrite is the most bytes that the sender of a Raft frame writes itself.
+const maxSenderWrite = 16 << 10
+
 // keepBuffer is the largest buffer that a send queue keeps once it is empty. A larger
 // one is exchanged for one of this size, so that the queue does not grow from nothing again.
 const keepBuffer = sizes.Burst
@@ -153,6 +156,32 @@ func (c *conn) send(queue int, f outFrame) {
 	c.queued(queue, f.lazy)
 }
 
+// sendRaft is send for raftQueue. If the writer is idle and the frame is small, the caller writes it, which
+// saves waking the writer. That write never waits for the other node: the writer takes over the bytes
+// that do not fit into the socket. The caller holds mu, which sendRaft releases during the write.
+func (c *conn) sendRaft(f outFrame) {
+	q := &c.queues[raftQueue]
+	q.append(&f)
+	idle := !c.flush && !c.sending // flush stays set until the writer has written everything
+	if f.lazy || !idle || c.socket == nil || q.waiting() > maxSenderWrite {
+		c.queued(raftQueue, f.lazy)
+		return
+	}
+	b := q.cut()
+	c.sending, c.flush = true, q.waiting() > 0
+	c.mu.Unlock()
+
+	complete := c.socket.tryWrite(c.nc, b)
+	c.bytesOut.Add(uint64(len(b)))
+	c.writes.Add(1)
+
+	c.mu.Lock()
+	c.sending, c.unfinished = false, !complete
+	if c.flush = c.flush || c.unfinished; c.flush {
+		c.wake.Signal()
+	}
+}
+
 // sendEncoded is send for a large frame that was encoded before its request number was known. If encoded is nil, f is encoded now.
 func (c *conn) sendEncoded(queue int, f outFrame, encoded []byte) {
 	if encoded == nil {
@@ -208,7 +237,7 @@ func (c *conn) full(queue int) bool { return c.queues[queue].waiting() >= c.p.cf
 // awaitFrames waits for a frame that is to be written now, or for the end of the connection. Then it lets the
 // goroutines run that are ready, because their frames can share the write. The caller holds mu.
 func (c *conn) awaitFrames() {
-	for c.cause == nil && !c.flush {
+	for c.cause == nil && (!c.flush || c.sending) {
 		c.wake.Wait()
 	}
 	c.mu.Unlock()
@@ -221,13 +250,23 @@ func (c *conn) write() {
 	var parts [queueCount][]byte
 	for {
 		c.mu.Lock()
-		c.flush = c.flush && c.queues[raftQueue].waiting()+c.queues[callQueue].waiting()+c.queues[appendQueue].waiting() > 0
-		if c.cause == nil && !c.flush {
+		waiting := c.queues[raftQueue].waiting() + c.queues[callQueue].waiting() + c.queues[appendQueue].waiting()
+		c.flush = c.flush && (waiting > 0 || c.unfinished)
+		if c.cause == nil && (!c.flush || c.sending) {
 			c.awaitFrames()
 		}
 		if c.cause != nil {
 			c.mu.Unlock()
 			return
+		}
+		if c.unfinished {
+			c.unfinished = false
+			c.mu.Unlock()
+			if err := c.socket.drain(); err != nil {
+				c.fail(fmt.Errorf("write: %w", err))
+				return
+			}
+			continue
 		}
 		bufs := net.Buffers(parts[:0])
 		for i := range c.queues {

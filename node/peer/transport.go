@@ -280,7 +280,11 @@ func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
 		return 0, fmt.Errorf("%w: %d", ErrQueueFull, c.queues[queue].waiting())
 	}
 	f.request = c.pending.add(pendingRequest{rpc: w})
-	c.sendEncoded(queue, f, large)
+	if large != nil {
+		c.sendEncoded(queue, f, large)
+	} else {
+		c.sendRaft(f)
+	}
 	return f.request, nil
 }
 
@@ -433,6 +437,6 @@ func (c *conn) answerRPC(f frame, a raft.RPCResponse, lazy bool) {
 	}
 	// Answers are small, and there is at most one for each request, so they are queued
 	// even when the queue is full.
-	c.send(raftQueue, outFrame{typ: f.typ | answer, shard: f.shard, request: f.request, lazy: lazy,
+	c.sendRaft(outFrame{typ: f.typ | answer, shard: f.shard, request: f.request, lazy: lazy,
 		payload: func(b []byte) []byte { return appendRPCAnswer(b, a) }})
 }
