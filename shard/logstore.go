@@ -46,7 +46,8 @@ type watchedLog struct {
 	scarce   func() bool // Config.Scarce
 	observer logObserver
 
-	leads     func() bool   // whether Raft leads now; asked on Raft's goroutine
+	leads     func() bool // whether Raft leads now; asked on Raft's goroutine
+	end       logEnd
 	unsynced  unsynced      // writes that are not on disk yet
 	writingNS atomic.Int64  // when the write that Raft waits for began, on the stopwatch; 0 when there is none
 	appends   atomic.Uint64 // writes since the instance began
@@ -104,6 +105,7 @@ func (w *watchedLog) StoreLogs(logs []*raft.Log) error {
 	}
 	w.epochs.add(logs...)
 	w.appends.Add(1)
+	w.end.moveTo(logs[len(logs)-1].Index)
 	w.observer.appended()
 	if w.account(logs) {
 		w.observer.overfull()

@@ -143,6 +143,7 @@ func (s *supervisor) start() (*instance, error) {
 	if inst.trans, err = newEndpoint(s.cfg.Transport(), needs, s.parts.news, s.replicates); err != nil {
 		return nil, err
 	}
+	inst.trans.logEnd = &inst.log.end
 	inst.trans.onDisk, inst.trans.rest, inst.trans.askAgain = inst.log.unsynced.bound, s.rest, s.askAgain
 	return inst, s.launch(inst, needs, (founded || begotten) && s.cfg.callsElection())
 }

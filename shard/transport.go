@@ -19,7 +19,7 @@ import (
 var errEnded = errors.New("shard: the raft instance has ended")
 
 // endpoint is the transport of one Raft instance. It adds these rules to the transport
-// that it wraps, and those of rest.go, prevote.go and inbox.go.
+// that it wraps, and those of rest.go, ping.go, prevote.go and inbox.go.
 //
 // Heartbeats go through Raft's main loop. On a fast path beside the loop, a heartbeat
 // could raise the term just between the loop's check that it leads and its stamping of
@@ -45,6 +45,7 @@ type endpoint struct {
 	reach   reacher // nil: nothing waits
 	needs   *retention
 	news    *announcer
+	logEnd  *logEnd
 	// wanted reports whether this replica leads in a term and replicates to a node.
 	wanted func(node string, term uint64) bool
 	// onDisk returns the last index up to which this replica's log is on its disk. A message
@@ -85,12 +86,6 @@ func (e *endpoint) connections(node string) uint64 {
 	return 0
 }
 
-// prompt is a transport that may hold AppendEntries without records back for a while, and
-// sends them at once on request.
-type prompt interface {
-	Announce(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error
-}
-
 // reachFor is how long a message waits for a node before endpoint checks again whether
 // the message is still wanted.
 const reachFor = time.Second
@@ -116,6 +111,7 @@ func newEndpoint(t raft.Transport, needs *retention, news *announcer, wanted fun
 	r, _ := t.(reacher)
 	return &endpoint{
 		Transport: t, preVote: p, reach: r, needs: needs, news: news, wanted: wanted, checked: make(chan raft.RPC),
+		logEnd:   new(logEnd),
 		onDisk:   func() uint64 { return math.MaxUint64 },
 		rest:     func(*raft.AppendEntriesRequest, time.Duration) {},
 		askAgain: func(string, *raft.RequestPreVoteRequest) bool { return false },
@@ -200,6 +196,9 @@ func (e *endpoint) append(id raft.ServerID, target raft.ServerAddress, args *raf
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, shownBy(args))
 	if !mutant.CommitUnclamped {
 		args.LeaderCommitIndex = min(args.LeaderCommitIndex, e.onDisk())
+	}
+	if len(args.Entries) == 0 && !isHeartbeat(args) {
+		return e.ping(id, target, args, resp)
 	}
 	return e.Transport.AppendEntries(id, target, args, resp)
 }
