@@ -36,7 +36,7 @@ func (a *applier) defers(logs []*raft.Log) bool {
 	for _, l := range logs {
 		bytes += len(l.Data)
 	}
-	return allowed && !a.still && a.now.Index > 0 && bytes <= writeback.SmallBytes/2
+	return allowed && !a.still && a.now.Index > 0 && bytes <= writeback.SmallBytes/4
 }
 
 // newView returns a view of the state with all records that were applied.

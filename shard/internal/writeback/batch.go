@@ -14,9 +14,9 @@ import (
 // A batch that exceeds one of these bounds goes on without the cache.
 const (
 	// SmallBytes bounds the writes of a batch, and the values that it reads into the cache one by one.
-	SmallBytes = 32 << 10
+	SmallBytes = 128 << 10
 	// maxChanged bounds the keys that it writes.
-	maxChanged = 256
+	maxChanged = 512
 	// maxIterators bounds its iterators, because each one searches all unwritten keys.
 	maxIterators = 64
 )
@@ -39,7 +39,7 @@ type Batch struct {
 func (c *Cache) Begin(small bool) (*Batch, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !small {
+	if small = !c.bypass.takes() && small; !small {
 		_ = c.releaseLocked() // sets c.err
 	}
 	if c.err != nil {
@@ -69,6 +69,7 @@ func (b *Batch) enlarge() error {
 	if err != nil {
 		return err
 	}
+	c.bypass.note(int(b.log.Count()), len(b.changed))
 	b.forgetChanged()
 	b.large = pebblekv.NewBatch(c.cfg.DB.NewIndexedBatch())
 	return b.large.B.Apply(b.log, nil)
@@ -230,6 +231,7 @@ func (b *Batch) Commit(work time.Duration) error {
 		return c.err
 	}
 	c.work += work
+	before := len(c.dirty)
 	for _, e := range b.changed {
 		c.setCommitted(e, e.next)
 		if !e.dirty {
@@ -237,6 +239,7 @@ func (b *Batch) Commit(work time.Duration) error {
 		}
 		e.dirty, e.changed, e.next = true, false, version{}
 	}
+	c.bypass.note(int(b.log.Count()), len(c.dirty)-before)
 	b.forgetChanged()
 	if b.urgent || len(c.dirty) >= maxDirty {
 		return c.writeBackLocked()
@@ -250,11 +253,11 @@ func (b *Batch) Close() {
 	if b.isLarge() {
 		b.large.B.Close()
 	}
+	dropped := len(b.changed) > 0
+	b.forgetChanged()
 	if b.log != nil {
 		b.log.Close()
 	}
-	dropped := len(b.changed) > 0
-	b.forgetChanged()
 	*b = Batch{cache: c, changed: b.changed}
 	c.mu.Lock()
 	defer c.mu.Unlock()

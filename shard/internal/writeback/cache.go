@@ -10,9 +10,9 @@ import (
 
 const (
 	// maxDirty is the number of unwritten keys at which a commit writes them back. It is small, because clients wait meanwhile.
-	maxDirty = 256
+	maxDirty = 1024
 	// maxBytes is the memory at which a commit empties the cache.
-	maxBytes = 256 << 10
+	maxBytes = 1 << 20
 	// entryBytes is the memory of an entry beside its key and its value.
 	entryBytes = 128
 )
@@ -39,6 +39,7 @@ type Cache struct {
 	batch   Batch
 	entries map[string]*entry
 	bytes   int // of entries
+	bypass  bypass
 
 	mu    sync.Mutex    // held during a write-back, so that commits to Pebble keep their order
 	open  bool          // whether a batch is open; guarded by mu, as all below

@@ -246,9 +246,12 @@ func TestWritesThatReachPebble(t *testing.T) {
 	lease := []byte("lease")
 	get := func(b *Batch) error { _, _, err := b.Get(lease); return err }
 	del := func(b *Batch) error { return b.Delete(lease) }
-	var many []func(*Batch) error
+	var many, scattered []func(*Batch) error
 	for i := range maxDirty {
-		many = append(many, set(fmt.Sprint(i), "v"))
+		many = append(many, set(fmt.Sprint(i), "v"), set("0", "v"))
+	}
+	for i := range judgedKeys + bypassBatches + 1 {
+		scattered = append(scattered, set(fmt.Sprint(i), "v"))
 	}
 	for _, c := range []struct {
 		name          string
@@ -260,7 +263,8 @@ func TestWritesThatReachPebble(t *testing.T) {
 		{"perhaps old, and deleted", []func(*Batch) error{set("lease", "1"), del}, 0, 1},
 		{"urgent", []func(*Batch) error{set("k", "1"), set("!", "1"), set("k", "2")}, 2, 3},
 		{"large", []func(*Batch) error{set("k", "1"), set("l", strings.Repeat("v", SmallBytes))}, 2, 2},
-		{"many", many, maxDirty, maxDirty},
+		{"many", many, maxDirty, maxDirty + 1},
+		{"scattered", scattered, judgedKeys + bypassBatches, judgedKeys + bypassBatches + 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			db := openDB(t, false)
