@@ -16,7 +16,6 @@ import (
 // iocb, ioEvent and these constants are those of linux/aio_abi.h.
 const (
 	cmdPwrite = 1
-	cmdFdsync = 3
 	flagResfd = 1
 )
 
@@ -39,7 +38,6 @@ type ioEvent struct {
 // aio is a device that has at most one request under way.
 type aio struct {
 	path    string
-	cached  uint32   // descriptor of the vfs.File, which its owner closes
 	direct  int      // descriptor with O_DIRECT and O_DSYNC
 	eventFD int      // signalled at the end of each request
 	event   *os.File // eventFD in the runtime's poller
@@ -63,7 +61,7 @@ func openDevice(f vfs.File, path string) (_ device, err error) {
 	if fs.Type != unix.EXT4_SUPER_MAGIC && fs.Type != unix.XFS_SUPER_MAGIC {
 		return nil, errors.ErrUnsupported
 	}
-	a := &aio{path: path, cached: uint32(f.Fd()), pages: alignedBytes(MaxWriteBytes)}
+	a := &aio{path: path, pages: alignedBytes(MaxWriteBytes)}
 	a.requests[0] = &a.request
 	if a.direct, err = unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC|unix.O_DIRECT|unix.O_DSYNC, 0); err != nil {
 		return nil, err
@@ -106,19 +104,10 @@ func (a *aio) write(pages []byte, offset int64) (int, error) {
 	if errors.Is(err, unix.EINVAL) && a.context != 0 { // the sectors of the disk are larger than a page
 		err = errRefused
 	}
-	return n, a.pathError("write", err)
-}
-
-func (a *aio) syncData() error {
-	_, err := a.do(iocb{opcode: cmdFdsync, fd: a.cached})
-	return a.pathError("fdatasync", err)
-}
-
-func (a *aio) pathError(op string, err error) error {
-	if err == nil {
-		return nil
+	if err != nil {
+		return 0, &os.PathError{Op: "write", Path: a.path, Err: err}
 	}
-	return &os.PathError{Op: op, Path: a.path, Err: err}
+	return n, nil
 }
 
 // do submits a request, parks the goroutine until the request has ended, and returns its result.

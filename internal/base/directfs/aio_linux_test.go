@@ -19,9 +19,9 @@ func createDirect(t *testing.T, size int) (*file, *aio) {
 	created, err := Default.Create(path, Category)
 	check(t, err)
 	t.Cleanup(func() { check(t, created.Close()) })
-	f, ok := created.(*file)
-	if !ok {
-		_, err := openDevice(created, path)
+	f := created.(*file)
+	if f.traffic = alwaysDense; !f.hasDevice() {
+		_, err := f.open()
 		t.Skipf("no AIO or no O_DIRECT here: %v", err)
 	}
 	_, err = f.Write(make([]byte, size))
@@ -84,8 +84,8 @@ func TestKernelRefuses(t *testing.T) {
 			page := bytes.Repeat([]byte{1}, PageBytes)
 			_, err := f.WriteAt(page, 0)
 			check(t, errors.Join(err, f.SyncData()))
-			if got, err := os.ReadFile(a.path); err != nil || !bytes.Equal(got, page) || !f.noWrites {
-				t.Errorf("written: %v, refused: %v, %v", bytes.Equal(got, page), f.noWrites, err)
+			if got, err := os.ReadFile(a.path); err != nil || !bytes.Equal(got, page) || !f.refused {
+				t.Errorf("written: %v, refused: %v, %v", bytes.Equal(got, page), f.refused, err)
 			}
 		})
 	}

@@ -1,17 +1,18 @@
 // Package directfs is the operating system's file system, with syncs that hold no thread.
 //
 // A goroutine that waits in fdatasync keeps its thread, and the runtime wakes another thread to
-// run the other goroutines. A file of [Category] instead hands its requests to Linux AIO, and the
-// goroutine waits in the runtime's poller, as it does for a socket. A small WriteAt of whole pages
-// bypasses the page cache and is on disk when it returns, so the SyncData after it has nothing to do.
+// run the other goroutines. While small writes of whole pages follow each other closely, a file of [Category]
+// instead hands them to Linux AIO, and the goroutine waits in the runtime's poller, as it does for a socket. Such a
+// WriteAt bypasses the page cache and is on disk when it returns, so the SyncData after it has nothing to do.
 //
 // Such a file keeps the promises of any vfs.File, and has no further methods. Wrappers that report
 // slow disks or inject faults therefore go on top of [Default], and see every write and every sync.
-// Where AIO or O_DIRECT is missing, the same calls become pwrite and fdatasync.
+// At other times, and where AIO or O_DIRECT is missing, the same calls become pwrite and fdatasync.
 package directfs
 
 import (
 	"errors"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -49,46 +50,46 @@ func (fs directFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.
 
 func (fs directFS) Unwrap() vfs.FS { return fs.FS }
 
-// wrap returns f itself if the system has no device for it. The reason does not matter, because f works without one.
 func wrap(f vfs.File, path string) vfs.File {
-	d, err := openDevice(f, path)
-	if err != nil {
-		return f
-	}
-	return &file{File: f, device: d, dirty: true}
+	return &file{File: f, open: func() (device, error) { return openDevice(f, path) }, dirty: true}
 }
 
 // errRefused means that the system did not begin a request. Unlike a failed request, a refused one may be repeated.
 var errRefused = errors.New("the request was refused")
 
-// device makes the bytes of one file durable. Its methods return when the disk has answered.
+// device writes to one file past the page cache.
 type device interface {
-	// write writes whole pages past the page cache, and returns how many bytes are on disk.
+	// write writes whole pages, and returns how many bytes are on disk when the disk has answered.
 	write(pages []byte, offset int64) (int, error)
-	// syncData is fdatasync.
-	syncData() error
 	close() error
 }
 
 // file sends each write either to the device or to the page cache.
 type file struct {
 	vfs.File
-	device device
+	traffic traffic
 
-	dirty    bool // the page cache may hold changes that no sync has covered
-	noWrites bool // the device has refused a write, and gets no further ones
-	noSyncs  bool // likewise for syncs
+	// The device is opened when it is first needed. Once a process has an AIO context, the kernel takes some 30 ms
+	// longer to close its sockets after a kill, so other nodes notice its death later.
+	open    func() (device, error)
+	device  device
+	refused bool // there is no device, or it has refused a write; the reason does not matter, because the file works without it
+
+	dirty bool // the page cache may hold changes that no sync has covered
 }
 
 // WriteAt implements io.WriterAt. While the file is dirty, whole pages go to the page cache too,
 // because the next sync has to write the cache anyway. So a direct write never meets a dirty page.
 func (f *file) WriteAt(b []byte, offset int64) (int, error) {
 	wholePages := len(b) > 0 && len(b) <= MaxWriteBytes && len(b)%PageBytes == 0 && offset%PageBytes == 0
-	if wholePages && !f.dirty && !f.noWrites {
+	if wholePages {
+		f.traffic.write(time.Now(), len(b))
+	}
+	if wholePages && f.traffic.dense && !f.dirty && f.hasDevice() {
 		n, err := f.device.write(b, offset)
 		switch {
 		case errors.Is(err, errRefused):
-			f.noWrites = true
+			f.refused = true
 		case err != nil || n == len(b):
 			return n, err
 		}
@@ -96,6 +97,15 @@ func (f *file) WriteAt(b []byte, offset int64) (int, error) {
 	}
 	f.dirty = true
 	return f.File.WriteAt(b, offset)
+}
+
+func (f *file) hasDevice() bool {
+	if f.device == nil && !f.refused {
+		var err error
+		f.device, err = f.open()
+		f.refused = err != nil
+	}
+	return !f.refused
 }
 
 func (f *file) Write(b []byte) (int, error) {
@@ -109,18 +119,17 @@ func (f *file) Preallocate(offset, length int64) error {
 }
 
 func (f *file) SyncData() (err error) {
-	if !f.dirty {
-		return nil
-	}
-	if !f.noSyncs {
-		err = f.device.syncData()
-		f.noSyncs = errors.Is(err, errRefused)
-	}
-	if f.noSyncs {
+	if f.dirty {
 		err = f.File.SyncData()
+		f.dirty = err != nil
 	}
-	f.dirty = err != nil
+	f.traffic.synced(time.Now())
 	return err
 }
 
-func (f *file) Close() error { return errors.Join(f.device.close(), f.File.Close()) }
+func (f *file) Close() (err error) {
+	if f.device != nil {
+		err = f.device.close()
+	}
+	return errors.Join(err, f.File.Close())
+}

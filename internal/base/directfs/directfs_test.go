@@ -18,12 +18,23 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// fakeDevice is a device for a file in memory. It notes its calls, and fails as it is told.
+// alwaysDense stays dense, because its averages never come back from where they are.
+var alwaysDense = traffic{dense: true, share: 1e100, bytes: -1e100}
+
+// fakeDevice is a file in memory and its device. It notes the direct writes and the syncs, and fails as it is told.
 type fakeDevice struct {
-	file              vfs.File
-	short             bool
-	writeErr, syncErr error
-	calls             []string
+	vfs.File
+	short                      bool
+	openErr, writeErr, syncErr error
+	calls                      []string
+}
+
+func (d *fakeDevice) open() (device, error) {
+	if d.openErr != nil {
+		d.calls = append(d.calls, "open")
+		return nil, d.openErr
+	}
+	return d, nil
 }
 
 func (d *fakeDevice) write(pages []byte, offset int64) (int, error) {
@@ -34,16 +45,16 @@ func (d *fakeDevice) write(pages []byte, offset int64) (int, error) {
 	if d.short {
 		pages = pages[:512]
 	}
-	n, err := d.file.WriteAt(pages, offset)
-	return n, errors.Join(err, d.file.SyncData())
+	n, err := d.WriteAt(pages, offset)
+	return n, errors.Join(err, d.File.SyncData())
 }
 
-func (d *fakeDevice) syncData() error {
+func (d *fakeDevice) SyncData() error {
 	d.calls = append(d.calls, "sync")
 	if d.syncErr != nil {
 		return d.syncErr
 	}
-	return d.file.SyncData()
+	return d.File.SyncData()
 }
 
 func (*fakeDevice) close() error { return nil }
@@ -51,21 +62,22 @@ func (*fakeDevice) close() error { return nil }
 // TestWriteAndSync writes and syncs twice. After each round, either the bytes survive a power cut, or there is an error.
 func TestWriteAndSync(t *testing.T) {
 	for _, tc := range []struct {
-		name       string
-		device     fakeDevice
-		offset, n  int
-		dirtyFirst bool
-		calls      string
-		err        error
+		name               string
+		device             fakeDevice
+		offset, n          int
+		dirtyFirst, sparse bool
+		calls              string
+		err                error
 	}{
 		{name: "whole pages", offset: PageBytes, n: 2 * PageBytes, calls: "write write"},
+		{name: "few writes", device: fakeDevice{openErr: errRefused}, n: PageBytes, sparse: true, calls: "sync sync"},
 		{name: "odd offset", offset: 1, n: PageBytes, calls: "sync sync"},
 		{name: "odd length", n: 100, calls: "sync sync"},
 		{name: "too long", n: MaxWriteBytes + PageBytes, calls: "sync sync"},
 		{name: "after a cached write", n: PageBytes, dirtyFirst: true, calls: "sync write"},
 		{name: "short write", device: fakeDevice{short: true}, n: PageBytes, calls: "write sync write sync"},
 		{name: "writes refused", device: fakeDevice{writeErr: errRefused}, n: PageBytes, calls: "write sync sync"},
-		{name: "all refused", device: fakeDevice{writeErr: errRefused, syncErr: errRefused}, n: PageBytes, calls: "write sync"},
+		{name: "no AIO", device: fakeDevice{openErr: syscall.ENOSYS}, n: PageBytes, calls: "open sync sync"},
 		{name: "failed write", device: fakeDevice{writeErr: syscall.EIO}, n: PageBytes, calls: "write", err: syscall.EIO},
 		{name: "failed sync", device: fakeDevice{syncErr: syscall.EIO}, n: 100, calls: "sync", err: syscall.EIO},
 		{name: "short on a full disk", device: fakeDevice{short: true, syncErr: syscall.ENOSPC}, n: PageBytes, calls: "write sync", err: syscall.ENOSPC},
@@ -77,8 +89,11 @@ func TestWriteAndSync(t *testing.T) {
 			dir, err := mem.OpenDir("")
 			check(t, err)
 			check(t, errors.Join(dir.Sync(), dir.Close()))
-			tc.device.file = plain
-			f := &file{File: plain, device: &tc.device}
+			tc.device.File = plain
+			f := &file{File: &tc.device, open: tc.device.open}
+			if !tc.sparse {
+				f.traffic = alwaysDense
+			}
 			if tc.dirtyFirst {
 				_, err = f.Write([]byte("x"))
 			}
