@@ -67,7 +67,7 @@ type BackupView struct {
 // BackupView returns the state as it is now. It returns call.ErrMoved after a split.
 func (s *Shard) BackupView() (*BackupView, error) {
 	s.keepRecords(s.Applied())
-	it, err := s.digests.iterator()
+	it, err := s.newIter()
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@ import (
 	"millrace/shard/internal/writeback"
 )
 
-// deferFor is the longest time for which an applied record may be missing in Pebble.
+// deferFor is the time after which the writes of an applied record go to Pebble.
 const deferFor = 500 * time.Millisecond
 
 // deferrable is implemented by a Machine that reads the state only through the batches and views that the shard hands it.
@@ -37,6 +37,14 @@ func (a *applier) defers(logs []*raft.Log) bool {
 		bytes += len(l.Data)
 	}
 	return allowed && !a.still && a.now.Index > 0 && bytes <= writeback.SmallBytes/4
+}
+
+// newIter returns an iterator over the state with all records that were applied.
+func (sh *shared) newIter() (*pebble.Iterator, error) {
+	if err := sh.cache.WriteBack(); err != nil {
+		return nil, err
+	}
+	return sh.cfg.State.NewIter(&pebble.IterOptions{LowerBound: sh.lo, UpperBound: sh.hi})
 }
 
 // newView returns a view of the state with all records that were applied.

@@ -41,6 +41,16 @@ func TestDeferredWritesAreSeen(t *testing.T) {
 				t.Errorf("the export is of index %d, want %d", index, n.shard.Applied())
 			}
 		},
+		"backup": func(int) {
+			v, err := n.shard.BackupView()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer v.Close()
+			if v.Index != n.shard.Applied() {
+				t.Errorf("the backup is of index %d, want %d", v.Index, n.shard.Applied())
+			}
+		},
 		"snapshot": func(int) {
 			if err := n.shard.current.Load().raft.Snapshot().Error(); err != nil {
 				t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 	"hash"
 	"io"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -94,10 +93,7 @@ var errExportStopped = errors.New("the shard's Raft instance ends")
 // writeTables writes the shard's keys to tables. One iterator sees them all at one moment,
 // the applied index among them; it keeps its view even when the range is replaced.
 func (e *export) writeTables(sh *shared, stop <-chan struct{}) (err error) {
-	if err := sh.cache.WriteBack(); err != nil {
-		return err
-	}
-	it, err := sh.cfg.State.NewIter(&pebble.IterOptions{LowerBound: sh.lo, UpperBound: sh.hi})
+	it, err := sh.newIter()
 	if err != nil {
 		return err
 	}

@@ -45,11 +45,7 @@ type Digest struct {
 // Hash returns the digest of the state as it is now. It reads the whole state, unless
 // nothing was applied since the last digest.
 func (s *Shard) Hash(ctx context.Context) (index uint64, sum [sha256.Size]byte, err error) {
-	var d Digest
-	index = s.Applied()
-	if err = s.cache.WriteBack(); err == nil {
-		d, err = s.digests.now(ctx, index)
-	}
+	d, err := s.digests.now(ctx, s.Applied())
 	if err != nil {
 		return 0, sum, fmt.Errorf("shard %d: hash: %w", s.cfg.ID, err)
 	}
@@ -181,12 +177,12 @@ func (d *digester) took(got Digest, err error, took, between time.Duration) {
 // one.
 func (d *digester) now(ctx context.Context, index uint64) (Digest, error) {
 	d.mu.Lock()
-	if d.last.Index == index && index != 0 {
-		defer d.mu.Unlock()
-		return d.last, nil
-	}
-	it, err := d.iterator()
+	last := d.last
 	d.mu.Unlock()
+	if last.Index == index && index != 0 {
+		return last, nil
+	}
+	it, err := d.newIter()
 	if err != nil {
 		return Digest{}, err
 	}
@@ -200,10 +196,6 @@ func (d *digester) now(ctx context.Context, index uint64) (Digest, error) {
 		d.last = got
 	}
 	return got, nil
-}
-
-func (d *digester) iterator() (*pebble.Iterator, error) {
-	return d.cfg.State.NewIter(&pebble.IterOptions{LowerBound: d.lo, UpperBound: d.hi})
 }
 
 // part returns which part of the state the digest at index covers, and its keys. Replicas whose sizes are

@@ -53,7 +53,7 @@ func (d *digester) verify(index uint64) {
 	if d.stopped {
 		return
 	}
-	it, err := d.iterator()
+	it, err := d.newIter() // the applier has written back, so it does not wait
 	if err != nil {
 		d.fatal(fmt.Errorf("shard %d: verify: %w", d.cfg.ID, err))
 		return
