@@ -230,7 +230,7 @@ func (a *applier) runBatch(logs []*raft.Log) (n int, at format.Position, opened 
 		return 0, at, 0, fmt.Errorf("%w: %w", errHalted, err)
 	}
 	defer b.Close()
-	start := a.watch.now() // the work leaves out commits, which may wait for a flush
+	start := a.watch.now() // the work leaves out the commit, which may wait for a flush
 	if n, at, opened, err = a.fill(b, logs); err != nil {
 		return 0, at, 0, err
 	}

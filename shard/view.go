@@ -169,12 +169,10 @@ func (vw *viewer) ready(v kv.Reader, nowMS int64, b Blocked) (ready bool, err er
 func (vw *viewer) stock(key, group string) (n int) {
 	var err error
 	defer vw.survive(&err, func() { n = 0 })
-	b, err := vw.cache.Begin(true) // unlike a view, it leaves the deferred writes in memory
-	if err != nil {
-		return 0
-	}
-	defer b.Close()
-	n, err = vw.blocker.Stock(b, vw.clock.now(), []byte(key), group)
+	err = vw.cache.Read(func(v kv.Reader) (err error) { // the caller holds the mutex of the waits, and a view may wait for the disk
+		n, err = vw.blocker.Stock(v, vw.clock.now(), []byte(key), group)
+		return err
+	})
 	if missIn(err) != nil { // the command of a call will miss too, and have the block loaded
 		return max(n, 1)
 	}

@@ -29,7 +29,7 @@ type Batch struct {
 	large pebblekv.Batch // B is nil while the batch is small
 
 	// While the batch is small:
-	log       *pebble.Batch // has each write in order, so a Mark stays valid when the batch becomes large
+	log       *pebble.Batch // has each write in order, so a Mark stays valid when the batch becomes large; nil in Cache.Read
 	changed   []*entry
 	iterators int
 	urgent    bool
@@ -37,22 +37,54 @@ type Batch struct {
 
 // Begin opens a batch, which the caller closes. A batch that is known to become large saves work with small set to false.
 func (c *Cache) Begin(small bool) (*Batch, error) {
+	if c.bypass.takes() {
+		small = false
+	}
+	if !small {
+		if err := c.Release(); err != nil {
+			return nil, err
+		}
+	}
+	b, err := c.openBatch()
+	switch {
+	case err != nil:
+	case small:
+		b.log = c.cfg.DB.NewBatch()
+	default:
+		b.large = pebblekv.NewBatch(c.cfg.DB.NewIndexedBatch())
+	}
+	return b, err
+}
+
+// Read calls f with the state after all committed batches. It neither causes a write-back nor waits for one.
+// The goroutine that runs the batches may call it between two of them.
+func (c *Cache) Read(f func(kv.Reader) error) error {
+	b, err := c.openBatch()
+	if err != nil {
+		return err
+	}
+	defer c.closeBatch()
+	return f(b)
+}
+
+func (c *Cache) openBatch() (*Batch, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if small = !c.bypass.takes() && small; !small {
-		_ = c.releaseLocked() // sets c.err
-	}
 	if c.err != nil {
 		return nil, c.err
 	}
 	c.open = true
-	b := &c.batch
-	if small {
-		b.log = c.cfg.DB.NewBatch()
-	} else {
-		b.large = pebblekv.NewBatch(c.cfg.DB.NewIndexedBatch())
+	return &c.batch, nil
+}
+
+func (c *Cache) closeBatch() {
+	c.batch = Batch{cache: c, changed: c.batch.changed}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.open = false
+	if c.bytes > 0 && c.timer == nil {
+		c.timer = time.AfterFunc(c.cfg.Delay, c.expire)
 	}
-	return b, nil
 }
 
 func (b *Batch) isLarge() bool { return b.large.B != nil }
@@ -177,7 +209,7 @@ func (b *Batch) Undo(m kv.Mark) error {
 
 // Iter implements kv.Reader.
 func (b *Batch) Iter(lo, hi []byte) (kv.Iterator, error) {
-	if b.iterators++; b.iterators > maxIterators {
+	if b.iterators++; b.iterators > maxIterators && b.log != nil {
 		if err := b.enlarge(); err != nil {
 			return nil, err
 		}
@@ -205,7 +237,6 @@ func (b *Batch) unwritten(lo, hi []byte) (writes []write, err error) {
 		}
 	}
 	c := b.cache
-	c.cfg.Waiting()
 	c.mu.Lock()
 	for _, e := range c.dirty {
 		if !e.changed && within(e) {
@@ -214,7 +245,6 @@ func (b *Batch) unwritten(lo, hi []byte) (writes []write, err error) {
 	}
 	err = c.err
 	c.mu.Unlock()
-	c.cfg.Waiting()
 	slices.SortFunc(writes, func(x, y write) int { return strings.Compare(x.key, y.key) })
 	return writes, err
 }
@@ -225,11 +255,9 @@ func (b *Batch) Commit(work time.Duration) error {
 	if b.isLarge() { // the cache is empty, so no write-back need wait for this commit
 		return c.commit(b.large.B, work)
 	}
+	c.committing.Lock()
+	defer c.committing.Unlock()
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.err != nil {
-		return c.err
-	}
 	c.work += work
 	before := len(c.dirty)
 	for _, e := range b.changed {
@@ -239,33 +267,27 @@ func (b *Batch) Commit(work time.Duration) error {
 		}
 		e.dirty, e.changed, e.next = true, false, version{}
 	}
+	c.mu.Unlock()
 	c.bypass.note(int(b.log.Count()), len(c.dirty)-before)
 	b.forgetChanged()
 	if b.urgent || len(c.dirty) >= maxDirty {
-		return c.writeBackLocked()
+		return c.writeBack()
 	}
-	return nil
+	return c.err
 }
 
-// Close ends the batch. Without a Commit before it, the writes are dropped. The error of a write-back goes to the next caller.
+// Close ends the batch. Without a Commit before it, the writes are dropped.
 func (b *Batch) Close() {
 	c := b.cache
+	if dropped := len(b.changed) > 0; dropped || c.bytes >= maxBytes {
+		_ = c.Release() // the next caller gets the error
+	}
+	b.forgetChanged()
 	if b.isLarge() {
 		b.large.B.Close()
 	}
-	dropped := len(b.changed) > 0
-	b.forgetChanged()
 	if b.log != nil {
 		b.log.Close()
 	}
-	*b = Batch{cache: c, changed: b.changed}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.open = false
-	switch {
-	case dropped || c.bytes >= maxBytes:
-		_ = c.releaseLocked()
-	case c.bytes > 0 && c.timer == nil:
-		c.timer = time.AfterFunc(c.cfg.Delay, c.expire)
-	}
+	c.closeBatch()
 }

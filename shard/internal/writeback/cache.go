@@ -11,7 +11,7 @@ import (
 const (
 	// maxDirty is the number of unwritten keys at which a commit writes them back. It is small, because clients wait meanwhile.
 	maxDirty = 1024
-	// maxBytes is the memory at which a commit empties the cache.
+	// maxBytes is the memory at which the end of a batch empties the cache.
 	maxBytes = 1 << 20
 	// entryBytes is the memory of an entry beside its key and its value.
 	entryBytes = 128
@@ -41,11 +41,16 @@ type Cache struct {
 	bytes   int // of entries
 	bypass  bypass
 
-	mu    sync.Mutex    // held during a write-back, so that commits to Pebble keep their order
-	open  bool          // whether a batch is open; guarded by mu, as all below
+	// committing is held during a write-back, which may wait for the disk, and by the commit of a small batch. It comes before mu.
+	committing sync.Mutex
+
+	mu    sync.Mutex  // never held while Pebble is called
+	open  bool        // whether a batch is open; guarded by mu
+	timer *time.Timer // runs expire; nil while the cache is empty; guarded by mu
+
+	// Either mutex is enough to read these, and both are needed to change them.
 	dirty []*entry      // those that Pebble lacks
 	work  time.Duration // of the batches that made them
-	timer *time.Timer   // runs expire; nil while the cache is empty
 	err   error         // of a failed write-back; it ends the use of the cache
 }
 
@@ -53,11 +58,11 @@ type Cache struct {
 type entry struct {
 	key string
 
-	// committed is the key after the last committed batch. Only Commit changes it, under the mutex. It means
-	// nothing if the key is new in the cache and was written before it was read.
+	// committed is the key after the last committed batch. It means nothing if the key is new in the cache and
+	// was written before it was read. Cache.committing guards it and the two fields below while dirty is set.
 	committed version
-	dirty     bool // whether it is in Cache.dirty; guarded by the mutex
-	absent    bool // whether Pebble is known to lack the key; guarded by the mutex while dirty is set
+	dirty     bool // whether it is in Cache.dirty
+	absent    bool // whether Pebble is known to lack the key
 
 	changed bool    // whether the open batch has written the key
 	next    version // by that write
@@ -86,41 +91,45 @@ func New(cfg Config) *Cache {
 
 // WriteBack returns once Pebble has all committed batches. It does not wait for the open one.
 func (c *Cache) WriteBack() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.writeBackLocked()
+	c.committing.Lock()
+	defer c.committing.Unlock()
+	return c.writeBack()
 }
 
-// Release writes back and empties the cache, after which others may change the shard's keys in Pebble. No batch may be open.
+// Release writes back and empties the cache, after which others may change the shard's keys in Pebble. Only the
+// goroutine that runs the batches may call it.
 func (c *Cache) Release() error {
+	err := c.WriteBack()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.releaseLocked()
+	c.emptyLocked()
+	return err
 }
 
-func (c *Cache) releaseLocked() error {
+func (c *Cache) emptyLocked() {
 	if c.timer != nil {
 		c.timer.Stop()
 	}
 	c.timer, c.entries, c.bytes = nil, nil, 0
-	return c.writeBackLocked()
 }
 
-// expire releases the cache, or tries again later if a batch is open. Its error goes to the next caller.
+// expire writes back and empties the cache. If a batch is open, it tries to empty it again later.
 func (c *Cache) expire() {
+	c.committing.Lock()
+	defer c.committing.Unlock()
+	_ = c.writeBack() // the next caller gets the error
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.timer == nil:
-	case c.open:
-		_ = c.writeBackLocked()
+	case !c.open:
+		c.emptyLocked()
+	case c.timer != nil:
 		c.timer.Reset(c.cfg.Delay)
-	default:
-		_ = c.releaseLocked()
 	}
 }
 
-func (c *Cache) writeBackLocked() error {
+// writeBack is WriteBack for the holder of committing. The entries stay in c.dirty until Pebble has them, so a batch can read meanwhile.
+func (c *Cache) writeBack() error {
 	if c.err != nil || len(c.dirty) == 0 {
 		return c.err
 	}
@@ -137,10 +146,12 @@ func (c *Cache) writeBackLocked() error {
 		}
 		e.dirty, e.absent = false, !e.committed.present
 	}
+	err := c.commit(b, c.work)
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	clear(c.dirty)
-	c.dirty = c.dirty[:0]
-	c.err, c.work = c.commit(b, c.work), 0
-	return c.err
+	c.dirty, c.work, c.err = c.dirty[:0], 0, err
+	return err
 }
 
 // commit commits b to Pebble. It does not sync, because the log is synced, and is kept until the state is flushed.

@@ -379,3 +379,26 @@ func TestFailureStays(t *testing.T) {
 	}
 	must(t, db.Close())
 }
+
+// While a write-back waits, the goroutine of the batches can read, and sees the keys that are on their way.
+func TestReadBesideStalledWriteBack(t *testing.T) {
+	db, stalled := openDB(t, false), make(chan struct{})
+	c := newCache(db, time.Hour, func(time.Duration) { stalled <- struct{}{}; <-stalled })
+	commit(t, c, set("k", "1"))
+	done := make(chan error)
+	go func() { done <- c.WriteBack() }()
+	<-stalled
+	must(t, c.Read(func(v kv.Reader) error {
+		for range 2 * maxIterators {
+			it, err := v.Iter([]byte("a"), []byte("z"))
+			must(t, err)
+			if !it.First() || string(it.Value()) != "1" {
+				t.Error("the key is missing")
+			}
+			must(t, it.Close())
+		}
+		return nil
+	}))
+	close(stalled)
+	must(t, <-done, c.Release(), db.Close())
+}
