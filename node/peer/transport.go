@@ -264,7 +264,7 @@ func (t *Transport) ask(id raft.ServerID, f outFrame, resp any) error {
 	return err
 }
 
-// sendRPC queues the frame of an RPC and returns its request number.
+// sendRPC sends or queues the frame of an RPC, and returns its request number.
 func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
 	queue := raftQueue
 	var large []byte // encoded before c is locked, because to copy megabytes would keep heartbeats waiting
@@ -428,7 +428,7 @@ func (t *Transport) handledBeside(rpc raft.RPC) bool {
 	return true
 }
 
-// answerRPC queues Raft's answer to the request f.
+// answerRPC sends or queues Raft's answer to the request f.
 func (c *conn) answerRPC(f frame, a raft.RPCResponse, lazy bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -58,7 +58,12 @@ func openDevice(f vfs.File, path string) (_ device, err error) {
 	if err := unix.Fstatfs(int(f.Fd()), &fs); err != nil {
 		return nil, err
 	}
-	if fs.Type != unix.EXT4_SUPER_MAGIC && fs.Type != unix.XFS_SUPER_MAGIC {
+	var system unix.Utsname
+	if err := unix.Uname(&system); err != nil {
+		return nil, err
+	}
+	known := fs.Type == unix.EXT4_SUPER_MAGIC || fs.Type == unix.XFS_SUPER_MAGIC
+	if !known || !dropsCachedPages(unix.ByteSliceToString(system.Release[:])) {
 		return nil, errors.ErrUnsupported
 	}
 	a := &aio{path: path, pages: alignedBytes(MaxWriteBytes)}
@@ -74,6 +79,13 @@ func openDevice(f vfs.File, path string) (_ device, err error) {
 		return nil, errors.Join(err, a.close())
 	}
 	return a, nil
+}
+
+// dropsCachedPages reports whether a release of Linux drops the cached pages after an asynchronous direct write, too.
+func dropsCachedPages(release string) bool {
+	var major, minor int
+	_, err := fmt.Sscanf(release, "%d.%d", &major, &minor)
+	return err == nil && (major > 4 || major == 4 && minor >= 14)
 }
 
 // prepare takes a context, and makes sure that a request can be waited for before the first one begins.

@@ -113,3 +113,11 @@ func TestContextIsReused(t *testing.T) {
 		t.Errorf("three files have used %d contexts", len(seen))
 	}
 }
+
+func TestOldKernelsAreLeftOut(t *testing.T) {
+	for release, want := range map[string]bool{"3.10.0-1160.el7.x86_64": false, "4.9.0": false, "4.14.355": true, "6.1.0-18-amd64": true, "": false} {
+		if got := dropsCachedPages(release); got != want {
+			t.Errorf("%q: %v", release, got)
+		}
+	}
+}

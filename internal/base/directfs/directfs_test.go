@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -19,7 +20,7 @@ func check(t *testing.T, err error) {
 }
 
 // alwaysDense stays dense, because its averages never come back from where they are.
-var alwaysDense = traffic{dense: true, share: 1e100, bytes: -1e100}
+var alwaysDense = traffic{began: time.Unix(1, 0), dense: true, share: 1e100, bytes: -1e100}
 
 // fakeDevice is a file in memory and its device. It notes the direct writes and the syncs, and fails as it is told.
 type fakeDevice struct {

@@ -25,6 +25,9 @@ func (t *traffic) write(now time.Time, n int) {
 	if now.Sub(t.ended) < t.ended.Sub(t.began)/8 {
 		followed = 1
 	}
+	if t.began.IsZero() {
+		t.bytes = float64(n)
+	}
 	t.began = now
 	t.share += (followed - t.share) / 64
 	t.bytes += (float64(n) - t.bytes) / 32
@@ -35,5 +38,9 @@ func (t *traffic) write(now time.Time, n int) {
 	}
 }
 
-// synced notes that the last write is on disk.
-func (t *traffic) synced(now time.Time) { t.ended = now }
+// synced notes a sync. Only the first one after a write counts, because later ones belong to writes that are not of whole pages.
+func (t *traffic) synced(now time.Time) {
+	if t.ended.Before(t.began) {
+		t.ended = now
+	}
+}

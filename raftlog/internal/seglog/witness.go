@@ -115,7 +115,7 @@ func (w *witness) sawCommit(serial uint64) {
 	w.updateLocked()
 }
 
-// updateLocked drops the error of its write: the log does not need the witness, and one that is behind does no harm.
+// updateLocked reports only whether its write has succeeded, because the log goes on without the witness. One that is behind does no harm.
 func (w *witness) updateLocked() (written bool) {
 	return !w.held.Load() && w.writeLocked(w.says) == nil
 }
