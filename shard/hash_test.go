@@ -191,7 +191,7 @@ func BenchmarkDigest(b *testing.B) {
 	d := newDigester(newShared(cfg))
 	b.SetBytes(size)
 	for b.Loop() {
-		it, err := d.iterator()
+		it, err := d.newIter()
 		if err != nil {
 			b.Fatal(err)
 		}
