@@ -95,7 +95,9 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 	c.DefaultDB = num("default-db")
 	c.Join, _ = fs.GetStringSlice("join")
 	c.Locality, c.MirrorPasswordFile = str("locality"), str("mirror-password-file")
-	c.LeaderTimeout, _ = fs.GetDuration("leader-timeout")
+	if c.LeaderTimeout, _ = fs.GetDuration("leader-timeout"); c.LeaderTimeout == 0 { // node.Config would take it for the default
+		return serverSettings{}, usageError("leader-timeout: 0 is too short, and a silent leader is always replaced; give a time from 1s to 5s")
+	}
 	c.DeadAfter, _ = fs.GetDuration("dead-after")
 	c.EnableShutdown, _ = fs.GetBool("enable-shutdown")
 	c.Console, c.MetricsTop, c.Tracing.Endpoint = strings.ToLower(str("console")), num("metrics-top"), str("otlp-endpoint")
