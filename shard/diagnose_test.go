@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
 
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -68,6 +69,9 @@ func (cl *clone) replayCopy(must uint64) error {
 	_, cloneErr := vfs.Clone(cl.cfg.FS, cfg.FS, cfg.StagingDir, cfg.StagingDir)
 	if err := errors.Join(err, it.Close(), cloneErr, Replay(cfg)); err != nil {
 		return err
+	}
+	for l := new(raft.Log); cl.store.GetLog(must, l) == nil && l.Type == raft.LogNoop; {
+		must-- // the record of an election is in the log, but never reaches the state
 	}
 	if got, err := AppliedOf(scratch, 0); err != nil || got < must {
 		return errors.Join(fmt.Errorf("it has %d, and acknowledged %d", got, must), err)
