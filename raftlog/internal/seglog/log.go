@@ -26,6 +26,7 @@ type Log struct {
 	witness *witness
 	lost    error           // see Lost
 	found   logpos.Position // by Open
+	heard   testimony       // by Open; it may confirm a draft that a read-only Log cannot replace
 	records atomic.Uint64   // the Records of the position; the active writer raises it
 
 	// moving is read-locked by a deletion, and locked while records are copied forward. A copy that
@@ -203,7 +204,7 @@ func (l *Log) Verify() error {
 		w.replaceDraftIfIdle()
 	}
 	for _, s := range l.files.list() {
-		if _, err := l.files.scan(s, testimony{}); err != nil {
+		if _, err := l.files.scan(s, l.heard); err != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func Open(o Options) (*Log, error) {
 	if err := r.read(); err != nil {
 		return nil, err
 	}
-	l.index, l.found, l.lost = newIndex(r.places), r.position(), r.lost
+	l.index, l.found, l.lost, l.heard = newIndex(r.places), r.position(), r.lost, r.testimony
 	l.records.Store(l.found.Records)
 	if o.ReadOnly {
 		return l, nil

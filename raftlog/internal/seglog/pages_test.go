@@ -160,3 +160,27 @@ func TestRealDisk(t *testing.T) {
 		t.Errorf("%d files were recycled, and %d of %d records are back", recycled, len(got.records[0]), len(want))
 	}
 }
+
+// A power cut may keep the second page of a write and lose the first, which ends with the draft of the group before. Open then reads
+// on behind that draft. A check that changes no file must do the same, or it finds the segment too short.
+func TestVerifyReadsBehindDraft(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	l := mustOpen(t, mem)
+	l.addSynced(1, 10) // fills the file with zeros
+	w := l.active.Load()
+	l.add(0, 2, bytes.Repeat([]byte{1}, pageBytes-int(w.offset())-headerLen-receiptLen))
+	l.Sync()
+	path, fs := l.files.path(w.number), killed(mem)
+	l.addSynced(3, 100)
+	writeFile(t, fs, path, append(readFile(t, fs, path)[:pageBytes], readFile(t, mem, path)[pageBytes:]...))
+	check(t, l.close())
+
+	db, err := disk.Open("log", disk.Options{FS: fs, ReadOnly: true})
+	check(t, err)
+	checked, err := Open(Options{FS: fs, Dir: "log", DB: db, SegmentBytes: testSegmentBytes, ReadOnly: true})
+	check(t, err)
+	if _, ok := checked.index.get(0, 3); !ok {
+		t.Error("Open has stopped at the draft, so the test shows nothing")
+	}
+	check(t, errors.Join(checked.Verify(), checked.Close(), db.Close()))
+}
