@@ -70,11 +70,12 @@ func TestFlushOnFullDisk(t *testing.T) {
 	}
 	defer n.state.Flush() // otherwise a last failure may come while the database closes
 	defer fs.Clear()
+	flushable := n.shard.Applied() // a second snapshot may be under way, with a flush that has its file already
 	c.fill(80, 10)
 	scarce.Store(true)
 	c.truncated("a", marked)
-	if got := n.shard.Status().SnapshotIndex; got != marked {
-		t.Errorf("the marker has moved from %d to %d without a flush", marked, got)
+	if got := n.shard.Status().SnapshotIndex; got > flushable {
+		t.Errorf("the marker has moved from %d to %d, although no flush can have more than %d", marked, got, flushable)
 	}
 	if err := n.shard.Close(); err != nil {
 		t.Error(err)
