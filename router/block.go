@@ -65,7 +65,7 @@ const (
 	// checks the streams once. So a null means that there were no entries, and not that the shard was busy
 	// or had no leader.
 	blockGrace = time.Second
-	// progressGrace is how long after the last progress of its shard such a call is given up. It covers a late probe.
+	// progressGrace is how long after its shard was last busy such a call is given up. It covers a late probe.
 	progressGrace = 1250 * time.Millisecond
 	// settleTime bounds the wait for the answer to a canceled call, which may carry delivered entries.
 	settleTime = 500 * time.Millisecond
@@ -317,7 +317,7 @@ func (b *blockedRead) onOneShard() ([]byte, error) {
 	b.startJobs(b.deadline())
 	if !j.done && b.stopped == 0 {
 		if b.r.now() >= b.until {
-			b.waitUntil(j.postponed(b.until, b.grace()))
+			b.waitUntil(j.Postponed(b.until, b.grace()))
 		}
 		switch b.stopped = b.interrupted(); b.stopped {
 		case 0:

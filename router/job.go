@@ -106,15 +106,6 @@ func (j *job) elements() ([][]byte, error) {
 	return elements(j.res.Reply)
 }
 
-// postponed returns a deadline, or the time grace after the last progress of j's shard if that is later. A grace of zero
-// postpones nothing. The pipeline's mutex is held.
-func (j *job) postponed(deadline int64, grace time.Duration) int64 {
-	if grace == 0 {
-		return deadline
-	}
-	return max(deadline, j.LastProgress()+int64(grace))
-}
-
 // Paused implements dispatch.Owner. While many replies wait for the client, only the request is
 // sent that the client waits for next. So a pipeline of large reads costs the memory of a few.
 func (j *job) Paused() bool {

@@ -233,7 +233,7 @@ func (p *pipeline) await(r round, limits dispatch.Limits) bool {
 		case p.now() < until:
 			p.work.Wait()
 		default:
-			later := min(r[0].LastProgress()+longest, r[0].postponed(limits.Deadline, limits.Grace))
+			later := min(r[0].LastProgress()+longest, r[0].Postponed(limits.Deadline, limits.Grace))
 			if left := time.Duration(later - p.now()); left > 0 {
 				timer.Reset(left)
 				p.work.Wait()
@@ -263,7 +263,7 @@ func (p *pipeline) awaitAny(r round, until int64, grace time.Duration) (int, err
 				return i, nil
 			}
 			if !j.done {
-				until = j.postponed(until, grace)
+				until = j.Postponed(until, grace)
 			}
 		}
 		switch {

@@ -64,7 +64,7 @@ func (j *Job) LastProgress() int64 {
 	if j.cur == nil {
 		return l.progressFor(j)
 	}
-	return max(l.answerAt, l.monitor.last(l.term))
+	return max(l.answerAt, l.monitor.lastProgress(l.term))
 }
 
 // MayHaveRun reports whether a leader may have run a job that was given to [Pipeline.Start]:

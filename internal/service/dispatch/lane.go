@@ -477,11 +477,7 @@ func (l *lane) timeoutAt(j *Job, cut int64) int64 {
 
 // giveUpAt returns the time from which j is not sent again.
 func (l *lane) giveUpAt(j *Job, cut int64) int64 {
-	deadline := l.limits.Deadline
-	if l.limits.Grace > 0 {
-		deadline = max(deadline, l.progressFor(j)+int64(l.limits.Grace))
-	}
-	return min(l.timeoutAt(j, cut), deadline)
+	return min(l.timeoutAt(j, cut), j.Postponed(l.limits.Deadline, l.limits.Grace))
 }
 
 // expire ends the queued jobs whose time is over. Their times rise along the queue.

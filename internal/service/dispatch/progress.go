@@ -18,27 +18,51 @@ import (
 //   - A probe has found the leader running a record, or further on in its log than the probe before.
 //
 // A leader without a majority, or with a disk that hangs, gives neither.
+//
+// A deadline, such as the end of a BLOCK time, moves only for a shard that is busy. A shard behind a slow link makes
+// progress too, but it is the fault that keeps the job waiting, and not the work of others. See isBusy.
 
 const (
 	// probeInterval is the time between two probes of a leader. The probes to one node share a message.
 	probeInterval = 500 * time.Millisecond
 	// probeTimeout bounds the wait for the answer, so that a silent node does not hide the progress of the next leader.
 	probeTimeout = 2 * time.Second
+	// promptProbe is the longest round trip of a probe over a sound link. It is above that between continents.
+	promptProbe = 250 * time.Millisecond
 	// never is a time long before all others.
 	never = math.MinInt64 / 2
 )
 
 // A monitor probes the leader of one shard, from the first call to that shard until it is split.
 type monitor struct {
-	shard uint32
-	seen  atomic.Pointer[sighting] // nil until there was progress
+	shard    uint32
+	progress sightings
+	busy     sightings // the part of progress for which isBusy holds
 }
 
-// A sighting is the last progress of a shard.
+// sightings remembers when a shard was last seen in some state.
+type sightings struct{ latest atomic.Pointer[sighting] }
+
 type sighting struct {
 	term   uint64
 	at     int64
-	before int64 // the last progress in an earlier term
+	before int64 // the last sighting in an earlier term
+}
+
+func (s *sightings) note(term uint64, now int64) {
+	s.latest.Store(&sighting{term: term, at: now, before: s.last(term - 1)})
+}
+
+// last returns the time of the last sighting up to a term.
+func (s *sightings) last(term uint64) int64 {
+	switch l := s.latest.Load(); {
+	case l == nil:
+		return never
+	case l.term > term:
+		return l.before
+	default:
+		return l.at
+	}
 }
 
 // monitorOf returns the monitor of a shard, and starts it if there is none. It returns nil if there are no probes.
@@ -59,7 +83,7 @@ func (d *Dispatcher) monitorOf(shard uint32) *monitor {
 
 // Idle returns for how long the probes have found no progress of a shard. The first call starts them.
 func (d *Dispatcher) Idle(shard uint32) time.Duration {
-	return time.Duration(d.cfg.Now() - d.monitorOf(shard).last(math.MaxUint64))
+	return time.Duration(d.cfg.Now() - d.monitorOf(shard).lastProgress(math.MaxUint64))
 }
 
 func (m *monitor) run(d *Dispatcher) {
@@ -70,13 +94,17 @@ func (m *monitor) run(d *Dispatcher) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(d.ctx, probeTimeout)
+		sent := d.cfg.Now()
 		p, err := d.cfg.Probe(ctx, node, m.shard)
 		cancel()
 		if err != nil || p.Leader != node || p.Term != term {
 			continue
 		}
-		if p.Working || p.Term == before.Term && p.Applied > before.Applied {
-			m.seen.Store(&sighting{term: term, at: d.cfg.Now(), before: m.last(term - 1)})
+		if now := d.cfg.Now(); p.Working || p.Term == before.Term && p.Applied > before.Applied {
+			m.progress.note(term, now)
+			if isBusy(before, p, time.Duration(now-sent)) {
+				m.busy.note(term, now)
+			}
 		}
 		before = p
 	}
@@ -85,27 +113,53 @@ func (m *monitor) run(d *Dispatcher) {
 	delete(d.monitors, m.shard)
 }
 
-// last returns the time of the last progress up to a term. m may be nil.
-func (m *monitor) last(term uint64) int64 {
+// isBusy reports whether a leader that has made progress between two probes is held up by nothing but its work. That is so
+// if it runs a record. Otherwise it must have answered promptly, and have applied all that was in its log the time before.
+func isBusy(before, p call.Probe, roundTrip time.Duration) bool {
+	return p.Working || roundTrip <= promptProbe && p.Applied >= before.LastIndex
+}
+
+// lastProgress returns the time of the last progress up to a term. m may be nil.
+func (m *monitor) lastProgress(term uint64) int64 {
 	if m == nil {
 		return never
 	}
-	switch s := m.seen.Load(); {
-	case s == nil:
-		return never
-	case s.term > term:
-		return s.before
-	default:
-		return s.at
-	}
+	return m.progress.last(term)
 }
 
-// progressFor returns the time of the last progress that brings the queued job j nearer to its turn. The work of
-// others does not help a job that lacks disk space or cold entries, a read that lacks memory or a place to wait, or an inquiry.
+// lastBusy returns when the shard was last busy, up to a term. m may be nil.
+func (m *monitor) lastBusy(term uint64) int64 {
+	if m == nil {
+		return never
+	}
+	return m.busy.last(term)
+}
+
+// progressFor returns the time of the last progress that brings the queued job j nearer to its turn.
 func (l *lane) progressFor(j *Job) int64 {
-	lacks := errors.Is(j.err, call.ErrNoSpace) || errors.Is(j.err, call.ErrCold) || j.Kind != call.Write && Busy(j.err)
-	if lacks || j.asksFor != nil {
+	if !j.waitsForOthers() {
 		return l.answerAt
 	}
-	return max(l.answerAt, l.monitor.last(math.MaxUint64))
+	return max(l.answerAt, l.monitor.lastProgress(math.MaxUint64))
+}
+
+// waitsForOthers reports whether the work of others brings a queued job nearer to its turn. It does not help
+// a job that lacks disk space or cold entries, a read that lacks memory or a place to wait, or an inquiry.
+func (j *Job) waitsForOthers() bool {
+	lacks := errors.Is(j.err, call.ErrNoSpace) || errors.Is(j.err, call.ErrCold) || j.Kind != call.Write && Busy(j.err)
+	return !lacks && j.asksFor == nil
+}
+
+// Postponed returns the deadline of a job that was given to [Pipeline.Start], or the time grace after its shard
+// was last busy if that is later. A grace of zero postpones nothing.
+func (j *Job) Postponed(deadline int64, grace time.Duration) int64 {
+	switch l := j.lane; {
+	case grace == 0 || l == nil:
+		return deadline
+	case j.cur != nil:
+		return max(deadline, l.monitor.lastBusy(l.term)+int64(grace))
+	case j.waitsForOthers():
+		return max(deadline, l.monitor.lastBusy(math.MaxUint64)+int64(grace))
+	}
+	return deadline
 }
