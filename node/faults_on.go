@@ -21,9 +21,16 @@ import (
 // needs it for faults that come before it can connect.
 const faultsFile = "faults"
 
+// eagerEnv is the environment variable that makes the log use AIO also for sparse writes.
+const eagerEnv = "TEST_EAGER_AIO"
+
 // openFS returns a file system that fails by the rules in faultsFile and of DEBUG FAULT.
 func openFS(dir string) (vfs.FS, error) {
-	fs := faultfs.New(directfs.Default)
+	disk := directfs.Default
+	if os.Getenv(eagerEnv) != "" {
+		disk = directfs.Eager
+	}
+	fs := faultfs.New(disk)
 	b, err := os.ReadFile(filepath.Join(dir, faultsFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return fs, nil

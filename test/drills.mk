@@ -16,9 +16,10 @@ twins: ## The same random commands on ordinary, partitioned and cold streams, wi
 ISOLATED = $(GO) test ./test/cluster -exec $(CURDIR)/test/cluster/isolate.sh -count=1 -vet=off -v
 
 powercut: export TEST_SERVER = $(CURDIR)/bin/powercut/millrace
-powercut: ## Cut the power of ext4 and XFS under one node and three; needs root, and installs xfsprogs (CUTS=20 for each, SEED, MUTANT=b)
+powercut: export TEST_EAGER_AIO = $(AIO)
+powercut: ## Cut the power of ext4 and XFS under one node and three; needs root, and installs xfsprogs (CUTS=20 for each, SEED, AIO=1, MUTANT=b)
 	@test/cluster/mkfs.sh
-	$(GO) build -buildvcs=false$(if $(MUTANT), -tags mutants) -o $(TEST_SERVER) ./cmd/millrace
+	$(GO) build -buildvcs=false -tags=$(if $(MUTANT),mutants),$(if $(AIO),faults) -o $(TEST_SERVER) ./cmd/millrace
 	$(ISOLATED) -run TestPowerCuts -timeout 24h -power-cuts=$(or $(CUTS),20) -power-seed=$(or $(SEED),0) $(ARGS)
 
 rehearse: ## Decommission, restart and lose nodes, and split shards, under load; prints the times (MIB=1024, SILENCE=90s)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -78,6 +79,7 @@ type powerRig struct {
 	disks []*loopDisk // by the index of the node
 	load  *powerLoad  // nil until the cluster has been healthy
 	cuts  int
+	inAIO int // nodes that had begun to use AIO when they lost the power
 }
 
 // newPowerRig makes the disks of a cluster, and starts no node.
@@ -130,7 +132,10 @@ func (r *powerRig) live(cuts int) int {
 	}
 	sameCopies(r.t, r.c)
 	r.checkRunning()
-	r.t.Logf("%d cuts; %v", r.cuts, r.load)
+	r.t.Logf("%d cuts, %d times of a node that used AIO; %v", r.cuts, r.inAIO, r.load)
+	if os.Getenv("TEST_EAGER_AIO") != "" && r.inAIO == 0 && r.cuts > 3 {
+		r.t.Error("no node has used AIO")
+	}
 	return r.cuts
 }
 
@@ -140,6 +145,9 @@ func (r *powerRig) cut(nodes ...*Node) {
 	r.checkRunning()
 	for _, n := range nodes {
 		n.signal(syscall.SIGSTOP) // a process without power sees no errors of its disk
+		if usesAIO(n) {
+			r.inAIO++
+		}
 	}
 	errs := make([]error, len(nodes))
 	var cutting sync.WaitGroup
@@ -164,6 +172,17 @@ func (r *powerRig) cut(nodes ...*Node) {
 			r.t.Errorf("node %d: doctor exits with %d after a power cut:\n%s", n.Index+1, code, out)
 		}
 	}
+}
+
+// usesAIO reports whether the process of a node has an AIO context.
+func usesAIO(n *Node) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.proc == nil {
+		return false
+	}
+	maps, _ := os.ReadFile(fmt.Sprintf("/proc/%d/maps", n.proc.Process.Pid))
+	return strings.Contains(string(maps), "[aio]")
 }
 
 func (r *powerRig) cutAll() { r.cut(r.c.Nodes...) }

@@ -28,16 +28,22 @@ const (
 )
 
 // Default is vfs.Default, except for files of Category.
-var Default vfs.FS = directFS{vfs.Default}
+var Default vfs.FS = directFS{FS: vfs.Default}
 
-type directFS struct{ vfs.FS }
+// Eager is Default, except that it uses AIO however sparse the writes are. It is for tests of that path.
+var Eager vfs.FS = directFS{FS: vfs.Default, eager: true}
+
+type directFS struct {
+	vfs.FS
+	eager bool
+}
 
 func (fs directFS) Create(path string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(path, c)
 	if err != nil || c != Category {
 		return f, err
 	}
-	return wrap(f, path), nil
+	return fs.wrap(f, path), nil
 }
 
 func (fs directFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
@@ -45,13 +51,13 @@ func (fs directFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.
 	if err != nil || c != Category {
 		return f, err
 	}
-	return wrap(f, to), nil
+	return fs.wrap(f, to), nil
 }
 
 func (fs directFS) Unwrap() vfs.FS { return fs.FS }
 
-func wrap(f vfs.File, path string) vfs.File {
-	return &file{File: f, open: func() (device, error) { return openDevice(f, path) }, dirty: true}
+func (fs directFS) wrap(f vfs.File, path string) vfs.File {
+	return &file{File: f, eager: fs.eager, open: func() (device, error) { return openDevice(f, path) }, dirty: true}
 }
 
 // errRefused means that the system did not begin a request. Unlike a failed request, a refused one may be repeated.
@@ -68,6 +74,7 @@ type device interface {
 type file struct {
 	vfs.File
 	traffic traffic
+	eager   bool // all traffic counts as dense
 
 	// The device is opened when it is first needed. Once a process has an AIO context, the kernel takes some 30 ms
 	// longer to close its sockets after a kill, so other nodes notice its death later.
@@ -85,7 +92,7 @@ func (f *file) WriteAt(b []byte, offset int64) (int, error) {
 	if wholePages {
 		f.traffic.write(time.Now(), len(b))
 	}
-	if wholePages && f.traffic.dense && !f.dirty && f.hasDevice() {
+	if wholePages && (f.traffic.dense || f.eager) && !f.dirty && f.hasDevice() {
 		n, err := f.device.write(b, offset)
 		switch {
 		case errors.Is(err, errRefused):

@@ -128,8 +128,13 @@ func TestTornPages(t *testing.T) {
 
 // TestRealDisk mixes small and large groups in new and recycled files, and reads each record back at once and after a start.
 func TestRealDisk(t *testing.T) {
+	t.Run("fdatasync", func(t *testing.T) { testRealDisk(t, vfs.Default) })
+	t.Run("AIO", func(t *testing.T) { testRealDisk(t, directfs.Eager) })
+}
+
+func testRealDisk(t *testing.T, fs vfs.FS) {
 	t.Chdir(t.TempDir())
-	l := mustOpen(t, directfs.Default)
+	l := mustOpen(t, fs)
 	l.segmentBytes = 256 << 10
 	rng := rand.New(rand.NewPCG(1, 2))
 	var want [][]byte
@@ -153,7 +158,7 @@ func TestRealDisk(t *testing.T) {
 		}
 	}
 	check(t, l.close())
-	l = mustOpen(t, directfs.Default)
+	l = mustOpen(t, fs)
 	got, err := readState(l)
 	check(t, errors.Join(err, l.close()))
 	if recycled == 0 || !slices.EqualFunc(got.records[0], want, bytes.Equal) {
