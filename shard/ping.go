@@ -26,7 +26,7 @@ func (e *endpoint) ping(id raft.ServerID, target raft.ServerAddress, args *raft.
 	}
 	lazyArgs, lazyResp, done := *args, new(raft.AppendEntriesResponse), make(chan error, 1)
 	// It touches only its own copies, and ends with the answer, or when the transport is closed.
-	go func() { done <- e.Transport.AppendEntries(id, target, &lazyArgs, lazyResp) }()
+	e.pings.Go(func() { done <- e.Transport.AppendEntries(id, target, &lazyArgs, lazyResp) })
 	select {
 	case err := <-done:
 		*resp = *lazyResp

@@ -393,6 +393,7 @@ func (s *supervisor) shutdown(inst *instance, why cause) {
 	go func() {
 		defer close(ended)
 		_ = future.Error()
+		inst.trans.pings.Wait()
 		inst.fsm.end()
 		inst.bg.Wait()
 		inst.transfers.wait()

@@ -46,6 +46,7 @@ type endpoint struct {
 	needs   *retention
 	news    *announcer
 	logEnd  *logEnd
+	pings   sync.WaitGroup // those that the transport holds back; see ping.go
 	// wanted reports whether this replica leads in a term and replicates to a node.
 	wanted func(node string, term uint64) bool
 	// onDisk returns the last index up to which this replica's log is on its disk. A message
