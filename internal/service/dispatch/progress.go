@@ -19,8 +19,9 @@ import (
 //
 // A leader without a majority, or with a disk that hangs, gives neither.
 //
-// A deadline, such as the end of a BLOCK time, moves only for a shard that is busy. A shard behind a slow link makes
-// progress too, but it is the fault that keeps the job waiting, and not the work of others. See isBusy.
+// A deadline, such as the end of a BLOCK time, moves only while the work of others keeps the job waiting, and never for a fault.
+// So progress moves it only if the shard is sound (see isSound), and has been so since before the deadline. A shard behind a
+// slow link makes progress, but is not sound. One whose disk has just ended a stall is sound, but has not been so for long.
 
 const (
 	// probeInterval is the time between two probes of a leader. The probes to one node share a message.
@@ -29,6 +30,8 @@ const (
 	probeTimeout = 2 * time.Second
 	// promptProbe is the longest round trip of a probe over a sound link. It is above that between continents.
 	promptProbe = 250 * time.Millisecond
+	// soundGap is the time without a sound probe from which a shard counts as having had a fault. One probe may fail.
+	soundGap = 5 * probeInterval / 2
 	// never is a time long before all others.
 	never = math.MinInt64 / 2
 )
@@ -37,7 +40,8 @@ const (
 type monitor struct {
 	shard    uint32
 	progress sightings
-	busy     sightings // the part of progress for which isBusy holds
+	busy     sightings    // the progress that sound probes have found
+	mendedAt atomic.Int64 // the first sound probe after the last fault; never: there was none
 }
 
 // sightings remembers when a shard was last seen in some state.
@@ -75,6 +79,7 @@ func (d *Dispatcher) monitorOf(shard uint32) *monitor {
 	m := d.monitors[shard]
 	if m == nil && !d.closed {
 		m = &monitor{shard: shard}
+		m.mendedAt.Store(never)
 		d.monitors[shard] = m
 		d.running.Go(func() { m.run(d) })
 	}
@@ -88,6 +93,7 @@ func (d *Dispatcher) Idle(shard uint32) time.Duration {
 
 func (m *monitor) run(d *Dispatcher) {
 	var before call.Probe
+	soundAt := d.cfg.Now()
 	for tick.Sleep(d.ctx, tick.Until(probeInterval)) && !d.cfg.WasSplit(m.shard) {
 		node, term := d.Leader(m.shard)
 		if term == 0 {
@@ -100,9 +106,16 @@ func (m *monitor) run(d *Dispatcher) {
 		if err != nil || p.Leader != node || p.Term != term {
 			continue
 		}
-		if now := d.cfg.Now(); p.Working || p.Term == before.Term && p.Applied > before.Applied {
+		now := d.cfg.Now()
+		advanced := p.Working || p.Term == before.Term && p.Applied > before.Applied
+		if advanced {
 			m.progress.note(term, now)
-			if isBusy(before, p, time.Duration(now-sent)) {
+		}
+		if isSound(before, p, time.Duration(now-sent)) {
+			if time.Duration(now-soundAt) > soundGap {
+				m.mendedAt.Store(now)
+			}
+			if soundAt = now; advanced {
 				m.busy.note(term, now)
 			}
 		}
@@ -113,9 +126,9 @@ func (m *monitor) run(d *Dispatcher) {
 	delete(d.monitors, m.shard)
 }
 
-// isBusy reports whether a leader that has made progress between two probes is held up by nothing but its work. That is so
-// if it runs a record. Otherwise it must have answered promptly, and have applied all that was in its log the time before.
-func isBusy(before, p call.Probe, roundTrip time.Duration) bool {
+// isSound reports whether a probe has found a leader held up by nothing but its work. That is so if it runs a record.
+// Otherwise it must have answered promptly, and have applied all that was in its log at the probe before.
+func isSound(before, p call.Probe, roundTrip time.Duration) bool {
 	return p.Working || roundTrip <= promptProbe && p.Applied >= before.LastIndex
 }
 
@@ -125,14 +138,6 @@ func (m *monitor) lastProgress(term uint64) int64 {
 		return never
 	}
 	return m.progress.last(term)
-}
-
-// lastBusy returns when the shard was last busy, up to a term. m may be nil.
-func (m *monitor) lastBusy(term uint64) int64 {
-	if m == nil {
-		return never
-	}
-	return m.busy.last(term)
 }
 
 // progressFor returns the time of the last progress that brings the queued job j nearer to its turn.
@@ -150,16 +155,16 @@ func (j *Job) waitsForOthers() bool {
 	return !lacks && j.asksFor == nil
 }
 
-// Postponed returns the deadline of a job that was given to [Pipeline.Start], or the time grace after its shard
-// was last busy if that is later. A grace of zero postpones nothing.
+// Postponed returns the deadline of a job that was given to [Pipeline.Start], or the time grace after its shard was last
+// busy if that is later. A fault that has lasted until less than grace before the deadline postpones nothing, and neither does a grace of zero.
 func (j *Job) Postponed(deadline int64, grace time.Duration) int64 {
 	switch l := j.lane; {
-	case grace == 0 || l == nil:
+	case grace == 0 || l == nil || l.monitor == nil || l.monitor.mendedAt.Load() > deadline-int64(grace):
 		return deadline
 	case j.cur != nil:
-		return max(deadline, l.monitor.lastBusy(l.term)+int64(grace))
+		return max(deadline, l.monitor.busy.last(l.term)+int64(grace))
 	case j.waitsForOthers():
-		return max(deadline, l.monitor.lastBusy(math.MaxUint64)+int64(grace))
+		return max(deadline, l.monitor.busy.last(math.MaxUint64)+int64(grace))
 	}
 	return deadline
 }

@@ -232,6 +232,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	case "tick":
 		s.nowNS.Add(int64(number(t, args[0].Key)) * 1e6)
 		time.Sleep(time.Duration(number(t, args[0].Key)) * time.Millisecond)
+		synctest.Wait() // for a probe that is due just now
 	case "replica":
 		if s.d.cfg.Probe == nil { // a checker may be reading it later on
 			s.d.cfg.Probe = s.probe
