@@ -196,7 +196,7 @@ type Probe struct {
 	Hosted    bool   // whether the node has a replica of the shard; else all is zero
 	Draining  bool   // whether the node takes no leadership: it hands over its own, or its disk hangs
 	Halted    bool   // whether the replica does nothing any more
-	Working   bool   // whether it runs a record or a large read just now; other nodes hear it from feature level 4 on
+	Working   bool   // whether it runs a record or a large read just now, or works off a queue of writes; other nodes hear it from feature level 4 on
 	Term      uint64 // Raft's current term, read when the probe was answered
 	LastIndex uint64 // of the log
 	Applied   uint64 // of the state machine

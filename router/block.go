@@ -65,7 +65,7 @@ const (
 	// checks the streams once. So a null means that there were no entries, and not that the shard was busy
 	// or had no leader.
 	blockGrace = time.Second
-	// progressGrace is how long after its shard was last busy such a call is given up. It covers a late probe.
+	// progressGrace is how long after its leader was last seen working such a call is given up. It covers a late probe.
 	progressGrace = 1250 * time.Millisecond
 	// settleTime bounds the wait for the answer to a canceled call, which may carry delivered entries.
 	settleTime = 500 * time.Millisecond
@@ -88,7 +88,7 @@ func (b *blockedRead) deadline() int64 {
 	return graced(b.end)
 }
 
-// grace returns how long the jobs outlast the last progress of their shard, even after the deadline.
+// grace returns how long the jobs outlast the last work of their leader, even after the deadline.
 func (b *blockedRead) grace() time.Duration {
 	if b.pop != nil {
 		return max(progressGrace, b.r.lim.Patience)

@@ -170,7 +170,7 @@ func (c *conn) awaitFollowing(q *request, reply []byte, ready <-chan struct{}) (
 }
 
 // awaitShardsWork waits until each shard has answered a read, and so has run the records that were under way. It reports false
-// if one has made no progress until a deadline. It runs in the writer.
+// if one has not answered by a deadline, and is not working either. It runs in the writer.
 func (c *conn) awaitShardsWork(deadline int64) bool {
 	r := (&request{c: c, proto: 3}).newRound(c.r.everyShard(call.Read, op.Keyspace())...)
 	return c.pipe.await(r, dispatch.Limits{Deadline: deadline, Grace: progressGrace}) && r.err() == nil

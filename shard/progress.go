@@ -8,6 +8,9 @@ import (
 // longRecord is the time from which a record counts as having held the shard up.
 const longRecord = time.Second
 
+// briskRecord is the longest time between two records of a leader that only its queue holds up. It allows for a round trip between continents.
+const briskRecord = 300 * time.Millisecond
+
 // progressClock tells a shard that works from one that is stuck, so that waiting calls count only the time without progress.
 // A record that runs is progress, even if one script takes many seconds. A wait for the disk or for a majority is not.
 // The applier writes it, and any goroutine may read it. Times are on the stopwatch.
@@ -71,3 +74,22 @@ func (p *progressClock) heldUp(d time.Duration) bool {
 	ended := p.longNS.Load()
 	return ended != 0 && p.watch.now()-ended < int64(d)
 }
+
+// queueClock tells a leader that works off a long queue from one that a slow link or disk holds up. Both have a queue, but only
+// the first makes one record soon after the other. The proposer writes it under its mutex, and any goroutine may call drains.
+type queueClock struct {
+	lastNS  int64        // when the last record was made
+	cut     bool         // whether calls of that record have returned to the queue
+	untilNS atomic.Int64 // drains is true before this time
+}
+
+// proposed notes a new record. leftOver says that calls did not fit into it.
+func (q *queueClock) proposed(nowNS int64, leftOver bool) {
+	if (leftOver || q.cut) && nowNS-q.lastNS < int64(briskRecord) {
+		q.untilNS.Store(nowNS + int64(briskRecord))
+	}
+	q.lastNS, q.cut = nowNS, false
+}
+
+// drains reports whether the leader works off a queue at a good pace.
+func (q *queueClock) drains(nowNS int64) bool { return nowNS < q.untilNS.Load() }

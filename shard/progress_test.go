@@ -3,6 +3,7 @@ package shard
 import (
 	"errors"
 	"io"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -144,4 +145,51 @@ func TestHangingReadIsNoProgress(t *testing.T) {
 	if !worksAfter(time.Minute) || p.idle() != 0 {
 		t.Error("a record that reads nothing does not count as progress")
 	}
+}
+
+// Only a leader with a queue and a good pace counts as working between two records.
+func TestQueueClock(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		apart, later  time.Duration // between two records, and from the second to the probe
+		leftOver, cut bool
+		want          bool
+	}{
+		{"a bulk load", 10 * time.Millisecond, 5 * time.Millisecond, true, false, true},
+		{"a bulk load between continents", 200 * time.Millisecond, 190 * time.Millisecond, true, false, true},
+		{"expensive scripts", 150 * time.Millisecond, 100 * time.Millisecond, false, true, true},
+		{"no queue", 10 * time.Millisecond, 0, false, false, false},
+		{"a slow link, or the end of a stall", 900 * time.Millisecond, 0, true, false, false},
+		{"the beginning of a stall", 10 * time.Millisecond, 400 * time.Millisecond, true, false, false},
+	} {
+		var q queueClock
+		q.proposed(int64(time.Hour), false)
+		q.cut = c.cut
+		q.proposed(int64(time.Hour+c.apart), c.leftOver)
+		if got := q.drains(int64(time.Hour + c.apart + c.later)); got != c.want {
+			t.Errorf("%s: %v", c.name, got)
+		}
+	}
+}
+
+// A leader with more writes than fit into a record says so in its probes, and stops when they are done.
+func TestQueueIsWork(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, "a")
+	c.tune = func(_ string, cfg *Config) { cfg.Limits.RecordBytes = 1 << 10 }
+	c.startAll()
+	n := c.leader()
+	c.eventually("a queue is worked off", func() bool {
+		var answers []<-chan call.Result
+		for range 50 {
+			answers = append(answers, n.submit(call.Write, 10_000, "APPEND", "k", strings.Repeat("x", 400)))
+		}
+		for _, a := range answers {
+			if _, err := await(t, a); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return n.shard.progress.running() == 0 && n.shard.Probe().Working
+	})
+	c.eventually("the leader rests", func() bool { return !n.shard.Probe().Working })
 }

@@ -50,6 +50,7 @@ type proposer struct {
 	scanNS  int64      // when the whole queue was last searched for calls that waited too long
 	pace    pace       // decides whether the next record waits to become fuller
 	refused refusedLanes
+	backlog queueClock
 
 	wake wake.Signal
 	quit chan struct{} // closed by end
@@ -213,6 +214,7 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 		p.settled = false
 		prop.seq, prop.term, prop.sentNS = p.seq, p.term, now
 		p.pace.sent(len(prop.calls), now)
+		p.backlog.proposed(now, p.queue.len() > 0)
 		// It is added under the lock, so that the end of the term finds each call either
 		// in flight or in the queue.
 		p.inflight.add(prop)
@@ -268,6 +270,7 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 	default:
 		canceled = p.waits.unboard(rest)
 		p.queue.requeue(rest, ans.ran, ans.dear)
+		p.backlog.cut = true
 		if ans.long && p.mayBeLong(prop.calls[ans.ran-1].call) { // so the long ones still get their turn
 			p.queue.promoteShort(p.mayBeLong)
 		}

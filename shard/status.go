@@ -174,7 +174,7 @@ func (s *Shard) Halted() error {
 // has heard of a term, or while the replica may have forgotten a later one. Then the replica can promise nothing.
 func (s *Shard) Probe() call.Probe {
 	p := call.Probe{Hosted: true, Halted: s.Halted() != nil, Applied: s.gate.index.Load()}
-	p.Working = s.progress.works() || s.reads.awaitTurns()
+	p.Working = s.progress.works() || s.reads.awaitTurns() || s.writes.backlog.drains(s.watch.now())
 	if inst := s.current.Load(); inst != nil {
 		now := readRole(inst.raft)
 		p.Leader, p.LastIndex = now.leader, inst.raft.LastIndex()

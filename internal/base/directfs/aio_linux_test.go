@@ -121,3 +121,17 @@ func TestOldKernelsAreLeftOut(t *testing.T) {
 		}
 	}
 }
+
+// TestEager keeps the tests that use Eager from falling back to fdatasync unnoticed.
+func TestEager(t *testing.T) {
+	createDirect(t, PageBytes) // skips where there is no AIO
+	created, err := Eager.Create(filepath.Join(t.TempDir(), "file"), Category)
+	check(t, err)
+	defer func() { check(t, created.Close()) }()
+	_, err = created.Write(make([]byte, PageBytes))
+	check(t, errors.Join(err, created.SyncData()))
+	_, err = created.WriteAt(make([]byte, PageBytes), 0)
+	if check(t, err); created.(*file).dirty {
+		t.Error("a lone write went to the page cache")
+	}
+}

@@ -81,7 +81,7 @@ type Limits struct {
 	Deadline int64
 	// BlockUntil is when the leader answers a Block or Wait that it could not serve.
 	BlockUntil int64
-	// Grace, unless it is zero, moves Deadline to so long after the shard was last busy; see [Job.Postponed].
+	// Grace, unless it is zero, moves Deadline to so long after the leader was last seen working; see [Job.Postponed].
 	Grace time.Duration
 }
 

@@ -15,23 +15,18 @@ import (
 // script that runs for seconds. So its timeouts count from the last sign of progress. There are two:
 //
 //   - The leader has answered another job of the lane.
-//   - A probe has found the leader running a record, or further on in its log than the probe before.
+//   - A probe has found the leader working, or further on in its log than the probe before.
 //
 // A leader without a majority, or with a disk that hangs, gives neither.
 //
-// A deadline, such as the end of a BLOCK time, moves only while the work of others keeps the job waiting, and never for a fault.
-// So progress moves it only if the shard is sound (see isSound), and has been so since before the deadline. A shard behind a
-// slow link makes progress, but is not sound. One whose disk has just ended a stall is sound, but has not been so for long.
+// A deadline, such as the end of a BLOCK time, needs more than progress, because a shard behind a slow link makes progress too. It moves only
+// while the leader says that it is working (call.Probe.Working), so that the work of others is what keeps the job waiting.
 
 const (
 	// probeInterval is the time between two probes of a leader. The probes to one node share a message.
 	probeInterval = 500 * time.Millisecond
 	// probeTimeout bounds the wait for the answer, so that a silent node does not hide the progress of the next leader.
 	probeTimeout = 2 * time.Second
-	// promptProbe is the longest round trip of a probe over a sound link. It is above that between continents.
-	promptProbe = 250 * time.Millisecond
-	// soundGap is the time without a sound probe from which a shard counts as having had a fault. One probe may fail.
-	soundGap = 5 * probeInterval / 2
 	// never is a time long before all others.
 	never = math.MinInt64 / 2
 )
@@ -40,8 +35,7 @@ const (
 type monitor struct {
 	shard    uint32
 	progress sightings
-	busy     sightings    // the progress that sound probes have found
-	mendedAt atomic.Int64 // the first sound probe after the last fault; never: there was none
+	work     sightings // the probes that found the leader working
 }
 
 // sightings remembers when a shard was last seen in some state.
@@ -79,7 +73,6 @@ func (d *Dispatcher) monitorOf(shard uint32) *monitor {
 	m := d.monitors[shard]
 	if m == nil && !d.closed {
 		m = &monitor{shard: shard}
-		m.mendedAt.Store(never)
 		d.monitors[shard] = m
 		d.running.Go(func() { m.run(d) })
 	}
@@ -93,43 +86,29 @@ func (d *Dispatcher) Idle(shard uint32) time.Duration {
 
 func (m *monitor) run(d *Dispatcher) {
 	var before call.Probe
-	soundAt := d.cfg.Now()
 	for tick.Sleep(d.ctx, tick.Until(probeInterval)) && !d.cfg.WasSplit(m.shard) {
 		node, term := d.Leader(m.shard)
 		if term == 0 {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(d.ctx, probeTimeout)
-		sent := d.cfg.Now()
 		p, err := d.cfg.Probe(ctx, node, m.shard)
 		cancel()
 		if err != nil || p.Leader != node || p.Term != term {
 			continue
 		}
 		now := d.cfg.Now()
-		advanced := p.Working || p.Term == before.Term && p.Applied > before.Applied
-		if advanced {
-			m.progress.note(term, now)
+		if p.Working {
+			m.work.note(term, now)
 		}
-		if isSound(before, p, time.Duration(now-sent)) {
-			if time.Duration(now-soundAt) > soundGap {
-				m.mendedAt.Store(now)
-			}
-			if soundAt = now; advanced {
-				m.busy.note(term, now)
-			}
+		if p.Working || p.Term == before.Term && p.Applied > before.Applied {
+			m.progress.note(term, now)
 		}
 		before = p
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.monitors, m.shard)
-}
-
-// isSound reports whether a probe has found a leader held up by nothing but its work. That is so if it runs a record.
-// Otherwise it must have answered promptly, and have applied all that was in its log at the probe before.
-func isSound(before, p call.Probe, roundTrip time.Duration) bool {
-	return p.Working || roundTrip <= promptProbe && p.Applied >= before.LastIndex
 }
 
 // lastProgress returns the time of the last progress up to a term. m may be nil.
@@ -155,16 +134,16 @@ func (j *Job) waitsForOthers() bool {
 	return !lacks && j.asksFor == nil
 }
 
-// Postponed returns the deadline of a job that was given to [Pipeline.Start], or the time grace after its shard was last
-// busy if that is later. A fault that has lasted until less than grace before the deadline postpones nothing, and neither does a grace of zero.
+// Postponed returns the deadline of a job that was given to [Pipeline.Start], or the time grace after its leader
+// was last seen working if that is later. A grace of zero postpones nothing.
 func (j *Job) Postponed(deadline int64, grace time.Duration) int64 {
 	switch l := j.lane; {
-	case grace == 0 || l == nil || l.monitor == nil || l.monitor.mendedAt.Load() > deadline-int64(grace):
+	case grace == 0 || l == nil || l.monitor == nil:
 		return deadline
 	case j.cur != nil:
-		return max(deadline, l.monitor.busy.last(l.term)+int64(grace))
+		return max(deadline, l.monitor.work.last(l.term)+int64(grace))
 	case j.waitsForOthers():
-		return max(deadline, l.monitor.busy.last(math.MaxUint64)+int64(grace))
+		return max(deadline, l.monitor.work.last(math.MaxUint64)+int64(grace))
 	}
 	return deadline
 }

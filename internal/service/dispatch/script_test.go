@@ -39,7 +39,7 @@ import (
 //	split                            the map gets shards 2 and 3 in the place of shard 1
 //	replica APPLIED LAST             sets how far this node is, and where the log of the leader ends; the first one turns checks on
 //	working yes|no                   says whether probes find the leader running a record, and turns probes on
-//	advancing BEHIND MS              lets each probe find one more record applied and BEHIND more in the log, and take MS
+//	advancing                        lets each probe find the leader one record further
 //	due JOB                          prints how far Job.Postponed moves the present, with a grace of a second
 //	stalled JOB                      prints Job.StalledSince
 //	readonly                         Pipeline.ExpectStale
@@ -87,15 +87,8 @@ type script struct {
 
 	applied, last atomic.Uint64 // see the command replica
 	working       atomic.Bool
-	pace          atomic.Pointer[pace] // nil until the command advancing
-	advanced      atomic.Uint64        // the applied index of a leader with a pace
-	lanes         map[string]uint32    // of the last attempt of each job
-}
-
-// pace is how a leader advances.
-type pace struct {
-	behind    uint64
-	roundTrip time.Duration
+	advanced      atomic.Uint64     // the applied index of the leader; zero until the command advancing
+	lanes         map[string]uint32 // of the last attempt of each job
 }
 
 func newScript() *script {
@@ -175,10 +168,9 @@ func (s *script) probe(_ context.Context, node string, shard uint32) (call.Probe
 	if node == s.d.cfg.Self {
 		return call.Probe{Hosted: true, Leader: leader, Term: term, Applied: s.applied.Load(), LastIndex: s.applied.Load()}, nil
 	}
-	if p := s.pace.Load(); p != nil {
-		s.nowNS.Add(int64(p.roundTrip))
+	if s.advanced.Load() > 0 {
 		applied := s.advanced.Add(1)
-		return call.Probe{Hosted: true, Leader: leader, Term: term, Applied: applied, LastIndex: applied + p.behind, Working: s.working.Load()}, nil
+		return call.Probe{Hosted: true, Leader: leader, Term: term, Applied: applied, LastIndex: applied + 1, Working: s.working.Load()}, nil
 	}
 	return call.Probe{Hosted: true, Leader: leader, Term: term, LastIndex: s.last.Load(), Working: s.working.Load()}, nil
 }
@@ -245,7 +237,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		}
 		s.working.Store(args[0].Key == "yes")
 	case "advancing":
-		s.pace.Store(&pace{number(t, args[0].Key), time.Duration(number(t, args[1].Key)) * time.Millisecond})
+		s.advanced.Store(1)
 	case "due":
 		s.mu.Lock()
 		now := s.nowNS.Load()

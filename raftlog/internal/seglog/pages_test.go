@@ -128,8 +128,8 @@ func TestTornPages(t *testing.T) {
 
 // TestRealDisk mixes small and large groups in new and recycled files, and reads each record back at once and after a start.
 func TestRealDisk(t *testing.T) {
-	t.Run("fdatasync", func(t *testing.T) { testRealDisk(t, vfs.Default) })
-	t.Run("AIO", func(t *testing.T) { testRealDisk(t, directfs.Eager) })
+	t.Run("default", func(t *testing.T) { testRealDisk(t, directfs.Default) })
+	t.Run("AIO", func(t *testing.T) { testRealDisk(t, directfs.Eager) }) // where the system has it; see TestEager there
 }
 
 func testRealDisk(t *testing.T, fs vfs.FS) {
