@@ -55,13 +55,14 @@ func (tx *Tx) keepsSize(h *Head, a *addArgs) (bool, error) {
 	return tx.makesRoom(h, &write{entries: [][][]byte{a.words}, trim: a.trim, onDisk: true})
 }
 
-// atMaxBytes reports whether TRIM-MAXBYTES leaves no room for another entry of average size, and so deletes local entries for each new
-// one. A stream above the limit has entries that the policy cannot delete.
+// atMaxBytes reports whether TRIM-MAXBYTES leaves no room for two more entries of average size, and so deletes local entries for new
+// ones. Room for one is no sign of growth, because the entry that was trimmed last may have been above the average.
+// A stream above the limit has entries that the policy cannot delete.
 func (h *Head) atMaxBytes() bool {
 	most, ok := h.policy.maxBytes.get()
 	if !ok || !h.policy.sizes.complete() || h.Length == 0 || h.hasCold() {
 		return false
 	}
 	size := h.policy.sizes.bytes
-	return size <= most && size+size/h.Length > most
+	return size <= most && size+2*size/h.Length > most
 }

@@ -115,3 +115,30 @@ func TestNoSpaceMarkNeedsLevelFour(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// The size of a trimmed chunk is rounded, and entries differ by the bytes of their IDs. A stream at its TRIM-MAXBYTES goes on all the same.
+func TestXAddWithoutSpaceAtMaxBytes(t *testing.T) {
+	line := "XADD s * k " + strings.Repeat("v", 100)
+	for most := 1024; most < 1264; most++ {
+		r := statetest.NewRig(t)
+		for range 20 {
+			r.NowMS += 20
+			r.Do(line)
+		}
+		if v := r.Do(fmt.Sprint("XCFGSET s TRIM-MAXBYTES ", most)); v.IsErr() {
+			t.Fatal(v)
+		}
+		settle(r, 1000)
+		length := r.Do("XLEN s").Int
+		for i := range 30 {
+			r.NowMS += 20
+			if got := withoutSpace(r, line); got[0] == '-' {
+				t.Errorf("TRIM-MAXBYTES %d, XADD %d: %s", most, i, got)
+				break
+			}
+		}
+		if settle(r, 1000); r.Do("XLEN s").Int > length+1 {
+			t.Errorf("TRIM-MAXBYTES %d: the stream has grown from %d entries to %s", most, length, r.Show("XLEN s"))
+		}
+	}
+}
