@@ -14,7 +14,7 @@ type Stream struct {
 	Entries int64   `json:"entries"`
 	Bytes   int64   `json:"bytes"`   // of all entries before compression, estimated from the newest ones unless some are cold
 	Added   int64   `json:"added"`   // entries ever added
-	Rate    float64 `json:"rate"`    // entries added a second, between the last two counts
+	Rate    float64 `json:"rate"`    // entries added a second, between the last two counts; see RateUnknown
 	LastMS  int64   `json:"last_ms"` // the first number of the greatest ID
 	Groups  int64   `json:"groups"`
 	// Lag and OldestPendingMS are the greatest of its groups, and Pending is their sum. An unknown lag counts as Entries.
@@ -28,6 +28,16 @@ type Stream struct {
 	// partitions but the Uncounted ones, which did not answer.
 	Partitions int32 `json:"partitions,omitempty"`
 	Uncounted  int32 `json:"uncounted_partitions,omitempty"`
+	// RateUnknown says that Rate is 0 only because there was no earlier count.
+	RateUnknown bool `json:"rate_unknown,omitempty"`
+}
+
+// RateText returns the rate for people to read.
+func (s *Stream) RateText() string {
+	if s.RateUnknown {
+		return "unknown"
+	}
+	return Rate(s.Rate)
 }
 
 // LocalBytes returns the part of Bytes that is on the nodes' disks.
@@ -93,7 +103,7 @@ func (g *Group) DeadText() string {
 	return Number(g.DeadDepth)
 }
 
-// Listing answers MILLRACE STREAMS or GROUPS. It has only streams that the user may read with XRANGE.
+// Listing answers MILLRACE STREAMS, GROUPS or QUEUES. It has only keys that the user may read with XRANGE, LRANGE or ZRANGE.
 type Listing[T any] struct {
 	Rows  []T   `json:"rows"`
 	Total int   `json:"total"`  // rows that match, before OFFSET and COUNT
@@ -104,11 +114,19 @@ type Listing[T any] struct {
 	Missing []uint32 `json:"missing"` // shards without a leader, or whose new leader still counts
 }
 
-// Gaps returns a sentence about the rows or partitions that l lacks, or "".
+// MaxFigureAgeMS is the age above which the figures of a shard count as old.
+const MaxFigureAgeMS = 10_000
+
+// Whole reports whether all shards have answered, so that an empty l means that nothing matches.
+func (l *Listing[T]) Whole() bool { return len(l.Missing) == 0 }
+
+// Gaps returns a sentence about the rows or partitions that l lacks, or about old figures, or "".
 func (l *Listing[T]) Gaps() string {
 	switch {
 	case len(l.Missing) > 0:
 		return fmt.Sprintf("%d of %d shards answered. These have no leader, or are still being counted: %v.", len(l.Shards), len(l.Shards)+len(l.Missing), l.Missing)
+	case l.AgeMS > MaxFigureAgeMS:
+		return "Some of these figures are " + Age(l.AgeMS) + " old."
 	case l.LeftOut > 0:
 		return Number(l.LeftOut) + " rows are left out: the quietest if memory is short, and those with names above 1 KiB."
 	case l.hasUncounted():
@@ -141,13 +159,17 @@ type Query struct {
 	Desc   bool
 	Offset int
 	Count  int
+	DB     string // the number of a database, for queues only; empty: all
 }
 
-// Words returns the options of MILLRACE STREAMS or GROUPS for q.
+// Words returns the options of MILLRACE STREAMS, GROUPS or QUEUES for q.
 func (q Query) Words() []string {
 	words := []string{"MATCH", cmp.Or(q.Match, "*"), "SORT", cmp.Or(q.Sort, "name")}
 	if q.Desc {
 		words = append(words, "DESC")
+	}
+	if q.DB != "" {
+		words = append(words, "DB", q.DB)
 	}
 	return append(words, "OFFSET", strconv.Itoa(q.Offset), "COUNT", strconv.Itoa(q.Count))
 }

@@ -105,6 +105,8 @@ var (
 		"it is finished by itself when all its shards have leaders; otherwise look for clocks that are more than four seconds apart")
 	MirrorStalled = kind("mirror-stalled", Warning, "A mirror has not caught up for half a minute, because its source is silent or a stream cannot be copied.",
 		"millrace mirror list names the cause. If the source is lost, run millrace mirror promote")
+	FiguresOld = kind("figures-old", Warning, "The lags and depths of a shard are more than ten seconds old, or missing. Lists, metrics and the alerts on them may be wrong meanwhile.",
+		"wait if the shard has a new leader; otherwise its node is overloaded, and millrace shard list names the busy shard")
 	LogMended = kind("log-mended", Notice, "The disk of a node had forgotten synced writes, or its directory was an earlier copy. The node votes as usual again.",
 		"find out why the disk forgot; restarting the node with SIGTERM ends this report")
 	MirrorBehind = kind("mirror-behind", Notice, "A mirror is more than a minute behind its source, so that a promotion would lose the writes since.",
@@ -166,6 +168,10 @@ var (
 		"repair the time service of its machine")
 	GroupLag = kind("group-lag", Warning, "A group reads more slowly than its stream grows.",
 		"millrace consumer list shows whether its consumers still read; start more of them")
+	QueueGrowing = kind("queue-growing", Warning, "Jobs arrive in a list faster than its workers take them.",
+		"millrace queue info shows its rates and its waiting workers; start more workers")
+	QueueStuck = kind("queue-stuck", Warning, "Jobs wait in a list, and nobody takes them.",
+		"start its workers, and check that they use this database and this name; millrace queue info shows the oldest job")
 	PartitionsUncounted = kind("partitions-uncounted", Warning, "Partitions of a stream do not answer the census. The stream and its groups have no series meanwhile, so their alerts cannot fire.",
 		"millrace status names shards without a leader, and millrace shard list the busy ones")
 	PendingOld = kind("pending-old", Warning, "An entry was delivered long ago, and is not acknowledged.",
