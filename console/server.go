@@ -78,41 +78,18 @@ type server struct {
 	pages, tails, logins *places
 }
 
-// pages has the function that fills each page, by its pattern for http.ServeMux.
-var pages = map[string]func(*view) error{
-	"GET /ui/{$}":          overviewPage,
-	"GET /ui/nodes":        nodesPage,
-	"GET /ui/shards":       shardsPage,
-	"GET /ui/mirrors":      mirrorsPage,
-	"GET /ui/backups":      backupsPage,
-	"GET /ui/tier":         tierPage,
-	"GET /ui/events":       eventsPage,
-	"GET /ui/streams":      streamsPage,
-	"GET /ui/stream":       streamPage,
-	"GET /ui/entry":        entryPage,
-	"GET /ui/tail":         tailPage,
-	"GET /ui/export":       export,
-	"GET /ui/groups":       groupsPage,
-	"GET /ui/group":        groupPage,
-	"GET /ui/queues":       queuesPage,
-	"GET /ui/lists":        listsPage,
-	"GET /ui/list":         listPage,
-	"GET /ui/dead":         deadPage,
-	"GET /ui/scheduled":    scheduledPage,
-	"GET /ui/slowlog":      slowLogPage,
-	"GET /ui/clients":      clientsPage,
-	"GET /ui/settings":     settingsPage,
-	"GET /ui/users":        usersPage,
-	"GET /ui/do/{action}":  actionPage,
-	"POST /ui/do/{action}": actionPage,
-}
-
 // New returns the handler for all paths below /ui/. The caller checks the header Host.
 func New(door Door) http.Handler {
 	s := &server{door: door, pages: &places{most: maxPages}, tails: &places{most: maxTails}, logins: &places{most: maxLogins}}
 	mux := http.NewServeMux()
-	for pattern, fill := range pages {
+	handle := func(pattern string, fill func(*view) error) {
 		mux.Handle(pattern, s.admitted(func(v *view) { s.servePage(v, fill) }))
+	}
+	for _, p := range menu {
+		handle("GET /ui/"+cmp.Or(p.path, "{$}"), p.fill)
+	}
+	for pattern, fill := range innerPages {
+		handle(pattern, fill)
 	}
 	mux.Handle("GET /ui/tail/events", s.admitted(s.serveTail))
 	mux.Handle("GET /ui/login", s.admitted(loginPage))

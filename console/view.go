@@ -225,36 +225,4 @@ func (v *view) pager(total int) (links []link) {
 	return links
 }
 
-// menu has the pages at the top of each page, with the command that each needs.
-var menu = []struct{ title, page, command string }{
-	{"Overview", "", ""},
-	{"Streams", "streams", "MILLRACE STREAMS"},
-	{"Groups", "groups", "MILLRACE GROUPS"},
-	{"Queues", "queues", "MILLRACE GROUPS"},
-	{"Lists", "lists", "SCAN 0"},
-	{"Nodes", "nodes", "MILLRACE STATUS"},
-	{"Shards", "shards", "MILLRACE STATUS"},
-	{"Mirrors", "mirrors", "MILLRACE MIRRORS"},
-	{"Backups", "backups", "MILLRACE BACKUPS"},
-	{"Tier", "tier", "MILLRACE TIERING"},
-	{"Events", "events", "MILLRACE EVENTS"},
-	{"Clients", "clients", "CLIENT LIST"},
-	{"Slow log", "slowlog", "SLOWLOG GET"},
-	{"Settings", "settings", "CONFIG GET *"},
-	{"Users", "users", "ACL LIST"},
-}
-
-// Menu returns the pages that the user may see.
-func (v *view) Menu() (links []link) {
-	for _, item := range menu {
-		if item.command != "" && !v.may(strings.Fields(item.command)...) {
-			continue
-		}
-		to := href(item.page)
-		current := to == v.r.URL.Path || len(v.Above) > 0 && to == v.Above[0].Href
-		links = append(links, link{Text: item.title, Href: to, Current: current})
-	}
-	return links
-}
-
 func (v *view) may(command ...string) bool { return v.door.May(v.User, command) }
