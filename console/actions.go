@@ -24,6 +24,9 @@ type action struct {
 	plan func(c *admin.Conn, a args) (admin.Plan, error)
 	// propose stands in for plan if the action takes several commands, or is harmless at times.
 	propose func(c *admin.Conn, a args) (proposal, error)
+	// onKey stands in for propose if the action is about the key in the address, in its database. keyType is the type that it must have, or empty.
+	onKey   func(k *key, a args) (proposal, error)
+	keyType string
 	inputs  []input                                      // are asked for before the preview
 	present func(c *admin.Conn, a args) (present, error) // if set, it fills the inputs
 	retype  string                                       // the argument that has to be typed again, because the action destroys it
@@ -36,24 +39,36 @@ type proposal struct {
 	admin.Plan
 	harmless bool     // nothing has to be typed again
 	unshown  []string // the words that Words leave out; a confirmation holds only for these
+	element  *element // if set, the preview shows it
+	key      *key     // that of an action with onKey
 	// run, if set, carries the plan out instead of its Words. Its answer must match shortReply.
 	run func() (answer string, err error)
 }
 
 // proposal returns the change that act makes with these arguments.
-func (act *action) proposal(c *admin.Conn, a args) (p proposal, err error) {
+func (act *action) proposal(v *view, a args) (p proposal, err error) {
 	switch {
+	case act.onKey != nil:
+		k, err := v.openKey(act.keyType)
+		if err != nil {
+			return p, err
+		}
+		v.Above = k.aboveElements()
+		if p, err = act.onKey(k, a); err != nil {
+			return p, err
+		}
+		p.key = k
 	case act.propose != nil:
-		p, err = act.propose(c, a)
+		p, err = act.propose(v.conn, a)
 	case act.plan != nil:
-		p.Plan, err = act.plan(c, a)
+		p.Plan, err = act.plan(v.conn, a)
 	default:
 		p.Plan = admin.Plan{Words: a.words(act.command), Effect: act.effect}
 	}
 	p.harmless = p.harmless || act.retype == ""
 	if p.run == nil {
 		p.run = func() (string, error) {
-			reply, err := c.Change(p.Words...)
+			reply, err := v.conn.Change(p.Words...)
 			return cmp.Or(admin.Plain(reply), "nothing"), err
 		}
 	}
@@ -171,6 +186,23 @@ var actions = map[string]action{
 		title: "Purge all", command: "XDELEX $dead IDS 1 0-1", retype: "group", back: "dead",
 		propose: proposePurge,
 		outcome: letterOutcome("Deleted", "The others were gone already."),
+	},
+
+	// Lists and sorted sets.
+	"delete-element": {
+		title: "Delete", command: "LREM $key 1 element", back: "list",
+		onKey: proposeDeleteElement, keyType: admin.ListQueue,
+		outcome: removalOutcome("Deleted the element.", "Nothing was deleted, because the element was gone already."),
+	},
+	"delete-member": {
+		title: "Delete", command: "ZREM $key member", back: "zset",
+		onKey: proposeDeleteMember, keyType: admin.SortedQueue,
+		outcome: removalOutcome("Deleted the member.", "Nothing was deleted, because the member was gone already."),
+	},
+	"empty-queue": {
+		title: "Empty queue", command: "DEL $key", retype: "key", back: "queues",
+		onKey:   proposeEmpty,
+		outcome: removalOutcome("Emptied the queue.", "The queue was empty already."),
 	},
 
 	// Nodes and shards.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"millrace/admin"
@@ -27,9 +28,14 @@ type chart struct {
 
 type line struct {
 	Name, Now string
-	Points    string // for a polyline of SVG
-	Area      string // the same for a polygon that reaches down to the axis
-	values    []float32
+	Runs      []run
+	values    []float32 // NaN if unknown
+}
+
+// run is a part of a line between two gaps.
+type run struct {
+	Points string // for a polyline of SVG
+	Area   string // the same for a polygon that reaches down to the axis
 }
 
 // newChart draws lines whose values are step seconds apart and end now. show formats a value.
@@ -37,8 +43,8 @@ func newChart(title string, step int, show func(float64) string, lines ...line) 
 	n, top := 2, 0.0
 	for _, l := range lines {
 		n = max(n, len(l.values))
-		for _, v := range l.values {
-			top = max(top, float64(v))
+		if peak := peakOf(l.values); peak > top {
+			top = peak
 		}
 	}
 	top = roundUp(top)
@@ -46,27 +52,64 @@ func newChart(title string, step int, show func(float64) string, lines ...line) 
 	stride := (n + chartPoints - 1) / chartPoints
 	for i := range lines {
 		l := &lines[i]
-		var points strings.Builder
-		x := chartWidth
-		for end := len(l.values); end > 0; end -= stride {
-			peak := slices.Max(l.values[max(end-stride, 0):end])
-			x = chartWidth - chartWidth*(len(l.values)-end)/(n-1)
-			fmt.Fprintf(&points, "%d,%.1f ", x, chartHeight*(1-float64(peak)/top))
-		}
-		l.Area = fmt.Sprintf("%s%d,%d %d,%d", &points, x, chartHeight, chartWidth, chartHeight)
-		l.Points, l.Now = points.String(), show(admin.Last(l.values))
-		if len(l.values) == 0 {
-			l.Now = "-"
-		}
+		l.Runs, l.Now = runsOf(l.values, n, stride, top), lastText(l.values, show)
 	}
 	for ago := 0; ago < n; ago += (n + chartDataRows - 1) / chartDataRows {
 		row := []string{admin.Seconds(float64(ago * step))}
 		for _, l := range lines {
-			row = append(row, show(admin.Last(l.values[:max(len(l.values)-ago, 0)])))
+			row = append(row, lastText(l.values[:max(len(l.values)-ago, 0)], show))
 		}
 		c.Data = append(c.Data, row)
 	}
 	return c
+}
+
+// runsOf draws values from the right edge of a chart with room for n of them. Each point is the peak of stride values.
+func runsOf(values []float32, n, stride int, top float64) (runs []run) {
+	var points strings.Builder
+	var firstX, lastX int
+	endRun := func() {
+		if points.Len() > 0 {
+			drawn := points.String()
+			if firstX == lastX {
+				drawn += drawn // a line from a point to itself is a dot
+			}
+			runs = append(runs, run{drawn, fmt.Sprintf("%s%d,%d %d,%d", drawn, lastX, chartHeight, firstX, chartHeight)})
+			points.Reset()
+		}
+	}
+	for end := len(values); end > 0; end -= stride {
+		peak := peakOf(values[max(end-stride, 0):end])
+		if math.IsNaN(peak) {
+			endRun()
+			continue
+		}
+		if lastX = chartWidth - chartWidth*(len(values)-end)/(n-1); points.Len() == 0 {
+			firstX = lastX
+		}
+		fmt.Fprintf(&points, "%d,%.1f ", lastX, chartHeight*(1-peak/top))
+	}
+	endRun()
+	return runs
+}
+
+// peakOf returns the greatest of the known values, or NaN if there is none.
+func peakOf(values []float32) float64 {
+	peak := math.NaN()
+	for _, v := range values {
+		if math.IsNaN(peak) || float64(v) > peak {
+			peak = float64(v)
+		}
+	}
+	return peak
+}
+
+// lastText shows the newest of some values, which is unknown if there is none.
+func lastText(values []float32, show func(float64) string) string {
+	if len(values) == 0 || math.IsNaN(admin.Last(values)) {
+		return unknown
+	}
+	return show(admin.Last(values))
 }
 
 // roundUp returns the next of 1, 2, 5, 10, 20 … or of their tenths, so that an axis seldom changes.
@@ -111,7 +154,32 @@ func (v *view) trends(s *section, key string, group *admin.Text, lag, pending in
 		newChart("Entries a second", h.StepSeconds, admin.Rate, lines...),
 		newChart("Entries that wait", h.StepSeconds, entries, line{Name: lagName, values: lags}, line{Name: "pending", values: pendings}),
 	}
-	s.Links = []link{
+	s.Links = v.spans(last)
+}
+
+// queueTrends adds charts of the depth, the rates and the wait of a list or a sorted set.
+func (v *view) queueTrends(s *section, k *key) {
+	if !v.may("MILLRACE", "HISTORY", "depth") {
+		return
+	}
+	last := cmp.Or(v.param("last"), "300")
+	seconds, _ := strconv.Atoi(last) // the node refuses 0
+	h, err := v.conn.QueueHistory(k.name, seconds)
+	if s.failed(err) {
+		return
+	}
+	s.warn(admin.Silent(h.Missing))
+	s.Charts = []chart{
+		newChart("Depth", h.StepSeconds, entries, line{Name: k.noun + "s", values: endWith(h.Max("depth"), k.count)}),
+		newChart("Elements a second", h.StepSeconds, admin.Rate, line{Name: "added", values: h.Max("added")}, line{Name: "taken", values: h.Max("taken")}),
+		newChart("Wait of the oldest", h.StepSeconds, admin.Seconds, line{Name: "age", values: h.Max("age")}),
+	}
+	s.Links = v.spans(last)
+}
+
+// spans returns the links that choose how many seconds the charts of one subject cover. last is the present choice.
+func (v *view) spans(last string) []link {
+	return []link{
 		{Text: "5 minutes", Href: v.here("last", "300"), Current: last == "300"},
 		{Text: "1 hour", Href: v.here("last", "3600"), Current: last == "3600"},
 	}

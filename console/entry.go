@@ -21,11 +21,12 @@ const (
 	maxEntryBytes, maxEntryFields = 1 << 20, 10_000
 )
 
-// entryRow is an entry as one line, which opens into its fields as JSON.
+// entryRow is an entry as one line, which opens into its fields as JSON. The row of an element has no Time and no ID.
 type entryRow struct {
 	Time, ID      string
 	Cells         []cell // further columns, each with a short text
 	Preview, Tree template.HTML
+	Decoded       template.HTML // a tree for the part of a job that Tree shows in base64
 	Size          string
 	Missing       string // says why there are no fields
 	Cut           bool   // only the beginning is shown, so it is not offered for copying
@@ -66,18 +67,23 @@ func rowOf(e *admin.Entry, most int) *entryRow {
 	}
 }
 
-// withWholeRunes drops the rest of a character from the end of each shortened value, which would otherwise pass for binary.
+// withWholeRunes applies wholeRunes to the values of shortened fields.
 func withWholeRunes(fields [][2]admin.Text) [][2]admin.Text {
 	fields = slices.Clone(fields)
 	for i, f := range fields {
-		for end := len(f[1]); end > max(len(f[1])-utf8.UTFMax, hexBytes); end-- {
-			if utf8.ValidString(string(f[1][:end])) {
-				fields[i][1] = f[1][:end]
-				break
-			}
-		}
+		fields[i][1] = wholeRunes(f[1])
 	}
 	return fields
+}
+
+// wholeRunes drops the rest of a character from the end of a shortened value, which would otherwise pass for binary.
+func wholeRunes(t admin.Text) admin.Text {
+	for end := len(t); end > max(len(t)-utf8.UTFMax, hexBytes); end-- {
+		if utf8.ValidString(string(t[:end])) {
+			return t[:end]
+		}
+	}
+	return t
 }
 
 func entryBytes(e *admin.Entry) (n int) {
@@ -135,9 +141,17 @@ func (v *view) entryRows(s *section, key, until, param string, row func(*admin.E
 func (s *section) full(most int) bool {
 	bytes := 0
 	for _, row := range s.Entries {
-		bytes += len(row.Tree)
+		bytes += len(row.Tree) + len(row.Decoded) + row.linkBytes()
 	}
 	return len(s.Entries) >= most || bytes > maxShownBytes
+}
+
+// linkBytes returns the size of the addresses in a row. Each has the name of the key, which may be long.
+func (row *entryRow) linkBytes() (n int) {
+	for _, l := range slices.Concat(row.Actions, row.Tools) {
+		n += len(l.Href)
+	}
+	return n
 }
 
 // entryPage shows one entry, opened. The script also takes the rest of a shortened entry from here.
@@ -158,6 +172,8 @@ func entryPage(v *view) error {
 	}
 	row := rowOf(&found[0], pageValues)
 	row.Open, row.Tools = true, append([]link{downloadLink(key, row.ID)}, v.offer(args{"key": key, "id": row.ID}, "delete-entry")...)
-	v.add(&section{ID: "entry", Head: entryHead(), Entries: []*entryRow{row}})
+	column := partitionColumn(v.conn.Partitioned(key))
+	row.Cells = column.cells(&found[0])
+	v.add(&section{ID: "entry", Head: column.head(), Entries: []*entryRow{row}})
 	return nil
 }

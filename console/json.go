@@ -44,25 +44,31 @@ type value struct {
 func entryValue(e *admin.Entry, most int) value {
 	root := value{text: "{}"}
 	for _, f := range e.Fields {
-		name, raw := string(f[0]), []byte(f[1])
+		name := string(f[0])
 		if !utf8.ValidString(name) {
 			name = f[0].String()
 		}
-		v := value{key: quote(name)}
-		var compact bytes.Buffer
-		switch {
-		case !utf8.Valid(raw):
-			v.text = `{"base64":"` + base64.StdEncoding.EncodeToString(raw) + `"}` // as in an export
-			v.note = describeBytes(raw)
-		case json.Compact(&compact, raw) == nil && nests(compact.String()):
-			v.text = compact.String()
-			v.unfold(maxDepth, &most)
-		default:
-			v.text = quote(string(raw))
-		}
+		v := valueOf([]byte(f[1]), &most)
+		v.key = quote(name)
 		root.members = append(root.members, v)
 	}
 	return root
+}
+
+// valueOf returns the bytes of a field or an element as a value. It unfolds JSON in them, and counts its values off left.
+func valueOf(raw []byte, left *int) (v value) {
+	var compact bytes.Buffer
+	switch {
+	case !utf8.Valid(raw):
+		v.text = `{"base64":"` + base64.StdEncoding.EncodeToString(raw) + `"}` // as in an export
+		v.note = describeBytes(raw)
+	case json.Compact(&compact, raw) == nil && nests(compact.String()):
+		v.text = compact.String()
+		v.unfold(maxDepth, left)
+	default:
+		v.text = quote(string(raw))
+	}
+	return v
 }
 
 // describeBytes returns the size and the beginning of a value that is not UTF-8. If that is mostly text, as

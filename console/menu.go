@@ -21,7 +21,7 @@ var menu = []menuPage{
 	{"Queues", "Groups", "groups", "MILLRACE GROUPS", groupsPage},
 
 	{"Data", "Streams", "streams", "MILLRACE STREAMS", streamsPage},
-	{"Data", "Lists", "lists", "SCAN 0", listsPage},
+	{"Data", "Keys", "keys", "SCAN 0", keysPage},
 
 	{"Cluster", "Nodes", "nodes", "MILLRACE STATUS", nodesPage},
 	{"Cluster", "Shards", "shards", "MILLRACE STATUS", shardsPage},
@@ -44,6 +44,10 @@ var innerPages = map[string]func(*view) error{
 	"GET /ui/tail":         tailPage,
 	"GET /ui/export":       export,
 	"GET /ui/group":        groupPage,
+	"GET /ui/key":          keyPage,
+	"GET /ui/element":      elementPage,
+	"GET /ui/lists":        listsPage,
+	"GET /ui/zset":         sortedSetPage,
 	"GET /ui/list":         listPage,
 	"GET /ui/dead":         deadPage,
 	"GET /ui/scheduled":    scheduledPage,

@@ -29,7 +29,7 @@ func actionPage(v *view) error {
 		return err
 	}
 	a, posted := v.actionArgs(&act), v.r.PostForm
-	if v.query.Has("key") {
+	if v.query.Has("key") && act.onKey == nil {
 		v.Above = []link{aboveStream, streamLink(a["key"])}
 	}
 	if v.query.Has("key") && v.query.Has("group") {
@@ -41,7 +41,7 @@ func actionPage(v *view) error {
 	if v.r.Method != http.MethodPost && len(act.inputs) > 0 {
 		return v.firstInputs(&act, a)
 	}
-	p, err := act.proposal(v.conn, a)
+	p, err := act.proposal(v, a)
 	if err != nil {
 		v.askInputs(&act, a)
 		return err
@@ -61,17 +61,14 @@ func actionPage(v *view) error {
 		}
 		return err
 	}
-	back := href(act.back, "key", a["key"], "group", a["group"], "done", name, "reply", shortReply.FindString(answer))
+	back := href(act.back, "key", a["key"], "group", a["group"], "db", a["db"], "end", a["end"], "done", name, "reply", shortReply.FindString(answer))
 	http.Redirect(v.w, v.r, back, http.StatusSeeOther)
 	return errAnswered
 }
 
 // actionArgs returns the parameters of the address, the posted inputs, and the time of the preview.
 func (v *view) actionArgs(act *action) args {
-	a := args{}
-	for name := range v.query {
-		a[name] = v.param(name)
-	}
+	a := v.params()
 	for _, in := range act.inputs {
 		if delete(a, in.Name); v.r.PostForm.Has(in.Name) { // an option that is missing is not the same as an empty one
 			a[in.Name] = v.r.PostForm.Get(in.Name)
@@ -129,6 +126,9 @@ func (v *view) preview(act *action, a args, p proposal) {
 	}
 	v.add(&section{ID: "plan", Code: admin.Line(p.Words), Notes: []note{{Text: p.Effect}}})
 	v.add(&section{ID: "confirm", Form: f})
+	if p.element != nil {
+		p.key.showElement(v.add(&section{ID: "entry"}), p.element)
+	}
 }
 
 // shortReply matches the replies that an address may carry. Anybody can make up an address, so it must not carry free text.

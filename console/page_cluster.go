@@ -18,13 +18,19 @@ func overviewPage(v *view) error {
 		v.health()
 	}
 	v.traffic()
+	var queues *section
+	if v.may("MILLRACE", "QUEUES") {
+		queues = v.add(&section{ID: "queues", Title: "Job queues: the deepest and the longest-waiting", Live: true, Actions: []link{{Text: "All queues", Href: href("queues")}}})
+	}
 	s := v.add(&section{ID: "behind", Title: "Groups with the most lag", Live: true, Head: head(groupColumns...), Empty: "There are no groups yet."})
 	groups, err := v.conn.Groups(admin.Query{Sort: "lag", Desc: true, Count: 5})
-	s.failed(err)
-	s.warn(groups.Gaps())
+	lacks(s, &groups, err)
 	s.groupRows(groups.Rows)
 	if v.may("MILLRACE", "EVENTS") {
 		v.events("Latest events", 5)
+	}
+	if queues != nil { // last, because older nodes may leave this question unanswered
+		v.busiestQueues(queues)
 	}
 	return nil
 }
@@ -163,12 +169,12 @@ func diskUsed(n *admin.NodeStatus) cell {
 	return figure(percent(float64(n.DiskUsedBytes) / float64(n.DiskBytes)))
 }
 
-// latest shows the newest of some points, or a dash if there is none or it is zero.
+// latest shows the newest of some points, or a dash if it is zero.
 func latest(points []float32, show func(float64) string) cell {
-	if v := admin.Last(points); v != 0 {
-		return figure(show(v))
+	if len(points) > 0 && admin.Last(points) == 0 {
+		return figure("-")
 	}
-	return figure("-")
+	return figure(lastText(points, show))
 }
 
 func shardsPage(v *view) error {
@@ -188,6 +194,9 @@ func shardsPage(v *view) error {
 			slots = "cluster map"
 		}
 		row := []cell{text(sh.ID), token(slots), figure(admin.Size(sh.Bytes)), figure(admin.Rate(sh.Load.Calls)), number(int64(sh.Term))}
+		if sh.Leader == "" { // only a leader reports them
+			row[2], row[3] = figure(unknown), figure(unknown)
+		}
 		for _, n := range st.Nodes {
 			row = append(row, v.replica(&sh, n.ID))
 		}

@@ -65,6 +65,9 @@ func backupsPage(v *view) error {
 	s.warn(admin.Silent(b.Missing))
 	s = v.add(&section{ID: "backups", Live: true, Head: head("Time (UTC)", "ID", "#Size", "#New", "Repository")})
 	s.Empty = "No backup was reported since the nodes started. There may be older ones."
+	if len(b.Missing) > 0 {
+		s.Empty = "The nodes that answered have no report of a backup."
+	}
 	for _, r := range b.Repositories {
 		for _, one := range r.Backups {
 			exact := time.UnixMilli(one.TimeMS).UTC().Format(time.DateTime + ".000") // as --at, a rounded time would be before the backup
@@ -84,6 +87,9 @@ func backupsPage(v *view) error {
 
 func backupTiles(b *admin.Backups, now time.Time) []tile {
 	last, archive := tile{Label: "Last backup", Value: "None reported"}, tile{Label: "Archive", Value: "None reported"}
+	if len(b.Missing) > 0 {
+		last.Value, archive.Value = unknown, unknown
+	}
 	newestMS := int64(0)
 	for _, r := range b.Repositories {
 		for _, one := range r.Backups {

@@ -57,6 +57,9 @@ func (v *view) letterActions(key, group, dead string) []link {
 // deadTile shows the present depth of a group's dead letters. It comes from the census, because the page is polled.
 func deadTile(g *admin.Group) tile {
 	t := tile{Label: "Dead letters", Value: g.DeadText()}
+	if g.DeadStream == "" { // the census lacks the group, or its new policy
+		t.Value = unknown
+	}
 	if g.DeadDepth > 0 {
 		t.Tone = warning
 	}

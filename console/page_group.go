@@ -21,7 +21,7 @@ func groupPage(v *view) error {
 	v.Actions = v.offer(args{"key": key, "group": name}, "reset", "delete-group")
 	s := v.add(&section{ID: "info", Live: true, Tiles: []tile{
 		{Label: "Lag", Value: g.LagText()}, {Label: "Pending", Value: admin.Number(g.Pending)},
-		{Label: "Oldest pending", Value: admin.Age(g.OldestPendingMS)}, {Label: "Position", Value: g.Position, Tone: "small"},
+		{Label: "Oldest pending", Value: oldestPending(&g.Group)}, {Label: "Position", Value: g.Position, Tone: "small"},
 	}})
 	if g.Retry.DeadLetter != "" {
 		s.Tiles = slices.Insert(s.Tiles, 3, deadTile(&g.Group))
@@ -45,6 +45,11 @@ func groupPage(v *view) error {
 		actions := v.offer(args{"key": key, "group": name, "consumer": string(c.Name)}, "delete-consumer")
 		s.row(code(c.Name), number(c.Pending), figure(admin.Age(max(c.IdleMS, 1))), cell{Links: actions})
 	}
+	if v.conn.Partitioned(key) {
+		if info, err := v.conn.Stream(key); !s.failed(err) && info.Partitioning != nil {
+			v.partitions(info.Partitioning, &g.Name)
+		}
+	}
 	if !v.poll { // these rows must not move under the pointer
 		v.pending(key, name)
 		if dead := string(g.Retry.DeadLetter); dead != "" {
@@ -52,6 +57,14 @@ func groupPage(v *view) error {
 		}
 	}
 	return nil
+}
+
+// oldestPending returns the age of a group's oldest pending entry. It comes from the census, which may lack the group.
+func oldestPending(g *admin.Group) string {
+	if g.Pending > 0 && g.OldestPendingMS == 0 {
+		return unknown
+	}
+	return admin.Age(g.OldestPendingMS)
 }
 
 func (v *view) pending(key, group string) {

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,9 +19,13 @@ func (v *view) match() string {
 	return "*" + admin.Literal(typed) + "*"
 }
 
-// listing adds the section for a list of the census, and returns the query of the request. sorts has the word of SORT for each column.
-func (v *view) listing(columns []string, sorts ...string) (*section, admin.Query) {
-	q := admin.Query{Match: v.match(), Sort: cmp.Or(v.param("sort"), "name"), Desc: v.param("desc") == "true", Offset: v.offset(), Count: pageRows}
+// listing adds the section for a list of the census, and returns the query of the request. sorts has the word of SORT for each column,
+// and usual is the one for a request that names none.
+func (v *view) listing(usual string, columns []string, sorts ...string) (*section, admin.Query) {
+	q := admin.Query{Match: v.match(), Sort: v.param("sort"), Desc: v.param("desc") == "true", Offset: v.offset(), Count: pageRows}
+	if q.Sort == "" {
+		q.Sort, q.Desc = usual, q.Desc || usual != "name"
+	}
 	s := v.add(&section{ID: "list", Live: true, Head: head(columns...), Empty: "Nothing was found."})
 	s.Form = v.search("Search",
 		matchInput,
@@ -45,16 +48,29 @@ func (v *view) listing(columns []string, sorts ...string) (*section, admin.Query
 
 // endListing adds the pager of a list, and says how old it is and which rows it lacks.
 func endListing[T any](v *view, s *section, l *admin.Listing[T]) {
-	s.warn(l.Gaps())
-	if s.Links = v.pager(l.Total); l.AgeMS > 2000 {
-		s.Links = append(s.Links, link{Text: "counted " + admin.Age(l.AgeMS) + " ago"})
+	lacks(s, l, nil)
+	s.Links = v.pager(l.Total)
+	s.sayAge(l.AgeMS)
+}
+
+func (s *section) sayAge(ms int64) {
+	if ms > 2000 {
+		s.Links = append(s.Links, link{Text: "counted " + admin.Age(ms) + " ago"})
+	}
+}
+
+// lacks lets s say which rows a list lacks, or that it has failed with err. Then s does not claim that there is nothing.
+func lacks[T any](s *section, l *admin.Listing[T], err error) {
+	s.failed(err)
+	if s.warn(l.Gaps()); !l.Whole() || l.LeftOut > 0 {
+		s.Empty = ""
 	}
 }
 
 func streamsPage(v *view) error {
 	v.Title, v.Actions = "Streams", v.offer(args{}, "new-stream")
 	columns := []string{"Stream", "#Entries", "#Size", "#Added/s", "#Groups", "#Most lag", "#Pending", "#Oldest pending"}
-	s, q := v.listing(columns, "name", "entries", "bytes", "rate", "groups", "lag", "pending", "age")
+	s, q := v.listing("name", columns, "name", "entries", "bytes", "rate", "groups", "lag", "pending", "age")
 	l, err := v.conn.Streams(q)
 	const afterSize = 3
 	tiered := admin.AnyCold(l.Rows)
@@ -63,7 +79,7 @@ func streamsPage(v *view) error {
 	}
 	for _, r := range l.Rows {
 		cells := []cell{
-			streamCell(r.Name), number(r.Entries), size(r.Bytes), figure(admin.Rate(r.Rate)),
+			streamCell(r.Name), number(r.Entries), size(r.Bytes), figure(r.RateText()),
 			number(r.Groups), number(r.Lag), number(r.Pending), figure(admin.Age(r.OldestPendingMS)),
 		}
 		if tiered {
@@ -77,7 +93,7 @@ func streamsPage(v *view) error {
 
 func groupsPage(v *view) error {
 	v.Title = "Groups"
-	s, q := v.listing(groupColumns, "name", "", "consumers", "lag", "pending", "age", "depth")
+	s, q := v.listing("name", groupColumns, "name", "", "consumers", "lag", "pending", "age", "depth")
 	l, err := v.conn.Groups(q)
 	s.groupRows(l.Rows)
 	endListing(v, s, &l)

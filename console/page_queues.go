@@ -14,11 +14,13 @@ const scheduledStreams = 20
 
 const nothingScheduled = "No entry is scheduled. XADD with DELAY and XSCHED SET add entries later."
 
-// queuesPage shows the entries that wait outside of their streams: dead letters, and scheduled entries.
+// queuesPage shows all that waits for workers: groups and job queues, and below them dead letters and scheduled entries.
 func queuesPage(v *view) error {
 	v.Title = "Queues"
+	if err := v.allQueues(); err != nil || v.poll {
+		return err
+	}
 	match := v.match()
-	v.add(&section{ID: "search", Form: v.search("Search", matchInput), Links: []link{{Text: "Job queues are under Lists", Href: href("lists")}}})
 	return cmp.Or(v.deadGroups(match), v.schedulingStreams(match))
 }
 
@@ -26,7 +28,10 @@ func (v *view) deadGroups(match string) error {
 	s := v.add(&section{ID: "dead", Title: "Dead letters", Head: head("Stream", "Group", "#Waiting now", "#Ever made", "Dead-letter stream", "Actions")})
 	s.Empty = "No dead letter waits."
 	l, err := v.conn.Groups(admin.Query{Match: match, Sort: "depth", Desc: true, Count: pageRows + 1})
-	s.warn(l.Gaps())
+	lacks(s, &l, nil)
+	if slices.ContainsFunc(l.Rows, func(g admin.Group) bool { return g.DeadDepth == admin.UnknownDepth }) {
+		s.Empty = "The dead letters of some groups are unknown."
+	}
 	groups := slices.DeleteFunc(l.Rows, func(g admin.Group) bool { return g.DeadDepth <= 0 })
 	if len(groups) > pageRows {
 		groups, s.Links = groups[:pageRows], []link{{Text: "All groups, by dead letters", Href: href("groups", "match", v.param("match"), "sort", "depth", "desc", "true")}}
@@ -52,7 +57,7 @@ func (v *view) schedulingStreams(match string) error {
 	s := v.add(&section{ID: "scheduled", Title: "Scheduled entries", Head: head("Stream", "#Scheduled", "Next (UTC)", "Due", "Repeats")})
 	s.Empty = nothingScheduled
 	l, err := v.conn.Streams(admin.Query{Match: match, Sort: "scheduled", Desc: true, Count: scheduledStreams + 1})
-	s.warn(l.Gaps())
+	lacks(s, &l, nil)
 	for i, r := range slices.DeleteFunc(l.Rows, func(r admin.Stream) bool { return r.Scheduled == 0 }) {
 		if i == scheduledStreams {
 			s.Links = []link{{Text: fmt.Sprintf("These %d streams have the most. The search finds others.", i)}}

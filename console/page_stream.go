@@ -46,8 +46,9 @@ func streamPage(v *view) error {
 	v.streamTabs(key)
 	v.Actions = append([]link{{Text: "Export", Href: href("export", "key", key)}}, v.offer(args{"key": key}, "produce", "trim", "delete-stream")...)
 	var entries *section
+	column := partitionColumn(info.Partitioning != nil)
 	if !v.poll {
-		entries = v.add(&section{ID: "entries", Head: entryHead(), Empty: "No entries were found."})
+		entries = v.add(&section{ID: "entries", Head: column.head(), Empty: "No entries were found."})
 	}
 	v.add(&section{ID: "info", Side: true, Live: true, Facts: append([]admin.Fact{
 		{Label: "Entries", Value: admin.Number(info.Entries)}, {Label: "Ever added", Value: admin.Number(info.Added)},
@@ -55,30 +56,22 @@ func streamPage(v *view) error {
 	}, info.Partitioning.Facts()...)})
 	charts := v.add(&section{ID: "trends", Side: true, Live: true})
 	var lag, pending int64
-	for _, g := range v.streamGroups(key, info.Groups) {
+	groups := v.streamGroups(key, info.Groups)
+	for _, g := range groups {
 		lag, pending = max(lag, lagOf(&g, info.Entries)), pending+g.Pending
+	}
+	if int64(len(groups)) < info.Groups {
+		lag = admin.UnknownLag
 	}
 	v.trends(charts, key, nil, lag, pending)
 	v.add(&section{ID: "policy", Title: "Retention", Side: true, Live: true, Facts: info.RetentionFacts(), Actions: v.change(args{"key": key}, "retain")})
 	if info.Partitioning != nil {
-		v.partitions(info.Partitioning)
+		v.partitions(info.Partitioning, nil)
 	}
 	if entries != nil { // last, because cold entries may use up the time of the page
-		v.browse(entries, key)
+		v.browse(entries, key, column)
 	}
 	return nil
-}
-
-// partitions adds the section for the partitions of a stream.
-func (v *view) partitions(p *admin.Partitioning) {
-	s := v.add(&section{ID: "partitions", Title: "Partitions", Live: true, Head: head("Partition", "#Shard", "#Entries", "#Waiting groups")})
-	s.Empty = "This user may not run XPART INFO."
-	for _, part := range p.Partitions {
-		s.row(text(part.Number), number(int64(part.Shard)), number(part.Entries), number(part.WaitingGroups))
-	}
-	if slices.ContainsFunc(p.Partitions, func(part admin.Partition) bool { return part.WaitingGroups > 0 }) {
-		s.warn("A group delivers nothing from a new partition until it has caught up in the older one that had its keys.")
-	}
 }
 
 // lagOf returns the lag of a group in a stream with some entries. An unknown lag counts as all of them, as in the census.
@@ -115,7 +108,7 @@ func (v *view) change(a args, action string) []link {
 }
 
 // browse fills s with entries, the newest first. It reads with XREVRANGE, so that no group notices.
-func (v *view) browse(s *section, key string) {
+func (v *view) browse(s *section, key string, column partitionColumn) {
 	s.Form = v.search("Show",
 		input{Name: "key", Type: "hidden"},
 		input{Name: "filter", Label: "With a text", Placeholder: "status=paid", Type: "search"},
@@ -135,7 +128,7 @@ func (v *view) browse(s *section, key string) {
 			}
 			return nil
 		}
-		row := newEntryRow(key, e)
+		row := newEntryRow(key, e, column.cells(e)...)
 		row.Tools = append(row.Tools, v.offer(args{"key": key, "id": e.ID}, "delete-entry")...)
 		return row
 	})
@@ -172,9 +165,14 @@ func export(v *view) error {
 			return err
 		}
 	}
+	return v.download("entries.jsonl", out.Bytes())
+}
+
+// download answers with a file that the browser saves, and never shows.
+func (v *view) download(name string, content []byte) error {
 	v.w.Header().Set("Content-Type", "application/octet-stream")
-	v.w.Header().Set("Content-Disposition", `attachment; filename="entries.jsonl"`)
+	v.w.Header().Set("Content-Disposition", `attachment; filename="`+name+`"`)
 	v.allowWriting()
-	_, _ = out.WriteTo(v.w) // fails only if the browser is gone
+	_, _ = v.w.Write(content) // fails only if the browser is gone
 	return errAnswered
 }

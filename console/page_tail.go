@@ -40,12 +40,13 @@ func tailPage(v *view) error {
 	case len(newest) > 0:
 		after = newest[0].ID
 	}
-	s := v.add(&section{ID: "tail", Head: entryHead(), Tail: href("tail/events", "key", key, "after", after)})
+	column := partitionColumn(v.conn.Partitioned(key))
+	s := v.add(&section{ID: "tail", Head: column.head(), Tail: href("tail/events", "key", key, "after", after, "partitions", column.param())})
 	if unread != nil {
 		s.warn("Only new entries are shown. " + sentence(unread))
 	}
 	for _, e := range newest {
-		s.Entries = append(s.Entries, newEntryRow(key, &e))
+		s.Entries = append(s.Entries, newEntryRow(key, &e, column.cells(&e)...))
 	}
 	return nil
 }
@@ -65,7 +66,7 @@ func (s *server) serveTail(v *view) {
 	}
 	defer v.conn.Close()
 	v.w.Header().Set("Content-Type", "text/event-stream")
-	key, after := v.param("key"), v.param("after")
+	key, after, column := v.param("key"), v.param("after"), partitionColumn(v.param("partitions") != "")
 	browser := http.NewResponseController(v.w)
 	_ = browser.SetReadDeadline(time.Time{}) // otherwise the limit for reading the request would end it
 	for browser.Flush() == nil {
@@ -79,7 +80,7 @@ func (s *server) serveTail(v *view) {
 			v.sendEvent(`<p class="gap warning">` + textSkipped + `</p>`)
 		}
 		for _, e := range entries {
-			v.sendRow(newEntryRow(key, &e))
+			v.sendRow(newEntryRow(key, &e, column.cells(&e)...))
 			after = e.ID
 		}
 		if browser.Flush() != nil {

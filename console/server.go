@@ -194,9 +194,10 @@ func (s *server) servePage(v *view, fill func(*view) error) {
 	}
 	ctx, cancel := context.WithTimeout(v.r.Context(), timeout)
 	defer cancel()
+	v.r = v.r.WithContext(ctx) // for a page that connects again
 	err := v.connect(ctx)
 	if err == nil {
-		defer v.conn.Close()
+		defer func() { v.conn.Close() }()
 		err = fill(v)
 	}
 	switch {
@@ -235,6 +236,9 @@ func sentence(err error) string {
 // fail answers with the page so far, and an error at its top.
 func (v *view) fail(status int, err error) {
 	v.Title, v.Error = cmp.Or(v.Title, http.StatusText(status)), sentence(err)
+	for _, s := range v.Sections {
+		s.Empty = "" // it is not known that there is nothing
+	}
 	v.render(status)
 }
 

@@ -40,6 +40,7 @@ type section struct {
 	Live      bool   // the script replaces all but Title, Actions and Form every two seconds
 	Actions   []link // beside the title
 	Form      *form
+	Hint      string // a quiet sentence about the content
 	Notes     []note
 	Code      string // a command
 	Tiles     []tile
@@ -48,6 +49,7 @@ type section struct {
 	Head      []heading // of Rows or of Entries
 	Rows      [][]cell
 	Entries   []*entryRow
+	Elements  bool   // the Entries are elements of a key
 	Empty     string // stands for a table without rows
 	Tail      string // address of events with further entries
 	Links     []link
@@ -69,6 +71,7 @@ type (
 	}
 	heading struct {
 		Text, Href string
+		Class      string // that of its cells, in a list of entries
 		Sorted     string // ascending, descending, or empty
 		Number     bool
 	}
@@ -89,6 +92,9 @@ type (
 		Choices                            [][2]string // value and label of each option of a select
 	}
 )
+
+// unknown stands for a figure that nobody knows. A zero or a dash would say that there is nothing.
+const unknown = "unknown"
 
 // These make the kinds of cells: prose, a name in a fixed width, a word that is never broken, and numbers.
 
@@ -144,6 +150,9 @@ func (s *section) LabelledRows() [][]cell {
 
 // LabelledEntries does the same for the further cells of entries, which follow the time and the ID.
 func (s *section) LabelledEntries() []*entryRow {
+	if s.Elements {
+		return s.Entries // their cells need no labels
+	}
 	for _, row := range s.Entries {
 		for i := range min(len(row.Cells), len(s.Head)-2) {
 			row.Cells[i].Label = s.Head[2+i].Text
@@ -154,9 +163,9 @@ func (s *section) LabelledEntries() []*entryRow {
 
 func (s *section) row(cells ...cell) { s.Rows = append(s.Rows, cells) }
 
-// warn adds a warning, unless text is empty.
+// warn adds a warning, unless text is empty or s has it already.
 func (s *section) warn(text string) {
-	if text != "" {
+	if text != "" && !slices.Contains(s.Notes, note{warning, text}) {
 		s.Notes = append(s.Notes, note{warning, text})
 	}
 }
@@ -184,6 +193,15 @@ func href(page string, params ...string) string {
 
 // param returns a parameter of the address.
 func (v *view) param(name string) string { return admin.ParseText(v.query.Get(name)) }
+
+// params returns all parameters of the address.
+func (v *view) params() args {
+	a := args{}
+	for name := range v.query {
+		a[name] = v.param(name)
+	}
+	return a
+}
 
 // here returns the address of this page with some other parameters.
 func (v *view) here(params ...string) string {

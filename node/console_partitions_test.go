@@ -15,7 +15,15 @@ func TestConsolePartitions(t *testing.T) {
 
 	b.shows("groups", "orders")
 	b.want("streams", "", 200, "orders", "!{p0.")
-	b.want("stream?key=orders", "", 200, first, `id="partitions"`, "Waiting groups", "until it has caught up")
+	b.want("stream?key=orders", "", 200, first, `id="partitions"`, "Waiting groups", "until it has caught up",
+		`data-label="Partition">0</span>`, `"Entries">2</td><td class="number" data-label="Most lag">1</td><td class="number" data-label="Pending">1<`)
+	b.want("tail?key=orders", "", 200, `data-label="Partition">0</span>`)
 	b.want("stream?key=s", "", 200, "!artition")
-	b.want("group?key=orders&group=g", "", 200, first, "<dt>Ordered by</dt><dd>k</dd>", "<dt>Parked</dt><dd>1</dd>")
+	b.want("group?key=orders&group=g", "", 200, first, "<dt>Ordered by</dt><dd>k</dd>", "<dt>Parked</dt><dd>1</dd>", `id="partitions"`)
+
+	second := ask("XADD orders * k b") // crc32("b") is odd
+	b.want("entry?key=orders&id="+second, "", 200, `data-label="Partition">1</span>`)
+	ask("ACL SETUSER ann on >pw ~orders +@read")
+	b.want("login", "user=ann&password=pw", 303)
+	b.want("stream?key=orders", "", 200, `data-label="Most lag">unknown<`, "~{p*}NAME")
 }

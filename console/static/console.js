@@ -101,7 +101,7 @@ async function copyPart(button) {
 // fold closes all objects and arrays in an entry, or opens them again.
 function fold(button) {
   const open = button.textContent !== "Fold";
-  for (const part of button.closest(".entry").querySelectorAll(".json ul details")) part.open = open;
+  for (const part of button.closest(".entry").querySelectorAll(":is(.json, .decoded) ul details")) part.open = open;
   button.textContent = open ? "Fold" : "Unfold";
 }
 

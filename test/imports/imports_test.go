@@ -330,7 +330,7 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/console",
 		forbid: []string{"millrace/…", "github.com/…"},
-		allow:  []string{"millrace/admin", "millrace/internal/base/input"},
+		allow:  []string{"millrace/admin", "millrace/internal/base/input", "millrace/internal/format/database", "millrace/internal/format/partition"},
 		why:    "the console can do only the things that a client can",
 	},
 	{

@@ -156,7 +156,7 @@ func TestPages(t *testing.T) {
 		}
 	}
 	name := url.QueryEscape(hostile)
-	lists, details := []string{"", "streams", "groups", "queues", "lists", "slowlog"}, []string{"stream?key=" + name, "tail?key=" + name, "group?key=" + name + "&group=" + name}
+	lists, details := []string{"", "streams", "groups", "queues", "keys", "slowlog"}, []string{"stream?key=" + name, "tail?key=" + name, "group?key=" + name + "&group=" + name}
 	walk(lists...)
 	do("XGROUP CREATE %s %[1]s 0 MKSTREAM", hostile)
 	walk(details...)
@@ -167,7 +167,10 @@ func TestPages(t *testing.T) {
 	do("XSCHED SET %s %[1]s EVERY 1h * %[1]s %[1]s", hostile)
 	do("MILLRACE BACKUP REPORT %s 1 20260101-000000.000 1767225600000 2048 1024", hostile)
 	do("RPUSH %s:list %[1]s", hostile)
-	walk("list?key=" + name + ":list")
+	do("ZADD %s:zset 1767225600 %[1]s", hostile)
+	do("HSET %s:hash %[1]s %[1]s", hostile)
+	do("SET %s:string %[1]s", hostile)
+	walk("list?key="+name+":list", "zset?key="+name+":zset", "key?key="+name+":hash", "key?key="+name+":string")
 	walk("mirrors", "backups", "tier", "scheduled?key="+name, "dead?key=orders&group=billing", "do/retry?key=orders&group=billing", "do/retain?key=orders")
 	walk(slices.Concat(details, lists, []string{"nodes", "shards", "events", "clients", "settings", "users", "login",
 		"stream?key=orders", "group?key=orders&group=billing", "do/new-stream", "do/delete-stream?key=" + name})...)
