@@ -40,13 +40,13 @@ const (
 // be reused.
 type Call struct {
 	Shard uint32
+	Kind  Kind
 	// Term is the term in which the sender believes that the node it asks leads the
 	// shard. A replica that does not lead the shard in exactly this term answers
 	// NotLeader. So of two calls sent in order under one term, the second is never
 	// accepted after the first was refused. Zero asks for the hint only. ReadStale
 	// ignores Term.
 	Term uint64
-	Kind Kind
 	// Cmds holds one command's words, or all commands of an EXEC; then Multi is true. A Read or
 	// ReadStale without Multi may hold several commands, which are answered one by one.
 	Cmds  [][][]byte
@@ -69,7 +69,8 @@ type Call struct {
 	// Done is called exactly once, from any goroutine. It must not block.
 	Done func(Result)
 
-	// Tag belongs to the maker of the call. Nobody else reads it.
+	// Tag belongs to the maker of the call. Others only report to it how long the commands ran,
+	// if it is a Recorder of internal/base/timing.
 	Tag any
 }
 

@@ -110,7 +110,7 @@ func runLatencyDoctor(c *conn, q *request, _ [][]byte) {
 			name, len(samples), sum/int64(max(len(samples), 1)), maxMS)
 	}
 	if len(names) > 0 {
-		b.WriteString("SLOWLOG GET shows commands. A command waits for fsync on a majority of its shard's replicas: " +
+		b.WriteString("SLOWLOG GET shows the commands that ran long. The others have waited, for those or for fsync on a majority of its shard's replicas: " +
 			"compare the disks' and the network's latency first (metrics of each node, millrace status).\n")
 	}
 	c.answer(q, resp.Verbatim(b.String()))

@@ -71,9 +71,8 @@ func runSlowlogGet(c *conn, q *request, argv [][]byte) {
 	c.answer(q, resp.Array(out...))
 }
 
-// A slowlog keeps the last slow commands of this node. A command's duration runs from the
-// moment that it is read to its answer, so it includes the wait for the shard. Blocking
-// calls are left out, because they wait on purpose. An EXEC is one entry.
+// A slowlog keeps the last slow commands of this node. A command's duration is its workTime.
+// Blocking calls are left out. An EXEC is one entry.
 type slowlog struct {
 	mu     sync.Mutex
 	recent []slowEntry // oldest first
@@ -144,7 +143,7 @@ func (l *slowlog) reset() {
 }
 
 // observe counts an answered request, ends its trace, and charges its reply to the user's quota. If the
-// request took long enough, it goes into the slow log and the latency events.
+// request ran long enough, it goes into the slow log. If its client waited long enough, it is a latency event.
 func (r *Router) observe(q *request, reply []byte) {
 	r.stats.answered(q)
 	if q.span != nil {
@@ -156,9 +155,9 @@ func (r *Router) observe(q *request, reply []byte) {
 	if q.cmd == nil || q.blocks {
 		return
 	}
-	nanos := q.end - q.start
-	if limit := r.settings.slowMicros.Load(); limit >= 0 && nanos/1000 >= limit {
-		r.noteSlow(q, nanos)
+	micros, nanos := q.runMicros(), q.end-q.start
+	if limit := r.settings.slowMicros.Load(); limit >= 0 && micros >= limit {
+		r.noteSlow(q, micros)
 	}
 	if limit := r.settings.latencyMS.Load(); limit > 0 && nanos/1e6 >= limit {
 		name := eventCommand
@@ -169,15 +168,15 @@ func (r *Router) observe(q *request, reply []byte) {
 	}
 }
 
-// noteSlow puts a request that took nanos into the slow log.
-func (r *Router) noteSlow(q *request, nanos int64) {
+// noteSlow puts a request that ran for micros into the slow log.
+func (r *Router) noteSlow(q *request, micros int64) {
 	r.slowlog.add(slowEntry{
-		at: time.Now(), micros: nanos / 1000, argv: shortened(withoutSecrets(q.argv)), addr: q.c.sock.addr, name: q.c.session.clientName(),
+		at: time.Now(), micros: micros, argv: shortened(withoutSecrets(q.argv)), addr: q.c.sock.addr, name: q.c.session.clientName(),
 	}, int(r.settings.slowLen.Load()))
 }
 
 // shortened returns the words of a command as the slow log shows them. They share one allocation,
-// because under a deep pipeline every command is slow.
+// because a limit of 0 logs every command.
 func shortened(argv [][]byte) []string {
 	var ends [slowArgs]int
 	text := make([]byte, 0, 4*slowWord)

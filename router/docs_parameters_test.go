@@ -43,7 +43,7 @@ var parameterNotes = map[string]string{
 	"save":                       "Empty: there are no RDB snapshots.",
 	"script-budget":              "The [budget of a script](scripts.md#budget), from 1 to 16; 8 by default.",
 	"slave-read-only":            "`yes`.",
-	"slowlog-log-slower-than":    "Microseconds from which a command goes to the slow log; -1 logs none.",
+	"slowlog-log-slower-than":    "Microseconds of work from which a command goes to the slow log; 0 logs all, -1 none. Waits for a sync or for other commands do not count.",
 	"slowlog-max-len":            "Entries that the slow log keeps.",
 	"stream-idmp-duration":       "Seconds for which a stream remembers an IDMP token, unless XCFGSET gives it another time.",
 	"stream-idmp-maxsize":        "IDMP tokens that a stream remembers of each producer, unless XCFGSET gives it another number.",

@@ -40,7 +40,8 @@ type request struct {
 	quota    *acl.Quota // that the reply is taken from; nil: none
 	span     *call.Span // nil: not traced
 
-	end   int64  // r.now() when it was done
+	end   int64 // r.now() when it was done
+	ran   workTime
 	reply []byte // encoded; nil if join makes it
 	// join makes the reply from the results of round. It runs in the writer, so that a merge takes the
 	// time of the client's own goroutine and not of a shard's.
@@ -96,7 +97,9 @@ const maxCode = 63
 
 // joined returns the reply that join makes, and lets go of the results. It runs in the writer.
 func (q *request) joined() []byte {
+	began := q.c.r.now()
 	reply, err := q.run(func() ([]byte, error) { return q.join(q, q.round) })
+	q.ranSince(began)
 	for _, j := range q.round.all {
 		j.res = result{}
 	}

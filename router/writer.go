@@ -74,7 +74,7 @@ func (w *writer) serve(deliver func(*output) bool) (orderly bool) {
 		} else if q != nil && !q.done && q.serial != nil && !q.parked {
 			q.parked = true // before it runs, so that no event is lost
 			p.mu.Unlock()
-			reply, err := q.run(q.serial)
+			reply, err := q.runSerial()
 			p.mu.Lock()
 			if !errors.Is(err, errWaits) {
 				p.mem.gathered = 0

@@ -11,6 +11,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/mutant"
+	"millrace/internal/base/timing"
 	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/resp"
@@ -358,7 +359,9 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *proposal) (ran int, err error) {
 	var ans answer
 	var buf []byte
+	var laps laps
 	if ours != nil {
+		laps = a.watch.laps()
 		ans = answer{proposal: ours, replies: make([][]byte, len(r.Calls))}
 		buf = make([]byte, 0, 32*len(r.Calls))
 	}
@@ -382,6 +385,7 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 			ans.noteMiss(ran, a.tiered.Missed())
 		}
 		q := &ours.calls[ran]
+		took := laps.next()
 		ans.long = spent > maxRecordCost
 		if q.waiter != nil {
 			if ans.values == nil {
@@ -390,10 +394,12 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 			ans.values[ran] = v
 			continue
 		}
+		timing.Report(q.call.Tag, 0, took)
 		if spent > dearCost {
 			// Its reply may be large. Beside others in buf it would stay as long as they do.
 			ans.dear = append(ans.dear, q.call.Lane)
 			ans.replies[ran] = resp.Encode(v, int(q.call.Proto))
+			timing.Report(q.call.Tag, 0, laps.next())
 			continue
 		}
 		from := len(buf)

@@ -15,6 +15,21 @@ func newStopwatch() stopwatch { return stopwatch{start: time.Now()} }
 
 func (s stopwatch) now() int64 { return int64(time.Since(s.start)) }
 
+// laps times steps that follow each other, with one look at the clock for each.
+type laps struct {
+	watch stopwatch
+	atNS  int64 // the end of the last step
+}
+
+func (s stopwatch) laps() laps { return laps{s, s.now()} }
+
+// next ends a step, and returns its duration.
+func (l *laps) next() time.Duration {
+	began := l.atNS
+	l.atNS = l.watch.now()
+	return time.Duration(l.atNS - began)
+}
+
 // shardClock gives the time, in ms, that records are stamped with and that reads see. It
 // is the node's clock, with two exceptions:
 //

@@ -9,6 +9,7 @@ import (
 	"millrace/call"
 	"millrace/internal/base/account"
 	"millrace/internal/base/throttle"
+	"millrace/internal/base/timing"
 	"millrace/internal/format/cold"
 	"millrace/kv"
 	"millrace/resp"
@@ -126,7 +127,7 @@ func (r *reads) runLarge(p pendingRead) {
 		l.noteProgress()
 		defer l.noteProgress()
 		r.views.view(func(v kv.Reader, nowMS int64) {
-			c := p.call
+			c, laps := p.call, r.watch.laps()
 			val, taken, err := r.views.read(p.pins.on(v), nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most)
 			if m := missIn(err); m != nil {
 				r.park(p, m, r.runLarge)
@@ -140,6 +141,7 @@ func (r *reads) runLarge(p pendingRead) {
 			if err == nil {
 				res.Reply = resp.Encode(val, int(c.Proto))
 			}
+			timing.Report(c.Tag, 0, laps.next())
 			r.finish(&p, res)
 		})
 	})

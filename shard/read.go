@@ -13,6 +13,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/sizes"
+	"millrace/internal/base/timing"
 	"millrace/internal/base/wake"
 	"millrace/kv"
 	"millrace/resp"
@@ -364,7 +365,8 @@ var replyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // sizes.Batch, or until one would change the state. small is false if the first reply needs too much of sizes.Bulk.
 // That reply is dropped, and the read runs again among the large reads of the node.
 func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Result, small bool) {
-	until := r.watch.now() + int64(r.cfg.Timing.Reading)
+	laps := r.watch.laps()
+	until := laps.atNS + int64(r.cfg.Timing.Reading)
 	buf := replyBuffers.Get().(*[]byte)
 	defer replyBuffers.Put(buf)
 	*buf = (*buf)[:0]
@@ -373,6 +375,7 @@ func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Resul
 		cmds := firstOf(rest, c.Multi)
 		rest = rest[len(cmds):]
 		val, taken, err := r.views.read(v, nowMS, cmds, c.Multi, sizes.Bulk)
+		timing.Report(c.Tag, len(ends), laps.next())
 		switch {
 		case errors.Is(err, kv.ErrReadOnly): // the commands behind it must see its changes
 			return call.Result{Reply: bytes.Clone(*buf), Ends: append([]int{}, ends...)}, true
@@ -391,7 +394,7 @@ func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Resul
 		}
 		*buf = resp.AppendValue(*buf, val, int(c.Proto))
 		ends = append(ends, len(*buf))
-		if len(*buf) > sizes.Batch || r.watch.now() > until {
+		if len(*buf) > sizes.Batch || laps.atNS > until {
 			break
 		}
 	}

@@ -17,6 +17,7 @@ import (
 //	           0 reply bytes
 //	           1 not the leader: Term u64 | Leader b8
 //	           2… one of errorCodes: error text, for humans to read
+//	           254 run times, and then a reply; see run_times.go
 //	           255 replies to several commands: n u32 | n × end u32 | reply bytes
 //	probe  | n u16 | n × shard u32 |
 //	answer | n u16 | n × ( hosted u8 | draining u8 | activity u8 | Term u64 | LastIndex u64 | Applied u64 | Leader b8 ) |
@@ -39,7 +40,8 @@ const (
 const (
 	codeReply     = 0
 	codeNotLeader = 1
-	codeReplies   = 255 // above all errorCodes
+	codeRunTimes  = 254 // this one and the next are above all errorCodes
+	codeReplies   = 255
 )
 
 // errorCodes lists the errors that have a code of their own. A code is never reused.

@@ -270,7 +270,7 @@ func decodeAny(f frame) error {
 	case typeCall:
 		err = decodeCall(&call.Call{}, f.payload, &wordArena{chunk: arenaWords})
 	case typeCall | answer:
-		_, err = decodeResult(f.payload, &byteArena{})
+		_, err = decodeResult(takeRunTimes(f.payload, &call.Call{Cmds: make([][][]byte, 2)}), &byteArena{})
 	case typeProbe:
 		_, err = decodeProbe(f.payload)
 	case typeProbe | answer:

@@ -117,10 +117,11 @@ func (c *conn) onReply(f frame) error {
 	c.mu.Unlock()
 	var res call.Result
 	var err error
+	payload := takeRunTimes(f.payload, cl)
 	if f.owned {
-		res, err = decodeResult(f.payload, nil)
+		res, err = decodeResult(payload, nil)
 	} else {
-		res, err = decodeResult(f.payload, &c.bytes)
+		res, err = decodeResult(payload, &c.bytes)
 	}
 	if err != nil {
 		res = call.Result{Err: brokenCall(cl.Kind, false)}
@@ -159,9 +160,16 @@ func (c *conn) onCall(f frame) error {
 	default:
 		payload = c.bytes.copy(payload)
 	}
-	cl := &call.Call{Shard: f.shard}
+	in := &struct { // one allocation for both
+		call  call.Call
+		times runTimes
+	}{call: call.Call{Shard: f.shard}}
+	cl := &in.call
 	if err := decodeCall(cl, payload, words); err != nil {
 		return err
+	}
+	if !stays && c.peer.levels.Max >= level.Four {
+		in.times.watch(cl)
 	}
 	request := f.request
 	c.mu.Lock()
@@ -222,7 +230,7 @@ func (c *conn) fits(kind call.Kind, size int) bool {
 
 // answer sends the handler's answer to the other node.
 func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
-	f := replyFrame(cl.Shard, request, res)
+	f := withRunTimes(replyFrame(cl.Shard, request, res), cl, res)
 	var large []byte // encoded before c is locked, because to copy up to 128 MiB would keep heartbeats waiting
 	if f.size > partSize && len(res.Reply) < maxReplyPayload {
 		large = f.encode(takeBuffer(frameSize + f.size))

@@ -1,9 +1,13 @@
 package dispatch
 
-import "millrace/call"
+import (
+	"millrace/call"
+	"millrace/internal/base/timing"
+)
 
 // Owner is the caller's side of a job. Its methods are called with the mutex of the Pipeline
-// held, from any goroutine, and must not block.
+// held, from any goroutine, and must not block. An Owner that is also a timing.Recorder hears how long
+// its job has run, without that mutex.
 type Owner interface {
 	// Complete takes the result of the job, at most once. Only a closed Pipeline leaves
 	// a job without a result.
@@ -78,6 +82,16 @@ type attempt struct {
 	call call.Call
 	jobs []*Job  // one for each command, but only one for a transaction
 	one  [1]*Job // the array under jobs for a single job
+}
+
+// Ran implements timing.Recorder.
+func (a *attempt) Ran(i int, micros uint32) {
+	if i >= len(a.jobs) {
+		return
+	}
+	if r, ok := a.jobs[i].Owner.(timing.Recorder); ok {
+		r.Ran(0, micros)
+	}
 }
 
 // done takes the answer from any goroutine.

@@ -244,6 +244,7 @@ func (l *lane) prepare() *call.Call {
 		Shard: l.shard, Term: l.term, Kind: j.Kind, Cmds: cmds, Multi: j.Multi, Proto: j.Proto, Lane: l.id,
 		TimeoutMS: uint32(max(1, min(min(l.giveUpAt(j, 0)-now, int64(cfg.RetryTimeout))/1e6, 1<<31))),
 		Done:      func(res call.Result) { a.done(p, res) },
+		Tag:       a,
 	}
 	a.call.RequestID = j.asksFor
 	if j.Kind == call.Write && cfg.WantsRequestID != nil && cfg.WantsRequestID(j) {
