@@ -17,7 +17,7 @@ const maxLineBytes = 64 << 10
 //	user ann on >secret ~orders:* +@stream
 //
 // Empty lines and lines that begin with # are skipped. As in Redis, quotes have no meaning. An error
-// names the first bad line, and has no password. Commands are looked up in t.
+// names the first bad line, its user and the rule, but no word that may be a password. Commands are looked up in t.
 func ParseFile(t command.Table, text string) ([]*User, error) {
 	var users []*User
 	lines := map[string]int{} // by the name of the user
@@ -32,7 +32,7 @@ func ParseFile(t command.Table, text string) ([]*User, error) {
 			return nil, fmt.Errorf("line %d: %w", number, err)
 		}
 		if first, twice := lines[u.Name]; twice {
-			return nil, fmt.Errorf("line %d: the user %q is a duplicate of line %d", number, u.Name, first)
+			return nil, fmt.Errorf("line %d: the user %q is a duplicate of line %d", number, withoutPassword(u.Name), first)
 		}
 		users, lines[u.Name] = append(users, u), number
 	}
@@ -47,24 +47,46 @@ func parseLine(t command.Table, line string) (*User, error) {
 	if len(words) < 2 || !strings.EqualFold(words[0], "user") || hasBlank(words[1]) || words[1][0] == '>' {
 		return nil, errors.New("it must begin with the word user and a name, as in: user ann on >PASSWORD ~orders:* +@stream")
 	}
-	rules, err := joinSelectors(words[2:])
-	if err != nil {
-		return nil, errors.New("a selector lacks its closing parenthesis")
-	}
 	u := New(words[1])
-	for i, rule := range rules {
-		why := u.apply(t, rule)
-		if why == "" {
-			continue
-		}
-		// Any other word may be a password, or the rest of one that has a space.
-		if strings.Contains("+-~%&", rule[:1]) && (i == 0 || rules[i-1][0] != '>') {
-			return nil, fmt.Errorf("rule %d after the name, %.80q: %s", i+1, rule, why)
-		}
-		return nil, fmt.Errorf("rule %d after the name: %s", i+1, why)
-	}
-	if _, err := u.Apply(t, nil); err != nil { // its text has the hashes of the passwords
-		return nil, errors.New("the rules would not be understood when they are read again")
+	if err := u.applyLine(t, words[2:]); err != nil {
+		return nil, fmt.Errorf("user %.80q: %w", withoutPassword(u.Name), err)
 	}
 	return u, nil
+}
+
+// applyLine changes u by the words of a line that follow the name.
+func (u *User) applyLine(t command.Table, words []string) error {
+	rules, err := joinSelectors(words)
+	if err != nil {
+		return errors.New("a selector lacks its closing parenthesis")
+	}
+	previous := ""
+	for i, rule := range rules {
+		if why := u.apply(t, rule); why != "" {
+			return fmt.Errorf("rule %d after the name%s: %s", i+1, describeRule(t, rule, previous), why)
+		}
+		previous = rule
+	}
+	if _, err := u.Apply(t, nil); err != nil { // its text has the hashes of the passwords
+		return errors.New("the rules would not be understood when they are read again")
+	}
+	return nil
+}
+
+// describeRule returns the part of an error that shows a bad rule. Of a selector, it shows the bad word.
+func describeRule(t command.Table, rule, previous string) string {
+	if inner, isSelector := strings.CutPrefix(rule, "("); isSelector {
+		var s Selector
+		for word := range strings.FieldsSeq(strings.TrimSuffix(inner, ")")) {
+			if s.apply(t, word) != "" {
+				rule = word
+				break
+			}
+			previous = word
+		}
+	}
+	if shown := shownRule(rule, previous); shown != "" {
+		return fmt.Sprintf(", %.80q", shown)
+	}
+	return " (not shown, because it may be a password)"
 }

@@ -23,10 +23,17 @@ func TestParseFile(t *testing.T) {
 // TestBadFiles also shows that no error has the password, which is hunter2.
 func TestBadFiles(t *testing.T) {
 	for text, want := range map[string]string{
-		"user a\n\nuser b >hunter2 ~* +xad":            `line 3: rule 3 after the name, "+xad": Unknown command`,
-		"user a on hunter2":                            "line 1: rule 2 after the name: Syntax error",
-		"user a >my -hunter2":                          "rule 2 after the name: Unknown",
-		"user a #hunter2":                              "64 characters",
+		"user a\n\nuser b >hunter2 ~* +xad":            `line 3: user "b": rule 3 after the name, "+xad": Unknown command`,
+		"user a on hunter2":                            `line 1: user "a": rule 2 after the name (not shown, because it may be a password): Syntax error`,
+		"user a >hunter2 +@raed":                       `rule 2 after the name, "+@raed": Unknown`,
+		"user a >hunter2 allkey":                       `"allkey": Syntax error`,
+		"user a >hunter2 limit:commands=many":          `"limit:commands=many": A limit is`,
+		"user a on db=1":                               `"db=1": Syntax error`,
+		"user a >hunter2 (~a +xad)":                    `rule 2 after the name, "+xad": Unknown`,
+		"user a +@all>hunter2":                         `"+@all>...": Unknown`,
+		"user a>hunter2 +xad":                          `user "a>...": rule 1`,
+		"user a >my -hunter2":                          "rule 2 after the name (not shown",
+		"user a #hunter2":                              `"#...": The password hash`,
 		"user a <hunter2":                              "does not exist",
 		"user a (>hunter2)":                            "Syntax error",
 		"user a (>hunter2":                             "parenthesis",

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"millrace/internal/base/input"
 )
 
 // flagError returns a usage error for an error of pflag, in words for a person at a terminal:
@@ -59,31 +61,9 @@ func nearestFlag(fs *pflag.FlagSet, name string) string {
 	}
 	best, least := "", min(3, len(name)/2+1) // names at this distance are not near
 	fs.VisitAll(func(f *pflag.Flag) {
-		if d := distance(name, f.Name); d < least {
+		if d := input.Distance(name, f.Name); d < least {
 			best, least = f.Name, d
 		}
 	})
 	return best
-}
-
-// distance returns the Levenshtein distance of a and b: the number of letters to insert, to
-// remove or to replace that makes one of the other.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1) // the distances of the letters of a so far to each start of b
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			replaced := diagonal
-			if a[i] != b[j] {
-				replaced++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(replaced, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

@@ -15,6 +15,7 @@ import (
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/cmd/millrace/internal/rows"
+	"millrace/internal/base/input"
 	"millrace/internal/base/tick"
 )
 
@@ -142,7 +143,7 @@ func similarStream(in *invocation, name string) string {
 	best, least := "", min(3, len(name)/2+1) // names at this distance are not near
 	for _, s := range l.Rows {
 		if other := string(s.Name); other != name && max(len(other)-len(name), len(name)-len(other)) < least {
-			if d := distance(strings.ToLower(name), strings.ToLower(other)); d < least {
+			if d := input.Distance(strings.ToLower(name), strings.ToLower(other)); d < least {
 				best, least = other, d
 			}
 		}
