@@ -176,6 +176,11 @@ func (o *operator) nodeLeaveCommand(use, short string, args cobra.PositionalArgs
 		if force {
 			action = append(action, "FORCE")
 		}
+		if action[0] == "REPLACE" {
+			o.warnOfMissingTier(ctx, cmd, onlyTarget(args[1]))
+		} else {
+			o.warnOfMissingTier(ctx, cmd, targetsOfLeave(action[1:]))
+		}
 		if o.dryRun {
 			return o.showMoves(ctx, cmd, action[1:])
 		}

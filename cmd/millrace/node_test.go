@@ -11,11 +11,16 @@ import (
 	"millrace/resp"
 )
 
+var noTier = resp.Err("ERR tiered storage is not configured")
+
 // TestNodeLeaves shows that `decommission --wait` ends only when the node can be stopped: it has neither
 // a replica nor a vote in the meta group.
 func TestNodeLeaves(t *testing.T) {
 	var asked atomic.Int32
 	addr := clientPort(t, "", func(words string) resp.Value {
+		if words == "MILLRACE TIERING" {
+			return noTier
+		}
 		states := []string{`"replicas":1,"meta_voter":true`, `"replicas":0,"meta_voter":true`, `"replicas":0,"meta_voter":false`}
 		if n := asked.Add(1); words == "MILLRACE NODE DECOMMISSION abcd" || n > 1 && words == "MILLRACE NODE LIST" {
 			return resp.BulkString(fmt.Sprintf(`[{"id":"abcdabcdabcd","state":"leaving",%s}]`, states[min(int(n), len(states))-1]))
@@ -150,6 +155,8 @@ func TestBar(t *testing.T) {
 func TestDecommissionDryRun(t *testing.T) {
 	addr := clientPort(t, "", func(words string) resp.Value {
 		switch words {
+		case "MILLRACE TIERING":
+			return noTier
 		case "MILLRACE NODE CANLEAVE a FEWER FORCE":
 			return resp.BulkString(`[{"shard":1,"what":"replica","bytes":2048,"to":"bbbbbbbbbbbb"}]`)
 		case "MILLRACE NODE CANLEAVE a":

@@ -16,12 +16,11 @@ import (
 
 func shardCommand() *cobra.Command {
 	return group("shard", "List the shards with their load, move one, or split one while clients use it", shardListCommand(),
-		shardActionCommand("transfer SHARD NODE", "Let a replica lead a shard now; exit code 3 if it cannot. pin keeps it there", twoArgs, "TRANSFER"),
-		shardMoveCommand(),
-		shardActionCommand("pin SHARD", "Keep the replicas and the leader of a shard where they are", oneArg, "PIN"),
-		shardActionCommand("unpin SHARD", "Let a shard move again when the nodes are uneven", oneArg, "UNPIN"),
+		shardTransferCommand(), shardMoveCommand(),
+		shardActionCommand("pin SHARD", "Keep the replicas and the leader of a shard where they are", "PIN"),
+		shardActionCommand("unpin SHARD", "Let a shard move again when the nodes are uneven", "UNPIN"),
 		shardSplitCommand(),
-		shardActionCommand("unsplit SHARD", "Take back a split that still waits for replicas", oneArg, "UNSPLIT"))
+		shardActionCommand("unsplit SHARD", "Take back a split that still waits for replicas", "UNSPLIT"))
 }
 
 func shardListCommand() *cobra.Command {
@@ -30,12 +29,21 @@ func shardListCommand() *cobra.Command {
 		func(ctx context.Context, cmd *cobra.Command, _ []string) error { return o.showShards(ctx, cmd, "LIST") })
 }
 
-// shardActionCommand returns a command that sends its arguments with an action of MILLRACE SHARD.
-func shardActionCommand(use, short string, args cobra.PositionalArgs, action string) *cobra.Command {
+// shardActionCommand returns a command that sends a shard with an action of MILLRACE SHARD.
+func shardActionCommand(use, short, action string) *cobra.Command {
 	var o operator
-	return o.command(use, short, args, func(ctx context.Context, cmd *cobra.Command, args []string) error {
-		return o.showShards(ctx, cmd, append([]string{action}, args...)...)
+	return o.command(use, short, oneArg, func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		return o.showShards(ctx, cmd, action, args[0])
 	})
+}
+
+func shardTransferCommand() *cobra.Command {
+	var o operator
+	return o.command("transfer SHARD NODE", "Let a replica lead a shard now; exit code 3 if it cannot. pin keeps it there", twoArgs,
+		func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			o.warnOfMissingTier(ctx, cmd, onlyTarget(args[1]))
+			return o.showShards(ctx, cmd, "TRANSFER", args[0], args[1])
+		})
 }
 
 func shardMoveCommand() *cobra.Command {
@@ -44,6 +52,7 @@ func shardMoveCommand() *cobra.Command {
 	cmd := o.command("move SHARD FROM TO", "Move a replica of a shard from a node to another one, and pin the shard; exit code 3 if that node cannot take it",
 		func(cmd *cobra.Command, args []string) error { return numArgs(cmd, args, 3) },
 		func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			o.warnOfMissingTier(ctx, cmd, onlyTarget(args[2]))
 			words := append([]string{"SHARD", "MOVE"}, args...)
 			var shards []admin.ShardStatus
 			err := o.wait(ctx, func() (string, error) {
