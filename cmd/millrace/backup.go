@@ -197,7 +197,7 @@ func backupArchiveCommand() *cobra.Command {
 }
 
 func backupListCommand() *cobra.Command {
-	var o operator
+	o := operator{offline: always}
 	var maxAge time.Duration
 	cmd := o.repositoryVerb("list REPOSITORY", "Show the backups, and how far their archives reach; exit code 10 beyond --max-age", func(in *invocation, r *backup.Repository) error {
 		all, err := r.Backups(in.ctx)
@@ -220,7 +220,7 @@ func atFlag(cmd *cobra.Command, at *string) {
 }
 
 func backupVerifyCommand() *cobra.Command {
-	var o operator
+	o := operator{offline: always}
 	at, deep := "", false
 	cmd := o.repositoryVerb("verify REPOSITORY", "Check that the files for a moment are there, or with --deep that it can be restored; exit code 12 if not", func(in *invocation, r *backup.Repository) error {
 		warnOfLifecycle(in.ctx, in.cmd, r)
@@ -248,7 +248,7 @@ func backupVerifyCommand() *cobra.Command {
 }
 
 func backupPruneCommand() *cobra.Command {
-	var o operator
+	o := operator{offline: always}
 	var last, days int
 	cmd := o.dryRunFlag(o.repositoryVerb("prune REPOSITORY", "Delete old backups with their archives, and show them", func(in *invocation, r *backup.Repository) error {
 		all, err := r.Backups(in.ctx)
@@ -279,7 +279,7 @@ func backupPruneCommand() *cobra.Command {
 }
 
 func backupRestoreCommand() *cobra.Command {
-	var o operator
+	o := operator{offline: always}
 	at, withoutTier := "", false
 	cmd := o.repositoryVerb("restore REPOSITORY DIRECTORY", "Fill an empty data directory, for the first node of a new cluster", func(in *invocation, r *backup.Repository) error {
 		if r.Tier != nil && withoutTier {

@@ -106,26 +106,32 @@ func (c *contexts) check(name string) error {
 	return nil
 }
 
-// fillFlags sets the flags that were not given: from the environment, and then from a context. With an address,
-// the current context is not used, so that its password never goes to another cluster.
-func fillFlags(fs *pflag.FlagSet) error {
-	fill := func(names []string, value func(name string) string) error {
-		for _, name := range names {
-			v := value(name)
-			if v == "" || fs.Changed(name) {
-				continue
-			}
-			if bad, ok := errors.AsType[*pflag.InvalidValueError](fs.Set(name, v)); ok {
-				return usageError("--%s in the environment or the context: %s", name, badValue(bad))
-			}
+// fillFlags sets those of the named flags that were not given, unless their value is empty.
+func fillFlags(fs *pflag.FlagSet, names []string, value func(name string) string) error {
+	for _, name := range names {
+		v := value(name)
+		if v == "" || fs.Changed(name) {
+			continue
 		}
-		return nil
+		if bad, ok := errors.AsType[*pflag.InvalidValueError](fs.Set(name, v)); ok {
+			return usageError("--%s in the environment or the context: %s", name, badValue(bad))
+		}
 	}
-	err := fill(append([]string{"context", "output", "timeout"}, savedFlags...), func(name string) string {
+	return nil
+}
+
+func flagInEnv(name string) string {
+	return os.Getenv(toolEnvPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_")))
+}
+
+// fillConnection sets the flags of the connection that were not given: from the environment, and then from a context. With an address,
+// the current context is not used, so that its password never goes to another cluster.
+func fillConnection(fs *pflag.FlagSet) error {
+	err := fillFlags(fs, append([]string{"context"}, savedFlags...), func(name string) string {
 		if fs.Changed("context") && slices.Contains(savedFlags, name) {
 			return "" // a context that is named says all about the connection
 		}
-		return os.Getenv(toolEnvPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_")))
+		return flagInEnv(name)
 	})
 	name := fs.Lookup("context").Value.String()
 	if err != nil || name == "" && fs.Changed("addr") {
@@ -136,7 +142,7 @@ func fillFlags(fs *pflag.FlagSet) error {
 		return err
 	}
 	name = cmp.Or(name, c.Current)
-	return cmp.Or(c.check(name), fill(savedFlags, func(flag string) string { return c.Flags[name][flag] }))
+	return cmp.Or(c.check(name), fillFlags(fs, savedFlags, func(flag string) string { return c.Flags[name][flag] }))
 }
 
 // contextRow is a row of context list.

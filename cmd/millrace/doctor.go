@@ -19,6 +19,7 @@ const quietFor = 2 * time.Second
 func doctorCommand() *cobra.Command {
 	var o operator
 	var data, dir string
+	o.offline = func() bool { return data != "" }
 	cmd := o.command("doctor", "Check this machine and a running cluster, or with --data the directory of a stopped node", noArgs,
 		func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			if data != "" {

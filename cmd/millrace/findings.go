@@ -13,6 +13,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/format/points"
 )
 
 // finding is one check of a machine or a cluster by doctor.
@@ -105,19 +106,45 @@ func (o *operator) clusterFindings(ctx context.Context) []finding {
 			all = append(all, found("numbers"+name, false, "the node must run, and the user needs the right to MILLRACE HISTORY", "no answer"))
 			continue
 		}
-		sync, skew := busyMedian(series["sync"]), admin.Last(series["clock"])
-		memory, budget := admin.Last(series["memory"]), admin.Last(series["budget"])
-		all = append(all,
-			found("memory"+name, memory <= mostMemory*budget, "millrace client list shows the memory of clients; raise --memory",
-				"%s of a budget of %s", admin.Size(uint64(memory)), admin.Size(uint64(budget))),
-			found("sync"+name, sync < slowSync, admin.SyncSlow.Remedy, "%s in the last minute", admin.Seconds(sync)),
-			found("clock"+name, math.Abs(skew) < mostSkew, admin.ClockSkew.Remedy, "within %s of the others", admin.Seconds(math.Abs(skew))))
+		all = append(all, memoryFinding("memory"+name, known(series["memory"]), known(series["budget"])),
+			syncFinding("sync"+name, known(series["sync"])), clockFinding("clock"+name, known(series["clock"])))
 	}
 	return all
 }
 
-// busyMedian returns the median of the points that are not zero.
-func busyMedian(points []float32) float64 {
-	busy := slices.DeleteFunc(slices.Sorted(slices.Values(points)), func(p float32) bool { return p == 0 })
-	return admin.Last(busy[:(len(busy)+1)/2])
+// known returns the points of a series that are numbers. A node that has just started has none.
+func known(series []float32) []float32 {
+	return slices.DeleteFunc(slices.Clone(series), func(p float32) bool { return !points.Known(p) })
+}
+
+func unmeasured(check string) finding { return found(check, true, "", "not measured yet") }
+
+func memoryFinding(check string, memories, budgets []float32) finding {
+	if len(memories) == 0 || len(budgets) == 0 {
+		return unmeasured(check)
+	}
+	memory, budget := admin.Last(memories), admin.Last(budgets)
+	return found(check, memory <= mostMemory*budget, "millrace client list shows the memory of clients; raise --memory",
+		"%s of a budget of %s", admin.Size(uint64(memory)), admin.Size(uint64(budget)))
+}
+
+// syncFinding judges the median of the points with syncs. The others are zero.
+func syncFinding(check string, syncs []float32) finding {
+	busy := slices.DeleteFunc(slices.Sorted(slices.Values(syncs)), func(p float32) bool { return p == 0 })
+	switch {
+	case len(syncs) == 0:
+		return unmeasured(check)
+	case len(busy) == 0:
+		return found(check, true, "", "no syncs in the last minute")
+	}
+	median := float64(busy[(len(busy)-1)/2])
+	return found(check, median < slowSync, admin.SyncSlow.Remedy, "%s in the last minute", admin.Seconds(median))
+}
+
+func clockFinding(check string, skews []float32) finding {
+	if len(skews) == 0 {
+		return unmeasured(check)
+	}
+	skew := math.Abs(admin.Last(skews))
+	return found(check, skew < mostSkew, admin.ClockSkew.Remedy, "within %s of the others", admin.Seconds(skew))
 }

@@ -39,7 +39,12 @@ type operator struct {
 	secure                       clientTLS
 	database                     uint64
 	selects                      bool // --addr names the database; otherwise a connection stays in the node's default one
+	// offline reports whether the command works without a node. Then neither a context nor a password is read. It may be nil.
+	offline func() bool
 }
+
+// always is the operator.offline of a command that never connects.
+func always() bool { return true }
 
 func (o *operator) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&o.addr, "addr", node.DefaultConfig().ClientAddr, "client `address` of any node: HOST[:PORT] or redis[s]://[USER@]HOST[:PORT][/DATABASE]; of several with commas, the first that takes a connection")
@@ -108,6 +113,9 @@ func (o *operator) endless(cmd *cobra.Command) *cobra.Command {
 
 // check completes and checks the flags of o, and reads the password.
 func (o *operator) check(fs *pflag.FlagSet) error {
+	if o.offline != nil && o.offline() {
+		return o.loadOutput(fs)
+	}
 	if err := o.load(fs); err != nil {
 		return err
 	}
@@ -147,9 +155,9 @@ func (o *operator) useNodes(list string) error {
 	return nil
 }
 
-// load is check without --addr.
-func (o *operator) load(fs *pflag.FlagSet) (err error) {
-	if err := fillFlags(fs); err != nil {
+// loadOutput completes and checks the flags that are not about the connection.
+func (o *operator) loadOutput(fs *pflag.FlagSet) error {
+	if err := fillFlags(fs, []string{"output", "timeout"}, flagInEnv); err != nil {
 		return err
 	}
 	if o.output == "text" {
@@ -157,6 +165,14 @@ func (o *operator) load(fs *pflag.FlagSet) (err error) {
 	}
 	if !slices.Contains([]string{"table", "wide", "json", "jsonl", "yaml"}, o.output) {
 		return usageError("--output: %q is not table, wide, json, jsonl or yaml", o.output)
+	}
+	return nil
+}
+
+// load is check without --addr.
+func (o *operator) load(fs *pflag.FlagSet) (err error) {
+	if err := cmp.Or(o.loadOutput(fs), fillConnection(fs)); err != nil {
+		return err
 	}
 	o.passwordFile, err = readSecret(fs, "password-file")
 	o.password = o.passwordFile.Text
