@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"regexp"
 	"strconv"
 	"time"
@@ -36,7 +37,7 @@ func (h backupHolds) put(ctx context.Context, argv []string) resp.Value {
 	case !repositoryHold.MatchString(argv[0]):
 		return resp.Err("ERR the name of a repository's hold is backup- and up to 32 small letters or digits")
 	case len(argv[2]) > 2*maxAddressBytes:
-		return resp.Err("ERR the name of the repository is too long")
+		return resp.Err(fmt.Sprintf("ERR the name of a repository has at most %d bytes", 2*maxAddressBytes))
 	}
 	ctx, cancel := context.WithTimeout(ctx, putHoldTimeout)
 	defer cancel()

@@ -28,7 +28,7 @@ const (
 	maxGathers = 4
 )
 
-var errManyGathers = resp.Err("OVERLOADED Too many clients ask about the cluster at once.")
+var errManyGathers = resp.Err(fmt.Sprintf("OVERLOADED Too many clients ask about the cluster at once: a node serves %d.", maxGathers))
 
 // gatherer asks all nodes for their parts, and answers the requests for this node's.
 type gatherer struct {

@@ -77,7 +77,7 @@ func (mr *mirrors) askFeed(ctx context.Context, kind string, argv []string) (res
 		return mr.shards.readFeed(ctx, kind, argv)
 	}
 	if len(argv[0]) > keyspace.MaxKeyLen {
-		return resp.Value{}, errors.New("the name is too long")
+		return resp.Value{}, errLongName
 	}
 	end, err := router.CloseStream(mr.cluster(ctx), []byte(argv[0]))
 	return operated(end, nil), err

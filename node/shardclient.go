@@ -25,6 +25,8 @@ import (
 	"millrace/shard"
 )
 
+var errLongName = fmt.Errorf("the name of a key has at most %d bytes", keyspace.MaxKeyLen)
+
 // shardClient makes the node's own requests to shards: for their status, for a change of the map or of their
 // voters, and for data. Any goroutine may use it.
 type shardClient struct {
@@ -302,7 +304,7 @@ func (sc *shardClient) callSlot(ctx context.Context, slot uint16, kind call.Kind
 	case s == nil:
 		return resp.Value{}, errNoCluster
 	case len(key) > keyspace.MaxKeyLen:
-		return resp.Value{}, errors.New("the name is too long")
+		return resp.Value{}, errLongName
 	}
 	var cmds [][][]byte
 	for _, argv := range commands {

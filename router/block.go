@@ -182,7 +182,7 @@ func (b *blockedRead) step() (reply []byte, err error) {
 	}()
 	if b.unblock == nil {
 		if !b.admit() {
-			return nil, call.ErrOverloaded
+			return nil, errManyBlocked(b.r.lim.Blocked)
 		}
 		b.unblock = make(chan unblockMode, 1)
 		b.q.c.pipe.unblock.Store(&b.unblock)

@@ -476,7 +476,7 @@ func TestBlockBounds(t *testing.T) {
 	c, w := g.dial(), g.dial()
 	c.send("XREAD BLOCK 0 STREAMS s 0")
 	g.blocked(0, 1)
-	w.want("XREAD BLOCK 0 STREAMS s 0", "-"+textOverloaded)
+	w.want("XREAD BLOCK 0 STREAMS s 0", "-"+errManyBlocked(g.r.lim.Blocked).Error())
 	flood := make([]byte, 0, 300<<10)
 	n := 0
 	for ; len(flood) < 256<<10; n++ {

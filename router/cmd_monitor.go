@@ -1,6 +1,7 @@
 package router
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"sync"
@@ -27,7 +28,7 @@ func runMonitor(c *conn, q *request, _ [][]byte) {
 	}
 	c.r.monitors.add(c.pipe, func(ok bool) {
 		if !ok {
-			c.refuse(q, "ERR Too many connections are in MONITOR")
+			c.refuse(q, fmt.Sprintf("ERR Too many connections are in MONITOR: a node allows %d", maxMonitors))
 			return
 		}
 		c.answer(q, resp.OK)

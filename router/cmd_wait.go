@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
 	"millrace/command"
 	"millrace/internal/service/fanout"
 	"millrace/resp"
@@ -105,7 +104,7 @@ func (c *conn) waitFor(q *request, n, timeoutMS int64, reply func(others int) re
 	q.blocks = true
 	c.serially(q, func() ([]byte, error) {
 		if !c.r.enterBlocked() {
-			return nil, call.ErrOverloaded
+			return nil, errManyBlocked(c.r.lim.Blocked)
 		}
 		defer c.r.leaveBlocked()
 		unblock := make(chan unblockMode, 1)

@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,9 @@ type confirmer struct {
 }
 
 func (c *confirmer) full() bool { return c.open.Load() >= maxUnconfirmed }
+
+// textManyLeases refuses a pop while the confirmer is full.
+var textManyLeases = fmt.Sprintf("OVERLOADED The leases of %d pops of this node are not confirmed yet. The command was not done.", maxUnconfirmed)
 
 // add takes the confirmation of a reply that was written to its client.
 func (c *confirmer) add(r pop.Confirmation) {

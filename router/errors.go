@@ -7,6 +7,7 @@ import (
 	"millrace/call"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/keyspace"
 	"millrace/resp"
 	"millrace/router/internal/merged"
 )
@@ -35,12 +36,12 @@ const (
 	textCold       = "TRYAGAIN The shard had yet to load the cold entries that the command needs. The command was not done."
 	textOverloaded = "OVERLOADED Too much is waiting. The command was not done."
 	textNoSpace    = "NOSPACE The disks of the shard are nearly full. The command was not done."
-	textUserSpace  = "NOSPACE The disks are fuller than this user may fill them. The command was not done."
+	textUserSpace  = "NOSPACE The disks are fuller than this user may fill them (limit:disk). The command was not done."
 	textInDoubt    = "INDOUBT The shard did not answer. The command may have been done, or may be done yet."
-	textUnheard    = "INDOUBT The command was done, but its reply is larger than the output limit of a client"
+	textUnheard    = "INDOUBT The command was done, but its reply is larger than " + textOutputLimit
 	textPartlyDone = "INDOUBT Some partitions have done their part of the command, and another has answered: "
-	textTooLong    = "ERR The key is longer than a key may be"
-	textOutput     = "ERR The reply is larger than the output limit of a client"
+	textTooLong    = keyspace.TextLongKey
+	textOutput     = "ERR The reply is larger than " + textOutputLimit
 	textCrossSlot  = "CROSSSLOT Keys in request don't hash to the same slot"
 	textNoAuth     = "NOAUTH Authentication required."
 	textMaxClients = "ERR max number of clients reached"
@@ -53,6 +54,8 @@ const (
 	textInternal   = "ERR Internal error: the answer of a shard has the wrong shape"
 )
 
+const textOutputLimit = "the output limit of a client (client-output-buffer-limit; at most 64 MiB, and less with little --memory)"
+
 // textTooLarge refuses a call that is too large for its shard, where the limit is not at hand; see sizeLimits.textCall.
 const textTooLarge = "ERR The command, or the transaction, is too large"
 
@@ -61,7 +64,12 @@ func errWide(limit int) error {
 	return fanout.Refusal(fmt.Sprintf("ERR The command names more than %d keys on several shards; send it in parts, or give the keys one hash tag", limit))
 }
 
-// errManyKeys refuses an XREAD or XREADGROUP of more than Limits.FanOut keys.
+// errManyBlocked refuses a blocking command on a node that has Limits.Blocked of them.
+func errManyBlocked(limit int) error {
+	return fanout.Refusal(fmt.Sprintf("OVERLOADED At most %d clients of a node may wait in a blocking command. The command was not done.", limit))
+}
+
+// errManyKeys refuses a blocking pop, an XREAD or an XREADGROUP of more than Limits.FanOut keys.
 func errManyKeys(limit int) error {
 	return fanout.Refusal(fmt.Sprintf("ERR The command names more than %d keys; send it in parts", limit))
 }

@@ -327,7 +327,7 @@ func TestTicketsAndStaleLayouts(t *testing.T) {
 	c.want("XDEL orders "+strings.Join(g.admin.ids(adds(0, 16, false)), " "), ":16")
 	tickets := c.ids([]string{"XADD orders DELAY 1h * k a", "XADD orders DELAY 1h * k b"})
 	c.want("XSCHED CANCEL orders "+strings.Join(tickets, " "), ":2")
-	c.want("XCLAIM orders g me 0 1-1 1-2"+strings.Repeat(" FORCE", 100), "-ERR the names and options of the command are too long for a partitioned stream")
+	c.want("XCLAIM orders g me 0 1-1 1-2"+strings.Repeat(" FORCE", 100), "-ERR the names and options of the command are too long for a partitioned stream: at most 64 words, of 128 KiB together")
 	g.wantAll(g.admin, "DEL orders", ":1", "XGROUP CREATE orders g 0 MKSTREAM", "+OK")
 	c.want("XCLAIM orders g me 0 1-1 LASTID 5-0", "[]")
 }

@@ -28,7 +28,7 @@ func runPop(c *conn, q *request, argv [][]byte) {
 	case len(p.Sources) > c.r.lim.FanOut:
 		c.fail(q, errManyKeys(c.r.lim.FanOut))
 	case c.r.confirms.full():
-		c.refuse(q, textOverloaded)
+		c.refuse(q, textManyLeases)
 	default:
 		var ticket pop.LeaseID
 		rand.Read(ticket[:])

@@ -183,7 +183,7 @@ func TestPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
 	c := g.dial()
 	c.want("RPUSH l a", ":1")
 	g.r.confirms.open.Store(maxUnconfirmed)
-	c.want("BLPOP l 0", "-"+textOverloaded)
+	c.want("BLPOP l 0", "-"+textManyLeases)
 	g.r.confirms.open.Store(0)
 	c.want("BLPOP l 0", `["l", "a"]`)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/base/timing"
 	"millrace/resp"
 )
 
@@ -259,6 +260,36 @@ func TestSlowlog(t *testing.T) {
 	c.want("SLOWLOG GET", "[]")
 }
 
+// The slow log has the time that a command ran in its shards, and not the time that it waited.
+func TestSlowlogCountsOnlyWork(t *testing.T) {
+	g := newRig(t, 1, nil)
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		for i, argv := range c.Cmds {
+			if string(argv[0]) == "XRANGE" {
+				timing.Report(c.Tag, i, time.Minute)
+			}
+		}
+		return fault{}
+	})
+	c := g.dial()
+	c.want("CONFIG SET slowlog-log-slower-than 0", "+OK")
+	for _, line := range []string{"XADD s * f v", "XLEN s", "XRANGE s - +", "XLEN s"} {
+		c.send(line)
+	}
+	for range 4 {
+		c.recv()
+	}
+	c.send("SLOWLOG GET 4")
+	v, err := c.read()
+	var micros []int64
+	for _, e := range v.Elems {
+		micros = append(micros, e.Elems[2].Int)
+	}
+	if got := fmt.Sprint(micros); err != nil || got != "[0 60000000 0 0]" {
+		t.Errorf("the durations are %s, %v", got, err)
+	}
+}
+
 // A blocked call waits on purpose, so SLOWLOG and LATENCY do not report it as slow.
 func TestBlockedIsNotSlow(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -382,7 +413,7 @@ func TestSlowMonitor(t *testing.T) {
 		d.want("MONITOR", "+OK")
 		many = append(many, d)
 	}
-	c.want("MONITOR", "-ERR Too many connections are in MONITOR")
+	c.want("MONITOR", "-ERR Too many connections are in MONITOR: a node allows 16")
 	many[0].nc.Close()
 	eventually(t, "a monitor that left makes room", func() bool { return c.do("MONITOR") == "+OK" })
 }

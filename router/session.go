@@ -215,7 +215,7 @@ func (s *session) login(q *request, user, pass []byte) (refusal string) {
 	return textWrongPass
 }
 
-const textNoSeat = "OVERLOADED The user has reached its limit of clients on this node."
+const textNoSeat = "OVERLOADED The user has reached its limit of clients on this node (limit:clients)."
 
 // enter logs in as a user whose password was checked. It returns the text of a refusal, or "".
 func (s *session) enter(u *acl.User) (refusal string) {
@@ -273,7 +273,7 @@ func (s *session) takeQuota(q *request) (refusal string) {
 		return textUserSpace
 	}
 	if reached := quota.Take(q.start, words(q.argv)); reached != "" {
-		return "OVERLOADED The user has reached its limit of " + reached + " per second. The command was not done."
+		return "OVERLOADED The user has reached its limit of " + reached + " per second (limit:" + reached + "). The command was not done."
 	}
 	q.quota = quota
 	return ""

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"slices"
@@ -85,7 +86,7 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 		switch j := &r[0]; {
 		case errors.Is(j.res.Err, errOutput):
 			size = hard + 1
-		case len(some) > 1 && errors.Is(j.err(), fanout.Refusal(streams.ErrTooCold.Str)):
+		case len(some) > 1 && bytes.HasPrefix(j.res.Reply, []byte("-"+streams.TextTooCold)):
 			most, some = len(some)/2, nil
 			return next(), false, nil
 		case j.err() != nil:

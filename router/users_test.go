@@ -252,7 +252,7 @@ func TestUserLimits(t *testing.T) {
 	if list := admin.do("ACL LIST"); !strings.Contains(list, "user joe on nopass sanitize-payload limit:bytes=1 ") || strings.Count(list, "limit") != 1 {
 		t.Errorf("ACL LIST: %s", list)
 	}
-	refusal := "OVERLOADED The user has reached its limit of bytes per second. The command was not done."
+	refusal := "OVERLOADED The user has reached its limit of bytes per second (limit:bytes). The command was not done."
 	joe.want("AUTH joe x", "+OK")
 	payload := strings.Repeat("x", 3600) // two hours' worth, with the reply
 	joe.want("ECHO "+payload, `"`+payload+`"`)
@@ -344,7 +344,7 @@ func TestUserLimitOfExec(t *testing.T) {
 	joe.want("MULTI", "+OK")
 	admin.want("ACL SETUSER joe limit:bytes=1", "+OK")
 	joe.want("SET a "+strings.Repeat("x", 3600), "+QUEUED")
-	joe.want("EXEC", "-EXECABORT Transaction discarded because of: OVERLOADED The user has reached its limit of bytes per second. The command was not done.")
+	joe.want("EXEC", "-EXECABORT Transaction discarded because of: OVERLOADED The user has reached its limit of bytes per second (limit:bytes). The command was not done.")
 	admin.want("ACL SETUSER joe limit:bytes=0", "+OK")
 	joe.want("EXEC", "-ERR EXEC without MULTI")
 	joe.want("GET a", "nil")

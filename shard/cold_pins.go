@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -43,7 +44,7 @@ type pins struct {
 func (p *pins) reserve(ref cold.Ref) error {
 	n := max(int64(ref.Plain), minColdBytes)
 	if p.bytes+n > p.budget.most {
-		return errTooCold
+		return fmt.Errorf("%w: a read may load %d MiB of blocks; ask for fewer with COUNT", errTooCold, p.budget.most>>20)
 	}
 	if p.budget.used.Add(n) > 2*p.budget.most {
 		p.budget.used.Add(-n)

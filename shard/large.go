@@ -91,7 +91,11 @@ func (l *LargeReads) errReply(multi bool) resp.Value {
 	if multi {
 		code = "EXECABORT"
 	}
-	return resp.Err(fmt.Sprintf("%s the reply would take more than %d MiB of memory; ask for less at a time", code, l.most>>20))
+	remedy := "ask for less at a time"
+	if l.most < maxLargeReply {
+		remedy += ", or give the nodes more --memory"
+	}
+	return resp.Err(fmt.Sprintf("%s the reply would take more than %d MiB of memory; %s", code, l.most>>20, remedy))
 }
 
 // lateness returns why a read that waits for its turn is not run any more, or nil.

@@ -219,7 +219,7 @@ func (s *State) undoMiss(b kv.Batch, p keyspace.Savepoint, cmds [][][]byte) (rep
 	if refusal, err = s.tx.RefuseMiss(); err == nil {
 		err = s.undo(b, p)
 	}
-	if refusal == &streams.ErrTooCold {
+	if streams.IsTooCold(refusal) {
 		if reply := s.intents.Rehearsed(); reply != nil { // the delivery will go in several steps
 			return []resp.Value{*reply}, nil, err
 		}

@@ -39,7 +39,7 @@ func TestHeavyPattern(t *testing.T) {
 	r.Do("SET " + long + " 1")
 	pattern := "*" + strings.Repeat("a", 4000) + "b"
 	for _, line := range []string{"HSCAN h 0 MATCH ", "SCAN 0 MATCH "} {
-		want := "-ERR the pattern takes too much work on a long name; use a shorter one"
+		want := "-ERR the pattern takes more than 1048576 steps on a long name; use a shorter one"
 		if got := r.Show(line + pattern); got != want {
 			t.Errorf("%s answers %.100s", line, got)
 		}

@@ -169,7 +169,7 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 
 // runChecked is the part of run behind the checks.
 func (tx *call) runChecked(in *keyspace.Invocation) (resp.Value, error) {
-	v, err := keyspace.RefuseHeavyPattern(in.Cmd.Run(tx.base(), in.Args))
+	v, err := tx.RefuseHeavyPattern(in.Cmd.Run(tx.base(), in.Args))
 	if err != nil {
 		return v, err
 	}

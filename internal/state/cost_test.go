@@ -156,6 +156,16 @@ func TestManyRows(t *testing.T) {
 	}
 }
 
+// A read that has reached its own bound names it, also on a node that allows larger replies.
+func TestReadNamesItsOwnBound(t *testing.T) {
+	r := statetest.NewRig(t)
+	r.Do("SETRANGE k 1048575 x")
+	replies, _, taken, err := r.State.ReadWithin(r.Reader(), r.NowMS, statetest.Commands("MGET"+strings.Repeat(" k", 65)), 128<<20)
+	if err != nil || taken == math.MaxInt || !strings.Contains(string(replies[0].Str), "more than 64 MiB") {
+		t.Errorf("%d bytes taken, error %v", taken, err)
+	}
+}
+
 // TestXReadWithoutRoom checks that an XREAD answers an entry although the commands before it have left no
 // room. A null reply would say that there is none.
 func TestXReadWithoutRoom(t *testing.T) {

@@ -61,8 +61,8 @@ const (
 // The refusals of Subscribe. Their texts are replies.
 var (
 	ErrLongName     = fmt.Errorf("ERR The name of a channel has at most %d bytes, and a pattern %d", feed.MaxChannel, MaxPatternBytes)
-	errManyPatterns = fmt.Errorf("OVERLOADED The clients of a node may subscribe to %d patterns.", maxPatterns)     //nolint:staticcheck // a reply
-	errMemory       = errors.New("OVERLOADED The subscriptions would take more memory than a connection may have.") //nolint:staticcheck // a reply
+	errManyPatterns = fmt.Errorf("OVERLOADED The clients of a node may subscribe to %d patterns.", maxPatterns)                              //nolint:staticcheck // a reply
+	errMemory       = errors.New("OVERLOADED The subscriptions would take more memory than a connection may have, a sixteenth of --memory.") //nolint:staticcheck // a reply
 )
 
 // Sink is the connection of a subscriber. The hub calls it with its mutex held, so it must neither block nor call the hub.

@@ -16,8 +16,25 @@ var (
 	errElementTooLong = resp.Err(fmt.Sprintf("ERR a field of a hash or a member of a sorted set has at most %d bytes", maxElementBytes))
 	errManyElements   = resp.Err(fmt.Sprintf(textManyElements, keyspace.MaxNamed))
 	errManyAtLevel3   = resp.Err(fmt.Sprintf(textManyElements, keyspace.MaxElements))
-	errWalkInRecord   = resp.Err(fmt.Sprintf("ERR the step would go over more than %d elements of hashes and sorted sets, or %d MiB of their keys; take fewer at a time, and read large ones without MULTI", keyspace.MaxElements, maxStepBytes>>20))
+	errStepAtLevel3   = resp.Err(fmt.Sprintf("ERR the step would go over more than %d elements of hashes and sorted sets, or %d MiB of their keys; take fewer at a time, and read large ones without MULTI", keyspace.MaxElements, maxStepBytes>>20))
 )
+
+// elementsOf names the elements of each type in a refusal.
+var elementsOf = map[keyspace.Type]string{
+	keyspace.TypeHash: "fields of a hash", keyspace.TypeSet: "members of a set", keyspace.TypeZSet: "members of a sorted set",
+}
+
+// longWalk refuses a command that would walk over more elements of m than a record allows.
+func longWalk(tx *keyspace.Tx, m *meta) *resp.Value {
+	text := fmt.Sprintf("ERR the command would go over more than %d %s; take fewer at a time, or read without MULTI", keyspace.MaxElements, elementsOf[m.Type])
+	return tx.Reworded(new(resp.Err(text)), &errStepAtLevel3)
+}
+
+// largeRemoval refuses a command that would remove more than maxStepBytes of m.
+func largeRemoval(tx *keyspace.Tx, m *meta) *resp.Value {
+	text := fmt.Sprintf("ERR the command would remove more than %d MiB of %s; take fewer at a time", maxStepBytes>>20, elementsOf[m.Type])
+	return tx.Reworded(new(resp.Err(text)), &errStepAtLevel3)
+}
 
 // checkNames is checkElements for a command whose arguments after the key are all names.
 func checkNames(argv [][]byte) *resp.Value { return checkElements(argv[2:], 0, 1) }
@@ -174,7 +191,7 @@ func inOrder(tx *keyspace.Tx, m *meta, f func(name, record []byte) (bool, error)
 	var all []element
 	err = eachElement(tx, m, 0, func(_ uint64, name, record []byte) (bool, error) {
 		if !tx.Walk() {
-			refusal = &errWalkInRecord
+			refusal = longWalk(tx, m)
 			return false, nil
 		}
 		if m.large {
@@ -262,7 +279,7 @@ func readAhead(tx *keyspace.Tx, m *meta, args [][]byte, step int) (*resp.Value, 
 			if tx.Batch != nil {
 				return &errLookaheadBytes, keyspace.FirstError(tx.StepUnanswered(size/keyspace.ReadUnit), it.Close())
 			}
-			refusal, err := tx.TooLarge(&errLookaheadBytes)
+			refusal, err := tx.TooLargeFor(maxLookaheadBytes, &errLookaheadBytes)
 			return refusal, keyspace.FirstError(err, it.Close())
 		}
 		records[string(key[len(lo)+elementHashLen:])] = record

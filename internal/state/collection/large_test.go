@@ -88,10 +88,12 @@ func TestElementsBounds(t *testing.T) {
 		t.Skip("it is long, and runs in one goroutine")
 	}
 	r := largeElements(t, 12_000)
-	const tooMany = "-ERR the step would go over more than 10000 elements of hashes and sorted sets, or 16 MiB of their keys; " +
-		"take fewer at a time, and read large ones without MULTI"
+	tooMany := func(line string) string {
+		what := map[string]string{"h": "fields of a hash", "z": "members of a sorted set"}[strings.Fields(line)[1]]
+		return "-ERR the command would go over more than 10000 " + what + "; take fewer at a time, or read without MULTI"
+	}
 	for _, line := range []string{"ZPOPMIN z 12000", "ZPOPMAX z 10001"} {
-		if got := r.Show(line); got != tooMany {
+		if got := r.Show(line); got != tooMany(line) {
 			t.Errorf("%s: %.100s", line, got)
 		}
 	}
@@ -99,7 +101,7 @@ func TestElementsBounds(t *testing.T) {
 		if v := r.Do(line); v.IsErr() {
 			t.Errorf("%s: %v", line, v)
 		}
-		if got := resp.Print(r.Apply(statetest.Argv(strings.Fields(line)...))[0], 2); got != tooMany {
+		if got := resp.Print(r.Apply(statetest.Argv(strings.Fields(line)...))[0], 2); got != tooMany(line) {
 			t.Errorf("%s in a record: %.100s", line, got)
 		}
 	}

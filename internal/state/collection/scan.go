@@ -109,7 +109,7 @@ func scanStep(tx *keyspace.Tx, m *meta, a *elementScan, r *keyspace.ArrayReply) 
 			return false, nil
 		}
 		if !tx.Walk() {
-			refusal = &errWalkInRecord
+			refusal = longWalk(tx, m)
 			return false, nil
 		}
 		looked, last = looked+1, hash

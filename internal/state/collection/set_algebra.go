@@ -178,7 +178,7 @@ func (c *combination) filter(m *meta, wanted bool) (*resp.Value, error) {
 	c.prune()
 	for _, v := range c.reply.Out {
 		if !c.tx.Walk() {
-			return &errWalkInRecord, nil
+			return longWalk(c.tx, m), nil
 		}
 		there, err := contains(c.tx, m, v.Str)
 		if err = keyspace.FirstError(err, c.tx.StepRead(len(v.Str))); err != nil {

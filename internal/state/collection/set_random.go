@@ -30,6 +30,8 @@ var spop = keyspace.Command{
 	Run:  runSPop,
 }
 
+var errManyPopped = resp.Err(fmt.Sprintf("ERR SPOP takes at most %d members of a set at a time", keyspace.MaxElements))
+
 func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	count, refusal := keyspace.ParsePopCount(argv)
 	if refusal != nil {
@@ -50,8 +52,11 @@ func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		popped, size = append(popped, resp.Bulk(bytes.Clone(member))), size+len(member)
 		return size <= maxStepBytes
 	})
-	if size > maxStepBytes {
-		refusal = &errWalkInRecord
+	switch {
+	case size > maxStepBytes:
+		refusal = largeRemoval(tx, m)
+	case refusal != nil:
+		refusal = tx.Reworded(&errManyPopped, refusal)
 	}
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
@@ -229,7 +234,7 @@ func chooseMembers(tx *keyspace.Tx, m *meta, n uint64, random *splitMix, f func(
 		switch {
 		case !chosen:
 		case !tx.Walk():
-			refusal, n = &errWalkInRecord, 0
+			refusal, n = longWalk(tx, m), 0
 		case f(member):
 			n--
 		default:

@@ -123,8 +123,8 @@ func TestLargeSet(t *testing.T) {
 	fillSet(r, "m", n)
 	long := strings.Repeat("x", 1<<16)
 	for line, want := range map[string]string{
-		"SPOP s 10001":                       "-ERR the step would go over more than 10000 elements",
-		"SPOP s 20000":                       "-ERR the step would go over more than 10000 elements",
+		"SPOP s 10001":                       "-ERR SPOP takes at most 10000 members of a set at a time",
+		"SPOP s 20000":                       "-ERR SPOP takes at most 10000 members of a set at a time",
 		"SRANDMEMBER s -9223372036854775807": "-ERR the reply would take more than 128 MiB",
 		"SADD s a " + long:                   "-ERR a member of a set has at most 65535 bytes",
 		"SISMEMBER s " + long:                ":0",
@@ -160,6 +160,14 @@ func TestLargeSet(t *testing.T) {
 	if err := state.Check(r.Reader(), 0, kv.Slots-1); err != nil {
 		t.Error(err)
 	}
+}
+
+// Replicas of release 0.2 may store a refusal, so it keeps its words in their records.
+func TestRefusalKeepsItsWordsAtLevel3(t *testing.T) {
+	r := statetest.NewRig(t)
+	r.State.SetLevel(3)
+	fillSet(r, "m", 10_001)
+	r.WantShown("SPOP s 10001", "the step would go over more than 10000 elements of hashes and sorted sets, or 16 MiB of their keys")
 }
 
 // A command that changes no member must not fail an EXEC that watches the set.

@@ -625,7 +625,7 @@ func eachMember(tx *keyspace.Tx, m *meta, r scoreRange, reverse bool, f func(sco
 	n := len(m.Prefix) + 1
 	for ok := first(); ok; ok = next() {
 		if !tx.Walk() {
-			return &errWalkInRecord, nil
+			return longWalk(tx, m), nil
 		}
 		rest := it.Key()[n:]
 		if len(rest) < scoreBytes {

@@ -148,7 +148,7 @@ func dropTaken(tx *keyspace.Tx, m *meta, t *taken) (*resp.Value, error) {
 		}
 	}
 	if t.bytes > t.mostBytes {
-		return &errWalkInRecord, nil
+		return largeRemoval(tx, m), nil
 	}
 	if len(t.members) == 0 {
 		return nil, nil

@@ -37,7 +37,7 @@ func runDump(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	payload, refusal, err := k.Value.Dump(tx)
 	switch {
 	case errors.Is(err, rdb.ErrTooLarge):
-		return keyspace.Refused(tx.TooLarge(&keyspace.ErrDumpTooLarge))
+		return keyspace.Refused(tx.DumpTooLarge())
 	case err != nil:
 		return resp.Value{}, fmt.Errorf("dump %q: %w", k.Name, err)
 	case refusal != nil:

@@ -33,7 +33,11 @@ const (
 	passedKeyWork = 64
 )
 
-var errKeysWork = resp.Err("ERR KEYS with this pattern is more work than one command may be. Use SCAN")
+var (
+	errKeysWork     = resp.Err(fmt.Sprintf("ERR KEYS with this pattern would compare more than %d MiB in a shard. Use SCAN", maxKeysWork>>20))
+	errKeysBytes    = resp.Err(fmt.Sprintf("ERR KEYS would answer more than %d MiB from a shard. Use SCAN", maxKeysBytes>>20))
+	errKeysAtLevel3 = resp.Err("ERR KEYS with this pattern is more work than one command may be. Use SCAN")
+)
 
 // RunKeys runs _KEYS.
 func RunKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -133,9 +137,9 @@ func (s *keySearch) answer(err error) (resp.Value, error) {
 	case err != nil:
 		return resp.Value{}, err
 	case s.work >= s.maxWork:
-		return errKeysWork, nil
+		return *s.tx.Reworded(&errKeysWork, &errKeysAtLevel3), nil
 	case s.size > s.maxSize:
-		return keyspace.Refused(s.tx.TooLarge(&errKeysWork))
+		return keyspace.Refused(s.tx.TooLargeFor(maxKeysBytes, s.tx.Reworded(&errKeysBytes, &errKeysAtLevel3)))
 	}
 	return resp.Array(s.keys...), nil
 }

@@ -193,14 +193,15 @@ const maxMatchWork = 1 << 20
 
 var (
 	// errMatchWork ends a command whose pattern takes more work than maxMatchWork; see RefuseHeavyPattern.
-	errMatchWork    = errors.New("stream: the pattern takes too much work")
-	errHeavyPattern = resp.Err("ERR the pattern takes too much work on a long name; use a shorter one")
+	errMatchWork     = errors.New("stream: the pattern takes too much work")
+	errHeavyPattern  = resp.Err("ERR the pattern takes more than " + strconv.Itoa(maxMatchWork) + " steps on a long name; use a shorter one")
+	errHeavyAtLevel3 = resp.Err("ERR the pattern takes too much work on a long name; use a shorter one")
 )
 
 // RefuseHeavyPattern returns what a command has answered, or a refusal if err is errMatchWork.
-func RefuseHeavyPattern(v resp.Value, err error) (resp.Value, error) {
+func (tx *Tx) RefuseHeavyPattern(v resp.Value, err error) (resp.Value, error) {
 	if errors.Is(err, errMatchWork) {
-		return errHeavyPattern, nil
+		return *tx.Reworded(&errHeavyPattern, &errHeavyAtLevel3), nil
 	}
 	return v, err
 }

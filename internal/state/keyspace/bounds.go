@@ -77,3 +77,8 @@ func (tx *Tx) DumpBudget(name []byte) rdb.Budget {
 
 // MaxRestoreRecords bounds the records that one RESTORE writes. Its payload may be far smaller than they are.
 const MaxRestoreRecords = 100_000
+
+// DumpTooLarge refuses a DUMP that has exceeded [Tx.DumpBudget].
+func (tx *Tx) DumpTooLarge() (*resp.Value, error) {
+	return tx.TooLargeFor(maxDumpBytes, &ErrDumpTooLarge)
+}

@@ -114,6 +114,15 @@ func (tx *Tx) TooLarge(refusal *resp.Value) (*resp.Value, error) {
 	return nil, ErrOverspent
 }
 
+// TooLargeFor is TooLarge for a command whose own bound is most bytes. If a single read has reached that bound, it
+// gets refusal and not that of the node, which would name a greater one.
+func (tx *Tx) TooLargeFor(most int, refusal *resp.Value) (*resp.Value, error) {
+	if tx.Budget == math.MaxInt && tx.Room(most) == most {
+		return refusal, nil
+	}
+	return tx.TooLarge(refusal)
+}
+
 // ReplyMemory returns about how many bytes of memory a reply takes. All replicas get the
 // same number.
 func ReplyMemory(v *resp.Value) int {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 
+	"millrace/internal/base/level"
 	"millrace/resp"
 )
 
@@ -20,8 +21,20 @@ var (
 	ErrRestoreFormat = resp.Err("ERR Bad data format")
 )
 
+// TextLongKey refuses a name above MaxKeyLen.
+const TextLongKey = "ERR The key is longer than a key may be: 65532 bytes, including the prefix of a numbered database"
+
 // ErrEarly refuses a call from a router that has heard of an upgrade before the leader has.
 var ErrEarly = resp.Err("TRYAGAIN The shard has yet to hear of the upgrade. The command was not done.")
+
+// Reworded returns refusal, or below feature level 4 its earlier wording. Scripts and receipts store refusals, and their
+// length counts for the budget, so all replicas must use the same text in a record.
+func (tx *Tx) Reworded(refusal, atLevel3 *resp.Value) *resp.Value {
+	if tx.Level < level.Four {
+		return atLevel3
+	}
+	return refusal
+}
 
 // SettingRefusal returns the refusal of CONFIG SET for a fault in the value of a parameter.
 func SettingRefusal(name, fault string) *resp.Value {

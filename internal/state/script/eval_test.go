@@ -74,7 +74,7 @@ func TestEvalCommands(t *testing.T) {
 	three.Want(`redis.call('set', 'c', 1, 'px', 5); redis.call('del', 'a'); local all = redis.call('keys', '*'); table.sort(all); return all`, "0", `["b", "c"]`)
 	r.WantShown("GET {millrace-db-3}b", "2")
 	zero.Want(`local s = string.rep('x', 2^20) return redis.pcall('rpush', KEYS[1]`+strings.Repeat(", s", 17)+`)`, "1 k", "more than 17 MiB")
-	three.Want(`return redis.pcall('get', string.rep('x', 65530))`, "0", "longer than a key may be")
+	three.Want(`return redis.pcall('get', string.rep('x', 65530))`, "0", fmt.Sprint("longer than a key may be: ", keyspace.MaxKeyLen))
 }
 
 func TestEvalCallsNoInternalCommand(t *testing.T) {
@@ -240,7 +240,7 @@ func TestEvalPaysForRefusals(t *testing.T) {
 		least      int
 	}{
 		{`'hmget', '{k}h'` + strings.Repeat(", 'f'", 33), "more than 64 MiB", 16_384},
-		{`'hscan', '{k}h', 0, 'match', '*' .. ('a'):rep(2000) .. 'b*'`, "too much work", 4096},
+		{`'hscan', '{k}h', 0, 'match', '*' .. ('a'):rep(2000) .. 'b*'`, "1048576 steps", 4096},
 		{`'xread', 'filter', ('?'):rep(500), 'streams', '{k}s', 0`, "ERR", 2000},
 		{`'xgroup', 'cfgset', '{k}s', 'g', 'filter', ('?'):rep(500)`, "ERR", 2000},
 		{`'restore', '{k}new', 0, redis.call('get', '{k}dump')`, "OK", 2000},

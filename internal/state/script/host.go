@@ -45,7 +45,8 @@ var (
 	errNotAllowed  = resp.Err("ERR This Redis command is not allowed from script")
 	errReadOnly    = resp.Err("ERR Write commands are not allowed from read-only scripts.")
 	errRules       = resp.Err("ERR ACL failure in script: the rules of the user cannot be read")
-	errLongKey     = resp.Err("ERR The key is longer than a key may be")
+	errLongKey     = resp.Err(keyspace.TextLongKey)
+	errKeyAtLevel3 = resp.Err("ERR The key is longer than a key may be")
 	errPartitioned = resp.Err("ERR A script cannot use a partitioned stream, because its partitions are in other slots")
 	errOtherSlot   = resp.Err("ERR Script attempted to access keys that do not hash to the same slot. " +
 		"Give its keys the same {tag} and pass one of them in KEYS, or use one of the databases 1 to 15")
@@ -179,7 +180,7 @@ func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Valu
 	for _, i := range c.KeyIndexes(argv) {
 		switch slot := kv.Slot(argv[i]); {
 		case len(argv[i]) > keyspace.MaxKeyLen:
-			return nil, &errLongKey
+			return nil, h.tx.Reworded(&errLongKey, &errKeyAtLevel3)
 		case int(slot) != h.slot || slot < h.tx.FirstSlot || slot > h.tx.LastSlot:
 			return nil, &errOtherSlot
 		}

@@ -150,7 +150,7 @@ func runMGet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 			continue
 		}
 		if size += k.Length; size > uint64(tx.Room(maxMGetBytes)) {
-			return keyspace.Refused(tx.TooLarge(&errMGetTooLarge))
+			return keyspace.Refused(tx.TooLargeFor(maxMGetBytes, &errMGetTooLarge))
 		}
 		v, err := readValue(tx, k)
 		if err != nil {

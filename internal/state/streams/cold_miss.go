@@ -2,6 +2,7 @@ package streams
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"millrace/command"
@@ -18,8 +19,18 @@ import (
 // [State.Missed] names the blocks.
 var ErrCold = resp.Err("TRYAGAIN the command needs cold entries, which are being loaded")
 
-// ErrTooCold is the refusal of a call that needs more blocks than a shard keeps loaded.
-var ErrTooCold = resp.Err("ERR the command needs too many cold entries")
+// TextTooCold begins the refusal of a call that needs more blocks than a shard keeps loaded.
+const TextTooCold = "ERR the command needs too many cold entries"
+
+var (
+	errTooCold      = resp.Err(fmt.Sprintf("%s: a write may load %d blocks, of %d MiB together", TextTooCold, maxCallColdBlocks, maxCallColdBytes>>20))
+	errColdAtLevel3 = resp.Err(TextTooCold)
+)
+
+// IsTooCold reports whether a refusal of [Tx.RefuseMiss] is for too many blocks.
+func IsTooCold(refusal *resp.Value) bool {
+	return refusal == &errTooCold || refusal == &errColdAtLevel3
+}
 
 const (
 	// maxCallColdBytes and maxCallColdBlocks bound the blocks of a call that misses. They are half of what a shard keeps
@@ -173,14 +184,14 @@ func (tx *Tx) missNamed(argv [][]byte) error {
 	return c.err
 }
 
-// RefuseMiss returns the refusal of a call that has missed: State.ColdRefusal, or the address of ErrTooCold. The caller undoes the call.
+// RefuseMiss returns the refusal of a call that has missed: State.ColdRefusal, or one for which IsTooCold holds. The caller undoes the call.
 func (tx *Tx) RefuseMiss() (*resp.Value, error) {
 	blocks, bytes := len(tx.coldUsed)+len(tx.miss.Need), tx.coldBytes
 	for _, ref := range tx.miss.Need {
 		bytes += int(ref.Plain)
 	}
 	if blocks > maxCallColdBlocks || bytes > maxCallColdBytes {
-		return &ErrTooCold, tx.closeSearches()
+		return tx.Reworded(&errTooCold, &errColdAtLevel3), tx.closeSearches()
 	}
 	tx.state.missed = tx.miss
 	return tx.state.ColdRefusal, tx.closeSearches()

@@ -114,7 +114,7 @@ func TestWalksOverTooManyBlocks(t *testing.T) {
 	for i := 1; i <= 2200; i += 4 {
 		del = append(del, fmt.Append(nil, i, "-0"))
 	}
-	if v := r.applyCold(statetest.Argv("XADD", "s", "3000-0", "f", "v"), del)[0]; string(v.Str) != "ERR the command needs too many cold entries" {
+	if v := r.applyCold(statetest.Argv("XADD", "s", "3000-0", "f", "v"), del)[0]; string(v.Str) != "ERR the command needs too many cold entries: a write may load 512 blocks, of 32 MiB together" {
 		t.Fatalf("EXEC: %s", resp.Print(v, 2))
 	}
 	r.wantReply("XLEN s", ":2200")

@@ -225,14 +225,16 @@ func runXSummary(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return tx.sized(resp.Value{}, err)
 		}
 		if room -= int64(keyspace.ReplyMemory(&groups)); room < 0 {
-			return ErrMergedTooLarge, nil
+			return *tx.Reworded(&errSummaryTooLarge, &ErrMergedTooLarge), nil
 		}
 		out = append(out, resp.Map(append(fields, resp.BulkString("groups"), groups)...))
 	}
 	return resp.Array(out...), nil
 }
 
-// ErrMergedTooLarge refuses a read of a partitioned stream whose reply is above MaxRangeBytes or the client's output limit.
+var errSummaryTooLarge = resp.Err("ERR the reply of XINFO STREAM FULL is larger than the output limit of a client; ask for less with COUNT")
+
+// ErrMergedTooLarge is the wording of errSummaryTooLarge below feature level 4.
 var ErrMergedTooLarge = resp.Err("ERR the reply would take too much memory; ask for fewer entries with COUNT, if the command has it")
 
 // _XSTATUS key [key …]: answers two numbers for each of the partitions: its length, and how many of its groups wait for its parent.

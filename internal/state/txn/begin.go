@@ -21,8 +21,10 @@ const (
 )
 
 var (
-	errOverloaded = resp.Err("OVERLOADED Too many transactions of this shard wait for other shards. The command was not done.")
-	errMalformed  = resp.Err("ERR the words of a command about intents are malformed, or meant for another shard")
+	errOverloaded = resp.Err(fmt.Sprintf("OVERLOADED Too many transactions of this shard wait for other shards: it keeps %d, of %d MiB together. "+
+		"The command was not done.", maxOpenIntents, maxIntentBytes>>20))
+	errFullAtLevel3 = resp.Err("OVERLOADED Too many transactions of this shard wait for other shards. The command was not done.")
+	errMalformed    = resp.Err("ERR the words of a command about intents are malformed, or meant for another shard")
 )
 
 // describe returns the description of a command of the protocol in package intent.
@@ -75,7 +77,7 @@ func runBegin(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Va
 func RefuseIfFull(tx *keyspace.Tx) (*resp.Value, error) {
 	sum, _, err := sumLedgers(tx)
 	if err == nil && (sum.open >= maxOpenIntents || sum.bytes >= maxIntentBytes) {
-		return &errOverloaded, nil
+		return tx.Reworded(&errOverloaded, &errFullAtLevel3), nil
 	}
 	return nil, err
 }

@@ -2,6 +2,7 @@ package merged
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -62,7 +63,8 @@ var errLastID = resp.Err("ERR LASTID is not supported on a partitioned stream")
 // Each part repeats the words of its command that are not IDs, so these are bounded.
 const maxSharedWords, maxSharedBytes = 64, 128 << 10
 
-var errSharedWords = resp.Err("ERR the names and options of the command are too long for a partitioned stream")
+var errSharedWords = resp.Err(fmt.Sprintf("ERR the names and options of the command are too long for a partitioned stream: at most %d words, of %d KiB together",
+	maxSharedWords, maxSharedBytes>>10))
 
 // tooLongToShare reports whether the words of argv outside of argv[from:to] exceed these bounds.
 func tooLongToShare(argv [][]byte, from, to int) bool {

@@ -12,8 +12,6 @@ import (
 
 func init() { Funcs["xpending"] = xpending }
 
-const errReplyTooLarge = fanout.Refusal("ERR The reply is larger than the output limit of a client")
-
 // maxListBytes bounds a list of pending entries, whatever the client's output limit is.
 const maxListBytes = 128 << 20
 
@@ -43,7 +41,7 @@ func xpending(r *Request) ([]byte, error) {
 		case err != nil:
 			return nil, err
 		case len(rows) > room:
-			return nil, errReplyTooLarge
+			return nil, errNoRoom(room)
 		case ok:
 			rows, n = resp.AppendValue(rows, row.Value, int(r.Proto)), n+1
 		}

@@ -58,7 +58,7 @@ func (s *scan) list() (resp.Value, error) {
 		return fits && int64(n) != s.count
 	})
 	if err == nil && !fits {
-		err = fanout.Refusal(streams.ErrMergedTooLarge.Str)
+		err = errNoRoom(room)
 	}
 	if err != nil {
 		return resp.Value{}, err

@@ -3,8 +3,10 @@ package merged
 import (
 	"cmp"
 	"container/heap"
+	"fmt"
 	"slices"
 
+	"millrace/internal/service/fanout"
 	"millrace/internal/state/streams"
 )
 
@@ -299,6 +301,11 @@ func (s *scan) compare(a, b streams.ID) int {
 
 // replyRoom returns the bytes that the reply may take: most, or less if the client's output limit is lower.
 func (r *Request) replyRoom(most int) int { return min(cmp.Or(r.MaxReplyBytes, most), most) }
+
+// errNoRoom refuses a reply of more bytes than replyRoom has returned.
+func errNoRoom(room int) error {
+	return fanout.Refusal(fmt.Sprintf("ERR The reply is larger than the output limit of a client, %.4g MiB; ask for fewer entries", float64(room)/(1<<20)))
+}
 
 // cursorHeap has the cursor with the first head on top. It implements heap.Interface, and never grows.
 type cursorHeap struct {

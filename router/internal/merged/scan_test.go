@@ -158,7 +158,7 @@ func TestLargeEntries(t *testing.T) {
 		r.add(i, "v "+strings.Repeat("x", 10_000))
 	}
 	r.room = 100_000
-	if v := r.try("XRANGE s - +"); string(v.Str) != string(streams.ErrMergedTooLarge.Str) {
+	if v := r.try("XRANGE s - +"); string(v.Str) != errNoRoom(r.room).Error() {
 		t.Errorf("XRANGE answers %.80v", v)
 	}
 	var all []streams.ID
