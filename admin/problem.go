@@ -130,8 +130,8 @@ var (
 		"a replica moves by itself, unless the shard is pinned, moves are paused, or the other place has no room")
 	UpgradeOpen = kind("upgrade-open", Notice, "All nodes have a new version, and its features are still switched off.",
 		"run millrace cluster upgrade finalize once you do not want to go back")
-	SlotHot = kind("slot-hot", Notice, "One stream or one {tag} keeps a shard busy, so that a split would not help.",
-		"use several streams, or a partitioned one")
+	SlotHot = kind("slot-hot", Notice, "One stream, one {tag} or one numbered database keeps a shard busy, so that a split would not help.",
+		"millrace hotkeys names the busiest keys; use several streams or a partitioned one, or move queues to other databases")
 	NodeIsDead = kind("node-dead", Notice, "A node was silent for so long that others get its replicas.",
 		"start it, or remove it with millrace node forget")
 	NodeDrained = kind("node-drained", Notice, "An operator has drained a node.",
@@ -179,7 +179,7 @@ var (
 	DeadLetters = kind("dead-letters", Warning, "A group has given entries up.",
 		"millrace dlq peek shows them with the reasons; mend the consumer, and run millrace dlq replay")
 	ScriptsOverBudget = kind("scripts-over-budget", Warning, "A script needed more work or memory than one call may do, and was undone. A job queue that repeats this script stalls.",
-		"the error names the limit and its setting; mend the script, or raise that setting; see docs/reference/scripts.md")
+		"millrace script list names the script, and the error names the limit and its setting; mend the script, or raise that setting; see docs/reference/scripts.md")
 	PopsDropped = kind("pops-dropped", Warning, "A popped element was not confirmed, and could not return to its key. Unless its client had received it, a job is lost.",
 		"find what wrote another type to the key of a queue, or which mirror took it over; see docs/design/pops.md")
 )

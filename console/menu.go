@@ -25,6 +25,7 @@ var menu = []menuPage{
 
 	{"Cluster", "Nodes", "nodes", "MILLRACE STATUS", nodesPage},
 	{"Cluster", "Shards", "shards", "MILLRACE STATUS", shardsPage},
+	{"Cluster", "Usage", "usage", "MILLRACE HOTKEYS", usagePage},
 	{"Cluster", "Events", "events", "MILLRACE EVENTS", eventsPage},
 
 	{"Storage", "Backups", "backups", "MILLRACE BACKUPS", backupsPage},

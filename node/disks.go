@@ -15,6 +15,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
+	"millrace/internal/service/usage"
 	"millrace/internal/tool/datadir"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -54,6 +55,7 @@ type disks struct {
 	files *pebble.FileCache
 	fatal func(disk.Class, error) // see openDisks
 	lost  error                   // says what the start found missing from the end of the log; nil if nothing
+	used  usage.Databases         // of the state; see splitTables
 
 	stalls atomic.Int64 // times that Pebble began to hold writes up
 	awake  awake
@@ -96,13 +98,21 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 	if err == nil {
 		d.state, err = disk.Open(filepath.Join(dir, datadir.StateDir), disk.Options{
 			Name: "state", FS: fs, Events: events, Logger: logger, Fatal: fatal, Cache: d.cache, FileCache: d.files, MemTableBytes: memTable,
-			NoWAL: true, ReclaimEvery: reclaimEvery,
+			NoWAL: true, ReclaimEvery: reclaimEvery, Tune: d.splitTables,
 		})
 	}
 	if err != nil {
 		return nil, errors.Join(datadir.Classify(err), d.close())
 	}
 	return d, nil
+}
+
+// splitTables ends the tables of the state at the borders of the numbered databases that are in use.
+func (d *disks) splitTables(o *pebble.Options) {
+	o.Experimental.SpanPolicyFunc = func(start []byte) (pebble.SpanPolicy, []byte, error) {
+		_, border := d.used.Next(start)
+		return pebble.SpanPolicy{}, border, nil
+	}
 }
 
 // raise raises the formats of the databases to those of a feature level, unless they have them. The identity file

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -78,7 +79,7 @@ func (g *gatherer) serve(ctx context.Context) error {
 }
 
 // gather asks all nodes for a part, and answers the JSON of the result of merge. merge gets the parts by node ID, and the
-// nodes that did not answer. If a node refuses the request, that is the answer.
+// nodes that did not answer. A node whose release lacks the part is one of these. If a node refuses the request otherwise, that is the answer.
 func gather[T any](ctx context.Context, g *gatherer, request []string, merge func(parts map[string]T, missing []string) any) resp.Value {
 	if g.members.dir.ClusterID() == "" {
 		return operated(nil, errNoCluster)
@@ -102,7 +103,7 @@ func gather[T any](ctx context.Context, g *gatherer, request []string, merge fun
 	for i, v := range replies {
 		var part T
 		switch {
-		case v.IsErr():
+		case v.IsErr() && !lacksPart(v):
 			return v
 		case json.Unmarshal(v.Str, &part) != nil:
 			missing = append(missing, nodes[i].ID)
@@ -112,6 +113,9 @@ func gather[T any](ctx context.Context, g *gatherer, request []string, merge fun
 	}
 	return operated(merge(got, missing), nil)
 }
+
+// lacksPart reports whether the refusal of a request for a part comes from an older release.
+func lacksPart(refusal resp.Value) bool { return bytes.HasPrefix(refusal.Str, []byte("ERR unknown ")) }
 
 // arrays asks nodes for a part that is an array, and returns an array of these. It leaves out a node that does not answer within
 // partTimeout, or whose release lacks the part. ctx bounds only the wait for other gathers.

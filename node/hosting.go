@@ -17,6 +17,7 @@ import (
 	"millrace/internal/base/wake"
 	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
+	"millrace/kv/pebblekv"
 	"millrace/node/internal/machine"
 	"millrace/node/peer"
 	"millrace/placement"
@@ -169,6 +170,9 @@ func (h *hosting) open(s *placement.Shard) error {
 	state.CountChanges(&h.replicas.counts.changes)
 	state.CountEvents(&h.replicas.counts.events)
 	state.CountJobEvents(&h.replicas.counts.jobs)
+	state.CountScripts(h.replicas.counts.scripts)
+	state.CountKeys(h.replicas.counts.keys.Count)
+	state.OnDatabase(pebblekv.Reader{R: h.disks.state.DB}, h.disks.used.Add)
 	state.OnUnattended(h.replicas.unattended.Send)
 	state.ShareLargeCalls(&h.limits.largeCall)
 	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, h.limits.memoryBytes, func() bool { return h.space.lacking(s.ID) }))

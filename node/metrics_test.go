@@ -56,6 +56,12 @@ func TestMetrics(t *testing.T) {
 		t.Fatalf("no mirror: %s", v.Str)
 	}
 	r.services.backups.archive.note(1, 0)
+	for range seriesCalls {
+		ask("EVAL return(1) 0")
+	}
+	if err := r.disks.state.Flusher.Flush(); err != nil { // for database_bytes
+		t.Fatal(err)
+	}
 	families := scraped(t, r.Node)
 	t.Run("names", func(t *testing.T) { testNames(t, families) })
 	t.Run("released", func(t *testing.T) { testReleasedMetrics(t, families) })

@@ -29,6 +29,10 @@ func (s *services) operations() subcommands {
 		"history": {usage: "HISTORY series [series ...] [STREAM key [GROUP name]] [LAST seconds]", summary: "Show how numbers of each node, or of a stream or a group, have changed.", min: 1, max: maxSeries + 2, run: s.recorder.show},
 		"events":  {usage: "EVENTS [AFTER id] [COUNT n]", summary: "Show elections, moves and warnings of all nodes.", max: 4, run: s.events.show},
 
+		"scripts":   {usage: "SCRIPTS", summary: "Show calls, cost and refusals of each script.", run: s.scripts.show},
+		"hotkeys":   {usage: "HOTKEYS", summary: "Show the keys with the most calls.", run: s.hotKeys.show},
+		"databases": {usage: "DATABASES", summary: "Show the keys and the estimated bytes of each database.", run: s.databases.show},
+
 		"digest start": {usage: "DIGEST START shard [MiB/s]", summary: "Let all replicas of a shard digest their data at the same record.", min: 1, max: 2, run: s.digests.start},
 		"digest get":   {usage: "DIGEST GET shard token", summary: "Show how far they are, and in which slots they differ.", min: 2, max: 2, run: s.digests.get},
 
@@ -116,6 +120,10 @@ func (s *services) parts() subcommands {
 		"dropped":  {min: 1, max: 1, run: s.tier.droppedPart},
 		"clients":  {max: router.MaxClientListWords, run: clientsPart(s.exporter.router)},
 		"pubsub":   {min: 1, max: 1 + router.MaxPubSubWords, run: pubsubPart(s.exporter.router)},
+
+		"scripts":   {run: s.scripts.part},
+		"hotkeys":   {min: 1, max: 1, run: s.hotKeys.part},
+		"databases": {run: s.databases.part},
 	}
 }
 

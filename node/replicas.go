@@ -11,6 +11,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/wake"
+	"millrace/internal/service/usage"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/streams"
@@ -50,10 +51,13 @@ type counters struct {
 	changes atomic.Uint64 // commands that changed something
 	expired atomic.Int64  // expired keys that were removed
 	stages  *stageMetrics
+	scripts *usage.Scripts
+	keys    *usage.Keys
 }
 
 func newReplicas(ms *members, s *space) *replicas {
 	r := &replicas{members: ms, space: s, counts: counters{stages: newStageMetrics()}, parts: make(chan waitingPart, partQueue), unattended: wake.NewSignal()}
+	r.counts.scripts, r.counts.keys = usage.NewScripts(), usage.NewKeys()
 	r.byID.Store(&map[uint32]*shard.Shard{})
 	r.floors.Store(&map[uint32]uint64{})
 	return r

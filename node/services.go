@@ -24,6 +24,9 @@ type services struct {
 	listings    *listings
 	recorder    *recorder
 	events      *eventLog
+	scripts     *scriptUsage
+	hotKeys     *hotKeys
+	databases   *databaseSizes
 	exporter    *exporter
 	commands    subcommands // of MILLRACE
 }
@@ -41,6 +44,9 @@ func (n *Node) newServices() *services {
 	s.catalog = &backupCatalog{gatherer: g, clock: &n.clock, archive: s.backups.archiveStatus}
 	s.mirrors = &mirrors{log: n.log, members: ms, replicas: replicas, shards: shards, gatherer: g, certs: &n.certs, passwordFile: cfg.MirrorPasswordFile}
 	s.mirrors.puller = s.mirrors.newPuller()
+	s.scripts = &scriptUsage{counts: replicas.counts.scripts, gatherer: g}
+	s.hotKeys = &hotKeys{counts: replicas.counts.keys, shards: shards, gatherer: g, readable: n.router.Readable}
+	s.databases = &databaseSizes{members: ms, replicas: replicas, shards: shards, disks: n.disks, gatherer: g}
 	s.couriers = &couriers{log: n.log, replicas: replicas, shards: shards}
 	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}
 	counted := census.New(census.Config{
@@ -56,6 +62,7 @@ func (n *Node) newServices() *services {
 		health: s.health, members: ms, replicas: replicas, disks: n.disks, space: n.space, router: n.router, certs: &n.certs, tracer: n.tracer,
 		census: counted, chooser: &census.Chooser{Patterns: cfg.MetricsStreams, Top: cfg.MetricsTop}, more: []func(scrape){s.mirrors.collect, s.backups.collect, s.tier.collect},
 	}
+	s.exporter.more = append(s.exporter.more, s.scripts.collect, s.databases.collect)
 	s.commands, g.parts = s.operations(), s.parts()
 	return s
 }

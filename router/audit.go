@@ -25,7 +25,7 @@ var (
 	// polled are sent by monitors every few seconds. They must also work when the disk of the audit log is full.
 	polled = map[string]bool{
 		"info": true, "millrace|status": true, "millrace|ready": true, "millrace|events": true, "millrace|feed": true,
-		"millrace|backups": true, "millrace|mirrors": true, "millrace|tiering": true,
+		"millrace|backups": true, "millrace|mirrors": true, "millrace|tiering": true, "millrace|scripts": true, "millrace|databases": true,
 	}
 )
 

@@ -337,6 +337,9 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 	if m, ok := a.cfg.Machine.(Leveled); ok {
 		m.SetLevel(r.Level)
 	}
+	if a.meter.itemized != nil {
+		a.meter.itemized.SetProposed(ours != nil)
+	}
 	if ours != nil && len(ours.calls) != len(r.Calls) {
 		return false, fmt.Errorf("%d calls in the record, %d wait", len(r.Calls), len(ours.calls))
 	}

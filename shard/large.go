@@ -159,7 +159,7 @@ func (r *reads) finish(p *pendingRead, res call.Result) {
 	r.counters.reads.Add(uint64(res.Replies()))
 	if res.Err == nil {
 		for i := range res.Replies() {
-			r.meter.call(c.Cmds[i])
+			r.meter.call(c.Cmds[i : i+1])
 		}
 		r.meter.bytes.Add(uint64(len(res.Reply)))
 	}

@@ -14,6 +14,14 @@ type Keyed interface {
 	Key(argv [][]byte) []byte
 }
 
+// itemizer is implemented by a Machine that tells operators which scripts and keys make its load.
+type itemizer interface {
+	// SetProposed says whether this replica has proposed the record that is applied next.
+	SetProposed(yes bool)
+	// Sampled takes the commands of a call that stands for so many calls. It may run beside the applier.
+	Sampled(cmds [][][]byte, calls int)
+}
+
 const (
 	// loadTick is the time between two samples of the counters, and loadSamples the number of ticks that a load
 	// is averaged over: five minutes.
@@ -30,8 +38,9 @@ const (
 
 // meter measures the load of a shard on its leader. Its counters cost a few nanoseconds a call and no memory.
 type meter struct {
-	first uint16
-	keyed Keyed // nil: nothing is known about slots
+	first    uint16
+	keyed    Keyed    // nil: nothing is known about slots
+	itemized itemizer // nil: the machine is none
 
 	busyNS, calls, bytes atomic.Uint64
 	slots                []atomic.Uint32 // one of slotEvery calls, by slot
@@ -52,6 +61,7 @@ type loadSample struct {
 
 func newMeter(cfg *Config) *meter {
 	m := &meter{first: cfg.FirstSlot}
+	m.itemized, _ = cfg.Machine.(itemizer)
 	if m.keyed, _ = cfg.Machine.(Keyed); m.keyed != nil {
 		m.slots = make([]atomic.Uint32, int(cfg.LastSlot)-int(cfg.FirstSlot)+1)
 	}
@@ -61,13 +71,16 @@ func newMeter(cfg *Config) *meter {
 // worked adds time that was spent on the shard.
 func (m *meter) worked(ns int64) { m.busyNS.Add(uint64(ns)) }
 
-// call adds a command, or an EXEC that begins with it.
-func (m *meter) call(argv [][]byte) {
+// call adds a call: a command, or an EXEC. Its slot is that of its first command.
+func (m *meter) call(cmds [][][]byte) {
 	n := m.calls.Add(1)
 	if m.keyed == nil || n*0x9E3779B97F4A7C15>>32%slotEvery != 0 { // the factor keeps a pipeline from being counted at the same place each time
 		return
 	}
-	if key := m.keyed.Key(argv); key != nil {
+	if m.itemized != nil {
+		m.itemized.Sampled(cmds, slotEvery)
+	}
+	if key := m.keyed.Key(cmds[0]); key != nil {
 		if i := int(kv.Slot(key)) - int(m.first); i >= 0 && i < len(m.slots) {
 			m.slots[i].Add(1)
 		}

@@ -33,9 +33,9 @@ func TestLoad(t *testing.T) {
 		for range seconds {
 			for i := range calls {
 				if i%5 > 0 {
-					m.call(xadd("hot"))
+					m.call([][][]byte{xadd("hot")})
 				} else {
-					m.call(xadd(fmt.Sprint("other:", i)))
+					m.call([][][]byte{xadd(fmt.Sprint("other:", i))})
 				}
 			}
 			m.bytes.Add(uint64(100 * calls))
@@ -83,9 +83,9 @@ func TestLoadMiddle(t *testing.T) {
 	}
 	m.tick(1, 0)
 	for range 50_000 {
-		m.call(xadd(left))
-		m.call(xadd(right))
-		m.call(xadd("elsewhere")) // such as a key of another shard in the words of an EXEC
+		m.call([][][]byte{xadd(left)})
+		m.call([][][]byte{xadd(right)})
+		m.call([][][]byte{xadd("elsewhere")}) // such as a key of another shard in the words of an EXEC
 	}
 	m.tick(1, loadTick)
 	if l := m.load.Load(); l.Middle.Slot < 128 || l.Middle.Slot > 960 || l.Middle.Slot%kv.SectionSlots != 0 || l.Middle.Least < 0.45 {
@@ -95,8 +95,8 @@ func TestLoadMiddle(t *testing.T) {
 
 // TestLoadCosts shows that a call is measured without an allocation.
 func TestLoadCosts(t *testing.T) {
-	m, argv := testMeter(0, kv.Slots-1), xadd("s")
-	if n := testing.AllocsPerRun(1000, func() { m.call(argv) }); n > 0 {
+	m, cmds := testMeter(0, kv.Slots-1), [][][]byte{xadd("s")}
+	if n := testing.AllocsPerRun(1000, func() { m.call(cmds) }); n > 0 {
 		t.Errorf("%v allocations for each call", n)
 	}
 }
@@ -104,7 +104,7 @@ func TestLoadCosts(t *testing.T) {
 func BenchmarkLoad(b *testing.B) {
 	m, argv := testMeter(0, kv.Slots-1), xadd("orders:{17}")
 	for b.Loop() {
-		m.call(argv)
+		m.call([][][]byte{argv})
 	}
 }
 

@@ -311,7 +311,7 @@ func (p *proposer) encode(prop *proposal) raft.Log {
 		stored := format.CallOf(c)
 		stored.Halvings = halvings
 		data = format.AppendCall(data, stored)
-		p.meter.call(c.Cmds[0])
+		p.meter.call(c.Cmds)
 	}
 	p.meter.bytes.Add(uint64(len(data)))
 	p.counters.proposals.Add(1)

@@ -92,7 +92,7 @@ func (w *waits) lookByReading(v kv.Reader, nowMS int64, wt *waiter, first bool) 
 	}
 	if out.ready = out.err == nil && !val.IsNull(); out.ready {
 		out.reply = resp.Encode(val, int(wt.call.Proto))
-		w.meter.call(wt.call.Cmds[0])
+		w.meter.call(wt.call.Cmds)
 	}
 	return out
 }

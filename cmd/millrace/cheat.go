@@ -15,6 +15,11 @@ millrace top
 millrace events
 millrace doctor
 
+# Which scripts, keys and databases load it?
+millrace script list
+millrace hotkeys
+millrace database list
+
 # Which streams are large, and which groups behind?
 millrace stream list --sort bytes --count 10
 millrace group list --sort lag --watch

@@ -161,6 +161,9 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 	for i, argv := range cmds {
 		in := invoke(argv)
 		tx.DB = in.DB
+		if in.DB != 0 && tx.state.useDatabase != nil {
+			tx.state.useDatabase(in.DB)
+		}
 		v, ran, err := tx.run(&in)
 		switch {
 		case tx.IsMiss(err):

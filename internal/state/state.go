@@ -5,6 +5,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/cold"
+	"millrace/internal/format/database"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/script"
 	"millrace/internal/state/streams"
@@ -32,6 +33,9 @@ type State struct {
 
 	lookups *keyspace.Lookups // of reads; nil: not counted
 	changes *atomic.Uint64    // see CountChanges; nil: not counted
+
+	countKey    func(key []byte, calls int) // see CountKeys; nil: not counted
+	useDatabase func(database.Number)       // see OnDatabase; may be nil
 
 	halvings uint8 // see SetMemoryHalvings
 

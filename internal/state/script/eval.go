@@ -31,7 +31,7 @@ func evalCommand(name, summary string, find finder) keyspace.Command {
 			Summary: summary, Level: level.Three,
 		},
 		Work: keyspace.Work{Fixed: 12 * maxBudgetFactor * factorUnits},
-		Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return eval(tx, argv, find) },
+		Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return observedEval(tx, argv, find) },
 	}
 }
 

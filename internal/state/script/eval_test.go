@@ -129,7 +129,7 @@ func TestEvalBudgetSetting(t *testing.T) {
 	c.Want(fill, "1 z 12000", "12000")
 	c.Want(fill, "1 z 120000", "OVERBUDGET")
 	c.Want(`while true do end`, "0", "OVERBUDGET The script needs more than the work of about 0.6 s, and was undone. "+
-		"Let it do less at a time, or raise the parameter script-budget (it is 1, of at most 16).")
+		"Let it do less at a time, or raise the parameter script-budget (it is 1, of at most 16). Its SHA-1 is 694a5fe1ddb97a4c6a1bf299d9537c7d3d0f84e7; see millrace script list.")
 	c.Want(`return #string.rep('x', 2^25)`, "0", "more than 32 MiB of memory")
 	for _, bad := range []string{"0", "17", "x"} {
 		c.WantShown("_SETTING script-budget "+bad, "CONFIG SET failed")

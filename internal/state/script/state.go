@@ -1,6 +1,8 @@
 package script
 
 import (
+	"fmt"
+
 	"millrace/internal/lang/lua"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -21,15 +23,20 @@ type Machine interface {
 // State is the memory of the scripts of one shard. The goroutine that applies records owns it.
 type State struct {
 	compiled compileCache
-	inRecord bool // between BeginRecord and EndRecord
+	inRecord bool     // between BeginRecord and EndRecord
+	observer Observer // nil: scripts are not counted
+	observed bool     // whether those of this record are; see SetProposed
 
 	// The other fields belong to the call that is being applied.
 	hasScript  bool            // whether it has the budget of scripts; see raiseBudget
 	left       allowance       // valid with hasScript
 	lastScript digest          // the one that it has fetched last
 	fetched    *lua.Script     // that script, if the call may run it again without a look at the state; otherwise nil
+	fetchedAs  identity        // of fetched
 	meter      *tombstoneMeter // at level 3; nil before its first script
 	abort      *resp.Value     // the refusal with which a script has the whole call undone; nil: none
+	running    identity        // the script that runs, or that ran last
+	found      bool            // whether the command that runs has set running
 }
 
 func stateOf(tx *keyspace.Tx) *State { return tx.Machine.(Machine).Scripts() }
@@ -37,6 +44,7 @@ func stateOf(tx *keyspace.Tx) *State { return tx.Machine.(Machine).Scripts() }
 // BeginCall forgets the last call.
 func (s *State) BeginCall() {
 	s.hasScript, s.fetched, s.meter, s.abort = false, nil, nil, nil
+	s.running, s.fetchedAs = identity{}, identity{}
 	if !s.inRecord {
 		s.compiled.unpin()
 	}
@@ -49,7 +57,7 @@ func (s *State) BeginRecord() {
 }
 
 // EndRecord ends the record.
-func (s *State) EndRecord() { s.inRecord = false }
+func (s *State) EndRecord() { s.inRecord, s.running.source = false, nil }
 
 // Aborted reports whether a script wants its call to be undone.
 func (s *State) Aborted() bool { return s.abort != nil }
@@ -61,8 +69,13 @@ func (s *State) Refusal(tx *keyspace.Tx, exec bool) *resp.Value {
 		return s.abort
 	}
 	tx.CountJob(keyspace.OverBudget)
+	if s.observed && s.running.source != nil {
+		s.observer.Count(s.running.sha, s.running.source, Counts{OverBudget: 1})
+	}
 	if !tx.Metered() {
 		return &errLevel3Budget
 	}
-	return new(s.left.refusal(tx))
+	refusal := s.left.refusal(tx)
+	refusal.Str = fmt.Appendf(refusal.Str, " Its SHA-1 is %x; see millrace script list.", s.running.sha)
+	return &refusal
 }

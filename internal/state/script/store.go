@@ -94,15 +94,19 @@ func storedBySHA(tx *keyspace.Tx, arg []byte) (*lua.Script, *resp.Value, error) 
 	}
 	s := stateOf(tx)
 	if s.fetched != nil && s.lastScript == sha {
+		s.running, s.found = s.fetchedAs, true
 		return s.fetched, nil, nil
 	}
 	source, ok, err := tx.KV.Get(sourceKey(tx.FirstSlot, sha))
+	if ok {
+		s.running, s.found = identity{sha, source}, true
+	}
 	if err = keyspace.FirstError(err, stepScript(tx, sha, source)); err != nil || !ok {
 		return nil, &ErrNoScript, err
 	}
 	script, refusal := s.compiled.get(source)
 	if tx.Metered() {
-		s.lastScript, s.fetched = sha, script
+		s.lastScript, s.fetched, s.fetchedAs = sha, script, s.running
 	}
 	return script, refusal, nil
 }
@@ -137,7 +141,8 @@ func storedFromSource(tx *keyspace.Tx, source []byte) (*lua.Script, *resp.Value,
 // storeScript compiles a script and stores it. With load, it is never evicted. If it does not fit, the
 // result is both the script and a refusal. Only a script that was not stored pays for its compilation.
 func storeScript(tx *keyspace.Tx, source []byte, load bool) (*lua.Script, *resp.Value, error) {
-	sha := shaOf(source)
+	s, sha := stateOf(tx), shaOf(source)
+	s.running, s.found = identity{sha, source}, true
 	old, known, err := tx.KV.Get(sourceKey(tx.FirstSlot, sha))
 	cost := 4 * len(source) / keyspace.ReadUnit  // for the SHA-1
 	if !known || string(old) != string(source) { // two scripts can have one SHA-1; the older one keeps it
@@ -146,7 +151,7 @@ func storeScript(tx *keyspace.Tx, source []byte, load bool) (*lua.Script, *resp.
 	if err = keyspace.FirstError(err, tx.Step(cost), stepScript(tx, sha, source)); err != nil {
 		return nil, nil, err
 	}
-	script, refusal := stateOf(tx).compiled.get(source)
+	script, refusal := s.compiled.get(source)
 	if refusal != nil || known && !load {
 		return script, refusal, nil
 	}

@@ -1,0 +1,77 @@
+package console
+
+import (
+	"fmt"
+
+	"millrace/admin"
+)
+
+// usagePage shows the scripts, keys and databases that use the cluster most, as far as the user may ask for them.
+func usagePage(v *view) error {
+	v.Title = "Usage"
+	if v.may("MILLRACE", "DATABASES") && !v.poll { // a request may make the nodes flush
+		databasesSection(v)
+	}
+	hotKeysSection(v)
+	if v.may("MILLRACE", "SCRIPTS") {
+		scriptsSection(v)
+	}
+	return nil
+}
+
+func scriptsSection(v *view) {
+	s := v.add(&section{ID: "scripts", Title: "Scripts by cost, since the nodes started", Live: true})
+	scripts, err := v.conn.Scripts()
+	if s.failed(err) {
+		return
+	}
+	s.Head = head("SHA-1", "#Calls", "#Cost", "#Time", "#Over budget", "#Errors", "Beginning")
+	s.Empty = emptyUnless(scripts.Gaps(), "No script has run.")
+	s.warn(scripts.Gaps())
+	for _, r := range pageOf(v, s, scripts.Rows) {
+		refusals := number(r.OverBudget)
+		if r.OverBudget > 0 {
+			refusals.Class += " " + bad
+		}
+		s.row(token(fmt.Sprintf("%.8s", r.SHA)), number(r.Calls), number(r.Cost), figure(admin.Seconds(r.Seconds)), refusals, number(r.Errors), code(r.Excerpt))
+	}
+	if others := scripts.Others(); others != "" {
+		s.Links = append(s.Links, link{Text: others})
+	}
+}
+
+func hotKeysSection(v *view) {
+	s := v.add(&section{ID: "hotkeys", Title: "Hottest keys of the last minute, from samples", Live: true})
+	hot, err := v.conn.HotKeys()
+	if s.failed(err) {
+		return
+	}
+	s.Head = head("Key", "#Database", "#Calls/s", "#Slot", "#Shard")
+	s.Empty = emptyUnless(hot.Gaps(), "No key that you may read has more than a few calls a second.")
+	s.warn(hot.Gaps())
+	for _, k := range hot.Rows {
+		s.row(code(k.Name()), number(int64(k.DB)), figure(admin.Rate(k.Rate)), figure(fmt.Sprint(k.Slot)), figure(fmt.Sprint(k.Shard)))
+	}
+}
+
+func databasesSection(v *view) {
+	s := v.add(&section{ID: "databases", Title: "Databases"})
+	dbs, err := v.conn.Databases()
+	if s.failed(err) {
+		return
+	}
+	s.Head = head("Database", "#Keys", "#One copy on disk, estimated")
+	s.Empty = emptyUnless(dbs.Gaps(), "No database has a key.")
+	s.warn(dbs.Gaps())
+	for _, d := range dbs.Rows {
+		s.row(text(d.DB), number(d.Keys), figure(d.SizeText()))
+	}
+}
+
+// emptyUnless returns the text of a table without rows: none, unless the figures have gaps.
+func emptyUnless(gaps, none string) string {
+	if gaps != "" {
+		return "Nothing is known."
+	}
+	return none
+}

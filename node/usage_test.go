@@ -1,0 +1,74 @@
+package node
+
+import (
+	"crypto/rand"
+	"net"
+	"strings"
+	"testing"
+
+	"millrace/admin"
+)
+
+// TestUsage names the script that costs most, the hottest keys that a user may read, and the largest database.
+func TestUsage(t *testing.T) {
+	b, _ := consoleNode(t, func(*Config) {})
+	nc, err := net.Dial("tcp", b.n.members.addrs.Client)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn := admin.NewConn(t.Context(), nc, 0)
+	defer conn.Close()
+	do := func(times int, words ...string) {
+		t.Helper()
+		for range times {
+			if _, err := conn.Do(words...); err != nil {
+				t.Fatal(words, err)
+			}
+		}
+	}
+	noise := make([]byte, 1<<20) // it goes to a blob file, and cannot be compressed
+	rand.Read(noise)
+	do(1, "ACL", "SETUSER", "reader", "on", ">secret", "%R~open*", "+@read", "+select")
+	do(1, "SELECT", "3")
+	do(3, "EVAL", "return 1", "0")
+	do(2, "EVAL", "-- <b>dear</b>\nfor i = 1, 1e4 do end", "0")
+	do(1, "SET", "open\x1b", string(noise))
+	do(400, "GET", "private")
+	do(200, "GET", "open\x1b")
+
+	if s, err := conn.Scripts(); err != nil || len(s.Rows) != 2 || s.Rows[0].Calls != 2 || s.Rows[0].Excerpt != "<b>dear</b> for i = 1, 1e4 do end" {
+		t.Errorf("scripts: %+v, %v", s, err)
+	}
+	if h, err := conn.HotKeys(); err != nil || len(h.Rows) != 2 || h.Rows[0].Key != "private" || h.Rows[0].DB != 3 {
+		t.Errorf("hot keys: %+v, %v", h, err)
+	}
+	var d admin.Databases
+	flushed := await(t.Context(), func() bool { // the flush may take longer than the command waits
+		d, err = conn.Databases()
+		return err == nil && len(d.Rows) == 2 && d.Rows[0].Bytes != nil && d.Rows[1].Bytes != nil && d.Gaps() == ""
+	})
+	if !flushed {
+		t.Fatalf("databases: %+v, %v", d, err)
+	}
+	if small, large := d.Rows[0], d.Rows[1]; large.DB != 3 || large.Keys != 1 || *large.Bytes < 1<<20 || *small.Bytes > 1<<16 {
+		t.Errorf("database 0 has %s, and %+v has %s", small.SizeText(), large, large.SizeText())
+	}
+	b.want("usage", "", 200, "&lt;b&gt;dear", "private", `open\x1b`, "One copy on disk")
+
+	do(1, "AUTH", "reader", "secret")
+	if h, err := conn.HotKeys(); err != nil || len(h.Rows) != 1 || h.Rows[0].Key != "open\x1b" {
+		t.Errorf("the reader's hot keys: %+v, %v", h, err)
+	}
+	if _, err := conn.Scripts(); !admin.Refused(err, "NOPERM") {
+		t.Errorf("the reader asks for scripts: %v", err)
+	}
+}
+
+// A node of an older release is named, and its figures are not taken for zero.
+func TestUsageOfAnOlderNode(t *testing.T) {
+	b, client := consoleNode(t, func(*Config) {})
+	delete(b.n.services.gatherer.parts, "scripts")
+	if got := asker(t, client)("MILLRACE SCRIPTS"); !strings.Contains(got, `"missing":["`+b.n.members.id) {
+		t.Error(got)
+	}
+}
