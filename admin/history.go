@@ -19,24 +19,26 @@ type History struct {
 	Uncounted []bool `json:"uncounted,omitempty"`
 }
 
-// historyJSON is a History with nulls.
+// historyFields is History without its methods.
+type historyFields History
+
+// historyJSON is a History with nulls. Its Nodes hide those of the fields.
 type historyJSON struct {
-	StepSeconds int                                 `json:"step_seconds"`
-	Nodes       map[string]map[string]points.Series `json:"nodes"`
-	Missing     []string                            `json:"missing"`
-	Uncounted   []bool                              `json:"uncounted,omitempty"`
+	historyFields
+	Nodes map[string]map[string]points.Series `json:"nodes"`
 }
 
 // MarshalJSON writes unknown points as null.
 func (h History) MarshalJSON() ([]byte, error) {
-	return json.Marshal(historyJSON{h.StepSeconds, points.Convert[points.Series](h.Nodes), h.Missing, h.Uncounted})
+	return json.Marshal(historyJSON{historyFields(h), points.Convert[points.Series](h.Nodes)})
 }
 
 // UnmarshalJSON reads null as NaN.
 func (h *History) UnmarshalJSON(b []byte) error {
 	var in historyJSON
 	err := json.Unmarshal(b, &in)
-	*h = History{in.StepSeconds, points.Convert[[]float32](in.Nodes), in.Missing, in.Uncounted}
+	*h = History(in.historyFields)
+	h.Nodes = points.Convert[[]float32](in.Nodes)
 	return err
 }
 

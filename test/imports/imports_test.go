@@ -325,7 +325,7 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/admin",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/base/input", "millrace/internal/lang/cron", "millrace/internal/lang/glob", "millrace/internal/format/hashtag", "millrace/internal/format/database"},
+		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/base/input", "millrace/internal/lang/cron", "millrace/internal/lang/glob", "millrace/internal/format/hashtag", "millrace/internal/format/database", "millrace/internal/format/points"},
 		why:    "it is a client, and knows a node only by its replies",
 	},
 	{

@@ -71,13 +71,18 @@ func Check(t *testing.T, kind string, today []string) {
 	}
 }
 
+// hasTags reports whether t is a struct whose tags describe its JSON. It may still write some values itself.
+func hasTags(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && t.NumField() > 0 && t.Field(0).Tag.Get("json") != ""
+}
+
 // Fields returns a line for each value in the JSON of a type, such as "status .nodes[].id string" for the path "status ".
 func Fields(path string, t reflect.Type) (lines []string) {
 	if t.Kind() == reflect.Pointer {
 		return Fields(path, t.Elem())
 	}
 	for _, method := range []string{"MarshalJSON", "MarshalText"} {
-		if _, ok := reflect.PointerTo(t).MethodByName(method); ok {
+		if _, ok := reflect.PointerTo(t).MethodByName(method); ok && !hasTags(t) {
 			return []string{path + " marshaled"}
 		}
 	}
