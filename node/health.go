@@ -39,6 +39,7 @@ type health struct {
 	mirrors  *mirrors
 	backups  *backups
 	tier     *tierOperator
+	listings *listings
 	catchUp  catchUp
 }
 

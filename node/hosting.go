@@ -168,6 +168,7 @@ func (h *hosting) open(s *placement.Shard) error {
 	state := state.New(s.First, s.Last)
 	state.CountLookups(&h.replicas.counts.lookups)
 	state.CountChanges(&h.replicas.counts.changes)
+	state.LogChanges(h.replicas.changeLog(s.ID))
 	state.CountEvents(&h.replicas.counts.events)
 	state.CountJobEvents(&h.replicas.counts.jobs)
 	state.CountScripts(h.replicas.counts.scripts)

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"encoding/json"
+	"sync"
 
 	"millrace/admin"
 	"millrace/node/census"
@@ -15,12 +17,23 @@ const (
 	maxCensusBytes = 32 << 20
 )
 
-// listings runs MILLRACE STREAMS and GROUPS.
+// listings runs MILLRACE STREAMS, GROUPS and QUEUES, and reports figures that are too old.
 type listings struct {
-	census   *census.Census
-	members  *members
-	gatherer *gatherer
-	readable func(user string) func(key []byte) bool
+	census                   *census.Census
+	members                  *members
+	gatherer                 *gatherer
+	readable, readableQueues readableFunc
+}
+
+// readableFunc returns a function that reports whether a user may read a key.
+type readableFunc = func(user string) func(key []byte) bool
+
+// shards returns the shards that a listing covers.
+func (l *listings) shards() (ids []uint32) {
+	for _, s := range l.members.maps.Table().Shards() {
+		ids = append(ids, s.ID)
+	}
+	return ids
 }
 
 // showListing returns MILLRACE STREAMS or GROUPS.
@@ -34,24 +47,67 @@ func showListing[T any](l *listings, part string, kind census.Kind[T]) runFunc {
 		if err != nil {
 			return operated(nil, err)
 		}
-		var shards []uint32
-		for _, s := range l.members.maps.Table().Shards() {
-			shards = append(shards, s.ID)
-		}
 		return gather(ctx, l.gatherer, append([]string{part, router.UserOf(ctx)}, q.Words()...), func(parts map[string]admin.Listing[T], _ []string) any {
-			return kind.WithoutPrefix(kind.Merge(parts, q, shards), db)
+			return kind.WithoutPrefix(kind.Merge(parts, q, l.shards()), db)
 		})
 	}
 }
 
-// listingPart returns a node's part of it. The first word is the user.
-func listingPart[T any](l *listings, kind census.Kind[T]) runFunc {
+// showQueues runs MILLRACE QUEUES. The shards of a node whose release lacks it count as missing.
+func (l *listings) showQueues(ctx context.Context, argv []string) resp.Value {
+	q, err := census.Queues.Parse(argv)
+	if err != nil {
+		return operated(nil, err)
+	}
+	return gather(ctx, l.gatherer, append([]string{"queues", router.UserOf(ctx)}, q.Words()...), func(parts map[string]admin.Listing[admin.Queue], _ []string) any {
+		return census.Queues.Merge(parts, q, l.shards())
+	})
+}
+
+// listingPart returns a node's part of a listing. The first word is the user.
+func listingPart[T any](l *listings, kind census.Kind[T], readable readableFunc) runFunc {
 	return func(ctx context.Context, argv []string) resp.Value {
 		q, err := kind.Parse(argv[1:])
 		if err != nil {
 			return operated(nil, err)
 		}
 		l.census.Refresh(ctx)
-		return operated(kind.Part(ctx, l.census.Tables(), q, l.readable(argv[0])))
+		return operated(kind.Part(ctx, l.census.Tables(), q, readable(argv[0])))
+	}
+}
+
+func (l *listings) overduePart(context.Context, []string) resp.Value {
+	return operated(l.census.Overdue(), nil)
+}
+
+// ownProblems adds the shards of this node whose figures are too old.
+func (l *listings) ownProblems(to *admin.Problems) { addOverdue(l.members.id, l.census.Overdue(), to) }
+
+// otherProblems is ownProblems for the other nodes. A node that does not answer has problems of other kinds.
+func (l *listings) otherProblems(ctx context.Context) (problems admin.Problems) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	nodes := l.members.maps.Table().Nodes()
+	overdue := make([][]census.Overdue, len(nodes))
+	var asking sync.WaitGroup
+	for i, node := range nodes {
+		if node.ID != l.members.id {
+			asking.Go(func() { _ = json.Unmarshal(l.gatherer.askPart(ctx, node.ID, []string{"overdue"}).Str, &overdue[i]) })
+		}
+	}
+	asking.Wait()
+	for i, node := range nodes {
+		addOverdue(node.ID, overdue[i], &problems)
+	}
+	return problems
+}
+
+func addOverdue(node string, shards []census.Overdue, to *admin.Problems) {
+	for _, s := range shards {
+		format := "shard %d: its lags and depths on node %.8s are %s old"
+		if s.Missing {
+			format = "shard %d has no lags and depths: node %.8s has been counting its keys for %s"
+		}
+		to.Add(admin.FiguresOld, admin.OfShard(s.Shard), format, s.Shard, node, admin.Age(s.AgeMS))
 	}
 }

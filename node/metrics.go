@@ -42,16 +42,13 @@ type exporter struct {
 // registry returns the metrics of /metrics.
 func (x *exporter) registry() *prometheus.Registry {
 	reg, stages := prometheus.NewRegistry(), x.replicas.counts.stages
-	parts := append([]func(scrape){x.nodeMetrics, x.routerMetrics, stages.collect, x.shardMetrics, x.diskMetrics, x.peerMetrics, x.queueMetrics, x.summedAliases}, x.more...)
+	parts := append([]func(scrape){x.nodeMetrics, x.routerMetrics, stages.collect, x.shardMetrics, x.diskMetrics, x.peerMetrics, x.queueMetrics, x.censusMetrics, x.summedAliases}, x.more...)
 	reg.MustRegister(
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), stages.calls, stages.bytes,
 		collector(func(s scrape) {
 			for _, part := range parts {
 				part(s)
 			}
-			tables := x.census.Tables()
-			s.gauge("census_shards_missing", float64(max(len(x.replicas.ledShards())-len(tables), 0)), "Shards that this node leads and has not counted yet. The totals of streams, groups and entries lack them.")
-			censusMetrics(s, tables, x.chooser)
 		}),
 	)
 	return reg
@@ -69,7 +66,7 @@ func (x *exporter) nodeMetrics(s scrape) {
 	x.health.mapProblems(x.members.maps.Table(), x.health.nodeStatuses(x.members.maps.Table(), nil), &problems)
 	// A code that has an alert of its own has a series also while all is well.
 	counts := map[string]float64{admin.NotReady.Code: 0, admin.NoLeader.Code: 0, admin.TierUnreachable.Code: 0, admin.TierLost.Code: 0,
-		admin.LogLost.Code: 0, admin.LogMended.Code: 0, admin.WritesMaybeLost.Code: 0}
+		admin.LogLost.Code: 0, admin.LogMended.Code: 0, admin.WritesMaybeLost.Code: 0, admin.FiguresOld.Code: 0}
 	for _, p := range problems {
 		counts[p.Code]++
 	}
@@ -208,51 +205,6 @@ func (x *exporter) queueMetrics(s scrape) {
 	s.counter("pops_dropped_total", float64(x.replicas.counts.jobs.Load(keyspace.PopDropped)), "Such elements that were lost, because their keys held another type or were mirrored by then.")
 	for reason, e := range map[string]streams.Event{"timeout": streams.DeadTimedOut, "failed": streams.DeadFailed, "rejected": streams.DeadRejected} {
 		s.with("reason", reason).counter("dead_letters_total", float64(x.replicas.counts.events[e].Load()), "Entries that became dead letters on this node's replicas.")
-	}
-}
-
-func censusMetrics(s scrape, tables map[uint32]*census.Table, chooser *census.Chooser) {
-	t, choice := census.Sum(tables), chooser.Choose(tables)
-	s.gauge("keys", float64(t.Names), "Keys of all types in the shards that this node leads.")
-	s.gauge("streams", float64(t.Streams), "Streams in the shards that this node leads.")
-	s.gauge("groups", float64(t.Groups), "Groups in the shards that this node leads.")
-	s.gauge("entries", float64(t.Entries), "Entries in the shards that this node leads.")
-	s.gauge("pending", float64(t.Pending), "Pending entries in the shards that this node leads.")
-	s.gauge("pending_oldest_seconds", float64(t.OldestPendingMS)/1e3, "Greatest group_oldest_pending_seconds in the shards that this node leads, of all groups.")
-	s.gauge("group_lag_max", float64(t.MaxLag), "Greatest lag in the shards that this node leads, of all groups. A lag that is too large to count stands as all entries of its stream.")
-	s.gauge("census_age_seconds", time.Since(t.At).Seconds(), "Age of the oldest count of streams and groups.")
-	s.gauge("census_series_left_out", float64(choice.LeftOut), "Streams and groups that should have series, but are too many or have too long names.")
-	for _, row := range choice.Streams {
-		s := s.with("stream", row.Name.String())
-		if row.Partitions > 0 {
-			s.gauge("stream_partitions", float64(row.Partitions), "Partitions of a partitioned stream. The node that leads the shard of its name has all series of the stream and its groups, summed over the partitions.")
-			s.gauge("stream_partitions_uncounted", float64(row.Uncounted), "Partitions of a stream that did not answer the last count. While there are any, the other series of the stream and its groups are absent.")
-		}
-		if row.Uncounted > 0 { // a partial sum would look like the reset of a counter, or like a backlog that is gone
-			continue
-		}
-		s.gauge("stream_entries", float64(row.Entries), "Entries in a stream.")
-		s.gauge("stream_bytes", float64(row.Bytes), "Estimated size of a stream's entries, before compression.")
-		s.counter("stream_added_total", float64(row.Added), "Entries ever added to a stream.")
-		s.gauge("stream_last_entry_timestamp_seconds", float64(row.LastMS)/1e3, "Time in the greatest ID of a stream.")
-	}
-	for _, row := range choice.Groups {
-		if row.Uncounted > 0 {
-			continue
-		}
-		s := s.with("stream", row.Stream.String()).with("group", row.Name.String())
-		if row.Lag != admin.UnknownLag {
-			s.gauge("group_lag", float64(row.Lag), "Entries that a group has not been given yet.")
-		}
-		s.gauge("group_pending", float64(row.Pending), "Entries that a group was given, and has not acknowledged.")
-		s.gauge("group_oldest_pending_seconds", float64(row.OldestPendingMS)/1e3, "Time since a group's first pending entry was last delivered.")
-		s.counter("group_dead_letters_total", float64(row.DeadLetters), "Entries that a group has given up.")
-		if row.Ordered != "" {
-			s.gauge("group_parked", float64(row.Parked), "Entries that an ordered group has passed and not delivered yet, because their key was busy. They are a part of its lag.")
-		}
-		if row.Partitions > 0 {
-			s.gauge("group_waiting_partitions", float64(row.WaitingPartitions), "New partitions from which a group delivers nothing until it has caught up in the older ones.")
-		}
 	}
 }
 

@@ -40,6 +40,7 @@ func TestMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask := asker(t, client)
+	ask("LPUSH jobs j")
 	ask("XPART CREATE p 2 BY k")
 	ask("XGROUP CREATE p g 0 ORDERED k")
 	if err := client.Get(ctx, "s").Err(); err == nil {
@@ -48,7 +49,7 @@ func TestMetrics(t *testing.T) {
 	if !await(t.Context(), func() bool {
 		r.services.listings.census.Refresh(ctx)
 		sum := census.Sum(r.services.listings.census.Tables())
-		return sum.Groups == 2 && sum.Entries == 1
+		return sum.Groups == 2 && sum.Entries == 1 && sum.Queues == 1
 	}) {
 		t.Fatal("the stream is not counted")
 	}

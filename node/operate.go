@@ -26,7 +26,8 @@ func (s *services) operations() subcommands {
 
 		"streams": {usage: "STREAMS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List streams with their sizes, rates and lags.", max: 9, run: showListing(s.listings, "streams", census.Streams)},
 		"groups":  {usage: "GROUPS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List the groups of the streams that match.", max: 9, run: showListing(s.listings, "groups", census.Groups)},
-		"history": {usage: "HISTORY series [series ...] [STREAM key [GROUP name]] [LAST seconds]", summary: "Show how numbers of each node, or of a stream or a group, have changed.", min: 1, max: maxSeries + 2, run: s.recorder.show},
+		"queues":  {usage: "QUEUES [MATCH pattern] [DB n] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List the lists and sorted sets of all databases, with their depths, rates and workers.", max: 11, run: s.listings.showQueues},
+		"history": {usage: "HISTORY series [series ...] [STREAM key [GROUP name] | QUEUE key] [LAST seconds]", summary: "Show how numbers of each node, or of a stream, a group or a queue, have changed.", min: 1, max: maxSeries + 2, run: s.recorder.show},
 		"events":  {usage: "EVENTS [AFTER id] [COUNT n]", summary: "Show elections, moves and warnings of all nodes.", max: 4, run: s.events.show},
 
 		"scripts":   {usage: "SCRIPTS", summary: "Show calls, cost and refusals of each script.", run: s.scripts.show},
@@ -103,8 +104,10 @@ func (s *services) operations() subcommands {
 // parts returns the requests that a node answers about itself; see gather.
 func (s *services) parts() subcommands {
 	return subcommands{
-		"streams":  {min: 1, max: 10, run: listingPart(s.listings, census.Streams)},
-		"groups":   {min: 1, max: 10, run: listingPart(s.listings, census.Groups)},
+		"streams":  {min: 1, max: 10, run: listingPart(s.listings, census.Streams, s.listings.readable)},
+		"groups":   {min: 1, max: 10, run: listingPart(s.listings, census.Groups, s.listings.readable)},
+		"queues":   {min: 1, max: 12, run: listingPart(s.listings, census.Queues, s.listings.readableQueues)},
+		"overdue":  {run: s.listings.overduePart},
 		"history":  {min: 1, max: maxSeries + 2, run: s.recorder.part},
 		"events":   {max: 4, run: s.events.part},
 		"digest":   {min: 1, max: 1, run: s.digests.part},

@@ -11,6 +11,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/wake"
+	"millrace/internal/format/changes"
 	"millrace/internal/service/usage"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
@@ -33,9 +34,10 @@ type replicas struct {
 	removed   *shard.Shard                      // the last one, which is not in floors yet; guarded by mu
 	removedID uint32                            // its shard; guarded by mu
 
-	members *members
-	space   *space
-	counts  counters
+	members    *members
+	space      *space
+	counts     counters
+	changeLogs sync.Map // a *changes.Log for each shard's ID; see changeLog
 
 	parts  chan waitingPart // see gather.go
 	tracer *tracing.Tracer  // nil: nothing is traced
@@ -65,6 +67,20 @@ func newReplicas(ms *members, s *space) *replicas {
 
 // get returns this node's replica of a shard, or nil.
 func (r *replicas) get(id uint32) *shard.Shard { return (*r.byID.Load())[id] }
+
+// changeLog returns the log in which this node's replica of a shard tells the census its changes. It outlasts the replica.
+func (r *replicas) changeLog(id uint32) *changes.Log {
+	l, _ := r.changeLogs.LoadOrStore(id, changes.NewLog())
+	return l.(*changes.Log)
+}
+
+// waitingPops returns the numbers of blocked pops at this node's replica of a shard, by key.
+func (r *replicas) waitingPops(id uint32) map[string]int {
+	if s := r.get(id); s != nil {
+		return s.WaitingPops()
+	}
+	return nil
+}
 
 // all returns every replica by its shard's ID. The map must not be changed.
 func (r *replicas) all() map[uint32]*shard.Shard { return *r.byID.Load() }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/input"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/points"
+	"millrace/kv"
 	"millrace/node/census"
 	"millrace/node/history"
 	"millrace/placement"
@@ -32,12 +35,17 @@ var seriesNames = []string{
 	"cpu", "memory", "budget", "sync", "clock", "certificate", "lag", "pending",
 }
 
+// countedSeries has the number of slots that lag and pending cover. Nodes add it to their part with these two, so that
+// the points at which the cluster lacked a shard can be found.
+const countedSeries = "counted"
+
 // recorder keeps the series of this node, and runs MILLRACE HISTORY.
 type recorder struct {
 	series      map[string]*history.Series // by name; the map never changes
 	trends      *census.Trends             // the series of single streams and groups
 	router      *router.Router
 	disks       *disks
+	members     *members
 	replicas    *replicas
 	census      *census.Census
 	certs       *certificates
@@ -47,7 +55,7 @@ type recorder struct {
 
 func newSeries() map[string]*history.Series {
 	all := make(map[string]*history.Series)
-	for _, name := range seriesNames {
+	for _, name := range append(slices.Clip(seriesNames), countedSeries) {
 		all[name] = new(history.Series)
 	}
 	return all
@@ -76,7 +84,7 @@ func (r *recorder) run(ctx context.Context) error {
 			r.series[name].Add(v)
 		}
 		if !now.at.Truncate(census.TrendStep).Equal(then.at.Truncate(census.TrendStep)) { // so all nodes step together
-			r.trends.Add(r.census.Tables())
+			r.trends.Add(r.census.Current())
 		}
 		then = now
 	}
@@ -86,7 +94,13 @@ func (r *recorder) run(ctx context.Context) error {
 // points returns the value of each series between two readings.
 func (r *recorder) points(then, now *reading) map[string]float64 {
 	rate := func(a, b int64) float64 { return float64(max(b-a, 0)) / max(now.at.Sub(then.at).Seconds(), 1e-3) } // CONFIG RESETSTAT lowers counters
-	took, totals := now.Latency.Since(then.Latency), census.Sum(r.census.Tables())
+	took, tables := now.Latency.Since(then.Latency), r.census.Current()
+	totals, slots := census.Sum(tables), 0
+	for id, t := range tables {
+		if s := r.members.maps.Table().ShardByID(id); s != nil && !t.Partial {
+			slots += int(s.Last-s.First) + 1
+		}
+	}
 	_, resident := memoryInUse()
 	p := map[string]float64{
 		"writes": rate(then.Writes, now.Writes), "reads": rate(then.Reads, now.Reads), "errors": rate(then.Errors, now.Errors),
@@ -95,7 +109,10 @@ func (r *recorder) points(then, now *reading) map[string]float64 {
 		"clients": float64(now.Clients), "blocked": float64(now.Blocked),
 		"cpu": rate(then.cpuNS, now.cpuNS) / 1e9, "memory": float64(resident), "budget": float64(r.memoryBytes),
 		"sync": float64(now.syncNS-then.syncNS) / 1e9 / float64(max(now.syncs-then.syncs, 1)),
-		"lag":  float64(totals.MaxLag), "pending": float64(totals.Pending), "clock": 0, "certificate": 0,
+		"lag":  float64(totals.MaxLag), "pending": float64(totals.Pending), countedSeries: float64(slots), "clock": 0, "certificate": 0,
+	}
+	if len(tables) < len(r.replicas.ledShards()) {
+		p["lag"], p["pending"] = math.NaN(), math.NaN()
 	}
 	if meta := r.replicas.get(placement.MetaShard); meta != nil {
 		p["clock"] = meta.ClockSkew().Seconds()
@@ -116,7 +133,7 @@ type historyQuery struct {
 	hasLast bool // whether the last argument gave seconds
 }
 
-// parseHistory reads "series … [STREAM key [GROUP name]] [LAST seconds]".
+// parseHistory reads "series … [STREAM key [GROUP name] | QUEUE key] [LAST seconds]".
 func parseHistory(argv []string) (q historyQuery, err error) {
 	option := func(name string) (value string, found bool) {
 		if found = len(argv) > 1 && strings.EqualFold(argv[0], name); found {
@@ -125,7 +142,7 @@ func parseHistory(argv []string) (q historyQuery, err error) {
 		return value, found
 	}
 	n := 1
-	for n < len(argv) && !strings.EqualFold(argv[n], "stream") && !strings.EqualFold(argv[n], "last") {
+	for n < len(argv) && !slices.Contains([]string{"stream", "queue", "last"}, strings.ToLower(argv[n])) {
 		n++
 	}
 	q, argv = historyQuery{names: argv[:n], seconds: 300}, argv[n:]
@@ -133,6 +150,8 @@ func parseHistory(argv []string) (q historyQuery, err error) {
 	if key, found := option("stream"); found {
 		group, ofGroup := option("group")
 		q.subject, known = &census.Subject{Stream: admin.Text(key), Group: admin.Text(group), OfGroup: ofGroup}, census.TrendSeries[:]
+	} else if key, found := option("queue"); found {
+		q.subject, known = &census.Subject{Stream: admin.Text(key), OfQueue: true}, census.QueueSeries[:]
 	}
 	if last, found := option("last"); found {
 		seconds, err := input.Seconds(last)
@@ -145,7 +164,7 @@ func parseHistory(argv []string) (q historyQuery, err error) {
 		q.seconds, q.hasLast = int(seconds), true
 	}
 	if len(argv) > 0 {
-		return q, fmt.Errorf("syntax error at %.40q: after the series come [STREAM key [GROUP name]] [LAST seconds]", argv[0])
+		return q, fmt.Errorf("syntax error at %.40q: after the series come [STREAM key [GROUP name] | QUEUE key] [LAST seconds]", argv[0])
 	}
 	for _, name := range q.names {
 		if !slices.Contains(known, name) {
@@ -158,7 +177,7 @@ func parseHistory(argv []string) (q historyQuery, err error) {
 	return q, nil
 }
 
-// MILLRACE HISTORY series … [STREAM key [GROUP name]] [LAST seconds]
+// MILLRACE HISTORY series … [STREAM key [GROUP name] | QUEUE key] [LAST seconds]
 func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 	q, err := parseHistory(argv)
 	if err != nil {
@@ -171,14 +190,46 @@ func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 	if q.subject != nil {
 		key := router.DatabaseOf(ctx).Key([]byte(q.subject.Stream))
 		argv[len(q.names)+1] = string(key)
-		if !r.router.Readable(router.UserOf(ctx))(key) {
+		if q.subject.OfQueue && !r.router.ReadableQueues(router.UserOf(ctx))(key) {
+			return resp.Err("NOPERM This user may not read that key with LRANGE or ZRANGE.")
+		}
+		if !q.subject.OfQueue && !r.router.Readable(router.UserOf(ctx))(key) {
 			return resp.Err("NOPERM This user may not read that stream with XRANGE.")
 		}
 		step = int(census.TrendStep.Seconds())
 	}
-	return gather(ctx, r.gatherer, append([]string{"history"}, argv...), func(parts map[string]map[string][]float32, missing []string) any {
-		return admin.History{StepSeconds: step, Nodes: parts, Missing: missing}
+	return gather(ctx, r.gatherer, append([]string{"history"}, argv...), func(parts map[string]map[string]points.Series, missing []string) any {
+		nodes := points.Convert[[]float32](parts)
+		return admin.History{StepSeconds: step, Uncounted: takeUncounted(nodes), Nodes: nodes, Missing: missing}
 	})
+}
+
+// takeUncounted removes countedSeries from the parts of all nodes, and returns admin.History.Uncounted. A point is also
+// uncounted if a node's slots have changed, because the seconds of the nodes do not begin together.
+func takeUncounted(nodes map[string]map[string][]float32) []bool {
+	var counted [][]float32
+	length := 0
+	for _, part := range nodes {
+		if slots, ok := part[countedSeries]; ok {
+			counted, length = append(counted, slots), max(length, len(slots))
+		}
+		delete(part, countedSeries)
+	}
+	if len(counted) < len(nodes) { // they were not asked for, or a node has the release before
+		return nil
+	}
+	uncounted, sums := make([]bool, length), make([]float32, length)
+	for _, slots := range counted {
+		for i, n := range slots {
+			at := length - len(slots) + i
+			sums[at] += n
+			uncounted[at] = uncounted[at] || i > 0 && n != slots[i-1]
+		}
+	}
+	for i, sum := range sums {
+		uncounted[i] = uncounted[i] || sum != kv.Slots
+	}
+	return uncounted
 }
 
 func (r *recorder) part(_ context.Context, argv []string) resp.Value {
@@ -186,16 +237,19 @@ func (r *recorder) part(_ context.Context, argv []string) resp.Value {
 	if err != nil {
 		return operated(nil, err)
 	}
-	points := make(map[string][]float32)
-	if q.subject == nil {
+	part := make(map[string]points.Series)
+	if q.subject != nil {
+		trend := r.trends.Last(r.census.Tables(), *q.subject, q.seconds)
 		for _, name := range q.names {
-			points[name] = r.series[name].Last(q.seconds)
+			part[name] = trend[name]
 		}
-		return operated(points, nil)
+		return operated(part, nil)
 	}
-	trend := r.trends.Last(r.census.Tables(), *q.subject, q.seconds)
+	if slices.Contains(q.names, "lag") || slices.Contains(q.names, "pending") {
+		q.names = append(slices.Clip(q.names), countedSeries)
+	}
 	for _, name := range q.names {
-		points[name] = append([]float32{}, trend[name]...) // [] in JSON, not null
+		part[name] = r.series[name].Last(q.seconds)
 	}
-	return operated(points, nil)
+	return operated(part, nil)
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"millrace/console"
+	"millrace/internal/base/level"
 	"millrace/node/census"
 	"millrace/node/internal/httpserver"
 )
@@ -51,12 +52,13 @@ func (n *Node) newServices() *services {
 	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}
 	counted := census.New(census.Config{
 		Led: replicas.ledShards, Read: shards.readReplica, ShardOf: shards.shardOf, Ask: shards.readLeader,
+		Changes: replicas.changeLog, Waiting: replicas.waitingPops, Stamped: func() bool { return ms.level() >= level.Four },
 		Bytes: int(min(cfg.MemoryBytes/censusShare, maxCensusBytes)),
 	})
-	s.listings = &listings{census: counted, members: ms, gatherer: g, readable: n.router.Readable}
-	s.recorder = &recorder{series: newSeries(), trends: census.NewTrends(int(cfg.MemoryBytes / trendShare)), router: n.router, disks: n.disks, replicas: replicas, census: counted, certs: &n.certs, gatherer: g, memoryBytes: cfg.MemoryBytes}
+	s.listings = &listings{census: counted, members: ms, gatherer: g, readable: n.router.Readable, readableQueues: n.router.ReadableQueues}
+	s.recorder = &recorder{series: newSeries(), trends: census.NewTrends(int(cfg.MemoryBytes / trendShare)), router: n.router, disks: n.disks, members: ms, replicas: replicas, census: counted, certs: &n.certs, gatherer: g, memoryBytes: cfg.MemoryBytes}
 	s.tier = &tierOperator{log: n.log, tier: n.tier, members: ms, shards: shards, gatherer: g, census: counted, readable: n.router.Readable, checking: make(chan struct{}, 1)}
-	s.health = &health{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, shards: shards, logs: n.logs, certs: &n.certs, mirrors: s.mirrors, backups: s.backups, tier: s.tier}
+	s.health = &health{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, shards: shards, logs: n.logs, certs: &n.certs, mirrors: s.mirrors, backups: s.backups, tier: s.tier, listings: s.listings}
 	s.operator = &operator{members: ms, shards: shards, health: s.health, closeClients: n.router.CloseSome}
 	s.exporter = &exporter{
 		health: s.health, members: ms, replicas: replicas, disks: n.disks, space: n.space, router: n.router, certs: &n.certs, tracer: n.tracer,

@@ -22,6 +22,8 @@ func (h *health) status(ctx context.Context) admin.Status {
 	var logs logReports
 	var asking sync.WaitGroup
 	asking.Go(func() { logs = h.logs.reports(ctx, t) })
+	var oldFigures admin.Problems
+	asking.Go(func() { oldFigures = h.listings.otherProblems(ctx) })
 	st.Shards = h.shards.shardStatuses(ctx, t)
 	asking.Wait()
 	st.Nodes = h.nodeStatuses(t, st.Shards)
@@ -32,6 +34,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 	}
 	h.ownProblems(unled != "", &problems)
 	logs.problems(&problems)
+	problems = append(problems, oldFigures...)
 	for i := range st.Shards {
 		s := &st.Shards[i]
 		wanted := slices.DeleteFunc(slices.Clone(t.Replicas(s.ID)), func(id string) bool { return t.Node(id).State == placement.Dead })
@@ -144,6 +147,7 @@ func (h *health) ownProblems(unled bool, to *admin.Problems) {
 		to.Add(admin.DiskFull, admin.OfNode(h.members.id), "this node: its disk is nearly full, %d bytes are free", h.space.free.Load())
 	}
 	h.tier.ownProblems(to)
+	h.listings.ownProblems(to)
 	expired, expiring := h.certs.problems(time.Now())
 	for _, text := range expired {
 		to.Add(admin.CertificateEnded, admin.OfNode(h.members.id), "this node: %s", text)

@@ -30,7 +30,8 @@ func millraceLines() []line {
 		look("ready", "Tells whether this node serves clients, or why not."),
 		count("streams"+listing, -2, "Lists the streams that the user may read, with sizes, rates and lags."),
 		count("groups"+listing, -2, "Lists the groups of these streams."),
-		count("history series... subject:[STREAM stream [GROUP group]] [LAST seconds:int]", -3, "Shows how numbers of each node, or of a stream or a group, have changed."),
+		count("queues"+listing+" [DB db:int]", -2, "Lists the lists and sorted sets that the user may read, in all databases, with depths, rates and workers."),
+		count("history series... subject:[STREAM stream [GROUP group]] [QUEUE queue] [LAST seconds:int]", -3, "Shows how numbers of each node, or of a stream, a group or a queue, have changed."),
 		serverLine("events [AFTER id:int] [COUNT count:int]", -2, operator|command.NoMulti, command.OwnSince, "Shows elections, moves and warnings of all nodes.", runMillrace).costs("O(N) for N nodes."),
 		serverLine("backups", 2, operator|command.NoMulti, command.OwnSince, "Lists the backups that millrace backup has reported, and how far the archive is.", runMillrace).costs("O(N) for N nodes."),
 		serverLine("mirrors", 2, operator|command.NoMulti, command.OwnSince, "Lists the mirrors, for a user that need not have the right to change them.", runMillrace).costs("O(N) for N shards."),
@@ -102,6 +103,15 @@ func UserOf(ctx context.Context) string {
 // a SELECT of its database. It is for one goroutine.
 func (r *Router) Readable(user string) func(key []byte) bool {
 	return r.allows(r.access.users().Get(user), r.table["xrange"], [][]byte{[]byte("XRANGE"), nil, []byte("-"), []byte("+")})
+}
+
+// ReadableQueues is Readable for lists and sorted sets, with LRANGE or ZRANGE.
+func (r *Router) ReadableQueues(user string) func(key []byte) bool {
+	with := func(name string) func(key []byte) bool {
+		return r.allows(r.access.users().Get(user), r.table[name], [][]byte{[]byte(name), nil, []byte("0"), []byte("-1")})
+	}
+	list, sorted := with("lrange"), with("zrange")
+	return func(key []byte) bool { return list(key) || sorted(key) }
 }
 
 // allows is Readable for any command whose key is argv[1]. The function changes that argument. u may be nil.

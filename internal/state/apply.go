@@ -237,7 +237,7 @@ func (s *State) undoMiss(b kv.Batch, p keyspace.Savepoint, cmds [][][]byte) (rep
 // undo takes b back to p. The caches hold what the call has changed, so they are dropped.
 func (s *State) undo(b kv.Batch, p keyspace.Savepoint) error {
 	if !mutant.UndoKeepsCache {
-		s.Reset()
+		s.streams.Reset()
 	}
 	return s.store.Undo(b, p)
 }

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"millrace/internal/base/level"
+	"millrace/internal/format/changes"
 	"millrace/internal/format/cold"
 	"millrace/internal/format/database"
 	"millrace/internal/state/keyspace"
@@ -36,6 +37,7 @@ type State struct {
 
 	countKey    func(key []byte, calls int) // see CountKeys; nil: not counted
 	useDatabase func(database.Number)       // see OnDatabase; may be nil
+	changed     *changes.Log                // see LogChanges; nil: not logged
 
 	halvings uint8 // see SetMemoryHalvings
 
@@ -76,12 +78,17 @@ func (s *State) Flush(b kv.Batch) error {
 // Committed keeps the caches within their bounds after a commit.
 func (s *State) Committed() {
 	s.store.ReleaseLargeCall()
+	s.changed.Commit(&s.store.Changes)
 	s.intents.Committed()
 	s.streams.Committed()
 }
 
 // Reset drops everything in memory, because the stored state was replaced by a snapshot.
-func (s *State) Reset() { s.streams.Reset() }
+func (s *State) Reset() {
+	s.streams.Reset()
+	s.store.Changes.Lose()
+	s.changed.Commit(&s.store.Changes)
+}
 
 // Touched returns the keys that commands touched since the last call, in that order. Calls that are blocked on them may
 // now be ready. all means that every key was touched. The caller may keep the slice.
@@ -123,6 +130,9 @@ func (s *State) CountJobEvents(j *keyspace.JobEvents) { s.store.JobEvents = j }
 
 // CountChanges makes s add to n the number of commands that change something.
 func (s *State) CountChanges(n *atomic.Uint64) { s.changes = n }
+
+// LogChanges makes s tell l which keys it has changed.
+func (s *State) LogChanges(l *changes.Log) { s.changed = l }
 
 // CountLookups makes s count the look-ups of its reads in l.
 func (s *State) CountLookups(l *keyspace.Lookups) { s.lookups = l }

@@ -1,76 +1,32 @@
 package census
 
 import (
-	"context"
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"millrace/admin"
-	"millrace/resp"
 )
-
-// shardOf returns a Config for one shard with streams s0, s1 …, each with a group whose lag is its number. Each
-// stream gets ten entries a second, and a step of 500 streams takes 10 ms, which are added to worked.
-func shardOf(streams, bytes int, worked *time.Duration) Config {
-	n := func(i int) resp.Value { return resp.Int(int64(i)) }
-	return Config{Bytes: 2 * bytes, Led: func() []uint32 { return []uint32{1} }, Read: func(_ context.Context, _ uint32, words ...string) (resp.Value, error) {
-		from, _ := strconv.Atoi(words[1])
-		to := min(from+500, streams)
-		var rows []resp.Value
-		for i := from; i < to; i++ {
-			group := resp.Array(resp.BulkString("g"), resp.BulkString("0-0"), n(1), n(i), n(2), n(0), n(0), resp.BulkString(""), n(0))
-			rows = append(rows, resp.Array(resp.BulkString(fmt.Sprint("s", i)), n(i), n(i), resp.Int(time.Now().UnixMilli()/100), n(0), n(1), resp.Array(group), n(0)))
-		}
-		time.Sleep(10 * time.Millisecond)
-		*worked += 10 * time.Millisecond
-		return resp.Array(n(to%streams), n(to-from), resp.Array(rows...)), nil
-	}}
-}
 
 func all([]byte) bool { return true }
 
-func TestBounds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const streams, bytes = 20_000, 2 << 20
-		var worked time.Duration
-		c := New(shardOf(streams, bytes, &worked))
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		c.Run(ctx)
-		if worked > time.Minute/share+burst+30*time.Millisecond {
-			t.Errorf("it has worked for %v of a minute", worked)
-		}
-		tables := c.Tables()
-		if sum := Sum(tables); sum.Streams != streams || sum.Pending != 2*streams || sum.MaxLag != streams-1 {
-			t.Errorf("totals: %+v", sum)
-		}
-		l, _ := Groups.Part(t.Context(), tables, admin.Query{Match: "*", Sort: "lag", Desc: true, Count: 1000}, all)
-		if rows := l.Total + len(tables[1].streams); rows*rowBytes > bytes || l.Total+int(l.LeftOut) != streams || l.Rows[999].Lag != streams-1000 {
-			t.Errorf("%d rows, %d groups left out, the last is %+v", rows, l.LeftOut, l.Rows[999])
-		}
-		choice := (&Chooser{Patterns: []string{"*"}}).Choose(tables)
-		if len(choice.Streams) != MaxStreams || len(choice.Groups) != MaxGroups || choice.LeftOut == 0 {
-			t.Errorf("metrics for %d streams and %d groups", len(choice.Streams), len(choice.Groups))
-		}
-	})
-}
-
 func TestListing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := New(shardOf(30, 1<<20, new(time.Duration)))
-		for _, wait := range []time.Duration{0, interval, time.Second} { // the last count keeps the rates
+		l, tables := newLedger(1), map[uint32]*Table{}
+		for _, wait := range []time.Duration{0, 2 * interval, time.Second} { // the last count keeps the rates
 			time.Sleep(wait)
-			c.count(t.Context(), 0)
+			for i := range int64(30) {
+				l.putStream(rowOf(admin.Stream{Name: admin.Text(fmt.Sprint("s", i)), Added: time.Now().UnixMilli() / 100}, admin.Group{Lag: i}))
+			}
+			tables[1] = l.publish(time.Now(), 0)
 		}
 		for options, want := range map[string]string{
 			"COUNT 3": "s0 s1 s10 of 29", "sort LAG desc offset 1 count 2": "s27 s26 of 29", "MATCH *9 DESC": "s9 s19 of 2", "COUNT 0": "of 29", "OFFSET 99": "of 29",
-			"COUNT 1001": "COUNT takes a number from 0 to 1000", "MATCH": "syntax error", "SORT x": "SORT takes name, age, bytes, entries, groups, lag, pending, rate, scheduled",
+			"COUNT 1001": "COUNT takes a number from 0 to 1000", "MATCH": "syntax error", "DB 1": "syntax error", "SORT x": "SORT takes name, age, bytes, entries, groups, lag, pending, rate, scheduled",
 		} {
 			q, err := Streams.Parse(strings.Fields(options))
 			if err != nil {
@@ -79,7 +35,7 @@ func TestListing(t *testing.T) {
 				}
 				continue
 			}
-			part, _ := Streams.Part(t.Context(), c.Tables(), q, func(name []byte) bool { return string(name) != "s29" })
+			part, _ := Streams.Part(t.Context(), tables, q, func(name []byte) bool { return string(name) != "s29" })
 			l := Streams.Merge(map[string]admin.Listing[admin.Stream]{"a": part}, q, []uint32{1, 2})
 			var got []string
 			for _, s := range l.Rows {
@@ -96,13 +52,19 @@ func TestListing(t *testing.T) {
 
 // tableOf returns the count of a shard in which each stream has a million entries and one group.
 func tableOf(groups []admin.Group) map[uint32]*Table {
-	b := newBuilder(1, nil, 1<<30)
+	l := newLedger(1)
 	for _, g := range groups {
-		s := b.newRow(admin.Stream{Name: g.Stream, Entries: 1_000_000, Groups: 1})
-		b.addGroup(s, g)
-		b.addStream(s)
+		l.putStream(rowOf(admin.Stream{Name: g.Stream, Entries: 1_000_000}, g))
 	}
-	return map[uint32]*Table{1: b.Table}
+	return map[uint32]*Table{1: l.publish(time.Now(), 0)}
+}
+
+// rowOf returns the row of a stream with one group.
+func rowOf(stream admin.Stream, g admin.Group) *streamRow {
+	stream.Groups = 1
+	s := &streamRow{Stream: stream, counted: time.Now()}
+	s.addGroup(g)
+	return s
 }
 
 // The depth of a hidden stream of letters neither shows in the order, nor takes the place of a visible one.
@@ -171,18 +133,4 @@ func TestLabelsHaveABound(t *testing.T) {
 	if bytes := rows * 4 * 250 * len(`\\xff`); rows == 0 || bytes > 1<<20 || rows+choice.LeftOut != 2*len(groups) {
 		t.Errorf("%d rows with %d bytes of names, %d left out", rows, bytes, choice.LeftOut)
 	}
-}
-
-// A client that asks for lists without a pause never waits for the pauses of the census.
-func TestRefreshDoesNotWaitForPauses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := New(shardOf(30, 1<<20, new(time.Duration)))
-		go c.Run(t.Context())
-		for i := range 100 {
-			began := time.Now()
-			if c.Refresh(t.Context()); time.Since(began) > 20*time.Millisecond {
-				t.Fatalf("refresh %d took %v", i, time.Since(began))
-			}
-		}
-	})
 }

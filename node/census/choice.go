@@ -10,16 +10,17 @@ import (
 	"millrace/admin"
 )
 
-// Bounds of the streams and groups that get series of their own in a node's metrics.
+// Bounds of the streams, groups and queues that get series of their own in a node's metrics.
 const (
 	MaxStreams = 1000
 	MaxGroups  = 2000
+	maxQueues  = 1000
 	// maxLabel bounds the names of a stream and a group together, in bytes.
 	maxLabel = 256
-	// maxLabelBytes bounds the names of all chosen streams, and those of all chosen groups, as a scrape writes
-	// them. Each name stands in four series, so that names take 1 MiB of a scrape at most.
+	// maxLabelBytes bounds the names of all chosen streams, and likewise of groups and of queues, as a scrape
+	// writes them. Each name stands in four to six series, so that names take 2 MiB of a scrape at most.
 	maxLabelBytes = 128 << 10
-	// linger is how long a group stays after it has left the top, so that its series has no holes.
+	// linger is how long a group or a queue stays after it has left the top, and a queue after it was emptied, so that its series has no holes.
 	linger = 10 * time.Minute
 )
 
@@ -29,22 +30,24 @@ const (
 //  2. the streams that match one of Patterns, and their groups;
 //  3. the groups that have left the top lately.
 //
-// The stream of a chosen group is chosen too.
+// The stream of a chosen group is chosen too. Queues are chosen in the same way; queueTops has their tops.
 type Chooser struct {
 	Patterns []string
 	Top      int
 
-	mu      sync.Mutex
-	counted map[uint32]time.Time // when the tables of choice were counted; guarded by mu, as all below
-	choice  Choice
-	atTop   map[GroupKey]time.Time // when each group was last seen there
+	mu          sync.Mutex
+	counted     map[uint32]time.Time // when the tables of choice were counted; guarded by mu, as all below
+	choice      Choice
+	atTop       map[GroupKey]time.Time // when each group was last seen there
+	queuesAtTop map[GroupKey]time.Time
 }
 
 // Choice is the result of a Chooser.
 type Choice struct {
 	Streams []*admin.Stream
 	Groups  []*admin.Group
-	LeftOut int // streams and groups that were wanted, but are beyond a bound
+	Queues  []*admin.Queue
+	LeftOut int // rows that were wanted, but are beyond a bound
 }
 
 // Choose returns the choice among tables. It chooses anew only if they have changed.
@@ -58,28 +61,51 @@ func (c *Chooser) Choose(tables map[uint32]*Table) Choice {
 	if maps.Equal(counted, c.counted) {
 		return c.choice
 	}
-	top := c.noteTop(tables)
-	lately := withStreams(slices.Collect(maps.Keys(c.atTop)))
-	reasons := []func(GroupKey) bool{withStreams(top), c.matches, lately}
+	if c.atTop == nil {
+		c.atTop, c.queuesAtTop = make(map[GroupKey]time.Time), make(map[GroupKey]time.Time)
+	}
+	top := noteTop(tables, Groups, groupTops, c.Top, c.atTop)
+	reasons := []func(GroupKey) bool{withStreams(top), c.matches, withStreams(slices.Collect(maps.Keys(c.atTop)))}
+	streams, streamsLeftOut := choose(tables, Streams, "lag", MaxStreams, reasons)
+	groups, groupsLeftOut := choose(tables, Groups, "lag", MaxGroups, reasons)
 
-	streams, streamsLeftOut := choose(tables, Streams, MaxStreams, reasons)
-	groups, groupsLeftOut := choose(tables, Groups, MaxGroups, reasons)
-	c.counted, c.choice = counted, Choice{streams, groups, streamsLeftOut + groupsLeftOut}
+	top = noteTop(tables, Queues, queueTops, c.Top, c.queuesAtTop)
+	reasons = []func(GroupKey) bool{withStreams(top), c.matches, withStreams(slices.Collect(maps.Keys(c.queuesAtTop)))}
+	queues, queuesLeftOut := choose(tables, Queues, "depth", maxQueues, reasons)
+
+	c.counted, c.choice = counted, Choice{streams, groups, queues, streamsLeftOut + groupsLeftOut + queuesLeftOut}
 	return c.choice
 }
 
-// noteTop returns the groups that are at the top now, and notes them in atTop.
-func (c *Chooser) noteTop(tables map[uint32]*Table) (top []GroupKey) {
-	if c.atTop == nil {
-		c.atTop = make(map[GroupKey]time.Time)
-	}
-	maps.DeleteFunc(c.atTop, func(_ GroupKey, at time.Time) bool { return time.Since(at) > linger })
-	short := func(g *admin.Group) bool { return Groups.key(g).bytes() <= maxLabel }
-	for _, by := range []string{"lag", "age"} {
-		groups, _ := Groups.first(tables, admin.Query{Sort: by, Desc: true, Count: c.Top}, short)
-		for _, g := range groups {
-			top = append(top, Groups.key(g))
-			c.atTop[Groups.key(g)] = time.Now()
+// ranking is one order of the rows that keep accepts. A nil keep accepts all.
+type ranking[T any] struct {
+	sort string
+	keep func(*T) bool
+}
+
+var groupTops = []ranking[admin.Group]{{sort: "lag"}, {sort: "age"}}
+
+// queueTops leave out keys with a deadline, because results and rate limits would make new series without end.
+var queueTops = []ranking[admin.Queue]{
+	{"depth", isLastingList},
+	{"age", isLastingList},
+	{"in", isLastingList},
+	{"waiting", func(q *admin.Queue) bool { return q.Waiting > 0 && !q.Expires }},
+	{"depth", func(q *admin.Queue) bool { return q.Type == admin.SortedQueue && !q.Expires }},
+}
+
+func isLastingList(q *admin.Queue) bool { return q.Type == admin.ListQueue && !q.Expires }
+
+// noteTop returns the first n rows of each ranking, and notes them in atTop.
+func noteTop[T any](tables map[uint32]*Table, k Kind[T], rankings []ranking[T], n int, atTop map[GroupKey]time.Time) (top []GroupKey) {
+	maps.DeleteFunc(atTop, func(_ GroupKey, at time.Time) bool { return time.Since(at) > linger })
+	for _, r := range rankings {
+		rows, _ := k.first(tables, admin.Query{Sort: r.sort, Desc: true, Count: n}, func(row *T) bool {
+			return (r.keep == nil || r.keep(row)) && k.key(row).bytes() <= maxLabel
+		})
+		for _, row := range rows {
+			top = append(top, k.key(row))
+			atTop[k.key(row)] = time.Now()
 		}
 	}
 	return top
@@ -99,11 +125,11 @@ func (c *Chooser) matches(key GroupKey) bool {
 }
 
 // choose returns up to most rows that one of reasons accepts, and the number of the other rows that one accepts. An
-// earlier reason comes first, and within a reason the greater lag.
-func choose[T any](tables map[uint32]*Table, k Kind[T], most int, reasons []func(GroupKey) bool) (chosen []*T, leftOut int) {
+// earlier reason comes first, and within a reason the greater figure of sort.
+func choose[T any](tables map[uint32]*Table, k Kind[T], sort string, most int, reasons []func(GroupKey) bool) (chosen []*T, leftOut int) {
 	bytesLeft := maxLabelBytes
 	for i, reason := range reasons {
-		rows, total := k.first(tables, admin.Query{Sort: "lag", Desc: true, Count: most - len(chosen)}, func(row *T) bool {
+		rows, total := k.first(tables, admin.Query{Sort: sort, Desc: true, Count: most - len(chosen)}, func(row *T) bool {
 			key := k.key(row)
 			if !reason(key) || slices.ContainsFunc(reasons[:i], func(earlier func(GroupKey) bool) bool { return earlier(key) }) {
 				return false

@@ -18,29 +18,32 @@ import (
 	"millrace/internal/lang/glob"
 )
 
-// Kind says how rows of streams or of groups are listed.
+// Kind says how rows of streams, groups or queues are listed.
 type Kind[T any] struct {
-	rows    func(*Table) iter.Seq[*T]
+	rows    func(*Table) iter.Seq[*T] // a row is valid until the next one
 	leftOut func(*Table) int64
 	key     func(*T) GroupKey
 	sorts   map[string]func(*T) float64
 	names   func(*T) []*admin.Text // of the streams in a row
-	// conceal, if set, returns row, or a copy without the facts about other streams that visible refuses.
-	conceal func(row *T, visible func(name []byte) bool) *T
+	// conceal, if set, takes the facts about other streams that visible refuses out of row.
+	conceal func(row *T, visible func(name []byte) bool)
+	// db is set if the names of the rows lack their database. It returns that of a row.
+	db func(*T) database.Number
 }
 
 // Streams lists streams.
 var Streams = Kind[admin.Stream]{
 	rows: func(t *Table) iter.Seq[*admin.Stream] {
 		return func(yield func(*admin.Stream) bool) {
+			var row admin.Stream
 			for _, s := range t.streams {
-				if !yield(&s.Stream) {
+				if row = t.stream(s); s.listed() && !yield(&row) {
 					return
 				}
 			}
 		}
 	},
-	leftOut: func(t *Table) int64 { return t.Streams - int64(len(t.streams)) },
+	leftOut: func(t *Table) int64 { return t.Streams - t.listed.streams },
 	key:     func(s *admin.Stream) GroupKey { return GroupKey{Stream: s.Name} },
 	names:   func(s *admin.Stream) []*admin.Text { return []*admin.Text{&s.Name} },
 	sorts: map[string]func(*admin.Stream) float64{
@@ -59,14 +62,17 @@ var Streams = Kind[admin.Stream]{
 var Groups = Kind[admin.Group]{
 	rows: func(t *Table) iter.Seq[*admin.Group] {
 		return func(yield func(*admin.Group) bool) {
-			for _, g := range t.groups {
-				if !yield(&g.Group) {
-					return
+			var row admin.Group
+			for _, s := range t.streams {
+				for i := range s.groups {
+					if row = t.group(s, &s.groups[i]); !yield(&row) {
+						return
+					}
 				}
 			}
 		}
 	},
-	leftOut: func(t *Table) int64 { return t.Groups - int64(len(t.groups)) },
+	leftOut: func(t *Table) int64 { return t.Groups - t.listed.groups },
 	key:     func(g *admin.Group) GroupKey { return GroupKey{g.Stream, g.Name} },
 	names:   func(g *admin.Group) []*admin.Text { return []*admin.Text{&g.Stream, &g.DeadStream} },
 	sorts: map[string]func(*admin.Group) float64{
@@ -77,12 +83,36 @@ var Groups = Kind[admin.Group]{
 		"dead":      func(g *admin.Group) float64 { return float64(g.DeadLetters) },
 		"depth":     func(g *admin.Group) float64 { return float64(g.DeadDepth) },
 	},
-	conceal: func(g *admin.Group, visible func([]byte) bool) *admin.Group {
+	conceal: func(g *admin.Group, visible func([]byte) bool) {
 		if g.DeadStream != "" && !visible([]byte(g.DeadStream)) {
-			g = new(*g)
 			g.DeadStream, g.DeadDepth, g.DeadShared = "", admin.UnknownDepth, false
 		}
-		return g
+	},
+}
+
+// Queues lists lists and sorted sets.
+var Queues = Kind[admin.Queue]{
+	rows: func(t *Table) iter.Seq[*admin.Queue] {
+		return func(yield func(*admin.Queue) bool) {
+			var row admin.Queue
+			for _, q := range t.queues {
+				if row = t.queue(q); q.listed() && !yield(&row) {
+					return
+				}
+			}
+		}
+	},
+	leftOut: func(t *Table) int64 { return t.Queues - t.listed.queues },
+	key:     func(q *admin.Queue) GroupKey { return GroupKey{q.Name, admin.Text(strconv.Itoa(q.DB))} },
+	names:   func(*admin.Queue) []*admin.Text { return nil },
+	db:      func(q *admin.Queue) database.Number { return database.Number(q.DB) },
+	sorts: map[string]func(*admin.Queue) float64{
+		"depth":   func(q *admin.Queue) float64 { return float64(q.Depth) },
+		"in":      func(q *admin.Queue) float64 { return q.InRate },
+		"out":     func(q *admin.Queue) float64 { return q.OutRate },
+		"waiting": func(q *admin.Queue) float64 { return float64(q.Waiting) },
+		"leases":  func(q *admin.Queue) float64 { return float64(q.Leases) },
+		"age":     func(q *admin.Queue) float64 { return float64(q.OldestMS) },
 	},
 }
 
@@ -92,7 +122,7 @@ const MaxPattern = 256
 // maxNameBytes bounds the names in one node's part of a listing.
 const maxNameBytes = 1 << 20
 
-// Parse reads the options of MILLRACE STREAMS or GROUPS.
+// Parse reads the options of MILLRACE STREAMS, GROUPS or QUEUES.
 func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
 	q = admin.Query{Match: "*", Sort: "name", Count: 100}
 	for ; len(words) > 0; words = words[1:] {
@@ -117,6 +147,12 @@ func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
 			q.Offset, err = upTo(option, words[0], admin.MaxOffset)
 		case "COUNT":
 			q.Count, err = upTo(option, words[0], admin.MaxCount)
+		case "DB":
+			var n int
+			if n, err = upTo(option, words[0], database.Count-1); k.db == nil {
+				err = errSyntax
+			}
+			q.DB = strconv.Itoa(n)
 		default:
 			err = errSyntax
 		}
@@ -184,7 +220,7 @@ func (k Kind[T]) first(tables map[uint32]*Table, q admin.Query, keep func(*T) bo
 			if total++; beyond != nil && compare(row, beyond) > 0 {
 				continue
 			}
-			if rows = append(rows, row); len(rows) > 2*n {
+			if rows = append(rows, new(*row)); len(rows) > 2*n {
 				slices.SortFunc(rows, compare)
 				rows, beyond = rows[:n], rows[n]
 			}
@@ -203,7 +239,7 @@ func (k Kind[T]) seenWith(visible func(name []byte) bool) Kind[T] {
 	seen.rows = func(t *Table) iter.Seq[*T] {
 		return func(yield func(*T) bool) {
 			for row := range k.rows(t) {
-				if !yield(k.conceal(row, visible)) {
+				if k.conceal(row, visible); !yield(row) {
 					return
 				}
 			}
@@ -212,12 +248,17 @@ func (k Kind[T]) seenWith(visible func(name []byte) bool) Kind[T] {
 	return seen
 }
 
-// Part returns this node's part of a listing, of the streams that visible accepts.
+// Part returns this node's part of a listing, of the keys whose stored names visible accepts.
 func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Query, visible func(name []byte) bool) (l admin.Listing[T], err error) {
 	pattern, name := []byte(q.Match), []byte(nil)
 	rows, total := k.seenWith(visible).first(tables, q, func(row *T) bool {
+		var db database.Number
+		if k.db != nil {
+			db = k.db(row)
+		}
 		name = append(name[:0], k.key(row).Stream...)
-		return ctx.Err() == nil && visible(name) && match(pattern, name) // in this order, the time tells nothing about hidden names
+		inDB := q.DB == "" || q.DB == strconv.Itoa(int(db))
+		return inDB && ctx.Err() == nil && visible(db.Key(name)) && match(pattern, name) // in this order, the time tells nothing about hidden names
 	})
 	l.Total, l.AgeMS = total, time.Since(Sum(tables).At).Milliseconds()
 	nameBytes := 0
@@ -229,7 +270,7 @@ func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Que
 		return l, fmt.Errorf("the names up to the last row have more than %d bytes: use MATCH, or a smaller COUNT", maxNameBytes)
 	}
 	for id, t := range tables {
-		l.Shards, l.LeftOut = append(l.Shards, id), l.LeftOut+k.leftOut(t)
+		l.Shards, l.LeftOut = append(l.Shards, id), l.LeftOut+max(k.leftOut(t), 0)
 	}
 	return l, ctx.Err()
 }

@@ -5,22 +5,29 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"millrace/admin"
+	"millrace/internal/format/changes"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 
 // The node that leads the root of a partitioned stream asks the leaders of its partitions, and makes one row of their
-// answers. So each stream and group has its row and its series on one node, wherever its partitions are.
+// answers. So each stream and group has its row and its series on one node, wherever its partitions are. It asks
+// again only when the stamps of these leaders have moved; see changes.Stamps.
 
 const (
 	// askTimeout limits a question to a shard. After a failure, the count asks that shard no more.
-	askTimeout = time.Second
+	askTimeout = 2 * time.Second
 	// maxAsked bounds the partitions in one question.
 	maxAsked = 64
+	// rootsAtOnce is the number of streams whose partitions are asked at the same time.
+	rootsAtOnce = 8
 )
 
 // streamSum adds up the partitions of a stream.
@@ -45,9 +52,68 @@ type shardCursor struct {
 	err   error
 }
 
-// addPartitions adds the numbers of its partitions to a root and its groups. It asks all their shards at once, in rounds, and
-// calls rest before each. Partitions that do not answer are noted in Uncounted.
-func (c *Census) addPartitions(ctx context.Context, b *builder, root *countedStream, rest func()) {
+// partitionCount asks the leaders of partitions during one count.
+type partitionCount struct {
+	cfg    *Config
+	stamps map[uint32]changes.Stamps // of the shards that were asked for them
+	silent sync.Map                  // has the shards that have not answered as keys
+	work   atomic.Int64
+}
+
+func newPartitionCount(cfg *Config) *partitionCount {
+	return &partitionCount{cfg: cfg, stamps: make(map[uint32]changes.Stamps)}
+}
+
+// stamp returns a number that changes when a partition of l changes, or one of the streams dead, whose partitions lie
+// beside them. It returns zero if it cannot tell.
+func (c *partitionCount) stamp(ctx context.Context, l *partition.Layout, dead []admin.Text) (sum uint64) {
+	if c.cfg.Stamped == nil || !c.cfg.Stamped() {
+		return 0
+	}
+	shards := c.cursors(l)
+	unasked := slices.DeleteFunc(slices.Clone(shards), func(s *shardCursor) bool {
+		_, asked := c.stamps[s.shard]
+		return asked
+	})
+	c.askAll(ctx, unasked, func(*shardCursor) op.Command { return op.CensusStamps() })
+	for _, s := range unasked {
+		c.stamps[s.shard] = s.reply.Str
+	}
+	for _, s := range shards {
+		for _, root := range append(dead, admin.Text(l.Name)) {
+			stamp, ok := c.stamps[s.shard].Of([]byte(root))
+			if !ok {
+				return 0
+			}
+			sum += stamp
+		}
+	}
+	return sum
+}
+
+// addAll adds the numbers of their partitions to some roots and their groups. The stamps are older than these numbers,
+// so a change in between causes another count.
+func (c *partitionCount) addAll(ctx context.Context, roots []*countedStream) {
+	var adding errgroup.Group
+	adding.SetLimit(rootsAtOnce)
+	for _, root := range roots {
+		var dead []admin.Text
+		for i := range root.groups {
+			if name := root.groups[i].DeadStream; name != "" {
+				dead = append(dead, name)
+			}
+		}
+		root.stamp = c.stamp(ctx, root.layout, dead)
+		adding.Go(func() error {
+			c.add(ctx, root)
+			return nil
+		})
+	}
+	_ = adding.Wait() // none fails
+}
+
+// add is addAll for one root. It asks all shards at once, in rounds. Partitions that do not answer are noted in Uncounted.
+func (c *partitionCount) add(ctx context.Context, root *countedStream) {
 	sum := streamSum{Stream: root.Stream, groups: make(map[admin.Text]*groupSum)}
 	sum.Partitions, sum.Uncounted = int32(root.layout.Len()), int32(root.layout.Len())
 	for i := range root.groups {
@@ -55,27 +121,29 @@ func (c *Census) addPartitions(ctx context.Context, b *builder, root *countedStr
 		g.Position, g.Lag = "0-0", 0
 		sum.groups[g.Name] = &groupSum{Group: g, consumers: make(map[uint64]struct{})}
 	}
-	b.partitionRows += int64(root.layout.Len() * (1 + len(root.groups)))
-	over := func(s *shardCursor) bool { return len(s.names) == 0 || b.silent[s.shard] }
+	c.work.Add(int64(root.layout.Len() * (1 + len(root.groups))))
+	over := func(s *shardCursor) bool {
+		_, silent := c.silent.Load(s.shard)
+		return len(s.names) == 0 || silent
+	}
 	for open := slices.DeleteFunc(c.cursors(root.layout), over); len(open) > 0; open = slices.DeleteFunc(open, over) {
-		rest()
-		c.askAll(ctx, open)
+		c.askAll(ctx, open, func(s *shardCursor) op.Command { return op.CensusParts(s.from, s.names[:min(len(s.names), maxAsked)]) })
 		for _, s := range open {
-			if s.err != nil {
-				b.silent[s.shard] = true
-				continue
+			if s.err == nil {
+				sum.take(s)
 			}
-			sum.take(s)
 		}
 	}
-	root.Stream = sum.Stream
+	if root.Stream = sum.Stream; sum.Uncounted > 0 {
+		root.stamp = 0
+	}
 	for _, g := range sum.groups {
 		g.Partitions, g.Uncounted = sum.Partitions, sum.Uncounted
 	}
 }
 
 // cursors divides the partitions of l by their shards.
-func (c *Census) cursors(l *partition.Layout) (all []*shardCursor) {
+func (c *partitionCount) cursors(l *partition.Layout) (all []*shardCursor) {
 	of := make(map[uint32]*shardCursor)
 	for p := range l.Len() {
 		name := l.NameOf(p)
@@ -92,14 +160,18 @@ func (c *Census) cursors(l *partition.Layout) (all []*shardCursor) {
 	return all
 }
 
-// askAll gives each cursor the next reply of its shard, or an error.
-func (c *Census) askAll(ctx context.Context, open []*shardCursor) {
+// askAll gives each cursor the reply of its shard to a command, or an error.
+func (c *partitionCount) askAll(ctx context.Context, open []*shardCursor, cmd func(*shardCursor) op.Command) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+	c.work.Add(int64(len(open) * callWork))
 	var wg sync.WaitGroup
 	for _, s := range open {
-		words := op.CensusParts(s.from, s.names[:min(len(s.names), maxAsked)]).Strings()
-		wg.Go(func() { s.reply, s.err = c.cfg.Ask(ctx, s.shard, words...) })
+		wg.Go(func() {
+			if s.reply, s.err = c.cfg.Ask(ctx, s.shard, cmd(s).Strings()...); s.err != nil {
+				c.silent.Store(s.shard, true)
+			}
+		})
 	}
 	wg.Wait()
 }

@@ -1,35 +1,27 @@
 package census
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"millrace/admin"
-	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/courier"
-	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
-	"millrace/kv"
-	"millrace/resp"
 )
 
-// partitioned is three shards with the stream s, and a census that leads them all.
+// partitioned is a rig with the partitioned stream s.
 type partitioned struct {
-	*fanouttest.Cluster
-	t      *testing.T
+	*rig
 	layout *partition.Layout
-
-	mu   sync.Mutex // one goroutine uses the cluster at a time
-	down map[uint32]bool
 }
 
 func newPartitioned(t *testing.T, n int) *partitioned {
-	p := &partitioned{Cluster: fanouttest.New(t, 3, 1000), t: t}
+	p := &partitioned{rig: newRig(t)}
 	p.change("CREATE k " + strings.Trim(fmt.Sprint(partition.Place([]byte("s"), nil, n, p.Slots())), "[]"))
 	p.layout, _ = partition.DecodeLayout(p.Run("_XLAYOUT s").Elems[0].Str)
 	return p
@@ -51,28 +43,9 @@ func (p *partitioned) add(key int) {
 	p.on(p.layout.OfKey(fmt.Append(nil, key)), 1, fmt.Sprint("XADD s * k ", key))
 }
 
-func (p *partitioned) shardOf(key []byte) (uint32, bool) { return p.ShardOf(kv.Slot(key)) }
-
-func (p *partitioned) read(_ context.Context, shard uint32, words ...string) (resp.Value, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.down[shard] {
-		return resp.Value{}, errors.New("no leader")
-	}
-	var argv [][]byte
-	for _, w := range words {
-		argv = append(argv, []byte(w))
-	}
-	return fanout.Decode(p.Do([]fanout.Call{{Shard: shard, Kind: call.Read, Cmds: [][][]byte{argv}, Proto: 3}})[0])
-}
-
 func (p *partitioned) count() ([]admin.Stream, []admin.Group, Totals) {
-	c := New(Config{Bytes: 1 << 20, Led: func() []uint32 { return []uint32{0, 1, 2} }, Read: p.read, Ask: p.read, ShardOf: p.shardOf})
-	c.count(p.t.Context(), 0)
-	q := admin.Query{Match: "*", Count: 1000}
-	streams, _ := Streams.Part(p.t.Context(), c.Tables(), q, all)
-	groups, _ := Groups.Part(p.t.Context(), c.Tables(), q, all)
-	return streams.Rows, groups.Rows, Sum(c.Tables())
+	f := p.figures(p.walked(1 << 20))
+	return f.streams, f.groups, f.sum
 }
 
 // The groups are so many that replies end in the middle of a partition.
@@ -129,4 +102,36 @@ func TestPartitionsThatDoNotAnswer(t *testing.T) {
 	if streams, groups, _ := p.count(); streams[0].Uncounted != 2 || groups[0].Uncounted != 2 {
 		t.Errorf("got %+v and %+v", streams, groups)
 	}
+}
+
+// Partitions are asked again when one of them has changed, or had not answered, and at no other time.
+func TestPartitionsAreAskedAfterAChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPartitioned(t, 6)
+		p.change("XGROUP CREATE s g 0")
+		c := p.running(1 << 20)
+		root, _ := p.shardOf([]byte("s"))
+		after := func(change func()) (g admin.Group, asked int) {
+			p.locked(change)
+			p.wait(interval)
+			return p.figures(c).groups[0], p.took(op.NameCensusParts)
+		}
+		p.took(op.NameCensusParts)
+		for key := range int64(12) { // so partitions in all shards change
+			if g, _ := after(func() { p.add(int(key)) }); g.Lag != key+1 {
+				t.Fatalf("the lag is %d after %d entries", g.Lag, key+1)
+			}
+			if _, asked := after(func() {}); asked != 0 {
+				t.Fatalf("%d questions without a change", asked)
+			}
+		}
+		if g, _ := after(func() { p.down[(root+1)%3] = true }); g.Uncounted != 2 || !c.Tables()[root].Partial {
+			t.Errorf("with a silent shard: %+v", g)
+		}
+		p.locked(func() { clear(p.down) })
+		p.wait(2 * time.Second)
+		if g, _ := after(func() {}); g.Uncounted != 0 || g.Lag != 12 {
+			t.Errorf("when it answers again: %+v", g)
+		}
+	})
 }

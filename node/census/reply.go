@@ -1,37 +1,23 @@
 package census
 
 import (
+	"slices"
+
 	"millrace/admin"
 	"millrace/internal/format/partition"
 	"millrace/resp"
 )
 
-// This file reads the replies of _CENSUS and its relatives, which internal/state/streams/inspect_census.go draws.
+// This file reads the replies of _CENSUSSTREAMS and its relatives, which internal/state/streams/inspect_census.go draws.
 
-// page is the reply to one _CENSUS.
-type page struct {
-	next    int64 // the cursor of the next step; 0 after the last one
-	names   int64 // keys of all types that the step has looked at
-	streams []countedStream
-	// entries and pending are those of the partitions that the step has passed.
-	entries, pending int64
-	cold             admin.Cold // of all streams and partitions of the step
-}
-
-// countedStream is a stream in a page, with its first groups.
+// countedStream is the row of a stream in a reply, with its first groups.
 type countedStream struct {
 	admin.Stream
-	groups []admin.Group
-	layout *partition.Layout // nil unless the stream is partitioned
-}
-
-func parsePage(v resp.Value) page {
-	p := page{next: v.Elems[0].Int, names: v.Elems[1].Int, entries: optional(v, 3).Int, pending: optional(v, 4).Int}
-	p.cold = admin.Cold{ColdEntries: optional(v, 5).Int, ColdBytes: optional(v, 6).Int, ColdSegments: optional(v, 7).Int}
-	for _, row := range v.Elems[2].Elems {
-		p.streams = append(p.streams, parseStream(row))
-	}
-	return p
+	cold      admin.Cold
+	groups    []admin.Group
+	partition bool              // it has Pending in place of groups
+	layout    *partition.Layout // nil unless the stream is partitioned
+	stamp     uint64            // see streamRow
 }
 
 func parseStream(row resp.Value) countedStream {
@@ -47,8 +33,10 @@ func parseStream(row resp.Value) countedStream {
 			Scheduled: f[7].Int,
 			ColdBytes: optional(row, 9).Int,
 		},
+		cold:   admin.Cold{ColdBytes: optional(row, 9).Int, ColdEntries: optional(row, 10).Int, ColdSegments: optional(row, 11).Int},
 		groups: parseGroups(f[6]),
 	}
+	s.partition, s.Pending = f[6].Kind != resp.KindArray, f[6].Int
 	if encoded := optional(row, 8).Str; len(encoded) > 0 {
 		s.layout, _ = partition.DecodeLayout(encoded) // the replica has just decoded it
 	}
@@ -88,4 +76,16 @@ func parseGroups(v resp.Value) (groups []admin.Group) {
 		})
 	}
 	return groups
+}
+
+// parseLeases reads the leases in the reply of _CENSUSLEASES. The result is nil if they are unknown.
+func parseLeases(v resp.Value) map[admin.Text]int64 {
+	if v.IsNull() {
+		return nil
+	}
+	leases := make(map[admin.Text]int64)
+	for pair := range slices.Chunk(v.Elems, 2) {
+		leases[admin.Text(pair[0].Str)] = pair[1].Int
+	}
+	return leases
 }

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/format/points"
 )
 
 const (
 	// TrendStep is the time between two points of a trend, and trendLength of them make an hour.
-	TrendStep   = interval
+	TrendStep   = 2 * interval
 	trendLength = 360
-	// MaxTrends bounds the streams and groups with a trend on one node, and TrendBytes is the most memory of one, with its names.
+	// MaxTrends bounds the streams, groups and queues with a trend on one node, and TrendBytes is the most memory of one, with its names.
 	MaxTrends  = 1000
 	TrendBytes = 7 << 10
 )
@@ -21,15 +22,19 @@ const (
 // TrendSeries are the series of a trend, in the order of a point. added and read count entries a second, and read is 0 for a stream.
 var TrendSeries = [...]string{"added", "read", "lag", "pending"}
 
+// QueueSeries are the same for a queue. added and taken count elements a second, and age is the wait of the oldest one in seconds.
+var QueueSeries = [...]string{"added", "taken", "depth", "age"}
+
 type point [len(TrendSeries)]float32
 
-// Subject is a stream, or one of its groups.
+// Subject is a stream, one of its groups, or a queue.
 type Subject struct {
 	Stream, Group admin.Text
 	OfGroup       bool // a group's name may be empty
+	OfQueue       bool // Stream is the stored name of a queue
 }
 
-// Trends keeps the last hour of the streams and groups of a node, for charts. A subject gets a trend when a
+// Trends keeps the last hour of the streams, groups and queues of a node, for charts. A subject gets a trend when a
 // number of it is above zero and there is room, or when somebody asks for it. It loses the trend after an hour without either.
 // All methods are safe for concurrent use.
 type Trends struct {
@@ -52,27 +57,50 @@ func NewTrends(bytes int) *Trends {
 	return &Trends{most: min(max(bytes/TrendBytes, 1), MaxTrends), of: map[Subject]*trend{}}
 }
 
-// Add adds a point to each trend, and is called every TrendStep. A subject that is not in tables gets zeros. So the
-// greatest points of all nodes make its trend, also when its shard has changed the leader.
+// Add adds a point to each trend, and is called every TrendStep. The point of a subject that is not in tables is unknown. So
+// the known points of all nodes make its trend, also when its shard has changed the leader.
 func (t *Trends) Add(tables map[uint32]*Table) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.of, func(_ Subject, tr *trend) bool { return t.steps-tr.needed > trendLength })
 	for _, table := range tables {
-		for name, s := range table.streams {
-			t.offer(Subject{Stream: name}, s.Rate > 0 || s.Lag > 0 || s.Pending > 0)
-		}
-		for key, g := range table.groups {
-			t.offer(Subject{key.Stream, key.Name, true}, g.rate > 0 || g.Lag != 0 || g.Pending > 0)
-		}
+		t.offerStreams(table)
+	}
+	for _, table := range tables {
+		t.offerQueues(table)
 	}
 	for subject, tr := range t.of {
 		p, _ := pointOf(tables, subject)
-		if tr.points[t.steps%trendLength] = p; p != (point{}) {
+		if tr.points[t.steps%trendLength] = p; slices.ContainsFunc(p[:], func(v float32) bool { return v > 0 }) {
 			tr.needed = t.steps
 		}
 	}
 	t.steps++
+}
+
+// offerStreams begins trends for the busy streams and groups of a table, while there is room.
+func (t *Trends) offerStreams(table *Table) {
+	for name, s := range table.streams {
+		if len(t.of) == t.most {
+			return
+		}
+		t.offer(Subject{Stream: name}, s.listed() && (s.added.rate > 0 || s.Lag > 0 || s.Pending > 0))
+		for i := range s.groups {
+			g := &s.groups[i]
+			t.offer(Subject{Stream: name, Group: g.Name, OfGroup: true}, g.passed.rate > 0 || g.Lag != 0 || g.Pending > 0)
+		}
+	}
+}
+
+// offerQueues is offerStreams for queues. They leave half of the room, because most sorted sets hold no jobs.
+func (t *Trends) offerQueues(table *Table) {
+	for name, q := range table.queues {
+		if len(t.of) > t.most/2 {
+			return
+		}
+		busy := q.in.rate > 0 || q.out.rate > 0 || !q.sorted && q.depth > 0
+		t.offer(Subject{Stream: name, OfQueue: true}, busy && q.listed() && !q.expires)
+	}
 }
 
 // offer begins a trend for a busy subject, if there is room.
@@ -82,26 +110,35 @@ func (t *Trends) offer(s Subject, busy bool) {
 	}
 }
 
+// known returns v as a number of a point.
+func known[N int64 | float64](v N) float32 {
+	if v < 0 {
+		return points.Unknown()
+	}
+	return float32(v)
+}
+
 // pointOf returns the present numbers of a subject, and reports whether tables have it.
-func pointOf(tables map[uint32]*Table, subject Subject) (point, bool) {
+func pointOf(tables map[uint32]*Table, subject Subject) (_ point, found bool) {
+	unknown := point{points.Unknown(), points.Unknown(), points.Unknown(), points.Unknown()}
 	for _, table := range tables {
-		var s admin.Stream // stays empty if the table had room for the group alone
-		row := table.streams[subject.Stream]
-		if row != nil {
-			s = row.Stream
+		if row := table.queues[subject.Stream]; row != nil && subject.OfQueue {
+			q := table.queue(row)
+			return point{known(q.InRate), known(q.OutRate), known(q.Depth), known(q.OldestMS) / 1e3}, true
 		}
-		if row != nil && !subject.OfGroup {
-			return point{float32(s.Rate), 0, float32(s.Lag), float32(s.Pending)}, true
-		}
-		if g := table.groups[GroupKey{subject.Stream, subject.Group}]; g != nil && subject.OfGroup {
-			lag := g.Lag
-			if lag == admin.UnknownLag {
-				lag = s.Entries
-			}
-			return point{float32(s.Rate), float32(g.rate), float32(lag), float32(g.Pending)}, true
+		s := table.streams[subject.Stream]
+		g := s.group(subject.Group)
+		switch {
+		case s == nil || !s.listed() || subject.OfQueue || subject.OfGroup && g == nil:
+		case s.Uncounted > 0:
+			return unknown, true
+		case subject.OfGroup:
+			return point{known(s.added.perSecond()), known(g.passed.perSecond()), known(s.lagOf(&g.Group)), known(g.Pending)}, true
+		default:
+			return point{known(s.added.perSecond()), 0, known(s.Lag), known(s.Pending)}, true
 		}
 	}
-	return point{}, false
+	return unknown, false
 }
 
 // Last returns the points of the last seconds by series, the oldest first. If tables have a subject without a trend, it gets
@@ -122,9 +159,12 @@ func (t *Trends) Last(tables map[uint32]*Table, s Subject, seconds int) map[stri
 	}
 	tr.asked, tr.needed = time.Now(), t.steps
 	n := min(max(seconds/int(TrendStep.Seconds()), 1), trendLength, t.steps-tr.first)
-	series := make(map[string][]float32)
+	series, names := make(map[string][]float32), TrendSeries
+	if s.OfQueue {
+		names = QueueSeries
+	}
 	for step := t.steps - n; step < t.steps; step++ {
-		for i, name := range TrendSeries {
+		for i, name := range names {
 			series[name] = append(series[name], tr.points[step%trendLength][i])
 		}
 	}

@@ -13,7 +13,7 @@ var tiers = [...]struct{ seconds, points int }{{1, 300}, {10, 360}, {120, 720}}
 // MaxSeconds is how far a Series reaches back.
 const MaxSeconds = 24 * 3600
 
-// Series takes a number each second. A coarser point is the mean of its seconds. The zero Series is empty.
+// Series takes a number each second. A coarser point is the mean of its seconds, and NaN if one of them is. The zero Series is empty.
 type Series struct {
 	mu      sync.Mutex
 	seconds int // values added; guarded by mu, as all below

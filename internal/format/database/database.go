@@ -51,6 +51,9 @@ func (n Number) Key(name []byte) []byte {
 	return slices.Concat(known[n].prefix, name)
 }
 
+// PrefixLen returns the number of bytes that Key puts before a name.
+func (n Number) PrefixLen() int { return len(known[n].prefix) }
+
 // Name is the inverse of Key. It returns a key of another database as it is. The result shares the memory of key.
 func (n Number) Name(key []byte) []byte {
 	if n == 0 {

@@ -2,18 +2,34 @@ package op
 
 // The commands of a node's census and of its mirrors.
 const (
-	NameCensus       = "_CENSUS"
-	NameCensusGroups = "_CENSUSGROUPS"
-	NameCensusParts  = "_CENSUSPARTS"
-	NameMirror       = "_MIRROR"
-	NameMirrorChange = "_MIRRORCHANGE"
-	NameMirrored     = "_MIRRORED"
-	NameMirrorPart   = "_MIRRORPART"
-	NameMirrors      = "_MIRRORS"
+	NameCensus        = "_CENSUS"
+	NameCensusAges    = "_CENSUSAGES"
+	NameCensusGroups  = "_CENSUSGROUPS"
+	NameCensusLeases  = "_CENSUSLEASES"
+	NameCensusParts   = "_CENSUSPARTS"
+	NameCensusStamps  = "_CENSUSSTAMPS"
+	NameCensusStreams = "_CENSUSSTREAMS"
+	NameMirror        = "_MIRROR"
+	NameMirrorChange  = "_MIRRORCHANGE"
+	NameMirrored      = "_MIRRORED"
+	NameMirrorPart    = "_MIRRORPART"
+	NameMirrors       = "_MIRRORS"
 )
 
-// Census reads a page of the streams of a shard. The first and the last cursor are 0.
-func Census(cursor int64) Command { return Command{[]byte(NameCensus), signed(cursor)} }
+// Census reads a page of the streams, lists and sorted sets of a shard. The first cursor is empty.
+func Census(cursor []byte) Command { return Command{[]byte(NameCensus), cursor} }
+
+// CensusStreams reads the rows of the first of some streams.
+func CensusStreams(keys []string) Command { return with(Command{[]byte(NameCensusStreams)}, keys) }
+
+// CensusAges reads how long the oldest elements of the first of some keys have waited.
+func CensusAges(keys []string) Command { return with(Command{[]byte(NameCensusAges)}, keys) }
+
+// CensusLeases reads the number of a shard's keys, and its leases.
+func CensusLeases() Command { return Command{[]byte(NameCensusLeases)} }
+
+// CensusStamps reads the counters of a shard that move when its partitions change.
+func CensusStamps() Command { return Command{[]byte(NameCensusStamps)} }
 
 // CensusGroups reads some groups of a stream, from a name on.
 func CensusGroups(key, from string) Command {

@@ -89,6 +89,9 @@ func Name(root []byte, p int, salt uint32) []byte {
 	return append(b, root...)
 }
 
+// RootOf returns the name of the stream that a partition belongs to.
+func RootOf(partition []byte) []byte { return partition[bytes.IndexByte(partition, '}')+1:] }
+
 // ParseName takes apart a name that [Name] could have made. An ordinary stream may have such a name too.
 func ParseName(name []byte) (root []byte, p int, ok bool) {
 	rest, ok := bytes.CutPrefix(name, []byte("{p"))

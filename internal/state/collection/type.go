@@ -38,7 +38,8 @@ var SortedSet = dataType(keyspace.DataType{
 		&zadd, &zcard, &zcount, &zincrby, &zmscore, &zpopmax, &zpopmin, &zrange, &zrangebylex, &zrangebyscore, &zrank, &zrem,
 		&zremRanks, &zremScores, &zremrangebyrank, &zremrangebyscore, &zrevrange, &zrevrangebylex, &zrevrangebyscore, &zrevrank, &zscan, &zscore,
 	},
-	Kinds: string([]byte{kindMember, kindScore}),
+	Counted: true,
+	Kinds:   string([]byte{kindMember, kindScore}),
 }, func(v *rdb.Value) bool { return v.ZSet != nil })
 
 // dataType completes t with the parts that all three types share. holds reports whether a payload of RESTORE is of this type.

@@ -20,6 +20,7 @@ var Commands = []*keyspace.Command{
 	&expire, &expireat, &expiretime, &persist, &pexpire, &pexpireat, &pexpiretime, &pttl, &ttl,
 	&publish, &spublish, &countedPublish, &countedSpublish,
 	&DBSize, &expireCmd, &keysCmd, &keyspaceCmd, &modifiedCmd, &randomKey, &slotCount, &slotNames, &watched,
+	&census, &censusAges, &censusStamps,
 }
 
 // DEL key [key …]: deletes keys and answers the number of those that existed.

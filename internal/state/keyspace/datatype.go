@@ -28,6 +28,8 @@ type DataType struct {
 	Name string
 	// Commands are the commands on values of the type.
 	Commands []*Command
+	// Counted says that the census shows keys of the type. Their values implement [Counted].
+	Counted bool
 
 	// Kinds has a byte for each kind of record that a value may have (layout.go). The dump tool prints a record
 	// without knowing its key, so the kinds must differ from those of other types. Digits are free; a test of package state checks that.

@@ -29,6 +29,9 @@ type Key struct {
 	// Prefix begins the keys of all records of the value, and contains Number (layout.go). It is nil before [Tx.Register].
 	Prefix []byte
 
+	// Arrived counts the elements that a list or a sorted set has got since the census was last told. It is not stored.
+	Arrived uint32
+
 	Type Type
 	// Partitioned says that the key is one of several that clients see as one, so commands on it need a check of their route.
 	Partitioned bool

@@ -60,6 +60,14 @@ func appendMetaKey(dst, name []byte) []byte {
 // MetaKey returns the key of the record with the metadata of the key name.
 func MetaKey(name []byte) []byte { return appendMetaKey(make([]byte, 0, 4+len(name)), name) }
 
+// ParseMetaKey returns the name in the key of a record with metadata. ok is false for any other record.
+func ParseMetaKey(key []byte) (name []byte, ok bool) {
+	if len(key) < metaPrefixLen || binary.BigEndian.Uint16(key[2:]) > MaxKeyLen {
+		return nil, false
+	}
+	return key[metaPrefixLen:], true
+}
+
 // TooShort reports whether no record has so short a key. Only the metadata of the empty name has nothing after n.
 func TooShort(key []byte) bool {
 	return len(key) <= metaPrefixLen && string(key) != string(MetaKey(nil))

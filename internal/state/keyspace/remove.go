@@ -90,6 +90,7 @@ func (tx *Tx) RemoveAll(keepLedgers bool) error {
 		k.Gone, k.dirty = true, true // as in Remove
 	}
 	clear(s.cached)
+	s.Changes.Lose()
 	leased := s.Sys.Leases.Count > 0
 	s.Sys.clearCounts()
 	s.Sys.Dirty = true

@@ -120,8 +120,11 @@ func (tx *Tx) Home(name []byte) uint16 { return kv.SectionSlot(tx.FirstSlot, kv.
 // SectionOf returns the section of a name. Only a write may call it. After a change it calls ChangeSection.
 func (tx *Tx) SectionOf(name []byte) (*Section, error) { return tx.Section(tx.Home(name)) }
 
-// Section returns the section whose system keys stand under slot.
+// Section returns the section whose system keys stand under slot. A read gets a copy.
 func (tx *Tx) Section(slot uint16) (*Section, error) {
+	if tx.Store == nil {
+		return loadSection(tx.KV, slot)
+	}
 	s := tx.Store.sections[slot]
 	if s == nil {
 		var err error

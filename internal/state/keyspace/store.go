@@ -5,6 +5,7 @@ import (
 	"iter"
 	"maps"
 
+	"millrace/internal/format/changes"
 	"millrace/kv"
 )
 
@@ -33,6 +34,8 @@ type Store struct {
 	Removed []KeyRange
 	// Published holds the messages of PUBLISH that the shard has not taken yet, in the format of package feed.
 	Published []byte
+	// Changes holds the keys that the batch has written or removed, for the census.
+	Changes changes.Batch
 	// JobEvents is nil if they are not counted.
 	JobEvents *JobEvents
 	// LargeCall is shared by the shards of a node, or nil. A call holds it while it takes much memory, so that several such calls
@@ -89,6 +92,9 @@ func (s *Store) FlushKeys(b kv.Batch) (err error) {
 		k.queued = false
 		if s.flushBuf, err = k.flush(b, s.flushBuf); err != nil {
 			return err
+		}
+		if !k.Gone {
+			s.noteChange(k, false)
 		}
 	}
 	clear(s.dirty)
@@ -182,16 +188,18 @@ type Savepoint struct {
 	touchedAll bool
 	removed    []KeyRange
 	published  int // bytes of Store.Published
+	changes    int // length of Store.Changes
 }
 
 // Save returns the present state of b. The caller has flushed all changed keys into it.
 func (s *Store) Save(b kv.Batch) Savepoint {
-	return Savepoint{b.Mark(), s.touched, s.touchedAll, s.Removed, len(s.Published)}
+	return Savepoint{b.Mark(), s.touched, s.touchedAll, s.Removed, len(s.Published), s.Changes.Len()}
 }
 
 // Undo takes b back to p. The caller has called Reset, because the caches hold what the call has changed.
 func (s *Store) Undo(b kv.Batch, p Savepoint) error {
 	s.touched, s.touchedAll, s.Removed = p.touched, p.touchedAll, p.removed
 	s.Published = s.Published[:p.published]
+	s.Changes.Undo(p.changes)
 	return b.Undo(p.mark)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"millrace/internal/format/changes"
 	"millrace/internal/format/database"
 	"millrace/kv"
 	"millrace/resp"
@@ -41,6 +42,7 @@ type Tx struct {
 
 	Seen    map[string]*Key // the keys that a read has decoded; nil before the first
 	Lookups *Lookups        // counts the keys that a read looks up; nil: they are not counted
+	Changes *changes.Log    // of the replica, in a read; may be nil
 	Draws   *atomic.Uint64  // counts the random choices of all reads, so that they differ; nil in a write
 	Drawn   uint64          // random choices of the call
 
@@ -200,13 +202,14 @@ func (tx *Tx) addName(k *Key) error {
 // dropName removes the name of k with its deadline, but not the records of the value.
 func (tx *Tx) dropName(k *Key) error {
 	sec, err := tx.SectionOf(k.Name)
+	s := tx.Store
+	s.noteChange(k, true) // while k still has its deadline
 	if err == nil {
 		err = FirstError(tx.dropDeadline(k), tx.Observer.KeyDropping(k))
 	}
 	if err != nil {
 		return err
 	}
-	s := tx.Store
 	tx.Changed = true
 	tx.namesDropped++
 	delete(s.cached, string(k.Name))

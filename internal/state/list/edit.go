@@ -153,7 +153,7 @@ func (l access) insert(s shift, value []byte) error {
 	if err != nil {
 		return err
 	}
-	freed.value = value
+	freed.value, freed.pushedMS = value, pushTime(l.tx)
 	changed = append(changed, freed)
 	for i := range changed {
 		if err := l.put(&changed[i]); err != nil {
@@ -164,6 +164,7 @@ func (l access) insert(s shift, value []byte) error {
 		l.endAt(s.toward, &outermost)
 	}
 	l.Length++
+	l.Arrived++
 	return l.changed()
 }
 
@@ -174,7 +175,7 @@ func (l access) move(s shift, free element) (element, error) {
 		return free, nil
 	}
 	err := l.iterate(s.edge, s.toward.opposite(), func(e *element, _ bool) (bool, error) {
-		free.value = e.value
+		free.value, free.pushedMS = e.value, e.pushedMS
 		err := l.put(&free)
 		free, s.count = element{position: e.position}, s.count-1
 		return s.count > 0, err

@@ -137,7 +137,7 @@ func (l access) push(end End, elements ...[]byte) error {
 		if err := l.tx.Step(1 + len(value)/keyspace.WriteUnit); err != nil {
 			return err
 		}
-		e := element{value: value}
+		e := element{value: value, pushedMS: pushTime(l.tx)}
 		if l.Length == 0 {
 			l.ends, l.outer, l.gapped = [2]int64{}, [2]int64{}, [2]int64{}
 		} else {
@@ -151,6 +151,7 @@ func (l access) push(end End, elements ...[]byte) error {
 		}
 		l.endAt(end, &e)
 		l.Length++
+		l.Arrived++
 	}
 	l.tx.TouchKey(&l.Key)
 	return l.changed()

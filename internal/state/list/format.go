@@ -18,6 +18,8 @@ import (
 //	|              |      | u8 = 1  | uvarint  | uvarint   |                |         |
 //	+--------------+      +---------+----------+-----------+----------------+---------+
 //
+// From feature level 4 on, a new element has version 2, and the time of its push as a uvarint after the gaps.
+//
 // LREM moves no element, so it leaves a gap. Both neighbours note the width of the gap, and a walk seeks across it
 // instead of stepping over its tombstones. For example, after RPUSH k a b c d, LREM k 1 b and LREM k 1 c:
 //
@@ -108,12 +110,16 @@ func (m *meta) narrow() {
 	m.gapped = [2]int64{max(m.gapped[Left], first), min(m.gapped[Right], last)}
 }
 
-const elementVersion = 1
+const (
+	elementVersion = 1
+	timedVersion   = 2
+)
 
 // element is an element of a list as it is stored.
 type element struct {
 	position int64
 	gaps     [2]int64 // the unused positions on each side, by End
+	pushedMS int64    // in milliseconds since the Unix epoch; zero if unknown
 	value    []byte
 }
 
@@ -123,18 +129,28 @@ func (e *element) neighbour(toward End) int64 {
 }
 
 func (e *element) append(b []byte) []byte {
+	at := len(b)
 	b = binary.AppendUvarint(binary.AppendUvarint(append(b, elementVersion), uint64(e.gaps[Left])), uint64(e.gaps[Right]))
+	if e.pushedMS != 0 {
+		b[at] = timedVersion
+		b = binary.AppendUvarint(b, uint64(e.pushedMS))
+	}
 	return wire.AppendBytes(b, e.value)
 }
 
 // decodeElement reads the record at a position. The value shares memory with it.
 func decodeElement(position int64, record []byte) (element, error) {
 	r := keyspace.NewReader(record)
-	version, left, right, value := r.U8(), r.Uvarint(), r.Uvarint(), r.Bytes()
-	if !r.Done() || version != elementVersion || max(left, right) > math.MaxInt64 {
+	version, left, right := r.U8(), r.Uvarint(), r.Uvarint()
+	var pushedMS uint64
+	if version == timedVersion {
+		pushedMS = r.Uvarint()
+	}
+	value, known := r.Bytes(), version == elementVersion || pushedMS != 0
+	if !r.Done() || !known || max(left, right, pushedMS) > math.MaxInt64 {
 		return element{}, fmt.Errorf("stream: the element of a list at %d cannot be decoded", position)
 	}
-	return element{position, [2]int64{int64(left), int64(right)}, value}, nil
+	return element{position, [2]int64{int64(left), int64(right)}, int64(pushedMS), value}, nil
 }
 
 const positionBytes = 8
@@ -160,5 +176,8 @@ func printKey(_ byte, at string, rest []byte) (string, bool) {
 // printElement describes the record of an element for the dump tool.
 func printElement(_ byte, _, record []byte) (string, error) {
 	e, err := decodeElement(0, record)
+	if e.pushedMS != 0 {
+		return fmt.Sprintf("gaps=%v pushedMS=%d %q", e.gaps, e.pushedMS, e.value), err
+	}
 	return fmt.Sprintf("gaps=%v %q", e.gaps, e.value), err
 }

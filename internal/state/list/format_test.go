@@ -22,6 +22,8 @@ func TestElementBytes(t *testing.T) {
 	e := element{position: -1, gaps: [2]int64{0, 300}, value: []byte("a")}
 	decode := func(b []byte) (element, error) { return decodeElement(e.position, b) }
 	checkBytes(t, e, e.append(nil), "0100ac020161", 0, decode)
+	e.pushedMS = 1000
+	checkBytes(t, e, e.append(nil), "0200ac02e8070161", 0, decode)
 }
 
 // checkBytes checks that b, the encoding of v, is wantHex and decodes to v. It also checks that decode refuses each prefix of b,

@@ -17,6 +17,7 @@ var Type = keyspace.DataType{
 	Commands: []*keyspace.Command{
 		&lindex, &linsert, &llen, &lmove, &lpop, &lpos, &lpush, &lpushx, &lrange, &lrem, &lset, &ltrim, &rpop, &rpoplpush, &rpush, &rpushx,
 	},
+	Counted:     true,
 	Kinds:       string(kindElement),
 	Decode:      decodeMeta,
 	PrintKey:    printKey,
@@ -136,7 +137,7 @@ func restore(tx *keyspace.Tx, key []byte, v *rdb.Value, expireAtMS int64) error 
 		return err
 	}
 	for i, value := range v.List {
-		if err := newAccess(tx, m).put(&element{position: int64(i), value: value}); err != nil {
+		if err := newAccess(tx, m).put(&element{position: int64(i), value: value, pushedMS: pushTime(tx)}); err != nil {
 			return err
 		}
 	}

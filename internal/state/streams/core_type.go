@@ -11,6 +11,7 @@ var Type = keyspace.DataType{
 	Number:   keyspace.TypeStream,
 	Name:     "stream",
 	Commands: commands,
+	Counted:  true,
 	Kinds: string([]byte{
 		kindEntry, kindHoles, kindGaps, kindChunk, kindEnd, kindNewest, kindLayout, kindScheduled, kindRepeating,
 		kindGroup, kindName, kindConsumer, kindPending, kindOwned, kindDue, kindOrder, kindRetry,
@@ -46,7 +47,7 @@ var commands = []*keyspace.Command{
 	// mirrors
 	&mirrorCmd, &mirrorsCmd, &mirrored, &mirrorPart, &mirrorChange, &headCmd, &headsCmd, &entriesCmd, &cutsCmd, &countsCmd,
 	// census
-	&census, &censusGroups, &censusParts,
+	&censusStreams, &censusGroups, &censusParts,
 }
 
 // The methods below make Head a keyspace.Value, with AppendMeta and PrintMeta.

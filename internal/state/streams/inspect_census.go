@@ -8,6 +8,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/changes"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -15,7 +16,7 @@ import (
 // The census asks a shard for its streams and groups in steps; see package node/census. The rows are arrays:
 //
 //	stream: name, entries, bytes, added, time of the last ID, number of groups, [group …], scheduled entries,
-//	        and of a root its layout, or with cold entries null and their bytes
+//	        and of a root its layout, or with cold entries null, their bytes, their number and their segments
 //	group:  name, last delivered ID, consumers, lag or -1, pending, idle ms of the first pending entry, dead letters ever made,
 //	        the name of their stream or "", entries in that stream, and if the group is ordered or in a partition:
 //	        its ORDERED field or "", parked entries, 1 if it waits for its parent, hashes of its consumers
@@ -30,15 +31,14 @@ const (
 	censusReleased = 1000
 )
 
-// _CENSUS cursor: the next cursor or 0, the number of names that were looked at, the streams among them, and the
-// entries and the pending entries of the partitions that were passed. If any of both have cold entries, their number,
-// bytes and segments follow. A stream may lack some of its groups. A partition has no row, and is not counted as a name.
-var census = keyspace.Command{
+// _CENSUSSTREAMS key [key …]: the rows of the first of these streams. A row may lack some of its groups. A
+// partition has the number of its pending entries in place of its groups. A key that is no stream has null.
+var censusStreams = keyspace.Command{
 	Command: command.Command{
-		Name: "_census", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Describes some streams of one shard.",
+		Name: "_censusstreams", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Four,
+		Summary: "Describes some streams with their groups.",
 	},
-	Run: withTx(runCensus),
+	Run: withTx(runCensusStreams),
 }
 
 // _CENSUSGROUPS key from: some groups of a stream whose names are not below from.
@@ -66,68 +66,71 @@ type censusWalk struct {
 
 func (c *censusWalk) read(name []byte) { c.work += 1 + len(name)/256 }
 
-func runCensus(tx *Tx, argv [][]byte) (resp.Value, error) {
-	from, ok := keyspace.ParseUnsigned(argv[1])
-	if !ok {
-		return keyspace.ErrCursor, nil
-	}
-	var (
-		c          = censusWalk{tx: tx}
-		rows       []resp.Value
-		names      int64
-		next, last keyspace.Place
-		entries    uint64 // of partitions, as pending
-		pending    uint64
-		inBucket   tierHead // only its counts
-	)
-	err := tx.EachKey(keyspace.Place(from), func(p keyspace.Place, name []byte) (bool, error) {
-		if c.work >= censusStep && p != last {
-			next = p
-			return false, nil
-		}
-		last = p
-		h, err := c.stream(name)
-		if h != nil && h.hasCold() {
-			inBucket.entries += h.tier.entries
-			inBucket.bytes += h.tier.bytes
-			inBucket.segments += h.tier.segments
-		}
-		if err == nil && h.isPartition() {
-			n, err := c.pendingIn(h)
-			entries, pending = entries+h.Length, pending+n
-			return true, err
-		}
-		if names++; err != nil || h == nil {
-			return true, err
-		}
-		groups, err := c.groups(h, nil)
-		row := censusRow(h, groups)
-		if err == nil && h.isRoot() {
-			l, err := tx.layout(h)
-			if err != nil {
-				return false, err
-			}
-			row.Elems = append(row.Elems, resp.Bulk(l.Append(nil)))
+func runCensusStreams(tx *Tx, argv [][]byte) (resp.Value, error) {
+	c := censusWalk{tx: tx}
+	var rows []resp.Value
+	for len(rows) < len(argv)-1 && c.work < censusStep {
+		row, err := c.row(argv[1+len(rows)])
+		if err != nil {
+			return resp.Value{}, err
 		}
 		rows = append(rows, row)
-		return true, err
-	})
-	reply := resp.Array(resp.Int(int64(next)), resp.Int(names), resp.Array(rows...), countValue(entries), countValue(pending))
-	if inBucket.segments > 0 {
-		reply.Elems = append(reply.Elems, countValue(inBucket.entries), countValue(inBucket.bytes), countValue(inBucket.segments))
 	}
-	return reply, err
+	return resp.Array(rows...), nil
+}
+
+// row returns an element of the reply of _CENSUSSTREAMS.
+func (c *censusWalk) row(name []byte) (resp.Value, error) {
+	h, err := c.stream(name)
+	if err != nil || h == nil {
+		return resp.Null(), err
+	}
+	if h.isPartition() {
+		n, err := c.pendingIn(h)
+		return censusRow(h, countValue(n)), err
+	}
+	groups, err := c.groups(h, nil)
+	row := censusRow(h, groups)
+	if err != nil || !h.isRoot() {
+		return row, err
+	}
+	l, err := c.tx.layout(h)
+	if err != nil {
+		return row, err
+	}
+	row.Elems = append(row.Elems, resp.Bulk(l.Append(nil)))
+	return row, nil
+}
+
+// Describe implements keyspace.Counted.
+func (h *Head) Describe(out *changes.Key) {
+	switch {
+	case h.isRoot():
+		out.Kind = changes.Root
+	case h.isPartition():
+		out.Kind = changes.Partition
+	default:
+		out.Kind = changes.Stream
+	}
+	out.Bytes, out.Added, out.LastMS, out.Groups, out.Scheduled = h.estimatedBytes(), h.Added, h.Last.MS, h.GroupCount, h.sched.count
+	if h.hasCold() {
+		out.ColdEntries, out.ColdBytes, out.ColdSegments = h.tier.entries, h.tier.bytes, h.tier.segments
+	}
+}
+
+// estimatedBytes returns about the size of all entries of h.
+func (h *Head) estimatedBytes() uint64 {
+	if h.hasCold() && h.measured() { // the newest entries say little about years of them
+		return h.policy.sizes.bytes
+	}
+	return h.Tail.Bytes / max(h.Tail.Total, 1) * h.Length
 }
 
 func censusRow(h *Head, groups resp.Value) resp.Value {
-	bytes := h.Tail.Bytes / max(h.Tail.Total, 1) * h.Length
-	if h.hasCold() && h.measured() { // the newest entries say little about years of them
-		bytes = h.policy.sizes.bytes
-	}
-	row := resp.Array(resp.BulkString(string(h.Name)), countValue(h.Length), countValue(bytes),
+	row := resp.Array(resp.BulkString(string(h.Name)), countValue(h.Length), countValue(h.estimatedBytes()),
 		countValue(h.Added), countValue(h.Last.MS), countValue(h.GroupCount), groups, countValue(h.sched.count))
 	if h.hasCold() {
-		row.Elems = append(row.Elems, resp.Null(), countValue(h.tier.bytes))
+		row.Elems = append(row.Elems, resp.Null(), countValue(h.tier.bytes), countValue(h.tier.entries), countValue(h.tier.segments))
 	}
 	return row
 }
@@ -183,14 +186,7 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	idleMS := int64(0)
-	err = c.tx.eachPending(h, g, ID{}, MaxID, func(_ ID, p pendingEntry) (bool, error) {
-		c.work++
-		if p.cid != 0 { // a released entry has no time of delivery
-			idleMS = max(c.tx.NowMS-p.deliveredMS(), 1)
-		}
-		return idleMS == 0 && c.work < censusStep+censusReleased, nil
-	})
+	idleMS, err := c.idleMS(h, g)
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -211,6 +207,21 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 	hashes, err := c.consumerHashes(h, g)
 	row.Elems = append(row.Elems, resp.BulkString(string(g.orderedBy())), countValue(g.parked()), resp.Int(waits), resp.Bulk(hashes))
 	return row, err
+}
+
+// idleMS returns the time since the first pending entry of g was last delivered, or 0 without one.
+func (c *censusWalk) idleMS(h *Head, g *group) (ms int64, err error) {
+	if g.pending == 0 {
+		return 0, nil
+	}
+	err = c.tx.eachPending(h, g, ID{}, MaxID, func(_ ID, p pendingEntry) (bool, error) {
+		c.work++
+		if p.cid != 0 { // a released entry has no time of delivery
+			ms = max(c.tx.NowMS-p.deliveredMS(), 1)
+		}
+		return ms == 0 && c.work < censusStep+censusReleased, nil
+	})
+	return ms, err
 }
 
 // depth returns the length of a group's stream of dead letters, which is in the group's own slot. dead is empty if there is none.

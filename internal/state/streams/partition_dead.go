@@ -35,7 +35,7 @@ func (h *Head) rootName() []byte {
 	if !h.isPartition() {
 		return h.Name
 	}
-	return h.Name[bytes.IndexByte(h.Name, '}')+1:]
+	return partition.RootOf(h.Name)
 }
 
 // beside returns the key at which h finds the stream with a name: for a partition, that with the same tag.

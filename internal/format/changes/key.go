@@ -1,0 +1,73 @@
+package changes
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"millrace/internal/base/wire"
+)
+
+// Kind says what the census makes of a key.
+type Kind uint8
+
+// The kinds of keys. Keys of the kind None, such as strings, are not logged.
+const (
+	None Kind = iota
+	Stream
+	Root // of a partitioned stream
+	Partition
+	List
+	SortedSet
+)
+
+// Key has the figures that the metadata of a key tells.
+type Key struct {
+	Kind    Kind
+	Gone    bool // the key was removed; the other figures are its last ones
+	Expires bool
+	Length  uint64
+	// Arrived counts the elements that were added to a list or a sorted set since the last Take.
+	Arrived uint64
+
+	// The other figures are those of streams; see admin.Stream and admin.Cold.
+	Bytes, Added, LastMS, Groups, Scheduled uint64
+	ColdEntries, ColdBytes, ColdSegments    uint64
+}
+
+func (k *Key) numbers() [9]*uint64 {
+	return [...]*uint64{&k.Length, &k.Bytes, &k.Added, &k.LastMS, &k.Groups, &k.Scheduled, &k.ColdEntries, &k.ColdBytes, &k.ColdSegments}
+}
+
+// Append appends a key that exists, for the reply of _CENSUS. These bytes never leave their node.
+//
+//	+--------------------------+---------+------------+---------------------------+
+//	| name: length uvarint, nB | kind u8 | expires u8 | numbers, each a uvarint   |
+//	+--------------------------+---------+------------+---------------------------+
+func (k *Key) Append(b, name []byte) []byte {
+	expires := byte(0)
+	if k.Expires {
+		expires = 1
+	}
+	b = append(wire.AppendBytes(b, name), byte(k.Kind), expires)
+	for _, n := range k.numbers() {
+		b = binary.AppendUvarint(b, *n)
+	}
+	return b
+}
+
+// Decode reads the results of some calls of Append.
+func Decode(b []byte) (map[string]*Key, error) {
+	keys := make(map[string]*Key)
+	for r := (wire.Reader{Rest: b}); len(r.Rest) > 0; {
+		name := r.Bytes()
+		k := &Key{Kind: Kind(r.U8()), Expires: r.U8() == 1}
+		for _, n := range k.numbers() {
+			*n = r.Uvarint()
+		}
+		if r.Bad {
+			return nil, errors.New("a page of the census cannot be decoded")
+		}
+		keys[string(name)] = k
+	}
+	return keys, nil
+}

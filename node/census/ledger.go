@@ -1,0 +1,278 @@
+package census
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"millrace/admin"
+	"millrace/internal/format/changes"
+)
+
+const (
+	// sampleStep is the time between two samples of the rates and trends. It spans two counts, which may come a little early.
+	sampleStep = 2*interval - time.Second
+	// rowBytes is about the memory of a row and its place in two maps, without names and trend.
+	rowBytes = 320
+	// maxName bounds the names of a listed row, in bytes. One client with longer ones must not make lists slow or large for all.
+	maxName = 1024
+	// maxUnread bounds the streams that wait for a read. Beyond it, the counter starts anew.
+	maxUnread = 1 << 17
+)
+
+// ledger holds the rows of one shard between its tables. It reads nothing itself. One counter owns it.
+type ledger struct {
+	shard                   uint32
+	streams                 map[admin.Text]*streamRow
+	queues                  map[admin.Text]*queueRow
+	roots                   map[admin.Text]struct{} // of the rows with a layout
+	streamBytes, queueBytes int
+
+	unread     map[admin.Text]struct{} // streams whose groups have to be read
+	touched    map[admin.Text]struct{} // streams that have changed, and to which groups send dead letters
+	agesUnread bool                    // false if no queueRow is unread
+
+	leases  map[admin.Text]int64 // nil if unknown
+	workers map[string]int
+
+	// Once rows were dropped for lack of memory, the rows of that kind no longer add up to the totals. Those come from
+	// the last walk then, and each change of that kind calls for another walk.
+	streamsDropped, queuesDropped bool
+	walked                        Totals
+	needsWalk                     bool
+	drops                         int // times that rows were dropped
+
+	last    *Table // nil before the first
+	changed bool   // whether the rows differ from those of last
+	sampled time.Time
+}
+
+func newLedger(shard uint32) *ledger {
+	return &ledger{
+		shard: shard, streams: map[admin.Text]*streamRow{}, queues: map[admin.Text]*queueRow{},
+		roots: map[admin.Text]struct{}{}, unread: map[admin.Text]struct{}{}, touched: map[admin.Text]struct{}{},
+	}
+}
+
+// size returns about the number of rows.
+func (l *ledger) size() int { return (l.streamBytes + l.queueBytes) / rowBytes }
+
+func isQueue(k *changes.Key) bool { return k.Kind == changes.List || k.Kind == changes.SortedSet }
+
+// needsRead reports whether the metadata of a stream tell too little for its row.
+func needsRead(k *changes.Key) bool { return k.Groups > 0 || k.Kind == changes.Root }
+
+// change takes the newest figures of a key that has changed. The key may have had another type before.
+func (l *ledger) change(name admin.Text, k *changes.Key) {
+	if l.last != nil && l.last.senders[name] > 0 {
+		l.touched[name] = struct{}{}
+	}
+	if isQueue(k) {
+		l.dropStream(name)
+		l.changeQueue(name, k)
+		return
+	}
+	l.dropQueue(name)
+	l.needsWalk = l.needsWalk || l.streamsDropped
+	switch {
+	case k.Gone:
+		l.dropStream(name)
+	case needsRead(k):
+		l.unread[name] = struct{}{}
+	default:
+		l.putStream(newStreamRow(name, k))
+	}
+}
+
+func (l *ledger) changeQueue(name admin.Text, k *changes.Key) {
+	q, old := newQueueRow(name, k), l.queues[name]
+	l.needsWalk = l.needsWalk || l.queuesDropped && (old == nil || k.Gone)
+	switch {
+	case old != nil:
+		q.continueFrom(old, int64(k.Arrived))
+	case l.last != nil && !l.queuesDropped: // so there was no such key
+		q.continueFrom(&queueRow{in: meter{based: true}, out: meter{based: true}}, int64(k.Arrived))
+	}
+	if k.Gone && k.Expires {
+		l.dropQueue(name)
+		return
+	}
+	l.putQueue(q)
+}
+
+// discover takes a key of a walk. It adds the key to sums, unless it reports that the key has to be read first. It leaves an
+// existing row alone, because the feed keeps that up to date.
+func (l *ledger) discover(name admin.Text, k *changes.Key, sums *Totals) (unread bool) {
+	switch {
+	case isQueue(k):
+		if sums.Queues++; l.queues[name] == nil {
+			l.putQueue(newQueueRow(name, k))
+		}
+	case l.streams[name] != nil:
+		sums.addStream(l.streams[name])
+	case needsRead(k):
+		return true
+	default:
+		s := newStreamRow(name, k)
+		sums.addStream(s)
+		l.putStream(s)
+	}
+	return false
+}
+
+// markSenders marks the streams as unread whose groups send dead letters to a stream that has changed, because their rows have its length.
+func (l *ledger) markSenders() {
+	if len(l.touched) == 0 {
+		return
+	}
+	touched := func(name admin.Text) bool {
+		_, ok := l.touched[name]
+		return ok
+	}
+	for name, s := range l.streams {
+		if slices.ContainsFunc(s.deadStreams(), touched) {
+			l.unread[name] = struct{}{}
+		}
+	}
+	clear(l.touched)
+}
+
+// putStream replaces the row of a stream with s, which continues its rates and trends.
+func (l *ledger) putStream(s *streamRow) {
+	s.continueFrom(l.streams[s.Name])
+	l.dropStream(s.Name)
+	l.streams[s.Name], l.streamBytes, l.changed = s, l.streamBytes+s.bytes(), true
+	if s.layout != nil {
+		l.roots[s.Name] = struct{}{}
+	}
+}
+
+func (l *ledger) dropStream(name admin.Text) {
+	delete(l.unread, name)
+	if s := l.streams[name]; s != nil {
+		delete(l.streams, name)
+		delete(l.roots, name)
+		l.streamBytes, l.changed = l.streamBytes-s.bytes(), true
+	}
+}
+
+func (l *ledger) putQueue(q *queueRow) {
+	if old := l.queues[q.key]; old != nil {
+		l.queueBytes -= old.bytes()
+	}
+	l.queues[q.key], l.queueBytes, l.changed = q, l.queueBytes+q.bytes(), true
+	l.agesUnread = l.agesUnread || q.unread
+}
+
+func (l *ledger) dropQueue(name admin.Text) {
+	if q := l.queues[name]; q != nil {
+		delete(l.queues, name)
+		l.queueBytes, l.changed = l.queueBytes-q.bytes(), true
+	}
+}
+
+// fit drops the quietest rows of the kind that takes more memory, until all have at most so many bytes.
+func (l *ledger) fit(bytes int) {
+	for l.streamBytes+l.queueBytes > bytes {
+		if l.queueBytes > l.streamBytes {
+			l.noteDrop(&l.queuesDropped)
+			dropQuarter(l.queues, compareQueues, l.dropQueue)
+			continue
+		}
+		l.noteDrop(&l.streamsDropped)
+		dropQuarter(l.streams, compareStreams, func(name admin.Text) {
+			_, unread := l.unread[name]
+			if l.dropStream(name); unread {
+				l.unread[name] = struct{}{}
+			}
+		})
+	}
+}
+
+// noteDrop sets one of the flags for dropped rows. The totals of the last table stand in until a walk has ended.
+func (l *ledger) noteDrop(dropped *bool) {
+	if !*dropped && l.last != nil {
+		l.walked, l.needsWalk = l.last.Totals, true
+	}
+	*dropped = true
+	l.drops++
+}
+
+// noteWalk takes the sums of a walk that has ended. whole says that no row was dropped meanwhile, so that all keys have one again.
+func (l *ledger) noteWalk(sums Totals, whole bool) {
+	if l.walked, l.changed = sums, true; whole {
+		l.streamsDropped, l.queuesDropped, l.needsWalk = false, false, false
+	}
+}
+
+// dropQuarter drops about the least quarter of some rows, and at least one. It finds their bound in a sample, which the
+// order of a map makes random.
+func dropQuarter[R any](rows map[admin.Text]*R, compare func(x, y *R) int, drop func(admin.Text)) {
+	const sampled = 256
+	var sample []*R
+	for _, row := range rows {
+		if sample = append(sample, row); len(sample) == sampled {
+			break
+		}
+	}
+	slices.SortFunc(sample, compare)
+	bound, left := sample[len(sample)/4], len(rows)/4+1
+	for name, row := range rows {
+		if left > 0 && compare(row, bound) <= 0 {
+			drop(name)
+			left--
+		}
+	}
+}
+
+// sample moves the rates and trends on, and drops the rows of queues that are no longer in use.
+func (l *ledger) sample(now time.Time) {
+	seconds := now.Sub(l.sampled).Seconds()
+	l.sampled = now
+	for name, s := range l.streams {
+		if s.moves() {
+			next := s.sample(seconds)
+			l.streams[name], l.streamBytes, l.changed = next, l.streamBytes+next.bytes()-s.bytes(), true
+		}
+	}
+	for name, q := range l.queues {
+		workers := l.workers[string(name)]
+		switch {
+		case q.lapsed(now, workers):
+			l.dropQueue(name)
+		case q.depth == 0 && workers > 0 && now.Sub(q.used) > linger/2:
+			q = q.sample(seconds)
+			q.used = now
+			l.putQueue(q)
+		case q.moves():
+			l.putQueue(q.sample(seconds))
+		}
+	}
+}
+
+// publish returns the table of a count that began at a time. It shares the rows of the last one if none has changed.
+func (l *ledger) publish(began time.Time, names int64) *Table {
+	if began.Sub(l.sampled) >= sampleStep {
+		l.sample(began)
+	}
+	t := &Table{shard: l.shard}
+	if l.changed || l.last == nil {
+		t.streams, t.queues = maps.Clone(l.streams), maps.Clone(l.queues)
+		t.sumRows(began)
+	} else {
+		*t = *l.last
+		t.OldestPendingMS = aged(t.OldestPendingMS, t.At, began)
+	}
+	t.At, t.SummedAt, t.Names, t.leases, t.workers = began, began, names, l.leases, l.workers
+	if l.queuesDropped {
+		t.Queues = max(t.Queues, l.walked.Queues)
+	}
+	if w := &l.walked; l.streamsDropped {
+		t.Streams, t.Groups, t.Entries, t.Pending, t.Cold = w.Streams, w.Groups, w.Entries, w.Pending, w.Cold
+	}
+	if l.streamsDropped || l.queuesDropped {
+		t.SummedAt = l.walked.SummedAt
+	}
+	l.last, l.changed = t, false
+	return t
+}

@@ -1,0 +1,167 @@
+package census
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"millrace/admin"
+	"millrace/internal/format/changes"
+	"millrace/internal/format/database"
+	"millrace/internal/format/op"
+	"millrace/resp"
+)
+
+// maxAges bounds the queues whose oldest element one count reads. The ages of other changed queues are unknown meanwhile.
+const maxAges = 4000
+
+// queueRow is a list or a sorted set. It never changes once a table has it.
+type queueRow struct {
+	key          admin.Text // its stored name
+	depth        int64
+	added, taken int64
+	in, out      meter
+	trend        []float32
+	trendSeconds int
+
+	oldest time.Time // since when its oldest element waits; zero if that is unknown
+	used   time.Time // when it last changed, or a worker waited for it
+
+	sorted, expires bool
+	unread          bool // oldest has to be read
+}
+
+func newQueueRow(name admin.Text, k *changes.Key) *queueRow {
+	q := &queueRow{key: name, sorted: k.Kind == changes.SortedSet, expires: k.Expires, unread: !k.Gone, used: time.Now()}
+	if !k.Gone {
+		q.depth = int64(k.Length)
+	}
+	return q
+}
+
+// continueFrom counts the elements that have come and gone since the last row of q. Those that no push has brought, as
+// after a RENAME, show in the depth.
+func (q *queueRow) continueFrom(old *queueRow, arrived int64) {
+	arrived = max(arrived, q.depth-old.depth)
+	q.added, q.taken = old.added+arrived, old.taken+old.depth+arrived-q.depth
+	q.in, q.out, q.trend, q.trendSeconds = old.in, old.out, old.trend, old.trendSeconds
+}
+
+func (q *queueRow) listed() bool { return len(q.key) <= maxName }
+func (q *queueRow) bytes() int   { return rowBytes + len(q.key) + 4*cap(q.trend) }
+
+// trends reports whether the trend of q needs a point. A queue that has never changed needs no memory for one.
+func (q *queueRow) trends() bool { return q.added+q.taken > 0 && trendMoves(q.trend, q.depth) }
+
+// moves reports whether a sample would change q.
+func (q *queueRow) moves() bool { return q.in.moves(q.added) || q.out.moves(q.taken) || q.trends() }
+
+// sample returns a copy of q whose rates and trend have moved on by some seconds.
+func (q *queueRow) sample(seconds float64) *queueRow {
+	q = new(*q)
+	q.in.sample(q.added, seconds)
+	q.out.sample(q.taken, seconds)
+	if q.trends() {
+		q.trend, q.trendSeconds = withPoint(q.trend, q.depth, seconds)
+	}
+	return q
+}
+
+// lapsed reports whether q is an emptied queue that needs no row any more. A list that has carried one reply, or had a
+// deadline, does not linger.
+func (q *queueRow) lapsed(now time.Time, workers int) bool {
+	return q.depth == 0 && workers == 0 && (q.expires || max(q.added, q.taken) < 2 || now.Sub(q.used) > linger)
+}
+
+// compareQueues orders rows by their claim to memory and to reads. Lists without a deadline come last, because job queues are of that kind.
+func compareQueues(x, y *queueRow) int {
+	return cmp.Or(cmp.Compare(x.rank(), y.rank()), cmp.Compare(x.depth+x.taken, y.depth+y.taken))
+}
+
+func (q *queueRow) rank() int {
+	switch {
+	case q.expires:
+		return 0
+	case q.sorted:
+		return 1
+	}
+	return 2
+}
+
+// queue returns the figures of q at the time of t.
+func (t *Table) queue(q *queueRow) admin.Queue {
+	out := admin.Queue{
+		Name: q.key, Type: admin.ListQueue, Shard: t.shard, Depth: q.depth, Added: q.added, Taken: q.taken, InRate: q.in.perSecond(), OutRate: q.out.perSecond(),
+		Waiting: int64(t.workers[string(q.key)]), Leases: t.leases[q.key], Expires: q.expires, Trend: q.trend, TrendSeconds: q.trendSeconds,
+	}
+	if db := database.Of([]byte(q.key[:min(len(q.key), maxPrefix)])); db != 0 {
+		out.DB, out.Name = int(db), q.key[db.PrefixLen():]
+	}
+	if q.sorted {
+		out.Type = admin.SortedQueue
+	}
+	if t.leases == nil {
+		out.Leases = admin.Unknown
+	}
+	switch {
+	case q.depth == 0:
+	case q.oldest.IsZero():
+		out.OldestMS = admin.Unknown
+	case q.sorted:
+		out.OldestMS = max(t.At.Sub(q.oldest).Milliseconds(), 0)
+	default:
+		out.OldestMS = max(t.At.Sub(q.oldest).Milliseconds(), 1)
+	}
+	return out
+}
+
+// maxPrefix is above the length of the prefix of any database, and small enough for a copy on the stack.
+const maxPrefix = 32
+
+// readQueues reads the ages of the queues that have changed, their leases and their workers. It returns the number of the shard's keys.
+func (k *counter) readQueues(ctx context.Context) (names int64, err error) {
+	err = k.readEach(ctx, k.rows.unreadQueues(), op.CensusAges, func(name admin.Text, age resp.Value) error {
+		q := new(*k.rows.queues[name])
+		if q.unread = false; !age.IsNull() {
+			q.oldest = time.Now().Add(-time.Duration(age.Int) * time.Millisecond)
+		}
+		k.rows.putQueue(q)
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	v, err := k.read(ctx, op.CensusLeases())
+	if err != nil {
+		return 0, err
+	}
+	if k.rows.leases = parseLeases(v.Elems[1]); k.census.cfg.Waiting != nil {
+		k.rows.workers = k.census.cfg.Waiting(k.shard)
+	}
+	return v.Elems[0].Int, nil
+}
+
+// unreadQueues returns up to maxAges queues whose age has to be read. If there are more, half of them are those with the
+// greatest claim. The others are drawn at random, so that each gets its turn.
+func (l *ledger) unreadQueues() (names []admin.Text) {
+	if !l.agesUnread {
+		return nil
+	}
+	var rows []*queueRow
+	for _, q := range l.queues {
+		if q.unread {
+			rows = append(rows, q)
+		}
+	}
+	if l.agesUnread = len(rows) > 0; len(rows) > maxAges {
+		slices.SortFunc(rows, func(x, y *queueRow) int { return compareQueues(y, x) })
+		rest := rows[maxAges/2:]
+		rand.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
+	}
+	for _, q := range rows[:min(len(rows), maxAges)] {
+		names = append(names, q.key)
+	}
+	return names
+}

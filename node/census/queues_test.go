@@ -1,0 +1,135 @@
+package census
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"millrace/admin"
+	"millrace/internal/base/level"
+)
+
+func TestLifeOfAQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.do("LPUSH jobs a b c")
+		c := r.running(1 << 20)
+		want := func(when, text string) {
+			t.Helper()
+			q := r.queue(c, "jobs")
+			got := fmt.Sprintf("%s depth=%d added=%d taken=%d in=%v out=%v waiting=%d leases=%d oldest=%s", q.Type, q.Depth, q.Added, q.Taken, q.InRate, q.OutRate, q.Waiting, q.Leases, q.OldestText())
+			if got != text {
+				t.Errorf("%s:\n got %s\nwant %s", when, got, text)
+			}
+		}
+		want("under a new leader", "list depth=3 added=0 taken=0 in=-1 out=-1 waiting=0 leases=0 oldest=1.0 ms")
+		for range 20 {
+			r.do("LPUSH jobs j")
+		}
+		r.do("RPOP jobs")
+		r.do("_POP 0123456789abcdef BRPOP jobs 0")
+		r.wait(9 * time.Second)
+		want("while it grows", "list depth=21 added=20 taken=2 in=2 out=0.2 waiting=0 leases=1 oldest=10 s")
+		r.wait(20 * time.Second)
+		want("without a change", "list depth=21 added=20 taken=2 in=0 out=0 waiting=0 leases=1 oldest=30 s")
+
+		r.do("DEL jobs")
+		for range 10 { // the key comes and goes between two counts
+			r.do("LPUSH jobs j")
+			r.do("RPOP jobs")
+		}
+		r.locked(func() { r.waiting = map[string]int{"jobs": 4, "never": 1} })
+		r.wait(10 * time.Second)
+		want("while workers keep it empty", "list depth=0 added=30 taken=33 in=1 out=3.1 waiting=4 leases=1 oldest=-")
+		r.wait(2 * linger)
+		want("while they wait", "list depth=0 added=30 taken=33 in=0 out=0 waiting=4 leases=1 oldest=-")
+		r.locked(func() { r.waiting = nil })
+		if r.wait(linger + time.Minute); len(r.figures(c).queues) != 0 {
+			t.Errorf("left over: %+v", r.figures(c).queues)
+		}
+	})
+}
+
+func TestOldestElement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		for _, s := range r.Shards {
+			s.State.SetLevel(level.Three)
+		}
+		r.do("RPUSH upgraded old")
+		for _, s := range r.Shards {
+			s.State.SetLevel(level.Four)
+		}
+		r.do("LPUSH left a")
+		r.do("RPUSH right a")
+		r.do("RPUSH {m}from a")
+		r.do("RPUSH inserted a c")
+		r.Sleep(time.Minute)
+		for _, line := range []string{
+			"RPUSH upgraded new", "LPUSH left b", "RPUSH right b", "LMOVE {m}from {m}to LEFT LEFT", "LINSERT inserted AFTER a b", "RPOP inserted",
+			"ZADD overdue 1800000000 a 1900000000 b", "ZADD later 1800000062000 a", "ZADD ranks 17 a",
+		} {
+			r.do("%s", line)
+		}
+		c := r.running(1 << 20)
+		r.wait(interval - time.Second)
+		for name, ms := range map[admin.Text]int64{
+			"upgraded": admin.Unknown, "left": 65_000, "right": 65_000, "{m}to": 5000, "inserted": 65_000, "overdue": 65_000, "later": 3000, "ranks": admin.Unknown,
+		} {
+			if q := r.queue(c, name); q.OldestMS != ms {
+				t.Errorf("%s has waited %d ms, want %d", name, q.OldestMS, ms)
+			}
+		}
+	})
+}
+
+// Thousands of sorted sets that change all the time leave a job queue its age, and its series.
+func TestQueueAmongBusyKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		c := r.running(16 << 20)
+		r.fill(2*maxAges, "ZADD {t}timeline%d 1800000000 a 1800000001 b")
+		r.do("LPUSH {t}jobs j")
+		r.do("LPUSH {t}reply a b c")
+		r.do("EXPIRE {t}reply 100")
+		r.wait(interval)
+		var lists []admin.Text
+		choice := (&Chooser{Top: 3}).Choose(c.Tables())
+		for _, q := range choice.Queues {
+			if q.Type == admin.ListQueue && q.OldestMS > 0 {
+				lists = append(lists, q.Name)
+			}
+		}
+		if fmt.Sprint(lists) != "[{t}jobs]" || len(choice.Queues) != 4 {
+			t.Errorf("series for %d queues, among them the lists %v", len(choice.Queues), lists)
+		}
+		if choice = (&Chooser{Patterns: []string{"*"}}).Choose(c.Tables()); len(choice.Queues) != maxQueues || choice.LeftOut != 2*maxAges+2-maxQueues {
+			t.Errorf("a pattern gives series to %d queues, and leaves out %d", len(choice.Queues), choice.LeftOut)
+		}
+		r.wait(2 * interval)
+		l, _ := Queues.Part(t.Context(), c.Tables(), admin.Query{Match: "*", Sort: "age", Count: 1}, all)
+		if l.Rows[0].OldestMS == admin.Unknown {
+			t.Errorf("two counts later: %+v", l.Rows[0])
+		}
+	})
+}
+
+func TestQueuesOfAllDatabases(t *testing.T) {
+	r := newRig(t)
+	for _, key := range []string{"jobs", "{millrace-db-1}jobs", "{millrace-db-12}jobs", "{millrace-db-12}secret"} {
+		r.do("LPUSH %s j", key)
+	}
+	tables := r.walked(1 << 20).Tables()
+	for _, test := range []struct{ match, db, want string }{{"*", "", "0/jobs 1/jobs 12/jobs "}, {"j*", "12", "12/jobs "}, {"*", "0", "0/jobs "}, {"*db*", "", ""}} {
+		q := admin.Query{Match: test.match, DB: test.db, Count: 10}
+		part, _ := Queues.Part(t.Context(), tables, q, func(key []byte) bool { return string(key) != "{millrace-db-12}secret" })
+		got := ""
+		for _, row := range Queues.Merge(map[string]admin.Listing[admin.Queue]{"a": part}, q, nil).Rows {
+			got += fmt.Sprintf("%d/%s ", row.DB, row.Name)
+		}
+		if got != test.want {
+			t.Errorf("%+v: %s", test, got)
+		}
+	}
+}

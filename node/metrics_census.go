@@ -1,0 +1,86 @@
+package node
+
+import (
+	"strconv"
+	"time"
+
+	"millrace/admin"
+	"millrace/node/census"
+)
+
+// censusMetrics adds the figures of streams, groups and queues. A figure that is unknown has no series, because
+// zero would look like a backlog that is gone.
+func (x *exporter) censusMetrics(s scrape) {
+	tables := x.census.Tables()
+	t, choice, missing := census.Sum(tables), x.chooser.Choose(tables), max(len(x.replicas.ledShards())-len(tables), 0)
+	s.gauge("census_shards_missing", float64(missing), "Shards that this node leads and has not counted yet. While there are any, its totals of keys, streams, groups, entries and queues are absent.")
+	s.gauge("census_age_seconds", time.Since(t.At).Seconds(), "Age of the oldest count of streams, groups and queues.")
+	s.gauge("census_totals_age_seconds", time.Since(t.SummedAt).Seconds(), "Age of the totals of streams, groups, entries and queues. It is above census_age_seconds if their rows outgrow the memory.")
+	s.gauge("census_series_left_out", float64(choice.LeftOut), "Streams, groups and queues that should have series, but are too many or have too long names.")
+	if missing == 0 {
+		totalMetrics(s, &t)
+	}
+	streamMetrics(s, &choice)
+	for _, q := range choice.Queues {
+		jobQueueMetrics(s.with("db", strconv.Itoa(q.DB)).with("queue", q.Name.String()).with("type", q.Type), q)
+	}
+}
+
+func totalMetrics(s scrape, t *census.Totals) {
+	s.gauge("keys", float64(t.Names), "Keys of all types in the shards that this node leads.")
+	s.gauge("streams", float64(t.Streams), "Streams in the shards that this node leads.")
+	s.gauge("groups", float64(t.Groups), "Groups in the shards that this node leads.")
+	s.gauge("entries", float64(t.Entries), "Entries in the shards that this node leads.")
+	s.gauge("pending", float64(t.Pending), "Pending entries in the shards that this node leads.")
+	s.gauge("pending_oldest_seconds", float64(t.OldestPendingMS)/1e3, "Greatest group_oldest_pending_seconds in the shards that this node leads, of all groups.")
+	s.gauge("group_lag_max", float64(t.MaxLag), "Greatest lag in the shards that this node leads, of all groups. A lag that is too large to count stands as all entries of its stream.")
+	s.gauge("queues", float64(t.Queues), "Lists and sorted sets in the shards that this node leads.")
+}
+
+func streamMetrics(s scrape, choice *census.Choice) {
+	for _, row := range choice.Streams {
+		s := s.with("stream", row.Name.String())
+		if row.Partitions > 0 {
+			s.gauge("stream_partitions", float64(row.Partitions), "Partitions of a partitioned stream. The node that leads the shard of its name has all series of the stream and its groups, summed over the partitions.")
+			s.gauge("stream_partitions_uncounted", float64(row.Uncounted), "Partitions of a stream that did not answer the last count. While there are any, the other series of the stream and its groups are absent.")
+		}
+		if row.Uncounted > 0 { // a partial sum would look like the reset of a counter, or like a backlog that is gone
+			continue
+		}
+		s.gauge("stream_entries", float64(row.Entries), "Entries in a stream.")
+		s.gauge("stream_bytes", float64(row.Bytes), "Estimated size of a stream's entries, before compression.")
+		s.counter("stream_added_total", float64(row.Added), "Entries ever added to a stream.")
+		s.gauge("stream_last_entry_timestamp_seconds", float64(row.LastMS)/1e3, "Time in the greatest ID of a stream.")
+	}
+	for _, row := range choice.Groups {
+		if row.Uncounted > 0 {
+			continue
+		}
+		s := s.with("stream", row.Stream.String()).with("group", row.Name.String())
+		if row.Lag != admin.UnknownLag {
+			s.gauge("group_lag", float64(row.Lag), "Entries that a group has not been given yet.")
+		}
+		s.gauge("group_pending", float64(row.Pending), "Entries that a group was given, and has not acknowledged.")
+		s.gauge("group_oldest_pending_seconds", float64(row.OldestPendingMS)/1e3, "Time since a group's first pending entry was last delivered.")
+		s.counter("group_dead_letters_total", float64(row.DeadLetters), "Entries that a group has given up.")
+		if row.Ordered != "" {
+			s.gauge("group_parked", float64(row.Parked), "Entries that an ordered group has passed and not delivered yet, because their key was busy. They are a part of its lag.")
+		}
+		if row.Partitions > 0 {
+			s.gauge("group_waiting_partitions", float64(row.WaitingPartitions), "New partitions from which a group delivers nothing until it has caught up in the older ones.")
+		}
+	}
+}
+
+func jobQueueMetrics(s scrape, q *admin.Queue) {
+	s.gauge("queue_depth", float64(q.Depth), "Elements in a list or a sorted set. An emptied one keeps its series for ten minutes, and while workers wait for it.")
+	s.counter("queue_added_total", float64(q.Added), "Elements that a queue has got since this node began to count it.")
+	s.counter("queue_taken_total", float64(q.Taken), "Elements that have left a queue since then, by a pop or in any other way.")
+	s.gauge("queue_waiting_workers", float64(q.Waiting), "Clients that are blocked in a pop on a queue.")
+	if q.Leases != admin.Unknown {
+		s.gauge("queue_leases", float64(q.Leases), "Elements that blocking pops have taken from a queue, and whose replies are not confirmed yet.")
+	}
+	if q.OldestMS != admin.Unknown {
+		s.gauge("queue_oldest_seconds", float64(q.OldestMS)/1e3, "Time since the push of the oldest element of a list, or since the time in the least score of a sorted set. It is absent if that time is unknown.")
+	}
+}
