@@ -106,7 +106,7 @@ func TestLoadProblems(t *testing.T) {
 		{placement.SplitAdvise, placement.ShardStatus{Load: busy}, "shard 1 keeps its leader busy for 70 % of the time; millrace shard split 1 --at 8192 divides it while clients use it"},
 		{placement.SplitOn, placement.ShardStatus{Load: busy}, "shard 1 keeps its leader busy for 70 % of the time; it will be split, unless the cluster has 8 shards for each node"},
 		{placement.SplitOff, placement.ShardStatus{Load: busy}, ""},
-		{placement.SplitOff, placement.ShardStatus{Load: hot}, "shard 1: slot 4711 has 83 % of 41,000 calls/s: one stream or one {tag}; use several streams, or a partitioned one"},
+		{placement.SplitOff, placement.ShardStatus{Load: hot}, "shard 1: slot 4711 has 83 % of 41,000 calls/s: one stream or one {tag}; millrace hotkeys names the busiest keys; use several streams or a partitioned one, or move queues to other databases"},
 		{placement.SplitAdvise, placement.ShardStatus{Bytes: 40 << 30, Middle: half}, "shard 1 has 40 GiB, which a new replica has to copy; millrace shard split 1 --at 8192 divides it while clients use it"},
 		{placement.SplitAdvise, placement.ShardStatus{Bytes: 40 << 30}, "shard 1 has 40 GiB, most of them in few slots; trim the largest streams, or use several or partitioned ones"},
 	} {
