@@ -24,7 +24,7 @@ import (
 var (
 	clusterFiles = map[string]string{
 		"status.json": "MILLRACE STATUS", "cluster.json": "MILLRACE CLUSTER SHOW", "upgrade.json": "MILLRACE UPGRADE STATUS", "events.json": "MILLRACE EVENTS COUNT 1000",
-		"streams.json": "MILLRACE STREAMS SORT bytes DESC", "groups.json": "MILLRACE GROUPS SORT lag DESC",
+		"streams.json": "MILLRACE STREAMS SORT bytes DESC", "groups.json": "MILLRACE GROUPS SORT lag DESC", "queues.json": "MILLRACE QUEUES SORT depth DESC",
 		"history.json": "MILLRACE HISTORY writes reads errors p50 p99 in out clients blocked cpu memory sync clock lag pending LAST 3600",
 	}
 	nodeFiles = map[string]string{"info.txt": "INFO everything", "clients.txt": "CLIENT LIST", "config.txt": "CONFIG GET *", "latency.txt": "LATENCY HISTOGRAM"}

@@ -25,6 +25,10 @@ millrace stream list --sort bytes --count 10
 millrace group list --sort lag --watch
 millrace group lag orders billing --max 1000
 
+# Which jobs wait, and what is the oldest one?
+millrace queue list --sort age
+millrace queue info celery --db 1
+
 # Write and read
 millrace stream add orders item=7 total=12.50
 millrace stream tail orders --from 15m -f '%i:%{total}\n'

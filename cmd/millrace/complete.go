@@ -41,6 +41,13 @@ func namesFor(c *admin.Conn, kind string, args []string, begun string) (names []
 		for _, s := range l.Rows {
 			names = append(names, string(s.Name))
 		}
+	case "QUEUE":
+		l, _ := c.Queues(admin.Query{Match: admin.Literal(begun) + "*", Count: admin.MaxCount})
+		for _, q := range l.Rows {
+			names = append(names, string(q.Name))
+		}
+		slices.Sort(names)
+		names = slices.Compact(names) // several databases may have a name
 	case "GROUP":
 		groups, _ := c.GroupsOf(args[0])
 		for _, g := range groups {

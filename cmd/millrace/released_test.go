@@ -52,7 +52,7 @@ var outputs = map[string]any{
 	"secrets": node.NodeSecrets{}, "top": top.Sample{}, "outcome": outcome{}, "doctor": finding{}, "context": contextRow{}, "bundle": bundle{}, "backup": backupRow{},
 	"retention": admin.Retention{}, "rule": admin.Rule{}, "retry": admin.Retry{}, "schedule": admin.Scheduled{}, "dlq": admin.DeadGroup{},
 	"count": migrate.Count{}, "version": versionReport{}, "rotate": nodeStep{},
-	"tier": admin.Tier{}, "tier-verify": admin.TierReport{}, "move": admin.Move{}, "backups": admin.Backups{},
+	"tier": admin.Tier{}, "tier-verify": admin.TierReport{}, "move": admin.Move{}, "backups": admin.Backups{}, "queue": admin.Queue{}, "queue-info": queueInfo{},
 }
 
 func TestReleasedJSON(t *testing.T) {

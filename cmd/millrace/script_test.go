@@ -42,6 +42,7 @@ func TestMain(m *testing.M) {
 //	redis WORD…        sends a command to the node
 //
 // $REFUSING and $DOUBTING are nodes that answer everything with CLUSTERDOWN and INDOUBT, and $DIFFERING has a replica that differs.
+// $PARTIAL lacks a shard in its lists, and $OLDER does not know MILLRACE QUEUES.
 func TestScripts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("each process waits a second at its end under the race detector")
@@ -52,6 +53,11 @@ func TestScripts(t *testing.T) {
 		"DIFFERING=" + clientPort(t, "", func(words string) resp.Value {
 			return resp.BulkString(map[bool]string{true: "7", false: `[{"state":"done","differs":[5]}]`}[strings.Contains(words, "START")])
 		}),
+		"PARTIAL=" + clientPort(t, "", byPrefix(resp.BulkString("none"), map[string]resp.Value{
+			"MILLRACE QUEUES": resp.BulkString(`{"rows":[],"shards":[1],"missing":[2]}`),
+			"TYPE jobs":       resp.BulkString("list"), "LLEN": resp.Int(1), "LRANGE": resp.Array(resp.BulkString("job")),
+		})),
+		"OLDER=" + clientPort(t, "", byPrefix(resp.BulkString(`{"cluster_id":"c"}`), map[string]resp.Value{"MILLRACE QUEUES": resp.Err("ERR unknown subcommand")})),
 	}
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata", Cmds: map[string]func(*testscript.TestScript, bool, []string){"exits": exits, "decodes": decodes, "redis": sendCommand},
@@ -61,6 +67,18 @@ func TestScripts(t *testing.T) {
 			return err
 		},
 	})
+}
+
+// byPrefix returns the replies of a fake node, which chooses them by the beginning of a command.
+func byPrefix(otherwise resp.Value, replies map[string]resp.Value) func(string) resp.Value {
+	return func(words string) resp.Value {
+		for prefix, reply := range replies {
+			if strings.HasPrefix(words, prefix) {
+				return reply
+			}
+		}
+		return otherwise
+	}
 }
 
 func startNode(env *testscript.Env, dir string) (addr string, err error) {
@@ -95,7 +113,7 @@ func decodes(ts *testscript.TestScript, _ bool, args []string) {
 		&[]admin.Entry{}, &[]admin.Pending{}, &[]admin.Consumer{}, &[]admin.Client{}, &[]admin.Slow{}, &[]admin.Setting{}, &[]admin.User{}, &[]admin.Event{},
 		&[]admin.Digest{}, &node.Cluster{}, &node.Upgrade{}, &top.Sample{}, &outcome{}, &[]finding{}, &[]contextRow{}, &bundle{}, &[]backupRow{},
 		&admin.Retention{}, &[]admin.Rule{}, &admin.Retry{}, &admin.Scheduled{}, &[]admin.Scheduled{}, &[]admin.DeadGroup{},
-		&bench.Report{},
+		&bench.Report{}, &[]admin.Queue{}, &queueInfo{},
 	} {
 		if out := ts.ReadFile("stdout"); fmt.Sprintf("%T", v) == "*"+args[0] && !strings.Contains(out, "null") {
 			d := json.NewDecoder(strings.NewReader(out))

@@ -18,7 +18,7 @@ func topCommand() *cobra.Command {
 	var o operator
 	var choice top.Choice
 	once := false
-	cmd := o.endless(o.command("top", "Watch the cluster in a terminal: nodes, shards, streams, groups and clients", noArgs, func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+	cmd := o.endless(o.command("top", "Watch the cluster in a terminal: nodes, shards, streams, groups, clients and job queues", noArgs, func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 		if !slices.Contains(top.Views, choice.View) {
 			return usageError("--view: %q is not one of %s", choice.View, strings.Join(top.Views, ", "))
 		}

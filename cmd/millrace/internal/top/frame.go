@@ -10,6 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/format/points"
 )
 
 // Styles as terminals number them. Bubble Tea drops the colours for NO_COLOR.
@@ -90,13 +91,39 @@ func (m *model) body() []string {
 		return table(m, columns.StreamsFor(s.Streams), s.Streams)
 	case "groups":
 		return table(m, columns.Groups, s.Groups)
+	case "queues":
+		return table(m, columns.Queues, s.Queues)
 	case "clients":
 		return table(m, columns.Clients, chosen(m, columns.Clients, s.Clients, func(c admin.Client) float64 {
 			return float64(map[string]int64{"memory": c.MemoryBytes, "idle": c.IdleSeconds}[m.by()])
 		}))
 	}
 	curves := []string{m.curve("writes/s", s.History.Sum("writes"), admin.Rate), m.curve("reads/s", s.History.Sum("reads"), admin.Rate), m.curve("p99", s.History.Max("p99"), admin.Seconds), ""}
-	return slices.Concat(curves, table(m, m.nodeColumns(), s.Status.Nodes), []string{""}, table(m, columns.Groups, s.Groups))
+	return slices.Concat(curves, table(m, m.nodeColumns(), s.Status.Nodes), []string{""}, m.deepestQueues(), table(m, columns.Groups, s.Groups))
+}
+
+// maxQueues bounds the queues of the overview, so that the groups below them stay in sight.
+const maxQueues = 4
+
+// deepestQueues returns the overview's lines for queues. Lists with jobs come first, because the deepest sorted sets mostly hold finished jobs.
+func (m *model) deepestQueues() []string {
+	var waiting, others []admin.Queue
+	for _, q := range m.sample.Queues {
+		if q.Type == admin.ListQueue && q.Depth > 0 {
+			waiting = append(waiting, q)
+		} else {
+			others = append(others, q)
+		}
+	}
+	rows := slices.Concat(waiting, others)
+	if len(rows) == 0 {
+		return nil
+	}
+	lines := table(m, columns.Queues, rows[:min(len(rows), maxQueues)])
+	if len(rows) > maxQueues {
+		lines = append(lines, styled(faint, "and more: see the view queues"))
+	}
+	return append(lines, "")
 }
 
 // chosen returns the rows that have the filter in a cell, those with the greatest number first.
@@ -127,18 +154,37 @@ func (m *model) nodeColumns() columns.Of[admin.NodeStatus] {
 		if n.Drained {
 			n.State = styled(yellow, "drained")
 		}
-		return append(row, n.State, n.Leads, admin.Last(series["clients"]), admin.Rate(admin.Last(series["writes"])),
-			fmt.Sprintf("%.0f %%", 100*admin.Last(series["cpu"])), admin.Size(uint64(admin.Last(series["memory"]))))
+		return append(row, n.State, n.Leads,
+			newest(series["clients"], func(v float64) string { return fmt.Sprintf("%.0f", v) }),
+			newest(series["writes"], admin.Rate),
+			newest(series["cpu"], func(v float64) string { return fmt.Sprintf("%.0f %%", 100*v) }),
+			newest(series["memory"], func(v float64) string { return admin.Size(uint64(v)) }))
 	}}
 }
 
-// curve returns the newest value of a series, and a bar for each second before it.
-func (m *model) curve(name string, points []float32, show func(float64) string) string {
-	label := fmt.Sprintf("%-8s %9s  ", name, show(admin.Last(points)))
-	points = points[max(len(points)-max(m.width-ansi.StringWidth(label), 0), 0):]
-	bars, top := make([]rune, len(points)), slices.Max(append([]float32{1e-9}, points...))
-	for i, v := range points {
-		bars[i] = '▁' + rune(6*v/top)
+// newest shows the last point of a series, or "-" if it is unknown.
+func newest(series []float32, show func(float64) string) string {
+	if len(series) == 0 || !points.Known(series[len(series)-1]) {
+		return "-"
+	}
+	return show(admin.Last(series))
+}
+
+// curve returns the newest value of a series, and a bar for each second before it. An unknown point is a blank.
+func (m *model) curve(name string, series []float32, show func(float64) string) string {
+	label := fmt.Sprintf("%-8s %9s  ", name, newest(series, show))
+	series = series[max(len(series)-max(m.width-ansi.StringWidth(label), 0), 0):]
+	top := float32(1e-9)
+	for _, v := range series {
+		if points.Known(v) {
+			top = max(top, v)
+		}
+	}
+	bars := slices.Repeat([]rune{' '}, len(series))
+	for i, v := range series {
+		if points.Known(v) {
+			bars[i] = '▁' + rune(6*v/top)
+		}
 	}
 	return label + styled(cyan, string(bars))
 }

@@ -17,16 +17,16 @@ import (
 // Interval is the time between two samples.
 const Interval = 2 * time.Second
 
-// Views are the names of the pages. The keys 1 to 5 choose them.
-var Views = []string{"overview", "shards", "streams", "groups", "clients"}
+// Views are the names of the pages. The keys 1 to 6 choose them.
+var Views = []string{"overview", "shards", "streams", "groups", "clients", "queues"}
 
 // sorts are the orders of each view. The key s chooses the next.
 var sorts = map[string][]string{
 	"overview": {"lag"}, "shards": {"slots", "calls", "bytes"}, "streams": {"rate", "entries", "bytes", "lag", "name"},
-	"groups": {"lag", "pending", "age", "name"}, "clients": {"memory", "idle"},
+	"groups": {"lag", "pending", "age", "name"}, "clients": {"memory", "idle"}, "queues": {"depth", "age", "in", "out", "name"},
 }
 
-// maxRows is the number of streams or groups in a sample.
+// maxRows is the number of streams, groups or queues in a sample.
 const maxRows = 100
 
 // Choice is the part of the cluster that a person looks at.
@@ -38,14 +38,15 @@ type Choice struct {
 
 func (c Choice) by() string { return sorts[c.View][c.sort%len(sorts[c.View])] }
 
-// Sample is the cluster at one moment. It has only the list that its view shows.
+// Sample is the cluster at one moment. It has only the lists that its view shows.
 type Sample struct {
 	Status  admin.Status   `json:"status"`
 	History admin.History  `json:"history"`
 	Streams []admin.Stream `json:"streams,omitzero"`
 	Groups  []admin.Group  `json:"groups,omitzero"`
+	Queues  []admin.Queue  `json:"queues,omitzero"`
 	Clients []admin.Client `json:"clients,omitzero"`
-	Gaps    string         `json:"gaps"` // why the list is not complete
+	Gaps    string         `json:"gaps"` // why a list is not complete
 }
 
 // Take fills s.
@@ -62,6 +63,12 @@ func (s *Sample) Take(c *admin.Conn, choice Choice) error {
 	case "overview", "groups":
 		l, e := c.Groups(q)
 		s.Groups, s.Gaps, err = l.Rows, l.Gaps(), e
+		if choice.View == "overview" && err == nil {
+			q.Sort = "depth"
+			err = s.takeQueues(c, q)
+		}
+	case "queues":
+		err = s.takeQueues(c, q)
 	case "clients":
 		s.Clients, err = c.Clients()
 		for i := range s.Clients {
@@ -69,6 +76,17 @@ func (s *Sample) Take(c *admin.Conn, choice Choice) error {
 		}
 	}
 	return cmp.Or(err, c.Operate(&s.History, "HISTORY", "writes", "reads", "p99", "cpu", "memory", "clients", "LAST", "240"))
+}
+
+// takeQueues fills s.Queues. A node of an older release refuses the command, which is only a gap.
+func (s *Sample) takeQueues(c *admin.Conn, q admin.Query) error {
+	l, err := c.Queues(q)
+	if admin.Refused(err, "") {
+		s.Gaps = cmp.Or(s.Gaps, "The job queues are unknown: "+err.Error())
+		return nil
+	}
+	s.Queues, s.Gaps = l.Rows, cmp.Or(s.Gaps, l.Gaps())
+	return err
 }
 
 // Run takes over the terminal until q, Ctrl-C or the end of ctx. It calls look from one goroutine at a time.

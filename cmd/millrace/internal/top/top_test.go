@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"millrace/admin"
+	"millrace/internal/format/points"
 )
 
 // TestFrames presses keys, and compares the screen with testdata/frames. -rewrite rewrites it.
@@ -19,8 +20,15 @@ func TestFrames(t *testing.T) {
 			Nodes:  []admin.NodeStatus{{ID: "aaaaaaaa", ClientAddr: "10.0.0.1:6379", State: "active", Leads: 2}, {ID: "bbbbbbbb", ClientAddr: "10.0.0.2:6379"}},
 			Shards: []admin.ShardStatus{{}, {ID: 1, LastSlot: 8191, Leader: "aaaaaaaa", Replicas: []admin.ReplicaStatus{{Reached: true}, {}}}, {ID: 2, FirstSlot: 8192, LastSlot: 16383, Bytes: 5 << 30}},
 		},
-		History: admin.History{Nodes: map[string]map[string][]float32{"aaaaaaaa": {"writes": {0, 2000, 9000, 4100}, "p99": {0.001, 0.004}, "memory": {1 << 27}}}},
-		Streams: []admin.Stream{{Name: "注文", Entries: 1200, Rate: 3.5}, {Name: admin.Text("\033[2J" + strings.Repeat("x", 99))}},
+		History: admin.History{Nodes: map[string]map[string][]float32{"aaaaaaaa": {
+			"writes": {0, 2000, points.Unknown(), 9000, 4100}, "reads": {7, points.Unknown()}, "p99": {0.001, 0.004}, "memory": {1 << 27}, "clients": {3}, "cpu": {points.Unknown()},
+		}}},
+		Queues: []admin.Queue{
+			{DB: 2, Name: "dead", Type: admin.SortedQueue, Depth: 9000, InRate: admin.Unknown, OutRate: admin.Unknown, OldestMS: admin.Unknown},
+			{DB: 1, Name: "celery", Type: admin.ListQueue, Depth: 1500, InRate: 2.5, OldestMS: 600_000},
+			{Name: "\033[2J", Type: admin.ListQueue, Waiting: 4}, {Name: "d", Type: admin.ListQueue}, {Name: "e", Type: admin.ListQueue},
+		},
+		Streams: []admin.Stream{{Name: "注文", Entries: 1200, Rate: 3.5}, {Name: admin.Text("\033[2J" + strings.Repeat("x", 99)), RateUnknown: true}},
 		Groups:  []admin.Group{{Stream: "orders", Name: "billing", Lag: 4711, OldestPendingMS: 90_000}},
 		Clients: []admin.Client{{ID: 1, Name: "queue", User: "ann"}, {ID: 2, Name: "web", User: "bob"}},
 	}

@@ -1,0 +1,211 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/format/database"
+)
+
+func queueCommand() *cobra.Command {
+	var o operator
+	var q admin.Query
+	list := listFlags(o.verb("list [PATTERN]", "Show lists and sorted sets with their depths, rates and waits", func(in *invocation) (err error) {
+		if q.DB, err = o.namedDatabase(in.cmd); err != nil {
+			return err
+		}
+		return printListing(&o, in, q, in.Queues, columns.Queues.ForAll)
+	}), &q, "depth, in, out, waiting, leases or age")
+	list.Flags().String("db", "", "`number` of a database; without it, the one in --addr, or else all")
+	info := o.watchFlag(o.verb("info QUEUE", "Show the figures of a queue, and the elements at both of its ends", o.showQueue))
+	info.Flags().String("db", "", "`number` of its database; without it, the one in --addr, or else the node's default")
+	return group("queue", "Look at job queues: the lists and sorted sets of Celery, Sidekiq and the like", list, info)
+}
+
+// namedDatabase returns the number that --db or else --addr names, or "".
+func (o *operator) namedDatabase(cmd *cobra.Command) (string, error) {
+	flag := cmd.Flags().Lookup("db").Value.String()
+	switch n, err := strconv.ParseUint(flag, 10, 64); {
+	case flag == "" && o.selects:
+		return fmt.Sprint(o.database), nil
+	case flag == "":
+		return "", nil
+	case err != nil || n >= database.Count:
+		return "", usageError("--db: %q is not a number from 0 to %d", flag, database.Count-1)
+	default:
+		return fmt.Sprint(n), nil
+	}
+}
+
+var clientDatabase = regexp.MustCompile(` db=(\d+) `)
+
+// selectDatabase selects the database that the flags name. Without one, it asks in which database the node has put the connection.
+func (o *operator) selectDatabase(in *invocation) (int, error) {
+	named, err := o.namedDatabase(in.cmd)
+	if err != nil {
+		return 0, err
+	}
+	if named != "" {
+		if _, err := in.Do("SELECT", named); err != nil {
+			return 0, err
+		}
+		return strconv.Atoi(named)
+	}
+	v, err := in.Do("CLIENT", "INFO")
+	found := clientDatabase.FindSubmatch(v.Str)
+	if found == nil {
+		return 0, errors.Join(err, errors.New("the node does not tell its default database: name one with --db"))
+	}
+	return strconv.Atoi(string(found[1]))
+}
+
+// queueInfo is the result of queue info. Its depth and its ends are read from the key, and the other figures come from the census.
+type queueInfo struct {
+	admin.Queue
+	First *queueEnd `json:"first,omitempty"` // the left end of a list, or the member with the least score
+	Last  *queueEnd `json:"last,omitempty"`
+}
+
+// queueEnd is the element at one end of a queue.
+type queueEnd struct {
+	Value admin.Text `json:"value"`
+	Score string     `json:"score,omitempty"` // in a sorted set
+}
+
+func (o *operator) showQueue(in *invocation) error {
+	db, err := o.selectDatabase(in)
+	if err != nil {
+		return err
+	}
+	name := admin.Text(in.args[0])
+	reply, err := in.Do("TYPE", string(name))
+	if err != nil {
+		return err
+	}
+	namesakes, err := in.Queues(admin.Query{Match: admin.Literal(string(name)), Count: admin.MaxCount})
+	if err != nil {
+		return err
+	}
+	kind := admin.Plain(reply)
+	row := slices.IndexFunc(namesakes.Rows, func(q admin.Queue) bool { return q.DB == db && (q.Type == kind || kind == "none") })
+	var info queueInfo
+	switch {
+	case row >= 0: // an emptied queue has a row and no key
+		info.Queue = namesakes.Rows[row]
+	case kind == admin.ListQueue || kind == admin.SortedQueue:
+		const u = admin.Unknown
+		info.Queue = admin.Queue{DB: db, Name: name, Type: kind, Added: u, Taken: u, InRate: u, OutRate: u, Waiting: u, Leases: u, OldestMS: u}
+		defer in.cmd.PrintErrln("this queue has not been counted yet")
+	default:
+		return noQueue(name, db, kind, &namesakes)
+	}
+	if err := info.readKey(in.Conn); err != nil {
+		return err
+	}
+	err = o.printFacts(in.out, info, info.endFacts(o.output == "wide"), "database", db, "type", info.Type, "depth", info.Depth,
+		"added/s", admin.RateText(info.InRate), "taken/s", admin.RateText(info.OutRate),
+		"waiting workers", countText(info.Waiting), "leases", countText(info.Leases), "oldest", info.OldestText())
+	if row >= 0 && namesakes.AgeMS <= admin.MaxFigureAgeMS {
+		return err // the row is current, whatever other rows are missing
+	}
+	return cmp.Or(err, incomplete(namesakes.Gaps()))
+}
+
+// noQueue returns the error for a name that is no queue in database db, where TYPE calls it kind.
+func noQueue(name admin.Text, db int, kind string, namesakes *admin.Listing[admin.Queue]) error {
+	text := fmt.Sprintf("there is no queue %v in database %d", name, db)
+	if kind != "none" {
+		text = fmt.Sprintf("%v in database %d is a %v, and a queue is a list or a sorted set", name, db, admin.Text(kind))
+	}
+	var elsewhere []string
+	for _, q := range namesakes.Rows {
+		if q.DB != db {
+			elsewhere = append(elsewhere, fmt.Sprint("--db ", q.DB))
+		}
+	}
+	switch {
+	case len(elsewhere) > 0:
+		return fmt.Errorf("%s; another database has a queue of this name: add %s", text, strings.Join(elsewhere, " or "))
+	case kind == "stream":
+		return fmt.Errorf("%s; see millrace stream info", text)
+	case kind != "none":
+		return errors.New(text)
+	case !namesakes.Whole():
+		return incomplete(text + ", but another database may have it. " + namesakes.Gaps())
+	}
+	return fmt.Errorf("%s; an empty queue has no key, and millrace queue list shows the others", text)
+}
+
+// readKey reads the present depth and both ends.
+func (q *queueInfo) readKey(c *admin.Conn) error {
+	length := "LLEN"
+	if q.Type == admin.SortedQueue {
+		length = "ZCARD"
+	}
+	n, err := c.Do(length, string(q.Name))
+	if err != nil {
+		return err
+	}
+	if q.Depth = n.Int; q.Depth == 0 {
+		q.OldestMS = 0
+		return nil
+	}
+	if q.First, err = q.readEnd(c, "0"); err != nil {
+		return err
+	}
+	q.Last, err = q.readEnd(c, "-1")
+	return err
+}
+
+// readEnd returns the element at an index, or nil if a worker has emptied the queue meanwhile.
+func (q *queueInfo) readEnd(c *admin.Conn, index string) (*queueEnd, error) {
+	words := []string{"LRANGE", string(q.Name), index, index}
+	if q.Type == admin.SortedQueue {
+		words = []string{"ZRANGE", string(q.Name), index, index, "WITHSCORES"}
+	}
+	found, err := c.Strings(words...)
+	if len(found) == 0 {
+		return nil, err
+	}
+	return &queueEnd{admin.Text(found[0]), optional(found, 1)}, nil
+}
+
+// maxElement is the number of characters after which an element is shortened. A small job of Celery has about 1,000.
+const maxElement = 1500
+
+// endFacts returns the lines for both ends. Unless whole is set, they are shortened.
+func (q *queueInfo) endFacts(whole bool) (facts []admin.Fact) {
+	add := func(label string, e *queueEnd) {
+		if e == nil {
+			return
+		}
+		text := e.Value.String()
+		if short := fmt.Sprintf("%.*s", maxElement, text); !whole && short != text {
+			text = fmt.Sprintf("%s… (%s; -o wide shows all)", short, admin.Size(uint64(len(e.Value))))
+		}
+		facts = append(facts, admin.Fact{Label: label, Value: text})
+		if e.Score != "" {
+			facts = append(facts, admin.Fact{Label: label + " score", Value: admin.Text(e.Score).String()})
+		}
+	}
+	add("first", q.First)
+	add("last", q.Last)
+	return facts
+}
+
+// countText returns a count that may be admin.Unknown.
+func countText(n int64) string {
+	if n == admin.Unknown {
+		return "unknown"
+	}
+	return fmt.Sprint(n)
+}
