@@ -156,6 +156,28 @@ groups:
         annotations:
           summary: "{{ $labels.group }} of {{ $labels.stream }} is so far behind that its lag is not counted."
           runbook_url: docs/reference/problems.md#group-lag
+      # A queue has no series for a moment after a change of leader. last_over_time keeps these two alerts from starting anew.
+      - alert: MillraceQueueGrowing
+        expr: last_over_time(millrace:job_queue_depth:max[2m]) > 100 and deriv(millrace:job_queue_depth:max[10m]) > 0
+        for: 15m
+        labels: {severity: warning, code: queue-growing}
+        annotations:
+          summary: "{{ $labels.queue }} in database {{ $labels.db }} has {{ $value }} jobs, and grows."
+          runbook_url: docs/reference/problems.md#queue-growing
+      - alert: MillraceQueueStuck
+        expr: last_over_time(millrace:job_queue_depth:max[2m]) > 0 unless sum by (job, db, queue) (rate(millrace_queue_taken_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning, code: queue-stuck}
+        annotations:
+          summary: "{{ $labels.queue }} in database {{ $labels.db }} has {{ $value }} jobs, and nobody takes them."
+          runbook_url: docs/reference/problems.md#queue-stuck
+      - alert: MillraceFiguresOld
+        expr: millrace_problems{code="figures-old"} > 0
+        for: 1m
+        labels: {severity: warning, code: figures-old}
+        annotations:
+          summary: "The lags and depths from {{ $labels.instance }} are old or missing."
+          runbook_url: docs/reference/problems.md#figures-old
       - alert: MillracePartitionsUncounted
         expr: max by (job, stream) (millrace_stream_partitions_uncounted) > 0
         for: 5m

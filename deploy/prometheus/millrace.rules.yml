@@ -26,3 +26,9 @@ groups:
           or histogram_quantile(0.99, sum by (job, instance, le) (rate(millrace_read_index_seconds_bucket[5m])))
       - record: millrace:group_lag:max
         expr: max by (job, stream, group) (millrace_group_lag)
+      # The lists that workers should drain: only these raise alerts. Add your own logs and histories to the pattern. It leaves out
+      # the running, paused and logged jobs of BullMQ and asynq, Laravel's tokens, RQ's running jobs, and Celery's replies and events.
+      - record: millrace:job_queue_depth:max
+        expr: |
+          max by (job, db, queue) (millrace_queue_depth{type="list",
+            queue!~".*(bull|asynq).*:(active|paused|logs)|.*queues:.+:notify|rq:queue:.+:intermediate|.*celery[.]pidbox.*|celeryev[.].+"})

@@ -29,6 +29,8 @@ tests:
       - {series: 'millrace_group_pending{stream="s",group="far"}', values: '0x60'}
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '0+60x60'}
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '2x60'}
+      - {series: 'millrace_queue_depth{db="1",queue="q",type="list"}', values: '0+100x60'}
+      - {series: 'millrace_problems{code="figures-old"}', values: '1x60'}
       - {series: 'millrace_dead_letters_total', values: '0+1x60'}
       - {series: 'millrace_scripts_over_budget_total', values: '0+1x60'}
       - {series: 'millrace_pops_dropped_total', values: '0+1x60'}
@@ -69,6 +71,9 @@ tests:
           - {labels: '{alertname="MillraceCertExpiry"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagGrowing"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagUnknown"}', value: 1}
+          - {labels: '{alertname="MillraceQueueGrowing"}', value: 1}
+          - {labels: '{alertname="MillraceQueueStuck"}', value: 1}
+          - {labels: '{alertname="MillraceFiguresOld"}', value: 1}
           - {labels: '{alertname="MillracePartitionsUncounted"}', value: 1}
           - {labels: '{alertname="MillracePendingOld"}', value: 1}
           - {labels: '{alertname="MillraceIntentOld"}', value: 1}
@@ -123,3 +128,48 @@ tests:
       - expr: ALERTS
         eval_time: 60m
         exp_samples: []
+  - name: healthy queues, and keys that are no queues, raise no alert at any time
+    interval: 1m
+    input_series:
+      # The leader changes from a to b and back, and the counter starts anew each time.
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="moves",type="list"}', values: '500x19 stale _x19 500x20'}
+      - {series: 'millrace_queue_taken_total{instance="a",db="1",queue="moves",type="list"}', values: '9000+50x19 stale _x19 0+50x20'}
+      - {series: 'millrace_queue_depth{instance="b",db="1",queue="moves",type="list"}', values: '_x21 500x17 stale'}
+      - {series: 'millrace_queue_taken_total{instance="b",db="1",queue="moves",type="list"}', values: '_x21 0+50x17 stale'}
+      # A burst drains, a worker needs twelve minutes for a job, and an emptied queue keeps its series.
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="burst",type="list"}', values: '0x9 9000-100x50'}
+      - {series: 'millrace_queue_taken_total{instance="a",db="1",queue="burst",type="list"}', values: '0x9 0+100x50'}
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="slow",type="list"}', values: '9x60'}
+      - {series: 'millrace_queue_taken_total{instance="a",db="1",queue="slow",type="list"}', values: '0x5 1x11 2x11 3x11 4x11 5x6'}
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="empty",type="list"}', values: '0x60'}
+      - {series: 'millrace_queue_taken_total{instance="a",db="1",queue="empty",type="list"}', values: '7x60'}
+      # Nobody drains these.
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="dead",type="zset"}', values: '0+100x60'}
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="bull:mail:active",type="list"}', values: '0+100x60'}
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="bull:mail:7:logs",type="list"}', values: '0+100x60'}
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="asynq:{default}:active",type="list"}', values: '0+100x60'}
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="app_queues:default:notify",type="list"}', values: '0+100x60'}
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="rq:queue:default:intermediate",type="list"}', values: '0+100x60'}
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="5f0c.reply.celery.pidbox",type="list"}', values: '0+100x60'}
+      - {series: 'millrace_problems{code="figures-old"}', values: '0x20 1 0x38'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 60m
+        exp_samples: []
+  - name: a stuck queue fires in time through a change of leader, and only in its own database
+    interval: 1m
+    input_series:
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="queue:notify",type="list"}', values: '1500x4 stale'}
+      - {series: 'millrace_queue_taken_total{instance="a",db="1",queue="queue:notify",type="list"}', values: '80x4 stale'}
+      - {series: 'millrace_queue_depth{instance="b",db="1",queue="queue:notify",type="list"}', values: '_x6 1500x9 1400x5'}
+      - {series: 'millrace_queue_taken_total{instance="b",db="1",queue="queue:notify",type="list"}', values: '_x6 0x9 100x5'}
+      - {series: 'millrace_queue_depth{instance="a",db="2",queue="queue:notify",type="list"}', values: '20x20'}
+      - {series: 'millrace_queue_taken_total{instance="a",db="2",queue="queue:notify",type="list"}', values: '0+9x20'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MillraceQueueStuck}
+      - eval_time: 10m
+        alertname: MillraceQueueStuck
+        exp_alerts:
+          - exp_labels: {db: "1", queue: "queue:notify", severity: warning, code: queue-stuck}
+            exp_annotations: {summary: "queue:notify in database 1 has 1500 jobs, and nobody takes them.", runbook_url: "docs/reference/problems.md#queue-stuck"}
+      - {eval_time: 16m, alertname: MillraceQueueStuck}

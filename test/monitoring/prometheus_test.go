@@ -61,6 +61,8 @@ func TestPrometheus(t *testing.T) {
 	do := connect(t, c.Nodes[0])
 	shop(do)
 	do("XGROUP CREATE %s %[1]s 0 MKSTREAM", hostile)
+	do("RPUSH jobs a")
+	do("ZADD retry 1700000000 a")
 	os.CopyFS(dir, os.DirFS("../../deploy/prometheus"))
 	file := filepath.Join(dir, "prometheus.yml")
 	b, _ := os.ReadFile(file)
