@@ -39,6 +39,8 @@ func TestPictures(t *testing.T) {
 		for _, g := range []string{"billing worker-2 COUNT 4 NOACK STREAMS orders", "shipping c NOACK STREAMS orders", "ledger c NOACK STREAMS payments", "senders c NOACK STREAMS emails", "analytics c COUNT 7 NOACK STREAMS clicks"} {
 			do("XREADGROUP GROUP %s >", g)
 		}
+		do("LPUSH {millrace-db-1}celery a b c")
+		do("RPOP {millrace-db-1}celery 2")
 		<-next
 	}
 	os.WriteFile(filepath.Join(*pictures, "top.svg"), terminalPicture(term.tmux("capture-pane", "-p")), 0o644)
