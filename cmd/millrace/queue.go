@@ -113,7 +113,7 @@ func (o *operator) showQueue(in *invocation) error {
 	}
 	err = o.printFacts(in.out, info, info.endFacts(o.output == "wide"), "database", db, "type", info.Type, "depth", info.Depth,
 		"added/s", admin.RateText(info.InRate), "taken/s", admin.RateText(info.OutRate),
-		"waiting workers", countText(info.Waiting), "leases", countText(info.Leases), "oldest", info.OldestText())
+		"waiting workers", columns.Count(info.Waiting), "leases", columns.Count(info.Leases), "oldest", info.OldestText())
 	if row >= 0 && namesakes.AgeMS <= admin.MaxFigureAgeMS {
 		return err // the row is current, whatever other rows are missing
 	}
@@ -200,12 +200,4 @@ func (q *queueInfo) endFacts(whole bool) (facts []admin.Fact) {
 	add("first", q.First)
 	add("last", q.Last)
 	return facts
-}
-
-// countText returns a count that may be admin.Unknown.
-func countText(n int64) string {
-	if n == admin.Unknown {
-		return "unknown"
-	}
-	return fmt.Sprint(n)
 }

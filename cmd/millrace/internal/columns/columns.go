@@ -58,7 +58,7 @@ var (
 		return []any{g.Stream, g.Name, g.Consumers, Lag(&g), g.Pending, admin.Age(g.OldestPendingMS), g.DeadLetters}
 	}}
 	Queues = Of[admin.Queue]{"#DB,QUEUE,TYPE,#DEPTH,#ADDED/S,#TAKEN/S,#WAITING,#LEASES,#OLDEST", func(q admin.Queue) []any {
-		return []any{q.DB, q.Name, q.Type, q.Depth, admin.RateText(q.InRate), admin.RateText(q.OutRate), q.Waiting, q.Leases, q.OldestText()}
+		return []any{q.DB, q.Name, q.Type, q.Depth, admin.RateText(q.InRate), admin.RateText(q.OutRate), Count(q.Waiting), Count(q.Leases), q.OldestText()}
 	}}
 	Clients = Of[admin.Client]{"#ID,ADDRESS,NAME,USER,COMMAND,#IDLE,#MEMORY,BLOCKED,NODE", func(c admin.Client) []any {
 		return []any{c.ID, c.Addr, c.Name, c.User, c.Command, admin.Seconds(float64(c.IdleSeconds)), admin.Size(uint64(c.MemoryBytes)), c.Blocked, c.Node}
@@ -78,6 +78,14 @@ func StreamsFor(rows []admin.Stream) Of[admin.Stream] {
 
 // Lag returns the lag of a group without commas, like the other counts, so that awk can add them up.
 func Lag(g *admin.Group) string { return strings.ReplaceAll(g.LagText(), ",", "") }
+
+// Count returns a count of a queue, which may be admin.Unknown.
+func Count(n int64) string {
+	if n == admin.Unknown {
+		return "unknown"
+	}
+	return fmt.Sprint(n)
+}
 
 // DeadGroups is Groups with the dead letters that are left. "10000+" means that there may be more.
 var DeadGroups = Of[admin.DeadGroup]{Groups.Head + ",#DEAD NOW,LETTERS IN", func(g admin.DeadGroup) []any {

@@ -24,7 +24,7 @@ func TestFrames(t *testing.T) {
 			"writes": {0, 2000, points.Unknown(), 9000, 4100}, "reads": {7, points.Unknown()}, "p99": {0.001, 0.004}, "memory": {1 << 27}, "clients": {3}, "cpu": {points.Unknown()},
 		}}},
 		Queues: []admin.Queue{
-			{DB: 2, Name: "dead", Type: admin.SortedQueue, Depth: 9000, InRate: admin.Unknown, OutRate: admin.Unknown, OldestMS: admin.Unknown},
+			{DB: 2, Name: "dead", Type: admin.SortedQueue, Depth: 9000, Leases: admin.Unknown, InRate: admin.Unknown, OutRate: admin.Unknown, OldestMS: admin.Unknown},
 			{DB: 1, Name: "celery", Type: admin.ListQueue, Depth: 1500, InRate: 2.5, OldestMS: 600_000},
 			{Name: "\033[2J", Type: admin.ListQueue, Waiting: 4}, {Name: "d", Type: admin.ListQueue}, {Name: "e", Type: admin.ListQueue},
 		},
