@@ -95,6 +95,7 @@ func (o *operator) showQueue(in *invocation) error {
 	if err != nil {
 		return err
 	}
+	namesakes.Rows = slices.DeleteFunc(namesakes.Rows, func(q admin.Queue) bool { return q.Name != name }) // an empty pattern matches all
 	kind := admin.Plain(reply)
 	row := slices.IndexFunc(namesakes.Rows, func(q admin.Queue) bool { return q.DB == db && (q.Type == kind || kind == "none") })
 	var info queueInfo
