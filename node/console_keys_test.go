@@ -179,3 +179,29 @@ func TestConsoleDeletesElements(t *testing.T) {
 		t.Errorf("the list of database 0 has %s elements", got)
 	}
 }
+
+func TestConsoleShowsAllQueues(t *testing.T) {
+	b, client := consoleNode(t, func(*Config) {})
+	ask := asker(t, client)
+	ask("RPUSH {millrace-db-1}celery a b c")
+	ask("ZADD {millrace-db-2}retry 1767225600 a")
+	ask("XADD {millrace-db-1}log * f v")
+	ask("XADD {millrace-db-1}log * f v")
+	ask("XGROUP CREATE {millrace-db-1}log g 0")
+	ask("XGROUP CREATE s g $")
+	for _, name := range []string{"celery", "retry", "log / g", "s / g"} {
+		b.shows("queues", ">"+name+"<")
+	}
+	if page := b.want("queues", "", 200); !regexp.MustCompile(`(?s)>celery<.*>log / g<.*>retry<.*>s / g<`).MatchString(page) {
+		t.Errorf("the deepest queue is not the first:\n%s", page)
+	}
+	b.want("queues?db=1", "", 200, ">celery<", ">log / g<", "!>retry<", "!>s / g<")
+	b.want("queues?db=0", "", 200, ">s / g<", "!>celery<", "!>log / g<")
+	b.want("", "", 200, "/ui/list?db=1&amp;key=celery", "/ui/zset?db=2&amp;key=retry")
+	b.want("list?db=1&key=celery", "", 200, "Oldest has waited", "Wait of the oldest", "!note warning\">")
+
+	ask("ACL SETUSER ann on >pw ~retry +@read +select")
+	b.want("login", "user=ann&password=pw", 303)
+	b.want("queues", "", 200, ">retry<", "!celery")
+	b.want("", "", 200, ">retry<", "!celery")
+}

@@ -2,6 +2,7 @@ package monitoring
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -21,6 +22,13 @@ func order(n int) string {
 	cups := 1 + n*7%9
 	return fmt.Sprintf(`{"id":%d,"status":%q,"total":%.2f,"customer":{%s},"items":[{"sku":"TEA-ASSAM-250","quantity":%d,"price":6.50},{"sku":"MUG-BLUE","quantity":1,"price":12.00}],"gift":%t,"coupon":null}`,
 		48100+n, []string{"paid", "paid", "packed", "paid", "shipped", "refunded", "paid"}[n%7], 12+6.5*float64(cups), customers[n%5], cups, n%4 == 0)
+}
+
+// celeryJob returns the message for a task about the nth order, with the members of Celery's that the console reads.
+func celeryJob(n int) string {
+	body := fmt.Sprintf(`[[%d],{"email":"customer%d@example.com"},{}]`, 48100+n, n)
+	return fmt.Sprintf(`{"body":%q,"content-type":"application/json","headers":{"task":%q,"id":"%08x-8d7b-42a1-b000-ca058af493f1"}}`,
+		base64.StdEncoding.EncodeToString([]byte(body)), []string{"shop.send_receipt", "shop.print_label", "billing.charge_card"}[n%3], uint32(n+1)*2654435761)
 }
 
 // word returns text as one word of a line for connect.
@@ -94,4 +102,32 @@ func TestReadingEntries(t *testing.T) {
 	}
 	b.enter(".entry summary")
 	b.shows("48161")
+}
+
+// TestStuckQueue finds a queue on the overview, reads its oldest job, and deletes it while a producer goes on.
+func TestStuckQueue(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	b, do := newBrowser(t, c.Nodes[0]), connect(t, c.Nodes[0])
+	do("SELECT 1")
+	for n := range 60 {
+		do("LPUSH celery %s", celeryJob(n))
+	}
+	b.open("")
+	b.shows("celery")
+	b.press("celery")
+	b.enter(".entry summary")
+	b.shows(`"email": "customer0@example.com"`)
+	b.audit()
+	if got := b.copied(); got != celeryJob(0) {
+		t.Errorf("the copy is %s", got)
+	}
+	b.press("Delete")
+	b.audit()
+	do("LPUSH celery %s", celeryJob(60))
+	b.press("Delete")
+	b.shows("Deleted the element.")
+	if oldest, length := do("LINDEX celery -1"), do("LLEN celery"); oldest != celeryJob(1) || length != "60" {
+		t.Errorf("the oldest of %s jobs is %s", length, oldest)
+	}
 }

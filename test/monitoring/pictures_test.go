@@ -39,8 +39,12 @@ func TestPictures(t *testing.T) {
 		for _, g := range []string{"billing worker-2 COUNT 4 NOACK STREAMS orders", "shipping c NOACK STREAMS orders", "ledger c NOACK STREAMS payments", "senders c NOACK STREAMS emails", "analytics c COUNT 7 NOACK STREAMS clicks"} {
 			do("XREADGROUP GROUP %s >", g)
 		}
-		do("LPUSH {millrace-db-1}celery a b c")
-		do("RPOP {millrace-db-1}celery 2")
+		for n := range 4 {
+			do("LPUSH {millrace-db-1}celery %s", celeryJob(4*i+n))
+		}
+		if i < 120 { // then the workers stop
+			do("RPOP {millrace-db-1}celery 4")
+		}
 		<-next
 	}
 	os.WriteFile(filepath.Join(*pictures, "top.svg"), terminalPicture(term.tmux("capture-pane", "-p")), 0o644)
@@ -58,6 +62,10 @@ func TestPictures(t *testing.T) {
 	} 0`)
 	png, err = base64.StdEncoding.DecodeString(fmt.Sprint(b.call("Page.captureScreenshot", params{})["data"]))
 	b.check(cmp.Or(err, os.WriteFile(filepath.Join(*pictures, "console-stream.png"), png, 0o644)))
+
+	b.open("list?db=1&key=celery")
+	png, err = base64.StdEncoding.DecodeString(fmt.Sprint(b.call("Page.captureScreenshot", params{})["data"]))
+	b.check(cmp.Or(err, os.WriteFile(filepath.Join(*pictures, "console-list.png"), png, 0o644)))
 }
 
 func terminalPicture(screen string) []byte {
