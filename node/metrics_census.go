@@ -15,7 +15,7 @@ func (x *exporter) censusMetrics(s scrape) {
 	t, choice, missing := census.Sum(tables), x.chooser.Choose(tables), max(len(x.replicas.ledShards())-len(tables), 0)
 	s.gauge("census_shards_missing", float64(missing), "Shards that this node leads and has not counted yet. While there are any, its totals of keys, streams, groups, entries and queues are absent.")
 	s.gauge("census_age_seconds", time.Since(t.At).Seconds(), "Age of the oldest count of streams, groups and queues.")
-	s.gauge("census_totals_age_seconds", time.Since(t.SummedAt).Seconds(), "Age of the totals of streams, groups, entries and queues. It is above census_age_seconds if their rows outgrow the memory.")
+	s.gauge("census_totals_age_seconds", time.Since(t.SummedAt).Seconds(), "Age of the totals of groups, entries and pending entries. It is above census_age_seconds if the rows of streams outgrow the memory.")
 	s.gauge("census_series_left_out", float64(choice.LeftOut), "Streams, groups and queues that should have series, but are too many or have too long names.")
 	if missing == 0 {
 		totalMetrics(s, &t)

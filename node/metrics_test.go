@@ -40,7 +40,7 @@ func TestMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask := asker(t, client)
-	ask("LPUSH jobs j")
+	ask("LPUSH jobs a b")
 	ask("XPART CREATE p 2 BY k")
 	ask("XGROUP CREATE p g 0 ORDERED k")
 	if err := client.Get(ctx, "s").Err(); err == nil {

@@ -94,7 +94,11 @@ var queueTops = []ranking[admin.Queue]{
 	{"depth", func(q *admin.Queue) bool { return q.Type == admin.SortedQueue && !q.Expires }},
 }
 
-func isLastingList(q *admin.Queue) bool { return q.Type == admin.ListQueue && !q.Expires }
+// isLastingList also leaves out a list that carries one reply and is gone again.
+func isLastingList(q *admin.Queue) bool {
+	fleeting := q.Depth+q.Taken < 2 && q.Waiting == 0 && q.OldestMS != admin.Unknown && q.OldestMS < MaxAge.Milliseconds()
+	return q.Type == admin.ListQueue && !q.Expires && !fleeting
+}
 
 // noteTop returns the first n rows of each ranking, and notes them in atTop.
 func noteTop[T any](tables map[uint32]*Table, k Kind[T], rankings []ranking[T], n int, atTop map[GroupKey]time.Time) (top []GroupKey) {

@@ -1,6 +1,7 @@
 package census
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/format/changes"
 	"millrace/internal/format/op"
+	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
 
@@ -171,6 +173,9 @@ func (k *counter) takeChanges() {
 	keys, lost := k.feed.Take()
 	for name, key := range keys {
 		k.rows.change(admin.Text(name), key)
+		if w := k.walk; w != nil && bytes.Compare(keyspace.MetaKey([]byte(name)), w.cursor) < 0 { // the walk has passed it
+			w.sums.addChange(key)
+		}
 	}
 	k.work += len(keys) / keysPerRow
 	if k.fit(); lost || len(k.rows.unread) > maxUnread {
@@ -215,8 +220,12 @@ func (k *counter) count(ctx context.Context) bool {
 	return true
 }
 
-// step walks over some keys, and reports whether the shard can now have its first table.
+// step walks over some keys if that is due, and reports whether the shard can now have its first table.
 func (k *counter) step(ctx context.Context) (ready bool) {
+	k.takeChanges() // so that no key is added to the sums both by a page and as a change
+	if time.Now().Before(k.walk.next) {
+		return false
+	}
 	w, began, paid := k.walk, time.Now(), k.work
 	if w.cursor == nil {
 		w.sums, w.drops = Totals{SummedAt: began}, k.rows.drops
@@ -281,7 +290,7 @@ func (k *counter) read(ctx context.Context, cmd op.Command) (resp.Value, error) 
 func (k *counter) readEach(ctx context.Context, names []admin.Text, cmd func(keys []string) op.Command, f func(admin.Text, resp.Value) error) error {
 	for len(names) > 0 {
 		var keys []string
-		for bytes := 0; len(keys) < min(len(names), maxNames) && bytes < maxNames*maxName; bytes += len(keys[len(keys)-1]) {
+		for size := 0; len(keys) < min(len(names), maxNames) && size < maxNames*maxName; size += len(keys[len(keys)-1]) {
 			keys = append(keys, string(names[len(keys)]))
 		}
 		v, err := k.read(ctx, cmd(keys))

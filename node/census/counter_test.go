@@ -47,6 +47,16 @@ func (f figures) comparable() figures {
 
 // Whatever changes the keys, the rows that follow the changes equal those of a new walk.
 func TestChangesEqualAWalk(t *testing.T) {
+	randomChanges(t, 1<<20, func(f figures) figures { return f })
+}
+
+// Without room for any row, the numbers of streams and queues still follow.
+func TestCountsWithoutRows(t *testing.T) {
+	randomChanges(t, 1, func(f figures) figures { return figures{sum: Totals{Streams: f.sum.Streams, Queues: f.sum.Queues}} })
+}
+
+// randomChanges runs random commands beside a census with so much memory, and compares a part of its figures with a new walk.
+func randomChanges(t *testing.T, bytes int, part func(figures) figures) {
 	commands := strings.Split("XADD A * f v;XADD A * f v;XADD A DELAY 3s * f v;XADD A MAXLEN 2 * f v;XTRIM A MAXLEN 1;XGROUP CREATE A G 0 MKSTREAM;"+
 		"XGROUP CREATE A G 0;XGROUP DESTROY A G;XGROUP SETID A G 0;XGROUP CREATECONSUMER A G d;XGROUP DELCONSUMER A G c;"+
 		"XREADGROUP GROUP G c COUNT 1 STREAMS A >;XREADGROUP GROUP G c STREAMS A 0;XAUTOCLAIM A G e 0 0;XAUTOCLAIM A G e 0 0 JUSTID;"+
@@ -61,7 +71,7 @@ func TestChangesEqualAWalk(t *testing.T) {
 			return strings.NewReplacer(" A", " "+key(), " B", " "+key(), " G ", fmt.Sprintf(" g%d ", random.IntN(2))).Replace(
 				strings.NewReplacer("ACK-", "ack-", "BEFORE", "before").Replace(commands[random.IntN(len(commands))]) + " ")
 		}
-		c := r.running(1 << 20)
+		c := r.running(bytes)
 		r.wait(interval - time.Second)
 		groups, dead := 0, int64(0)
 		for round := range 400 {
@@ -88,10 +98,10 @@ func TestChangesEqualAWalk(t *testing.T) {
 			time.Sleep(time.Second)
 			synctest.Wait()
 			got, want := r.figures(c).comparable(), r.figures(r.walked(1<<20)).comparable()
-			if !reflect.DeepEqual(got, want) {
+			if !reflect.DeepEqual(part(got), part(want)) {
 				t.Fatalf("round %d, after %v:\n got %+v\nwant %+v", round, done, got, want)
 			}
-			for _, g := range got.groups {
+			for _, g := range want.groups {
 				groups, dead = groups+1, dead+g.DeadDepth
 			}
 			if r.queue(c, "{t}new").Name != "" {
@@ -178,6 +188,9 @@ func TestBounds(t *testing.T) {
 		l, _ := Groups.Part(t.Context(), c.Tables(), admin.Query{Match: "*", Sort: "lag", Desc: true, Count: 11}, all)
 		if l.Rows[9].Lag != 1 || l.Rows[10].Lag != 0 || l.Total+int(l.LeftOut) != n || r.queue(c, "{t}jobs").Depth != 1 {
 			t.Errorf("%d groups, %d left out, the first are %+v", l.Total, l.LeftOut, l.Rows)
+		}
+		if sum := Sum(c.Tables()); sum.Streams != n || sum.Queues != 2*n+1 {
+			t.Errorf("the numbers of keys need no walk: %+v", sum)
 		}
 		r.wait(time.Minute)
 		table := c.Tables()[2]

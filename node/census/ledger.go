@@ -36,7 +36,7 @@ type ledger struct {
 	workers map[string]int
 
 	// Once rows were dropped for lack of memory, the rows of that kind no longer add up to the totals. Those come from
-	// the last walk then, and each change of that kind calls for another walk.
+	// the last walk then, and from the keys that have come or gone since. Each change of a stream calls for another walk.
 	streamsDropped, queuesDropped bool
 	walked                        Totals
 	needsWalk                     bool
@@ -64,6 +64,7 @@ func needsRead(k *changes.Key) bool { return k.Groups > 0 || k.Kind == changes.R
 
 // change takes the newest figures of a key that has changed. The key may have had another type before.
 func (l *ledger) change(name admin.Text, k *changes.Key) {
+	l.walked.addChange(k)
 	if l.last != nil && l.last.senders[name] > 0 {
 		l.touched[name] = struct{}{}
 	}
@@ -86,11 +87,11 @@ func (l *ledger) change(name admin.Text, k *changes.Key) {
 
 func (l *ledger) changeQueue(name admin.Text, k *changes.Key) {
 	q, old := newQueueRow(name, k), l.queues[name]
-	l.needsWalk = l.needsWalk || l.queuesDropped && (old == nil || k.Gone)
+	l.needsWalk = l.needsWalk || l.queuesDropped && k.Gone // there may be room for a dropped row again
 	switch {
 	case old != nil:
 		q.continueFrom(old, int64(k.Arrived))
-	case l.last != nil && !l.queuesDropped: // so there was no such key
+	case l.last != nil && k.Was != k.Kind:
 		q.continueFrom(&queueRow{in: meter{based: true}, out: meter{based: true}}, int64(k.Arrived))
 	}
 	if k.Gone && k.Expires {
@@ -174,12 +175,12 @@ func (l *ledger) dropQueue(name admin.Text) {
 // fit drops the quietest rows of the kind that takes more memory, until all have at most so many bytes.
 func (l *ledger) fit(bytes int) {
 	for l.streamBytes+l.queueBytes > bytes {
-		if l.queueBytes > l.streamBytes {
-			l.noteDrop(&l.queuesDropped)
+		if l.drops++; l.queueBytes > l.streamBytes {
+			l.queuesDropped = true
 			dropQuarter(l.queues, compareQueues, l.dropQueue)
 			continue
 		}
-		l.noteDrop(&l.streamsDropped)
+		l.streamsDropped, l.needsWalk = true, l.needsWalk || !l.streamsDropped && l.last != nil
 		dropQuarter(l.streams, compareStreams, func(name admin.Text) {
 			_, unread := l.unread[name]
 			if l.dropStream(name); unread {
@@ -187,15 +188,6 @@ func (l *ledger) fit(bytes int) {
 			}
 		})
 	}
-}
-
-// noteDrop sets one of the flags for dropped rows. The totals of the last table stand in until a walk has ended.
-func (l *ledger) noteDrop(dropped *bool) {
-	if !*dropped && l.last != nil {
-		l.walked, l.needsWalk = l.last.Totals, true
-	}
-	*dropped = true
-	l.drops++
 }
 
 // noteWalk takes the sums of a walk that has ended. whole says that no row was dropped meanwhile, so that all keys have one again.
@@ -265,14 +257,13 @@ func (l *ledger) publish(began time.Time, names int64) *Table {
 	}
 	t.At, t.SummedAt, t.Names, t.leases, t.workers = began, began, names, l.leases, l.workers
 	if l.queuesDropped {
-		t.Queues = max(t.Queues, l.walked.Queues)
+		t.Queues = l.walked.Queues
 	}
 	if w := &l.walked; l.streamsDropped {
-		t.Streams, t.Groups, t.Entries, t.Pending, t.Cold = w.Streams, w.Groups, w.Entries, w.Pending, w.Cold
+		t.Streams, t.Groups, t.Entries, t.Pending, t.Cold = w.Streams, max(w.Groups, t.listed.groups), max(w.Entries, 0), w.Pending, w.Cold
+		t.SummedAt = w.SummedAt
 	}
-	if l.streamsDropped || l.queuesDropped {
-		t.SummedAt = l.walked.SummedAt
-	}
+	l.walked = t.Totals // if rows are dropped later, the sums go on from here
 	l.last, l.changed = t, false
 	return t
 }

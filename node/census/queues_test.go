@@ -90,7 +90,8 @@ func TestQueueAmongBusyKeys(t *testing.T) {
 		r := newRig(t)
 		c := r.running(16 << 20)
 		r.fill(2*maxAges, "ZADD {t}timeline%d 1800000000 a 1800000001 b")
-		r.do("LPUSH {t}jobs j")
+		r.do("LPUSH {t}jobs a b")
+		r.do("LPUSH {t}single a")
 		r.do("LPUSH {t}reply a b c")
 		r.do("EXPIRE {t}reply 100")
 		r.wait(interval)
@@ -104,7 +105,7 @@ func TestQueueAmongBusyKeys(t *testing.T) {
 		if fmt.Sprint(lists) != "[{t}jobs]" || len(choice.Queues) != 4 {
 			t.Errorf("series for %d queues, among them the lists %v", len(choice.Queues), lists)
 		}
-		if choice = (&Chooser{Patterns: []string{"*"}}).Choose(c.Tables()); len(choice.Queues) != maxQueues || choice.LeftOut != 2*maxAges+2-maxQueues {
+		if choice = (&Chooser{Patterns: []string{"*"}}).Choose(c.Tables()); len(choice.Queues) != maxQueues || choice.LeftOut != 2*maxAges+3-maxQueues {
 			t.Errorf("a pattern gives series to %d queues, and leaves out %d", len(choice.Queues), choice.LeftOut)
 		}
 		r.wait(2 * interval)

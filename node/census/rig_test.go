@@ -131,7 +131,7 @@ func (r *rig) walked(bytes int) *Census {
 	for _, id := range cfg.Led() {
 		k := newCounter(c, id)
 		for !r.down[id] && !k.step(r.t.Context()) {
-			continue
+			time.Sleep(time.Until(k.walk.next))
 		}
 		k.count(r.t.Context())
 		counters[id] = k

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/format/changes"
 )
 
 // Totals cover all streams, groups and queues, also those without a row. The entries and the pending entries of a partition count
@@ -18,7 +19,7 @@ type Totals struct {
 	OldestPendingMS int64
 	admin.Cold                // as Entries
 	At              time.Time // when the count began; of a Sum, the oldest
-	// SummedAt is At, unless rows were left out. Then it is the beginning of the walk from which the sums come.
+	// SummedAt is At, unless streams were left out. Then it is the beginning of the walk from which their sums come.
 	SummedAt time.Time
 }
 
@@ -29,6 +30,38 @@ func (t *Totals) addStream(s *streamRow) {
 	}
 	if !s.partition {
 		t.Streams, t.Groups = t.Streams+1, t.Groups+s.Groups
+	}
+}
+
+// addChange adds a key that has come or gone to the sums of t. It knows nothing of pending entries, nor of a stream that has grown.
+func (t *Totals) addChange(k *changes.Key) {
+	now := k.Kind
+	if k.Gone {
+		now = changes.None
+	}
+	t.addKey(k.Was, -1)
+	t.addKey(now, +1)
+	sign := int64(0)
+	if k.Was == changes.None && !k.Gone {
+		sign = +1
+	} else if k.Was == k.Kind && k.Gone {
+		sign = -1
+	}
+	if k.Kind == changes.Stream || k.Kind == changes.Root {
+		t.Groups += sign * int64(k.Groups)
+	}
+	if k.Kind == changes.Stream || k.Kind == changes.Partition {
+		t.Entries += sign * int64(k.Length)
+	}
+}
+
+func (t *Totals) addKey(kind changes.Kind, n int64) {
+	switch kind {
+	case changes.Stream, changes.Root:
+		t.Streams += n
+	case changes.List, changes.SortedSet:
+		t.Queues += n
+	case changes.None, changes.Partition:
 	}
 }
 

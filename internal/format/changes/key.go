@@ -23,6 +23,7 @@ const (
 // Key has the figures that the metadata of a key tells.
 type Key struct {
 	Kind    Kind
+	Was     Kind // at the last Take; None if there was no such key
 	Gone    bool // the key was removed; the other figures are its last ones
 	Expires bool
 	Length  uint64

@@ -116,12 +116,12 @@ func (f *Feed) add(b *Batch) {
 		n := &b.notes[i]
 		k := f.keys[string(n.name)]
 		if k == nil {
-			k = new(Key)
+			k = &Key{Was: n.Was}
 			f.keys[string(n.name)] = k
 			f.bytes += keyBytes + len(n.name)
 			f.lost = f.bytes > maxBytes
 		}
-		n.Arrived += k.Arrived
+		n.Was, n.Arrived = k.Was, n.Arrived+k.Arrived
 		*k = n.Key
 	}
 	if f.bytes > maxBytes/2 {
@@ -134,7 +134,7 @@ func (f *Feed) Take() (keys map[string]*Key, lost bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	keys, lost = f.keys, f.lost
-	f.keys, f.bytes, f.lost = make(map[string]*Key), 0, false
+	f.keys, f.bytes, f.lost = make(map[string]*Key, len(keys)), 0, false
 	return keys, lost
 }
 

@@ -42,6 +42,7 @@ type Key struct {
 
 	dirty   bool   // whether Flush has to write it
 	queued  bool   // whether it is in Store.dirty; it stays there after Tx.WriteOut
+	unnoted bool   // whether the census has yet to hear of its name
 	touched uint64 // value of Store.round when the key was last touched
 }
 

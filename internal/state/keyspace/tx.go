@@ -182,7 +182,7 @@ func (tx *Tx) addName(k *Key) error {
 	sys := tx.Store.Sys
 	tx.cache(k)
 	delete(tx.Store.dropped, string(k.Name))
-	tx.Store.added = append(tx.Store.added, k)
+	tx.Store.added, k.unnoted = append(tx.Store.added, k), true
 	sys.Keys++
 	sec.Keys++
 	tx.countKey(sec, k.Name, +1, 0)
