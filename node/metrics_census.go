@@ -32,8 +32,10 @@ func totalMetrics(s scrape, t *census.Totals) {
 	s.gauge("groups", float64(t.Groups), "Groups in the shards that this node leads.")
 	s.gauge("entries", float64(t.Entries), "Entries in the shards that this node leads.")
 	s.gauge("pending", float64(t.Pending), "Pending entries in the shards that this node leads.")
-	s.gauge("pending_oldest_seconds", float64(t.OldestPendingMS)/1e3, "Greatest group_oldest_pending_seconds in the shards that this node leads, of all groups.")
-	s.gauge("group_lag_max", float64(t.MaxLag), "Greatest lag in the shards that this node leads, of all groups. A lag that is too large to count stands as all entries of its stream.")
+	if !t.Partial {
+		s.gauge("pending_oldest_seconds", float64(t.OldestPendingMS)/1e3, "Greatest group_oldest_pending_seconds in the shards that this node leads, of all groups.")
+		s.gauge("group_lag_max", float64(t.MaxLag), "Greatest lag in the shards that this node leads, of all groups. A lag that is too large to count stands as all entries of its stream.")
+	}
 	s.gauge("queues", float64(t.Queues), "Lists and sorted sets in the shards that this node leads.")
 }
 
@@ -42,7 +44,7 @@ func streamMetrics(s scrape, choice *census.Choice) {
 		s := s.with("stream", row.Name.String())
 		if row.Partitions > 0 {
 			s.gauge("stream_partitions", float64(row.Partitions), "Partitions of a partitioned stream. The node that leads the shard of its name has all series of the stream and its groups, summed over the partitions.")
-			s.gauge("stream_partitions_uncounted", float64(row.Uncounted), "Partitions of a stream that did not answer the last count. While there are any, the other series of the stream and its groups are absent.")
+			s.gauge("stream_partitions_uncounted", float64(row.Uncounted), "Partitions of a stream that did not answer the last count. While there are any, the other series of the stream and its groups are absent, and so are group_lag_max and pending_oldest_seconds.")
 		}
 		if row.Uncounted > 0 { // a partial sum would look like the reset of a counter, or like a backlog that is gone
 			continue

@@ -15,6 +15,7 @@ import (
 	"millrace/internal/service/usage"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
+	"millrace/internal/state/pop"
 	"millrace/internal/state/streams"
 	"millrace/node/tracing"
 	"millrace/placement"
@@ -74,12 +75,15 @@ func (r *replicas) changeLog(id uint32) *changes.Log {
 	return l.(*changes.Log)
 }
 
-// waitingPops returns the numbers of blocked pops at this node's replica of a shard, by key.
-func (r *replicas) waitingPops(id uint32) map[string]int {
+// waitingPops returns the blocked pops at this node's replica of a shard, by key.
+func (r *replicas) waitingPops(id uint32) map[string]changes.Workers {
+	all := make(map[string]changes.Workers)
 	if s := r.get(id); s != nil {
-		return s.WaitingPops()
+		s.EachWaitingPop(func(key, group string, calls int, first bool) {
+			all[key] = changes.Workers{Calls: all[key].Calls + calls, Sorted: pop.IsSortedGroup(group), First: all[key].First || first}
+		})
 	}
-	return nil
+	return all
 }
 
 // all returns every replica by its shard's ID. The map must not be changed.

@@ -186,7 +186,10 @@ func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 	if q.hasLast { // nodes of the release before read no unit
 		argv[len(argv)-1] = strconv.Itoa(q.seconds)
 	}
-	step := history.Step(q.seconds)
+	step, request := history.Step(q.seconds), "history"
+	if q.subject != nil && q.subject.OfQueue {
+		request = "queuehistory" // so that a node of the release before counts as missing, and does not refuse the series
+	}
 	if q.subject != nil {
 		key := router.DatabaseOf(ctx).Key([]byte(q.subject.Stream))
 		argv[len(q.names)+1] = string(key)
@@ -198,7 +201,7 @@ func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 		}
 		step = int(census.TrendStep.Seconds())
 	}
-	return gather(ctx, r.gatherer, append([]string{"history"}, argv...), func(parts map[string]map[string]points.Series, missing []string) any {
+	return gather(ctx, r.gatherer, append([]string{request}, argv...), func(parts map[string]map[string]points.Series, missing []string) any {
 		nodes := points.Convert[[]float32](parts)
 		return admin.History{StepSeconds: step, Uncounted: takeUncounted(nodes), Nodes: nodes, Missing: missing}
 	})

@@ -35,8 +35,8 @@ type Config struct {
 	Read func(ctx context.Context, shard uint32, words ...string) (resp.Value, error)
 	// Changes returns the log of that replica. If it is nil, each count walks all keys.
 	Changes func(shard uint32) *changes.Log
-	// Waiting returns the numbers of blocked pops at that replica, by key. It may be nil.
-	Waiting func(shard uint32) map[string]int
+	// Waiting returns the blocked pops at that replica, by key. It may be nil.
+	Waiting func(shard uint32) map[string]changes.Workers
 	// ShardOf returns the shard of a key, and Ask runs a read on the leader of a shard. Only partitioned streams need them.
 	ShardOf func(key []byte) (shard uint32, ok bool)
 	Ask     func(ctx context.Context, shard uint32, words ...string) (resp.Value, error)
@@ -84,7 +84,8 @@ func (c *Census) follow(ctx context.Context, running *sync.WaitGroup) {
 	old, now := *c.counters.Load(), make(map[uint32]*counter)
 	var begun []*counter
 	for _, id := range c.cfg.Led() {
-		if now[id] = old[id]; now[id] == nil {
+		now[id] = old[id]
+		if now[id] == nil {
 			now[id] = newCounter(c, id)
 			begun = append(begun, now[id])
 		}

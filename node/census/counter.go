@@ -6,6 +6,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,9 +34,11 @@ const (
 	// slowWalkPrice lets all later walks take about an eightieth of one.
 	slowWalkPrice = 400 * time.Microsecond
 
-	// callWork is the work of a command beside its rows. So many keys of a walk, or rows in memory, are one row of work.
-	callWork   = 10
-	keysPerRow = 16
+	// callWork is the work of a command beside its rows.
+	callWork = 10
+	// As much work as one row are so many keys of a walk or of the feed, or so many rows that a table copies.
+	keysPerRow   = 16
+	copiesPerRow = 256
 	// maxNames bounds the keys that one command names.
 	maxNames = 128
 )
@@ -52,8 +55,9 @@ type counter struct {
 
 	feed      *changes.Feed
 	rows      *ledger
-	walk      *walk // nil unless one is under way
-	work      int   // since it was last paid for
+	walk      *walk    // nil unless one is under way
+	silent    sync.Map // see partitionCount; each count empties it
+	work      int      // since it was last paid for
 	paidUntil time.Time
 	restartAt time.Time // a walk after lost changes begins no sooner
 }
@@ -101,7 +105,7 @@ func (k *counter) run(ctx context.Context) {
 	defer k.feed.Close()
 	defer k.endWalk()
 	var asker chan struct{}
-	for due := time.Now().Add(interval).Truncate(time.Second); ; {
+	for due := nextCount(time.Now()); ; {
 		wakeAt, asked := due, k.asked
 		if k.walk != nil && k.walk.next.Before(due) {
 			wakeAt = k.walk.next
@@ -131,9 +135,15 @@ func (k *counter) run(ctx context.Context) {
 			k.pay(began)
 		}
 		if !began.Before(due) {
-			due = latest(began.Add(interval).Truncate(time.Second), k.paidUntil) // on a tick of the node
+			due = latest(nextCount(began), k.paidUntil)
 		}
 	}
+}
+
+// nextCount returns the time of the count after one that began at a time. It falls on a tick of the node. Time.Truncate
+// would drop the monotonic clock, so that a step back of the other one would stop the census.
+func nextCount(began time.Time) time.Time {
+	return began.Add(interval - time.Duration(began.Nanosecond()))
 }
 
 func latest(a, b time.Time) time.Time {
@@ -146,9 +156,11 @@ func latest(a, b time.Time) time.Time {
 // pay pays for the work of a count that began at a time.
 func (k *counter) pay(began time.Time) {
 	k.paidUntil = latest(k.paidUntil, began.Add(-savings)).Add(time.Duration(k.work) * countPrice)
-	if k.quick.Store(new(k.paidUntil)); k.work > quickWork {
-		k.quick.Store(nil)
+	var quick *time.Time
+	if k.work <= quickWork {
+		quick = new(k.paidUntil)
 	}
+	k.quick.Store(quick)
 	k.work = 0
 }
 
@@ -178,7 +190,8 @@ func (k *counter) takeChanges() {
 		}
 	}
 	k.work += len(keys) / keysPerRow
-	if k.fit(); lost || len(k.rows.unread) > maxUnread {
+	k.fit()
+	if lost || len(k.rows.unread) > maxUnread {
 		k.restart()
 	}
 }
@@ -193,7 +206,8 @@ func (k *counter) bytes() int { return k.census.cfg.Bytes / k.census.shards() }
 func (k *counter) count(ctx context.Context) bool {
 	began := time.Now()
 	k.takeChanges()
-	parts := newPartitionCount(&k.census.cfg)
+	k.silent.Clear()
+	parts := newPartitionCount(&k.census.cfg, &k.silent)
 	defer func() { k.work += int(parts.work.Load()) }()
 	for name := range k.rows.roots {
 		if row := k.rows.streams[name]; row.stamp == 0 || row.stamp != parts.stamp(ctx, row.layout, row.deadStreams()) {
@@ -201,21 +215,22 @@ func (k *counter) count(ctx context.Context) bool {
 		}
 	}
 	k.rows.markSenders()
-	if k.readStreams(ctx, slices.Collect(maps.Keys(k.rows.unread)), parts, nil) != nil || k.walk != nil && k.walk.first {
+	err := k.readStreams(ctx, slices.Collect(maps.Keys(k.rows.unread)), parts, nil)
+	if incomplete := k.walk != nil && k.walk.first; err != nil || incomplete {
 		return false
 	}
 	names, err := k.readQueues(ctx)
 	if err != nil {
 		return false
 	}
-	k.work += k.rows.size() / keysPerRow / keysPerRow
+	k.work += k.rows.size() / copiesPerRow
 	k.table.Store(k.rows.publish(began, names))
 	switch {
 	case k.census.cfg.Changes == nil:
 		k.restartAt = began.Add(interval)
 		k.restart()
-	case k.walk == nil && k.rows.needsWalk:
-		k.walk, k.rows.needsWalk = new(walk), false
+	case k.walk == nil && k.rows.needsWalk():
+		k.walk, k.rows.streamsChanged, k.rows.queuesGone = new(walk), false, false
 	}
 	return true
 }
@@ -237,7 +252,8 @@ func (k *counter) step(ctx context.Context) (ready bool) {
 	if w.first {
 		price = firstWalkPrice * time.Duration(k.census.starting.Load())
 	}
-	if w.next = began.Add(time.Duration(work) * price); err != nil {
+	w.next = began.Add(time.Duration(work) * price)
+	if err != nil {
 		w.next = latest(w.next, began.Add(retryPause))
 	}
 	if !last {
@@ -270,9 +286,10 @@ func (k *counter) readPage(ctx context.Context, w *walk) (last bool, err error) 
 		}
 	}
 	k.fit()
-	parts := newPartitionCount(&k.census.cfg)
+	parts := newPartitionCount(&k.census.cfg, &k.silent)
 	err = k.readStreams(ctx, unread, parts, &sums)
-	if k.work += int(parts.work.Load()); err != nil {
+	k.work += int(parts.work.Load())
+	if err != nil {
 		return false, err
 	}
 	w.cursor, w.sums = v.Elems[0].Str, sums

@@ -237,3 +237,29 @@ func TestRefresh(t *testing.T) {
 		}
 	})
 }
+
+// Dead letters that come while the first walk is under way show in the row of their group.
+func TestChangeDuringTheFirstWalk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.do("XGROUP CREATE {t}s g 0 MKSTREAM")
+		r.do("XGROUP CFGSET {t}s g DEAD-LETTER {t}d")
+		r.fill(20_000, "SET {t}result%d v")
+		r.delay[2] = 400 * time.Millisecond
+		c := r.running(1 << 20)
+		if c.Tables()[2] != nil {
+			t.Fatal("the walk has ended")
+		}
+		r.do("XADD {t}d * f v")
+		if r.wait(2 * interval); r.figures(c).groups[0].DeadDepth != 1 {
+			t.Errorf("%+v", r.figures(c).groups)
+		}
+	})
+}
+
+// The time of the next count does not depend on the wall clock.
+func TestNextCountIsMonotonic(t *testing.T) {
+	if next := nextCount(time.Now()); !strings.Contains(next.String(), " m=") || next.Nanosecond() != 0 {
+		t.Errorf("%v", next)
+	}
+}

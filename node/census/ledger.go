@@ -26,21 +26,22 @@ type ledger struct {
 	streams                 map[admin.Text]*streamRow
 	queues                  map[admin.Text]*queueRow
 	roots                   map[admin.Text]struct{} // of the rows with a layout
+	senders                 map[admin.Text]int      // for each stream of dead letters, the groups that use it; they are in its slot
 	streamBytes, queueBytes int
 
 	unread     map[admin.Text]struct{} // streams whose groups have to be read
 	touched    map[admin.Text]struct{} // streams that have changed, and to which groups send dead letters
 	agesUnread bool                    // false if no queueRow is unread
 
-	leases  map[admin.Text]int64 // nil if unknown
-	workers map[string]int
+	leases                  map[admin.Text]int64       // nil if unknown
+	workers, sampledWorkers map[string]changes.Workers // now, and at the last sample
 
 	// Once rows were dropped for lack of memory, the rows of that kind no longer add up to the totals. Those come from
-	// the last walk then, and from the keys that have come or gone since. Each change of a stream calls for another walk.
+	// the last walk then, and from the keys that have come or gone since.
 	streamsDropped, queuesDropped bool
 	walked                        Totals
-	needsWalk                     bool
-	drops                         int // times that rows were dropped
+	streamsChanged, queuesGone    bool // since the last walk began
+	drops                         int  // times that rows were dropped
 
 	last    *Table // nil before the first
 	changed bool   // whether the rows differ from those of last
@@ -49,7 +50,7 @@ type ledger struct {
 
 func newLedger(shard uint32) *ledger {
 	return &ledger{
-		shard: shard, streams: map[admin.Text]*streamRow{}, queues: map[admin.Text]*queueRow{},
+		shard: shard, streams: map[admin.Text]*streamRow{}, queues: map[admin.Text]*queueRow{}, senders: map[admin.Text]int{},
 		roots: map[admin.Text]struct{}{}, unread: map[admin.Text]struct{}{}, touched: map[admin.Text]struct{}{},
 	}
 }
@@ -65,7 +66,7 @@ func needsRead(k *changes.Key) bool { return k.Groups > 0 || k.Kind == changes.R
 // change takes the newest figures of a key that has changed. The key may have had another type before.
 func (l *ledger) change(name admin.Text, k *changes.Key) {
 	l.walked.addChange(k)
-	if l.last != nil && l.last.senders[name] > 0 {
+	if l.senders[name] > 0 {
 		l.touched[name] = struct{}{}
 	}
 	if isQueue(k) {
@@ -74,7 +75,7 @@ func (l *ledger) change(name admin.Text, k *changes.Key) {
 		return
 	}
 	l.dropQueue(name)
-	l.needsWalk = l.needsWalk || l.streamsDropped
+	l.streamsChanged = true
 	switch {
 	case k.Gone:
 		l.dropStream(name)
@@ -87,7 +88,7 @@ func (l *ledger) change(name admin.Text, k *changes.Key) {
 
 func (l *ledger) changeQueue(name admin.Text, k *changes.Key) {
 	q, old := newQueueRow(name, k), l.queues[name]
-	l.needsWalk = l.needsWalk || l.queuesDropped && k.Gone // there may be room for a dropped row again
+	l.queuesGone = l.queuesGone || k.Gone
 	switch {
 	case old != nil:
 		q.continueFrom(old, int64(k.Arrived))
@@ -106,7 +107,8 @@ func (l *ledger) changeQueue(name admin.Text, k *changes.Key) {
 func (l *ledger) discover(name admin.Text, k *changes.Key, sums *Totals) (unread bool) {
 	switch {
 	case isQueue(k):
-		if sums.Queues++; l.queues[name] == nil {
+		sums.Queues++
+		if l.queues[name] == nil {
 			l.putQueue(newQueueRow(name, k))
 		}
 	case l.streams[name] != nil:
@@ -146,14 +148,25 @@ func (l *ledger) putStream(s *streamRow) {
 	if s.layout != nil {
 		l.roots[s.Name] = struct{}{}
 	}
+	for _, dead := range s.deadStreams() {
+		l.senders[dead]++
+	}
 }
 
 func (l *ledger) dropStream(name admin.Text) {
 	delete(l.unread, name)
-	if s := l.streams[name]; s != nil {
-		delete(l.streams, name)
-		delete(l.roots, name)
-		l.streamBytes, l.changed = l.streamBytes-s.bytes(), true
+	s := l.streams[name]
+	if s == nil {
+		return
+	}
+	delete(l.streams, name)
+	delete(l.roots, name)
+	l.streamBytes, l.changed = l.streamBytes-s.bytes(), true
+	for _, dead := range s.deadStreams() {
+		l.senders[dead]--
+		if l.senders[dead] == 0 {
+			delete(l.senders, dead)
+		}
 	}
 }
 
@@ -175,25 +188,33 @@ func (l *ledger) dropQueue(name admin.Text) {
 // fit drops the quietest rows of the kind that takes more memory, until all have at most so many bytes.
 func (l *ledger) fit(bytes int) {
 	for l.streamBytes+l.queueBytes > bytes {
-		if l.drops++; l.queueBytes > l.streamBytes {
+		l.drops++
+		if l.queueBytes > l.streamBytes {
 			l.queuesDropped = true
 			dropQuarter(l.queues, compareQueues, l.dropQueue)
 			continue
 		}
-		l.streamsDropped, l.needsWalk = true, l.needsWalk || !l.streamsDropped && l.last != nil
+		l.streamsDropped = true
 		dropQuarter(l.streams, compareStreams, func(name admin.Text) {
 			_, unread := l.unread[name]
-			if l.dropStream(name); unread {
+			l.dropStream(name)
+			if unread {
 				l.unread[name] = struct{}{}
 			}
 		})
 	}
 }
 
+// needsWalk reports whether the totals may be wrong, or there may be room for dropped rows again.
+func (l *ledger) needsWalk() bool {
+	return l.streamsDropped && l.streamsChanged || l.queuesDropped && l.queuesGone
+}
+
 // noteWalk takes the sums of a walk that has ended. whole says that no row was dropped meanwhile, so that all keys have one again.
 func (l *ledger) noteWalk(sums Totals, whole bool) {
-	if l.walked, l.changed = sums, true; whole {
-		l.streamsDropped, l.queuesDropped, l.needsWalk = false, false, false
+	l.walked, l.changed = sums, true
+	if whole {
+		l.streamsDropped, l.queuesDropped = false, false
 	}
 }
 
@@ -203,7 +224,8 @@ func dropQuarter[R any](rows map[admin.Text]*R, compare func(x, y *R) int, drop 
 	const sampled = 256
 	var sample []*R
 	for _, row := range rows {
-		if sample = append(sample, row); len(sample) == sampled {
+		sample = append(sample, row)
+		if len(sample) == sampled {
 			break
 		}
 	}
@@ -217,7 +239,7 @@ func dropQuarter[R any](rows map[admin.Text]*R, compare func(x, y *R) int, drop 
 	}
 }
 
-// sample moves the rates and trends on, and drops the rows of queues that are no longer in use.
+// sample moves the rates and trends on.
 func (l *ledger) sample(now time.Time) {
 	seconds := now.Sub(l.sampled).Seconds()
 	l.sampled = now
@@ -227,19 +249,7 @@ func (l *ledger) sample(now time.Time) {
 			l.streams[name], l.streamBytes, l.changed = next, l.streamBytes+next.bytes()-s.bytes(), true
 		}
 	}
-	for name, q := range l.queues {
-		workers := l.workers[string(name)]
-		switch {
-		case q.lapsed(now, workers):
-			l.dropQueue(name)
-		case q.depth == 0 && workers > 0 && now.Sub(q.used) > linger/2:
-			q = q.sample(seconds)
-			q.used = now
-			l.putQueue(q)
-		case q.moves():
-			l.putQueue(q.sample(seconds))
-		}
-	}
+	l.sampleQueues(now, seconds)
 }
 
 // publish returns the table of a count that began at a time. It shares the rows of the last one if none has changed.
@@ -249,11 +259,11 @@ func (l *ledger) publish(began time.Time, names int64) *Table {
 	}
 	t := &Table{shard: l.shard}
 	if l.changed || l.last == nil {
-		t.streams, t.queues = maps.Clone(l.streams), maps.Clone(l.queues)
+		t.streams, t.queues, t.senders = maps.Clone(l.streams), maps.Clone(l.queues), maps.Clone(l.senders)
 		t.sumRows(began)
 	} else {
 		*t = *l.last
-		t.OldestPendingMS = aged(t.OldestPendingMS, t.At, began)
+		t.OldestPendingMS = aged(t.OldestPendingMS, t.At.Round(0), began)
 	}
 	t.At, t.SummedAt, t.Names, t.leases, t.workers = began, began, names, l.leases, l.workers
 	if l.queuesDropped {

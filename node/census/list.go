@@ -37,7 +37,8 @@ var Streams = Kind[admin.Stream]{
 		return func(yield func(*admin.Stream) bool) {
 			var row admin.Stream
 			for _, s := range t.streams {
-				if row = t.stream(s); s.listed() && !yield(&row) {
+				row = t.stream(s)
+				if s.listed() && !yield(&row) {
 					return
 				}
 			}
@@ -65,7 +66,8 @@ var Groups = Kind[admin.Group]{
 			var row admin.Group
 			for _, s := range t.streams {
 				for i := range s.groups {
-					if row = t.group(s, &s.groups[i]); !yield(&row) {
+					row = t.group(s, &s.groups[i])
+					if !yield(&row) {
 						return
 					}
 				}
@@ -96,7 +98,8 @@ var Queues = Kind[admin.Queue]{
 		return func(yield func(*admin.Queue) bool) {
 			var row admin.Queue
 			for _, q := range t.queues {
-				if row = t.queue(q); q.listed() && !yield(&row) {
+				row = t.queue(q)
+				if q.listed() && !yield(&row) {
 					return
 				}
 			}
@@ -148,10 +151,11 @@ func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
 		case "COUNT":
 			q.Count, err = upTo(option, words[0], admin.MaxCount)
 		case "DB":
-			var n int
-			if n, err = upTo(option, words[0], database.Count-1); k.db == nil {
-				err = errSyntax
+			if k.db == nil {
+				return q, errSyntax
 			}
+			var n int
+			n, err = upTo(option, words[0], database.Count-1)
 			q.DB = strconv.Itoa(n)
 		default:
 			err = errSyntax
@@ -239,7 +243,8 @@ func (k Kind[T]) seenWith(visible func(name []byte) bool) Kind[T] {
 	seen.rows = func(t *Table) iter.Seq[*T] {
 		return func(yield func(*T) bool) {
 			for row := range k.rows(t) {
-				if k.conceal(row, visible); !yield(row) {
+				k.conceal(row, visible)
+				if !yield(row) {
 					return
 				}
 			}

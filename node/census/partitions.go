@@ -56,12 +56,12 @@ type shardCursor struct {
 type partitionCount struct {
 	cfg    *Config
 	stamps map[uint32]changes.Stamps // of the shards that were asked for them
-	silent sync.Map                  // has the shards that have not answered as keys
+	silent *sync.Map                 // its keys are the shards that have not answered, and are asked no more
 	work   atomic.Int64
 }
 
-func newPartitionCount(cfg *Config) *partitionCount {
-	return &partitionCount{cfg: cfg, stamps: make(map[uint32]changes.Stamps)}
+func newPartitionCount(cfg *Config, silent *sync.Map) *partitionCount {
+	return &partitionCount{cfg: cfg, silent: silent, stamps: make(map[uint32]changes.Stamps)}
 }
 
 // stamp returns a number that changes when a partition of l changes, or one of the streams dead, whose partitions lie
@@ -73,7 +73,8 @@ func (c *partitionCount) stamp(ctx context.Context, l *partition.Layout, dead []
 	shards := c.cursors(l)
 	unasked := slices.DeleteFunc(slices.Clone(shards), func(s *shardCursor) bool {
 		_, asked := c.stamps[s.shard]
-		return asked
+		_, silent := c.silent.Load(s.shard)
+		return asked || silent
 	})
 	c.askAll(ctx, unasked, func(*shardCursor) op.Command { return op.CensusStamps() })
 	for _, s := range unasked {
@@ -134,7 +135,8 @@ func (c *partitionCount) add(ctx context.Context, root *countedStream) {
 			}
 		}
 	}
-	if root.Stream = sum.Stream; sum.Uncounted > 0 {
+	root.Stream = sum.Stream
+	if sum.Uncounted > 0 {
 		root.stamp = 0
 	}
 	for _, g := range sum.groups {
@@ -168,7 +170,8 @@ func (c *partitionCount) askAll(ctx context.Context, open []*shardCursor, cmd fu
 	var wg sync.WaitGroup
 	for _, s := range open {
 		wg.Go(func() {
-			if s.reply, s.err = c.cfg.Ask(ctx, s.shard, cmd(s).Strings()...); s.err != nil {
+			s.reply, s.err = c.cfg.Ask(ctx, s.shard, cmd(s).Strings()...)
+			if s.err != nil {
 				c.silent.Store(s.shard, true)
 			}
 		})

@@ -125,7 +125,7 @@ func TestPartitionsAreAskedAfterAChange(t *testing.T) {
 				t.Fatalf("%d questions without a change", asked)
 			}
 		}
-		if g, _ := after(func() { p.down[(root+1)%3] = true }); g.Uncounted != 2 || !c.Tables()[root].Partial {
+		if g, _ := after(func() { p.down[(root+1)%3] = true }); g.Uncounted != 2 || !Sum(c.Tables()).Partial {
 			t.Errorf("with a silent shard: %+v", g)
 		}
 		p.locked(func() { clear(p.down) })

@@ -30,6 +30,7 @@ type queueRow struct {
 	used   time.Time // when it last changed, or a worker waited for it
 
 	sorted, expires bool
+	waited          bool // workers have waited for it
 	unread          bool // oldest has to be read
 }
 
@@ -46,7 +47,7 @@ func newQueueRow(name admin.Text, k *changes.Key) *queueRow {
 func (q *queueRow) continueFrom(old *queueRow, arrived int64) {
 	arrived = max(arrived, q.depth-old.depth)
 	q.added, q.taken = old.added+arrived, old.taken+old.depth+arrived-q.depth
-	q.in, q.out, q.trend, q.trendSeconds = old.in, old.out, old.trend, old.trendSeconds
+	q.in, q.out, q.trend, q.trendSeconds, q.waited = old.in, old.out, old.trend, old.trendSeconds, old.waited
 }
 
 func (q *queueRow) listed() bool { return len(q.key) <= maxName }
@@ -69,32 +70,65 @@ func (q *queueRow) sample(seconds float64) *queueRow {
 	return q
 }
 
-// lapsed reports whether q is an emptied queue that needs no row any more. A list that has carried one reply, or had a
-// deadline, does not linger.
-func (q *queueRow) lapsed(now time.Time, workers int) bool {
-	return q.depth == 0 && workers == 0 && (q.expires || max(q.added, q.taken) < 2 || now.Sub(q.used) > linger)
+// lapsed reports whether q is an emptied queue that needs no row any more. A list that has carried one reply does not linger.
+func (q *queueRow) lapsed(now time.Time) bool {
+	once := max(q.added, q.taken) < 2 && !q.waited
+	return q.depth == 0 && (once || now.Sub(q.used) > linger)
 }
 
-// compareQueues orders rows by their claim to memory and to reads. Lists without a deadline come last, because job queues are of that kind.
+// compareQueues orders rows by their claim to memory and to reads, the weakest first.
 func compareQueues(x, y *queueRow) int {
 	return cmp.Or(cmp.Compare(x.rank(), y.rank()), cmp.Compare(x.depth+x.taken, y.depth+y.taken))
 }
 
+// rank is highest for a list without a deadline, because job queues are of that kind.
 func (q *queueRow) rank() int {
 	switch {
-	case q.expires:
+	case q.depth == 0 && !q.waited:
 		return 0
-	case q.sorted:
+	case q.expires:
 		return 1
+	case q.sorted:
+		return 2
 	}
-	return 2
+	return 3
+}
+
+// sampleQueues moves the rates and trends of the queues on by some seconds, and drops the rows of those that are no longer in use.
+func (l *ledger) sampleQueues(now time.Time, seconds float64) {
+	l.addAwaited(now)
+	for name, q := range l.queues {
+		renew := l.workers[string(name)].Calls > 0 && (!q.waited || now.Sub(q.used) > linger/2)
+		switch {
+		case renew:
+			q = q.sample(seconds)
+			q.waited, q.used = true, now
+			l.putQueue(q)
+		case q.lapsed(now):
+			l.dropQueue(name)
+		case q.moves():
+			l.putQueue(q.sample(seconds))
+		}
+	}
+}
+
+// addAwaited gives a row to each empty queue for which workers wait, so that a new leader shows an idle one too. They must
+// have waited at the last sample as well, because a client that waits for a reply uses a new name each time.
+func (l *ledger) addAwaited(now time.Time) {
+	for key, w := range l.workers {
+		name := admin.Text(key)
+		if w.First && l.sampledWorkers[key].Calls > 0 && l.queues[name] == nil && l.streams[name] == nil {
+			l.putQueue(&queueRow{key: name, sorted: w.Sorted, used: now, in: meter{based: true}, out: meter{based: true}})
+		}
+	}
+	l.sampledWorkers = l.workers
 }
 
 // queue returns the figures of q at the time of t.
 func (t *Table) queue(q *queueRow) admin.Queue {
 	out := admin.Queue{
 		Name: q.key, Type: admin.ListQueue, Shard: t.shard, Depth: q.depth, Added: q.added, Taken: q.taken, InRate: q.in.perSecond(), OutRate: q.out.perSecond(),
-		Waiting: int64(t.workers[string(q.key)]), Leases: t.leases[q.key], Expires: q.expires, Trend: q.trend, TrendSeconds: q.trendSeconds,
+		Waiting: int64(t.workers[string(q.key)].Calls), Leases: t.leases[q.key], Expires: q.expires, Trend: q.trend, TrendSeconds: q.trendSeconds,
 	}
 	if db := database.Of([]byte(q.key[:min(len(q.key), maxPrefix)])); db != 0 {
 		out.DB, out.Name = int(db), q.key[db.PrefixLen():]
@@ -124,8 +158,9 @@ const maxPrefix = 32
 func (k *counter) readQueues(ctx context.Context) (names int64, err error) {
 	err = k.readEach(ctx, k.rows.unreadQueues(), op.CensusAges, func(name admin.Text, age resp.Value) error {
 		q := new(*k.rows.queues[name])
-		if q.unread = false; !age.IsNull() {
-			q.oldest = time.Now().Add(-time.Duration(age.Int) * time.Millisecond)
+		q.unread = false
+		if !age.IsNull() {
+			q.oldest = wallClock().Add(-time.Duration(age.Int) * time.Millisecond)
 		}
 		k.rows.putQueue(q)
 		return nil
@@ -137,7 +172,8 @@ func (k *counter) readQueues(ctx context.Context) (names int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if k.rows.leases = parseLeases(v.Elems[1]); k.census.cfg.Waiting != nil {
+	k.rows.leases = parseLeases(v.Elems[1])
+	if k.census.cfg.Waiting != nil {
 		k.rows.workers = k.census.cfg.Waiting(k.shard)
 	}
 	return v.Elems[0].Int, nil
@@ -155,7 +191,8 @@ func (l *ledger) unreadQueues() (names []admin.Text) {
 			rows = append(rows, q)
 		}
 	}
-	if l.agesUnread = len(rows) > 0; len(rows) > maxAges {
+	l.agesUnread = len(rows) > 0
+	if len(rows) > maxAges {
 		slices.SortFunc(rows, func(x, y *queueRow) int { return compareQueues(y, x) })
 		rest := rows[maxAges/2:]
 		rand.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })

@@ -8,6 +8,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/level"
+	"millrace/internal/format/changes"
 )
 
 func TestLifeOfAQueue(t *testing.T) {
@@ -39,7 +40,7 @@ func TestLifeOfAQueue(t *testing.T) {
 			r.do("LPUSH jobs j")
 			r.do("RPOP jobs")
 		}
-		r.locked(func() { r.waiting = map[string]int{"jobs": 4, "never": 1} })
+		r.locked(func() { r.waiting = map[string]changes.Workers{"jobs": {Calls: 4}, "spare": {Calls: 4}} })
 		r.wait(10 * time.Second)
 		want("while workers keep it empty", "list depth=0 added=30 taken=33 in=1 out=3.1 waiting=4 leases=1 oldest=-")
 		r.wait(2 * linger)
@@ -133,4 +134,39 @@ func TestQueuesOfAllDatabases(t *testing.T) {
 			t.Errorf("%+v: %s", test, got)
 		}
 	}
+}
+
+// A new leader shows an idle queue by its workers. A client that waits briefly for a reply gets no row.
+func TestWorkersOfAnEmptyQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.led = []uint32{0}
+		c := r.running(1 << 20)
+		for i := range 5 {
+			r.locked(func() {
+				r.waiting = map[string]changes.Workers{"marker": {Calls: 8, Sorted: true, First: true}, "spare": {Calls: 8}, fmt.Sprint("reply", i): {Calls: 1, First: true}}
+			})
+			r.wait(interval)
+		}
+		if q := r.figures(c).queues; len(q) != 1 || q[0].Name != "marker" || q[0].Type != admin.SortedQueue || q[0].Waiting != 8 {
+			t.Errorf("%+v", q)
+		}
+	})
+}
+
+// The rows of deleted lists do not take the memory of queues with jobs.
+func TestDeletedListsGiveWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.do("RPUSH {t}stuck job")
+		r.do("ZADD {t}retry 1800000000 job")
+		c := r.running(1 << 20)
+		for round := range 4 {
+			r.fill(1000, fmt.Sprintf("RPUSH {t}tmp%d:%%d a b", round))
+			r.fill(1000, fmt.Sprintf("DEL {t}tmp%d:%%d", round))
+			if r.wait(interval); r.queue(c, "{t}stuck").Depth != 1 || r.queue(c, "{t}retry").Depth != 1 {
+				t.Fatalf("round %d: a queue has lost its row", round)
+			}
+		}
+	})
 }

@@ -28,7 +28,7 @@ type rig struct {
 	led     []uint32
 	down    map[uint32]bool
 	delay   map[uint32]time.Duration // of each read
-	waiting map[string]int
+	waiting map[string]changes.Workers
 	calls   map[string]int // by command
 }
 
@@ -106,7 +106,7 @@ func (r *rig) config(bytes int) Config {
 			r.locked(func() { led = r.led })
 			return led
 		},
-		Waiting: func(uint32) (waiting map[string]int) {
+		Waiting: func(uint32) (waiting map[string]changes.Workers) {
 			r.locked(func() { waiting = r.waiting })
 			return waiting
 		},

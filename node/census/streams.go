@@ -82,7 +82,8 @@ func (s *streamRow) addGroup(g admin.Group) {
 	s.Lag = max(s.Lag, s.lagOf(&g))
 	s.OldestPendingMS = max(s.OldestPendingMS, g.OldestPendingMS)
 	s.Pending += g.Pending
-	if g.Stream = s.Name; len(g.Stream)+len(g.Name) <= maxName {
+	g.Stream = s.Name
+	if len(g.Stream)+len(g.Name) <= maxName {
 		s.groups = append(s.groups, groupRow{Group: g})
 	}
 }
@@ -161,14 +162,15 @@ func (s *streamRow) sample(seconds float64) *streamRow {
 	s.added.sample(s.addedCount(), seconds)
 	for i := range s.groups {
 		g := &s.groups[i]
-		if g.passed.sample(s.passedCount(g), seconds); s.lagTrends(g) {
+		g.passed.sample(s.passedCount(g), seconds)
+		if s.lagTrends(g) {
 			g.Trend, g.TrendSeconds = withPoint(g.Trend, g.Lag, seconds)
 		}
 	}
 	return s
 }
 
-// compareStreams orders rows by their claim to memory. A root comes last, because no change of a partition would bring its row back.
+// compareStreams orders rows by their claim to memory, the weakest first. A root has the strongest, because no change of a partition would bring its row back.
 func compareStreams(x, y *streamRow) int {
 	return cmp.Or(cmp.Compare(x.Partitions, y.Partitions), cmp.Compare(min(x.Lag+x.Pending, 1), min(y.Lag+y.Pending, 1)),
 		cmp.Compare(max(x.Lag, x.Pending), max(y.Lag, y.Pending)), cmp.Compare(x.added.rate, y.added.rate), cmp.Compare(x.Bytes, y.Bytes))
@@ -187,7 +189,7 @@ func (k *counter) readStreams(ctx context.Context, names []admin.Text, parts *pa
 	finishRoots := func() {
 		parts.addAll(ctx, roots)
 		for _, root := range roots {
-			s := &streamRow{Stream: root.Stream, counted: time.Now(), layout: root.layout, stamp: root.stamp}
+			s := &streamRow{Stream: root.Stream, counted: wallClock(), layout: root.layout, stamp: root.stamp}
 			for _, g := range root.groups {
 				s.addGroup(g)
 			}
@@ -202,7 +204,7 @@ func (k *counter) readStreams(ctx context.Context, names []admin.Text, parts *pa
 			return nil
 		}
 		counted := parseStream(v)
-		s := &streamRow{Stream: counted.Stream, cold: counted.cold, counted: time.Now(), partition: counted.partition}
+		s := &streamRow{Stream: counted.Stream, cold: counted.cold, counted: wallClock(), partition: counted.partition}
 		if counted.layout == nil {
 			err := k.eachGroup(ctx, &counted, func(g admin.Group) {
 				s.addGroup(g)
@@ -218,7 +220,8 @@ func (k *counter) readStreams(ctx context.Context, names []admin.Text, parts *pa
 			return err
 		}
 		counted.groups, counted.Groups = groups, int64(len(groups))
-		if roots = append(roots, &counted); len(roots) == maxNames {
+		roots = append(roots, &counted)
+		if len(roots) == maxNames {
 			finishRoots()
 		}
 		return nil
@@ -233,7 +236,8 @@ func (k *counter) eachGroup(ctx context.Context, s *countedStream, f func(admin.
 			f(g)
 		}
 		k.work += len(groups)
-		if left -= int64(len(groups)); left <= 0 {
+		left -= int64(len(groups))
+		if left <= 0 {
 			break
 		}
 		v, err := k.read(ctx, op.CensusGroups(string(s.Name), nameAfter(groups)))

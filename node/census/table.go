@@ -21,11 +21,14 @@ type Totals struct {
 	At              time.Time // when the count began; of a Sum, the oldest
 	// SummedAt is At, unless streams were left out. Then it is the beginning of the walk from which their sums come.
 	SummedAt time.Time
+	// Partial says that some partitions did not answer, so that MaxLag and OldestPendingMS may be too low.
+	Partial bool
 }
 
 // addStream adds a row to the sums of t.
 func (t *Totals) addStream(s *streamRow) {
-	if t.Add(s.cold); s.Partitions == 0 {
+	t.Add(s.cold)
+	if s.Partitions == 0 {
 		t.Entries, t.Pending = t.Entries+s.Entries, t.Pending+s.Pending
 	}
 	if !s.partition {
@@ -76,6 +79,7 @@ func Sum(tables map[uint32]*Table) Totals {
 		sum.Entries += t.Entries
 		sum.Pending += t.Pending
 		sum.Add(t.Cold)
+		sum.Partial = sum.Partial || t.Partial
 		sum.MaxLag, sum.OldestPendingMS = max(sum.MaxLag, t.MaxLag), max(sum.OldestPendingMS, t.OldestPendingMS)
 		if t.At.Before(sum.At) {
 			sum.At = t.At
@@ -95,12 +99,9 @@ type Table struct {
 	queues  map[admin.Text]*queueRow
 	senders map[admin.Text]int   // for each stream of dead letters, the number of groups that use it
 	leases  map[admin.Text]int64 // nil if unknown
-	workers map[string]int       // blocked pops, by key
+	workers map[string]changes.Workers
 
 	listed struct{ streams, groups, queues int64 } // rows, without those of emptied queues
-
-	// Partial says that some partitions did not answer, so that MaxLag and OldestPendingMS may be too low.
-	Partial bool
 }
 
 // GroupKey names a group, or without a Name a stream.
@@ -110,15 +111,12 @@ func (k GroupKey) bytes() int { return len(k.Stream) + len(k.Name) }
 
 // sumRows sets all that follows from the rows of t at a time.
 func (t *Table) sumRows(at time.Time) {
-	t.senders = make(map[admin.Text]int)
 	for _, s := range t.streams {
 		t.addStream(s)
 		t.MaxLag, t.OldestPendingMS = max(t.MaxLag, s.Lag), max(t.OldestPendingMS, aged(s.OldestPendingMS, s.counted, at))
 		t.Partial = t.Partial || s.Uncounted > 0
-		for _, name := range s.deadStreams() { // its senders are in its slot, and so in this table
-			t.senders[name]++
-		}
-		if t.listed.groups += int64(len(s.groups)); s.listed() {
+		t.listed.groups += int64(len(s.groups))
+		if s.listed() {
 			t.listed.streams++
 		}
 	}
@@ -126,11 +124,15 @@ func (t *Table) sumRows(at time.Time) {
 		if q.depth == 0 {
 			continue
 		}
-		if t.Queues++; q.listed() {
+		t.Queues++
+		if q.listed() {
 			t.listed.queues++
 		}
 	}
 }
+
+// wallClock returns the time from which an age goes on. The monotonic clock would not do, because it stands still while a machine sleeps.
+func wallClock() time.Time { return time.Now().Round(0) }
 
 // aged returns an age that was read at one time as it is at a later one. Zero stands for no age, and stays.
 func aged(ms int64, read, now time.Time) int64 {

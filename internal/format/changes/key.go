@@ -35,6 +35,14 @@ type Key struct {
 	ColdEntries, ColdBytes, ColdSegments    uint64
 }
 
+// Workers are the blocked pops on a key, which may not exist.
+type Workers struct {
+	Calls  int
+	Sorted bool // they wait for a sorted set
+	// First says that one of them names this key before its others. Those are often spare ones, such as Celery's priorities.
+	First bool
+}
+
 func (k *Key) numbers() [9]*uint64 {
 	return [...]*uint64{&k.Length, &k.Bytes, &k.Added, &k.LastMS, &k.Groups, &k.Scheduled, &k.ColdEntries, &k.ColdBytes, &k.ColdSegments}
 }

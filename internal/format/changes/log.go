@@ -84,7 +84,8 @@ func (l *Log) Commit(b *Batch) {
 		}
 	}
 	clear(b.notes)
-	if b.notes, b.lost = b.notes[:0], false; cap(b.notes) > keptNotes {
+	b.notes, b.lost = b.notes[:0], false
+	if cap(b.notes) > keptNotes {
 		b.notes = nil
 	}
 }

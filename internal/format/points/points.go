@@ -34,7 +34,8 @@ func (s *Series) UnmarshalJSON(b []byte) error {
 	}
 	*s = make(Series, len(in))
 	for i, v := range in {
-		if (*s)[i] = Unknown(); v != nil {
+		(*s)[i] = Unknown()
+		if v != nil {
 			(*s)[i] = *v
 		}
 	}

@@ -57,7 +57,8 @@ func runCensus(tx *keyspace.Tx, argv [][]byte) (_ resp.Value, err error) {
 			continue
 		}
 		value := it.Value()
-		if work += 1 + (len(key)+len(value))/censusUnit; tx.Types.Counted(value) {
+		work += 1 + (len(key)+len(value))/censusUnit
+		if tx.Types.Counted(value) {
 			k, err := tx.Types.DecodeKey(name, value)
 			if err != nil {
 				return resp.Value{}, err

@@ -39,7 +39,8 @@ func (s *Store) noteChange(k *Key, gone bool) {
 	}
 	out := s.Changes.Note(k.Name)
 	out.Gone, out.Arrived, k.Arrived = gone, uint64(k.Arrived), 0
-	if k.describe(c, out); !k.unnoted {
+	k.describe(c, out)
+	if !k.unnoted {
 		out.Was = out.Kind
 	}
 	k.unnoted = false

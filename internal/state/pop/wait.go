@@ -31,6 +31,9 @@ func Ready(tx *keyspace.Tx, p *Args) (bool, error) {
 // IsGroup reports whether a group of waiting calls is one of pops.
 func IsGroup(group string) bool { return group == listGroup || group == zsetGroup }
 
+// IsSortedGroup reports whether a group of pops waits for a sorted set.
+func IsSortedGroup(group string) bool { return group == zsetGroup }
+
 // GroupOf returns the group under which p waits.
 func GroupOf(p *Args) string {
 	if p.typ == keyspace.TypeZSet {
