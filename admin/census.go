@@ -128,7 +128,7 @@ func (l *Listing[T]) Gaps() string {
 	case l.AgeMS > MaxFigureAgeMS:
 		return "Some of these figures are " + Age(l.AgeMS) + " old."
 	case l.LeftOut > 0:
-		return Number(l.LeftOut) + " rows are left out: the quietest if memory is short, and those with names above 1 KiB."
+		return "This list leaves out " + Counted(l.LeftOut, "row") + ": the quietest if memory is short, and those with names above 1 KiB."
 	case l.hasUncounted():
 		return "Some partitions did not answer, so the numbers of their streams are too low."
 	}

@@ -82,7 +82,7 @@ func TestConsoleWithoutPassword(t *testing.T) {
 	b.want("export?key=x", "", 404)
 	b.want("do/set?name=requirepass", "value=", 400, "empty password")
 	client.Do(t.Context(), "XADD", strings.Repeat("x", 60_000), "*", "f", "v")
-	b.want("streams", "", 200, "1 rows are left out")
+	b.want("streams", "", 200, "leaves out 1 row:")
 	client.Do(t.Context(), "XGROUP", "CREATE", "s", "g", "18446744073709551615-18446744073709551615")
 	b.want("do/reset?key=s&group=g", "to=end", 200)
 	client.Do(t.Context(), "XGROUP", "CFGSET", "s", "g", "ACK-TIMEOUT", "1h", "MAX-DELIVERIES", 1, "DEAD-LETTER", "{s}d")

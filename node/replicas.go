@@ -79,8 +79,8 @@ func (r *replicas) changeLog(id uint32) *changes.Log {
 func (r *replicas) waitingPops(id uint32) map[string]changes.Workers {
 	all := make(map[string]changes.Workers)
 	if s := r.get(id); s != nil {
-		s.EachWaitingPop(func(key, group string, calls int, first bool) {
-			all[key] = changes.Workers{Calls: all[key].Calls + calls, Sorted: pop.IsSortedGroup(group), First: all[key].First || first}
+		s.EachWaitingPop(func(key, group string, calls int) {
+			all[key] = changes.Workers{Calls: all[key].Calls + calls, Sorted: pop.IsSortedGroup(group)}
 		})
 	}
 	return all

@@ -111,6 +111,9 @@ func (r *recorder) points(then, now *reading) map[string]float64 {
 		"sync": float64(now.syncNS-then.syncNS) / 1e9 / float64(max(now.syncs-then.syncs, 1)),
 		"lag":  float64(totals.MaxLag), "pending": float64(totals.Pending), countedSeries: float64(slots), "clock": 0, "certificate": 0,
 	}
+	if took.Count() == 0 {
+		p["p50"], p["p99"] = math.NaN(), math.NaN()
+	}
 	if len(tables) < len(r.replicas.ledShards()) {
 		p["lag"], p["pending"] = math.NaN(), math.NaN()
 	}

@@ -303,7 +303,7 @@ func (r *Router) Latencies(each func(command string, h *latency.Histogram)) {
 // Activity is the work of a router since its start, or since CONFIG RESETSTAT.
 type Activity struct {
 	Writes, Reads, Errors int64              // commands
-	Latency               *latency.Histogram // of writes and reads that do not block
+	Latency               *latency.Histogram // of writes, reads, transactions and scripts that do not block
 	BytesIn, BytesOut     int64
 	Clients, Blocked      int // at present
 }
@@ -318,6 +318,7 @@ func (r *Router) Activity() Activity {
 			a.Writes += c.calls.Load()
 		case cmd.Is(command.ReadOnly):
 			a.Reads += c.calls.Load()
+		case cmd.Name == "exec", cmd.Name == "eval", cmd.Name == "evalsha": // job frameworks send little else
 		default:
 			continue
 		}

@@ -135,7 +135,7 @@ func choose[T any](tables map[uint32]*Table, k Kind[T], sort string, most int, r
 	for i, reason := range reasons {
 		rows, total := k.first(tables, admin.Query{Sort: sort, Desc: true, Count: most - len(chosen)}, func(row *T) bool {
 			key := k.key(row)
-			if !reason(key) || slices.ContainsFunc(reasons[:i], func(earlier func(GroupKey) bool) bool { return earlier(key) }) {
+			if key.bytes() > maxName || !reason(key) || slices.ContainsFunc(reasons[:i], func(earlier func(GroupKey) bool) bool { return earlier(key) }) {
 				return false
 			}
 			if key.bytes() > maxLabel {

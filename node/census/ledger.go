@@ -270,7 +270,7 @@ func (l *ledger) publish(began time.Time, names int64) *Table {
 		t.Queues = l.walked.Queues
 	}
 	if w := &l.walked; l.streamsDropped {
-		t.Streams, t.Groups, t.Entries, t.Pending, t.Cold = w.Streams, max(w.Groups, t.listed.groups), max(w.Entries, 0), w.Pending, w.Cold
+		t.Streams, t.Groups, t.Entries, t.Pending, t.Cold = w.Streams, max(w.Groups, t.rows.groups), max(w.Entries, 0), w.Pending, w.Cold
 		t.SummedAt = w.SummedAt
 	}
 	l.walked = t.Totals // if rows are dropped later, the sums go on from here

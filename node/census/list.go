@@ -38,13 +38,13 @@ var Streams = Kind[admin.Stream]{
 			var row admin.Stream
 			for _, s := range t.streams {
 				row = t.stream(s)
-				if s.listed() && !yield(&row) {
+				if !s.partition && !yield(&row) {
 					return
 				}
 			}
 		}
 	},
-	leftOut: func(t *Table) int64 { return t.Streams - t.listed.streams },
+	leftOut: func(t *Table) int64 { return t.Streams - t.rows.streams },
 	key:     func(s *admin.Stream) GroupKey { return GroupKey{Stream: s.Name} },
 	names:   func(s *admin.Stream) []*admin.Text { return []*admin.Text{&s.Name} },
 	sorts: map[string]func(*admin.Stream) float64{
@@ -74,7 +74,7 @@ var Groups = Kind[admin.Group]{
 			}
 		}
 	},
-	leftOut: func(t *Table) int64 { return t.Groups - t.listed.groups },
+	leftOut: func(t *Table) int64 { return t.Groups - t.rows.groups },
 	key:     func(g *admin.Group) GroupKey { return GroupKey{g.Stream, g.Name} },
 	names:   func(g *admin.Group) []*admin.Text { return []*admin.Text{&g.Stream, &g.DeadStream} },
 	sorts: map[string]func(*admin.Group) float64{
@@ -99,13 +99,13 @@ var Queues = Kind[admin.Queue]{
 			var row admin.Queue
 			for _, q := range t.queues {
 				row = t.queue(q)
-				if q.listed() && !yield(&row) {
+				if !yield(&row) {
 					return
 				}
 			}
 		}
 	},
-	leftOut: func(t *Table) int64 { return t.Queues - t.listed.queues },
+	leftOut: func(t *Table) int64 { return t.Queues - t.rows.queues },
 	key:     func(q *admin.Queue) GroupKey { return GroupKey{q.Name, admin.Text(strconv.Itoa(q.DB))} },
 	names:   func(*admin.Queue) []*admin.Text { return nil },
 	db:      func(q *admin.Queue) database.Number { return database.Number(q.DB) },
@@ -256,6 +256,7 @@ func (k Kind[T]) seenWith(visible func(name []byte) bool) Kind[T] {
 // Part returns this node's part of a listing, of the keys whose stored names visible accepts.
 func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Query, visible func(name []byte) bool) (l admin.Listing[T], err error) {
 	pattern, name := []byte(q.Match), []byte(nil)
+	literal := pattern[:strings.IndexAny(q.Match+"*", `*?[\`)]
 	rows, total := k.seenWith(visible).first(tables, q, func(row *T) bool {
 		var db database.Number
 		if k.db != nil {
@@ -263,7 +264,16 @@ func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Que
 		}
 		name = append(name[:0], k.key(row).Stream...)
 		inDB := q.DB == "" || q.DB == strconv.Itoa(int(db))
-		return inDB && ctx.Err() == nil && visible(db.Key(name)) && match(pattern, name) // in this order, the time tells nothing about hidden names
+		if !inDB || ctx.Err() != nil || !visible(db.Key(name)) { // before the pattern, so that the time tells nothing about hidden names
+			return false
+		}
+		if len(name) > maxName { // too long to match, so only the beginning of the pattern is compared
+			if bytes.HasPrefix(name, literal) {
+				l.LeftOut++
+			}
+			return false
+		}
+		return match(pattern, name)
 	})
 	l.Total, l.AgeMS = total, time.Since(Sum(tables).At).Milliseconds()
 	nameBytes := 0

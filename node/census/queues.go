@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"millrace/admin"
@@ -112,12 +113,17 @@ func (l *ledger) sampleQueues(now time.Time, seconds float64) {
 	}
 }
 
+// celeryPriority stands between the name of a queue and a priority. Celery's workers wait for three such lists beside each
+// queue, whether or not the application uses priorities.
+const celeryPriority = "\x06\x16"
+
 // addAwaited gives a row to each empty queue for which workers wait, so that a new leader shows an idle one too. They must
 // have waited at the last sample as well, because a client that waits for a reply uses a new name each time.
 func (l *ledger) addAwaited(now time.Time) {
 	for key, w := range l.workers {
 		name := admin.Text(key)
-		if w.First && l.sampledWorkers[key].Calls > 0 && l.queues[name] == nil && l.streams[name] == nil {
+		lasting := l.sampledWorkers[key].Calls > 0 && !strings.Contains(key, celeryPriority)
+		if lasting && l.queues[name] == nil && l.streams[name] == nil {
 			l.putQueue(&queueRow{key: name, sorted: w.Sorted, used: now, in: meter{based: true}, out: meter{based: true}})
 		}
 	}

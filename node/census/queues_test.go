@@ -2,6 +2,7 @@ package census
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,7 +41,7 @@ func TestLifeOfAQueue(t *testing.T) {
 			r.do("LPUSH jobs j")
 			r.do("RPOP jobs")
 		}
-		r.locked(func() { r.waiting = map[string]changes.Workers{"jobs": {Calls: 4}, "spare": {Calls: 4}} })
+		r.locked(func() { r.waiting = map[string]changes.Workers{"jobs": {Calls: 4}, "jobs\x06\x163": {Calls: 4}} })
 		r.wait(10 * time.Second)
 		want("while workers keep it empty", "list depth=0 added=30 taken=33 in=1 out=3.1 waiting=4 leases=1 oldest=-")
 		r.wait(2 * linger)
@@ -144,7 +145,7 @@ func TestWorkersOfAnEmptyQueue(t *testing.T) {
 		c := r.running(1 << 20)
 		for i := range 5 {
 			r.locked(func() {
-				r.waiting = map[string]changes.Workers{"marker": {Calls: 8, Sorted: true, First: true}, "spare": {Calls: 8}, fmt.Sprint("reply", i): {Calls: 1, First: true}}
+				r.waiting = map[string]changes.Workers{"marker": {Calls: 8, Sorted: true}, "jobs\x06\x163": {Calls: 8}, fmt.Sprint("reply", i): {Calls: 1}}
 			})
 			r.wait(interval)
 		}
@@ -169,4 +170,20 @@ func TestDeletedListsGiveWay(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A name that is too long for a list is reported only to those who would have seen it.
+func TestLongNameIsLeftOut(t *testing.T) {
+	r := newRig(t)
+	r.do("LPUSH long%s j", strings.Repeat("g", maxName))
+	tables, none := r.walked(1<<20).Tables(), func([]byte) bool { return false }
+	for _, test := range []struct {
+		match   string
+		visible func([]byte) bool
+		want    int64
+	}{{"*", all, 1}, {"lo*", all, 1}, {"celery", all, 0}, {"*", none, 0}} {
+		if l, _ := Queues.Part(t.Context(), tables, admin.Query{Match: test.match, Count: 1}, test.visible); l.LeftOut != test.want || l.Total != 0 {
+			t.Errorf("%s: %+v", test.match, l)
+		}
+	}
 }

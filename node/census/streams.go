@@ -41,7 +41,7 @@ func newStreamRow(name admin.Text, k *changes.Key) *streamRow {
 	return s
 }
 
-// listed reports whether lists and metrics may show s.
+// listed reports whether s may have a trend.
 func (s *streamRow) listed() bool { return !s.partition && len(s.Name) <= maxName }
 
 func (s *streamRow) bytes() int {

@@ -101,7 +101,7 @@ type Table struct {
 	leases  map[admin.Text]int64 // nil if unknown
 	workers map[string]changes.Workers
 
-	listed struct{ streams, groups, queues int64 } // rows, without those of emptied queues
+	rows struct{ streams, groups, queues int64 } // without partitions and emptied queues
 }
 
 // GroupKey names a group, or without a Name a stream.
@@ -115,18 +115,15 @@ func (t *Table) sumRows(at time.Time) {
 		t.addStream(s)
 		t.MaxLag, t.OldestPendingMS = max(t.MaxLag, s.Lag), max(t.OldestPendingMS, aged(s.OldestPendingMS, s.counted, at))
 		t.Partial = t.Partial || s.Uncounted > 0
-		t.listed.groups += int64(len(s.groups))
-		if s.listed() {
-			t.listed.streams++
+		t.rows.groups += int64(len(s.groups))
+		if !s.partition {
+			t.rows.streams++
 		}
 	}
 	for _, q := range t.queues {
-		if q.depth == 0 {
-			continue
-		}
-		t.Queues++
-		if q.listed() {
-			t.listed.queues++
+		if q.depth > 0 {
+			t.Queues++
+			t.rows.queues++
 		}
 	}
 }

@@ -3,6 +3,7 @@
 package history
 
 import (
+	"math"
 	"slices"
 	"sync"
 )
@@ -13,11 +14,12 @@ var tiers = [...]struct{ seconds, points int }{{1, 300}, {10, 360}, {120, 720}}
 // MaxSeconds is how far a Series reaches back.
 const MaxSeconds = 24 * 3600
 
-// Series takes a number each second. A coarser point is the mean of its seconds, and NaN if one of them is. The zero Series is empty.
+// Series takes a number each second. A coarser point is the mean of those of its seconds that are not NaN. The zero Series is empty.
 type Series struct {
 	mu      sync.Mutex
 	seconds int // values added; guarded by mu, as all below
 	sums    [len(tiers)]float64
+	known   [len(tiers)]int // values in sums
 	points  [len(tiers)][]float32
 }
 
@@ -27,8 +29,12 @@ func (s *Series) Add(v float64) {
 	defer s.mu.Unlock()
 	s.seconds++
 	for i, t := range tiers {
-		if s.sums[i] += v; s.seconds%t.seconds == 0 {
-			s.points[i], s.sums[i] = push(s.points[i], float32(s.sums[i]/float64(t.seconds)), t.points), 0
+		if !math.IsNaN(v) {
+			s.sums[i], s.known[i] = s.sums[i]+v, s.known[i]+1
+		}
+		if s.seconds%t.seconds == 0 {
+			s.points[i] = push(s.points[i], float32(s.sums[i]/float64(s.known[i])), t.points) // NaN without any
+			s.sums[i], s.known[i] = 0, 0
 		}
 	}
 }

@@ -1,7 +1,9 @@
 package history
 
 import (
+	"fmt"
 	"log/slog"
+	"math"
 	"testing"
 )
 
@@ -17,6 +19,20 @@ func TestSeries(t *testing.T) {
 		if p := s.Last(c.seconds); len(p) != c.points || p[len(p)-1] != c.last {
 			t.Errorf("%d s: %d points, the last is %v", c.seconds, len(p), p[len(p)-1])
 		}
+	}
+}
+
+func TestUnknownSeconds(t *testing.T) {
+	var s Series
+	for i := range 20 {
+		if i == 3 {
+			s.Add(7)
+		} else {
+			s.Add(math.NaN())
+		}
+	}
+	if got := fmt.Sprint(s.Last(301), s.Last(1)); got != "[7 NaN] [NaN]" {
+		t.Error(got)
 	}
 }
 

@@ -39,8 +39,6 @@ type Key struct {
 type Workers struct {
 	Calls  int
 	Sorted bool // they wait for a sorted set
-	// First says that one of them names this key before its others. Those are often spare ones, such as Celery's priorities.
-	First bool
 }
 
 func (k *Key) numbers() [9]*uint64 {
