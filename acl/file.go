@@ -85,7 +85,7 @@ func describeRule(t command.Table, rule, previous string) string {
 			previous = word
 		}
 	}
-	if shown := shownRule(rule, previous); shown != "" {
+	if shown := shownRule(t, rule, previous); shown != "" {
 		return fmt.Sprintf(", %.80q", shown)
 	}
 	return " (not shown, because it may be a password)"
