@@ -17,5 +17,8 @@ func runDebug(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, textNoDebug)
 		return
 	}
-	c.serially(q, func() ([]byte, error) { return encode(c.r.debug(c.r.ctx, argv[1:]), q.proto), nil })
+	c.serially(q, func() ([]byte, error) {
+		defer q.ranSince(c.r.now()) // as in Redis, DEBUG SLEEP is slow
+		return encode(c.r.debug(c.r.ctx, argv[1:]), q.proto), nil
+	})
 }

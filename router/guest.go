@@ -55,7 +55,7 @@ func (r *Router) Connect(from netip.AddrPort, g Guest) (net.Conn, error) {
 	if c == nil {
 		return nil, errors.New(cmp.Or(refusal, "TRYAGAIN The node is stopping."))
 	}
-	c.session.guest = &g
+	c.session.guest, c.scope.guest = &g, true
 	c.use(c.firstDatabase())
 	defer r.launch(c)
 	if g.User != "" {

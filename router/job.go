@@ -64,7 +64,7 @@ func (j *job) init(q *request, c fanout.Call) {
 		j.one[0], c.Cmds = c.Cmds[0], j.one[:]
 	}
 	j.req, j.Owner, j.Shard, j.Kind, j.Cmds, j.Multi, j.Proto = q, j, c.Shard, c.Kind, c.Cmds, c.Multi, cmp.Or(c.Proto, q.proto)
-	q.ran.source = ranInShards
+	q.ran.summed = true
 	if q.db != 0 && c.Shard != metaShard {
 		for i, argv := range j.Cmds {
 			j.Cmds[i] = q.db.Wrap(argv)

@@ -3,8 +3,11 @@ package router
 import (
 	"bytes"
 	"context"
+	"strings"
 	"testing"
+	"time"
 
+	"millrace/acl"
 	"millrace/resp"
 )
 
@@ -33,4 +36,30 @@ func TestMillrace(t *testing.T) {
 	c.want("ACL SETUSER guest on nopass +@all -@admin", "+OK")
 	c.want("AUTH guest x", "+OK")
 	c.want("MILLRACE UPGRADE STATUS", "-NOPERM User guest has no permissions to run the 'millrace|upgrade' command")
+}
+
+// The console polls MILLRACE, so its waits for other nodes would push all else out of the slow log.
+func TestWaitOfMillraceIsNotSlow(t *testing.T) {
+	wait := func(context.Context, [][]byte) resp.Value {
+		time.Sleep(20 * time.Millisecond)
+		return resp.Int(1)
+	}
+	c := newRig(t, 1, func(c *Config) { c.Operate, c.Debug = wait, wait }).dial()
+	c.want("CONFIG SET slowlog-log-slower-than 10000", "+OK")
+	c.want("MILLRACE DATABASES", ":1")
+	c.want("DEBUG SLEEP 0.02", ":1")
+	if got := c.do("SLOWLOG GET"); strings.Contains(got, "MILLRACE") || !strings.Contains(got, "SLEEP") {
+		t.Errorf("SLOWLOG GET: %s", got)
+	}
+}
+
+// The console visits no other node, so it needs all shards whatever keyspace-scope says.
+func TestGuestSeesTheCluster(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.KeyspaceScope = "node" })
+	for _, guest := range []bool{false, true} {
+		sc := &scope{user: func() *acl.User { return nil }, setting: &g.r.settings.scope, guest: guest}
+		if sc.seesNode() == guest {
+			t.Errorf("guest %t: sees one node: %[1]t", guest)
+		}
+	}
 }

@@ -97,9 +97,10 @@ const maxCode = 63
 
 // joined returns the reply that join makes, and lets go of the results. It runs in the writer.
 func (q *request) joined() []byte {
-	began := q.c.r.now()
+	if len(q.round) > 1 { // a single result is handed on, which is not worth reading the clock
+		defer q.ranSince(q.c.r.now())
+	}
 	reply, err := q.run(func() ([]byte, error) { return q.join(q, q.round) })
-	q.ranSince(began)
 	for _, j := range q.round.all {
 		j.res = result{}
 	}

@@ -52,6 +52,7 @@ type scope struct {
 	user      func() *acl.User // see session.clientUser
 	setting   *atomic.Int64    // keyspace-scope: an index in Scopes
 	asCluster bool             // the client has asked for the topology
+	guest     bool             // the console, which visits no other node, so keyspace-scope does not hold for it
 	db        database.Number  // of the session
 }
 
@@ -86,7 +87,9 @@ func (sc *scope) clusterView() clusterView {
 }
 
 // seesNode reports whether the connection sees one node of a cluster.
-func (sc *scope) seesNode() bool { return !sc.standalone() && (sc.asCluster || sc.setting.Load() != 0) }
+func (sc *scope) seesNode() bool {
+	return !sc.standalone() && (sc.asCluster || !sc.guest && sc.setting.Load() != 0)
+}
 
 // standalone reports whether the connection sees a Redis that is in no cluster.
 func (sc *scope) standalone() bool {
