@@ -55,6 +55,11 @@ func TestUsage(t *testing.T) {
 	}
 	b.want("usage", "", 200, "&lt;b&gt;dear", "private", `open\x1b`, "One copy on disk")
 
+	do(1, "ACL", "SETUSER", "worker", "on", ">secret", "~priv*", "+millrace|hotkeys", "+select", "+get")
+	do(1, "AUTH", "worker", "secret")
+	if h, err := conn.HotKeys(); err != nil || len(h.Rows) != 1 || h.Rows[0].Key != "private" {
+		t.Errorf("the hot keys of a user without XRANGE: %+v, %v", h, err)
+	}
 	do(1, "AUTH", "reader", "secret")
 	if h, err := conn.HotKeys(); err != nil || len(h.Rows) != 1 || h.Rows[0].Key != "open\x1b" {
 		t.Errorf("the reader's hot keys: %+v, %v", h, err)

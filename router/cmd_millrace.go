@@ -1,7 +1,9 @@
 package router
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"strconv"
 
 	"millrace/acl"
@@ -105,13 +107,18 @@ func (r *Router) Readable(user string) func(key []byte) bool {
 	return r.allows(r.access.users().Get(user), r.table["xrange"], [][]byte{[]byte("XRANGE"), nil, []byte("-"), []byte("+")})
 }
 
-// ReadableQueues is Readable for lists and sorted sets, with LRANGE or ZRANGE.
-func (r *Router) ReadableQueues(user string) func(key []byte) bool {
-	with := func(name string) func(key []byte) bool {
-		return r.allows(r.access.users().Get(user), r.table[name], [][]byte{[]byte(name), nil, []byte("0"), []byte("-1")})
+// ReadableQueues is Readable for lists and sorted sets, with LRANGE or ZRANGE. Each of otherReads is a further command
+// that suffices, in lower case and without its key, such as "hscan 0".
+func (r *Router) ReadableQueues(user string, otherReads ...string) func(key []byte) bool {
+	u := r.access.users().Get(user)
+	var reads []func(key []byte) bool
+	for _, line := range append([]string{"lrange 0 -1", "zrange 0 -1"}, otherReads...) {
+		argv := slices.Insert(bytes.Fields([]byte(line)), 1, nil)
+		reads = append(reads, r.allows(u, r.table[string(argv[0])], argv))
 	}
-	list, sorted := with("lrange"), with("zrange")
-	return func(key []byte) bool { return list(key) || sorted(key) }
+	return func(key []byte) bool {
+		return slices.ContainsFunc(reads, func(allows func([]byte) bool) bool { return allows(key) })
+	}
 }
 
 // allows is Readable for any command whose key is argv[1]. The function changes that argument. u may be nil.
