@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"millrace/internal/lang/glob"
 	"millrace/resp"
 )
 
@@ -56,7 +57,7 @@ func (c *Conn) Complete(groups []Group) {
 	if len(groups) == 0 {
 		return
 	}
-	counted, _ := c.Groups(Query{Match: Literal(string(groups[0].Stream)), Sort: "lag", Desc: true, Count: MaxCount})
+	counted, _ := c.Groups(Query{Match: glob.Narrow(string(groups[0].Stream)), Sort: "lag", Desc: true, Count: MaxCount})
 	for _, row := range counted.Rows {
 		if i := slices.IndexFunc(groups, func(g Group) bool { return g.Stream == row.Stream && g.Name == row.Name }); i >= 0 {
 			g := &groups[i]

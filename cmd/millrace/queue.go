@@ -14,6 +14,7 @@ import (
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/format/database"
+	"millrace/internal/lang/glob"
 )
 
 func queueCommand() *cobra.Command {
@@ -91,11 +92,11 @@ func (o *operator) showQueue(in *invocation) error {
 	if err != nil {
 		return err
 	}
-	namesakes, err := in.Queues(admin.Query{Match: admin.Literal(string(name)), Count: admin.MaxCount})
+	namesakes, err := in.Queues(admin.Query{Match: glob.Narrow(string(name)), Count: admin.MaxCount})
 	if err != nil {
 		return err
 	}
-	namesakes.Rows = slices.DeleteFunc(namesakes.Rows, func(q admin.Queue) bool { return q.Name != name }) // an empty pattern matches all
+	namesakes.Rows = slices.DeleteFunc(namesakes.Rows, func(q admin.Queue) bool { return q.Name != name }) // the pattern of an empty or a long name matches others too
 	kind := admin.Plain(reply)
 	row := slices.IndexFunc(namesakes.Rows, func(q admin.Queue) bool { return q.DB == db && (q.Type == kind || kind == "none") })
 	var info queueInfo
