@@ -60,6 +60,8 @@ type Conn struct {
 }
 
 // NewConn takes over nc, and closes it when ctx ends. A reply may have maxBytes; 0 is the default of package resp.
+//
+// If nc has a method Permit(words []string) error, each command outside a pipeline is sent only if that returns nil.
 func NewConn(ctx context.Context, nc net.Conn, maxBytes int) *Conn {
 	in := bufio.NewReader(nc)
 	return &Conn{nc: nc, in: in, replies: resp.NewValueReader(in, maxBytes), unhook: context.AfterFunc(ctx, func() { nc.Close() })}
@@ -77,7 +79,15 @@ func (c *Conn) Close() {
 // Do runs a command. An error reply is returned as a Refusal.
 func (c *Conn) Do(words ...string) (resp.Value, error) { return c.exchange(words, c.replies.ReadValue) }
 
+// permitter is a connection that knows beforehand which commands the node would refuse.
+type permitter interface{ Permit(words []string) error }
+
 func (c *Conn) exchange(words []string, read func() (resp.Value, error)) (v resp.Value, err error) {
+	if p, ok := c.nc.(permitter); ok {
+		if err := p.Permit(words); err != nil {
+			return resp.Value{}, err
+		}
+	}
 	if _, err = c.nc.Write(AppendCommand(nil, words...)); err == nil {
 		v, err = read()
 	}

@@ -202,7 +202,7 @@ var actions = map[string]action{
 	"empty-queue": {
 		title: "Empty queue", command: "DEL $key", retype: "key", back: "queues",
 		onKey:   proposeEmpty,
-		outcome: removalOutcome("Emptied the queue.", "The queue was empty already."),
+		outcome: emptyOutcome,
 	},
 
 	// Nodes and shards.

@@ -18,10 +18,13 @@ const (
 	commandBytes = 80
 )
 
-// deletion returns the link that deletes e, if the key is a queue and the user may do that.
-func (k *key) deletion(e *element) []link {
+// deletion returns the link that deletes e, if the key is a queue and the user may do that. The page shows so many equals of e, including e.
+func (k *key) deletion(e *element, equals int) []link {
 	a := k.address(e)
 	a["end"] = k.v.param("end")
+	if equals > 1 {
+		a["equals"] = strconv.Itoa(equals)
+	}
 	switch k.kind {
 	case admin.ListQueue:
 		return k.v.offer(a, "delete-element")
@@ -50,16 +53,22 @@ func proposeDeleteElement(k *key, a args) (proposal, error) {
 		return proposal{}, err
 	}
 	equals, err := k.equals(e)
+	shownEquals, _ := strconv.Atoi(a["equals"]) // 0 if the page has shown no other
 	switch {
 	case err != nil:
 		return proposal{}, err
 	case equals == 0:
 		return proposal{}, errGone
+	case equals < shownEquals: // the one that has gone may be the chosen one
+		return proposal{}, errMoved
 	case equals > 1:
 		return proposeDeleteAt(k, e, a)
 	}
 	p := k.removal(e, "LREM", k.name, e.place.direction())
-	p.Effect, p.unshown = "Deletes this element, unless a worker takes it first.", append(p.unshown, "alone")
+	p.Effect, p.unshown = "Deletes the one element that has these bytes now, unless a worker takes it first.", append(p.unshown, "alone")
+	if fmt.Sprint(e.place.index()) != a["index"] {
+		p.Effect += " The list has moved since you chose it. If it had equal elements then, this may be another of them."
+	}
 	return p, nil
 }
 
@@ -93,12 +102,15 @@ func (k *key) removal(e *element, words ...string) proposal {
 	}
 }
 
-var errMoved = errors.New("the list has moved and holds equal elements, so nothing was deleted: choose the element again")
+var errMoved = errors.New("the list has moved and has had equal elements, so nothing was deleted: choose the element again")
 
 // proposeDeleteAt plans to delete one of several equal elements. Only its index tells it from the others, so the confirmation holds only
 // while that index and the number of equal elements stay the same. WATCH covers the time from this check to the deletion.
 func proposeDeleteAt(k *key, e *element, a args) (proposal, error) {
 	c, index := k.v.conn, fmt.Sprint(e.place.index())
+	if err := cmp.Or(k.v.need("MULTI"), k.v.need("LSET", k.name, index, "MARK"), k.v.need("EXEC")); err != nil {
+		return proposal{}, err
+	}
 	if _, err := c.Do("WATCH", k.name); err != nil {
 		return proposal{}, err
 	}
@@ -136,8 +148,22 @@ func proposeEmpty(k *key, _ args) (proposal, error) {
 	if !k.ordered {
 		return proposal{}, errors.New("the queue is empty, or the key is no list and no sorted set")
 	}
-	effect := fmt.Sprintf("Deletes the %s %s in database %d, at this moment with %s.", k.title, nameText(k.name), k.db, admin.Counted(k.count, k.noun))
-	return proposal{Plan: admin.Plan{Words: []string{"DEL", k.name}, Effect: effect}, unshown: []string{fmt.Sprint(k.db), k.kind}}, nil
+	effect := fmt.Sprintf("Deletes the %s %s in database %d, at this moment with %s. All that arrive until you confirm are deleted too.",
+		k.title, nameText(k.name), k.db, admin.Counted(k.count, k.noun))
+	run := func() (string, error) {
+		reply, err := k.v.conn.Change("DEL", k.name)
+		return fmt.Sprint(reply.Int * max(k.count, 1)), err // the request that confirms has counted anew
+	}
+	return proposal{Plan: admin.Plan{Words: []string{"DEL", k.name}, Effect: effect}, unshown: []string{fmt.Sprint(k.db), k.kind}, run: run}, nil
+}
+
+// emptyOutcome returns the outcome of proposeEmpty, whose answer is the length of the queue just before its deletion.
+func emptyOutcome(answer string) string {
+	n, _ := strconv.ParseInt(answer, 10, 64) // anything else is 0
+	if n <= 0 {
+		return "The queue was empty already."
+	}
+	return "Emptied the queue. It had " + admin.Counted(n, "element") + " just before."
 }
 
 // removalOutcome returns the outcome of an action whose answer is 0 if it came too late.

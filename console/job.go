@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strconv"
 	"time"
+
+	"millrace/internal/format/score"
 )
 
 // This file knows how job frameworks store their jobs. It only makes lines easier to read: no action relies on it.
@@ -136,17 +138,9 @@ func (j *job) show(name string, value json.RawMessage) {
 	}
 }
 
-// Numbers count as times from September 2001 to 2096, in seconds since the Unix epoch.
-const firstTime, lastTime = 1e9, 4e9
-
-// timeOf returns the time in UTC that a number stands for, if it looks like one. It may count seconds, milliseconds,
-// microseconds or nanoseconds, or 4,096ths of a millisecond, as BullMQ does for delayed jobs.
+// timeOf returns the time in UTC that a number stands for, if it looks like one.
 func timeOf(number string) (t time.Time, ok bool) {
 	n, err := strconv.ParseFloat(number, 64)
-	for _, perSecond := range []float64{1, 1e3, 1e6, 4096e3, 1e9} {
-		if seconds := n / perSecond; err == nil && seconds >= firstTime && seconds < lastTime {
-			return time.UnixMilli(int64(seconds * 1e3)).UTC(), true
-		}
-	}
-	return t, false
+	ms := score.TimeMS(n)
+	return time.UnixMilli(ms).UTC(), err == nil && ms != 0
 }

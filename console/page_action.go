@@ -36,7 +36,7 @@ func actionPage(v *view) error {
 		v.Above = append(v.Above, groupLink(a["key"], a["group"]))
 	}
 	if v.r.Method != http.MethodPost && !v.may(a.words(act.command)...) {
-		return admin.Refusal("NOPERM This user may not do that, or the console is read-only.") // a POST is left to the router, which also logs it
+		return admin.Refusal("NOPERM This user may not do that, or the console is read-only.") // a confirmation is left to the router, which also logs it
 	}
 	if v.r.Method != http.MethodPost && len(act.inputs) > 0 {
 		return v.firstInputs(&act, a)
@@ -54,6 +54,7 @@ func actionPage(v *view) error {
 		v.preview(&act, a, p)
 		return errors.New("the name is not the same, so nothing was done")
 	}
+	v.confirmed = true
 	answer, err := p.run()
 	if err != nil {
 		if !errors.Is(err, admin.ErrInDoubt) {

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"millrace/admin"
+	"millrace/internal/lang/glob"
 )
 
 // keyPage shows a key of any type. Lists and sorted sets have addresses of their own, which still work when they are empty.
@@ -82,10 +84,11 @@ func (v *view) figures(k *key) {
 
 // queueOf returns the census's row for k. Without one it returns nil, and s gets the reason if there is one.
 func (v *view) queueOf(s *section, k *key) *admin.Queue {
-	if !v.may("MILLRACE", "QUEUES") || len(admin.Literal(k.name)) > maxPatternBytes || k.name == "" {
+	if !v.may("MILLRACE", "QUEUES") {
 		return nil
 	}
-	l, err := v.conn.Queues(admin.Query{Match: admin.Literal(k.name), DB: fmt.Sprint(k.db), Count: 1})
+	l, err := v.conn.Queues(admin.Query{Match: glob.Narrow(k.name), DB: fmt.Sprint(k.db), Count: admin.MaxCount})
+	l.Rows = slices.DeleteFunc(l.Rows, func(q admin.Queue) bool { return string(q.Name) != k.name })
 	if !s.failed(err) && (len(l.Rows) == 0 || l.AgeMS > admin.MaxFigureAgeMS) {
 		s.warn(l.Gaps())
 	}
@@ -94,9 +97,6 @@ func (v *view) queueOf(s *section, k *key) *admin.Queue {
 	}
 	return &l.Rows[0]
 }
-
-// maxPatternBytes is the longest MATCH that the lists of the census take.
-const maxPatternBytes = 256
 
 // browseQueue fills s with the elements of a list or a sorted set from one end on. If the address names no end, it is that of the oldest job.
 func (v *view) browseQueue(s *section, k *key) error {
@@ -160,6 +160,8 @@ func (v *view) browseElements(s *section, k *key, elements iter.Seq2[*element, e
 	s.Empty = "No " + k.noun + " was found."
 	list, filter, seen := elementList{k: k, s: s}, v.param("filter"), 0
 	defer list.finish()
+	var shown []*element // for each of s.Entries
+	defer func() { k.offerDeletions(s.Entries, shown) }()
 	for e, err := range elements {
 		if err != nil {
 			return err
@@ -175,11 +177,22 @@ func (v *view) browseElements(s *section, k *key, elements iter.Seq2[*element, e
 			break
 		}
 		if seen, cursor = seen+1, e.cursor; e.matches(filter) {
-			row := list.add(e, false)
-			row.Tools = append(row.Tools, k.deletion(e)...)
+			list.add(e, false)
+			shown = append(shown, e)
 		}
 	}
 	return nil
+}
+
+// offerDeletions adds to each row the link that deletes its element.
+func (k *key) offerDeletions(rows []*entryRow, elements []*element) {
+	equals := map[string]int{}
+	for _, e := range elements {
+		equals[e.digest()]++
+	}
+	for i, e := range elements {
+		rows[i].Tools = append(rows[i].Tools, k.deletion(e, equals[e.digest()])...)
+	}
 }
 
 // showElement fills s with one opened element.
@@ -205,6 +218,6 @@ func elementPage(v *view) error {
 		return v.download("element", e.data)
 	}
 	row := k.showElement(v.add(&section{ID: "entry"}), e)
-	row.Tools = append(row.Tools, k.deletion(e)...)
+	row.Tools = append(row.Tools, k.deletion(e, 1)...)
 	return nil
 }

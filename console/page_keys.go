@@ -56,8 +56,16 @@ func (v *view) findKeys(kind string) error {
 		return err
 	}
 	last := first
-	if v.param("db") == "" && v.may("SELECT", "1") {
+	if v.param("db") == "" {
 		last = database.Count - 1
+	} else if first != 0 {
+		err = v.need("SELECT", fmt.Sprint(first))
+	}
+	if err == nil && !v.may("TYPE", "") {
+		err = admin.Refusal("NOPERM This user may not run TYPE")
+	}
+	if err != nil {
+		return err
 	}
 	search, cursor := keySearch{v: v, s: s, kind: kind}, v.param("cursor")
 	if name := v.param(matchInput.Name); name != "" && cursor == "" {
@@ -75,23 +83,39 @@ func (v *view) findKeys(kind string) error {
 	})
 }
 
-// each calls visit in some databases, until it returns false.
+// each calls visit in those of some databases that the user may select, until it returns false.
 func (f *keySearch) each(first, last database.Number, visit func() (bool, error)) error {
 	for db := first; db <= last; db++ {
-		if db != f.db {
-			_, err := f.v.conn.Do("SELECT", fmt.Sprint(db))
-			if admin.Refused(err, "ERR database") && db > first {
-				return nil // the cluster's feature level has only database 0
-			}
-			if f.db = db; err != nil {
-				return err
-			}
+		if db != 0 && !f.v.may("SELECT", fmt.Sprint(db)) {
+			continue
+		}
+		err := f.enter(db)
+		if admin.Refused(err, "ERR database") && db > first {
+			return nil // the cluster's feature level has only database 0
+		}
+		if err != nil {
+			return err
 		}
 		if goOn, err := visit(); !goOn || err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// enter takes the connection to db. A user who may not select database 0 gets back there with a new connection.
+func (f *keySearch) enter(db database.Number) (err error) {
+	switch {
+	case db == f.db:
+	case db == 0 && !f.v.may("SELECT", "0"):
+		err = f.v.connect(f.v.r.Context())
+	default:
+		_, err = f.v.conn.Do("SELECT", fmt.Sprint(db))
+	}
+	if err == nil {
+		f.db = db
+	}
+	return err
 }
 
 // scan adds the keys of the present database from a cursor on. If the page is full before their end, it links to the next one, and returns false.
@@ -138,7 +162,7 @@ func (f *keySearch) add(names []string) error {
 	questions = nil
 	for i, name := range names {
 		t, known := keyTypes[types[i]]
-		if known && cmp.Or(f.kind, types[i]) == types[i] && f.v.may(args{"key": name}.words(t.read)...) {
+		if known && cmp.Or(f.kind, types[i]) == types[i] && f.v.need(args{"key": name}.words(t.read)...) == nil {
 			kinds, questions = append(kinds, types[i]), append(questions, []string{t.length, name})
 		}
 	}
@@ -153,14 +177,26 @@ func (f *keySearch) add(names []string) error {
 	return err
 }
 
-// ask runs commands with short replies, and returns these as text. A shard that does not answer is an error, so that its keys do not pass for missing.
-func (f *keySearch) ask(questions [][]string) (answers []string, err error) {
-	replies, err := f.v.conn.Pipeline(questions...)
-	for _, reply := range replies {
+// ask runs commands with short replies, and returns these as text, or "" for a command that the user may not run.
+// A shard that does not answer is an error, so that its keys do not pass for missing.
+func (f *keySearch) ask(questions [][]string) ([]string, error) {
+	var sent [][]string
+	var indexes []int // of sent, in questions
+	for i, words := range questions {
+		if f.v.need(words...) == nil {
+			sent, indexes = append(sent, words), append(indexes, i)
+		}
+	}
+	replies, err := f.v.conn.Pipeline(sent...)
+	if err != nil {
+		return nil, err
+	}
+	answers := make([]string, len(questions))
+	for i, reply := range replies {
 		if refusal := admin.Refusal(reply.Str); reply.IsErr() && admin.Passing(refusal) {
 			return nil, refusal
 		}
-		answers = append(answers, admin.Plain(reply))
+		answers[indexes[i]] = admin.Plain(reply)
 	}
-	return answers, err
+	return answers, nil
 }

@@ -27,7 +27,7 @@ func queuesPage(v *view) error {
 func (v *view) deadGroups(match string) error {
 	s := v.add(&section{ID: "dead", Title: "Dead letters", Head: head("Stream", "Group", "#Waiting now", "#Ever made", "Dead-letter stream", "Actions")})
 	s.Empty = "No dead letter waits."
-	l, err := v.conn.Groups(admin.Query{Match: match, Sort: "depth", Desc: true, Count: pageRows + 1})
+	l, err := v.groupsIn(admin.Query{Match: match, Sort: "depth", Desc: true, Count: pageRows + 1})
 	lacks(s, &l, nil)
 	if slices.ContainsFunc(l.Rows, func(g admin.Group) bool { return g.DeadDepth == admin.UnknownDepth }) {
 		s.Empty = "The dead letters of some groups are unknown."
@@ -56,7 +56,8 @@ func (v *view) deadGroups(match string) error {
 func (v *view) schedulingStreams(match string) error {
 	s := v.add(&section{ID: "scheduled", Title: "Scheduled entries", Head: head("Stream", "#Scheduled", "Next (UTC)", "Due", "Repeats")})
 	s.Empty = nothingScheduled
-	l, err := v.conn.Streams(admin.Query{Match: match, Sort: "scheduled", Desc: true, Count: scheduledStreams + 1})
+	q := admin.Query{Match: match, Sort: "scheduled", Desc: true, Count: scheduledStreams + 1}
+	l, err := listIn(v, q, v.conn.Streams, func(r admin.Stream) admin.Text { return r.Name })
 	lacks(s, &l, nil)
 	for i, r := range slices.DeleteFunc(l.Rows, func(r admin.Stream) bool { return r.Scheduled == 0 }) {
 		if i == scheduledStreams {

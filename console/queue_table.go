@@ -79,7 +79,7 @@ func (v *view) allQueues() error {
 	s.Form.Inputs = append(s.Form.Inputs, v.search("", databaseInput()).Inputs...)
 	s.Empty = "No group, list or sorted set was found."
 	order, ok := queueOrders[q.Sort]
-	db, err := v.database()
+	_, err := v.database()
 	if !ok || err != nil {
 		return cmp.Or[error](err, admin.Refusal("ERR no such order"))
 	}
@@ -91,7 +91,8 @@ func (v *view) allQueues() error {
 	for _, r := range queues.Rows {
 		ofJobs = append(ofJobs, jobQueueRow(&r))
 	}
-	groups, err := v.groupsIn(db, q, order)
+	q.Sort = order.ofGroups
+	groups, err := v.groupsIn(q)
 	lacks(s, &groups, err)
 	for _, g := range groups.Rows {
 		ofGroups = append(ofGroups, groupQueueRow(&g))
@@ -108,16 +109,26 @@ func (v *view) allQueues() error {
 	return nil
 }
 
-// groupsIn lists the groups for a query of MILLRACE QUEUES. MILLRACE GROUPS knows the database of a stream only by the prefix of its name.
-func (v *view) groupsIn(db database.Number, q admin.Query, order queueOrder) (admin.Listing[admin.Group], error) {
-	chosen, count := q.DB != "", q.Count
-	q.Sort, q.DB, q.Match = order.ofGroups, "", admin.Literal(string(db.Key(nil)))+cmp.Or(q.Match, "*")
-	if !chosen || db != 0 {
-		return v.conn.Groups(q)
+// groupsIn lists the groups in the database that the address names, or in all.
+func (v *view) groupsIn(q admin.Query) (admin.Listing[admin.Group], error) {
+	return listIn(v, q, v.conn.Groups, func(g admin.Group) admin.Text { return g.Stream })
+}
+
+// listIn runs MILLRACE GROUPS or STREAMS for the database that the address names, or for all. These commands know the
+// database of a stream only by the prefix of its name.
+func listIn[T any](v *view, q admin.Query, list func(admin.Query) (admin.Listing[T], error), stream func(T) admin.Text) (l admin.Listing[T], err error) {
+	db, err := v.database()
+	if err != nil {
+		return l, err
 	}
+	q.DB, q.Match = "", admin.Literal(string(db.Key(nil)))+cmp.Or(q.Match, "*")
+	if v.param("db") == "" || db != 0 {
+		return list(q)
+	}
+	count := q.Count
 	q.Count = admin.MaxCount // no pattern leaves out the other databases
-	l, err := v.conn.Groups(q)
-	own := slices.DeleteFunc(l.Rows, func(g admin.Group) bool { return database.Of([]byte(g.Stream)) != 0 })
+	l, err = list(q)
+	own := slices.DeleteFunc(l.Rows, func(row T) bool { return database.Of([]byte(stream(row))) != 0 })
 	l.Rows, l.Total = own[:min(len(own), count)], len(own)
 	return l, err
 }

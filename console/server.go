@@ -174,9 +174,27 @@ func (v *view) connect(ctx context.Context) error {
 	if err != nil {
 		return admin.Refusal(err.Error())
 	}
-	v.conn = admin.NewConn(ctx, nc, maxReplyBytes)
+	if v.conn != nil {
+		v.conn.Close()
+	}
+	v.conn = admin.NewConn(ctx, guardedConn{nc, v}, maxReplyBytes)
 	v.conn.Brief = true
 	return nil
+}
+
+// guardedConn holds back the commands that the ACL would refuse, because pages and their polls would fill ACL LOG with them.
+type guardedConn struct {
+	net.Conn
+	v *view
+}
+
+// Permit is called by admin.Conn before each command. A log-in and a confirmed change are the user's own attempts, so the node
+// gets them in any case, and logs its refusal.
+func (c guardedConn) Permit(words []string) error {
+	if c.v.User == "" || c.v.confirmed {
+		return nil
+	}
+	return c.v.need(words...)
 }
 
 // errAnswered is returned by a page that has written its own answer.

@@ -31,6 +31,8 @@ type view struct {
 	door  Door
 	stamp string
 	conn  *admin.Conn
+
+	confirmed bool // the user has confirmed the change that conn makes now
 }
 
 // section is a part of a page. All its fields but ID are optional.
@@ -244,3 +246,14 @@ func (v *view) pager(total int) (links []link) {
 }
 
 func (v *view) may(command ...string) bool { return v.door.May(v.User, command) }
+
+// need returns a refusal unless the user may run exactly this command.
+func (v *view) need(command ...string) error {
+	if len(command) > 1 && command[1] == "" { // may would take the key with the empty name for one that is yet to be named
+		command = slices.Concat(command[:1], []string{"\x00"}, command[2:])
+	}
+	if v.may(command...) {
+		return nil
+	}
+	return admin.Refusal("NOPERM This user may not run " + nameText(strings.Join(command[:min(len(command), 2)], " ")))
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"html"
+	"net/http/httptest"
 	"net/url"
 	"regexp"
 	"strings"
@@ -142,8 +143,8 @@ func TestConsoleDeletesElements(t *testing.T) {
 		{"a worker is faster", "a b c", 0, []string{"LPOP %s"}, 404, "[b c]"},
 		{"one of equal elements", "a b a c a", 2, nil, 303, "[a b c a]"},
 		{"equal elements, and the far end moves", "a b a", 2, []string{"RPUSH %s c"}, 303, "[a b c]"},
-		{"an equal element takes its place", "a a a", 0, []string{"LPOP %s"}, 200, "[a a]"},
-		{"only its twin is left", "a b a", 0, []string{"LPOP %s"}, 200, "[b a]"},
+		{"an equal element takes its place", "a a a", 0, []string{"LPOP %s"}, 400, "[a a]"},
+		{"only its twin is left", "a b a", 0, []string{"LPOP %s"}, 400, "[b a]"},
 		{"it gets a twin", "a b", 1, []string{"LPUSH %s c b"}, 400, "[b c a b]"},
 	} {
 		ask("DEL %s", l)
@@ -159,6 +160,12 @@ func TestConsoleDeletesElements(t *testing.T) {
 		}
 	}
 
+	ask("RPUSH twins A X B X C")
+	page := b.want("list?key=twins", "", 200)
+	ask("LPOP twins 2")
+	b.want(linkTo(t, page, "do/delete-element", 1), "", 400, "choose the element again")
+	b.want(linkTo(t, page, "do/delete-element", 2), "", 200, "The list has moved since")
+
 	ask("ZADD z 1 a 2 b")
 	action := linkTo(t, b.want("zset?key=z&end=right", "", 200), "do/delete-member", 0)
 	form := b.confirmed(action, "", "ZREM z b")
@@ -172,7 +179,9 @@ func TestConsoleDeletesElements(t *testing.T) {
 	ask("RPUSH l other")
 	form = b.confirmed("do/empty-queue?db=2&key=l", "", "database 2, at this moment with 4 elements")
 	b.want("do/empty-queue?key=l", form+"&retyped=l", 200) // another database
-	b.want("do/empty-queue?db=2&key=l", form+"&retyped=l", 303)
+	ask("RPUSH %s late", l)
+	b.want("do/empty-queue?db=2&key=l", form+"&retyped=l", 303, "reply=5")
+	b.want("queues?done=empty-queue&reply=5", "", 200, "It had 5 elements")
 	b.want("list?db=2&key=l", "", 200, "The list is empty")
 	b.want("do/empty-queue?key=s", "", 400, "no list")
 	if got := ask("LLEN l"); got != "1" {
@@ -195,6 +204,13 @@ func TestConsoleShowsAllQueues(t *testing.T) {
 	if page := b.want("queues", "", 200); !regexp.MustCompile(`(?s)>celery<.*>log / g<.*>retry<.*>s / g<`).MatchString(page) {
 		t.Errorf("the deepest queue is not the first:\n%s", page)
 	}
+	ask("XADD {millrace-db-3}later DELAY 3600000 * f v")
+	b.shows("queues?db=3", "/ui/scheduled?")
+	b.want("queues?db=0", "", 200, "!/ui/scheduled?")
+	b.want("queues?db=1", "", 200, "!/ui/scheduled?")
+	long := strings.Repeat("q", 300)
+	ask("RPUSH %s a", long)
+	b.shows("list?key="+long, "Oldest has waited")
 	b.want("queues?db=1", "", 200, ">celery<", ">log / g<", "!>retry<", "!>s / g<")
 	b.want("queues?db=0", "", 200, ">s / g<", "!>celery<", "!>log / g<")
 	b.want("", "", 200, "/ui/list?db=1&amp;key=celery", "/ui/zset?db=2&amp;key=retry")
@@ -204,4 +220,44 @@ func TestConsoleShowsAllQueues(t *testing.T) {
 	b.want("login", "user=ann&password=pw", 303)
 	b.want("queues", "", 200, ">retry<", "!celery")
 	b.want("", "", 200, ">retry<", "!celery")
+}
+
+func TestConsoleSearchesEachAllowedDatabase(t *testing.T) {
+	b, client := consoleNode(t, func(*Config) {})
+	ask := asker(t, client)
+	for _, key := range []string{"job0", "{millrace-db-1}job1", "{millrace-db-2}job2"} {
+		ask("RPUSH %s a", key)
+	}
+	for db, other := range map[int]int{1: 2, 2: 1} {
+		ask("ACL SETUSER ann reset on >pw ~* +@read -select +select|%d", db)
+		b.want("login", "user=ann&password=pw", 303)
+		b.want("keys?match=job", "", 200, "key=job0", fmt.Sprint("key=job", db), fmt.Sprint("!key=job", other))
+		b.want(fmt.Sprint("keys?db=", other), "", 403)
+	}
+}
+
+func TestConsolePagesLeaveACLLogEmpty(t *testing.T) {
+	b, client := consoleNode(t, func(*Config) {})
+	ask := asker(t, client)
+	ask("RPUSH rq:queue:a id id")
+	ask("HSET rq:job:id description d")
+	ask("XGROUP CREATE s g 0")
+	ask("SET private v")
+	client.Set(t.Context(), "", "v", 0)
+	pages := strings.Fields(`? queues groups streams keys lists nodes shards usage events backups mirrors tier clients slowlog settings users
+		keys?match=private keys?db=1 key?key= key?key=private key?key=rq:job:id list?key=rq:queue:a zset?key=rq:z element?key=private
+		stream?key=s entry?key=s&id=1-1 tail?key=s export?key=s group?key=s&group=g dead?key=s&group=g scheduled?key=s
+		do/empty-queue?key=rq:queue:a do/delete-element?key=rq:queue:a&index=0`)
+	for _, rules := range []string{"~rq:* +@all", "~rq:* ~s +@all -@admin -@dangerous -pttl -hget -llen -xinfo -select", "~* +scan +type +lrange +llen +hscan +xrange", ""} {
+		ask("ACL SETUSER ann reset on >pw %s", rules)
+		b.want("login", "user=ann&password=pw", 303)
+		for _, page := range pages {
+			r := httptest.NewRequest("GET", "http://localhost/ui/"+page, nil)
+			r.RemoteAddr, r.Header = b.from, b.header
+			b.n.http.Handler.ServeHTTP(httptest.NewRecorder(), r)
+			if log := ask("ACL LOG"); log != "[]" {
+				t.Fatalf("%s with the rules %q: %s", page, rules, log)
+			}
+		}
+	}
 }

@@ -331,7 +331,7 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/console",
 		forbid: []string{"millrace/…", "github.com/…"},
-		allow:  []string{"millrace/admin", "millrace/internal/base/input", "millrace/internal/format/database", "millrace/internal/format/partition"},
+		allow:  []string{"millrace/admin", "millrace/internal/base/input", "millrace/internal/format/database", "millrace/internal/format/partition", "millrace/internal/format/score", "millrace/internal/lang/glob"},
 		why:    "the console can do only the things that a client can",
 	},
 	{
