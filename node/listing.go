@@ -28,6 +28,14 @@ type listings struct {
 // readableFunc returns a function that reports whether a user may read a key.
 type readableFunc = func(user string) func(key []byte) bool
 
+// queueReads are the commands of which a user needs one to see a queue.
+var queueReads = []string{"lrange 0 -1", "zrange 0 -1"}
+
+// readableBy returns the test for the keys that a user may read with one of some commands.
+func readableBy(r *router.Router, reads ...string) readableFunc {
+	return func(user string) func(key []byte) bool { return r.ReadableWith(user, reads...) }
+}
+
 // shards returns the shards that a listing covers.
 func (l *listings) shards() (ids []uint32) {
 	for _, s := range l.members.maps.Table().Shards() {

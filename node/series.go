@@ -196,7 +196,7 @@ func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 	if q.subject != nil {
 		key := router.DatabaseOf(ctx).Key([]byte(q.subject.Stream))
 		argv[len(q.names)+1] = string(key)
-		if q.subject.OfQueue && !r.router.ReadableQueues(router.UserOf(ctx))(key) {
+		if q.subject.OfQueue && !r.router.ReadableWith(router.UserOf(ctx), queueReads...)(key) {
 			return resp.Err("NOPERM This user may not read that key with LRANGE or ZRANGE.")
 		}
 		if !q.subject.OfQueue && !r.router.Readable(router.UserOf(ctx))(key) {

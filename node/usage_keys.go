@@ -18,14 +18,9 @@ import (
 // hotKeyRows bounds the answer to MILLRACE HOTKEYS, and the part of a node.
 const hotKeyRows = 50
 
-// otherReads are the ordinary reads of the types that are no queues. The counts do not know the type of a key, so a
-// user sees a hot key if it may read that name as any type.
-var otherReads = []string{"xrange - +", "get", "hgetall", "hscan 0", "smembers", "sscan 0"}
-
-// readableBy returns the test for the keys that a user may read as a queue, or with one of some other commands.
-func readableBy(r *router.Router, reads ...string) readableFunc {
-	return func(user string) func(key []byte) bool { return r.ReadableQueues(user, reads...) }
-}
+// anyReads are the ordinary reads of all types. The counts do not know the type of a key, so a user sees a hot key if it
+// may read that name as any type.
+var anyReads = append([]string{"xrange - +", "get", "hgetall", "hscan 0", "smembers", "sscan 0"}, queueReads...)
 
 // hotKeys runs MILLRACE HOTKEYS.
 type hotKeys struct {

@@ -107,12 +107,11 @@ func (r *Router) Readable(user string) func(key []byte) bool {
 	return r.allows(r.access.users().Get(user), r.table["xrange"], [][]byte{[]byte("XRANGE"), nil, []byte("-"), []byte("+")})
 }
 
-// ReadableQueues is Readable for lists and sorted sets, with LRANGE or ZRANGE. Each of otherReads is a further command
-// that suffices, in lower case and without its key, such as "hscan 0".
-func (r *Router) ReadableQueues(user string, otherReads ...string) func(key []byte) bool {
+// ReadableWith is Readable for any one of some commands. Each is in lower case and lacks its key, such as "hscan 0".
+func (r *Router) ReadableWith(user string, commands ...string) func(key []byte) bool {
 	u := r.access.users().Get(user)
 	var reads []func(key []byte) bool
-	for _, line := range append([]string{"lrange 0 -1", "zrange 0 -1"}, otherReads...) {
+	for _, line := range commands {
 		argv := slices.Insert(bytes.Fields([]byte(line)), 1, nil)
 		reads = append(reads, r.allows(u, r.table[string(argv[0])], argv))
 	}
