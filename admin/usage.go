@@ -42,7 +42,7 @@ type HotKey struct {
 	Partition *int    `json:"partition,omitempty"` // set for a partition of the stream Key
 	Slot      uint16  `json:"slot"`
 	Shard     uint32  `json:"shard"`
-	Rate      float64 `json:"rate"` // commands a second that have it as their first key, estimated for the last 30 to 60 seconds
+	Rate      float64 `json:"rate"` // commands a second that have it as their first key or as any key of a pop, estimated for the last 30 to 60 seconds
 }
 
 // Name returns the key, with its partition, for people to read.

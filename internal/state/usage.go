@@ -1,10 +1,13 @@
 package state
 
 import (
+	"slices"
+
 	"millrace/command"
 	"millrace/internal/format/database"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
+	"millrace/internal/state/pop"
 	"millrace/internal/state/script"
 	"millrace/kv"
 )
@@ -13,6 +16,9 @@ import (
 
 // maxSampled bounds the commands of a sampled EXEC whose keys are counted.
 const maxSampled = 16
+
+// maxSampledKeys bounds the keys of a sampled pop that are counted. Celery names four for each queue.
+const maxSampledKeys = 64
 
 // CountScripts makes s count the work of scripts in o. It must be called before s is used.
 func (s *State) CountScripts(o script.Observer) { s.scripts.Observe(o) }
@@ -36,14 +42,26 @@ func (s *State) OnDatabase(stored kv.Reader, use func(database.Number)) {
 // CountKeys makes s pass the keys of sampled calls to count, which must not keep them. It must be called before s is used.
 func (s *State) CountKeys(count func(key []byte, calls int)) { s.countKey = count }
 
-// Sampled counts the first key of each command of a call that stands for so many calls. It may run beside the owner of s.
+// Sampled counts the first key of each command of a call that stands for so many calls. A pop or a blocking read counts
+// for each of its keys, because it is not known yet which one will serve it. Sampled may run beside the owner of s.
 func (s *State) Sampled(cmds [][][]byte, calls int) {
 	if s.countKey == nil {
 		return
 	}
 	for _, argv := range cmds[:min(len(cmds), maxSampled)] {
-		if key := s.Key(argv); key != nil && fromClient(argv) {
-			s.countKey(key, calls)
+		first := s.Key(argv)
+		if first == nil || !fromClient(argv) {
+			continue
+		}
+		argv = partition.Inner(argv)
+		c, _ := Lookup(argv)
+		if choosesKey := c.Is(command.Blocking) || slices.Contains(pop.Commands, c); !choosesKey {
+			s.countKey(first, calls)
+			continue
+		}
+		keys := c.KeyIndexes(argv)
+		for _, at := range keys[:min(len(keys), maxSampledKeys)] {
+			s.countKey(argv[at], calls)
 		}
 	}
 }
