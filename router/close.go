@@ -15,7 +15,7 @@ import (
 // command without a reply may have been done. So the connection is closed in place of such an error:
 //
 //   - In a numbered database, for CLUSTERDOWN, TRYAGAIN and INDOUBT. A standalone Redis never answers these, and
-//     its clients take them for fatal.
+//     its clients take them for fatal. A guest, such as the console, gets the error and shows it.
 //   - For a user with the rule errors:close, also for OVERLOADED, NOSPACE and FULL, in every database, and
 //     anywhere in the reply of an EXEC or a script. Its clients take every reply for success.
 //
@@ -47,7 +47,7 @@ func wantsRequestID(sent *dispatch.Job) bool {
 func (q *request) closesFor(code string) bool {
 	switch code {
 	case "CLUSTERDOWN", "TRYAGAIN", "INDOUBT":
-		return q.closes || q.db != 0 && !q.scriptReplied()
+		return q.closes || q.db != 0 && !q.scriptReplied() && q.c.session.guest == nil
 	case "OVERLOADED", "NOSPACE", "FULL":
 		return q.closes
 	}

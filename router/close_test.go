@@ -229,3 +229,16 @@ func TestErrorsCloseAnswersAuthWithTheNextCommand(t *testing.T) {
 	c.send("AUTH pipe x", "RPUSH l b")
 	c.wantLast()
 }
+
+func TestConsoleGetsErrorsInANumberedDatabase(t *testing.T) {
+	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.Patience = 50 * time.Millisecond })
+	nc, err := g.r.Connect(netip.MustParseAddrPort("127.0.0.1:1"), Guest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	console := &client{t: t, nc: nc, vr: resp.NewValueReader(bufio.NewReader(nc), 1<<10), proto: 2}
+	console.want("SELECT 1", "+OK")
+	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrStopping} })
+	console.want("LLEN jobs", "-"+textNoLeader)
+}
