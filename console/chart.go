@@ -24,18 +24,37 @@ type chart struct {
 	Top, Ago string // the labels of the axes
 	Lines    []line
 	Data     [][]string // how long ago, and a value for each line
+	Shaded   int        // the width of the span at the left that lacks a node
+
+	points int // that it has room for
 }
 
 type line struct {
 	Name, Now string
 	Runs      []run
 	values    []float32 // NaN if unknown
+	gap       string    // stands for NaN, if that has a better word than unknown
+}
+
+// textAt shows the value of so many points ago.
+func (l *line) textAt(ago int, show func(float64) string) string {
+	text := lastText(l.values[:max(len(l.values)-ago, 0)], show)
+	if text == unknown && ago < len(l.values) {
+		return cmp.Or(l.gap, unknown)
+	}
+	return text
 }
 
 // run is a part of a line between two gaps.
 type run struct {
 	Points string // for a polyline of SVG
 	Area   string // the same for a polygon that reaches down to the axis
+}
+
+// Lone reports whether r is a single point, which is drawn thicker than a line.
+func (r run) Lone() bool {
+	points := strings.Fields(r.Points)
+	return points[0] == points[len(points)-1]
 }
 
 // newChart draws lines whose values are step seconds apart and end now. show formats a value.
@@ -48,18 +67,40 @@ func newChart(title string, step int, show func(float64) string, lines ...line) 
 		}
 	}
 	top = roundUp(top)
-	c := chart{Title: title, Top: show(top), Ago: admin.Seconds(float64((n-1)*step)) + " ago", Lines: lines}
+	c := chart{Title: title, Top: show(top), Ago: admin.Seconds(float64((n-1)*step)) + " ago", Lines: lines, points: n}
 	stride := (n + chartPoints - 1) / chartPoints
 	for i := range lines {
 		l := &lines[i]
-		l.Runs, l.Now = runsOf(l.values, n, stride, top), lastText(l.values, show)
+		l.Runs, l.Now = runsOf(l.values, n, stride, top), l.textAt(0, show)
 	}
-	for ago := 0; ago < n; ago += (n + chartDataRows - 1) / chartDataRows {
+	for ago := 0; ago < n; ago += rowStride(n) {
 		row := []string{admin.Seconds(float64(ago * step))}
 		for _, l := range lines {
-			row = append(row, lastText(l.values[:max(len(l.values)-ago, 0)], show))
+			row = append(row, l.textAt(ago, show))
 		}
 		c.Data = append(c.Data, row)
+	}
+	return c
+}
+
+// shade marks the oldest points of c, which lack a node, in the picture and in the table.
+func (c chart) shade(points int) chart {
+	c.Shaded = min(chartWidth*points/(c.points-1), chartWidth)
+	for i, row := range c.Data {
+		if ago := i * rowStride(c.points); ago >= c.points-points {
+			row[0] += " (lacks a node)"
+		}
+	}
+	return c
+}
+
+// rowStride returns the points between two rows of the table of a chart with n points.
+func rowStride(n int) int { return (n + chartDataRows - 1) / chartDataRows }
+
+// withoutNow takes the newest values out of the legend, for a chart that stands beside newer figures.
+func (c chart) withoutNow() chart {
+	for i := range c.Lines {
+		c.Lines[i].Now = ""
 	}
 	return c
 }
@@ -171,8 +212,8 @@ func (v *view) queueTrends(s *section, k *key) {
 	s.warn(admin.Silent(h.Missing))
 	s.Charts = []chart{
 		newChart("Depth", h.StepSeconds, entries, line{Name: k.noun + "s", values: endWith(h.Max("depth"), k.count)}),
-		newChart("Elements a second", h.StepSeconds, admin.Rate, line{Name: "added", values: h.Max("added")}, line{Name: "taken", values: h.Max("taken")}),
-		newChart("Wait of the oldest", h.StepSeconds, admin.Seconds, line{Name: "age", values: h.Max("age")}),
+		newChart("Elements a second", h.StepSeconds, admin.Rate, line{Name: "added", values: h.Max("added")}, line{Name: "taken", values: h.Max("taken")}).withoutNow(),
+		newChart("Wait of the oldest", h.StepSeconds, admin.Seconds, line{Name: "age", values: h.Max("age")}).withoutNow(),
 	}
 	s.Links = v.spans(last)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/format/job"
 )
 
 // rowBytes of an element are in a list of them. Its own page has maxEntryBytes.
@@ -21,27 +22,27 @@ type elementList struct {
 
 // add adds the row for e. If whole is set, it is opened, and shows as much as one page may.
 func (l *elementList) add(e *element, whole bool) *entryRow {
-	k, j := l.k, jobOf(e.data)
+	k, j := l.k, job.Of(e.data)
 	row, title := elementRow(e.data, j, whole), ""
 	if j != nil {
-		title = j.title
+		title = j.Title
 	}
 	switch k.kind {
 	case admin.ListQueue:
 		row.Cells = []cell{{Text: admin.Number(e.place.index()), Class: "index"}}
 	case admin.SortedQueue:
 		row.Cells = []cell{{Text: e.score, Class: "score"}}
-		if t, ok := timeOf(e.score); ok {
+		if t, ok := job.TimeOf(e.score); ok {
 			row.Cells[0].Text, l.times = t.Format(time.DateTime), true
 			row.Size += "; score " + e.score + ", " + fromNow(t)
 		}
 	case "hash":
 		row.Cells = []cell{{Text: nameText(string(e.field)), Class: "field"}}
 	}
-	if f := frameworkOfIDs(k.name); f != nil && k.ordered && len(e.data) <= nameChars {
-		hash := f.hashOf(k.name, e.data)
+	if f := job.FrameworkOfIDs(k.name); f != nil && k.ordered && len(e.data) <= nameChars {
+		hash := f.HashOf(k.name, e.data)
 		if k.v.may("HSCAN", hash, "0") {
-			row.Actions, title = []link{{Text: "Job", Href: keyLink(k.db, hash, "hash").Href}}, k.titleIn(hash, f.titleField)
+			row.Actions, title = []link{{Text: "Job", Href: keyLink(k.db, hash, "hash").Href}}, k.titleIn(hash, f.TitleField)
 		}
 	}
 	page := href("element", k.address(e).params()...)
@@ -105,7 +106,7 @@ func fromNow(t time.Time) string {
 }
 
 // elementRow returns the row for the bytes of an element, without cells and links. j is the job in them, or nil.
-func elementRow(data []byte, j *job, whole bool) *entryRow {
+func elementRow(data []byte, j *job.Job, whole bool) *entryRow {
 	mostBytes, most := rowBytes, listValues
 	if whole {
 		mostBytes, most = maxEntryBytes, pageValues
@@ -119,7 +120,7 @@ func elementRow(data []byte, j *job, whole bool) *entryRow {
 	}
 	if j != nil {
 		line.members = nil
-		for _, pair := range j.gist {
+		for _, pair := range j.Gist {
 			m := beginningOf([]byte(pair[1]), rowBytes, listValues)
 			if !nests(pair[1]) && len(pair[1]) <= rowBytes && m.note == "" {
 				m.text = pair[1] // it is JSON already
@@ -128,8 +129,8 @@ func elementRow(data []byte, j *job, whole bool) *entryRow {
 			line.members = append(line.members, m)
 		}
 	}
-	if j != nil && j.body != nil && !row.Cut {
-		body := beginningOf(j.body, mostBytes, most)
+	if j != nil && j.Body != nil && !row.Cut {
+		body := beginningOf(j.Body, mostBytes, most)
 		row.Decoded = body.tree()
 	}
 	row.Preview = line.preview()
@@ -150,8 +151,8 @@ func (e *element) matches(filter string) bool {
 	if filter == "" || bytes.Contains(e.field, []byte(filter)) || textMatches(e.data, filter) {
 		return true
 	}
-	j := jobOf(e.data)
-	return j != nil && textMatches(j.body, filter)
+	j := job.Of(e.data)
+	return j != nil && textMatches(j.Body, filter)
 }
 
 func textMatches(data []byte, filter string) bool {

@@ -126,10 +126,24 @@ func (v *view) preview(act *action, a args, p proposal) {
 		f.Inputs = append(f.Inputs, input{Name: "retyped", Label: "Type the name to confirm", Hint: admin.Text(a[act.retype]).String()})
 	}
 	v.add(&section{ID: "plan", Code: admin.Line(p.Words), Notes: []note{{Text: p.Effect}}})
-	v.add(&section{ID: "confirm", Form: f})
+	v.add(&section{ID: "confirm", Form: f, Links: v.wayBack(act, a, p.key)})
 	if p.element != nil {
 		p.key.showElement(v.add(&section{ID: "entry"}), p.element)
 	}
+}
+
+// wayBack returns the link that leaves a preview without a change. k is the queue of the action, or nil.
+func (v *view) wayBack(act *action, a args, k *key) []link {
+	back := href("")
+	switch {
+	case k != nil:
+		back = href(k.kind, "key", a["key"], "db", a["db"], "end", a["end"])
+	case len(v.Above) > 0:
+		back = v.Above[len(v.Above)-1].Href
+	case len(act.inputs) == 0: // otherwise act.back may be the page of a stream that is yet to be made
+		back = href(act.back)
+	}
+	return []link{{Text: "Cancel", Href: back}}
 }
 
 // shortReply matches the replies that an address may carry. Anybody can make up an address, so it must not carry free text.

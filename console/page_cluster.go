@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"millrace/admin"
+	"millrace/internal/tool/figures"
 )
 
 var tones = map[string]string{string(admin.Critical): bad, string(admin.Warning): warning, "ERROR": bad, "WARN": warning}
@@ -22,7 +23,7 @@ func overviewPage(v *view) error {
 	if v.may("MILLRACE", "QUEUES") {
 		queues = v.add(&section{ID: "queues", Title: "Job queues: the deepest and the longest-waiting", Live: true, Actions: []link{{Text: "All queues", Href: href("queues")}}})
 	}
-	s := v.add(&section{ID: "behind", Title: "Groups with the most lag", Live: true, Head: head(groupColumns...), Empty: "There are no groups yet."})
+	s := v.add(&section{ID: "behind", Title: "Groups with the most lag", Live: true, Head: head(groupColumns...), Empty: "There are no groups that you may read."})
 	groups, err := v.conn.Groups(admin.Query{Sort: "lag", Desc: true, Count: 5})
 	lacks(s, &groups, err)
 	s.groupRows(groups.Rows)
@@ -83,12 +84,17 @@ func (v *view) traffic() {
 		return
 	}
 	s.warn(admin.Silent(h.Missing))
+	partial, young := figures.Partial(&h, "writes")
+	if partial > 0 {
+		s.warn(young + " The shaded span shows only the other nodes.")
+	}
+	const idle = "no commands" // a second without any has no latency
 	s.Charts = []chart{
 		newChart("Commands a second", h.StepSeconds, admin.Rate,
-			line{Name: "writes", values: h.Sum("writes")}, line{Name: "reads", values: h.Sum("reads")}),
+			line{Name: "writes", values: h.Sum("writes")}, line{Name: "reads", values: h.Sum("reads")}).shade(partial),
 		newChart("Latency of the slowest node", h.StepSeconds, admin.Seconds,
-			line{Name: "p50", values: h.Max("p50")}, line{Name: "p99", values: h.Max("p99")}),
-		newChart("Entries that wait", h.StepSeconds, entries,
+			line{Name: "p50", values: h.Max("p50"), gap: idle}, line{Name: "p99", values: h.Max("p99"), gap: idle}).shade(partial),
+		newChart("Entries that wait for groups", h.StepSeconds, entries,
 			line{Name: "most lag", values: h.Max("lag")}, line{Name: "pending", values: h.Sum("pending")}),
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"millrace/admin"
+	"millrace/internal/format/job"
 	"millrace/internal/lang/glob"
 )
 
@@ -69,6 +70,9 @@ func (v *view) figures(k *key) {
 		s.Facts = append(s.Facts, admin.Fact{Label: "Expires in", Value: admin.Age(left.Int)})
 	}
 	if q != nil {
+		if k.count == 0 {
+			q.OldestMS = 0 // the census may be some seconds behind
+		}
 		s.Facts = append(s.Facts, []admin.Fact{
 			{Label: "Oldest has waited", Value: q.OldestText()},
 			{Label: "Added a second", Value: admin.RateText(q.InRate)},
@@ -109,12 +113,12 @@ func (v *view) browseQueue(s *section, k *key) error {
 		case err != nil:
 			return err
 		case f == nil:
-		case f.takesRight:
+		case f.TakesRight:
 			left.Text, right.Text, from.fromRight = "Newest", "Oldest", true
-			s.Hint = f.name + " pushes on the left and takes from the right, so its oldest job has the index -1."
+			s.Hint = f.Name + " pushes on the left and takes from the right, so its oldest job has the index -1."
 		default:
 			left.Text, right.Text = "Oldest", "Newest"
-			s.Hint = f.name + " pushes on the right and takes from the left, so its oldest job has the index 0."
+			s.Hint = f.Name + " pushes on the right and takes from the left, so its oldest job has the index 0."
 		}
 	}
 	rightFirst := from.fromRight
@@ -139,14 +143,14 @@ func (v *view) browseQueue(s *section, k *key) error {
 }
 
 // framework returns the framework that has filled a list, as its name or its first element tell, or nil.
-func (k *key) framework() (*framework, error) {
-	if f := frameworkOfIDs(k.name); f != nil {
+func (k *key) framework() (*job.Framework, error) {
+	if f := job.FrameworkOfIDs(k.name); f != nil {
 		return f, nil
 	}
 	first, err := k.readRange(place{}, 1)
 	if len(first) > 0 {
-		if j := jobOf(first[0].data); j != nil {
-			return j.framework, nil
+		if j := job.Of(first[0].data); j != nil {
+			return j.Framework, nil
 		}
 	}
 	return nil, err

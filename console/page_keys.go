@@ -44,7 +44,7 @@ type keySearch struct {
 // findKeys shows the keys whose names match, of one type or of all. It goes through the databases one after the other, within
 // maxKeyScans. A key with exactly the typed name comes first, so that it is found among millions too.
 func (v *view) findKeys(kind string) error {
-	s := v.add(&section{ID: "keys", Head: head("Key", "Type", "#Database", "#Length"), Empty: "No key was found. An empty queue has no key."})
+	s := v.add(&section{ID: "keys", Head: head("Key", "Type", "#Database", "#Length"), Empty: "No key was found that you may read. An empty queue has no key."})
 	types := input{Name: "type", Label: "Type", Choices: [][2]string{{"", "all"}}}
 	for _, name := range []string{"list", "zset", "hash", "set", "string", "stream"} {
 		types.Choices = append(types.Choices, [2]string{name, keyTypes[name].title})

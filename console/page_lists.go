@@ -26,7 +26,7 @@ func (v *view) listing(usual string, columns []string, sorts ...string) (*sectio
 	if q.Sort == "" {
 		q.Sort, q.Desc = usual, q.Desc || usual != "name"
 	}
-	s := v.add(&section{ID: "list", Live: true, Head: head(columns...), Empty: "Nothing was found."})
+	s := v.add(&section{ID: "list", Live: true, Head: head(columns...), Empty: "Nothing was found that you may read."})
 	s.Form = v.search("Search",
 		matchInput,
 		input{Name: "sort", Type: "hidden"},

@@ -12,7 +12,7 @@ import (
 // scheduledStreams is the number of streams with scheduled entries on the page of queues. Each costs a command for its next entry.
 const scheduledStreams = 20
 
-const nothingScheduled = "No entry is scheduled. XADD with DELAY and XSCHED SET add entries later."
+const howToSchedule = "XADD with DELAY and XSCHED SET add entries later."
 
 // queuesPage shows all that waits for workers: groups and job queues, and below them dead letters and scheduled entries.
 func queuesPage(v *view) error {
@@ -26,7 +26,7 @@ func queuesPage(v *view) error {
 
 func (v *view) deadGroups(match string) error {
 	s := v.add(&section{ID: "dead", Title: "Dead letters", Head: head("Stream", "Group", "#Waiting now", "#Ever made", "Dead-letter stream", "Actions")})
-	s.Empty = "No dead letter waits."
+	s.Empty = "No dead letter waits in the streams that you may read."
 	l, err := v.groupsIn(admin.Query{Match: match, Sort: "depth", Desc: true, Count: pageRows + 1})
 	lacks(s, &l, nil)
 	if slices.ContainsFunc(l.Rows, func(g admin.Group) bool { return g.DeadDepth == admin.UnknownDepth }) {
@@ -55,7 +55,7 @@ func (v *view) deadGroups(match string) error {
 
 func (v *view) schedulingStreams(match string) error {
 	s := v.add(&section{ID: "scheduled", Title: "Scheduled entries", Head: head("Stream", "#Scheduled", "Next (UTC)", "Due", "Repeats")})
-	s.Empty = nothingScheduled
+	s.Empty = "No entry is scheduled in the streams that you may read. " + howToSchedule
 	q := admin.Query{Match: match, Sort: "scheduled", Desc: true, Count: scheduledStreams + 1}
 	l, err := listIn(v, q, v.conn.Streams, func(r admin.Stream) admin.Text { return r.Name })
 	lacks(s, &l, nil)
@@ -92,7 +92,7 @@ func scheduledPage(v *view) error {
 		return err
 	}
 	v.streamTabs(key)
-	s := v.add(&section{ID: "scheduled", Head: entryHead("Due", "Repeats"), Empty: nothingScheduled})
+	s := v.add(&section{ID: "scheduled", Head: entryHead("Due", "Repeats"), Empty: "No entry is scheduled. " + howToSchedule})
 	s.Head[0].Text, s.Head[1].Text = "Next (UTC)", "Ticket or name"
 	list, err := v.conn.Schedules(key, v.param("after"), pageRows+1)
 	for i, e := range list {

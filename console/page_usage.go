@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"millrace/admin"
+	"millrace/internal/tool/figures"
 )
 
 // usagePage shows the scripts, keys and databases that use the cluster most, as far as the user may ask for them.
@@ -20,13 +21,13 @@ func usagePage(v *view) error {
 }
 
 func scriptsSection(v *view) {
-	s := v.add(&section{ID: "scripts", Title: "Scripts by cost, since the nodes started", Live: true})
-	scripts, err := v.conn.Scripts()
+	s := v.add(&section{ID: "scripts", Title: "Scripts by cost", Live: true})
+	scripts, err := figures.ReadScripts(v.conn)
 	if s.failed(err) {
 		return
 	}
 	s.Head = head("SHA-1", "#Calls", "#Cost", "#Time", "#Over budget", "#Errors", "Beginning")
-	s.Empty = emptyUnless(scripts.Gaps(), "No script has run.")
+	s.Hint, s.Empty = scripts.Since(), emptyUnless(scripts.Gaps(), "No call of a script has been counted.")
 	s.warn(scripts.Gaps())
 	for _, r := range pageOf(v, s, scripts.Rows) {
 		refusals := number(r.OverBudget)

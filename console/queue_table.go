@@ -16,7 +16,7 @@ type queueRow struct {
 	cells        []cell
 }
 
-var queueColumns = []string{"Queue", "Type", "#Database", "#Depth", "#Oldest", "#In/s", "#Out/s", "#Workers", "#Pending"}
+var queueColumns = []string{"Queue", "Type", "#Database", "#Depth", "#Oldest", "#In/s", "#Out/s", "#Waiting workers", "#Pending"}
 
 // countText returns a number that may be admin.Unknown for people to read.
 func countText(n int64) string {
@@ -43,7 +43,7 @@ func groupQueueRow(g *admin.Group) queueRow {
 		oldest.Text = admin.Age(g.OldestPendingMS) + " pending"
 	}
 	return queueRow{stream, g.Lag, g.OldestPendingMS, []cell{
-		name, token("group"), number(int64(db)), figure(g.LagText()), oldest, figure(""), figure(""), number(g.Consumers), number(g.Pending),
+		name, token("group"), number(int64(db)), figure(g.LagText()), oldest, figure(""), figure(""), figure(admin.Counted(g.Consumers, "consumer")), number(g.Pending),
 	}}
 }
 
@@ -77,7 +77,7 @@ func (v *view) allQueues() error {
 	s, q := v.listing("depth", queueColumns, "name", "", "", "depth", "age")
 	s.Form.Inputs[0].Label = "Part of a name, or a pattern with *"
 	s.Form.Inputs = append(s.Form.Inputs, v.search("", databaseInput()).Inputs...)
-	s.Empty = "No group, list or sorted set was found."
+	s.Empty = "No group, list or sorted set that you may read was found."
 	order, ok := queueOrders[q.Sort]
 	_, err := v.database()
 	if !ok || err != nil {
@@ -138,7 +138,7 @@ const overviewQueues = 5
 
 // busiestQueues fills s with the deepest job queues, and then with those whose oldest elements have waited longest.
 func (v *view) busiestQueues(s *section) {
-	s.Head, s.Empty = head(queueColumns...), "There are no lists or sorted sets."
+	s.Head, s.Empty = head(queueColumns...), "There are no lists or sorted sets that you may read."
 	var shown []admin.Queue
 	for _, by := range []string{"depth", "age"} {
 		l, err := v.conn.Queues(admin.Query{Sort: by, Desc: true, Count: overviewQueues})

@@ -57,3 +57,46 @@ func TestPagesWithoutQueues(t *testing.T) {
 		}
 	}
 }
+
+// The span before a node's restart is marked, and seconds without commands are no fault.
+func TestOverviewAfterARestart(t *testing.T) {
+	node := func(command string) resp.Value {
+		if strings.HasPrefix(command, "MILLRACE,HISTORY") {
+			return resp.BulkString(`{"step_seconds":1,"nodes":{"old":{"writes":[0,0,0,0,0],"p99":[null,null,null,1,null]},"young":{"writes":[9,0]}}}`)
+		}
+		return resp.BulkString(`{}`)
+	}
+	page := request(node, "GET", "", "").Body.String()
+	for _, want := range []string{"Node young has figures only for the last 2", `<rect width="450"`, "(lacks a node)", "p99 no commands", "line1 lone", "no groups that you may read"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the overview lacks %q\n%s", want, page)
+		}
+	}
+}
+
+// The charts of an emptied list end up to ten seconds ago, so their legends do not compete with the figures beside them.
+func TestLegendsOfAnEmptiedList(t *testing.T) {
+	node := func(command string) resp.Value {
+		if strings.HasPrefix(command, "MILLRACE,QUEUES") {
+			return resp.BulkString(`{"rows":[{"name":"q","oldest_ms":77000}]}`)
+		}
+		return resp.BulkString(`{"step_seconds":10,"nodes":{"a":{"added":[5],"age":[66]}}}`)
+	}
+	if page := request(node, "GET", "list?key=q", "").Body.String(); !strings.Contains(page, ">age <") || !strings.Contains(page, ">added <") || strings.Contains(page, "77") {
+		t.Error(page)
+	}
+}
+
+func TestPreviewHasAWayBack(t *testing.T) {
+	node := func(command string) resp.Value {
+		if strings.HasPrefix(command, "TYPE") {
+			return resp.BulkString("list")
+		}
+		return resp.Int(1)
+	}
+	for page, back := range map[string]string{"do/empty-queue?key=q&db=1": "list?db=1&amp;key=q", ackPage: "group?group=g&amp;key=s"} {
+		if body := request(node, "GET", page, "").Body.String(); !strings.Contains(body, back+`">Cancel<`) {
+			t.Errorf("%s does not lead back to %s\n%s", page, back, body)
+		}
+	}
+}

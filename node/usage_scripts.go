@@ -6,9 +6,11 @@ import (
 	"encoding/hex"
 	"maps"
 	"slices"
+	"time"
 
 	"millrace/admin"
 	"millrace/internal/service/usage"
+	"millrace/internal/tool/figures"
 	"millrace/resp"
 )
 
@@ -27,7 +29,7 @@ type scriptUsage struct {
 }
 
 func (u *scriptUsage) show(ctx context.Context, _ []string) resp.Value {
-	return gather(ctx, u.gatherer, []string{"scripts"}, func(parts map[string]admin.Scripts, missing []string) any {
+	return gather(ctx, u.gatherer, []string{"scripts"}, func(parts map[string]figures.Scripts, missing []string) any {
 		return mergeScripts(parts, missing)
 	})
 }
@@ -35,9 +37,9 @@ func (u *scriptUsage) show(ctx context.Context, _ []string) resp.Value {
 func (u *scriptUsage) part(context.Context, []string) resp.Value { return operated(u.own(), nil) }
 
 // own returns the figures of this node.
-func (u *scriptUsage) own() (s admin.Scripts) {
+func (u *scriptUsage) own() (s figures.Scripts) {
 	rows, evicted := u.counts.Rows()
-	s.OtherCalls = evicted
+	s.OtherCalls, s.CountedMS = evicted, max(time.Duration(u.counts.Now()).Milliseconds(), 1)
 	for _, r := range rows {
 		s.Rows = append(s.Rows, admin.Script{
 			SHA: hex.EncodeToString(r.SHA[:]), Excerpt: admin.Text(r.Excerpt), Calls: r.Calls, Cost: r.Units,
@@ -48,10 +50,13 @@ func (u *scriptUsage) own() (s admin.Scripts) {
 }
 
 // mergeScripts adds up the parts of the nodes, and keeps the admin.MaxCount scripts that cost most.
-func mergeScripts(parts map[string]admin.Scripts, missing []string) admin.Scripts {
-	all, bySHA := admin.Scripts{Missing: missing}, make(map[string]admin.Script)
+func mergeScripts(parts map[string]figures.Scripts, missing []string) figures.Scripts {
+	all, bySHA := figures.Scripts{Scripts: admin.Scripts{Missing: missing}}, make(map[string]admin.Script)
 	for _, part := range parts {
 		all.OtherCalls += part.OtherCalls
+		if part.CountedMS > 0 {
+			all.CountedMS = min(cmp.Or(all.CountedMS, part.CountedMS), part.CountedMS)
+		}
 		for _, r := range part.Rows {
 			sum := bySHA[r.SHA]
 			bySHA[r.SHA] = admin.Script{

@@ -3,10 +3,12 @@ package node
 import (
 	"crypto/rand"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
 	"millrace/admin"
+	"millrace/internal/tool/figures"
 )
 
 // TestUsage names the script that costs most, the hottest keys that a user may read, and the largest database.
@@ -53,7 +55,7 @@ func TestUsage(t *testing.T) {
 	if small, large := d.Rows[0], d.Rows[1]; large.DB != 3 || large.Keys != 1 || *large.Bytes < 1<<20 || *small.Bytes > 1<<16 {
 		t.Errorf("database 0 has %s, and %+v has %s", small.SizeText(), large, large.SizeText())
 	}
-	b.want("usage", "", 200, "&lt;b&gt;dear", "private", `open\x1b`, "One copy on disk")
+	b.want("usage", "", 200, "&lt;b&gt;dear", "private", `open\x1b`, "One copy on disk", "The youngest node started")
 
 	do(1, "ACL", "SETUSER", "worker", "on", ">secret", "~priv*", "+millrace|hotkeys", "+select", "+get")
 	do(1, "AUTH", "worker", "secret")
@@ -75,5 +77,27 @@ func TestUsageOfAnOlderNode(t *testing.T) {
 	delete(b.n.services.gatherer.parts, "scripts")
 	if got := asker(t, client)("MILLRACE SCRIPTS"); !strings.Contains(got, `"missing":["`+b.n.members.id) {
 		t.Error(got)
+	}
+}
+
+func TestScriptsAreCountedSinceTheYoungestStart(t *testing.T) {
+	if all := mergeScripts(map[string]figures.Scripts{"a": {CountedMS: 9000}, "b": {CountedMS: 20}, "c": {}}, nil); all.CountedMS != 20 {
+		t.Errorf("counted for %d ms", all.CountedMS)
+	}
+}
+
+// A worker names all its queues in each pop, and the busy one need not be the first.
+func TestHotKeysOfAPopWithSeveralKeys(t *testing.T) {
+	b, client := consoleNode(t, func(*Config) {})
+	pipe := client.Pipeline()
+	pipe.RPush(t.Context(), "{q}busy", slices.Repeat([]any{"job"}, 200)...)
+	for range 200 {
+		pipe.Do(t.Context(), "BRPOP", "{q}idle", "{q}busy", "1")
+	}
+	if _, err := pipe.Exec(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if rates := b.n.services.hotKeys.counts.Rates(); rates["{q}busy"] == 0 || rates["{q}busy"] < rates["{q}idle"] {
+		t.Errorf("calls a second: %v", rates)
 	}
 }

@@ -331,7 +331,7 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/console",
 		forbid: []string{"millrace/…", "github.com/…"},
-		allow:  []string{"millrace/admin", "millrace/internal/base/input", "millrace/internal/format/database", "millrace/internal/format/partition", "millrace/internal/format/score", "millrace/internal/lang/glob"},
+		allow:  []string{"millrace/admin", "millrace/internal/base/input", "millrace/internal/format/database", "millrace/internal/format/job", "millrace/internal/format/partition", "millrace/internal/format/score", "millrace/internal/lang/glob", "millrace/internal/tool/figures"},
 		why:    "the console can do only the things that a client can",
 	},
 	{

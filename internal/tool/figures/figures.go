@@ -1,0 +1,51 @@
+// Package figures says how far back the figures of a cluster reach. Nodes keep them in memory, so a restart loses that node's share.
+// The console and the command line both show these sentences.
+package figures
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"millrace/admin"
+)
+
+// Partial returns how many of the oldest points of a merged series lack a node, and a sentence that names these nodes.
+// It returns 0 and "" if all nodes reach equally far back.
+func Partial(h *admin.History, series string) (points int, note string) {
+	longest := 0
+	for _, node := range h.Nodes {
+		longest = max(longest, len(node[series]))
+	}
+	var young []string
+	for _, id := range slices.Sorted(maps.Keys(h.Nodes)) {
+		own := len(h.Nodes[id][series])
+		if lacking := longest - own; lacking > 1 { // the steps of the nodes do not begin together
+			points = max(points, lacking)
+			young = append(young, fmt.Sprintf("Node %.8s has figures only for the last %s.", id, admin.Seconds(float64(max(own, 1)*h.StepSeconds))))
+		}
+	}
+	return points, strings.Join(young, " ")
+}
+
+// Scripts answers MILLRACE SCRIPTS.
+type Scripts struct {
+	admin.Scripts
+	// CountedMS is the time since the youngest node started, or 0 if no node tells it.
+	CountedMS int64 `json:"counted_ms,omitempty"`
+}
+
+// ReadScripts runs MILLRACE SCRIPTS.
+func ReadScripts(c *admin.Conn) (s Scripts, err error) {
+	err = c.Operate(&s, "SCRIPTS")
+	return s, err
+}
+
+// Since returns a sentence about the time that the counts cover.
+func (s *Scripts) Since() string {
+	if s.CountedMS == 0 {
+		return "Each node counts from its start, so earlier calls may be missing."
+	}
+	return "The youngest node started " + admin.Age(s.CountedMS) + " ago. Each node counts from its start, so earlier calls may be missing."
+}
