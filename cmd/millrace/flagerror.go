@@ -25,6 +25,9 @@ func flagError(cmd *cobra.Command, err error) error {
 		}
 		return usageError("unknown flag --%s; %s", unknown.GetSpecifiedName(), hint)
 	}
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		return usageError("unknown flag -%s; if it is an argument, put -- before the arguments and after all flags", unknown.GetSpecifiedShortnames())
+	}
 	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		return usageError("--%s: %s", bad.GetFlag().Name, badValue(bad))
 	}

@@ -239,14 +239,37 @@ func (o *operator) with(ctx context.Context, use func(*admin.Conn) error) error 
 	switch {
 	case admin.Refused(err, "NOAUTH"):
 		return fmt.Errorf("%w Name a file with the password in --password-file", err)
-	case explained || !errors.Is(err, admin.ErrNoReply) || errors.Is(err, admin.ErrInDoubt):
+	case explained || !errors.Is(err, admin.ErrNoReply):
+		return err
+	case errors.Is(err, admin.ErrInDoubt):
+		if o.lacksLeader(ctx) {
+			return fmt.Errorf("%w: a shard has no leader that answers", err)
+		}
 		return err
 	case errors.Is(context.Cause(ctx), context.DeadlineExceeded):
 		return &codeError{exitUnhealthy, fmt.Errorf("%s has not answered within %v (--timeout)", o.addr, o.timeout)}
 	case ctx.Err() != nil:
 		return errors.New("interrupted")
+	case o.lacksLeader(ctx):
+		return errNoLeader
 	}
 	return fmt.Errorf("%w: the node has stopped, or --addr wants the address for clients", err)
+}
+
+// errNoLeader stands for the error that a node withholds in a numbered database, where it closes the connection instead.
+const errNoLeader = admin.Refusal("CLUSTERDOWN A shard has no leader that answers, and the node has closed the connection. See millrace status.")
+
+// lacksLeader reports whether the node still answers, and misses the leader of a shard. It asks for a list, which any reader may.
+func (o *operator) lacksLeader(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*statusTimeout)
+	defer cancel()
+	c, err := o.connect(ctx)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	l, err := c.Streams(admin.Query{Count: 1})
+	return admin.Refused(err, "CLUSTERDOWN") || err == nil && len(l.Missing) > 0
 }
 
 // dialTimeout limits the connection to one address, so that the next one gets its turn.

@@ -43,6 +43,10 @@ func clientPort(t *testing.T, password string, reply func(words string) resp.Val
 					}
 					v = reply(strings.Join(words, " "))
 				}
+				if string(v.Str) == string(hangUp.Str) {
+					nc.Close()
+					break
+				}
 				_, _ = nc.Write(resp.Encode(v, 2))
 			}
 			nc.Close()
@@ -104,3 +108,6 @@ func TestClusterUpgrade(t *testing.T) {
 		t.Errorf("without a password: code %d, %q", code, stderr)
 	}
 }
+
+// hangUp is the reply in whose place a clientPort closes the connection.
+var hangUp = resp.Err("HANGUP")

@@ -8,12 +8,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/format/database"
+	"millrace/internal/format/job"
 	"millrace/internal/lang/glob"
 )
 
@@ -24,7 +27,16 @@ func queueCommand() *cobra.Command {
 		if q.DB, err = o.namedDatabase(in.cmd); err != nil {
 			return err
 		}
-		return printListing(&o, in, q, in.Queues, columns.Queues.ForAll)
+		empty := false
+		queues := func(q admin.Query) (admin.Listing[admin.Queue], error) {
+			l, err := in.Queues(q)
+			empty = err == nil && l.Total == 0 && l.Gaps() == ""
+			return l, err
+		}
+		if err = printListing(&o, in, q, queues, columns.Queues.ForAll); empty {
+			in.cmd.PrintErrln("found no queue that this user may read; outside the default database, that also takes the right to SELECT")
+		}
+		return err
 	}), &q, "depth, in, out, waiting, leases or age")
 	list.Flags().String("db", "", "`number` of a database; without it, the one in --addr, or else all")
 	info := o.watchFlag(o.verb("info QUEUE", "Show the figures of a queue, and the elements at both of its ends", o.showQueue))
@@ -74,6 +86,8 @@ type queueInfo struct {
 	admin.Queue
 	First *queueEnd `json:"first,omitempty"` // the left end of a list, or the member with the least score
 	Last  *queueEnd `json:"last,omitempty"`
+	// OldestEnd is "first" or "last" for a list of a known framework.
+	OldestEnd string `json:"oldest_end,omitempty"`
 }
 
 // queueEnd is the element at one end of a queue.
@@ -165,7 +179,28 @@ func (q *queueInfo) readKey(c *admin.Conn) error {
 		return err
 	}
 	q.Last, err = q.readEnd(c, "-1")
+	q.OldestEnd = q.oldestEnd()
 	return err
+}
+
+// oldestEnd names the end from which the framework of a list takes its jobs, or returns "" if that is not known.
+func (q *queueInfo) oldestEnd() string {
+	f := job.FrameworkOfIDs(string(q.Name))
+	for _, e := range []*queueEnd{q.First, q.Last} {
+		if f != nil || e == nil {
+			continue
+		}
+		if j := job.Of([]byte(e.Value)); j != nil {
+			f = j.Framework
+		}
+	}
+	switch {
+	case f == nil || q.Type != admin.ListQueue:
+		return ""
+	case f.TakesRight:
+		return "last"
+	}
+	return "first"
 }
 
 // readEnd returns the element at an index, or nil if a worker has emptied the queue meanwhile.
@@ -184,22 +219,58 @@ func (q *queueInfo) readEnd(c *admin.Conn, index string) (*queueEnd, error) {
 // maxElement is the number of characters after which an element is shortened. A small job of Celery has about 1,000.
 const maxElement = 1500
 
-// endFacts returns the lines for both ends. Unless whole is set, they are shortened.
+// endFacts returns the lines for both ends. Unless whole is set, they are decoded and shortened.
 func (q *queueInfo) endFacts(whole bool) (facts []admin.Fact) {
-	add := func(label string, e *queueEnd) {
+	add := func(end string, e *queueEnd) {
 		if e == nil {
 			return
 		}
-		text := e.Value.String()
-		if short := fmt.Sprintf("%.*s", maxElement, text); !whole && short != text {
-			text = fmt.Sprintf("%s… (%s; -o wide shows all)", short, admin.Size(uint64(len(e.Value))))
+		label := end
+		if q.OldestEnd == end {
+			label += " (oldest)"
 		}
-		facts = append(facts, admin.Fact{Label: label, Value: text})
+		facts = append(facts, admin.Fact{Label: label, Value: e.text(whole)})
 		if e.Score != "" {
-			facts = append(facts, admin.Fact{Label: label + " score", Value: admin.Text(e.Score).String()})
+			facts = append(facts, admin.Fact{Label: end + " score", Value: e.scoreText()})
 		}
 	}
 	add("first", q.First)
 	add("last", q.Last)
 	return facts
+}
+
+// text returns the element as it is stored if whole is set. Otherwise a job is shown by its task and its arguments.
+func (e *queueEnd) text(whole bool) string {
+	text := e.Value.String()
+	if whole {
+		return text
+	}
+	if j := job.Of([]byte(e.Value)); j != nil {
+		text = j.Framework.Name + " job " + admin.Text(j.Title).String()
+		for _, pair := range j.Gist {
+			text += " " + pair[0] + "=" + jsonText(pair[1])
+		}
+	}
+	if short := fmt.Sprintf("%.*s", maxElement, text); short != text {
+		return fmt.Sprintf("%s… (%s; -o wide shows all)", short, admin.Size(uint64(len(e.Value))))
+	}
+	return text
+}
+
+// jsonText returns JSON in a form that is safe on a terminal. Unlike admin.Text, it does not quote a plain string again.
+func jsonText(value string) string {
+	if utf8.ValidString(value) && !strings.ContainsFunc(value, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return value
+	}
+	return strconv.Quote(value)
+}
+
+// scoreText returns the score, after the time that it stands for if it looks like one.
+func (e *queueEnd) scoreText() string {
+	t, ok := job.TimeOf(e.Score)
+	if !ok {
+		return admin.Text(e.Score).String()
+	}
+	n, _ := strconv.ParseFloat(e.Score, 64) // TimeOf has parsed it
+	return fmt.Sprintf("%s UTC (%s)", t.Format(time.DateTime), strconv.FormatFloat(n, 'f', -1, 64))
 }

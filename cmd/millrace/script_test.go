@@ -43,6 +43,7 @@ func TestMain(m *testing.M) {
 //
 // $REFUSING and $DOUBTING are nodes that answer everything with CLUSTERDOWN and INDOUBT, and $DIFFERING has a replica that differs.
 // $PARTIAL lacks a shard in its lists, and $OLDER does not know MILLRACE QUEUES.
+// $LEADERLESS closes the connection, as in a numbered database without a leader, and $CLOSING does so for every command.
 func TestScripts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("each process waits a second at its end under the race detector")
@@ -57,6 +58,8 @@ func TestScripts(t *testing.T) {
 			"MILLRACE QUEUES": resp.BulkString(`{"rows":[],"shards":[1],"missing":[2]}`),
 			"TYPE jobs":       resp.BulkString("list"), "LLEN": resp.Int(1), "LRANGE": resp.Array(resp.BulkString("job")),
 		})),
+		"LEADERLESS=" + clientPort(t, "", byPrefix(hangUp, map[string]resp.Value{"SELECT": resp.OK, "MILLRACE STREAMS": resp.BulkString(`{"missing":[1]}`)})),
+		"CLOSING=" + clientPort(t, "", byPrefix(hangUp, nil)),
 		"OLDER=" + clientPort(t, "", byPrefix(resp.BulkString(`{"cluster_id":"c"}`), map[string]resp.Value{"MILLRACE QUEUES": resp.Err("ERR unknown subcommand")})),
 	}
 	testscript.Run(t, testscript.Params{

@@ -8,6 +8,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/tool/figures"
 )
 
 // The verbs of this file say which scripts, keys and databases use the cluster most.
@@ -19,7 +20,7 @@ func scriptCommand() *cobra.Command {
 		if count < 1 {
 			return usageError("--count is at least 1")
 		}
-		scripts, err := in.Scripts()
+		scripts, err := figures.ReadScripts(in.Conn)
 		if err != nil {
 			return err
 		}
@@ -31,6 +32,7 @@ func scriptCommand() *cobra.Command {
 		if others := scripts.Others(); others != "" {
 			in.cmd.PrintErrln(others)
 		}
+		in.cmd.PrintErrln(scripts.Since())
 		return cmp.Or(err, incomplete(scripts.Gaps()))
 	})
 	list.Flags().IntVar(&count, "count", 50, "`number` of rows, at most 1000")

@@ -52,7 +52,7 @@ func TestCelery(t *testing.T) {
 	}
 	await(`ALERTS{alertname="MillraceQueueStuck",alertstate="firing",db="1",queue="celery"}`)
 
-	for verb, want := range map[string]string{"top --once": `1 +celery +list +150 `, "queue info celery --db 1": `\nlast .*"shop.send_mail".*"argsrepr": "\(0,\)"`} {
+	for verb, want := range map[string]string{"top --once": `1 +celery +list +150 `, "queue info celery --db 1": `\nlast \(oldest\) +Celery job shop.send_mail args=\[0\]`} {
 		if out := run(t, "", binary, append(strings.Fields(verb), "--addr", addr)...); !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("%s lacks %s:\n%s", verb, want, out)
 		}

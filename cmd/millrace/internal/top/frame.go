@@ -11,6 +11,7 @@ import (
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/format/points"
+	"millrace/internal/tool/figures"
 )
 
 // Styles as terminals number them. Bubble Tea drops the colours for NO_COLOR.
@@ -68,6 +69,9 @@ func (m *model) header() []string {
 		health = styled(red, "NOT healthy")
 	}
 	lines := []string{fmt.Sprintf("%s %.8s  %s  %d nodes, %d shards", styled(bold, "Millrace"), st.ClusterID, health, len(st.Nodes), max(len(st.Shards)-1, 0))}
+	if m.sample.NoStatus != "" && m.err == nil {
+		lines[0] = styled(bold, "Millrace") + "  health unknown: " + m.sample.NoStatus
+	}
 	for _, p := range st.Problems[:min(len(st.Problems), maxProblems)] {
 		lines = append(lines, styled(yellow, p.Code)+" "+p.Text)
 	}
@@ -98,9 +102,30 @@ func (m *model) body() []string {
 			return float64(map[string]int64{"memory": c.MemoryBytes, "idle": c.IdleSeconds}[m.by()])
 		}))
 	}
-	curves := []string{m.curve("writes/s", s.History.Sum("writes"), admin.Rate), m.curve("reads/s", s.History.Sum("reads"), admin.Rate), m.curve("p99", s.History.Max("p99"), admin.Seconds), ""}
-	return slices.Concat(curves, table(m, m.nodeColumns(), s.Status.Nodes), []string{""}, m.deepestQueues(), table(m, columns.Groups, s.Groups))
+	var nodes []string
+	if s.NoStatus == "" {
+		nodes = append(table(m, m.nodeColumns(), s.Status.Nodes), "")
+	}
+	return slices.Concat(m.curves(), nodes, m.deepestQueues(), table(m, columns.Groups, s.Groups))
 }
+
+// curves returns the overview's lines for the traffic.
+func (m *model) curves() []string {
+	h := &m.sample.History
+	partial, young := figures.Partial(h, "writes")
+	lines := []string{
+		m.curve("writes/s", h.Sum("writes"), partial, admin.Rate),
+		m.curve("reads/s", h.Sum("reads"), partial, admin.Rate),
+		m.curve("p99", h.Max("p99"), partial, admin.Seconds),
+	}
+	if strings.ContainsRune(lines[0], partialBar) {
+		lines = append(lines, styled(yellow, young+" Dots stand for the seconds before."))
+	}
+	return append(lines, "")
+}
+
+// partialBar stands for a second that lacks a node.
+const partialBar = '·'
 
 // maxQueues bounds the queues of the overview, so that the groups below them stay in sight.
 const maxQueues = 4
@@ -171,9 +196,11 @@ func newest(series []float32, show func(float64) string) string {
 }
 
 // curve returns the newest value of a series, and a bar for each second before it. An unknown point is a blank.
-func (m *model) curve(name string, series []float32, show func(float64) string) string {
+// The oldest partial points lack a node.
+func (m *model) curve(name string, series []float32, partial int, show func(float64) string) string {
 	label := fmt.Sprintf("%-8s %9s  ", name, newest(series, show))
-	series = series[max(len(series)-max(m.width-ansi.StringWidth(label), 0), 0):]
+	hidden := max(len(series)-max(m.width-ansi.StringWidth(label), 0), 0)
+	series = series[hidden:]
 	top := float32(1e-9)
 	for _, v := range series {
 		if points.Known(v) {
@@ -182,7 +209,9 @@ func (m *model) curve(name string, series []float32, show func(float64) string) 
 	}
 	bars := slices.Repeat([]rune{' '}, len(series))
 	for i, v := range series {
-		if points.Known(v) {
+		if hidden+i < partial {
+			bars[i] = partialBar
+		} else if points.Known(v) {
 			bars[i] = '▁' + rune(6*v/top)
 		}
 	}

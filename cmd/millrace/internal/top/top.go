@@ -40,19 +40,24 @@ func (c Choice) by() string { return sorts[c.View][c.sort%len(sorts[c.View])] }
 
 // Sample is the cluster at one moment. It has only the lists that its view shows.
 type Sample struct {
-	Status  admin.Status   `json:"status"`
+	Status  admin.Status   `json:"status,omitzero"`
 	History admin.History  `json:"history"`
 	Streams []admin.Stream `json:"streams,omitzero"`
 	Groups  []admin.Group  `json:"groups,omitzero"`
 	Queues  []admin.Queue  `json:"queues,omitzero"`
 	Clients []admin.Client `json:"clients,omitzero"`
 	Gaps    string         `json:"gaps"` // why a list is not complete
+	// NoStatus is the refusal for a user who may not ask for Status.
+	NoStatus string `json:"no_status,omitempty"`
 }
 
 // Take fills s.
 func (s *Sample) Take(c *admin.Conn, choice Choice) error {
 	err := c.Operate(&s.Status, "STATUS")
-	if err != nil || s.Status.ClusterID == "" {
+	switch {
+	case admin.Refused(err, "NOPERM") && choice.View != "shards": // the other views have lists of their own
+		s.NoStatus = err.Error()
+	case err != nil || s.Status.ClusterID == "":
 		return err
 	}
 	q := admin.Query{Match: "*" + admin.Literal(choice.filter) + "*", Sort: choice.by(), Desc: choice.by() != "name", Count: maxRows}
@@ -75,13 +80,16 @@ func (s *Sample) Take(c *admin.Conn, choice Choice) error {
 			s.Clients[i].Node = fmt.Sprintf("%.8s", s.Status.NodeID)
 		}
 	}
+	if s.NoStatus != "" && choice.View != "overview" {
+		return err // only the overview shows the history, and this user may lack that right too
+	}
 	return cmp.Or(err, c.Operate(&s.History, "HISTORY", "writes", "reads", "p99", "cpu", "memory", "clients", "LAST", "240"))
 }
 
 // takeQueues fills s.Queues. A node of an older release refuses the command, which is only a gap.
 func (s *Sample) takeQueues(c *admin.Conn, q admin.Query) error {
 	l, err := c.Queues(q)
-	if admin.Refused(err, "") {
+	if admin.Refused(err, "") && (s.NoStatus == "" || s.Groups != nil) { // otherwise nothing is left to show
 		s.Gaps = cmp.Or(s.Gaps, "The job queues are unknown: "+err.Error())
 		return nil
 	}

@@ -43,3 +43,10 @@ func TestFrames(t *testing.T) {
 		return "|" + strings.ReplaceAll(ansi.Strip(m.frame()), "\n", "\n|")
 	})
 }
+
+func TestCurvesAfterARestart(t *testing.T) {
+	h := admin.History{StepSeconds: 1, Nodes: map[string]map[string][]float32{"old": {"writes": {0, 0, 0, 0, 0}}, "young": {"writes": {0, 6}}}}
+	if frame := Plain(Choice{View: "overview"}, Sample{History: h}); !strings.Contains(frame, " ···▁▇") || !strings.Contains(frame, "Node young has figures only") {
+		t.Error(frame)
+	}
+}
