@@ -279,7 +279,7 @@ var points = []point{
 	}},
 	{number: 41, name: "a read of pending entries",
 		here: []shown{
-			{"internal/format/changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s 0", 0}`},
+			{"internal/state/changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s 0", 0}`},
 			{"xreadgroup", "XREADGROUP GROUP g a BLOCK 0 NOACK STREAMS s 1-1", `[["s", [["3-0", ["f", "3"]]]]]`},
 			{"xreadgroup", "XREADGROUP GROUP g new STREAMS s 0", `[["s", []]]`},
 			{"xreadgroup", "XREADGROUP GROUP g a STREAMS s 0", `[["s", [["1-0", *-1], ["3-0", ["f", "3"]]]]]`},
@@ -288,7 +288,7 @@ var points = []point{
 			{"internal/state/generic/watch_test.go", "watchCases", `{"XREADGROUP GROUP g c STREAMS s 0", false, ""}`},
 		}},
 	{number: 42, name: "XREADGROUP is one change", here: []shown{
-		{"internal/format/changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s >", 1}`},
+		{"internal/state/changes_test.go", "TestChanges", `{"XREADGROUP GROUP g c STREAMS s >", 1}`},
 	}},
 	{number: 43, name: "XACK", here: []shown{
 		{"xack", "XACK s g 1-0 2-0 2-0 9-9", ":2"},
