@@ -93,7 +93,7 @@ func (v *view) traffic() {
 		newChart("Commands a second", h.StepSeconds, admin.Rate,
 			line{Name: "writes", values: h.Sum("writes")}, line{Name: "reads", values: h.Sum("reads")}).shade(partial),
 		newChart("Latency of the slowest node", h.StepSeconds, admin.Seconds,
-			line{Name: "p50", values: h.Max("p50"), gap: idle}, line{Name: "p99", values: h.Max("p99"), gap: idle}).shade(partial),
+			line{Name: "p50", values: figures.Latency(&h, "p50"), gap: idle}, line{Name: "p99", values: figures.Latency(&h, "p99"), gap: idle}).shade(partial),
 		newChart("Entries that wait for groups", h.StepSeconds, entries,
 			line{Name: "most lag", values: h.Max("lag")}, line{Name: "pending", values: h.Sum("pending")}),
 	}

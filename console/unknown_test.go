@@ -62,7 +62,7 @@ func TestPagesWithoutQueues(t *testing.T) {
 func TestOverviewAfterARestart(t *testing.T) {
 	node := func(command string) resp.Value {
 		if strings.HasPrefix(command, "MILLRACE,HISTORY") {
-			return resp.BulkString(`{"step_seconds":1,"nodes":{"old":{"writes":[0,0,0,0,0],"p99":[null,null,null,1,null]},"young":{"writes":[9,0]}}}`)
+			return resp.BulkString(`{"step_seconds":1,"nodes":{"old":{"writes":[0,0,0,0,0],"p99":[0,0,0,1,0]},"young":{"writes":[9,0]}}}`)
 		}
 		return resp.BulkString(`{}`)
 	}

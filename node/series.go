@@ -112,7 +112,7 @@ func (r *recorder) points(then, now *reading) map[string]float64 {
 		"lag":  float64(totals.MaxLag), "pending": float64(totals.Pending), countedSeries: float64(slots), "clock": 0, "certificate": 0,
 	}
 	if took.Count() == 0 {
-		p["p50"], p["p99"] = math.NaN(), math.NaN()
+		p["p50"], p["p99"] = math.NaN(), math.NaN() // so that the mean of a longer step leaves this second out
 	}
 	if len(tables) < len(r.replicas.ledShards()) {
 		p["lag"], p["pending"] = math.NaN(), math.NaN()
@@ -256,6 +256,13 @@ func (r *recorder) part(_ context.Context, argv []string) resp.Value {
 	}
 	for _, name := range q.names {
 		part[name] = r.series[name].Last(q.seconds)
+	}
+	for _, latency := range []points.Series{part["p50"], part["p99"]} { // released programs expect 0 for a step without commands
+		for i, v := range latency {
+			if !points.Known(v) {
+				latency[i] = 0
+			}
+		}
 	}
 	return operated(part, nil)
 }

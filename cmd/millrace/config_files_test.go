@@ -227,7 +227,7 @@ func TestUsersOfRedisConf(t *testing.T) {
 		t.Errorf("%v, %v", users, err)
 	}
 	for text, want := range map[string]string{
-		"port 1\n\nuser ann +@raed\n":        "line 3: rule 1",
+		"port 1\n\nuser ann +@raed\n":        `line 3: user "ann": rule 1`,
 		"port 1\nuser ann \">hunter2 on\"\n": "line 2: a quote",
 		"user ann on\nusr bob on\n":          "line 2: it must begin",
 		"port 1\n":                           "has no users",

@@ -9,11 +9,12 @@ import (
 	"strings"
 
 	"millrace/admin"
+	"millrace/internal/format/points"
 )
 
 // Partial returns how many of the oldest points of a merged series lack a node, and a sentence that names these nodes.
 // It returns 0 and "" if all nodes reach equally far back.
-func Partial(h *admin.History, series string) (points int, note string) {
+func Partial(h *admin.History, series string) (steps int, note string) {
 	longest := 0
 	for _, node := range h.Nodes {
 		longest = max(longest, len(node[series]))
@@ -22,11 +23,22 @@ func Partial(h *admin.History, series string) (points int, note string) {
 	for _, id := range slices.Sorted(maps.Keys(h.Nodes)) {
 		own := len(h.Nodes[id][series])
 		if lacking := longest - own; lacking > 1 { // the steps of the nodes do not begin together
-			points = max(points, lacking)
+			steps = max(steps, lacking)
 			young = append(young, fmt.Sprintf("Node %.8s has figures only for the last %s.", id, admin.Seconds(float64(max(own, 1)*h.StepSeconds))))
 		}
 	}
-	return points, strings.Join(young, " ")
+	return steps, strings.Join(young, " ")
+}
+
+// Latency returns the series p50 or p99 of the slowest node. A step without commands, which has 0 in h, is unknown.
+func Latency(h *admin.History, series string) []float32 {
+	slowest := h.Max(series)
+	for i, v := range slowest {
+		if v == 0 {
+			slowest[i] = points.Unknown()
+		}
+	}
+	return slowest
 }
 
 // Scripts answers MILLRACE SCRIPTS.

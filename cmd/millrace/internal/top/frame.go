@@ -116,7 +116,7 @@ func (m *model) curves() []string {
 	lines := []string{
 		m.curve("writes/s", h.Sum("writes"), partial, admin.Rate),
 		m.curve("reads/s", h.Sum("reads"), partial, admin.Rate),
-		m.curve("p99", h.Max("p99"), partial, admin.Seconds),
+		m.curve("p99", figures.Latency(h, "p99"), partial, admin.Seconds),
 	}
 	if strings.ContainsRune(lines[0], partialBar) {
 		lines = append(lines, styled(yellow, young+" Dots stand for the seconds before."))
