@@ -141,7 +141,6 @@ func TestQueuesOfAllDatabases(t *testing.T) {
 func TestWorkersOfAnEmptyQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.led = []uint32{0}
 		c := r.running(1 << 20)
 		for i := range 5 {
 			r.locked(func() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -106,8 +107,12 @@ func (r *rig) config(bytes int) Config {
 			r.locked(func() { led = r.led })
 			return led
 		},
-		Waiting: func(uint32) (waiting map[string]changes.Workers) {
-			r.locked(func() { waiting = r.waiting })
+		Waiting: func(shard uint32) (waiting map[string]changes.Workers) {
+			r.locked(func() { waiting = maps.Clone(r.waiting) })
+			maps.DeleteFunc(waiting, func(key string, _ changes.Workers) bool {
+				of, _ := r.shardOf([]byte(key))
+				return of != shard
+			})
 			return waiting
 		},
 	}
