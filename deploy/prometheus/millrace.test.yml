@@ -1,5 +1,7 @@
 # promtool test rules millrace.test.yml
 rule_files: [millrace.rules.yml, millrace.alerts.yml]
+# promtool would otherwise take the groups in any order, and an alert on a recorded series would come a step later at times.
+group_eval_order: [millrace.rules, millrace.alerts]
 tests:
   - name: every alert fires
     interval: 1m
