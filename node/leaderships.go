@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/internal/base/tick"
+	"millrace/internal/format/locality"
 	"millrace/placement"
 	"millrace/shard"
 )
@@ -106,13 +107,15 @@ func (l *leaderships) handOverShard(ctx context.Context, id uint32, s *shard.Sha
 }
 
 // heir returns the voter that should lead a shard after this node: of those that answer
-// and may lead, the preferred one if it has caught up, and otherwise the one with the longest log.
+// and may lead, the preferred one if it has caught up, then such a one in the leader-locality, and otherwise the one with the longest log.
 // It returns "" if there is none.
 func (l *leaderships) heir(ctx context.Context, id uint32, voters []string) string {
 	preferred := ""
 	if s := l.members.maps.Table().ShardByID(id); s != nil {
 		preferred = s.Preferred
 	}
+	cluster := l.members.maps.Table().Map()
+	hasHome := locality.OfLeaders(cluster.Settings) != ""
 	best, last := "", uint64(0)
 	for _, v := range slices.Sorted(slices.Values(voters)) {
 		if m, ok := l.members.gossip.Lookup(v); v == l.members.id || ok && m.Meta.Draining {
@@ -121,8 +124,11 @@ func (l *leaderships) heir(ctx context.Context, id uint32, voters []string) stri
 		pctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		p, err := l.delivery.Probe(pctx, v, id)
 		cancel()
-		if v == preferred {
+		switch {
+		case v == preferred:
 			p.LastIndex += placement.TransferWithin
+		case hasHome && atHome(cluster, v):
+			p.LastIndex += placement.TransferWithin / 2
 		}
 		if err == nil && p.Hosted && !p.Halted && !p.Draining && (best == "" || p.LastIndex > last) {
 			best, last = v, p.LastIndex

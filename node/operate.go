@@ -77,7 +77,7 @@ func (s *services) operations() subcommands {
 		"node close":        {usage: "NODE CLOSE number", summary: "Close so many client connections of this node, which must be drained, once their commands are answered.", min: 1, max: 1, run: s.operator.nodeClose},
 
 		"cluster show": {usage: "CLUSTER SHOW", summary: "Show the settings of the cluster, and what it waits for.", run: s.operator.clusterShow},
-		"cluster set":  {usage: "CLUSTER SET replicas|balance|auto-split|snapshot-rate|moves|tier-grace value [FEWER]", summary: "Change a setting of the whole cluster.", min: 2, max: 3, run: s.operator.clusterSet},
+		"cluster set":  {usage: "CLUSTER SET replicas|balance|auto-split|snapshot-rate|moves|tier-grace|leader-locality value [FEWER]", summary: "Change a setting of the whole cluster.", min: 2, max: 3, run: s.operator.clusterSet},
 
 		"shard list":     {usage: "SHARD LIST", summary: "Show the slots, the size, the load, the leader and the replicas of each shard.", run: s.operator.shardList},
 		"shard transfer": {usage: "SHARD TRANSFER shard node", summary: "Let a replica lead a shard. PIN keeps it there.", min: 2, max: 2, run: s.operator.shardTransfer},

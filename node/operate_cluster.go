@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"millrace/admin"
+	"millrace/internal/format/locality"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -26,10 +27,16 @@ type Cluster struct {
 	SnapshotRate int64 `json:"snapshot_rate"`
 	// MovesPaused says that new replicas wait for their copies.
 	MovesPaused bool `json:"moves_paused"`
-	// WaitsFor names a shard that does not have the desired replicas yet; empty if there is none.
+	// WaitsFor names a shard that does not have the desired replicas or leader yet; empty if there is none.
 	WaitsFor string `json:"waits_for"`
 	// TierGraceMS is how long an object stays in the bucket after its last use; 0 in a cluster without tiered storage.
 	TierGraceMS int64 `json:"tier_grace_ms,omitempty"`
+}
+
+// clusterReport is Cluster with the settings that have no exported Go name.
+type clusterReport struct {
+	Cluster
+	LeaderLocality string `json:"leader_locality,omitempty"`
 }
 
 // LacksNodes returns why the shards cannot get their replicas, or "" if the cluster has enough nodes for them.
@@ -65,12 +72,13 @@ func (o *operator) clusterSet(ctx context.Context, argv []string) resp.Value {
 	return operated(o.cluster(ctx))
 }
 
-func (o *operator) cluster(ctx context.Context) (*Cluster, error) {
+func (o *operator) cluster(ctx context.Context) (*clusterReport, error) {
 	m := o.members.maps.Table().Map()
 	if m.ClusterID == "" {
 		return nil, errNoCluster
 	}
-	c := &Cluster{ID: m.ClusterID, Level: m.Level, Shards: len(m.Shards), Replicas: m.Settings.Replicas, Nodes: len(m.Active()), AutoSplit: m.Settings.AutoSplit.String()}
+	c := &clusterReport{LeaderLocality: locality.OfLeaders(m.Settings)}
+	c.Cluster = Cluster{ID: m.ClusterID, Level: m.Level, Shards: len(m.Shards), Replicas: m.Settings.Replicas, Nodes: len(m.Active()), AutoSplit: m.Settings.AutoSplit.String()}
 	c.SnapshotRate, c.MovesPaused, c.Balance = m.Settings.SnapshotRate(), m.Settings.MovesPaused, m.Settings.Balance.String()
 	if m.HasTier() {
 		c.TierGraceMS = m.Settings.TierGrace().Milliseconds()
@@ -82,7 +90,7 @@ func (o *operator) cluster(ctx context.Context) (*Cluster, error) {
 	for i := 0; i < len(ids) && c.WaitsFor == ""; i++ {
 		s := admin.ShardStatus{ID: ids[i]}
 		st, err := o.shards.placementStatus(ctx, s.ID)
-		if why := m.Waits(s.ID, &st); err != nil {
+		if why := shardWaits(m, s.ID, &st); err != nil {
 			c.WaitsFor = s.Name() + " has no leader that answers"
 		} else if why != "" {
 			c.WaitsFor = s.Name() + " " + why

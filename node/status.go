@@ -43,9 +43,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 		if s.Cut > 0 {
 			problems.Add(admin.ShardWaits, admin.OfShard(s.ID), "shard %d is to be split at slot %d", s.ID, s.Cut)
 		}
-		if shard := t.ShardByID(s.ID); shard != nil && t.Map().Crowded(shard) {
-			problems.Add(admin.ShardCrowded, admin.OfShard(s.ID), "shard %d has replicas in one place, and could be in more", s.ID)
-		}
+		crowdProblems(s, t.Map(), &problems)
 		loadProblems(s, t.Map(), &problems)
 		intentProblems(s, &problems)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
+	"millrace/internal/format/locality"
 )
 
 // The encoding of a map, which is the value of the map's key. Numbers are unsigned
@@ -23,8 +24,10 @@ import (
 //	+----------------+---+-----------------------------------+------------+---+----------------+
 //	| from level 2 on: auto-split | snapshot rate in MiB | moves paused 0/1 | balance |
 //	+-----------------------------+----------------------+------------------+---------+
-//	| from level 3 on, only if Map.HasTier: see appendTier |
-//	+------------------------------------------------------+
+//	| from level 3 on, only if Map.HasTier or more follows: see appendTier |
+//	+----------------------------------------------------------------------+
+//	| from level 4 on, only if it is set: leader-locality text |
+//	+----------------------------------------------------------+
 //
 //	node:  | id text | peer text | client text | gossip text | http text | client-tls text | joined | state |
 //	       | min level | max level | release text | drained 0/1 | from level 2 on: locality text | drained until ms |
@@ -103,8 +106,12 @@ func (m *Map) Append(dst []byte) []byte {
 		dst = wire.AppendBool(binary.AppendUvarint(dst, uint64(m.Settings.SnapshotMiB)), m.Settings.MovesPaused)
 		dst = append(dst, byte(m.Settings.Balance))
 	}
-	if m.HasTier() {
+	home := m.Settings.home()
+	if m.HasTier() || home != "" {
 		dst = m.appendTier(dst)
+	}
+	if home != "" {
+		dst = wire.AppendBytes(dst, home)
 	}
 	return dst
 }
@@ -123,7 +130,7 @@ func DecodeMap(b []byte) (*Map, error) {
 	d := decoder{Reader: wire.Reader{Rest: b}}
 	m := d.readMap()
 	if d.err == nil && len(d.Rest) > 0 && m.Level >= level.Three {
-		d.tier(m)
+		d.optionalParts(m)
 	}
 	if d.err == nil && len(d.Rest) > 0 {
 		d.fail("%d bytes follow the end of the map", len(d.Rest))
@@ -248,6 +255,19 @@ func (d *decoder) readMap() *Map {
 	return m
 }
 
+// optionalParts reads the end of a map. Its last part must not be empty, because a map has exactly one encoding.
+func (d *decoder) optionalParts(m *Map) {
+	d.tier(m)
+	empty := !m.HasTier()
+	if len(d.Rest) > 0 && m.Level >= level.Four {
+		home := d.text("leader-locality")
+		m.Settings.leaderLocality, empty = locality.ForLeaders(home), home == ""
+	}
+	if empty {
+		d.fail("bytes follow the end of the map")
+	}
+}
+
 // anyNumber is the limit of numbers that have none.
 const anyNumber = 1<<64 - 1
 
@@ -332,6 +352,9 @@ func (m *Map) String() string {
 	}
 	if m.HasTier() {
 		fmt.Fprintf(&b, "tier marker=%s grace=%v adopted=%s\n", m.Tier.Marker, m.Settings.TierGrace(), shortIDs(m.Tier.Adopted))
+	}
+	if m.Settings.home() != "" {
+		fmt.Fprintf(&b, "leader-locality %s\n", m.Settings.home())
 	}
 	for _, u := range m.Users {
 		fmt.Fprintf(&b, "user %q\n", u.Name) // the rules have sums of passwords

@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"millrace/internal/base/level"
+	"millrace/internal/format/locality"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")
@@ -109,6 +110,8 @@ func genMap(t *rapid.T) *Map {
 			SnapshotMiB: rapid.IntRange(0, maxSnapshotMiB).Draw(t, "snapshot-rate"), MovesPaused: rapid.Bool().Draw(t, "moves"),
 		},
 	}
+	m.Settings.leaderLocality = locality.ForLeaders(rapid.SampledFrom([]string{"", "region=eu"}).Draw(t, "leader-locality"))
+	m.Tier.Marker = rapid.SampledFrom([]string{"", "marker"}).Draw(t, "marker")
 	var all []string
 	for i := range rapid.IntRange(1, 26).Draw(t, "nodes") {
 		n := string(rune('a' + i))

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -78,7 +79,7 @@ func lookup(argv [][]byte) (*command, error) {
 	case "LEVEL.AUTO":
 		return &command{name, "LEVEL.AUTO 0|1", 2, withMap(levelAuto)}, nil
 	case "SETTINGS.SET":
-		return &command{name, "SETTINGS.SET replicas|balance|auto-split|snapshot-rate|moves|tier-grace value fewer-replicas (0 or 1)", 4, withMap(settingsSet)}, nil
+		return &command{name, "SETTINGS.SET replicas|balance|auto-split|snapshot-rate|moves|tier-grace|leader-locality value fewer-replicas (0 or 1)", 4, withMap(settingsSet)}, nil
 	case "TIER.MARKER":
 		return &command{name, "TIER.MARKER marker", 2, withMap(tierMarker)}, nil
 	case "TIER.ADOPT":
@@ -289,23 +290,19 @@ func shardReplicas(m *Map, args []string) (*Map, error) {
 }
 
 // leastPreferred returns the replica of s that is the preferred leader of the fewest
-// shards, or the first of several. Nodes that may lead come before others.
+// shards, or the first of several. Nodes that may lead come before others, and of them those in the leader-locality.
 func leastPreferred(m *Map, s *Shard) string {
 	counts := preferredCounts(m)
-	best := ""
-	rank := func(id string) (bool, int) { return !m.Node(id).mayLead(), counts[id] }
-	for _, id := range s.Replicas {
-		if best == "" {
-			best = id
-			continue
+	rank := func(id string) int {
+		switch {
+		case !m.Node(id).mayLead():
+			return 2
+		case !m.atHome(id):
+			return 1
 		}
-		idle, n := rank(id)
-		bestIdle, bestN := rank(best)
-		if bestIdle && !idle || idle == bestIdle && n < bestN {
-			best = id
-		}
+		return 0
 	}
-	return best
+	return slices.MinFunc(s.Replicas, func(a, b string) int { return cmp.Or(rank(a)-rank(b), counts[a]-counts[b]) })
 }
 
 // preferredCounts returns the number of shards that each node is the preferred leader of.

@@ -286,16 +286,21 @@ func TestSplitAdvice(t *testing.T) {
 }
 
 // TestLoadedPlansEnd draws loads, sizes and disks, and has all steps taken without any memory of earlier ones. The rules for
-// load, disks, numbers and bytes must not undo each other's steps for ever.
+// load, disks, numbers, bytes and the leader-locality must not undo each other's steps for ever.
 func TestLoadedPlansEnd(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t, rapid.IntRange(1, 12).Draw(t, "shards"), 3, 1, "a")
-		w.exact = true
+		w.exact, w.zones = true, map[string]string{}
+		zoned := rapid.Bool().Draw(t, "zones")
 		for _, n := range "bcdef"[:rapid.IntRange(2, 5).Draw(t, "more nodes")] {
+			if zoned {
+				w.zones[string(n)] = rapid.SampledFrom([]string{"z=1", "z=2"}).Draw(t, "zone")
+			}
 			if err := w.join(string(n)); err != nil {
 				t.Fatal(err)
 			}
 		}
+		_ = w.Propose(context.Background(), []string{"SETTINGS.SET", "leader-locality", "z=1", "0"}) // refused without a node there
 		total := map[string]uint64{}
 		for _, n := range w.Map().Active() {
 			total[n] = rapid.SampledFrom([]uint64{0, 60, 100, 400}).Draw(t, "GiB of a disk") << 30

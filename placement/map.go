@@ -362,6 +362,9 @@ func (m *Map) Check() error {
 	if err := m.checkTier(); err != nil {
 		return err
 	}
+	if err := m.checkLeaderLocality(); err != nil {
+		return err
+	}
 	return m.checkUsers()
 }
 

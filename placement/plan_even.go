@@ -65,7 +65,7 @@ func (p *planner) evenCounts() []move {
 				if fewer < 2 || -int64(fewer) > rank[0] {
 					break
 				}
-				if !p.mayGet(s, to) || p.crowds(s, from, to) || p.closer(s, from, to) {
+				if !p.mayGet(s, to) || p.crowds(s, from, to) || p.displaces(s, from, to) {
 					continue
 				}
 				diff := p.bytes[from] - p.bytes[to] - 2*p.size(s)
@@ -115,14 +115,14 @@ func (p *planner) evenBytes() []move {
 	}
 	for i := range p.m.Shards {
 		s := &p.m.Shards[i]
-		if !s.HasReplica(heavy) || s.HasReplica(light) || !p.movable(s) || p.crowds(s, heavy, light) || p.closer(s, heavy, light) {
+		if !s.HasReplica(heavy) || s.HasReplica(light) || !p.movable(s) || p.crowds(s, heavy, light) || p.displaces(s, heavy, light) {
 			continue
 		}
 		if p.replicas[heavy] > p.replicas[light] {
 			consider(p.size(s), move{s, heavy, light, evenly})
 		}
 		for j := range p.m.Shards {
-			if back := &p.m.Shards[j]; back.HasReplica(light) && !back.HasReplica(heavy) && p.movable(back) && !p.closer(back, light, heavy) {
+			if back := &p.m.Shards[j]; back.HasReplica(light) && !back.HasReplica(heavy) && p.movable(back) && !p.displaces(back, light, heavy) {
 				consider(p.size(s)-p.size(back), move{s, heavy, light, evenly}, move{back, light, heavy, evenly})
 			}
 		}

@@ -132,7 +132,8 @@ func (p *planner) evenBusy() []move {
 		total += p.busyOf(&p.m.Shards[i])
 	}
 	for _, id := range p.nodes {
-		if p.mayLead(id) && p.w.Alive[id] {
+		shares := p.m.atHome(id) || p.preferred[id] > 0 // nodes that are kept idle would lower the mean
+		if p.mayLead(id) && p.w.Alive[id] && shares {
 			nodes++
 		}
 	}
@@ -177,7 +178,7 @@ func (p *planner) evenBusy() []move {
 func (p *planner) mayHandOver(s *Shard, to string) bool {
 	v := p.status(s.ID)
 	return v != nil && !s.Pinned && !v.Stays && s.Preferred != "" && s.Preferred != to && s.HasReplica(to) &&
-		!slices.Contains(v.Left, to) && p.w.Alive[to] && p.mayPrefer(v, to)
+		!slices.Contains(v.Left, to) && p.w.Alive[to] && p.mayPrefer(v, to) && !p.leavesHome(s.Preferred, to)
 }
 
 // handOver plans the handover of the leadership of s, if there is one.

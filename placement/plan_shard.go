@@ -23,6 +23,7 @@ func (p *planner) planShard(s *Shard) {
 	case p.split(s, &v.Status):
 	case p.autoSplit(s, &v.Status):
 	case p.take(s, p.moves):
+	case p.bringHome(s, v):
 	case p.handOver(s):
 	case p.evenLeaders(s, v):
 	default:
@@ -270,15 +271,7 @@ func (p *planner) unsettled(s *Shard) bool {
 // evenLeaders moves the preference for a shard's leader to a node that leads at least two
 // shards fewer, unless that node would become the busier one. Each move makes a difference smaller, so the moves come to an end.
 func (p *planner) evenLeaders(s *Shard, v *ShardView) bool {
-	st, best := &v.Status, ""
-	for _, id := range s.Replicas {
-		if !p.mayPrefer(v, id) {
-			continue
-		}
-		if best == "" || p.preferred[id] < p.preferred[best] {
-			best = id
-		}
-	}
+	st, best := &v.Status, p.bestLeader(s, v)
 	if best == "" || best == s.Preferred {
 		return false
 	}
@@ -287,17 +280,36 @@ func (p *planner) evenLeaders(s *Shard, v *ShardView) bool {
 	follows := preferred != nil && !preferred.Voter && p.m.isSettled(s, st) // it stays without a vote
 	if s.Preferred == "" || !p.mayLead(s.Preferred) || follows {
 		why = "the shard had no preferred leader that may lead"
-	} else if p.preferred[s.Preferred] < p.preferred[best]+2 || s.Pinned || !p.mayEvenOut(s, v, best) {
+	} else if p.preferred[s.Preferred] < p.preferred[best]+2 || s.Pinned || p.leavesHome(s.Preferred, best) || !p.mayEvenOut(s, v, best) {
 		return false
 	}
 	p.prefer(s, best, why)
 	return true
 }
 
+// bestLeader returns the healthy replica of s whose node leads the fewest shards, or "" if none is healthy.
+// Those in the leader-locality come first.
+func (p *planner) bestLeader(s *Shard, v *ShardView) string {
+	best := ""
+	for _, id := range s.Replicas {
+		if !p.mayPrefer(v, id) || p.leavesHome(best, id) {
+			continue
+		}
+		if best == "" || p.leavesHome(id, best) || p.preferred[id] < p.preferred[best] {
+			best = id
+		}
+	}
+	return best
+}
+
 // mayPrefer reports whether the leadership can go to the replica on node id.
 func (p *planner) mayPrefer(v *ShardView, id string) bool {
 	o := v.Status.Server(id)
-	return p.mayLead(id) && o != nil && o.Voter && v.Status.caughtUp(o, PromoteWithin)
+	if !p.mayLead(id) || o == nil || !o.Voter || !v.Status.caughtUp(o, PromoteWithin) {
+		return false
+	}
+	// With a leader-locality, a node that takes no leadership must not keep the preference from its neighbours.
+	return p.m.Settings.home() == "" || !o.Draining && p.w.Alive[id]
 }
 
 // prefer plans that node id should lead the shard.

@@ -29,6 +29,8 @@ type Settings struct {
 	Balance Balance
 	// TierGraceMS is the setting tier-grace; 0 is the default. See TierGrace.
 	TierGraceMS int64
+
+	leaderLocality
 }
 
 // check returns the first invalid setting as an error, or nil.
@@ -123,6 +125,8 @@ func settingsSet(m *Map, args []string) (*Map, error) {
 		return setReplicas(m, args)
 	case "tier-grace":
 		return setTierGrace(m, args[1])
+	case "leader-locality":
+		return setLeaderLocality(m, args[1])
 	case "auto-split":
 		i := slices.Index(autoSplits[:], value)
 		if i < 0 {
@@ -148,7 +152,7 @@ func settingsSet(m *Map, args []string) (*Map, error) {
 		}
 		s.MovesPaused = value == "paused"
 	default:
-		return refuse("there is no setting %.40q that can change: there are replicas, balance, auto-split, snapshot-rate and moves, and tier-grace for tiered storage", args[0])
+		return refuse("there is no setting %.40q that can change: there are replicas, balance, auto-split, snapshot-rate and moves, leader-locality for regions, and tier-grace for tiered storage", args[0])
 	}
 	if s != m.Settings {
 		m = m.next()

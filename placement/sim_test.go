@@ -435,7 +435,10 @@ func (w *world) settled() error {
 			if !slices.Contains(active, r) {
 				return fmt.Errorf("shard %d is still at %s", s.ID, name(r))
 			}
-			if slices.Contains(sim.voters, r) && counts[s.Preferred] > counts[r]+1 {
+			if slices.Contains(sim.voters, r) && m.atHome(r) && !m.atHome(s.Preferred) {
+				return fmt.Errorf("shard %d prefers %s to %s, which is in the leader-locality", s.ID, name(s.Preferred), name(r))
+			}
+			if slices.Contains(sim.voters, r) && m.atHome(r) == m.atHome(s.Preferred) && counts[s.Preferred] > counts[r]+1 {
 				return fmt.Errorf("shard %d prefers %s, which leads %d, to %s, which leads %d", s.ID, name(s.Preferred), counts[s.Preferred], name(r), counts[r])
 			}
 		}
@@ -513,7 +516,12 @@ type simRun struct {
 func (r *simRun) disturb() {
 	m := r.Map()
 	pick := func() string { return rapid.SampledFrom(m.Nodes).Draw(r.T, "node").ID }
-	switch rapid.IntRange(0, 14).Draw(r.T, "event") {
+	switch rapid.IntRange(0, 15).Draw(r.T, "event") {
+	case 15:
+		home := rapid.SampledFrom([]string{"z=1", "z=2", "off"}).Draw(r.T, "leader-locality")
+		if m.Level >= level.Four {
+			_ = r.Propose(context.Background(), []string{"SETTINGS.SET", "leader-locality", home, "0"}) // refused without a node there
+		}
 	case 14:
 		r.askSplit()
 	case 0, 1:

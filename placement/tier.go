@@ -67,7 +67,7 @@ func (m *Map) checkTier() error {
 	return nil
 }
 
-// appendTier appends the end of a map for which HasTier holds.
+// appendTier appends the part of a map that describes tiered storage.
 //
 //	+-------------+------------------------+---+------------------+
 //	| marker text | tier-grace in ms, or 0 | a | a × cluster text |
@@ -87,9 +87,6 @@ func (d *decoder) tier(m *Map) {
 	m.Settings.TierGraceMS = int64(d.number("tier-grace", uint64(maxTierGrace.Milliseconds())))
 	for range d.number("adopted clusters", maxAdopted) {
 		m.Tier.Adopted = append(m.Tier.Adopted, d.text("adopted cluster"))
-	}
-	if !m.HasTier() {
-		d.fail("bytes follow the end of the map")
 	}
 }
 

@@ -32,7 +32,7 @@ func clusterShowCommand() *cobra.Command {
 func clusterSetCommand() *cobra.Command {
 	var o operator
 	fewer, wait := false, false
-	cmd := o.command("set SETTING VALUE", "Change replicas, balance, auto-split, snapshot-rate, moves or tier-grace; exit code 3 if shards would lose replicas", twoArgs,
+	cmd := o.command("set SETTING VALUE", "Change replicas, balance, leader-locality, auto-split, snapshot-rate, moves or tier-grace; exit code 3 if shards would lose replicas", twoArgs,
 		func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			words := []string{"SET", args[0], args[1]}
 			if fewer {
@@ -44,22 +44,29 @@ func clusterSetCommand() *cobra.Command {
 
   replicas 1..5             the number of copies of each shard; exit code 3 if shards would lose some
   balance off|counts|load   whether nodes are made even by numbers of shards, or by bytes and busy time too
+  leader-locality zone=a    where the leaders stay while a healthy replica is there; off takes that back
   auto-split off|advise|on  whether status names shards that are too busy or too large, or they are split
   snapshot-rate 64MiB       the bytes that each node may send in a second when it copies shards
   moves on|paused           while moves are paused, new replicas wait for their copies
   tier-grace 1h             how long an object of tiered storage stays in the bucket after its last use; at least 1s`
 	cmd.Flags().BoolVar(&fewer, "allow-fewer-replicas", false, "go on although each shard loses replicas")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until every shard has its replicas; exit code 10 if there are too few nodes for them until --timeout")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until every shard has its replicas, and its leader in the leader-locality; exit code 10 if there are too few nodes until --timeout")
 	return cmd
+}
+
+// clusterReport is the answer to MILLRACE CLUSTER.
+type clusterReport struct {
+	node.Cluster
+	LeaderLocality string `json:"leader_locality,omitempty"`
 }
 
 // awaitCluster runs an action of MILLRACE CLUSTER, waits until the cluster is as it should be if wait
 // says so, and shows the settings.
 func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bool, words ...string) error {
-	var c node.Cluster
+	var c clusterReport
 	setsReplicas := len(words) > 1 && strings.EqualFold(words[1], "replicas")
 	err := o.wait(ctx, func() (string, error) {
-		c = node.Cluster{}
+		c = clusterReport{}
 		err := o.do(ctx, &c, append([]string{"CLUSTER"}, words...)...)
 		words = []string{"SHOW"}
 		switch {
@@ -83,6 +90,9 @@ func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bo
 		fmt.Fprintf(t, "snapshot-rate\t%s/s\nmoves\t%s\n", input.FormatSize(c.SnapshotRate), moves)
 		if c.TierGraceMS != 0 {
 			fmt.Fprintf(t, "tier-grace\t%s\n", input.FormatDuration(time.Duration(c.TierGraceMS)*time.Millisecond))
+		}
+		if c.LeaderLocality != "" {
+			fmt.Fprintf(t, "leader-locality\t%s\n", c.LeaderLocality)
 		}
 		if c.WaitsFor != "" {
 			fmt.Fprintf(t, "waits\t%s\n", c.WaitsFor)

@@ -114,7 +114,7 @@ func decodes(ts *testscript.TestScript, _ bool, args []string) {
 	for _, v := range []any{
 		&admin.Status{}, &[]admin.NodeStatus{}, &[]admin.ShardStatus{}, &[]admin.Stream{}, &[]admin.Group{}, &admin.StreamInfo{}, &admin.GroupInfo{}, &admin.Entry{},
 		&[]admin.Entry{}, &[]admin.Pending{}, &[]admin.Consumer{}, &[]admin.Client{}, &[]admin.Slow{}, &[]admin.Setting{}, &[]admin.User{}, &[]admin.Event{},
-		&[]admin.Digest{}, &node.Cluster{}, &node.Upgrade{}, &top.Sample{}, &outcome{}, &[]finding{}, &[]contextRow{}, &bundle{}, &[]backupRow{},
+		&[]admin.Digest{}, &clusterReport{}, &node.Upgrade{}, &top.Sample{}, &outcome{}, &[]finding{}, &[]contextRow{}, &bundle{}, &[]backupRow{},
 		&admin.Retention{}, &[]admin.Rule{}, &admin.Retry{}, &admin.Scheduled{}, &[]admin.Scheduled{}, &[]admin.DeadGroup{},
 		&bench.Report{}, &[]admin.Queue{}, &queueInfo{},
 	} {

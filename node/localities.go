@@ -1,0 +1,81 @@
+package node
+
+import (
+	"fmt"
+
+	"millrace/admin"
+	"millrace/internal/format/locality"
+	"millrace/placement"
+)
+
+// atHome reports whether node id is within the setting leader-locality. Without the setting, every node is.
+func atHome(m *placement.Map, id string) bool {
+	n := m.Node(id)
+	return n != nil && locality.Within(n.Locality, locality.OfLeaders(m.Settings))
+}
+
+// leadsAway reports whether the controller would take the leadership of a shard from node id for the sake of leader-locality.
+func leadsAway(m *placement.Map, shard uint32, st *placement.ShardStatus, id string) bool {
+	s := m.Shard(shard)
+	if s == nil || s.Pinned || atHome(m, id) {
+		return false
+	}
+	for _, r := range s.Replicas {
+		if atHome(m, r) && m.Node(r).State == placement.Active && st.CanTakeOver(r) {
+			return true
+		}
+	}
+	return false
+}
+
+// shardWaits returns what a shard or the meta group with the status st waits for, or "".
+func shardWaits(m *placement.Map, shard uint32, st *placement.ShardStatus) string {
+	why := m.Waits(shard, st)
+	if why == "" && leadsAway(m, shard, st, st.Leader) {
+		return fmt.Sprintf("is led by node %.8s, and is to be led in %s", st.Leader, locality.OfLeaders(m.Settings))
+	}
+	return why
+}
+
+// crowdProblems adds that the replicas of a shard could be in more places. That is a warning if the loss of one place
+// would stop the shard, and need not. The voters of the meta group are reported only in that case.
+func crowdProblems(s *admin.ShardStatus, m *placement.Map, to *admin.Problems) {
+	placed := m.Shard(s.ID)
+	if s.ID == placement.MetaShard {
+		placed = settledMetaVoters(s, m)
+	}
+	if placed == nil || !m.Crowded(placed) {
+		return
+	}
+	place := locality.AvoidableMajority(localitiesOf(m, placed.Replicas), localitiesOf(m, m.Active()))
+	switch {
+	case place != "":
+		k := admin.ShardCrowded
+		k.Severity = admin.Warning
+		to.Add(k, admin.OfShard(s.ID), "%s has a majority of its voters in %s, and would stop with that place; they could be spread", s.Name(), place)
+	case s.ID != placement.MetaShard:
+		to.Add(admin.ShardCrowded, admin.OfShard(s.ID), "shard %d has replicas in one place, and could be in more", s.ID)
+	}
+}
+
+// settledMetaVoters returns the voters of the meta group as the replicas of a shard, or nil while their number changes.
+func settledMetaVoters(s *admin.ShardStatus, m *placement.Map) *placement.Shard {
+	var voters []string
+	for _, r := range s.Replicas {
+		if r.Voter && m.Node(r.Node) != nil {
+			voters = append(voters, r.Node)
+		}
+	}
+	if len(voters) != m.RequiredVoters(placement.MetaShard) {
+		return nil
+	}
+	return &placement.Shard{Replicas: voters}
+}
+
+func localitiesOf(m *placement.Map, ids []string) []string {
+	list := make([]string, len(ids))
+	for i, id := range ids {
+		list[i] = m.Node(id).Locality
+	}
+	return list
+}
