@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,6 +58,7 @@ type release struct {
 	name, namespace string
 	objects         []object
 	notes           string
+	kubeVersion     string // of the cluster; empty: 1.37
 }
 
 // fresh is a release that is not installed yet.
@@ -87,7 +89,13 @@ func (r *release) render(values map[string]any) (*release, error) {
 		return nil, err
 	}
 	options := common.ReleaseOptions{Name: r.name, Namespace: r.namespace, IsInstall: r.objects == nil, IsUpgrade: r.objects != nil}
-	all, err := util.ToRenderValues(chart, values, options, common.DefaultCapabilities)
+	version, err := common.ParseKubeVersion(cmp.Or(r.kubeVersion, "1.37.0"))
+	if err != nil {
+		return nil, err
+	}
+	capabilities := common.DefaultCapabilities.Copy()
+	capabilities.KubeVersion = *version
+	all, err := util.ToRenderValues(chart, values, options, capabilities)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +103,7 @@ func (r *release) render(values map[string]any) (*release, error) {
 	if err != nil {
 		return nil, err
 	}
-	next := &release{name: r.name, namespace: r.namespace}
+	next := &release{name: r.name, namespace: r.namespace, kubeVersion: r.kubeVersion}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if path.Base(name) == "NOTES.txt" {
 			next.notes = files[name]

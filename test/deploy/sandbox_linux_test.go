@@ -121,7 +121,7 @@ func (s *sandbox) setEnv() {
 	for _, v := range s.container.Env {
 		value := s.expand(v.Value)
 		if v.ValueFrom != nil {
-			value = map[string]string{"metadata.name": s.name}[v.ValueFrom.FieldRef.FieldPath]
+			value = podField(s.k.t, s.k.release, s.name, v.ValueFrom.FieldRef.FieldPath)
 		}
 		s.env = append(s.env, v.Name+"="+value)
 	}

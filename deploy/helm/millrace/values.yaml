@@ -69,6 +69,14 @@ service:
   type: ClusterIP
   annotations: {}
 
+# The places of the nodes. The replicas of each shard are spread over them. settings.locality overrules both values.
+locality:
+  # Whether a node takes the region and the zone of its machine from the labels of its pod. Kubernetes 1.35 and later
+  # put them there, so auto means true from that version on.
+  fromLabels: auto
+  # For older versions: the place of each pod, by its number, such as [zone=a, zone=b, zone=c]. It overrules the labels.
+  pods: []
+
 # required: no two pods share a machine. preferred: they may if there are too few machines.
 antiAffinity: required
 nodeAffinity: {}

@@ -54,6 +54,12 @@ higher pod first, and the two may hold the majority of a shard. Unready pods at 
   {{- fail "monitoring.prometheusRule.enabled: the rules need the labels that monitoring.serviceMonitor sets" }}
 {{- end }}
 
+{{- with .Values.locality.pods }}
+  {{- if lt (len .) (int $.Values.replicaCount) }}
+    {{- fail (printf "locality.pods: there are %d places for %d pods" (len .) (int $.Values.replicaCount)) }}
+  {{- end }}
+{{- end }}
+
 {{- $taken := list "config" "data" "advertise" "join" "bootstrap-expect" "shards" "replicas" "memory"
   "client-addr" "peer-addr" "gossip-addr" "http-addr" "http-hosts" "port" "tls-port" "peer-tls" "http-tls"
   "requirepass" "requirepass-file" "cluster-secret-file" "http-token-file"

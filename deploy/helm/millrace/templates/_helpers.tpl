@@ -58,6 +58,17 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ if and .Values.tls.enabled .Values.tls.required }}true{{ end }}
 {{- end }}
 
+{{/* Where a node gets its --locality: "pods", "labels", or empty if the chart gives it none. */}}
+{{- define "millrace.localitySource" -}}
+{{- $fromLabels := toString .Values.locality.fromLabels -}}
+{{- if hasKey .Values.settings "locality" -}}
+{{- else if .Values.locality.pods -}}
+pods
+{{- else if or (eq $fromLabels "true") (and (eq $fromLabels "auto") (semverCompare ">=1.35.0-0" .Capabilities.KubeVersion.Version)) -}}
+labels
+{{- end -}}
+{{- end }}
+
 {{/* The label job in Prometheus. The rules and the dashboards tell clusters apart by it. */}}
 {{- define "millrace.job" -}}
 millrace/{{ .Release.Namespace }}/{{ include "millrace.fullname" . }}

@@ -3,6 +3,12 @@
 {{- $self := printf "$(POD_NAME).%s" (include "millrace.podDomain" .) }}
 {{- $tlsOnly := include "millrace.tlsOnly" . }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty $tlsOnly) }}
+{{- $locality := include "millrace.localitySource" . }}
+{{- $places := dict }}
+{{- if eq $locality "labels" }}
+{{- /* Kubernetes overwrites these with the labels of the machine. If it has none, the flag stays valid. */}}
+{{- $places = dict "topology.kubernetes.io/region" "unknown" "topology.kubernetes.io/zone" "unknown" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -21,7 +27,7 @@ spec:
     matchLabels: {{- include "millrace.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (include "millrace.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      labels: {{- merge (include "millrace.selector" . | fromYaml) .Values.podLabels $places | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -71,6 +77,11 @@ spec:
             - --shards={{ .Values.shards }}
             - --replicas={{ .Values.replicationFactor }}
             - --memory={{ .Values.memory }}
+            {{- if eq $locality "labels" }}
+            - --locality=region=$(POD_REGION),zone=$(POD_ZONE)
+            {{- else if eq $locality "pods" }}
+            - --config=/etc/millrace/locality.yaml
+            {{- end }}
             - --requirepass-file=/etc/millrace/auth/password
             - --cluster-secret-file=/etc/millrace/auth/cluster-secret
             - --http-token-file=/etc/millrace/auth/metrics-token
@@ -104,6 +115,16 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- if eq $locality "labels" }}
+            - name: POD_REGION
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/region']
+            - name: POD_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
             {{- include "millrace.cliEnv" (dict "root" . "host" $self) | nindent 12 }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
@@ -148,12 +169,18 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/millrace}
+            {{- if eq $locality "pods" }}
+            - {name: localities, mountPath: /etc/millrace/locality.yaml, subPathExpr: $(POD_NAME), readOnly: true}
+            {{- end }}
             {{- include "millrace.secretMounts" . | nindent 12 }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
         {{- include "millrace.secretVolumes" (dict "root" . "keys" (list "password" "cluster-secret" "metrics-token")) | nindent 8 }}
+        {{- if eq $locality "pods" }}
+        - {name: localities, configMap: {name: {{ $name }}-localities}}
+        {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
