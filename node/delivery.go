@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"millrace/call"
 	"millrace/internal/base/level"
@@ -22,6 +23,7 @@ type delivery struct {
 	self  string
 	local *replicas
 	peers *peer.Peers
+	trips *roundTrips
 }
 
 // Submit implements router.Backend.
@@ -49,6 +51,9 @@ func (d *delivery) Probe(ctx context.Context, node string, shard uint32) (call.P
 	}
 	return d.peers.Probe(ctx, node, shard)
 }
+
+// RoundTrip tells shards how far another node is, so that they size their records by it.
+func (d *delivery) RoundTrip(node string) (time.Duration, bool) { return d.trips.to(node, time.Now()) }
 
 // isLocal reports whether node is this node.
 func (d *delivery) isLocal(node string) bool { return node == d.self }

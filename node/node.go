@@ -159,7 +159,7 @@ func (n *Node) listen() (err error) {
 		return fmt.Errorf("peer-addr: %w", err)
 	}
 	n.members.peers = n.peers
-	n.shards.delivery = &delivery{self: n.members.id, local: n.replicas, peers: n.peers}
+	n.shards.delivery = &delivery{self: n.members.id, local: n.replicas, peers: n.peers, trips: &roundTrips{links: n.peers.Stats}}
 	n.shards.caller = newLeaderCaller(n.shards.delivery, routerLeaders{n.shards.leaders}, n.shards.nodesToAsk)
 	if err := checkFree(n.cfg.GossipAddr); err != nil {
 		return fmt.Errorf("gossip-addr: %w", err)

@@ -294,7 +294,7 @@ type Limits struct {
 	// MaxCallBytes bounds one call. A larger one is answered call.ErrTooLarge.
 	MaxCallBytes int // 56 MiB, and 4 MiB below feature level 4
 	// InFlight times RecordBytes closes a record. A larger call goes alone into its record. One record
-	// with calls is in flight at a time.
+	// with calls is in flight at a time. On a long link, both sizes grow with the round trip; see window.
 	InFlight int // 4
 	// QueueCalls and QueueBytes bound the writes that wait to be proposed. QueueReads
 	// bounds the reads that wait for a read index or a reader. Above them the answer is
@@ -386,7 +386,7 @@ func orInt[T int | int64 | uint64 | time.Duration](v *T, def T) {
 	}
 }
 
-// fullRecord returns the size that closes a record.
+// fullRecord returns the size that closes a record on a short link.
 func (l *Limits) fullRecord() int { return l.InFlight * l.RecordBytes }
 
 // maxCallBytes returns the bound of one call at the active feature level.

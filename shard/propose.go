@@ -23,7 +23,7 @@ type raftApply interface {
 }
 
 // proposer turns waiting writes into records, in order. One goroutine takes all calls
-// that wait, up to a record's size, and hands the record to Raft. One record with calls is under way
+// that wait, up to the size of the window, and hands the record to Raft. One record with calls is under way
 // at a time: it may be cut short (see takeBack), and the calls of a later one would overtake its rest.
 //
 // The proposer never asks Raft's futures how a record fared. Raft abandons futures when
@@ -49,6 +49,7 @@ type proposer struct {
 	fresh   int        // calls queued since wakesLocked; zero while mu is free
 	scanNS  int64      // when the whole queue was last searched for calls that waited too long
 	pace    pace       // decides whether the next record waits to become fuller
+	window  window     // the size that closes it
 	refused refusedLanes
 	backlog queueClock
 
@@ -58,7 +59,10 @@ type proposer struct {
 }
 
 func newProposer(sh *shared) *proposer {
-	return &proposer{shared: sh, wake: wake.NewSignal(), quit: make(chan struct{}), done: make(chan struct{})}
+	return &proposer{
+		shared: sh, window: newWindow(sh.cfg.Limits.fullRecord()),
+		wake: wake.NewSignal(), quit: make(chan struct{}), done: make(chan struct{}),
+	}
 }
 
 // wakeUp makes the goroutine look again, because a record was applied and there is room. serve
@@ -68,7 +72,9 @@ func (p *proposer) wakeUp(serve bool) {
 	p.serve = p.serve || serve
 	if p.inflight.len() == 0 {
 		p.settled = true
-		p.pace.applied(p.queue.len(), p.watch.now(), p.cfg.Timing.Linger)
+		now := p.watch.now()
+		p.pace.applied(p.queue.len(), now, p.cfg.Timing.Linger)
+		p.window.applied(now, time.Duration(p.tripNS.Load()))
 	}
 	wake := p.idle
 	p.idle = false
@@ -84,7 +90,7 @@ func (p *proposer) open(term uint64, r raftApply) {
 	defer p.mu.Unlock()
 	p.term, p.raft, p.opened, p.ready, p.paused = term, r, false, false, false
 	p.settled, p.serve = true, false
-	p.pace = pace{}
+	p.pace, p.window = pace{}, newWindow(p.cfg.Limits.fullRecord())
 	p.idle = false
 	p.wake.Send()
 }
@@ -214,6 +220,7 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 		p.settled = false
 		prop.seq, prop.term, prop.sentNS = p.seq, p.term, now
 		p.pace.sent(len(prop.calls), now)
+		p.window.sent(prop.bytes, now)
 		p.backlog.proposed(now, p.queue.len() > 0)
 		// It is added under the lock, so that the end of the term finds each call either
 		// in flight or in the queue.
@@ -240,7 +247,7 @@ func (p *proposer) roomLocked() bool { return p.settled && p.inflight.len() == 0
 // holdLocked returns for how long the queue is held back so that the record becomes
 // fuller. Zero or less means not at all.
 func (p *proposer) holdLocked(now int64) time.Duration {
-	if p.queue.len() == 0 || p.queue.bytes >= p.cfg.Limits.RecordBytes {
+	if p.queue.len() == 0 || p.queue.bytes >= p.window.size/p.cfg.Limits.InFlight { // RecordBytes on a short link
 		return 0
 	}
 	return p.pace.hold(p.queue.len(), now)

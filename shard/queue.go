@@ -113,7 +113,7 @@ func (q *writeQueue) promoteShort(mayBeLong func(*call.Call) bool) {
 //
 // a3 and b2 stay behind the large calls of their lanes. Every second record begins with the first call of the
 // queue, so that large calls do not starve.
-func (q *writeQueue) promoteSmall(lim *Limits) int {
+func (q *writeQueue) promoteSmall(lim *Limits, full int) int {
 	if q.passed {
 		q.passed = false
 		return 0
@@ -131,7 +131,7 @@ func (q *writeQueue) promoteSmall(lim *Limits) int {
 			stay = append(stay, c)
 			continue
 		}
-		if size += c.size; size > lim.fullRecord() {
+		if size += c.size; size > full {
 			break
 		}
 		q.calls[n] = c
@@ -145,19 +145,19 @@ func (q *writeQueue) promoteSmall(lim *Limits) int {
 	return n
 }
 
-// take moves the calls of the next record into a proposal. It returns nil if the queue is empty.
-func (q *writeQueue) take(lim *Limits) *proposal {
+// take moves the calls of the next record, which is closed at full bytes, into a proposal. It returns nil if the queue is empty.
+func (q *writeQueue) take(lim *Limits, full int) *proposal {
 	most := q.len()
 	if q.groups = slices.DeleteFunc(q.groups, func(n int) bool { return n == 0 }); len(q.groups) > 0 {
 		most = min(most, q.groups[0])
-	} else if small := q.promoteSmall(lim); small > 0 {
+	} else if small := q.promoteSmall(lim, full); small > 0 {
 		most = small
 	}
 	if q.window > 0 {
 		most, q.window = min(most, q.window), min(2*q.window, lim.QueueCalls)
 	}
 	size, n := format.RecordHeaderLen, 0
-	for ; n < most && (n == 0 || size+q.calls[n].size <= lim.fullRecord()); n++ {
+	for ; n < most && (n == 0 || size+q.calls[n].size <= full); n++ {
 		size += q.calls[n].size
 	}
 	if n == q.len() {

@@ -32,7 +32,7 @@ func queueOf(names string) (*proposer, map[*call.Call]string) {
 func recordsOf(p *proposer, named map[*call.Call]string) string {
 	var records []string
 	for p.queue.len() > 0 {
-		prop := p.queue.take(&p.cfg.Limits)
+		prop := p.queue.take(&p.cfg.Limits, p.window.size)
 		var list []string
 		for _, q := range prop.calls {
 			list = append(list, named[q.call])
@@ -77,7 +77,7 @@ func TestRoomForSmallWrites(t *testing.T) {
 // After a record that was stopped, the lanes with expensive calls come last, and the next record takes only older calls.
 func TestExpensiveLanesComeLast(t *testing.T) {
 	p, named := queueOf("b1 a3 c1")
-	stopped := p.queue.take(&p.cfg.Limits)
+	stopped := p.queue.take(&p.cfg.Limits, p.window.size)
 	meanwhile, more := queueOf("a4 c2")
 	maps.Copy(named, more)
 	p.queue = meanwhile.queue
@@ -90,7 +90,7 @@ func TestExpensiveLanesComeLast(t *testing.T) {
 // A lane with expensive calls shares no record with others that wait, and its records grow again from twice the calls that ran.
 func TestRecordsAfterCut(t *testing.T) {
 	p, named := queueOf("a2 a3 a4 a5 a6 a7")
-	stopped := p.queue.take(&p.cfg.Limits)
+	stopped := p.queue.take(&p.cfg.Limits, p.window.size)
 	meanwhile, more := queueOf("a8 b1 c1 d1")
 	maps.Copy(named, more)
 	p.queue = meanwhile.queue
@@ -103,7 +103,7 @@ func TestRecordsAfterCut(t *testing.T) {
 // After a long call, plain commands pass the transactions of other lanes, but not those of their own.
 func TestShortCallsPassLongOnes(t *testing.T) {
 	p, named := queueOf("b1 b2 c1 a2")
-	stopped := p.queue.take(&p.cfg.Limits)
+	stopped := p.queue.take(&p.cfg.Limits, p.window.size)
 	meanwhile, more := queueOf("d1 e1 b3")
 	maps.Copy(named, more)
 	p.queue = meanwhile.queue

@@ -61,7 +61,7 @@ func (p *proposer) serveSoon() {
 // recordLocked returns the next record with calls, or nil if there is nothing to propose.
 func (p *proposer) recordLocked() *proposal {
 	for {
-		if prop := p.boardLocked(p.queue.take(&p.cfg.Limits)); prop != nil || p.queue.len() == 0 {
+		if prop := p.boardLocked(p.queue.take(&p.cfg.Limits, p.window.size)); prop != nil || p.queue.len() == 0 {
 			return prop
 		}
 		// All calls at the head of the queue were canceled.

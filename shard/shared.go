@@ -51,6 +51,7 @@ type shared struct {
 	replayTo atomic.Pointer[format.Position] // the end of the log at the start; nil once the state has reached it
 
 	noRestUntilNS atomic.Int64 // on the stopwatch; see wakeFollowers
+	tripNS        atomic.Int64 // the round trip to a majority; see measureTrip
 
 	fatalOnce sync.Once
 }

@@ -298,6 +298,7 @@ func (s *supervisor) watchOver(inst *instance) cause {
 			}
 		case <-next.C:
 			s.compareClocks()
+			s.measureTrip()
 			if why, bad := s.examine(inst); bad {
 				return why
 			}
