@@ -57,6 +57,7 @@ nav:
       - how-to/nodes.md
       - how-to/shards.md
       - how-to/backup.md
+      - how-to/regions.md
       - how-to/mirrors.md
       - how-to/recovery.md
       - how-to/prove.md

@@ -51,7 +51,7 @@ func openLab(t *testing.T, nodes int) *lab {
 	return &lab{Lab: l, t: t, hosts: make(map[*Node]int)}
 }
 
-// start starts a cluster on the next free hosts.
+// start starts a cluster on the next free hosts. o.Hosts may give the nodes arguments of their own.
 func (l *lab) start(o Options) *Cluster {
 	file, first := filepath.Join(l.t.TempDir(), "password"), len(l.hosts)+1
 	if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
@@ -59,12 +59,16 @@ func (l *lab) start(o Options) *Cluster {
 	}
 	o.HTTPToken = password
 	o.Args = append(o.Args, "--cluster-secret-file", file, "--http-token-file", file, "--requirepass-file", file, "--mirror-password-file", file)
+	places := o.Hosts
 	o.Hosts = func(i int) Host {
-		at := func(port int) string { return fmt.Sprintf("%v:%d", netlab.Addr(first+i), port) }
-		return Host{
-			Addr:  node.Addresses{Client: at(6379), Peer: at(7947), Gossip: at(7946), HTTP: at(9646)},
-			Start: func(cmd *exec.Cmd) error { return l.Start(first+i, cmd) },
+		var h Host
+		if places != nil {
+			h = places(i)
 		}
+		at := func(port int) string { return fmt.Sprintf("%v:%d", netlab.Addr(first+i), port) }
+		h.Addr = node.Addresses{Client: at(6379), Peer: at(7947), Gossip: at(7946), HTTP: at(9646)}
+		h.Start = func(cmd *exec.Cmd) error { return l.Start(first+i, cmd) }
+		return h
 	}
 	c := Start(l.t, o)
 	for i, n := range c.Nodes {
