@@ -54,6 +54,7 @@ type record struct {
 	By        text     `json:"by"`
 	Salts     []uint32 `json:"salts"`
 	Earlier   []int    `json:"earlier"`
+	Cut       *lineID  `json:"cut"`
 	Watermark lineID   `json:"watermark"`
 	Number    int      `json:"number"`
 	Cuts      []lineID `json:"cuts"`

@@ -79,6 +79,9 @@ const maxMergedLimit = 1 << 53
 // merged returns the settings of a partitioned stream as an export states them, with the sums of the partitions' limits.
 func (s settings) merged() settings {
 	partitions := uint64(s.number("partitions"))
+	if !admin.Field(s.policy, "origin-cut").IsNull() {
+		partitions++
+	}
 	s.policy.Elems = slices.Clone(s.policy.Elems)
 	for pair := range slices.Chunk(s.policy.Elems, 2) {
 		if !slices.Contains([]string{"trim-maxlen", "trim-maxbytes", "full-bytes"}, admin.Plain(pair[0])) {

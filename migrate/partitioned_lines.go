@@ -19,6 +19,8 @@ import (
 //	partition   number 0, cuts
 //	entry, group, consumer, pending, …
 //	partition   number 1, cuts
+//
+// The first line of a converted stream also has its cut. Its origin follows the partitions, with the number 256.
 
 func (j *lineWriter) writePartitioned(root *rdb.Key, p *streams.Partitioning) error {
 	j.key = admin.Text(root.Name)
@@ -27,11 +29,14 @@ func (j *lineWriter) writePartitioned(root *rdb.Key, p *streams.Partitioning) er
 	if len(p.Layout.Earlier) > 0 {
 		head["earlier"] = p.Layout.Earlier
 	}
+	if o := p.Layout.Origin; o != nil {
+		head["cut"], head["tickets"] = rdb.ID{MS: o.CutMS, Seq: o.CutSeq}.String(), o.Tickets
+	}
 	j.line("stream", head)
 	j.streamParts(root, nil)
 	for i, part := range p.Partitions {
 		head = headOf(part.Stream)
-		head["number"] = i
+		head["number"] = numberOf(&p.Layout, i)
 		var cuts []string
 		for _, cut := range part.Cuts {
 			cuts = append(cuts, cut.String())
@@ -45,7 +50,27 @@ func (j *lineWriter) writePartitioned(root *rdb.Key, p *streams.Partitioning) er
 
 // partitioningOf returns the state in the first line of a partitioned stream.
 func partitioningOf(r *record) *streams.Partitioning {
-	return &streams.Partitioning{Layout: partition.Layout{Name: r.Key, Field: r.By, Salts: r.Salts, Earlier: r.Earlier}, Watermark: rdb.ID(r.Watermark)}
+	l := partition.Layout{Name: r.Key, Field: r.By, Salts: r.Salts, Earlier: r.Earlier}
+	if r.Cut != nil {
+		l.Origin = &partition.Origin{Salt: partition.OriginSalt(r.Key), CutMS: r.Cut.MS, CutSeq: r.Cut.Seq, Tickets: r.Tickets}
+	}
+	return &streams.Partitioning{Layout: l, Watermark: rdb.ID(r.Watermark)}
+}
+
+// numberOf returns the number in the name of holder i of l.
+func numberOf(l *partition.Layout, i int) int {
+	if i == l.Len() {
+		return partition.OriginNumber
+	}
+	return i
+}
+
+// belongsTo reports whether holder i of l can have the entry with an ID.
+func belongsTo(l *partition.Layout, i int, id *lineID) bool {
+	if l.HasOrigin() && l.Origin.Covers(id.MS, id.Seq) {
+		return i == l.Len()
+	}
+	return partition.OfSeq(id.Seq) == numberOf(l, i) && id.Seq < partition.MaxSeq
 }
 
 // readPartitioned takes a further line of a partitioned stream.
@@ -58,8 +83,8 @@ func (k *fileKey) readPartitioned(r *record) error {
 		return k.readStream(r)
 	case number < 0 || r.Type == "retention":
 		return fmt.Errorf("a line of the type %s is on the wrong side of the first partition of its stream", r.Type)
-	case r.Type == "entry" && (partition.OfSeq(r.ID.Seq) != number || r.ID.Seq >= partition.MaxSeq):
-		return fmt.Errorf("the entry %v is not of partition %d", rdb.ID(*r.ID), number)
+	case r.Type == "entry" && !belongsTo(&p.Layout, number, r.ID):
+		return fmt.Errorf("the entry %v is not of partition %d", rdb.ID(*r.ID), numberOf(&p.Layout, number))
 	case r.Type == "group" && r.Waits:
 		p.Partitions[number].Waiting = append(p.Partitions[number].Waiting, string(r.Group))
 	}
@@ -70,7 +95,7 @@ func (k *fileKey) readPartitioned(r *record) error {
 // beginPartition takes the first line of a partition. Its entries always stay in the file, because a stream may have many partitions.
 func (k *fileKey) beginPartition(r *record) error {
 	p := k.partitioning
-	if r.Number != len(k.partitions) || r.Number >= min(p.Layout.Len(), partition.Max) {
+	if i := len(k.partitions); r.Number != numberOf(&p.Layout, i) || i >= p.Layout.Holders() || p.Layout.Len() > partition.Max && i >= partition.Max {
 		return fmt.Errorf("partition %d follows %d of the %d partitions of line %d", r.Number, len(k.partitions), p.Layout.Len(), k.first)
 	}
 	own := &fileKey{Key: &rdb.Key{Name: k.Name}, typ: k.typ, file: k.file, first: k.last, last: k.last, large: true}
@@ -110,6 +135,9 @@ func (im *Import) comparePartitioned(k *fileKey) error {
 		return err
 	}
 	rows := admin.Field(about, "partitions").Elems
+	if origin := admin.Field(about, "origin"); !origin.IsNull() {
+		rows = append(rows, origin)
+	}
 	if field(about, "field") != string(k.partitioning.Layout.Field) || len(rows) != len(k.partitions) {
 		return mismatch("its partitions are")
 	}

@@ -140,6 +140,9 @@ func (d *drafts) load(k *fileKey) error {
 // noteStrays looks in a piece of partition i for entries whose keys a SCALE has moved, because the stream must refuse COMPACT over them.
 // It returns the number of entries that no SCALE of this stream explains, and that are no dead letters, which follow their source.
 func noteStrays(p *streams.Partitioning, i int, piece *rdb.Stream) (misplaced int) {
+	if i == p.Layout.Len() { // an origin has all keys, and refuses COMPACT as long as it has entries
+		return 0
+	}
 	for _, c := range piece.Chunks {
 		for _, e := range c.Entries {
 			key := partition.Key(e.Words, p.Layout.Field)

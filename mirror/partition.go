@@ -29,7 +29,10 @@ func (c *copier) runPartitioned(ctx context.Context) error {
 	switch {
 	case c.Level() < level.Three:
 		return errPartitionedLevel
-	case c.here.Number != 0 && c.here.Part == nil: // an ordinary stream that clients have written is in the way
+	case c.here.Number != 0 && c.here.Part == nil: // an ordinary stream is in the way, unless the source has converted it
+		if done, err := c.convertCopy(ctx); done || err != nil {
+			return cmp.Or(err, errBehind)
+		}
 		if c.there = (streams.FeedHead{}); c.here.Scheduled > 0 {
 			return errDelayed
 		}
@@ -67,6 +70,9 @@ func (c *copier) runPartition(ctx context.Context) error {
 		return cmp.Or(err, errBehind)
 	case c.here.Origin.Number != c.there.Number || !hasPrefix(c.there.Part.Cuts, c.here.Part.Cuts): // the root replaces the stream
 		return errWaits
+	}
+	if err := c.awaitOrigin(ctx, name); err != nil {
+		return err
 	}
 	cut, scaled := c.nextCut()
 	if !scaled {

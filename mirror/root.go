@@ -39,6 +39,9 @@ func (c *copier) runRoot(ctx context.Context) error {
 	case c.here.Origin.Epoch != c.epoch, c.forgotten, !c.there.IsRoot(), !grewFrom(there.Layout, here.Layout):
 		return cmp.Or(c.adopt(ctx), errBehind)
 	}
+	if c.here.Part.Layout.HasOrigin() && !there.Layout.HasOrigin() {
+		return cmp.Or(c.alter(ctx, "RETIRE"), errBehind)
+	}
 	if c.here.MoreGroups || c.there.MoreGroups {
 		return errGroups
 	}
@@ -59,9 +62,10 @@ func hasPrefix[T comparable](all, prefix []T) bool {
 	return len(prefix) <= len(all) && slices.Equal(all[:len(prefix)], prefix)
 }
 
-// grewFrom reports whether l is the layout old, or the result of scaling it.
+// grewFrom reports whether l is the layout old, or the result of scaling it or of losing its origin.
 func grewFrom(l, old *partition.Layout) bool {
-	return bytes.Equal(l.Field, old.Field) && hasPrefix(sizes(l), sizes(old)) && hasPrefix(l.Salts, old.Salts)
+	sameOrigin := !l.HasOrigin() || old.HasOrigin() && *l.Origin == *old.Origin
+	return sameOrigin && bytes.Equal(l.Field, old.Field) && hasPrefix(sizes(l), sizes(old)) && hasPrefix(l.Salts, old.Salts)
 }
 
 func (c *copier) mustScale() bool { return c.here.Part.Layout.Len() < c.there.Part.Layout.Len() }
@@ -99,6 +103,9 @@ func (c *copier) alter(ctx context.Context, words ...string) error {
 // create creates the stream as the source has created it.
 func (c *copier) create(ctx context.Context) (err error) {
 	l := c.there.Part.Layout
+	if l.HasOrigin() {
+		return c.convert(ctx)
+	}
 	words := append([]string{"CREATE", string(l.Field)}, saltWords(l, sizes(l)[0])...)
 	if err = c.change(ctx, c.name, &c.here, c.epoch, c.there.Number, words...); err == nil {
 		c.here, err = c.Feed.head(ctx, c.there.Name)
@@ -137,10 +144,10 @@ func (c *copier) unlink(ctx context.Context, root *streams.FeedHead, dead []byte
 	return nil
 }
 
-// eachPartition calls f with both sides of each partition that the stream has here.
+// eachPartition calls f with both sides of each partition that the stream has here, and of its origin.
 func (c *copier) eachPartition(ctx context.Context, f func(p pair) error) error {
 	l := c.here.Part.Layout
-	for i := range l.Len() {
+	for i := range l.Holders() {
 		var p pair
 		var err error
 		if p.here, err = c.Feed.head(ctx, l.NameOf(i)); err == nil && c.there.IsRoot() {
@@ -162,6 +169,9 @@ func (c *copier) eachPartition(ctx context.Context, f func(p pair) error) error 
 func (c *copier) adopt(ctx context.Context) error {
 	fits := c.there.IsRoot() && grewFrom(c.there.Part.Layout, c.here.Part.Layout)
 	err := c.eachPartition(ctx, func(p pair) error {
+		if fits && isOrigin(&p.here) && !c.there.Part.Layout.HasOrigin() { // it has retired at the source
+			return c.setAllAside(ctx, p)
+		}
 		fits = fits && p.there.IsPartition() && hasPrefix(p.there.Part.Cuts, p.here.Part.Cuts)
 		return nil
 	})
@@ -201,15 +211,21 @@ func (c *copier) discard(ctx context.Context) error {
 		return nil
 	})
 	if err == nil {
-		err = c.eachPartition(ctx, func(p pair) error {
-			part := copier{pair: pair{here: p.here}, Target: c.Target, source: c.source, name: string(p.here.Name), epoch: p.here.Part.Epoch}
-			return part.cut(ctx, streams.ID{}, true)
-		})
+		err = c.eachPartition(ctx, func(p pair) error { return c.setAllAside(ctx, p) })
 	}
 	if err != nil {
 		return err
 	}
 	return c.drop(ctx)
+}
+
+// setAllAside sets the entries of one partition aside, unless it has delayed ones.
+func (c *copier) setAllAside(ctx context.Context, p pair) error {
+	if p.here.Scheduled > 0 {
+		return errDelayed
+	}
+	part := copier{pair: pair{here: p.here}, Target: c.Target, source: c.source, name: string(p.here.Name), epoch: p.here.Part.Epoch}
+	return part.cut(ctx, streams.ID{}, true)
 }
 
 // scale repeats the source's next SCALE, once all partitions have reached their cuts.
@@ -220,6 +236,9 @@ func (c *copier) scale(ctx context.Context) error {
 	err := c.eachPartition(ctx, func(p pair) error {
 		if p.here.Scheduled > 0 {
 			return errDelayedScale
+		}
+		if isOrigin(&p.here) { // a SCALE does not cut it
+			return nil
 		}
 		if cut, ok := p.nextCut(); !ok || !p.here.IsCopy(p.there.Number) || p.here.Part.Closed.Less(cut) {
 			return errWaits

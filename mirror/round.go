@@ -135,7 +135,8 @@ func (r *round) walk(ctx context.Context) error {
 			for _, g := range p.there.Groups {
 				r.mention(g.DeadLetter)
 			}
-			if p.here.Part == nil && (p.here.Number == 0 || p.stray(r.part.Epoch)) { // a partitioned stream is never renamed
+			// A partitioned stream is never renamed. An origin has the number of an ordinary stream, but only its root may move that.
+			if p.here.Part == nil && (p.here.Number == 0 || p.stray(r.part.Epoch)) && !p.converted() {
 				waiting[name] = &p
 			} else {
 				r.start(ctx, name, &p)

@@ -31,7 +31,12 @@ func xpartLines() []line {
 		l.cmd.Level = level.Four
 		return l.inCategories("write", "stream", "slow", "dangerous")
 	}
+	convert := sub("convert key partitions:int BY field", 6, command.Write|command.DenyOOM, "RW update",
+		"Turns an ordinary stream into a partitioned one, with its groups and while it is in use.", runXPartConvert).
+		costs("O(P*G) for P partitions and G groups, whatever the length of the stream is.")
+	convert.cmd.Level = level.Four
 	return []line{container("xpart", "stream", command.OwnSince, "Creates, enlarges and describes partitioned streams.",
+		convert,
 		sub("create key partitions:int BY field", 6, command.Write|command.DenyOOM, "RW insert",
 			"Creates a stream whose entries are spread over partitions by the value of a field.", runXPartCreate),
 		helpLine(command.OwnSince, xpartHelp).inCategories("stream", "slow"),
@@ -53,6 +58,8 @@ var xpartHelp = []string{
 	"XPART <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
 	"CREATE <key> <partitions> BY <field>",
 	"    Create a stream with 1 to 256 partitions. Entries with the same value of <field> stay in order.",
+	"CONVERT <key> <partitions> BY <field>",
+	"    Give an ordinary stream partitions. Its entries, groups and policies stay.",
 	"SCALE <key> <partitions>",
 	"    Raise the number of partitions to a multiple of the present one.",
 	"INFO <key>",
@@ -70,7 +77,7 @@ const (
 	textNotPartitioned = "ERR not a partitioned stream"
 )
 
-// parsePartitions reads the number of partitions in XPART CREATE or SCALE, and checks the key.
+// parsePartitions reads the number of partitions in XPART CREATE, CONVERT or SCALE, and checks the key.
 func (r *Router) parsePartitions(argv [][]byte) (int, error) {
 	n, err := strconv.Atoi(string(argv[3]))
 	if err != nil || n < 1 || n > partition.Max {
@@ -81,7 +88,13 @@ func (r *Router) parsePartitions(argv [][]byte) (int, error) {
 }
 
 // XPART CREATE key partitions BY field
-func runXPartCreate(c *conn, q *request, argv [][]byte) {
+func runXPartCreate(c *conn, q *request, argv [][]byte) { c.declarePartitions(q, argv, "CREATE") }
+
+// XPART CONVERT key partitions BY field
+func runXPartConvert(c *conn, q *request, argv [][]byte) { c.declarePartitions(q, argv, "CONVERT") }
+
+// declarePartitions runs the change that gives a stream its first partitions.
+func (c *conn) declarePartitions(q *request, argv [][]byte, change string) {
 	n, err := c.r.parsePartitions(argv)
 	if !command.IsWord(argv[4], "BY") {
 		err = fanout.Refusal(textSyntax)
@@ -94,7 +107,7 @@ func runXPartCreate(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	c.serially(q, func() ([]byte, error) {
-		return q.runChange(argv[2], c.r.appendSalts([][]byte{[]byte("CREATE"), argv[5]}, argv[2], nil, n))
+		return q.runChange(argv[2], c.r.appendSalts([][]byte{[]byte(change), argv[5]}, argv[2], nil, n))
 	})
 }
 

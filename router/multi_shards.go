@@ -89,11 +89,11 @@ func (q *request) runPlan(p *execPlan, view *beliefs) (err error) {
 	return q.runOnShard(shards[0], p.kind, pieces)
 }
 
-// dropRepeats answers the XADDs whose idempotent IDs an ancestor of their partition knows from before a SCALE.
+// dropRepeats answers the XADDs whose idempotent IDs an ancestor of their partition knows from before a SCALE or a CONVERT.
 func (q *request) dropRepeats(p *execPlan) error {
 	byStream := make(map[*partition.Layout][]*plannedCommand)
 	for i := range p.cmds {
-		if c := &p.cmds[i]; c.cmd.Name == "xadd" && c.layout != nil && len(c.layout.Earlier) > 0 {
+		if c := &p.cmds[i]; c.cmd.Name == "xadd" && c.layout != nil && (len(c.layout.Earlier) > 0 || c.layout.HasOrigin()) {
 			byStream[c.layout] = append(byStream[c.layout], c)
 		}
 	}
@@ -182,7 +182,7 @@ func (q *request) learnLayouts(questions [][][]byte, answers []resp.Value, view 
 		name := questions[i][1]
 		l, err := layoutIn(v)
 		b := view.of(name)
-		if err == nil && (l == nil && b == nil || l != nil && b != nil && l.Stamp() == b.layout.Stamp()) {
+		if err == nil && (l == nil && b == nil || l != nil && b != nil && l.Same(b.layout)) {
 			continue
 		}
 		if stale = name; err == nil {

@@ -22,13 +22,13 @@ const maxLayouts = 4096
 // A belief is what a node has learned about a partitioned stream. It may be out of date, because the partitions check it.
 type belief struct {
 	layout *partition.Layout
-	// forgotten is set for a partition once it has said that it has no idempotent IDs from before the last SCALE.
+	// forgotten is set for a partition once it has said that it has no idempotent IDs from before the last SCALE or the CONVERT.
 	forgotten []atomic.Bool
 	trimmed   atomic.Pointer[spreadTrim] // the last one, or nil
 }
 
 func newBelief(l *partition.Layout) *belief {
-	return &belief{layout: l, forgotten: make([]atomic.Bool, l.Len())}
+	return &belief{layout: l, forgotten: make([]atomic.Bool, l.Holders())}
 }
 
 // beliefs is one version of a layoutCache. It is never changed, because a connection routes all its unanswered
@@ -65,7 +65,7 @@ func (lc *layoutCache) learn(name []byte, l *partition.Layout) {
 	defer lc.mu.Unlock()
 	old := lc.newest.Load()
 	known := old.of(name)
-	if known == nil && l == nil || known != nil && l != nil && known.layout.Stamp() == l.Stamp() {
+	if known == nil && l == nil || known != nil && l != nil && known.layout.Same(l) {
 		return
 	}
 	next := *cmp.Or(old, &beliefs{})

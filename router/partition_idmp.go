@@ -15,7 +15,7 @@ import (
 	"millrace/resp"
 )
 
-// A SCALE moves keys to new partitions, but their idempotent IDs stay behind. So an XADD with IDMP goes to a
+// SCALE and CONVERT move keys to new partitions, but their idempotent IDs stay behind. So an XADD with IDMP goes to a
 // new partition only after its ancestors have said that they do not know it. They take no more entries with
 // that key, so their answer cannot change.
 //
@@ -58,7 +58,7 @@ func (b *beliefs) ofCommand(argv [][]byte, key int) *belief {
 		return nil
 	}
 	p, _ := partitionOfAdd(stream.layout, argv)
-	if _, isChild := stream.layout.Parent(p); !isChild || !bytes.Equal(argv[key], stream.layout.NameOf(p)) {
+	if !stream.layout.HasAncestors(p) || !bytes.Equal(argv[key], stream.layout.NameOf(p)) {
 		return nil
 	}
 	return stream
@@ -70,6 +70,9 @@ func (b *belief) ancestors(p int) (all []int) {
 		if !b.forgotten[parent].Load() {
 			all = append(all, parent)
 		}
+	}
+	if origin := b.layout.Len(); b.layout.HasOrigin() && !b.forgotten[origin].Load() {
+		all = append(all, origin)
 	}
 	return all
 }
@@ -135,7 +138,7 @@ const maxQuestions = 256
 func (q *request) askAncestors(l *partition.Layout, adds [][][]byte) (known [][]byte, err error) {
 	known = make([][]byte, len(adds))
 	b := q.c.r.layouts.newest.Load().of(l.Name)
-	if b == nil || b.layout.Stamp() != l.Stamp() {
+	if b == nil || !b.layout.Same(l) {
 		b = newBelief(l)
 	}
 	cluster := requestCluster{q, forever}

@@ -140,6 +140,9 @@ func (d *division) start(q *request) {
 	switch {
 	case refusal != nil:
 		c.serially(q, func() ([]byte, error) { return q.refusePartitioned(name, *refusal) })
+	case len(parts) == 0: // only the part of an origin was left, and that has retired
+		reply, err := d.reply(q)
+		c.finish(q, reply, err)
 	case len(parts) > 1 && c.r.rehearsesParts(q.cmd),
 		len(oneStep(parts, c.r.stepIDs(q.cmd))) < len(parts), q.cmd.GoesOn != nil && q.cmd.GoesOn(d.argv, math.MaxInt64):
 		q.again = d.start

@@ -72,13 +72,13 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 	}
 	rest, hard := argv[ids.From:ids.To], q.c.r.outputHard()
 	var some [][]byte // the first IDs of rest, which the current step has
-	most := q.c.r.lim.StepIDs
+	most, course := q.c.r.lim.StepIDs, stepCourse{q: q}
 	next := func() []fanout.Call {
 		rest = rest[len(some):]
 		if some = rest[:min(len(rest), most)]; len(some) == 0 {
 			return nil
 		}
-		return []fanout.Call{newCall(shard, kindOf(q.cmd), withIDs(argv, ids, some))}
+		return []fanout.Call{newCall(shard, kindOf(q.cmd), course.address(withIDs(argv, ids, some)))}
 	}
 	var elems [][]byte // of the steps that answer arrays
 	sum, size, counts := int64(0), 0, false
@@ -88,6 +88,9 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 			size = hard + 1
 		case len(some) > 1 && bytes.HasPrefix(j.res.Reply, []byte("-"+streams.TextTooCold)):
 			most, some = len(some)/2, nil
+			return next(), false, nil
+		case len(rest) < ids.To-ids.From && course.followsToOrigin(j.err()):
+			some = nil
 			return next(), false, nil
 		case j.err() != nil:
 			return nil, false, j.err()
@@ -140,8 +143,13 @@ func (q *request) sumInSteps(calls []fanout.Call, sum int64) ([]byte, error) {
 // example, an XTRIM with DELREF of 10,000 entries that are pending in three groups takes four steps.
 func (q *request) repeatToEnd(shard uint32, argv [][]byte) ([]byte, error) {
 	sum, calls := int64(0), []fanout.Call{newCall(shard, kindOf(q.cmd), argv)}
+	course := stepCourse{q: q}
 	err := q.inSteps(func(r round) ([]fanout.Call, bool, error) {
 		n, err := r[0].integer()
+		if sum > 0 && course.followsToOrigin(err) {
+			calls = []fanout.Call{newCall(shard, kindOf(q.cmd), course.address(argv))}
+			return calls, false, nil
+		}
 		if sum += n; !q.cmd.GoesOn(argv, n) {
 			calls = nil
 		}

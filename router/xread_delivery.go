@@ -79,7 +79,7 @@ func (d *delivery) run() ([]byte, error) {
 	}
 	// A read may find nothing although a partition is ready, because the one before it has used up the work of the call
 	// on entries that a filter passes over. So each partition gets to be the first.
-	turn, rounds, until := d.turn, d.layout.Len()+eagerRounds, min(d.r.now()+int64(d.r.lim.Patience), d.end)
+	turn, rounds, until := d.turn, d.layout.Holders()+eagerRounds, min(d.r.now()+int64(d.r.lim.Patience), d.end)
 	if d.pass.mayWait {
 		rounds = 1 // the wait ends at once if more is ready
 	}

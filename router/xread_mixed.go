@@ -132,7 +132,7 @@ func (m *mixedRead) check(spans []span) error {
 	streams := 0
 	for _, l := range m.layouts {
 		if streams++; l != nil {
-			streams += l.Len() - 1
+			streams += l.Holders() - 1
 		}
 	}
 	if streams > command.MaxReadKeys {

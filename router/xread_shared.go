@@ -25,7 +25,7 @@ type rotation [1024]atomic.Uint32
 // share a counter and take turns would each see only half of them.
 func (r *rotation) next(l *partition.Layout, group, consumer []byte) int {
 	hash := crc32.Update(crc32.Update(crc32.ChecksumIEEE(l.Name), crc32.IEEETable, group), crc32.IEEETable, consumer)
-	turn, n := r[hash%uint32(len(r))].Add(1)-1, uint32(l.Len())
+	turn, n := r[hash%uint32(len(r))].Add(1)-1, uint32(l.Holders())
 	offset := (turn/n + hash) * 0x9e3779b1 >> 16
 	return int((turn%n + offset) % n)
 }

@@ -116,13 +116,13 @@ func (c *partitionCount) addAll(ctx context.Context, roots []*countedStream) {
 // add is addAll for one root. It asks all shards at once, in rounds. Partitions that do not answer are noted in Uncounted.
 func (c *partitionCount) add(ctx context.Context, root *countedStream) {
 	sum := streamSum{Stream: root.Stream, groups: make(map[admin.Text]*groupSum)}
-	sum.Partitions, sum.Uncounted = int32(root.layout.Len()), int32(root.layout.Len())
+	sum.Partitions, sum.Uncounted = int32(root.layout.Len()), int32(root.layout.Holders())
 	for i := range root.groups {
 		g := &root.groups[i]
 		g.Position, g.Lag = "0-0", 0
 		sum.groups[g.Name] = &groupSum{Group: g, consumers: make(map[uint64]struct{})}
 	}
-	c.work.Add(int64(root.layout.Len() * (1 + len(root.groups))))
+	c.work.Add(int64(root.layout.Holders() * (1 + len(root.groups))))
 	over := func(s *shardCursor) bool {
 		_, silent := c.silent.Load(s.shard)
 		return len(s.names) == 0 || silent
@@ -135,6 +135,7 @@ func (c *partitionCount) add(ctx context.Context, root *countedStream) {
 			}
 		}
 	}
+	sum.Uncounted = min(sum.Uncounted, sum.Partitions) // an origin is not among the partitions
 	root.Stream = sum.Stream
 	if sum.Uncounted > 0 {
 		root.stamp = 0
@@ -147,7 +148,7 @@ func (c *partitionCount) add(ctx context.Context, root *countedStream) {
 // cursors divides the partitions of l by their shards.
 func (c *partitionCount) cursors(l *partition.Layout) (all []*shardCursor) {
 	of := make(map[uint32]*shardCursor)
-	for p := range l.Len() {
+	for p := range l.Holders() {
 		name := l.NameOf(p)
 		shard, ok := c.cfg.ShardOf(name)
 		if !ok {

@@ -104,4 +104,6 @@ const (
 	ElectionWithoutMajority = false
 	// DeferredSkipped (J): a view lacks the writes that the applier still keeps in memory.
 	DeferredSkipped = false
+	// OriginSkipped (O): after a CONVERT, a group reads the partitions before it has passed the cut.
+	OriginSkipped = false
 )

@@ -54,4 +54,5 @@ var (
 	ForgettingIgnored       = active == "H"
 	ElectionWithoutMajority = active == "I"
 	DeferredSkipped         = active == "J"
+	OriginSkipped           = active == "O"
 )

@@ -32,6 +32,8 @@ const (
 //	| u8 = 1 | name, field | number, version | n, and then n salts  | n, and then n earlier  |
 //	|        | with length | uvarints        | uvarints             | sizes: uvarints        |
 //	+--------+-------------+-----------------+----------------------+------------------------+
+//
+// A converted stream has the format 2, and its [Origin] follows.
 type Layout struct {
 	Name  []byte // of the root, which clients use
 	Field []byte // the first value of this field is an entry's key
@@ -44,21 +46,28 @@ type Layout struct {
 	Salts []uint32
 	// Earlier are the numbers of partitions before each SCALE, the oldest first.
 	Earlier []int
+	// Origin is nil unless XPART CONVERT has made the stream.
+	Origin *Origin `json:",omitempty"`
 }
 
-// Len returns the number of partitions.
+// Len returns the number of partitions, without an origin.
 func (l *Layout) Len() int { return len(l.Salts) }
 
-// NameOf returns the name of partition p, such as {p7.41}orders.
-func (l *Layout) NameOf(p int) []byte { return Name(l.Name, p, l.Salts[p]) }
+// NameOf returns the name of partition p, such as {p7.41}orders. From Len on, p stands for the origin.
+func (l *Layout) NameOf(p int) []byte {
+	if p >= l.Len() {
+		return l.OriginName()
+	}
+	return Name(l.Name, p, l.Salts[p])
+}
 
 // OfKey returns the partition of the entries with a key.
 func (l *Layout) OfKey(key []byte) int { return OfKey(key, l.Len()) }
 
-// Parent returns the partition that had the keys of p before p was created. ok is false if p is as old as the stream.
+// Parent returns the partition that had the keys of p before p was created. ok is false if no SCALE has created p.
 func (l *Layout) Parent(p int) (parent int, ok bool) {
 	for _, n := range slices.Backward(l.Earlier) {
-		if p >= n {
+		if n <= p && p < l.Len() {
 			return p % n, true
 		}
 	}
@@ -100,19 +109,23 @@ func ParseName(name []byte) (root []byte, p int, ok bool) {
 	}
 	tag, root, _ := bytes.Cut(rest, []byte("}"))
 	number, salt, _ := bytes.Cut(tag, []byte("."))
-	n, errNumber := strconv.ParseUint(string(number), 10, 8)
+	n, errNumber := strconv.ParseUint(string(number), 10, 16)
 	s, errSalt := strconv.ParseUint(string(salt), 10, 32)
-	if errNumber != nil || errSalt != nil || !bytes.Equal(name, Name(root, int(n), uint32(s))) {
+	if errNumber != nil || errSalt != nil || n > OriginNumber || !bytes.Equal(name, Name(root, int(n), uint32(s))) {
 		return nil, 0, false
 	}
 	return root, int(n), true
 }
 
-const layoutFormat = 1
+const layoutFormat, convertedFormat = 1, 2
 
 // Append appends the encoding of l.
 func (l *Layout) Append(b []byte) []byte {
-	b = wire.AppendBytes(wire.AppendBytes(append(b, layoutFormat), l.Name), l.Field)
+	format := byte(layoutFormat)
+	if l.Origin != nil {
+		format = convertedFormat
+	}
+	b = wire.AppendBytes(wire.AppendBytes(append(b, format), l.Name), l.Field)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, l.Number), l.Version)
 	b = binary.AppendUvarint(b, uint64(len(l.Salts)))
 	for _, salt := range l.Salts {
@@ -122,6 +135,9 @@ func (l *Layout) Append(b []byte) []byte {
 	for _, n := range l.Earlier {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
+	if l.Origin != nil {
+		b = l.Origin.append(b)
+	}
 	return b
 }
 
@@ -130,7 +146,8 @@ var errLayout = errors.New("partition: the layout cannot be decoded")
 // DecodeLayout reads the result of [Layout.Append]. The layout keeps no reference to b.
 func DecodeLayout(b []byte) (*Layout, error) {
 	r := wire.Reader{Rest: bytes.Clone(b)}
-	r.Require(r.U8() == layoutFormat)
+	format := r.U8()
+	r.Require(format == layoutFormat || format == convertedFormat)
 	l := &Layout{Name: r.Bytes(), Field: r.Bytes(), Number: r.Uvarint(), Version: r.Uvarint()}
 	n := r.Uvarint()
 	r.Require(n <= Max)
@@ -143,6 +160,9 @@ func DecodeLayout(b []byte) (*Layout, error) {
 		size := r.Uvarint()
 		r.Require(size > 0 && size < uint64(l.Len()))
 		l.Earlier = append(l.Earlier, int(size))
+	}
+	if format == convertedFormat {
+		l.Origin = readOrigin(&r)
 	}
 	if !r.Done() {
 		return nil, errLayout

@@ -20,6 +20,9 @@ import (
 // A stream may be scaled, deleted or partitioned between the commit and the delivery. An XADD then has a redirect in
 // the receipt, and is forwarded in a further part. Those parts follow from the receipt alone, so all couriers make
 // the same ones. They are delivered one after another, because two of them may hold entries with the same key.
+//
+// After a CONVERT, each command for the ordinary stream goes to the origin, which has its entries and idempotent IDs. The
+// origin redirects a new entry once more.
 type part struct {
 	intent.Part
 	path    []byte
@@ -121,15 +124,20 @@ func (p *part) forward(nowMS int64, tail [][]byte) {
 			continue
 		}
 		argv := slices.Concat(partition.Inner(p.Cmds[i]), tail)
+		converted := r.Layout.HasOrigin() && len(argv) > 1 && bytes.Equal(argv[1], r.Layout.Name)
 		switch {
-		case !command.IsWord(argv[0], "XADD"):
+		case !command.IsWord(argv[0], "XADD") && !converted:
 			p.replies[i] = onMissingStream(argv, v)
 			continue
 		case p.depth == maxDepth:
 			p.replies[i] = replyTooDeep
 			continue
+		case converted:
+			argv[1] = r.Layout.OriginName()
+			argv = partition.Stamp{Number: r.Layout.Number, Version: partition.AnyVersion}.Wrap(argv)
+		default:
+			argv = readdress(argv, r.Layout)
 		}
-		argv = readdress(argv, r.Layout)
 		to := route{r, kv.Slot(partition.Inner(argv)[1])}
 		f := routes[to]
 		if f == nil {

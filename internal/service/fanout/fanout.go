@@ -119,11 +119,11 @@ type Group struct {
 	Partitions []int // rising
 }
 
-// Groups divides the partitions of l by their shards, in the order of their first partitions.
+// Groups divides the partitions of l and its origin by their shards, in the order of their first partitions.
 func Groups(c Cluster, l *partition.Layout) ([]Group, error) {
 	var groups []Group
 	at := make(map[uint32]int)
-	for p := range l.Len() {
+	for p := range l.Holders() {
 		shard, ok := c.ShardOf(kv.Slot(l.NameOf(p)))
 		if !ok {
 			return nil, ErrNoShard

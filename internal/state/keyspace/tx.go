@@ -232,11 +232,16 @@ func (tx *Tx) dropName(k *Key) error {
 // Modify marks k as changed, and gives it the next modification number of the shard, so that an EXEC after a WATCH of the key
 // fails. The numbers of all keys of a shard come from one counter, so that a key that is removed and created again has another.
 func (tx *Tx) Modify(k *Key) {
+	k.Modified = tx.TakeNumber()
+	tx.MarkDirty(k)
+}
+
+// TakeNumber returns the next modification number of the shard. It is above the numbers of all values so far, and below all later ones.
+func (tx *Tx) TakeNumber() uint64 {
 	sys := tx.Store.Sys
 	sys.Modified++
 	sys.Dirty = true
-	k.Modified = sys.Modified
-	tx.MarkDirty(k)
+	return sys.Modified
 }
 
 // MarkDirty is Modify for a change that WATCH does not see. As in Redis, those of consumer groups are of that kind.

@@ -72,7 +72,7 @@ type Tx struct {
 	emptied    [][]byte   // keys of holes to delete when the command ends; see Tx.dropEmptied
 	loosened   []loosened // bounds to make exact when the command ends; see Tx.tightenPending
 	ruled      []*Head    // streams with a policy that the call has changed; see Tx.applyPolicies
-	debtors    *debtors   // changed partitions for which children wait; see Tx.watchCuts
+	debtors    *debtors   // changed origins, and partitions for which children wait; see Tx.watchCuts
 	searches   []*group   // groups with an open iterator; see Tx.searchRun
 }
 
@@ -218,7 +218,7 @@ func (tx *Tx) noteChange(h *Head) {
 		p.noted = true
 		tx.ruled = append(tx.ruled, h)
 	}
-	if h.part != nil && h.part.owes > 0 {
+	if h.part != nil && (h.part.owes > 0 || h.isOrigin()) {
 		tx.noteDebtor(h, nil)
 	}
 }

@@ -31,7 +31,7 @@ func (h *Head) ExportPartitions(base *keyspace.Tx, out *rdb.Key, walkErr *error)
 		return nil, err
 	}
 	parts, err := tx.partitionsOf(h)
-	if err != nil || len(parts) < l.Len() {
+	if err != nil || len(parts) < l.Holders() {
 		return nil, err
 	}
 	s, err := tx.newDumper(h, rdb.Budget{Left: math.MaxInt}).rest()
@@ -39,6 +39,9 @@ func (h *Head) ExportPartitions(base *keyspace.Tx, out *rdb.Key, walkErr *error)
 		return nil, err
 	}
 	l.Number, l.Version = 0, 0
+	if !l.HasOrigin() {
+		l.Origin = nil
+	}
 	p := &Partitioning{Layout: *l}
 	for _, from := range parts {
 		part, err := from.exportPartition(walkErr)
@@ -100,16 +103,16 @@ func (tx *Tx) exportPartitioned(root *Head) (*rdb.Stream, []holder, error) {
 		}
 		s.Groups = append(s.Groups, merged)
 	}
-	return s, parts, addUpLimits(s)
+	return s, parts, addUpLimits(s, max(s.Partitions, len(parts)))
 }
 
-// partitionsOf returns the partitions of root, whatever their shards are. It lacks those that a FLUSHALL has reached before the root.
+// partitionsOf returns the partitions of root and its origin, whatever their shards are. It lacks those that a FLUSHALL has reached before the root.
 func (tx *Tx) partitionsOf(root *Head) (parts []holder, err error) {
 	l, err := tx.layout(root)
 	if err != nil {
 		return nil, err
 	}
-	for p := range l.Len() {
+	for p := range l.Holders() {
 		h, err := tx.head(l.NameOf(p))
 		if err != nil {
 			return nil, err
@@ -142,9 +145,9 @@ func (tx *Tx) inShardOf(slot uint16) (*Tx, error) {
 	return &Tx{Tx: keyspace.Tx{NowMS: tx.NowMS, Level: tx.Level, FirstSlot: first, LastSlot: slot, KV: tx.KV, Types: tx.Types, Budget: math.MaxInt}}, nil
 }
 
-// addUpLimits gives s the sum of the limits that each of its partitions has, so that an import trims and refuses nothing for them.
-func addUpLimits(s *rdb.Stream) error {
-	o, partitions := RetentionOf(s), uint64(s.Partitions)
+// addUpLimits gives s the sum of the limits that each of so many partitions has, so that an import trims and refuses nothing for them.
+func addUpLimits(s *rdb.Stream, holders int) error {
+	o, partitions := RetentionOf(s), uint64(holders)
 	delete(o, "compact")
 	if len(o) == 0 {
 		return nil

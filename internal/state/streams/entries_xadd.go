@@ -281,7 +281,7 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 // refuseEntry returns the refusal of a new entry by the stream h, which may be missing, or nil.
 func (tx *Tx) refuseEntry(h *Head, a *addArgs) (*resp.Value, error) {
 	if h.isPartition() && !tx.mirroring {
-		if refusal := h.part.refuseAdd(a, tx.NowMS); refusal != nil {
+		if refusal := h.part.refuseAdd(a, tx.NowMS, tx.Level); refusal != nil {
 			return refusal, nil
 		}
 	}

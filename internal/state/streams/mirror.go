@@ -322,7 +322,8 @@ func (tx *Tx) mirrorOf(name []byte) *Mirror {
 
 // mirrorOfKey is mirrorOf for a key of a command. An internal command may be about to create a partition, which then counts under its root's name already.
 func (tx *Tx) mirrorOfKey(c *keyspace.Command, name []byte) *Mirror {
-	if root, _, ok := partition.ParseName(name); ok && c.Is(command.Internal) && tx.Level >= level.Three {
+	root, p, ok := partition.ParseName(name)
+	if ok && p != partition.OriginNumber && c.Is(command.Internal) && tx.Level >= level.Three {
 		if h, err := tx.loadHead(name); err == nil && h == nil {
 			name = root
 		}
@@ -346,7 +347,7 @@ func (tx *Tx) RefuseMirrored(c *keyspace.Command, argv [][]byte) *resp.Value {
 	if tx.mirroring || !c.Is(command.Write) || c.Is(command.Guard) {
 		return nil
 	}
-	if c.Name == "_xstep" || c.Name == "_xapply" { // a change that has begun must end
+	if c.Name == "_xstep" || c.Name == "_xapply" || c.Name == "_xtake" || c.Name == "_xhanded" { // an intent that has begun must end
 		return nil
 	}
 	if c.Name == "xsched|cancel" && tx.Level >= level.Four { // no mirror copies delayed entries, and they may be in its way

@@ -31,6 +31,7 @@ type FeedPart struct {
 	Layout  *partition.Layout `json:",omitempty"`
 	Options FeedOptions       `json:",omitempty"` // of XCFGSET
 	Source  []byte            `json:",omitempty"` // the root that sends its dead letters here
+	Open    bool              `json:",omitempty"` // Busy is only meant for earlier releases; see FeedHeads.Unfold
 }
 
 // FeedOptions is Options with values that JSON leaves intact.
@@ -87,6 +88,7 @@ func (tx *Tx) feedPart(h *Head) (*FeedPart, error) {
 //
 //   - Partitions stand in a list of their own.
 //   - A root seems to have entries, and _ENTRIES refuses to read them.
+//   - A root with an origin seems to be busy for ever.
 //   - A stream with an ordered group seems to have too many groups.
 
 var errFeedRoot = resp.Err("ERR it is a partitioned stream, which only a newer release can mirror; upgrade the cluster of the mirror")
@@ -99,6 +101,9 @@ func (page *FeedHeads) add(h FeedHead) {
 		return
 	case h.IsRoot():
 		h.Last = MaxID
+		if p := h.Part; p.Layout.HasOrigin() {
+			p.Open, p.Busy = !p.Busy, true
+		}
 	case !h.MoreGroups && slices.ContainsFunc(h.Groups, func(g FeedGroup) bool { return g.Ordered != nil }):
 		h.MoreGroups, h.AllGroups = true, true
 	}
@@ -110,7 +115,7 @@ func (page *FeedHeads) Unfold() {
 	for i := range page.Heads {
 		h := &page.Heads[i]
 		if h.MoreGroups = h.MoreGroups && !h.AllGroups; h.IsRoot() {
-			h.Last = ID{}
+			h.Last, h.Part.Busy, h.Part.Open = ID{}, h.Part.Busy && !h.Part.Open, false
 		}
 	}
 	page.Heads, page.Partitions = append(page.Heads, page.Partitions...), nil
@@ -182,7 +187,7 @@ func runMirrorPart(tx *Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // _MIRRORCHANGE name epoch number origin [word …]: runs _XCHANGE with the words for a mirror. It answers null unless the mirror follows and
-// the root has this value number; 0 means that the name is free. An origin above 0 becomes that of the root.
+// the root has this value number; 0 means that the name is free. Only CONVERT takes an ordinary stream. An origin above 0 becomes that of the root.
 var mirrorChange = keyspace.Command{
 	Command: command.Command{
 		Name: "_mirrorchange", Arity: -5, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.Three,
@@ -202,12 +207,13 @@ func runMirrorChange(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Null(), nil
 	}
 	h, err := tx.head(name)
+	converts := len(words) > 0 && command.IsWord(words[0], "CONVERT") && tx.Level >= level.Four
 	switch {
 	case err != nil:
 		return resp.Value{}, err
 	case h != nil && h.Type != keyspace.TypeStream:
 		return keyspace.ErrWrongType, nil
-	case (h == nil) != (number == 0) || h != nil && (!h.isRoot() || h.Number != number):
+	case (h == nil) != (number == 0) || h != nil && (h.isRoot() == converts || h.Number != number):
 		return resp.Null(), nil
 	}
 	reply := resp.OK

@@ -26,7 +26,7 @@ import (
 //  2. A router may have an old layout. So it sends the layout's stamp with each command, and a partition redirects a
 //     command whose stamp does not fit (partition_guard.go).
 //  3. XGROUP, XCFGSET, DEL and SCALE must reach every partition. The root runs each as a change, whose steps are intents
-//     of package txn (partition_change.go, partition_scale.go).
+//     of package txn (partition_change.go, partition_scale.go). So does CONVERT, which gives an ordinary stream partitions (partition_convert.go).
 //
 // For example, a stream has two partitions, and the clock of partition 0 is behind:
 //
@@ -42,7 +42,7 @@ import (
 //
 // The code relies on these invariants:
 //
-//   - An ID tells its partition, so XACK and XDEL are routed without a look-up.
+//   - An ID tells its partition, so XACK and XDEL are routed without a look-up. Up to the cut of a CONVERT, it tells the origin.
 //   - A partition never assigns an ID up to Head.closedUpTo.
 //   - The IDs of one key rise, also across a SCALE, because a child begins with its parent's cut as its watermark. A group
 //     of the child delivers nothing until the parent's group has passed that cut (partition_wait.go).
@@ -62,9 +62,10 @@ const (
 	phaseReady partPhase = iota
 	// phaseChanging: a change is under way that lets commands go on. Only a root has it.
 	phaseChanging
-	// phaseClosed: commands must wait. A root has it during CREATE, DEL and the last steps of SCALE; a new partition until it starts.
+	// phaseClosed: commands must wait. A root has it during CREATE, DEL and the last steps of SCALE and CONVERT; a new partition
+	// until it starts; an origin then too, and while it retires.
 	phaseClosed
-	// phaseScaling: a partition has agreed to a SCALE, and refuses new delayed entries.
+	// phaseScaling: a partition has agreed to a SCALE. Below level 4 it refuses new delayed entries.
 	phaseScaling
 )
 
@@ -75,6 +76,8 @@ const (
 //	| root | phase | number, version, count, index, change, owes,  | field, with | watermark: short ID |
 //	| u8   | u8    | scaledMS: uvarints                            | its length  | family: familyHead  |
 //	+------+-------+-----------------------------------------------+-------------+---------------------+
+//
+// An origin has the index partition.OriginNumber, and keptUntilMS follows as a uvarint.
 type partHead struct {
 	root  bool
 	phase partPhase
@@ -92,22 +95,31 @@ type partHead struct {
 	// scaledMS is the time at which this partition took the version of the last SCALE; zero: there was none,
 	// or it has created this partition below level 4.
 	scaledMS int64
+	// keptUntilMS is the time before which an imported origin does not retire, so that the import can link it with its source.
+	keptUntilMS int64
 }
 
 func (p *partHead) append(b []byte) []byte {
 	b = append(wire.AppendBool(b, p.root), byte(p.phase))
 	b = keyspace.AppendUvarints(b, p.stamp.Number, p.stamp.Version, uint64(p.count), uint64(p.index), p.change, p.owes, uint64(p.scaledMS))
-	return p.family.append(p.watermark.appendShort(wire.AppendBytes(b, p.field)))
+	b = p.family.append(p.watermark.appendShort(wire.AppendBytes(b, p.field)))
+	if p.index == partition.OriginNumber {
+		b = keyspace.AppendUvarints(b, uint64(p.keptUntilMS))
+	}
+	return b
 }
 
 func readPart(r *keyspace.Reader) *partHead {
 	p := &partHead{root: r.Bool(), phase: partPhase(r.U8()), stamp: partition.Stamp{Number: r.Uvarint(), Version: r.Uvarint()}}
 	count, index := r.Uvarint(), r.Uvarint()
-	r.Require(index < count && count <= partition.Max && p.phase <= phaseScaling)
+	r.Require((index < count || index == partition.OriginNumber) && count <= partition.Max && p.phase <= phaseScaling)
 	p.count, p.index, p.change, p.owes = int(count), int(index), r.Uvarint(), r.Uvarint()
 	p.scaledMS = int64(r.Uvarint())
 	p.field, p.watermark = append([]byte(nil), r.Bytes()...), readShortID(r)
 	p.family = readFamily(r)
+	if index == partition.OriginNumber {
+		p.keptUntilMS = int64(r.Uvarint())
+	}
 	return p
 }
 
@@ -120,6 +132,9 @@ func (p *partHead) print() string {
 	common += p.family.print()
 	if p.root {
 		return " root=[" + common + "]"
+	}
+	if p.index == partition.OriginNumber {
+		return fmt.Sprintf(" partition=[origin %s owes=%d keptUntilMS=%d watermark=%v]", common, p.owes, p.keptUntilMS, p.watermark)
 	}
 	return fmt.Sprintf(" partition=[index=%d %s owes=%d scaledMS=%d watermark=%v]", p.index, common, p.owes, p.scaledMS, p.watermark)
 }
@@ -148,6 +163,9 @@ func (tx *Tx) createRoot(l *partition.Layout) (*Head, error) {
 func (tx *Tx) createPartition(l *partition.Layout, p int, phase partPhase) (*Head, error) {
 	h := newStreamHead(l.NameOf(p), tx.Settings())
 	h.setPart(&partHead{phase: phase, index: p, field: l.Field})
+	if l.Origin != nil && p < l.Len() { // the lower tickets are those of the origin
+		h.sched.last = l.Origin.Tickets
+	}
 	if err := tx.Register(&h.Key); err != nil {
 		return nil, err
 	}
@@ -213,7 +231,11 @@ func printLayout(value []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%q field=%q number=%d version=%d salts=%v earlier=%v", l.Name, l.Field, l.Number, l.Version, l.Salts, l.Earlier), nil
+	text := fmt.Sprintf("%q field=%q number=%d version=%d salts=%v earlier=%v", l.Name, l.Field, l.Number, l.Version, l.Salts, l.Earlier)
+	if o := l.Origin; o != nil {
+		text += fmt.Sprintf(" origin=[salt=%d cut=%v tickets=%d gone=%t]", o.Salt, cutIn(l), o.Tickets, o.Gone)
+	}
+	return text, nil
 }
 
 // checkPartitioned verifies a root or a partition against its layout, and that no other stream has one.
@@ -230,6 +252,10 @@ func (c *valueCheck) checkPartitioned(err *keyspace.Findings) {
 	if p.root {
 		err.That(bytes.Equal(h.Name, l.Name) && h.Number == l.Number, "it is the root of %q with the number %d", l.Name, l.Number)
 		err.That(h.Length+h.sched.count+h.Pending == 0, "it is a root and has entries")
+		return
+	}
+	if h.isOrigin() {
+		c.checkOrigin(err)
 		return
 	}
 	err.That(!same || bytes.Equal(h.Name, l.NameOf(p.index)), "its name is not that of partition %d of %q", p.index, l.Name)

@@ -48,12 +48,12 @@ var (
 	errScalingDelay = resp.Err("TRYAGAIN The partitioned stream is being scaled, and takes no delayed entries meanwhile. The command was not done.")
 )
 
-// refuseAdd returns the refusal of a new entry by this partition, or nil.
-func (p *partHead) refuseAdd(a *addArgs, nowMS int64) *resp.Value {
+// refuseAdd returns the refusal of a new entry by this partition at a feature level, or nil.
+func (p *partHead) refuseAdd(a *addArgs, nowMS int64, at uint8) *resp.Value {
 	switch {
 	case !p.holds(a.words):
 		return &errForeignKey
-	case p.phase == phaseScaling && a.delay.dueMS(nowMS) > nowMS:
+	case at < level.Four && p.phase == phaseScaling && a.delay.dueMS(nowMS) > nowMS:
 		return &errScalingDelay
 	}
 	return nil
@@ -99,7 +99,7 @@ func (tx *Tx) peekIID(h *Head, a *addArgs) (id ID, ok bool, err error) {
 var errNoPartition = resp.Err("ERR not a partition")
 
 // _XKNOWN key word [word …]: looks up the idempotent ID of an XADD with these words in a partition, and answers the ID or the ticket that it got.
-// Otherwise it answers null, or 0 if IDMP-DURATION has passed since the last SCALE, so that the router need not ask again.
+// Otherwise it answers null, or 0 if IDMP-DURATION has passed since the last SCALE or an origin knows no ID any more, so that the router need not ask again.
 var xknown = keyspace.Command{
 	Command: command.Command{
 		Name: "_xknown", Arity: -5, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
@@ -121,11 +121,12 @@ func runXKnown(tx *Tx, argv [][]byte) (resp.Value, error) {
 	switch id, known, err := tx.peekIID(h, &a); {
 	case err != nil:
 		return resp.Value{}, err
-	case known && id.Seq&ticketMark != 0:
+	case known && id.Seq > ticketMark && id.Seq^ticketMark <= h.sched.last:
 		return ticketValue(ID{id.MS, id.Seq ^ ticketMark}), nil
 	case known:
 		return idValue(id), nil
-	case h.part.scaledMS == 0 || h.IDMP.expired(h.part.scaledMS, tx.NowMS):
+	case h.isOrigin() && h.knowsIIDs(tx.NowMS):
+	case h.isOrigin() || h.part.scaledMS == 0 || h.IDMP.expired(h.part.scaledMS, tx.NowMS):
 		return resp.Int(0), nil
 	}
 	return resp.Null(), nil

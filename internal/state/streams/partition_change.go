@@ -26,6 +26,7 @@ import (
 // two of them, and the name may be taken again. So each step compares the value number of the root.
 
 // _XCHANGE name CREATE field salt…
+// _XCHANGE name CONVERT field salt…
 // _XCHANGE name SCALE n version salt…
 // _XCHANGE name RESTORE definition [REPLACE]
 // _XCHANGE name DEL | UNLINK | XGROUP … | XCFGSET …
@@ -72,6 +73,8 @@ var (
 	errRootGroups     = resp.Err(fmt.Sprintf("ERR a partitioned stream has at most %d consumer groups", maxPartitionedGroups))
 	errChangeRead     = resp.Err("ERR ENTRIESREAD is not supported on a partitioned stream")
 	errOrderedByOther = resp.Err("ERR ORDERED must name the partition field")
+	errCreateTaken    = resp.Err("BUSYKEY the key exists, and cannot be turned into a partitioned stream; choose another name")
+	errCreateOrdinary = resp.Err("BUSYKEY the key holds an ordinary stream; XPART CONVERT gives it partitions")
 	errCompactByOther = resp.Err("ERR COMPACT must name the partition field")
 )
 
@@ -103,6 +106,10 @@ func runXChange(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.changeCreate(h, l, words[1:])
 	case command.IsWord(words[0], "SCALE"):
 		return tx.changeScale(h, l, words[1:])
+	case command.IsWord(words[0], "CONVERT"):
+		return tx.changeConvert(h, l, words[1:])
+	case command.IsWord(words[0], "RETIRE") && tx.mirroring && h.isRoot():
+		return tx.changeRetire(h)
 	case command.IsWord(words[0], "RESTORE") && tx.Level >= level.Four:
 		return tx.changeRestore(h, name, words[1:])
 	case !h.isRoot():
@@ -139,17 +146,18 @@ func (tx *Tx) changeCreate(h *Head, l *partition.Layout, words [][]byte) (resp.V
 	}
 	field := words[0]
 	salts, refusal := parseSalts(words[1:])
+	if refusal == nil {
+		refusal = refuseDeclaration(l.Name, field)
+	}
 	switch {
 	case refusal != nil:
 		return *refusal, nil
-	case len(l.Name) == 0 || len(l.Name) > partition.MaxNameBytes:
-		return errRootName, nil
-	case len(field) == 0 || len(field) > partition.MaxFieldBytes:
-		return errPartitionField, nil
-	case h.isRoot() && bytes.Equal(field, l.Field) && (len(salts) == l.Len() || slices.Contains(l.Earlier, len(salts))):
-		return resp.OK, nil // a program may declare its stream at each start, also after a SCALE
+	case h.isRoot():
+		return declaredAgain(l, field, len(salts)), nil
+	case h != nil && h != otherType && h.part == nil:
+		return *tx.Reworded(&errCreateOrdinary, &errCreateTaken), nil
 	case h != nil:
-		return nameTaken(h, l, field), nil
+		return errCreateTaken, nil
 	}
 	if refusal, err := txn.RefuseIfFull(&tx.Tx); refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
@@ -165,13 +173,24 @@ func (tx *Tx) changeCreate(h *Head, l *partition.Layout, words [][]byte) (resp.V
 	return tx.beginStep(c, stepCreate, nil)
 }
 
-// nameTaken refuses XPART CREATE by field over h, and says how h differs from the stream that was asked for.
-func nameTaken(h *Head, l *partition.Layout, field []byte) resp.Value {
+// refuseDeclaration returns the refusal of the name or the field in a CREATE or a CONVERT, or nil.
+func refuseDeclaration(name, field []byte) *resp.Value {
 	switch {
-	case !h.isRoot():
-		return resp.Err("BUSYKEY the key exists, and cannot be turned into a partitioned stream; choose another name")
+	case len(name) == 0 || len(name) > partition.MaxNameBytes:
+		return &errRootName
+	case len(field) == 0 || len(field) > partition.MaxFieldBytes:
+		return &errPartitionField
+	}
+	return nil
+}
+
+// declaredAgain answers a CREATE or a CONVERT of the partitioned stream l. A refusal says how l differs from the stream that was asked for.
+func declaredAgain(l *partition.Layout, field []byte, n int) resp.Value {
+	switch {
 	case !bytes.Equal(field, l.Field):
 		return resp.Err("BUSYKEY the stream exists and is partitioned by '" + keyspace.InText(l.Field) + "', which cannot be changed")
+	case n == l.Len() || slices.Contains(l.Earlier, n):
+		return resp.OK // a program may declare its stream at each start, also after a SCALE
 	}
 	return resp.Err(fmt.Sprintf("BUSYKEY the stream exists and its number of partitions is %d; XPART SCALE can multiply that", l.Len()))
 }
@@ -200,13 +219,16 @@ func (tx *Tx) changeDelete(h *Head, l *partition.Layout) (resp.Value, error) {
 		c.enlist(tx, h, l, phaseClosed)
 		return tx.beginStep(c, stepDrop, nil)
 	}
-	if err := tx.Remove(&h.Key); err != nil {
+	if err := tx.removeWithOrigin(&h.Key); err != nil {
 		return resp.Value{}, err
 	}
 	if h, err = tx.addRoot(c, l.Name, l.Field, l.Salts); err != nil {
 		return resp.Value{}, err
 	}
 	tx.setSource(h, source)
+	if err := tx.addEmptyOrigin(h, c.layout(), source); err != nil {
+		return resp.Value{}, err
+	}
 	return tx.beginStep(c, stepCreate, nil)
 }
 
@@ -313,8 +335,11 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return command.ErrSyntax, nil
 	}
 	step, replies := changeStep(argv[2]), partReplies(argv[4:])
-	if step == stepInspect { // it has no root yet
+	switch step { // these have no root yet
+	case stepInspect:
 		return tx.afterInspect(c, replies)
+	case stepReserve:
+		return tx.afterReserve(c, replies)
 	}
 	roots, err := tx.rootsOf(c)
 	if err != nil {
@@ -340,6 +365,11 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.afterCommand(c, roots, replies)
 	case stepPrepare, stepCancel, stepCut, stepStart:
 		return tx.afterScaleStep(c, step, roots, replies)
+	case stepSeed:
+		return tx.afterSeed(c, roots)
+	case stepInherit:
+		tx.endChange(roots...)
+		return c.reply, tx.dropOrigin(roots[0])
 	case stepClear, stepAdopt, stepOpen:
 		return tx.afterRestoreStep(c, step, roots, replies)
 	}

@@ -26,10 +26,14 @@ var xapply = keyspace.Command{
 func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 	c, ok := decodeChange(argv[4])
 	_, p, named := partition.ParseName(argv[1])
-	if !ok || !named || tx.Level < level.Three || p >= c.layout().Len() || !bytes.Equal(argv[1], c.layout().NameOf(p)) {
+	if !ok || !named || tx.Level < level.Three {
 		return command.ErrSyntax, nil
 	}
-	switch step := changeStep(argv[2]); step {
+	l, step := c.layout(), changeStep(argv[2])
+	if p = min(p, l.Len()); p >= step.reach(l) || !bytes.Equal(argv[1], l.NameOf(p)) {
+		return command.ErrSyntax, nil
+	}
+	switch step {
 	case stepCreate:
 		return tx.applyCreate(c, p)
 	case stepDrop:
@@ -42,6 +46,12 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.applyScaleStep(c, step, p, argv[3])
 	case stepInspect, stepClear, stepAdopt, stepOpen:
 		return tx.applyRestoreStep(c, step, p, argv[3])
+	case stepReserve:
+		return tx.applyReserve(c, p)
+	case stepSeed:
+		return tx.applySeed(c, p, argv[3])
+	case stepInherit:
+		return tx.applyInherit(c, p, argv[3])
 	case stepRelease:
 		return tx.applyRelease(c, p)
 	}
@@ -50,6 +60,9 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 
 // partitionAt returns partition p of l in any version, or nil if it is missing.
 func (tx *Tx) partitionAt(l *partition.Layout, p int) (*Head, error) {
+	if p >= l.Holders() {
+		return nil, nil
+	}
 	h, _, err := tx.stream(l.NameOf(p))
 	if err != nil || !h.isPartition() || h.part.stamp.Number != l.Number {
 		return nil, err

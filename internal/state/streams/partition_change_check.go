@@ -14,7 +14,7 @@ import (
 // with the step CHECK, in which each partition may refuse it. Writes go on meanwhile. If one brings a conflict after the check,
 // that partition suspends its compaction or its uploads, as it does under a rule of stream-policies.
 
-var errCompactScaled = resp.Err("ERR COMPACT is not possible while the stream has entries from before its last SCALE, or their dead letters or replays; trim them first")
+var errCompactScaled = resp.Err("ERR COMPACT is not possible while the stream has entries from before its last SCALE or its CONVERT, or their dead letters or replays; trim them first")
 
 // dependsOnEntries reports whether an XCFGSET needs the step CHECK. A mirror repeats what its source has accepted.
 func (tx *Tx) dependsOnEntries(words [][]byte) bool {
@@ -55,6 +55,9 @@ func (tx *Tx) applyCheck(c *change, p int) (resp.Value, error) {
 
 // mayHaveMovedKeys reports whether the partition h may have entries whose keys a SCALE has moved. No newer entry would ever replace them.
 func (h *Head) mayHaveMovedKeys() bool {
+	if h.isOrigin() {
+		return h.Length > 0
+	}
 	last := h.part.family.stray // a stream of letters can have strays without a SCALE of its own
 	if cuts := h.part.family.cuts; len(cuts) > 0 {
 		last = maxID(last, cuts[len(cuts)-1])

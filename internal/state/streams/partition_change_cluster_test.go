@@ -59,8 +59,8 @@ func (r *changeRig) begin(line string) resp.Value {
 		return strings.Trim(fmt.Sprint(partition.Place([]byte(w[2]), old, n, r.Slots())), "[]")
 	}
 	switch {
-	case w[0] == "XPART" && w[1] == "CREATE":
-		return r.Run(fmt.Sprint("_XCHANGE ", w[2], " CREATE ", w[5], " ", salts(nil)))
+	case w[0] == "XPART" && w[1] != "SCALE":
+		return r.Run(fmt.Sprint("_XCHANGE ", w[2], " ", w[1], " ", w[5], " ", salts(nil)))
 	case w[0] == "XPART":
 		l := r.layout(w[2])
 		if l == nil {

@@ -31,9 +31,23 @@ const (
 	stepClear   changeStep = "CLEAR"
 	stepAdopt   changeStep = "ADOPT"
 	stepOpen    changeStep = "OPEN"
+	// The steps of CONVERT, and the one in which an origin retires; see partition_convert.go and partition_origin.go.
+	stepReserve changeStep = "RESERVE"
+	stepSeed    changeStep = "SEED"
+	stepInherit changeStep = "INHERIT"
 	// stepRelease is begun by a partition, and is no part of a change; see partition_wait.go.
 	stepRelease changeStep = "RELEASE"
 )
+
+// reach returns the number of holders of l that can have a part in the step. Where a step leaves the origin out, the root sees to
+// that itself, because both share a slot.
+func (s changeStep) reach(l *partition.Layout) int {
+	switch s {
+	case stepDrop, stepCommand, stepCheck, stepInspect, stepClear, stepAdopt, stepOpen:
+		return l.Holders()
+	}
+	return l.Len()
+}
 
 // change is the plan of a change: all that its steps need to know. It travels in the intents as one word.
 //
@@ -43,7 +57,7 @@ const (
 //	+--------+---------+--------------------------------+-----------------------+------------------+
 type change struct {
 	number uint64 // rises with each change of a stream
-	// members are the streams that change. Only a SCALE has more than one. All have the same salts, so that their
+	// members are the streams that change. Only SCALE and CONVERT have more than one. All have the same salts, so that their
 	// partitions with the same number share a slot.
 	members []changeMember
 	words   [][]byte   // of the client's XGROUP, XCFGSET or RESTORE
@@ -131,7 +145,7 @@ func (tx *Tx) beginStep(c *change, step changeStep, own func(p int) ([]byte, boo
 
 // stepParts returns the parts of a step. Each has one command, so that it can make its part wait.
 func stepParts(l *partition.Layout, step changeStep, own func(p int) ([]byte, bool)) (parts []intent.Part) {
-	for p := range l.Len() {
+	for p := range step.reach(l) {
 		word, ok := []byte{}, true
 		if own != nil {
 			word, ok = own(p)
@@ -234,6 +248,15 @@ func (tx *Tx) setOptions(h *Head, o streamOptions) error {
 	if m := &h.IDMP; err == nil && (m.Seconds != seconds || m.MaxSize != size) {
 		m.Seconds, m.MaxSize = seconds, size
 		err = tx.forgetAllIIDs(h)
+	}
+	return err
+}
+
+// applyTemplate gives the new root or partition h the options and groups of t. since returns the last argument of copyGroup for each group.
+func (tx *Tx) applyTemplate(h *Head, t *streamTemplate, since func(group int) uint64) error {
+	err := tx.setOptions(h, t.options)
+	for i := range t.groups {
+		err = keyspace.FirstError(err, tx.copyGroup(h, &t.groups[i], since(i)))
 	}
 	return err
 }

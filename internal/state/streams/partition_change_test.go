@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
@@ -52,7 +53,7 @@ func TestChangeReplies(t *testing.T) {
 		"XCFGSET s COMPACT other -> ERR COMPACT must name the partition field",
 		"XCFGSET s COMPACT k",
 		"XCFGSET s TRIM-REFS ACKED -> ERR",
-		"XPART SCALE s 4 -> ERR SCALE is not possible with COMPACT or delayed entries",
+		"XPART SCALE s 4 -> ERR SCALE is not possible with COMPACT",
 		"XCFGSET s COMPACT OFF",
 		"XPART SCALE s 300 -> ERR partitions must be between 1 and 256",
 		"XPART SCALE s 3 -> ERR SCALE needs a multiple of the present partitions",
@@ -135,6 +136,16 @@ func TestTakenNameCancelsChange(t *testing.T) {
 		t.Fatalf("a delayed entry after a cancelled SCALE: %s", v.Str)
 	}
 	r.Run("DEL " + string(partition.Name([]byte("s"), 3, salts[3])))
+	r.change("XPART SCALE s 4")
+}
+
+func TestDelayedEntriesBlockScaleAtLevelThree(t *testing.T) {
+	r := newChangeRig(t)
+	for _, s := range r.Shards {
+		s.State.SetLevel(level.Three)
+	}
+	r.change("XPART CREATE s 2 BY k")
+	r.on("s", 0, "XADD @s DELAY 1h * k "+keyIn(0, 2))
 	r.change("XPART SCALE s 4 -> ERR SCALE is not possible with COMPACT or delayed entries")
 	r.wantNames(3)
 	r.settle(time.Hour)
@@ -221,7 +232,7 @@ func TestMirrorRefusesChanges(t *testing.T) {
 
 // No plan and no reply of a part may halt a shard.
 func FuzzChangePlan(f *testing.F) {
-	for i := range 12 {
+	for i := range 15 {
 		f.Add(uint8(i), uint16(i*5), []byte{byte(i)}, []byte("*1\r\n$2\r\n\x01\x01\r\n"))
 	}
 	f.Fuzz(func(t *testing.T, step uint8, at uint16, patch, reply []byte) {
@@ -234,7 +245,7 @@ func FuzzChangePlan(f *testing.F) {
 		}
 		plan := in.Tail[0]
 		copy(plan[int(at)%len(plan):], patch)
-		word := []byte([]string{"CREATE", "DROP", "COMMAND", "PREPARE", "CANCEL", "CUT", "START", "RELEASE", "INSPECT", "CLEAR", "ADOPT", "OPEN"}[step%12])
+		word := []byte([]string{"CREATE", "DROP", "COMMAND", "PREPARE", "CANCEL", "CUT", "START", "RELEASE", "INSPECT", "CLEAR", "ADOPT", "OPEN", "RESERVE", "SEED", "INHERIT"}[step%15])
 		for _, p := range in.Parts {
 			r.RunWords([][]byte{[]byte("_XAPPLY"), p.Cmds[0][1], word, reply, plan})
 		}

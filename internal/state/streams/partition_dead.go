@@ -26,6 +26,7 @@ const maxFamily = 32
 var (
 	errDeadUnrelated = resp.Err("BUSYKEY DEAD-LETTER must name a new key, or a partitioned stream with the same field and partitions")
 	errDeadApart     = resp.Err("BUSYKEY the partitions of this DEAD-LETTER stream are in other slots than those of its source; name a new key")
+	errDeadNoOrigin  = resp.Err("BUSYKEY this DEAD-LETTER stream cannot take the letters of entries from before the CONVERT; name a new key")
 	errDeadCircle    = resp.Err("ERR DEAD-LETTER must not lead back to a partitioned stream that it comes from")
 	errDeadMany      = resp.Err(fmt.Sprintf("ERR DEAD-LETTER links at most %d partitioned streams", maxFamily))
 )
@@ -56,8 +57,19 @@ func sameSpread(a, b *partition.Layout) bool {
 	return bytes.Equal(a.Field, b.Field) && slices.Equal(a.Salts, b.Salts)
 }
 
-// maxNeighbours bounds the keys of a slot among which alignSalts looks.
 const maxNeighbours = 2000
+
+// neighbours returns the first maxNeighbours keys in the slot of a name.
+func (tx *Tx) neighbours(name []byte) (names [][]byte, err error) {
+	slot := kv.Slot(name)
+	err = tx.EachKey(keyspace.Place(slot)<<keyspace.HashBits, func(p keyspace.Place, other []byte) (bool, error) {
+		if p.Slot() == slot {
+			names = append(names, bytes.Clone(other))
+		}
+		return p.Slot() == slot && len(names) < maxNeighbours, nil
+	})
+	return names, err
+}
 
 // alignSalts returns the salts for a CREATE or a SCALE of the stream name, which has the first kept of them already. The router has
 // chosen salts by today's shards. But DEAD-LETTER links only streams with the same salts, and a shard may have been split since the other
@@ -67,14 +79,7 @@ func (tx *Tx) alignSalts(name, field []byte, salts []uint32, kept int) ([]uint32
 	if tx.Level < level.Four || tx.mirroring {
 		return salts, nil
 	}
-	slot := kv.Slot(name)
-	var names [][]byte
-	err := tx.EachKey(keyspace.Place(slot)<<keyspace.HashBits, func(p keyspace.Place, other []byte) (bool, error) {
-		if p.Slot() == slot {
-			names = append(names, bytes.Clone(other))
-		}
-		return p.Slot() == slot && len(names) < maxNeighbours, nil
-	})
+	names, err := tx.neighbours(name)
 	if err != nil {
 		return nil, err
 	}
@@ -186,6 +191,9 @@ func (tx *Tx) changeDeadLetter(h *Head, l *partition.Layout, words [][]byte, nam
 		return resp.Value{}, err
 	}
 	tx.setSource(dead, h)
+	if err := tx.addEmptyOrigin(dead, c.layout(), h); err != nil {
+		return resp.Value{}, err
+	}
 	tx.setPhase(h, phaseChanging)
 	return tx.beginStep(c, stepCreate, nil)
 }
@@ -215,6 +223,8 @@ func (tx *Tx) refuseDeadLetter(h *Head, l *partition.Layout, dead *Head) (*resp.
 			"make them equal with XPART SCALE, or name a new key", theirs.Len(), l.Len()))), nil
 	case !sameSpread(l, theirs):
 		return &errDeadUnrelated, nil
+	case source == nil && l.HasOrigin() && !theirs.HasOrigin():
+		return &errDeadNoOrigin, nil
 	case source != nil:
 		return new(resp.Err("BUSYKEY this DEAD-LETTER stream takes the letters of '" + keyspace.InText(source.Name) + "'; each partitioned stream needs its own")), nil
 	}

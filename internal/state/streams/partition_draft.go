@@ -131,8 +131,16 @@ func runXLoad(tx *Tx, argv [][]byte) (resp.Value, error) {
 	return resp.OK, keyspace.FirstError(tx.restorePolicy(h, allOff), tx.SetDeadline(&h.Key, tx.NowMS+DraftLifeMS))
 }
 
-// ofPartition reports whether partition p can have assigned the IDs and tickets of a piece.
+// ofPartition reports whether partition p can have assigned the IDs and tickets of a piece. An origin may have any:
+// only its definition has the cut, so the import checks them.
 func ofPartition(s *rdb.Stream, p int) bool {
+	if p == partition.OriginNumber {
+		repeats := func(e rdb.Scheduled) bool {
+			one, _ := decodeScheduled(e.Record) // checkRestoredStream has decoded it
+			return one.repeats()
+		}
+		return s.Last.MS <= maxInt64 && len(s.Compact) == 0 && !slices.ContainsFunc(s.Scheduled, repeats)
+	}
 	foreign := func(e rdb.Entry) bool { return partition.OfSeq(e.ID.Seq) != p || e.ID.Seq >= partition.MaxSeq }
 	return s.Last.MS <= maxInt64 && len(s.Compact) == 0 &&
 		!slices.ContainsFunc(s.Chunks, func(c rdb.Chunk) bool { return slices.ContainsFunc(c.Entries, foreign) }) &&

@@ -134,7 +134,7 @@ func (tx *Tx) checkDirectAdd(h *Head, argv [][]byte) (Objection, error) {
 	if err != nil {
 		return o, err
 	}
-	if _, isChild := o.Redirect.Layout.Parent(h.part.index); !isChild {
+	if !o.Redirect.Layout.HasAncestors(h.part.index) {
 		return Objection{}, nil
 	}
 	return o, nil

@@ -15,6 +15,7 @@ import (
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/txn"
+	"millrace/kv"
 	"millrace/resp"
 	"millrace/stream/rdb"
 )
@@ -39,7 +40,7 @@ type Partitioning struct {
 	Layout partition.Layout
 	// Watermark is below all future IDs.
 	Watermark  rdb.ID
-	Partitions []Partition
+	Partitions []Partition // an origin comes last
 }
 
 // Partition is one partition of a Partitioning.
@@ -97,7 +98,7 @@ func (p *Partitioning) Check(root *rdb.Stream) error {
 	}
 	_, _, _, ok := decodeDefinition(p.Definition(root, "", make([]uint64, len(p.Partitions))))
 	switch {
-	case len(p.Partitions) != p.Layout.Len():
+	case len(p.Partitions) != p.Layout.Holders():
 		return errors.New("it does not have one partition for each salt")
 	case slices.ContainsFunc(p.Partitions, func(part Partition) bool { return !slices.EqualFunc(root.Groups, part.Stream.Groups, same) }):
 		return errors.New("a partition has other groups than its stream")
@@ -127,12 +128,16 @@ func decodeDefinition(b []byte) (l *partition.Layout, t streamTemplate, words []
 	for i, n := range l.Earlier {
 		r.Require(n < sizes[i+1] && sizes[i+1]%n == 0)
 	}
+	if o := l.Origin; o != nil {
+		inSlot := kv.Slot(l.OriginName()) == kv.Slot(l.Name)
+		r.Require(inSlot && !o.Gone && o.CutMS < maxInt64 && o.Tickets <= maxOriginTickets)
+	}
 	t = readTemplate(&r)
 	r.Require(!t.options.rules.hasLocal())
 	for i, g := range t.groups {
 		r.Require(command.CheckGroupNames(g.name) == nil && (i == 0 || bytes.Compare(t.groups[i-1].name, g.name) < 0))
 	}
-	for p := range l.Len() {
+	for p := range l.Holders() {
 		words = append(words, r.Bytes())
 		_, ok := decodeAdoption(words[p], l, p)
 		r.Require(ok)
@@ -169,6 +174,13 @@ func decodeAdoption(b []byte, l *partition.Layout, p int) (a adoption, ok bool) 
 		if p < n {
 			scales++
 		}
+	}
+	if l.HasOrigin() {
+		r.Require(!a.watermark.Less(cutIn(l)))
+	}
+	if p == l.Len() {
+		scales = 1
+		r.Require(slices.Equal(cuts, []ID{cutIn(l)}))
 	}
 	r.Require(len(a.token) <= maxDraftToken && !strings.Contains(a.token, "{") && len(a.waits) == waitsBytes && a.watermark.MS <= maxInt64)
 	r.Require(len(cuts) == scales && slices.IsSortedFunc(append(slices.Clone(cuts), a.watermark), ID.Compare))
@@ -276,6 +288,12 @@ func (tx *Tx) afterInspect(c *change, replies []resp.Value) (resp.Value, error) 
 			source, err = tx.letterSource(old)
 		}
 	}
+	lacksOrigin := false
+	if source != nil && err == nil {
+		var origin *Head
+		origin, err = tx.originOf(source)
+		lacksOrigin = origin != nil && !r.layout.HasOrigin()
+	}
 	if err == nil && r.template.options.compacts {
 		refusal, err = tx.refuseCompacted(name, string(r.layout.Field), &policy{own: r.template.options.rules})
 	}
@@ -284,6 +302,8 @@ func (tx *Tx) afterInspect(c *change, replies []resp.Value) (resp.Value, error) 
 		return keyspace.Refused(refusal, err)
 	case source != nil && !sameSpread(r.layout, theirs):
 		return resp.Err("ERR this stream takes the dead letters of '" + keyspace.InText(source.Name) + "', which has other partitions; delete that stream first"), nil
+	case source != nil && lacksOrigin:
+		return resp.Err("ERR this stream takes the dead letters of '" + keyspace.InText(source.Name) + "', which has entries from before its CONVERT; delete that stream first"), nil
 	case slices.ContainsFunc(replies, lacking):
 		return errDraftLacking, nil
 	case sameSpread(r.layout, theirs): // ADOPT reaches all old partitions, and the letters of source find no gap
@@ -316,7 +336,7 @@ func (tx *Tx) beginAdopt(r *restoration, replaces bool, source *Head) (resp.Valu
 func (tx *Tx) restoreRoot(l *partition.Layout, t *streamTemplate) (*Head, error) {
 	old, err := tx.Key(l.Name)
 	if old != nil {
-		err = tx.Remove(old)
+		err = tx.removeWithOrigin(old)
 	}
 	if err != nil {
 		return nil, err
@@ -395,6 +415,9 @@ func (tx *Tx) wholeDraft(c *change, p int, a *adoption) (*Head, []*group, error)
 	if err != nil || !h.isDraft() || h.Fence != a.pieces || h.GroupCount != uint64(len(t.groups)) {
 		return nil, nil, err
 	}
+	if p == l.Len() && h.sched.last > l.Origin.Tickets {
+		return nil, nil, nil
+	}
 	groups := make([]*group, len(t.groups))
 	for i, want := range t.groups {
 		g, err := tx.group(h, want.name)
@@ -439,8 +462,13 @@ func (tx *Tx) adoptDraft(c *change, p int, word []byte) (resp.Value, error) {
 		return errDraftLacking, err
 	}
 	part := &partHead{phase: phaseClosed, index: p, change: c.number, watermark: a.watermark, family: a.family}
-	if len(l.Earlier) > 0 { // an ancestor may know an idempotent ID
+	if len(l.Earlier) > 0 || l.HasOrigin() { // an ancestor may know an idempotent ID
 		part.scaledMS = tx.NowMS
+	}
+	if p == l.Len() {
+		part.index, part.keptUntilMS = partition.OriginNumber, tx.NowMS+DraftLifeMS
+	} else if l.HasOrigin() {
+		h.sched.last = max(h.sched.last, l.Origin.Tickets)
 	}
 	h.Fence, h.draft = 0, false
 	if err := tx.SetDeadline(&h.Key, 0); err != nil {
@@ -449,7 +477,7 @@ func (tx *Tx) adoptDraft(c *change, p int, word []byte) (resp.Value, error) {
 	if err := tx.RenameAs(&h.Key, l.NameOf(p), func() { h.setPart(part) }); err != nil {
 		return resp.Value{}, err
 	}
-	_, isChild := l.Parent(p)
+	isChild := l.IsChild(p)
 	for i, g := range groups {
 		if isChild && a.waits[i/8]&(1<<(i%8)) != 0 {
 			g.wait.since = c.number

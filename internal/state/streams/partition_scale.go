@@ -15,11 +15,11 @@ import (
 
 // SCALE from n partitions gives each new partition q, a child, the parent q mod n:
 //
-//  1. PREPARE: the parents check the conditions and refuse new delayed entries. The children take their names, and stay
+//  1. PREPARE: the parents check the conditions. The children take their names, and stay
 //     closed. After any failure, CANCEL takes both back.
 //  2. CUT: the root closes. Each parent takes the new layout, and answers its cut: no entry of a key that moves is above it.
 //  3. START: each child opens with the cut of its parent as its watermark, and with the options and groups of the root.
-//  4. The root publishes the layout, and opens.
+//  4. The root publishes the layout, gives it to its origin, and opens.
 //
 // The streams of dead letters take the same steps in the same records; see partition_dead.go.
 
@@ -30,6 +30,7 @@ var (
 	errScaleElsewhere = resp.Err("ERR not a partitioned stream")
 	errScaleMultiple  = resp.Err("ERR SCALE needs a multiple of the present partitions")
 	errScaleState     = resp.Err("ERR SCALE is not possible with COMPACT or delayed entries")
+	errScaleCompact   = resp.Err("ERR SCALE is not possible with COMPACT")
 	errScaleMissing   = resp.Err("ERR SCALE is not possible, because a FLUSHALL has removed a partition; delete the stream")
 	errScaleTemplate  = resp.Err(fmt.Sprintf("ERR SCALE is not possible with more than %d KiB of group names and options", maxTemplateBytes>>10))
 )
@@ -103,7 +104,7 @@ func (tx *Tx) scalableFamily(h *Head, l *partition.Layout) (family []*Head, refu
 		case root.part.phase != phaseReady:
 			return nil, new(changeRedirect(l, true)), nil
 		case t.options.compacts:
-			return nil, &errScaleState, nil
+			return nil, tx.Reworded(&errScaleCompact, &errScaleState), nil
 		case size > maxTemplateBytes:
 			return nil, &errScaleTemplate, nil
 		}
@@ -150,11 +151,20 @@ func (tx *Tx) afterScaleStep(c *change, step changeStep, roots []*Head, replies 
 		return tx.beginStep(c, stepStart, func(p int) ([]byte, bool) { return replies[p%n].Str, p >= n })
 	case step == stepStart:
 		for i, h := range roots {
-			err = keyspace.FirstError(err, tx.setLayout(h, c.members[i].layout))
+			err = keyspace.FirstError(err, tx.publishLayout(h, c.members[i].layout))
 		}
 	}
 	tx.endChange(roots...)
 	return c.reply, err
+}
+
+// publishLayout gives a root and its origin the layout after a SCALE.
+func (tx *Tx) publishLayout(root *Head, l *partition.Layout) error {
+	origin, err := tx.originOf(root)
+	if origin != nil {
+		err = tx.setLayout(origin, l)
+	}
+	return keyspace.FirstError(err, tx.setLayout(root, l))
 }
 
 // applyScaleStep does a step of a SCALE in partition p of all members.
@@ -192,7 +202,7 @@ func (tx *Tx) prepareScale(c *change, p int, child bool) (resp.Value, error) {
 		switch h, err := tx.partitionAt(m.layout, p); {
 		case h == nil:
 			return errScaleMissing, err
-		case h.sched.count > 0:
+		case h.sched.count > 0 && tx.Level < level.Four: // later levels hand them over; see partition_handover.go
 			return errScaleState, nil
 		default:
 			tx.setPhase(h, phaseScaling)
@@ -242,16 +252,11 @@ func (tx *Tx) startChildren(c *change, p int, word []byte) (resp.Value, error) {
 		if h.part.phase != phaseClosed {
 			return nil
 		}
-		t := &c.members[i].template
 		h.part.watermark, h.part.change = cuts[i], c.number
 		if tx.Level >= level.Four {
 			h.part.scaledMS = tx.NowMS
 		}
 		tx.setPhase(h, phaseReady)
-		err := tx.setOptions(h, t.options)
-		for j := range t.groups {
-			err = keyspace.FirstError(err, tx.copyGroup(h, &t.groups[j], c.number))
-		}
-		return err
+		return tx.applyTemplate(h, &c.members[i].template, func(int) uint64 { return c.number })
 	})
 }

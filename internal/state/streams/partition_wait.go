@@ -36,7 +36,7 @@ const maxCuts = 8
 //	| n uvarint, and n short IDs | removed uvarint | source, with its length | stray: a short ID      |
 //	+----------------------------+-----------------+-------------------------+------------------------+
 //
-// stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n.
+// stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n. The same holds for handed, which comes last.
 type familyHead struct {
 	cuts []ID // of a partition: one for each SCALE since it exists, the oldest first
 	// removed is the number of entries that had left the partition when Tx.watchCuts last looked.
@@ -46,29 +46,37 @@ type familyHead struct {
 	// stray is the last entry that the partition has added although a SCALE had moved its key: the dead letter of an old
 	// entry, or such an entry again after XREPLAY with READD. 0-0: there was none.
 	stray ID
+	// handed is the greatest ticket of the handover that is under way, or 0-0; see partition_handover.go.
+	handed ID
 }
 
-const familyHasStray = 16
+const familyHasStray, familyHasHanded = 16, 32
 
 func (f *familyHead) append(b []byte) []byte {
 	n := uint64(len(f.cuts))
 	if !f.stray.IsZero() {
 		n += familyHasStray
 	}
+	if !f.handed.IsZero() {
+		n += familyHasHanded
+	}
 	b = binary.AppendUvarint(b, n)
 	for _, cut := range f.cuts {
 		b = cut.appendShort(b)
 	}
-	if b = wire.AppendBytes(binary.AppendUvarint(b, f.removed), f.source); f.stray.IsZero() {
-		return b
+	b = wire.AppendBytes(binary.AppendUvarint(b, f.removed), f.source)
+	for _, id := range [...]ID{f.stray, f.handed} {
+		if !id.IsZero() {
+			b = id.appendShort(b)
+		}
 	}
-	return f.stray.appendShort(b)
+	return b
 }
 
 func readFamily(r *keyspace.Reader) (f familyHead) {
 	n := r.Uvarint()
-	hasStray := n&familyHasStray != 0
-	n &^= familyHasStray
+	hasStray, hasHanded := n&familyHasStray != 0, n&familyHasHanded != 0
+	n &^= familyHasStray | familyHasHanded
 	r.Require(n <= maxCuts)
 	for ; n > 0 && !r.Bad; n-- {
 		f.cuts = append(f.cuts, readShortID(r))
@@ -77,6 +85,10 @@ func readFamily(r *keyspace.Reader) (f familyHead) {
 	if hasStray {
 		f.stray = readShortID(r)
 		r.Require(!f.stray.IsZero())
+	}
+	if hasHanded {
+		f.handed = readShortID(r)
+		r.Require(!f.handed.IsZero())
 	}
 	return f
 }
@@ -90,6 +102,9 @@ func (f *familyHead) print() (text string) {
 	}
 	if !f.stray.IsZero() {
 		text += fmt.Sprintf(" stray=%v", f.stray)
+	}
+	if !f.handed.IsZero() {
+		text += fmt.Sprintf(" handed=@%v", f.handed)
 	}
 	return text
 }
@@ -160,7 +175,7 @@ func (tx *Tx) renewWait(h *Head, name []byte, c *change) error {
 	if g == nil {
 		return err
 	}
-	if _, child := c.layout().Parent(h.part.index); child {
+	if c.layout().IsChild(h.part.index) {
 		g.wait.since = c.number
 	}
 	g.wait.owedSince = c.number
@@ -206,6 +221,8 @@ func (tx *Tx) watchCuts() (err error) {
 			if passed, err = tx.cutsPassed(h, d.g); passed > 0 {
 				err = tx.wake(h, tx.NowMS)
 			}
+		case h.part.owes == 0 && h.isOrigin():
+			err = tx.watchOrigin(h)
 		case f.removed != h.Added-h.Length:
 			f.removed = h.Added - h.Length
 			err = tx.wake(h, tx.NowMS+removalPauseMS)
@@ -260,7 +277,7 @@ func (tx *Tx) cutsPassed(h *Head, g *group) (int, error) {
 
 // releaseChildren is the duty of a parent. It begins at most one intent for each cut.
 func releaseChildren(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error) {
-	if !h.isPartition() || h.part.owes == 0 {
+	if !h.isPartition() || h.part.owes == 0 || h.isOrigin() && h.part.phase == phaseClosed { // then its children are not open yet
 		return 0, 0, nil
 	}
 	groups, err := tx.listGroups(h)
@@ -280,7 +297,7 @@ func releaseChildren(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error
 		}
 		first := len(f.cuts) - len(g.owedCuts(h))
 		for i := first; i < first+passed; i++ {
-			releases[i] = append(releases[i], g.name, binary.AppendUvarint(nil, g.wait.owedSince))
+			releases[i] = append(releases[i], g.releaseWords()...)
 		}
 		tx.setOwed(h, g, g.wait.owed-uint64(passed))
 	}
@@ -292,16 +309,26 @@ func releaseChildren(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error
 	return tendUnits * len(groups), 0, err
 }
 
-// beginRelease releases groups of the children that h has got so many SCALEs ago; 1 is the last one. words has the name of
-// each group, and then the number of its change as a uvarint.
+// releaseWords returns the words of g in a release: its name, and the number of its change as a uvarint.
+func (g *group) releaseWords() [][]byte {
+	return [][]byte{g.name, binary.AppendUvarint(nil, g.wait.owedSince)}
+}
+
+// beginRelease releases groups of the children that h has got so many SCALEs ago; 1 is the last one. An origin has only the
+// first partitions as its children. words has the releaseWords of each group.
 func (tx *Tx) beginRelease(h *Head, ago int, words [][]byte) error {
 	l, err := tx.layout(h)
-	if err != nil || ago > len(l.Earlier) {
+	if err != nil || ago > len(l.Earlier) && !h.isOrigin() {
 		return err
 	}
 	sizes := append(slices.Clone(l.Earlier), l.Len())
-	from, to := sizes[len(sizes)-ago-1], sizes[len(sizes)-ago]
-	parts := stepParts(l, stepRelease, func(p int) ([]byte, bool) { return nil, from <= p && p < to && p%from == h.part.index })
+	parts := stepParts(l, stepRelease, func(p int) ([]byte, bool) {
+		if h.isOrigin() {
+			return nil, p < sizes[0]
+		}
+		from, to := sizes[len(sizes)-ago-1], sizes[len(sizes)-ago]
+		return nil, from <= p && p < to && p%from == h.part.index
+	})
 	if len(parts) == 0 {
 		return nil
 	}

@@ -283,6 +283,11 @@ func (tx *Tx) findScheduled(h *Head, word []byte) (ticket ID, s *scheduled, err 
 			return ID{}, nil, err
 		}
 	}
+	return tx.scheduledAt(h, ticket)
+}
+
+// scheduledAt is findScheduled for a ticket.
+func (tx *Tx) scheduledAt(h *Head, ticket ID) (_ ID, s *scheduled, err error) {
 	v, ok, err := tx.KV.Get(tx.idKey(h, kindScheduled, ticket))
 	if err = keyspace.FirstError(err, tx.StepWrite(len(v))); err != nil || !ok { // decoding copies it
 		return ID{}, nil, err
@@ -317,13 +322,21 @@ const (
 
 // promote is the duty that adds scheduled entries to their stream, in the order of their tickets.
 func promote(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
+	if h.sched.count > 0 && h.promotionWaits() { // the end of the wait wakes it
+		return 0, tx.NowMS + mirroredPauseMS, nil
+	}
 	before, first := tx.Spent, MaxID // of the tickets that stay
 	refused := false
+	var moved handover
 	if max(h.sched.first.MS, h.sched.stuckUntilMS) <= uint64(tx.NowMS) {
 		h.sched.stuckUntilMS = 0
 		err = tx.eachScheduled(h, ID{}, func(ticket ID, record []byte) (bool, error) {
 			ok, err := ticket.MS <= uint64(tx.NowMS) && tx.Spent-before < most, error(nil)
 			if ok {
+				if p, elsewhere, err := tx.movedTo(h, record); elsewhere || err != nil {
+					first = minID(first, ticket)
+					return !tx.noSpace && moved.add(p, ticket, record), keyspace.FirstError(err, tx.StepWrite(len(record)))
+				}
 				ok, err = tx.mayPromote(h, ticket, record)
 				refused = !ok
 			}
@@ -341,6 +354,7 @@ func promote(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 				h.sched.stuckUntilMS = uint64(tx.NowMS + promotePauseMS)
 			}
 		}
+		err = keyspace.FirstError(tx.beginHandover(h, &moved), err)
 	}
 	switch {
 	case h.sched.count == 0:
@@ -394,12 +408,17 @@ func (tx *Tx) promoteOne(h *Head, ticket ID, record []byte) (again ID, err error
 		}
 		words = s.withTime(words, lastMS)
 	}
+	return again, tx.appendScheduled(h, s, words)
+}
+
+// appendScheduled adds the entry of s to h, with these words.
+func (tx *Tx) appendScheduled(h *Head, s *scheduled, words [][]byte) error {
 	endMS := s.endMS
 	if s.ttlMS != 0 {
 		endMS = min(uint64(tx.NowMS)+s.ttlMS, maxInt64)
 	}
 	tx.count(Promoted, 1)
-	return again, tx.appendOwn(h, h.Name, words, int64(endMS))
+	return tx.appendOwn(h, h.Name, words, int64(endMS))
 }
 
 // schedCheck collects the records about scheduled entries for Check.

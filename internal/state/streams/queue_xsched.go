@@ -278,7 +278,7 @@ func runXSchedCancel(tx *Tx, argv [][]byte) (resp.Value, error) {
 	canceled := int64(0)
 	for _, word := range argv[3:] {
 		ticket, s, err := tx.findScheduled(h, word)
-		if err == nil && s != nil {
+		if err == nil && s != nil && !h.handsOver(ticket) {
 			canceled++
 			err = tx.unschedule(h, ticket, s)
 		}

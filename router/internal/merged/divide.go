@@ -22,6 +22,7 @@ type Part struct {
 	Argv      [][]byte    // in an envelope
 	Result    call.Result // the caller sets it before Join
 	at        []int       // where its IDs are among the words of the command; nil: it has the whole command
+	origin    bool        // Partition stands for the origin, whose index a SCALE changes
 	trims     bool        // it is an XTRIM for the MINID of an XADD
 }
 
@@ -111,7 +112,7 @@ func DivideRest(l *partition.Layout, cmd *command.Command, argv [][]byte, done [
 	}
 	for i := range parts {
 		p := &parts[i]
-		p.Argv = l.For(p.Partition, list.words(argv, from, to, p.at), list.key)
+		p.Argv, p.origin = l.For(p.Partition, list.words(argv, from, to, p.at), list.key), p.Partition == l.Len()
 	}
 	return parts, nil
 }
@@ -140,13 +141,17 @@ func adds(p Part) bool { return !p.trims }
 
 // toAll gives the whole command to each partition that is not done.
 func toAll(l *partition.Layout, argv [][]byte, done []Part) (parts []Part) {
-	var skip [partition.Max]bool
+	var skip [partition.Max + 1]bool
 	for i := range done {
-		skip[done[i].Partition] = true
+		if done[i].origin {
+			skip[l.Len()] = true
+		} else {
+			skip[done[i].Partition] = true
+		}
 	}
-	for p := range l.Len() {
+	for p := range l.Holders() {
 		if !skip[p] {
-			parts = append(parts, Part{Partition: p, Argv: l.For(p, argv, 1)})
+			parts = append(parts, Part{Partition: p, Argv: l.For(p, argv, 1), origin: p == l.Len()})
 		}
 	}
 	return parts
@@ -192,16 +197,15 @@ func (list idList) assign(l *partition.Layout, argv [][]byte, from int, done []P
 			skip[at] = true
 		}
 	}
-	var newest [partition.Max]int32 // one more than the index of a partition's last part
+	var newest [partition.Max + 1]int32 // one more than the index of a partition's last part
 	for at := from; at < len(argv); at++ {
 		if skip != nil && skip[at] {
 			continue
 		}
-		p, ok := list.partitionOf(argv[at])
+		p, ok := list.partitionOf(l, argv[at])
 		if !ok {
 			return nil
 		}
-		p %= l.Len()
 		if newest[p] == 0 || len(parts[newest[p]-1].at) >= stepIDs {
 			parts = append(parts, Part{Partition: p, at: make([]int, 0, min(len(argv)-at, 16))})
 			newest[p] = int32(len(parts))
@@ -214,13 +218,13 @@ func (list idList) assign(l *partition.Layout, argv [][]byte, from int, done []P
 
 // partitionOf returns the partition that has assigned an ID or a ticket. A partitioned stream has no schedules
 // with names, so any partition can say that a name is missing.
-func (list idList) partitionOf(word []byte) (p int, ok bool) {
+func (list idList) partitionOf(l *partition.Layout, word []byte) (p int, ok bool) {
 	if list.tickets {
 		ticket, _ := streams.ParseTicket(word)
-		return partition.OfSeq(ticket.Seq), true
+		return l.OfTicket(ticket.Seq), true
 	}
 	id, ok := streams.ParseEntryID(word)
-	return partition.OfSeq(id.Seq), ok
+	return l.OfID(id.MS, id.Seq), ok
 }
 
 // words returns argv with the words at the indexes at in place of argv[from:to].

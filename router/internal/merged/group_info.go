@@ -53,7 +53,7 @@ func (r *Request) foldNamed(rules folds, everywhere bool) ([]byte, error) {
 	}
 	var list []resp.Value
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
-		if !everywhere || seen[name] == r.Layout.Len() {
+		if !everywhere || seen[name] == r.Layout.Holders() {
 			list = append(list, rows[name])
 		}
 	}
@@ -86,7 +86,7 @@ func xinfoGroups(r *Request) ([]byte, error) {
 	}
 	var list []resp.Value
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		if g := groups[name]; g.partitions == r.Layout.Len() {
+		if g := groups[name]; g.partitions == r.Layout.Holders() {
 			list = append(list, g.row(name))
 		}
 	}

@@ -31,7 +31,7 @@ const partitionsAtOnce = 16
 
 // readAll is readEach for all partitions and the same words, in several rounds if there are many. key is the index of the name.
 func (r *Request) readAll(argv [][]byte, key int, take func(v resp.Value) error) error {
-	for first := 0; first < r.Layout.Len(); first += partitionsAtOnce {
+	for first := 0; first < r.Layout.Holders(); first += partitionsAtOnce {
 		err := r.readEach(
 			func(p int) bool { return first <= p && p < first+partitionsAtOnce },
 			func(p int) [][]byte { return r.Layout.For(p, argv, key) },
@@ -74,7 +74,7 @@ type pendingRow struct {
 
 // begin starts the walk at an ID. want is the number of rows that it will probably take.
 func (m *pendingMerge) begin(from streams.ID, want int) error {
-	m.lists = slices.Repeat([]pendingList{{next: from}}, m.r.Layout.Len())
+	m.lists = slices.Repeat([]pendingList{{next: from}}, m.r.Layout.Holders())
 	m.page = min(want+1, 2*want/len(m.lists)+8)
 	return m.fill()
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"millrace/call"
+	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state/streams"
@@ -14,8 +15,23 @@ import (
 
 func init() { Funcs["xreplay"] = xreplay }
 
-// noLetter is XREPLAY's answer for an ID that is no dead letter of the stream.
-var noLetter = resp.Int(-1)
+// XREPLAY's answers for an ID that is no dead letter of the stream, and for a letter whose entry is gone.
+var noLetter, noEntry = resp.Int(-1), resp.Int(0)
+
+const errOriginGone = fanout.Refusal("ERR READD is not possible for a letter from before a CONVERT, because the stream has no origin to take it; add the entry with XADD")
+
+// layoutOfLetters returns the layout of XREPLAY's first key, or nil if that is no partitioned stream. It has a cut of its own.
+func (r *Request) layoutOfLetters() (*partition.Layout, error) {
+	v, err := fanout.Ask(r.Cluster, r.Argv[1], call.Read, op.XLayout(r.Argv[1]))
+	if err != nil || len(v.Elems) == 0 {
+		return nil, err
+	}
+	l, err := partition.DecodeLayout(v.Elems[0].Str)
+	if err != nil || l.Len() == 0 {
+		return nil, fanout.ErrShape
+	}
+	return l, nil
+}
 
 // xreplay answers XREPLAY. The layout is that of its second key. The letters of partition p are in partition p of the
 // dead-letter stream, which has the same hash tag. So each letter goes back in one step.
@@ -24,11 +40,25 @@ func xreplay(r *Request) ([]byte, error) {
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
+	dead, err := r.layoutOfLetters()
+	if err != nil {
+		return nil, err
+	}
 	answers := slices.Repeat([]resp.Value{noLetter}, len(ids))
 	places := make(map[int][]int) // of the IDs of each partition
 	for i, id := range ids {
 		// A partition that the layout lacks is asked of another one, which finds no letter, or that the layout is stale.
 		p := partition.OfSeq(id.Seq) % r.Layout.Len()
+		inOrigin := dead != nil && dead.OfID(id.MS, id.Seq) == dead.Len()
+		switch {
+		case r.Layout.HasOrigin() && (inOrigin || dead == nil):
+			p = r.Layout.Len()
+		case inOrigin && readd:
+			return nil, errOriginGone
+		case inOrigin:
+			answers[i] = noEntry
+			continue
+		}
 		places[p] = append(places[p], i)
 	}
 	if len(places) > 1 { // so that a stale layout or a missing leader is met before any write
@@ -43,7 +73,12 @@ func xreplay(r *Request) ([]byte, error) {
 	partitions := slices.Sorted(maps.Keys(places))
 	calls := make([]fanout.Call, len(partitions))
 	for i, p := range partitions {
-		argv := [][]byte{r.Argv[0], partition.Name(r.Argv[1], p, r.Layout.Salts[p]), r.Layout.NameOf(p)}
+		argv := [][]byte{r.Argv[0], r.Argv[1], r.Layout.NameOf(p)}
+		if p < r.Layout.Len() {
+			argv[1] = partition.Name(r.Argv[1], p, r.Layout.Salts[p])
+		} else if dead != nil { // otherwise the letters are in an ordinary stream that no group named at the CONVERT
+			argv[1] = dead.OriginName()
+		}
 		if readd {
 			argv = append(argv, []byte("READD"))
 		}
@@ -51,7 +86,6 @@ func xreplay(r *Request) ([]byte, error) {
 		for _, at := range places[p] {
 			argv = append(argv, ids[at].Append(nil))
 		}
-		var err error
 		if calls[i], err = r.writeTo(p, r.Layout.Stamp(), argv); err != nil {
 			return nil, err
 		}

@@ -3,7 +3,9 @@ package merged
 import (
 	"millrace/call"
 	"millrace/internal/format/op"
+	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
 )
 
@@ -22,7 +24,7 @@ func xpartInfo(r *Request) ([]byte, error) {
 	} else if root.Elems[1].Int != 0 {
 		state = "changing"
 	}
-	rows, shards := make([]resp.Value, l.Len()), make([]uint32, l.Len())
+	rows, shards := make([]resp.Value, l.Holders()), make([]uint32, l.Holders())
 	err = r.askPartitions(nil, 2, func(g fanout.Group) fanout.Call {
 		for _, p := range g.Partitions {
 			shards[p] = g.Shard
@@ -37,9 +39,24 @@ func xpartInfo(r *Request) ([]byte, error) {
 			resp.BulkString("waiting-groups"), v[1])
 		return nil
 	})
-	return resp.Encode(resp.Map(
+	if err != nil {
+		return nil, err
+	}
+	info := resp.Map(
 		resp.BulkString("field"), resp.Bulk(l.Field),
 		resp.BulkString("version"), resp.Int(int64(l.Version)),
 		resp.BulkString("state"), resp.BulkString(state),
-		resp.BulkString("partitions"), resp.Array(rows...)), int(r.Proto)), err
+		resp.BulkString("partitions"), resp.Array(rows[:l.Len()]...))
+	if l.HasOrigin() {
+		origin := rows[l.Len()]
+		*mapField(origin, "number") = resp.Int(partition.OriginNumber)
+		origin.Elems = append(origin.Elems, resp.BulkString("cut"), cutOf(l))
+		info.Elems = append(info.Elems, resp.BulkString("origin"), origin)
+	}
+	return resp.Encode(info, int(r.Proto)), nil
+}
+
+// cutOf returns the cut of a converted stream as a reply.
+func cutOf(l *partition.Layout) resp.Value {
+	return resp.BulkString(streams.ID{MS: l.Origin.CutMS, Seq: l.Origin.CutSeq}.String())
 }

@@ -38,7 +38,7 @@ func memoryUsage(r *Request) ([]byte, error) {
 
 // repeatOnPartitions runs the request's command, which only reads, on each partition. key is the index of the stream's name.
 func (r *Request) repeatOnPartitions(key int) ([]resp.Value, error) {
-	replies := make([]resp.Value, r.Layout.Len())
+	replies := make([]resp.Value, r.Layout.Holders())
 	return replies, r.readEach(nil,
 		func(p int) [][]byte { return r.Layout.For(p, r.Argv, key) },
 		func(p int, v resp.Value) error { replies[p] = v; return nil })
@@ -71,7 +71,10 @@ func (r *Request) streamPolicy() (resp.Value, error) {
 		"scheduled-bytes": foldSum, "walk": foldYes, "next-step-ms": foldEarliest,
 		"local-bytes": foldSum, "cold-bytes": foldSum, "cold-entries": foldSum, "cold-segments": foldSum,
 	})
-	policy.Elems = append(policy.Elems, resp.BulkString("partitions"), resp.Int(int64(len(policies))))
+	if r.Layout.HasOrigin() {
+		policy.Elems = append(policy.Elems, resp.BulkString("origin-cut"), cutOf(r.Layout))
+	}
+	policy.Elems = append(policy.Elems, resp.BulkString("partitions"), resp.Int(int64(r.Layout.Len())))
 	return policy, nil
 }
 
@@ -126,7 +129,7 @@ func (r *Request) summaries(a streams.StreamInfoArgs) ([]resp.Value, error) {
 	if !a.Full {
 		a.Count = -1
 	}
-	all := make([]resp.Value, r.Layout.Len())
+	all := make([]resp.Value, r.Layout.Holders())
 	return all, r.askPartitions(nil, 1, func(g fanout.Group) fanout.Call {
 		room := r.replyRoom(streams.MaxRangeBytes) / len(all) * len(g.Partitions)
 		return r.callFor(g, call.Read, op.XSummary(a.Count, room))

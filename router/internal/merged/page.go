@@ -80,7 +80,7 @@ func (r *Request) readPages(query streams.PageQuery, spans map[int]streams.PageS
 
 // emptyPages returns a page without rows for each partition.
 func (r *Request) emptyPages() ([]streams.Page, error) {
-	pages, spans := make([]streams.Page, r.Layout.Len()), make(map[int]streams.PageSpan)
+	pages, spans := make([]streams.Page, r.Layout.Holders()), make(map[int]streams.PageSpan)
 	for p := range pages {
 		spans[p] = streams.PageSpan{From: streams.MaxID}
 	}

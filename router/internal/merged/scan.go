@@ -88,7 +88,7 @@ func (s *scan) run(visit visitor) error {
 
 // begin reads the first pages, and fixes the end of the range.
 func (s *scan) begin() error {
-	n := s.r.Layout.Len()
+	n := s.r.Layout.Holders()
 	s.share = streams.PageSpan{Count: scanRows / n, Units: streams.FilterUnits / n}
 	if s.count > 0 && s.count < scanRows {
 		mean := int(s.count) / n
